@@ -6,7 +6,7 @@ use std::env;
 pub fn main() {
     let os = env::var("CARGO_CFG_TARGET_OS").expect("Cargo sets it");
     let architecture = env::var("CARGO_CFG_TARGET_ARCH").expect("Cargo sets it");
-    // Without any such line, Cargo reruns the script whenever a file of the package changes.
+    // Without a `rerun-if` line, Cargo reruns the script whenever a file of the package changes.
     println!("cargo::rerun-if-env-changed=CARGO_CFG_TARGET_OS");
     println!("cargo::rustc-check-cfg=cfg(virtual_time)");
     if os == "linux" && matches!(architecture.as_str(), "x86_64" | "aarch64") {

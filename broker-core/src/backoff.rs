@@ -1,4 +1,4 @@
-//! The pause after failures in a row.
+//! Exponential backoff after consecutive failures.
 
 use core::time::Duration;
 
@@ -7,22 +7,20 @@ use crate::random::Random;
 /// Kafka's `ExponentialBackoff`: `initial` × 2^attempts × U(0.8, 1.2), never above `max`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Backoff {
-    /// The pause after the first failure.
+    /// The delay after the first failure.
     pub initial: Duration,
-    /// The longest pause.
     pub max: Duration,
 }
 
 impl Backoff {
-    /// From two settings in milliseconds.
-    pub const fn of_millis(initial: u64, max: u64) -> Backoff {
+    pub const fn from_millis(initial: u64, max: u64) -> Backoff {
         Backoff {
             initial: Duration::from_millis(initial),
             max: Duration::from_millis(max),
         }
     }
 
-    /// The pause after `attempts` failures before this one.
+    /// The delay after a failure that `attempts` earlier failures preceded.
     pub fn after(self, attempts: u32, rng: &mut Random) -> Duration {
         let doubled = self
             .initial

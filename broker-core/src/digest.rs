@@ -1,13 +1,13 @@
-//! A fast 64-bit hash that is the same on every machine, for digests of images and of traces.
+//! A fast 64-bit hash that is the same on every platform, for digests of metadata images and traces.
 //!
-//! `core::hash` hands integers over by value, and this hasher takes each at a fixed width: a derived
-//! `Hash` of structs, enums and newtypes gives one digest everywhere. A slice of primitive integers
-//! (`[u32]`) is the exception, since `core` hands over its memory: hash such elements one by one.
+//! `core::hash` passes integers by value, and this hasher reads each at a fixed width, so a derived `Hash` gives the
+//! same digest everywhere. Slices of primitive integers (`[u32]`) are the exception, because `core` passes their raw
+//! memory: hash their elements one by one.
 
 use core::hash::{Hash, Hasher};
 
-/// Mixes words of 64 bits one after the other. Each step is a bijection of the state, so that two
-/// streams that differ in one word only can never meet.
+/// Mixes in one 64-bit word at a time. Each step is a bijection of the state, so two streams that differ in exactly one
+/// word never collide.
 #[derive(Clone, Copy, Debug)]
 pub struct DigestHasher(u64);
 
@@ -16,7 +16,6 @@ const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
 const SEED: u64 = 0x243f_6a88_85a3_08d3;
 
 impl DigestHasher {
-    /// The hash of nothing yet.
     #[inline]
     pub fn new() -> DigestHasher {
         DigestHasher(SEED)
@@ -36,8 +35,8 @@ impl Default for DigestHasher {
 }
 
 impl Hasher for DigestHasher {
-    /// Little-endian words of 8 bytes; in the last one, the length of a rest fills the highest byte. (Slices and
-    /// strings state their own length or end, as `core::hash` asks of them.)
+    /// Hashes little-endian 8-byte words. A partial last word carries its length in the highest byte. (Slices and
+    /// strings add their own length or terminator, as `core::hash` requires.)
     #[inline]
     fn write(&mut self, bytes: &[u8]) {
         let (words, rest) = bytes.as_chunks::<8>();
@@ -81,13 +80,13 @@ impl Hasher for DigestHasher {
         self.word(value as u64);
     }
 
-    /// Discriminants of enums come here: extended by their sign, so that 32-bit machines agree.
+    /// Enum discriminants are hashed through this method. They are sign-extended so that 32-bit platforms agree.
     #[inline]
     fn write_isize(&mut self, value: isize) {
         self.word(value as i64 as u64);
     }
 
-    /// The state once more stirred, since its last word has only passed one multiplication.
+    /// Mixes the state once more, since the last word has been through only one multiplication.
     #[inline]
     fn finish(&self) -> u64 {
         let mut hash = self.0;
@@ -97,7 +96,6 @@ impl Hasher for DigestHasher {
     }
 }
 
-/// The digest of one value.
 pub fn digest_of<T: Hash + ?Sized>(value: &T) -> u64 {
     let mut hasher = DigestHasher::new();
     value.hash(&mut hasher);

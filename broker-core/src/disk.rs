@@ -1,20 +1,19 @@
 //! The durability contract between a machine and its disk.
 //!
-//! - Operations on one file take effect in the order in which they were asked; files are unordered
-//!   among themselves.
-//! - A [`DiskOp::Write`] is in the page cache once the host has taken it: a killed process loses
-//!   nothing of it, a power loss may lose it, keep it, or keep some of its sectors.
-//! - [`DiskOp::Sync`] makes all earlier writes of the file durable, and the names in its folder: the files that were
-//!   written there earlier are there after a power loss, if only as empty ones, and the removed ones are not. Only its
-//!   success says so. A failed one proves nothing about earlier writes (KAFKA-style "fsyncgate"): the log goes offline.
-//! - A file that is written under the name of a removed one is another one: a power loss leaves the old file or the new
-//!   one, never bytes of both.
-//! - [`DiskOp::Replace`] is atomic and, once answered, durable: after a power loss the file has all of
-//!   the old content or all of the new.
-//! - A sector is 512 bytes; a sector is written whole or not at all.
+//! - Operations on one file take effect in the order in which they were issued. There is no ordering between files.
+//! - A [`DiskOp::Write`] is in the page cache once the host has taken it. It survives a killed process. A power loss
+//!   may lose it, keep it, or keep some of its sectors.
+//! - A successful [`DiskOp::Sync`] makes all earlier writes to the file durable, and also the entries of its directory:
+//!   after a power loss, files written there earlier exist (possibly empty) and removed files do not. A failed sync
+//!   guarantees nothing about earlier writes ("fsyncgate"), so the log goes offline.
+//! - A file written under the name of a removed file is a different file: a power loss leaves the old one or the new
+//!   one, never a mix.
+//! - [`DiskOp::Replace`] is atomic, and durable once it has replied: after a power loss the file has all of the old
+//!   content or all of the new.
+//! - A sector is 512 bytes, and is written atomically.
 //!
-//! Every operation that fails is answered. Of those that succeed, `List`, `Read`, `Sync` and `Replace`
-//! are answered; `Write`, `Truncate`, `Link` and `Remove` are not, since nothing waits for them.
+//! Every failed operation gets a reply. On success, `List`, `Read`, `Sync` and `Replace` get a reply; `Write`,
+//! `Truncate`, `Link` and `Remove` do not, since nothing waits for them.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -24,44 +23,37 @@ use bytes::Bytes;
 
 use crate::types::{Offset, PartitionIndex, TopicPartition};
 
-/// Bytes that are written whole or not at all.
+/// The size of an atomic write, in bytes.
 pub const SECTOR: u64 = 512;
 
-/// Names one disk operation of a machine.
+/// Identifies a disk operation within one machine.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub struct OpId(pub u64);
 
-/// A file of a node. `Display` gives its path below the node's data folder, `FromStr` reads it back.
+/// A file on a node's disk. `Display` gives its path relative to the data directory, and `FromStr` parses that path.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FileName {
     /// `quorum-state`: epoch, vote and leader of the metadata quorum.
     QuorumState,
-    /// `replication-offset-checkpoint`: the high watermark of every partition, a hint.
+    /// `replication-offset-checkpoint`: the high watermark of every partition. Only a hint.
     HighWatermarkCheckpoint,
     /// `.kafka_cleanshutdown`: the broker epoch in which the broker last shut down cleanly.
     CleanShutdown,
     /// `<partition>/<base offset, 20 digits>.log`: record batches, one after the other.
     Segment {
-        /// Whose log.
         partition: TopicPartition,
         /// The offset of the first record that the segment may hold.
         base_offset: Offset,
     },
-    /// `<partition>/<base offset, 20 digits>.index`: where the batches of a segment stand, a hint.
+    /// `<partition>/<base offset, 20 digits>.index`: the positions of a segment's batches. Only a hint.
     SegmentIndex {
-        /// Whose log.
         partition: TopicPartition,
-        /// That of the segment.
         base_offset: Offset,
     },
-    /// `<partition>/log-beginning`: what deleted segments left behind.
-    LogBeginning {
-        /// Whose log.
-        partition: TopicPartition,
-    },
+    /// `<partition>/log-beginning`: the state that a log retains from its deleted segments.
+    LogBeginning { partition: TopicPartition },
     /// `<partition>/<number>.deleted`: a former segment that waits for `file.delete.delay.ms`. Nothing reads it.
     Deleted {
-        /// Whose log.
         partition: TopicPartition,
         /// Distinguishes the deleted segments of a log.
         number: u64,
@@ -69,7 +61,6 @@ pub enum FileName {
     /// `<partition>/<number>.stray`: a segment of a replica that the broker lost while it was down. Nothing reads or
     /// removes it.
     Stray {
-        /// Whose log.
         partition: TopicPartition,
         /// Distinguishes the stray segments of a partition.
         number: u64,
@@ -146,65 +137,43 @@ impl FromStr for FileName {
     }
 }
 
-/// What a machine asks of its disk. Positions and lengths in bytes.
+/// An operation that a machine requests from its disk. Positions and lengths are in bytes.
 #[derive(Clone, Debug, Hash)]
 pub enum DiskOp {
-    /// Which files are there, and how long are they? Answered by [`DiskReply::Files`].
+    /// Lists the files and their lengths. The reply is [`DiskReply::Files`].
     List,
-    /// Up to `len` bytes from `at`; fewer at the end of the file. Answered by [`DiskReply::Data`].
+    /// Reads up to `len` bytes from `at`, fewer at the end of the file. The reply is [`DiskReply::Data`].
     Read {
-        /// The file; a missing one reads as empty.
+        /// A missing file reads as empty.
         file: FileName,
-        /// Where to begin.
         at: u64,
-        /// How much at the most.
         len: u64,
     },
-    /// Puts `bytes` at `at`, which is never past the end of the file; creates the file.
-    Write {
-        /// The file.
-        file: FileName,
-        /// Where.
-        at: u64,
-        /// What.
-        bytes: Bytes,
-    },
-    /// Makes all earlier writes of the file durable. Answered by [`DiskReply::Done`].
-    Sync {
-        /// The file.
-        file: FileName,
-    },
+    /// Writes `bytes` at `at`, which is never past the end of the file. Creates the file if needed.
+    Write { file: FileName, at: u64, bytes: Bytes },
+    /// Makes all earlier writes to the file durable. The reply is [`DiskReply::Done`].
+    Sync { file: FileName },
     /// Cuts the file to `len` bytes. Durable with the next `Sync`.
     Truncate {
-        /// The file.
         file: FileName,
-        /// Its new length, at most the old one.
+        /// The new length, at most the old one.
         len: u64,
     },
-    /// Replaces the whole content, atomically and durably. Answered by [`DiskReply::Done`].
-    Replace {
-        /// The file.
-        file: FileName,
-        /// Its new content.
-        bytes: Bytes,
-    },
-    /// Makes a hard link, if the file is there: its content stays on the disk when it is removed or replaced. The link need
-    /// not survive a power loss until it is synced.
+    /// Replaces the whole content, atomically and durably. The reply is [`DiskReply::Done`].
+    Replace { file: FileName, bytes: Bytes },
+    /// Creates a hard link if the file exists, so that its content stays on disk when the file is removed or replaced.
+    /// The link may not survive a power loss until it is synced.
     Link {
-        /// The file.
         file: FileName,
-        /// Its second name, which is not in use.
+        /// The name of the link, which must not be in use.
         link: FileName,
     },
     /// Removes the file, if it is there.
-    Remove {
-        /// The file.
-        file: FileName,
-    },
+    Remove { file: FileName },
 }
 
 impl DiskOp {
-    /// The file that it is about, if it is about one.
+    /// The file that the operation acts on. `None` for `List`.
     pub fn file(&self) -> Option<FileName> {
         match self {
             DiskOp::List => None,
@@ -219,18 +188,15 @@ impl DiskOp {
     }
 }
 
-/// How an operation succeeded.
+/// The result of a successful disk operation.
 #[derive(Clone, Debug, Hash)]
 pub enum DiskReply {
     /// The files and their lengths in bytes, ordered by name.
     Files(Vec<(FileName, u64)>),
-    /// What was read.
     Data(Bytes),
-    /// It is done.
     Done,
 }
 
-/// How an operation failed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, thiserror::Error)]
 pub enum DiskError {
     /// The device failed (EIO).

@@ -8,26 +8,27 @@ use crate::protocol::{ErrorCode, FetchMetadata, FetchPartition, FetchResponse};
 use crate::sorted::{IndexedMap, SortedMap, SortedSet, sort_by_key};
 use crate::types::TopicPartition;
 
-/// What one reader reads from one broker, and how much of that the broker knows already.
+/// The partitions that one fetcher reads from one broker, and the changes that the broker has not been told yet.
 #[derive(Debug)]
 pub(crate) struct FetchSession {
     next: FetchMetadata,
-    partitions: IndexedMap<TopicPartition, Wanted>,
-    turns: u64,
-    /// The turns of the partitions that are left out for a while.
+    partitions: IndexedMap<TopicPartition, SessionPartition>,
+    last_order: u64,
+    /// The saved `fetch_order` of each temporarily suspended partition.
     suspended: SortedMap<TopicPartition, u64>,
     changed: SortedSet<TopicPartition>,
     forgotten: SortedSet<TopicPartition>,
 }
 
 #[derive(Debug)]
-struct Wanted {
+struct SessionPartition {
     fetch: FetchPartition,
-    /// When it gave records last: who has waited for longest is named first.
-    turn: u64,
+    /// Increases each time the partition returns records. A full fetch lists the lowest first, so that no partition
+    /// starves.
+    fetch_order: u64,
 }
 
-/// The part of a fetch request that its session decides.
+/// The fields of a fetch request that the session determines.
 #[derive(Debug)]
 pub(crate) struct FetchContents {
     pub metadata: FetchMetadata,
@@ -40,7 +41,7 @@ impl Default for FetchSession {
         FetchSession {
             next: FetchMetadata::INITIAL,
             partitions: IndexedMap::new(),
-            turns: 0,
+            last_order: 0,
             suspended: SortedMap::new(),
             changed: SortedSet::new(),
             forgotten: SortedSet::new(),
@@ -49,22 +50,22 @@ impl Default for FetchSession {
 }
 
 impl FetchSession {
-    /// From the next fetch on, this is what is wanted of the partition.
+    /// Adds a partition to the session or updates its fetch parameters, starting with the next fetch.
     pub fn set(&mut self, fetch: FetchPartition) {
         let id = fetch.partition;
         match self.partitions.get_mut(&id) {
-            Some(wanted) if wanted.fetch == fetch => return,
-            Some(wanted) => wanted.fetch = fetch,
+            Some(requested) if requested.fetch == fetch => return,
+            Some(requested) => requested.fetch = fetch,
             None => {
-                let turn = self.suspended.remove(&id).unwrap_or(self.turns);
-                self.partitions.insert(id, Wanted { fetch, turn });
+                let fetch_order = self.suspended.remove(&id).unwrap_or(self.last_order);
+                self.partitions.insert(id, SessionPartition { fetch, fetch_order });
                 self.forgotten.remove(&id);
             }
         }
         self.changed.insert(id);
     }
 
-    /// From the next fetch on, nothing is wanted of the partition.
+    /// Removes a partition from the session, starting with the next fetch.
     pub fn forget(&mut self, id: TopicPartition) {
         if self.partitions.remove(&id).is_some() {
             self.changed.remove(&id);
@@ -72,47 +73,45 @@ impl FetchSession {
         }
     }
 
-    /// Forgets a partition but keeps its turn, as Kafka's `PartitionStates` does for one that is throttled.
+    /// Removes a partition but keeps its position in the fetch order, as Kafka's `PartitionStates` does for a throttled
+    /// partition.
     pub fn suspend(&mut self, id: TopicPartition) {
-        if let Some(wanted) = self.partitions.get(&id) {
-            self.suspended.insert(id, wanted.turn);
+        if let Some(requested) = self.partitions.get(&id) {
+            self.suspended.insert(id, requested.fetch_order);
         }
         self.forget(id);
     }
 
-    /// From the next fetch on, nothing is wanted of other partitions than these.
-    pub fn retain(&mut self, mut wanted: impl FnMut(TopicPartition) -> bool) {
-        let gone = self.partitions.keys().copied().filter(|id| !wanted(*id));
+    /// Removes every partition for which the predicate returns false, starting with the next fetch.
+    pub fn retain(&mut self, mut requested: impl FnMut(TopicPartition) -> bool) {
+        let gone = self.partitions.keys().copied().filter(|id| !requested(*id));
         for id in gone.collect::<Vec<_>>() {
             self.forget(id);
         }
     }
 
-    /// What is wanted of a partition, if something is.
     #[inline]
     pub fn get(&self, id: TopicPartition) -> Option<&FetchPartition> {
-        self.partitions.get(&id).map(|wanted| &wanted.fetch)
+        self.partitions.get(&id).map(|requested| &requested.fetch)
     }
 
-    /// All of which something is wanted.
     #[cfg(test)]
     pub fn partitions(&self) -> impl Iterator<Item = TopicPartition> {
         self.partitions.keys().copied()
     }
 
-    /// Whether nothing is wanted.
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.partitions.is_empty()
     }
 
-    /// What the next fetch carries. One fetch is under way at a time.
+    /// Builds the contents of the next fetch. Only one fetch may be in flight at a time.
     pub fn next_fetch(&mut self) -> FetchContents {
         let forgotten = core::mem::take(&mut self.forgotten);
         let (partitions, forgotten) = if self.next.is_full() {
-            let mut all: Vec<&Wanted> = self.partitions.values().collect();
-            sort_by_key(&mut all, |wanted| wanted.turn);
-            let all = all.into_iter().map(|wanted| wanted.fetch.clone());
+            let mut all: Vec<&SessionPartition> = self.partitions.values().collect();
+            sort_by_key(&mut all, |requested| requested.fetch_order);
+            let all = all.into_iter().map(|requested| requested.fetch.clone());
             (all.collect(), Box::default())
         } else {
             let changed = self.changed.iter().map(|id| self.partitions[id].fetch.clone());
@@ -126,44 +125,44 @@ impl FetchSession {
         }
     }
 
-    /// Takes note of a fetch's answer. What it says of partitions counts only if this returns true; the fetch after an
-    /// answer that does not count names all partitions.
+    /// Updates the session from a fetch response. Returns false if the response's partition data must be ignored, in
+    /// which case the next fetch is a full one.
     pub fn on_response(&mut self, response: &FetchResponse) -> bool {
-        let asked = self.next;
-        let (next, counts) = match response.error {
+        let sent = self.next;
+        let (next, is_usable) = match response.error {
             // The broker keeps no session for a full fetch that it throttles.
-            ErrorCode::None if asked.is_full() && response.throttle_time_ms > 0 => (FetchMetadata::INITIAL, false),
-            ErrorCode::None if self.is_answered_by(response) => {
+            ErrorCode::None if sent.is_full() && response.throttle_time_ms > 0 => (FetchMetadata::INITIAL, false),
+            ErrorCode::None if self.matches_response(response) => {
                 let next = match response.session_id {
                     0 => FetchMetadata::INITIAL,
-                    session_id => asked.next(session_id),
+                    session_id => sent.next(session_id),
                 };
                 (next, true)
             }
             ErrorCode::FetchSessionIdNotFound => (FetchMetadata::INITIAL, false),
-            _ => (asked.replace(), false),
+            _ => (sent.replace(), false),
         };
         self.next = next;
-        for answer in response.partitions.iter().filter(|answer| !answer.records.is_empty()) {
-            if let Some(wanted) = self.partitions.get_mut(&answer.partition) {
-                self.turns += 1;
-                wanted.turn = self.turns;
+        for reply in response.partitions.iter().filter(|reply| !reply.records.is_empty()) {
+            if let Some(requested) = self.partitions.get_mut(&reply.partition) {
+                self.last_order += 1;
+                requested.fetch_order = self.last_order;
             }
         }
-        counts
+        is_usable
     }
 
-    /// A fetch was lost, or its answer: what the broker knows is not known any more.
+    /// Handles a lost request or response. The broker's session state is now unknown, so the next fetch is a full one.
     pub fn on_lost(&mut self) {
         self.next = self.next.replace();
     }
 
-    /// Whether the answer names all partitions of a full request, or else none that is not of the session.
-    fn is_answered_by(&self, response: &FetchResponse) -> bool {
+    /// Whether the response lists only partitions of the session and, for a full fetch, all of them.
+    fn matches_response(&self, response: &FetchResponse) -> bool {
         let known = |id: TopicPartition| self.partitions.contains_key(&id);
-        let answered = &response.partitions;
-        let is_whole = !self.next.is_full() || answered.len() == self.partitions.len();
-        is_whole && answered.iter().all(|answer| known(answer.partition))
+        let returned = &response.partitions;
+        let is_complete = !self.next.is_full() || returned.len() == self.partitions.len();
+        is_complete && returned.iter().all(|reply| known(reply.partition))
     }
 }
 
@@ -193,7 +192,7 @@ mod tests {
         }
     }
 
-    fn answer(error: ErrorCode, session_id: i32, partitions: &[i32]) -> FetchResponse {
+    fn reply(error: ErrorCode, session_id: i32, partitions: &[i32]) -> FetchResponse {
         let nothing = |partition: &i32| FetchPartitionResponse::error(id(*partition), ErrorCode::None);
         FetchResponse {
             throttle_time_ms: 0,
@@ -203,7 +202,7 @@ mod tests {
         }
     }
 
-    /// Session, epoch, partition and offset of what is read, and what is forgotten.
+    /// A fetch request as `((session id, epoch), [(partition, offset)], forgotten partitions)`.
     type Sent = ((i32, i32), Vec<(i32, i64)>, Vec<i32>);
 
     fn sent(session: &mut FetchSession) -> Sent {
@@ -218,29 +217,29 @@ mod tests {
         )
     }
 
-    /// A session 9 that has begun over partitions 0 and 1.
-    fn begun() -> FetchSession {
+    /// An established session with id 9, for partitions 0 and 1.
+    fn established() -> FetchSession {
         let mut session = FetchSession::default();
         session.set(fetch(0, 5));
         session.set(fetch(1, 6));
         assert_eq!(sent(&mut session), ((0, 0), vec![(0, 5), (1, 6)], vec![]));
-        assert!(session.on_response(&answer(ErrorCode::None, 9, &[0, 1])));
+        assert!(session.on_response(&reply(ErrorCode::None, 9, &[0, 1])));
         session
     }
 
     /// The cases of Kafka's `FetchSessionHandlerTest`.
     #[test]
     fn within_a_session_only_changes_are_named() {
-        let mut session = begun();
+        let mut session = established();
         session.set(fetch(1, 6));
         assert_eq!(sent(&mut session), ((9, 1), vec![], vec![]), "nothing is new");
-        assert!(session.on_response(&answer(ErrorCode::None, 9, &[])));
+        assert!(session.on_response(&reply(ErrorCode::None, 9, &[])));
         session.set(fetch(1, 7));
         session.set(fetch(2, 0));
         session.forget(id(0));
         session.forget(id(8));
         assert_eq!(sent(&mut session), ((9, 2), vec![(1, 7), (2, 0)], vec![0]));
-        assert!(session.on_response(&answer(ErrorCode::None, 9, &[2])));
+        assert!(session.on_response(&reply(ErrorCode::None, 9, &[2])));
         session.forget(id(1));
         session.set(fetch(1, 7));
         assert_eq!(
@@ -248,7 +247,7 @@ mod tests {
             ((9, 3), vec![(1, 7)], vec![]),
             "it came back in time"
         );
-        assert!(session.on_response(&answer(ErrorCode::None, 9, &[])));
+        assert!(session.on_response(&reply(ErrorCode::None, 9, &[])));
         session.retain(|of| of != id(2));
         assert_eq!(sent(&mut session), ((9, 4), vec![], vec![2]));
     }
@@ -257,38 +256,38 @@ mod tests {
     fn what_the_broker_may_not_know_is_named_again() {
         let all = || vec![(0, 5), (1, 6)];
         let rows = [
-            ("the session ended", Some(answer(ErrorCode::None, 0, &[])), (0, 0), true),
+            ("the session ended", Some(reply(ErrorCode::None, 0, &[])), (0, 0), true),
             (
                 "the broker forgot it",
-                Some(answer(ErrorCode::FetchSessionIdNotFound, 0, &[])),
+                Some(reply(ErrorCode::FetchSessionIdNotFound, 0, &[])),
                 (0, 0),
                 false,
             ),
             (
                 "the broker counts otherwise",
-                Some(answer(ErrorCode::InvalidFetchSessionEpoch, 0, &[])),
+                Some(reply(ErrorCode::InvalidFetchSessionEpoch, 0, &[])),
                 (9, 0),
                 false,
             ),
             (
                 "another error",
-                Some(answer(ErrorCode::UnknownServerError, 0, &[])),
+                Some(reply(ErrorCode::UnknownServerError, 0, &[])),
                 (9, 0),
                 false,
             ),
             (
                 "a partition that is not of the session",
-                Some(answer(ErrorCode::None, 9, &[2])),
+                Some(reply(ErrorCode::None, 9, &[2])),
                 (9, 0),
                 false,
             ),
             ("the connection was lost", None, (9, 0), false),
         ];
-        for (row, response, next, counts) in rows {
-            let mut session = begun();
+        for (row, response, next, is_usable) in rows {
+            let mut session = established();
             assert_eq!(sent(&mut session).0, (9, 1), "{row}");
             match response {
-                Some(response) => assert_eq!(session.on_response(&response), counts, "{row}"),
+                Some(response) => assert_eq!(session.on_response(&response), is_usable, "{row}"),
                 None => session.on_lost(),
             }
             assert_eq!(sent(&mut session), (next, all(), vec![]), "{row}");
@@ -302,10 +301,10 @@ mod tests {
         session.set(fetch(1, 6));
         for _ in 0..2 {
             assert_eq!(sent(&mut session), ((0, 0), vec![(0, 5), (1, 6)], vec![]));
-            assert!(session.on_response(&answer(ErrorCode::None, 0, &[0, 1])));
+            assert!(session.on_response(&reply(ErrorCode::None, 0, &[0, 1])));
         }
         assert_eq!(sent(&mut session).0, (0, 0));
-        assert!(!session.on_response(&answer(ErrorCode::None, 9, &[0])));
+        assert!(!session.on_response(&reply(ErrorCode::None, 9, &[0])));
         assert_eq!(sent(&mut session), ((0, 0), vec![(0, 5), (1, 6)], vec![]));
     }
 

@@ -4,11 +4,12 @@ use core::time::Duration;
 
 use crate::machine::Instant;
 
-/// When to look again for connections without use. One deadline for all of them: until it comes, use costs nothing.
+/// Schedules the check for idle connections. All connections share one deadline, so using a connection costs nothing
+/// until then.
 #[derive(Debug)]
 pub(crate) struct IdleCheck {
     max_idle: Duration,
-    /// No connection is idle for too long before; the end of time while none is open.
+    /// The earliest time at which a connection can exceed `max_idle`. `Instant::NEVER` while none is open.
     next: Instant,
 }
 
@@ -18,21 +19,21 @@ impl IdleCheck {
         IdleCheck { max_idle, next }
     }
 
-    /// A connection is used, perhaps for the first time.
+    /// Records that a connection was opened or used.
     pub fn used(&mut self, now: Instant) {
         if self.next == Instant::NEVER {
             self.next = now + self.max_idle;
         }
     }
 
-    /// When to ask [`IdleCheck::next`].
+    /// When to call [`IdleCheck::next`].
     #[inline]
     pub fn deadline(&self) -> Option<Instant> {
         Some(self.next).filter(|next| *next < Instant::NEVER)
     }
 
-    /// The next of the open connections that is to be closed; each is given with the time at which it was last used. Ask
-    /// until there is none.
+    /// Returns the next connection to close, given each open connection with its last use. Call until it returns
+    /// `None`.
     pub fn next<C>(&mut self, now: Instant, open: impl Iterator<Item = (C, Instant)>) -> Option<C> {
         if now < self.next {
             return None;

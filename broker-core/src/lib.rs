@@ -1,15 +1,17 @@
 //! A Kafka-like broker, controller and clients as pure state machines.
 //!
 //! # The boundary
-//! A [`machine::Machine`] takes an [`machine::Input`] with the time of its node's clock and gives
-//! [`machine::Output`]s: requests, responses, disk operations, trace events. It knows no socket, no
-//! file, no clock, no thread, and draws randomness only from the [`random::Random`] that it was made
-//! with. Whoever drives it decides everything that is not logic, and the same inputs give the same outputs.
+//! A [`machine::Machine`] takes a [`machine::Input`] with the time on its node's clock, and returns
+//! [`machine::Output`]s: requests, responses, disk operations and trace events. It uses no sockets,
+//! files, clocks or threads, and its only source of randomness is the [`random::Random`] it was created
+//! with. The host controls all I/O and timing, so the same inputs always give the same outputs.
 //!
 //! # The modules
-//! [`broker`] is the dispatcher; below it are [`controller`], [`group`] and [`transaction`], which keep their state in a log by way of
-//! [`replicated`], then [`replica`] and [`quorum`], both over [`log`]; [`client`] holds the producer and the consumer.
-//! [`protocol`], [`types`], [`config`], [`disk`] and [`trace`] are the words that all of them share.
+//! - [`broker`] dispatches inputs to the modules below it.
+//! - [`controller`], [`group`] and [`transaction`] keep their state in a log, using [`replicated`].
+//! - [`replica`] and [`quorum`] are built on [`log`].
+//! - [`client`] has the producer and the consumers.
+//! - [`protocol`], [`types`], [`config`], [`disk`] and [`trace`] define the types that all modules share.
 #![no_std]
 #![forbid(unsafe_code)]
 

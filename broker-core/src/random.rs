@@ -1,7 +1,7 @@
-//! Seeded randomness with the few draws that the project needs.
+//! A seeded random number generator with the few distributions that the project needs.
 //!
-//! The draws are written here, over the ChaCha8 key stream, because a seed must give the same run for
-//! good: distribution libraries change their algorithms between versions, and with them every draw.
+//! The distributions are implemented here, on top of ChaCha8, because a seed must always reproduce the same run.
+//! Libraries change their sampling algorithms between versions.
 
 use core::ops::RangeInclusive;
 use core::time::Duration;
@@ -9,13 +9,13 @@ use core::time::Duration;
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng};
 
-/// A stream of random numbers that a seed and a label decide.
+/// A stream of random numbers, determined by a seed and a label.
 #[derive(Clone)]
 pub struct Random(ChaCha8Rng);
 
 impl Random {
-    /// The sub-stream of `seed` named `label`. Streams of different labels are independent, so that a
-    /// draw more or less in one leaves all others as they were.
+    /// The sub-stream of `seed` named `label`. Streams with different labels are independent, so an extra draw from one
+    /// does not affect the others.
     #[must_use]
     pub fn new(seed: u64, label: &str) -> Random {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
@@ -52,7 +52,7 @@ impl Random {
         range.start() + self.below(width + 1)
     }
 
-    /// A duration between the two, both included.
+    /// A duration from `from` to `to`, both included.
     pub fn duration(&mut self, from: Duration, to: Duration) -> Duration {
         Duration::from_nanos(self.within(from.as_nanos() as u64..=to.as_nanos() as u64))
     }
@@ -63,7 +63,7 @@ impl Random {
         unit(self.next_u64())
     }
 
-    /// The same as `N` calls of [`Random::unit`], in less time.
+    /// Equivalent to `N` calls of [`Random::unit`], but faster.
     ///
     /// ```
     /// # use crate::random::Random;

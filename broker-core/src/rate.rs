@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use crate::machine::Instant;
 
-/// How a rate is measured.
+/// The number and length of the sample windows over which a rate is measured.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Windows {
     count: u64,
@@ -14,7 +14,7 @@ pub(crate) struct Windows {
 
 impl Windows {
     pub fn new(count: u32, seconds: u32) -> Windows {
-        // More than this outlasts any trial, and keeps the products of these numbers within 64 bits.
+        // The cap is longer than any trial, and keeps products of these numbers within 64 bits.
         const MAX: u32 = 1 << 20;
         Windows {
             count: count.clamp(1, MAX).into(),
@@ -45,7 +45,6 @@ impl Sample {
     }
 }
 
-/// A measured rate.
 #[derive(Clone, Debug)]
 pub(crate) struct Rate {
     windows: Windows,
@@ -99,7 +98,7 @@ impl Rate {
         (bytes.max(0).cast_unsigned(), now - oldest)
     }
 
-    /// Whether replication is above `limit` bytes per second. It is measured over one window at least (`SimpleRate`).
+    /// Whether the replication rate exceeds `limit` bytes per second, measured over at least one window (`SimpleRate`).
     #[cold]
     pub fn exceeds(&mut self, now: Instant, limit: u64) -> bool {
         let (bytes, elapsed) = self.measure(now);
@@ -140,7 +139,7 @@ mod tests {
     #[test]
     fn a_client_is_delayed_until_its_average_is_back_at_the_quota() {
         let mut rate = Rate::new(Windows::new(11, 1));
-        // The time, the bytes recorded, and the delay under 1,000 bytes per second.
+        // (time in ms, bytes recorded, expected delay in ms at a quota of 1,000 bytes per second)
         for (now, bytes, delay) in [
             (0, 10_000, 0),
             (0, 500, 500),

@@ -1,17 +1,17 @@
-//! The last step of a replicated state machine: a reply waits until what it says is committed.
+//! Holds back the replies of a replicated state machine until the state that they reflect is committed.
 //!
-//! The controller and the coordinators decide on the state at the end of their log, append what they decided and
-//! replay it at once, so that the next decision sees it. Nobody is answered before it is committed: [`Replies`] holds the
-//! answers, also those of decisions that wrote nothing, since they were made from what may not be committed yet.
+//! The controller and the coordinators make decisions from the state at the end of their log. They append each decision
+//! and replay it at once, so that the next decision sees it. [`Replies`] holds every reply until the log is committed
+//! that far. This includes decisions that wrote nothing, since they may have read uncommitted state.
 
 use alloc::collections::VecDeque;
 
 use crate::machine::Instant;
 use crate::types::Offset;
 
-/// Replies in the order in which they were decided.
+/// Replies that wait for a commit, in the order in which they were decided.
 ///
-/// Invariant: what each waits for is not below what the one before waits for, and not committed yet.
+/// Invariant: the `end` offsets of the waiting replies never decrease, and all are above `committed_end`.
 #[derive(Debug)]
 pub struct Replies<T> {
     waiting: VecDeque<Waiting<T>>,
@@ -26,7 +26,7 @@ struct Waiting<T> {
 }
 
 impl<T> Replies<T> {
-    /// Nobody waits, and everything below `committed_end` is committed.
+    /// An empty queue for a log that is committed up to `committed_end` (exclusive).
     pub fn new(committed_end: Offset) -> Replies<T> {
         Replies {
             waiting: VecDeque::new(),
@@ -34,10 +34,11 @@ impl<T> Replies<T> {
         }
     }
 
-    /// Keeps a reply until everything below `end` is committed, or its time is up; gives it back if that is so already.
+    /// Holds a reply until everything below `end` is committed, or until `give_up_at`. Returns the reply at once if
+    /// `end` is already committed.
     ///
     /// # Panics
-    /// When `end` is below that of an earlier reply that waits: a log's end does not fall under its leader.
+    /// If `end` is below that of an earlier waiting reply. A leader's log end never decreases.
     #[must_use = "what is given back is to be sent"]
     pub fn hold(&mut self, end: Offset, give_up_at: Option<Instant>, reply: T) -> Option<T> {
         if end <= self.committed_end {
@@ -49,36 +50,36 @@ impl<T> Replies<T> {
         None
     }
 
-    /// Everything below `end` is committed: take out what may go with [`Replies::next_committed`].
+    /// Records that everything below `end` is committed. Collect the released replies with [`Replies::next_committed`].
     pub fn commit(&mut self, end: Offset) {
         self.committed_end = self.committed_end.max(end);
     }
 
-    /// The next reply that waits for nothing any more.
+    /// Removes the next reply whose offset is committed.
     pub fn next_committed(&mut self) -> Option<T> {
         let first = self.waiting.front()?;
         let is_committed = first.end <= self.committed_end;
         is_committed.then(|| self.waiting.pop_front().expect("it was just there").reply)
     }
 
-    /// The next reply whose time is up.
+    /// Removes the next reply that has timed out.
     pub fn next_expired(&mut self, now: Instant) -> Option<T> {
         let is_late = |waiting: &Waiting<T>| waiting.give_up_at.is_some_and(|at| at <= now);
         let index = self.waiting.iter().position(is_late)?;
         self.waiting.remove(index).map(|waiting| waiting.reply)
     }
 
-    /// Takes out everything: leadership is lost.
+    /// Removes all replies, for use when leadership is lost.
     pub fn drain(&mut self) -> impl Iterator<Item = T> + '_ {
         self.waiting.drain(..).map(|waiting| waiting.reply)
     }
 
-    /// Forgets those that nobody waits for any more.
+    /// Drops the replies whose recipients are gone.
     pub fn discard(&mut self, mut is_gone: impl FnMut(&T) -> bool) {
         self.waiting.retain(|waiting| !is_gone(&waiting.reply));
     }
 
-    /// When the time of the next reply is up.
+    /// When the next reply times out.
     pub fn deadline(&self) -> Option<Instant> {
         self.waiting.iter().filter_map(|waiting| waiting.give_up_at).min()
     }

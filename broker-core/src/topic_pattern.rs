@@ -1,4 +1,4 @@
-//! Regular expressions over the names of topics, as consumers subscribe to them.
+//! Regular expressions over topic names, for consumers' pattern subscriptions.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -8,32 +8,32 @@ use regex_automata::util::syntax;
 
 use crate::types::TopicName;
 
-/// A regular expression in RE2's syntax that matches whole names (Kafka `SubscriptionPattern`). Classic consumers of Kafka take
-/// Java's syntax, of which look-around and back-references are missing here.
+/// A regular expression in RE2 syntax that matches whole topic names (Kafka `SubscriptionPattern`). Kafka's classic
+/// consumers use Java's syntax, whose look-around and back-references are not supported here.
 #[derive(Clone, Debug)]
 pub struct TopicPattern(PikeVM);
 
-/// Why a text is no regular expression, in words.
+/// A topic pattern is not a valid regular expression. Holds the reason.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct InvalidPattern(String);
 
 impl TopicPattern {
-    /// The pattern that `text` is.
+    /// Compiles a pattern.
     pub fn new(text: &str) -> Result<TopicPattern, InvalidPattern> {
         // Names are ASCII.
         let syntax = syntax::Config::new().unicode(false).utf8(false);
-        // By itself first: what is only balanced within the group, such as `a)(b`, is no pattern.
+        // Parse the pattern unwrapped first: `a)(b` is invalid, but would parse inside the group added below.
         syntax::parse_with(text, &syntax).map_err(|error| {
-            // The last line says what is wrong, those before where.
-            let words = error.to_string();
-            let reason = words.lines().last().unwrap_or_default();
+            // The error's last line gives the reason, and the earlier lines the position.
+            let message = error.to_string();
+            let reason = message.lines().last().unwrap_or_default();
             InvalidPattern(reason.trim_start_matches("error: ").into())
         })?;
         let mut builder = PikeVM::builder();
         let builder = builder
             .syntax(syntax)
-            .thompson(thompson::Config::new().utf8(false).nfa_size_limit(Some(MOST_BYTES)));
+            .thompson(thompson::Config::new().utf8(false).nfa_size_limit(Some(MAX_BYTES)));
         let pattern = builder.build(&format!(r"\A(?:{text})\z"));
         pattern
             .map(TopicPattern)
@@ -46,8 +46,8 @@ impl TopicPattern {
     }
 }
 
-/// The largest pattern, as it is in memory.
-const MOST_BYTES: usize = 1 << 20;
+/// The memory limit for a compiled pattern.
+const MAX_BYTES: usize = 1 << 20;
 
 #[cfg(test)]
 mod tests {

@@ -1,4 +1,4 @@
-//! What a search for the capacity of a design finds.
+//! The results of a capacity search, which finds the highest rate that a design can sustain.
 
 use std::collections::BTreeMap;
 
@@ -6,29 +6,29 @@ use serde::{Deserialize, Serialize};
 
 use crate::latency::{Percentiles, Span};
 
-/// A design at one rate.
+/// The measurements of a design at one rate.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Point {
-    /// Records a second that all producers together are to send.
+    /// The target rate of all producers together, in records per second.
     pub rate: f64,
-    /// Why the design does not carry that; null if it does.
+    /// Why the design cannot sustain the rate. `None` if it can.
     pub trouble: Option<String>,
-    /// What limits it then.
+    /// The bottleneck, if the design cannot sustain the rate.
     pub limit: Option<String>,
-    /// The setting that limits it, as further trials have shown. Only the lowest rate that is not carried has one.
+    /// The limiting setting, as confirmed by further trials. Set only for the lowest rate that is not sustained.
     #[serde(default)]
     pub setting: Option<String>,
-    /// Whether it carries the rate and no backlog changes any more, so that the latencies would last.
+    /// Whether the rate is sustained and all backlogs are stable, so that the latencies would hold in a longer run.
     #[serde(default)]
     pub is_steady: bool,
-    /// Records that the consumers farthest behind had still to get when the load ended.
+    /// The lag, in records, of the consumers that were furthest behind when the load ended.
     pub behind: u64,
-    /// The busiest part of the hardware: `CPU of broker 2`.
+    /// The busiest hardware resource, such as `CPU of broker 2`.
     pub busiest: String,
-    /// The share of the time in which that was busy, from 0 to 1.
+    /// The utilization of the `busiest` resource, from 0 to 1.
     pub busy: f64,
-    /// Bytes that a record takes up, on all disks together.
+    /// Disk bytes per record, summed over all disks.
     pub stored: f64,
-    /// How long records took.
+    /// Latency percentiles for each span.
     pub latencies: BTreeMap<Span, Percentiles>,
 }

@@ -1,4 +1,5 @@
-//! What a verdict on real programs rests on: the outputs that were compared with inputs, and the invariants that ran.
+//! The evidence behind a verdict on real programs: the outputs that were compared with inputs, and the invariants that
+//! ran.
 
 use std::fmt;
 
@@ -7,7 +8,8 @@ use serde::{Deserialize, Serialize, Serializer};
 
 use crate::numbers::{counted, is_zero, thousands};
 
-/// The comparisons of one trial, or their sums over several. Its JSON also has its sentence, as `text`.
+/// The comparisons of one trial, or their sums over several trials. The JSON also includes the `Display` output, as
+/// `text`.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 pub struct Checked {
     /// Sorted, so that the order in which trials are merged does not matter.
@@ -17,25 +19,23 @@ pub struct Checked {
 /// The result of one pipeline or invariant.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Comparison {
-    /// What was compared.
     #[serde(flatten)]
     pub subject: Subject,
-    /// How much of it.
     #[serde(flatten)]
     pub counts: Counts,
-    /// Where a pipeline stands in the flow. It is absent for an invariant, and in older files.
+    /// The pipeline's position in the data flow. Absent for an invariant, and in older files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub route: Option<Route>,
 }
 
-/// The ends of a pipeline. One follows another if its `from` is in the other's `to`.
+/// The endpoints of a pipeline. Pipeline B follows pipeline A if B's `from` is in A's `to`.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Route {
     /// The input topic, or a name for the source.
     pub from: String,
     /// The output topics, and a name for the sink.
     pub to: Vec<String>,
-    /// As in a scenario file: `at-least-once`.
+    /// The delivery guarantee as written in a scenario file, such as `at-least-once`.
     pub guarantee: String,
 }
 
@@ -43,11 +43,11 @@ pub struct Route {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum Subject {
-    /// The ids of inputs and outputs. It counts inputs.
+    /// Matches the ids of inputs with those of outputs. The counts are of inputs.
     Pipeline { input: String, output: String },
-    /// Each key's result and its inputs. It counts keys.
+    /// Compares each key's result with its inputs. The counts are of keys.
     Aggregate { input: String, output: String },
-    /// A user's command. It counts trials.
+    /// Runs a user's command. The counts are of trials.
     Invariant { name: String },
 }
 
@@ -55,20 +55,19 @@ pub enum Subject {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Counts {
-    /// How many were compared.
     pub total: u64,
-    /// Those of them that have their output or the right result.
+    /// The number that have their output or the correct result.
     pub matched: u64,
-    /// Those of them that have only a dead letter, or were declined.
+    /// The number that only reached a dead-letter destination, or were declined.
     pub dead_letters: u64,
-    /// Those of `dead_letters` that ended in a topic or a table for refusals.
+    /// The subset of `dead_letters` that ended up in a topic or table for declined inputs.
     #[serde(skip_serializing_if = "is_zero")]
     pub declined: u64,
-    /// Further inputs, which could not be compared because they have no id.
+    /// Inputs that could not be compared because they have no id. Not included in `total`.
     pub without_id: u64,
-    /// The ids that have more outputs than inputs.
+    /// The number of ids that have more outputs than inputs.
     pub repeated: u64,
-    /// The inputs without a result that only an assumption excuses.
+    /// The number of inputs that have no result, and are excused only by an assumption.
     #[serde(skip_serializing_if = "is_zero")]
     pub assumed: u64,
 }
@@ -98,7 +97,7 @@ impl Checked {
         }
     }
 
-    /// Adds other trials of the same scenario.
+    /// Merges in the results of other trials of the same scenario.
     pub fn merge(&mut self, other: Checked) {
         for Comparison { subject, counts, route } in other.comparisons {
             self.add(subject, counts, route);

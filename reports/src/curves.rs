@@ -4,46 +4,45 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::account::Count;
 use crate::chart;
 use crate::record::{FaultBand, RunRecord};
+use crate::record_counts::Count;
 
-/// The most values in a curve.
+/// The maximum number of values in a curve.
 const POINTS: usize = 240;
 
 /// The curves of one trial.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct Curves {
-    /// The trial's seed.
     pub seed: u64,
-    /// The command that runs it again.
+    /// The command that replays the trial.
     pub replay: String,
     /// The simulated time that each value covers.
     pub step_seconds: f64,
-    /// Records that became committed per second: the mean of each step.
+    /// The mean rate of committed records in each step, per second.
     pub throughput: Vec<f64>,
-    /// The lag of the group that is furthest behind: the peak of each step. Empty if nobody consumed.
+    /// The peak lag in each step, of the group that is furthest behind. Empty if there were no consumers.
     pub lag: Vec<f64>,
     /// The peak lag after start-up.
     pub peak_lag: Option<u64>,
     /// When each fault began, in seconds.
     pub faults: Vec<f64>,
-    /// The faults with their names and ends. Older files lack this field and those below.
+    /// The faults with their names and end times. Older files lack this and all following fields.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fault_bands: Vec<FaultBand>,
-    /// Records that were processed per second: the mean of each step.
+    /// The mean rate of processed records in each step, per second.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub useful_throughput: Vec<f64>,
-    /// Its lowest and its highest rate within each step. Empty if the trial was not thinned.
+    /// The min and max of the useful throughput within each step. Empty if the series was not downsampled.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub useful_range: Vec<(f64, f64)>,
-    /// Its rate while all was well, which sets the scale.
+    /// The useful throughput under normal conditions, which sets the plot's scale.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub normal_rate: Option<f64>,
     /// When start-up ended, in seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_up: Option<f64>,
-    /// When records were first lost, duplicated and so on, in seconds.
+    /// The time at which each kind of anomaly (lost records, duplicates, …) first occurred, in seconds.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub anomalies: BTreeMap<Count, f64>,
 }
@@ -96,12 +95,12 @@ impl Curves {
         }
     }
 
-    /// How long the trial was.
+    /// The trial's duration.
     pub fn seconds(&self) -> f64 {
         self.step_seconds * self.throughput.len() as f64
     }
 
-    /// Whether all numbers are such as a trial can have.
+    /// Whether all numbers are within the range that a real trial can produce.
     pub fn is_valid(&self) -> bool {
         let mut numbers = self
             .throughput
@@ -117,17 +116,17 @@ impl Curves {
         (1e-9..1e12).contains(&self.step_seconds) && numbers.all(|number| (0.0..1e20).contains(number))
     }
 
-    /// The first trial with the highest peak lag or, if nobody consumed, with the fewest records.
+    /// The first trial with the highest peak lag or, if there were no consumers, with the fewest records.
     pub fn worst(trials: &[Curves]) -> Option<&Curves> {
-        let merit = |trial: &Curves| match trial.peak_lag {
+        let score = |trial: &Curves| match trial.peak_lag {
             Some(lag) => -(lag as f64),
             None => trial.throughput.iter().sum::<f64>() * trial.step_seconds,
         };
-        trials.iter().min_by(|one, other| merit(one).total_cmp(&merit(other)))
+        trials.iter().min_by(|one, other| score(one).total_cmp(&score(other)))
     }
 }
 
-/// For each bucket, the highest total lag of any group, or of consumers without one.
+/// For each bucket, the highest total lag of any group or of the consumers that have no group.
 fn highest_lag(record: &RunRecord) -> Vec<u64> {
     let higher = |one: Vec<u64>, other: Vec<u64>| one.into_iter().zip(other).map(|(a, b)| a.max(b)).collect();
     record.lag_peaks().into_values().reduce(higher).unwrap_or_default()

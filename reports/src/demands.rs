@@ -1,6 +1,7 @@
 //! How hard a scenario tests its system: its faults, its load and its requirements.
 //!
-//! A weaker test has better figures, so a run and a drill store their [`Demands`], and a baseline compares them.
+//! A weaker test yields better figures, so runs and drills store their [`Demands`], and a baseline comparison checks
+//! that they have not been weakened.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,30 +13,29 @@ use crate::numbers::{decimal, rounded, time_in_largest_unit};
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Demands {
-    /// The test.
+    /// The faults, loads and requirements that make up the test.
     pub items: Vec<Demand>,
-    /// The checks and weaknesses of Kafka in `allow`.
+    /// The checks and Kafka weaknesses that `allow` lists.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub allowed: BTreeSet<String>,
-    /// The doubts in `allow`: the reason for each, by the title of its requirement.
+    /// The doubts that `allow` accepts, as a map from requirement title to reason.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub accepted: BTreeMap<String, String>,
-    /// A hash of each part of the system. It is empty with real programs, whose code is not in the scenario.
+    /// A hash of each part of the system under test. Empty with real programs, whose code is not in the scenario.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub design: BTreeSet<String>,
 }
 
-// Neither a scenario nor JSON yields NaN.
+// `Eq` holds because neither a scenario nor JSON can produce NaN.
 impl Eq for Demands {}
 
 /// A fault, a load or a requirement.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Demand {
-    /// Which of those it is.
     pub kind: Kind,
-    /// All that identifies it, apart from its amounts: `kill = "broker 1"`. Several may have the same name.
+    /// Identifies the demand apart from its amounts, as in `kill = "broker 1"`. Not necessarily unique.
     pub name: String,
-    /// How strong it is.
+    /// The demand's strength in each dimension.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub amounts: BTreeMap<Dimension, f64>,
 }
@@ -44,15 +44,14 @@ pub struct Demand {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
-    /// Something that goes wrong.
     Fault,
-    /// The records of one topic, a load of requests, or the duration of all of them.
+    /// The load on one topic, a load of requests, or the overall duration of the load.
     Load,
-    /// What must hold. It has no effect on a trial.
+    /// A condition that must hold. It does not affect how a trial runs.
     Requirement,
 }
 
-/// One respect in which a demand can be stronger or weaker. Times are in milliseconds.
+/// A dimension in which a demand can be stronger or weaker. Times are in milliseconds.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Dimension {
@@ -83,8 +82,8 @@ pub enum Dimension {
 }
 
 impl Dimension {
-    /// Its name, whether it is a time, and whether more of it demands more.
-    fn row(self) -> (&'static str, bool, bool) {
+    /// The dimension's name, whether it is a time, and whether a larger value is more demanding.
+    fn properties(self) -> (&'static str, bool, bool) {
         match self {
             Dimension::Duration => ("duration", true, true),
             Dimension::Period => ("active period", true, true),
@@ -114,8 +113,9 @@ impl Dimension {
     }
 
     fn is_weaker(self, now: f64, before: f64) -> bool {
-        let (.., is_more_stronger) = self.row();
-        // Sums of rates differ in their last digits with the order of their terms, and so do numbers read from JSON.
+        let (.., is_more_stronger) = self.properties();
+        // Allow for rounding: sums of rates depend on the order of their terms, and numbers read from JSON can differ
+        // in the last digits.
         let margin = before.abs() * 1e-9;
         if is_more_stronger {
             now < before - margin
@@ -125,7 +125,7 @@ impl Dimension {
     }
 
     fn show(self, amount: f64) -> String {
-        match self.row() {
+        match self.properties() {
             (_, true, _) => time_in_largest_unit(amount),
             _ if self == Dimension::Records => rounded(amount),
             _ => decimal(amount),
@@ -134,7 +134,7 @@ impl Dimension {
 }
 
 impl Demand {
-    /// Says in which respect it asks for less than `earlier`, if it does.
+    /// Describes how this demand is weaker than `earlier`, or returns `None` if it is not.
     fn shortfall(&self, earlier: &Demand) -> Option<String> {
         // A measure without an end lasts for the whole trial.
         let open_end = |demand: &Demand| !demand.amounts.contains_key(&Dimension::Until);
@@ -142,7 +142,7 @@ impl Demand {
             return Some(format!("{} now ends early", self.name));
         }
         earlier.amounts.iter().find_map(|(dimension, before)| {
-            let ((what, ..), name) = (dimension.row(), &self.name);
+            let ((what, ..), name) = (dimension.properties(), &self.name);
             match self.amounts.get(dimension) {
                 None if *dimension == Dimension::Until => None,
                 None => Some(format!("{name} has lost its {what}")),
@@ -156,13 +156,13 @@ impl Demand {
 }
 
 impl Demands {
-    /// The same with new names for some topics and groups, each after its old name.
+    /// A copy with topics and groups renamed. `names` maps old names to new ones.
     pub fn renamed(&self, names: &BTreeMap<&str, &str>) -> Demands {
         let is_separator = |letter: char| !letter.is_alphanumeric() && !"._-".contains(letter);
         let rename = |text: &str| {
-            String::from_iter(text.split_inclusive(is_separator).flat_map(|piece| {
-                let word = piece.trim_end_matches(is_separator);
-                [names.get(word).copied().unwrap_or(word), &piece[word.len()..]]
+            String::from_iter(text.split_inclusive(is_separator).flat_map(|chunk| {
+                let word = chunk.trim_end_matches(is_separator);
+                [names.get(word).copied().unwrap_or(word), &chunk[word.len()..]]
             }))
         };
         let mut renamed = self.clone();
@@ -188,15 +188,16 @@ impl Demands {
         sentences
     }
 
-    /// Why `allow` accepts a doubt about the comparison, if it does. An entry that the baseline has too was written for
-    /// an earlier change, and must not hide a later weakening.
+    /// The reason with which `allow` accepts a doubt about the baseline comparison, if any. If the test is weaker, a
+    /// reason that the baseline also has does not count: it was written for an earlier change, and must not hide a new
+    /// weakening.
     pub fn acceptance(&self, baseline: &Demands, is_weaker: bool) -> Option<&String> {
         let reason = self.accepted.get(BASELINE);
         reason.filter(|_| !is_weaker || reason != baseline.accepted.get(BASELINE))
     }
 
-    /// Whether it has more faults than a baseline, or more load where that has some. A new topic is no harder test of
-    /// the others.
+    /// Whether this test has more faults than the baseline, or increases one of the baseline's loads. Load on a new
+    /// topic does not count, since it does not test the other topics harder.
     pub fn is_harder_than(&self, baseline: &Demands) -> bool {
         let mut added = baseline.shortfalls(self).into_iter();
         added.any(|(demand, more)| demand.kind == Kind::Fault || demand.kind == Kind::Load && more.is_some())
@@ -207,32 +208,38 @@ impl Demands {
         !baseline.design.is_empty() && baseline.design.is_subset(&self.design)
     }
 
-    /// The demands of `other` that none of these covers, each with what its namesake lacks. One covers at most one.
+    /// The demands of `other` that no demand of `self` covers, each with how the demand of the same name falls short,
+    /// if there is one. Each demand of `self` covers at most one of `other`.
     fn shortfalls<'a>(&self, other: &'a Demands) -> Vec<(&'a Demand, Option<String>)> {
         let mut spare = Vec::from_iter(&self.items);
         let mut open = Vec::from_iter(&other.items);
-        // Equal ones are paired first, so that a stronger one is left for a demand that needs it.
+        // Pair equal demands first, so that stronger ones remain for the demands that need them.
         for must_be_equal in [true, false] {
-            open.retain(|wanted| {
-                let covers = |own: &&Demand| {
-                    own.name == wanted.name
-                        && own.shortfall(wanted).is_none()
-                        && (!must_be_equal || wanted.shortfall(own).is_none())
+            open.retain(|required| {
+                let covers = |ours: &&Demand| {
+                    ours.name == required.name
+                        && ours.shortfall(required).is_none()
+                        && (!must_be_equal || required.shortfall(ours).is_none())
                 };
                 spare.iter().position(covers).map(|index| spare.remove(index)).is_none()
             });
         }
-        let lack = |wanted: &Demand| spare.iter().find(|own| own.name == wanted.name)?.shortfall(wanted);
-        Vec::from_iter(open.into_iter().map(|wanted| (wanted, lack(wanted))))
+        let lack = |required: &Demand| {
+            spare
+                .iter()
+                .find(|ours| ours.name == required.name)?
+                .shortfall(required)
+        };
+        Vec::from_iter(open.into_iter().map(|required| (required, lack(required))))
     }
 }
 
-/// The title of the comparison among the requirements.
+/// The title under which the baseline comparison is listed among the requirements.
 const BASELINE: &str = "baseline";
 
-/// What settles a weakening.
-pub const WAY_OUT: &str = "if that is intended, store the baseline again, or add `{ requirement = \"baseline\", \
+/// The hint that tells the user how to accept a weaker test.
+pub const WEAKENING_HINT: &str = "if that is intended, store the baseline again, or add `{ requirement = \"baseline\", \
                            reason = \"…\" }` to `allow`, with a reason of its own";
 
-/// Said of a baseline without demands.
+/// The message for a baseline that stores no demands.
 pub const TOO_OLD: &str = "the baseline is from an earlier release, which stored too little; store it again";

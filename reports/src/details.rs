@@ -1,4 +1,4 @@
-//! What explains a verdict: why requests failed, how records were compressed, and what a run did not test.
+//! The details behind a verdict: why requests failed, how records were compressed, and what a run did not test.
 //!
 //! Everything here can be merged across trials and shards, in any order.
 
@@ -7,25 +7,26 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::account::Account;
 use crate::checked::Checked;
 use crate::figures::SeedFigures;
 use crate::latency::{self, Latencies};
 use crate::numbers::{counted, decimal, short, size, thousands};
 use crate::permissions::Permissions;
+use crate::record_counts::RecordCounts;
 use crate::requirements::Requirements;
 
-/// Said of a trial in which no client could have been wronged.
+/// The message for a trial in which no guarantee to a client could have been violated.
 pub const NO_CONTRACT: &str = "no send was promised anything, and nobody got a record";
 
-/// Begins the note that repeats an entry of a scenario's `assumed`.
+/// The prefix of a note that repeats an entry of the scenario's `assumed`.
 pub const ASSUMED: &str = "assumed: ";
 
 /// Causes and figures that the table, the record and `--json` show beside the verdict.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Details {
-    /// How the scenario was read, where that may surprise: values drawn per seed, defaults that differ from Kafka's.
+    /// Potentially surprising facts about how the scenario was interpreted, such as values drawn per seed and defaults
+    /// that differ from Kafka's.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
     /// Sends that failed for certain.
@@ -40,56 +41,57 @@ pub struct Details {
     /// The longest controlled shutdown of a broker or a controller, if it was slow.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub slow_shutdown: Option<SlowShutdown>,
-    /// The batches of each topic that stored compressed ones.
+    /// Batch statistics for each topic that stored compressed batches.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub compression: BTreeMap<String, Batches>,
     /// The rules that reported the violations of each check, by the check's id.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub violated_rules: BTreeMap<String, BTreeSet<String>>,
-    /// The check whose finding failed the trial, in words. Of several trials', the first in alphabetical order.
+    /// A description of the check whose finding failed the trial. Merging trials keeps the alphabetically first.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_check: Option<String>,
     /// The known weaknesses of Kafka that explain findings, by name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub weaknesses: BTreeMap<String, WeaknessCount>,
-    /// What users asked an authorizer for.
+    /// The permissions that the authorizer checked for each user.
     #[serde(skip_serializing_if = "Permissions::is_empty")]
     pub permissions: Permissions,
-    /// Which outputs were compared. It is absent without real programs or pipelines, and in older files.
+    /// The outputs that were compared. Absent without real programs or pipelines, and in older files.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub checked: Option<Checked>,
-    /// What the scenario asks for, and how each ended. It is absent in files from before 0.11.0.
+    /// The scenario's requirements and their results. Absent in files from before 0.11.0.
     #[serde(skip_serializing_if = "Requirements::is_empty")]
     pub requirements: Requirements,
     /// What happened to the records of each topic and group.
-    #[serde(rename = "record_counts", skip_serializing_if = "Account::is_empty")]
-    pub account: Account,
+    #[serde(rename = "record_counts", skip_serializing_if = "RecordCounts::is_empty")]
+    pub account: RecordCounts,
     /// Throughput, peak lag and recovery times of each trial.
     #[serde(skip_serializing_if = "SeedFigures::is_empty")]
     pub figures: SeedFigures,
     /// The latencies that end in a consumer, without the records that were sent during start-up.
     #[serde(skip_serializing_if = "Latencies::is_empty")]
     pub steady_latencies: Latencies,
-    /// The brokers of each partition at the end, by topic. Only a trial whose timeline is wanted has them.
+    /// The brokers of each partition at the end of the trial, by topic. Filled only if the trial's timeline was
+    /// requested.
     #[serde(skip)]
     pub replicas: BTreeMap<String, Vec<Vec<u32>>>,
 }
 
-/// How often a known weakness of Kafka showed.
+/// How often a known weakness of Kafka occurred.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct WeaknessCount {
-    /// In how many trials.
+    /// The number of trials in which the weakness occurred.
     pub trials: u64,
-    /// The section of the manual that explains it.
+    /// The section of the manual that explains the weakness.
     pub link: String,
 }
 
-/// A controlled shutdown that took far longer than a handover of leadership needs. Longer ones sort last.
+/// A controlled shutdown that took far longer than a leadership handover needs. Ordered by duration.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub struct SlowShutdown {
     /// The time since the node was asked to stop, rounded.
     pub seconds: u64,
-    /// `broker 1`
+    /// The node's name, such as `broker 1`.
     pub node: String,
     /// False if the node was killed first, or the trial ended.
     #[serde(rename = "finished")]
@@ -106,15 +108,15 @@ impl SlowShutdown {
         })
     }
 
-    /// `the controlled shutdown of broker 1 took 300 s`
+    /// A sentence such as `the controlled shutdown of broker 1 took 300 s`.
     pub fn line(&self) -> String {
-        let verb = if self.is_finished {
+        let phrase = if self.is_finished {
             "took"
         } else {
             "was unfinished after"
         };
         format!(
-            "the controlled shutdown of {} {verb} {} s",
+            "the controlled shutdown of {} {phrase} {} s",
             self.node,
             thousands(self.seconds)
         )
@@ -127,9 +129,9 @@ pub type Errors = BTreeMap<String, ErrorCount>;
 /// How often requests ended with one error.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct ErrorCount {
-    /// Records for sends, requests for commits.
+    /// The number of failed records (for sends) or requests (for commits).
     pub count: u64,
-    /// What the error means.
+    /// An explanation of the error.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
 }
@@ -138,55 +140,54 @@ pub struct ErrorCount {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Batches {
-    /// The `compression.type` of each kind of batch among them.
+    /// The `compression.type` values that occur among the batches.
     pub codecs: BTreeSet<String>,
-    /// How many batches.
     pub batches: u64,
-    /// The records in them.
+    /// The total number of records in the batches.
     pub records: u64,
-    /// Their size as stored, with batch headers.
+    /// The total stored size, including batch headers.
     pub stored_bytes: u64,
-    /// The records that producers were given for this topic.
+    /// The number of records that producers were given to send to this topic.
     pub sent_records: u64,
-    /// The size of their keys and values.
+    /// The total size of the keys and values of `sent_records`.
     pub sent_bytes: u64,
 }
 
-/// What the trials of a scenario did not put to the test.
+/// Gaps in what the trials of a scenario tested.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Coverage {
-    /// Faults that were planned.
     pub faults_planned: u64,
     /// Faults that took effect.
     pub faults_fired: u64,
     /// The faults that took effect in no trial; `None` before the first trial.
     pub idle_faults: Option<BTreeSet<String>>,
-    /// The trials that had faults, none of which took effect.
+    /// The number of trials that had faults, none of which took effect.
     pub undisturbed: u64,
-    /// What the scenario forbids or bounds although nothing checks it, and in how many trials.
+    /// Limits that the scenario sets but nothing checks, each with its number of trials.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub unenforced: BTreeMap<String, u64>,
-    /// The trials in which no client was promised anything.
+    /// The number of trials in which no client was given any guarantee.
     pub without_contract: u64,
-    /// Sentences about consumers that received nothing, and of how many trials each is true.
+    /// Warnings about consumers that received nothing, each with its number of trials.
     pub not_consumed: BTreeMap<String, u64>,
-    /// What real clients asked for that the cluster does not have, and in how many trials.
+    /// Features that real clients requested but the cluster lacks, each with its number of trials.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub absent: BTreeMap<String, u64>,
-    /// Why `warm_start` stopped waiting for consumers, and in how many trials.
+    /// Reasons why `warm_start` stopped waiting for consumers, each with its number of trials.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub cold_starts: BTreeMap<String, u64>,
-    /// Why an operator's commands failed, and in how many trials.
+    /// Reasons why an operator's commands failed, each with its number of trials.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub failed_commands: BTreeMap<String, u64>,
-    /// The warnings that inputs left a pipeline's main path, or rows its sink, each with its number of trials.
+    /// Warnings that inputs left a pipeline's main path or that rows disappeared from its sink, each with its number of
+    /// trials.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub pipelines: BTreeMap<String, u64>,
 }
 
 impl Details {
-    /// Adds other trials of the same scenario.
+    /// Merges in the details of other trials of the same scenario.
     pub fn merge(&mut self, other: Details) {
         for note in other.notes {
             if !self.notes.contains(&note) {
@@ -217,7 +218,7 @@ impl Details {
         }
     }
 
-    /// Adds trials in which a weakness of Kafka showed.
+    /// Counts more trials in which a weakness of Kafka occurred.
     pub fn count_weakness(&mut self, name: &str, link: &str, trials: u64) {
         let count = self.weaknesses.entry(name.to_owned()).or_default();
         count.trials += trials;
@@ -229,7 +230,7 @@ impl Details {
         self.checked.as_ref().map(Checked::to_string)
     }
 
-    /// The notes that repeat the scenario's `assumed`, which belong beside any result.
+    /// The notes that repeat the scenario's `assumed`, which should be shown with every result.
     pub fn assumptions(&self) -> impl Iterator<Item = &String> {
         self.notes.iter().filter(|note| note.starts_with(ASSUMED))
     }
@@ -277,7 +278,7 @@ fn add_errors(errors: &mut Errors, other: Errors) {
     }
 }
 
-/// `12 failed (A, B)`, or nothing if `count` is zero.
+/// Formats a count with its error names, as in `12 failed (A, B)`. `None` if `count` is zero.
 pub(crate) fn with_errors(count: u64, how: &str, errors: &Errors) -> Option<String> {
     let names: Vec<&str> = errors.keys().map(String::as_str).collect();
     match (count, names.is_empty()) {
@@ -305,7 +306,7 @@ impl Batches {
         Some(stored / sent).filter(|ratio| ratio.is_finite())
     }
 
-    /// `gzip in logs: 1.2 records per batch, stored at 153 % of their size`
+    /// A line with the topic's codecs, records and bytes per batch, and compression ratio.
     pub(crate) fn line(&self, topic: &str) -> String {
         let codecs: Vec<&str> = self.codecs.iter().map(String::as_str).collect();
         let batches = self.batches.max(1);
@@ -328,7 +329,7 @@ impl Coverage {
         *self == Coverage::default()
     }
 
-    /// Adds other trials of the same scenario.
+    /// Merges in the coverage of other trials of the same scenario.
     pub fn merge(&mut self, other: Coverage) {
         self.faults_planned += other.faults_planned;
         self.faults_fired += other.faults_fired;
@@ -358,8 +359,8 @@ impl Coverage {
         }
     }
 
-    /// Why a good verdict of these `trials` says less than it seems to, a sentence each. Requirements that were not
-    /// checked are not among them.
+    /// Warnings, one sentence each, that a passing verdict over these `trials` proves less than it appears to.
+    /// Unchecked requirements are not included.
     pub fn warnings(&self, trials: u64) -> Vec<String> {
         let is_vacuous = trials > 0 && self.without_contract == trials;
         let contract = is_vacuous.then(|| format!("{NO_CONTRACT}: no check of what clients rely on could fail"));

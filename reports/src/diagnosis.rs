@@ -2,44 +2,43 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The name of the file.
 pub const FILE: &str = "diagnosis.json";
-/// The version of its format.
+/// The version of the file format.
 pub const FORMAT: u32 = 1;
-/// The folder, inside that of a trial, with the files of its shrunk trial.
+/// The subfolder of a trial's folder that holds the files of its shrunk trial.
 pub const SHRUNK_FOLDER: &str = "shrunk";
 
-/// The content of the file.
+/// The contents of `diagnosis.json`.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Diagnosis {
-    /// [`FORMAT`].
+    /// The format version, [`FORMAT`].
     pub format: u32,
     /// The signature of the failure.
     pub signature: String,
-    /// The result of shrinking. The original trial and the shrunk one both have it.
+    /// The result of shrinking. Present in the folders of both the original and the shrunk trial.
     pub shrunk: Option<Shrunk>,
     /// Whether this folder's trial is the shrunk one.
     pub is_shrunk: bool,
-    /// What this folder's trial needs in order to fail.
+    /// The result of `trial why` for this folder's trial.
     pub why: Option<Why>,
 }
 
 /// A smaller scenario that fails with the same signature.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Shrunk {
-    /// The text of its file.
+    /// The text of the shrunk scenario file.
     pub scenario: String,
-    /// The seed with which it fails.
+    /// The seed with which the shrunk scenario fails.
     pub seed: u64,
-    /// The original trial.
+    /// The size of the original trial.
     pub before: Size,
-    /// The shrunk one.
+    /// The size of the shrunk trial.
     pub after: Size,
-    /// The faults and settings of the original.
-    pub parts: Vec<Kept>,
+    /// The faults and settings of the original scenario, and whether each was kept.
+    pub parts: Vec<OriginalPart>,
     /// How many trials the search ran.
     pub trials: u64,
-    /// Whether the search ended before its budget did, so that no single fault can be removed.
+    /// Whether the search finished within its budget, in which case no single fault can be removed.
     pub is_minimal: bool,
 }
 
@@ -59,17 +58,14 @@ pub struct Size {
 /// A part of a scenario that can be left out.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Part {
-    /// What it is.
     pub kind: PartKind,
-    /// In words: `kill broker 2 at 5 s for 2 s`, `topics.orders: min.insync.replicas = 2`.
+    /// A description, such as `kill broker 2 at 5 s for 2 s` or `topics.orders: min.insync.replicas = 2`.
     pub text: String,
 }
 
-/// What a [`Part`] is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum PartKind {
-    /// A fault.
     Fault,
     /// A setting that differs from its default.
     Setting,
@@ -77,40 +73,37 @@ pub enum PartKind {
     Quirk,
 }
 
-/// A part of the original scenario.
+/// A part of the original scenario, and whether it survived shrinking.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub struct Kept {
-    /// The part.
+pub struct OriginalPart {
     #[serde(flatten)]
     pub part: Part,
-    /// Whether the shrunk scenario still has it, perhaps with other times or values.
+    /// Whether the shrunk scenario still has the part, perhaps with other times or values.
     pub is_kept: bool,
 }
 
-/// What a failure needs, and when it became likely.
+/// Which parts of the scenario a failure needs, and when in the trial it became likely.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Why {
     /// How often the whole scenario fails with fresh randomness.
-    pub baseline: Chance,
-    /// Each part, and what happens without it.
-    pub parts: Vec<Need>,
-    /// The chance of the failure in reruns that depart from the trial at each of these moments, in order.
+    pub baseline: FailureRate,
+    /// The result of leaving out each part in turn.
+    pub parts: Vec<PartRemoval>,
+    /// The failure probability of reruns that diverge from the trial at each of these moments, in time order.
     pub timeline: Vec<Moment>,
-    /// Where that chance rises most, in order.
+    /// The intervals in which the failure probability rises most, in time order.
     pub jumps: Vec<Jump>,
 }
 
-/// How many of some trials failed with the signature.
+/// A failure probability, estimated by counting the trials that failed with the same signature.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct Chance {
-    /// Those that did.
+pub struct FailureRate {
     pub failed: u32,
-    /// All of them.
     pub trials: u32,
 }
 
-impl Chance {
-    /// From 0 to 1.
+impl FailureRate {
+    /// The fraction of trials that failed, from 0 to 1.
     pub fn share(self) -> f64 {
         f64::from(self.failed) / f64::from(self.trials.max(1))
     }
@@ -118,13 +111,12 @@ impl Chance {
 
 /// The result of leaving one part out.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub struct Need {
-    /// The part.
+pub struct PartRemoval {
     #[serde(flatten)]
     pub part: Part,
-    /// How often the scenario fails without it.
-    pub without: Chance,
-    /// Whether it never did.
+    /// How often the scenario fails without the part.
+    pub without: FailureRate,
+    /// Whether the scenario never failed without the part.
     pub is_needed: bool,
 }
 
@@ -133,16 +125,14 @@ pub struct Need {
 pub struct Moment {
     /// Simulated seconds.
     pub seconds: f64,
-    /// The chance of the failure from there.
-    pub chance: Chance,
+    /// The failure probability of reruns that diverge at this moment.
+    pub chance: FailureRate,
 }
 
-/// A rise of the chance between two moments.
+/// A rise in the failure probability between two moments.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Jump {
-    /// The moment before it.
     pub from: Moment,
-    /// The moment after it.
     pub to: Moment,
     /// The most significant events in between, as sentences with their times.
     pub events: Vec<String>,

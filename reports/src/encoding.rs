@@ -7,16 +7,16 @@ use std::path::Path;
 /// Why the bytes of a file are not text.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum NotText {
-    /// Binary files have zero bytes, and so has UTF-16 without its mark.
+    /// The file contains zero bytes, so it is binary, or UTF-16 without a byte order mark.
     #[error("it is not a text file")]
     Binary,
-    /// The line counts from 1.
+    /// Invalid UTF-8 on the given line, counted from 1.
     #[error("line {0} is not valid UTF-8")]
     Malformed(usize),
 }
 
 impl NotText {
-    /// The way out.
+    /// The hint that tells the user how to fix the file.
     pub const HINT: &str = "save the file as UTF-8";
 }
 
@@ -29,7 +29,7 @@ pub fn decode(bytes: &[u8]) -> Result<String, NotText> {
     }
 }
 
-/// Like [`decode`], but replaces malformed bytes with U+FFFD. They do no harm in a title or a comment.
+/// Like [`decode`], but replaces malformed bytes with U+FFFD, which is harmless in a title or a comment.
 pub fn decode_lossy(bytes: &[u8]) -> Result<String, NotText> {
     Ok(decode_with_replacement(bytes)?.0)
 }

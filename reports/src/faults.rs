@@ -7,52 +7,49 @@ use serde::{Deserialize, Serialize};
 use crate::escape::{markdown, terminal};
 use crate::numbers::counted;
 
-/// The derived faults of one scenario. The counts include those of the hunts that this one continues.
+/// The derived faults of one scenario. The counts include the earlier hunts that this hunt continues.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct FaultTable {
     /// The actions, in the order in which they are shown.
     pub columns: Vec<String>,
-    /// Each fault by its name.
+    /// Keyed by fault name.
     pub faults: BTreeMap<String, DerivedFault>,
-    /// The groups of faults that overlapped.
+    /// The number of combinations of overlapping faults that were tried.
     pub combinations: Count,
-    /// The trials whose faults the nemesis drew.
+    /// The number of trials whose faults were drawn by the nemesis.
     pub nemesis: Count,
-    /// What has no faults in the table, and why.
+    /// Notes on what the table has no faults for, and why.
     pub left_out: BTreeSet<String>,
-    /// The losses and repeats that the settings allow, with the number of this hunt's trials that had each.
+    /// The losses and duplicates that the settings allow, each with the number of this hunt's trials in which it
+    /// occurred.
     pub allowed: BTreeMap<String, u64>,
 }
 
-/// One derived fault. Its counts are of the trials in which no other fault overlapped it.
+/// One derived fault. Its counts cover only the trials in which no other fault overlapped it.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct DerivedFault {
-    /// Its kind, such as `reply-lost`.
+    /// The kind of fault, such as `reply-lost`.
     pub kind: String,
-    /// What it is aimed at, which is its row.
+    /// The step that the fault targets. Selects the table row.
     pub step: String,
-    /// What it does, which is its column.
+    /// The action that the fault performs. Selects the table column.
     pub action: String,
-    /// How often it was tried.
     pub tried: Count,
-    /// How often it took effect.
     pub took_effect: Count,
 }
 
-/// A count in two parts, so that merging the shards of one corpus does not multiply what they have inherited.
+/// A count split into earlier hunts and this hunt, so that merging the shards of one corpus counts their inherited part
+/// only once.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Count {
-    /// In earlier hunts.
     pub earlier: u64,
-    /// In this hunt.
     pub now: u64,
 }
 
 impl Count {
-    /// Both parts together.
     pub fn total(self) -> u64 {
         self.earlier.saturating_add(self.now)
     }
@@ -64,7 +61,7 @@ impl Count {
 }
 
 impl FaultTable {
-    /// Counts everything so far as the work of earlier hunts.
+    /// Moves all counts so far into `earlier`.
     pub fn begin_next_hunt(&mut self) {
         let of_faults = self
             .faults
@@ -104,7 +101,7 @@ impl FaultTable {
         self.faults.values().filter(|fault| fault.tried.total() > 0)
     }
 
-    /// How much was tried, in one line.
+    /// A one-line summary of how much was tried.
     pub fn headline(&self) -> String {
         let tried = self.tried().count();
         let now = self.tried().filter(|fault| fault.tried.now > 0).count();
@@ -121,7 +118,7 @@ impl FaultTable {
         )
     }
 
-    /// The cells of the heading, and then those of each step.
+    /// The header row, followed by a row for each step.
     pub fn rows(&self) -> Vec<Vec<String>> {
         let mut steps: BTreeMap<&str, BTreeMap<&str, (u64, u64)>> = BTreeMap::new();
         for fault in self.faults.values() {
@@ -141,7 +138,7 @@ impl FaultTable {
         rows
     }
 
-    /// What is left to try, what was left out, and what the settings allowed, a line each.
+    /// One line each for the faults still to try, what was left out, and what the settings allowed.
     pub fn notes(&self) -> Vec<String> {
         let mut lines = Vec::new();
         let left = self.faults.len() - self.tried().count();
@@ -193,7 +190,7 @@ impl FaultTable {
         lines.join("\n")
     }
 
-    /// The headline, with the rest folded away below it.
+    /// The headline, followed by the table and notes in a collapsed `<details>` block.
     pub(crate) fn markdown(&self) -> String {
         let line = |row: &Vec<String>| {
             format!(
@@ -225,21 +222,21 @@ mod tests {
 
     #[test]
     fn what_shards_have_inherited_counts_once() {
-        let [mut whole, other] = ["b", "c"].map(|name| {
+        let [mut merged, other] = ["b", "c"].map(|name| {
             let mut shard: FaultTable = serde_json::from_str(STORED).unwrap();
             shard.begin_next_hunt();
             shard.faults.get_mut(name).unwrap().tried.now += 1;
             shard.combinations.now += 1;
             shard
         });
-        assert_eq!(whole.notes()[1], "kinds that the budget did not reach: z");
-        whole.merge(other);
+        assert_eq!(merged.notes()[1], "kinds that the budget did not reach: z");
+        merged.merge(other);
         assert!(
-            whole
+            merged
                 .headline()
                 .starts_with("tried 3 of 3 faults (2 in this hunt), 5 combinations")
         );
-        assert_eq!([&whole.rows()[1][1], &whole.rows()[2][1]], ["0/2", "1/1"]);
+        assert_eq!([&merged.rows()[1][1], &merged.rows()[2][1]], ["0/2", "1/1"]);
     }
 
     #[test]

@@ -1,54 +1,54 @@
-//! What an operator asks of every trial: throughput, peak lag, and the time from each fault to recovery.
+//! The key figures of a trial: throughput, peak lag, and the time from each fault to recovery.
 //!
-//! [`Figures`] are those of one trial. [`SeedFigures`] keeps them by seed in [`Details`](crate::details::Details), and
-//! so in outcomes, records and summaries.
+//! [`Figures`] holds the figures of one trial. [`SeedFigures`] collects them by seed in
+//! [`Details`](crate::details::Details), which is part of outcomes, records and summaries.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::account::Anomalies;
 use crate::latency::{Distribution, Span};
 use crate::numbers::{counted, is_zero, rounded, wait};
+use crate::record_counts::Anomalies;
 
 /// The figures of one trial. Times are simulated seconds.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Figures {
-    /// The trial's seed.
     pub seed: u64,
     /// The version of the definitions by which the figures were computed: [`Figures::DEFINITIONS`], or 0 before 0.12.0.
     pub definitions: u32,
-    /// When the last group had started up. Peak lag leaves out the start-up of each.
+    /// The time at which the last group finished starting up. Peak lag excludes each group's start-up.
     pub from: f64,
     /// Records that became committed per second, until the load ended; absent if the trial committed none.
     pub throughput: Option<f64>,
-    /// Records that were processed per second in the same period, without repeats, retries, dead letters, aborted
-    /// records and the later stages of a pipeline. In a topic
-    /// that nobody reads, committed records count. Absent in older files.
+    /// Records processed per second over the same period as `throughput`, excluding repeats, retries, dead letters,
+    /// aborted records and the later stages of a pipeline. For a topic that nobody reads, committed records count
+    /// instead. Absent in older files.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub useful_throughput: Option<f64>,
     /// The highest lag of any group, summed over its partitions; absent if nobody consumed.
     pub peak_lag: Option<u64>,
-    /// The group, or the plain consumers, that had this lag.
+    /// The group, or the standalone consumers, that had the peak lag.
     pub peak_lag_group: Option<String>,
-    /// When they had it.
+    /// The time of the peak lag.
     pub peak_lag_at: Option<f64>,
-    /// The lag with which each group, or plain consumers, began whose `start` is late. Peak lag leaves it out.
+    /// The initial lag of each group (or standalone consumers) that has a late `start`. Peak lag excludes this backlog.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub starting_lags: BTreeMap<String, u64>,
-    /// The topics that each simulated group reads, by which a baseline tells a renamed group from another one.
+    /// The topics that each simulated group reads. A baseline comparison uses them to recognise a renamed group.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub inputs: BTreeMap<String, BTreeSet<String>>,
-    /// One for each fault, in the order in which they began.
+    /// The recovery from each fault, ordered by the fault's start.
     pub recoveries: Vec<Recovery>,
     /// The records that were lost, duplicated and so on.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub anomalies: Anomalies,
-    /// The records that were dead-lettered, aborted or remaining, in the same form. Absent before 0.11.0.
+    /// The records that were dead-lettered, aborted or left remaining. Absent before 0.11.0.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub other_counts: Anomalies,
-    /// Whether a call of a service could take effect although it failed. Before 0.12.0, `repeated` left those out.
+    /// Whether a failed service call could still take effect. Files from before 0.12.0 exclude such calls from
+    /// `repeated`.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub has_ambiguous_calls: bool,
     /// Whether a producer or a worker has an `abort_rate`.
@@ -59,13 +59,13 @@ pub struct Figures {
     pub longest_outage: Option<f64>,
     /// How often groups rebalanced after they had formed.
     pub rebalances: u64,
-    /// The 99th percentile of each latency. Those that end in a consumer leave out start-up.
+    /// The 99th percentile of each latency. Latencies that end at a consumer exclude start-up.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub p99_ms: BTreeMap<Span, f64>,
     /// The measures that have a value, by their names in the summary.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub measures: BTreeMap<String, MeasureValue>,
-    /// The figures of each group by its id, and of plain consumers by their name. Absent before 0.11.0.
+    /// The figures of each group, keyed by group id, and of standalone consumers, keyed by name. Absent before 0.11.0.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub groups: BTreeMap<String, GroupFigures>,
     /// The figures of each topic that records were sent to. Absent before 0.11.0.
@@ -76,33 +76,32 @@ pub struct Figures {
     pub producers: BTreeMap<String, Percentiles>,
 }
 
-/// The figures of one group, or of plain consumers.
+/// The figures of one group, or of standalone consumers.
 #[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct GroupFigures {
-    /// The distinct records that it processed per second, in the period of the trial's throughput.
+    /// Distinct records processed per second, over the same period as the trial's throughput.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub throughput: Option<f64>,
     /// The highest lag after start-up; absent if the group never had a partition.
     pub peak_lag: Option<u64>,
-    /// The longest recovery of its records, of the sends to its topics and of the groups that feed it, in seconds; absent without faults.
+    /// The longest recovery in seconds, across the group's records, the sends to its topics, and the upstream groups
+    /// that feed it. Absent without faults.
     pub recovery: Option<f64>,
     /// If false, `recovery` is a lower bound.
     pub is_recovered: bool,
-    /// Whether it cannot keep up with the load even while no fault holds.
+    /// Whether the group cannot keep up with the load even while no fault is active.
     pub is_overloaded: bool,
-    /// From when its records were due until it had processed them, or polled them if that is all that is known.
+    /// The time from when a record was due until the group processed it, or polled it if processing times are unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub delay: Option<Percentiles>,
 }
 
-/// A time in milliseconds, over the whole trial. A fault can hide a change from the 99th percentile, but not from the
-/// median.
+/// The median and p99 of a duration over the whole trial, in milliseconds. A fault can mask a change in the p99, but
+/// not in the median.
 #[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct Percentiles {
-    /// The median.
     pub p50_ms: f64,
-    /// The 99th percentile.
     pub p99_ms: f64,
 }
 
@@ -119,25 +118,25 @@ impl From<&Distribution> for Percentiles {
 #[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct TopicFigures {
-    /// The longest time, in seconds, for which sends waited or failed while one of its partitions took no write.
-    /// Absent in a trial that is judged from the wire, which does not show waiting sends.
+    /// The longest time, in seconds, for which sends waited or failed while one of the topic's partitions accepted no
+    /// writes. Absent if the trial is judged from wire traffic, which does not show waiting sends.
     pub longest_outage: Option<f64>,
-    /// From a send until its acknowledgement.
+    /// The latency from a send to its acknowledgement.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub publish: Option<Percentiles>,
 }
 
-/// A measure in one trial, for the comparison with a baseline.
+/// The value of a measure in one trial, stored for baseline comparisons.
 #[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct MeasureValue {
     /// In the measure's unit.
     pub value: f64,
-    /// Whether a higher value is the better one; absent if neither is.
+    /// Whether higher values are better. Absent if neither direction is better.
     pub is_higher_better: Option<bool>,
-    /// Whether it measures a lag, in records or in time.
+    /// Whether the measure is a lag, in records or in time.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub is_lag: bool,
-    /// The [`Figures::definitions`] with which its meaning last changed.
+    /// The [`Figures::definitions`] version in which the measure's meaning last changed.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub definition: u32,
 }
@@ -145,11 +144,11 @@ pub struct MeasureValue {
 /// How long clients took to recover from a fault.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct Recovery {
-    /// What it was: `kill broker 2`.
+    /// A description of the fault, such as `kill broker 2`.
     pub fault: String,
-    /// When it began.
+    /// The time at which the fault began.
     pub at: f64,
-    /// From then until records were on time again; 0 if none was late.
+    /// The time from the fault's start until records were on time again. 0 if no record was late.
     pub seconds: f64,
     /// If false, the load or the trial ended first, and `seconds` is a lower bound.
     #[serde(rename = "recovered")]
@@ -157,15 +156,15 @@ pub struct Recovery {
     /// Why `seconds` is only a lower bound; absent in older files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unfinished: Option<Unfinished>,
-    /// Its entry of `[[faults]]`, by a name that is the same in every seed: `kill leader of orders/0`.
+    /// The fault's `[[faults]]` entry, under a name that is the same for every seed, such as `kill leader of orders/0`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub entry: Option<String>,
-    /// If there are several groups, the seconds of each that had late records.
+    /// The recovery time in seconds of each group that had late records. Filled only if there are several groups.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub groups: BTreeMap<String, f64>,
 }
 
-/// Why a recovery was not seen to its end under load.
+/// Why a trial could not measure a complete recovery under load.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Unfinished {
@@ -191,7 +190,7 @@ pub enum Unfinished {
     LateAfterwards,
 }
 
-/// One of the headline figures.
+/// A headline figure.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Figure {
     /// [`Figures::useful_throughput`], or [`Figures::throughput`] in older files.
@@ -207,27 +206,24 @@ pub enum Figure {
 #[serde(transparent)]
 pub struct SeedFigures(Vec<Figures>);
 
-// Neither a trial nor JSON yields NaN.
+// `Eq` holds because neither a trial nor JSON can produce NaN.
 impl Eq for SeedFigures {}
 
-/// A figure over the seeds that have it.
+/// The median and range of a figure across the seeds that have it.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct Spread {
-    /// The median.
     pub median: f64,
-    /// The smallest value.
     pub min: f64,
-    /// The largest value.
     pub max: f64,
     /// The lowest seed with the worst value.
     pub worst_seed: u64,
 }
 
 impl Figure {
-    /// All of them, in the order in which they are shown.
+    /// All figures, in display order.
     pub const ALL: [Figure; 3] = [Figure::Throughput, Figure::PeakLag, Figure::Recovery];
 
-    /// Its name in tables.
+    /// The figure's name in tables.
     pub fn name(self) -> &'static str {
         match self {
             Figure::Throughput => "throughput",
@@ -236,7 +232,6 @@ impl Figure {
         }
     }
 
-    /// Its unit.
     pub fn unit(self) -> &'static str {
         match self {
             Figure::Throughput => "records/s",
@@ -245,7 +240,6 @@ impl Figure {
         }
     }
 
-    /// Whether a higher value is the better one.
     pub fn is_higher_better(self) -> bool {
         self == Figure::Throughput
     }
@@ -262,7 +256,8 @@ impl Figure {
 }
 
 impl Figures {
-    /// Rises whenever the same trial may give another figure, so that a baseline's values are not compared with it.
+    /// The version of the figures' definitions. Increment it whenever the same trial could yield a different figure, so
+    /// that values from an older baseline are not compared with new ones.
     pub const DEFINITIONS: u32 = 2;
 
     /// The value of a figure, if the trial has it.
@@ -281,7 +276,6 @@ impl Figures {
 }
 
 impl Recovery {
-    /// The recovery from `fault`, which began at `at`.
     pub fn new(fault: &str, at: f64, seconds: f64, is_recovered: bool) -> Recovery {
         Recovery {
             fault: fault.to_owned(),
@@ -354,7 +348,6 @@ impl SeedFigures {
         self.0.is_empty()
     }
 
-    /// The figures of each trial.
     pub fn trials(&self) -> &[Figures] {
         &self.0
     }
@@ -400,7 +393,7 @@ impl SeedFigures {
         })
     }
 
-    /// `throughput 29.8/s · peak lag 247 · recovery 13.5 s`
+    /// A one-line summary, such as `throughput 29.8/s · peak lag 247 · recovery 13.5 s`.
     pub fn headline(&self) -> Option<String> {
         let part = |figure: Figure| Some(format!("{} {}", figure.name(), self.text(figure)?));
         let mut parts: Vec<String> = Figure::ALL.into_iter().filter_map(part).collect();
@@ -421,8 +414,8 @@ impl SeedFigures {
         unfinished.max_by(|a, b| a.seconds.total_cmp(&b.seconds))?.advice()
     }
 
-    /// A line for each fault of the trial with the longest recovery, unless the headline says it all, and one with
-    /// advice if a recovery is unfinished.
+    /// A line for each fault of the trial with the longest recovery, if it had several faults, and a line of advice if
+    /// any recovery is unfinished.
     pub fn recovery_lines(&self) -> Vec<String> {
         let mut lines = self.fault_lines();
         if let Some(advice) = self.recovery_advice() {
@@ -451,7 +444,7 @@ impl SeedFigures {
         lines.chain(more).collect()
     }
 
-    /// Adds other trials of the same scenario.
+    /// Merges in the figures of other trials of the same scenario.
     pub fn merge(&mut self, other: SeedFigures) {
         for trial in other.0 {
             if let Err(index) = self.0.binary_search_by_key(&trial.seed, |known| known.seed) {

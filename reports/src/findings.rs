@@ -7,22 +7,23 @@ use serde::{Deserialize, Serialize};
 
 use crate::table::{Cell, Table};
 
-/// What an engineer would fix. It has no seed, time, offset or instance. Projects commit it, so its words are stable.
+/// Identifies a finding by what an engineer would have to fix, so it has no seed, time, offset or instance. Projects
+/// commit identities to their repositories, so the wording must stay stable.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
 pub struct Identity {
     /// The name of the check, or else the verdict: `missed` or `inconclusive`.
     pub check: String,
-    /// `orders -> invoices`
+    /// The affected pipeline, such as `orders -> invoices`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pipeline: Option<String>,
     /// The name of a `[[programs]]` entry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub program: Option<String>,
-    /// What went wrong first: `INSERT to postgres failed`.
+    /// The first step that went wrong, such as `INSERT to postgres failed`.
     pub step: String,
 }
 
-/// What a finding costs, the gravest first.
+/// The kind of harm that a finding does, most severe first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Harm {
@@ -34,46 +35,44 @@ pub enum Harm {
     Wrong,
     /// Work stopped.
     Stall,
-    /// A table of processed ids or the like is wrong.
+    /// Bookkeeping data, such as a table of processed ids, is wrong.
     Bookkeeping,
-    /// A client broke a rule, which need not have cost anything.
+    /// A client broke a protocol rule, possibly without harm.
     Protocol,
     /// A bound was missed, or there is no verdict.
     #[default]
     Other,
 }
 
-/// A finding as a trial's line of `--json` has it.
+/// A finding as it appears in a trial's line of `--json` output.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct Identified {
-    /// A hash of the identity, which is also in the name of its file.
+pub struct IdentifiedFinding {
+    /// A hash of the identity. Also part of the name of the finding's file.
     pub id: String,
-    /// What it is.
     #[serde(flatten)]
     pub identity: Identity,
-    /// Check and shape. It is empty for a known finding that was not seen.
+    /// The failure signature: the check and the category of the violation. Empty for a known finding that was not seen.
     pub signature: String,
-    /// What it costs.
     pub harm: Harm,
-    /// The kind of the fault that was nearest to the failed step, if any came before it.
+    /// The kind of the fault that most closely preceded the failed step, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fault: Option<String>,
-    /// The known bug of a client library that it matches.
+    /// The known client library bug that the finding matches.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub library_bug: Option<String>,
-    /// The reason for which the project has accepted it.
+    /// The reason for which the project has accepted the finding, if it has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub known: Option<String>,
-    /// The wider step by which earlier releases identified it.
+    /// The less specific step by which earlier releases identified the finding.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub former_step: Option<String>,
-    /// Whether only an entry with that step accepts it.
+    /// Whether the finding is accepted only by an entry with `former_step`.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub is_known_by_former_step: bool,
 }
 
-impl Identified {
-    /// Its identity with the former step.
+impl IdentifiedFinding {
+    /// The identity that earlier releases gave the finding, if it differed.
     pub fn former(&self) -> Option<Identity> {
         Some(Identity {
             step: self.former_step.clone()?,
@@ -81,43 +80,43 @@ impl Identified {
         })
     }
 
-    /// Whether its identity, or the former one, reads as `title`.
+    /// Whether the current or the former identity is displayed as `title`.
     pub fn has_title(&self, title: &str) -> bool {
         self.identity.to_string() == title || self.former().is_some_and(|former| former.to_string() == title)
     }
 
-    /// Looks it up among the findings that a project has accepted, each with the reason.
+    /// Sets `known` from the project's accepted findings, which map identities to reasons.
     pub fn look_up(&mut self, accepted: &BTreeMap<Identity, String>) {
-        let own = accepted.get(&self.identity);
+        let exact = accepted.get(&self.identity);
         let wider = self.former().and_then(|former| accepted.get(&former));
-        self.is_known_by_former_step = own.is_none() && wider.is_some();
-        self.known = own.or(wider).cloned();
+        self.is_known_by_former_step = exact.is_none() && wider.is_some();
+        self.known = exact.or(wider).cloned();
     }
 }
 
-/// A finding in all trials of a scenario.
+/// A finding, aggregated over all trials of a scenario.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct FindingRow {
-    /// With the most common kind of fault that has led to it.
+    /// The finding, with the most common kind of fault that has led to it.
     #[serde(flatten)]
-    pub finding: Identified,
-    /// Whether it fails the hunt.
+    pub finding: IdentifiedFinding,
+    /// Decides whether the finding fails the hunt.
     pub status: Status,
-    /// How many trials had it.
+    /// The number of trials that had the finding.
     pub trials: u64,
-    /// The rank of its kind of fault: 0 for none, and higher for those that production meets less often.
+    /// The rank of the finding's fault kind: 0 for no fault, and higher for faults that are rarer in production.
     pub rarity: u32,
 }
 
-/// How a finding compares with those that the project has accepted.
+/// Whether a finding is among those that the project has accepted, and whether it occurred.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Status {
-    /// It is not among them.
+    /// Not accepted.
     New,
-    /// It is, and a trial had it.
+    /// Accepted, and seen in a trial.
     Known,
-    /// It is, and no trial had it.
+    /// Accepted, but not seen in any trial.
     #[default]
     NotSeen,
 }
@@ -127,12 +126,12 @@ pub enum Status {
 pub struct Ranking(Vec<FindingRow>);
 
 impl FindingRow {
-    /// Adds it to the rows of other trials, which stay ranked.
+    /// Merges this row into `rows`, keeping them ranked.
     pub fn add_to(self, rows: &mut Vec<FindingRow>) {
         FindingRow::add_all([self], rows);
     }
 
-    /// The same for many rows, which are sorted only once.
+    /// Like `add_to` for many rows, but sorts only once.
     pub fn add_all(added: impl IntoIterator<Item = FindingRow>, rows: &mut Vec<FindingRow>) {
         rows.extend(added);
         rows.sort_by(|one, other| (&one.finding.identity, one.rank()).cmp(&(&other.finding.identity, other.rank())));
@@ -159,24 +158,24 @@ impl FindingRow {
 }
 
 impl Ranking {
-    /// A finding that several scenarios have counts once.
+    /// Ranks the rows. A finding that occurs in several scenarios is listed once.
     pub fn of<'a>(rows: impl IntoIterator<Item = &'a FindingRow>) -> Ranking {
         let mut ranked = Vec::new();
         FindingRow::add_all(rows.into_iter().cloned(), &mut ranked);
         Ranking(ranked)
     }
 
-    /// The first is the one to look at first.
+    /// The rows, most important first.
     pub fn rows(&self) -> &[FindingRow] {
         &self.0
     }
 
-    /// The rank of the finding whose identity reads as `title`.
+    /// The rank of the finding whose identity is displayed as `title`.
     pub fn position(&self, title: &str) -> Option<usize> {
         self.0.iter().position(|row| row.finding.identity.to_string() == title)
     }
 
-    /// `1 new, 2 known, 1 not seen`
+    /// A summary such as `1 new, 2 known, 1 not seen`.
     pub fn headline(&self) -> String {
         let count = |status| format!("{} {status}", self.0.iter().filter(|row| row.status == status).count());
         [Status::New, Status::Known, Status::NotSeen].map(count).join(", ")
@@ -190,7 +189,7 @@ impl Ranking {
         let mut table = Table::new(head, head.len() - 1);
         let optional = |text: Option<&str>| Cell::new(text.unwrap_or("-"));
         for row in &self.0 {
-            let Identified {
+            let IdentifiedFinding {
                 id,
                 identity,
                 harm,
@@ -213,7 +212,7 @@ impl Ranking {
         table
     }
 
-    /// The bugs of libraries and the reasons for accepting findings, a line each.
+    /// One line for each matching library bug and each reason for accepting findings.
     pub fn notes(&self) -> Vec<String> {
         let mut ids: BTreeMap<String, Vec<&str>> = BTreeMap::new();
         for FindingRow { finding, .. } in &self.0 {
@@ -245,7 +244,7 @@ impl Harm {
     }
 }
 
-/// `missing-output: orders -> invoices: billing: crash`
+/// Formats as `missing-output: orders -> invoices: billing: crash`.
 impl fmt::Display for Identity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.check)?;
@@ -283,9 +282,9 @@ mod tests {
             ("usual", Status::New, Harm::Lost, 2),
         ]
         .map(|(step, status, harm, rarity)| {
-            let mut finding = Identified {
+            let mut finding = IdentifiedFinding {
                 harm,
-                ..Identified::default()
+                ..IdentifiedFinding::default()
             };
             step.clone_into(&mut finding.identity.step);
             FindingRow {

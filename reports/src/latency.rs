@@ -1,4 +1,4 @@
-//! How long records take: distributions that can be added up, over programs, topics and trials.
+//! Latency distributions that can be merged across programs, topics and trials.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,19 +6,21 @@ use std::fmt;
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// From where to where a record is timed. Unless stated, it begins when its program hands it to the producer.
+/// The start and end point of a latency. Unless stated otherwise, it starts when the program hands the record to the
+/// producer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Span {
-    /// To the acknowledgement.
+    /// Until the record is acknowledged.
     Publish,
-    /// To the poll that returns it.
+    /// Until a poll returns the record.
     EndToEnd,
-    /// To the end of its processing.
+    /// Until the record has been processed.
     Processed,
-    /// From its Produce request to the acknowledgement, where the wire does not show when it was handed over.
+    /// From the Produce request to the acknowledgement. Used when only wire traffic is visible, which does not show the
+    /// `send` call.
     RequestToAck,
-    /// From its Produce request to the fetch that returns it, in the same case.
+    /// From the Produce request to the fetch that returns the record. Used when only wire traffic is visible.
     RequestToFetch,
 }
 
@@ -26,7 +28,7 @@ impl Span {
     /// Every span that begins with the call of `send`, the shortest first.
     pub const ALL: [Span; 3] = [Span::Publish, Span::EndToEnd, Span::Processed];
 
-    /// What people call the latency.
+    /// The latency's display name.
     pub const fn name(self) -> &'static str {
         match self {
             Span::Publish => "publish",
@@ -38,30 +40,31 @@ impl Span {
     }
 }
 
-/// The distribution of each latency that there is.
+/// The distribution of each measured latency.
 pub type Latencies = BTreeMap<Span, Distribution>;
 
-/// Adds the latencies of others.
+/// Merges `others` into `latencies`.
 pub fn add(latencies: &mut Latencies, others: &Latencies) {
     for (span, other) in others {
         latencies.entry(*span).or_default().add(other);
     }
 }
 
-/// `publish: p50 2.1 ms · p95 8.5 ms · p99 14 ms · p99.9 80 ms · max 1.2 s`
+/// Formats a latency as `publish: p50 2.1 ms · p95 8.5 ms · p99 14 ms · p99.9 80 ms · max 1.2 s`.
 pub fn line(span: Span, latency: &Distribution) -> String {
     format!("{}: {}", span.name(), latency.percentiles())
 }
 
-/// A line for each latency. Those in `steady`, which leave out start-up, replace those of the whole trial.
-pub fn lines<'a>(whole: &'a Latencies, steady: &'a Latencies) -> impl Iterator<Item = String> + 'a {
-    whole.iter().map(|(span, latency)| match steady.get(span) {
+/// A line for each latency. Prefers the distribution in `steady`, which excludes start-up, to that of the whole trial.
+pub fn lines<'a>(overall: &'a Latencies, steady: &'a Latencies) -> impl Iterator<Item = String> + 'a {
+    overall.iter().map(|(span, latency)| match steady.get(span) {
         Some(steady) if steady.count() < latency.count() => format!("{} (after start-up)", line(*span, steady)),
         _ => line(*span, latency),
     })
 }
 
-/// How many records took how long: microseconds, rounded up by less than 1 %. As JSON a list of pairs, time and count.
+/// A histogram of record latencies in microseconds, rounded up by less than 1 %. Serialized as a list of (time, count)
+/// pairs.
 #[derive(Clone)]
 pub struct Distribution(Histogram<u64>);
 
@@ -72,13 +75,13 @@ impl Default for Distribution {
 }
 
 impl Distribution {
-    /// A record took so many nanoseconds.
+    /// Adds one record's latency.
     #[inline]
     pub fn record(&mut self, nanos: u64) {
         self.0 += nanos.div_ceil(1_000);
     }
 
-    /// Adds `count` records that each took this long.
+    /// Adds `count` records with the same latency.
     pub fn record_many(&mut self, nanos: u64, count: u64) {
         self.0
             .record_n(nanos.div_ceil(1_000), count)
@@ -90,25 +93,24 @@ impl Distribution {
         self.0 += &other.0;
     }
 
-    /// Removes some of its records.
+    /// Removes the records of `part`.
     ///
     /// # Panics
-    /// If `part` has a record that it does not have.
+    /// If `part` contains a record that `self` does not.
     pub fn subtract(&mut self, part: &Distribution) {
         self.0 -= &part.0;
     }
 
-    /// How many records it has.
+    /// The number of records.
     pub fn count(&self) -> u64 {
         self.0.len()
     }
 
-    /// The milliseconds in which this share of the records was done; 0 without any.
+    /// The latency in milliseconds at quantile `share` (0 to 1). 0 if there are no records.
     pub fn quantile(&self, share: f64) -> f64 {
         self.0.value_at_quantile(share) as f64 / 1e3
     }
 
-    /// The usual figures of it.
     pub fn percentiles(&self) -> Percentiles {
         Percentiles {
             count: self.count(),
@@ -120,7 +122,7 @@ impl Distribution {
         }
     }
 
-    /// Microseconds and how many records took them, ascending.
+    /// The (microseconds, record count) pairs, in ascending order.
     fn counts(&self) -> impl Iterator<Item = (u64, u64)> {
         let recorded = self.0.iter_recorded();
         recorded.map(|step| (step.value_iterated_to(), step.count_at_value()))
@@ -158,7 +160,7 @@ impl<'de> Deserialize<'de> for Distribution {
     }
 }
 
-/// The usual figures of a latency. Times in milliseconds.
+/// The standard percentiles of a latency, in milliseconds.
 #[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Percentiles {
     /// How many records were timed.
@@ -171,7 +173,7 @@ pub struct Percentiles {
 }
 
 impl fmt::Display for Percentiles {
-    /// `p50 2.1 ms · p95 8.5 ms · p99 14 ms · p99.9 80 ms · max 1.2 s`
+    /// Formats as `p50 2.1 ms · p95 8.5 ms · p99 14 ms · p99.9 80 ms · max 1.2 s`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let figures = [
             ("p50", self.p50_ms),
@@ -180,8 +182,8 @@ impl fmt::Display for Percentiles {
             ("p99.9", self.p999_ms),
             ("max", self.max_ms),
         ];
-        for (place, (name, ms)) in figures.into_iter().enumerate() {
-            let before = if place == 0 { "" } else { " · " };
+        for (index, (name, ms)) in figures.into_iter().enumerate() {
+            let before = if index == 0 { "" } else { " · " };
             write!(f, "{before}{name} {}", crate::numbers::time(ms))?;
         }
         Ok(())
@@ -221,16 +223,16 @@ mod tests {
     #[test]
     fn parts_add_up_to_the_whole_in_any_order_and_read_back() {
         let (short, long) = (of(1..50), of([3, 90_000, 31_536_000_000]));
-        let whole = of((1..50).chain([3, 90_000, 31_536_000_000]));
+        let overall = of((1..50).chain([3, 90_000, 31_536_000_000]));
         let (mut one, mut other) = (short.clone(), long.clone());
         one.add(&long);
         other.add(&short);
-        assert_eq!((&one, &other), (&whole, &whole));
+        assert_eq!((&one, &other), (&overall, &overall));
         assert_ne!(one, short);
-        let json = serde_json::to_string(&whole).expect("JSON");
+        let json = serde_json::to_string(&overall).expect("JSON");
         assert_eq!(
             serde_json::from_str::<Distribution>(&json).expect("a distribution"),
-            whole
+            overall
         );
         assert!(json.starts_with("[[1003,1],[2007,1],[3007,2],"), "{json}");
     }

@@ -1,38 +1,38 @@
 //! The run record of a trial, and everything that draws it.
 //!
-//! A trial leaves one [`record::RunRecord`] behind: versioned JSON that holds all a report needs, so that a stored
-//! run can be drawn again without being run again. Everything else here is a pure function of records.
+//! A trial produces one [`record::RunRecord`]: versioned JSON with everything that a report needs, so that a stored run
+//! can be redrawn without rerunning it. Everything else here is a pure function of records.
 //!
-//! | module | what it makes |
+//! | module | contents |
 //! | --- | --- |
-//! | [`record`] | the schema, its checks, and the file `record.json` |
-//! | [`account`] | what happened to the records of each topic and group |
-//! | [`capacity`] | what a search for the capacity of a design finds |
-//! | [`checked`] | which outputs of real programs were compared |
+//! | [`record`] | the schema, its validation, and the file `record.json` |
+//! | [`record_counts`] | what happened to the records of each topic and group |
+//! | [`capacity`] | the results of a capacity search |
+//! | [`checked`] | which outputs of real programs were compared with their inputs |
 //! | [`curves`] | throughput and lag of many seeds over time |
-//! | [`escape`] | users' text, made safe for each output format |
-//! | [`details`] | what explains a verdict: errors with their causes, compression, what was not tested |
-//! | [`diagnosis`] | what shrinking and `trial why` found: the file `diagnosis.json` |
+//! | [`escape`] | escaping of user text for each output format |
+//! | [`details`] | the details behind a verdict: errors with their causes, compression, what was not tested |
+//! | [`diagnosis`] | the results of shrinking and `trial why`: the file `diagnosis.json` |
 //! | [`faults`] | which of a hunt's derived faults were tried |
 //! | [`figures`] | throughput, peak lag and recovery time of each trial |
 //! | [`findings`] | the identities of a hunt's findings, and their ranking |
 //! | [`run::grid`] | a scenario's figures for each combination of settings |
-//! | [`latency`] | how long records take: distributions that add up |
-//! | [`numbers`] | numbers as people read them |
+//! | [`latency`] | mergeable latency distributions |
+//! | [`numbers`] | human-readable number formatting |
 //! | [`openmetrics`] | the series and figures of trials, for Prometheus |
-//! | [`outcome`] | what happened to the records, in a few words |
+//! | [`outcome`] | a short summary of what happened to the records |
 //! | `plot` | throughput, lag and groups over time, as SVG and PNG (feature `plots`) |
-//! | [`requirements`] | what the user asked for, as met, missed or not checked |
-//! | [`run`] | a whole run for pages of CI systems: Markdown, annotations, JUnit XML (feature `junit`) |
+//! | [`requirements`] | the user's requirements, each met, missed or not checked |
+//! | [`run`] | reports of a whole run for CI systems: Markdown, annotations, JUnit XML (feature `junit`) |
 //! | [`summary`] | the table that the command prints after a run |
-//! | [`verdict`] | the word for how a trial came out |
-//! | [`whole`] | writes files whole, and never over those of the user |
+//! | [`verdict`] | the one-word verdict of a trial |
+//! | [`atomic_file`] | writes files atomically, and never overwrites the user's files |
 //!
 //! Nothing here reads a clock, the environment or a system font: equal records give equal bytes on every machine.
 //! The crate knows neither the simulator nor the broker; `sim` fills the record in.
 #![forbid(unsafe_code)]
 
-pub mod account;
+pub mod atomic_file;
 pub mod capacity;
 pub mod chart;
 pub mod checked;
@@ -54,6 +54,7 @@ pub mod permissions;
 #[cfg(feature = "plots")]
 pub mod plot;
 pub mod record;
+pub mod record_counts;
 pub mod requirements;
 pub mod run;
 pub mod secrets;
@@ -61,4 +62,3 @@ pub mod summary;
 pub mod table;
 pub mod units;
 pub mod verdict;
-pub mod whole;

@@ -1,6 +1,6 @@
-//! Numbers as people read them.
+//! Human-readable formatting of numbers, sizes, times and rates.
 
-/// `1234567` as `1,234,567`.
+/// Formats `1234567` as `1,234,567`.
 pub fn thousands(number: u64) -> String {
     let digits = number.to_string();
     let head = digits.len() % 3;
@@ -14,7 +14,7 @@ pub fn thousands(number: u64) -> String {
     text
 }
 
-/// Three to four digits: `950`, `9,950`, `12.3 k`, `1.0 M`.
+/// Formats a count with at most about four digits: `950`, `9,950`, `12.3 k`, `1.0 M`.
 pub fn short(number: u64) -> String {
     match number {
         0..10_000 => thousands(number),
@@ -24,7 +24,7 @@ pub fn short(number: u64) -> String {
     }
 }
 
-/// Bytes in the largest unit of which there is one: `950 B`, `12.3 kB`, `1.0 MB`.
+/// Formats bytes in the largest unit that gives at least 1: `950 B`, `12.3 kB`, `1.0 MB`.
 pub fn size(bytes: u64) -> String {
     let units = [("TB", 1e12), ("GB", 1e9), ("MB", 1e6), ("kB", 1e3)];
     match units.iter().find(|(_, factor)| bytes as f64 >= 0.9995 * factor) {
@@ -33,19 +33,19 @@ pub fn size(bytes: u64) -> String {
     }
 }
 
-/// Three decimals at most, and none that are zeros: `0.25`, `12.5`, `1,234`, `1,234.567`.
+/// Formats with at most three decimals and no trailing zeros: `0.25`, `12.5`, `1,234`, `1,234.567`.
 pub fn decimal(number: f64) -> String {
     let text = format!("{number:.3}");
-    let (whole, fraction) = text.split_once('.').unwrap_or((&text, ""));
-    let whole = whole.parse().map_or_else(|_| whole.to_owned(), thousands);
+    let (integer, fraction) = text.split_once('.').unwrap_or((&text, ""));
+    let integer = integer.parse().map_or_else(|_| integer.to_owned(), thousands);
     match fraction.trim_end_matches('0') {
-        "" => whole,
-        fraction => format!("{whole}.{fraction}"),
+        "" => integer,
+        fraction => format!("{integer}.{fraction}"),
     }
 }
 
-/// A time with three digits: `0.85 ms`, `12.3 ms`, `86.4 s`, `2.5 min`, `3 d`. Below ten minutes, only whole and half
-/// minutes are given in minutes.
+/// Formats a time with three digits: `0.85 ms`, `12.3 ms`, `86.4 s`, `2.5 min`, `3 d`. Below ten minutes, only
+/// multiples of 30 s are shown in minutes.
 pub fn time(ms: f64) -> String {
     let seconds = three_digits(ms / 1e3);
     if !(60.0..600.0).contains(&seconds) {
@@ -57,7 +57,7 @@ pub fn time(ms: f64) -> String {
     }
 }
 
-/// A wait in seconds, or from ten minutes on in a larger unit: `13.5 s`, `2.5 h`.
+/// Formats a waiting time in seconds, or in a larger unit from ten minutes up: `13.5 s`, `2.5 h`.
 pub(crate) fn wait(seconds: f64) -> String {
     if seconds >= 600.0 {
         time(seconds * 1e3)
@@ -66,7 +66,8 @@ pub(crate) fn wait(seconds: f64) -> String {
     }
 }
 
-/// A time in the largest unit of which there is one. Baselines match measures by names that contain this text.
+/// Formats a time in the largest unit that gives at least 1. Keep the output stable: baselines match measures by names
+/// that contain it.
 pub fn time_in_largest_unit(ms: f64) -> String {
     let units = [
         ("d", 86_400_000.0),
@@ -88,7 +89,7 @@ fn three_digits(number: f64) -> f64 {
     (number * digits).round() / digits
 }
 
-/// So many a second, in the unit in which that is at least one: `1,234/s`, `2.5/s`, `30/min`, `1.5/h`.
+/// Formats a rate in the smallest time unit that gives at least 1: `1,234/s`, `2.5/s`, `30/min`, `1.5/h`.
 pub fn rate(per_second: f64) -> String {
     let units = [("/s", 1.0), ("/min", 60.0), ("/h", 3_600.0)];
     let fits = units.iter().find(|(_, seconds)| per_second * seconds >= 0.95);
@@ -102,17 +103,17 @@ pub fn rate(per_second: f64) -> String {
     }
 }
 
-/// `1 trial`, `2 trials`.
+/// A count with a singular or plural noun: `1 trial`, `2 trials`.
 pub fn counted(number: u64, what: &str) -> String {
     format!("{} {what}{}", thousands(number), if number == 1 { "" } else { "s" })
 }
 
-/// `1 record`, `1.0 M records`.
+/// Like `counted`, but abbreviates large numbers: `1 record`, `1.0 M records`.
 pub fn counted_short(number: u64, what: &str) -> String {
     format!("{} {what}{}", short(number), if number == 1 { "" } else { "s" })
 }
 
-/// A figure with two or three digits, or as a whole number: `0.05`, `13.5`, `1,204`.
+/// Rounds to two or three digits, or to an integer from 100 up: `0.05`, `13.5`, `1,204`.
 pub(crate) fn rounded(value: f64) -> String {
     match value {
         100.0.. => thousands(value.round() as u64),
@@ -121,7 +122,7 @@ pub(crate) fn rounded(value: f64) -> String {
     }
 }
 
-/// Whether a number is zero, so that JSON leaves it out.
+/// A predicate for serde's `skip_serializing_if`.
 pub(crate) fn is_zero<N: Default + PartialEq>(number: &N) -> bool {
     *number == N::default()
 }

@@ -2,15 +2,16 @@
 //!
 //! Every metric is a gauge. Timestamps are whole simulated seconds, which Prometheus's older text format accepts too.
 //!
-//! A level is sampled as an exporter would, so that partitions add up. A short outage can fall between two samples of a
-//! long trial, and so the levels that show outages also have a `peak_` metric.
+//! Levels such as lag are sampled at an instant, as an exporter would, so that the values of partitions can be summed.
+//! A short outage can fall between two samples of a long trial, so levels that reveal outages also have a `peak_`
+//! metric.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Write as _};
 
 use crate::record::{Indicator, RunRecord};
 
-/// A metric's name without its prefix, and its help.
+/// A metric's name without the `trial_` prefix, and its help text.
 type Family = (&'static str, &'static str);
 
 const RATE: Family = ("records_per_second", "Records that reached a stage.");
@@ -85,13 +86,14 @@ const RECOVERY: Family = ("recovery_seconds", "Time from the start of a fault to
 /// The metrics of any number of trials. `Display` writes the file.
 #[derive(Debug, Default)]
 pub struct Exposition {
-    /// The format wants all samples of a metric together.
+    /// The sample lines of each metric. The format requires a metric's samples to be contiguous.
     samples: BTreeMap<Family, String>,
     trials: BTreeSet<(String, u64)>,
 }
 
 impl Exposition {
-    /// Adds a valid record, unless one with its scenario and seed is there: two series must not have the same labels.
+    /// Adds a valid record. Skips it if its scenario and seed were already added, because two series must not have the
+    /// same labels.
     pub fn add(&mut self, record: &RunRecord) {
         if self.trials.insert((record.scenario.clone(), record.seed)) {
             let mut writer = Writer {
@@ -104,7 +106,7 @@ impl Exposition {
         }
     }
 
-    /// How many trials it has.
+    /// The number of trials added.
     pub fn trials(&self) -> usize {
         self.trials.len()
     }
@@ -258,7 +260,7 @@ impl Writer<'_> {
         );
     }
 
-    /// Writes at most one sample a second, which `combine` makes of that second's buckets.
+    /// Writes a series with at most one sample per second. `combine` reduces the buckets of a second to one sample.
     fn series<T>(
         &mut self,
         family: Family,

@@ -1,38 +1,39 @@
-//! What happened to the records of a trial or a scenario, in a few words. Rows, reports and plots lead with it.
+//! A short summary of what happened to the records of a trial or a scenario. It is shown first in table rows, reports
+//! and plots.
 
 use core::cmp::Reverse;
 use core::fmt;
 
-use crate::account::Count;
 use crate::chart::is_loss;
 use crate::details::Details;
 use crate::figures::Figure;
 use crate::record::RunRecord;
+use crate::record_counts::Count;
 use crate::requirements::{Kind, Status};
 use crate::verdict::Word;
 
-/// How many kinds of anomaly an outcome names. The counts of records have the others.
-const NAMED: usize = 2;
-/// A cluster that starts takes no writes for a few seconds, which is no news.
+/// The maximum number of anomaly kinds that an outcome names. The others appear in the record counts.
+const MAX_NAMED: usize = 2;
+/// Shorter waits are not reported, because a starting cluster normally accepts no writes for a few seconds.
 const LONG_WAIT_SECONDS: f64 = 15.0;
 
-/// Such as `39 lost, as expected`, `nothing lost; recovered in 11 s` or `FAILED: 12 duplicated`.
+/// A summary such as `39 lost, as expected`, `nothing lost; recovered in 11 s` or `FAILED: 12 duplicated`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Outcome {
     /// What happened to the records, or why the trials failed.
     pub records: String,
     /// Whether and when clients recovered, if anything delayed them.
     pub timing: Option<String>,
-    /// How bad it is.
     pub severity: Severity,
 }
 
-/// Chooses the colour of an [`Outcome`].
+/// Determines the colour of an [`Outcome`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Severity {
     /// No record had an anomaly.
     Clean,
-    /// Records were repeated or reordered, say, or a group cannot keep up, or the trials had no verdict.
+    /// Records had a lesser anomaly such as repeats or reordering, a group cannot keep up, or the trials had no
+    /// verdict.
     Disturbed,
     /// Records were lost or skipped, but the scenario tolerates that.
     Harmed,
@@ -48,16 +49,16 @@ impl Outcome {
 
     /// The outcome of trials that had this verdict.
     pub fn new(verdict: Word, details: &Details) -> Outcome {
-        let account = &details.account;
+        let totals = &details.account;
         let mut anomalies = [Count::ANOMALIES, Count::UNPROCESSED].concat();
-        anomalies.retain(|count| account.sum(*count).records > 0);
-        // Records that are gone come first, and a few duplicates must not hide many dead letters.
-        anomalies.sort_by_key(|count| Reverse((is_loss(*count), account.sum(*count).records)));
+        anomalies.retain(|count| totals.sum(*count).records > 0);
+        // Sort losses first, then by count, so that a few duplicates do not hide many dead letters.
+        anomalies.sort_by_key(|count| Reverse((is_loss(*count), totals.sum(*count).records)));
         let severity = match verdict {
             Word::Missed | Word::Violation | Word::Error => Severity::Failed,
             _ if anomalies.iter().copied().any(is_loss) => Severity::Harmed,
             Word::Pass
-                if anomalies.is_empty() && account.overload().is_none() && unexplained_wait(details).is_none() =>
+                if anomalies.is_empty() && totals.overload().is_none() && unexplained_wait(details).is_none() =>
             {
                 Severity::Clean
             }
@@ -88,33 +89,33 @@ impl fmt::Display for Outcome {
     }
 }
 
-/// `39 lost, 34 reordered`
+/// Formats the first few counts, as in `39 lost, 34 reordered`.
 fn amounts(details: &Details, counts: &[Count]) -> String {
     let amount = |count: &Count| match (count, details.account.sum(*count)) {
         (Count::Failed, amount) if amount.records == 1 => format!("{amount} failed send"),
         (Count::Failed, amount) => format!("{amount} failed sends"),
         (_, amount) => format!("{amount} {}", count.name()),
     };
-    Vec::from_iter(counts.iter().take(NAMED).map(amount)).join(", ")
+    Vec::from_iter(counts.iter().take(MAX_NAMED).map(amount)).join(", ")
 }
 
 fn tolerated(details: &Details, anomalies: &[Count]) -> String {
-    let account = &details.account;
+    let totals = &details.account;
     if !anomalies.is_empty() {
         amounts(details, anomalies)
-    } else if account.is_empty() {
+    } else if totals.is_empty() {
         // Files of older releases have no counts.
         "passed".to_owned()
-    } else if account.sum(Count::Acknowledged).records == 0 && account.sum(Count::Processed).records == 0 {
+    } else if totals.sum(Count::Acknowledged).records == 0 && totals.sum(Count::Processed).records == 0 {
         "no records".to_owned()
-    } else if account.sum(Count::Lost).is_exact && account.sum(Count::Skipped).is_exact {
+    } else if totals.sum(Count::Lost).is_exact && totals.sum(Count::Skipped).is_exact {
         "nothing lost".to_owned()
     } else {
         "no loss seen".to_owned()
     }
 }
 
-/// Calls only those anomalies expected that the scenario names.
+/// Describes a run that found what it expected. Only the anomalies that the scenario names are called expected.
 fn expected(details: &Details, anomalies: &[Count]) -> String {
     let shown = details.requirements.iter();
     let shown = Vec::from_iter(shown.filter(|one| one.kind == Kind::Expect && one.status == Status::Met));
@@ -129,7 +130,7 @@ fn expected(details: &Details, anomalies: &[Count]) -> String {
     with_losses(text, details, &others)
 }
 
-/// Names what failed, and never says that nothing was lost: a pipeline can lose what no count covers.
+/// Describes what failed. Never says that nothing was lost, because a pipeline can lose data that no count covers.
 fn failure(verdict: Word, details: &Details, anomalies: &[Count]) -> String {
     let missed = Vec::from_iter(details.requirements.iter().filter(|one| one.status == Status::Missed));
     let is_failing = |count: &&Count| {
@@ -155,7 +156,7 @@ fn failure(verdict: Word, details: &Details, anomalies: &[Count]) -> String {
     with_losses(text, details, &others)
 }
 
-/// Adds the records among `others` that are gone, since a reader would otherwise assume that there are none.
+/// Appends the lost or skipped records among `others`, since a reader would otherwise assume that there are none.
 fn with_losses(text: String, details: &Details, others: &[Count]) -> String {
     match others.first() {
         Some(&count @ (Count::Lost | Count::Skipped)) => format!("{text}; also {}", amounts(details, &[count])),
@@ -188,8 +189,8 @@ fn timing(details: &Details) -> Option<String> {
     if !trials.iter().all(|trial| trial.is_recovered()) {
         return Some("recovery unfinished".to_owned());
     }
-    let word = if trials.len() > 1 { "within" } else { "in" };
-    (longest > 0.0).then(|| format!("recovered {word} {time}"))
+    let preposition = if trials.len() > 1 { "within" } else { "in" };
+    (longest > 0.0).then(|| format!("recovered {preposition} {time}"))
 }
 
 #[cfg(test)]
@@ -212,7 +213,8 @@ mod tests {
 
     #[test]
     fn an_outcome_says_what_happened_to_the_records() {
-        let asked = |kind, name, status| json!({ "requirements": [{ "kind": kind, "name": name, "status": status }] });
+        let required =
+            |kind, name, status| json!({ "requirements": [{ "kind": kind, "name": name, "status": status }] });
         let recovery = |recovered| json!({ "figures": [{ "recoveries": [{ "fault": "kill", "at": 5, "seconds": 11, "recovered": recovered }] }] });
         let (clean, both) = (json!({}), json!({ "lost": 39, "duplicated": 4 }));
         let violated = json!({ "violated_rules": { "R11": ["rule"] }, "failed_check": "missing-output" });
@@ -243,32 +245,32 @@ mod tests {
             (
                 Word::Found,
                 &both,
-                asked("expect", "lost-write", "met"),
+                required("expect", "lost-write", "met"),
                 "39 lost, as expected",
             ),
             (
                 Word::Found,
                 &both,
-                asked("expect", "duplicate", "met"),
+                required("expect", "duplicate", "met"),
                 "4 duplicated, as expected; also 39 lost",
             ),
             (
                 Word::Violation,
                 &both,
-                asked("forbid", "lost", "missed"),
+                required("forbid", "lost", "missed"),
                 "FAILED: 39 lost",
             ),
             (Word::Violation, &clean, violated, "FAILED: missing-output"),
             (
                 Word::Missed,
                 &both,
-                asked("measure", "lag(a) below 9", "missed"),
+                required("measure", "lag(a) below 9", "missed"),
                 "FAILED: lag(a) below 9; also 39 lost",
             ),
             (
                 Word::Missed,
                 &clean,
-                asked("expect", "lost-write", "missed"),
+                required("expect", "lost-write", "missed"),
                 "FAILED: no lost-write",
             ),
             (Word::Inconclusive, &clean, json!({}), "no verdict"),

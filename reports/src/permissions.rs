@@ -6,35 +6,33 @@ use serde::{Deserialize, Serialize};
 
 use crate::escape::printable;
 
-/// Names that are drawn anew in each trial must not let a long run grow without bound.
-const MOST_KEPT: usize = 10_000;
-const MOST_SHOWN: usize = 10;
+/// Bounds memory in a long run whose resource names are randomly generated in each trial.
+const MAX_KEPT: usize = 10_000;
+const MAX_SHOWN: usize = 10;
 
-/// What users asked an authorizer for.
+/// The permissions that the authorizer checked.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Permissions {
-    /// What their requests depended on.
+    /// The permissions that requests depended on.
     pub needed: BTreeSet<Permission>,
-    /// Those of them for lack of which a request failed.
+    /// The subset of `needed` that was denied, causing a request to fail.
     pub refused: BTreeSet<Permission>,
 }
 
 /// An operation of a user on a resource, in Kafka's names.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub struct Permission {
-    /// The user.
     pub user: String,
-    /// Such as `Topic`.
+    /// Kafka's resource type, such as `Topic`.
     pub resource_type: String,
-    /// The name of the resource.
     pub name: String,
-    /// Such as `Read`.
+    /// Kafka's ACL operation, such as `Read`.
     pub operation: String,
 }
 
 impl Permissions {
-    /// Notes that a user needed an operation on the resource of this type and name.
+    /// Records that a user needed an operation on a resource.
     pub fn add(&mut self, user: &str, operation: &str, (resource_type, name): (&str, &str), is_refused: bool) {
         let permission = Permission {
             user: user.to_owned(),
@@ -46,24 +44,23 @@ impl Permissions {
         extend(&mut self.needed, [permission]);
     }
 
-    /// Adds those of other trials.
+    /// Merges in the permissions of other trials.
     pub fn merge(&mut self, other: Permissions) {
         extend(&mut self.needed, other.needed);
         extend(&mut self.refused, other.refused);
     }
 
-    /// Whether nobody needed any.
     pub fn is_empty(&self) -> bool {
         self.needed.is_empty()
     }
 
-    /// Whether there were too many to keep all.
+    /// Whether permissions may have been dropped because there were too many.
     pub fn is_truncated(&self) -> bool {
-        self.needed.len() >= MOST_KEPT
+        self.needed.len() >= MAX_KEPT
     }
 
     pub(crate) fn refusal_lines(&self) -> impl Iterator<Item = String> {
-        let shown = self.refused.iter().take(MOST_SHOWN).map(|refused| {
+        let shown = self.refused.iter().take(MAX_SHOWN).map(|refused| {
             let Permission {
                 user,
                 resource_type,
@@ -74,15 +71,16 @@ impl Permissions {
                 "user {user} was refused {operation} on {resource_type}:{name}"
             ))
         });
-        let others = self.refused.len().saturating_sub(MOST_SHOWN);
+        let others = self.refused.len().saturating_sub(MAX_SHOWN);
         shown.chain((others > 0).then(|| format!("and {others} more; `trial acls` lists what each user needed")))
     }
 }
 
-/// Keeps the first in sort order, so that the result does not depend on the order of merging.
+/// Adds permissions up to the limit. Keeps the first ones in sort order, so that the result does not depend on merge
+/// order.
 fn extend(kept: &mut BTreeSet<Permission>, more: impl IntoIterator<Item = Permission>) {
     kept.extend(more);
-    while kept.len() > MOST_KEPT {
+    while kept.len() > MAX_KEPT {
         kept.pop_last();
     }
 }

@@ -1,4 +1,4 @@
-//! What a user asked of a run, and whether it was met, missed or not checked.
+//! The user's requirements for a run, and whether each was met, missed or not checked.
 //!
 //! The last line, JUnit, Markdown, JSON and the exit code all derive from [`Requirements`].
 
@@ -7,71 +7,70 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::account::Cause;
-pub use crate::account::Subject;
 use crate::numbers::{counted, is_zero, thousands};
+use crate::record_counts::Cause;
+pub use crate::record_counts::Subject;
 use crate::table::{Cell, Table};
 
 /// The name of the [`Kind::Fault`] that stands for all drawn faults.
 pub const NEMESIS: &str = "nemesis";
 
-/// Something that the user asked for, and how it ended in one trial or in several.
+/// A user's requirement, and its result over one or more trials.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Requirement {
-    /// Where it was asked for.
     pub kind: Kind,
-    /// Tells it from others of its kind: `lost`, `lag(billing) below 100`. It is empty if there can be no other.
+    /// Distinguishes requirements of the same kind, as in `lost` or `lag(billing) below 100`. Empty if the kind has
+    /// only one.
     pub name: String,
-    /// How it ended.
     pub status: Status,
-    /// Why it was missed, not checked or accepted.
+    /// Why the requirement was missed, not checked or accepted.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
-    /// Whether it was not checked because nothing put it to the test. Another trial can then still meet it, which is not
-    /// so if a miss may have gone unseen.
+    /// `true` if the requirement is unchecked only because nothing exercised it, so another trial can still meet it.
+    /// `false` if a miss may have gone unnoticed.
     #[serde(default, rename = "idle", skip_serializing_if = "core::ops::Not::not")]
     pub is_idle: bool,
-    /// The number of trials in which it ended so. It is absent if single trials do not decide it.
+    /// The number of trials with this status. Absent if the requirement is not decided per trial.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trials: Option<u64>,
     /// The amount of an `at_most` or an `at_least`.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub limit: u64,
-    /// For a limit, what those trials showed of each topic or group that it applies to.
+    /// For a limit, the result of those trials for each topic or group that it applies to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub subjects: Vec<SubjectResult>,
 }
 
-/// The part of one subject in the result of a limit. A limit on a count applies to the sum of all subjects.
+/// One topic's or group's contribution to the result of a limit. A limit on a count applies to the sum over all
+/// subjects.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SubjectResult {
-    /// Whose part it is.
     pub subject: Subject,
-    /// Whether it has a part in a miss.
+    /// Whether this subject contributed to a miss.
     #[serde(rename = "missed", skip_serializing_if = "core::ops::Not::not")]
     pub is_missed: bool,
-    /// The evidence: how many of its records were judged.
+    /// The number of the subject's records that were judged.
     pub judged: u64,
-    /// What the count or the check came to. A measure has none.
+    /// The subject's value of the count or check. `None` for a measure.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub amount: Option<u64>,
-    /// How many records of a count each cause accounts for.
+    /// For a count, the number of records attributed to each cause.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub causes: BTreeMap<Cause, u64>,
 }
 
-/// Where a requirement was asked for.
+/// Where a requirement comes from.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
     /// A count or a check in `forbid`.
     Forbid,
-    /// One in `at_most`.
+    /// A count or a check in `at_most`.
     AtMost,
-    /// One in `at_least`.
+    /// A count or a check in `at_least`.
     AtLeast,
-    /// One in `expect`.
+    /// An entry of `expect`.
     Expect,
     /// A measure that has a bound.
     Measure,
@@ -79,7 +78,7 @@ pub enum Kind {
     Pipeline,
     /// An entry of `[[invariants]]`.
     Invariant,
-    /// An entry of `[[faults]]`, or the nemesis. It must take effect.
+    /// An entry of `[[faults]]`, or the nemesis, which must take effect.
     Fault,
     /// The comparison with `--baseline`.
     Baseline,
@@ -87,25 +86,24 @@ pub enum Kind {
     Failure,
     /// A selected scenario, whose trials must run.
     Scenario,
-    /// The shards of a merged run, which must all be there.
+    /// The shards of a merged run, which must all be present.
     Shards,
-    /// A weakened setting, which a suite must notice if it does harm.
+    /// A weakened setting, which a suite must detect if it does harm.
     Weakening,
     /// A setting that Trial does not model, or that Kafka refuses.
     Option,
 }
 
-/// How a requirement ended, from good to bad.
+/// The result of a requirement, ordered from best to worst.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Status {
-    /// It was put to the test, and held.
+    /// The requirement was exercised, and held.
     Met,
-    /// Whether it holds is not known, and the scenario's `allow` accepts that.
+    /// Not checked, but the scenario's `allow` accepts that.
     Accepted,
-    /// Whether it holds is not known.
+    /// The trials did not show whether the requirement holds.
     NotChecked,
-    /// It does not hold.
     Missed,
 }
 
@@ -114,7 +112,8 @@ pub enum Status {
 #[serde(transparent)]
 pub struct Requirements(Vec<Requirement>);
 
-/// The requirements of several scenarios, each with its scenario's name. That is empty for those of a whole run.
+/// The requirements of several scenarios, each with its scenario's name. The name is empty for requirements of the
+/// whole run.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Listing(Vec<(String, Requirement)>);
 
@@ -131,23 +130,23 @@ impl SubjectResult {
 }
 
 impl Requirement {
-    /// Whether it names this count, or a check whose findings are about the same records.
-    pub fn is_about(&self, count: crate::account::Count) -> bool {
+    /// Whether the requirement names `count`, or a check whose findings concern the same records.
+    pub fn is_about(&self, count: crate::record_counts::Count) -> bool {
         let check = self.name.split(' ').next().unwrap_or_default();
         self.name == count.key() || count.checks().contains(&check)
     }
 
-    /// A requirement that nothing has put to the test yet.
+    /// A requirement that no trial has exercised yet.
     pub fn open(kind: Kind, name: impl Into<String>) -> Requirement {
         Requirement::new(kind, name).idle("no trial put it to the test")
     }
 
-    /// The same, but met.
+    /// Marks the requirement as met.
     pub fn met(self) -> Requirement {
-        self.ended(Status::Met, false, String::new())
+        self.with_status(Status::Met, false, String::new())
     }
 
-    /// A requirement that was met.
+    /// Creates a requirement with the status `Met`.
     pub fn new(kind: Kind, name: impl Into<String>) -> Requirement {
         Requirement {
             kind,
@@ -161,27 +160,27 @@ impl Requirement {
         }
     }
 
-    /// The same, but missed.
+    /// Marks the requirement as missed.
     pub fn missed(self, reason: impl Into<String>) -> Requirement {
-        self.ended(Status::Missed, false, reason.into())
+        self.with_status(Status::Missed, false, reason.into())
     }
 
-    /// The same, but not checked: it may have been missed unseen.
+    /// Marks the requirement as not checked, because a miss may have gone unnoticed.
     pub fn unknown(self, reason: impl Into<String>) -> Requirement {
-        self.ended(Status::NotChecked, false, reason.into())
+        self.with_status(Status::NotChecked, false, reason.into())
     }
 
-    /// The same, but not checked: nothing put it to the test.
+    /// Marks the requirement as not checked, because nothing exercised it.
     pub fn idle(self, reason: impl Into<String>) -> Requirement {
-        self.ended(Status::NotChecked, true, reason.into())
+        self.with_status(Status::NotChecked, true, reason.into())
     }
 
-    /// The same, but accepted by the user.
+    /// Marks the requirement as accepted by the user.
     pub fn accepted(self, reason: impl Into<String>) -> Requirement {
-        self.ended(Status::Accepted, false, reason.into())
+        self.with_status(Status::Accepted, false, reason.into())
     }
 
-    fn ended(self, status: Status, is_idle: bool, reason: String) -> Requirement {
+    fn with_status(self, status: Status, is_idle: bool, reason: String) -> Requirement {
         Requirement {
             status,
             reason,
@@ -190,12 +189,12 @@ impl Requirement {
         }
     }
 
-    /// Its kind and its name: `forbid lost`.
+    /// The kind and the name, as in `forbid lost`.
     pub fn title(&self) -> String {
         format!("{} {}", self.kind, self.name).trim_end().to_owned()
     }
 
-    /// Of the results of two trials, the one that ranks higher stands for both.
+    /// When the results of two trials are merged, the one with the higher rank wins.
     fn rank(&self) -> (bool, Status) {
         (!self.is_idle, self.status)
     }
@@ -219,27 +218,24 @@ impl Requirement {
 }
 
 impl Requirements {
-    /// Whether nothing was asked for, or the file is from before 0.11.0.
+    /// True if there are no requirements, or the file is from before 0.11.0.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Each of them.
     pub fn iter(&self) -> impl Iterator<Item = &Requirement> {
         self.0.iter()
     }
 
-    /// Those that were not checked.
     pub fn not_checked(&self) -> impl Iterator<Item = &Requirement> {
         self.iter().filter(|one| one.status == Status::NotChecked)
     }
 
-    /// The one of this kind and name.
     pub fn get(&self, kind: Kind, name: &str) -> Option<&Requirement> {
         Some(&self.0[self.position(kind, name).ok()?])
     }
 
-    /// Adds a result, and merges it with what is known of the same requirement.
+    /// Adds a result, merging it with any existing result of the same requirement.
     pub fn add(&mut self, requirement: Requirement) {
         match self.position(requirement.kind, &requirement.name) {
             Ok(index) => self.0[index].merge(requirement),
@@ -247,7 +243,7 @@ impl Requirements {
         }
     }
 
-    /// Adds a result in place of what is known of the same requirement.
+    /// Adds a result, replacing any existing result of the same requirement.
     pub fn set(&mut self, requirement: Requirement) {
         match self.position(requirement.kind, &requirement.name) {
             Ok(index) => self.0[index] = requirement,
@@ -255,9 +251,9 @@ impl Requirements {
         }
     }
 
-    /// Accepts the doubts that a scenario's `allow` names. `reasons` has the reason for each, by the requirement's title.
+    /// Accepts the doubts that a scenario's `allow` names. `reasons` maps requirement titles to reasons.
     ///
-    /// A miss stands, unless it is a weakening's: that only says that the suite has a gap.
+    /// A miss cannot be accepted, except for a `Weakening`, where it only means that the suite has a gap.
     pub fn accept(&mut self, reasons: &BTreeMap<String, String>) {
         for one in &mut self.0 {
             let is_gap = one.kind == Kind::Weakening && one.status == Status::Missed;
@@ -269,19 +265,18 @@ impl Requirements {
         }
     }
 
-    /// Keeps only those for which `keep` is true.
     pub fn retain(&mut self, keep: impl FnMut(&Requirement) -> bool) {
         self.0.retain(keep);
     }
 
-    /// Lets other trials decide all that were not checked.
+    /// Marks all unchecked requirements as idle, so that other trials can decide them.
     pub fn leave_to_other_trials(&mut self) {
         for requirement in &mut self.0 {
             requirement.is_idle = matches!(requirement.status, Status::NotChecked | Status::Accepted);
         }
     }
 
-    /// Adds other trials of the same scenario.
+    /// Merges in the results of other trials of the same scenario.
     pub fn merge(&mut self, other: Requirements) {
         for requirement in other.0 {
             self.add(requirement);
@@ -294,7 +289,7 @@ impl Requirements {
 }
 
 impl Listing {
-    /// The requirements of a single scenario, which need not be named.
+    /// A listing for a single scenario, whose name is left empty.
     pub fn of(requirements: Requirements) -> Listing {
         let mut listing = Listing::default();
         listing.add("", requirements);
@@ -306,7 +301,7 @@ impl Listing {
             .extend(requirements.0.into_iter().map(|one| (scenario.to_owned(), one)));
     }
 
-    /// Removes the requirements that nothing put to the test, since the trials of another shard may.
+    /// Removes the requirements that nothing exercised, since the trials of another shard may exercise them.
     pub fn leave_idle_to_other_shards(&mut self) {
         self.0.retain(|(_, one)| !one.is_idle);
     }
@@ -315,7 +310,8 @@ impl Listing {
         self.0.iter().filter(|(_, one)| one.status == status).count() as u64
     }
 
-    /// `not checked: orders: forbid skipped: the scenario has no worker`, for each that was not checked.
+    /// A line for each unchecked requirement, such as `not checked: orders: forbid skipped: the scenario has no
+    /// worker`.
     pub fn not_checked_lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for (scenario, one) in self.0.iter().filter(|(_, one)| one.status == Status::NotChecked) {
@@ -330,7 +326,7 @@ impl Listing {
         lines
     }
 
-    /// The same, and then how a file accepts such a doubt.
+    /// The lines of `not_checked_lines`, followed by a hint on how to accept such a doubt in the scenario file.
     pub fn not_checked_text(&self) -> Vec<String> {
         let mut doubts = self
             .0
@@ -345,7 +341,8 @@ impl Listing {
         self.not_checked_lines().into_iter().chain(hint).collect()
     }
 
-    /// `1 requirement missed, 2 not checked`, or `3 requirements met` if all were. `None` if there are none.
+    /// A summary such as `1 requirement missed, 2 not checked` or `3 requirements met`. `None` if there are no
+    /// requirements.
     pub fn headline(&self) -> Option<String> {
         let all = |count| counted(count, "requirement");
         let [met, accepted] = [Status::Met, Status::Accepted].map(|status| self.count(status));
@@ -359,7 +356,7 @@ impl Listing {
         })
     }
 
-    /// `; 1 requirement not checked`, to follow a verdict. It is empty if all were checked.
+    /// A suffix for a verdict, such as `; 1 requirement not checked`. Empty if all were checked.
     pub fn caveat(&self) -> String {
         match self.count(Status::NotChecked) {
             0 => String::new(),
@@ -367,10 +364,10 @@ impl Listing {
         }
     }
 
-    /// A table of the worst ones. It is empty if there are none.
+    /// A table of the requirements with the worst results. Empty if there are no requirements.
     pub fn markdown(&self) -> String {
         /// CI systems limit the size of a page.
-        const WORST: usize = 50;
+        const MAX_ROWS: usize = 50;
         if self.0.is_empty() {
             return String::new();
         }
@@ -380,7 +377,7 @@ impl Listing {
         let head = ["scenario", "requirement", "result", "reason"][first..].to_vec();
         let labels = head.len();
         let mut table = Table::new(head, labels);
-        for (scenario, one) in worst.into_iter().take(WORST) {
+        for (scenario, one) in worst.into_iter().take(MAX_ROWS) {
             let cells = [
                 Cell::new(scenario),
                 Cell::new(one.title()),
@@ -398,7 +395,7 @@ impl Listing {
     }
 }
 
-/// `not checked: forbid skipped: the scenario has no worker`
+/// Formats as `not checked: forbid skipped: the scenario has no worker`.
 impl fmt::Display for Requirement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let separator = if self.reason.is_empty() { "" } else { ": " };

@@ -10,25 +10,22 @@ use crate::escape;
 /// Columns of labels, followed by columns of figures.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Table {
-    /// The headings.
     pub head: Vec<String>,
-    /// How many columns are aligned to the left.
+    /// The number of leading label columns, which are left-aligned.
     pub labels: usize,
-    /// Each has a cell for every heading.
+    /// Each row has one cell per heading.
     pub rows: Vec<Vec<Cell>>,
 }
 
-/// A text in a table.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Cell {
-    /// Not escaped.
+    /// Unescaped text.
     pub text: String,
-    /// Whether it stands out as bad news.
+    /// Whether the cell is highlighted as a bad result.
     pub is_bad: bool,
 }
 
 impl Cell {
-    /// A cell that does not stand out.
     pub fn new(text: impl ToString) -> Cell {
         Cell {
             text: text.to_string(),
@@ -36,14 +33,13 @@ impl Cell {
         }
     }
 
-    /// Makes it stand out if `is_bad`.
+    /// Highlights the cell if `is_bad`.
     pub fn bad_if(self, is_bad: bool) -> Cell {
         Cell { is_bad, ..self }
     }
 }
 
 impl Table {
-    /// A table without rows.
     pub fn new<'a>(head: impl IntoIterator<Item = &'a str>, labels: usize) -> Table {
         Table {
             head: head.into_iter().map(str::to_owned).collect(),
@@ -83,7 +79,7 @@ impl Table {
         text
     }
 
-    /// An HTML element.
+    /// An HTML `<table>` element.
     pub fn html(&self) -> String {
         let class = |column| if column < self.labels { "" } else { " class=\"number\"" };
         let mut text = "<table class=\"counts\">\n<thead><tr>".to_owned();

@@ -1,9 +1,9 @@
-//! Durations and sizes as people write them: `250ms`, `1m30s`, `64KiB`, `125MB/s`.
+//! Parsing and formatting of human-readable durations and sizes: `250ms`, `1m30s`, `64KiB`, `125MB/s`.
 
 use core::fmt::Write as _;
 use core::time::Duration;
 
-/// Longest unit first, so that writing takes the largest one that fits.
+/// Time units in nanoseconds, longest first, so that formatting picks the largest unit that fits.
 const TIME_UNITS: [(&str, u64); 8] = [
     ("w", 604_800_000_000_000),
     ("d", 86_400_000_000_000),
@@ -15,8 +15,8 @@ const TIME_UNITS: [(&str, u64); 8] = [
     ("ns", 1),
 ];
 
-/// Other words for units of time.
-const TIME_WORDS: [(&str, &str); 16] = [
+/// Alternative spellings of the time units.
+const TIME_ALIASES: [(&str, &str); 16] = [
     ("week", "w"),
     ("weeks", "w"),
     ("day", "d"),
@@ -31,17 +31,17 @@ const TIME_WORDS: [(&str, &str); 16] = [
     ("secs", "s"),
     ("second", "s"),
     ("seconds", "s"),
-    // The micro sign, and the Greek letter.
+    // The micro sign and the Greek letter mu.
     ("\u{b5}s", "us"),
     ("\u{3bc}s", "us"),
 ];
 
-/// The units of time, for hints.
+/// The list of time units shown in hints.
 pub const TIMES: &str = "units: w, d, h, m, s, ms, us, ns";
-/// The units of size, for hints.
+/// The list of size units shown in hints.
 pub const SIZES: &str = "units: B, kB, MB, GB, TB, KiB, MiB, GiB; of bandwidth also kbit/s, Mbit/s, Gbit/s";
 
-/// How times, sizes and bandwidths are written, and what they are.
+/// Examples of times, sizes and bandwidths, each with an explanation.
 pub const EXAMPLES: [(&str, &str); 9] = [
     ("1w 2d", "weeks, days (also week, weeks, day, days)"),
     ("1h 30m", "hours, minutes (also hour, hours, min, minute, minutes)"),
@@ -71,7 +71,7 @@ const SIZE_UNITS: [(&str, u64); 9] = [
 
 const BIT_UNITS: [(&str, u64); 3] = [("kbit", 1_000), ("Mbit", 1_000_000), ("Gbit", 1_000_000_000)];
 
-/// Reads `30s`, `1m30s`, `2.5ms`, `5 min`, `2 days`.
+/// Parses a duration such as `30s`, `1m30s`, `2.5ms`, `5 min` or `2 days`.
 pub fn duration(text: &str) -> Result<Duration, String> {
     let mut rest = text.trim();
     if rest.starts_with('-') {
@@ -99,7 +99,7 @@ pub fn duration(text: &str) -> Result<Duration, String> {
     Ok(Duration::from_nanos(nanos))
 }
 
-/// Reads a duration that may be a fraction of a nanosecond, as nanoseconds.
+/// Parses a duration as a possibly fractional number of nanoseconds.
 pub fn nanoseconds(text: &str) -> Result<f64, String> {
     let (number, unit) = split_number(text.trim());
     let value: f64 = number
@@ -110,15 +110,15 @@ pub fn nanoseconds(text: &str) -> Result<f64, String> {
 
 /// A unit of time in nanoseconds.
 fn time_unit(unit: &str) -> Result<u64, String> {
-    let word = TIME_WORDS.iter().find(|(word, _)| *word == unit);
-    let short = word.map_or(unit, |(_, short)| short);
+    let alias = TIME_ALIASES.iter().find(|(alias, _)| *alias == unit);
+    let short = alias.map_or(unit, |(_, short)| short);
     let known = TIME_UNITS.iter().find(|(name, _)| *name == short);
     known
         .map(|(_, factor)| *factor)
         .ok_or_else(|| format!("`{unit}` is not a unit of time"))
 }
 
-/// Reads `512`, `64KiB`, `1.5GB`, and with `/s` behind it a bandwidth (`125MB/s`, `1Gbit/s`), in bytes.
+/// Parses a size (`512`, `64KiB`, `1.5GB`) as bytes, or a bandwidth (`125MB/s`, `1Gbit/s`) as bytes per second.
 pub fn bytes(text: &str) -> Result<u64, String> {
     let trimmed = text.trim();
     if trimmed.starts_with('-') {
@@ -130,7 +130,7 @@ pub fn bytes(text: &str) -> Result<u64, String> {
     if number.is_empty() {
         return Err(format!("`{trimmed}` does not begin with a number"));
     }
-    let whole = if unit.is_empty() {
+    let integer = if unit.is_empty() {
         scaled(number, 1)?
     } else if let Some((_, factor)) = SIZE_UNITS.iter().find(|(name, _)| *name == unit) {
         scaled(number, *factor)?
@@ -139,28 +139,30 @@ pub fn bytes(text: &str) -> Result<u64, String> {
     } else {
         return Err(format!("`{unit}` is not a unit of size"));
     };
-    u64::try_from(whole).map_err(|_| "it is more than 16 EiB".to_owned())
+    u64::try_from(integer).map_err(|_| "it is more than 16 EiB".to_owned())
 }
 
-/// A number as [`duration`] and [`bytes`] read it, as a regular expression (ECMA-262).
+/// A regular expression (ECMA-262) for the numbers that [`duration`] and [`bytes`] accept.
 const NUMBER: &str = r"[0-9_]+(\.[0-9_]+)?";
 
-/// A regular expression (ECMA-262) of the texts that [`duration`] reads. It takes some that are too long or too fine, too.
+/// A regular expression (ECMA-262) for the input of [`duration`]. It also matches some durations that are too long or
+/// too precise to parse.
 pub fn duration_pattern() -> String {
     format!(r"^\s*({NUMBER}\s*({})\s*)+$", time_units())
 }
 
-/// The same of lengths of time that may go back.
+/// Like `duration_pattern`, but allows a minus sign.
 pub fn signed_duration_pattern() -> String {
     duration_pattern().replacen(r"^\s*", r"^\s*-?\s*", 1)
 }
 
-/// The same of [`nanoseconds`]: one number and its unit.
+/// A regular expression for the input of [`nanoseconds`]: one number and its unit.
 pub fn nanoseconds_pattern() -> String {
     format!(r"^\s*{NUMBER}\s*({})\s*$", time_units())
 }
 
-/// A regular expression (ECMA-262) of the texts that [`bytes()`] reads. It takes some that are too large or too fine, too.
+/// A regular expression (ECMA-262) for the input of [`bytes()`]. It also matches some sizes that are too large or too
+/// precise to parse.
 pub fn bytes_pattern() -> String {
     let units = SIZE_UNITS.iter().chain(&BIT_UNITS).map(|(unit, _)| *unit);
     let units = units.collect::<Vec<_>>().join("|");
@@ -169,18 +171,18 @@ pub fn bytes_pattern() -> String {
 
 fn time_units() -> String {
     let short = TIME_UNITS.iter().map(|(unit, _)| *unit);
-    let words = TIME_WORDS.iter().map(|(word, _)| *word);
-    short.chain(words).collect::<Vec<_>>().join("|")
+    let aliases = TIME_ALIASES.iter().map(|(alias, _)| *alias);
+    short.chain(aliases).collect::<Vec<_>>().join("|")
 }
 
-/// A duration in the shortest words that [`duration`] reads back exactly: `1m30s`, `250ms`, `0s`.
+/// Formats a duration compactly, so that [`duration`] parses it back exactly: `1m30s`, `250ms`, `0s`.
 pub fn show_duration(duration: Duration) -> String {
     let mut nanos = duration.as_nanos();
     if nanos == 0 {
         return "0s".to_owned();
     }
     let mut text = String::new();
-    // A week more or less is easier to read in days.
+    // Skip weeks, because such durations are easier to read in days.
     for (unit, factor) in &TIME_UNITS[1..] {
         let factor = *factor;
         let count = nanos / u128::from(factor);
@@ -192,37 +194,37 @@ pub fn show_duration(duration: Duration) -> String {
     text
 }
 
-/// A duration for use in a sentence, rounded to the millisecond: `35.066 s`. [`duration`] reads it.
+/// Formats a duration for use in a sentence, rounded to the millisecond: `35.066 s`. [`duration`] can parse the result.
 pub fn show_seconds(duration: Duration) -> String {
     let millis = (duration.as_nanos() + 500_000) / 1_000_000;
     format!("{}.{:03} s", millis / 1_000, millis % 1_000)
 }
 
-/// A number with its sign, as people write it: `-5,000`.
+/// Formats a signed integer with thousands separators: `-5,000`.
 pub fn show_signed(number: i64) -> String {
     let sign = if number < 0 { "-" } else { "" };
     format!("{sign}{}", show_count(number.unsigned_abs()))
 }
 
-/// A length of time that may go back, in nanoseconds: `-1m30s`.
+/// Formats a possibly negative duration, given in nanoseconds: `-1m30s`.
 pub fn show_signed_duration(nanos: i64) -> String {
     let sign = if nanos < 0 { "-" } else { "" };
     format!("{sign}{}", show_duration(Duration::from_nanos(nanos.unsigned_abs())))
 }
 
-/// A size in the largest unit that divides it, as a file would give it: `1 GiB`, `10 kB`.
+/// Formats a size in the largest unit that divides it exactly, as a scenario file would: `1 GiB`, `10 kB`.
 pub fn show_size(bytes: u64) -> String {
     let exact = SIZE_UNITS.iter().rev().filter(|(_, size)| bytes.is_multiple_of(*size));
     let (unit, size) = exact.max_by_key(|(_, size)| *size).expect("1 divides every size");
     format!("{} {unit}", show_count(bytes / size))
 }
 
-/// A whole number with commas between thousands.
+/// Formats an integer with thousands separators.
 pub fn show_count(count: u64) -> String {
     crate::numbers::thousands(count)
 }
 
-/// A number below ten with so many digits behind its leading zeros: `9.6`, `0.028`.
+/// Formats a number below ten with `digits` significant digits: `9.6`, `0.028`.
 pub fn show_small(number: f64, digits: usize) -> String {
     let mut decimals = digits - 1;
     let mut scaled = number;
@@ -237,13 +239,13 @@ pub fn show_small(number: f64, digits: usize) -> String {
     }
 }
 
-/// A number to two digits, with commas: what is only a guess.
+/// Formats a rough estimate, rounded down to two significant digits.
 pub fn show_rounded(number: u64) -> String {
     let scale = 10_u64.pow(number.checked_ilog10().unwrap_or(0).saturating_sub(1));
     show_count(number / scale * scale)
 }
 
-/// Splits digits and point off the front.
+/// Splits `text` after its leading number.
 fn split_number(text: &str) -> (&str, &str) {
     let end = text
         .find(|c: char| !c.is_ascii_digit() && c != '.' && c != '_')
@@ -251,16 +253,17 @@ fn split_number(text: &str) -> (&str, &str) {
     text.split_at(end)
 }
 
-/// A decimal number times a factor, exactly; digits below one are refused.
+/// Multiplies a decimal number by `factor` exactly. Fails if the number has more decimal places than `factor` can
+/// represent.
 fn scaled(number: &str, factor: u64) -> Result<u128, String> {
     let digits = number.replace('_', "");
-    let (whole, fraction) = digits.split_once('.').unwrap_or((&digits, ""));
+    let (integer, fraction) = digits.split_once('.').unwrap_or((&digits, ""));
     let malformed = || format!("`{number}` is not a number");
     let too_large = || format!("`{number}` is too large");
-    if fraction.contains('.') || whole.is_empty() || digits.ends_with('.') {
+    if fraction.contains('.') || integer.is_empty() || digits.ends_with('.') {
         return Err(malformed());
     }
-    let mut value = u128::from(whole.parse::<u64>().map_err(|_| too_large())?) * u128::from(factor);
+    let mut value = u128::from(integer.parse::<u64>().map_err(|_| too_large())?) * u128::from(factor);
     let mut unit = u128::from(factor);
     for digit in fraction.trim_end_matches('0').bytes() {
         if !unit.is_multiple_of(10) {

@@ -1,12 +1,11 @@
-//! The word for how a trial, or all trials of a scenario, came out: one and the same in the table, the plots, the record
-//! and `--json`.
+//! The one-word verdict of a trial or a scenario. The table, the plots, the record and `--json` all use the same word.
 
 use core::fmt;
 use std::borrow::Cow;
 
 use serde::{Deserialize, Serialize};
 
-/// How it came out, from good to bad. The worst trial of a scenario gives the scenario its word.
+/// The verdict of a trial, ordered from best to worst. A scenario gets the verdict of its worst trial.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Word {
@@ -14,20 +13,20 @@ pub enum Word {
     Pass,
     /// Anomalies were found, and the contract allows all of them.
     Allowed,
-    /// What the scenario expects was found, and nothing else that is wrong.
+    /// The findings that the scenario expects occurred, and nothing else went wrong.
     Found,
-    /// It could not be judged.
+    /// The trial could not be judged.
     Inconclusive,
-    /// A bound or a measure of the scenario was not kept, or no trial showed what the scenario expects.
+    /// A bound or a measure of the scenario was not met, or no trial showed what the scenario expects.
     Missed,
-    /// The contract was broken, or what the scenario forbids was found.
+    /// The contract was broken, or something that the scenario forbids occurred.
     Violation,
     /// Trial itself failed.
     Error,
 }
 
 impl Word {
-    /// Every word with its meaning, from good to bad.
+    /// Every verdict with its meaning, from best to worst.
     pub const ALL: [(Word, &'static str); 7] = [
         (Word::Pass, "nothing was found"),
         (
@@ -53,7 +52,7 @@ impl Word {
         (Word::Error, "Trial itself failed"),
     ];
 
-    /// The word.
+    /// The verdict in lower case, as it is printed and serialized.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
@@ -78,7 +77,7 @@ impl Word {
         }
     }
 
-    /// True when the scenario did what it says.
+    /// Whether the scenario behaved as expected: `Pass`, `Allowed` or `Found`.
     #[must_use]
     pub fn is_as_expected(self) -> bool {
         matches!(self, Word::Pass | Word::Allowed | Word::Found)
@@ -91,7 +90,7 @@ impl fmt::Display for Word {
     }
 }
 
-/// A check's id and, if it has one besides, its name in words.
+/// A check's id, followed by its descriptive name if it has one.
 pub(crate) fn titled<'a>(id: &'a str, name: Option<&str>) -> Cow<'a, str> {
     match name {
         Some(name) => format!("{id} {name}").into(),
@@ -105,11 +104,11 @@ mod tests {
 
     #[test]
     fn a_word_is_written_the_same_everywhere_and_stands_in_its_order() {
-        for (word, _) in Word::ALL {
-            let json = serde_json::to_string(&word).expect("a word is JSON");
-            assert_eq!(json, format!("\"{word}\""));
-            assert_eq!(serde_json::from_str::<Word>(&json).expect("and comes back"), word);
+        for (verdict, _) in Word::ALL {
+            let json = serde_json::to_string(&verdict).expect("a word is JSON");
+            assert_eq!(json, format!("\"{verdict}\""));
+            assert_eq!(serde_json::from_str::<Word>(&json).expect("and comes back"), verdict);
         }
-        assert!(Word::ALL.is_sorted_by_key(|(word, _)| *word));
+        assert!(Word::ALL.is_sorted_by_key(|(verdict, _)| *verdict));
     }
 }

@@ -1,5 +1,5 @@
-//! Systems that people build on Kafka, each with its programs, what they call, and checks of what is true in the end.
-//! `README.md` beside this file says what each of them shows.
+//! Example systems built on Kafka, each with its programs, the services that they call, and checks of the final state.
+//! `README.md` beside this file says what each example shows.
 
 mod ads;
 mod comments;
@@ -19,7 +19,7 @@ use sim::program::{AutoOffsetReset, ConsumerConfig};
 use sim::trial::{History, Keep, Run, Trial};
 use sim::verdict::Check;
 
-/// A member of a group that begins at the first record and commits when it says so.
+/// The config of a group member that starts at the earliest offset and commits manually.
 fn member_of(group: &str) -> ConsumerConfig {
     ConsumerConfig {
         group_id: Some(group.to_owned()),
@@ -29,7 +29,8 @@ fn member_of(group: &str) -> ConsumerConfig {
     }
 }
 
-/// With `TRIAL_SEED` the files of every trial stay, and its plots. Without it nothing does: some trials fail by intention.
+/// Keeps each trial's files and plots only if `TRIAL_SEED` is set. Otherwise nothing is kept, since some trials fail on
+/// purpose.
 fn keep() -> Keep {
     match std::env::var_os("TRIAL_SEED") {
         Some(_) => Keep::Everything,
@@ -37,16 +38,16 @@ fn keep() -> Keep {
     }
 }
 
-/// The seeds of designs that must hold: a few, or as many as `TRIAL_SEEDS` says.
+/// The seeds for designs that must pass: a few by default, or as many as `TRIAL_SEEDS` says.
 fn seeds() -> Range<u64> {
     let asked = std::env::var("TRIAL_SEEDS").ok();
     0..asked.map_or(3, |seeds| seeds.parse().expect("TRIAL_SEEDS is a number"))
 }
 
-/// Runs trials until one breaks the check of this name, and gives that one.
+/// Runs trials until one violates the named check, and returns that run.
 ///
 /// # Panics
-/// When none of ten does.
+/// If none of ten trials violates the check.
 fn first_that_breaks(trial: &Trial, check: &str) -> Run {
     let mut runs = (0..10).map(|seed| trial.run(seed));
     let is_broken = |run: &Run| {
@@ -59,7 +60,7 @@ fn first_that_breaks(trial: &Trial, check: &str) -> Run {
         .unwrap_or_else(|| panic!("no trial breaks `{check}`"))
 }
 
-/// Runs a trial, and gives what `figure` makes of its history, too.
+/// Runs a trial, and also returns the result of `figure` on its history.
 fn measured<T: Send + 'static>(trial: Trial, figure: impl Fn(&History) -> T + Send + Sync + 'static) -> (Run, T) {
     let found = Arc::new(Mutex::new(None));
     let kept = Arc::clone(&found);
@@ -72,17 +73,17 @@ fn measured<T: Send + 'static>(trial: Trial, figure: impl Fn(&History) -> T + Se
     (run, figure.expect("checks are asked at the end"))
 }
 
-/// With `TRIAL_PLOTS` the plots of the pages are drawn again.
+/// Whether `TRIAL_PLOTS` is set, which redraws the plots on the examples' pages.
 fn draws() -> bool {
     std::env::var_os("TRIAL_PLOTS").is_some()
 }
 
-/// What a comparison is made of: a few cases in a test, all of them for the plot of a page.
+/// Selects the cases to compare: a few in a normal test run, and all of them when drawing a page's plot.
 fn cases<T>(few: T, all: T) -> T {
     if draws() { all } else { few }
 }
 
-/// Draws the plot of a page, if that is asked for.
+/// Draws the plot of an example's page, if `TRIAL_PLOTS` is set.
 fn draw(page: &str, title: &str, lesson: &str, columns: &[(&str, Unit)], rows: Vec<(String, Vec<f64>)>) {
     if !draws() {
         return;
@@ -97,7 +98,7 @@ fn draw(page: &str, title: &str, lesson: &str, columns: &[(&str, Unit)], rows: V
         .join("../scenarios/systems")
         .join(page);
     let written = plot::table("plot", &table, &page).expect("the page's folder can be written to");
-    // Pages show the SVG.
+    // The pages show only the SVG, so remove the PNG.
     let png = written
         .iter()
         .find(|path| path.extension().is_some_and(|ending| ending == "png"));

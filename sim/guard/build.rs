@@ -1,6 +1,7 @@
-//! Stops a build that would not get the simulator: madsim without its cfg is another library, and says so in many errors.
+//! Fails the build with a clear message if `--cfg madsim` is missing. Without it, madsim has a different API, and the
+//! build fails with many confusing errors.
 //!
-//! It belongs to this crate because the world depends on it, which makes Cargo run it before it compiles madsim.
+//! The check is in this crate because the world depends on it, so Cargo runs it before compiling madsim.
 
 use std::env;
 

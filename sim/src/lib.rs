@@ -99,12 +99,12 @@ pub mod trial {
     pub use sim_runner::{Keep, Run, Sweep, Trial};
 }
 
-/// Simulated time, which is also in [`trial`].
+/// Simulated time. Also exported from [`trial`].
 pub mod history {
     pub use sim_events::history::SimTime;
 }
 
-/// The catalogue of checks, which is also at the top of this crate.
+/// The catalogue of checks. Also exported from the crate root.
 pub mod verdict {
     pub use sim_events::checks::Check;
 }

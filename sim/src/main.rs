@@ -17,23 +17,23 @@ const MIN_PURGE_SIZE: c_int = 44;
 /// `mi_option_arena_max_object_size`, in KiB.
 const MAX_OBJECT_SIZE: c_int = 45;
 
-/// A trial's memory peaks with blocks of this size, when a restart reads a large segment.
+/// A trial's memory use peaks with allocations of this size, when a restarting broker reads a large segment.
 const HUGE_BLOCK: usize = 16 << 20;
 
-// SAFETY: these are their signatures in `mimalloc.h`.
+// SAFETY: these signatures match `mimalloc.h`.
 unsafe extern "C" {
-    /// It checks the option's range, and is called before any thread starts.
+    /// Safe because mimalloc checks the option's range, and Trial only calls this before any thread starts.
     safe fn mi_option_set_default(option: c_int, value: c_long);
     safe fn mi_collect(force: bool);
     safe fn mi_malloc(size: usize) -> *mut c_void;
 }
 
-/// mimalloc, which is quicker than the system's allocator at the many small blocks of a trial.
+/// A wrapper around mimalloc, which is faster than the system allocator for a trial's many small allocations.
 struct Allocator;
 
-/// A huge block cannot reuse the memory that smaller ones have left, so that memory goes back to the system first.
+/// A huge allocation cannot reuse the memory freed by smaller ones, so return that memory to the OS first.
 #[inline(always)]
-fn make_room(size: usize) {
+fn collect_if_huge(size: usize) {
     if size >= HUGE_BLOCK {
         mi_collect(true);
     }
@@ -43,8 +43,9 @@ fn make_room(size: usize) {
 unsafe impl GlobalAlloc for Allocator {
     #[inline(always)]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        make_room(layout.size());
-        // Every block is aligned to a word, and `MiMalloc` always takes the longer way for other alignments.
+        collect_if_huge(layout.size());
+        // Fast path: every block is word-aligned anyway, and `MiMalloc` always takes the slower path for aligned
+        // allocations.
         if layout.align() <= align_of::<usize>() {
             return mi_malloc(layout.size()).cast();
         }
@@ -53,13 +54,13 @@ unsafe impl GlobalAlloc for Allocator {
 
     #[inline(always)]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        make_room(layout.size());
+        collect_if_huge(layout.size());
         unsafe { MiMalloc.alloc_zeroed(layout) }
     }
 
     #[inline(always)]
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
-        make_room(new_size);
+        collect_if_huge(new_size);
         unsafe { MiMalloc.realloc(block, layout, new_size) }
     }
 
@@ -70,13 +71,14 @@ unsafe impl GlobalAlloc for Allocator {
 }
 
 fn main() -> std::process::ExitCode {
-    // The next trial needs the memory of the last, so it goes back to the system only after five seconds.
+    // Keep freed memory for five seconds before returning it to the OS, since the next trial will need it.
     mi_option_set_default(PURGE_DELAY, 5_000);
     // Returning less than a huge page would split it, and slow down every later access to the rest.
     mi_option_set_default(MIN_PURGE_SIZE, 2 << 10);
-    // Larger blocks go back to the system. A restart reads whole segments, whose memory little else could reuse.
+    // Return blocks above 4 MiB to the OS when they are freed. A restart reads whole segments, whose memory little else
+    // could reuse.
     mi_option_set_default(MAX_OBJECT_SIZE, 4 << 10);
-    // A collection visits every page, which in a large trial takes long and frees little.
+    // Collect rarely. A collection visits every page, which in a large trial is slow and frees little.
     mi_option_set_default(COLLECT_INTERVAL, 100_000);
     sim_cli::main(sim::SHIPPED)
 }

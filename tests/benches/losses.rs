@@ -1,4 +1,4 @@
-//! What a trial costs as it loses more records, on one core.
+//! Measures how a trial's run time on one core grows with the number of lost records.
 //!
 //! `cargo bench -p tests --bench losses` prints a table, and fails if ten times the lost records cost more than twelve
 //! times as much. Each trial runs at two rates, and each figure is the fastest of three runs.
@@ -10,13 +10,14 @@ use sim::trial::{Wanted, run};
 use sim_events::checks::Check;
 use sim_scenario::scenario::parse::parse;
 
-/// The allocator of the `trial` command, so that the figures are its own.
+/// The `trial` command uses this allocator too, so the figures apply to it.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const MAX_RATIO: f64 = 12.0;
 
-/// Each loss with its `acks` and its faults. The first takes uncommitted records, and the second committed ones.
+/// The name, `acks` and faults of each case. The first case loses uncommitted records, and the second loses committed
+/// records.
 const LOSSES: [(&str, &str, &str); 2] = [
     (
         "isolated leader",
@@ -43,7 +44,7 @@ fn main() {
         let (few, short) = measure(2_000, acks, faults);
         let (many, long) = measure(20_000, acks, faults);
         assert!(few > 0 && many >= 9 * few, "{name}: {few} and {many} records were lost");
-        // The losses are only about tenfold.
+        // The losses grow only roughly tenfold, so scale the ratio to exactly tenfold.
         let ratio = long.div_duration_f64(short) * (10 * few) as f64 / many as f64;
         let (short, long) = (short.as_millis(), long.as_millis());
         println!("{name:<18}{few:>10}{short:>9} ms{many:>10}{long:>9} ms{ratio:>8.1}");
@@ -51,7 +52,7 @@ fn main() {
     }
 }
 
-/// The lost records, and the time of the trial. Batches grow with the rate.
+/// The number of lost records and the trial's wall time. Batches grow with `rate`.
 fn measure(rate: u32, acks: &str, faults: &str) -> (u64, Duration) {
     let text = format!(
         "duration = '25s'

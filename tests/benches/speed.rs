@@ -1,7 +1,7 @@
-//! Speed, one core: trials, simulated seconds, records through three replicas, and the bare event rate.
+//! Single-core benchmarks: trials, simulated seconds, records through three replicas, and the bare event rate.
 //!
-//! `cargo bench -p tests` prints, beside each time, how much of the thing a second holds. Machines differ and are
-//! shared: compare figures of one run with each other.
+//! `cargo bench -p tests` prints each time with its throughput per second. Machines differ and are shared, so only
+//! compare figures from the same run.
 
 use std::path::Path;
 
@@ -11,7 +11,7 @@ use sim::trial::{Wanted, run};
 use sim_runner::load::files;
 use sim_scenario::scenario::Scenario;
 
-/// The allocator of the `trial` command, so that the figures are its own.
+/// The `trial` command uses this allocator too, so the figures apply to it.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -26,7 +26,7 @@ fn load(name: &str) -> Scenario {
         .scenario
 }
 
-/// Three brokers, 60 simulated seconds, 10,000 records, faults, all checks: trials a second.
+/// Trials per second, with three brokers, 60 simulated seconds, 10,000 records, faults and all checks.
 #[divan::bench(sample_count = 40)]
 fn trials(bencher: Bencher) {
     let scenario = load("durability/nemesis");
@@ -37,7 +37,7 @@ fn trials(bencher: Bencher) {
     });
 }
 
-/// The same trials: simulated seconds a second.
+/// Simulated seconds per second, in the scenario of the `trials` benchmark.
 #[divan::bench(sample_count = 40)]
 fn simulated_seconds(bencher: Bencher) {
     let scenario = load("durability/nemesis");
@@ -69,7 +69,8 @@ fn records_at_rf_3(bencher: Bencher) {
         .bench_local(|| run(&scenario, 0, Wanted::default()));
 }
 
-/// Records of Kafka's default clients, about one to a batch: the first minute of `default-clients.toml`.
+/// Records per second with Kafka's default client settings, which give about one record per batch. Runs the first
+/// minute of `default-clients.toml`.
 #[divan::bench(sample_count = 5)]
 fn default_clients(bencher: Bencher) {
     let mut scenario = load("../tests/benches/default-clients");

@@ -1,5 +1,5 @@
-//! Many damaged logs: `cargo run --release -p tests --example damage -- 10000000`, and a second number for the first input.
-//! The suite `damage` checks a few thousand of them.
+//! Checks many damaged logs: `cargo run --release -p tests --example damage -- 10000000`. An optional second argument
+//! is the number of the first input. The `damage` test suite checks only a few thousand.
 
 use std::num::ParseIntError;
 use std::panic::catch_unwind;

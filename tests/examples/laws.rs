@@ -29,13 +29,16 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     let seeds = first_seed..first_seed + count.parse::<u64>()?;
 
     fs::create_dir_all(&folder)?;
-    let tally = laws::check(&trial, seeds, &numbers, jobs);
+    let counters = laws::check(&trial, seeds, &numbers, jobs);
     fs::remove_dir_all(&folder)?;
-    let failures = tally.failures();
-    for entry in tally.doubts().iter().chain(&failures) {
+    let failures = counters.failures();
+    for entry in counters.doubts().iter().chain(&failures) {
         println!("{entry}");
     }
-    println!("reached: {}\n{tally}", Vec::from_iter(tally.reached.clone()).join(" "));
+    println!(
+        "reached: {}\n{counters}",
+        Vec::from_iter(counters.reached.clone()).join(" ")
+    );
     Ok(ExitCode::from(u8::from(!failures.is_empty())))
 }
 

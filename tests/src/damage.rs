@@ -1,7 +1,8 @@
-//! Arbitrary and damaged bytes, for what reads batches and recovers logs: it never panics, always ends, and takes
-//! nothing whose checksum is wrong.
+//! Fuzzes batch parsing and log recovery with random and corrupted bytes. They must never panic, must always terminate,
+//! and must accept nothing with a wrong checksum.
 //!
-//! Half of the inputs are damaged and then sealed again with right checksums, so that nonsense gets behind them, too.
+//! Half of the corrupted inputs get their checksums recomputed, so that the code behind the checksum test sees garbage
+//! too.
 
 use std::sync::LazyLock;
 
@@ -19,11 +20,11 @@ use sim_world::world::Disk;
 
 use crate::replica::{PARTITION, Replica, files_on};
 
-/// Where the length field of a batch ends, which counts what follows.
+/// The size of a batch's base offset and length fields. The length counts the bytes after them.
 const LOG_OVERHEAD: usize = 12;
-/// Where the bytes begin that the CRC covers; it stands before them.
+/// The position of the first byte that a batch's CRC covers. The CRC field comes just before it.
 const CONTENT_AT: usize = 21;
-/// The fields of a batch's header: where each begins, and its length.
+/// The position and length of each field of a batch header.
 const FIELDS: [(usize, usize); 12] = [
     (0, 8),
     (8, 4),
@@ -41,14 +42,14 @@ const FIELDS: [(usize, usize); 12] = [
 
 static LOGS: LazyLock<Vec<LogFiles>> = LazyLock::new(logs);
 
-/// Damages a log as `number` decides, and has it read and recovered, perhaps with planted defects.
+/// Corrupts a log, using `number` as the seed, then reads and recovers it with `quirks` enabled.
 ///
 /// # Panics
-/// When that is not done as it should be; then `number` gives the same input again.
+/// If reading or recovery misbehaves. The same `number` reproduces the input.
 pub fn check(number: u64, quirks: Quirks) {
     let mut random = Random::new(number, "damage");
-    let whole = &LOGS[random.below(LOGS.len() as u64) as usize];
-    let mut files = whole.clone();
+    let original = &LOGS[random.below(LOGS.len() as u64) as usize];
+    let mut files = original.clone();
     for _ in 0..random.within(1..=3) {
         let file = random.below(files.segments.len() as u64) as usize;
         damage_file(&mut files.segments[file].1, &mut random);
@@ -58,9 +59,9 @@ pub fn check(number: u64, quirks: Quirks) {
     }
     if random.chance(0.5) {
         for (_, bytes) in &mut files.segments {
-            *bytes = sealed(bytes);
+            *bytes = with_valid_crcs(bytes);
         }
-        files.beginning = sealed_content(&files.beginning);
+        files.beginning = with_valid_file_crc(&files.beginning);
     }
     for (_, bytes) in &files.segments {
         read_batches(bytes);
@@ -69,13 +70,13 @@ pub fn check(number: u64, quirks: Quirks) {
         quirks,
         ..LogConfig::PLAIN
     };
-    recover(config, whole, &files, &mut random);
+    recover(config, original, &files, &mut random);
     if random.chance(0.2) {
         check_index(&mut random);
     }
 }
 
-/// A segment and its index, which says where the batches stand.
+/// A valid segment and its index file.
 static INDEXED: LazyLock<(Bytes, Bytes)> = LazyLock::new(|| {
     let config = LogConfig {
         has_indexes: true,
@@ -94,7 +95,7 @@ static INDEXED: LazyLock<(Bytes, Bytes)> = LazyLock::new(|| {
     }
     replica.call(|log, ctx| log.close(ctx));
     let (partition, base_offset) = (PARTITION, Offset(0));
-    let mut read = |file| match replica.storage.carry_out(DiskOp::Read {
+    let mut read = |file| match replica.storage.execute(DiskOp::Read {
         file,
         at: 0,
         len: u64::MAX,
@@ -106,22 +107,22 @@ static INDEXED: LazyLock<(Bytes, Bytes)> = LazyLock::new(|| {
     (segment, read(FileName::SegmentIndex { partition, base_offset }))
 });
 
-/// Damages an index, which is then of no use, or leads to a log with which one can go on.
+/// Corrupts a segment index, which must then either be rejected or yield a usable log.
 fn check_index(random: &mut Random) {
     let (segment, mut index) = INDEXED.clone();
     damage_file(&mut index, random);
-    let index = sealed_content(&index);
+    let index = with_valid_file_crc(&index);
     let Some(index) = SegmentIndex::decode(&index, segment.len() as u64) else {
         return;
     };
     if let Some(rest) = index.rest(&segment.slice(index.read_from() as usize..)) {
         let mut files = LogFiles::from(vec![(Offset(0), rest)]);
         files.indexes.insert(Offset(0), index);
-        go_on(Log::recover(PARTITION, LogConfig::PLAIN, files), random);
+        exercise(Log::recover(PARTITION, LogConfig::PLAIN, files), random);
     }
 }
 
-/// Some logs of a few short segments, with all that batches can be.
+/// Builds sample logs of a few short segments, covering every codec and kind of batch.
 fn logs() -> Vec<LogFiles> {
     let codecs = (0..5).map(|codec| Compression::of_number(codec).expect("there are five"));
     let kinds = codecs.flat_map(|codec| [(codec, false), (codec, true)]);
@@ -146,7 +147,7 @@ fn logs() -> Vec<LogFiles> {
                 _ => batch.with_producer(ProducerId(i64::from(number % 3)), ProducerEpoch(0), sequence),
             };
             let epoch = LeaderEpoch(i32::from(number / 4));
-            // Gaps in a producer's sequence are refused, and that is as well.
+            // The log rejects gaps in a producer's sequence numbers, which is fine here.
             let _ = replica.call(|log, ctx| log.append_as_leader(ctx, &batch, epoch));
             replica.wait(10);
         }
@@ -162,7 +163,7 @@ fn logs() -> Vec<LogFiles> {
     kinds.map(log).collect()
 }
 
-// ---- damage
+// ---- corrupting
 
 fn damage_file(file: &mut Bytes, random: &mut Random) {
     let mut bytes = file.to_vec();
@@ -191,7 +192,7 @@ fn damage_file(file: &mut Bytes, random: &mut Random) {
     *file = bytes.into();
 }
 
-/// Gives a field of a batch's header a value that is at the edge of something.
+/// Sets a field of a batch header to a boundary value.
 fn set_field(bytes: &mut [u8], random: &mut Random) {
     let starts = starts(bytes);
     let start = starts[random.below(starts.len() as u64) as usize];
@@ -214,7 +215,7 @@ fn set_field(bytes: &mut [u8], random: &mut Random) {
         _ => random.next_u64().cast_signed(),
     };
     if let Some(field) = bytes.get_mut(start + at..start + at + length) {
-        // The largest and the smallest number of a short field, too.
+        // Shifting turns `i64::MAX` and `i64::MIN` into the extremes of a narrower field.
         let value = if random.chance(0.5) {
             value >> (64 - 8 * length)
         } else {
@@ -224,7 +225,7 @@ fn set_field(bytes: &mut [u8], random: &mut Random) {
     }
 }
 
-/// Where batches begin, by their length fields.
+/// The position of each batch, found by following the length fields.
 fn starts(bytes: &[u8]) -> Vec<usize> {
     let mut starts = vec![0];
     let mut start = 0;
@@ -240,31 +241,31 @@ fn starts(bytes: &[u8]) -> Vec<usize> {
     starts
 }
 
-/// The same bytes, with right checksums wherever there is a whole batch.
-fn sealed(bytes: &Bytes) -> Bytes {
-    let mut sealed = bytes.to_vec();
+/// Recomputes the checksum of every complete batch.
+fn with_valid_crcs(bytes: &Bytes) -> Bytes {
+    let mut with_valid_crcs = bytes.to_vec();
     let starts = starts(bytes);
     let ends = starts[1..].iter().copied().chain([bytes.len()]);
     for (start, end) in starts.iter().zip(ends) {
         if end - start > CONTENT_AT {
-            let crc = crc32c::crc32c(&sealed[start + CONTENT_AT..end]);
-            sealed[start + CONTENT_AT - 4..start + CONTENT_AT].copy_from_slice(&crc.to_be_bytes());
+            let crc = crc32c::crc32c(&with_valid_crcs[start + CONTENT_AT..end]);
+            with_valid_crcs[start + CONTENT_AT - 4..start + CONTENT_AT].copy_from_slice(&crc.to_be_bytes());
         }
     }
-    sealed.into()
+    with_valid_crcs.into()
 }
 
-/// The same for a log's small files: their checksum comes first.
-fn sealed_content(bytes: &Bytes) -> Bytes {
+/// Recomputes the checksum of one of a log's small files, which is in its first four bytes.
+fn with_valid_file_crc(bytes: &Bytes) -> Bytes {
     match bytes.split_at_checked(4) {
         Some((_, content)) => [&crc32c::crc32c(content).to_be_bytes()[..], content].concat().into(),
         None => bytes.clone(),
     }
 }
 
-// ---- what reads it
+// ---- reading and recovering
 
-/// Reads what there is, from the beginning and from behind each batch.
+/// Parses batches and their records until the first invalid batch.
 fn read_batches(bytes: &Bytes) {
     let mut rest = bytes.clone();
     while let Ok(batch) = RecordBatch::parse(&rest) {
@@ -295,14 +296,14 @@ fn read_records(batch: &RecordBatch) {
     }
 }
 
-/// Recovers a log from damaged files, and goes on with it.
-fn recover(config: LogConfig, whole: &LogFiles, files: &LogFiles, random: &mut Random) {
+/// Recovers a log from corrupted files, checks the result, and then uses the log.
+fn recover(config: LogConfig, original: &LogFiles, files: &LogFiles, random: &mut Random) {
     let recovered = Log::recover(PARTITION, config, files.clone());
     for batch in &recovered.batches {
         assert_eq!(crc32c::crc32c(&batch.bytes()[CONTENT_AT..]), batch.crc(), "{batch:?}");
     }
-    if whole.beginning == files.beginning {
-        let kept = intact(whole, files);
+    if original.beginning == files.beginning {
+        let kept = intact(original, files);
         let found: Vec<&Bytes> = recovered.batches.iter().map(RecordBatch::bytes).collect();
         assert!(found.len() >= kept.len() && found.iter().zip(&kept).all(|(found, kept)| *found == kept));
     }
@@ -311,30 +312,30 @@ fn recover(config: LogConfig, whole: &LogFiles, files: &LogFiles, random: &mut R
     assert_eq!(again.cut_bytes, 0, "the repairs leave something to cut");
     assert_eq!(again.batches, recovered.batches);
     assert_eq!(again.log.log_end_offset(), recovered.log.log_end_offset());
-    go_on(recovered, random);
+    exercise(recovered, random);
 }
 
 /// The batches before the first damage.
-fn intact(whole: &LogFiles, damaged: &LogFiles) -> Vec<Bytes> {
+fn intact(original: &LogFiles, damaged: &LogFiles) -> Vec<Bytes> {
     let mut intact = Vec::new();
-    for ((_, whole), (_, damaged)) in whole.segments.iter().zip(&damaged.segments) {
-        let mut rest = whole.clone();
+    for ((_, original), (_, damaged)) in original.segments.iter().zip(&damaged.segments) {
+        let mut rest = original.clone();
         while let Ok(batch) = RecordBatch::parse(&rest) {
-            let at = whole.len() - rest.len();
+            let at = original.len() - rest.len();
             let bytes = rest.split_to(batch.bytes().len());
             if damaged.get(at..at + bytes.len()) != Some(&bytes) {
                 return intact;
             }
             intact.push(bytes);
         }
-        if whole != damaged {
+        if original != damaged {
             return intact;
         }
     }
     intact
 }
 
-/// The files once the repairs are done.
+/// The files after the repairs that recovery requested.
 fn repaired(files: &LogFiles, recovered: &Recovered) -> LogFiles {
     let mut disk = Disk::default();
     let partition = PARTITION;
@@ -344,16 +345,16 @@ fn repaired(files: &LogFiles, recovered: &Recovered) -> LogFiles {
     });
     for (file, bytes) in segments.chain([(FileName::LogBeginning { partition }, &files.beginning)]) {
         let bytes = bytes.clone();
-        disk.carry_out(DiskOp::Write { file, at: 0, bytes });
+        disk.execute(DiskOp::Write { file, at: 0, bytes });
     }
     for repair in &recovered.repairs {
-        disk.carry_out(repair.clone());
+        disk.execute(repair.clone());
     }
     files_on(&mut disk)
 }
 
-/// What a broker does with a log that it has opened.
-fn go_on(recovered: Recovered, random: &mut Random) {
+/// Uses a recovered log as a broker would: reads it, deletes segments and appends to it.
+fn exercise(recovered: Recovered, random: &mut Random) {
     let mut out = Outbox::default();
     let now = Now {
         monotonic: Instant(0),
@@ -376,7 +377,7 @@ fn go_on(recovered: Recovered, random: &mut Random) {
         .build()
         .with_producer(ProducerId(1), ProducerEpoch(0), Sequence(0));
     let epoch = log.latest_epoch().unwrap_or(LeaderEpoch(0));
-    // No log gets there, and a batch could not be given its offsets.
+    // No real log gets this far, and a new batch's offsets would overflow.
     if log.log_end_offset() < Offset(i64::MAX - 1) {
         let _ = log.append_as_leader(ctx, &batch, epoch);
     }

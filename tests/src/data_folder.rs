@@ -1,4 +1,4 @@
-//! A node's data folder on a real file system, by the contract of [`broker_core::disk`].
+//! A node's data folder on a real file system, implementing the contract of [`broker_core::disk`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
@@ -11,29 +11,30 @@ use broker_core::disk::{DiskError, DiskOp, DiskReply, FileName};
 
 use crate::replica::Storage;
 
-/// How a file is called that is about to take another one's place.
-const NEW: &str = "new";
+/// The extension of a temporary file that is about to replace another file.
+const TEMP_EXTENSION: &str = "new";
 
-/// The files of a node. [`DataFolder::open`] it once for each run of the process, and hand every [`DiskOp`] to
-/// [`DataFolder::carry_out`], in order.
+/// The files of a node. Call [`DataFolder::open`] once per run of the process, and pass every [`DiskOp`] to
+/// [`DataFolder::execute`], in order.
 ///
-/// After a failure nothing succeeds any more: what was asked for behind a write that is lost would leave a hole.
+/// After one operation fails, all later operations fail too, because a write that follows a lost write would leave a
+/// hole.
 pub struct DataFolder {
     path: PathBuf,
-    /// The files with writes that no sync has covered. They stay open until one does: only who had a file open is certain to
-    /// learn that the system could not write it back (fsync(2)).
+    /// The files with unsynced writes. They stay open until they are synced, because a write-back error is only certain
+    /// to be reported to descriptors that were open at the time (fsync(2)).
     written: BTreeMap<FileName, File>,
-    /// The folders whose names are durable.
+    /// The folders whose directory entries are durable.
     synced: BTreeSet<PathBuf>,
     failure: Option<DiskError>,
 }
 
 impl DataFolder {
-    /// Opens the folder, which has to be there, and removes what an interrupted [`DiskOp::Replace`] has left in it.
+    /// Opens an existing folder, and removes the temporary files of any interrupted [`DiskOp::Replace`].
     pub fn open(path: impl Into<PathBuf>) -> io::Result<DataFolder> {
         let path = path.into();
         for file in files_in(&path)? {
-            if file.extension() == Some(OsStr::new(NEW)) {
+            if file.extension() == Some(OsStr::new(TEMP_EXTENSION)) {
                 fs::remove_file(file)?;
             }
         }
@@ -45,12 +46,12 @@ impl DataFolder {
         })
     }
 
-    /// Carries out an operation. `None` if it has succeeded and is one that is not answered.
-    pub fn carry_out(&mut self, what: DiskOp) -> Result<Option<DiskReply>, DiskError> {
+    /// Executes an operation. Returns `None` for a successful operation that has no reply.
+    pub fn execute(&mut self, op: DiskOp) -> Result<Option<DiskReply>, DiskError> {
         if let Some(error) = self.failure {
             return Err(error);
         }
-        let result = self.attempt(what).map_err(|error| match error.kind() {
+        let result = self.attempt(op).map_err(|error| match error.kind() {
             ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge => DiskError::NoSpace,
             _ => DiskError::Io,
         });
@@ -58,8 +59,8 @@ impl DataFolder {
         result
     }
 
-    fn attempt(&mut self, what: DiskOp) -> io::Result<Option<DiskReply>> {
-        match what {
+    fn attempt(&mut self, op: DiskOp) -> io::Result<Option<DiskReply>> {
+        match op {
             DiskOp::List => return Ok(Some(DiskReply::Files(self.files()?))),
             DiskOp::Read { file, at, len } => return Ok(Some(DiskReply::Data(self.read(file, at, len)?.into()))),
             DiskOp::Sync { file } => {
@@ -97,18 +98,18 @@ impl DataFolder {
         let Some(file) = if_found(File::open(self.path_of(name)))? else {
             return Ok(Vec::new());
         };
-        let there = file.metadata()?.len().saturating_sub(at);
-        let mut bytes = vec![0; usize::try_from(there.min(len)).map_err(io::Error::other)?];
+        let available = file.metadata()?.len().saturating_sub(at);
+        let mut bytes = vec![0; usize::try_from(available.min(len)).map_err(io::Error::other)?];
         file.read_exact_at(&mut bytes, at)?;
         Ok(bytes)
     }
 
-    /// The file, open for writing; it is made if it is not there.
+    /// Opens the file for writing, and creates it if necessary.
     fn writable(&mut self, name: FileName) -> io::Result<&File> {
         if !self.written.contains_key(&name) {
             let path = self.path_of(name);
             if !path.exists() {
-                self.change_names(&path)?;
+                self.mark_dirs_dirty(&path)?;
             }
             let file = OpenOptions::new().write(true).create(true).truncate(false).open(path)?;
             self.written.insert(name, file);
@@ -120,35 +121,35 @@ impl DataFolder {
         let path = self.path_of(name);
         let file = match self.written.remove(&name) {
             Some(file) => Some(file),
-            // The process before may have written it.
+            // The previous process may have left unsynced writes.
             None => if_found(File::open(&path))?,
         };
         if let Some(file) = file {
             file.sync_data()?;
         }
-        self.sync_names(&path)
+        self.sync_dirs(&path)
     }
 
     fn replace(&mut self, name: FileName, bytes: &[u8]) -> io::Result<()> {
         let path = self.path_of(name);
-        self.change_names(&path)?;
-        let new = path.with_extension(NEW);
+        self.mark_dirs_dirty(&path)?;
+        let new = path.with_extension(TEMP_EXTENSION);
         let mut file = File::create(&new)?;
         file.write_all(bytes)?;
         file.sync_data()?;
         fs::rename(new, &path)?;
         self.written.remove(&name);
-        self.sync_names(&path)
+        self.sync_dirs(&path)
     }
 
     fn remove(&mut self, name: FileName) -> io::Result<()> {
         let path = self.path_of(name);
         self.written.remove(&name);
         if if_found(fs::remove_file(&path))?.is_some() {
-            self.change_names(&path)?;
+            self.mark_dirs_dirty(&path)?;
             let folder = folder_of(&path);
             if folder != self.path {
-                // It goes with its last file; until then the system refuses.
+                // Remove the folder along with its last file. This fails harmlessly while the folder is not empty.
                 let _ = fs::remove_dir(folder);
             }
         }
@@ -159,14 +160,15 @@ impl DataFolder {
         self.path.join(name.to_string())
     }
 
-    /// A file is about to get its name, or has lost it.
-    fn change_names(&mut self, file: &Path) -> io::Result<()> {
+    /// Marks the folders above `file` as unsynced, because the file is about to be created or renamed, or was removed.
+    /// Creates its folder if necessary.
+    fn mark_dirs_dirty(&mut self, file: &Path) -> io::Result<()> {
         self.synced.retain(|folder| !file.starts_with(folder));
         fs::create_dir_all(folder_of(file))
     }
 
-    /// Makes the names durable in the folder of a file, and the name of that folder.
-    fn sync_names(&mut self, file: &Path) -> io::Result<()> {
+    /// Syncs the folders above `file`, up to the data folder, so that their entries are durable.
+    fn sync_dirs(&mut self, file: &Path) -> io::Result<()> {
         let folders = file.ancestors().skip(1);
         for folder in folders.take_while(|folder| folder.starts_with(&self.path)) {
             if !self.synced.contains(folder)
@@ -181,8 +183,8 @@ impl DataFolder {
 }
 
 impl Storage for DataFolder {
-    fn carry_out(&mut self, what: DiskOp) -> Result<Option<DiskReply>, DiskError> {
-        DataFolder::carry_out(self, what)
+    fn execute(&mut self, op: DiskOp) -> Result<Option<DiskReply>, DiskError> {
+        DataFolder::execute(self, op)
     }
 }
 
@@ -190,7 +192,7 @@ fn folder_of(file: &Path) -> &Path {
     file.parent().expect("files lie in the data folder")
 }
 
-/// The files of a folder and of the folders in it.
+/// The files in `folder`, recursively.
 fn files_in(folder: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(folder)? {

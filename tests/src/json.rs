@@ -1,8 +1,8 @@
-//! Compares JSON that may have gained fields with what a release wrote.
+//! Compares current JSON output, which may have gained fields, with the JSON that an earlier release wrote.
 
 use serde_json::Value;
 
-/// Panics unless `new` has every value of `old`, in the same place.
+/// Panics unless `new` has every value of `old`, at the same path.
 #[track_caller]
 pub fn assert_keeps_values(old: &Value, new: &Value) {
     let mut lost = Vec::new();

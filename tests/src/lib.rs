@@ -1,4 +1,5 @@
-//! What several suites share: logs on disks, damage, comparisons of JSON, generated scenarios, laws, and reports.
+//! Helpers that several test suites share: logs on disk, log corruption, JSON comparison, generated scenarios, laws and
+//! reports.
 
 pub mod damage;
 #[cfg(unix)]

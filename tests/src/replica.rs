@@ -1,4 +1,4 @@
-//! A log on a disk of one kind or another, driven by hand.
+//! A test harness that drives a partition's log on a simulated or a real disk.
 
 use std::collections::VecDeque;
 
@@ -13,42 +13,40 @@ use bytes::Bytes;
 use codecs::CODECS;
 use sim_world::world::Disk;
 
-/// Whose log it is.
+/// The partition that the log belongs to.
 pub const PARTITION: TopicPartition = TopicPartition {
     topic: TopicId(100),
     partition: PartitionIndex(3),
 };
 
-/// Carries out the operations of a log.
+/// A disk that executes a log's operations.
 pub trait Storage {
-    /// `None` if the operation has succeeded and is one that is not answered.
-    fn carry_out(&mut self, what: DiskOp) -> Result<Option<DiskReply>, DiskError>;
+    /// Executes an operation. Returns `None` for a successful operation that has no reply.
+    fn execute(&mut self, what: DiskOp) -> Result<Option<DiskReply>, DiskError>;
 }
 
 impl Storage for Disk {
-    fn carry_out(&mut self, what: DiskOp) -> Result<Option<DiskReply>, DiskError> {
-        Ok(Disk::carry_out(self, what))
+    fn execute(&mut self, what: DiskOp) -> Result<Option<DiskReply>, DiskError> {
+        Ok(Disk::execute(self, what))
     }
 }
 
 /// A log and its disk.
 pub struct Replica<S> {
-    /// The log.
     pub log: Log,
-    /// Its disk.
     pub storage: S,
     config: LogConfig,
     rng: Random,
     out: Outbox,
     now: Now,
-    /// What the disk has answered and the log has not heard yet.
-    answers: VecDeque<(OpId, Result<DiskReply, DiskError>)>,
-    /// What the log stated and what the disk answered, in words.
-    pub said: Vec<String>,
+    /// The disk replies that have not been delivered to the log yet.
+    replies: VecDeque<(OpId, Result<DiskReply, DiskError>)>,
+    /// The log's outputs and the disk's replies so far, formatted with `Debug`.
+    pub history: Vec<String>,
 }
 
 impl<S: Storage> Replica<S> {
-    /// Starts with what the disk has.
+    /// Recovers the log from the files in `storage`.
     pub fn start(storage: S, config: LogConfig) -> Replica<S> {
         let mut replica = Replica {
             log: Log::new(PARTITION, config, Offset::ZERO),
@@ -60,17 +58,17 @@ impl<S: Storage> Replica<S> {
                 monotonic: Instant(0),
                 wall: Timestamp(1_700_000_000_000),
             },
-            answers: VecDeque::new(),
-            said: Vec::new(),
+            replies: VecDeque::new(),
+            history: Vec::new(),
         };
         replica.recover();
         replica
     }
 
-    /// The process was killed, and another one begins on `storage`, which has the same files.
+    /// Simulates a killed process that restarts on `storage`, which must hold the same files.
     pub fn restart(&mut self, storage: S) {
         self.storage = storage;
-        self.answers.clear();
+        self.replies.clear();
         self.recover();
     }
 
@@ -80,35 +78,36 @@ impl<S: Storage> Replica<S> {
         self.log = self.call(|_, ctx| recovered.repair(ctx));
     }
 
-    /// Calls the log and carries out what it asks for. Answers wait until they are [delivered](Replica::deliver).
+    /// Calls the log, and executes the disk operations that it requests. Their replies are queued until they are
+    /// [delivered](Replica::deliver).
     pub fn call<R>(&mut self, call: impl FnOnce(&mut Log, &mut Context<'_>) -> R) -> R {
         let mut ctx = Context::new(self.now, &mut self.rng, &mut self.out);
         let result = call(&mut self.log, &mut ctx);
         while let Some(output) = self.out.poll() {
             match output {
                 Output::Disk { op, what } => {
-                    self.said.push(format!("{op:?} {what:?}"));
-                    if let Some(answer) = self.storage.carry_out(what).transpose() {
-                        self.answers.push_back((op, answer));
+                    self.history.push(format!("{op:?} {what:?}"));
+                    if let Some(reply) = self.storage.execute(what).transpose() {
+                        self.replies.push_back((op, reply));
                     }
                 }
-                other => self.said.push(format!("{other:?}")),
+                other => self.history.push(format!("{other:?}")),
             }
         }
         result
     }
 
-    /// Lets the log have the oldest answer of the disk. Returns whether there was one.
+    /// Delivers the oldest queued disk reply to the log. Returns `false` if there was none.
     pub fn deliver(&mut self) -> bool {
-        let Some((op, answer)) = self.answers.pop_front() else {
+        let Some((op, reply)) = self.replies.pop_front() else {
             return false;
         };
-        let progress = self.call(|log, ctx| log.on_disk(ctx, op, &answer));
-        self.said.push(format!("{op:?} {answer:?} {progress:?}"));
+        let progress = self.call(|log, ctx| log.on_disk(ctx, op, &reply));
+        self.history.push(format!("{op:?} {reply:?} {progress:?}"));
         true
     }
 
-    /// Cuts the log to `to`, as a leader of this epoch says.
+    /// Truncates the log to offset `to`, as a follower does for a leader with this epoch.
     ///
     /// # Panics
     /// When an index is damaged.
@@ -127,18 +126,18 @@ impl<S: Storage> Replica<S> {
         while self.deliver() {}
     }
 
-    /// Lets both clocks go on.
+    /// Advances the monotonic clock and the wall clock.
     pub fn wait(&mut self, milliseconds: u64) {
         self.now.monotonic.0 += milliseconds * 1_000_000;
         self.now.wall.0 += milliseconds.cast_signed();
     }
 
-    /// What the wall clock shows.
+    /// The current wall-clock time.
     pub fn wall(&self) -> Timestamp {
         self.now.wall
     }
 
-    /// What a consumer gets that has read up to `from`.
+    /// Reads batches starting at offset `from`, as a consumer's fetch would.
     pub fn fetch(&mut self, from: Offset, max_bytes: u64) -> Result<Vec<RecordBatch>, ErrorCode> {
         match self.log.read(from, self.log.log_end_offset(), max_bytes) {
             Ok(Read::Batches(batches)) => Ok(batches),
@@ -147,7 +146,7 @@ impl<S: Storage> Replica<S> {
         }
     }
 
-    /// One pass of the cleaner over everything that is durable.
+    /// Runs one pass of the log cleaner over everything that is durable.
     ///
     /// # Panics
     /// When a batch is damaged.
@@ -179,13 +178,13 @@ impl<S: Storage> Replica<S> {
     }
 }
 
-/// What a disk has of a log that is alone on it.
+/// Reads the files of the only log in `storage`.
 ///
 /// # Panics
 /// When the disk fails.
 pub fn files_on(storage: &mut impl Storage) -> LogFiles {
     let mut found = LogFiles::default();
-    let Ok(Some(DiskReply::Files(files))) = storage.carry_out(DiskOp::List) else {
+    let Ok(Some(DiskReply::Files(files))) = storage.execute(DiskOp::List) else {
         panic!("a disk that works lists its files");
     };
     let mut read_from = |file, at| {
@@ -222,7 +221,7 @@ pub fn files_on(storage: &mut impl Storage) -> LogFiles {
 }
 
 fn read(storage: &mut impl Storage, read: DiskOp) -> Result<Bytes, DiskError> {
-    match storage.carry_out(read)? {
+    match storage.execute(read)? {
         Some(DiskReply::Data(bytes)) => Ok(bytes),
         other => panic!("a read gives data, not {other:?}"),
     }

@@ -9,7 +9,7 @@ use serde_json::Value;
 pub struct Report(pub Value);
 
 impl Report {
-    /// The report in a trial's folder. Like a browser, this takes the data to end at the first `</script`.
+    /// Reads the report in a trial's folder. Like a browser, it assumes that the data ends at the first `</script`.
     pub fn read(folder: &Path) -> Report {
         let page = fs::read_to_string(folder.join("report.html")).expect("a report");
         let (_, rest) = page.split_once("id=\"data\">").expect("its data");
@@ -37,7 +37,7 @@ impl Report {
         text(&self.0["timeline"]["nodes"][index(node)]["name"])
     }
 
-    /// The events that the witness of the deciding finding points to.
+    /// The events that the witness of the first finding, which decides the verdict, refers to.
     pub fn witness(&self) -> Vec<String> {
         let lines = list(&self.0["findings"][0]["witness"]).iter();
         lines.map(|line| self.event(&line["event"])).collect()
@@ -50,18 +50,17 @@ impl Report {
         causes.map(|one| self.event(&messages["event"][index(one)])).collect()
     }
 
-    /// One field of each object in a list of the data.
+    /// The value of `field` in each object of the top-level list `name`.
     pub fn each(&self, name: &str, field: &str) -> Vec<&str> {
         list(&self.0[name]).iter().map(|one| text(&one[field])).collect()
     }
 }
 
-/// The value as a list.
 pub fn list(value: &Value) -> &[Value] {
     value.as_array().expect("a list")
 }
 
-/// Asserts that lines which contain each of `parts` occur in this order.
+/// Asserts that each of `parts` occurs in some line, in this order.
 #[track_caller]
 pub fn assert_in_order(lines: &[String], parts: &[&str]) {
     let mut rest = lines.iter();

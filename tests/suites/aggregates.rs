@@ -1,4 +1,4 @@
-//! A pipeline's `aggregate` in a topic, judged from the wire in simulated time.
+//! Tests of a pipeline's `aggregate` that is published to a topic, checked from wire evidence in simulated time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -30,9 +30,9 @@ const COUNT: &str = "function = 'count', result = 'header:count'";
 const SUM: &str = "function = 'sum', of = 'header:amount', result = 'header:sum'";
 const LAST: &str = "function = 'last', of = 'header:amount', result = 'header:last'";
 
-/// What the service does at offset 10.
+/// How the service under test behaves at offset 10.
 #[derive(Clone, Copy, PartialEq, Debug)]
-enum Step {
+enum Behaviour {
     Applies,
     Drops,
     Repeats,
@@ -40,11 +40,11 @@ enum Step {
     Forgets,
     StopsPublishing,
     Hangs,
-    /// It loses the partition, publishes its update late, and ends.
+    /// Sleeps until it has lost the partition, then publishes its update late and exits.
     Oversleeps,
 }
 
-async fn totals(env: Env, step: Step, commits: bool) {
+async fn totals(env: Env, behaviour: Behaviour, commits: bool) {
     let producer = env.producer(ProducerConfig::default());
     let mut consumer = env.consumer(ConsumerConfig {
         group_id: Some("totals".to_owned()),
@@ -62,21 +62,21 @@ async fn totals(env: Env, step: Step, commits: bool) {
             let text = record.header("amount").unwrap();
             let amount: u64 = str::from_utf8(text).unwrap().parse().unwrap();
             let amounts = state.entry(key.to_vec()).or_default();
-            match (step, record.offset().0) {
-                (Step::Drops, 10) => {}
-                (Step::Repeats, 10) => amounts.extend([amount; 2]),
-                (Step::DeadLetters, 10) => {
+            match (behaviour, record.offset().0) {
+                (Behaviour::Drops, 10) => {}
+                (Behaviour::Repeats, 10) => amounts.extend([amount; 2]),
+                (Behaviour::DeadLetters, 10) => {
                     producer
                         .send(ProducerRecord::to("dead").key(key).header("amount", text))
                         .await
                         .unwrap();
                 }
-                (Step::Forgets, 10) => amounts.clear(),
-                (Step::Hangs, 10..) => continue,
-                (Step::Oversleeps, 10) => env.clock.sleep(Duration::from_secs(12)).await,
+                (Behaviour::Forgets, 10) => amounts.clear(),
+                (Behaviour::Hangs, 10..) => continue,
+                (Behaviour::Oversleeps, 10) => env.clock.sleep(Duration::from_secs(12)).await,
                 _ => amounts.push(amount),
             }
-            if step != Step::StopsPublishing || record.offset().0 < 10 {
+            if behaviour != Behaviour::StopsPublishing || record.offset().0 < 10 {
                 let update = ProducerRecord::to("totals")
                     .key(key)
                     .header("count", amounts.len().to_string().as_bytes())
@@ -84,7 +84,7 @@ async fn totals(env: Env, step: Step, commits: bool) {
                     .header("last", text);
                 producer.send(update).await.unwrap();
             }
-            if (step, record.offset().0) == (Step::Oversleeps, 10) {
+            if (behaviour, record.offset().0) == (Behaviour::Oversleeps, 10) {
                 return;
             }
             if commits {
@@ -94,83 +94,88 @@ async fn totals(env: Env, step: Step, commits: bool) {
     }
 }
 
-/// Returns what a user reads.
+/// Runs the service, asserts the verdict, and returns the report text that a user sees.
 #[track_caller]
-fn ends(aggregate: &str, guarantee: &str, step: Step, commits: bool, word: Word) -> String {
+fn assert_verdict(aggregate: &str, guarantee: &str, behaviour: Behaviour, commits: bool, verdict: Word) -> String {
     let text = format!("{CLUSTER}aggregate = {{ {aggregate} }}\nguarantee = '{guarantee}'");
     let trial = Trial::from_toml(&text).keep(Keep::Nothing);
-    let run = trial.program("totals", move |env| totals(env, step, commits)).run(0);
-    let story = run.story() + &run.judgement.evidence;
-    assert_eq!(run.judgement.word, word, "{aggregate}, {guarantee}, {step:?}:\n{story}");
+    let run = trial
+        .program("totals", move |env| totals(env, behaviour, commits))
+        .run(0);
+    let report = run.story() + &run.judgement.evidence;
+    assert_eq!(
+        run.judgement.word, verdict,
+        "{aggregate}, {guarantee}, {behaviour:?}:\n{report}"
+    );
     assert_eq!(
         run.findings.found(Check::WrongAggregate) > 0,
-        matches!(word, Word::Violation | Word::Allowed),
-        "{story}"
+        matches!(verdict, Word::Violation | Word::Allowed),
+        "{report}"
     );
-    story
+    report
 }
 
 #[test]
 fn counts_and_sums_are_held_to_the_guarantee() {
     for aggregate in [COUNT, SUM] {
-        for (guarantee, step, word) in [
-            ("exactly-once", Step::Applies, Word::Pass),
-            ("exactly-once", Step::DeadLetters, Word::Pass),
-            ("exactly-once", Step::Drops, Word::Violation),
-            ("exactly-once", Step::Repeats, Word::Violation),
-            ("at-least-once", Step::Drops, Word::Violation),
-            ("at-least-once", Step::Repeats, Word::Allowed),
-            ("at-most-once", Step::Drops, Word::Allowed),
-            ("at-most-once", Step::Repeats, Word::Violation),
+        for (guarantee, behaviour, verdict) in [
+            ("exactly-once", Behaviour::Applies, Word::Pass),
+            ("exactly-once", Behaviour::DeadLetters, Word::Pass),
+            ("exactly-once", Behaviour::Drops, Word::Violation),
+            ("exactly-once", Behaviour::Repeats, Word::Violation),
+            ("at-least-once", Behaviour::Drops, Word::Violation),
+            ("at-least-once", Behaviour::Repeats, Word::Allowed),
+            ("at-most-once", Behaviour::Drops, Word::Allowed),
+            ("at-most-once", Behaviour::Repeats, Word::Violation),
         ] {
-            ends(aggregate, guarantee, step, true, word);
+            assert_verdict(aggregate, guarantee, behaviour, true, verdict);
         }
     }
 }
 
 #[test]
 fn a_finding_shows_where_a_total_fell() {
-    let story = ends(COUNT, "at-least-once", Step::Forgets, true, Word::Violation);
+    let report = assert_verdict(COUNT, "at-least-once", Behaviour::Forgets, true, Word::Violation);
     assert!(
-        story.contains("It first fell") && story.contains("wrote 0 at offset 10 of totals/0"),
-        "{story}"
+        report.contains("It first fell") && report.contains("wrote 0 at offset 10 of totals/0"),
+        "{report}"
     );
 }
 
 #[test]
 fn a_last_value_may_be_stale_only_at_most_once() {
-    ends(LAST, "exactly-once", Step::Applies, true, Word::Pass);
-    ends(LAST, "at-least-once", Step::StopsPublishing, true, Word::Violation);
-    ends(LAST, "at-most-once", Step::StopsPublishing, true, Word::Allowed);
+    assert_verdict(LAST, "exactly-once", Behaviour::Applies, true, Word::Pass);
+    assert_verdict(LAST, "at-least-once", Behaviour::StopsPublishing, true, Word::Violation);
+    assert_verdict(LAST, "at-most-once", Behaviour::StopsPublishing, true, Word::Allowed);
 }
 
 #[test]
 fn a_service_that_never_commits_is_judged_by_its_other_keys() {
-    ends(COUNT, "exactly-once", Step::Applies, false, Word::Pass);
-    ends(SUM, "exactly-once", Step::Forgets, false, Word::Violation);
-    ends(COUNT, "exactly-once", Step::Hangs, false, Word::Inconclusive);
+    assert_verdict(COUNT, "exactly-once", Behaviour::Applies, false, Word::Pass);
+    assert_verdict(SUM, "exactly-once", Behaviour::Forgets, false, Word::Violation);
+    assert_verdict(COUNT, "exactly-once", Behaviour::Hangs, false, Word::Inconclusive);
 }
 
 #[test]
 fn a_field_that_no_record_has_is_inconclusive() {
     for field in ["header:amount", "header:sum"] {
-        let story = ends(
+        let report = assert_verdict(
             &SUM.replace(field, "header:typo"),
             "at-most-once",
-            Step::Applies,
+            Behaviour::Applies,
             true,
             Word::Inconclusive,
         );
-        assert!(story.contains("header:typo"), "{story}");
+        assert!(report.contains("header:typo"), "{report}");
     }
 }
 
 #[test]
 fn a_former_owner_may_overwrite_a_correct_result_only_at_least_once() {
-    for (guarantee, successor, word) in [
-        ("at-least-once", Step::Applies, Word::Allowed),
-        ("at-least-once", Step::StopsPublishing, Word::Violation),
-        ("exactly-once", Step::Applies, Word::Violation),
+    for (guarantee, successor, verdict) in [
+        ("at-least-once", Behaviour::Applies, Word::Allowed),
+        ("at-least-once", Behaviour::StopsPublishing, Word::Violation),
+        ("exactly-once", Behaviour::Applies, Word::Violation),
     ] {
         let cluster = CLUSTER
             .replace("5s", "18s")
@@ -178,14 +183,14 @@ fn a_former_owner_may_overwrite_a_correct_result_only_at_least_once() {
         let text = format!("{cluster}aggregate = {{ {LAST} }}\nguarantee = '{guarantee}'");
         let run = Trial::from_toml(&text)
             .keep(Keep::Nothing)
-            .program("former", |env| totals(env, Step::Oversleeps, true))
+            .program("former", |env| totals(env, Behaviour::Oversleeps, true))
             .program("successor", move |env| async move {
                 env.clock.sleep(Duration::from_secs(7)).await;
                 totals(env, successor, true).await;
             })
             .run(0);
         assert!(
-            run.judgement.word == word && run.findings.found(Check::WrongAggregate) > 0,
+            run.judgement.word == verdict && run.findings.found(Check::WrongAggregate) > 0,
             "{}",
             run.story()
         );

@@ -1,4 +1,5 @@
-//! Workers that scale with their lag. `sim/world` tests the scaler's decisions; these test what becomes of them.
+//! End-to-end tests of workers that scale with their lag. `sim/world` tests the autoscaler's decisions, and these tests
+//! cover their effects.
 
 use reports::figures::Unfinished;
 use reports::record::Measured;
@@ -6,7 +7,8 @@ use sim::trial::{Outcome, Wanted, run};
 use sim_events::checks::Check;
 use sim_scenario::scenario::parse::parse;
 
-/// Records arrive from 60 s to 90 s. Before that, the group is idle for long enough to scale to zero.
+/// A scenario in which records arrive from 60 s to 90 s. Before that, the group is idle for long enough to scale to
+/// zero.
 fn text(head: &str, workers: &str, autoscale: &str) -> String {
     format!(
         r#"duration = "150s"
@@ -97,7 +99,7 @@ fn a_commit_beyond_the_end_of_the_log_hides_no_waiting_records() {
     };
     let later = "{ name = 'late', topic = 'jobs', rate = 2, start = '80s', stop = '90s' }, ";
     assert!(stalls("wipe", later, 0) > 0);
-    // A power loss can leave the start of the log, which the group has already processed.
+    // After a power loss, the log may keep only old records that the group has already processed, so nothing waits.
     for seed in 0..6 {
         assert_eq!(stalls("power_loss", "", seed), 0);
     }
@@ -173,11 +175,11 @@ fn recovery_includes_only_the_scale_ins_that_a_fault_has_caused() {
             scaleDown = {{ stabilizationWindowSeconds = {window} }}"#
         );
         let scenario = parse("test", "test.toml", &text).unwrap().scenario;
-        let wanted = Wanted {
+        let options = Wanted {
             figures: true,
             ..Wanted::default()
         };
-        let outcome = run(&scenario, 0, wanted);
+        let outcome = run(&scenario, 0, options);
         let recovery = &outcome.details.figures.trials()[0].recoveries[0];
         (values(&outcome)[0] / 1e3, recovery.seconds, recovery.unfinished)
     };
@@ -193,7 +195,7 @@ fn recovery_includes_only_the_scale_ins_that_a_fault_has_caused() {
     );
     assert_eq!(unfinished, None);
 
-    // It is removed before the fault, and either may be why records wait.
+    // The second member is removed before the fault, so either event may be why records wait.
     let (_, seconds, unfinished) = stall_and_recovery(2, 1_000, 20);
     assert_eq!((seconds, unfinished), (0.0, Some(Unfinished::ScaledIn)));
 }
@@ -281,7 +283,8 @@ fn a_removed_worker_may_finish_its_poll_before_it_rejoins() {
 #[test]
 fn the_probe_wakes_no_group() {
     for producer in ["", r#", config = { "transactional.id" = "shop" }"#] {
-        // The autoscaler watches only `orders`, which goes quiet. A marker stays as lag, so that needs a threshold.
+        // The autoscaler watches only `orders`, which goes quiet. A trailing transaction marker counts as lag, so an
+        // activation threshold is needed.
         let text = format!(
             r#"duration = "150s"
             topics = [{{ name = "orders", partitions = 3 }}, {{ name = "refunds" }}]
@@ -331,7 +334,7 @@ fn outcome_of(text: &str) -> Outcome {
     run(&parsed.scenario, 0, Wanted::default())
 }
 
-/// Commits move every 5 s, so a reading every second would find nearly all lag persistent.
+/// Committed offsets move only every 5 s, so polling every second makes nearly all lag look persistent.
 #[test]
 fn the_polling_interval_matters_only_without_a_minimum() {
     let member_seconds = |minimum: u32, interval: &str| {
@@ -354,7 +357,8 @@ fn the_polling_interval_matters_only_without_a_minimum() {
     assert!(member_seconds(0, "1s") < grown);
 }
 
-/// 400 records are written and deleted before the group starts. `later` of them arrive while it is at zero.
+/// 400 records are written and deleted before the group starts. Another `later` records arrive while the group is
+/// scaled to zero.
 fn after_deletion(later: u32, autoscale: &str) -> Outcome {
     outcome_of(&format!(
         r#"duration = "120s"
@@ -386,7 +390,7 @@ fn deleted_records_are_no_lag_for_a_group_without_commits() {
     assert_eq!(values(&outcome), [0.0]);
     assert_eq!(outcome.findings.violations(Check::L8), 0);
     assert!(outcome.findings.allowed(Check::L8) > 0);
-    // More than the threshold is retained, and KEDA does not see it.
+    // More records than the threshold are retained, but KEDA does not see them.
     let outcome = after_deletion(20, "scaleToZeroOnInvalidOffset = true");
     assert!(outcome.findings.violations(Check::L8) > 0);
 }

@@ -1,6 +1,7 @@
-//! The cause of a counted record is the one whose removal would have saved it. Each case is run again without it.
+//! Tests the causes reported for lost, skipped and other counted records. Removing the cause must save the record, so
+//! each case is run again without its cause.
 
-use reports::account::{Account, Amount, Cause, Count};
+use reports::record_counts::{Amount, Cause, Count, RecordCounts};
 use sim::trial::{Wanted, run};
 use sim_scenario::scenario::parse::parse;
 
@@ -34,7 +35,8 @@ const DELETE_RECORDS: &str = r#"{ at = "15s", delete_records = { topic = "orders
 const EARLIEST: &str = "consumer.auto.offset.reset = 'earliest'";
 const LATEST: &str = "consumer.auto.offset.reset = 'latest'";
 
-/// `topic` and `producer` are further keys for the orders, and `rest` has further tables.
+/// Builds a scenario. `topic` and `producer` are extra keys for the topic `orders` and its producer, and `rest` holds
+/// further tables.
 fn shop(topic: &str, producer: &str, faults: &[&str], rest: &str) -> String {
     let faults = faults.join(", ");
     format!(
@@ -48,20 +50,20 @@ fn billing(keys: &str) -> String {
     format!("[[workers]]\nname = 'billing'\ntopics = ['orders']\n{keys}\n")
 }
 
-fn account(text: &str, seed: u64) -> Account {
+fn record_counts(text: &str, seed: u64) -> RecordCounts {
     let scenario = parse("shop", "shop.toml", text).unwrap_or_else(|error| panic!("{error}\n{text}"));
-    let account = run(&scenario.scenario, seed, Wanted::default()).details.account;
-    assert_add_up(&account);
-    account
+    let record_counts = run(&scenario.scenario, seed, Wanted::default()).details.account;
+    assert_add_up(&record_counts);
+    record_counts
 }
 
-/// The causes of each topic and group explain all that it counts, and none is unexplained.
-pub fn assert_add_up(account: &Account) {
-    let topics = account.topics.values();
+/// Asserts that the causes of each topic and group add up to its counts, and that no record is unexplained.
+pub fn assert_add_up(record_counts: &RecordCounts) {
+    let topics = record_counts.topics.values();
     let of_topics = topics.flat_map(|topic| {
         [Count::Lost, Count::Failed, Count::NotSent].map(|count| (count, topic.get(count), &topic.causes))
     });
-    let groups = account.groups.values();
+    let groups = record_counts.groups.values();
     let of_groups = groups
         .flat_map(|group| [Count::Skipped, Count::OutOfOrder].map(|count| (count, group.get(count), &group.causes)));
     for (count, amount, causes) in of_topics.chain(of_groups) {
@@ -73,19 +75,23 @@ pub fn assert_add_up(account: &Account) {
                 _ => others += records,
             }
         }
-        // A deleted record has a second cause if the group would have jumped over it anyway.
+        // A deleted record has a second cause if the group would have skipped it anyway.
         let expected = deleted.max(others)..=deleted + others;
-        assert!(expected.contains(&amount.unwrap().records), "{count:?} in {account:#?}");
+        assert!(
+            expected.contains(&amount.unwrap().records),
+            "{count:?} in {record_counts:#?}"
+        );
     }
 }
 
-/// `text` has exactly these causes of `count`, and `cured` has no such records.
+/// Asserts that the scenario `text` has exactly the `expected` causes for `count`, and that the count is 0 in the
+/// scenario `cured`.
 #[track_caller]
 fn assert_causes(count: Count, expected: &[Cause], text: &str, cured: &str) {
-    let mut causes = Vec::from_iter(account(text, 0).causes(count).into_iter().map(|(cause, _)| cause));
+    let mut causes = Vec::from_iter(record_counts(text, 0).causes(count).into_iter().map(|(cause, _)| cause));
     causes.sort();
     assert_eq!(causes, expected, "{text}");
-    assert_eq!(account(cured, 0).sum(count), Amount::exact(0), "{cured}");
+    assert_eq!(record_counts(cured, 0).sum(count), Amount::exact(0), "{cured}");
 }
 
 #[test]
@@ -98,7 +104,7 @@ fn compaction_hides_only_the_records_that_a_group_has_not_read() {
             faults,
             &billing(workers),
         );
-        let account = account(
+        let account = record_counts(
             &format!("cluster.config.log.cleaner.backoff.ms = 500\nwarm_start = true\n{text}"),
             0,
         );
@@ -157,7 +163,7 @@ fn an_unclean_election_is_the_cause_of_a_loss_that_acks_all_does_not_prevent() {
     }
     let unacknowledged = shop(UNCLEAN, "config.acks = 0", &[FOLLOWER_DOWN, LEADER_DOWN], "");
     assert_eq!(
-        account(&unacknowledged, 0).causes(Count::Lost)[0].0,
+        record_counts(&unacknowledged, 0).causes(Count::Lost)[0].0,
         Cause::UncleanElection
     );
 }
@@ -168,7 +174,7 @@ fn an_unclean_election_is_not_the_cause_if_no_replica_has_the_record() {
     let two_in_sync = format!("{UNCLEAN}\nconfig.min.insync.replicas = 2");
     let (text, cured) = (shop(UNCLEAN, "", &faults, ""), shop(&two_in_sync, "", &faults, ""));
     assert_causes(Count::Lost, &[Cause::MinInsyncReplicas], &text, &cured);
-    assert!(account(&shop("", "", &faults, ""), 0).sum(Count::Lost).records > 0);
+    assert!(record_counts(&shop("", "", &faults, ""), 0).sum(Count::Lost).records > 0);
 }
 
 #[test]
@@ -186,10 +192,10 @@ fn a_jump_to_the_end_of_the_log_is_not_blamed_on_the_deletion_before_it() {
     let (deleted, cured) = ([WORKER_STOPS, DELETE_RECORDS], text(&[WORKER_STOPS], LATEST));
     let causes = [Cause::ResetToLatest, Cause::DeleteRecords];
     assert_causes(Count::Skipped, &causes, &text(&deleted, LATEST), &cured);
-    let from_earliest = account(&text(&deleted, EARLIEST), 0).causes(Count::Skipped);
+    let from_earliest = record_counts(&text(&deleted, EARLIEST), 0).causes(Count::Skipped);
     assert_eq!(
         from_earliest,
-        account(&text(&deleted, LATEST), 0).causes(Count::Skipped)[1..]
+        record_counts(&text(&deleted, LATEST), 0).causes(Count::Skipped)[1..]
     );
 }
 
@@ -292,7 +298,7 @@ fn salting_is_the_cause_of_disorder_only_between_partitions() {
 
 const TEN_KEYS: &str = "keys = { distribution = 'uniform', count = 10 }";
 
-/// Members that fall behind work through their partitions at different times.
+/// Two slow members, which fall behind and so process their partitions at different times.
 fn busy_billing() -> String {
     billing("count = 2\nprocessing = '45ms'")
 }
@@ -324,8 +330,8 @@ fn different_hashes_are_the_cause_of_disorder() {
     let forbidden = format!("forbid = ['out-of-order']\n{}", text("{}", librdkafka));
     let scenario = parse("shop", "shop.toml", &forbidden).unwrap().scenario;
     let requirements = format!("{:?}", run(&scenario, 0, Wanted::default()).details.requirements);
-    for words in ["`shop` (Java)", "`app` (librdkafka)", "murmur2_random"] {
-        assert!(requirements.contains(words), "{requirements}");
+    for phrase in ["`shop` (Java)", "`app` (librdkafka)", "murmur2_random"] {
+        assert!(requirements.contains(phrase), "{requirements}");
     }
 }
 
@@ -464,7 +470,8 @@ fn each_way_not_to_send_has_its_cause() {
     }
 }
 
-/// Arrivals are random, so only the records that were sent can differ from the schedule's mean, by about their root.
+/// Only the arrivals of sent records are random, so the total may differ from the schedule's mean by about the square
+/// root of the number sent.
 #[test]
 fn offered_records_add_up_to_the_schedule_whatever_is_held_back() {
     for_seeds(8, |seed| {
@@ -478,12 +485,12 @@ fn offered_records_add_up_to_the_schedule_whatever_is_held_back() {
             3 + seed / 7 % 20
         );
         let workers = billing("processing = '30ms'\nconsumer.max.poll.records = 10");
-        let account = account(&shop("", &producer, &[&kill], &workers), seed);
+        let account = record_counts(&shop("", &producer, &[&kill], &workers), seed);
         let orders = &account.topics["orders"];
         assert!(orders.failed.is_exact, "no send is pending");
         assert_eq!(account.causes(Count::NotSent).len(), 2, "{orders:?}");
-        let marks = account.marks().filter(|mark| mark.kind == Count::NotSent);
-        assert_eq!(Amount::exact(marks.map(|mark| mark.records).sum()), orders.not_sent);
+        let spans = account.marks().filter(|span| span.kind == Count::NotSent);
+        assert_eq!(Amount::exact(spans.map(|span| span.records).sum()), orders.not_sent);
         let sent = orders.acknowledged.records + orders.failed.records;
         let scheduled = count * (15 * 20 + 10 * burst);
         let error = scheduled.abs_diff(sent + orders.not_sent.records);
@@ -494,7 +501,7 @@ fn offered_records_add_up_to_the_schedule_whatever_is_held_back() {
 #[test]
 fn causes_are_merged_over_seeds_and_named_with_their_records() {
     let text = shop("", "start = '8s'", &[WORKER_STOPS, DELETE_RECORDS], &billing(LATEST));
-    let [mut merged, other] = [0, 1].map(|seed| account(&text, seed));
+    let [mut merged, other] = [0, 1].map(|seed| record_counts(&text, seed));
     let sums = [0, 1].map(|index| merged.causes(Count::Skipped)[index].1 + other.causes(Count::Skipped)[index].1);
     merged.merge(other);
     let causes = format!(
@@ -513,7 +520,7 @@ fn causes_are_merged_over_seeds_and_named_with_their_records() {
         sums[1]
     );
 
-    let older: Account = serde_json::from_str(r#"{"groups": {"billing": {"skipped": 7}}}"#).unwrap();
+    let older: RecordCounts = serde_json::from_str(r#"{"groups": {"billing": {"skipped": 7}}}"#).unwrap();
     merged.merge(older);
     let sentence = merged.sentence(Count::Skipped).unwrap();
     assert!(

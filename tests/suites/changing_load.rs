@@ -1,4 +1,4 @@
-//! Load that changes, as a trial sends it, and the load of brokers, as its record shows it.
+//! Tests of load that changes over time, and of the broker load that a trial records.
 
 use std::fs;
 use std::path::Path;
@@ -14,7 +14,7 @@ fn scenario(measures: &str, producers: &str) -> String {
     )
 }
 
-/// A measure of the mean between two seconds, within 15 %.
+/// A measure that requires the mean of `that` between the seconds `from` and `until` to be within 15 % of `mean`.
 fn about(that: &str, from: u32, until: u32, mean: f64) -> String {
     let (above, below) = (mean * 0.85, mean * 1.15);
     format!("{{ that = '{that}.mean', from = '{from}s', until = '{until}s', above = {above}, below = {below} }},")
@@ -33,7 +33,7 @@ fn producers_follow_their_schedule() {
     let schedule = "rate = 0\nschedule = [{ at = '4s', rate = 600, over = '8s' }, { at = '12s', rate = 200 }, \
                     { at = '16s', rate = 1500, for = '1s' }]";
     Trial::from_toml(&scenario(&measures.concat(), schedule))
-        // The first measure is about a time without load.
+        // The first measure covers a period without load, which strict mode would report as not checked.
         .no_strict()
         .sweep(0..3)
         .assert_pass();

@@ -1,9 +1,9 @@
-//! The counts of records, compared with a count from what the clients themselves report.
+//! Compares a trial's record counts with counts computed independently from the clients' own history.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc;
 
-use reports::account::{Account, Amount, Count};
+use reports::record_counts::{Amount, Count, RecordCounts};
 use sim::trial::{History, Keep, Outcome, Trial, Wanted};
 use sim_events::checks::Check;
 use sim_events::history::Uid;
@@ -21,7 +21,7 @@ const NO_RESPONSES: &str =
 /// The worker falls behind, and is killed in the middle of a long poll.
 const WORKER_DIES: &str = r#"{ at = "8s", for = "10s", stuck_poll = "client billing/1" }, { at = "19s", for = "1s", kill = "client billing/1" }"#;
 
-fn run(producer: &str, workers: &str, faults: &str) -> (Account, History) {
+fn run(producer: &str, workers: &str, faults: &str) -> (RecordCounts, History) {
     let text = format!(
         "{SHOP}faults = [{faults}]\n\
          [[producers]]\nname = 'shop'\ntopic = 'orders'\nrate = 10\n{producer}\n\
@@ -36,7 +36,7 @@ fn run(producer: &str, workers: &str, faults: &str) -> (Account, History) {
     (run.details.account.clone(), histories.recv().unwrap())
 }
 
-/// The distinct records in the order in which they first came, and how many came again.
+/// The distinct records in order of first appearance, and the number of records that appeared more than once.
 fn first_and_again(uids: impl Iterator<Item = Uid>) -> (Vec<Uid>, usize) {
     let mut first = Vec::new();
     let mut again = BTreeSet::new();
@@ -50,7 +50,7 @@ fn first_and_again(uids: impl Iterator<Item = Uid>) -> (Vec<Uid>, usize) {
     (first, again.len())
 }
 
-/// The log is what `audit` has read.
+/// Computes the counts from the clients' history, taking what `audit` read as the contents of the log.
 fn count(history: &History) -> BTreeMap<Count, usize> {
     let audited = history.polled().filter(|(event, _)| event.who.starts_with("audit"));
     let (log, duplicated) = first_and_again(audited.map(|(_, record)| record.uid));
@@ -74,11 +74,12 @@ fn count(history: &History) -> BTreeMap<Count, usize> {
     ])
 }
 
-/// The counts agree with the trial's totals, and every record that a topic kept has an outcome in each of its readers.
+/// Asserts that the counts agree with the trial's totals, and that every record that a topic kept has an outcome in
+/// each group that reads it.
 pub fn assert_add_up(scenario: &Scenario, outcome: &Outcome) {
-    let account = &outcome.details.account;
-    crate::causes::assert_add_up(account);
-    let sum = |count| account.sum(count).records;
+    let record_counts = &outcome.details.account;
+    crate::causes::assert_add_up(record_counts);
+    let sum = |count| record_counts.sum(count).records;
     assert_eq!(sum(Count::Acknowledged), outcome.records_acked);
     assert_eq!(sum(Count::Failed), outcome.records_failed + outcome.records_unknown);
     let findings = &outcome.findings;
@@ -97,7 +98,7 @@ pub fn assert_add_up(scenario: &Scenario, outcome: &Outcome) {
         let mut kept = 0;
         let mut sent = 0;
         for input in scenario.topics.iter().filter(|topic| inputs.contains(&topic.name)) {
-            let Some(topic) = account.topics.get(&input.name) else {
+            let Some(topic) = record_counts.topics.get(&input.name) else {
                 continue;
             };
             sent += topic.acknowledged.records + topic.failed.records;
@@ -105,8 +106,8 @@ pub fn assert_add_up(scenario: &Scenario, outcome: &Outcome) {
                 kept += topic.acknowledged.records - topic.lost.records - topic.aborted.records;
             }
         }
-        let group = &account.groups[name];
-        assert!((kept..=sent).contains(&group.records()), "{name} in {account:#?}");
+        let group = &record_counts.groups[name];
+        assert!((kept..=sent).contains(&group.records()), "{name} in {record_counts:#?}");
         assert!(group.repeated.records.max(group.out_of_order.records) <= group.processed.records);
     }
 }
@@ -145,13 +146,13 @@ fn each_anomaly_is_counted_as_the_clients_saw_it() {
         ),
         (Count::Skipped, "", "failure = 0.1\nshare.on_failure = 'reject'", ""),
     ] {
-        let (account, history) = run(producer, workers, faults);
+        let (record_counts, history) = run(producer, workers, faults);
         let expected = count(&history);
         assert!(expected[&anomaly] > 0, "`{producer}{workers}` shows no {anomaly:?}");
         for (count, records) in expected {
-            let counted = account.topics["orders"]
+            let counted = record_counts.topics["orders"]
                 .get(count)
-                .or(account.groups["billing"].get(count));
+                .or(record_counts.groups["billing"].get(count));
             assert_eq!(
                 counted,
                 Some(Amount::exact(records as u64)),
@@ -159,11 +160,11 @@ fn each_anomaly_is_counted_as_the_clients_saw_it() {
             );
         }
         if anomaly != Count::Failed {
-            let marked = account
+            let marked = record_counts
                 .marks()
-                .filter(|mark| mark.kind == anomaly)
-                .map(|mark| mark.records);
-            assert_eq!(Some(marked.sum()), account.total(anomaly));
+                .filter(|span| span.kind == anomaly)
+                .map(|span| span.records);
+            assert_eq!(Some(marked.sum()), record_counts.total(anomaly));
         }
     }
 }
@@ -171,15 +172,18 @@ fn each_anomaly_is_counted_as_the_clients_saw_it() {
 #[test]
 fn a_retry_counts_for_its_original_record() {
     let workers = "program = 'retry-topic'\nretry_topic = 'retry'\ndead_letter_topic = 'dlq'\nfailure = 0.5";
-    let (account, history) = run("keys = { distribution = 'uniform', count = 2 }", workers, "");
-    let billing = &account.groups["billing"];
+    let (record_counts, history) = run("keys = { distribution = 'uniform', count = 2 }", workers, "");
+    let billing = &record_counts.groups["billing"];
     assert_eq!(billing.processed.records, history.processed().count() as u64);
-    assert_eq!(billing.dead_lettered, account.topics["dlq"].acknowledged);
-    assert_eq!(billing.records(), account.topics["orders"].acknowledged.records);
-    assert_eq!(Vec::from_iter(account.anomalies().into_keys()), [Count::OutOfOrder]);
+    assert_eq!(billing.dead_lettered, record_counts.topics["dlq"].acknowledged);
+    assert_eq!(billing.records(), record_counts.topics["orders"].acknowledged.records);
+    assert_eq!(
+        Vec::from_iter(record_counts.anomalies().into_keys()),
+        [Count::OutOfOrder]
+    );
 }
 
-/// The reader has fetched the first records, and is still busy with them when retention has deleted all.
+/// The consumer has fetched the first records, and is still processing them when retention has deleted the whole log.
 #[test]
 fn a_reader_that_retention_overtakes_is_followed_until_it_notices() {
     let cluster = r#"duration = "10s"
@@ -203,7 +207,8 @@ fn a_reader_that_retention_overtakes_is_followed_until_it_notices() {
     }
 }
 
-/// A minute with 20 orders a second. `topic` and `producer` are further keys for the orders.
+/// Runs a minute with 20 orders a second. `topic` and `producer` are extra keys for the topic `orders` and its
+/// producer.
 fn measure(topic: &str, producer: &str, rest: &str) -> Outcome {
     let text = format!(
         "duration = '60s'
@@ -243,8 +248,11 @@ fn aborted_work_can_overload_a_group_and_waiting_retries_cannot() {
         ("", &format!("{retries}, processing = '80ms'"), 1),
     ] {
         let workers = format!("workers = [{{ name = 'billing', topics = ['orders'], {worker} }}]");
-        let account = measure("partitions = 2", producer, &workers).details.account;
-        assert_eq!(account.groups["billing"].overloaded_trials, overloaded, "{worker}");
+        let record_counts = measure("partitions = 2", producer, &workers).details.account;
+        assert_eq!(
+            record_counts.groups["billing"].overloaded_trials, overloaded,
+            "{worker}"
+        );
     }
 }
 
@@ -271,14 +279,14 @@ fn a_new_disk_loses_only_what_retention_had_left() {
                 faults = [{{ at = '50s', for = '2s', wipe = 'leader of orders/0' }}]"
             ),
         );
-        let account = outcome.details.account;
-        let lost = account.topics["orders"].lost.records;
+        let record_counts = outcome.details.account;
+        let lost = record_counts.topics["orders"].lost.records;
         assert!((250..420).contains(&lost), "{lost} are not the records of 15 to 18 s");
-        // The new log reuses the old offsets.
+        // The new log reuses the old offsets, which must cause no anomaly other than the loss.
         assert_eq!(
-            Vec::from_iter(account.anomalies().into_keys()),
+            Vec::from_iter(record_counts.anomalies().into_keys()),
             [Count::Lost],
-            "{account:?}"
+            "{record_counts:?}"
         );
     }
 }

@@ -1,4 +1,4 @@
-//! Damaged logs, in short; the example `damage` checks as many as one likes.
+//! A short run of the log corruption fuzzer. The example `damage` runs it on any number of inputs.
 
 use std::panic::catch_unwind;
 

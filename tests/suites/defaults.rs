@@ -1,6 +1,7 @@
-//! Kafka's defaults in scenario files, the phases of slow timers, and the harm that waits for them.
+//! Tests of Kafka's defaults in scenario files, of the phases of slow timers, and of harm that occurs only when such a
+//! timer fires.
 
-use reports::account::Count;
+use reports::record_counts::Count;
 use reports::requirements::Status;
 use sim::trial::{Outcome, Wanted};
 use sim_scenario::scenario::parse::parse;
@@ -10,7 +11,7 @@ use sim_scenario::scenario::{CommitMode, Scenario};
 const NEW_PARTITIONS: &str = "{ at = '20s', create_partitions = { topic = 'orders', partitions = 4 } }";
 const EARLIEST: &str = "consumer = { 'auto.offset.reset' = 'earliest' }";
 
-/// The parts of a file, each as TOML.
+/// The parts of a scenario file, each as TOML.
 #[derive(Clone, Copy, Default)]
 struct Shop<'a> {
     top: &'a str,
@@ -50,10 +51,10 @@ impl Shop<'_> {
     }
 
     #[track_caller]
-    fn assert_doubts(self, seconds: u32, words: &str) {
+    fn assert_doubts(self, seconds: u32, reason_part: &str) {
         let (status, reason) = self.result(seconds);
         assert!(
-            status == Status::NotChecked && reason.contains(words),
+            status == Status::NotChecked && reason.contains(reason_part),
             "{status:?}: {reason}"
         );
     }
@@ -71,7 +72,7 @@ fn read(text: &str) -> Scenario {
         .scenario
 }
 
-/// The status and the reason of the file's one limit.
+/// The status and the reason of the scenario's only limit.
 fn status(outcome: &Outcome) -> (Status, String) {
     let limit = outcome.details.requirements.iter().find(|one| !one.subjects.is_empty());
     let limit = limit.expect("the file has a limit");
@@ -84,7 +85,7 @@ fn skipped(outcome: &Outcome) -> u64 {
 
 #[test]
 fn a_group_that_starts_with_the_trial_reads_from_the_start() {
-    // The worker dies before its first commit, so it begins twice.
+    // The worker dies before its first commit, so it applies its reset policy twice.
     let faults = "{ at = '6s', for = '1s', kill = 'client billing/1' }";
     for worker in ["", "consumer = { 'auto.offset.reset' = 'latest' }"] {
         let worker = &format!("commit = 'auto'\n{worker}");
@@ -125,7 +126,7 @@ fn new_partitions_follow_the_reset_policy() {
     shop.assert_is(45, Status::Missed);
     let worker = "consumer = { 'metadata.max.age.ms' = 30000, 'auto.offset.reset' = 'earliest' }";
     Shop { worker, ..shop }.assert_is(45, Status::Met);
-    // The group finds them first, but nothing promises that.
+    // The group discovers the new partitions before the producer does, but nothing guarantees that order.
     let worker = "consumer = { 'metadata.max.age.ms' = 1000 }";
     let producer = "config = { 'metadata.max.age.ms' = 30000 }";
     Shop {
@@ -153,7 +154,7 @@ fn a_late_group_must_state_where_it_begins() {
     for (worker, status) in [
         ("consumer = { 'auto.offset.reset' = 'latest' }", Status::Missed),
         (EARLIEST, Status::Met),
-        // Records that it gives up are skipped wherever it begins.
+        // Records that the group gives up count as skipped, wherever it starts.
         ("poison = 0.5", Status::Missed),
     ] {
         let worker = &format!("start = '10s'\n{worker}");
@@ -258,7 +259,7 @@ fn records_that_only_the_retention_check_spares_are_not_checked() {
         ..shop
     }
     .assert_is(70, Status::Missed);
-    // The check at 30 s is followed by one at 55 s.
+    // With this uptime, the retention check at 30 s is followed by one at 55 s.
     Shop {
         brokers: "'trial.uptime.ms' = 275000",
         ..shop
@@ -282,7 +283,7 @@ fn a_fault_that_is_open_before_a_timeout_leaves_a_doubt() {
     sends.assert_is(150, Status::Missed);
     let faults = "{ at = '10s', for = '20s', partition = [['client shop/1'], ['all']] }";
     Shop { faults, ..sends }.assert_is(30, Status::Met);
-    // The cluster has recovered from this one.
+    // This fault is never healed either, but the cluster has recovered from it.
     Shop {
         faults: "{ at = '10s', kill = 'leader of orders/0' }",
         ..sends
@@ -353,7 +354,7 @@ fn a_transaction_that_would_time_out_is_not_checked() {
         faults: "{ at = '10s', partition = [['client shop/1'], ['all']] }",
         ..Shop::default()
     };
-    // The partition finds the producer sending in some seeds, and committing in others.
+    // When the network partition starts, the producer is sending in some seeds, and committing in others.
     for seed in 0..8 {
         let (status, reason) = status(&shop.run(30, seed));
         assert!(

@@ -1,4 +1,4 @@
-//! What the crates depend on, and with which features.
+//! Tests of the crates' dependencies and their features.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -31,7 +31,8 @@ fn the_simulator_depends_on_no_crate_for_real_programs() {
     assert_eq!(dependents, BTreeSet::from(["sim/cli"]));
 }
 
-/// Otherwise `cargo run` or `cargo test -p PACKAGE` compiles the core again. Add what is missing to `tests/features`.
+/// If the features differ, `cargo run` or `cargo test -p PACKAGE` compiles the core again. Add what is missing to
+/// `tests/features`.
 #[test]
 fn running_the_command_and_testing_one_package_use_the_features_of_the_workspace() {
     let tree = |selection: &str| -> BTreeSet<String> {

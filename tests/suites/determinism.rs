@@ -1,7 +1,8 @@
-//! One seed, one digest: in two processes, on any number of threads, in any order of seeds, in any build profile.
+//! A seed must always give the same digest: in another process, on any number of threads, in any order of seeds and in
+//! any build profile.
 //!
-//! The test is its own second process: started with [`CHILD`] set, it prints digests instead of testing.
-//! `determinism.digests` pins the same digests for each version of Trial.
+//! The test executable also serves as the second process: with [`CHILD`] set, it prints digests instead of running
+//! tests. `determinism.digests` pins the digests for each version of Trial.
 
 #![allow(
     clippy::disallowed_methods,
@@ -25,7 +26,7 @@ use sim_runner::trial::run_with_leak;
 use sim_scenario::faults::registry;
 use sim_scenario::scenario::Scenario;
 
-/// Set in the second process: the leak to plant, or `none`.
+/// The environment variable that is set in the second process, to the name of the leak to plant, or `none`.
 const CHILD: &str = "TRIAL_DETERMINISM_CHILD";
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const SEEDS: [u64; 4] = [0, 1, 2, 3];
@@ -42,15 +43,17 @@ const SCENARIOS: [&str; 8] = [
     EVERY_OPERATION,
 ];
 
-/// The digests of all trials, one after the other on one thread.
+/// The digests of all trials, run sequentially on one thread.
 static DIGESTS: LazyLock<Vec<String>> = LazyLock::new(|| all_trials().into_iter().map(digest).collect());
 
 type Test = fn() -> Result<(), Failed>;
 
-/// Called outside the trial, it returns a function that a program calls inside it.
+/// A source of nondeterminism. It is called outside the trial, and returns a function that a program calls inside the
+/// trial.
 type Leak = fn() -> Box<dyn Fn() -> u64 + Send + Sync>;
 
-/// State from outside the trial that the seed does not decide. Inside a trial, maps and clocks are simulated.
+/// Sources of state that come from outside the trial and do not depend on the seed. Maps and clocks used inside a trial
+/// are simulated.
 const LEAKS: [(&str, Leak); 4] = [
     ("the order of a randomly seeded map", || {
         let map: HashMap<u64, ()> = (0..64).map(|key| (key, ())).collect();
@@ -68,7 +71,7 @@ const LEAKS: [(&str, Leak); 4] = [
     ("the process id", || Box::new(|| std::process::id().into())),
 ];
 
-/// The same sources, used inside the trial.
+/// A hash map and the wall clock again, but used inside the trial, where they are deterministic.
 const SIMULATED: Leak = || {
     Box::new(|| {
         let map: HashMap<u64, ()> = (0..64).map(|key| (key, ())).collect();
@@ -79,10 +82,10 @@ const SIMULATED: Leak = || {
 
 /// Prints the digests if this is the second process, and returns whether it is.
 pub fn run_if_child() -> bool {
-    let Ok(wanted) = std::env::var(CHILD) else {
+    let Ok(leak_name) = std::env::var(CHILD) else {
         return false;
     };
-    match LEAKS.iter().find(|(name, _)| *name == wanted) {
+    match LEAKS.iter().find(|(name, _)| *name == leak_name) {
         Some((_, leak)) => println!("{}", digest_with(*leak)),
         None => println!("{}", DIGESTS.join("\n")),
     }
@@ -99,7 +102,7 @@ pub fn trials() -> Vec<Trial> {
         ("caught: faults moved by a nanosecond", moved_faults_are_caught),
         ("simulated maps and clocks do not leak", simulated_sources_do_not_leak),
     ];
-    // The pinned digests already compare these trials with another run.
+    // These tests are ignored by default, because the pinned digests already compare their trials with another run.
     let is_long = |name: &str| name.starts_with("the same ");
     let tests =
         tests.map(|(name, test)| Trial::test(format!("determinism::{name}"), test).with_ignored_flag(is_long(name)));
@@ -146,10 +149,10 @@ fn every_kind_of_fault_takes_effect() -> Result<(), Failed> {
     let kinds = names
         .flat_map(|name| load(name).faults)
         .map(|planned| planned.fault.entry().key.name);
-    // These act only on real clients. Their tests repeat them in virtual time.
+    // These faults affect only real clients, and their own tests check determinism in virtual time.
     let kinds = kinds.chain(["revoke", "stall", "http_error"]);
     assert_eq!(kinds.collect::<BTreeSet<_>>(), BTreeSet::from(registry::NAMES));
-    // Panics if a fault has no effect.
+    // `digest` panics if a fault has no effect.
     digest((EVERY_FAULT, SEEDS[0]));
     digest((EVERY_OPERATION, SEEDS[0]));
     for name in OTHERS {
@@ -183,7 +186,8 @@ fn another_seed_is_another_trial() -> Result<(), Failed> {
     Ok(())
 }
 
-/// A record names its version, and a version has one set of digests, whatever the build profile.
+/// A stored trial names the version that ran it, so each version must have one set of digests, whatever the build
+/// profile.
 fn the_digests_are_pinned() -> Result<(), Failed> {
     let lines = include_str!("determinism.digests").lines();
     let lines = lines.filter(|line| !line.starts_with('#'));
@@ -229,7 +233,7 @@ fn moved_faults_are_caught() -> Result<(), Failed> {
     Ok(())
 }
 
-/// A leak changes the digest: of a second run, or in a second process.
+/// Asserts that a leak changes the digest, either in a second run or in a second process.
 fn is_caught(name: &str, leak: Leak) -> Result<(), Failed> {
     let first = digest_with(leak);
     let is_caught = digest_with(leak) != first || in_another_process(name)? != [first];

@@ -1,23 +1,25 @@
-//! Old damage excuses no new defect: a quirk stays a violation after an early loss, reset or recreation.
+//! Earlier damage must not excuse a later defect: a quirk must still be a violation after an early data loss, offset
+//! reset or topic recreation.
 //!
-//! The quirk's scenario is postponed, and its clients run through the damage. All but a sample are long tests.
+//! Each quirk's scenario is delayed, and its clients keep running through the damage. Only a sample runs by default,
+//! and the rest are long tests.
 
 use std::time::Duration;
 
 use libtest_mimic::{Failed, Trial};
 use reports::units;
 use sim::trial::{Wanted, run};
-use sim_events::checks::{CAUGHT, Caught};
+use sim_events::checks::{QUIRK_CHECKS, QuirkCheck};
 use sim_scenario::scenario::parse::parse;
 use toml::{Table, Value};
 
-/// By then the cluster has recovered from the damage.
+/// How long the quirk's scenario is delayed. By then the cluster has recovered from the damage.
 const DELAY: Duration = Duration::from_secs(30);
 const SEEDS: u64 = 12;
 const SAMPLE: [&str; 2] = ["epoch-bump-mid-txn", "zombie-offset-commit"];
 
-/// The quirks that may no longer take effect: the damage has ended a client or moved a coordinator, or the delay makes
-/// a fault miss its moment. Their trials must then be the same as without them.
+/// The quirks that may no longer take effect, because the damage has ended a client or moved a coordinator, or the
+/// delay makes a fault miss its moment. Their trials must then be identical to those without the quirk.
 const FRAGILE: [&str; 4] = [
     "group-load-partial-state",
     "late-produce-after-abort",
@@ -25,7 +27,7 @@ const FRAGILE: [&str; 4] = [
     "unstable-offset-ignored",
 ];
 
-/// Its name, and its faults for the scenario's first topic.
+/// The name and the faults of each kind of damage. `TOPIC` stands for the scenario's first topic.
 const DAMAGE: [(&str, &str); 5] = [
     ("a wipe", r#"{ at = "4s", for = "1s", wipe = "leader of TOPIC/0" }"#),
     (
@@ -42,7 +44,7 @@ const DAMAGE: [(&str, &str); 5] = [
 ];
 
 pub fn trials() -> Vec<Trial> {
-    let trials = CAUGHT.into_iter().flat_map(|caught| {
+    let trials = QUIRK_CHECKS.into_iter().flat_map(|caught| {
         DAMAGE.into_iter().filter_map(move |(name, faults)| {
             let text = damaged(caught, faults)?;
             let name = format!("early_damage::{} after {name}", caught.quirk);
@@ -53,9 +55,9 @@ pub fn trials() -> Vec<Trial> {
     trials.collect()
 }
 
-/// The quirk makes some seed a violation, and until then its check allows nothing late that only the quirk brings
-/// about.
-fn stays_a_violation(caught: Caught, text: &str) -> Result<(), Failed> {
+/// Checks that some seed reports the quirk as a violation, and that no earlier seed excuses a finding that the quirk
+/// causes after the damage.
+fn stays_a_violation(caught: QuirkCheck, text: &str) -> Result<(), Failed> {
     let clean = parse(caught.quirk, "damaged.toml", text)?.scenario;
     let mut faulty = clean.clone();
     faulty.quirk_set.enable(caught.quirk)?;
@@ -81,14 +83,14 @@ fn stays_a_violation(caught: Caught, text: &str) -> Result<(), Failed> {
     Err(format!("no violation in {SEEDS} seeds of\n{text}").into())
 }
 
-/// The quirk's scenario with these faults before its own. `None` if they do not apply to it.
-fn damaged(caught: Caught, faults: &str) -> Option<String> {
-    let path = format!("{}/../scenarios/{}.toml", env!("CARGO_MANIFEST_DIR"), caught.story());
+/// The quirk's scenario with `faults` inserted before its own faults, or `None` if they do not apply to it.
+fn damaged(caught: QuirkCheck, faults: &str) -> Option<String> {
+    let path = format!("{}/../scenarios/{}.toml", env!("CARGO_MANIFEST_DIR"), caught.scenario());
     let text = std::fs::read_to_string(path).expect("it is shipped");
     let mut scenario: Table = text.parse().expect("it is TOML");
     scenario.entry("duration").or_insert("60s".into());
     postpone(&mut scenario, &["duration"]);
-    // Otherwise a client recreates the topic, with other settings.
+    // Disable auto-creation, or a client would recreate the topic with other settings.
     let cluster = scenario
         .entry("cluster")
         .or_insert(Value::Table(Table::new()))
@@ -116,7 +118,7 @@ fn damaged(caught: Caught, faults: &str) -> Option<String> {
     Some(scenario.to_string())
 }
 
-/// Delays these times of a table, and the times of its faults and clients.
+/// Adds `DELAY` to the keys `times` of a table, and to the times of its faults and clients.
 fn postpone(table: &mut Table, times: &[&str]) {
     if table.contains_key("when") {
         table.entry("at").or_insert("0s".into());
@@ -126,7 +128,7 @@ fn postpone(table: &mut Table, times: &[&str]) {
     }
     for (key, value) in table {
         match value {
-            // `stop` is also a fault.
+            // `stop` is also a kind of fault, so its value may not be a time.
             Value::String(text) if times.contains(&key.as_str()) => {
                 if let Ok(time) = units::duration(text) {
                     *text = format!("{}us", (time + DELAY).as_micros());

@@ -1,4 +1,5 @@
-//! Where inputs end, and what a service does long after a fault. Each excuse has a near miss.
+//! Tests of where a pipeline's inputs end up, and of what a service does long after a fault. Each excuse is tested
+//! along with a similar case that it must not cover.
 
 use std::time::Duration;
 
@@ -20,10 +21,10 @@ const TOPICS: [&str; 7] = ["orders", "invoices", "audit", "dlq", "declined", "re
 struct Service {
     group: &'static str,
     reads: &'static [&'static str],
-    /// The topics to which it copies the order at an offset.
+    /// Maps an order's offset to the topics that the service copies it to.
     routes: fn(i64) -> &'static [&'static str],
     commits: fn(i64) -> bool,
-    /// For how many seconds it sleeps after the order at offset 20.
+    /// The number of seconds that the service sleeps after the order at offset 20.
     sleeps: u64,
 }
 
@@ -65,13 +66,13 @@ async fn serve(env: Env, service: Service) {
 }
 
 #[track_caller]
-fn check(keys: &str, services: &[Service], word: Word, says: &str) -> String {
-    check_file(&format!("{keys}\n{PIPELINE}"), services, word, says)
+fn check(keys: &str, services: &[Service], verdict: Word, phrase: &str) -> String {
+    check_file(&format!("{keys}\n{PIPELINE}"), services, verdict, phrase)
 }
 
-/// `keys` ends with a pipeline.
+/// Runs the services, and asserts the verdict and a phrase of the report. `keys` must end with a pipeline table.
 #[track_caller]
-fn check_file(keys: &str, services: &[Service], word: Word, says: &str) -> String {
+fn check_file(keys: &str, services: &[Service], verdict: Word, phrase: &str) -> String {
     let topics = TOPICS.map(|name| format!("{{ name = '{name}', replication_factor = 1 }}"));
     let mut trial =
         Trial::from_toml(&format!("{SCENARIO}topics = [{}]\n{keys}", topics.join(", "))).keep(Keep::Nothing);
@@ -79,12 +80,12 @@ fn check_file(keys: &str, services: &[Service], word: Word, says: &str) -> Strin
         trial = trial.program(service.group, move |env| serve(env, service));
     }
     let run = trial.run(0);
-    let story = run.story() + &run.judgement.evidence;
+    let report = run.story() + &run.judgement.evidence;
     assert!(
-        run.judgement.word == word && story.contains(says),
-        "expected {word} and {says:?}:\n{story}"
+        run.judgement.word == verdict && report.contains(phrase),
+        "expected {verdict} and {phrase:?}:\n{report}"
     );
-    story
+    report
 }
 
 /// A service that routes orders by patterns of their offsets.
@@ -97,10 +98,10 @@ macro_rules! routing {
 #[test]
 fn a_dead_letter_or_a_refusal_excuses_only_its_own_input() {
     let service = routing!(7 => ["dlq"], 9 => ["declined"], _ => ["invoices"]);
-    let story = check("", &[service], Word::Allowed, "ended in topic dlq");
+    let report = check("", &[service], Word::Allowed, "ended in topic dlq");
     assert!(
-        story.contains("ended in topic declined") && !story.contains("main path"),
-        "{story}"
+        report.contains("ended in topic declined") && !report.contains("main path"),
+        "{report}"
     );
     let service = routing!(7 => ["dlq"], 8 => [], _ => ["invoices"]);
     check("", &[service], Word::Violation, "offset 8 of orders/0");
@@ -114,15 +115,15 @@ fn names_decide_nothing_once_the_pipeline_lists_its_endings() {
         routing!(7 => ["audit"], _ => ["invoices"]),
         routing!(7 => ["retry"], _ => ["invoices"]),
     ] {
-        let story = check_file(&declined("'declined', 'audit', 'retry'"), &[service], Word::Pass, "");
-        assert!(!story.contains("assumed"), "{story}");
+        let report = check_file(&declined("'declined', 'audit', 'retry'"), &[service], Word::Pass, "");
+        assert!(!report.contains("assumed"), "{report}");
         check_file(&declined("'dlq'"), &[service], Word::Violation, "offset 7 of orders/0");
     }
 }
 
 #[test]
 fn other_places_are_named_and_excuse_nothing() {
-    for (service, says) in [
+    for (service, phrase) in [
         (
             routing!(7 => ["audit"], _ => ["audit", "invoices"]),
             "in topic audit, as are inputs that succeeded",
@@ -140,7 +141,7 @@ fn other_places_are_named_and_excuse_nothing() {
             "in topic retry, from which it should have come back",
         ),
     ] {
-        check("", &[service], Word::Violation, says);
+        check("", &[service], Word::Violation, phrase);
     }
 }
 

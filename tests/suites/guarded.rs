@@ -1,4 +1,4 @@
-//! What reaches out of a trial is refused, with words that name the way out.
+//! Operations that reach outside a trial are refused, with a message that says how to allow or avoid them.
 #![cfg(target_os = "linux")]
 #![allow(clippy::disallowed_methods, reason = "that it is refused is the point")]
 
@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use sim::trial::{Keep, Trial};
 
-const STAGE: &str =
+const SCENARIO: &str =
     "duration = \"3s\"\ncluster = { brokers = 1 }\ntopics = [{ name = \"orders\", replication_factor = 1 }]";
 
 /// A new folder with one file, `secret`, that no trial is allowed to read.
@@ -25,17 +25,19 @@ fn folder(name: &str) -> PathBuf {
 }
 
 fn trial(operation: impl Fn() + Clone + Send + Sync + 'static) -> Trial {
-    Trial::from_toml(STAGE).keep(Keep::Nothing).program("app", move |env| {
-        let operation = operation.clone();
-        async move {
-            env.clock.sleep(Duration::from_secs(1)).await;
-            operation();
-            env.clock.sleep(Duration::from_secs(1)).await;
-        }
-    })
+    Trial::from_toml(SCENARIO)
+        .keep(Keep::Nothing)
+        .program("app", move |env| {
+            let operation = operation.clone();
+            async move {
+                env.clock.sleep(Duration::from_secs(1)).await;
+                operation();
+                env.clock.sleep(Duration::from_secs(1)).await;
+            }
+        })
 }
 
-/// What the trial says when the program does `operation`.
+/// The failure message of a trial whose program runs `operation`.
 fn refused(operation: impl Fn() + Clone + Send + Sync + 'static) -> String {
     let panic = catch_unwind(AssertUnwindSafe(|| {
         trial(operation).run(0).assert_pass();
@@ -47,9 +49,9 @@ fn refused(operation: impl Fn() + Clone + Send + Sync + 'static) -> String {
 }
 
 #[track_caller]
-fn assert_says(message: &str, what: &str, way_out: &str) {
+fn assert_says(message: &str, what: &str, hint: &str) {
     let what = format!("app/1 wanted to {what}");
-    assert!(message.contains(&what) && message.contains(way_out), "{message}");
+    assert!(message.contains(&what) && message.contains(hint), "{message}");
 }
 
 #[test]
@@ -87,14 +89,14 @@ fn files_and_folders_are_refused() {
             drop(fs::read_dir(path))
         }),
     ];
-    for (what, path, way_out, operation) in cases {
+    for (what, path, hint, operation) in cases {
         let (what, path) = (format!("{what} {}", path.display()), path.to_owned());
-        assert_says(&refused(move || operation(&path)), &what, way_out);
+        assert_says(&refused(move || operation(&path)), &what, hint);
     }
     assert!(!new.exists());
 }
 
-/// Code that gives up on an error of the system still dies of what was refused.
+/// If the program panics on the resulting OS error, the message still names the refused operation.
 #[test]
 fn a_program_that_unwraps_the_refusal_is_no_riddle() {
     let secret = folder("unwrap").join("secret");
@@ -120,7 +122,7 @@ fn fixtures_are_read_by_name() {
     assert!(panic.is_err(), "another folder was allowed");
 }
 
-/// The guard ends with its trial, and stands on its thread alone.
+/// The guard ends with its trial, and applies only to the trial's thread.
 #[test]
 fn outside_of_the_trial_everything_is_there() {
     trial(|| ()).run(0).assert_pass();

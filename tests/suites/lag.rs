@@ -1,7 +1,7 @@
-//! Lag and the count `remaining` are about the same records, whatever happens to topics and partitions.
+//! Lag and the count `remaining` must cover the same records, whatever happens to topics and partitions.
 
 use broker_core::random::Random;
-use reports::account::Amount;
+use reports::record_counts::Amount;
 use sim::trial::{Wanted, run};
 use sim_scenario::scenario::parse::parse;
 

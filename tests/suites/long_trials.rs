@@ -1,4 +1,4 @@
-//! Trials of hours and days. The checks pack what they know of old records, and still judge them.
+//! Trials that last hours or days. The checks compact their data about old records, and must still judge those records.
 
 use sim::trial::{Outcome, Wanted};
 use sim_events::checks::{Check, Finding, Word};
@@ -13,7 +13,7 @@ fn finding(outcome: &Outcome, check: Check) -> Option<&Finding> {
     outcome.findings.kept().iter().find(|finding| finding.check == check)
 }
 
-/// The group is away until both its offsets and the records that it has not read have expired.
+/// Runs a group that is stopped until both its offsets and its unread records have expired.
 fn returning_group(policy: &str) -> Outcome {
     run(&format!(
         r#"duration = "160s"
@@ -42,7 +42,7 @@ fn a_reset_to_the_latest_offset_skips_records_even_if_they_are_deleted() {
     assert!(finding(&returning_group("latest"), Check::PollSkip).is_some());
 }
 
-/// The metadata log gets two batches a second, so each fault meets an archive of several thousand.
+/// The metadata log gets two batches a second, so each fault happens when several thousand batches are archived.
 #[test]
 fn nodes_restart_and_start_empty_after_hours_of_metadata() {
     let outcome = run(r#"duration = "150m"
@@ -86,9 +86,9 @@ faults = [{ at = "25m", for = "10s", wipe = "leader of orders/0" }]
 "#);
     assert_eq!(outcome.judgement.word, Word::Violation);
     let loss = finding(&outcome, Check::LostWrite).unwrap();
-    let time_of = |words: &str| {
-        let line = loss.witness.iter().find(|line| line.contains(words));
-        let line = line.unwrap_or_else(|| panic!("no `{words}` in {:#?}", loss.witness));
+    let time_of = |phrase: &str| {
+        let line = loss.witness.iter().find(|line| line.contains(phrase));
+        let line = line.unwrap_or_else(|| panic!("no `{phrase}` in {:#?}", loss.witness));
         line.split(' ').next().unwrap().parse::<f64>().unwrap()
     };
     assert!(time_of("shop/1 sent") < 60.0 && time_of("received the ack") < 60.0);
@@ -146,14 +146,14 @@ config = { "enable.idempotence" = false, "request.timeout.ms" = 400000, "deliver
     let scenario = parse("long", "long.toml", text).unwrap().scenario;
     let timeline = sim::trial::run(&scenario, 0, Wanted::files()).timeline.unwrap();
     assert!(timeline.omitted > 1_000_000);
-    let site = &timeline.findings[0];
-    let steps = Vec::from_iter(site.witness.iter().filter(|line| line.step.is_some()));
+    let location = &timeline.findings[0];
+    let steps = Vec::from_iter(location.witness.iter().filter(|line| line.step.is_some()));
     assert!(
         steps.len() > 2 && steps.iter().all(|line| line.event.is_some()),
         "{steps:#?}"
     );
 
-    let logs = &timeline.logs[site.log.unwrap()];
+    let logs = &timeline.logs[location.log.unwrap()];
     for replica in &logs.replicas {
         let batches = &replica.batches;
         assert!(

@@ -1,4 +1,5 @@
-//! Properties of [generated ordinary files](tests::ordinary). `command/ordinary.rs` has those that need the command.
+//! Properties of [generated ordinary files](tests::ordinary). The tests that need the `trial` command are in
+//! `command/ordinary.rs`.
 
 use std::time::Duration;
 
@@ -16,9 +17,9 @@ fn load(text: &str) -> Scenario {
     }
 }
 
-/// The file without the three causes of true violations: a voter that loses its disk beside other faults, a poll that
-/// outlasts its transaction, and an older client's transaction that waits for a partition which its topic lacks after
-/// being created again automatically.
+/// Loads a file after removing the three causes of true violations: a voter that loses its disk along with other
+/// faults; a poll that outlasts its transaction; and an older client's transaction that waits for a partition that is
+/// missing after its topic was auto-created again.
 fn load_without_hazards(mut text: String) -> Scenario {
     let wipes_voter = !text.contains("dedicated_controllers") || text.contains("wipe = \"the controller\"");
     let fault_count = text.lines().filter(|line| line.starts_with("  { at = ")).count();
@@ -52,18 +53,18 @@ fn assert_file_passes(text: String, seed: u64) {
     crate::counts::assert_add_up(&scenario, &outcome);
 }
 
-/// Every fault has its own end, so the two trials are the same until the load of the shorter one ends.
+/// Every fault has an explicit end, so the two trials are identical until the shorter one's load ends.
 fn assert_longer_trial_keeps_peak(seed: u64) {
     let scenario = load(&ordinary::scenario(seed));
     let figures = |seconds| {
         let mut scenario = scenario.clone();
         scenario.duration = Duration::from_secs(seconds);
         scenario.limits.sim_time = (scenario.duration + scenario.settle) * 2;
-        let wanted = Wanted {
+        let options = Wanted {
             figures: true,
             ..Wanted::default()
         };
-        run(&scenario, seed, wanted).details.figures.trials()[0].clone()
+        run(&scenario, seed, options).details.figures.trials()[0].clone()
     };
     let short = figures(180);
     let long = figures(450);
@@ -82,8 +83,8 @@ fn a_few_files_with_mixed_libraries_have_no_violation() {
     for_seeds(6, assert_no_violation_with_libraries);
 }
 
-/// A coordinator loads a transaction whose partition is gone, members rejoin in the middle of a poll, and a power loss
-/// takes the commit marker of a dead letter.
+/// In these seeds, a coordinator loads a transaction whose partition is gone, members rejoin in the middle of a poll,
+/// and a power loss erases the commit marker of a dead letter.
 #[test]
 fn files_with_mixed_libraries_that_had_false_alarms() {
     for seed in [400_215, 400_235, 400_400, 625_264_693] {
@@ -117,8 +118,9 @@ fn a_file_with_an_autoscaler_that_had_a_false_alarm() {
     assert!(outcome.findings.allowed(sim_events::checks::Check::TerminalOutcome) > 0);
 }
 
-/// Probes lift the lag of a group at zero above its threshold. A worker that commits before processing gives records
-/// back, and another finds its committed offset beyond the log.
+/// In these seeds, probe records lift the lag of a group that is scaled to zero above its threshold, a worker that
+/// commits before processing gives records back, and another worker finds its committed offset beyond the end of the
+/// log.
 #[test]
 fn more_files_with_autoscalers_that_had_false_alarms() {
     for seed in [800_287, 800_292, 800_135, 800_152] {

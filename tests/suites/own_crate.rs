@@ -1,4 +1,4 @@
-//! A crate of a user's own, outside this workspace: made from nothing but the steps of `docs/your-code.md`.
+//! Creates a user's crate outside this workspace, by following only the steps in `docs/your-code.md`.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -9,7 +9,7 @@ use libtest_mimic::Trial;
 
 const GUIDE: &str = include_str!("../../docs/your-code.md");
 
-/// Each package of the library's tree that a crate of one's own could do without.
+/// Packages that the library must not pull into a user's crate.
 const UNWANTED: [&str; 13] = [
     "clap",
     "indicatif",
@@ -26,7 +26,7 @@ const UNWANTED: [&str; 13] = [
     "sim-shipped",
 ];
 
-/// It builds the simulator again, so it is among the long suites.
+/// The test builds the simulator again, so it is one of the long tests, which are ignored by default.
 pub fn trials() -> Vec<Trial> {
     let trial = Trial::test("own_crate::the steps of the guide work", || {
         a_crate_made_by_the_steps_of_the_guide_passes_its_test();
@@ -38,23 +38,23 @@ pub fn trials() -> Vec<Trial> {
 fn a_crate_made_by_the_steps_of_the_guide_passes_its_test() {
     let steps = Steps::of_the_guide();
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the workspace");
-    let place = Place::new(root);
+    let dir = TestDir::new(root);
 
-    // The guide has the repository beside the new crate; the rest of the line is run as it stands there.
+    // The guide assumes that the repository is next to the new crate. Replace that path, and run the rest as written.
     let beside = "../trial/sim";
     assert!(steps.make.contains(beside), "{}", steps.make);
     let make = steps.make.replace(beside, &root.join("sim").display().to_string());
-    place.succeeds(&place.folder, &make);
-    let own = place.folder.join("shop");
-    fs::create_dir_all(own.join("tests")).expect("a new folder");
+    dir.succeeds(&dir.folder, &make);
+    let crate_dir = dir.folder.join("shop");
+    fs::create_dir_all(crate_dir.join("tests")).expect("a new folder");
     for (name, text) in [("own_program.rs", steps.program), ("own_program.toml", steps.scenario)] {
-        fs::write(own.join("tests").join(name), text).expect("a new file");
+        fs::write(crate_dir.join("tests").join(name), text).expect("a new file");
     }
-    fs::write(own.join("tests/own_pipeline.rs"), include_str!("own_pipeline.rs")).expect("a new file");
-    // The versions of this workspace are the ones that are there without a network.
-    fs::copy(root.join("Cargo.lock"), own.join("Cargo.lock")).expect("a copy");
+    fs::write(crate_dir.join("tests/own_pipeline.rs"), include_str!("own_pipeline.rs")).expect("a new file");
+    // Use the workspace's lock file, because those versions are available offline.
+    fs::copy(root.join("Cargo.lock"), crate_dir.join("Cargo.lock")).expect("a copy");
 
-    let ran = place.succeeds(&own, steps.run);
+    let ran = dir.succeeds(&crate_dir, steps.run);
     assert!(
         ran.contains("test billing_survives_the_death_of_an_instance ... ok"),
         "{ran}"
@@ -62,7 +62,7 @@ fn a_crate_made_by_the_steps_of_the_guide_passes_its_test() {
     assert!(ran.contains("test a_pipeline_passes ... ok"), "{ran}");
 
     // Unoptimised, trials are about 30 times slower.
-    let calls = fs::read_to_string(place.target.join("rustc-calls")).expect("the wrapper has written it");
+    let calls = fs::read_to_string(dir.target.join("rustc-calls")).expect("the wrapper has written it");
     for name in ["broker_core", "sim_world", "sim_check", "sim_engine"] {
         let mut builds = calls
             .lines()
@@ -71,18 +71,18 @@ fn a_crate_made_by_the_steps_of_the_guide_passes_its_test() {
         assert!(build.contains("opt-level=2"), "{name} is not optimised: {build}");
     }
 
-    // Without the flag, the first thing that a person reads is which flag, and where to.
-    fs::remove_dir_all(own.join(".cargo")).expect("the guide makes it");
-    // What madsim needs then may have to be fetched before that.
-    let refused = place.run(&own, "CARGO_NET_OFFLINE=false cargo check --tests");
-    let said = String::from_utf8_lossy(&refused.stderr);
-    assert!(!refused.status.success(), "{said}");
-    let (before, _) = said.split_once("Trial needs `--cfg madsim`").expect(&said);
+    // Without `--cfg madsim`, the first error must say which flag is missing and where to put it.
+    fs::remove_dir_all(crate_dir.join(".cargo")).expect("the guide makes it");
+    // Without the flag, madsim has other dependencies, which cargo may have to fetch first.
+    let refused = dir.run(&crate_dir, "CARGO_NET_OFFLINE=false cargo check --tests");
+    let stderr = String::from_utf8_lossy(&refused.stderr);
+    assert!(!refused.status.success(), "{stderr}");
+    let (before, _) = stderr.split_once("Trial needs `--cfg madsim`").expect(&stderr);
     let errors = before.lines().filter(|line| line.starts_with("error")).count();
     assert_eq!(errors, 1, "cargo's own line alone: {before}");
-    assert!(said.contains("rustflags = [\"--cfg\", \"madsim\"]"), "{said}");
+    assert!(stderr.contains("rustflags = [\"--cfg\", \"madsim\"]"), "{stderr}");
 
-    let tree = place.succeeds(&own, "cargo tree --edges normal,dev --prefix none");
+    let tree = dir.succeeds(&crate_dir, "cargo tree --edges normal,dev --prefix none");
     let names: BTreeSet<&str> = tree.lines().filter_map(|line| line.split(' ').next()).collect();
     assert!(names.contains("sim"), "{tree}");
     for unwanted in UNWANTED {
@@ -113,31 +113,32 @@ impl Steps<'_> {
     }
 }
 
-/// The fenced blocks of this language.
+/// The contents of the Markdown code blocks in `language`.
 fn blocks<'a>(text: &'a str, language: &str) -> Vec<&'a str> {
     let fence = format!("```{language}\n");
-    let behind = text.split(fence.as_str()).skip(1);
-    behind
+    let rests = text.split(fence.as_str()).skip(1);
+    rests
         .map(|block| block.split("```").next().expect("split gives at least one"))
         .collect()
 }
 
-/// A folder outside the workspace, so that neither its manifest nor its `.cargo/config.toml` is found. Its path is the
-/// same in every run, and what is built of it stays in the workspace's target folder: the next run builds little.
-struct Place {
+/// A temporary folder outside the workspace, so that cargo finds neither the workspace's manifest nor its
+/// `.cargo/config.toml`. The path is the same in every run, and the build output stays in the workspace's target
+/// folder, so the next run rebuilds little.
+struct TestDir {
     folder: PathBuf,
     target: PathBuf,
 }
 
-impl Place {
-    fn new(root: &Path) -> Place {
+impl TestDir {
+    fn new(root: &Path) -> TestDir {
         let name: String = root.display().to_string().replace(|c: char| !c.is_alphanumeric(), "-");
         let folder = std::env::temp_dir().join(format!("trial-own-crate{name}"));
         let _ = fs::remove_dir_all(&folder);
         fs::create_dir_all(&folder).expect("a folder for temporary files");
         let target = Path::new(env!("CARGO_TARGET_TMPDIR")).join("own-crate");
         fs::create_dir_all(&target).expect("a folder for the build");
-        Place { folder, target }
+        TestDir { folder, target }
     }
 
     /// Runs commands as the user's shell would, but without a network, and returns what they print.
@@ -155,7 +156,7 @@ impl Place {
     fn run(&self, folder: &Path, commands: &str) -> Output {
         let mut shell = Command::new("sh");
         shell.args(["-e", "-c", commands]).current_dir(folder);
-        // Nothing that this run of cargo has set reaches the user's; nothing else is set for it either.
+        // Do not pass on the variables that the outer cargo has set, since a user's shell would not have them.
         for (name, _) in std::env::vars() {
             if name.starts_with("CARGO_PROFILE_") || name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_BIN_") {
                 shell.env_remove(name);
@@ -181,7 +182,7 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for TestDir {
     fn drop(&mut self) {
         let _ = fs::remove_dir_all(&self.folder);
     }

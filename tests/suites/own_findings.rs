@@ -1,4 +1,5 @@
-//! What the checks say of clients of own code: what their sends are promised, and what they run into.
+//! Tests the findings about clients in user programs: the guarantees that their sends get, and the problems that they
+//! run into.
 
 use std::time::Duration;
 
@@ -6,7 +7,7 @@ use sim::program::{AcksSetting, AutoOffsetReset, ConsumerConfig, Env, Instances,
 use sim::trial::{Keep, Run, Trial, Verdict};
 use sim_events::checks::Check;
 
-/// Sends an order every so often for as long as it may, and does not wait for answers.
+/// Sends an order after each `pause` until it is told to stop, without waiting for acknowledgements.
 async fn shop(env: Env, config: ProducerConfig, pause: Duration) {
     let producer = env.producer(config);
     while !env.is_stopping() {
@@ -15,19 +16,19 @@ async fn shop(env: Env, config: ProducerConfig, pause: Duration) {
     }
 }
 
-/// A leader that is cut off from the other brokers, and takes the records of one producer of the scenario and one of
-/// a program.
-fn isolated_leader(of_scenario: &str, of_program: AcksSetting) -> Run {
-    let stage = include_str!("../../scenarios/durability/isolated-leader-acks-1.toml")
+/// Runs a trial in which a leader is cut off from the other brokers while a scenario producer and a user program write
+/// to it. The arguments are their `acks` settings.
+fn isolated_leader(scenario_acks: &str, program_acks: AcksSetting) -> Run {
+    let scenario = include_str!("../../scenarios/durability/isolated-leader-acks-1.toml")
         .replace("expect = [\"lost-write\"]\n", "")
         .replace("rate = 150", "rate = 1")
-        .replace("acks = \"1\"", &format!("acks = \"{of_scenario}\""));
-    let trial = Trial::from_toml(&stage)
+        .replace("acks = \"1\"", &format!("acks = \"{scenario_acks}\""));
+    let trial = Trial::from_toml(&scenario)
         .keep(Keep::Nothing)
         .quirk("ack-before-isr")
         .program("shop", move |env| {
             let config = ProducerConfig {
-                acks: of_program,
+                acks: program_acks,
                 enable_idempotence: false,
                 ..ProducerConfig::default()
             };
@@ -36,11 +37,12 @@ fn isolated_leader(of_scenario: &str, of_program: AcksSetting) -> Run {
     trial.run(0)
 }
 
-/// By a planted defect the leader acknowledges acks=all as it does acks=1, and loses both when it comes back.
+/// A quirk makes the leader acknowledge `acks=all` as early as `acks=1`, so it loses both kinds of write when it
+/// rejoins.
 #[test]
 fn a_loss_is_allowed_by_what_the_own_producer_was_promised() {
-    let lost = |of_scenario, of_program| {
-        let run = isolated_leader(of_scenario, of_program);
+    let lost = |scenario_acks, program_acks| {
+        let run = isolated_leader(scenario_acks, program_acks);
         let findings = &run.findings;
         let of_shop = |evidence: &str| evidence.contains("an order");
         assert!(findings.kept().iter().any(|finding| of_shop(&finding.evidence)));
@@ -54,15 +56,16 @@ fn a_loss_is_allowed_by_what_the_own_producer_was_promised() {
     assert_eq!(lost("1", AcksSetting::All), (true, false), "acks=all");
 }
 
-/// A member of a group that nobody has promised anything of; it stops polling once it has its partitions, or goes on.
-async fn audit(env: Env, goes_on: bool) {
+/// A member of a group that has no declared requirements. Unless `keeps_polling`, it stops polling once it has its
+/// partitions.
+async fn audit(env: Env, keeps_polling: bool) {
     let mut consumer = env.consumer(ConsumerConfig {
         group_id: Some("audit".to_owned()),
         auto_offset_reset: AutoOffsetReset::Latest,
         ..ConsumerConfig::default()
     });
     consumer.subscribe(&["orders"]);
-    while goes_on || consumer.assignment().is_empty() {
+    while keeps_polling || consumer.assignment().is_empty() {
         let polled = consumer.poll(Duration::from_millis(100)).await;
         polled.expect("a place in the group");
     }
@@ -71,15 +74,15 @@ async fn audit(env: Env, goes_on: bool) {
 
 #[test]
 fn a_group_that_stops_polling_before_it_has_anything_is_idle() {
-    let stage = "duration = \"40s\"\ncluster = { brokers = 3, config = { \"offsets.topic.num.partitions\" = 4 } }\n\
+    let scenario = "duration = \"40s\"\ncluster = { brokers = 3, config = { \"offsets.topic.num.partitions\" = 4 } }\n\
                  topics = [{ name = \"orders\", partitions = 2 }]\n";
-    let verdict = |goes_on: bool| {
-        let trial = Trial::from_toml(stage)
+    let verdict = |keeps_polling: bool| {
+        let trial = Trial::from_toml(scenario)
             .keep(Keep::Nothing)
             .program("shop", |env| {
                 shop(env, ProducerConfig::default(), Duration::from_millis(100))
             })
-            .programs("audit", Instances::of(1), move |env| audit(env, goes_on));
+            .programs("audit", Instances::of(1), move |env| audit(env, keeps_polling));
         let run = trial.run(0);
         let evidence = run
             .findings

@@ -1,4 +1,5 @@
-//! A user's own program on trial. `docs/your-code.md` shows the part between the marks; the last test holds the two together.
+//! Tests of a user's program. `docs/your-code.md` quotes the part between the marker comments, and the last test checks
+//! that the two match.
 
 // The guide begins
 use std::time::Duration;
@@ -41,8 +42,8 @@ use sim::program::{ProducerConfig, ProducerRecord};
 use sim::trial::{Keep, Verdict};
 use sim_events::checks::Check;
 
-/// The same program with a mistake: it commits before it works.
-async fn hasty(env: Env) {
+/// A faulty version of `billing`, which commits before it processes.
+async fn commits_early(env: Env) {
     let mut consumer = env.consumer(ConsumerConfig {
         group_id: Some("billing".to_owned()),
         auto_offset_reset: AutoOffsetReset::Earliest,
@@ -66,7 +67,7 @@ async fn hasty(env: Env) {
 #[test]
 fn a_mistake_is_found_and_reported() {
     let trial = Trial::from_toml(include_str!("own_program.toml"))
-        .programs("billing", Instances::of(3), hasty)
+        .programs("billing", Instances::of(3), commits_early)
         .drains("billing", &["orders"])
         .keep(Keep::Nothing);
     let outcome = trial.run(0);
@@ -89,7 +90,7 @@ fn a_mistake_is_found_and_reported() {
     );
 }
 
-/// Also if it got all records in one poll, and has committed nothing yet.
+/// The trial must wait even if the group got all records in one poll and has committed nothing yet.
 #[test]
 fn a_trial_ends_when_its_group_has_processed_everything() {
     Trial::from_toml("duration = \"3s\"\ntopics = [{ name = \"orders\" }]")
@@ -113,11 +114,11 @@ fn a_trial_ends_when_its_group_has_processed_everything() {
         .assert_pass();
 }
 
-/// What one program sends, another one gets, byte for byte.
+/// A record that one program sends reaches another program byte for byte.
 #[test]
 fn payloads_keys_and_headers_arrive() {
-    let stage = "duration = \"10s\"\n[[topics]]\nname = \"greetings\"\n";
-    let trial = Trial::from_toml(stage)
+    let scenario = "duration = \"10s\"\n[[topics]]\nname = \"greetings\"\n";
+    let trial = Trial::from_toml(scenario)
         .program("writer", |env| async move {
             let producer = env.producer(ProducerConfig::default());
             let record = ProducerRecord::to("greetings")
@@ -165,9 +166,9 @@ fn a_wrong_stage_is_reported_with_its_place() {
 fn a_program_may_end_and_is_started_again_only_when_it_was_stopped() {
     let runs = std::sync::Arc::new(std::sync::atomic::AtomicU32::new(0));
     let counted = std::sync::Arc::clone(&runs);
-    let stage = "duration = \"10s\"\n[[topics]]\nname = \"orders\"\n\
+    let scenario = "duration = \"10s\"\n[[topics]]\nname = \"orders\"\n\
                  [[faults]]\nat = \"2s\"\nfor = \"2s\"\nstop = \"client patient/1\"\n";
-    let trial = Trial::from_toml(stage)
+    let trial = Trial::from_toml(scenario)
         .program("brief", |_| async {})
         .program("patient", move |env| {
             counted.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
@@ -188,9 +189,9 @@ fn the_guide_shows_this_file() {
         guide.contains(&format!("```rust\n{shown}```")),
         "docs/your-code.md does not show tests/suites/own_program.rs"
     );
-    let stage = include_str!("own_program.toml");
+    let scenario = include_str!("own_program.toml");
     assert!(
-        guide.contains(&format!("```toml\n{stage}```")),
+        guide.contains(&format!("```toml\n{scenario}```")),
         "docs/your-code.md does not show tests/suites/own_program.toml"
     );
 }

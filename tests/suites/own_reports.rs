@@ -1,4 +1,4 @@
-//! The report of a failure in a user's code leads to its cause.
+//! The report of a failure in a user's code must lead to the cause.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
@@ -97,7 +97,7 @@ fn a_huge_trial_keeps_the_events_around_an_early_finding() {
         _ => Ok(()),
     });
     let report = report(trial, "huge");
-    // The recorder holds 96 MB, and has dropped events twice.
+    // The recorder holds 96 MB, so with this much data it has dropped events twice.
     assert!(report.0["totals"]["acked"].as_u64() > Some(2 * (96 << 20) / 8_000));
     let events = report.events();
     assert_in_order(

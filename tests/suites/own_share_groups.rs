@@ -1,4 +1,4 @@
-//! Share consumers in a user's program. The expectations are what Java's client does on Kafka 4.4.0.
+//! Share consumers in a user's program. The expected behaviour is that of the Java client on Kafka 4.4.0.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -79,7 +79,7 @@ fn the_program_of_the_guide_processes_every_record_despite_a_crash() {
         .assert_pass();
 }
 
-/// Writes one batch of four records, and then runs `script`, which must reach its end.
+/// Writes one batch of four records, then runs `script` and asserts that it finishes.
 fn with_four_records<F: Future<Output = ()> + 'static>(script: fn(Env) -> F) {
     let has_ended = Arc::new(AtomicBool::new(false));
     let flag = Arc::clone(&has_ended);
@@ -120,7 +120,8 @@ fn member(env: &Env, acknowledgement: AcknowledgementMode, acquire: AcquireMode)
     consumer
 }
 
-/// Polls, and expects these offsets and delivery counts. To expect none, it waits for longer than a lock.
+/// Polls, and asserts these offsets and delivery counts. If no records are expected, it waits longer than the record
+/// lock duration.
 async fn expect(consumer: &mut ShareConsumerClient, expected: &[(i64, u16)]) -> Vec<ConsumerRecord> {
     let timeout = Duration::from_secs(if expected.is_empty() { 2 } else { 10 });
     let records = consumer.poll(timeout).await.unwrap();

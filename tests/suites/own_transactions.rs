@@ -1,4 +1,4 @@
-//! Transactions in a user's program. `docs/your-code.md` shows the first one.
+//! Transactions in a user's program. `docs/your-code.md` quotes the first program.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -150,7 +150,8 @@ async fn fence_and_read(env: &Env) {
     );
 }
 
-/// Sends a record before its transaction has begun, and again after. An abort in between drops the first copy.
+/// Sends a record before its transaction has begun, and again afterwards. With `aborts`, an abort in between drops the
+/// first copy.
 async fn retry_refused_send(env: Env, aborts: bool) {
     env.clock.topics_exist().await;
     let producer = env.producer(ProducerConfig {
@@ -211,7 +212,8 @@ async fn transfers(env: Env) {
     }
 }
 
-/// Whether the amounts that a reader with this isolation level gets add up to 0, if a transfer dies after its debit.
+/// Whether the amounts that a consumer with this isolation level reads add up to 0, when the producer is killed after a
+/// debit.
 fn is_money_conserved(isolation: &str) -> bool {
     let scenario = format!(
         r#"{CLUSTER}

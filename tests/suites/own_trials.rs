@@ -1,5 +1,5 @@
-//! What a trial of own code has besides one run: own checks and invariants, panics as findings, sweeps, kept files,
-//! and the replay of one seed.
+//! Tests the library's features beyond a single run: user-defined checks and invariants, panics as findings, sweeps,
+//! kept files, and replaying a seed.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
@@ -10,10 +10,10 @@ use sim::program::{AutoOffsetReset, ConsumerConfig, Env, Instances, ProducerConf
 use sim::trial::{Happened, Keep, Trial, Verdict};
 use sim_events::checks::Check;
 
-const STAGE: &str = "duration = \"10s\"\ncluster = { brokers = 3, config = { \"offsets.topic.num.partitions\" = 4 } }\n\
+const SCENARIO: &str = "duration = \"10s\"\ncluster = { brokers = 3, config = { \"offsets.topic.num.partitions\" = 4 } }\n\
                      topics = [{ name = \"orders\", partitions = 2 }]\n";
 
-/// Sends ten orders, one in half a second.
+/// Sends ten orders, one every half second.
 async fn shop(env: Env) {
     let producer = env.producer(ProducerConfig::default());
     for number in 1..=10 {
@@ -25,7 +25,7 @@ async fn shop(env: Env) {
     }
 }
 
-/// Processes orders, and what `each` does besides.
+/// Processes orders, and calls `each` for every order.
 async fn billing(env: Env, each: impl Fn(&Env, &str)) {
     let mut consumer = env.consumer(ConsumerConfig {
         group_id: Some("billing".to_owned()),
@@ -46,17 +46,17 @@ async fn billing(env: Env, each: impl Fn(&Env, &str)) {
     consumer.close().await;
 }
 
-fn calm() -> Trial {
-    Trial::from_toml(STAGE)
+fn fault_free() -> Trial {
+    Trial::from_toml(SCENARIO)
         .keep(Keep::Nothing)
         .program("shop", shop)
         .programs("billing", Instances::of(2), |env| billing(env, |_, _| ()))
         .drains("billing", &["orders"])
 }
 
-/// One of the two dies of order 3.
+/// A trial in which one of the two billing instances panics on order 3.
 fn panics_at_order_3() -> Trial {
-    Trial::from_toml(STAGE)
+    Trial::from_toml(SCENARIO)
         .keep(Keep::Nothing)
         .program("shop", shop)
         .programs("billing", Instances::of(2), |env| {
@@ -79,7 +79,7 @@ fn scratch(name: &str) -> PathBuf {
     folder
 }
 
-/// A message without the digest in its last command, which must have one.
+/// Removes the digest from the last command in `message`. Panics if there is none.
 fn without_digest(message: &str) -> String {
     let (before, after) = message.rsplit_once(" TRIAL_DIGEST=").expect("the command has a digest");
     format!("{before}{}", &after[16..])
@@ -87,7 +87,7 @@ fn without_digest(message: &str) -> String {
 
 #[test]
 fn an_own_check_reads_who_did_what_by_names() {
-    let trial = calm().check("all orders are billed", |history| {
+    let trial = fault_free().check("all orders are billed", |history| {
         for order in history.sent() {
             let payload = String::from_utf8_lossy(&order.payload);
             let billed = history.processed().filter(|(_, sent)| sent.uid == order.uid);
@@ -117,7 +117,7 @@ fn an_own_check_reads_who_did_what_by_names() {
 #[test]
 fn a_broken_own_check_is_a_finding_like_any_other() {
     let folder = scratch("check");
-    let trial = calm()
+    let trial = fault_free()
         .check("nobody buys", |history| {
             let bought = history.sent().filter(|sent| &*sent.by == "shop/1").count();
             if bought == 0 {
@@ -151,7 +151,7 @@ fn a_broken_own_check_is_a_finding_like_any_other() {
 
 #[test]
 fn an_invariant_says_when_it_broke_first() {
-    let trial = calm().invariant("at most three orders", |view| {
+    let trial = fault_free().invariant("at most three orders", |view| {
         let Happened::Sent(uid) = view.event.what else {
             return Ok(());
         };
@@ -204,7 +204,7 @@ fn a_panic_of_a_program_is_a_finding_and_the_others_go_on() {
 
 #[test]
 fn a_panic_beside_a_program_ends_its_process_too() {
-    let trial = Trial::from_toml(STAGE)
+    let trial = Trial::from_toml(SCENARIO)
         .keep(Keep::Nothing)
         .program("pair", |env| async move {
             drop(env.spawn(async { panic!("beside") }));
@@ -220,13 +220,13 @@ fn a_panic_beside_a_program_ends_its_process_too() {
 
 #[test]
 fn a_panic_of_a_check_or_an_invariant_is_a_finding() {
-    let run = calm().check("hasty", |_| panic!("in the check")).run(0);
+    let run = fault_free().check("hasty", |_| panic!("in the check")).run(0);
     let evidence = |run: &sim::trial::Run| run.findings.worst().map(|finding| finding.evidence.clone());
     assert_eq!(
         evidence(&run).as_deref(),
         Some("the check `hasty` panicked: in the check")
     );
-    let run = calm().invariant("hasty", |_| panic!("in the invariant")).run(0);
+    let run = fault_free().invariant("hasty", |_| panic!("in the invariant")).run(0);
     assert_eq!(
         evidence(&run).as_deref(),
         Some("the check `hasty` panicked: in the invariant")
@@ -240,7 +240,7 @@ fn a_sweep_groups_its_failures_and_keeps_the_first() {
     let folder = scratch("sweep");
     let trial = panics_at_order_3()
         .check("even seeds only", |history| {
-            // Which seed it is shows in what the seed decides.
+            // A check cannot see the seed, so use a value that depends on it.
             if history.events().len() % 2 == 0 {
                 Ok(())
             } else {
@@ -287,13 +287,13 @@ fn a_sweep_groups_its_failures_and_keeps_the_first() {
 
 #[test]
 fn what_the_scenario_expects_is_no_failure() {
-    let stage = include_str!("../../scenarios/durability/isolated-leader-acks-1.toml");
-    let trial = Trial::from_toml(stage).keep(Keep::Nothing);
+    let scenario = include_str!("../../scenarios/durability/isolated-leader-acks-1.toml");
+    let trial = Trial::from_toml(scenario).keep(Keep::Nothing);
     trial.sweep(0..2).assert_pass();
     trial.run(0).assert_pass();
     // Without the isolation nothing is lost.
-    let (calm, _) = stage.split_once("[[faults]]").expect("its fault stands last");
-    let sweep = Trial::from_toml(calm).keep(Keep::Nothing).sweep(0..2);
+    let (fault_free, _) = scenario.split_once("[[faults]]").expect("its fault stands last");
+    let sweep = Trial::from_toml(fault_free).keep(Keep::Nothing).sweep(0..2);
     let failure = message(|| _ = sweep.assert_pass());
     assert!(
         failure.contains("expected lost-write, which no trial showed"),
@@ -304,8 +304,8 @@ fn what_the_scenario_expects_is_no_failure() {
 #[test]
 #[ignore = "long"]
 fn a_quirk_is_found_and_the_lost_records_are_named() {
-    let stage = include_str!("../../scenarios/durability/two-elections.toml");
-    let trial = Trial::from_toml(&stage.replace("rate = 80", "rate = 0.1"))
+    let scenario = include_str!("../../scenarios/durability/two-elections.toml");
+    let trial = Trial::from_toml(&scenario.replace("rate = 80", "rate = 0.1"))
         .keep(Keep::Nothing)
         .programs("shop", Instances::of(2), |env| async move {
             let producer = env.producer(ProducerConfig {
@@ -337,10 +337,10 @@ fn a_quirk_is_found_and_the_lost_records_are_named() {
 #[test]
 #[should_panic(expected = "did you mean `truncate-to-high-watermark`?")]
 fn a_wrong_quirk_is_reported_with_a_hint() {
-    let _ = calm().quirk("truncate-to-high-watermarks");
+    let _ = fault_free().quirk("truncate-to-high-watermarks");
 }
 
-/// Does nothing unless the next test calls it in a process of its own.
+/// A stand-in for a user's test. It does nothing unless `stand_in` runs it in a child process.
 #[test]
 fn stand_in_for_a_users_test() {
     if let Some(folder) = std::env::var_os("OWN_TRIALS_FOLDER") {
@@ -349,7 +349,7 @@ fn stand_in_for_a_users_test() {
     }
 }
 
-/// Runs the stand-in with these variables. Returns whether it passed, and its output.
+/// Runs the stand-in test with these environment variables. Returns whether it passed, and its output.
 fn stand_in(folder: &Path, variables: &[(&str, &str)]) -> (bool, String) {
     let mut command = Command::new(std::env::current_exe().expect("a program"));
     command.args(["--exact", "own_trials::stand_in_for_a_users_test", "--test-threads=2"]);
@@ -370,8 +370,8 @@ fn trial_follow_prints_a_part_of_the_trace() {
     };
     let step = |line: &str| line.get(..8)?.trim().parse::<u64>().ok();
     let lines = |output: &str| -> Vec<String> {
-        let before_story = output.lines().take_while(|line| *line != "seed 2");
-        before_story
+        let before_report = output.lines().take_while(|line| *line != "seed 2");
+        before_report
             .filter(|line| step(line).is_some())
             .map(str::to_owned)
             .collect()
@@ -461,8 +461,8 @@ fn trial_seed_runs_one_seed_and_prints_its_story() {
     let digest = &output.split_once("TRIAL_DIGEST=").expect("the command has it").1[..16];
     for (seed, is_same) in [("3", false), ("2", true)] {
         let (_, output) = self::stand_in(&folder, &[("TRIAL_SEED", seed), ("TRIAL_DIGEST", digest)]);
-        let said = (output.contains("\nreproduced: "), output.contains("\nanother trial: "));
-        assert_eq!(said, (is_same, !is_same), "{output}");
+        let printed = (output.contains("\nreproduced: "), output.contains("\nanother trial: "));
+        assert_eq!(printed, (is_same, !is_same), "{output}");
     }
     let kept = folder.join("own_trials/stand_in_for_a_users_test/2");
     let trace = std::fs::read_to_string(kept.join("trace.txt")).expect("is there");
@@ -484,12 +484,12 @@ fn trial_seed_runs_one_seed_and_prints_its_story() {
     std::fs::remove_dir_all(folder).expect("is removed");
 }
 
-/// What a send is promised follows from the producer that makes it, whatever producers the scenario has.
+/// The guarantees of a send depend on the producer that makes it, not on the scenario's other producers.
 #[test]
 fn the_promise_of_a_send_is_that_of_its_own_producer() {
-    let stage = include_str!("../../scenarios/ordering/retries-without-idempotence.toml");
+    let scenario = include_str!("../../scenarios/ordering/retries-without-idempotence.toml");
     let duplicates = |of_scenario: bool, of_program: bool| {
-        let stage = stage
+        let scenario = scenario
             .replace("expect = [\"duplicate\"]\n", "")
             .replace(
                 "\"enable.idempotence\" = false",
@@ -497,7 +497,7 @@ fn the_promise_of_a_send_is_that_of_its_own_producer() {
             )
             .replace("rate = 150", "rate = 1")
             .replace("client checkout/1", "client shop/1");
-        let trial = Trial::from_toml(&stage)
+        let trial = Trial::from_toml(&scenario)
             .keep(Keep::Nothing)
             .program("shop", move |env| async move {
                 let producer = env.producer(ProducerConfig {
@@ -522,8 +522,8 @@ fn the_promise_of_a_send_is_that_of_its_own_producer() {
 
 #[test]
 fn bounds_and_measures_of_the_scenario_count_for_own_code() {
-    let on = |says: &str| {
-        let trial = Trial::from_toml(&format!("{says}\n{STAGE}")).keep(Keep::Nothing);
+    let on = |phrase: &str| {
+        let trial = Trial::from_toml(&format!("{phrase}\n{SCENARIO}")).keep(Keep::Nothing);
         let trial = trial.program("shop", shop);
         trial.programs("billing", Instances::of(2), |env| billing(env, |_, _| ()))
     };
@@ -541,7 +541,7 @@ fn bounds_and_measures_of_the_scenario_count_for_own_code() {
         "{}",
         run.story()
     );
-    for (says, signature, expected) in [
+    for (phrase, signature, expected) in [
         (
             "measures = [{ that = \"processed(billing)\", above = 100 }]",
             "measure: processed(billing)",
@@ -558,9 +558,9 @@ fn bounds_and_measures_of_the_scenario_count_for_own_code() {
             "reprocessed: 0 records, at least 1 wanted",
         ),
     ] {
-        let sweep = on(says).sweep(1..3);
+        let sweep = on(phrase).sweep(1..3);
         assert_eq!(sweep.signatures().collect::<Vec<_>>(), [(signature, 2, 1)]);
-        let failure = catch_unwind(AssertUnwindSafe(|| on(says).run(1).assert_pass().seed)).expect_err("missed");
+        let failure = catch_unwind(AssertUnwindSafe(|| on(phrase).run(1).assert_pass().seed)).expect_err("missed");
         let failure = failure.downcast_ref::<String>().expect("a message");
         assert!(
             failure.starts_with(&format!("seed 1: missed: {signature}")),
@@ -577,8 +577,8 @@ fn bounds_and_measures_of_the_scenario_count_for_own_code() {
 
 #[test]
 fn a_sweep_of_trials_that_test_nothing_says_so() {
-    let with_kill = format!("{STAGE}faults = [{{ at = \"5s\", for = \"1s\", kill = \"client shop/1\" }}]\n");
-    let on = |stage: &str| Trial::from_toml(stage).keep(Keep::Nothing);
+    let with_kill = format!("{SCENARIO}faults = [{{ at = \"5s\", for = \"1s\", kill = \"client shop/1\" }}]\n");
+    let on = |scenario: &str| Trial::from_toml(scenario).keep(Keep::Nothing);
     let idle = on(&with_kill).program("shop", |_| async {}).sweep(0..2);
     assert!(std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| idle.assert_pass())).is_err());
     on(&with_kill)
@@ -586,12 +586,12 @@ fn a_sweep_of_trials_that_test_nothing_says_so() {
         .program("shop", |_| async {})
         .sweep(0..2)
         .assert_pass();
-    let said = idle.to_string();
+    let printed = idle.to_string();
     for expected in [
         "not checked: fault 1 (kill): it never took effect",
         "warning: no send was promised anything, and nobody got a record",
     ] {
-        assert!(said.contains(expected), "{said}");
+        assert!(printed.contains(expected), "{printed}");
     }
     let busy = on(&with_kill).program("shop", shop).sweep(0..2).to_string();
     assert!(!busy.contains("warning"), "{busy}");
@@ -601,7 +601,7 @@ fn a_sweep_of_trials_that_test_nothing_says_so() {
 fn a_service_that_is_down_while_nobody_calls_it_is_an_idle_fault() {
     let idle = |rate: u32| {
         let trial = Trial::from_toml(&format!(
-            "{STAGE}producers = [{{ name = \"shop\", topic = \"orders\", rate = {rate} }}]\n\
+            "{SCENARIO}producers = [{{ name = \"shop\", topic = \"orders\", rate = {rate} }}]\n\
              services = [{{ name = \"mail\" }}]\n\
              workers = [{{ name = \"billing\", topics = [\"orders\"], service = \"mail\" }}]\n\
              faults = [{{ at = \"6s\", for = \"2s\", service_down = \"mail\" }}]\n"

@@ -1,11 +1,12 @@
-//! Planted defects: each is caught by its named check within 200 seeds of its story, and the story without it is clean.
+//! Each quirk (planted defect) must be caught by its named check within 200 seeds of its scenario, and the scenario
+//! must be clean without it.
 
 use std::ops::Range;
 
 use libtest_mimic::{Failed, Trial};
 use rayon::prelude::*;
 use sim::trial::{Verdict, Wanted, run};
-use sim_events::checks::{CAUGHT, Caught, Check};
+use sim_events::checks::{Check, QUIRK_CHECKS, QuirkCheck};
 use sim_runner::load::files::load_one;
 use sim_runner::load::shipped;
 use sim_scenario::scenario::{Evidence, Scenario};
@@ -13,7 +14,7 @@ use sim_scenario::scenario::{Evidence, Scenario};
 const SEEDS_WITH: u64 = 200;
 const SEEDS_WITHOUT: u64 = 10;
 
-/// The quirks of clients that show in their requests. The other two only mislead the application.
+/// The client quirks that are visible in requests. The other two client quirks only mislead the application.
 const FROM_WIRE: [(&str, Check); 6] = [
     ("sequence-reset-on-metadata-loss", Check::LostWrite),
     ("epoch-bump-after-ambiguous-error", Check::Duplicate),
@@ -24,7 +25,7 @@ const FROM_WIRE: [(&str, Check); 6] = [
 ];
 
 pub fn trials() -> Vec<Trial> {
-    let trials = CAUGHT.into_iter().flat_map(|caught| {
+    let trials = QUIRK_CHECKS.into_iter().flat_map(|caught| {
         [
             Trial::test(format!("quirks::{}: caught", caught.quirk), move || is_caught(caught)),
             Trial::test(format!("quirks::{}: clean without it", caught.quirk), move || {
@@ -38,15 +39,16 @@ pub fn trials() -> Vec<Trial> {
     });
     let from_wire = FROM_WIRE.into_iter().map(|(quirk, by)| {
         Trial::test(format!("quirks::{quirk}: found from the wire"), move || {
-            is_found_from_wire(Caught { quirk, by })
+            is_found_from_wire(QuirkCheck { quirk, by })
         })
     });
     trials.chain(from_wire).collect()
 }
 
-/// Some findings are only suspected from the wire, so any finding of the check counts, and the story must have none.
-fn is_found_from_wire(caught: Caught) -> Result<(), Failed> {
-    let mut clean = story(caught);
+/// Wire evidence only suspects some findings, so any finding of the check counts, and the scenario without the quirk
+/// must have none.
+fn is_found_from_wire(caught: QuirkCheck) -> Result<(), Failed> {
+    let mut clean = scenario_of(caught);
     clean.evidence = Evidence::Wire;
     let mut faulty = clean.clone();
     faulty.quirk_set.enable(caught.quirk)?;
@@ -56,14 +58,14 @@ fn is_found_from_wire(caught: Caught) -> Result<(), Failed> {
     Ok(())
 }
 
-fn story(caught: Caught) -> Scenario {
-    load_one(&shipped::path(&caught.story()))
+fn scenario_of(caught: QuirkCheck) -> Scenario {
+    load_one(&shipped::path(&caught.scenario()))
         .unwrap_or_else(|error| panic!("{error}"))
         .scenario
 }
 
-fn is_caught(caught: Caught) -> Result<(), Failed> {
-    let mut scenario = story(caught);
+fn is_caught(caught: QuirkCheck) -> Result<(), Failed> {
+    let mut scenario = scenario_of(caught);
     scenario.quirk_set.enable(caught.quirk)?;
     for seed in 0..SEEDS_WITH {
         let outcome = run(&scenario, seed, Wanted::default());
@@ -76,8 +78,8 @@ fn is_caught(caught: Caught) -> Result<(), Failed> {
     Err(format!("{} was not violated in {SEEDS_WITH} seeds", caught.by.name()).into())
 }
 
-fn is_clean(caught: Caught, seeds: Range<u64>) -> Result<(), Failed> {
-    let mut scenario = story(caught);
+fn is_clean(caught: QuirkCheck, seeds: Range<u64>) -> Result<(), Failed> {
+    let mut scenario = scenario_of(caught);
     scenario.self_test = true;
     let failed = seeds.into_par_iter().find_map_first(|seed| {
         let outcome = run(&scenario, seed, Wanted::default());

@@ -1,7 +1,7 @@
-//! Record batches, hashes and sizes are Kafka's, byte for byte.
+//! Record batches, hashes and sizes must match Kafka's byte for byte.
 //!
-//! The tables lie beside this file: `record_format.batches` and `record_format.murmur2`. Batches that Kafka's own
-//! builder could have made are also rebuilt and compared whole.
+//! The test vectors are next to this file, in `record_format.batches` and `record_format.murmur2`. Batches that Kafka's
+//! own builder could have made are also rebuilt and compared in full.
 
 use broker_core::protocol::murmur2::{murmur2, partition_for_key};
 use broker_core::protocol::record_batch::{CONTROL, LOG_APPEND_TIME, TRANSACTIONAL};
@@ -14,7 +14,7 @@ use proptest::prelude::*;
 const BATCHES: &str = include_str!("record_format.batches");
 const HASHES: &str = include_str!("record_format.murmur2");
 
-/// Batches of other programs, and those that no builder makes: the broker rewrote or emptied them.
+/// Batches that are only decoded, not rebuilt, because another client made them, or the broker rewrote or emptied them.
 const DECODED_ONLY: [&str; 7] = [
     "sarama-empty-record",
     "sarama-control-batch",
@@ -59,7 +59,7 @@ impl Golden {
         self.attributes() & 0x07 != 0
     }
 
-    /// The batch as its makers meant it.
+    /// The batch's bytes with the CRC corrected.
     fn with_right_crc(&self) -> Bytes {
         with_right_crc(self.bytes.clone())
     }
@@ -246,7 +246,7 @@ fn old_message_sets_are_refused_by_their_magic() {
     assert_eq!(rows, 8);
 }
 
-/// kafka-python's suite reads its batches from one buffer with a partial batch behind them.
+/// As in kafka-python's tests, the batches are read from one buffer that ends with a partial batch.
 #[test]
 fn batches_one_after_the_other() {
     let mut buffer: Vec<u8> = goldens()[..4].iter().flat_map(|golden| golden.bytes.clone()).collect();
@@ -270,7 +270,7 @@ fn bytes_that_are_no_batch() {
         bytes[at..at + to.len()].copy_from_slice(to);
         bytes
     };
-    // Last offset delta and record count lie inside the CRC.
+    // The CRC covers the last offset delta and the record count, so recompute it.
     let counts = |last_offset_delta: i32, count: i32| {
         let mut bytes = changed(23, &last_offset_delta.to_be_bytes());
         bytes[57..61].copy_from_slice(&count.to_be_bytes());
@@ -426,7 +426,7 @@ fn keys_hash_as_in_kafka() {
     assert_eq!(rows, 38);
 }
 
-/// librdkafka, sarama and kafka-python publish these.
+/// These test vectors come from librdkafka, sarama and kafka-python.
 #[test]
 fn keys_hash_as_in_other_clients() {
     const LONG: &str = "PreAmbleWillBeRemoved,ThePrePartThatIs";
@@ -518,13 +518,14 @@ proptest! {
         }
     }
 
-    /// Whatever the bytes, reading them ends without a panic, and what parses has all of its fields in range.
+    /// Parsing arbitrary bytes must terminate without a panic, and any batch that parses must have all its fields in
+    /// range.
     #[test]
     fn random_bytes_do_no_harm(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         read_all(&bytes.into());
     }
 
-    /// The same with bytes that get past the CRC.
+    /// Like `random_bytes_do_no_harm`, but with damaged batches that have a valid CRC.
     #[test]
     fn damaged_batches_do_no_harm(
         which in 0..28_usize,
@@ -543,7 +544,7 @@ proptest! {
         read_all(&with_right_crc(bytes));
     }
 
-    /// One bit of anything but base offset and leader epoch is always noticed.
+    /// A single flipped bit is always detected, except in the base offset and the leader epoch.
     #[test]
     fn a_flipped_bit_is_noticed(which in 0..28_usize, at: prop::sample::Index, bit in 0..8_u8) {
         let mut bytes = goldens().remove(which).with_right_crc().to_vec();

@@ -1,4 +1,4 @@
-//! What programs send is what programs get: timestamps, headers, tombstones, names, and nothing that the trial adds.
+//! Programs receive exactly what was sent (timestamps, headers, tombstones and names), and nothing that the trial adds.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -10,7 +10,8 @@ use sim::program::{
 };
 use sim::trial::Trial;
 
-const STAGE: &str = "duration = \"10s\"\ncluster = { brokers = 3 }\ntopics = [{ name = \"orders\", partitions = 2 }]\n";
+const SCENARIO: &str =
+    "duration = \"10s\"\ncluster = { brokers = 3 }\ntopics = [{ name = \"orders\", partitions = 2 }]\n";
 
 fn from_the_beginning() -> ConsumerConfig {
     ConsumerConfig {
@@ -27,19 +28,19 @@ fn member_of(group: &str) -> ConsumerConfig {
     }
 }
 
-/// A program that counts sees what its producers sent, however many records close the trial: those of two loads, and
-/// one of the probe in every partition.
+/// A program that counts records sees only what the producers sent. It does not see the records that close the trial:
+/// those of the two loads, and the probe's record in every partition.
 #[test]
 fn a_program_that_counts_sees_what_was_sent() {
-    let stage = format!(
-        "{STAGE}producers = [{{ name = \"app\", count = 2, topic = \"orders\", rate = 20, \
+    let scenario = format!(
+        "{SCENARIO}producers = [{{ name = \"app\", count = 2, topic = \"orders\", rate = 20, \
          keys = {{ distribution = \"uniform\", count = 10 }} }}]\n"
     );
     let counted = Arc::new(Mutex::new(BTreeMap::new()));
-    let theirs = Arc::clone(&counted);
-    let trial = Trial::from_toml(&stage)
+    let shared = Arc::clone(&counted);
+    let trial = Trial::from_toml(&scenario)
         .program("counting", move |env: Env| {
-            let counted = Arc::clone(&theirs);
+            let counted = Arc::clone(&shared);
             async move {
                 let mut consumer = env.consumer(member_of("counting"));
                 consumer.subscribe(&["orders"]);
@@ -71,7 +72,7 @@ fn a_program_that_counts_sees_what_was_sent() {
 
 #[test]
 fn timestamps_headers_and_tombstones_arrive_as_sent() {
-    let trial = Trial::from_toml(STAGE)
+    let trial = Trial::from_toml(SCENARIO)
         .program("writer", |env| async move {
             let producer = env.producer(ProducerConfig::default());
             let to = || {
@@ -141,7 +142,7 @@ fn the_trial_keeps_its_headers_to_itself() {
     let _ = ProducerRecord::to("orders").header("trial.probe", "");
 }
 
-/// Notes each rebalance that it is notified of.
+/// Logs each rebalance callback.
 struct Listener(Vec<String>);
 
 impl RebalanceListener for Listener {
@@ -156,7 +157,7 @@ impl RebalanceListener for Listener {
 
 #[test]
 fn partitions_have_names_wherever_a_program_meets_them() {
-    let trial = Trial::from_toml(STAGE).program("reader", |env| async move {
+    let trial = Trial::from_toml(SCENARIO).program("reader", |env| async move {
         let mut listener = Listener(Vec::new());
         let mut consumer = env.consumer(member_of("readers"));
         consumer.subscribe(&["orders"]);
@@ -176,7 +177,7 @@ fn partitions_have_names_wherever_a_program_meets_them() {
 
 #[test]
 fn a_consumer_seeks_before_its_topic_is_known_and_after() {
-    let trial = Trial::from_toml(STAGE).program("both", |env| async move {
+    let trial = Trial::from_toml(SCENARIO).program("both", |env| async move {
         let producer = env.producer(ProducerConfig::default());
         for number in 0..10 {
             let record = ProducerRecord::to("orders").partition(sim::program::PartitionIndex(0));
@@ -225,10 +226,11 @@ fn a_consumer_seeks_before_its_topic_is_known_and_after() {
     trial.run(1).assert_pass();
 }
 
-/// What scenario files give to records passes all checks, and consumers that go back get records twice.
+/// The headers, timestamps and tombstones that a scenario file gives to records pass all checks, and consumers that
+/// seek back receive records twice.
 #[test]
 fn producers_and_consumers_of_scenario_files_use_all_of_it() {
-    let stage = "duration = \"20s\"\ncluster = { brokers = 3 }\n\
+    let scenario = "duration = \"20s\"\ncluster = { brokers = 3 }\n\
         topics = [{ name = \"orders\", partitions = 2 }, { name = \"audit\" }]\n\
         [[producers]]\nname = \"app\"\ntopics = [\"orders\", \"audit\"]\nrate = 20\nheaders = 2\n\
         timestamps = { behind = \"30s\" }\ntombstones = 0.2\nkeys = { distribution = \"uniform\", count = 5 }\n\
@@ -236,9 +238,9 @@ fn producers_and_consumers_of_scenario_files_use_all_of_it() {
         { at = \"10s\", seek = \"beginning\" }, { at = \"12s\", pause = \"orders/0\" }, { at = \"15s\", resume = \"all\" },\n\
         { at = \"16s\", seek = \"back 5\", partition = \"orders/1\" }, { at = \"17s\", seek = 3 } ]\n";
     let seen = Arc::new(Mutex::new(BTreeMap::new()));
-    let theirs = Arc::clone(&seen);
-    let trial = Trial::from_toml(stage).program("audit", move |env| {
-        let seen = Arc::clone(&theirs);
+    let shared = Arc::clone(&seen);
+    let trial = Trial::from_toml(scenario).program("audit", move |env| {
+        let seen = Arc::clone(&shared);
         async move {
             let mut consumer = env.consumer(from_the_beginning());
             consumer.assign([("audit", 0)]);
@@ -272,18 +274,18 @@ fn producers_and_consumers_of_scenario_files_use_all_of_it() {
     );
 }
 
-/// `partitioner.ignore.keys` spreads the records of a key, which is no finding then.
+/// With `partitioner.ignore.keys`, the records of one key spread over partitions, and that is not a finding.
 #[test]
 fn keys_stay_in_their_partition_unless_the_partitioner_ignores_them() {
-    let homes = |ignore: bool| {
+    let partitions_used = |ignore: bool| {
         let partitions = Arc::new(Mutex::new(BTreeMap::new()));
-        let theirs = Arc::clone(&partitions);
-        let stage = format!(
-            "{STAGE}producers = [{{ name = \"app\", topic = \"orders\", rate = 200, record_size = 1000, keys = \
+        let shared = Arc::clone(&partitions);
+        let scenario = format!(
+            "{SCENARIO}producers = [{{ name = \"app\", topic = \"orders\", rate = 200, record_size = 1000, keys = \
              {{ distribution = \"uniform\", count = 1 }}, config = {{ \"partitioner.ignore.keys\" = {ignore} }} }}]\n"
         );
-        let trial = Trial::from_toml(&stage).program("reader", move |env: Env| {
-            let partitions = Arc::clone(&theirs);
+        let trial = Trial::from_toml(&scenario).program("reader", move |env: Env| {
+            let partitions = Arc::clone(&shared);
             async move {
                 let mut consumer = env.consumer(from_the_beginning());
                 consumer.assign([("orders", 0), ("orders", 1)]);
@@ -301,5 +303,5 @@ fn keys_stay_in_their_partition_unless_the_partitioner_ignores_them() {
         trial.run(1).assert_pass();
         partitions.lock().unwrap().values().filter(|read| **read > 100).count()
     };
-    assert_eq!((homes(false), homes(true)), (1, 2));
+    assert_eq!((partitions_used(false), partitions_used(true)), (1, 2));
 }

@@ -1,7 +1,8 @@
-//! Names decide no verdict and no count, and every name survives a written file.
+//! Renaming topics, groups and clients changes no verdict and no count, and every name survives being written to a file
+//! and read back.
 
 use broker_core::random::Random;
-use reports::account::Count;
+use reports::record_counts::Count;
 use sim::trial::{Wanted, Word, run};
 use sim_scenario::scenario::parse::parse;
 use sim_scenario::scenario::write::to_toml;
@@ -9,8 +10,9 @@ use sim_scenario::toml_file::writer::quoted;
 
 use crate::seeded::for_seeds;
 
-/// The load ends at 8 s, so each of these stories affects all records, however many a seed sends.
-const STORIES: [(&str, Count, Word); 3] = [
+/// Faults, each with the count that they raise and the expected verdict. The load ends at 8 s, so each case affects all
+/// records, however many a seed sends.
+const CASES: [(&str, Count, Word); 3] = [
     (
         "faults = [
             { at = '2s', for = '1s', when = TRIGGER, pause = COORDINATOR },
@@ -44,7 +46,7 @@ const SCENARIO: &str = "
     workers = [{ name = WORKER, group = GROUP, topics = [TOPIC] }]
 ";
 
-/// Words that Trial gives a meaning elsewhere.
+/// Words that have a special meaning elsewhere in Trial.
 const WORDS: [&str; 10] = [
     "a", "the", "and", "all", "broker", "dlq", "retry", "total", "drill-1", "0",
 ];
@@ -58,31 +60,31 @@ struct Names {
     worker: String,
 }
 
-/// One to three pieces.
-fn draw(random: &mut Random, pieces: &[&[&str]]) -> String {
-    let pieces = pieces.concat();
+/// A random name made of one to three of `parts`.
+fn draw(random: &mut Random, parts: &[&[&str]]) -> String {
+    let parts = parts.concat();
     let length = 1 + random.below(3);
     (0..length)
-        .map(|_| pieces[random.below(pieces.len() as u64) as usize])
+        .map(|_| parts[random.below(parts.len() as u64) as usize])
         .collect()
 }
 
-/// The verdict, and the counts of the topic and the group.
-fn judge(story: &str, names: &Names, seed: u64) -> (Word, Vec<(Count, u64)>) {
+/// Runs a case with these names, and returns the verdict and the counts of the topic and the group.
+fn judge(case: &str, names: &Names, seed: u64) -> (Word, Vec<(Count, u64)>) {
     let Names {
         topic,
         group,
         producer,
         worker,
     } = names;
-    // Quotes are for the ids that a phrase cannot hold as they are.
+    // An id with leading or trailing spaces must be quoted inside an expression.
     let in_call = if group.trim() == group {
         group.clone()
     } else {
         quoted(group)
     };
     let coordinator = sim_scenario::faults::Target::CoordinatorOf(group.clone());
-    let mut text = format!("{SCENARIO}{story}");
+    let mut text = format!("{SCENARIO}{case}");
     for (placeholder, value) in [
         ("TOPIC", topic.clone()),
         ("GROUP", group.clone()),
@@ -123,8 +125,8 @@ fn renaming_changes_no_verdict_and_no_count() {
     };
     for_seeds(18, |seed| {
         let mut random = Random::new(seed, "names");
-        let (story, affected, verdict) = STORIES[random.below(STORIES.len() as u64) as usize];
-        let before = judge(story, &plain, seed);
+        let (case, affected, verdict) = CASES[random.below(CASES.len() as u64) as usize];
+        let before = judge(case, &plain, seed);
         let (_, sent) = before.1[0];
         assert!(
             before.0 == verdict && sent > 0 && before.1.contains(&(affected, sent)),
@@ -135,16 +137,17 @@ fn renaming_changes_no_verdict_and_no_count() {
         names.topic = draw(&mut random, &[&WORDS]);
         names.group = draw(&mut random, &[&WORDS, &PUNCTUATION, &[" ", " ", " and ", "/"]]);
         names.worker = draw(&mut random, &[&WORDS, &PUNCTUATION]);
-        assert_eq!(judge(story, &names, seed), before, "{names:?}");
+        assert_eq!(judge(case, &names, seed), before, "{names:?}");
 
-        // A producer's name seeds its arrivals, so the counts stay the same shares of another number of records.
+        // A producer's name seeds its arrival times, so the number of records changes, and the counts must scale with
+        // it.
         names.producer = draw(&mut random, &[&WORDS, &PUNCTUATION]) + ".";
-        let (word, counts) = judge(story, &names, seed);
+        let (verdict, counts) = judge(case, &names, seed);
         let (_, now_sent) = counts[0];
         let scaled = before
             .1
             .iter()
             .map(|(count, records)| (*count, records * now_sent / sent));
-        assert_eq!((word, counts), (before.0, scaled.collect()), "{names:?}");
+        assert_eq!((verdict, counts), (before.0, scaled.collect()), "{names:?}");
     });
 }

@@ -1,5 +1,5 @@
-//! What at-least-once does not excuse, and what a service owes after an operator has deleted its input. Each excuse has
-//! a near miss.
+//! Tests the repeats that at-least-once does not excuse, and what a service must still process after an operator has
+//! deleted its input. Each excuse is tested along with a similar case that it must not cover.
 
 use std::time::Duration;
 
@@ -20,35 +20,35 @@ const ONCE: &str = "needless-repeat: one delivery has several outputs";
 const RESTART: &str = "needless-repeat: a clean restart repeats outputs";
 const OVERDUE: &str = "overdue-commit";
 
-/// How a service differs from one that commits after each record. The numbers are offsets.
+/// A way in which a service differs from one that commits after each record. The numbers are offsets.
 #[derive(Clone, Copy, PartialEq, Debug)]
-enum Habit {
+enum Behaviour {
     CommitsEvery(i64),
     CommitsAtClose,
     ExitsAsMember,
-    /// It closes its consumer and opens another.
+    /// Closes its consumer and opens another.
     Rejoins(i64),
     Rewinds(i64),
     SendsTwice(i64),
-    /// It sends a record that the broker refuses.
+    /// Sends a record that the broker rejects.
     Fails(i64),
-    /// It writes a second, different output at the multiples of this offset.
+    /// Writes a second, different output at every multiple of this offset.
     Itemizes(i64),
     Audits,
-    /// From each of these offsets on, it writes to the next partition.
+    /// Switches its output to the next partition from this offset on. Can be listed several times.
     Moves(i64),
     Drops(i64),
     ResetsToLatest,
-    /// It commits an offset that is so far below the next one.
+    /// Commits an offset that is this much lower than the correct one.
     CommitsShort(i64),
-    /// It commits its position before it acts on the habits that follow.
+    /// Commits its position before the behaviours that are listed after this one.
     CommitsFirst,
     StopsPolling(i64),
 }
-use Habit::*;
+use Behaviour::*;
 
-async fn billing(env: Env, habits: &[Habit]) {
-    let has = |habit| habits.contains(&habit);
+async fn billing(env: Env, behaviours: &[Behaviour]) {
+    let has = |behaviour| behaviours.contains(&behaviour);
     let producer = env.producer(ProducerConfig {
         max_request_size: 4 << 20,
         metadata_max_age_ms: 1000,
@@ -74,7 +74,7 @@ async fn billing(env: Env, habits: &[Habit]) {
     let mut highest = -1;
     while !env.is_stopping() {
         let Some(record) = consumer.poll(Duration::from_millis(200)).await.unwrap().pop() else {
-            if env.is_past_duration() && !matches!(habits, [CommitsShort(_)]) {
+            if env.is_past_duration() && !matches!(behaviours, [CommitsShort(_)]) {
                 _ = consumer.commit().await;
             }
             continue;
@@ -83,16 +83,16 @@ async fn billing(env: Env, habits: &[Habit]) {
         let is_new = offset > highest;
         highest = highest.max(offset);
         let output = |topic| ProducerRecord::to(topic).header("header-1", record.header("header-1").unwrap());
-        let moves = habits
+        let moves = behaviours
             .iter()
-            .filter(|habit| matches!(habit, Moves(from) if *from <= offset));
+            .filter(|behaviour| matches!(behaviour, Moves(from) if *from <= offset));
         let invoice = output("invoices").partition(PartitionIndex(moves.count() as i32));
         if !has(Drops(offset)) {
             producer.send(invoice.clone()).await.unwrap();
         }
         let mut commits = true;
-        for habit in habits {
-            match *habit {
+        for behaviour in behaviours {
+            match *behaviour {
                 Fails(at) if at == offset => {
                     let refused = ProducerRecord::to("audit").payload(vec![0; 1100 << 10]);
                     producer.send(refused).await.unwrap_err();
@@ -136,28 +136,28 @@ async fn billing(env: Env, habits: &[Habit]) {
     }
 }
 
-/// Runs the service for `seconds`, and expects this word and this text in the account of the trial.
+/// Runs the service for `seconds`, and asserts the verdict and a phrase of the trial's report.
 #[track_caller]
-fn check(seconds: u32, faults: &str, habits: &'static [Habit], word: Word, says: &str) -> String {
+fn check(seconds: u32, faults: &str, behaviours: &'static [Behaviour], verdict: Word, phrase: &str) -> String {
     let text = format!("duration = '{seconds}s'\nfaults = [{faults}]{SCENARIO}");
     let trial = Trial::from_toml(&text).keep(Keep::Nothing);
-    let run = trial.program("billing", move |env| billing(env, habits)).run(0);
-    let story = run.story() + &run.judgement.evidence;
+    let run = trial.program("billing", move |env| billing(env, behaviours)).run(0);
+    let report = run.story() + &run.judgement.evidence;
     assert!(
-        run.judgement.word == word && story.contains(says),
-        "expected {word} and {says:?}:\n{story}"
+        run.judgement.word == verdict && report.contains(phrase),
+        "expected {verdict} and {phrase:?}:\n{report}"
     );
-    story
+    report
 }
 
 #[track_caller]
-fn excused(faults: &str, habits: &'static [Habit]) {
-    check(25, faults, habits, Word::Allowed, "duplicate-output");
+fn excused(faults: &str, behaviours: &'static [Behaviour]) {
+    check(25, faults, behaviours, Word::Allowed, "duplicate-output");
 }
 
 #[track_caller]
-fn fails(faults: &str, habits: &'static [Habit], says: &str) {
-    check(25, faults, habits, Word::Violation, says);
+fn fails(faults: &str, behaviours: &'static [Behaviour], phrase: &str) {
+    check(25, faults, behaviours, Word::Violation, phrase);
 }
 
 #[test]
@@ -260,7 +260,7 @@ fn a_restarted_service_owes_all_of_a_recreated_topic() {
 
 #[test]
 fn a_running_consumer_owes_a_recreated_topic_from_its_old_position_on() {
-    // The new topic grows beyond that position while the consumer is paused.
+    // The new topic grows beyond the consumer's old position while the consumer is paused.
     let faults =
         "{ at = '3s', for = '7s', pause = 'client billing/1' }, { at = '4s', for = '1ms', delete_topic = 'orders' }";
     check(25, faults, &[CommitsEvery(50)], Word::Allowed, "recreated topic");
@@ -271,8 +271,8 @@ fn a_running_consumer_owes_a_recreated_topic_from_its_old_position_on() {
 fn a_commit_of_the_records_own_offset_is_named() {
     let hint = "one record short";
     check(10, "", &[CommitsShort(1)], Word::Inconclusive, hint);
-    let story = check(10, "", &[CommitsShort(2)], Word::Inconclusive, "work to commit");
-    assert!(!story.contains(hint), "{story}");
+    let report = check(10, "", &[CommitsShort(2)], Word::Inconclusive, "work to commit");
+    assert!(!report.contains(hint), "{report}");
 }
 
 #[test]
@@ -280,8 +280,8 @@ fn a_stall_says_whether_the_member_failed_to_rejoin() {
     let hint = "has sent no JoinGroup since";
     let pause = "{ at = '8s', for = '12s', pause = 'client billing/1' }";
     check(90, pause, &[StopsPolling(5)], Word::Violation, hint);
-    let story = check(90, "", &[StopsPolling(5)], Word::Violation, "stalled-consumer");
-    assert!(!story.contains(hint), "{story}");
+    let report = check(90, "", &[StopsPolling(5)], Word::Violation, "stalled-consumer");
+    assert!(!report.contains(hint), "{report}");
 }
 
 #[test]

@@ -1,6 +1,6 @@
-//! Every count of records can be limited, and a limit that had nothing to judge is not met.
+//! Every record count can have a limit, and a limit that the trial never tested is not reported as met.
 
-use reports::account::Count;
+use reports::record_counts::Count;
 use reports::requirements::{Kind, Status};
 use sim::trial::{Keep, Outcome, Trial, Wanted, Word};
 use sim_scenario::scenario::parse::parse;
@@ -22,7 +22,7 @@ fn shop(top: &str, producer: &str, workers: &str) -> String {
     )
 }
 
-/// A scenario in which a count is above 0, although Kafka allows all that happens.
+/// A scenario in which `count` is above 0, although Kafka allows everything that happens.
 fn showing(count: Count) -> String {
     match count {
         Count::Lost => shop(CUT_OFF, "config.acks = 1", ""),
@@ -72,7 +72,7 @@ fn run(limit: &str, text: &str, seed: u64) -> Outcome {
     let scenario = parsed
         .unwrap_or_else(|error| panic!("{}", error.render(false)))
         .scenario;
-    // Kept files and shrinking go through the written form.
+    // Round-trip the scenario through its written form, as kept files and shrinking do.
     let written = parse("shop", "shop.toml", &scenario.write().to_string()).unwrap();
     sim::trial::run(&written.scenario, seed, Wanted::default())
 }
@@ -97,7 +97,7 @@ fn a_trial_fails_exactly_when_a_count_is_above_its_limit() {
             assert_eq!(above.judgement.headline(), format!("missed: at_most: {key}"));
             assert_eq!(status(&above, Kind::AtMost, key), Status::Missed);
 
-            // The same trial keeps this limit, and may forbid every count that is 0.
+            // The same trial meets a limit equal to its count, even with every count that is 0 forbidden.
             let zero = Count::ALL
                 .iter()
                 .filter(|other| above.details.account.sum(**other).records == 0);
@@ -174,13 +174,13 @@ fn records_that_remain_when_a_limit_ends_the_trial_are_no_violation() {
 
 #[test]
 fn at_least_is_missed_only_by_a_count_that_is_known() {
-    for (top, least, word, expected) in [
+    for (top, min, verdict, expected) in [
         ("", 50, Word::Pass, Status::Met),
         ("", 5_000, Word::Missed, Status::Missed),
         ("evidence = 'wire'", 5_000, Word::Pass, Status::NotChecked),
     ] {
-        let outcome = run(&format!("at_least.processed = {least}"), &shop(top, "", ""), 0);
-        assert_eq!(outcome.judgement.word, word);
+        let outcome = run(&format!("at_least.processed = {min}"), &shop(top, "", ""), 0);
+        assert_eq!(outcome.judgement.word, verdict);
         assert_eq!(status(&outcome, Kind::AtLeast, "processed"), expected);
     }
 }

@@ -1,7 +1,8 @@
-//! The shipped scenarios come out as their files expect, cost about what `lint` estimates, and together reach every
-//! mark.
+//! The shipped scenarios must end as their files expect, cost about what `lint` estimates, and together reach every
+//! coverage mark.
 //!
-//! They run through the command, so that `TRIAL` can name another build, such as a faster one.
+//! The scenarios run through the `trial` command, so that the variable `TRIAL` can select another build, such as a
+//! faster one.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -11,12 +12,12 @@ use std::{env, fs};
 use libtest_mimic::{Failed, Trial};
 use serde_json::Value;
 use sim_runner::load::files;
-use sim_runner::observers::reached::Mark;
+use sim_runner::observers::reached::CoveragePoint;
 use sim_scenario::scenario::cost::estimate;
 
-/// What the scenarios must reach, so that their checks have something to judge.
-const WANTED: &str = include_str!("scenarios.reached");
-/// Makes this executable the `trial` command.
+/// The coverage marks that the scenarios must reach, so that their checks have something to judge.
+const REQUIRED_MARKS: &str = include_str!("scenarios.reached");
+/// The environment variable that makes this test executable act as the `trial` command.
 pub const AS_COMMAND: &str = "TRIAL_AS_COMMAND";
 
 pub fn trials() -> Vec<Trial> {
@@ -35,20 +36,20 @@ pub fn trials() -> Vec<Trial> {
 }
 
 fn not_reached(reached: &BTreeSet<String>) -> BTreeSet<String> {
-    let (excused, answers): (Vec<&str>, Vec<&str>) = WANTED
+    let (excused, responses): (Vec<&str>, Vec<&str>) = REQUIRED_MARKS
         .lines()
         .filter(|line| !line.starts_with('#'))
         .partition(|line| line.starts_with('-'));
-    let facts = Mark::facts()
+    let events = CoveragePoint::events()
         .map(|mark| mark.to_string())
         .filter(|mark| !excused.iter().any(|line| line.starts_with(&format!("- {mark}:"))));
-    facts
-        .chain(answers.into_iter().map(str::to_owned))
+    events
+        .chain(responses.into_iter().map(str::to_owned))
         .filter(|mark| !reached.contains(mark))
         .collect()
 }
 
-/// Runs the scenarios of a folder at their own seeds, and returns the marks that they reached.
+/// Runs the scenarios of a folder with the seeds that they declare, and returns the coverage marks that they reached.
 fn run(folder: &str) -> Result<BTreeSet<String>, Failed> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let out = Path::new(env!("CARGO_TARGET_TMPDIR")).join(folder.replace('/', "-"));
@@ -85,7 +86,7 @@ fn check_costs_and_faults(folder: PathBuf, trials: &[Value]) -> Result<(), Faile
     {
         let (name, scenario) = (&found.name, files::load(found)?.scenario);
         let mut trials = trials.iter().filter(|trial| trial["scenario"] == **name);
-        // A drawn trial may be far from the rest, such as one with a storm of retries.
+        // Use the median trial, because a single random trial can be an outlier, for example with a retry storm.
         let cost = |trial: &Value| {
             let estimated = estimate(&scenario.case(trial["seed"].as_u64()?)).events;
             Some((estimated, trial["events"].as_u64()?))

@@ -1,5 +1,5 @@
-//! The JSON Schema of scenario files, by a validator that is not the project's: it takes what the program takes, and
-//! refuses the mistakes that it can see.
+//! Tests the JSON Schema of scenario files with a third-party validator. The schema must accept what Trial's parser
+//! accepts, and reject the mistakes that a schema can detect.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ use sim_scenario::scenario::examples::FULL;
 use sim_scenario::scenario::parse::parse;
 use sim_scenario::scenario::schema::schema;
 
-/// What every case below stands on.
+/// The base scenario that each case below is added to.
 const BASE: &str = "[[topics]]\nname = \"orders\"\n\n[[producers]]\nname = \"app\"\ntopic = \"orders\"\nrate = 10\n\n\
                     [[workers]]\nname = \"billing\"\ntopics = [\"orders\"]\n\n";
 
@@ -50,7 +50,7 @@ fn it_takes_every_file_that_the_program_takes() {
         toml_files(&tests.join(folder), &mut files);
     }
     let (mut taken, mut refused) = (0, Vec::new());
-    // A file may include others, so it is read where it lies.
+    // A file may include others, so load it from its own location.
     let texts = files.into_iter().map(|file| {
         let text = fs::read_to_string(&file).expect("is text");
         (file.display().to_string(), text, load_one(&file).is_ok())
@@ -70,7 +70,8 @@ fn it_takes_every_file_that_the_program_takes() {
         assert!(errors.is_empty(), "{path}: {}", errors.join("\n"));
     }
     refused.sort();
-    // What Trial does not model, and a duration without a unit.
+    // The schema rejects only these two files: one has a setting that Trial does not model, and the other a duration
+    // without a unit.
     let known = ["24-quota.toml", "52-units.toml"];
     assert_eq!(refused, known);
     assert!(taken >= 80, "{taken} taken");
@@ -82,7 +83,7 @@ fn toml_files(folder: &Path, files: &mut Vec<PathBuf>) {
     );
 }
 
-/// The same file with the first piece of text, which is right, and with the second, which is wrong.
+/// Pairs of TOML fragments: a valid one, and the same fragment with a mistake.
 const MISTAKES: &[(&str, &str)] = &[
     // Unknown keys.
     ("[cluster]\nbrokers = 4", "[cluster]\nbrokrs = 4"),
@@ -281,7 +282,7 @@ const MISTAKES: &[(&str, &str)] = &[
     ),
 ];
 
-/// The same at the top level.
+/// Like `MISTAKES`, for top-level keys.
 const MISTAKES_AT_THE_TOP: &[(&str, &str)] = &[
     ("seeds = \"0..3\"", "seeds = 3"),
     ("seeds = \"0..3\"", "seeds = \"0-3\""),
@@ -318,7 +319,7 @@ fn both_refuse_the_same_mistakes() {
     }
 }
 
-/// Every value of a file that has every key is replaced by what no key takes, and removed.
+/// In a file that has every key, each value in turn is replaced by a value that no key accepts, and then removed.
 #[test]
 #[ignore = "long"]
 fn both_refuse_each_key_with_a_wrong_value_or_without_it() {
@@ -370,7 +371,7 @@ fn paths_of(value: &toml::Value, path: &mut Vec<String>, paths: &mut Vec<Vec<Str
     }
 }
 
-/// Puts `replacement` in the place of the value at `path`, or removes it.
+/// Replaces the value at `path` with `replacement`, or removes it if that is `None`.
 fn replace(value: &mut toml::Value, path: &[String], replacement: Option<&toml::Value>) {
     let (key, rest) = path.split_first().expect("a path");
     match (value, rest) {
@@ -400,7 +401,7 @@ fn a_scenario_needs_no_topics() {
     assert!(validator().is_valid(&json(text)));
 }
 
-/// What the schema says of the value behind some keys, apart from what it may be drawn from.
+/// A validator for the value at `path`, without the alternative forms that draw the value at random.
 fn below(path: &[&str]) -> Validator {
     let schema = schema();
     let found = path.iter().fold(&schema, |schema, key| {

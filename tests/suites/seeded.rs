@@ -1,8 +1,9 @@
-//! Runs a property on the same arbitrary seeds every time.
+//! Checks a property on a fixed pseudo-random set of seeds.
 
 use proptest::test_runner::{Config, RngSeed, TestRunner};
 
-/// A failure names its seed. It is not shrunk, since a lower seed gives no simpler case.
+/// Runs `property` on `cases` seeds. A failure reports its seed without shrinking it, since a lower seed gives no
+/// simpler case.
 pub fn for_seeds(cases: u32, property: impl Fn(u64)) {
     let mut runner = TestRunner::new(Config {
         cases,

@@ -1,5 +1,5 @@
-//! Services with the habits of real frameworks, judged from the wire in simulated time. Each has a near miss that
-//! fails.
+//! Tests of services that behave like real frameworks, judged from wire evidence in simulated time. Each behaviour that
+//! must pass has a similar case that must fail.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -24,29 +24,29 @@ const BY_KEY: &str = r#"pipelines = [{ input = "orders", outputs = ["invoices"],
 const NO_PIPELINE: &str = r#"evidence = "wire""#;
 
 #[derive(Clone, Copy, PartialEq)]
-enum Habit {
+enum Behaviour {
     /// Every fifth order waits 12 s in each of two retry topics.
     Retries,
-    /// The changelog is assigned with the input, and paused.
+    /// Subscribes to a changelog topic along with the input, and pauses the changelog.
     Changelog,
     Latest,
-    /// The outputs of the offsets that are multiples of this have no id.
+    /// Omits the id from the outputs of offsets that are multiples of this number.
     Unreadable(i64),
-    /// It assigns itself the partition, and only commits for its group.
+    /// Assigns the partition manually, and uses its group only to commit offsets.
     Assigns,
     NeverCommits,
-    /// It takes this many seconds for each record.
+    /// Takes this many seconds for each record.
     Takes(u64),
     NeverRefreshes,
-    // Bugs, each at an offset.
+    // The following are bugs, each triggered at the given offset.
     Drops(i64),
     Pauses(i64),
-    /// It does nothing for 80 s.
+    /// Sleeps for 80 s.
     SleepsAt(i64),
     SeeksToEnd(i64),
     StopsCommitting(i64),
 }
-use Habit::*;
+use Behaviour::*;
 
 fn consumer(env: &Env, group: &str, auto_offset_reset: AutoOffsetReset) -> ConsumerClient {
     env.consumer(settings(group, auto_offset_reset))
@@ -67,8 +67,11 @@ fn copy(record: &ConsumerRecord, topic: &str) -> ProducerRecord {
     copy.header("header-1", record.header("header-1").unwrap())
 }
 
-async fn billing(env: Env, habits: &[Habit]) {
-    let (has, producer) = (|habit| habits.contains(&habit), env.producer(ProducerConfig::default()));
+async fn billing(env: Env, behaviours: &[Behaviour]) {
+    let (has, producer) = (
+        |behaviour| behaviours.contains(&behaviour),
+        env.producer(ProducerConfig::default()),
+    );
     let reset = if has(Latest) {
         AutoOffsetReset::Latest
     } else {
@@ -90,8 +93,8 @@ async fn billing(env: Env, habits: &[Habit]) {
     loop {
         for record in consumer.poll(Duration::from_secs(1)).await.unwrap() {
             let offset = record.offset().0;
-            for habit in habits {
-                match *habit {
+            for behaviour in behaviours {
+                match *behaviour {
                     Takes(seconds) => env.clock.sleep(Duration::from_secs(seconds)).await,
                     SleepsAt(at) if at == offset => env.clock.sleep(Duration::from_secs(80)).await,
                     _ => {}
@@ -101,9 +104,9 @@ async fn billing(env: Env, habits: &[Habit]) {
                 consumer.pause(&[("changelog", 0).into()]);
                 producer.send(copy(&record, "changelog")).await.unwrap();
             }
-            let is_unreadable = habits
+            let is_unreadable = behaviours
                 .iter()
-                .any(|habit| matches!(habit, Unreadable(every) if offset % every == 0));
+                .any(|behaviour| matches!(behaviour, Unreadable(every) if offset % every == 0));
             let output = match () {
                 () if is_unreadable => ProducerRecord::to("invoices"),
                 () if has(Retries) && offset % 5 == 4 => copy(&record, "retry-1"),
@@ -151,27 +154,27 @@ fn trial(keys: &[&str]) -> Trial {
 }
 
 #[track_caller]
-fn ends(trial: &Trial, word: Word, says: &str) -> Outcome {
+fn assert_verdict(trial: &Trial, verdict: Word, phrase: &str) -> Outcome {
     let run = trial.run(0);
-    let story = run.story() + &run.judgement.evidence;
+    let report = run.story() + &run.judgement.evidence;
     assert!(
-        run.judgement.word == word && story.contains(says),
-        "expected {word} and {says:?}:\n{story}"
+        run.judgement.word == verdict && report.contains(phrase),
+        "expected {verdict} and {phrase:?}:\n{report}"
     );
     run.outcome
 }
 
 #[track_caller]
-fn run(keys: &[&str], habits: &'static [Habit], word: Word, says: &str) -> Outcome {
-    let mut trial = trial(keys).program("billing", move |env| billing(env, habits));
-    if habits.contains(&Retries) {
+fn run(keys: &[&str], behaviours: &'static [Behaviour], verdict: Word, phrase: &str) -> Outcome {
+    let mut trial = trial(keys).program("billing", move |env| billing(env, behaviours));
+    if behaviours.contains(&Retries) {
         trial = trial.program("first", |env| retry(env, "retry-1", "retry-2"));
         trial = trial.program("second", |env| retry(env, "retry-2", "invoices"));
     }
-    ends(&trial, word, says)
+    assert_verdict(&trial, verdict, phrase)
 }
 
-/// How many missing outputs are violations, and the clause of the allowed ones.
+/// The number of missing outputs that are violations, and the clause that allows the others.
 fn missing(outcome: &Outcome) -> (u64, Option<Clause>) {
     let kept = outcome.findings.kept().iter();
     let clause = kept
@@ -185,10 +188,10 @@ fn an_allowed_loss_excuses_exactly_the_outputs_that_it_took() {
     let loss = r#"faults = [{ when = "high_watermark(invoices/0) >= 20", for = "1s", wipe = "leader of invoices/0" }]"#;
     let worker =
         r#"workers = [{ name = "billing", topics = ["orders"], program = "transform", output_topic = "invoices" }]"#;
-    let says = "acknowledged and lost";
+    let phrase = "acknowledged and lost";
     for outcome in [
-        ends(&trial(&[loss, worker]), Word::Allowed, says),
-        run(&[loss, BY_ID], &[], Word::Allowed, says),
+        assert_verdict(&trial(&[loss, worker]), Word::Allowed, phrase),
+        run(&[loss, BY_ID], &[], Word::Allowed, phrase),
     ] {
         assert_eq!(missing(&outcome), (0, Some(Clause::AfterLoss)));
         assert_eq!(
@@ -197,7 +200,7 @@ fn an_allowed_loss_excuses_exactly_the_outputs_that_it_took() {
         );
     }
     for pipeline in [BY_ID, BY_KEY] {
-        let outcome = run(&[loss, pipeline], &[Drops(10)], Word::Violation, says);
+        let outcome = run(&[loss, pipeline], &[Drops(10)], Word::Violation, phrase);
         assert_eq!(missing(&outcome), (1, Some(Clause::AfterLoss)));
     }
 }
@@ -221,7 +224,7 @@ fn a_worker_owes_its_outputs_without_transactions_too() {
             }
         }
     };
-    let outcome = ends(
+    let outcome = assert_verdict(
         &trial(&[]).program("billing", careless),
         Word::Violation,
         "offset 10 of orders/0",
@@ -270,15 +273,18 @@ fn a_paused_changelog_is_no_stall_but_a_paused_input_is() {
 
 #[test]
 fn a_start_at_latest_excuses_only_what_came_before_it() {
-    let (says, clause) = ("auto.offset.reset=latest", Some(Clause::ResetToLatest));
+    let (phrase, clause) = ("auto.offset.reset=latest", Some(Clause::ResetToLatest));
     for pipeline in [BY_ID, BY_KEY] {
-        assert_eq!(missing(&run(&[pipeline], &[Latest], Word::Allowed, says)), (0, clause));
         assert_eq!(
-            missing(&run(&[pipeline], &[Latest, Drops(35)], Word::Violation, says)),
+            missing(&run(&[pipeline], &[Latest], Word::Allowed, phrase)),
+            (0, clause)
+        );
+        assert_eq!(
+            missing(&run(&[pipeline], &[Latest, Drops(35)], Word::Violation, phrase)),
             (1, clause)
         );
     }
-    run(&[BY_ID], &[Latest, NeverCommits], Word::Allowed, says);
+    run(&[BY_ID], &[Latest, NeverCommits], Word::Allowed, phrase);
     run(
         &[BY_ID],
         &[Latest, SeeksToEnd(30)],
@@ -311,7 +317,7 @@ fn a_reset_to_latest_does_not_excuse_what_arrived_after_the_start() {
     // The producer learns of the new partitions before the service does.
     let cluster = CLUSTER.replace("rate = 10", r#"rate = 10, config = { "metadata.max.age.ms" = 500 }"#);
     let grown = Trial::from_toml(&[&cluster, BY_ID, patient, grow].join("\n")).keep(Keep::Nothing);
-    ends(
+    assert_verdict(
         &grown.program("billing", |env| billing(env, &[Latest])),
         Word::Violation,
         skipped,
@@ -361,9 +367,9 @@ fn among_inputs_with_one_id_the_lost_one_is_named() {
 #[test]
 fn a_group_with_work_to_commit_does_not_pass() {
     for keys in [BY_ID, NO_PIPELINE] {
-        let says = "group billing has committed offset 30 of orders/0";
-        run(&[keys], &[StopsCommitting(30)], Word::Inconclusive, says);
-        run(&[keys], &[Assigns, StopsCommitting(30)], Word::Inconclusive, says);
+        let phrase = "group billing has committed offset 30 of orders/0";
+        run(&[keys], &[StopsCommitting(30)], Word::Inconclusive, phrase);
+        run(&[keys], &[Assigns, StopsCommitting(30)], Word::Inconclusive, phrase);
         run(&[keys], &[Assigns], Word::Pass, "");
         run(&[keys], &[NeverCommits], Word::Pass, "without ever committing");
     }
@@ -388,7 +394,7 @@ fn a_stall_names_the_error_that_its_client_keeps_getting() {
             env.clock.sleep(Duration::from_secs(1)).await;
         }
     };
-    let outcome = ends(
+    let outcome = assert_verdict(
         &trial(&[BY_ID]).program("billing", stubborn),
         Word::Violation,
         "times with INVALID_TIMESTAMP",
@@ -401,12 +407,16 @@ fn a_stall_names_the_error_that_its_client_keeps_getting() {
 fn a_service_must_carry_on_while_a_broker_is_down() {
     let scenario = CLUSTER.replace("10s", "80s").replace(", replication_factor = 1", "");
     let fault = r#"faults = [{ at = "6s", for = "70s", kill = "leader of orders/0" }]"#;
-    for (habits, word, says) in [
+    for (behaviours, verdict, phrase) in [
         (&[][..], Word::Pass, ""),
         (&[Pauses(80)], Word::Violation, "had failed over"),
     ] {
         let trial = Trial::from_toml(&format!("{scenario}settle = \"20s\"\n{BY_ID}\n{fault}")).keep(Keep::Nothing);
-        ends(&trial.program("billing", move |env| billing(env, habits)), word, says);
+        assert_verdict(
+            &trial.program("billing", move |env| billing(env, behaviours)),
+            verdict,
+            phrase,
+        );
     }
 }
 
@@ -428,40 +438,40 @@ fn transactions_that_outlast_their_timeout_are_counted() {
         Trial::from_toml(&text).keep(Keep::Nothing)
     };
     for keys in ["", NO_PIPELINE] {
-        ends(
+        assert_verdict(
             &sink("25s", keys),
             Word::Allowed,
             "outlasted transaction.timeout.ms (10s)",
         );
-        ends(&sink("70s", keys), Word::Violation, "acknowledged records");
+        assert_verdict(&sink("70s", keys), Word::Violation, "acknowledged records");
     }
     let paused = r#"faults = [{ at = "5s", for = "18s", pause = "client sink/1" }]"#;
-    ends(&sink("25s", paused), Word::Pass, "");
+    assert_verdict(&sink("25s", paused), Word::Pass, "");
 }
 
-fn edited(edits: &[(&str, &str)], keys: &[&str], habits: &'static [Habit]) -> Trial {
+fn edited(edits: &[(&str, &str)], keys: &[&str], behaviours: &'static [Behaviour]) -> Trial {
     let cluster = edits
         .iter()
         .fold(CLUSTER.to_owned(), |text, (old, new)| text.replace(old, new));
     let trial = Trial::from_toml(&format!("{cluster}{BY_ID}\n{}", keys.join("\n"))).keep(Keep::Nothing);
-    trial.program("billing", move |env| billing(env, habits))
+    trial.program("billing", move |env| billing(env, behaviours))
 }
 
 #[test]
 fn only_a_recent_fault_excuses_a_stall() {
-    for (at, word, says) in [
+    for (at, verdict, phrase) in [
         ("2s", Word::Violation, "stalled-consumer"),
         ("37s", Word::Inconclusive, "`settle` ended"),
     ] {
         let fault = format!("faults = [{{ at = '{at}', for = '1s', pause = 'client billing/1' }}]");
-        ends(
+        assert_verdict(
             &edited(&[("10s", "40s")], &["settle = '15s'", &fault], &[Pauses(300)]),
-            word,
-            says,
+            verdict,
+            phrase,
         );
     }
     let restart = "faults = [{ at = '2s', for = '1s', kill = 'client billing/1' }]";
-    ends(
+    assert_verdict(
         &edited(&[("10s", "60s")], &["settle = '15s'", restart], &[Pauses(530)]),
         Word::Violation,
         "stalled-consumer",
@@ -471,8 +481,8 @@ fn only_a_recent_fault_excuses_a_stall() {
 #[test]
 fn a_stall_that_ends_may_not_outlast_settle() {
     let sleeper = |settle| edited(&[("10s", "90s"), ("rate = 10", "rate = 1")], &[settle], &[SleepsAt(3)]);
-    ends(&sleeper("settle = '60s'"), Word::Violation, "stalled-consumer");
-    ends(&sleeper("settle = '90s'"), Word::Pass, "");
+    assert_verdict(&sleeper("settle = '60s'"), Word::Violation, "stalled-consumer");
+    assert_verdict(&sleeper("settle = '90s'"), Word::Pass, "");
 }
 
 #[test]
@@ -484,7 +494,7 @@ fn a_slow_service_with_a_backlog_is_not_stalled() {
 
 #[test]
 fn a_group_gets_time_to_find_a_new_partition() {
-    let grown = |settle, habits| {
+    let grown = |settle, behaviours| {
         let fault = "faults = [{ at = '4s', create_partitions = { topic = 'orders', partitions = 4 } }]";
         edited(
             &[
@@ -495,32 +505,32 @@ fn a_group_gets_time_to_find_a_new_partition() {
                 ("rate = 10", "rate = 10, config = { 'metadata.max.age.ms' = 500 }"),
             ],
             &[settle, fault],
-            habits,
+            behaviours,
         )
     };
-    ends(
+    assert_verdict(
         &grown("settle = '40s'", &[]),
         Word::Pass,
         "the service has not looked for the new partition",
     );
-    ends(
+    assert_verdict(
         &grown("settle = '40s'", &[Pauses(15)]),
         Word::Violation,
         "stalled-consumer",
     );
-    // A service that assigns itself partitions has no group to find one for it.
-    ends(
+    // A service that assigns partitions manually has no group to discover a new partition for it.
+    assert_verdict(
         &grown("settle = '40s'", &[Assigns]),
         Word::Violation,
         "stalled-consumer",
     );
-    let found = ends(&grown("settle = '400s'", &[]), Word::Pass, "");
+    let found = assert_verdict(&grown("settle = '400s'", &[]), Word::Pass, "");
     assert!(
         !found.untested.concat().contains("new partition"),
         "{:?}",
         found.untested
     );
-    ends(
+    assert_verdict(
         &grown("settle = '22m'", &[NeverRefreshes]),
         Word::Violation,
         "stalled-consumer",

@@ -17,11 +17,11 @@ use std::process::ExitCode;
 
 use libtest_mimic::{Arguments, Trial};
 
-/// The allocator of the `trial` command. Trials allocate a lot.
+/// The `trial` command uses this allocator too. Trials allocate a lot.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Leaves a suite to `--include-ignored`.
+/// Marks a suite's tests as ignored, so that they run only with `--include-ignored`.
 fn long(suite: Vec<Trial>) -> Vec<Trial> {
     suite.into_iter().map(|trial| trial.with_ignored_flag(true)).collect()
 }

@@ -1,4 +1,4 @@
-//! Swarm files reach the situations that they are written for, within the few trials that a short hunt gives each.
+//! Each swarm file must reach the situations that it was written for, within the few trials that a short hunt gives it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -8,17 +8,17 @@ use sim_events::checks::Clause;
 use sim_runner::load::files;
 use sim_scenario::scenario::Scenario;
 
-/// Each of `situations` is a coverage mark, or `FIRST, then SECOND` for two in a row on one node.
+/// Each of `situations` is a coverage mark, or `FIRST, then SECOND` for two consecutive marks on one node.
 fn assert_reaches(name: &str, situations: &[&str]) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../scenarios/swarm/short-{name}.toml"));
     let scenario = files::load_one(&path).unwrap().scenario;
     let mut missing = BTreeSet::from_iter(situations.iter().copied());
     for seed in 0..60 {
-        let wanted = Wanted {
+        let options = Wanted {
             reached: true,
             ..Wanted::default()
         };
-        for ((first, second), ..) in run(&scenario, seed, wanted).reached.orders() {
+        for ((first, second), ..) in run(&scenario, seed, options).reached.orders() {
             missing.remove(&*second.to_string());
             if let Some(first) = first {
                 missing.remove(&*format!("{first}, then {second}"));
@@ -107,7 +107,7 @@ fn scenarios_in(folder: &str) -> Vec<Scenario> {
     files.map(|path| files::load_one(path).unwrap().scenario).collect()
 }
 
-/// A producer whose backlog fills batches that no segment can hold never gets a record through.
+/// If a producer's backlog fills batches that are larger than a segment, none of its records ever gets through.
 #[test]
 fn no_swarm_draws_a_batch_that_exceeds_a_segment() {
     let mut doomed = BTreeSet::new();
@@ -130,7 +130,7 @@ fn no_swarm_draws_a_batch_that_exceeds_a_segment() {
 #[test]
 #[ignore = "long"]
 fn swarms_draw_their_features_independently() {
-    // These replace the scripted faults of the files that they include.
+    // Skip these swarms, which replace the scripted faults of the files that they include.
     let without_faults = ["calm", "load"];
     for swarm in scenarios_in("swarm") {
         if without_faults.iter().any(|ending| swarm.name.ends_with(ending)) {
@@ -156,8 +156,8 @@ fn swarms_draw_their_features_independently() {
     }
 }
 
-/// Prints in how many trials each clause has excused each check. `TRIAL_CLAUSE_SEEDS` is the number of seeds for each
-/// swarm, and adds the first seed of the other scenarios.
+/// Prints the number of trials in which each clause excused each check. Setting `TRIAL_CLAUSE_SEEDS` sets the number of
+/// seeds per swarm, and also runs the first seed of the other scenarios.
 #[test]
 #[ignore = "long"]
 fn clauses_excuse_only_the_checks_that_they_list() {

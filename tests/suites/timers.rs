@@ -1,4 +1,4 @@
-//! How long a failure lasts, on simulated time: with default settings, what Kafka's own timers say.
+//! With default settings, a failover in simulated time must take as long as Kafka's timers imply.
 
 use std::time::Duration;
 
@@ -11,8 +11,9 @@ use sim_world::world;
 
 const SEEDS: u32 = 24;
 
-/// Seconds from the death of a process to the first fact after it that `is_end` accepts, for each seed. `is_end` gets the dead
-/// node, the node that states the fact, and the fact. Deaths begin at 20 s and are spread over `period`: nodes that start together keep time together.
+/// For each seed, the seconds from the death of a process to the first later event that `is_end` accepts. `is_end` gets
+/// the dead node, the node that emitted the event, and the event. The deaths are spread over `period`, starting at 20
+/// s, because nodes that start together have their timers in phase.
 fn seconds_after_death(text: &str, period: Duration, is_end: fn(NodeId, NodeId, &Event) -> bool) -> Vec<f64> {
     let parsed = parse::parse("timers", "timers.toml", text).unwrap_or_else(|error| panic!("{error}"));
     let mut scenario = parsed.scenario;
@@ -52,7 +53,7 @@ struct Stopwatch {
 }
 
 impl Observer for Stopwatch {
-    fn fact(&mut self, at: At, node: NodeId, event: &Event) {
+    fn event(&mut self, at: At, node: NodeId, event: &Event) {
         if let Some((_, victim)) = self.victim
             && self.end.is_none()
             && (self.is_end)(victim, node, event)
@@ -69,21 +70,21 @@ impl Observer for Stopwatch {
 }
 
 fn assert_within(seconds: &[f64], from: f64, to: f64) {
-    let least = seconds.iter().copied().fold(f64::MAX, f64::min);
-    let most = seconds.iter().copied().fold(f64::MIN, f64::max);
+    let min = seconds.iter().copied().fold(f64::MAX, f64::min);
+    let max = seconds.iter().copied().fold(f64::MIN, f64::max);
     assert!(
-        from <= least && most <= to,
-        "{least} s to {most} s is not within {from} s to {to} s"
+        from <= min && max <= to,
+        "{min} s to {max} s is not within {from} s to {to} s"
     );
-    // The last heartbeat before the death is anywhere within an interval, so the figures must spread.
+    // The last heartbeat can be anywhere in its interval before the death, so the times must vary.
     assert!(
-        most - least > 0.5 * (to - from) / 2.0,
-        "{least} s to {most} s: they do not spread"
+        max - min > 0.5 * (to - from) / 2.0,
+        "{min} s to {max} s: they do not spread"
     );
 }
 
 /// A broker's last heartbeat is 0 to 2 s old when it dies (`broker.heartbeat.interval.ms`), and it is fenced 9 s after
-/// that heartbeat (`broker.session.timeout.ms`): 7 to 9 s, and the time of a metadata commit.
+/// that heartbeat (`broker.session.timeout.ms`). That makes 7 to 9 s, plus the time of a metadata commit.
 #[test]
 fn a_dead_brokers_partitions_have_a_leader_after_seven_to_nine_seconds() {
     let text = r#"
@@ -139,9 +140,9 @@ fn other_owner(victim: NodeId, node: NodeId, event: &Event) -> bool {
         && matches!(event, Event::PartitionsAssigned(trace::PartitionsAssigned { partitions, .. }) if !partitions.is_empty())
 }
 
-/// A classic member's last heartbeat is 0 to 3 s old when it dies (`heartbeat.interval.ms`), and it is dropped 45 s after
-/// it (`session.timeout.ms`); the other learns of that with its next heartbeat, 0 to 3 s later, and joins again: 42 to
-/// 48 s, and the time of a join and a sync.
+/// A classic member's last heartbeat is 0 to 3 s old when it dies (`heartbeat.interval.ms`), and it is removed 45 s
+/// after that heartbeat (`session.timeout.ms`). The other member finds out with its next heartbeat, 0 to 3 s later, and
+/// rejoins. That makes 42 to 48 s, plus the time of a JoinGroup and a SyncGroup.
 #[test]
 fn a_dead_classic_members_partitions_move_after_its_session_and_one_round() {
     let text = WORKERS.replace("PROTOCOL", "classic");
@@ -149,8 +150,8 @@ fn a_dead_classic_members_partitions_move_after_its_session_and_one_round() {
     assert_within(&seconds, 42.0, 48.5);
 }
 
-/// A member of the consumer protocol sends heartbeats each 5 s (`group.consumer.heartbeat.interval.ms`), and its session
-/// lasts 45 s (`group.consumer.session.timeout.ms`): 40 to 50 s, and the time of a heartbeat.
+/// A member of the consumer protocol sends a heartbeat every 5 s (`group.consumer.heartbeat.interval.ms`), and its
+/// session lasts 45 s (`group.consumer.session.timeout.ms`). That makes 40 to 50 s, plus a heartbeat's round trip.
 #[test]
 fn a_dead_consumer_protocol_members_partitions_move_after_its_session_and_one_round() {
     let text = WORKERS.replace("PROTOCOL", "consumer");

@@ -1,5 +1,5 @@
-//! `tokio`, by way of madsim-tokio, in the programs of users: its timers keep the time of the simulation, its channels,
-//! `select!` and `spawn` work, and what is spawned dies with its node.
+//! Tests `tokio` (through madsim-tokio) in user programs: its timers follow simulated time, its channels, `select!` and
+//! `spawn` work, and spawned tasks die with their node.
 
 #![allow(clippy::disallowed_types, reason = "the clocks of std are simulated too")]
 
@@ -14,24 +14,25 @@ use sim_events::history::SimTime;
 use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
 use tokio::time::{interval, sleep, timeout};
 
-const STAGE: &str =
+const SCENARIO: &str =
     "duration = \"30s\"\ncluster = { brokers = 1 }\ntopics = [{ name = \"orders\", replication_factor = 1 }]";
-/// How far the world's clock and that of std may be apart: running a task takes 50 to 100 ns of the latter.
+/// The allowed difference between the world's clock and the simulated `std` clock. Running a task advances the `std`
+/// clock by 50 to 100 ns.
 const SLACK: Duration = Duration::from_micros(20);
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// What a program noted.
+/// Values that a program records for the test to inspect.
 type Log<T> = Arc<Mutex<Vec<T>>>;
 
-/// Runs `main` as the program `app/1`, with something to note in.
-fn play<T: Send + 'static, F: Future<Output = ()> + 'static>(
-    stage: &str,
+/// Runs `main` as the program `app/1`, and returns what it logged and the trial's outcome.
+fn run_program<T: Send + 'static, F: Future<Output = ()> + 'static>(
+    scenario: &str,
     main: impl Fn(Env, Log<T>) -> F + Send + Sync + 'static,
 ) -> (Vec<T>, Outcome) {
     let log = Log::default();
     let inside = Arc::clone(&log);
-    let trial = Trial::from_toml(stage).program("app", move |env| main(env, Arc::clone(&inside)));
+    let trial = Trial::from_toml(scenario).program("app", move |env| main(env, Arc::clone(&inside)));
     let outcome = trial.run(3).outcome;
     let noted = std::mem::take(&mut *log.lock().expect("no panic"));
     (noted, outcome)
@@ -47,7 +48,7 @@ fn assert_near(took: Duration, expected: Duration) {
 
 #[test]
 fn sleeps_take_their_time_by_both_clocks() {
-    let (took, outcome) = play(STAGE, |env, log| async move {
+    let (took, outcome) = run_program(SCENARIO, |env, log| async move {
         for millis in [1_000, 1, 2_500, 10] {
             let (begin, instant) = (env.clock.now(), Instant::now());
             sleep(Duration::from_millis(millis)).await;
@@ -67,7 +68,7 @@ fn sleeps_take_their_time_by_both_clocks() {
 
 #[test]
 fn a_timeout_ends_what_takes_longer_and_nothing_else() {
-    let (ended, outcome) = play(STAGE, |env, log| async move {
+    let (ended, outcome) = run_program(SCENARIO, |env, log| async move {
         for (limit, work) in [(2, 5), (5, 2)] {
             let begin = env.clock.now();
             let by_tokio = timeout(SECOND * limit, sleep(SECOND * work)).await.is_ok();
@@ -87,8 +88,8 @@ fn a_timeout_ends_what_takes_longer_and_nothing_else() {
 
 #[test]
 fn an_interval_ticks_without_drift_while_the_world_is_busy() {
-    let stage = format!("{STAGE}\nproducers = [{{ name = \"checkout\", topic = \"orders\", rate = 200 }}]");
-    let (ticks, outcome) = play(&stage, |env, log| async move {
+    let scenario = format!("{SCENARIO}\nproducers = [{{ name = \"checkout\", topic = \"orders\", rate = 200 }}]");
+    let (ticks, outcome) = run_program(&scenario, |env, log| async move {
         let mut ticks = interval(Duration::from_millis(100));
         ticks.tick().await;
         let begin = env.clock.now();
@@ -104,10 +105,10 @@ fn an_interval_ticks_without_drift_while_the_world_is_busy() {
     }
 }
 
-/// What a program does when its own timer wakes it reaches the world at that time, not with the world's next event.
+/// When a program's own timer wakes it, its sends take effect at that time, not at the world's next event.
 #[test]
 fn records_sent_after_a_sleep_are_sent_then() {
-    let (sent, outcome) = play(STAGE, |env, log| async move {
+    let (sent, outcome) = run_program(SCENARIO, |env, log| async move {
         let producer = env.producer(ProducerConfig::default());
         for _ in 0..10 {
             sleep(SECOND).await;
@@ -125,7 +126,7 @@ fn records_sent_after_a_sleep_are_sent_then() {
 
 #[test]
 fn channels_locks_and_select_work() {
-    let (noted, outcome) = play(STAGE, |env, log| async move {
+    let (noted, outcome) = run_program(SCENARIO, |env, log| async move {
         let (numbers, mut received) = mpsc::channel(2);
         let (done, is_done) = oneshot::channel();
         let (latest, mut watched) = watch::channel(0);
@@ -172,13 +173,13 @@ fn channels_locks_and_select_work() {
     assert_eq!(noted, [(10, "done", vec![0, 1, 2], 7)]);
 }
 
-/// A task belongs to its node: it stops where the process is killed, and the next run starts its own.
+/// A task belongs to its node: it stops when the process is killed, and the restarted process spawns a new one.
 #[test]
 fn what_is_spawned_dies_with_its_node() {
-    let stage = format!("{STAGE}\nfaults = [{{ at = \"10s\", for = \"10s\", kill = \"client app/1\" }}]");
+    let scenario = format!("{SCENARIO}\nfaults = [{{ at = \"10s\", for = \"10s\", kill = \"client app/1\" }}]");
     let beats = Arc::new(AtomicU64::new(0));
     let counted = Arc::clone(&beats);
-    let (seen, outcome) = play(&stage, move |env, log| {
+    let (seen, outcome) = run_program(&scenario, move |env, log| {
         let beats = Arc::clone(&counted);
         async move {
             let before = beats.load(Ordering::Relaxed);
@@ -207,7 +208,7 @@ fn what_is_spawned_dies_with_its_node() {
 #[test]
 fn a_seed_with_timers_is_a_trial() {
     let digest = || {
-        let (_, outcome) = play::<(), _>(STAGE, |env, _| async move {
+        let (_, outcome) = run_program::<(), _>(SCENARIO, |env, _| async move {
             let producer = env.producer(ProducerConfig::default());
             let mut ticks = interval(Duration::from_millis(70));
             for number in 0..50_u64 {

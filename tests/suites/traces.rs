@@ -1,4 +1,4 @@
-//! What programs say through `tracing`: with the simulated time, and with the program that says it.
+//! The `tracing` output of programs must show the simulated time and the program's name.
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use sim::trial::Trial;
 
-const STAGE: &str = "duration = \"5s\"\ntopics = [{ name = \"orders\" }]\n";
+const SCENARIO: &str = "duration = \"5s\"\ntopics = [{ name = \"orders\" }]\n";
 
 #[derive(Clone, Default)]
 struct Lines(Arc<Mutex<Vec<u8>>>);
@@ -23,7 +23,7 @@ impl io::Write for Lines {
 }
 
 fn trial() -> Trial {
-    Trial::from_toml(STAGE).program("checkout", |env| async move {
+    Trial::from_toml(SCENARIO).program("checkout", |env| async move {
         env.clock.sleep(Duration::from_millis(250)).await;
         tracing::info!(order = 7, "retrying");
         tracing::debug!("not asked for");

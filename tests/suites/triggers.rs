@@ -1,4 +1,5 @@
-//! When faults come: those that wait for something come when it has happened, others again and again.
+//! Tests the timing of faults: a fault with a `when` condition starts once the condition holds, and a fault with
+//! `every` repeats.
 
 use std::collections::BTreeSet;
 
@@ -6,9 +7,9 @@ use sim::trial::{Verdict, Wanted, run};
 use sim_scenario::scenario::Scenario;
 use sim_scenario::scenario::parse::parse;
 
-/// A leader is killed after 10 s: another is elected when its session of 3 s is over, and one of two workers that the
-/// group of 6 partitions has is killed after 20 s.
-const STAGE: &str = r#"
+/// A leader is killed at 10 s, and another is elected when its 3 s session expires. One of the group's two workers,
+/// which share 6 partitions, is killed at 20 s.
+const SCENARIO: &str = r#"
 duration = "30s"
 
 [cluster]
@@ -44,18 +45,19 @@ at = "20s"
 kill = "client billing/1"
 "#;
 
-/// When the faults on disks began, in seconds.
-fn beginnings(fault: &str) -> Vec<f64> {
-    let text =
-        format!("{STAGE}\n[[faults]]\n{fault}\nfor = \"100ms\"\nslow_disk = {{ target = \"broker 1\", factor = 2 }}\n");
+/// Adds a slow-disk fault with the timing keys in `fault`, and returns the seconds at which it started.
+fn start_times(fault: &str) -> Vec<f64> {
+    let text = format!(
+        "{SCENARIO}\n[[faults]]\n{fault}\nfor = \"100ms\"\nslow_disk = {{ target = \"broker 1\", factor = 2 }}\n"
+    );
     let scenario: Scenario = parse("triggers", "triggers.toml", &text)
         .unwrap_or_else(|error| panic!("{error}"))
         .scenario;
-    let wanted = Wanted {
+    let options = Wanted {
         record: true,
         ..Wanted::default()
     };
-    let outcome = run(&scenario, 1, wanted);
+    let outcome = run(&scenario, 1, options);
     assert_eq!(outcome.verdict, Verdict::Pass, "{fault}");
     let record = outcome.record.expect("it was wanted");
     let disks = record.faults.iter().filter(|band| band.name.starts_with("slow disk"));
@@ -65,7 +67,7 @@ fn beginnings(fault: &str) -> Vec<f64> {
 #[test]
 #[ignore = "long"]
 fn a_fault_begins_when_what_it_waits_for_has_happened() {
-    // (what it waits for, between when and when that is, in seconds)
+    // (the condition, and the earliest and latest second at which it comes true)
     for (when, from, to) in [
         ("elections(orders/0) >= 1", 11.0, 14.0),
         ("isr_changes(orders/0) >= 1", 11.0, 16.0),
@@ -76,28 +78,28 @@ fn a_fault_begins_when_what_it_waits_for_has_happened() {
         ("requests(BrokerRegistration) >= 1", 14.9, 18.0),
         ("requests(Produce) >= 50", 8.2, 10.0),
     ] {
-        let begun = beginnings(&format!("at = \"8s\"\nwhen = \"{when}\""));
+        let begun = start_times(&format!("at = \"8s\"\nwhen = \"{when}\""));
         assert!(matches!(begun[..], [at] if from < at && at < to), "{when}: {begun:?}");
-        let later = beginnings(&format!("at = \"8s\"\nwhen = \"{when}\"\ndelay = \"500ms\""));
+        let later = start_times(&format!("at = \"8s\"\nwhen = \"{when}\"\ndelay = \"500ms\""));
         assert!((later[0] - begun[0] - 0.5).abs() < 1e-6, "{when}: {begun:?}, {later:?}");
     }
 }
 
 #[test]
 fn what_never_happens_brings_no_fault() {
-    // Nobody votes after the cluster has begun.
+    // No quorum votes happen after the cluster has started.
     for when in ["elections(orders/0) >= 50", "votes() >= 1"] {
-        let begun = beginnings(&format!("at = \"8s\"\nwhen = \"{when}\""));
+        let begun = start_times(&format!("at = \"8s\"\nwhen = \"{when}\""));
         assert!(begun.is_empty(), "{when}: {begun:?}");
     }
 }
 
 #[test]
 fn a_fault_comes_again() {
-    assert_eq!(beginnings("at = \"8s\"\nevery = \"6s\""), [8.0, 14.0, 20.0, 26.0]);
-    assert_eq!(beginnings("at = \"8s\"\nevery = \"6s\"\ntimes = 2"), [8.0, 14.0]);
-    assert_eq!(beginnings("every = \"9s\""), [9.0, 18.0, 27.0]);
-    let begun = beginnings("when = \"high_watermark(orders/0) >= 100\"\ntimes = 3");
+    assert_eq!(start_times("at = \"8s\"\nevery = \"6s\""), [8.0, 14.0, 20.0, 26.0]);
+    assert_eq!(start_times("at = \"8s\"\nevery = \"6s\"\ntimes = 2"), [8.0, 14.0]);
+    assert_eq!(start_times("every = \"9s\""), [9.0, 18.0, 27.0]);
+    let begun = start_times("when = \"high_watermark(orders/0) >= 100\"\ntimes = 3");
     assert!(
         matches!(begun[..], [one, two, three] if one + 1.0 < two && two + 1.0 < three),
         "{begun:?}"
@@ -109,7 +111,7 @@ fn a_standby_controller_runs_and_is_not_the_active_one() {
     let votes = |times: u32| {
         let kill = format!("at = \"2s\"\nevery = \"100ms\"\ntimes = {times}\nfor = \"6s\"");
         let vote = "at = \"2s\"\nwhen = \"votes() >= 1\"";
-        beginnings(&format!("{kill}\nkill = \"a standby controller\"\n[[faults]]\n{vote}"))
+        start_times(&format!("{kill}\nkill = \"a standby controller\"\n[[faults]]\n{vote}"))
     };
     assert!(votes(1).is_empty(), "the active one keeps its majority");
     assert!(matches!(votes(2)[..], [at] if at >= 8.0), "without both it resigns");
@@ -125,13 +127,13 @@ fn random_brokers_of_one_fault_are_different_ones() {
             { at = "4s", for = "1ms", one_way = { from = "any broker", to = "another broker" } },
         ]"#;
     let scenario = parse("random", "random.toml", text).expect("it is a scenario").scenario;
-    let wanted = Wanted {
+    let options = Wanted {
         record: true,
         ..Wanted::default()
     };
     let mut pairs = BTreeSet::new();
     for seed in 0..20 {
-        let faults = run(&scenario, seed, wanted).record.expect("it was wanted").faults;
+        let faults = run(&scenario, seed, options).record.expect("it was wanted").faults;
         assert_eq!(faults.len(), 2);
         for fault in faults {
             let brokers: BTreeSet<char> = fault.name.chars().filter(char::is_ascii_digit).collect();

@@ -1,4 +1,4 @@
-//! `Trial::verify`: one seed in two processes, and the first event that differs.
+//! Tests `Trial::verify`, which runs one seed in two processes and reports the first event that differs.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
@@ -6,11 +6,11 @@ use std::time::Duration;
 use sim::program::{ProducerConfig, ProducerRecord};
 use sim::trial::{Outcome, Trial};
 
-/// A program that sends what `key` gives, after three seconds.
+/// A trial whose program, after three seconds, sends a record with the key that `key` returns.
 fn trial(key: fn() -> u64) -> Trial {
-    let stage =
+    let scenario =
         "duration = \"5s\"\ncluster = { brokers = 1 }\ntopics = [{ name = \"orders\", replication_factor = 1 }]";
-    Trial::from_toml(stage).program("app", move |env| async move {
+    Trial::from_toml(scenario).program("app", move |env| async move {
         let producer = env.producer(ProducerConfig::default());
         env.clock.sleep(Duration::from_secs(3)).await;
         let record = ProducerRecord::to("orders").key(key().to_be_bytes());
@@ -18,7 +18,7 @@ fn trial(key: fn() -> u64) -> Trial {
     })
 }
 
-/// What `verify` says against a trial that is not deterministic.
+/// The panic message of `verify` for a trial that is not deterministic.
 fn difference(trial: &Trial) -> String {
     let panic = catch_unwind(AssertUnwindSafe(|| drop::<Outcome>(trial.verify(1))));
     *panic
@@ -34,7 +34,7 @@ fn a_seed_is_the_same_in_two_processes() {
     assert_eq!(digests[1], trial.run(1).digest);
 }
 
-/// The second call of a test, too, finds its own second run.
+/// Calls `verify` twice, to show that a test's second call is also matched with its own run in the second process.
 #[test]
 fn what_a_process_has_for_itself_is_caught_where_it_shows() {
     trial(|| 7).verify(0).assert_pass();

@@ -23,7 +23,7 @@ fn bound(topic: &str, below: &str) -> String {
     format!("measures = [{{ that = 'publish_latency({topic}).p95', below = '{below}' }}]")
 }
 
-/// Returns the trial that was judged from the wire.
+/// Asserts that the latencies seen on the wire match those that the clients report. Returns the run with wire evidence.
 #[track_caller]
 fn agrees_with_clients(lines: &[&str]) -> Run {
     let reported = trial(lines).run(0);
@@ -69,7 +69,7 @@ fn event_times_can_miss_a_bound_but_not_meet_it() {
     }
 }
 
-/// From an order's timestamp and the time of `send` to the timestamp of its invoice.
+/// Computes an invoice's timestamp from the order's timestamp and the time of `send`.
 type Stamp = fn(i64, i64) -> i64;
 
 async fn billing(env: Env, stamp: Stamp) {

@@ -1,7 +1,7 @@
-//! Kafka's compression of record batches: gzip, snappy, lz4 and zstd, by the libraries that know them.
+//! Kafka's record batch compression (gzip, snappy, lz4 and zstd), implemented with third-party libraries.
 //!
-//! The core takes them from its host as [`Codecs`], because these libraries need an operating system. Levels are
-//! Kafka's defaults. All of them read what any client writes.
+//! The host passes these to the core as [`Codecs`], because the libraries need an operating system. Compression levels
+//! are Kafka's defaults. Each codec can read what any client writes.
 #![forbid(unsafe_code)]
 
 use std::io::{self, Read, Write};
@@ -29,21 +29,21 @@ fn compress(codec: Compression, bytes: &[u8]) -> Vec<u8> {
     compressed.expect("memory takes everything")
 }
 
-fn decompress(codec: Compression, bytes: &[u8], most: usize) -> Option<Vec<u8>> {
+fn decompress(codec: Compression, bytes: &[u8], max_bytes: usize) -> Option<Vec<u8>> {
     match codec {
-        Compression::None => (bytes.len() <= most).then(|| bytes.to_vec()),
-        Compression::Gzip => read(MultiGzDecoder::new(bytes), most),
-        Compression::Snappy => unsnappy(bytes, most),
-        Compression::Lz4 => read(FrameDecoder::new(bytes), most),
-        Compression::Zstd => read(zstd::stream::Decoder::new(bytes).ok()?, most),
+        Compression::None => (bytes.len() <= max_bytes).then(|| bytes.to_vec()),
+        Compression::Gzip => read(MultiGzDecoder::new(bytes), max_bytes),
+        Compression::Snappy => unsnappy(bytes, max_bytes),
+        Compression::Lz4 => read(FrameDecoder::new(bytes), max_bytes),
+        Compression::Zstd => read(zstd::stream::Decoder::new(bytes).ok()?, max_bytes),
     }
 }
 
-/// All that a decoder gives, if that is not more than `most` bytes.
-fn read(decoder: impl Read, most: usize) -> Option<Vec<u8>> {
+/// Reads a decoder to the end. Returns `None` on an error, or if the output exceeds `max_bytes`.
+fn read(decoder: impl Read, max_bytes: usize) -> Option<Vec<u8>> {
     let mut bytes = Vec::new();
-    decoder.take(most as u64 + 1).read_to_end(&mut bytes).ok()?;
-    (bytes.len() <= most).then_some(bytes)
+    decoder.take(max_bytes as u64 + 1).read_to_end(&mut bytes).ok()?;
+    (bytes.len() <= max_bytes).then_some(bytes)
 }
 
 fn gzip(bytes: &[u8]) -> io::Result<Vec<u8>> {
@@ -61,12 +61,12 @@ fn lz4(bytes: &[u8]) -> io::Result<Vec<u8>> {
     Ok(encoder.finish()?)
 }
 
-/// What Java's snappy streams begin with: a magic, the version of the format, and the lowest that can read it.
+/// The header of Java's snappy streams: magic bytes, the format version, and the minimum compatible version.
 const XERIAL: [u8; 16] = *b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01";
-/// The uncompressed bytes of one block of such a stream.
+/// The uncompressed size of one block of a snappy stream, in bytes.
 const BLOCK: usize = 32 * 1024;
 
-/// As the Java client does: blocks behind their lengths.
+/// Compresses in the Java client's format: a header, then length-prefixed blocks.
 fn snappy(bytes: &[u8]) -> io::Result<Vec<u8>> {
     let mut out = XERIAL.to_vec();
     for block in bytes.chunks(BLOCK) {
@@ -77,24 +77,24 @@ fn snappy(bytes: &[u8]) -> io::Result<Vec<u8>> {
     Ok(out)
 }
 
-/// Other clients write one block without any frame.
-fn unsnappy(bytes: &[u8], most: usize) -> Option<Vec<u8>> {
+/// Decompresses either the Java client's format or the single unframed block that other clients write.
+fn unsnappy(bytes: &[u8], max_bytes: usize) -> Option<Vec<u8>> {
     let Some(mut rest) = bytes.strip_prefix(&XERIAL[..8]) else {
-        return block(bytes, most);
+        return block(bytes, max_bytes);
     };
     rest = rest.get(8..)?;
     let mut out = Vec::new();
-    while let Some((length, behind)) = rest.split_first_chunk() {
-        let (compressed, others) = behind.split_at_checked(u32::from_be_bytes(*length) as usize)?;
-        out.extend(block(compressed, most - out.len())?);
+    while let Some((length, after_length)) = rest.split_first_chunk() {
+        let (compressed, others) = after_length.split_at_checked(u32::from_be_bytes(*length) as usize)?;
+        out.extend(block(compressed, max_bytes - out.len())?);
         rest = others;
     }
     rest.is_empty().then_some(out)
 }
 
-fn block(bytes: &[u8], most: usize) -> Option<Vec<u8>> {
+fn block(bytes: &[u8], max_bytes: usize) -> Option<Vec<u8>> {
     let length = snap::raw::decompress_len(bytes).ok()?;
-    (length <= most).then(|| snap::raw::Decoder::new().decompress_vec(bytes).ok())?
+    (length <= max_bytes).then(|| snap::raw::Decoder::new().decompress_vec(bytes).ok())?
 }
 
 #[cfg(test)]

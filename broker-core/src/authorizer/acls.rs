@@ -1,11 +1,10 @@
-//! The ACLs of a cluster, and how those of a resource are found.
+//! A cluster's ACLs, with lookup by resource.
 
 use alloc::vec::Vec;
 
 use crate::sorted::SortedSet;
 use crate::types::acl::{Acl, AclFilter, PatternType, ResourceType, WILDCARD};
 
-/// A set of ACLs.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Hash)]
 pub struct Acls(SortedSet<Acl>);
 
@@ -30,13 +29,18 @@ impl Acls {
     pub(crate) fn selected_by(&self, filter: &AclFilter) -> Vec<Acl> {
         let is_selected = |acl: &&Acl| {
             let has_name = |name: &str| acl.name == name || filter.includes_covering && covers(acl, name);
-            filter.resource_type.is_none_or(|wanted| wanted == acl.resource_type)
+            filter
+                .resource_type
+                .is_none_or(|expected| expected == acl.resource_type)
                 && filter.name.as_deref().is_none_or(has_name)
-                && filter.pattern_type.is_none_or(|wanted| wanted == acl.pattern_type)
-                && filter.principal.as_ref().is_none_or(|wanted| *wanted == acl.principal)
-                && filter.host.as_ref().is_none_or(|wanted| *wanted == acl.host)
-                && filter.operation.is_none_or(|wanted| wanted == acl.operation)
-                && filter.permission.is_none_or(|wanted| wanted == acl.permission)
+                && filter.pattern_type.is_none_or(|expected| expected == acl.pattern_type)
+                && filter
+                    .principal
+                    .as_ref()
+                    .is_none_or(|expected| *expected == acl.principal)
+                && filter.host.as_ref().is_none_or(|expected| *expected == acl.host)
+                && filter.operation.is_none_or(|expected| expected == acl.operation)
+                && filter.permission.is_none_or(|expected| expected == acl.permission)
         };
         self.0.iter().filter(is_selected).cloned().collect()
     }

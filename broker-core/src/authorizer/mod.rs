@@ -1,7 +1,7 @@
 //! Kafka's `StandardAuthorizer` (KIP-801): whether a user may perform an operation on a resource.
 //!
-//! A super user may do anything. For others, a denial beats a permission, and without either the answer is no. The
-//! core does not know where a client connects from, so every client is at 127.0.0.1.
+//! A super user may do anything. For other users, a deny ACL overrides an allow ACL, and the default is to deny. The
+//! core does not know clients' addresses, so it treats every client as 127.0.0.1.
 
 mod acls;
 #[cfg(test)]
@@ -25,9 +25,9 @@ pub struct Authorizer {
     pub super_users: Vec<String>,
     /// Kafka's `allow.everyone.if.no.acl.found`: anyone may use a resource that no ACL of any user covers.
     pub allow_everyone_if_no_acl_found: bool,
-    /// The version of Kafka whose authorizer it is.
+    /// The Kafka version whose authorizer is modelled.
     pub version: KafkaVersion,
-    /// The defects to plant.
+    /// The bugs to inject.
     pub quirks: Quirks,
 }
 
@@ -39,7 +39,7 @@ impl Authorizer {
         }
         let mut found = acls.of_resource(resource.0, resource.1, self.quirks.acl_prefix_hidden);
         let is_protected = !found.is_empty() && !self.quirks.allow_everyone_despite_acls;
-        found.retain(|acl| self.is_for(acl, user) && decides(acl, operation));
+        found.retain(|acl| self.is_for(acl, user) && applies_to(acl, operation));
         if found.is_empty() {
             return self.allow_everyone_if_no_acl_found && !is_protected;
         }
@@ -48,12 +48,12 @@ impl Authorizer {
 
     /// Whether the user may write to some topic (KIP-679).
     pub(crate) fn allows_some_write(&self, acls: &Acls, user: &str) -> bool {
-        // Kafka tries this very name first, which covers super users and topics without ACLs.
+        // Kafka first checks this literal topic name, which covers super users and topics without ACLs.
         if self.allows(acls, user, Operation::Write, (ResourceType::Topic, "hardcode")) {
             return true;
         }
         let is_relevant = |acl: &&Acl| {
-            acl.resource_type == ResourceType::Topic && self.is_for(acl, user) && decides(acl, Operation::Write)
+            acl.resource_type == ResourceType::Topic && self.is_for(acl, user) && applies_to(acl, Operation::Write)
         };
         let relevant = acls.all().iter().filter(is_relevant);
         let (grants, denials): (Vec<&Acl>, Vec<&Acl>) = relevant.partition(|acl| acl.permission == Permission::Allow);
@@ -79,17 +79,17 @@ impl Authorizer {
     }
 }
 
-/// Whether the permission for `granted` is also one for `wanted`.
-pub fn implies(granted: Operation, wanted: Operation) -> bool {
+/// Whether permission for `granted` also allows `requested`.
+pub fn implies(granted: Operation, requested: Operation) -> bool {
     use Operation::*;
-    granted == wanted
+    granted == requested
         || matches!(
-            (granted, wanted),
+            (granted, requested),
             (All, _) | (Read | Write | Delete | Alter, Describe) | (AlterConfigs, DescribeConfigs)
         )
 }
 
-fn decides(acl: &Acl, operation: Operation) -> bool {
+fn applies_to(acl: &Acl, operation: Operation) -> bool {
     match acl.permission {
         Permission::Allow => implies(acl.operation, operation),
         Permission::Deny => acl.operation == operation || acl.operation == Operation::All,
@@ -106,10 +106,10 @@ fn includes(outer: &Acl, inner: &Acl) -> bool {
 pub(crate) fn host_range(host: &str) -> Option<(IpAddr, u32)> {
     let (network, bits) = host.split_once('/')?;
     let network: IpAddr = network.parse().ok()?;
-    // Java takes an IPv4-mapped address for IPv4, and Kafka then fails to parse the range as such.
+    // Java treats an IPv4-mapped address as IPv4, after which Kafka fails to parse the range.
     if network.to_canonical() != network {
         return None;
     }
-    let most = if network.is_ipv4() { 32 } else { 128 };
-    Some((network, bits.parse().ok().filter(|bits| *bits <= most)?))
+    let max_bits = if network.is_ipv4() { 32 } else { 128 };
+    Some((network, bits.parse().ok().filter(|bits| *bits <= max_bits)?))
 }

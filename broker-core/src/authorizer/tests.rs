@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// ACLs for topics, such as `Allow ann Read Literal orders`, separated by commas.
+/// Parses comma-separated topic ACLs, such as `Allow ann Read Literal orders`.
 fn parse(text: &str) -> Acls {
     let mut acls = Acls::default();
     for line in text.split_terminator(',') {
@@ -23,7 +23,7 @@ fn parse(text: &str) -> Acls {
     acls
 }
 
-/// What `ann` may do to the topic `orders`, of the four operations that the tables below vary.
+/// Which of Read, Write, Describe and DescribeConfigs the user `ann` may perform on the topic `orders`.
 fn allowed(authorizer: &Authorizer, acls: &str) -> String {
     let operations = [
         Operation::Read,

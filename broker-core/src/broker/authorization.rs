@@ -1,7 +1,7 @@
 //! Puts the authorizer between a node's connections and its handlers.
 //!
-//! A handler sees only the part of a request that its API allows (`Api::authorize`). Its response is amended in the
-//! outbox, before the host can take it. The controller decides about forwarded requests, which carry their user.
+//! A handler sees only the authorized part of a request (`Api::authorize`). Its response is amended in the outbox,
+//! before the host takes it. Forwarded requests carry their user, and the controller authorizes them.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -25,7 +25,7 @@ use crate::types::{GroupId, Listener, NodeId, Offset, TopicId, TopicName};
 pub(super) struct Authorization {
     authorizer: Authorizer,
     creates_topics: bool,
-    /// What is to be done to each response that is due, and in whose name. The last amendment is applied first.
+    /// The amendments to apply to each pending response, each with its user. The last one is applied first.
     amendments: SortedMap<ReplyTo, Vec<(String, Amendment<Response>)>>,
     /// For each group, the user of its latest ConsumerGroupHeartbeat.
     subscribers: SortedMap<GroupId, String>,
@@ -41,8 +41,9 @@ impl Authorization {
         })
     }
 
-    /// Whether a group's patterns may match a topic. Kafka resolves them as the user whose heartbeat caused that.
-    pub fn shows(&self, image: &ClusterImage, group: &GroupId, topic: &TopicName) -> bool {
+    /// Whether a group's subscription patterns may match a topic. Kafka resolves patterns as the user whose heartbeat
+    /// triggered the resolution.
+    pub fn is_topic_visible(&self, image: &ClusterImage, group: &GroupId, topic: &TopicName) -> bool {
         self.subscribers.get(group).is_none_or(|user| {
             self.authorizer
                 .allows(&image.acls, user, Operation::Describe, (ResourceType::Topic, &topic.0))
@@ -97,7 +98,7 @@ impl Running {
         };
         let serve = authorized.unwrap_or_else(|error| Serve::Nothing(request.error_response(error)));
         // A closed connection is the only error that a producer with `acks=0` can see.
-        let hangs_up = !request.is_answered() && !matches!(serve, Serve::All);
+        let hangs_up = !request.expects_response() && !matches!(serve, Serve::All);
         match (serve, request) {
             (Serve::Nothing(_), _) if hangs_up => {}
             (Serve::Nothing(response), _) => ctx.out.respond(reply_to, response),
@@ -122,7 +123,8 @@ impl Running {
         }
     }
 
-    /// Whether a controller has loaded enough ACLs for a request. A broker does not listen before it has.
+    /// Whether a controller has loaded enough ACLs to authorize a request. Brokers need no such check, as they do not
+    /// listen until their ACLs are loaded.
     fn can_authorize(&self, request: &Request) -> bool {
         match request {
             Request::ApiVersions(_) => true,
@@ -181,7 +183,7 @@ fn trace(out: &mut Outbox, decisions: Vec<AccessDecided>) {
     }
 }
 
-/// Decides for one request by the ACLs that the node has applied, and keeps the decisions for the trace.
+/// Authorizes one request against the node's applied ACLs, and records the decisions for the trace.
 struct UserAccess<'a> {
     authorization: &'a Authorization,
     image: &'a ClusterImage,
@@ -206,7 +208,7 @@ impl<'a> UserAccess<'a> {
 
 impl Access for UserAccess<'_> {
     fn decide(&mut self, need: Need, operation: Operation, resource_type: ResourceType, name: &str) -> bool {
-        // The partitions of a topic follow each other in a request.
+        // Reuse the last decision, since a request lists a topic's partitions consecutively.
         if let Some(last) = self.decisions.last()
             && (last.need, last.operation, last.resource_type, &*last.name) == (need, operation, resource_type, name)
         {

@@ -9,10 +9,10 @@ use crate::protocol::{CoordinatorType, CreateTopicsRequest, NewTopic};
 use crate::sorted::SortedSet;
 use crate::types::{NodeId, TopicName};
 
-/// How long the creation of a topic waits for its answer.
+/// How long to wait for a CreateTopics response.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The most partitions that wait to be created, which is Kafka's limit for one CreateTopics request.
+/// The maximum number of partitions waiting to be created, which is Kafka's limit for one CreateTopics request.
 const MAX_WAITING_PARTITIONS: u32 = 10_000;
 
 pub(super) struct AutoTopics {
@@ -22,24 +22,24 @@ pub(super) struct AutoTopics {
     transactions: NewTopic,
     /// `__share_group_state`, which the first FindCoordinator for a share partition creates.
     share_state: NewTopic,
-    /// Any other topic but for its name; `None` unless `auto.create.topics.enable`.
-    others: Option<NewTopic>,
+    /// The template for all other topics, without a name. `None` unless `auto.create.topics.enable` is set.
+    default_topic: Option<NewTopic>,
     /// Topics that clients named while a request was in flight or no controller was known.
     waiting: SortedSet<TopicName>,
-    /// The request to the controller, and when it is given up. Whether it fails or not, a client that still needs the topic
-    /// asks again.
+    /// The pending request to the controller, with its deadline. It is never retried, because a client that still needs
+    /// the topic asks again.
     in_flight: Option<(RequestId, NodeId, Instant)>,
 }
 
 impl AutoTopics {
     pub fn new(config: &BrokerConfig) -> AutoTopics {
         let (partitions, replicas) = (config.num_partitions, config.default_replication_factor);
-        let others = || NewTopic::new("".into(), partitions, replicas, config.topic_defaults());
+        let default_topic = || NewTopic::new("".into(), partitions, replicas, config.topic_defaults());
         AutoTopics {
             offsets: NewTopic::internal(CoordinatorType::Group, config),
             transactions: NewTopic::internal(CoordinatorType::Transaction, config),
             share_state: NewTopic::internal(CoordinatorType::Share, config),
-            others: config.auto_create_topics_enable.then(others),
+            default_topic: config.auto_create_topics_enable.then(default_topic),
             waiting: SortedSet::new(),
             in_flight: None,
         }
@@ -59,21 +59,24 @@ impl AutoTopics {
     }
 
     pub fn create_internal(&mut self, ctx: &mut Context<'_>, controller: Option<NodeId>, of: CoordinatorType) {
-        if let Some(controller) = self.free_controller(ctx, controller) {
+        if let Some(controller) = self.available_controller(ctx, controller) {
             self.request(ctx, controller, [self.template(of).clone()].into());
         }
     }
 
-    /// Notes the topics that a Metadata request names, if they may be created. A client asks again for those that do not fit.
-    pub fn want<'a>(&mut self, names: impl Iterator<Item = &'a TopicName>) {
-        let Some(others) = &self.others else { return };
-        let most = (MAX_WAITING_PARTITIONS / others.partitions.max(1)).max(1) as usize;
-        for name in names.take(most.saturating_sub(self.waiting.len())) {
+    /// Queues the topics of a Metadata request for creation, if that is enabled. Topics over the limit are dropped, and
+    /// the client asks again.
+    pub fn enqueue<'a>(&mut self, names: impl Iterator<Item = &'a TopicName>) {
+        let Some(default_topic) = &self.default_topic else {
+            return;
+        };
+        let max_topics = (MAX_WAITING_PARTITIONS / default_topic.partitions.max(1)).max(1) as usize;
+        for name in names.take(max_topics.saturating_sub(self.waiting.len())) {
             self.waiting.insert(name.clone());
         }
     }
 
-    /// Asks for the topics that wait, as soon as that is possible.
+    /// Requests the creation of the queued topics, once a controller is available.
     #[inline]
     pub fn drive(&mut self, ctx: &mut Context<'_>, controller: Option<NodeId>) {
         if !self.waiting.is_empty() {
@@ -83,24 +86,27 @@ impl AutoTopics {
 
     #[cold]
     fn create_waiting(&mut self, ctx: &mut Context<'_>, controller: Option<NodeId>) {
-        if let Some(controller) = self.free_controller(ctx, controller)
-            && let Some(others) = &self.others
+        if let Some(controller) = self.available_controller(ctx, controller)
+            && let Some(default_topic) = &self.default_topic
         {
             let new = |name: TopicName| match &*name.0 {
                 TopicName::CONSUMER_OFFSETS => self.offsets.clone(),
                 TopicName::TRANSACTION_STATE => self.transactions.clone(),
                 TopicName::SHARE_GROUP_STATE => self.share_state.clone(),
-                _ => NewTopic { name, ..others.clone() },
+                _ => NewTopic {
+                    name,
+                    ..default_topic.clone()
+                },
             };
             let topics = core::mem::take(&mut self.waiting).into_iter().map(new).collect();
             self.request(ctx, controller, topics);
         }
     }
 
-    /// The controller, unless it was asked a moment ago.
-    fn free_controller(&mut self, ctx: &mut Context<'_>, controller: Option<NodeId>) -> Option<NodeId> {
+    /// The controller, unless a request to it is in flight or has just timed out.
+    fn available_controller(&mut self, ctx: &mut Context<'_>, controller: Option<NodeId>) -> Option<NodeId> {
         if let Some((_, late, _)) = self.in_flight.take_if(|(_, _, give_up_at)| *give_up_at <= ctx.now) {
-            // The next request finds the way over a new connection.
+            // Close the connection, so that the next request uses a new one.
             ctx.out.time_out(Channel::Forwarding, late);
             return None;
         }
@@ -116,7 +122,7 @@ impl AutoTopics {
         self.in_flight = Some((id, controller, ctx.now + REQUEST_TIMEOUT));
     }
 
-    /// Takes the answer to a request of this broker's own; the topics come with the metadata.
+    /// Clears the pending request. The response is ignored, since the new topics arrive through the metadata log.
     pub fn on_response(&mut self, id: RequestId) {
         self.in_flight.take_if(|(sent, ..)| *sent == id);
     }
@@ -136,7 +142,7 @@ impl NewTopic {
                 config.offsets_topic_replication_factor,
                 TopicConfig {
                     segment_bytes: config.offsets_topic_segment_bytes,
-                    // Positions are kept by their groups, not by their age.
+                    // Committed offsets expire with their groups, not by the age of the records.
                     cleanup_policy: CleanupPolicy::Compact,
                     ..config.topic_defaults()
                 },

@@ -1,6 +1,6 @@
-//! A node's start: list the files, read what is needed of them, then begin.
+//! Node startup: lists the files on disk and reads the parts that are needed.
 //!
-//! Of a segment with an index only what comes behind that is read, if the index is right.
+//! If a segment has a valid index, only the part after the indexed batches is read.
 
 use alloc::vec::Vec;
 
@@ -12,18 +12,18 @@ use crate::machine::Context;
 use crate::sorted::{SortedMap, SortedSet, sort_by_key};
 use crate::types::{Offset, TopicPartition};
 
-/// The reading of a disk.
+/// The progress of reading the disk at startup.
 pub(super) struct Boot {
     listing: OpId,
     reading: SortedMap<OpId, FileName>,
     /// Segments whose indexes are being read, with their lengths.
     indexed: SortedMap<(TopicPartition, Offset), u64>,
-    /// Indexes whose segments are being read behind them.
+    /// Indexes that have been read, while the remainder of their segment is being read.
     indexes: SortedMap<(TopicPartition, Offset), SegmentIndex>,
     disk: Disk,
 }
 
-/// What a node's disk holds.
+/// The contents of a node's disk, as read at startup.
 #[derive(Default)]
 pub(super) struct Disk {
     pub quorum_state: Bytes,
@@ -31,9 +31,9 @@ pub(super) struct Disk {
     pub clean_shutdown: Bytes,
     /// Segments of the metadata log, by base offset.
     pub metadata_segments: Vec<(Offset, Bytes)>,
-    /// All other logs.
+    /// The files of all logs except the metadata log.
     pub logs: SortedMap<TopicPartition, LogFiles>,
-    /// The content of their large segments.
+    /// The packed content of the large segments of `logs`.
     pub packed: SortedMap<TopicPartition, PackedSegments>,
 }
 
@@ -48,7 +48,7 @@ impl Boot {
         }
     }
 
-    /// Takes a disk answer; gives the whole disk once all is read.
+    /// Handles a disk reply. Returns the disk's contents once everything has been read.
     pub fn on_disk(
         &mut self,
         ctx: &mut Context<'_>,
@@ -106,7 +106,7 @@ impl Boot {
         }
     }
 
-    /// The index of a segment is of no use.
+    /// Removes a segment's unusable index, and reads the whole segment.
     fn read_all(&mut self, ctx: &mut Context<'_>, partition: TopicPartition, base_offset: Offset) {
         ctx.out.remove_file(FileName::SegmentIndex { partition, base_offset });
         self.read(ctx, FileName::Segment { partition, base_offset }, 0, u64::MAX);
@@ -152,7 +152,7 @@ impl Disk {
         }
     }
 
-    /// Reads may end in any order.
+    /// Sorts the segments by base offset, since reads may complete in any order.
     fn sorted(mut self) -> Disk {
         sort_by_key(&mut self.metadata_segments, |(base, _)| *base);
         for log in self.logs.values_mut() {

@@ -26,7 +26,7 @@ impl BrokerRole {
         config
     }
 
-    /// The configs of a topic have changed.
+    /// Applies a topic's changed configs to its replicas.
     pub(super) fn configure_topic(
         &mut self,
         ctx: &mut Context<'_>,
@@ -45,7 +45,7 @@ impl BrokerRole {
         }
     }
 
-    /// The dynamic configs of this broker, or the cluster default, have changed.
+    /// Applies a change to this broker's dynamic configs, or to the cluster default, to all topics.
     pub(super) fn configure_broker(&mut self, ctx: &mut Context<'_>, image: &ClusterImage) {
         for (id, topic) in &image.topics {
             let config = self.topic_config(image, topic.configured());
@@ -55,9 +55,9 @@ impl BrokerRole {
         }
     }
 
-    /// Takes over the throttle, quota or group config that a record has changed. Call it for a whole batch of records
-    /// before anything else acts on them, so that no limit is enforced which the batch has lifted.
-    pub(super) fn take_limit(&mut self, image: &ClusterImage, record: &MetadataRecord) {
+    /// Applies the throttle, quota or group config that a record changed. Call this for a whole batch of records before
+    /// anything else acts on them, so that a limit lifted by the batch is not enforced.
+    pub(super) fn apply_limit(&mut self, image: &ClusterImage, record: &MetadataRecord) {
         match record {
             MetadataRecord::TopicSettings { id, settings } => {
                 let throttled = ThrottledReplicas::of(&settings.overrides);

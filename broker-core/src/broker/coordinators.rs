@@ -1,4 +1,4 @@
-//! The broker's side of coordination: topic lookups, and finding a coordinator.
+//! Topic lookups for the coordinators, and FindCoordinator handling.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -53,7 +53,7 @@ pub(super) struct VisibleTopics<'a> {
 impl Topics for VisibleTopics<'_> {
     fn is_visible_to(&self, group: &GroupId, topic: &TopicName) -> bool {
         self.authorization
-            .is_none_or(|authorization| authorization.shows(self.image, group, topic))
+            .is_none_or(|authorization| authorization.is_topic_visible(self.image, group, topic))
     }
 
     fn topic(&self, name: &TopicName) -> Option<(TopicId, u32)> {
@@ -85,7 +85,7 @@ impl Topics for VisibleTopics<'_> {
     }
 }
 
-/// The leader of a partition of an internal topic, as far as committed metadata says.
+/// Builds a FindCoordinator response from the leader of an internal topic's partition, according to committed metadata.
 pub(super) fn find_coordinator(
     image: &ClusterImage,
     partition: Option<TopicPartition>,

@@ -1,6 +1,7 @@
-//! Clients' requests for the controller, passed on by the broker that they asked (KIP-590; Kafka `ForwardingManager`).
+//! Forwards clients' controller requests from a broker to the active controller (KIP-590; Kafka `ForwardingManager`).
 //!
-//! The broker tries for a minute, with other controllers too, so its client sees REQUEST_TIMED_OUT but never NOT_CONTROLLER.
+//! The broker retries for a minute, following controller changes, so the client may see REQUEST_TIMED_OUT but never
+//! NOT_CONTROLLER.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -11,16 +12,16 @@ use crate::protocol::{ErrorCode, Request, Response};
 use crate::sorted::SortedMap;
 use crate::types::NodeId;
 
-/// For how long a request is sent again (`BrokerServer.clientToControllerChannelManager`).
+/// How long a request is retried (`BrokerServer.clientToControllerChannelManager`).
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The pause before a request is sent again.
+/// The delay between attempts.
 const BACKOFF: Duration = Duration::from_millis(100);
 
-/// The requests that wait for the controller's answers.
+/// The forwarded requests that have no response from the controller yet.
 pub(super) struct Forwarding {
     attempt_timeout: Duration,
-    /// Requests to send, with the time from which they may be.
+    /// Requests to send, each with its earliest send time.
     waiting: Vec<(Instant, Forwarded)>,
     in_flight: SortedMap<RequestId, Attempt>,
 }
@@ -52,7 +53,7 @@ impl Forwarding {
         }
     }
 
-    /// Passes a request on to the controller, once one is known.
+    /// Forwards a request to the controller, once one is known.
     pub fn forward(&mut self, ctx: &mut Context<'_>, controller: Option<NodeId>, reply_to: ReplyTo, request: Request) {
         let forwarded = Forwarded {
             reply_to,
@@ -78,7 +79,7 @@ impl Forwarding {
         }
     }
 
-    /// Takes the controller's answer; gives it back if it answers nothing that was passed on.
+    /// Handles a response from the controller. Returns it unchanged if it does not belong to a forwarded request.
     pub fn on_response(&mut self, ctx: &mut Context<'_>, id: RequestId, response: Response) -> Option<Response> {
         let Some(Attempt { forwarded, .. }) = self.in_flight.remove(&id) else {
             return Some(response);
@@ -99,14 +100,14 @@ impl Forwarding {
         }
     }
 
-    /// Nobody waits any more for answers over `connection`.
+    /// Drops the requests that arrived over a closed connection.
     pub fn on_closed(&mut self, connection: ConnectionId) {
         let is_awaited = |forwarded: &Forwarded| forwarded.reply_to.connection != connection;
         self.waiting.retain(|(_, forwarded)| is_awaited(forwarded));
         self.in_flight.retain(|_, attempt| is_awaited(&attempt.forwarded));
     }
 
-    /// Gives up the attempts that have taken too long, and makes those that are due.
+    /// Abandons the attempts that have timed out, and sends the requests that are due.
     pub fn on_wake(&mut self, ctx: &mut Context<'_>, controller: Option<NodeId>) {
         let now = ctx.now;
         for (_, attempt) in self.in_flight.extract_if(|_, attempt| attempt.give_up_at <= now) {
@@ -119,7 +120,7 @@ impl Forwarding {
         }
     }
 
-    /// When an attempt is due, or has taken too long.
+    /// When the next attempt is due or times out.
     #[inline]
     pub fn deadline(&self) -> Option<Instant> {
         let timeouts = self.in_flight.values().map(|attempt| attempt.give_up_at);

@@ -1,13 +1,13 @@
-//! The connections that peers have opened.
+//! A node's inbound connections.
 //!
-//! One request of each at a time: until it is answered, what comes behind it on that connection is not read (Kafka's
-//! `SocketServer` mutes the channel of a request in progress, which keeps answers in order). A fetch that waits for records
-//! delays what follows it as a join does that waits for other members.
+//! Each connection has one request in progress at a time. Later requests are not read until it has a response (Kafka's
+//! `SocketServer` mutes the channel, which keeps responses in order). So a fetch that waits for records, or a join that
+//! waits for other members, delays the requests behind it.
 //!
-//! A connection whose client is above its quota is not read either, until its throttle time is over.
+//! A connection whose client exceeds its quota is not read until the throttle time is over.
 //!
-//! One without use for `connections.max.idle.ms` is closed, and so is one over which a request comes that its listener does
-//! not serve.
+//! A connection is closed when it has been idle for `connections.max.idle.ms`, or when it carries a request that its
+//! listener does not serve.
 
 use alloc::collections::VecDeque;
 use alloc::string::String;
@@ -22,29 +22,26 @@ use crate::protocol::Request;
 use crate::sorted::{IndexedMap, SortedMap};
 use crate::types::{ClientId, Listener};
 
-/// What waits on a connection, in the order in which it came.
-type Waiting = VecDeque<(ReplyTo, Request)>;
+/// A connection's unread requests, in arrival order.
+type RequestQueue = VecDeque<(ReplyTo, Request)>;
 
-/// The connections that are open.
 pub(super) struct Inbound {
     open: IndexedMap<ConnectionId, Connection>,
     idle: IdleCheck,
-    /// Until when each throttled connection is not read.
+    /// The throttled connections, each with the time at which reading resumes.
     throttled: SortedMap<ConnectionId, Instant>,
 }
 
 struct Connection {
-    /// Which listener accepted it.
     listener: Listener,
-    /// What the peer calls itself.
     client_id: Option<ClientId>,
-    /// Who has logged in.
+    /// The authenticated user, if any.
     user: Option<String>,
-    /// When a request or an answer last passed it.
+    /// The time of the last request or response.
     used_at: Instant,
     in_progress: Option<RequestId>,
-    /// What came behind the request in progress.
-    behind: Waiting,
+    /// The requests queued behind the one in progress.
+    queued: RequestQueue,
 }
 
 impl Inbound {
@@ -56,18 +53,17 @@ impl Inbound {
         }
     }
 
-    /// A peer has opened a connection.
     #[cold]
     pub fn opened(&mut self, now: Instant, connection: ConnectionId, listener: Listener, client_id: Option<ClientId>) {
         self.idle.used(now);
-        // A host that says it twice changes nothing of what is in progress.
+        // If the host reports the same connection twice, keep its requests in progress.
         let connection = self.open.entry(connection).or_insert_with(|| Connection {
             listener,
             client_id: None,
             user: None,
             used_at: now,
             in_progress: None,
-            behind: Waiting::new(),
+            queued: RequestQueue::new(),
         });
         (connection.listener, connection.client_id) = (listener, client_id);
     }
@@ -76,12 +72,11 @@ impl Inbound {
         self.open.contains_key(&connection)
     }
 
-    /// What the peer of an open connection calls itself.
     pub fn client_of(&self, connection: ConnectionId) -> Option<&ClientId> {
         self.open.get(&connection)?.client_id.as_ref()
     }
 
-    /// The peer of a connection has logged in.
+    /// Records the user that a connection has authenticated as.
     #[cold]
     pub fn logged_in(&mut self, connection: ConnectionId, user: String) {
         if let Some(connection) = self.open.get_mut(&connection) {
@@ -89,7 +84,7 @@ impl Inbound {
         }
     }
 
-    /// Whose quotas apply to a connection.
+    /// The user and client id that select a connection's quotas.
     #[cold]
     pub fn identity_of(&self, connection: ConnectionId) -> ClientIdentity {
         let user = self.open.get(&connection).and_then(|open| open.user.as_deref());
@@ -101,7 +96,7 @@ impl Inbound {
 
     /// Stops reading the connections that were throttled since the last call.
     #[inline]
-    fn notice_throttled(&mut self, ctx: &mut Context<'_>) {
+    fn apply_throttles(&mut self, ctx: &mut Context<'_>) {
         while let Some((connection, until)) = ctx.out.next_muted() {
             self.throttle(connection, until);
         }
@@ -112,7 +107,7 @@ impl Inbound {
         self.throttled.insert(connection, until);
     }
 
-    /// A request waits for its answer, and what comes behind it for that.
+    /// Stops reading a connection until `request` has a response.
     #[inline]
     fn mute(&mut self, connection: ConnectionId, request: RequestId) {
         if let Some(connection) = self.open.get_mut(&connection) {
@@ -120,15 +115,16 @@ impl Inbound {
         }
     }
 
-    /// A request was answered: what waits behind it, if it was the one in progress.
-    fn answered(&mut self, now: Instant, connection: ConnectionId, request: RequestId) -> Option<Waiting> {
+    /// Records a response. If it is for the request in progress, unmutes the connection and returns the queued
+    /// requests, if any.
+    fn on_response_sent(&mut self, now: Instant, connection: ConnectionId, request: RequestId) -> Option<RequestQueue> {
         let connection = self.open.get_mut(&connection)?;
         connection.used_at = now;
         connection.in_progress.take_if(|in_progress| *in_progress == request)?;
-        (!connection.behind.is_empty()).then(|| core::mem::take(&mut connection.behind))
+        (!connection.queued.is_empty()).then(|| core::mem::take(&mut connection.queued))
     }
 
-    /// The connection is gone, and what nobody has read of it.
+    /// Removes a closed connection and its unread requests.
     fn forget(&mut self, connection: ConnectionId) {
         self.open.remove(&connection);
         self.throttled.remove(&connection);
@@ -139,14 +135,14 @@ impl Inbound {
         self.idle.next(now, used)
     }
 
-    /// When a connection may have been idle for too long, or is read again.
+    /// When the next idle check is due or a throttle ends.
     pub fn deadline(&self) -> Option<Instant> {
         earliest([self.idle.deadline(), self.throttled.values().copied().min()])
     }
 }
 
 impl Running {
-    /// Takes a request that has come over a connection: now, or once the one before it is answered.
+    /// Handles an incoming request, or queues it if its connection is muted or throttled.
     #[inline]
     pub(super) fn read(&mut self, ctx: &mut Context<'_>, reply_to: ReplyTo, request: Request) {
         let ReplyTo { connection, id, .. } = reply_to;
@@ -156,9 +152,9 @@ impl Running {
         };
         open.used_at = ctx.now;
         if open.in_progress.is_some() || self.inbound.throttled.contains_key(&connection) {
-            return open.behind.push_back((reply_to, request));
+            return open.queued.push_back((reply_to, request));
         }
-        let (listener, is_answered) = (open.listener, request.is_answered());
+        let (listener, expects_response) = (open.listener, request.expects_response());
         if !request.api_key().is_offered(listener, self.version) {
             return ctx.out.hang_up(connection);
         }
@@ -168,21 +164,21 @@ impl Running {
         } else {
             self.on_request(ctx, listener, reply_to, request, &[]);
         }
-        self.inbound.notice_throttled(ctx);
-        if is_answered && !ctx.out.has_answered(connection, id) {
+        self.inbound.apply_throttles(ctx);
+        if expects_response && !ctx.out.has_responded(connection, id) {
             self.inbound.mute(connection, id);
         }
     }
 
-    /// Goes on with the connections whose requests have been answered; false if nothing waits on them.
-    pub(super) fn read_on(&mut self, ctx: &mut Context<'_>) -> bool {
+    /// Resumes reading the connections whose request now has a response. Returns false if none had queued requests.
+    pub(super) fn resume_reading(&mut self, ctx: &mut Context<'_>) -> bool {
         let mut has_read = false;
-        self.inbound.notice_throttled(ctx);
-        while let Some((connection, id)) = ctx.out.next_answered() {
-            let Some(waiting) = self.inbound.answered(ctx.now, connection, id) else {
+        self.inbound.apply_throttles(ctx);
+        while let Some((connection, id)) = ctx.out.next_responded() {
+            let Some(waiting) = self.inbound.on_response_sent(ctx.now, connection, id) else {
                 continue;
             };
-            // The first one may wait for its answer again, and the others behind it.
+            // If the first request mutes the connection again, `read` requeues the others.
             for (reply_to, request) in waiting {
                 has_read = true;
                 self.read(ctx, reply_to, request);
@@ -191,19 +187,18 @@ impl Running {
         has_read
     }
 
-    /// Goes on with the connections whose throttle time is over.
+    /// Resumes reading the connections whose throttle time is over.
     pub(super) fn end_throttling(&mut self, ctx: &mut Context<'_>) {
         let now = ctx.now;
         let over: Vec<_> = self.inbound.throttled.extract_if(|_, until| *until <= now).collect();
         for (connection, _) in over {
             let open = self.inbound.open.get_mut(&connection);
-            for (reply_to, request) in open.map(|open| core::mem::take(&mut open.behind)).unwrap_or_default() {
+            for (reply_to, request) in open.map(|open| core::mem::take(&mut open.queued)).unwrap_or_default() {
                 self.read(ctx, reply_to, request);
             }
         }
     }
 
-    /// Closes the connections without use.
     pub(super) fn close_idle(&mut self, ctx: &mut Context<'_>) {
         while let Some(connection) = self.inbound.next_idle(ctx.now) {
             ctx.out.hang_up(connection);
@@ -222,18 +217,18 @@ impl Running {
         for (connection, _) in accepted {
             ctx.out.hang_up(connection);
         }
-        self.notice_hung_up(ctx);
+        self.remove_hung_up(ctx);
     }
 
-    /// Forgets the connections that were closed here.
+    /// Cleans up the inbound connections that this node has closed.
     #[inline]
-    pub(super) fn notice_hung_up(&mut self, ctx: &mut Context<'_>) {
+    pub(super) fn remove_hung_up(&mut self, ctx: &mut Context<'_>) {
         while let Some(connection) = ctx.out.next_hung_up() {
             self.on_inbound_closed(connection);
         }
     }
 
-    /// Nobody waits any more for answers over a connection that a peer had opened.
+    /// Drops an inbound connection's state and its pending requests in every module.
     #[cold]
     pub(super) fn on_inbound_closed(&mut self, connection: ConnectionId) {
         self.inbound.forget(connection);

@@ -10,19 +10,20 @@ use crate::machine::{Channel, Context, HaltReason, Instant, RequestId, earliest}
 use crate::protocol::{BrokerHeartbeatRequest, BrokerRegistrationRequest, ErrorCode, Response};
 use crate::types::{BrokerEpoch, DirectoryId, Listener, Listeners, NodeId, Offset, RackId};
 
-/// The pause between heartbeats while the broker is not yet unfenced for the first time.
+/// The heartbeat interval until the broker is first unfenced.
 const STARTING_INTERVAL: Duration = Duration::from_millis(10);
 
-/// The pause after the first heartbeat that asks for a controlled shutdown: the leaders may have moved by then.
+/// The delay after the first heartbeat that requests a controlled shutdown. It is short, as the leaders may have moved
+/// by then.
 const LEAVING_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The pause before a request is sent again that reached no controller (Kafka `NodeToControllerChannelManagerImpl`).
+/// The delay before resending a request that reached no controller (Kafka `NodeToControllerChannelManagerImpl`).
 const RECONNECT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// Registration and heartbeats of one run of a broker.
 ///
-/// A request that is due has one heartbeat interval to reach a controller, and is sent again meanwhile if it fails. After
-/// that, as after a response, the broker pauses for one interval.
+/// A request that is due is retried for up to one heartbeat interval. After that interval, or after a response, the
+/// broker waits for one more interval before the next request.
 pub(super) struct Lifecycle {
     id: NodeId,
     incarnation: u64,
@@ -34,30 +35,31 @@ pub(super) struct Lifecycle {
     previous_broker_epoch: Option<BrokerEpoch>,
     register_by: Instant,
     broker_epoch: Option<BrokerEpoch>,
-    /// It has been unfenced since it started.
+    /// Whether the broker has been unfenced since it started.
     has_started: bool,
     shutdown: ControlledShutdown,
-    /// Whom it takes for the active controller, until a request fails.
+    /// The presumed active controller, kept until a request to it fails.
     controller: Option<NodeId>,
-    /// Until when the request that is due may be sent.
+    /// The deadline for retrying the request that is currently due.
     due_until: Option<Instant>,
     in_flight: Option<(RequestId, Instant)>,
     next_at: Instant,
 }
 
-/// How far the broker is on its way out (Kafka `PENDING_CONTROLLED_SHUTDOWN`).
+/// The progress of a controlled shutdown (Kafka `PENDING_CONTROLLED_SHUTDOWN`).
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ControlledShutdown {
-    NotWanted,
-    /// Its heartbeats say that it wants to shut down.
-    Wanted,
-    /// The controller has been notified, and moves its leaderships away.
+    NotRequested,
+    /// The broker's heartbeats request a shutdown.
+    Requested,
+    /// The controller has seen the request, and is moving the broker's leaderships away.
     Pending,
-    /// The controller lets it go.
+    /// The controller has allowed the broker to shut down.
     Granted,
 }
 
-/// What a broker says of itself: controllers are found by other means (`advertised.listeners`).
+/// The listeners that a broker registers (`advertised.listeners`). Controller listeners are left out, as controllers
+/// are found by other means.
 fn advertised(listeners: &Listeners) -> Listeners {
     let of_broker = listeners.0.iter().filter(|(listener, _)| *listener == Listener::Broker);
     Listeners(of_broker.copied().collect())
@@ -83,7 +85,7 @@ impl Lifecycle {
             due_until: None,
             broker_epoch: None,
             has_started: false,
-            shutdown: ControlledShutdown::NotWanted,
+            shutdown: ControlledShutdown::NotRequested,
             controller: None,
             in_flight: None,
             next_at: Instant::default(),
@@ -99,13 +101,14 @@ impl Lifecycle {
         registered.incarnation == self.incarnation
     }
 
-    /// The registration, once there is one.
+    /// `None` until the broker has registered.
     #[inline]
     pub fn broker_epoch(&self) -> Option<BrokerEpoch> {
         self.broker_epoch
     }
 
-    /// Sends what is due to the controller. `applied` is the end of the metadata that this broker has applied.
+    /// Sends a registration or heartbeat if one is due. `applied` is the end offset of the metadata that this broker
+    /// has applied.
     #[inline]
     pub fn drive(&mut self, ctx: &mut Context<'_>, leader: Option<NodeId>, applied: Offset) -> Result<(), HaltReason> {
         let now = ctx.now;
@@ -133,7 +136,7 @@ impl Lifecycle {
         Ok(())
     }
 
-    /// The request reached no controller.
+    /// Schedules another attempt after a request reached no controller.
     #[cold]
     fn retry(&mut self, now: Instant) {
         (self.controller, self.in_flight) = (None, None);
@@ -157,7 +160,7 @@ impl Lifecycle {
                 broker_epoch,
                 current_metadata_offset: applied,
                 want_fence: false,
-                want_shut_down: self.shutdown != ControlledShutdown::NotWanted,
+                want_shut_down: self.shutdown != ControlledShutdown::NotRequested,
             }
             .into(),
         };
@@ -165,20 +168,20 @@ impl Lifecycle {
         self.in_flight = Some((id, ctx.now + self.request_timeout));
     }
 
-    /// Asks the controller for leave to shut down, beginning now. False if there is nobody to ask and nothing to move: the
-    /// broker has not been unfenced yet.
+    /// Starts asking the controller for permission to shut down. Returns false if the broker has never been unfenced,
+    /// and so has no leaderships to move.
     pub fn begin_controlled_shutdown(&mut self, ctx: &mut Context<'_>) -> bool {
         if !self.has_started {
             return false;
         }
-        self.shutdown = ControlledShutdown::Wanted;
-        // An answer that is still to come speaks of an earlier wish.
+        self.shutdown = ControlledShutdown::Requested;
+        // Ignore any pending response: its heartbeat did not request the shutdown.
         (self.in_flight, self.due_until) = (None, None);
         self.next_at = ctx.now;
         true
     }
 
-    /// The controller has moved the broker's leaderships away, and everybody knows.
+    /// Whether the controller has moved the broker's leaderships away, and all brokers know of it.
     pub fn may_shut_down(&self) -> bool {
         self.shutdown == ControlledShutdown::Granted
     }
@@ -208,7 +211,7 @@ impl Lifecycle {
                 }
                 if body.should_shut_down {
                     self.shutdown = ControlledShutdown::Granted;
-                } else if self.shutdown == ControlledShutdown::Wanted {
+                } else if self.shutdown == ControlledShutdown::Requested {
                     self.shutdown = ControlledShutdown::Pending;
                     self.next_at = ctx.now + LEAVING_INTERVAL;
                 }
@@ -261,7 +264,7 @@ mod tests {
             register_by: ms(60_000),
             broker_epoch,
             has_started: true,
-            shutdown: ControlledShutdown::NotWanted,
+            shutdown: ControlledShutdown::NotRequested,
             controller: None,
             due_until: None,
             in_flight: None,
@@ -273,8 +276,8 @@ mod tests {
         at(millis, |ctx| lifecycle.drive(ctx, Some(NodeId(leader)), Offset(7)))
     }
 
-    /// Idle connections are closed, and heartbeats may pass over them as rarely as that: a whole interval more would be too
-    /// late for the session.
+    /// Heartbeats may be rare enough for their connection to be closed as idle. Waiting another whole interval would
+    /// then let the session expire.
     #[test]
     fn a_heartbeat_whose_connection_ended_is_sent_again_at_once() {
         let mut lifecycle = lifecycle(Some(BrokerEpoch(5)));

@@ -10,13 +10,17 @@ use crate::protocol::{ErrorCode, MetadataPartition, MetadataRequest, MetadataRes
 use crate::trace::{self, Event};
 use crate::types::{LeaderEpoch, Listener, Offset, PartitionIndex, TopicId, TopicName};
 
-/// Answers a client by what this broker knows, which may be old.
+/// Builds a Metadata response from this broker's image, which may be stale.
 pub(super) fn describe(image: &ClusterImage, request: &MetadataRequest, listener: Listener) -> MetadataResponse {
     let live = image.brokers.iter().filter(|(_, broker)| !broker.fenced);
     let live = live.filter_map(|(id, broker)| Some((*id, broker.listeners.endpoint(listener)?)));
     let topics: Vec<MetadataTopic> = match &request.topics {
         Some(names) => names.iter().map(|name| by_name(image, name)).collect(),
-        None => image.topics.iter().map(|(id, topic)| described(*id, topic)).collect(),
+        None => image
+            .topics
+            .iter()
+            .map(|(id, topic)| describe_topic(*id, topic))
+            .collect(),
     };
     MetadataResponse {
         brokers: live.collect(),
@@ -24,8 +28,8 @@ pub(super) fn describe(image: &ClusterImage, request: &MetadataRequest, listener
     }
 }
 
-/// The quirk `reassignment-hides-epoch`.
-pub(super) fn forget_epochs_of_moves(image: &ClusterImage, response: &mut MetadataResponse) {
+/// The quirk `reassignment-hides-epoch`: reports leader epoch 0 for partitions that are being reassigned.
+pub(super) fn hide_reassignment_epochs(image: &ClusterImage, response: &mut MetadataResponse) {
     for topic in &mut response.topics {
         let states = topic.id.iter().flat_map(|id| &image.topics[id].partitions);
         for (partition, state) in topic.partitions.iter_mut().zip(states) {
@@ -39,7 +43,7 @@ pub(super) fn forget_epochs_of_moves(image: &ClusterImage, response: &mut Metada
 fn by_name(image: &ClusterImage, name: &TopicName) -> MetadataTopic {
     let id = image.topic_ids.get(name);
     match id.and_then(|id| Some((*id, image.topics.get(id)?))) {
-        Some((id, topic)) => described(id, topic),
+        Some((id, topic)) => describe_topic(id, topic),
         None => MetadataTopic {
             name: name.clone(),
             id: None,
@@ -49,7 +53,7 @@ fn by_name(image: &ClusterImage, name: &TopicName) -> MetadataTopic {
     }
 }
 
-fn described(id: TopicId, topic: &TopicImage) -> MetadataTopic {
+fn describe_topic(id: TopicId, topic: &TopicImage) -> MetadataTopic {
     let describe = |(index, partition): (usize, &PartitionImage)| MetadataPartition {
         index: PartitionIndex(index as i32),
         error: match partition.leader {
@@ -71,8 +75,8 @@ fn described(id: TopicId, topic: &TopicImage) -> MetadataTopic {
     }
 }
 
-/// Learns from a committed record where a broker listens.
-pub(super) fn learn(ctx: &mut Context<'_>, record: &MetadataRecord) {
+/// Records a broker's endpoints from its committed registration.
+pub(super) fn learn_endpoints(ctx: &mut Context<'_>, record: &MetadataRecord) {
     if let MetadataRecord::RegisterBroker { broker, listeners, .. } = record {
         for (listener, endpoint) in &listeners.0 {
             ctx.out.learn(*broker, *listener, *endpoint);
@@ -80,7 +84,7 @@ pub(super) fn learn(ctx: &mut Context<'_>, record: &MetadataRecord) {
     }
 }
 
-/// States what a committed record changed; the image has it already.
+/// Emits trace events for a committed record, which the image has already replayed.
 pub(super) fn trace(ctx: &mut Context<'_>, image: &ClusterImage, offset: Offset, record: &MetadataRecord) {
     if let MetadataRecord::Partition {
         partition,
@@ -97,8 +101,8 @@ pub(super) fn trace(ctx: &mut Context<'_>, image: &ClusterImage, offset: Offset,
     }
     match record {
         &MetadataRecord::UnregisterBroker { broker } => {
-            let fact = trace::BrokerUnregistered { offset, broker };
-            ctx.out.trace(Event::BrokerUnregistered(fact));
+            let event = trace::BrokerUnregistered { offset, broker };
+            ctx.out.trace(Event::BrokerUnregistered(event));
         }
         MetadataRecord::RegisterBroker { broker, .. } | MetadataRecord::BrokerRegistrationChange { broker, .. } => {
             let state = image.brokers.get(broker).expect("the record was replayed");

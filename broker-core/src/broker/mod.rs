@@ -1,8 +1,8 @@
-//! The dispatcher: each input goes to one module, the facts that come back go to the others.
+//! The dispatcher: routes each input to one module, and passes the resulting events on to the others.
 //!
-//! A node starts by reading its disk (`boot`). Then the quorum replicates the metadata log; what is committed there is
-//! replayed into the node's [`ClusterImage`], and from it flow the states of its partitions. The controller's logic
-//! is in every voter and acts in the one that leads.
+//! A node starts by reading its disk (`boot`). The quorum then replicates the metadata log. Committed records are
+//! replayed into the node's [`ClusterImage`], which determines the state of its partitions. Every voter has a
+//! controller, but only the quorum leader's is active.
 
 mod authorization;
 mod auto_topics;
@@ -50,7 +50,7 @@ use crate::machine::{
     earliest,
 };
 use crate::protocol::{ApiVersionsResponse, Codecs, ErrorCode, Request, Response, Route};
-use crate::quorum::{Quorum, QuorumFact};
+use crate::quorum::{Quorum, QuorumEvent};
 use crate::random::Random;
 use crate::replica::Replicas;
 use crate::share_leader::ShareLeader;
@@ -64,7 +64,7 @@ use crate::types::{
 
 pub use server::{Roles, Server};
 
-/// What a node knows from its start.
+/// A node's identity and configuration, fixed at startup.
 struct Identity {
     id: NodeId,
     roles: Roles,
@@ -75,7 +75,7 @@ struct Identity {
     authorizer: Option<Authorizer>,
     codecs: Codecs,
     quirks: Quirks,
-    /// Names this run of the process.
+    /// Identifies this run of the process.
     incarnation: u64,
 }
 
@@ -88,18 +88,18 @@ pub struct Broker {
 }
 
 enum State {
-    /// Reading the disk; what comes meanwhile waits.
+    /// Reading the disk. Inputs that arrive meanwhile are queued in `early`.
     Starting {
         boot: Box<Boot>,
         early: Vec<Input>,
     },
     Running(Box<Running>),
-    /// Halted: the host stops it, and until then it does nothing.
+    /// Halted: the node ignores all input until the host stops it.
     Stopped,
 }
 
 impl Broker {
-    /// A node that starts at `now` with whatever its disk holds: its first output asks for the list of files.
+    /// Creates a node that starts at `now` from the contents of its disk. Its first output lists the files.
     pub fn new(now: Now, server: Server, config: BrokerConfig, quirks: Quirks, mut rng: Random) -> Broker {
         let mut out = Outbox::with_set_up_timeout(
             millis(config.socket_connection_setup_timeout_ms),
@@ -136,8 +136,8 @@ impl Broker {
         }
     }
 
-    /// Makes the node authorize every request. Call it before the first input. The host must log the connections
-    /// between nodes in as [`INTERNAL_USER`](crate::types::acl::INTERNAL_USER), or as another super user.
+    /// Makes the node authorize every request. Call this before the first input. The host must authenticate connections
+    /// between nodes as [`INTERNAL_USER`](crate::types::acl::INTERNAL_USER) or another super user.
     pub fn with_authorizer(mut self, authorizer: Option<Authorizer>) -> Broker {
         if authorizer.is_some() && self.identity.quirks.serves_before_acls {
             self.out.listen(true);
@@ -152,7 +152,7 @@ impl Machine for Broker {
         let mut ctx = Context::new(now, &mut self.rng, &mut self.out);
         let result = match (&mut self.state, input) {
             (State::Stopped, _) => return,
-            // It has not begun anything that would have to be put in order.
+            // A node that is still starting has nothing to shut down cleanly.
             (State::Starting { .. }, Input::Stop) => Err(HaltReason::Stopped),
             (State::Running(running), input) => running.handle(&mut ctx, &self.identity, input),
             (State::Starting { boot, early }, Input::Disk { op, file, result }) => {
@@ -195,7 +195,7 @@ impl Machine for Broker {
 struct Running {
     quorum: Quorum,
     controller: Option<Controller>,
-    /// The cluster as committed, up to `applied`.
+    /// The committed cluster metadata, up to the offset `applied`.
     image: ClusterImage,
     applied: Offset,
     broker: Option<BrokerRole>,
@@ -203,42 +203,45 @@ struct Running {
     authorization: Option<Box<Authorization>>,
     version: KafkaVersion,
     transaction_version: TransactionVersion,
-    /// Once it is asked to end.
+    /// `Some` once the node has been asked to stop.
     shutdown: Option<Shutdown>,
 }
 
-/// What only brokers have.
+/// The state that only nodes with the broker role have.
 struct BrokerRole {
     replicas: Replicas,
     groups: GroupCoordinator,
     transactions: TransactionCoordinator,
     participant: Participant,
-    /// Whether the cluster has a transaction log, or this broker got a write of a transaction. Until then, the two above are idle.
+    /// Whether the cluster has a transaction log, or this broker has received a transactional write. Until then,
+    /// `transactions` and `participant` are idle.
     has_transactions: bool,
     share_state: ShareCoordinator,
     persister: Persister,
-    /// Whether the cluster has a share state log, or this broker has needed one. Until then, the two above are idle.
+    /// Whether the cluster has a share state log, or this broker has needed one. Until then, `share_state` and
+    /// `persister` are idle.
     has_share_groups: bool,
     /// Absent until the first ShareFetch or ShareAcknowledge.
     share_leader: Option<Box<ShareLeader>>,
     auto_topics: AutoTopics,
-    /// Topics came, grew or went, and the coordinators have not been notified.
+    /// Whether topics were created, expanded or deleted since the coordinators were last notified.
     topics_changed: bool,
     lifecycle: Lifecycle,
     producer_ids: ProducerIds,
-    /// Whether the replicas have taken over the image; from then on they take its changes.
+    /// Whether the replicas have loaded the full metadata image. After that, they apply only its changes.
     follows_metadata: bool,
     /// A broker accepts connections once it has been unfenced in this run (`BrokerServer.startup`).
     is_listening: bool,
     forwarding: Forwarding,
-    /// The defaults of topics in this broker's file.
+    /// The topic defaults from this broker's static configuration.
     topic_defaults: TopicConfig,
-    /// The quirk `retention-synonym-forgotten`, if the file gives the retention by a synonym.
+    /// Whether the quirk `retention-synonym-forgotten` is on and the static configuration does not set
+    /// `log.retention.ms`, so that retention comes from a synonym.
     forgets_retention_synonyms: bool,
 }
 
 impl Running {
-    // Inlined, its 40 KB of stack would be probed for every input.
+    // If this were inlined, its 40 KB stack frame would be probed for every input.
     #[cold]
     fn start(
         ctx: &mut Context<'_>,
@@ -264,13 +267,13 @@ impl Running {
             &disk.quorum_state,
             log,
         );
-        let plays_broker = identity.roles != Roles::Controller;
+        let is_broker = identity.roles != Roles::Controller;
         let mut running = Running {
             quorum: quorum.map_err(HaltReason::CorruptState)?,
             controller: (identity.roles != Roles::Broker).then(|| Controller::new(&identity.config, identity.quirks)),
             image: ClusterImage::default(),
             applied: Offset::ZERO,
-            broker: plays_broker.then(|| BrokerRole {
+            broker: is_broker.then(|| BrokerRole {
                 replicas: Replicas::new(
                     ctx.now,
                     ctx.rng,
@@ -310,7 +313,7 @@ impl Running {
             transaction_version: identity.config.transaction_protocol(),
             shutdown: None,
         };
-        running.follow_up(ctx)?;
+        running.propagate(ctx)?;
         for input in early {
             running.handle(ctx, identity, input)?;
         }
@@ -319,7 +322,7 @@ impl Running {
 
     fn handle(&mut self, ctx: &mut Context<'_>, identity: &Identity, input: Input) -> Result<(), HaltReason> {
         match input {
-            // The host accepted it just before the listener closed.
+            // The host accepted this connection just before the listener closed.
             Input::Opened {
                 connection,
                 listener: Listener::Broker,
@@ -332,13 +335,13 @@ impl Running {
                 ..
             } => self.inbound.opened(ctx.now, connection, listener, client_id),
             Input::LoggedIn { connection, user } => self.inbound.logged_in(connection, user),
-            // What was sent over it is on its way already.
+            // Requests for this connection have already been sent.
             Input::Connected { connection } => {
                 ctx.out.connected(connection);
             }
             Input::Request { reply_to, body } => self.read(ctx, reply_to, body),
             Input::Response { connection, id, body } => {
-                // Nobody waits for answers over a connection that was closed.
+                // Ignore responses on a connection that has been closed.
                 if let Some((from, channel)) = ctx.out.peer(connection) {
                     self.on_response(ctx, channel, from, id, body);
                 }
@@ -352,7 +355,7 @@ impl Running {
                 }
             }
             Input::Closed { connection, .. } => self.on_inbound_closed(connection),
-            // All that a node asks is answered.
+            // A node sends only requests that get a response, so it has no use for this notification.
             Input::Sent { .. } => {}
             Input::Disk { result: Err(_), .. } if identity.quirks.append_after_io_error => {}
             Input::Disk {
@@ -364,19 +367,20 @@ impl Running {
             Input::Wake => self.on_wake(ctx)?,
             Input::Stop => self.begin_shutdown(ctx, identity),
         }
-        self.notice_ends(ctx);
-        self.follow_up(ctx)?;
-        while self.read_on(ctx) {
-            self.follow_up(ctx)?;
+        self.handle_closed_connections(ctx);
+        self.propagate(ctx)?;
+        while self.resume_reading(ctx) {
+            self.propagate(ctx)?;
         }
-        self.notice_ends(ctx);
+        self.handle_closed_connections(ctx);
         match self.shutdown {
             Some(_) => self.continue_shutdown(ctx),
             None => Ok(()),
         }
     }
 
-    /// Hands a request to its handler. `denied` are the topics of its session that its user may not read.
+    /// Passes a request to its handler. `denied` lists the topics in the request's fetch session that its user may not
+    /// read.
     fn on_request(
         &mut self,
         ctx: &mut Context<'_>,
@@ -435,9 +439,9 @@ impl Running {
         }
     }
 
-    /// A request for the controller that reached the broker is passed on, unless this node is the controller itself. What
-    /// reached the controller stays here, so that two nodes that take each other for the active one do not send it to and
-    /// fro.
+    /// Whether to forward a controller request: only if it arrived on the broker listener and this node is not the
+    /// active controller. Requests on the controller listener are never forwarded, so two nodes that each believe the
+    /// other is active cannot bounce them back and forth.
     fn should_forward(&self, listener: Listener) -> bool {
         listener == Listener::Broker && self.broker.is_some() && !self.quorum.is_leader()
     }
@@ -492,11 +496,11 @@ impl Running {
         }
     }
 
-    /// Connections that this node has closed: one that was not established in time, or over which a request has waited for
-    /// too long, with whatever else waits for answers over it; and those of peers.
+    /// Handles the connections that this node has closed itself: inbound ones that it hung up on, and outbound ones
+    /// whose setup or request timed out, which also fails their other pending requests.
     #[inline]
-    fn notice_ends(&mut self, ctx: &mut Context<'_>) {
-        self.notice_hung_up(ctx);
+    fn handle_closed_connections(&mut self, ctx: &mut Context<'_>) {
+        self.remove_hung_up(ctx);
         while let Some((peer, channel)) = ctx.out.next_timed_out(ctx.now) {
             self.on_disconnected(ctx, channel, peer);
         }
@@ -567,13 +571,14 @@ impl Running {
                 let replicas = self.broker.as_mut().map(|broker| &mut broker.replicas);
                 if let Some(replicas) = replicas.or_else(|| self.shutdown.as_mut()?.flushing()) {
                     replicas.on_disk(ctx, op, file, result);
-                    // Others have it, and can lead meanwhile.
+                    // Halt on a damaged log: other replicas have the data and can lead meanwhile.
                     if let Some(partition) = replicas.damaged() {
                         return Err(HaltReason::DamagedLog(partition));
                     }
                 }
-                // There is no other log directory. A broker that lived on would keep its leaderships, and the followers
-                // that it no longer serves would leave the ISR: the controller learns of it by the session that ends.
+                // Halt on a disk error, as there is no other log directory. A broker that kept running would keep its
+                // leaderships, and the followers it no longer serves would leave the ISR. The controller notices the
+                // halt when the broker's session ends.
                 result.as_ref().map_err(|error| HaltReason::LogDirOffline(*error))?;
             }
         }
@@ -647,11 +652,11 @@ impl Running {
         ])
     }
 
-    /// Spreads what the quorum committed and decided and what the replicas report to coordinators, then sends what is due to
-    /// the controller.
-    fn follow_up(&mut self, ctx: &mut Context<'_>) -> Result<(), HaltReason> {
-        while let Some(fact) = self.quorum.next_fact() {
-            self.on_quorum_fact(ctx, &fact)?;
+    /// Dispatches the quorum's events, passes the replicas' events to the coordinators, then sends any requests that
+    /// are due to the controller.
+    fn propagate(&mut self, ctx: &mut Context<'_>) -> Result<(), HaltReason> {
+        while let Some(event) = self.quorum.next_event() {
+            self.on_quorum_event(ctx, &event)?;
         }
         if let Some(broker) = &mut self.broker {
             broker.notify_coordinators(ctx, &self.image)?;
@@ -666,14 +671,14 @@ impl Running {
     }
 
     #[inline(never)]
-    fn on_quorum_fact(&mut self, ctx: &mut Context<'_>, fact: &QuorumFact) -> Result<(), HaltReason> {
-        match fact {
-            QuorumFact::Committed { entries, end } => self.apply(ctx, entries, *end)?,
-            QuorumFact::Unreadable { offset } => return Err(corrupt_metadata(*offset, "unreadable records")),
-            QuorumFact::BecameLeader { .. } | QuorumFact::LostLeadership => {}
+    fn on_quorum_event(&mut self, ctx: &mut Context<'_>, event: &QuorumEvent) -> Result<(), HaltReason> {
+        match event {
+            QuorumEvent::Committed { entries, end } => self.apply(ctx, entries, *end)?,
+            QuorumEvent::Unreadable { offset } => return Err(corrupt_metadata(*offset, "unreadable records")),
+            QuorumEvent::BecameLeader { .. } | QuorumEvent::LostLeadership => {}
         }
         if let Some(controller) = &mut self.controller {
-            controller.on_quorum(ctx, &mut self.quorum, &self.image, fact);
+            controller.on_quorum(ctx, &mut self.quorum, &self.image, event);
         }
         Ok(())
     }
@@ -689,7 +694,7 @@ impl Running {
             self.image
                 .replay(*offset, &record)
                 .map_err(|why| corrupt_metadata(*offset, why))?;
-            metadata::learn(ctx, &record);
+            metadata::learn_endpoints(ctx, &record);
             metadata::trace(ctx, &self.image, *offset, &record);
             changed.push(record);
         }
@@ -702,27 +707,28 @@ impl Running {
             digest: self.image.digest(),
         }));
         if let Some(broker) = &mut self.broker {
-            broker.take_metadata(ctx, &self.image, &changed);
+            broker.apply_metadata(ctx, &self.image, &changed);
         }
         Ok(())
     }
 }
 
-/// A committed record cannot be skipped: the node would go on with another image than the others.
+/// Halts the node on a bad committed record. Skipping it would leave this node with a different image from the others.
 fn corrupt_metadata(offset: Offset, why: &str) -> HaltReason {
     HaltReason::CorruptState(alloc::format!("the metadata log at offset {offset} ({why})"))
 }
 
-/// A node without the role of a broker serves no partition but that of the metadata log (`KafkaRaftClient.handleFetch`).
+/// Rejects a request on a node without the broker role, which serves only the metadata partition
+/// (`KafkaRaftClient.handleFetch`).
 fn refuse(ctx: &mut Context<'_>, reply_to: ReplyTo, request: &Request) {
-    if request.is_answered() {
+    if request.expects_response() {
         ctx.out.refuse(reply_to, request, ErrorCode::InvalidRequest);
     }
 }
 
 fn recover_metadata_log(ctx: &mut Context<'_>, identity: &Identity, segments: Vec<(Offset, Bytes)>) -> Log {
     let config = LogConfig {
-        // Every voter answers for what it has acknowledged, so each append is flushed before it counts.
+        // A voter must not lose what it has acknowledged, so each append is flushed before it counts.
         flush_messages: if identity.quirks.quorum_ack_before_fsync { 2 } else { 1 },
         tail_cache_bytes: identity.config.log_tail_cache_bytes.saturating_mul(2),
         ..LogConfig::PLAIN

@@ -1,4 +1,4 @@
-//! Producer ids for clients, from blocks that the controller gives away (KIP-730).
+//! Assigns producer ids to clients, from blocks that the controller allocates (KIP-730).
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -7,17 +7,17 @@ use crate::machine::{Channel, Context, Instant, ReplyTo, RequestId};
 use crate::protocol::{AllocateProducerIdsRequest, AllocateProducerIdsResponse, ErrorCode, InitProducerIdResponse};
 use crate::types::{BrokerEpoch, NodeId, ProducerEpoch, ProducerId};
 
-/// How long an allocation waits for its answer.
+/// How long to wait for an AllocateProducerIds response.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The rest of the block, and who waits for the next one.
+/// The unused ids of the current block, and the requests that wait for the next block.
 pub(super) struct ProducerIds {
     broker: NodeId,
     next: ProducerId,
     left: u32,
     waiting: Vec<ReplyTo>,
-    /// The transaction coordinator has found the block empty.
-    is_wanted: bool,
+    /// Whether the transaction coordinator has found the block empty.
+    needs_block: bool,
     in_flight: Option<(RequestId, NodeId, Instant)>,
 }
 
@@ -28,13 +28,13 @@ impl ProducerIds {
             next: ProducerId::NONE,
             left: 0,
             waiting: Vec::new(),
-            is_wanted: false,
+            needs_block: false,
             in_flight: None,
         }
     }
 
-    /// Gives the producer a new id, whatever id it says it has: without a transactional id there is nothing by which that
-    /// could be verified (Kafka `TransactionCoordinator.handleInitProducerId`).
+    /// Gives the producer a new id, ignoring any id that it claims to have: without a transactional id, the claim
+    /// cannot be verified (Kafka `TransactionCoordinator.handleInitProducerId`).
     pub fn on_request(&mut self, ctx: &mut Context<'_>, reply_to: ReplyTo) {
         self.waiting.push(reply_to);
         self.serve(ctx);
@@ -43,14 +43,14 @@ impl ProducerIds {
     fn serve(&mut self, ctx: &mut Context<'_>) {
         while self.left > 0 && !self.waiting.is_empty() {
             let reply_to = self.waiting.remove(0);
-            answer(ctx, reply_to, self.take());
+            respond(ctx, reply_to, self.take());
         }
     }
 
     /// The next id of the block.
     pub fn take(&mut self) -> Result<ProducerId, ErrorCode> {
-        self.is_wanted = self.left == 0;
-        if self.is_wanted {
+        self.needs_block = self.left == 0;
+        if self.needs_block {
             return Err(ErrorCode::CoordinatorLoadInProgress);
         }
         let id = self.next;
@@ -58,18 +58,18 @@ impl ProducerIds {
         Ok(id)
     }
 
-    /// There is no block for now. Whoever waits is refused and asks again: the answers to its other requests would wait
-    /// behind this one.
+    /// Rejects the waiting requests when no block is available, so that they do not hold up other requests on their
+    /// connections. The clients retry.
     fn refuse(&mut self, ctx: &mut Context<'_>) {
         for reply_to in self.waiting.drain(..) {
-            answer(ctx, reply_to, Err(ErrorCode::CoordinatorLoadInProgress));
+            respond(ctx, reply_to, Err(ErrorCode::CoordinatorLoadInProgress));
         }
     }
 
-    /// Asks for a block if somebody waits for one.
+    /// Requests a new block if one is needed.
     #[inline]
     pub fn drive(&mut self, ctx: &mut Context<'_>, controller: Option<NodeId>, broker_epoch: Option<BrokerEpoch>) {
-        if self.is_wanted || !self.waiting.is_empty() || self.in_flight.is_some() {
+        if self.needs_block || !self.waiting.is_empty() || self.in_flight.is_some() {
             self.allocate(ctx, controller, broker_epoch);
         }
     }
@@ -80,8 +80,8 @@ impl ProducerIds {
             ctx.out.time_out(Channel::Forwarding, late);
             self.refuse(ctx);
         }
-        let is_wanted = core::mem::take(&mut self.is_wanted) || !self.waiting.is_empty();
-        if !is_wanted || self.in_flight.is_some() {
+        let needs_block = core::mem::take(&mut self.needs_block) || !self.waiting.is_empty();
+        if !needs_block || self.in_flight.is_some() {
             return;
         }
         let (Some(controller), Some(broker_epoch)) = (controller, broker_epoch) else {
@@ -121,11 +121,11 @@ impl ProducerIds {
     }
 }
 
-fn answer(ctx: &mut Context<'_>, reply_to: ReplyTo, given: Result<ProducerId, ErrorCode>) {
+fn respond(ctx: &mut Context<'_>, reply_to: ReplyTo, result: Result<ProducerId, ErrorCode>) {
     let response = InitProducerIdResponse {
-        error: given.err().unwrap_or(ErrorCode::None),
-        producer_id: given.unwrap_or(ProducerId::NONE),
-        producer_epoch: given.map_or(ProducerEpoch::NONE, |_| ProducerEpoch(0)),
+        error: result.err().unwrap_or(ErrorCode::None),
+        producer_id: result.unwrap_or(ProducerId::NONE),
+        producer_epoch: result.map_or(ProducerEpoch::NONE, |_| ProducerEpoch(0)),
     };
     ctx.out.respond(reply_to, response.into());
 }

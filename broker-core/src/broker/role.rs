@@ -1,4 +1,4 @@
-//! What a node does as a broker: it serves clients, and hands committed metadata to its replicas and coordinators.
+//! The broker role: serves clients, and passes committed metadata to the replicas and coordinators.
 
 use super::{BrokerRole, coordinators, metadata};
 use crate::controller::image::ClusterImage;
@@ -10,7 +10,7 @@ use crate::replica::PartitionState;
 use crate::types::{ClientId, Listener, NodeId, PartitionEpoch, TopicId, TopicPartition};
 
 impl BrokerRole {
-    /// Handles a request other than Produce and Fetch. It is kept out of line, so that a new API does not slow those.
+    /// Handles a request other than Produce and Fetch. Not inlined, so that adding an API does not slow those two.
     #[inline(never)]
     pub(super) fn on_client_request(
         &mut self,
@@ -46,11 +46,11 @@ impl BrokerRole {
                 if body.allow_auto_topic_creation {
                     let named = body.topics.iter().flatten();
                     let missing = named.filter(|name| image.topic(name).is_none() && name.is_legal());
-                    self.auto_topics.want(missing);
+                    self.auto_topics.enqueue(missing);
                 }
                 let mut response = metadata::describe(image, &body, listener);
                 if self.replicas.quirks().reassignment_hides_epoch {
-                    metadata::forget_epochs_of_moves(image, &mut response);
+                    metadata::hide_reassignment_epochs(image, &mut response);
                 }
                 ctx.out.respond(reply_to, response.into());
             }
@@ -110,12 +110,12 @@ impl BrokerRole {
         }
     }
 
-    /// Hands committed partition states to the replicas. What was committed before this run of the broker registered
-    /// speaks of an earlier run: to lead again by it, with a log that may have lost its end, would give one epoch two
-    /// contents. So nothing is taken before the registration, and then everything at once. But a topic that is deleted is so
-    /// for good.
-    pub(super) fn take_metadata(&mut self, ctx: &mut Context<'_>, image: &ClusterImage, changed: &[MetadataRecord]) {
-        changed.iter().for_each(|record| self.take_limit(image, record));
+    /// Passes committed partition states to the replicas. Metadata committed before this run registered describes an
+    /// earlier run. Leading on that basis, with a log that may have lost its tail, could put different records under
+    /// one leader epoch. So partition states are ignored until the registration, and then all applied at once. Topic
+    /// deletions are permanent, so they always apply.
+    pub(super) fn apply_metadata(&mut self, ctx: &mut Context<'_>, image: &ClusterImage, changed: &[MetadataRecord]) {
+        changed.iter().for_each(|record| self.apply_limit(image, record));
         for record in changed {
             if let MetadataRecord::RemoveTopic { id } = record {
                 self.replicas.delete_topic(ctx, *id);
@@ -154,7 +154,7 @@ impl BrokerRole {
         if core::mem::replace(&mut self.follows_metadata, true) {
             for record in changed {
                 match record {
-                    MetadataRecord::Partition { partition, .. } => self.take_partition(ctx, image, *partition),
+                    MetadataRecord::Partition { partition, .. } => self.apply_partition(ctx, image, *partition),
                     MetadataRecord::TopicSettings { id, settings } => self.configure_topic(ctx, image, *id, settings),
                     MetadataRecord::BrokerConfigs { .. } => self.configure_broker(ctx, image),
                     _ => {}
@@ -162,21 +162,21 @@ impl BrokerRole {
             }
         } else {
             for (partition, _) in image.partitions() {
-                self.take_partition(ctx, image, partition);
+                self.apply_partition(ctx, image, partition);
             }
         }
         self.topics_changed |= changed.iter().any(changes_topics);
     }
 
-    /// Notifies coordinators of what became of their partitions, and then of the cluster's topics: a coordinator that is none
-    /// any more must not decide about those.
+    /// Notifies the coordinators of changes to their partitions, and only then of changes to topics, so that a
+    /// coordinator that has lost leadership does not act on the topic changes.
     #[inline]
     pub(super) fn notify_coordinators(
         &mut self,
         ctx: &mut Context<'_>,
         image: &ClusterImage,
     ) -> Result<(), HaltReason> {
-        match self.replicas.has_facts() || self.topics_changed || self.has_transactions || self.has_share_groups {
+        match self.replicas.has_events() || self.topics_changed || self.has_transactions || self.has_share_groups {
             true => self.drive_coordinators(ctx, image),
             false => Ok(()),
         }
@@ -185,13 +185,13 @@ impl BrokerRole {
     #[inline(never)]
     fn drive_coordinators(&mut self, ctx: &mut Context<'_>, image: &ClusterImage) -> Result<(), HaltReason> {
         loop {
-            while let Some(fact) = self.replicas.next_fact() {
-                if self.has_transactions && self.transactions.owns(fact.partition()) {
-                    self.transactions.on_replica(ctx, &mut self.replicas, image, fact)?;
-                } else if self.share_state.owns(fact.partition()) {
-                    self.share_state.on_replica(ctx, &mut self.replicas, image, fact)?;
+            while let Some(event) = self.replicas.next_event() {
+                if self.has_transactions && self.transactions.owns(event.partition()) {
+                    self.transactions.on_replica(ctx, &mut self.replicas, image, event)?;
+                } else if self.share_state.owns(event.partition()) {
+                    self.share_state.on_replica(ctx, &mut self.replicas, image, event)?;
                 } else {
-                    self.groups.on_replica(ctx, &mut self.replicas, image, fact)?;
+                    self.groups.on_replica(ctx, &mut self.replicas, image, event)?;
                     self.has_share_groups |= self.groups.has_share_jobs();
                 }
             }
@@ -206,13 +206,13 @@ impl BrokerRole {
                 self.drive_share_leader(ctx, image);
                 self.drive_share_state(ctx, image);
             }
-            if !self.replicas.has_facts() {
+            if !self.replicas.has_events() {
                 return Ok(());
             }
         }
     }
 
-    /// Sends what leaders and group coordinators have for share coordinators.
+    /// Sends the pending requests of share leaders and group coordinators to the share coordinators.
     #[inline(never)]
     fn drive_share_state(&mut self, ctx: &mut Context<'_>, image: &ClusterImage) {
         self.groups
@@ -226,8 +226,8 @@ impl BrokerRole {
         earliest([self.share_state.deadline(), self.persister.deadline(), leader])
     }
 
-    /// Hands over a partition's state, or removes a replica that is no longer assigned to this broker.
-    fn take_partition(&mut self, ctx: &mut Context<'_>, image: &ClusterImage, partition: TopicPartition) {
+    /// Passes a partition's state to its replica, or removes a replica that is no longer assigned to this broker.
+    fn apply_partition(&mut self, ctx: &mut Context<'_>, image: &ClusterImage, partition: TopicPartition) {
         let topic = image.topics.get(&partition.topic);
         let Some((topic, state)) = topic.zip(image.partition(partition)) else {
             return;
@@ -247,7 +247,7 @@ impl BrokerRole {
     }
 }
 
-/// Whether a record gives the cluster a topic or a topic a partition, or takes a topic away.
+/// Whether a record creates a topic, adds a partition or deletes a topic.
 fn changes_topics(record: &MetadataRecord) -> bool {
     match record {
         MetadataRecord::Topic { .. } | MetadataRecord::RemoveTopic { .. } => true,

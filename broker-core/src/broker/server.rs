@@ -1,35 +1,33 @@
-//! What a host tells a node about itself and its peers.
+//! The information that a host gives a node about itself and its peers.
 
 use alloc::vec::Vec;
 
 use crate::protocol::Codecs;
 use crate::types::{Directories, Endpoint, Listeners, NodeId};
 
-/// Which parts a node plays (`process.roles`).
+/// A node's `process.roles`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub enum Roles {
-    /// Partitions only.
+    /// Hosts partitions only.
     Broker,
-    /// The metadata quorum only.
+    /// Runs the metadata quorum and the controller only.
     Controller,
-    /// Both.
+    /// Both broker and controller.
     Combined,
 }
 
-/// One server of a cluster, and how it finds the others: those that it does not know yet say in their registrations where
-/// they listen.
+/// The static description of one server in a cluster. It lists only the voters' endpoints; other brokers' endpoints
+/// come from their registrations.
 #[derive(Clone, Debug)]
 pub struct Server {
-    /// Its `node.id`.
+    /// Kafka's `node.id`.
     pub id: NodeId,
-    /// Its `process.roles`.
     pub roles: Roles,
-    /// Its data folders, as they were named when they were formatted.
+    /// The ids that the data directories were given when they were formatted.
     pub directories: Directories,
-    /// Where it listens (`listeners`).
     pub listeners: Listeners,
-    /// The voters of the metadata quorum, and where each listens as a controller (`controller.quorum.voters`).
+    /// The voters of the metadata quorum, with their controller endpoints (`controller.quorum.voters`).
     pub voters: Vec<(NodeId, Endpoint)>,
-    /// How its host compresses records.
+    /// The compression codecs that the host supplies.
     pub codecs: Codecs,
 }

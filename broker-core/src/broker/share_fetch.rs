@@ -8,7 +8,7 @@ use crate::machine::Context;
 use crate::share_leader::{Env, ShareLeader};
 
 impl BrokerRole {
-    /// The share leader and what it works with. The first call creates it.
+    /// The share leader, created on the first call, and the environment that its methods need.
     pub(super) fn share_leader<'a, 'b>(
         &'a mut self,
         ctx: &'a mut Context<'b>,

@@ -2,13 +2,13 @@
 //!
 //! | step | what happens | until |
 //! |---|---|---|
-//! | leaders move | heartbeats say `want_shut_down`; the controller gives the broker's leaderships to others, takes it out of the ISRs and lets nobody take it back in | the controller says `should_shut_down`, or patience ends |
-//! | flushing | the broker closes its listener and the connections to it; high watermarks and logs are written out | the disk has all of it |
-//! | marking | the broker epoch is written to `.kafka_cleanshutdown` (KIP-966) | the disk has answered |
-//! | end | a controller that leads the quorum resigns | at once |
+//! | leaders move | heartbeats set `want_shut_down`; the controller moves the broker's leaderships, removes it from the ISRs and keeps it out of them | the controller sets `should_shut_down`, or the timeout passes |
+//! | flushing | the broker closes its listener and the connections to it; high watermarks and logs are flushed | everything is on disk |
+//! | marking | the broker epoch is written to `.kafka_cleanshutdown` (KIP-966) | the write completes |
+//! | end | a controller that leads the quorum resigns | immediate |
 //!
-//! With `controlled.shutdown.enable=false` the first step is left out: the controller learns of the end from the silence
-//! that follows.
+//! With `controlled.shutdown.enable=false` the first step is skipped, and the controller notices only that the
+//! heartbeats stop.
 
 use alloc::boxed::Box;
 use core::time::Duration;
@@ -21,15 +21,15 @@ use crate::machine::{Context, HaltReason, Instant};
 use crate::replica::Replicas;
 use crate::types::BrokerEpoch;
 
-/// How long a broker waits for its leaders to move (`BrokerServer.shutdown`).
-const PATIENCE: Duration = Duration::from_secs(5 * 60);
+/// How long a broker waits for its leaderships to move (`BrokerServer.shutdown`).
+const CONTROLLED_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
-/// How far a node is on its way out.
+/// The current step of a node's shutdown.
 pub(super) enum Shutdown {
     LeadersMove {
         give_up_at: Instant,
     },
-    /// What is left of the broker.
+    /// Of the broker role, only the replicas remain, until they are flushed.
     Flushing {
         replicas: Box<Replicas>,
         broker_epoch: Option<BrokerEpoch>,
@@ -38,7 +38,8 @@ pub(super) enum Shutdown {
     Done,
 }
 
-/// The epoch in a `.kafka_cleanshutdown` file. The file is never removed: after the next registration it names an old epoch.
+/// Parses the broker epoch in a `.kafka_cleanshutdown` file. The file is never removed: after the next registration its
+/// epoch is simply stale.
 pub(super) fn previous_broker_epoch(file: &[u8]) -> Option<BrokerEpoch> {
     Some(BrokerEpoch(i64::from_be_bytes(file.try_into().ok()?)))
 }
@@ -61,7 +62,7 @@ impl Shutdown {
 }
 
 impl Running {
-    /// The process is asked to end. To be asked twice changes nothing.
+    /// Starts a graceful shutdown. Does nothing if one is already in progress.
     #[cold]
     pub(super) fn begin_shutdown(&mut self, ctx: &mut Context<'_>, identity: &Identity) {
         if self.shutdown.is_some() {
@@ -73,14 +74,14 @@ impl Running {
             .as_mut()
             .is_some_and(|broker| controlled && broker.lifecycle.begin_controlled_shutdown(ctx));
         if moves {
-            let give_up_at = ctx.now + PATIENCE;
+            let give_up_at = ctx.now + CONTROLLED_SHUTDOWN_TIMEOUT;
             self.shutdown = Some(Shutdown::LeadersMove { give_up_at });
         } else {
             self.begin_flushing(ctx);
         }
     }
 
-    /// Whether the broker's listener is closed for good. That of a controller in the same process stays open.
+    /// Whether the broker listener is permanently closed. A controller listener in the same process stays open.
     pub(super) fn has_stopped_serving(&self) -> bool {
         self.shutdown.is_some() && self.broker.is_none()
     }
@@ -96,22 +97,22 @@ impl Running {
         }));
     }
 
-    /// Takes the next steps that are possible.
+    /// Advances the shutdown as far as possible.
     #[cold]
     pub(super) fn continue_shutdown(&mut self, ctx: &mut Context<'_>) -> Result<(), HaltReason> {
         if let Some(Shutdown::LeadersMove { give_up_at }) = &self.shutdown {
-            let may_go = self
+            let may_shut_down = self
                 .broker
                 .as_ref()
                 .is_none_or(|broker| broker.lifecycle.may_shut_down());
-            if may_go || *give_up_at <= ctx.now {
+            if may_shut_down || *give_up_at <= ctx.now {
                 self.begin_flushing(ctx);
             }
         }
         if let Some(Shutdown::Flushing { replicas, broker_epoch }) = &self.shutdown
             && replicas.is_flushed()
         {
-            // A broker that has not registered leaves the file of its last run, which still holds.
+            // A broker that has not registered keeps the file from its previous run, which is still valid.
             self.shutdown = Some(broker_epoch.map_or(Shutdown::Done, |epoch| {
                 let bytes = Bytes::copy_from_slice(&epoch.0.to_be_bytes());
                 ctx.out.replace_file(FileName::CleanShutdown, bytes);

@@ -1,4 +1,5 @@
-//! The broker's part in transactions besides coordinating them: it writes markers, and has writes verified.
+//! The broker as a transaction participant: writes transaction markers, and has the coordinator verify transactional
+//! writes.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -17,12 +18,13 @@ use crate::sorted::SortedMap;
 use crate::transaction::Verifier;
 use crate::types::{NodeId, TopicName, TransactionResult, TransactionVersion, TransactionalId};
 
-/// The requests that wait for a coordinator or for replicas.
+/// The transactional requests that wait for a coordinator or for replicas.
 pub(super) struct Participant {
     pub verifier: Verifier,
     commits: SortedMap<VerificationId, (ReplyTo, Box<TxnOffsetCommitRequest>)>,
     responses: PartialResponses<WriteTxnMarkersResponse>,
-    /// For each marker that is being written: its response, and the indexes of its producer and partition there.
+    /// For each marker being written: its pending response, and the indexes of its producer and partition in that
+    /// response.
     markers: SortedMap<Write, (ResponseId, usize, usize)>,
 }
 
@@ -112,7 +114,8 @@ impl BrokerRole {
         self.participant.commits.insert(verification, (reply_to, request));
     }
 
-    /// Passes on what the replicas and the coordinators have for each other, and sends what is due. Any of it may append.
+    /// Passes messages between the replicas and the coordinators, and sends the requests that are due. Any of these
+    /// steps may append to a log.
     #[inline(never)]
     pub(super) fn drive_transactions(&mut self, ctx: &mut Context<'_>, image: &ClusterImage) {
         while let Some(verification) = self.replicas.next_verification() {

@@ -19,15 +19,15 @@ use crate::random::Random;
 use crate::types::{LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 
 const STEPS: usize = 400;
-/// The topics that answers know.
+/// The topic ids that generated responses use.
 const TOPICS: [TopicId; 2] = [TopicId(100), TopicId(101)];
 const START: u64 = 1_000_000_000_000;
 
-/// A client, and all that it has asked so far.
+/// A client, with all the requests that it has sent so far.
 struct Client<M> {
     machine: M,
     now: Instant,
-    asked: Vec<(ConnectionId, RequestId, Request)>,
+    requests: Vec<(ConnectionId, RequestId, Request)>,
     opened: Vec<ConnectionId>,
 }
 
@@ -36,7 +36,7 @@ impl<M: Machine> Client<M> {
         Client {
             machine,
             now: Instant(START),
-            asked: Vec::new(),
+            requests: Vec::new(),
             opened: Vec::new(),
         }
     }
@@ -49,35 +49,35 @@ impl<M: Machine> Client<M> {
         self.machine.handle(self.now(), input);
         while let Some(output) = self.machine.poll() {
             match output {
-                Output::Request { connection, id, body } => self.asked.push((connection, id, body)),
+                Output::Request { connection, id, body } => self.requests.push((connection, id, body)),
                 Output::Open { connection, .. } => self.opened.push(connection),
                 _ => {}
             }
         }
     }
 
-    /// A connection that a request went over, perhaps long ago, or one that there never was.
+    /// The connection of a recent request, which may be closed by now, or a connection that never existed.
     fn any_connection(&self, random: &mut Random) -> ConnectionId {
         let back = random.below(6) as usize;
-        let over = self.asked.iter().rev().nth(back).map(|(over, ..)| *over);
+        let over = self.requests.iter().rev().nth(back).map(|(over, ..)| *over);
         over.unwrap_or(ConnectionId::Outbound(1_000))
     }
 
-    /// One thing that a host may do.
+    /// Performs one random action of the host.
     fn step(&mut self, random: &mut Random) {
-        let latest = self.asked.len().saturating_sub(1);
+        let latest = self.requests.len().saturating_sub(1);
         match random.below(12) {
-            // A connection is established, mostly the latest; some are twice.
+            // Establish a connection, usually the latest. Some are established twice.
             10..=11 if !self.opened.is_empty() => {
                 let back = random.below(4).min(random.below(4)) as usize;
                 let latest = self.opened.len() - 1;
                 let connection = self.opened[latest.saturating_sub(back)];
                 self.handle(Input::Connected { connection });
             }
-            // The answer to a request, mostly the latest; some are answered twice.
-            0..=5 if !self.asked.is_empty() => {
+            // Respond to a request, usually the latest. Some get two responses.
+            0..=5 if !self.requests.is_empty() => {
                 let back = random.below(4).min(random.below(4)) as usize;
-                let (over, id, request) = self.asked[latest.saturating_sub(back)].clone();
+                let (over, id, request) = self.requests[latest.saturating_sub(back)].clone();
                 let about = match random.chance(0.05) {
                     true => Arbitrary(random, &TOPICS).request(false),
                     false => request,
@@ -89,8 +89,8 @@ impl<M: Machine> Client<M> {
                 };
                 self.handle(Input::Response { connection, id, body });
             }
-            6 if random.chance(0.5) && !self.asked.is_empty() => {
-                let (connection, id, _) = self.asked[latest];
+            6 if random.chance(0.5) && !self.requests.is_empty() => {
+                let (connection, id, _) = self.requests[latest];
                 self.handle(Input::Sent { connection, id });
             }
             6 => {
@@ -113,7 +113,7 @@ impl<M: Machine> Client<M> {
             }
             _ => {
                 let due = self.machine.deadline().unwrap_or(self.now);
-                // Timers at the end of time belong to settings without an end.
+                // Do not jump to far-off deadlines, which come from unlimited settings.
                 if due < self.now + Duration::from_secs(600) {
                     self.now = self.now.max(due);
                 }
@@ -123,7 +123,7 @@ impl<M: Machine> Client<M> {
     }
 }
 
-/// The response that lets a share consumer get as far as fetching, which arbitrary ones hardly ever do.
+/// A response that lets a share consumer get as far as fetching, which arbitrary responses rarely do.
 fn helpful_response(request: &Request) -> Option<Response> {
     let mut response = request.error_response(ErrorCode::None);
     match &mut response {
@@ -180,7 +180,7 @@ fn a_share_consumer_ends_every_acknowledgement_whatever_the_responses() {
             client.handle(Input::Wake);
             if let Some(connection) = client.opened.pop() {
                 client.handle(Input::Connected { connection });
-            } else if let Some((connection, id, request)) = client.asked.pop() {
+            } else if let Some((connection, id, request)) = client.requests.pop() {
                 let body =
                     helpful_response(&request).unwrap_or_else(|| Arbitrary(&mut random, &TOPICS).response(&request));
                 client.handle(Input::Response { connection, id, body });
@@ -231,7 +231,7 @@ fn produce(seed: u64, transactional_id: Option<&str>) {
                 headers: Vec::new(),
                 timestamp: None,
             };
-            // A producer may refuse it.
+            // The producer may reject the record.
             let _ = client.machine.send(client.now(), &record);
         }
         if transactional_id.is_some() {
@@ -242,7 +242,7 @@ fn produce(seed: u64, transactional_id: Option<&str>) {
     }
 }
 
-/// Makes a transactional call, in order or not.
+/// Makes a random transactional call, which may be invalid in the current state.
 fn call_any(client: &mut Client<Producer>, random: &mut Random) {
     let (now, producer) = (client.now(), &mut client.machine);
     producer.next_transaction_result();

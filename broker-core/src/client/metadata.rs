@@ -1,4 +1,4 @@
-//! A client's view of the cluster: brokers, topics, leaders; and when it must be asked for again.
+//! A client's cache of brokers, topics and partition leaders, and the schedule for refreshing it.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -12,54 +12,55 @@ use crate::sorted::{IndexedMap, SortedMap, SortedSet};
 use crate::topic_pattern::TopicPattern;
 use crate::types::{Endpoint, LeaderEpoch, LeaderIdAndEpoch, Listener, NodeId, TopicId, TopicName, TopicPartition};
 
-/// What is known of the cluster, merged from answers of brokers that may be behind one another: a partition's leader
-/// is replaced only by one of the same or a later leader epoch (KIP-320). Topics have no such order: the latest response says
-/// whether a topic exists and which id it has, even if the broker is behind (Kafka `Metadata.handleMetadataResponse`).
+/// Cluster metadata, merged from the responses of brokers that may lag behind one another. A partition's leader is
+/// replaced only by one with the same or a later leader epoch (KIP-320). Topics have no such ordering: the latest
+/// response decides whether a topic exists and which id it has, even if that broker is behind (Kafka
+/// `Metadata.handleMetadataResponse`).
 ///
-/// It is asked for again when it is said to be [stale](Metadata::request_update), when a topic is
-/// [new](Metadata::want), and when it is older than `metadata.max.age.ms`; never sooner than `retry.backoff.ms` after
-/// the last answer, and ever more slowly while answers bring no news (KIP-580).
+/// The metadata is refreshed when it is marked [stale](Metadata::request_update), when a topic is
+/// [added](Metadata::add_topic), and when it is older than `metadata.max.age.ms`. Refreshes are at least
+/// `retry.backoff.ms` apart, and back off further while responses change nothing (KIP-580).
 pub(super) struct Metadata {
     bootstrap: Vec<NodeId>,
     brokers: Vec<NodeId>,
-    topics: SortedMap<TopicName, Wanted>,
-    /// All topics are asked for, and those that match are kept.
+    topics: SortedMap<TopicName, TrackedTopic>,
+    /// With a pattern, requests ask for all topics, and the matching ones are kept.
     pattern: Option<Pattern>,
     leaders: IndexedMap<TopicPartition, LeaderIdAndEpoch>,
     /// Leader epochs of committed offsets that were later than those in `leaders` (Kafka's `lastSeenLeaderEpochs`).
     committed_epochs: SortedMap<TopicPartition, LeaderEpoch>,
-    /// Brokers are asked to create the topics that do not exist.
+    /// Whether requests ask the broker to create missing topics.
     creates_topics: bool,
 
     max_age: Duration,
     backoff: Backoff,
-    /// It is asked for after a random part of `max_age`, and never sooner.
+    /// Whether to refresh only by polling, each time after a random fraction of `max_age`.
     pub is_polled: bool,
-    /// A topic that returns with another id counts as missing from then on.
+    /// Whether a topic that is recreated with a new id counts as missing from then on.
     pub hides_replaced: bool,
-    /// A topic that has existed and is missing is no reason to ask again.
+    /// Whether to stop retrying for a missing topic that once existed.
     pub forgets_deleted: bool,
     stale: bool,
-    is_asked: bool,
-    /// The request that is out, or was the latest, is about all topics.
-    is_of_all: bool,
+    is_in_flight: bool,
+    /// Whether the current or latest request asked for all topics.
+    is_full_request: bool,
     expires: Instant,
-    /// Nothing is asked before.
+    /// The earliest time for the next request.
     allowed_at: Instant,
-    /// Answers and failures in a row that brought nothing new.
-    fruitless: u32,
+    /// The number of consecutive failures and responses without changes. Determines the backoff.
+    unchanged_attempts: u32,
     responses: u64,
-    /// The index of the only bootstrap broker that is asked, if they are asked in their order.
-    in_turn: Option<usize>,
+    /// `Some` if the client uses only its bootstrap brokers, in order: the index of the current one.
+    bootstrap_index: Option<usize>,
 }
 
-/// The topics of a subscription by pattern.
+/// A pattern subscription.
 struct Pattern {
     pattern: TopicPattern,
-    /// Whether those of the cluster itself are among them.
+    /// Whether internal topics can match.
     has_internal: bool,
-    /// An answer has listed the topics that there are.
-    is_answered: bool,
+    /// Whether a response has listed all topics since the pattern was set.
+    is_resolved: bool,
 }
 
 impl Pattern {
@@ -68,20 +69,20 @@ impl Pattern {
     }
 }
 
-/// A topic that is asked for.
+/// The state of a topic that the client requests metadata for.
 #[derive(Clone, Copy, Default)]
-struct Wanted {
+struct TrackedTopic {
     topic: Option<Topic>,
-    /// Some broker has described it, or that it does not exist.
-    is_answered: bool,
-    /// The id that it had first.
+    /// Whether a broker has described the topic, or reported that it does not exist.
+    is_resolved: bool,
+    /// The first id seen for the topic.
     first_id: Option<TopicId>,
-    /// A broker has described it with another id.
+    /// Whether a broker has since reported a different id.
     is_replaced: bool,
 }
 
-impl Wanted {
-    /// Whether the client keeps asking for it while it is missing.
+impl TrackedTopic {
+    /// Whether the client keeps refreshing while the topic is missing.
     fn is_awaited(&self, forgets_deleted: bool) -> bool {
         !forgets_deleted || self.first_id.is_none()
     }
@@ -91,11 +92,11 @@ impl Wanted {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Topic {
     pub id: TopicId,
-    /// How many partitions it has.
+    /// The number of partitions.
     pub partitions: u32,
 }
 
-/// Whether the application is told of this topic's error. The client does not ask again by itself then.
+/// Whether this topic's error is reported to the application, in which case the client does not retry by itself.
 pub(super) fn is_refused(topic: &MetadataTopic) -> bool {
     matches!(
         topic.error,
@@ -103,8 +104,8 @@ pub(super) fn is_refused(topic: &MetadataTopic) -> bool {
     )
 }
 
-/// Learns where brokers listen.
-fn learn(out: &mut Outbox, brokers: Vec<(NodeId, Endpoint)>) -> Vec<NodeId> {
+/// Records the brokers' endpoints in the outbox, and returns their ids.
+fn learn_endpoints(out: &mut Outbox, brokers: Vec<(NodeId, Endpoint)>) -> Vec<NodeId> {
     let learned = brokers.into_iter().map(|(node, endpoint)| {
         out.learn(node, Listener::Broker, endpoint);
         node
@@ -121,7 +122,7 @@ impl Metadata {
         creates_topics: bool,
     ) -> Metadata {
         Metadata {
-            bootstrap: learn(out, bootstrap),
+            bootstrap: learn_endpoints(out, bootstrap),
             brokers: Vec::new(),
             topics: SortedMap::new(),
             pattern: None,
@@ -134,31 +135,31 @@ impl Metadata {
             hides_replaced: false,
             forgets_deleted: false,
             stale: false,
-            is_asked: false,
-            is_of_all: false,
+            is_in_flight: false,
+            is_full_request: false,
             expires: Instant(0),
             allowed_at: Instant(0),
-            fruitless: 0,
+            unchanged_attempts: 0,
             responses: 0,
-            in_turn: None,
+            bootstrap_index: None,
         }
     }
 
-    /// Adds a topic to those that are asked for; a new one is asked for at once.
-    pub fn want(&mut self, name: &TopicName) {
+    /// Starts tracking a topic. A new topic triggers an immediate refresh.
+    pub fn add_topic(&mut self, name: &TopicName) {
         if !self.topics.contains_key(name) {
-            self.topics.insert(name.clone(), Wanted::default());
+            self.topics.insert(name.clone(), TrackedTopic::default());
             self.refresh_now();
         }
     }
 
-    /// Adds all topics that match the pattern, now and later, or no longer those of an earlier one. The cluster's own topics
-    /// are among them only if `has_internal`.
-    pub fn want_matching(&mut self, pattern: Option<TopicPattern>, has_internal: bool) {
+    /// Tracks all current and future topics that match the pattern, replacing any earlier pattern. Internal topics
+    /// match only if `has_internal`.
+    pub fn set_pattern(&mut self, pattern: Option<TopicPattern>, has_internal: bool) {
         self.pattern = pattern.map(|pattern| Pattern {
             pattern,
             has_internal,
-            is_answered: false,
+            is_resolved: false,
         });
         if self.pattern.is_some() {
             self.refresh_now();
@@ -167,13 +168,13 @@ impl Metadata {
 
     /// The topics that match the pattern, in order; `None` before a broker has listed them.
     pub fn matching(&self) -> Option<Vec<TopicName>> {
-        let pattern = self.pattern.as_ref().filter(|pattern| pattern.is_answered)?;
-        let existing = self.topics.iter().filter(|(_, wanted)| wanted.topic.is_some());
+        let pattern = self.pattern.as_ref().filter(|pattern| pattern.is_resolved)?;
+        let existing = self.topics.iter().filter(|(_, tracked)| tracked.topic.is_some());
         let names = existing.map(|(name, _)| name).filter(|name| pattern.matches(name));
         Some(names.cloned().collect())
     }
 
-    /// Forgets all topics but those that `keep` names and those that match the pattern.
+    /// Stops tracking topics that neither satisfy `keep` nor match the pattern.
     pub fn retain(&mut self, keep: impl Fn(&TopicName) -> bool) {
         let pattern = &self.pattern;
         let matches = |name: &TopicName| pattern.as_ref().is_some_and(|pattern| pattern.matches(name));
@@ -182,17 +183,17 @@ impl Metadata {
         self.leaders.retain(|partition, _| {
             topics
                 .values()
-                .any(|wanted| wanted.topic.is_some_and(|t| t.id == partition.topic))
+                .any(|tracked| tracked.topic.is_some_and(|t| t.id == partition.topic))
         });
         self.forget_committed_epochs();
     }
 
-    /// An answer of some broker contradicted the metadata, or a connection was lost.
+    /// Marks the metadata as stale, for example after a response contradicted it or a connection was lost.
     pub fn request_update(&mut self) {
         self.stale = true;
     }
 
-    /// Asks again without a backoff.
+    /// Requests a refresh without backoff.
     pub fn refresh_now(&mut self) {
         self.stale = true;
         self.allowed_at = Instant(0);
@@ -203,39 +204,38 @@ impl Metadata {
         self.expires = self.expires.min(now + rest_of_period(self.max_age, uptime));
     }
 
-    /// Asks nothing before `until`.
+    /// Delays the next refresh until `until`, unless the metadata is already stale.
     pub fn postpone(&mut self, until: Instant) {
         if !self.stale {
             self.allowed_at = self.allowed_at.max(until);
         }
     }
 
-    /// From now on, asks only the first bootstrap broker that accepts a connection.
-    pub fn ask_in_order(&mut self) {
-        self.in_turn = (!self.bootstrap.is_empty()).then_some(0);
+    /// From now on, sends metadata requests only to the first bootstrap broker that accepts a connection.
+    pub fn use_bootstrap_in_order(&mut self) {
+        self.bootstrap_index = (!self.bootstrap.is_empty()).then_some(0);
     }
 
-    /// The connection to this broker has failed, so it is the next one's turn.
+    /// Moves on to the next bootstrap broker if `node`, whose connection failed, is the current one.
     pub fn skip_broker(&mut self, node: NodeId) {
-        if let Some(index) = self.in_turn.filter(|index| self.bootstrap[*index] == node) {
-            self.in_turn = Some((index + 1) % self.bootstrap.len());
+        if let Some(index) = self.bootstrap_index.filter(|index| self.bootstrap[*index] == node) {
+            self.bootstrap_index = Some((index + 1) % self.bootstrap.len());
         }
     }
 
-    /// The brokers to ask, and those to ask if none of them is ready.
+    /// The preferred brokers for a request, and the fallbacks if none of them is ready.
     fn candidates(&self) -> (&[NodeId], &[NodeId]) {
-        match self.in_turn {
+        match self.bootstrap_index {
             Some(index) => (&self.bootstrap[index..=index], &[]),
             None => (&self.brokers, &self.bootstrap),
         }
     }
 
-    /// Whether a request awaits its response.
-    pub fn is_asked(&self) -> bool {
-        self.is_asked
+    pub fn is_in_flight(&self) -> bool {
+        self.is_in_flight
     }
 
-    /// How many responses it has taken over.
+    /// The number of responses applied so far.
     pub fn responses(&self) -> u64 {
         self.responses
     }
@@ -245,24 +245,24 @@ impl Metadata {
         self.topics.get(name)?.topic
     }
 
-    /// The id that a topic had first, if it has been recreated with another.
+    /// The topic's original id, if it has been recreated with a new one.
     pub fn replaced_id(&self, name: &TopicName) -> Option<TopicId> {
-        self.topics.get(name).filter(|wanted| wanted.is_replaced)?.first_id
+        self.topics.get(name).filter(|tracked| tracked.is_replaced)?.first_id
     }
 
-    /// Whether an answer has described the topic, or said that it does not exist.
-    pub fn is_answered(&self, name: &TopicName) -> bool {
-        self.topics.get(name).is_some_and(|wanted| wanted.is_answered)
+    /// Whether a response has described the topic, or reported that it does not exist.
+    pub fn is_resolved(&self, name: &TopicName) -> bool {
+        self.topics.get(name).is_some_and(|tracked| tracked.is_resolved)
     }
 
-    /// The name of a topic that is asked for.
+    /// The name of a tracked topic.
     pub fn name(&self, id: TopicId) -> Option<&TopicName> {
         let mut known = self.topics.iter();
-        let (name, _) = known.find(|(_, wanted)| wanted.topic.is_some_and(|topic| topic.id == id))?;
+        let (name, _) = known.find(|(_, tracked)| tracked.topic.is_some_and(|topic| topic.id == id))?;
         Some(name)
     }
 
-    /// Who leads, if anybody is known to.
+    /// The partition's leader and leader epoch, if known.
     pub fn leader(&self, partition: TopicPartition) -> Option<(NodeId, LeaderEpoch)> {
         let known = self.leaders.get(&partition)?;
         let leader = known.leader.filter(|_| !self.is_outdated(partition))?;
@@ -287,15 +287,15 @@ impl Metadata {
         &self.brokers
     }
 
-    /// Whether an answer has described the partition, with a leader or without.
+    /// Whether a response has described the partition, with or without a leader.
     pub fn knows(&self, partition: TopicPartition) -> bool {
         self.leaders.contains_key(&partition)
     }
 
-    /// When a request is due; `None` while one is out or there is nothing to ask.
+    /// When the next refresh is due. `None` while a request is in flight, or if no topics are tracked.
     #[inline]
     pub fn refresh_at(&self) -> Option<Instant> {
-        if self.is_asked || self.topics.is_empty() && self.pattern.is_none() {
+        if self.is_in_flight || self.topics.is_empty() && self.pattern.is_none() {
             return None;
         }
         Some(if self.stale {
@@ -305,11 +305,17 @@ impl Metadata {
         })
     }
 
-    /// When some broker will be asked what is `due`, if that is before the `next` thing to happen anyway. `None` also
-    /// while that waits for a broker.
+    /// When a request that is `due`, and that any broker can serve, can be sent. `None` if it is not due before the
+    /// client's `next` deadline anyway, or while it waits for a broker.
     #[inline]
-    pub fn asks_at<K>(&self, network: &Network<K>, due: Option<Instant>, next: Option<Instant>) -> Option<Instant> {
-        // This is asked for all the time, and metadata is good for minutes: the brokers are hardly ever looked at.
+    pub fn next_request_at<K>(
+        &self,
+        network: &Network<K>,
+        due: Option<Instant>,
+        next: Option<Instant>,
+    ) -> Option<Instant> {
+        // Fast path: this is called constantly and metadata lasts for minutes, so the brokers rarely need to be
+        // checked.
         let due = due.filter(|due| next.is_none_or(|next| *due < next))?;
         let (known, bootstrap) = self.candidates();
         let at = match network.availability(known) {
@@ -324,104 +330,105 @@ impl Metadata {
         (at < Instant::NEVER).then(|| at.max(due))
     }
 
-    /// A broker for what any broker can answer, if one can be asked now; the bootstrap brokers when no known one is ready
-    /// (KIP-899). Connects to one if none is connected.
+    /// A ready broker for a request that any broker can serve. Falls back to the bootstrap brokers if no known one is
+    /// available (KIP-899), and starts connecting if none is connected.
     pub fn any_broker<K>(&self, cx: &mut Context<'_>, network: &mut Network<K>) -> Option<NodeId> {
         let (known, bootstrap) = self.candidates();
         let node = network
-            .least_loaded(cx, known)
-            .or_else(|| network.least_loaded(cx, bootstrap))?;
-        network.ready(cx, (node, network.lookups)).then_some(node)
+            .min_loaded(cx, known)
+            .or_else(|| network.min_loaded(cx, bootstrap))?;
+        network.ready(cx, (node, network.lookup_channel)).then_some(node)
     }
 
-    /// The request, which is out from now on.
+    /// Builds the next Metadata request, and marks it as in flight.
     pub fn request(&mut self) -> MetadataRequest {
         if !self.stale {
-            self.fruitless = 0;
+            self.unchanged_attempts = 0;
         }
         self.stale = false;
-        self.is_asked = true;
+        self.is_in_flight = true;
         let topics = match self.pattern {
             Some(_) => None,
             None => Some(self.topics.keys().cloned().collect()),
         };
-        self.is_of_all = topics.is_none();
+        self.is_full_request = topics.is_none();
         MetadataRequest {
             topics,
             allow_auto_topic_creation: self.creates_topics,
         }
     }
 
-    /// The request was lost.
+    /// Handles a lost Metadata request.
     pub fn failed(&mut self, cx: &mut Context<'_>) {
-        self.is_asked = false;
+        self.is_in_flight = false;
         self.stale = true;
-        self.pause(cx, false);
+        self.back_off(cx, false);
     }
 
-    /// Takes an answer over; true if anything changed.
-    pub fn update(&mut self, cx: &mut Context<'_>, answer: MetadataResponse) -> bool {
+    /// Applies a Metadata response. Returns true if anything changed.
+    pub fn update(&mut self, cx: &mut Context<'_>, response: MetadataResponse) -> bool {
         // A broker that knows no brokers is starting, and knows no topics either.
-        if answer.brokers.is_empty() {
+        if response.brokers.is_empty() {
             self.failed(cx);
             return false;
         }
-        self.is_asked = false;
+        self.is_in_flight = false;
         self.responses += 1;
-        self.in_turn = self.in_turn.map(|_| 0);
+        self.bootstrap_index = self.bootstrap_index.map(|_| 0);
         self.expires = cx.now + self.max_age;
-        self.brokers = learn(cx.out, answer.brokers);
+        self.brokers = learn_endpoints(cx.out, response.brokers);
         let mut changed = false;
-        if let Some(pattern) = self.pattern.as_mut().filter(|_| self.is_of_all) {
-            changed |= !core::mem::replace(&mut pattern.is_answered, true);
-            for topic in answer.topics.iter().filter(|topic| topic.id.is_some()) {
+        if let Some(pattern) = self.pattern.as_mut().filter(|_| self.is_full_request) {
+            changed |= !core::mem::replace(&mut pattern.is_resolved, true);
+            for topic in response.topics.iter().filter(|topic| topic.id.is_some()) {
                 if pattern.matches(&topic.name) {
                     self.topics.entry(topic.name.clone()).or_default();
                 }
             }
         }
-        let listed: SortedSet<&TopicName> = answer.topics.iter().map(|topic| &topic.name).collect();
-        // The others were added after the request was sent.
-        let was_asked = |wanted: &Wanted| self.is_of_all || wanted.is_answered;
+        let listed: SortedSet<&TopicName> = response.topics.iter().map(|topic| &topic.name).collect();
+        // Topics added after the request was sent are not expected in the response.
+        let was_requested = |tracked: &TrackedTopic| self.is_full_request || tracked.is_resolved;
         let omitted = self.topics.iter();
-        let omitted = omitted.filter(|(name, wanted)| was_asked(wanted) && !listed.contains(name));
+        let omitted = omitted.filter(|(name, tracked)| was_requested(tracked) && !listed.contains(name));
         for name in omitted.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
             changed |= self.set_topic(&name, None);
         }
-        let invalid = answer.topics.iter().filter(|topic| is_refused(topic));
+        let invalid = response.topics.iter().filter(|topic| is_refused(topic));
         let invalid: SortedSet<TopicName> = invalid.map(|of| of.name.clone()).collect();
-        for topic in answer.topics {
+        for topic in response.topics {
             changed |= self.update_topic(topic);
         }
-        let is_awaited = |(name, wanted): (&TopicName, &Wanted)| {
-            wanted.topic.is_none() && wanted.is_awaited(self.forgets_deleted) && !invalid.contains(name)
+        let is_awaited = |(name, tracked): (&TopicName, &TrackedTopic)| {
+            tracked.topic.is_none() && tracked.is_awaited(self.forgets_deleted) && !invalid.contains(name)
         };
-        self.stale |= !self.is_of_all && self.topics.iter().any(is_awaited);
-        self.pause(cx, changed);
+        self.stale |= !self.is_full_request && self.topics.iter().any(is_awaited);
+        self.back_off(cx, changed);
         changed
     }
 
-    /// A broker said who leads now (KIP-951); true if that was news.
+    /// Applies a leader hint from a broker's response (KIP-951). Returns true if it is newer than the known leader.
     pub fn learn_leader(&mut self, partition: TopicPartition, news: LeaderIdAndEpoch) -> bool {
         let known = self.leaders.get(&partition).map(|known| known.leader_epoch);
-        let is_news = news.leader.is_some() && known.is_some_and(|known| known < news.leader_epoch);
-        if is_news {
+        let is_newer = news.leader.is_some() && known.is_some_and(|known| known < news.leader_epoch);
+        if is_newer {
             self.leaders.insert(partition, news);
         }
-        is_news
+        is_newer
     }
 
-    /// A committed offset has this leader epoch. If that is news, the metadata is refreshed once, and the partition has
-    /// no leader until a broker reports that epoch (Kafka `Metadata.updateLastSeenEpochIfNewer`). True if it was news.
+    /// Records the leader epoch of a committed offset. If it is newer than any seen, returns true and triggers one
+    /// refresh, and the partition has no leader until a broker reports that epoch (Kafka
+    /// `Metadata.updateLastSeenEpochIfNewer`).
     pub fn learn_committed_epoch(&mut self, partition: TopicPartition, epoch: LeaderEpoch) -> bool {
         let known = self.leaders.get(&partition).map(|known| known.leader_epoch);
         let last_seen = known.max(self.committed_epochs.get(&partition).copied());
-        let is_news = last_seen.is_some_and(|last_seen| last_seen < epoch);
-        if is_news {
+        let is_newer = last_seen.is_some_and(|last_seen| last_seen < epoch);
+        if is_newer {
             self.committed_epochs.insert(partition, epoch);
             self.stale = true;
         }
-        is_news
+        is_newer
     }
 
     /// Forgets the epochs of partitions that are no longer known, so that a topic which returns starts afresh.
@@ -430,36 +437,36 @@ impl Metadata {
             .retain(|partition, _| self.leaders.contains_key(partition));
     }
 
-    /// A broker has described a topic, or does not know it; true if that is news.
+    /// Records a topic's description, or `None` if the broker does not know it. Returns true if that is a change.
     fn set_topic(&mut self, name: &TopicName, topic: Option<Topic>) -> bool {
-        let Some(wanted) = self.topics.get_mut(name) else {
+        let Some(tracked) = self.topics.get_mut(name) else {
             return false;
         };
-        let was_answered = core::mem::replace(&mut wanted.is_answered, true);
-        let old = core::mem::replace(&mut wanted.topic, topic);
+        let was_resolved = core::mem::replace(&mut tracked.is_resolved, true);
+        let old = core::mem::replace(&mut tracked.topic, topic);
         if let Some(old) = old.filter(|old| topic.is_none_or(|topic| topic.id != old.id)) {
             self.leaders.retain(|partition, _| partition.topic != old.id);
             self.forget_committed_epochs();
         }
-        old != topic || !was_answered
+        old != topic || !was_resolved
     }
 
-    fn update_topic(&mut self, answer: MetadataTopic) -> bool {
-        // It was dropped while the request was out, or does not match the pattern.
-        let Some(wanted) = self.topics.get_mut(&answer.name) else {
+    fn update_topic(&mut self, response: MetadataTopic) -> bool {
+        // The topic was dropped while the request was in flight, or does not match the pattern.
+        let Some(tracked) = self.topics.get_mut(&response.name) else {
             return false;
         };
-        let (Some(id), ErrorCode::None) = (answer.id, answer.error) else {
-            self.stale |= !is_refused(&answer) && wanted.is_awaited(self.forgets_deleted);
-            return self.set_topic(&answer.name, None);
+        let (Some(id), ErrorCode::None) = (response.id, response.error) else {
+            self.stale |= !is_refused(&response) && tracked.is_awaited(self.forgets_deleted);
+            return self.set_topic(&response.name, None);
         };
-        wanted.is_replaced |= *wanted.first_id.get_or_insert(id) != id;
-        if wanted.is_replaced && self.hides_replaced {
-            return self.set_topic(&answer.name, None);
+        tracked.is_replaced |= *tracked.first_id.get_or_insert(id) != id;
+        if tracked.is_replaced && self.hides_replaced {
+            return self.set_topic(&response.name, None);
         }
-        let partitions = answer.partitions.len() as u32;
-        let mut changed = self.set_topic(&answer.name, Some(Topic { id, partitions }));
-        for partition in answer.partitions {
+        let partitions = response.partitions.len() as u32;
+        let mut changed = self.set_topic(&response.name, Some(Topic { id, partitions }));
+        for partition in response.partitions {
             let key = TopicPartition {
                 topic: id,
                 partition: partition.index,
@@ -473,20 +480,24 @@ impl Metadata {
                 self.leaders.insert(key, news);
                 changed = true;
             }
-            // An older answer may name a leader of which a newer one said that it is none any more.
+            // Check the merged state: a stale response may name a leader that a newer one has removed.
             let has_leader = self.leaders.get(&key).is_some_and(|known| known.leader.is_some());
             self.stale |= !partition.error.is_ok() || !has_leader;
         }
         changed
     }
 
-    fn pause(&mut self, cx: &mut Context<'_>, news: bool) {
+    fn back_off(&mut self, cx: &mut Context<'_>, news: bool) {
         if self.is_polled {
             self.allowed_at = cx.now + cx.rng.duration(Duration::ZERO, self.max_age);
             self.stale = true;
             return;
         }
-        self.fruitless = if news { 0 } else { self.fruitless.saturating_add(1) };
-        self.allowed_at = cx.now + self.backoff.after(self.fruitless.saturating_sub(1), cx.rng);
+        self.unchanged_attempts = if news {
+            0
+        } else {
+            self.unchanged_attempts.saturating_add(1)
+        };
+        self.allowed_at = cx.now + self.backoff.after(self.unchanged_attempts.saturating_sub(1), cx.rng);
     }
 }

@@ -1,9 +1,9 @@
-//! Client cores: what a producer, a consumer and a share consumer do between the application and the sockets.
+//! The logic of the producer, the consumer and the share consumer, between the application and the sockets.
 //!
-//! All stand on a private pair of modules: `network` (what is unanswered on each connection, timeouts, back-off) and
-//! `metadata` (who leads what, and when to ask again).
+//! All three use two private modules: `network` (in-flight requests per connection, timeouts and backoff) and
+//! `metadata` (partition leaders, and when to refresh them).
 
-/// Lends time, randomness and the way out of a client, field by field.
+/// Builds a `Context` from a client's fields. A macro, so that the client's other fields can still be borrowed.
 macro_rules! context {
     ($client:ident, $now:ident) => {
         $crate::machine::Context {
@@ -26,7 +26,7 @@ pub mod share;
 pub use consumer::Consumer;
 pub use producer::Producer;
 
-/// For tests: the brokers 1 and 2, and where they listen.
+/// For tests: brokers 1 and 2, with their endpoints.
 #[cfg(test)]
 fn two_brokers() -> alloc::vec::Vec<(crate::types::NodeId, crate::types::Endpoint)> {
     use crate::types::{Endpoint, Listener, NodeId};

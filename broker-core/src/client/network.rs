@@ -1,4 +1,4 @@
-//! A client's connections: what is unanswered on each, timeouts, and the pause before a lost one is tried again.
+//! A client's connections: in-flight requests, timeouts and reconnect backoff.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -11,35 +11,37 @@ use crate::protocol::{ApiVersionsRequest, ErrorCode, Request, Response};
 use crate::sorted::SortedMap;
 use crate::types::{NodeId, TransactionVersion};
 
-/// What a client calls itself (KIP-511). Requests are part of a trial's digest, so this does not follow the crate's version.
+/// The client software name and version (KIP-511). Requests are part of a trial's digest, so this does not follow the
+/// crate's version.
 const SOFTWARE: (&str, &str) = ("trial", "0.1.0");
 
 /// The other end of a connection, and what the connection is for.
 pub(super) type Peer = (NodeId, Channel);
 
-/// All connections of one client. `K` is what the client remembers of an unanswered request.
+/// All connections of one client (Kafka `NetworkClient`). `K` is the data that the client keeps for each in-flight
+/// request.
 ///
-/// A connection is opened by [`Network::ready`]. Requests go over it once it is established and the peer has said which APIs
-/// it serves. It is lost when the host says so, and it is closed when it is not established in time, or when a request has
-/// waited for too long (`request.timeout.ms`, unless the request has a time of its own); every request on it is lost with
-/// it, and none is sent until the back-off has passed. What was sent over it may still arrive, even after its repetition
-/// over the next connection. One without use for `connections.max.idle.ms` is closed, too (Kafka `NetworkClient`).
+/// [`Network::ready`] opens a connection. It carries requests once it is established and the ApiVersions exchange is
+/// done. It ends when the host reports it lost, when it is not established in time, when a request times out
+/// (`request.timeout.ms`, unless the request has its own timeout), or after `connections.max.idle.ms` without use. All
+/// its requests then fail, and nothing is sent until the backoff has passed. A request sent on the old connection may
+/// still arrive, even after its retry on the next one.
 pub(super) struct Network<K> {
     request_timeout: Duration,
     reconnect: Backoff,
     max_in_flight: usize,
-    /// The channel for what any node can answer.
-    pub lookups: Channel,
+    /// The channel for requests that any node can serve.
+    pub lookup_channel: Channel,
     connections: SortedMap<Peer, Connection<K>>,
-    /// Some request had a time of its own: the oldest request of a connection need not be the first to expire.
-    is_uneven: bool,
+    /// Whether timeouts have ever differed between requests, so that a connection's oldest request may not be the first
+    /// to expire.
+    has_mixed_timeouts: bool,
     idle: IdleCheck,
-    /// When the last response came.
-    answered_at: Instant,
+    last_response_at: Instant,
     transaction_version: TransactionVersion,
 }
 
-/// How far a connection is (Kafka `ConnectionState`).
+/// The state of a connection (Kafka `ConnectionState`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum State {
     Disconnected,
@@ -50,51 +52,51 @@ enum State {
 
 struct Connection<K> {
     state: State,
-    /// Unanswered requests, oldest first.
+    /// Oldest first.
     in_flight: VecDeque<InFlight<K>>,
-    /// How often it was lost since the last answer.
+    /// The number of connection losses since the last response.
     failures: u32,
-    /// It is not opened again before.
+    /// The earliest time to reconnect.
     retry_at: Instant,
-    /// When it was last tried to open it.
+    /// The time of the last connection attempt.
     opened_at: Instant,
-    /// It is to be closed.
-    is_given_up: bool,
-    /// When a request or an answer last passed it, while it is open.
+    /// Whether the connection is marked to be closed.
+    is_abandoned: bool,
+    /// The time of the last request or response. `None` while the connection is closed.
     used_at: Option<Instant>,
-    /// Nothing is sent before, because the broker has asked for a pause (KIP-219). It outlasts the connection.
+    /// The end of the throttle time that the broker requested (KIP-219), before which nothing is sent. Persists across
+    /// reconnects.
     throttled_until: Option<Instant>,
 }
 
 struct InFlight<K> {
     id: RequestId,
     expires: Instant,
-    /// Whether there will be an answer. Without one it is in flight until the connection has taken it.
-    is_answered: bool,
-    /// None for the question about the peer's APIs.
-    what: Option<K>,
+    /// If false, the request is in flight only until it has been written to the connection.
+    expects_response: bool,
+    /// `None` for this module's own ApiVersions request.
+    purpose: Option<K>,
 }
 
-/// Whether some nodes can be asked something.
+/// Whether any of a set of nodes can take a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Availability {
-    /// One of them, now.
+    /// At least one node is ready now.
     Ready,
-    /// Once one is connected that is being connected to; no other is, beside it.
+    /// A connection is being set up, and no other is opened meanwhile.
     Connecting,
-    /// One may be connected to from then on, or its throttle time ends; at the end of time if there is none.
+    /// The earliest time at which a node may be connected to, or its throttle ends. `Instant::NEVER` if there is none.
     From(Instant),
 }
 
-/// A connection that was lost, and what went with it.
+/// A lost connection, with the requests that were in flight on it.
 pub(super) struct Lost<K> {
-    /// To whom it was, and what for.
     pub peer: Peer,
     /// REQUEST_TIMED_OUT or NETWORK_EXCEPTION.
     pub error: ErrorCode,
-    /// The client has closed it because it was not used.
+    /// Whether the client closed the connection because it was idle.
     pub is_idle: bool,
-    /// Its unanswered requests, oldest first.
+    /// The requests that were in flight, oldest first.
     pub requests: Vec<K>,
 }
 
@@ -104,16 +106,16 @@ impl<K> Network<K> {
             request_timeout,
             reconnect,
             max_in_flight,
-            lookups: Channel::Client,
+            lookup_channel: Channel::Client,
             connections: SortedMap::new(),
-            is_uneven: false,
+            has_mixed_timeouts: false,
             idle: IdleCheck::new(max_idle),
-            answered_at: Instant(0),
+            last_response_at: Instant(0),
             transaction_version: TransactionVersion::V1,
         }
     }
 
-    /// The cluster's `transaction.version`, as the broker that was connected to last has said.
+    /// The cluster's `transaction.version`, as reported by the most recently connected broker.
     pub fn transaction_version(&self) -> TransactionVersion {
         self.transaction_version
     }
@@ -124,7 +126,7 @@ impl<K> Network<K> {
         let max_in_flight = self.max_in_flight;
         let connection = self.connection(to);
         match connection.state {
-            State::Ready => connection.has_room(max_in_flight) && !connection.is_throttled(cx.now),
+            State::Ready => connection.can_send_more(max_in_flight) && !connection.is_throttled(cx.now),
             State::Connecting | State::CheckingApiVersions => false,
             State::Disconnected => {
                 if connection.retry_at <= cx.now {
@@ -138,7 +140,7 @@ impl<K> Network<K> {
         }
     }
 
-    /// The connection to `peer` is established: what does it serve?
+    /// Handles an established connection by sending ApiVersions.
     pub fn connected(&mut self, cx: &mut Context<'_>, peer: Peer) {
         self.connection(peer).state = State::CheckingApiVersions;
         let (name, version) = SOFTWARE;
@@ -146,28 +148,28 @@ impl<K> Network<K> {
             client_software_name: name.into(),
             client_software_version: version.into(),
         };
-        self.ask(cx, self.request_timeout, peer, body.into(), None);
+        self.send(cx, self.request_timeout, peer, body.into(), None);
     }
 
-    /// Sends a request that will be answered over a connection that is [`Network::ready`].
-    pub fn request(&mut self, cx: &mut Context<'_>, to: Peer, body: Request, what: K) {
-        self.request_within(cx, self.request_timeout, to, body, what);
+    /// Sends a request with the default timeout, over a connection that is [`Network::ready`].
+    pub fn request(&mut self, cx: &mut Context<'_>, to: Peer, body: Request, purpose: K) {
+        self.request_within(cx, self.request_timeout, to, body, purpose);
     }
 
-    /// Sends a request that may wait for its answer for `timeout`.
-    pub fn request_within(&mut self, cx: &mut Context<'_>, timeout: Duration, to: Peer, body: Request, what: K) {
-        self.ask(cx, timeout, to, body, Some(what));
+    /// Sends a request with its own timeout.
+    pub fn request_within(&mut self, cx: &mut Context<'_>, timeout: Duration, to: Peer, body: Request, purpose: K) {
+        self.send(cx, timeout, to, body, Some(purpose));
     }
 
-    fn ask(&mut self, cx: &mut Context<'_>, timeout: Duration, to: Peer, body: Request, what: Option<K>) {
+    fn send(&mut self, cx: &mut Context<'_>, timeout: Duration, to: Peer, body: Request, purpose: Option<K>) {
         let (node, channel) = to;
         self.idle.used(cx.now);
-        self.is_uneven |= timeout != self.request_timeout;
+        self.has_mixed_timeouts |= timeout != self.request_timeout;
         let request = InFlight {
-            is_answered: body.is_answered(),
+            expects_response: body.expects_response(),
             id: cx.request(channel, node, body),
             expires: cx.now + timeout,
-            what,
+            purpose,
         };
         let connection = self.connection(to);
         connection.used_at = Some(cx.now);
@@ -175,72 +177,72 @@ impl<K> Network<K> {
         connection.in_flight.push_back(request);
     }
 
-    /// The connection has taken a request that nobody answers; returns what it was for (Kafka
+    /// Completes a request that expects no response once it has been written, and returns its purpose (Kafka
     /// `NetworkClient.handleCompletedSends`).
     pub fn sent(&mut self, to: Peer, id: RequestId) -> Option<K> {
         let in_flight = &mut self.connections.get_mut(&to)?.in_flight;
         let at = in_flight
             .iter()
-            .position(|request| request.id == id && !request.is_answered)?;
-        in_flight.remove(at)?.what
+            .position(|request| request.id == id && !request.expects_response)?;
+        in_flight.remove(at)?.purpose
     }
 
-    /// Takes an answer that came at `now`; returns what the request was for, and the answer. `None` if the client does not
-    /// wait for it: it was to this module's own question, or it is late.
-    pub fn answered(&mut self, now: Instant, from: Peer, id: RequestId, body: Response) -> Option<(K, Response)> {
+    /// Matches a response to its request, and returns the request's purpose with the response. `None` if the response
+    /// is late, or is for this module's own ApiVersions request.
+    pub fn on_response(&mut self, now: Instant, from: Peer, id: RequestId, body: Response) -> Option<(K, Response)> {
         let connection = self.connections.get_mut(&from)?;
         connection.used_at = Some(now);
-        self.answered_at = now;
+        self.last_response_at = now;
         let request = match connection.in_flight.iter().position(|request| request.id == id)? {
             0 => connection.in_flight.pop_front()?,
             index => connection.in_flight.remove(index)?,
         };
-        if let Some(what) = request.what {
+        if let Some(purpose) = request.purpose {
             connection.failures = 0;
             let pause = body.throttle_time();
             if !pause.is_zero() {
                 connection.throttle(now, pause);
-                self.is_uneven = true;
+                self.has_mixed_timeouts = true;
             }
-            return Some((what, body));
+            return Some((purpose, body));
         }
         match body {
-            Response::ApiVersions(answer) if answer.error.is_ok() => {
-                self.transaction_version = answer.transaction_version;
+            Response::ApiVersions(response) if response.error.is_ok() => {
+                self.transaction_version = response.transaction_version;
                 connection.state = State::Ready;
                 connection.failures = 0;
             }
-            // A peer that cannot say what it serves is none (Kafka `NetworkClient.handleApiVersionsResponse`).
-            _ => connection.is_given_up = true,
+            // Close the connection if ApiVersions fails (Kafka `NetworkClient.handleApiVersionsResponse`).
+            _ => connection.is_abandoned = true,
         }
         None
     }
 
-    /// The host says that the connection to `peer` is gone.
+    /// Handles the host's report that the connection to `peer` is gone.
     pub fn lost(&mut self, cx: &mut Context<'_>, peer: Peer) -> Lost<K> {
         self.lose(cx, peer, ErrorCode::NetworkException)
     }
 
-    /// No answer that is waited for from `peer` matters any more: [`Network::expire`] closes the connection, if there are any.
-    pub fn give_up(&mut self, peer: Peer) {
+    /// Abandons the requests in flight to `peer`. If there are any, [`Network::expire`] then closes the connection.
+    pub fn abandon(&mut self, peer: Peer) {
         if let Some(connection) = self.connections.get_mut(&peer) {
-            connection.is_given_up = !connection.in_flight.is_empty();
+            connection.is_abandoned = !connection.in_flight.is_empty();
         }
     }
 
-    /// Whether a connection was given up that is not closed yet.
-    pub fn has_given_up(&self) -> bool {
-        self.connections.values().any(|connection| connection.is_given_up)
+    /// Whether any abandoned connection is still to be closed.
+    pub fn has_abandoned(&self) -> bool {
+        self.connections.values().any(|connection| connection.is_abandoned)
     }
 
-    /// The next connection that is closed: it was given up, it was not established in time, a request has waited for too
-    /// long, or it was idle.
+    /// Closes and returns the next connection that was abandoned, was not established in time, has a timed-out request,
+    /// or is idle.
     pub fn expire(&mut self, cx: &mut Context<'_>) -> Option<Lost<K>> {
         let now = cx.now;
         if let Some(peer) = cx.out.next_timed_out(now) {
             return Some(self.lose(cx, peer, ErrorCode::NetworkException));
         }
-        let is_over = |c: &Connection<K>| c.is_given_up || self.expiry(c).is_some_and(|at| at <= now);
+        let is_over = |c: &Connection<K>| c.is_abandoned || self.expiry(c).is_some_and(|at| at <= now);
         let Some((peer, connection)) = self.connections.iter().find(|(_, c)| is_over(c)) else {
             let used = self
                 .connections
@@ -248,13 +250,13 @@ impl<K> Network<K> {
                 .filter_map(|(peer, c)| Some((*peer, c.used_at?)));
             let peer = self.idle.next(now, used)?;
             cx.out.disconnect(peer.1, peer.0);
-            // The pause before the next one is the same as after a failure, but nothing has failed.
+            // Back off as after a failure, but do not count it as one.
             let failures = self.connection(peer).failures;
             let lost = self.lose(cx, peer, ErrorCode::NetworkException);
             self.connection(peer).failures = failures;
             return Some(Lost { is_idle: true, ..lost });
         };
-        let (peer, error) = match connection.is_given_up {
+        let (peer, error) = match connection.is_abandoned {
             true => (*peer, ErrorCode::NetworkException),
             false => (*peer, ErrorCode::RequestTimedOut),
         };
@@ -262,8 +264,8 @@ impl<K> Network<K> {
         Some(self.lose(cx, peer, error))
     }
 
-    /// When the next request times out, or a connection may have been idle for too long. [`crate::machine::Outbox`] says when
-    /// a connection is given up that is not established.
+    /// When the next request times out or the next idle check is due. Connection setup timeouts are tracked by
+    /// [`crate::machine::Outbox`].
     pub fn deadline(&self) -> Option<Instant> {
         let mut first = self.idle.deadline();
         for connection in self.connections.values() {
@@ -278,7 +280,7 @@ impl<K> Network<K> {
     #[inline]
     fn expiry(&self, connection: &Connection<K>) -> Option<Instant> {
         let oldest = connection.in_flight.front()?;
-        if self.is_uneven && connection.in_flight.len() > 1 {
+        if self.has_mixed_timeouts && connection.in_flight.len() > 1 {
             return connection.earliest_expiry();
         }
         Some(oldest.expires)
@@ -289,7 +291,8 @@ impl<K> Network<K> {
         self.ready_at(peer).is_some_and(|at| at <= now)
     }
 
-    /// From when on a request may be sent to `peer`, or a connection be opened to it; `None` while that waits for the peer.
+    /// The earliest time at which a request may be sent to `peer`, or a connection opened to it. `None` while that
+    /// depends on the peer.
     pub fn ready_at(&self, peer: Peer) -> Option<Instant> {
         let Some(connection) = self.connections.get(&peer) else {
             return Some(Instant(0));
@@ -298,24 +301,24 @@ impl<K> Network<K> {
             State::Disconnected => Some(connection.retry_at),
             State::Connecting | State::CheckingApiVersions => None,
             State::Ready => connection
-                .has_room(self.max_in_flight)
+                .can_send_more(self.max_in_flight)
                 .then_some(connection.throttled_until.unwrap_or(Instant(0))),
         }
     }
 
-    /// Whether `peer` has asked for a pause since the last request.
+    /// Whether `peer` has throttled the client since the last request.
     pub fn was_throttled(&self, peer: Peer) -> bool {
         self.connections.get(&peer).is_some_and(|c| c.throttled_until.is_some())
     }
 
-    /// Whether one of `nodes` can be asked what any node can answer.
+    /// Whether one of `nodes` is available for a request that any node can serve.
     pub fn availability(&self, nodes: &[NodeId]) -> Availability {
         let mut found = Availability::From(Instant::NEVER);
         for node in nodes {
-            let connection = self.connections.get(&(*node, self.lookups));
+            let connection = self.connections.get(&(*node, self.lookup_channel));
             let state = connection.map_or(State::Disconnected, |connection| connection.state);
             match (state, connection) {
-                (State::Ready, Some(c)) if !c.has_room(self.max_in_flight) => {}
+                (State::Ready, Some(c)) if !c.can_send_more(self.max_in_flight) => {}
                 (
                     State::Ready,
                     Some(Connection {
@@ -339,7 +342,7 @@ impl<K> Network<K> {
         found
     }
 
-    /// Whether any connection is established, even if it has no room for a request.
+    /// Whether any connection is established, even if it cannot take another request.
     pub fn has_connection(&self) -> bool {
         let mut connections = self.connections.values();
         connections.any(|connection| matches!(connection.state, State::Ready))
@@ -351,32 +354,35 @@ impl<K> Network<K> {
             .connections
             .values()
             .filter_map(|connection| connection.in_flight.front());
-        oldest.any(|request| request.what.is_some() && request.expires + time <= now + self.request_timeout)
+        oldest.any(|request| request.purpose.is_some() && request.expires + time <= now + self.request_timeout)
     }
 
     /// Whether an attempt to connect to each of `nodes` has failed since the last response. False without nodes.
     pub fn has_failed_all(&self, nodes: &[NodeId]) -> bool {
         let has_failed = |node: &NodeId| {
-            let connection = self.connections.get(&(*node, self.lookups));
-            connection.is_some_and(|connection| connection.failures > 0 && connection.opened_at >= self.answered_at)
+            let connection = self.connections.get(&(*node, self.lookup_channel));
+            connection
+                .is_some_and(|connection| connection.failures > 0 && connection.opened_at >= self.last_response_at)
         };
         !nodes.is_empty() && nodes.iter().all(has_failed)
     }
 
-    /// The node to ask what any node can answer: one that is connected, with the fewest unanswered requests; else one that
-    /// is being connected to; else the one that may be connected to and was tried the longest ago. By lot among equals
-    /// (Kafka's `leastLoadedNode`).
-    pub fn least_loaded(&self, cx: &mut Context<'_>, nodes: &[NodeId]) -> Option<NodeId> {
-        // The smallest is the best.
+    /// Picks the node for a request that any node can serve (Kafka's `leastLoadedNode`). Prefers the connected node
+    /// with the fewest requests in flight, then one that is connecting, then the connectable node tried least recently.
+    /// Ties are broken at random.
+    pub fn min_loaded(&self, cx: &mut Context<'_>, nodes: &[NodeId]) -> Option<NodeId> {
+        // The lowest rank wins.
         let now = cx.now;
         let rank = |node: &NodeId| {
-            let peer = (*node, self.lookups);
+            let peer = (*node, self.lookup_channel);
             let Some(connection) = self.connections.get(&peer) else {
                 return Some((2, 0));
             };
             match connection.state {
                 State::Ready if connection.is_throttled(now) => None,
-                State::Ready if connection.has_room(self.max_in_flight) => Some((0, connection.in_flight.len() as u64)),
+                State::Ready if connection.can_send_more(self.max_in_flight) => {
+                    Some((0, connection.in_flight.len() as u64))
+                }
                 State::Ready => None,
                 State::Connecting | State::CheckingApiVersions => Some((1, 0)),
                 State::Disconnected => (connection.retry_at <= now).then_some((2, connection.opened_at.0)),
@@ -396,12 +402,12 @@ impl<K> Network<K> {
         let requests: Vec<K> = connection
             .in_flight
             .drain(..)
-            .filter_map(|request| request.what)
+            .filter_map(|request| request.purpose)
             .collect();
         connection.state = State::Disconnected;
-        connection.is_given_up = false;
+        connection.is_abandoned = false;
         connection.used_at = None;
-        // A loss during the pause does not prolong it.
+        // A loss during the backoff does not extend it.
         if connection.retry_at <= cx.now {
             connection.retry_at = cx.now + reconnect.after(connection.failures, cx.rng);
             connection.failures = connection.failures.saturating_add(1);
@@ -421,7 +427,7 @@ impl<K> Network<K> {
             failures: 0,
             retry_at: Instant(0),
             opened_at: Instant(0),
-            is_given_up: false,
+            is_abandoned: false,
             used_at: None,
             throttled_until: None,
         })
@@ -447,18 +453,17 @@ impl<K> Connection<K> {
         self.throttled_until.is_some_and(|until| until > now)
     }
 
-    /// Whether one more request may be sent. While the connection has not taken the last one, none is (Kafka
-    /// `InFlightRequests.canSendMore`).
-    fn has_room(&self, max_in_flight: usize) -> bool {
-        self.in_flight.len() < max_in_flight && self.in_flight.back().is_none_or(|last| last.is_answered)
+    /// Whether one more request may be sent. False while the previous request has not been written to the connection
+    /// (Kafka `InFlightRequests.canSendMore`).
+    fn can_send_more(&self, max_in_flight: usize) -> bool {
+        self.in_flight.len() < max_in_flight && self.in_flight.back().is_none_or(|last| last.expects_response)
     }
 }
 
-/// The outcome of a request: an answer, or the loss of its connection.
+/// The outcome of a request: a response, or the loss of its connection.
 pub(super) enum Reply {
-    /// The peer's answer.
-    Answer(Response),
-    /// The connection was lost before there was one.
+    Response(Response),
+    /// The connection was lost before a response arrived.
     Lost(ErrorCode),
 }
 
@@ -477,7 +482,7 @@ mod tests {
         Duration::from_secs(count)
     }
 
-    /// A network, and what a machine has around it.
+    /// A network, with the context that a machine would provide.
     struct Bench {
         network: Network<u32>,
         rng: Random,
@@ -516,7 +521,7 @@ mod tests {
             core::iter::from_fn(|| self.out.poll()).collect()
         }
 
-        /// Lets the host and the peers answer, until every connection is ready.
+        /// Acts as the host and the peers until every connection is ready.
         fn set_up(&mut self) {
             while let Some(output) = self.out.poll() {
                 match Peers::set_up(&output) {
@@ -527,7 +532,7 @@ mod tests {
                     }
                     Some(Input::Response { connection, id, body }) => {
                         let peer = self.out.peer(connection).expect("it is open");
-                        assert!(self.network.answered(self.now, peer, id, body).is_none());
+                        assert!(self.network.on_response(self.now, peer, id, body).is_none());
                     }
                     _ => {}
                 }
@@ -535,13 +540,13 @@ mod tests {
         }
 
         /// Sends a request; returns its id.
-        fn ask(&mut self, node: u32, what: u32) -> RequestId {
+        fn send(&mut self, node: u32, purpose: u32) -> RequestId {
             let body = MetadataRequest {
                 topics: None,
                 allow_auto_topic_creation: false,
             }
             .into();
-            self.with(|network, cx| network.request(cx, (NodeId(node), Channel::Client), body, what));
+            self.with(|network, cx| network.request(cx, (NodeId(node), Channel::Client), body, purpose));
             match &self.outputs()[..] {
                 [Output::Request { id, .. }] => *id,
                 other => panic!("{other:?}"),
@@ -582,18 +587,18 @@ mod tests {
         };
         assert!(!bench.ready(1));
         let body = ApiVersionsResponse::of(Listener::Broker).into();
-        assert!(bench.network.answered(START, PEER, id, body).is_none());
+        assert!(bench.network.on_response(START, PEER, id, body).is_none());
         assert!(bench.ready(1));
-        let first = bench.ask(1, 7);
-        bench.ask(1, 8);
+        let first = bench.send(1, 7);
+        bench.send(1, 8);
         assert!(!bench.ready(1), "two may be unanswered");
         let body = MetadataRequest {
             topics: None,
             allow_auto_topic_creation: false,
         };
-        let answer = Request::from(body).error_response(ErrorCode::None);
-        let answered = bench.network.answered(START, PEER, first, answer);
-        assert_eq!(answered.map(|(what, _)| what), Some(7));
+        let response = Request::from(body).error_response(ErrorCode::None);
+        let on_response = bench.network.on_response(START, PEER, first, response);
+        assert_eq!(on_response.map(|(purpose, _)| purpose), Some(7));
         assert!(bench.ready(1));
     }
 
@@ -608,8 +613,8 @@ mod tests {
             let id = RequestId(1);
             let mut body = ApiVersionsResponse::of(Listener::Broker);
             body.error = error;
-            assert!(bench.network.answered(START, PEER, id, body.into()).is_none());
-            assert!(bench.network.has_given_up());
+            assert!(bench.network.on_response(START, PEER, id, body.into()).is_none());
+            assert!(bench.network.has_abandoned());
             assert_eq!(bench.expire(), Some((PEER, ErrorCode::NetworkException, Vec::new())));
             assert!(matches!(bench.outputs()[..], [.., Output::Close { .. }]));
             assert!(bench.network.ready_at(PEER) > Some(START), "after the back-off");
@@ -632,55 +637,51 @@ mod tests {
         assert!(bench.ready(1));
     }
 
-    /// `NetworkClientTest.testLeastLoadedNode...`: connected ones first, then one that is being connected to, then the one
-    /// that was tried the longest ago.
+    /// As in `NetworkClientTest.testLeastLoadedNode...`: connected nodes first, then one that is connecting, then the
+    /// one tried least recently.
     #[test]
     fn the_least_loaded_node() {
         let mut bench = Bench::new();
         let nodes = [1, 2, 3].map(NodeId);
-        let least = |bench: &mut Bench| {
-            let found = bench.with(|network, cx| network.least_loaded(cx, &nodes));
+        let min = |bench: &mut Bench| {
+            let found = bench.with(|network, cx| network.min_loaded(cx, &nodes));
             (found.map(|node| node.0), bench.network.availability(&nodes))
         };
         let start = Availability::From(Instant(0));
-        assert!(matches!(least(&mut bench), (Some(1..=3), found) if found == start));
+        assert!(matches!(min(&mut bench), (Some(1..=3), found) if found == start));
         bench.ready(2);
-        assert_eq!(least(&mut bench), (Some(2), Availability::Connecting));
+        assert_eq!(min(&mut bench), (Some(2), Availability::Connecting));
         bench.set_up();
         bench.ready(3);
         bench.set_up();
-        bench.ask(2, 0);
+        bench.send(2, 0);
         assert_eq!(
-            least(&mut bench),
+            min(&mut bench),
             (Some(3), Availability::Ready),
             "it has nothing to answer"
         );
-        bench.ask(3, 0);
-        bench.ask(3, 0);
-        assert_eq!(
-            least(&mut bench),
-            (Some(2), Availability::Ready),
-            "it has less to answer"
-        );
-        bench.ask(2, 0);
-        assert_eq!(least(&mut bench), (Some(1), start), "it may be connected to");
+        bench.send(3, 0);
+        bench.send(3, 0);
+        assert_eq!(min(&mut bench), (Some(2), Availability::Ready), "it has less to answer");
+        bench.send(2, 0);
+        assert_eq!(min(&mut bench), (Some(1), start), "it may be connected to");
         for node in [1, 3, 2] {
             bench.now = bench.now + seconds(2);
             bench.with(|network, cx| network.lost(cx, (NodeId(node), Channel::Client)));
         }
-        assert_eq!(least(&mut bench).0, Some(1), "it was never tried");
+        assert_eq!(min(&mut bench).0, Some(1), "it was never tried");
         for node in [1, 3, 2] {
             bench.now = bench.now + seconds(2);
             bench.ready(node);
             bench.with(|network, cx| network.lost(cx, (NodeId(node), Channel::Client)));
         }
         bench.now = bench.now + seconds(2);
-        assert_eq!(least(&mut bench).0, Some(1), "it was tried the longest ago");
+        assert_eq!(min(&mut bench).0, Some(1), "it was tried the longest ago");
         for node in [1, 2, 3] {
             bench.ready(node);
             bench.with(|network, cx| network.lost(cx, (NodeId(node), Channel::Client)));
         }
-        let (none, Availability::From(at)) = least(&mut bench) else {
+        let (none, Availability::From(at)) = min(&mut bench) else {
             panic!("all are in their back-off")
         };
         assert!(none.is_none() && at > bench.now && at < Instant::NEVER);
@@ -691,14 +692,14 @@ mod tests {
         let mut bench = Bench::new();
         bench.ready(1);
         bench.set_up();
-        let unanswered = |bench: &mut Bench, what| {
+        let unanswered = |bench: &mut Bench, purpose| {
             let body = ProduceRequest {
                 acks: Acks::None,
                 timeout: seconds(30),
                 partitions: Vec::new(),
                 transaction: None,
             };
-            bench.with(|network, cx| network.request(cx, PEER, body.into(), what));
+            bench.with(|network, cx| network.request(cx, PEER, body.into(), purpose));
             match &bench.outputs()[..] {
                 [Output::Request { id, .. }] => *id,
                 other => panic!("{other:?}"),
@@ -709,9 +710,9 @@ mod tests {
         assert_eq!(bench.network.ready_at(PEER), None);
         assert_eq!(bench.network.sent(PEER, first), Some(7));
         assert!(bench.ready(1) && bench.network.sent(PEER, first).is_none());
-        let answered = bench.ask(1, 8);
+        let on_response = bench.send(1, 8);
         assert!(bench.ready(1), "its answer is waited for beside the next one");
-        assert_eq!(bench.network.sent(PEER, answered), None, "it has an answer");
+        assert_eq!(bench.network.sent(PEER, on_response), None, "it has an answer");
         unanswered(&mut bench, 9);
         bench.now = START + seconds(30);
         let lost = (PEER, ErrorCode::RequestTimedOut, Vec::from([8, 9]));
@@ -723,14 +724,14 @@ mod tests {
         let mut bench = Bench::new();
         bench.ready(1);
         bench.set_up();
-        let id = bench.ask(1, 7);
-        let answer = Request::from(MetadataRequest {
+        let id = bench.send(1, 7);
+        let response = Request::from(MetadataRequest {
             topics: None,
             allow_auto_topic_creation: false,
         })
         .error_response(ErrorCode::None);
-        let answered = bench.network.answered(START + seconds(1), PEER, id, answer);
-        assert_eq!(answered.map(|(what, _)| what), Some(7));
+        let on_response = bench.network.on_response(START + seconds(1), PEER, id, response);
+        assert_eq!(on_response.map(|(purpose, _)| purpose), Some(7));
         assert_eq!(bench.network.deadline(), Some(START + seconds(540)));
         bench.now = START + seconds(540);
         assert_eq!(bench.expire(), None);

@@ -14,15 +14,16 @@ use serde::{Deserialize, Serialize};
 pub enum AutoOffsetReset {
     /// At the first record.
     Earliest,
-    /// At the next record to come.
+    /// At the end of the log.
     Latest,
-    /// Nowhere: an error goes to the application.
+    /// Do not reset, and report an error to the application.
     None,
-    /// At the first record that is no older than this (KIP-1106), `by_duration:PT1H`; without one, at the next to come.
+    /// At the first record that is no older than this (KIP-1106), written as `by_duration:PT1H`. If there is none, at
+    /// the next record to be written.
     ByDuration(Duration),
 }
 
-/// This is no value of `auto.offset.reset`.
+/// A string that is not a valid value of `auto.offset.reset`.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("`{0}` is none of `earliest`, `latest`, `none`, `by_duration:PT1H`")]
 pub struct UnknownReset(String);
@@ -74,8 +75,8 @@ impl TryFrom<String> for AutoOffsetReset {
     }
 }
 
-/// Reads what Java's `Duration.parse` reads of times that are not negative: `P1DT2H3M4.5S`, each part at most once, in
-/// milliseconds.
+/// Parses a non-negative ISO 8601 duration as Java's `Duration.parse` does, to millisecond precision. An example is
+/// `P1DT2H3M4.5S`; each part may occur at most once.
 fn iso_duration(text: &str) -> Option<Duration> {
     let text = text.to_ascii_uppercase();
     let text = text.strip_prefix('+').unwrap_or(&text).strip_prefix('P')?;
@@ -95,14 +96,14 @@ fn iso_duration(text: &str) -> Option<Duration> {
         take_part(&mut rest, unit, factor, &mut millis)?;
     }
     if let Some(seconds) = rest.strip_suffix('S') {
-        let (whole, fraction) = seconds.split_once(['.', ',']).unwrap_or((seconds, "0"));
+        let (integer, fraction) = seconds.split_once(['.', ',']).unwrap_or((seconds, "0"));
         if fraction.len() > 9 || !fraction.bytes().all(|byte| byte.is_ascii_digit()) {
             return None;
         }
         let thousandths: u64 = alloc::format!("{fraction:0<3}").get(..3)?.parse().ok()?;
-        let whole: u64 = whole.parse().ok()?;
+        let integer: u64 = integer.parse().ok()?;
         millis = millis
-            .checked_add(whole.checked_mul(1_000)?)?
+            .checked_add(integer.checked_mul(1_000)?)?
             .checked_add(thousandths)?;
     } else if !rest.is_empty() {
         return None;
@@ -110,12 +111,12 @@ fn iso_duration(text: &str) -> Option<Duration> {
     (!days.is_empty() || !time.is_empty()).then(|| Duration::from_millis(millis))
 }
 
-/// Takes a number with this unit off the front of `rest`, if there is one.
+/// Parses a number with this unit from the front of `rest`, if there is one, and adds it to `millis`.
 fn take_part(rest: &mut &str, unit: char, factor: u64, millis: &mut u64) -> Option<()> {
-    if let Some((number, behind)) = rest.split_once(unit) {
+    if let Some((number, after_unit)) = rest.split_once(unit) {
         let number: u64 = number.parse().ok()?;
         *millis = millis.checked_add(number.checked_mul(factor)?)?;
-        *rest = behind;
+        *rest = after_unit;
     }
     Some(())
 }

@@ -1,4 +1,5 @@
-//! What some libraries do while their requests succeed, and Java's client does not. `errors` has what they do otherwise.
+//! How other client libraries differ from the Java client while their requests succeed. `errors` has the differences on
+//! failure.
 //!
 //! A library's defaults are ordinary settings. This table has only what no setting of Java's client can express.
 
@@ -14,15 +15,14 @@ macro_rules! behaviours {
             $($(#[doc = $summary:literal])* $restated:ident on $exchange:ident, $failure:expr => $($reaction:ident)|+;)*
         }
     ) => {
-        /// Something that some libraries do, and Java's client does not.
+        /// A way in which some libraries differ from the Java client.
         #[derive(Clone, Copy, PartialEq, Eq, Debug)]
         pub enum Behaviour { $($(#[doc = $meaning])* $name,)* $($(#[doc = $summary])* $restated,)* }
 
         impl Behaviour {
-            /// Every behaviour.
             pub const ALL: &'static [Behaviour] = &[$(Behaviour::$name,)* $(Behaviour::$restated,)*];
 
-            /// What it means, in sentences.
+            /// The behaviour's help text.
             pub const fn meaning(self) -> &'static str {
                 match self {
                     $(Behaviour::$name => concat!($($meaning),*).trim_ascii(),)*
@@ -30,7 +30,7 @@ macro_rules! behaviours {
                 }
             }
 
-            /// Whether it only names rows of the table of errors.
+            /// Whether the behaviour is only a name for rows of the error table.
             pub const fn is_of_errors(self) -> bool {
                 matches!(self, $(Behaviour::$restated)|*)
             }
@@ -57,7 +57,7 @@ behaviours! {
     ExpiresAfterAttempt in Aiokafka;
     /// A producer learns of a new leader only from metadata, and ignores the hint in a Produce response (KIP-951).
     IgnoresLeaderHints in Java2 | Sarama | KafkaGo | KafkaJs | KafkaPython2 | Aiokafka;
-    /// A producer asks for metadata at random intervals, whatever errors it meets, and over a connection of its own.
+    /// A producer refreshes its metadata at random intervals, regardless of errors, and over a dedicated connection.
     PollsMetadata in KafkaGo;
     /// A producer keeps asking for metadata while it cannot connect to a leader, however long it backs off from that leader.
     AsksWhileLeaderIsDown in Librdkafka;
@@ -65,7 +65,7 @@ behaviours! {
     OneBatchInFlight in Sarama;
     /// An idempotent producer has one batch of a partition in flight, however many requests it allows.
     OneIdempotentBatchInFlight in KafkaPython;
-    /// A producer finishes a partition's batch, with all its retries, before it tries the next.
+    /// A producer finishes a partition's batch, with all its retries, before it sends the next.
     SerialBatches in KafkaGo | Aiokafka;
     /// A producer retries batches in their original order, also without idempotence.
     OrderedRetries in Librdkafka | Sarama | FranzGo;
@@ -101,25 +101,25 @@ behaviours! {
     CommitsAfterBatch in KafkaJs;
     /// A consumer commits nothing for a partition until it has read a record from it.
     CommitsOnlyAfterReading in Librdkafka | Sarama | FranzGo | KafkaGo | KafkaJs;
-    /// A consumer commits the offset after its last record, so the markers that follow it stay as lag.
+    /// A consumer commits the offset after its last record, so the transaction markers that follow it show as lag.
     CommitsOnlyRecords in Sarama | FranzGo | KafkaGo | KafkaJs;
     /// A consumer that starts at the latest offset commits that position as soon as it is assigned a partition.
     CommitsOnAssignment in Spring;
     /// A consumer that reads committed records stops at the last stable offset, but does not drop aborted records.
     KeepsAbortedRecords in KafkaGo;
-    /// A member whose application hangs keeps sending heartbeats until records from every broker wait for it.
+    /// A member whose application hangs keeps sending heartbeats until it has unprocessed records from every broker.
     HeartbeatsFromIdleFetchers in KafkaJs;
-    /// A member takes part in rebalances while the application works, or hangs.
+    /// A member takes part in rebalances even while the application is busy or hangs.
     BackgroundRebalances in FranzGo | KafkaGo | Aiokafka;
-    /// A producer lets only a partition's first batch expire, and the others fail with it. That batch does not expire while
-    /// it awaits a response, nor with idempotence if it may have been appended.
+    /// A producer lets only a partition's first batch expire, and fails the others with it. That batch does not expire
+    /// while it awaits a response, or, with idempotence, if it may have been appended.
     ExpiresOnlyUnsent in FranzGo;
-    /// The timer of auto-commits starts with the consumer, and a rebalance does not restart it.
+    /// A consumer's auto-commit timer starts with the consumer, and a rebalance does not restart it.
     CommitsOnFixedTimer in Librdkafka | FranzGo;
     /// A consumer that commits before processing drops a record whose commit has failed, and reads it again after it has
     /// rejoined.
     DropsUncommittedRecords in KafkaGo;
-    /// The timer of auto-commits waits for the last one to end.
+    /// A consumer skips a timed auto-commit while the previous one is unfinished.
     OneAutoCommitAtATime in Sarama | KafkaGo | Aiokafka;
     /// A consumer processes no record while it waits for an auto-commit.
     AwaitsAutoCommits in KafkaJs;
@@ -134,10 +134,11 @@ behaviours! {
     DrainsBeforeRetry in Librdkafka;
     /// A producer does not ask the brokers to create a topic that is missing.
     CreatesNoTopics in FranzGo | KafkaGo;
-    /// A client never takes the new id of a recreated topic. Until it restarts, its sends fail and it reads nothing there.
-    /// A consumer still commits its old positions, under the topic's name.
+    /// A client never adopts the new id of a recreated topic. Until it restarts, its sends to the topic fail and it
+    /// reads nothing from it. A consumer still commits its old positions, under the topic's name.
     KeepsTopicIds in FranzGo;
-    /// A consumer whose group has rebalanced without a deleted topic finds it again only at its next periodic refresh.
+    /// If a group has rebalanced while a topic was deleted, a consumer finds the recreated topic only at its next
+    /// periodic refresh.
     ForgetsDeletedTopics in Aiokafka;
     /// A consumer does not ask a new leader whether the log was truncated (KIP-320). It keeps its position unless that is
     /// out of range, and so skips the records that took the offsets of lost ones.
@@ -145,7 +146,8 @@ behaviours! {
     /// A consumer does not check a committed offset for truncation, so after a rebalance it can skip the records that took
     /// the offsets of lost ones.
     TrustsCommittedOffsets in Librdkafka;
-    /// A member that closes while it knows no coordinator neither commits nor leaves, so the group waits for its session.
+    /// A member that closes without a known coordinator neither commits nor leaves, so the group waits for its session
+    /// to expire.
     ClosesWithoutCoordinator in Aiokafka;
 
     @errors {

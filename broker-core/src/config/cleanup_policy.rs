@@ -1,31 +1,31 @@
-//! What becomes of a topic's old records.
+//! The values of Kafka's `cleanup.policy`.
 
 use serde::{Deserialize, Serialize};
 
-/// What becomes of a topic's old records.
+/// How a topic's old records are removed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 pub enum CleanupPolicy {
-    /// They are deleted by age and size.
+    /// Records are deleted by age and size.
     #[serde(rename = "delete")]
     Delete,
-    /// Those stay that are the latest of their keys.
+    /// Only the latest record of each key is kept.
     #[serde(rename = "compact")]
     Compact,
-    /// Those stay that are the latest of their keys, until they are deleted by age or size.
+    /// The latest record of each key is kept until it is deleted by age or size.
     #[serde(rename = "compact,delete", alias = "delete,compact")]
     CompactAndDelete,
-    /// All of them stay.
+    /// All records are kept.
     #[serde(rename = "")]
     Keep,
 }
 
 impl CleanupPolicy {
-    /// Whether age and size end the time of a record.
+    /// Whether records are deleted by age and size.
     pub fn deletes(self) -> bool {
         matches!(self, CleanupPolicy::Delete | CleanupPolicy::CompactAndDelete)
     }
 
-    /// Whether a later record of the same key does.
+    /// Whether a record is removed by a later one with the same key.
     pub fn compacts(self) -> bool {
         matches!(self, CleanupPolicy::Compact | CleanupPolicy::CompactAndDelete)
     }

@@ -1,6 +1,7 @@
 //! Broker configs that administrators change at run time (KIP-226).
 //!
-//! A value comes from the topic, this broker, the cluster default, the file or Kafka's default, in that order.
+//! In order of precedence, a value comes from the topic, this broker's dynamic configs, the cluster default, the static
+//! configuration file, or Kafka's default.
 
 use alloc::borrow::Cow;
 use alloc::format;
@@ -11,7 +12,8 @@ use super::{ConfigChange, KafkaVersion, ThrottleSide, TopicConfig, TopicSettings
 use crate::sorted::{SortedMap, sort};
 use crate::types::{NodeId, TopicName};
 
-/// Each topic config with the broker configs that give its default. Only the first of those can change at run time.
+/// Each topic config, with the broker configs that give its default. Only the first in each list can change at run
+/// time.
 pub const TOPIC_SYNONYMS: &[(&str, &[&str])] = &[
     ("cleanup.policy", &["log.cleanup.policy"]),
     ("compression.gzip.level", &["compression.gzip.level"]),
@@ -56,7 +58,7 @@ pub const TOPIC_SYNONYMS: &[(&str, &[&str])] = &[
     ("unclean.leader.election.enable", &["unclean.leader.election.enable"]),
 ];
 
-/// Whole numbers that are stored and have no effect here, with their least values.
+/// Integer configs that Trial stores but ignores, each with its minimum value.
 const INERT_NUMBERS: &[(&str, i64)] = &[
     ("background.threads", 1),
     ("log.cleaner.backoff.ms", 0),
@@ -71,7 +73,8 @@ const INERT_NUMBERS: &[(&str, i64)] = &[
     ("sasl.kerberos.min.time.before.relogin", i64::MIN),
 ];
 
-/// Kafka changes these at run time, and Trial cannot. Storing them would promise an effect.
+/// Configs that Kafka can change at run time, but Trial cannot. They are rejected, since storing them would suggest an
+/// effect.
 const UNSUPPORTED: &[&str] = &[
     "log.cleaner.io.max.bytes.per.second",
     "max.connection.creation.rate",
@@ -85,16 +88,16 @@ const UNSUPPORTED: &[&str] = &[
 /// Configs by key, as text.
 pub type Properties = Vec<(String, String)>;
 
-/// What Kafka does with a broker config at run time.
+/// How a broker config is treated when it is changed at run time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DynamicKey {
-    /// It is the default of this topic config.
+    /// The config is the default for this topic config.
     TopicDefault(&'static str),
-    /// It is the rate of a replication throttle.
+    /// The config is the rate of a replication throttle.
     ThrottledRate,
-    /// Trial stores a number of at least this, without effect.
+    /// The config is an integer with this minimum, which Trial stores but ignores.
     Inert(i64),
-    /// Trial refuses to change it.
+    /// Trial rejects changes to the config.
     Unsupported,
 }
 
@@ -105,8 +108,8 @@ impl DynamicKey {
             Some(DynamicKey::TopicDefault(topic_key))
         } else if ThrottleSide::ALL.iter().any(|side| side.rate_key() == key) {
             Some(DynamicKey::ThrottledRate)
-        } else if let Some((_, least)) = INERT_NUMBERS.iter().find(|(inert, _)| *inert == key) {
-            Some(DynamicKey::Inert(*least))
+        } else if let Some((_, min)) = INERT_NUMBERS.iter().find(|(inert, _)| *inert == key) {
+            Some(DynamicKey::Inert(*min))
         } else {
             (UNSUPPORTED.contains(&key) || key.starts_with("listener.name.")).then_some(DynamicKey::Unsupported)
         }
@@ -118,12 +121,12 @@ impl DynamicKey {
 pub struct BrokerConfigs(SortedMap<Option<NodeId>, Properties>);
 
 impl BrokerConfigs {
-    /// What is set for one broker, or as the cluster default.
+    /// The dynamic configs of one broker, or the cluster default for `None`.
     pub fn get(&self, broker: Option<NodeId>) -> &[(String, String)] {
         self.0.get(&broker).map_or(&[], Vec::as_slice)
     }
 
-    /// Replaces that.
+    /// Replaces the dynamic configs of one broker, or the cluster default for `None`.
     pub fn set(&mut self, broker: Option<NodeId>, properties: Properties) {
         match properties.is_empty() {
             true => self.0.remove(&broker),
@@ -136,17 +139,18 @@ impl BrokerConfigs {
         self.0.keys().copied().flatten()
     }
 
-    /// Only what concerns `broker`.
+    /// A copy with only the cluster default and the configs of `broker`.
     pub fn seen_by(&self, broker: NodeId) -> BrokerConfigs {
         let mut seen = self.clone();
         seen.0.retain(|owner, _| owner.is_none_or(|owner| owner == broker));
         seen
     }
 
-    /// What is in effect on a broker, the cluster default first: a later entry replaces an earlier one.
+    /// The dynamic configs that apply to a broker, with the cluster default first. A later entry overrides an earlier
+    /// one.
     fn layers(&self, broker: Option<NodeId>) -> impl Iterator<Item = &(String, String)> {
-        let own = broker.map_or(&[][..], |_| self.get(broker));
-        self.get(None).iter().chain(own)
+        let of_broker = broker.map_or(&[][..], |_| self.get(broker));
+        self.get(None).iter().chain(of_broker)
     }
 
     /// The bytes per second of a broker's replication throttle.
@@ -155,8 +159,8 @@ impl BrokerConfigs {
         set.last()?.1.parse().ok()
     }
 
-    /// The configs of a topic on `broker`, or on one without configs of its own. `config` has the topic's values over
-    /// the file's, which are `file_defaults`.
+    /// A topic's effective configs on `broker`, or with `None` on a broker without its own dynamic configs.
+    /// `topic.config` holds the topic's values on top of the static defaults, which are `file_defaults`.
     pub fn topic_config<'a>(
         &self,
         broker: Option<NodeId>,
@@ -167,7 +171,7 @@ impl BrokerConfigs {
         for (key, text) in self.layers(broker) {
             if let Some(DynamicKey::TopicDefault(key)) = DynamicKey::of(key)
                 && !topic.overrides(key, file_defaults)
-                // The controller has checked the value, and no version has wider bounds than this one.
+                // The controller has already validated the value, and no version has wider bounds than 3.9.
                 && let Ok(parsed) = parse_topic_default(KafkaVersion::V3_9, key, text)
             {
                 config.to_mut().copy_setting(key, &parsed);
@@ -176,27 +180,26 @@ impl BrokerConfigs {
         config
     }
 
-    /// Whether a broker has a default of topics that is not from its file.
+    /// Whether any dynamic config sets a topic default for this broker.
     pub fn has_topic_defaults(&self, broker: NodeId) -> bool {
         let mut keys = self.layers(Some(broker)).map(|(key, _)| DynamicKey::of(key));
         keys.any(|key| matches!(key, Some(DynamicKey::TopicDefault(_))))
     }
 }
 
-/// A topic as the metadata log has it.
+/// A topic's configs as stored in the metadata log.
 #[derive(Clone, Copy)]
 pub struct ConfiguredTopic<'a> {
-    /// Its name.
     pub name: &'a TopicName,
-    /// Its own values, and the file's for the other keys.
+    /// The topic's own values, with the static defaults for all other keys.
     pub config: &'a TopicConfig,
     /// The keys that an administrator has set.
     pub overrides: &'a [(String, String)],
 }
 
 impl ConfiguredTopic<'_> {
-    /// Whether the topic has a value of its own for `key`. Topics of a scenario and internal ones are created without a
-    /// list of overrides, so a value that differs from the file's counts as one.
+    /// Whether the topic has its own value for `key`. A scenario's topics and internal topics are created without a
+    /// list of overrides, so a value that differs from the static default also counts.
     pub fn overrides(&self, key: &str, file_defaults: &TopicConfig) -> bool {
         let fixed: &[&str] = match &*self.name.0 {
             TopicName::CONSUMER_OFFSETS => &["cleanup.policy", "compression.type", "segment.bytes"],
@@ -222,7 +225,7 @@ impl ConfiguredTopic<'_> {
     }
 }
 
-/// A config that has the value of a broker's default at `topic_key`.
+/// Parses a broker's default for `topic_key`, and returns a topic config with that value.
 fn parse_topic_default(version: KafkaVersion, topic_key: &str, text: &str) -> Result<TopicConfig, String> {
     let text = match (topic_key, text.parse::<i64>()) {
         ("retention.ms", Ok(0)) => return Err("log.retention.ms must be unlimited (-1) or at least 1".into()),
@@ -269,20 +272,20 @@ pub fn change_broker_configs(
 }
 
 fn check(version: KafkaVersion, broker: Option<NodeId>, key: &str, text: &str) -> Result<(), String> {
-    let least = match DynamicKey::of(key) {
+    let min = match DynamicKey::of(key) {
         None => return Err(format!("Cannot update these configs dynamically: {key}")),
         Some(DynamicKey::Unsupported) => return Err(format!("Trial cannot change {key} at run time")),
         Some(DynamicKey::TopicDefault(topic_key)) => return parse_topic_default(version, topic_key, text).map(drop),
         Some(DynamicKey::ThrottledRate) => 0,
-        Some(DynamicKey::Inert(least)) => least,
+        Some(DynamicKey::Inert(min)) => min,
     };
     if broker.is_none() && key.starts_with("sasl.") {
         return Err(format!("Cannot update {key} as a cluster default; name a broker"));
     }
-    match text.len() <= i16::MAX as usize && text.parse().is_ok_and(|value: i64| value >= least) {
+    match text.len() <= i16::MAX as usize && text.parse().is_ok_and(|value: i64| value >= min) {
         true => Ok(()),
         false => Err(format!(
-            "Invalid value {text} for configuration {key}: it must be a whole number of at least {least}"
+            "Invalid value {text} for configuration {key}: it must be a whole number of at least {min}"
         )),
     }
 }

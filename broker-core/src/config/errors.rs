@@ -1,7 +1,7 @@
-//! What each client library does when a request fails, where that differs from Java's client.
+//! The error table: each client library's reaction to a failed request, where it differs from the Java client's.
 //!
-//! The rows follow the libraries' sources, at the versions of their models. `tests/interop/libraries` compares them with the
-//! real libraries.
+//! The rows follow the libraries' source code, at the modelled versions. `tests/interop/libraries` compares them with
+//! the real libraries.
 
 use core::fmt;
 
@@ -9,18 +9,18 @@ use crate::types::error::ErrorCode;
 
 use super::library::Library;
 
-/// A request whose failures the libraries handle differently.
+/// A kind of request whose failures the libraries handle differently.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Exchange {
-    /// A batch of a producer.
+    /// A producer's attempt to send a batch.
     Produce,
-    /// A partition of a consumer.
+    /// A consumer's fetch of a partition.
     Fetch,
-    /// A commit of a classic member.
+    /// A classic member's commit.
     OffsetCommit,
     /// The heartbeats of a classic member that is in a generation, and its connection to the coordinator.
     Heartbeat,
-    /// The FindCoordinator, JoinGroup and SyncGroup requests of a classic member that is in none.
+    /// The FindCoordinator, JoinGroup and SyncGroup requests of a classic member that is not in a generation.
     Join,
 }
 
@@ -33,7 +33,7 @@ pub enum Failure {
     Disconnected,
     /// The client has closed the connection because it was idle.
     Idle,
-    /// A connection was lost to a broker from which the consumer reads no partition.
+    /// The consumer lost its connection to a broker from which it reads no partition.
     Unused,
     /// The client has stopped waiting for the response.
     TimedOut,
@@ -59,12 +59,12 @@ impl Failure {
 
 macro_rules! reactions {
     ($($(#[doc = $meaning:literal])* $name:ident,)*) => {
-        /// What a library does about a failure.
+        /// A library's reaction to a failure.
         #[derive(Clone, Copy, PartialEq, Eq, Debug)]
         pub enum Reaction { $($(#[doc = $meaning])* $name,)* }
 
         impl Reaction {
-            /// What it means, in sentences.
+            /// The reaction's help text.
             pub const fn meaning(self) -> &'static str {
                 match self { $(Reaction::$name => concat!($($meaning),*).trim_ascii(),)* }
             }
@@ -73,80 +73,83 @@ macro_rules! reactions {
 }
 
 reactions! {
-    /// It fails the batch.
+    /// The producer fails the batch.
     Fail,
-    /// It fails all records that wait for the partition.
+    /// The producer fails all records that wait for the partition.
     FailPartition,
-    /// It fails the batch once it has looked for a leader for 750 ms, however many retries are left.
+    /// The producer fails the batch once it has looked for a leader for 750 ms, however many retries are left.
     FailAfterLookup,
-    /// It fails the records once five Metadata responses in a row have lacked their partition.
+    /// The producer fails the records once five Metadata responses in a row have lacked their partition.
     FailAfterFiveLookups,
-    /// It sends the batch again in two halves.
+    /// The producer retries the batch in two halves.
     Halve,
-    /// It uses up an attempt, even if it has sent nothing.
+    /// The producer uses up an attempt, even if it has sent nothing.
     Retry,
-    /// It uses up an attempt, even if it has sent nothing. The next attempt waits for metadata.
+    /// The producer uses up an attempt, even if it has sent nothing. The next attempt waits for metadata.
     RetryAfterMetadata,
-    /// It retries without using up an attempt.
+    /// The producer retries without using up an attempt.
     RetryUncounted,
-    /// It retries without refreshing its metadata, so it stays with a frozen leader until a connection to it fails.
+    /// The producer retries without refreshing its metadata, so it stays with a frozen leader until a connection to it
+    /// fails.
     RetrySameLeader,
-    /// It retries on the same connection without refreshing its metadata, so it stays with a frozen leader.
+    /// The producer retries on the same connection without refreshing its metadata, so it stays with a frozen leader.
     RetrySameConnection,
-    /// It resumes at the log's start, whatever its reset policy. Beyond the log's end, it waits for the log to grow.
+    /// The consumer resumes at the log's start, whatever its reset policy. Beyond the log's end, it waits for the log
+    /// to grow.
     ResumeAtLogStart,
-    /// It resumes at the log's start if it has read from the partition, whatever its reset policy.
+    /// The consumer resumes at the log's start if it has read from the partition, whatever its reset policy.
     ResumeAtLogStartIfRead,
-    /// It asks for the new leader only after its backoff.
+    /// The consumer looks up the new leader only after its backoff.
     BackOff,
-    /// It refreshes its metadata, whether or not the response names the new leader.
+    /// The consumer refreshes its metadata, whether or not the response names the new leader.
     RefreshMetadata,
-    /// It asks the first bootstrap broker that accepts a connection for the leader, and keeps asking it if it is frozen.
+    /// The consumer looks up the leader at the first bootstrap broker that accepts a connection, even if that broker is
+    /// frozen.
     AskFirstBroker,
-    /// It keeps its metadata, so it does not find added partitions in this way.
+    /// The consumer does not refresh its metadata, so this does not make it find added partitions.
     KeepMetadata,
-    /// It looks for the coordinator again.
+    /// The member looks up the coordinator again.
     FindCoordinator,
-    /// It tries the same coordinator three more times, and then joins again.
+    /// The member tries the same coordinator three more times, and then rejoins.
     RetryThenRejoin,
-    /// It keeps its coordinator and its partitions.
+    /// The member keeps its coordinator and its partitions.
     Ignore,
-    /// It tries the same coordinator five more times, with one record each, and then restarts as a new member.
+    /// The member tries the same coordinator five more times, processing one record each time, and then restarts as a
+    /// new member.
     RetrySameCoordinator,
-    /// It commits nothing more. When its next heartbeat is due, it gives up its partitions and joins again.
+    /// The member stops committing. When its next heartbeat is due, it gives up its partitions and rejoins.
     Rejoin,
-    /// It joins again once its fetches have returned. Unless it commits on a timer, it reads their first record twice.
+    /// The member rejoins once its fetches have returned. Unless it commits on a timer, it reads their first record
+    /// twice.
     RejoinAfterFetch,
-    /// It looks for the coordinator again. If that one fails too, it commits nothing more and joins again.
+    /// The member looks up the coordinator again. If that one fails too, it stops committing and rejoins.
     RejoinIfRepeated,
-    /// It gives up its partitions without a commit, and joins as a new member. The group waits for the old one's session.
+    /// The member gives up its partitions without a commit, and joins as a new member. The group waits for the old
+    /// session to expire.
     Restart,
-    /// If all earlier batches were acknowledged, the producer stops for good, and all its sends fail.
+    /// If all earlier batches were acknowledged, the producer stops permanently, and all its sends fail.
     StopAtGap,
-    /// It fails the batch and keeps its epoch, so all later batches of the partition fail too.
+    /// The producer fails the batch and keeps its epoch, so all later batches of the partition fail too.
     FailForGood,
-    /// It ends its generation if it has read from the partition, and resets the position after it has joined again.
+    /// The member ends its generation if it has read from the partition, and resets the position after it has rejoined.
     RejoinIfRead,
-    /// It looks for the coordinator again, unless a heartbeat still awaits its response.
+    /// The member looks up the coordinator again, unless a heartbeat is still in flight.
     FindCoordinatorUnlessWaiting,
-    /// It refreshes its metadata only if it retries a batch, so it stays with a frozen leader if they have all expired.
+    /// The producer refreshes its metadata only if it retries a batch, so it stays with a frozen leader if all batches
+    /// have expired.
     RefreshIfRetried,
-    /// It gives the commit up.
+    /// The member abandons the commit.
     GiveUp,
-    /// It pauses all its fetches, for a backoff that doubles with each failed attempt.
+    /// The consumer pauses all its fetches, for a backoff that doubles with each failed attempt.
     PauseFetches,
 }
 
-/// A row of the table of errors.
+/// A row of the error table: when a request fails in one of these ways, these libraries have this reaction.
 #[derive(Clone, Copy, Debug)]
 pub struct ErrorRow {
-    /// The request.
     pub exchange: Exchange,
-    /// How it has failed.
     pub failures: &'static [Failure],
-    /// What these libraries then do.
     pub reaction: Reaction,
-    /// The libraries.
     pub libraries: &'static [Library],
 }
 
@@ -163,7 +166,7 @@ macro_rules! errors {
         }
 
         impl Library {
-            /// What the library does about this failure. `None` if it does what Java's client does.
+            /// The library's reaction to this failure. `None` if it behaves like the Java client.
             #[inline]
             pub const fn on(self, exchange: Exchange, failure: Failure) -> Option<Reaction> {
                 match (exchange, failure, self) {

@@ -1,6 +1,6 @@
-//! Configs that administrators give one group.
+//! Dynamic configs of a single group.
 //!
-//! [`GroupConfig`] has the two of Kafka 4.1. Later ones are stored as text, in a group's *overrides*.
+//! [`GroupConfig`] has the two configs of Kafka 4.1. Later ones are stored as text, in a group's *overrides*.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::{AutoOffsetReset, BrokerConfig, ConfigChange, Properties, ShareGroupConfig, millis};
 use crate::sorted::sort;
 
-/// What a group has in place of the brokers' configs. The group need not exist.
+/// A group's own values, which override the brokers' configs. The group need not exist.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Default, Serialize, Deserialize)]
 pub struct GroupConfig {
     /// `consumer.session.timeout.ms`.
@@ -44,13 +44,13 @@ impl GroupConfig {
             .chain(Self::ASSIGNOR_OFFLOAD)
     }
 
-    /// The least time between two target assignments, if it is among a group's overrides.
+    /// The minimum time between two target assignments, if the group overrides it.
     pub fn assignment_interval_ms(overrides: &[(String, String)]) -> Option<u64> {
         let (_, text) = overrides.iter().find(|(key, _)| key == Self::ASSIGNMENT_INTERVAL)?;
         text.parse().ok()
     }
 
-    /// The session timeout on a broker with this file.
+    /// The group's session timeout, or else the broker's default.
     pub fn session_timeout(self, broker: &BrokerConfig) -> Duration {
         millis(
             self.session_timeout_ms
@@ -58,7 +58,7 @@ impl GroupConfig {
         )
     }
 
-    /// The heartbeat interval on a broker with this file.
+    /// The group's heartbeat interval, or else the broker's default.
     pub fn heartbeat_interval(self, broker: &BrokerConfig) -> Duration {
         millis(
             self.heartbeat_interval_ms
@@ -68,7 +68,7 @@ impl GroupConfig {
 }
 
 impl ShareGroupConfig {
-    /// The settings of a group with these overrides, on a broker with this file.
+    /// The effective settings of a group with these overrides, on top of the broker's defaults.
     pub fn of(broker: &BrokerConfig, overrides: &[(String, String)]) -> ShareGroupConfig {
         let mut config = ShareGroupConfig {
             session_timeout_ms: broker.group_share_session_timeout_ms,
@@ -87,7 +87,7 @@ impl ShareGroupConfig {
     }
 }
 
-/// A group's configs and overrides after `changes`, on a controller with the file `broker`.
+/// Applies `changes` to a group's configs and overrides, within the limits in the controller's configuration `broker`.
 pub fn change_group_configs(
     broker: &BrokerConfig,
     (mut config, mut overrides): (GroupConfig, Properties),
@@ -163,7 +163,7 @@ fn check(broker: &BrokerConfig, key: &str, text: &str) -> Result<(), String> {
     }
 }
 
-/// The values that a broker's file allows for a numeric group config.
+/// The values that the broker's configuration allows for a numeric group config.
 fn allowed_range(broker: &BrokerConfig, key: &str) -> Option<RangeInclusive<u64>> {
     Some(match key {
         GroupConfig::SESSION_TIMEOUT => {

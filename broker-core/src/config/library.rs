@@ -1,4 +1,4 @@
-//! The client libraries that a producer or a consumer can follow.
+//! The client libraries that a producer or a consumer can imitate.
 
 use core::fmt;
 
@@ -25,7 +25,7 @@ libraries! {
     /// Apache Kafka's client for Java.
     #[default]
     Java = "java";
-    /// The same before 3.0.
+    /// Apache Kafka's client for Java, before 3.0.
     Java2 = "java-2";
     /// librdkafka, and the clients for Python, Go, .NET and Rust that wrap it.
     Librdkafka = "librdkafka";
@@ -48,7 +48,7 @@ libraries! {
 }
 
 impl Library {
-    /// Its value of `trial.client`.
+    /// The library's name as a value of `trial.client`.
     #[must_use]
     pub const fn name(self) -> &'static str {
         Library::NAMES[self as usize]

@@ -3,7 +3,7 @@
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A whole number, or no limit, which Kafka writes as -1.
+/// A non-negative integer, or no limit, which Kafka writes as -1.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub struct Limit(Option<u64>);
 
@@ -11,7 +11,7 @@ impl Limit {
     /// No limit.
     pub const NONE: Limit = Limit(None);
 
-    /// This much.
+    /// A finite limit.
     pub const fn at(limit: u64) -> Limit {
         Limit(Some(limit))
     }
@@ -21,7 +21,7 @@ impl Limit {
         self.0
     }
 
-    /// In another unit, of which one of this one has so many.
+    /// Multiplies the limit by `units`, to convert it to a smaller unit.
     pub fn times(self, units: u64) -> Limit {
         Limit(self.0.map(|limit| limit.saturating_mul(units)))
     }

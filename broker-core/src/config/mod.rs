@@ -1,6 +1,6 @@
 //! Settings under Kafka's own keys, with the defaults of Kafka 4.1. [`BrokerConfig::of`] has those of each version.
 //!
-//! Times are milliseconds and sizes bytes, as in Kafka. A file that names an unknown key is refused.
+//! Times are in milliseconds and sizes in bytes, as in Kafka. A file with an unknown key is rejected.
 
 use alloc::string::String;
 use core::time::Duration;
@@ -45,13 +45,14 @@ pub use throttles::{ThrottleSide, ThrottledReplicas};
 pub use topic_settings::{ConfigChange, DEPRECATED_TOPIC_KEYS, INERT_TOPIC_KEYS, TopicSettings};
 pub use version::{Difference, KafkaVersion, UnknownVersion};
 
-/// Kafka's "for ever" and "never": `Long.MAX_VALUE`.
+/// Kafka's value for "forever" and "never": `Long.MAX_VALUE`.
 pub const NEVER: u64 = i64::MAX as u64;
 
-/// A timer with a longer period may never fire in a trial that starts it, so it gets a phase.
+/// A timer with a longer period might never fire during a trial, so it starts partway through its period.
 pub const SLOW_TIMER: Duration = Duration::from_mins(1);
 
-/// The time until a timer next fires, if it has been running for `uptime`. Only slow timers have a phase.
+/// The time until a timer next fires, if it has been running for `uptime`. Timers up to [`SLOW_TIMER`] always get a
+/// full period.
 pub(crate) fn rest_of_period(period: Duration, uptime: Duration) -> Duration {
     if period <= SLOW_TIMER {
         return period;
@@ -59,7 +60,7 @@ pub(crate) fn rest_of_period(period: Duration, uptime: Duration) -> Duration {
     period - Duration::from_nanos((uptime.as_nanos() % period.as_nanos()) as u64)
 }
 
-/// The largest array of a JVM, which is Kafka's "no limit" for the size of a record.
+/// The maximum array size on a JVM, which Kafka uses as "no limit" for the size of a record.
 const MAX_ARRAY_BYTES: u32 = i32::MAX as u32 - 8;
 
 macro_rules! config {
@@ -88,14 +89,15 @@ macro_rules! config {
             /// Every key that a file may set.
             pub const KEYS: &'static [&'static str] = &[$($key,)*];
 
-            /// The same with their types and meanings.
+            /// Every key, with its type and help text.
             pub const SETTINGS: &'static [Setting] = &[$(Setting {
                 key: $key,
                 takes: <$type as Typed>::TYPE,
                 meaning: concat!($($meaning),*).trim_ascii(),
             },)*];
 
-            /// Sets `key` from its text in a properties file; `None` if the key is unknown or the text does not fit it.
+            /// Sets `key` from its text in a properties file. Returns `None` if the key is unknown or the text is
+            /// invalid.
             pub fn parse_setting(&mut self, key: &str, text: &str) -> Option<()> {
                 match key {
                     $($key => self.$field = setting::parse(text)?,)*
@@ -104,7 +106,7 @@ macro_rules! config {
                 Some(())
             }
 
-            /// Takes the value of `key` from `other`, if the key is known.
+            /// Copies the value of `key` from `other`, if the key is known.
             pub fn copy_setting(&mut self, key: &str, other: &$name) {
                 match key {
                     $($key => self.$field.clone_from(&other.$field),)*
@@ -121,17 +123,18 @@ config! {
     BrokerConfig with version {
         /// The rack or availability zone of the broker. The replicas of a new partition are spread over racks.
         broker_rack: Option<String> = None, "broker.rack";
-        /// How a leader chooses the replica that a consumer fetches from (KIP-392). Without one, it chooses itself.
+        /// How a leader chooses the replica that a consumer fetches from (KIP-392). If unset, consumers fetch from the
+        /// leader.
         replica_selector_class: Option<ReplicaSelector> = None, "replica.selector.class";
         /// A follower that has not caught up for this long leaves the ISR.
         replica_lag_time_max_ms: u64 = 30_000, "replica.lag.time.max.ms";
-        /// How long a leader holds a follower's fetch that finds nothing.
+        /// How long a leader holds a follower's fetch that finds no records.
         replica_fetch_wait_max_ms: u64 = 500, "replica.fetch.wait.max.ms";
-        /// The bytes that end the wait of a follower's fetch.
+        /// The number of bytes at which a leader responds to a follower's fetch without waiting longer.
         replica_fetch_min_bytes: u32 = 1, "replica.fetch.min.bytes";
-        /// At most this many bytes per partition in a follower's fetch.
+        /// The maximum bytes per partition in a follower's fetch.
         replica_fetch_max_bytes: u32 = 1_048_576, "replica.fetch.max.bytes";
-        /// At most this many bytes in the answer to a follower's fetch.
+        /// The maximum bytes in the response to a follower's fetch.
         replica_fetch_response_max_bytes: u32 = 10_485_760, "replica.fetch.response.max.bytes";
         /// How many fetchers a broker has for each leader, each with a connection of its own and one fetch at a time.
         num_replica_fetchers: u32 = 1, "num.replica.fetchers";
@@ -151,7 +154,7 @@ config! {
         replica_socket_timeout_ms: u64 = 30_000, "replica.socket.timeout.ms";
         /// How long a follower waits for the response to a fetch.
         request_timeout_ms: u64 = 30_000, "request.timeout.ms";
-        /// How long a broker waits for an answer of the controller.
+        /// How long a broker waits for a response from the controller.
         controller_socket_timeout_ms: u64 = 30_000, "controller.socket.timeout.ms";
         /// How often high watermarks are written to the checkpoint file.
         replica_high_watermark_checkpoint_interval_ms: u64 = 5_000, "replica.high.watermark.checkpoint.interval.ms";
@@ -159,30 +162,32 @@ config! {
         broker_heartbeat_interval_ms: u64 = 2_000, "broker.heartbeat.interval.ms";
         /// A broker silent for longer is fenced by the controller.
         broker_session_timeout_ms: u64 = 9_000, "broker.session.timeout.ms";
-        /// A broker that could not register with the controller for so long after its start exits.
+        /// A broker exits if it has not registered with the controller this long after its start.
         initial_broker_registration_timeout_ms: u64 = 60_000, "initial.broker.registration.timeout.ms";
-        /// The level of the feature: 1, as in new clusters, elects replicas that left an ISR below `min.insync.replicas`
-        /// and distrusts brokers that did not shut down cleanly (KIP-966). Upgraded clusters have 0 until it is raised.
+        /// The feature level of eligible leader replicas (KIP-966). With 1, as in new clusters, replicas that left an
+        /// ISR below `min.insync.replicas` can be elected, and brokers that did not shut down cleanly are distrusted.
+        /// Upgraded clusters have 0 until it is raised.
         eligible_leader_replicas_version: u16 = 1, "eligible.leader.replicas.version";
-        /// The level of the feature: with 0 (`controller.quorum.voters`) a voter is known by its node id, and votes again after
-        /// it has lost its disk. With 1 (KIP-853) it returns as an observer.
+        /// The feature level of KRaft. With 0 (`controller.quorum.voters`), a voter is known by its node id, and votes
+        /// again after it has lost its disk. With 1 (KIP-853), such a voter returns as an observer.
         kraft_version: u16 = 0, "kraft.version";
-        /// How often the controller holds unclean elections for leaderless partitions whose topics have come to allow them.
+        /// How often the controller holds unclean elections for leaderless partitions whose topics now allow them.
         unclean_leader_election_interval_ms: u64 = 300_000, "unclean.leader.election.interval.ms";
         /// Whether a broker that is asked to stop first lets the controller move its leaderships away.
         controlled_shutdown_enable: bool = true, "controlled.shutdown.enable";
-        /// Whether the controller gives partitions back to their first replicas, once these are in sync again.
+        /// Whether the controller moves leadership back to each partition's preferred replica, once that is in sync
+        /// again.
         auto_leader_rebalance_enable: bool = true, "auto.leader.rebalance.enable";
-        /// How often the controller looks for such partitions, in seconds.
+        /// How often the controller looks for partitions that their preferred replica does not lead, in seconds.
         leader_imbalance_check_interval_seconds: u64 = 300, "leader.imbalance.check.interval.seconds";
-        /// A voter that waits longer than this (times 1 to 2) for a vote to end stands again.
+        /// A candidate starts a new election if its election has not ended after 1 to 2 times this long.
         controller_quorum_election_timeout_ms: u64 = 1_000, "controller.quorum.election.timeout.ms";
-        /// A voter that gets nothing from the leader for this long stands; a leader that gets nothing from a majority
-        /// for 1.5 times this resigns.
+        /// A voter that hears nothing from the leader for this long starts an election. A leader that hears nothing
+        /// from a majority for 1.5 times this long resigns.
         controller_quorum_fetch_timeout_ms: u64 = 2_000, "controller.quorum.fetch.timeout.ms";
-        /// The longest that a voter waits before it stands, once the leader has resigned.
+        /// The longest that a voter waits before it starts an election, once the leader has resigned.
         controller_quorum_election_backoff_max_ms: u64 = 1_000, "controller.quorum.election.backoff.max.ms";
-        /// How long a quorum request waits for its answer.
+        /// How long a quorum request waits for its response.
         controller_quorum_request_timeout_ms: u64 = 2_000, "controller.quorum.request.timeout.ms";
         /// The pause after a failed quorum request.
         controller_quorum_retry_backoff_ms: u64 = 20, "controller.quorum.retry.backoff.ms";
@@ -192,83 +197,87 @@ config! {
         metadata_max_idle_interval_ms: u64 = 500, "metadata.max.idle.interval.ms";
         /// How long a connection may take to be established; twice as long after each failure (KIP-601).
         socket_connection_setup_timeout_ms: u64 = 10_000, "socket.connection.setup.timeout.ms";
-        /// The longest that becomes.
+        /// The upper limit to which the connection setup timeout grows.
         socket_connection_setup_timeout_max_ms: u64 = 30_000, "socket.connection.setup.timeout.max.ms";
-        /// A connection that a peer has opened is closed without use for so long.
+        /// An inbound connection is closed after being idle for this long.
         connections_max_idle_ms: u64 = 600_000, "connections.max.idle.ms";
-        /// The largest record batch that is accepted: the default of topics.
+        /// The largest record batch that is accepted. This is the default for topics.
         message_max_bytes: u32 = 1_048_588, "message.max.bytes";
-        /// The largest record of a compressed batch, after decompression (Kafka 4.4): the default of topics.
+        /// The largest record of a compressed batch, after decompression (Kafka 4.4). This is the default for topics.
         max_decompressed_message_bytes: u32 = MAX_ARRAY_BYTES, "max.decompressed.message.bytes";
-        /// `acks=all` is refused while the ISR is smaller: the default of topics.
+        /// `acks=all` is refused while the ISR is smaller than this. This is the default for topics.
         min_insync_replicas: u32 = 1, "min.insync.replicas";
-        /// A segment of this size is closed and a new one begun: the default of topics.
+        /// A segment is rolled at this size. This is the default for topics.
         log_segment_bytes: u64 = 1_073_741_824, "log.segment.bytes";
-        /// A segment is closed and a new one begun when its offset index would have this size: the default of topics.
+        /// A segment is rolled when its offset index would reach this size. This is the default for topics.
         log_index_size_max_bytes: u64 = 10_485_760, "log.index.size.max.bytes";
-        /// How many bytes of records there are between two entries of an index: the default of topics.
+        /// The bytes of records between two index entries. This is the default for topics.
         log_index_interval_bytes: u64 = 4096, "log.index.interval.bytes";
-        /// A segment is closed and a new one begun when a record is so much newer than the segment's first: the default of
-        /// topics, unless `log.roll.ms` says it.
+        /// A segment is rolled when a record is this much newer than the segment's first. This is the default for
+        /// topics, unless `log.roll.ms` is set.
         log_roll_hours: u64 = 168, "log.roll.hours";
-        /// A segment is closed and a new one begun when a record is so much newer than the segment's first: the default of
+        /// A segment is rolled when a record is this much newer than the segment's first. This is the default for
         /// topics.
         log_roll_ms: Option<u64> = None, "log.roll.ms";
-        /// How long records are kept: the default of topics, unless `log.retention.minutes` or `log.retention.ms` says it.
+        /// How long records are kept. This is the default for topics, unless `log.retention.minutes` or
+        /// `log.retention.ms` is set.
         log_retention_hours: Limit = Limit::at(168), "log.retention.hours";
-        /// How long records are kept: the default of topics, unless `log.retention.ms` says it.
+        /// How long records are kept. This is the default for topics, unless `log.retention.ms` is set.
         log_retention_minutes: Option<Limit> = None, "log.retention.minutes";
-        /// How long records are kept: the default of topics.
+        /// How long records are kept. This is the default for topics.
         log_retention_ms: Option<Limit> = None, "log.retention.ms";
-        /// How many bytes of each partition are kept: the default of topics.
+        /// How many bytes of each partition are kept. This is the default for topics.
         log_retention_bytes: Limit = Limit::NONE, "log.retention.bytes";
-        /// How often a broker looks for segments that need not be kept any more.
+        /// How often a broker looks for segments that retention allows it to delete.
         log_retention_check_interval_ms: u64 = 300_000, "log.retention.check.interval.ms";
-        /// How long after its start a broker first looks for segments that need not be kept any more.
+        /// How long after its start a broker first looks for segments that retention allows it to delete.
         log_initial_task_delay_ms: u64 = 30_000, "log.initial.task.delay.ms";
-        /// How long the files of deleted segments stay on the disk: the default of topics, and the delay for deleted topics.
+        /// How long the files of deleted segments stay on the disk. This is the default for topics, and the delay for
+        /// deleted topics.
         log_segment_delete_delay_ms: u64 = 60_000, "log.segment.delete.delay.ms";
-        /// What becomes of old records: the default of topics.
+        /// Whether old records are deleted, compacted, or both. This is the default for topics.
         log_cleanup_policy: CleanupPolicy = CleanupPolicy::Delete, "log.cleanup.policy";
         /// Whether logs are compacted at all.
         log_cleaner_enable: bool = true, "log.cleaner.enable";
-        /// How long the cleaner rests when there is nothing to compact.
+        /// How long the cleaner sleeps when there is nothing to compact.
         log_cleaner_backoff_ms: u64 = 15_000, "log.cleaner.backoff.ms";
-        /// A log is compacted once more than this part of its bytes has come since the last time: the default of topics.
+        /// A log is compacted once more than this fraction of its bytes is new since the last compaction. This is the
+        /// default for topics.
         log_cleaner_min_cleanable_ratio: Ratio = Ratio::HALF, "log.cleaner.min.cleanable.ratio";
-        /// How long tombstones stay after they have been compacted: the default of topics.
+        /// How long tombstones stay after they have been compacted. This is the default for topics.
         log_cleaner_delete_retention_ms: u64 = 86_400_000, "log.cleaner.delete.retention.ms";
-        /// How long a record is safe from being compacted: the default of topics.
+        /// The minimum time before a record can be compacted. This is the default for topics.
         log_cleaner_min_compaction_lag_ms: u64 = 0, "log.cleaner.min.compaction.lag.ms";
-        /// How long a record may stay without being compacted: the default of topics.
+        /// The maximum time that a record may stay uncompacted. This is the default for topics.
         log_cleaner_max_compaction_lag_ms: u64 = NEVER, "log.cleaner.max.compaction.lag.ms";
-        /// Who stamps records: the default of topics.
+        /// Whether the producer or the leader sets a record's timestamp. This is the default for topics.
         log_message_timestamp_type: TimestampType = TimestampType::CreateTime, "log.message.timestamp.type";
-        /// How far a record's timestamp may lie before the broker's clock: the default of topics.
+        /// How far a record's timestamp may be behind the broker's clock. This is the default for topics.
         log_message_timestamp_before_max_ms: u64 = NEVER, "log.message.timestamp.before.max.ms";
-        /// How far a record's timestamp may lie after the broker's clock: the default of topics.
+        /// How far a record's timestamp may be ahead of the broker's clock. This is the default for topics.
         log_message_timestamp_after_max_ms: u64 = 3_600_000, "log.message.timestamp.after.max.ms";
         /// How long a log remembers an idempotent producer that writes nothing.
         producer_id_expiration_ms: u64 = 86_400_000, "producer.id.expiration.ms";
-        /// How often a broker looks for idempotent producers that need not be remembered any more.
+        /// How often a broker removes the state of expired idempotent producers.
         producer_id_expiration_check_interval_ms: u64 = 600_000, "producer.id.expiration.check.interval.ms";
-        /// A flush is forced after this many records: the default of topics.
+        /// A flush is forced after this many records. This is the default for topics.
         log_flush_interval_messages: u64 = NEVER, "log.flush.interval.messages";
-        /// A flush is forced after this time: the default of topics; without a value that of `log.flush.scheduler.interval.ms`.
+        /// A flush is forced after this time. This is the default for topics. If unset,
+        /// `log.flush.scheduler.interval.ms` is used.
         log_flush_interval_ms: Option<u64> = None, "log.flush.interval.ms";
-        /// How often a broker looks for logs that are to be flushed after a time.
+        /// How often a broker looks for logs whose flush interval has passed.
         log_flush_scheduler_interval_ms: u64 = NEVER, "log.flush.scheduler.interval.ms";
-        /// How records are compressed in the log: the default of topics.
+        /// How records are compressed in the log. This is the default for topics.
         compression_type: TopicCompression = TopicCompression::Producer, "compression.type";
-        /// Whether a replica outside the ISR may be elected when nothing else is left: the default of topics.
+        /// Whether a replica outside the ISR may be elected as a last resort. This is the default for topics.
         unclean_leader_election_enable: bool = false, "unclean.leader.election.enable";
         /// Whether a Metadata request that allows it creates the topics that it names.
         auto_create_topics_enable: bool = true, "auto.create.topics.enable";
-        /// The partitions of a topic that a real client creates without a number.
+        /// The partition count of a topic that a real client creates without specifying one.
         num_partitions: u32 = 1, "num.partitions";
-        /// The replicas of a topic that a real client creates without a number.
+        /// The replication factor of a topic that a real client creates without specifying one.
         default_replication_factor: u16 = 1, "default.replication.factor";
-        /// The largest answer to a fetch.
+        /// The maximum bytes in a fetch response.
         fetch_max_bytes: u32 = 57_671_680, "fetch.max.bytes";
         /// Over how many windows a client's rate is measured for its quota.
         quota_window_num: u32 = 11, "quota.window.num";
@@ -276,35 +285,36 @@ config! {
         quota_window_size_seconds: u32 = 1, "quota.window.size.seconds";
         /// Over how many windows the rate of throttled replication is measured.
         replication_quota_window_num: u32 = 11, "replication.quota.window.num";
-        /// The length of each window of that rate, in seconds.
+        /// The length of each window of the throttled replication rate, in seconds.
         replication_quota_window_size_seconds: u32 = 1, "replication.quota.window.size.seconds";
-        /// How many fetch sessions a broker remembers; readers beyond name all their partitions in each fetch.
+        /// How many fetch sessions a broker keeps. Fetchers without a session list all their partitions in each fetch.
         max_incremental_fetch_session_cache_slots: u32 = 1_000, "max.incremental.fetch.session.cache.slots";
-        /// How many bytes of the newest batches of each partition stay in memory; older ones are read from the disk. The metadata log has
-        /// twice as many. At most 4,096 batches stay, or one for each KiB if that is more. Below 256 KiB a log also knows the places of fewer batches.
+        /// How many bytes of each partition's newest batches stay in memory; older ones are read from the disk. The
+        /// metadata log has twice as many. At most 4,096 batches stay, or one for each KiB if that is more. Below 256
+        /// KiB, a log also keeps the file positions of fewer batches.
         log_tail_cache_bytes: u64 = 4_194_304, "log.tail.cache.bytes";
         /// Not in Kafka: a broker verifies the checksums of the batches that it reads from its disk. If one is corrupt, the
         /// broker restarts without it and copies it from another replica.
         trial_verify_reads: bool = false, "trial.verify.reads";
-        /// Not in Kafka: how long a node has been running when the trial begins, which gives its timers of over a minute
-        /// their phases. By default each node draws it from the seed.
+        /// Not in Kafka: how long a node has been running when the trial begins, which decides when its timers of over
+        /// a minute first fire. By default each node draws it from the seed.
         trial_uptime_ms: Option<u64> = None, "trial.uptime.ms";
-        /// How many partitions the topic of groups and their offsets gets.
+        /// How many partitions `__consumer_offsets` gets.
         offsets_topic_num_partitions: u32 = 50, "offsets.topic.num.partitions";
-        /// How many replicas each partition of the topic of groups and their offsets gets.
+        /// How many replicas each partition of `__consumer_offsets` gets.
         offsets_topic_replication_factor: u16 = 3, "offsets.topic.replication.factor";
-        /// A segment of the topic of groups and their offsets is closed at this size and a new one begun.
+        /// The `segment.bytes` of `__consumer_offsets`.
         offsets_topic_segment_bytes: u64 = 104_857_600, "offsets.topic.segment.bytes";
-        /// How long a coordinator waits for replicas to get what it wrote.
+        /// How long a group coordinator waits for its writes to be replicated.
         offsets_commit_timeout_ms: u64 = 5_000, "offsets.commit.timeout.ms";
         /// How long a coordinator collects records before it appends them as one batch. The default of Kafka 4.4 is -1,
         /// which waits only for the requests that are already queued; Trial reads it as 0.
         group_coordinator_append_linger_ms: u64 = 5, "group.coordinator.append.linger.ms";
         /// How long the offsets of an empty group are kept.
         offsets_retention_minutes: u64 = 10_080, "offsets.retention.minutes";
-        /// How often offsets that are too old are looked for.
+        /// How often a coordinator looks for expired offsets.
         offsets_retention_check_interval_ms: u64 = 600_000, "offsets.retention.check.interval.ms";
-        /// The longest word that may be stored with an offset.
+        /// The maximum size of the metadata that is stored with an offset.
         offset_metadata_max_bytes: u32 = 4_096, "offset.metadata.max.bytes";
         /// The shortest session timeout of a classic member.
         group_min_session_timeout_ms: u64 = 6_000, "group.min.session.timeout.ms";
@@ -312,34 +322,34 @@ config! {
         group_max_session_timeout_ms: u64 = 1_800_000, "group.max.session.timeout.ms";
         /// How long an empty classic group waits for more members after the first.
         group_initial_rebalance_delay_ms: u64 = 3_000, "group.initial.rebalance.delay.ms";
-        /// The most members of a classic group.
+        /// The maximum number of members in a classic group.
         group_max_size: u32 = i32::MAX as u32, "group.max.size";
         /// A member of the consumer protocol that is silent for longer is fenced.
         group_consumer_session_timeout_ms: u64 = 45_000, "group.consumer.session.timeout.ms";
         /// How often members of the consumer protocol send heartbeats.
         group_consumer_heartbeat_interval_ms: u64 = 5_000, "group.consumer.heartbeat.interval.ms";
-        /// The least `group.consumer.session.timeout.ms` with which Kafka starts.
+        /// The lowest `group.consumer.session.timeout.ms` that Kafka accepts at startup.
         group_consumer_min_session_timeout_ms: u64 = 45_000, "group.consumer.min.session.timeout.ms";
-        /// The greatest `group.consumer.session.timeout.ms` with which Kafka starts.
+        /// The highest `group.consumer.session.timeout.ms` that Kafka accepts at startup.
         group_consumer_max_session_timeout_ms: u64 = 60_000, "group.consumer.max.session.timeout.ms";
-        /// The least `group.consumer.heartbeat.interval.ms` with which Kafka starts.
+        /// The lowest `group.consumer.heartbeat.interval.ms` that Kafka accepts at startup.
         group_consumer_min_heartbeat_interval_ms: u64 = 5_000, "group.consumer.min.heartbeat.interval.ms";
-        /// The greatest `group.consumer.heartbeat.interval.ms` with which Kafka starts.
+        /// The highest `group.consumer.heartbeat.interval.ms` that Kafka accepts at startup.
         group_consumer_max_heartbeat_interval_ms: u64 = 15_000, "group.consumer.max.heartbeat.interval.ms";
-        /// The least time between two target assignments of a group of the consumer protocol (Kafka 4.4).
+        /// The minimum time between two target assignments of a consumer protocol group (Kafka 4.4).
         group_consumer_assignment_interval_ms: u64 = 1_000, "group.consumer.assignment.interval.ms";
-        /// The least assignment interval that such a group may have (Kafka 4.4).
+        /// The lowest assignment interval that a consumer protocol group may have (Kafka 4.4).
         group_consumer_min_assignment_interval_ms: u64 = 0, "group.consumer.min.assignment.interval.ms";
-        /// The greatest assignment interval that such a group may have (Kafka 4.4).
+        /// The highest assignment interval that a consumer protocol group may have (Kafka 4.4).
         group_consumer_max_assignment_interval_ms: u64 = 15_000, "group.consumer.max.assignment.interval.ms";
-        /// The most members of a group of the consumer protocol.
+        /// The maximum number of members in a consumer protocol group.
         group_consumer_max_size: u32 = i32::MAX as u32, "group.consumer.max.size";
         /// How often a coordinator resolves the patterns of a group again although no topic was created.
         group_consumer_regex_refresh_interval_ms: u64 = 600_000, "group.consumer.regex.refresh.interval.ms";
-        /// Which way groups with members in them may change their protocol.
+        /// The directions in which a non-empty group may change its protocol.
         group_consumer_migration_policy: MigrationPolicy = MigrationPolicy::Bidirectional, "group.consumer.migration.policy";
-        /// The level of the feature: with 2, as in new clusters, each transaction has a new epoch and brokers add partitions
-        /// to it (KIP-890). With 0 or 1, producers send AddPartitionsToTxn and keep their epoch.
+        /// The feature level of transactions. With 2, as in new clusters, each transaction has a new epoch and brokers
+        /// add partitions to it (KIP-890). With 0 or 1, producers send AddPartitionsToTxn and keep their epoch.
         transaction_version: u16 = 2, "transaction.version";
         /// The longest `transaction.timeout.ms` that a producer may ask for.
         transaction_max_timeout_ms: u64 = 900_000, "transaction.max.timeout.ms";
@@ -364,49 +374,49 @@ config! {
         transaction_partition_verification_enable: bool = true, "transaction.partition.verification.enable";
         /// How long a leader waits before it tries again to add a partition while the previous transaction completes.
         add_partitions_to_txn_retry_backoff_ms: u64 = 20, "add.partitions.to.txn.retry.backoff.ms";
-        /// For how long it keeps trying.
+        /// How long a leader keeps trying to add a partition while the previous transaction completes.
         add_partitions_to_txn_retry_backoff_max_ms: u64 = 100, "add.partitions.to.txn.retry.backoff.max.ms";
         /// Not in Kafka: the epoch at which a new transactional id starts. Close to 32,766, a short trial exhausts the epochs.
         trial_transaction_initial_epoch: u16 = 0, "trial.transaction.initial.epoch";
-        /// A member of a share group that is silent for longer is removed: the default of groups.
+        /// A member of a share group that is silent for longer is removed. This is the default for groups.
         group_share_session_timeout_ms: u64 = 45_000, "group.share.session.timeout.ms";
-        /// The least `share.session.timeout.ms` of a group.
+        /// The lowest `share.session.timeout.ms` that a group may have.
         group_share_min_session_timeout_ms: u64 = 45_000, "group.share.min.session.timeout.ms";
-        /// The greatest `share.session.timeout.ms` of a group.
+        /// The highest `share.session.timeout.ms` that a group may have.
         group_share_max_session_timeout_ms: u64 = 60_000, "group.share.max.session.timeout.ms";
-        /// How often members of share groups send heartbeats: the default of groups.
+        /// How often members of share groups send heartbeats. This is the default for groups.
         group_share_heartbeat_interval_ms: u64 = 5_000, "group.share.heartbeat.interval.ms";
-        /// The least `share.heartbeat.interval.ms` of a group.
+        /// The lowest `share.heartbeat.interval.ms` that a group may have.
         group_share_min_heartbeat_interval_ms: u64 = 5_000, "group.share.min.heartbeat.interval.ms";
-        /// The greatest `share.heartbeat.interval.ms` of a group.
+        /// The highest `share.heartbeat.interval.ms` that a group may have.
         group_share_max_heartbeat_interval_ms: u64 = 15_000, "group.share.max.heartbeat.interval.ms";
-        /// The least time between two target assignments of a share group: the default of groups.
+        /// The minimum time between two target assignments of a share group. This is the default for groups.
         group_share_assignment_interval_ms: u64 = 1_000, "group.share.assignment.interval.ms";
-        /// The least `share.assignment.interval.ms` of a group.
+        /// The lowest `share.assignment.interval.ms` that a group may have.
         group_share_min_assignment_interval_ms: u64 = 0, "group.share.min.assignment.interval.ms";
-        /// The greatest `share.assignment.interval.ms` of a group.
+        /// The highest `share.assignment.interval.ms` that a group may have.
         group_share_max_assignment_interval_ms: u64 = 15_000, "group.share.max.assignment.interval.ms";
-        /// How long a member of a share group holds a record that it has acquired: the default of groups.
+        /// How long a member of a share group holds a record that it has acquired. This is the default for groups.
         group_share_record_lock_duration_ms: u64 = 30_000, "group.share.record.lock.duration.ms";
-        /// The least `share.record.lock.duration.ms` of a group.
+        /// The lowest `share.record.lock.duration.ms` that a group may have.
         group_share_min_record_lock_duration_ms: u64 = 15_000, "group.share.min.record.lock.duration.ms";
-        /// The greatest `share.record.lock.duration.ms` of a group.
+        /// The highest `share.record.lock.duration.ms` that a group may have.
         group_share_max_record_lock_duration_ms: u64 = 60_000, "group.share.max.record.lock.duration.ms";
-        /// How often a record is delivered to a share group before it is archived: the default of groups.
+        /// How many times a record is delivered to a share group before it is archived. This is the default for groups.
         group_share_delivery_count_limit: u16 = 5, "group.share.delivery.count.limit";
-        /// The least `share.delivery.count.limit` of a group.
+        /// The lowest `share.delivery.count.limit` that a group may have.
         group_share_min_delivery_count_limit: u16 = 2, "group.share.min.delivery.count.limit";
-        /// The greatest `share.delivery.count.limit` of a group.
+        /// The highest `share.delivery.count.limit` that a group may have.
         group_share_max_delivery_count_limit: u16 = 10, "group.share.max.delivery.count.limit";
-        /// How many records of a partition a share group may have in flight: the default of groups.
+        /// How many records of a partition a share group may have in flight. This is the default for groups.
         group_share_partition_max_record_locks: u32 = 2_000, "group.share.partition.max.record.locks";
-        /// The least `share.partition.max.record.locks` of a group.
+        /// The lowest `share.partition.max.record.locks` that a group may have.
         group_share_min_partition_max_record_locks: u32 = 100, "group.share.min.partition.max.record.locks";
-        /// The greatest `share.partition.max.record.locks` of a group.
+        /// The highest `share.partition.max.record.locks` that a group may have.
         group_share_max_partition_max_record_locks: u32 = 4_000, "group.share.max.partition.max.record.locks";
-        /// The most members of a share group.
+        /// The maximum number of members in a share group.
         group_share_max_size: u32 = 200, "group.share.max.size";
-        /// The most share sessions of a broker.
+        /// The maximum number of share sessions on a broker.
         group_share_max_share_sessions: u32 = 2_000, "group.share.max.share.sessions";
         /// How long a group coordinator waits for the state of a share partition before it initializes it again.
         group_share_initialize_retry_interval_ms: u64 = 30_000, "group.share.initialize.retry.interval.ms";
@@ -435,7 +445,7 @@ config! {
         /// How long a share coordinator collects records before it appends them as one batch. In Kafka 4.4 the default
         /// is -1, which Trial takes as 0.
         share_coordinator_append_linger_ms: u64 = 5, "share.coordinator.append.linger.ms";
-        /// How long a share coordinator waits for replicas to get what it wrote.
+        /// How long a share coordinator waits for its writes to be replicated.
         share_coordinator_write_timeout_ms: u64 = 5_000, "share.coordinator.write.timeout.ms";
     }
 }
@@ -444,49 +454,51 @@ config! {
     /// Settings of a topic.
     #[derive(Eq)]
     TopicConfig {
-        /// `acks=all` is refused while the ISR is smaller.
+        /// `acks=all` is refused while the ISR is smaller than this.
         min_insync_replicas: u32 = 1, "min.insync.replicas";
-        /// A segment of this size is closed and a new one begun.
+        /// A segment is rolled at this size.
         segment_bytes: u64 = 1_073_741_824, "segment.bytes";
-        /// A segment is closed and a new one begun when its offset index would have this size.
+        /// A segment is rolled when its offset index would reach this size.
         segment_index_bytes: u64 = 10_485_760, "segment.index.bytes";
-        /// How many bytes of records there are between two entries of an index.
+        /// The bytes of records between two index entries.
         index_interval_bytes: u64 = 4096, "index.interval.bytes";
-        /// A segment is closed and a new one begun when a record is so much newer than the segment's first.
+        /// A segment is rolled when a record is this much newer than the segment's first.
         segment_ms: u64 = 604_800_000, "segment.ms";
-        /// A random part of this is taken off `segment.ms` for each segment, so that not all are closed at once.
+        /// A random time up to this is subtracted from `segment.ms` for each segment, so that segments do not all roll
+        /// at once.
         segment_jitter_ms: u64 = 0, "segment.jitter.ms";
-        /// How long records are kept: a segment goes once its newest record is older.
+        /// How long records are kept. A segment is deleted once its newest record is older than this.
         retention_ms: Limit = Limit::at(604_800_000), "retention.ms";
-        /// How many bytes of each partition are kept: the oldest segment goes while the others have as many.
+        /// How many bytes of each partition are kept. The oldest segment is deleted if the others hold at least this
+        /// many.
         retention_bytes: Limit = Limit::NONE, "retention.bytes";
         /// How long the files of deleted, truncated and compacted segments stay on the disk.
         file_delete_delay_ms: u64 = 60_000, "file.delete.delay.ms";
-        /// What becomes of old records: they are deleted by age and size, or all but the latest of each key go, or both.
+        /// Whether old records are deleted by age and size, compacted to the latest of each key, or both.
         cleanup_policy: CleanupPolicy = CleanupPolicy::Delete, "cleanup.policy";
-        /// A log is compacted once more than this part of its bytes has come since the last time.
+        /// A log is compacted once more than this fraction of its bytes is new since the last compaction.
         min_cleanable_dirty_ratio: Ratio = Ratio::HALF, "min.cleanable.dirty.ratio";
         /// How long tombstones stay after they have been compacted, so that every reader sees them.
         delete_retention_ms: u64 = 86_400_000, "delete.retention.ms";
-        /// How long a record is safe from being compacted.
+        /// The minimum time before a record can be compacted.
         min_compaction_lag_ms: u64 = 0, "min.compaction.lag.ms";
-        /// How long a record may stay without being compacted.
+        /// The maximum time that a record may stay uncompacted.
         max_compaction_lag_ms: u64 = NEVER, "max.compaction.lag.ms";
-        /// Who stamps records: their producer, or the leader that appends them.
+        /// Whether the producer or the leader sets a record's timestamp.
         message_timestamp_type: TimestampType = TimestampType::CreateTime, "message.timestamp.type";
-        /// How far a record's timestamp may lie before the broker's clock.
+        /// How far a record's timestamp may be behind the broker's clock.
         message_timestamp_before_max_ms: u64 = NEVER, "message.timestamp.before.max.ms";
-        /// How far a record's timestamp may lie after the broker's clock.
+        /// How far a record's timestamp may be ahead of the broker's clock.
         message_timestamp_after_max_ms: u64 = 3_600_000, "message.timestamp.after.max.ms";
         /// A flush is forced after this many records; 1 flushes each batch before it counts as written.
         flush_messages: u64 = NEVER, "flush.messages";
         /// A flush is forced after this time, as precisely as `log.flush.scheduler.interval.ms` allows.
         flush_ms: u64 = NEVER, "flush.ms";
-        /// How records are compressed in the log: as their producer did it, or otherwise, by the leader.
+        /// How records are compressed in the log: as the producer sent them, or with a codec that the leader applies.
         compression_type: TopicCompression = TopicCompression::Producer, "compression.type";
         /// The largest record batch that is accepted.
         max_message_bytes: u32 = 1_048_588, "max.message.bytes";
-        /// Whether a replica outside the ISR may be elected when nothing else is left.
+        /// Whether a replica outside the ISR may be elected as a last resort.
         unclean_leader_election_enable: bool = false, "unclean.leader.election.enable";
         /// The largest record of a compressed batch, after decompression (Kafka 4.4).
         max_decompressed_message_bytes: u32 = MAX_ARRAY_BYTES, "max.decompressed.message.bytes", with "optional";
@@ -503,11 +515,11 @@ config! {
         session_timeout_ms: u64 = 45_000, "share.session.timeout.ms";
         /// How often members send heartbeats.
         heartbeat_interval_ms: u64 = 5_000, "share.heartbeat.interval.ms";
-        /// The least time between two target assignments.
+        /// The minimum time between two target assignments.
         assignment_interval_ms: u64 = 1_000, "share.assignment.interval.ms";
         /// How long a member holds a record that it has acquired.
         record_lock_duration_ms: u64 = 30_000, "share.record.lock.duration.ms";
-        /// How often a record is delivered before it is archived.
+        /// How many times a record is delivered before it is archived.
         delivery_count_limit: u16 = 5, "share.delivery.count.limit";
         /// How many records of a partition may be in flight, counted from its start offset.
         partition_max_record_locks: u32 = 2_000, "share.partition.max.record.locks";
@@ -525,7 +537,7 @@ config! {
 }
 
 impl BrokerConfig {
-    /// A node of this version, with its defaults.
+    /// The default settings of a node of this Kafka version.
     pub fn of(version: KafkaVersion) -> BrokerConfig {
         let mut config = BrokerConfig {
             version,
@@ -551,7 +563,7 @@ impl BrokerConfig {
         config
     }
 
-    /// What `trial.uptime.ms` leaves of the current period of a timer.
+    /// The time until a timer with this period first fires, given `trial.uptime.ms`.
     pub(crate) fn rest_of(&self, period: Duration) -> Duration {
         rest_of_period(period, millis(self.trial_uptime_ms.unwrap_or(0)))
     }
@@ -564,7 +576,7 @@ impl BrokerConfig {
         }
     }
 
-    /// What a topic has that says nothing of its own.
+    /// The configuration of a topic without overrides.
     pub fn topic_defaults(&self) -> TopicConfig {
         TopicConfig {
             min_insync_replicas: self.min_insync_replicas,
@@ -618,7 +630,7 @@ pub enum TopicCompression {
 }
 
 impl TopicCompression {
-    /// The codec, unless the producer chooses it.
+    /// The codec. `None` if the producer chooses it.
     pub fn codec(self) -> Option<Compression> {
         match self {
             TopicCompression::Producer => None,
@@ -634,12 +646,13 @@ impl TopicCompression {
 /// How a leader chooses the replica that a consumer fetches from (KIP-392).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 pub enum ReplicaSelector {
-    /// An in-sync replica in the consumer's rack, the leader if it is one of them or there is none.
+    /// An in-sync replica in the consumer's rack. The leader is chosen if it is in that rack, or if no in-sync replica
+    /// is.
     #[serde(rename = "org.apache.kafka.common.replica.RackAwareReplicaSelector")]
     RackAware,
 }
 
-/// The producer's `acks` setting, by Kafka's words.
+/// The values of the producer's `acks` setting.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 pub enum AcksSetting {
     /// Fire and forget.
@@ -653,29 +666,29 @@ pub enum AcksSetting {
     All,
 }
 
-/// How a producer finds the partition of a key ([`Partitioner::partition`]).
+/// The hash that a producer uses to map keys to partitions ([`Partitioner::partition`]).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Partitioner {
-    /// As Kafka's Java client does.
+    /// The hash of Kafka's Java client.
     Murmur2,
-    /// As librdkafka does by default.
+    /// librdkafka's default hash.
     Crc32,
-    /// As Sarama does.
+    /// Sarama's hash.
     Fnv1a,
 }
 
-/// Which way a group with members in it may change its protocol (KIP-848).
+/// The directions in which a non-empty group may change its protocol (KIP-848).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MigrationPolicy {
-    /// Neither.
+    /// Neither direction.
     Disabled,
-    /// From the consumer protocol to the classic one, when the last member of the consumer protocol goes.
+    /// From the consumer protocol to the classic one, when the last member of the consumer protocol leaves.
     Downgrade,
-    /// From the classic protocol to the consumer one, when the first member of that joins.
+    /// From the classic protocol to the consumer one, when the first member of the consumer protocol joins.
     Upgrade,
-    /// Both.
+    /// Both directions.
     Bidirectional,
 }
 
@@ -695,7 +708,7 @@ impl MigrationPolicy {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum GroupProtocol {
-    /// Members join, and one of them assigns.
+    /// Members join, and the group's leader computes the assignment.
     Classic,
     /// Members send heartbeats, and the coordinator assigns (KIP-848).
     Consumer,
@@ -717,10 +730,10 @@ pub enum AcquireMode {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum IsolationLevel {
-    /// All below the high watermark.
+    /// All records below the high watermark.
     #[default]
     ReadUncommitted,
-    /// Those below the last stable offset. The client drops the records of aborted transactions.
+    /// The records below the last stable offset. The client drops the records of aborted transactions.
     ReadCommitted,
 }
 
@@ -741,7 +754,7 @@ pub fn millis(setting: u64) -> Duration {
     Duration::from_millis(setting)
 }
 
-/// A setting in milliseconds as requests carry it.
+/// Converts a setting in milliseconds to the `u32` that requests carry, saturating.
 #[inline]
 pub fn wire_millis(setting: u64) -> u32 {
     u32::try_from(setting).unwrap_or(u32::MAX)

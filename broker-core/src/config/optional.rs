@@ -1,6 +1,6 @@
 //! Topic configs that count in a trial's digest, and take space in a metadata record, only when they are set.
 //!
-//! A trial that leaves them unused thus has the same messages, of the same sizes, in every version.
+//! A trial that does not use them thus has the same messages, of the same sizes, in every version.
 
 use core::hash::{Hash, Hasher};
 
@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::TopicConfig;
 
-/// The values of those configs.
+/// The values of the optional topic configs.
 #[derive(PartialEq, Hash, Serialize, Deserialize)]
 pub(crate) struct OptionalConfigs {
     max_decompressed_message_bytes: u32,

@@ -1,16 +1,16 @@
-//! Deliberate defects, by name.
+//! Quirks: bugs that can be injected by name.
 
 use alloc::string::String;
 
 macro_rules! quirks {
     ($($(#[$doc:meta])* $field:ident = $name:literal, $mechanism:literal;)*) => {
-        /// Deliberate defects, all off: each is a mistake that a real system once had, kept to prove that the
-        /// checkers find it. The plain code path is always the correct one.
+        /// The bugs to inject, all off by default. Each is a mistake that a real system once had, and is kept to prove
+        /// that the checks find it. With a quirk off, the code is correct.
         #[derive(Clone, Copy, PartialEq, Eq, Default, Hash)]
         pub struct Quirks { $(#[doc = $mechanism] #[doc = ""] $(#[$doc])* pub $field: bool,)* }
 
         impl Quirks {
-            /// None of them.
+            /// All quirks off.
             pub const NONE: Quirks = Quirks { $($field: false,)* };
 
             /// Name and mechanism of every quirk.
@@ -26,7 +26,7 @@ macro_rules! quirks {
             }
         }
 
-        /// Those that are on.
+        /// Lists the names of the enabled quirks.
         impl core::fmt::Debug for Quirks {
             fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
                 let all = [$(($name, self.$field),)*];
@@ -42,7 +42,7 @@ macro_rules! quirks {
 pub struct UnknownQuirk(pub String);
 
 quirks! {
-    /// KIP-101 undone.
+    /// Reverts KIP-101.
     truncate_to_high_watermark = "truncate-to-high-watermark",
         "a new follower cuts its log at its own high watermark instead of asking the leader where the epochs part (KIP-101 undone)";
     epoch_end_next_larger = "epoch-end-next-larger",
@@ -63,7 +63,7 @@ quirks! {
         "a fenced broker may join the ISR (KIP-841 undone)";
     last_replica_standing = "last-replica-standing",
         "a broker that did not shut down cleanly stays eligible, and is elected although it has lost records (KIP-966 undone)";
-    /// `acks=all` that asks nobody.
+    /// Acknowledges `acks=all` without waiting for the ISR.
     ack_before_isr = "ack-before-isr",
         "a leader answers an acks=all produce once its own log has the batch, without waiting for the ISR";
     read_above_hw = "read-above-hw",

@@ -1,4 +1,4 @@
-//! Client quotas: whom they name, and which one applies to a client (KIP-13, KIP-55).
+//! Client quotas, and the rules for which one applies to a client (KIP-13, KIP-55).
 
 use alloc::string::String;
 use core::fmt;
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::sorted::SortedMap;
 
-/// The user of a connection without a login.
+/// The user of an unauthenticated connection.
 pub const ANONYMOUS: &str = "ANONYMOUS";
 
 /// What a quota limits.
@@ -20,7 +20,6 @@ pub enum QuotaKind {
 }
 
 impl QuotaKind {
-    /// Both.
     pub const ALL: [QuotaKind; 2] = [QuotaKind::Produce, QuotaKind::Fetch];
 
     /// Kafka's name of the quota.
@@ -35,18 +34,15 @@ impl QuotaKind {
 /// A user or a client id in a [`QuotaEntity`].
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Hash, Serialize, Deserialize)]
 pub enum EntityName {
-    /// Each one that has no quota of its own.
+    /// Any name that has no quota of its own.
     Default,
-    /// This one.
     Named(String),
 }
 
-/// Whom a quota is for. It has a user, a client id, or both.
+/// The entity that a quota applies to: a user, a client id, or both.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Hash, Default, Serialize, Deserialize)]
 pub struct QuotaEntity {
-    /// The user.
     pub user: Option<EntityName>,
-    /// The `client.id`.
     pub client_id: Option<EntityName>,
 }
 
@@ -61,7 +57,7 @@ impl QuotaEntity {
         fits(&self.user, &client.user) && fits(&self.client_id, &client.client_id)
     }
 
-    /// The lowest applies: the user counts before the client id, and a name before the default.
+    /// The entity's precedence, lowest first. The user matters more than the client id, and a name beats the default.
     fn rank(&self) -> (u8, u8) {
         let rank = |entity: &Option<EntityName>| match entity {
             Some(EntityName::Named(_)) => 0,
@@ -87,29 +83,28 @@ impl fmt::Display for QuotaEntity {
     }
 }
 
-/// The quotas of one entity, in bytes per second and broker.
+/// The quotas of one entity, in bytes per second per broker.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Default, Serialize, Deserialize)]
 pub struct ByteRates([Option<u64>; 2]);
 
 impl ByteRates {
-    /// The quota of this kind.
     pub fn get(self, kind: QuotaKind) -> Option<u64> {
         self.0[kind as usize]
     }
 
-    /// The same with one quota set or removed.
+    /// A copy with one quota set or removed.
     pub fn with(mut self, kind: QuotaKind, rate: Option<u64>) -> ByteRates {
         self.0[kind as usize] = rate;
         self
     }
 }
 
-/// Who is at the other end of a connection, or which clients share a quota: then an empty name stands for all.
+/// The user and client id of a connection. Also describes the clients that share a quota, in which case an empty name
+/// matches all.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub struct ClientIdentity {
-    /// The user that has logged in, or [`ANONYMOUS`].
+    /// The authenticated user, or [`ANONYMOUS`].
     pub user: String,
-    /// The `client.id`.
     pub client_id: String,
 }
 

@@ -1,31 +1,29 @@
-//! A fraction of a whole.
+//! A fixed-point ratio from 0 to 1.
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// Ratios are kept in millionths.
-const WHOLE: u32 = 1_000_000;
+const SCALE: u32 = 1_000_000;
 
 /// A number from 0 to 1, to six digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub struct Ratio(u32);
 
 impl Ratio {
-    /// A half.
-    pub const HALF: Ratio = Ratio(WHOLE / 2);
-    /// All.
-    pub const ONE: Ratio = Ratio(WHOLE);
+    pub const HALF: Ratio = Ratio(SCALE / 2);
+    pub const ONE: Ratio = Ratio(SCALE);
 
-    /// `part` of `whole`, which is not 0 and not less.
-    pub fn of(part: u64, whole: u64) -> Ratio {
-        let millionths = u128::from(part) * u128::from(WHOLE) / u128::from(whole.max(1));
-        Ratio(u32::try_from(millionths).unwrap_or(WHOLE).min(WHOLE))
+    /// The ratio `part / total`. `total` must be positive, and at least `part`.
+    pub fn of(part: u64, total: u64) -> Ratio {
+        let millionths = u128::from(part) * u128::from(SCALE) / u128::from(total.max(1));
+        Ratio(u32::try_from(millionths).unwrap_or(SCALE).min(SCALE))
     }
 }
 
 impl From<Ratio> for f64 {
     fn from(ratio: Ratio) -> f64 {
-        f64::from(ratio.0) / f64::from(WHOLE)
+        f64::from(ratio.0) / f64::from(SCALE)
     }
 }
 
@@ -41,7 +39,7 @@ impl<'de> Deserialize<'de> for Ratio {
         if !(0.0..=1.0).contains(&number) {
             return Err(Error::custom("it must be a number from 0 to 1"));
         }
-        // Adding a half and dropping the rest rounds.
-        Ok(Ratio((number * f64::from(WHOLE) + 0.5) as u32))
+        // Round to the nearest millionth.
+        Ok(Ratio((number * f64::from(SCALE) + 0.5) as u32))
     }
 }

@@ -1,4 +1,4 @@
-//! The type of a setting, as data: for explanations and for schema validation.
+//! Descriptions of settings and their types, for help texts and schema validation.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -11,23 +11,22 @@ use super::{
 };
 use crate::types::{Compression, TimestampType};
 
-/// One of Kafka's keys.
+/// The description of one Kafka setting.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Setting {
-    /// Its name.
     pub key: &'static str,
-    /// What may stand behind it.
+    /// The type of the setting's value.
     pub takes: SettingType,
-    /// What it means: sentences.
+    /// The help text.
     pub meaning: &'static str,
 }
 
-/// What may stand behind a key.
+/// The type of a setting's value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SettingType {
-    /// A whole number from 0 to this.
-    Whole(u64),
-    /// A whole number, or -1 for no limit.
+    /// An integer from 0 to this maximum.
+    Integer(u64),
+    /// A non-negative integer, or -1 for no limit.
     Limit,
     /// A number from 0 to 1.
     Ratio,
@@ -37,25 +36,24 @@ pub enum SettingType {
     String,
     /// One of these words.
     Word(&'static [&'static str]),
-    /// One of these words, or what begins with the second.
+    /// One of the listed words, or any string with the given prefix.
     WordOr(&'static [&'static str], &'static str),
     /// A list of strings.
     List,
 }
 
-/// A type that settings have.
+/// A Rust type that can hold a setting.
 pub(super) trait Typed {
-    /// What it takes.
     const TYPE: SettingType;
 }
 
-/// Reads a value as Kafka writes it in configs.
+/// Parses a value from its text in a Kafka configuration.
 pub(super) fn parse<T: Typed + DeserializeOwned>(text: &str) -> Option<T> {
     fn from<'de, T: DeserializeOwned>(value: impl IntoDeserializer<'de>) -> Option<T> {
         T::deserialize(value.into_deserializer()).ok()
     }
     match T::TYPE {
-        SettingType::Whole(_) | SettingType::Limit => from(text.parse::<i64>().ok()?),
+        SettingType::Integer(_) | SettingType::Limit => from(text.parse::<i64>().ok()?),
         SettingType::Ratio => from(text.parse::<f64>().ok()?),
         SettingType::Boolean => from(text.to_ascii_lowercase().parse::<bool>().ok()?),
         SettingType::Word(_) | SettingType::WordOr(..) => from(text.replace(' ', "")),
@@ -65,15 +63,15 @@ pub(super) fn parse<T: Typed + DeserializeOwned>(text: &str) -> Option<T> {
 }
 
 impl Typed for u16 {
-    const TYPE: SettingType = SettingType::Whole(u16::MAX as u64);
+    const TYPE: SettingType = SettingType::Integer(u16::MAX as u64);
 }
 
 impl Typed for u32 {
-    const TYPE: SettingType = SettingType::Whole(u32::MAX as u64);
+    const TYPE: SettingType = SettingType::Integer(u32::MAX as u64);
 }
 
 impl Typed for u64 {
-    const TYPE: SettingType = SettingType::Whole(i64::MAX as u64);
+    const TYPE: SettingType = SettingType::Integer(i64::MAX as u64);
 }
 
 impl Typed for Option<u64> {

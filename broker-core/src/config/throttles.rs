@@ -1,24 +1,24 @@
-//! Replication throttles (KIP-73): a broker has a rate for each side, and a topic lists the replicas that count.
+//! Replication throttles (KIP-73): a broker has a rate for each side, and a topic lists the replicas that are
+//! throttled.
 
 use alloc::string::String;
 
 use crate::sorted::SortedSet;
 use crate::types::{NodeId, PartitionIndex};
 
-/// Which end of replication a throttle holds back.
+/// The side of replication that a throttle limits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub enum ThrottleSide {
-    /// What a broker sends to followers.
+    /// The bytes that a broker sends to followers.
     Leader,
-    /// What a broker fetches from leaders.
+    /// The bytes that a broker fetches from leaders.
     Follower,
 }
 
 impl ThrottleSide {
-    /// Both.
     pub const ALL: [ThrottleSide; 2] = [ThrottleSide::Leader, ThrottleSide::Follower];
 
-    /// The broker config with the bytes per second.
+    /// The key of the broker config that sets the rate, in bytes per second.
     pub const fn rate_key(self) -> &'static str {
         match self {
             ThrottleSide::Leader => "leader.replication.throttled.rate",
@@ -26,7 +26,7 @@ impl ThrottleSide {
         }
     }
 
-    /// The topic config with the replicas: `partition:broker,...`, or `*`.
+    /// The key of the topic config that lists the throttled replicas, as `partition:broker,...` or `*`.
     pub const fn replicas_key(self) -> &'static str {
         match self {
             ThrottleSide::Leader => "leader.replication.throttled.replicas",
@@ -46,7 +46,7 @@ struct List {
 }
 
 impl ThrottledReplicas {
-    /// Reads the lists among the overrides of a topic.
+    /// Parses both lists from a topic's overrides.
     pub fn of(overrides: &[(String, String)]) -> ThrottledReplicas {
         let replica = |item: &str| {
             let (partition, broker) = item.trim().split_once(':')?;

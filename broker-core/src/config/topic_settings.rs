@@ -25,8 +25,8 @@ pub const INERT_TOPIC_KEYS: &[(&str, &str)] = &[
     ("remote.storage.enable", "false"),
 ];
 
-/// Topic configs that Kafka 4.0 removed, with their defaults. They are only stored as text. Kafka 3.9 ignores the
-/// format, too, and converts records only for the versions of Fetch that Trial refuses.
+/// Topic configs that Kafka 4.0 removed, with their defaults. They are only stored as text. Kafka 3.9 also ignores the
+/// message format, and down-converts records only for Fetch versions that Trial rejects.
 pub const DEPRECATED_TOPIC_KEYS: &[(&str, &str)] = &[
     ("message.downconversion.enable", "true"),
     ("message.format.version", "3.0-IV1"),
@@ -62,7 +62,7 @@ fn bounds(key: &str, version: KafkaVersion) -> Option<(i64, i64)> {
     Some((*min, *max))
 }
 
-/// The configs of a topic, and which of them were set for it.
+/// A topic's effective configs, and the overrides among them.
 #[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 pub struct TopicSettings {
     /// The values in effect.
@@ -71,10 +71,10 @@ pub struct TopicSettings {
     pub overrides: Vec<(String, String)>,
 }
 
-/// What to do with one config.
+/// An operation on one config, as in IncrementalAlterConfigs.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub enum ConfigChange {
-    /// Set it to this text.
+    /// Set the config to this text.
     Set(String),
     /// Go back to the default.
     Delete,
@@ -139,7 +139,7 @@ impl TopicSettings {
         Ok(self)
     }
 
-    /// Refuses to set a key that only a later version has.
+    /// Rejects a change that sets a key which only a later version has.
     pub fn check_version(changes: &[(String, ConfigChange)], version: KafkaVersion) -> Result<(), String> {
         let mut set = changes.iter().filter(|(_, change)| *change != ConfigChange::Delete);
         match set.find(|(key, _)| !version.has_setting(key)) {
@@ -148,7 +148,7 @@ impl TopicSettings {
         }
     }
 
-    /// Refuses to append to, or subtract from, what is not a list.
+    /// Rejects appending to, or subtracting from, a config that is not a list.
     pub(crate) fn check_operations(changes: &[(String, ConfigChange)]) -> Result<(), String> {
         for (key, change) in changes {
             let is_list = key == "cleanup.policy" || INERT_TOPIC_KEYS.contains(&(key.as_str(), ""));
@@ -180,7 +180,7 @@ impl TopicSettings {
                 return invalid("Trial has only message.timestamp.before.max.ms and message.timestamp.after.max.ms");
             }
             Some(("message.format.version", _)) => matches!(text.split_once('.'), Some(("0" | "1" | "2" | "3", _))),
-            // The default tells the type.
+            // Infer the type from the default value.
             Some((_, "")) => items().all(is_replica) || items().collect::<String>() == "*",
             Some((_, "false" | "true")) => text.to_ascii_lowercase().parse::<bool>().is_ok(),
             Some(_) => text
@@ -205,7 +205,7 @@ impl TopicSettings {
         Ok(())
     }
 
-    /// The list at `key`, with or without `items`.
+    /// The list at `key`, after adding or removing `items`.
     fn list(&self, key: &str, items: &str, is_added: bool) -> String {
         let policy = self.config.cleanup_policy;
         let mut list: Vec<&str> = match self.overrides.iter().find(|(known, _)| known == key) {

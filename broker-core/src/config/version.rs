@@ -1,4 +1,4 @@
-//! The releases of Kafka that a cluster can follow, and the table of what differs between them.
+//! The Kafka releases that a cluster can imitate, and the table of differences between them.
 
 use alloc::string::String;
 use core::fmt;
@@ -6,7 +6,7 @@ use core::str::FromStr;
 
 /// A release of Apache Kafka.
 ///
-/// Versions have no order on purpose: code asks for a [`Difference`] by its name.
+/// Versions deliberately have no ordering: code checks for a named [`Difference`] instead.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Default)]
 #[non_exhaustive]
 pub enum KafkaVersion {
@@ -26,7 +26,7 @@ macro_rules! differences {
         pub enum Difference { $($(#[$doc])* $name,)* }
 
         impl Difference {
-            /// The first version that has it.
+            /// The first version that has this behaviour.
             pub const fn since(self) -> KafkaVersion {
                 match self { $(Difference::$name => KafkaVersion::$version,)* }
             }
@@ -39,7 +39,8 @@ differences! {
     ShareGroups since V4_4;
     /// A group coordinator appends as soon as it has nothing else to do, unless it has a linger time (KIP-1224).
     AdaptiveLinger since V4_4;
-    /// A group's target assignments are at least an interval apart. Its classic members rejoin only once there is one.
+    /// A group's target assignments are at least an interval apart. Its classic members rejoin only once the new
+    /// assignment exists.
     AssignmentInterval since V4_4;
     /// A consumer group starts in epoch 1 with an empty target assignment, so its first member gets epoch 2.
     InitialGroupEpoch since V4_4;
@@ -51,13 +52,13 @@ differences! {
     RejoinWithEpochZero since V4_4;
     /// A change of the assignor that most members ask for starts a new group epoch.
     RebalanceOnAssignorChange since V4_4;
-    /// The description of a member includes the partitions that it has still to revoke.
+    /// The description of a member includes the partitions that it has yet to revoke.
     RevokingDescribed since V4_4;
     /// A static member can return to a consumer group that is full.
     StaticReturnToFullGroup since V4_4;
     /// With migration disabled, a classic member cannot join a consumer group.
     ClassicJoinNeedsMigration since V4_4;
-    /// A commit with an older member epoch is judged by the epoch in which each of its partitions was assigned.
+    /// A commit with an older member epoch is validated against the epoch in which each of its partitions was assigned.
     AssignmentEpochs since V4_4;
     /// In transaction version 2, a marker needs a higher epoch than the transaction that it ends (KIP-1228).
     StrictMarkerEpoch since V4_4;
@@ -80,7 +81,7 @@ differences! {
     /// Groups of the consumer protocol (KIP-848), and configs of groups.
     ConsumerProtocol since V4_1;
     /// The group coordinator of KIP-848 serves classic groups too. It batches its records, holds back more responses
-    /// until those are replicated, and has other errors.
+    /// until their records are replicated, and returns different errors.
     NewGroupCoordinator since V4_1;
     /// A voter asks whether it would be elected before it starts a new epoch (KIP-996).
     PreVote since V4_1;
@@ -103,7 +104,7 @@ differences! {
 }
 
 impl Difference {
-    /// The one that brings the API with this number. `None` if every version has the API.
+    /// The difference that introduces the API with this key. `None` if every version has the API.
     #[inline]
     pub const fn of_api(key: i16) -> Option<Difference> {
         match key {
@@ -112,7 +113,7 @@ impl Difference {
         }
     }
 
-    /// The one that brings this modelled setting of a broker or a topic. `None` if every version has the setting.
+    /// The difference that introduces this broker or topic setting. `None` if every version has the setting.
     pub fn of_setting(key: &str) -> Option<Difference> {
         const OF_SHARE_GROUPS: [&str; 3] = ["group.share.", "share.", "errors.deadletterqueue."];
         match key {
@@ -135,18 +136,19 @@ impl Difference {
 impl KafkaVersion {
     /// Every version, oldest first.
     pub const ALL: &[KafkaVersion] = &[KafkaVersion::V3_9, KafkaVersion::V4_1, KafkaVersion::V4_4];
-    /// Their names, in the same order.
+    /// The names of the versions in [`KafkaVersion::ALL`], in the same order.
     pub const NAMES: &[&str] = &["3.9", "4.1", "4.4"];
     /// The newest version.
     pub const LATEST: KafkaVersion = KafkaVersion::V4_4;
 
-    /// Whether it behaves as `difference` describes.
+    /// Whether this version has the behaviour that `difference` describes.
     #[inline]
     pub const fn has(self, difference: Difference) -> bool {
         self.index() >= difference.since().index()
     }
 
-    /// Its index in [`KafkaVersion::ALL`]. The discriminants are in the order in which Trial gained the versions.
+    /// The version's index in [`KafkaVersion::ALL`]. The discriminants cannot serve, as they are in the order in which
+    /// Trial added the versions.
     const fn index(self) -> usize {
         match self {
             KafkaVersion::V3_9 => 0,
@@ -155,13 +157,13 @@ impl KafkaVersion {
         }
     }
 
-    /// Whether it has the API with this number, of those that Trial implements.
+    /// Whether this version has the API with this key. Valid only for APIs that Trial implements.
     #[inline]
     pub fn has_api(self, key: i16) -> bool {
         Difference::of_api(key).is_none_or(|difference| self.has(difference))
     }
 
-    /// Whether it has this setting of a broker or a topic, of those that Trial models.
+    /// Whether this version has this broker or topic setting. Valid only for settings that Trial models.
     pub fn has_setting(self, key: &str) -> bool {
         Difference::of_setting(key).is_none_or(|difference| self.has(difference))
     }

@@ -11,14 +11,14 @@ use crate::protocol::{CreateAclsRequest, CreateAclsResponse, DeleteAclsRequest, 
 use crate::sorted::SortedSet;
 use crate::types::acl::{Acl, CLUSTER_NAME, ResourceType};
 
-/// The most ACLs that the filters of one request may select together.
+/// The maximum number of ACLs that the filters of one request may match in total.
 const MAX_DELETED: usize = 10_000;
 
 pub(super) fn create(view: &View<'_>, request: &CreateAclsRequest) -> Decision {
     let mut added = SortedSet::new();
     let mut results = Vec::new();
     for acl in &request.acls {
-        let message = objection(acl, view.version);
+        let message = validation_error(acl, view.version);
         if message.is_none() && !view.image.acls.contains(acl) {
             added.insert(acl);
         }
@@ -28,10 +28,10 @@ pub(super) fn create(view: &View<'_>, request: &CreateAclsRequest) -> Decision {
 }
 
 pub(super) fn delete(view: &View<'_>, request: &DeleteAclsRequest) -> Decision {
-    let mut room = MAX_DELETED;
+    let mut budget = MAX_DELETED;
     let results = request.filters.iter().map(|filter| {
         let selected = view.image.acls.selected_by(filter);
-        room = room.checked_sub(selected.len()).ok_or(ErrorCode::InvalidRequest)?;
+        budget = budget.checked_sub(selected.len()).ok_or(ErrorCode::InvalidRequest)?;
         Ok(selected)
     });
     let results: Vec<Result<Vec<Acl>, ErrorCode>> = results.collect();
@@ -44,7 +44,7 @@ fn records(acls: SortedSet<&Acl>, exists: bool) -> Vec<MetadataRecord> {
     boxed.map(|acl| MetadataRecord::Acl { acl, exists }).collect()
 }
 
-fn objection(acl: &Acl, version: KafkaVersion) -> Option<&'static str> {
+fn validation_error(acl: &Acl, version: KafkaVersion) -> Option<&'static str> {
     let has_bad_host = acl.host.is_empty() || acl.host.contains('/') && host_range(&acl.host).is_none();
     if acl.resource_type == ResourceType::Cluster && acl.name != CLUSTER_NAME {
         Some("The name of the cluster resource must be kafka-cluster.")

@@ -1,4 +1,5 @@
-//! A leader's proposal of another ISR (KIP-497), refused for members that must not join (KIP-841, KIP-903).
+//! AlterPartition: a leader proposes a new ISR (KIP-497). Proposals with ineligible members are rejected (KIP-841,
+//! KIP-903).
 
 use alloc::vec::Vec;
 
@@ -9,7 +10,7 @@ use crate::protocol::{AlterPartition, AlterPartitionRequest, AlterPartitionRespo
 use crate::sorted::SortedSet;
 use crate::types::{BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch, TopicPartition};
 
-/// Decides about each proposal by itself; those that hold are committed together.
+/// Validates each proposal separately. The accepted ones are committed in one batch.
 pub(super) fn alter_partitions(view: &View<'_>, quirks: Quirks, request: &AlterPartitionRequest) -> Decision {
     let mut records = Vec::new();
     let mut partitions = Vec::new();
@@ -46,8 +47,8 @@ pub(super) fn alter_partitions(view: &View<'_>, quirks: Quirks, request: &AlterP
     Decision::new(records, AlterPartitionResponse { error, partitions })
 }
 
-/// The state after the proposal, and whether it differs from the present one. The order of the checks is
-/// `ReplicationControlManager.validateAlterPartitionData`'s: it decides what a leader does next.
+/// Returns the partition's state after the proposal, and whether it changed. The checks run in the order of Kafka's
+/// `ReplicationControlManager.validateAlterPartitionData`, because the error code decides what the leader does next.
 fn alter_partition(
     view: &View<'_>,
     quirks: Quirks,

@@ -16,14 +16,15 @@ use crate::types::{BrokerEpoch, DirectoryId, NodeId, Offset, ProducerId};
 /// How many producer ids a broker gets at once (Kafka's `ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
 const PRODUCER_ID_BLOCK: u32 = 1000;
 
-/// A broker registers. Its epoch is `next_offset`, where the registration record will stand, and it is fenced
-/// until a heartbeat shows that it has caught up.
+/// Registers a broker. Its broker epoch is `next_offset`, the offset of the registration record. The broker stays
+/// fenced until a heartbeat shows that it has caught up.
 ///
-/// - The same run of the process again (its first answer was lost): the registration that it has.
-/// - Another run, while the registered one is in session: DUPLICATE_BROKER_REGISTRATION. A broker that restarts quickly,
-///   since Kafka 4 even after a controlled shutdown, tries again until its old session has expired.
-/// - Another run otherwise: a new registration, and the old one's leaderships end with it. Unless the broker proves by its
-///   previous epoch that it shut down cleanly, it is no longer eligible to lead (KIP-966).
+/// If the broker is already registered:
+/// - Same incarnation (the first response was lost): returns the existing registration.
+/// - New incarnation while the old session is valid: DUPLICATE_BROKER_REGISTRATION. A broker that restarts quickly
+///   retries until its old session expires, since Kafka 4 even after a controlled shutdown.
+/// - New incarnation otherwise: registers anew, which ends the old registration's leaderships. The broker is no longer
+///   eligible to lead, unless its previous epoch proves a clean shutdown (KIP-966).
 pub(super) fn register(
     view: &View<'_>,
     quirks: Quirks,
@@ -31,15 +32,15 @@ pub(super) fn register(
     is_in_session: bool,
     next_offset: Offset,
 ) -> Decision {
-    let answer =
+    let respond =
         |records, error, broker_epoch| Decision::new(records, BrokerRegistrationResponse { error, broker_epoch });
     let former = view.image.brokers.get(&request.broker);
     if let Some(registered) = former {
         if registered.incarnation == request.incarnation {
-            return answer(Vec::new(), ErrorCode::None, registered.broker_epoch);
+            return respond(Vec::new(), ErrorCode::None, registered.broker_epoch);
         }
         if is_in_session {
-            return answer(Vec::new(), ErrorCode::DuplicateBrokerRegistration, BrokerEpoch(-1));
+            return respond(Vec::new(), ErrorCode::DuplicateBrokerRegistration, BrokerEpoch(-1));
         }
     }
     let broker_epoch = BrokerEpoch(next_offset.0);
@@ -66,7 +67,7 @@ pub(super) fn register(
             directory: request.directory,
         });
     }
-    answer(records, ErrorCode::None, broker_epoch)
+    respond(records, ErrorCode::None, broker_epoch)
 }
 
 /// Takes a broker out of ISRs and leaderships, and forgets it. If it still runs, its heartbeats are refused until it
@@ -87,7 +88,7 @@ pub(super) fn fence(view: &View<'_>, broker: NodeId) -> Vec<MetadataRecord> {
     records
 }
 
-/// A broker's standing with the controller (Kafka's `BrokerControlState`).
+/// A broker's state as the controller sees it (Kafka's `BrokerControlState`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum BrokerControlState {
     Fenced,
@@ -96,8 +97,8 @@ pub(super) enum BrokerControlState {
     ShutdownNow,
 }
 
-/// The outcome of a heartbeat: the decision, and the broker's state after it. `shutdown_end` is the end of the metadata with
-/// which this controller took the broker's leaderships away, if it has.
+/// Handles a heartbeat, and returns the decision and the broker's next state. `shutdown_end` is the end offset of the
+/// records with which this controller moved the broker's leaderships away, if it has done so.
 pub(super) fn heartbeat(
     view: &View<'_>,
     request: &BrokerHeartbeatRequest,
@@ -148,17 +149,17 @@ pub(super) fn heartbeat(
     (Decision::new(records, response), next)
 }
 
-/// All that a broker's next state depends on.
+/// The inputs that determine a broker's next state.
 #[derive(Debug)]
 struct Heartbeat {
     state: BrokerControlState,
     want_fence: bool,
     want_shut_down: bool,
-    /// It has applied the metadata up to its own registration.
+    /// The broker has applied the metadata up to its own registration.
     is_caught_up: bool,
-    /// It leads some partition. Only asked of a broker that is about to leave.
+    /// The broker leads some partition. Only computed for a broker that is shutting down.
     leads: bool,
-    /// All active brokers have applied the metadata that took its leaderships away.
+    /// All active brokers have applied the records that moved this broker's leaderships away.
     others_know: bool,
 }
 
@@ -188,7 +189,7 @@ fn registration_change(view: &View<'_>, broker: NodeId, fenced: bool) -> Option<
     })
 }
 
-/// A broker wants a block of producer ids (KIP-730). Ids of a block whose answer is lost are never given again.
+/// Allocates a block of producer ids to a broker (KIP-730). If the response is lost, the block is never reused.
 pub(super) fn allocate_producer_ids(view: &View<'_>, request: &AllocateProducerIdsRequest) -> Decision {
     if let Err(error) = view.registration(request.broker, request.broker_epoch) {
         return Decision::new(Vec::new(), request.error_response(error));
@@ -224,7 +225,7 @@ mod tests {
             (ControlledShutdown, false, true, true, true, true, ControlledShutdown),
             (ControlledShutdown, false, true, true, false, false, ControlledShutdown),
             (ControlledShutdown, false, true, true, false, true, ShutdownNow),
-            // There is no way back.
+            // A controlled shutdown cannot be undone.
             (ControlledShutdown, false, false, true, true, true, ControlledShutdown),
         ] {
             let heartbeat = Heartbeat {

@@ -63,7 +63,7 @@ fn topic_records(
     request: &IncrementalAlterConfigsRequest,
 ) -> Result<Vec<MetadataRecord>, (ErrorCode, Option<String>)> {
     let defaults = view.topic_defaults;
-    // In Kafka's order: operations, the name, values, and only then whether the topic exists.
+    // Validate in Kafka's order: the operations, the name, the values, and only then that the topic exists.
     let id = view.image.topic_ids.get(&request.topic).copied();
     let before = match id.filter(|_| !request.replaces_all) {
         Some(id) => view.image.topics[&id].settings(),
@@ -81,7 +81,8 @@ fn topic_records(
         .map_err(invalid)?;
     let id = id.ok_or((ErrorCode::UnknownTopicOrPartition, None))?;
     let current = view.image.topics[&id].settings();
-    // A topic that was created with a minimum of its own has that override in Kafka, so repeating it changes nothing.
+    // In Kafka, a topic created with its own `min.insync.replicas` already has that override, so setting it again
+    // changes nothing.
     let min_isr = current.config.min_insync_replicas;
     let has_implied_override = current.min_isr_override().is_none() && min_isr != defaults.min_insync_replicas;
     if has_implied_override && settings.config.min_insync_replicas == min_isr {

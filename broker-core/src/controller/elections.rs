@@ -1,4 +1,4 @@
-//! The occasions on which partitions get new leaders (Kafka's `ReplicationControlManager`).
+//! Partition leader elections, and what triggers them (Kafka's `ReplicationControlManager`).
 
 use alloc::vec::Vec;
 
@@ -11,7 +11,7 @@ use crate::sorted::SortedSet;
 use crate::types::{LeaderEpoch, NodeId, PartitionEpoch, TopicId, TopicPartition};
 
 impl View<'_> {
-    /// A change to `target_isr` under the rules of a topic that exists.
+    /// Builds a change to `target_isr` with the configs of `topic`, which must exist.
     pub fn change<'a>(&self, topic: TopicId, target_isr: &'a [NodeId]) -> PartitionChange<'a> {
         let config = self.topic_config(topic);
         let partitions = &self.image.topics[&topic].partitions;
@@ -36,7 +36,7 @@ pub(super) fn without_broker(view: &View<'_>, broker: NodeId) -> Vec<MetadataRec
     without(view, broker, None)
 }
 
-/// The same for a broker that may have lost records: it is no eligible leader replica either.
+/// Like [`without_broker`], but also removes `broker` from every ELR, since it may have lost records.
 pub(super) fn after_unclean_shutdown(view: &View<'_>, broker: NodeId) -> Vec<MetadataRecord> {
     without(view, broker, Some(broker))
 }
@@ -106,15 +106,15 @@ fn unclean(view: &View<'_>, topic: TopicId, state: &PartitionImage) -> Result<Pa
     changed.ok_or(ErrorCode::EligibleLeadersNotAvailable)
 }
 
-/// The elections that an administrator asks for (`ReplicationControlManager.electLeaders`).
+/// Handles an ElectLeaders request (`ReplicationControlManager.electLeaders`).
 pub(super) fn on_request(view: &View<'_>, request: &ElectLeadersRequest) -> Decision {
-    let wanted: SortedSet<TopicPartition> = match &request.partitions {
+    let requested: SortedSet<TopicPartition> = match &request.partitions {
         Some(partitions) => partitions.iter().copied().collect(),
         None => view.image.partitions().map(|(id, _)| id).collect(),
     };
     let elect = if request.is_unclean { unclean } else { preferred };
     let (mut records, mut partitions) = (Vec::new(), Vec::new());
-    for id in wanted {
+    for id in requested {
         let state = view.image.partition(id).ok_or(ErrorCode::UnknownTopicOrPartition);
         match state.and_then(|state| elect(view, id.topic, state)) {
             Ok(state) => {

@@ -1,4 +1,4 @@
-//! The state of the cluster as the metadata log up to some offset gives it.
+//! The cluster state that results from replaying the metadata log up to some offset.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -19,29 +19,24 @@ use crate::types::{
 /// Brokers, topics and partitions. Brokers and the controller replay the same records into it.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ClusterImage {
-    /// Registered brokers.
     pub brokers: SortedMap<NodeId, BrokerImage>,
-    /// Topics by id.
     pub topics: SortedMap<TopicId, TopicImage>,
-    /// Topic ids by name.
     pub topic_ids: SortedMap<TopicName, TopicId>,
     /// The names of deleted topics.
     pub deleted_topics: SortedMap<TopicId, TopicName>,
-    /// The next producer id to give away.
+    /// The next producer id to allocate.
     pub next_producer_id: ProducerId,
     /// The dynamic configs of brokers.
     pub broker_configs: BrokerConfigs,
-    /// The client quotas.
     pub client_quotas: ClientQuotas,
     /// The groups that have configs of their own.
     pub group_configs: SortedMap<GroupId, GroupConfig>,
-    /// The other configs of groups, as text.
+    /// The group configs that [`GroupConfig`] does not cover, as text.
     pub group_overrides: SortedMap<GroupId, Properties>,
-    /// The ACLs.
     pub acls: Acls,
 }
 
-/// Dynamic configs and quotas count only if there are any, so the digests of other trials do not depend on them.
+/// Dynamic configs and quotas are hashed only if present, so they do not affect the digests of trials without them.
 impl Hash for ClusterImage {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let ClusterImage {
@@ -75,23 +70,22 @@ impl Hash for ClusterImage {
 /// A registered broker.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct BrokerImage {
-    /// Its registration.
+    /// Identifies the current registration.
     pub broker_epoch: BrokerEpoch,
-    /// The run of its process.
+    /// Identifies one run of the broker's process.
     pub incarnation: u64,
-    /// Its data folder.
+    /// The id of the broker's log directory.
     pub directory: DirectoryId,
-    /// Where it listens.
     pub listeners: Listeners,
-    /// It may not lead or join ISRs.
+    /// A fenced broker may not lead or join ISRs.
     pub fenced: bool,
-    /// It has begun to hand over its leaderships. Only a new registration ends that.
+    /// The broker has begun to hand over its leaderships. Only a new registration clears this.
     pub in_controlled_shutdown: bool,
-    /// Its `broker.rack`.
+    /// The broker's `broker.rack`.
     pub rack: Option<RackId>,
 }
 
-/// The rack counts only if there is one, so that the digests of clusters without racks do not depend on it.
+/// The rack is hashed only if set, so it does not affect the digests of clusters without racks.
 impl Hash for BrokerImage {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let BrokerImage {
@@ -119,51 +113,46 @@ impl Hash for BrokerImage {
 }
 
 impl BrokerImage {
-    /// Whether it may lead and join ISRs.
+    /// Whether the broker may lead and join ISRs.
     pub fn is_active(&self) -> bool {
         !self.fenced && !self.in_controlled_shutdown
     }
 }
 
-/// A topic.
 #[derive(Clone, PartialEq, Debug, Hash)]
 pub struct TopicImage {
-    /// Its name.
     pub name: TopicName,
-    /// Its own settings over those of the brokers' file. [`BrokerConfigs::topic_config`] adds dynamic defaults.
+    /// The topic's settings on top of the static broker defaults. [`BrokerConfigs::topic_config`] adds the dynamic
+    /// defaults.
     pub config: TopicConfig,
-    /// Those that an administrator has set, as text.
+    /// The configs that an administrator has set, as text.
     pub overrides: Vec<(String, String)>,
-    /// Its partitions by index.
+    /// The partitions, in index order.
     pub partitions: Vec<PartitionImage>,
 }
 
-/// A partition.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub struct PartitionImage {
-    /// Its replicas, the preferred leader first.
+    /// The preferred leader comes first.
     pub replicas: Vec<NodeId>,
-    /// Those in sync.
     pub isr: Vec<NodeId>,
-    /// Those that were in sync on the disk that they have, and are not any more; who left last comes last.
+    /// Former ISR members that still have the disk on which they were in sync, in the order in which they left.
     pub left_isr: Vec<NodeId>,
-    /// Its leader.
     pub leader: Option<NodeId>,
-    /// The leader's epoch.
     pub leader_epoch: LeaderEpoch,
-    /// The state's epoch.
+    /// Incremented on every change of this state.
     pub partition_epoch: PartitionEpoch,
     /// The eligible leader replicas (KIP-966): those that left the ISR as it fell below `min.insync.replicas`, or later.
     /// Nothing has been committed since, so they have every committed record.
     pub elr: Vec<NodeId>,
-    /// Its last leader, while it has none. It is elected once ISR and ELR are both empty.
+    /// The last leader, kept while the partition has none. It is elected once the ISR and the ELR are both empty.
     pub last_known_leader: Option<NodeId>,
-    /// The replicas that it is gaining and losing.
+    /// The replicas being added and removed.
     pub reassignment: Reassignment,
 }
 
 impl TopicImage {
-    /// What decides which dynamic defaults apply to it.
+    /// The parts of the topic that determine which dynamic defaults apply to it.
     pub fn configured(&self) -> ConfiguredTopic<'_> {
         ConfiguredTopic {
             name: &self.name,
@@ -172,7 +161,6 @@ impl TopicImage {
         }
     }
 
-    /// Its configs.
     pub fn settings(&self) -> TopicSettings {
         TopicSettings {
             config: self.config.clone(),
@@ -197,10 +185,10 @@ impl PartitionImage {
         }
     }
 
-    /// Who has left the ISR once that is `isr`.
+    /// The value of `left_isr` after the ISR changes to `isr`.
     fn left_isr_after(&self, isr: &[NodeId]) -> Vec<NodeId> {
-        let once = self.left_isr.iter().chain(&self.isr).copied();
-        once.filter(|replica| !isr.contains(replica)).collect()
+        let ever_in_sync = self.left_isr.iter().chain(&self.isr).copied();
+        ever_in_sync.filter(|replica| !isr.contains(replica)).collect()
     }
 }
 
@@ -306,8 +294,9 @@ impl ClusterImage {
             MetadataRecord::NoOp => {}
             MetadataRecord::TopicSettings { id, settings } => {
                 let topic = self.topics.get_mut(id).ok_or("an unknown topic")?;
-                // Under another minimum, records may be committed without the eligible replicas (`ClearElrRecord`).
-                // Kafka goes by the override, even if the value in effect stays the same.
+                // With a different `min.insync.replicas`, records may be committed without the ELR members, so clear
+                // the ELR (`ClearElrRecord`). Kafka does so whenever the override changes, even if the effective value
+                // stays the same.
                 if topic.config.min_insync_replicas != settings.config.min_insync_replicas
                     || topic.settings().min_isr_override() != settings.min_isr_override()
                 {
@@ -363,7 +352,6 @@ impl ClusterImage {
         Ok(())
     }
 
-    /// A partition's state.
     pub fn partition(&self, partition: TopicPartition) -> Option<&PartitionImage> {
         let topic = self.topics.get(&partition.topic)?;
         topic.partitions.get(usize::try_from(partition.partition.0).ok()?)

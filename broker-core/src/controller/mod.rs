@@ -1,8 +1,8 @@
-//! The controller: decides about brokers, topics and partition leaders, by records in the metadata log.
+//! The controller: manages brokers, topics and partition leaders by writing records to the metadata log.
 //!
-//! Decisions look at the state at the end of the log and return records with a reply; the records are appended as
-//! one batch and replayed at once, and the reply leaves when they are committed. Whoever loses the quorum's
-//! leadership drops all of it: the next active controller has the log.
+//! Each decision reads the state at the end of the log and returns records and a response. The records are appended as
+//! one batch and replayed at once, and the response is sent when they are committed. A controller that loses quorum
+//! leadership drops its in-memory state, since the next active controller has the log.
 
 mod acls;
 mod alter_partition;
@@ -35,11 +35,11 @@ use self::view::View;
 use crate::config::{BrokerConfig, Difference, KafkaVersion, Quirks, TopicConfig, millis};
 use crate::machine::{Context, Instant, ReplyTo};
 use crate::protocol::{ErrorCode, Request, Response};
-use crate::quorum::{NotLeader, Quorum, QuorumFact};
+use crate::quorum::{NotLeader, Quorum, QuorumEvent};
 use crate::replicated::Replies;
 use crate::types::Offset;
 
-/// The pause before the next stale broker is looked for, once one was found (`PeriodicTask`).
+/// After a stale broker was found, the delay before looking for the next one (Kafka's `PeriodicTask`).
 const FOLLOW_UP: Duration = Duration::from_millis(10);
 
 /// The active controller's logic; idle on a node that does not lead the quorum.
@@ -50,50 +50,50 @@ pub struct Controller {
     version: KafkaVersion,
     has_elr: bool,
     topic_defaults: TopicConfig,
-    /// The node's file, which bounds the configs of groups.
+    /// The node's static config, which sets the bounds for group configs.
     file: Box<BrokerConfig>,
     quirks: Quirks,
     state: State,
 }
 
 enum State {
-    /// Another node leads the quorum, or none.
+    /// Another node leads the quorum, or there is no leader.
     Inactive,
-    /// This node leads the quorum, but what its log has below its own first entry is not committed yet. Requests
-    /// wait for that: brokers know the new leader at once, and would try again only after a heartbeat interval.
+    /// This node leads the quorum, but the entries of earlier epochs are not committed yet. Requests are queued rather
+    /// than refused: brokers find the new leader at once, and would retry only after a heartbeat interval.
     Waiting(Vec<(ReplyTo, Request)>),
     Active(Box<Active>),
 }
 
-/// What an active controller has in memory.
+/// The in-memory state of the active controller.
 struct Active {
-    /// The cluster at the end of the log.
+    /// The cluster state at the end of the log, including uncommitted records.
     image: ClusterImage,
     sessions: Sessions,
     replies: Replies<PendingReply>,
-    /// When each of the controller's periodic tasks is due.
+    /// When each periodic task is next due, indexed like `Controller::periods`.
     due: Vec<Instant>,
 }
 
-/// What the active controller does periodically.
+/// The periodic tasks of the active controller.
 #[derive(Clone, Copy)]
 enum Task {
     FenceStaleBroker,
     ElectPreferred,
     ElectUnclean,
-    /// Shows followers that there is a leader.
+    /// Appends a no-op record, so that followers see that the leader is alive.
     WriteNoOp,
 }
 
 struct PendingReply {
     reply_to: ReplyTo,
     response: Response,
-    /// What is said instead if leadership is lost before.
+    /// The response to send instead if leadership is lost before the commit.
     refusal: Response,
 }
 
 impl Controller {
-    /// An idle controller.
+    /// Creates an inactive controller.
     pub fn new(config: &BrokerConfig, quirks: Quirks) -> Controller {
         let session_timeout = millis(config.broker_session_timeout_ms);
         let balance = Duration::from_secs(config.leader_imbalance_check_interval_seconds.max(1));
@@ -122,26 +122,28 @@ impl Controller {
         }
     }
 
-    /// Takes a fact of the quorum. After `BecameLeader` it waits until its epoch's first entry is committed: then
-    /// `committed` (the image with everything that facts up to this one reported) is all that the log has, and it acts on
-    /// a copy of it. On `LostLeadership` it answers everybody NOT_CONTROLLER and drops its state. On `Committed` it
-    /// releases replies.
+    /// Handles a quorum event. `committed` is the image of everything committed up to and including this event.
+    /// - `BecameLeader`: waits until the first entry of the new epoch is committed. `committed` then covers the whole
+    ///   log, and the controller becomes active with a copy of it.
+    /// - `LostLeadership`: fails all pending requests with NOT_CONTROLLER and drops the state.
+    /// - `Committed`: sends the responses whose records are now committed.
     pub fn on_quorum(
         &mut self,
         ctx: &mut Context<'_>,
         quorum: &mut Quorum,
         committed: &ClusterImage,
-        fact: &QuorumFact,
+        event: &QuorumEvent,
     ) {
-        match fact {
-            QuorumFact::BecameLeader { .. } => self.state = State::Waiting(Vec::new()),
-            QuorumFact::Unreadable { .. } | QuorumFact::LostLeadership => self.refuse_all(ctx),
-            QuorumFact::Committed { end, .. } => match &mut self.state {
+        match event {
+            QuorumEvent::BecameLeader { .. } => self.state = State::Waiting(Vec::new()),
+            QuorumEvent::Unreadable { .. } | QuorumEvent::LostLeadership => self.refuse_all(ctx),
+            QuorumEvent::Committed { end, .. } => match &mut self.state {
                 State::Inactive => {}
                 State::Waiting(requests) => {
                     if quorum.epoch_start_offset().is_some_and(|start| *end > start) {
                         let requests = core::mem::take(requests);
-                        // Only the cluster's first controller was active before the trial began.
+                        // Only the cluster's first controller was active before the trial began, so only its timers
+                        // start partway through their periods.
                         let is_first = committed.brokers.is_empty();
                         let rest = |period| if is_first { self.file.rest_of(period) } else { period };
                         self.state = State::Active(Box::new(Active {
@@ -160,8 +162,8 @@ impl Controller {
         }
     }
 
-    /// Takes a request of a broker, or one of an administrator about topics. Answers NOT_CONTROLLER unless this node leads
-    /// the quorum; otherwise answers when the decision is committed.
+    /// Handles a broker's request or an admin request. Responds NOT_CONTROLLER unless this node leads the quorum, and
+    /// otherwise responds once the decision is committed.
     pub fn on_request(&mut self, ctx: &mut Context<'_>, quorum: &mut Quorum, reply_to: ReplyTo, request: Request) {
         let refusal = request.error_response(ErrorCode::NotController);
         let active = match &mut self.state {
@@ -197,13 +199,13 @@ impl Controller {
             Request::AlterPartitionReassignments(body) => reassignments::alter(&view, body),
             Request::ListPartitionReassignments(body) => reassignments::list(&view, body),
             Request::UnregisterBroker(body) => brokers::unregister(&view, body.broker),
-            // It reads no metadata, so it does not wait for a commit.
+            // DescribeQuorum reads no metadata, so it does not wait for a commit.
             Request::DescribeQuorum(_) => return ctx.out.respond(reply_to, quorum.describe(ctx.wall).into()),
             Request::AllocateProducerIds(body) => brokers::allocate_producer_ids(&view, body),
             other => return ctx.out.refuse(reply_to, other, ErrorCode::InvalidRequest),
         };
         match active.commit(ctx, quorum, &decision.records) {
-            // Leadership is gone, and the fact that says so is on its way.
+            // Leadership is lost, but the `LostLeadership` event has not arrived yet.
             Err(NotLeader) => ctx.out.respond(reply_to, refusal),
             Ok(()) => {
                 let reply = PendingReply {
@@ -211,7 +213,8 @@ impl Controller {
                     response: decision.response,
                     refusal,
                 };
-                // Not the quorum's next offset: a leader that resigns during the append drops the records again.
+                // The quorum's next offset cannot be used here: a leader that resigns during the append drops the
+                // records again.
                 let end = next_offset.plus(decision.records.len() as i64);
                 if let Some(reply) = active.replies.hold(end, None, reply) {
                     ctx.out.respond(reply.reply_to, reply.response);
@@ -220,7 +223,7 @@ impl Controller {
         }
     }
 
-    /// Another node is the controller, or will be: nothing that waits here has an answer from this one.
+    /// Becomes inactive, and fails all queued and pending requests with NOT_CONTROLLER.
     fn refuse_all(&mut self, ctx: &mut Context<'_>) {
         match core::mem::replace(&mut self.state, State::Inactive) {
             State::Inactive => {}
@@ -272,17 +275,18 @@ impl Controller {
                 Task::ElectUnclean => elections::for_leaderless(&view, None),
                 Task::WriteNoOp => Vec::from([MetadataRecord::NoOp]),
             };
-            // Without leadership there is nothing to decide, and the fact that says so is on its way.
+            // An error means that leadership is lost, which the coming `LostLeadership` event handles.
             let _ = active.commit(ctx, quorum, &records);
         }
     }
 
-    /// Whether it decides now. Its node has then applied all that earlier controllers have committed.
+    /// Whether this is the active controller. If so, its node has applied everything that earlier controllers
+    /// committed.
     pub(crate) fn is_active(&self) -> bool {
         matches!(self.state, State::Active(_))
     }
 
-    /// When something is due next.
+    /// When the next periodic task is due.
     #[inline]
     pub fn deadline(&self) -> Option<Instant> {
         match &self.state {

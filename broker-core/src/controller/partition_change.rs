@@ -7,10 +7,10 @@ use super::image::PartitionImage;
 use crate::config::{Difference, KafkaVersion, Quirks};
 use crate::types::{LeaderEpoch, NodeId, PartitionEpoch, Reassignment};
 
-/// What is to change about a partition, and the rules of its topic.
+/// A requested change to a partition, with the topic configs that govern it.
 pub(super) struct PartitionChange<'a> {
     pub target_isr: &'a [NodeId],
-    /// Other replicas, and the move between them, if an administrator asks for that.
+    /// The new replica list and its reassignment, if an administrator is changing the replicas.
     pub target: Option<(&'a [NodeId], &'a Reassignment)>,
     /// A replica that did not shut down cleanly, and may have lost records.
     pub unclean_shutdown: Option<NodeId>,
@@ -25,16 +25,16 @@ pub(super) struct PartitionChange<'a> {
 impl PartitionChange<'_> {
     /// The state after the change; `None` if it is the current one.
     ///
-    /// The leader is the first of these that `is_acceptable`, in the order of the replicas within each:
+    /// The leader is the first acceptable replica of the first of these groups that has one, in replica order:
     /// 1. the current leader or another member of the ISR;
     /// 2. if the ISR is empty, an eligible leader replica;
-    /// 3. if there is none of those either, the last known leader, whatever it has lost;
+    /// 3. if the ELR is empty too, the last known leader, even if it has lost records;
     /// 4. in an unclean election, any replica.
     ///
-    /// Without eligible leader replicas the ISR is never emptied: its last member is waited for. The leader epoch counts
-    /// changes of the leader and removals of replicas, and the partition epoch all changes.
+    /// With ELR disabled the ISR never becomes empty: the partition waits for its last member. The leader epoch is
+    /// bumped when the leader changes or a replica is removed, and the partition epoch on every change.
     ///
-    /// A reassignment completes first, if its whole target is in the ISR.
+    /// Before the election, a reassignment completes if all its target replicas are in the ISR.
     pub fn apply(&self, current: &PartitionImage, is_acceptable: impl Fn(NodeId) -> bool) -> Option<PartitionImage> {
         let (replicas, reassignment) = self.target.unwrap_or((&current.replicas, &current.reassignment));
         let (mut replicas, mut reassignment) = (replicas.to_vec(), reassignment.clone());
@@ -90,7 +90,8 @@ impl PartitionChange<'_> {
         let is_ready = if self.quirks.reassignment_shrinks_isr {
             reassignment.adding.iter().filter(stays).all(is_in_sync)
         } else if self.version.has(Difference::AddedReplicasCompleteMove) {
-            // A replica that a replaced move has left among both the added and the removed ones is awaited for ever.
+            // Replacing a reassignment can leave a replica in both `adding` and `removing`. The reassignment then never
+            // completes.
             let is_shrinking = reassignment.adding.len() < reassignment.removing.len();
             reassignment.adding.iter().all(is_in_sync) && (has_target || !is_shrinking)
         } else {
@@ -99,8 +100,9 @@ impl PartitionChange<'_> {
         reassignment.is_in_progress() && self.target_isr.iter().any(|member| stays(&member)) && is_ready
     }
 
-    /// Below `min.insync.replicas` the high watermark stands still, so replicas that leave the ISR stay complete. As in
-    /// Kafka, that includes those that a reassignment drops, although they delete their logs.
+    /// The new ELR. Below `min.insync.replicas` the high watermark cannot advance, so replicas that leave the ISR still
+    /// have every committed record. As in Kafka, that includes replicas dropped by a reassignment, although they delete
+    /// their logs.
     fn elr(&self, current: &PartitionImage, isr: &[NodeId]) -> Vec<NodeId> {
         if isr.len() >= self.min_isr.unwrap_or(0) as usize {
             return Vec::new();
@@ -124,7 +126,7 @@ mod tests {
             .collect()
     }
 
-    /// Reads leader, ISR, ELR and last known leader of a partition with the replicas 2, 1 and 3.
+    /// Parses the leader, ISR, ELR and last known leader of a partition with the replicas 2, 1 and 3.
     fn partition(state: &str) -> PartitionImage {
         let fields: Vec<Vec<NodeId>> = state.split_whitespace().map(nodes).collect();
         PartitionImage {

@@ -13,15 +13,16 @@ pub(super) struct Rack {
 }
 
 impl Rack {
-    /// Its broker number `rank` in this turn. Inactive brokers come last.
-    fn broker(&self, turn: usize, rank: usize) -> Option<NodeId> {
-        let rotated = |brokers: &[NodeId], rank| (rank < brokers.len()).then(|| brokers[(turn + rank) % brokers.len()]);
+    /// The broker at position `rank` once the rack's lists are rotated by `rotation`. Inactive brokers come last.
+    fn broker(&self, rotation: usize, rank: usize) -> Option<NodeId> {
+        let rotated =
+            |brokers: &[NodeId], rank| (rank < brokers.len()).then(|| brokers[(rotation + rank) % brokers.len()]);
         rotated(&self.active, rank).or_else(|| rotated(&self.inactive, rank - self.active.len()))
     }
 }
 
-/// Takes the replicas of each partition from the racks in turn, so that no rack gets a second one before all have one.
-/// Spreading over racks comes first: a small rack, or one whose brokers are all fenced, still gets its share.
+/// Assigns each partition's replicas to the racks round-robin, so that no rack gets a second replica before all have
+/// one. Spreading over racks takes priority: a small rack, or one whose brokers are all fenced, still gets its share.
 ///
 /// Each partition begins one rack and one broker further on, which spreads the leaders. The order is shuffled after as
 /// many partitions as there are active brokers, which spreads the pairs. At least one broker must be active.
@@ -33,8 +34,8 @@ pub(super) fn place(
 ) -> Vec<Vec<NodeId>> {
     let stripe: usize = racks.iter().map(|rack| rack.active.len()).sum();
     let place_one = |index: usize| {
-        let turn = index % stripe;
-        if turn == 0 {
+        let rotation = index % stripe;
+        if rotation == 0 {
             shuffle(rng, &mut racks);
             for rack in &mut racks {
                 shuffle(rng, &mut rack.active);
@@ -49,7 +50,7 @@ pub(super) fn place(
             .collect();
         let leading = order.iter().position(|rack| !rack.active.is_empty());
         order[..=leading.expect("a broker is active")].rotate_right(1);
-        let round = |rank| order.iter().filter_map(move |rack| rack.broker(turn, rank));
+        let round = |rank| order.iter().filter_map(move |rack| rack.broker(rotation, rank));
         (0..replication_factor)
             .flat_map(round)
             .take(replication_factor)
@@ -58,7 +59,7 @@ pub(super) fn place(
     (0..partitions as usize).map(place_one).collect()
 }
 
-/// Fisher and Yates.
+/// Fisher-Yates shuffle.
 fn shuffle<T>(rng: &mut Random, items: &mut [T]) {
     for last in (1..items.len()).rev() {
         items.swap(last, rng.below(last as u64 + 1) as usize);
@@ -69,7 +70,8 @@ fn shuffle<T>(rng: &mut Random, items: &mut [T]) {
 mod tests {
     use super::*;
 
-    /// Racks of these numbers of active and inactive brokers. Broker `10 * r + n` is in rack `r`, and active if `n < 5`.
+    /// Builds racks from their numbers of (active, inactive) brokers. Broker `10 * r + n` is in rack `r`, and active if
+    /// `n < 5`.
     fn racks(sizes: &[(u32, u32)]) -> Vec<Rack> {
         let brokers = |first: u32, count: u32| (first..first + count).map(NodeId).collect();
         let rack = |(number, (active, inactive)): (u32, &(u32, u32))| Rack {
@@ -81,7 +83,7 @@ mod tests {
 
     #[test]
     fn replicas_are_spread_over_racks_and_an_active_broker_leads() {
-        // The racks, and how many replicas the fullest to the emptiest of them get.
+        // The rack sizes, and the expected numbers of replicas per rack in descending order.
         for (sizes, shares) in [
             (&[(2, 0), (2, 0), (2, 0)][..], &[1, 1, 1][..]),
             (&[(2, 0), (2, 0), (2, 0)], &[1, 1, 0]),

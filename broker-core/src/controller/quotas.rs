@@ -8,7 +8,7 @@ use crate::config::{EntityName, QuotaEntity};
 use crate::protocol::{AlterClientQuotasRequest, AlterClientQuotasResponse, ErrorCode};
 
 pub(super) fn alter(view: &View<'_>, request: &AlterClientQuotasRequest) -> Decision {
-    let message = objection(request);
+    let message = validation_error(request);
     let before = view.image.client_quotas.of(&request.entity);
     let changes = request.changes.iter();
     let rates = changes.fold(before, |rates, (kind, rate)| rates.with(*kind, *rate));
@@ -21,7 +21,7 @@ pub(super) fn alter(view: &View<'_>, request: &AlterClientQuotasRequest) -> Deci
     Decision::new(records, AlterClientQuotasResponse { error, message })
 }
 
-fn objection(request: &AlterClientQuotasRequest) -> Option<&'static str> {
+fn validation_error(request: &AlterClientQuotasRequest) -> Option<&'static str> {
     let QuotaEntity { user, client_id } = &*request.entity;
     let is_empty = |name: &EntityName| matches!(name, EntityName::Named(name) if name.is_empty());
     if user.is_none() && client_id.is_none() {

@@ -1,7 +1,7 @@
 //! Partition reassignment (KIP-455; Kafka's `ReplicationControlManager` and `PartitionReassignmentReplicas`).
 //!
-//! A reassignment makes the union of the old and the new replicas the partition's replicas. Any later change of the
-//! partition completes it, once the whole target is in the ISR: see `partition_change`.
+//! Starting a reassignment sets the partition's replicas to the union of the old and the new ones. Any later change to
+//! the partition completes it, once all target replicas are in the ISR: see `partition_change`.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -16,10 +16,10 @@ use crate::protocol::{
 use crate::sorted::{SortedMap, SortedSet};
 use crate::types::{NodeId, Reassignment, TopicId, TopicPartition};
 
-/// The most records of one decision (`QuorumController.MAX_RECORDS_PER_USER_OP`).
+/// The maximum number of records in one decision (`QuorumController.MAX_RECORDS_PER_USER_OP`).
 const MAX_RECORDS: usize = 10_000;
 
-/// Decides about each partition by itself; the changes are committed together.
+/// Handles each partition separately. The changes are committed in one batch.
 pub(super) fn alter(view: &View<'_>, request: &AlterPartitionReassignmentsRequest) -> Decision {
     let (mut records, mut partitions) = (Vec::new(), Vec::new());
     // A request may name a partition twice.
@@ -48,7 +48,7 @@ pub(super) fn alter(view: &View<'_>, request: &AlterPartitionReassignmentsReques
     Decision::new(records, AlterPartitionReassignmentsResponse { error, partitions })
 }
 
-/// A target needs registered brokers, but they may be fenced.
+/// Validates a target replica list. Its brokers must be registered, but may be fenced.
 fn validate(view: &View<'_>, current: &PartitionImage, target: &[NodeId], may_resize: bool) -> Result<(), ErrorCode> {
     let registered = target.iter().filter(|broker| view.image.brokers.contains_key(broker));
     if target.is_empty() || registered.collect::<SortedSet<_>>().len() != target.len() {
@@ -60,8 +60,8 @@ fn validate(view: &View<'_>, current: &PartitionImage, target: &[NodeId], may_re
     }
 }
 
-/// During a move, the new target is compared with the union. Kafka keeps a list of the earlier move if the new one is
-/// empty.
+/// Starts a reassignment. If one is in progress, `target` is compared with the union of its old and new replicas. As in
+/// Kafka, the earlier `adding` or `removing` list is kept if the new one would be empty.
 fn start(
     view: &View<'_>,
     topic: TopicId,
@@ -84,16 +84,16 @@ fn start(
         ..view.change(topic, &current.isr)
     };
     let next = change.apply(current, |node| view.is_active(node));
-    // Only a dropped replica that stayed in the ELR can be elected as it is added. Kafka's `LeaderAcceptor` throws,
-    // because it finds no log directory for it.
+    // A newly added replica can be elected only if it was dropped earlier and stayed in the ELR. Kafka's
+    // `LeaderAcceptor` then throws, because it finds no log directory for the replica.
     match next.as_ref().and_then(|next| next.leader) {
         Some(leader) if !current.replicas.contains(&leader) => Err(ErrorCode::UnknownServerError),
         _ => Ok(next),
     }
 }
 
-/// Drops the added replicas. If no other is in sync, that amounts to an unclean election
-/// (`PartitionReassignmentRevert`).
+/// Cancels a reassignment by dropping the added replicas. If no other replica is in sync, that amounts to an unclean
+/// election (`PartitionReassignmentRevert`).
 fn cancel(view: &View<'_>, topic: TopicId, current: &PartitionImage) -> Result<Option<PartitionImage>, ErrorCode> {
     if !current.reassignment.is_in_progress() {
         return Err(ErrorCode::NoReassignmentInProgress);
@@ -121,7 +121,7 @@ pub(super) fn list(view: &View<'_>, request: &ListPartitionReassignmentsRequest)
         })
     };
     let partitions = match &request.partitions {
-        Some(wanted) => wanted
+        Some(requested) => requested
             .iter()
             .filter_map(|id| ongoing((*id, view.image.partition(*id)?)))
             .collect(),

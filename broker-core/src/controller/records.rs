@@ -1,4 +1,4 @@
-//! The records of the metadata log, and their bytes.
+//! The records of the metadata log, and their encoding.
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -20,141 +20,88 @@ use crate::types::{
 /// A change of the cluster's state (Kafka's `metadata/src/main/resources/common/metadata`).
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub enum MetadataRecord {
-    /// A broker joined; fenced until it has caught up.
+    /// A broker registered. It is fenced until it has caught up.
     RegisterBroker {
-        /// The broker.
         broker: NodeId,
-        /// The run of its process.
+        /// Identifies one run of the broker's process.
         incarnation: u64,
-        /// The registration: the offset of this record.
+        /// The offset of this record.
         broker_epoch: BrokerEpoch,
-        /// Where it listens.
         listeners: Listeners,
     },
     /// A broker was fenced or unfenced.
     BrokerRegistrationChange {
-        /// The broker.
         broker: NodeId,
-        /// Its registration.
         broker_epoch: BrokerEpoch,
-        /// The new state.
         fenced: bool,
     },
     /// A topic was created.
     Topic {
-        /// Its name.
         name: TopicName,
-        /// Its id.
         id: TopicId,
-        /// Its settings.
         config: TopicConfig,
     },
-    /// A partition was created or changed; the whole new state.
+    /// A partition was created or changed. Holds the full new state.
     Partition {
-        /// The partition.
         partition: TopicPartition,
-        /// Its replicas, the preferred leader first.
+        /// The preferred leader comes first.
         replicas: Vec<NodeId>,
-        /// Those in sync.
         isr: Vec<NodeId>,
-        /// Its leader.
         leader: Option<NodeId>,
-        /// The leader's epoch.
         leader_epoch: LeaderEpoch,
-        /// The state's epoch.
         partition_epoch: PartitionEpoch,
-        /// Its eligible leader replicas.
+        /// The eligible leader replicas (KIP-966).
         elr: Vec<NodeId>,
-        /// Its last leader, while it has none.
+        /// The last leader, kept while the partition has none.
         last_known_leader: Option<NodeId>,
-        /// Its move, if there is one. Like a tagged field, it follows the record and is left out when empty.
+        /// The reassignment in progress. Like a tagged field, it is encoded after the record, and omitted when empty.
         #[serde(skip)]
         reassignment: Reassignment,
     },
-    /// Producer ids below `next_producer_id` are given away.
-    ProducerIds {
-        /// The next free id.
-        next_producer_id: ProducerId,
-    },
-    /// Nothing changed; shows that the log moves.
+    /// Producer ids below `next_producer_id` have been allocated.
+    ProducerIds { next_producer_id: ProducerId },
+    /// Changes nothing. Written to show that the log is advancing.
     NoOp,
     /// A topic was deleted, with its partitions.
-    RemoveTopic {
-        /// Its id.
-        id: TopicId,
-    },
-    /// A broker has registered with another data folder than before: the replicas in the former one are gone.
-    DirectoryReplaced {
-        /// The broker.
-        broker: NodeId,
-        /// Its new data folder.
-        directory: DirectoryId,
-    },
-    /// An administrator set configs of a topic; the whole new state.
-    TopicSettings {
-        /// Its id.
-        id: TopicId,
-        /// Its configs.
-        settings: Box<TopicSettings>,
-    },
+    RemoveTopic { id: TopicId },
+    /// A broker registered with a different log directory, so the replicas in the old one are gone.
+    DirectoryReplaced { broker: NodeId, directory: DirectoryId },
+    /// An administrator changed a topic's configs. Holds the full new state.
+    TopicSettings { id: TopicId, settings: Box<TopicSettings> },
     /// A broker began a controlled shutdown (KIP-841).
-    ControlledShutdown {
-        /// The broker.
-        broker: NodeId,
-    },
-    /// An administrator set dynamic configs of a broker; the whole new state.
+    ControlledShutdown { broker: NodeId },
+    /// An administrator changed a broker's dynamic configs. Holds the full new state.
     BrokerConfigs {
-        /// The broker; `None` for the cluster default.
+        /// `None` for the cluster default.
         broker: Option<NodeId>,
-        /// Its configs.
         configs: Properties,
-        /// Every partition loses its eligible leader replicas.
+        /// Whether to clear the ELR of every partition.
         clears_elr: bool,
     },
-    /// An administrator set or removed client quotas; the whole new state.
-    ClientQuota {
-        /// Whose quotas.
-        entity: Box<QuotaEntity>,
-        /// Its quotas.
-        rates: ByteRates,
-    },
+    /// An administrator set or removed client quotas. Holds the entity's full new state.
+    ClientQuota { entity: Box<QuotaEntity>, rates: ByteRates },
     /// An administrator deleted a broker's registration.
-    UnregisterBroker {
-        /// The broker.
-        broker: NodeId,
-    },
-    /// The broker that has just registered is in this rack.
-    BrokerRack {
-        /// The broker.
-        broker: NodeId,
-        /// Its `broker.rack`.
-        rack: RackId,
-    },
-    /// An administrator changed the configs of a group; the whole new state.
-    GroupConfig {
-        /// The group.
-        group: GroupId,
-        /// Its configs.
-        config: GroupConfig,
-    },
-    /// An administrator changed group configs that are stored as text; the whole new state.
+    UnregisterBroker { broker: NodeId },
+    /// The rack of the broker that has just registered.
+    BrokerRack { broker: NodeId, rack: RackId },
+    /// An administrator changed a group's configs. Holds the full new state.
+    GroupConfig { group: GroupId, config: GroupConfig },
+    /// An administrator changed group configs that are stored as text. Holds the full new state.
     GroupOverrides {
-        /// The group.
         group: GroupId,
-        /// Its configs, except those of [`GroupConfig`].
+        /// The group's configs, except those in [`GroupConfig`].
         overrides: Properties,
     },
     /// An administrator created or deleted an ACL.
     Acl {
-        /// The ACL.
         acl: Box<Acl>,
-        /// Whether it was created.
+        /// `true` if the ACL was created, `false` if it was deleted.
         exists: bool,
     },
 }
 
 impl MetadataRecord {
-    /// The record as the value of a log record.
+    /// Encodes this record as the value of a log record.
     pub fn encode(&self) -> Bytes {
         let bytes = match self {
             MetadataRecord::Partition { reassignment, .. } if reassignment.is_in_progress() => {
@@ -174,7 +121,7 @@ impl MetadataRecord {
         }
     }
 
-    /// The record in a value.
+    /// Decodes the value of a log record.
     pub fn decode(value: &Bytes) -> Result<MetadataRecord, String> {
         let malformed = |error| format!("malformed metadata record: {error}");
         let (mut record, mut rest) = postcard::take_from_bytes(value).map_err(malformed)?;

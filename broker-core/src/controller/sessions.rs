@@ -1,5 +1,5 @@
-//! What the active controller knows of brokers from their heartbeats (Kafka's `BrokerHeartbeatManager`). None of it is in
-//! the log.
+//! Broker sessions, which the active controller tracks from heartbeats and keeps only in memory (Kafka's
+//! `BrokerHeartbeatManager`).
 
 use core::time::Duration;
 
@@ -12,8 +12,8 @@ use crate::protocol::BrokerHeartbeatRequest;
 use crate::sorted::SortedMap;
 use crate::types::{NodeId, Offset};
 
-/// The sessions of the current registrations. Any heartbeat begins or renews one, also that of a fenced broker, so a session
-/// outlasts a controlled shutdown.
+/// The sessions of the registered brokers. Every heartbeat starts or renews a session, even from a fenced broker, so a
+/// session outlasts a controlled shutdown.
 pub(super) struct Sessions {
     timeout: Duration,
     sessions: SortedMap<NodeId, Session>,
@@ -21,9 +21,9 @@ pub(super) struct Sessions {
 
 struct Session {
     last_contact: Instant,
-    /// The end of the metadata that the broker has applied.
+    /// The end offset of the metadata that the broker has applied.
     metadata_end: Offset,
-    /// In a controlled shutdown, the end of the metadata that took its leaderships away.
+    /// During a controlled shutdown, the end offset of the records that moved the broker's leaderships away.
     shutdown_end: Option<Offset>,
 }
 
@@ -46,7 +46,7 @@ impl Sessions {
         session.is_some_and(|session| now.since(session.last_contact) <= self.timeout)
     }
 
-    /// The first moment at which a session is no longer valid, unless it is renewed.
+    /// When the first session expires, unless it is renewed.
     pub fn next_expiry(&self) -> Instant {
         let oldest = self.sessions.values().map(|session| session.last_contact).min();
         oldest.map_or(Instant::NEVER, |contact| {
@@ -61,14 +61,14 @@ impl Sessions {
         Some(broker)
     }
 
-    /// A session belongs to one registration.
+    /// Drops a broker's session when its registration is replaced or removed.
     pub fn replay(&mut self, record: &MetadataRecord) {
         if let MetadataRecord::RegisterBroker { broker, .. } | MetadataRecord::UnregisterBroker { broker } = record {
             self.sessions.remove(broker);
         }
     }
 
-    /// Renews the broker's session and decides about its state. The decision's records will start at `next_offset`.
+    /// Renews the broker's session and determines its next state. The decision's records will start at `next_offset`.
     pub fn heartbeat(
         &mut self,
         now: Instant,
@@ -76,7 +76,10 @@ impl Sessions {
         request: &BrokerHeartbeatRequest,
         next_offset: Offset,
     ) -> Decision {
-        let shutdown_end = self.sessions.get(&request.broker).and_then(|of| of.shutdown_end);
+        let shutdown_end = self
+            .sessions
+            .get(&request.broker)
+            .and_then(|session| session.shutdown_end);
         let active = self.sessions.iter().filter(|(id, _)| view.is_active(**id));
         let lowest_active_end = active.map(|(_, session)| session.metadata_end).min();
         let (decision, next) = brokers::heartbeat(view, request, shutdown_end, lowest_active_end);

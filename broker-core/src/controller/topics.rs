@@ -1,4 +1,4 @@
-//! New topics and new partitions, where their replicas go, and the end of topics.
+//! Creating topics and partitions, placing their replicas, and deleting topics.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -16,14 +16,14 @@ use crate::random::Random;
 use crate::sorted::{SortedMap, SortedSet};
 use crate::types::{LeaderEpoch, NodeId, PartitionEpoch, RackId, Reassignment, TopicId, TopicName, TopicPartition};
 
-/// The most partitions that one decision creates (`ReplicationControlManager.MAX_PARTITIONS_PER_BATCH`).
+/// The maximum number of partitions that one decision creates (`ReplicationControlManager.MAX_PARTITIONS_PER_BATCH`).
 const MAX_PARTITIONS: u32 = 10_000;
 
-/// The most partitions of all topics of one request. Kafka's limit is that of one topic, but a scenario creates all of its
-/// topics at once.
+/// The maximum number of partitions over all topics of one request. Kafka applies the single-topic limit here too, but
+/// a scenario creates all its topics in one request.
 const MAX_BATCH: u64 = 100_000;
 
-/// Decides about each topic by itself; those that can be created are created together.
+/// Validates each topic separately. The valid ones are created in one batch.
 pub(super) fn create_topics(view: &View<'_>, rng: &mut Random, request: &CreateTopicsRequest) -> Decision {
     let mut records = Vec::new();
     let mut topics = Vec::new();
@@ -66,7 +66,7 @@ pub(super) fn create_topics(view: &View<'_>, rng: &mut Random, request: &CreateT
     Decision::new(records, CreateTopicsResponse { topics })
 }
 
-/// The replicas of each partition of a topic that may be created.
+/// Validates a new topic, and returns the replicas of each partition.
 fn place_topic(view: &View<'_>, rng: &mut Random, topic: &NewTopic) -> Result<Vec<Vec<NodeId>>, ErrorCode> {
     if !topic.name.is_legal() {
         return Err(ErrorCode::InvalidTopic);
@@ -74,7 +74,7 @@ fn place_topic(view: &View<'_>, rng: &mut Random, topic: &NewTopic) -> Result<Ve
     if view.image.topic_ids.contains_key(&topic.name) {
         return Err(ErrorCode::TopicAlreadyExists);
     }
-    // Metrics replace one of these characters with the other. Names in the same request are not compared, as in Kafka.
+    // `.` and `_` collide in metric names. As in Kafka, names within one request are not compared with each other.
     let unified = |byte: u8| if byte == b'.' { b'_' } else { byte };
     let collides = |other: &TopicName| other.0.bytes().map(unified).eq(topic.name.0.bytes().map(unified));
     if topic.name.0.contains(['.', '_']) && view.image.topic_ids.keys().any(collides) {
@@ -86,11 +86,11 @@ fn place_topic(view: &View<'_>, rng: &mut Random, topic: &NewTopic) -> Result<Ve
     if topic.partitions == 0 || topic.partitions > MAX_PARTITIONS {
         return Err(ErrorCode::InvalidPartitions);
     }
-    let shape = (topic.partitions, usize::from(topic.replication_factor));
-    place_partitions(view, rng, shape, &topic.assignments)
+    let size = (topic.partitions, usize::from(topic.replication_factor));
+    place_partitions(view, rng, size, &topic.assignments)
 }
 
-/// The replicas of so many new partitions: `assignments` if there are any and they fit.
+/// The replicas of each new partition: `assignments` if given, after validation, and otherwise an automatic placement.
 fn place_partitions(
     view: &View<'_>,
     rng: &mut Random,
@@ -136,8 +136,8 @@ fn place_partitions(
     ))
 }
 
-/// Decides about each topic by itself; those that can be deleted are deleted together. A topic that is named twice, be it by
-/// name and id, is not (`ControllerApis.deleteTopics`). Kafka keeps nobody from deleting an internal topic.
+/// Validates each topic separately, and deletes the valid ones in one batch. A topic that is listed twice, even once by
+/// name and once by id, is not deleted (`ControllerApis.deleteTopics`). As in Kafka, internal topics can be deleted.
 pub(super) fn delete_topics(view: &View<'_>, request: &DeleteTopicsRequest) -> Decision {
     let find = |topic: &TopicReference| match topic {
         TopicReference::Name(name) => {
@@ -163,7 +163,7 @@ pub(super) fn delete_topics(view: &View<'_>, request: &DeleteTopicsRequest) -> D
     Decision::new(records, DeleteTopicsResponse { topics })
 }
 
-/// Decides about more partitions of a topic; all of them have as many replicas as its first one (KIP-195).
+/// Adds partitions to a topic, with the replication factor of its first partition (KIP-195).
 pub(super) fn create_partitions(view: &View<'_>, rng: &mut Random, request: &CreatePartitionsRequest) -> Decision {
     let (records, error) = match added_partitions(view, rng, request) {
         Ok(_) if request.validate_only => (Vec::new(), ErrorCode::None),
@@ -195,7 +195,7 @@ fn added_partitions(
     Ok(placed.into_iter().enumerate().map(record).collect())
 }
 
-/// A new partition begins with those of its replicas that are active; the first of them leads.
+/// The initial state of a partition: the ISR is the active replicas, and the first of them leads.
 fn new_partition(view: &View<'_>, replicas: Vec<NodeId>) -> PartitionImage {
     let isr: Vec<NodeId> = replicas.iter().copied().filter(|node| view.is_active(*node)).collect();
     PartitionImage {

@@ -14,13 +14,13 @@ pub(super) struct View<'a> {
     pub image: &'a ClusterImage,
     /// Whether partitions have eligible leader replicas (KIP-966).
     pub has_elr: bool,
-    /// The defaults of topics in the controller's file.
+    /// The topic defaults from the controller's static config.
     pub topic_defaults: &'a TopicConfig,
     pub version: KafkaVersion,
     pub quirks: Quirks,
 }
 
-/// What the log gets (all of it or nothing), and what the asker is answered once that is committed.
+/// The records to append atomically, and the response to send once they are committed.
 pub(super) struct Decision {
     pub records: Vec<MetadataRecord>,
     pub response: Response,
@@ -34,7 +34,7 @@ impl Decision {
 }
 
 impl View<'_> {
-    /// The configs by which the controller decides about a topic that exists.
+    /// The effective configs of `topic`, which must exist.
     pub fn topic_config(&self, topic: TopicId) -> Cow<'_, TopicConfig> {
         let topic = self.image.topics[&topic].configured();
         self.image.broker_configs.topic_config(None, topic, self.topic_defaults)
@@ -45,7 +45,7 @@ impl View<'_> {
         self.image.brokers.get(&broker).is_some_and(BrokerImage::is_active)
     }
 
-    /// The broker's registration, if `broker_epoch` names it.
+    /// The broker's registration, or STALE_BROKER_EPOCH unless `broker_epoch` matches it.
     pub fn registration(&self, broker: NodeId, broker_epoch: BrokerEpoch) -> Result<&BrokerImage, ErrorCode> {
         let registered = self.image.brokers.get(&broker);
         registered

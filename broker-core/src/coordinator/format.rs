@@ -11,7 +11,7 @@ use crate::protocol::varint::{take_unsigned, write_unsigned};
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Format {
     Plain = 0,
-    /// With compact lengths and tagged fields, from `transaction.version` 1 on.
+    /// Compact lengths and tagged fields. Used from `transaction.version` 1 on.
     Flexible = 1,
 }
 
@@ -24,7 +24,7 @@ impl Format {
         }
     }
 
-    /// Reads the length of an array, and takes null for empty.
+    /// Reads the length of an array, treating null as empty.
     pub fn count(self, bytes: &mut &[u8]) -> Option<u32> {
         match self {
             Format::Plain => Some(bytes.try_get_i32().ok()?.try_into().unwrap_or(0)),

@@ -10,10 +10,10 @@ use crate::machine::Context;
 use crate::protocol::{Codecs, RecordBatch};
 use crate::types::Offset;
 
-/// The pause after a read that the disk failed.
+/// The backoff after a failed disk read.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// Asks for the next batches, or tells the shard that it is loaded.
+/// Requests the next batches, or tells the shard that loading is complete.
 pub(super) fn proceed<S: Shard>(ctx: &mut Context<'_>, host: &mut Host<'_, S::Shared>, shard: &mut S) {
     let log = shard.log_mut();
     if let Some(done) = log.loading.take_if(|loading| loading.next >= loading.until) {
@@ -25,7 +25,7 @@ pub(super) fn proceed<S: Shard>(ctx: &mut Context<'_>, host: &mut Host<'_, S::Sh
     }
 }
 
-/// Reads again, if it is time to.
+/// Resumes loading if the retry time has come.
 pub(super) fn retry<S: Shard>(ctx: &mut Context<'_>, host: &mut Host<'_, S::Shared>, shard: &mut S) {
     if let Some(loading) = &mut shard.log_mut().loading
         && loading.retry_at.take_if(|at| *at <= ctx.now).is_some()
@@ -34,8 +34,8 @@ pub(super) fn retry<S: Shard>(ctx: &mut Context<'_>, host: &mut Host<'_, S::Shar
     }
 }
 
-/// Replays the batches that were read; there are none if the read failed. A shard has applied what it appended since the
-/// election.
+/// Replays the batches that were read. `batches` is empty if the read failed. Batches appended since the election are
+/// skipped, because the shard has already applied them.
 pub(super) fn on_read<S: Shard>(
     ctx: &mut Context<'_>,
     host: &mut Host<'_, S::Shared>,

@@ -1,8 +1,9 @@
 //! The runtime of coordinators, which keep their state in an internal topic (Kafka's `CoordinatorRuntime`).
 //!
-//! A broker has one [`Shard`] for each partition of that topic which it leads. [`Runtime`] creates it at the election, replays
-//! the partition into it (`loading`), and drops it with the leadership. The shard appends to its [`StateLog`] and leaves a
-//! waiter there, which it gets back when the records are committed, its time is up, or the leadership ends.
+//! A broker has one [`Shard`] for each partition of that topic that it leads. [`Runtime`] creates the shard when the
+//! broker becomes leader, replays the partition into it (`loading`), and drops it when leadership ends. The shard
+//! appends to its [`StateLog`] and registers a waiter there, which it gets back when the records are committed, the
+//! wait times out, or leadership ends.
 
 mod format;
 mod loading;
@@ -17,7 +18,7 @@ use alloc::vec::Vec;
 use crate::config::{BrokerConfig, GroupConfig, Quirks};
 use crate::machine::{Context, HaltReason, Instant, earliest};
 use crate::protocol::{EndTxnMarker, ErrorCode};
-use crate::replica::{ReplicaFact, Replicas};
+use crate::replica::{ReplicaEvent, Replicas};
 use crate::sorted::SortedMap;
 use crate::topic_pattern::TopicPattern;
 use crate::types::{GroupId, Offset, PartitionIndex, ProducerId, TopicId, TopicName, TopicPartition};
@@ -28,12 +29,11 @@ pub(crate) use sender::Sender;
 pub(crate) use state_log::{Election, StateLog};
 pub(crate) use writer::Encoded;
 
-/// What a coordinator must know of the cluster's topics.
+/// The cluster metadata that a coordinator needs.
 pub trait Topics {
-    /// Id and number of partitions of the topic of this name.
+    /// The id and the partition count of a topic.
     fn topic(&self, name: &TopicName) -> Option<(TopicId, u32)>;
 
-    /// The name of the topic of this id.
     fn name(&self, id: TopicId) -> Option<TopicName>;
 
     /// The names of the topics that match a pattern, in order.
@@ -46,27 +46,27 @@ pub trait Topics {
     fn created(&self) -> u64 {
         0
     }
-    /// The name of the topic of this id, if that was deleted.
+    /// The former name of a deleted topic. `None` if the topic was not deleted.
     fn deleted_name(&self, _id: TopicId) -> Option<TopicName> {
         None
     }
-    /// What an administrator has set for a group.
+    /// The dynamic configs of a group.
     fn group_config(&self, _group: &GroupId) -> GroupConfig {
         GroupConfig::default()
     }
-    /// The other configs that an administrator has set for a group, as text.
+    /// The group's dynamic configs that [`GroupConfig`] does not cover, as text.
     fn group_overrides(&self, _group: &GroupId) -> &[(String, String)] {
         &[]
     }
 }
 
-/// The existing partition with the topic name and the index of this one. Kafka keeps offsets and transactions by name, so the id of a deleted
-/// topic stands for the topic that was created under its name.
+/// Resolves `partition` to the existing partition with the same topic name and index. Kafka keys offsets and
+/// transactions by topic name, so the id of a deleted topic maps to the topic that was recreated under that name.
 pub(crate) fn by_name(topics: &dyn Topics, partition: TopicPartition) -> Option<TopicPartition> {
     each_by_name(topics)(partition)
 }
 
-/// [`by_name`] for the partitions of a request. It looks a topic up once for each run of its partitions.
+/// Like [`by_name`], for the partitions of a request. Consecutive partitions of the same topic share one lookup.
 pub(crate) fn each_by_name(topics: &dyn Topics) -> impl FnMut(TopicPartition) -> Option<TopicPartition> {
     let (mut last_id, mut current) = (None, None);
     move |partition| {
@@ -84,12 +84,12 @@ pub(crate) fn each_by_name(topics: &dyn Topics) -> impl FnMut(TopicPartition) ->
 
 /// The coordinator of one partition, in one leader epoch.
 pub(crate) trait Shard {
-    /// What waits for records to be committed.
+    /// An operation that waits for its records to be committed.
     type Waiter;
-    /// What the shards of one broker have in common.
+    /// State shared by all shards on one broker.
     type Shared;
 
-    /// A shard that has read nothing yet.
+    /// Creates a shard that has not loaded anything yet.
     fn elected(ctx: &mut Context<'_>, host: &Host<'_, Self::Shared>, election: Election) -> Self;
 
     fn log(&self) -> &StateLog<Self::Waiter>;
@@ -108,13 +108,14 @@ pub(crate) trait Shard {
     /// Applies a transaction marker that was loaded.
     fn load_marker(&mut self, _offset: Offset, _producer_id: ProducerId, _marker: EndTxnMarker) {}
 
-    /// Everything below `end`, the end of the log at the election, is loaded.
+    /// Called once everything below `end`, the log end offset at the election, is loaded.
     fn loaded(&mut self, ctx: &mut Context<'_>, host: &mut Host<'_, Self::Shared>, end: Offset);
 
-    /// The high watermark has moved. The waiters below it are completed next.
+    /// Called when the high watermark advances, before the waiters below it are completed.
     fn replicated(&mut self, _high_watermark: Offset) {}
 
-    /// A wait is over: the records are committed, or not (REQUEST_TIMED_OUT, NOT_LEADER_OR_FOLLOWER).
+    /// Completes a waiter. `outcome` is `Ok` if its records are committed, and otherwise REQUEST_TIMED_OUT or
+    /// NOT_LEADER_OR_FOLLOWER.
     fn complete(
         &mut self,
         ctx: &mut Context<'_>,
@@ -129,11 +130,11 @@ pub(crate) trait Shard {
     /// When the next of the shard's timers is due.
     fn deadline(&self) -> Option<Instant>;
 
-    /// The leadership has ended, and all waiters are completed.
+    /// Called when leadership has ended, after all waiters have been completed.
     fn unload(self, ctx: &mut Context<'_>, host: &mut Host<'_, Self::Shared>);
 }
 
-/// What a shard borrows from its broker for one call.
+/// The broker state that a shard borrows for one call.
 pub(crate) struct Host<'a, T> {
     pub config: &'a BrokerConfig,
     pub quirks: Quirks,
@@ -150,7 +151,7 @@ pub(crate) struct Runtime<S: Shard> {
     topic: Option<(TopicId, u32)>,
     shards: SortedMap<TopicPartition, S>,
     pub shared: S::Shared,
-    /// The first deadline of all shards. It is cached because the broker asks after every input.
+    /// The earliest deadline of all shards. Cached, because the broker reads it after every input.
     deadline: Option<Instant>,
 }
 
@@ -179,7 +180,7 @@ impl<S: Shard> Runtime<S> {
         Some(TopicPartition { topic, partition })
     }
 
-    /// Whether a partition is one of the topic's, or of the deleted topic that it replaces.
+    /// Whether `partition` belongs to the internal topic, or to a deleted predecessor whose shard still exists.
     pub fn owns(&self, partition: TopicPartition) -> bool {
         self.topic
             .is_some_and(|(topic, _)| topic == partition.topic || self.shards.contains_key(&partition))
@@ -189,7 +190,7 @@ impl<S: Shard> Runtime<S> {
         &self.shards
     }
 
-    /// Calls `act` with the shard of `partition`, or with none if this broker does not lead it.
+    /// Calls `act` with the shard of `partition`, or with `None` if this broker does not lead it.
     pub fn with_shard<T>(
         &mut self,
         replicas: &mut Replicas,
@@ -232,7 +233,7 @@ impl<S: Shard> Runtime<S> {
         result
     }
 
-    /// Drops the waiters that nobody needs any more.
+    /// Drops the waiters for which `is_gone` returns true, without completing them.
     pub fn discard(&mut self, is_gone: impl Fn(&S::Waiter) -> bool) {
         for shard in self.shards.values_mut() {
             shard.log_mut().replies.discard(&is_gone);
@@ -240,17 +241,17 @@ impl<S: Shard> Runtime<S> {
         self.update_deadline();
     }
 
-    /// Takes a fact about a partition of the topic.
+    /// Handles a replica event for a partition of the internal topic.
     pub fn on_replica(
         &mut self,
         ctx: &mut Context<'_>,
         replicas: &mut Replicas,
         topics: &dyn Topics,
-        fact: ReplicaFact,
+        event: ReplicaEvent,
     ) -> Result<(), HaltReason> {
         self.with_shards(replicas, topics, |shards, host| {
-            match fact {
-                ReplicaFact::BecameLeader {
+            match event {
+                ReplicaEvent::BecameLeader {
                     partition,
                     leader_epoch,
                     log_start_offset,
@@ -269,10 +270,10 @@ impl<S: Shard> Runtime<S> {
                     loading::proceed(ctx, host, shard);
                 }
                 // After a failed load Kafka responds with NOT_COORDINATOR until the next election.
-                ReplicaFact::StoppedLeading { partition } | ReplicaFact::Unreadable { partition } => {
+                ReplicaEvent::StoppedLeading { partition } | ReplicaEvent::Unreadable { partition } => {
                     unload(ctx, host, shards.remove(&partition));
                 }
-                ReplicaFact::Committed {
+                ReplicaEvent::Committed {
                     partition,
                     high_watermark,
                 } => {
@@ -284,7 +285,7 @@ impl<S: Shard> Runtime<S> {
                         }
                     }
                 }
-                ReplicaFact::Read { partition, batches } => {
+                ReplicaEvent::Read { partition, batches } => {
                     if let Some(shard) = shards.get_mut(&partition) {
                         loading::on_read(ctx, host, shard, &batches).map_err(HaltReason::CorruptState)?;
                     }
@@ -294,7 +295,7 @@ impl<S: Shard> Runtime<S> {
         })
     }
 
-    /// Acts on what is due.
+    /// Expires waiters, flushes batches and runs shard timers that are due.
     pub fn on_wake(&mut self, ctx: &mut Context<'_>, replicas: &mut Replicas, topics: &dyn Topics) {
         self.for_each(replicas, topics, |shard, host| {
             if deadline_of(shard).is_none_or(|at| at > ctx.now) {
@@ -310,7 +311,6 @@ impl<S: Shard> Runtime<S> {
         });
     }
 
-    /// When something is due next.
     #[inline]
     pub fn deadline(&self) -> Option<Instant> {
         self.deadline
@@ -347,8 +347,7 @@ pub(crate) fn client_error(error: ErrorCode) -> ErrorCode {
     }
 }
 
-/// The partition that holds a key: `abs(hash) mod partitions`. The one hash without an absolute value counts as 0 (Kafka's
-/// `Utils.abs`).
+/// The partition that holds a key: `abs(hash) mod partitions`. As in Kafka's `Utils.abs`, `i32::MIN` counts as 0.
 pub(crate) fn partition_for(key: &str, partitions: u32) -> PartitionIndex {
     PartitionIndex((java_hash(key).checked_abs().unwrap_or(0) as u32 % partitions) as i32)
 }

@@ -1,10 +1,10 @@
-//! Responses whose parts are decided separately.
+//! Responses that are assembled from parts that complete separately.
 
 use crate::machine::{Context, ReplyTo};
 use crate::protocol::Response;
 use crate::sorted::SortedMap;
 
-/// Names a response that is being assembled.
+/// Identifies a response that is being assembled.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct ResponseId(u64);
 
@@ -38,20 +38,20 @@ impl<R: Into<Response>> PartialResponses<R> {
             missing: parts + 1,
         };
         self.open.insert(id, partial);
-        // This sends a response without parts.
+        // Fill the extra part counted above, so that a response with no parts is sent at once.
         self.fill(ctx, id, |_| {});
         id
     }
 
-    /// Fills in one part.
+    /// Fills in one part, and sends the response if it was the last.
     pub fn fill(&mut self, ctx: &mut Context<'_>, id: ResponseId, part: impl FnOnce(&mut R)) {
         let partial = self.open.get_mut(&id).expect("each part is filled in once");
         part(&mut partial.response);
         partial.missing -= 1;
         if partial.missing == 0
-            && let Some(whole) = self.open.remove(&id)
+            && let Some(complete) = self.open.remove(&id)
         {
-            ctx.out.respond(whole.reply_to, whole.response.into());
+            ctx.out.respond(complete.reply_to, complete.response.into());
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Requests to other brokers, one at a time to each (Kafka's `InterBrokerSendThread`).
+//! Sends requests to other brokers, with at most one in flight per broker (Kafka's `InterBrokerSendThread`).
 
 use core::time::Duration;
 
@@ -7,7 +7,8 @@ use crate::protocol::Request;
 use crate::sorted::SortedMap;
 use crate::types::NodeId;
 
-/// The requests in flight over one channel, each with what its sender needs when it ends.
+/// The requests in flight on one channel. Each carries a `T`, which the caller gets back when the request completes or
+/// fails.
 pub(crate) struct Sender<T> {
     channel: Channel,
     timeout: Duration,

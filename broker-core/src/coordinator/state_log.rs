@@ -17,7 +17,7 @@ pub(crate) struct Election {
     pub high_watermark: Offset,
 }
 
-/// The partition that holds a shard's state: how far it is loaded, what is being written, and who waits for that.
+/// The partition that holds a shard's state: loading progress, pending writes, and the operations that wait for them.
 pub(crate) struct StateLog<W> {
     pub partition: TopicPartition,
     pub leader_epoch: LeaderEpoch,
@@ -27,16 +27,16 @@ pub(crate) struct StateLog<W> {
 }
 
 pub(super) struct Loading {
-    /// Everything below is read.
+    /// The next offset to read.
     pub next: Offset,
-    /// The end of the log at the election.
+    /// The log end offset at the election, where loading stops.
     pub until: Offset,
-    /// When to read on, if no read is in progress.
+    /// When to resume reading. `None` while a read is in progress.
     pub retry_at: Option<Instant>,
 }
 
 impl<W> StateLog<W> {
-    /// A log that is yet to be loaded, and whose writer collects records for `linger`.
+    /// Creates a log that has yet to be loaded, and whose writer batches records for `linger`.
     pub fn new(election: Election, linger: Duration) -> StateLog<W> {
         StateLog {
             partition: election.partition,
@@ -62,7 +62,7 @@ impl<W> StateLog<W> {
         }
     }
 
-    /// Keeps `waiter` until everything written so far is committed. Returns it if that is so already.
+    /// Holds `waiter` until everything written so far is committed. Returns it at once if that is already the case.
     #[must_use = "a waiter that is returned has to be completed"]
     pub fn wait(&mut self, give_up_at: Instant, waiter: W) -> Option<W> {
         self.replies.hold(self.writer.end(), Some(give_up_at), waiter)

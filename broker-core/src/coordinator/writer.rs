@@ -38,7 +38,7 @@ impl Writer {
         }
     }
 
-    /// The offset after the last record that it has accepted.
+    /// The offset after the last accepted record.
     pub fn end(&self) -> Offset {
         self.end
     }
@@ -48,7 +48,7 @@ impl Writer {
         self.pending.as_ref().map(|pending| pending.due)
     }
 
-    /// Accepts records, all into the same batch. Returns the offset of the first.
+    /// Adds records, all to the same batch, and returns the offset of the first.
     pub fn write(
         &mut self,
         ctx: &mut Context<'_>,
@@ -135,7 +135,7 @@ impl Writer {
         let appended = replicas.append_for_coordinator(ctx, self.partition, &pending.batch.build());
         let error = match appended {
             Ok(base_offset) if base_offset == pending.base_offset => return Ok(()),
-            // An earlier batch was refused.
+            // The offsets differ from the predicted ones, so an earlier batch was rejected.
             Ok(_) => ErrorCode::NotLeaderOrFollower,
             Err(error) => error,
         };
@@ -144,7 +144,7 @@ impl Writer {
     }
 }
 
-/// The most bytes that a batch would have with these records.
+/// An upper bound on the size of `batch` after adding `records`, in bytes.
 fn size_with(batch: &BatchBuilder, records: &[Encoded<'_>]) -> u64 {
     let sizes = records
         .iter()

@@ -21,15 +21,15 @@ pub(super) struct Bench {
     pub(super) groups: Groups,
     pub(super) topics: Catalogue,
     pub(super) log: Vec<GroupRecord>,
-    /// What was stated since this was last emptied.
-    pub(super) facts: Vec<Event>,
-    /// While set, nothing gets into the log.
+    /// The events emitted since this list was last cleared.
+    pub(super) events: Vec<Event>,
+    /// Makes the next append fail.
     pub(super) log_fails: bool,
     rng: Random,
     out: Outbox,
-    asked: u64,
-    answers: SortedMap<u64, Response>,
-    answered: u64,
+    sent: u64,
+    responses: SortedMap<u64, Response>,
+    responded: u64,
 }
 
 #[derive(Default)]
@@ -61,7 +61,7 @@ pub(super) fn group() -> GroupId {
 }
 
 impl Bench {
-    /// With the topics `t` (id 100, 4 partitions) and `u` (id 101, 2 partitions).
+    /// Creates a bench with the topics `t` (id 100, 4 partitions) and `u` (id 101, 2 partitions).
     pub(super) fn new(config: BrokerConfig, quirks: Quirks) -> Bench {
         let mut groups = Groups::new(&config, quirks);
         let now = Instant(1_000_000_000_000_000_000);
@@ -78,17 +78,17 @@ impl Bench {
                     .into(),
             ),
             log: Vec::new(),
-            facts: Vec::new(),
+            events: Vec::new(),
             log_fails: false,
             rng: Random::new(7, "bench"),
             out: Outbox::default(),
-            asked: 0,
-            answers: SortedMap::new(),
-            answered: 0,
+            sent: 0,
+            responses: SortedMap::new(),
+            responded: 0,
         }
     }
 
-    /// Groups with members in them stay with their protocol. The coordinator restarts with that.
+    /// Restarts the coordinator with migration disabled, so that non-empty groups keep their protocol.
     pub(super) fn forbid_migration(&mut self) {
         self.config.group_consumer_migration_policy = crate::config::MigrationPolicy::Disabled;
         self.failover();
@@ -98,46 +98,47 @@ impl Bench {
         let mut ctx = Context::new(Now::at(self.now), &mut self.rng, &mut self.out);
         let decision = act(&mut self.groups, &mut ctx, &self.topics);
         while let Some(output) = self.out.poll() {
-            let Output::Trace(fact) = output else {
+            let Output::Trace(event) = output else {
                 panic!("groups have no effects but facts: {output:?}")
             };
-            self.facts.push(fact);
+            self.events.push(event);
         }
         self.settle(decision);
     }
 
     fn settle(&mut self, decision: Decision) {
-        self.answered += decision.replies.len() as u64;
+        self.responded += decision.replies.len() as u64;
         if self.log_fails && !decision.records.is_empty() {
-            // The answers that the decision had go out as errors, which are not the group's.
+            // The coordinator, not the group, turns the decision's responses into errors, so they are not recorded
+            // here.
             let group = decision.records[0].group().clone();
             self.log_fails = false;
             return self.act(|groups, ctx, _| groups.append_failed(ctx, &group));
         }
         for (to, response) in decision.replies {
             assert!(
-                self.answers.insert(to.id.0, response).is_none(),
+                self.responses.insert(to.id.0, response).is_none(),
                 "request {} was answered twice",
                 to.id.0
             );
         }
-        self.facts.extend(decision.facts);
+        self.events.extend(decision.events);
         for record in decision.records {
             self.groups.replay(&record);
             self.log.push(record);
         }
     }
 
-    /// Sends a request; the answer, if it came at once.
-    pub(super) fn ask(&mut self, request: Request) -> Option<Response> {
+    /// Sends a request, and returns the response if it is immediate.
+    pub(super) fn call(&mut self, request: Request) -> Option<Response> {
         let id = self.send(request);
-        self.answer(id)
+        self.response(id)
     }
 
-    /// Sends a request, and leaves the answer for later.
+    /// Sends a request, and returns the id under which its response will be stored.
     pub(super) fn send(&mut self, request: Request) -> u64 {
-        self.asked += 1;
-        let id = self.asked;
+        self.sent += 1;
+        let id = self.sent;
         let to = ReplyTo {
             node: NodeId(9),
             connection: ConnectionId::Inbound(1),
@@ -147,17 +148,17 @@ impl Bench {
         id
     }
 
-    /// The answer to a request, if it has come.
-    pub(super) fn answer(&mut self, id: u64) -> Option<Response> {
-        self.answers.remove(&id)
+    /// Takes the response to request `id`, if it has arrived.
+    pub(super) fn response(&mut self, id: u64) -> Option<Response> {
+        self.responses.remove(&id)
     }
 
-    /// How many requests wait for their answers.
+    /// The number of requests that are waiting for a response.
     pub(super) fn parked(&self) -> u64 {
-        self.asked - self.answered
+        self.sent - self.responded
     }
 
-    /// Lets time pass; what becomes due meanwhile happens at its time.
+    /// Advances the clock, firing each timer at its deadline.
     pub(super) fn pass(&mut self, time: Duration) {
         let end = self.now + time;
         while let Some(due) = self.groups.deadline().filter(|due| *due <= end) {
@@ -175,9 +176,9 @@ impl Bench {
     pub(super) fn failover(&mut self) {
         let groups = core::mem::replace(&mut self.groups, Groups::new(&self.config, self.quirks));
         for (to, response) in groups.abandon() {
-            self.answered += 1;
+            self.responded += 1;
             assert!(
-                self.answers.insert(to.id.0, response).is_none(),
+                self.responses.insert(to.id.0, response).is_none(),
                 "request {} was answered twice",
                 to.id.0
             );
@@ -190,18 +191,18 @@ impl Bench {
         self.groups.loaded(self.now);
     }
 
-    /// The facts since the last call, in short, without heartbeats.
-    pub(super) fn stated(&mut self) -> Vec<String> {
-        let mut facts = core::mem::take(&mut self.facts);
-        facts.retain(|fact| {
+    /// Short descriptions of the events since the last call, without heartbeats.
+    pub(super) fn take_events(&mut self) -> Vec<String> {
+        let mut events = core::mem::take(&mut self.events);
+        events.retain(|event| {
             !matches!(
-                fact,
+                event,
                 Event::HeartbeatTaken(_) | Event::HeartbeatRefused(_) | Event::Branch(_)
             )
         });
-        facts
+        events
             .iter()
-            .map(|fact| match fact {
+            .map(|event| match event {
                 Event::GroupChanged(trace::GroupChanged {
                     state, epoch, members, ..
                 }) => alloc::format!("{state:?} {epoch} of {members}"),

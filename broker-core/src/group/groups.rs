@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use super::classic::ClassicGroup;
 use super::consumer::{self, ConsumerGroup};
-use super::turn::{Decision, Timers, Turn};
+use super::step::{Decision, Step, Timers};
 use super::{GroupRecord, Topics};
 use crate::config::{BrokerConfig, Quirks};
 use crate::machine::{Context, Instant, ReplyTo};
@@ -16,14 +16,14 @@ use crate::protocol::{
 use crate::trace::{self, Branch, Event, GroupState};
 use crate::types::{ClientId, GroupEpoch, GroupId, MemberId, Timestamp, TopicName, TopicPartition};
 
-/// All groups of one partition of the offsets topic, of both protocols. What is durable changes only by
-/// [`Groups::replay`]; sessions, timers and parked requests are in memory alone.
+/// All classic and consumer groups of one partition of the offsets topic. Durable state changes only through
+/// [`Groups::replay`]. Sessions, timers and parked requests exist only in memory.
 ///
-/// Feed it the log with [`Groups::replay`] and say [`Groups::loaded`]; from then on append and replay the records of
-/// each [`Decision`] before the next call, or say [`Groups::append_failed`].
+/// Load the log with [`Groups::replay`], then call [`Groups::loaded`]. After that, append and replay the records of
+/// each [`Decision`] before the next call, or call [`Groups::append_failed`].
 ///
-/// An empty group changes its protocol with the first request of the other; one with members in it may, too
-/// (`group.consumer.migration.policy`), and has members of both protocols meanwhile.
+/// An empty group switches protocol on the first request of the other protocol. A non-empty group may switch too
+/// (`group.consumer.migration.policy`), and has members of both protocols during the migration.
 pub struct Groups {
     config: BrokerConfig,
     quirks: Quirks,
@@ -38,7 +38,6 @@ enum Group {
 }
 
 impl Groups {
-    /// No groups.
     pub fn new(config: &BrokerConfig, quirks: Quirks) -> Groups {
         Groups {
             config: config.clone(),
@@ -49,7 +48,7 @@ impl Groups {
         }
     }
 
-    /// Takes over a record of the log. Offsets and share groups are none of its business.
+    /// Applies a record of the log. Records of offsets and share groups are ignored.
     pub fn replay(&mut self, record: &GroupRecord) {
         match record {
             GroupRecord::OffsetCommit { .. } | GroupRecord::Share { .. } => {}
@@ -75,7 +74,7 @@ impl Groups {
             }
             record => match self.groups.get_mut(record.group()) {
                 Some(Group::Consumer(consumer)) => consumer.replay(record),
-                // The end of a group that is gone already, or has changed its protocol.
+                // A tombstone for a group that is already gone or has switched protocol.
                 _ if *record == record.tombstone() => {}
                 _ => {
                     let mut consumer = ConsumerGroup::initial(self.config.version);
@@ -86,7 +85,7 @@ impl Groups {
         }
     }
 
-    /// The records that would give these groups.
+    /// The records that would recreate these groups.
     pub(super) fn to_records(&self) -> impl Iterator<Item = GroupRecord> {
         self.groups.iter().flat_map(|(id, group)| match group {
             Group::Classic(group) => [group.to_record(id)].into(),
@@ -94,12 +93,12 @@ impl Groups {
         })
     }
 
-    /// Everything is replayed: every member gets a fresh session.
+    /// Ends loading, and gives every member a fresh session.
     pub fn loaded(&mut self, now: Instant) {
         self.loaded_with(&NoTopics, now);
     }
 
-    /// The same, with the groups' configs that `topics` has.
+    /// Like [`Groups::loaded`], but takes the groups' session timeouts from their configs in `topics`.
     pub(super) fn loaded_with(&mut self, topics: &dyn Topics, now: Instant) {
         self.loaded = true;
         for (id, group) in &self.groups {
@@ -113,8 +112,8 @@ impl Groups {
         }
     }
 
-    /// Takes a JoinGroup, SyncGroup, Heartbeat, LeaveGroup or ConsumerGroupHeartbeat. A request may be parked, and is
-    /// then answered by a later decision.
+    /// Handles a JoinGroup, SyncGroup, Heartbeat, LeaveGroup or ConsumerGroupHeartbeat. A request may be parked, and
+    /// then gets its response from a later decision.
     pub fn on_request(
         &mut self,
         ctx: &mut Context<'_>,
@@ -144,14 +143,14 @@ impl Groups {
         match self.groups.get(&group) {
             Some(Group::Classic(_)) => {}
             Some(Group::Consumer(consumer)) if consumer.is_empty() && new_member => {
-                self.end(&group, &mut former);
+                self.delete(&group, &mut former);
                 let classic = ClassicGroup::new(GroupEpoch::ZERO);
                 self.groups.insert(group.clone(), Group::Classic(classic));
             }
             Some(Group::Consumer(consumer)) if !consumer.is_empty() => {
-                return self.turn(ctx, topics, group, client, |group, turn| {
+                return self.step(ctx, topics, group, client, |group, step| {
                     if let Group::Consumer(consumer) = group {
-                        consumer.on_classic_request(turn, reply_to, &request);
+                        consumer.on_classic_request(step, reply_to, &request);
                     }
                 });
             }
@@ -161,13 +160,13 @@ impl Groups {
             }
             _ => return refuse(ErrorCode::UnknownMemberId),
         }
-        let mut decision = self.turn(ctx, topics, group, client, |group, turn| {
+        let mut decision = self.step(ctx, topics, group, client, |group, step| {
             if let Group::Classic(classic) = group {
-                classic.on_request(turn, reply_to, request);
+                classic.on_request(step, reply_to, request);
             }
         });
         decision.records.splice(0..0, former.records);
-        decision.facts.splice(0..0, former.facts);
+        decision.events.splice(0..0, former.events);
         decision
     }
 
@@ -186,13 +185,13 @@ impl Groups {
             ..
         } = self;
         let (new, mut change_over) = (ConsumerGroup::initial(config.version), Vec::new());
-        let (mut facts, mut upgrades) = (Vec::new(), false);
+        let (mut events, mut upgrades) = (Vec::new(), false);
         let converted;
         let group = match groups.get(&request.group) {
             Some(Group::Consumer(group)) => group,
             Some(Group::Classic(classic)) if classic.is_empty() && request.member_epoch == GroupEpoch::ZERO => {
-                change_over.push(GroupRecord::end_of_classic(&request.group));
-                facts.push(ended(&request.group, classic.generation()));
+                change_over.push(GroupRecord::classic_tombstone(&request.group));
+                events.push(ended(&request.group, classic.generation()));
                 &new
             }
             Some(Group::Classic(classic)) => {
@@ -201,33 +200,33 @@ impl Groups {
                 let Some((group, records, stated)) = upgraded.flatten() else {
                     return refused_heartbeat(config, to, request, ErrorCode::GroupIdNotFound);
                 };
-                change_over.push(GroupRecord::end_of_classic(&request.group));
+                change_over.push(GroupRecord::classic_tombstone(&request.group));
                 change_over.extend(records);
-                (facts, upgrades, converted) = (stated, true, group);
+                (events, upgrades, converted) = (stated, true, group);
                 &converted
             }
             None if request.member_epoch == GroupEpoch::ZERO => &new,
             None => return refused_heartbeat(config, to, request, ErrorCode::GroupIdNotFound),
         };
-        let mut turn = Turn {
+        let mut step = Step {
             ctx,
             topics,
             config,
             quirks: *quirks,
             timers,
             group: request.group.clone(),
-            // Members of the consumer protocol name themselves.
+            // In the consumer protocol, members generate their own ids, so the client id is not needed.
             client: None,
             decision: Decision::default(),
         };
-        group.heartbeat(&mut turn, to, request);
-        let mut decision = turn.decision;
+        group.heartbeat(&mut step, to, request);
+        let mut decision = step.decision;
         // A heartbeat that was refused changes nothing.
         if decision.records.is_empty() {
             return decision;
         }
         decision.records.splice(0..0, change_over);
-        decision.facts.splice(0..0, facts);
+        decision.events.splice(0..0, events);
         if upgrades {
             ctx.out.reached(Branch::GroupUpgraded);
             let timeout = topics.group_config(&request.group).session_timeout(config);
@@ -239,39 +238,39 @@ impl Groups {
         decision
     }
 
-    /// Acts on the next thing that is due; call it until [`Groups::deadline`] lies ahead.
+    /// Fires the next timer that is due. Call repeatedly until [`Groups::deadline`] is in the future.
     pub fn on_wake(&mut self, ctx: &mut Context<'_>, topics: &dyn Topics) -> Decision {
         let Some((group, timer)) = self.timers.expire(ctx.now) else {
             return Decision::default();
         };
-        self.turn(ctx, topics, group, None, |group, turn| match group {
-            Group::Classic(group) => group.on_timer(turn, timer),
-            Group::Consumer(group) => group.on_timer(turn, timer),
+        self.step(ctx, topics, group, None, |group, step| match group {
+            Group::Classic(group) => group.on_timer(step, timer),
+            Group::Consumer(group) => group.on_timer(step, timer),
         })
     }
 
-    /// When something is due next.
+    /// When the next timer is due.
     pub fn deadline(&self) -> Option<Instant> {
         self.timers.next()
     }
 
-    /// Topics came, went or grew. Groups need no notice: the leader of a classic group watches its topics itself, and
-    /// every heartbeat of the consumer protocol compares the group's topics with those that are there.
+    /// Called when topics are created, deleted or expanded. Nothing needs doing: the leader of a classic group watches
+    /// its topics itself, and a consumer group checks its topics on every heartbeat.
     pub fn topics_changed(&mut self, _ctx: &mut Context<'_>, _topics: &dyn Topics) -> Decision {
         Decision::default()
     }
 
-    /// The records of a decision about `group` could not be appended: they were not replayed, and the replies went out
-    /// as errors. What the decision changed in memory is undone, or settled again.
+    /// Called when the records of a decision about `group` could not be appended. They were not replayed, and the
+    /// responses were sent as errors. Undoes or repairs the decision's in-memory changes.
     pub fn append_failed(&mut self, ctx: &mut Context<'_>, group: &GroupId) -> Decision {
         ctx.out.reached(Branch::GroupAppendFailed);
-        self.turn(ctx, &NoTopics, group.clone(), None, |group, turn| match group {
-            Group::Classic(group) => group.append_failed(turn),
-            Group::Consumer(group) => group.append_failed(turn),
+        self.step(ctx, &NoTopics, group.clone(), None, |group, step| match group {
+            Group::Classic(group) => group.append_failed(step),
+            Group::Consumer(group) => group.append_failed(step),
         })
     }
 
-    /// May this committer commit?
+    /// Checks that the sender of an OffsetCommit may commit for the group.
     pub fn validate_commit(&self, request: &OffsetCommitRequest) -> Result<(), ErrorCode> {
         match self.groups.get(&request.group) {
             None if request.generation_id_or_member_epoch < GroupEpoch::ZERO => Ok(()),
@@ -283,7 +282,8 @@ impl Groups {
         }
     }
 
-    /// May a transaction commit for this member? A producer that names no member is not checked: before KIP-447, none did.
+    /// Checks that a transaction may commit offsets for this member. A producer that names no member, as all did before
+    /// KIP-447, is not checked.
     pub(super) fn validate_transactional_commit(&self, request: &OffsetCommitRequest) -> Result<(), ErrorCode> {
         let is_anonymous = request.member.is_none() && request.instance.is_none();
         if is_anonymous && request.generation_id_or_member_epoch < GroupEpoch::ZERO {
@@ -296,14 +296,14 @@ impl Groups {
         }
     }
 
-    /// A commit by this member is a sign of life in the classic protocol.
+    /// Renews the member's session: in the classic protocol, a commit counts as a heartbeat.
     pub fn committed(&mut self, now: Instant, request: &OffsetCommitRequest) {
         if let (Some(Group::Classic(group)), Some(member)) = (self.groups.get(&request.group), &request.member) {
             group.committed(&request.group, &mut self.timers, now, member);
         }
     }
 
-    /// May this member read offsets?
+    /// Checks that the sender of an OffsetFetch may read the group's offsets.
     pub fn validate_fetch(&self, request: &OffsetFetchRequest) -> Result<(), ErrorCode> {
         match self.groups.get(&request.group) {
             Some(Group::Consumer(group)) => group.validate_fetch(request),
@@ -311,8 +311,8 @@ impl Groups {
         }
     }
 
-    /// Since when the position that `group` has in `partition` may grow old: `None` while the group uses it.
-    /// `committed` is when it was committed.
+    /// The time from which retention counts for the offset of `group` in `partition`, or `None` while the group uses
+    /// it. `committed` is the commit timestamp.
     pub fn unused_since(
         &self,
         topics: &dyn Topics,
@@ -320,7 +320,7 @@ impl Groups {
         partition: TopicPartition,
         committed: Timestamp,
     ) -> Option<Timestamp> {
-        // A subscription also keeps the offsets that have outlived their topic.
+        // A subscription also protects offsets whose topic has been deleted.
         let topic = topics
             .name(partition.topic)
             .or_else(|| topics.deleted_name(partition.topic));
@@ -331,28 +331,28 @@ impl Groups {
         }
     }
 
-    /// Ends the groups that have neither members nor, as `has_positions` says, positions
-    /// (Kafka `GroupMetadataManager.maybeDeleteGroup`).
-    pub fn end_unused(&self, has_positions: impl Fn(&GroupId) -> bool) -> Decision {
+    /// Deletes the groups that have no members and, according to `has_positions`, no offsets (Kafka's
+    /// `GroupMetadataManager.maybeDeleteGroup`).
+    pub fn delete_unused(&self, has_positions: impl Fn(&GroupId) -> bool) -> Decision {
         let mut decision = Decision::default();
         for (id, group) in self.groups.iter().filter(|(id, _)| !has_positions(id)) {
             let is_unused = match group {
-                Group::Classic(group) => group.is_empty() && !group.is_awaited(),
+                Group::Classic(group) => group.is_empty() && !group.has_pending_members(),
                 Group::Consumer(group) => group.is_empty(),
             };
             if is_unused {
-                self.end(id, &mut decision);
+                self.delete(id, &mut decision);
             }
         }
         decision
     }
 
-    /// Adds the end of an empty group to `decision`.
-    pub(super) fn end(&self, id: &GroupId, decision: &mut Decision) {
+    /// Adds the tombstones of an empty group to `decision`.
+    pub(super) fn delete(&self, id: &GroupId, decision: &mut Decision) {
         let epoch = match self.groups.get(id) {
             None => return,
             Some(Group::Classic(group)) => {
-                decision.records.push(GroupRecord::end_of_classic(id));
+                decision.records.push(GroupRecord::classic_tombstone(id));
                 group.generation()
             }
             Some(Group::Consumer(group)) => {
@@ -360,7 +360,7 @@ impl Groups {
                 group.epoch()
             }
         };
-        decision.facts.push(ended(id, epoch));
+        decision.events.push(ended(id, epoch));
     }
 
     pub(super) fn ids(&self) -> impl Iterator<Item = &GroupId> {
@@ -389,7 +389,7 @@ impl Groups {
         })
     }
 
-    /// Leadership is gone: the parked requests, with NOT_COORDINATOR as their answers.
+    /// Gives up the groups when leadership is lost. Returns a NOT_COORDINATOR response for each parked request.
     pub fn abandon(self) -> Vec<(ReplyTo, Response)> {
         let parked = |group| match group {
             Group::Classic(mut group) => group.abandon(ErrorCode::NotCoordinator),
@@ -398,18 +398,18 @@ impl Groups {
         self.groups.into_values().flat_map(parked).collect()
     }
 
-    fn turn(
+    fn step(
         &mut self,
         ctx: &mut Context<'_>,
         topics: &dyn Topics,
         id: GroupId,
         client: Option<&ClientId>,
-        act: impl FnOnce(&mut Group, &mut Turn<'_, '_>),
+        act: impl FnOnce(&mut Group, &mut Step<'_, '_>),
     ) -> Decision {
         let Some(group) = self.groups.get_mut(&id) else {
             return Decision::default();
         };
-        let mut turn = Turn {
+        let mut step = Step {
             ctx,
             topics,
             config: &self.config,
@@ -419,8 +419,8 @@ impl Groups {
             client,
             decision: Decision::default(),
         };
-        act(group, &mut turn);
-        let decision = turn.decision;
+        act(group, &mut step);
+        let decision = step.decision;
         if matches!(group, Group::Classic(group) if group.is_blank()) {
             self.groups.remove(&id);
         }
@@ -428,7 +428,7 @@ impl Groups {
     }
 }
 
-/// For decisions that assign nothing to anybody.
+/// Empty topic metadata, for decisions that compute no assignment.
 struct NoTopics;
 
 impl Topics for NoTopics {

@@ -1,4 +1,4 @@
-//! What Kafka decides by Java's hash of a string.
+//! Kafka behaviour that depends on Java's string hash.
 
 use core::cmp::Reverse;
 

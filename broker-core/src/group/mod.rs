@@ -1,20 +1,21 @@
-//! The group coordinator: who is in which consumer group, who owns what, and how far each group is.
+//! The group coordinator: group membership, partition assignment and committed offsets.
 //!
-//! A broker coordinates the groups of those partitions of `__consumer_offsets` that it leads; a group belongs to
-//! partition `abs(hash(group id)) mod count`, with Java's string hash. What a coordinator knows durably is what the
-//! records of its partition say ([`GroupRecord`]): it decides, appends, replays, and answers once that is committed.
+//! A broker coordinates the groups of the `__consumer_offsets` partitions that it leads. A group belongs to partition
+//! `abs(hash(group id)) mod count`, with Java's string hash. All durable state is in the records of that partition
+//! ([`GroupRecord`]): the coordinator makes a decision, appends and replays its records, and responds once they are
+//! committed.
 //!
-//! | file | what is in it |
+//! | module | contents |
 //! |---|---|
-//! | `coordinator` | the partitions that this broker leads: requests and timers, on the shared runtime |
-//! | `offsets` | positions: stored, pending in a transaction, read, expired |
-//! | `groups` | all groups of a partition, of both protocols |
-//! | `classic` | members that join and sync, and the leader that assigns |
-//! | `consumer` | members that send heartbeats, and the coordinator that assigns (KIP-848), with its `assignor`s; the ways from and to `classic` |
+//! | `coordinator` | requests and timers for the partitions that this broker leads, on the shared runtime |
+//! | `offsets` | committed offsets: storing, transactional commits, fetching and expiry |
+//! | `groups` | all classic and consumer groups of a partition |
+//! | `classic` | the classic protocol: members join and sync, and the group leader assigns |
+//! | `consumer` | the consumer protocol (KIP-848): members heartbeat, and the coordinator assigns with an `assignor`; migration from and to `classic` |
 //! | `share` | the members of share groups, and their assignor (KIP-932) |
-//! | `turn` | what a group works with while it decides, and timers |
-//! | `hashing` | what follows from Java's hash of strings |
-//! | `records`, `share_records` | what the log holds |
+//! | `step` | a group's context while it handles one input, and timers |
+//! | `hashing` | behaviour that depends on Java's string hash |
+//! | `records`, `share_records` | the records in the log |
 
 mod assignor;
 mod classic;
@@ -26,7 +27,7 @@ mod offsets;
 mod records;
 mod share;
 mod share_records;
-mod turn;
+mod step;
 
 #[cfg(test)]
 mod bench;
@@ -40,4 +41,4 @@ pub use records::{
     StoredConsumerMember, StoredCurrentAssignment, StoredResolvedPattern,
 };
 pub use share_records::{ShareGroupRecord, StoredShareAssignment, StoredShareMember, StoredSharePartitions};
-pub use turn::Decision;
+pub use step::Decision;

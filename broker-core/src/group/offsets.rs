@@ -1,5 +1,5 @@
-//! The positions of groups: stored by OffsetCommit, read by OffsetFetch, and gone with their topics, or when nobody has used
-//! them for long.
+//! The committed offsets of groups, called positions here to tell them from offsets in the coordinator's own log.
+//! OffsetCommit stores them and OffsetFetch reads them. They are deleted with their topics, or expire when unused.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -12,46 +12,46 @@ use crate::protocol::{ErrorCode, OffsetAndMetadata, OffsetCommitRequest};
 use crate::sorted::{IndexedMap, SortedMap, SortedSet};
 use crate::types::{GroupId, Offset, ProducerId, Timestamp, TopicPartition};
 
-type OfGroup = IndexedMap<TopicPartition, Stored>;
+type GroupOffsets = IndexedMap<TopicPartition, Stored>;
 
 #[derive(Debug)]
 struct Stored {
     /// The position, and when it was committed.
     value: (OffsetAndMetadata, Timestamp),
-    /// Where its record is in the offsets topic.
+    /// The offset of the commit record in the offsets topic.
     at: Offset,
 }
 
 /// The positions that one partition of the offsets topic holds. They change by replaying its records and markers.
 #[derive(Debug)]
 pub(super) struct Offsets {
-    by_group: SortedMap<GroupId, OfGroup>,
+    by_group: SortedMap<GroupId, GroupOffsets>,
     /// The positions of open transactions.
     pending: SortedMap<(GroupId, TopicPartition, ProducerId), Stored>,
     high_watermark: Offset,
-    /// What the records from the high watermark on have replaced, oldest first.
+    /// An undo log of the changes at or above the high watermark, oldest first.
     replaced: VecDeque<Replaced>,
 }
 
 #[derive(Debug)]
 struct Replaced {
-    /// Where the record is in the offsets topic.
+    /// The offset in the offsets topic of the record that made the change.
     at: Offset,
     group: GroupId,
     partition: TopicPartition,
     before: Option<Stored>,
 }
 
-/// Which positions of a commit can be stored.
+/// The result of validating each position of a commit.
 pub(super) struct Checked {
-    /// One for each position that can.
+    /// One record for each valid position.
     pub records: Vec<GroupRecord>,
-    /// One answer for each partition of the request.
-    pub answers: Vec<(TopicPartition, ErrorCode)>,
+    /// The error code for each partition of the request.
+    pub results: Vec<(TopicPartition, ErrorCode)>,
 }
 
 impl Offsets {
-    /// No positions, in a log that is replicated up to `high_watermark`.
+    /// Creates an empty store for a log that is replicated up to `high_watermark`.
     pub fn new(high_watermark: Offset) -> Offsets {
         Offsets {
             by_group: SortedMap::new(),
@@ -61,7 +61,7 @@ impl Offsets {
         }
     }
 
-    /// Applies the record at offset `at` of the log; only commits are of interest.
+    /// Applies the record at offset `at` of the log. Ignores all but offset commits.
     pub fn replay(&mut self, at: Offset, record: &GroupRecord) {
         let GroupRecord::OffsetCommit {
             group,
@@ -90,8 +90,8 @@ impl Offsets {
         }
     }
 
-    /// Applies the marker at offset `at`, and returns the positions that it commits. A position that was written after a pending
-    /// one stays, because compaction would keep it too.
+    /// Applies the transaction marker at offset `at`, and returns the positions that it commits. A position written
+    /// after the pending one wins, because compaction would keep it too.
     pub fn replay_marker(
         &mut self,
         at: Offset,
@@ -157,14 +157,14 @@ impl Offsets {
         }
     }
 
-    /// The log is replicated up to `high_watermark`.
+    /// Advances the high watermark, and drops the undo entries below it.
     pub fn replicated(&mut self, high_watermark: Offset) {
         self.high_watermark = high_watermark;
         self.replaced
             .drain(..self.replaced.partition_point(|replaced| replaced.at < high_watermark));
     }
 
-    /// The records that would give these positions.
+    /// The records that would recreate these positions.
     pub fn to_records(&self) -> impl Iterator<Item = GroupRecord> {
         self.by_group.iter().flat_map(|(group, positions)| {
             positions
@@ -183,11 +183,11 @@ impl Offsets {
         })
     }
 
-    /// Checks a commit position by position; its committer has been looked at before.
+    /// Validates each position of a commit. The caller has already validated the committing member.
     pub fn check(request: &OffsetCommitRequest, topics: &dyn Topics, now: Timestamp, max_metadata: usize) -> Checked {
         let mut checked = Checked {
             records: Vec::with_capacity(request.partitions.len()),
-            answers: Vec::with_capacity(request.partitions.len()),
+            results: Vec::with_capacity(request.partitions.len()),
         };
         let mut by_name = each_by_name(topics);
         for (partition, position) in &request.partitions {
@@ -200,12 +200,12 @@ impl Offsets {
             } else {
                 ErrorCode::UnknownTopicOrPartition
             };
-            checked.answers.push((*partition, error));
+            checked.results.push((*partition, error));
         }
         checked
     }
 
-    /// The positions of a group: of the listed partitions, or all that there are.
+    /// The positions of a group in the `listed` partitions, or in all partitions if `None`.
     pub fn fetch(
         &self,
         group: &GroupId,
@@ -228,7 +228,7 @@ impl Offsets {
         }
     }
 
-    /// As [`Offsets::fetch`], but as they are at the high watermark.
+    /// Like [`Offsets::fetch`], but as of the high watermark.
     pub fn fetch_replicated(
         &self,
         group: &GroupId,
@@ -273,25 +273,25 @@ impl Offsets {
             .get(group)
             .into_iter()
             .flat_map(|of_group| of_group.keys());
-        let pending = self.pending.keys().filter(|(its, ..)| its == group);
+        let pending = self.pending.keys().filter(|(id, ..)| id == group);
         committed
             .chain(pending.map(|(_, partition, _)| partition))
             .copied()
             .collect()
     }
 
-    /// The groups that have any, committed or pending, some more than once.
+    /// The groups that have a committed or pending position. May yield duplicates.
     pub fn groups(&self) -> impl Iterator<Item = &GroupId> {
         self.by_group.keys().chain(self.pending.keys().map(|(group, ..)| group))
     }
 
-    /// Whether a group has any, committed or pending.
+    /// Whether a group has a committed or pending position.
     pub fn has(&self, group: &GroupId) -> bool {
-        self.by_group.contains_key(group) || self.pending.keys().any(|(its, ..)| its == group)
+        self.by_group.contains_key(group) || self.pending.keys().any(|(id, ..)| id == group)
     }
 
-    /// The positions that have been of no use for `retention`, group by group. `unused_since` says from when on that
-    /// time counts, if it does (KIP-211).
+    /// The positions that have been unused for `retention`, by group. `unused_since` returns the time from which
+    /// retention counts, or `None` for a position in use (KIP-211).
     pub fn expired(
         &self,
         now: Timestamp,
@@ -314,7 +314,7 @@ impl Offsets {
         expired
     }
 
-    /// The positions in topics that do not exist any more, group by group.
+    /// The positions in deleted topics, by group.
     pub fn orphaned(&self, topics: &dyn Topics) -> Vec<(GroupId, Vec<TopicPartition>)> {
         let of_group = |group: &GroupId| {
             let gone = self.partitions(group).into_iter();
@@ -374,7 +374,8 @@ mod tests {
         assert!(offsets.by_group.is_empty());
     }
 
-    /// Committed at 1000 and 2000, kept for 500; since when the group has not used them is the groups' word.
+    /// The positions are committed at 1000 and 2000, with a retention of 500. Each row supplies the `unused_since` that
+    /// the groups would.
     #[test]
     fn positions_expire_when_nobody_has_used_them_for_long() {
         type UnusedSince = fn(i32, i64) -> Option<i64>;

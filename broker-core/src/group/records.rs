@@ -1,4 +1,4 @@
-//! What the offsets topic holds, and its bytes.
+//! The records of the offsets topic, and their encoding.
 
 use alloc::format;
 use alloc::string::String;
@@ -16,81 +16,62 @@ use crate::types::{
     AssignorName, GroupEpoch, GroupId, GroupInstanceId, MemberId, Timestamp, TopicId, TopicName, TopicPartition,
 };
 
-/// One record of the offsets topic. Without a value it is a tombstone: what its key names is gone.
+/// A record of the offsets topic. A record without a value is a tombstone, which deletes its key.
 ///
-/// Every kind of record has its key's fields first and `value: Option<_>` last: that is where its bytes are parted
-/// into the key and the value of a log record.
+/// Every variant has its key fields first and `value: Option<_>` last. The serialized bytes are split there into the
+/// key and the value of a log record.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub enum GroupRecord {
-    /// The position of a group in a partition.
+    /// A group's committed offset in a partition.
     OffsetCommit {
-        /// The group.
         group: GroupId,
-        /// The partition.
         partition: TopicPartition,
-        /// The position, and when it was committed.
+        /// The offset, and when it was committed.
         value: Option<(OffsetAndMetadata, Timestamp)>,
     },
     /// A group of the classic protocol, as of the end of its last rebalance.
     ClassicGroup {
-        /// The group.
         group: GroupId,
-        /// Its generation and members.
         value: Option<StoredClassicGroup>,
     },
     /// A group of the consumer protocol (KIP-848).
     ConsumerGroup {
-        /// The group.
         group: GroupId,
-        /// Its epoch.
         value: Option<StoredConsumerGroup>,
     },
-    /// What a member of a consumer group wants.
+    /// The subscription and settings of a consumer group member.
     ConsumerMember {
-        /// The group.
         group: GroupId,
-        /// The member.
         member: MemberId,
-        /// Its subscription.
         value: Option<StoredConsumerMember>,
     },
     /// The epoch of a consumer group's target assignment.
     TargetAssignmentEpoch {
-        /// The group.
         group: GroupId,
         /// The group epoch that the target assignment was computed for.
         value: Option<GroupEpoch>,
     },
-    /// What a member of a consumer group is to own in the end.
+    /// The partitions that a consumer group member should eventually own.
     TargetAssignment {
-        /// The group.
         group: GroupId,
-        /// The member.
         member: MemberId,
         /// The partitions, in order.
         value: Option<Vec<TopicPartition>>,
     },
-    /// What a member of a consumer group may own now.
+    /// The partitions that a consumer group member may own now.
     CurrentAssignment {
-        /// The group.
         group: GroupId,
-        /// The member.
         member: MemberId,
-        /// Its epoch and partitions.
         value: Option<StoredCurrentAssignment>,
     },
-    /// The topics that a pattern of a consumer group stands for.
+    /// The topics that match a subscription pattern of a consumer group.
     ResolvedPattern {
-        /// The group.
         group: GroupId,
-        /// The pattern.
         pattern: String,
-        /// What it matched.
         value: Option<StoredResolvedPattern>,
     },
     /// A record about a share group.
     Share {
-        /// The group.
         group: GroupId,
         /// The rest of the key, and the value.
         record: ShareGroupRecord,
@@ -100,106 +81,100 @@ pub enum GroupRecord {
 /// A group of the classic protocol between two rebalances (Kafka `GroupMetadataValue`).
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct StoredClassicGroup {
-    /// Names what the members agree on: `consumer`.
+    /// The embedded protocol that the members use, such as `consumer`.
     pub protocol_type: String,
-    /// The generation.
     pub generation: GroupEpoch,
-    /// The assignor that was chosen; none while the group is empty.
+    /// The chosen assignor. `None` while the group is empty.
     pub protocol: Option<AssignorName>,
     /// The member that computed the assignment.
     pub leader: Option<MemberId>,
-    /// When this was written: since then an empty group is empty.
+    /// When this record was written. For an empty group, that is when it became empty.
     pub since: Timestamp,
-    /// The members; none for an empty group.
     pub members: Vec<StoredClassicMember>,
 }
 
 /// A member of a [`StoredClassicGroup`].
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct StoredClassicMember {
-    /// Its id.
     pub member: MemberId,
-    /// Its instance id, if it is static.
+    /// Set for a static member.
     pub instance: Option<GroupInstanceId>,
-    /// A silence of this length ends its membership.
     pub session_timeout: Duration,
-    /// How long a rebalance waits for it.
+    /// How long a rebalance waits for the member.
     pub rebalance_timeout: Duration,
-    /// Its subscription for the chosen assignor, as it came.
+    /// The member's subscription for the chosen assignor, as raw bytes.
     pub subscription: Vec<u8>,
-    /// Its assignment, as the leader brought it.
+    /// The member's assignment, as the leader sent it.
     pub assignment: Vec<u8>,
 }
 
 /// The epoch of a consumer group (Kafka `ConsumerGroupMetadataValue`).
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct StoredConsumerGroup {
-    /// Grows with every change that asks for another target assignment.
+    /// Bumped by every change that requires a new target assignment.
     pub epoch: GroupEpoch,
-    /// The topics that the members subscribe to, as they were in that epoch.
+    /// The name, id and partition count of each subscribed topic, as of `epoch`.
     pub topics: Vec<(TopicName, TopicId, u32)>,
 }
 
-/// What a member of a consumer group wants (Kafka `ConsumerGroupMemberMetadataValue`).
+/// The subscription and settings of a consumer group member (Kafka's `ConsumerGroupMemberMetadataValue`).
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct StoredConsumerMember {
-    /// Its instance id, if it is static.
+    /// Set for a static member.
     pub instance: Option<GroupInstanceId>,
-    /// How long it may take to release partitions.
+    /// How long the member may take to revoke partitions.
     pub rebalance_timeout: Duration,
-    /// What it subscribes to, in order.
+    /// Sorted by name.
     pub subscribed_topics: Vec<TopicName>,
-    /// The pattern of the topics that it subscribes to besides.
+    /// A pattern of topics that the member subscribes to in addition.
     pub subscribed_topic_regex: Option<String>,
-    /// The assignor that it asks for.
+    /// The assignor that the member prefers.
     pub server_assignor: Option<AssignorName>,
-    /// What the classic protocol knows of it, if it speaks that.
+    /// Set if the member uses the classic protocol.
     pub classic: Option<StoredClassicProtocol>,
 }
 
-/// What a pattern matched when it was last resolved (Kafka `ConsumerGroupRegularExpressionValue`).
+/// The topics that a pattern matched when it was last resolved (Kafka's `ConsumerGroupRegularExpressionValue`).
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct StoredResolvedPattern {
     /// The topics, in order.
     pub topics: Vec<TopicName>,
-    /// [`Topics::created`](super::Topics::created) at that time.
+    /// The value of [`Topics::created`](super::Topics::created) when the pattern was resolved.
     pub created: u64,
-    /// When that was.
+    /// When the pattern was resolved.
     pub at: Timestamp,
 }
 
 /// A member of a consumer group that speaks the classic protocol (Kafka `ClassicMemberMetadata`).
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct StoredClassicProtocol {
-    /// A silence of this length ends its membership.
     pub session_timeout: Duration,
-    /// Its assignors, best first, each with its subscription as it came.
+    /// The member's assignors in order of preference, each with its raw subscription.
     pub protocols: Vec<(AssignorName, Vec<u8>)>,
 }
 
-/// How far a member of a consumer group is on its way to its target.
+/// A consumer group member's progress towards its target assignment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum MemberState {
-    /// It owns what it should in its epoch.
+    /// The member owns its full assignment for its epoch.
     Stable,
-    /// It has to release partitions before it may go on.
+    /// The member must revoke partitions before it can move to the next epoch.
     UnrevokedPartitions,
-    /// It waits for partitions that others have still to release.
+    /// The member is waiting for partitions that other members have not released yet.
     UnreleasedPartitions,
 }
 
-/// What a member of a consumer group may own (Kafka `ConsumerGroupCurrentMemberAssignmentValue`).
+/// The current assignment of a consumer group member (Kafka's `ConsumerGroupCurrentMemberAssignmentValue`).
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct StoredCurrentAssignment {
     /// The epoch that the member has reached; [`GroupEpoch::LEAVE_STATIC`] while a static member is away.
     pub epoch: GroupEpoch,
-    /// The epoch before: the answer that took the member the step may have been lost.
+    /// The previous epoch, which the member still has if the response with the new one was lost.
     pub previous_epoch: GroupEpoch,
-    /// How far it is.
     pub state: MemberState,
-    /// What it may own, in order.
+    /// The partitions that the member may own, sorted.
     pub assigned: Vec<TopicPartition>,
-    /// What it has to release, in order: still its own until it says so.
+    /// The partitions that the member must revoke, sorted. It owns them until it acknowledges the revocation.
     pub revoking: Vec<TopicPartition>,
 }
 
@@ -214,13 +189,13 @@ const OFFSET_COMMIT: u8 = 0;
 /// Records in one buffer. Each has its key, one byte that says whether a value follows, and the value.
 pub(super) struct Serialized {
     bytes: Vec<u8>,
-    /// Where the key of each record ends, and where the record does.
+    /// For each record, the positions in `bytes` at which its key and the whole record end.
     ends: Vec<(usize, usize)>,
 }
 
 impl Serialized {
-    /// Stops after the record that exceeds `max_bytes`. Each record repeats its group's id, so a small request could
-    /// otherwise take much memory.
+    /// Serializes `records`, stopping after the one that exceeds `max_bytes`. Each record repeats the group id, so a
+    /// small request could otherwise use a lot of memory.
     pub fn of(records: &[GroupRecord], max_bytes: u64) -> Serialized {
         const FITS: &str = "a record is always serialisable into memory";
         let mut bytes = Vec::with_capacity(64 * records.len());
@@ -298,7 +273,11 @@ impl GroupRecord {
         GroupRecord::TargetAssignmentEpoch { group, value }
     }
 
-    pub(super) fn wishes(group: &GroupId, member: &MemberId, value: Option<StoredConsumerMember>) -> GroupRecord {
+    pub(super) fn member_metadata(
+        group: &GroupId,
+        member: &MemberId,
+        value: Option<StoredConsumerMember>,
+    ) -> GroupRecord {
         let (group, member) = (group.clone(), member.clone());
         GroupRecord::ConsumerMember { group, member, value }
     }
@@ -313,8 +292,8 @@ impl GroupRecord {
         GroupRecord::CurrentAssignment { group, member, value }
     }
 
-    /// The record that removes a group of the classic protocol.
-    pub(super) fn end_of_classic(group: &GroupId) -> GroupRecord {
+    /// The tombstone of a classic group.
+    pub(super) fn classic_tombstone(group: &GroupId) -> GroupRecord {
         let (group, value) = (group.clone(), None);
         GroupRecord::ClassicGroup { group, value }
     }
@@ -324,7 +303,7 @@ impl GroupRecord {
         [
             GroupRecord::current(group, member, None),
             GroupRecord::target(group, member, None),
-            GroupRecord::wishes(group, member, None),
+            GroupRecord::member_metadata(group, member, None),
         ]
     }
 
@@ -335,7 +314,6 @@ impl GroupRecord {
         })
     }
 
-    /// The group that it is about.
     pub fn group(&self) -> &GroupId {
         match self {
             GroupRecord::OffsetCommit { group, .. }
@@ -350,7 +328,7 @@ impl GroupRecord {
         }
     }
 
-    /// The record that makes what this one's key names be gone.
+    /// The tombstone for this record's key.
     pub fn tombstone(&self) -> GroupRecord {
         let mut tombstone = self.clone();
         match &mut tombstone {
@@ -370,23 +348,23 @@ impl GroupRecord {
     /// Key and value of the log record; no value for a tombstone.
     pub fn encode(&self) -> (Bytes, Option<Bytes>) {
         let Serialized { bytes, ends } = Serialized::of(core::slice::from_ref(self), u64::MAX);
-        let mut whole = Bytes::from(bytes);
-        let key = whole.split_to(ends[0].0);
-        let value = (whole[0] == SOME).then(|| whole.slice(1..));
+        let mut buffer = Bytes::from(bytes);
+        let key = buffer.split_to(ends[0].0);
+        let value = (buffer[0] == SOME).then(|| buffer.slice(1..));
         (key, value)
     }
 
-    /// The record of a key and a value.
+    /// Decodes the key and the value of a log record.
     pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<GroupRecord, String> {
-        let mut whole: Vec<u8> = key.into();
+        let mut buffer: Vec<u8> = key.into();
         match value {
-            None => whole.push(NONE),
+            None => buffer.push(NONE),
             Some(value) => {
-                whole.push(SOME);
-                whole.extend_from_slice(value);
+                buffer.push(SOME);
+                buffer.extend_from_slice(value);
             }
         }
-        match postcard::take_from_bytes(&whole) {
+        match postcard::take_from_bytes(&buffer) {
             Ok((record, [])) => Ok(record),
             Ok((_, rest)) => Err(format!("{} bytes follow a group record", rest.len())),
             Err(error) => Err(format!("malformed group record: {error}")),
@@ -425,7 +403,7 @@ mod tests {
             }]
             .into(),
         };
-        let wishes = StoredConsumerMember {
+        let member_metadata = StoredConsumerMember {
             instance,
             rebalance_timeout: Duration::from_millis(300_001),
             subscribed_topics: [TopicName::from("t")].into(),
@@ -464,7 +442,7 @@ mod tests {
             GroupRecord::ConsumerMember {
                 group: group.clone(),
                 member: member.clone(),
-                value: Some(wishes),
+                value: Some(member_metadata),
             },
             GroupRecord::TargetAssignmentEpoch {
                 group: group.clone(),
@@ -504,7 +482,7 @@ mod tests {
             commit("a", u128::MAX, 0, Some(5)),
             commit("a", u128::MAX, 300, None),
             commit("a", 7, 0, Some(6)),
-            GroupRecord::end_of_classic(&"a".into()),
+            GroupRecord::classic_tombstone(&"a".into()),
             commit("a", 7, 1, Some(7)),
             commit("b", 7, 1, Some(8)),
         ];

@@ -1,4 +1,4 @@
-//! What the offsets topic holds for share groups.
+//! The records of share groups in the offsets topic.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -12,13 +12,13 @@ use crate::types::{ClientId, GroupEpoch, MemberId, RackId, Timestamp, TopicId, T
 pub enum ShareGroupRecord {
     /// The group epoch, and the subscribed topics with their numbers of partitions in that epoch.
     Epoch(Option<(GroupEpoch, Vec<(TopicId, u32)>)>),
-    /// What a member has said about itself.
+    /// A member's client id, rack and subscription.
     Member(MemberId, Option<StoredShareMember>),
-    /// The group epoch of the target assignment, and when that was computed, unless the group is empty.
+    /// The group epoch of the target assignment, and when the assignment was computed (`None` if the group is empty).
     TargetEpoch(Option<(GroupEpoch, Option<Timestamp>)>),
-    /// What a member gets with its next heartbeat.
+    /// A member's target assignment, which it receives with its next heartbeat.
     Target(MemberId, Option<Vec<TopicPartition>>),
-    /// What a member has got.
+    /// A member's current assignment.
     Assignment(MemberId, Option<StoredShareAssignment>),
     /// The partitions for which share coordinators have state.
     Partitions(Option<StoredSharePartitions>),
@@ -27,11 +27,11 @@ pub enum ShareGroupRecord {
 /// Kafka's `ShareGroupMemberMetadataValue`.
 #[derive(Clone, PartialEq, Default, Debug, Serialize, Deserialize)]
 pub struct StoredShareMember {
-    /// Its `client.id`.
+    /// The member's `client.id`.
     pub client: Option<ClientId>,
-    /// Its `client.rack`.
+    /// The member's `client.rack`.
     pub rack: Option<RackId>,
-    /// The topics that it subscribes to.
+    /// The subscribed topics.
     pub topics: BTreeSet<TopicName>,
 }
 
@@ -40,7 +40,7 @@ pub struct StoredShareMember {
 pub struct StoredShareAssignment {
     /// The member epoch.
     pub epoch: GroupEpoch,
-    /// The epoch before, which the member still has if a response was lost.
+    /// The previous epoch, which the member still has if a response was lost.
     pub previous_epoch: GroupEpoch,
     /// The partitions, in order.
     pub partitions: Vec<TopicPartition>,
@@ -49,9 +49,9 @@ pub struct StoredShareAssignment {
 /// Kafka's `ShareGroupStatePartitionMetadataValue`.
 #[derive(Clone, PartialEq, Default, Debug, Serialize, Deserialize)]
 pub struct StoredSharePartitions {
-    /// Their state is being created or reset.
+    /// The partitions whose state is being created or reset.
     pub initializing: BTreeSet<TopicPartition>,
-    /// They have state, and so can be assigned.
+    /// The partitions that have state, and so can be assigned.
     pub initialized: BTreeSet<TopicPartition>,
     /// The topics whose state is being deleted.
     pub deleting: BTreeSet<TopicId>,

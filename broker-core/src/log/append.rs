@@ -1,4 +1,4 @@
-//! Appending: the checks before, and what a batch changes.
+//! Appending batches: validation, segment rolling, and updates of the log's state.
 
 use super::producer_state::{BATCHES_TO_RETAIN, BatchMetadata, ProducerBatch};
 use super::segment::{BatchEntry, Segment};
@@ -9,7 +9,7 @@ use crate::protocol::{ErrorCode, RecordBatch};
 use crate::trace::{self, Branch, Event, ReplicaRole};
 use crate::types::{LeaderEpoch, ProducerEpoch, ProducerId, Sequence, Timestamp, TimestampType};
 
-/// Who asks a leader to append a batch.
+/// The kind of writer that asks a leader to append a batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Writer {
     /// A producer.
@@ -21,11 +21,10 @@ pub enum Writer {
 /// Where a batch comes from, which decides how a leader checks it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct AppendOrigin {
-    /// Who wrote it.
     pub writer: Writer,
     /// Whether the first batch of a transaction needs a valid guard (`transaction.partition.verification.enable`).
     pub needs_guard: bool,
-    /// From [`Log::begin_verification`], once the coordinator has agreed.
+    /// The guard from [`Log::begin_verification`], once the transaction coordinator has verified the partition.
     pub guard: Option<VerificationGuard>,
 }
 
@@ -41,9 +40,9 @@ impl AppendOrigin {
 }
 
 impl Log {
-    /// Stamps and appends a producer's batch, after the checks of idempotence (KIP-98): a duplicate of one of the
-    /// producer's last five batches is found, a gap is refused. Control batches are taken; refusing those of clients
-    /// is the caller's part, as are the checks of single records.
+    /// Assigns offsets and the leader epoch to a producer's batch, and appends it after the idempotence checks
+    /// (KIP-98): a duplicate of one of the producer's last five batches is detected, and a sequence gap is rejected.
+    /// Control batches are accepted. The caller must reject those from clients, and validate the individual records.
     ///
     /// # Panics
     /// When `epoch` is below the log's latest: a leader's epoch is the largest of all.
@@ -56,7 +55,7 @@ impl Log {
         self.append_from(ctx, batch, epoch, AppendOrigin::unverified(Writer::Client))
     }
 
-    /// As [`Log::append_as_leader`], with the checks that apply to `origin`.
+    /// Like [`Log::append_as_leader`], with the checks that apply to `origin`.
     ///
     /// # Panics
     /// When `epoch` is below the log's latest.
@@ -128,12 +127,13 @@ impl Log {
         checked
     }
 
-    /// Appends a batch as the leader stamped it.
+    /// Appends a batch with the offsets and the epoch that the leader gave it.
     pub fn append_as_follower(&mut self, ctx: &mut Context<'_>, batch: &RecordBatch) -> Result<(), ErrorCode> {
         if self.is_offline() {
             return Err(ErrorCode::KafkaStorageError);
         }
-        // The leader may have cleaned away what stood on both sides of this log's end.
+        // After compaction on the leader, a placeholder batch may span this log's end offset. Take only the part from
+        // there on.
         let rest = batch.beginning_at(self.log_end_offset());
         let batch = rest.as_ref().unwrap_or(batch);
         if batch.base_offset() != self.log_end_offset() {
@@ -176,26 +176,27 @@ impl Log {
             role,
             batch: batch.clone(),
         }));
-        self.take_in(batch);
-        let unasked = self.log_end_offset().0 - self.asked_end.0;
-        if unasked as u64 >= self.config.flush_messages {
+        self.track(batch);
+        let unflushed = self.log_end_offset().0 - self.requested_end.0;
+        if unflushed as u64 >= self.config.flush_messages {
             self.flush(ctx);
         }
     }
 
-    /// Behind a cut that is not durable no segment begins. A power loss could keep that and undo the cut: if the old batches
-    /// ended just there, the new ones would continue them, and no leader could tell from the last epoch.
+    /// Whether a new segment may be rolled, which is unsafe after a truncation that is not durable yet. A power loss
+    /// could keep the new segment but undo the truncation. If the old batches ended exactly at its base offset, the new
+    /// ones would appear to continue them, and no leader could detect that from the last epoch.
     pub(super) fn may_roll(&self) -> bool {
-        self.unsynced_cut
+        self.unsynced_truncation
             .is_none_or(|cut| cut < self.flushed_end || cut == self.log_end_offset())
     }
 
-    /// Lets the next batch stand at the front of a file: that of the next segment, and the active one is closed, or that
-    /// of the active one, if it is empty.
+    /// Makes the next batch the first in its file: rolls a new segment or, if the active one is empty, removes its old
+    /// file.
     ///
-    /// Unlike Kafka, it does so behind a cut that may not be durable. In the same file a power loss could leave a sector
-    /// of the new batch beside one of the old: the new base offset and leader epoch, which lie outside the CRC, and the
-    /// old records. Kafka would not have closed the segment, so that is no reason to flush it.
+    /// Unlike in Kafka, this also happens after a truncation that may not be durable. Within one file, a power loss
+    /// could mix sectors of the old and the new batch: the new base offset and leader epoch, which the CRC does not
+    /// cover, with the old records. Kafka would not have rolled here, so this roll does not flush the segment.
     fn begin_file(&mut self, ctx: &mut Context<'_>, role: ReplicaRole) {
         let active = self.segments.last_mut().expect("a log has an active segment");
         if active.size > 0 {
@@ -228,27 +229,27 @@ impl Log {
         }));
     }
 
-    /// A batch stands in the active segment's file: segment, epochs, producers and tail learn of it.
+    /// Updates the segment, epochs, producer state and tail cache for a batch in the active segment's file.
     #[inline]
-    pub(super) fn take_in(&mut self, batch: RecordBatch) {
+    pub(super) fn track(&mut self, batch: RecordBatch) {
         let active = self.segments.last_mut().expect("a log has an active segment");
         let entry = BatchEntry::new(&batch, active.size);
-        self.take_in_entry(entry);
+        self.track_entry(entry);
         self.tail.push(batch);
     }
 
-    /// The same for a batch that is known by its header, without the tail.
+    /// Like [`Log::track`] for a batch of which only the header is known. Does not update the tail cache.
     #[inline]
-    pub(super) fn take_in_entry(&mut self, entry: BatchEntry) {
+    pub(super) fn track_entry(&mut self, entry: BatchEntry) {
         if entry.leader_epoch >= LeaderEpoch(0) && self.epochs.latest() != Some(entry.leader_epoch) {
-            // An epoch that was begun here, as leader, has no record: the log goes on without it.
+            // Drop any epoch that this replica began as leader without writing a record.
             self.epochs.truncate_from_end(entry.base_offset);
             self.epochs.assign(entry.leader_epoch, entry.base_offset);
         }
         if let Some(producer_batch) = entry.producer_batch() {
             if producer_batch.is_transactional {
-                self.transactions.take_in(&producer_batch, &self.producers);
-                self.verifications.take_in(&producer_batch);
+                self.transactions.track(&producer_batch, &self.producers);
+                self.verifications.track(&producer_batch);
             }
             self.producers.update(&producer_batch);
         }
@@ -257,7 +258,7 @@ impl Log {
     }
 }
 
-/// A batch that a producer sent, for the checks of idempotence; its offsets are not known yet.
+/// The header of a producer's batch, for the idempotence checks. Its offsets are not assigned yet.
 fn unstamped_producer_batch(batch: &RecordBatch, writer: Writer) -> Result<ProducerBatch, ErrorCode> {
     let is_control = batch.is_control();
     let needs_sequence = !is_control && writer == Writer::Client;

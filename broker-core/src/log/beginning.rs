@@ -1,7 +1,8 @@
-//! What deleted segments leave behind. No batch says it any more, so it has a file of its own, which is replaced before
-//! the segments' files go: where the log begins, the leader epoch that was the last before, and the idempotent producers.
-//! The file also says how far the log is compacted. Kafka has all this in `log-start-offset-checkpoint`,
-//! `leader-epoch-checkpoint`, producer snapshots and `cleaner-offset-checkpoint`.
+//! The state at the beginning of a log, which can no longer be derived from batches once their segments are deleted:
+//! the log start offset, the preceding leader epoch, and the producer state. It is stored in a file of its own, which
+//! is replaced before the segment files are removed, and which also records how far the log is compacted. Kafka keeps
+//! all this in `log-start-offset-checkpoint`, `leader-epoch-checkpoint`, producer snapshots and
+//! `cleaner-offset-checkpoint`.
 
 use alloc::vec::Vec;
 
@@ -12,14 +13,14 @@ use super::checksummed;
 use super::producer_state::{ProducerEntry, ProducerStates, ProducerTransaction};
 use crate::types::{LeaderEpoch, Offset, ProducerId};
 
-/// What deleted segments leave behind.
+/// The state left by deleted segments.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct Beginning {
-    /// Where the first segment begins that is not deleted.
+    /// The base offset of the first remaining segment.
     pub(super) base: Offset,
-    /// The epoch of the last batch before; `None` if there never was one.
+    /// The leader epoch of the last deleted batch. `None` if there never was one.
     pub(super) epoch: Option<LeaderEpoch>,
-    /// The producers as the deleted batches left them.
+    /// The producer state after the deleted batches.
     pub(super) producers: ProducerStates,
     /// The [checkpoint](super::epoch_checkpoint) of the epoch cache; empty if the batches imply it.
     pub(super) epochs: Vec<(LeaderEpoch, Offset)>,
@@ -34,11 +35,11 @@ struct Content {
     producers: Vec<(ProducerId, ProducerEntry)>,
 }
 
-/// Follows the content if any producer has used transactions: one entry for each producer, in the same order.
+/// Stored after `Content` if any producer has used transactions: one entry per producer, in the same order.
 type Transactions = Vec<ProducerTransaction>;
 
 impl Beginning {
-    /// The content of its file, with the first offset that readers get and the first that is not compacted.
+    /// Encodes the file, with the log start offset and the first offset that is not compacted.
     pub(super) fn encode(&self, start: Offset, cleaned_end: Offset) -> Bytes {
         let content = Content {
             base: self.base,
@@ -51,13 +52,16 @@ impl Beginning {
         if !self.epochs.is_empty() {
             return checksummed::encode(&(content, transactions, &self.epochs));
         }
-        match transactions.iter().all(|of| *of == ProducerTransaction::default()) {
+        match transactions
+            .iter()
+            .all(|transaction| *transaction == ProducerTransaction::default())
+        {
             true => checksummed::encode(&content),
             false => checksummed::encode(&(content, transactions)),
         }
     }
 
-    /// The arguments of [`Beginning::encode`] that gave this file; `None` if it is missing or damaged.
+    /// The inverse of [`Beginning::encode`]. `None` if the file is missing or damaged.
     pub(super) fn decode(bytes: &[u8]) -> Option<(Beginning, Offset, Offset)> {
         let (mut content, transactions, epochs): (Content, Transactions, Vec<_>) = checksummed::decode(bytes)
             .or_else(|| checksummed::decode(bytes).map(|(content, transactions)| (content, transactions, Vec::new())))
@@ -85,7 +89,7 @@ mod tests {
     use super::*;
     use crate::types::{ProducerEpoch, Sequence, Timestamp};
 
-    /// A right checksum does not make a file's content possible: it may be of another version.
+    /// A valid checksum does not imply valid content: the file may come from another version.
     #[test]
     fn what_cannot_be_is_not_taken() {
         let mut beginning = Beginning {
@@ -111,7 +115,7 @@ mod tests {
             Some((beginning.clone(), Offset(41), Offset(50)))
         );
 
-        // How many batches of the producer are known stands last.
+        // The last byte is the number of batches retained for the producer.
         let mut more = bytes[4..].to_vec();
         *more.last_mut().expect("it has content") = 6;
         let more = [&crc32c::crc32c(&more).to_be_bytes()[..], &more].concat();

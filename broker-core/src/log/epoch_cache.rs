@@ -1,7 +1,7 @@
 //! Which leader epoch begins at which offset of a log (KIP-101; `LeaderEpochFileCache.java`).
 //!
-//! It answers the question on which truncation rests: where does this epoch end in this log? It is rebuilt from
-//! the batches, which all carry their epoch, and from what `epoch_checkpoint` has stored.
+//! Truncation depends on this cache to find where an epoch ends in the log. The cache is rebuilt from the batches,
+//! which all carry their epoch, and from what `epoch_checkpoint` has stored.
 
 use alloc::vec::Vec;
 
@@ -10,9 +10,7 @@ use crate::types::{EpochEndOffset, LeaderEpoch, Offset};
 /// A leader epoch and the offset of its first record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct EpochEntry {
-    /// The epoch.
     pub leader_epoch: LeaderEpoch,
-    /// Its first offset.
     pub start_offset: Offset,
 }
 
@@ -25,19 +23,17 @@ pub struct EpochCache {
 }
 
 impl EpochCache {
-    /// The entries in order.
     pub fn entries(&self) -> &[EpochEntry] {
         &self.entries
     }
 
-    /// The newest epoch.
     #[inline]
     pub fn latest(&self) -> Option<LeaderEpoch> {
         self.entries.last().map(|entry| entry.leader_epoch)
     }
 
-    /// `leader_epoch` starts at `start_offset`. An epoch that is the latest already keeps its earlier start. Entries
-    /// that contradict the new one (a later or equal epoch, or a later or equal start) are removed.
+    /// Records that `leader_epoch` starts at `start_offset`. If it is already the latest epoch, it keeps its earlier
+    /// start. Conflicting entries (with a later or equal epoch, or a later or equal start) are removed.
     pub fn assign(&mut self, leader_epoch: LeaderEpoch, start_offset: Offset) {
         if let Some(last) = self.entries.last()
             && last.leader_epoch == leader_epoch
@@ -56,9 +52,9 @@ impl EpochCache {
         });
     }
 
-    /// Where `leader_epoch`, or the largest epoch below it that is here, ends in a log that ends at
-    /// `log_end_offset`. `None` if the epoch is newer than all that are here. An epoch older than all that are here
-    /// ends, empty, where the first of them starts.
+    /// The end of `leader_epoch`, or of the largest cached epoch below it, in a log that ends at `log_end_offset`.
+    /// `None` if the epoch is newer than all cached ones. An epoch older than all cached ones ends where the first of
+    /// them starts.
     #[inline]
     pub fn end_offset_for(&self, leader_epoch: LeaderEpoch, log_end_offset: Offset) -> Option<EpochEndOffset> {
         if leader_epoch < LeaderEpoch(0) {
@@ -79,20 +75,20 @@ impl EpochCache {
         })
     }
 
-    /// The epoch that holds `offset`, if the first one starts at or before it.
+    /// The epoch that contains `offset`. `None` if `offset` is below the first epoch's start.
     pub fn epoch_for_offset(&self, offset: Offset) -> Option<LeaderEpoch> {
         let after = self.entries.partition_point(|entry| entry.start_offset <= offset);
         let index = after.checked_sub(1)?;
         Some(self.entries[index].leader_epoch)
     }
 
-    /// The log ends at `end_offset` now: epochs that start there or later are gone.
+    /// Removes the epochs that start at or after `end_offset`.
     pub fn truncate_from_end(&mut self, end_offset: Offset) {
         let kept = self.entries.partition_point(|entry| entry.start_offset < end_offset);
         self.entries.truncate(kept);
     }
 
-    /// The log starts at `start_offset` now: the epoch that holds it starts there, earlier ones are gone.
+    /// Moves the start of the epoch that contains `start_offset` to that offset, and removes earlier epochs.
     pub fn truncate_from_start(&mut self, start_offset: Offset) {
         let after = self.entries.partition_point(|entry| entry.start_offset <= start_offset);
         if let Some(holder) = after.checked_sub(1) {
@@ -101,7 +97,6 @@ impl EpochCache {
         }
     }
 
-    /// Forgets everything.
     pub fn clear(&mut self) {
         self.entries.clear();
     }
@@ -113,12 +108,15 @@ mod tests {
 
     use super::*;
 
-    /// Scripts of Kafka's `LeaderEpochFileCacheTest`, one row a case. Steps: `e@o` epoch e starts at offset o ·
-    /// `cut o` the log ends at o · `start o` the log starts at o · `is` the entries · `latest` · `end e of o` where
-    /// epoch e ends in a log that ends at o · `epoch of o` the epoch that holds offset o.
+    /// The cases of Kafka's `LeaderEpochFileCacheTest`, one script per row. Steps:
+    /// - `e@o`: epoch e starts at offset o
+    /// - `cut o`, `start o`: truncate the end or the start of the log to o
+    /// - `is`, `latest`: check the entries, or the latest epoch
+    /// - `end e of o`: check where epoch e ends in a log that ends at o
+    /// - `epoch of o`: check the epoch that contains offset o
     ///
-    /// Left out: cuts at an undefined offset, because who knows no offset does not cut; the next and the previous epoch,
-    /// because only remote storage asks for them; the checkpoint file, which is not part of the cache.
+    /// Omitted: truncation to an undefined offset, which no caller does; the next and the previous epoch, which only
+    /// remote storage needs; and the checkpoint file, which is not part of the cache.
     const CASES: &[(&str, &str)] = &[
         (
             "the latest epoch ends at the log's end",
@@ -210,8 +208,8 @@ mod tests {
                 (entries.join(" "), words[1..].join(" "))
             }
             ["latest", expected] => (shown(cache.latest()), expected.to_string()),
-            ["end", asked, "of", end, "=", expected] => {
-                let found = cache.end_offset_for(epoch(asked), offset(end));
+            ["end", requested, "of", end, "=", expected] => {
+                let found = cache.end_offset_for(epoch(requested), offset(end));
                 let found = found.map(|found| alloc::format!("{}@{}", found.leader_epoch, found.end_offset));
                 (found.unwrap_or("none".to_string()), expected.to_string())
             }

@@ -1,4 +1,4 @@
-//! Kafka's `leader-epoch-checkpoint`, for the logs whose batches may not imply it.
+//! Kafka's `leader-epoch-checkpoint`, stored only when it may differ from the epochs in the log's batches.
 //!
 //! Kafka syncs that file whenever an epoch begins, but does not sync a truncation. A power loss can therefore bring back
 //! truncated batches at offsets that the file gives to another epoch, and recovery believes the file. Without an unsynced
@@ -12,10 +12,10 @@ use crate::machine::Context;
 impl Log {
     /// Stores the epoch cache after an epoch has begun.
     pub(crate) fn checkpoint_epochs(&mut self, ctx: &mut Context<'_>) {
-        let has_unsynced_cut =
-            self.unsynced_cut.is_some() && self.segments.iter().any(|segment| segment.may_have_cut_bytes);
+        let is_truncation_unsynced =
+            self.unsynced_truncation.is_some() && self.segments.iter().any(|segment| segment.may_have_cut_bytes);
         let mut epochs = Vec::new();
-        if has_unsynced_cut || self.has_stale_epochs {
+        if is_truncation_unsynced || self.has_stale_epochs {
             epochs.extend(
                 self.epochs
                     .entries()

@@ -1,12 +1,13 @@
 //! Segment index files: the position and header of each batch. A restart reads only what no index covers (Kafka:
 //! offset and time indexes, producer snapshots, `recovery-point-offset-checkpoint` and `.kafka_cleanshutdown`).
 //!
-//! A segment gets its index when it is closed and durable, and the active one when the broker shuts down cleanly. So
-//! all that an index speaks of is durable, for as long as the segment is not cut.
+//! A segment's index is written once the segment is closed and durable, and the active segment's at a clean shutdown.
+//! So everything that an index covers is durable, unless the segment is truncated later.
 //!
-//! An index is a hint. It may be missing, damaged, or left by an earlier segment of the same name, since files are removed and
-//! made in any order. So its last batch is read from the segment: logs that have the same batch at the same offset are the same
-//! before it, too. Only cleaning breaks that rule, and therefore makes the index empty before.
+//! An index is only a hint. It may be missing, damaged, or left over from an earlier segment of the same name, since
+//! files are removed and created in any order. Its last batch is therefore checked against the segment: two logs with
+//! the same batch at the same offset also agree on everything before it. Only compaction breaks that rule, so the
+//! cleaner empties the index first.
 
 use alloc::vec::Vec;
 
@@ -19,15 +20,15 @@ use crate::machine::Context;
 use crate::protocol::RecordBatch;
 use crate::types::{Offset, TopicPartition};
 
-/// The batches of a segment, or of its first part, without their records.
+/// The batch headers of a segment, or of a prefix of it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SegmentIndex {
-    /// Not empty.
+    /// Never empty.
     pub(super) batches: Vec<BatchEntry>,
 }
 
 impl SegmentIndex {
-    /// What a file says of a segment of `length` bytes; `None` if it is of no use.
+    /// Decodes the index of a segment of `length` bytes. `None` if it is damaged or does not fit the segment.
     pub fn decode(bytes: &[u8], length: u64) -> Option<SegmentIndex> {
         let batches: Vec<BatchEntry> = checksummed::decode(bytes)?;
         let is_sound = batches.first()?.position == 0
@@ -41,45 +42,45 @@ impl SegmentIndex {
         self.batches.last().expect("it has a batch")
     }
 
-    /// The segment is to be read from this byte on: there the last batch of the index begins.
+    /// The position from which recovery reads the segment: the start of the last indexed batch.
     pub fn read_from(&self) -> u64 {
         self.last().position
     }
 
-    /// What follows in the segment, which has these bytes from [`SegmentIndex::read_from`] on. `None` if the index is that of
-    /// another segment: all has to be read then.
+    /// Takes the segment's bytes from [`SegmentIndex::read_from`] on, and returns those after the last indexed batch.
+    /// `None` if the index belongs to a different segment, which must then be read in full.
     pub fn rest(&self, bytes: &Bytes) -> Option<Bytes> {
         // Like Kafka, recovery does not verify what it knows to be durable.
         let last = RecordBatch::parse_unverified(bytes).ok()?;
         self.last().is(&last).then(|| bytes.slice(last.bytes().len()..))
     }
 
-    /// How many bytes of the segment it speaks of.
+    /// The number of segment bytes that the index covers.
     pub(super) fn size(&self) -> u64 {
         self.last().end_position()
     }
 
-    /// The offset after its last record.
+    /// The offset after the last indexed record.
     pub(super) fn end(&self) -> Offset {
         self.last().last_offset.next()
     }
 }
 
-/// The index of the segment that begins at `base_offset`.
+/// The index file of the segment that begins at `base_offset`.
 pub(super) fn file(partition: TopicPartition, base_offset: Offset) -> FileName {
     FileName::SegmentIndex { partition, base_offset }
 }
 
 impl Log {
-    /// Makes everything durable and writes the index of the active segment, so that the next process need not read it.
-    /// Nothing is appended any more. It is done when the log [is closed](Log::is_closed).
+    /// Flushes the log and writes the active segment's index, so that the next start need not read that segment.
+    /// Nothing may be appended afterwards. [`Log::is_closed`] tells when this has finished.
     pub fn close(&mut self, ctx: &mut Context<'_>) {
         self.is_closing = true;
         self.flush(ctx);
         self.index_if_settled(ctx, self.segments.len() - 1);
     }
 
-    /// Whether the disk has all that it can still take.
+    /// Whether everything is flushed and indexed, or the disk has failed.
     pub fn is_closed(&self) -> bool {
         self.is_offline() || self.flushed_end == self.log_end_offset() && self.indexing.is_empty()
     }
@@ -101,8 +102,8 @@ impl Log {
         }
     }
 
-    /// Goes on with the batches of an index, if they can follow what the log has. Returns whether they can.
-    pub(super) fn take_in_index(&mut self, base_offset: Offset, index: SegmentIndex) -> bool {
+    /// Adds the batches of an index during recovery, if they continue the log. Returns whether they do.
+    pub(super) fn track_index(&mut self, base_offset: Offset, index: SegmentIndex) -> bool {
         if index.batches[0].base_offset != self.log_end_offset() || index.batches[0].leader_epoch < self.last_epoch() {
             return false;
         }
@@ -110,31 +111,33 @@ impl Log {
             self.segments.push(Segment::new(base_offset));
         }
         for entry in index.batches {
-            self.take_in_entry(entry);
+            self.track_entry(entry);
         }
-        // It ends at the log's end, without gaps.
+        // The tail cache must end at the log end without gaps, and lacks these batches.
         self.tail.clear();
         let active = self.segments.last_mut().expect("a log has an active segment");
         active.flushed_end = active.end;
-        active.asked_end = active.end;
+        active.requested_end = active.end;
         active.indexed_end = active.end;
         true
     }
 
-    /// The active segment was cut: until that is durable, what was cut may come back. Its index speaks of another segment.
-    pub(super) fn note_cut(&mut self) {
+    /// Marks the active segment as unflushed and unindexed after a truncation: the removed batches may come back until
+    /// it is synced, and its index is stale.
+    pub(super) fn note_truncation(&mut self) {
         let active = self.segments.last_mut().expect("a log has an active segment");
         active.flushed_end = active.base_offset;
         active.indexed_end = active.base_offset;
     }
 
-    /// An operation has succeeded; returns whether it was the writing of an index.
+    /// Handles a successful disk operation, and returns whether it was an index write.
     pub(super) fn on_indexed(&mut self, op: OpId) -> bool {
         let written = self.indexing.iter().position(|written| *written == op);
         written.map(|index| self.indexing.swap_remove(index)).is_some()
     }
 
-    /// Makes the index empty of a segment that is to be replaced, and names the operation to wait for; `None` if it has none.
+    /// Empties the index of a segment that is about to be replaced. Returns the operation to wait for, or `None` if the
+    /// segment has no index.
     pub(super) fn empty_index(&mut self, ctx: &mut Context<'_>, base_offset: Offset) -> Option<OpId> {
         let at = self.segment_of(base_offset);
         let segment = &mut self.segments[at];
@@ -150,7 +153,7 @@ impl Log {
         self.remove_index(ctx, base_offset);
     }
 
-    /// Removes all indexes: the disk does not keep what it was given.
+    /// Removes all indexes, after the disk was found to have corrupted data.
     pub fn remove_indexes(&mut self, ctx: &mut Context<'_>) {
         for at in 0..self.segments.len() {
             let segment = &mut self.segments[at];
@@ -177,7 +180,7 @@ mod tests {
     use crate::protocol::BatchBuilder;
     use crate::types::{LeaderEpoch, Timestamp};
 
-    /// A batch of two records; `text` makes it another one.
+    /// A batch of two records with the value `text`.
     fn batch(base_offset: i64, epoch: i32, text: &[u8]) -> RecordBatch {
         let mut builder = BatchBuilder::new();
         for _ in 0..2 {
@@ -225,7 +228,7 @@ mod tests {
         }
     }
 
-    /// A right checksum does not make an index possible.
+    /// A valid checksum does not imply a valid index.
     #[test]
     fn what_cannot_be_is_not_taken() {
         let sound = [batch(4, 1, b"one"), batch(6, 1, b"two")];

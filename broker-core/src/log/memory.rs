@@ -11,24 +11,25 @@ use crate::types::Offset;
 /// How many indexes stay in memory for readers.
 const OPEN_INDEXES: usize = 4;
 
-/// An index that was read again.
+/// An index that was reloaded from disk.
 #[derive(Clone, Debug)]
 pub(super) struct OpenIndex {
-    /// The base offset of its segment.
+    /// The base offset of the indexed segment.
     segment: Offset,
     batches: BatchEntries,
 }
 
 impl FileRead {
-    /// Whether it reads an index: what comes is for [`Log::open_index`], not for [`Log::read_done`].
+    /// Whether this reads an index file, whose result goes to [`Log::open_index`] instead of [`Log::read_done`].
     pub fn is_of_index(&self) -> bool {
         matches!(self.file, FileName::SegmentIndex { .. })
     }
 }
 
 impl Log {
-    /// Forgets the batches of the oldest segments, as long as there are more than `max_batches` in memory. Only of segments below
-    /// the last stable offset: no reader's limit lies within them, and nobody cuts them, but for an unclean election.
+    /// Drops the batch positions of the oldest segments while more than `max_batches` are in memory. Only segments
+    /// below the last stable offset qualify: no reader's limit falls within them, and only an unclean election
+    /// truncates them.
     pub(super) fn forget_batches(&mut self, last_stable_offset: Offset) {
         let in_memory = self.segments.iter().map(|segment| segment.batches.len()).sum::<usize>();
         let mut excess = in_memory.saturating_sub(self.config.max_batches);
@@ -42,7 +43,7 @@ impl Log {
                 excess = excess.saturating_sub(segment.batches.len());
                 let mut wrote = ProducerStates::default();
                 segment.update_producers(&mut wrote);
-                let mut producers = self.producers_behind(at + 1);
+                let mut producers = self.producers_after(at + 1);
                 producers.retain(&wrote);
                 let segment = &mut self.segments[at];
                 segment.batches = BatchEntries::new();
@@ -51,8 +52,8 @@ impl Log {
         }
     }
 
-    /// The producers as the first `count` segments leave them.
-    pub(super) fn producers_behind(&self, count: usize) -> ProducerStates {
+    /// The producer state after the first `count` segments.
+    pub(super) fn producers_after(&self, count: usize) -> ProducerStates {
         let mut producers = self.beginning.producers.clone();
         for segment in &self.segments[..count] {
             segment.update_producers(&mut producers);
@@ -72,7 +73,7 @@ impl Log {
         open.map(|open| &open.batches)
     }
 
-    /// The index of a segment is needed, for a read of `from..limit`.
+    /// The read of a segment's index, which must precede a read of `from..limit`.
     pub(super) fn read_of_index(&self, segment: &Segment, from: Offset, limit: Offset, max_bytes: u64) -> FileRead {
         FileRead {
             file: index::file(self.partition, segment.base_offset),
@@ -84,12 +85,12 @@ impl Log {
             end: limit,
             max_bytes,
             partial_len: 0,
-            cuts: self.cuts,
+            truncations: self.truncations,
         }
     }
 
-    /// Takes the index that the disk gave for a read, and says what to read next for it; `None` if there is nothing in the log for
-    /// it any more.
+    /// Loads the index that was read for `read`, and returns the read to perform next. `None` if the log no longer has
+    /// anything in the requested range.
     pub fn open_index(
         &mut self,
         read: &FileRead,
@@ -122,17 +123,17 @@ impl Log {
         }
     }
 
-    /// What has to be read before the log can be cut to `to`, if anything.
-    pub(super) fn index_for_cut(&self, to: Offset) -> Option<FileRead> {
+    /// The index read that is needed before the log can be truncated to `to`, if any.
+    pub(super) fn index_for_truncation(&self, to: Offset) -> Option<FileRead> {
         let at = self.segment_of(to);
         let segment = &self.segments[at];
-        // The first one stays, even empty.
+        // The first segment is kept even if it becomes empty.
         let is_within = to < segment.end && (segment.base_offset < to || at == 0);
         let is_missing = is_within && self.batches_in(segment).is_none();
         is_missing.then(|| self.read_of_index(segment, to, to, 0))
     }
 
-    /// Remembers the batches of the newest segment, whose index is open: the log is cut there.
+    /// Restores the batch positions of the last segment from its open index, so that it can be truncated.
     pub(super) fn remember_batches(&mut self) {
         let active = self.segments.last_mut().expect("a log has an active segment");
         let open = self

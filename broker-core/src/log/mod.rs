@@ -1,9 +1,9 @@
-//! One replica's log: segments on the disk, a bounded tail in memory, epochs and producers beside it.
+//! One replica's log: segments on disk, a bounded tail cache in memory, the leader epoch cache and the producer state.
 //!
-//! `append`, `truncate`, `read`, `flush`, `retention` and `cleaning` hold the operations of [`Log`], `recovery` its way back from the
-//! disk, `index` what makes that way short.
-//! [`EpochCache`], [`ProducerStates`] and `transactions` are functions of the batches in the log. The log never asks the disk for
-//! data: a read below the tail in memory says what to read, and the caller does.
+//! `append`, `truncate`, `read`, `flush`, `retention` and `cleaning` hold the operations of [`Log`]. `recovery`
+//! rebuilds a log from disk, and `index` makes that fast. [`EpochCache`], [`ProducerStates`] and `transactions` are
+//! derived from the batches in the log. The log never reads the disk itself: a read below the tail cache returns a
+//! [`FileRead`], which the caller performs.
 
 mod append;
 mod beginning;
@@ -65,7 +65,7 @@ const MAX_BATCHES: usize = 4096;
 pub struct LogConfig {
     /// Kafka's `segment.bytes`.
     pub segment_bytes: u64,
-    /// With so many entries the index of a segment is full, by Kafka's `segment.index.bytes`.
+    /// The number of entries at which a segment's index is full, derived from Kafka's `segment.index.bytes`.
     pub max_index_entries: u64,
     /// Kafka's `index.interval.bytes`.
     pub index_interval_bytes: u64,
@@ -77,7 +77,7 @@ pub struct LogConfig {
     pub retention_ms: Limit,
     /// Kafka's `retention.bytes`.
     pub retention_bytes: Limit,
-    /// Whether the log is compacted, by Kafka's `cleanup.policy`.
+    /// Whether Kafka's `cleanup.policy` includes `compact`.
     pub compacts: bool,
     /// Kafka's `min.cleanable.dirty.ratio`.
     pub min_dirty_ratio: Ratio,
@@ -89,25 +89,27 @@ pub struct LogConfig {
     pub max_compaction_lag_ms: u64,
     /// Kafka's `message.timestamp.type`.
     pub timestamp_type: TimestampType,
-    /// Kafka's `flush.messages`: 1 syncs after every append, a larger number after so many records.
+    /// Kafka's `flush.messages`: the number of records after which the log is synced. 1 syncs after every append.
     pub flush_messages: u64,
     /// Kafka's `flush.ms`.
     pub flush_ms: u64,
-    /// How many bytes of the newest batches stay in memory. At least one batch does, and fewer bytes of very small ones.
+    /// The size of the in-memory cache of the newest batches. It holds at least one batch, and fewer bytes if the
+    /// batches are very small.
     pub tail_cache_bytes: u64,
-    /// Whether segments have indexes on the disk. Without them a restart reads everything, as who needs all batches anyway.
+    /// Whether segments have index files. Without them a restart reads every segment, which suits an owner that needs
+    /// all batches anyway.
     pub has_indexes: bool,
-    /// Whether deleted segments stay on the disk until their owner removes them: see [`Log::take_deleted_files`].
+    /// Whether deleted segments stay on disk until the log's owner removes them: see [`Log::take_deleted_files`].
     pub defers_deletion: bool,
-    /// Of so many batches it is known in memory where they stand; of older ones, only their indexes say it. Those of the active
-    /// segment stay in any case, and those that are not below the last stable offset.
+    /// The maximum number of batch positions kept in memory. Older ones are reloaded from the index files. Positions in
+    /// the active segment, or at or above the last stable offset, are always kept.
     pub max_batches: usize,
     /// Planted defects.
     pub quirks: Quirks,
 }
 
 impl LogConfig {
-    /// One segment that is kept for ever and flushed when the disk wants to, its newest MiB in memory.
+    /// A single segment with unlimited retention, no explicit flushes, and a tail cache of 1 MiB.
     pub const PLAIN: LogConfig = LogConfig {
         segment_bytes: 1 << 30,
         max_index_entries: u64::MAX,
@@ -131,16 +133,16 @@ impl LogConfig {
         quirks: Quirks::NONE,
     };
 
-    /// A topic's log.
+    /// The config for a partition of `topic`.
     pub fn of_topic(topic: &TopicConfig, tail_cache_bytes: u64, quirks: Quirks) -> LogConfig {
         let policy = topic.cleanup_policy;
         let kept_by = |limit: Limit| if policy.deletes() { limit } else { Limit::NONE };
         LogConfig {
             segment_bytes: topic.segment_bytes,
-            // The time index has the same size, and 12 bytes an entry, one of which is kept free.
+            // The time index has the same size limit and 12 bytes per entry, and Kafka keeps one entry free.
             max_index_entries: (topic.segment_index_bytes / 12).saturating_sub(1),
             index_interval_bytes: topic.index_interval_bytes,
-            // What is to be compacted after a time must not lie in the active segment then.
+            // The active segment is never compacted, so it must roll within `max.compaction.lag.ms`.
             segment_ms: match policy.compacts() {
                 true => topic.segment_ms.min(topic.max_compaction_lag_ms),
                 false => topic.segment_ms,
@@ -159,102 +161,94 @@ impl LogConfig {
             tail_cache_bytes,
             has_indexes: true,
             defers_deletion: true,
-            // A broker with little memory for records has little for their places.
+            // A broker with a small tail cache also keeps fewer batch positions.
             max_batches: (tail_cache_bytes / 64).clamp(4, MAX_BATCHES as u64) as usize,
             quirks,
         }
     }
 }
 
-/// One replica's log. It assigns offsets to what it appends as leader, and cuts what a leader does not have.
+/// One replica's log. As leader it assigns offsets to appended batches. As follower it truncates what the leader does
+/// not have.
 ///
-/// Begin with [`Log::new`] or [`Log::recover`]; drive it with `append_*`, `truncate_*`, `flush` and `read`, and hand
-/// every disk answer about its files to [`Log::on_disk`]. Each append asks the disk for one write at the end of the
-/// active segment, or at the front of a new one, and states `Appended`. Nothing waits for a write: only the success of
-/// a sync, which moves `flushed_end`, says anything about durability.
+/// Create it with [`Log::new`] or [`Log::recover`], drive it with `append_*`, `truncate_*`, `flush` and `read`, and
+/// pass the result of every disk operation on its files to [`Log::on_disk`]. Each append issues one write, at the end
+/// of the active segment or the start of a new one, and emits `Appended`. Nothing waits for a write: only a successful
+/// sync, which advances `flushed_end`, proves durability.
 ///
 /// Invariant: `log_start_offset <= flushed_end <= log_end_offset`, and `ackable_end` is one of the last two.
 #[derive(Clone, Debug)]
 pub struct Log {
     partition: TopicPartition,
     config: LogConfig,
-    /// Never empty; each begins where the one before ends. The last one is active.
+    /// Never empty. Each segment begins where the previous one ends, and the last is the active segment.
     segments: Vec<Segment>,
-    /// The first offset that readers get. It lies in the first segment.
+    /// The log start offset, which lies in the first segment.
     start: Offset,
-    /// The files of deleted segments, by their base offsets, until they are removed.
+    /// The files of deleted segments that have not been removed yet, by base offset.
     deleted: Deleted,
-    /// The numbers of the [`FileName::Deleted`] files that its owner has not taken yet.
+    /// The numbers of the [`FileName::Deleted`] files that the log's owner has not taken yet.
     deleted_files: Range<u64>,
-    /// The newest batches. Either empty or it ends at the log's end.
+    /// A cache of the newest batches. Unless empty, it ends at the log end offset.
     tail: Tail,
-    /// Everything below is durable. Later segments may have a flushed end of their own, behind a gap.
+    /// Everything below this offset is durable. Later segments may be durable too, but only after a gap.
     flushed_end: Offset,
-    /// Everything below is durable or was asked to become it.
-    asked_end: Offset,
-    /// When it was last flushed, or first looked at since it was opened.
+    /// Everything below this offset is durable, or a sync has been requested for it.
+    requested_end: Offset,
+    /// When the log was last flushed or, before that, when `flush.ms` was first checked.
     last_flush: Option<Instant>,
-    /// Syncs that have no answer yet, at most one a segment.
+    /// The syncs in flight, at most one per segment.
     syncs: Vec<SyncInFlight>,
     epochs: EpochCache,
-    /// Recovery took epochs from the checkpoint that its batches contradict.
+    /// Recovery took epochs from the checkpoint that contradict the log's batches.
     has_stale_epochs: bool,
     epoch_before_start: Option<LeaderEpoch>,
-    /// Where it was last cut, unless a sync of the file that was cut has succeeded since.
-    unsynced_cut: Option<Offset>,
-    /// It was reset, and a power loss would bring the old log back until this is done.
-    starting_over: Option<OpId>,
+    /// The offset of the last truncation, until a sync of the truncated file succeeds.
+    unsynced_truncation: Option<Offset>,
+    /// After a reset, the disk operation that makes it durable. Until that completes, a power loss would bring the old
+    /// log back.
+    pending_reset: Option<OpId>,
     producers: ProducerStates,
     transactions: Transactions,
     verifications: Verifications,
-    /// What the deleted segments left behind.
+    /// The state left by deleted segments.
     beginning: Beginning,
-    /// Everything below was there when the cleaner last went over the log.
+    /// The cleaner's last pass covered everything below this offset.
     cleaned_end: Offset,
     is_uncleanable: bool,
-    /// What the cleaner makes of some segments, until the disk has it.
+    /// The cleaner's replacement for some segments, until it is on disk.
     replacement: Option<Replacement>,
-    /// The indexes that the disk is writing.
+    /// The index writes in flight.
     indexing: Vec<OpId>,
-    /// Nothing is appended any more.
+    /// Set by [`Log::close`]. Nothing is appended afterwards.
     is_closing: bool,
-    /// Indexes that were read again.
+    /// A cache of indexes that were reloaded from disk.
     open_indexes: Vec<OpenIndex>,
-    /// How often it was cut.
-    cuts: u64,
+    /// The number of truncations so far, by which a pending read detects that it may be stale.
+    truncations: u64,
     offline: bool,
 }
 
 /// The result of an append as leader.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum AppendOutcome {
-    /// The batch is in the log, at these offsets.
-    Appended {
-        /// Of its first record.
-        base_offset: Offset,
-        /// Of its last record.
-        last_offset: Offset,
-    },
-    /// One of the producer's last five batches was this one; it stands at these offsets.
-    Duplicate {
-        /// Of its first record.
-        base_offset: Offset,
-        /// Of its last record.
-        last_offset: Offset,
-    },
+    /// The batch was appended at these offsets.
+    Appended { base_offset: Offset, last_offset: Offset },
+    /// The batch duplicates one of the producer's last five, which is in the log at these offsets.
+    Duplicate { base_offset: Offset, last_offset: Offset },
 }
 
-/// What a read finds.
+/// The result of a read.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Read {
-    /// The batches, from memory.
+    /// The batches were in memory.
     Batches(Vec<RecordBatch>),
-    /// They lie below the tail in memory: read this from the disk, and give the result to [`Log::read_done`].
+    /// The batches are below the tail cache. Perform this read, and pass the result to [`Log::read_done`].
     OnDisk(FileRead),
 }
 
 impl Read {
-    /// How many bytes it has or asks for.
+    /// The number of bytes found, or to be read from disk.
     #[inline]
     pub fn bytes(&self) -> u64 {
         match self {
@@ -264,24 +258,24 @@ impl Read {
     }
 }
 
-/// What to read from the disk, and which batches are wanted of it.
+/// A read from disk, with the range of batches to take from the result.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct FileRead {
-    /// The segment.
+    /// The segment or index file.
     pub file: FileName,
-    /// Where its first wanted batch begins, or an earlier one.
+    /// The byte position of the first requested batch, or of an earlier one.
     pub at: u64,
     /// How many bytes of the segment to read.
     pub len: u64,
     from: Offset,
     limit: Offset,
-    /// No record of the result has this offset or a later one.
+    /// An exclusive upper bound on the offsets in the result.
     end: Offset,
     max_bytes: u64,
     /// How many of the `len` bytes are the start of a batch that does not fit.
     partial_len: u64,
-    /// How often the log had been cut then.
-    cuts: u64,
+    /// The log's count of truncations when the read was created.
+    truncations: u64,
 }
 
 impl FileRead {
@@ -290,7 +284,7 @@ impl FileRead {
         self.from..self.end
     }
 
-    /// The read as the disk takes it.
+    /// The disk operation that performs this read.
     pub fn op(&self) -> DiskOp {
         DiskOp::Read {
             file: self.file,
@@ -306,28 +300,29 @@ impl FileRead {
 #[error("offset is outside the log")]
 pub struct OffsetOutOfRange;
 
-/// What a disk answer meant for the log.
+/// The effect of a completed disk operation on the log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DiskProgress {
-    /// Nothing that its owner would want to know.
+    /// Nothing that the log's owner needs to know.
     Nothing,
-    /// The flushed end moved, or the start of a log that was reset is durable.
+    /// The flushed end advanced, or a reset of the log became durable.
     Flushed,
     /// The log is offline from now on.
     Failed(DiskError),
 }
 
 impl Log {
-    /// Takes new settings, for what happens from now on.
+    /// Applies a new config, from now on.
     pub fn configure(&mut self, ctx: &mut Context<'_>, config: LogConfig) {
         self.config = config;
-        // Only flushed records count from now on. A follower with others would never fetch again, and so never flush.
+        // Only flushed records can be acknowledged from now on. A follower with unflushed records would never fetch
+        // again, and so never flush.
         if config.flush_messages == 1 {
             self.flush(ctx);
         }
     }
 
-    /// An empty log whose first record will have `start`.
+    /// Creates an empty log that starts at offset `start`.
     pub fn new(partition: TopicPartition, config: LogConfig, start: Offset) -> Log {
         Log {
             partition,
@@ -338,7 +333,7 @@ impl Log {
             deleted_files: 0..0,
             tail: Tail::new(config.tail_cache_bytes),
             flushed_end: start,
-            asked_end: start,
+            requested_end: start,
             last_flush: None,
             syncs: Vec::new(),
             epochs: EpochCache::default(),
@@ -352,21 +347,19 @@ impl Log {
             indexing: Vec::new(),
             is_closing: false,
             open_indexes: Vec::new(),
-            cuts: 0,
+            truncations: 0,
             has_stale_epochs: false,
             epoch_before_start: None,
-            unsynced_cut: None,
-            starting_over: None,
+            unsynced_truncation: None,
+            pending_reset: None,
             offline: false,
         }
     }
 
-    /// Whose log it is.
     pub fn partition(&self) -> TopicPartition {
         self.partition
     }
 
-    /// The first offset.
     #[inline]
     pub fn log_start_offset(&self) -> Offset {
         self.start
@@ -378,13 +371,13 @@ impl Log {
         self.active().end
     }
 
-    /// Everything below is durable.
+    /// Everything below this offset is durable.
     pub fn flushed_end(&self) -> Offset {
         self.flushed_end
     }
 
-    /// Everything below may be acknowledged, fetched further and counted into high watermarks: the log end under
-    /// lazy flush, the flushed end with `flush.messages=1`.
+    /// The end of what may be acknowledged, used as the next fetch offset, and counted towards the high watermark: the
+    /// flushed end with `flush.messages=1`, and otherwise the log end offset.
     #[inline]
     pub fn ackable_end(&self) -> Offset {
         if self.config.flush_messages == 1 {
@@ -394,7 +387,7 @@ impl Log {
         }
     }
 
-    /// The disk failed; nothing is appended, cut or read any more.
+    /// Whether the disk has failed, after which the log accepts no appends, truncations or reads.
     #[inline]
     pub fn is_offline(&self) -> bool {
         self.offline
@@ -421,7 +414,7 @@ impl Log {
         self.epochs.epoch_for_offset(offset)
     }
 
-    /// A new leader's first act: `epoch` starts at the log's end.
+    /// Starts `epoch` at the log end offset. A new leader calls this first.
     pub fn begin_epoch(&mut self, epoch: LeaderEpoch) {
         let end = self.log_end_offset();
         self.epochs.assign(epoch, end);
@@ -447,16 +440,16 @@ impl Log {
         self.beginning.producers.expire(now, expiration);
     }
 
-    /// Its epochs and producers, for the trace.
+    /// The log's epochs and producers, for the trace.
     pub fn state(&self) -> trace::LogState {
         let epochs = self.epochs.entries().iter();
         trace::LogState {
             epochs: epochs.map(|entry| (entry.leader_epoch, entry.start_offset)).collect(),
-            producers: self.producers.stated().collect(),
+            producers: self.producers.to_trace().collect(),
         }
     }
 
-    /// Replaces the producer state with that of the log as it ends now.
+    /// Replaces the producer state. `producers` must be the state at the current log end.
     fn set_producers(&mut self, producers: ProducerStates) {
         self.transactions.reset(self.log_end_offset(), &producers);
         self.producers = producers;
@@ -467,18 +460,18 @@ impl Log {
         self.segments.last().expect("a log has an active segment")
     }
 
-    /// How many bytes its segments have.
+    /// The total size of the segments, in bytes.
     pub fn size(&self) -> u64 {
         self.segments.iter().map(|segment| segment.size).sum()
     }
 
-    /// The leader epoch of its last batch.
+    /// The leader epoch of the last batch.
     fn last_epoch(&self) -> LeaderEpoch {
         let last = self.segments.iter().rev().find(|segment| segment.size > 0);
         last.map_or(LeaderEpoch::NONE, |segment| segment.last_epoch)
     }
 
-    /// The index of the segment that holds `offset`, which is not below the log's start.
+    /// The index of the segment that holds `offset`, which must not be below the log start offset.
     fn segment_of(&self, offset: Offset) -> usize {
         self.segments.partition_point(|segment| segment.base_offset <= offset) - 1
     }

@@ -16,12 +16,12 @@ use crate::sorted::SortedMap;
 use crate::trace::{Event, LogRecovered};
 use crate::types::{Offset, TopicPartition};
 
-/// Smaller segments are not worth the time.
+/// The minimum size of a segment that is worth compressing.
 const MIN_BYTES: usize = 2 << 20;
 /// A segment is compressed in blocks of this size, so that compressing it needs little memory.
 const BLOCK_BYTES: usize = 1 << 20;
 
-/// The segments of one log that are packed, by base offset. Its [`LogFiles`] list them as empty.
+/// The compressed segments of one log, by base offset. The log's [`LogFiles`] list them as empty.
 #[derive(Default)]
 pub(crate) struct PackedSegments(SortedMap<Offset, PackedSegment>);
 
@@ -32,7 +32,7 @@ pub(crate) struct PackedSegment {
 }
 
 impl PackedSegment {
-    /// `None` unless the segment is large, and compression halves it.
+    /// Compresses a segment. `None` if it is small, or compression does not halve its size.
     pub fn pack(bytes: &[u8]) -> Option<PackedSegment> {
         if bytes.len() < MIN_BYTES {
             return None;
@@ -68,7 +68,7 @@ impl PackedSegments {
         self.0.insert(base_offset, segment);
     }
 
-    /// The files with all their content.
+    /// Fills in the content of the compressed segments in `files`.
     pub fn unpack(&self, mut files: LogFiles) -> LogFiles {
         for (base_offset, bytes) in &mut files.segments {
             if let Some(segment) = self.0.get(base_offset) {
@@ -78,29 +78,30 @@ impl PackedSegments {
         files
     }
 
-    /// Recovers and repairs the log, and leaves nothing that refers to the unpacked bytes.
+    /// Recovers and repairs the log, keeping no reference to the decompressed bytes.
     pub fn recover(self, ctx: &mut Context<'_>, partition: TopicPartition, config: LogConfig, files: LogFiles) -> Log {
         let recovered = Log::recover(partition, config, self.unpack(files));
-        // The fact has every batch, so it gets them only when the host takes it.
-        recovered.repair_and(ctx, |out, mut fact| {
+        // The event contains every batch, so its content is restored only when the host consumes it.
+        recovered.repair_and(ctx, |out, mut event| {
             let mut counts = Vec::new();
-            for file in &mut fact.files {
+            for file in &mut event.files {
                 let memory = file.bytes.as_ptr_range();
                 let is_of_file = |batch: &&RecordBatch| memory.contains(&batch.bytes().as_ptr());
-                counts.push(fact.batches.iter().filter(is_of_file).count());
+                counts.push(event.batches.iter().filter(is_of_file).count());
                 if self.0.contains_key(&file.base_offset) {
                     file.bytes = Bytes::new();
                 }
             }
-            fact.batches = Vec::new();
-            out.trace_lazily(Box::new(move || Event::LogRecovered(self.restore(fact, &counts))));
+            event.batches = Vec::new();
+            out.trace_lazily(Box::new(move || Event::LogRecovered(self.restore(event, &counts))));
         })
     }
 
-    /// Gives a fact its content back. `counts` has the number of batches that recovery took from each file.
-    fn restore(&self, mut fact: LogRecovered, counts: &[usize]) -> LogRecovered {
-        fact.batches.reserve_exact(counts.iter().sum());
-        for (file, count) in fact.files.iter_mut().zip(counts) {
+    /// Restores the content of a `LogRecovered` event. `counts` has the number of batches that recovery took from each
+    /// file.
+    fn restore(&self, mut event: LogRecovered, counts: &[usize]) -> LogRecovered {
+        event.batches.reserve_exact(counts.iter().sum());
+        for (file, count) in event.files.iter_mut().zip(counts) {
             if let Some(segment) = self.0.get(&file.base_offset) {
                 file.bytes = segment.unpack();
             }
@@ -108,10 +109,10 @@ impl PackedSegments {
             for _ in 0..*count {
                 let batch = RecordBatch::parse_unverified(&rest).expect("recovery has read it");
                 rest.advance(batch.bytes().len());
-                fact.batches.push(batch);
+                event.batches.push(batch);
             }
         }
-        fact
+        event
     }
 }
 
@@ -159,8 +160,8 @@ mod tests {
         assert_eq!(log.log_end_offset(), Offset(20));
         out.listen(true);
         let describe = |output| match output {
-            Output::Trace(Event::LogRecovered(fact)) => {
-                format!("{:?}", (fact.batches, fact.cut_bytes, fact.files[0].bytes.len()))
+            Output::Trace(Event::LogRecovered(event)) => {
+                format!("{:?}", (event.batches, event.cut_bytes, event.files[0].bytes.len()))
             }
             other => format!("{other:?}"),
         };

@@ -1,7 +1,7 @@
-//! What a log knows about its idempotent and transactional producers (KIP-98, KIP-360; `ProducerStateManager.java`).
+//! The state of a log's idempotent and transactional producers (KIP-98, KIP-360; `ProducerStateManager.java`).
 //!
-//! A leader checks a producer's batch against it before the append; leader and follower update it after. It is a
-//! function of the batches in the log and is rebuilt from them.
+//! A leader validates a producer's batch against this state before appending it. Leaders and followers update the state
+//! afterwards. It is derived from the batches in the log, and rebuilt from them.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,41 +13,35 @@ use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Tim
 /// How many batches of a producer are remembered: as many as it may have in flight (KIP-98).
 pub const BATCHES_TO_RETAIN: usize = 5;
 
-/// A batch of an idempotent producer, by its header.
+/// The header fields of an idempotent producer's batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ProducerBatch {
-    /// The producer.
     pub producer_id: ProducerId,
-    /// Its incarnation.
     pub producer_epoch: ProducerEpoch,
     /// The first record's sequence number; `NONE` in a control batch.
     pub base_sequence: Sequence,
     /// The last record's sequence number; `NONE` in a control batch.
     pub last_sequence: Sequence,
-    /// The first record's offset; of no account before the append.
+    /// The first record's offset. Meaningless before the append.
     pub base_offset: Offset,
-    /// The last record's offset; of no account before the append.
+    /// The last record's offset. Meaningless before the append.
     pub last_offset: Offset,
-    /// The largest timestamp of its records.
+    /// The largest timestamp in the batch.
     pub timestamp: Timestamp,
-    /// A transaction's marker, not records of the producer itself.
+    /// Whether the batch is a transaction marker rather than data.
     pub is_control: bool,
-    /// Whether it is part of a transaction, or ends one.
+    /// Whether the batch is part of a transaction, or ends one.
     pub is_transactional: bool,
-    /// What a control batch says, unless the cleaner has emptied it.
+    /// The marker in a control batch, unless the cleaner has emptied the batch.
     pub marker: Option<EndTxnMarker>,
 }
 
-/// A batch that the log has already.
+/// A batch already in the log, retained to detect duplicates.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct BatchMetadata {
-    /// The first record's sequence number.
     pub base_sequence: Sequence,
-    /// The last record's sequence number.
     pub last_sequence: Sequence,
-    /// The first record's offset.
     pub base_offset: Offset,
-    /// The last record's offset.
     pub last_offset: Offset,
 }
 
@@ -55,22 +49,22 @@ pub struct BatchMetadata {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ProducerEntry {
     producer_epoch: ProducerEpoch,
-    /// That of its last batch.
+    /// The timestamp of the producer's last batch.
     timestamp: Timestamp,
-    /// Oldest first; those from `len` on are defaults.
+    /// Oldest first. Only the first `len` entries are valid.
     batches: [BatchMetadata; BATCHES_TO_RETAIN],
     len: usize,
-    /// Stored apart from the rest, since most producers have no transactions.
+    /// Serialized separately, since most producers do not use transactions.
     #[serde(skip)]
     pub(super) transaction: ProducerTransaction,
 }
 
-/// What a log knows about the transactions of one producer. It outlives the producer's epochs.
+/// The transaction state of one producer, which is kept across producer epochs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(super) struct ProducerTransaction {
-    /// Of the open transaction.
+    /// The first offset of the open transaction.
     first_offset: Option<Offset>,
-    /// Of the last marker.
+    /// The coordinator epoch of the last marker.
     coordinator_epoch: Option<LeaderEpoch>,
 }
 
@@ -81,34 +75,32 @@ pub struct ProducerStates {
 }
 
 impl ProducerEntry {
-    /// The producer's epoch.
     pub fn producer_epoch(&self) -> ProducerEpoch {
         self.producer_epoch
     }
 
-    /// Its last batches in that epoch, oldest first; none after a marker that began the epoch.
+    /// The last batches of the current epoch, oldest first. Empty if the epoch has only a marker so far.
     pub fn batches(&self) -> &[BatchMetadata] {
         &self.batches[..self.len]
     }
 
-    /// The sequence number of its last record in that epoch, or `NONE`.
+    /// The sequence number of the last record in the current epoch, or `NONE`.
     pub fn last_sequence(&self) -> Sequence {
         self.batches()
             .last()
             .map_or(Sequence::NONE, |batch| batch.last_sequence)
     }
 
-    /// The first offset of its open transaction.
     pub fn current_txn_first_offset(&self) -> Option<Offset> {
         self.transaction.first_offset
     }
 
-    /// Whether it has an open transaction and this epoch.
+    /// Whether the producer has an open transaction in `producer_epoch`.
     pub(super) fn has_ongoing_transaction(&self, producer_epoch: ProducerEpoch) -> bool {
         self.transaction.first_offset.is_some() && self.producer_epoch == producer_epoch
     }
 
-    /// Whether it can be one, if a file says so.
+    /// Whether an entry that was read from a file is valid.
     pub(super) fn is_sound(&self) -> bool {
         self.len <= BATCHES_TO_RETAIN
     }
@@ -142,15 +134,15 @@ impl FromIterator<(ProducerId, ProducerEntry)> for ProducerStates {
 }
 
 impl ProducerStates {
-    /// What is known about a producer.
     pub fn get(&self, producer_id: ProducerId) -> Option<&ProducerEntry> {
         self.producers.get(&producer_id)
     }
 
-    /// Whether the state of its producer follows from this batch, so that the cleaner must keep the header.
+    /// Whether the producer's state is derived from this batch, so that the cleaner must keep its header.
     ///
-    /// As in Kafka, that is only the last of transactional batches, or the marker that began an epoch without any: an empty batch
-    /// keeps its transaction's marker, and the batches of a completed transaction are not sent again.
+    /// For transactional producers, as in Kafka, that is only the last batch, or the marker that began an epoch without
+    /// batches. An empty batch would keep its transaction's marker from being removed, and the batches of a completed
+    /// transaction are never retried.
     pub(super) fn needs(&self, batch: &RecordBatch) -> bool {
         let entry = self.get(batch.producer_id());
         let Some(entry) = entry.filter(|entry| entry.producer_epoch == batch.producer_epoch()) else {
@@ -182,13 +174,12 @@ impl ProducerStates {
         })
     }
 
-    /// Every producer.
     pub(super) fn entries(&self) -> impl Iterator<Item = (ProducerId, ProducerEntry)> {
         self.producers.iter().map(|(id, entry)| (*id, entry.clone()))
     }
 
     /// All producers, for the trace.
-    pub(super) fn stated(&self) -> impl Iterator<Item = trace::ProducerState> {
+    pub(super) fn to_trace(&self) -> impl Iterator<Item = trace::ProducerState> {
         self.producers.iter().map(|(id, entry)| trace::ProducerState {
             producer_id: *id,
             producer_epoch: entry.producer_epoch,
@@ -198,10 +189,11 @@ impl ProducerStates {
         })
     }
 
-    /// Whether a leader may append this batch: `Ok(Some)` if it is one of the `remembered` last batches of the producer
-    /// ([`BATCHES_TO_RETAIN`]), whose place in the log is returned.
+    /// Checks whether a leader may append this batch. If it duplicates one of the producer's last `remembered` batches
+    /// (see [`BATCHES_TO_RETAIN`]), returns `Ok(Some)` with the offsets of the original.
     ///
-    /// Of an unknown producer any sequence number is taken: its state may have been lost with its records (KIP-360).
+    /// An unknown producer may start at any sequence number, since its state may have been deleted with its records
+    /// (KIP-360).
     pub fn check(&self, batch: &ProducerBatch, remembered: usize) -> Result<Option<BatchMetadata>, ErrorCode> {
         let Some(entry) = self.get(batch.producer_id) else {
             return Ok(None);
@@ -226,7 +218,7 @@ impl ProducerStates {
             if let Some(known) = entry.batches().iter().skip(forgotten).find(same) {
                 return Ok(Some(*known));
             }
-            // After `NONE`, which is -1, follows 0.
+            // `NONE` is -1, so the first sequence number is 0.
             entry.last_sequence().plus(1)
         };
         if batch.base_sequence != next {
@@ -238,7 +230,7 @@ impl ProducerStates {
         }
     }
 
-    /// Takes in a batch that is in the log now. Nothing is checked: what a leader appended is true.
+    /// Applies a batch that is now in the log, without validation: whatever a leader appended is authoritative.
     #[inline]
     pub fn update(&mut self, batch: &ProducerBatch) {
         let entry = self
@@ -270,7 +262,7 @@ impl ProducerStates {
         }
     }
 
-    /// Forgets who has written nothing for `expiration` milliseconds or longer, by the broker's clock
+    /// Removes the producers that have written nothing for at least `expiration` milliseconds, by the broker's clock
     /// (`producer.id.expiration.ms`). A producer with an open transaction stays.
     pub fn expire(&mut self, now: Timestamp, expiration: u64) {
         let is_idle = |entry: &ProducerEntry| now.0.saturating_sub(entry.timestamp.0) >= expiration.cast_signed();
@@ -278,19 +270,18 @@ impl ProducerStates {
             .retain(|_, entry| !is_idle(entry) || entry.transaction.first_offset.is_some());
     }
 
-    /// Takes over what `newer` knows.
+    /// Copies the entries of `newer`, replacing those of the same producers.
     pub(super) fn overwrite(&mut self, newer: &ProducerStates) {
         for (id, entry) in newer.producers.iter() {
             self.producers.insert(*id, entry.clone());
         }
     }
 
-    /// Forgets whom `others` do not know.
+    /// Keeps only the producers that are also in `others`.
     pub(super) fn retain(&mut self, others: &ProducerStates) {
         self.producers.retain(|id, _| others.get(*id).is_some());
     }
 
-    /// Forgets everything.
     pub fn clear(&mut self) {
         self.producers.clear();
     }
@@ -303,12 +294,14 @@ mod tests {
 
     use super::*;
 
-    /// Scripts of Kafka's `ProducerStateManagerTest`, one row a case, of one producer. Steps: `C epoch:first[..last]`
-    /// a leader checks a batch and appends it if it may · `R ...` a replica appends it unchecked · `C marker epoch`
-    /// and `R marker epoch` the same with a control batch · `last` the last sequence number · `kept` the batches.
+    /// The cases of Kafka's `ProducerStateManagerTest`, one script per row, for a single producer. Steps:
+    /// - `C epoch:first[..last]`: a leader validates a batch, and appends it if valid
+    /// - `R ...`: a follower appends a batch without validation
+    /// - `C marker epoch`, `R marker epoch`: the same with a control batch
+    /// - `last`, `kept`: check the last sequence number, or the retained batches
     ///
-    /// The cases of transactions are in the log's tests. Left out: snapshot files, because the producers follow from the
-    /// batches.
+    /// The transaction cases are in the log's tests. Snapshot files are omitted, because producer state is rebuilt from
+    /// the batches.
     const CASES: &[(&str, &str)] = &[
         (
             "a sequence again is a duplicate",

@@ -1,4 +1,4 @@
-//! Reading: from the tail in memory, or by naming the bytes of a file that the caller has to read.
+//! Reading a log: from the tail cache, or by telling the caller which bytes of a file to read.
 
 use alloc::vec::Vec;
 
@@ -13,8 +13,9 @@ use crate::types::{Offset, Timestamp};
 type Parse = fn(&Bytes) -> Result<RecordBatch, CorruptBatch>;
 
 impl Log {
-    /// Batches from the one that holds `from` on, all wholly below `limit`, up to `max_bytes` but at least one.
-    /// `from` equal to the end, or at or above `limit`, reads nothing; so does a log that is offline.
+    /// Reads batches, starting with the one that contains `from`, that lie entirely below `limit`: up to `max_bytes`,
+    /// but at least one. Returns nothing if `from` is the log end offset or at or above `limit`, or if the log is
+    /// offline.
     pub fn read(&self, from: Offset, limit: Offset, max_bytes: u64) -> Result<Read, OffsetOutOfRange> {
         if !self.has_to_read(from, limit)? {
             return Ok(Read::Batches(Vec::new()));
@@ -25,15 +26,15 @@ impl Log {
         self.read_files(from, limit, max_bytes)
     }
 
-    /// How many bytes [`Log::read`] can give, counted until there are `enough`. Limits are where batches end, unless the cleaner
-    /// has joined these.
+    /// The number of bytes that [`Log::read`] could return, counting only until `enough` is reached. `limit` is a batch
+    /// boundary, unless the cleaner has merged batches across it.
     #[inline]
     pub fn readable_bytes(&self, from: Offset, limit: Offset, enough: u64) -> Result<u64, OffsetOutOfRange> {
         if !self.has_to_read(from, limit)? {
             return Ok(0);
         }
         if enough <= 1 && (!self.config.compacts || limit == self.log_end_offset()) {
-            // Whatever there is, it is enough.
+            // At least one batch is readable, which is enough.
             return Ok(1);
         }
         if let Some(newest) = self.tail.sizes_from(from) {
@@ -43,11 +44,11 @@ impl Log {
         for segment in &self.segments[self.segment_of(from)..] {
             bytes += match self.batches_in(segment) {
                 Some(batches) => {
-                    let wanted = batches.range(index_of(batches, from)..batches.len());
-                    let sizes = wanted.map(|entry| (entry.last_offset, u64::from(entry.size)));
+                    let requested = batches.range(index_of(batches, from)..batches.len());
+                    let sizes = requested.map(|entry| (entry.last_offset, u64::from(entry.size)));
                     count(sizes, limit, enough.saturating_sub(bytes))
                 }
-                // It is not more than that.
+                // Without the index, use the segment's size as an upper bound.
                 None if segment.end <= limit => segment.size,
                 None => 0,
             };
@@ -67,7 +68,7 @@ impl Log {
         Ok(from < self.log_end_offset() && from < limit && !self.is_offline())
     }
 
-    /// As [`Log::read`], but from the files even if the tail in memory has it.
+    /// Like [`Log::read`], but bypasses the tail cache.
     pub fn read_files(&self, from: Offset, limit: Offset, max_bytes: u64) -> Result<Read, OffsetOutOfRange> {
         let nothing = Ok(Read::Batches(Vec::new()));
         if !self.has_to_read(from, limit)? {
@@ -77,14 +78,14 @@ impl Log {
         let Some(batches) = self.batches_in(segment) else {
             return Ok(Read::OnDisk(self.read_of_index(segment, from, limit, max_bytes)));
         };
-        let wanted = index_of(batches, from)..index_of(batches, limit);
-        if wanted.is_empty() {
+        let requested = index_of(batches, from)..index_of(batches, limit);
+        if requested.is_empty() {
             return nothing;
         }
-        let first = batches.at(wanted.start);
-        let room = first.position.saturating_add(max_bytes);
-        let fitting = batches.partition_point(|entry| entry.end_position() <= room);
-        let last = batches.at(fitting.clamp(wanted.start + 1, wanted.end) - 1);
+        let first = batches.at(requested.start);
+        let budget = first.position.saturating_add(max_bytes);
+        let fitting = batches.partition_point(|entry| entry.end_position() <= budget);
+        let last = batches.at(fitting.clamp(requested.start + 1, requested.end) - 1);
         Ok(Read::OnDisk(FileRead {
             file: segment.file(self.partition),
             at: first.position,
@@ -94,12 +95,12 @@ impl Log {
             end: last.last_offset.next(),
             max_bytes,
             partial_len: 0,
-            cuts: self.cuts,
+            truncations: self.truncations,
         }))
     }
 
-    /// What the disk gave for [`Read::OnDisk`], by the rules of [`Log::read`]. Of a log that was cut meanwhile it is what
-    /// is still there.
+    /// Parses the result of a [`Read::OnDisk`], by the rules of [`Log::read`]. If the log was truncated meanwhile,
+    /// returns only the batches that are still in it.
     pub fn read_done(
         &self,
         read: &FileRead,
@@ -108,7 +109,7 @@ impl Log {
         self.parse_read(read, result, RecordBatch::parse)
     }
 
-    /// As [`Log::read_done`], but without verifying checksums: Kafka sends the bytes of a segment to a reader as they are.
+    /// Like [`Log::read_done`], but without verifying checksums: Kafka sends segment bytes to a reader as they are.
     pub(crate) fn read_done_unverified(
         &self,
         read: &FileRead,
@@ -134,8 +135,8 @@ impl Log {
         Ok(batches)
     }
 
-    /// Whether the disk gave back a damaged batch. `batches` is what [`Log::read_done`] made of it: if that is all that was
-    /// asked for, there is nothing to look for.
+    /// Whether the disk returned a corrupt batch. `batches` is the result of [`Log::read_done`]: if it accounts for all
+    /// requested bytes, there is nothing to check.
     pub fn is_damaged(
         &self,
         read: &FileRead,
@@ -147,7 +148,7 @@ impl Log {
         };
         let intact = batches.iter().flatten().map(RecordBatch::size).sum::<u64>();
         if intact + read.partial_len == read.len
-            || read.cuts != self.cuts
+            || read.truncations != self.truncations
             || self.has_to_read(read.from, read.limit) != Ok(true)
         {
             return false;
@@ -159,15 +160,15 @@ impl Log {
         rest.len() as u64 > read.partial_len
     }
 
-    /// The wanted batches in bytes of a file.
+    /// Parses the requested batches from the bytes of a segment.
     pub(super) fn batches_of(&self, bytes: &Bytes, read: &FileRead, limit: Offset, parse: Parse) -> Vec<RecordBatch> {
         let from = read.from;
         let mut batches: Vec<RecordBatch> = Vec::new();
         let mut rest = bytes.clone();
-        let mut room = read.max_bytes;
-        // The log may have been cut and written again since the read was asked for. If it was only cleaned, what was there
-        // before is as good.
-        let is_cut = read.cuts != self.cuts;
+        let mut budget = read.max_bytes;
+        // The log may have been truncated and rewritten since the read was issued. If it was only compacted, the old
+        // batches are still valid.
+        let is_truncated = read.truncations != self.truncations;
         while let Ok(batch) = parse(&rest) {
             let _read = rest.split_to(batch.bytes().len());
             if batch.last_offset() < from {
@@ -177,18 +178,18 @@ impl Log {
                 Some(before) => batch.base_offset() == before.next_offset(),
                 None => batch.base_offset() <= from,
             };
-            let fits = batch.size() <= room || batches.is_empty();
-            if !begins_right || !fits || batch.last_offset() >= limit || is_cut && !self.has(&batch) {
+            let fits = batch.size() <= budget || batches.is_empty();
+            if !begins_right || !fits || batch.last_offset() >= limit || is_truncated && !self.has(&batch) {
                 break;
             }
-            room = room.saturating_sub(batch.size());
+            budget = budget.saturating_sub(batch.size());
             batches.push(batch);
         }
         batches
     }
 
-    /// Where the first batch begins that ends behind `from`, lies wholly below `limit`, and says that it has a record which
-    /// is not older than `timestamp`. It may be an earlier one, if there is an index to be read first.
+    /// The base offset of the first batch that ends at or after `from`, lies entirely below `limit`, and has a maximum
+    /// timestamp of at least `timestamp`. May return an earlier offset if the segment's index is not in memory.
     pub fn batch_since(&self, timestamp: Timestamp, from: Offset, limit: Offset) -> Option<Offset> {
         let segments = self
             .segments
@@ -206,7 +207,7 @@ impl Log {
         None
     }
 
-    /// The largest timestamp of the batches wholly below `limit`, if there are any.
+    /// The largest timestamp of the batches entirely below `limit`, if there are any.
     pub fn max_timestamp(&self, limit: Offset) -> Option<Timestamp> {
         let begun = self.segments.iter().take_while(|segment| segment.base_offset < limit);
         let of_segment = |segment: &Segment| match segment.end <= limit {
@@ -222,7 +223,7 @@ impl Log {
             .filter(|newest| *newest > Timestamp::NONE)
     }
 
-    /// Whether this very batch is in the log.
+    /// Whether exactly this batch is in the log.
     fn has(&self, batch: &RecordBatch) -> bool {
         let offset = batch.base_offset();
         // The first batch may begin below the log's start.
@@ -236,7 +237,7 @@ impl Log {
     }
 }
 
-/// The bytes of the first batches that are wholly below `limit`, until there are `enough`.
+/// Sums the sizes of the leading batches that are entirely below `limit`, until the sum reaches `enough`.
 fn count(batches: impl Iterator<Item = (Offset, u64)>, limit: Offset, enough: u64) -> u64 {
     let mut bytes = 0;
     for (last_offset, size) in batches {

@@ -1,11 +1,11 @@
 //! Log recovery: finds the longest prefix of intact, contiguous batches, and the repairs that the disk needs.
 //!
-//! A power loss may leave any part of what was not synced: whole batches missing, torn ones, or batches that were cut.
-//! Nothing was written over these, so a batch that looks intact is one that was appended: base offset and leader epoch
-//! lie outside the CRC. What was synced is a prefix of the log, and intact batches that continue it are the log's own,
-//! so keeping the longest such prefix keeps everything that was ever promised.
+//! A power loss may leave any part of the unsynced data: missing batches, torn batches, or truncated batches that
+//! reappear. The log never overwrites such bytes, so a batch that looks intact was really appended, even though the CRC
+//! does not cover its base offset and leader epoch. The synced data is a prefix of the log, and intact batches that
+//! continue it belong to the log, so the longest such prefix contains everything that was guaranteed to be durable.
 //!
-//! Of a segment with an [index](super::index) only what comes behind that is read.
+//! If a segment has an [index](super::index), only the part after the indexed batches is read.
 
 use alloc::vec::Vec;
 
@@ -21,21 +21,22 @@ use crate::sorted::SortedMap;
 use crate::trace::{self, Branch, Event, FoundSegment};
 use crate::types::{Offset, TopicPartition};
 
-/// What a disk has of a log.
+/// The files of one log, as read from disk.
 #[derive(Clone, Default, Debug)]
 pub struct LogFiles {
-    /// The content of the file that says where it begins, if there is one.
+    /// The content of the `log-beginning` file. Empty if there is none.
     pub beginning: Bytes,
-    /// Its segments by base offset, ascending: all of each, or what comes behind its index.
+    /// The segments in ascending order of base offset, each with the bytes that its index does not cover.
     pub segments: Vec<(Offset, Bytes)>,
-    /// The indexes that were found to be right, by base offset.
+    /// The indexes that match their segments, by base offset.
     pub indexes: SortedMap<Offset, SegmentIndex>,
 }
 
 impl LogFiles {
-    /// Removes all segments if the one is missing with which the log begins. A power loss may keep the name of a file and not that of
-    /// an older one, and a replica that went on with the rest would count as having the records before.
-    pub fn remove_behind_gap(&mut self, ctx: &mut Context<'_>, partition: TopicPartition) {
+    /// Removes all segments if the log's first one is missing. A power loss may keep a file's directory entry and lose
+    /// that of an older file, and a replica that continued with the remaining segments would be assumed to have the
+    /// earlier records too.
+    pub fn remove_after_gap(&mut self, ctx: &mut Context<'_>, partition: TopicPartition) {
         let begins = Beginning::decode(&self.beginning).map_or(Offset::ZERO, |(beginning, ..)| beginning.base);
         if self.segments.iter().any(|(base_offset, _)| *base_offset == begins) {
             return;
@@ -57,34 +58,33 @@ impl From<Vec<(Offset, Bytes)>> for LogFiles {
     }
 }
 
-/// A log rebuilt from its files, and what the disk needs to agree with it.
+/// A log rebuilt from its files, with the disk operations that make the files match it.
 pub struct Recovered {
-    /// The log.
     pub log: Log,
-    /// Files to cut and remove, in order, then syncs of those that are kept and not empty.
+    /// The truncations and removals in order, followed by syncs of the remaining non-empty segments.
     pub repairs: Vec<DiskOp>,
-    /// Bytes behind the last intact batch that the repairs cut.
+    /// The number of bytes after the last intact batch, which the repairs remove.
     pub cut_bytes: u64,
-    /// The batches that were read, oldest first: not those that are known by indexes.
+    /// The batches that were read, oldest first. Excludes those covered by indexes.
     pub batches: Vec<RecordBatch>,
-    /// Its segments as they were found, without those that had been deleted.
+    /// The segments as they were found, except those that had been deleted.
     pub files: Vec<FoundSegment>,
 }
 
 impl Recovered {
-    /// Asks the disk for the repairs, states `LogRecovered`, and returns the log, which waits for the answers to the
-    /// repairs' own syncs. (Who asks for the repairs without this must `flush` the log for `flushed_end` to move.)
+    /// Issues the repairs, emits `LogRecovered`, and returns the log, which tracks the repairs' syncs. A caller that
+    /// issues the repairs itself must `flush` the log for `flushed_end` to advance.
     pub fn repair(self, ctx: &mut Context<'_>) -> Log {
-        self.repair_and(ctx, |out, fact| out.trace(Event::LogRecovered(fact)))
+        self.repair_and(ctx, |out, event| out.trace(Event::LogRecovered(event)))
     }
 
-    /// The same, but `trace` states the fact.
+    /// Like [`Recovered::repair`], but passes the `LogRecovered` event to `trace`.
     pub(super) fn repair_and(
         mut self,
         ctx: &mut Context<'_>,
         trace: impl FnOnce(&mut Outbox, trace::LogRecovered),
     ) -> Log {
-        // The tail must not keep whole segments in memory for the few batches that it has of them.
+        // Copy the tail's batches, or they would keep the buffers of whole segments alive.
         if self.batches.len() > self.log.tail.len() {
             self.log.tail.detach();
         }
@@ -99,10 +99,10 @@ impl Recovered {
                 self.log.note_sync(op, index);
             }
         }
-        self.log.asked_end = self.log.log_end_offset();
+        self.log.requested_end = self.log.log_end_offset();
         self.log.remove_next(ctx);
         self.log.trim_epoch_checkpoint(ctx);
-        let fact = trace::LogRecovered {
+        let event = trace::LogRecovered {
             partition: self.log.partition,
             log_start_offset: self.log.log_start_offset(),
             log_end_offset: self.log.log_end_offset(),
@@ -110,22 +110,21 @@ impl Recovered {
             batches: self.batches,
             files: self.files,
         };
-        trace(ctx.out, fact);
-        // What indexes speak of is durable already.
+        trace(ctx.out, event);
+        // Indexed batches are already durable.
         self.log.advance_flushed_end(ctx);
         self.log
     }
 }
 
 impl Log {
-    /// Rebuilds a log from its files: keeps the longest prefix of intact, contiguous batches and drops everything behind
-    /// it, and the segments that had been deleted. A pure function; the caller carries the repairs
-    /// out before anything else and states `LogRecovered`, or lets [`Recovered::repair`] do both. All that is kept
-    /// counts as flushed only after the first sync, so `flushed_end` starts at the log start and syncs are among the
-    /// repairs.
+    /// Rebuilds a log from its files. Keeps the longest prefix of intact, contiguous batches, and drops everything
+    /// after it, as well as segments that had been deleted. This is a pure function: before anything else, the caller
+    /// must issue the repairs and emit `LogRecovered`, which [`Recovered::repair`] does. Recovered data counts as
+    /// flushed only after a sync, so `flushed_end` starts at the log start offset and the repairs include syncs.
     ///
-    /// A batch is cut, and all behind it, when its length, magic or CRC is wrong, when its base offset does not follow
-    /// the batch before it (or is not its segment's, for the first), and when its leader epoch is below the one before.
+    /// The log is truncated at the first batch whose length, magic or CRC is wrong, whose base offset does not follow
+    /// the previous batch (or match the segment's, for a first batch), or whose leader epoch is below the previous one.
     pub fn recover(partition: TopicPartition, config: LogConfig, files: impl Into<LogFiles>) -> Recovered {
         let LogFiles {
             beginning,
@@ -147,7 +146,8 @@ impl Log {
             log.beginning = beginning;
             log.deleted.has_beginning = true;
         }
-        // They go once it is durable where the log begins: it may not have been when the process ended.
+        // These files are removed only once the `log-beginning` file is durable, which it may not have been when the
+        // process ended.
         log.deleted.files = deleted.into_iter().map(|(base_offset, _)| base_offset).collect();
         let mut recovered = Recovered {
             log,
@@ -173,7 +173,7 @@ impl Log {
             let file = FileName::Segment { partition, base_offset };
             let index_file = index::file(partition, base_offset);
             if intact && base_offset < end && known_end <= end && ends_by(&bytes, end) {
-                // The cleaner had put its records into the one before.
+                // The cleaner had merged this segment into the previous one.
                 recovered.repairs.push(DiskOp::Remove { file });
                 recovered
                     .repairs
@@ -184,7 +184,7 @@ impl Log {
                 intact = intact && base_offset == end;
             }
             let kept = if intact {
-                recovered.take_in_segment(base_offset, known, &bytes)
+                recovered.track_segment(base_offset, known, &bytes)
             } else {
                 0
             };
@@ -195,21 +195,22 @@ impl Log {
                 recovered.repairs.push(DiskOp::Remove { file });
             } else if cut > 0 {
                 recovered.repairs.push(DiskOp::Truncate { file, len: kept });
-                recovered.log.note_cut();
+                recovered.log.note_truncation();
             }
             if cut > 0 && has_index {
                 recovered.repairs.push(DiskOp::Remove { file: index_file });
             }
         }
-        // What a file says of the start is a hint.
+        // The stored start offset is only a hint.
         let log = &mut recovered.log;
         log.start = start.clamp(first, log.log_end_offset());
-        // A checkpoint beyond the end is that of records which are lost.
+        // A cleaner checkpoint beyond the log end refers to lost records.
         if cleaned_end <= log.log_end_offset() {
             log.cleaned_end = cleaned_end.max(first);
         }
         if log.start < start || log.cleaned_end < cleaned_end {
-            // It would count again once the log has grown, and hide records that nobody has deleted.
+            // Rewrite the stale offsets. They would apply again once the log has grown, and hide records that were
+            // never deleted.
             recovered.repairs.push(DiskOp::Replace {
                 file: FileName::LogBeginning { partition },
                 bytes: log.beginning.encode(log.start, log.cleaned_end),
@@ -218,7 +219,8 @@ impl Log {
         log.epoch_before_start = log.beginning.epoch;
         log.forget_epochs_before_start();
         log.restore_epochs();
-        // Any file may have been cut, here or by the process before; but then its index is gone.
+        // Any segment without an index may have been truncated, by this recovery or by the previous process. Truncation
+        // removes the index.
         for segment in &mut recovered.log.segments {
             segment.may_have_cut_bytes = segment.indexed_end == segment.base_offset;
         }
@@ -232,7 +234,7 @@ impl Log {
     }
 }
 
-/// Whether a file has only whole batches, which end at `end` at the latest.
+/// Whether `bytes` holds only complete batches, all of which end at or before `end`.
 fn ends_by(bytes: &Bytes, end: Offset) -> bool {
     let mut rest = bytes.clone();
     while let Ok(batch) = RecordBatch::parse(&rest) {
@@ -245,13 +247,13 @@ fn ends_by(bytes: &Bytes, end: Offset) -> bool {
 }
 
 impl Recovered {
-    /// Takes in the intact batches that continue the log, and returns how many bytes they take.
-    fn take_in_segment(&mut self, base_offset: Offset, known: Option<SegmentIndex>, bytes: &Bytes) -> u64 {
+    /// Adds the intact batches of a segment that continue the log, and returns their size in bytes.
+    fn track_segment(&mut self, base_offset: Offset, known: Option<SegmentIndex>, bytes: &Bytes) -> u64 {
         let mut rest = bytes.clone();
         let mut kept = 0;
         if let Some(known) = known {
             kept = known.size();
-            if !self.log.take_in_index(base_offset, known) {
+            if !self.log.track_index(base_offset, known) {
                 return 0;
             }
         }
@@ -263,14 +265,14 @@ impl Recovered {
             if batch.base_offset() != self.log.log_end_offset() || batch.leader_epoch() < self.log.last_epoch() {
                 break;
             }
-            // A segment without a batch of the log is not part of it, except the first.
+            // A segment joins the log only with its first valid batch. The log's first segment is always kept.
             if kept == 0 && base_offset != self.log.active().base_offset {
                 self.log.segments.push(Segment::new(base_offset));
             }
             let _read = rest.split_to(batch.bytes().len());
             kept += batch.size();
             self.batches.push(batch.clone());
-            self.log.take_in(batch);
+            self.log.track(batch);
         }
         kept
     }

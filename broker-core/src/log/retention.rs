@@ -1,8 +1,8 @@
 //! Retention: deletes the oldest segments, by age and by size (Kafka `UnifiedLog.deleteOldSegments`).
 //!
-//! The files of deleted segments are removed once it is durable what they leave behind ([`Beginning`]): recovery starts
-//! there, whatever a crash brings back of them. And only durable segments go: what a power loss leaves must end where the
-//! log ends.
+//! The files of deleted segments are removed only once the state that they leave ([`Beginning`]) is durable. Recovery
+//! starts from that state, even if a crash brings the files back. Also, only durable segments are deleted, so that what
+//! survives a power loss ends at the log end offset.
 //!
 //! [`Beginning`]: super::beginning::Beginning
 
@@ -18,23 +18,23 @@ use crate::machine::Context;
 use crate::trace::{self, Branch, Event, ReplicaRole, StartCause};
 use crate::types::{LeaderEpoch, Offset};
 
-/// The files of segments that a log has no more.
+/// The files of deleted segments that are still to be removed.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Deleted {
-    /// Their base offsets, oldest first.
+    /// The segments' base offsets, oldest first.
     pub(super) files: VecDeque<Offset>,
-    /// After this operation so many of them are removed.
+    /// The pending write of the `log-beginning` file, and how many of `files` to remove when it completes.
     pub(super) durable: Option<(OpId, usize)>,
-    /// A retention check found the segments below this offset due, and waits for their flush.
+    /// A retention check found the segments below this offset expired, and is waiting for them to be flushed.
     deferred: Option<Offset>,
-    /// Whether there is a file that says where the log begins.
+    /// Whether the `log-beginning` file exists.
     pub(super) has_beginning: bool,
 }
 
 impl Log {
-    /// Deletes the oldest segments that need not be kept: those below the log's start, what `retention.bytes` has no room
-    /// for, and what is older than `retention.ms`. All that goes lies below `high_watermark`; a segment goes whole or not at
-    /// all. If it is not durable yet, it is flushed first: see [`Log::delete_deferred`]. Returns whether the log's start has moved.
+    /// Deletes the oldest segments that are below the log start offset, exceed `retention.bytes`, or are older than
+    /// `retention.ms`. Only whole segments below `high_watermark` are deleted. A segment that is not durable yet is
+    /// flushed first: see [`Log::delete_deferred`]. Returns whether the log start offset moved.
     pub fn delete_old_segments(&mut self, ctx: &mut Context<'_>, high_watermark: Offset, role: ReplicaRole) -> bool {
         if self.is_offline() {
             return false;
@@ -47,7 +47,7 @@ impl Log {
             segment.written.get_or_insert(ctx.wall);
         }
         let start = self.start;
-        let below_start = self.oldest(high_watermark, |_, end| end <= start);
+        let below_start = self.count_deletable(high_watermark, |_, end| end <= start);
         self.delete(ctx, below_start, role, None);
 
         let mut excess = self
@@ -55,7 +55,7 @@ impl Log {
             .retention_bytes
             .get()
             .and_then(|keep| self.size().checked_sub(keep));
-        let too_much = self.oldest(high_watermark, |segment, _| {
+        let too_much = self.count_deletable(high_watermark, |segment, _| {
             excess = excess.and_then(|excess| excess.checked_sub(segment.size));
             excess.is_some()
         });
@@ -63,7 +63,7 @@ impl Log {
 
         let too_old = self.config.retention_ms.get().map_or(0, |keep| {
             let is_old = |segment: &Segment| ctx.wall.0.saturating_sub(segment.newest().0) > keep.cast_signed();
-            self.oldest(high_watermark, |segment, _| is_old(segment))
+            self.count_deletable(high_watermark, |segment, _| is_old(segment))
         });
         self.delete(ctx, too_old, role, Some(StartCause::Age));
         self.forget_batches(self.last_stable_offset(high_watermark));
@@ -77,8 +77,9 @@ impl Log {
         due.is_some_and(|end| self.delete_old_segments(ctx, high_watermark.min(end), role))
     }
 
-    /// Lets the log start at `to`, if that is later than now and committed: the leader's does, or a client asked for it. What
-    /// lies below goes with the next [`Log::delete_old_segments`], and does not come back if the node ends before.
+    /// Raises the log start offset to `to`, if that is higher and committed, to follow the leader or at a client's
+    /// request. The next [`Log::delete_old_segments`] deletes the data below it, which stays hidden even if the node
+    /// stops before then.
     #[inline]
     pub fn raise_start(&mut self, ctx: &mut Context<'_>, to: Offset, high_watermark: Offset, cause: StartCause) {
         if to > self.start && to <= high_watermark && !self.is_offline() {
@@ -87,7 +88,7 @@ impl Log {
         }
     }
 
-    /// The leader epoch of the record just before the log's start, if this log has had that.
+    /// The leader epoch of the record just before the log start offset, if this log ever had that record.
     pub fn epoch_before_start(&self) -> Option<LeaderEpoch> {
         self.epoch_before_start
     }
@@ -100,9 +101,9 @@ impl Log {
         self.epochs.truncate_from_start(self.start);
     }
 
-    /// How many of the oldest segments are `due`, by the segment and the offset at which it ends, and wholly committed. The
-    /// active one counts if it has records.
-    fn oldest(&self, high_watermark: Offset, mut due: impl FnMut(&Segment, Offset) -> bool) -> usize {
+    /// The number of leading segments that are fully committed and satisfy `due`, which gets the segment and its end
+    /// offset. The active segment counts if it has records.
+    fn count_deletable(&self, high_watermark: Offset, mut due: impl FnMut(&Segment, Offset) -> bool) -> usize {
         let mut segments = self.segments.iter();
         let is_deletable = |segment: &Segment| segment.size > 0 && segment.end <= high_watermark;
         let kept = segments.position(|segment| !is_deletable(segment) || !due(segment, segment.end));
@@ -110,7 +111,8 @@ impl Log {
     }
 
     fn delete(&mut self, ctx: &mut Context<'_>, due: usize, role: ReplicaRole, cause: Option<StartCause>) {
-        // One that was cut is durable once the cut is: its old end may come back, and nothing would continue it.
+        // A truncated segment is durable only once its truncation is: otherwise its old end may come back, with no
+        // segment that continues it.
         let is_durable = |segment: &&Segment| segment.end <= self.flushed_end && segment.flushed_end == segment.end;
         let count = self.segments[..due].iter().take_while(is_durable).count();
         if count < due {
@@ -121,7 +123,7 @@ impl Log {
                 // Kafka rolls an active segment that is due. Left open, it would never be durable while it is written to.
                 if due == self.segments.len() && self.may_roll() {
                     self.begin_segment(ctx, role);
-                    self.name_end(ctx);
+                    self.create_active_file(ctx);
                 }
             }
         }
@@ -130,7 +132,7 @@ impl Log {
         }
         if count == self.segments.len() {
             self.begin_segment(ctx, role);
-            self.name_end(ctx);
+            self.create_active_file(ctx);
         }
         for segment in self.segments.drain(..count) {
             self.deleted.files.push_back(segment.base_offset);
@@ -146,7 +148,7 @@ impl Log {
         let start = self.segments[0].base_offset;
         self.beginning.base = start;
         // The sync after a truncation can make a segment durable without a flush.
-        self.asked_end = self.asked_end.max(start);
+        self.requested_end = self.requested_end.max(start);
         self.syncs.retain(|sync| sync.segment >= start);
         self.tail.drop_below(start);
         self.transactions.deleted_below(start);
@@ -156,8 +158,8 @@ impl Log {
         self.remove_next(ctx);
     }
 
-    /// Makes the file of the empty active segment: its name says where a log without records ends.
-    pub(super) fn name_end(&self, ctx: &mut Context<'_>) {
+    /// Creates the file of the empty active segment, whose name records the end offset of a log without records.
+    pub(super) fn create_active_file(&self, ctx: &mut Context<'_>) {
         ctx.out.disk(DiskOp::Write {
             file: self.active().file(self.partition),
             at: 0,
@@ -176,7 +178,8 @@ impl Log {
         }));
     }
 
-    /// Asks for what the removal of files waits for, unless that is under way.
+    /// Writes the `log-beginning` file so that deleted segments can be removed, unless a write is in flight or none are
+    /// waiting.
     pub(super) fn remove_next(&mut self, ctx: &mut Context<'_>) {
         if self.deleted.durable.is_some() || self.deleted.files.is_empty() {
             return;
@@ -191,7 +194,8 @@ impl Log {
         ctx.out.replace_file(self.beginning_file(), bytes)
     }
 
-    /// An operation has succeeded; returns whether it was that which the removal of files waited for.
+    /// Handles a successful disk operation. If it was the awaited write of the `log-beginning` file, removes the
+    /// deleted segments' files and returns `true`.
     pub(super) fn on_beginning_durable(&mut self, ctx: &mut Context<'_>, op: OpId) -> bool {
         let Some((_, count)) = self.deleted.durable.take_if(|(replaced, _)| *replaced == op) else {
             return false;

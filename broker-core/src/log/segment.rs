@@ -1,8 +1,8 @@
-//! One segment of a log: its file's name and length, and where each batch stands in it.
+//! One segment of a log: its file's name and length, and the position of each batch in it.
 //!
-//! The list of batches is exact. Everything that a log must know about its older batches comes from it:
-//! positions, cuts, timestamps, and producers. On the disk it is the segment's [index](super::index), from which it is read again
-//! if it is not in [memory](super::memory) any more.
+//! Unlike Kafka's sparse index, the list has an entry for every batch. It provides all that a log needs to know about
+//! older batches: positions, truncation points, timestamps and producers. On disk it is the segment's
+//! [index](super::index), from which it is reloaded once dropped from [memory](super::memory).
 
 use alloc::vec::Vec;
 
@@ -14,12 +14,12 @@ use crate::packed_vec::{PackedVec, Row, Values};
 use crate::protocol::{EndTxnMarker, RecordBatch};
 use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp, TopicPartition};
 
-/// Where a batch stands, and its header as far as the log needs it.
+/// A batch's position in its segment, and the header fields that the log needs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) struct BatchEntry {
     pub(super) base_offset: Offset,
     pub(super) last_offset: Offset,
-    /// Of its first byte in the file.
+    /// The position of the batch's first byte in the file.
     pub(super) position: u64,
     pub(super) max_timestamp: Timestamp,
     producer_id: ProducerId,
@@ -32,7 +32,7 @@ pub(super) struct BatchEntry {
     kind: BatchKind,
 }
 
-/// Indexes store the position of the variant, so new ones go last.
+/// Index files store the variant's index, so add new variants at the end.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 enum BatchKind {
     Data,
@@ -47,7 +47,7 @@ enum BatchKind {
 /// The batches of a segment, in order.
 pub(super) type BatchEntries = PackedVec<BatchEntry>;
 
-// A broker may have thousands of logs, and readers that keep up need few entries of each.
+// Keep few rows unpacked: a broker may have thousands of logs, and readers that keep up need only the newest entries.
 crate::row!(struct BatchEntry {
     base_offset, last_offset, position, max_timestamp, producer_id, size, crc, leader_epoch, base_sequence, producer_epoch, kind,
 }, plain_rows = 64);
@@ -98,31 +98,31 @@ impl BatchEntry {
         }
     }
 
-    /// The largest timestamp of its records, if one of them has any.
+    /// The batch's largest timestamp, unless no record has one.
     fn timestamp(&self) -> Option<Timestamp> {
         Some(self.max_timestamp).filter(|timestamp| *timestamp != Timestamp::NONE)
     }
 
-    /// The position behind its last byte.
+    /// The position just after the batch's last byte.
     pub(super) fn end_position(&self) -> u64 {
         self.position + u64::from(self.size)
     }
 
-    /// Whether it can be one, if a file says so.
+    /// Whether an entry that was read from a file is valid.
     pub(super) fn is_sound(&self) -> bool {
         let records = self.last_offset.0.checked_sub(self.base_offset.0);
         let has_records = records.is_some_and(|others| i32::try_from(others).is_ok_and(|others| others >= 0));
         has_records && self.base_offset >= Offset::ZERO && self.position.checked_add(u64::from(self.size)).is_some()
     }
 
-    /// Whether it can follow `before` in a segment.
+    /// Whether this batch can directly follow `before` in a segment.
     pub(super) fn continues(&self, before: &BatchEntry) -> bool {
         self.base_offset.0.checked_sub(1) == Some(before.last_offset.0)
             && self.position == before.end_position()
             && self.leader_epoch >= before.leader_epoch
     }
 
-    /// Whether `batch` is the one that stands here.
+    /// Whether this entry describes `batch`.
     pub(super) fn is(&self, batch: &RecordBatch) -> bool {
         self.base_offset == batch.base_offset()
             && self.leader_epoch == batch.leader_epoch()
@@ -130,12 +130,12 @@ impl BatchEntry {
             && u64::from(self.size) == batch.size()
     }
 
-    /// Whether it has an idempotent producer.
+    /// Whether an idempotent producer wrote the batch.
     pub(super) fn has_producer(&self) -> bool {
         self.producer_id >= ProducerId(0)
     }
 
-    /// The batch as its producer's, if it has an idempotent one.
+    /// The producer fields of the batch, if an idempotent producer wrote it.
     #[inline]
     pub(super) fn producer_batch(&self) -> Option<ProducerBatch> {
         let delta = self.last_offset.0 - self.base_offset.0;
@@ -162,36 +162,37 @@ impl BatchEntry {
 
 /// A segment: consecutive batches in one file.
 ///
-/// Invariant: `base_offset <= flushed_end <= asked_end <= end`.
+/// Invariant: `base_offset <= flushed_end <= requested_end <= end`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Segment {
     pub(super) base_offset: Offset,
-    /// The offset after its last record.
+    /// The offset after the last record.
     pub(super) end: Offset,
     /// The length of the file in bytes.
     pub(super) size: u64,
-    /// Empty if they are forgotten.
+    /// Empty if the entries were dropped from memory: see `forgotten`.
     pub(super) batches: BatchEntries,
-    /// If only the index says where its batches stand: the producers that wrote them, as the segment leaves these.
+    /// Set once `batches` has been dropped from memory: the state, as of the segment's end, of the producers that wrote
+    /// to it.
     pub(super) forgotten: Option<ProducerStates>,
-    /// That of its first batch, if it has one, or when that was written.
+    /// The timestamp of the first batch or, if that has none, the time at which it was written.
     pub(super) first_timestamp: Option<Timestamp>,
-    /// That of its last batch, if it has one.
+    /// The leader epoch of the last batch, or `NONE` if the segment is empty.
     pub(super) last_epoch: LeaderEpoch,
-    /// The largest timestamp of its batches.
+    /// The largest timestamp of any batch.
     pub(super) max_timestamp: Timestamp,
-    /// When it was last written to. A process that only found it takes the time at which it first asks.
+    /// The time of the last write. For a recovered segment, the time of the first retention check.
     pub(super) written: Option<Timestamp>,
-    /// Its batches below are durable, and nothing that was cut behind them comes back.
+    /// The batches below this offset are durable, and no truncated data can reappear after them.
     pub(super) flushed_end: Offset,
-    /// Its batches below are durable or shall become it.
-    pub(super) asked_end: Offset,
-    /// What is taken off `segment.ms` for it.
+    /// The batches below this offset are durable, or a sync has been requested for them.
+    pub(super) requested_end: Offset,
+    /// Subtracted from `segment.ms` for this segment.
     pub(super) jitter_ms: u64,
-    /// Its batches below stand in its index on the disk; the base offset if there is none.
+    /// The index file covers the batches below this offset. Equal to `base_offset` if there is no index.
     pub(super) indexed_end: Offset,
-    /// Whether more may stand behind the end of the file on the disk: a cut that no sync has made durable yet, by this
-    /// process or one before it. Nothing is written there meanwhile.
+    /// Whether the disk may still hold bytes beyond the file's end, because this process or an earlier one truncated it
+    /// and no sync has followed. Nothing is written to the file while this is set.
     pub(super) may_have_cut_bytes: bool,
 }
 
@@ -209,7 +210,7 @@ impl Segment {
             max_timestamp: Timestamp::NONE,
             written: None,
             flushed_end: base_offset,
-            asked_end: base_offset,
+            requested_end: base_offset,
             jitter_ms: 0,
             indexed_end: base_offset,
             may_have_cut_bytes: false,
@@ -223,7 +224,7 @@ impl Segment {
         }
     }
 
-    /// Whether a batch of this time is so much newer than the first one that the segment is to be closed (Kafka
+    /// Whether a batch with timestamp `time` is so much newer than the first batch that the segment must roll (Kafka's
     /// `LogSegment.shouldRoll`).
     pub(super) fn is_aged_at(&self, time: Timestamp, segment_ms: u64) -> bool {
         let first = self.first_timestamp;
@@ -231,13 +232,13 @@ impl Segment {
         u64::try_from(age).is_ok_and(|age| age > segment_ms - self.jitter_ms)
     }
 
-    /// A batch of this time is written to it now.
+    /// Records that a batch with timestamp `time` is being written at `now`.
     pub(super) fn written_at(&mut self, now: Timestamp, time: Timestamp) {
         self.written = Some(now);
         self.first_timestamp.get_or_insert(time);
     }
 
-    /// How new its newest record is. If none has a timestamp, it is as new as the last write (Kafka
+    /// The largest record timestamp or, if no record has one, the time of the last write (Kafka's
     /// `LogSegment.largestTimestamp`).
     pub(super) fn newest(&self) -> Timestamp {
         match self.max_timestamp {
@@ -246,17 +247,17 @@ impl Segment {
         }
     }
 
-    /// How many entries Kafka's indexes would have, one for so many bytes or for each batch that is larger.
+    /// The number of entries that Kafka's sparse indexes would have: one per `interval` bytes, but at most one per
+    /// batch.
     pub(super) fn index_entries(&self, interval: u64) -> u64 {
         (self.batches.len() as u64).min(self.size / interval.max(1))
     }
 
-    /// Takes in a batch that stands at the end of the file.
+    /// Adds an entry for a batch at the end of the file.
     pub(super) fn push(&mut self, batch: &RecordBatch) {
         self.push_entry(BatchEntry::new(batch, self.size));
     }
 
-    /// The same, if its header is known.
     pub(super) fn push_entry(&mut self, entry: BatchEntry) {
         self.size = entry.end_position();
         self.end = entry.last_offset.next();
@@ -266,14 +267,14 @@ impl Segment {
         self.batches.push(entry);
     }
 
-    /// Drops the batches from the one that holds `to` on, and returns them.
+    /// Removes and returns the entries from the batch that contains `to` onwards.
     pub(super) fn cut(&mut self, to: Offset) -> BatchEntries {
         let cut = self.batches.split_off(index_of(&self.batches, to));
         if let Some(first) = cut.first() {
             self.size = first.position;
             self.end = first.base_offset;
             self.flushed_end = self.flushed_end.min(self.end);
-            self.asked_end = self.asked_end.min(self.end);
+            self.requested_end = self.requested_end.min(self.end);
             self.may_have_cut_bytes = true;
             self.first_timestamp = self.batches.first().and_then(|first| first.timestamp());
             self.last_epoch = self.batches.last().map_or(LeaderEpoch::NONE, |last| last.leader_epoch);
@@ -283,7 +284,7 @@ impl Segment {
         cut
     }
 
-    /// Takes its batches in into what is known of their producers.
+    /// Applies this segment's batches to `producers`.
     pub(super) fn update_producers(&self, producers: &mut ProducerStates) {
         if let Some(forgotten) = &self.forgotten {
             producers.overwrite(forgotten);

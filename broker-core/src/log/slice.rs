@@ -13,16 +13,17 @@ use crate::protocol::RecordBatch;
 use crate::types::Offset;
 
 impl Log {
-    /// The bytes that fill `max_bytes` after `batches`, which [`Log::read`] returned from memory for the same limits.
+    /// The start of the next batch, which fills up `max_bytes` after `batches`. [`Log::read`] must have returned
+    /// `batches` from memory, with the same limits.
     pub(crate) fn partial_batch(&self, batches: &[RecordBatch], limit: Offset, max_bytes: u64) -> Option<Bytes> {
         let offset = batches
             .last()
             .map(RecordBatch::next_offset)
             .filter(|offset| *offset < limit)?;
         let next = self.tail.batch_at(offset).filter(|batch| batch.last_offset() < limit)?;
-        let room = max_bytes.checked_sub(batches.iter().map(RecordBatch::size).sum())?;
+        let budget = max_bytes.checked_sub(batches.iter().map(RecordBatch::size).sum())?;
         let starts_segment = self.segments[self.segment_of(offset)].base_offset == offset;
-        (!starts_segment).then(|| next.bytes().slice(..room as usize))
+        (!starts_segment).then(|| next.bytes().slice(..budget as usize))
     }
 
     /// Extends a new read of whole batches to its byte limit, if the segment has another batch for the reader.
@@ -40,10 +41,10 @@ impl Log {
 impl FileRead {
     /// The bytes of `result` that follow `batches`. There are none if damage or a truncation ended the batches early.
     pub(crate) fn partial_batch(&self, result: &Result<DiskReply, DiskError>, batches: &[RecordBatch]) -> Bytes {
-        let whole: u64 = batches.iter().map(RecordBatch::size).sum();
+        let complete_len: u64 = batches.iter().map(RecordBatch::size).sum();
         match result {
-            Ok(DiskReply::Data(bytes)) if whole > 0 && whole + self.partial_len == self.len => {
-                bytes.slice(whole as usize..)
+            Ok(DiskReply::Data(bytes)) if complete_len > 0 && complete_len + self.partial_len == self.len => {
+                bytes.slice(complete_len as usize..)
             }
             _ => Bytes::new(),
         }

@@ -1,4 +1,4 @@
-//! The newest batches of a log, in memory: what consumers and followers that keep up read.
+//! The tail cache: a log's newest batches in memory, which serve the consumers and followers that keep up.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -6,11 +6,12 @@ use alloc::vec::Vec;
 use crate::protocol::RecordBatch;
 use crate::types::Offset;
 
-/// How many of the newest batches are tried before the others are searched.
+/// How many of the newest batches a lookup checks before it falls back to binary search.
 const NEWEST: usize = 4;
-/// Small batches take much more memory than their bytes. So a tail has at most one batch for this many of its bytes, …
+/// The cache holds at most one batch per this many bytes of capacity, since small batches use much more memory than
+/// their size.
 const BYTES_PER_BATCH: u64 = 1 << 10;
-/// … but it may always have this many.
+/// The lower bound on the cache's batch limit, whatever its capacity.
 const MIN_BATCHES: u64 = 4_096;
 
 /// Consecutive batches, bounded in bytes and in number.
@@ -34,7 +35,7 @@ impl Tail {
         }
     }
 
-    /// Adds the log's newest batch, and lets the oldest ones go that are too much.
+    /// Adds the log's newest batch, and evicts the oldest ones to stay within the limits.
     pub(super) fn push(&mut self, batch: RecordBatch) {
         self.bytes += batch.size();
         while (self.bytes > self.max_bytes || self.batches.len() as u64 >= self.max_batches)
@@ -45,19 +46,17 @@ impl Tail {
         self.batches.push_back(batch);
     }
 
-    /// How many batches it has.
     pub(super) fn len(&self) -> usize {
         self.batches.len()
     }
 
-    /// Copies its batches out of the larger buffers that they are part of.
+    /// Copies the batches out of the larger buffers that they are slices of.
     pub(super) fn detach(&mut self) {
         for batch in &mut self.batches {
             *batch = batch.detached();
         }
     }
 
-    /// Drops all batches.
     pub(super) fn clear(&mut self) {
         self.batches.clear();
         self.bytes = 0;
@@ -79,35 +78,35 @@ impl Tail {
         }
     }
 
-    /// The batches from the one that holds `from` on, wholly below `limit`, up to `max_bytes` but at least one;
-    /// `None` if the batch that holds `from` is not here any more.
+    /// The batches from the one that contains `from` that lie entirely below `limit`: up to `max_bytes`, but at least
+    /// one. `None` if the first of them has been evicted.
     pub(super) fn read(&self, from: Offset, limit: Offset, max_bytes: u64) -> Option<Vec<RecordBatch>> {
         if self.batches.front()?.base_offset() > from {
             return None;
         }
         let first = self.index_of(from);
         let mut batches = Vec::with_capacity(NEWEST.min(self.batches.len() - first));
-        let mut room = max_bytes;
+        let mut budget = max_bytes;
         for batch in self.batches.range(first..) {
-            let fits = batch.size() <= room || batches.is_empty();
+            let fits = batch.size() <= budget || batches.is_empty();
             if batch.last_offset() >= limit || !fits {
                 break;
             }
-            room = room.saturating_sub(batch.size());
+            budget = budget.saturating_sub(batch.size());
             batches.push(batch.clone());
         }
         Some(batches)
     }
 
-    /// The batch that begins at `offset`, if it is here.
+    /// The batch that begins at `offset`, if it is cached.
     pub(super) fn batch_at(&self, offset: Offset) -> Option<&RecordBatch> {
         self.batches
             .get(self.index_of(offset))
             .filter(|batch| batch.base_offset() == offset)
     }
 
-    /// Last offset and size in bytes of the batches from the one that holds `from` on; `None` if that one is not here any
-    /// more.
+    /// The last offset and the size in bytes of each batch from the one that contains `from`. `None` if that batch has
+    /// been evicted.
     pub(super) fn sizes_from(&self, from: Offset) -> Option<impl Iterator<Item = (Offset, u64)>> {
         if self.batches.front()?.base_offset() > from {
             return None;
@@ -116,8 +115,8 @@ impl Tail {
         Some(batches.map(|batch| (batch.last_offset(), batch.size())))
     }
 
-    /// The index of the batch that holds `from`, or of the one behind. Most readers keep up, so the newest batches are
-    /// tried first: the way to them through all the others is long, and cold in the processor's caches.
+    /// The index of the batch that contains `from`, or else of the next batch. Most readers keep up, so the newest
+    /// batches are checked first: a binary search would touch memory that is cold in the CPU caches.
     fn index_of(&self, from: Offset) -> usize {
         let is_before = |batch: &RecordBatch| batch.last_offset() < from;
         let len = self.batches.len();

@@ -1,8 +1,8 @@
 //! The transactions of a log: the last stable offset, and the index of aborted transactions (KIP-98; Kafka
 //! `ProducerStateManager` and `TransactionIndex`).
 //!
-//! Like the producer state, all of it follows from the batches. Kafka has a transaction index file for each segment; here the
-//! segment's index says which batches are markers, and recovery replays it.
+//! Like the producer state, all of this is derived from the batches. Kafka has a transaction index file per segment.
+//! Here the segment's index identifies the markers, and recovery replays it.
 
 use alloc::collections::VecDeque;
 use core::ops::Range;
@@ -17,11 +17,10 @@ use crate::types::{Offset, ProducerId};
 /// An entry of the index of aborted transactions.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct AbortedTxn {
-    /// Whose transaction it was.
     pub producer_id: ProducerId,
-    /// The offset of its first record.
+    /// The offset of the transaction's first record.
     pub first_offset: Offset,
-    /// The offset of its marker.
+    /// The offset of the abort marker.
     pub last_offset: Offset,
     /// No transaction that ends later starts below this offset.
     pub last_stable_offset: Offset,
@@ -31,15 +30,16 @@ pub struct AbortedTxn {
 pub(super) struct Transactions {
     /// The first offsets of the open transactions in the producer state.
     open: SortedSet<Offset>,
-    /// First offset and marker of the completed transactions that may still be truncated, ordered by marker.
+    /// The first offset and the marker offset of completed transactions that may still be truncated, ordered by marker.
     unreplicated: VecDeque<(Offset, Offset)>,
     /// Ordered by marker. An entry stays for as long as its marker does.
     aborted: VecDeque<AbortedTxn>,
 }
 
 impl Transactions {
-    /// Takes in a transactional batch, before `producers` do. A marker without an open transaction completes nothing.
-    pub(super) fn take_in(&mut self, batch: &ProducerBatch, producers: &ProducerStates) {
+    /// Applies a transactional batch. Must be called before `producers` is updated with it. A marker without an open
+    /// transaction is ignored.
+    pub(super) fn track(&mut self, batch: &ProducerBatch, producers: &ProducerStates) {
         let entry = producers.get(batch.producer_id);
         match (entry.and_then(|entry| entry.current_txn_first_offset()), batch.marker) {
             (None, None) if !batch.is_control => {
@@ -61,20 +61,22 @@ impl Transactions {
         }
     }
 
-    /// The log ends at `end` with these producers, after a truncation or at the start of recovery.
+    /// Resets the state to a log that ends at `end` with these producers, after a truncation or at the start of
+    /// recovery.
     pub(super) fn reset(&mut self, end: Offset, producers: &ProducerStates) {
         self.open = producers.open_transactions().map(|(_, first)| first).collect();
         self.unreplicated.retain(|(_, marker)| *marker < end);
         self.aborted.retain(|aborted| aborted.last_offset < end);
     }
 
-    /// The segments below `base` were deleted.
+    /// Drops the aborted transactions whose markers were deleted with the segments below `base`.
     pub(super) fn deleted_below(&mut self, base: Offset) {
         self.aborted.drain(..self.aborted_below(base));
     }
 
-    /// The cleaner left `batches` of these offsets. A consumer that was told of a transaction and missed its marker would skip
-    /// all that the producer wrote later.
+    /// Drops the aborted transactions whose markers the cleaner removed when it reduced `offsets` to `batches`. A
+    /// consumer that was told of such a transaction would never see its marker, and would skip everything that the
+    /// producer wrote later.
     pub(super) fn cleaned(&mut self, offsets: Range<Offset>, batches: &[RecordBatch]) {
         let has_marker = |offset: Offset| {
             let found = batches.binary_search_by_key(&offset, RecordBatch::base_offset);
@@ -105,7 +107,8 @@ impl Log {
         first_unstable.map_or(high_watermark, |first| self.start.max(*first).min(high_watermark))
     }
 
-    /// Forgets the completed transactions below the high watermark, which only falls if the log is truncated below it.
+    /// Forgets the completed transactions below the high watermark. That is safe because the high watermark only falls
+    /// if the log is truncated below it.
     #[inline]
     pub fn on_high_watermark(&mut self, high_watermark: Offset) {
         let unreplicated = &mut self.transactions.unreplicated;

@@ -9,15 +9,16 @@ use crate::trace::{self, Event, ReplicaRole, TruncationCause};
 use crate::types::{LeaderEpoch, Offset};
 
 impl Log {
-    /// Cuts the log so that it ends at `to` or at the start of the batch that holds it; nothing if `to` is not below
-    /// the end. States the fact. Epochs, producers and transactions are those of the log that remains.
+    /// Truncates the log to `to`, or to the start of the batch that contains it, and emits `Truncated`. Removes no
+    /// batch if `to` is at or above the log end offset. Epochs, producers and transactions are rebuilt for the
+    /// remaining log.
     ///
-    /// An epoch that was begun at the log's end, and has no batch yet, is forgotten even if no batch is cut: the
-    /// leader says that it is not the log's (as in Kafka's `UnifiedLog.truncateTo`). Below the log's start everything
-    /// goes and the log starts at `to`.
+    /// An epoch that starts at the log end and has no batch yet is dropped even if no batch is removed, since the
+    /// leader does not have it (as in Kafka's `UnifiedLog.truncateTo`). If `to` is below the log start offset,
+    /// everything is removed and the log restarts at `to`.
     ///
-    /// `Some` says that nothing was cut: an index has to be read first and given to [`Log::open_index`]. That does not happen to a
-    /// log without indexes.
+    /// Returns `Some`, without truncating, if an index must first be read and passed to [`Log::open_index`]. That never
+    /// happens for a log without indexes.
     pub fn truncate_to(
         &mut self,
         ctx: &mut Context<'_>,
@@ -36,13 +37,13 @@ impl Log {
             return None;
         }
         if to < self.log_start_offset() {
-            self.start_over(ctx, to);
-        } else if let Some(read) = self.index_for_cut(to) {
+            self.reset(ctx, to);
+        } else if let Some(read) = self.index_for_truncation(to) {
             return Some(read);
         } else {
             self.cut(ctx, to);
         }
-        self.state_truncated(ctx, leader_epoch, cause);
+        self.trace_truncated(ctx, leader_epoch, cause);
         ctx.out.trace(Event::LogStateRebuilt(trace::LogStateRebuilt {
             partition: self.partition,
             log: self.state(),
@@ -60,7 +61,8 @@ impl Log {
         None
     }
 
-    /// Where a truncation to `to` would end the log. That is `to` itself while the index of its segment is not read.
+    /// The log end offset that a truncation to `to` would leave. Returns `to` itself if the segment's index is not in
+    /// memory.
     pub(crate) fn end_after_truncation(&self, to: Offset) -> Offset {
         let segment = &self.segments[self.segment_of(to.max(self.start))];
         let batches = self.batches_in(segment);
@@ -68,16 +70,16 @@ impl Log {
         holder.map_or(to, |batch| batch.base_offset.min(to))
     }
 
-    /// Drops everything; the next record will have `start`.
+    /// Removes everything, and restarts the log at offset `start`.
     pub fn truncate_fully_and_start_at(&mut self, ctx: &mut Context<'_>, start: Offset, leader_epoch: LeaderEpoch) {
         if self.is_offline() {
             return;
         }
-        self.start_over(ctx, start);
-        self.state_truncated(ctx, leader_epoch, TruncationCause::OutOfRange);
+        self.reset(ctx, start);
+        self.trace_truncated(ctx, leader_epoch, TruncationCause::OutOfRange);
     }
 
-    fn state_truncated(&self, ctx: &mut Context<'_>, leader_epoch: LeaderEpoch, cause: TruncationCause) {
+    fn trace_truncated(&self, ctx: &mut Context<'_>, leader_epoch: LeaderEpoch, cause: TruncationCause) {
         ctx.out.trace(Event::Truncated(trace::Truncated {
             partition: self.partition,
             to: self.log_end_offset(),
@@ -86,15 +88,15 @@ impl Log {
         }));
     }
 
-    /// Removes its files. Nothing more is to be done with the log.
+    /// Removes the log's files. The log must not be used afterwards.
     pub fn remove_files(&mut self, ctx: &mut Context<'_>) {
         for index in 0..self.segments.len() {
             self.remove_segment(ctx, self.segments[index].base_offset);
         }
         self.remove_deleted(ctx);
         self.remove_merged(ctx);
-        // The same batches may be copied again. An index that a power loss brought back would then pass for theirs, and
-        // recovery would take them for durable. The same goes for a checkpoint of epochs.
+        // Sync the removals. The same batches may be replicated again, and an index that a power loss brought back
+        // would then match them, so recovery would treat them as durable. The same applies to an epoch checkpoint.
         if let Some(segment) = self
             .segments
             .iter()
@@ -106,23 +108,23 @@ impl Log {
         }
     }
 
-    fn start_over(&mut self, ctx: &mut Context<'_>, start: Offset) {
+    fn reset(&mut self, ctx: &mut Context<'_>, start: Offset) {
         self.remove_files(ctx);
-        let (cuts, deleted_files) = (self.cuts + 1, self.deleted_files.clone());
+        let (truncations, deleted_files) = (self.truncations + 1, self.deleted_files.clone());
         let verifications = core::mem::take(&mut self.verifications);
         *self = Log::new(self.partition, self.config, start);
-        (self.cuts, self.deleted_files, self.verifications) = (cuts, deleted_files, verifications);
-        self.unsynced_cut = Some(start);
+        (self.truncations, self.deleted_files, self.verifications) = (truncations, deleted_files, verifications);
+        self.unsynced_truncation = Some(start);
         if start > Offset::ZERO {
-            self.name_end(ctx);
+            self.create_active_file(ctx);
             self.beginning.base = start;
-            self.starting_over = Some(self.write_beginning(ctx));
+            self.pending_reset = Some(self.write_beginning(ctx));
         }
     }
 
     fn cut(&mut self, ctx: &mut Context<'_>, to: Offset) {
-        self.cuts += 1;
-        // The next segment may get the name of one of them.
+        self.truncations += 1;
+        // Remove merged segments' files now, since the next segment may reuse one of their names.
         self.remove_merged(ctx);
         let mut dropped = ProducerStates::default();
         // The first segment stays, even empty: its base offset is the log's start.
@@ -135,15 +137,15 @@ impl Log {
         self.open_indexes.clear();
         let active = self.segments.last_mut().expect("a log has an active segment");
         let cut = active.cut(to);
-        let is_cut = !cut.is_empty();
+        let is_truncated = !cut.is_empty();
         let had_producers = dropped != ProducerStates::default() || cut.iter().any(|entry| entry.has_producer());
         let end = self.log_end_offset();
-        self.forget_flushes_behind(end);
-        self.unsynced_cut = Some(end);
-        // That may be far below `to`: the cleaner makes one batch of many.
+        self.forget_flushes_after(end);
+        self.unsynced_truncation = Some(end);
+        // The new end may be far below `to`, because the cleaner merges many batches into one.
         let was_cleaned = end < self.cleaned_end;
         self.cleaned_end = self.cleaned_end.min(end);
-        if is_cut {
+        if is_truncated {
             self.remove_index(ctx, self.active().base_offset);
             ctx.out.disk(DiskOp::Truncate {
                 file: self.active().file(self.partition),
@@ -153,7 +155,7 @@ impl Log {
         }
 
         if end < self.start {
-            // It started within a batch that is gone.
+            // The log start offset was inside a batch that has been removed.
             (self.start, self.epoch_before_start) = (end, None);
             self.write_beginning(ctx);
         } else if was_cleaned {
@@ -168,6 +170,6 @@ impl Log {
     }
 
     pub(super) fn rebuild_producers(&mut self) {
-        self.set_producers(self.producers_behind(self.segments.len()));
+        self.set_producers(self.producers_after(self.segments.len()));
     }
 }

@@ -1,7 +1,8 @@
 //! The log's part in verifying that a partition belongs to a transaction (KIP-890; Kafka `VerificationStateEntry`).
 //!
-//! A leader takes a guard before it asks the coordinator, and shows it with the append. A marker that is appended in between
-//! invalidates the guard, so the batch cannot open a transaction that the coordinator has already ended.
+//! A leader obtains a guard before it asks the transaction coordinator, and presents it with the append. A marker
+//! appended in between invalidates the guard, so the batch cannot open a transaction that the coordinator has already
+//! ended.
 
 use super::Log;
 use super::producer_state::{ProducerBatch, ProducerEntry};
@@ -13,7 +14,7 @@ use crate::types::{ProducerEpoch, ProducerId, Sequence, Timestamp, TransactionVe
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct VerificationGuard(u64);
 
-/// The verifications that have begun, by producer. They are not stored.
+/// The verifications in progress, by producer. Kept only in memory.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Verifications {
     entries: SortedMap<ProducerId, Entry>,
@@ -26,7 +27,8 @@ struct Entry {
     began: Timestamp,
     version: TransactionVersion,
     producer_epoch: ProducerEpoch,
-    /// Of the batches that asked in that epoch. A later batch must not overtake one whose verification failed.
+    /// The lowest base sequence of the batches that requested verification in `producer_epoch`. A later batch must not
+    /// overtake one whose verification failed.
     lowest_sequence: Sequence,
 }
 
@@ -44,8 +46,8 @@ impl Verifications {
         })
     }
 
-    /// A transactional batch or a marker was appended.
-    pub(super) fn take_in(&mut self, batch: &ProducerBatch) {
+    /// Ends the producer's verification when one of its transactional batches or markers is appended.
+    pub(super) fn track(&mut self, batch: &ProducerBatch) {
         // In version 2 a marker has the epoch of the next transaction, whose verification may have begun already.
         let is_of_next = |entry: &Entry| {
             entry.version == TransactionVersion::V2 && batch.is_control && batch.producer_epoch == entry.producer_epoch

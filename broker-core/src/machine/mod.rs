@@ -1,10 +1,10 @@
-//! The whole boundary between pure logic and its host.
+//! The interface between the pure state machines and their host.
 //!
-//! A [`Machine`] is driven by a host: a simulated world, or a process with sockets and files. The host
-//! calls [`Machine::handle`] with one input and what the node's clocks show, then takes outputs with
-//! [`Machine::poll`] until there is none, and carries them out **in that order**: a response that comes
-//! after a disk write may leave only once the write has been handed to the file. When
-//! [`Machine::deadline`] passes it hands in [`Input::Wake`]. Asking for the deadline changes nothing.
+//! A [`Machine`] is driven by a host: a simulated world, or a process with sockets and files. The host calls
+//! [`Machine::handle`] with one input and the node's current time, then drains the outputs with [`Machine::poll`] and
+//! performs them **in that order**: a response that follows a disk write may be sent only after the write has been
+//! handed to the file. When [`Machine::deadline`] passes, the host delivers [`Input::Wake`]. Reading the deadline has
+//! no side effects.
 
 use core::fmt;
 use core::time::Duration;
@@ -21,14 +21,14 @@ use crate::trace::Event;
 pub use crate::types::ConnectionId;
 use crate::types::{ClientId, Endpoint, Listener, NodeId, Timestamp, TopicPartition};
 
-/// A point in time on one node's monotonic clock: nanoseconds since a moment that means nothing to other nodes. It never
-/// runs backwards and never jumps, so that timeouts, sessions and back-offs are measured by it (Kafka
-/// `Time.hiResClockMs`). No date can be made of it: that is what [`Now::wall`] is for.
+/// A point in time on one node's monotonic clock, in nanoseconds since an arbitrary per-node origin. It never runs
+/// backwards or jumps, so timeouts, sessions and backoffs use it (Kafka's `Time.hiResClockMs`). For dates, use
+/// [`Now::wall`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Instant(pub u64);
 
 impl Instant {
-    /// The end of time, at which nothing happens.
+    /// An instant that is never reached.
     pub(crate) const NEVER: Instant = Instant(u64::MAX);
 
     /// The time passed since `earlier`; zero if `earlier` is later.
@@ -40,7 +40,7 @@ impl Instant {
 impl core::ops::Add<Duration> for Instant {
     type Output = Instant;
 
-    /// Saturates at the end of time, so that "never" timeouts of `u64::MAX` milliseconds are safe.
+    /// Saturates at [`Instant::NEVER`], so that "never" timeouts of `u64::MAX` milliseconds are safe.
     #[inline]
     fn add(self, rhs: Duration) -> Instant {
         let nanos = u64::try_from(rhs.as_nanos()).unwrap_or(u64::MAX);
@@ -48,27 +48,27 @@ impl core::ops::Add<Duration> for Instant {
     }
 }
 
-/// What a node's two clocks show at one moment.
+/// A reading of a node's two clocks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Now {
-    /// The monotonic clock: every wait and every deadline.
+    /// The monotonic clock, used for all waits and deadlines.
     pub monotonic: Instant,
-    /// The wall clock, which may be wrong, drift and jump either way: every timestamp that is written down or compared
-    /// with one that was (Kafka `Time.milliseconds`).
+    /// The wall clock, which may be wrong, drift, and jump in either direction. Used for timestamps that are stored, or
+    /// compared with stored ones (Kafka's `Time.milliseconds`).
     pub wall: Timestamp,
 }
 
 #[cfg(test)]
 impl Now {
-    /// For tests: `monotonic`, and a wall clock that goes as fast and shows another number, so that a mistake of the clock
-    /// does not remain unseen.
+    /// For tests: `monotonic`, with a wall clock that runs at the same rate from another origin, so that using the
+    /// wrong clock is noticed.
     pub(crate) fn at(monotonic: Instant) -> Now {
         let wall = Timestamp(1_700_000_000_000 + (monotonic.0 / 1_000_000) as i64);
         Now { monotonic, wall }
     }
 }
 
-/// The first of some deadlines.
+/// The earliest of the deadlines that are set.
 #[inline(always)]
 pub(crate) fn earliest<const N: usize>(deadlines: [Option<Instant>; N]) -> Option<Instant> {
     let mut first = Instant::NEVER.0;
@@ -84,20 +84,20 @@ impl fmt::Debug for Instant {
     }
 }
 
-/// Names one request among all that its sender has sent since it started.
+/// Identifies a request among all that its sender has sent since it started.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub struct RequestId(pub u64);
 
-/// What a machine has a connection of its own for. Kafka has a `NetworkClient` for each of these, so that no request
-/// waits behind one of another kind.
+/// The purpose of a connection. Each purpose has its own connections, as it has its own `NetworkClient` in Kafka, so
+/// that no request waits behind one of another kind.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub enum Channel {
     /// A client's requests.
     Client,
-    /// A consumer's requests to the coordinator of its group, which no fetch may delay (in Kafka a node of its own, with the
-    /// id `Integer.MAX_VALUE - node`). kafka-go's producer asks for metadata over it.
+    /// A consumer's requests to its group coordinator, which fetches must not delay (in Kafka a separate node, with the
+    /// id `Integer.MAX_VALUE - node`). kafka-go's producer also sends its Metadata requests here.
     Coordinator,
-    /// Between the nodes of the metadata quorum, and to it from observers.
+    /// Requests between the nodes of the metadata quorum, and from observers to them.
     Raft,
     /// A follower's fetches: each of its fetchers has a connection of its own (`num.replica.fetchers`).
     Fetcher(u32),
@@ -105,7 +105,7 @@ pub enum Channel {
     Heartbeat,
     /// A leader's proposals of in-sync replicas.
     AlterPartition,
-    /// What a broker passes on to the controller for others, or asks it for their sake.
+    /// Requests that a broker forwards to the controller, or sends to it on behalf of clients.
     Forwarding,
     /// A transaction coordinator's markers.
     TxnMarkers,
@@ -118,7 +118,7 @@ pub enum Channel {
 }
 
 impl Channel {
-    /// What the peer listens for at the endpoint that such a connection goes to.
+    /// The peer's listener that connections of this channel go to.
     pub fn listener(self) -> Listener {
         match self {
             Channel::Client
@@ -140,151 +140,107 @@ pub enum CloseReason {
     Peer,
     /// Nobody listens at the other end.
     Refused,
-    /// What was sent never arrived.
+    /// The connection broke, and what was sent never arrived.
     Lost,
 }
 
-/// Where the answer to a request goes. The machine hands it back as it came.
+/// Where to send the response to a request. The machine returns it to the host unchanged.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub struct ReplyTo {
-    /// The node that asked.
+    /// The node that sent the request.
     pub node: NodeId,
-    /// The connection that the request came over.
     pub connection: ConnectionId,
-    /// The asker's own id of the request.
+    /// The id that the sender gave the request.
     pub id: RequestId,
 }
 
-/// What a host gives a machine.
+/// An input from the host to a machine.
 #[derive(Clone, Debug, Hash)]
 pub enum Input {
-    /// A connection that the machine has opened is established: what it has sent over it is on its way.
-    Connected {
-        /// The connection.
-        connection: ConnectionId,
-    },
-    /// A peer has opened a connection. It comes before everything that comes over it.
+    /// A connection that the machine opened is established, and the requests queued on it are on their way.
+    Connected { connection: ConnectionId },
+    /// A peer has opened a connection. Precedes all other inputs of that connection.
     Opened {
-        /// Its name from now on.
         connection: ConnectionId,
-        /// Where the peer calls from.
+        /// The peer's address.
         peer: Endpoint,
         /// Which of the machine's listeners accepted it.
         listener: Listener,
-        /// What the peer calls itself, which a host knows from the header of the first request.
+        /// The peer's `client.id`, which the host takes from the header of the first request.
         client_id: Option<ClientId>,
     },
-    /// A peer asks.
-    Request {
-        /// Where the answer goes.
-        reply_to: ReplyTo,
-        /// What is asked.
-        body: Request,
-    },
-    /// A peer answers request `id` of this machine.
+    /// A request from a peer.
+    Request { reply_to: ReplyTo, body: Request },
+    /// A peer's response to request `id` of this machine.
     Response {
-        /// The connection that the request went over.
         connection: ConnectionId,
-        /// Which request it answers.
         id: RequestId,
-        /// The answer.
         body: Response,
     },
-    /// All of a request that will not be answered is in the buffers of its connection: the machine may forget it. Requests
-    /// that are answered are not reported.
-    Sent {
-        /// The connection.
-        connection: ConnectionId,
-        /// Which request.
-        id: RequestId,
-    },
-    /// A connection is gone, or could not be made. No answer comes over one that the machine had opened; nobody waits for
-    /// answers over one that a peer had opened. A host may leave it out for a connection that the machine has closed itself.
+    /// A request that expects no response has been fully written to its connection's buffers, so the machine may forget
+    /// it. Not reported for requests that get a response.
+    Sent { connection: ConnectionId, id: RequestId },
+    /// A connection was closed, or could not be established. No more responses arrive on an outbound connection, and
+    /// none are awaited on an inbound one. The host may omit this for a connection that the machine closed itself.
     Closed {
-        /// The connection.
         connection: ConnectionId,
-        /// Why.
         reason: CloseReason,
     },
-    /// A disk operation ended. Failures are always reported; which successes are reported, [`DiskOp`] says.
+    /// A disk operation completed. Failures are always reported. [`DiskOp`] says which successes are.
     Disk {
-        /// The operation.
         op: OpId,
-        /// The file that it was about; none for a listing.
+        /// The file that was operated on. `None` for a listing.
         file: Option<FileName>,
-        /// Its result.
         result: Result<DiskReply, DiskError>,
     },
     /// The deadline has passed.
     Wake,
-    /// The process is asked to shut down gracefully, as SIGTERM does. A broker or controller answers with
-    /// [`Output::Halt`] once it has; clients are closed by their programs and ignore it.
+    /// A request to shut down gracefully, like SIGTERM. A broker or controller emits [`Output::Halt`] when it is done.
+    /// Clients ignore it, since their programs close them.
     Stop,
-    /// The peer of a connection has logged in. It comes before the requests that are this user's.
+    /// The peer of a connection has authenticated. Precedes the requests made as this user.
     LoggedIn {
-        /// The connection.
         connection: ConnectionId,
-        /// The name of the user.
         user: alloc::string::String,
     },
 }
 
-/// What a machine asks of its host.
+/// An action that a machine asks its host to perform.
 #[derive(Clone, Debug)]
 pub enum Output {
-    /// Open a connection to a peer; [`Input::Connected`] follows, or [`Input::Closed`]. Requests may be sent over it at
-    /// once: they leave when it is established.
+    /// Open a connection to a peer. [`Input::Connected`] or [`Input::Closed`] follows. Requests may be queued on the
+    /// connection at once, and are sent when it is established.
     Open {
-        /// Its name from now on.
         connection: ConnectionId,
-        /// The peer.
         to: NodeId,
-        /// Where it listens; none if the machine has not learned that, and the host refuses the connection.
+        /// The peer's address. If it is unknown (`None`), the host refuses the connection.
         endpoint: Option<Endpoint>,
-        /// What the machine calls itself in the headers of its requests.
+        /// The `client.id` for the headers of the machine's requests.
         client_id: Option<ClientId>,
     },
-    /// Close a connection. What was sent over it may still arrive; no answer comes back.
-    Close {
-        /// The connection.
-        connection: ConnectionId,
-    },
-    /// Send a request; the answer comes as [`Input::Response`], or [`Input::Sent`] if it is not answered, or the connection's
-    /// end as [`Input::Closed`].
+    /// Close a connection. Requests already sent may still arrive, but no response comes back.
+    Close { connection: ConnectionId },
+    /// Send a request. It ends with [`Input::Response`], with [`Input::Sent`] if it expects no response, or with
+    /// [`Input::Closed`].
     Request {
-        /// The connection.
         connection: ConnectionId,
-        /// The machine's own id of it.
         id: RequestId,
-        /// What is asked.
         body: Request,
     },
-    /// Answer a request.
-    Response {
-        /// Whose request.
-        to: ReplyTo,
-        /// The answer.
-        body: Response,
-    },
-    /// Do something on the disk.
+    /// Respond to a request.
+    Response { to: ReplyTo, body: Response },
+    /// Perform a disk operation.
     Disk {
-        /// The machine's own id of it.
+        /// The id under which [`Input::Disk`] reports the result.
         op: OpId,
-        /// What to do.
         what: DiskOp,
     },
-    /// A fact for checkers and reports.
+    /// An event for checks and reports.
     Trace(Event),
-    /// Accept connections to [`Listener::Broker`] from now on, or refuse them. A machine that never says so accepts them.
-    Listen {
-        /// Whether to accept them.
-        is_open: bool,
-    },
+    /// Start or stop accepting connections on [`Listener::Broker`]. By default they are accepted.
+    Listen { is_open: bool },
     /// The machine cannot go on; the host stops it as if the process had exited.
-    Halt {
-        /// Why.
-        reason: HaltReason,
-    },
+    Halt { reason: HaltReason },
 }
 
 /// Why a node must stop.
@@ -293,8 +249,8 @@ pub enum HaltReason {
     /// The disk failed, and with it the only log directory (Kafka `LogManager.handleLogDirFailure`): without it a node cannot
     /// serve, follow, vote or learn.
     LogDirOffline(DiskError),
-    /// The disk gave back damaged batches. The next start keeps what comes before them, in a new data folder: the broker counts
-    /// as in sync for no partition then, and copies the rest.
+    /// The disk returned corrupt batches. The next start keeps the data before them, under a new log directory id, so
+    /// the broker counts as out of sync for all partitions and replicates the rest.
     DamagedLog(TopicPartition),
     /// A file that cannot be rebuilt from elsewhere is damaged.
     CorruptState(alloc::string::String),
@@ -302,13 +258,13 @@ pub enum HaltReason {
     DuplicateBrokerId,
     /// The broker could not register within `initial.broker.registration.timeout.ms`.
     RegistrationTimeout,
-    /// It was asked to, by [`Input::Stop`], and has put everything in order.
+    /// A graceful shutdown, requested by [`Input::Stop`], is complete.
     Stopped,
 }
 
 /// A pure state machine with time, input and randomness as arguments.
 pub trait Machine {
-    /// Takes one input at `now` of the node's clocks. Drain [`Machine::poll`] afterwards.
+    /// Handles one input at time `now`. Drain [`Machine::poll`] afterwards.
     fn handle(&mut self, now: Now, input: Input);
 
     /// The next output, in causal order.

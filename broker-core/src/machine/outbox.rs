@@ -1,4 +1,4 @@
-//! What a machine lends to its modules: the output queue, and the connections that it has opened.
+//! The context that a machine passes to its modules, with its output queue and its outbound connections.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -21,20 +21,19 @@ use crate::sorted::SortedMap;
 use crate::trace::{Branch, Event};
 use crate::types::{ClientId, Endpoint, Listener, NodeId, Timestamp};
 
-/// What a machine lends to its modules for one input: the time, randomness and the output queue.
+/// The context that a machine passes to its modules for one input: the time, randomness and the output queue.
 pub struct Context<'a> {
     /// The node's monotonic clock at this input.
     pub now: Instant,
-    /// Its wall clock.
+    /// The node's wall clock at this input.
     pub wall: Timestamp,
     /// The node's own stream of randomness.
     pub rng: &'a mut Random,
-    /// Where effects go.
     pub out: &'a mut Outbox,
 }
 
 impl<'a> Context<'a> {
-    /// For the input that came at `now`.
+    /// Creates the context for an input that arrived at `now`.
     #[inline]
     pub fn new(now: Now, rng: &'a mut Random, out: &'a mut Outbox) -> Context<'a> {
         let Now { monotonic, wall } = now;
@@ -47,38 +46,38 @@ impl<'a> Context<'a> {
     }
 }
 
-/// Makes a fact. The bounds are the auto traits of [`Outbox`].
-type LazyFact = Box<dyn FnOnce() -> Event + Send + Sync + UnwindSafe + RefUnwindSafe>;
+/// Builds an event on demand. The bounds preserve the auto traits of [`Outbox`].
+type LazyEvent = Box<dyn FnOnce() -> Event + Send + Sync + UnwindSafe + RefUnwindSafe>;
 
-/// The queue of a machine's outputs, the counters that name them, and the connections that it has opened.
+/// A machine's output queue, the counters that allocate request and operation ids, and its outbound connections.
 #[derive(Default)]
 pub struct Outbox {
     queue: VecDeque<Output>,
-    /// Facts that are made when they are polled, each with the number of outputs in `queue` that come first.
-    lazy_facts: VecDeque<(usize, LazyFact)>,
-    /// The requests that were answered, until they are asked for.
-    answered: VecDeque<(ConnectionId, RequestId)>,
-    /// The connections of peers that were closed here, until they are asked for.
+    /// Events that are built only when polled, each with the number of outputs in `queue` that precede it.
+    lazy_events: VecDeque<(usize, LazyEvent)>,
+    /// The requests that got a response, queued for [`Outbox::next_responded`].
+    responded: VecDeque<(ConnectionId, RequestId)>,
+    /// The inbound connections that this machine closed, queued for [`Outbox::next_hung_up`].
     hung_up: VecDeque<ConnectionId>,
-    /// The connections of peers that are not to be read until then, until they are asked for.
+    /// The inbound connections to stop reading from, and until when, queued for [`Outbox::next_muted`].
     muted: VecDeque<(ConnectionId, Instant)>,
     requests: u64,
     operations: u64,
     connections: Connections,
     client_id: Option<ClientId>,
-    /// Where nodes listen, as far as the machine has learned.
+    /// The known addresses of other nodes.
     addresses: SortedMap<(NodeId, Listener), Endpoint>,
 }
 
-/// At most one open connection to each peer for each purpose, in the order in which they were opened.
+/// The outbound connections, at most one per peer and channel, in the order in which they were opened.
 struct Connections {
     opened: u64,
     open: Vec<Open>,
-    /// How many of them are not established.
+    /// The number of connections in `open` that are not established yet.
     connecting: usize,
-    /// How long a connection may take to be established, by its failures before.
+    /// The connection setup timeout, which grows with consecutive failures.
     set_up_timeout: Backoff,
-    /// How often in a row a connection was not established.
+    /// The number of consecutive failed connection attempts.
     failures: SortedMap<(NodeId, Channel), u32>,
     timed_out: VecDeque<(NodeId, Channel)>,
 }
@@ -87,7 +86,7 @@ struct Open {
     number: u64,
     peer: NodeId,
     channel: Channel,
-    /// When it is given up unless it is established; none once it is.
+    /// The setup deadline. `None` once the connection is established.
     give_up_at: Option<Instant>,
 }
 
@@ -97,7 +96,7 @@ impl Default for Connections {
             opened: 0,
             open: Vec::new(),
             connecting: 0,
-            set_up_timeout: Backoff::of_millis(10_000, 30_000),
+            set_up_timeout: Backoff::from_millis(10_000, 30_000),
             failures: SortedMap::new(),
             timed_out: VecDeque::new(),
         }
@@ -117,10 +116,10 @@ impl Connections {
         self.open.iter().position(|open| open.number == number)
     }
 
-    /// The connection is gone. One that was not established has failed, and the next one may take longer (Kafka
-    /// `ClusterConnectionStates.disconnected`).
-    fn remove(&mut self, place: usize) -> Open {
-        let open = self.open.remove(place);
+    /// Removes a connection. If it was never established, that counts as a failure and raises the next setup timeout
+    /// (Kafka's `ClusterConnectionStates.disconnected`).
+    fn remove(&mut self, index: usize) -> Open {
+        let open = self.open.remove(index);
         if open.give_up_at.is_some() {
             self.connecting -= 1;
             let failures = self.failures.entry((open.peer, open.channel)).or_default();
@@ -131,7 +130,7 @@ impl Connections {
 }
 
 impl Context<'_> {
-    /// Queues a request to `to` and returns its id. It goes over the open connection for this purpose, or over a new one.
+    /// Queues a request to `to` and returns its id. Opens a connection for the channel if there is none.
     #[inline]
     pub fn request(&mut self, channel: Channel, to: NodeId, body: Request) -> RequestId {
         let number = self.connect(channel, to);
@@ -141,7 +140,7 @@ impl Context<'_> {
         id
     }
 
-    /// Opens a connection to `to` for this purpose unless there is one; returns its number.
+    /// Opens a connection to `to` on this channel unless there is one, and returns its number.
     #[inline]
     pub(crate) fn connect(&mut self, channel: Channel, to: NodeId) -> u64 {
         let connections = &self.out.connections;
@@ -177,57 +176,58 @@ impl Context<'_> {
 }
 
 impl Outbox {
-    /// An outbox whose connections may take `initial` to be established, twice as long after each failure in a row, and at
-    /// most `max` (`socket.connection.setup.timeout.ms` and `.max.ms`; KIP-601). The default has Kafka's: 10 s and 30 s.
+    /// An outbox whose connection setup timeout starts at `initial`, and doubles with each consecutive failure up to
+    /// `max` (`socket.connection.setup.timeout.ms` and `.max.ms`; KIP-601). The default is Kafka's 10 s and 30 s.
     pub fn with_set_up_timeout(initial: Duration, max: Duration) -> Outbox {
         let mut out = Outbox::default();
         out.connections.set_up_timeout = Backoff { initial, max };
         out
     }
 
-    /// The same with a name for the machine (`client.id`).
+    /// Sets the machine's `client.id`.
     pub fn with_client_id(mut self, client_id: ClientId) -> Outbox {
         self.client_id = Some(client_id);
         self
     }
 
-    /// A node listens there: the connections that are opened from now on go there.
+    /// Records a node's address, for the connections opened from now on.
     pub fn learn(&mut self, node: NodeId, listener: Listener, endpoint: Endpoint) {
         self.addresses.insert((node, listener), endpoint);
     }
 
-    /// A connection is established: to whom it is and what for, unless that is known or the machine has closed it.
+    /// Marks a connection as established, and returns its peer and channel. `None` if it already was, or the machine
+    /// has closed it.
     pub fn connected(&mut self, connection: ConnectionId) -> Option<(NodeId, Channel)> {
-        let place = self.connections.named(connection)?;
-        let open = &mut self.connections.open[place];
+        let index = self.connections.named(connection)?;
+        let open = &mut self.connections.open[index];
         open.give_up_at.take()?;
         self.connections.connecting -= 1;
         self.connections.failures.remove(&(open.peer, open.channel));
         Some((open.peer, open.channel))
     }
 
-    /// When the first connection is given up that is not established by then.
+    /// The earliest setup deadline of the connections that are not established yet.
     #[inline]
     pub fn deadline(&self) -> Option<Instant> {
-        // This is asked for all the time, and connections are hardly ever being set up.
+        // Fast path: this is called constantly, and connections are rarely being set up.
         if self.connections.connecting == 0 {
             return None;
         }
         self.connections.open.iter().filter_map(|open| open.give_up_at).min()
     }
 
-    /// Closes the connection to `to` for this purpose, if there is one: its requests may still arrive, and their answers
-    /// never do. The next request goes over a new one.
+    /// Closes the connection to `to` on this channel, if there is one. Its requests may still arrive, but their
+    /// responses never do. The next request opens a new connection.
     pub fn disconnect(&mut self, channel: Channel, to: NodeId) {
-        if let Some(place) = self.connections.to(channel, to) {
-            let Open { number, .. } = self.connections.remove(place);
+        if let Some(index) = self.connections.to(channel, to) {
+            let Open { number, .. } = self.connections.remove(index);
             let connection = ConnectionId::Outbound(number);
             self.queue.push_back(Output::Close { connection });
         }
     }
 
-    /// Closes the connection to `to` for this purpose, since a request over it has waited for too long. All that share the
-    /// channel learn of it by [`Outbox::next_timed_out`], and none of them may send over the next one before.
+    /// Closes the connection to `to` on this channel because a request timed out. All users of the channel learn of it
+    /// through [`Outbox::next_timed_out`], and must not send on a new connection before that.
     pub fn time_out(&mut self, channel: Channel, to: NodeId) {
         if self.connections.to(channel, to).is_some() {
             self.disconnect(channel, to);
@@ -235,8 +235,7 @@ impl Outbox {
         }
     }
 
-    /// The next connection that was closed because a request over it has waited for too long, or because it was not
-    /// established in time.
+    /// The next connection that was closed because a request or its setup timed out.
     #[inline]
     pub fn next_timed_out(&mut self, now: Instant) -> Option<(NodeId, Channel)> {
         if self.connections.connecting > 0 {
@@ -255,20 +254,21 @@ impl Outbox {
         }
     }
 
-    /// Who answers over this connection, and what it is for; none if it is closed.
+    /// The peer and channel of an outbound connection. `None` if it is closed.
     pub fn peer(&self, connection: ConnectionId) -> Option<(NodeId, Channel)> {
         let Open { peer, channel, .. } = self.connections.open[self.connections.named(connection)?];
         Some((peer, channel))
     }
 
-    /// A connection is gone: to whom it was and what for, unless the machine has closed it before.
+    /// Removes a connection that the host reports as closed, and returns its peer and channel. `None` if the machine
+    /// had already closed it.
     pub fn closed(&mut self, connection: ConnectionId) -> Option<(NodeId, Channel)> {
-        let place = self.connections.named(connection)?;
-        let Open { peer, channel, .. } = self.connections.remove(place);
+        let index = self.connections.named(connection)?;
+        let Open { peer, channel, .. } = self.connections.remove(index);
         Some((peer, channel))
     }
 
-    /// Closes a connection that a peer opened. Its machine learns of it by [`Outbox::next_hung_up`].
+    /// Closes an inbound connection. The machine learns of it through [`Outbox::next_hung_up`].
     pub fn hang_up(&mut self, connection: ConnectionId) {
         self.hung_up.push_back(connection);
         self.queue.push_back(Output::Close { connection });
@@ -280,7 +280,7 @@ impl Outbox {
         self.hung_up.pop_front()
     }
 
-    /// Stops reading a peer's connection for a while. Its machine learns of it by [`Outbox::next_muted`].
+    /// Stops reading from an inbound connection until `until`. The machine learns of it through [`Outbox::next_muted`].
     pub(crate) fn mute(&mut self, connection: ConnectionId, until: Instant) {
         self.muted.push_back((connection, until));
     }
@@ -290,14 +290,14 @@ impl Outbox {
         self.muted.pop_front()
     }
 
-    /// Queues an answer.
+    /// Queues a response.
     #[inline]
     pub fn respond(&mut self, to: ReplyTo, body: Response) {
-        self.answered.push_back((to.connection, to.id));
+        self.responded.push_back((to.connection, to.id));
         self.queue.push_back(Output::Response { to, body });
     }
 
-    /// Answers the whole of `request` with `error`.
+    /// Responds to all of `request` with `error`.
     pub(crate) fn refuse(&mut self, to: ReplyTo, request: &Request, error: ErrorCode) {
         self.respond(to, request.error_response(error));
     }
@@ -310,16 +310,16 @@ impl Outbox {
         })
     }
 
-    /// Whether this request has just been answered.
+    /// Whether this request got a response that [`Outbox::next_responded`] has not reported yet.
     #[inline]
-    pub fn has_answered(&self, connection: ConnectionId, id: RequestId) -> bool {
-        self.answered.contains(&(connection, id))
+    pub fn has_responded(&self, connection: ConnectionId, id: RequestId) -> bool {
+        self.responded.contains(&(connection, id))
     }
 
-    /// The next request that was answered since this was last asked.
+    /// Takes the next request that got a response.
     #[inline]
-    pub fn next_answered(&mut self) -> Option<(ConnectionId, RequestId)> {
-        self.answered.pop_front()
+    pub fn next_responded(&mut self) -> Option<(ConnectionId, RequestId)> {
+        self.responded.pop_front()
     }
 
     /// Queues a disk operation and returns its id.
@@ -341,18 +341,18 @@ impl Outbox {
         self.disk(DiskOp::Remove { file });
     }
 
-    /// States a fact.
+    /// Emits an event.
     #[inline]
     pub fn trace(&mut self, event: Event) {
         self.queue.push_back(Output::Trace(event));
     }
 
-    /// States a fact that is too large to wait in memory.
-    pub(crate) fn trace_lazily(&mut self, fact: LazyFact) {
-        self.lazy_facts.push_back((self.queue.len(), fact));
+    /// Emits an event that is too large to keep in the queue, and so is built only when polled.
+    pub(crate) fn trace_lazily(&mut self, event: LazyEvent) {
+        self.lazy_events.push_back((self.queue.len(), event));
     }
 
-    /// States that a rare branch is taken.
+    /// Reports that a rare branch was taken, for coverage.
     pub fn reached(&mut self, branch: Branch) {
         self.trace(Event::Branch(branch));
     }
@@ -370,32 +370,32 @@ impl Outbox {
     /// The next output, in the order in which they were queued.
     #[inline]
     pub fn poll(&mut self) -> Option<Output> {
-        if !self.lazy_facts.is_empty() {
-            return self.poll_with_lazy_facts();
+        if !self.lazy_events.is_empty() {
+            return self.poll_with_lazy_events();
         }
         self.queue.pop_front()
     }
 
     #[cold]
-    fn poll_with_lazy_facts(&mut self) -> Option<Output> {
-        if let Some((0, _)) = self.lazy_facts.front() {
-            return self.lazy_facts.pop_front().map(|(_, fact)| Output::Trace(fact()));
+    fn poll_with_lazy_events(&mut self) -> Option<Output> {
+        if let Some((0, _)) = self.lazy_events.front() {
+            return self.lazy_events.pop_front().map(|(_, event)| Output::Trace(event()));
         }
-        for (ahead, _) in &mut self.lazy_facts {
+        for (ahead, _) in &mut self.lazy_events {
             *ahead -= 1;
         }
         self.queue.pop_front()
     }
 }
 
-/// For tests: to whom the connections go that a machine has opened.
+/// For tests: tracks the peer of each connection that a machine has opened.
 #[cfg(test)]
 #[derive(Default)]
 pub(crate) struct Peers(SortedMap<ConnectionId, (NodeId, Option<Endpoint>)>);
 
 #[cfg(test)]
 impl Peers {
-    /// Takes the outputs that are about connections alone; gives back the others.
+    /// Consumes the outputs that only manage connections, including ApiVersions requests, and returns any other.
     pub(crate) fn follow(&mut self, output: Output) -> Option<Output> {
         match output {
             Output::Open {
@@ -416,13 +416,13 @@ impl Peers {
         }
     }
 
-    /// What a client is answered at once while it connects: that the connection is established, and which APIs are served.
+    /// The immediate reply to an output of a client that is connecting: `Connected`, or the ApiVersions response.
     pub(crate) fn set_up(output: &Output) -> Option<Input> {
-        Peers::set_up_but(output, &[])
+        Peers::set_up_except(output, &[])
     }
 
-    /// The same with peers that refuse connections.
-    pub(crate) fn set_up_but(output: &Output, refusing: &[NodeId]) -> Option<Input> {
+    /// Like [`Peers::set_up`], but the peers in `refusing` refuse connections.
+    pub(crate) fn set_up_except(output: &Output, refusing: &[NodeId]) -> Option<Input> {
         match output {
             Output::Open { connection, to, .. } if refusing.contains(to) => Some(Input::Closed {
                 connection: *connection,
@@ -453,12 +453,12 @@ impl Peers {
         self.0[&connection].0
     }
 
-    /// Where the connection goes; none if the machine did not know.
+    /// The address that the connection was opened to. `None` if the machine did not know it.
     pub(crate) fn endpoint(&self, connection: ConnectionId) -> Option<Endpoint> {
         self.0[&connection].1
     }
 
-    /// The loss of all connections to `peer` that were ever opened, for each that is still open.
+    /// A `Closed` input for every connection that was ever opened to `peer`.
     pub(crate) fn lost(&self, peer: NodeId) -> Vec<Input> {
         let to_peer = self.0.iter().filter(|(_, (to, _))| *to == peer);
         let closed = |(connection, _): (&ConnectionId, &(NodeId, Option<Endpoint>))| Input::Closed {
@@ -477,7 +477,7 @@ mod tests {
     const PEER: NodeId = NodeId(2);
     const NOW: Instant = Instant(1_000_000_000);
 
-    fn ask(out: &mut Outbox, channel: Channel, now: Instant) {
+    fn send(out: &mut Outbox, channel: Channel, now: Instant) {
         let mut rng = Random::new(1, "outbox");
         let mut cx = Context::new(Now::at(now), &mut rng, out);
         cx.request(
@@ -491,9 +491,9 @@ mod tests {
         );
     }
 
-    /// The connections that a new request to [`PEER`] opens, and the one that it goes over.
+    /// Sends a request to [`PEER`], and returns the connections that this opened and the one that was used.
     fn request(out: &mut Outbox, channel: Channel) -> (Vec<ConnectionId>, ConnectionId) {
-        ask(out, channel, NOW);
+        send(out, channel, NOW);
         let mut opened = Vec::new();
         loop {
             match out.poll() {
@@ -509,7 +509,7 @@ mod tests {
         let mut out = Outbox::default();
         let brokers = Endpoint::of(PEER, Listener::Broker);
         let endpoint_of = |out: &mut Outbox, channel| {
-            ask(out, channel, NOW);
+            send(out, channel, NOW);
             match out.poll() {
                 Some(Output::Open { endpoint, .. }) => out.poll().and(endpoint),
                 other => panic!("{other:?}"),
@@ -572,7 +572,7 @@ mod tests {
         let mut out = Outbox::default();
         let mut now = NOW;
         let mut fail = |out: &mut Outbox, is_closed_by_host: bool| {
-            ask(out, Channel::Client, now);
+            send(out, Channel::Client, now);
             let outputs: Vec<Output> = core::iter::from_fn(|| out.poll()).collect();
             let open = outputs.iter().find_map(|output| match output {
                 Output::Open { connection, .. } => Some(*connection),

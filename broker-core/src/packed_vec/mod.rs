@@ -1,4 +1,4 @@
-//! A list of rows of numbers that takes a few bytes for each row.
+//! A compact list of numeric rows, which needs only a few bytes per row.
 //!
 //! A long trial has millions of rows, and neighbouring ones differ little. Older rows are therefore packed in chunks, in
 //! which each column holds only its differences from its lowest value. Any row can still be read in constant time.
@@ -16,7 +16,8 @@ pub use row::Row;
 use table::Table;
 pub use table::Values;
 
-/// A `Vec` that returns its rows by value. A short one, and the end of a long one, are as fast as a `Vec`.
+/// A `Vec`-like list that returns its rows by value. Short lists, and the newest rows of long ones, are as fast as a
+/// `Vec`.
 #[derive(Clone, Debug)]
 pub struct PackedVec<T> {
     chunks: Vec<Chunk<T>>,
@@ -36,7 +37,6 @@ impl<T: Row> PackedVec<T> {
     /// The number of rows that are packed together.
     const CHUNK_ROWS: usize = if T::PLAIN_ROWS < 256 { T::PLAIN_ROWS } else { 256 };
 
-    /// An empty list.
     pub const fn new() -> PackedVec<T> {
         PackedVec {
             chunks: Vec::new(),
@@ -50,18 +50,16 @@ impl<T: Row> PackedVec<T> {
         self.chunks.len() * Self::CHUNK_ROWS
     }
 
-    /// The number of rows.
     #[inline]
     pub fn len(&self) -> usize {
         self.tail_start() + self.tail.len()
     }
 
-    /// Whether it has no rows.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// About how many bytes its rows take.
+    /// The approximate memory used by the rows, in bytes.
     pub fn bytes(&self) -> usize {
         let chunks = self.chunks.iter().map(|chunk| match chunk {
             Chunk::Packed(table) => table.bytes(),
@@ -70,13 +68,12 @@ impl<T: Row> PackedVec<T> {
         chunks.sum::<usize>() + size_of_val(&self.tail[..])
     }
 
-    /// Appends a row.
     #[inline]
     pub fn push(&mut self, row: T) {
         self.tail_mut().push(row);
     }
 
-    /// The newest rows, to append to them.
+    /// The unpacked tail, for appending rows. Packs its older rows first if it has grown too long.
     #[inline]
     pub fn tail_mut(&mut self) -> &mut Vec<T> {
         if self.tail.len() >= 2 * T::PLAIN_ROWS {
@@ -95,7 +92,6 @@ impl<T: Row> PackedVec<T> {
         self.tail.shrink_to(4 * T::PLAIN_ROWS);
     }
 
-    /// The row at `index`.
     #[inline]
     pub fn get(&self, index: usize) -> Option<T> {
         match index.checked_sub(self.tail_start()) {
@@ -107,7 +103,7 @@ impl<T: Row> PackedVec<T> {
     /// The row at `index`.
     ///
     /// # Panics
-    /// When the list is shorter.
+    /// If `index` is out of bounds.
     #[inline]
     #[track_caller]
     pub fn at(&self, index: usize) -> T {
@@ -122,7 +118,8 @@ impl<T: Row> PackedVec<T> {
         }
     }
 
-    /// The row at `index`, to change it. Its chunk stays unpacked for a while, since its neighbours usually change too.
+    /// Mutable access to the row at `index`. Its chunk stays unpacked for a while, since neighbouring rows usually
+    /// change too.
     #[inline]
     pub fn get_mut(&mut self, index: usize) -> Option<&mut T> {
         match index.checked_sub(self.tail_start()) {
@@ -152,18 +149,15 @@ impl<T: Row> PackedVec<T> {
         }
     }
 
-    /// The first row.
     pub fn first(&self) -> Option<T> {
         self.get(0)
     }
 
-    /// The last row.
     #[inline]
     pub fn last(&self) -> Option<T> {
         self.get(self.len().checked_sub(1)?)
     }
 
-    /// All rows, in order.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = T> + ExactSizeIterator + Clone {
         self.range(0..self.len())
     }
@@ -199,10 +193,10 @@ impl<T: Row> PackedVec<T> {
     /// Drops the rows from `len` on.
     pub fn truncate(&mut self, len: usize) {
         if len < self.tail_start() {
-            let whole_chunks = len / Self::CHUNK_ROWS;
-            self.tail = self.range(whole_chunks * Self::CHUNK_ROWS..len).collect();
-            self.chunks.truncate(whole_chunks);
-            self.unpacked.retain(|chunk| *chunk < whole_chunks);
+            let full_chunks = len / Self::CHUNK_ROWS;
+            self.tail = self.range(full_chunks * Self::CHUNK_ROWS..len).collect();
+            self.chunks.truncate(full_chunks);
+            self.unpacked.retain(|chunk| *chunk < full_chunks);
         }
         self.tail.truncate(len - self.tail_start());
     }

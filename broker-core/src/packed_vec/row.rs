@@ -12,7 +12,7 @@ pub trait Row: Copy {
     /// At least this many of the newest rows of a list are not packed.
     const PLAIN_ROWS: usize = 1_024;
 
-    /// Appends its numbers.
+    /// Appends this value's numbers to `values`.
     fn write(self, values: &mut Vec<i64>);
 
     /// Reads what [`Row::write`] wrote. It must also accept zeros.

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 pub(super) struct Table {
     columns: Box<[Column]>,
     row_bits: usize,
-    /// Row after row, and then padding, so that 16 bytes can be read from any of their positions.
+    /// The packed rows, followed by padding so that 16 bytes can be read from any position in them.
     bytes: Box<[u8]>,
 }
 
@@ -19,7 +19,7 @@ struct Column {
 }
 
 impl Column {
-    /// The column of the first of `values`, and of every `width`th one after it.
+    /// Measures the column made of every `width`th element of `values`, starting with the first.
     fn of(values: &[i64], width: usize) -> Column {
         let mut lowest = i64::MAX;
         let mut highest = i64::MIN;
@@ -41,7 +41,7 @@ pub struct Values<'a> {
 }
 
 impl Table {
-    /// Packs `values`, which has one row of `width` numbers after the other.
+    /// Packs `values`, which holds consecutive rows of `width` numbers.
     pub fn new(values: &[i64], width: usize) -> Table {
         let columns: Box<[Column]> = (0..width).map(|index| Column::of(&values[index..], width)).collect();
         let row_bits: usize = columns.iter().map(|column| column.bits as usize).sum();

@@ -1,4 +1,4 @@
-//! The terms in which an API declares the permissions that it needs.
+//! The types with which an API declares the permissions that it needs.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -12,12 +12,13 @@ use crate::types::{GroupId, TopicId, TopicName, TransactionalId};
 pub(crate) trait Access {
     fn decide(&mut self, need: Need, operation: Operation, resource_type: ResourceType, name: &str) -> bool;
     fn may_write_some_topic(&self) -> bool;
-    /// The name that a topic has or had. Coordinators take the id of a deleted topic for that of its namesake.
+    /// The name of a topic, even a deleted one, since coordinators map a deleted topic's id to the topic recreated
+    /// under its name.
     fn topic_name(&self, id: TopicId) -> Option<TopicName>;
     fn has_topic(&self, name: &TopicName) -> bool;
     /// Whether the broker creates the missing topics that a Metadata request names.
     fn creates_topics(&self) -> bool;
-    /// The topics that the request reads without naming them, because they are in its session.
+    /// The topics that the request reads without naming them, because they are in its fetch or share session.
     fn session_topics(&self) -> &[TopicId];
 }
 
@@ -55,7 +56,7 @@ named_resources!(TopicName: Topic, GroupId: Group, TransactionalId: Transactiona
 impl Resource for TopicId {
     const TYPE: ResourceType = ResourceType::Topic;
 
-    /// An id that the broker has never heard of leads to nothing, and its handler refuses it as unknown.
+    /// An unknown topic id is allowed here: it gives access to nothing, and the handler rejects it as unknown.
     fn is_allowed(&self, access: &mut dyn Access, need: Need, operation: Operation) -> bool {
         access
             .topic_name(*self)
@@ -64,12 +65,12 @@ impl Resource for TopicId {
 }
 
 impl dyn Access + '_ {
-    /// Fails with the authorization error of the resource's type.
+    /// Requires a permission, failing with the authorization error of the resource's type.
     pub fn require(&mut self, operation: Operation, resource: &impl Resource) -> Result<(), ErrorCode> {
         self.require_unless(false, operation, resource)
     }
 
-    /// Requires a permission, unless the user has another that suffices.
+    /// Requires a permission, unless `is_covered` says that the user has another one that suffices.
     pub fn require_unless<R: Resource>(
         &mut self,
         is_covered: bool,
@@ -89,7 +90,7 @@ impl dyn Access + '_ {
         self.require(operation, resource).map(|()| Serve::All)
     }
 
-    /// Whether the user has a permission that the request can do without.
+    /// Whether the user has an optional permission.
     pub fn has(&mut self, operation: Operation, resource: &impl Resource) -> bool {
         resource.is_allowed(self, Need::Optional, operation)
     }
@@ -104,7 +105,7 @@ impl dyn Access + '_ {
     }
 }
 
-/// What becomes of a request whose response is an `R`. An error refuses all of it.
+/// The result of authorizing a request whose response is an `R`. An error rejects the whole request.
 pub(crate) type Authorized<R> = Result<Serve<R>, ErrorCode>;
 
 /// Changes a response before it is sent.
@@ -113,11 +114,12 @@ pub(crate) type Amendment<R> = Box<dyn FnOnce(&mut R, &mut dyn Access) + Send + 
 /// How much of a request is served.
 pub(crate) enum Serve<R> {
     All,
-    /// The handler refuses these topics itself, because they stay in its session. They are sorted.
+    /// The handler must reject these topics itself, because they stay in its session. Sorted.
     Except(Vec<TopicId>),
-    /// The handler serves what is left of the request, and its response gains refusals or loses what is secret.
+    /// The handler serves the rest of the request. Its response is then amended, to add the denied items or remove what
+    /// the user may not see.
     Amended(Amendment<R>),
-    /// The handler is not asked.
+    /// The handler is skipped, and this response is sent.
     Nothing(R),
 }
 
@@ -141,8 +143,8 @@ impl<R: 'static> Serve<R> {
     }
 }
 
-/// `serve_each!(self.list, |item| check)` removes the items of a request that fail the check. Their error responses
-/// take their places in the response's list of the same name.
+/// `serve_each!(self.list, |item| check)` removes the items of a request that fail the check. Their errors are inserted
+/// at the same positions in the response's list of the same name.
 macro_rules! serve_each {
     ($request:ident.$list:ident, |$item:pat_param| $check:expr) => {{
         let mut allowed = alloc::vec::Vec::new();

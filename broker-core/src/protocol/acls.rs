@@ -13,11 +13,9 @@ use crate::types::acl::{Acl, AclFilter};
 /// Lists the ACLs that a broker knows.
 #[derive(Clone, Debug, Hash)]
 pub struct DescribeAclsRequest {
-    /// Which of them.
     pub filter: AclFilter,
 }
 
-/// The response to a [`DescribeAclsRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct DescribeAclsResponse {
     /// The ACLs, sorted by resource.
@@ -46,14 +44,12 @@ impl Api for DescribeAclsRequest {
 /// Creates ACLs. Creating one that exists succeeds.
 #[derive(Clone, Debug, Hash)]
 pub struct CreateAclsRequest {
-    /// The ACLs.
     pub acls: Vec<Acl>,
 }
 
-/// The response to a [`CreateAclsRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct CreateAclsResponse {
-    /// For each ACL, in order: success or why not, and with INVALID_REQUEST what is wrong.
+    /// The result for each ACL, in order, with a message if the error is INVALID_REQUEST.
     pub results: Vec<(ErrorCode, Option<&'static str>)>,
 }
 
@@ -77,17 +73,15 @@ impl Api for CreateAclsRequest {
     }
 }
 
-/// Deletes ACLs.
+/// Deletes the ACLs that match any of the filters.
 #[derive(Clone, Debug, Hash)]
 pub struct DeleteAclsRequest {
-    /// Which of them.
     pub filters: Vec<AclFilter>,
 }
 
-/// The response to a [`DeleteAclsRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct DeleteAclsResponse {
-    /// For each filter, in order: the ACLs that it selected.
+    /// The deleted ACLs for each filter, in order.
     pub results: Vec<Result<Vec<Acl>, ErrorCode>>,
 }
 

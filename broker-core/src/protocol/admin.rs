@@ -16,15 +16,15 @@ use crate::types::{
     AssignorName, ClientId, GroupEpoch, GroupId, GroupInstanceId, MemberId, NodeId, RackId, TopicName, TopicPartition,
 };
 
-/// Whose configs a request is about.
+/// The resource whose configs a request reads or changes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Default)]
 pub enum ConfigResource {
-    /// Those of the request's topic.
+    /// The topic named in the request.
     #[default]
     Topic,
-    /// Those of one broker, or the cluster default. The request's topic is ignored.
+    /// One broker, or the cluster default (`None`). The request's `topic` is ignored.
     Broker(Option<NodeId>),
-    /// Those of the group whose id the request has in place of a topic.
+    /// A group, whose id is in the request's `topic` field.
     Group,
 }
 
@@ -38,20 +38,18 @@ impl ConfigResource {
     }
 }
 
-/// Reads the configs of a topic, or of the broker that is asked.
+/// Reads the configs of a topic, of a group, or of the broker that receives the request.
 #[derive(Clone, Debug)]
 pub struct DescribeConfigsRequest {
-    /// Whose configs.
     pub resource: ConfigResource,
-    /// The topic.
+    /// The topic name, or the group id for [`ConfigResource::Group`].
     pub topic: TopicName,
 }
 
-/// The response to a [`DescribeConfigsRequest`].
 #[derive(Clone, Debug)]
 pub struct DescribeConfigsResponse {
-    /// The topic's own configs over those of the broker's file, or UNKNOWN_TOPIC_OR_PARTITION.
-    /// For a group, the overrides are those of its configs that are not in `group_config`.
+    /// The topic's configs on top of the broker's static defaults, or UNKNOWN_TOPIC_OR_PARTITION. For a group, the
+    /// overrides hold the configs that `group_config` does not cover.
     pub settings: Result<Box<TopicSettings>, ErrorCode>,
     /// The dynamic configs of the broker, and the cluster default.
     pub broker_configs: BrokerConfigs,
@@ -82,12 +80,11 @@ impl Api for DescribeConfigsRequest {
     }
 }
 
-/// Changes the configs of a topic or broker (KIP-339).
+/// Changes the configs of a topic, broker or group (KIP-339).
 #[derive(Clone, Debug)]
 pub struct IncrementalAlterConfigsRequest {
-    /// Whose configs.
     pub resource: ConfigResource,
-    /// The topic.
+    /// The topic name, or the group id for [`ConfigResource::Group`].
     pub topic: TopicName,
     /// Start from the defaults, as the older AlterConfigs does.
     pub replaces_all: bool,
@@ -97,12 +94,10 @@ pub struct IncrementalAlterConfigsRequest {
     pub validate_only: bool,
 }
 
-/// The response to an [`IncrementalAlterConfigsRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct IncrementalAlterConfigsResponse {
-    /// Success, or why not.
     pub error: ErrorCode,
-    /// With INVALID_CONFIG or INVALID_REQUEST: what is wrong.
+    /// The error message, for INVALID_CONFIG or INVALID_REQUEST.
     pub message: Option<String>,
 }
 
@@ -134,7 +129,6 @@ pub struct ElectLeadersRequest {
     pub partitions: Option<Vec<TopicPartition>>,
 }
 
-/// The response to an [`ElectLeadersRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct ElectLeadersResponse {
     /// An error for the request as a whole.
@@ -154,8 +148,8 @@ impl Api for ElectLeadersRequest {
     }
 
     fn error_response(&self, error: ErrorCode) -> ElectLeadersResponse {
-        let asked = self.partitions.iter().flatten();
-        let partitions = asked.map(|partition| (*partition, error)).collect();
+        let requested = self.partitions.iter().flatten();
+        let partitions = requested.map(|partition| (*partition, error)).collect();
         ElectLeadersResponse { error, partitions }
     }
 
@@ -173,12 +167,10 @@ impl Api for ElectLeadersRequest {
 #[derive(Clone, Debug, Hash)]
 pub struct ListGroupsRequest;
 
-/// The response to a [`ListGroupsRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct ListGroupsResponse {
     /// Success, or COORDINATOR_LOAD_IN_PROGRESS.
     pub error: ErrorCode,
-    /// The groups.
     pub groups: Vec<GroupDescription>,
 }
 
@@ -214,11 +206,9 @@ impl Api for ListGroupsRequest {
 /// Describes a group of either protocol.
 #[derive(Clone, Debug, Hash)]
 pub struct DescribeGroupsRequest {
-    /// The group.
     pub group: GroupId,
 }
 
-/// The response to a [`DescribeGroupsRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct DescribeGroupsResponse {
     /// The group, or GROUP_ID_NOT_FOUND or an error of its coordinator.
@@ -233,7 +223,7 @@ impl Api for DescribeGroupsRequest {
 
     fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
         access.require(Operation::Describe, &self.group)?;
-        Serve::amended(|response: &mut Self::Response, access| GroupDescription::conceal(&mut response.group, access))
+        Serve::amended(|response: &mut Self::Response, access| GroupDescription::redact(&mut response.group, access))
     }
 
     fn error_response(&self, error: ErrorCode) -> DescribeGroupsResponse {
@@ -245,20 +235,18 @@ impl Api for DescribeGroupsRequest {
     }
 }
 
-/// A group as its coordinator knows it.
+/// A group as its coordinator describes it.
 #[derive(Clone, Debug, Hash)]
 pub struct GroupDescription {
-    /// Its id.
     pub id: GroupId,
-    /// Kafka's name of its state, such as `Stable`.
+    /// Kafka's name for the group's state, such as `Stable`.
     pub state: &'static str,
     /// `consumer` for consumers; empty for a group that only has offsets.
     pub protocol_type: String,
     /// The assignor in use.
     pub assignor: Option<AssignorName>,
-    /// Unless it is a classic group: the group epoch and the assignment epoch.
+    /// The group epoch and the assignment epoch. `None` for a classic group.
     pub epochs: Option<(GroupEpoch, GroupEpoch)>,
-    /// Its members.
     pub members: Vec<MemberDescription>,
 }
 
@@ -266,15 +254,16 @@ impl GroupDescription {
     /// The protocol type of share groups.
     pub const SHARE: &str = "share";
 
-    /// Whether it is a share group. The members of a classic group may choose the same protocol type.
+    /// Whether this is a share group. The protocol type alone is not enough, since members of a classic group may
+    /// choose any.
     pub fn is_share(&self) -> bool {
         self.epochs.is_some() && self.protocol_type == GroupDescription::SHARE
     }
 }
 
 impl GroupDescription {
-    /// Replaces a description by an error if it shows a topic that the user may not describe.
-    pub(super) fn conceal(description: &mut Result<Box<GroupDescription>, ErrorCode>, access: &mut dyn Access) {
+    /// Replaces a description with an error if it contains a topic that the user may not describe.
+    pub(super) fn redact(description: &mut Result<Box<GroupDescription>, ErrorCode>, access: &mut dyn Access) {
         let members = description.iter().flat_map(|group| &group.members);
         let shown = members
             .flat_map(|member| member.state.partitions())
@@ -288,50 +277,44 @@ impl GroupDescription {
 /// A member of a [`GroupDescription`].
 #[derive(Clone, Debug, Hash)]
 pub struct MemberDescription {
-    /// Its id.
     pub id: MemberId,
-    /// Its instance id, if it is static.
+    /// Set for a static member.
     pub instance: Option<GroupInstanceId>,
-    /// The `client.id` of its first request to this coordinator.
+    /// The `client.id` of the member's first request to this coordinator.
     pub client: Option<ClientId>,
-    /// What it subscribes to and owns.
     pub state: MemberDetails,
 }
 
-/// The subscription and assignment of a member, as its group's protocol has them.
+/// A member's subscription and assignment, in the form of its group's protocol.
 #[derive(Clone, Debug, Hash)]
 pub enum MemberDetails {
     /// A member of a classic group.
     Classic {
-        /// Its subscription, if the group is stable.
+        /// The member's subscription. Empty unless the group is stable.
         metadata: Bytes,
-        /// Its assignment.
         assignment: Bytes,
     },
     /// A member of a group of the consumer protocol.
     Consumer {
-        /// Its member epoch.
         epoch: GroupEpoch,
-        /// The topics that it names.
+        /// The topics that the member subscribes to by name.
         topics: Vec<TopicName>,
-        /// The pattern that it subscribes to.
+        /// The member's subscription pattern.
         regex: Option<String>,
-        /// What it owns.
+        /// The member's current assignment.
         assigned: Vec<TopicPartition>,
-        /// What it is to own.
+        /// The member's target assignment.
         target: Vec<TopicPartition>,
-        /// It still speaks the classic protocol.
+        /// The member still uses the classic protocol.
         is_classic: bool,
     },
     /// A member of a share group.
     Share {
-        /// Its member epoch.
         epoch: GroupEpoch,
-        /// Its `client.rack`.
+        /// The member's `client.rack`.
         rack: Option<RackId>,
-        /// The topics that it subscribes to.
+        /// The subscribed topics.
         topics: Vec<TopicName>,
-        /// The partitions that it fetches from.
         assigned: Vec<TopicPartition>,
     },
 }
@@ -350,14 +333,12 @@ impl MemberDetails {
 /// Deletes an empty group and its offsets (KIP-229).
 #[derive(Clone, Debug, Hash)]
 pub struct DeleteGroupsRequest {
-    /// The group.
     pub group: GroupId,
 }
 
-/// The response to a [`DeleteGroupsRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct DeleteGroupsResponse {
-    /// Success, or why not (NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND).
+    /// The result, such as NON_EMPTY_GROUP or GROUP_ID_NOT_FOUND.
     pub error: ErrorCode,
 }
 
@@ -383,18 +364,15 @@ impl Api for DeleteGroupsRequest {
 /// Deletes committed offsets (KIP-496).
 #[derive(Clone, Debug, Hash)]
 pub struct OffsetDeleteRequest {
-    /// The group.
     pub group: GroupId,
-    /// The partitions.
     pub partitions: Vec<TopicPartition>,
 }
 
-/// The response to an [`OffsetDeleteRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct OffsetDeleteResponse {
     /// An error for the request as a whole.
     pub error: ErrorCode,
-    /// For each partition success, or GROUP_SUBSCRIBED_TO_TOPIC.
+    /// The result for each partition, such as GROUP_SUBSCRIBED_TO_TOPIC.
     pub partitions: Vec<(TopicPartition, ErrorCode)>,
 }
 

@@ -1,4 +1,4 @@
-//! What a listener serves, and in which versions (KIP-35, KIP-511).
+//! ApiVersions: the APIs and versions that a listener serves (KIP-35, KIP-511).
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -9,32 +9,28 @@ use super::declaration::{Api, Route};
 use crate::protocol::ErrorCode;
 use crate::types::TransactionVersion;
 
-/// An API as it stands in an [`ApiVersionsResponse`].
+/// The supported versions of one API, in an [`ApiVersionsResponse`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub struct ApiVersion {
-    /// Its number.
     pub api_key: i16,
     /// The first version that is served.
     pub min_version: i16,
-    /// The last one.
+    /// The last version that is served.
     pub max_version: i16,
 }
 
-/// What does the listener serve? A client says with it what it is (KIP-511).
+/// Asks which APIs the listener serves, and identifies the client software (KIP-511).
 #[derive(Clone, Debug, Hash)]
 pub struct ApiVersionsRequest {
-    /// The client's name.
     pub client_software_name: Box<str>,
-    /// Its version.
     pub client_software_version: Box<str>,
 }
 
-/// The answer to an [`ApiVersionsRequest`].
 #[derive(Clone, Debug)]
 pub struct ApiVersionsResponse {
-    /// Success, or why not (INVALID_REQUEST).
+    /// Success, or INVALID_REQUEST.
     pub error: ErrorCode,
-    /// What is served, ascending by number.
+    /// The served APIs, in ascending order of key.
     pub api_keys: Vec<ApiVersion>,
     /// The finalized level of `transaction.version`, from which a producer selects its protocol.
     pub transaction_version: TransactionVersion,
@@ -64,9 +60,9 @@ impl Api for ApiVersionsRequest {
 }
 
 impl ApiVersionsRequest {
-    /// Whether name and version are as Kafka wants them: `[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?`.
+    /// Whether the software name and version match Kafka's pattern, `[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?`.
     pub fn is_valid(&self) -> bool {
-        let is_word = |text: &str| {
+        let is_legal = |text: &str| {
             let ends = [text.bytes().next(), text.bytes().last()];
             ends.iter()
                 .all(|end| end.is_some_and(|byte| byte.is_ascii_alphanumeric()))
@@ -74,6 +70,6 @@ impl ApiVersionsRequest {
                     .bytes()
                     .all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.'))
         };
-        is_word(&self.client_software_name) && is_word(&self.client_software_version)
+        is_legal(&self.client_software_name) && is_legal(&self.client_software_version)
     }
 }

@@ -1,5 +1,5 @@
-//! What consumers of the classic protocol exchange through the coordinator, which does not look into it:
-//! subscriptions and assignments (Kafka `ConsumerProtocolSubscription`, `ConsumerProtocolAssignment`).
+//! The subscriptions and assignments that classic consumers exchange through the coordinator, which passes them on as
+//! opaque bytes (Kafka's `ConsumerProtocolSubscription` and `ConsumerProtocolAssignment`).
 //!
 //! Both begin with a version (16 bits); numbers are big-endian, arrays have 32-bit lengths, strings 16-bit lengths.
 
@@ -13,43 +13,41 @@ use crate::types::{GroupEpoch, PartitionIndex, TopicName};
 const SUBSCRIPTION_VERSION: i16 = 3;
 const ASSIGNMENT_VERSION: i16 = 0;
 
-/// What a member subscribes to, and what it still owns (version 3).
+/// A member's subscribed topics and owned partitions (version 3).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Subscription {
-    /// The topics.
     pub topics: Vec<TopicName>,
-    /// For the assignor alone.
+    /// Opaque data for the assignor.
     pub user_data: Option<Bytes>,
-    /// What it owns, by topic (KIP-429).
+    /// The partitions that the member owns, by topic (KIP-429).
     pub owned: Vec<(TopicName, Vec<PartitionIndex>)>,
-    /// The generation in which it got that (KIP-792); [`GroupEpoch::NONE`] for nothing.
+    /// The generation in which the member received `owned` (KIP-792), or [`GroupEpoch::NONE`].
     pub generation: GroupEpoch,
 }
 
-/// What a member is to own (version 0).
+/// The partitions assigned to a member (version 0).
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Assignment {
     /// The partitions, by topic.
     pub partitions: Vec<(TopicName, Vec<PartitionIndex>)>,
 }
 
-/// What a member with the eager `sticky` assignor had, which it has given up before it joins: the user data of its
-/// subscription (Kafka `StickyAssignorUserData` version 1, without a version of its own).
+/// The previous assignment of a member with the eager `sticky` assignor, which revokes everything before it joins. Sent
+/// as the user data of its subscription (Kafka's `StickyAssignorUserData` version 1, without a version prefix).
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct StickyMemory {
+pub struct StickyUserData {
     /// The partitions, by topic.
     pub partitions: Vec<(TopicName, Vec<PartitionIndex>)>,
-    /// The generation in which it had them.
+    /// The generation in which the member owned `partitions`.
     pub generation: GroupEpoch,
 }
 
-/// The bytes are no subscription or no assignment.
+/// The bytes are not a valid subscription or assignment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("malformed bytes of the consumer protocol")]
 pub struct MalformedConsumerProtocol;
 
 impl Subscription {
-    /// As bytes.
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::new();
         out.put_i16(SUBSCRIPTION_VERSION);
@@ -71,14 +69,14 @@ impl Subscription {
         out.freeze()
     }
 
-    /// Its topics in order, each once.
+    /// The subscribed topics, sorted and deduplicated.
     pub fn into_sorted_topics(mut self) -> Vec<TopicName> {
         sort(&mut self.topics);
         self.topics.dedup();
         self.topics
     }
 
-    /// From bytes of any version.
+    /// Decodes a subscription of any version.
     pub fn decode(mut bytes: &[u8]) -> Result<Subscription, MalformedConsumerProtocol> {
         let from = &mut bytes;
         let version = get_i16(from)?;
@@ -111,7 +109,6 @@ impl Subscription {
 }
 
 impl Assignment {
-    /// As bytes.
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::new();
         out.put_i16(ASSIGNMENT_VERSION);
@@ -120,7 +117,7 @@ impl Assignment {
         out.freeze()
     }
 
-    /// From bytes; no bytes at all are an empty assignment.
+    /// Decodes an assignment. Empty input is an empty assignment.
     pub fn decode(mut bytes: &[u8]) -> Result<Assignment, MalformedConsumerProtocol> {
         if bytes.is_empty() {
             return Ok(Assignment::default());
@@ -135,8 +132,7 @@ impl Assignment {
     }
 }
 
-impl StickyMemory {
-    /// As bytes.
+impl StickyUserData {
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::new();
         put_partitions(&mut out, &self.partitions);
@@ -144,10 +140,9 @@ impl StickyMemory {
         out.freeze()
     }
 
-    /// From bytes.
-    pub fn decode(mut bytes: &[u8]) -> Result<StickyMemory, MalformedConsumerProtocol> {
+    pub fn decode(mut bytes: &[u8]) -> Result<StickyUserData, MalformedConsumerProtocol> {
         let from = &mut bytes;
-        Ok(StickyMemory {
+        Ok(StickyUserData {
             partitions: get_partitions(from)?,
             generation: GroupEpoch(get_i32(from)?),
         })
@@ -185,7 +180,8 @@ fn get_i32(from: &mut &[u8]) -> Result<i32, MalformedConsumerProtocol> {
     from.try_get_i32().map_err(|_| MalformedConsumerProtocol)
 }
 
-/// The length of an array. Each entry takes at least two bytes, so that no length asks for more than there is.
+/// Reads the length of an array. Each entry takes at least two bytes, so lengths that cannot fit in the input are
+/// rejected.
 fn get_length(from: &mut &[u8]) -> Result<i32, MalformedConsumerProtocol> {
     let length = get_i32(from)?;
     if length < 0 || length as usize > from.len() / 2 {
@@ -222,7 +218,7 @@ mod tests {
         (0..text.len()).step_by(2).map(digit).collect()
     }
 
-    /// Bodies that Kafka 4.1.1's own classes wrote, each after its version.
+    /// The expected bytes were written by Kafka 4.1.1's own classes, each prefixed with its version.
     #[test]
     fn bytes_are_those_of_kafka() {
         let subscription = Subscription {
@@ -281,11 +277,11 @@ mod tests {
 
     #[test]
     fn every_cut_is_malformed() {
-        let whole = hex("000300000001000174ffffffff00000001000174000000010000000000000001ffff");
-        // The rack at the end is not looked at.
-        for end in 0..whole.len() - 2 {
+        let full = hex("000300000001000174ffffffff00000001000174000000010000000000000001ffff");
+        // The decoder ignores the rack, which is the last two bytes.
+        for end in 0..full.len() - 2 {
             assert_eq!(
-                Subscription::decode(&whole[..end]),
+                Subscription::decode(&full[..end]),
                 Err(MalformedConsumerProtocol),
                 "{end}"
             );

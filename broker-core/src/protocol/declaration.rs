@@ -1,4 +1,4 @@
-//! What each API declares beside its messages. The registry in `api` derives its tables from this.
+//! The trait through which each API declares its properties. The registry in `api` derives its tables from it.
 
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
@@ -7,29 +7,29 @@ use super::ErrorCode;
 use super::access::{Access, Authorized};
 use crate::types::Listener;
 
-/// An API, implemented by its request.
+/// A Kafka API, implemented by its request type.
 pub(crate) trait Api {
     type Response;
-    /// Kafka's number of the API.
+    /// Kafka's API key.
     const KEY: i16;
     /// The versions that Kafka 4.1 serves.
     const VERSIONS: RangeInclusive<i16>;
-    /// Who handles it, and so on which listeners it may arrive.
+    /// The component that handles the API, which determines the listeners that serve it.
     const ROUTE: Route;
 
-    /// Who handles this request, if that depends on its contents.
+    /// The component that handles this request. Overridden where that depends on the request's contents.
     fn route(&self) -> Route {
         Self::ROUTE
     }
 
-    /// Asks for the permissions that the request needs, and removes the parts that its user may not make. There is no
-    /// default, so that no API is left open by mistake.
+    /// Checks the permissions that the request needs, and removes the parts that its user is not allowed. There is no
+    /// default implementation, so that no API is left open by mistake.
     fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response>;
 
     /// The response that refuses the whole request (Kafka's `AbstractRequest.getErrorResponse`).
     fn error_response(&self, error: ErrorCode) -> Self::Response;
 
-    /// The error codes at every level of a response. Successes and duplicates may be among them.
+    /// The error codes at every level of a response. May include successes and duplicates.
     fn error_codes(response: &Self::Response) -> Vec<ErrorCode>;
 }
 

@@ -1,4 +1,4 @@
-//! What consumers and group coordinators say to each other.
+//! The requests and responses between consumers and group coordinators.
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -18,22 +18,19 @@ use crate::types::{
     TopicPartition, TransactionalId,
 };
 
-/// Which broker coordinates this group or transactional id?
+/// Finds the broker that coordinates a group, a transactional id or a share partition.
 #[derive(Clone, Debug)]
 pub struct FindCoordinatorRequest {
     /// The key: a group id, or the text of a transactional id or a share partition.
     pub group: GroupId,
-    /// Which of these it is.
     pub key_type: CoordinatorType,
 }
 
-/// What a coordinator coordinates.
+/// The kind of key in a [`FindCoordinatorRequest`].
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Hash)]
 pub enum CoordinatorType {
-    /// Groups.
     #[default]
     Group,
-    /// Transactional ids.
     Transaction,
     /// The state of share partitions. A key is `group:topic id:partition`.
     Share,
@@ -78,12 +75,11 @@ impl FindCoordinatorRequest {
     }
 }
 
-/// The answer to a [`FindCoordinatorRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct FindCoordinatorResponse {
-    /// Success, or COORDINATOR_NOT_AVAILABLE while the internal topic or its partition's leader is missing.
+    /// Success, or COORDINATOR_NOT_AVAILABLE while the internal topic does not exist or its partition has no leader.
     pub error: ErrorCode,
-    /// The coordinator, on success, and its endpoint of the listener that the request came over.
+    /// On success, the coordinator and its endpoint for the listener that received the request.
     pub coordinator: Option<(NodeId, Endpoint)>,
 }
 
@@ -118,44 +114,43 @@ impl Api for FindCoordinatorRequest {
 /// A member joins a group of the classic protocol.
 #[derive(Clone, Debug, Hash)]
 pub struct JoinGroupRequest {
-    /// The group.
     pub group: GroupId,
-    /// A member that is silent for longer is dropped.
+    /// The member is removed if it sends no heartbeat for this long.
     pub session_timeout: Duration,
     /// How long a rebalance waits for this member to join again.
     pub rebalance_timeout: Duration,
-    /// Its id; none on its first try (KIP-394).
+    /// The member id. `None` on the first attempt (KIP-394).
     pub member: Option<MemberId>,
-    /// Its instance id, if it is static (KIP-345).
+    /// Set for a static member (KIP-345).
     pub instance: Option<GroupInstanceId>,
-    /// Names what the members agree on: `consumer`.
+    /// The embedded protocol that the members use, such as `consumer`.
     pub protocol_type: String,
-    /// The assignors that it supports, best first, each with its subscription
+    /// The supported assignors in order of preference, each with its subscription
     /// ([`consumer_protocol`](crate::protocol::consumer_protocol)).
     pub protocols: Vec<(AssignorName, Bytes)>,
 }
 
-/// The answer to a [`JoinGroupRequest`], when the rebalance has gathered its members.
+/// The response to a [`JoinGroupRequest`], sent when the join phase ends.
 #[derive(Clone, Debug, Hash)]
 pub struct JoinGroupResponse {
-    /// Success, or why not; MEMBER_ID_REQUIRED brings the id to join with.
+    /// With MEMBER_ID_REQUIRED, `member` has the id to join with.
     pub error: ErrorCode,
     /// The new generation.
     pub generation: GroupEpoch,
-    /// The assignor that all members support.
+    /// The chosen assignor, which all members support.
     pub protocol: Option<AssignorName>,
     /// The member that computes the assignment.
     pub leader: Option<MemberId>,
-    /// The id of the asking member.
+    /// The id of the joining member.
     pub member: Option<MemberId>,
     /// For the leader: all members.
     pub members: Vec<JoinGroupMember>,
-    /// For the leader: the group has its assignment already (KIP-814).
+    /// For the leader: the group already has an assignment, so none needs computing (KIP-814).
     pub skip_assignment: bool,
 }
 
 impl JoinGroupResponse {
-    /// A refusal, with the id that the member has or is to come back with.
+    /// An error response, with the member's id or the id that it should rejoin with.
     pub fn error(error: ErrorCode, member: Option<MemberId>) -> JoinGroupResponse {
         JoinGroupResponse {
             error,
@@ -191,48 +186,41 @@ impl Api for JoinGroupRequest {
 /// A member as the leader of a classic group sees it.
 #[derive(Clone, Debug, Hash)]
 pub struct JoinGroupMember {
-    /// Its id.
     pub member: MemberId,
-    /// Its instance id, if it is static.
+    /// Set for a static member.
     pub instance: Option<GroupInstanceId>,
-    /// Its subscription.
+    /// The member's subscription.
     pub metadata: Bytes,
 }
 
 /// A member asks for its assignment.
 #[derive(Clone, Debug, Hash)]
 pub struct SyncGroupRequest {
-    /// The group.
     pub group: GroupId,
-    /// The generation that it joined.
+    /// The generation that the member joined.
     pub generation: GroupEpoch,
-    /// The member.
     pub member: MemberId,
-    /// Its instance id, if it is static.
+    /// Set for a static member.
     pub instance: Option<GroupInstanceId>,
-    /// The protocol type and name that it was told, if it wants them checked (KIP-559).
+    /// The protocol type and name from the JoinGroup response, if the member wants them validated (KIP-559).
     pub protocol: Option<Box<(String, AssignorName)>>,
     /// From the leader: the assignment of every member.
     pub assignments: Vec<(MemberId, Bytes)>,
 }
 
-/// The answer to a [`SyncGroupRequest`], once the leader has brought the assignments.
+/// The response to a [`SyncGroupRequest`], sent once the leader has provided the assignments.
 #[derive(Clone, Debug, Hash)]
 pub struct SyncGroupResponse {
-    /// Success, or why not.
     pub error: ErrorCode,
-    /// The member's assignment.
     pub assignment: Bytes,
 }
 
 impl SyncGroupResponse {
-    /// Hands a member its assignment.
     pub(crate) fn assigned(assignment: Bytes) -> SyncGroupResponse {
         let error = ErrorCode::None;
         SyncGroupResponse { error, assignment }
     }
 
-    /// A refusal.
     pub fn error(error: ErrorCode) -> SyncGroupResponse {
         SyncGroupResponse {
             error,
@@ -260,23 +248,20 @@ impl Api for SyncGroupRequest {
     }
 }
 
-/// A member is alive.
+/// Keeps the session of a classic group member alive.
 #[derive(Clone, Debug, Hash)]
 pub struct HeartbeatRequest {
-    /// The group.
     pub group: GroupId,
     /// The member's generation.
     pub generation: GroupEpoch,
-    /// The member.
     pub member: MemberId,
-    /// Its instance id, if it is static.
+    /// Set for a static member.
     pub instance: Option<GroupInstanceId>,
 }
 
-/// The answer to a [`HeartbeatRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct HeartbeatResponse {
-    /// Success, or REBALANCE_IN_PROGRESS (join again), or why the member is none.
+    /// Success, REBALANCE_IN_PROGRESS if the member must rejoin, or the reason why it is not a valid member.
     pub error: ErrorCode,
 }
 
@@ -299,21 +284,18 @@ impl Api for HeartbeatRequest {
     }
 }
 
-/// A member leaves.
+/// Removes a member from its group.
 #[derive(Clone, Debug, Hash)]
 pub struct LeaveGroupRequest {
-    /// The group.
     pub group: GroupId,
-    /// The member; none when an administrator removes a static member by its instance id.
+    /// `None` when an administrator removes a static member by its instance id.
     pub member: Option<MemberId>,
-    /// Its instance id, if it is static.
+    /// Set for a static member.
     pub instance: Option<GroupInstanceId>,
 }
 
-/// The answer to a [`LeaveGroupRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct LeaveGroupResponse {
-    /// Success, or why not.
     pub error: ErrorCode,
 }
 
@@ -336,40 +318,37 @@ impl Api for LeaveGroupRequest {
     }
 }
 
-/// The one request of the consumer protocol (KIP-848).
+/// The only request of the consumer protocol (KIP-848).
 #[derive(Clone, Debug, Hash)]
 pub struct ConsumerGroupHeartbeatRequest {
-    /// The group.
     pub group: GroupId,
-    /// The id that the member drew for itself.
+    /// The member id, which the member generates itself.
     pub member: MemberId,
-    /// The epoch that the member has reached; 0 joins, -1 leaves, -2 leaves as a static member that comes back.
+    /// The member's current epoch. 0 joins, -1 leaves, and -2 leaves temporarily as a static member.
     pub member_epoch: GroupEpoch,
-    /// Its instance id, if it is static.
+    /// Set for a static member.
     pub instance: Option<GroupInstanceId>,
-    /// How long it may take to release partitions; none if unchanged since the last heartbeat.
+    /// How long the member may take to revoke partitions. `None` if unchanged since the last heartbeat.
     pub rebalance_timeout: Option<Duration>,
-    /// What it subscribes to; none if unchanged.
+    /// `None` if unchanged.
     pub subscribed_topics: Option<Vec<TopicName>>,
-    /// The pattern of the topics that it subscribes to besides ([`TopicPattern`](crate::topic_pattern::TopicPattern)); empty for none
-    /// any more, none if unchanged.
+    /// A pattern of topics to subscribe to in addition ([`TopicPattern`](crate::topic_pattern::TopicPattern)). Empty
+    /// removes the pattern, and `None` leaves it unchanged.
     pub subscribed_topic_regex: Option<String>,
-    /// The server-side assignor that it wants; none for the group's default or if unchanged.
+    /// The preferred server-side assignor. `None` for the group's default, or if unchanged.
     pub server_assignor: Option<AssignorName>,
-    /// The partitions that it owns; none if unchanged.
+    /// The partitions that the member owns. `None` if unchanged.
     pub owned: Option<Vec<TopicPartition>>,
 }
 
-/// The answer to a [`ConsumerGroupHeartbeatRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct ConsumerGroupHeartbeatResponse {
-    /// Success, or why not.
     pub error: ErrorCode,
-    /// The epoch that the member is at now.
+    /// The member's current epoch.
     pub member_epoch: GroupEpoch,
     /// How often to send heartbeats.
     pub heartbeat_interval: Duration,
-    /// What the member may own now; none if unchanged.
+    /// The partitions that the member may own now. `None` if unchanged.
     pub assignment: Option<Vec<TopicPartition>>,
 }
 
@@ -401,19 +380,20 @@ impl Api for ConsumerGroupHeartbeatRequest {
     }
 }
 
-/// A position as a group stores it.
+/// A committed offset, as a group stores it.
 #[derive(PartialEq, Eq, Debug, Hash, serde::Serialize, serde::Deserialize)]
 pub struct OffsetAndMetadata {
     /// The next offset to read.
     pub offset: Offset,
-    /// The epoch of the last record before it, if known (KIP-320).
+    /// The leader epoch of the last record before `offset`, if known (KIP-320).
     pub leader_epoch: Option<LeaderEpoch>,
-    /// A word of the committer's own, at most `offset.metadata.max.bytes` long.
+    /// Arbitrary text from the committer, at most `offset.metadata.max.bytes` long.
     pub metadata: String,
 }
 
 impl Clone for OffsetAndMetadata {
-    /// Each partition of each commit is cloned several times. Cloning a string is a call, even if it is empty.
+    /// Skips the call to `String::clone` for empty metadata, since each partition of each commit is cloned several
+    /// times.
     #[inline]
     fn clone(&self) -> Self {
         let metadata = if self.metadata.is_empty() {
@@ -426,7 +406,7 @@ impl Clone for OffsetAndMetadata {
 }
 
 impl OffsetAndMetadata {
-    /// A position without epoch and word.
+    /// An offset without leader epoch or metadata.
     pub fn at(offset: Offset) -> OffsetAndMetadata {
         OffsetAndMetadata {
             offset,
@@ -436,27 +416,24 @@ impl OffsetAndMetadata {
     }
 }
 
-/// Store positions of a group.
+/// Commits offsets for a group.
 #[derive(Clone, Debug, Hash)]
 pub struct OffsetCommitRequest {
-    /// The group.
     pub group: GroupId,
     /// The generation or member epoch of the committer; [`GroupEpoch::NONE`] without a member.
     pub generation_id_or_member_epoch: GroupEpoch,
-    /// The member; none for a consumer that manages its partitions itself.
+    /// `None` for a consumer that assigns its partitions manually.
     pub member: Option<MemberId>,
-    /// Its instance id, if it is static.
+    /// Set for a static member.
     pub instance: Option<GroupInstanceId>,
-    /// The positions.
     pub partitions: Vec<(TopicPartition, OffsetAndMetadata)>,
-    /// Its version is below 9, which a member of the consumer protocol may not use.
+    /// The request's version is below 9, which members of the consumer protocol may not use.
     pub is_classic_only: bool,
 }
 
-/// The answer to an [`OffsetCommitRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct OffsetCommitResponse {
-    /// One answer per partition of the request.
+    /// The result for each partition of the request.
     pub partitions: Vec<(TopicPartition, ErrorCode)>,
 }
 
@@ -474,39 +451,37 @@ impl Api for OffsetCommitRequest {
     }
 
     fn error_response(&self, error: ErrorCode) -> OffsetCommitResponse {
-        let asked = self.partitions.iter();
-        let partitions = asked.map(|(partition, _)| (*partition, error)).collect();
+        let requested = self.partitions.iter();
+        let partitions = requested.map(|(partition, _)| (*partition, error)).collect();
         OffsetCommitResponse { partitions }
     }
 
     fn error_codes(response: &OffsetCommitResponse) -> Vec<ErrorCode> {
-        // Commits are frequent, and one without an error needs no allocation.
+        // Filter out successes, so that the frequent case of a commit without errors does not allocate.
         let codes = response.partitions.iter().map(|result| result.1);
         codes.filter(|code| !code.is_ok()).collect()
     }
 }
 
-/// The stored positions of a group.
+/// Reads a group's committed offsets.
 #[derive(Clone, Debug, Hash)]
 pub struct OffsetFetchRequest {
-    /// The group.
     pub group: GroupId,
-    /// The asking member of the consumer protocol, and its epoch; else none and [`GroupEpoch::NONE`].
+    /// Set only by members of the consumer protocol.
     pub member: Option<MemberId>,
-    /// The member's epoch.
+    /// The member's epoch, or [`GroupEpoch::NONE`] without a `member`.
     pub member_epoch: GroupEpoch,
-    /// Which partitions; none for all that are stored.
+    /// `None` for all partitions that have an offset.
     pub partitions: Option<Vec<TopicPartition>>,
-    /// Refuse, rather than answer, while a transaction may still change a position (KIP-447).
+    /// Return UNSTABLE_OFFSET_COMMIT instead of an offset that an open transaction may still change (KIP-447).
     pub require_stable: bool,
 }
 
-/// The answer to an [`OffsetFetchRequest`].
 #[derive(Clone, Debug)]
 pub struct OffsetFetchResponse {
     /// An error for the request as a whole.
     pub error: ErrorCode,
-    /// What is stored; a partition without a position has none.
+    /// The committed offset of each partition, or `None` if it has none.
     pub partitions: Vec<(TopicPartition, Option<OffsetAndMetadata>)>,
     /// With `require_stable`: the partitions whose error is UNSTABLE_OFFSET_COMMIT. They are not in `partitions`.
     pub unstable: Vec<TopicPartition>,

@@ -1,6 +1,7 @@
 //! How messages with optional fields enter a trial's digest.
 //!
-//! A field counts only when it is set, so the digest of a trial does not depend on the features that it leaves unused.
+//! An optional field is hashed only when it is set, so a trial's digest does not depend on features that it does not
+//! use.
 
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
@@ -49,7 +50,8 @@ hash! {
     OffsetFetchResponse { error, partitions; unstable, denied }
 }
 
-/// The APIs that count in an ApiVersions response. The list is closed, so that serving another API changes no digest.
+/// The APIs that are hashed in an ApiVersions response. The list is frozen, so that serving a new API changes no
+/// digest.
 const HASHED_APIS: [i16; ApiKey::OffsetDelete as usize + 1] = {
     let mut keys = [0; _];
     let mut index = 0;

@@ -1,4 +1,4 @@
-//! What tools ask about the cluster's logs and its metadata quorum.
+//! Requests with which tools inspect the cluster's logs and its metadata quorum.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -14,7 +14,6 @@ use crate::types::{LeaderEpoch, NodeId, Offset, Timestamp, TopicPartition};
 #[derive(Clone, Debug, Hash)]
 pub struct DescribeLogDirsRequest;
 
-/// The response to a [`DescribeLogDirsRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct DescribeLogDirsResponse {
     /// An error for the request as a whole.
@@ -49,10 +48,9 @@ impl Api for DescribeLogDirsRequest {
 #[derive(Clone, Debug, Hash)]
 pub struct DescribeQuorumRequest;
 
-/// The response to a [`DescribeQuorumRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct DescribeQuorumResponse {
-    /// The quorum, or why its leader did not answer.
+    /// The quorum's description, or the error if its leader could not provide one.
     pub quorum: Result<Box<QuorumDescription>, ErrorCode>,
 }
 
@@ -78,11 +76,8 @@ impl Api for DescribeQuorumRequest {
 /// The metadata quorum as its leader sees it.
 #[derive(Clone, Debug, Hash)]
 pub struct QuorumDescription {
-    /// The leader.
     pub leader: NodeId,
-    /// Its epoch.
     pub epoch: LeaderEpoch,
-    /// The end of what is committed.
     pub high_watermark: Offset,
     /// Every voter, with its progress if it has fetched in this epoch.
     pub voters: Vec<(NodeId, Option<ReplicaProgress>)>,
@@ -90,13 +85,13 @@ pub struct QuorumDescription {
     pub observers: Vec<(NodeId, ReplicaProgress)>,
 }
 
-/// How far a replica of the metadata log is, by the leader's wall clock.
+/// The progress of a replica of the metadata log. Times are from the leader's wall clock.
 #[derive(Clone, Copy, Debug, Hash)]
 pub struct ReplicaProgress {
-    /// The offset of its last fetch.
+    /// The offset of the replica's last fetch.
     pub log_end_offset: Offset,
-    /// When that arrived.
+    /// When the last fetch arrived.
     pub last_fetch: Timestamp,
-    /// The latest time at which the leader had nothing that the replica lacks now.
+    /// The latest time at which the leader's log ended at or below the replica's current end offset.
     pub last_caught_up: Option<Timestamp>,
 }

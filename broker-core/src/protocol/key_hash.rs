@@ -14,7 +14,7 @@ impl Partitioner {
     }
 }
 
-/// The 32-bit FNV-1a hash, of which Go's clients take the absolute value as a signed number.
+/// The 32-bit FNV-1a hash as Go's clients use it: read as a signed number, then made absolute.
 fn fnv1a(key: &[u8]) -> u32 {
     let hash = key.iter().fold(0x811c_9dc5, |hash: u32, byte| {
         (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193)

@@ -1,4 +1,4 @@
-//! What nodes say to each other: requests, responses, error codes and record batches.
+//! The protocol between nodes: requests, responses, error codes and record batches.
 //!
 //! Messages are Rust values with Kafka's names and fields; record batches are Kafka's bytes. A message
 //! knows its [size on the wire](Request::wire_size), so that a host can charge bandwidth for it.

@@ -1,6 +1,6 @@
 //! The hash of Kafka's default partitioner (`Utils.murmur2`, `BuiltInPartitioner.partitionForKey`).
 //!
-//! It decides where every keyed record of every existing topic lies, so it can never change.
+//! This hash determines the partition of every keyed record in every existing topic, so it can never change.
 
 const SEED: u32 = 0x9747_b28c;
 const M: u32 = 0x5bd1_e995;

@@ -14,10 +14,8 @@ use crate::types::acl::Operation;
 #[derive(Clone, Debug, Hash)]
 pub struct DescribeClientQuotasRequest;
 
-/// The response to a [`DescribeClientQuotasRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct DescribeClientQuotasResponse {
-    /// Success, or why not.
     pub error: ErrorCode,
     /// The quotas in the broker's metadata.
     pub quotas: ClientQuotas,
@@ -46,7 +44,6 @@ impl Api for DescribeClientQuotasRequest {
 /// Sets or removes quotas of one entity.
 #[derive(Clone, Debug, Hash)]
 pub struct AlterClientQuotasRequest {
-    /// Whose quotas.
     pub entity: Box<QuotaEntity>,
     /// Bytes per second, or `None` to remove the quota.
     pub changes: Vec<(QuotaKind, Option<u64>)>,
@@ -54,12 +51,10 @@ pub struct AlterClientQuotasRequest {
     pub validate_only: bool,
 }
 
-/// The response to an [`AlterClientQuotasRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct AlterClientQuotasResponse {
-    /// Success, or why not.
     pub error: ErrorCode,
-    /// With INVALID_REQUEST: what is wrong.
+    /// The error message, for INVALID_REQUEST.
     pub message: Option<&'static str>,
 }
 

@@ -1,4 +1,4 @@
-//! What administrators send to move partitions between brokers (KIP-455), and to take a broker out of the cluster.
+//! Admin requests that move partitions between brokers (KIP-455), and that unregister a broker.
 
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
@@ -14,11 +14,10 @@ use crate::types::{NodeId, Reassignment, TopicPartition};
 pub struct AlterPartitionReassignmentsRequest {
     /// Each partition with its target replicas, or `None` to cancel its reassignment.
     pub partitions: Vec<(TopicPartition, Option<Vec<NodeId>>)>,
-    /// Otherwise a target with another number of replicas is refused (KIP-860).
+    /// If false, a target with a different number of replicas is rejected (KIP-860).
     pub allow_replication_factor_change: bool,
 }
 
-/// The response to an [`AlterPartitionReassignmentsRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct AlterPartitionReassignmentsResponse {
     /// An error for the request as a whole.
@@ -51,11 +50,10 @@ impl Api for AlterPartitionReassignmentsRequest {
 /// Lists the reassignments in progress.
 #[derive(Clone, Debug, Hash)]
 pub struct ListPartitionReassignmentsRequest {
-    /// The partitions to look at; `None` for all.
+    /// The partitions to list. `None` for all.
     pub partitions: Option<Vec<TopicPartition>>,
 }
 
-/// The response to a [`ListPartitionReassignmentsRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct ListPartitionReassignmentsResponse {
     /// An error for the request as a whole.
@@ -67,11 +65,10 @@ pub struct ListPartitionReassignmentsResponse {
 /// A partition that is being reassigned.
 #[derive(Clone, Debug, Hash)]
 pub struct OngoingReassignment {
-    /// The partition.
     pub partition: TopicPartition,
     /// The target replicas, followed by those that are being removed.
     pub replicas: Vec<NodeId>,
-    /// Which of them come and go.
+    /// The replicas being added and removed.
     pub reassignment: Reassignment,
 }
 
@@ -98,11 +95,9 @@ impl Api for ListPartitionReassignmentsRequest {
 /// Deletes a broker's registration. Its replicas stay assigned to it.
 #[derive(Clone, Debug, Hash)]
 pub struct UnregisterBrokerRequest {
-    /// The broker.
     pub broker: NodeId,
 }
 
-/// The response to an [`UnregisterBrokerRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct UnregisterBrokerResponse {
     /// Success, or BROKER_ID_NOT_REGISTERED.

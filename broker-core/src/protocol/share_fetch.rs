@@ -15,7 +15,7 @@ use crate::types::{GroupId, LeaderIdAndEpoch, MemberId, Offset, TopicPartition};
 pub struct ShareSessionEpoch(pub i32);
 
 impl ShareSessionEpoch {
-    /// Opens a session. Only a ShareFetch without acknowledgements may have it.
+    /// Opens a session. Only valid on a ShareFetch without acknowledgements.
     pub const INITIAL: ShareSessionEpoch = ShareSessionEpoch(0);
     /// Closes the session, and releases the records that its member still holds.
     pub const FINAL: ShareSessionEpoch = ShareSessionEpoch(-1);
@@ -30,7 +30,7 @@ impl ShareSessionEpoch {
     }
 }
 
-/// What a member says about a record that it holds. The discriminants are Kafka's.
+/// How a member acknowledges a record that it holds. The discriminants are Kafka's.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub enum AcknowledgeType {
     /// The offset has no record for the application: it is a transaction marker, or was compacted away.
@@ -41,7 +41,7 @@ pub enum AcknowledgeType {
     Release = 2,
     /// The record cannot be processed, and should not be delivered again.
     Reject = 3,
-    /// The record is still being processed, and its lock should start again (KIP-1222).
+    /// The record is still being processed, and its lock should be renewed (KIP-1222).
     Renew = 4,
 }
 
@@ -53,7 +53,6 @@ impl AcknowledgeType {
 /// The acknowledgements of consecutive offsets.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub struct AcknowledgementBatch {
-    /// The first offset.
     pub first_offset: Offset,
     /// The last offset, inclusive.
     pub last_offset: Offset,
@@ -64,20 +63,18 @@ pub struct AcknowledgementBatch {
 /// Consecutive offsets that a member has acquired. Some of them may have no record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub struct AcquiredRecords {
-    /// The first offset.
     pub first_offset: Offset,
     /// The last offset, inclusive.
     pub last_offset: Offset,
-    /// How often they have been acquired, including this time.
+    /// How many times the records have been acquired, including this time.
     pub delivery_count: u16,
 }
 
 /// Acknowledge records, and acquire more from the partitions of the share session.
 #[derive(Clone, Debug, Hash)]
 pub struct ShareFetchRequest {
-    /// The share group.
     pub group: GroupId,
-    /// The member, in 1 to 36 characters.
+    /// The member id, of 1 to 36 characters.
     pub member: MemberId,
     /// The number of this request in the session.
     pub session_epoch: ShareSessionEpoch,
@@ -93,20 +90,19 @@ pub struct ShareFetchRequest {
     pub batch_size: u32,
     /// Whether `max_records` may be exceeded to reach the end of a batch (KIP-1206).
     pub acquire_mode: AcquireMode,
-    /// Whether it may renew locks. If so, `max_wait_ms`, `min_bytes`, `max_bytes` and `max_records` must be 0.
+    /// Whether the request may renew locks. If so, `max_wait_ms`, `min_bytes`, `max_bytes` and `max_records` must be 0.
     pub is_renew_ack: bool,
-    /// The partitions that join the session or have acknowledgements. The batches of a partition ascend.
+    /// The partitions that join the session or have acknowledgements. Each partition's batches are in ascending order.
     pub partitions: Vec<(TopicPartition, Vec<AcknowledgementBatch>)>,
-    /// The partitions that leave the session. Their locks stay.
+    /// The partitions that leave the session. Their acquired records stay locked.
     pub forgotten: Vec<TopicPartition>,
 }
 
-/// The response to a [`ShareFetchRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct ShareFetchResponse {
-    /// How long the client should pause, because it is above its quota. Then there are no records.
+    /// How long the client should pause because it exceeded its quota. A throttled response has no records.
     pub throttle_time_ms: u32,
-    /// Success, or what is wrong with the session or the whole request.
+    /// An error for the session or the request as a whole.
     pub error: ErrorCode,
     /// How long the acquired records are locked, in ms.
     pub acquisition_lock_timeout_ms: u32,
@@ -117,7 +113,6 @@ pub struct ShareFetchResponse {
 /// The result of a [`ShareFetchRequest`] for one partition.
 #[derive(Clone, Debug, Hash)]
 pub struct ShareFetchPartitionResponse {
-    /// The partition.
     pub partition: TopicPartition,
     /// The result of the fetch.
     pub error: ErrorCode,
@@ -175,22 +170,19 @@ impl Api for ShareFetchRequest {
 /// Acknowledge records within an open share session.
 #[derive(Clone, Debug, Hash)]
 pub struct ShareAcknowledgeRequest {
-    /// The share group.
     pub group: GroupId,
-    /// The member.
     pub member: MemberId,
     /// The number of this request in the session.
     pub session_epoch: ShareSessionEpoch,
-    /// Whether it may renew locks.
+    /// Whether the request may renew locks.
     pub is_renew_ack: bool,
-    /// The acknowledgements. The batches of a partition ascend, and succeed or fail together.
+    /// The acknowledgements. Each partition's batches are in ascending order, and succeed or fail together.
     pub partitions: Vec<(TopicPartition, Vec<AcknowledgementBatch>)>,
 }
 
-/// The response to a [`ShareAcknowledgeRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct ShareAcknowledgeResponse {
-    /// Success, or what is wrong with the session or the whole request.
+    /// An error for the session or the request as a whole.
     pub error: ErrorCode,
     /// How long renewed records are locked, in ms.
     pub acquisition_lock_timeout_ms: u32,
@@ -201,9 +193,7 @@ pub struct ShareAcknowledgeResponse {
 /// The result of the acknowledgements for one partition.
 #[derive(Clone, Debug, Hash)]
 pub struct ShareAcknowledgePartitionResponse {
-    /// The partition.
     pub partition: TopicPartition,
-    /// Success, or why not.
     pub error: ErrorCode,
     /// The leader, if `error` is NOT_LEADER_OR_FOLLOWER.
     pub current_leader: Option<LeaderIdAndEpoch>,

@@ -15,22 +15,19 @@ use crate::types::{GroupEpoch, GroupId, LeaderEpoch, MemberId, Offset, RackId, T
 /// A member of a share group joins, stays or leaves.
 #[derive(Clone, Debug, Hash)]
 pub struct ShareGroupHeartbeatRequest {
-    /// The group.
     pub group: GroupId,
     /// The id that the member has generated.
     pub member: MemberId,
     /// The member's epoch; 0 joins, and -1 leaves.
     pub member_epoch: GroupEpoch,
-    /// Its `client.rack`; none if unchanged.
+    /// The member's `client.rack`. `None` if unchanged.
     pub rack: Option<RackId>,
-    /// The topics that it subscribes to; none if unchanged.
+    /// `None` if unchanged.
     pub subscribed_topics: Option<Vec<TopicName>>,
 }
 
-/// The response to a [`ShareGroupHeartbeatRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct ShareGroupHeartbeatResponse {
-    /// Success, or why not.
     pub error: ErrorCode,
     /// The member's epoch from now on.
     pub member_epoch: GroupEpoch,
@@ -78,11 +75,9 @@ impl Api for ShareGroupHeartbeatRequest {
 /// Describes a share group.
 #[derive(Clone, Debug, Hash)]
 pub struct ShareGroupDescribeRequest {
-    /// The group.
     pub group: GroupId,
 }
 
-/// The response to a [`ShareGroupDescribeRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct ShareGroupDescribeResponse {
     /// The group; GROUP_ID_NOT_FOUND also for a group of another type.
@@ -97,7 +92,7 @@ impl Api for ShareGroupDescribeRequest {
 
     fn authorize(&mut self, access: &mut dyn Access) -> Authorized<Self::Response> {
         access.require(Operation::Describe, &self.group)?;
-        Serve::amended(|response: &mut Self::Response, access| GroupDescription::conceal(&mut response.group, access))
+        Serve::amended(|response: &mut Self::Response, access| GroupDescription::redact(&mut response.group, access))
     }
 
     fn error_response(&self, error: ErrorCode) -> Self::Response {
@@ -112,13 +107,11 @@ impl Api for ShareGroupDescribeRequest {
 /// Reads the start offsets and the lag of a share group.
 #[derive(Clone, Debug, Hash)]
 pub struct DescribeShareGroupOffsetsRequest {
-    /// The group.
     pub group: GroupId,
-    /// The partitions; none for all that have state. Only that needs the group's coordinator.
+    /// `None` for all partitions that have state. Only that case needs the group's coordinator.
     pub partitions: Option<Vec<TopicPartition>>,
 }
 
-/// The response to a [`DescribeShareGroupOffsetsRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct DescribeShareGroupOffsetsResponse {
     /// An error for the request as a whole.
@@ -127,18 +120,18 @@ pub struct DescribeShareGroupOffsetsResponse {
     pub partitions: Vec<SharePartitionOffset>,
 }
 
-/// How far a share group is in one partition.
+/// A share group's progress in one partition.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub struct SharePartitionOffset {
-    /// The partition.
     pub partition: TopicPartition,
-    /// Why its end offset is unknown. State that cannot be read is not an error, but counts as absent.
+    /// The error from looking up the partition's end offset. Share state that cannot be read is not an error, but
+    /// counts as absent.
     pub error: ErrorCode,
     /// The stored start offset, which trails the leader's.
     pub start_offset: Option<Offset>,
     /// The epoch of the last leader that has read the state.
     pub leader_epoch: LeaderEpoch,
-    /// How many records are not finished (KIP-1226).
+    /// The number of records that are not finished yet (KIP-1226).
     pub lag: Option<i64>,
 }
 
@@ -185,13 +178,11 @@ impl Api for DescribeShareGroupOffsetsRequest {
 /// Sets start offsets of an empty share group, which is created if need be.
 #[derive(Clone, Debug, Hash)]
 pub struct AlterShareGroupOffsetsRequest {
-    /// The group.
     pub group: GroupId,
     /// Each partition with its start offset. With -1, `share.auto.offset.reset` applies again.
     pub partitions: Vec<(TopicPartition, Offset)>,
 }
 
-/// The response to an [`AlterShareGroupOffsetsRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct AlterShareGroupOffsetsResponse {
     /// An error for the request as a whole.
@@ -231,13 +222,10 @@ impl Api for AlterShareGroupOffsetsRequest {
 /// Deletes the state that an empty share group has in topics.
 #[derive(Clone, Debug, Hash)]
 pub struct DeleteShareGroupOffsetsRequest {
-    /// The group.
     pub group: GroupId,
-    /// The topics.
     pub topics: Vec<TopicName>,
 }
 
-/// The response to a [`DeleteShareGroupOffsetsRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct DeleteShareGroupOffsetsResponse {
     /// An error for the request as a whole.

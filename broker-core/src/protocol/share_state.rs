@@ -1,4 +1,4 @@
-//! Requests of brokers to the share coordinator, which stores how far share groups are (KIP-932).
+//! Requests from brokers to the share coordinator, which stores the progress of share groups (KIP-932).
 //!
 //! Each request is about one group. Its response has one result for each partition, in the same order.
 
@@ -16,15 +16,15 @@ use crate::types::{GroupId, LeaderEpoch, Offset, StateEpoch, TopicPartition};
 /// The state of a record for one share group, with Kafka's numbers.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash, Serialize, Deserialize)]
 pub enum RecordState {
-    /// It can be delivered.
+    /// The record can be delivered.
     Available = 0,
-    /// A member holds its lock. Leaders never store this state.
+    /// A member holds the record's lock. Leaders never store this state.
     Acquired = 1,
-    /// A member has accepted it.
+    /// A member has accepted the record.
     Acknowledged = 2,
-    /// Its dead letter is being written.
+    /// The record is being written to the dead-letter topic.
     Archiving = 3,
-    /// It is finished without having been accepted.
+    /// The record is finished without having been accepted.
     Archived = 4,
 }
 
@@ -42,13 +42,11 @@ impl RecordState {
 /// Consecutive records with the same state and delivery count.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 pub struct StateBatch {
-    /// The first record.
     pub first_offset: Offset,
-    /// The last record, inclusive.
+    /// The last offset, inclusive.
     pub last_offset: Offset,
-    /// Their state.
     pub state: RecordState,
-    /// How often they were delivered.
+    /// How many times the records were delivered.
     pub delivery_count: u16,
 }
 
@@ -59,7 +57,7 @@ pub struct ShareState {
     pub state_epoch: StateEpoch,
     /// The epoch of the partition's leader that has read the state, or that writes the change.
     pub leader_epoch: LeaderEpoch,
-    /// All records before it are finished. Without one, a leader applies `share.auto.offset.reset`.
+    /// All records below this offset are finished. If `None`, the leader applies `share.auto.offset.reset`.
     pub start_offset: Option<Offset>,
     /// How many records from the start offset on are finished, if that is known (KIP-1226).
     pub delivery_complete_count: Option<u32>,
@@ -70,16 +68,13 @@ pub struct ShareState {
 /// A group coordinator creates the state of partitions, or resets it.
 #[derive(Clone, Debug, Hash)]
 pub struct InitializeShareGroupStateRequest {
-    /// The group.
     pub group: GroupId,
     /// Each partition with its state epoch and its start offset.
     pub partitions: Vec<(TopicPartition, StateEpoch, Option<Offset>)>,
 }
 
-/// The response to an [`InitializeShareGroupStateRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct InitializeShareGroupStateResponse {
-    /// The result for each partition.
     pub partitions: Vec<(TopicPartition, ErrorCode)>,
 }
 
@@ -106,13 +101,11 @@ impl Api for InitializeShareGroupStateRequest {
 /// A leader reads the state of its partitions, and thereby fences earlier leaders.
 #[derive(Clone, Debug, Hash)]
 pub struct ReadShareGroupStateRequest {
-    /// The group.
     pub group: GroupId,
     /// Each partition with the epoch in which the sender leads it.
     pub partitions: Vec<(TopicPartition, LeaderEpoch)>,
 }
 
-/// The response to a [`ReadShareGroupStateRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct ReadShareGroupStateResponse {
     /// The state of each partition; INVALID_REQUEST for one that was never initialized.
@@ -142,16 +135,13 @@ impl Api for ReadShareGroupStateRequest {
 /// A leader stores changes of state.
 #[derive(Clone, Debug, Hash)]
 pub struct WriteShareGroupStateRequest {
-    /// The group.
     pub group: GroupId,
     /// Each partition with the batches that have changed.
     pub partitions: Vec<(TopicPartition, ShareState)>,
 }
 
-/// The response to a [`WriteShareGroupStateRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct WriteShareGroupStateResponse {
-    /// The result for each partition.
     pub partitions: Vec<(TopicPartition, ErrorCode)>,
 }
 
@@ -178,16 +168,12 @@ impl Api for WriteShareGroupStateRequest {
 /// A group coordinator deletes the state of partitions.
 #[derive(Clone, Debug, Hash)]
 pub struct DeleteShareGroupStateRequest {
-    /// The group.
     pub group: GroupId,
-    /// The partitions.
     pub partitions: Vec<TopicPartition>,
 }
 
-/// The response to a [`DeleteShareGroupStateRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct DeleteShareGroupStateResponse {
-    /// The result for each partition.
     pub partitions: Vec<(TopicPartition, ErrorCode)>,
 }
 
@@ -211,16 +197,13 @@ impl Api for DeleteShareGroupStateRequest {
     }
 }
 
-/// A group coordinator reads the start offsets of partitions, without fencing anybody.
+/// A group coordinator reads the start offsets of partitions, without fencing any leader.
 #[derive(Clone, Debug, Hash)]
 pub struct ReadShareGroupStateSummaryRequest {
-    /// The group.
     pub group: GroupId,
-    /// The partitions.
     pub partitions: Vec<TopicPartition>,
 }
 
-/// The response to a [`ReadShareGroupStateSummaryRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct ReadShareGroupStateSummaryResponse {
     /// The state of each partition without its batches; the default for one that was never initialized.

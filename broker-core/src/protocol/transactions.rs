@@ -1,5 +1,5 @@
-//! What transactional producers, their coordinators and partition leaders say to each other, and what administrators ask
-//! about transactions.
+//! The requests between transactional producers, their coordinators and partition leaders, and the admin requests about
+//! transactions.
 //!
 //! Errors are those of the latest versions. `broker-core/wire` substitutes the ones that older versions know.
 
@@ -21,25 +21,24 @@ use crate::types::{
 /// The transaction that the batches of a [`ProduceRequest`](super::ProduceRequest) belong to.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub struct ProduceTransaction {
-    /// The producer's `transactional.id`.
     pub transactional_id: TransactionalId,
-    /// `V2` from version 12 on: the leader adds the partitions to the transaction. Before that it only verifies them.
+    /// `V2` from request version 12 on, where the leader adds the partitions to the transaction. With `V1` it only
+    /// verifies them.
     pub transaction_version: TransactionVersion,
 }
 
 /// An aborted transaction with records in the range that a fetch returns.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub struct AbortedTransaction {
-    /// Its producer.
     pub producer_id: ProducerId,
-    /// The offset of its first record in the partition.
+    /// The offset of the transaction's first record in the partition.
     pub first_offset: Offset,
 }
 
 /// Adds partitions to transactions, or verifies that they were added.
 #[derive(Clone, Debug, Hash)]
 pub struct AddPartitionsToTxnRequest {
-    /// A producer sends one. A broker may send several, each with a different id.
+    /// A producer sends one transaction. A broker may send several, each with a different transactional id.
     pub transactions: Vec<AddPartitionsToTxnTransaction>,
     /// `V1` from a producer (up to version 3), and `V2` from a broker, even if it only verifies.
     pub transaction_version: TransactionVersion,
@@ -48,19 +47,14 @@ pub struct AddPartitionsToTxnRequest {
 /// One transaction of an [`AddPartitionsToTxnRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct AddPartitionsToTxnTransaction {
-    /// The producer's `transactional.id`.
     pub transactional_id: TransactionalId,
-    /// The producer's id.
     pub producer_id: ProducerId,
-    /// The producer's epoch.
     pub producer_epoch: ProducerEpoch,
     /// Only check that the partitions are in the open transaction. Producers never set it.
     pub verify_only: bool,
-    /// The partitions.
     pub partitions: Vec<TopicPartition>,
 }
 
-/// The response to an [`AddPartitionsToTxnRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct AddPartitionsToTxnResponse {
     /// The result for each partition of each transaction.
@@ -119,23 +113,17 @@ impl Api for AddPartitionsToTxnRequest {
     }
 }
 
-/// Adds a group's partition of `__consumer_offsets` to a transaction. Producers do not send it under KIP-890.
+/// Adds a group's partition of `__consumer_offsets` to a transaction. Not sent under transaction version 2 (KIP-890).
 #[derive(Clone, Debug, Hash)]
 pub struct AddOffsetsToTxnRequest {
-    /// The producer's `transactional.id`.
     pub transactional_id: TransactionalId,
-    /// The producer's id.
     pub producer_id: ProducerId,
-    /// The producer's epoch.
     pub producer_epoch: ProducerEpoch,
-    /// The group.
     pub group: GroupId,
 }
 
-/// The response to an [`AddOffsetsToTxnRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct AddOffsetsToTxnResponse {
-    /// Success, or why not.
     pub error: ErrorCode,
 }
 
@@ -162,31 +150,25 @@ impl Api for AddOffsetsToTxnRequest {
 /// Commits or aborts a transaction.
 #[derive(Clone, Debug, Hash)]
 pub struct EndTxnRequest {
-    /// The producer's `transactional.id`.
     pub transactional_id: TransactionalId,
-    /// The producer's id.
     pub producer_id: ProducerId,
-    /// The producer's epoch.
     pub producer_epoch: ProducerEpoch,
-    /// Whether to commit or abort.
     pub result: TransactionResult,
-    /// `V2` from version 5 on: the coordinator bumps the epoch.
+    /// `V2` from request version 5 on, where the coordinator bumps the producer epoch.
     pub transaction_version: TransactionVersion,
 }
 
-/// The response to an [`EndTxnRequest`], once the decision is durable. The markers follow.
+/// The response to an [`EndTxnRequest`], sent once the decision is durable. The markers are written afterwards.
 #[derive(Clone, Debug, Hash)]
 pub struct EndTxnResponse {
-    /// Success, or why not.
     pub error: ErrorCode,
     /// The producer id for the next transaction. Only meaningful on success under `V2`.
     pub producer_id: ProducerId,
-    /// The epoch for the next transaction, likewise.
+    /// The producer epoch for the next transaction. Only meaningful on success under `V2`.
     pub producer_epoch: ProducerEpoch,
 }
 
 impl EndTxnResponse {
-    /// A refusal.
     pub fn error(error: ErrorCode) -> EndTxnResponse {
         EndTxnResponse {
             error,
@@ -215,21 +197,19 @@ impl Api for EndTxnRequest {
     }
 }
 
-/// Appends commit or abort markers. Coordinators send it, and administrators who abort a hanging transaction.
+/// Appends commit or abort markers. Sent by transaction coordinators, and by administrators to abort a hanging
+/// transaction.
 #[derive(Clone, Debug, Hash)]
 pub struct WriteTxnMarkersRequest {
-    /// The markers.
     pub markers: Vec<WritableTxnMarker>,
 }
 
 /// The marker of one transaction, and the partitions that get it.
 #[derive(Clone, Debug, Hash)]
 pub struct WritableTxnMarker {
-    /// The producer's id.
     pub producer_id: ProducerId,
     /// The epoch in the marker.
     pub producer_epoch: ProducerEpoch,
-    /// Whether it commits or aborts.
     pub result: TransactionResult,
     /// The leader epoch of the sender's `__transaction_state` partition. It must not be below that of the last marker.
     pub coordinator_epoch: LeaderEpoch,
@@ -237,7 +217,7 @@ pub struct WritableTxnMarker {
     pub partitions: Vec<TopicPartition>,
 }
 
-/// The response to a [`WriteTxnMarkersRequest`], once the markers are committed.
+/// The response to a [`WriteTxnMarkersRequest`], sent once the markers are committed.
 #[derive(Clone, Debug, Hash)]
 pub struct WriteTxnMarkersResponse {
     /// The result for each partition of each producer.
@@ -277,13 +257,9 @@ impl Api for WriteTxnMarkersRequest {
 /// Commits a group's offsets as part of a transaction.
 #[derive(Clone, Debug, Hash)]
 pub struct TxnOffsetCommitRequest {
-    /// The producer's `transactional.id`.
     pub transactional_id: TransactionalId,
-    /// The producer's id.
     pub producer_id: ProducerId,
-    /// The producer's epoch.
     pub producer_epoch: ProducerEpoch,
-    /// The group.
     pub group: GroupId,
     /// The consumer's generation or member epoch (KIP-447); [`GroupEpoch::NONE`] without a member.
     pub generation: GroupEpoch,
@@ -291,13 +267,12 @@ pub struct TxnOffsetCommitRequest {
     pub member: Option<MemberId>,
     /// The consumer's instance id, if it is static.
     pub instance: Option<GroupInstanceId>,
-    /// The offsets.
     pub partitions: Vec<(TopicPartition, OffsetAndMetadata)>,
-    /// `V2` from version 5 on: the group coordinator adds its partition to the transaction. Before that it only verifies it.
+    /// `V2` from request version 5 on, where the group coordinator adds its partition to the transaction. With `V1` it
+    /// only verifies the partition.
     pub transaction_version: TransactionVersion,
 }
 
-/// The response to a [`TxnOffsetCommitRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct TxnOffsetCommitResponse {
     /// The result for each partition of the request.
@@ -331,14 +306,12 @@ impl Api for TxnOffsetCommitRequest {
 /// Describes a transactional id (KIP-664).
 #[derive(Clone, Debug, Hash)]
 pub struct DescribeTransactionsRequest {
-    /// The id.
     pub transactional_id: TransactionalId,
 }
 
-/// The response to a [`DescribeTransactionsRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct DescribeTransactionsResponse {
-    /// Its state, or TRANSACTIONAL_ID_NOT_FOUND or an error of its coordinator.
+    /// The description, or TRANSACTIONAL_ID_NOT_FOUND or a coordinator error.
     pub transaction: Result<Box<TransactionDescription>, ErrorCode>,
 }
 
@@ -373,13 +346,9 @@ impl Api for DescribeTransactionsRequest {
 /// A transactional id as its coordinator knows it.
 #[derive(Clone, Debug, Hash)]
 pub struct TransactionDescription {
-    /// The id.
     pub transactional_id: TransactionalId,
-    /// Its producer id.
     pub producer_id: ProducerId,
-    /// Its producer epoch.
     pub producer_epoch: ProducerEpoch,
-    /// Its state.
     pub state: TransactionState,
     /// The producer's `transaction.timeout.ms`.
     pub timeout: Duration,
@@ -392,16 +361,15 @@ pub struct TransactionDescription {
 /// Lists the transactional ids that the broker coordinates (KIP-664).
 #[derive(Clone, Debug, Hash)]
 pub struct ListTransactionsRequest {
-    /// Only those whose start time is more than this ago (KIP-994).
+    /// List only transactions that started more than this long ago (KIP-994).
     pub duration_filter: Option<Duration>,
 }
 
-/// The response to a [`ListTransactionsRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct ListTransactionsResponse {
     /// Success, or COORDINATOR_LOAD_IN_PROGRESS.
     pub error: ErrorCode,
-    /// The ids, except those that are dead.
+    /// The transactional ids, except those in the Dead state.
     pub transactions: Vec<TransactionDescription>,
 }
 
@@ -434,11 +402,9 @@ impl Api for ListTransactionsRequest {
 /// Describes the producer state of partitions, at any replica (KIP-664).
 #[derive(Clone, Debug, Hash)]
 pub struct DescribeProducersRequest {
-    /// The partitions.
     pub partitions: Vec<TopicPartition>,
 }
 
-/// The response to a [`DescribeProducersRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct DescribeProducersResponse {
     /// The producers of each partition of the request, or an error.
@@ -475,17 +441,15 @@ impl Api for DescribeProducersRequest {
 /// A producer as a replica knows it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub struct ActiveProducer {
-    /// Its id.
     pub producer_id: ProducerId,
-    /// Its epoch.
     pub producer_epoch: ProducerEpoch,
-    /// The sequence of its last record in this epoch; [`Sequence::NONE`] if there is none.
+    /// The sequence number of the producer's last record in this epoch, or [`Sequence::NONE`].
     pub last_sequence: Sequence,
-    /// The timestamp of its last batch or marker.
+    /// The timestamp of the producer's last batch or marker.
     pub last_timestamp: Timestamp,
-    /// The coordinator epoch of its last marker; [`LeaderEpoch::NONE`] if there is none.
+    /// The coordinator epoch of the producer's last marker, or [`LeaderEpoch::NONE`].
     pub coordinator_epoch: LeaderEpoch,
-    /// The first offset of its open transaction.
+    /// The first offset of the producer's open transaction.
     pub current_txn_start_offset: Option<Offset>,
 }
 

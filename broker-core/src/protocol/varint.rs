@@ -37,18 +37,17 @@ pub fn take_unsigned(bytes: &mut &[u8], max_bytes: u32) -> Option<u64> {
 /// How many bytes `value` takes, as a varint or a varlong.
 #[inline]
 pub(super) fn size_of(value: i64) -> usize {
-    // One byte for seven bits, without a division.
+    // One byte per seven bits, computed without dividing by 7.
     let highest_bit = 63 - (zigzag(value) | 1).leading_zeros() as usize;
     (highest_bit * 9 + 73) / 64
 }
 
-/// Reads through bytes from the front; `None` once they do not hold what is asked.
+/// A cursor over bytes. Its methods return `None` if the input is too short or malformed.
 pub(super) struct Reader<'a> {
     rest: &'a [u8],
 }
 
 impl<'a> Reader<'a> {
-    /// Reads these bytes.
     #[inline]
     pub(super) fn new(bytes: &'a [u8]) -> Reader<'a> {
         Reader { rest: bytes }
@@ -60,7 +59,6 @@ impl<'a> Reader<'a> {
         self.rest.len()
     }
 
-    /// One byte.
     #[inline]
     pub(super) fn byte(&mut self) -> Option<u8> {
         let (first, rest) = self.rest.split_first()?;
@@ -68,15 +66,13 @@ impl<'a> Reader<'a> {
         Some(*first)
     }
 
-    /// A varint.
     #[inline(always)]
     pub(super) fn varint(&mut self) -> Option<i32> {
-        // As in Java, bits of the fifth byte that do not fit fall off.
+        // As in Java, the excess bits of the fifth byte are discarded.
         let raw = self.unsigned(5)? as u32;
         Some((raw >> 1) as i32 ^ -((raw & 1) as i32))
     }
 
-    /// A varlong.
     #[inline(always)]
     pub(super) fn varlong(&mut self) -> Option<i64> {
         let raw = self.unsigned(10)?;
@@ -92,7 +88,7 @@ impl<'a> Reader<'a> {
     }
 
     #[inline(always)]
-    fn unsigned(&mut self, most: u32) -> Option<u64> {
+    fn unsigned(&mut self, max_len: u32) -> Option<u64> {
         // Nearly all numbers of a record have one byte or two.
         let first = self.byte()?;
         if first < 0x80 {
@@ -103,16 +99,16 @@ impl<'a> Reader<'a> {
         if second < 0x80 {
             return Some(value);
         }
-        let (value, reader) = Reader::new(self.rest).unsigned_behind(value, most)?;
+        let (value, reader) = Reader::new(self.rest).unsigned_rest(value, max_len)?;
         *self = reader;
         Some(value)
     }
 
-    /// What follows the first two bytes, whose bits are `value`. The reader is passed by value, so that callers can keep theirs
-    /// in registers.
+    /// Reads the rest of a number whose first two bytes gave `value`. Takes the reader by value, so that callers can
+    /// keep theirs in registers.
     #[cold]
-    fn unsigned_behind(mut self, mut value: u64, most: u32) -> Option<(u64, Reader<'a>)> {
-        for index in 2..most {
+    fn unsigned_rest(mut self, mut value: u64, max_len: u32) -> Option<(u64, Reader<'a>)> {
+        for index in 2..max_len {
             let byte = self.byte()?;
             value |= u64::from(byte & 0x7f) << (7 * index);
             if byte < 0x80 {
@@ -141,7 +137,7 @@ mod tests {
             .collect()
     }
 
-    /// The pairs of kafka-python's and aiokafka's suites.
+    /// The test vectors of kafka-python and aiokafka.
     #[test]
     fn known_numbers() {
         for (value, bytes) in [

@@ -1,4 +1,4 @@
-//! About how many bytes messages have on the wire.
+//! Approximate sizes of messages on the wire, in bytes.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -6,26 +6,26 @@ use core::time::Duration;
 use super::api::{Request, Response};
 use crate::protocol::{Acks, FetchResponse, RecordBatch, ShareFetchResponse};
 
-/// A header with client id and correlation id, and the frame's length.
+/// The size of the frame's length and of a header with client id and correlation id.
 const ENVELOPE: u64 = 32;
-/// A partition entry of a list: topic id, index and a handful of fixed fields.
+/// The size of a partition entry in a list: topic id, index and a few fixed fields.
 const ENTRY: u64 = 48;
-/// A producer id and an offset.
+/// The size of an aborted transaction: a producer id and an offset.
 const ABORTED_TRANSACTION: u64 = 16;
-/// Two offsets and a delivery count.
+/// The size of a range of acquired records: two offsets and a delivery count.
 const ACQUIRED_RECORDS: u64 = 19;
-/// What a listener serves. The same however many APIs there are here, since Kafka's listeners have them all: one more changes
-/// no other message's time.
+/// The size of an ApiVersions response body. It is fixed because Kafka's listeners serve all APIs, and so that adding
+/// an API here does not change the timing of other messages.
 const API_VERSIONS: u64 = 102;
 
 impl Request {
-    /// Whether the sender reads an answer: at `acks=0` it does not.
+    /// Whether the sender expects a response, which a producer with `acks=0` does not.
     #[inline]
-    pub fn is_answered(&self) -> bool {
+    pub fn expects_response(&self) -> bool {
         !matches!(self, Request::Produce(body) if body.acks == Acks::None)
     }
 
-    /// About how many bytes the request has on the wire; exact for the records in it.
+    /// The approximate size of the request on the wire, in bytes. Exact for the records in it.
     pub fn wire_size(&self) -> u64 {
         let entries = match self {
             Request::Produce(body) => {
@@ -82,7 +82,7 @@ impl Response {
         }))
     }
 
-    /// About how many bytes the response has on the wire; exact for the records in it.
+    /// The approximate size of the response on the wire, in bytes. Exact for the records in it.
     pub fn wire_size(&self) -> u64 {
         let entries = match self {
             Response::Fetch(body) => return body.wire_size(),
@@ -119,8 +119,8 @@ impl Response {
 
 impl FetchResponse {
     pub(crate) fn wire_size(&self) -> u64 {
-        let sizes = self.partitions.iter().map(|answer| {
-            ENTRY + answer.records_size() + ABORTED_TRANSACTION * answer.aborted_transactions.len() as u64
+        let sizes = self.partitions.iter().map(|result| {
+            ENTRY + result.records_size() + ABORTED_TRANSACTION * result.aborted_transactions.len() as u64
         });
         ENVELOPE + sizes.sum::<u64>()
     }

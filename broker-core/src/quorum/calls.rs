@@ -1,5 +1,5 @@
-//! The requests that a role calls for. They are derived from the state on each pass, so that a lost request, a new
-//! role or a restarted peer needs no code of its own.
+//! The requests that each role sends. They are derived from the current state on every pass, so a lost request, a new
+//! role or a restarted peer needs no special handling.
 
 use alloc::vec::Vec;
 
@@ -11,7 +11,7 @@ use crate::types::{NodeId, Offset};
 /// A voter to whom this node sends at most one request at a time.
 pub(super) struct Peer {
     pub in_flight: Option<InFlight>,
-    /// Not before, after a failed request.
+    /// The end of the retry backoff after a failed request.
     pub ready_at: Instant,
 }
 
@@ -19,11 +19,11 @@ pub(super) struct Peer {
 pub(super) struct InFlight {
     pub id: RequestId,
     pub timeout: Instant,
-    /// For a fetch: from where.
+    /// Only meaningful for a Fetch request.
     pub fetch_offset: Offset,
 }
 
-/// A request that the role calls for.
+/// A request that the current role needs to send.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Call {
     Fetch,
@@ -33,7 +33,8 @@ pub(super) enum Call {
 }
 
 impl Quorum {
-    /// Sends every request that is due. An unattached node asks one random voter at a time who leads.
+    /// Sends every request that is due. An unattached node looks for the leader by fetching from one random voter at a
+    /// time.
     pub(super) fn send(&mut self, ctx: &mut Context<'_>) {
         let due = |(peer, at, call): (NodeId, Instant, Call)| (at <= ctx.now).then_some((peer, call));
         let mut calls: Vec<(NodeId, Call)> = self.calls().filter_map(due).collect();
@@ -62,7 +63,7 @@ impl Quorum {
         }
     }
 
-    /// The requests that the role calls for, with their due times, to peers without a request in flight.
+    /// The requests that the current role needs to send, with their due times. Skips peers with a request in flight.
     fn calls(&self) -> impl Iterator<Item = (NodeId, Instant, Call)> {
         let seeks = matches!(self.role, Role::Unattached { .. });
         let is_quiet = !self.storing.is_empty() || (seeks && self.peers.values().any(|peer| peer.in_flight.is_some()));
@@ -78,17 +79,17 @@ impl Quorum {
 
     fn call_for(&self, peer: NodeId) -> Option<(Instant, Call)> {
         const AT_ONCE: Instant = Instant(0);
-        // A fetch says what this node holds durably, so that it waits for the disk.
+        // A fetch acknowledges everything below its offset, so it must wait until the whole log is durable.
         let may_fetch = self.log.ackable_end() == self.log.log_end_offset();
         match &self.role {
             Role::Unattached { .. } => may_fetch.then_some((AT_ONCE, Call::Fetch)),
             Role::Follower(follower) => (may_fetch && follower.leader == peer).then_some((AT_ONCE, Call::Fetch)),
             Role::Prospective { ballot, .. } => {
-                (!ballot.has_answer_of(peer)).then_some((AT_ONCE, Call::Vote { pre_vote: true }))
+                (!ballot.has_response_from(peer)).then_some((AT_ONCE, Call::Vote { pre_vote: true }))
             }
             Role::Candidate { ballot } if ballot.backoff_end.is_some() => None,
             Role::Candidate { ballot } => {
-                (!ballot.has_answer_of(peer)).then_some((AT_ONCE, Call::Vote { pre_vote: false }))
+                (!ballot.has_response_from(peer)).then_some((AT_ONCE, Call::Vote { pre_vote: false }))
             }
             Role::Leader(leader) => Some((leader.begin_due(peer)?, Call::BeginQuorumEpoch)),
             Role::Resigned { unnotified, .. } => unnotified.contains(&peer).then_some((AT_ONCE, Call::EndQuorumEpoch)),
@@ -98,18 +99,18 @@ impl Quorum {
     pub(super) fn next_deadline(&self) -> Option<Instant> {
         let timeouts = self.peers.values().filter_map(|peer| Some(peer.in_flight?.timeout));
         let calls = self.calls().map(|(_, due, _)| due);
-        let of_leader = match &self.role {
+        let leader_deadline = match &self.role {
             Role::Leader(leader) => leader.deadline(),
             _ => None,
         };
         let first = timeouts
             .chain(calls)
-            .chain(of_leader)
+            .chain(leader_deadline)
             .fold(self.role.timeout(), Instant::min);
         (first != Instant::NEVER).then_some(first)
     }
 
-    /// `peer` did not answer, or answered with an error: it is left alone for a moment.
+    /// Starts the retry backoff for `peer` after an error or a missing response.
     pub(super) fn request_failed(&mut self, now: Instant, peer: NodeId) {
         if let Some(peer) = self.peers.get_mut(&peer) {
             peer.in_flight = None;

@@ -1,9 +1,9 @@
-//! What is committed: how the high watermark rises, and how the rest of the node learns of it.
+//! Advancing the high watermark, and delivering committed entries to the rest of the node.
 
 use alloc::vec::Vec;
 
 use super::role::Role;
-use super::{PendingRead, Quorum, QuorumFact};
+use super::{PendingRead, Quorum, QuorumEvent};
 use crate::disk::DiskError;
 use crate::log::{FileRead, Read};
 use crate::machine::Context;
@@ -11,17 +11,18 @@ use crate::protocol::{ErrorCode, RecordBatch};
 use crate::trace::{self, Event, ReplicaRole};
 use crate::types::TopicPartition;
 
-/// The most bytes of log that one `Committed` fact covers, so that a long log is not held in memory at once.
+/// The maximum number of log bytes in one `Committed` event, so that a long log is never in memory all at once.
 const MAX_DELIVERY_BYTES: u64 = 1024 * 1024;
 
 impl Quorum {
-    /// Raises the high watermark as far as a leader's voters, or a follower's leader and disk, allow.
+    /// Advances the high watermark. A leader uses its voters' offsets. A follower uses the leader's high watermark,
+    /// capped at the end of its own durable log.
     pub(super) fn advance_high_watermark(&mut self, ctx: &mut Context<'_>) {
-        let own_end = self.log.ackable_end();
+        let local_end = self.log.ackable_end();
         let (role, to) = match &self.role {
-            Role::Leader(leader) => (ReplicaRole::Leader, leader.high_watermark(own_end)),
+            Role::Leader(leader) => (ReplicaRole::Leader, leader.high_watermark(local_end)),
             Role::Follower(follower) => {
-                let to = follower.leader_high_watermark.min(own_end);
+                let to = follower.leader_high_watermark.min(local_end);
                 (ReplicaRole::Follower, Some(to))
             }
             _ => return,
@@ -40,14 +41,14 @@ impl Quorum {
         }));
     }
 
-    /// Delivers what is committed, from memory or by way of the disk.
+    /// Delivers newly committed entries, reading them from disk if necessary.
     pub(super) fn deliver(&mut self, ctx: &mut Context<'_>) {
         let is_reading = |(_, purpose): &(FileRead, PendingRead)| matches!(purpose, PendingRead::Delivery);
         while self.delivered < self.high_watermark && !self.reads.values().any(is_reading) {
             let limit = self.high_watermark;
             let read = self.log.read(self.delivered, limit, MAX_DELIVERY_BYTES);
             match read.expect("committed entries stay in the log") {
-                // A leader has named a high watermark inside a batch, which waits until all of it is committed.
+                // The leader's high watermark is inside a batch. Wait until the whole batch is committed.
                 Read::Batches(batches) if batches.is_empty() => break,
                 Read::Batches(batches) => self.deliver_committed(&batches),
                 Read::OnDisk(read) => {
@@ -64,7 +65,7 @@ impl Quorum {
             for record in batch.records() {
                 let Ok(record) = record else {
                     let offset = batch.base_offset();
-                    self.facts.push_back(QuorumFact::Unreadable { offset });
+                    self.events.push_back(QuorumEvent::Unreadable { offset });
                     break;
                 };
                 if let Some(value) = record.value {
@@ -76,7 +77,7 @@ impl Quorum {
             self.delivered = last.next_offset();
         }
         let end = self.delivered;
-        self.facts.push_back(QuorumFact::Committed { entries, end });
+        self.events.push_back(QuorumEvent::Committed { entries, end });
     }
 
     pub(super) fn read_done(
@@ -88,13 +89,13 @@ impl Quorum {
         match (purpose, batches) {
             (PendingRead::Fetch(fetch, epoch), batches) => match batches {
                 Ok(batches) if self.is_leader() && self.election.epoch == epoch => {
-                    self.answer_fetch(ctx, &fetch, batches);
+                    self.complete_fetch(ctx, &fetch, batches);
                 }
                 Ok(_) => self.refuse_fetch(ctx, fetch.reply_to, ErrorCode::NotLeaderOrFollower),
                 Err(error) => self.refuse_fetch(ctx, fetch.reply_to, error),
             },
             (PendingRead::Delivery, Ok(batches)) => self.deliver_committed(&batches),
-            // Committed entries are never cut, so the bytes are damaged: to this log that is a failed disk.
+            // Committed entries are never truncated, so the bytes must be corrupt. Treat that as a disk failure.
             (PendingRead::Delivery, Err(_)) => return Err(DiskError::Io),
         }
         Ok(())

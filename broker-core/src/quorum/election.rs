@@ -2,11 +2,11 @@
 
 use core::time::Duration;
 
+use super::election_state::ElectionState;
 use super::leader::LeaderState;
 use super::leader_change::leader_change;
 use super::role::{Ballot, Follower, Role, is_allowed};
-use super::stored::ElectionState;
-use super::{Quorum, QuorumFact};
+use super::{Quorum, QuorumEvent};
 use crate::machine::{Channel, Context, Instant};
 use crate::protocol::ErrorCode;
 use crate::trace::{self, Event, QuorumRole};
@@ -16,21 +16,21 @@ use crate::types::{LeaderEpoch, NodeId, Offset};
 const BACKOFF_BASE_MS: u64 = 50;
 
 impl Quorum {
-    /// Takes note of an epoch, and of its leader if the news has it. A higher epoch ends whatever this node was.
+    /// Handles an epoch seen in a message, with its leader if known. A higher epoch ends the current role.
     pub(super) fn observe(&mut self, ctx: &mut Context<'_>, epoch: LeaderEpoch, leader: Option<NodeId>) {
-        // Nobody could stand after it.
+        // Ignore the maximum epoch, since no election could follow it.
         if epoch == LeaderEpoch(i32::MAX) {
             return;
         }
-        // News that this node itself leads are of an earlier run of it: it cannot follow itself.
+        // A message that names this node as the leader refers to its run before a restart. A node cannot follow itself.
         let leader = leader.filter(|leader| *leader != self.id && self.voters.contains(leader));
         let election = match epoch > self.election.epoch {
             true => ElectionState { epoch, voted_for: None },
             false => self.election,
         };
-        let is_news = epoch > self.election.epoch
+        let is_new = epoch > self.election.epoch
             || (epoch == self.election.epoch && leader.is_some() && self.leader().is_none());
-        if !is_news {
+        if !is_new {
             return;
         }
         let role = match leader {
@@ -40,7 +40,7 @@ impl Quorum {
         self.become_role(ctx, election, role);
     }
 
-    /// What is due by time: requests without an answer, and the end of the role.
+    /// Handles expired request timeouts and the current role's timeout.
     pub(super) fn expire(&mut self, ctx: &mut Context<'_>) {
         for (id, peer) in self.peers.iter_mut() {
             if peer.in_flight.is_some_and(|request| request.timeout <= ctx.now) {
@@ -55,20 +55,20 @@ impl Quorum {
         match &self.role {
             Role::Leader(_) => self.resign(ctx),
             Role::Candidate { ballot } if !self.has_pre_vote && ballot.backoff_end.is_none() => self.back_off(ctx),
-            _ if !self.has_pre_vote && self.is_voter() => self.stand(ctx),
-            Role::Unattached { .. } => self.ask_for_pre_votes(ctx, None),
+            _ if !self.has_pre_vote && self.is_voter() => self.become_candidate(ctx),
+            Role::Unattached { .. } => self.become_prospective(ctx, None),
             Role::Follower(follower) => {
                 let leader = follower.leader;
                 if self.is_voter() {
-                    self.ask_for_pre_votes(ctx, Some(leader));
+                    self.become_prospective(ctx, Some(leader));
                 } else {
-                    // Somebody else may know a newer leader.
+                    // Another voter may know a newer leader.
                     let unattached = self.unattached(ctx);
                     self.become_role(ctx, self.election, unattached);
                 }
             }
-            Role::Prospective { .. } => self.return_from_pre_votes(ctx),
-            Role::Candidate { .. } => self.ask_for_pre_votes(ctx, None),
+            Role::Prospective { .. } => self.abandon_pre_vote(ctx),
+            Role::Candidate { .. } => self.become_prospective(ctx, None),
             Role::Resigned { .. } => {
                 let next = ElectionState {
                     epoch: LeaderEpoch(self.election.epoch.0 + 1),
@@ -80,20 +80,21 @@ impl Quorum {
         }
     }
 
-    /// Ends elections that are decided. A node alone passes all its steps in one call.
+    /// Concludes an election once it is won or lost. A sole voter goes all the way to leader in one call.
     pub(super) fn count_votes(&mut self, ctx: &mut Context<'_>) {
         let voters = self.voters.len();
         if let Role::Prospective { ballot, .. } = &self.role {
             if ballot.is_won(voters) {
-                self.stand(ctx);
+                self.become_candidate(ctx);
             } else if ballot.is_lost(voters) {
-                self.return_from_pre_votes(ctx);
+                self.abandon_pre_vote(ctx);
             }
         }
-        // With pre-votes, a loser waits for its election timeout, whose random length parts it from its rivals.
+        // With pre-votes, a candidate that loses waits for its election timeout, whose random length breaks ties with
+        // rivals.
         if let Role::Candidate { ballot } = &self.role {
             if ballot.is_won(voters) {
-                self.lead(ctx);
+                self.become_leader(ctx);
             } else if !self.has_pre_vote && ballot.is_lost(voters) && ballot.backoff_end.is_none() {
                 self.back_off(ctx);
             }
@@ -110,14 +111,14 @@ impl Quorum {
         ballot.backoff_end = Some(ctx.now + drawn.min(longest));
     }
 
-    fn ask_for_pre_votes(&mut self, ctx: &mut Context<'_>, leader: Option<NodeId>) {
+    fn become_prospective(&mut self, ctx: &mut Context<'_>, leader: Option<NodeId>) {
         let mut ballot = Ballot::new(ctx.now + self.random_election_timeout(ctx));
         ballot.record(self.id, true);
         self.become_role(ctx, self.election, Role::Prospective { leader, ballot });
     }
 
-    /// No majority would elect this node: it goes on as before.
-    fn return_from_pre_votes(&mut self, ctx: &mut Context<'_>) {
+    /// Abandons a failed pre-vote, and goes back to following the known leader or to being unattached.
+    fn abandon_pre_vote(&mut self, ctx: &mut Context<'_>) {
         let role = match self.leader() {
             Some(leader) => self.follower(ctx.now, leader),
             None => Role::Unattached {
@@ -127,8 +128,9 @@ impl Quorum {
         self.become_role(ctx, self.election, role);
     }
 
-    /// Opens an epoch of its own. The own vote counts, and the others are asked, once it is durable.
-    fn stand(&mut self, ctx: &mut Context<'_>) {
+    /// Becomes a candidate in a new epoch. The node's own vote counts, and Vote requests go out, once that vote is
+    /// durable.
+    fn become_candidate(&mut self, ctx: &mut Context<'_>) {
         let election = ElectionState {
             epoch: LeaderEpoch(self.election.epoch.0 + 1),
             voted_for: Some(self.id),
@@ -140,7 +142,7 @@ impl Quorum {
         self.become_role(ctx, election, Role::Candidate { ballot });
     }
 
-    fn lead(&mut self, ctx: &mut Context<'_>) {
+    fn become_leader(&mut self, ctx: &mut Context<'_>) {
         let epoch = self.election.epoch;
         let others = self.peers.keys().copied().collect::<alloc::vec::Vec<_>>();
         let leader = LeaderState::new(
@@ -151,13 +153,14 @@ impl Quorum {
             self.quirks,
         );
         self.become_role(ctx, self.election, Role::Leader(leader));
-        self.facts.push_back(QuorumFact::BecameLeader { epoch });
+        self.events.push_back(QuorumEvent::BecameLeader { epoch });
         self.log.begin_epoch(epoch);
         let batch = leader_change(self.id, ctx.wall);
         self.append_batch(ctx, &batch);
     }
 
-    /// No majority listens: the others may have a newer leader, and this one must not answer for it.
+    /// Gives up the leadership. Without contact to a majority, the node must stop acting as leader, since the others
+    /// may have elected a new one.
     fn resign(&mut self, ctx: &mut Context<'_>) {
         let Role::Leader(leader) = &self.role else {
             unreachable!("only a leader resigns")
@@ -170,8 +173,8 @@ impl Quorum {
         self.become_role(ctx, self.election, resigned);
     }
 
-    /// The process is about to end: a leader resigns and says so, so that nobody has to wait for its silence to become
-    /// suspicious (Kafka `KafkaRaftClient.GracefulShutdown`).
+    /// On shutdown, a leader resigns and notifies the voters, so that they need not wait for their fetch timeout
+    /// (Kafka's `KafkaRaftClient.GracefulShutdown`).
     pub fn shut_down(&mut self, ctx: &mut Context<'_>) {
         if self.is_leader() {
             self.resign(ctx);
@@ -179,8 +182,8 @@ impl Quorum {
         }
     }
 
-    /// The only way from one role to another. Requests of the old role are given up, and fetches that wait for its
-    /// entries are refused.
+    /// Every role change goes through here. Abandons the old role's requests, and rejects the fetches that a former
+    /// leader had parked.
     pub(super) fn become_role(&mut self, ctx: &mut Context<'_>, election: ElectionState, role: Role) {
         let (from, to) = (self.role.kind(), role.kind());
         let epochs = election.epoch.cmp(&self.election.epoch);
@@ -195,23 +198,23 @@ impl Quorum {
             peer.in_flight = None;
         }
         self.store(ctx, election);
-        self.state_role(ctx);
+        self.trace_role(ctx);
         if let Role::Leader(leader) = old {
-            self.facts.push_back(QuorumFact::LostLeadership);
+            self.events.push_back(QuorumEvent::LostLeadership);
             for fetch in leader.into_parked() {
                 self.refuse_fetch(ctx, fetch.reply_to, ErrorCode::NotLeaderOrFollower);
             }
         }
     }
 
-    pub(super) fn state_role(&mut self, ctx: &mut Context<'_>) {
+    pub(super) fn trace_role(&mut self, ctx: &mut Context<'_>) {
         let role = match self.is_voter() {
             true => self.role.kind(),
             false => QuorumRole::Observer,
         };
         let (epoch, leader) = (self.election.epoch, self.leader());
-        if self.stated != Some((role, epoch, leader)) {
-            self.stated = Some((role, epoch, leader));
+        if self.traced_role != Some((role, epoch, leader)) {
+            self.traced_role = Some((role, epoch, leader));
             ctx.out.trace(Event::QuorumRoleChanged(trace::QuorumRoleChanged {
                 role,
                 epoch,
@@ -229,8 +232,8 @@ impl Quorum {
         })
     }
 
-    /// Without a leader. The patience that is left lasts on: a stream of new epochs must not keep a voter from
-    /// standing for ever.
+    /// The Unattached role. Any remaining timeout carries over, so that a stream of new epochs cannot keep a voter from
+    /// ever running for election.
     pub(super) fn unattached(&self, ctx: &mut Context<'_>) -> Role {
         let rest = match &self.role {
             Role::Leader(_) | Role::Resigned { .. } => None,

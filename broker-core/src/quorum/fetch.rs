@@ -1,4 +1,5 @@
-//! The follower's side of replication, for voters and observers: fetch, append or cut, learn what is committed.
+//! The follower's side of replication, for voters and observers: fetching, appending or truncating, and following the
+//! high watermark.
 
 use alloc::boxed::Box;
 use alloc::vec;
@@ -12,12 +13,12 @@ use crate::protocol::{
 use crate::trace::TruncationCause;
 use crate::types::{EpochEndOffset, NodeId, Offset, TopicPartition};
 
-/// How long a leader holds a fetch that finds nothing (`KafkaRaftClient.MAX_FETCH_WAIT_MS`).
+/// How long the leader may hold a fetch while it has nothing to return (`KafkaRaftClient.MAX_FETCH_WAIT_MS`).
 const MAX_FETCH_WAIT_MS: u32 = 500;
 
 impl Quorum {
-    /// The next fetch. Enabled only while the whole log is durable: the leader takes the offset as an
-    /// acknowledgement of everything below it.
+    /// Builds the next fetch. Call it only while the whole log is durable, because the leader treats the fetch offset
+    /// as an acknowledgement of everything below it.
     pub(super) fn fetch_request(&self) -> FetchRequest {
         FetchRequest {
             replica: Some(FetchingReplica {
@@ -25,7 +26,7 @@ impl Quorum {
                 broker_epoch: None,
                 directory: self.directory,
             }),
-            // The metadata quorum has one partition: there is nothing to remember between fetches.
+            // The quorum has a single partition, so a fetch session would save nothing.
             metadata: FetchMetadata::NONE,
             max_wait_ms: MAX_FETCH_WAIT_MS,
             min_bytes: 1,
@@ -44,8 +45,8 @@ impl Quorum {
         }
     }
 
-    /// Takes the answer of `from` to a fetch at `fetch_offset`. Whoever answers says who leads; only the leader of
-    /// this node's epoch gives entries.
+    /// Handles the response of `from` to a fetch at `fetch_offset`. Any node can report the current leader, but entries
+    /// are accepted only from the leader of this node's epoch.
     pub(super) fn on_fetch_response(
         &mut self,
         ctx: &mut Context<'_>,
@@ -63,7 +64,7 @@ impl Quorum {
         if !body.error.is_ok() {
             return self.request_failed(ctx.now, from);
         }
-        // The fetch was made in `epoch`: an answer speaks of this log only if that is still the epoch.
+        // The fetch was sent in `epoch`, so the response applies to this log only if the epoch has not changed.
         let Role::Follower(follower) = &mut self.role else {
             return;
         };
@@ -73,16 +74,16 @@ impl Quorum {
         follower.fetch_timeout = ctx.now + self.timing.fetch_timeout;
         follower.has_fetched = true;
         match body.diverging_epoch {
-            Some(diverging) => self.cut(ctx, from, diverging),
+            Some(diverging) => self.truncate(ctx, from, diverging),
             None => self.append_fetched(ctx, body),
         }
     }
 
-    /// Cuts the log where the leader's parts from it. Never below the high watermark: a leader that asks for that
-    /// has lost committed entries, and this node keeps them.
-    fn cut(&mut self, ctx: &mut Context<'_>, leader: NodeId, diverging: EpochEndOffset) {
-        let own = self.log.end_offset_for(diverging.leader_epoch);
-        let to = own.map_or(diverging.end_offset, |own| own.end_offset.min(diverging.end_offset));
+    /// Truncates the log where it diverges from the leader's, but never below the high watermark. A leader that
+    /// requires that has lost committed entries, and this node keeps them.
+    fn truncate(&mut self, ctx: &mut Context<'_>, leader: NodeId, diverging: EpochEndOffset) {
+        let local = self.log.end_offset_for(diverging.leader_epoch);
+        let to = local.map_or(diverging.end_offset, |local| local.end_offset.min(diverging.end_offset));
         if to < self.high_watermark {
             return self.request_failed(ctx.now, leader);
         }
@@ -90,8 +91,8 @@ impl Quorum {
             .truncate_to(ctx, to, self.election.epoch, TruncationCause::DivergingEpoch);
     }
 
-    /// The answer did not diverge, so that the log up to the fetch offset, and with the batches up to its new end,
-    /// is a prefix of the leader's: the leader's high watermark speaks of this log.
+    /// Appends the fetched batches. The response reported no divergence, so this log is a prefix of the leader's both
+    /// before and after the append, and the leader's high watermark applies to it.
     fn append_fetched(&mut self, ctx: &mut Context<'_>, body: &FetchPartitionResponse) {
         for batch in &body.records {
             let is_next = batch.base_offset() == self.log.log_end_offset();

@@ -1,4 +1,4 @@
-//! What a leader knows of its voters: how far they are, and whether they still listen.
+//! The leader's view of its voters: how far each has replicated, and whether it still fetches.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -11,54 +11,54 @@ use crate::protocol::BatchBuilder;
 use crate::sorted::{SortedMap, SortedSet, sort_by_key};
 use crate::types::{NodeId, Offset};
 
-/// The leader of one epoch. Pure bookkeeping: `Quorum` feeds it and acts on what it says.
+/// The leader's state for one epoch. Only bookkeeping: `Quorum` updates it and performs the resulting actions.
 pub(super) struct LeaderState {
-    /// Where the epoch's own entries begin: with the leader change.
+    /// The offset of the epoch's first entry, the leader change record.
     epoch_start_offset: Offset,
-    /// The leader resigns then. Pushed on whenever a majority has fetched since it was pushed last.
+    /// When the leader resigns. Extended whenever a majority has fetched since the last extension.
     check_quorum_timeout: Instant,
     check_quorum_interval: Duration,
     fetched_since: SortedSet<NodeId>,
     /// The other voters.
     voters: SortedMap<NodeId, VoterState>,
-    /// Fetches that wait for entries or for news of the high watermark; at most one of each replica.
+    /// Fetches that wait for new entries or a new high watermark; at most one per replica.
     parked: Vec<ParkedFetch>,
-    /// The high watermark that each replica was last sent.
+    /// The high watermark last sent to each replica.
     sent: SortedMap<NodeId, Offset>,
-    /// What was appended and is not written yet. It is lost with the leadership.
+    /// Values that were appended but not yet written to the log. They are dropped if the leadership is lost.
     pub lingering: Option<Lingering>,
     pub progress: Progress,
     quirks: Quirks,
 }
 
-/// A batch that still takes values (Kafka's `BatchAccumulator`).
+/// A batch that still accepts values (Kafka's `BatchAccumulator`).
 pub(super) struct Lingering {
     pub builder: BatchBuilder,
     pub len: i64,
     pub until: Instant,
 }
 
-/// Another voter, as its fetches show it.
+/// What the leader knows about another voter from its fetches.
 struct VoterState {
-    /// It holds everything below durably; `None` before its first fetch in this epoch.
+    /// The end of the voter's durable log; `None` before its first fetch in this epoch.
     end: Option<Offset>,
-    /// When it is to be notified (again) of who leads: it has not fetched for a while.
+    /// When to send the voter another BeginQuorumEpoch, unless it fetches before then.
     begin_due: Instant,
 }
 
-/// A fetch whose answer waits.
+/// A fetch that the leader holds until it has something to return.
 #[derive(Clone, Debug)]
 pub(super) struct ParkedFetch {
     pub reply_to: ReplyTo,
     pub replica: NodeId,
     pub fetch_offset: Offset,
     pub max_bytes: u64,
-    /// Answered then even without entries.
+    /// When to respond even without entries.
     pub until: Instant,
 }
 
 impl LeaderState {
-    /// The leader of an epoch that starts at `epoch_start_offset`; `others` are the voters besides itself.
+    /// `others` lists the voters other than this node.
     pub fn new(
         now: Instant,
         epoch_start_offset: Offset,
@@ -74,7 +74,7 @@ impl LeaderState {
             };
             (*voter, state)
         });
-        // A leader without other voters has its majority always.
+        // A sole voter always has a majority.
         let resigns = !others.is_empty() && !quirks.no_check_quorum;
         LeaderState {
             epoch_start_offset,
@@ -94,17 +94,17 @@ impl LeaderState {
         }
     }
 
-    /// Where the epoch's own entries begin.
     pub fn epoch_start_offset(&self) -> Offset {
         self.epoch_start_offset
     }
 
-    /// When it resigns, unless a majority fetches before.
+    /// When the leader resigns, unless a majority fetches before then.
     pub fn check_quorum_timeout(&self) -> Instant {
         self.check_quorum_timeout
     }
 
-    /// A voter fetched: it is alive and knows the leader. `silent_after` later it is notified again.
+    /// Records a fetch, which shows that the voter is alive and knows the leader. The voter gets another
+    /// BeginQuorumEpoch if it stays silent for `silent_after`.
     pub fn voter_fetched(&mut self, now: Instant, voter: NodeId, silent_after: Duration) {
         let others = self.voters.len();
         let Some(state) = self.voters.get_mut(&voter) else {
@@ -118,44 +118,44 @@ impl LeaderState {
         }
     }
 
-    /// A voter holds everything below `end` durably, and it agrees with this log.
+    /// Records that the voter's log is durable and matches the leader's up to `end`.
     pub fn voter_holds(&mut self, voter: NodeId, end: Offset) {
         if let Some(state) = self.voters.get_mut(&voter) {
             state.end = Some(end);
         }
     }
 
-    /// When `voter` is to be notified of who leads.
+    /// When the next BeginQuorumEpoch to `voter` is due.
     pub fn begin_due(&self, voter: NodeId) -> Option<Instant> {
         self.voters.get(&voter).map(|state| state.begin_due)
     }
 
-    /// `voter` was notified.
+    /// Postpones the next BeginQuorumEpoch to `voter`, after notifying it.
     pub fn defer_begin(&mut self, voter: NodeId, until: Instant) {
         if let Some(state) = self.voters.get_mut(&voter) {
             state.begin_due = state.begin_due.max(until);
         }
     }
 
-    /// The largest offset below which a majority holds everything, `own_end` being this node's durable end;
-    /// `None` while that shows no entry of the own epoch (Raft, section 5.4.2).
-    pub fn high_watermark(&self, own_end: Offset) -> Option<Offset> {
-        let ends = || self.voters.values().filter_map(|state| state.end).chain([own_end]);
+    /// The highest offset that a majority has replicated, where `local_end` is the end of this node's durable log.
+    /// `None` until the majority has an entry of the current epoch (Raft, section 5.4.2).
+    pub fn high_watermark(&self, local_end: Offset) -> Option<Offset> {
+        let ends = || self.voters.values().filter_map(|state| state.end).chain([local_end]);
         let majority = majority(self.voters.len() + 1);
         let is_held_by_majority = |end: &Offset| ends().filter(|other| other >= end).count() >= majority;
-        // The leader's log never runs ahead of its disk in what it calls committed.
-        let held = ends().filter(is_held_by_majority).max()?.min(own_end);
+        // The leader never commits entries that are not yet on its own disk.
+        let held = ends().filter(is_held_by_majority).max()?.min(local_end);
         (held > self.epoch_start_offset || self.quirks.commit_prior_epoch_entry).then_some(held)
     }
 
-    /// The other voters, the longest log first: who should stand when this leader resigns.
+    /// The other voters, longest log first: the preferred candidates when this leader resigns.
     pub fn successors(&self) -> Vec<NodeId> {
         let mut voters: Vec<NodeId> = self.voters.keys().copied().collect();
         sort_by_key(&mut voters, |voter| core::cmp::Reverse(self.voters[voter].end));
         voters
     }
 
-    /// Parks a fetch, and returns the one of the same replica that was parked before.
+    /// Parks a fetch, and returns the same replica's previously parked fetch, if any.
     pub fn park(&mut self, fetch: ParkedFetch) -> Option<ParkedFetch> {
         let earlier = self.parked.iter().position(|parked| parked.replica == fetch.replica);
         let earlier = earlier.map(|index| self.parked.remove(index));
@@ -163,27 +163,28 @@ impl LeaderState {
         earlier
     }
 
-    /// When the time of the first parked fetch, or of the lingering batch, is up.
+    /// The earliest deadline of the parked fetches and the lingering batch.
     pub fn deadline(&self) -> Option<Instant> {
         let lingering = self.lingering.as_ref().map(|batch| batch.until);
         self.parked.iter().map(|fetch| fetch.until).chain(lingering).min()
     }
 
-    /// Takes the parked fetches that have entries below `end` to get, or news of `high_watermark`, or whose time is up.
+    /// Removes and returns the parked fetches that are ready: entries below `end` are available, the replica has not
+    /// been sent `high_watermark` yet, or the wait has expired.
     pub fn take_ready(&mut self, now: Instant, end: Offset, high_watermark: Offset) -> Vec<ParkedFetch> {
         let is_ready = |fetch: &mut ParkedFetch| {
-            let has_news = self.sent.get(&fetch.replica).is_none_or(|sent| *sent < high_watermark);
-            fetch.fetch_offset < end || has_news || fetch.until <= now
+            let has_new_watermark = self.sent.get(&fetch.replica).is_none_or(|sent| *sent < high_watermark);
+            fetch.fetch_offset < end || has_new_watermark || fetch.until <= now
         };
         self.parked.extract_if(.., is_ready).collect()
     }
 
-    /// The fetches that still wait when the leadership ends.
+    /// The fetches that are still parked when the leadership ends.
     pub fn into_parked(self) -> Vec<ParkedFetch> {
         self.parked
     }
 
-    /// `replica` is sent `high_watermark` now.
+    /// Records that `high_watermark` was sent to `replica`.
     pub fn note_sent(&mut self, replica: NodeId, high_watermark: Offset) {
         self.sent.insert(replica, high_watermark);
     }
@@ -208,7 +209,8 @@ mod tests {
 
     #[test]
     fn high_watermark_is_a_majority_past_the_epoch_start() {
-        // Voters, epoch start, own end, then fetches (voter, end) one after the other with the outcome of each.
+        // A case is (name, voters, epoch start, leader's end, initial high watermark, steps). A step is a fetch:
+        // (voter, its end, expected high watermark).
         type Step = (u32, i64, Option<i64>);
         type Case<'a> = (&'a str, u32, i64, i64, Option<i64>, &'a [Step]);
         let cases: &[Case<'_>] = &[
@@ -263,12 +265,12 @@ mod tests {
                 &[(1, 9, None), (2, 3, None)],
             ),
         ];
-        for (name, voters, epoch_start, own_end, alone, steps) in cases {
+        for (name, voters, epoch_start, local_end, alone, steps) in cases {
             let mut leader = leader_of(*voters, *epoch_start);
-            assert_eq!(leader.high_watermark(Offset(*own_end)), alone.map(Offset), "{name}");
+            assert_eq!(leader.high_watermark(Offset(*local_end)), alone.map(Offset), "{name}");
             for (voter, end, expected) in *steps {
                 leader.voter_holds(NodeId(*voter), Offset(*end));
-                let actual = leader.high_watermark(Offset(*own_end));
+                let actual = leader.high_watermark(Offset(*local_end));
                 assert_eq!(actual, expected.map(Offset), "{name}: voter {voter} at {end}");
             }
         }
@@ -276,7 +278,8 @@ mod tests {
 
     #[test]
     fn check_quorum_wants_a_majority_in_every_interval() {
-        // Fetches (second, voter) among five voters, and the second when the leader resigns: 3 s after a majority.
+        // Each case has fetches as (second, voter) among five voters, and the second at which the leader resigns: 3 s
+        // after a majority last fetched.
         for (fetches, resigns_at) in [
             (&[][..], 3),
             (&[(1, 1)][..], 3),

@@ -3,11 +3,11 @@
 use crate::protocol::{BatchBuilder, RecordBatch};
 use crate::types::{NodeId, Timestamp};
 
-/// Version 0, type 2: the key of a leader change among Kafka's control records.
+/// The control record key of a leader change: version 0, type 2.
 const LEADER_CHANGE_KEY: [u8; 4] = [0, 0, 0, 2];
 
-/// A control batch with one record. It gives the epoch an entry of its own: only with one committed may
-/// entries of earlier epochs count as committed (Raft, section 5.4.2).
+/// A control batch with one record, which gives the new epoch its first entry. Entries of earlier epochs count as
+/// committed only once an entry of the current epoch is (Raft, section 5.4.2).
 pub(super) fn leader_change(leader: NodeId, timestamp: Timestamp) -> RecordBatch {
     let mut builder = BatchBuilder::control();
     builder.push(timestamp, Some(&LEADER_CHANGE_KEY), Some(&leader.0.to_be_bytes()), &[]);

@@ -1,4 +1,4 @@
-//! How many voters decide.
+//! The size of a majority.
 
 /// More than half of `voters`.
 pub(super) fn majority(voters: usize) -> usize {

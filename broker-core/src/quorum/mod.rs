@@ -1,14 +1,15 @@
-//! The metadata quorum: a log that a majority of voters holds, with one leader per epoch (KIP-595, KIP-996).
+//! The metadata quorum: a log replicated to a majority of voters, with one leader per epoch (KIP-595, KIP-996).
 //!
-//! What the entries mean is not this module's business: it replicates opaque values and says which are committed.
+//! This module does not interpret the entries. It replicates opaque values and reports which are committed.
 //!
-//! Changes of role are in `election`, what voters say about it in `vote`, the leader's side of replication in `serve`, the follower's in `fetch`. Requests are
-//! derived from the state on each pass (`Quorum::drive`): who is asked what follows from the role, so that a lost
-//! request needs no code of its own.
+//! `election` has the role changes, `vote` the handling of votes, `serve` the leader's side of replication, and `fetch`
+//! the follower's. Each call of `Quorum::drive` derives the requests to send from the current role, so lost requests
+//! need no separate retry logic.
 
 mod calls;
 mod commit;
 mod election;
+mod election_state;
 mod fetch;
 mod leader;
 mod leader_change;
@@ -16,7 +17,6 @@ mod majority;
 mod progress;
 mod role;
 mod serve;
-mod stored;
 #[cfg(test)]
 mod tests;
 mod vote;
@@ -30,9 +30,9 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use self::calls::Peer;
+use self::election_state::ElectionState;
 use self::leader::{Lingering, ParkedFetch};
 use self::role::Role;
-use self::stored::ElectionState;
 use crate::config::{BrokerConfig, Difference, Quirks, millis};
 use crate::disk::{DiskError, DiskReply, FileName, OpId};
 use crate::log::{DiskProgress, FileRead, Log};
@@ -44,15 +44,15 @@ use crate::sorted::SortedMap;
 use crate::trace::{self, Event, QuorumRole};
 use crate::types::{DirectoryId, LeaderEpoch, LeaderIdAndEpoch, NodeId, Offset, ReplicaKey, Timestamp};
 
-/// The most bytes of one fetch answer (`KafkaRaftClient.MAX_FETCH_SIZE_BYTES`).
+/// The maximum size of a fetch response, in bytes (`KafkaRaftClient.MAX_FETCH_SIZE_BYTES`).
 const MAX_FETCH_BYTES: u32 = 8 * 1024 * 1024;
 
-/// One node's part in the quorum: voter or observer.
+/// One node's view of the quorum, as a voter or an observer.
 ///
-/// Drive it with `append` and the `on_` calls; ask [`Quorum::next_fact`] after each until there is none.
+/// Drive it with `append` and the `on_*` methods. After each call, drain [`Quorum::next_event`].
 ///
-/// Invariant: an answer that grants a vote, and a fetch that counts as an acknowledgement, leave only after what
-/// they promise is durable. While epoch or vote wait for the disk, nothing at all leaves.
+/// Invariant: a granted vote, or a fetch that acknowledges entries, is sent only after that vote or those entries are
+/// durable. Nothing at all is sent while the epoch or vote is being written to disk.
 pub struct Quorum {
     id: NodeId,
     directory: DirectoryId,
@@ -64,48 +64,45 @@ pub struct Quorum {
     /// Epoch and vote. Durable once `storing` is empty.
     election: ElectionState,
     storing: VecDeque<(OpId, ElectionState)>,
-    /// Answers that wait until `storing` is empty.
+    /// Responses held back until `storing` is empty.
     held: Vec<(ReplyTo, Response)>,
     role: Role,
-    /// What was last said of role, epoch and leader.
-    stated: Option<(QuorumRole, LeaderEpoch, Option<NodeId>)>,
-    /// Never falls while the node runs.
+    /// The role, epoch and leader that were last traced.
+    traced_role: Option<(QuorumRole, LeaderEpoch, Option<NodeId>)>,
+    /// Never decreases while the node runs.
     high_watermark: Offset,
-    /// Facts have reported everything below. Invariant: `delivered <= high_watermark`.
+    /// All entries below this offset have been reported as committed. Invariant: `delivered <= high_watermark`.
     delivered: Offset,
-    facts: VecDeque<QuorumFact>,
+    events: VecDeque<QuorumEvent>,
     /// The other voters, as peers to send requests to.
     peers: SortedMap<NodeId, Peer>,
-    /// Reads of the log's files on their way.
+    /// Pending disk reads of the log.
     reads: SortedMap<OpId, (FileRead, PendingRead)>,
     deadline: Option<Instant>,
 }
 
-/// What the rest of the node must know.
+/// An event that the rest of the node must handle.
 #[derive(Clone, Debug)]
-pub enum QuorumFact {
-    /// This node leads `epoch`; its own first entry of the epoch is not committed yet.
-    BecameLeader {
-        /// The epoch.
-        epoch: LeaderEpoch,
-    },
-    /// This node leads no more. Everything that it appended and that is not committed may vanish.
+pub enum QuorumEvent {
+    /// This node now leads `epoch`. The epoch's first entry is not committed yet.
+    BecameLeader { epoch: LeaderEpoch },
+    /// This node is no longer the leader. Its uncommitted appends may be lost.
     LostLeadership,
-    /// Values in offset order that are committed now; control entries are left out, but `end` counts them.
+    /// Newly committed values, in offset order. Control entries are left out, but `end` counts them.
     Committed {
-        /// Offset and value.
+        /// Each value with its offset.
         entries: Vec<(Offset, Bytes)>,
-        /// Everything below is committed and has been reported.
+        /// All entries below this offset are committed and have been reported.
         end: Offset,
     },
-    /// A committed batch has the right CRC, but its records cannot be read. The node must halt: later facts lack them.
+    /// A committed batch has a valid CRC, but its records cannot be parsed. The node must halt, because later events
+    /// would skip those records.
     Unreadable {
-        /// Where the batch begins.
+        /// The batch's base offset.
         offset: Offset,
     },
 }
 
-/// This node does not lead.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("not the leader of the metadata quorum")]
 pub struct NotLeader;
@@ -119,18 +116,18 @@ struct Timing {
     append_linger: Duration,
 }
 
-/// For what the log's file is read.
+/// The purpose of a pending disk read.
 enum PendingRead {
-    /// To answer a fetch in this epoch.
+    /// Serves a fetch, while leading the given epoch.
     Fetch(ParkedFetch, LeaderEpoch),
-    /// To deliver what is committed.
+    /// Delivers committed entries.
     Delivery,
 }
 
 impl Quorum {
-    /// Starts from what the disk holds: the `quorum-state` file (empty or missing: epoch 0, no vote) and the log.
-    /// A node that is not among `voters` observes, and so does a voter with another directory than its first: it has
-    /// forgotten what it acknowledged and for whom it voted (KIP-853).
+    /// Recovers from the `quorum-state` file and the log. An empty or missing file means epoch 0 and no vote. A node
+    /// that is not in `voters` is an observer. So is a voter whose directory id has changed, because it has lost its
+    /// votes and the entries it acknowledged (KIP-853).
     pub fn new(
         ctx: &mut Context<'_>,
         ReplicaKey { id, directory }: ReplicaKey,
@@ -144,7 +141,8 @@ impl Quorum {
         voters.dedup();
         voters.retain(|voter| *voter != id || directory == DirectoryId::FIRST);
         let mut election = ElectionState::decode(stored)?;
-        // Entries are appended before their epoch could be stored by a crash in between; there is no vote in it then.
+        // After a crash, the log may have entries of an epoch that was not stored yet. The node has not voted in that
+        // epoch.
         if let Some(epoch) = log.latest_epoch().filter(|epoch| *epoch > election.epoch) {
             election = ElectionState { epoch, voted_for: None };
         }
@@ -177,10 +175,10 @@ impl Quorum {
             role: Role::Unattached {
                 election_timeout: ctx.now,
             },
-            stated: None,
+            traced_role: None,
             high_watermark: log.log_start_offset(),
             delivered: log.log_start_offset(),
-            facts: VecDeque::new(),
+            events: VecDeque::new(),
             reads: SortedMap::new(),
             deadline: None,
             log,
@@ -188,16 +186,16 @@ impl Quorum {
         let ElectionState { epoch, voted_for } = election;
         ctx.out
             .trace(Event::VoteRecovered(trace::VoteRecovered { epoch, voted_for }));
-        // The last run may have ended with its vote in the page cache alone, and this one may give it again. An entry of that
-        // epoch shows that the election is over.
+        // The previous run may have left its vote only in the page cache, and this run may grant it again, so write it
+        // again. That is unnecessary if the log has an entry of that epoch, since the election is then over.
         if election.voted_for.is_some() && quorum.log.latest_epoch() < Some(election.epoch) {
             quorum.write_election(ctx);
         }
-        // A voter that is alone has nobody to wait for.
+        // A sole voter does not wait for an election timeout.
         if !quorum.peers.is_empty() {
             quorum.role = quorum.unattached(ctx);
         }
-        quorum.state_role(ctx);
+        quorum.trace_role(ctx);
         quorum.drive(ctx);
         Ok(quorum)
     }
@@ -213,18 +211,16 @@ impl Quorum {
         }
     }
 
-    /// The current epoch.
     pub fn epoch(&self) -> LeaderEpoch {
         self.election.epoch
     }
 
-    /// Whether this node leads.
     pub fn is_leader(&self) -> bool {
         matches!(self.role, Role::Leader(_))
     }
 
-    /// The offset of the first entry of the epoch that this node leads. A new active controller waits until it is
-    /// committed: then the committed state is all that there is.
+    /// The offset of the current epoch's first entry, if this node leads. A new active controller waits until that
+    /// entry is committed, because the committed state is then complete.
     pub fn epoch_start_offset(&self) -> Option<Offset> {
         match &self.role {
             Role::Leader(leader) => Some(leader.epoch_start_offset()),
@@ -232,17 +228,16 @@ impl Quorum {
         }
     }
 
-    /// Everything below is committed, as far as this node knows.
+    /// All entries below this offset are committed, as far as this node knows.
     pub fn high_watermark(&self) -> Offset {
         self.high_watermark
     }
 
-    /// The end of the node's own metadata log.
     pub fn log_end_offset(&self) -> Offset {
         self.log.log_end_offset()
     }
 
-    /// The offset of the next value that is appended: the end of the log, after what lingers.
+    /// The offset that the next appended value gets: the log end offset plus the values in the lingering batch.
     pub fn next_offset(&self) -> Offset {
         let lingering = match &self.role {
             Role::Leader(leader) => leader.lingering.as_ref().map_or(0, |batch| batch.len),
@@ -251,11 +246,11 @@ impl Quorum {
         self.log.log_end_offset().plus(lingering)
     }
 
-    /// Appends values within one batch (all or none is ever committed); returns the offset of each. The batch is written
-    /// `controller.quorum.append.linger.ms` after its first value.
+    /// Appends the values to a single batch, so that they commit atomically, and returns their offsets. The batch is
+    /// written `controller.quorum.append.linger.ms` after its first value.
     ///
     /// # Panics
-    /// Without values: there is no empty batch.
+    /// If `values` is empty.
     pub fn append(&mut self, ctx: &mut Context<'_>, values: &[Bytes]) -> Result<Vec<Offset>, NotLeader> {
         assert!(!values.is_empty(), "a batch has at least one record");
         let first = self.next_offset();
@@ -276,7 +271,7 @@ impl Quorum {
         Ok(offsets)
     }
 
-    /// Answers DescribeQuorum.
+    /// Builds the DescribeQuorum response.
     pub(crate) fn describe(&self, now: Timestamp) -> DescribeQuorumResponse {
         let Role::Leader(leader) = &self.role else {
             return DescribeQuorumResponse {
@@ -290,21 +285,21 @@ impl Quorum {
         };
         let voters = self.voters.iter().map(|&voter| match voter == self.id {
             true => (voter, Some(local)),
-            false => (voter, leader.progress.of_voter(voter)),
+            false => (voter, leader.progress.voter(voter)),
         });
         let description = QuorumDescription {
             leader: self.id,
             epoch: self.election.epoch,
             high_watermark: self.high_watermark,
             voters: voters.collect(),
-            observers: leader.progress.of_observers(now),
+            observers: leader.progress.observers(now),
         };
         DescribeQuorumResponse {
             quorum: Ok(Box::new(description)),
         }
     }
 
-    /// Takes a Vote, BeginQuorumEpoch, EndQuorumEpoch, or a Fetch of the metadata partition.
+    /// Handles a Vote, BeginQuorumEpoch or EndQuorumEpoch request, or a Fetch of the metadata partition.
     pub fn on_request(&mut self, ctx: &mut Context<'_>, reply_to: ReplyTo, request: Request) {
         let epoch = match &request {
             Request::Vote(body) => body.epoch,
@@ -312,7 +307,7 @@ impl Quorum {
             Request::EndQuorumEpoch(body) => body.epoch,
             _ => self.election.epoch,
         };
-        // Nobody could stand after it.
+        // Reject the maximum epoch, since no election could follow it.
         if epoch == LeaderEpoch(i32::MAX) {
             return self.respond(ctx, reply_to, request.error_response(ErrorCode::InvalidRequest));
         }
@@ -326,12 +321,12 @@ impl Quorum {
         self.drive(ctx);
     }
 
-    /// Takes an answer; returns false if the request was not one of the quorum's.
+    /// Handles a response. Returns false if it matches none of the quorum's requests in flight.
     pub fn on_response(&mut self, ctx: &mut Context<'_>, from: NodeId, id: RequestId, response: &Response) -> bool {
         let Some(peer) = self.peers.get_mut(&from) else {
             return false;
         };
-        // The answer to a request that was given up comes late and is dropped: whatever it says can be asked again.
+        // Drop late responses to abandoned requests. The request is sent again if it is still needed.
         let Some(request) = peer.in_flight.take_if(|request| request.id == id) else {
             return false;
         };
@@ -347,7 +342,7 @@ impl Quorum {
         true
     }
 
-    /// The connection to `peer` is gone: no request sent to it will be answered.
+    /// Fails the request in flight to `peer`, whose connection has closed.
     pub fn on_disconnected(&mut self, ctx: &mut Context<'_>, peer: NodeId) {
         if self.peers.get(&peer).is_some_and(|peer| peer.in_flight.is_some()) {
             self.request_failed(ctx.now, peer);
@@ -355,7 +350,7 @@ impl Quorum {
         }
     }
 
-    /// Takes a disk answer about `quorum-state` or a segment of the metadata log.
+    /// Handles the result of a disk operation on `quorum-state` or a segment of the metadata log.
     pub fn on_disk(
         &mut self,
         ctx: &mut Context<'_>,
@@ -383,24 +378,24 @@ impl Quorum {
         Ok(())
     }
 
-    /// Acts on what is due at `ctx.now`.
+    /// Handles the timers that are due at `ctx.now`.
     pub fn on_wake(&mut self, ctx: &mut Context<'_>) {
         self.drive(ctx);
     }
 
-    /// When something is due next.
+    /// When `on_wake` must next be called.
     #[inline]
     pub fn deadline(&self) -> Option<Instant> {
         self.deadline
     }
 
-    /// Takes the next fact; ask after every call above until there is none.
+    /// Pops the next event. Drain the events after every call that changes the quorum.
     #[inline]
-    pub fn next_fact(&mut self) -> Option<QuorumFact> {
-        self.facts.pop_front()
+    pub fn next_event(&mut self) -> Option<QuorumEvent> {
+        self.events.pop_front()
     }
 
-    /// One pass: what is due happens, what the role calls for is sent, what is committed is delivered.
+    /// Handles expired timers, delivers committed entries, and sends the requests that the current role needs.
     fn drive(&mut self, ctx: &mut Context<'_>) {
         self.expire(ctx);
         self.count_votes(ctx);
@@ -409,22 +404,22 @@ impl Quorum {
         {
             self.append_batch(ctx, &batch.builder.build());
         }
-        self.answer_parked(ctx);
+        self.complete_parked(ctx);
         self.deliver(ctx);
         self.send(ctx);
         self.deadline = self.next_deadline();
     }
 
-    /// Answers once nothing waits for the disk that the answer might speak of.
+    /// Sends a response, or holds it back until the epoch and vote that it may reveal are durable.
     fn respond(&mut self, ctx: &mut Context<'_>, to: ReplyTo, body: impl Into<Response>) {
         if self.storing.is_empty() || self.quirks.vote_not_persisted {
-            answer(ctx, to, body.into());
+            send_response(ctx, to, body.into());
         } else {
             self.held.push((to, body.into()));
         }
     }
 
-    /// Writes epoch and vote; until they are durable nothing leaves.
+    /// Writes the epoch and vote. Nothing is sent until they are durable.
     fn store(&mut self, ctx: &mut Context<'_>, election: ElectionState) {
         if election == self.election {
             return;
@@ -452,7 +447,7 @@ impl Quorum {
             return;
         }
         for (to, body) in core::mem::take(&mut self.held) {
-            answer(ctx, to, body);
+            send_response(ctx, to, body);
         }
         // A candidate's own vote counts once it is durable.
         if let Role::Candidate { ballot } = &mut self.role {
@@ -466,11 +461,11 @@ impl Quorum {
     }
 
     fn append_batch(&mut self, ctx: &mut Context<'_>, batch: &RecordBatch) {
-        // A log that refuses is offline, and the disk's answer that says so stops the node.
+        // An append fails only if the log is offline, and the disk error behind that stops the node.
         let _ = self.log.append_as_leader(ctx, batch, self.election.epoch);
     }
 
-    /// The epoch of the last entry; what votes compare and fetches carry.
+    /// The epoch of the last entry, as sent in Vote and Fetch requests.
     fn last_epoch(&self) -> Option<LeaderEpoch> {
         let end = self.log.log_end_offset();
         (end > self.log.log_start_offset()).then(|| {
@@ -491,8 +486,8 @@ impl Quorum {
     }
 }
 
-/// An answer leaves. If it gives a vote, that is given from now on.
-fn answer(ctx: &mut Context<'_>, to: ReplyTo, body: Response) {
+/// Sends a response. A vote counts as granted, and is traced, from this moment.
+fn send_response(ctx: &mut Context<'_>, to: ReplyTo, body: Response) {
     if let Response::Vote(vote) = &body
         && vote.granted
         && !vote.pre_vote

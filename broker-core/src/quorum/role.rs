@@ -9,47 +9,51 @@ use crate::sorted::SortedSet;
 use crate::trace::QuorumRole;
 use crate::types::{NodeId, Offset};
 
-/// A node's part, with what only this part needs. Epoch and vote are kept beside it, since they outlive it.
+/// A node's role, with the state that only this role needs. The epoch and vote outlive a role, so they are stored
+/// separately.
 #[expect(clippy::large_enum_variant, reason = "a node has one")]
 pub(super) enum Role {
-    /// No leader is known. A voter stands at `election_timeout`; an observer never does.
-    Unattached { election_timeout: Instant },
-    /// A leader is known and fetched from.
+    /// No leader is known. A voter runs for election at `election_timeout`; an observer never does.
+    Unattached {
+        election_timeout: Instant,
+    },
+    /// Fetches from a known leader.
     Follower(Follower),
-    /// Asks whether it would be elected, before it disturbs anybody with a new epoch (KIP-996).
+    /// Collects pre-votes, to learn whether it could win before it disrupts the quorum with a new epoch (KIP-996).
     Prospective {
-        /// The leader that fell silent, if there was one: back to it when the others still get its answers.
+        /// The leader that stopped responding, if any. The node follows it again if the pre-vote fails.
         leader: Option<NodeId>,
         ballot: Ballot,
     },
-    /// Stands in its own epoch.
-    Candidate { ballot: Ballot },
-    /// Leads.
+    /// Runs for election in an epoch that it started.
+    Candidate {
+        ballot: Ballot,
+    },
     Leader(LeaderState),
-    /// Led this epoch and gave it up. It waits for the next epoch, and stands in it if nobody else does.
+    /// Led this epoch and resigned. Waits for the next epoch, and runs for election in it if no other voter does.
     Resigned {
         election_timeout: Instant,
-        /// Voters that have not answered its EndQuorumEpoch.
+        /// The voters that have not responded to EndQuorumEpoch yet.
         unnotified: SortedSet<NodeId>,
-        /// All voters, the best log first.
+        /// The other voters, longest log first.
         successors: alloc::vec::Vec<NodeId>,
     },
 }
 
-/// What a follower knows of its leader.
+/// The state of a node that follows a leader.
 pub(super) struct Follower {
     pub leader: NodeId,
-    /// Pushed on by every successful fetch; a voter that reaches it stands.
+    /// Extended by every successful fetch. A voter runs for election when it expires.
     pub fetch_timeout: Instant,
-    /// The leader has answered a fetch in this epoch: it lives, and pre-votes against it are denied.
+    /// Whether a fetch has succeeded in this epoch. If so, the leader is considered alive and pre-votes are denied.
     pub has_fetched: bool,
     /// The leader's high watermark, as far as this log is known to be a prefix of the leader's.
     pub leader_high_watermark: Offset,
 }
 
-/// The votes of one election or pre-election.
+/// The votes of one election or pre-vote round.
 pub(super) struct Ballot {
-    /// Lost unless won before.
+    /// The election is lost if it is not won by this time.
     pub timeout: Instant,
     /// Without pre-votes: how many elections in a row the candidate has lost before this one.
     pub retries: u32,
@@ -70,9 +74,9 @@ impl Ballot {
         }
     }
 
-    /// Records an answer; the first of each voter counts.
+    /// Records a voter's response. Only its first response counts.
     pub fn record(&mut self, voter: NodeId, granted: bool) {
-        if self.has_answer_of(voter) {
+        if self.has_response_from(voter) {
             return;
         }
         match granted {
@@ -81,7 +85,7 @@ impl Ballot {
         };
     }
 
-    pub fn has_answer_of(&self, voter: NodeId) -> bool {
+    pub fn has_response_from(&self, voter: NodeId) -> bool {
         self.granted.contains(&voter) || self.rejected.contains(&voter)
     }
 
@@ -89,7 +93,7 @@ impl Ballot {
         self.granted.len() >= majority(voters)
     }
 
-    /// So many rejections that no majority is left.
+    /// Whether so many voters have rejected the candidate that a majority is impossible.
     pub fn is_lost(&self, voters: usize) -> bool {
         voters - self.rejected.len() < majority(voters)
     }
@@ -107,7 +111,7 @@ impl Role {
         }
     }
 
-    /// When the role ends by itself.
+    /// When the role times out.
     pub fn timeout(&self) -> Instant {
         match self {
             Role::Unattached { election_timeout } | Role::Resigned { election_timeout, .. } => *election_timeout,
@@ -120,8 +124,8 @@ impl Role {
     }
 }
 
-/// Whether a voter in `from` may become `to`, in an epoch that compares to the present one as `epoch` says
-/// (Kafka's `QuorumState`). An observer is only ever unattached or a follower, in any order.
+/// Whether a node may change from role `from` to role `to`, where `epoch` compares the new epoch to the current one
+/// (Kafka's `QuorumState`). An observer only switches between unattached and follower.
 pub(super) fn is_allowed(is_voter: bool, from: QuorumRole, to: QuorumRole, epoch: Ordering) -> bool {
     use Ordering::{Equal, Greater, Less};
     use QuorumRole::{Candidate, Follower, Leader, Prospective, Resigned, Unattached};
@@ -130,12 +134,12 @@ pub(super) fn is_allowed(is_voter: bool, from: QuorumRole, to: QuorumRole, epoch
     }
     match (from, to, epoch) {
         (_, _, Less) => false,
-        // Another node's epoch is followed from anywhere.
+        // A node in any role adopts another node's higher epoch.
         (_, Unattached | Follower, Greater) => true,
-        // In the present epoch: a leader became known, or a vote was given or denied.
+        // Within the current epoch: a leader became known, or a vote was granted or denied.
         (Unattached | Prospective, Unattached | Follower, Equal) => true,
         (Candidate | Resigned, Follower, Equal) => true,
-        // The way to leadership: ask, stand in an epoch of one's own, win or ask again.
+        // The path to leadership: pre-vote, run in a new epoch, then win or pre-vote again.
         (Unattached | Follower | Candidate, Prospective, Equal) => true,
         (Prospective, Candidate, Greater) => true,
         (Candidate, Leader, Equal) => true,
@@ -217,7 +221,7 @@ mod tests {
             let mut ballot = Ballot::new(Instant(0));
             for voter in 0..granted {
                 ballot.record(NodeId(voter), true);
-                // A second answer changes nothing.
+                // A second response from the same voter is ignored.
                 ballot.record(NodeId(voter), false);
             }
             for voter in 0..rejected {

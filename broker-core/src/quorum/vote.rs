@@ -1,10 +1,10 @@
-//! What voters say to each other about leadership: votes and pre-votes, the beginning and the end of an epoch.
+//! Handling of Vote, BeginQuorumEpoch and EndQuorumEpoch requests and responses.
 
 use core::time::Duration;
 
 use super::Quorum;
+use super::election_state::ElectionState;
 use super::role::Role;
-use super::stored::ElectionState;
 use crate::machine::{Context, ReplyTo};
 use crate::protocol::{
     BeginQuorumEpochRequest, BeginQuorumEpochResponse, EndQuorumEpochRequest, EndQuorumEpochResponse, ErrorCode,
@@ -23,9 +23,9 @@ impl Quorum {
         }
     }
 
-    /// A voter asks for this voter's vote. A higher epoch is taken over first; then the vote is given if this node
-    /// has given no other in the epoch, knows no leader of it, and its log is not the longer one. A pre-vote
-    /// changes nothing and is denied by whoever has a leader (KIP-996).
+    /// Handles a Vote request, first adopting its epoch if that is higher. The vote is granted if this node has voted
+    /// for no other candidate in the epoch, knows no leader of the epoch, and does not have a longer log. A pre-vote is
+    /// not stored, and is denied by a node that has a live leader (KIP-996).
     pub(super) fn on_vote(&mut self, ctx: &mut Context<'_>, reply_to: ReplyTo, request: &VoteRequest) {
         let mut error = ErrorCode::None;
         let mut granted = false;
@@ -63,8 +63,8 @@ impl Quorum {
     }
 
     fn grants_vote(&self, request: &VoteRequest) -> bool {
-        // The same vote is given again, since its first answer may be lost, but only while the election is open: a
-        // late copy of the request must not get the vote of a log that has grown since.
+        // The same candidate may get the vote again, since the first response may have been lost. The other conditions
+        // are still checked: a delayed duplicate must not be granted once the election is over and the log has grown.
         let is_free = self
             .election
             .voted_for
@@ -74,14 +74,14 @@ impl Quorum {
 
     /// Whether the candidate's log is at least as long as this one (Raft, section 5.4.1).
     fn is_up_to_date(&self, request: &VoteRequest) -> bool {
-        let own = (
+        let local = (
             self.last_epoch().unwrap_or(LeaderEpoch::NONE),
             self.log.log_end_offset(),
         );
-        (request.last_epoch, request.last_epoch_end_offset) >= own
+        (request.last_epoch, request.last_epoch_end_offset) >= local
     }
 
-    /// Remembers the vote, and gives the candidate a whole election timeout to win.
+    /// Stores the vote, and gives the candidate a full election timeout to win.
     fn give_vote(&mut self, ctx: &mut Context<'_>, candidate: NodeId) {
         if self.election.voted_for.is_some() {
             return;
@@ -95,7 +95,7 @@ impl Quorum {
     }
 
     pub(super) fn on_vote_response(&mut self, ctx: &mut Context<'_>, from: NodeId, response: &VoteResponse) {
-        // Whoever changes its role by this has forgotten the ballot, and the answer counts for nothing.
+        // If this changes the role, the ballot is dropped and the response is not counted.
         self.observe(ctx, response.epoch, response.leader);
         let granted = response.granted && response.error.is_ok() && response.epoch == self.election.epoch;
         match &mut self.role {
@@ -112,7 +112,7 @@ impl Quorum {
         }
     }
 
-    /// A leader makes itself known. Ends every election of its epoch.
+    /// Handles a leader's announcement, which ends any election in its epoch.
     pub(super) fn on_begin_quorum_epoch(
         &mut self,
         ctx: &mut Context<'_>,
@@ -126,7 +126,7 @@ impl Quorum {
             error = ErrorCode::FencedLeaderEpoch;
         } else {
             self.observe(ctx, request.epoch, Some(request.leader));
-            // The leader whose silence this node was asking the others about.
+            // The leader whose silence triggered the pre-vote is alive after all, so follow it again.
             if matches!(self.role, Role::Prospective { .. }) {
                 let follower = self.follower(ctx.now, request.leader);
                 self.become_role(ctx, self.election, follower);
@@ -151,7 +151,7 @@ impl Quorum {
             return;
         };
         if response.error.is_ok() {
-            // Notified again soon, unless it begins to fetch.
+            // Notify the voter again soon, unless it starts fetching.
             leader.defer_begin(from, ctx.now + self.timing.fetch_timeout / 2);
         } else {
             self.request_failed(ctx.now, from);
@@ -169,8 +169,8 @@ impl Quorum {
         }
     }
 
-    /// The leader gave up: this node need not wait for its silence. The best successor stands at once, the others
-    /// the later, the less they are preferred.
+    /// Handles a leader's resignation, so that this node need not wait for its fetch timeout. The first preferred
+    /// successor runs for election immediately, and the others after a delay that grows with their position.
     pub(super) fn on_end_quorum_epoch(
         &mut self,
         ctx: &mut Context<'_>,
@@ -214,8 +214,8 @@ impl Quorum {
     }
 }
 
-/// How long the successor at `position` among `successors` waits before it stands; one that is not listed waits
-/// longest (`KafkaRaftClient.strictExponentialElectionBackoffMs`).
+/// How long the successor at `position` waits before it runs for election. A voter that is not listed waits longest
+/// (`KafkaRaftClient.strictExponentialElectionBackoffMs`).
 fn successor_backoff(longest: Duration, successors: usize, position: Option<usize>) -> Duration {
     match position {
         Some(0) => Duration::ZERO,

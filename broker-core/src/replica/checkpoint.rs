@@ -1,7 +1,8 @@
-//! The file of high watermarks (Kafka's `replication-offset-checkpoint`), a hint for the next start.
+//! The high watermark checkpoint file (Kafka's `replication-offset-checkpoint`), a hint for the next startup.
 //!
-//! It becomes durable apart from the logs, so a power loss may pair it with other records than it was written for: those of a
-//! cut that is undone. Unlike Kafka's it therefore has the leader epoch of the last committed record.
+//! The file is synced independently of the logs. A power loss can undo a truncation, and leave the checkpoint paired
+//! with different records than it was written for. So, unlike Kafka's, it also stores the leader epoch of the last
+//! committed record.
 
 use alloc::string::{String, ToString};
 use core::fmt::Write as _;
@@ -12,11 +13,11 @@ use crate::log::Log;
 use crate::sorted::SortedMap;
 use crate::types::{LeaderEpoch, Offset, PartitionIndex, TopicPartition};
 
-/// What the file says of one partition.
+/// The checkpoint entry of one partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Checkpoint {
     pub high_watermark: Offset,
-    /// That of the record before.
+    /// The leader epoch of the last record below `high_watermark`.
     epoch: LeaderEpoch,
 }
 
@@ -27,7 +28,8 @@ impl Checkpoint {
         Some(Checkpoint { high_watermark, epoch })
     }
 
-    /// How far this proves a log to be committed. Logs that have a record of one epoch agree in all that comes before it.
+    /// The offset up to which this checkpoint proves `log` committed. Two logs that have the same epoch at an offset
+    /// are identical up to that offset.
     pub fn committed_in(self, log: &Log) -> Offset {
         Checkpoint::of(log, self.high_watermark.min(log.log_end_offset()))
             .filter(|found| found.epoch == self.epoch)
@@ -35,7 +37,7 @@ impl Checkpoint {
     }
 }
 
-/// The content of the file: a line for each partition.
+/// Encodes the file, with one line per partition.
 pub(super) fn encode(checkpoints: impl Iterator<Item = (TopicPartition, Checkpoint)>) -> Bytes {
     let mut text = String::new();
     let mut topic = None;
@@ -49,15 +51,15 @@ pub(super) fn encode(checkpoints: impl Iterator<Item = (TopicPartition, Checkpoi
     text.into()
 }
 
-/// A line that cannot be read is left out.
+/// Skips malformed lines.
 pub(super) fn decode(bytes: &[u8]) -> SortedMap<TopicPartition, Checkpoint> {
     let text = core::str::from_utf8(bytes).unwrap_or_default();
     let line = |line: &str| {
-        let mut words = line.split(' ');
-        let topic = words.next()?.parse().ok()?;
-        let partition = PartitionIndex(words.next()?.parse().ok()?);
-        let high_watermark = Offset(words.next()?.parse().ok()?);
-        let epoch = LeaderEpoch(words.next()?.parse().ok()?);
+        let mut fields = line.split(' ');
+        let topic = fields.next()?.parse().ok()?;
+        let partition = PartitionIndex(fields.next()?.parse().ok()?);
+        let high_watermark = Offset(fields.next()?.parse().ok()?);
+        let epoch = LeaderEpoch(fields.next()?.parse().ok()?);
         Some((
             TopicPartition { topic, partition },
             Checkpoint { high_watermark, epoch },

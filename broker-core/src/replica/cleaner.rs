@@ -1,4 +1,4 @@
-//! The cleaner: it compacts one log after the other, the dirtiest first (Kafka `LogCleaner` with one thread).
+//! The log cleaner, which compacts one log at a time, dirtiest first (Kafka's `LogCleaner` with one thread).
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -13,38 +13,37 @@ use crate::replica::partition::Partition;
 use crate::replica::reads::ReadFor;
 use crate::types::TopicPartition;
 
-/// What it works on, and when it looks for work.
+/// The cleaner's current work, and when it next looks for work.
 pub(super) struct Cleaner {
     is_on: bool,
     backoff: Duration,
     next: Instant,
-    /// Whether there may be work then: some log that is compacted has a closed segment.
-    is_wanted: bool,
+    /// Whether there may be work at `next`: some compacted log has a closed segment.
+    may_have_work: bool,
     work: Option<Work>,
 }
 
 struct Work {
     partition: TopicPartition,
     pass: Pass,
-    /// The replacement of a segment that the disk has not answered yet.
+    /// The segment replacement in progress on disk, if any.
     replacing: Option<OpId>,
 }
 
 impl Cleaner {
-    /// That of a broker that starts now.
     pub fn new(now: Instant, config: &BrokerConfig) -> Cleaner {
         Cleaner {
             is_on: config.log_cleaner_enable,
             backoff: millis(config.log_cleaner_backoff_ms),
             next: now,
-            is_wanted: false,
+            may_have_work: false,
             work: None,
         }
     }
 
     #[inline]
     pub fn deadline(&self) -> Option<Instant> {
-        (self.is_wanted && self.work.is_none()).then_some(self.next)
+        (self.may_have_work && self.work.is_none()).then_some(self.next)
     }
 }
 
@@ -55,42 +54,43 @@ impl Replicas {
         }
     }
 
-    /// The disk has answered an operation on a log's file.
+    /// Handles a completed disk operation on one of a log's files.
     pub(super) fn cleaner_on_disk(&mut self, ctx: &mut Context<'_>, id: TopicPartition, op: OpId) {
-        // It may be the flush of the first closed segment, and nothing else need wake a broker that only follows.
+        // The operation may have flushed the first closed segment. Check for work here, because a broker that only
+        // follows may have no other reason to wake up.
         let has_work = |partition: &Partition| partition.is_compacted() && partition.log().has_closed_segments();
-        self.cleaner.is_wanted |= self.cleaner.is_on && self.partitions.get(&id).is_some_and(has_work);
+        self.cleaner.may_have_work |= self.cleaner.is_on && self.partitions.get(&id).is_some_and(has_work);
         let work = self.cleaner.work.as_mut();
         if work.is_some_and(|work| work.replacing.take_if(|replacing| *replacing == op).is_some()) {
-            self.go_on_cleaning(ctx);
+            self.continue_cleaning(ctx);
         }
     }
 
-    /// The disk has read a segment for the cleaner.
+    /// Handles the batches of a segment that was read for the cleaner.
     pub(super) fn clean(&mut self, ctx: &mut Context<'_>, batches: Vec<RecordBatch>) {
         let Some(work) = &mut self.cleaner.work else { return };
         if let Some(partition) = self.partitions.get_mut(&work.partition) {
-            let taken = work.pass.on_read(ctx.wall, partition.log(), batches, self.own.codecs);
+            let taken = work.pass.on_read(ctx.wall, partition.log(), batches, self.local.codecs);
             if taken.is_err() {
                 partition.log_mut().give_up_cleaning();
                 self.cleaner.work = None;
                 return self.clean_next_log(ctx);
             }
         }
-        self.go_on_cleaning(ctx);
+        self.continue_cleaning(ctx);
     }
 
     fn clean_next_log(&mut self, ctx: &mut Context<'_>) {
         let compacted = self.partitions.iter().filter(|(_, partition)| partition.is_compacted());
         let compacted = compacted.filter(|(_, partition)| partition.log().has_closed_segments());
         let mut dirtiest = None;
-        self.cleaner.is_wanted = false;
+        self.cleaner.may_have_work = false;
         for (id, partition) in compacted {
-            self.cleaner.is_wanted = true;
-            dirtiest = dirtiest.max(partition.dirt(ctx.wall).map(|dirt| (dirt, id)));
+            self.cleaner.may_have_work = true;
+            dirtiest = dirtiest.max(partition.dirty_ratio(ctx.wall).map(|dirt| (dirt, id)));
         }
         let Some((_, id)) = dirtiest else {
-            return self.rest(ctx);
+            return self.pause_cleaner(ctx);
         };
         let pass = self.partitions[&id].begin_pass(ctx.wall);
         self.cleaner.work = Some(Work {
@@ -98,10 +98,10 @@ impl Replicas {
             pass,
             replacing: None,
         });
-        self.go_on_cleaning(ctx);
+        self.continue_cleaning(ctx);
     }
 
-    fn go_on_cleaning(&mut self, ctx: &mut Context<'_>) {
+    fn continue_cleaning(&mut self, ctx: &mut Context<'_>) {
         let Some(work) = &mut self.cleaner.work else { return };
         let id = work.partition;
         let partition = self.partitions.get_mut(&id);
@@ -121,12 +121,12 @@ impl Replicas {
     /// Abandons the pass over a log that is being removed.
     pub(super) fn stop_cleaning(&mut self, ctx: &Context<'_>, id: TopicPartition) {
         if self.cleaner.work.as_ref().is_some_and(|work| work.partition == id) {
-            self.rest(ctx);
+            self.pause_cleaner(ctx);
         }
     }
 
-    /// Looks again only after a while.
-    fn rest(&mut self, ctx: &Context<'_>) {
+    /// Drops the current work, and waits `log.cleaner.backoff.ms` before looking for more.
+    fn pause_cleaner(&mut self, ctx: &Context<'_>) {
         self.cleaner.work = None;
         self.cleaner.next = ctx.now + self.cleaner.backoff;
     }
@@ -153,7 +153,7 @@ mod tests {
         LeaderEpoch, NodeId, Offset, PartitionEpoch, ProducerEpoch, ProducerId, Sequence, Timestamp, TopicId,
     };
 
-    /// A broker with three compacted partitions of its own, and its disk.
+    /// A broker that leads three compacted partitions, and its disk.
     struct Bench {
         replicas: Replicas,
         now: Instant,
@@ -162,7 +162,7 @@ mod tests {
         files: SortedMap<FileName, Vec<u8>>,
         /// The partitions that were cleaned.
         cleaned: Vec<i32>,
-        /// While there is a list, disk operations wait in it.
+        /// While this is `Some`, disk operations are queued here instead of being executed.
         held: Option<Vec<(OpId, DiskOp)>>,
         fetched: Vec<FetchPartitionResponse>,
     }
@@ -228,7 +228,7 @@ mod tests {
                         body: Response::Fetch(body),
                         ..
                     } => self.fetched.extend(body.partitions),
-                    Output::Trace(Event::LogCleaned(fact)) => self.cleaned.push(fact.partition.partition.0),
+                    Output::Trace(Event::LogCleaned(event)) => self.cleaned.push(event.partition.partition.0),
                     _ => {}
                 }
             }
@@ -260,12 +260,12 @@ mod tests {
         fn write(&mut self, partition: i32, batch: &RecordBatch, writer: Writer) {
             self.with(|replicas, ctx| {
                 let led = replicas.partitions.get_mut(&tp(partition)).expect("it is there");
-                led.append(ctx, replicas.own.view(), batch, AppendOrigin::unverified(writer))
+                led.append(ctx, replicas.local.view(), batch, AppendOrigin::unverified(writer))
                     .expect("it is taken");
             });
         }
 
-        /// The partitions that are cleaned once the cleaner looks again.
+        /// Wakes the cleaner after its backoff, and returns the partitions that it cleans.
         fn clean(&mut self) -> Vec<i32> {
             self.now = self.now + self.replicas.cleaner.backoff;
             self.with(Replicas::cleaner_on_wake);
@@ -273,10 +273,10 @@ mod tests {
         }
     }
 
-    /// As Kafka's `LogCleanerManagerTest` has it of the filthiest log.
+    /// Modelled on the tests for the filthiest log in Kafka's `LogCleanerManagerTest`.
     #[test]
     fn the_dirtiest_log_comes_first() {
-        // A segment for each batch.
+        // Each batch gets its own segment.
         let mut bench = Bench::new(1);
         for partition in 0..3 {
             bench.append(partition, 4);

@@ -1,4 +1,4 @@
-//! Readers' fetches: consumers and followers. Answers at once, or waits for records, or for the disk.
+//! Serves Fetch requests from consumers and followers, either immediately or after waiting for records or the disk.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -19,9 +19,9 @@ use crate::replica::leader::FollowerFetch;
 use crate::replica::partition::Partition;
 use crate::replica::partition_map::PartitionMap;
 use crate::replica::purgatory::ParkedId;
-use crate::replica::reads::{AnswerId, ReadFor};
+use crate::replica::reads::{ReadFor, ReplyId};
 use crate::replica::selector::{Selector, trace_redirects};
-use crate::replica::sessions::{High, Said, Session, SessionId};
+use crate::replica::sessions::{LogBounds, PartitionOutcome, Session, SessionId};
 use crate::replica::throttles::{OverRate, trace_throttled};
 use crate::sorted::SortedSet;
 use crate::trace::{self, Event};
@@ -35,64 +35,65 @@ pub(super) struct ParkedFetch {
     pub max_bytes: u32,
 }
 
-/// An answer to a fetch that waits for the disk.
-pub(super) struct ReadingFetch {
+/// A fetch response that waits for disk reads.
+pub(super) struct PendingFetch {
     pub reply_to: ReplyTo,
     pub response: FetchResponse,
     reader: Reader,
-    /// How many reads are still to come.
+    /// The number of disk reads still outstanding.
     pub reads: usize,
-    /// How many bytes the answer may have, and each of its partitions that is read from the disk, by its place.
+    /// The byte limit of the whole response, and (index, byte limit) for each partition that is read from disk.
     limits: (u64, Vec<(usize, u64)>),
-    /// The size that was counted against its reader's quota.
+    /// The response size that was charged to the reader's quota.
     charged: Option<u64>,
 }
 
-impl ReadingFetch {
-    /// Leaves out what does not fit, but for the first batch. Where an index had to be read first, sizes were not known before.
+impl PendingFetch {
+    /// Drops the batches that exceed the limits, except for the first batch. Needed because sizes are unknown in
+    /// advance when a segment's index has to be read first.
     fn trim(&mut self) {
-        let ((most, of_each), mut bytes) = (&self.limits, 0);
-        for (place, answer) in self.response.partitions.iter_mut().enumerate() {
-            let end = of_each
+        let ((max_total, limits), mut bytes) = (&self.limits, 0);
+        for (position, reply) in self.response.partitions.iter_mut().enumerate() {
+            let end = limits
                 .iter()
-                .find(|(index, _)| *index == place)
-                .map_or(*most, |(_, room)| (bytes + room).min(*most));
+                .find(|(index, _)| *index == position)
+                .map_or(*max_total, |(_, budget)| (bytes + budget).min(*max_total));
             let mut fitting = 0;
-            for batch in &answer.records {
+            for batch in &reply.records {
                 if bytes > 0 && bytes + batch.size() > end {
-                    answer.partial_batch = batch.bytes().clone();
+                    reply.partial_batch = batch.bytes().clone();
                     break;
                 }
                 (bytes, fitting) = (bytes + batch.size(), fitting + 1);
             }
-            answer.records.truncate(fitting);
-            // Kafka sends nothing of a partition whose first batch is incomplete.
-            let room = if fitting == 0 { 0 } else { end.saturating_sub(bytes) };
-            answer.partial_batch.truncate(room as usize);
-            bytes += answer.partial_batch.len() as u64;
-            let end = answer.records.last().map(RecordBatch::next_offset);
-            let aborted = answer.aborted_transactions.iter().copied();
-            answer.aborted_transactions = aborted.filter(|txn| Some(txn.first_offset) < end).collect();
+            reply.records.truncate(fitting);
+            // Kafka returns no bytes for a partition whose first batch would be incomplete.
+            let budget = if fitting == 0 { 0 } else { end.saturating_sub(bytes) };
+            reply.partial_batch.truncate(budget as usize);
+            bytes += reply.partial_batch.len() as u64;
+            let end = reply.records.last().map(RecordBatch::next_offset);
+            let aborted = reply.aborted_transactions.iter().copied();
+            reply.aborted_transactions = aborted.filter(|txn| Some(txn.first_offset) < end).collect();
         }
     }
 }
 
-/// An answer to a fetch as far as memory gives it.
-struct Found {
+/// The part of a fetch response that is available from memory, and the disk reads that complete it.
+struct FetchResult {
     partitions: Vec<FetchPartitionResponse>,
-    reads: Vec<WantedRead>,
-    /// The partitions whose records a throttle has left out.
+    reads: Vec<PlannedRead>,
+    /// The partitions whose records were left out by a replication throttle.
     withheld: Vec<TopicPartition>,
 }
 
-struct WantedRead {
+struct PlannedRead {
     read: FileRead,
-    room: u64,
+    budget: u64,
     index: usize,
     partition: TopicPartition,
 }
 
-/// How far a reader may read.
+/// The kind of reader, which determines how far it may read.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Reader {
     Follower,
@@ -116,23 +117,23 @@ impl Reader {
     }
 }
 
-/// What there is for a reader at one partition.
-enum News {
-    /// An error, a divergence or a redirect, which does not wait.
+/// What a partition currently has for a reader.
+enum Available {
+    /// An error, a divergence or a redirect, which completes the fetch immediately.
     Urgent,
-    /// So many bytes, counted until they are enough.
+    /// The number of readable bytes. Counting stops once there are enough.
     Bytes(u64),
-    /// No records, but perhaps a new high watermark.
-    NoBytes(High),
+    /// No records, but the high watermark or log start offset may have changed.
+    NoBytes(LogBounds),
 }
 
 impl Replicas {
-    /// Reads (Kafka `ReplicaManager.fetchMessages`). A follower's fetch also says how far it is.
+    /// Handles a Fetch request (Kafka's `ReplicaManager.fetchMessages`). A follower's fetch also reports its progress.
     pub fn on_fetch(&mut self, ctx: &mut Context<'_>, reply_to: ReplyTo, request: FetchRequest) {
         self.on_fetch_except(ctx, reply_to, request, &[]);
     }
 
-    /// The topics that a fetch goes on reading because they are in its session.
+    /// The topics that an incremental fetch keeps reading because they are in its session.
     pub(crate) fn session_topics(&self, request: &FetchRequest) -> Vec<TopicId> {
         let session = self.sessions.get(SessionId(request.metadata.session_id));
         let partitions = session
@@ -146,7 +147,7 @@ impl Replicas {
             .collect()
     }
 
-    /// Reads for a user who may not read the `denied` topics, which are sorted.
+    /// Like `on_fetch`, for a user who may not read the `denied` topics. `denied` must be sorted.
     pub(crate) fn on_fetch_except(
         &mut self,
         ctx: &mut Context<'_>,
@@ -169,7 +170,7 @@ impl Replicas {
             Err(error) => return refuse(ctx, reply_to, error),
         };
         if let Some(parked) = self.sessions.get_mut(session).and_then(|session| session.parked.take()) {
-            // The reader does not wait for its earlier fetch any more.
+            // The new fetch supersedes the reader's earlier one.
             self.refuse_parked(ctx, parked);
         }
         self.note_follower(ctx, session);
@@ -178,9 +179,9 @@ impl Replicas {
                 .sessions
                 .get_mut(session)
                 .is_some_and(|session| session.deny(denied));
-        let must_answer = min_bytes == 0 || max_wait.is_zero() || is_all_denied;
-        if must_answer || self.has_enough(ctx.now, session, min_bytes) {
-            self.answer_fetch(ctx, reply_to, session, max_bytes);
+        let must_respond = min_bytes == 0 || max_wait.is_zero() || is_all_denied;
+        if must_respond || self.has_enough(ctx.now, session, min_bytes) {
+            self.complete_fetch(ctx, reply_to, session, max_bytes);
         } else {
             let fetch = ParkedFetch {
                 reply_to,
@@ -196,7 +197,7 @@ impl Replicas {
         self.settle_led(ctx);
     }
 
-    /// Notes how far a follower is, at all partitions where this is not known yet.
+    /// Records a follower's progress for the dirty partitions of its session.
     fn note_follower(&mut self, ctx: &mut Context<'_>, session: SessionId) {
         let Some(session) = self.sessions.get_mut(session) else {
             return;
@@ -205,20 +206,20 @@ impl Replicas {
         let Some(replica) = session.replica else {
             return;
         };
-        for fetch in session.news() {
+        for fetch in session.dirty() {
             if let Some(partition) = self.partitions.get_mut(&fetch.partition)
                 && partition.accepts_follower(fetch)
             {
                 let noted = FollowerFetch::new(replica, fetch);
-                if let Ok(moved) = partition.follower_fetched(ctx, self.own.view(), noted) {
+                if let Ok(moved) = partition.follower_fetched(ctx, self.local.view(), noted) {
                     self.moved.push((fetch.partition, moved));
                 }
             }
         }
     }
 
-    /// Something changed at a partition: those who read it look at it with their next answer. Until now each follower's
-    /// fetches found it as it was.
+    /// Marks a changed partition as dirty in the sessions that `concerns` selects. A follower's fetches skipped the
+    /// partition while it was unchanged, so the follower is first credited with being caught up at its latest fetch.
     #[inline]
     pub(super) fn notify_readers(&mut self, id: TopicPartition, concerns: impl Fn(&Session) -> bool) {
         let Replicas {
@@ -232,15 +233,15 @@ impl Replicas {
         });
     }
 
-    /// Whether a session has the bytes that its reader waits for, or something that does not wait. What turns out to be
-    /// no news is looked at no more.
+    /// Whether the session's fetch can complete, because `min_bytes` are available or a partition needs an immediate
+    /// response. Clears the dirty mark of partitions that turn out to have nothing new.
     #[inline]
     fn has_enough(&mut self, now: Instant, id: SessionId, min_bytes: u64) -> bool {
         let Some(session) = self.sessions.get_mut(id) else {
             return true;
         };
         let (replica, mut bytes, mut is_enough) = (session.replica, 0, session.is_empty());
-        let (reader, selector) = (Reader::of(session), Selector::of(&self.own, session));
+        let (reader, selector) = (Reader::of(session), Selector::of(&self.local, session));
         let is_exceeded = replica.is_some() && self.throttles.is_exceeded(ThrottleSide::Leader, now);
         let over_rate = self.throttles.over_rate(is_exceeded, replica);
         session.settle(|fetch, known| {
@@ -248,11 +249,13 @@ impl Replicas {
                 return false;
             }
             let partition = self.partitions.get(&fetch.partition);
-            match news(partition, fetch, reader, &selector, min_bytes - bytes) {
-                News::NoBytes(high) => return known == Some(high) && has_settled(partition, replica, &selector),
-                News::Urgent => is_enough = true,
-                News::Bytes(_) if is_withheld(over_rate, fetch.partition, partition) => {}
-                News::Bytes(more) => {
+            match available(partition, fetch, reader, &selector, min_bytes - bytes) {
+                Available::NoBytes(bounds) => {
+                    return known == Some(bounds) && has_settled(partition, replica, &selector);
+                }
+                Available::Urgent => is_enough = true,
+                Available::Bytes(_) if is_withheld(over_rate, fetch.partition, partition) => {}
+                Available::Bytes(more) => {
                     bytes += more;
                     is_enough = bytes >= min_bytes;
                 }
@@ -262,8 +265,8 @@ impl Replicas {
         is_enough
     }
 
-    /// Answers a fetch with whatever there is now.
-    pub(super) fn answer_fetch(&mut self, ctx: &mut Context<'_>, reply_to: ReplyTo, id: SessionId, max_bytes: u32) {
+    /// Responds to a fetch with whatever is available now.
+    pub(super) fn complete_fetch(&mut self, ctx: &mut Context<'_>, reply_to: ReplyTo, id: SessionId, max_bytes: u32) {
         let Some(session) = self.sessions.get_mut(id) else {
             return refuse(ctx, reply_to, ErrorCode::FetchSessionIdNotFound);
         };
@@ -274,20 +277,24 @@ impl Replicas {
         let over_rate = self.throttles.over_rate(is_exceeded, replica);
         // A throttled response tells the reader nothing, so it must leave the session as it was.
         let before = self.quotas.is_metered(reply_to.connection).then(|| session.snapshot());
-        let selector = Selector::of(&self.own, session);
-        let mut found = find(&self.partitions, session, &selector, max_bytes, over_rate);
+        let selector = Selector::of(&self.local, session);
+        let mut found = read_session(&self.partitions, session, &selector, max_bytes, over_rate);
         if let Some(follower) = replica {
             for id in &found.withheld {
                 trace_throttled(ctx, *id, follower.id, ThrottleSide::Leader);
             }
         }
-        for answer in &mut found.partitions {
-            answer.error = self.refusal(answer.partition, answer.error);
+        for reply in &mut found.partitions {
+            reply.error = self.refine_error(reply.partition, reply.error);
         }
-        let mut response = FetchResponse::of_all(found.partitions);
+        let mut response = FetchResponse::sessionless(found.partitions);
         let mut charged = None;
         if let Some(before) = before {
-            let on_disk: u64 = found.reads.iter().map(|wanted| wanted.read.len.min(wanted.room)).sum();
+            let on_disk: u64 = found
+                .reads
+                .iter()
+                .map(|planned| planned.read.len.min(planned.budget))
+                .sum();
             let size = response.wire_size() + on_disk.min(max_bytes);
             match self.quotas.charge(ctx, reply_to, QuotaKind::Fetch, size) {
                 0 => charged = Some(size),
@@ -297,13 +304,13 @@ impl Replicas {
         if has_rack && let Some(session) = self.sessions.get(id) {
             trace_redirects(ctx, reply_to.node, session, &response.partitions);
         }
-        response.session_id = self.sessions.answered(id);
+        response.session_id = self.sessions.finish_fetch(id);
         if found.reads.is_empty() {
             return self.respond_fetch(ctx, reply_to, reader, response);
         }
-        self.answers += 1;
-        let answer = AnswerId(self.answers);
-        let waiting = ReadingFetch {
+        self.reply_count += 1;
+        let reply = ReplyId(self.reply_count);
+        let waiting = PendingFetch {
             reply_to,
             response,
             reader,
@@ -311,16 +318,19 @@ impl Replicas {
             charged,
             limits: (
                 max_bytes,
-                found.reads.iter().map(|wanted| (wanted.index, wanted.room)).collect(),
+                found
+                    .reads
+                    .iter()
+                    .map(|planned| (planned.index, planned.budget))
+                    .collect(),
             ),
         };
-        self.readings.insert(answer, waiting);
-        for WantedRead {
+        self.pending_fetches.insert(reply, waiting);
+        for PlannedRead {
             read, index, partition, ..
         } in found.reads
         {
-            self.reads
-                .begin(ctx, partition, read, ReadFor::Answer { answer, index });
+            self.reads.begin(ctx, partition, read, ReadFor::Fetch { reply, index });
         }
     }
 
@@ -333,75 +343,77 @@ impl Replicas {
         (id, before): (SessionId, Box<Session>),
         throttle_time_ms: u32,
     ) {
-        if before.answers_all() {
+        if before.is_full() {
             self.sessions.end(id);
         } else if let Some(session) = self.sessions.get_mut(id) {
             *session = *before;
         }
         let response = FetchResponse {
             throttle_time_ms,
-            session_id: self.sessions.answered(id),
-            ..FetchResponse::of_all(Vec::new())
+            session_id: self.sessions.finish_fetch(id),
+            ..FetchResponse::sessionless(Vec::new())
         };
         ctx.out.respond(reply_to, response.into());
     }
 
-    /// What the disk had for one partition of an answer.
-    pub(super) fn fill_answer(
+    /// Stores the result of a disk read in partition `index` of a pending response, and sends the response once all
+    /// reads are done.
+    pub(super) fn fill_reply(
         &mut self,
         ctx: &mut Context<'_>,
-        answer: AnswerId,
+        reply: ReplyId,
         index: usize,
         read: Result<Vec<RecordBatch>, ErrorCode>,
         partial_batch: Bytes,
     ) {
-        let Some(reading) = self.readings.get_mut(&answer) else {
-            // Its connection closed.
+        let Some(pending) = self.pending_fetches.get_mut(&reply) else {
+            // The connection has closed.
             return;
         };
         match read {
-            Ok(records) => reading.response.partitions[index].records = records,
-            Err(error) => reading.response.partitions[index].error = error,
+            Ok(records) => pending.response.partitions[index].records = records,
+            Err(error) => pending.response.partitions[index].error = error,
         }
-        reading.response.partitions[index].partial_batch = partial_batch;
-        reading.reads -= 1;
-        if reading.reads == 0
-            && let Some(mut reading) = self.readings.remove(&answer)
+        pending.response.partitions[index].partial_batch = partial_batch;
+        pending.reads -= 1;
+        if pending.reads == 0
+            && let Some(mut pending) = self.pending_fetches.remove(&reply)
         {
-            reading.trim();
-            if let Some(charged) = reading.charged {
-                let difference = reading.response.wire_size().cast_signed() - charged.cast_signed();
+            pending.trim();
+            if let Some(charged) = pending.charged {
+                let difference = pending.response.wire_size().cast_signed() - charged.cast_signed();
                 self.quotas
-                    .correct_fetch(ctx.now, reading.reply_to.connection, difference);
+                    .correct_fetch(ctx.now, pending.reply_to.connection, difference);
             }
-            self.respond_fetch(ctx, reading.reply_to, reading.reader, reading.response);
+            self.respond_fetch(ctx, pending.reply_to, pending.reader, pending.response);
         }
     }
 
-    /// A read follows that of its segment's index. The cleaner may have removed markers in between, and a consumer that is told
-    /// of a transaction without its marker skips what the producer wrote later.
-    pub(super) fn list_aborted_again(&mut self, answer: AnswerId, index: usize, read: &FileRead) {
-        if let Some(reading) = self.readings.get_mut(&answer) {
-            let answer = &mut reading.response.partitions[index];
-            answer.aborted_transactions = aborted(&self.partitions[&answer.partition], reading.reader, read.offsets());
+    /// Recomputes the aborted transactions for a read that had to wait for its segment's index. The cleaner may have
+    /// removed markers in the meantime, and a consumer that is told of an aborted transaction but never sees its marker
+    /// would skip the producer's later records.
+    pub(super) fn list_aborted_again(&mut self, reply: ReplyId, index: usize, read: &FileRead) {
+        if let Some(pending) = self.pending_fetches.get_mut(&reply) {
+            let reply = &mut pending.response.partitions[index];
+            reply.aborted_transactions = aborted(&self.partitions[&reply.partition], pending.reader, read.offsets());
         }
     }
 
     fn respond_fetch(&mut self, ctx: &mut Context<'_>, reply_to: ReplyTo, reader: Reader, response: FetchResponse) {
         if let Reader::Consumer(isolation) = reader {
-            for answer in &response.partitions {
-                let (Some(first), Some(last)) = (answer.records.first(), answer.records.last()) else {
+            for reply in &response.partitions {
+                let (Some(first), Some(last)) = (reply.records.first(), reply.records.last()) else {
                     continue;
                 };
-                let leader_epoch = self.partitions.get(&answer.partition);
+                let leader_epoch = self.partitions.get(&reply.partition);
                 ctx.out.trace(Event::FetchServed(trace::FetchServed {
-                    partition: answer.partition,
+                    partition: reply.partition,
                     reader: reply_to.node,
                     from: first.base_offset(),
                     to: last.next_offset(),
-                    high_watermark: answer.high_watermark,
+                    high_watermark: reply.high_watermark,
                     leader_epoch: leader_epoch.map_or(LeaderEpoch::NONE, |h| h.leader_epoch()),
-                    stable: (isolation == IsolationLevel::ReadCommitted).then(|| stable_read(answer)),
+                    stable: (isolation == IsolationLevel::ReadCommitted).then(|| stable_read(reply)),
                 }));
             }
         } else {
@@ -410,7 +422,7 @@ impl Replicas {
         ctx.out.respond(reply_to, response.into());
     }
 
-    /// Answers the fetches that waited for what changed at a partition and now find enough.
+    /// Completes the parked fetches that have enough data after a change to partition `id`.
     pub(super) fn complete_fetches(&mut self, ctx: &mut Context<'_>, id: TopicPartition) {
         let readers = self.sessions.readers(id);
         if readers.is_empty() {
@@ -420,23 +432,24 @@ impl Replicas {
         let partition = self.partitions.get(&id);
         for session in readers {
             let session = self.sessions.get(*session);
-            let parked = session.and_then(|session| Some((session.parked?, session.wanted(id)?, session)));
+            let parked = session.and_then(|session| Some((session.parked?, session.cached(id)?, session)));
             let Some((parked, fetch, session)) = parked else {
                 continue;
             };
             let Some(waiting) = self.fetches.get(parked) else {
                 continue;
             };
-            // What changed may be nothing to a reader: a high watermark to a follower, a log end to a consumer.
-            let (reader, selector) = (Reader::of(session), Selector::of(&self.own, session));
-            match news(partition, fetch, reader, &selector, waiting.min_bytes) {
-                News::NoBytes(_) => {}
-                // Only a look at the whole session tells whether a throttle withholds them.
-                News::Bytes(_) if self.throttles.lists(ThrottleSide::Leader, id) => {
+            // The change may not concern this reader: a follower does not wait for the high watermark, nor a consumer
+            // for the log end.
+            let (reader, selector) = (Reader::of(session), Selector::of(&self.local, session));
+            match available(partition, fetch, reader, &selector, waiting.min_bytes) {
+                Available::NoBytes(_) => {}
+                // Whether a throttle withholds these bytes can only be decided by checking the whole session.
+                Available::Bytes(_) if self.throttles.lists(ThrottleSide::Leader, id) => {
                     woken.push((parked, waiting.min_bytes))
                 }
-                News::Bytes(bytes) => woken.push((parked, waiting.min_bytes.saturating_sub(bytes))),
-                News::Urgent => woken.push((parked, 0)),
+                Available::Bytes(bytes) => woken.push((parked, waiting.min_bytes.saturating_sub(bytes))),
+                Available::Urgent => woken.push((parked, 0)),
             }
         }
         for (parked, missing) in woken.drain(..) {
@@ -447,28 +460,28 @@ impl Replicas {
             if let Some((session, min_bytes)) = waiting
                 && (missing == 0 || self.has_enough(ctx.now, session, min_bytes))
             {
-                self.answer_parked(ctx, parked);
+                self.complete_parked(ctx, parked);
             }
         }
         self.woken = woken;
     }
 
-    /// Answers a parked fetch with whatever there is now.
-    fn answer_parked(&mut self, ctx: &mut Context<'_>, parked: ParkedId) {
+    /// Unparks a fetch and responds with whatever is available now.
+    fn complete_parked(&mut self, ctx: &mut Context<'_>, parked: ParkedId) {
         if let Some(fetch) = self.fetches.remove(parked) {
-            self.answer_expired(ctx, &fetch);
+            self.complete_unparked(ctx, &fetch);
         }
     }
 
-    /// Answers a fetch that is parked no more with whatever there is now.
-    pub(super) fn answer_expired(&mut self, ctx: &mut Context<'_>, fetch: &ParkedFetch) {
+    /// Responds to a fetch that is no longer parked, with whatever is available now.
+    pub(super) fn complete_unparked(&mut self, ctx: &mut Context<'_>, fetch: &ParkedFetch) {
         if let Some(session) = self.sessions.get_mut(fetch.session) {
             session.parked = None;
         }
-        self.answer_fetch(ctx, fetch.reply_to, fetch.session, fetch.max_bytes);
+        self.complete_fetch(ctx, fetch.reply_to, fetch.session, fetch.max_bytes);
     }
 
-    /// The session of a parked fetch went on without it.
+    /// Fails a parked fetch that a newer request has superseded.
     #[cold]
     fn refuse_parked(&mut self, ctx: &mut Context<'_>, parked: ParkedId) {
         if let Some(fetch) = self.fetches.remove(parked) {
@@ -477,40 +490,41 @@ impl Replicas {
     }
 }
 
-/// What there is for a reader at one partition.
-fn news(
+/// Checks what a partition has for a reader, counting bytes until there are `enough`.
+fn available(
     partition: Option<&Partition>,
     fetch: &FetchPartition,
     reader: Reader,
     selector: &Selector<'_>,
     enough: u64,
-) -> News {
+) -> Available {
     let partition = match selector.readable(partition, fetch) {
         Ok(partition) => partition,
-        // Kafka reports a denial when the other partitions are answered.
-        Err(ErrorCode::TopicAuthorizationFailed) => return News::Bytes(0),
-        Err(_) => return News::Urgent,
+        // Kafka does not respond early for an authorization failure, but reports it along with the other partitions.
+        Err(ErrorCode::TopicAuthorizationFailed) => return Available::Bytes(0),
+        Err(_) => return Available::Urgent,
     };
-    let no_bytes = || News::NoBytes((partition.high_watermark(), partition.log().log_start_offset()));
+    let no_bytes = || Available::NoBytes((partition.high_watermark(), partition.log().log_start_offset()));
     if selector.preferred_replica(partition, fetch).is_some() {
         return if partition.quirks().redirect_waits_for_records {
             no_bytes()
         } else {
-            News::Urgent
+            Available::Urgent
         };
     }
     if partition.divergence(fetch).is_some() {
-        return News::Urgent;
+        return Available::Urgent;
     }
     let limit = reader.limit(partition);
     match partition.log().readable_bytes(fetch.fetch_offset, limit, enough) {
-        Err(_) => News::Urgent,
+        Err(_) => Available::Urgent,
         Ok(0) => no_bytes(),
-        Ok(bytes) => News::Bytes(bytes.min(u64::from(fetch.max_bytes))),
+        Ok(bytes) => Available::Bytes(bytes.min(u64::from(fetch.max_bytes))),
     }
 }
 
-/// Whether nothing but a change brings something new to this reader. A follower outside the ISR may join it at any fetch.
+/// Whether the partition can be skipped for this reader until it changes. Not so for a consumer with a rack, or for a
+/// follower outside the ISR, which may join on any fetch.
 #[inline]
 fn has_settled(partition: Option<&Partition>, replica: Option<FetchingReplica>, selector: &Selector<'_>) -> bool {
     !selector.has_rack()
@@ -524,81 +538,81 @@ fn is_withheld(over_rate: Option<OverRate<'_>>, id: TopicPartition, partition: O
         .is_some_and(|(over_rate, partition)| over_rate.withholds(id, partition))
 }
 
-/// Reads what a session has to answer, and notes in it what the answer says.
+/// Reads the session's dirty partitions, and records in the session what the response tells the reader.
 #[inline]
-fn find(
+fn read_session(
     partitions: &PartitionMap<Partition>,
     session: &mut Session,
     selector: &Selector<'_>,
     max_bytes: u64,
     over_rate: Option<OverRate<'_>>,
-) -> Found {
-    let answers_all = session.take_answers_all();
+) -> FetchResult {
+    let is_full = session.take_is_full();
     let (replica, reader) = (session.replica, Reader::of(session));
-    let mut found = Found {
-        partitions: Vec::with_capacity(session.news_count()),
+    let mut found = FetchResult {
+        partitions: Vec::with_capacity(session.dirty_count()),
         reads: Vec::new(),
         withheld: Vec::new(),
     };
     let mut bytes = 0;
-    session.answer(|fetch, known| {
+    session.respond(|fetch, known| {
         let partition = partitions.get(&fetch.partition);
-        let room = Room {
+        let budget = Budget {
             bytes: (max_bytes.saturating_sub(bytes)).min(u64::from(fetch.max_bytes)),
-            // The first batch is given whatever its size, or its reader would never get past it (KIP-74).
+            // The first batch is returned whatever its size, or the reader could never get past it (KIP-74).
             is_first: bytes == 0,
         };
-        let (mut answer, mut read) = read_partition(partition, fetch, reader, selector, room)
+        let (mut reply, mut read) = read_partition(partition, fetch, reader, selector, budget)
             .unwrap_or_else(|error| (refused(partition, fetch.partition, error), None));
-        if is_withheld(over_rate, fetch.partition, partition) && (read.take().is_some() || !answer.records.is_empty()) {
-            answer.records.clear();
-            answer.partial_batch.clear();
+        if is_withheld(over_rate, fetch.partition, partition) && (read.take().is_some() || !reply.records.is_empty()) {
+            reply.records.clear();
+            reply.partial_batch.clear();
             found.withheld.push(fetch.partition);
         }
-        let size = answer.records_size() + read.as_ref().map_or(0, |read| read.len);
+        let size = reply.records_size() + read.as_ref().map_or(0, |read| read.len);
         bytes += size;
-        let is_wrong = !answer.error.is_ok() || answer.diverging_epoch.is_some();
-        let high = (answer.high_watermark, answer.log_start_offset);
-        let has_nothing = size == 0 && !is_wrong && answer.preferred_read_replica.is_none();
-        let now_known = answer.error.is_ok().then_some(high);
-        found.reads.extend(read.map(|read| WantedRead {
+        let has_failed = !reply.error.is_ok() || reply.diverging_epoch.is_some();
+        let bounds = (reply.high_watermark, reply.log_start_offset);
+        let has_nothing = size == 0 && !has_failed && reply.preferred_read_replica.is_none();
+        let now_known = reply.error.is_ok().then_some(bounds);
+        found.reads.extend(read.map(|read| PlannedRead {
             read,
             index: found.partitions.len(),
-            room: fetch.max_bytes.into(),
+            budget: fetch.max_bytes.into(),
             partition: fetch.partition,
         }));
-        if !has_nothing || known != Some(high) || answers_all {
-            found.partitions.push(answer);
+        if !has_nothing || known != Some(bounds) || is_full {
+            found.partitions.push(reply);
         }
-        Said {
+        PartitionOutcome {
             known: now_known,
             has_records: size > 0,
-            // Bytes may be left for which there was no room.
+            // The partition may still have bytes that did not fit into the response.
             is_settled: has_nothing
                 && has_settled(partition, replica, selector)
-                && matches!(news(partition, fetch, reader, selector, 1), News::NoBytes(_)),
+                && matches!(available(partition, fetch, reader, selector, 1), Available::NoBytes(_)),
         }
     });
     found
 }
 
-/// How much may be read from a partition.
+/// How many bytes may be read from a partition.
 #[derive(Clone, Copy)]
-struct Room {
+struct Budget {
     bytes: u64,
     is_first: bool,
 }
 
-/// Records from memory, or what to read from the disk.
+/// Reads one partition. Returns the records if they are in memory, or else the disk read that gets them.
 fn read_partition(
     partition: Option<&Partition>,
     fetch: &FetchPartition,
     reader: Reader,
     selector: &Selector<'_>,
-    room: Room,
+    budget: Budget,
 ) -> Result<(FetchPartitionResponse, Option<FileRead>), ErrorCode> {
     let partition = selector.readable(partition, fetch)?;
-    let mut answer = FetchPartitionResponse {
+    let mut reply = FetchPartitionResponse {
         high_watermark: partition.high_watermark(),
         last_stable_offset: partition.last_stable_offset(),
         log_start_offset: partition.log().log_start_offset(),
@@ -606,45 +620,44 @@ fn read_partition(
         ..FetchPartitionResponse::error(fetch.partition, ErrorCode::None)
     };
     if let Some(replica) = selector.preferred_replica(partition, fetch) {
-        (answer.preferred_read_replica, answer.diverging_epoch) = (Some(replica), None);
-        return Ok((answer, None));
+        (reply.preferred_read_replica, reply.diverging_epoch) = (Some(replica), None);
+        return Ok((reply, None));
     }
-    let is_first = room.is_first && !partition.quirks().oversize_batch_wedges_replication;
-    let has_room = room.bytes > 0 || is_first;
-    if let Some(end) = answer.diverging_epoch {
-        // A follower truncates in either case.
-        let is_out_of_range = end.leader_epoch == LeaderEpoch::NONE || fetch.fetch_offset < answer.log_start_offset;
+    let is_first = budget.is_first && !partition.quirks().oversize_batch_wedges_replication;
+    let has_budget = budget.bytes > 0 || is_first;
+    if let Some(end) = reply.diverging_epoch {
+        // A follower gets the divergence even if its offset is out of range, since it truncates either way.
+        let is_out_of_range = end.leader_epoch == LeaderEpoch::NONE || fetch.fetch_offset < reply.log_start_offset;
         return match is_out_of_range && reader != Reader::Follower {
             true => Err(ErrorCode::OffsetOutOfRange),
-            false => Ok((answer, None)),
+            false => Ok((reply, None)),
         };
     }
     let limit = reader.limit(partition);
-    if !has_room {
+    if !has_budget {
         let in_range = partition.log().readable_bytes(fetch.fetch_offset, limit, 1);
-        return in_range
-            .map(|_| (answer, None))
-            .map_err(|_| ErrorCode::OffsetOutOfRange);
+        return in_range.map(|_| (reply, None)).map_err(|_| ErrorCode::OffsetOutOfRange);
     }
-    let read = partition.log().read(fetch.fetch_offset, limit, room.bytes);
+    let read = partition.log().read(fetch.fetch_offset, limit, budget.bytes);
     match read.map_err(|_| ErrorCode::OffsetOutOfRange)? {
-        // Only a first batch can be larger than the room.
-        read if read.bytes() > room.bytes && !is_first => Ok((answer, None)),
+        // Only the first batch of a response may exceed the budget.
+        read if read.bytes() > budget.bytes && !is_first => Ok((reply, None)),
         Read::Batches(records) => {
             if let Some(last) = records.last() {
-                answer.aborted_transactions = aborted(partition, reader, fetch.fetch_offset..last.next_offset());
+                reply.aborted_transactions = aborted(partition, reader, fetch.fetch_offset..last.next_offset());
             }
-            answer.partial_batch = partition
+            reply.partial_batch = partition
                 .log()
-                .partial_batch(&records, limit, room.bytes)
+                .partial_batch(&records, limit, budget.bytes)
                 .unwrap_or_default();
-            answer.records = records;
-            Ok((answer, None))
+            reply.records = records;
+            Ok((reply, None))
         }
-        // The index is consulted now: retention or a truncation may change it before the disk has answered.
+        // Look up the aborted transactions now, because retention or truncation may change them before the read
+        // completes.
         Read::OnDisk(read) => {
-            answer.aborted_transactions = aborted(partition, reader, read.offsets());
-            Ok((answer, Some(partition.log().with_partial_batch(read))))
+            reply.aborted_transactions = aborted(partition, reader, read.offsets());
+            Ok((reply, Some(partition.log().with_partial_batch(read))))
         }
     }
 }
@@ -663,29 +676,29 @@ fn aborted(partition: &Partition, reader: Reader, offsets: Range<Offset>) -> Box
     listed.collect()
 }
 
-fn stable_read(answer: &FetchPartitionResponse) -> Box<trace::StableRead> {
-    let aborted = answer.aborted_transactions.iter();
+fn stable_read(reply: &FetchPartitionResponse) -> Box<trace::StableRead> {
+    let aborted = reply.aborted_transactions.iter();
     Box::new(trace::StableRead {
-        last_stable_offset: answer.last_stable_offset,
+        last_stable_offset: reply.last_stable_offset,
         aborted: aborted.map(|txn| (txn.producer_id, txn.first_offset)).collect(),
     })
 }
 
 #[cold]
 fn refused(partition: Option<&Partition>, id: TopicPartition, error: ErrorCode) -> FetchPartitionResponse {
-    let answer = FetchPartitionResponse::error(id, error);
+    let reply = FetchPartitionResponse::error(id, error);
     let Some(partition) = partition.filter(|_| !error.is_denial()) else {
-        return answer;
+        return reply;
     };
     FetchPartitionResponse {
         current_leader: Some(partition.current_leader()),
         log_start_offset: partition.log().log_start_offset(),
         high_watermark: partition.high_watermark(),
-        ..answer
+        ..reply
     }
 }
 
-/// There is no such session, or this fetch is not its next.
+/// Responds with a session error: the session is unknown, or this fetch is out of sequence.
 #[cold]
 fn refuse(ctx: &mut Context<'_>, reply_to: ReplyTo, error: ErrorCode) {
     let response = FetchResponse {
@@ -713,8 +726,8 @@ mod tests {
             records: [batch.clone(), batch.clone()].into(),
             ..FetchPartitionResponse::error(TopicPartition::new(TopicId(100), index), ErrorCode::None)
         };
-        for (most, of_each, left) in [(4, 2, [2, 2]), (3, 2, [2, 1]), (4, 0, [1, 0])] {
-            let mut reading = ReadingFetch {
+        for (max_total, limits, left) in [(4, 2, [2, 2]), (3, 2, [2, 1]), (4, 0, [1, 0])] {
+            let mut pending = PendingFetch {
                 reply_to: ReplyTo {
                     node: NodeId(9),
                     connection: ConnectionId::Inbound(1),
@@ -730,13 +743,13 @@ mod tests {
                 reads: 0,
                 charged: None,
                 limits: (
-                    most * batch.size(),
-                    [0, 1].map(|place| (place, of_each * batch.size())).into(),
+                    max_total * batch.size(),
+                    [0, 1].map(|position| (position, limits * batch.size())).into(),
                 ),
             };
-            reading.trim();
+            pending.trim();
             assert_eq!(
-                [0, 1].map(|place| reading.response.partitions[place].records.len()),
+                [0, 1].map(|position| pending.response.partitions[position].records.len()),
                 left
             );
         }

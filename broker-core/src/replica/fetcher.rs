@@ -1,5 +1,5 @@
-//! Following: fetchers, each with one fetch at a time, for every broker that leads something this broker replicates (Kafka
-//! `AbstractFetcherManager`, `AbstractFetcherThread`).
+//! The follower side of replication: fetchers for each broker that leads a partition replicated here, each with one
+//! fetch in flight at a time (Kafka's `AbstractFetcherManager` and `AbstractFetcherThread`).
 
 use alloc::vec::Vec;
 
@@ -17,18 +17,18 @@ use crate::replica::throttles::trace_throttled;
 use crate::sorted::{IndexedMap, SortedMap, SortedSet};
 use crate::types::{DirectoryId, LeaderEpoch, NodeId, Offset, TopicPartition};
 
-/// What is fetched from one leader, or its share if there are several fetchers.
+/// Fetches the partitions of one leader, or a share of them if there are several fetchers.
 #[derive(Default)]
 pub(super) struct Fetcher {
     following: IndexedMap<TopicPartition, ()>,
-    /// What the leader knows of it.
+    /// The fetch session with the leader.
     session: FetchSession,
-    /// Partitions that the next fetch may have to say something about.
+    /// Partitions whose entry in the session may need updating in the next fetch.
     changed: SortedSet<TopicPartition>,
-    /// Partitions that wait after an error, or for a throttle.
+    /// Partitions that back off after an error or a throttle, with the time at which they resume.
     delayed: SortedMap<TopicPartition, Instant>,
     in_flight: Option<InFlight>,
-    /// Nothing is sent before this time, after the leader could not be reached.
+    /// The end of the backoff after a failed fetch. Nothing is sent before then.
     retry_at: Option<Instant>,
 }
 
@@ -46,7 +46,7 @@ impl Fetcher {
         }
     }
 
-    /// Fetches again what has waited for long enough.
+    /// Resumes the partitions whose backoff has expired.
     #[inline]
     fn end_delays(&mut self, now: Instant) {
         let Fetcher { delayed, changed, .. } = self;
@@ -59,14 +59,14 @@ impl Fetcher {
         });
     }
 
-    /// The fetch that is under way, and what it reads.
+    /// The id and the partitions of the fetch in flight.
     #[cfg(test)]
     pub(super) fn in_flight(&self) -> Option<(RequestId, Vec<TopicPartition>)> {
         let in_flight = self.in_flight.as_ref()?;
         Some((in_flight.id, self.session.partitions().collect()))
     }
 
-    /// A fetch may be lost. Returns whether one was under way.
+    /// Treats the fetch in flight as lost. Returns whether there was one.
     fn lost(&mut self) -> bool {
         self.session.on_lost();
         self.in_flight.take().is_some()
@@ -86,8 +86,8 @@ impl Replicas {
         }
     }
 
-    /// The number of the fetcher that fetches a partition from whoever leads it. Kafka counts from the hash of the topic's
-    /// name (`AbstractFetcherManager.getFetcherId`).
+    /// The index of the fetcher for a partition. Kafka uses the hash of the topic's name instead of its id
+    /// (`AbstractFetcherManager.getFetcherId`).
     fn fetcher_of(&self, id: TopicPartition) -> u32 {
         let first = (id.topic.0 as u32).wrapping_mul(31);
         first.wrapping_add(id.partition.0 as u32) % self.config.num_replica_fetchers.max(1)
@@ -102,7 +102,7 @@ impl Replicas {
         }
     }
 
-    /// The log of a partition went offline.
+    /// Stops fetching a partition whose log has gone offline.
     pub(super) fn stop_following_offline(&mut self, id: TopicPartition) {
         let leader = self
             .partitions
@@ -111,13 +111,13 @@ impl Replicas {
         self.stop_following(id, leader);
     }
 
-    /// Sends a fetch for every fetcher that has none in flight and wants something.
+    /// Sends a fetch for every fetcher that has partitions to fetch and no request in flight.
     pub(super) fn send_fetches(&mut self, ctx: &mut Context<'_>) {
-        let Some(broker_epoch) = self.own.broker_epoch else {
+        let Some(broker_epoch) = self.local.broker_epoch else {
             return;
         };
         let replica = FetchingReplica {
-            id: self.own.id,
+            id: self.local.id,
             broker_epoch: Some(broker_epoch),
             directory: DirectoryId::FIRST,
         };
@@ -144,30 +144,32 @@ impl Replicas {
             }
             let mut is_flushed = true;
             for id in &fetcher.changed {
-                let is_wanted = fetcher.following.contains_key(id)
+                let should_fetch = fetcher.following.contains_key(id)
                     && !fetcher.delayed.contains_key(id)
                     && throttled.binary_search(id).is_err();
                 match self
                     .partitions
                     .get(id)
-                    .filter(|partition| is_wanted && !partition.log().is_offline())
+                    .filter(|partition| should_fetch && !partition.log().is_offline())
                 {
                     Some(partition) => {
                         is_flushed &= partition.log().is_ackable();
-                        fetcher.session.set(wanted(*id, partition, &self.config, self.quirks));
+                        fetcher
+                            .session
+                            .set(fetch_partition(*id, partition, &self.config, self.quirks));
                     }
                     None if throttled.binary_search(id).is_ok() => fetcher.session.suspend(*id),
                     None => fetcher.session.forget(*id),
                 }
             }
-            // A fetch offset says what this replica has for good, so the next fetch waits for the flush.
+            // The fetch offset acknowledges everything below it, so the next fetch must wait for the flush.
             if !is_flushed {
                 continue;
             }
             fetcher.changed.clear();
             for id in throttled {
-                trace_throttled(ctx, id, self.own.id, ThrottleSide::Follower);
-                // A fetcher with nothing else to ask for backs off. Otherwise its next fetch decides anew.
+                trace_throttled(ctx, id, self.local.id, ThrottleSide::Follower);
+                // If the fetcher has no other partitions, back off. Otherwise the next fetch checks the throttle again.
                 if fetcher.session.is_empty() {
                     let back_off = millis(self.config.replica_fetch_backoff_ms.max(1));
                     fetcher.delayed.insert(id, ctx.now + back_off);
@@ -198,7 +200,7 @@ impl Replicas {
         }
     }
 
-    /// Takes a leader's answer; false if it answers no fetch of this broker.
+    /// Handles a leader's Fetch response. Returns false if it matches no fetch in flight.
     pub(super) fn on_fetched(
         &mut self,
         ctx: &mut Context<'_>,
@@ -206,31 +208,31 @@ impl Replicas {
         id: RequestId,
         response: FetchResponse,
     ) -> bool {
-        let asked = self.fetchers.iter_mut().find_map(|(name, fetcher)| {
+        let sent = self.fetchers.iter_mut().find_map(|(name, fetcher)| {
             let in_flight = fetcher.in_flight.as_ref()?;
             (name.0 == from && in_flight.id == id).then_some((*name, fetcher))
         });
-        let Some((name, fetcher)) = asked else {
+        let Some((name, fetcher)) = sent else {
             return false;
         };
         fetcher.in_flight = None;
         let back_off = millis(self.config.replica_fetch_backoff_ms);
         if !fetcher.session.on_response(&response) {
-            // A session that is gone begins again at once.
+            // If the leader has lost the session, start a new one without a backoff.
             fetcher.retry_at = (!response.error.is_lost_session()).then_some(ctx.now + back_off);
             return true;
         }
-        for answer in response.partitions {
-            let id = answer.partition;
+        for fetched in response.partitions {
+            let id = fetched.partition;
             let Some(fetcher) = self.fetchers.get_mut(&name) else {
                 break;
             };
             fetcher.changed.insert(id);
-            let Some(asked) = fetcher.session.get(id) else {
+            let Some(sent) = fetcher.session.get(id) else {
                 continue;
             };
-            let (epoch, offset) = (asked.current_leader_epoch, asked.fetch_offset);
-            let ok = self.take_fetched(ctx, from, epoch, offset, &answer);
+            let (epoch, offset) = (sent.current_leader_epoch, sent.fetch_offset);
+            let ok = self.apply_fetched(ctx, from, epoch, offset, &fetched);
             self.schedule_file_deletions(ctx.now, id);
             if !ok && let Some(fetcher) = self.fetchers.get_mut(&name) {
                 fetcher.delayed.insert(id, ctx.now + back_off);
@@ -239,17 +241,17 @@ impl Replicas {
         true
     }
 
-    /// Applies the answer for one partition, unless it answers a question that is no longer asked. Returns false if
-    /// the partition should wait before it is asked for again.
-    fn take_fetched(
+    /// Applies the response for one partition, unless the leader, epoch or log end has changed since the request.
+    /// Returns false if the partition should back off.
+    fn apply_fetched(
         &mut self,
         ctx: &mut Context<'_>,
         leader: NodeId,
         epoch: Option<LeaderEpoch>,
         offset: Offset,
-        answer: &FetchPartitionResponse,
+        fetched: &FetchPartitionResponse,
     ) -> bool {
-        let Some(partition) = self.partitions.get_mut(&answer.partition) else {
+        let Some(partition) = self.partitions.get_mut(&fetched.partition) else {
             return true;
         };
         let known = partition.current_leader();
@@ -257,43 +259,44 @@ impl Replicas {
             && Some(known.leader_epoch) == epoch
             && partition.log().log_end_offset() == offset
             && !partition.log().is_offline();
-        if !(is_current || self.quirks.stale_diverging_reply && answer.diverging_epoch.is_some()) {
+        if !(is_current || self.quirks.stale_diverging_reply && fetched.diverging_epoch.is_some()) {
             return true;
         }
         let before = partition.high_watermark();
-        match (answer.error, answer.diverging_epoch) {
+        match (fetched.error, fetched.diverging_epoch) {
             (ErrorCode::None, Some(diverging)) => {
-                let first = partition.truncate_at_divergence(ctx, diverging, answer.log_start_offset);
-                self.after_cut(ctx, answer.partition, before, first)
+                let first = partition.truncate_at_divergence(ctx, diverging, fetched.log_start_offset);
+                self.after_truncation(ctx, fetched.partition, before, first)
             }
             (ErrorCode::None, None) => {
-                let ok = partition.append_fetched(ctx, answer);
-                if !answer.records.is_empty() || partition.is_caught_up.is_none() {
-                    partition.is_caught_up = Some(partition.log().log_end_offset() >= answer.high_watermark);
+                let ok = partition.append_fetched(ctx, fetched);
+                if !fetched.records.is_empty() || partition.is_caught_up.is_none() {
+                    partition.is_caught_up = Some(partition.log().log_end_offset() >= fetched.high_watermark);
                 }
-                self.throttles.count_fetched(ctx.now, answer);
+                self.throttles.count_fetched(ctx.now, fetched);
                 let moved = Moved {
                     high_watermark: partition.high_watermark() > before,
                     ..Moved::default()
                 };
-                self.moved.push((answer.partition, moved));
+                self.moved.push((fetched.partition, moved));
                 ok
             }
-            (ErrorCode::OffsetOutOfRange, _) if answer.log_start_offset > offset => {
-                partition.restart_at(ctx, answer.log_start_offset);
+            (ErrorCode::OffsetOutOfRange, _) if fetched.log_start_offset > offset => {
+                partition.restart_at(ctx, fetched.log_start_offset);
                 true
             }
-            (ErrorCode::OffsetOutOfRange, _) if answer.high_watermark < offset => {
-                let first = partition.truncate_to_leader(ctx, answer);
-                self.after_cut(ctx, answer.partition, before, first)
+            (ErrorCode::OffsetOutOfRange, _) if fetched.high_watermark < offset => {
+                let first = partition.truncate_to_leader(ctx, fetched);
+                self.after_truncation(ctx, fetched.partition, before, first)
             }
             _ => false,
         }
     }
 
-    /// A log whose high watermark was `before` has been cut, or needs to read something `first`: then the leader is asked again after a
-    /// while, and answers the same. Returns whether the log is cut already.
-    fn after_cut(
+    /// Follows up on a truncation; `before` is the high watermark before it. If the log must do the read `first` before
+    /// it can truncate, this starts the read and returns false. The partition then backs off, fetches again, and gets
+    /// the same response.
+    fn after_truncation(
         &mut self,
         ctx: &mut Context<'_>,
         id: TopicPartition,
@@ -305,11 +308,11 @@ impl Replicas {
             self.correct_checkpoint(ctx.now);
         }
         let Some(read) = first else { return true };
-        self.reads.begin(ctx, id, read, ReadFor::Cut);
+        self.reads.begin(ctx, id, read, ReadFor::Truncation);
         false
     }
 
-    /// The connection of a fetcher is gone: of which leader, and its number.
+    /// Handles the loss of a fetcher's connection. `fetcher` is (leader, fetcher index).
     pub fn on_fetcher_disconnected(&mut self, ctx: &mut Context<'_>, fetcher: (NodeId, u32)) {
         if let Some(fetcher) = self.fetchers.get_mut(&fetcher)
             && fetcher.lost()
@@ -340,9 +343,9 @@ impl Replicas {
     }
 }
 
-/// What the next fetch asks of a partition.
+/// A partition's entry in the next fetch request.
 #[inline]
-fn wanted(id: TopicPartition, partition: &Partition, config: &BrokerConfig, quirks: Quirks) -> FetchPartition {
+fn fetch_partition(id: TopicPartition, partition: &Partition, config: &BrokerConfig, quirks: Quirks) -> FetchPartition {
     let log = partition.log();
     FetchPartition {
         partition: id,

@@ -1,4 +1,4 @@
-//! Leaders' proposals to the controller: one AlterPartition request at a time (KIP-497; Kafka
+//! Sends leaders' ISR proposals to the controller, one AlterPartition request at a time (KIP-497; Kafka's
 //! `AlterPartitionManager`).
 
 use alloc::vec::Vec;
@@ -16,11 +16,11 @@ use crate::types::{LeaderEpoch, NodeId, TopicPartition};
 /// The pause after a failed AlterPartition.
 const RETRY: Duration = Duration::from_millis(50);
 
-/// Which proposals are to be sent, and which are on their way.
+/// The ISR proposals that are queued or in flight.
 #[derive(Default)]
 pub(super) struct AlterPartitions {
     controller: Option<NodeId>,
-    wanted: SortedSet<TopicPartition>,
+    queued: SortedSet<TopicPartition>,
     in_flight: Option<InFlight>,
     retry_at: Option<Instant>,
 }
@@ -32,14 +32,14 @@ struct InFlight {
 }
 
 impl AlterPartitions {
-    /// A proposal of this partition is to be sent.
-    pub fn want(&mut self, id: TopicPartition) {
-        self.wanted.insert(id);
+    /// Queues the partition's proposal for sending.
+    pub fn enqueue(&mut self, id: TopicPartition) {
+        self.queued.insert(id);
     }
 
-    /// The partition has nothing to propose any more.
+    /// Removes the partition's proposal from the queue.
     pub fn forget(&mut self, id: TopicPartition) {
-        self.wanted.remove(&id);
+        self.queued.remove(&id);
     }
 
     #[inline]
@@ -52,11 +52,12 @@ impl AlterPartitions {
 }
 
 impl Replicas {
-    /// Proposals go to this controller from now on; one that is on its way to another is sent again.
+    /// Sets the controller that gets the proposals. A request in flight to the previous controller is sent again.
     #[inline]
     pub fn set_controller(&mut self, ctx: &mut Context<'_>, controller: Option<NodeId>) {
         if self.alter.controller != controller {
-            // Nothing would time the abandoned request out, and later ones would queue behind it.
+            // Close the connection. Otherwise nothing would time out the abandoned request, and later ones would queue
+            // behind it.
             if let (Some(previous), Some(_)) = (self.alter.controller, &self.alter.in_flight) {
                 ctx.out.disconnect(Channel::AlterPartition, previous);
             }
@@ -66,27 +67,27 @@ impl Replicas {
         }
     }
 
-    /// Proposes to drop laggards, in every partition that is led here.
+    /// Proposes to remove lagging followers from the ISR of every partition that this broker leads.
     pub(super) fn shrink_isrs(&mut self, ctx: &mut Context<'_>) {
         for (id, partition) in self.partitions.iter_mut() {
-            let moved = partition.shrink_isr(ctx, self.own.view());
+            let moved = partition.shrink_isr(ctx, self.local.view());
             if moved != Moved::default() {
                 self.moved.push((id, moved));
             }
         }
     }
 
-    /// Sends all proposals that wait, if none is on its way.
+    /// Sends all queued proposals, unless a request is in flight.
     #[inline]
     pub(super) fn send_alter_partition(&mut self, ctx: &mut Context<'_>) {
-        if !self.alter.wanted.is_empty() {
+        if !self.alter.queued.is_empty() {
             self.send_proposals(ctx);
         }
     }
 
     #[cold]
     fn send_proposals(&mut self, ctx: &mut Context<'_>) {
-        let (Some(controller), Some(broker_epoch)) = (self.alter.controller, self.own.broker_epoch) else {
+        let (Some(controller), Some(broker_epoch)) = (self.alter.controller, self.local.broker_epoch) else {
             return;
         };
         if self.alter.in_flight.is_some() || self.alter.retry_at.is_some_and(|at| ctx.now < at) {
@@ -94,7 +95,7 @@ impl Replicas {
         }
         let mut sent = Vec::new();
         let mut partitions = Vec::new();
-        for id in core::mem::take(&mut self.alter.wanted) {
+        for id in core::mem::take(&mut self.alter.queued) {
             let Some(partition) = self.partitions.get_mut(&id) else {
                 continue;
             };
@@ -107,7 +108,7 @@ impl Replicas {
             return;
         }
         let request = AlterPartitionRequest {
-            broker: self.own.id,
+            broker: self.local.id,
             broker_epoch,
             partitions,
         };
@@ -119,7 +120,7 @@ impl Replicas {
         });
     }
 
-    /// Takes the controller's answer; false if it answers no proposal of this broker.
+    /// Handles the controller's AlterPartition response. Returns false if it does not match the request in flight.
     #[inline(never)]
     pub(super) fn on_altered(
         &mut self,
@@ -143,14 +144,14 @@ impl Replicas {
         for result in response.partitions {
             let sent = in_flight.sent.iter().find(|(sent, _)| *sent == result.partition);
             if let Some((_, epoch)) = sent {
-                self.take_altered(ctx, *epoch, &result);
+                self.apply_altered(ctx, *epoch, &result);
             }
         }
         true
     }
 
-    /// What the controller says about one proposal (Kafka `Partition.handleAlterPartitionError`).
-    fn take_altered(&mut self, ctx: &mut Context<'_>, epoch: LeaderEpoch, result: &AlterPartitionResult) {
+    /// Applies the controller's result for one proposal (Kafka's `Partition.handleAlterPartitionError`).
+    fn apply_altered(&mut self, ctx: &mut Context<'_>, epoch: LeaderEpoch, result: &AlterPartitionResult) {
         use ErrorCode as E;
         let id = result.partition;
         let Some(partition) = self.partitions.get_mut(&id) else {
@@ -161,10 +162,10 @@ impl Replicas {
         }
         let moved = match result.error {
             E::None if result.leader_epoch == epoch => {
-                partition.isr_committed(ctx, self.own.view(), &result.isr, result.partition_epoch)
+                partition.isr_committed(ctx, self.local.view(), &result.isr, result.partition_epoch)
             }
-            // A newer state is on its way through the metadata log. Until it comes the proposal stays in the maximal
-            // ISR, since it may have been committed.
+            // A newer state will arrive through the metadata log. Until then the proposal stays in the maximal ISR,
+            // since it may have been committed.
             E::None
             | E::FencedLeaderEpoch
             | E::InvalidUpdateVersion
@@ -172,20 +173,20 @@ impl Replicas {
             | E::UnknownTopicOrPartition
             | E::UnknownTopicId
             | E::NewLeaderElected => return,
-            E::IneligibleReplica => partition.isr_rejected(ctx, self.own.view(), result.error),
+            E::IneligibleReplica => partition.isr_rejected(ctx, self.local.view(), result.error),
             _ => {
                 partition.send_proposal_again();
-                self.alter.want(id);
+                self.alter.enqueue(id);
                 self.alter.retry_at = Some(ctx.now + RETRY);
                 return;
             }
         };
         self.moved.push((id, moved));
-        // Who may join the ISR now is known with the next fetch.
+        // Make each follower's next fetch check again whether it may join the ISR.
         self.notify_readers(id, |session| session.replica.is_some());
     }
 
-    /// The connection for proposals to `controller` is gone.
+    /// Handles the loss of the AlterPartition connection to `controller`.
     pub fn on_alter_disconnected(&mut self, ctx: &mut Context<'_>, controller: NodeId) {
         if self.alter.controller == Some(controller) {
             self.send_again(ctx, RETRY);
@@ -208,7 +209,7 @@ impl Replicas {
         self.alter.retry_at.take_if(|at| *at <= ctx.now);
     }
 
-    /// Whatever was on its way may be lost: it is sent again after a pause.
+    /// Treats the request in flight as lost, and sends its proposals again after `pause`.
     fn send_again(&mut self, ctx: &mut Context<'_>, pause: Duration) {
         let Some(in_flight) = self.alter.in_flight.take() else {
             return;
@@ -218,7 +219,7 @@ impl Replicas {
             if let Some(partition) = self.partitions.get_mut(&id)
                 && partition.send_proposal_again()
             {
-                self.alter.want(id);
+                self.alter.enqueue(id);
             }
         }
         self.alter.retry_at = Some(ctx.now + pause);

@@ -1,8 +1,8 @@
-//! What a leader knows about its followers, and what follows for ISR and high watermark. Pure: no effects.
+//! A leader's view of its followers, and the ISR and high watermark that follow from it. Has no side effects.
 //!
-//! The ISR has three faces (KIP-497): the *committed* one, the *proposed* one while an AlterPartition is on its way, and
-//! the *maximal* one, the union of both. The high watermark waits for the maximal ISR, so that whichever of the two the
-//! controller has chosen, every member has all that is committed.
+//! There are three ISRs (KIP-497): the *committed* ISR, the *proposed* ISR while an AlterPartition request is pending,
+//! and the *maximal* ISR, their union. The high watermark waits for the maximal ISR, so every member has all committed
+//! records whether or not the controller accepts the proposal.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -13,9 +13,9 @@ use crate::protocol::{ErrorCode, FetchPartition, FetchingReplica};
 use crate::replica::state::{PartitionState, View};
 use crate::types::{BrokerEpoch, LeaderEpoch, NodeId, Offset};
 
-/// A leader's view of one epoch of its partition.
+/// The leader's state of one partition, for one leader epoch.
 pub(super) struct Leader {
-    /// Where the epoch begins: a follower must have everything below before it may join the ISR (KAFKA-7128).
+    /// The first offset of the epoch. A follower must have everything below it to join the ISR (KAFKA-7128).
     epoch_start_offset: Offset,
     isr: Vec<NodeId>,
     proposal: Option<Proposal>,
@@ -25,39 +25,37 @@ pub(super) struct Leader {
 
 struct Proposal {
     isr: Vec<NodeId>,
-    /// The registration in which each member had fetched by then; none of the leader. Whoever starts again after the
-    /// proposal may have lost records, and has to earn its place again.
-    registrations: Vec<Option<BrokerEpoch>>,
+    /// The broker epoch of each member's last fetch when the proposal was made; `None` for the leader. A member that
+    /// restarts after the proposal may have lost records, and must catch up again.
+    broker_epochs: Vec<Option<BrokerEpoch>>,
     sent: bool,
 }
 
 struct Follower {
     id: NodeId,
-    /// The registration in which it fetched last.
+    /// The broker epoch in the follower's last fetch.
     broker_epoch: Option<BrokerEpoch>,
-    /// It has everything below; unknown until its first fetch from this leader.
+    /// The follower's log end offset; `None` until its first fetch from this leader.
     end: Option<Offset>,
-    /// When it last had all that the leader had.
+    /// When the follower last had all of the leader's records.
     caught_up_at: Option<Instant>,
     last_fetch: Option<(Instant, Offset)>,
-    /// Where its log begins; unknown until its first fetch from this leader.
+    /// The follower's log start offset; `None` until its first fetch from this leader.
     start: Option<Offset>,
 }
 
-/// A follower's fetch, as far as the leader's bookkeeping needs it.
+/// The parts of a follower's fetch that the leader tracks.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct FollowerFetch {
     pub follower: NodeId,
     pub broker_epoch: Option<BrokerEpoch>,
-    /// The epoch that the fetch names.
+    /// The leader epoch in the request.
     pub leader_epoch: Option<LeaderEpoch>,
     pub fetch_offset: Offset,
-    /// Where its log begins.
     pub log_start_offset: Offset,
 }
 
 impl FollowerFetch {
-    /// What `replica` wants of one partition.
     #[inline]
     pub fn new(replica: FetchingReplica, fetch: &FetchPartition) -> FollowerFetch {
         FollowerFetch {
@@ -82,14 +80,14 @@ impl Follower {
         }
     }
 
-    /// Kafka `Replica.isCaughtUp`: it has everything, or had everything not too long ago.
+    /// Whether the follower has the whole log, or had it within `lag_time_max` (Kafka's `Replica.isCaughtUp`).
     fn is_caught_up(&self, now: Instant, lag_time_max: Duration, leader_end: Offset) -> bool {
         self.end == Some(leader_end) || self.caught_up_at.is_some_and(|at| now.since(at) <= lag_time_max)
     }
 }
 
 impl Leader {
-    /// The members of the ISR count as caught up at the start; nobody's log end is known yet.
+    /// ISR members start out as caught up. No follower's log end offset is known yet.
     pub fn new(id: NodeId, state: &PartitionState, epoch_start_offset: Offset, now: Instant, quirks: Quirks) -> Leader {
         let others = state.replicas.iter().filter(|replica| **replica != id);
         Leader {
@@ -114,7 +112,8 @@ impl Leader {
         }
     }
 
-    /// A reassignment adds replicas within an epoch. Removing one starts a new epoch.
+    /// Adds the replicas that a reassignment has added within this epoch. Removing a replica starts a new epoch
+    /// instead.
     pub fn add_followers(&mut self, id: NodeId, state: &PartitionState) {
         for replica in state.replicas.iter().filter(|replica| **replica != id) {
             if !self.has_follower(*replica) {
@@ -123,47 +122,45 @@ impl Leader {
         }
     }
 
-    /// Whether this leader has heard that `broker` has a replica.
+    /// Whether this leader knows `broker` as a follower.
     #[inline]
     pub fn has_follower(&self, broker: NodeId) -> bool {
         self.followers.iter().any(|follower| follower.id == broker)
     }
 
-    /// Where this leader's epoch begins.
     pub fn epoch_start_offset(&self) -> Offset {
         self.epoch_start_offset
     }
 
-    /// The proposed ISR, while one is on its way.
+    /// The proposed ISR, while a proposal is pending.
     pub fn proposal(&self) -> Option<&[NodeId]> {
         self.proposal.as_ref().map(|proposal| &*proposal.isr)
     }
 
-    /// Whether there is a proposal that no request has carried yet.
     #[inline]
     pub fn has_unsent_proposal(&self) -> bool {
         self.proposal.as_ref().is_some_and(|proposal| !proposal.sent)
     }
 
-    /// Marks the proposal as carried by a request, or as to be carried again.
+    /// Marks the proposal as sent, or as needing to be sent again.
     pub fn set_proposal_sent(&mut self, sent: bool) {
         if let Some(proposal) = &mut self.proposal {
             proposal.sent = sent;
         }
     }
 
-    /// Members of the proposal with the registrations in which they fetched (KIP-903).
-    pub fn proposed_members(&self, own_epoch: BrokerEpoch) -> Vec<(NodeId, BrokerEpoch)> {
+    /// The members of the proposed ISR, each with the broker epoch in which it fetched (KIP-903).
+    pub fn proposed_members(&self, local_epoch: BrokerEpoch) -> Vec<(NodeId, BrokerEpoch)> {
         let Some(proposal) = &self.proposal else {
             return Vec::new();
         };
-        let members = proposal.isr.iter().zip(&proposal.registrations);
+        let members = proposal.isr.iter().zip(&proposal.broker_epochs);
         members
-            .map(|(member, registration)| (*member, registration.unwrap_or(own_epoch)))
+            .map(|(member, registration)| (*member, registration.unwrap_or(local_epoch)))
             .collect()
     }
 
-    /// Committed and proposed ISR together.
+    /// The union of the committed and the proposed ISR.
     pub fn maximal_isr(&self) -> impl Iterator<Item = NodeId> {
         let proposed = self.proposal().unwrap_or_default().iter();
         let added = proposed.filter(|member| !self.isr.contains(member));
@@ -174,7 +171,7 @@ impl Leader {
         self.isr.contains(&replica) || self.proposal().is_some_and(|isr| isr.contains(&replica))
     }
 
-    /// Notes a fetch. True if the follower's end or registration is news.
+    /// Records a follower's fetch. Returns true if its log end offset or broker epoch changed.
     #[inline]
     pub fn note_fetch(&mut self, now: Instant, fetch: FollowerFetch, leader_end: Offset) -> Result<bool, ErrorCode> {
         let follower = self.followers.iter_mut().find(|follower| follower.id == fetch.follower);
@@ -187,17 +184,18 @@ impl Leader {
         } else if let Some((at, end_then)) = follower.last_fetch
             && fetch.fetch_offset >= end_then
         {
-            // It has all that was there at its previous fetch, so it was caught up then.
+            // The follower now has everything that the leader had at its previous fetch, so it counts as caught up at
+            // that time.
             follower.caught_up_at = follower.caught_up_at.max(Some(at));
         }
         follower.last_fetch = Some((now, leader_end));
-        let news = follower.end != Some(fetch.fetch_offset) || follower.broker_epoch != fetch.broker_epoch;
+        let changed = follower.end != Some(fetch.fetch_offset) || follower.broker_epoch != fetch.broker_epoch;
         follower.end = Some(fetch.fetch_offset);
         follower.broker_epoch = fetch.broker_epoch;
-        Ok(news)
+        Ok(changed)
     }
 
-    /// Notes where a follower's log begins. True if that is news.
+    /// Records a follower's log start offset. Returns true if it changed.
     #[inline]
     pub fn note_start(&mut self, fetch: FollowerFetch) -> bool {
         let follower = self.followers.iter_mut().find(|follower| follower.id == fetch.follower);
@@ -205,7 +203,7 @@ impl Leader {
         before.is_some_and(|before| before != Some(fetch.log_start_offset))
     }
 
-    /// Where the logs of all followers begin that are alive; `None` if one of them has not said so yet.
+    /// The lowest log start offset among the unfenced followers; `None` if one of them has not reported it yet.
     pub fn followers_start(&self, view: View<'_>) -> Option<Offset> {
         let alive = self
             .followers
@@ -213,18 +211,19 @@ impl Leader {
             .filter(|follower| view.unfenced.contains_key(&follower.id));
         alive
             .map(|follower| follower.start)
-            .try_fold(Offset(i64::MAX), |least, start| Some(least.min(start?)))
+            .try_fold(Offset(i64::MAX), |lowest, start| Some(lowest.min(start?)))
     }
 
-    /// The followers whose logs reach from `offset` or before to `offset` or beyond, each with a key by which the most
-    /// caught-up one is the greatest (Kafka `ReplicaView.comparator`).
+    /// The followers whose log range, including its end, contains `offset`. Each comes with a sort key that is greatest
+    /// for the most caught-up follower (Kafka's `ReplicaView.comparator`).
     pub fn followers_with(&self, offset: Offset) -> impl Iterator<Item = (NodeId, impl Ord)> {
         let covers = move |follower: &&Follower| follower.start <= Some(offset) && Some(offset) <= follower.end;
         let ranked = |follower: &Follower| (follower.id, (follower.end, follower.caught_up_at, follower.id));
         self.followers.iter().filter(covers).map(ranked)
     }
 
-    /// Notes for a follower at the log's end what its latest fetch, at `at`, did not have to say again.
+    /// Records that a follower at the log end was still caught up at time `at`, when its latest incremental fetch
+    /// omitted this unchanged partition.
     pub fn follower_had_all(&mut self, at: Instant, fetch: FollowerFetch) {
         let follower = self.followers.iter_mut().find(|follower| follower.id == fetch.follower);
         let known = follower.filter(|follower| follower.end == Some(fetch.fetch_offset));
@@ -234,10 +233,11 @@ impl Leader {
         }
     }
 
-    /// The ISR with `follower` added, if it has earned that: it has all committed records and everything below the
-    /// epoch's start, and it is registered as it fetched, unfenced (KIP-841, KIP-903). One proposal at a time.
+    /// The ISR with `follower` added, if it qualifies: it has all committed records and everything below the epoch's
+    /// start, and it is unfenced and registered with the broker epoch of its fetch (KIP-841, KIP-903). `None` while
+    /// another proposal is pending.
     #[inline]
-    pub fn wants_to_add(&self, follower: NodeId, high_watermark: Offset, view: View<'_>) -> Option<Vec<NodeId>> {
+    pub fn expanded_isr(&self, follower: NodeId, high_watermark: Offset, view: View<'_>) -> Option<Vec<NodeId>> {
         if self.proposal.is_some() || self.isr.contains(&follower) {
             return None;
         }
@@ -255,8 +255,9 @@ impl Leader {
         Some(isr)
     }
 
-    /// The ISR without those who have not caught up for too long, if there are any. One proposal at a time.
-    pub fn wants_to_drop(&self, now: Instant, lag_time_max: Duration, leader_end: Offset) -> Option<Vec<NodeId>> {
+    /// The ISR without the followers that have lagged for too long. `None` if there are none, or while another proposal
+    /// is pending.
+    pub fn shrunk_isr(&self, now: Instant, lag_time_max: Duration, leader_end: Offset) -> Option<Vec<NodeId>> {
         if self.proposal.is_some() {
             return None;
         }
@@ -272,32 +273,31 @@ impl Leader {
         (kept.len() < self.isr.len()).then_some(kept)
     }
 
-    /// Records a proposal; it counts for the maximal ISR at once.
+    /// Records a proposal, which counts towards the maximal ISR immediately.
     pub fn propose(&mut self, isr: Vec<NodeId>) {
         let registration = |member: &NodeId| {
             let follower = self.followers.iter().find(|follower| follower.id == *member)?;
             Some(follower.broker_epoch.unwrap_or(BrokerEpoch(-1)))
         };
         self.proposal = Some(Proposal {
-            registrations: isr.iter().map(registration).collect(),
+            broker_epochs: isr.iter().map(registration).collect(),
             isr,
             sent: false,
         });
     }
 
-    /// Drops the proposal.
     pub fn withdraw_proposal(&mut self) {
         self.proposal = None;
     }
 
-    /// Takes over a committed ISR; whatever was proposed is decided.
+    /// Adopts the controller's committed ISR, which settles any pending proposal.
     pub fn commit_isr(&mut self, state: &PartitionState) {
         self.isr.clone_from(&state.isr);
         self.proposal = None;
     }
 
-    /// The offset below which every member of the maximal ISR has everything. It waits also for replicas that are
-    /// about to join (Kafka `shouldWaitForReplicaToJoinIsr`), or they never would under steady load.
+    /// The offset below which every member of the maximal ISR has all records. Also waits for replicas that are about
+    /// to join (Kafka's `shouldWaitForReplicaToJoinIsr`), which could otherwise never catch up under steady load.
     #[inline]
     pub fn replicated_to_all(&self, now: Instant, view: View<'_>, ackable_end: Offset, leader_end: Offset) -> Offset {
         let mut reached = ackable_end;
@@ -371,7 +371,8 @@ mod tests {
         [(FOLLOWER, BrokerEpoch(epoch))].into()
     }
 
-    /// Kafka `PartitionTest`, expansion rows: fetch offset, epoch start, high watermark, fetch's and registered epoch.
+    /// The ISR expansion cases of Kafka's `PartitionTest`. Columns: name, fetch offset, epoch start, high watermark,
+    /// broker epoch in the fetch, registered broker epoch, whether the follower joins.
     #[test]
     fn a_follower_joins_only_once_it_has_earned_it() {
         for (row, offset, epoch_start, high_watermark, fetched_as, registered, joins) in [
@@ -395,8 +396,8 @@ mod tests {
                 .note_fetch(at(1), fetch(offset, fetched_as), Offset(200))
                 .unwrap();
             let brokers = registered.map(unfenced).unwrap_or_default();
-            let wanted = leader.wants_to_add(FOLLOWER, Offset(high_watermark), view(&brokers));
-            assert_eq!(wanted.is_some(), joins, "{row}");
+            let expanded = leader.expanded_isr(FOLLOWER, Offset(high_watermark), view(&brokers));
+            assert_eq!(expanded.is_some(), joins, "{row}");
         }
     }
 
@@ -405,9 +406,9 @@ mod tests {
         let brokers = unfenced(5);
         let mut leader = leader(&[1], 0);
         leader.note_fetch(at(1), fetch(10, 5), Offset(10)).unwrap();
-        let isr = leader.wants_to_add(FOLLOWER, Offset(10), view(&brokers)).unwrap();
+        let isr = leader.expanded_isr(FOLLOWER, Offset(10), view(&brokers)).unwrap();
         leader.propose(isr);
-        // The request is lost, and the follower starts again without its newest records.
+        // The request is lost, and the follower restarts without its newest records.
         leader.note_fetch(at(2), fetch(3, 6), Offset(10)).unwrap();
         let members = leader.proposed_members(BrokerEpoch(1));
         assert_eq!(members, [(LEADER, BrokerEpoch(1)), (FOLLOWER, BrokerEpoch(5))]);
@@ -419,12 +420,12 @@ mod tests {
         let view = view(&brokers);
         let mut leader = leader(&[1], 0);
         leader.note_fetch(at(1), fetch(10, 5), Offset(10)).unwrap();
-        let isr = leader.wants_to_add(FOLLOWER, Offset(10), view).unwrap();
+        let isr = leader.expanded_isr(FOLLOWER, Offset(10), view).unwrap();
         leader.propose(isr);
         assert_eq!(leader.isr, [LEADER]);
         assert_eq!(leader.maximal_isr().collect::<Vec<_>>(), [LEADER, FOLLOWER]);
-        assert!(leader.wants_to_add(FOLLOWER, Offset(10), view).is_none());
-        assert!(leader.wants_to_drop(at(100_000), LAG, Offset(20)).is_none());
+        assert!(leader.expanded_isr(FOLLOWER, Offset(10), view).is_none());
+        assert!(leader.shrunk_isr(at(100_000), LAG, Offset(20)).is_none());
         assert_eq!(
             leader.replicated_to_all(at(60_000), view, Offset(20), Offset(20)),
             Offset(10)
@@ -436,7 +437,8 @@ mod tests {
         );
     }
 
-    /// Kafka `PartitionTest`, shrink rows: fetches as (time, offset, leader end), then the check.
+    /// The ISR shrink cases of Kafka's `PartitionTest`. Columns: name, fetches as (time, offset, leader's log end),
+    /// time of the check, leader's log end, whether the follower is dropped.
     #[test]
     fn a_follower_leaves_after_it_has_lagged_for_too_long() {
         for (row, fetches, check_at, leader_end, drops) in [
@@ -469,8 +471,8 @@ mod tests {
             for (millis, offset, end) in fetches {
                 leader.note_fetch(at(millis), fetch(offset, 5), Offset(end)).unwrap();
             }
-            let wanted = leader.wants_to_drop(at(check_at), LAG, Offset(leader_end));
-            assert_eq!(wanted.is_some(), drops, "{row}");
+            let expanded = leader.shrunk_isr(at(check_at), LAG, Offset(leader_end));
+            assert_eq!(expanded.is_some(), drops, "{row}");
         }
     }
 

@@ -1,4 +1,4 @@
-//! Transaction coordinators' markers, and the producer state that administrators inspect when a marker is missing.
+//! Appends transaction markers, and serves DescribeProducers, with which administrators investigate missing markers.
 
 use alloc::collections::VecDeque;
 
@@ -17,7 +17,8 @@ pub(super) struct Markers {
 }
 
 impl Replicas {
-    /// Appends a marker as with `acks=all`. [`Replicas::next_marker_result`] gives the result, even an immediate one.
+    /// Appends a marker with `acks=all`. The result always comes from [`Replicas::next_marker_result`], even if it is
+    /// known immediately.
     pub fn append_marker(
         &mut self,
         ctx: &mut Context<'_>,
@@ -32,7 +33,7 @@ impl Replicas {
                 let timeout = millis(self.config.request_timeout_ms);
                 self.await_appends(ctx, Waiter::Marker(id), Acks::All, timeout, [append].into());
             }
-            // Unlike Produce, WriteTxnMarkers does not tell whether the partition was deleted or is on other brokers.
+            // Unlike Produce, WriteTxnMarkers does not distinguish a deleted partition from one on other brokers.
             Err(_) if self.partitions.get(&partition).is_none() => {
                 self.markers.results.push_back((id, ErrorCode::UnknownTopicOrPartition));
             }
@@ -42,7 +43,8 @@ impl Replicas {
         id
     }
 
-    /// Whether a leader has an open transaction in the marker's own epoch, although a higher epoch exists to end it with.
+    /// Whether this broker leads the partition, and the producer has an open transaction there in the same epoch as the
+    /// marker. False at the maximum epoch, which cannot be bumped to end the transaction.
     pub(crate) fn has_transaction_in_epoch(&self, partition: TopicPartition, marker: &RecordBatch) -> bool {
         let epoch = marker.producer_epoch();
         let led = self.partitions.get(&partition).filter(|partition| partition.leads());
@@ -52,7 +54,7 @@ impl Replicas {
                 .is_some_and(|entry| entry.producer_epoch() == epoch && entry.current_txn_first_offset().is_some())
     }
 
-    /// Gives a marker `error` as its result.
+    /// Fails a marker with `error`, without appending it.
     pub(crate) fn refuse_marker(&mut self, error: ErrorCode) -> MarkerId {
         self.markers.count += 1;
         let id = MarkerId(self.markers.count);
@@ -60,13 +62,13 @@ impl Replicas {
         id
     }
 
-    /// The next marker that is replicated, or has failed.
+    /// The result of the next marker that was replicated or has failed.
     pub fn next_marker_result(&mut self) -> Option<(MarkerId, ErrorCode)> {
         self.markers.results.pop_front()
     }
 
-    /// The producers that the local replicas know, leaders or not (KIP-664). A partition without one is
-    /// UNKNOWN_TOPIC_OR_PARTITION, unless it `exists` elsewhere.
+    /// Describes the producers known to the local replicas, whether leaders or followers (KIP-664). A partition without
+    /// a local replica gets NOT_LEADER_OR_FOLLOWER if it `exists`, and UNKNOWN_TOPIC_OR_PARTITION otherwise.
     pub fn describe_producers(
         &self,
         request: &DescribeProducersRequest,

@@ -1,35 +1,34 @@
 //! Replication: every partition of one broker, as leader and as follower.
 //!
-//! [`Replicas`] takes produce and fetch requests, fetches from other leaders, keeps ISRs through the controller, and
-//! answers what waited once it may be answered. What a partition may do by itself is in `partition` and `leader`;
-//! the files of this module that add to [`Replicas`] are one conversation each:
+//! [`Replicas`] handles produce and fetch requests, fetches from other leaders, changes ISRs through the controller,
+//! and completes delayed requests. The logic of a single partition is in `partition` and `leader`. Each of the
+//! following files extends [`Replicas`] with one concern:
 //!
-//! | file | with whom | about what |
+//! | file | talks to | purpose |
 //! |---|---|---|
-//! | `produce` | producers | append, wait for replicas, answer |
-//! | `verification` | transaction coordinators | whether a partition is part of a transaction |
-//! | `markers` | transaction coordinators | the end of a transaction |
-//! | `fetch` | consumers and followers | read, wait for records or the disk, answer |
-//! | `selector` | consumers with a rack | which replica they read from |
-//! | `offsets` | consumers | where logs and epochs begin and end |
-//! | `fetcher` | leaders | follow, truncate, append |
+//! | `produce` | producers | append, wait for replicas, respond |
+//! | `verification` | transaction coordinators | check that a partition is part of a transaction |
+//! | `markers` | transaction coordinators | write commit and abort markers |
+//! | `fetch` | consumers and followers | read, wait for records or the disk, respond |
+//! | `selector` | consumers with a rack | choose the replica to read from |
+//! | `offsets` | consumers | look up offsets and the ends of epochs |
+//! | `fetcher` | leaders | fetch, truncate, append |
 //! | `isr` | the controller | AlterPartition |
-//! | `coordinated` | coordinators on this broker | their partitions' logs |
-//! | `share` | share partitions on this broker | their partitions' logs |
-//! | `record_deletion` | administrators | records that are to go before their time |
-//! | `log_dirs` | administrators | the sizes of logs |
-//! | `quotas` | producers and consumers | how long they have to pause |
-//! | `throttles` | leaders and followers | how fast replicas may catch up |
-//! | `deletion` | everybody who waits | topics that are no more |
-//! | `removal` | everybody who waits | replicas that have moved to another broker |
-//! | `upkeep` | nobody | what need not be kept |
-//! | `cleaner` | nobody | logs that are compacted |
+//! | `coordinators` | coordinators on this broker | access to their partitions' logs |
+//! | `share` | share partitions on this broker | access to their partitions' logs |
+//! | `record_deletion` | administrators | DeleteRecords |
+//! | `log_dirs` | administrators | DescribeLogDirs |
+//! | `quotas` | producers and consumers | client quotas |
+//! | `throttles` | leaders and followers | replication throttles |
+//! | `topic_deletion` | senders of delayed requests | deleted topics |
+//! | `removal` | senders of delayed requests | replicas reassigned to another broker |
+//! | `upkeep` | | periodic cleanup, such as retention |
+//! | `cleaner` | | log compaction |
 
 mod checkpoint;
 mod cleaner;
-mod coordinated;
-mod deletion;
-mod fact;
+mod coordinators;
+mod event;
 mod fetch;
 mod fetcher;
 mod isr;
@@ -52,6 +51,7 @@ mod state;
 #[cfg(test)]
 mod tests;
 mod throttles;
+mod topic_deletion;
 mod upkeep;
 mod verification;
 mod waiter;
@@ -73,17 +73,17 @@ use crate::types::{BrokerEpoch, LeaderEpoch, NodeId, Offset, RackId, TopicId, To
 
 use checkpoint::Checkpoint;
 use cleaner::Cleaner;
-use fetch::{ParkedFetch, ReadingFetch};
+use fetch::{ParkedFetch, PendingFetch};
 use fetcher::Fetcher;
 use isr::AlterPartitions;
 use markers::Markers;
-use offsets::ReadingOffsets;
+use offsets::PendingLookup;
 use partition::{Moved, Partition, Transition};
 use partition_map::PartitionMap;
 use produce::ParkedProduce;
-use purgatory::{Parked, ParkedId, Waiting, came_over};
+use purgatory::{Parked, ParkedId, Waiting, arrived_on};
 use quotas::Quotas;
-use reads::{AnswerId, Reads};
+use reads::{Reads, ReplyId};
 use record_deletion::ParkedDeletion;
 use sessions::Sessions;
 use state::View;
@@ -92,30 +92,30 @@ use upkeep::Upkeep;
 use verification::Verifications;
 
 pub use crate::log::VerificationGuard;
-pub use fact::ReplicaFact;
-pub(crate) use fact::{ReadId, ShareNotice};
+pub use event::ReplicaEvent;
+pub(crate) use event::{ReadId, ShareNotice};
 pub use state::PartitionState;
 pub use verification::{Verification, VerificationId, Verified};
 pub use waiter::MarkerId;
 
 /// All partitions of one broker.
 ///
-/// Drive it with requests, answers, disk results and controller states; after each call everything that could be
-/// answered has been.
+/// Drive it with requests, responses, disk results and partition states from the controller. Each call completes all
+/// delayed requests that have become ready.
 pub struct Replicas {
-    own: Own,
+    local: LocalBroker,
     quirks: Quirks,
     config: BrokerConfig,
     partitions: PartitionMap<Partition>,
-    /// Logs' files found at the start, of partitions that no controller state has named yet.
+    /// Log files found at startup, for partitions whose state has not arrived from the controller yet.
     found: SortedMap<TopicPartition, LogFiles>,
-    /// The content of the large segments among them.
+    /// The content of the large segments in `found`.
     packed: SortedMap<TopicPartition, PackedSegments>,
-    /// Topics of which this run of the broker knows that they were deleted.
+    /// The topics that this run of the broker knows to be deleted.
     deleted: SortedSet<TopicId>,
-    /// The partitions that are known to have their replicas on other brokers.
+    /// The partitions whose replicas are known to be only on other brokers.
     elsewhere: PartitionMap<()>,
-    /// High watermarks of the checkpoint file found at the start.
+    /// The high watermarks read from the checkpoint file at startup.
     checkpoint: SortedMap<TopicPartition, Checkpoint>,
     produces: Parked<ParkedProduce>,
     /// `acks=all` requests, by the high watermark that they wait for.
@@ -124,29 +124,29 @@ pub struct Replicas {
     for_disk: Waiting,
     verifications: Verifications,
     markers: Markers,
-    /// Requests to delete records, until all replicas have done so.
+    /// DeleteRecords requests that wait for all replicas to delete the records.
     deletions: Parked<ParkedDeletion>,
     sessions: Sessions,
     fetches: Parked<ParkedFetch>,
-    /// Those of them that a change may complete, with the bytes that each still lacks. Empty between calls.
+    /// Parked fetches that a change may complete, with the bytes that each still needs. Empty between calls.
     woken: Vec<(ParkedId, u64)>,
-    /// Answers to fetches that wait for the disk, and how many there ever were.
-    readings: SortedMap<AnswerId, ReadingFetch>,
-    /// Answers about offsets that do.
-    listings: SortedMap<AnswerId, ReadingOffsets>,
-    answers: u64,
+    /// Fetch responses that wait for disk reads.
+    pending_fetches: SortedMap<ReplyId, PendingFetch>,
+    /// ListOffsets responses that wait for disk reads.
+    pending_lookups: SortedMap<ReplyId, PendingLookup>,
+    reply_count: u64,
     reads: Reads,
-    /// By leader and number: with `num.replica.fetchers` several fetch from one leader.
+    /// Keyed by leader and fetcher index, since `num.replica.fetchers` allows several fetchers per leader.
     fetchers: SortedMap<(NodeId, u32), Fetcher>,
     alter: AlterPartitions,
-    /// Topics that coordinators keep their state in; one or two at the most.
+    /// The internal topics in which coordinators keep their state; at most a few.
     watched: Vec<TopicId>,
-    facts: VecDeque<ReplicaFact>,
-    /// Absent until this broker has had a request of a share consumer.
+    events: VecDeque<ReplicaEvent>,
+    /// `None` until this broker gets its first request from a share consumer.
     share_notices: Option<VecDeque<ShareNotice>>,
-    /// The disk has given back damaged batches of this log.
+    /// A log from which the disk returned corrupt batches.
     damaged: Option<TopicPartition>,
-    /// What the current call moved and [`Replicas::settle`] has not yet followed up.
+    /// The partition changes of the current call that [`Replicas::settle`] has not handled yet.
     moved: Vec<(TopicPartition, Moved)>,
     upkeep: Upkeep,
     cleaner: Cleaner,
@@ -155,12 +155,12 @@ pub struct Replicas {
     next_isr_check: Instant,
     next_checkpoint: Instant,
     checkpoint_is_stale: bool,
-    /// The last write of the checkpoint file, until the disk has answered.
+    /// The latest write of the checkpoint file, while it is in progress.
     checkpoint_op: Option<OpId>,
 }
 
-/// This broker, and what it knows of the others.
-struct Own {
+/// This broker's identity, and what it knows about the other brokers.
+struct LocalBroker {
     id: NodeId,
     broker_epoch: Option<BrokerEpoch>,
     lag_time_max: Duration,
@@ -171,7 +171,7 @@ struct Own {
     racks: SortedMap<NodeId, RackId>,
 }
 
-impl Own {
+impl LocalBroker {
     fn view(&self) -> View<'_> {
         View {
             id: self.id,
@@ -183,9 +183,9 @@ impl Own {
 }
 
 impl Replicas {
-    /// A broker without partitions, with the segment files and the checkpoint file that its disk holds. It looks at its
-    /// followers from a random moment of the first interval on: brokers do not start in the same instant, so their
-    /// checks are out of phase.
+    /// Starts without partitions, given the segment files and the checkpoint file found on disk. The first ISR check is
+    /// at a random time within the first interval, because real brokers do not start at the same instant and so check
+    /// out of phase.
     pub fn new(
         now: Instant,
         rng: &mut Random,
@@ -196,7 +196,7 @@ impl Replicas {
         checkpoint: &Bytes,
     ) -> Replicas {
         Replicas {
-            own: Own {
+            local: LocalBroker {
                 id,
                 broker_epoch: None,
                 lag_time_max: millis(config.replica_lag_time_max_ms),
@@ -222,14 +222,14 @@ impl Replicas {
             sessions: Sessions::new(config.max_incremental_fetch_session_cache_slots, rng.next_u64()),
             fetches: Parked::default(),
             woken: Vec::new(),
-            readings: SortedMap::new(),
-            listings: SortedMap::new(),
-            answers: 0,
+            pending_fetches: SortedMap::new(),
+            pending_lookups: SortedMap::new(),
+            reply_count: 0,
             reads: Reads::default(),
             fetchers: SortedMap::new(),
             alter: AlterPartitions::default(),
             watched: Vec::new(),
-            facts: VecDeque::new(),
+            events: VecDeque::new(),
             share_notices: None,
             damaged: None,
             moved: Vec::new(),
@@ -244,15 +244,15 @@ impl Replicas {
         }
     }
 
-    /// The same with the content of the found segments that are packed.
+    /// Adds the content of the packed segments found at startup.
     pub(crate) fn with_packed(mut self, packed: SortedMap<TopicPartition, PackedSegments>) -> Replicas {
         self.packed = packed;
         self
     }
 
-    /// The same with the host's codecs: without them compressed records are refused.
+    /// Sets the host's codecs. Without them, compressed records are rejected.
     pub fn with_codecs(mut self, codecs: Codecs) -> Replicas {
-        self.own.codecs = codecs;
+        self.local.codecs = codecs;
         self
     }
 
@@ -264,27 +264,28 @@ impl Replicas {
         &self.quirks
     }
 
-    /// This broker was registered.
+    /// Stores the broker epoch after this broker has registered.
     pub fn set_registration(&mut self, broker_epoch: BrokerEpoch) {
-        self.own.broker_epoch = Some(broker_epoch);
+        self.local.broker_epoch = Some(broker_epoch);
     }
 
-    /// The brokers that are registered and not fenced. A high watermark may have waited for one that no longer is.
+    /// Updates the set of registered, unfenced brokers. This may advance a high watermark that was waiting for a broker
+    /// that is now fenced.
     pub fn set_unfenced(&mut self, ctx: &mut Context<'_>, unfenced: SortedMap<NodeId, BrokerEpoch>) {
-        if self.own.unfenced == unfenced {
+        if self.local.unfenced == unfenced {
             return;
         }
-        self.own.unfenced = unfenced;
+        self.local.unfenced = unfenced;
         for (id, partition) in self.partitions.iter_mut() {
-            let moved = partition.advance_high_watermark(ctx, self.own.view());
+            let moved = partition.advance_high_watermark(ctx, self.local.view());
             self.moved.push((id, moved));
         }
-        self.answer_deletions(ctx);
+        self.complete_deletions(ctx);
         self.settle(ctx);
     }
 
-    /// Takes over the controller's state of a partition that this broker replicates; creates the replica, from its
-    /// files if there are any.
+    /// Applies the controller's state of a partition that this broker replicates. Creates the replica if necessary,
+    /// from its files if there are any.
     pub fn apply(&mut self, ctx: &mut Context<'_>, id: TopicPartition, config: &TopicConfig, state: PartitionState) {
         if self.partitions.get(&id).is_none() {
             self.elsewhere.remove(&id);
@@ -292,7 +293,7 @@ impl Replicas {
         }
         let partition = self.partitions.get_mut(&id).expect("it was just created");
         let leader_before = partition.current_leader().leader;
-        let (transition, moved) = partition.apply(ctx, self.own.view(), state);
+        let (transition, moved) = partition.apply(ctx, self.local.view(), state);
         self.moved.push((id, moved));
         match transition {
             Transition::None => {}
@@ -300,10 +301,10 @@ impl Replicas {
                 self.alter.forget(id);
                 self.notify_readers(id, |_| true);
             }
-            // The appends that wait are still in the leader's log.
+            // Delayed appends keep waiting, since their records are still in the leader's log.
             Transition::EpochBumped => {
                 self.alter.forget(id);
-                self.answer_deletions(ctx);
+                self.complete_deletions(ctx);
                 self.notify_all_readers(ctx, id);
             }
             Transition::BecameLeader => {
@@ -321,22 +322,22 @@ impl Replicas {
         self.settle(ctx);
     }
 
-    /// The configs of a topic have changed.
+    /// Applies a topic's changed configs.
     pub fn configure(&mut self, ctx: &mut Context<'_>, topic: TopicId, config: &TopicConfig) {
         let log_config = LogConfig::of_topic(config, self.config.log_tail_cache_bytes, self.quirks);
         for (id, partition) in self.partitions.iter_mut().filter(|(id, _)| id.topic == topic) {
             partition.configure(ctx, config.clone(), log_config);
             // A lower `min.insync.replicas` may commit records.
             self.moved
-                .push((id, partition.advance_high_watermark(ctx, self.own.view())));
+                .push((id, partition.advance_high_watermark(ctx, self.local.view())));
         }
         self.settle(ctx);
     }
 
     /// Whether every replica of a topic on this broker has these configs.
     pub(crate) fn is_configured(&self, topic: TopicId, config: &TopicConfig) -> bool {
-        let mut of_topic = self.partitions.iter().filter(|(id, _)| id.topic == topic);
-        of_topic.all(|(_, partition)| partition.config() == config)
+        let mut replicas = self.partitions.iter().filter(|(id, _)| id.topic == topic);
+        replicas.all(|(_, partition)| partition.config() == config)
     }
 
     fn create(&mut self, ctx: &mut Context<'_>, id: TopicPartition, config: &TopicConfig) {
@@ -344,7 +345,7 @@ impl Replicas {
         let log = match self.take_found(ctx, id) {
             None => Log::new(id, log_config, Offset::ZERO),
             Some(mut files) => {
-                files.remove_behind_gap(ctx, id);
+                files.remove_after_gap(ctx, id);
                 match self.packed.remove(&id) {
                     Some(packed) => packed.recover(ctx, id, log_config, files),
                     None => Log::recover(id, log_config, files).repair(ctx),
@@ -360,7 +361,7 @@ impl Replicas {
         self.partitions.get_or_insert_with(id, partition);
     }
 
-    /// Takes an answer; returns false if the request was not one of this module's.
+    /// Handles a response. Returns false if the request was not sent by this module.
     pub fn on_response(&mut self, ctx: &mut Context<'_>, from: NodeId, id: RequestId, response: Response) -> bool {
         let mine = match response {
             Response::Fetch(body) => self.on_fetched(ctx, from, id, body),
@@ -371,7 +372,7 @@ impl Replicas {
         mine
     }
 
-    /// Nobody waits any more for answers over `connection`.
+    /// Drops the pending responses for a closed connection.
     pub fn on_closed(&mut self, connection: ConnectionId) {
         let parked = self.produces.values_mut().map(|request| &mut request.waiter);
         let mut is_producing = false;
@@ -382,22 +383,23 @@ impl Replicas {
             self.quotas.on_closed(connection);
         }
         self.deletions
-            .discard(|request| came_over(&request.reply_to, connection));
+            .discard(|request| arrived_on(&request.reply_to, connection));
         self.sessions.end_all_of(connection);
-        self.fetches.discard(|request| came_over(&request.reply_to, connection));
-        self.readings
-            .retain(|_, reading| !came_over(&reading.reply_to, connection));
-        self.listings
-            .retain(|_, listing| !came_over(&listing.reply_to, connection));
+        self.fetches
+            .discard(|request| arrived_on(&request.reply_to, connection));
+        self.pending_fetches
+            .retain(|_, reading| !arrived_on(&reading.reply_to, connection));
+        self.pending_lookups
+            .retain(|_, listing| !arrived_on(&listing.reply_to, connection));
     }
 
-    /// Takes a disk answer about a segment, or the checkpoint file.
+    /// Handles the result of a disk operation on a log's files or the checkpoint file.
     pub fn on_disk(&mut self, ctx: &mut Context<'_>, op: OpId, file: FileName, result: &Result<DiskReply, DiskError>) {
         let (FileName::Segment { partition: id, .. }
         | FileName::SegmentIndex { partition: id, .. }
         | FileName::LogBeginning { partition: id }) = file
         else {
-            // Nothing waits for the checkpoint's content; on an error the broker halts.
+            // No request waits for the checkpoint. On an error, the broker halts.
             self.checkpoint_op.take_if(|writing| *writing == op);
             return;
         };
@@ -405,7 +407,7 @@ impl Replicas {
             return;
         }
         if let Some(partition) = self.partitions.get_mut(&id) {
-            let moved = partition.on_disk(ctx, self.own.view(), op, result);
+            let moved = partition.on_disk(ctx, self.local.view(), op, result);
             self.moved.push((id, moved));
             if partition.log().is_offline() {
                 self.refuse_waiting(ctx, id);
@@ -419,22 +421,22 @@ impl Replicas {
         self.settle(ctx);
     }
 
-    /// A log of which the disk has given back damaged batches, if reads are verified (`trial.verify.reads`).
+    /// A log from which the disk returned corrupt batches. Only detected if reads are verified (`trial.verify.reads`).
     pub fn damaged(&self) -> Option<TopicPartition> {
         self.damaged
     }
 
-    /// Acts on what is due.
+    /// Handles the timers that are due.
     pub fn on_wake(&mut self, ctx: &mut Context<'_>) {
         while let Some(parked) = self.produces.next_expired(ctx.now) {
-            self.answer_late(ctx, parked);
+            self.expire_produce(ctx, parked);
         }
         self.retry_verifications(ctx);
         while let Some(parked) = self.deletions.next_expired(ctx.now) {
-            self.answer_deletion(ctx, parked);
+            self.complete_deletion(ctx, parked);
         }
         while let Some(parked) = self.fetches.next_expired(ctx.now) {
-            self.answer_expired(ctx, &parked);
+            self.complete_unparked(ctx, &parked);
         }
         if ctx.now >= self.next_isr_check {
             self.next_isr_check = ctx.now + isr_check_interval(&self.config);
@@ -451,7 +453,7 @@ impl Replicas {
         self.settle(ctx);
     }
 
-    /// When something is due next.
+    /// When `on_wake` must next be called.
     pub fn deadline(&self) -> Option<Instant> {
         let checks = self.next_isr_check.min(self.next_checkpoint);
         let periodic = (!self.partitions.is_empty()).then(|| checks.min(self.upkeep.deadline()));
@@ -468,21 +470,22 @@ impl Replicas {
         ])
     }
 
-    /// Follows up everything that moved: answers who waited, sends what is ready to be sent.
+    /// Handles the changes in `moved`: completes delayed requests, and sends the Fetch and AlterPartition requests that
+    /// are ready.
     fn settle(&mut self, ctx: &mut Context<'_>) {
-        self.answer_waiting(ctx);
+        self.complete_delayed(ctx);
         self.send_fetches(ctx);
         self.send_alter_partition(ctx);
     }
 
-    /// [`Replicas::settle`] after what changes nothing about what is followed.
+    /// Like [`Replicas::settle`], but sends no fetches. For calls that cannot affect followed partitions.
     fn settle_led(&mut self, ctx: &mut Context<'_>) {
-        self.answer_waiting(ctx);
+        self.complete_delayed(ctx);
         self.send_alter_partition(ctx);
     }
 
-    /// Answers who waited for what has moved.
-    fn answer_waiting(&mut self, ctx: &mut Context<'_>) {
+    /// Completes the delayed requests that the changes in `moved` have unblocked.
+    fn complete_delayed(&mut self, ctx: &mut Context<'_>) {
         while let Some((id, moved)) = self.moved.pop() {
             if moved.high_watermark {
                 self.checkpoint_is_stale = true;
@@ -495,20 +498,21 @@ impl Replicas {
                 self.notify_share_leader(id);
             }
             if moved.high_watermark || moved.log_end {
-                // A new log end is nothing to a consumer.
+                // A new log end offset matters only to followers, not to consumers.
                 self.notify_readers(id, |session| moved.high_watermark || session.replica.is_some());
                 self.complete_fetches(ctx, id);
             }
             if moved.isr_proposed {
-                self.alter.want(id);
+                self.alter.enqueue(id);
             }
             if moved.start {
-                self.answer_deletions(ctx);
+                self.complete_deletions(ctx);
             }
         }
     }
 
-    /// A log ends below the high watermark that the checkpoint may have. That says nothing of the records that come next.
+    /// Rewrites the checkpoint immediately, because a log now ends below its checkpointed high watermark. The old value
+    /// must not apply to records appended later.
     fn correct_checkpoint(&mut self, now: Instant) {
         (self.checkpoint_is_stale, self.next_checkpoint) = (true, now);
     }
@@ -527,8 +531,8 @@ impl Replicas {
         self.checkpoint_op = Some(op);
     }
 
-    /// Follows nobody any more, proposes nothing, and makes durable whatever it has (Kafka `ReplicaManager.shutdown`,
-    /// `LogManager.shutdown`). From now on only disk results are of interest, until [`Replicas::is_flushed`].
+    /// Stops all fetchers and ISR changes, and flushes the logs and the checkpoint (Kafka's `ReplicaManager.shutdown`
+    /// and `LogManager.shutdown`). After this, pass in only disk results, until [`Replicas::is_flushed`].
     pub fn shut_down(&mut self, ctx: &mut Context<'_>) {
         self.fetchers.clear();
         self.alter = AlterPartitions::default();
@@ -538,19 +542,19 @@ impl Replicas {
         }
     }
 
-    /// Whether the disk has everything that it can still take.
+    /// Whether the shutdown has flushed everything that the disk can still accept.
     pub fn is_flushed(&self) -> bool {
         let mut logs = self.partitions.iter().map(|(_, partition)| partition.log());
         self.checkpoint_op.is_none() && logs.all(Log::is_closed)
     }
 }
 
-/// How often followers are looked at that may have fallen behind: twice in the time that they have.
+/// How often to check for lagging followers: half of `replica.lag.time.max.ms`.
 fn isr_check_interval(config: &BrokerConfig) -> Duration {
     millis(config.replica_lag_time_max_ms.div_ceil(2))
 }
 
-/// The error of a partition that is not here, or not led here.
+/// The error for a partition that this broker does not have or does not lead.
 fn not_led(partition: Option<&Partition>) -> ErrorCode {
     match partition {
         None => ErrorCode::UnknownTopicOrPartition,
@@ -559,11 +563,11 @@ fn not_led(partition: Option<&Partition>) -> ErrorCode {
     }
 }
 
-/// The partition, if it is led here in the epoch that the reader believes in.
+/// The partition, if this broker leads it in the epoch that the requester expects.
 #[inline]
-fn led(partition: Option<&Partition>, believed: Option<LeaderEpoch>) -> Result<&Partition, ErrorCode> {
+fn led(partition: Option<&Partition>, expected_epoch: Option<LeaderEpoch>) -> Result<&Partition, ErrorCode> {
     let here = partition.ok_or(ErrorCode::UnknownTopicOrPartition)?;
-    here.check_epoch(believed)?;
+    here.check_epoch(expected_epoch)?;
     if here.leads() {
         Ok(here)
     } else {

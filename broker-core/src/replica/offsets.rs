@@ -1,4 +1,5 @@
-//! Readers' questions about a log: which offset is the earliest, the latest, the first at a time, and where an epoch ends.
+//! ListOffsets and OffsetForLeaderEpoch: lookups of the earliest offset, the latest offset, the offset for a timestamp,
+//! and the end of an epoch.
 
 use alloc::vec::Vec;
 
@@ -9,27 +10,28 @@ use crate::protocol::{
     OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, OffsetSpec, RecordBatch,
 };
 use crate::replica::partition::Partition;
-use crate::replica::reads::{AnswerId, ReadFor, Search};
+use crate::replica::reads::{ReadFor, ReplyId, Search};
 use crate::replica::{Replicas, led};
 use crate::trace::{self, Event};
 use crate::types::{EpochEndOffset, LeaderEpoch, Offset, Timestamp, TopicPartition};
 
-/// An answer about offsets that waits for the disk: the first record at a time is found in its batch.
-pub(super) struct ReadingOffsets {
+/// A ListOffsets response that waits for disk reads, because a timestamp lookup must search the records of a batch.
+pub(super) struct PendingLookup {
     pub reply_to: ReplyTo,
     partitions: Vec<ListOffsetsPartitionResponse>,
-    /// How many of them are still to come.
+    /// The number of partitions whose disk reads are still outstanding.
     reads: usize,
 }
 
-/// Where an answer stands, or what has to be read for it.
+/// The result of a lookup, or the disk read needed to continue it.
 pub(super) enum Lookup {
     Found(FoundOffset),
     OnDisk(Search, FileRead),
 }
 
 impl Replicas {
-    /// Looks up offsets. A new leader answers "latest" only once its high watermark has reached its epoch (KIP-207).
+    /// Handles ListOffsets. A new leader returns the latest offset only once its high watermark has reached the start
+    /// of its epoch (KIP-207).
     pub fn on_list_offsets(&mut self, ctx: &mut Context<'_>, reply_to: ReplyTo, request: &ListOffsetsRequest) {
         let mut partitions = Vec::with_capacity(request.partitions.len());
         let mut reads = Vec::new();
@@ -39,7 +41,7 @@ impl Replicas {
                 *epoch,
                 *spec,
                 request.isolation,
-                self.own.codecs,
+                self.local.codecs,
             );
             let found = match looked_up {
                 Ok(Lookup::Found(found)) => Ok(found),
@@ -51,7 +53,7 @@ impl Replicas {
             };
             partitions.push(self.listed(ctx, *id, (*spec, request.isolation), found));
         }
-        let waiting = ReadingOffsets {
+        let waiting = PendingLookup {
             reply_to,
             partitions,
             reads: reads.len(),
@@ -59,26 +61,26 @@ impl Replicas {
         if reads.is_empty() {
             return respond(ctx, waiting);
         }
-        self.answers += 1;
-        let answer = AnswerId(self.answers);
-        self.listings.insert(answer, waiting);
+        self.reply_count += 1;
+        let reply = ReplyId(self.reply_count);
+        self.pending_lookups.insert(reply, waiting);
         for (index, id, search, read) in reads {
-            let purpose = ReadFor::Offset { answer, index, search };
+            let purpose = ReadFor::Offset { reply, index, search };
             self.reads.begin(ctx, id, read, purpose);
         }
     }
 
-    /// What the disk had for one partition of an answer.
+    /// Continues the lookup for one partition of a pending response, after its disk read has completed.
     pub(super) fn fill_offset(
         &mut self,
         ctx: &mut Context<'_>,
         id: TopicPartition,
-        (answer, index, search): (AnswerId, usize, Search),
+        (reply, index, search): (ReplyId, usize, Search),
         read: Result<Vec<RecordBatch>, ErrorCode>,
     ) {
         let found = match self.resume_search(id, search, read) {
             Ok(Lookup::OnDisk(search, next)) => {
-                let purpose = ReadFor::Offset { answer, index, search };
+                let purpose = ReadFor::Offset { reply, index, search };
                 return self.reads.begin(ctx, id, next, purpose);
             }
             Ok(Lookup::Found(found)) => Ok(found),
@@ -90,20 +92,20 @@ impl Replicas {
             (OffsetSpec::AtTimestamp(search.timestamp), search.isolation),
             found,
         );
-        // Its connection may have closed.
-        let Some(waiting) = self.listings.get_mut(&answer) else {
+        // The connection may have closed.
+        let Some(waiting) = self.pending_lookups.get_mut(&reply) else {
             return;
         };
         waiting.partitions[index] = listed;
         waiting.reads -= 1;
         if waiting.reads == 0
-            && let Some(waiting) = self.listings.remove(&answer)
+            && let Some(waiting) = self.pending_lookups.remove(&reply)
         {
             respond(ctx, waiting);
         }
     }
 
-    /// Continues a search with the batch that the disk gave for it.
+    /// Continues a timestamp search with the batch that was read from disk.
     pub(super) fn resume_search(
         &self,
         id: TopicPartition,
@@ -114,13 +116,13 @@ impl Replicas {
         let batches = read?;
         let batch = batches.first().ok_or(ErrorCode::KafkaStorageError)?;
         let log_start = partition.log().log_start_offset();
-        match first_since(batch, search.timestamp, log_start, self.own.codecs)? {
+        match first_since(batch, search.timestamp, log_start, self.local.codecs)? {
             Some(found) => Ok(Lookup::Found(found)),
-            None => first_at(partition, search, batch.next_offset(), self.own.codecs),
+            None => first_at(partition, search, batch.next_offset(), self.local.codecs),
         }
     }
 
-    /// States and answers what was found.
+    /// Traces the result of a lookup, and builds the partition's response.
     fn listed(
         &self,
         ctx: &mut Context<'_>,
@@ -140,7 +142,7 @@ impl Replicas {
         }
         let (error, (offset, timestamp, leader_epoch)) = match found {
             Ok(found) => (ErrorCode::None, found),
-            Err(error) => (self.refusal(id, error), NOTHING),
+            Err(error) => (self.refine_error(id, error), NOTHING),
         };
         ListOffsetsPartitionResponse {
             partition: id,
@@ -151,21 +153,21 @@ impl Replicas {
         }
     }
 
-    /// Answers where leader epochs end.
     pub fn on_offset_for_leader_epoch(
         &mut self,
         ctx: &mut Context<'_>,
         reply_to: ReplyTo,
         request: &OffsetForLeaderEpochRequest,
     ) {
-        let look_up = |(id, believed, epoch): &(TopicPartition, Option<LeaderEpoch>, LeaderEpoch)| match epoch_end_of(
-            self.partitions.get(id),
-            *believed,
-            *epoch,
-        ) {
-            Ok(end) => (*id, ErrorCode::None, end),
-            Err(error) => (*id, self.refusal(*id, error), None),
-        };
+        let look_up =
+            |(id, expected_epoch, epoch): &(TopicPartition, Option<LeaderEpoch>, LeaderEpoch)| match epoch_end_of(
+                self.partitions.get(id),
+                *expected_epoch,
+                *epoch,
+            ) {
+                Ok(end) => (*id, ErrorCode::None, end),
+                Err(error) => (*id, self.refine_error(*id, error), None),
+            };
         let partitions = request.partitions.iter().map(look_up).collect();
         ctx.out
             .respond(reply_to, OffsetForLeaderEpochResponse { partitions }.into());
@@ -176,10 +178,10 @@ type FoundOffset = (Option<Offset>, Timestamp, Option<LeaderEpoch>);
 
 const NOTHING: FoundOffset = (None, Timestamp::NONE, None);
 
-fn respond(ctx: &mut Context<'_>, answer: ReadingOffsets) {
-    let partitions = answer.partitions;
+fn respond(ctx: &mut Context<'_>, reply: PendingLookup) {
+    let partitions = reply.partitions;
     ctx.out
-        .respond(answer.reply_to, ListOffsetsResponse { partitions }.into());
+        .respond(reply.reply_to, ListOffsetsResponse { partitions }.into());
 }
 
 pub(super) fn offset_of(
@@ -226,7 +228,7 @@ pub(super) fn offset_of(
     }))
 }
 
-/// The first record from `from` on that the search finds (Kafka `LogSegment.findOffsetByTimestamp`).
+/// Finds the first record at or after `from` that matches the search (Kafka's `LogSegment.findOffsetByTimestamp`).
 fn first_at(partition: &Partition, search: Search, mut from: Offset, codecs: Codecs) -> Result<Lookup, ErrorCode> {
     let (log, limit) = (partition.log(), partition.visible_end(search.isolation));
     while let Some(base_offset) = log.batch_since(search.timestamp, from, limit) {
@@ -238,13 +240,13 @@ fn first_at(partition: &Partition, search: Search, mut from: Offset, codecs: Cod
         if let Some(found) = first_since(&batch, search.timestamp, log.log_start_offset(), codecs)? {
             return Ok(Lookup::Found(found));
         }
-        // Compaction has removed the newest of its records.
+        // The batch has no match, because compaction removed its newest record.
         from = batch.next_offset();
     }
     Ok(Lookup::Found(NOTHING))
 }
 
-/// The first record of a batch from `start` on that is not older than `timestamp`.
+/// The first record in `batch` with an offset of at least `start` and a timestamp of at least `timestamp`.
 fn first_since(
     batch: &RecordBatch,
     timestamp: Timestamp,
@@ -264,8 +266,8 @@ fn first_since(
 
 fn epoch_end_of(
     partition: Option<&Partition>,
-    believed: Option<LeaderEpoch>,
+    expected_epoch: Option<LeaderEpoch>,
     epoch: LeaderEpoch,
 ) -> Result<Option<EpochEndOffset>, ErrorCode> {
-    Ok(led(partition, believed)?.log().end_offset_for(epoch))
+    Ok(led(partition, expected_epoch)?.log().end_offset_for(epoch))
 }

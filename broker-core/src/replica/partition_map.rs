@@ -1,4 +1,5 @@
-//! A map by partition. A request looks its partitions up about ten times, so a look-up is no search among them.
+//! A map keyed by partition. A request looks up each of its partitions about ten times, so lookups index a vector
+//! instead of searching.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -7,8 +8,9 @@ use core::ops::Index;
 use crate::sorted::IndexedMap;
 use crate::types::{TopicId, TopicPartition};
 
-/// For each topic a list with a slot per partition number, up to the highest that was inserted. Iterates in the order of
-/// [`TopicPartition`]. Any partition may be looked up; insert only those that the controller has created.
+/// Stores one vector per topic, indexed by partition number up to the highest one inserted. Iterates in
+/// [`TopicPartition`] order. Any partition may be looked up, but insert only partitions that the controller has
+/// created.
 pub(super) struct PartitionMap<V>(IndexedMap<TopicId, Vec<Option<Box<V>>>>);
 
 impl<V> Default for PartitionMap<V> {
@@ -33,10 +35,10 @@ impl<V> PartitionMap<V> {
         self.0.get_mut(&id.topic)?.get_mut(number(id)?)?.as_deref_mut()
     }
 
-    /// The value of a partition, which is made if there is none.
+    /// Returns the partition's value, first inserting the result of `make` if there is none.
     ///
     /// # Panics
-    /// When the partition's number is negative.
+    /// If the partition number is negative.
     pub fn get_or_insert_with(&mut self, id: TopicPartition, make: impl FnOnce() -> V) -> &mut V {
         let number = number(&id).expect("the controller numbers partitions from 0");
         let slots = self.0.entry(id.topic).or_default();

@@ -1,4 +1,4 @@
-//! Requests that wait (Kafka's purgatory): until when, and at which partition for what.
+//! Delayed requests (Kafka's purgatory): their deadlines, and the offsets that they wait for.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -8,20 +8,20 @@ use crate::replica::partition_map::PartitionMap;
 use crate::sorted::SortedMap;
 use crate::types::{Offset, TopicPartition};
 
-/// Names one parked request. Ids are ordered by the time at which their requests are given up.
+/// Identifies a parked request. Ids are ordered by deadline.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct ParkedId {
     deadline: Instant,
-    /// Counts the requests as they come.
+    /// The request's sequence number, in arrival order.
     number: u64,
-    /// Its index in [`Parked::slots`].
+    /// The request's index in [`Parked::slots`].
     slot: usize,
 }
 
-/// Requests that wait until a deadline. They are large, so they stay in their slots, and only their ids are sorted.
+/// Requests that wait until a deadline. Requests are large, so they stay in fixed slots and only their ids are sorted.
 pub(super) struct Parked<T> {
     ids: VecDeque<ParkedId>,
-    /// Each request with its number, since a slot is used again.
+    /// Each request is stored with its sequence number, because slots are reused.
     slots: Vec<Option<(u64, T)>>,
     free_slots: Vec<usize>,
     count: u64,
@@ -72,7 +72,6 @@ impl<T> Parked<T> {
         self.slots.iter_mut().flatten().map(|(_, request)| request)
     }
 
-    /// Takes a request out.
     pub fn remove(&mut self, id: ParkedId) -> Option<T> {
         let (_, request) = self.slots[id.slot].take_if(|(number, _)| *number == id.number)?;
         self.free_slots.push(id.slot);
@@ -84,43 +83,43 @@ impl<T> Parked<T> {
         Some(request)
     }
 
-    /// Takes out those for which `gone` holds.
+    /// Drops the requests for which `gone` returns true.
     pub fn discard(&mut self, gone: impl FnMut(&T) -> bool) {
         self.take_done(gone);
     }
 
-    /// Takes out those for which `is_done` holds, in the order in which they came.
+    /// Removes and returns the requests for which `is_done` returns true, in arrival order.
     pub fn take_done(&mut self, mut is_done: impl FnMut(&T) -> bool) -> Vec<T> {
         let done = self.ids.iter().filter(|id| self.get(**id).is_some_and(&mut is_done));
         let by_number: SortedMap<u64, ParkedId> = done.map(|id| (id.number, *id)).collect();
         by_number.into_values().filter_map(|id| self.remove(id)).collect()
     }
 
-    /// Takes out the next request whose time has come.
+    /// Removes and returns the next request whose deadline has passed.
     pub fn next_expired(&mut self, now: Instant) -> Option<T> {
         let first = self.ids.front().filter(|first| first.deadline <= now)?;
         self.remove(*first)
     }
 
-    /// When the next request is given up.
+    /// The earliest deadline.
     #[inline]
     pub fn deadline(&self) -> Option<Instant> {
         self.ids.front().map(|first| first.deadline)
     }
 }
 
-/// Who waits at one partition for which offset, ascending.
+/// The requests that wait on one partition, sorted by the offset that each requires.
 #[derive(Default)]
 struct AppendQueue(VecDeque<(Offset, ParkedId)>);
 
 impl AppendQueue {
-    /// `request` waits until everything below `required` is there.
+    /// Queues `request` until the partition reaches the offset `required`.
     fn push(&mut self, required: Offset, request: ParkedId) {
         let behind = self.0.iter().rposition(|(other, _)| *other <= required);
         self.0.insert(behind.map_or(0, |at| at + 1), (required, request));
     }
 
-    /// The next request that waits for nothing above `reached`.
+    /// Pops the next request whose required offset is at most `reached`.
     #[inline]
     fn pop_reached(&mut self, reached: Offset) -> Option<ParkedId> {
         let (required, _) = self.0.front()?;
@@ -131,23 +130,23 @@ impl AppendQueue {
     }
 }
 
-/// Who waits for what at which partition.
+/// The [`AppendQueue`] of each partition.
 #[derive(Default)]
 pub(super) struct Waiting {
     queues: PartitionMap<AppendQueue>,
-    /// How many wait in all queues. It is mostly 0, and then no queue has to be looked up.
+    /// The total length of all queues. It is usually 0, which saves the lookup of a queue.
     len: usize,
 }
 
 impl Waiting {
-    /// `request` waits until everything below `required` is there.
+    /// Queues `request` until `partition` reaches the offset `required`.
     pub fn push(&mut self, partition: TopicPartition, required: Offset, request: ParkedId) {
         let queue = self.queues.get_or_insert_with(partition, AppendQueue::default);
         queue.push(required, request);
         self.len += 1;
     }
 
-    /// The next request that waits for nothing above `reached`.
+    /// Pops the partition's next request whose required offset is at most `reached`.
     #[inline]
     pub fn pop_reached(&mut self, partition: TopicPartition, reached: Offset) -> Option<ParkedId> {
         if self.len == 0 {
@@ -158,7 +157,7 @@ impl Waiting {
         Some(request)
     }
 
-    /// Every request that waits there, ascending by what it waits for.
+    /// Removes all requests that wait on `partition`, in order of their required offsets.
     pub fn drain(&mut self, partition: TopicPartition) -> Vec<ParkedId> {
         let queue = self.queues.remove(&partition).unwrap_or_default();
         self.len -= queue.0.len();
@@ -166,8 +165,8 @@ impl Waiting {
     }
 }
 
-/// True if the request came over this connection.
-pub(super) fn came_over(reply_to: &ReplyTo, connection: ConnectionId) -> bool {
+/// Whether the request arrived on `connection`.
+pub(super) fn arrived_on(reply_to: &ReplyTo, connection: ConnectionId) -> bool {
     reply_to.connection == connection
 }
 

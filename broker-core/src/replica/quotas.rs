@@ -1,7 +1,8 @@
 //! Client quotas (Kafka's `ClientQuotaManager`).
 //!
-//! A client above its quota gets its response at once, with the time that it should pause, and its connection is not
-//! read for that long (KIP-219). A throttled Produce is written; a throttled Fetch is empty and does not count.
+//! A client above its quota gets its response immediately, with a throttle time, and the broker stops reading its
+//! connection for that long (KIP-219). A throttled Produce is still appended. A throttled Fetch returns nothing and is
+//! not counted.
 
 use alloc::boxed::Box;
 use core::time::Duration;
@@ -14,18 +15,18 @@ use crate::replica::Replicas;
 use crate::sorted::SortedMap;
 use crate::trace::{ClientThrottled, Event};
 
-/// A rate without use for so long is dropped.
+/// A client's measured rate is dropped after being idle this long.
 const RATE_EXPIRY: Duration = Duration::from_secs(3_600);
 
-/// The quotas of one broker, and what clients have used of them.
+/// One broker's quotas, and the clients' measured byte rates.
 pub(super) struct Quotas {
     windows: Windows,
     quirks: Quirks,
     configured: ClientQuotas,
-    /// By kind: whether this process has seen quotas for users alone, client ids alone, and both. From the first one on,
-    /// it measures every client, so a quota that is set later finds the client's recent bytes.
+    /// For each quota kind, whether this process has seen a quota for a user, for a client id, and for both. Once it
+    /// has seen any, it measures every client, so a quota that is set later applies to the client's recent traffic.
     entity_types: [[bool; 3]; 2],
-    /// The requests in progress that count against a quota. A connection has one at a time.
+    /// The requests in progress that count against a quota; at most one per connection.
     metered: SortedMap<ConnectionId, Metered>,
     rates: SortedMap<(QuotaKind, ClientIdentity), Rate>,
 }
@@ -54,7 +55,7 @@ impl Quotas {
         self.metered.contains_key(&connection)
     }
 
-    /// The most bytes that a fetch can get without being throttled for ever.
+    /// The largest fetch that the quota allows. A larger one would be throttled forever.
     #[inline]
     pub fn max_fetch_bytes(&self, connection: ConnectionId) -> u32 {
         let metered = self.metered.get(&connection);
@@ -65,7 +66,7 @@ impl Quotas {
         })
     }
 
-    /// Counts a Produce request that has ended, and returns the throttle time of its response.
+    /// Charges a completed Produce request, and returns the throttle time for its response.
     #[inline]
     pub fn charge_produce(&mut self, ctx: &mut Context<'_>, reply_to: ReplyTo) -> u32 {
         match self.metered.get(&reply_to.connection) {
@@ -74,7 +75,7 @@ impl Quotas {
         }
     }
 
-    /// Counts a Produce request that has outlived its connection. Only the client's other requests can be throttled.
+    /// Charges a Produce request whose connection has closed. This can only throttle the client's other requests.
     #[cold]
     pub fn charge_disconnected(&mut self, now: Instant, connection: ConnectionId) {
         if let Some(bytes) = self.metered.get(&connection).map(|metered| metered.request_bytes)
@@ -85,7 +86,7 @@ impl Quotas {
         self.on_closed(connection);
     }
 
-    /// Counts `bytes`, throttles the connection if they exceed its quota, and returns the throttle time in milliseconds.
+    /// Charges `bytes`, and mutes the connection if the quota is exceeded. Returns the throttle time in milliseconds.
     #[cold]
     pub fn charge(&mut self, ctx: &mut Context<'_>, reply_to: ReplyTo, kind: QuotaKind, bytes: u64) -> u32 {
         let Some((rate, quota)) = self.rate(ctx.now, reply_to.connection, kind) else {
@@ -112,14 +113,15 @@ impl Quotas {
         delay.as_millis() as u32
     }
 
-    /// A Fetch response that was charged before the disk had been read turned out `difference` bytes larger.
+    /// Corrects the charge for a Fetch response that was estimated before its disk reads, and turned out `difference`
+    /// bytes larger.
     pub fn correct_fetch(&mut self, now: Instant, connection: ConnectionId, difference: i64) {
         if let Some((rate, _)) = self.rate(now, connection, QuotaKind::Fetch) {
             rate.record(now, difference);
         }
     }
 
-    /// The rate that a connection's request counts against, and its quota.
+    /// The measured rate that the connection's request counts against, and the quota for that rate, if any.
     fn rate(&mut self, now: Instant, connection: ConnectionId, kind: QuotaKind) -> Option<(&mut Rate, Option<u64>)> {
         let mut client = self.metered.get(&connection)?.client.clone();
         let quota = self.configured.applying_to(&client, kind);
@@ -144,7 +146,7 @@ impl Quotas {
 }
 
 impl Replicas {
-    /// Takes over the cluster's client quotas.
+    /// Applies the cluster's client quotas.
     pub fn set_client_quotas(&mut self, configured: &ClientQuotas) {
         let quotas = &mut self.quotas;
         let before = core::mem::replace(&mut quotas.configured, configured.clone());
@@ -167,7 +169,8 @@ impl Replicas {
         }
     }
 
-    /// Call it before each request of a client: `client` says whose quota a Produce or Fetch counts against.
+    /// Call this before handling each client request. `client` returns the identity whose quota a Produce or Fetch
+    /// counts against.
     #[inline]
     pub fn meter(&mut self, connection: ConnectionId, request: &Request, client: impl FnOnce() -> ClientIdentity) {
         if self.quotas.entity_types == [[false; 3]; 2] {

@@ -1,4 +1,4 @@
-//! The reads of logs' files that the disk has not answered, and what each is for.
+//! Outstanding disk reads of log files, and the purpose of each.
 
 use alloc::vec::Vec;
 
@@ -6,46 +6,47 @@ use crate::disk::{DiskError, DiskReply, OpId};
 use crate::log::FileRead;
 use crate::machine::Context;
 use crate::protocol::{ErrorCode, IsolationLevel};
-use crate::replica::{ReadId, ReplicaFact, Replicas};
+use crate::replica::{ReadId, ReplicaEvent, Replicas};
 use crate::sorted::SortedMap;
 use crate::trace::Branch;
 use crate::types::{Timestamp, TopicPartition};
 
-/// Names one answer to a fetch that waits for the disk.
+/// Identifies a Fetch or ListOffsets response that waits for disk reads.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) struct AnswerId(pub u64);
+pub(super) struct ReplyId(pub u64);
 
-/// A search for the first visible record that is not older than a timestamp.
+/// A search for the first visible record at or after a timestamp.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Search {
     pub timestamp: Timestamp,
     pub isolation: IsolationLevel,
 }
 
-/// What a read is for.
+/// The purpose of a disk read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum ReadFor {
-    /// The `index`-th partition of an answer to a fetch.
-    Answer { answer: AnswerId, index: usize },
-    /// The `index`-th partition of an answer about offsets.
+    /// Partition `index` of a Fetch response.
+    Fetch {
+        reply: ReplyId,
+        index: usize,
+    },
+    /// Partition `index` of a ListOffsets response.
     Offset {
-        answer: AnswerId,
+        reply: ReplyId,
         index: usize,
         search: Search,
     },
     /// The coordinator that keeps its state in the partition.
     Coordinator,
-    /// The cleaner.
     Cleaner,
-    /// The log is to be cut where only its index says how.
-    Cut,
+    /// A truncation, which must read the segment's index first.
+    Truncation,
     /// A share fetch, or a dead letter.
     Share(ReadId),
-    /// The start offset of a share partition.
+    /// A lookup of a share partition's start offset.
     ShareOffset(ReadId, Search),
 }
 
-/// Every outstanding read.
 #[derive(Default)]
 pub(super) struct Reads(SortedMap<OpId, Outstanding>);
 
@@ -53,12 +54,12 @@ struct Outstanding {
     partition: TopicPartition,
     read: FileRead,
     purpose: ReadFor,
-    /// Its log was removed, and the partition may have a new one.
+    /// The log being read was removed. The partition may have a new log by now.
     is_orphan: bool,
 }
 
 impl Reads {
-    /// Asks the disk.
+    /// Starts a disk read.
     pub fn begin(&mut self, ctx: &mut Context<'_>, partition: TopicPartition, read: FileRead, purpose: ReadFor) {
         ctx.out.reached(Branch::ReadFromDisk);
         let op = ctx.out.disk(read.op());
@@ -71,15 +72,19 @@ impl Reads {
         self.0.insert(op, outstanding);
     }
 
-    /// A partition's log is removed. Only reads that a response waits for are kept, and they will fail.
+    /// Handles the removal of a partition's log. Keeps only the reads that a response waits for, and those will fail.
     pub fn orphan(&mut self, partition: TopicPartition) {
         self.0.retain(|_, read| {
             read.is_orphan |= read.partition == partition;
-            !read.is_orphan || !matches!(read.purpose, ReadFor::Coordinator | ReadFor::Cleaner | ReadFor::Cut)
+            !read.is_orphan
+                || !matches!(
+                    read.purpose,
+                    ReadFor::Coordinator | ReadFor::Cleaner | ReadFor::Truncation
+                )
         });
     }
 
-    /// Nobody wants what a coordinator asked for at this partition.
+    /// Cancels the coordinator's reads of this partition.
     pub fn forget_coordinator(&mut self, partition: TopicPartition) {
         self.0
             .retain(|_, read| read.partition != partition || read.purpose != ReadFor::Coordinator);
@@ -87,7 +92,7 @@ impl Reads {
 }
 
 impl Replicas {
-    /// Takes the answer to a read; false if none waits for it.
+    /// Handles a completed disk read. Returns false if `op` is not an outstanding read.
     pub(super) fn on_read(&mut self, ctx: &mut Context<'_>, op: OpId, result: &Result<DiskReply, DiskError>) -> bool {
         let Some(Outstanding {
             partition,
@@ -109,9 +114,9 @@ impl Replicas {
         let (batches, is_damaged) = match replica {
             Ok(replica) if read.is_of_index() => match replica.log_mut().open_index(&read, result) {
                 Ok(Some(mut next)) => {
-                    if let ReadFor::Answer { answer, index } = purpose {
+                    if let ReadFor::Fetch { reply, index } = purpose {
                         next = replica.log().with_partial_batch(next);
-                        self.list_aborted_again(answer, index, &next);
+                        self.list_aborted_again(reply, index, &next);
                     }
                     self.reads.begin(ctx, partition, next, purpose);
                     return true;
@@ -119,8 +124,8 @@ impl Replicas {
                 Ok(None) => (Ok(Vec::new()), false),
                 Err(error) => (Err(error), error == ErrorCode::CorruptMessage),
             },
-            // Only fetches get bytes that the broker does not decode itself.
-            Ok(replica) if !verifies && matches!(purpose, ReadFor::Answer { .. } | ReadFor::Share(_)) => {
+            // Only fetches may skip verification, since the broker passes their bytes on without decoding them.
+            Ok(replica) if !verifies && matches!(purpose, ReadFor::Fetch { .. } | ReadFor::Share(_)) => {
                 (replica.log().read_done_unverified(&read, result), false)
             }
             Ok(replica) => {
@@ -132,19 +137,19 @@ impl Replicas {
         };
         if is_damaged && verifies {
             self.damaged = Some(partition);
-            // The next process reads everything: there may be more.
+            // There may be more corruption. Remove the indexes, so that the next startup reads every segment.
             for partition in self.partitions.values_mut() {
                 partition.log_mut().remove_indexes(ctx);
             }
         }
         match purpose {
-            ReadFor::Cut => {}
-            ReadFor::Answer { answer, index } => {
+            ReadFor::Truncation => {}
+            ReadFor::Fetch { reply, index } => {
                 let partial_batch = read.partial_batch(result, batches.as_deref().unwrap_or_default());
-                self.fill_answer(ctx, answer, index, batches, partial_batch);
+                self.fill_reply(ctx, reply, index, batches, partial_batch);
             }
-            ReadFor::Offset { answer, index, search } => {
-                self.fill_offset(ctx, partition, (answer, index, search), batches)
+            ReadFor::Offset { reply, index, search } => {
+                self.fill_offset(ctx, partition, (reply, index, search), batches)
             }
             ReadFor::Share(read_id) => self.report_share_read(read_id, batches),
             ReadFor::ShareOffset(read_id, search) => {
@@ -152,8 +157,8 @@ impl Replicas {
                 self.report_share_lookup(ctx, partition, read_id, lookup);
             }
             ReadFor::Cleaner => self.clean(ctx, batches.unwrap_or_default()),
-            ReadFor::Coordinator if is_damaged => self.facts.push_back(ReplicaFact::Unreadable { partition }),
-            ReadFor::Coordinator => self.facts.push_back(ReplicaFact::Read {
+            ReadFor::Coordinator if is_damaged => self.events.push_back(ReplicaEvent::Unreadable { partition }),
+            ReadFor::Coordinator => self.events.push_back(ReplicaEvent::Read {
                 partition,
                 batches: batches.unwrap_or_default(),
             }),

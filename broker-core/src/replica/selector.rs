@@ -1,8 +1,8 @@
-//! Which replica a consumer reads from (KIP-392; Kafka `ReplicaManager.findPreferredReadReplica`).
+//! Chooses the replica that a consumer reads from (KIP-392; Kafka's `ReplicaManager.findPreferredReadReplica`).
 //!
-//! A consumer that names its rack may read from any replica, up to that replica's high watermark. Only the leader tells
-//! it which one. A follower learns the high watermark from the response to its next fetch, and the leader does not send
-//! that any sooner: without new records it takes `replica.fetch.wait.max.ms`.
+//! A consumer that sends its rack may read from any replica, up to that replica's high watermark. Only the leader
+//! redirects consumers. A follower learns the high watermark from its next fetch response, which the leader does not
+//! send early for that purpose: without new records, it takes `replica.fetch.wait.max.ms`.
 
 use alloc::sync::Arc;
 
@@ -11,21 +11,21 @@ use crate::machine::Context;
 use crate::protocol::{ErrorCode, FetchPartition, FetchPartitionResponse};
 use crate::replica::partition::Partition;
 use crate::replica::sessions::Session;
-use crate::replica::{Own, Replicas, led};
+use crate::replica::{LocalBroker, Replicas, led};
 use crate::sorted::SortedMap;
 use crate::trace::{Event, FetchRedirected};
 use crate::types::{NodeId, RackId, TopicId};
 
 impl Replicas {
-    /// The racks of the registered brokers.
+    /// Updates the racks of the registered brokers.
     pub fn set_racks(&mut self, racks: SortedMap<NodeId, RackId>) {
-        self.own.racks = racks;
+        self.local.racks = racks;
     }
 }
 
-/// Decides where the reader of one session reads.
+/// Decides which replica serves the reader of one fetch session.
 pub(super) struct Selector<'a> {
-    own: &'a Own,
+    local: &'a LocalBroker,
     /// `None` for a reader that only the leader serves.
     rack: Option<RackId>,
     /// `None` for a consumer.
@@ -35,24 +35,24 @@ pub(super) struct Selector<'a> {
 
 impl<'a> Selector<'a> {
     #[inline]
-    pub fn of(own: &'a Own, session: &Session) -> Selector<'a> {
+    pub fn of(local: &'a LocalBroker, session: &Session) -> Selector<'a> {
         let rack = session.rack.clone().filter(|_| session.replica.is_none());
         let follower = session.replica.map(|replica| replica.id);
         Selector {
-            own,
+            local,
             rack,
             follower,
             denied: session.denied.clone(),
         }
     }
 
-    /// Whether the reader has a rack. What it is told may then change although the partition's log does not.
+    /// Whether the reader has a rack. If so, its response may change even though the partition's log does not.
     #[inline]
     pub fn has_rack(&self) -> bool {
         self.rack.is_some()
     }
 
-    /// The partition, if the reader may read it here.
+    /// The partition, if this broker may serve it to the reader.
     #[inline]
     pub fn readable<'p>(
         &self,
@@ -66,8 +66,8 @@ impl<'a> Selector<'a> {
         }
         match (led(partition, fetch.current_leader_epoch), partition) {
             (Err(ErrorCode::NotLeaderOrFollower), Some(follower)) if self.has_rack() => Ok(follower),
-            // Adding a replica does not change the leader epoch, so the follower may have heard of it first
-            // (Kafka's `Partition.followerReplicaOrThrow`).
+            // Adding a replica does not change the leader epoch, so a new follower may learn of its assignment before
+            // the leader does (Kafka's `Partition.followerReplicaOrThrow`).
             (Ok(partition), _) if self.is_unknown_follower(partition) => Err(ErrorCode::UnknownLeaderEpoch),
             (led, _) => led,
         }
@@ -80,8 +80,8 @@ impl<'a> Selector<'a> {
             .is_some_and(|(follower, leader)| !leader.has_follower(follower))
     }
 
-    /// The follower that the reader is sent to: the most caught-up member of the ISR in its rack that has the offset, unless
-    /// the leader is in that rack too.
+    /// The follower to redirect the reader to: the most caught-up ISR member in the reader's rack that has the fetch
+    /// offset. `None` if the leader is in that rack too.
     #[inline]
     pub fn preferred_replica(&self, partition: &Partition, fetch: &FetchPartition) -> Option<NodeId> {
         self.replica_in(self.rack.as_ref()?, partition, fetch)
@@ -89,19 +89,19 @@ impl<'a> Selector<'a> {
 
     #[cold]
     fn replica_in(&self, rack: &RackId, partition: &Partition, fetch: &FetchPartition) -> Option<NodeId> {
-        let ReplicaSelector::RackAware = self.own.selector.filter(|_| !rack.as_str().is_empty())?;
-        let is_near = |broker: &NodeId| self.own.racks.get(broker) == Some(rack);
+        let ReplicaSelector::RackAware = self.local.selector.filter(|_| !rack.as_str().is_empty())?;
+        let is_near = |broker: &NodeId| self.local.racks.get(broker) == Some(rack);
         let Some(leader) = partition.as_leader() else {
             let last = partition.isr().iter().copied().filter(is_near).max();
-            return last.filter(|last| partition.quirks().follower_redirects && *last > self.own.id);
+            return last.filter(|last| partition.quirks().follower_redirects && *last > self.local.id);
         };
-        if is_near(&self.own.id) {
+        if is_near(&self.local.id) {
             return None;
         }
         let is_in_sync = |broker: &NodeId| partition.isr().contains(broker) || partition.quirks().redirect_outside_isr;
         let candidates = leader
             .followers_with(fetch.fetch_offset)
-            .filter(|(broker, _)| is_near(broker) && is_in_sync(broker) && self.own.unfenced.contains_key(broker));
+            .filter(|(broker, _)| is_near(broker) && is_in_sync(broker) && self.local.unfenced.contains_key(broker));
         candidates
             .max_by(|one, other| one.1.cmp(&other.1))
             .map(|(broker, _)| broker)
@@ -118,7 +118,7 @@ pub(super) fn trace_redirects(
 ) {
     let Some(rack) = &session.rack else { return };
     for response in responses {
-        if let (Some(to), Some(fetch)) = (response.preferred_read_replica, session.wanted(response.partition)) {
+        if let (Some(to), Some(fetch)) = (response.preferred_read_replica, session.cached(response.partition)) {
             ctx.out.trace(Event::FetchRedirected(FetchRedirected {
                 partition: fetch.partition,
                 reader,

@@ -1,9 +1,9 @@
 //! The broker's side of fetch sessions (KIP-227; Kafka `FetchSession`, `FetchSessionCache`): what each reader fetches,
 //! and which of its partitions may have changed.
 //!
-//! A fetch costs as much as there is news, not as there are partitions: each partition notifies the sessions that read it
-//! when something about it changes, and a session looks at no other. A reader without a session has one for a single
-//! fetch.
+//! The cost of a fetch depends on how many partitions have changed, not on how many the session has. A partition that
+//! changes is marked *dirty* in the sessions that read it, and a fetch looks only at dirty partitions. A sessionless
+//! fetch gets a temporary session.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -16,77 +16,79 @@ use crate::replica::purgatory::ParkedId;
 use crate::sorted::{IndexedMap, SortedSet};
 use crate::types::{Offset, RackId, TopicId, TopicPartition};
 
-/// How long a session has a right to its slot (Kafka `KafkaBroker.MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS`).
+/// The age or idle time after which any session may be evicted (Kafka's
+/// `KafkaBroker.MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS`).
 const MIN_EVICTION: Duration = Duration::from_secs(120);
 
-/// Names a session, also one of a single fetch. Never 0.
+/// Identifies a session, including a temporary one. Never 0.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub(super) struct SessionId(pub i32);
 
-/// All sessions of a broker.
+/// A broker's fetch session cache.
 pub(super) struct Sessions {
     /// How many sessions may outlive their first fetch (`max.incremental.fetch.session.cache.slots`).
     slots: usize,
     last_id: i32,
     sessions: IndexedMap<SessionId, Session>,
-    /// Who reads a partition.
+    /// The sessions that read each partition.
     readers: IndexedMap<TopicPartition, Vec<SessionId>>,
 }
 
-/// What one reader wants.
+/// One reader's fetch session.
 #[derive(Clone)]
 pub(super) struct Session {
     connection: ConnectionId,
-    /// The replica that reads, as its latest fetch says.
+    /// The fetching replica, from the latest fetch. `None` for a consumer.
     pub replica: Option<FetchingReplica>,
-    /// That of its latest fetch.
+    /// The isolation level of the latest fetch.
     pub isolation: IsolationLevel,
-    /// The rack of a consumer, as its latest fetch says.
+    /// The consumer's rack, from the latest fetch.
     pub rack: Option<RackId>,
-    /// The topics that the user of its latest fetch may not read, sorted, if there are any.
+    /// The topics that the latest fetch's user may not read, sorted. `None` if there are none.
     pub denied: Option<Arc<[TopicId]>>,
-    /// Whether it outlives its first fetch.
+    /// False for a temporary session, which ends after its first fetch.
     is_kept: bool,
-    /// The number of the next fetch.
+    /// The session epoch that the next fetch must have.
     epoch: i32,
     created_at: Instant,
-    /// When its latest fetch came.
+    /// When the latest fetch arrived.
     pub fetched_at: Instant,
-    partitions: IndexedMap<TopicPartition, Wanted>,
-    /// Partitions about which there may be something to say, those first that have waited for longest.
-    news: SortedSet<(u64, TopicPartition)>,
-    turns: u64,
-    /// The answer that is due names all partitions.
-    answers_all: bool,
-    /// The fetch that waits.
+    partitions: IndexedMap<TopicPartition, CachedPartition>,
+    /// The partitions that may have something to report, as (position, partition), so that the longest-waiting come
+    /// first.
+    dirty: SortedSet<(u64, TopicPartition)>,
+    last_position: u64,
+    /// The next response is to a full fetch, so it must list all partitions.
+    is_full: bool,
+    /// The session's parked fetch, if any.
     pub parked: Option<ParkedId>,
 }
 
-/// What every answer says of a partition: its high watermark and the start of its log.
-pub(super) type High = (Offset, Offset);
+/// A partition's high watermark and log start offset, which every fetch response reports.
+pub(super) type LogBounds = (Offset, Offset);
 
-/// What an answer says of a partition.
-pub(super) struct Said {
-    /// What the reader knows from now on; nothing after an error.
-    pub known: Option<High>,
-    /// It has records: the partition is read last from now on.
+/// What a response reported for one partition.
+pub(super) struct PartitionOutcome {
+    /// The bounds that the reader now knows; `None` after an error.
+    pub known: Option<LogBounds>,
+    /// Records were returned, so the partition moves to the end of the read order.
     pub has_records: bool,
-    /// Nothing but a change will bring something new.
+    /// The partition has nothing more to report until it changes.
     pub is_settled: bool,
 }
 
-/// What a session wants of one partition.
+/// A session's state for one partition.
 #[derive(Clone)]
-struct Wanted {
+struct CachedPartition {
     fetch: FetchPartition,
-    /// Partitions are read in this order, and one that gave records goes to the end.
-    turn: u64,
-    /// What the reader knows of the high watermark and the start of the log.
-    known: Option<High>,
+    /// The partition's position in the read order. A partition that returns records moves to the end.
+    position: u64,
+    /// The bounds that were last reported to the reader.
+    known: Option<LogBounds>,
 }
 
 impl Sessions {
-    /// No sessions; ids begin behind `seed`, so that those of a broker's earlier life are unknown.
+    /// An empty cache. Ids start after `seed`, so that session ids from before a broker restart are unknown.
     pub fn new(slots: u32, seed: u64) -> Sessions {
         Sessions {
             slots: slots as usize,
@@ -96,7 +98,8 @@ impl Sessions {
         }
     }
 
-    /// Finds or begins the session of a request, and takes over what it wants. All that it names is news.
+    /// Finds or creates the request's session, and applies the request to it. Marks every partition in the request as
+    /// dirty.
     pub fn take(
         &mut self,
         now: Instant,
@@ -123,8 +126,8 @@ impl Sessions {
                 || session.isolation != request.isolation
                 || session.rack != request.rack
             {
-                // Another registration of the broker, or another view of the logs: every partition counts again.
-                session.all_is_news();
+                // The broker epoch, isolation level or rack has changed, so every partition must be checked again.
+                session.mark_all_dirty();
             }
         }
         session.replica = request.replica;
@@ -166,9 +169,9 @@ impl Sessions {
                 created_at: now,
                 fetched_at: now,
                 partitions: IndexedMap::new(),
-                news: SortedSet::new(),
-                turns: 0,
-                answers_all: true,
+                dirty: SortedSet::new(),
+                last_position: 0,
+                is_full: true,
                 parked: None,
             },
         );
@@ -185,9 +188,9 @@ impl Sessions {
         }
     }
 
-    /// Whether there is a slot for the session of this request. One that has not been used for two minutes gives way to
-    /// any, a consumer's to a replica's, and an old one to one of more partitions. A fetch that waits protects its
-    /// session.
+    /// Whether the request's session can get a slot, evicting another session if necessary. A session can be evicted if
+    /// it has been idle for two minutes, if it is a consumer's and the new one is a replica's, or if it is over two
+    /// minutes old and the new one has more partitions. A session with a parked fetch is never evicted.
     fn has_slot(&mut self, now: Instant, request: &FetchRequest) -> bool {
         let kept = || self.sessions.iter().filter(|(_, session)| session.is_kept);
         if kept().count() < self.slots {
@@ -211,19 +214,17 @@ impl Sessions {
         evicted.is_some()
     }
 
-    /// A session, if there is one.
     #[inline]
     pub fn get(&self, id: SessionId) -> Option<&Session> {
         self.sessions.get(&id)
     }
 
-    /// A session, if there is one.
     #[inline]
     pub fn get_mut(&mut self, id: SessionId) -> Option<&mut Session> {
         self.sessions.get_mut(&id)
     }
 
-    /// Ends a session. Returns the fetch that waits in it.
+    /// Ends a session, and returns its parked fetch, if any.
     #[cold]
     pub fn end(&mut self, id: SessionId) -> Option<ParkedId> {
         let session = self.sessions.remove(&id)?;
@@ -233,8 +234,8 @@ impl Sessions {
         session.parked
     }
 
-    /// Ends the sessions whose latest fetch came over a connection that is gone, no client
-    /// continues a session over another one. The fetches that wait in them are the caller's to end.
+    /// Ends the sessions whose latest fetch arrived on a connection that has closed, since no client continues a
+    /// session on another connection. The caller must drop their parked fetches.
     pub fn end_all_of(&mut self, connection: ConnectionId) {
         let gone = self
             .sessions
@@ -245,8 +246,8 @@ impl Sessions {
         }
     }
 
-    /// Something about a partition changed that the sessions may have to answer for which `concerns` holds. Calls
-    /// `first` for each session that had nothing to say about it before.
+    /// Marks a changed partition as dirty in the sessions that `concerns` selects. Calls `first` for each session in
+    /// which it was not dirty yet.
     #[inline]
     pub fn notify(
         &mut self,
@@ -257,23 +258,23 @@ impl Sessions {
         for reader in self.readers.get(&id).into_iter().flatten() {
             if let Some(session) = self.sessions.get_mut(reader)
                 && concerns(session)
-                && session.note_news(id)
+                && session.mark_dirty(id)
             {
                 first(session, &session.partitions[&id].fetch);
             }
         }
     }
 
-    /// Who reads a partition, in the order in which their sessions began.
+    /// The sessions that read a partition, in the order in which they began.
     #[inline]
     pub fn readers(&self, id: TopicPartition) -> &[SessionId] {
         self.readers.get(&id).map_or(&[], |readers| readers)
     }
 
-    /// The session's id as its reader learns it, after an answer; ends one that was for this fetch only, or has nothing
-    /// left to read. 0: there is no session to continue.
+    /// Returns the session id to put in the response. If the session was temporary or has no partitions left, ends it
+    /// and returns 0.
     #[inline]
-    pub fn answered(&mut self, id: SessionId) -> i32 {
+    pub fn finish_fetch(&mut self, id: SessionId) -> i32 {
         match self.sessions.get(&id) {
             Some(session) if session.is_kept && !session.is_empty() => id.0,
             _ => {
@@ -285,50 +286,51 @@ impl Sessions {
 }
 
 impl Session {
-    /// Takes over what is wanted of a partition. Whether nothing was wanted of it before.
+    /// Adds or updates a partition, and marks it dirty. Returns true if it is new to the session.
     fn set(&mut self, fetch: FetchPartition) -> bool {
         let id = fetch.partition;
-        if let Some(wanted) = self.partitions.get_mut(&id) {
-            wanted.fetch = fetch;
-            self.news.insert((wanted.turn, id));
+        if let Some(cached) = self.partitions.get_mut(&id) {
+            cached.fetch = fetch;
+            self.dirty.insert((cached.position, id));
             return false;
         }
-        self.turns += 1;
-        let wanted = Wanted {
+        self.last_position += 1;
+        let cached = CachedPartition {
             fetch,
-            turn: self.turns,
+            position: self.last_position,
             known: None,
         };
-        self.partitions.insert(id, wanted);
-        self.news.insert((self.turns, id));
+        self.partitions.insert(id, cached);
+        self.dirty.insert((self.last_position, id));
         true
     }
 
     fn forget(&mut self, id: TopicPartition) {
-        if let Some(wanted) = self.partitions.remove(&id) {
-            self.news.remove(&(wanted.turn, id));
+        if let Some(cached) = self.partitions.remove(&id) {
+            self.dirty.remove(&(cached.position, id));
         }
     }
 
     #[inline]
-    fn note_news(&mut self, id: TopicPartition) -> bool {
-        let Some(wanted) = self.partitions.get(&id) else {
+    fn mark_dirty(&mut self, id: TopicPartition) -> bool {
+        let Some(cached) = self.partitions.get(&id) else {
             return false;
         };
-        self.news.insert((wanted.turn, id))
+        self.dirty.insert((cached.position, id))
     }
 
     #[cold]
-    fn all_is_news(&mut self) {
-        let all = self.partitions.iter().map(|(id, wanted)| (wanted.turn, *id));
-        self.news.extend(all);
+    fn mark_all_dirty(&mut self) {
+        let all = self.partitions.iter().map(|(id, cached)| (cached.position, *id));
+        self.dirty.extend(all);
     }
 
-    /// Refuses the partitions of these topics until the next fetch. Returns whether that leaves none to wait for.
+    /// Denies access to the partitions of `topics` until the next fetch. Returns whether all of the session's
+    /// partitions are denied.
     #[cold]
     pub fn deny(&mut self, topics: &[TopicId]) -> bool {
         self.denied = Some(topics.into());
-        self.all_is_news();
+        self.mark_all_dirty();
         self.partitions()
             .all(|partition| topics.binary_search(&partition.topic).is_ok())
     }
@@ -337,75 +339,77 @@ impl Session {
         self.partitions.keys().copied()
     }
 
-    /// Whether nothing is wanted.
+    /// Whether the session has no partitions.
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.partitions.is_empty()
     }
 
-    /// What is wanted of a partition.
+    /// The fetch parameters that the session has cached for a partition.
     #[inline]
-    pub fn wanted(&self, id: TopicPartition) -> Option<&FetchPartition> {
-        self.partitions.get(&id).map(|wanted| &wanted.fetch)
+    pub fn cached(&self, id: TopicPartition) -> Option<&FetchPartition> {
+        self.partitions.get(&id).map(|cached| &cached.fetch)
     }
 
-    /// What is wanted where there may be something to say, in the order in which it is read.
+    /// The fetch parameters of the dirty partitions, in read order.
     #[inline]
-    pub fn news(&self) -> impl Iterator<Item = &FetchPartition> {
-        self.news.iter().map(|(_, id)| &self.partitions[id].fetch)
+    pub fn dirty(&self) -> impl Iterator<Item = &FetchPartition> {
+        self.dirty.iter().map(|(_, id)| &self.partitions[id].fetch)
     }
 
-    /// Whether the answer that is due is that to a full fetch.
-    pub fn answers_all(&self) -> bool {
-        self.answers_all
+    /// Whether the next response is to a full fetch.
+    pub fn is_full(&self) -> bool {
+        self.is_full
     }
 
-    /// Whether the answer that is due names all partitions. From now on answers name what is new.
+    /// Returns and clears the full-fetch flag, so that later responses are incremental. For a full fetch, marks all
+    /// partitions dirty.
     #[inline]
-    pub fn take_answers_all(&mut self) -> bool {
-        let answers_all = core::mem::take(&mut self.answers_all);
-        if answers_all {
-            self.all_is_news();
+    pub fn take_is_full(&mut self) -> bool {
+        let is_full = core::mem::take(&mut self.is_full);
+        if is_full {
+            self.mark_all_dirty();
         }
-        answers_all
+        is_full
     }
 
-    /// Makes an answer of what there may be to say, in the order in which it is read: `say` is given what is wanted of a
-    /// partition and what the reader knows of it, and returns what the answer says.
+    /// Calls `read` for each dirty partition, in read order, with its fetch parameters and the bounds that the reader
+    /// knows. Updates the session with the outcome that `read` returns.
     #[inline]
-    pub fn answer(&mut self, mut say: impl FnMut(&FetchPartition, Option<High>) -> Said) {
-        self.news.retain_mut(|(turn, id)| {
-            let Some(wanted) = self.partitions.get_mut(id) else {
+    pub fn respond(&mut self, mut read: impl FnMut(&FetchPartition, Option<LogBounds>) -> PartitionOutcome) {
+        self.dirty.retain_mut(|(position, id)| {
+            let Some(cached) = self.partitions.get_mut(id) else {
                 return true;
             };
-            let said = say(&wanted.fetch, wanted.known);
-            wanted.known = said.known;
-            if said.has_records {
-                self.turns += 1;
-                (wanted.turn, *turn) = (self.turns, self.turns);
+            let outcome = read(&cached.fetch, cached.known);
+            cached.known = outcome.known;
+            if outcome.has_records {
+                self.last_position += 1;
+                (cached.position, *position) = (self.last_position, self.last_position);
             }
-            said.has_records || !said.is_settled
+            outcome.has_records || !outcome.is_settled
         });
     }
 
-    /// How many partitions an answer may have.
+    /// An upper bound on the number of partitions in the next response.
     #[inline]
-    pub fn news_count(&self) -> usize {
-        self.news.len()
+    pub fn dirty_count(&self) -> usize {
+        self.dirty.len()
     }
 
-    /// A copy to go back to if the next response is throttled.
+    /// A copy to restore if the next response is throttled.
     #[cold]
     pub fn snapshot(&self) -> Box<Session> {
         Box::new(self.clone())
     }
 
-    /// Looks no more at the partitions for which `is_settled` holds. It is called as `say` of [`Session::answer`] is.
+    /// Clears the dirty mark of the partitions for which `is_settled` returns true. It gets the same arguments as
+    /// `read` in [`Session::respond`].
     #[inline]
-    pub fn settle(&mut self, mut is_settled: impl FnMut(&FetchPartition, Option<High>) -> bool) {
-        self.news.retain(|(_, id)| {
-            let wanted = &self.partitions[id];
-            !is_settled(&wanted.fetch, wanted.known)
+    pub fn settle(&mut self, mut is_settled: impl FnMut(&FetchPartition, Option<LogBounds>) -> bool) {
+        self.dirty.retain(|(_, id)| {
+            let cached = &self.partitions[id];
+            !is_settled(&cached.fetch, cached.known)
         });
     }
 }

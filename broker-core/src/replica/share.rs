@@ -1,4 +1,4 @@
-//! What the leader of share partitions needs of their logs: reads, offset lookups, and notice of changes.
+//! Log access for the share partition leader: reads, offset lookups, and change notifications.
 
 use alloc::vec::Vec;
 
@@ -20,7 +20,7 @@ pub(crate) struct LedLog<'a> {
 }
 
 impl Replicas {
-    /// From now on, [`Replicas::next_share_notice`] reports changes of partitions, and must be drained.
+    /// Enables change notices. From now on, the caller must drain [`Replicas::next_share_notice`].
     pub(crate) fn enable_share_notices(&mut self) {
         self.share_notices.get_or_insert_default();
     }
@@ -30,7 +30,7 @@ impl Replicas {
     }
 
     pub(crate) fn led_log(&self, id: TopicPartition, isolation: IsolationLevel) -> Result<LedLog<'_>, ErrorCode> {
-        let partition = led(self.partitions.get(&id), None).map_err(|error| self.refusal(id, error))?;
+        let partition = led(self.partitions.get(&id), None).map_err(|error| self.refine_error(id, error))?;
         Ok(LedLog {
             log: partition.log(),
             leader_epoch: partition.leader_epoch(),
@@ -38,7 +38,7 @@ impl Replicas {
         })
     }
 
-    /// Completes a read of a partition's log, from the disk if necessary. [`ShareNotice::Read`] follows.
+    /// Performs a log read, from disk if necessary. The result arrives as [`ShareNotice::Read`].
     pub(crate) fn read_for_share(&mut self, ctx: &mut Context<'_>, id: TopicPartition, read: Read) -> ReadId {
         let read_id = self.next_read_id();
         match read {
@@ -48,28 +48,28 @@ impl Replicas {
         read_id
     }
 
-    /// Looks up an offset below the high watermark. [`ShareNotice::Found`] follows.
+    /// Looks up an offset below the high watermark. The result arrives as [`ShareNotice::Found`].
     pub(crate) fn find_for_share(&mut self, ctx: &mut Context<'_>, id: TopicPartition, spec: OffsetSpec) -> ReadId {
         let read_id = self.next_read_id();
         let isolation = IsolationLevel::ReadUncommitted;
-        let lookup = offsets::offset_of(self.partitions.get(&id), None, spec, isolation, self.own.codecs);
+        let lookup = offsets::offset_of(self.partitions.get(&id), None, spec, isolation, self.local.codecs);
         self.report_share_lookup(ctx, id, read_id, lookup);
         read_id
     }
 
-    /// The most bytes that the broker's configs and the client's quota allow a share fetch.
+    /// The maximum size of a share fetch under the broker's configs and the client's quota.
     pub(crate) fn max_share_fetch_bytes(&self, connection: ConnectionId) -> u32 {
         self.config.fetch_max_bytes.min(self.quotas.max_fetch_bytes(connection))
     }
 
-    /// Counts a response against its client's quota, and returns the throttle time in milliseconds.
+    /// Charges a response to its client's quota, and returns the throttle time in milliseconds.
     pub(crate) fn charge_share_fetch(&mut self, ctx: &mut Context<'_>, reply_to: ReplyTo, bytes: u64) -> u32 {
         self.quotas.charge(ctx, reply_to, QuotaKind::Fetch, bytes)
     }
 
     fn next_read_id(&mut self) -> ReadId {
-        self.answers += 1;
-        ReadId(self.answers)
+        self.reply_count += 1;
+        ReadId(self.reply_count)
     }
 
     pub(super) fn report_share_read(&mut self, read_id: ReadId, batches: Result<Vec<RecordBatch>, ErrorCode>) {
@@ -95,7 +95,7 @@ impl Replicas {
         notices.push_back(ShareNotice::Found(read_id, found));
     }
 
-    /// A partition's high watermark or leadership changed.
+    /// Notifies the share partition leader that a partition's high watermark or leadership has changed.
     #[inline]
     pub(super) fn notify_share_leader(&mut self, id: TopicPartition) {
         if let Some(notices) = &mut self.share_notices {
@@ -110,7 +110,8 @@ impl Replicas {
 }
 
 impl LedLog<'_> {
-    /// The limit for a read that needs no batch after the one that holds `last`, which must not be below the log.
+    /// The end offset for a read that stops after the batch containing `last`. `last` must not be below the log start
+    /// offset.
     pub fn end_of_read(&self, last: Offset) -> Offset {
         let end = self.log.end_of_batch(last).unwrap_or(self.visible_end);
         end.min(self.visible_end)

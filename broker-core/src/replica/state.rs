@@ -1,4 +1,5 @@
-//! What a partition's role is derived from: its committed state, and what is known of the other brokers.
+//! The inputs that determine a replica's role: the partition's committed state, and what is known about the other
+//! brokers.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -10,27 +11,23 @@ use crate::types::{BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch};
 /// A partition's state as the controller committed it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PartitionState {
-    /// Its replicas, the preferred leader first.
+    /// The replicas, with the preferred leader first.
     pub replicas: Vec<NodeId>,
-    /// Those in sync.
     pub isr: Vec<NodeId>,
-    /// Its leader, if it has one.
     pub leader: Option<NodeId>,
-    /// The leader's epoch.
     pub leader_epoch: LeaderEpoch,
-    /// Counts the changes of this state.
+    /// Incremented on every change of this state.
     pub partition_epoch: PartitionEpoch,
 }
 
-/// What a partition needs to know besides its own state.
+/// The broker-wide state that a partition needs besides its own.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct View<'a> {
     /// This broker.
     pub id: NodeId,
     /// `replica.lag.time.max.ms`.
     pub lag_time_max: Duration,
-    /// Registered brokers that are not fenced, with their registrations.
+    /// The registered, unfenced brokers, with their broker epochs.
     pub unfenced: &'a SortedMap<NodeId, BrokerEpoch>,
-    /// Those of the host.
     pub codecs: Codecs,
 }

@@ -1,6 +1,7 @@
 //! Replication throttles (Kafka's `ReplicationQuotaManager`).
 //!
-//! All traffic of listed replicas counts against a broker's rate, but only replicas that are out of sync are held back.
+//! All traffic of the replicas listed as throttled counts against the broker's rate limit, but only out-of-sync
+//! replicas are held back.
 
 use crate::config::{BrokerConfig, ThrottleSide, ThrottledReplicas};
 use crate::machine::{Context, Instant};
@@ -20,16 +21,17 @@ const PARTITION_HEADER: u64 = 36;
 /// The throttles of one broker.
 pub(super) struct Throttles {
     broker: NodeId,
-    /// Only topics that list some replica.
+    /// Contains only the topics that list at least one throttled replica.
     topics: SortedMap<TopicId, ThrottledReplicas>,
-    /// Bytes per second, by side.
+    /// The rate limits in bytes per second, indexed by `ThrottleSide`.
     limits: [Option<u64>; 2],
-    /// What was sent to followers. Every response counts, so a new throttle finds its windows open.
+    /// The rate of bytes sent to followers. Every response is recorded, so a newly set throttle finds its sampling
+    /// windows already open.
     sent: Rate,
     fetched: Rate,
 }
 
-/// A follower whose leader is above its rate.
+/// A follower that fetches while this leader is above its rate limit.
 #[derive(Clone, Copy)]
 pub(super) struct OverRate<'a> {
     throttles: &'a Throttles,
@@ -37,7 +39,7 @@ pub(super) struct OverRate<'a> {
 }
 
 impl OverRate<'_> {
-    /// Whether the follower gets no records of a partition (`ReplicaManager.shouldLeaderThrottle`).
+    /// Whether the partition's records are withheld from the follower (`ReplicaManager.shouldLeaderThrottle`).
     #[cold]
     pub fn withholds(self, id: TopicPartition, partition: &Partition) -> bool {
         self.throttles.lists(ThrottleSide::Leader, id) && !partition.isr().contains(&self.follower)
@@ -59,14 +61,14 @@ impl Throttles {
         }
     }
 
-    /// Whether this broker's replica of a partition is throttled on that side.
+    /// Whether this broker's replica of the partition is listed as throttled on `side`.
     #[inline]
     pub fn lists(&self, side: ThrottleSide, id: TopicPartition) -> bool {
         let listed = self.topics.get(&id.topic);
         listed.is_some_and(|listed| listed.contains(side, id.partition, self.broker))
     }
 
-    /// Whether this broker is above its rate on that side.
+    /// Whether this broker is above its rate limit on `side`.
     #[inline]
     pub fn is_exceeded(&mut self, side: ThrottleSide, now: Instant) -> bool {
         let Some(limit) = self.limits[side as usize].filter(|_| !self.topics.is_empty()) else {
@@ -78,7 +80,8 @@ impl Throttles {
         }
     }
 
-    /// What a reader has to do without, if it is a follower and the leader's rate `is_exceeded`.
+    /// `Some` if the reader is a follower and the leader's rate limit `is_exceeded`, so that records may have to be
+    /// withheld.
     #[inline]
     pub fn over_rate(&self, is_exceeded: bool, reader: Option<FetchingReplica>) -> Option<OverRate<'_>> {
         let follower = reader.filter(|_| is_exceeded)?.id;
@@ -88,30 +91,31 @@ impl Throttles {
         })
     }
 
-    /// Counts a response to a follower, as if it had only the listed partitions (`KafkaApis.sizeOfThrottledPartitions`).
+    /// Records the size of a response to a follower, counting only its throttled partitions
+    /// (`KafkaApis.sizeOfThrottledPartitions`).
     #[inline]
     pub fn count_sent(&mut self, now: Instant, response: &FetchResponse) {
         let mut bytes = RESPONSE_HEADER;
         let mut topic = None;
-        for answer in &response.partitions {
-            if !self.lists(ThrottleSide::Leader, answer.partition) {
+        for data in &response.partitions {
+            if !self.lists(ThrottleSide::Leader, data.partition) {
                 continue;
             }
-            if topic.replace(answer.partition.topic) != Some(answer.partition.topic) {
+            if topic.replace(data.partition.topic) != Some(data.partition.topic) {
                 bytes += TOPIC_HEADER;
             }
-            let records = answer.records_size();
+            let records = data.records_size();
             let length_varint = u64::from((records + 1).ilog2() / 7 + 1);
             bytes += PARTITION_HEADER + length_varint + records;
         }
         self.sent.record(now, bytes.cast_signed());
     }
 
-    /// Counts records that a leader has sent.
+    /// Records the bytes fetched from a leader, if the partition is throttled.
     #[inline]
-    pub fn count_fetched(&mut self, now: Instant, answer: &FetchPartitionResponse) {
-        if self.lists(ThrottleSide::Follower, answer.partition) {
-            self.fetched.record(now, answer.records_size().cast_signed());
+    pub fn count_fetched(&mut self, now: Instant, data: &FetchPartitionResponse) {
+        if self.lists(ThrottleSide::Follower, data.partition) {
+            self.fetched.record(now, data.records_size().cast_signed());
         }
     }
 }

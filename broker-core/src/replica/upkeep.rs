@@ -12,29 +12,28 @@ use crate::machine::{Context, Instant};
 use crate::replica::Replicas;
 use crate::types::TopicPartition;
 
-/// How long Linux leaves a change to a file unwritten (`vm.dirty_expire_centisecs`).
+/// How long Linux leaves a change to a file in the page cache before writing it back (`vm.dirty_expire_centisecs`).
 const WRITE_BACK: Duration = Duration::from_secs(30);
 
-/// When each is due next.
+/// The schedule of the maintenance tasks.
 pub(super) struct Upkeep {
     retention: Instant,
-    /// From the next retention check to the one after it.
+    /// The time between the next retention check and the one after it.
     retention_gap: Duration,
     retention_interval: Duration,
     flush: Instant,
     flush_interval: Duration,
     producers: Instant,
     producers_interval: Duration,
-    /// Of producers, in milliseconds.
+    /// The value of `producer.id.expiration.ms`.
     expiration: u64,
-    /// The files of deleted segments, by the time of their removal.
+    /// The files of deleted segments, ordered by when they are to be removed.
     deleted_files: BTreeSet<(Instant, FileName)>,
-    /// The truncated logs, by the time at which the operating system would have made that durable.
+    /// Truncated logs, ordered by when the operating system would make the truncation durable.
     truncated: VecDeque<(Instant, TopicPartition)>,
 }
 
 impl Upkeep {
-    /// That of a broker that starts now.
     pub fn new(now: Instant, config: &BrokerConfig) -> Upkeep {
         let producers_interval = millis(config.producer_id_expiration_check_interval_ms);
         let flush_interval = millis(config.log_flush_scheduler_interval_ms);
@@ -80,7 +79,7 @@ impl Upkeep {
 }
 
 impl Replicas {
-    /// Call it after anything that may have deleted segments of the partition.
+    /// Call this after anything that may have deleted segments of the partition.
     #[inline]
     pub(super) fn schedule_file_deletions(&mut self, now: Instant, id: TopicPartition) {
         if let Some(partition) = self.partitions.get_mut(&id) {

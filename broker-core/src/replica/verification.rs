@@ -1,7 +1,9 @@
-//! The step before a transaction's first append to a partition: the leader asks the transaction coordinator to verify that the
-//! partition was added (version 1), or to add it (version 2). KIP-890; Kafka `ReplicaManager.handleProduceAppend`.
+//! Before a transaction's first append to a partition, the leader asks the transaction coordinator to verify that the
+//! partition was added (transaction version 1), or to add it (version 2). See KIP-890 and Kafka's
+//! `ReplicaManager.handleProduceAppend`.
 //!
-//! The broker takes each question from [`Replicas::next_verification`], and answers it once with [`Replicas::on_verified`].
+//! The broker takes each request from [`Replicas::next_verification`], and passes its result to
+//! [`Replicas::on_verified`] exactly once.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -16,28 +18,25 @@ use crate::replica::{Replicas, not_led};
 use crate::sorted::SortedMap;
 use crate::types::{ProducerEpoch, ProducerId, Sequence, TopicPartition, TransactionVersion, TransactionalId};
 
-/// Names a verification while it is in progress.
+/// Identifies a verification in progress.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct VerificationId(u64);
 
-/// What a leader asks a transaction's coordinator.
+/// A leader's verification request to a transaction coordinator.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Verification {
-    /// For [`Replicas::on_verified`].
+    /// The id to pass to [`Replicas::on_verified`].
     pub id: VerificationId,
-    /// Whose transaction it is.
     pub transactional_id: TransactionalId,
-    /// The producer.
     pub producer_id: ProducerId,
-    /// Its epoch.
     pub producer_epoch: ProducerEpoch,
-    /// Whether the partitions must have been added already.
+    /// True to only check that the partitions were added, false to add them.
     pub verify_only: bool,
     /// The partitions in which the transaction is not open yet.
     pub partitions: Vec<TopicPartition>,
 }
 
-/// Why a batch may not be appended, or the guard for its append if it needs one.
+/// The result of a verification: the guard for the append, if it needs one, or the error that rejects the batch.
 pub type Verified = Result<Option<VerificationGuard>, ErrorCode>;
 
 /// The verifications in progress.
@@ -46,7 +45,7 @@ pub(super) struct Verifications {
     count: u64,
     pending: SortedMap<VerificationId, Pending>,
     unsent: VecDeque<Verification>,
-    /// Those that back off after CONCURRENT_TRANSACTIONS.
+    /// The verifications that back off after CONCURRENT_TRANSACTIONS.
     retries: Parked<VerificationId>,
     for_coordinator: VecDeque<(VerificationId, Verified)>,
 }
@@ -54,11 +53,11 @@ pub(super) struct Verifications {
 struct Pending {
     transaction: ProduceTransaction,
     producer: (ProducerId, ProducerEpoch),
-    /// With the first sequence number of each batch.
+    /// Each partition with the base sequence of its batch.
     partitions: Vec<(TopicPartition, Sequence)>,
-    /// Of the latest attempt.
+    /// The results of the latest attempt.
     results: SortedMap<TopicPartition, Verified>,
-    /// `None` for the group coordinator.
+    /// The Produce request that waits; `None` if the group coordinator requested the verification.
     produce: Option<WaitingProduce>,
 }
 
@@ -69,7 +68,7 @@ struct WaitingProduce {
 }
 
 impl Verifications {
-    /// Who waits for each of the Produce requests.
+    /// The waiters of the Produce requests that are being verified.
     pub(super) fn waiters(&mut self) -> impl Iterator<Item = &mut Waiter> {
         self.pending
             .values_mut()
@@ -88,12 +87,12 @@ impl Verifications {
 }
 
 impl Replicas {
-    /// The next question for a transaction coordinator.
+    /// The next request to send to a transaction coordinator.
     pub fn next_verification(&mut self) -> Option<Verification> {
         self.verifications.unsent.pop_front()
     }
 
-    /// Takes the coordinator's answer, or the reason why there is none. Partitions without an error have passed.
+    /// Handles the coordinator's response, or the errors that prevented one. Partitions without an error have passed.
     pub fn on_verified(&mut self, ctx: &mut Context<'_>, id: VerificationId, errors: &[(TopicPartition, ErrorCode)]) {
         let Some(mut pending) = self.verifications.pending.remove(&id) else {
             return;
@@ -116,8 +115,8 @@ impl Replicas {
         self.conclude(ctx, id, pending);
     }
 
-    /// Begins a verification for a transactional offset commit. [`Replicas::next_verified`] gives the result, even an
-    /// immediate one.
+    /// Starts a verification for a transactional offset commit. The result always comes from
+    /// [`Replicas::next_verified`], even if it is known immediately.
     pub fn verify_for_coordinator(
         &mut self,
         ctx: &mut Context<'_>,
@@ -147,7 +146,7 @@ impl Replicas {
         self.verifications.for_coordinator.pop_front()
     }
 
-    /// Takes a Produce request with transactional batches. None of its batches is appended before all are verified.
+    /// Handles a Produce request with transactional batches. No batch is appended until all have been verified.
     pub(super) fn verify_produce(&mut self, ctx: &mut Context<'_>, reply_to: ReplyTo, request: ProduceRequest) {
         let Some(transaction) = request.transaction.clone() else {
             return self.refuse_produce(ctx, reply_to, &request, ErrorCode::TransactionalIdAuthorizationFailed);
@@ -185,7 +184,8 @@ impl Replicas {
     }
 
     pub(super) fn retry_verifications(&mut self, ctx: &mut Context<'_>) {
-        // With a backoff of 0, an attempt that fails at once would be due again.
+        // Collect the due retries first. With a backoff of 0, an attempt that fails immediately would be due again, and
+        // the loop would never end.
         let due: Vec<_> = core::iter::from_fn(|| self.verifications.retries.next_expired(ctx.now)).collect();
         for id in due {
             if let Some(pending) = self.verifications.pending.remove(&id) {
@@ -194,7 +194,7 @@ impl Replicas {
         }
     }
 
-    /// How a verified batch is checked at the append.
+    /// The `AppendOrigin` that tells the log whether to check the verification guard.
     pub(super) fn origin(&self, writer: Writer, guard: Option<VerificationGuard>) -> AppendOrigin {
         AppendOrigin {
             writer,
@@ -203,7 +203,8 @@ impl Replicas {
         }
     }
 
-    /// Takes a guard for each partition in which the transaction is not open, and asks about those.
+    /// Takes a guard for each partition in which the transaction is not open yet, and queues a coordinator request for
+    /// those partitions.
     fn attempt(&mut self, ctx: &mut Context<'_>, id: VerificationId, mut pending: Pending) {
         let version = pending.transaction.transaction_version;
         let verify_only = version == TransactionVersion::V1;
@@ -215,7 +216,7 @@ impl Replicas {
                 Some(led) => led
                     .log_mut()
                     .begin_verification(ctx.wall, pending.producer, sequence, version),
-                None => Err(self.refusal(at, not_led(self.partitions.get(&at)))),
+                None => Err(self.refine_error(at, not_led(self.partitions.get(&at)))),
             };
             pending.results.insert(at, result);
         }
@@ -238,7 +239,8 @@ impl Replicas {
         self.verifications.pending.insert(id, pending);
     }
 
-    /// Acts on the results of an attempt.
+    /// Handles the results of an attempt: retries it, runs the Produce request, or passes the result to the group
+    /// coordinator.
     fn conclude(&mut self, ctx: &mut Context<'_>, id: VerificationId, mut pending: Pending) {
         let Some(produce) = &pending.produce else {
             let result = pending.results.into_values().next().unwrap_or(Ok(None));
@@ -259,7 +261,7 @@ impl Replicas {
     }
 }
 
-/// Producers do not expect a coordinator's errors in a Produce response, so they get one that they retry.
+/// Maps coordinator errors, which producers do not expect in a Produce response, to one that they retry.
 fn produce_error(error: ErrorCode, adds_partitions: bool) -> ErrorCode {
     match error {
         ErrorCode::NetworkException

@@ -1,11 +1,11 @@
-//! The life of a share partition on its leader: the first fetch loads it from the share coordinator, changes are
-//! written there, and it is unloaded when it is fenced or its group has left the broker.
+//! The lifecycle of a share partition on its leader. The first fetch loads it from the share coordinator, and changes
+//! are written back there. It is unloaded when it is fenced, or when its group has no session left on the broker.
 
 use alloc::boxed::Box;
 
 use super::dead_letters::Outcome;
 use super::partition::{Policy, SharePartition, Write};
-use super::state::{Cached, LoadId, PendingId};
+use super::state::{CachedPartition, LoadId, PendingId};
 use super::{Env, ShareLeader};
 use crate::config::AutoOffsetReset;
 use crate::machine::Context;
@@ -22,19 +22,19 @@ pub(super) enum Call {
     Write {
         load: LoadId,
         write: Write,
-        /// The request whose acknowledgements it stores.
+        /// The request whose acknowledgements this write stores, if any.
         request: Option<PendingId>,
     },
 }
 
-/// A share partition that is loading, and the fetch that gets the error if that fails.
+/// A share partition that is loading, and the fetch that gets the error if loading fails.
 #[derive(Clone, Copy)]
 pub(super) struct Loading {
     load: LoadId,
     request: PendingId,
 }
 
-/// A share partition without a stored start offset, which waits for the lookup of one.
+/// A share partition without a stored start offset, waiting for an offset lookup.
 pub(super) struct Reset {
     loading: Loading,
     stored: ShareState,
@@ -57,7 +57,7 @@ impl ShareLeader {
         }
         let leader_epoch = env.replicas.led_log(partition, IsolationLevel::default())?.leader_epoch;
         let load = LoadId(self.next_id());
-        let cached = Cached {
+        let cached = CachedPartition {
             group: group.clone(),
             partition,
             config: self.group_config(env.image, group),
@@ -96,7 +96,8 @@ impl ShareLeader {
         }
     }
 
-    /// Applies `share.auto.offset.reset`. Only the first write stores the result, so a load before that resets again.
+    /// Applies `share.auto.offset.reset`. The result is not stored until the first write, so a reload before then
+    /// resets again.
     fn reset(&mut self, env: &mut Env<'_, '_>, loading: Loading, stored: ShareState) {
         let Some(cached) = self.cache.get(&loading.load) else {
             return;
@@ -145,7 +146,8 @@ impl ShareLeader {
         self.wake(load);
     }
 
-    /// The fetch goes on waiting, which keeps its member from retrying in a tight loop.
+    /// Unloads a share partition that failed to load. The fetch gets the error but keeps waiting, so that its member
+    /// does not retry in a tight loop.
     fn fail_loading(&mut self, env: &mut Env<'_, '_>, loading: Loading, error: ErrorCode) {
         let Some(partition) = self.cache.get(&loading.load).map(|cached| cached.partition) else {
             return;
@@ -156,7 +158,8 @@ impl ShareLeader {
         self.unload(env, loading.load);
     }
 
-    /// Changes the records of a share partition, unless it is still loading or is gone.
+    /// Applies `change` to a share partition's records. Returns `None` if the share partition is still loading or is
+    /// gone.
     pub(super) fn change<T>(
         &mut self,
         env: &mut Env<'_, '_>,
@@ -170,7 +173,7 @@ impl ShareLeader {
         Some(result)
     }
 
-    /// States a share partition's changes, begins its dead letters and sets its timer.
+    /// Traces a share partition's changes, starts its dead-letter jobs, and updates its lock timer.
     fn follow_up(&mut self, env: &mut Env<'_, '_>, load: LoadId) {
         let cached = self.cache.get_mut(&load).expect("it has just changed");
         let Some(records) = &mut cached.records else { return };
@@ -191,7 +194,8 @@ impl ShareLeader {
         }
     }
 
-    /// Sends a write. It carries the start offset from before its own changes, so the stored start offset trails.
+    /// Sends a write to the share coordinator. The write carries the start offset from before its own changes, so the
+    /// stored start offset lags behind.
     pub(super) fn store(&mut self, env: &mut Env<'_, '_>, load: LoadId, write: Write, request: Option<PendingId>) {
         let cached = self.cache.get_mut(&load).expect("it has just changed");
         let records = cached.records.as_ref();
@@ -212,7 +216,8 @@ impl ShareLeader {
         let has_moved = self.change(env, load, |records, policy| {
             records.complete(now, write, error.is_ok(), policy)
         });
-        // As in Kafka, a release alone wakes no fetch. One that is waiting finds the records when its time is up.
+        // As in Kafka, a release alone wakes no fetch. A waiting fetch finds the released records when its wait
+        // expires.
         if has_moved == Some(true) {
             self.wake(load);
         }
@@ -272,18 +277,18 @@ impl ShareLeader {
     }
 }
 
-fn trace(ctx: &mut Context<'_>, cached: &Cached, change: SharePartitionChange) {
+fn trace(ctx: &mut Context<'_>, cached: &CachedPartition, change: SharePartitionChange) {
     if !cached.is_unloaded {
-        let fact = SharePartitionChanged {
+        let event = SharePartitionChanged {
             group: cached.group.clone(),
             partition: cached.partition,
             change,
         };
-        ctx.out.trace(Event::SharePartitionChanged(Box::new(fact)));
+        ctx.out.trace(Event::SharePartitionChanged(Box::new(event)));
     }
 }
 
-/// What a member is told of an error of the share coordinator (Kafka's `fetchPersisterError`).
+/// Maps a share coordinator's error to the one that the member gets (Kafka's `fetchPersisterError`).
 fn client_error(error: ErrorCode) -> ErrorCode {
     use ErrorCode as E;
     match error {

@@ -1,7 +1,9 @@
-//! Produces dead letters for rejected and exhausted records (KIP-1191; Kafka's `ShareGroupDLQStateManager`).
+//! Produces dead letters for records that were rejected or reached the delivery limit (KIP-1191; Kafka's
+//! `ShareGroupDLQStateManager`).
 //!
-//! The writes are not idempotent, so a retry can duplicate a dead letter. They are also best effort: after five attempts,
-//! or any error but a change of leader or a lost connection, the record is archived without one.
+//! The writes are not idempotent, so a retry can duplicate a dead letter. They are also best effort: after five
+//! attempts, or any error other than a leader change or a lost connection, the record is archived without a dead
+//! letter.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::string::{String, ToString};
@@ -13,7 +15,7 @@ use bytes::Bytes;
 
 use super::Env;
 use super::partition::Undeliverable;
-use super::state::{Cached, LoadId};
+use super::state::{CachedPartition, LoadId};
 use crate::backoff::Backoff;
 use crate::config::{BrokerConfig, TopicConfig};
 use crate::controller::image::ClusterImage;
@@ -28,17 +30,18 @@ use crate::sorted::SortedMap;
 use crate::types::{GroupId, NodeId, Offset, Timestamp, TimestampType, TopicName, TopicPartition};
 
 const MAX_ATTEMPTS: u32 = 5;
-const BACKOFF: Backoff = Backoff::of_millis(1_000, 30_000);
+const BACKOFF: Backoff = Backoff::from_millis(1_000, 30_000);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// How much of the source partition is read at once.
 const READ_BYTES: u64 = 1 << 20;
 
-/// The dead letters of one broker. A job is due, being read, queued for a leader, or in flight, until it has an outcome.
+/// One broker's dead-letter jobs. Until it has an outcome, a job is in one of four states: due, being read, queued for
+/// a leader, or in flight.
 pub(crate) struct DeadLetters {
     broker: NodeId,
     prefix: String,
     topic_defaults: TopicConfig,
-    /// A dead-letter topic but for its name, if the broker may create one.
+    /// The template for creating dead-letter topics, without the name. `None` if auto-creation is disabled.
     template: Option<NewTopic>,
     due: BTreeMap<Instant, VecDeque<Job>>,
     reading: SortedMap<ReadId, (Job, Destination)>,
@@ -47,7 +50,7 @@ pub(crate) struct DeadLetters {
     outcomes: VecDeque<Outcome>,
 }
 
-/// What became of the dead letters of some records.
+/// The result of producing the dead letters for a range of records.
 pub(super) struct Outcome {
     pub load: LoadId,
     pub offsets: Range<Offset>,
@@ -63,9 +66,9 @@ struct Job {
     records: Undeliverable,
     /// The first record whose dead letter has not been acknowledged.
     next: Offset,
-    /// The original records below `ready_end`, if the group copies them.
+    /// The original records below `ready_end`, if the group copies them into its dead letters.
     originals: SortedMap<Offset, Record>,
-    /// The dead letters below this offset need no further read.
+    /// The dead letters below this offset can be built without another log read.
     ready_end: Offset,
     failures: u32,
 }
@@ -77,7 +80,7 @@ struct Destination {
     max_batch_bytes: u64,
 }
 
-/// A job whose dead letters below `end` are in a request.
+/// A job whose dead letters below `end` are in flight.
 struct Sent {
     job: Job,
     partition: TopicPartition,
@@ -117,8 +120,8 @@ impl DeadLetters {
         }
     }
 
-    /// Begins a job, which ends with exactly one outcome.
-    pub(super) fn add(&mut self, env: &Env<'_, '_>, load: LoadId, cached: &Cached, records: Undeliverable) {
+    /// Starts a job, which ends with exactly one outcome.
+    pub(super) fn add(&mut self, env: &Env<'_, '_>, load: LoadId, cached: &CachedPartition, records: Undeliverable) {
         let source = cached.partition;
         let source_name = env
             .image
@@ -197,7 +200,8 @@ impl DeadLetters {
         })
     }
 
-    /// Asks this broker to forward the creation to the controller. The job's next attempt looks for the topic.
+    /// Sends CreateTopics to this broker, which forwards it to the controller. The job's next attempt checks whether
+    /// the topic exists.
     fn create_topic(&mut self, ctx: &mut Context<'_>, name: &TopicName) {
         if let Some(template) = self.template.as_ref().filter(|_| self.sender.is_free(self.broker)) {
             let topic = NewTopic {
@@ -212,7 +216,7 @@ impl DeadLetters {
         }
     }
 
-    /// Reads the next originals. A record that cannot be read gets a dead letter with headers alone.
+    /// Reads the next original records. A record that cannot be read gets a dead letter with only headers.
     fn read(&mut self, env: &mut Env<'_, '_>, mut job: Job, destination: Destination) {
         let led = env.replicas.led_log(job.source, IsolationLevel::ReadUncommitted).ok();
         let read = led
@@ -257,7 +261,7 @@ impl DeadLetters {
         queue.push_back((job, destination));
     }
 
-    /// Sends what is queued for the leaders that have no request in flight, and times out the late requests.
+    /// Sends the queued dead letters to the leaders that have no request in flight, and times out overdue requests.
     pub(super) fn send(&mut self, ctx: &mut Context<'_>) {
         self.sender.on_wake(ctx);
         for (leader, queue) in self.queued.iter_mut() {
@@ -322,7 +326,7 @@ impl DeadLetters {
     }
 }
 
-/// Takes jobs from the queue until one finds its partition's batch full.
+/// Builds a Produce request from the queued jobs, stopping at the first job whose partition's batch is full.
 fn fill_request(queue: &mut VecDeque<(Job, Destination)>, timestamp: Timestamp) -> (ProduceRequest, Vec<Sent>) {
     let mut batches: SortedMap<TopicPartition, BatchBuilder> = SortedMap::new();
     let mut sent = Vec::new();
@@ -346,7 +350,8 @@ fn fill_request(queue: &mut VecDeque<(Job, Destination)>, timestamp: Timestamp) 
 }
 
 impl Job {
-    /// Appends the dead letters that fit, and returns the offset after the last. An empty batch takes at least one.
+    /// Appends the dead letters that fit, and returns the offset after the last one. An empty batch always accepts at
+    /// least one.
     fn append_to(&self, batch: &mut BatchBuilder, max_bytes: u64, timestamp: Timestamp) -> Offset {
         let mut offset = self.next;
         while offset < self.ready_end {

@@ -1,11 +1,11 @@
-//! A share fetch waits until there are enough bytes, and then reads and acquires from one partition after the other
+//! A share fetch waits until enough bytes are available, then reads and acquires records from one partition at a time
 //! (Kafka's `DelayedShareFetch`).
 
 use alloc::vec::Vec;
 use core::ops::Range;
 
 use super::partition::Fetched;
-use super::state::{Cached, Fetch, LoadId, PendingId, Stage};
+use super::state::{CachedPartition, Fetch, LoadId, PendingId, Stage};
 use super::{Env, ShareLeader};
 use crate::log::{Log, Read};
 use crate::machine::Instant;
@@ -19,18 +19,18 @@ pub(super) struct Reading {
     request: PendingId,
     load: LoadId,
     partition: TopicPartition,
-    /// Listed when the read begins, because the cleaner may drop them before the disk has answered.
+    /// Looked up when the read starts, because the cleaner may drop them before the read completes.
     aborted: AbortedTransactions,
 }
 
-/// The first offsets of aborted transactions, by producer and offset of the marker.
+/// The first offset of each aborted transaction, keyed by producer id and marker offset.
 #[derive(Default)]
 struct AbortedTransactions(SortedMap<(ProducerId, Offset), Offset>);
 
-/// What a fetch does at one partition.
+/// A fetch's next action on one partition.
 enum Step {
     Read(Read, AbortedTransactions),
-    /// The next records were deleted, and the log starts here.
+    /// The next records were deleted, so skip to this log start offset.
     SkipTo(Offset),
     Report(ErrorCode),
 }
@@ -49,7 +49,7 @@ impl ShareLeader {
         }
     }
 
-    /// Has the fetches that wait for a share partition look again.
+    /// Wakes the fetches that wait for this share partition, so that they check it again.
     pub(super) fn wake(&mut self, load: LoadId) {
         if let Some(cached) = self.cache.get(&load) {
             self.woken.extend(cached.waiting.iter().copied());
@@ -60,7 +60,7 @@ impl ShareLeader {
         let fetch = self.pending[&id].fetch.as_ref().expect("only fetches wait");
         let mut bytes = 0u64;
         let has_enough = self.acquirable(fetch).any(|(cached, from)| {
-            // An error does not wait.
+            // An error ends the wait immediately.
             let readable = readable_bytes(env.replicas, cached, from, fetch.min_bytes).unwrap_or(u64::MAX);
             bytes = bytes.saturating_add(readable);
             bytes >= fetch.min_bytes
@@ -71,7 +71,7 @@ impl ShareLeader {
     }
 
     /// The share partitions from which a fetch may acquire now, with their fetch offsets.
-    fn acquirable<'a>(&'a self, fetch: &'a Fetch) -> impl Iterator<Item = (&'a Cached, Offset)> {
+    fn acquirable<'a>(&'a self, fetch: &'a Fetch) -> impl Iterator<Item = (&'a CachedPartition, Offset)> {
         fetch.unread.iter().filter_map(|load| {
             let cached = self.cache.get(load)?;
             Some((cached, cached.readable()?.fetch_offset(cached.policy())?))
@@ -90,11 +90,11 @@ impl ShareLeader {
             }
         }
         self.active_fetch(id).stage = Stage::Reading { bytes_per_partition };
-        self.read_on(env, id);
+        self.read_next(env, id);
     }
 
-    /// Begins the fetch's next read, or ends the fetch.
-    fn read_on(&mut self, env: &mut Env<'_, '_>, request: PendingId) {
+    /// Starts the fetch's next read, or finishes the fetch if no partition is left.
+    fn read_next(&mut self, env: &mut Env<'_, '_>, request: PendingId) {
         while let Some(load) = self.active_fetch(request).unread.pop_front() {
             let fetch = self.pending[&request].fetch.as_ref().expect("only fetches read");
             let Some(cached) = self.cache.get_mut(&load) else {
@@ -142,7 +142,7 @@ impl ShareLeader {
             }
             self.wake(reading.load);
         }
-        self.read_on(env, reading.request);
+        self.read_next(env, reading.request);
     }
 
     fn acquire(&mut self, env: &mut Env<'_, '_>, reading: &Reading, mut batches: Vec<RecordBatch>) {
@@ -179,16 +179,16 @@ impl ShareLeader {
     }
 }
 
-/// The bytes from `from` on, counted until there are `enough`. `None` if the log cannot be read there.
-fn readable_bytes(replicas: &Replicas, cached: &Cached, from: Offset, enough: u64) -> Option<u64> {
+/// The number of readable bytes at `from`, counted until there are `enough`. `None` if the log cannot be read there.
+fn readable_bytes(replicas: &Replicas, cached: &CachedPartition, from: Offset, enough: u64) -> Option<u64> {
     let led = replicas.led_log(cached.partition, cached.config.isolation_level).ok()?;
-    // After an unclean election the offset may lie beyond the log. Nothing is delivered until the log has reached it.
+    // After an unclean election, the offset may be beyond the log end. Nothing is delivered until the log reaches it.
     let from = from.min(led.log.log_end_offset());
     led.log.readable_bytes(from, led.visible_end, enough).ok()
 }
 
 /// `None` if the fetch cannot acquire from this share partition now, which leaves it out of the response.
-fn next_step(replicas: &Replicas, cached: &Cached, fetch: &Fetch) -> Option<Step> {
+fn next_step(replicas: &Replicas, cached: &CachedPartition, fetch: &Fetch) -> Option<Step> {
     let Stage::Reading { bytes_per_partition } = fetch.stage else {
         return None;
     };
@@ -229,7 +229,7 @@ impl AbortedTransactions {
         )
     }
 
-    /// The offsets of the batches that belong to these transactions, without the markers.
+    /// The offset ranges of the batches that belong to these transactions, excluding the markers.
     fn among(&self, batches: &[RecordBatch]) -> Vec<Range<Offset>> {
         let is_aborted = |batch: &&RecordBatch| {
             let next = self.0.range((batch.producer_id(), batch.next_offset())..).next();

@@ -33,28 +33,28 @@ use cache::{Call, Reset};
 use dead_letters::DeadLetters;
 use fetch::Reading;
 use sessions::Sessions;
-use state::{Cached, LoadId, Pending, PendingId};
+use state::{CachedPartition, LoadId, Pending, PendingId};
 
 /// The share partitions and share sessions of one broker.
 ///
-/// Pass it requests and closed connections, and call [`ShareLeader::drive`] after every input of the broker.
+/// Pass it requests and closed connections, and call [`ShareLeader::drive`] after every input that the broker handles.
 pub(crate) struct ShareLeader {
     config: BrokerConfig,
     sessions: Sessions,
     /// The share partitions that are loading or loaded.
     current: SortedMap<TopicPartition, SortedMap<GroupId, LoadId>>,
-    cache: SortedMap<LoadId, Cached>,
+    cache: SortedMap<LoadId, CachedPartition>,
     pending: SortedMap<PendingId, Pending>,
     last_id: u64,
-    /// When the first lock of each share partition expires.
+    /// The time at which each share partition's earliest lock expires.
     lock_timers: SortedSet<(Instant, LoadId)>,
-    /// When each waiting fetch stops waiting.
+    /// The deadline of each waiting fetch.
     fetch_timers: SortedSet<(Instant, PendingId)>,
     /// The waiting fetches that may find records now.
     woken: SortedSet<PendingId>,
     /// The connections that have closed, and have no request in progress.
     closed: Vec<ConnectionId>,
-    /// There may be one for each record in flight.
+    /// The calls to the share coordinator in progress. There may be as many as there are in-flight records.
     calls: BTreeMap<CallId, Call>,
     resets: SortedMap<ReadId, Reset>,
     readings: SortedMap<ReadId, Reading>,
@@ -67,7 +67,7 @@ pub(crate) struct Env<'a, 'b> {
     pub replicas: &'a mut Replicas,
     pub persister: &'a mut Persister,
     pub image: &'a ClusterImage,
-    /// The topics that the user of the request at hand may not read, sorted.
+    /// The topics that the current request's user may not read, sorted.
     pub denied: &'a [TopicId],
 }
 
@@ -91,8 +91,8 @@ impl ShareLeader {
         }
     }
 
-    /// Kafka does not read a connection while a request is in progress, so it notices the loss only afterwards. Until
-    /// then, a waiting fetch can still acquire records, and use up one of their deliveries.
+    /// Kafka does not read a connection while a request is in progress, so it notices the disconnect only afterwards.
+    /// Until then, a waiting fetch can still acquire records, and use up one of their delivery attempts.
     pub fn on_closed(&mut self, connection: ConnectionId) {
         let mut requests = self.pending.values_mut();
         match requests.find(|pending| pending.reply_to.connection == connection) {
@@ -101,7 +101,7 @@ impl ShareLeader {
         }
     }
 
-    /// The configs of a group have changed.
+    /// Applies a group's changed configs.
     pub fn configure(&mut self, image: &ClusterImage, group: &GroupId) {
         let config = self.group_config(image, group);
         for cached in self.cache.values_mut().filter(|cached| cached.group == *group) {
@@ -109,10 +109,10 @@ impl ShareLeader {
         }
     }
 
-    /// Takes what the replicas and the persister report, and does what is due.
+    /// Handles notices from the replicas, results from the persister, and expired timers.
     pub fn drive(&mut self, env: &mut Env<'_, '_>) {
         let now = env.ctx.now;
-        // Notices come first, so that a read from memory ends before the next fetch looks at its partition.
+        // Handle notices first, so that a read from memory completes before the next fetch looks at its partition.
         loop {
             if let Some(notice) = env.replicas.next_share_notice() {
                 self.on_notice(env, notice);

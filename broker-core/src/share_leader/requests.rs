@@ -1,6 +1,6 @@
 //! ShareFetch and ShareAcknowledge, from validation to response, and the end of a session.
 //!
-//! The acknowledgements and the fetch of a ShareFetch run side by side, and the response waits for both.
+//! A ShareFetch's acknowledgements and its fetch run concurrently, and the response waits for both.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -57,7 +57,7 @@ impl ShareLeader {
             }
             Err(error) => pending.error = error,
         }
-        // A member that finds no free session gets its error late, so that it does not retry in a tight loop.
+        // Delay the error when the session limit is reached, so that the member does not retry in a tight loop.
         if !fetch.unread.is_empty() || pending.error == ErrorCode::ShareSessionLimitReached {
             self.begin_waiting(id, &mut fetch, env.ctx.now + millis(request.max_wait_ms.into()));
         }
@@ -66,7 +66,7 @@ impl ShareLeader {
         self.respond_if_complete(env, id);
     }
 
-    /// The topics that a fetch goes on reading because they are in its session.
+    /// The topics that a fetch keeps reading because they are in its session.
     pub fn session_topics(&self, request: &ShareFetchRequest) -> Vec<TopicId> {
         let session = SessionKey::new(&request.group, &request.member);
         self.sessions
@@ -133,7 +133,7 @@ impl ShareLeader {
             let error = result.err().unwrap_or(ErrorCode::None);
             pending.acknowledged.push((*partition, error));
         }
-        // Kafka lists the partitions without acknowledgements only beside one with valid acknowledgements.
+        // Kafka lists partitions without acknowledgements only if some other partition has valid ones.
         pending.acknowledged.retain(|(_, error)| has_valid || !error.is_ok());
     }
 
@@ -147,7 +147,7 @@ impl ShareLeader {
     ) -> Result<(), ErrorCode> {
         let SessionKey { group, member } = &pending.session;
         let now = env.ctx.now;
-        // A former leader gives this error too.
+        // A former leader returns this error too.
         let load = self.find(group, partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         self.wake(load);
         let applied = self.change(env, load, |records, policy| {
@@ -160,7 +160,7 @@ impl ShareLeader {
         Ok(())
     }
 
-    /// The write for one partition's acknowledgements has ended.
+    /// Handles the completed write of one partition's acknowledgements.
     pub(super) fn on_acknowledged(
         &mut self,
         env: &mut Env<'_, '_>,
@@ -220,7 +220,8 @@ impl ShareLeader {
                     .charge_share_fetch(env.ctx, pending.reply_to, response.wire_size());
         }
         let results = &mut response.partitions;
-        // Kafka applies the quota after it has acquired the records, so they stay locked although nobody gets them.
+        // Kafka applies the quota after acquiring the records, so they stay locked even though the member never
+        // receives them.
         if response.throttle_time_ms > 0 {
             results.clear();
         }
@@ -258,8 +259,8 @@ impl ShareLeader {
         u32::try_from(config.record_lock_duration_ms).unwrap_or(u32::MAX)
     }
 
-    /// Ends the connection's session. A group's share partitions are unloaded with its last session, which is how
-    /// they learn of offsets that an administrator alters while the group is empty.
+    /// Ends the connection's session. When a group's last session ends, its share partitions are unloaded, so that the
+    /// next load picks up offsets that an administrator alters while the group is empty.
     pub(super) fn on_connection_lost(&mut self, env: &mut Env<'_, '_>, connection: ConnectionId) {
         let Some(session) = self.sessions.disconnect(connection) else {
             return;
@@ -312,7 +313,7 @@ fn is_consistent(request: &ShareFetchRequest) -> bool {
     !renewal_fetches && !opening_acknowledges
 }
 
-/// Whether a request may use a partition.
+/// Checks that the partition exists and that the user may read it.
 fn check_partition(env: &Env<'_, '_>, partition: TopicPartition) -> Result<(), ErrorCode> {
     if !env.image.topics.contains_key(&partition.topic) {
         Err(ErrorCode::UnknownTopicId)

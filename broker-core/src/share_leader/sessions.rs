@@ -10,18 +10,19 @@ use crate::types::{GroupId, MemberId, TopicPartition};
 /// The length of a UUID as text.
 const MAX_MEMBER_ID_LENGTH: usize = 36;
 
-/// Names a session. The leader does not ask the group coordinator whether the member exists.
+/// Identifies a session. The leader does not check with the group coordinator that the member exists.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct SessionKey {
     pub group: GroupId,
     pub member: MemberId,
 }
 
-/// The sessions of a broker. None is ever evicted: it ends with its final request or its connection.
+/// A broker's share sessions. Sessions are never evicted: each ends with its final request or when its connection
+/// closes.
 pub(super) struct Sessions {
     capacity: usize,
     open: SortedMap<SessionKey, Session>,
-    /// The last session that each connection has opened, even if that has ended.
+    /// The last session that each connection opened, even if the session has ended.
     by_connection: SortedMap<ConnectionId, SessionKey>,
 }
 
@@ -33,9 +34,9 @@ struct Session {
 }
 
 struct SessionPartition {
-    /// Orders the partitions. One that has delivered records goes to the end.
+    /// The partition's position in the read order. A partition that delivers records moves to the end.
     rank: u64,
-    /// Whether its next result is sent even without records.
+    /// Whether the partition's next result is sent even if it has no records.
     must_report: bool,
 }
 
@@ -68,7 +69,7 @@ impl Sessions {
             .flat_map(|session| session.partitions.keys().copied())
     }
 
-    /// Opens or continues a session. Returns the partitions to read, rotated so that each gets its turn to be first.
+    /// Opens or continues a session. Returns the partitions to read, rotated so that they take turns being first.
     pub fn on_fetch(
         &mut self,
         key: &SessionKey,
@@ -109,7 +110,7 @@ impl Sessions {
         self.advance(key, epoch).map(|_| ())
     }
 
-    /// Opens a session. If it replaces one, the member keeps its locks.
+    /// Opens a session. If it replaces an earlier session, the member keeps its locks.
     fn begin(&mut self, key: &SessionKey, connection: ConnectionId) -> Result<(), ErrorCode> {
         self.open.remove(key);
         if self.open.len() >= self.capacity {
@@ -136,7 +137,7 @@ impl Sessions {
         Ok(session)
     }
 
-    /// Leaves out the results of a later fetch that tell the member nothing new.
+    /// Removes the results that tell the member nothing new from the response to an incremental fetch.
     pub fn trim(&mut self, key: &SessionKey, results: &mut Vec<ShareFetchPartitionResponse>) {
         let Some(session) = self.open.get_mut(key) else { return };
         results.retain(|result| {

@@ -11,37 +11,37 @@ use crate::protocol::{ErrorCode, ShareFetchPartitionResponse, ShareSessionEpoch}
 use crate::sorted::SortedSet;
 use crate::types::{GroupId, LeaderEpoch, StateEpoch, TopicPartition};
 
-/// Names one load of a share partition, so that a late result cannot reach a later load.
+/// Identifies one load of a share partition, so that a late result cannot be applied after a reload.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct LoadId(pub u64);
 
-/// Names a request in progress. Earlier requests have lower ids.
+/// Identifies a request in progress. Earlier requests have lower ids.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct PendingId(pub u64);
 
 /// A share partition, with what the broker needs to load, read and store it.
-pub(super) struct Cached {
+pub(super) struct CachedPartition {
     pub group: GroupId,
     pub partition: TopicPartition,
     pub config: ShareGroupConfig,
-    /// The epoch in which loading began. As in Kafka, a later epoch of the same leader does not change it.
+    /// The leader epoch in which loading began. As in Kafka, it is not updated if the same broker leads a later epoch.
     pub leader_epoch: LeaderEpoch,
     pub state_epoch: StateEpoch,
-    /// Absent while it loads.
+    /// `None` while loading.
     pub records: Option<SharePartition>,
-    /// The fetches that wait for its records.
+    /// The fetches that wait for records from this share partition.
     pub waiting: SortedSet<PendingId>,
-    /// Whether a fetch is reading the log. Another one would read the same records.
+    /// Whether a fetch is reading the log. A second fetch must wait, or it would read the same records.
     pub is_being_read: bool,
-    /// The time of its entry in the broker's lock timers.
+    /// The time of this share partition's entry in `ShareLeader::lock_timers`.
     pub timer: Option<Instant>,
-    /// The number of its writes and dead letters in progress.
+    /// The number of writes and dead-letter jobs in progress.
     pub tasks: usize,
-    /// An unloaded share partition serves no requests, and stays only until its tasks have ended.
+    /// An unloaded share partition serves no requests, and is kept only until its tasks have finished.
     pub is_unloaded: bool,
 }
 
-impl Cached {
+impl CachedPartition {
     pub fn policy(&self) -> Policy {
         Policy {
             lock_duration: millis(self.config.record_lock_duration_ms),
@@ -60,7 +60,7 @@ impl Cached {
     }
 }
 
-/// A ShareFetch or ShareAcknowledge request. It is complete once its writes and its fetch are.
+/// A ShareFetch or ShareAcknowledge request in progress. It completes when its writes and its fetch have finished.
 pub(super) struct Pending {
     pub reply_to: ReplyTo,
     pub session: SessionKey,
@@ -69,9 +69,9 @@ pub(super) struct Pending {
     pub error: ErrorCode,
     /// The result of each partition's acknowledgements.
     pub acknowledged: Vec<(TopicPartition, ErrorCode)>,
-    /// The number of its writes in progress.
+    /// The number of state writes in progress.
     pub writes: usize,
-    /// Absent for a ShareAcknowledge.
+    /// `None` for a ShareAcknowledge.
     pub fetch: Option<Fetch>,
     pub is_disconnected: bool,
 }
@@ -79,11 +79,11 @@ pub(super) struct Pending {
 /// The part of a ShareFetch that acquires records.
 pub(super) struct Fetch {
     pub stage: Stage,
-    /// What it still wants.
+    /// The records that the fetch still wants.
     pub demand: Demand,
     pub min_bytes: u64,
     pub max_bytes: u64,
-    /// The share partitions that it has not read yet.
+    /// The share partitions that the fetch has not read yet.
     pub unread: VecDeque<LoadId>,
     pub results: Vec<ShareFetchPartitionResponse>,
 }

@@ -1,6 +1,6 @@
-//! The states of ranges of records (Kafka's `PersisterStateBatchCombiner`).
+//! Merges the states of offset ranges (Kafka's `PersisterStateBatchCombiner`).
 //!
-//! Writes may arrive in any order. So where two overlap, the higher delivery count wins, and then the higher state.
+//! Writes may arrive in any order. Where two overlap, the higher delivery count wins, and on a tie the higher state.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -8,7 +8,8 @@ use alloc::vec::Vec;
 use crate::protocol::StateBatch;
 use crate::types::Offset;
 
-/// Batches by their first offsets. Invariant: none overlap, and adjacent ones differ in state or delivery count.
+/// State batches, keyed by first offset. Invariant: none overlap, and adjacent batches differ in state or delivery
+/// count.
 #[derive(Clone, Default)]
 pub(super) struct Batches(BTreeMap<Offset, StateBatch>);
 
@@ -16,7 +17,7 @@ impl Batches {
     /// Adds `batches`, and drops everything before `start_offset`.
     pub fn combine(&mut self, batches: &[StateBatch], start_offset: Option<Offset>) {
         for batch in batches {
-            // No log reaches the last offset, and leaving it out gives every batch a successor.
+            // Exclude offset `i64::MAX`, which no log reaches, so that the offset after a batch cannot overflow.
             let last_offset = batch.last_offset.min(Offset(i64::MAX - 1));
             if batch.first_offset <= last_offset {
                 self.add(StateBatch { last_offset, ..*batch });
@@ -39,7 +40,7 @@ impl Batches {
         self.split_at(end);
         let mut first_offset = new.first_offset;
         while first_offset < end {
-            let piece = match self.0.remove(&first_offset) {
+            let chunk = match self.0.remove(&first_offset) {
                 Some(old) if (old.delivery_count, old.state) > (new.delivery_count, new.state) => old,
                 Some(old) => StateBatch {
                     first_offset,
@@ -56,15 +57,15 @@ impl Batches {
                     }
                 }
             };
-            self.insert(piece);
-            first_offset = piece.last_offset.next();
+            self.insert(chunk);
+            first_offset = chunk.last_offset.next();
         }
         if let Some(successor) = self.0.remove(&end) {
             self.insert(successor);
         }
     }
 
-    /// Inserts a batch into a gap, as part of its predecessor if possible.
+    /// Inserts a batch into a gap, merging it with its predecessor if possible.
     fn insert(&mut self, batch: StateBatch) {
         if let Some((_, previous)) = self.0.range_mut(..batch.first_offset).next_back()
             && previous.last_offset.next() == batch.first_offset

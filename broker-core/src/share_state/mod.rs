@@ -1,15 +1,15 @@
-//! The share coordinator, which stores how far each share group is in each partition (KIP-932), and its client.
+//! The share coordinator, which stores each share group's progress in each partition (KIP-932), and its client.
 //!
-//! A broker coordinates the share partitions whose keys hash to the partitions of `__share_group_state` that it leads.
-//! Group coordinators initialize and delete their state. Leaders read it once, and then write every change.
+//! A broker coordinates the share partitions whose keys hash to the `__share_group_state` partitions that it leads.
+//! Group coordinators initialize and delete the state. Partition leaders read it once, and then write every change.
 //!
 //! | file | contents |
 //! |---|---|
 //! | `operation` | the five APIs as operations on one share partition |
-//! | `batches` | how the states of overlapping ranges are combined |
-//! | `record` | what the log holds |
-//! | `store` | the state that records replay to: epochs, snapshots, and what is redundant |
-//! | `shard` | one partition of the topic, on the shared runtime |
+//! | `batches` | merging the states of overlapping offset ranges |
+//! | `record` | the format of the log's records |
+//! | `store` | the state built by replaying records: epochs, snapshots, and what can be pruned |
+//! | `shard` | the coordinator of one state partition, on the shared coordinator runtime |
 //! | `persister` | the client inside each broker |
 
 mod batches;
@@ -23,12 +23,12 @@ use crate::config::{BrokerConfig, Difference, Quirks};
 use crate::coordinator::{PartialResponses, Runtime, Topics};
 use crate::machine::{Context, HaltReason, Instant, ReplyTo};
 use crate::protocol::{ErrorCode, FindCoordinatorRequest, Request};
-use crate::replica::{ReplicaFact, Replicas};
+use crate::replica::{ReplicaEvent, Replicas};
 use crate::types::{GroupId, TopicId, TopicPartition};
 
 pub(crate) use operation::Operation;
 use operation::Results;
-pub(crate) use persister::{CallId, Found, Persister};
+pub(crate) use persister::{CallId, CallResult, Persister};
 use shard::Shard;
 
 /// All share coordinators of one broker.
@@ -52,12 +52,12 @@ impl ShareCoordinator {
         self.runtime.owns(partition)
     }
 
-    /// Whether the cluster has share groups, and the request's key is a share partition.
+    /// Whether this Kafka version has share groups, and the request's key is a share partition.
     pub fn can_look_up(&self, request: &FindCoordinatorRequest) -> bool {
         self.runtime.config.version.has(Difference::ShareGroups) && request.share_partition().is_some()
     }
 
-    /// The partition of `__share_group_state` that holds a share partition, if that topic is known.
+    /// The `__share_group_state` partition that stores a share partition; `None` while that topic is unknown.
     pub fn partition_of(&self, group: &GroupId, partition: TopicPartition) -> Option<TopicPartition> {
         let key = FindCoordinatorRequest::of_share_partition(group, partition).group;
         self.runtime.partition_of(&key.0)
@@ -75,7 +75,7 @@ impl ShareCoordinator {
         let api = request.api_key();
         let (group, mut operations) = operation::split(request);
         if group.0.is_empty() {
-            // Kafka responds without any result.
+            // Kafka responds to an empty group id without any results.
             operations.clear();
         }
         let partitions = operations
@@ -96,15 +96,15 @@ impl ShareCoordinator {
         }
     }
 
-    /// Takes a fact about a partition of `__share_group_state`.
+    /// Handles a replica event on a partition of `__share_group_state`.
     pub fn on_replica(
         &mut self,
         ctx: &mut Context<'_>,
         replicas: &mut Replicas,
         topics: &dyn Topics,
-        fact: ReplicaFact,
+        event: ReplicaEvent,
     ) -> Result<(), HaltReason> {
-        self.runtime.on_replica(ctx, replicas, topics, fact)
+        self.runtime.on_replica(ctx, replicas, topics, event)
     }
 
     pub fn topics_changed(&mut self, ctx: &mut Context<'_>, replicas: &mut Replicas, topics: &dyn Topics) {

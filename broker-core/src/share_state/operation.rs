@@ -12,7 +12,7 @@ use crate::types::{GroupId, LeaderEpoch, Offset, StateEpoch, TopicPartition};
 
 #[derive(Clone, Debug)]
 pub(crate) enum Operation {
-    /// Replaces the state by an empty one with this start offset.
+    /// Replaces the state with an empty one at this start offset.
     Initialize(StateEpoch, Option<Offset>),
     Read(LeaderEpoch),
     Write(ShareState),
@@ -47,7 +47,7 @@ impl Operation {
     }
 }
 
-/// The group and the operations of a request that was routed to the share coordinator.
+/// Splits a share coordinator request into its group and one operation per partition.
 pub(super) fn split(request: Request) -> (GroupId, Vec<(TopicPartition, Operation)>) {
     match request {
         Request::InitializeShareGroupState(body) => {
@@ -74,7 +74,7 @@ pub(super) fn split(request: Request) -> (GroupId, Vec<(TopicPartition, Operatio
     }
 }
 
-/// A response of any of the five APIs. An operation that reads nothing has the default state as its result.
+/// The response to any of the five APIs. An operation that reads nothing has the default state as its result.
 pub(super) struct Results {
     pub api: ApiKey,
     pub partitions: Vec<(TopicPartition, Result<ShareState, ErrorCode>)>,

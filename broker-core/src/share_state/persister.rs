@@ -16,46 +16,46 @@ use crate::protocol::{
 use crate::sorted::SortedMap;
 use crate::types::{GroupId, LeaderEpoch, NodeId, Offset, TopicName, TopicPartition};
 
-/// Kafka has no settings for these three.
+/// The timeout, attempt limit and backoff are fixed, as in Kafka.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_ATTEMPTS: u32 = 5;
-const BACKOFF: Backoff = Backoff::of_millis(1_000, 30_000);
+const BACKOFF: Backoff = Backoff::from_millis(1_000, 30_000);
 
-/// Names a call. Later calls have higher ids.
+/// Identifies a call. Later calls have higher ids.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct CallId(u64);
 
-/// What a successful call returns.
-pub(crate) enum Found {
+/// The result of a successful call.
+pub(crate) enum CallResult {
     Nothing,
     State(ShareState),
     EndOffset(Offset),
 }
 
-/// Takes calls about one share partition each, finds their coordinators, and sends them in batches.
+/// Accepts calls for one share partition each, finds their coordinators, and sends them in batches.
 ///
-/// [`Persister::drive`] sends what was called. Every call ends exactly once, at a response or a lost connection, and its
-/// caller then polls the outcome. A call that is retried may be overtaken by later ones.
+/// [`Persister::drive`] sends the queued calls. Every call ends exactly once, on a response or a lost connection, and
+/// the caller then polls for the outcome. Later calls may overtake a call that is retried.
 pub(crate) struct Persister {
     broker: NodeId,
     next_id: CallId,
     /// Calls that have no destination yet.
     unrouted: Vec<Call>,
-    /// Calls that wait for the request in flight to their destination. Invariant: no queue is empty.
+    /// The calls that wait until their destination has no request in flight. Invariant: no queue is empty.
     queues: SortedMap<NodeId, VecDeque<Call>>,
     sender: Sender<Vec<Call>>,
     retries: BTreeMap<(Instant, CallId), Call>,
-    for_leader: VecDeque<(CallId, Result<Found, ErrorCode>)>,
-    for_groups: VecDeque<(CallId, Result<Found, ErrorCode>)>,
+    for_leader: VecDeque<(CallId, Result<CallResult, ErrorCode>)>,
+    for_groups: VecDeque<(CallId, Result<CallResult, ErrorCode>)>,
 }
 
 struct Call {
     id: CallId,
     group: GroupId,
     partition: TopicPartition,
-    /// The request for this partition alone.
+    /// The request, containing only this partition.
     request: Request,
-    /// A FindCoordinator is sent in place of the request.
+    /// Whether this attempt sends FindCoordinator instead of `request`.
     is_looking_up: bool,
     failed_lookups: u32,
     failed_requests: u32,
@@ -87,7 +87,7 @@ impl Persister {
         self.begin(group, partition, operation.into_request(group.clone(), partition))
     }
 
-    /// Asks the partition's leader for its high watermark, from which a group's lag follows.
+    /// Requests the partition's high watermark from its leader, to compute a group's lag.
     pub fn end_offset(&mut self, group: &GroupId, partition: TopicPartition) -> CallId {
         let request = ListOffsetsRequest {
             isolation: IsolationLevel::ReadUncommitted,
@@ -96,14 +96,14 @@ impl Persister {
         self.begin(group, partition, request.into())
     }
 
-    /// The next outcome of a read or a write. A write returns the default state.
+    /// The next outcome of a read or a write, for the share partition leader. A write returns the default state.
     pub fn next_for_leader(&mut self) -> Option<(CallId, Result<ShareState, ErrorCode>)> {
         let (id, outcome) = self.for_leader.pop_front()?;
-        Some((id, outcome.map(Found::into_state)))
+        Some((id, outcome.map(CallResult::into_state)))
     }
 
-    /// The next outcome of any other call.
-    pub fn next_for_groups(&mut self) -> Option<(CallId, Result<Found, ErrorCode>)> {
+    /// The next outcome of a call other than a read or a write, for the group coordinator.
+    pub fn next_for_groups(&mut self) -> Option<(CallId, Result<CallResult, ErrorCode>)> {
         self.for_groups.pop_front()
     }
 
@@ -122,19 +122,19 @@ impl Persister {
         id
     }
 
-    /// Sends what can be sent.
+    /// Routes the new calls and due retries, and sends a batch to each destination with no request in flight.
     pub fn drive(&mut self, ctx: &mut Context<'_>, image: &ClusterImage) {
         while let Some(due) = self.retries.first_entry().filter(|retry| retry.key().0 <= ctx.now) {
             self.unrouted.push(due.remove());
         }
         for mut call in self.unrouted.drain(..) {
             let known = if matches!(call.request, Request::ListOffsets(_)) {
-                // Without a leader, this broker's own response has the error.
+                // If the partition has no leader, ask this broker, which responds with the appropriate error.
                 Some(leader(image, call.partition).unwrap_or(self.broker))
             } else {
                 coordinator(image, &call.lookup())
             };
-            // A FindCoordinator also has the state topic created.
+            // FindCoordinator also triggers the creation of the state topic.
             call.is_looking_up = known.is_none();
             let destination = known.or_else(|| random_broker(ctx, image)).unwrap_or(self.broker);
             self.queues.entry(destination).or_default().push_back(call);
@@ -178,7 +178,7 @@ impl Persister {
         earliest([self.sender.deadline(), self.retries.keys().next().map(|(at, _)| *at)])
     }
 
-    fn end_attempt(&mut self, ctx: &mut Context<'_>, mut call: Call, outcome: Result<Found, ErrorCode>) {
+    fn end_attempt(&mut self, ctx: &mut Context<'_>, mut call: Call, outcome: Result<CallResult, ErrorCode>) {
         if outcome.as_ref().is_err_and(|error| is_retried(*error)) {
             let failures = if call.is_looking_up {
                 &mut call.failed_lookups
@@ -200,12 +200,12 @@ impl Persister {
     }
 }
 
-impl Found {
-    /// The state that was read, or else the default.
+impl CallResult {
+    /// The state that was read, or the default state if the call read none.
     pub fn into_state(self) -> ShareState {
         match self {
-            Found::State(state) => state,
-            Found::Nothing | Found::EndOffset(_) => ShareState::default(),
+            CallResult::State(state) => state,
+            CallResult::Nothing | CallResult::EndOffset(_) => ShareState::default(),
         }
     }
 }
@@ -244,7 +244,7 @@ fn random_broker(ctx: &mut Context<'_>, image: &ClusterImage) -> Option<NodeId> 
     live.nth(index as usize).map(|(id, _)| *id)
 }
 
-/// Takes the first call of a queue, and all others of its API and group.
+/// Builds the next request from the first call in a queue, and all other calls with the same API and group.
 fn next_batch(queue: &mut VecDeque<Call>) -> (Request, Vec<Call>) {
     let first = queue.pop_front().expect("no queue is empty");
     if first.is_looking_up {
@@ -262,7 +262,7 @@ fn next_batch(queue: &mut VecDeque<Call>) -> (Request, Vec<Call>) {
     (request, calls)
 }
 
-/// Adds the partitions of `other` to `request`, if both are of the same API of the share coordinator.
+/// Adds the partitions of `other` to `request`. Returns false unless both are of the same share coordinator API.
 fn extend(request: &mut Request, other: &Request) -> bool {
     macro_rules! extend {
         ($($api:ident),*) => {
@@ -282,19 +282,25 @@ fn extend(request: &mut Request, other: &Request) -> bool {
     true
 }
 
-/// The outcome of the call that had this index in its request.
-fn outcome_in(response: &Response, index: usize) -> Option<Result<Found, ErrorCode>> {
-    let checked = |error: ErrorCode| if error.is_ok() { Ok(Found::Nothing) } else { Err(error) };
+/// The outcome of the call at position `index` in the request that `response` belongs to.
+fn outcome_in(response: &Response, index: usize) -> Option<Result<CallResult, ErrorCode>> {
+    let checked = |error: ErrorCode| {
+        if error.is_ok() {
+            Ok(CallResult::Nothing)
+        } else {
+            Err(error)
+        }
+    };
     Some(match response {
         Response::FindCoordinator(body) if !body.error.is_ok() => Err(body.error),
         Response::InitializeShareGroupState(body) => checked(body.partitions.get(index)?.1),
         Response::WriteShareGroupState(body) => checked(body.partitions.get(index)?.1),
         Response::DeleteShareGroupState(body) => checked(body.partitions.get(index)?.1),
-        Response::ReadShareGroupState(body) => body.partitions.get(index)?.1.clone().map(Found::State),
-        Response::ReadShareGroupStateSummary(body) => body.partitions.get(index)?.1.clone().map(Found::State),
+        Response::ReadShareGroupState(body) => body.partitions.get(index)?.1.clone().map(CallResult::State),
+        Response::ReadShareGroupStateSummary(body) => body.partitions.get(index)?.1.clone().map(CallResult::State),
         Response::ListOffsets(body) => {
             let listed = body.partitions.get(index)?;
-            checked(listed.error).map(|nothing| listed.offset.map_or(nothing, Found::EndOffset))
+            checked(listed.error).map(|nothing| listed.offset.map_or(nothing, CallResult::EndOffset))
         }
         _ => return None,
     })

@@ -9,28 +9,28 @@ use crate::protocol::{RecordState, ShareState, StateBatch};
 use crate::trace::ShareRecordKind;
 use crate::types::{GroupId, LeaderEpoch, Offset, StateEpoch, Timestamp, TopicId, TopicPartition};
 
-/// The types that keys start with.
+/// The record types. Each key starts with one.
 const SNAPSHOT: i16 = 0;
 const UPDATE: i16 = 1;
-/// The version that values start with.
+/// The version that each value starts with.
 const VERSION: i16 = 0;
 const DELIVERY_COMPLETE_COUNT_TAG: u32 = 0;
 
-/// A share partition.
+/// Identifies a share partition.
 pub(super) type Key = (GroupId, TopicPartition);
 
 #[derive(Clone, PartialEq, Debug)]
 pub(super) enum StateRecord {
     Snapshot(Stamp, ShareState),
-    /// A change to the snapshot with this epoch. Its state epoch is not stored.
+    /// A change relative to the snapshot with this epoch. The state epoch is not stored.
     Update(i32, ShareState),
     Tombstone,
 }
 
-/// Identifies a snapshot.
+/// The epoch and timestamps of a snapshot.
 #[derive(Clone, Copy, PartialEq, Default, Debug)]
 pub(super) struct Stamp {
-    /// Counts the snapshots of a share partition.
+    /// Incremented with each snapshot of the share partition.
     pub epoch: i32,
     /// When a request last caused a snapshot.
     pub created: Timestamp,
@@ -71,7 +71,7 @@ impl StateRecord {
         }
     }
 
-    /// The key and the value in the log; none if the group's id is too long for a key.
+    /// Encodes the record's key and value; `None` if the group id is too long for a key.
     pub fn encode(&self, (group, partition): &Key) -> Option<(Bytes, Option<Bytes>)> {
         i16::try_from(group.0.len()).ok()?;
         let (key_type, value) = match self {

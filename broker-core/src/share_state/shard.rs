@@ -17,22 +17,22 @@ use crate::types::{Offset, ProducerId, TopicId};
 
 type Host<'a> = coordinator::Host<'a, PartialResponses<Results>>;
 
-/// A response, and the index of a partition in it.
+/// A pending response, and the index of a partition in it.
 type Slot = (ResponseId, usize);
 
 pub(super) struct Shard {
     log: StateLog<Waiter>,
     store: Store,
-    /// The topics with state here that were deleted before the partition was loaded. Kafka keeps that state.
+    /// Topics with state in this shard that were deleted before the shard was loaded. Kafka keeps their state.
     missed_deletions: SortedSet<TopicId>,
     next_pruning: Instant,
     next_cold_snapshots: Instant,
 }
 
-/// What waits for the log to be committed.
+/// An action that waits for the log to be committed.
 pub(super) enum Waiter {
     Result(Slot, Result<ShareState, ErrorCode>),
-    /// The records before this offset are redundant, once the snapshots after it are committed.
+    /// Delete the records before this offset, which are redundant once the later snapshots are committed.
     Pruning(Offset),
 }
 
@@ -70,7 +70,7 @@ impl Shard {
             .filter(|key| host.topics.deleted_name(key.1.topic).is_some())
     }
 
-    /// Appends records that nobody waits for, until the log refuses one.
+    /// Appends records that no request waits for, stopping at the first failure.
     fn append_all(&mut self, ctx: &mut Context<'_>, host: &mut Host<'_>, records: Vec<(Key, StateRecord)>) {
         for (key, record) in records {
             if self.append(ctx, host, key, &record, record.kind()).is_err() {

@@ -11,14 +11,14 @@ use crate::config::{BrokerConfig, Quirks};
 use crate::protocol::{ErrorCode, ShareState};
 use crate::types::{LeaderEpoch, Offset, Timestamp};
 
-/// What the records of a log replay to. Only [`Store::replay`] changes it.
+/// The state built by replaying the log. Only [`Store::replay`] changes it.
 pub(super) struct Store {
     quirks: Quirks,
     updates_per_snapshot: u32,
     entries: BTreeMap<Key, Entry>,
-    /// Where the latest snapshot of each share partition is.
+    /// The offset of each share partition's latest snapshot.
     snapshots: BTreeMap<Key, Offset>,
-    /// Where the latest tombstone is.
+    /// The offset of the latest tombstone.
     last_tombstone: Option<Offset>,
 }
 
@@ -28,9 +28,10 @@ struct Entry {
     summary: ShareState,
     batches: Batches,
     stamp: Stamp,
-    /// The highest epoch in which a leader has read the state. Unlike the summary's, it survives an initialization.
+    /// The highest leader epoch in which a leader has read the state. Unlike the epoch in `summary`, it survives an
+    /// initialization.
     fencing_epoch: LeaderEpoch,
-    /// How many updates count towards the next snapshot.
+    /// The number of updates that count towards the next snapshot.
     updates: u32,
 }
 
@@ -88,7 +89,8 @@ impl Store {
         entry.fencing_epoch = entry.fencing_epoch.max(state.leader_epoch);
     }
 
-    /// The result of an operation, and the record to write for it. `exists` tells whether the cluster has the partition.
+    /// Returns the result of an operation, and the record to write for it, if any. `exists` is whether the cluster has
+    /// the partition.
     pub fn decide(
         &self,
         key: &Key,
@@ -131,7 +133,8 @@ impl Store {
         Ok(outcome)
     }
 
-    /// An update with `change`, or the snapshot that is due. A change may be older than the stored state.
+    /// The record that stores `change`: an update, or a snapshot if one is due. The change may be older than the stored
+    /// state.
     fn record(&self, entry: &Entry, change: &ShareState, leader_epoch: LeaderEpoch, now: Timestamp) -> StateRecord {
         let stored = &entry.summary;
         let newer = match change.start_offset.cmp(&stored.start_offset) {
@@ -156,8 +159,8 @@ impl Store {
         }
     }
 
-    /// New snapshots for the share partitions whose last ones are `age_ms` old, because those keep the log from being
-    /// pruned. There are none if every snapshot is such a copy already.
+    /// New snapshots for the share partitions whose last snapshot is at least `age_ms` old, since old snapshots keep
+    /// the log from being pruned. Returns none if every snapshot is already such a rewrite.
     pub fn cold_snapshots(&self, now: Timestamp, age_ms: u64) -> Vec<(Key, StateRecord)> {
         if self
             .entries
@@ -178,7 +181,7 @@ impl Store {
         cold.map(|(key, entry)| (key.clone(), snapshot(entry))).collect()
     }
 
-    /// The offset before which no record is needed to load the state.
+    /// The offset below which records are no longer needed to load the state.
     pub fn redundant_before(&self) -> Option<Offset> {
         self.snapshots.values().min().copied().or(self.last_tombstone)
     }

@@ -1,4 +1,4 @@
-//! A sorted map with look-ups in constant time, for those that grow with the cluster and are read at every event.
+//! A sorted map with constant-time lookups, for maps that grow with the cluster and are read on every event.
 
 use alloc::boxed::Box;
 use core::borrow::Borrow;
@@ -10,35 +10,36 @@ use core::sync::atomic::{AtomicU16, Ordering::Relaxed};
 
 use super::{Entry, SortedMap};
 
-/// With this many slots for each entry, few keys share one.
+/// The number of hint slots per entry, large enough that few keys share a slot.
 const SLOTS_PER_ENTRY: usize = 4;
 
-/// The indexes of the last two keys that were searched for in one slot, the newer first. They are atomic so that a
-/// look-up can correct them while the map stays `Sync`.
+/// One hash slot: the entry indexes of the last two keys that were searched for in it, newer first. They are atomic so
+/// that a lookup can update them while the map stays `Sync`.
 ///
-/// Reading a hint is mostly a cache miss, so they are small. An entry beyond the first 65,536 gets a wrong one.
+/// Hints are 16 bits wide because reading one is usually a cache miss. Entries beyond the first 65,536 get a wrong
+/// hint.
 type Hints = [AtomicU16; 2];
 
-/// A [`SortedMap`] that remembers, by the hash of each key, where that key last was or belonged.
+/// A [`SortedMap`] with a hash table of hints, which give the index where each key was last found or would have been
+/// inserted.
 ///
-/// A hint is verified before it is used, and a wrong one costs only the usual search. So any method of the inner map
-/// may move entries, and colliding keys do no harm.
+/// A hint is verified before use, and a wrong one only costs the usual binary search. So any method of the inner map
+/// may move entries, and hash collisions are harmless.
 pub struct IndexedMap<K, V> {
     map: SortedMap<K, V>,
-    /// Its length is 0 or a power of two.
+    /// The length is 0 or a power of two.
     hints: Box<[Hints]>,
 }
 
 impl<K, V> IndexedMap<K, V> {
-    /// An empty map.
     pub fn new() -> IndexedMap<K, V> {
         SortedMap::new().into()
     }
 }
 
-// With `K: Hash` on the whole block, a key without it would silently get the methods of the inner map.
+// `K: Hash` is required per method. If it were on the whole block, a key without `Hash` would silently use the inner
+// map's methods through `Deref`.
 impl<K: Ord, V> IndexedMap<K, V> {
-    /// The value of `key`.
     #[inline]
     pub fn get<Q: Ord + Hash + ?Sized>(&self, key: &Q) -> Option<&V>
     where
@@ -48,7 +49,6 @@ impl<K: Ord, V> IndexedMap<K, V> {
         Some(&self.map.entries[index].1)
     }
 
-    /// The value of `key`, to change it.
     #[inline]
     pub fn get_mut<Q: Ord + Hash + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
     where
@@ -58,7 +58,6 @@ impl<K: Ord, V> IndexedMap<K, V> {
         Some(&mut self.map.entries[index].1)
     }
 
-    /// Whether it has `key`.
     #[inline]
     pub fn contains_key(&self, key: &K) -> bool
     where
@@ -67,7 +66,7 @@ impl<K: Ord, V> IndexedMap<K, V> {
         self.find(key).is_ok()
     }
 
-    /// Gives `key` this value, and returns the one that it had.
+    /// Returns the key's previous value, if any.
     pub fn insert(&mut self, key: K, value: V) -> Option<V>
     where
         K: Hash,
@@ -79,18 +78,17 @@ impl<K: Ord, V> IndexedMap<K, V> {
         None
     }
 
-    /// The entry of `key`, whether it is there or not.
     #[inline]
     pub fn entry(&mut self, key: K) -> Entry<'_, K, V>
     where
         K: Hash,
     {
-        let place = self.find(&key);
-        if place.is_err() && self.hints.len() <= self.map.len() * SLOTS_PER_ENTRY {
+        let index = self.find(&key);
+        if index.is_err() && self.hints.len() <= self.map.len() * SLOTS_PER_ENTRY {
             self.hints = hints_for(self.map.len() + 1);
         }
         let map = &mut self.map;
-        Entry { map, key, place }
+        Entry { map, key, index }
     }
 
     fn find<Q: Ord + Hash + ?Sized>(&self, key: &Q) -> Result<usize, usize>
@@ -148,8 +146,8 @@ fn hints_for(entries: usize) -> Box<[Hints]> {
     (0..slots).map(|_| Hints::default()).collect()
 }
 
-/// Mixes every word but the last, which it adds. Consecutive partitions of a topic therefore have their hints in the
-/// same cache line.
+/// A hasher that mixes every value except the last, which it just adds. Consecutive partitions of a topic therefore
+/// have their hints in the same cache line.
 #[derive(Default)]
 struct NeighbourHasher {
     mixed: u64,
@@ -182,7 +180,7 @@ impl Hasher for NeighbourHasher {
         self.last = value;
     }
 
-    /// Topic ids are random, so half of one will do.
+    /// Topic ids are random, so the low 64 bits are enough.
     #[inline]
     fn write_u128(&mut self, value: u128) {
         self.write_u64(value as u64);
@@ -297,7 +295,7 @@ mod tests {
     }
 
     proptest! {
-        /// Keys that differ only in their high half share a hint.
+        /// Keys that differ only in their high 64 bits share a hint slot.
         #[test]
         fn stale_and_shared_hints_change_no_result(script in prop::collection::vec((0..4, 0..3_u128, 0..12_u128), 0..200)) {
             let mut map = IndexedMap::new();

@@ -1,8 +1,9 @@
-//! Maps and sets in one sorted list, for the few entries that most of them have here: nodes, topics, open requests.
+//! Maps and sets backed by a sorted vector, for the small collections that are common here: nodes, topics, open
+//! requests.
 //!
-//! They read like `BTreeMap` and `BTreeSet` and iterate in the same order. A look-up is a binary search; an entry in the
-//! middle moves those behind it, so that what may have many thousands of large entries belongs into a `BTreeMap`. Each type
-//! of B-tree is ten times the machine code, which everybody who builds this crate would wait for.
+//! They have the API and iteration order of `BTreeMap` and `BTreeSet`. A lookup is a binary search, and inserting in
+//! the middle shifts the later entries, so use a `BTreeMap` for many thousands of large entries. The purpose is compile
+//! time: each B-tree instantiation generates ten times as much machine code.
 
 use alloc::vec::{self, Vec};
 use core::borrow::Borrow;
@@ -16,29 +17,29 @@ mod sort;
 pub use indexed::IndexedMap;
 pub use sort::{sort, sort_by, sort_by_key};
 
-/// A map in a sorted list.
+/// A map backed by a sorted vector.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SortedMap<K, V> {
-    /// Invariant: keys rise strictly.
+    /// Invariant: keys are strictly increasing.
     entries: Vec<(K, V)>,
 }
 
-/// A set in a sorted list.
+/// A set backed by a sorted vector.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SortedSet<T> {
-    /// Invariant: they rise strictly.
+    /// Invariant: items are strictly increasing.
     items: Vec<T>,
 }
 
-/// The place of a key in a map, whether it is there or not.
+/// An occupied or vacant entry of a map.
 pub struct Entry<'a, K, V> {
     map: &'a mut SortedMap<K, V>,
     key: K,
-    place: Result<usize, usize>,
+    index: Result<usize, usize>,
 }
 
-/// As [`slice::partition_point`], for a point that is nearly always among the last items: the way to them through all the others is
-/// long, and cold in the processor's caches.
+/// Like [`slice::partition_point`], for a point that is nearly always among the last few items. Checking those first
+/// avoids a long binary search with many cache misses.
 pub fn partition_point_near_end<T>(items: &[T], is_before: impl Fn(&T) -> bool) -> usize {
     let (older, newest) = items.split_at(items.len().saturating_sub(8));
     match newest.iter().rposition(&is_before) {
@@ -48,86 +49,72 @@ pub fn partition_point_near_end<T>(items: &[T], is_before: impl Fn(&T) -> bool) 
 }
 
 impl<K, V> SortedMap<K, V> {
-    /// An empty map.
     #[inline]
     pub const fn new() -> SortedMap<K, V> {
         SortedMap { entries: Vec::new() }
     }
 
-    /// How many entries it has.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// Whether it has none.
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    /// The entry of the smallest key.
     pub fn first_key_value(&self) -> Option<(&K, &V)> {
         self.entries.first().map(|(key, value)| (key, value))
     }
 
-    /// The entry of the largest key.
     pub fn last_key_value(&self) -> Option<(&K, &V)> {
         self.entries.last().map(|(key, value)| (key, value))
     }
 
-    /// The entries in the order of their keys.
     #[inline]
     pub fn iter(&self) -> Iter<'_, K, V> {
         Iter(self.entries.iter())
     }
 
-    /// The same, to change the values.
     #[inline]
     pub fn iter_mut(&mut self) -> impl DoubleEndedIterator<Item = (&K, &mut V)> + ExactSizeIterator {
         self.entries.iter_mut().map(|(key, value)| (&*key, value))
     }
 
-    /// The keys in order.
     #[inline]
     pub fn keys(&self) -> impl DoubleEndedIterator<Item = &K> + ExactSizeIterator + Clone {
         self.entries.iter().map(|(key, _)| key)
     }
 
-    /// The values in the order of their keys.
     #[inline]
     pub fn values(&self) -> impl DoubleEndedIterator<Item = &V> + ExactSizeIterator + Clone {
         self.entries.iter().map(|(_, value)| value)
     }
 
-    /// The same, to change them.
     pub fn values_mut(&mut self) -> impl DoubleEndedIterator<Item = &mut V> + ExactSizeIterator {
         self.entries.iter_mut().map(|(_, value)| value)
     }
 
-    /// The keys alone.
     pub fn into_keys(self) -> impl DoubleEndedIterator<Item = K> + ExactSizeIterator {
         self.entries.into_iter().map(|(key, _)| key)
     }
 
-    /// The values alone.
     pub fn into_values(self) -> impl DoubleEndedIterator<Item = V> + ExactSizeIterator {
         self.entries.into_iter().map(|(_, value)| value)
     }
 
-    /// Removes everything.
     pub fn clear(&mut self) {
         self.entries.clear();
     }
 
-    /// Keeps the entries for which `keep` says yes.
     #[inline]
     pub fn retain(&mut self, mut keep: impl FnMut(&K, &mut V) -> bool) {
         self.entries.retain_mut(|(key, value)| keep(key, value));
     }
 
-    /// Takes those entries out for which `is_wanted` says yes.
-    pub fn extract_if(&mut self, mut is_wanted: impl FnMut(&K, &mut V) -> bool) -> impl Iterator<Item = (K, V)> {
-        self.entries.extract_if(.., move |(key, value)| is_wanted(key, value))
+    /// Removes and yields the entries for which `predicate` returns true.
+    pub fn extract_if(&mut self, mut predicate: impl FnMut(&K, &mut V) -> bool) -> impl Iterator<Item = (K, V)> {
+        self.entries.extract_if(.., move |(key, value)| predicate(key, value))
     }
 }
 
@@ -139,7 +126,8 @@ impl<K: Ord, V> SortedMap<K, V> {
         self.entries.binary_search_by(|(other, _)| other.borrow().cmp(key))
     }
 
-    /// Among few entries it is quicker to try each: no step has to wait for the one before.
+    /// The index of `key`. A linear scan is faster for few entries, because its comparisons do not depend on each
+    /// other.
     #[inline]
     fn position<Q: Ord + ?Sized>(&self, key: &Q) -> Option<usize>
     where
@@ -151,25 +139,22 @@ impl<K: Ord, V> SortedMap<K, V> {
         }
     }
 
-    /// The value of `key`.
     pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
     {
-        let place = self.position(key)?;
-        Some(&self.entries[place].1)
+        let index = self.position(key)?;
+        Some(&self.entries[index].1)
     }
 
-    /// The value of `key`, to change it.
     pub fn get_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
     where
         K: Borrow<Q>,
     {
-        let place = self.position(key)?;
-        Some(&mut self.entries[place].1)
+        let index = self.position(key)?;
+        Some(&mut self.entries[index].1)
     }
 
-    /// Whether it has `key`.
     pub fn contains_key<Q: Ord + ?Sized>(&self, key: &Q) -> bool
     where
         K: Borrow<Q>,
@@ -177,33 +162,30 @@ impl<K: Ord, V> SortedMap<K, V> {
         self.position(key).is_some()
     }
 
-    /// Gives `key` this value; returns the one that it had.
+    /// Returns the key's previous value, if any.
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
         match self.find(&key) {
-            Ok(place) => Some(core::mem::replace(&mut self.entries[place].1, value)),
-            Err(place) => {
-                self.entries.insert(place, (key, value));
+            Ok(index) => Some(core::mem::replace(&mut self.entries[index].1, value)),
+            Err(index) => {
+                self.entries.insert(index, (key, value));
                 None
             }
         }
     }
 
-    /// Takes `key` out; returns its value.
     pub fn remove<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<V>
     where
         K: Borrow<Q>,
     {
-        let place = self.position(key)?;
-        Some(self.entries.remove(place).1)
+        let index = self.position(key)?;
+        Some(self.entries.remove(index).1)
     }
 
-    /// The place of `key`.
     pub fn entry(&mut self, key: K) -> Entry<'_, K, V> {
-        let place = self.find(&key);
-        Entry { map: self, key, place }
+        let index = self.find(&key);
+        Entry { map: self, key, index }
     }
 
-    /// The entries whose keys are in `range`, in order.
     pub fn range(&self, range: impl RangeBounds<K>) -> Iter<'_, K, V> {
         let (from, to) = bounds(&self.entries, &range, |(key, _)| key);
         Iter(self.entries[from..to].iter())
@@ -211,22 +193,19 @@ impl<K: Ord, V> SortedMap<K, V> {
 }
 
 impl<'a, K, V> Entry<'a, K, V> {
-    /// Its value; if it has none, this one.
     pub fn or_insert(self, value: V) -> &'a mut V {
         self.or_insert_with(|| value)
     }
 
-    /// Its value; if it has none, that which `make` makes.
     pub fn or_insert_with(self, make: impl FnOnce() -> V) -> &'a mut V {
         let entries = &mut self.map.entries;
-        let place = self.place.unwrap_or_else(|place| {
-            entries.insert(place, (self.key, make()));
-            place
+        let index = self.index.unwrap_or_else(|index| {
+            entries.insert(index, (self.key, make()));
+            index
         });
-        &mut entries[place].1
+        &mut entries[index].1
     }
 
-    /// Its value; if it has none, the default.
     pub fn or_default(self) -> &'a mut V
     where
         V: Default,
@@ -234,68 +213,57 @@ impl<'a, K, V> Entry<'a, K, V> {
         self.or_insert_with(V::default)
     }
 
-    /// Changes its value, if it has one.
     pub fn and_modify(self, change: impl FnOnce(&mut V)) -> Entry<'a, K, V> {
-        if let Ok(place) = self.place {
-            change(&mut self.map.entries[place].1);
+        if let Ok(index) = self.index {
+            change(&mut self.map.entries[index].1);
         }
         self
     }
 }
 
 impl<T> SortedSet<T> {
-    /// An empty set.
     #[inline]
     pub const fn new() -> SortedSet<T> {
         SortedSet { items: Vec::new() }
     }
 
-    /// How many items it has.
     #[inline]
     pub fn len(&self) -> usize {
         self.items.len()
     }
 
-    /// Whether it has none.
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.items.is_empty()
     }
 
-    /// The smallest.
     #[inline]
     pub fn first(&self) -> Option<&T> {
         self.items.first()
     }
 
-    /// The largest.
     pub fn last(&self) -> Option<&T> {
         self.items.last()
     }
 
-    /// Takes the smallest out.
     pub fn pop_first(&mut self) -> Option<T> {
         (!self.items.is_empty()).then(|| self.items.remove(0))
     }
 
-    /// Takes the largest out.
     pub fn pop_last(&mut self) -> Option<T> {
         self.items.pop()
     }
 
-    /// All of them in order.
     #[inline]
     pub fn iter(&self) -> slice::Iter<'_, T> {
         self.items.iter()
     }
 
-    /// Removes everything.
     #[inline]
     pub fn clear(&mut self) {
         self.items.clear();
     }
 
-    /// Keeps the items for which `keep` says yes.
     #[inline]
     pub fn retain(&mut self, keep: impl FnMut(&T) -> bool) {
         self.items.retain(keep);
@@ -303,7 +271,8 @@ impl<T> SortedSet<T> {
 }
 
 impl<T: Ord> SortedSet<T> {
-    /// Keeps the items for which `keep` holds, which sees them in order and may change them.
+    /// Like `retain`, but `keep` may modify the items, which it visits in order. The set is sorted and deduplicated
+    /// again if necessary.
     #[inline]
     pub fn retain_mut(&mut self, keep: impl FnMut(&mut T) -> bool) {
         self.items.retain_mut(keep);
@@ -313,7 +282,6 @@ impl<T: Ord> SortedSet<T> {
         }
     }
 
-    /// Whether it has `item`.
     #[inline]
     pub fn contains<Q: Ord + ?Sized>(&self, item: &Q) -> bool
     where
@@ -322,55 +290,52 @@ impl<T: Ord> SortedSet<T> {
         self.items.binary_search_by(|other| other.borrow().cmp(item)).is_ok()
     }
 
-    /// Adds `item`; false if it was there.
+    /// Returns false if the item was already present.
     pub fn insert(&mut self, item: T) -> bool {
-        let place = self.items.binary_search(&item);
-        if let Err(place) = place {
-            self.items.insert(place, item);
+        let index = self.items.binary_search(&item);
+        if let Err(index) = index {
+            self.items.insert(index, item);
         }
-        place.is_err()
+        index.is_err()
     }
 
-    /// Takes `item` out; false if it was not there.
+    /// Returns false if the item was not present.
     pub fn remove<Q: Ord + ?Sized>(&mut self, item: &Q) -> bool
     where
         T: Borrow<Q>,
     {
-        let place = self.items.binary_search_by(|other| other.borrow().cmp(item));
-        if let Ok(place) = place {
-            self.items.remove(place);
+        let index = self.items.binary_search_by(|other| other.borrow().cmp(item));
+        if let Ok(index) = index {
+            self.items.remove(index);
         }
-        place.is_ok()
+        index.is_ok()
     }
 
-    /// The items in `range`, in order.
     pub fn range(&self, range: impl RangeBounds<T>) -> slice::Iter<'_, T> {
         let (from, to) = bounds(&self.items, &range, |item| item);
         self.items[from..to].iter()
     }
 
-    /// What is in this set and not in the other, in order.
+    /// The items that are not in `other`, in order.
     pub fn difference<'a>(&'a self, other: &'a SortedSet<T>) -> impl Iterator<Item = &'a T> {
         self.items.iter().filter(|item| !other.contains(*item))
     }
 
-    /// What is in both sets, in order.
+    /// The items that are in both sets, in order.
     pub fn intersection<'a>(&'a self, other: &'a SortedSet<T>) -> impl Iterator<Item = &'a T> {
         self.items.iter().filter(|item| other.contains(*item))
     }
 
-    /// Whether the other set has all of it.
     pub fn is_subset(&self, other: &SortedSet<T>) -> bool {
         self.items.iter().all(|item| other.contains(item))
     }
 
-    /// Whether the other set has none of it.
     pub fn is_disjoint(&self, other: &SortedSet<T>) -> bool {
         !self.items.iter().any(|item| other.contains(item))
     }
 }
 
-/// The places of a sorted list at which a range begins and ends.
+/// The start and end index of `range` in a sorted slice.
 fn bounds<T, K: Ord>(list: &[T], range: &impl RangeBounds<K>, key: impl Fn(&T) -> &K) -> (usize, usize) {
     let from = match range.start_bound() {
         Bound::Included(start) => list.partition_point(|item| key(item) < start),
@@ -385,7 +350,7 @@ fn bounds<T, K: Ord>(list: &[T], range: &impl RangeBounds<K>, key: impl Fn(&T) -
     (from, to.max(from))
 }
 
-/// The entries of a map in order.
+/// An iterator over a map's entries, in key order.
 #[derive(Debug)]
 pub struct Iter<'a, K, V>(slice::Iter<'a, (K, V)>);
 
@@ -524,7 +489,7 @@ impl<K: Ord + Borrow<Q>, Q: Ord + ?Sized, V> Index<&Q> for SortedMap<K, V> {
     type Output = V;
 
     /// # Panics
-    /// When the map does not have the key.
+    /// If the key is not in the map.
     fn index(&self, key: &Q) -> &V {
         self.get(key).expect("the map has this key")
     }

@@ -1,4 +1,4 @@
-//! Facts about authorization.
+//! Authorization events.
 
 use alloc::string::String;
 use core::fmt;
@@ -11,28 +11,23 @@ use crate::types::{NodeId, Offset};
 pub struct AclChanged {
     /// The offset of the record in the metadata log.
     pub offset: Offset,
-    /// The ACL.
     pub acl: Acl,
-    /// Whether it was created.
+    /// True if the ACL was created, false if it was deleted.
     pub exists: bool,
 }
 
-/// The node's authorizer allowed or denied an operation. Those of the internal user are left out.
+/// The node's authorizer allowed or denied an operation. Not emitted for the internal user.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub struct AccessDecided {
     /// The client that sent the request, or the broker that forwarded it.
     pub sender: NodeId,
-    /// The request's user.
     pub user: String,
-    /// The operation.
     pub operation: Operation,
-    /// The type of its resource.
     pub resource_type: ResourceType,
-    /// The name of its resource.
+    /// The resource's name.
     pub name: String,
-    /// What depends on the decision.
+    /// How much the request depends on this permission.
     pub need: Need,
-    /// The decision.
     pub is_allowed: bool,
 }
 
@@ -43,7 +38,7 @@ impl AccessDecided {
     }
 }
 
-/// `allowed user billing to Read topic orders`
+/// Formats as, for example, `allowed user billing to Read topic orders`.
 impl fmt::Display for AccessDecided {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let verb = if self.is_allowed { "allowed" } else { "did not allow" };

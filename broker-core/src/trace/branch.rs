@@ -1,4 +1,4 @@
-//! Rare branches of the code that lead to no other fact. They are stated so that a sweep can say which of them it never took.
+//! Rare code branches that emit no other event. They are traced so that a sweep can report which ones it never took.
 
 macro_rules! branches {
     ($($name:ident => $text:literal,)*) => {
@@ -9,10 +9,9 @@ macro_rules! branches {
         }
 
         impl Branch {
-            /// Every one.
             pub const ALL: &[Branch] = &[$(Branch::$name,)*];
 
-            /// What happened.
+            /// A description of the branch, for reports.
             pub fn text(self) -> &'static str {
                 match self {
                     $(Branch::$name => $text,)*

@@ -1,4 +1,4 @@
-//! Facts about producers and consumers, stated by themselves.
+//! Events emitted by producers and consumers.
 
 use alloc::vec::Vec;
 
@@ -10,105 +10,89 @@ use crate::types::{
 /// Why a consumer's position moved.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub enum ResetCause {
-    /// It had none.
+    /// The consumer had no position.
     NoPosition,
-    /// The leader's log does not reach it.
+    /// The position was outside the leader's log.
     OutOfRange,
-    /// The log was cut below it (KIP-320).
+    /// The log was truncated below the position (KIP-320).
     Truncated,
-    /// The application asked for it.
+    /// The application called `seek`.
     Seek,
-    /// The group's stored position.
+    /// The consumer loaded the group's committed offset.
     Committed,
-    /// The topic was deleted and recreated, and the consumer keeps the position that it had in the old one.
+    /// The topic was deleted and recreated, and the consumer keeps its position from the old topic.
     Recreated,
 }
 
-/// A consumer owns these from now on, besides what it had.
+/// A consumer was assigned partitions, in addition to those it already had.
 #[derive(Clone, Debug, Hash)]
 pub struct PartitionsAssigned {
-    /// The group.
     pub group: GroupId,
-    /// The member.
     pub member: MemberId,
-    /// Its generation or member epoch.
+    /// The generation or member epoch.
     pub epoch: GroupEpoch,
-    /// The new ones.
+    /// Only the newly assigned partitions.
     pub partitions: Vec<TopicPartition>,
 }
 
-/// A consumer gave these up gracefully.
+/// A consumer gave up partitions gracefully.
 #[derive(Clone, Debug, Hash)]
 pub struct PartitionsRevoked {
-    /// The group.
     pub group: GroupId,
-    /// The member.
     pub member: MemberId,
-    /// Its generation or member epoch.
+    /// The generation or member epoch.
     pub epoch: GroupEpoch,
-    /// What it gave up.
     pub partitions: Vec<TopicPartition>,
 }
 
-/// A consumer learnt that it has lost these: it was fenced, or left by not polling.
+/// A consumer learned that it has lost partitions, because it was fenced or left the group by not polling.
 #[derive(Clone, Debug, Hash)]
 pub struct PartitionsLost {
-    /// The group.
     pub group: GroupId,
-    /// The member.
     pub member: MemberId,
-    /// The partitions.
     pub partitions: Vec<TopicPartition>,
 }
 
 /// A consumer's position moved without a record being read.
 #[derive(Clone, Debug, Hash)]
 pub struct PositionReset {
-    /// The partition.
     pub partition: TopicPartition,
-    /// Before, if it had one.
+    /// The previous position, if any.
     pub from: Option<Offset>,
-    /// After.
     pub to: Offset,
-    /// Why.
     pub cause: ResetCause,
-    /// For a stored position the leader epoch of the record before it, if that is stored, too.
+    /// For a committed offset: the leader epoch of the preceding record, if that was committed too.
     pub leader_epoch: Option<LeaderEpoch>,
 }
 
 /// A producer got an id.
 #[derive(Clone, Debug, Hash)]
 pub struct ProducerIdAssigned {
-    /// The id.
     pub producer_id: ProducerId,
-    /// Its epoch.
     pub producer_epoch: ProducerEpoch,
 }
 
 /// A producer put a batch into a request.
 #[derive(Clone, Debug, Hash)]
 pub struct BatchSent {
-    /// The partition.
     pub partition: TopicPartition,
-    /// The receiver.
+    /// The destination broker.
     pub to: NodeId,
-    /// Counts from 1.
+    /// The attempt number, starting at 1.
     pub attempt: u32,
-    /// The producer's first sequence number, or `NONE`.
+    /// The batch's first sequence number, or `NONE`.
     pub base_sequence: Sequence,
-    /// How many records.
+    /// The number of records.
     pub records: u32,
 }
 
-/// A producer's batch ended.
+/// A producer's batch was acknowledged, or failed permanently.
 #[derive(Clone, Debug, Hash)]
 pub struct BatchCompleted {
-    /// The partition.
     pub partition: TopicPartition,
-    /// Success, or why not.
     pub error: ErrorCode,
-    /// Its first offset, if known.
+    /// The offset of the batch's first record, if known.
     pub base_offset: Option<Offset>,
-    /// After so many attempts.
+    /// The total number of attempts.
     pub attempts: u32,
 }

@@ -1,31 +1,31 @@
-//! Facts about groups, stated by their coordinators.
+//! Group events, emitted by group coordinators.
 
 use alloc::vec::Vec;
 
 use crate::protocol::ErrorCode;
 use crate::types::{GroupEpoch, GroupId, GroupInstanceId, LeaderEpoch, MemberId, NodeId, Offset, TopicPartition};
 
-/// The state of a group, of either protocol.
+/// The state of a group, under either protocol.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, serde::Serialize, serde::Deserialize)]
 pub enum GroupState {
-    /// No members; offsets may be there.
+    /// The group has no members, but may have committed offsets.
     Empty,
-    /// Classic: members are called to join.
+    /// Classic protocol: waiting for the members to rejoin.
     PreparingRebalance,
-    /// Classic: members have joined, the leader's assignment is awaited.
+    /// Classic protocol: the members have joined, and wait for the leader's assignment.
     CompletingRebalance,
-    /// Consumer protocol: the target assignment is not the group epoch's yet.
+    /// Consumer protocol: the target assignment has not been computed for the group epoch yet.
     Assigning,
-    /// Consumer protocol: members are on their way to the target assignment.
+    /// Consumer protocol: the members are converging on the target assignment.
     Reconciling,
-    /// Everybody has what it should have.
+    /// Every member has its assignment.
     Stable,
-    /// Gone.
+    /// The group no longer exists.
     Dead,
 }
 
 impl GroupState {
-    /// Its name in responses.
+    /// The state's name in Kafka's responses.
     pub fn name(self) -> &'static str {
         match self {
             GroupState::Empty => "Empty",
@@ -39,159 +39,137 @@ impl GroupState {
     }
 }
 
-/// Why a member is none any more.
+/// Why a member was removed from its group.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub enum RemovalCause {
-    /// It said so.
+    /// The member left voluntarily.
     Left,
-    /// It was silent for longer than its session timeout.
+    /// The member sent no heartbeat within its session timeout.
     SessionTimeout,
-    /// It did not join, sync or release its partitions in time.
+    /// The member did not join, sync or release its partitions in time.
     RebalanceTimeout,
-    /// Another process took over its instance id.
+    /// Another process took over the member's instance id.
     Replaced,
 }
 
-/// A coordinator began to read a partition of the offsets topic, which it leads now.
+/// A coordinator became the leader of an offsets topic partition, and started loading it.
 #[derive(Clone, Debug, Hash)]
 pub struct CoordinatorLoading {
     /// The partition of the offsets topic.
     pub partition: TopicPartition,
-    /// The epoch in which it leads.
     pub leader_epoch: LeaderEpoch,
 }
 
-/// It has read all of it, and answers from now on.
+/// A coordinator finished loading an offsets topic partition, and now serves its groups.
 #[derive(Clone, Debug, Hash)]
 pub struct CoordinatorLoaded {
-    /// The partition.
     pub partition: TopicPartition,
-    /// The epoch.
     pub leader_epoch: LeaderEpoch,
-    /// The end of what it has read.
+    /// The offset up to which the log was loaded.
     pub end: Offset,
-    /// A digest of the groups and positions that it serves now: equal to that of the committed log up to `end`, by
-    /// [`Compacted`](crate::protocol::Compacted).
+    /// A digest of the loaded groups and offsets. It must equal the [`Compacted`](crate::protocol::Compacted) digest of
+    /// the committed log up to `end`.
     pub digest: u64,
 }
 
-/// It does not lead the partition any more, and has dropped its state.
+/// A coordinator lost the leadership of an offsets topic partition, and dropped its state.
 #[derive(Clone, Debug, Hash)]
 pub struct CoordinatorUnloaded {
-    /// The partition.
     pub partition: TopicPartition,
-    /// The epoch in which it led.
+    /// The epoch in which the coordinator was the leader.
     pub leader_epoch: LeaderEpoch,
 }
 
 /// A group's state or epoch changed.
 #[derive(Clone, Debug, Hash)]
 pub struct GroupChanged {
-    /// The group.
     pub group: GroupId,
-    /// Its state now.
     pub state: GroupState,
-    /// Its generation, or group epoch.
+    /// The generation or group epoch.
     pub epoch: GroupEpoch,
-    /// How many members it has.
+    /// The number of members.
     pub members: u32,
 }
 
-/// A member joined, reached another epoch, or got another assignment. Stated when it is decided; committed by the
-/// time that the member learns it.
+/// A member joined, or its epoch or assignment changed. Emitted when the coordinator decides the change, which is
+/// committed before the member learns of it.
 #[derive(Clone, Debug, Hash)]
 pub struct MemberChanged {
-    /// The group.
     pub group: GroupId,
-    /// The member.
     pub member: MemberId,
-    /// Its instance id, if it is static.
+    /// The instance id of a static member.
     pub instance: Option<GroupInstanceId>,
-    /// The generation of a classic member, the member epoch of a consumer's.
+    /// The generation (classic protocol) or member epoch (consumer protocol).
     pub epoch: GroupEpoch,
-    /// What it may own in that epoch.
+    /// The partitions that the member may own in this epoch.
     pub assigned: Vec<TopicPartition>,
-    /// What it must release first (consumer protocol).
+    /// The partitions that the member must release first (consumer protocol).
     pub revoking: Vec<TopicPartition>,
 }
 
-/// A member is none any more.
+/// A member was removed from its group.
 #[derive(Clone, Debug, Hash)]
 pub struct MemberRemoved {
-    /// The group.
     pub group: GroupId,
-    /// The member.
     pub member: MemberId,
-    /// Why.
     pub cause: RemovalCause,
 }
 
-/// A coordinator took a heartbeat: its sender is a member, and stays one for another session.
+/// A coordinator accepted a heartbeat, which renews the member's session.
 #[derive(Clone, Debug, Hash)]
 pub struct HeartbeatTaken {
-    /// The group.
     pub group: GroupId,
-    /// The member.
     pub member: MemberId,
-    /// The generation or member epoch from which it speaks.
+    /// The generation or member epoch in the request.
     pub epoch: GroupEpoch,
 }
 
-/// A coordinator did not take a heartbeat: its sender must rejoin.
+/// A coordinator rejected a heartbeat, so the sender must rejoin.
 #[derive(Clone, Debug, Hash)]
 pub struct HeartbeatRefused {
-    /// The group.
     pub group: GroupId,
-    /// Who sent it.
     pub member: MemberId,
-    /// The generation or member epoch from which it speaks.
+    /// The generation or member epoch in the request.
     pub epoch: GroupEpoch,
-    /// What it owns, if it says so (consumer protocol).
+    /// The partitions that the sender reported owning, if it reported any (consumer protocol).
     pub owned: Option<Vec<TopicPartition>>,
-    /// Why not.
     pub error: ErrorCode,
 }
 
-/// A coordinator took a position of a group and wrote it to its log.
+/// A coordinator accepted an offset commit and wrote it to its log.
 #[derive(Clone, Debug, Hash)]
 pub struct OffsetCommitted {
-    /// The group.
     pub group: GroupId,
-    /// Who committed, if a member.
+    /// `None` if the committer is not a member.
     pub member: Option<MemberId>,
-    /// In which generation or member epoch.
+    /// The committer's generation or member epoch.
     pub epoch: GroupEpoch,
-    /// The partition.
     pub partition: TopicPartition,
-    /// The position.
     pub offset: Offset,
-    /// Where the record stands in the log of the offsets topic.
+    /// The partition and offset of the commit record in the offsets topic.
     pub at: (TopicPartition, Offset),
 }
 
-/// A coordinator did not take positions, since their committer is not who may commit now. Also for TxnOffsetCommit.
+/// A coordinator rejected an OffsetCommit or TxnOffsetCommit, because the sender may not commit for the group now.
 #[derive(Clone, Debug, Hash)]
 pub struct CommitRefused {
-    /// The group.
     pub group: GroupId,
-    /// Who wanted to commit, if a member.
+    /// `None` if the sender is not a member.
     pub member: Option<MemberId>,
-    /// In which generation or member epoch.
+    /// The sender's generation or member epoch.
     pub epoch: GroupEpoch,
-    /// Why not.
     pub error: ErrorCode,
 }
 
-/// A coordinator answered an OffsetFetch that requires stable offsets.
+/// A coordinator responded to an OffsetFetch that requires stable offsets.
 #[derive(Clone, Debug)]
 pub struct OffsetsFetched {
-    /// The group.
     pub group: GroupId,
-    /// The asker.
     pub client: NodeId,
-    /// The positions, for the partitions that were asked for, except those that got UNSTABLE_OFFSET_COMMIT.
+    /// The committed offsets of the requested partitions, except those that got UNSTABLE_OFFSET_COMMIT.
     pub partitions: Vec<(TopicPartition, Option<Offset>)>,
-    /// The end of the coordinator's log when it looked them up. The response waits until that is replicated.
+    /// The coordinator's log end offset at the time of the lookup. The response waits until the log is replicated that
+    /// far.
     pub read_at: Offset,
 }
 
@@ -204,19 +182,15 @@ hash_fields!(OffsetsFetched {
 /// A committed offset was deleted.
 #[derive(Clone, Debug, Hash)]
 pub struct OffsetDeleted {
-    /// The group.
     pub group: GroupId,
-    /// The partition.
     pub partition: TopicPartition,
-    /// An administrator asked for it. Otherwise its topic was deleted.
+    /// True if an administrator deleted the offset, false if its topic was deleted.
     pub is_requested: bool,
 }
 
-/// A position was too old and is gone.
+/// A committed offset expired.
 #[derive(Clone, Debug, Hash)]
 pub struct OffsetExpired {
-    /// The group.
     pub group: GroupId,
-    /// The partition.
     pub partition: TopicPartition,
 }

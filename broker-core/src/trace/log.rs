@@ -1,4 +1,4 @@
-//! Facts about a log, also that of the metadata partition.
+//! Events about logs, including the metadata log.
 
 use alloc::vec::Vec;
 
@@ -8,174 +8,150 @@ use crate::disk::DiskError;
 use crate::protocol::RecordBatch;
 use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TopicPartition};
 
-/// Whether a log was written as the leader or as a copy of it.
+/// Whether a replica acted as leader or as follower.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub enum ReplicaRole {
-    /// It decides offsets.
     Leader,
-    /// It copies the leader.
     Follower,
 }
 
-/// Why a log was cut.
+/// Why a log was truncated.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub enum TruncationCause {
-    /// The leader answered that the logs part here (KIP-595 diverging epoch).
+    /// The leader reported a diverging epoch (KIP-595).
     DivergingEpoch,
-    /// The leader's log begins later or ends earlier than this one could follow; everything was dropped.
+    /// This log was outside the range of the leader's, which starts later or ends earlier. The log was emptied, or
+    /// truncated to the leader's high watermark.
     OutOfRange,
     /// The quirk `truncate-to-high-watermark`.
     HighWatermark,
 }
 
-/// A log was rebuilt from its files at the node's start.
+/// A log was rebuilt from its files when the node started.
 #[derive(Clone, Debug, Hash)]
 pub struct LogRecovered {
-    /// Whose log.
     pub partition: TopicPartition,
-    /// Its first offset.
     pub log_start_offset: Offset,
-    /// The offset after its last intact batch.
+    /// The offset after the last intact batch.
     pub log_end_offset: Offset,
-    /// Bytes behind the last intact batch that were cut.
+    /// The number of bytes that were discarded after the last intact batch.
     pub cut_bytes: u64,
-    /// The batches that were read, oldest first. The others are known by their segments' indexes.
+    /// The batches that were read, oldest first. The rest are known only from their segments' indexes.
     pub batches: Vec<RecordBatch>,
-    /// What stood in its files.
+    /// The segment files as they were found.
     pub files: Vec<FoundSegment>,
 }
 
 /// A segment as a restart found it.
 #[derive(Clone, Debug, Hash)]
 pub struct FoundSegment {
-    /// The offset in its name.
     pub base_offset: Offset,
-    /// Its index speaks of everything below; the base offset if it has none.
+    /// The offset up to which the segment's index covers it; the base offset if there is no index.
     pub known_end: Offset,
-    /// How many bytes that is.
+    /// The number of bytes that the index covers.
     pub known_bytes: u64,
-    /// What stood behind.
+    /// The segment's content after the indexed part.
     pub bytes: Bytes,
 }
 
 /// A batch was appended.
 #[derive(Clone, Debug, Hash)]
 pub struct Appended {
-    /// Whose log.
     pub partition: TopicPartition,
-    /// As what.
     pub role: ReplicaRole,
     /// The batch, with offset and leader epoch as stored.
     pub batch: RecordBatch,
 }
 
-/// A log goes on in a new segment.
+/// A log rolled a new segment.
 #[derive(Clone, Debug, Hash)]
 pub struct SegmentBegun {
-    /// Whose log.
     pub partition: TopicPartition,
-    /// Written to as what.
     pub role: ReplicaRole,
-    /// The offset of its first record.
     pub base_offset: Offset,
 }
 
-/// A log was cut: `to` is its new end.
+/// A log was truncated.
 #[derive(Clone, Debug, Hash)]
 pub struct Truncated {
-    /// Whose log.
     pub partition: TopicPartition,
-    /// The new end.
+    /// The new log end offset.
     pub to: Offset,
-    /// The leader epoch in which the replica follows.
+    /// The replica's current leader epoch.
     pub leader_epoch: LeaderEpoch,
-    /// Why.
     pub cause: TruncationCause,
 }
 
-/// Why a log starts later than before.
+/// Why a log's start offset advanced.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub enum StartCause {
-    /// What lay before was older than `retention.ms`.
+    /// The records were older than `retention.ms`.
     Age,
-    /// `retention.bytes` had no room for it.
+    /// The log exceeded `retention.bytes`.
     Size,
-    /// A client had the records before deleted.
+    /// The records were deleted on request, as by DeleteRecords.
     Request,
-    /// The leader's log starts there.
+    /// A follower adopted the leader's log start offset.
     Leader,
 }
 
-/// The oldest records of a log are gone: it starts later.
+/// A log's start offset advanced, which deleted its oldest records.
 #[derive(Clone, Debug, Hash)]
 pub struct LogStartRaised {
-    /// Whose log.
     pub partition: TopicPartition,
-    /// Its first offset before.
     pub from: Offset,
-    /// Its first offset now.
     pub to: Offset,
-    /// Why.
     pub cause: StartCause,
 }
 
 /// The cleaner replaced a segment.
 #[derive(Clone, Debug, Hash)]
 pub struct SegmentCleaned {
-    /// Whose log.
     pub partition: TopicPartition,
-    /// What it left: all offsets of the segment, with fewer records.
+    /// The segment's new batches, which cover the same offsets with fewer records.
     pub batches: Vec<RecordBatch>,
 }
 
-/// The cleaner has gone over all of a log below `end`.
+/// The cleaner finished compacting a log up to `end`.
 #[derive(Clone, Debug, Hash)]
 pub struct LogCleaned {
-    /// Whose log.
     pub partition: TopicPartition,
-    /// Where it stopped.
     pub end: Offset,
 }
 
-/// Everything below `end` is durable.
+/// A log is now durable up to `end`.
 #[derive(Clone, Debug, Hash)]
 pub struct Flushed {
-    /// Whose log.
     pub partition: TopicPartition,
-    /// The durable end.
     pub end: Offset,
 }
 
-/// A disk operation failed and the log takes no part any more.
+/// A disk operation failed, and the log went offline.
 #[derive(Clone, Debug, Hash)]
 pub struct LogWentOffline {
-    /// Whose log.
     pub partition: TopicPartition,
-    /// The failure.
     pub error: DiskError,
 }
 
-/// What a log has in memory besides its batches, which all of it must follow from.
+/// A log's in-memory state, all of which must be derivable from its batches.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct LogState {
-    /// Its leader epochs and where each begins, oldest first.
+    /// Each leader epoch with its start offset, oldest first.
     pub epochs: Vec<(LeaderEpoch, Offset)>,
-    /// Its idempotent producers, by their ids.
+    /// The idempotent producers, sorted by id.
     pub producers: Vec<ProducerState>,
 }
 
-/// What a log knows of an idempotent producer.
+/// A log's state for one idempotent producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProducerState {
-    /// The producer.
     pub producer_id: ProducerId,
-    /// Its epoch.
     pub producer_epoch: ProducerEpoch,
-    /// The sequence number of its last record; `NONE` if only a marker has this epoch.
+    /// The sequence number of the producer's last record; `NONE` if the log has only a marker in this epoch.
     pub last_sequence: Sequence,
-    /// How many of its last batches would be recognised.
+    /// How many of the producer's latest batches would be recognised as duplicates.
     pub batches: u32,
-    /// The first offset of its open transaction.
+    /// The first offset of the producer's open transaction, if any.
     pub transaction_start: Option<Offset>,
 }
 
@@ -186,11 +162,9 @@ hash_fields!(ProducerState {
     batches
 });
 
-/// What a log knows of its epochs and producers after a cut.
+/// A log rebuilt its leader epochs and producer state after a truncation.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub struct LogStateRebuilt {
-    /// Which log.
     pub partition: TopicPartition,
-    /// What it knows.
     pub log: LogState,
 }

@@ -1,9 +1,10 @@
-//! Every fact that a checker or a report may rely on, in the past tense.
+//! The events that checks and reports may rely on. Their names are in the past tense.
 //!
-//! An event is stated by the machine that made it true, at the moment when it became true for that
-//! machine. Checkers and reports read only these and the clients' history, never a machine's fields.
+//! An event is emitted by the state machine that caused it, at the moment it takes effect on that machine. Checks and
+//! reports read only these events and the clients' history, never a machine's fields.
 
-/// Hashes these fields alone. The others describe transactions, and digests see them in messages and batches.
+/// Implements `Hash` over the listed fields only. The omitted fields, mostly about transactions, already enter the
+/// digest through messages and batches.
 macro_rules! hash_fields {
     ($fact:ident { $($field:ident),+ }) => {
         impl core::hash::Hash for $fact {
@@ -65,10 +66,10 @@ pub use transaction::{
     TransactionalIdExpired, TransactionsLoaded, TxnOffsetApplied, TxnOffsetCommitted,
 };
 
-/// A fact about one node. What it says is a struct of the same name.
+/// An event on one node. Each variant wraps a type of the same name.
 #[derive(Clone, Debug, Hash)]
 pub enum Event {
-    // ---- the log, also of the metadata partition
+    // ---- logs, including the metadata log
     LogRecovered(LogRecovered),
     Appended(Appended),
     SegmentBegun(SegmentBegun),
@@ -107,7 +108,7 @@ pub enum Event {
     PartitionChanged(PartitionChanged),
     BrokerChanged(BrokerChanged),
 
-    // ---- groups, stated by their coordinators
+    // ---- groups, emitted by their coordinators
     CoordinatorLoading(CoordinatorLoading),
     CoordinatorLoaded(CoordinatorLoaded),
     CoordinatorUnloaded(CoordinatorUnloaded),
@@ -122,7 +123,7 @@ pub enum Event {
     CommitRefused(CommitRefused),
     OffsetDeleted(OffsetDeleted),
 
-    // ---- producers and consumers, stated by themselves
+    // ---- emitted by producers and consumers
     PartitionsAssigned(PartitionsAssigned),
     PartitionsRevoked(PartitionsRevoked),
     PartitionsLost(PartitionsLost),
@@ -131,10 +132,10 @@ pub enum Event {
     BatchCompleted(BatchCompleted),
     PositionReset(PositionReset),
 
-    // ---- anywhere
+    // ---- emitted by any component
     Branch(Branch),
 
-    // ---- transactions. Digests include the index of a variant, so new ones come last.
+    // ---- transactions. Digests include a variant's index, so add new variants at the end.
     TransactionChanged(Box<TransactionChanged>),
     TransactionalIdExpired(TransactionalIdExpired),
     TransactionsLoaded(TransactionsLoaded),
@@ -148,7 +149,7 @@ pub enum Event {
     ClientThrottled(ClientThrottled),
     ReplicaThrottled(ReplicaThrottled),
     GroupConfigured(GroupConfigured),
-    // ---- reassignments, and brokers that leave
+    // ---- reassignments and unregistered brokers
     PartitionReassigning(PartitionReassigning),
     ReplicaRemoved(ReplicaRemoved),
     BrokerUnregistered(BrokerUnregistered),
@@ -157,13 +158,13 @@ pub enum Event {
     RackRegistered(RackRegistered),
     FetchRedirected(FetchRedirected),
 
-    // ---- share groups, stated by their coordinators
+    // ---- share groups, emitted by their coordinators
     GroupOverridesChanged(GroupOverridesChanged),
     ShareMemberChanged(ShareMemberChanged),
     ShareMemberRemoved(ShareMemberRemoved),
     ShareStateWritten(Box<ShareStateWritten>),
 
-    // ---- share groups, stated by partition leaders
+    // ---- share groups, emitted by partition leaders
     SharePartitionChanged(Box<SharePartitionChanged>),
     ShareSessionClosed(ShareSessionClosed),
 
@@ -172,5 +173,5 @@ pub enum Event {
     AccessDecided(Box<AccessDecided>),
 }
 
-// Facts are moved by value.
+// Events are moved by value, so keep them small.
 const _: () = assert!(size_of::<Event>() <= 112);

@@ -1,8 +1,8 @@
-//! Facts about the metadata quorum.
+//! Metadata quorum events.
 
 use crate::types::{LeaderEpoch, NodeId, Offset};
 
-/// A voter's or observer's part in the metadata quorum (KIP-595).
+/// A node's role in the metadata quorum (KIP-595).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub enum QuorumRole {
     Unattached,
@@ -14,49 +14,42 @@ pub enum QuorumRole {
     Resigned,
 }
 
-/// The node's part in the quorum changed.
+/// The node's role, epoch or known leader changed.
 #[derive(Clone, Debug, Hash)]
 pub struct QuorumRoleChanged {
-    /// The new part.
     pub role: QuorumRole,
-    /// Its epoch.
     pub epoch: LeaderEpoch,
-    /// The leader of that epoch, if known.
+    /// The leader of `epoch`, if known.
     pub leader: Option<NodeId>,
 }
 
-/// Epoch and vote are durable.
+/// The node's epoch and vote became durable.
 #[derive(Clone, Debug, Hash)]
 pub struct VoteStored {
-    /// The epoch.
     pub epoch: LeaderEpoch,
-    /// The candidate, if there is one.
     pub voted_for: Option<NodeId>,
 }
 
-/// A vote was given (not a pre-vote): its answer leaves now, or a candidate counts its own.
+/// A vote was granted: the response is being sent, or a candidate counts its own vote. Not emitted for pre-votes.
 #[derive(Clone, Debug, Hash)]
 pub struct VoteGranted {
-    /// The epoch.
     pub epoch: LeaderEpoch,
-    /// The candidate that got it.
     pub candidate: NodeId,
 }
 
 /// The node applied committed metadata.
 #[derive(Clone, Debug, Hash)]
 pub struct MetadataApplied {
-    /// The end of what it has applied.
+    /// The offset up to which the metadata log has been applied.
     pub end: Offset,
-    /// A digest of its whole image: equal ends must give equal digests.
+    /// A digest of the node's whole metadata image. Nodes with the same `end` must have the same digest.
     pub digest: u64,
 }
 
-/// A node that starts has read its epoch and its vote.
+/// A starting node read its stored epoch and vote.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub struct VoteRecovered {
-    /// The epoch.
     pub epoch: LeaderEpoch,
-    /// For whom it has voted in that, if for anybody.
+    /// The candidate that the node voted for in `epoch`, if any.
     pub voted_for: Option<NodeId>,
 }

@@ -1,4 +1,4 @@
-//! Dynamic broker configs and client quotas as nodes apply them, and whom brokers hold back.
+//! Events for dynamic configs and client quotas as nodes apply them, and for throttled clients and replicas.
 
 use alloc::boxed::Box;
 use core::time::Duration;
@@ -13,9 +13,9 @@ pub struct BrokerConfigured {
     pub offset: Offset,
     /// The broker; `None` for the cluster default.
     pub broker: Option<NodeId>,
-    /// All of its dynamic configs from now on.
+    /// The complete set of dynamic configs after the change.
     pub configs: Properties,
-    /// The change named `min.insync.replicas`, so every partition lost its eligible leader replicas.
+    /// Whether the change included `min.insync.replicas`, which clears the eligible leader replicas of every partition.
     pub clears_elr: bool,
 }
 
@@ -24,9 +24,8 @@ pub struct BrokerConfigured {
 pub struct GroupConfigured {
     /// The offset of the record in the metadata log.
     pub offset: Offset,
-    /// The group.
     pub group: GroupId,
-    /// All of its configs from now on.
+    /// The group's complete config after the change.
     pub config: Box<GroupConfig>,
 }
 
@@ -35,9 +34,8 @@ pub struct GroupConfigured {
 pub struct GroupOverridesChanged {
     /// The offset of the record in the metadata log.
     pub offset: Offset,
-    /// The group.
     pub group: GroupId,
-    /// All such configs of the group from now on.
+    /// All of the group's text configs after the change.
     pub overrides: Properties,
 }
 
@@ -46,35 +44,30 @@ pub struct GroupOverridesChanged {
 pub struct QuotaChanged {
     /// The offset of the record in the metadata log.
     pub offset: Offset,
-    /// Whose quotas.
     pub entity: Box<QuotaEntity>,
-    /// All of them from now on.
+    /// All of the entity's quotas after the change.
     pub rates: ByteRates,
 }
 
 /// A broker found a client above its quota, and stopped reading its connection.
 #[derive(Clone, Debug, Hash)]
 pub struct ClientThrottled {
-    /// The client.
     pub client: NodeId,
-    /// The broker's name of the connection.
+    /// The broker's id for the connection.
     pub connection: ConnectionId,
-    /// Its user and client id.
+    /// The client's user and client id.
     pub identity: Box<ClientIdentity>,
-    /// Which quota.
     pub kind: QuotaKind,
-    /// For how long: the `throttle_time_ms` of the response.
+    /// The `throttle_time_ms` of the response.
     pub delay: Duration,
 }
 
-/// A replication throttle held a follower back: the leader left its records out of a response, or the follower left the
-/// partition out of a fetch.
+/// A replication throttle held a follower back: either the leader left records out of a response, or the follower left
+/// the partition out of a fetch.
 #[derive(Clone, Debug, Hash)]
 pub struct ReplicaThrottled {
-    /// The partition.
     pub partition: TopicPartition,
-    /// The follower.
     pub follower: NodeId,
-    /// Whose throttle it was.
+    /// Whether the leader's or the follower's throttle applied.
     pub side: ThrottleSide,
 }

@@ -1,4 +1,4 @@
-//! Facts about share groups, stated by group coordinators and share coordinators.
+//! Share group events, emitted by group coordinators and share coordinators.
 
 use alloc::vec::Vec;
 
@@ -6,42 +6,37 @@ use super::group::RemovalCause;
 use crate::protocol::ShareState;
 use crate::types::{GroupEpoch, GroupId, LeaderEpoch, MemberId, Offset, TopicName, TopicPartition};
 
-/// A member of a share group joined, or got another epoch, subscription or assignment. This is not committed yet.
+/// A member of a share group joined, or its epoch, subscription or assignment changed. Emitted before the change is
+/// committed.
 #[derive(Clone, Debug, Hash)]
 pub struct ShareMemberChanged {
-    /// The group.
     pub group: GroupId,
-    /// The member.
     pub member: MemberId,
-    /// Its member epoch.
+    /// The member epoch.
     pub epoch: GroupEpoch,
-    /// The topics that it subscribes to.
+    /// The subscribed topics.
     pub topics: Vec<TopicName>,
-    /// The partitions that it is to fetch from.
     pub assigned: Vec<TopicPartition>,
 }
 
 /// A member was removed from a share group.
 #[derive(Clone, Debug, Hash)]
 pub struct ShareMemberRemoved {
-    /// The group.
     pub group: GroupId,
-    /// The member.
     pub member: MemberId,
-    /// It left, or its session timed out.
+    /// Either the member left, or its session timed out.
     pub cause: RemovalCause,
 }
 
-/// A share coordinator wrote a record to `__share_group_state`. It is not committed yet.
+/// A share coordinator wrote a record to `__share_group_state`. Emitted before the record is committed.
 #[derive(Clone, Debug, Hash)]
 pub struct ShareStateWritten {
-    /// The group.
     pub group: GroupId,
     /// The partition that the group consumes.
     pub partition: TopicPartition,
-    /// Where the record is in `__share_group_state`.
+    /// The partition and offset of the record in `__share_group_state`.
     pub at: (TopicPartition, Offset),
-    /// The leader epoch of that log.
+    /// The leader epoch of that `__share_group_state` partition.
     pub coordinator_epoch: LeaderEpoch,
     /// How the record affects the stored state.
     pub kind: ShareRecordKind,

@@ -1,4 +1,4 @@
-//! Facts about share partitions and share sessions, stated by partition leaders when they become true in memory.
+//! Events about share partitions and share sessions, emitted by partition leaders when their in-memory state changes.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -6,110 +6,100 @@ use core::time::Duration;
 use crate::protocol::{ErrorCode, RecordState, StateBatch};
 use crate::types::{GroupId, LeaderEpoch, MemberId, Offset, StateEpoch, TopicPartition};
 
-/// A leader changed what it keeps about one partition for one share group.
+/// A leader's state of one share partition changed.
 #[derive(Clone, Debug, Hash)]
 pub struct SharePartitionChanged {
-    /// The share group.
     pub group: GroupId,
-    /// The partition.
     pub partition: TopicPartition,
-    /// The change.
     pub change: SharePartitionChange,
 }
 
-/// A step in the life of a share partition.
+/// A step in the lifecycle of a share partition.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub enum SharePartitionChange {
     /// The leader has read the stored state, and serves fetches from now on.
     Loaded {
-        /// The leader epoch in which it asked for the state. Its writes carry this epoch.
+        /// The leader epoch in which the leader requested the state. Its writes carry this epoch.
         leader_epoch: LeaderEpoch,
         /// The stored state epoch.
         state_epoch: StateEpoch,
-        /// The start offset.
         start_offset: Offset,
         /// Whether no start offset was stored, so that `share.auto.offset.reset` chose it.
         was_reset: bool,
         /// The stored states. Offsets between and after them are available, with a delivery count of 0.
         batches: Vec<StateBatch>,
     },
-    /// The leader forgot the share partition and its locks. Writes and dead letters that have begun may still succeed.
+    /// The leader dropped the share partition and its locks. Writes and dead letters in progress may still succeed.
     Unloaded,
     /// Records changed their state or their lock.
     Records(RecordsChanged),
     /// The start offset advanced.
-    StartMoved {
-        /// The new start offset.
-        to: Offset,
-    },
+    StartMoved { to: Offset },
 }
 
 /// Consecutive offsets of a share partition changed in the same way.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub struct RecordsChanged {
-    /// The first offset.
     pub first_offset: Offset,
-    /// The last offset, inclusive.
+    /// Inclusive.
     pub last_offset: Offset,
-    /// Their new state.
+    /// The new state.
     pub state: RecordState,
-    /// Their new delivery count.
+    /// The new delivery count.
     pub delivery_count: u16,
-    /// The member that holds them now, or held them until this change.
+    /// The member that holds the records now, or held them until this change.
     pub member: Option<MemberId>,
-    /// Why they changed.
     pub cause: RecordCause,
 }
 
 /// Why records of a share partition changed.
 ///
-/// A record that would become available at its delivery limit becomes archiving or archived instead.
+/// A record that has reached its delivery limit becomes archiving or archived instead of available.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub enum RecordCause {
-    /// A fetch acquired them.
+    /// A fetch acquired the records.
     Acquired {
         /// The duration of the lock.
         lock: Duration,
     },
-    /// Their holder renewed the lock.
+    /// The member renewed its lock.
     Renewed {
         /// The duration of the new lock.
         lock: Duration,
     },
-    /// Their holder accepted them. Like the next three, this is stated before its write.
+    /// The member accepted the records. Like `Released`, `Rejected` and `Gap`, this is emitted before the change is
+    /// persisted.
     Accepted,
-    /// Their holder released them.
+    /// The member released the records.
     Released,
-    /// Their holder rejected them.
+    /// The member rejected the records.
     Rejected,
-    /// Their holder found no records at these offsets.
+    /// The member found no records at these offsets.
     Gap,
-    /// Their lock expired.
     LockExpired,
-    /// Their holder's share session ended. This is stated before its write.
+    /// The member's share session ended. Emitted before the change is persisted.
     SessionClosed,
-    /// A write failed, and they are acquired again under their old lock. If that lock has run out meanwhile, they are
-    /// available, or at the delivery limit archived without a dead letter.
+    /// A state write failed, so the records are acquired again under their old lock. If that lock has expired, they
+    /// become available, or are archived without a dead letter if they are at the delivery limit.
     RolledBack,
-    /// A `read_committed` fetch found that they belong to an aborted transaction.
+    /// A `read_committed` fetch found that the records belong to an aborted transaction.
     Aborted,
-    /// A fetch found that compaction has removed their batches.
+    /// A fetch found that compaction has removed the records' batches.
     Compacted,
-    /// They are below the start of the log.
+    /// The records are below the log start offset.
     LogStart,
-    /// Their dead letters were acknowledged.
+    /// The records' dead letters were acknowledged.
     DeadLettered,
-    /// The leader gave up on their dead letters, which may have been written all the same. The error is INVALID_CONFIG
-    /// if the topic is missing or may not hold dead letters.
+    /// The leader gave up on the dead letters, although they may have been written. The error is INVALID_CONFIG if the
+    /// topic is missing or may not hold dead letters.
     DeadLetterFailed(ErrorCode),
 }
 
-/// A share session ended, by its final request or with its connection. The releases that this causes follow.
+/// A share session ended, by its final request or because its connection closed. The events for the resulting releases
+/// follow.
 #[derive(Clone, Debug, Hash)]
 pub struct ShareSessionClosed {
-    /// The share group.
     pub group: GroupId,
-    /// The member.
     pub member: MemberId,
     /// The partitions in the session. The member keeps its locks in other partitions.
     pub partitions: Vec<TopicPartition>,

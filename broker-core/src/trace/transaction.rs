@@ -1,6 +1,6 @@
-//! Facts about transactions, stated by their coordinators, by group coordinators and by partition leaders.
+//! Transaction events, emitted by transaction coordinators, group coordinators and partition leaders.
 //!
-//! Transactional batches and markers need no facts of their own: they are [`Appended`](super::Appended).
+//! Transactional batches and markers have no events of their own: they appear as [`Appended`](super::Appended).
 
 use alloc::vec::Vec;
 
@@ -14,11 +14,11 @@ use crate::types::{
 pub enum TransactionPhase {
     /// The producer has an epoch, and has not started a transaction in it.
     Empty,
-    /// The transaction has partitions, and no decision.
+    /// The transaction has partitions, and is not being committed or aborted yet.
     Ongoing,
-    /// It is decided to commit. Markers follow once this is replicated.
+    /// The coordinator has decided to commit. It sends the markers once this state is replicated.
     PrepareCommit,
-    /// It is decided to abort. Markers follow once this is replicated.
+    /// The coordinator has decided to abort. It sends the markers once this state is replicated.
     PrepareAbort,
     /// Every partition has replicated its COMMIT marker.
     CompleteCommit,
@@ -41,107 +41,93 @@ pub enum TransactionCause {
     MarkersWritten,
 }
 
-/// What `__transaction_state` stores for a transactional id.
+/// The state of a transactional id as stored in `__transaction_state`.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub struct TransactionEntry {
-    /// The id.
     pub transactional_id: TransactionalId,
-    /// Its producer id.
     pub producer_id: ProducerId,
-    /// Its epoch. In a prepare state, that of the markers.
+    /// In a prepare state, this is the epoch of the markers.
     pub producer_epoch: ProducerEpoch,
-    /// Its state.
     pub phase: TransactionPhase,
-    /// The partitions of its transaction, in any order.
+    /// The transaction's partitions, in any order.
     pub partitions: Vec<TopicPartition>,
-    /// Its partitions of `__consumer_offsets`, if the coordinator does not know that topic yet.
+    /// The transaction's `__consumer_offsets` partitions, listed here if the coordinator does not know that topic yet.
     pub offsets_partitions: Vec<PartitionIndex>,
     /// The producer's `transaction.timeout.ms`.
     pub timeout_ms: u64,
 }
 
-/// A coordinator appended a new state of a transactional id to its log. Stated right after that
-/// [`Appended`](super::Appended); the state counts once the high watermark passes it.
+/// A coordinator appended a new state of a transactional id to its log. Emitted right after the record's
+/// [`Appended`](super::Appended). The state takes effect once the high watermark passes the record.
 #[derive(Clone, Debug, Hash)]
 pub struct TransactionChanged {
     /// The new state.
     pub entry: TransactionEntry,
-    /// Why.
     pub cause: TransactionCause,
     /// The leader epoch of the coordinator's partition.
     pub coordinator_epoch: LeaderEpoch,
-    /// Where the record is in `__transaction_state`.
+    /// The partition and offset of the record in `__transaction_state`.
     pub at: (TopicPartition, Offset),
 }
 
 /// A coordinator appended the tombstone of a transactional id that was unused for `transactional.id.expiration.ms`.
 #[derive(Clone, Debug, Hash)]
 pub struct TransactionalIdExpired {
-    /// The id.
     pub transactional_id: TransactionalId,
     /// The leader epoch of the coordinator's partition.
     pub coordinator_epoch: LeaderEpoch,
-    /// Where the tombstone is in `__transaction_state`.
+    /// The partition and offset of the tombstone in `__transaction_state`.
     pub at: (TopicPartition, Offset),
 }
 
-/// A transaction coordinator has read a partition of `__transaction_state`, and serves its ids from now on.
+/// A transaction coordinator finished loading a partition of `__transaction_state`, and now serves its ids.
 #[derive(Clone, Debug, Hash)]
 pub struct TransactionsLoaded {
-    /// The partition.
     pub partition: TopicPartition,
-    /// The epoch in which it leads.
+    /// The partition's leader epoch.
     pub coordinator_epoch: LeaderEpoch,
-    /// The end of what it has read.
+    /// The offset up to which the log was loaded.
     pub end: Offset,
-    /// Every id that it found, before it resumes any transaction.
+    /// The state of every loaded id, before any transaction is resumed.
     pub entries: Vec<TransactionEntry>,
 }
 
-/// A group coordinator appended an offset of a TxnOffsetCommit request. It is pending until its producer's next marker.
+/// A group coordinator appended an offset from a TxnOffsetCommit request. The offset is pending until the producer's
+/// next marker.
 #[derive(Clone, Debug, Hash)]
 pub struct TxnOffsetCommitted {
-    /// As for an OffsetCommit request.
+    /// The same details as for a plain OffsetCommit.
     pub commit: OffsetCommitted,
-    /// The producer.
     pub producer_id: ProducerId,
-    /// Its epoch.
     pub producer_epoch: ProducerEpoch,
 }
 
-/// A group coordinator appended a COMMIT marker, and a pending offset became the group's committed offset. Stated right
-/// after that [`Appended`](super::Appended), and neither for an offset that a later commit has replaced nor while loading.
+/// A group coordinator appended a COMMIT marker, and a pending offset became the group's committed offset. Emitted
+/// right after the marker's [`Appended`](super::Appended), except while loading or if a later commit has replaced the
+/// offset.
 #[derive(Clone, Debug, Hash)]
 pub struct TxnOffsetApplied {
-    /// The group.
     pub group: GroupId,
-    /// The partition.
     pub partition: TopicPartition,
-    /// The offset.
     pub offset: Offset,
-    /// The producer.
     pub producer_id: ProducerId,
-    /// Where the marker is in the offsets topic.
+    /// The partition and offset of the marker in the offsets topic.
     pub at: (TopicPartition, Offset),
 }
 
-/// A leader's last stable offset fell behind its high watermark, moved while it is behind, or reached it again. Stated after
-/// the fact that caused it, and after [`BecameLeader`](super::BecameLeader) if it is behind then. While the two are equal,
-/// [`HighWatermarkChanged`](super::HighWatermarkChanged) stands for both.
+/// A leader's last stable offset fell behind its high watermark, moved while behind, or caught up. Emitted after the
+/// event that caused it, and after [`BecameLeader`](super::BecameLeader) if it is behind at that point. While the two
+/// offsets are equal, [`HighWatermarkChanged`](super::HighWatermarkChanged) covers both.
 #[derive(Clone, Debug, Hash)]
 pub struct LastStableOffsetChanged {
-    /// The partition.
     pub partition: TopicPartition,
-    /// The last stable offset.
     pub last_stable_offset: Offset,
-    /// The high watermark.
     pub high_watermark: Offset,
 }
 
-/// What a response to a `read_committed` fetch says besides its records.
+/// The transaction data in the response to a `read_committed` fetch.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub struct StableRead {
-    /// The last stable offset.
     pub last_stable_offset: Offset,
     /// The aborted transactions, each with its first offset.
     pub aborted: Vec<(ProducerId, Offset)>,

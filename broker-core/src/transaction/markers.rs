@@ -1,4 +1,4 @@
-//! Carries markers to the leaders of a transaction's partitions (Kafka's `TransactionMarkerChannelManager`).
+//! Sends markers to the leaders of a transaction's partitions (Kafka's `TransactionMarkerChannelManager`).
 //!
 //! A marker is retried until it is written, its partition is deleted, or a leader knows a newer producer or coordinator epoch.
 
@@ -15,20 +15,20 @@ use crate::protocol::{ErrorCode, Request, Response, WritableTxnMarker, WriteTxnM
 use crate::sorted::SortedMap;
 use crate::types::{LeaderEpoch, NodeId, TopicPartition, TransactionVersion, TransactionalId};
 
-/// The pause before a marker, or the record that completes its transaction, is tried again. Kafka pauses this long before it
-/// reconnects, and not at all after an error response.
+/// The backoff before retrying a marker, or the record that completes its transaction. Kafka waits this long before
+/// reconnecting, and not at all after an error response.
 pub(super) const RETRY: Duration = Duration::from_millis(50);
 
-/// A shard in one coordinator epoch.
+/// Identifies a shard by its state partition and coordinator epoch.
 pub(super) type Owner = (TopicPartition, LeaderEpoch);
 
-/// One transaction's marker on its way to some of its partitions.
+/// A transaction's marker that is being sent to some of the transaction's partitions.
 #[derive(Clone)]
 pub(super) struct Delivery {
     pub id: TransactionalId,
     pub owner: Owner,
     pub transaction_version: TransactionVersion,
-    /// Its `partitions` are those below, resolved when the leader is chosen.
+    /// `marker.partitions` is filled in from the `partitions` field below when their leader is looked up.
     pub marker: WritableTxnMarker,
     pub partitions: Vec<NamedPartition>,
 }
@@ -36,13 +36,13 @@ pub(super) struct Delivery {
 pub(super) struct MarkerChannel {
     version: KafkaVersion,
     quirks: Quirks,
-    /// The transactions that are to be completed when their markers are written.
+    /// The transactions to complete once their markers are written.
     pending: SortedMap<TransactionalId, Owner>,
-    /// Deliveries whose leaders are yet to be looked up, and when.
+    /// Deliveries that need a leader lookup, each with the time at which it is due.
     unrouted: Vec<(Instant, Delivery)>,
     queued: SortedMap<NodeId, Vec<Delivery>>,
     sender: Sender<Vec<Delivery>>,
-    /// Deliveries that have ended, with the partitions that need no marker any more.
+    /// Finished deliveries, each listing the partitions that no longer need a marker.
     done: VecDeque<Delivery>,
 }
 
@@ -59,22 +59,22 @@ impl MarkerChannel {
         }
     }
 
-    /// Takes the markers of a transaction that has just been decided, or loaded as decided.
+    /// Queues the markers of a transaction that has just been decided, or was loaded in a prepare state.
     pub fn begin(&mut self, now: Instant, delivery: Delivery) {
         let earlier = self.pending.insert(delivery.id.clone(), delivery.owner);
-        // In Kafka the quirk is a race between two threads. Here the earlier epoch's clean-up always comes too late.
+        // In Kafka, this quirk is a race between two threads. Here, the earlier epoch's cleanup always loses the race.
         if self.quirks.pending_marker_wrong_owner && earlier.is_some() {
             self.pending.remove(&delivery.id);
         }
         self.unrouted.push((now, delivery));
     }
 
-    /// Removes a pending transaction, and returns whether `owner` had it.
+    /// Removes a pending transaction if it belongs to `owner`. Returns whether it did.
     pub fn end(&mut self, id: &TransactionalId, owner: Owner) -> bool {
         self.pending.get(id) == Some(&owner) && self.pending.remove(id).is_some()
     }
 
-    /// Forgets a shard's markers, although those in flight may still arrive. Its successor sends them again.
+    /// Drops a shard's markers, although those in flight may still arrive. The next coordinator sends them again.
     pub fn resign(&mut self, owner: Owner) {
         if !self.quirks.pending_marker_wrong_owner {
             self.pending.retain(|_, its| *its != owner);
@@ -132,7 +132,7 @@ impl MarkerChannel {
                 None => deleted.partitions.push((topic, index)),
             }
         }
-        // An empty transaction is done too.
+        // A transaction without partitions is done immediately.
         if by_leader.is_empty() || !deleted.partitions.is_empty() {
             self.done.push_back(deleted);
         }
@@ -185,13 +185,13 @@ impl MarkerChannel {
 
     pub fn on_disconnected(&mut self, now: Instant, peer: NodeId) {
         let lost = self.sender.on_disconnected(peer).into_iter().flatten();
-        // What waits for that broker may have another leader by now.
+        // The partitions queued for that broker may have a new leader by now, so route them again.
         let waiting = self.queued.remove(&peer).into_iter().flatten();
         self.unrouted
             .extend(lost.chain(waiting).map(|delivery| (now + RETRY, delivery)));
     }
 
-    /// The next delivery that has ended.
+    /// The next finished delivery.
     pub fn next_done(&mut self) -> Option<Delivery> {
         self.done.pop_front()
     }

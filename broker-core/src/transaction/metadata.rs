@@ -5,8 +5,9 @@
 //!                  └▶ PrepareAbort  ─▶ CompleteAbort  ─▶ likewise
 //! ```
 //!
-//! Under KIP-890 a producer may also abort when no transaction is open. A decision returns the next state, which takes
-//! effect once its record is committed. Where Kafka throws an unexpected exception, the error is UNKNOWN_SERVER_ERROR.
+//! Under KIP-890, a producer may also abort when no transaction is open. Each decision returns the next state, which
+//! takes effect once its record is committed. Where Kafka throws an unexpected exception, the error here is
+//! UNKNOWN_SERVER_ERROR.
 
 use core::time::Duration;
 
@@ -18,25 +19,25 @@ use crate::types::{
     ProducerEpoch, ProducerId, Timestamp, TransactionResult, TransactionState as State, TransactionVersion,
 };
 
-/// The last epoch that a producer is given. The one above is reserved for fencing it.
+/// The highest epoch that a producer is given. The next one is reserved for fencing the producer.
 const LAST_EPOCH: ProducerEpoch = ProducerEpoch(i16::MAX - 1);
 
 /// A producer id with its epoch.
 pub(super) type Producer = (ProducerId, ProducerEpoch);
 
-/// What a coordinator knows of a transactional id. Only `stored` survives a failover.
+/// A coordinator's state for one transactional id. Only `stored` survives a failover.
 #[derive(Clone, PartialEq, Debug)]
 pub(super) struct Metadata {
     pub stored: Stored,
-    /// The epoch before the last bump that the producer asked for. It identifies a retry.
+    /// The epoch before the last bump that the producer requested, used to recognise a retry.
     pub last_epoch: Option<ProducerEpoch>,
-    /// A transition is under way: its record is not committed yet, or its markers are not.
+    /// Whether a transition is in progress: its record or its markers are not committed yet.
     pub is_pending: bool,
-    /// The epoch was bumped in memory, but that could not be written. The next fence does not bump it again.
+    /// Whether the epoch was bumped in memory but the write failed. The next fence then does not bump it again.
     pub has_failed_fence: bool,
 }
 
-/// What a decision depends on besides the metadata and the request.
+/// The inputs to a decision other than the metadata and the request.
 pub(super) struct Rules<'a> {
     pub now: Timestamp,
     pub config: &'a BrokerConfig,
@@ -44,7 +45,7 @@ pub(super) struct Rules<'a> {
 }
 
 impl Rules<'_> {
-    /// The epoch in which a transaction ends whose producer is to write no more.
+    /// The bumped epoch with which a transaction ends, so that its producer can no longer write in the old one.
     fn epoch_after(&self, epoch: ProducerEpoch, result: TransactionResult) -> Result<ProducerEpoch, ErrorCode> {
         if result == TransactionResult::Abort && self.config.version.has(Difference::FencingAtLastEpoch) {
             Ok(ProducerEpoch(epoch.0.saturating_add(1)))
@@ -92,7 +93,7 @@ impl Metadata {
         (self.stored.producer_id, self.stored.producer_epoch)
     }
 
-    /// The decision whose markers are being written.
+    /// The result of a prepared transaction, whose markers are being written; `None` in other states.
     pub fn prepared(&self) -> Option<TransactionResult> {
         match self.stored.state {
             State::PrepareCommit => Some(TransactionResult::Commit),
@@ -101,8 +102,8 @@ impl Metadata {
         }
     }
 
-    /// InitProducerId: the next epoch, or the abort of an open transaction, after which the producer has to ask again.
-    /// `current` is what a producer that recovers from an error has been using (KIP-360).
+    /// Handles InitProducerId: bumps the epoch, or aborts an open transaction, in which case the producer must retry.
+    /// `current` is the id and epoch of a producer that is recovering from an error (KIP-360).
     pub fn init(
         &mut self,
         rules: &Rules<'_>,
@@ -151,7 +152,7 @@ impl Metadata {
         Ok(next)
     }
 
-    /// Aborts the open transaction under a higher epoch, so that its producer can write no more.
+    /// Aborts the open transaction with a higher epoch, so that its producer can no longer write.
     pub fn fence(&mut self, rules: &Rules<'_>, new_id: NewId<'_>) -> Result<Metadata, ErrorCode> {
         let version = rules.config.transaction_protocol();
         let higher = rules.epoch_after(self.stored.producer_epoch, TransactionResult::Abort)?;
@@ -161,7 +162,7 @@ impl Metadata {
                 self.stored.producer_epoch = higher;
             }
             self.last_epoch = None;
-            // It holds until the transaction completes, and only matters if the abort is not written.
+            // The flag stays set until the transaction completes, and only matters if writing the abort fails.
             self.has_failed_fence = true;
         }
         let mut next = self.prepare(TransactionResult::Abort, version, rules)?;
@@ -172,7 +173,7 @@ impl Metadata {
         Ok(next)
     }
 
-    /// AddPartitionsToTxn, which opens a transaction if there is none.
+    /// Handles AddPartitionsToTxn, which opens a transaction if there is none.
     pub fn add_partitions(
         &self,
         now: Timestamp,
@@ -180,7 +181,7 @@ impl Metadata {
         version: TransactionVersion,
         partitions: &[NamedPartition],
     ) -> Decision {
-        // This comes first: a producer may already have the id that the pending transition will bring.
+        // Check this first, because a producer may already use the id that the pending transition assigns.
         if self.is_pending {
             return Err(ErrorCode::ConcurrentTransactions);
         }
@@ -201,7 +202,7 @@ impl Metadata {
         Ok(Some(next))
     }
 
-    /// Whether the producer may write to `partition`. A pending transition does not count.
+    /// Checks that the producer may write to `partition`. A pending transition is ignored.
     pub fn verify(&self, producer: Producer, partition: &NamedPartition) -> Result<(), ErrorCode> {
         self.admit(producer)?;
         match self.stored.partitions.contains(partition) {
@@ -228,7 +229,7 @@ impl Metadata {
         }
     }
 
-    /// EndTxn.
+    /// Handles EndTxn.
     pub fn end(&self, rules: &Rules<'_>, new_id: NewId<'_>, request: &EndTxnRequest) -> Decision {
         let mut end = |epoch| match request.transaction_version {
             TransactionVersion::V1 => self.end_v1(rules, (request.producer_id, epoch), request.result),
@@ -240,7 +241,8 @@ impl Metadata {
         }
     }
 
-    /// The epoch does not change, so nothing tells a retry from a request to end the next transaction.
+    /// EndTxn in transaction version 1. The epoch does not change, so a retry is indistinguishable from a request to
+    /// end the next transaction.
     fn end_v1(&self, rules: &Rules<'_>, producer: Producer, result: TransactionResult) -> Decision {
         self.identify(producer)?;
         if self.is_pending {
@@ -252,7 +254,8 @@ impl Metadata {
         }
     }
 
-    /// Each transaction ends with an epoch bump, so a retry has the epoch before the current one (KIP-890).
+    /// EndTxn in transaction version 2 (KIP-890). Every transaction ends with an epoch bump, so a retry carries the
+    /// previous epoch.
     fn end_v2(
         &self,
         rules: &Rules<'_>,
@@ -292,7 +295,7 @@ impl Metadata {
         Ok(Some(next))
     }
 
-    /// An EndTxn for a transaction that is decided already.
+    /// Handles an EndTxn for a transaction that is already decided.
     fn repeat(&self, result: TransactionResult) -> Decision {
         match (self.stored.state, result) {
             (State::CompleteCommit, TransactionResult::Commit) | (State::CompleteAbort, TransactionResult::Abort) => {
@@ -326,7 +329,7 @@ impl Metadata {
         Ok(next)
     }
 
-    /// The state after a prepared transaction's markers.
+    /// The state after a prepared transaction's markers have been written.
     pub fn completed(&self, now: Timestamp) -> Metadata {
         let state = match self.stored.state {
             State::PrepareCommit => State::CompleteCommit,
@@ -368,7 +371,7 @@ fn bumped(epoch: ProducerEpoch) -> Result<ProducerEpoch, ErrorCode> {
     next.map(ProducerEpoch).ok_or(ErrorCode::UnknownServerError)
 }
 
-/// The time from `since` to `now`; `None` if the wall clock shows an earlier time now.
+/// The time from `since` to `now`; `None` if the wall clock has gone backwards.
 pub(super) fn elapsed(since: Timestamp, now: Timestamp) -> Option<Duration> {
     let millis = now.0.saturating_sub(since.0).try_into();
     millis.ok().map(Duration::from_millis)

@@ -1,8 +1,9 @@
 //! The transaction coordinator (KIP-98, KIP-360, KIP-890).
 //!
-//! A broker coordinates the transactional ids of the partitions of `__transaction_state` that it leads. A transaction ends in
-//! two phases: the decision is committed to that log, and then a marker is written to each of its partitions. A coordinator
-//! that finds a decision when it loads sends the markers again, with its leader epoch to fence those of its predecessors.
+//! A broker coordinates the transactional ids in the `__transaction_state` partitions that it leads. A transaction ends
+//! in two phases: the decision is committed to that log, and then a marker is written to each of the transaction's
+//! partitions. A coordinator that finds such a decision while loading sends the markers again, with its own leader
+//! epoch to fence its predecessors' markers.
 //!
 //! | file | contents |
 //! |---|---|
@@ -31,7 +32,7 @@ use crate::controller::image::ClusterImage;
 use crate::coordinator::{PartialResponses, Runtime, Topics};
 use crate::machine::{Context, HaltReason, Instant, ReplyTo, RequestId, earliest};
 use crate::protocol::{Request, Response};
-use crate::replica::{ReplicaFact, Replicas};
+use crate::replica::{ReplicaEvent, Replicas};
 use crate::types::{NodeId, PartitionIndex, TopicId, TopicPartition, TransactionalId};
 
 pub(crate) use verifier::Verifier;
@@ -39,7 +40,8 @@ pub(crate) use verifier::Verifier;
 /// The transaction coordinators of one broker. Call [`TransactionCoordinator::drive`] after every input.
 pub(crate) struct TransactionCoordinator {
     runtime: Runtime<Shard>,
-    /// The periodic scans, while this broker leads a partition.
+    /// The schedule of the scans for timed-out transactions and expired ids; `None` while this broker leads no state
+    /// partition.
     scans: Option<Scans>,
 }
 
@@ -69,13 +71,13 @@ impl TransactionCoordinator {
         self.runtime.partition_of(&id.0)
     }
 
-    /// Whether facts about this partition are for this coordinator.
+    /// Whether the partition belongs to `__transaction_state`.
     pub fn owns(&self, partition: TopicPartition) -> bool {
         self.runtime.owns(partition)
     }
 
-    /// Takes an InitProducerId with a transactional id, AddPartitionsToTxn, AddOffsetsToTxn, EndTxn, DescribeTransactions or
-    /// ListTransactions.
+    /// Handles InitProducerId with a transactional id, AddPartitionsToTxn, AddOffsetsToTxn, EndTxn,
+    /// DescribeTransactions and ListTransactions.
     pub fn on_request(
         &mut self,
         ctx: &mut Context<'_>,
@@ -95,15 +97,15 @@ impl TransactionCoordinator {
         call.serve(request, new_id);
     }
 
-    /// Takes a fact about a partition of `__transaction_state`.
+    /// Handles a replica event on a partition of `__transaction_state`.
     pub fn on_replica(
         &mut self,
         ctx: &mut Context<'_>,
         replicas: &mut Replicas,
         topics: &dyn Topics,
-        fact: ReplicaFact,
+        event: ReplicaEvent,
     ) -> Result<(), HaltReason> {
-        self.runtime.on_replica(ctx, replicas, topics, fact)?;
+        self.runtime.on_replica(ctx, replicas, topics, event)?;
         if self.runtime.shards().is_empty() {
             self.scans = None;
         } else if self.scans.is_none() {
@@ -112,17 +114,17 @@ impl TransactionCoordinator {
         Ok(())
     }
 
-    /// Takes the response to a WriteTxnMarkers request.
+    /// Handles the response to a WriteTxnMarkers request.
     pub fn on_response(&mut self, now: Instant, from: NodeId, id: RequestId, response: &Response) {
         self.runtime.shared.markers.on_response(now, from, id, response);
     }
 
-    /// The connection that carries markers to `peer` is gone.
+    /// Handles the loss of the connection that carries markers to `peer`.
     pub fn on_disconnected(&mut self, now: Instant, peer: NodeId) {
         self.runtime.shared.markers.on_disconnected(now, peer);
     }
 
-    /// Sends the markers that are due, and completes the transactions that have all of theirs.
+    /// Sends the markers that are due, and completes the transactions whose markers are all written.
     pub fn drive(&mut self, ctx: &mut Context<'_>, replicas: &mut Replicas, image: &ClusterImage) {
         self.runtime.shared.markers.drive(ctx, image);
         while let Some(delivery) = self.runtime.shared.markers.next_done() {
@@ -135,7 +137,7 @@ impl TransactionCoordinator {
         }
     }
 
-    /// Acts on what is due.
+    /// Handles the timers that are due.
     pub fn on_wake(&mut self, ctx: &mut Context<'_>, replicas: &mut Replicas, topics: &dyn Topics, new_id: NewId<'_>) {
         self.runtime.shared.markers.on_wake(ctx);
         self.runtime.on_wake(ctx, replicas, topics);
@@ -154,7 +156,7 @@ impl TransactionCoordinator {
         });
     }
 
-    /// When something is due next.
+    /// When `on_wake` must next be called.
     pub fn deadline(&self) -> Option<Instant> {
         let scan = self.scans.as_ref().map(|scans| scans.timeouts.min(scans.expiry));
         earliest([scan, self.runtime.deadline(), self.runtime.shared.markers.deadline()])

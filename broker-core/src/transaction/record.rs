@@ -13,14 +13,14 @@ use crate::types::{
     TransactionalId,
 };
 
-/// The type that every key starts with.
+/// The record type that every key starts with.
 const KEY_TYPE: i16 = 0;
 /// The tagged fields of a value.
 const PREVIOUS_PRODUCER_ID_TAG: u32 = 0;
 const NEXT_PRODUCER_ID_TAG: u32 = 1;
 const CLIENT_VERSION_TAG: u32 = 2;
 
-/// A partition by the name of its topic. A topic that is created again takes the place of the old one in a transaction.
+/// A partition identified by topic name, so a recreated topic replaces the old one in a transaction.
 pub(super) type NamedPartition = (TopicName, PartitionIndex);
 
 /// The durable state of a transactional id.
@@ -34,13 +34,13 @@ pub(super) struct Stored {
     pub updated: Timestamp,
     pub started: Timestamp,
     pub client_version: TransactionVersion,
-    /// The producer id before the last transition. Not every version writes this one and the next.
+    /// The producer id before the last transition. Kafka stores this field and `next_producer_id` only since 4.4.
     pub previous_producer_id: Option<ProducerId>,
-    /// The producer id to continue with, while a transaction that has exhausted the epochs completes.
+    /// The producer id to switch to, set while a transaction that has exhausted the epochs completes.
     pub next_producer_id: Option<ProducerId>,
 }
 
-/// The longest id that fits into a key, in bytes.
+/// The maximum length of a transactional id that fits into a key, in bytes.
 pub(super) const MAX_ID_BYTES: usize = i16::MAX as usize;
 
 pub(super) fn encode_key(id: &TransactionalId) -> Bytes {
@@ -114,8 +114,8 @@ impl Stored {
         let updated = Timestamp(bytes.try_get_i64().ok()?);
         let started = Timestamp(bytes.try_get_i64().ok()?);
         let tags = format.tags(bytes)?;
-        let tagged_id = |wanted: u32| {
-            let (_, mut value) = *tags.iter().find(|(tag, _)| *tag == wanted)?;
+        let tagged_id = |target: u32| {
+            let (_, mut value) = *tags.iter().find(|(tag, _)| *tag == target)?;
             value.try_get_i64().ok().map(ProducerId)
         };
         let client_version = match tags.contains(&(CLIENT_VERSION_TAG, &[0, 2])) {

@@ -21,7 +21,7 @@ use crate::types::{TopicName, TopicPartition, TransactionVersion, TransactionalI
 
 type Ids = SortedMap<TransactionalId, Metadata>;
 
-/// One request, with what the broker lends for it.
+/// One request, with the broker state that is borrowed to serve it.
 pub(super) struct Call<'a, 'c> {
     pub coordinator: &'a mut TransactionCoordinator,
     pub ctx: &'a mut Context<'c>,
@@ -64,12 +64,12 @@ impl Call<'_, '_> {
     }
 
     fn add_partitions(&mut self, request: &AddPartitionsToTxnRequest) {
-        let unanswered = |transaction: &AddPartitionsToTxnTransaction| {
+        let placeholder = |transaction: &AddPartitionsToTxnTransaction| {
             let partitions = transaction.partitions.iter();
             let results = partitions.map(|partition| (*partition, ErrorCode::OperationNotAttempted));
             (transaction.transactional_id.clone(), results.collect())
         };
-        let transactions = request.transactions.iter().map(unanswered).collect();
+        let transactions = request.transactions.iter().map(placeholder).collect();
         let responses = &mut self.coordinator.runtime.shared.responses;
         let (response, parts) = (AddPartitionsToTxnResponse { transactions }, request.transactions.len());
         let response = responses.begin(self.ctx, self.reply_to, response, parts);
@@ -81,7 +81,7 @@ impl Call<'_, '_> {
             );
             let named = transaction.partitions.iter();
             let named: Vec<_> = named.map(|partition| name(self.topics, *partition, version)).collect();
-            // The partitions are added together or not at all.
+            // Either all partitions are added, or none.
             let errors: Vec<_> = match named.iter().cloned().collect::<Result<Vec<_>, _>>() {
                 Err(_) => {
                     let errors = named.into_iter().map(Result::err);
@@ -174,7 +174,7 @@ impl Call<'_, '_> {
         self.shard(id)?.ids.get(id).ok_or(if_unknown)
     }
 
-    /// Has the shard of `id` make a decision and carry it out.
+    /// Runs `decide` on the shard of `id`, and applies the decision.
     fn decide(
         &mut self,
         id: &TransactionalId,
@@ -194,12 +194,12 @@ impl Call<'_, '_> {
                 quirks: host.quirks,
             };
             let decision = decide(&mut shard.ids, &rules);
-            shard.carry_out(self.ctx, host, id, decision, requester);
+            shard.apply_decision(self.ctx, host, id, decision, requester);
         });
     }
 
     fn refuse(&mut self, requester: Requester, error: ErrorCode) {
-        requester.answer(self.ctx, &mut self.coordinator.runtime.shared, Err(error));
+        requester.reply(self.ctx, &mut self.coordinator.runtime.shared, Err(error));
     }
 }
 
@@ -211,7 +211,7 @@ fn known<'a>(ids: &'a mut Ids, id: &TransactionalId) -> Result<&'a mut Metadata,
     ids.get_mut(id).ok_or(ErrorCode::InvalidProducerIdMapping)
 }
 
-/// The name of a partition that may be added. Only brokers add those of internal topics.
+/// Resolves a partition to its topic name, if it may be added. Only brokers may add partitions of internal topics.
 fn name(
     topics: &dyn Topics,
     partition: TopicPartition,

@@ -1,7 +1,7 @@
 //! The coordinator of one partition of `__transaction_state` (Kafka's `TransactionStateManager`).
 //!
-//! Unlike a group coordinator, it appends each record at once with `acks=all`, and changes its state only when the record is
-//! committed. A record whose append timed out stays in the log, where the next coordinator finds it.
+//! Unlike a group coordinator, this one appends each record immediately with `acks=all`, and changes its state only
+//! when the record is committed. A record whose append timed out stays in the log, where the next coordinator finds it.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -26,17 +26,17 @@ use crate::types::{
 
 pub(super) type Host<'a> = coordinator::Host<'a, Shared>;
 
-/// What the shards of a broker have in common.
+/// The state shared by all shards of a broker.
 pub(super) struct Shared {
     pub markers: MarkerChannel,
-    /// One request may be about the ids of several shards.
+    /// Responses under construction. They are shared because one request may cover ids of several shards.
     pub responses: PartialResponses<AddPartitionsToTxnResponse>,
 }
 
 pub(super) struct Shard {
     pub log: StateLog<Transition>,
     pub ids: SortedMap<TransactionalId, Metadata>,
-    /// Transactions that have all their markers, but whose last record could not be written, and when to try again.
+    /// Transactions whose markers are all written but whose completion record failed, each with its retry time.
     retries: Vec<(Instant, TransactionalId)>,
 }
 
@@ -48,11 +48,11 @@ pub(super) struct Transition {
     requester: Option<Requester>,
 }
 
-/// Who is told the outcome of a decision.
+/// The request that waits for the outcome of a decision.
 #[derive(Clone, Copy)]
 pub(super) enum Requester {
     InitProducerId(ReplyTo),
-    /// With the index of the transaction in the request.
+    /// The pending response, and the index of the transaction in the request.
     AddPartitions(ResponseId, usize),
     AddOffsets(ReplyTo),
     EndTxn(ReplyTo, TransactionVersion, ProducerEpoch),
@@ -60,11 +60,11 @@ pub(super) enum Requester {
 
 impl Requester {
     /// Responds with an error, or with the id and epoch that the producer is to use next.
-    pub fn answer(self, ctx: &mut Context<'_>, shared: &mut Shared, outcome: Result<Producer, ErrorCode>) {
+    pub fn reply(self, ctx: &mut Context<'_>, shared: &mut Shared, outcome: Result<Producer, ErrorCode>) {
         let error = outcome.err().unwrap_or(ErrorCode::None);
         let is_v1_end = matches!(self, Requester::EndTxn(_, TransactionVersion::V1, _));
-        let told = outcome.ok().filter(|_| !is_v1_end);
-        let (producer_id, producer_epoch) = told.unwrap_or((ProducerId::NONE, ProducerEpoch::NONE));
+        let reported = outcome.ok().filter(|_| !is_v1_end);
+        let (producer_id, producer_epoch) = reported.unwrap_or((ProducerId::NONE, ProducerEpoch::NONE));
         let (reply_to, response): (_, Response) = match self {
             Requester::InitProducerId(reply_to) => {
                 let response = InitProducerIdResponse {
@@ -107,8 +107,8 @@ impl Shard {
         (self.log.partition, self.log.leader_epoch)
     }
 
-    /// Writes what was decided about a request, or answers at once if there is nothing to write.
-    pub fn carry_out(
+    /// Writes the state that was decided for a request, or responds immediately if there is nothing to write.
+    pub fn apply_decision(
         &mut self,
         ctx: &mut Context<'_>,
         host: &mut Host<'_>,
@@ -118,8 +118,8 @@ impl Shard {
     ) {
         match decision {
             Ok(Some(next)) => self.write(ctx, host, id, Some((next, requester.cause())), Some(requester)),
-            Ok(None) => requester.answer(ctx, host.shared, Ok(self.ids[id].producer())),
-            Err(error) => requester.answer(ctx, host.shared, Err(error)),
+            Ok(None) => requester.reply(ctx, host.shared, Ok(self.ids[id].producer())),
+            Err(error) => requester.reply(ctx, host.shared, Err(error)),
         }
     }
 
@@ -148,7 +148,7 @@ impl Shard {
         }
     }
 
-    /// Some partitions have their marker. After the last one the transaction is completed.
+    /// Records that some partitions have their marker, and completes the transaction after the last one.
     pub fn markers_written(&mut self, ctx: &mut Context<'_>, host: &mut Host<'_>, delivery: &Delivery) {
         let Some(metadata) = self.ids.get_mut(&delivery.id) else {
             return;
@@ -166,7 +166,8 @@ impl Shard {
         self.write(ctx, host, id, Some((next, TransactionCause::MarkersWritten)), None);
     }
 
-    /// Appends the next state of an id, or its tombstone. The id accepts no other change until that is settled.
+    /// Appends the next state of an id, or its tombstone. The id accepts no other change until the append has committed
+    /// or failed.
     fn write(
         &mut self,
         ctx: &mut Context<'_>,
@@ -180,7 +181,7 @@ impl Shard {
         let timeout = stored.map_or(millis(host.config.request_timeout_ms), |stored| stored.timeout);
         let appended = self.append(ctx, host, id, stored);
         if let Ok(offset) = appended {
-            ctx.out.trace(self.fact(host.topics, id, change.as_ref(), offset));
+            ctx.out.trace(self.event(host.topics, id, change.as_ref(), offset));
         }
         let transition = Transition {
             id: id.clone(),
@@ -216,7 +217,7 @@ impl Shard {
         self.log.writer.append(ctx, host.replicas, &batch.build(), None)
     }
 
-    fn fact(
+    fn event(
         &self,
         topics: &dyn Topics,
         id: &TransactionalId,
@@ -306,13 +307,14 @@ impl coordinator::Shard for Shard {
             Ok(()) if !host.replicas.has_min_isr(owner.0) => Err(ErrorCode::NotEnoughReplicasAfterAppend),
             outcome => outcome,
         };
-        let answer = match (outcome, next) {
+        let reply = match (outcome, next) {
             (Ok(()), None) => return drop(self.ids.remove(&id)),
             (Ok(()), Some(next)) => {
                 *metadata = next;
                 send_markers(ctx.now, host.shared, owner, &id, metadata);
                 match (metadata.prepared(), requester) {
-                    // It has fenced its predecessor, and gets its epoch when that one's transaction is aborted.
+                    // The new producer has fenced its predecessor. It must retry, and gets its epoch once the old
+                    // transaction is aborted.
                     (Some(_), Some(Requester::InitProducerId(_))) => Err(ErrorCode::ConcurrentTransactions),
                     (Some(_), _) => Ok(metadata.completed(ctx.wall).producer()),
                     (None, _) => Ok(metadata.producer()),
@@ -327,7 +329,7 @@ impl coordinator::Shard for Shard {
             }
         };
         if let Some(requester) = requester {
-            requester.answer(ctx, host.shared, answer);
+            requester.reply(ctx, host.shared, reply);
         }
     }
 
@@ -347,7 +349,7 @@ impl coordinator::Shard for Shard {
     }
 }
 
-/// Starts the second phase of a transaction, if it is decided.
+/// Starts sending the markers of a transaction, if it is in a prepare state.
 fn send_markers(now: Instant, shared: &mut Shared, owner: Owner, id: &TransactionalId, metadata: &mut Metadata) {
     let Some(result) = metadata.prepared() else { return };
     metadata.is_pending = true;
@@ -367,7 +369,7 @@ fn send_markers(now: Instant, shared: &mut Shared, owner: Owner, id: &Transactio
     shared.markers.begin(now, delivery);
 }
 
-/// The partitions of a transaction whose topics exist.
+/// Resolves a transaction's partitions to topic ids, skipping topics that do not exist.
 fn resolve(topics: &dyn Topics, stored: &Stored) -> Vec<TopicPartition> {
     let by_id = |(topic, index): &NamedPartition| Some(TopicPartition::new(topics.topic(topic)?.0, index.0));
     stored.partitions.iter().filter_map(by_id).collect()

@@ -1,5 +1,6 @@
-//! The decisions about one id as a table, after Kafka's `TransactionCoordinatorTest` and `TransactionMetadataTest`, and the
-//! bytes of its records. What needs a log or other brokers is in `broker/tests/transactions`.
+//! Table-driven tests of the decisions for one transactional id, modelled on Kafka's `TransactionCoordinatorTest` and
+//! `TransactionMetadataTest`, and tests of the record format. Tests that need a log or other brokers are in
+//! `broker/tests/transactions`.
 
 use alloc::format;
 use alloc::string::String;
@@ -16,9 +17,10 @@ use crate::types::{
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// `state id epoch ; steps => outcome`. A step commits what the one before decided, and `markers` completes a transaction.
-/// The outcome is an error, `ok` without a write, or the state to write. New producer ids are 8. `v1` and `v2` are the
-/// cluster's version for a fence, and the request's for EndTxn. Open transactions have partition 0.
+/// Each row is `state id epoch ; steps => outcome`. Each step first commits what the previous step decided, and the
+/// step `markers` completes a transaction. The outcome is an error, `ok` if nothing is written, or the state to write.
+/// A newly allocated producer id is always 8. `v1` and `v2` give the cluster's transaction version for a fence, and the
+/// request's for EndTxn. Open transactions contain partition 0.
 const ROWS: &str = "
     # InitProducerId
     Empty 7 -1 ; init v2 => Empty 7 0
@@ -231,7 +233,7 @@ fn decisions_are_kafkas() {
 #[test]
 fn only_open_transactions_time_out_and_only_idle_ids_expire() {
     use TransactionState::*;
-    // The transactions began, and all ids were last written, at 1,000.
+    // Every transaction started at time 1,000, which is also when every id was last written.
     for (state, is_pending, now, times_out, expires) in [
         (Ongoing, false, 61_000, false, false),
         (Ongoing, false, 61_001, true, false),

@@ -1,7 +1,8 @@
 //! A partition leader's requests to transaction coordinators (KIP-890; Kafka's `AddPartitionsToTxnManager`).
 //!
-//! Before a leader appends the first batch of a transaction, it has the coordinator add the partition, or verify that the
-//! producer did. What arrives while a request to the same coordinator is in flight goes into the next one.
+//! Before a leader appends the first batch of a transaction, it asks the coordinator to add the partition, or to verify
+//! that the producer did. Verifications that arrive while a request to the same coordinator is in flight are batched
+//! into the next request.
 
 use alloc::vec::Vec;
 
@@ -13,7 +14,7 @@ use crate::replica::{Replicas, Verification};
 use crate::sorted::SortedMap;
 use crate::types::{NodeId, TransactionVersion};
 
-/// Carries the replicas' verifications to their coordinators, and reports each result once.
+/// Sends the replicas' verifications to their coordinators, and reports each result exactly once.
 pub(crate) struct Verifier {
     /// For each coordinator, at most one verification per transactional id.
     queued: SortedMap<NodeId, Vec<Verification>>,
@@ -28,7 +29,7 @@ impl Verifier {
         }
     }
 
-    /// Queues a verification for `coordinator`, if there is one.
+    /// Queues a verification for `coordinator`. Fails it immediately if the coordinator is unknown.
     pub fn add(
         &mut self,
         ctx: &mut Context<'_>,
@@ -46,7 +47,7 @@ impl Verifier {
         else {
             return queue.push(new);
         };
-        // With the same epoch, the producer has given up on its earlier request.
+        // If the epochs are equal, the producer has given up on its earlier request.
         let error = match old.producer_epoch == new.producer_epoch {
             true => ErrorCode::NetworkException,
             false => ErrorCode::InvalidProducerEpoch,
@@ -58,7 +59,7 @@ impl Verifier {
         fail(ctx, replicas, &superseded, error);
     }
 
-    /// Sends what is queued for the coordinators that have no request in flight.
+    /// Sends the queued verifications to the coordinators that have no request in flight.
     pub fn drive(&mut self, ctx: &mut Context<'_>) {
         if self.queued.is_empty() {
             return;

@@ -1,4 +1,4 @@
-//! Access control lists, as data. The numbers of the variants are Kafka's.
+//! The data types of access control lists. The enum discriminants are Kafka's codes.
 
 use alloc::string::String;
 use core::fmt;
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub const CLUSTER_NAME: &str = "kafka-cluster";
 /// Stands for every user, every host, or every name in a literal pattern.
 pub const WILDCARD: &str = "*";
-/// The user of brokers and controllers, and of the host's own clients. It is always a super user.
+/// The user that brokers, controllers and the simulator's own clients act as. Always a super user.
 pub const INTERNAL_USER: &str = "trial/internal";
 
 macro_rules! coded {
@@ -19,22 +19,20 @@ macro_rules! coded {
         pub enum $name { $($variant = $code),+ }
 
         impl $name {
-            /// Every variant, in the order of their numbers.
+            /// All variants, in the order of their codes.
             pub const ALL: &'static [$name] = &[$($name::$variant),+];
-            /// Their names, in the same order.
+            /// The variants' names, in the order of `ALL`.
             pub const NAMES: &'static [&'static str] = &[$(stringify!($variant)),+];
 
-            /// The variant with this number.
             pub fn from_code(code: i8) -> Option<$name> {
                 Self::ALL.iter().copied().find(|variant| *variant as i8 == code)
             }
 
-            /// The variant with this name.
             pub fn from_name(name: &str) -> Option<$name> {
                 Self::ALL.iter().copied().find(|variant| variant.name() == name)
             }
 
-            /// Its name in Kafka's tools.
+            /// The name that Kafka's tools use.
             pub fn name(self) -> &'static str {
                 match self { $($name::$variant => stringify!($variant)),+ }
             }
@@ -43,17 +41,17 @@ macro_rules! coded {
 }
 
 coded! {
-    /// What an ACL protects.
+    /// The type of resource that an ACL protects.
     ResourceType { Topic = 2, Group = 3, Cluster = 4, TransactionalId = 5, DelegationToken = 6, User = 7 }
 }
 
 coded! {
-    /// Whether an ACL gives the whole name of a resource, or its beginning.
+    /// Whether an ACL's name is a resource's full name or a prefix.
     PatternType { Literal = 3, Prefixed = 4 }
 }
 
 coded! {
-    /// What a user does to a resource.
+    /// An operation on a resource.
     Operation {
         All = 2, Read = 3, Write = 4, Create = 5, Delete = 6, Alter = 7, Describe = 8, ClusterAction = 9,
         DescribeConfigs = 10, AlterConfigs = 11, IdempotentWrite = 12, CreateTokens = 13, DescribeTokens = 14,
@@ -67,7 +65,7 @@ coded! {
 }
 
 impl ResourceType {
-    /// The operations that exist on such a resource.
+    /// The operations that apply to this type of resource.
     pub fn operations(self) -> &'static [Operation] {
         use Operation::*;
         match self {
@@ -111,26 +109,23 @@ impl fmt::Display for ResourceType {
     }
 }
 
-/// One ACL (Kafka's `AclBinding`). ACLs sort by resource type and name, which lookups rely on.
+/// An ACL (Kafka's `AclBinding`). ACLs sort by resource type and name, which lookups rely on.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Hash, Serialize, Deserialize)]
 pub struct Acl {
-    /// The type of its resources.
     pub resource_type: ResourceType,
-    /// Their name, or their prefix.
+    /// The resource name or prefix.
     pub name: String,
-    /// Which of the two `name` is.
+    /// Whether `name` is a full name or a prefix.
     pub pattern_type: PatternType,
-    /// Whom it is for, such as `User:billing` or `User:*`.
+    /// The principal that the ACL applies to, such as `User:billing` or `User:*`.
     pub principal: String,
     /// The address that the user connects from, a range of addresses, or `*`.
     pub host: String,
-    /// The operation.
     pub operation: Operation,
-    /// Whether the operation is allowed or denied.
     pub permission: Permission,
 }
 
-/// `allow User:billing to Read topic orders`
+/// Formats as, for example, `allow User:billing to Read topic orders`.
 impl fmt::Display for Acl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let verb = match self.permission {
@@ -161,7 +156,7 @@ pub struct AclFilter {
     pub resource_type: Option<ResourceType>,
     pub name: Option<String>,
     pub pattern_type: Option<PatternType>,
-    /// Also selects the wildcard and the prefixes that cover `name` (Kafka's pattern type MATCH).
+    /// Whether to also select wildcard and prefix ACLs that cover `name` (Kafka's pattern type MATCH).
     pub includes_covering: bool,
     pub principal: Option<String>,
     pub host: Option<String>,
@@ -188,10 +183,10 @@ impl From<Acl> for AclFilter {
 /// How much a request depends on a permission.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub enum Need {
-    /// Without it, the request or a part of it is refused.
+    /// Without the permission, the request or a part of it is rejected.
     Required,
-    /// It would be required, but the user has another permission that suffices.
+    /// The permission would be required, but the user has another one that suffices.
     Covered,
-    /// It decides what a listing shows, or would make a narrower permission unnecessary.
+    /// The permission only decides what a listing shows, or would make a narrower permission unnecessary.
     Optional,
 }

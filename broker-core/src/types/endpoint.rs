@@ -1,4 +1,4 @@
-//! Where nodes listen.
+//! Listeners and their network endpoints.
 
 use core::fmt;
 
@@ -6,21 +6,18 @@ use serde::{Deserialize, Serialize};
 
 use super::Host;
 
-/// What a node listens for at one of its endpoints (Kafka `ListenerType`).
+/// The kind of requests that an endpoint accepts (Kafka's `ListenerType`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash, Serialize, Deserialize)]
 pub enum Listener {
-    /// Requests to the broker, of clients and of other brokers.
+    /// Requests to the broker, from clients and other brokers.
     Broker,
-    /// Requests to the controller and to a member of the metadata quorum.
+    /// Requests to the controller, or to a member of the metadata quorum.
     Controller,
 }
 
-/// A host and a port.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash, Serialize, Deserialize)]
 pub struct Endpoint {
-    /// The host.
     pub host: Host,
-    /// The port.
     pub port: u16,
 }
 
@@ -35,7 +32,7 @@ impl fmt::Display for Endpoint {
 pub struct Listeners(pub alloc::vec::Vec<(Listener, Endpoint)>);
 
 impl Listeners {
-    /// The endpoint of one of them, if the node has it.
+    /// The endpoint of `listener`, if the node has that listener.
     pub fn endpoint(&self, listener: Listener) -> Option<Endpoint> {
         let (_, endpoint) = self.0.iter().find(|(of, _)| *of == listener)?;
         Some(*endpoint)
@@ -44,7 +41,7 @@ impl Listeners {
 
 #[cfg(test)]
 impl Endpoint {
-    /// For tests: where a node listens.
+    /// For tests: the conventional endpoint of a node's listener.
     pub(crate) fn of(node: super::NodeId, listener: Listener) -> Endpoint {
         let port = match listener {
             Listener::Broker => 9092,
@@ -56,7 +53,7 @@ impl Endpoint {
         }
     }
 
-    /// For tests: what is listened for there.
+    /// For tests: the listener that conventionally uses this port.
     pub(crate) fn listener(self) -> Listener {
         match self.port {
             9092 => Listener::Broker,

@@ -1,4 +1,4 @@
-//! Kafka's error codes, as far as the protocol here uses them (4.1.1, `Errors.java`).
+//! The Kafka error codes that Trial uses (`Errors.java` of Kafka 4.1.1).
 
 use alloc::vec::Vec;
 
@@ -6,7 +6,7 @@ use super::acl::ResourceType;
 
 macro_rules! error_codes {
     ($($name:ident = $code:literal,)*) => {
-        /// The result of a request, for the peer. `None` is success.
+        /// The error code in a response. `None` means success.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
         #[repr(i16)]
         pub enum ErrorCode {
@@ -125,7 +125,7 @@ impl ErrorCode {
             ResourceType::Topic => ErrorCode::TopicAuthorizationFailed,
             ResourceType::Group => ErrorCode::GroupAuthorizationFailed,
             ResourceType::TransactionalId => ErrorCode::TransactionalIdAuthorizationFailed,
-            // Trial serves no API that asks for a permission on a token or a user.
+            // Trial serves no API that requires a permission on a delegation token or a user.
             ResourceType::Cluster | ResourceType::DelegationToken | ResourceType::User => {
                 ErrorCode::ClusterAuthorizationFailed
             }
@@ -139,7 +139,7 @@ impl ErrorCode {
             .any(|resource_type| ErrorCode::denial_of(*resource_type) == self)
     }
 
-    /// Whether a client may send the same again and hope (Kafka's `RetriableException`).
+    /// Whether a client may retry the same request (Kafka's `RetriableException`).
     pub fn is_retriable(self) -> bool {
         use ErrorCode as E;
         matches!(
@@ -175,13 +175,13 @@ impl ErrorCode {
         )
     }
 
-    /// Whether a fetch session is gone, and a fetch that begins another may be sent at once.
+    /// Whether the fetch session is gone, so that a new one can be started immediately.
     pub fn is_lost_session(self) -> bool {
         use ErrorCode as E;
         matches!(self, E::FetchSessionIdNotFound | E::InvalidFetchSessionEpoch)
     }
 
-    /// Whether the answer says that the client's metadata is out of date (`InvalidMetadataException`).
+    /// Whether the error means that the client's metadata is out of date (`InvalidMetadataException`).
     pub fn is_stale_metadata(self) -> bool {
         use ErrorCode as E;
         matches!(

@@ -1,4 +1,4 @@
-//! A newtype for every number that has a unit, so that two of them cannot be mixed up.
+//! Newtypes for offsets, epochs, ids and names, so that they cannot be mixed up.
 
 use alloc::sync::Arc;
 use core::fmt;
@@ -32,36 +32,38 @@ number! {
     Offset(i64)
 }
 number! {
-    /// Counts the leaders of one partition (or of the quorum). Every batch carries the epoch it was appended in.
+    /// Incremented for each new leader of a partition or of the quorum. Every batch carries the epoch in which it was
+    /// appended.
     LeaderEpoch(i32)
 }
 number! {
-    /// Counts the changes of one partition's controller state (leader, ISR). Guards AlterPartition (KIP-497).
+    /// Incremented on every change of a partition's controller state, such as its leader or ISR. Fences stale
+    /// AlterPartition requests (KIP-497).
     PartitionEpoch(i32)
 }
 number! {
-    /// Names one registration of a broker: the metadata offset of its registration record (KIP-631, KIP-903).
+    /// Identifies one registration of a broker: the metadata offset of its registration record (KIP-631, KIP-903).
     BrokerEpoch(i64)
 }
 number! {
-    /// Names an idempotent producer, handed out by the controller in blocks (KIP-98).
+    /// Identifies an idempotent producer. The controller allocates these ids in blocks (KIP-98).
     ProducerId(i64)
 }
 number! {
-    /// Counts the incarnations of one producer id; a broker refuses lower ones.
+    /// Incremented for each new incarnation of a producer id. Brokers reject lower epochs.
     ProducerEpoch(i16)
 }
 number! {
-    /// Names a machine: a broker, a controller, a client.
+    /// Identifies a node: a broker, a controller or a client.
     NodeId(u32)
 }
 number! {
-    /// Names a computer of the network. It has nothing to do with the ids of the nodes that run on it.
+    /// Identifies a host on the network. Unrelated to the ids of the nodes that run on it.
     Host(u32)
 }
 number! {
-    /// Counts the assignments of a group: the generation of the classic protocol; the group, target assignment and
-    /// member epochs of the consumer protocol (KIP-848).
+    /// The generation in the classic protocol, or the group, target assignment or member epoch in the consumer protocol
+    /// (KIP-848).
     GroupEpoch(i32)
 }
 number! {
@@ -77,34 +79,33 @@ number! {
     Timestamp(i64)
 }
 
-/// Names a data folder of a node: another one after its disk was replaced (`directory.id` in `meta.properties`, KIP-858).
+/// Identifies a node's data directory, and changes when the disk is replaced (`directory.id` in `meta.properties`,
+/// KIP-858).
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct DirectoryId(pub u32);
 
 impl DirectoryId {
-    /// The one that a node has when the cluster is formed.
+    /// The id that a node's directory has when the cluster is formed.
     pub const FIRST: DirectoryId = DirectoryId(0);
 }
 
-/// The data folders of a node.
+/// The ids of a node's data directories.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct Directories {
-    /// That of the metadata log, the epochs and the votes (`metadata.log.dir`).
+    /// The directory of the metadata log, the quorum epoch and the vote (`metadata.log.dir`).
     pub metadata: DirectoryId,
-    /// That of the partitions (`log.dirs`).
+    /// The directory of the partitions' logs (`log.dirs`).
     pub logs: DirectoryId,
 }
 
-/// One node on one data folder (Kafka `ReplicaKey`).
+/// A node together with its directory id (Kafka's `ReplicaKey`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ReplicaKey {
-    /// The node.
     pub id: NodeId,
-    /// Its data folder.
     pub directory: DirectoryId,
 }
 
-/// The first one counts for nothing, so that only trials in which a disk is replaced have other digests for it.
+/// `FIRST` adds nothing to the hash, so directory ids affect only the digests of trials that replace a disk.
 impl Hash for DirectoryId {
     #[inline]
     fn hash<H: Hasher>(&self, state: &mut H) {
@@ -118,8 +119,8 @@ impl Offset {
     /// The first offset of every new log.
     pub const ZERO: Offset = Offset(0);
 
-    /// The offset `count` records further on. Saturates at the ends of the range, which no log reaches: a peer may say
-    /// what it likes.
+    /// The offset `count` records later. Saturates instead of overflowing: no log gets that far, but a peer may send
+    /// any value.
     #[must_use]
     #[inline]
     pub fn plus(self, count: i64) -> Offset {
@@ -135,44 +136,43 @@ impl Offset {
 }
 
 impl LeaderEpoch {
-    /// Stamped on batches that no leader has appended yet; also "no epoch known".
+    /// The epoch of batches that no leader has appended yet. Also means "no epoch known".
     pub const NONE: LeaderEpoch = LeaderEpoch(-1);
 }
 
 impl GroupEpoch {
-    /// No member of any generation: a commit without a group; in a heartbeat, a member that leaves.
+    /// In an offset commit: the committer is not a group member. In a heartbeat: the member leaves.
     pub const NONE: GroupEpoch = GroupEpoch(-1);
-    /// In a heartbeat, a static member that leaves and means to come back (KIP-848).
+    /// In a heartbeat: a static member leaves temporarily (KIP-848).
     pub const LEAVE_STATIC: GroupEpoch = GroupEpoch(-2);
-    /// In a heartbeat, a member that joins; also the epoch of a group that nobody has joined yet.
+    /// In a heartbeat: the member joins. Also the epoch of a group that no member has joined yet.
     pub const ZERO: GroupEpoch = GroupEpoch(0);
 
-    /// The next epoch.
     pub fn next(self) -> GroupEpoch {
         GroupEpoch(self.0 + 1)
     }
 }
 
 impl ProducerId {
-    /// On batches of producers without idempotence.
+    /// The producer id in batches of non-idempotent producers.
     pub const NONE: ProducerId = ProducerId(-1);
 }
 
 impl ProducerEpoch {
-    /// On batches of producers without idempotence.
+    /// The producer epoch in batches of non-idempotent producers.
     pub const NONE: ProducerEpoch = ProducerEpoch(-1);
 }
 
-/// Who stamped a record (Kafka's `message.timestamp.type`).
+/// Whether the producer or the broker set a record's timestamp (Kafka's `message.timestamp.type`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 pub enum TimestampType {
-    /// Whoever made the record.
+    /// The producer set the timestamp when it created the record.
     CreateTime,
-    /// The leader that appended it.
+    /// The leader set the timestamp when it appended the record.
     LogAppendTime,
 }
 
-/// How the records of a batch are compressed: its number in the batch's attributes.
+/// A batch's compression codec. The discriminant is the codec's id in the batch attributes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Compression {
@@ -184,7 +184,7 @@ pub enum Compression {
 }
 
 impl Compression {
-    /// The codec of this number, if there is one.
+    /// The codec with this id, if there is one.
     #[inline]
     pub fn of_number(number: i16) -> Option<Compression> {
         use Compression::{Gzip, Lz4, None, Snappy, Zstd};
@@ -194,21 +194,21 @@ impl Compression {
 }
 
 impl Timestamp {
-    /// A record without a timestamp.
+    /// The timestamp of a record that has none.
     pub const NONE: Timestamp = Timestamp(-1);
 }
 
-/// The sequence number of an idempotent producer's record within one partition. It wraps from
-/// 2147483647 to 0 (Kafka `DefaultRecordBatch.incrementSequence`), so it has no order of its own.
+/// The sequence number of an idempotent producer's record within one partition. It wraps from 2147483647 to 0 (Kafka's
+/// `DefaultRecordBatch.incrementSequence`), so it does not implement `Ord`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Sequence(pub i32);
 
 impl Sequence {
-    /// On batches of producers without idempotence.
+    /// The sequence number in batches of non-idempotent producers.
     pub const NONE: Sequence = Sequence(-1);
 
-    /// The sequence number `count` (at least 0) records further on, wrapping past `i32::MAX` to 0.
+    /// The sequence number `count` records later, wrapping from `i32::MAX` to 0. `count` must not be negative.
     #[inline]
     pub fn plus(self, count: i32) -> Sequence {
         match self.0.checked_add(count) {
@@ -239,15 +239,13 @@ mod transaction;
 
 pub use endpoint::{Endpoint, Listener, Listeners};
 pub use reassignment::Reassignment;
-pub use topic_id::{NoTopicId, TopicId};
+pub use topic_id::{InvalidTopicId, TopicId};
 pub use transaction::{TransactionResult, TransactionState, TransactionVersion};
 
-/// A partition of a topic, by id. Small and `Copy`: names are resolved once, at the edge.
+/// A partition, identified by topic id. Small and `Copy`, because topic names are resolved once, at the API boundary.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TopicPartition {
-    /// The topic.
     pub topic: TopicId,
-    /// Which of its partitions.
     pub partition: PartitionIndex,
 }
 
@@ -257,7 +255,6 @@ impl TopicPartition {
         topic: TopicId::CLUSTER_METADATA,
         partition: PartitionIndex(0),
     };
-    /// Partition `partition` of `topic`.
     pub fn new(topic: TopicId, partition: i32) -> TopicPartition {
         TopicPartition {
             topic,
@@ -290,7 +287,7 @@ macro_rules! name {
         pub struct $name(pub Arc<str>);
 
         impl PartialEq for $name {
-            /// Equal names are nearly always clones, and `Arc<str>` does not compare its pointers first.
+            /// Compares pointers first, which `Arc<str>` does not, because equal names are nearly always clones.
             #[inline]
             fn eq(&self, other: &Self) -> bool {
                 Arc::ptr_eq(&self.0, &other.0) || self.0 == other.0
@@ -334,25 +331,24 @@ macro_rules! name {
     };
 }
 
-/// Names one connection of a node in one run of its process. Requests go over it one way and answers the other; in each
-/// direction they keep their order, and what has arrived has arrived once (TCP).
+/// Identifies a connection within one run of a node's process. Requests flow one way and responses the other. As with
+/// TCP, messages in each direction arrive in order and at most once.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub enum ConnectionId {
-    /// A peer opened it; the host chose the number.
+    /// A connection that a peer opened, numbered by the host.
     Inbound(u64),
-    /// This machine opened it; its outbox counts them from 1.
+    /// A connection that this node opened, numbered from 1 by its outbox.
     Outbound(u64),
 }
 
 /// The rack or availability zone of a broker (`broker.rack`) or a consumer (`client.rack`); cheap to clone.
 ///
-/// Unlike the other names it is a thin pointer, which keeps a Fetch request small.
+/// Unlike the other name types, this is a thin pointer, which keeps a Fetch request small.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct RackId(Arc<alloc::string::String>);
 
 impl RackId {
-    /// The name of the rack.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -371,7 +367,7 @@ impl fmt::Display for RackId {
 }
 
 name! {
-    /// What a client calls itself (`client.id`); it need not be the only one of that name.
+    /// A client's `client.id`, which need not be unique.
     ClientId
 }
 name! {
@@ -383,15 +379,16 @@ name! {
     GroupId
 }
 name! {
-    /// Names one member of a group: given by the coordinator (classic protocol) or drawn by the member (KIP-848).
+    /// Identifies a member of a group. Assigned by the coordinator (classic protocol) or generated by the member
+    /// (KIP-848).
     MemberId
 }
 name! {
-    /// Names a static member through all its restarts (KIP-345).
+    /// Identifies a static member across restarts (KIP-345).
     GroupInstanceId
 }
 name! {
-    /// Names a transactional producer through all its restarts (`transactional.id`).
+    /// Identifies a transactional producer across restarts (`transactional.id`).
     TransactionalId
 }
 name! {
@@ -400,7 +397,7 @@ name! {
 }
 
 impl TopicName {
-    /// Whether Kafka accepts it as the name of a topic (`Topic.validate`).
+    /// Whether Kafka accepts this as a topic name (`Topic.validate`).
     #[must_use]
     pub fn is_legal(&self) -> bool {
         let is_legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
@@ -414,7 +411,7 @@ impl TopicName {
     /// The topic that holds the state of share partitions.
     pub const SHARE_GROUP_STATE: &'static str = "__share_group_state";
 
-    /// Whether it is one of the topics that only coordinators write to.
+    /// Whether this is an internal topic, which only coordinators write to.
     #[must_use]
     pub fn is_internal(&self) -> bool {
         matches!(
@@ -427,18 +424,16 @@ impl TopicName {
 /// A leader epoch and the offset at which it ends, exclusive (KIP-101, KIP-320).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub struct EpochEndOffset {
-    /// The largest epoch in the answering log that is not above the asked one.
+    /// The largest epoch in the responder's log that is at most the requested epoch.
     pub leader_epoch: LeaderEpoch,
     /// The offset one past that epoch's last record.
     pub end_offset: Offset,
 }
 
-/// Who leads a partition, and since which epoch.
+/// A partition's leader and leader epoch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub struct LeaderIdAndEpoch {
-    /// The leader, if there is one.
     pub leader: Option<NodeId>,
-    /// The epoch in which it leads.
     pub leader_epoch: LeaderEpoch,
 }
 

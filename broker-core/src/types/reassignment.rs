@@ -1,4 +1,4 @@
-//! The state of a partition's move between brokers.
+//! The state of a partition reassignment.
 
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
@@ -7,24 +7,23 @@ use serde::{Deserialize, Serialize};
 
 use super::NodeId;
 
-/// The replicas that a partition is gaining and losing (KIP-455). Until the move ends, both kinds are among its
-/// replicas.
+/// The replicas that a partition is gaining and losing (KIP-455). Until the reassignment ends, both are in its replica
+/// list.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Reassignment {
-    /// The replicas that a cancellation would drop.
+    /// The new replicas, which are dropped if the reassignment is cancelled.
     pub adding: Vec<NodeId>,
-    /// The replicas that the completion will drop.
+    /// The old replicas, which are dropped when the reassignment completes.
     pub removing: Vec<NodeId>,
 }
 
 impl Reassignment {
-    /// Whether the partition is being reassigned.
     pub fn is_in_progress(&self) -> bool {
         !self.adding.is_empty() || !self.removing.is_empty()
     }
 }
 
-/// A partition that stays where it is adds nothing to the digest of the metadata.
+/// Without a reassignment in progress, nothing is added to the metadata digest.
 impl Hash for Reassignment {
     fn hash<H: Hasher>(&self, state: &mut H) {
         if self.is_in_progress() {

@@ -1,4 +1,4 @@
-//! The id of a topic, a number of 128 bits.
+//! 128-bit topic ids.
 
 use core::fmt;
 use core::str::FromStr;
@@ -9,10 +9,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::random::Random;
 
-/// Names a topic for its whole life; a topic that is deleted and created again gets another id (KIP-516). `Display` gives
-/// the 22 characters of base64 that Kafka prints, `FromStr` reads them back.
+/// Identifies a topic for its whole life. A topic that is deleted and recreated gets a new id (KIP-516). `Display`
+/// writes the 22 base64 characters that Kafka prints, and `FromStr` parses them.
 ///
-/// Packed, so that a partition's id takes 20 bytes and not 32.
+/// Packed, so that a `TopicPartition` takes 20 bytes instead of 32.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 #[serde(from = "u128", into = "u128")]
 #[repr(C, packed(4))]
@@ -31,7 +31,7 @@ impl From<TopicId> for u128 {
 }
 
 /// The length of an id as text.
-const TEXT: usize = 22;
+const TEXT_LEN: usize = 22;
 
 impl TopicId {
     /// No topic (Kafka `Uuid.ZERO_UUID`).
@@ -39,23 +39,23 @@ impl TopicId {
     /// The metadata log (Kafka `Uuid.METADATA_TOPIC_ID`).
     pub const CLUSTER_METADATA: TopicId = TopicId(1);
 
-    /// A new id: a random UUID of version 4 whose text does not begin with a dash, as command lines want it (Kafka
-    /// `Uuid.randomUuid`). None of the reserved ids is one.
+    /// A random version 4 UUID whose text does not start with a dash, which command lines would take for an option
+    /// (Kafka's `Uuid.randomUuid`). Never one of the reserved ids.
     pub fn random(rng: &mut Random) -> TopicId {
         loop {
-            let most = rng.next_u64() & !0xf000 | 0x4000;
-            let least = rng.next_u64() & !(0b11 << 62) | 0b10 << 62;
-            let id = TopicId(u128::from(most) << 64 | u128::from(least));
+            let high = rng.next_u64() & !0xf000 | 0x4000;
+            let low = rng.next_u64() & !(0b11 << 62) | 0b10 << 62;
+            let id = TopicId(u128::from(high) << 64 | u128::from(low));
             if id.text()[0] != b'-' {
                 return id;
             }
         }
     }
 
-    fn text(self) -> [u8; TEXT] {
-        let mut text = [0; TEXT];
+    fn text(self) -> [u8; TEXT_LEN] {
+        let mut text = [0; TEXT_LEN];
         let written = URL_SAFE_NO_PAD.encode_slice(self.0.to_be_bytes(), &mut text);
-        assert_eq!(written, Ok(TEXT), "16 bytes are 22 characters");
+        assert_eq!(written, Ok(TEXT_LEN), "16 bytes are 22 characters");
         text
     }
 }
@@ -72,19 +72,19 @@ impl fmt::Debug for TopicId {
     }
 }
 
-/// The text is not one that [`TopicId`] writes.
+/// The text is not a valid [`TopicId`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("not the id of a topic")]
-pub struct NoTopicId;
+pub struct InvalidTopicId;
 
 impl FromStr for TopicId {
-    type Err = NoTopicId;
+    type Err = InvalidTopicId;
 
-    fn from_str(text: &str) -> Result<TopicId, NoTopicId> {
+    fn from_str(text: &str) -> Result<TopicId, InvalidTopicId> {
         let mut bytes = [0; 16];
         match URL_SAFE_NO_PAD.decode_slice(text, &mut bytes) {
             Ok(16) => Ok(TopicId(u128::from_be_bytes(bytes))),
-            _ => Err(NoTopicId),
+            _ => Err(InvalidTopicId),
         }
     }
 }
@@ -115,7 +115,7 @@ mod tests {
             "AAAAAAAAAAAAAAAAAAAAAAAA",
             "+AAAAAAAAAAAAAAAAAAAAA",
         ] {
-            assert_eq!(text.parse::<TopicId>(), Err(NoTopicId), "{text}");
+            assert_eq!(text.parse::<TopicId>(), Err(InvalidTopicId), "{text}");
         }
     }
 

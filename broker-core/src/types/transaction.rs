@@ -17,13 +17,13 @@ pub enum TransactionVersion {
 /// How a transaction ends.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash, Serialize, Deserialize)]
 pub enum TransactionResult {
-    /// `read_committed` consumers skip its records.
+    /// `read_committed` consumers skip the transaction's records.
     Abort,
-    /// `read_committed` consumers see its records.
+    /// `read_committed` consumers see the transaction's records.
     Commit,
 }
 
-/// The state of a transactional id at its coordinator. It is displayed by Kafka's name.
+/// The state of a transactional id at its coordinator. `Display` writes Kafka's name for it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash, Serialize, Deserialize)]
 pub enum TransactionState {
     /// No transaction has begun since the producer was initialized.
@@ -45,7 +45,7 @@ pub enum TransactionState {
 }
 
 impl TransactionState {
-    /// All of them.
+    /// All states, in the order of their ids in the transaction log.
     pub const ALL: [TransactionState; 8] = [
         TransactionState::Empty,
         TransactionState::Ongoing,

@@ -1,12 +1,13 @@
-//! Decoding whose memory does not depend on the lengths that a frame claims.
+//! Decodes messages without allocating memory based on the lengths that a frame claims.
 //!
-//! `kafka-protocol` reserves an array's claimed length before it reads an element. So each message is first decoded from
-//! a [`Probe`], which caps every number that could be such a length. The cap is above the number of bytes or of reads that
-//! the probe allows, so an array that was capped runs out of one of them, and a message that passes has no long array.
+//! `kafka-protocol` allocates an array's claimed length before it reads any element. So each message is first decoded
+//! from a [`Probe`], which caps every number that could be such a length. The cap exceeds the number of bytes or reads
+//! that the probe allows, so decoding a capped array always fails. A message that passes the probe therefore has no
+//! oversized array.
 //!
-//! A varint is read byte by byte, like a boolean, so the probe cannot tell where one starts. It therefore bounds the varint
-//! that would start at every such byte. This refuses two things that no client writes: a varint with excess bytes, and a
-//! boolean of 0x80 or more before a large number.
+//! A varint is read byte by byte, like a boolean, so the probe cannot tell where a varint starts. It treats every
+//! single-byte read as a possible start and caps that varint. This rejects two things that no client writes: a varint
+//! with redundant bytes, and a boolean of 0x80 or more followed by a large number.
 
 use std::ops::Range;
 
@@ -14,9 +15,10 @@ use bytes::{Buf, Bytes, TryGetError};
 use kafka_protocol::protocol::Decodable;
 use kafka_protocol::protocol::buf::{ByteBuf, NotEnoughBytesError};
 
-/// The most fields of one request, counting those of every element of its arrays.
+/// The maximum number of fields in a request, including the fields of all array elements.
 pub const MAX_FIELDS: usize = 250_000;
-/// The largest varint of two bytes. Any boolean before a short length looks like one, and passes even in a tiny frame.
+/// The largest two-byte varint. A boolean followed by a short length can look like such a varint, and must pass even in
+/// a tiny frame.
 const MIN_CAP: usize = (1 << 14) - 1;
 /// The longest string that Kafka reads, in any version.
 const MAX_STRING: usize = i16::MAX as usize;
@@ -34,22 +36,24 @@ pub(crate) fn decode<T: Decodable>(bytes: &mut Bytes, version: i16) -> Option<T>
 struct Probe {
     bytes: Bytes,
     reads: usize,
-    /// Invariant: above the number of elements that can be read, even as a compact length, which is one more.
+    /// Invariant: exceeds the number of elements that can be read, even when interpreted as a compact length (element
+    /// count + 1).
     cap: u32,
     capped: Capped,
-    /// Whether the last read was a byte that a varint would go on after.
+    /// Whether the last read was a single byte with the varint continuation bit set.
     is_continued: bool,
 }
 
-/// Whether the last number was capped, and by how much. The length of a byte string may be: it reserves nothing.
+/// Whether the last number read was capped, and by how much. A capped number may still be the valid length of a byte
+/// string, which allocates nothing.
 #[derive(Clone, Copy)]
 enum Capped {
     No,
-    /// It may be any number.
+    /// A capped `i32`, which need not be a length.
     Int {
         excess: u32,
     },
-    /// It can only be a length. `unread` has the bits of the cap that are still to be returned.
+    /// A capped varint, which can only be a length. `unread` holds the bits of the cap that have not been returned yet.
     Varint {
         excess: u32,
         unread: u32,
@@ -124,7 +128,7 @@ impl Buf for Probe {
                 self.is_continued = byte >= 0x80;
                 return Ok(byte);
             }
-            // In the middle of a varint, the cap would become its upper bits.
+            // Do not substitute the cap in the middle of a varint, where it would become the upper bits.
             if self.is_continued {
                 return Err(EXHAUSTED);
             }
@@ -167,7 +171,8 @@ impl ByteBuf for Probe {
             return Err(NotEnoughBytesError);
         }
         let bytes = self.get_bytes(size);
-        // A byte string may be long. A string may not, and fails on this, which is not UTF-8.
+        // Byte strings may exceed `MAX_STRING`, but strings may not. Returning invalid UTF-8 makes only a string fail
+        // to decode.
         Ok(if size > MAX_STRING {
             Bytes::from_static(&[0xff])
         } else {
@@ -195,7 +200,7 @@ mod tests {
         Some(value)
     }
 
-    /// Whatever a decoder reads in whatever order, it sees no length above the cap, and below the cap it sees the truth.
+    /// For any sequence of reads, a decoder sees no length above the cap, and sees smaller values unchanged.
     #[test]
     fn no_sequence_of_reads_gives_a_length_above_the_cap() {
         const BYTES: [u8; 9] = [0x00, 0x01, 0x10, 0x7f, 0x80, 0x80, 0x80, 0x81, 0xff];

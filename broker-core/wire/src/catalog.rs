@@ -1,4 +1,4 @@
-//! The cluster's id, the names and ids of topics, and where their partitions are.
+//! Cluster metadata for translating requests: the cluster id, topic names and ids, and partition assignments.
 
 use std::collections::BTreeMap;
 
@@ -8,21 +8,22 @@ use broker_core::random::Random;
 use broker_core::trace::{Event, PartitionChanged};
 use broker_core::types::{NodeId, Offset, RackId, TopicId, TopicName, TopicPartition};
 
-/// Every topic that any node has learned of. A broker that lags still refuses an id that it does not know.
+/// Every topic that any node has learned of. A broker with stale metadata still rejects topic ids that it does not
+/// know.
 #[derive(Default, Debug)]
 pub struct Catalog {
     pub(crate) cluster_id: String,
     ids: BTreeMap<String, TopicId>,
-    /// The name and partition count of each, also after it was deleted.
+    /// The name and partition count of each topic, including deleted topics.
     topics: BTreeMap<TopicId, (TopicName, i32)>,
-    /// The `compression.type` of each, as of an offset in the metadata log.
+    /// Each topic's `compression.type`, with the metadata log offset at which it was set.
     compression: BTreeMap<TopicId, (Offset, TopicCompression)>,
     /// The latest state of each partition.
     partitions: BTreeMap<TopicPartition, PartitionChanged>,
     /// The dynamic configs of brokers, as of `configured_at` in the metadata log.
     pub(crate) broker_configs: BrokerConfigs,
     configured_at: Option<Offset>,
-    /// The racks of the brokers that have registered with one.
+    /// The rack of each broker that registered with a rack.
     racks: BTreeMap<NodeId, RackId>,
     /// The brokers' authorizer, if they have one.
     pub(crate) authorizer: Option<Authorizer>,
@@ -32,9 +33,9 @@ pub struct Catalog {
 }
 
 impl Catalog {
-    /// The catalog of a new cluster, whose id follows from the trial's seed.
+    /// Creates the catalog of a new cluster, deriving the cluster id from the trial's seed.
     pub fn new(seed: u64) -> Catalog {
-        // Kafka draws and prints the id of a cluster as it does that of a topic.
+        // Kafka generates and formats cluster ids the same way as topic ids.
         let cluster_id = TopicId::random(&mut Random::new(seed, "cluster id")).to_string();
         Catalog {
             cluster_id,
@@ -42,46 +43,45 @@ impl Catalog {
         }
     }
 
-    /// Sets the authorizer that the brokers have.
     pub fn with_authorizer(self, authorizer: Option<Authorizer>) -> Catalog {
         Catalog { authorizer, ..self }
     }
 
-    /// Takes a fact of any node. Nodes repeat them when they restart.
+    /// Applies an event from any node. Duplicates are expected, since nodes repeat their events on restart.
     pub fn observe(&mut self, event: &Event) {
         match event {
-            Event::TopicCreated(fact) if !self.topics.contains_key(&fact.topic) => {
-                self.ids.insert(fact.name.to_string(), fact.topic);
-                self.topics.insert(fact.topic, (fact.name.clone(), 0));
+            Event::TopicCreated(event) if !self.topics.contains_key(&event.topic) => {
+                self.ids.insert(event.name.to_string(), event.topic);
+                self.topics.insert(event.topic, (event.name.clone(), 0));
                 self.compression
-                    .insert(fact.topic, (fact.offset, fact.config.compression_type));
+                    .insert(event.topic, (event.offset, event.config.compression_type));
             }
-            Event::TopicConfigured(fact)
+            Event::TopicConfigured(event)
                 if self
                     .compression
-                    .get(&fact.topic)
-                    .is_some_and(|(at, _)| *at < fact.offset) =>
+                    .get(&event.topic)
+                    .is_some_and(|(at, _)| *at < event.offset) =>
             {
                 self.compression
-                    .insert(fact.topic, (fact.offset, fact.config.compression_type));
+                    .insert(event.topic, (event.offset, event.config.compression_type));
             }
-            Event::BrokerConfigured(fact) if self.configured_at < Some(fact.offset) => {
-                self.configured_at = Some(fact.offset);
-                self.broker_configs.set(fact.broker, fact.configs.clone());
+            Event::BrokerConfigured(event) if self.configured_at < Some(event.offset) => {
+                self.configured_at = Some(event.offset);
+                self.broker_configs.set(event.broker, event.configs.clone());
             }
-            Event::AclChanged(fact) if self.acls_changed_at < Some(fact.offset) => {
-                self.acls_changed_at = Some(fact.offset);
-                self.acls.set(&fact.acl, fact.exists);
+            Event::AclChanged(event) if self.acls_changed_at < Some(event.offset) => {
+                self.acls_changed_at = Some(event.offset);
+                self.acls.set(&event.acl, event.exists);
             }
-            Event::RackRegistered(fact) => _ = self.racks.insert(fact.broker, fact.rack.clone()),
-            Event::TopicDeleted(fact) => self.ids.retain(|_, id| *id != fact.topic),
-            Event::PartitionChanged(fact) => {
-                if let Some((_, count)) = self.topics.get_mut(&fact.partition.topic) {
-                    *count = (*count).max(fact.partition.partition.0 + 1);
+            Event::RackRegistered(event) => _ = self.racks.insert(event.broker, event.rack.clone()),
+            Event::TopicDeleted(event) => self.ids.retain(|_, id| *id != event.topic),
+            Event::PartitionChanged(event) => {
+                if let Some((_, count)) = self.topics.get_mut(&event.partition.topic) {
+                    *count = (*count).max(event.partition.partition.0 + 1);
                 }
-                let known = self.partitions.get(&fact.partition);
-                if known.is_none_or(|known| known.partition_epoch < fact.partition_epoch) {
-                    self.partitions.insert(fact.partition, fact.clone());
+                let known = self.partitions.get(&event.partition);
+                if known.is_none_or(|known| known.partition_epoch < event.partition_epoch) {
+                    self.partitions.insert(event.partition, event.clone());
                 }
             }
             _ => {}
@@ -118,7 +118,7 @@ impl Catalog {
         self.racks.get(&broker)
     }
 
-    /// The topics that exist.
+    /// The ids of the topics that currently exist.
     pub(crate) fn ids(&self) -> impl Iterator<Item = TopicId> {
         self.ids.values().copied()
     }
@@ -129,19 +129,18 @@ impl Catalog {
         self.partitions.get(&partition)
     }
 
-    /// How many partitions the topic of this name has.
     pub fn partition_count(&self, name: &str) -> Option<i32> {
         Some(self.topics.get(&self.id(name)?)?.1)
     }
 
-    /// A partition, if the topic has or had it.
+    /// Looks up a partition by topic id and index. Also finds the partitions of deleted topics.
     pub fn partition(&self, id: TopicId, index: i32) -> Option<TopicPartition> {
         let (_, count) = self.topics.get(&id)?;
         (0..*count).contains(&index).then(|| TopicPartition::new(id, index))
     }
 
-    /// The same by the name of its topic.
-    pub fn named(&self, name: &str, index: i32) -> Option<TopicPartition> {
+    /// Looks up a partition by topic name and index.
+    pub fn partition_by_name(&self, name: &str, index: i32) -> Option<TopicPartition> {
         self.partition(self.id(name)?, index)
     }
 }

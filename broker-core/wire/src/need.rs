@@ -1,31 +1,32 @@
-//! What a request shows of its sender's needs.
+//! The cluster features that a client needs, as inferred from its requests.
 
-/// Something that a client asked for in vain.
+/// A feature that a client requested but the cluster lacks.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) enum Absent {
+pub(crate) enum MissingFeature {
     ShareGroups,
     ConsumerProtocol,
     StreamsGroups,
     TieredStorage,
-    /// A setting of a later version.
+    /// A config that only later Kafka versions have.
     Setting(String),
     Api(String),
     ApiVersion(String, i16),
-    /// A version that only Kafka 3.9 serves.
+    /// An API version that only Kafka 3.9 serves.
     RemovedVersion(String, i16),
     /// A version of Produce or Fetch from before record format v2.
     RecordFormat(String, i16),
-    /// A version that only Kafka 4 serves.
+    /// An API version that only Kafka 4 serves.
     NewerVersion(String, i16),
-    /// The protocol of this group. A client that does not find its heartbeat in ApiVersions gives up without sending one.
+    /// The protocol that the named group uses. A client whose heartbeat API is not listed in ApiVersions gives up
+    /// without sending a heartbeat.
     GroupProtocol(String),
 }
 
-/// What one request shows of its sender's needs.
+/// The need that a single request reveals.
 pub(crate) enum Need {
-    Absent(Absent),
-    /// The coordinator of this group.
+    MissingFeature(MissingFeature),
+    /// The client looks up the coordinator of the named group.
     Coordinator(String),
-    /// It reads records or talks to a coordinator, so the cluster has a protocol for it.
+    /// The client reads records or talks to a coordinator, so the cluster supports its protocol.
     Met,
 }

@@ -1,7 +1,7 @@
 //! The API versions that Kafka 4.0 removed (KIP-896), for which `kafka-protocol` has no messages.
 //!
-//! Each differs from the oldest remaining version in a few fields, and none has a flexible encoding. So a body is
-//! rewritten from one version to the other, by a list of its fields.
+//! Each removed version differs from the oldest remaining version in only a few fields, and none uses the flexible
+//! encoding. So message bodies are rewritten between the two versions, using a list of their fields.
 
 use std::ops::RangeInclusive;
 
@@ -21,15 +21,15 @@ pub struct OldVersion {
 }
 
 enum Field {
-    /// Numbers with this many bytes in all.
+    /// One or more fixed-width fields, with their total size in bytes.
     Fixed(usize),
     /// A string, which may be null.
     Text,
     /// An array, which may be null. Invariant: an element has at least one byte in every version.
     Array(&'static [Field]),
-    /// A field of only these versions, and its default.
+    /// A field that exists only in the given versions, and its encoded default value.
     Only(RangeInclusive<i16>, &'static Field, &'static [u8]),
-    /// The result of ListOffsets: an array of offsets in version 0, and then a timestamp and an offset.
+    /// The result of ListOffsets: an array of offsets in version 0, a timestamp and an offset in later versions.
     FoundOffset,
     /// All remaining fields.
     Rest,
@@ -43,7 +43,7 @@ const LONG: Field = Fixed(8);
 const PATTERN_TYPE: Field = Only(1..=1, &Fixed(1), &[3]);
 const ACL: &[Field] = &[Fixed(1), Text, PATTERN_TYPE, Text, Text, Fixed(2)];
 
-/// The oldest version of Kafka 4, and the fields of the request and the response up to that version.
+/// The oldest version of `api` that Kafka 4 supports, and the request and response fields up to that version.
 #[rustfmt::skip]
 fn layout(api: ApiKey) -> Option<(i16, &'static [Field], &'static [Field])> {
     Some(match api {
@@ -94,7 +94,7 @@ fn layout(api: ApiKey) -> Option<(i16, &'static [Field], &'static [Field])> {
         }
         ApiKey::DescribeConfigs => {
             const WITH_SYNONYMS: Field = Only(1..=1, &Fixed(1), &[0]);
-            /// Kafka 3.9 never sets it.
+            /// Kafka 3.9 never sets this flag.
             const IS_DEFAULT: Field = Only(0..=0, &Fixed(1), &[0]);
             const SOURCE: Field = Only(1..=1, &Fixed(1), &[0xff]);
             const SYNONYMS: Field = Only(1..=1, &Array(&[Text, Text, Fixed(1)]), &[0; 4]);
@@ -117,7 +117,7 @@ fn layout(api: ApiKey) -> Option<(i16, &'static [Field], &'static [Field])> {
 }
 
 impl OldVersion {
-    /// `None` if Kafka 4 has this version, or Trial does not.
+    /// `None` if Kafka 4 still supports this version, or if Trial cannot translate it.
     pub fn of(key: i16, version: i16) -> Option<OldVersion> {
         let (successor, request, response) = layout(key.try_into().ok()?)?;
         (0..successor).contains(&version).then_some(OldVersion {
@@ -128,7 +128,7 @@ impl OldVersion {
         })
     }
 
-    /// The body of a request in the successor's version. `None` if it is malformed.
+    /// Rewrites a request body to the `successor` version. `None` if the body is malformed.
     pub fn upgrade_request(self, body: &[u8]) -> Option<Bytes> {
         rewrite(self.request, body, self.version, self.successor)
     }
@@ -138,7 +138,7 @@ impl OldVersion {
         rewrite(self.request, body, self.successor, self.version)
     }
 
-    /// The body of a response in the successor's version. `None` if it is malformed.
+    /// Rewrites a response body to the `successor` version. `None` if the body is malformed.
     pub fn upgrade_response(self, body: &[u8]) -> Option<Bytes> {
         rewrite(self.response, body, self.version, self.successor)
     }

@@ -13,12 +13,13 @@ use crate::plan::{Call, Context, Plan, Refusal, ping};
 
 /// Translates the requests of one connection.
 ///
-/// Hand it each request frame (without its size) and each response of the core, and [`Session::poll`] until it has
-/// nothing left. A request is translated when its turn comes, because an earlier one may create the topic that it names.
-/// Only produce requests do not hold up the next one, so that several can be in flight as with Kafka.
+/// Pass in each request frame (without the size prefix) and each response from the core, then call [`Session::poll`]
+/// until it returns `None`. A request is translated only after the earlier ones have finished, because one of them may
+/// create the topic that it names. Produce requests are the exception: they do not block the next request, so several
+/// can be in flight, as in Kafka.
 pub struct Session {
     broker: NodeId,
-    /// Tells it from the other sessions of a trial.
+    /// Unique among the sessions of a trial.
     number: u64,
     client_id: Option<ClientId>,
     waiting: VecDeque<Bytes>,
@@ -28,12 +29,13 @@ pub struct Session {
     is_closed: bool,
 }
 
-/// What the host of a [`Session`] has to do.
+/// An action that the host of a [`Session`] must perform.
 #[derive(Debug)]
 pub enum Action {
-    /// Send this to the broker.
+    /// Send this request to the broker.
     Request(RequestId, Request),
-    /// The oldest request is finished. Send its response frame, with its size, to the client, unless it has none.
+    /// The oldest request is finished. Send its response frame, if any, to the client. The frame includes the size
+    /// prefix.
     Finished(Option<Bytes>),
     /// Close the connection.
     Close(Refusal),
@@ -41,10 +43,10 @@ pub enum Action {
 
 struct InFlight {
     plan: Plan<Bytes>,
-    /// How many responses the plan needs to go on, and those that it has.
+    /// The number of responses that the plan needs before it can continue.
     needed: usize,
     responses: Vec<Response>,
-    holds_up: bool,
+    is_blocking: bool,
 }
 
 impl Session {
@@ -72,13 +74,13 @@ impl Session {
         self.waiting.is_empty()
     }
 
-    /// The client sent a frame.
+    /// Handles a request frame from the client.
     pub fn on_frame(&mut self, cx: Context<'_>, frame: Bytes) {
         self.waiting.push_back(frame);
         self.start_waiting(cx);
     }
 
-    /// The broker responded to the oldest request that has a response.
+    /// Handles the broker's response to the oldest request that expects one.
     pub fn on_response(&mut self, cx: Context<'_>, response: Response) {
         let Some(oldest) = self.in_flight.front_mut() else {
             return;
@@ -88,7 +90,7 @@ impl Session {
             return;
         }
         if let Some(InFlight {
-            plan: Plan::Ask(_, then),
+            plan: Plan::Send(_, then),
             responses,
             ..
         }) = self.in_flight.pop_front()
@@ -99,18 +101,17 @@ impl Session {
         self.start_waiting(cx);
     }
 
-    /// The socket has taken a request that has no response.
+    /// Call this once a request that has no response has been written to the socket.
     pub fn on_sent(&mut self, cx: Context<'_>) {
-        // It is the last one, and ends when those before it have.
+        // Such a request is always the last in flight, and finishes once the earlier ones have.
         if let Some(last) = self.in_flight.back_mut()
-            && matches!(last.plan, Plan::Tell(..))
+            && matches!(last.plan, Plan::OneWay(..))
         {
             last.needed = 0;
         }
         self.start_waiting(cx);
     }
 
-    /// The next thing to do.
     pub fn poll(&mut self) -> Option<Action> {
         self.actions.pop_front()
     }
@@ -122,14 +123,14 @@ impl Session {
             self.actions.push_back(Action::Finished(None));
         }
         while !self.is_closed
-            && self.in_flight.back().is_none_or(|last| !last.holds_up)
+            && self.in_flight.back().is_none_or(|last| !last.is_blocking)
             && let Some(frame) = self.waiting.pop_front()
         {
             let call = Call {
                 version: 0,
                 encoding: 0,
                 broker: self.broker,
-                unique: (self.number, self.requests),
+                unique_id: (self.number, self.requests),
             };
             let plan = serve(cx, call, frame, &mut self.client_id);
             let started = self.start(plan);
@@ -138,14 +139,14 @@ impl Session {
         self.close_if_refused();
     }
 
-    /// Takes the next step of a plan, and returns what waits for the broker.
+    /// Runs the next step of a plan. Returns `None` if the plan is done, or else its in-flight state.
     fn start(&mut self, mut plan: Plan<Bytes>) -> Option<InFlight> {
-        let (requests, holds_up) = match &mut plan {
-            Plan::Ask(requests, _) => {
-                let holds_up = !matches!(requests[..], [Request::Produce(_)]);
-                (std::mem::take(requests), holds_up)
+        let (requests, is_blocking) = match &mut plan {
+            Plan::Send(requests, _) => {
+                let is_blocking = !matches!(requests[..], [Request::Produce(_)]);
+                (std::mem::take(requests), is_blocking)
             }
-            Plan::Tell(request, _) => (vec![request.clone()], true),
+            Plan::OneWay(request, _) => (vec![request.clone()], true),
             Plan::Done(frame) => {
                 self.actions.push_back(Action::Finished(Some(frame.clone())));
                 return None;
@@ -158,22 +159,24 @@ impl Session {
             self.actions
                 .push_back(Action::Request(RequestId(self.requests), request));
         }
-        if let Plan::Tell(_, true) = plan {
-            // The valid batches are appended first. The response to a later request shows that the broker has read them.
+        if let Plan::OneWay(_, true) = plan {
+            // The valid batches must be appended before the connection closes. The response to this ping proves that
+            // the broker has read them.
             self.requests += 1;
             self.actions
                 .push_back(Action::Request(RequestId(self.requests), ping().into()));
-            plan = Plan::Ask(Vec::new(), Box::new(|_, _| Plan::Refuse(Refusal::ProduceFailed)));
+            plan = Plan::Send(Vec::new(), Box::new(|_, _| Plan::Refuse(Refusal::ProduceFailed)));
         }
         Some(InFlight {
             plan,
             needed,
             responses: Vec::new(),
-            holds_up,
+            is_blocking,
         })
     }
 
-    /// A refusal closes the connection once the requests before it have their responses.
+    /// Closes the connection if the oldest in-flight request was refused, so earlier requests get their responses
+    /// first.
     fn close_if_refused(&mut self) {
         if let Some(Plan::Refuse(why)) = self.in_flight.front().map(|oldest| &oldest.plan) {
             self.actions.push_back(Action::Close(*why));

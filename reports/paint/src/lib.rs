@@ -1,6 +1,6 @@
-//! Paints the shapes and texts of plots. It is internal to `reports`, and has no stable API.
+//! Rasterizes the shapes and text of plots. This crate is internal to `reports` and has no stable API.
 //!
-//! All work on single pixels is here, so that the dev build need not fully optimise the far larger `reports`.
+//! All per-pixel work is in this crate, so that dev builds need not fully optimise the much larger `reports`.
 
 mod palette;
 pub mod raster;
@@ -10,12 +10,11 @@ pub mod text;
 /// A point on the sheet.
 pub type Point = (f64, f64);
 
-/// A colour, with how much of what lies below it covers.
+/// A colour with an opacity.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct Colour {
-    /// Red, green, blue.
     pub rgb: (u8, u8, u8),
-    /// From 0, invisible, to 1.
+    /// Opacity, from 0 (invisible) to 1 (opaque).
     pub alpha: f64,
 }
 
@@ -28,7 +27,7 @@ impl Colour {
         }
     }
 
-    /// The same, letting through what lies below.
+    /// This colour with the given opacity.
     pub const fn alpha(self, alpha: f64) -> Colour {
         Colour { alpha, ..self }
     }

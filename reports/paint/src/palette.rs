@@ -1,7 +1,8 @@
 //! Reduces an image to the 256 colours of an indexed PNG, which is less than half the size of an RGB one.
 //!
-//! A plot has a few flat colours, and blends of them along edges. The flat ones are the most frequent and stay exact; a
-//! blend moves to a neighbour. General-purpose quantizers shift flat colours too, and take longer than drawing does.
+//! A plot has a few flat colours, plus blends of them along edges. The flat colours are the most frequent and are kept
+//! exactly, while a blend is replaced by a similar colour. General-purpose quantizers shift flat colours too, and take
+//! longer than the drawing itself.
 
 use std::cmp::Reverse;
 
@@ -9,22 +10,22 @@ type Rgb = [u8; 3];
 
 /// How many of the most frequent colours count as flat.
 const FLAT: usize = 16;
-/// How far a blend may move. Each attempt compares all colours, so there are few.
+/// The maximum colour error of a blend, tried in increasing order. The list is short because each attempt compares all
+/// colours.
 const TOLERANCES: [u8; 9] = [0, 3, 6, 10, 14, 20, 32, 64, u8::MAX];
 const BUCKETS: usize = 4096;
 
-/// An image as runs of one colour, row after row.
+/// A run-length encoded image, in row-major order.
 pub struct Runs {
     /// Each colour, with its number of pixels.
     colours: Vec<(Rgb, usize)>,
-    /// Indices into `colours`, by a hash of the colour.
+    /// A hash table from colour to indices into `colours`.
     buckets: Vec<Vec<usize>>,
-    /// An index into `colours`, and a length.
+    /// Each run's index into `colours`, and its length in pixels.
     runs: Vec<(usize, usize)>,
 }
 
 impl Runs {
-    /// An image without pixels.
     pub fn new() -> Runs {
         Runs {
             colours: Vec::new(),
@@ -81,25 +82,27 @@ impl Runs {
     }
 }
 
-/// The index of the first entry that is closest to a colour. The dev build would not inline `min_by_key`.
+/// The index of the first palette entry that is closest to `colour`. A manual loop, because dev builds would not inline
+/// `min_by_key`.
 fn nearest(palette: &[Rgb], colour: Rgb) -> u8 {
     let mut nearest = 0;
-    let mut least = u8::MAX;
+    let mut min_distance = u8::MAX;
     for (index, entry) in palette.iter().enumerate() {
-        // One channel rules out most entries.
-        if entry[1].abs_diff(colour[1]) >= least {
+        // Comparing the green channel alone rules out most entries cheaply.
+        if entry[1].abs_diff(colour[1]) >= min_distance {
             continue;
         }
         let distance = distance(*entry, colour);
-        if distance < least {
+        if distance < min_distance {
             nearest = index;
-            least = distance;
+            min_distance = distance;
         }
     }
     nearest as u8
 }
 
-/// Takes the flat colours, and each that is further than `tolerance` from those before it; `None` if they exceed 256.
+/// Builds a palette from the flat colours, plus each colour that is more than `tolerance` away from all earlier
+/// entries. `None` if that needs more than 256 entries.
 fn palette(colours: &[Rgb], tolerance: u8) -> Option<Vec<Rgb>> {
     let mut palette: Vec<Rgb> = Vec::new();
     for &colour in colours {

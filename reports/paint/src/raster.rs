@@ -1,8 +1,8 @@
-//! Shapes and texts as PNG.
+//! Renders shapes and text to PNG.
 //!
-//! plotters paints shapes without smooth edges, so the sheet is painted larger and every square of
-//! [`SAMPLES`] by [`SAMPLES`] pixels becomes one. Texts are painted here: plotters sets each glyph without the
-//! space to its left.
+//! plotters does not anti-alias shapes, so the sheet is painted larger and each square of [`SAMPLES`] by [`SAMPLES`]
+//! pixels is averaged into one. Text is painted by this module, because plotters ignores each glyph's left side
+//! bearing.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -16,23 +16,24 @@ use crate::sheet::{Painted, Sheet, rgba};
 use crate::text::Glyphs;
 use crate::{Colour, Point};
 
-/// Pixels of the image for one of the sheet: sharp on dense screens too.
+/// Image pixels per layout unit, so that plots are sharp on high-density screens.
 const DENSITY: usize = 2;
-/// Painted pixels for one of the image, each way.
+/// The supersampling factor: painted pixels per image pixel, in each direction.
 const SAMPLES: usize = 2;
 const SCALE: f64 = (DENSITY * SAMPLES) as f64;
 
-/// An image that is being painted. It is reused, because fresh memory of this size costs more than painting it.
+/// An image that is being painted. Canvases are reused, because allocating this much fresh memory costs more than
+/// painting it.
 #[derive(Default)]
 pub struct Canvas {
-    /// White between plots.
+    /// RGB bytes. All white whenever the canvas is not in use.
     pixels: Vec<u8>,
     width: usize,
     height: usize,
     glyphs: Glyphs,
 }
 
-/// The canvases that are not in use. Threads share them, because each trial has a thread of its own.
+/// The pool of unused canvases. It is global rather than thread-local, because each trial runs on its own thread.
 fn spare_canvases() -> MutexGuard<'static, Vec<Canvas>> {
     static SPARE: Mutex<Vec<Canvas>> = Mutex::new(Vec::new());
     SPARE.lock().unwrap_or_else(PoisonError::into_inner)
@@ -63,12 +64,12 @@ impl Canvas {
         self.sheet().disc(at, radius, colour)
     }
 
-    /// Paints a text whose baseline begins at `start`, and whose em is `size`.
+    /// Paints text with its baseline starting at `start`. `size` is the font size (em).
     pub fn text(&mut self, text: &str, start: Point, size: f64, bold: bool, colour: Colour) {
         let (pixels, _) = self.pixels.as_chunks_mut::<3>();
         let (red, green, blue) = colour.rgb;
         let opacity = (colour.alpha * 256.0).round() as u32;
-        // On whole pixels of the image, a glyph looks the same everywhere, which also compresses well.
+        // Snap glyphs to whole image pixels, so that each looks the same everywhere and compresses well.
         let snapped = |position: f64| (position / SAMPLES as f64).round() as i32 * SAMPLES as i32;
         let baseline = snapped(start.1 * SCALE);
         let mut pen = start.0 * SCALE;
@@ -90,9 +91,9 @@ impl Canvas {
         }
     }
 
-    /// The bytes of the PNG file, or the encoder's error.
+    /// Encodes the image as PNG, and returns the canvas to the pool.
     pub fn into_png(mut self) -> Result<Vec<u8>, png::EncodingError> {
-        let runs = reduce(&mut self.pixels, self.width);
+        let runs = downsample(&mut self.pixels, self.width);
         let encoded = encode(runs, self.width / SAMPLES, self.height / SAMPLES);
         spare_canvases().push(self);
         encoded
@@ -107,7 +108,8 @@ impl Canvas {
     }
 }
 
-/// plotters fills a tall polygon column by column, which misses the cache at every pixel, but a rectangle row by row.
+/// Paints a polygon, as a rectangle where possible. plotters fills a tall polygon column by column, which misses the
+/// cache at every pixel, but fills a rectangle row by row.
 fn paint_area<DB: DrawingBackend>(sheet: &Sheet<DB>, points: &[Point], colour: Colour) -> Painted<DB> {
     if let [a, b, c, d] = *points {
         let [a, b, c, d] = [sheet.pixel(a), sheet.pixel(b), sheet.pixel(c), sheet.pixel(d)];
@@ -120,8 +122,8 @@ fn paint_area<DB: DrawingBackend>(sheet: &Sheet<DB>, points: &[Point], colour: C
     sheet.area(points, colour)
 }
 
-/// Each segment by itself, with a disc at each bend: the outline that plotters makes of a whole line has spikes where
-/// segments are shorter than the line is wide. The line is opaque, so painting a pixel twice does not show.
+/// Paints each segment separately, with a disc at each bend, because plotters' outline of a whole line has spikes where
+/// segments are shorter than the line is wide. The line is opaque, so overlaps do not show.
 fn paint_line<DB: DrawingBackend>(sheet: &Sheet<DB>, points: &[Point], colour: Colour, width: f64) -> Painted<DB> {
     let half = width / 2.0;
     for pair in points.windows(2) {
@@ -146,18 +148,19 @@ fn paint_line<DB: DrawingBackend>(sheet: &Sheet<DB>, points: &[Point], colour: C
     bends.iter().try_for_each(|bend| sheet.disc(*bend, half, colour))
 }
 
-/// The mean of every square of two by two pixels. It whitens each row while that is still in the cache.
-fn reduce(pixels: &mut [u8], width: usize) -> Runs {
+/// Downsamples by averaging each 2×2 square of pixels. Also resets each row to white while it is still in the cache.
+fn downsample(pixels: &mut [u8], width: usize) -> Runs {
     let mut runs = Runs::new();
     for rows in pixels.chunks_exact_mut(SAMPLES * width * 3) {
         let (upper, lower) = rows.split_at_mut(width * 3);
-        reduce_block(upper, lower, &mut runs);
+        downsample_block(upper, lower, &mut runs);
     }
     runs
 }
 
-/// Most of a plot is of one colour, so this halves two rows until a part is flat or short.
-fn reduce_block(upper: &mut [u8], lower: &mut [u8], runs: &mut Runs) {
+/// Downsamples a pair of rows. Most of a plot is one colour, so the rows are split in half recursively until a part is
+/// uniform or short.
+fn downsample_block(upper: &mut [u8], lower: &mut [u8], runs: &mut Runs) {
     const { assert!(SAMPLES == 2) };
     const SHORT: usize = 12;
     let squares = upper.len() / 6;
@@ -169,8 +172,8 @@ fn reduce_block(upper: &mut [u8], lower: &mut [u8], runs: &mut Runs) {
         }
     } else if squares > SHORT {
         let middle = squares / 2 * 6;
-        reduce_block(&mut upper[..middle], &mut lower[..middle], runs);
-        return reduce_block(&mut upper[middle..], &mut lower[middle..], runs);
+        downsample_block(&mut upper[..middle], &mut lower[..middle], runs);
+        return downsample_block(&mut upper[middle..], &mut lower[middle..], runs);
     } else {
         let sum = |row: &[u8], at: usize| u16::from(row[at]) + u16::from(row[at + 3]);
         let mean = |at: usize| ((sum(upper, at) + sum(lower, at)) / 4) as u8;
@@ -189,9 +192,9 @@ fn encode(runs: Runs, width: usize, height: usize) -> Result<Vec<u8>, png::Encod
     encoder.set_color(png::ColorType::Indexed);
     encoder.set_palette(palette.as_flattened());
     encoder.set_depth(png::BitDepth::Eight);
-    // Plots are white with a few colours: rows without a filter make the smallest files, and the quickest.
+    // Plots are mostly white with a few colours, so unfiltered rows give the smallest files and the fastest encoding.
     encoder.set_filter(png::Filter::NoFilter);
-    // Level 1 is faster, but its files are half as large again.
+    // Level 1 is faster, but its files are 50 % larger.
     encoder.set_deflate_compression(png::DeflateCompression::Level(5));
     let mut writer = encoder.write_header()?;
     writer.write_image_data(&indices)?;

@@ -1,4 +1,4 @@
-//! What both painters need of plotters.
+//! Helpers around plotters, shared by the PNG and SVG back ends.
 
 use plotters::coord::Shift;
 use plotters::drawing::DrawingAreaErrorKind;
@@ -8,29 +8,27 @@ use plotters::style::{Color, RGBAColor, ShapeStyle};
 
 use crate::{Colour, Point};
 
-/// Whether plotters could paint something.
+/// The result of a plotters drawing call.
 pub type Painted<DB> = Result<(), DrawingAreaErrorKind<<DB as DrawingBackend>::ErrorType>>;
 
-/// A sheet that is painted larger than it was laid out, because plotters knows whole pixels only.
+/// A drawing area that is scaled up from the layout, because plotters only supports integer pixel coordinates.
 pub struct Sheet<DB: DrawingBackend> {
-    /// Where plotters paints.
     pub area: DrawingArea<DB, Shift>,
-    /// How many pixels a unit of the layout has.
+    /// Pixels per layout unit.
     pub scale: f64,
 }
 
 impl<DB: DrawingBackend> Sheet<DB> {
-    /// The pixel of a point.
+    /// Converts a layout point to pixel coordinates.
     pub fn pixel(&self, (x, y): Point) -> (i32, i32) {
         (self.length(x), self.length(y))
     }
 
-    /// The pixels of points.
     pub fn pixels(&self, points: &[Point]) -> Vec<(i32, i32)> {
         points.iter().map(|point| self.pixel(*point)).collect()
     }
 
-    /// How many pixels a length has.
+    /// Converts a layout length to pixels.
     pub fn length(&self, length: f64) -> i32 {
         (length * self.scale).round() as i32
     }
@@ -47,7 +45,7 @@ impl<DB: DrawingBackend> Sheet<DB> {
     }
 }
 
-/// A colour as plotters has it.
+/// Converts a colour to plotters' type.
 pub fn rgba(colour: Colour) -> RGBAColor {
     let (red, green, blue) = colour.rgb;
     RGBAColor(red, green, blue, colour.alpha)

@@ -1,7 +1,7 @@
-//! The plots' own font: how wide a text is, and which pixels it covers.
+//! The embedded font of the plots: measures, shortens and rasterizes text.
 //!
-//! Inter (SIL Open Font License, see `fonts/`), cut down to Latin letters, digits and signs. It is part of the
-//! program, so that a plot is laid out alike on a machine without any fonts.
+//! The font is Inter (SIL Open Font License, see `fonts/`), reduced to Latin letters, digits and symbols. It is
+//! compiled in, so that plots have the same layout everywhere, even on a machine without fonts.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -10,9 +10,9 @@ use ab_glyph::{Font, FontRef, PxScale, ScaleFont};
 
 const REGULAR: &[u8] = include_bytes!("../../fonts/Inter-Regular.ttf");
 const SEMI_BOLD: &[u8] = include_bytes!("../../fonts/Inter-SemiBold.ttf");
-/// What an SVG asks for, best first.
+/// The `font-family` list for SVG output, in order of preference.
 pub const FAMILIES: &str = "Inter, Helvetica, Arial, sans-serif";
-/// The first of [`FAMILIES`] for an SVG to carry along: CSS font weights and WOFF2 files.
+/// The first font of [`FAMILIES`], for embedding in an SVG: the WOFF2 file for each CSS font weight.
 pub const EMBEDDED: [(&str, &[u8]); 2] = [
     ("normal", include_bytes!("../../fonts/Inter-Regular.woff2")),
     ("bold", include_bytes!("../../fonts/Inter-SemiBold.woff2")),
@@ -25,20 +25,20 @@ fn font(bold: bool) -> &'static FontRef<'static> {
     &FONTS[usize::from(bold)]
 }
 
-/// ab_glyph measures a font by its height, everybody else by its em.
+/// Converts a font size (em) to the scale of ab_glyph, which sizes fonts by their height.
 fn scale(size: f64, bold: bool) -> PxScale {
     let font = font(bold);
     let units = font.units_per_em().expect("the font states its em");
     PxScale::from(size as f32 * font.height_unscaled() / units)
 }
 
-/// The width of a line of text whose em is `size`.
+/// The width of a line of text at font size `size`.
 pub fn width(text: &str, size: f64, bold: bool) -> f64 {
     let font = font(bold).as_scaled(scale(size, bold));
     text.chars().map(|c| f64::from(font.h_advance(font.glyph_id(c)))).sum()
 }
 
-/// A pixel that a glyph covers: its offsets from the pen, and the covered part in 256ths.
+/// A pixel that a glyph covers: its x and y offsets from the pen position, and its coverage in 256ths.
 pub type Covered = (i16, i16, u16);
 
 /// The glyphs that have been rasterized, by character, size and weight.
@@ -46,7 +46,7 @@ pub type Covered = (i16, i16, u16);
 pub struct Glyphs(BTreeMap<(char, u64, bool), Vec<Covered>>);
 
 impl Glyphs {
-    /// The pixels of a character whose em is `size`, and how far it advances the pen.
+    /// The pixels of a character at font size `size`, and its advance width.
     pub fn get(&mut self, character: char, size: f64, bold: bool) -> (&[Covered], f64) {
         let font = font(bold).as_scaled(scale(size, bold));
         let pixels = self.0.entry((character, size.to_bits(), bold)).or_insert_with(|| {
@@ -66,46 +66,46 @@ impl Glyphs {
     }
 }
 
-/// Keeps the beginning of a text that is too wide.
-pub fn cut(text: &str, size: f64, bold: bool, room: f64) -> String {
-    fit(text, room, size, bold, |text, kept| {
+/// Truncates text that is wider than `max_width`, ending it with `…`.
+pub fn cut(text: &str, size: f64, bold: bool, max_width: f64) -> String {
+    fit(text, max_width, size, bold, |text, kept| {
         format!("{}…", text.chars().take(kept).collect::<String>().trim_end())
     })
 }
 
-/// Keeps the end of a text that is too wide: where the names in one folder differ.
-pub fn cut_front(text: &str, size: f64, bold: bool, room: f64) -> String {
+/// Like `cut`, but keeps the end of the text, which is where paths in the same folder differ.
+pub fn cut_front(text: &str, size: f64, bold: bool, max_width: f64) -> String {
     let all = text.chars().count();
-    fit(text, room, size, bold, |text, kept| {
+    fit(text, max_width, size, bold, |text, kept| {
         format!("…{}", text.chars().skip(all - kept).collect::<String>())
     })
 }
 
-fn fit(text: &str, room: f64, size: f64, bold: bool, shorten: impl Fn(&str, usize) -> String) -> String {
-    if width(text, size, bold) <= room {
+fn fit(text: &str, max_width: f64, size: f64, bold: bool, shorten: impl Fn(&str, usize) -> String) -> String {
+    if width(text, size, bold) <= max_width {
         return text.to_owned();
     }
     let lengths: Vec<usize> = (0..text.chars().count()).collect();
-    let fitting = lengths.partition_point(|kept| width(&shorten(text, *kept), size, bold) <= room);
+    let fitting = lengths.partition_point(|kept| width(&shorten(text, *kept), size, bold) <= max_width);
     fitting
         .checked_sub(1)
         .map_or_else(String::new, |kept| shorten(text, kept))
 }
 
-/// Breaks a text at blanks into at most `lines` lines; what has no room is cut with `…`.
-pub fn wrap(text: &str, size: f64, room: f64, lines: usize) -> Vec<String> {
+/// Wraps text at whitespace into at most `lines` lines. Text that does not fit is truncated with `…`.
+pub fn wrap(text: &str, size: f64, max_width: f64, lines: usize) -> Vec<String> {
     let mut wrapped: Vec<String> = Vec::new();
     for word in text.split_whitespace() {
         let joined = wrapped.last().map(|line| format!("{line} {word}"));
         match joined {
-            // The last line takes all the rest, and is cut.
-            Some(joined) if wrapped.len() == lines || width(&joined, size, false) <= room => {
+            // The last line takes all remaining words, and is truncated below.
+            Some(joined) if wrapped.len() == lines || width(&joined, size, false) <= max_width => {
                 *wrapped.last_mut().expect("it was just joined to") = joined;
             }
             _ => wrapped.push(word.to_owned()),
         }
     }
-    wrapped.iter().map(|line| cut(line, size, false, room)).collect()
+    wrapped.iter().map(|line| cut(line, size, false, max_width)).collect()
 }
 
 #[cfg(test)]
@@ -150,19 +150,19 @@ mod tests {
 
     #[test]
     fn what_has_no_room_is_cut() {
-        let room = width("durability/", 14.0, false);
-        assert_eq!(cut("durability/", 14.0, false, room), "durability/");
-        assert_eq!(cut("durability/leader killed", 14.0, false, room), "durabilit…");
-        assert_eq!(cut_front("durability/leader", 14.0, false, room), "…/leader");
+        let max_width = width("durability/", 14.0, false);
+        assert_eq!(cut("durability/", 14.0, false, max_width), "durability/");
+        assert_eq!(cut("durability/leader killed", 14.0, false, max_width), "durabilit…");
+        assert_eq!(cut_front("durability/leader", 14.0, false, max_width), "…/leader");
         assert_eq!(cut("wide", 14.0, false, 0.0), "");
     }
 
     #[test]
     fn text_wraps_at_blanks_and_the_last_line_is_cut() {
-        let room = width("an acknowledged", 14.0, false);
-        let wrap = |lines| wrap("an acknowledged write  outlives its leader", 14.0, room, lines);
+        let max_width = width("an acknowledged", 14.0, false);
+        let wrap = |lines| wrap("an acknowledged write  outlives its leader", 14.0, max_width, lines);
         assert_eq!(wrap(3), ["an acknowledged", "write outlives its", "leader"]);
         assert_eq!(wrap(2), ["an acknowledged", "write outlives it…"]);
-        assert!(super::wrap("  ", 14.0, room, 2).is_empty());
+        assert!(super::wrap("  ", 14.0, max_width, 2).is_empty());
     }
 }

@@ -1,39 +1,38 @@
-//! What plots, thumbnails and the HTML report agree on: the scale of rates, start-up, peaks and marked records.
+//! Chart logic shared by plots, thumbnails and the HTML report: rate axes, start-up, peaks and anomaly markers.
 
-pub mod steady;
+pub mod smoothing;
 
 use core::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use crate::account::Count;
 use crate::figures::Figures;
 use crate::numbers::thousands;
 use crate::record::{DelaySeries, RunRecord};
+use crate::record_counts::Count;
 
-/// The records of one kind that a chart marks.
+/// One kind of anomaly to mark in a chart.
 #[derive(Clone, PartialEq, Debug, Serialize)]
 pub struct Anomaly {
-    /// What happened to them.
     pub kind: Count,
-    /// `12 lost`
+    /// A label such as `12 lost`.
     pub label: String,
-    /// Whether the records are gone, and not merely doubled or out of order.
+    /// Whether the records are gone, rather than merely duplicated or out of order.
     pub is_loss: bool,
-    /// When it happened, in seconds, ascending and never empty.
+    /// When the anomalies happened, in seconds. Ascending and never empty.
     pub times: Vec<f64>,
 }
 
-/// What to mark in a trial's charts, worst first.
+/// The anomalies to mark in a trial's charts, worst first.
 pub fn anomalies(record: &RunRecord) -> Vec<Anomaly> {
-    let account = &record.details.account;
+    let counts = &record.details.account;
     let mut anomalies = Vec::new();
     for &kind in Count::ANOMALIES {
-        let marks = account.marks().filter(|mark| mark.kind == kind);
+        let marks = counts.marks().filter(|mark| mark.kind == kind);
         let mut times: Vec<f64> = marks.map(|mark| mark.at.max(0.0).min(record.sim_seconds)).collect();
         times.sort_by(f64::total_cmp);
-        if let Some(records @ 1..) = account.total(kind)
+        if let Some(records @ 1..) = counts.total(kind)
             && !times.is_empty()
         {
             anomalies.push(Anomaly {
@@ -47,13 +46,13 @@ pub fn anomalies(record: &RunRecord) -> Vec<Anomaly> {
     anomalies
 }
 
-/// Whether such records are gone.
+/// Whether records with this kind of anomaly are gone.
 pub fn is_loss(kind: Count) -> bool {
     matches!(kind, Count::Lost | Count::Skipped)
 }
 
-/// Each series of delays with its name. The worst comes first: by its records that were given up, then by those that
-/// remain, and then by its longest delay. The longest delay of all comes no later than second, so that legends name it.
+/// Each delay series with its name, worst first: by records given up, then by records remaining, then by longest delay.
+/// The series with the longest delay is moved up to at least second place, so that legends name it.
 pub fn delays(record: &RunRecord) -> Vec<(String, &DelaySeries)> {
     let all = &record.operations.delays;
     let name = |series: &DelaySeries| match &series.group {
@@ -70,20 +69,20 @@ pub fn delays(record: &RunRecord) -> Vec<(String, &DelaySeries)> {
     named
 }
 
-/// Records that have no delay, because they were never done.
+/// Records that have no delay value, because they were never finished.
 #[derive(Clone, PartialEq, Debug, Serialize)]
 pub struct Unfinished {
     /// `given up` or `remaining`.
     pub name: &'static str,
-    /// How many there are, counted once for each group.
+    /// The number of records, counted once per group.
     pub records: u64,
-    /// `12 given up`
+    /// A label such as `12 given up`.
     pub label: String,
-    /// Whether they were given up, and not merely waiting at the end.
+    /// Whether the records were given up, rather than still waiting at the end.
     pub is_loss: bool,
-    /// From when to when they were due, in seconds: ascending, disjoint and never empty.
+    /// The periods in which the records were due, in seconds. Ascending, disjoint and never empty.
     pub spans: Vec<(f64, f64)>,
-    /// The parts of those in which a series has no finished record at all.
+    /// The parts of `spans` in which a series has no finished record at all.
     pub gaps: Vec<(f64, f64)>,
 }
 
@@ -129,7 +128,7 @@ fn sum(counts: &[u64]) -> u64 {
     counts.iter().copied().fold(0, u64::saturating_add)
 }
 
-/// Sorts spans, and joins those that touch.
+/// Sorts spans, and merges those that overlap or touch.
 fn merged(mut spans: Vec<(f64, f64)>) -> Vec<(f64, f64)> {
     spans.sort_by(|one, other| one.0.total_cmp(&other.0));
     spans.dedup_by(|next, kept| {
@@ -142,14 +141,16 @@ fn merged(mut spans: Vec<(f64, f64)>) -> Vec<(f64, f64)> {
     spans
 }
 
-/// Sorts the worst trial last: by its gravest kind of anomaly, the number of those, and then its peak lag.
+/// A sort key that puts the worst trial last: its most severe kind of anomaly, the number of records of that kind, then
+/// its peak lag.
 pub fn severity(trial: &Figures) -> (Option<Reverse<Count>>, u64, Option<u64>) {
-    let gravest = trial.anomalies.first_key_value();
-    let records = gravest.map_or(0, |(_, counts)| counts.values().copied().fold(0, u64::saturating_add));
-    (gravest.map(|(kind, _)| Reverse(*kind)), records, trial.peak_lag)
+    let worst = trial.anomalies.first_key_value();
+    let records = worst.map_or(0, |(_, counts)| counts.values().copied().fold(0, u64::saturating_add));
+    (worst.map(|(kind, _)| Reverse(*kind)), records, trial.peak_lag)
 }
 
-/// When start-up ended, in seconds. A group that starts late does not put another group's peak into it.
+/// The end of start-up, in seconds. Never later than the peak lag, so that a group that starts late cannot hide another
+/// group's peak.
 pub fn start_up(record: &RunRecord) -> f64 {
     let figures = record.details.figures.trials().first();
     figures.map_or(0.0, |figures| {
@@ -157,16 +158,18 @@ pub fn start_up(record: &RunRecord) -> f64 {
     })
 }
 
-/// When the load ended, if so much of the trial follows that a draining backlog could pass for a recovery.
+/// The time at which the load ended, if the trial continues long enough afterwards that a draining backlog could be
+/// mistaken for a recovery.
 pub fn load_end(record: &RunRecord) -> Option<f64> {
     record.healed_at.filter(|at| *at < 0.9 * record.sim_seconds)
 }
 
-/// The highest of a series of lag in the buckets that end after start-up.
+/// The highest value of a lag series among the buckets that end after start-up.
 pub fn peak_after_start_up(record: &RunRecord, values: &[u64]) -> u64 {
     let first = (start_up(record) / record.bucket_seconds) as usize;
     let mut values = values.iter().skip(first).copied();
-    // Start-up can end within the first of them. A lag above the trial's peak is then the backlog of start-up.
+    // The first bucket can include part of start-up. Ignore it if it exceeds the trial's peak lag, since it then shows
+    // the start-up backlog.
     let at_start = values
         .next()
         .filter(|lag| peak_lag(record).is_none_or(|peak| *lag <= peak));
@@ -178,9 +181,10 @@ pub fn peak_lag(record: &RunRecord) -> Option<u64> {
     record.details.figures.trials().first()?.peak_lag
 }
 
-/// The rate that a series has while all is well, at the highest load that producers keep up for a few buckets.
+/// The rate of a series under normal conditions, at the highest load that producers sustain for a few buckets.
 ///
-/// `offered` is what they sent. A burst in it is part of the scenario, whereas a spike in `rates` alone is a catch-up.
+/// `offered` is the producers' send rate. A burst in `offered` is part of the scenario, whereas a spike only in `rates`
+/// is a catch-up.
 pub fn normal_rate(rates: &[f64], offered: &[f64]) -> f64 {
     const SUSTAINED: usize = 4;
     let lowest = |window: &[f64]| window.iter().copied().fold(f64::MAX, f64::min);
@@ -196,7 +200,7 @@ fn usual_rate(rates: &[f64]) -> Option<f64> {
     active.get(active.len() * 3 / 4).copied()
 }
 
-/// Where an axis of rates ends: at the peak, unless that is a spike which would flatten an outage.
+/// The maximum of a rate axis: the peak, unless the peak is a spike so high that an outage would look flat.
 pub fn rate_axis(peak: f64, normal: f64) -> f64 {
     if normal > 0.0 && peak > 3.0 * normal {
         2.0 * normal
@@ -205,7 +209,7 @@ pub fn rate_axis(peak: f64, normal: f64) -> f64 {
     }
 }
 
-/// The same for these series of one trial.
+/// The `rate_axis` for the given series of one trial.
 pub fn rate_axis_of<'a>(record: &RunRecord, series: impl IntoIterator<Item = &'a [f64]>) -> f64 {
     let mut peak: f64 = 0.0;
     // A burst in the schedule is part of the scenario, even if the producers held it back.

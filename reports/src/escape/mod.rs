@@ -1,7 +1,7 @@
 //! Escapes users' text, with one function per output format.
 //!
-//! Names of files, scenarios, groups and services can hold any character. Pass them through the function for the format
-//! that they are written to, at the point where they are written. Ordinary text comes back unchanged.
+//! Names of files, scenarios, groups and services can contain any character. Escape them at the point where they are
+//! written, with the function for that output format. Ordinary text is returned unchanged.
 
 use std::fmt::Write as _;
 use std::path::PathBuf;
@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 /// File systems allow 255 bytes; callers add prefixes and extensions.
 const LONGEST_FILE_NAME: usize = 200;
-/// GitHub's runner takes this for the start of a command anywhere in a line.
+/// GitHub's runner treats this as the start of a workflow command, anywhere in a line.
 const LEGACY_COMMAND: &str = "##[";
 
 /// One path component that cannot leave its folder. Different names give different components.
@@ -19,7 +19,7 @@ const LEGACY_COMMAND: &str = "##[";
 /// name that is too long for a file system is cut and ends in a hash of the whole.
 pub fn file_name(name: &str) -> String {
     if name.is_empty() {
-        // No UTF-8 text contains this byte.
+        // The byte 0xFF never occurs in UTF-8, so no other name escapes to this.
         return "%FF".to_owned();
     }
     let mut escaped = String::with_capacity(name.len());
@@ -92,7 +92,7 @@ pub fn without_styles(text: &str) -> String {
     plain
 }
 
-/// Compact JSON with the same value that is safe to print like [`terminal`].
+/// Escapes compact JSON, without changing its value, so that it is as safe to print as the output of [`terminal`].
 pub fn json_line(json: &str) -> String {
     let mut escaped = String::with_capacity(json.len());
     for c in json.replace(LEGACY_COMMAND, r"##\u005b").chars() {
@@ -105,7 +105,7 @@ pub fn json_line(json: &str) -> String {
     escaped
 }
 
-/// One word that a POSIX shell reads back as `text`, and that [`terminal`] leaves unchanged.
+/// Quotes `text` as a single POSIX shell word, which [`terminal`] leaves unchanged.
 pub fn shell_word(text: &str) -> String {
     let is_plain = |c: char| c.is_alphanumeric() || "/._-+=,@:".contains(c);
     if !text.is_empty() && text.chars().all(is_plain) && !text.starts_with(['=', ':']) {
@@ -153,7 +153,8 @@ pub fn markdown(text: &str) -> String {
         let is_markup = match c {
             '\\' | '`' | '*' | '[' | ']' | '|' | '~' | '&' | '#' | '$' => true,
             '_' => index == 0 || !is_word(index - 1) || !is_word(index + 1),
-            // These start a block: a list, a quote, or the underline of a heading or a table header.
+            // At the start of a line, these characters begin a block: a list, a quote, or the underline of a heading or
+            // a table header.
             '-' | '+' | '=' | '>' | ':' => index == 0,
             '.' | ')' => index > 0 && index == digits && !is_word(index + 1),
             _ => false,
@@ -177,8 +178,7 @@ pub fn markdown_code(text: &str) -> String {
     format!("{fence}{padding}{text}{padding}{fence}")
 }
 
-/// Control characters, line separators, characters that reorder text, and the two that XML forbids.
-/// A quoted cell of a CSV file, or an empty one. Text that a spreadsheet would evaluate as a formula gets a leading `'`.
+/// A quoted CSV cell, or an empty one. Text that a spreadsheet would evaluate as a formula gets a leading `'`.
 pub fn csv_text(text: &str) -> String {
     if text.is_empty() {
         return String::new();
@@ -203,7 +203,7 @@ fn printable_except(text: &str, kept: &[char]) -> String {
     escaped
 }
 
-/// GitHub's runner skips leading whitespace before it looks for `::`.
+/// Neutralizes GitHub workflow commands in a line. The runner skips leading whitespace before it looks for `::`.
 fn without_commands(line: &str) -> String {
     let (indent, rest) = line.split_at(line.len() - line.trim_start().len());
     let guard = if rest.starts_with("::") { "\\" } else { "" };

@@ -1,4 +1,4 @@
-//! Each format is read back by something other than the code that wrote it.
+//! Checks each escaped format by parsing it with independent code.
 
 use std::path::Component;
 
@@ -8,19 +8,19 @@ use pulldown_cmark::{Event, Options, Parser, Tag};
 
 use super::*;
 
-/// Text made of whatever is special in one of the formats.
+/// Generates text from characters that are special in at least one format.
 fn hostile() -> impl Strategy<Value = String> {
     let special = [
         "..", "::", "##[", "%2F", "%0A", "%FF", "\n", "\r", "\t", " ", "\x1b[31m", "\x1b[2J", "\u{85}", "\u{2028}",
         "\u{202e}", "\u{ffff}", "&amp;", "]]>", "<b>", "1.", "--", "```", "é", "語",
     ];
-    let piece = prop_oneof![
+    let chunk = prop_oneof![
         2 => prop::sample::select(special.to_vec()).prop_map(str::to_owned),
         2 => "[!-/:-@\\[-`{-~]",
         1 => "[a-fA-F0-9]",
         1 => "[\\x01-\\x1f\\x7f]",
     ];
-    prop::collection::vec(piece, 0..10).prop_map(|pieces| pieces.concat())
+    prop::collection::vec(chunk, 0..10).prop_map(|chunks| chunks.concat())
 }
 
 fn seeded(cases: u32) -> ProptestConfig {
@@ -174,7 +174,7 @@ proptest! {
     fn a_shell_reads_words_back(texts in prop::collection::vec(hostile(), 250)) {
         let words: Vec<String> = texts.iter().map(|text| shell_word(text)).collect();
         prop_assert!(words.iter().all(|word| terminal(word) == *word));
-        // Restricted, without a search path: a word that escaped its quotes could do nothing.
+        // Use a restricted shell without a search path, so that a quoting bug cannot run anything.
         let script = format!("printf '%s\\0' {}", words.join(" "));
         let mut shell = std::process::Command::new("/bin/bash");
         let output = shell.args(["-r", "-c", &script]).env("PATH", "/nonexistent").output().unwrap();

@@ -1,4 +1,4 @@
-//! Why a report was not drawn.
+//! Errors in drawing a report, and file helpers that return them.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -6,10 +6,10 @@ use std::{fs, io};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
+use crate::atomic_file;
 use crate::record::LoadError;
-use crate::whole;
 
-/// Why a report was not drawn. Each message continues "failed to".
+/// An error in drawing a report. Each message completes the phrase "failed to …".
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The trial's record is missing or invalid.
@@ -17,44 +17,28 @@ pub enum Error {
     Record(#[from] LoadError),
     /// A file or folder cannot be read.
     #[error("read {}: {cause}", path.display())]
-    Read {
-        /// Which.
-        path: PathBuf,
-        /// Why.
-        cause: io::Error,
-    },
+    Read { path: PathBuf, cause: io::Error },
     /// A file does not have the expected content.
     #[error("read {}: {why}\nhint: remove the file to draw the report without it", path.display())]
-    Format {
-        /// Which.
-        path: PathBuf,
-        /// What is wrong with it.
-        why: String,
-    },
-    /// A newer Trial wrote a file.
+    Format { path: PathBuf, why: String },
+    /// A file was written by a newer version of Trial.
     #[error(
         "read {}: it has format {found}, and this Trial knows formats up to {known}\nhint: use the Trial that wrote it",
         path.display()
     )]
     Newer {
-        /// Which.
         path: PathBuf,
-        /// Its format.
+        /// The file's format version.
         found: u32,
-        /// The newest format that this version reads.
+        /// The newest format version that this build can read.
         known: u32,
     },
     /// A file cannot be written.
     #[error("write {}: {cause}", path.display())]
-    Write {
-        /// Which.
-        path: PathBuf,
-        /// Why.
-        cause: io::Error,
-    },
+    Write { path: PathBuf, cause: io::Error },
 }
 
-/// The text of a file that may be absent.
+/// Reads a text file. `None` if it does not exist.
 pub(crate) fn read(path: &Path) -> Result<Option<String>, Error> {
     match crate::encoding::read(path) {
         Ok(text) => Ok(Some(text)),
@@ -66,7 +50,7 @@ pub(crate) fn read(path: &Path) -> Result<Option<String>, Error> {
     }
 }
 
-/// The content of a JSON file that may be absent, and whose `format` is at most `known`.
+/// Reads a JSON file whose `format` must be at most `known`. `None` if the file does not exist.
 pub(crate) fn read_json<T: DeserializeOwned>(path: &Path, known: u32) -> Result<Option<T>, Error> {
     #[derive(Deserialize)]
     struct Versioned {
@@ -85,7 +69,7 @@ pub(crate) fn read_json<T: DeserializeOwned>(path: &Path, known: u32) -> Result<
     serde_json::from_str(&text).map_err(invalid)
 }
 
-/// The names in a folder, sorted. A folder that does not exist has none.
+/// The sorted names of a folder's entries, without hidden ones. Empty if the folder does not exist.
 pub(crate) fn list(folder: &Path) -> Result<Vec<String>, Error> {
     let names = fs::read_dir(folder).and_then(|entries| {
         let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
@@ -105,9 +89,9 @@ pub(crate) fn list(folder: &Path) -> Result<Vec<String>, Error> {
     }
 }
 
-/// Writes a file whole or not at all, and returns its path.
+/// Writes a file atomically, and returns its path.
 pub(crate) fn write(path: PathBuf, text: &str) -> Result<PathBuf, Error> {
-    match whole::write(&path, text.as_bytes()) {
+    match atomic_file::write(&path, text.as_bytes()) {
         Ok(()) => Ok(path),
         Err(cause) => Err(Error::Write { path, cause }),
     }

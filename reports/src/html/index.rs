@@ -4,7 +4,6 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use crate::account::Account;
 use crate::chart;
 use crate::diagnosis::SHRUNK_FOLDER;
 use crate::escape::{file_name, relative_path, xml};
@@ -15,23 +14,23 @@ use crate::html::thumbnail;
 use crate::html::trial::{RECORD, REPORT};
 use crate::numbers::{self, counted, thousands};
 use crate::outcome::{Outcome, Severity};
+use crate::record_counts::RecordCounts;
 use crate::run::{FailureSummary, RunSummary, ScenarioSummary};
 use crate::summary::SummaryRow;
 use crate::table::Table;
 use crate::verdict::Word;
 
-/// The name of the file.
 pub const FILE: &str = page::INDEX;
 
-/// How many kept trials of one scenario are linked.
+/// The maximum number of kept trials linked per scenario.
 const LINKS: usize = 50;
 
-/// Writes the index into a run's folder, and returns its path. It links the reports that are there now.
+/// Writes the index into a run's folder, and returns its path. Links only the reports that currently exist.
 pub fn draw(folder: &Path, summary: &RunSummary) -> Result<PathBuf, Error> {
     draw_titled(folder, summary, &summary.headline())
 }
 
-/// The same for trials that are not known to be those of one finished run.
+/// Like `draw`, but without an overall verdict, for trials that may not come from a single finished run.
 pub fn draw_without_verdict(folder: &Path, summary: &RunSummary) -> Result<PathBuf, Error> {
     draw_titled(
         folder,
@@ -80,7 +79,8 @@ fn draw_titled(folder: &Path, summary: &RunSummary, title: &str) -> Result<PathB
     write(folder.join(FILE), &page::index(title, &body))
 }
 
-/// Unless the folder has an index, writes one that says that the run has not finished, so that reports can link to it.
+/// Writes a placeholder index saying that the run has not finished, so that reports can link to it. Keeps an existing
+/// index.
 pub fn begin(folder: &Path) -> Result<(), Error> {
     if folder.join(FILE).exists() {
         return Ok(());
@@ -111,7 +111,7 @@ fn badge(word: Word) -> String {
     format!("<span class=\"badge {word}\">{word}</span>")
 }
 
-/// The verdict's word is the tooltip.
+/// A badge with the outcome as its text and the verdict as its tooltip.
 fn outcome_badge(outcome: &Outcome, word: Word) -> String {
     let colour = match outcome.severity {
         Severity::Clean => Word::Pass,
@@ -139,7 +139,7 @@ fn findings(ranking: &Ranking) -> String {
     format!("<p>{}</p>\n{}{notes}", ranking.headline(), ranking.table().html())
 }
 
-/// One row for each signature or finding, the gravest and most frequent first.
+/// One row for each signature or finding, the most severe and most frequent first.
 fn failures(folder: &Path, scenarios: &[ScenarioSummary]) -> String {
     let mut by_signature: BTreeMap<&str, Vec<(&ScenarioSummary, &FailureSummary)>> = BTreeMap::new();
     for scenario in scenarios {
@@ -191,7 +191,7 @@ fn records(summary: &RunSummary) -> String {
     if tables.is_empty() {
         tables
     } else {
-        note(Account::LEGEND) + &tables
+        note(RecordCounts::LEGEND) + &tables
     }
 }
 
@@ -231,7 +231,8 @@ fn cards(folder: &Path, scenarios: &[ScenarioSummary]) -> String {
     format!("{}\n<div class=\"cards\">\n{cards}</div>\n", note(thumbnail::LEGEND))
 }
 
-/// The charts of the kept trial that makes the scenario's point. A damaged record is reported with its own page.
+/// The charts of the scenario's most telling kept trial: a failure, an expected finding, or else the worst figures. A
+/// corrupt record is skipped here, since drawing its own page reports the error.
 fn card(folder: &Path, ScenarioSummary { row, failures, .. }: &ScenarioSummary) -> Option<String> {
     let trials = folder.join(relative_path(&row.scenario));
     let names = list(&trials).ok()?;
@@ -320,7 +321,7 @@ fn details(row: &SummaryRow) -> Vec<String> {
     });
     let detail = (!row.detail.is_empty()).then(|| row.detail.clone());
     let label = if row.has_passed() { "note" } else { "warning" };
-    let warnings = row.remarks().into_iter().map(|remark| format!("{label}: {remark}"));
+    let warnings = row.caveats().into_iter().map(|text| format!("{label}: {text}"));
     detail
         .into_iter()
         .chain(row.record_lines())
@@ -335,7 +336,7 @@ fn details(row: &SummaryRow) -> Vec<String> {
         .collect()
 }
 
-/// Links to the kept trials of a scenario, by seed. Those that show what it expects come first.
+/// Links to the kept trials of a scenario, by seed. Trials that show an expected finding come first.
 fn kept(folder: &Path, row: &SummaryRow) -> Result<String, Error> {
     let scenario = &row.scenario;
     let shown_by = |seed: u64| row.expected.iter().find(|expected| expected.first_seed == Some(seed));
@@ -352,7 +353,7 @@ fn kept(folder: &Path, row: &SummaryRow) -> Result<String, Error> {
     Ok(links.chain(more).collect::<Vec<_>>().join(", "))
 }
 
-/// The plot with this file name of each scenario that has one. Only the first few are embedded, to keep the page small.
+/// The plot named `file` of each scenario that has one. Only the first few are embedded, to keep the page small.
 fn bands(folder: &Path, scenarios: &[ScenarioSummary], file: &str) -> Result<String, Error> {
     const EMBEDDED: usize = 12;
     let mut plots = Vec::new();

@@ -1,4 +1,4 @@
-//! Puts pages together from their styles, scripts and data.
+//! Assembles pages from their styles, scripts and data.
 
 use std::fmt::Write as _;
 
@@ -10,7 +10,7 @@ use crate::outcome::Severity;
 /// The file of a run's index.
 pub(crate) const INDEX: &str = "index.html";
 
-/// The contents of these files of `page/`, one after the other.
+/// The concatenated contents of the given files in `page/`.
 macro_rules! files {
     ($($name:literal),* $(,)?) => { concat!($(include_str!(concat!("../../page/", $name))),*) };
 }
@@ -46,7 +46,7 @@ const PLAY_SCRIPTS: &str = files!["dom.js", "format.js", "play/compare.js", "pla
 const PLAY_STYLES: &str = files!["base.css", "controls.css", "play/play.css"];
 const INDEX_STYLES: &str = files!["base.css", "index.css"];
 
-/// A page can load nothing.
+/// The Content Security Policy, which forbids loading any external resource.
 const POLICY: &str = "default-src 'none'; script-src 'unsafe-inline'; style-src 'unsafe-inline'; img-src data:; \
                       base-uri 'none'; form-action 'none'";
 
@@ -68,9 +68,9 @@ pub fn play(data: &impl Serialize) -> String {
     document("trial play", &policy, PLAY_STYLES, &body)
 }
 
-/// The data of a page, and its scripts without their indentation and their lines of comments.
+/// The `<script>` elements of a page: its data, and its scripts with indentation and comment lines stripped.
 fn scripts(source: &str, data: &impl Serialize) -> String {
-    // Without `<`, no text can end the element or open a comment in it.
+    // Escape `<`, so that no string can close the script element or open a comment in it.
     let json = serde_json::to_string(data).expect("numbers and texts are JSON");
     let json = json.replace('<', "\\u003c");
     let mut text =
@@ -86,12 +86,12 @@ fn scripts(source: &str, data: &impl Serialize) -> String {
     text + "</script>\n"
 }
 
-/// The index of a run, around its markup.
+/// Wraps `body` in the page for a run's index.
 pub(crate) fn index(title: &str, body: &str) -> String {
     document(title, POLICY, INDEX_STYLES, body)
 }
 
-/// The page of a drill, around its markup.
+/// Wraps `body` in the page for a drill.
 pub fn drill(title: &str, body: &str) -> String {
     document(title, POLICY, files!["base.css", "index.css", "drill.css"], body)
 }
@@ -120,7 +120,7 @@ pub fn href(text: &str) -> String {
     encoded
 }
 
-/// The class that gives an outcome its colour.
+/// The CSS class that gives an outcome its colour.
 pub fn severity_class(severity: Severity) -> &'static str {
     match severity {
         Severity::Clean => "clean",

@@ -6,10 +6,10 @@ use crate::html::series::{Lag, series};
 use crate::html::timeline::Timeline;
 use crate::record::RunRecord;
 
-/// The process of faults, findings and series. Each node is a process after it.
+/// The pid of the trace process that holds faults, findings and series. Each node gets one of the following pids.
 const SIMULATOR: usize = 1;
 
-/// A trace as it is built.
+/// The events of a trace under construction.
 #[derive(Default)]
 struct Trace(Vec<Value>);
 
@@ -76,7 +76,7 @@ impl Trace {
         }
     }
 
-    /// Spans are asynchronous events, because the others must nest.
+    /// Adds a span as a pair of async events, because the format requires other duration events to nest.
     fn span(&mut self, pid: usize, category: &str, name: &str, (from, to): (f64, f64), details: &Value) {
         let id = format!("{:#x}", self.0.len());
         for (phase, time) in [("b", from), ("e", to)] {

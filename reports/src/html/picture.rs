@@ -1,4 +1,5 @@
-//! What the picture of the cluster needs besides a timeline's changes: offsets and traffic in frames, and marks.
+//! The data that the animated picture of the cluster needs in addition to the timeline's changes: offsets and traffic
+//! per frame, and marks for removed records.
 //!
 //! Times are simulated seconds. Nodes and partitions are referred to by their index in the timeline.
 
@@ -7,33 +8,33 @@ use serde::{Deserialize, Serialize};
 /// The `picture` of `timeline.json`.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct Picture {
-    /// When each frame was taken. It has all that happened up to and at that time.
+    /// The time of each frame. A frame includes everything that happened up to and including that time.
     pub frames: Vec<f64>,
-    /// Those that were ever other than 0.
+    /// The values that are nonzero in at least one frame.
     pub values: Vec<Value>,
-    /// Each node that has a zone, with it.
+    /// (node, zone) pairs for the nodes that have a zone.
     pub zones: Vec<(usize, String)>,
     /// The nodes that opened a consumer.
     pub consumers: Vec<usize>,
-    /// In the order of their beginnings.
+    /// Network cuts, ordered by start time.
     pub cuts: Vec<Cut>,
     /// Sorted by time.
     pub marks: Vec<Mark>,
 }
 
-/// A number in every frame. A large cluster has thousands, so each is stored as a list of its fields.
+/// A quantity's value in every frame, delta-encoded. A large cluster has thousands of values, so each is serialized as
+/// an array rather than an object.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(from = "Fields", into = "Fields")]
 pub struct Value {
-    /// What it counts.
     pub what: Quantity,
-    /// Whose it is.
+    /// The node that the value belongs to.
     pub node: usize,
-    /// The partition of an offset, or the node that records went to.
+    /// For an offset, the partition. For traffic, the node that the records went to.
     pub of: Option<usize>,
-    /// It is 0 before this frame.
+    /// The index of the first frame in which the value is nonzero.
     pub first: usize,
-    /// Its change in each frame from `first` on. After those it stays the same.
+    /// The change in each frame from `first` on. The value stays constant after the last change.
     pub changes: Vec<i64>,
 }
 
@@ -57,7 +58,7 @@ impl From<Value> for Fields {
     }
 }
 
-/// An offset, or a number of records. Unless it says otherwise, that counts from the beginning of the trial.
+/// An offset, or a number of records. Unless stated otherwise, numbers are cumulative from the start of the trial.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Quantity {
@@ -67,73 +68,68 @@ pub enum Quantity {
     End,
     /// The high watermark.
     HighWatermark,
-    /// A client sent them to a broker in Produce requests. They may not have arrived.
+    /// Records that a client sent to a broker in Produce requests, whether or not they arrived.
     Produced,
-    /// A follower appended them from its leader.
+    /// Records that a follower replicated from its leader.
     Copied,
-    /// They reached a client in a broker's responses.
+    /// Records that reached a client in a broker's responses.
     Fetched,
-    /// A producer sent them again.
+    /// Records that a producer sent again.
     Resent,
-    /// Their sends ended with an error.
+    /// Records whose send ended with an error.
     Failed,
-    /// A worker handed them to a retry topic.
+    /// Records that a worker sent to a retry topic.
     Retried,
-    /// A worker failed at them, and tries them again itself. Each failure counts.
+    /// Records that a worker failed to process and retries itself. Each failure is counted.
     RetriedInPlace,
-    /// A worker handed them to a dead-letter topic.
+    /// Records that a worker sent to a dead-letter topic.
     DeadLettered,
-    /// A producer holds them now: their sends have begun, and have not ended.
+    /// Records that a producer currently holds, because their sends have not completed. Not cumulative.
     Waiting,
     /// Batches, not records, whose acks reached a client from a broker.
     Acknowledged,
-    /// A group's committed offset, under the first of its clients that committed. For a consumer without a group, the
-    /// offset after its last poll.
+    /// A group's committed offset, attributed to the first of its clients that committed. For a consumer without a
+    /// group, the offset after its last poll.
     Position,
 }
 
-/// A time in which no message got from one node to another.
+/// A period in which no message could get from one node to another.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Cut {
     /// The sender and the receiver.
     pub link: (usize, usize),
-    /// When it began.
     pub from: f64,
-    /// When it ended, or else the trial did.
+    /// When the cut ended, or the end of the trial.
     pub to: f64,
 }
 
-/// Records that left a log.
+/// Marks the removal of records from a log.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Mark {
-    /// When.
     pub time: f64,
-    /// Why.
     pub kind: MarkKind,
-    /// Of which partition.
     pub partition: usize,
-    /// The replica, unless it is about the whole partition.
+    /// The affected replica, or `None` if the whole partition is affected.
     pub node: Option<usize>,
-    /// How many.
     pub records: u64,
 }
 
-/// What a [`Mark`] stands for.
+/// Why the records of a [`Mark`] were removed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum MarkKind {
-    /// They were acknowledged, and the trial counts them as lost. `node` is a new leader that lacks them.
+    /// The records were acknowledged, and the trial counts them as lost. `node` is a new leader that lacks them.
     Lost,
-    /// A replica cut them off its log.
+    /// A replica truncated the records from its log.
     Truncated,
-    /// A replica's disk no longer has them.
+    /// The records are no longer on a replica's disk.
     Vanished,
-    /// Their topic was deleted.
+    /// The records' topic was deleted.
     Deleted,
 }
 
 impl Value {
-    /// `values` has one for each frame. `None` if all of them are 0.
+    /// Delta-encodes `values`, which has one entry per frame. `None` if all entries are 0.
     pub fn new(what: Quantity, node: usize, of: Option<usize>, values: &[i64]) -> Option<Value> {
         let first = values.iter().position(|value| *value != 0)?;
         let mut changes = vec![values[first]];
@@ -152,14 +148,12 @@ impl Value {
 }
 
 impl Cut {
-    /// The link is cut from `from` until `to`.
     pub fn new(link: (usize, usize), from: f64, to: f64) -> Cut {
         Cut { link, from, to }
     }
 }
 
 impl Mark {
-    /// The arguments are its fields.
     pub fn new(time: f64, kind: MarkKind, partition: usize, node: Option<usize>, records: u64) -> Mark {
         Mark {
             time,
@@ -172,7 +166,7 @@ impl Mark {
 }
 
 impl Picture {
-    /// The indices of all the nodes that it names.
+    /// The indices of all nodes that the picture refers to.
     pub(crate) fn nodes(&self) -> impl Iterator<Item = &usize> {
         let of_values = self.values.iter().map(|value| &value.node);
         let of_cuts = self.cuts.iter().flat_map(|cut| [&cut.link.0, &cut.link.1]);

@@ -1,4 +1,4 @@
-//! The series of a record: summed up for the page, and in full as CSV.
+//! The time series of a run record: aggregated for the page, and in full as CSV.
 
 use std::fmt::Write as _;
 
@@ -18,7 +18,7 @@ pub(crate) struct Series {
     pub values: Vec<Option<f64>>,
 }
 
-/// How lag is reported.
+/// The granularity at which lag is reported.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Lag {
     PerPartition,
@@ -184,8 +184,8 @@ pub(crate) fn series(record: &RunRecord, lag: Lag) -> Vec<Series> {
     all
 }
 
-/// The series as a report draws them, with the extremes that the values of buckets can miss, and with the delays,
-/// which have buckets of their own.
+/// The series as a report draws them. Adds the extremes that per-bucket values can miss, and the delays, which have
+/// their own bucket width.
 pub(crate) fn drawn(record: &RunRecord) -> Vec<Series> {
     let mut all = series(record, Lag::PerConsumer);
     for range in &record.operations.lag_ranges {
@@ -228,8 +228,8 @@ fn counts(values: &[u64]) -> impl Iterator<Item = Option<f64>> {
     values.iter().map(|value| Some(*value as f64))
 }
 
-/// One row for each bucket, and one column for each series. No cell begins with a user's text, which a spreadsheet
-/// could take for a formula.
+/// The series as CSV, with a row per bucket and a column per series. No cell starts with user text, which a spreadsheet
+/// could evaluate as a formula.
 pub(crate) fn csv(record: &RunRecord) -> String {
     let all = series(record, Lag::PerPartition);
     let mut text = "seconds".to_owned();

@@ -1,8 +1,9 @@
-//! Finds names and numbers in the sentences of findings, which have no other structure.
+//! Extracts names and numbers from the text of findings, which is otherwise unstructured.
 
 use crate::html::timeline::{Node, WitnessLine};
 
-/// Where `name` first stands in `text` as a whole: `orders/1` is not in `orders/12` or `my-orders/1`.
+/// The position of the first whole-name occurrence of `name` in `text`: `orders/1` does not match `orders/12` or
+/// `my-orders/1`.
 pub fn position(text: &str, name: &str) -> Option<usize> {
     let is_part_of_name = |letter: char| letter.is_alphanumeric() || matches!(letter, '-' | '_');
     let mut starts = text.match_indices(name).map(|(start, _)| start);
@@ -25,7 +26,7 @@ pub fn number_after(text: &str, words: &[&str]) -> Option<u64> {
     pairs.find_map(|pair| pair[1].trim_end_matches([',', ';', ':', ')', '.']).parse().ok())
 }
 
-/// Splits a line of a witness: `19.981 s step 21797: checkout/2 sent uid 3025`. Time and step may be absent.
+/// Parses a witness line such as `19.981 s step 21797: checkout/2 sent uid 3025`. The time and the step are optional.
 pub fn witness_line(line: &str) -> WitnessLine {
     let timed = line.split_once(" s ");
     let timed = timed.and_then(|(time, rest)| Some((time.replace(',', "").parse().ok()?, rest)));

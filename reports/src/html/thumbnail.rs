@@ -2,10 +2,10 @@
 
 use std::fmt::Write as _;
 
-use crate::account::Count;
 use crate::chart;
 use crate::numbers::{rate, thousands, time};
 use crate::record::{GroupSeries, RunRecord};
+use crate::record_counts::Count;
 
 /// What the charts' lines and colours mean.
 pub(crate) const LEGEND: &str = "One trial of each scenario: a failed one, one that shows what it expects, or else the \
@@ -13,10 +13,10 @@ pub(crate) const LEGEND: &str = "One trial of each scenario: a failed one, one t
     total of each group, with thin lines for partitions. Start-up is grey, faults and moving partitions are amber, \
     a dotted line ends the load, and a missed bound is dashed.";
 
-/// More lines than these would hide each other.
+/// The maximum number of per-partition lines. More would obscure each other.
 const PARTITIONS: usize = 12;
 
-/// Both charts, and what happened to the records. They contain no text of the user's.
+/// The throughput and lag charts, and a key with the record counts. The markup contains no user text.
 pub(crate) fn charts(record: &RunRecord) -> String {
     format!(
         "{}{}<p class=\"key\">{}</p>",
@@ -27,8 +27,8 @@ pub(crate) fn charts(record: &RunRecord) -> String {
 }
 
 fn throughput(record: &RunRecord) -> String {
-    let useful = &chart::steady::rates_of(record, record.useful_throughput())[..];
-    let range = chart::steady::range(&record.operations.useful_range, useful, 1.0);
+    let useful = &chart::smoothing::rates_of(record, record.useful_throughput())[..];
+    let range = chart::smoothing::range(&record.operations.useful_range, useful, 1.0);
     let highest: Vec<f64> = range.iter().map(|(_, highest)| *highest).collect();
     let retried = retries(record);
     let dead_lettered = sum_over_groups(record, |group| &group.dead_lettered);
@@ -78,7 +78,7 @@ fn lag(record: &RunRecord) -> String {
     let misses = record.misses().map(|(_, miss)| miss);
     let bounds = misses.filter(|miss| miss.lag_of.is_some());
     let bounds: Vec<_> = bounds.filter_map(|miss| Some((miss, miss.below?))).collect();
-    // A lag of two seconds is healthy, and must not fill the chart, unless a bound says otherwise.
+    // Two seconds' worth of lag is healthy, so keep it from filling the chart, unless a lag bound was missed.
     let healthy = if bounds.is_empty() {
         chart::normal_rate(record.useful_throughput(), &[])
     } else {
@@ -108,13 +108,13 @@ fn lag(record: &RunRecord) -> String {
     chart.figure("lag", &caption)
 }
 
-/// The key to the dots and the further lines. Losses and duplicates are also named if there were none.
+/// The key to the dots and the additional lines. Lost and duplicated records are listed even if there were none.
 fn counts(record: &RunRecord) -> String {
-    let account = &record.details.account;
+    let totals = &record.details.account;
     let marked = chart::anomalies(record);
     let mut parts = Vec::new();
     for &kind in Count::ANOMALIES {
-        let Some(records) = account.total(kind) else { continue };
+        let Some(records) = totals.total(kind) else { continue };
         let text = format!("{} {}", thousands(records), kind.name());
         if records > 0 {
             let dot = if marked.iter().any(|anomaly| anomaly.kind == kind) {
@@ -145,24 +145,24 @@ fn counts(record: &RunRecord) -> String {
     parts.join(" · ")
 }
 
-/// A round rate that leaves room for dots above a line at `rate`.
+/// A round axis maximum that leaves space for dots above a line at `rate`.
 fn round_up(rate: f64) -> f64 {
     if rate <= 0.0 {
         return 1.0;
     }
-    let least = 1.1 * rate;
+    let min = 1.1 * rate;
     let mut step = 2e-6;
-    while 50.0 * step < least {
+    while 50.0 * step < min {
         step *= 10.0;
     }
-    (least / step).ceil() * step
+    (min / step).ceil() * step
 }
 
 fn tone(kind: Count) -> &'static str {
     if chart::is_loss(kind) { "loss" } else { "disturbed" }
 }
 
-/// Records per second that went to a retry topic, or that a share group got again.
+/// Records per second that went to a retry topic, or that were redelivered to a share group.
 fn retries(record: &RunRecord) -> Vec<f64> {
     let mut rates = sum_over_groups(record, |group| &group.retried);
     for share in &record.operations.share_groups {
@@ -188,7 +188,7 @@ struct Chart<'a> {
 }
 
 impl Chart<'_> {
-    /// A chart with the shades of start-up and faults.
+    /// An empty chart with start-up and faults shaded.
     fn new(record: &RunRecord, max: f64) -> Chart<'_> {
         let mut chart = Chart {
             record,
@@ -228,7 +228,7 @@ impl Chart<'_> {
         self.x((bucket as f64 + 0.5) * self.record.bucket_seconds)
     }
 
-    /// A value beyond the axis leaves the box.
+    /// The y coordinate of a value. Values beyond the axis fall outside the box.
     fn y(&self, value: f64) -> i32 {
         (200.0 - 200.0 * (value / self.max).min(2.0)) as i32
     }

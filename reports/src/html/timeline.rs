@@ -7,39 +7,38 @@ use serde::{Deserialize, Serialize};
 
 use crate::html::picture::Picture;
 
-/// The name of the file.
 pub const FILE: &str = "timeline.json";
-/// The version of its format.
+/// The version of the file format.
 pub const FORMAT: u32 = 1;
 
-/// The content of the file.
+/// The contents of `timeline.json`.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct Timeline {
-    /// [`FORMAT`].
+    /// The format version, [`FORMAT`].
     pub format: u32,
     /// Servers, then clients.
     pub nodes: Vec<Node>,
-    /// The names of partitions. Those of internal topics come last.
+    /// Partition names. Partitions of internal topics come last.
     pub partitions: Vec<String>,
-    /// The texts of events and messages, each once.
+    /// The deduplicated texts of events and messages.
     pub strings: Vec<String>,
-    /// What the values of [`Events::kind`] stand for.
+    /// The lookup table for the values of [`Events::kind`].
     pub kinds: Vec<Kind>,
     /// The events that were kept.
     pub events: Events,
-    /// How many were left out.
+    /// The number of events that were left out.
     pub omitted: u64,
-    /// Which were left out, a sentence each.
+    /// Sentences that describe which events were left out.
     pub omissions: Vec<String>,
     /// The requests and responses among the events.
     pub messages: Messages,
-    /// One for each finding of the trial's record, in the same order.
-    pub findings: Vec<Site>,
-    /// When nodes were not running.
+    /// The location of each finding of the run record, in the record's order.
+    pub findings: Vec<FindingLocation>,
+    /// The periods in which nodes were not running.
     pub outages: Vec<Outage>,
-    /// Partitions as the controller committed them.
+    /// Partition states as the controller committed them.
     pub leaders: Vec<PartitionState>,
-    /// What each replica took itself for.
+    /// The role that each replica believed it had.
     pub roles: Vec<ReplicaRole>,
     /// The roles in the metadata quorum.
     pub quorum: Vec<QuorumRole>,
@@ -49,12 +48,12 @@ pub struct Timeline {
     pub groups: Vec<GroupState>,
     /// The logs of the partitions that findings name.
     pub logs: Vec<PartitionLogs>,
-    /// How to run the trial again, if its folder is not enough for that.
+    /// Commands that rerun the trial, if the files in its folder are not enough for that.
     pub commands: Vec<Command>,
-    /// Transactions as their coordinators saw them, in the order of their beginnings.
+    /// Transactions as their coordinators saw them, ordered by start time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub transactions: Vec<Transaction>,
-    /// Older files lack it.
+    /// Absent in older files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub picture: Option<Picture>,
 }
@@ -62,13 +61,13 @@ pub struct Timeline {
 /// A server or a client.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Node {
-    /// `broker 1`, `billing/2`.
+    /// A name such as `broker 1` or `billing/2`.
     pub name: String,
     /// `broker`, `controller` or `client`.
     pub role: String,
 }
 
-/// What an event is about.
+/// The category of an event.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Kind {
@@ -78,7 +77,7 @@ pub enum Kind {
     Fault,
     /// Something failed, was refused or was lost.
     Error,
-    /// A leader changed, of a partition or of the metadata quorum.
+    /// The leader of a partition or of the metadata quorum changed.
     Election,
     /// An ISR changed.
     Isr,
@@ -122,70 +121,65 @@ impl Kind {
 /// Events as columns of equal length, sorted by time.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct Events {
-    /// When.
     pub time: Vec<f64>,
-    /// The number of the delivered event that caused it.
+    /// The number of the simulation step (delivered event) that caused the event.
     pub step: Vec<u64>,
-    /// Where.
+    /// The node on which the event happened.
     pub node: Vec<Option<usize>>,
-    /// The partition that it is about, or the first of several.
+    /// The partition that the event concerns, or the first of several.
     pub partition: Vec<Option<usize>>,
     /// An index into [`Timeline::kinds`].
     pub kind: Vec<usize>,
-    /// A sentence without its subject, which is the node.
+    /// An index into `strings`: a sentence whose implied subject is the node.
     pub text: Vec<usize>,
-    /// Not a column: the events that show a finding or concern its record.
+    /// Not a column: the indices of the events that show a finding or concern the finding's record.
     pub witness: Vec<usize>,
 }
 
 /// Messages as columns of equal length, sorted by [`Messages::sent`].
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct Messages {
-    /// Its arrival, or its departure if it never arrived.
+    /// The event of the message's arrival, or of its departure if it never arrived.
     pub event: Vec<usize>,
-    /// The sender.
     pub from: Vec<usize>,
-    /// The receiver.
     pub to: Vec<usize>,
-    /// When it was sent.
     pub sent: Vec<f64>,
-    /// When the receiver handled it.
+    /// When the receiver handled the message, if it did.
     pub received: Vec<Option<f64>>,
-    /// `Fetch request`.
+    /// An index into `strings`, for a label such as `Fetch request`.
     pub label: Vec<usize>,
-    /// Not a column: the messages that led to the witnesses.
+    /// Not a column: the indices of the messages that led to the witness events.
     pub witness: Vec<usize>,
 }
 
-/// Where a finding lies in the timeline.
+/// The location of a finding in the timeline.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
-pub struct Site {
-    /// Its event.
+pub struct FindingLocation {
+    /// The index of the finding's own event.
     pub event: Option<usize>,
-    /// The partition that it is about.
+    /// The partition that the finding concerns.
     pub partition: Option<usize>,
-    /// The offset that it is about.
+    /// The offset that the finding concerns.
     pub offset: Option<i64>,
-    /// The nodes that it names.
+    /// The nodes that the finding names.
     pub nodes: Vec<usize>,
     /// An index into [`Timeline::logs`].
     pub log: Option<usize>,
-    /// The events that show it, oldest first.
+    /// The events that show the finding, oldest first.
     pub witness: Vec<WitnessLine>,
 }
 
 /// An event that shows a finding.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct WitnessLine {
-    /// When it happened.
     pub time: Option<f64>,
-    /// Its step.
+    /// The simulation step of the event.
     pub step: Option<u64>,
-    /// A whole sentence.
+    /// A complete sentence, including its subject.
     pub text: String,
-    /// The event of the timeline that corresponds to it.
+    /// The index of the corresponding timeline event.
     pub event: Option<usize>,
-    /// How it is drawn, if the witness is a sequence diagram.
+    /// How to draw the line, if the witness is a sequence diagram.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub figure: Option<Figure>,
 }
@@ -193,17 +187,16 @@ pub struct WitnessLine {
 /// An arrow or a mark in a sequence diagram.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Figure {
-    /// What it stands for.
     pub kind: FigureKind,
-    /// Where the mark is, or where the arrow starts.
+    /// The node at which the mark is drawn or the arrow starts.
     pub node: Option<usize>,
-    /// Where the arrow ends.
+    /// The node at which the arrow ends.
     pub to: Option<usize>,
-    /// The words on the arrow.
+    /// The text on the arrow.
     pub label: Option<String>,
 }
 
-/// What a [`Figure`] stands for.
+/// The kind of event that a [`Figure`] represents.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FigureKind {
@@ -215,24 +208,22 @@ pub enum FigureKind {
     Failure,
     /// A program printed a line.
     Output,
-    /// A fault began or ended, or a process did.
+    /// A fault or a process started or ended.
     Fault,
     /// Anything else.
     Note,
 }
 
-/// A time in which a node was not running.
+/// A period in which a node was not running.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Outage {
-    /// Which node.
     pub node: usize,
-    /// When it began.
     pub from: f64,
-    /// When it ended, or else the trial did.
+    /// When the outage ended, or the end of the trial.
     pub to: f64,
     /// `down` or `paused`.
     pub state: String,
-    /// `was killed`.
+    /// A phrase such as `was killed`.
     pub cause: String,
 }
 
@@ -241,13 +232,9 @@ pub struct Outage {
 pub struct PartitionState {
     /// When the first node applied the change.
     pub time: f64,
-    /// Which partition.
     pub partition: usize,
-    /// Its leader.
     pub leader: Option<usize>,
-    /// The leader epoch.
     pub epoch: i32,
-    /// Its replicas.
     pub replicas: Vec<usize>,
     /// The in-sync replicas.
     pub isr: Vec<usize>,
@@ -258,28 +245,21 @@ pub struct PartitionState {
 /// A replica became leader or follower.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct ReplicaRole {
-    /// When.
     pub time: f64,
-    /// On which broker.
     pub node: usize,
-    /// Of which partition.
     pub partition: usize,
     /// `leader` or `follower`.
     pub role: String,
-    /// The leader epoch.
     pub epoch: i32,
 }
 
 /// A node's role in the metadata quorum changed.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct QuorumRole {
-    /// When.
     pub time: f64,
-    /// Which node.
     pub node: usize,
-    /// As KIP-595 names it.
+    /// The role's name in KIP-595.
     pub role: String,
-    /// The quorum's epoch.
     pub epoch: i32,
     /// The leader that the node knows.
     pub leader: Option<usize>,
@@ -288,83 +268,75 @@ pub struct QuorumRole {
 /// A broker was fenced or unfenced.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Fencing {
-    /// When.
     pub time: f64,
-    /// Which broker.
     pub node: usize,
-    /// Whether it is fenced now.
+    /// Whether the broker is fenced after this change.
     pub is_fenced: bool,
 }
 
 /// A group's state and assignment.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct GroupState {
-    /// Since when.
+    /// When the group entered this state.
     pub time: f64,
-    /// The group's id.
     pub group: String,
-    /// Its coordinator.
     pub coordinator: usize,
-    /// As Kafka names it.
+    /// The state's name in Kafka.
     pub state: String,
-    /// Its generation or epoch.
+    /// The generation or group epoch.
     pub epoch: i32,
     /// The members that have had an assignment.
     pub members: Vec<Member>,
 }
 
-/// A member of a group.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Member {
-    /// Its node's name, or else its id.
+    /// The name of the member's node if known, or else the member id.
     pub name: String,
-    /// Its assignment.
+    /// The assigned partitions.
     pub partitions: Vec<usize>,
 }
 
-/// A transaction, or in a long trial several consecutive ones that ended alike.
+/// A transaction. In a long trial, consecutive transactions with the same outcome are merged into one entry.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Transaction {
     /// The transactional id.
     pub id: String,
-    /// When it became ongoing.
+    /// When the transaction entered the Ongoing state.
     pub from: f64,
-    /// When it was complete, or else the trial ended.
+    /// When the transaction completed, or the end of the trial.
     pub to: f64,
     /// `committed`, `aborted`, `timed out`, `fenced` or `open`.
     pub outcome: String,
     /// The producer's epoch at the beginning.
     pub epoch: i16,
-    /// How many transactions this stands for.
+    /// The number of transactions merged into this entry.
     pub count: u64,
 }
 
-/// The replicas of a partition around an offset.
+/// The logs of a partition's replicas around an offset.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct PartitionLogs {
-    /// Which partition.
     pub partition: usize,
-    /// The offset of a finding, or else the end of the longest log at its time.
+    /// The finding's offset or, if it has none, the end of the longest log at the time of the finding.
     pub offset: i64,
-    /// Each replica's log.
     pub replicas: Vec<ReplicaLog>,
 }
 
 /// A replica's log over time.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct ReplicaLog {
-    /// On which node.
     pub node: usize,
-    /// Its offsets: exact at each event of the timeline, and sampled in between.
+    /// The log's offsets over time: exact at each timeline event, and sampled in between.
     pub ends: LogEnds,
-    /// The batches that it ever held near the offset.
+    /// The batches near the offset that the log held at any time.
     pub batches: Vec<Batch>,
 }
 
 /// A log's offsets as columns of equal length.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct LogEnds {
-    /// Since when.
+    /// The time from which each row's offsets apply.
     pub time: Vec<f64>,
     /// The log start offset.
     pub start: Vec<i64>,
@@ -372,55 +344,54 @@ pub struct LogEnds {
     pub end: Vec<i64>,
     /// The high watermark.
     pub high_watermark: Vec<i64>,
-    /// The offset below which it is flushed.
+    /// The offset below which the log is flushed.
     pub flushed: Vec<i64>,
 }
 
 /// A record batch in a log.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Batch {
-    /// Its first offset.
+    /// The offset of the first record.
     pub first: i64,
-    /// Its last offset.
+    /// The offset of the last record.
     pub last: i64,
-    /// Its leader epoch.
+    /// The leader epoch.
     pub epoch: i32,
-    /// What it holds: `uids 3025 to 3027`.
+    /// A description of the contents, such as `uids 3025 to 3027`.
     pub label: String,
-    /// When it was appended.
+    /// When the batch was appended.
     pub appended: f64,
-    /// When it left the log.
+    /// When the batch was removed from the log, if it was.
     pub removed: Option<f64>,
-    /// Why.
+    /// Why the batch was removed.
     pub cause: Option<String>,
 }
 
 /// A command that investigates the trial further.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Command {
-    /// What it is for.
     pub purpose: Purpose,
-    /// The same for a reader.
+    /// The purpose in human-readable form.
     pub label: String,
-    /// What to type.
+    /// The command line.
     pub command: String,
 }
 
-/// What a [`Command`] is for.
+/// The purpose of a [`Command`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Purpose {
-    /// It runs the trial again.
+    /// Runs the trial again.
     Replay,
-    /// It finds a smaller scenario that fails in the same way.
+    /// Finds a smaller scenario that fails in the same way.
     Shrink,
-    /// It finds what the failure needs.
+    /// Finds the parts of the scenario that the failure needs.
     Why,
 }
 
 impl Timeline {
-    /// Checks that the columns of events have one length, and that every index in them, in messages, in figures and in
-    /// outages exists.
+    /// Checks that the event columns have equal lengths, and that all indices in events, messages, figures and outages
+    /// are in range.
     pub(crate) fn validate(&self) -> Result<(), String> {
         let (events, messages) = (&self.events, &self.messages);
         let column = |name: &str, length: usize, expected: usize| match length == expected {
@@ -452,7 +423,7 @@ impl Timeline {
             column(name, values.len(), messages.sent.len())?;
             indices(name, values.iter().max(), bound)?;
         }
-        let lines = self.findings.iter().flat_map(|site| &site.witness);
+        let lines = self.findings.iter().flat_map(|location| &location.witness);
         let figures = lines.filter_map(|line| line.figure.as_ref());
         indices(
             "findings.witness.figure",

@@ -1,7 +1,7 @@
 //! Small panels below the plot of a long trial, one for the period around each fault.
 
+use super::drawing::{Anchor, Colour, Drawing, HEIGHT, Text};
 use super::frame::{AXIS, GRID};
-use super::scene::{Anchor, Colour, HEIGHT, Scene, Text};
 use super::sheet::{INK, LEFT, LEGEND_END, MARGIN, QUIET, SMALL};
 use super::{marks, text, ticks};
 use crate::chart;
@@ -20,33 +20,40 @@ pub struct Line {
     pub style: (Colour, f64),
 }
 
-/// An empty sheet that has room for the close-ups of a record.
-pub fn sheet(title: String, record: &RunRecord) -> Scene {
+/// An empty drawing with space for the record's close-ups.
+pub fn sheet(title: String, record: &RunRecord) -> Drawing {
     let rows = record.operations.close_ups.len().div_ceil(COLUMNS);
-    let mut scene = Scene::titled(title);
+    let mut drawing = Drawing::titled(title);
     if rows > 0 {
-        scene.height += ROW * rows as f64 + 24.0;
+        drawing.height += ROW * rows as f64 + 24.0;
     }
-    scene
+    drawing
 }
 
-/// Paints them onto that sheet. `lines` also gives the end of a panel's axis.
-pub fn paint(scene: &mut Scene, record: &RunRecord, what: &str, lines: impl Fn(&CloseUp) -> (Vec<Line>, f64)) {
+/// Paints the close-ups onto a drawing made by `sheet`. `lines` returns a panel's lines and the maximum of its axis.
+pub fn paint(drawing: &mut Drawing, record: &RunRecord, what: &str, lines: impl Fn(&CloseUp) -> (Vec<Line>, f64)) {
     let close_ups = &record.operations.close_ups;
     if close_ups.is_empty() {
         return;
     }
-    scene.text(Text::new((MARGIN, TOP), 15.0, INK, format!("Close-ups: {what}")).bold());
+    drawing.text(Text::new((MARGIN, TOP), 15.0, INK, format!("Close-ups: {what}")).bold());
     let width = (LEGEND_END - LEFT + 64.0) / close_ups.len().clamp(2, COLUMNS) as f64;
     for (index, close_up) in close_ups.iter().enumerate() {
         let left = LEFT + width * (index % COLUMNS) as f64;
         let top = TOP + 58.0 + ROW * (index / COLUMNS) as f64;
         let (lines, max) = lines(close_up);
-        panel(scene, record, close_up, (left, left + width - 76.0, top), &lines, max);
+        panel(drawing, record, close_up, (left, left + width - 76.0, top), &lines, max);
     }
 }
 
-fn panel(scene: &mut Scene, record: &RunRecord, close_up: &CloseUp, sides: (f64, f64, f64), lines: &[Line], max: f64) {
+fn panel(
+    drawing: &mut Drawing,
+    record: &RunRecord,
+    close_up: &CloseUp,
+    sides: (f64, f64, f64),
+    lines: &[Line],
+    max: f64,
+) {
     let (left, right, top) = sides;
     let bottom = top + PANEL;
     let (from, until) = (close_up.from, close_up.until().max(close_up.from + 1.0));
@@ -59,13 +66,13 @@ fn panel(scene: &mut Scene, record: &RunRecord, close_up: &CloseUp, sides: (f64,
         .filter(|fault| fault.to >= from && fault.from <= until)
     {
         let end = x(fault.to).max(x(fault.from) + 2.0);
-        scene.rect((x(fault.from), top), (end, bottom), QUIET.alpha(0.11));
+        drawing.rect((x(fault.from), top), (end, bottom), QUIET.alpha(0.11));
     }
     for value in values {
-        scene.line(vec![(left, y(value)), (right, y(value))], GRID, 1.0);
-        scene.text(Text::new((left - 8.0, y(value) + 4.0), SMALL, QUIET, decimal(value)).anchored(Anchor::End));
+        drawing.line(vec![(left, y(value)), (right, y(value))], GRID, 1.0);
+        drawing.text(Text::new((left - 8.0, y(value) + 4.0), SMALL, QUIET, decimal(value)).anchored(Anchor::End));
     }
-    scene.line(vec![(left, bottom), (right, bottom)], AXIS, 1.5);
+    drawing.line(vec![(left, bottom), (right, bottom)], AXIS, 1.5);
     let recoveries = record
         .details
         .figures
@@ -77,31 +84,31 @@ fn panel(scene: &mut Scene, record: &RunRecord, close_up: &CloseUp, sides: (f64,
     let origin = worst.map_or(from, |recovery| recovery.at);
     for (seconds, label) in ticks::few_times(until - origin, 4) {
         let at = x(origin + seconds);
-        scene.line(vec![(at, bottom), (at, bottom + 4.0)], AXIS, 1.0);
+        drawing.line(vec![(at, bottom), (at, bottom + 4.0)], AXIS, 1.0);
         let label = if seconds == 0.0 {
             clock(origin)
         } else {
             format!("+{label}")
         };
-        scene.text(Text::new((at, bottom + 18.0), SMALL, QUIET, label).anchored(Anchor::Middle));
+        drawing.text(Text::new((at, bottom + 18.0), SMALL, QUIET, label).anchored(Anchor::Middle));
     }
     if let Some(recovery) = worst {
         let name = text::cut(&recovery.fault, 13.0, true, right - left + 40.0);
-        scene.text(Text::new((left, top - 30.0), 13.0, INK, name).bold());
+        drawing.text(Text::new((left, top - 30.0), 13.0, INK, name).bold());
         let took = Figure::Recovery.show(recovery.seconds);
-        let mut said = match (recovery.is_recovered, recovery.seconds > 0.0) {
+        let mut caption = match (recovery.is_recovered, recovery.seconds > 0.0) {
             (false, _) => format!("not recovered after {took}"),
             (true, true) => format!("recovered in {took}"),
             (true, false) => "no record was late".to_owned(),
         };
         let anomalies = chart::anomalies(record);
         let is_here = |time: &f64| (from..until).contains(time);
-        let gravest = anomalies.iter().find(|anomaly| anomaly.times.iter().any(is_here));
-        if let Some(anomaly) = gravest {
-            said = format!("records {}; {said}", anomaly.kind.name());
+        let worst = anomalies.iter().find(|anomaly| anomaly.times.iter().any(is_here));
+        if let Some(anomaly) = worst {
+            caption = format!("records {}; {caption}", anomaly.kind.name());
         }
-        let colour = gravest.map_or(QUIET, |anomaly| marks::colour_of(anomaly.kind));
-        scene.text(Text::new((left, top - 13.0), SMALL, colour, said));
+        let colour = worst.map_or(QUIET, |anomaly| marks::colour_of(anomaly.kind));
+        drawing.text(Text::new((left, top - 13.0), SMALL, colour, caption));
     }
     let middle = |bucket: usize| x(from + (bucket as f64 + 0.5) * close_up.bucket_seconds);
     let mut spikes = Vec::new();
@@ -111,12 +118,12 @@ fn panel(scene: &mut Scene, record: &RunRecord, close_up: &CloseUp, sides: (f64,
             .enumerate()
             .map(|(bucket, value)| (middle(bucket), *value));
         spikes.extend(points.clone().filter(|(_, value)| *value > max));
-        scene.line(points.map(|(x, value)| (x, y(value))).collect(), style.0, style.1);
+        drawing.line(points.map(|(x, value)| (x, y(value))).collect(), style.0, style.1);
     }
-    marks::spikes(scene, spikes, (right, top));
+    marks::spikes(drawing, spikes, (right, top));
 }
 
-/// `20 min`, `1 h 40 min`
+/// Formats a time as `20 min` or `1 h 40 min`.
 fn clock(seconds: f64) -> String {
     let minutes = (seconds / 60.0).round() as u64;
     let parts = [(minutes / 1_440, "d"), (minutes / 60 % 24, "h"), (minutes % 60, "min")];

@@ -1,78 +1,80 @@
-//! Several runs side by side: their throughput and lag, and what else tells them apart if they are about more than that.
+//! Plots several runs side by side: their throughput and lag, and other quantities where those are relevant.
 
+use super::drawing::{Anchor, Colour, Drawing, HEIGHT, Shape, Text, WIDTH};
 use super::lag::{HOT, OTHERS};
 use super::operations::{self, CROSS_ZONE, Line, RECEIVED, SENT, THROTTLE_TIME, TO_COPY, Unit};
-use super::scene::{Anchor, Colour, HEIGHT, Mark, Scene, Text, WIDTH};
 use super::sheet::{INK, QUIET, SMALL};
 use super::{marks, share, text, ticks};
-use crate::chart::{self, steady};
+use crate::chart::{self, smoothing};
 use crate::latency::Span;
 use crate::numbers::{counted, thousands};
 use crate::record::RunRecord;
 
 const MARGIN: f64 = 28.0;
-/// The upper side of the first row of fields.
+/// The top edge of the first row of cells.
 const TOP: f64 = 88.0;
 const GRID: Colour = Colour::hex(0xe3_e6ea);
 const AXIS: Colour = Colour::hex(0x9a_a1ab);
-/// A partition that is not the worst.
+/// The colour of all partitions except the worst.
 const OTHER: Colour = Colour::hex(0x8a_9bb5);
-/// The height that throughput adds to a run.
+/// The height of a run's throughput strip.
 const STRIP: f64 = 84.0;
 const LABEL: f64 = 11.0;
-/// The most runs that get a column each.
+/// The maximum number of runs for the layout with one column per run.
 const COLUMNS: usize = 4;
-/// The rates of network cards are means of this many buckets.
+/// Network rates are averaged over this many buckets.
 const SMOOTHED: usize = 9;
 
-/// One run: its partitions' lag, the worst first.
-struct Field<'a> {
+/// One run's cell in the grid, with the lag of each partition, worst first.
+struct RunCell<'a> {
     record: &'a RunRecord,
     series: Vec<(String, Vec<u64>)>,
 }
 
-/// Fields in a grid, the worst first, in the same scale: what is low in one is low in all.
-pub fn scene(name: &str, records: &[RunRecord]) -> Scene {
+/// The comparison plot. By default a grid with a cell per run, worst first, all on the same scale.
+pub fn drawing(name: &str, records: &[RunRecord]) -> Drawing {
     if records.len() <= COLUMNS && records.iter().any(|record| !record.operations.share_groups.is_empty()) {
-        let said = "a line for each group; retries and the rows below them are totals so far; a row shares one scale";
-        return in_columns(name, said, records, &queue_rows(records));
+        let caption =
+            "a line for each group; retries and the rows below them are totals so far; a row shares one scale";
+        return in_columns(name, caption, records, &queue_rows(records));
     }
     if records.len() <= COLUMNS && records.iter().any(is_about_more_than_lag) {
-        let said = "a line for each consumer, broker (smoothed), topic or client; the panels of a row share one scale";
-        return in_columns(name, said, records, &operations_rows(records));
+        let caption =
+            "a line for each consumer, broker (smoothed), topic or client; the panels of a row share one scale";
+        return in_columns(name, caption, records, &operations_rows(records));
     }
-    let mut fields: Vec<Field<'_>> = records.iter().map(Field::of).collect();
-    // The sort is stable: equals stay in the given order.
-    fields.sort_by_key(|field| core::cmp::Reverse(field.peak()));
-    let drawn = fields
+    let mut cells: Vec<RunCell<'_>> = records.iter().map(RunCell::of).collect();
+    // The sort is stable, so ties keep the given order.
+    cells.sort_by_key(|cell| core::cmp::Reverse(cell.peak()));
+    let drawn = cells
         .iter()
-        .flat_map(|field| &field.series)
+        .flat_map(|cell| &cell.series)
         .flat_map(|(_, records)| records);
     let worst = drawn.copied().max().unwrap_or(0);
     let seconds = records.iter().map(|record| record.sim_seconds).fold(1.0, f64::max);
-    let said =
+    let caption =
         "above: records/s processed; below: lag of each partition, the highest in orange; all runs share their scales";
-    let mut scene = headed("Lag compared", name, said);
-    if fields.is_empty() {
-        return scene;
+    let mut drawing = headed("Lag compared", name, caption);
+    if cells.is_empty() {
+        return drawing;
     }
-    let columns = match fields.len() {
+    let columns = match cells.len() {
         1 => 1,
         2 | 4 => 2,
         _ => 3,
     };
-    let rows = fields.len().div_ceil(columns);
+    let rows = cells.len().div_ceil(columns);
     let (width, height) = (
         (WIDTH - 2.0 * MARGIN) / columns as f64,
         (HEIGHT - TOP - 20.0) / rows as f64,
     );
-    // Each field has a strip for its throughput.
+    // Each cell has a strip for its throughput.
     let height = height + STRIP;
-    scene.height += STRIP * rows as f64;
+    drawing.height += STRIP * rows as f64;
     let rates = ticks::upto(throughput_axis(records), 4);
     let values = ticks::upto(worst as f64, if rows > 1 { 4 } else { 6 });
-    for (place, field) in fields.iter().enumerate() {
-        let (column, row) = ((place % columns) as f64, (place / columns) as f64);
+    for (index, cell) in cells.iter().enumerate() {
+        let (column, row) = ((index % columns) as f64, (index / columns) as f64);
         let panel = Panel {
             left: MARGIN + column * width + 52.0,
             right: MARGIN + (column + 1.0) * width - 14.0,
@@ -87,16 +89,17 @@ pub fn scene(name: &str, records: &[RunRecord]) -> Scene {
             max: *rates.last().expect("an axis has ticks"),
             ..panel
         };
-        strip.heading(&mut scene, field.record, strip.top - 10.0);
-        strip.throughput(&mut scene, field.record, &rates);
-        panel.paint(&mut scene, field, &values);
+        strip.heading(&mut drawing, cell.record, strip.top - 10.0);
+        strip.throughput(&mut drawing, cell.record, &rates);
+        panel.paint(&mut drawing, cell, &values);
     }
-    scene
+    drawing
 }
 
 fn throughput_axis(records: &[RunRecord]) -> f64 {
-    let axis =
-        |record: &RunRecord| chart::rate_axis_of(record, [&steady::rates_of(record, record.useful_throughput())[..]]);
+    let axis = |record: &RunRecord| {
+        chart::rate_axis_of(record, [&smoothing::rates_of(record, record.useful_throughput())[..]])
+    };
     records.iter().map(axis).fold(0.0, f64::max)
 }
 
@@ -106,10 +109,10 @@ fn is_about_more_than_lag(record: &RunRecord) -> bool {
     is_timed || !record.operations.moves.is_empty() || !record.operations.throttles.is_empty()
 }
 
-/// A quantity, and its lines in each run.
+/// A row of the column layout: a quantity's title, its unit, and its lines in each run.
 type Row = (&'static str, Unit, Vec<Vec<Line>>);
 
-/// The lag, and each quantity of share groups that is not zero throughout.
+/// A row for the lag, and one for each share group quantity that is not always zero.
 fn queue_rows(records: &[RunRecord]) -> Vec<Row> {
     let mut rows: Vec<Row> = Vec::new();
     for (title, lines) in records.iter().flat_map(share::compared) {
@@ -130,12 +133,12 @@ fn operations_rows(records: &[RunRecord]) -> Vec<Row> {
         let runs = records.iter().map(|record| operations::p99(record, span));
         rows.push((title, Unit::Millis, runs.collect()));
     }
-    // Copies load the brokers that send them.
+    // A reassignment loads the brokers that send the data, so show outgoing traffic.
     let has_moves = records.iter().any(|record| !record.operations.moves.is_empty());
     let network = if has_moves { SENT } else { RECEIVED };
     for chart in [network, CROSS_ZONE, TO_COPY, THROTTLE_TIME] {
         let mut runs: Vec<Vec<Line>> = records.iter().map(chart.lines).collect();
-        // A large message counts at once, which makes single buckets jump.
+        // A large message is counted in a single bucket, which causes spikes, so smooth the rates.
         if matches!(chart.unit, Unit::BytesPerSecond) {
             runs.iter_mut()
                 .flatten()
@@ -147,26 +150,26 @@ fn operations_rows(records: &[RunRecord]) -> Vec<Row> {
     rows
 }
 
-/// A sheet with a heading, and below it what the cells show.
-fn headed(what: &str, name: &str, said: &str) -> Scene {
-    let mut scene = Scene::titled(format!("{what}: {name}"));
+/// A drawing with a heading, and below it a caption that explains the cells.
+fn headed(what: &str, name: &str, caption: &str) -> Drawing {
+    let mut drawing = Drawing::titled(format!("{what}: {name}"));
     let heading = format!("{name} — {}", what.to_lowercase());
-    scene.text(Text::new((MARGIN, 44.0), 22.0, INK, heading).bold());
-    let said = format!("{said}; dashes: the load ends");
-    scene.text(Text::new((MARGIN, 66.0), 14.0, QUIET, said));
-    scene
+    drawing.text(Text::new((MARGIN, 44.0), 22.0, INK, heading).bold());
+    let caption = format!("{caption}; dashes: the load ends");
+    drawing.text(Text::new((MARGIN, 66.0), 14.0, QUIET, caption));
+    drawing
 }
 
 /// A column for each run, in the given order.
-fn in_columns(name: &str, said: &str, records: &[RunRecord], rows: &[Row]) -> Scene {
-    let mut scene = headed("Compared", name, said);
+fn in_columns(name: &str, caption: &str, records: &[RunRecord], rows: &[Row]) -> Drawing {
+    let mut drawing = headed("Compared", name, caption);
     let (left, top) = (MARGIN + 100.0, TOP + 14.0);
     let width = (WIDTH - MARGIN - left) / records.len() as f64;
     let height = (HEIGHT - top - 24.0) / rows.len() as f64;
     let seconds = records.iter().map(|record| record.sim_seconds).fold(1.0, f64::max);
     let rates = ticks::upto(throughput_axis(records), 4);
-    scene.text(Text::new((MARGIN, top + STRIP / 2.0), 13.0, INK, "Throughput").bold());
-    scene.text(Text::new((MARGIN, top + STRIP / 2.0 + 17.0), SMALL, QUIET, "records/s"));
+    drawing.text(Text::new((MARGIN, top + STRIP / 2.0), 13.0, INK, "Throughput").bold());
+    drawing.text(Text::new((MARGIN, top + STRIP / 2.0 + 17.0), SMALL, QUIET, "records/s"));
     let panel = |column: usize, top: f64, height: f64, values: &[f64]| Panel {
         left: left + column as f64 * width + 56.0,
         right: left + (column + 1) as f64 * width - 8.0,
@@ -177,34 +180,34 @@ fn in_columns(name: &str, said: &str, records: &[RunRecord], rows: &[Row]) -> Sc
     };
     for (column, record) in records.iter().enumerate() {
         let strip = panel(column, top, STRIP, &rates);
-        strip.heading(&mut scene, record, strip.top - 12.0);
-        strip.throughput(&mut scene, record, &rates);
+        strip.heading(&mut drawing, record, strip.top - 12.0);
+        strip.throughput(&mut drawing, record, &rates);
     }
-    scene.height += STRIP;
+    drawing.height += STRIP;
     let top = top + STRIP;
     for (row, (title, unit, runs)) in rows.iter().enumerate() {
         let max = runs.iter().flatten().map(operations::peak).fold(0.0, f64::max);
         let (unit, factor) = unit.multiple(max);
         let values = ticks::upto(max / factor, if rows.len() > 5 { 2 } else { 4 });
         let middle = top + (row as f64 + 0.5) * height;
-        scene.text(Text::new((MARGIN, middle), 13.0, INK, *title).bold());
-        scene.text(Text::new((MARGIN, middle + 17.0), SMALL, QUIET, unit));
+        drawing.text(Text::new((MARGIN, middle), 13.0, INK, *title).bold());
+        drawing.text(Text::new((MARGIN, middle + 17.0), SMALL, QUIET, unit));
         for (column, (record, lines)) in records.iter().zip(runs).enumerate() {
             let panel = panel(column, top + row as f64 * height, height, &values);
-            panel.grid(&mut scene, record, &values);
+            panel.grid(&mut drawing, record, &values);
             if row + 1 == rows.len() {
-                panel.times(&mut scene);
+                panel.times(&mut drawing);
             }
             for (line, colour) in lines.iter().zip(OTHERS.into_iter().cycle()) {
                 let points = operations::points(line, record).map(|(time, value)| panel.at(time, value / factor));
-                scene.line(points.collect(), colour, 1.5);
+                drawing.line(points.collect(), colour, 1.5);
             }
         }
     }
-    scene
+    drawing
 }
 
-/// The lag of each group, and of consumers without one, in all their partitions.
+/// The lag of each group, and of consumers without a group, summed over their partitions.
 fn total_lag(record: &RunRecord) -> Vec<Line> {
     record
         .lag_peaks()
@@ -213,16 +216,16 @@ fn total_lag(record: &RunRecord) -> Vec<Line> {
         .collect()
 }
 
-impl<'a> Field<'a> {
-    /// Groups' lag if there are groups: what they have not committed yet they have not done.
-    fn of(record: &'a RunRecord) -> Field<'a> {
+impl<'a> RunCell<'a> {
+    /// Prefers group lag if there are groups, since a record is not done until its offset is committed.
+    fn of(record: &'a RunRecord) -> RunCell<'a> {
         let mut lag = record.group_lag_peaks();
         if lag.is_empty() {
             lag = record.lag_peaks_by_partition();
         }
         let mut series = Vec::from_iter(lag.into_iter().map(|lag| (lag.partition, lag.records)));
         series.sort_by_key(|(_, records)| core::cmp::Reverse(chart::peak_after_start_up(record, records)));
-        Field { record, series }
+        RunCell { record, series }
     }
 
     fn peak(&self) -> u64 {
@@ -232,7 +235,7 @@ impl<'a> Field<'a> {
     }
 }
 
-/// Where a field stands.
+/// The position and scale of one panel.
 struct Panel {
     left: f64,
     right: f64,
@@ -251,109 +254,109 @@ impl Panel {
         )
     }
 
-    fn grid(&self, scene: &mut Scene, record: &RunRecord, values: &[f64]) {
-        marks::start_up(scene, (self.left, self.top), self.at(chart::start_up(record), 0.0));
+    fn grid(&self, drawing: &mut Drawing, record: &RunRecord, values: &[f64]) {
+        marks::start_up(drawing, (self.left, self.top), self.at(chart::start_up(record), 0.0));
         for fault in record.all_faults() {
             let (left, right) = (self.at(fault.from, 0.0).0, self.at(fault.to, 0.0).0);
-            scene.rect(
+            drawing.rect(
                 (left, self.top),
                 (right.max(left + 1.0), self.bottom),
                 Colour::hex(0x6b_7280).alpha(0.1),
             );
         }
         if let Some(end) = chart::load_end(record) {
-            scene.dashes(self.at(end, self.max), self.at(end, 0.0), AXIS, 1.0);
+            drawing.dashes(self.at(end, self.max), self.at(end, 0.0), AXIS, 1.0);
         }
         for value in values {
             let (x, y) = self.at(0.0, *value);
-            scene.line(vec![(x, y), (self.right, y)], GRID, 1.0);
+            drawing.line(vec![(x, y), (self.right, y)], GRID, 1.0);
             let label = Text::new((x - 7.0, y + 4.0), LABEL, QUIET, thousands(*value as u64));
-            scene.text(label.anchored(Anchor::End));
+            drawing.text(label.anchored(Anchor::End));
         }
-        scene.line(vec![(self.left, self.bottom), (self.right, self.bottom)], AXIS, 1.5);
+        drawing.line(vec![(self.left, self.bottom), (self.right, self.bottom)], AXIS, 1.5);
     }
 
-    fn throughput(&self, scene: &mut Scene, record: &RunRecord, values: &[f64]) {
-        self.grid(scene, record, values);
+    fn throughput(&self, drawing: &mut Drawing, record: &RunRecord, values: &[f64]) {
+        self.grid(drawing, record, values);
         let at = |bucket: usize, rate: f64| self.at((bucket as f64 + 0.5) * record.bucket_seconds, rate);
-        let rates = steady::rates_of(record, record.useful_throughput());
-        let range = steady::range(&record.operations.useful_range, &rates, 1.0);
+        let rates = smoothing::rates_of(record, record.useful_throughput());
+        let range = smoothing::range(&record.operations.useful_range, &rates, 1.0);
         let pairs = range
             .iter()
             .enumerate()
             .map(|(bucket, (lowest, highest))| (at(bucket, *lowest), at(bucket, *highest)));
-        marks::range(scene, pairs, OTHERS[0].alpha(0.2));
+        marks::range(drawing, pairs, OTHERS[0].alpha(0.2));
         let rates = rates.iter().copied().enumerate();
-        scene.line(
+        drawing.line(
             rates.clone().map(|(bucket, rate)| at(bucket, rate)).collect(),
             OTHERS[0],
             1.5,
         );
         let clipped = rates.filter(|(_, rate)| *rate > self.max);
         let spikes = clipped.map(|(bucket, rate)| (at(bucket, rate).0, rate));
-        marks::spikes(scene, spikes.collect(), (self.right, self.top));
+        marks::spikes(drawing, spikes.collect(), (self.right, self.top));
         if let Some(anomaly) = chart::anomalies(record).first() {
             let colour = marks::colour_of(anomaly.kind);
             for time in &anomaly.times {
-                scene.marks.push(Mark::Disc {
+                drawing.shapes.push(Shape::Disc {
                     at: self.at(*time, 0.0),
                     radius: 3.0,
                     colour,
                 });
             }
             let label = Text::new((self.right, self.bottom - 6.0), LABEL, colour, anomaly.label.as_str());
-            scene.text(label.bold().anchored(Anchor::End));
+            drawing.text(label.bold().anchored(Anchor::End));
         }
     }
 
-    fn times(&self, scene: &mut Scene) {
+    fn times(&self, drawing: &mut Drawing) {
         let times = ticks::times(self.seconds);
         let every = times.len().div_ceil(6).max(1);
         for (time, label) in times.into_iter().step_by(every) {
             let (x, y) = self.at(time, 0.0);
-            scene.text(Text::new((x, y + 16.0), LABEL, QUIET, label).anchored(Anchor::Middle));
+            drawing.text(Text::new((x, y + 16.0), LABEL, QUIET, label).anchored(Anchor::Middle));
         }
     }
 
-    fn heading(&self, scene: &mut Scene, record: &RunRecord, y: f64) {
+    fn heading(&self, drawing: &mut Drawing, record: &RunRecord, y: f64) {
         let name = record.scenario.rsplit('/').next().unwrap_or(&record.scenario);
-        let room = self.right - self.left;
-        // A long name gets smaller before it is cut.
-        let size = (15.0 * room / text::width(name, 15.0, true)).floor().clamp(9.0, 15.0);
-        let name = text::cut(name, size, true, room);
-        scene.text(Text::new((self.left, y), size, INK, name).bold());
+        let space = self.right - self.left;
+        // Shrink the font of a long name before truncating it.
+        let size = (15.0 * space / text::width(name, 15.0, true)).floor().clamp(9.0, 15.0);
+        let name = text::cut(name, size, true, space);
+        drawing.text(Text::new((self.left, y), size, INK, name).bold());
     }
 
-    fn paint(&self, scene: &mut Scene, field: &Field<'_>, values: &[f64]) {
-        let (record, room) = (field.record, self.right - self.left);
-        self.grid(scene, record, values);
-        self.times(scene);
-        let said = match field.series.first() {
-            Some((partition, _)) if field.peak() > 0 => match chart::peak_lag(record) {
+    fn paint(&self, drawing: &mut Drawing, cell: &RunCell<'_>, values: &[f64]) {
+        let (record, space) = (cell.record, self.right - self.left);
+        self.grid(drawing, record, values);
+        self.times(drawing);
+        let caption = match cell.series.first() {
+            Some((partition, _)) if cell.peak() > 0 => match chart::peak_lag(record) {
                 Some(total) => format!("peak lag {}; {partition} lags most", counted(total, "record")),
-                None => format!("{partition}: peak lag {}", counted(field.peak(), "record")),
+                None => format!("{partition}: peak lag {}", counted(cell.peak(), "record")),
             },
             Some(_) => "no lag".to_owned(),
             None => "no consumers".to_owned(),
         };
-        let said = text::cut_front(&said, SMALL, false, room);
-        scene.text(Text::new((self.left, self.top - 8.0), SMALL, QUIET, said));
-        for (rank, (_, records)) in field.series.iter().enumerate().rev() {
+        let caption = text::cut_front(&caption, SMALL, false, space);
+        drawing.text(Text::new((self.left, self.top - 8.0), SMALL, QUIET, caption));
+        for (rank, (_, records)) in cell.series.iter().enumerate().rev() {
             let (colour, width) = if rank == 0 { (HOT, 2.6) } else { (OTHER, 1.3) };
             let points = records.iter().enumerate();
             let points =
                 points.map(|(bucket, records)| self.at((bucket + 1) as f64 * record.bucket_seconds, *records as f64));
-            scene.line(
+            drawing.line(
                 std::iter::once(self.at(0.0, 0.0)).chain(points).collect(),
                 colour,
                 width,
             );
-            let worst = field.peak();
+            let worst = cell.peak();
             if rank == 0
                 && worst > 0
                 && let Some(bucket) = records.iter().rposition(|records| *records == worst)
             {
-                scene.marks.push(Mark::Disc {
+                drawing.shapes.push(Shape::Disc {
                     at: self.at((bucket + 1) as f64 * record.bucket_seconds, worst as f64),
                     radius: 4.0,
                     colour: HOT,

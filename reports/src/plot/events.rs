@@ -1,28 +1,30 @@
-//! What affected the cluster, named above the plot: faults as bands, and recovery, misses, findings and lost or
-//! duplicated records as lines.
+//! The events labelled above a plot: faults as bands, and recovery, misses, findings and lost or duplicated records as
+//! vertical lines.
 
-use super::lanes::{self, Room};
-use super::scene::{Colour, Mark, Scene, Text};
+use super::drawing::{Colour, Drawing, Shape, Text};
+use super::lanes::{self, Extent};
 use super::sheet::{BAD, BOTTOM, GOOD, LEFT, LEGEND, RIGHT, SMALL, Timeline};
 use super::{marks, text};
-use crate::account::{Count, ECHOES_OF_A_LOSS};
 use crate::chart;
 use crate::figures::Figure;
 use crate::numbers::{counted, thousands};
 use crate::record::RunRecord;
+use crate::record_counts::{Count, SYMPTOMS_OF_LOSS};
 use crate::verdict::titled;
 
 const FAULT: Colour = Colour::hex(0x6b_7280);
-/// What the contract allows.
+/// The colour of findings that the contract allows.
 const ALLOWED: Colour = Colour::hex(0xb4_5309);
 const LANE: f64 = 18.0;
-/// More lanes would take the plot's own room; what has no place in them is shaded and counted.
+/// The maximum number of label lanes; more would crowd out the plot. Events that do not fit are only shaded and
+/// counted.
 const LANES: usize = 6;
-/// How much of the plot one, two, and more faults at a time cover: a storm must not hide the values.
+/// The opacity of the shading for one, two, and three or more simultaneous faults. Capped so that many faults do not
+/// hide the values.
 const SHADES: [f64; 3] = [0.11, 0.18, 0.24];
-/// How many checks that fired are named; the gravest come first.
+/// The maximum number of fired checks that get a label, most severe first.
 const CHECKS: usize = 4;
-/// How many missed measures are marked.
+/// The maximum number of missed measures that are marked.
 const MISSES: usize = 3;
 
 /// The events of a run, each with its lane.
@@ -32,25 +34,25 @@ pub struct Events {
 }
 
 struct Event {
-    /// Where it begins on the sheet.
+    /// The x coordinate of the event's start.
     from: f64,
-    /// Where it ends; a line ends where it begins.
+    /// The x coordinate of the event's end. Equal to `from` for a line.
     to: f64,
     label: String,
     colour: Colour,
     is_fault: bool,
-    /// Where records were lost, duplicated and so on.
+    /// The x coordinates at which records were lost, duplicated and so on.
     dots: Vec<f64>,
 }
 
 impl Events {
-    /// Finds a place for each event above the timeline.
+    /// Collects a record's events, and assigns each a lane above the plot.
     pub fn of(record: &RunRecord, timeline: Timeline) -> Events {
-        // Lines come first: none of them may be the one that finds no place.
+        // Place lines first, so that faults are the ones left out if lanes run short.
         let mut events = lines(record, timeline);
         events.extend(faults(record, timeline));
-        let rooms: Vec<Room> = events.iter().map(Event::room).collect();
-        let lanes = lanes::place(&rooms, LANES);
+        let extents: Vec<Extent> = events.iter().map(Event::extent).collect();
+        let lanes = lanes::assign(&extents, LANES);
         let used = lanes.iter().flatten().max().map_or(0, |last| last + 1);
         Events {
             placed: events.into_iter().zip(lanes).collect(),
@@ -58,31 +60,31 @@ impl Events {
         }
     }
 
-    /// How much room they take above the plot; one lane at least, where the axis names its unit.
+    /// The height of the lanes above the plot. At least one lane, which holds the axis's unit label.
     pub fn height(&self) -> f64 {
         self.lanes.max(1) as f64 * LANE
     }
 
-    /// Paints what lies below the values: how many faults hold at a time, whether they have a lane or not, and a
-    /// trace from each bar down to the plot.
-    pub fn shade(&self, scene: &mut Scene, plot_top: f64) {
+    /// Paints the background: shading by the number of simultaneous faults, including those without a lane, and a faint
+    /// band from each fault's bar down to the plot.
+    pub fn shade(&self, drawing: &mut Drawing, plot_top: f64) {
         let faults = || self.placed.iter().filter(|(event, _)| event.is_fault);
         for (from, to, depth) in depths(faults().map(|(event, _)| event)) {
-            scene.rect((from, plot_top), (to, BOTTOM), FAULT.alpha(SHADES[depth - 1]));
+            drawing.rect((from, plot_top), (to, BOTTOM), FAULT.alpha(SHADES[depth - 1]));
         }
         for (event, lane) in faults() {
             if let Some(lane) = lane {
-                let (from, to) = event.whole_pixels();
-                scene.rect((from, lane_bottom(plot_top, *lane)), (to, plot_top), FAULT.alpha(0.07));
+                let (from, to) = event.pixel_span();
+                drawing.rect((from, lane_bottom(plot_top, *lane)), (to, plot_top), FAULT.alpha(0.07));
             }
         }
     }
 
     /// Paints bars, lines and labels.
-    pub fn name(&self, scene: &mut Scene, plot_top: f64) {
+    pub fn name(&self, drawing: &mut Drawing, plot_top: f64) {
         for (event, lane) in &self.placed {
             if let Some(lane) = lane {
-                event.name(scene, lane_bottom(plot_top, *lane));
+                event.name(drawing, lane_bottom(plot_top, *lane));
             }
         }
         let left_out = self.placed.iter().filter(|(_, lane)| lane.is_none()).count();
@@ -90,16 +92,17 @@ impl Events {
             let baseline = lane_bottom(plot_top, LANES - 1) - 6.0;
             let has_all_lines = self.placed.iter().all(|(event, lane)| event.is_fault || lane.is_some());
             let noun = if has_all_lines { "more fault" } else { "more event" };
-            let said = format!("+ {}", counted(left_out as u64, noun));
-            scene.text(Text::new((LEGEND, baseline), SMALL, FAULT, said));
+            let caption = format!("+ {}", counted(left_out as u64, noun));
+            drawing.text(Text::new((LEGEND, baseline), SMALL, FAULT, caption));
         }
     }
 }
 
-/// From left to right, where how many of the faults hold, as far as there are shades; where none does is left out.
+/// Returns `(from, to, depth)` intervals from left to right, where `depth` is the number of active faults, capped at
+/// the number of shades. Intervals without a fault are omitted.
 fn depths<'a>(faults: impl Iterator<Item = &'a Event>) -> Vec<(f64, f64, usize)> {
     let ends = |event: &Event| {
-        let (from, to) = event.whole_pixels();
+        let (from, to) = event.pixel_span();
         [(from, 1), (to, -1)]
     };
     let mut ends: Vec<(f64, i32)> = faults.flat_map(ends).collect();
@@ -118,7 +121,8 @@ fn depths<'a>(faults: impl Iterator<Item = &'a Event>) -> Vec<(f64, f64, usize)>
     depths
 }
 
-/// The recovery, the missed measures, the marked records, and where each other check that fired did so first.
+/// The vertical lines: recovery, missed measures, record anomalies, and the first finding of each other check that
+/// fired.
 fn lines(record: &RunRecord, timeline: Timeline) -> Vec<Event> {
     let line = |seconds: f64, label: &str, colour| {
         let x = timeline.x(seconds);
@@ -163,7 +167,7 @@ fn lines(record: &RunRecord, timeline: Timeline) -> Vec<Event> {
     }
     let is_marked = |check: &str| {
         anomalies.iter().any(|anomaly| {
-            anomaly.kind.checks().contains(&check) || anomaly.kind == Count::Lost && ECHOES_OF_A_LOSS.contains(&check)
+            anomaly.kind.checks().contains(&check) || anomaly.kind == Count::Lost && SYMPTOMS_OF_LOSS.contains(&check)
         })
     };
     let fired = |ruling: &'static str| record.findings.iter().filter(move |finding| finding.ruling == ruling);
@@ -187,7 +191,7 @@ fn lines(record: &RunRecord, timeline: Timeline) -> Vec<Event> {
                 colour,
             ));
         } else {
-            // All are marked, those without a name too.
+            // Checks beyond the limit still get a line, but no label.
             events.push(line(at, "", colour));
         }
         named.push(&finding.check);
@@ -195,7 +199,7 @@ fn lines(record: &RunRecord, timeline: Timeline) -> Vec<Event> {
     events
 }
 
-/// The faults in order of their beginnings; of two that begin together the longer one is nearer to the plot.
+/// The faults, ordered by start time. Of two that start together, the longer is placed nearer to the plot.
 fn faults(record: &RunRecord, timeline: Timeline) -> impl Iterator<Item = Event> {
     let mut faults: Vec<_> = record.all_faults().collect();
     faults.sort_by(|a, b| a.from.total_cmp(&b.from).then(b.to.total_cmp(&a.to)));
@@ -218,8 +222,8 @@ fn lane_bottom(plot_top: f64, lane: usize) -> f64 {
 }
 
 impl Event {
-    /// Its band, at least two pixels wide. Shades that meet on a whole pixel show no seam.
-    fn whole_pixels(&self) -> (f64, f64) {
+    /// The event's band, rounded to whole pixels so that adjacent shades show no seam, and at least two pixels wide.
+    fn pixel_span(&self) -> (f64, f64) {
         let from = self.from.round();
         (from, self.to.round().max(from + 2.0))
     }
@@ -228,20 +232,20 @@ impl Event {
         text::width(&self.label, SMALL, !self.is_fault)
     }
 
-    /// Where the label begins: with the event, or earlier if it would leave the plot.
+    /// The x coordinate of the label: the event's start, or further left if the label would overflow the plot.
     fn label_left(&self) -> f64 {
         self.from.min(RIGHT - self.width()).max(LEFT)
     }
 
-    fn room(&self) -> Room {
+    fn extent(&self) -> Extent {
         let left = self.label_left();
-        Room {
+        Extent {
             left,
             right: (left + self.width()).max(self.to),
         }
     }
 
-    fn name(&self, scene: &mut Scene, bottom: f64) {
+    fn name(&self, drawing: &mut Drawing, bottom: f64) {
         let mut label = Text::new(
             (self.label_left(), bottom - if self.dots.is_empty() { 6.0 } else { 7.5 }),
             SMALL,
@@ -249,20 +253,20 @@ impl Event {
             self.label.as_str(),
         );
         if self.is_fault {
-            let (from, to) = self.whole_pixels();
-            scene.rect((from, bottom - 3.0), (to, bottom), self.colour);
+            let (from, to) = self.pixel_span();
+            drawing.rect((from, bottom - 3.0), (to, bottom), self.colour);
         } else {
-            scene.dashes((self.from, bottom - 2.0), (self.from, BOTTOM), self.colour, 1.5);
+            drawing.dashes((self.from, bottom - 2.0), (self.from, BOTTOM), self.colour, 1.5);
             label = label.bold();
         }
         for x in &self.dots {
-            scene.marks.push(Mark::Disc {
+            drawing.shapes.push(Shape::Disc {
                 at: (*x, bottom - 1.0),
                 radius: 3.0,
                 colour: self.colour,
             });
         }
-        scene.text(label);
+        drawing.text(label);
     }
 }
 

@@ -1,21 +1,21 @@
-//! Consumer groups: their lag, who owned what, and what they did.
+//! Plots of consumer groups: their lag, their partition assignments, and how they processed records.
 
 use std::collections::BTreeMap;
 
+use super::drawing::{Colour, Drawing, Point, Text};
 use super::frame::{Frame, Values, title};
-use super::lag::{self, Totals, Words};
-use super::scene::{Colour, Point, Scene, Text};
+use super::lag::{self, Labels, Totals};
 use super::sheet::{BOTTOM, INK, LEGEND, QUIET, SMALL};
 use super::throughput::{CUT, label_peak, mean_while_active};
 use super::{rebalances, share, text};
-use crate::chart::{self, steady};
+use crate::chart::{self, smoothing};
 use crate::numbers::{counted, rate, thousands, time};
 use crate::record::{GroupSeries, OwnerBand, RunRecord};
 
 const PROCESSED: (Colour, f64) = (Colour::hex(0x1b_6ca8), 2.4);
 const RETRIED: (Colour, f64) = (Colour::hex(0xe0_7b14), 2.0);
 const DEAD: (Colour, f64) = (Colour::hex(0xb0_0020), 2.0);
-/// Owners, as far apart as twelve colours can be. The next twelve have one stripe more, and so on.
+/// Twelve maximally distinct colours for partition owners. Each further dozen owners reuses them with one more stripe.
 const OWNERS: [Colour; 12] = [
     Colour::hex(0x44_77aa),
     Colour::hex(0xee_8866),
@@ -30,29 +30,29 @@ const OWNERS: [Colour; 12] = [
     Colour::hex(0x00_8080),
     Colour::hex(0xff_aabb),
 ];
-/// As many owners as colours and stripes can tell apart are named in the legend.
-const NAMED: usize = 5 * OWNERS.len();
+/// The maximum number of owners in the legend: as many as colours and stripes can distinguish.
+const MAX_NAMED: usize = 5 * OWNERS.len();
 /// The distance between two lines of the legend.
 const LINE: f64 = 21.0;
 
 /// The lag of each group's committed positions.
-pub fn lag_scene(record: &RunRecord) -> Scene {
+pub fn lag_drawing(record: &RunRecord) -> Drawing {
     let series = record.group_lag_peaks();
-    let words = Words {
+    let words = Labels {
         title: "Group lag by partition",
         subtitle: if record.operations.share_groups.is_empty() {
             "past the committed offset"
         } else {
             "records not yet finished"
         },
-        nobody: "no group committed an offset: there is no lag to show",
+        no_series: "no group committed an offset: there is no lag to show",
         no_lag: "the lag was 0 at every sample",
     };
-    lag::scene_of(record, &series, &Totals::default(), &words, &rebalances::of(record))
+    lag::drawing_of(record, &series, &Totals::default(), &words, &rebalances::of(record))
 }
 
-/// Who owned which partition when: a row a partition, a colour a program.
-pub fn assignment_scene(record: &RunRecord) -> Scene {
+/// The assignment plot, which shows partition ownership over time: a row per partition, and a colour per program.
+pub fn assignment_drawing(record: &RunRecord) -> Drawing {
     let mut rows: Vec<(&str, &str)> = Vec::new();
     for group in &record.groups {
         // No member of a share group owns a partition.
@@ -81,61 +81,69 @@ pub fn assignment_scene(record: &RunRecord) -> Scene {
         rows: &names,
         ..Values::default()
     };
-    let mut scene = Scene::titled(format!("Assignment: {}", title(record)));
-    let frame = Frame::paint(&mut scene, record, &values);
+    let mut drawing = Drawing::titled(format!("Assignment: {}", title(record)));
+    let frame = Frame::paint(&mut drawing, record, &values);
     let row_of: BTreeMap<(&str, &str), usize> = rows.iter().copied().zip(0..).collect();
     let index_of: BTreeMap<&str, usize> = owners.iter().copied().zip(0..).collect();
-    // Until when the bands so far own each row.
+    // For each row, the latest end time of the bands painted so far.
     let mut owned_until = vec![0.0_f64; rows.len()];
     for group in &record.groups {
         for band in &group.owners {
             let row = row_of[&(&*group.group, &*band.partition)];
-            paint_band(&mut scene, &frame, row, band, index_of[&*band.owner], owned_until[row]);
+            paint_band(
+                &mut drawing,
+                &frame,
+                row,
+                band,
+                index_of[&*band.owner],
+                owned_until[row],
+            );
             owned_until[row] = owned_until[row].max(band.to);
         }
     }
     let times = rebalances::of(record);
-    rebalances::mark(&mut scene, &frame, &times);
-    let mut remarks = remarks(record);
-    if owners.len() > NAMED {
-        remarks.insert(0, format!("and {} more", thousands((owners.len() - NAMED) as u64)));
+    rebalances::mark(&mut drawing, &frame, &times);
+    let mut remarks = notes(record);
+    if owners.len() > MAX_NAMED {
+        remarks.insert(0, format!("and {} more", thousands((owners.len() - MAX_NAMED) as u64)));
     }
     let below = BOTTOM - LINE * (remarks.len() + 1) as f64;
     let mut y = owner_legend(
-        &mut scene,
+        &mut drawing,
         frame.legend_top(),
         below,
-        &owners[..owners.len().min(NAMED)],
+        &owners[..owners.len().min(MAX_NAMED)],
     );
-    for said in remarks {
-        scene.text(Text::new((LEGEND, y), 13.0, QUIET, said));
+    for caption in remarks {
+        drawing.text(Text::new((LEGEND, y), 13.0, QUIET, caption));
         y += LINE;
     }
-    rebalances::explain(&mut scene, y - LINE, &times);
-    scene
+    rebalances::explain(&mut drawing, y - LINE, &times);
+    drawing
 }
 
-/// Names the owners between two baselines, in as many columns as that takes. Returns the next free baseline.
-fn owner_legend(scene: &mut Scene, top: f64, bottom: f64, owners: &[&str]) -> f64 {
-    let most_rows = ((bottom - top) / LINE).max(1.0) as usize;
-    let rows = owners.len().div_ceil(owners.len().div_ceil(most_rows).max(1));
+/// Lists the owners between the baselines `top` and `bottom`, in as many columns as needed. Returns the next free
+/// baseline.
+fn owner_legend(drawing: &mut Drawing, top: f64, bottom: f64, owners: &[&str]) -> f64 {
+    let max_rows = ((bottom - top) / LINE).max(1.0) as usize;
+    let rows = owners.len().div_ceil(owners.len().div_ceil(max_rows).max(1));
     let mut left = LEGEND;
     for (column, names) in owners.chunks(rows.max(1)).enumerate() {
         let mut right = left;
         for (row, name) in names.iter().enumerate() {
             let y = top + LINE * row as f64;
-            swatch(scene, (left, y - 11.0), (left + 22.0, y + 2.0), column * rows + row);
+            swatch(drawing, (left, y - 11.0), (left + 22.0, y + 2.0), column * rows + row);
             let name = Text::new((left + 32.0, y), 13.0, INK, *name);
             right = right.max(name.at.0 + name.width());
-            scene.text(name);
+            drawing.text(name);
         }
         left = right + 14.0;
     }
     top + LINE * rows as f64
 }
 
-/// What the groups did with records, a second.
-pub fn processing_scene(record: &RunRecord) -> Scene {
+/// The processing plot: records processed, retried and dead-lettered per second, summed over all groups.
+pub fn processing_drawing(record: &RunRecord) -> Drawing {
     let sum = |of: fn(&GroupSeries) -> &Vec<f64>| -> Vec<f64> {
         let buckets = record.throughput.produced.len();
         let of_bucket = |bucket: usize| record.groups.iter().map(|group| of(group)[bucket]).sum();
@@ -162,7 +170,7 @@ pub fn processing_scene(record: &RunRecord) -> Scene {
             DEAD,
         ),
     ];
-    let series = series.map(|(name, rates, total, style)| (name, steady::rates_of(record, &rates), total, style));
+    let series = series.map(|(name, rates, total, style)| (name, smoothing::rates_of(record, &rates), total, style));
     let peak = |rates: &[f64]| rates.iter().copied().fold(0.0, f64::max);
     let drawn = series.iter().map(|(_, rates, ..)| &rates[..]);
     let max = chart::rate_axis_of(record, drawn.clone());
@@ -179,58 +187,58 @@ pub fn processing_scene(record: &RunRecord) -> Scene {
         empty: (max == 0.0).then_some("no record was processed"),
         ..Values::default()
     };
-    let mut scene = Scene::titled(format!("Processing: {}", title(record)));
-    let frame = Frame::paint(&mut scene, record, &values);
+    let mut drawing = Drawing::titled(format!("Processing: {}", title(record)));
+    let frame = Frame::paint(&mut drawing, record, &values);
     let times = rebalances::of(record);
-    rebalances::mark(&mut scene, &frame, &times);
+    rebalances::mark(&mut drawing, &frame, &times);
     let middle = |bucket: usize| (bucket as f64 + 0.5) * record.bucket_seconds;
-    let range = steady::range(&record.operations.processed_range, &series[0].1, 1.0);
+    let range = smoothing::range(&record.operations.processed_range, &series[0].1, 1.0);
     let pairs = range
         .iter()
         .enumerate()
         .map(|(bucket, (lowest, highest))| (frame.at(middle(bucket), *lowest), frame.at(middle(bucket), *highest)));
-    super::marks::range(&mut scene, pairs, PROCESSED.0.alpha(0.3));
+    super::marks::range(&mut drawing, pairs, PROCESSED.0.alpha(0.3));
     let mut y = frame.legend_top();
     for (name, rates, total, (colour, width)) in &series {
         if *total > 0 {
             let points = rates.iter().enumerate();
             let points = points.map(|(bucket, rate)| frame.at(middle(bucket), *rate)).collect();
-            scene.line(points, *colour, *width);
+            drawing.line(points, *colour, *width);
         }
-        scene.line(vec![(LEGEND, y - 5.0), (LEGEND + 26.0, y - 5.0)], *colour, *width);
+        drawing.line(vec![(LEGEND, y - 5.0), (LEGEND + 26.0, y - 5.0)], *colour, *width);
         let left = LEGEND + 36.0;
-        scene.text(Text::new((left, y), 15.0, INK, *name).bold());
-        let said = counted(*total, "record");
-        scene.text(Text::new((left, y + 19.0), 13.0, QUIET, said));
+        drawing.text(Text::new((left, y), 15.0, INK, *name).bold());
+        let caption = counted(*total, "record");
+        drawing.text(Text::new((left, y + 19.0), 13.0, QUIET, caption));
         if *total > 0 {
-            let said = format!("peak {}, mean {}", rate(peak(rates)), rate(mean_while_active(rates)));
-            scene.text(Text::new((left, y + 36.0), 13.0, QUIET, said));
+            let caption = format!("peak {}, mean {}", rate(peak(rates)), rate(mean_while_active(rates)));
+            drawing.text(Text::new((left, y + 36.0), 13.0, QUIET, caption));
         }
         y += 62.0;
     }
-    if label_peak(&mut scene, &frame, record, drawn) {
-        scene.text(Text::new((LEGEND, y - 14.0), SMALL, QUIET, CUT));
+    if label_peak(&mut drawing, &frame, record, drawn) {
+        drawing.text(Text::new((LEGEND, y - 14.0), SMALL, QUIET, CUT));
         y += 18.0;
     }
-    rebalances::explain(&mut scene, y - 36.0, &times);
-    scene
+    rebalances::explain(&mut drawing, y - 36.0, &times);
+    drawing
 }
 
-/// What the bands do not show.
-fn remarks(record: &RunRecord) -> Vec<String> {
-    let mut remarks = Vec::new();
+/// Notes for the legend about what the ownership bands do not show.
+fn notes(record: &RunRecord) -> Vec<String> {
+    let mut notes = Vec::new();
     let idle = record.groups.iter().map(|group| group.idle).sum();
     if idle > 0 {
-        remarks.push(format!("{} without a partition", counted(idle, "member")));
+        notes.push(format!("{} without a partition", counted(idle, "member")));
     }
     let from = record.groups.iter().map(|group| group.owners_from).fold(0.0, f64::max);
     if from > 0.0 {
-        remarks.push(format!("changes within {} not shown", time(from * 1e3)));
+        notes.push(format!("changes within {} not shown", time(from * 1e3)));
     }
-    remarks
+    notes
 }
 
-/// Every other dozen is darker, since stripes cannot be seen in thin rows.
+/// An owner's colour. Every other dozen owners is darker, since stripes cannot be seen in thin rows.
 fn colour_of(owner: usize) -> Colour {
     let colour = OWNERS[owner % OWNERS.len()];
     let (r, g, b) = colour.rgb;
@@ -243,20 +251,21 @@ fn colour_of(owner: usize) -> Colour {
     }
 }
 
-/// The colour of an owner, with as many stripes as its twelve is after the first.
-fn swatch(scene: &mut Scene, (left, upper): Point, (right, lower): Point, owner: usize) {
-    scene.rect((left, upper), (right, lower), colour_of(owner));
+/// Paints a rectangle in an owner's colour, with one stripe for each dozen owners that precede it.
+fn swatch(drawing: &mut Drawing, (left, upper): Point, (right, lower): Point, owner: usize) {
+    drawing.rect((left, upper), (right, lower), colour_of(owner));
     let stripes = owner / OWNERS.len();
-    // At the lower edge, where no name stands.
+    // Put the stripes at the bottom edge, clear of the name.
     let height = (lower - upper) / 10.0;
     for stripe in 0..stripes.min(4) {
         let bottom = lower - height * (2 * stripe) as f64;
-        scene.rect((left, bottom - height), (right, bottom), INK.alpha(0.6));
+        drawing.rect((left, bottom - height), (right, bottom), INK.alpha(0.6));
     }
 }
 
-/// As long as somebody else owns the partition too, the later owner's band takes the lower half of the row only.
-fn paint_band(scene: &mut Scene, frame: &Frame, row: usize, band: &OwnerBand, owner: usize, beside_until: f64) {
+/// Paints an ownership band. While an earlier owner still has the partition too, the band takes only the lower half of
+/// the row.
+fn paint_band(drawing: &mut Drawing, frame: &Frame, row: usize, band: &OwnerBand, owner: usize, beside_until: f64) {
     let (upper, lower) = frame.row(row);
     let gap = ((lower - upper) * 0.12).min(4.0);
     let (upper, lower) = (upper + gap, lower - gap);
@@ -265,26 +274,26 @@ fn paint_band(scene: &mut Scene, frame: &Frame, row: usize, band: &OwnerBand, ow
     let alone_from = beside_until.clamp(band.from, band.to);
     if alone_from > band.from {
         swatch(
-            scene,
+            drawing,
             (x(band.from), (upper + lower) / 2.0),
             (x(alone_from), lower),
             owner,
         );
     }
     let (left, right) = (x(alone_from), x(band.to).max(x(alone_from) + 1.0));
-    swatch(scene, (left, upper), (right, lower), owner);
-    // A short name where there is room for it: not everybody can distinguish the colours.
+    swatch(drawing, (left, upper), (right, lower), owner);
+    // Label the band with a short name if it fits, since not everybody can distinguish the colours.
     let name = band.owner.rsplit('/').next().unwrap_or(&band.owner);
     if lower - upper >= 13.0 && text::width(name, SMALL, true) <= right - left - 8.0 {
         let (r, g, b) = colour.rgb;
         let is_dark = 3 * u32::from(r) + 6 * u32::from(g) + u32::from(b) < 1_500;
         let ink = if is_dark { Colour::hex(0xff_ffff) } else { INK };
         let name = Text::new((left + 4.0, (upper + lower) / 2.0 + 4.0), SMALL, ink, name);
-        scene.text(name.bold());
+        drawing.text(name.bold());
     }
 }
 
-/// The programs that ever owned anything, by name.
+/// The programs that ever owned a partition, sorted by name.
 fn owners(record: &RunRecord) -> Vec<&str> {
     let bands = record.groups.iter().flat_map(|group| &group.owners);
     let mut owners: Vec<&str> = bands.map(|band| &*band.owner).collect();
@@ -293,7 +302,7 @@ fn owners(record: &RunRecord) -> Vec<&str> {
     owners
 }
 
-/// `orders/10` comes after `orders/9`.
+/// A sort key that puts `orders/10` after `orders/9`.
 fn by_number(name: &str) -> (String, u64) {
     let (of, number) = name.rsplit_once('/').unwrap_or((name, ""));
     (of.to_owned(), number.parse().unwrap_or(0))

@@ -2,15 +2,15 @@
 
 use std::cmp::Reverse;
 
+use super::drawing::{Anchor, Colour, Drawing, Shape, Text};
 use super::frame::{Frame, Values, title};
-use super::scene::{Anchor, Colour, Mark, Scene, Text};
 use super::sheet::{BAD, BOTTOM, INK, LEFT, LEGEND, LEGEND_END, QUIET, RIGHT};
 use super::{close_ups, marks, members, miss, rebalances, text};
 use crate::chart;
 use crate::numbers::thousands;
 use crate::record::{LagSeries, Measured, Miss, RunRecord};
 
-/// The partition that needs attention. It is not red, since lag harms no record.
+/// The colour of the hot partition, whose lag stands out. Not red, since lag harms no record.
 pub(super) const HOT: Colour = Colour::hex(0xe0_7b14);
 const HOT_WIDTH: f64 = 2.8;
 const WIDTH: f64 = 1.6;
@@ -30,20 +30,21 @@ pub(super) const OTHERS: [Colour; 12] = [
     Colour::hex(0xb9_bfc8),
 ];
 const REST: Colour = Colour::hex(0x9a_a1ab).alpha(0.45);
-/// As many lines as there are colours.
+/// The maximum number of lines: one per colour.
 const LINES: usize = OTHERS.len();
-/// So many lines stay when the rest becomes a band.
+/// The number of lines that are kept when there are too many series and the rest are drawn as a band.
 const LINES_BESIDE_BAND: usize = 8;
 const LEGEND_TEXT: f64 = 13.0;
 
-/// A total is wider than its partitions, so that it stays in sight below one that has all of the lag.
+/// The total's line is wider than those of the partitions, so that it stays visible behind a partition that has all of
+/// the lag.
 const TOTAL: Colour = Colour::hex(0xa3_abb8);
 const TOTAL_WIDTH: f64 = 6.5;
-/// What a total has in place of a partition's name.
+/// The partition name used for a total over all partitions.
 const ALL_PARTITIONS: &str = "total";
 
-/// The plot of a run's lag, as exporters and `lag()` mean it.
-pub fn scene(record: &RunRecord) -> Scene {
+/// The plot of a run's lag, as defined by lag exporters and the `lag()` measure.
+pub fn drawing(record: &RunRecord) -> Drawing {
     let is_mixed = record.lag.iter().any(|lag| !record.is_in_group(&lag.consumer));
     let subtitle = if record.group_lag().next().is_none() {
         "no group: records not yet polled"
@@ -54,10 +55,10 @@ pub fn scene(record: &RunRecord) -> Scene {
     } else {
         "past the committed offset"
     };
-    let words = Words {
+    let labels = Labels {
         title: "Lag",
         subtitle,
-        nobody: "no consumer read anything: there is no lag to show",
+        no_series: "no consumer read anything: there is no lag to show",
         no_lag: "the lag was 0 at every sample",
     };
     let mut lag = record.lag_peaks_by_partition();
@@ -72,75 +73,75 @@ pub fn scene(record: &RunRecord) -> Scene {
     };
     let mut sums: Vec<LagSeries> = record.lag_peaks().into_iter().map(total).collect();
     if sums.len() > 1 {
-        // The partitions of groups have a plot of their own, and would hide the totals here.
+        // The partitions of groups have their own plot, and would obscure the totals here.
         lag.retain(|lag| !record.is_in_group(&lag.consumer));
         sums.append(&mut lag);
         lag = sums;
     } else if lag.len() > 1 {
         totals.sum = sums.pop();
     } else if !record.operations.lag_ranges.is_empty() {
-        // The only partition has the lag of the total, whose peaks are exact.
+        // With a single partition, draw the total instead: the lag is the same, but the total's peaks are exact.
         lag = sums;
     }
-    scene_of(record, &lag, &totals, &words, &[])
+    drawing_of(record, &lag, &totals, &labels, &[])
 }
 
-/// What is drawn besides the series.
+/// Extras that are drawn in addition to the lag series.
 #[derive(Default)]
 pub(super) struct Totals<'a> {
-    /// Their sum.
+    /// The sum of the series.
     sum: Option<LagSeries>,
-    /// The bounds on lag that were not kept.
+    /// The lag bounds that were missed.
     misses: Vec<(&'a Measured, &'a Miss)>,
 }
 
-/// What a plot of lag says.
-pub(super) struct Words {
+/// The labels of a lag plot.
+pub(super) struct Labels {
     pub title: &'static str,
     pub subtitle: &'static str,
-    /// There are no series.
-    pub nobody: &'static str,
-    /// All of them are zero.
+    /// The message shown if there are no series.
+    pub no_series: &'static str,
+    /// The message shown if all series are zero.
     pub no_lag: &'static str,
 }
 
-/// The plot of these series, with marks at these times.
-pub(super) fn scene_of(
+/// Plots the given lag series, with a marker at each time in `rebalances`.
+pub(super) fn drawing_of(
     record: &RunRecord,
     lag: &[LagSeries],
     totals: &Totals<'_>,
-    words: &Words,
+    labels: &Labels,
     rebalances: &[f64],
-) -> Scene {
+) -> Drawing {
     let ranked = Ranked::of(lag, |series| peak(record, series));
     let drawn = lag.iter().chain(&totals.sum).flat_map(|series| &series.records);
     let max = drawn.copied().max().unwrap_or(0);
     let bounds = totals.misses.iter().flat_map(|(_, miss)| miss::bounds(miss));
     let hot = ranked.lines.first().filter(|line| line.is_hot);
     let empty = match max {
-        _ if lag.is_empty() => Some(words.nobody),
-        0 => Some(words.no_lag),
+        _ if lag.is_empty() => Some(labels.no_series),
+        0 => Some(labels.no_lag),
         _ => None,
     };
     let values = Values {
-        title: words.title,
-        subtitle: words.subtitle,
+        title: labels.title,
+        subtitle: labels.subtitle,
         unit: "records",
-        // The hot line's label stands above its peak.
+        // Leave space for the label above the hot line's peak.
         max: bounds.fold(max as f64, f64::max) * if hot.is_some() { 1.08 } else { 1.0 },
         empty,
         ..Values::default()
     };
-    let mut scene = close_ups::sheet(format!("{}: {}", words.title, title(record)), record);
-    let frame = Frame::paint(&mut scene, record, &values);
-    rebalances::mark(&mut scene, &frame, rebalances);
-    members::paint(&mut scene, &frame, record);
+    let mut drawing = close_ups::sheet(format!("{}: {}", labels.title, title(record)), record);
+    let frame = Frame::paint(&mut drawing, record, &values);
+    rebalances::mark(&mut drawing, &frame, rebalances);
+    members::paint(&mut drawing, &frame, record);
     for (_, miss) in &totals.misses {
-        miss::paint_bounds(&mut scene, &frame, miss);
+        miss::paint_bounds(&mut drawing, &frame, miss);
     }
     if max > 0 {
-        band(&mut scene, &frame, record, &ranked.rest);
-        // The worst is painted over all others, and over their sum.
+        band(&mut drawing, &frame, record, &ranked.rest);
+        // Paint the worst series last, on top of the others and their sum.
         let lines = ranked
             .lines
             .iter()
@@ -153,10 +154,10 @@ pub(super) fn scene_of(
             {
                 let lowest = range.lowest.iter().enumerate().map(at_end);
                 let highest = range.highest.iter().enumerate().map(at_end);
-                marks::range(&mut scene, lowest.zip(highest), colour.alpha(0.2));
+                marks::range(&mut drawing, lowest.zip(highest), colour.alpha(0.2));
             }
             let points = series.records.iter().enumerate().map(at_end);
-            scene.line(
+            drawing.line(
                 std::iter::once(frame.at(0.0, 0.0)).chain(points).collect(),
                 colour,
                 width,
@@ -164,13 +165,13 @@ pub(super) fn scene_of(
         }
     }
     if let Some(hot) = hot {
-        point_out(&mut scene, &frame, record, hot, &ranked.name(hot.series));
+        label_hot(&mut drawing, &frame, record, hot, &ranked.name(hot.series));
     }
-    let below = legend(&mut scene, &frame, record, &ranked, totals);
-    let below = members::explain(&mut scene, below, record);
-    rebalances::explain(&mut scene, below, rebalances);
+    let below = legend(&mut drawing, &frame, record, &ranked, totals);
+    let below = members::explain(&mut drawing, below, record);
+    rebalances::explain(&mut drawing, below, rebalances);
     close_ups::paint(
-        &mut scene,
+        &mut drawing,
         record,
         "total lag of the group that is furthest behind, in records",
         |close_up| {
@@ -180,15 +181,15 @@ pub(super) fn scene_of(
             (vec![close_ups::Line { values, style }], peak)
         },
     );
-    scene
+    drawing
 }
 
-/// The series, the one with the largest lag first.
+/// The series, ordered by descending peak lag.
 struct Ranked<'a> {
     lines: Vec<Line<'a>>,
-    /// Those that share a band.
+    /// The remaining series, which are drawn together as a band.
     rest: Vec<&'a LagSeries>,
-    /// Whether partitions alone name the series.
+    /// Whether all series belong to one consumer, so that the partition alone identifies a series.
     one_consumer: bool,
 }
 
@@ -211,7 +212,7 @@ impl<'a> Ranked<'a> {
 
     fn of(lag: &'a [LagSeries], peak: impl Fn(&LagSeries) -> u64) -> Ranked<'a> {
         let mut ranked: Vec<(u64, &LagSeries)> = lag.iter().map(|series| (peak(series), series)).collect();
-        // The sort is stable: equals stay in the record's order.
+        // The sort is stable, so ties keep the record's order.
         ranked.sort_by_key(|(peak, _)| Reverse(*peak));
         let is_hot = is_hot(&ranked);
         let kept = if lag.len() <= LINES { LINES } else { LINES_BESIDE_BAND };
@@ -236,21 +237,21 @@ impl<'a> Ranked<'a> {
     }
 }
 
-/// The worst one is hot when most others are far below it. A lag of some dozens of records is no news, however small
-/// the others are.
+/// Whether the worst series is hot: its peak is at least three times the median. A lag below 100 records is never hot,
+/// however small the others are.
 fn is_hot(ranked: &[(u64, &LagSeries)]) -> bool {
     let [(worst, _), _, ..] = ranked else { return false };
     let (median, _) = ranked[ranked.len() / 2];
     *worst >= 100 && *worst / 3 >= median
 }
 
-/// The highest lag after start-up. That of a total is the figure that the terminal prints.
+/// The highest lag after start-up. For a total, this is the same figure that the terminal prints.
 fn peak(record: &RunRecord, series: &LagSeries) -> u64 {
     let group = record.details.account.groups.get(&series.consumer);
     // Older records have the figure only for the group that was furthest behind.
     let mut trials = record.details.figures.trials().iter();
     let headline = trials.find(|trial| trial.peak_lag_group.as_ref() == Some(&series.consumer));
-    // A partition that has all of the lag must not show another peak than the total does.
+    // A partition that has all of the lag must show the same peak as the total.
     let has_all = (record.lag_range(&series.consumer)).is_some_and(|range| range.highest == series.records);
     match group.and_then(|group| group.peak_lag).or_else(|| headline?.peak_lag) {
         Some(peak) if has_all || series.partition == ALL_PARTITIONS => peak,
@@ -258,13 +259,13 @@ fn peak(record: &RunRecord, series: &LagSeries) -> u64 {
     }
 }
 
-/// The lag of a bucket stands at its end.
+/// The point for a bucket's lag, which is plotted at the end of the bucket.
 fn at_end_of(frame: &Frame, record: &RunRecord, bucket: usize, records: u64) -> (f64, f64) {
     frame.at((bucket + 1) as f64 * record.bucket_seconds, records as f64)
 }
 
-/// From the smallest to the largest of the rest, at each time.
-fn band(scene: &mut Scene, frame: &Frame, record: &RunRecord, rest: &[&LagSeries]) {
+/// Paints the area between the min and the max of the `rest` series at each time.
+fn band(drawing: &mut Drawing, frame: &Frame, record: &RunRecord, rest: &[&LagSeries]) {
     let buckets = record.throughput.produced.len();
     let column = |bucket: usize| rest.iter().map(move |series| series.records[bucket]);
     let upper = (0..buckets).filter_map(|bucket| Some((bucket, column(bucket).max()?)));
@@ -276,40 +277,40 @@ fn band(scene: &mut Scene, frame: &Frame, record: &RunRecord, rest: &[&LagSeries
         .map(|(bucket, records)| at_end_of(frame, record, bucket, records));
     let points: Vec<_> = std::iter::once(frame.at(0.0, 0.0)).chain(corners).collect();
     if !rest.is_empty() {
-        scene.marks.push(Mark::Area { points, colour: REST });
+        drawing.shapes.push(Shape::Area { points, colour: REST });
     }
 }
 
-/// Says above its peak which partition is hot: no line is there, and the eye is there already.
-fn point_out(scene: &mut Scene, frame: &Frame, record: &RunRecord, hot: &Line<'_>, name: &str) {
+/// Labels the hot partition just above its peak, where no line can be in the way.
+fn label_hot(drawing: &mut Drawing, frame: &Frame, record: &RunRecord, hot: &Line<'_>, name: &str) {
     let Some(bucket) = hot.series.records.iter().rposition(|records| *records >= hot.peak) else {
         return;
     };
     let (x, y) = at_end_of(frame, record, bucket, hot.peak);
-    let said = format!("{name}: {} records behind", thousands(hot.peak));
-    let half = text::width(&said, 14.0, true) / 2.0;
+    let caption = format!("{name}: {} records behind", thousands(hot.peak));
+    let half = text::width(&caption, 14.0, true) / 2.0;
     let middle = x.min(RIGHT - half - 8.0).max(LEFT + half + 8.0);
     let baseline = y - 12.0;
     let white = Colour::hex(0xff_ffff).alpha(0.9);
-    scene.rect(
+    drawing.rect(
         (middle - half - 5.0, baseline - 14.0),
         (middle + half + 5.0, baseline + 4.0),
         white,
     );
-    scene.marks.push(Mark::Disc {
+    drawing.shapes.push(Shape::Disc {
         at: (x, y),
         radius: 5.0,
         colour: HOT,
     });
-    scene.text(
-        Text::new((middle, baseline), 14.0, INK, said)
+    drawing.text(
+        Text::new((middle, baseline), 14.0, INK, caption)
             .bold()
             .anchored(Anchor::Middle),
     );
 }
 
-/// Returns where it ends.
-fn legend(scene: &mut Scene, frame: &Frame, record: &RunRecord, ranked: &Ranked<'_>, totals: &Totals<'_>) -> f64 {
+/// Paints the legend, and returns the y coordinate at which it ends.
+fn legend(drawing: &mut Drawing, frame: &Frame, record: &RunRecord, ranked: &Ranked<'_>, totals: &Totals<'_>) -> f64 {
     let mut y = frame.legend_top();
     if ranked.lines.is_empty() {
         return y;
@@ -319,7 +320,7 @@ fn legend(scene: &mut Scene, frame: &Frame, record: &RunRecord, ranked: &Ranked<
     let mut entries = Vec::new();
     if let Some(sum) = &totals.sum {
         y += step;
-        scene.line(vec![(LEGEND, y - 4.5), (LEGEND + 22.0, y - 4.5)], TOTAL, TOTAL_WIDTH);
+        drawing.line(vec![(LEGEND, y - 4.5), (LEGEND + 22.0, y - 4.5)], TOTAL, TOTAL_WIDTH);
         entries.push(Entry {
             y,
             name: format!("{} · total", sum.consumer),
@@ -329,14 +330,14 @@ fn legend(scene: &mut Scene, frame: &Frame, record: &RunRecord, ranked: &Ranked<
     }
     for (measured, _) in &totals.misses {
         y += step;
-        scene.dashes((LEGEND, y - 4.5), (LEGEND + 22.0, y - 4.5), BAD, 2.0);
+        drawing.dashes((LEGEND, y - 4.5), (LEGEND + 22.0, y - 4.5), BAD, 2.0);
         let bound = format!("{} {}", measured.what, measured.bounds);
-        scene.text(Text::new((LEGEND + 32.0, y), LEGEND_TEXT, BAD, bound));
+        drawing.text(Text::new((LEGEND + 32.0, y), LEGEND_TEXT, BAD, bound));
     }
     for line in &ranked.lines {
         y += step;
         let sample = vec![(LEGEND, y - 4.5), (LEGEND + 22.0, y - 4.5)];
-        scene.line(sample, line.colour, line.width.max(2.5));
+        drawing.line(sample, line.colour, line.width.max(2.5));
         let name = ranked.name(line.series);
         entries.push(Entry {
             y,
@@ -347,7 +348,7 @@ fn legend(scene: &mut Scene, frame: &Frame, record: &RunRecord, ranked: &Ranked<
     }
     if !ranked.rest.is_empty() {
         y += step;
-        scene.rect((LEGEND, y - 11.0), (LEGEND + 22.0, y + 1.0), REST);
+        drawing.rect((LEGEND, y - 11.0), (LEGEND + 22.0, y + 1.0), REST);
         let peak = ranked.rest.iter().map(|series| peak(record, series)).max().unwrap_or(0);
         let name = format!("range of {} others", ranked.rest.len());
         entries.push(Entry {
@@ -362,21 +363,21 @@ fn legend(scene: &mut Scene, frame: &Frame, record: &RunRecord, ranked: &Ranked<
     } else {
         "peak"
     };
-    list(scene, frame, header, entries);
+    list(drawing, frame, header, entries);
     y
 }
 
 /// A line of a legend.
 pub(super) struct Entry {
-    /// Its baseline.
+    /// The y coordinate of the baseline.
     pub y: f64,
     pub name: String,
     pub figure: String,
     pub bold: bool,
 }
 
-/// Writes the names of a legend in full, with the figures in a column beside them.
-pub(super) fn list(scene: &mut Scene, frame: &Frame, header: &str, entries: Vec<Entry>) {
+/// Writes the legend's names untruncated, with the figures in a column beside them.
+pub(super) fn list(drawing: &mut Drawing, frame: &Frame, header: &str, entries: Vec<Entry>) {
     let texts = |Entry { y, name, figure, bold }| {
         let text = |text| Text {
             bold,
@@ -389,11 +390,11 @@ pub(super) fn list(scene: &mut Scene, frame: &Frame, header: &str, entries: Vec<
         .iter()
         .map(|(name, figure)| name.at.0 + name.width() + 10.0 + figure.width());
     let right = ends.fold(LEGEND_END, f64::max);
-    scene.text(Text::new((right, frame.legend_top()), 12.0, QUIET, header).anchored(Anchor::End));
+    drawing.text(Text::new((right, frame.legend_top()), 12.0, QUIET, header).anchored(Anchor::End));
     for (name, figure) in texts {
         let at = (right, name.at.1);
-        scene.text(name);
-        scene.text(Text { at, ..figure }.anchored(Anchor::End));
+        drawing.text(name);
+        drawing.text(Text { at, ..figure }.anchored(Anchor::End));
     }
 }
 

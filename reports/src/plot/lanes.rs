@@ -1,31 +1,29 @@
-//! Which of several labels may stand side by side, and which need a lane of their own.
+//! Assigns labels to lanes so that they do not overlap.
 
-/// The room that something takes on the time axis: its band and its label, from left to right in pixels.
+/// The horizontal extent of an event's band and label, in pixels.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub struct Room {
-    /// Its left end.
+pub struct Extent {
     pub left: f64,
-    /// Its right end.
     pub right: f64,
 }
 
-/// Between two labels of one lane.
+/// The minimum gap between two labels in a lane.
 const GAP: f64 = 8.0;
 
-/// Gives each room the lowest lane in which it touches no other, in the order given; `None` to those that have no
-/// place in `lanes` lanes.
-pub fn place(rooms: &[Room], lanes: usize) -> Vec<Option<usize>> {
-    let mut taken: Vec<Vec<Room>> = vec![Vec::new(); lanes];
-    let mut lane_of = |room: &Room| {
-        let free = |lane: &Vec<Room>| {
+/// Assigns each extent, in order, to the lowest lane in which it touches no other. `None` for an extent that fits in
+/// none of the `lanes` lanes.
+pub fn assign(extents: &[Extent], lanes: usize) -> Vec<Option<usize>> {
+    let mut taken: Vec<Vec<Extent>> = vec![Vec::new(); lanes];
+    let mut lane_of = |extent: &Extent| {
+        let free = |lane: &Vec<Extent>| {
             lane.iter()
-                .all(|other| room.left >= other.right + GAP || other.left >= room.right + GAP)
+                .all(|other| extent.left >= other.right + GAP || other.left >= extent.right + GAP)
         };
         let lane = taken.iter().position(free)?;
-        taken[lane].push(*room);
+        taken[lane].push(*extent);
         Some(lane)
     };
-    rooms.iter().map(&mut lane_of).collect()
+    extents.iter().map(&mut lane_of).collect()
 }
 
 #[cfg(test)]
@@ -34,9 +32,9 @@ mod tests {
 
     #[test]
     fn rooms_that_touch_get_different_lanes() {
-        let rooms = |ends: &[(f64, f64)]| {
+        let extents = |ends: &[(f64, f64)]| {
             ends.iter()
-                .map(|&(left, right)| Room { left, right })
+                .map(|&(left, right)| Extent { left, right })
                 .collect::<Vec<_>>()
         };
         for (ends, lanes, placed) in [
@@ -48,7 +46,7 @@ mod tests {
                 2,
                 vec![Some(0), Some(1), None],
             ),
-            // A later one may fill a hole before an earlier one.
+            // A later extent may fill a gap to the left of an earlier one.
             (
                 &[(100.0, 150.0), (90.0, 160.0), (0.0, 50.0)][..],
                 2,
@@ -56,7 +54,7 @@ mod tests {
             ),
             (&[(0.0, 50.0)][..], 0, vec![None]),
         ] {
-            assert_eq!(place(&rooms(ends), lanes), placed, "{ends:?}");
+            assert_eq!(assign(&extents(ends), lanes), placed, "{ends:?}");
         }
     }
 }

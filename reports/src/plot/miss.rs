@@ -1,7 +1,7 @@
-//! A measure that was not kept: its values, its bounds, and the moment of the miss.
+//! The plot of a missed measure: its values, its bounds, and the moment of the miss.
 
+use super::drawing::{Colour, Drawing, Shape, Text};
 use super::frame::{Frame, Values, title};
-use super::scene::{Colour, Mark, Scene, Text};
 use super::sheet::{BAD, INK, LEGEND, LEGEND_END, QUIET};
 use super::text;
 use crate::record::{Measured, Miss, RunRecord};
@@ -9,7 +9,7 @@ use crate::record::{Measured, Miss, RunRecord};
 const VALUE: Colour = Colour::hex(0x1b_2a49);
 
 /// The plot of one missed measure.
-pub fn scene(record: &RunRecord, measured: &Measured, miss: &Miss) -> Scene {
+pub fn drawing(record: &RunRecord, measured: &Measured, miss: &Miss) -> Drawing {
     let all = miss.points.iter().map(|(_, value)| *value);
     let values = Values {
         title: &measured.what,
@@ -18,36 +18,36 @@ pub fn scene(record: &RunRecord, measured: &Measured, miss: &Miss) -> Scene {
         max: 1.05 * all.chain(bounds(miss)).fold(0.0, f64::max),
         ..Values::default()
     };
-    let mut scene = Scene::titled(format!("{}: {}", measured.what, title(record)));
-    // The frame marks every miss of the record that it is given.
+    let mut drawing = Drawing::titled(format!("{}: {}", measured.what, title(record)));
+    // The frame marks every miss in the record, so pass it a copy with only this miss.
     let mut alone = record.clone();
     alone.operations.misses = vec![miss.clone()];
-    let frame = Frame::paint(&mut scene, &alone, &values);
-    paint_bounds(&mut scene, &frame, miss);
-    // Waits and latencies have no value between their points.
+    let frame = Frame::paint(&mut drawing, &alone, &values);
+    paint_bounds(&mut drawing, &frame, miss);
+    // Break the line at gaps, since waits and latencies have no value between their points.
     for stretch in miss
         .points
         .chunk_by(|one, next| next.0 - one.0 <= 2.0 * record.bucket_seconds)
     {
         let points: Vec<_> = stretch.iter().map(|(at, value)| frame.at(*at, *value)).collect();
         match points[..] {
-            [at] => scene.marks.push(Mark::Disc {
+            [at] => drawing.shapes.push(Shape::Disc {
                 at,
                 radius: 2.5,
                 colour: VALUE,
             }),
-            _ => scene.line(points, VALUE, 2.4),
+            _ => drawing.line(points, VALUE, 2.4),
         }
     }
     let moment = miss.points.iter().find(|(at, _)| *at >= miss.at).or(miss.points.last());
-    scene.marks.extend(moment.map(|(at, value)| Mark::Disc {
+    drawing.shapes.extend(moment.map(|(at, value)| Shape::Disc {
         at: frame.at(*at, *value),
         radius: 5.0,
         colour: BAD,
     }));
     let mut y = frame.legend_top();
-    scene.dashes((LEGEND, y - 4.5), (LEGEND + 22.0, y - 4.5), BAD, 2.0);
-    scene.text(Text::new(
+    drawing.dashes((LEGEND, y - 4.5), (LEGEND + 22.0, y - 4.5), BAD, 2.0);
+    drawing.text(Text::new(
         (LEGEND + 32.0, y),
         13.0,
         INK,
@@ -56,25 +56,25 @@ pub fn scene(record: &RunRecord, measured: &Measured, miss: &Miss) -> Scene {
     y += 10.0;
     for line in text::wrap(&measured.evidence, 13.0, LEGEND_END - LEGEND, 12) {
         y += 18.0;
-        scene.text(Text::new((LEGEND, y), 13.0, QUIET, line));
+        drawing.text(Text::new((LEGEND, y), 13.0, QUIET, line));
     }
-    scene
+    drawing
 }
 
-/// Its one or two bounds.
+/// The upper and lower bound of the miss, where set.
 pub fn bounds(miss: &Miss) -> impl Iterator<Item = f64> {
     miss.below.into_iter().chain(miss.above)
 }
 
 /// Draws each bound for as long as it applies, and tints what lies beyond it.
-pub fn paint_bounds(scene: &mut Scene, frame: &Frame, miss: &Miss) {
+pub fn paint_bounds(drawing: &mut Drawing, frame: &Frame, miss: &Miss) {
     for (bound, beyond) in [(miss.below, f64::MAX), (miss.above, 0.0)] {
         let Some(bound) = bound else { continue };
         let (left, y) = frame.at(miss.from.max(0.0), bound.max(0.0));
         let (right, edge) = frame.at(miss.until.max(0.0), beyond);
-        // A bound for one instant must show too.
+        // Pad the line, so that a bound that applies for only an instant is still visible.
         let pad = (7.0 - (right - left) / 2.0).max(0.0);
-        scene.rect((left - pad, y), (right + pad, edge), BAD.alpha(0.05));
-        scene.dashes((left - pad, y), (right + pad, y), BAD, 2.0);
+        drawing.rect((left - pad, y), (right + pad, edge), BAD.alpha(0.05));
+        drawing.dashes((left - pad, y), (right + pad, y), BAD, 2.0);
     }
 }

@@ -1,8 +1,8 @@
 //! The load of each broker, the progress of reassignments, and throttle times.
 
+use super::drawing::{Drawing, Text};
 use super::frame::{Frame, Values, title};
 use super::lag::{Entry, OTHERS, list};
-use super::scene::{Scene, Text};
 use super::sheet::{LEGEND, QUIET, SMALL};
 use crate::latency::Span;
 use crate::numbers::{size, thousands, time};
@@ -10,12 +10,12 @@ use crate::record::RunRecord;
 
 /// One quantity over time, with a line for each broker, topic or client.
 pub struct Chart {
-    /// The name of its files.
+    /// The file name, without extension.
     pub file: &'static str,
     pub title: &'static str,
     pub subtitle: &'static str,
     pub unit: Unit,
-    /// The lines of a run, each with its name and a value per bucket. A bucket without one is left out.
+    /// Extracts the lines from a run, each with its name and a value per bucket. Buckets without a value are skipped.
     pub lines: fn(&RunRecord) -> Vec<Line>,
 }
 
@@ -30,7 +30,7 @@ pub enum Unit {
 }
 
 impl Unit {
-    /// The largest multiple of which there are ten, since an axis shows whole ones: its name and its factor.
+    /// The name and factor of the largest unit in which `max` is at least 10, since axis ticks are integers.
     pub fn multiple(self, max: f64) -> (&'static str, f64) {
         let multiples: &[(&str, f64)] = match self {
             Unit::BytesPerSecond => &[("GB/s", 1e9), ("MB/s", 1e6), ("kB/s", 1e3), ("B/s", 1.0)],
@@ -115,7 +115,7 @@ pub fn line(name: &str, values: &[u64]) -> Line {
     )
 }
 
-/// Each value is the mean of those in this many buckets around it.
+/// A centred moving average over `buckets` buckets.
 pub fn smoothed((name, values): &Line, buckets: usize) -> Line {
     let mean = |bucket: usize| {
         let around = &values[bucket.saturating_sub(buckets / 2)..values.len().min(bucket + buckets / 2 + 1)];
@@ -136,18 +136,18 @@ pub fn points((_, values): &Line, record: &RunRecord) -> impl Iterator<Item = (f
 
 pub const CHARTS: &[Chart] = &[RECEIVED, SENT, TO_COPY, THROTTLE_TIME, CROSS_ZONE];
 
-/// The plots of those `charts` for which a run has series, each with the name of its files.
-pub fn scenes(charts: &[Chart], record: &RunRecord) -> impl Iterator<Item = (String, Scene)> {
+/// The plot and file name of each of the `charts` for which the run has data.
+pub fn drawings(charts: &[Chart], record: &RunRecord) -> impl Iterator<Item = (String, Drawing)> {
     charts
         .iter()
-        .filter_map(|chart| Some((chart.file.to_owned(), scene(chart, record)?)))
+        .filter_map(|chart| Some((chart.file.to_owned(), drawing(chart, record)?)))
 }
 
-fn scene(chart: &Chart, record: &RunRecord) -> Option<Scene> {
+fn drawing(chart: &Chart, record: &RunRecord) -> Option<Drawing> {
     let mut lines = (chart.lines)(record);
     let max = lines.iter().map(peak).reduce(f64::max)?;
     let hidden = lines.len().saturating_sub(OTHERS.len());
-    // As long as all fit, a broker has the same colour in every plot.
+    // Sort only if some lines must be hidden. Otherwise a broker keeps the same colour in every plot.
     if hidden > 0 {
         lines.sort_by(|one, other| peak(other).total_cmp(&peak(one)));
     }
@@ -159,14 +159,14 @@ fn scene(chart: &Chart, record: &RunRecord) -> Option<Scene> {
         max: max / factor,
         ..Values::default()
     };
-    let mut scene = Scene::titled(format!("{}: {}", chart.title, title(record)));
-    let frame = Frame::paint(&mut scene, record, &values);
+    let mut drawing = Drawing::titled(format!("{}: {}", chart.title, title(record)));
+    let frame = Frame::paint(&mut drawing, record, &values);
     let (mut y, mut entries) = (frame.legend_top(), Vec::new());
     for (line, colour) in lines.iter().zip(OTHERS) {
         let points = points(line, record).map(|(seconds, value)| frame.at(seconds, value / factor));
-        scene.line(points.collect(), colour, 1.8);
+        drawing.line(points.collect(), colour, 1.8);
         y += 21.0;
-        scene.line(vec![(LEGEND, y - 4.5), (LEGEND + 22.0, y - 4.5)], colour, 2.5);
+        drawing.line(vec![(LEGEND, y - 4.5), (LEGEND + 22.0, y - 4.5)], colour, 2.5);
         entries.push(Entry {
             y,
             name: line.0.clone(),
@@ -174,10 +174,10 @@ fn scene(chart: &Chart, record: &RunRecord) -> Option<Scene> {
             bold: false,
         });
     }
-    list(&mut scene, &frame, "peak", entries);
+    list(&mut drawing, &frame, "peak", entries);
     if hidden > 0 {
-        let said = format!("and {} with lower peaks", thousands(hidden as u64));
-        scene.text(Text::new((LEGEND, y + 21.0), SMALL, QUIET, said));
+        let caption = format!("and {} with lower peaks", thousands(hidden as u64));
+        drawing.text(Text::new((LEGEND, y + 21.0), SMALL, QUIET, caption));
     }
-    Some(scene)
+    Some(drawing)
 }

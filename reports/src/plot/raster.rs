@@ -1,18 +1,18 @@
-//! A scene as PNG.
+//! Renders a drawing as PNG.
 
 use reports_paint::raster::Canvas;
 
-use super::scene::{Mark, Scene};
+use super::drawing::{Drawing, Shape};
 
-/// The scene as the bytes of a PNG file.
-pub fn draw(scene: &Scene) -> Result<Vec<u8>, String> {
-    let mut canvas = Canvas::new(scene.width, scene.height);
-    for mark in &scene.marks {
-        let painted = match mark {
-            Mark::Line { points, colour, width } => canvas.line(points, *colour, *width),
-            Mark::Area { points, colour } => canvas.area(points, *colour),
-            Mark::Disc { at, radius, colour } => canvas.disc(*at, *radius, *colour),
-            Mark::Text(text) => {
+/// Returns the bytes of the PNG file.
+pub fn draw(drawing: &Drawing) -> Result<Vec<u8>, String> {
+    let mut canvas = Canvas::new(drawing.width, drawing.height);
+    for shape in &drawing.shapes {
+        let painted = match shape {
+            Shape::Line { points, colour, width } => canvas.line(points, *colour, *width),
+            Shape::Area { points, colour } => canvas.area(points, *colour),
+            Shape::Disc { at, radius, colour } => canvas.disc(*at, *radius, *colour),
+            Shape::Text(text) => {
                 canvas.text(&text.text, (text.left(), text.at.1), text.size, text.bold, text.colour);
                 Ok(())
             }

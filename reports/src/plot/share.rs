@@ -37,7 +37,7 @@ const DEAD_LETTERS: Chart = Chart {
     },
 };
 
-/// A series, and what its line's name has after that of the group.
+/// A suffix to append to the group's name in the line's label, and the line's values.
 type Part<'a> = (&'static str, &'a Vec<u64>);
 
 fn lines(record: &RunRecord, parts: fn(&ShareSeries) -> Vec<Part<'_>>) -> Vec<Line> {
@@ -59,7 +59,8 @@ pub fn series<'a>(record: &'a RunRecord, group: &GroupSeries) -> Option<&'a Shar
         .find(|share| share.group == group.group)
 }
 
-/// What a comparison shows below the lag. A consumer group has its retry and dead-letter topics in the same rows.
+/// The rows that a comparison shows below the lag. For a consumer group, the same rows show its retry and dead-letter
+/// topics.
 pub fn compared(record: &RunRecord) -> [(&'static str, Vec<Line>); 4] {
     let mut rows = ["In flight", "Retries", "Dead letters", "Dropped"].map(|title| (title, Vec::new()));
     let so_far = |rates: &[f64]| {

@@ -1,31 +1,31 @@
-//! The sheet of a plot: its colours, its sides, and where a time stands.
+//! The common layout of a plot: colours, edges, and the mapping from time to x coordinate.
 
-use super::scene::{Colour, HEIGHT, WIDTH};
+use super::drawing::{Colour, HEIGHT, WIDTH};
 use crate::record::RunRecord;
 
-/// Text that matters.
+/// The colour of primary text.
 pub const INK: Colour = Colour::hex(0x1f_2937);
-/// Text that explains.
+/// The colour of secondary, explanatory text.
 pub const QUIET: Colour = Colour::hex(0x5b_6472);
-/// All went well.
+/// The colour of a good outcome.
 pub const GOOD: Colour = Colour::hex(0x11_7733);
-/// The contract was broken.
+/// The colour of a bad outcome, such as a violation.
 pub const BAD: Colour = Colour::hex(0xb0_0020);
 
-/// The plot's left side, behind the labels of the axis.
+/// The plot's left edge, to the right of the axis labels.
 pub const LEFT: f64 = 104.0;
-/// The plot's right side.
+/// The plot's right edge.
 pub const RIGHT: f64 = 944.0;
-/// The plot's lower side.
+/// The plot's bottom edge.
 pub const BOTTOM: f64 = HEIGHT - 74.0;
-/// The legend's left side.
+/// The legend's left edge.
 pub const LEGEND: f64 = RIGHT + 28.0;
-/// The legend's right side.
+/// The legend's right edge.
 pub const LEGEND_END: f64 = WIDTH - MARGIN;
-/// The room at the sheet's sides.
+/// The sheet's left and right margin.
 pub const MARGIN: f64 = 28.0;
 
-/// The size of labels, legends and the footer.
+/// The font size of labels, legends and the footer.
 pub const SMALL: f64 = 12.0;
 
 /// The time axis.
@@ -35,7 +35,7 @@ pub struct Timeline {
 }
 
 impl Timeline {
-    /// The whole run. One that ended at once still gets an axis of a second.
+    /// An axis for the whole run. A run of zero length gets an axis of one second.
     pub fn of(record: &RunRecord) -> Timeline {
         let buckets = record.throughput.produced.len() as f64 * record.bucket_seconds;
         let seconds = record.sim_seconds.max(buckets);
@@ -44,12 +44,12 @@ impl Timeline {
         }
     }
 
-    /// How long the run was.
+    /// The duration that the axis covers.
     pub fn seconds(self) -> f64 {
         self.seconds
     }
 
-    /// Where a time stands; what lies beyond the run stands at its end.
+    /// The x coordinate of a time. Times beyond the run are clamped to its end.
     pub fn x(self, seconds: f64) -> f64 {
         LEFT + (RIGHT - LEFT) * (seconds / self.seconds).min(1.0)
     }

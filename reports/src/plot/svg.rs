@@ -1,4 +1,4 @@
-//! A scene as SVG.
+//! Renders a drawing as SVG.
 
 use base64::display::Base64Display;
 use base64::engine::general_purpose::STANDARD;
@@ -9,17 +9,17 @@ use plotters::style::text_anchor::{HPos, Pos, VPos};
 use plotters::style::{Color, FontStyle, TextStyle};
 use reports_paint::sheet::{Painted, Sheet, rgba};
 
-use super::scene::{Anchor, Mark, Scene, Text};
+use super::drawing::{Anchor, Drawing, Shape, Text};
 use super::text;
 use crate::escape;
 
 /// Points are exact to a tenth of a pixel.
 const SCALE: f64 = 10.0;
 
-/// The scene as an SVG document that needs nothing outside itself. Equal scenes give equal text.
-pub fn draw(scene: &Scene) -> Result<String, String> {
+/// Renders a self-contained SVG document. Equal drawings give equal text.
+pub fn draw(drawing: &Drawing) -> Result<String, String> {
     let mut body = String::new();
-    let size = ((scene.width * SCALE) as u32, (scene.height * SCALE) as u32);
+    let size = ((drawing.width * SCALE) as u32, (drawing.height * SCALE) as u32);
     {
         let sheet = Sheet {
             area: SVGBackend::with_string(&mut body, size).into_drawing_area(),
@@ -29,23 +29,23 @@ pub fn draw(scene: &Scene) -> Result<String, String> {
             .area
             .fill(&plotters::style::WHITE)
             .map_err(|error| error.to_string())?;
-        for mark in &scene.marks {
-            paint(&sheet, mark).map_err(|error| error.to_string())?;
+        for shape in &drawing.shapes {
+            paint(&sheet, shape).map_err(|error| error.to_string())?;
         }
         sheet.area.present().map_err(|error| error.to_string())?;
     }
-    Ok(head(&body, scene))
+    Ok(head(&body, drawing))
 }
 
-fn paint<DB: DrawingBackend>(sheet: &Sheet<DB>, mark: &Mark) -> Painted<DB> {
-    match mark {
-        Mark::Line { points, colour, width } => {
+fn paint<DB: DrawingBackend>(sheet: &Sheet<DB>, shape: &Shape) -> Painted<DB> {
+    match shape {
+        Shape::Line { points, colour, width } => {
             let stroke = rgba(*colour).stroke_width(sheet.length(*width) as u32);
             sheet.area.draw(&PathElement::new(sheet.pixels(points), stroke))
         }
-        Mark::Area { points, colour } => sheet.area(points, *colour),
-        Mark::Disc { at, radius, colour } => sheet.disc(*at, *radius, *colour),
-        Mark::Text(text) => paint_text(sheet, text),
+        Shape::Area { points, colour } => sheet.area(points, *colour),
+        Shape::Disc { at, radius, colour } => sheet.disc(*at, *radius, *colour),
+        Shape::Text(text) => paint_text(sheet, text),
     }
 }
 
@@ -70,15 +70,15 @@ fn paint_text<DB: DrawingBackend>(sheet: &Sheet<DB>, text: &Text) -> Painted<DB>
         .draw(&plotters::element::Text::new(text.text.as_str(), (x, top), style))
 }
 
-/// Gives the document its size on the page, its name for those who cannot see it, round line joins and its fonts.
-fn head(body: &str, scene: &Scene) -> String {
-    let Scene { width, height, .. } = scene;
+/// Adds the display size, an accessible title, round line joins and the embedded fonts to plotters' output.
+fn head(body: &str, drawing: &Drawing) -> String {
+    let Drawing { width, height, .. } = drawing;
     let (opening, rest) = body.split_once(">\n").expect("plotters begins with the svg element");
     let large = format!("width=\"{}\" height=\"{}\"", width * SCALE, height * SCALE);
     let sized = format!("width=\"{width}\" height=\"{height}\" role=\"img\" stroke-linejoin=\"round\"");
     assert!(opening.contains(&large), "plotters begins with the size: {opening}");
     let opening = opening.replacen(&large, &sized, 1);
-    let title = escape::xml(&scene.title);
+    let title = escape::xml(&drawing.title);
     let faces = text::EMBEDDED.map(|(weight, bytes)| {
         let bytes = Base64Display::new(bytes, &STANDARD);
         format!("@font-face{{font-family:Inter;font-weight:{weight};src:url(data:font/woff2;base64,{bytes})}}")

@@ -1,7 +1,7 @@
 //! Figures of several cases side by side: a row for each case, a column for each figure, a bar for each value.
 
+use super::drawing::{Colour, Drawing, Text, WIDTH};
 use super::lag::OTHERS;
-use super::scene::{Colour, Scene, Text, WIDTH};
 use super::sheet::{INK, MARGIN, QUIET};
 use super::text;
 use crate::numbers::{decimal, size, time};
@@ -11,34 +11,33 @@ const ROW: f64 = 44.0;
 const BAR: f64 = 20.0;
 const GRID: Colour = Colour::hex(0xe3_e6ea);
 
-/// What is drawn.
+/// The contents of a table plot.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Table {
-    /// What is compared.
+    /// The heading, which says what is compared.
     pub title: String,
-    /// What there is to see.
+    /// The subtitle, which states the takeaway.
     pub lesson: String,
-    /// What the figures are, and their units. Figures of one unit have the same scale.
+    /// The heading and unit of each column. Columns with the same unit share a scale.
     pub columns: Vec<(String, Unit)>,
-    /// The cases, each with a figure for every column.
+    /// The name of each case, with a figure for every column.
     pub rows: Vec<(String, Vec<f64>)>,
 }
 
-/// What a figure counts.
+/// The unit of a column's figures.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Unit {
     /// Milliseconds.
     Time,
-    /// Parts of a whole, from 0 to 1.
+    /// A fraction from 0 to 1, shown as a percentage.
     Share,
-    /// Bytes.
     Bytes,
-    /// Things of this kind.
+    /// A count of the named things.
     Count(&'static str),
 }
 
 impl Unit {
-    /// A figure as people read it.
+    /// Formats a figure for display.
     pub fn show(self, figure: f64) -> String {
         match self {
             Unit::Time if figure == 0.0 => "0".to_owned(),
@@ -50,19 +49,19 @@ impl Unit {
     }
 }
 
-/// The plot. It is as high as it has rows.
-pub fn scene(table: &Table) -> Scene {
-    let mut scene = Scene {
+/// The table plot, whose height depends on the number of rows.
+pub fn drawing(table: &Table) -> Drawing {
+    let mut drawing = Drawing {
         title: table.title.clone(),
         height: TOP + ROW * table.rows.len() as f64 + 24.0,
-        ..Scene::default()
+        ..Drawing::default()
     };
-    scene.text(Text::new((MARGIN, 44.0), 22.0, INK, &*table.title).bold());
-    scene.text(Text::new((MARGIN, 70.0), 15.0, QUIET, &*table.lesson));
+    drawing.text(Text::new((MARGIN, 44.0), 22.0, INK, &*table.title).bold());
+    drawing.text(Text::new((MARGIN, 70.0), 15.0, QUIET, &*table.lesson));
     let names = table.rows.iter().map(|(name, _)| text::width(name, 15.0, true));
     let left = MARGIN + names.fold(80.0, f64::max) + 36.0;
     let width = (WIDTH - MARGIN - left) / table.columns.len() as f64;
-    // Behind its bar stands each value.
+    // Reserve space for the value label after each bar.
     let values = table
         .rows
         .iter()
@@ -71,22 +70,22 @@ pub fn scene(table: &Table) -> Scene {
     let longest = width - values.fold(0.0, f64::max) - 24.0;
     for (row, (name, _)) in table.rows.iter().enumerate() {
         let top = TOP + ROW * row as f64;
-        scene.line(vec![(MARGIN, top), (WIDTH - MARGIN, top)], GRID, 1.0);
-        scene.text(Text::new((MARGIN, top + 27.0), 15.0, INK, name.as_str()).bold());
+        drawing.line(vec![(MARGIN, top), (WIDTH - MARGIN, top)], GRID, 1.0);
+        drawing.text(Text::new((MARGIN, top + 27.0), 15.0, INK, name.as_str()).bold());
     }
     let mut units: Vec<Unit> = Vec::new();
     for (column, (heading, unit)) in table.columns.iter().enumerate() {
         let x = left + width * column as f64;
         let lines = text::wrap(heading, 13.0, width - 16.0, 2);
         for (line, words) in lines.iter().rev().enumerate() {
-            scene.text(Text::new(
+            drawing.text(Text::new(
                 (x, TOP - 12.0 - 16.0 * line as f64),
                 13.0,
                 QUIET,
                 words.as_str(),
             ));
         }
-        let place = units.iter().position(|known| known == unit).unwrap_or_else(|| {
+        let index = units.iter().position(|known| known == unit).unwrap_or_else(|| {
             units.push(*unit);
             units.len() - 1
         });
@@ -95,18 +94,18 @@ pub fn scene(table: &Table) -> Scene {
             let same = figures.filter(|(_, (_, other))| other == unit);
             same.map(|(figure, _)| *figure).fold(0.0, f64::max)
         };
-        let most = table
+        let max = table
             .rows
             .iter()
             .map(|(_, figures)| of_unit(figures))
             .fold(0.0, f64::max);
         for (row, (_, figures)) in table.rows.iter().enumerate() {
             let (figure, top) = (figures[column], TOP + ROW * row as f64 + (ROW - BAR) / 2.0);
-            // What is nothing still has a place to begin at.
-            let length = longest * if most > 0.0 { figure / most } else { 0.0 };
-            scene.rect((x, top), (x + length.max(1.5), top + BAR), OTHERS[place % OTHERS.len()]);
-            scene.text(Text::new((x + length + 8.0, top + 15.0), 14.0, INK, unit.show(figure)));
+            // A zero value still gets a thin bar, which shows where bars start.
+            let length = longest * if max > 0.0 { figure / max } else { 0.0 };
+            drawing.rect((x, top), (x + length.max(1.5), top + BAR), OTHERS[index % OTHERS.len()]);
+            drawing.text(Text::new((x + length + 8.0, top + 15.0), 14.0, INK, unit.show(figure)));
         }
     }
-    scene
+    drawing
 }

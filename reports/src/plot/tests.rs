@@ -1,6 +1,6 @@
 use std::fs;
 
-use super::scene::Mark;
+use super::drawing::Shape;
 use super::*;
 use crate::latency::Span;
 use crate::record::tests::{HANG, day_with_hang, distribution, sample, scratch};
@@ -10,8 +10,8 @@ use crate::record::{
 };
 use crate::verdict::Word;
 
-/// A minute of load and a few quiet seconds: `rate(second)` records a second are produced, and each partition's lag
-/// is `lag(partition, second)`.
+/// A run with a minute of load and a few quiet seconds. `rate(second)` gives the throughput in records per second, and
+/// `lag(partition, second)` each partition's lag.
 fn run(partitions: usize, rate: impl Fn(f64) -> [f64; 3], lag: impl Fn(usize, f64) -> u64) -> RunRecord {
     let seconds = |bucket: usize| (bucket as f64 + 0.5) * 0.5;
     let series = |which: usize| (0..130).map(|bucket| rate(seconds(bucket))[which]).collect();
@@ -59,9 +59,9 @@ fn run(partitions: usize, rate: impl Fn(f64) -> [f64; 3], lag: impl Fn(usize, f6
     }
 }
 
-/// Uneven, but the same in every run.
-fn ripple(place: f64) -> f64 {
-    let x = (place * 12.9898).fract() * 43_758.547;
+/// Deterministic pseudo-random noise.
+fn ripple(index: f64) -> f64 {
+    let x = (index * 12.9898).fract() * 43_758.547;
     x.fract() - 0.5
 }
 
@@ -83,7 +83,8 @@ fn calm() -> RunRecord {
     })
 }
 
-/// Twelve faults, one of them under all the others; nothing is committed for a while, and the backlog follows.
+/// A run with twelve faults, one of which spans all the others. Nothing is committed for a while, and then the backlog
+/// is worked off.
 fn faulty() -> RunRecord {
     let rate = |at: f64| {
         let produced = if at < 60.0 { 5_000.0 + 200.0 * ripple(at) } else { 0.0 };
@@ -138,7 +139,7 @@ fn faulty() -> RunRecord {
     }
 }
 
-/// One key takes most of the load, and its partition's consumer cannot follow.
+/// One key takes most of the load, and its partition's consumer cannot keep up.
 fn hot() -> RunRecord {
     let lag = |partition: usize, at: f64| match partition {
         3 if at < 60.0 => (at * 100_000.0 / 59.75) as u64,
@@ -206,8 +207,8 @@ fn many() -> RunRecord {
     }
 }
 
-/// Four programs share twelve partitions. One joins late, one is killed, and its partitions move twice; for a while two
-/// own the same ones. Some records fail, and a few of them for good.
+/// Four programs share twelve partitions. One joins late, one is killed, and its partitions move twice, so that for a
+/// while two programs own the same partitions. Some records fail, a few of them permanently.
 fn shared() -> RunRecord {
     let rate = |at: f64| {
         if at < 60.0 {
@@ -247,7 +248,7 @@ fn shared() -> RunRecord {
         .map(|partition| band(partition, partition % 3 + 1, 3.0, 12.0))
         .collect();
     owners.extend((0..12).map(|partition| band(partition, partition % 4 + 1, 12.5, 33.0)));
-    // The third one is paused, and learns late that it has lost its partitions.
+    // The third program is paused, and learns late that it has lost its partitions.
     owners.extend((0..12).map(|partition| match partition % 4 {
         2 => band(partition, partition % 3 + 1, 30.5, 65.0),
         owner => band(partition, owner + 1, 33.0, 65.0),
@@ -297,7 +298,7 @@ fn shared() -> RunRecord {
     }
 }
 
-/// Two groups with more programs and partitions than there is room for.
+/// Two groups with more programs and partitions than fit in the plot.
 fn crowd() -> RunRecord {
     let mut record = shared();
     let first = &mut record.groups[0];
@@ -330,7 +331,7 @@ fn nothing() -> RunRecord {
     }
 }
 
-/// More faults at once than there is room for names, with long names everywhere.
+/// More simultaneous faults than there are lanes for labels, with long names everywhere.
 fn storm() -> RunRecord {
     let fault = |number: usize| FaultBand {
         name: format!(
@@ -384,7 +385,7 @@ fn all() -> [(&'static str, RunRecord); 8] {
     ]
 }
 
-/// A partition whose last stable offset stands still from 20 s on, the longer the higher its index.
+/// A partition whose last stable offset stalls at 20 s, for a time that grows with `index`.
 fn held_back(index: u64) -> crate::record::StableSeries {
     let is_open = |bucket: u64| (40..40 + 10 * index).contains(&bucket);
     crate::record::StableSeries {
@@ -396,19 +397,19 @@ fn held_back(index: u64) -> crate::record::StableSeries {
     }
 }
 
-/// The disks of so many brokers: they fill up, and retention makes room every ten seconds.
+/// The disks of `count` brokers. They fill up, and retention frees space every ten seconds.
 fn disks(count: u64) -> Vec<DiskSeries> {
     let disk = |number: u64| DiskSeries {
         node: format!("broker {number}"),
         bytes: (0..130).map(|bucket| (bucket % 20 + number) * 600_000).collect(),
         segments: (0..130).map(|bucket| bucket % 20 / 4 + number).collect(),
-        deletions: (1..=6).map(|turn| f64::from(turn) * 10.0).collect(),
+        deletions: (1..=6).map(|round| f64::from(round) * 10.0).collect(),
     };
     (1..=count).map(disk).collect()
 }
 
-/// Publishing takes a few milliseconds, and for a while a second; a poll returns the records half a millisecond later,
-/// and none in that time.
+/// Publishing takes a few milliseconds, except for a period in which it takes a second. A poll returns the records half
+/// a millisecond later, but returns none during that period.
 fn latencies() -> Vec<LatencySeries> {
     let at =
         |bucket: usize, ms: f64| (2.0 + ripple(bucket as f64 * 0.7)) * ms * if bucket / 10 == 4 { 300.0 } else { 1.0 };
@@ -441,24 +442,24 @@ fn latencies() -> Vec<LatencySeries> {
     ]
 }
 
-/// All scenes of a record.
-fn scenes(record: &RunRecord) -> Vec<scene::Scene> {
-    let mut scenes = vec![throughput::scene(record), lag::scene(record)];
+/// All plots of a record.
+fn drawings(record: &RunRecord) -> Vec<drawing::Drawing> {
+    let mut drawings = vec![throughput::drawing(record), lag::drawing(record)];
     if !record.latencies.is_empty() {
-        scenes.extend([latency::scene(record), latency::distribution_scene(record)]);
+        drawings.extend([latency::drawing(record), latency::distribution_drawing(record)]);
     }
     if !record.storage.is_empty() {
-        scenes.push(storage::scene(record));
+        drawings.push(storage::drawing(record));
     }
     if !record.stable.is_empty() {
-        scenes.push(stable::scene(record));
+        drawings.push(stable::drawing(record));
     }
     if !record.groups.is_empty() {
-        scenes.push(groups::lag_scene(record));
-        scenes.push(groups::assignment_scene(record));
-        scenes.push(groups::processing_scene(record));
+        drawings.push(groups::lag_drawing(record));
+        drawings.push(groups::assignment_drawing(record));
+        drawings.push(groups::processing_drawing(record));
     }
-    scenes.into_iter().map(scene::Scene::fitted).collect()
+    drawings.into_iter().map(drawing::Drawing::fitted).collect()
 }
 
 #[test]
@@ -479,10 +480,10 @@ fn runs_are_compared_in_one_picture() {
         paths,
         ["compare-hot-key.svg", "compare-hot-key.png"].map(|name| dir.join(name))
     );
-    let scene = compare::scene("hot-key", &records);
-    let lines: Vec<_> = scene.texts().map(|text| text.text.as_str()).collect();
+    let drawing = compare::drawing("hot-key", &records);
+    let lines: Vec<_> = drawing.texts().map(|text| text.text.as_str()).collect();
     insta::assert_snapshot!("compared", lines.join("\n"));
-    apart("compared", &scene);
+    apart("compared", &drawing);
 }
 
 /// A run in which a second broker takes over half of the load, and a client is throttled meanwhile.
@@ -524,7 +525,7 @@ fn operated() -> RunRecord {
 
 #[test]
 fn load_moves_and_throttles_have_plots_with_their_peaks() {
-    assert_eq!(operations::scenes(operations::CHARTS, &calm()).count(), 0);
+    assert_eq!(operations::drawings(operations::CHARTS, &calm()).count(), 0);
     let expected = [
         ("network-in", "12.0 MB/s"),
         ("network-out", "24.0 MB/s"),
@@ -533,12 +534,12 @@ fn load_moves_and_throttles_have_plots_with_their_peaks() {
         ("cross-zone", "20.0 kB/s"),
     ];
     let record = operated();
-    let scenes: Vec<_> = operations::scenes(operations::CHARTS, &record).collect();
-    assert_eq!(scenes.len(), expected.len());
-    for ((file, scene), (name, peak)) in scenes.into_iter().zip(expected) {
+    let drawings: Vec<_> = operations::drawings(operations::CHARTS, &record).collect();
+    assert_eq!(drawings.len(), expected.len());
+    for ((file, drawing), (name, peak)) in drawings.into_iter().zip(expected) {
         assert_eq!(file, name);
-        assert!(scene.texts().any(|text| text.text == peak), "{name}");
-        apart(name, &scene.fitted());
+        assert!(drawing.texts().any(|text| text.text == peak), "{name}");
+        apart(name, &drawing.fitted());
     }
     let mut short = record;
     short.operations.moves[0].records.pop();
@@ -558,15 +559,15 @@ fn share_groups_have_plots_and_rows_in_a_comparison() {
         dead_letters: level(89),
         dropped: level(0),
     });
-    let scenes: Vec<_> = operations::scenes(share::CHARTS, &record).collect();
+    let drawings: Vec<_> = operations::drawings(share::CHARTS, &record).collect();
     let expected = [("in-flight", "123"), ("redeliveries", "4,567"), ("dead-letters", "89")];
-    assert_eq!(scenes.len(), expected.len());
-    for ((file, scene), (name, peak)) in scenes.into_iter().zip(expected) {
+    assert_eq!(drawings.len(), expected.len());
+    for ((file, drawing), (name, peak)) in drawings.into_iter().zip(expected) {
         assert_eq!(file, name);
-        assert!(scene.texts().any(|text| text.text == peak), "{name}");
-        apart(name, &scene.fitted());
+        assert!(drawing.texts().any(|text| text.text == peak), "{name}");
+        apart(name, &drawing.fitted());
     }
-    let scene = compare::scene("queue", &[calm(), record.clone()]);
+    let drawing = compare::drawing("queue", &[calm(), record.clone()]);
     for (row, count) in [
         ("Lag", 1),
         ("In flight", 1),
@@ -574,20 +575,20 @@ fn share_groups_have_plots_and_rows_in_a_comparison() {
         ("Dead letters", 1),
         ("Dropped", 0),
     ] {
-        assert_eq!(scene.texts().filter(|text| text.text == row).count(), count, "{row}");
+        assert_eq!(drawing.texts().filter(|text| text.text == row).count(), count, "{row}");
     }
-    apart("queue", &scene);
+    apart("queue", &drawing);
     record.operations.share_groups[0].dropped.pop();
     assert!(matches!(record.validate(), Err(Invalid::Length { .. })));
 }
 
 #[test]
 fn runs_with_a_move_are_compared_in_columns() {
-    let scene = compare::scene("move", &[calm(), operated(), calm(), hot()]);
+    let drawing = compare::drawing("move", &[calm(), operated(), calm(), hot()]);
     for row in ["Lag", "Bytes out", "Left to copy", "Throttle time"] {
-        assert_eq!(scene.texts().filter(|text| text.text == row).count(), 1, "{row}");
+        assert_eq!(drawing.texts().filter(|text| text.text == row).count(), 1, "{row}");
     }
-    apart("columns", &scene);
+    apart("columns", &drawing);
 }
 
 #[test]
@@ -614,7 +615,7 @@ fn the_files_are_what_their_names_say() {
             .chain(more);
         let files = names.flat_map(|name| ["svg", "png"].map(|ending| dir.join(format!("{name}.{ending}"))));
         assert_eq!(paths, files.collect::<Vec<_>>());
-        let widths = scenes(&record).into_iter().flat_map(|scene| [scene.width; 2]);
+        let widths = drawings(&record).into_iter().flat_map(|drawing| [drawing.width; 2]);
         for (path, width) in paths.into_iter().zip(widths) {
             let bytes = fs::read(&path).expect("reads");
             if path.extension().is_some_and(|ending| ending == "png") {
@@ -668,28 +669,29 @@ fn a_record_that_contradicts_itself_is_not_drawn() {
     assert!(matches!(write_plots(&calm(), &file), Err(PlotError::Io { .. })));
 }
 
-/// All that the plots say in words, as a person reads them.
+/// Snapshots all text in the plots.
 #[test]
 fn what_the_plots_say() {
     for (name, record) in all() {
-        let mut said = String::new();
-        for scene in scenes(&record) {
-            let lines: Vec<_> = scene.texts().map(|text| text.text.as_str()).collect();
-            said += &format!("{}\n---\n{}\n\n", scene.title, lines.join("\n"));
+        let mut output = String::new();
+        for drawing in drawings(&record) {
+            let lines: Vec<_> = drawing.texts().map(|text| text.text.as_str()).collect();
+            output += &format!("{}\n---\n{}\n\n", drawing.title, lines.join("\n"));
         }
-        insta::assert_snapshot!(name, said);
+        insta::assert_snapshot!(name, output);
     }
 }
 
-/// The lines go where the values are: the hot partition's peak is a red pixel at the top, in both kinds of file.
+/// Lines are drawn at their values: the hot partition's peak is a pixel of the hot colour at the top, in both SVG and
+/// PNG.
 #[test]
 fn values_become_points_and_points_become_pixels() {
     let record = hot();
-    let scene = lag::scene(&record);
-    let is_hot_line = |mark: &&Mark| matches!(mark, Mark::Line { width: 2.8, .. });
-    let hot_lines: Vec<_> = scene.marks.iter().filter(is_hot_line).collect();
-    // One in the plot, one in the legend.
-    let [Mark::Line { points, colour, .. }, Mark::Line { .. }] = hot_lines[..] else {
+    let drawing = lag::drawing(&record);
+    let is_hot_line = |shape: &&Shape| matches!(shape, Shape::Line { width: 2.8, .. });
+    let hot_lines: Vec<_> = drawing.shapes.iter().filter(is_hot_line).collect();
+    // One line in the plot, and one in the legend.
+    let [Shape::Line { points, colour, .. }, Shape::Line { .. }] = hot_lines[..] else {
         panic!("{hot_lines:?}")
     };
     assert_eq!(
@@ -704,16 +706,16 @@ fn values_become_points_and_points_become_pixels() {
         .expect("has points");
     assert!(peak.0 > 850.0 && peak.0 < 900.0, "at 60 of 65 seconds: {peak:?}");
 
-    let png = raster::draw(&scene).expect("draws");
+    let png = raster::draw(&drawing).expect("draws");
     let mut decoder = png::Decoder::new(std::io::Cursor::new(&png));
     decoder.set_transformations(png::Transformations::EXPAND);
     let mut reader = decoder.read_info().expect("is PNG");
     let mut pixels = vec![0; reader.output_buffer_size().expect("fits into memory")];
     reader.next_frame(&mut pixels).expect("decodes");
-    let place = ((2.0 * peak.1) as usize * 2400 + (2.0 * peak.0) as usize) * 3;
-    assert_eq!((pixels[place], pixels[place + 1], pixels[place + 2]), colour.rgb);
+    let index = ((2.0 * peak.1) as usize * 2400 + (2.0 * peak.0) as usize) * 3;
+    assert_eq!((pixels[index], pixels[index + 1], pixels[index + 2]), colour.rgb);
 
-    let svg = svg::draw(&scene).expect("draws");
+    let svg = svg::draw(&drawing).expect("draws");
     let point = format!("{},{}", (10.0 * peak.0).round(), (10.0 * peak.1).round());
     let (red, green, blue) = colour.rgb;
     let stroke = format!("stroke=\"#{red:02X}{green:02X}{blue:02X}\"");
@@ -731,7 +733,7 @@ fn words_from_outside_cannot_leave_their_place_in_the_svg() {
         teaches: hostile.into(),
         ..calm()
     };
-    let svg = svg::draw(&throughput::scene(&record)).expect("draws");
+    let svg = svg::draw(&throughput::drawing(&record)).expect("draws");
     assert!(!svg.contains("<script") && svg.contains("&lt;script"), "{svg}");
 }
 
@@ -741,8 +743,8 @@ fn control_characters_leave_the_svg_well_formed() {
     let hostile = "a\u{1b}\0\u{ffff}]]>b";
     (record.scenario, record.teaches, record.groups[0].group) = (hostile.into(), hostile.into(), hostile.into());
     record.faults[0].name = hostile.into();
-    for scene in scenes(&record) {
-        let svg = svg::draw(&scene).expect("draws");
+    for drawing in drawings(&record) {
+        let svg = svg::draw(&drawing).expect("draws");
         let document = roxmltree::Document::parse(&svg).expect("is XML");
         let mut texts = document.descendants().filter_map(|node| node.text());
         assert!(texts.any(|text| text.trim() == r"a\u{1b}\u{0}\u{ffff}]]>b"));
@@ -764,7 +766,7 @@ fn recovery_is_marked_when_it_happened_and_only_if_it_did() {
     let timeline = sheet::Timeline::of(&record);
     let cases = [
         (18.0, true, Some(28.0)),
-        // The mark follows the figure, although the drawn lag is high until 33 s.
+        // The marker follows the recovery figure, although the drawn lag stays high until 33 s.
         (22.25, true, Some(32.25)),
         (50.0, false, None),
         (0.0, true, None),
@@ -776,8 +778,8 @@ fn recovery_is_marked_when_it_happened_and_only_if_it_did() {
             ..Figures::default()
         }
         .into();
-        let scene = throughput::scene(&record);
-        let label = scene.texts().find(|text| text.text == "recovered");
+        let drawing = throughput::drawing(&record);
+        let label = drawing.texts().find(|text| text.text == "recovered");
         assert_eq!(label.map(|text| text.at.0), expected.map(|at| timeline.x(at)));
     }
 }
@@ -804,34 +806,34 @@ fn lag_counts_from_a_groups_committed_offsets_and_from_the_position_of_others() 
         to: 60.0,
     });
     assert_eq!(peaks(&record), [222]);
-    assert!(lag::scene(&record).texts().any(|text| text.text == "222"));
+    assert!(lag::drawing(&record).texts().any(|text| text.text == "222"));
 }
 
 /// The heights above the time axis of each curve, which is a line of more than two points.
-fn curves(scene: &scene::Scene) -> Vec<Vec<f64>> {
-    let heights = |mark: &Mark| match mark {
-        Mark::Line { points, .. } if points.len() > 2 => Some(points.iter().map(|at| sheet::BOTTOM - at.1).collect()),
+fn curves(drawing: &drawing::Drawing) -> Vec<Vec<f64>> {
+    let heights = |shape: &Shape| match shape {
+        Shape::Line { points, .. } if points.len() > 2 => Some(points.iter().map(|at| sheet::BOTTOM - at.1).collect()),
         _ => None,
     };
-    scene.marks.iter().filter_map(heights).collect()
+    drawing.shapes.iter().filter_map(heights).collect()
 }
 
-fn says(scene: &scene::Scene, wanted: &str) -> bool {
-    scene.texts().any(|text| text.text == wanted)
+fn says(drawing: &drawing::Drawing, expected: &str) -> bool {
+    drawing.texts().any(|text| text.text == expected)
 }
 
 #[test]
 fn a_hang_between_two_samples_shows_in_each_plot_of_a_partitions_lag() {
     let record = day_with_hang(2);
-    let compared = compare::scene("day", std::slice::from_ref(&record));
-    for (scene, peak) in [
-        (lag::scene(&record), "240"),
-        (groups::lag_scene(&record), "240"),
+    let compared = compare::drawing("day", std::slice::from_ref(&record));
+    for (drawing, peak) in [
+        (lag::drawing(&record), "240"),
+        (groups::lag_drawing(&record), "240"),
         (compared, "orders/0: peak lag 240 records"),
     ] {
-        assert!(says(&scene, peak), "{}", scene.title);
+        assert!(says(&drawing, peak), "{}", drawing.title);
         let has_spike = |curve: &Vec<f64>| curve[HANG + 1] > 50.0 * curve[HANG];
-        assert!(curves(&scene).last().is_some_and(has_spike), "{}", scene.title);
+        assert!(curves(&drawing).last().is_some_and(has_spike), "{}", drawing.title);
     }
     assert_eq!(record.lag_totals()["billing"][HANG], 4, "totals stay samples");
     let mut short = record;
@@ -844,7 +846,7 @@ fn a_single_partition_has_one_curve_in_both_plots_of_lag() {
     let mut older = day_with_hang(1);
     older.operations.partition_lag_peaks.clear();
     for record in [day_with_hang(1), older] {
-        let (total, partition) = (lag::scene(&record), groups::lag_scene(&record));
+        let (total, partition) = (lag::drawing(&record), groups::lag_drawing(&record));
         assert_eq!(curves(&total), curves(&partition));
         assert!(says(&total, "240") && says(&partition, "240"));
     }
@@ -860,8 +862,8 @@ fn the_backlog_of_start_up_is_not_the_peak_of_a_partition() {
         ..Default::default()
     };
     record.details.figures = figures.into();
-    let scene = groups::lag_scene(&record);
-    assert!(says(&scene, "240") && !says(&scene, "777"));
+    let drawing = groups::lag_drawing(&record);
+    assert!(says(&drawing, "240") && !says(&drawing, "777"));
 }
 
 #[test]
@@ -872,7 +874,7 @@ fn the_curves_of_seeds_keep_a_hang() {
     assert_eq!(thinned.useful_range[HANG / 2], (0.0, 180.0));
 }
 
-/// The delays of a group in `orders`, for each of so many buckets.
+/// A group's delay series for the topic `orders`, with `buckets` buckets.
 fn delays(group: &str, bucket_seconds: f64, buckets: usize, delay: impl Fn(usize) -> Option<u64>) -> DelaySeries {
     DelaySeries {
         group: Some(group.into()),
@@ -884,9 +886,9 @@ fn delays(group: &str, bucket_seconds: f64, buckets: usize, delay: impl Fn(usize
 }
 
 /// The left and right sides of the rectangles of a colour, without those of the legend.
-fn rectangles(scene: &scene::Scene, wanted: scene::Colour) -> Vec<(f64, f64)> {
-    let sides = scene.marks.iter().filter_map(|mark| match mark {
-        Mark::Area { points, colour } if *colour == wanted => Some((points[0].0, points[1].0)),
+fn rectangles(drawing: &drawing::Drawing, expected: drawing::Colour) -> Vec<(f64, f64)> {
+    let sides = drawing.shapes.iter().filter_map(|shape| match shape {
+        Shape::Area { points, colour } if *colour == expected => Some((points[0].0, points[1].0)),
         _ => None,
     });
     sides
@@ -894,16 +896,16 @@ fn rectangles(scene: &scene::Scene, wanted: scene::Colour) -> Vec<(f64, f64)> {
         .collect()
 }
 
-/// Draws `delay`, which leaves its files to be looked at, and returns its scene.
-fn delay_plot(name: &str, record: &RunRecord) -> scene::Scene {
+/// Writes the `delay` plot, leaving its files for inspection, and returns the drawing.
+fn delay_plot(name: &str, record: &RunRecord) -> drawing::Drawing {
     let dir = scratch(&format!("plots-delay-{name}"));
     let paths = write_chosen(record, &dir, &["delay"]).expect("draws");
     assert_eq!(paths, ["delay.svg", "delay.png"].map(|file| dir.join(file)));
     let svg = fs::read_to_string(&paths[0]).expect("reads");
     roxmltree::Document::parse(&svg).expect("is XML");
-    let scene = delay::scene(record).fitted();
-    apart(name, &scene);
-    scene
+    let drawing = delay::drawing(record).fitted();
+    apart(name, &drawing);
+    drawing
 }
 
 #[test]
@@ -914,15 +916,15 @@ fn a_hang_of_two_minutes_shows_in_the_delays_of_a_day() {
 
     let delay = |bucket| Some(if bucket == HANG { 120_000 } else { 10 });
     record.operations.delays = vec![delays("<b>&billing", 256.0, 338, delay)];
-    let scene = delay_plot("day", &record);
+    let drawing = delay_plot("day", &record);
     for text in ["<b>&billing", "max 2 min", "10 ms", "10 min"] {
-        assert!(says(&scene, text), "{text}");
+        assert!(says(&drawing, text), "{text}");
     }
-    let height = |tick: &str| sheet::BOTTOM + 4.5 - scene.texts().find(|text| text.text == tick).unwrap().at.1;
-    let curve = &curves(&scene)[0];
+    let height = |tick: &str| sheet::BOTTOM + 4.5 - drawing.texts().find(|text| text.text == tick).unwrap().at.1;
+    let curve = &curves(&drawing)[0];
     assert!((height("1 min")..height("10 min")).contains(&curve[HANG]));
     assert_eq!(curve[HANG - 1], height("10 ms"));
-    assert!(!says(&scene, "given up") && !says(&scene, "remaining"));
+    assert!(!says(&drawing, "given up") && !says(&drawing, "remaining"));
 
     record.operations.delays[0].bucket_seconds = 0.0;
     assert_eq!(record.validate(), Err(Invalid::Bucket(0.0)));
@@ -940,28 +942,30 @@ fn unfinished_records_are_marked_when_they_were_due_and_interrupt_the_line() {
         .collect();
     series.remaining = (0..60).map(|second| 7 * u64::from(second >= 50)).collect();
     record.operations.delays = vec![series];
-    let scene = delay_plot("unfinished", &record);
+    let drawing = delay_plot("unfinished", &record);
     let timeline = sheet::Timeline::of(&record);
     for (colour, from, to) in [
         (sheet::BAD, 20.0, 35.0),
         (sheet::BAD.alpha(0.12), 20.0, 30.0),
         (frame::TOLERATED, 50.0, 60.0),
     ] {
-        assert_eq!(rectangles(&scene, colour), [(timeline.x(from), timeline.x(to))]);
+        assert_eq!(rectangles(&drawing, colour), [(timeline.x(from), timeline.x(to))]);
     }
-    assert_eq!(Vec::from_iter(curves(&scene).iter().map(Vec::len)), [20, 20]);
+    assert_eq!(Vec::from_iter(curves(&drawing).iter().map(Vec::len)), [20, 20]);
     for text in [
         "1,500 given up",
         "70 remaining",
         "max 10 ms · 1,500 given up · 70 remaining",
     ] {
-        assert!(says(&scene, text), "{text}");
+        assert!(says(&drawing, text), "{text}");
     }
 
     record.operations.delays[0].longest_ms.fill(None);
-    let scene = delay_plot("none", &record);
-    assert!(says(&scene, "no record was finished") && says(&scene, "none finished · 1,500 given up · 70 remaining"));
-    assert!(curves(&scene).is_empty());
+    let drawing = delay_plot("none", &record);
+    assert!(
+        says(&drawing, "no record was finished") && says(&drawing, "none finished · 1,500 given up · 70 remaining")
+    );
+    assert!(curves(&drawing).is_empty());
 }
 
 #[test]
@@ -986,7 +990,7 @@ fn the_delays_of_thirty_groups_name_the_worst_and_keep_the_extremes_of_the_rest(
         record.operations.delays[1].group = Some("group-0".into());
         record.operations.delays[1].topic = "refunds".into();
         record.operations.delays[2].group = None;
-        let scene = delay_plot(name, &record);
+        let drawing = delay_plot(name, &record);
         for text in [
             "group-0 · orders",
             "group-0 · refunds",
@@ -998,9 +1002,9 @@ fn the_delays_of_thirty_groups_name_the_worst_and_keep_the_extremes_of_the_rest(
             "max 2 h",
             "6 h",
         ] {
-            assert!(says(&scene, text), "{name}: {text}");
+            assert!(says(&drawing, text), "{name}: {text}");
         }
-        let rest = &curves(&scene)[0];
+        let rest = &curves(&drawing)[0];
         assert!(rest[20] > 2.0 * rest[19], "{rest:?}");
     }
 }
@@ -1028,9 +1032,9 @@ fn a_missed_bound_is_drawn_with_the_total_and_the_moment() {
     };
     record.measures.push(measured.clone());
     record.operations.misses.push(miss.clone());
-    for scene in [lag::scene(&record), miss::scene(&record, &measured, &miss)] {
-        let lines = scene.marks.iter().filter_map(|mark| match mark {
-            Mark::Line { points, colour, .. } => Some((points, *colour)),
+    for drawing in [lag::drawing(&record), miss::drawing(&record, &measured, &miss)] {
+        let lines = drawing.shapes.iter().filter_map(|shape| match shape {
+            Shape::Line { points, colour, .. } => Some((points, *colour)),
             _ => None,
         });
         let curves = lines
@@ -1041,8 +1045,8 @@ fn a_missed_bound_is_drawn_with_the_total_and_the_moment() {
         let mut dashes = lines.filter(|(_, colour)| *colour == sheet::BAD);
         let halfway = peak.midpoint(sheet::BOTTOM);
         assert!(dashes.any(|(points, _)| points.iter().all(|(_, y)| (y - halfway).abs() < 0.01)));
-        assert!(scene.texts().any(|text| text.text == "missed at 20 s: lag(readers)"));
-        apart("miss", &scene.fitted());
+        assert!(drawing.texts().any(|text| text.text == "missed at 20 s: lag(readers)"));
+        apart("miss", &drawing.fitted());
     }
 }
 
@@ -1054,8 +1058,8 @@ fn a_peak_beyond_the_axis_has_its_value_beside_it() {
             |at| [if (20.0..20.5).contains(&at) { peak } else { 300.0 }; 3],
             |_, _| 0,
         );
-        let scene = throughput::scene(&record);
-        let has = |wanted: &str| scene.texts().any(|text| text.text == wanted);
+        let drawing = throughput::drawing(&record);
+        let has = |expected: &str| drawing.texts().any(|text| text.text == expected);
         assert_eq!((has("up to 9,000/s"), has("1,000")), (is_cut, !is_cut));
     }
 }
@@ -1063,13 +1067,13 @@ fn a_peak_beyond_the_axis_has_its_value_beside_it() {
 #[test]
 fn legends_name_everything_in_full() {
     let record = crowd();
-    let scene = groups::assignment_scene(&record);
+    let drawing = groups::assignment_drawing(&record);
     for band in &record.groups[0].owners {
-        assert!(scene.texts().any(|text| text.text == band.owner), "{}", band.owner);
+        assert!(drawing.texts().any(|text| text.text == band.owner), "{}", band.owner);
     }
     for (name, record) in all() {
-        for scene in scenes(&record) {
-            let mut labels = scene.texts().filter(|text| text.size < 15.0);
+        for drawing in drawings(&record) {
+            let mut labels = drawing.texts().filter(|text| text.size < 15.0);
             assert_eq!(labels.find(|text| text.text.contains('…')), None, "{name}");
         }
     }
@@ -1090,19 +1094,19 @@ fn a_table_has_the_same_scale_for_figures_of_one_unit() {
             ("24 workers".into(), vec![40_000.0, 10_000.0, 0.5]),
         ],
     };
-    let scene = table::scene(&table);
-    apart("table", &scene);
-    let bars: Vec<f64> = scene
-        .marks
+    let drawing = table::drawing(&table);
+    apart("table", &drawing);
+    let bars: Vec<f64> = drawing
+        .shapes
         .iter()
-        .filter_map(|mark| match mark {
-            Mark::Area { points, .. } => Some(points[1].0 - points[0].0),
+        .filter_map(|shape| match shape {
+            Shape::Area { points, .. } => Some(points[1].0 - points[0].0),
             _ => None,
         })
         .collect();
     let shares: Vec<f64> = bars.iter().map(|bar| (100.0 * bar / bars[0]).round()).collect();
     assert_eq!(shares, [100.0, 100.0, 50.0, 25.0, 100.0, 50.0]);
-    let svg = svg::draw(&scene).expect("draws");
+    let svg = svg::draw(&drawing).expect("draws");
     assert!(svg.contains("height=\"244\"") && svg.contains("40 s") && svg.contains("50 %"));
 }
 
@@ -1126,36 +1130,36 @@ fn each_close_up_has_a_panel_that_names_its_fault() {
                 .push(crate::figures::Recovery::new(&fault, at, 11.0, true));
         }
         record.details.figures = figures.into();
-        for scene in [throughput::scene(&record), lag::scene(&record)] {
-            let scene = scene.fitted();
-            apart("close-ups", &scene);
-            let named = scene.texts().filter(|text| text.text.starts_with("kill broker"));
+        for drawing in [throughput::drawing(&record), lag::drawing(&record)] {
+            let drawing = drawing.fitted();
+            apart("close-ups", &drawing);
+            let named = drawing.texts().filter(|text| text.text.starts_with("kill broker"));
             assert_eq!(named.count(), count as usize);
-            assert!(says(&scene, "1 h 40 min"));
+            assert!(says(&drawing, "1 h 40 min"));
         }
     }
 }
 
-/// Every text stands on the sheet, and no two texts stand on each other.
+/// Every text lies within the sheet, and no two texts overlap.
 #[test]
 fn texts_stay_on_the_sheet_and_off_each_other() {
     for (name, record) in all() {
-        for scene in scenes(&record) {
-            apart(name, &scene);
+        for drawing in drawings(&record) {
+            apart(name, &drawing);
         }
     }
 }
 
-fn apart(name: &str, scene: &scene::Scene) {
-    let texts: Vec<_> = scene.texts().collect();
-    for (place, text) in texts.iter().enumerate() {
+fn apart(name: &str, drawing: &drawing::Drawing) {
+    let texts: Vec<_> = drawing.texts().collect();
+    for (index, text) in texts.iter().enumerate() {
         let (left, right) = (text.left(), text.left() + text.width());
         let (top, bottom) = (text.at.1 - 0.75 * text.size, text.at.1 + 0.25 * text.size);
         assert!(
-            left >= 0.0 && right <= scene.width && top >= 0.0 && bottom <= scene.height,
+            left >= 0.0 && right <= drawing.width && top >= 0.0 && bottom <= drawing.height,
             "{name}: {text:?}"
         );
-        for other in &texts[..place] {
+        for other in &texts[..index] {
             let apart = right <= other.left() || other.left() + other.width() <= left;
             let below = top >= other.at.1 + 0.25 * other.size || bottom <= other.at.1 - 0.75 * other.size;
             assert!(apart || below, "{name}: {text:?} stands on {other:?}");

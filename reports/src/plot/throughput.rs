@@ -1,41 +1,43 @@
-//! Records a second: produced, committed, consumed and processed, and offered if that was more.
+//! The throughput plot: records per second produced, committed, consumed and processed, and the offered load if it was
+//! higher.
 
 use super::close_ups;
+use super::drawing::{Colour, Drawing, Text};
 use super::frame::{Frame, Values, title};
 use super::marks;
-use super::scene::{Colour, Scene, Text};
 use super::sheet::{INK, LEGEND, QUIET, RIGHT, SMALL};
-use crate::chart::{self, steady};
+use crate::chart::{self, smoothing};
 use crate::figures::Figure;
 use crate::numbers::{rate, time};
 use crate::record::{CloseUp, RunRecord, Throughput};
 
-/// While all goes well the lines are one: each is narrower and darker than the one below it, so that all stay
-/// in sight, in every kind of colour blindness and in print.
+/// The colour and width of each line. In a healthy run the lines coincide, so each is narrower and darker than the one
+/// beneath it. That keeps all of them visible, even with colour blindness or in print.
 const PRODUCED: (Colour, f64) = (Colour::hex(0xa9_d6ee), 9.0);
 const COMMITTED: (Colour, f64) = (Colour::hex(0xf0_9a3c), 4.6);
 const CONSUMED: (Colour, f64) = (Colour::hex(0x1b_2a49), 1.6);
-/// The unusual seconds within long buckets.
+/// The colour of the band that shows outlier seconds within long buckets.
 const RANGE: Colour = Colour::hex(0x00_9e73).alpha(0.3);
 const OFFERED: (Colour, f64) = (Colour::hex(0xa0_3c9b), 2.0);
 const FAILED: (Colour, f64) = (Colour::hex(0xb0_0020), 1.4);
-/// Beside failures, useful work is the line to follow.
+/// When failures are drawn too, the processed line is thicker, since it is the one to follow.
 const PROCESSED_BESIDE_FAILED: (Colour, f64) = (CONSUMED.0, 2.2);
 
 /// A line with its entry in the legend.
 struct Line<'a> {
     name: &'static str,
-    /// What it counts. Elsewhere in Kafka, "produced" may imply success, and "committed" may be about offsets.
+    /// An explanation of what the line counts. Elsewhere in Kafka, "produced" may imply success, and "committed" may
+    /// refer to offsets.
     meaning: &'static str,
     rates: &'a [f64],
     style: (Colour, f64),
 }
 
-/// Said below a plot whose values go beyond its axis.
+/// The note shown below a plot whose values exceed its axis.
 pub(super) const CUT: &str = "peaks exceed the axis";
 
 /// The plot of a run's throughput.
-pub fn scene(record: &RunRecord) -> Scene {
+pub fn drawing(record: &RunRecord) -> Drawing {
     let failed = failed_rates(record);
     let mut series = lines(record, &failed);
     if !record.operations.offered.is_empty() {
@@ -50,16 +52,16 @@ pub fn scene(record: &RunRecord) -> Scene {
         let mut pairs = line.rates.iter().zip(record.useful_throughput());
         pairs.all(|(rate, useful)| (rate - useful).abs() < 0.01)
     });
-    let smoothed = Vec::from_iter(series.iter().map(|line| steady::rates_of(record, line.rates)));
+    let smoothed = Vec::from_iter(series.iter().map(|line| smoothing::rates_of(record, line.rates)));
     for (line, rates) in series.iter_mut().zip(&smoothed) {
         line.rates = rates;
     }
-    let steady_work = steady::rates_of(record, record.useful_throughput());
-    let range = steady::range(&record.operations.useful_range, &steady_work, 1.0);
+    let steady_work = smoothing::rates_of(record, record.useful_throughput());
+    let range = smoothing::range(&record.operations.useful_range, &steady_work, 1.0);
     let highest: Vec<f64> = range.iter().map(|(_, highest)| *highest).collect();
     let drawn = series.iter().map(|line| line.rates).chain([&highest[..]]);
     let max = chart::rate_axis_of(record, drawn.clone());
-    let buckets = steady::interval(&record.throughput.produced, record.bucket_seconds) / 2 * 2 + 1;
+    let buckets = smoothing::interval(&record.throughput.produced, record.bucket_seconds) / 2 * 2 + 1;
     let interval = time(buckets as f64 * record.bucket_seconds * 1e3);
     let subtitle = if buckets > 1 {
         format!("means of {interval}, split at jumps")
@@ -70,23 +72,23 @@ pub fn scene(record: &RunRecord) -> Scene {
         title: "Throughput",
         subtitle: &subtitle,
         unit: "records/s",
-        // The marks of lost records stand just above the axis.
+        // Leave a little headroom, since the markers of lost records sit just above the top of the axis.
         max: max * 1.04,
         empty: (max == 0.0).then_some("no record was produced, committed or consumed"),
         ..Values::default()
     };
-    let mut scene = close_ups::sheet(format!("Throughput: {}", title(record)), record);
-    let frame = Frame::paint(&mut scene, record, &values);
-    // A rate is the mean of its bucket: it stands in the bucket's middle.
+    let mut drawing = close_ups::sheet(format!("Throughput: {}", title(record)), record);
+    let frame = Frame::paint(&mut drawing, record, &values);
+    // A rate is the mean over its bucket, so plot it at the bucket's middle.
     let middle = |bucket: usize| (bucket as f64 + 0.5) * record.bucket_seconds;
     let pairs = range
         .iter()
         .enumerate()
         .map(|(bucket, (lowest, highest))| (frame.at(middle(bucket), *lowest), frame.at(middle(bucket), *highest)));
-    marks::range(&mut scene, pairs, RANGE);
+    marks::range(&mut drawing, pairs, RANGE);
     let mut y = frame.legend_top();
-    // A last bucket that the trial only began would look like an outage.
-    let whole_buckets = (record.sim_seconds / record.bucket_seconds + 0.1) as usize;
+    // Skip a partial last bucket, which would look like an outage.
+    let full_buckets = (record.sim_seconds / record.bucket_seconds + 0.1) as usize;
     let headline = record
         .details
         .figures
@@ -106,52 +108,53 @@ pub fn scene(record: &RunRecord) -> Scene {
         if max > 0.0 {
             let points = rates
                 .iter()
-                .take(whole_buckets.max(2))
+                .take(full_buckets.max(2))
                 .enumerate()
                 .map(|(bucket, rate)| frame.at(middle(bucket), *rate));
-            scene.line(points.collect(), colour, width);
+            drawing.line(points.collect(), colour, width);
         }
-        scene.line(vec![(LEGEND, y - 5.0), (LEGEND + 26.0, y - 5.0)], colour, width);
+        drawing.line(vec![(LEGEND, y - 5.0), (LEGEND + 26.0, y - 5.0)], colour, width);
         let left = LEGEND + 36.0;
-        scene.text(Text::new((left, y), 15.0, INK, name).bold());
+        drawing.text(Text::new((left, y), 15.0, INK, name).bold());
         let peak = rates.iter().copied().fold(0.0, f64::max);
-        scene.text(Text::new((left, y + 19.0), 13.0, QUIET, meaning));
+        drawing.text(Text::new((left, y + 19.0), 13.0, QUIET, meaning));
         if max > 0.0 {
-            // A mean that includes the draining after the load would contradict the terminal.
+            // Prefer the headline throughput. A mean that includes the drain after the load would contradict the
+            // terminal output.
             let mean = match headline.filter(|_| useful == Some(index)) {
                 Some(throughput) => format!("throughput {}", Figure::Throughput.show(throughput)),
                 None => format!("mean {}", per_second(mean_while_active(rates))),
             };
             let figures = format!("peak {}, {mean}", per_second(peak));
-            scene.text(Text::new((left, y + 36.0), 13.0, QUIET, figures));
+            drawing.text(Text::new((left, y + 36.0), 13.0, QUIET, figures));
         }
         y += 60.0;
     }
     if max > 0.0 {
-        scene.text(Text::new((LEGEND, y), SMALL, QUIET, "means from first to last record"));
+        drawing.text(Text::new((LEGEND, y), SMALL, QUIET, "means from first to last record"));
     }
     if range.iter().any(|(lowest, highest)| lowest < highest) {
         y += 16.0;
-        scene.text(Text::new(
+        drawing.text(Text::new(
             (LEGEND, y),
             SMALL,
             QUIET,
             "green: extremes of single seconds",
         ));
     }
-    if label_peak(&mut scene, &frame, record, drawn) {
-        scene.text(Text::new((LEGEND, y + 16.0), SMALL, QUIET, CUT));
+    if label_peak(&mut drawing, &frame, record, drawn) {
+        drawing.text(Text::new((LEGEND, y + 16.0), SMALL, QUIET, CUT));
     }
     close_ups::paint(
-        &mut scene,
+        &mut drawing,
         record,
         "records/s produced (light blue) and processed (dark)",
         close_up_lines,
     );
-    scene
+    drawing
 }
 
-/// A rate in the unit of the axis, unless it is too small to show in that.
+/// Formats a rate per second, like the axis, unless it is too small for that unit.
 fn per_second(value: f64) -> String {
     if (0.1..1.0).contains(&value) {
         Figure::Throughput.show(value)
@@ -162,7 +165,7 @@ fn per_second(value: f64) -> String {
 
 fn close_up_lines(close_up: &CloseUp) -> (Vec<close_ups::Line>, f64) {
     let line = |rates: &[f64], style| close_ups::Line {
-        values: steady::rates(rates, close_up.bucket_seconds),
+        values: smoothing::rates(rates, close_up.bucket_seconds),
         style,
     };
     let lines = vec![
@@ -188,7 +191,8 @@ fn lines<'a>(record: &'a RunRecord, failed: &'a [f64]) -> Vec<Line<'a>> {
     } = &record.throughput;
     let useful = &record.operations.useful_throughput;
     if !useful.is_empty() && failed.iter().any(|rate| *rate > 0.0) {
-        // Polls return a retry again and again until it is due, which would dwarf all other lines.
+        // Omit the consumed line: polls return a retried record repeatedly until it is due, which would dwarf all other
+        // lines.
         return vec![
             line("produced", "with retries and dead letters", produced, PRODUCED),
             line("committed", "with retries and dead letters", committed, COMMITTED),
@@ -201,7 +205,8 @@ fn lines<'a>(record: &'a RunRecord, failed: &'a [f64]) -> Vec<Line<'a>> {
             ),
         ];
     }
-    // Polls return batches, and return records again. Where they differ from the work, the work is what matters.
+    // Polls return batches and can return a record twice. If the consumed rate differs from the processed rate, show
+    // the latter.
     let is_alike = |(done, polled): (&f64, &f64)| (done - polled).abs() < 0.01;
     let last = if record.totals.consumed == 0 || useful.iter().zip(consumed).all(is_alike) {
         line("consumed", "returned by poll", consumed, CONSUMED)
@@ -215,7 +220,7 @@ fn lines<'a>(record: &'a RunRecord, failed: &'a [f64]) -> Vec<Line<'a>> {
     ]
 }
 
-/// The records a second that workers handed to a retry topic, or gave up on.
+/// Records per second that workers sent to a retry topic or gave up on.
 fn failed_rates(record: &RunRecord) -> Vec<f64> {
     let mut failed = vec![0.0; record.throughput.produced.len()];
     for rates in record
@@ -230,21 +235,21 @@ fn failed_rates(record: &RunRecord) -> Vec<f64> {
     failed
 }
 
-/// Marks the peaks that the axis cuts off, and returns whether there are any.
+/// Marks the peaks that the axis clips, and returns whether there are any.
 pub(super) fn label_peak<'a>(
-    scene: &mut Scene,
+    drawing: &mut Drawing,
     frame: &Frame,
     record: &RunRecord,
     series: impl Iterator<Item = &'a [f64]>,
 ) -> bool {
     let mut spikes = Vec::new();
     for (bucket, value) in series.flat_map(|rates| rates.iter().enumerate()) {
-        if frame.cuts(*value) {
+        if frame.clips(*value) {
             spikes.push((frame.at((bucket as f64 + 0.5) * record.bucket_seconds, 0.0).0, *value));
         }
     }
     let is_cut = !spikes.is_empty();
-    marks::spikes(scene, spikes, (RIGHT, frame.top));
+    marks::spikes(drawing, spikes, (RIGHT, frame.top));
     is_cut
 }
 

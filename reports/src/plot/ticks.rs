@@ -4,43 +4,41 @@ use libm::{log10, pow};
 
 use crate::numbers::thousands;
 
-/// Evenly spaced whole numbers from 0 to the first one that is not below `max`, in at most `count` steps: an axis
-/// that counts things.
+/// Ticks for an axis of counts: evenly spaced integers from 0 up to at least `max`, in at most `count` steps.
 pub fn upto(max: f64, count: usize) -> Vec<f64> {
     let step = step(max / count as f64, 1.0, &[1.0, 2.0, 2.5, 5.0]);
     let steps = (max / step - 1e-9).ceil().max(1.0) as usize;
     (0..=steps).map(|tick| tick as f64 * step).collect()
 }
 
-/// Powers of ten from the last one that is not above `least`, which is positive, to the first one that is not below `max`;
-/// at least two.
-pub fn decades(least: f64, max: f64) -> Vec<f64> {
-    let first = log10(least).floor() as i32;
+/// Ticks for a logarithmic axis: the powers of ten that enclose `min` and `max`, at least two. `min` must be positive.
+pub fn decades(min: f64, max: f64) -> Vec<f64> {
+    let first = log10(min).floor() as i32;
     let last = (log10(max).ceil() as i32).max(first + 1);
     (first..=last).map(|power| pow(10.0, power.into())).collect()
 }
 
-/// The same for milliseconds, from 1 on, at round times that are about a power of ten apart.
-pub fn durations(least: f64, max: f64) -> Vec<f64> {
+/// Like `decades` for milliseconds, but starting at 1 and using round durations that are about a factor of ten apart.
+pub fn durations(min: f64, max: f64) -> Vec<f64> {
     let below_a_day = [1.0, 10.0, 100.0, 1e3, 10e3, 60e3, 600e3, 3_600e3, 21_600e3];
     let days = (0..14).map(|power| 86_400e3 * pow(10.0, power.into()));
     let all: Vec<f64> = below_a_day.into_iter().chain(days).collect();
-    let first = all.partition_point(|tick| *tick <= least).saturating_sub(1);
+    let first = all.partition_point(|tick| *tick <= min).saturating_sub(1);
     let last = all.partition_point(|tick| *tick < max).max(first + 1);
     all.into_iter().take(last + 1).skip(first).collect()
 }
 
-/// Where `value` stands between two others on a logarithmic axis, from 0 to 1.
-pub fn height(value: f64, least: f64, max: f64) -> f64 {
-    log10(value.clamp(least, max) / least) / log10(max / least)
+/// The position of `value` on a logarithmic axis from `min` to `max`, between 0 and 1.
+pub fn height(value: f64, min: f64, max: f64) -> f64 {
+    log10(value.clamp(min, max) / min) / log10(max / min)
 }
 
-/// The share of all with so many nines: 1 is 90 %, 2 is 99 %.
+/// The quantile with the given number of nines: 1 is 90 %, 2 is 99 %.
 pub fn share(nines: f64) -> f64 {
     1.0 - pow(0.1, nines)
 }
 
-/// How many nines a share has.
+/// The number of nines of a quantile. The inverse of `share`.
 pub fn nines(share: f64) -> f64 {
     -log10(1.0 - share)
 }
@@ -53,25 +51,25 @@ pub fn rates(max: f64, count: usize) -> Vec<f64> {
     Vec::from_iter(upto(max * 1e3, count).into_iter().map(|tick| tick / 1e3))
 }
 
-/// Evenly spaced seconds within a run, each with its label, about a dozen at most: in seconds, and of long runs in minutes,
-/// hours or days.
+/// Up to about a dozen evenly spaced ticks for a time axis, as seconds with labels. The labels of long runs use
+/// minutes, hours or days.
 pub fn times(seconds: f64) -> Vec<(f64, String)> {
     few_times(seconds, 12)
 }
 
-/// The same in at most `count` steps.
+/// Like `times`, but with at most `count` steps.
 pub fn few_times(seconds: f64, count: usize) -> Vec<(f64, String)> {
     let count = count as f64;
     for (unit, name, from) in [(86_400.0, "d", 4.0), (3_600.0, "h", 4.0), (60.0, "min", 6.0)] {
         if seconds >= from * unit {
-            let least = seconds / unit / count;
-            // Clocks count in sixties and in twelves.
+            let min = seconds / unit / count;
+            // Prefer steps that divide 60 minutes or 12 hours.
             let round = [1.0, 2.0, 5.0, 10.0, 15.0, 30.0, 60.0]
                 .into_iter()
                 .filter(|_| name == "min");
             let mut round = round.chain([1.0, 2.0, 3.0, 6.0, 12.0].into_iter().filter(|_| name == "h"));
-            let step = round.find(|step| *step >= least * 0.99);
-            let step = step.unwrap_or_else(|| self::step(least, 1.0, &[1.0, 2.0, 5.0]));
+            let step = round.find(|step| *step >= min * 0.99);
+            let step = step.unwrap_or_else(|| self::step(min, 1.0, &[1.0, 2.0, 5.0]));
             let steps = (seconds / unit / step + 1e-9).floor() as usize;
             let ticks = (0..=steps).map(|tick| tick as f64 * step);
             return ticks.map(|tick| (tick * unit, format!("{tick} {name}"))).collect();
@@ -90,14 +88,14 @@ pub fn few_times(seconds: f64, count: usize) -> Vec<(f64, String)> {
         .collect()
 }
 
-/// The smallest of `digits` times a power of ten, from `least_step` on, that is not below `least`.
-fn step(least: f64, least_step: f64, digits: &[f64]) -> f64 {
-    let mut decade = least_step;
-    // The limit ends the search for what no axis can show.
+/// The smallest round step that is at least `min`. Candidates are `digits` times `min_step` times a power of ten.
+fn step(min: f64, min_step: f64, digits: &[f64]) -> f64 {
+    let mut decade = min_step;
+    // The limit ends the loop for values that no axis can show.
     while decade < 1e18 {
-        let whole = |step: &f64| least_step < 1.0 || step.fract() == 0.0;
-        let mut steps = digits.iter().map(|digit| digit * decade).filter(whole);
-        if let Some(step) = steps.find(|step| *step >= least) {
+        let is_valid = |step: &f64| min_step < 1.0 || step.fract() == 0.0;
+        let mut steps = digits.iter().map(|digit| digit * decade).filter(is_valid);
+        if let Some(step) = steps.find(|step| *step >= min) {
             return step;
         }
         decade *= 10.0;
@@ -158,8 +156,8 @@ mod tests {
             ),
             (604_800.0, "0 d, 1 d, 2 d, 3 d, 4 d, 5 d, 6 d, 7 d"),
         ] {
-            let said: Vec<_> = times(seconds).into_iter().map(|(_, label)| label).collect();
-            assert_eq!(said.join(", "), labels);
+            let actual: Vec<_> = times(seconds).into_iter().map(|(_, label)| label).collect();
+            assert_eq!(actual.join(", "), labels);
         }
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{LagRange, LagSeries, RunRecord};
 
 impl RunRecord {
-    /// Whether the lag of a group covers the consumers with this name.
+    /// Whether the consumers with this name belong to a group that has a lag series.
     pub fn is_in_group(&self, consumer: &str) -> bool {
         self.groups.iter().filter(|group| !group.lag.is_empty()).any(|group| {
             let mut owners = group.owners.iter().filter_map(|band| band.owner.rsplit_once('/'));
@@ -20,7 +20,7 @@ impl RunRecord {
         peaks
     }
 
-    /// The records past each group's committed offsets.
+    /// The lag of each group in each partition: the records past its committed offset.
     pub(crate) fn group_lag(&self) -> impl Iterator<Item = LagSeries> {
         self.groups.iter().flat_map(|group| {
             group.lag.iter().map(|lag| LagSeries {
@@ -31,16 +31,17 @@ impl RunRecord {
         })
     }
 
-    /// The same, and what consumers without a group have not polled yet.
+    /// Like `group_lag`, plus the records that consumers without a group have not polled yet.
     fn lag_by_partition(&self) -> Vec<LagSeries> {
         let plain = self.lag.iter().filter(|lag| !self.is_in_group(&lag.consumer));
         self.group_lag().chain(plain.cloned()).collect()
     }
 
-    /// The lag to draw for each partition of each group, and then of consumers without one: the highest within each
-    /// bucket. Older records have that only for a reader of one partition, and else the lag at the bucket's end.
+    /// The highest lag within each bucket, for each partition of each group and then of consumers without a group.
+    /// Older records have peaks only for readers of a single partition; other readers fall back to the lag at the
+    /// bucket's end.
     pub fn lag_peaks_by_partition(&self) -> Vec<LagSeries> {
-        // Reversed, so that a group wins over its members if they have its name.
+        // Reversed, so that a group's series takes precedence over that of members with the same name.
         let peaks = self.operations.partition_lag_peaks.iter().rev();
         let peaks = BTreeMap::from_iter(peaks.map(|lag| ((&*lag.consumer, &*lag.partition), &lag.records)));
         let mut all = self.lag_by_partition();
@@ -63,7 +64,8 @@ impl RunRecord {
         self.operations.lag_ranges.iter().find(|range| range.of == reader)
     }
 
-    /// What `lag(NAME)` measures, for each group and for consumers without one: the sum over their partitions.
+    /// The lag of each group, and of consumers without a group, summed over their partitions. This is what `lag(NAME)`
+    /// measures.
     pub fn lag_totals(&self) -> BTreeMap<String, Vec<u64>> {
         let mut totals: BTreeMap<String, Vec<u64>> = BTreeMap::new();
         for lag in self.lag_by_partition() {
@@ -86,7 +88,8 @@ impl RunRecord {
         peaks
     }
 
-    /// When clients had recovered from all faults; none if they did not, or if no fault set them back.
+    /// The time at which clients had recovered from all faults. `None` if they did not recover, or if no fault delayed
+    /// them.
     pub fn recovered_at(&self) -> Option<f64> {
         let figures = self
             .details
@@ -94,7 +97,9 @@ impl RunRecord {
             .trials()
             .first()
             .filter(|figures| figures.is_recovered())?;
-        let setbacks = figures.recoveries.iter().filter(|recovery| recovery.seconds > 0.0);
-        setbacks.map(|recovery| recovery.at + recovery.seconds).reduce(f64::max)
+        let interruptions = figures.recoveries.iter().filter(|recovery| recovery.seconds > 0.0);
+        interruptions
+            .map(|recovery| recovery.at + recovery.seconds)
+            .reduce(f64::max)
     }
 }

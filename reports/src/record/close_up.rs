@@ -1,11 +1,12 @@
-//! Throughput and lag around the faults of a long trial, whose own buckets are too long to show them.
+//! Fine-grained throughput and lag around the faults of a long trial, whose regular buckets are too coarse to show
+//! them.
 
 use serde::{Deserialize, Serialize};
 
-/// A short period of a trial. Its series have the same length, unless they are empty.
+/// A short period of a trial. All non-empty series have the same length.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct CloseUp {
-    /// When its first bucket begins, in seconds.
+    /// The start of the first bucket, in seconds.
     pub from: f64,
     /// The width of a bucket in seconds.
     pub bucket_seconds: f64,
@@ -18,7 +19,7 @@ pub struct CloseUp {
 }
 
 impl CloseUp {
-    /// When its last bucket ends, in seconds.
+    /// The end of the last bucket, in seconds.
     pub fn until(&self) -> f64 {
         self.from + self.bucket_seconds * self.produced.len() as f64
     }

@@ -2,16 +2,15 @@
 
 use serde::{Deserialize, Serialize};
 
-/// What became of the records of one topic, for one group. Bucket `i` has the records that were due from
+/// The delays of one topic's records for one group. Bucket `i` holds the records that were due from
 /// `i * bucket_seconds` until the next bucket begins. There are at most 400 buckets.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct DelaySeries {
     /// The group's id, or the consumers' name. None if nobody reads the topic: a record is then done once it is
     /// committed and acknowledged.
     pub group: Option<String>,
-    /// The topic.
     pub topic: String,
-    /// The width of this series' buckets in seconds, at least 1. It can differ from the record's.
+    /// The width of this series' buckets in seconds, at least 1. It can differ from the run record's bucket width.
     pub bucket_seconds: f64,
     /// The longest time from due to done among each bucket's finished records, in milliseconds; null if it has none.
     pub longest_ms: Vec<Option<u64>>,

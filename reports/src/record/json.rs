@@ -1,4 +1,5 @@
-//! Records as JSON that people can read and diff: one line a field, and one a list's item, however long the series.
+//! Formats records as JSON that is easy to read and diff: one line per top-level field or list item, however long its
+//! series are.
 
 use std::io::{self, Write};
 
@@ -18,7 +19,7 @@ pub fn to_json(record: &RunRecord) -> String {
     String::from_utf8(text).expect("JSON is text")
 }
 
-/// Breaks lines down to this depth only: a series of 400 numbers stays on one line.
+/// Line breaks are inserted only down to this nesting depth, so that a series of 400 numbers stays on one line.
 const BROKEN_DEPTH: usize = 2;
 
 #[derive(Default)]

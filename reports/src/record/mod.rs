@@ -1,9 +1,9 @@
-//! The run record: what is kept of a trial, as versioned JSON.
+//! The run record: the stored results of a trial, as versioned JSON.
 //!
 //! # Compatibility
-//! A new optional field has `#[serde(default)]` and leaves [`SCHEMA_VERSION`] alone: old records still load, and old
-//! readers skip what they do not know. A field that changes its meaning, its unit or its type, or goes away, raises
-//! the version, and older readers refuse the record. The golden file under `snapshots/` shows each such change in
+//! A new optional field has `#[serde(default)]` and does not change [`SCHEMA_VERSION`]: old records still load, and
+//! old readers skip unknown fields. Removing a field, or changing its meaning, unit or type, raises the version, so
+//! that older readers reject the record. The golden file under `snapshots/` makes each such change visible in
 //! review.
 
 mod backlog;
@@ -55,27 +55,25 @@ pub const PLOTS: &[&str] = &[
     "request-latency",
 ];
 
-/// The version of the schema below. A reader refuses a larger one.
+/// The version of the record schema. Readers reject records with a higher version.
 pub const SCHEMA_VERSION: u32 = 1;
 
-/// One trial.
+/// The stored results of one trial.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct RunRecord {
     /// [`SCHEMA_VERSION`] of the writer.
     pub schema_version: u32,
-    /// The version of Trial that ran it.
+    /// The version of Trial that ran the trial.
     pub build: String,
     /// The scenario's name.
     pub scenario: String,
-    /// What it teaches.
+    /// The lesson that the scenario demonstrates.
     pub teaches: String,
-    /// The seed.
     pub seed: u64,
-    /// How the trial came out.
     pub verdict: Word,
-    /// Check and shape of the violation, or the measure that was missed, if there is one.
+    /// Identifies the failure, if any: the check and category of the violation, or the measure that was missed.
     pub signature: Option<String>,
-    /// The signature as a reader sees it, if its check has a name in words besides the id.
+    /// The signature for display, if its check has a descriptive name in addition to the id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub title: Option<String>,
     /// One sentence about what happened; may be empty.
@@ -83,47 +81,43 @@ pub struct RunRecord {
     pub evidence: String,
     /// The rolling hash of every delivered event, 16 hex digits.
     pub digest: String,
-    /// Simulated seconds.
+    /// The simulated duration.
     pub sim_seconds: f64,
-    /// Delivered events.
+    /// The number of delivered events.
     pub events: u64,
-    /// Counts of records.
     pub totals: Totals,
-    /// What the checkers found.
     pub findings: Vec<FindingLine>,
     /// The values of the scenario's measures.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub measures: Vec<Measured>,
-    /// What a good verdict does not say, because it was not put to the test: a sentence each.
+    /// Sentences about what was not tested, and so is not covered by a passing verdict.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub untested: Vec<String>,
     /// Notes on the scenario, why requests failed, and how records were compressed.
     #[serde(flatten)]
     pub details: Details,
-    /// When which fault held.
+    /// The faults, with the periods in which they were active.
     pub faults: Vec<FaultBand>,
     /// The width of a bucket of the series below, in seconds.
     pub bucket_seconds: f64,
-    /// When every fault was over and the cluster had to recover, in seconds.
+    /// The time, in seconds, at which all faults had ended and the cluster had to recover.
     #[serde(default)]
     pub healed_at: Option<f64>,
-    /// Records a second, per bucket.
     pub throughput: Throughput,
     /// Lag of each consumer's partitions.
     pub lag: Vec<LagSeries>,
-    /// What each consumer group did; empty if there was none.
+    /// The series of each consumer group. Empty if there was none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub groups: Vec<GroupSeries>,
-    /// What each broker has on its disk.
+    /// The disk usage of each broker.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub storage: Vec<DiskSeries>,
-    /// How many bytes each disk has room for, if there is a limit.
+    /// The capacity of each disk in bytes, if limited.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_size: Option<u64>,
-    /// How long records took.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub latencies: Vec<LatencySeries>,
-    /// What the nodes' hardware did.
+    /// The hardware utilization of each node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub usage: Vec<NodeUsage>,
     /// The last stable offset of each partition that had transactions.
@@ -134,20 +128,20 @@ pub struct RunRecord {
     pub operations: Operations,
 }
 
-/// Counts of records.
+/// Record counts over the whole trial.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Totals {
-    /// Handed to producers.
+    /// Records handed to producers.
     pub sent: u64,
-    /// Answered ok.
+    /// Records whose send succeeded.
     pub acked: u64,
-    /// Failed for certain.
+    /// Records whose send definitely failed.
     pub failed: u64,
-    /// Ended with an unknown outcome.
+    /// Records whose send ended with an unknown outcome.
     pub unknown: u64,
-    /// Below the high watermark at the end.
+    /// Records below the high watermark at the end.
     pub committed: u64,
-    /// Given to consumers' programs.
+    /// Records delivered to consumer programs.
     pub consumed: u64,
 }
 
@@ -156,70 +150,71 @@ pub struct Totals {
 pub struct FindingLine {
     /// The check's id.
     pub check: String,
-    /// Its name in words, if that is not its id.
+    /// The check's descriptive name, if it differs from the id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// `violation`, `allowed` or `unknown`.
     pub ruling: String,
-    /// The clause or the reason.
+    /// The contract clause or other reason for the ruling.
     pub because: Option<String>,
-    /// How many of this check and ruling.
+    /// The number of findings with this check and ruling.
     pub count: u64,
-    /// What `count` counts, such as `records`; absent in older records.
+    /// The unit of `count`, such as `records`. Absent in older records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unit: Option<String>,
-    /// The first one, in a sentence.
+    /// A sentence that describes the first finding.
     pub evidence: String,
-    /// Its step.
+    /// The simulation step of the first finding.
     pub step: u64,
-    /// Its simulated time in nanoseconds.
+    /// The simulated time of the first finding, in nanoseconds.
     pub time_ns: u64,
-    /// The events that show it.
+    /// The events that show the first finding.
     pub witness: Vec<String>,
 }
 
 /// The value of a measure of the scenario.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Measured {
-    /// What was measured: `lag(billing)`, `mean of sent(app)`.
+    /// The measured quantity, such as `lag(billing)` or `mean of sent(app)`.
     pub what: String,
-    /// In which unit: `records`, `records/s`, `ms`.
+    /// The unit, such as `records`, `records/s` or `ms`.
     pub unit: String,
-    /// `below 100`
+    /// The bounds as text, such as `below 100`.
     pub bounds: String,
-    /// `from 50s until 1m`; empty for all the time.
+    /// The time window as text, such as `from 50s until 1m`. Empty for the whole trial.
     pub window: String,
-    /// The figure: of values that must each keep within the bounds the one that is nearest to leaving them, or
-    /// farthest out. Null if whose it should be never appeared.
+    /// The measured value. If the bounds apply to every value of a series, this is the worst one: closest to the
+    /// bounds, or furthest outside them. `None` if the measure's subject never appeared.
     pub value: Option<f64>,
-    /// When it had that value, in seconds; null for what is of the whole time.
+    /// When `value` occurred, in seconds. `None` for a value that covers the whole period.
     pub at: Option<f64>,
-    /// Whether it is within the bounds; null if a limit ended the trial too early, or the wire does not show it.
+    /// Whether the value is within the bounds. `None` if a limit ended the trial too early, or the measure cannot be
+    /// seen in wire traffic.
     #[serde(rename = "met")]
     pub is_met: Option<bool>,
-    /// The same in a sentence.
+    /// The result as a sentence.
     pub evidence: String,
 }
 
-/// A fault and when it held.
+/// A fault and the period in which it was active.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct FaultBand {
-    /// What it was: `kill broker 2`.
+    /// A description such as `kill broker 2`.
     pub name: String,
-    /// When it began, in seconds.
+    /// The start time, in seconds.
     pub from: f64,
-    /// When it ended, in seconds.
+    /// The end time, in seconds.
     pub to: f64,
 }
 
-/// Records a second, one value per bucket; all three have the same length.
+/// Records per second, with one value per bucket. All three series have the same length.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct Throughput {
-    /// Handed to producers.
+    /// Records handed to producers.
     pub produced: Vec<f64>,
-    /// Passed by the high watermark.
+    /// Records that the high watermark passed.
     pub committed: Vec<f64>,
-    /// Given to consumers' programs.
+    /// Records delivered to consumer programs.
     pub consumed: Vec<f64>,
 }
 
@@ -230,8 +225,8 @@ pub struct LagSeries {
     pub consumer: String,
     /// `topic/partition`.
     pub partition: String,
-    /// In [`RunRecord::lag`], committed records not yet given to the program, at the end of each bucket. In
-    /// [`Operations::partition_lag_peaks`], the highest lag of each bucket.
+    /// In [`RunRecord::lag`], the committed records not yet delivered to the program at the end of each bucket. In
+    /// [`Operations::partition_lag_peaks`], the highest lag in each bucket.
     pub records: Vec<u64>,
 }
 
@@ -240,120 +235,113 @@ pub struct LagSeries {
 pub struct StableSeries {
     /// `topic/partition`.
     pub partition: String,
-    /// The high watermark.
     pub high_watermark: Vec<u64>,
-    /// The last stable offset.
     pub last_stable_offset: Vec<u64>,
 }
 
 impl StableSeries {
-    /// How many offsets lie between the two.
+    /// The distance between the high watermark and the last stable offset in each bucket.
     pub fn gaps(&self) -> impl Iterator<Item = u64> {
         let pairs = self.high_watermark.iter().zip(&self.last_stable_offset);
         pairs.map(|(high_watermark, stable)| high_watermark.saturating_sub(*stable))
     }
 }
 
-/// What the hardware of a node did until load and faults ended. Shares are of the time since the first record was sent,
-/// from 0 to 1.
+/// A node's hardware usage until load and faults ended. Utilizations are fractions, from 0 to 1, of the time since the
+/// first record was sent.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct NodeUsage {
-    /// Whose it is: `broker 1`, `client checkout/1`.
+    /// The node's name, such as `broker 1` or `client checkout/1`.
     pub node: String,
-    /// Requests and responses that it received.
+    /// The number of requests and responses that the node received.
     pub messages: u64,
-    /// Bytes over its network card, out.
+    /// Bytes sent over the network card.
     pub sent_bytes: u64,
-    /// Bytes over its network card, in.
+    /// Bytes received over the network card.
     pub received_bytes: u64,
-    /// In which its CPU worked on messages.
+    /// The fraction of time that the CPU spent on messages.
     pub cpu: f64,
-    /// In which its process waited for the page cache to take what it wrote.
+    /// The fraction of time that the process waited for the page cache to accept its writes.
     pub writes: f64,
-    /// In which its network threads read requests: the mean of all.
+    /// The mean fraction of time that the network threads spent reading requests.
     #[serde(default)]
     pub network_threads: f64,
-    /// In which its I/O threads carried requests out: the mean of all.
+    /// The mean fraction of time that the I/O threads spent handling requests.
     #[serde(default)]
     pub io_threads: f64,
-    /// In which its disks read and synced: the mean of all.
+    /// The mean fraction of time that the disks spent reading and syncing.
     pub disk: f64,
-    /// In which its network card sent.
+    /// The fraction of time that the network card was sending.
     pub network_out: f64,
-    /// In which its network card received.
+    /// The fraction of time that the network card was receiving.
     pub network_in: f64,
 }
 
-/// How full a disk is.
+/// A broker's disk usage over time.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct DiskSeries {
-    /// Whose it is: `broker 1`.
+    /// The node's name, such as `broker 1`.
     pub node: String,
     /// Bytes of all files, at the end of each bucket.
     pub bytes: Vec<u64>,
     /// Segments of all logs, at the end of each bucket.
     #[serde(default)]
     pub segments: Vec<u64>,
-    /// When retention deleted records from it, in simulated seconds.
+    /// The times at which retention deleted records from the disk, in simulated seconds.
     #[serde(default)]
     pub deletions: Vec<f64>,
 }
 
-/// How long records took, over time. Each value is of the records that were done in a bucket, in milliseconds, and null
-/// if there were none.
+/// A latency over time. Each value covers the records that completed in one bucket, in milliseconds, and is `None` if
+/// there were none.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct LatencySeries {
-    /// From where to where.
+    /// Which latency the series measures.
     pub span: Span,
-    /// The median.
     pub p50: Vec<Option<f64>>,
-    /// What 99 % did not exceed.
     pub p99: Vec<Option<f64>>,
-    /// The longest.
     pub max: Vec<Option<f64>>,
-    /// The distributions of the whole run.
+    /// The distributions over the whole run, by program and topic.
     pub parts: Vec<LatencyPart>,
 }
 
 impl LatencySeries {
     /// The distribution of all parts together.
-    pub fn whole(&self) -> Distribution {
-        let mut whole = Distribution::default();
-        self.parts.iter().for_each(|part| whole.add(&part.distribution));
-        whole
+    pub fn overall(&self) -> Distribution {
+        let mut overall = Distribution::default();
+        self.parts.iter().for_each(|part| overall.add(&part.distribution));
+        overall
     }
 }
 
-/// How long the records of one program and topic took.
+/// The latency distribution of one program and topic.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct LatencyPart {
-    /// The programs' name in the scenario: who sent the records, or got them.
+    /// The scenario's name for the programs that sent or received the records.
     pub program: String,
-    /// The topic.
     pub topic: String,
-    /// Microseconds, and how many records took them.
     pub distribution: Distribution,
 }
 
-/// What a consumer group did.
+/// The totals and time series of one consumer group.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct GroupSeries {
-    /// The group's id.
     pub group: String,
-    /// Counts of the whole run.
+    /// Counts over the whole run.
     pub totals: GroupTotals,
-    /// Records processed a second, per bucket; like the next two as long as those of [`Throughput`].
+    /// Records processed per second, in each bucket. Like `retried` and `dead_lettered`, it has the same length as the
+    /// series of [`Throughput`].
     pub processed: Vec<f64>,
-    /// Records handed to a retry topic a second.
+    /// Records sent to a retry topic per second.
     pub retried: Vec<f64>,
-    /// Records given up a second: handed to a dead-letter topic, or skipped over.
+    /// Records given up per second: sent to a dead-letter topic, or skipped.
     pub dead_lettered: Vec<f64>,
     /// Committed records that the group's committed position has not passed, or that a share group has not finished, at
     /// the end of each bucket.
     pub lag: Vec<PartitionLag>,
-    /// Which program owned which partition when, in the order of their beginnings.
+    /// The periods in which each program owned each partition, ordered by start time.
     pub owners: Vec<OwnerBand>,
-    /// When the group got another generation or epoch, in seconds.
+    /// The times at which the group got a new generation or epoch, in seconds.
     pub rebalances: Vec<f64>,
     /// The resolution of `owners` in seconds, if there were too many bands to keep; 0 if they are exact.
     #[serde(default, skip_serializing_if = "is_zero")]
@@ -375,7 +363,7 @@ pub struct GroupTotals {
     pub dead_lettered: u64,
     /// Records skipped over.
     pub skipped: u64,
-    /// Generations or epochs.
+    /// The number of generations or epochs.
     pub rebalances: u64,
 }
 
@@ -394,55 +382,54 @@ impl core::ops::AddAssign for GroupTotals {
 pub struct PartitionLag {
     /// `topic/partition`.
     pub partition: String,
-    /// Records, at the end of each bucket.
+    /// The lag in records at the end of each bucket.
     pub records: Vec<u64>,
 }
 
-/// A time in which a program owned a partition.
+/// A period in which a program owned a partition.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct OwnerBand {
     /// `topic/partition`.
     pub partition: String,
     /// The program's name: `billing/2`.
     pub owner: String,
-    /// When it began, in seconds.
+    /// The start time, in seconds.
     pub from: f64,
-    /// When it ended, in seconds.
+    /// The end time, in seconds.
     pub to: f64,
 }
 
-/// What is wrong with a record whose parts do not fit together.
+/// An inconsistency in a run record.
 #[derive(Clone, PartialEq, Debug, thiserror::Error)]
 pub enum Invalid {
     /// Series that share an axis differ in length.
     #[error("series `{series}` has {found} buckets, but `throughput.produced` has {expected}")]
     Length {
-        /// The series.
+        /// The name of the series.
         series: String,
-        /// Its length.
+        /// The length of the series.
         found: usize,
         /// The length of `throughput.produced`.
         expected: usize,
     },
-    /// The bucket width is not a width.
+    /// The bucket width is not a positive, finite number.
     #[error("`bucket_seconds` is {0}, and must be a positive number")]
     Bucket(f64),
-    /// A number that should be a time or a rate is not: negative, infinite or not a number.
+    /// A time or a rate is negative, infinite or NaN.
     #[error("`{field}` is {value}, and must be a finite number that is not negative")]
     Number {
-        /// Where it stands.
+        /// The path of the field in the record.
         field: String,
-        /// The number.
         value: f64,
     },
     /// A fault or an ownership ended before it began.
     #[error("`{name}` ends at {to} s, before it begins at {from} s")]
     Band {
-        /// The fault, or who owned what.
+        /// The fault's name, or the owner and the partition.
         name: String,
-        /// Its beginning, in seconds.
+        /// The start time, in seconds.
         from: f64,
-        /// Its end, in seconds.
+        /// The end time, in seconds.
         to: f64,
     },
 }
@@ -481,19 +468,20 @@ impl RunRecord {
         self.findings.iter().any(|finding| finding.check == id).then_some(id)
     }
 
-    /// Checks what the types cannot say: series of equal length, and numbers that are times and rates.
+    /// Checks what the types cannot express: that series have equal lengths, and that times and rates are valid
+    /// numbers.
     pub fn validate(&self) -> Result<(), Invalid> {
         if !(self.bucket_seconds.is_finite() && self.bucket_seconds > 0.0) {
             return Err(Invalid::Bucket(self.bucket_seconds));
         }
-        proper("sim_seconds", self.sim_seconds)?;
+        check_number("sim_seconds", self.sim_seconds)?;
         if let Some(healed_at) = self.healed_at {
-            proper("healed_at", healed_at)?;
+            check_number("healed_at", healed_at)?;
         }
         self.validate_series()?;
         for FaultBand { name, from, to } in self.all_faults() {
-            proper(&format!("faults.{name}.from"), *from)?;
-            proper(&format!("faults.{name}.to"), *to)?;
+            check_number(&format!("faults.{name}.from"), *from)?;
+            check_number(&format!("faults.{name}.to"), *to)?;
             if from > to {
                 let name = name.clone();
                 return Err(Invalid::Band {
@@ -524,16 +512,16 @@ impl RunRecord {
         for (name, rates) in [("produced", produced), ("committed", committed), ("consumed", consumed)] {
             same(format!("throughput.{name}"), rates.len())?;
             for rate in rates {
-                proper(&format!("throughput.{name}"), *rate)?;
+                check_number(&format!("throughput.{name}"), *rate)?;
             }
         }
         same("useful_throughput".to_owned(), self.useful_throughput().len())?;
         for rate in self.useful_throughput() {
-            proper("useful_throughput", *rate)?;
+            check_number("useful_throughput", *rate)?;
         }
         for rate in &self.operations.offered {
             same("offered".to_owned(), self.operations.offered.len())?;
-            proper("offered", *rate)?;
+            check_number("offered", *rate)?;
         }
         for (partition, gaps) in &self.operations.stable_gap_peaks {
             same(format!("stable_gap_peaks of {partition}"), gaps.len())?;
@@ -542,8 +530,8 @@ impl RunRecord {
         for (name, range) in [("useful_range", useful), ("processed_range", processed)] {
             for (lowest, highest) in range {
                 same(name.to_owned(), range.len())?;
-                proper(name, *lowest)?;
-                proper(name, *highest)?;
+                check_number(name, *lowest)?;
+                check_number(name, *highest)?;
             }
         }
         for lag in &self.lag {
@@ -577,14 +565,17 @@ impl RunRecord {
                 .iter()
                 .chain(&close_up.useful_throughput)
                 .chain([&close_up.from]);
-            numbers.try_for_each(|number| proper("close_ups", *number))?;
+            numbers.try_for_each(|number| check_number("close_ups", *number))?;
         }
         for latency in &self.latencies {
             let values = [("p50", &latency.p50), ("p99", &latency.p99), ("max", &latency.max)];
             for (what, values) in values {
                 let name = format!("latencies.{}.{what}", latency.span.name());
                 same(name.clone(), values.len())?;
-                values.iter().flatten().try_for_each(|value| proper(&name, *value))?;
+                values
+                    .iter()
+                    .flatten()
+                    .try_for_each(|value| check_number(&name, *value))?;
             }
         }
         for usage in &self.usage {
@@ -600,7 +591,7 @@ impl RunRecord {
             } = usage;
             let shares = [cpu, writes, network_threads, io_threads, disk, network_out, network_in];
             let name = format!("usage of {}", usage.node);
-            shares.into_iter().try_for_each(|share| proper(&name, *share))?;
+            shares.into_iter().try_for_each(|share| check_number(&name, *share))?;
         }
         for group in &self.groups {
             let name = &group.group;
@@ -619,20 +610,20 @@ impl RunRecord {
                 same(format!("groups.{name}.{what}"), rates.len())?;
                 rates
                     .iter()
-                    .try_for_each(|rate| proper(&format!("groups.{name}.{what}"), *rate))?;
+                    .try_for_each(|rate| check_number(&format!("groups.{name}.{what}"), *rate))?;
             }
             for lag in &group.lag {
                 same(format!("lag of group {name} in {}", lag.partition), lag.records.len())?;
             }
             for time in &group.rebalances {
-                proper(&format!("groups.{name}.rebalances"), *time)?;
+                check_number(&format!("groups.{name}.rebalances"), *time)?;
             }
             for band in &group.owners {
                 let OwnerBand {
                     partition, from, to, ..
                 } = band;
-                proper(&format!("groups.{name}.owners of {partition}"), *from)?;
-                proper(&format!("groups.{name}.owners of {partition}"), *to)?;
+                check_number(&format!("groups.{name}.owners of {partition}"), *from)?;
+                check_number(&format!("groups.{name}.owners of {partition}"), *to)?;
                 if from > to {
                     let name = format!("{} owns {partition}", band.owner);
                     return Err(Invalid::Band {
@@ -647,8 +638,9 @@ impl RunRecord {
     }
 }
 
-/// JSON has no infinity and no NaN: a record that had one could be saved, but never loaded again.
-fn proper(field: &str, value: f64) -> Result<(), Invalid> {
+/// Checks that a number is finite and not negative. JSON has no infinity or NaN, so a record with one could be saved
+/// but never loaded.
+fn check_number(field: &str, value: f64) -> Result<(), Invalid> {
     if value.is_finite() && value >= 0.0 {
         return Ok(());
     }

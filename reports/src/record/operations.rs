@@ -1,4 +1,4 @@
-//! The series by which a cluster is operated: the load of brokers, reassignments, throttling and share groups.
+//! The series that operators of a cluster watch: broker load, reassignments, throttling and share groups.
 
 use std::collections::BTreeMap;
 
@@ -7,11 +7,11 @@ use serde::{Deserialize, Serialize};
 use super::miss::Miss;
 use super::share::ShareSeries;
 
-/// Each series has one value per bucket. Older records have none of them.
+/// Operational series, each with one value per bucket. Absent in older records.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Operations {
-    /// What passed the network card of each broker.
+    /// The network traffic of each broker.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub network: Vec<NetworkSeries>,
     /// The progress of reassignments, by topic.
@@ -26,22 +26,22 @@ pub struct Operations {
     /// The state of the records of each share group.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub share_groups: Vec<ShareSeries>,
-    /// The measures that were not kept. Their points carry their own times.
+    /// The measures that were missed. Their points have their own times rather than buckets.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub misses: Vec<Miss>,
     /// The faults that took effect and are not among the record's `faults`, such as stops and reassignments.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub other_faults: Vec<super::FaultBand>,
-    /// What operators set alerts on.
+    /// Health indicators on which operators typically alert.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub indicators: Vec<IndicatorSeries>,
     /// Records per second of [useful work](crate::figures::Figures::useful_throughput).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub useful_throughput: Vec<f64>,
-    /// Its lowest and its highest rate within each bucket. Empty unless a bucket is longer than a second.
+    /// The min and max of `useful_throughput` within each bucket. Empty unless a bucket is longer than a second.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub useful_range: Vec<(f64, f64)>,
-    /// The same for the records that all groups together processed, repeats included.
+    /// Like `useful_range`, for the records that all groups together processed, including repeats.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub processed_range: Vec<(f64, f64)>,
     /// By partition, the furthest that its last stable offset was behind the high watermark at any moment of each bucket.
@@ -59,12 +59,12 @@ pub struct Operations {
     /// The delays of records, by group and topic. These series have their own buckets.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub delays: Vec<super::DelaySeries>,
-    /// The periods around the faults of a long trial, in their order. These series have their own buckets too.
+    /// The periods around the faults of a long trial, in time order. These series have their own buckets.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub close_ups: Vec<super::CloseUp>,
 }
 
-/// The lag of a group or of plain consumers, summed over their partitions.
+/// The min and max lag of a group or of standalone consumers, summed over their partitions.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct LagRange {
     /// The group's id, or the consumers' name.
@@ -75,7 +75,7 @@ pub struct LagRange {
     pub highest: Vec<u64>,
 }
 
-/// A sign of trouble. In JSON it has the name of its measure, if it has one.
+/// A health metric. Its JSON name is that of the corresponding measure, if there is one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Indicator {
@@ -85,40 +85,39 @@ pub enum Indicator {
     UnderReplicated,
     /// A topic's partitions without a leader, at the end of each bucket.
     Offline,
-    /// The batches of a program that were answered with an error in each bucket.
+    /// The number of a program's batches that got an error response in each bucket.
     ProduceErrors,
     /// The records that a program sent again in each bucket.
     ProduceRetries,
     /// The HTTP requests of a load that were accepted in each bucket.
     RequestsAccepted,
-    /// Those that were refused.
+    /// The HTTP requests of a load that were refused in each bucket.
     RequestsRefused,
-    /// Those that ended with an unknown outcome.
+    /// The HTTP requests of a load that ended with an unknown outcome in each bucket.
     RequestsUnknown,
-    /// The median latency of all of them, in microseconds, or 0 if there were none.
+    /// The median latency of a load's HTTP requests in microseconds, or 0 if there were none.
     RequestP50,
-    /// Their 99th percentile.
+    /// The 99th percentile latency of a load's HTTP requests in microseconds.
     RequestP99,
-    /// The workers of a group with an autoscaler at the end of each bucket, with those that are starting or stopping.
+    /// The number of workers in an autoscaled group at the end of each bucket, including those that are starting or
+    /// stopping.
     Members,
 }
 
 /// An [`Indicator`] over time.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct IndicatorSeries {
-    /// Which one.
     pub indicator: Indicator,
     /// The group, topic or program.
     pub of: String,
-    /// One for each bucket.
+    /// One value per bucket.
     pub values: Vec<u64>,
-    /// The highest value at any moment of each bucket; empty if `values` says the same, and in older records.
+    /// The highest value at any moment of each bucket. Empty if identical to `values`, and in older records.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub highest: Vec<u64>,
 }
 
 impl IndicatorSeries {
-    /// The series of a group, topic or program.
     pub fn new(indicator: Indicator, of: String, values: Vec<u64>) -> IndicatorSeries {
         IndicatorSeries {
             indicator,
@@ -128,7 +127,7 @@ impl IndicatorSeries {
         }
     }
 
-    /// The values to draw: the highest that is known of each bucket.
+    /// The values to draw: the highest known value in each bucket.
     pub fn peaks(&self) -> &[u64] {
         if self.highest.is_empty() {
             &self.values
@@ -138,25 +137,22 @@ impl IndicatorSeries {
     }
 }
 
-/// Bytes per second over a network card, of clients and of replication.
+/// Bytes per second over a network card, including both client and replication traffic.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct NetworkSeries {
-    /// Whose it is: `broker 1`.
+    /// The node's name, such as `broker 1`.
     pub node: String,
-    /// In.
     pub received: Vec<u64>,
-    /// Out.
     pub sent: Vec<u64>,
 }
 
-/// How far the reassignments of a topic are, at the end of each bucket.
+/// The progress of a topic's reassignments at the end of each bucket.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct MoveSeries {
-    /// The topic.
     pub topic: String,
     /// Partitions with a reassignment in progress.
     pub partitions: Vec<u64>,
-    /// Committed records that their new replicas have yet to copy.
+    /// Committed records that the new replicas have yet to copy.
     pub records: Vec<u64>,
 }
 
@@ -205,7 +201,7 @@ impl Operations {
         lines.collect()
     }
 
-    /// Every series, with its name in messages.
+    /// Every series, with the name that error messages use for it.
     pub(super) fn all(&self) -> impl Iterator<Item = (String, &[u64])> {
         let network = self.network.iter().flat_map(|it| {
             [("received", &it.received), ("sent", &it.sent)].map(|(what, values)| (what, &it.node, values))
@@ -233,7 +229,7 @@ impl Operations {
         let partitions = partitions.map(|lag| ("a partition's highest lag", &lag.consumer, &lag.records));
         let all = network.chain(moves).chain(throttles).chain(shares).chain(indicators);
         let all = all.chain(peaks).chain(ranges).chain(partitions);
-        let all = all.map(|(what, whose, values)| (format!("{what} of {whose}"), &values[..]));
+        let all = all.map(|(what, owner, values)| (format!("{what} of {owner}"), &values[..]));
         all.chain((!self.cross_zone.is_empty()).then(|| ("bytes across zones".to_owned(), &self.cross_zone[..])))
     }
 }

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use super::{GroupSeries, OwnerBand};
 
-/// About as many as a plot can show.
-const MOST_BANDS: usize = 10_000;
+/// Roughly the number of bands that a plot can show.
+const MAX_BANDS: usize = 10_000;
 /// The first resolution that is tried, in seconds.
 const FINEST: f64 = 0.125;
 
 impl GroupSeries {
-    /// How many of `rebalances` formed the group, before any member owned a partition.
+    /// The number of initial `rebalances` during which the group formed, before any member owned a partition.
     pub fn forming_epochs(&self) -> usize {
         let formed = self.owners.first().map_or(0.0, |band| band.from);
         self.rebalances.partition_point(|time| *time <= formed)
@@ -18,11 +18,11 @@ impl GroupSeries {
 
     /// The series with at most 10,000 bands in `owners`, or one per partition if there are more partitions than that.
     ///
-    /// Bands are merged at ever coarser resolutions until they are few enough. A partition that had an owner at some
-    /// time still has one then.
+    /// Bands are merged at ever coarser resolutions until there are few enough. Merging leaves no gaps: whenever a
+    /// partition had an owner, it still has one.
     pub fn with_bounded_owners(mut self) -> GroupSeries {
         let end = self.owners.iter().map(|band| band.to).fold(0.0, f64::max);
-        while self.owners.len() > MOST_BANDS && self.owners_from <= end && end.is_finite() {
+        while self.owners.len() > MAX_BANDS && self.owners_from <= end && end.is_finite() {
             self.owners_from = (2.0 * self.owners_from).max(FINEST);
             self.owners = merged(self.owners, self.owners_from);
         }
@@ -30,8 +30,8 @@ impl GroupSeries {
     }
 }
 
-/// Joins each band to the previous one of its partition, if the gap is below `resolution` and either both have the same
-/// owner or the previous one is shorter than that. The longer one names the owner.
+/// Merges each band into the previous band of its partition, if the gap is below `resolution` and either both have the
+/// same owner or the previous band is shorter than `resolution`. The merged band takes the owner of the longer one.
 fn merged(bands: Vec<OwnerBand>, resolution: f64) -> Vec<OwnerBand> {
     let length = |band: &OwnerBand| band.to - band.from;
     let mut kept: Vec<OwnerBand> = Vec::new();
@@ -65,9 +65,9 @@ fn merged(bands: Vec<OwnerBand>, resolution: f64) -> Vec<OwnerBand> {
 mod tests {
     use super::*;
 
-    /// 100 partitions change hands among 20 members every second, except for an outage from 100 s to 150 s.
+    /// 100 partitions change owners among 20 members every second, except during an outage from 100 s to 150 s.
     fn churn(seconds: u32) -> GroupSeries {
-        let turns = (0..seconds).filter(|second| !(100..150).contains(second));
+        let rounds = (0..seconds).filter(|second| !(100..150).contains(second));
         let band = |second: u32, partition: u32| OwnerBand {
             partition: format!("orders/{partition}"),
             owner: format!("billing/{}", (second + partition) % 20),
@@ -75,7 +75,7 @@ mod tests {
             to: f64::from(second) + 0.9,
         };
         GroupSeries {
-            owners: turns
+            owners: rounds
                 .flat_map(|second| (0..100).map(move |it| band(second, it)))
                 .collect(),
             ..GroupSeries::default()
@@ -90,7 +90,7 @@ mod tests {
     #[test]
     fn merging_keeps_owned_times_and_long_gaps() {
         let bounded = churn(300).with_bounded_owners();
-        assert!(bounded.owners.len() <= MOST_BANDS && bounded.owners_from > 0.0);
+        assert!(bounded.owners.len() <= MAX_BANDS && bounded.owners_from > 0.0);
         let of_one = |group: &GroupSeries| -> Vec<(f64, f64)> {
             let bands = group.owners.iter().filter(|band| band.partition == "orders/7");
             bands.map(|band| (band.from, band.to)).collect()

@@ -5,17 +5,18 @@ use serde::{Deserialize, Serialize};
 /// The records of one share group as the partition leaders see them, at the end of each bucket.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct ShareSeries {
-    /// The group's id.
     pub group: String,
-    /// The offsets from each start offset to the last one delivered, which `share.partition.max.record.locks` limits.
+    /// The number of offsets from each partition's start offset to the last delivered one, which
+    /// `share.partition.max.record.locks` limits.
     pub in_flight: Vec<u64>,
-    /// The records that members hold.
+    /// The number of records that members have currently acquired.
     pub acquired: Vec<u64>,
-    /// The deliveries so far of records that had been delivered before.
+    /// The cumulative number of redeliveries.
     pub redelivered: Vec<u64>,
-    /// The dead letters so far.
+    /// The cumulative number of dead letters.
     pub dead_letters: Vec<u64>,
-    /// The records so far that were rejected or used up their deliveries, and got no dead letter.
+    /// The cumulative number of records that were rejected or exhausted their delivery attempts, and were not
+    /// dead-lettered.
     pub dropped: Vec<u64>,
 }
 

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use super::*;
 use crate::verdict::Word;
 
-/// An empty folder of this test's own below the target folder, where its files can be looked at afterwards.
+/// An empty folder for one test, below the target folder, where its files can be inspected afterwards.
 pub(crate) fn scratch(name: &str) -> PathBuf {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("../target/tmp/reports")
@@ -14,7 +14,7 @@ pub(crate) fn scratch(name: &str) -> PathBuf {
     dir
 }
 
-/// Records that took so many nanoseconds.
+/// A distribution of the given latencies.
 pub(crate) fn distribution(nanos: &[u64]) -> Distribution {
     let mut distribution = Distribution::default();
     nanos.iter().for_each(|nanos| distribution.record(*nanos));
@@ -256,7 +256,7 @@ fn a_record_of_version_1_without_later_fields_loads() {
     );
 }
 
-/// One row a way in which a file can be no record, with the message that a person reads.
+/// One case for each way in which a file can fail to be a record, with its error message.
 #[test]
 fn what_is_no_record_is_refused_with_the_way_out() {
     let dir = scratch("record-refused");

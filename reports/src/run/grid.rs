@@ -1,15 +1,15 @@
 //! The result of `run --vary`: a scenario's figures for each combination of settings.
 //!
-//! Each combination runs as a scenario of its own, and its row in the summary names its [`Cell`]. So a grid follows
-//! from a summary alone, merged or not.
+//! Each combination runs as a separate scenario, and its summary row names its [`Cell`]. So a grid can be built from a
+//! summary alone, whether merged or not.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use super::{RunSummary, ScenarioSummary};
-use crate::account::{Account, Count};
 use crate::figures::Figure;
 use crate::numbers::{counted, time};
+use crate::record_counts::{Count, RecordCounts};
 use crate::requirements::{Kind, Status};
 use crate::summary::Cell;
 use crate::table::{self, Table};
@@ -35,15 +35,15 @@ pub(crate) struct Column {
     pub entries: Vec<Option<Entry>>,
 }
 
-/// The values of a cell's seeds.
+/// One column's values over the seeds of a cell.
 #[cfg_attr(not(feature = "plots"), expect(dead_code, reason = "only plots read the numbers"))]
 pub(crate) struct Entry {
-    /// Summaries keep none for measures and counts.
+    /// `None` for measures and counts, for which summaries store no median.
     pub median: Option<f64>,
     pub min: f64,
     pub max: f64,
     pub text: String,
-    /// Whether it counts records that are gone, or is a measure that missed its bound.
+    /// Whether the entry is a nonzero count of lost, skipped or failed records, or a measure that missed its bound.
     pub is_harm: bool,
 }
 
@@ -81,7 +81,7 @@ impl<'a> Grid<'a> {
         lines.join("\n")
     }
 
-    /// The same as Markdown.
+    /// The table and the replay commands as Markdown.
     pub fn markdown(&self) -> String {
         let mut text = format!("### {}\n\n", escape::markdown(&self.title()));
         text += &self.table().markdown();
@@ -115,25 +115,26 @@ impl<'a> Grid<'a> {
         legend
     }
 
-    /// How to see the whole recovery of a group that can keep up.
+    /// Advice on how to observe a complete recovery. Ignores cells in which a group cannot keep up.
     fn advice(&self) -> Option<String> {
-        let mut rows = self.rows.iter().filter(|row| row.account().overload().is_none());
+        let mut rows = self.rows.iter().filter(|row| row.record_counts().overload().is_none());
         rows.find_map(|row| row.summary.row.details.figures.recovery_advice())
     }
 
-    /// The varied keys. Merged runs may have different ones.
+    /// The varied config keys. Merged runs may have varied different keys.
     pub(crate) fn keys(&self) -> Vec<&str> {
         let settings = self.rows.iter().flat_map(|row| &row.cell.settings);
         distinct(settings.map(|(key, _)| key.as_str()))
     }
 
-    /// The anomalies that any cell has. If a group cannot keep up, also how far it got.
+    /// The counts that get a column: the anomalies that any cell has and, if a group cannot keep up, the processed and
+    /// remaining records.
     fn counts(&self) -> Vec<Count> {
         let mut counts = [Count::ANOMALIES, &[Count::Aborted, Count::DeadLettered]].concat();
-        if self.rows.iter().any(|row| row.account().overload().is_some()) {
+        if self.rows.iter().any(|row| row.record_counts().overload().is_some()) {
             counts.extend([Count::Processed, Count::Remaining]);
         }
-        counts.retain(|count| self.rows.iter().any(|row| row.account().sum(*count).records > 0));
+        counts.retain(|count| self.rows.iter().any(|row| row.record_counts().sum(*count).records > 0));
         counts
     }
 
@@ -168,7 +169,7 @@ impl<'a> Grid<'a> {
             } else {
                 row.summary.row.outcome().records
             };
-            match row.account().overload() {
+            match row.record_counts().overload() {
                 Some(overload) => format!("{verdict}; {overload}"),
                 None => verdict,
             }
@@ -205,7 +206,7 @@ impl<'a> Grid<'a> {
 }
 
 impl Row<'_> {
-    /// Whether no seed missed a bound, failed a check or was inconclusive, and every bound and fault was put to the test.
+    /// Whether no seed missed a bound, failed a check or was inconclusive, and every bound and fault was exercised.
     pub fn holds(&self) -> bool {
         self.summary.row.verdict.is_as_expected() && !self.has_unchecked_bound()
     }
@@ -224,12 +225,12 @@ impl Row<'_> {
         self.cell.has_bounded_checks || self.summary.row.measures.iter().any(|(_, range)| !range.is_unbounded)
     }
 
-    pub fn account(&self) -> &Account {
+    pub fn record_counts(&self) -> &RecordCounts {
         &self.summary.row.details.account
     }
 
     fn count(&self, count: Count) -> Entry {
-        let sum = self.account().sum(count);
+        let sum = self.record_counts().sum(count);
         Entry {
             median: None,
             min: sum.records as f64,
@@ -239,15 +240,15 @@ impl Row<'_> {
         }
     }
 
-    /// `no, 11 of 20`
+    /// Whether the bounds held, and in how many trials, as in `no, 11 of 20`.
     fn held(&self) -> String {
         if self.summary.row.verdict.is_as_expected() && self.has_unchecked_bound() {
             return Status::NotChecked.to_string();
         }
         let trials = self.summary.row.trials;
         let failed = self.summary.failures.iter().map(|failure| failure.count).sum();
-        let answer = if self.holds() { "yes" } else { "no" };
-        format!("{answer}, {} of {trials}", trials.saturating_sub(failed))
+        let result = if self.holds() { "yes" } else { "no" };
+        format!("{result}, {} of {trials}", trials.saturating_sub(failed))
     }
 
     pub fn value(&self, key: &str) -> &str {
@@ -311,7 +312,7 @@ fn range(min: f64, max: f64, show: fn(f64) -> String) -> String {
     }
 }
 
-/// In the order of their first appearance.
+/// The distinct names, in order of first appearance.
 fn distinct<'a>(names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
     let mut distinct = Vec::new();
     for name in names {

@@ -12,7 +12,7 @@ use crate::findings::{FindingRow, Ranking};
 use crate::requirements::{Kind, Requirement};
 use crate::verdict::Word;
 
-/// The XML.
+/// Renders a run as JUnit XML.
 pub fn junit(run: &RunSummary) -> Result<String, quick_junit::SerializeError> {
     let mut suites: BTreeMap<&str, TestSuite> = BTreeMap::new();
     for scenario in &run.scenarios {
@@ -50,7 +50,7 @@ pub fn junit(run: &RunSummary) -> Result<String, quick_junit::SerializeError> {
     junit_of_suites(suites.into_values())
 }
 
-/// The XML of any test suites, in the form that all of Trial's commands write.
+/// Renders test suites as XML, in the form that all of Trial's commands write.
 pub fn junit_of_suites(suites: impl IntoIterator<Item = TestSuite>) -> Result<String, quick_junit::SerializeError> {
     let mut report = Report::new("trial");
     report.add_test_suites(suites);
@@ -111,7 +111,7 @@ fn case(name: &str, scenario: &ScenarioSummary) -> TestCase {
     case
 }
 
-/// The case of a requirement that was not checked. Its name begins with `prefix`.
+/// The skipped test case for a requirement that was not checked. Its name begins with `prefix`.
 fn skipped_case(prefix: &str, file: &str, requirement: &Requirement) -> TestCase {
     let mut status = TestCaseStatus::skipped();
     status.set_message(printable(&format!("{}: {}", requirement.status, requirement.reason)));

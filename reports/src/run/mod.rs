@@ -1,5 +1,4 @@
-//! A whole run's results: for pages of CI systems, for machines, and to be put together from the parts of a run that
-//! was cut into shards.
+//! The summary of a whole run: rendered for CI systems, stored as JSON, and mergeable from the summaries of shards.
 
 use std::cmp::Reverse;
 use std::fmt::Write as _;
@@ -7,15 +6,15 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::account::Account;
+use crate::atomic_file;
 use crate::details::Details;
 use crate::figures::Figure;
-use crate::findings::{Identified, Ranking};
+use crate::findings::{IdentifiedFinding, Ranking};
+use crate::record_counts::RecordCounts;
 use crate::requirements::{Kind, Listing, Requirement, Requirements};
 use crate::summary::SummaryRow;
 use crate::table::Table;
 use crate::verdict::Word;
-use crate::whole;
 use crate::{escape, numbers};
 
 #[cfg(feature = "junit")]
@@ -27,30 +26,30 @@ use grid::Grid;
 
 pub mod grid;
 
-/// The newest version of the format.
+/// The current version of the summary format.
 pub const SCHEMA_VERSION: u32 = 1;
-/// The name of its file in the folder of a run.
+/// The summary's file name in a run's folder.
 pub const FILE: &str = "summary.json";
 
-/// All that a run says of its scenarios.
+/// The results of all scenarios of a run.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct RunSummary {
-    /// Of this format.
+    /// The version of the summary format.
     pub schema_version: u32,
     /// Version and fingerprint of the program that ran the trials.
     pub build: String,
     /// The scenarios, in the order of the table.
     pub scenarios: Vec<ScenarioSummary>,
-    /// One message for each trial that came out differently when it was run again.
+    /// One message for each trial whose rerun gave a different result.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_deterministic: Vec<String>,
-    /// The shards that it covers, as `(m, n)` for `--shard m/n`. Empty if the run was not sharded.
+    /// The shards that this summary covers, as `(m, n)` for `--shard m/n`. Empty if the run was not sharded.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub shards: Vec<(u16, u16)>,
-    /// The shards of a merged run that it does not cover, in the same form.
+    /// The shards that are missing from a merged run, also as `(m, n)`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing_shards: Vec<(u16, u16)>,
-    /// The scenarios that were selected, or that the baseline has, and of which no trial ran, each with the reason.
+    /// The scenarios that were selected or are in the baseline but ran no trial, each with the reason.
     #[serde(default, skip_serializing_if = "Requirements::is_empty")]
     pub not_run: Requirements,
     /// For a shard of a run, a hash of all scenarios and seeds that the shards divide. Absent before 0.11.0.
@@ -58,27 +57,28 @@ pub struct RunSummary {
     pub selection: Option<String>,
 }
 
-/// What came of one scenario.
+/// The results of one scenario.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct ScenarioSummary {
-    /// Distinguishes one scenario, as it was understood, from another.
+    /// Identifies the parsed scenario. Summaries with equal keys are merged.
     pub key: String,
-    /// Its file, as it was named.
+    /// The path of the scenario file, as it was given.
     pub file: String,
-    /// The seeds that were run: from, and up to but not including; more than one stretch after a merge.
+    /// The seeds that were run, as half-open ranges. A merged summary can have several ranges.
     pub seeds: Vec<(u64, u64)>,
-    /// The line of the table.
+    /// The scenario's row in the results table.
     pub row: SummaryRow,
-    /// Its failures, the most informative first.
+    /// The failures, most informative first.
     pub failures: Vec<FailureSummary>,
 }
 
-/// Failures of one signature, or in a hunt of real programs, of one identity.
+/// The failed trials that share a signature or, in a hunt of real programs, a finding's identity.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FailureSummary {
-    /// Check and shape.
+    /// The check and the category of the failure.
     pub signature: String,
-    /// The same for a reader, if the check has a name in words besides its id. For a finding, its identity.
+    /// The signature for display, if the check has a descriptive name in addition to its id. For a finding, the
+    /// finding's identity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub title: Option<String>,
     /// The verdict of these trials; absent in older summaries.
@@ -87,67 +87,53 @@ pub struct FailureSummary {
     /// The id of the violated check; absent for other failures, and in older summaries.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<String>,
-    /// How many trials.
+    /// The number of failed trials.
     pub count: u64,
-    /// The lowest seed, and its evidence.
+    /// The lowest failing seed.
     pub seed: u64,
-    /// One sentence or more.
+    /// A description of the failure in `seed`, in one or more sentences.
     pub evidence: String,
-    /// The command that runs it again.
+    /// The command that replays `seed`.
     pub replay: String,
 }
 
-/// Why summaries cannot be put together.
+/// An error in loading or merging run summaries.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
     /// The file cannot be read.
     #[error("{path} cannot be read: {cause}")]
-    Read {
-        /// The file.
-        path: PathBuf,
-        /// Why.
-        cause: std::io::Error,
-    },
-    /// It is no summary.
+    Read { path: PathBuf, cause: std::io::Error },
+    /// The file is not a run summary.
     #[error("{path} is no summary of a run: {cause}")]
-    Format {
-        /// The file.
-        path: PathBuf,
-        /// Why.
-        cause: serde_json::Error,
-    },
-    /// It is of a newer program.
+    Format { path: PathBuf, cause: serde_json::Error },
+    /// The file was written by a newer version of Trial.
     #[error("{path} has version {version}, and this program knows versions up to {SCHEMA_VERSION}")]
     Newer {
-        /// The file.
         path: PathBuf,
-        /// Its version.
+        /// The file's schema version.
         version: u32,
     },
-    /// Trials of different programs are not trials of one run.
+    /// The summaries come from different builds, so they cannot be parts of one run.
     #[error("{path} is of build {build}, the others of {other}")]
     OtherBuild {
-        /// The file.
         path: PathBuf,
-        /// Its build.
+        /// The build of this summary.
         build: String,
-        /// That of the summaries before it.
+        /// The build of the summaries merged so far.
         other: String,
     },
-    /// One trial is in two summaries.
+    /// The same trial is in two summaries.
     #[error("{path} has seed {seed} of {scenario}, which another summary has too")]
     Overlap {
-        /// The file.
         path: PathBuf,
-        /// The scenario.
         scenario: String,
-        /// The first such seed.
+        /// The first seed that both summaries have.
         seed: u64,
     },
 }
 
 impl RunSummary {
-    /// The summary in a folder of a run.
+    /// Loads the summary from a run's folder.
     pub fn load(folder: &Path) -> Result<RunSummary, RunError> {
         let path = folder.join(FILE);
         let text = match crate::encoding::read(&path) {
@@ -164,7 +150,7 @@ impl RunSummary {
         }
     }
 
-    /// Writes `summary.json` and `summary.md` into a folder, which is made if it is not there.
+    /// Writes `summary.json` and `summary.md` into a folder, creating it if needed.
     pub fn save(&self, folder: &Path) -> std::io::Result<()> {
         let mut stored = self.clone();
         for ScenarioSummary { row, .. } in &mut stored.scenarios {
@@ -172,11 +158,11 @@ impl RunSummary {
         }
         let mut json = serde_json::to_string_pretty(&stored).expect("numbers and texts are JSON");
         json.push('\n');
-        whole::write(&folder.join(FILE), json.as_bytes())?;
-        whole::write(&folder.join("summary.md"), self.markdown().as_bytes())
+        atomic_file::write(&folder.join(FILE), json.as_bytes())?;
+        atomic_file::write(&folder.join("summary.md"), self.markdown().as_bytes())
     }
 
-    /// Adds the summary of another part of the run, which `folder` has.
+    /// Merges in the summary of another part of the run, which was loaded from `folder`.
     pub fn merge(&mut self, other: RunSummary, folder: &Path) -> Result<(), RunError> {
         if self.build != other.build {
             return Err(RunError::OtherBuild {
@@ -218,29 +204,29 @@ impl RunSummary {
         listing
     }
 
-    /// Whether it is a part of a larger run.
+    /// Whether this summary covers only some of the run's shards.
     pub fn lacks_shards(&self) -> bool {
         self.shards.iter().any(|(_, all)| usize::from(*all) > self.shards.len())
     }
 
-    /// Whether it is the result of one shard, before any merge.
+    /// Whether this is the summary of one shard, before any merge.
     pub fn is_single_shard(&self) -> bool {
         self.lacks_shards() && self.missing_shards.is_empty()
     }
 
-    /// The worst word of all scenarios.
-    pub fn word(&self) -> Word {
-        let words = self.scenarios.iter().map(|scenario| scenario.row.verdict);
-        words.max().unwrap_or(Word::Pass)
+    /// The worst verdict of all scenarios.
+    pub fn verdict(&self) -> Word {
+        let verdicts = self.scenarios.iter().map(|scenario| scenario.row.verdict);
+        verdicts.max().unwrap_or(Word::Pass)
     }
 
-    /// The findings of a hunt of real programs, unless it has neither new nor accepted ones.
+    /// The ranked findings of a hunt of real programs. `None` if there are neither new nor accepted findings.
     pub fn findings(&self) -> Option<Ranking> {
         let ranking = Ranking::of(self.scenarios.iter().flat_map(|scenario| &scenario.row.findings));
         (!ranking.rows().is_empty()).then_some(ranking)
     }
 
-    /// The scenarios that did not do what they say.
+    /// The scenarios whose verdict is not as expected.
     fn failed(&self) -> impl Iterator<Item = &ScenarioSummary> {
         self.scenarios
             .iter()
@@ -260,7 +246,7 @@ impl RunSummary {
         total.weakness_lines().collect()
     }
 
-    /// `1 of 3 scenarios failed, and 2 worse than the baseline; 1 requirement not checked`
+    /// A summary such as `1 of 3 scenarios failed, and 2 worse than the baseline; 1 requirement not checked`.
     pub fn headline(&self) -> String {
         let all = numbers::counted(self.scenarios.len() as u64, "scenario");
         let compared = self.scenarios.iter().filter_map(|one| one.row.baseline.as_ref());
@@ -304,7 +290,7 @@ impl RunSummary {
                 ("**", "**")
             };
             let detail = (!row.detail.is_empty()).then(|| row.detail.clone());
-            let remarks = Vec::from_iter(
+            let notes = Vec::from_iter(
                 detail
                     .into_iter()
                     .chain(row.record_lines())
@@ -318,7 +304,7 @@ impl RunSummary {
                 row.trials,
                 numbers::short(row.records),
                 row.sim_seconds,
-                escape::markdown(&remarks.join("; "))
+                escape::markdown(&notes.join("; "))
             );
         }
         text.push_str(&self.requirements().markdown());
@@ -383,23 +369,23 @@ impl RunSummary {
     /// The topics and the groups of all scenarios, worst first.
     pub fn record_tables(&self) -> Vec<Table> {
         let rows = self.scenarios.iter().map(|scenario| &scenario.row);
-        Account::joint_tables(&Vec::from_iter(rows.map(|row| (&*row.scenario, &row.details.account))))
+        RecordCounts::joint_tables(&Vec::from_iter(rows.map(|row| (&*row.scenario, &row.details.account))))
     }
 
     fn records_markdown(&self) -> String {
         /// CI systems limit the size of a page.
-        const WORST: usize = 50;
+        const MAX_ROWS: usize = 50;
         let mut text = String::new();
         for mut table in self.record_tables() {
-            let omitted = table.rows.len().saturating_sub(WORST);
-            table.rows.truncate(WORST);
+            let omitted = table.rows.len().saturating_sub(MAX_ROWS);
+            table.rows.truncate(MAX_ROWS);
             let _ = write!(text, "\n{}", table.markdown());
             if omitted > 0 {
                 let _ = writeln!(text, "\n`{FILE}` has {omitted} more.");
             }
         }
         if !text.is_empty() {
-            let _ = writeln!(text, "\n{}", Account::LEGEND);
+            let _ = writeln!(text, "\n{}", RecordCounts::LEGEND);
         }
         text
     }
@@ -421,7 +407,7 @@ impl RunSummary {
         format!("\n| scenario | {head} |\n|---|---:|---:|---:|\n{rows}")
     }
 
-    /// One line for each failed scenario, as GitHub shows them beside the file.
+    /// GitHub workflow annotations: one for each failed scenario, which GitHub shows beside its file.
     pub fn annotations(&self) -> String {
         let mut text = String::new();
         for missing in self.missing_shards_text() {
@@ -456,8 +442,8 @@ impl RunSummary {
 }
 
 impl ScenarioSummary {
-    /// Derives the row's verdict and detail from the failures and from what the scenario expects. It puts the gravest
-    /// failures first, and otherwise keeps their order.
+    /// Derives the row's verdict and detail from the failures and from what the scenario expects. Also sorts the
+    /// failures, most severe first, keeping the order of ties.
     pub fn conclude(&mut self) {
         let ranking = Ranking::of(&self.row.findings);
         self.failures
@@ -503,12 +489,12 @@ impl ScenarioSummary {
     }
 
     /// The finding that a failure stands for, in a hunt of real programs.
-    pub fn finding_of(&self, failure: &FailureSummary) -> Option<&Identified> {
+    pub fn finding_of(&self, failure: &FailureSummary) -> Option<&IdentifiedFinding> {
         let mut findings = self.row.findings.iter().map(|row| &row.finding);
         findings.find(|finding| finding.identity.to_string() == failure.title())
     }
 
-    /// What a failure shares with those of the same cause: the identity of its finding, or else its signature.
+    /// The key that groups failures with the same cause: the identity of the failure's finding, or else its signature.
     pub fn key_of<'a>(&self, failure: &'a FailureSummary) -> &'a str {
         if self.finding_of(failure).is_some() {
             failure.title()
@@ -517,8 +503,8 @@ impl ScenarioSummary {
         }
     }
 
-    /// Where the first trial of a failure is kept, relative to the folder of its `run`. A trial has a folder for each
-    /// of its findings: `SEED` for the first, and `SEED-ID` for the others.
+    /// The folder of a failure's first trial, relative to the `run` folder. A trial has a folder for each of its
+    /// findings: `SEED` for the first, and `SEED-ID` for the others.
     pub fn trial_path(&self, failure: &FailureSummary, run: &Path) -> PathBuf {
         let trials = escape::relative_path(&self.row.scenario);
         let own = self
@@ -539,7 +525,7 @@ impl ScenarioSummary {
             }
         }
         if other.seeds.first() < self.seeds.first() {
-            // A cell replays its first seed.
+            // A grid cell's replay command uses its first seed, so take the cell with the lowest seeds.
             self.row.cell.clone_from(&other.row.cell);
         }
         self.seeds.extend(other.seeds);
@@ -573,7 +559,7 @@ impl FailureSummary {
         self.verdict.unwrap_or_else(|| Word::of_failure(&self.signature))
     }
 
-    /// The signature as a reader sees it.
+    /// The signature for display.
     pub fn title(&self) -> &str {
         self.title.as_deref().unwrap_or(&self.signature)
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::RunSummary;
 
 impl RunSummary {
-    /// Sets [`RunSummary::missing_shards`] to those that would complete its shards.
+    /// Sets [`RunSummary::missing_shards`] to the shards that are needed to complete the run.
     pub fn find_missing_shards(&mut self) {
         let present: BTreeSet<(u16, u16)> = self.shards.iter().copied().collect();
         let counts: BTreeSet<u16> = present.iter().map(|(_, n)| *n).collect();
@@ -13,8 +13,8 @@ impl RunSummary {
         self.missing_shards = all.filter(|shard| !present.contains(shard)).collect();
     }
 
-    /// Names the missing shards, in the form that Slurm's `--array` takes: `shards 2,5-7 of 8 are missing`. There is one
-    /// sentence for each number of shards.
+    /// Lists the missing shards in the syntax of Slurm's `--array`: `shards 2,5-7 of 8 are missing`. There is one
+    /// sentence for each total shard count.
     pub fn missing_shards_text(&self) -> Vec<String> {
         let of_run = |missing: &[(u16, u16)]| {
             let ranges = missing.chunk_by(|one, next| one.0.checked_add(1) == Some(next.0));

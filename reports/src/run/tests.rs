@@ -79,7 +79,7 @@ fn annotations_are_escaped() {
 #[test]
 fn junit_has_a_suite_for_each_folder() {
     let xml = junit(&sample()).expect("it is written");
-    // Each report has a timestamp or an id of its own in some versions of the format; this one has none.
+    // Some JUnit variants give each report a timestamp or an id. This output has neither, so it can be a snapshot.
     insta::assert_snapshot!(xml);
 }
 
@@ -99,16 +99,20 @@ fn junit_counts_skipped_cases_as_disabled_too() {
 #[test]
 fn parts_make_a_whole() {
     let folder = Path::new("part");
-    let mut whole = run(vec![scenario("durability/bad", Word::Pass, (10, 20), Vec::new())]);
-    whole.merge(sample(), folder).expect("another part");
-    assert_eq!(whole.word(), Word::Violation);
-    let bad = &whole.scenarios[0];
+    let mut combined = run(vec![scenario("durability/bad", Word::Pass, (10, 20), Vec::new())]);
+    combined.merge(sample(), folder).expect("another part");
+    assert_eq!(combined.verdict(), Word::Violation);
+    let bad = &combined.scenarios[0];
     assert_eq!((bad.row.trials, bad.row.records), (20, 20_000));
     assert_eq!(bad.seeds, [(0, 10), (10, 20)]);
     assert_eq!(bad.row.detail, "lost-write: the only copy died: 3 of 20, first seed 7");
-    let names: Vec<&str> = whole.scenarios.iter().map(|scenario| &*scenario.row.scenario).collect();
+    let names: Vec<&str> = combined
+        .scenarios
+        .iter()
+        .map(|scenario| &*scenario.row.scenario)
+        .collect();
     assert_eq!(names, ["durability/bad", "durability/good", "groups/endless"]);
-    let error = whole.merge(sample(), folder).expect_err("it is there already");
+    let error = combined.merge(sample(), folder).expect_err("it is there already");
     assert_eq!(
         error.to_string(),
         "part/summary.json has seed 0 of durability/bad, which another summary has too"
@@ -117,7 +121,10 @@ fn parts_make_a_whole() {
         build: "0.2.0+other".to_owned(),
         ..run(Vec::new())
     };
-    assert!(matches!(whole.merge(other, folder), Err(RunError::OtherBuild { .. })));
+    assert!(matches!(
+        combined.merge(other, folder),
+        Err(RunError::OtherBuild { .. })
+    ));
 }
 
 #[test]
@@ -135,9 +142,11 @@ fn a_summary_is_stored_and_read_back() {
 }
 
 fn merged(one: ScenarioSummary, other: ScenarioSummary) -> (Word, String) {
-    let mut whole = run(vec![one]);
-    whole.merge(run(vec![other]), Path::new("part")).expect("another part");
-    let row = whole.scenarios.remove(0).row;
+    let mut combined = run(vec![one]);
+    combined
+        .merge(run(vec![other]), Path::new("part"))
+        .expect("another part");
+    let row = combined.scenarios.remove(0).row;
     (row.verdict, row.detail)
 }
 
@@ -159,8 +168,8 @@ fn an_expected_anomaly_is_counted_over_all_parts() {
         ((0, 1), Word::Found, "lost-write in 1 of 8"),
         ((0, 0), Word::Missed, "lost-write was never found"),
     ] {
-        let whole = merged(part((0, 4), found.0), part((4, 8), found.1));
-        assert_eq!(whole, (verdict, detail.to_owned()));
+        let combined = merged(part((0, 4), found.0), part((4, 8), found.1));
+        assert_eq!(combined, (verdict, detail.to_owned()));
     }
 }
 

@@ -1,7 +1,7 @@
-//! Keeps the user's secrets out of all that this process prints or writes.
+//! Keeps the user's secrets out of everything that this process prints or writes.
 //!
-//! Code that reads the user's input calls [`hide`] with the secrets in it. The command's two streams and the writer of
-//! files call [`redact`], so a message in between may quote any value.
+//! Code that reads user input calls [`hide`] for each secret in it. The command's stdout and stderr and the file writer
+//! call [`redact`], so code in between may quote any value in a message.
 
 mod redactor;
 
@@ -12,15 +12,15 @@ pub use redactor::{Redactor, has_token};
 
 use crate::escape;
 
-/// What stands in the place of a secret.
+/// The text that replaces a secret.
 pub const MASK: &str = "[redacted]";
 
 static HIDDEN: RwLock<Option<Redactor>> = RwLock::new(None);
 
-/// From now on, [`redact`] replaces this value, in the spelling of every output format.
+/// Registers a secret, which [`redact`] then replaces, however an output format has escaped it.
 ///
-/// A short value, a number or a lower-case word is left alone. It may also be a key or a figure in a file that must
-/// stay readable, and the gap in a sentence would give it away.
+/// Short values, numbers and lower-case words are not hidden. They could also be keys or figures in a file that must
+/// stay readable, and masking them in a sentence would give them away.
 pub fn hide(value: &str) {
     let is_word = |line: &str| {
         line.bytes()
@@ -44,7 +44,7 @@ pub fn hide(value: &str) {
     }
 }
 
-/// The text with [`MASK`] in the place of each hidden value.
+/// Replaces each hidden value in `text` with [`MASK`].
 pub fn redact(text: &str) -> Cow<'_, str> {
     let hidden = HIDDEN.read().unwrap_or_else(PoisonError::into_inner).clone();
     hidden.map_or(text.into(), |redactor| redactor.redact(text).into())

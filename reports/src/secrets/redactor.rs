@@ -1,4 +1,4 @@
-//! Replaces known secrets in a text, or in the stream of what a program prints.
+//! Replaces known secrets in a text, or in a program's output stream.
 
 use core::cmp::Reverse;
 use core::fmt;
@@ -9,25 +9,25 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use super::MASK;
 
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
-/// No part of a token is taken to be longer.
+/// The maximum assumed length of each part of a JSON Web Token.
 const LONGEST_SECRET: usize = 16 << 10;
-/// A shorter value would be found in any output.
+/// Shorter values are not redacted, since they would match in any output.
 const SHORTEST_SECRET: usize = 4;
-/// A shorter value is replaced only where it is a whole word.
+/// Shorter values are redacted only where they are a whole word.
 const SHORTEST_INFIX: usize = 8;
 
-/// Replaces known secrets in a stream, however it is cut into writes.
+/// Replaces known secrets in a stream, even if a secret is split across writes.
 #[derive(Clone)]
 pub struct Redactor {
-    /// The longest first, since one may begin with another. None has a line break.
+    /// Sorted longest first, since one secret may be a prefix of another. No secret contains a line break.
     secrets: Arc<[String]>,
     /// Whether all JSON Web Tokens are secrets too.
     hides_tokens: bool,
-    /// Whether a secret can begin with each byte.
+    /// For each byte value, whether a secret can begin with it.
     starts: [bool; 256],
-    /// The end of the stream so far, if that may be the beginning of a secret.
+    /// The buffered end of the stream, held back because it may be the start of a secret.
     pending: Vec<u8>,
-    /// Whether the byte before it is a letter or a digit.
+    /// Whether the byte before `pending` is a letter or a digit.
     is_in_word: bool,
 }
 
@@ -44,7 +44,7 @@ impl Default for Redactor {
 }
 
 impl Redactor {
-    /// Hides these secrets, and all tokens.
+    /// A redactor for the given secrets and all JSON Web Tokens.
     pub fn new<'a>(secrets: impl IntoIterator<Item = &'a str>) -> Redactor {
         let mut redactor = Redactor::default().with(secrets);
         redactor.hides_tokens = true;
@@ -52,7 +52,7 @@ impl Redactor {
         redactor
     }
 
-    /// Also hides each line of these values: as it is, between the quotes of JSON, TOML and JAAS, and in a URL.
+    /// Also hides each line of `values`: verbatim, escaped as in JSON, TOML and JAAS strings, and URL-encoded.
     pub fn with<'a>(mut self, values: impl IntoIterator<Item = &'a str>) -> Redactor {
         let mut secrets = self.secrets.to_vec();
         for line in values
@@ -66,7 +66,7 @@ impl Redactor {
                 line.to_owned(),
                 utf8_percent_encode(line, RESERVED).to_string(),
                 line.as_bytes().escape_ascii().to_string(),
-                // The JSON of Go, PHP and Python.
+                // The JSON escaping of Go, PHP and Python.
                 unicode_escaped(&quoted, |character| "<>&".contains(character)),
                 ascii.replace('/', "\\/"),
                 ascii,
@@ -93,7 +93,8 @@ impl Redactor {
         String::from_utf8_lossy(&self.finish()).into_owned()
     }
 
-    /// Takes more of the stream, and returns all of it that cannot be the beginning of a secret.
+    /// Appends to the stream, and returns the redacted output so far, except for a tail that may be the start of a
+    /// secret.
     pub fn push(&mut self, output: &[u8]) -> Vec<u8> {
         self.pending.extend_from_slice(output);
         self.release(false)
@@ -125,7 +126,7 @@ impl Redactor {
         released
     }
 
-    /// Whether it depends on the next bytes if a secret begins here, or where it ends.
+    /// Whether more bytes are needed to decide if a secret starts here, or where it ends.
     fn is_undecided(&self, text: &[u8]) -> bool {
         let may_be_token = self.hides_tokens
             && b"eyJ".starts_with(&text[..text.len().min(3)])
@@ -168,7 +169,8 @@ pub fn has_token(text: &str) -> bool {
     (0..text.len()).any(|at| token_length(&text.as_bytes()[at..]).is_some())
 }
 
-/// A token's header and claims are JSON objects in Base64, so both begin with `ey`.
+/// The length of the JSON Web Token at the start of `text`, if any. Its header and claims are Base64-encoded JSON
+/// objects, so both begin with `ey`.
 fn token_length(text: &[u8]) -> Option<usize> {
     let part = |text: &[u8]| {
         let is_base64 = |byte: &&u8| byte.is_ascii_alphanumeric() || b"-_=".contains(byte);
@@ -180,7 +182,7 @@ fn token_length(text: &[u8]) -> Option<usize> {
     Some(text.len() - signature.len() + part(signature))
 }
 
-/// It shows no secret.
+/// Omits all fields, so that no secret is printed.
 impl fmt::Debug for Redactor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Redactor").finish_non_exhaustive()

@@ -1,13 +1,14 @@
-//! Joins the counts of a scenario's records with the findings that explain them, so that one loss is one line.
+//! Joins a scenario's record counts with the findings that explain them, so that each loss is reported in a single
+//! line.
 
 use super::{AllowedCount, SummaryRow};
-use crate::account::Count;
-use crate::account::ECHOES_OF_A_LOSS;
+use crate::record_counts::Count;
+use crate::record_counts::SYMPTOMS_OF_LOSS;
 use crate::verdict::titled;
 
 /// The records that had one kind of anomaly.
 pub(super) struct Anomaly<'a> {
-    /// `lost: 37 of 900 records in orders (acks=1)`
+    /// A sentence such as `lost: 37 of 900 records in orders (acks=1)`.
     pub text: String,
     /// The lowest seed that had such records, if that is known.
     pub first_seed: Option<u64>,
@@ -36,7 +37,7 @@ impl SummaryRow {
         for count in self.details.account.anomalies().into_keys() {
             others.retain(|finding| !count.checks().contains(&&*finding.check));
             if count == Count::Lost {
-                others.retain(|finding| !ECHOES_OF_A_LOSS.contains(&&*finding.check));
+                others.retain(|finding| !SYMPTOMS_OF_LOSS.contains(&&*finding.check));
             }
         }
         others
@@ -55,7 +56,8 @@ impl SummaryRow {
                 .filter(|finding| count.checks().contains(&&*finding.check));
             let findings = Vec::from_iter(findings);
             let mut causes = Vec::new();
-            // The sentence has the causes that were counted. Other counts, and older files, have only findings.
+            // The sentence already lists the counted causes. For counts without causes, and for older files, take them
+            // from the findings.
             let counted = details.account.causes(count);
             if counted.is_empty() {
                 for finding in &findings {
@@ -95,7 +97,7 @@ impl AllowedCount {
         titled(&self.check, self.name.as_deref()).to_string()
     }
 
-    /// As many reasons as fit a line. Some clauses give one for each partition.
+    /// As many reasons as fit on one line. Some clauses give a separate reason for each partition.
     pub(super) fn reasons_text(&self) -> String {
         const WIDTH: usize = 100;
         let mut reasons = self.reasons.iter().map(String::as_str);

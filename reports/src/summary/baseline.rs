@@ -10,7 +10,7 @@ use crate::table::{Cell, Table};
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct BaselineVerdict {
-    /// How many figures were judged. If it is 0, the scenario was not compared, and `notes` says why.
+    /// The number of figures that were judged. If 0, the scenario was not compared, and `notes` says why.
     pub judged: u64,
     /// Whether the comparison leaves a doubt: a figure is unknown or has too few seeds, or the test has become weaker.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
@@ -23,10 +23,11 @@ pub struct BaselineVerdict {
     pub accepted: Option<String>,
     /// A sentence for each figure that is worse.
     pub worse: Vec<String>,
-    /// A sentence for each count of harmed records that has fallen. The figures in `worse` may be its price.
+    /// A sentence for each count of harmed records that has fallen. The figures in `worse` may be the price of these
+    /// gains.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub gained: Vec<String>,
-    /// What was not compared, and what else the reader must know.
+    /// Notes on what was not compared, and other caveats.
     pub notes: Vec<String>,
     /// Every figure that both runs have, worst first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -37,19 +38,19 @@ pub struct BaselineVerdict {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Change {
-    /// Its name.
+    /// The figure's name.
     pub figure: String,
-    /// Its value in the baseline.
+    /// The value in the baseline.
     pub before: String,
-    /// Its value in this run.
+    /// The value in this run.
     pub after: String,
     /// The difference between the means, or in the one seed that is worse.
     pub change: String,
-    /// The confidence interval of that.
+    /// The confidence interval of `change`.
     pub interval: String,
-    /// Such as `within noise`.
+    /// An assessment such as `within noise`.
     pub verdict: String,
-    /// Whether it fails the run.
+    /// Whether this change fails the run.
     pub is_worse: bool,
 }
 
@@ -75,7 +76,7 @@ impl BaselineVerdict {
         !self.worse.is_empty()
     }
 
-    /// `2 of 6 figures worse`
+    /// A summary such as `2 of 6 figures worse`.
     pub fn headline(&self) -> String {
         match self.judged {
             0 if self.is_added => "the scenario is new".to_owned(),
@@ -90,7 +91,7 @@ impl BaselineVerdict {
         }
     }
 
-    /// What a run that is worse has gained in return, if anything.
+    /// The improvements that offset a worse run, if there are any.
     pub fn gains(&self) -> Option<String> {
         (self.is_worse() && !self.gained.is_empty()).then(|| self.gained.join("; "))
     }
@@ -113,7 +114,7 @@ impl BaselineVerdict {
         }
     }
 
-    /// The changes, if there are any.
+    /// The changes as a table. `None` if there are none.
     pub fn table(&self) -> Option<Table> {
         let mut table = Table::new(Change::HEAD, 1);
         table

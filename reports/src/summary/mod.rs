@@ -1,4 +1,4 @@
-//! What came of each scenario's trials, and the table that shows it after a run.
+//! The aggregated results of each scenario's trials, and the table that shows them after a run.
 
 mod anomalies;
 mod baseline;
@@ -23,18 +23,19 @@ use crate::verdict::Word;
 pub use baseline::{BaselineVerdict, Change};
 pub use table::{brief_table, standard_table, table};
 
-/// One combination of settings.
+/// One combination of settings in a `--vary` grid.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Cell {
     /// The name of the scenario that was varied.
     pub scenario: String,
-    /// Its index in the grid, in which the last key changes fastest.
+    /// The cell's index in the grid, in which the last key changes fastest.
     pub index: usize,
     /// Each varied key with its value.
     pub settings: Vec<(String, String)>,
-    /// The command that replays its first seed.
+    /// The command that replays the cell's first seed.
     pub replay: String,
-    /// Whether the scenario has `forbid`, `at_most` or `at_least`. The bounds of its measures are in the row.
+    /// Whether the scenario has `forbid`, `at_most` or `at_least`. The bounds of measures are stored in the row
+    /// instead.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub has_bounded_checks: bool,
 }
@@ -44,23 +45,24 @@ pub struct Cell {
 pub struct AllowedCount {
     /// The id of the check.
     pub check: String,
-    /// Its name in words, if that is not its id.
+    /// The check's descriptive name, if it differs from the id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// The clause of the contract that allowed the first of them, in full.
+    /// The full text of the contract clause that allowed the first anomaly.
     pub clause: String,
-    /// How many, over all trials.
+    /// The number of anomalies over all trials.
     pub count: u64,
-    /// What `count` counts, such as `records`; absent in older summaries.
+    /// The unit of `count`, such as `records`. Absent in older summaries.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unit: Option<String>,
-    /// Short names of the clauses that allowed the earliest of them in each trial, at most [`AllowedCount::REASONS`].
+    /// The short names of the clauses that allowed each trial's earliest anomaly. At most [`AllowedCount::REASONS`] are
+    /// kept.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub reasons: BTreeSet<String>,
-    /// The lowest seed that showed one; absent in older summaries.
+    /// The lowest seed that had such an anomaly. Absent in older summaries.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_seed: Option<u64>,
-    /// The first of them in that seed, in a sentence.
+    /// A sentence that describes the first anomaly in `first_seed`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub evidence: String,
 }
@@ -69,7 +71,7 @@ impl AllowedCount {
     /// How many reasons are kept.
     pub const REASONS: usize = 8;
 
-    /// The short name of a clause: `acks=1: the leader alone …` is known as `acks=1`.
+    /// The short name of a clause, which is the part before the colon: `acks=1` for `acks=1: the leader alone …`.
     pub fn reason(clause: &str) -> &str {
         clause.split_once(": ").map_or(clause, |(reason, _)| reason)
     }
@@ -90,13 +92,14 @@ impl AllowedCount {
 /// An anomaly that a scenario expects.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Expected {
-    /// The check, as a reader sees it.
+    /// The check's display name.
     pub check: String,
-    /// How many trials showed it.
+    /// The number of trials that showed the anomaly.
     pub trials: u64,
-    /// Whether the scenario fails if none did. A single seed need not show it, nor a run that ended early.
+    /// Whether the scenario fails if no trial showed the anomaly. False for a single seed, and for a run that ended
+    /// early.
     pub required: bool,
-    /// The lowest seed that showed it.
+    /// The lowest seed that showed the anomaly.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_seed: Option<u64>,
 }
@@ -104,13 +107,13 @@ pub struct Expected {
 /// The values of a measure in all trials.
 #[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct MeasuredRange {
-    /// In how many trials it was measured.
+    /// The number of trials that had the measure.
     pub trials: u64,
-    /// In how many it kept within its bounds.
+    /// The number of trials in which the measure stayed within its bounds.
     pub met: u64,
-    /// The smallest and the largest figure, if there was any.
+    /// The min and max value, if there were any values.
     pub range: Option<(f64, f64)>,
-    /// Whether the figures are milliseconds.
+    /// Whether the values are milliseconds.
     #[serde(default)]
     pub is_time: bool,
     /// Whether the measure has no bound, so that every trial meets it.
@@ -119,7 +122,7 @@ pub struct MeasuredRange {
 }
 
 impl MeasuredRange {
-    /// That of one trial, with figure, bounds and time as one text.
+    /// The range of a single trial, with a name that combines the measured quantity, its bounds and its time window.
     pub fn of(measured: &Measured) -> (String, MeasuredRange) {
         let Measured {
             what, bounds, window, ..
@@ -148,35 +151,33 @@ impl MeasuredRange {
     }
 }
 
-/// One scenario's trials.
+/// The aggregated results of one scenario's trials.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct SummaryRow {
-    /// The scenario's name.
     pub scenario: String,
     /// What the scenario teaches; may be empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub teaches: String,
-    /// How many trials were run.
     pub trials: u64,
-    /// How they ended.
     pub verdict: Word,
-    /// What to know besides the verdict: the signature and its share, the reason, what is missing. May be empty.
+    /// Context for the verdict: the failure's signature and share of trials, the reason, or what is missing. May be
+    /// empty.
     pub detail: String,
-    /// What the contract allowed.
+    /// The anomalies that the contract allowed.
     pub allowed: Vec<AllowedCount>,
     /// Simulated seconds of all trials.
     pub sim_seconds: f64,
     /// The wall time of each trial, summed up, in seconds.
     pub wall_seconds: f64,
-    /// Records whose send was answered ok, in all trials.
+    /// Records whose send succeeded, in all trials.
     pub records: u64,
     /// Records whose send failed for certain.
     pub failed: u64,
     /// Records whose send ended with an unknown outcome.
     pub unknown: u64,
-    /// What consumer groups did, in all trials.
+    /// The totals of all consumer groups over all trials.
     pub groups: GroupTotals,
-    /// The values of the measures, each with figure, bounds and time.
+    /// The range of each measure, with a name that combines its quantity, bounds and time window.
     pub measures: Vec<(String, MeasuredRange)>,
     /// How long records took, in all trials.
     #[serde(default)]
@@ -187,10 +188,10 @@ pub struct SummaryRow {
     /// The anomalies that the scenario expects.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub expected: Vec<Expected>,
-    /// The notes among the details without which the result is easily misread.
+    /// The notes from `details` without which the result is easily misread.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub important_notes: Vec<String>,
-    /// What was not put to the test.
+    /// What the trials did not test.
     #[serde(default, skip_serializing_if = "Coverage::is_empty")]
     pub coverage: Coverage,
     /// The faults that a hunt has derived, and which of them were tried.
@@ -199,17 +200,19 @@ pub struct SummaryRow {
     /// The findings of a hunt of real programs, ranked. Each new one is also a failure, with its identity as the title.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub findings: Vec<FindingRow>,
-    /// The settings that `--vary` gave it.
+    /// The grid cell, if the row comes from `--vary`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cell: Option<Cell>,
-    /// A hash of all that decides its trials, except the seeds and the build. Absent with real programs, whose code is
-    /// not part of the scenario, and before 0.11.0.
+    /// A hash of everything that determines the trials, except the seeds and the build. Absent with real programs,
+    /// whose code is not part of the scenario, and before 0.11.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fingerprint: Option<String>,
-    /// Its faults, load and requirements, by which a baseline notices a weaker test. Absent before 0.13.0.
+    /// The scenario's faults, load and requirements, which let a baseline comparison detect a weaker test. Absent
+    /// before 0.13.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub demands: Option<Demands>,
-    /// How it compares with the run that `--baseline` named. `verdict` describes the trials alone.
+    /// The comparison with the run that `--baseline` named. It does not affect `verdict`, which describes only the
+    /// trials.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub baseline: Option<BaselineVerdict>,
     /// Notes on the scenario, why requests failed, and how records were compressed.
@@ -249,7 +252,7 @@ impl SummaryRow {
         }
     }
 
-    /// The outcome of all its trials. Records are totals, and the recovery is the longest.
+    /// The outcome over all trials. Record counts are totals, and the recovery is the longest.
     pub fn outcome(&self) -> Outcome {
         Outcome::new(self.verdict, &self.details)
     }
@@ -260,23 +263,23 @@ impl SummaryRow {
         missing.map(|one| one.check.as_str()).collect()
     }
 
-    /// Whether it came out as expected, and no requirement is left unchecked.
+    /// Whether the verdict is as expected and no requirement is left unchecked.
     pub fn has_passed(&self) -> bool {
         self.verdict.is_as_expected() && self.requirements().not_checked().next().is_none()
     }
 
-    /// What is odd about the scenario or its trials, a sentence each. None of it is about a requirement: a doubt about one is
-    /// that requirement's status.
-    pub fn remarks(&self) -> Vec<String> {
+    /// Sentences about anything unusual in the scenario or its trials. Doubts about a requirement are not included;
+    /// they are in that requirement's status.
+    pub fn caveats(&self) -> Vec<String> {
         [self.important_notes.clone(), self.coverage.warnings(self.trials)].concat()
     }
 
-    /// The remarks, unless it has passed. They may explain any other result.
+    /// The `caveats` of a scenario that has not passed, since they may explain its result. Empty if it has passed.
     pub fn warnings(&self) -> Vec<String> {
-        if self.has_passed() { Vec::new() } else { self.remarks() }
+        if self.has_passed() { Vec::new() } else { self.caveats() }
     }
 
-    /// Adds other trials of the same scenario: figures are summed up, the worse verdict and its detail stay.
+    /// Merges in other trials of the same scenario: sums the figures, and keeps the worse verdict with its detail.
     pub fn merge(&mut self, other: SummaryRow) {
         if other.verdict > self.verdict {
             self.verdict = other.verdict;

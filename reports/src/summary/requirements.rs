@@ -1,4 +1,4 @@
-//! Completes the requirements of a scenario's trials with those that only all of them together decide.
+//! Adds the requirements that can only be decided over all of a scenario's trials to those of the single trials.
 
 use super::SummaryRow;
 use crate::requirements::{Kind, Listing, Requirement, Requirements};
@@ -15,27 +15,28 @@ impl Listing {
 }
 
 impl SummaryRow {
-    /// How each requirement of the scenario ended.
+    /// The result of each of the scenario's requirements.
     pub fn requirements(&self) -> Requirements {
         let mut all = self.details.requirements.clone();
         for check in self.missing() {
             all.set(Requirement::open(Kind::Expect, check).missed("no trial showed it"));
         }
-        // A stored row has the result of its own comparison, which a merge or a later comparison replaces.
+        // Drop a stored baseline result, since a merge or a later comparison replaces it.
         all.retain(|one| one.kind != Kind::Baseline);
         self.add_from_coverage(&mut all);
         if let Some(demands) = &self.demands {
             all.accept(&demands.accepted);
         }
-        // A comparison decides by itself which doubts `allow` covers.
+        // Add the baseline result after `accept`, because the comparison applies `allow` itself.
         if let Some(verdict) = &self.baseline {
             all.set(verdict.requirement());
         }
         all
     }
 
-    /// Summaries from before 0.11.0 have only their coverage to tell what was not checked, and so have faults that were
-    /// injected into a running cluster. A hunt's derived faults are often idle, and nobody asked for them.
+    /// Derives unchecked requirements from the coverage, which is the only source for summaries from before 0.11.0 and
+    /// for faults injected into a running cluster. Skips a hunt's derived faults, which often have no effect and which
+    /// the user did not request.
     fn add_from_coverage(&self, all: &mut Requirements) {
         let lacks = |kinds: &[Kind]| !self.details.requirements.iter().any(|one| kinds.contains(&one.kind));
         if lacks(&[Kind::Fault])

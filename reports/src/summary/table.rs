@@ -1,4 +1,4 @@
-//! The table that a person reads after a run.
+//! The results table that is printed after a run.
 //!
 //! ```text
 //! scenario                  outcome         trials   records   sim time     wall
@@ -17,17 +17,17 @@ use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
 use super::anomalies::Anomaly;
 use super::{AllowedCount, Expected, MeasuredRange, SummaryRow};
-use crate::account::{Account, Count};
 use crate::details::{SlowShutdown, with_errors};
 use crate::escape::{terminal, terminal_lines};
 use crate::outcome::Severity;
 use crate::record::GroupTotals;
+use crate::record_counts::{Count, RecordCounts};
 use crate::requirements::Listing;
 use crate::verdict::Word;
 use crate::{latency, numbers};
 
-/// A table of this many scenarios also says what each one teaches. A longer table is scanned rather than read, and the
-/// user who runs a single scenario already knows what it is about.
+/// The table sizes at which each row also shows what its scenario teaches. A longer table is scanned rather than read,
+/// and a user who runs a single scenario already knows what it is about.
 const ROWS_WITH_LESSONS: RangeInclusive<usize> = 2..=20;
 
 /// The table with all details, the totals and the warnings, with a newline at its end. It aims at `width` terminal
@@ -41,7 +41,7 @@ pub fn standard_table(rows: &[SummaryRow], width: usize, colour: bool) -> String
     render(rows, width, colour, Length::Standard)
 }
 
-/// Like [`table`], with only the short form of its causes for each scenario that came out as expected.
+/// Like [`table`], but gives only a short form of the causes for each scenario whose verdict is as expected.
 pub fn brief_table(rows: &[SummaryRow], width: usize, colour: bool) -> String {
     render(rows, width, colour, Length::Brief)
 }
@@ -55,7 +55,7 @@ enum Length {
 
 fn render(rows: &[SummaryRow], width: usize, colour: bool, length: Length) -> String {
     let is_brief = length == Length::Brief;
-    // A scenario that failed may have disproved its lesson.
+    // Omit the lesson of a failed scenario, since the failure may have disproved it.
     let has_lesson = |row: &SummaryRow| {
         ROWS_WITH_LESSONS.contains(&rows.len()) && row.verdict.is_as_expected() && !row.teaches.is_empty()
     };
@@ -63,11 +63,11 @@ fn render(rows: &[SummaryRow], width: usize, colour: bool, length: Length) -> St
     if !rows.is_empty() {
         let widest = rows.iter().map(|row| terminal(&row.scenario).width()).max();
         let figures = &FIGURES[..if width < NARROW { 2 } else { FIGURES.len() }];
-        let room = width.saturating_sub(figures.iter().map(|(_, width)| width).sum::<usize>() + 2);
+        let space = width.saturating_sub(figures.iter().map(|(_, width)| width).sum::<usize>() + 2);
         let scenario = widest
             .unwrap_or(0)
-            .clamp(8, room.saturating_sub(LEAST_OUTCOME).clamp(16, 64));
-        let limit = room.saturating_sub(scenario).max(LEAST_OUTCOME);
+            .clamp(8, space.saturating_sub(MIN_OUTCOME).clamp(16, 64));
+        let limit = space.saturating_sub(scenario).max(MIN_OUTCOME);
         let outcomes = rows.iter().map(|row| outcome_within(row, limit).width());
         let columns = Columns {
             scenario,
@@ -112,7 +112,7 @@ fn render(rows: &[SummaryRow], width: usize, colour: bool, length: Length) -> St
     totals(&mut text, rows, width, colour);
     for row in rows {
         for warning in if length == Length::Full {
-            row.remarks()
+            row.caveats()
         } else {
             row.warnings()
         } {
@@ -125,19 +125,19 @@ fn render(rows: &[SummaryRow], width: usize, colour: bool, length: Length) -> St
     text
 }
 
-/// Columns of the figures, each with the two blanks before it.
+/// The heading and width of each figure column. The width includes two leading spaces.
 const FIGURES: [(&str, usize); 4] = [("trials", 8), ("records", 10), ("sim time", 11), ("wall", 9)];
-/// A narrower terminal gets only the first two.
+/// A terminal narrower than this gets only the first two figure columns.
 const NARROW: usize = 100;
-/// A scenario's name gives way to this much of its outcome.
-const LEAST_OUTCOME: usize = 26;
+/// The width reserved for the outcome. Scenario names are shortened to leave this much.
+const MIN_OUTCOME: usize = 26;
 
-/// The outcome, without its timing if there is no room for that. The lines below the row have all of it.
+/// The outcome, without its timing if that does not fit in `width`. The lines below the row have the full information.
 fn outcome_within(row: &SummaryRow, width: usize) -> String {
     let outcome = row.outcome();
-    let [whole, records] = [outcome.to_string(), outcome.records].map(|text| terminal(&text).to_string());
-    if whole.width() <= width {
-        whole
+    let [full, records] = [outcome.to_string(), outcome.records].map(|text| terminal(&text).to_string());
+    if full.width() <= width {
+        full
     } else if records.width() <= width {
         records
     } else {
@@ -179,16 +179,16 @@ impl Columns {
         }
     }
 
-    /// Ends a row: its detail beside the figures if it fits there, and the lesson and `lines` below.
+    /// Finishes a row: writes `detail` beside the figures if it fits, and the lesson and `lines` below.
     fn below(&self, text: &mut String, detail: &str, lesson: Option<&str>, lines: Vec<String>) {
         let figures: usize = self.figures.iter().map(|(_, width)| width).sum();
-        let room = self
+        let space = self
             .width
             .saturating_sub(self.scenario + 2 + self.outcome + figures + 2);
         let detail = terminal(detail);
         let _ = match detail.width() {
             0 => writeln!(text),
-            width if width <= room => writeln!(text, "  {detail}"),
+            width if width <= space => writeln!(text, "  {detail}"),
             _ => writeln!(text, "\n{}", wrap(&detail, self.width)),
         };
         if let Some(lesson) = lesson {
@@ -200,7 +200,7 @@ impl Columns {
     }
 }
 
-/// Indents a line, and breaks it at blanks so that it fits `width`. Further lines are indented more.
+/// Indents a line, and wraps it at spaces to fit `width`. Continuation lines are indented further.
 fn wrap(line: &str, width: usize) -> String {
     let words = line.trim_start();
     let indent = " ".repeat(4 + line.len() - words.len());
@@ -212,30 +212,30 @@ fn wrap(line: &str, width: usize) -> String {
             None => lines.push(format!("{indent}{word}")),
         }
     }
-    // A word that now begins a line may look like a command to a CI runner.
+    // Escape again: a word that now begins a line may look like a command to a CI runner.
     terminal_lines(&lines.join("\n"))
 }
 
 /// The tables of a scenario's topics and groups.
 fn counts(text: &mut String, row: &SummaryRow, length: Length) {
-    const WORST: usize = 8;
+    const MAX_ROWS: usize = 8;
     for table in row.details.account.tables() {
         let mut lines = table.lines();
-        if length != Length::Full && table.rows.len() > WORST {
-            lines.truncate(1 + WORST);
+        if length != Length::Full && table.rows.len() > MAX_ROWS {
+            lines.truncate(1 + MAX_ROWS);
             lines.push(format!(
                 "and {} more, which `--verbose` lists",
-                table.rows.len() - WORST
+                table.rows.len() - MAX_ROWS
             ));
         }
         let _ = writeln!(text, "\n{}", terminal_lines(&format!("    {}", lines.join("\n    "))));
     }
     if row.trials > 1 && !row.details.account.is_empty() {
-        let _ = writeln!(text, "    {}", Account::LEGEND);
+        let _ = writeln!(text, "    {}", RecordCounts::LEGEND);
     }
 }
 
-/// The short form of every cause that the counts of records leave out.
+/// A short form of every cause that the record counts do not cover.
 fn in_short(row: &SummaryRow) -> String {
     let details = &row.details;
     let commits = details.failed_commits.values().map(|error| error.count).sum();
@@ -284,7 +284,7 @@ fn listed(row: &SummaryRow) -> Vec<String> {
 /// Why sends and commits failed, and how records were compressed.
 fn request_details(row: &SummaryRow) -> Vec<String> {
     let mut lines = Vec::new();
-    // Older summaries have the counts alone.
+    // Older summaries have only the counts, without errors.
     if row.details.failed_sends.is_empty() && row.details.unknown_sends.is_empty() {
         lines.extend(sends(row));
     }
@@ -292,7 +292,7 @@ fn request_details(row: &SummaryRow) -> Vec<String> {
     lines
 }
 
-/// What went wrong in a scenario's trials and why, whether the contract allows it or not.
+/// Lines that explain what went wrong in a scenario's trials and why, whether the contract allows it or not.
 fn causes(row: &SummaryRow, length: Length) -> Vec<String> {
     let mut lines = Vec::new();
     for anomaly in row.anomalies() {
@@ -324,7 +324,7 @@ fn causes(row: &SummaryRow, length: Length) -> Vec<String> {
     lines
 }
 
-/// How many faults were idle, what groups did, how long records took, and the notes that are not warnings.
+/// Background lines: how many faults took effect, what groups did, latencies, and the notes that are not warnings.
 fn background(row: &SummaryRow, length: Length) -> Vec<String> {
     let latencies = latency::lines(&row.latencies, &row.details.steady_latencies);
     let notes = row.details.notes.iter();
@@ -359,7 +359,7 @@ fn sends(row: &SummaryRow) -> Option<String> {
     (!parts.is_empty()).then(|| format!("sends: {}", parts.join(" · ")))
 }
 
-/// What groups did, if there were any.
+/// A line with the totals of consumer groups, if there were any groups.
 fn work(row: &SummaryRow) -> Option<String> {
     let GroupTotals {
         processed,
@@ -375,7 +375,7 @@ fn work(row: &SummaryRow) -> Option<String> {
         (dead_lettered, "dead-lettered"),
         (skipped, "skipped"),
     ];
-    // The tables have the others, and count each record once.
+    // The record tables already have the other counts, and count each record only once.
     if !row.details.account.is_empty() {
         more = vec![(retried, "retried")];
     }
@@ -391,7 +391,7 @@ fn work(row: &SummaryRow) -> Option<String> {
     (row.groups != GroupTotals::default()).then(|| format!("groups: {}", parts.join(" · ")))
 }
 
-/// A measure, its figures, and in how many trials it kept within its bounds.
+/// A line with a measure, its values, and the number of trials in which it stayed within its bounds.
 fn measured(row: &SummaryRow, measure: &str, range: &MeasuredRange) -> String {
     let shown = if range.is_time { numbers::time } else { numbers::decimal };
     let figures = match range.range {
@@ -413,7 +413,7 @@ fn measured(row: &SummaryRow, measure: &str, range: &MeasuredRange) -> String {
     format!("{measure}: {figures} · met in {met} of {trials}")
 }
 
-/// `lost-write: 37 records (acks=1)`
+/// Formats an allowed finding as `lost-write: 37 records (acks=1)`.
 fn allowed(allowed: &AllowedCount) -> String {
     let amount = match (allowed.count, allowed.unit.as_deref().unwrap_or("times")) {
         (1, "times") => "once".to_owned(),
@@ -424,7 +424,7 @@ fn allowed(allowed: &AllowedCount) -> String {
     format!("{}: {amount} ({})", allowed.title(), allowed.reasons_text())
 }
 
-/// How the scenarios ended, the worst first; what did not happen is not said.
+/// Writes the totals of scenarios by result, worst first. Results that no scenario had are omitted.
 fn totals(text: &mut String, rows: &[SummaryRow], width: usize, colour: bool) {
     let trials: u64 = rows.iter().map(|row| row.trials).sum();
     let records: u64 = rows.iter().map(|row| row.records).sum();
@@ -483,7 +483,7 @@ fn totals(text: &mut String, rows: &[SummaryRow], width: usize, colour: bool) {
     text.push('\n');
 }
 
-/// Wall seconds at a glance: `0.04 s`, `12.3 s`, `1,234 s`.
+/// Formats wall-clock seconds compactly: `0.04 s`, `12.3 s`, `1,234 s`.
 fn seconds(seconds: f64) -> String {
     match seconds {
         s if s < 1.0 => format!("{s:.2} s"),
@@ -504,7 +504,7 @@ fn pad(text: &str, width: usize) -> String {
     format!("{text}{}", " ".repeat(blanks))
 }
 
-/// Keeps the end, where the names of one folder differ.
+/// Truncates the start of a text and keeps the end, which is where names in the same folder differ.
 fn cut_front(text: &str, width: usize) -> String {
     if text.width() <= width {
         return text.to_owned();
@@ -522,7 +522,7 @@ fn take(chars: impl Iterator<Item = char>, width: usize) -> String {
     chars.take_while(fits).collect()
 }
 
-/// The terminal's own green, yellow and red: they fit its background.
+/// The SGR code for a severity. Uses the terminal's own green, yellow and red, which suit its background.
 fn sgr(severity: Severity) -> &'static str {
     match severity {
         Severity::Clean => "32",

@@ -14,7 +14,7 @@ fn row(scenario: &str, verdict: Word) -> SummaryRow {
     }
 }
 
-/// A thousand records, each this many milliseconds after the one before.
+/// A thousand records whose latencies are 1, 2, … 1,000 times `ms` milliseconds.
 fn timed((span, ms): (Span, u64)) -> (Span, Distribution) {
     let mut latency = Distribution::default();
     (1..=1_000).for_each(|record| latency.record(record * ms * 1_000_000));

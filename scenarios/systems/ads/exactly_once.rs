@@ -1,4 +1,4 @@
-//! A count for each poll, in one transaction with the poll's offsets.
+//! Exactly-once counting: each poll's count is produced in the same transaction that commits the poll's offsets.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,8 @@ use super::{counts, without_counters};
 use crate::{SECOND, member_of, seeds};
 
 async fn counter(env: Env) {
-    // The id is the same after a restart, so this aborts whatever the last run left open.
+    // The transactional id survives a restart, so `init_transactions` aborts any transaction that the last run left
+    // open.
     let producer = env.producer(ProducerConfig {
         transactional_id: Some(env.name.to_string()),
         ..ProducerConfig::default()
@@ -56,7 +57,7 @@ async fn count(
     let ads = clicks
         .iter()
         .map(|click| String::from_utf8_lossy(click.payload()).into_owned());
-    // Every count has its own key, so the bill would add up one that was sent twice.
+    // Each count has a unique key, so a count that was sent twice would be billed twice.
     let key = format!("{} {}", env.name, env.clock.now());
     drop(producer.send(ProducerRecord::to("counts").key(key).payload(counts(ads))));
     let next = clicks

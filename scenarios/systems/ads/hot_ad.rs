@@ -1,4 +1,4 @@
-//! Every second click is on one ad. Five ways to spread the clicks over partitions, and what each of them costs.
+//! Half of all clicks are on one ad. Compares five ways to spread the clicks over partitions.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use sim::trial::{History, Trial};
 use super::{Bill, CLICKS_A_SECOND, HOT, RIGHT, billed, billing, counter, is_right, readers};
 use crate::{SECOND, cases, draw, keep, measured, member_of};
 
-/// A counter dies; the others stand still until the group has noticed.
+/// One counter crashes, and the others stall until the group detects it.
 const STAGE: &str = r#"
 duration = "150s"
 cluster = { brokers = 3, config = { "offsets.topic.num.partitions" = 4 } }
@@ -25,16 +25,16 @@ faults = [{ at = "20s", for = "1s", kill = "client counter/1" }]
 pub(super) enum Spread {
     /// All clicks on an ad go to one partition.
     ByAd,
-    /// Clicks go anywhere: so many bytes to one partition, the next to another one, by chance.
+    /// No key: the sticky partitioner sends `batch` bytes to one partition, then picks another at random.
     Keyless {
         /// Kafka's `batch.size`.
         batch: u32,
     },
-    /// Those on the hot ad have one of ten keys.
+    /// Keyed by ad, but clicks on the hot ad are spread over ten keys.
     Salted,
-    /// The key is the ad and who clicks: the clicks of a reader stay in order.
+    /// Keyed by ad and user, so that each user's clicks stay in order.
     Compound,
-    /// By ad, and the website keeps clicks to itself while too many wait to be counted.
+    /// Keyed by ad, with backpressure: the website stops sending while too many clicks are uncounted.
     HeldBack,
 }
 
@@ -76,7 +76,7 @@ impl Spread {
     }
 }
 
-/// How many clicks are counted, as the website sees it.
+/// Backpressure state: how many clicks the website knows to have been counted.
 pub(super) struct Pressure {
     counts: ConsumerClient,
     bill: Bill,
@@ -86,7 +86,7 @@ pub(super) struct Pressure {
 impl Pressure {
     const MOST: u32 = 500;
 
-    /// Waits until few enough of the clicks that were sent are still to be counted.
+    /// Waits until fewer than `MAX_UNCOUNTED` of the `sent` clicks are still uncounted.
     pub(super) async fn relieved(&mut self, sent: u32) {
         while sent >= self.counted + Pressure::MOST {
             for count in self.counts.poll(SECOND).await.expect("it begins at the first one") {
@@ -97,11 +97,11 @@ impl Pressure {
     }
 }
 
-/// So long do the clicks come, in seconds.
+/// How long clicks are produced, in seconds.
 const TIME: u32 = 60;
 
-/// When the minute is over: the clicks that wait in partitions, the share of all clicks that is counted. In the end: the counts
-/// that were added up.
+/// Returns the backlog of clicks and the fraction of all clicks counted, both after one minute, and the number of
+/// partial counts in the final bill.
 fn figures(history: &History) -> Vec<f64> {
     let start = history.sent().next().expect("a click").at.time.seconds();
     let end = start + f64::from(TIME);
@@ -116,7 +116,7 @@ fn figures(history: &History) -> Vec<f64> {
     ]
 }
 
-/// Six counters can count twice as many clicks as there are.
+/// Runs one design and returns its [`figures`]. The six counters together can handle twice the click rate.
 fn minute(spread: Spread) -> Vec<f64> {
     let trial = Trial::from_toml(STAGE)
         .keep(keep())

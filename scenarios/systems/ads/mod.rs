@@ -1,4 +1,4 @@
-//! Clicks on ads are counted for those who pay for them, in windows of ten seconds, while counters die.
+//! Ad clicks are counted for billing in ten-second windows, while the counting consumers crash.
 
 mod exactly_once;
 mod hot_ad;
@@ -26,14 +26,14 @@ faults = [
 ]
 "#;
 
-/// So many offsets of a partition are a block, which is counted as a whole.
+/// Offsets per block. A block is a range of a partition that is counted as one unit.
 const BLOCK: i64 = 100;
 
 const CLICKS_A_SECOND: u32 = 200;
-/// Every second click is on this ad.
+/// The ad that receives half of all clicks.
 const HOT: u32 = 0;
 
-/// A click says in which window it was, and on which ad: `3/17`.
+/// Produces the clicks. A payload is `window/ad`, such as `3/17`.
 async fn readers(env: Env, seconds: u32, spread: Spread) {
     let producer = env.producer(spread.producer());
     let mut pressure = spread.pressure(&env);
@@ -57,8 +57,9 @@ async fn readers(env: Env, seconds: u32, spread: Spread) {
     producer.flush().await;
 }
 
-/// Counts what it gets, and sends the counts. With `in_blocks` a count is that of a block of offsets, whoever counts it and
-/// how often, and the position goes from block to block; otherwise it is that of a poll, and the consumer commits by itself.
+/// Consumes clicks and produces counts. With `in_blocks`, each count covers a fixed block of offsets, so recounting is
+/// idempotent, and offsets are committed at block boundaries. Otherwise each count covers one poll, and the consumer
+/// auto-commits.
 async fn counter(env: Env, in_blocks: bool, effort: Duration) {
     let producer = env.producer(ProducerConfig::default());
     let mut consumer = env.consumer(ConsumerConfig {
@@ -102,13 +103,13 @@ async fn counter(env: Env, in_blocks: bool, effort: Duration) {
             let positions: Vec<_> = positions.into_iter().collect();
             let _ = consumer.commit_offsets(&positions).await;
         }
-        // What is whole will not change.
+        // Forget full blocks, whose counts are final.
         blocks.retain(|_, clicks| in_blocks && clicks.len() < BLOCK as usize);
     }
     consumer.close().await;
 }
 
-/// How often each ad occurs: `3/0=12 3/17=1`.
+/// Formats the number of clicks per window and ad: `3/0=12 3/17=1`.
 fn counts(ads: impl Iterator<Item = String>) -> String {
     let mut counts: BTreeMap<String, u32> = BTreeMap::new();
     ads.for_each(|ad| *counts.entry(ad).or_default() += 1);
@@ -116,7 +117,7 @@ fn counts(ads: impl Iterator<Item = String>) -> String {
     counts.join(" ")
 }
 
-/// Adds the counts up. The newest one of a block is the one that counts.
+/// The click counts, keyed by block. A newer count for a block replaces the older one.
 #[derive(Default)]
 struct Bill(BTreeMap<Vec<u8>, Vec<(String, u32)>>);
 
@@ -131,7 +132,7 @@ impl Bill {
             .insert(block.expect("counts have one").to_vec(), counts.collect());
     }
 
-    /// The clicks by window and ad.
+    /// The total clicks, keyed by `window/ad`.
     fn clicks(&self) -> BTreeMap<&str, u32> {
         let mut clicks = BTreeMap::new();
         for (ad, count) in self.0.values().flatten() {
@@ -141,7 +142,7 @@ impl Bill {
     }
 }
 
-/// Reads the counts.
+/// Consumes the counts and adds them to the bill.
 async fn billing(env: Env) {
     let mut consumer = env.consumer(ConsumerConfig {
         group_id: None,
@@ -157,7 +158,7 @@ async fn billing(env: Env) {
     }
 }
 
-/// The bill by what had come until then, in seconds.
+/// The bill built from the counts that billing had polled by `until` (in seconds).
 fn billed(history: &History, until: f64) -> Bill {
     let mut bill = Bill::default();
     for (event, sent) in history.polled() {
@@ -190,7 +191,7 @@ fn is_right(history: &History) -> Result<(), String> {
     }
 }
 
-/// Everything but the counters.
+/// The trial without the counter programs.
 fn without_counters() -> Trial {
     Trial::from_toml(STAGE)
         .keep(keep())

@@ -1,4 +1,4 @@
-//! Comments on live videos reach every server, and each shows them to those who watch there.
+//! Comments on live videos are fanned out to every server, and each server shows them to its viewers.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::{SECOND, cases, draw, first_that_breaks, keep, member_of, seeds};
 
 const SERVERS: u32 = 12;
 const VIDEOS: u32 = 7;
-/// It is too slow for all comments.
+/// The server that is too slow to keep up with the comments.
 const SLOW: &str = "server/1";
 
 const STAGE: &str = r#"
@@ -32,7 +32,7 @@ async fn viewers(env: Env, comments: u32, pause: Duration) {
     producer.flush().await;
 }
 
-/// Every server is a group of its own, so that it gets all comments.
+/// Each server uses its own consumer group, so that it receives all comments.
 async fn server(env: Env, effort: Duration) {
     let group = env.name.clone();
     show_comments(env, &group, effort).await;
@@ -54,7 +54,7 @@ async fn show_comments(env: Env, group: &str, effort: Duration) {
     consumer.close().await;
 }
 
-/// By server and video, the numbers of the comments that were shown.
+/// The numbers of the comments that were shown, keyed by server and video.
 fn shown(history: &History) -> BTreeMap<(&str, &[u8]), Vec<u32>> {
     let mut shown: BTreeMap<_, Vec<u32>> = BTreeMap::new();
     for (event, sent) in history.processed() {
@@ -75,7 +75,7 @@ fn everywhere_in_order(history: &History) -> Result<(), String> {
         if !numbers.is_sorted() {
             return Err(format!("{server} showed the comments on {video} in another order"));
         }
-        // The slow one is still at work when the others have shown all.
+        // The slow server is still catching up when the others have finished.
         if *server != SLOW && !(285..=286).contains(&numbers.len()) {
             return Err(format!("{server} showed {} comments on {video}", numbers.len()));
         }
@@ -89,7 +89,7 @@ fn everywhere_in_order(history: &History) -> Result<(), String> {
     Ok(())
 }
 
-/// The group is formed after a few seconds; from then on a comment takes less than a second.
+/// Checks that, once the groups have formed, every server but the slow one shows each comment within a second.
 fn at_once(history: &History) -> Result<(), String> {
     let late = history.processed().filter(|(event, sent)| {
         let took = event.at.time.seconds() - sent.at.time.seconds();
@@ -138,7 +138,8 @@ cluster = { brokers = 3, hardware = "m5.xlarge" }
 topics = [{ name = "comments", partitions = 4, replication_factor = 3, config = { "min.insync.replicas" = 2 } }]
 "#;
 
-/// What so many groups cost the busiest broker, in CPU time and bytes a second, and how long 99 % of the comments take.
+/// The cost of `servers` consumer groups: the busiest broker's CPU time and bytes sent per second, and the p99
+/// end-to-end latency.
 fn cost(servers: u32) -> Vec<f64> {
     let run = Trial::from_toml(MEASURED)
         .keep(Keep::Everything)

@@ -1,5 +1,5 @@
-//! One site never answers. Its pages go to retry topics, wait longer after each failure, and end as dead letters after the
-//! fifth.
+//! One site never responds. Its pages go to retry topics with growing delays, and to a dead-letter topic after the
+//! fifth failure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -25,15 +25,15 @@ topics = [
 services = [{ name = "web", latency = "80ms" }, { name = "dead site", latency = "200ms", failure = 1.0 }]
 "#;
 
-/// A crawler dies, too.
+/// An additional fault that kills one crawler.
 pub(super) const CRASH: &str = r#"faults = [{ at = "25s", for = "1s", kill = "client crawler/1" }]"#;
 
 pub(super) const ATTEMPTS: u32 = 5;
 
-/// What every page of the dead site begins with.
+/// The URL prefix of the dead site.
 const DEAD: &[u8] = b"https://site-7.";
 
-/// All sites.
+/// Service clients for the working sites and for the dead one.
 pub(super) struct Web {
     living: ServiceClient,
     dead: ServiceClient,
@@ -55,7 +55,7 @@ impl Web {
     }
 }
 
-/// Fetches pages, and hands on what fails before it commits.
+/// Fetches pages. A page that fails is forwarded to a retry or dead-letter topic before its offset is committed.
 async fn crawler(env: Env, protocol: GroupProtocol) {
     let mut web = Web::of(&env);
     let producer = env.producer(ProducerConfig::default());
@@ -86,7 +86,8 @@ async fn crawler(env: Env, protocol: GroupProtocol) {
     consumer.close().await;
 }
 
-/// Gives back what has waited for long enough. All records of a topic wait equally long, so that none waits for another.
+/// Moves each record from a retry topic back to `addresses` once it has waited for `wait`. All records in a topic have
+/// the same delay, so there is no head-of-line blocking.
 async fn waiting_room(env: Env, topic: &'static str, wait: Duration) {
     let producer = env.producer(ProducerConfig::default());
     let mut consumer = env.consumer(member_of(topic));
@@ -123,7 +124,7 @@ pub(super) fn with_retry_topics(protocol: GroupProtocol, faults: &str) -> Trial 
         )
 }
 
-/// When each page was tried, in seconds, by its address.
+/// The times of the attempts to fetch each page, in seconds, keyed by URL.
 pub(super) fn attempts(history: &History) -> BTreeMap<&[u8], Vec<f64>> {
     let mut attempts: BTreeMap<&[u8], Vec<f64>> = BTreeMap::new();
     for event in history.events() {
@@ -145,7 +146,7 @@ pub(super) fn of_first_dead_page(history: &History) -> Vec<f64> {
         .unwrap_or_default()
 }
 
-/// Who waits has another clock than who failed.
+/// Checks the delays between attempts. The bounds allow for clock skew between the crawler and the retry consumer.
 fn waits_longer_each_time(history: &History) -> Result<(), String> {
     let times = of_first_dead_page(history);
     let pauses: Vec<f64> = times.windows(2).map(|pair| pair[1] - pair[0]).collect();
@@ -178,8 +179,9 @@ pub(super) fn only_dead_letters_of_the_dead_site(history: &History) -> Result<()
     }
 }
 
-/// What the dead site and the dead crawler come to: milliseconds from the first to the last attempt at a dead page; until
-/// the slowest living page was fetched; living pages that waited for over ten seconds; records written for a dead page.
+/// The cost of the dead site and the crawler crash: the time from the first to the last attempt at a dead page (ms),
+/// the longest wait of a working page (ms), the number of working pages that waited over ten seconds, and the records
+/// written per dead page.
 pub(super) fn figures(history: &History) -> Vec<f64> {
     let times = of_first_dead_page(history);
     let attempts = attempts(history);
@@ -211,7 +213,7 @@ fn pages_of_a_dead_site_are_tried_five_times_and_delay_no_others() {
         .assert_pass();
 }
 
-/// One that dies between handing a page on and committing hands it on twice, and the page is tried more often.
+/// A crawler that dies between forwarding a page and committing forwards it twice, which only causes extra attempts.
 #[test]
 #[ignore = "long"]
 fn a_crawler_that_dies_loses_no_page() {

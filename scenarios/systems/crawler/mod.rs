@@ -1,4 +1,4 @@
-//! Crawlers fetch pages whose addresses wait in a topic, and store them.
+//! Crawlers consume URLs from a topic, fetch the pages and store them.
 
 mod dead_site;
 mod queue;
@@ -24,7 +24,7 @@ faults = [
 ]
 "#;
 
-/// The addresses of pages on forty sites.
+/// Produces the URLs of pages on forty sites.
 async fn links(env: Env) {
     let producer = env.producer(ProducerConfig::default());
     for page in 0..1_500 {
@@ -55,7 +55,7 @@ async fn crawler(env: Env, commits_first: bool) {
         }
         for address in &addresses {
             let work = env.process(address);
-            // Whatever fails is done again, until it has been done.
+            // Retry until both the fetch and the store succeed.
             while web.call(address).await.is_err() || store.call(address).await.is_err() {}
             work.done();
         }

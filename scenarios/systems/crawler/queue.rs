@@ -1,4 +1,5 @@
-//! The same with a queue that delivers a page again by itself, unless its crawler says in time that it is done.
+//! The dead-site example with a queue instead of retry topics. The queue redelivers a page unless the crawler deletes
+//! it in time.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -16,20 +17,20 @@ use super::dead_site::{
 use super::links;
 use crate::{SECOND, draw, keep, measured, member_of, seeds};
 
-/// Nobody else gets a message for so long after it was delivered.
+/// How long a delivered message stays hidden from other consumers.
 const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What Amazon SQS and its like do. Messages stand in the order in which they may be delivered; a message's place is the
+/// A queue like Amazon SQS. Messages are ordered by the time at which they become visible, and a message's key is the
 /// receipt for its latest delivery.
 #[derive(Default)]
 struct Queue {
     messages: BTreeMap<Receipt, Message>,
-    /// What was delivered five times, and never deleted.
+    /// Messages that were delivered five times and never deleted.
     dead: Vec<ConsumerRecord>,
     sent: u64,
 }
 
-/// From when on the message is visible, and its number.
+/// The time at which the message becomes visible, and its sequence number.
 type Receipt = (SimTime, u64);
 
 struct Message {
@@ -38,7 +39,8 @@ struct Message {
 }
 
 thread_local! {
-    /// A service outside of the cluster: it outlives the crawlers. Each trial has a thread of its own, and so its own queue.
+    /// The queue is a service outside the cluster, so it outlives the crawlers. Each trial runs on its own thread, and
+    /// so has its own queue.
     static QUEUE: RefCell<Queue> = RefCell::default();
 }
 
@@ -66,13 +68,13 @@ impl Queue {
         None
     }
 
-    /// Does nothing if the message has been delivered once more since.
+    /// Does nothing if the message has been redelivered since `receipt` was issued.
     fn delete(&mut self, receipt: Receipt) {
         self.messages.remove(&receipt);
     }
 }
 
-/// Brings addresses into the queue, and dead letters back.
+/// Copies URLs from Kafka into the queue, and the queue's dead letters back to Kafka.
 async fn bridge(env: Env) {
     let producer = env.producer(ProducerConfig::default());
     let mut consumer = env.consumer(member_of("bridge"));
@@ -93,11 +95,11 @@ async fn bridge(env: Env) {
     consumer.close().await;
 }
 
-/// Fetches one page at a time. If it fails, or the crawler dies, the queue delivers the page again.
+/// Fetches one page at a time. If the fetch fails or the crawler dies, the queue redelivers the page.
 async fn crawler(env: Env) {
     let mut web = Web::of(&env);
     while !env.is_stopping() {
-        // Each call of the queue takes a while.
+        // The latency of a call to the queue.
         env.clock.sleep(Duration::from_millis(5)).await;
         let received = QUEUE.with_borrow_mut(|queue| queue.receive(env.clock.now()));
         let Some((receipt, address)) = received else {
@@ -123,7 +125,8 @@ fn with_queue() -> Trial {
         )
 }
 
-/// The timeout begins with the delivery, and an attempt is seen when it has failed, which may take a second more or less.
+/// Checks that attempts are one visibility timeout apart. The bounds are loose because the timeout starts at delivery,
+/// while an attempt is recorded only when it fails.
 fn waits_equally_long(history: &History) -> Result<(), String> {
     let times = of_first_dead_page(history);
     let timeout = VISIBILITY_TIMEOUT.as_secs_f64();

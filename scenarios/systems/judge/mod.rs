@@ -11,7 +11,7 @@ use crate::{SECOND, cases, draw, keep, measured, member_of, seeds};
 
 const FRONT_ENDS: u32 = 10;
 
-/// Each front end sends its part of the submissions as fast as they come: 10,000 a second. The contestant is the key.
+/// Sends one front end's share of the submissions at 10,000 per second, keyed by contestant.
 async fn front_end(env: Env, submissions: u32) {
     let producer = env.producer(ProducerConfig::default());
     for contestant in 0..submissions {
@@ -24,13 +24,14 @@ async fn front_end(env: Env, submissions: u32) {
     producer.flush().await;
 }
 
-/// Judges a submission in 10 ms. The work on it ends when its answer is acknowledged: until then it may die with the worker.
+/// Judges each submission in 10 ms. The work is done only once its result is acknowledged, since a crash could lose it
+/// until then.
 async fn worker(env: Env) {
     let producer = env.producer(ProducerConfig {
         linger_ms: 100,
         ..ProducerConfig::default()
     });
-    // Who dies leaves at most so many to be judged again.
+    // `max_poll_records` limits how many submissions are judged again after a crash.
     let mut consumer = env.consumer(ConsumerConfig {
         max_poll_records: 50,
         ..member_of("judges")
@@ -99,7 +100,7 @@ fn until_last(history: &History, topic: &str) -> f64 {
     last.expect("there were some").at.time.seconds() - first.seconds()
 }
 
-/// Milliseconds until the last answer. Front ends do not wait for workers.
+/// Milliseconds until the last result is acknowledged. Also asserts that front ends do not wait for workers.
 fn last_answer(workers: u32, partitions: u32) -> f64 {
     let trial = contest(cases(10_000, 100_000), workers, partitions, "");
     let (run, (submitted, answered)) = measured(trial, |history| {

@@ -1,4 +1,4 @@
-//! The mistake: the video itself is the record.
+//! An anti-pattern: sending the video itself as the record's value.
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ fn a_video_does_not_fit_into_a_record() {
     assert!(run.findings.violations(Check::FailedSends) > 0, "{}", run.story());
 }
 
-/// Somebody has raised the limits until a video fits. Others use the same brokers.
+/// The size limits are raised so that a video fits. Other applications share the brokers.
 const ALLOWED: &str = r#"
 duration = "12s"
 cluster = { brokers = 3, hardware = "m5.xlarge" }
@@ -41,12 +41,12 @@ measures = [
 ]
 "#;
 
-/// Programs wait so long at first: until the followers of new partitions fetch, every send is slow.
+/// The initial delay of the programs. Every send is slow until the followers of new partitions start fetching.
 const START: Duration = Duration::from_secs(2);
-/// So long do videos come.
+/// How long videos are uploaded.
 const TIME: Duration = Duration::from_secs(6);
 
-/// A video every so often: itself, or the link to it.
+/// Sends a record of `size` bytes after every `pause`: either a video or a link to one.
 async fn uploads(env: Env, size: usize, pause: Duration) {
     let producer = env.producer(ProducerConfig {
         max_request_size: 32 << 20,
@@ -62,7 +62,7 @@ async fn uploads(env: Env, size: usize, pause: Duration) {
     producer.flush().await;
 }
 
-/// Reports every 5 ms what is watched, however long that takes.
+/// Sends a view event every 5 ms, without waiting for acknowledgements.
 async fn player(env: Env) {
     let producer = env.producer(ProducerConfig {
         linger_ms: 0,
@@ -76,7 +76,7 @@ async fn player(env: Env) {
     producer.flush().await;
 }
 
-/// Sends one like after the other, each when the one before has been acknowledged.
+/// Sends likes one at a time, waiting for each acknowledgement.
 async fn viewer(env: Env) {
     let producer = env.producer(ProducerConfig {
         linger_ms: 0,
@@ -90,7 +90,7 @@ async fn viewer(env: Env) {
     }
 }
 
-/// The likes that get through in a second, and how long half of the views and 99 % of them take at most, in milliseconds.
+/// Returns the likes acknowledged per second, and the p50 and p99 publish latency of views in milliseconds.
 fn likes(size: usize, pause: Duration) -> Vec<f64> {
     let trial = Trial::from_toml(ALLOWED)
         .keep(keep())

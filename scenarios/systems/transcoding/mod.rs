@@ -15,7 +15,7 @@ use sim::verdict::Check;
 
 use crate::{SECOND, first_that_breaks, keep, member_of, seeds};
 
-/// A transcoder dies at work, and the store does not always answer.
+/// A transcoder crashes in the middle of a job, and calls to the store sometimes fail.
 const STAGE: &str = r#"
 duration = "20m"
 settle = "60m"
@@ -30,7 +30,7 @@ faults = [{ at = "10m", for = "1m", kill = "client transcoder/1" }]
 
 const RESOLUTIONS: [&str; 4] = ["360p", "720p", "1080p", "2160p"];
 
-/// The video itself goes to the store. The record has its number, and the link to it.
+/// Announces uploads. The video itself is in the object store, and the record holds only its number and a link.
 async fn uploads(env: Env) {
     let producer = env.producer(ProducerConfig::default());
     for video in 0..10 {
@@ -41,7 +41,8 @@ async fn uploads(env: Env) {
     }
 }
 
-/// Fetches a video, makes all renditions of it, 100 s each, and stores them. Each is announced when it is stored.
+/// Fetches a video and makes its renditions, which take 100 s each. Each rendition is stored and then announced on a
+/// topic.
 async fn transcode(clock: Clock, mut store: ServiceClient, producer: ProducerClient, upload: ConsumerRecord) {
     let text = String::from_utf8_lossy(upload.payload()).into_owned();
     let (video, _link) = text.split_once(' ').expect("a number and a link");
@@ -54,8 +55,8 @@ async fn transcode(clock: Clock, mut store: ServiceClient, producer: ProducerCli
     }
 }
 
-/// Works on one video at a time. With `polls` it goes on polling meanwhile, with its partitions paused: who does not poll
-/// for `max.poll.interval.ms`, five minutes, loses its place in the group.
+/// Transcodes one video at a time. With `polls`, the consumer keeps polling during a job, with its partitions paused.
+/// Otherwise it exceeds `max.poll.interval.ms` (five minutes) and is removed from the group.
 async fn transcoder(env: Env, polls: bool) {
     let producer = env.producer(ProducerConfig::default());
     let mut consumer = env.consumer(ConsumerConfig {
@@ -78,7 +79,8 @@ async fn transcoder(env: Env, polls: bool) {
             while polls && futures::poll!(&mut job).is_pending() {
                 let assigned = consumer.assignment();
                 consumer.pause(&assigned);
-                // A partition that comes just now is not paused yet. If it comes again, so do its records.
+                // A newly assigned partition is not paused yet, so it can return records. If it is assigned again, they
+                // are redelivered.
                 for upload in consumer.poll(SECOND).await.expect("a place in the group") {
                     waiting.retain(|other| other.partition != upload.partition);
                     waiting.push_back(upload);
@@ -100,7 +102,7 @@ async fn transcoder(env: Env, polls: bool) {
     consumer.close().await;
 }
 
-/// What was announced, in this order: `3 720p`.
+/// The announced renditions in order, such as `3 720p`.
 fn renditions(history: &History) -> Vec<String> {
     let announced = history.acked().filter(|sent| &*sent.topic == "renditions");
     announced

@@ -1,4 +1,4 @@
-//! Who wants a ticket waits in the queue of its event, and every five minutes the next hundred are let in.
+//! Ticket buyers wait in one queue per event, and every five minutes the next hundred are admitted.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -17,7 +17,8 @@ const EVERY: Duration = Duration::from_secs(300);
 const AT_ONCE: usize = 100;
 const EVENTS: i32 = 2;
 
-/// A doorman dies while people go in, so many seconds after the first ones were called; later the other one does.
+/// The scenario. One doorman is killed `dies_after` seconds into the first round of admissions, and the other as far
+/// into the second.
 fn stage(dies_after: f64) -> String {
     let (first, second) = (300.0 + dies_after, 600.0 + dies_after);
     format!(
@@ -52,11 +53,12 @@ async fn visitors(env: Env) {
     producer.flush().await;
 }
 
-/// The visitors that a doorman has read, and not let in yet.
+/// The visitors that a doorman has polled but not yet admitted.
 #[derive(Default)]
 struct Queues(BTreeMap<TopicPartition, VecDeque<ConsumerRecord>>);
 
-/// Another doorman cares for an event that goes. If it comes back, it begins again where that one committed.
+/// Drops the queues of revoked or lost partitions. If a partition comes back, it resumes from the other doorman's
+/// committed offset.
 impl RebalanceListener for Queues {
     async fn revoked(&mut self, _: &mut ConsumerClient, events: &[TopicPartition]) {
         self.0.retain(|event, _| !events.contains(event));
@@ -67,7 +69,7 @@ impl RebalanceListener for Queues {
     }
 }
 
-/// Lets the next hundred of each event in when their time has come, one every 50 ms, and then commits how far it came.
+/// Every five minutes, admits the next hundred visitors of each event, one every 50 ms, and then commits its position.
 async fn doorman(env: Env, looks_who_is_in: bool) {
     let producer = env.producer(ProducerConfig::default());
     let mut inside = Inside::new(&env);
@@ -76,7 +78,7 @@ async fn doorman(env: Env, looks_who_is_in: bool) {
     let mut queues = Queues::default();
     let mut next = next_call(&env);
     while !env.is_stopping() {
-        // It must poll to stay in the group, and calls nobody before the time.
+        // Keep polling to stay in the group, but admit nobody until the next round.
         let came = consumer.poll_with(&mut queues, SECOND).await;
         for visitor in came.expect("a place in the group") {
             queues
@@ -113,13 +115,14 @@ async fn doorman(env: Env, looks_who_is_in: bool) {
     consumer.close().await;
 }
 
-/// The next full five minutes.
+/// The next multiple of five minutes.
 fn next_call(env: &Env) -> SimTime {
     let calls = (env.clock.now().seconds() / EVERY.as_secs_f64()).floor() as u32;
     SimTime::after(EVERY * (calls + 1))
 }
 
-/// Who is in, by the admissions themselves: a doorman that takes over cannot know it from the committed position.
+/// The admitted visitors, read from the `admitted` topic. A doorman that takes over cannot infer them from the
+/// committed offset.
 struct Inside {
     visitors: BTreeSet<Vec<u8>>,
     admissions: ConsumerClient,
@@ -141,7 +144,7 @@ impl Inside {
         }
     }
 
-    /// Reads all admissions that there are.
+    /// Reads the `admitted` topic to its end.
     async fn look(&mut self) {
         loop {
             let admitted = self.admissions.poll(SECOND).await.expect("it begins at the first one");
@@ -155,7 +158,7 @@ impl Inside {
     }
 }
 
-/// Opens for whom the doormen have admitted.
+/// The door, which opens for every visitor that a doorman has admitted.
 async fn door(env: Env) {
     let mut inside = Inside::new(&env);
     while !env.is_stopping() {
@@ -174,7 +177,7 @@ fn queue(looks_who_is_in: bool, dies_after: f64) -> Trial {
         .check("a hundred are let in every five minutes", in_time)
 }
 
-/// Those for whom the door opened. An admission may have come that its doorman did not live to see acknowledged.
+/// The admissions that the door consumed, including any whose doorman died before the acknowledgement arrived.
 fn admitted(history: &History) -> impl Iterator<Item = &Sent> {
     let seen = history.polled().filter(|(event, _)| &*event.who == "door/1");
     seen.map(|(_, sent)| sent)
@@ -204,7 +207,7 @@ fn once(history: &History) -> Result<(), String> {
     }
 }
 
-/// Whoever comes in for the first time is the next of those who wait for that event.
+/// Checks that each event's visitors are first admitted in the order in which they arrived.
 fn in_turn(history: &History) -> Result<(), String> {
     let mut queues: BTreeMap<&[u8], VecDeque<&[u8]>> = BTreeMap::new();
     for visitor in history.acked().filter(|sent| &*sent.topic == "waiting") {
@@ -224,7 +227,8 @@ fn in_turn(history: &History) -> Result<(), String> {
     Ok(())
 }
 
-/// In 21 minutes people are called four times. Two doormen die in that time, and who was not called then is called next.
+/// Checks the admission rate. 21 minutes hold four rounds. Visitors who miss a round because a doorman died are
+/// admitted in the next.
 fn in_time(history: &History) -> Result<(), String> {
     let mut called: BTreeMap<(&[u8], u32), usize> = BTreeMap::new();
     for visitor in admitted(history) {
@@ -254,7 +258,7 @@ fn a_doorman_that_looks_who_is_in_lets_everybody_in_once() {
     queue(true, 3.0).sweep(seeds()).assert_pass();
 }
 
-/// How many are let in twice.
+/// The number of visitors who are admitted twice.
 fn let_in_twice(looks_who_is_in: bool, dies_after: f64) -> f64 {
     let (_, people) = measured(queue(looks_who_is_in, dies_after), |history| twice(history).len());
     people as f64

@@ -1,4 +1,4 @@
-//! Stadiums send what happens in their matches, and score boards show it.
+//! Stadiums produce match events, and scoreboards display them.
 
 mod peak;
 
@@ -22,7 +22,8 @@ topics = [
 ]
 "#;
 
-/// What happens in a match is numbered; 0 is the kick-off. All matches together have a thousand events a second.
+/// Produces each match's numbered events, where 0 is the kick-off. All matches together produce 1,000 events per
+/// second.
 async fn stadiums(env: Env, topic: &str, matches: u32, by_match: bool) {
     let producer = env.producer(ProducerConfig::default());
     for number in 0..20 {
@@ -40,7 +41,7 @@ async fn stadiums(env: Env, topic: &str, matches: u32, by_match: bool) {
     producer.flush().await;
 }
 
-/// Shows what it gets, which takes two milliseconds each.
+/// A scoreboard, which takes 2 ms to display each event.
 async fn board(env: Env, config: ConsumerConfig, topic: &'static str) {
     let is_in_group = config.group_id.is_some();
     let mut consumer = env.consumer(config);

@@ -28,7 +28,8 @@ hardware = { nic = "500kB/s", shared_nic = true }
 config = { "num.replica.fetchers" = 7, "offsets.topic.num.partitions" = 1 }
 "#;
 
-/// The move comes early in the peak: the longer it waits, the more there is to copy through busy network cards.
+/// Partitions are reassigned early in the peak: the later the move, the more data must be copied through busy network
+/// cards.
 const SCALE_OUT: &str = r#"
 [[faults]]
 at = "17s"

@@ -1,13 +1,13 @@
-//! Calm periods, the only time at which timers judge.
+//! Calm periods: the only times at which timer rules are evaluated.
 //!
-//! One begins at a tick at which the cluster is whole and no fault is active, and ends with the next disturbance of any
-//! node. Timers therefore need no excuses.
+//! A calm period begins at a tick at which the cluster is healthy and no fault is active, and ends with the next
+//! disturbance of any node. Timer rules therefore need no excuses.
 
 use core::time::Duration;
 
 use sim_events::history::SimTime;
 
-use crate::model::{Model, Partition, Scene};
+use crate::model::{Context, Model, Partition};
 
 /// A period that has lasted until the current tick.
 #[derive(Clone, Copy)]
@@ -17,26 +17,26 @@ pub(crate) struct Calm {
 
 impl Calm {
     /// Whether more than `budget` of this period has passed since `due`.
-    pub fn is_late(self, scene: &Scene<'_>, due: SimTime, budget: Duration) -> bool {
-        due.max(self.since) < scene.ago(budget)
+    pub fn is_late(self, context: &Context<'_>, due: SimTime, budget: Duration) -> bool {
+        due.max(self.since) < context.ago(budget)
     }
 }
 
 #[derive(Default)]
 pub(crate) struct Periods {
     last_tick: SimTime,
-    /// Without faults, moves or congestion.
+    /// The current period without faults, reassignments or congestion.
     pub fault_free: Option<Calm>,
-    /// Without throttling either.
+    /// The current period that is both fault-free and unthrottled.
     pub calm: Option<Calm>,
 }
 
 impl Periods {
-    pub fn tick(&mut self, scene: &Scene<'_>, model: &Model) {
-        let now = scene.at.time;
+    pub fn tick(&mut self, context: &Context<'_>, model: &Model) {
+        let now = context.at.time;
         let last_tick = core::mem::replace(&mut self.last_tick, now);
-        let disturbances = &scene.nodes.disturbances;
-        let begin = || is_whole(scene, model).then_some(Calm { since: now });
+        let disturbances = &context.nodes.disturbances;
+        let begin = || is_healthy(context, model).then_some(Calm { since: now });
         self.fault_free = if disturbances.had_fault(last_tick, now) {
             None
         } else {
@@ -52,14 +52,14 @@ impl Periods {
 }
 
 /// Whether there is one controller, and every replica runs and is in sync.
-fn is_whole(scene: &Scene<'_>, model: &Model) -> bool {
+fn is_healthy(context: &Context<'_>, model: &Model) -> bool {
     let is_in_sync = |partition: &Partition| {
         partition.state.as_ref().is_some_and(|state| {
             let mut replicas = state.replicas.iter();
             state.leader.is_some()
-                && replicas.all(|slot| state.isr.contains(slot) && partition.is_live(slot, scene.nodes))
+                && replicas.all(|slot| state.isr.contains(slot) && partition.is_live(slot, context.nodes))
         })
     };
     let mut partitions = model.partitions.iter().filter(|partition| model.exists(partition));
-    model.quorum.waits_for(scene.nodes).is_none() && partitions.all(is_in_sync)
+    model.quorum.waits_for(context.nodes).is_none() && partitions.all(is_in_sync)
 }

@@ -1,5 +1,5 @@
-//! What the rules expect of each client library. The core has such a table too, and a rule that used that one would share
-//! its mistakes.
+//! The behaviour that the rules expect of each client library. This duplicates a table in the core on purpose: a rule
+//! that used the core's table would share its mistakes.
 
 use core::time::Duration;
 
@@ -10,29 +10,29 @@ use sim_scenario::scenario::{CommitMode, WorkerGroup};
 use sim_scenario::toml_file::kafka_keys::Kind;
 use sim_scenario::toml_file::libraries::name_of;
 
-/// The largest INT. As a time in milliseconds, it stands for "never".
+/// The maximum of an INT setting, which as a time in milliseconds means "never".
 pub(crate) const NEVER_MS: u64 = i32::MAX as u64;
 
-/// What some libraries do by design, and Java's client does not.
+/// Intentional behaviour in which some client libraries differ from the Java client.
 #[derive(Clone, Copy)]
-pub(crate) enum Habit {
-    /// A leader that is unknown or unreachable uses up attempts.
+pub(crate) enum Behaviour {
+    /// An unknown or unreachable leader uses up retries.
     RetriesWithoutLeader,
-    /// Only the number of attempts limits the time of a send.
+    /// A send is limited only by its number of attempts, not by a timeout.
     HasNoDeliveryTimeout,
     /// A batch expires only when one of its attempts fails.
     ExpiresAfterAttempt,
-    /// A request that times out is no reason to refresh metadata.
+    /// A request timeout does not trigger a metadata refresh.
     KeepsMetadataAfterTimeout,
-    /// Each send is retried by itself, however few requests may be in flight.
+    /// Each send is retried independently, regardless of the limit on in-flight requests.
     RetriesIndependently,
-    /// An idempotent producer gives the sequence numbers of a failed attempt to its next batch.
-    ReturnsSequences,
+    /// An idempotent producer reuses the sequence numbers of a failed attempt for its next batch.
+    ReusesSequences,
     /// The default partitioner ignores keys.
     IgnoresKeys,
-    /// A consumer that reads committed records does not drop the aborted ones.
+    /// A `read_committed` consumer does not filter out aborted records.
     KeepsAbortedRecords,
-    /// A member gives up its partitions and rejoins while its program works.
+    /// A member revokes its partitions and rejoins while the application is still processing.
     RejoinsInBackground,
     /// A member may keep sending heartbeats after its poll timeout.
     HeartbeatsWhileHung,
@@ -44,25 +44,27 @@ pub(crate) enum Habit {
     SkipsValidation,
 }
 
-impl Habit {
-    pub fn is_of(self, library: Library) -> bool {
+impl Behaviour {
+    pub fn applies_to(self, library: Library) -> bool {
         use Library::{Aiokafka, FranzGo, KafkaGo, KafkaJs, KafkaPython2, Librdkafka, Sarama};
         match self {
-            Habit::RetriesWithoutLeader => matches!(library, Sarama | KafkaGo | KafkaJs | Aiokafka),
-            Habit::HasNoDeliveryTimeout => matches!(library, Sarama | KafkaGo | KafkaJs),
-            Habit::ExpiresAfterAttempt => library == Aiokafka,
-            Habit::RetriesIndependently | Habit::ReturnsSequences | Habit::HeartbeatsWhileHung => library == KafkaJs,
-            Habit::KeepsMetadataAfterTimeout => matches!(library, KafkaJs | Aiokafka),
-            Habit::IgnoresKeys | Habit::KeepsAbortedRecords => library == KafkaGo,
-            Habit::RejoinsInBackground => matches!(library, FranzGo | KafkaGo | Aiokafka),
-            Habit::StopsAtGap => matches!(library, Librdkafka | KafkaJs | Aiokafka),
-            Habit::KeepsTopicIds => library == FranzGo,
-            Habit::SkipsValidation => matches!(library, Sarama | KafkaGo | KafkaJs | KafkaPython2 | Aiokafka),
+            Behaviour::RetriesWithoutLeader => matches!(library, Sarama | KafkaGo | KafkaJs | Aiokafka),
+            Behaviour::HasNoDeliveryTimeout => matches!(library, Sarama | KafkaGo | KafkaJs),
+            Behaviour::ExpiresAfterAttempt => library == Aiokafka,
+            Behaviour::RetriesIndependently | Behaviour::ReusesSequences | Behaviour::HeartbeatsWhileHung => {
+                library == KafkaJs
+            }
+            Behaviour::KeepsMetadataAfterTimeout => matches!(library, KafkaJs | Aiokafka),
+            Behaviour::IgnoresKeys | Behaviour::KeepsAbortedRecords => library == KafkaGo,
+            Behaviour::RejoinsInBackground => matches!(library, FranzGo | KafkaGo | Aiokafka),
+            Behaviour::StopsAtGap => matches!(library, Librdkafka | KafkaJs | Aiokafka),
+            Behaviour::KeepsTopicIds => library == FranzGo,
+            Behaviour::SkipsValidation => matches!(library, Sarama | KafkaGo | KafkaJs | KafkaPython2 | Aiokafka),
         }
     }
 }
 
-/// Whether a library is Apache Kafka's own client, or wraps it.
+/// Whether a library is Apache Kafka's Java client or a wrapper around it.
 pub(crate) fn is_java(library: Library) -> bool {
     matches!(library, Library::Java | Library::Java2 | Library::Spring)
 }
@@ -72,7 +74,7 @@ pub(crate) fn commits_on_delivery(workers: &WorkerGroup) -> bool {
     workers.commit == CommitMode::Auto && workers.consumer.trial_auto_offset_store
 }
 
-/// Where a consumer goes when its position is out of range.
+/// The reset policy that a consumer applies when its position is out of range.
 fn out_of_range_policy(config: &ConsumerConfig) -> AutoOffsetReset {
     match config.trial_client {
         Library::KafkaGo => AutoOffsetReset::Earliest,
@@ -80,7 +82,8 @@ fn out_of_range_policy(config: &ConsumerConfig) -> AutoOffsetReset {
     }
 }
 
-/// Where it may go instead. franz-go resumes at the log's start once it has read from the partition.
+/// An alternative out-of-range policy that the consumer may apply. franz-go resets to the log start once it has read
+/// from the partition.
 pub(crate) fn other_out_of_range_policy(config: &ConsumerConfig) -> AutoOffsetReset {
     match config.trial_client {
         Library::FranzGo => AutoOffsetReset::Earliest,
@@ -101,11 +104,13 @@ pub(crate) fn rebalance_timeout(config: &ConsumerConfig) -> Duration {
     millis(config.trial_rebalance_timeout_ms.unwrap_or(config.max_poll_interval_ms))
 }
 
-/// How long a member may work on a poll before that can cost it its membership, and the setting that says so.
+/// The longest time between polls before a member risks being removed from its group, and the name of the setting that
+/// limits it.
 pub(crate) fn poll_limit(config: &ConsumerConfig) -> (Duration, &'static str) {
     let (library, interval) = (config.trial_client, millis(config.max_poll_interval_ms));
-    // No rebalance waits for the program of such a member.
-    let has_only_interval = Habit::RejoinsInBackground.is_of(library) && config.max_poll_interval_ms < NEVER_MS;
+    // A member that rejoins in the background never keeps a rebalance waiting, so the rebalance timeout does not apply.
+    let has_only_interval =
+        Behaviour::RejoinsInBackground.applies_to(library) && config.max_poll_interval_ms < NEVER_MS;
     if rebalance_timeout(config) < interval && !has_only_interval {
         return (rebalance_timeout(config), rebalance_timeout_name(library));
     }
@@ -121,15 +126,15 @@ pub(crate) fn rebalance_timeout_name(library: Library) -> &'static str {
 }
 
 /// For how long a producer keeps trying to deliver a batch.
-pub(crate) fn patience(config: &ProducerConfig) -> Duration {
+pub(crate) fn retry_window(config: &ProducerConfig) -> Duration {
     let delivery_timeout = millis(config.delivery_timeout_ms);
-    if !Habit::HasNoDeliveryTimeout.is_of(config.trial_client) {
+    if !Behaviour::HasNoDeliveryTimeout.applies_to(config.trial_client) {
         return delivery_timeout;
     }
     delivery_timeout.min(longest_attempt(config).saturating_mul(config.retries.saturating_add(1)))
 }
 
-/// The age before which a batch with retries left does not fail with this error.
+/// The minimum age at which a batch that still has retries left may fail with `error`.
 pub(crate) fn shortest_delivery(config: &ProducerConfig, error: ErrorCode) -> Duration {
     match (config.trial_client, error) {
         (library, _) if gives_up_on_unknown_topic(library, error) => Duration::ZERO,
@@ -142,14 +147,15 @@ pub(crate) fn shortest_delivery(config: &ProducerConfig, error: ErrorCode) -> Du
     }
 }
 
-/// franz-go has a separate, small number of retries for a topic or a partition that does not exist.
+/// Whether the library gives up early on this error. franz-go has a separate, small retry limit for unknown topics and
+/// partitions.
 pub(crate) fn gives_up_on_unknown_topic(library: Library, error: ErrorCode) -> bool {
     library == Library::FranzGo && error == ErrorCode::UnknownTopicOrPartition
 }
 
-/// How often a producer may send a batch again. librdkafka does not count the attempts that went to a former leader,
-/// and an idempotent franz-go producer goes on until it knows a batch's outcome.
-pub(crate) fn most_retries(config: &ProducerConfig) -> u32 {
+/// The maximum number of retries of a batch. librdkafka does not count attempts that went to a former leader, and an
+/// idempotent franz-go producer retries until it knows the batch's outcome.
+pub(crate) fn max_retries(config: &ProducerConfig) -> u32 {
     match config.trial_client {
         Library::Librdkafka => u32::MAX,
         Library::FranzGo if config.enable_idempotence => u32::MAX,
@@ -157,15 +163,15 @@ pub(crate) fn most_retries(config: &ProducerConfig) -> u32 {
     }
 }
 
-/// The age by which a batch has ended, one way or the other.
+/// The age by which a batch must have succeeded or failed.
 pub(crate) fn longest_delivery(config: &ProducerConfig) -> Duration {
     let delivery_timeout = millis(config.delivery_timeout_ms);
     if config.trial_client == Library::FranzGo {
-        // A batch that has been sent waits for its outcome, and so do those after it.
+        // franz-go never expires a batch that has been sent, nor the batches queued behind it.
         return millis(NEVER_MS);
     }
-    if Habit::ExpiresAfterAttempt.is_of(config.trial_client) {
-        // The last attempt of the batch before it comes first.
+    if Behaviour::ExpiresAfterAttempt.applies_to(config.trial_client) {
+        // The batch may have to wait for the previous batch's last attempt before making its own.
         return delivery_timeout + longest_attempt(config) * 2;
     }
     delivery_timeout
@@ -179,32 +185,33 @@ pub(crate) fn metadata_timeout(config: &ProducerConfig) -> Duration {
     }
 }
 
-/// For how long after an error a producer may keep the metadata that led to it.
+/// How long a producer may keep using stale metadata after `error`.
 pub(crate) fn stale_metadata(config: &ProducerConfig, error: ErrorCode) -> Duration {
-    if error == ErrorCode::RequestTimedOut && Habit::KeepsMetadataAfterTimeout.is_of(config.trial_client) {
+    if error == ErrorCode::RequestTimedOut && Behaviour::KeepsMetadataAfterTimeout.applies_to(config.trial_client) {
         return millis(config.metadata_max_age_ms);
     }
     let backoff = millis(config.trial_metadata_backoff_ms.unwrap_or(0));
     match (config.trial_client, error) {
-        // If the batches of a request have all expired, it asks only when the next connection has timed out too.
+        // If all batches of a request have expired, franz-go refreshes metadata only once the next connection has timed
+        // out too.
         (Library::FranzGo, ErrorCode::RequestTimedOut) => backoff + longest_attempt(config),
         _ => backoff,
     }
 }
 
-/// An attempt waits for its backoff, for a connection, and for a response.
+/// The longest that one attempt can take: backoff, connection setup and request timeout.
 fn longest_attempt(config: &ProducerConfig) -> Duration {
     let backoff = config.retry_backoff_ms.max(config.retry_backoff_max_ms);
     let setup = (config.socket_connection_setup_timeout_ms).max(config.socket_connection_setup_timeout_max_ms);
     millis(backoff) + millis(setup) + millis(config.request_timeout_ms)
 }
 
-/// A library's name for one of Java's settings of a consumer, or `otherwise` if it has no such setting.
+/// The library's name for a Java consumer setting, or `otherwise` if it has no equivalent.
 pub(crate) fn consumer_setting(library: Library, java_key: &'static str, otherwise: &'static str) -> &'static str {
     name_of(Kind::Consumer, library, java_key).unwrap_or(otherwise)
 }
 
-/// The same for a producer.
+/// The library's name for a Java producer setting, or `otherwise` if it has no equivalent.
 pub(crate) fn producer_setting(library: Library, java_key: &'static str, otherwise: &'static str) -> &'static str {
     name_of(Kind::Producer, library, java_key).unwrap_or(otherwise)
 }

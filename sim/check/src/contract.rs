@@ -16,20 +16,19 @@ use sim_schemas::Registry;
 use crate::policy::Policy;
 use crate::verdict::Check;
 
-/// All that the checks know before a trial starts. Planned faults are not part of it: only their effects count.
+/// Everything that the checks know before a trial starts. Planned faults are left out, because only their effects
+/// count.
 #[derive(Clone, Default, Debug)]
 pub struct Contract {
-    /// The brokers' settings.
     pub config: BrokerConfig,
     /// The settings of `__consumer_offsets`, if the scenario declares it.
     pub(crate) offsets_config: Option<TopicConfig>,
-    /// The ids of all brokers.
     pub(crate) brokers: Vec<NodeId>,
     /// The `broker.rack` of each broker that has one.
     pub(crate) racks: SortedMap<NodeId, String>,
     /// The settings of the nodes' authorizer, if they have one.
     pub(crate) authorizer: Option<Authorization>,
-    /// Whether real clients log in, rather than have the names of their programs as users.
+    /// Whether real clients authenticate. Otherwise a client's user is the name of its program.
     pub(crate) has_logins: bool,
     /// How many voters the metadata quorum has.
     pub voters: usize,
@@ -37,72 +36,75 @@ pub struct Contract {
     pub round_trips: Duration,
     /// How long load and faults last.
     pub duration: Duration,
-    /// How long the cluster and its clients then have to catch up.
+    /// How long the cluster and its clients have to catch up after `duration`.
     pub settle: Duration,
     /// The declared topics. Others get the brokers' defaults.
     pub topics: Vec<TopicContract>,
-    /// Trial's own producers.
+    /// The simulated producers.
     pub producers: Vec<ProducerGroup>,
-    /// Trial's own consumers that are not in a group.
+    /// The simulated consumers that are not in a group.
     pub consumers: Vec<ConsumerGroup>,
-    /// The scenario's consumers that neither seek, pause nor take time for a record, so that the wire shows a stall.
+    /// The consumers that never seek, pause or spend time on a record, so that a stall is visible on the wire.
     pub(crate) steady_consumers: Vec<ConsumerGroup>,
-    /// The names of the consumers and workers that first begin at the start of the log, despite `latest`.
+    /// The names of the consumers and workers that initially read from the log start, despite
+    /// `auto.offset.reset=latest`.
     pub(crate) established: Vec<String>,
-    /// Trial's own group members.
+    /// The simulated group members.
     pub workers: Vec<WorkerGroup>,
     /// The largest factor by which a fault slows a worker down. It is at most 1 if none does.
     pub(crate) program_slowdown: f64,
     /// The display name of each node.
     pub names: SortedMap<NodeId, String>,
-    /// The node of Trial's administrator.
+    /// The node of the simulated admin client.
     pub operator: Option<NodeId>,
     /// Whether user-defined programs take part, which may use their clients in any way.
     pub has_user_programs: bool,
-    /// Clients are judged by their requests and responses alone. There are no `producers`, `consumers` or `workers` then.
+    /// Whether clients are judged only by their requests and responses. If so, `producers`, `consumers` and `workers`
+    /// are empty.
     pub is_from_wire: bool,
-    /// The brokers are real Kafka nodes, whose facts are derived from their files and responses.
+    /// Whether the brokers are real Kafka nodes, whose events are derived from their files and responses.
     pub has_real_brokers: bool,
     /// The nodes of real processes: the programs, and the command or the clients of `serve`.
     pub real_clients: Vec<NodeId>,
-    /// Those of them that are started again when they fail.
+    /// The real clients that are restarted when they fail.
     pub restarting: Vec<NodeId>,
     /// The real clients that are instances of the scenario's programs.
     pub(crate) instances: SortedMap<NodeId, Instance>,
-    /// Whether the history has the connections between programs, as it does in virtual time.
+    /// Whether the history includes connections between programs, which it does in virtual time.
     pub shows_exchanges: bool,
-    /// What programs promise to do with their inputs.
+    /// The declared guarantees about what programs do with their inputs.
     pub pipelines: Vec<Pipeline>,
-    /// The checks whose allowed findings fail the trial. No rule reads this: it only selects findings to explain.
+    /// The checks that fail the trial even if their findings are allowed. No rule reads this: it only selects which
+    /// findings to explain.
     pub forbidden: Vec<Check>,
     /// Whether `allow` names `missing-output`.
     pub(crate) allows_missing_outputs: bool,
     pub(crate) policy: Policy,
-    /// After how many sends settled records are forgotten, if ever.
+    /// The number of sends between rounds of forgetting settled records. `None` keeps all records.
     pub forget_every: Option<usize>,
-    /// What is noted about each record.
-    pub(crate) records: RecordsWanted,
-    /// The commands that judge the trial.
+    /// The per-record data to collect.
+    pub(crate) records: RecordOptions,
+    /// The user's commands that check invariants of the trial.
     pub invariants: Vec<Invariant>,
     /// The schemas that are registered at the start.
     pub registry: Registry,
-    /// What wall clocks show at time 0, in epoch milliseconds, unless it is the default.
+    /// The wall-clock time at the start of the trial, in epoch milliseconds. `None` means the default.
     pub wall_clock: Option<u64>,
 }
 
-/// What the checks note about records, besides counting them.
+/// The per-record data that the checks collect in addition to counts.
 #[derive(Clone, Debug, Default)]
-pub struct RecordsWanted {
-    /// Whether to file records by their delays.
+pub struct RecordOptions {
+    /// Whether to collect record delays.
     pub delays: bool,
     pub objectives: Vec<Objective>,
     /// Whether to list every send.
     pub sends: bool,
-    /// Whether to keep every send's key, and what each reader did with it. Nothing is forgotten then.
+    /// Whether to keep every send's key and what each reader did with the record. This disables forgetting.
     pub readings: bool,
 }
 
-/// The records that are due in a period should be done within some time.
+/// A latency objective: records that are due in `period` should be done `within` this time.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Objective {
     pub period: Range<SimTime>,
@@ -118,7 +120,7 @@ impl Objective {
 /// An instance of a real program.
 #[derive(Clone, Debug)]
 pub(crate) struct Instance {
-    /// The name of its `[[programs]]` entry.
+    /// The name of the instance's `[[programs]]` entry.
     pub program: String,
     /// The instances of the programs that its `depends_on` names.
     pub depends_on: Vec<NodeId>,
@@ -127,16 +129,14 @@ pub(crate) struct Instance {
 /// A declared topic.
 #[derive(Clone, Debug)]
 pub struct TopicContract {
-    /// Its name.
     pub name: String,
-    /// How many partitions it is created with.
+    /// The initial partition count.
     pub partitions: u32,
-    /// Its settings.
     pub config: TopicConfig,
 }
 
 impl Contract {
-    /// The contract of a scenario whose nodes have these names.
+    /// Builds the contract for `scenario`, given the nodes' display `names`.
     pub fn of(scenario: &Scenario, names: &SortedMap<NodeId, String>) -> Contract {
         let (cluster, is_from_wire) = (&scenario.cluster, scenario.is_judged_from_wire());
         let topics = scenario.topics.iter().map(|topic| TopicContract {
@@ -202,9 +202,9 @@ impl Contract {
                 .filter_map(|name| Check::from_name(name))
                 .collect(),
             policy: Policy::of(scenario),
-            // That many sends take about a twentieth of the limit, or of its default.
+            // This many sends use about a twentieth of the memory limit, or of the default limit if that is lower.
             forget_every: (!is_from_wire).then_some((scenario.limits.memory >> 12).min(1 << 18) as usize),
-            records: RecordsWanted::default(),
+            records: RecordOptions::default(),
             invariants: scenario.invariants.clone(),
             registry: scenario.registry.clone(),
             real_clients: Vec::new(),
@@ -217,7 +217,7 @@ impl Contract {
         }
     }
 
-    /// Turns on every kind of rule, as a scenario's `self_test` does. It is for code that hosts or changes the core.
+    /// Enables every kind of rule, like a scenario's `self_test`. Meant for code that hosts or modifies the core.
     pub fn with_self_test(mut self) -> Contract {
         self.policy.is_self_test = true;
         self
@@ -244,7 +244,7 @@ impl Contract {
         self
     }
 
-    /// The user of a client that does not log in.
+    /// The user name of a client that does not authenticate.
     pub(crate) fn user_of(&self, node: NodeId) -> &str {
         let name = self.authorizer.as_ref().and_then(|_| self.names.get(&node));
         name.map_or(ANONYMOUS, |name| Authorization::user_of(name))
@@ -255,12 +255,12 @@ impl Contract {
         Some(&self.instances.get(&node)?.program)
     }
 
-    /// Whether a client is one of those that the trial is about: the real ones, or all if there are none.
+    /// Whether a client is under test: a real client, or any client if the trial has no real ones.
     pub fn is_under_test(&self, node: NodeId) -> bool {
         self.real_clients.is_empty() || self.real_clients.contains(&node)
     }
 
-    /// The same without the command, which may stop consuming whenever it likes.
+    /// Like `is_under_test`, but excludes the command, which may stop consuming at any time.
     pub fn is_service(&self, node: NodeId) -> bool {
         self.real_clients.is_empty() || self.instances.contains_key(&node)
     }

@@ -1,4 +1,4 @@
-//! What the tests in `tests/checks` need of the model, beyond its findings.
+//! Access to the model's internals for the tests in `tests/checks`.
 
 use broker_core::protocol::{Record, RecordBatch};
 use broker_core::trace::LogState;
@@ -17,14 +17,14 @@ pub struct StoredRecord {
     pub uid: Uid,
     pub offset: Offset,
     pub is_transactional: bool,
-    /// Whether a `read_committed` consumer gets it.
+    /// Whether the record is visible to a `read_committed` consumer.
     pub is_effective: bool,
     partition: usize,
 }
 
-/// The leader epochs and producers that follow from a log's batches.
+/// Derives the leader epochs and producer state from a log's batches.
 pub fn log_state(log: &[RecordBatch], leads: Option<LeaderEpoch>, start: Option<Offset>) -> LogState {
-    let batches = Vec::from_iter(log.iter().map(|batch| Batch::behind(0, batch)));
+    let batches = Vec::from_iter(log.iter().map(|batch| Batch::after(0, batch)));
     let mut state = replay(&batches, leads);
     if let Some(start) = start {
         begin_at(start, &mut state.epochs);
@@ -49,13 +49,13 @@ impl Checks {
         Some(partition.replicas[append.slot as usize].node)
     }
 
-    /// Whether a partition has lost records that were deleted already.
+    /// Whether any partition has lost records that had already been deleted.
     pub fn has_lost_deleted_records(&self) -> bool {
         let mut versions = self
             .model
             .partitions
             .iter()
-            .flat_map(|partition| &partition.ledger.versions);
+            .flat_map(|partition| &partition.committed_log.lost_versions);
         versions.any(|lost| {
             let mut records = lost.records.between(lost.base, lost.records.end());
             records.any(|record| record.stage != Stage::Committed)
@@ -65,7 +65,7 @@ impl Checks {
     pub fn stored_records(&self) -> Vec<StoredRecord> {
         let mut records = Vec::new();
         for partition in self.model.partitions.iter().filter(|partition| !partition.is_internal) {
-            for (offset, stored) in partition.ledger.records.kept() {
+            for (offset, stored) in partition.committed_log.records.kept() {
                 let Some(uid) = stored.uid else { continue };
                 records.push(StoredRecord {
                     uid,
@@ -79,20 +79,27 @@ impl Checks {
         records
     }
 
-    /// Takes one record for a producer's retry of another, as if the wire had shown that.
+    /// Treats `retry` as a producer's resend of `original`, as if the wire had shown it.
     pub fn assume_retry(&mut self, retry: Uid, original: Uid) {
         self.model.external.sends.repeats.insert(retry, original);
     }
 
-    /// Gives the pipelines a stored record, as if it had come in a Produce request for `topic`.
+    /// Feeds a stored record to the pipelines, as if it had arrived in a Produce request for `topic`.
     pub fn show_to_pipelines(&mut self, stored: &StoredRecord, topic: &str, record: &Record) {
         let external = &mut self.model.external;
         for pipeline in &mut external.pipelines {
             if pipeline.spec.input != topic {
                 pipeline.output_sent(&external.matcher, topic, stored.uid, record);
             }
-            let place = (stored.partition, None);
-            pipeline.appended(&mut external.matcher, At::default(), topic, place, stored.uid, record);
+            let location = (stored.partition, None);
+            pipeline.appended(
+                &mut external.matcher,
+                At::default(),
+                topic,
+                location,
+                stored.uid,
+                record,
+            );
         }
     }
 }

@@ -1,15 +1,16 @@
-//! Tables of Kafka that the core has too. A rule that used the core's tables would share their mistakes.
+//! Tables of Kafka's behaviour. They duplicate the core's on purpose: a rule that used the core's tables would share
+//! their mistakes.
 
 use broker_core::config::{BrokerConfig, CleanupPolicy, KafkaVersion, TopicCompression};
 use broker_core::protocol::ErrorCode;
 use broker_core::types::ProducerEpoch;
 
-/// What the rules expect differently of each release.
+/// A change of behaviour between Kafka releases that the rules must account for.
 #[derive(Clone, Copy)]
 pub(crate) enum Change {
     /// A member that is still in its group can join with epoch 0.
     KnownMemberRejoins,
-    /// Target assignments are an interval apart.
+    /// A minimum interval separates consecutive target assignments.
     AssignmentsSpaced,
     /// A classic member is told to rejoin only once there is a new target assignment.
     RejoinsAwaitAssignment,
@@ -17,9 +18,9 @@ pub(crate) enum Change {
     OlderEpochCommits,
     /// A marker of transaction version 2 cannot end a transaction of its own epoch.
     LateMarkersRefused,
-    /// A transaction can be aborted in epoch 32767, and a fence that reaches it starts a new producer id.
+    /// A transaction can be aborted in epoch 32767, and fencing that reaches this epoch allocates a new producer id.
     LastEpochFenced,
-    /// A move that does not lower the replication factor waits only for the replicas that it adds.
+    /// A reassignment that does not lower the replication factor waits only for the replicas that it adds.
     MovesAwaitAddedReplicas,
     /// A voter that has lost touch with the leader cannot depose it on its own.
     PreVotes,
@@ -55,7 +56,7 @@ pub(crate) fn deletes(policy: CleanupPolicy) -> bool {
     matches!(policy, CleanupPolicy::Delete | CleanupPolicy::CompactAndDelete)
 }
 
-/// Whether the exception of an error code is a `RetriableException` (`Errors.java`).
+/// Whether an error code maps to a `RetriableException` (`Errors.java`).
 #[inline]
 pub(crate) fn is_retriable(error: ErrorCode) -> bool {
     matches!(
@@ -64,7 +65,7 @@ pub(crate) fn is_retriable(error: ErrorCode) -> bool {
     )
 }
 
-/// The codec id in the attributes of a topic's batches, unless the producer chooses it.
+/// The codec id in the attributes of a topic's batches. `None` if the producer chooses the codec.
 pub(crate) fn codec_id(compression: TopicCompression) -> Option<i16> {
     match compression {
         TopicCompression::Producer => None,
@@ -76,8 +77,8 @@ pub(crate) fn codec_id(compression: TopicCompression) -> Option<i16> {
     }
 }
 
-/// The topic config for which a broker config is the default, if a topic has one of that name
-/// (`ServerTopicConfigSynonyms`).
+/// The name of the topic config whose default is the broker config `broker_key` (`ServerTopicConfigSynonyms`). The
+/// result is not necessarily an existing topic config.
 pub fn topic_key(broker_key: &str) -> &str {
     match broker_key {
         "log.cleaner.min.cleanable.ratio" => "min.cleanable.dirty.ratio",

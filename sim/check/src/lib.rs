@@ -1,36 +1,38 @@
 //! The checks of a trial: one model of the cluster, and many small rules that judge it.
 //!
-//! [`Checks`] is driven as an [`Observer`], and knows nothing in advance but a [`Contract`]. The model applies each event.
-//! It has an outline of every replica's log and, per partition, a ledger of what was committed. The [`RULES`] then read
-//! the model and what changed, and report violations and what the contract allows. Sends are judged when every
-//! unknown outcome has been resolved: at the end, or in a long trial once retention has deleted their records.
+//! [`Checks`] is driven as an [`Observer`], and knows nothing in advance but a [`Contract`]. Each event is first
+//! applied to the model, which holds an outline of every replica's log and each partition's committed log. The
+//! [`RULES`] then read the model and the change, and report findings: violations, and behaviour that the contract
+//! allows. A send is judged once its outcome is known for certain: at the end, or in a long trial once retention has
+//! deleted its record.
 //!
-//! The cost of a fact does not depend on the length of any log, except at a truncation, a recovery or a role change.
-//! The periodic checks of replication skip idle partitions.
+//! The cost of an event does not depend on the length of any log, except at a truncation, a recovery or a role change.
+//! The periodic replication checks skip idle partitions.
 #![forbid(unsafe_code)]
 
-/// The scene of something that happened at a node. Unlike a method, it leaves the other fields free to be borrowed.
-macro_rules! scene {
+/// Builds the rule context for an event at a node. This is a macro because a method would borrow all fields of
+/// `Checks`.
+macro_rules! context {
     ($checks:ident, $at:expr, $node:expr) => {
-        $crate::model::Scene {
+        $crate::model::Context {
             at: $at,
             node: $node,
             reporter: $crate::rules::SETTLING,
             nodes: &$checks.nodes,
             policy: &$checks.policy,
             findings: &mut $checks.findings,
-            drafts: &mut $checks.drafts,
-            sightings: &mut $checks.sightings,
+            pending_witnesses: &mut $checks.pending_witnesses,
+            observations: &mut $checks.observations,
         }
     };
 }
 
-mod account;
 mod authorization;
 mod calm;
 mod client;
 mod client_libraries;
 mod contract;
+mod counts;
 mod deadline;
 mod dispatch;
 mod durability;
@@ -69,17 +71,17 @@ use broker_core::types::{NodeId, Offset, TopicPartition};
 use bytes::Bytes;
 use reports::record::{GroupTotals, Totals};
 use sim_events::history::{
-    self, At, Entry, Environment, Link, NOWHERE, Neglect, Observer, OfferedLoad, Printed, Traffic,
+    self, At, Entry, Environment, Link, NOWHERE, Observer, OfferedLoad, Printed, ResponseAnomaly, Traffic,
 };
 use sim_scenario::scenario::Scenario;
 
 use crate::verdict::Findings;
-use deadline::{Deadline, Excuses, Who, slack};
+use deadline::{Deadline, Excuses, Scope, slack};
 use liveness::settling::Settling;
 use model::Model;
 use model::nodes::Nodes;
-use model::sightings::Sightings;
-use model::witness::{Draft, Noted};
+use model::observations::Observations;
+use model::witness::{NoteKind, PendingWitness};
 use policy::Policy;
 use programs::{Comparison, Observed, Reported, Reporter};
 use rules::Rules;
@@ -87,13 +89,13 @@ use rules::Rules;
 pub use crate::readers::id_set::IdSet;
 pub use crate::readers::ids::{id_of, protobuf_fields};
 pub use crate::readers::log_line::{error_line, log_message};
-pub use account::{LostRecord, delays, records};
-pub use contract::RecordsWanted;
+pub use contract::RecordOptions;
 pub use contract::{Contract, TopicContract};
+pub use counts::{LostRecord, delays, records};
 pub use model::external::Derived;
-pub use model::sightings::FailedStep;
+pub use model::observations::FailedStep;
 pub use policy::MODEL_DEFECT;
-pub use policy::{RuleInfo, RuleKind, Tier};
+pub use policy::{EvidenceLevel, RuleInfo, RuleKind};
 pub use programs::Distinct;
 pub use programs::{Sequence, Step, StepKind};
 pub use real_brokers::is_checked_on_kafka;
@@ -102,23 +104,23 @@ pub use verdict::model_defect;
 
 /// All checks of one trial.
 ///
-/// Hand it every fact and every line of the history in the order in which they happened, ask [`Checks::settled`]
-/// after the heal, and take the findings with [`Checks::finish`].
+/// Feed it every event and history entry in the order in which they happened, poll [`Checks::settled`] once the faults
+/// have healed, and collect the findings with [`Checks::finish`].
 pub struct Checks {
     model: Model,
     nodes: Nodes,
     rules: Rules,
-    counter: account::Counter,
+    counter: counts::Counter,
     policy: Policy,
     periods: calm::Periods,
     findings: Findings,
-    drafts: Vec<Draft>,
-    sightings: Sightings,
+    pending_witnesses: Vec<PendingWitness>,
+    observations: Observations,
     output: Vec<Printed>,
     now: At,
-    /// The offset commit whose facts are arriving.
+    /// The offset commit whose events are currently arriving.
     commit: Option<model::groups::commit::Commit>,
-    /// When the last silence of the programs began in which a certain loss was looked for.
+    /// The start of the last period of program silence that was checked for a definite loss.
     examined_silence: Option<At>,
     over_budget: Option<String>,
 }
@@ -128,57 +130,56 @@ pub struct Checks {
 pub struct Finish<'a> {
     /// The healed cluster recovered and drained in time.
     pub settled: bool,
-    /// A limit ended the trial before its time: this one. Nothing can be said of progress then.
+    /// The limit that ended the trial early, if any. Progress cannot be judged in that case.
     pub cut_off: Option<String>,
-    /// Whose logs lie on which disks.
+    /// The partition logs that exist on each node's disk.
     pub logs: &'a SortedSet<(NodeId, TopicPartition)>,
 }
 
-/// What came out.
+/// The results of the checks.
 #[derive(Clone, Debug)]
 pub struct Judged {
-    /// Violations, and what the contract allows.
+    /// Violations, and behaviour that the contract allows.
     pub findings: Findings,
-    /// Counts of records.
     pub totals: Totals,
-    /// Records that somebody was promised to keep: their sends were answered ok with `acks=1` or `acks=all`.
-    pub promised: u64,
+    /// The number of records that were acknowledged with `acks=1` or `acks=all`.
+    pub guaranteed: u64,
     /// What happened to the records of each topic and group.
-    pub account: reports::account::Account,
-    /// The records that `account` counts as lost.
+    pub counts: reports::record_counts::RecordCounts,
+    /// The records that are counted as lost.
     pub lost: Vec<LostRecord>,
-    /// When each record was due and done, as far as [`Checks::with_records`] asked for that.
+    /// When each record was due and when it was done, to the extent requested with [`Checks::with_records`].
     pub records: records::Records,
-    /// What the scenario's producers were offered.
+    /// The load offered to the scenario's producers.
     pub load: OfferedLoad,
-    /// What all consumer groups together did.
+    /// Totals over all consumer groups.
     pub groups: GroupTotals,
-    /// The cluster did all that it could: what is still waited for is explained by findings about its clients,
-    /// or by a weakness of Kafka.
+    /// Whether everything that has not settled is explained by findings about clients or by a weakness of Kafka.
     pub is_explained: bool,
-    /// When and where more replicas had lost records than their topic is made for, if ever.
+    /// When and where more replicas lost records than their topic is configured to tolerate, if that ever happened.
     pub over_budget: Option<String>,
     /// What could not be checked, in a trial that is judged from the wire.
     pub unchecked: Vec<String>,
-    /// What a verdict on pipelines assumes, in sentences that are the same for every seed.
+    /// The assumptions behind the verdict on pipelines, worded identically for every seed.
     pub warnings: Vec<String>,
-    /// Why what was checked does not amount to a pass.
+    /// Why the trial cannot count as a pass, even without violations.
     pub undecided: Option<String>,
-    /// The witnesses of findings about real programs, as values.
+    /// The witnesses of findings about real programs, in structured form.
     pub sequences: Vec<Sequence>,
     /// With real programs, the earliest finding of each cause that may fail the trial.
     pub distinct: Vec<Distinct>,
-    /// What was compared, for each pipeline.
+    /// The counts of compared inputs and outputs, for each pipeline.
     pub compared: Vec<reports::checked::Counts>,
-    /// The same with names, and with the invariants. `None` without pipelines and real programs.
+    /// Like `compared`, but with pipeline names and invariants. `None` if there are neither pipelines nor real
+    /// programs.
     pub checked: Option<reports::checked::Checked>,
     /// Whether each invariant that was run held, by its index. `None` if its command broke.
     pub invariants: std::collections::BTreeMap<usize, Option<bool>>,
 }
 
 impl Checks {
-    /// The checks of a trial of `scenario`, whose nodes people call so. Which faults are planned makes no difference:
-    /// only what affects somebody counts.
+    /// Creates the checks for a trial of `scenario`, given the nodes' display `names`. The fault plan is ignored: only
+    /// faults that actually affect a node count.
     pub fn new(scenario: &Scenario, names: &SortedMap<NodeId, String>) -> Checks {
         Checks::of(&Contract::of(scenario, names))
     }
@@ -190,7 +191,7 @@ impl Checks {
         nodes.disturbances.brokers.clone_from(&contract.brokers);
         nodes.wall_clock = contract.wall_clock;
         if contract.is_from_wire {
-            rules.retain(&|rule| rule.evidence <= Tier::Brokers);
+            rules.retain(&|rule| rule.evidence <= EvidenceLevel::Brokers);
         }
         if contract.has_real_brokers {
             rules.retain(&|rule| real_brokers::RULES.iter().any(|(name, _)| *name == rule.name));
@@ -202,14 +203,14 @@ impl Checks {
             model: Model::new(contract),
             nodes,
             rules,
-            counter: account::Counter::new(contract),
+            counter: counts::Counter::new(contract),
             policy,
             periods: calm::Periods::default(),
             findings: Findings::default(),
-            drafts: Vec::new(),
-            sightings: Sightings {
+            pending_witnesses: Vec::new(),
+            observations: Observations {
                 forbidden: (!contract.real_clients.is_empty()).then(|| contract.forbidden.clone()),
-                ..Sightings::default()
+                ..Observations::default()
             },
             output: Vec::new(),
             now: At::default(),
@@ -219,15 +220,15 @@ impl Checks {
         }
     }
 
-    /// The same for a trial in which programs of a user may take part, which use their clients as they like.
-    pub fn with_own_programs(mut self, has_any: bool) -> Checks {
+    /// Sets whether user-written programs take part, which may use their clients in any way.
+    pub fn with_user_programs(mut self, has_any: bool) -> Checks {
         self.model.contract.has_user_programs = has_any;
         self.policy.has_programs |= has_any;
         self
     }
 
-    /// Asks for [`Judged::records`]. Only the list of sends can still be asked for after the first event.
-    pub fn with_records(mut self, change: impl FnOnce(&mut RecordsWanted)) -> Checks {
+    /// Selects what [`Judged::records`] collects. After the first event, only the list of sends can still be requested.
+    pub fn with_records(mut self, change: impl FnOnce(&mut RecordOptions)) -> Checks {
         let contract = &mut self.model.contract;
         change(&mut contract.records);
         if contract.records.readings {
@@ -242,8 +243,9 @@ impl Checks {
         self
     }
 
-    /// Whether the cluster has recovered and drained: one controller, every partition led and wholly committed, every
-    /// replica in sync, every send ended, every consumer at the end.
+    /// Whether the cluster has recovered and drained: there is one controller, every partition has a leader and is
+    /// fully committed, every replica is in sync, every send has completed, and every consumer has caught up. The error
+    /// lists what is still pending.
     pub fn settled(&self) -> Result<(), Vec<String>> {
         self.settled_at(self.now)
     }
@@ -261,7 +263,7 @@ impl Checks {
         (sends.sends.end() - sends.sends.count(), sends.last_forgotten)
     }
 
-    /// Whether this record is one of them.
+    /// Whether this record has been judged and forgotten.
     pub fn has_forgotten(&self, uid: history::Uid) -> bool {
         self.model.sends.has_forgotten(uid)
     }
@@ -271,17 +273,18 @@ impl Checks {
         &self.findings
     }
 
-    /// Says when the first fault took effect, since the history does not show every kind. No ruling depends on it.
+    /// Sets when the first fault took effect, since the history does not show every kind of fault. No finding is
+    /// classified by it.
     pub fn with_first_fault(mut self, time: Option<history::SimTime>) -> Checks {
-        self.sightings.first_fault = time;
+        self.observations.first_fault = time;
         self
     }
 
-    /// The findings, once nothing more will happen.
+    /// Runs the final checks and returns the results. Call it after the last event.
     pub fn finish(mut self, end: Finish<'_>) -> Judged {
         self.model.assess_losses(u64::MAX);
         self.rules
-            .route_share_commits(&mut scene!(self, self.now, NOWHERE), &mut self.model);
+            .route_share_commits(&mut context!(self, self.now, NOWHERE), &mut self.model);
         // The cluster may have settled although real programs have not caught up.
         let has_cluster_settled = end.settled
             || self.model.contract.is_from_wire
@@ -292,22 +295,22 @@ impl Checks {
             nodes: &self.nodes,
             now: self.now,
         };
-        let scene = &mut scene!(self, self.now, NOWHERE);
-        let is_explained = (end.settled || !has_cluster_settled) && settling.judge(&end, scene);
+        let context = &mut context!(self, self.now, NOWHERE);
+        let is_explained = (end.settled || !has_cluster_settled) && settling.judge(&end, context);
         self.settle_groups(self.now);
         let is_drained =
             has_cluster_settled || is_explained && !self.model.partitions.iter().any(model::Partition::is_stranded);
         let is_drained = is_drained && end.cut_off.is_none();
-        self.place_sends(is_drained);
-        let (totals, promised) = self.model.totals();
-        let scene = &mut scene!(self, self.now, NOWHERE);
-        self.rules.finish(scene, &self.model, &end);
+        self.locate_sends(is_drained);
+        let (totals, guaranteed) = self.model.totals();
+        let context = &mut context!(self, self.now, NOWHERE);
+        self.rules.finish(context, &self.model, &end);
         let pipelines = self.check_pipelines(&end);
         let programs = self.rules.programs.take().unwrap_or_default();
         let invariants = self.rules.invariants.take().unwrap_or_default();
         let shares = self.rules.share_outcomes.take().unwrap_or_default();
         let load = self.counter.topics.load.clone();
-        let (account, lost, records) =
+        let (counts, lost, records) =
             self.counter
                 .finish(&self.model, &self.nodes, &self.rules, self.now.time, is_drained);
         let contract = &self.model.contract;
@@ -318,8 +321,8 @@ impl Checks {
         let (distinct, sequences) = if has_programs {
             let reported = Reported {
                 findings: &mut self.findings,
-                sightings: &self.sightings,
-                drafts: &self.drafts,
+                observations: &self.observations,
+                pending_witnesses: &self.pending_witnesses,
                 output: &self.output,
             };
             programs::explain(&observed, reported)
@@ -338,7 +341,7 @@ impl Checks {
                 .or(pipelines.undecided)
                 .or(invariants.undecided),
             load,
-            account,
+            counts,
             lost,
             records,
             groups: self.model.groups.totals(),
@@ -347,7 +350,7 @@ impl Checks {
             invariants: invariants.held,
             findings: self.findings,
             totals,
-            promised,
+            guaranteed,
             over_budget: self.over_budget,
             is_explained,
         }
@@ -357,14 +360,15 @@ impl Checks {
         if self.model.contract.pipelines.is_empty() || self.rules.outputs.is_none() {
             return Comparison::default();
         }
-        let mut scene = scene!(self, self.now, NOWHERE);
-        scene.reporter = rules::OUTPUTS;
+        let mut context = context!(self, self.now, NOWHERE);
+        context.reporter = rules::OUTPUTS;
         let observed = Observed::new(&self.model, &self.nodes, self.now);
-        programs::pipelines::check(&observed, &mut Reporter(scene), end)
+        programs::pipelines::check(&observed, &mut Reporter(context), end)
     }
 
-    /// Ends the wait for programs that have lost a record and then fallen silent. It looks once in each silence.
-    fn look_for_certain_loss(&mut self, now: At) {
+    /// Stops waiting for programs that have definitely lost a record and then gone silent. Checks once per period of
+    /// silence.
+    fn check_for_certain_loss(&mut self, now: At) {
         let external = &self.model.external;
         if external.healed.is_none() || external.pipelines.is_empty() || self.model.contract.allows_missing_outputs {
             return;
@@ -379,7 +383,7 @@ impl Checks {
         }
     }
 
-    /// The model for the rules of pipelines, if the scenario has any.
+    /// The view of the model that the pipeline rules read, if the scenario has pipelines.
     fn observed_pipelines(&self) -> Option<Observed<'_>> {
         (!self.model.contract.pipelines.is_empty()).then(|| Observed::new(&self.model, &self.nodes, self.now))
     }
@@ -392,7 +396,7 @@ impl Checks {
         }
     }
 
-    /// Something affected a node, or ended.
+    /// Handles the start or end of a fault or other environment change at a node.
     fn environment_changed(&mut self, at: At, node: NodeId, event: &Environment) {
         self.model.external.environment_changed(at, node, event);
         if let Environment::Listed(listing) = event {
@@ -408,21 +412,21 @@ impl Checks {
         }
         self.model.wire.clients.forget(node);
         let crashed = match event {
-            Environment::DiskFailed { .. } | Environment::DiskFull { .. } => Noted::WentOffline,
-            _ => Noted::Crashed(loss),
+            Environment::DiskFailed { .. } | Environment::DiskFull { .. } => NoteKind::WentOffline,
+            _ => NoteKind::Crashed(loss),
         };
         self.model.note_crash(at, node, &crashed);
-        let scene = scene!(self, at, node);
-        self.model.member_stopped(&scene, event);
-        self.model.wire_process_ended(&scene);
+        let context = context!(self, at, node);
+        self.model.member_stopped(&context, event);
+        self.model.wire_process_ended(&context);
     }
 }
 
 impl Observer for Checks {
-    fn fact(&mut self, at: At, node: NodeId, event: &Event) {
+    fn event(&mut self, at: At, node: NodeId, event: &Event) {
         self.now = at;
         self.model.assess_losses(at.step);
-        self.route_fact(at, node, event);
+        self.route_event(at, node, event);
     }
 
     fn entry(&mut self, entry: &Entry) {
@@ -435,28 +439,28 @@ impl Observer for Checks {
         self.route_traffic(at, link, traffic);
     }
 
-    fn look(&mut self, at: At, awaited: &[NodeId], hindered: &[NodeId]) {
+    fn tick(&mut self, at: At, awaited: &[NodeId], hindered: &[NodeId]) {
         self.settle_groups(at);
         self.model.partitions.mark_idle(model::Partition::is_idle);
-        let scene = &mut scene!(self, at, NOWHERE);
-        self.model.wire.tick(scene, &self.model.config);
-        self.model.adopt_configs(scene);
+        let context = &mut context!(self, at, NOWHERE);
+        self.model.wire.tick(context, &self.model.config);
+        self.model.adopt_configs(context);
         self.model.assess_losses(u64::MAX);
-        let delivery = |sent| Deadline::new(Who::Everyone, Excuses::Impairment, sent, slack::TICK);
+        let delivery = |sent| Deadline::new(Scope::Everyone, Excuses::Impairment, sent, slack::TICK);
         self.model
-            .end_recreations(scene, |sent| scene.is_overdue(delivery(sent)));
-        self.rules.route_share_commits(scene, &mut self.model);
+            .end_recreations(context, |sent| context.is_overdue(delivery(sent)));
+        self.rules.route_share_commits(context, &mut self.model);
         if self.policy.needs_timers() {
-            self.periods.tick(scene, &self.model);
+            self.periods.tick(context, &self.model);
         }
         if let Some(period) = self.periods.fault_free {
-            self.rules.fault_free_tick(scene, &self.model, period);
+            self.rules.fault_free_tick(context, &self.model, period);
         }
         if let Some(period) = self.periods.calm {
-            self.rules.calm_tick(scene, &self.model, period);
+            self.rules.calm_tick(context, &self.model, period);
         }
-        self.rules.tick(scene, &self.model, awaited, hindered);
-        self.look_for_certain_loss(at);
+        self.rules.tick(context, &self.model, awaited, hindered);
+        self.check_for_certain_loss(at);
         if self.model.start_forgetting() {
             self.forget_settled();
         }
@@ -479,7 +483,7 @@ impl Observer for Checks {
     }
 
     fn spins(&mut self, at: At, node: NodeId, wakes: u32) {
-        self.rules.spins(&mut scene!(self, at, node), &self.model, wakes);
+        self.rules.spins(&mut context!(self, at, node), &self.model, wakes);
     }
 
     fn offered(&mut self, load: &OfferedLoad) {
@@ -497,13 +501,13 @@ impl Observer for Checks {
     }
 
     fn not_durable(&mut self, at: At, node: NodeId, partition: TopicPartition, offsets: Range<Offset>) {
-        let scene = &mut scene!(self, at, node);
-        self.rules.not_durable(scene, &self.model, partition, &offsets);
+        let context = &mut context!(self, at, node);
+        self.rules.not_durable(context, &self.model, partition, &offsets);
     }
 
-    fn neglected(&mut self, at: At, node: NodeId, client: NodeId, how: Neglect) {
-        let scene = &mut scene!(self, at, node);
-        self.rules.neglected(scene, &self.model, client, how);
+    fn response_anomaly(&mut self, at: At, node: NodeId, client: NodeId, how: ResponseAnomaly) {
+        let context = &mut context!(self, at, node);
+        self.rules.neglected(context, &self.model, client, how);
     }
 
     fn settled(&self, now: At) -> Result<(), Vec<String>> {
@@ -534,7 +538,7 @@ impl Observer for Checks {
 
     fn is_settled(&self, now: At) -> bool {
         !self.model.groups.is_any_behind(&self.nodes, &self.model)
-            && !external::backlog::has_unanswered_input(&self.model, &self.nodes, now)
+            && !external::backlog::has_pending_input(&self.model, &self.nodes, now)
             && self.settled_at(now).is_ok()
     }
 }

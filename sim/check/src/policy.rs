@@ -4,63 +4,62 @@ use broker_core::config::Quirks;
 use sim_events::checks::{Check, Weakness};
 use sim_scenario::scenario::{Expectation, Scenario};
 
-/// Why a trial of a user's programs is inconclusive if a self-check fails.
+/// The reason given when a failed self-check makes a trial of user programs inconclusive.
 pub const MODEL_DEFECT: &str = "Trial is at fault, not your program";
 
-/// What callers select a rule by.
+/// The attributes by which callers select rules.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RuleInfo {
-    /// Its name.
     pub name: &'static str,
-    /// What it asks.
     pub kind: RuleKind,
-    /// The evidence that it needs.
-    pub evidence: Tier,
+    /// The evidence that the rule needs.
+    pub evidence: EvidenceLevel,
 }
 
-/// What a rule asks.
+/// The kind of question that a rule asks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum RuleKind {
-    /// Did a client get what Kafka or a pipeline promises? This includes coarse stalls.
+    /// Did a client get what Kafka or a pipeline guarantees? This includes coarse checks for stalls.
     Guarantee,
-    /// Are Trial's own cluster and clients consistent?
+    /// Are the simulated cluster and clients consistent?
     SelfCheck,
-    /// Did a step of Trial's cluster take as long as its settings say? It is asked only in calm periods.
+    /// Did a step of the simulated cluster take as long as its settings say? Checked only in calm periods.
     Timer,
 }
 
-/// The evidence that a rule needs. Each tier includes the ones before it.
+/// The evidence that a rule needs. Each level includes the ones before it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Tier {
+pub enum EvidenceLevel {
     /// Requests and responses.
     Requests,
-    /// The facts that brokers and controllers trace, their disks, and the sends and transactions that requests imply.
-    /// This is all there is for an external client.
+    /// The events that brokers and controllers trace, their disks, and the sends and transactions that requests imply.
+    /// No more is available for an external client.
     Brokers,
-    /// The inside of Trial's own clients and programs.
+    /// The internal state of simulated clients and programs.
     Clients,
 }
 
-/// What a scenario says about findings. No rule reads it.
+/// The scenario's settings for how findings are treated. No rule reads them.
 #[derive(Clone, Default, Debug)]
 pub(crate) struct Policy {
     /// The weaknesses of Kafka whose findings do not fail the trial.
     pub allowed: Vec<Weakness>,
-    /// The checks that the scenario expects, forbids, allows or bounds.
+    /// The checks that the scenario names in an expectation, `forbid`, `allow`, `at_most` or `at_least`.
     named: Vec<Check>,
     has_quirks: bool,
     pub is_self_test: bool,
     /// Whether a user's programs take part, real or in Rust.
     pub has_programs: bool,
-    /// A wiped voter has cost the quorum committed metadata. Kafka's state is then as inconsistent as the model's.
+    /// Whether wiping a voter made the quorum lose committed metadata. Real Kafka would then be as inconsistent as the
+    /// simulation.
     pub has_lost_metadata: bool,
 }
 
-/// What becomes of a rule's violation.
+/// How a rule's violation is reported.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Treatment {
     Violation,
-    /// A violation that says that the defect is in the model.
+    /// Reported as a violation, and attributed to a defect in the simulator.
     ModelViolation,
     /// The trial cannot judge the user's programs.
     Inconclusive,
@@ -92,7 +91,7 @@ impl Policy {
         }
     }
 
-    /// Whether a timer's finding can count.
+    /// Whether a timer rule's finding could affect the verdict.
     pub fn needs_timers(&self) -> bool {
         self.is_self_test || self.has_quirks || !self.named.is_empty()
     }

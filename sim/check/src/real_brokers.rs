@@ -2,7 +2,7 @@
 
 use crate::verdict::Check::{self, *};
 
-/// The rules that need only the clients' traffic, the metadata and the logs, each with the checks that it then reports.
+/// The rules that need only client traffic, metadata and logs, each with the checks that it can report on real brokers.
 pub(crate) const RULES: &[(&str, &[Check])] = &[
     ("leader_completeness", &[R3]),
     ("send_outcomes", &[LostWrite, FalseAckOffset, FailedWriteVisible]),
@@ -46,7 +46,7 @@ pub(crate) const RULES: &[(&str, &[Check])] = &[
     ("share_outcomes", &[DeliveriesExhausted, MissingDeadLetter]),
 ];
 
-/// A cluster that does not settle is reported under these, without a rule.
+/// The checks under which a cluster that fails to settle is reported. They belong to no rule.
 const SETTLING: [Check; 3] = [L1, L2, L8];
 
 /// Whether a trial on real Kafka can have a finding of this check.
@@ -56,14 +56,14 @@ pub fn is_checked_on_kafka(check: Check) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use crate::{RuleKind, Tier};
+    use crate::{EvidenceLevel, RuleKind};
 
     #[test]
     fn each_rule_exists_and_runs_with_real_clients() {
         for (name, _) in super::RULES {
             let rule = crate::RULES.iter().find(|rule| rule.name == *name);
             assert!(
-                rule.is_some_and(|rule| rule.evidence <= Tier::Brokers && rule.kind == RuleKind::Guarantee),
+                rule.is_some_and(|rule| rule.evidence <= EvidenceLevel::Brokers && rule.kind == RuleKind::Guarantee),
                 "{name}"
             );
         }

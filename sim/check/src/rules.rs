@@ -7,11 +7,11 @@ use crate::{
     throttling, transactions, wire,
 };
 
-/// Reports what a trial still waits for when it ends. It cannot be switched off.
+/// The pseudo-rule that reports what is still pending when a trial ends. It cannot be switched off.
 pub(crate) const SETTLING: &RuleInfo = &RuleInfo {
     name: "settling",
     kind: RuleKind::Guarantee,
-    evidence: Tier::Requests,
+    evidence: EvidenceLevel::Requests,
 };
 
 /// The rule under whose name pipelines are judged.
@@ -42,7 +42,7 @@ macro_rules! rules {
 
             /// Switches off the rules for which `keep` returns false.
             ///
-            /// It is not generic, because its body is repeated for every rule, and each caller would get a copy.
+            /// Not generic, because the body is expanded for every rule, and each caller would get a copy.
             pub fn retain(&mut self, keep: &dyn Fn(RuleInfo) -> bool) {
                 $(
                     if !keep(RuleInfo { name: stringify!($name), kind: RuleKind::$kind, evidence: <$rule>::EVIDENCE }) {
@@ -54,10 +54,10 @@ macro_rules! rules {
 
         /// Calls a hook on every rule that is switched on.
         macro_rules! each_rule {
-            ($scene:ident, $rules:ident.$hook:ident $args:tt) => {
+            ($context:ident, $rules:ident.$hook:ident $args:tt) => {
                 $(
                     // This store is unconditional, so that the compiler drops it for a rule without the hook.
-                    $scene.reporter =
+                    $context.reporter =
                         &RuleInfo { name: stringify!($name), kind: RuleKind::$kind, evidence: <$rule>::EVIDENCE };
                     if let Some(rule) = &mut $rules.$name {
                         rule.$hook $args;
@@ -141,7 +141,7 @@ rules! {
     group_epochs: SelfCheck groups::epochs::GroupEpochs,
     rebalances: Guarantee groups::epochs::Rebalances,
     orphaned_partitions: SelfCheck groups::epochs::OrphanedPartitions,
-    idle_groups: Guarantee groups::fate::IdleGroups,
+    idle_groups: Guarantee groups::lag_causes::IdleGroups,
     group_fencing: SelfCheck groups::fencing::GroupFencing,
     forwarding: Guarantee groups::forwarding::Forwarding,
     key_order: Guarantee groups::key_order::KeyOrder,
@@ -179,9 +179,9 @@ rules! {
     outputs: Guarantee outputs::Outputs,
 
     admin_results: SelfCheck wire::admin::AdminResults,
-    unexpected_errors: SelfCheck wire::answers::UnexpectedErrors,
-    leader_responses: SelfCheck wire::answers::LeaderResponses,
-    metadata_responses: SelfCheck wire::answers::MetadataResponses,
+    unexpected_errors: SelfCheck wire::responses::UnexpectedErrors,
+    leader_responses: SelfCheck wire::responses::LeaderResponses,
+    metadata_responses: SelfCheck wire::responses::MetadataResponses,
     rebalance_callbacks: SelfCheck wire::commits::RebalanceCallbacks,
     clean_close: SelfCheck wire::commits::CleanClose,
     broker_sessions: SelfCheck wire::controller::BrokerSessions,
@@ -201,7 +201,7 @@ rules! {
     producer_retries: SelfCheck settings::producers::ProducerRetries,
 
     reassignments: SelfCheck replication::reassignments::Reassignments,
-    move_responses: SelfCheck wire::moves::MoveResponses,
+    move_responses: SelfCheck wire::reassignments::ReassignmentResponses,
     removed_replicas: SelfCheck replication::reassignments::RemovedReplicas,
     throttled_clients: SelfCheck throttling::clients::ThrottledClients,
     throttle_times: Timer throttling::clients::ThrottleTimes,

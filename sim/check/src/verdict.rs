@@ -1,4 +1,5 @@
-//! Rulings as rules pass them around. They become sentences only in a [`Finding`].
+//! The internal classification of findings (violation, allowed, unknown or weakness). It is turned into text only in a
+//! [`Finding`].
 
 use core::fmt::Display;
 use core::iter::{once, once_with};
@@ -9,66 +10,66 @@ use sim_events::history::At;
 use crate::policy::{MODEL_DEFECT, Policy, RuleInfo, Treatment};
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Ruling {
+pub enum Classification {
     Violation,
-    /// With what is particular to the finding, if anything.
+    /// Allowed by a clause, with optional details specific to this finding.
     Allowed(Clause, Option<String>),
-    /// It cannot be decided, for this reason.
+    /// Undecidable, for the given reason.
     Unknown(String),
-    /// Kafka itself breaks the guarantee here. [`Ruling::report`] decides whether that fails the trial.
+    /// Kafka itself breaks the guarantee here. [`Self::report`] decides whether that fails the trial.
     Weakness(Weakness),
 }
 
 /// The parts of a [`Finding`] that are worked out only if it is kept.
 #[derive(Clone)]
 pub(crate) struct Description<'a> {
-    pub shape: &'a str,
+    pub category: &'a str,
     pub evidence: String,
     pub at: At,
     pub witness: Vec<String>,
 }
 
-impl Ruling {
+impl Classification {
     /// Allows a finding. `detail` goes in front of the clause's sentence.
-    pub fn allowed(clause: Clause, detail: impl Display) -> Ruling {
-        Ruling::Allowed(clause, Some(detail.to_string()))
+    pub fn allowed(clause: Clause, detail: impl Display) -> Classification {
+        Classification::Allowed(clause, Some(detail.to_string()))
     }
 
-    /// The clause that allows a finding of `check` with this ruling.
+    /// The clause, if any, that allows a finding of `check` with this classification.
     pub fn clause(&self, check: Check) -> Option<Clause> {
         match self {
-            Ruling::Allowed(clause, _) => Some(*clause),
-            Ruling::Weakness(weakness) => weakness.clause(check),
-            Ruling::Violation | Ruling::Unknown(_) => None,
+            Classification::Allowed(clause, _) => Some(*clause),
+            Classification::Weakness(weakness) => weakness.clause(check),
+            Classification::Violation | Classification::Unknown(_) => None,
         }
     }
 
-    /// This ruling, or the next if that is more lenient.
-    pub fn or_else(self, next: impl FnOnce() -> Ruling) -> Ruling {
-        Ruling::any(once(self).chain(once_with(next)))
+    /// The more lenient of `self` and `next()`.
+    pub fn or_else(self, next: impl FnOnce() -> Classification) -> Classification {
+        Classification::any(once(self).chain(once_with(next)))
     }
 
-    /// The first of these rulings that cannot fail a trial, or else a weakness among them, or else a violation.
-    pub fn any(rulings: impl IntoIterator<Item = Ruling>) -> Ruling {
-        let mut fallback = Ruling::Violation;
-        for ruling in rulings {
-            match ruling {
-                Ruling::Violation => {}
-                Ruling::Weakness(_) => fallback = ruling,
-                Ruling::Allowed(..) | Ruling::Unknown(_) => return ruling,
+    /// The most lenient classification: the first that cannot fail a trial, or else a weakness, or else a violation.
+    pub fn any(classifications: impl IntoIterator<Item = Classification>) -> Classification {
+        let mut fallback = Classification::Violation;
+        for classification in classifications {
+            match classification {
+                Classification::Violation => {}
+                Classification::Weakness(_) => fallback = classification,
+                Classification::Allowed(..) | Classification::Unknown(_) => return classification,
             }
         }
         fallback
     }
 
-    /// The ruling as users see it, in a scenario that has `allowed` these weaknesses.
+    /// The classification as users see it, in a scenario that has `allowed` these weaknesses.
     fn worded(&self, check: Check, allowed: &[Weakness]) -> Worded {
         match self {
-            Ruling::Violation => Worded::Violation,
-            Ruling::Allowed(clause, None) => (*clause).into(),
-            Ruling::Allowed(clause, Some(detail)) => clause.with(detail),
-            Ruling::Unknown(reason) => Worded::Unknown(reason.clone()),
-            Ruling::Weakness(weakness) => match weakness.clause(check) {
+            Classification::Violation => Worded::Violation,
+            Classification::Allowed(clause, None) => (*clause).into(),
+            Classification::Allowed(clause, Some(detail)) => clause.with(detail),
+            Classification::Unknown(reason) => Worded::Unknown(reason.clone()),
+            Classification::Weakness(weakness) => match weakness.clause(check) {
                 Some(clause) => clause.into(),
                 None if allowed.contains(weakness) => {
                     Worded::Allowed(format!("{}: `allow` names this weakness", weakness.name()))
@@ -78,7 +79,7 @@ impl Ruling {
         }
     }
 
-    /// Adds a rule's finding with this ruling.
+    /// Adds a rule's finding with this classification.
     pub(crate) fn report<'a>(
         &self,
         findings: &mut Findings,
@@ -88,18 +89,18 @@ impl Ruling {
         count: Count,
         describe: impl FnOnce(&Worded) -> Description<'a>,
     ) {
-        // Damage has one cause for all checks, but its clause excuses only those that it lists.
-        if matches!(self, Ruling::Allowed(clause, _) if !clause.excuses().contains(&check)) {
-            return Ruling::Violation.report(findings, policy, (rule, check), at, count, describe);
+        // The same damage is cited for every check, but its clause excuses only the checks that it lists.
+        if matches!(self, Classification::Allowed(clause, _) if !clause.excuses().contains(&check)) {
+            return Classification::Violation.report(findings, policy, (rule, check), at, count, describe);
         }
-        // A weakness is Kafka's, whichever rule finds it.
-        let treatment = (*self == Ruling::Violation).then(|| policy.treatment(rule.kind, check));
+        // The policy applies only to violations. A weakness is Kafka's fault, whichever kind of rule finds it.
+        let treatment = (*self == Classification::Violation).then(|| policy.treatment(rule.kind, check));
         let worded = match treatment {
             Some(Treatment::Ignored) => return,
             Some(Treatment::Inconclusive) => Worded::Unknown(MODEL_DEFECT.to_owned()),
             _ => self.worded(check, &policy.allowed),
         };
-        if let Ruling::Weakness(weakness) = self {
+        if let Classification::Weakness(weakness) = self {
             findings.attribute(check, &worded, *weakness);
         }
         if count != Count::Plus(0) && count != Count::Distinct(Vec::new()) {
@@ -114,23 +115,24 @@ impl Ruling {
         });
     }
 
-    fn finding(&self, check: Check, ruling: Worded, description: Description<'_>) -> Finding {
-        let mut shape = description.shape.to_owned();
+    fn finding(&self, check: Check, classification: Worded, description: Description<'_>) -> Finding {
+        let mut category = description.category.to_owned();
         let mut evidence = description.evidence;
-        if let Ruling::Weakness(weakness) = self {
+        if let Classification::Weakness(weakness) = self {
             let name = weakness.name();
             evidence += &format!("; this is a known weakness of Kafka: `trial explain {name}`");
-            evidence = with_way_out(evidence, weakness.way_out());
-            // A signature of its own keeps hunts and shrinking from mixing it up with other failures of the check.
-            if ruling == Worded::Violation {
-                shape += &format!(" (Kafka's weakness {name})");
+            evidence = with_advice(evidence, weakness.way_out());
+            // A distinct category keeps hunts and shrinking from confusing the weakness with other failures of the
+            // check.
+            if classification == Worded::Violation {
+                category += &format!(" (Kafka's weakness {name})");
             }
         }
         Finding {
             check,
-            ruling,
+            ruling: classification,
             clause: self.clause(check),
-            shape,
+            shape: category,
             evidence,
             at: description.at,
             witness: description.witness,
@@ -138,11 +140,15 @@ impl Ruling {
     }
 }
 
-/// Why a trial is inconclusive, if a self-check failed beside a user's programs. The defect may have caused any later
-/// violation, so only an earlier one counts.
+/// The reason why a trial is inconclusive, if a self-check failed while user programs were running. The simulator's
+/// defect may have caused any later violation, so this is `None` only if a violation came earlier or no self-check
+/// failed.
 pub fn model_defect(findings: &Findings) -> Option<String> {
-    let ruling = Worded::Unknown(MODEL_DEFECT.to_owned());
-    let first = findings.kept().iter().find(|finding| finding.ruling == ruling)?;
+    let classification = Worded::Unknown(MODEL_DEFECT.to_owned());
+    let first = findings
+        .kept()
+        .iter()
+        .find(|finding| finding.ruling == classification)?;
     let is_earlier = |finding: &Finding| finding.ruling == Worded::Violation && finding.at < first.at;
     if findings.kept().iter().any(is_earlier) {
         return None;
@@ -155,14 +161,14 @@ pub fn model_defect(findings: &Findings) -> Option<String> {
     ))
 }
 
-impl From<Weakness> for Ruling {
-    fn from(weakness: Weakness) -> Ruling {
-        Ruling::Weakness(weakness)
+impl From<Weakness> for Classification {
+    fn from(weakness: Weakness) -> Classification {
+        Classification::Weakness(weakness)
     }
 }
 
-impl From<Clause> for Ruling {
-    fn from(clause: Clause) -> Ruling {
-        Ruling::Allowed(clause, None)
+impl From<Clause> for Classification {
+    fn from(clause: Clause) -> Classification {
+        Classification::Allowed(clause, None)
     }
 }

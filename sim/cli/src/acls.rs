@@ -1,4 +1,4 @@
-//! `trial acls`: prints the least ACLs that allow what the programs of a stored run asked for.
+//! `trial acls`: prints the minimal ACLs that allow everything that the programs of a stored run requested.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -11,18 +11,18 @@ use reports::run::RunSummary;
 use sim_scenario::scenario::AclEntry;
 
 use super::exit::Exit;
-use super::voice::Voice;
+use super::printer::Printer;
 
 /// Prints an `[authorizer]` table for all scenarios and seeds of the run in `folder`.
 pub fn acls(folder: &Path) -> Exit {
-    let mut voice = Voice::new(false, false);
+    let mut printer = Printer::new(false, false);
     let summary = match RunSummary::load(folder) {
         Ok(summary) => summary,
         Err(error) => {
-            voice.report(format!(
+            printer.report(format!(
                 "error: {error}\n  hint: name the folder of a run, such as trial-runs/latest"
             ));
-            return voice.end(Exit::Usage);
+            return printer.end(Exit::Usage);
         }
     };
     let mut permissions = Permissions::default();
@@ -30,28 +30,28 @@ pub fn acls(folder: &Path) -> Exit {
         permissions.merge(scenario.row.details.permissions);
     }
     if permissions.is_empty() {
-        voice.report(
+        printer.report(
             "error: no program of this run asked an authorizer for anything\n  hint: add \
              `authorizer.allow_everyone_if_no_acl_found = true` to the scenario, and run it again",
         );
-        return voice.end(Exit::NothingSelected);
+        return printer.end(Exit::NothingSelected);
     }
     if permissions.is_truncated() {
-        voice.report("warning: the run needed too many permissions to keep them all; run fewer seeds");
+        printer.report("warning: the run needed too many permissions to keep them all; run fewer seeds");
     }
     if !permissions.refused.is_empty() {
-        voice.report("warning: some requests were refused, so their programs may need more once those succeed");
+        printer.report("warning: some requests were refused, so their programs may need more once those succeed");
     }
-    voice.say("[authorizer]\nacls = [");
-    for entry in least(&permissions) {
-        voice.say(terminal(&format!("    {},", entry.to_toml())));
+    printer.say("[authorizer]\nacls = [");
+    for entry in minimal_acls(&permissions) {
+        printer.say(terminal(&format!("    {},", entry.to_toml())));
     }
-    voice.say("]");
-    voice.end(Exit::AsExpected)
+    printer.say("]");
+    printer.end(Exit::AsExpected)
 }
 
-/// One entry for each user and resource, without the operations that others imply.
-fn least(permissions: &Permissions) -> Vec<AclEntry> {
+/// One entry for each user and resource, without the operations that other operations imply.
+fn minimal_acls(permissions: &Permissions) -> Vec<AclEntry> {
     let mut needed: BTreeMap<(&str, ResourceType, &str), Vec<Operation>> = BTreeMap::new();
     for permission in &permissions.needed {
         if let Some(resource_type) = ResourceType::from_name(&permission.resource_type) {
@@ -67,11 +67,11 @@ fn least(permissions: &Permissions) -> Vec<AclEntry> {
         })
     };
     let entries = needed.iter().map(|(&(user, resource_type, name), operations)| {
-        let is_implied = |wanted: Operation| {
+        let is_implied = |required: Operation| {
             operations
                 .iter()
-                .any(|other| *other != wanted && implies(*other, wanted))
-                || wanted == Operation::IdempotentWrite && writes_topic(user)
+                .any(|other| *other != required && implies(*other, required))
+                || required == Operation::IdempotentWrite && writes_topic(user)
         };
         let allow = operations.iter().copied().filter(|operation| !is_implied(*operation));
         AclEntry::allowing(user, allow.collect(), resource_type, name)

@@ -1,4 +1,5 @@
-//! The executors of `hunt`, `shrink` and `why`, which search with warm trials and confirm with cold ones.
+//! The executors of `hunt`, `shrink` and `why`. They search with warm trials, which start from snapshots, and confirm
+//! with cold ones.
 
 use core::time::Duration;
 use std::sync::Arc;
@@ -14,17 +15,17 @@ use sim_runner::sweep::wall::Stopwatch;
 use sim_runner::trial::Outcome;
 use sim_scenario::scenario::Scenario;
 
+use super::printer::Printer;
 use super::progress::Reporting;
 use super::trial::Simulator;
-use super::voice::Voice;
 
-/// What runs a command's trials.
+/// Creates the executors for a command's trials.
 #[derive(Clone)]
 pub struct Backend<'a> {
     pub clients: Clients<'a>,
     /// Whether programs in virtual time may start from snapshots.
     pub allows_snapshots: bool,
-    /// The findings that fail no trial.
+    /// The known findings, which do not fail a trial.
     pub known: &'a Known,
     pub threads: usize,
     /// Aborts the trials of real programs.
@@ -53,7 +54,7 @@ impl<'a> Backend<'a> {
         }
     }
 
-    /// Runs a failure of programs twice, and says how the runs differ.
+    /// Runs each failing trial of real programs twice, and reports how the two runs differ.
     pub fn checking(&self) -> Box<dyn Executor + 'a> {
         self.executor(|programs| programs.rerunning(Rerun::Failures))
     }
@@ -104,13 +105,13 @@ impl<'a> Backend<'a> {
         scenario: &Scenario,
         outcome: &Outcome,
         time: Duration,
-        voice: &Voice,
+        printer: &Printer,
     ) -> Result<Shrinking, DiagnoseError> {
         let cold = self.stopped_by(Arc::default()).cold();
         let warm = self.warm();
         let trials = Trials {
             executor: &*cold,
-            quick: Some(&Reporting::new(&*warm, "shrinking", voice)),
+            quick: Some(&Reporting::new(&*warm, "shrinking", printer)),
             programs: &[],
             threads: self.threads,
         };

@@ -1,14 +1,14 @@
-//! The curves of a run's seeds: their file, and the plots of their median and band.
+//! Stores the curves of a run's seeds, and plots their median and band.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
+use reports::atomic_file;
 use reports::curves::Curves;
 use reports::escape::relative_path;
 use reports::plot::{self, PlotError};
 use reports::run::{RunSummary, ScenarioSummary};
-use reports::whole;
 use serde::{Deserialize, Serialize};
 
 use crate::exit::Exit;
@@ -23,7 +23,7 @@ pub const SEEDS: usize = 100;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Bands {
     schema_version: u32,
-    /// By the key that the scenario has in the summary.
+    /// The band of each scenario, by the scenario's key in the summary.
     scenarios: BTreeMap<String, Band>,
 }
 
@@ -31,7 +31,7 @@ pub struct Bands {
 struct Band {
     /// The scenario's `compare` value.
     compare: Option<String>,
-    /// By ascending seed.
+    /// The curves of each trial, sorted by seed.
     trials: Vec<Curves>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     kafka: Option<KafkaCurves>,
@@ -44,7 +44,7 @@ pub struct KafkaCurves {
     pub trials: Vec<Curves>,
 }
 
-/// Reads on after "failed to".
+/// Each message is worded to follow "failed to".
 #[derive(Debug, thiserror::Error)]
 pub enum BandsError {
     #[error("read {0}: {1}; remove it to go on without the plots over seeds")]
@@ -77,7 +77,7 @@ impl Default for Bands {
 }
 
 impl Bands {
-    /// The curves in the folders of a run, or of its shards. A folder need not have any.
+    /// Loads and merges the curves from the folders of a run or of its shards. Folders without curves are skipped.
     pub fn load(folders: &[impl AsRef<Path>]) -> Result<Bands, BandsError> {
         let mut bands = Bands::default();
         for folder in folders {
@@ -126,7 +126,7 @@ impl Bands {
         }
     }
 
-    /// Adds trials on Kafka of the scenario with this key.
+    /// Adds trials that ran on real Kafka to the scenario with this key.
     pub fn add_kafka(&mut self, key: &str, kafka: KafkaCurves) {
         match &mut self.scenarios.entry(key.to_owned()).or_default().kafka {
             Some(known) => known.trials.extend(kafka.trials),
@@ -147,22 +147,24 @@ impl Bands {
         for scenario in &summary.scenarios {
             let folder = folder.join(relative_path(&scenario.row.scenario));
             for plot in ["seeds", "baseline", "kafka"] {
-                // A PNG is recognised by its SVG.
+                // Remove the PNG first: it is only recognised as Trial's output by the SVG next to it.
                 stale.extend(["png", "svg"].map(|ending| folder.join(plot).with_extension(ending)));
             }
         }
         for path in stale.iter().filter(|path| path.is_file()) {
-            (whole::Output::at(path).remove()).map_err(|cause| BandsError::Write(path.display().to_string(), cause))?;
+            (atomic_file::Output::at(path).remove())
+                .map_err(|cause| BandsError::Write(path.display().to_string(), cause))?;
         }
         if self.scenarios.is_empty() {
             return Ok(());
         }
         let path = folder.join(FILE);
         let json = serde_json::to_vec(self).expect("numbers and texts are JSON");
-        whole::write(&path, &json).map_err(|cause| BandsError::Write(path.display().to_string(), cause))
+        atomic_file::write(&path, &json).map_err(|cause| BandsError::Write(path.display().to_string(), cause))
     }
 
-    /// Plots each scenario that has several seeds, and together those that share a `compare` value.
+    /// Plots each scenario that has several seeds, and makes a combined plot of the scenarios that share a `compare`
+    /// value.
     pub fn draw(&self, summary: &RunSummary, folder: &Path) -> Result<(), BandsError> {
         let mut compared: BTreeMap<&str, Vec<(&str, &[Curves])>> = BTreeMap::new();
         for ScenarioSummary { key, row, .. } in &summary.scenarios {

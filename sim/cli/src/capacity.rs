@@ -1,4 +1,4 @@
-//! `trial capacity`: the highest rate that a design carries, and what limits it.
+//! `trial capacity`: finds the highest rate that a design sustains, and what limits it.
 
 use core::ops::{ControlFlow, Range};
 use core::time::Duration;
@@ -9,7 +9,7 @@ use reports::escape::terminal;
 use reports::latency::Span;
 use reports::numbers::{counted, decimal, size, time};
 use reports::units::{show_count, show_duration, show_small};
-use reports::{plot, whole};
+use reports::{atomic_file, plot};
 use serde::Serialize;
 use sim_runner::sweep::capacity::{Assessment, assess, final_rate, offered, scaled, search, sustained};
 use sim_runner::sweep::executor::Executor;
@@ -26,19 +26,19 @@ use super::args::{CapacityArgs, Seed};
 use super::exit::Exit;
 use super::overrides::Overrides;
 use super::plan::{PlanError, load_simulated, threads};
+use super::printer::Printer;
 use super::vary::{Varied, Vary};
-use super::voice::Voice;
 
-/// With how many seeds the rate that was found is tried, unless `--seeds` is given.
+/// The number of seeds with which the resulting rate is retested, unless `--seeds` is given.
 const SEEDS: u64 = 10;
 
-/// A design, and how it is called beside others.
+/// A variant of the scenario, with its label in a comparison.
 struct Design {
     name: String,
     scenario: Scenario,
 }
 
-/// A line for machines.
+/// One line of `--json` output.
 #[derive(Serialize)]
 struct Line<'a> {
     scenario: &'a str,
@@ -47,35 +47,35 @@ struct Line<'a> {
     design: &'a str,
     #[serde(flatten)]
     point: &'a Point,
-    /// Only the highest rate that is carried has it.
+    /// Only set for the highest sustained rate.
     #[serde(flatten)]
     held: Option<&'a Held>,
 }
 
-/// How a rate fared with several seeds.
+/// The result of retesting a rate with several seeds.
 #[derive(Default, Serialize)]
 struct Held {
     seeds_tried: u64,
     seeds_held: u64,
-    /// The first seed that did not carry the rate, and why.
+    /// The first seed that did not sustain the rate, and why.
     #[serde(skip)]
     first_miss: Option<(u64, String)>,
 }
 
 /// The result of a search.
-struct Found {
-    /// Its trials, by their rates.
+struct SearchResult {
+    /// The trials of the search, sorted by rate.
     points: Vec<Point>,
-    /// For the highest rate that is carried.
+    /// The retest of the highest sustained rate.
     held: Option<Held>,
 }
 
-impl Found {
-    fn print_json(&self, scenario: &str, seed: u64, design: &str, voice: &mut Voice) {
+impl SearchResult {
+    fn print_json(&self, scenario: &str, seed: u64, design: &str, printer: &mut Printer) {
         let (carried, _) = knee(&self.points);
         for point in &self.points {
             let held = self.held.as_ref().filter(|_| carried == Some(point));
-            voice.json(&Line {
+            printer.json(&Line {
                 scenario,
                 seed,
                 design,
@@ -88,11 +88,11 @@ impl Found {
 
 /// Searches for the capacity of one design, or of several.
 pub fn capacity(args: &CapacityArgs, host: &Host) -> Exit {
-    let mut voice = Voice::new(args.json, false);
+    let mut printer = Printer::new(args.json, false);
     if let Some(seeds) = args.seeds.as_ref().filter(|seeds| seeds.0.is_empty()) {
         let error = PlanError::NoSeeds(seeds.0.start);
-        voice.report(error.render(voice.terminal));
-        return voice.end(error.exit());
+        printer.report(error.render(printer.terminal));
+        return printer.end(error.exit());
     }
     let overrides = Overrides {
         assignments: args.assignments.clone(),
@@ -102,16 +102,16 @@ pub fn capacity(args: &CapacityArgs, host: &Host) -> Exit {
     let scenario = match load_simulated(&args.file, &overrides) {
         Ok(loaded) => loaded.scenario,
         Err(error) => {
-            voice.report(error.render(voice.terminal));
-            return voice.end(Exit::Usage);
+            printer.report(error.render(printer.terminal));
+            return printer.end(Exit::Usage);
         }
     };
     let seed = args.seed.map_or(scenario.seeds.start, |Seed(seed)| seed);
     let designs = match designs(args, &scenario.case(seed)) {
         Ok(designs) => designs,
         Err(why) => {
-            voice.report(format!("error: {why}"));
-            return voice.end(Exit::Usage);
+            printer.report(format!("error: {why}"));
+            return printer.end(Exit::Usage);
         }
     };
     let design = match (&args.vary, &designs[..]) {
@@ -119,18 +119,18 @@ pub fn capacity(args: &CapacityArgs, host: &Host) -> Exit {
         _ => String::new(),
     };
     let name = terminal(&scenario.name);
-    voice.say(format!("{name}{design}, seed {seed}: all producers together"));
+    printer.say(format!("{name}{design}, seed {seed}: all producers together"));
     let exit = match &designs[..] {
-        [one] => alone(one, seed, args, &host.simulator, &mut voice),
-        several => side_by_side(several, seed, args, &host.simulator, &mut voice),
+        [one] => run_one(one, seed, args, &host.simulator, &mut printer),
+        several => run_several(several, seed, args, &host.simulator, &mut printer),
     };
-    voice.end(exit)
+    printer.end(exit)
 }
 
-/// The scenario with each of the values, as if its file said so.
+/// One design for each value of `--vary`, as if the scenario file had that value.
 fn designs(args: &CapacityArgs, scenario: &Scenario) -> Result<Vec<Design>, String> {
     let mut scenario = sustained(scenario, args.duration);
-    // Those that show an anomaly say nothing of capacity.
+    // Drop the measures that demonstrate an anomaly: they say nothing about capacity.
     scenario.measures.retain(|measure| measure.below.is_some());
     let is_silent = offered(&scenario, Duration::ZERO, scenario.duration) <= 0.0;
     if is_silent {
@@ -169,16 +169,16 @@ fn designs(args: &CapacityArgs, scenario: &Scenario) -> Result<Vec<Design>, Stri
     values.iter().map(design).collect()
 }
 
-/// Every trial of the search in a line, and a plot.
-fn alone(design: &Design, seed: u64, args: &CapacityArgs, executor: &dyn Executor, voice: &mut Voice) -> Exit {
+/// Searches one design. Prints a line for each trial, and draws a plot.
+fn run_one(design: &Design, seed: u64, args: &CapacityArgs, executor: &dyn Executor, printer: &mut Printer) -> Exit {
     let Design { scenario, .. } = design;
     let name = scenario.name.replace('/', "-");
-    let writable = whole::probe(&args.out).map_err(KeepError::at(&args.out));
+    let writable = atomic_file::probe(&args.out).map_err(KeepError::at(&args.out));
     if let Err(error) = writable.and_then(|()| Ok(plot::check(&name, &args.out)?)) {
-        return PlanError::from(error).report(voice);
+        return PlanError::from(error).report(printer);
     }
-    voice.say("   records/s  carried  publish p50       p99  end to end p99     behind  busiest");
-    voice.flush();
+    printer.say("   records/s  carried  publish p50       p99  end to end p99     behind  busiest");
+    printer.flush();
     let found = explore(
         scenario,
         seed,
@@ -186,67 +186,67 @@ fn alone(design: &Design, seed: u64, args: &CapacityArgs, executor: &dyn Executo
         threads(args.jobs),
         executor,
         |point| {
-            voice.say(row(point));
-            voice.flush();
+            printer.say(row(point));
+            printer.flush();
         },
     );
     let found = match found {
         Ok(found) => found,
         Err(why) => {
-            voice.report(format!("error: {why}"));
+            printer.report(format!("error: {why}"));
             return Exit::Internal;
         }
     };
-    found.print_json(&scenario.name, seed, "", voice);
-    let Found { points, held } = found;
-    voice.say(summary(&points, final_rate(scenario)));
+    found.print_json(&scenario.name, seed, "", printer);
+    let SearchResult { points, held } = found;
+    printer.say(summary(&points, final_rate(scenario)));
     if let Some((point, held)) = knee(&points).0.zip(held) {
         let tried = counted(held.seeds_tried, "seed");
         let miss = held
             .first_miss
             .map(|(seed, why)| format!("; with seed {seed}, {}", terminal(&why)));
-        voice.say(format!(
+        printer.say(format!(
             "{} of {tried} held at {}/s{}",
             held.seeds_held,
             rate(point.rate),
             miss.unwrap_or_default()
         ));
-        voice.say(storage(scenario, point));
+        printer.say(storage(scenario, point));
     }
     match plot::capacity(&name, &points, &args.out) {
-        Ok(paths) => voice.say(terminal(&format!("plot: {}", paths[0].display()))),
+        Ok(paths) => printer.say(terminal(&format!("plot: {}", paths[0].display()))),
         Err(error) => {
-            voice.report(format!("error: failed to {error}"));
+            printer.report(format!("error: failed to {error}"));
             return Exit::Internal;
         }
     }
     Exit::AsExpected
 }
 
-/// A line for each design.
-fn side_by_side(
+/// Searches several designs, and prints a line for each.
+fn run_several(
     designs: &[Design],
     seed: u64,
     args: &CapacityArgs,
     executor: &dyn Executor,
-    voice: &mut Voice,
+    printer: &mut Printer,
 ) -> Exit {
     let widest = designs.iter().map(|design| design.name.len()).max().unwrap_or(0);
-    voice.say(format!("{:widest$}   records/s  seeds held  what limits it", ""));
-    voice.flush();
+    printer.say(format!("{:widest$}   records/s  seeds held  what limits it", ""));
+    printer.flush();
     let work = |design: &&Design| explore(&design.scenario, seed, seeds(args, seed), 1, executor, |_| {});
     let mut exit = Exit::AsExpected;
-    let each = |design: &Design, found: Result<Found, String>| {
+    let each = |design: &Design, found: Result<SearchResult, String>| {
         let found = match found {
             Ok(found) => found,
             Err(why) => {
-                voice.report(format!("error: {}: {why}", design.name));
+                printer.report(format!("error: {}: {why}", design.name));
                 exit = Exit::Internal;
                 return ControlFlow::Continue(());
             }
         };
-        found.print_json(&design.scenario.name, seed, &design.name, voice);
-        let Found { points, held } = found;
+        found.print_json(&design.scenario.name, seed, &design.name, printer);
+        let SearchResult { points, held } = found;
         let held = held.map_or_else(
             || "-".to_owned(),
             |held| format!("{} of {}", held.seeds_held, held.seeds_tried),
@@ -255,8 +255,8 @@ fn side_by_side(
         let carried = carried.map_or_else(|| "-".to_owned(), |point| rate(point.rate));
         let limit = too_high.and_then(|point| point.limit.as_deref());
         let limit = terminal(limit.unwrap_or("nothing so far; higher rates were not tried"));
-        voice.say(format!("{:widest$}  {carried:>10}  {held:>10}  {limit}", design.name));
-        voice.flush();
+        printer.say(format!("{:widest$}  {carried:>10}  {held:>10}  {limit}", design.name));
+        printer.flush();
         ControlFlow::Continue(())
     };
     in_order(threads(args.jobs), designs.iter(), work, each);
@@ -269,9 +269,9 @@ fn seeds(args: &CapacityArgs, first: u64) -> Range<u64> {
         .map_or(first..first.saturating_add(SEEDS), |seeds| seeds.0.clone())
 }
 
-/// Searches with `seed`, and tries the result with `seeds`.
+/// Searches with `seed`, and retests the result with `seeds`.
 ///
-/// The lowest rate that is too high names the setting that limits it.
+/// The point for the lowest unsustainable rate names the setting that limits it.
 fn explore(
     scenario: &Scenario,
     seed: u64,
@@ -279,7 +279,7 @@ fn explore(
     threads: usize,
     executor: &dyn Executor,
     mut each: impl FnMut(&Point),
-) -> Result<Found, String> {
+) -> Result<SearchResult, String> {
     let mut broke = None;
     let mut run = |scenario: &Scenario| {
         let assessed = broke.is_none().then(|| assess_trial(scenario, seed, executor))?;
@@ -310,7 +310,7 @@ fn explore(
         .take_while(|(_, tried)| tried.point.trouble.is_none())
         .last();
     let held = carried.map(|(factor, _)| try_seeds(&scaled(scenario, *factor), seeds, threads, executor));
-    Ok(Found {
+    Ok(SearchResult {
         held: held.transpose()?,
         points: tried.into_iter().map(|(_, tried)| tried.point).collect(),
     })
@@ -320,9 +320,9 @@ fn try_seeds(scenario: &Scenario, seeds: Range<u64>, threads: usize, executor: &
     let mut held = Held::default();
     let mut broke = None;
     let work = |seed: &u64| assess_trial(scenario, *seed, executor).map(|assessment| assessment.point.trouble);
-    in_order(threads, seeds, work, |seed, trouble| {
+    in_order(threads, seeds, work, |seed, problem| {
         held.seeds_tried += 1;
-        match trouble {
+        match problem {
             Ok(None) => held.seeds_held += 1,
             Ok(Some(why)) => _ = held.first_miss.get_or_insert((seed, why)),
             Err(why) => {
@@ -336,18 +336,18 @@ fn try_seeds(scenario: &Scenario, seeds: Range<u64>, threads: usize, executor: &
 }
 
 fn assess_trial(scenario: &Scenario, seed: u64, executor: &dyn Executor) -> Result<Assessment, String> {
-    let wanted = Wanted {
+    let options = Wanted {
         record: true,
         ..Wanted::default()
     };
-    let outcome = executor.outcome(scenario, seed, wanted);
-    if let Some(Signature::Internal(place)) = &outcome.judgement.cause {
-        return Err(format!("a trial panicked: {place}: {}", outcome.judgement.evidence));
+    let outcome = executor.outcome(scenario, seed, options);
+    if let Some(Signature::Internal(location)) = &outcome.judgement.cause {
+        return Err(format!("a trial panicked: {location}: {}", outcome.judgement.evidence));
     }
     Ok(assess(scenario, &outcome))
 }
 
-/// The highest rate that is carried, and the lowest one above it, of points by their rates.
+/// The highest sustained rate and the next rate above it. `points` must be sorted by rate.
 fn knee(points: &[Point]) -> (Option<&Point>, Option<&Point>) {
     let first = points
         .iter()
@@ -356,7 +356,7 @@ fn knee(points: &[Point]) -> (Option<&Point>, Option<&Point>) {
     (points[..first].last(), points.get(first))
 }
 
-/// Records a second: a whole number, or three digits of a small one.
+/// Formats records per second as an integer, or with three digits if the rate is small.
 fn rate(per_second: f64) -> String {
     match per_second {
         10.0.. => show_count(per_second as u64),
@@ -382,12 +382,12 @@ fn row(point: &Point) -> String {
     )
 }
 
-/// `carries 1,234 records/s, 1.6 times the rate of the file`
-fn summary(points: &[Point], own: f64) -> String {
+/// The summary of a search, as in `carries 1,234 records/s, 1.6 times the rate of the file`.
+fn summary(points: &[Point], file_rate: f64) -> String {
     let (carried, too_high) = knee(points);
     let mut text = match carried {
         Some(point) => {
-            let times = reports::numbers::decimal((point.rate / own * 100.0).round() / 100.0);
+            let times = reports::numbers::decimal((point.rate / file_rate * 100.0).round() / 100.0);
             format!(
                 "carries {} records/s, {times} times the rate of the file",
                 rate(point.rate)
@@ -400,11 +400,11 @@ fn summary(points: &[Point], own: f64) -> String {
     }
     match too_high {
         Some(point) => {
-            let (trouble, limit) = (point.trouble.as_deref(), point.limit.as_deref());
+            let (problem, limit) = (point.trouble.as_deref(), point.limit.as_deref());
             text += &format!(
                 "\nat {}/s {}\nwhat limits it: {}",
                 rate(point.rate),
-                terminal(trouble.unwrap_or_default()),
+                terminal(problem.unwrap_or_default()),
                 terminal(limit.unwrap_or_default())
             );
         }
@@ -413,9 +413,10 @@ fn summary(points: &[Point], own: f64) -> String {
     text
 }
 
-/// What the records take up on the disks, and what that costs; then each broker's share beside the rule of thumb.
+/// Describes the disk space that the records use and its cost, then compares each broker's share with the rule of
+/// thumb.
 ///
-/// `storage: 512 B a record on all disks, 8.4 GB a day at this rate, 59.1 GB in 7d (retention.ms)`
+/// For example: `storage: 512 B a record on all disks, 8.4 GB a day at this rate, 59.1 GB in 7d (retention.ms)`
 fn storage(scenario: &Scenario, point: &Point) -> String {
     let hardware = &scenario.cluster.hardware;
     let brokers = f64::from(scenario.cluster.brokers);

@@ -1,4 +1,4 @@
-//! `trial list` and `trial schema`: what there is, and what a scenario file may say.
+//! `trial list` lists the scenarios, checks, quirks and faults. `trial schema` describes the format of scenario files.
 
 use std::path::PathBuf;
 
@@ -13,24 +13,24 @@ use super::columns::columns;
 use super::exit::Exit;
 use super::filter::Filter;
 use super::plan::{PlanError, selected};
-use super::voice::Voice;
+use super::printer::Printer;
 
-/// Where scenarios are looked for if nobody says where.
+/// The default folder of scenarios.
 pub const SCENARIOS: &str = "scenarios";
 
-/// Lists the scenarios of `paths`, and all checks, quirks and faults. Without paths there need not be scenarios: all else
-/// is known everywhere. With filters only the scenarios that they mean are listed.
+/// Lists the scenarios in `paths`, and all checks, quirks and faults. Without paths, it is no error if there are no
+/// scenarios. With filters, lists only the matching scenarios.
 pub fn list(paths: &[PathBuf], filters: &[Filter]) -> Exit {
-    let mut voice = Voice::new(false, false);
-    // A folder of scenarios may have the name of a list.
+    let mut printer = Printer::new(false, false);
+    // An argument such as `checks` names a built-in list, unless a folder of scenarios has that name.
     if let ([path], []) = (paths, filters)
         && let Some((_, text)) = built_in_lists()
             .into_iter()
             .find(|(title, _)| path.as_os_str() == *title)
         && find(paths).is_err()
     {
-        voice.say(text);
-        return voice.end(Exit::AsExpected);
+        printer.say(text);
+        return printer.end(Exit::AsExpected);
     }
     let found = match paths {
         [] => find(&[PathBuf::from(SCENARIOS)]),
@@ -39,12 +39,12 @@ pub fn list(paths: &[PathBuf], filters: &[Filter]) -> Exit {
     let found = match found {
         Ok(found) => found,
         Err(error @ (ScenarioError::Missing { .. } | ScenarioError::NothingThere { .. })) if paths.is_empty() => {
-            voice.report(format!("note: no scenarios are listed: {error}"));
+            printer.report(format!("note: no scenarios are listed: {error}"));
             Vec::new()
         }
         Err(error) => {
-            voice.report(error.render(voice.terminal));
-            return voice.end(PlanError::from(error).exit());
+            printer.report(error.render(printer.terminal));
+            return printer.end(PlanError::from(error).exit());
         }
     };
     let mut exit = Exit::AsExpected;
@@ -53,7 +53,7 @@ pub fn list(paths: &[PathBuf], filters: &[Filter]) -> Exit {
         match load(&found) {
             Ok(loaded) => all.push(loaded),
             Err(error) => {
-                voice.report(error.render(voice.terminal));
+                printer.report(error.render(printer.terminal));
                 exit = Exit::Usage;
             }
         }
@@ -61,8 +61,8 @@ pub fn list(paths: &[PathBuf], filters: &[Filter]) -> Exit {
     let scenarios = match selected(all, filters) {
         Ok(scenarios) => scenarios,
         Err(error) => {
-            voice.report(error.render(voice.terminal));
-            return voice.end(exit.or_worse(error.exit()));
+            printer.report(error.render(printer.terminal));
+            return printer.end(exit.or_worse(error.exit()));
         }
     };
     let borrowed: Vec<(&str, &str)> = scenarios
@@ -73,8 +73,8 @@ pub fn list(paths: &[PathBuf], filters: &[Filter]) -> Exit {
     if filters.is_empty() {
         parts.extend(built_in_lists().map(|(_, text)| text));
     }
-    voice.say(parts.join("\n"));
-    voice.end(exit)
+    printer.say(parts.join("\n"));
+    printer.end(exit)
 }
 
 /// The title and the text of each list that needs no files.
@@ -98,7 +98,7 @@ fn built_in_lists() -> [(&'static str, String); 3] {
 
 /// Prints the JSON Schema of scenario files.
 pub fn schema() -> Exit {
-    let mut voice = Voice::new(false, false);
-    voice.say(format!("{:#}", schema::schema()));
-    voice.end(Exit::AsExpected)
+    let mut printer = Printer::new(false, false);
+    printer.say(format!("{:#}", schema::schema()));
+    printer.end(Exit::AsExpected)
 }

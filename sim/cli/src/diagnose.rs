@@ -3,11 +3,11 @@
 use core::time::Duration;
 use std::path::{Path, PathBuf};
 
+use reports::atomic_file::{Format, Output};
 use reports::diagnosis::{Shrunk, Why};
 use reports::escape::{printable, terminal};
 use reports::html::trial::REPORT;
 use reports::record;
-use reports::whole::{Format, Output};
 use serde::Serialize;
 use sim_drill::remedies::{self, Remedies};
 use sim_programs::executors::virtual_time::VirtualTime;
@@ -23,19 +23,19 @@ use super::args::diagnose::{FailedArgs, ShrinkArgs, WhyArgs};
 use super::backend::{Backend, Clients};
 use super::exit::Exit;
 use super::folder::{check_export, is_same_file};
-use super::line::TrialLine;
 use super::plan::{PlanError, threads};
+use super::printer::Printer;
 use super::progress::Reporting;
 use super::recording::{Recording, trial_to_exec, trial_to_simulate};
 use super::signals::interruption;
 use super::summary::command;
 use super::trial::with_trials;
-use super::verdict::{Occasion, verdict_text};
-use super::voice::Voice;
-use super::{Host, wall};
+use super::trial_line::TrialLine;
+use super::verdict::{RunKind, verdict_text};
+use super::{Host, wall_clock};
 use crate::plan;
 
-/// For how long `why` shrinks a trial at most.
+/// The time limit for the shrinking that `why` does first.
 const SHRINK_TIME: Duration = Duration::from_secs(120);
 
 #[derive(Debug, thiserror::Error)]
@@ -57,7 +57,7 @@ enum Error {
     Keep(#[from] KeepError),
 }
 
-/// The line of `--json`: that of the trial, and the result.
+/// The `--json` output: the trial's line, plus the result of the subcommand.
 #[derive(Serialize)]
 struct Line<'a> {
     #[serde(flatten)]
@@ -74,29 +74,29 @@ struct Line<'a> {
 
 /// Finds a smaller scenario that fails in the same way.
 pub fn shrink(args: &ShrinkArgs, host: &Host) -> Exit {
-    with_failure(&args.failed, args.to.as_deref(), host, |failed, voice| {
+    with_failure(&args.failed, args.to.as_deref(), host, |failed, printer| {
         let stopwatch = Stopwatch::start();
         let backend = failed.backend.stopped_by(interruption());
-        let shrinking = backend.shrink(failed.scenario, failed.outcome(), args.time, voice)?;
+        let shrinking = backend.shrink(failed.scenario, failed.outcome(), args.time, printer)?;
         let wall = stopwatch.elapsed();
-        voice.remark(format!("\n{}", text::shrunk(&shrinking.shrunk)));
+        printer.info(format!("\n{}", text::shrunk(&shrinking.shrunk)));
         if let Some(to) = &args.to {
-            voice.flush();
+            printer.flush();
             let written = Output::new(to, Format::Shrunk).write(shrinking.shrunk.scenario.as_bytes());
             written.map_err(KeepError::at(to))?;
         }
         let folder = failed.folder()?;
         let kept = files::keep_shrunk(failed.trials, &folder, &shrinking, failed.store.has_plots())?;
         if let Some(why) = &kept.why {
-            voice.remark(format!("\n{}", text::why(why)));
+            printer.info(format!("\n{}", text::why(why)));
         }
-        voice.json(&Line {
+        printer.json(&Line {
             shrunk: Some(&shrinking.shrunk),
             ..failed.line(wall, Some(&folder))
         });
-        voice.say(format!("\nreport to open: {}", shown(&kept.folder.join(REPORT))));
+        printer.say(format!("\nreport to open: {}", shown(&kept.folder.join(REPORT))));
         let file = args.to.clone().unwrap_or_else(|| kept.folder.join(files::SCENARIO));
-        voice.say(terminal(&command(
+        printer.say(terminal(&command(
             "replay",
             &file,
             plan::exec_flag(failed.scenario),
@@ -106,11 +106,11 @@ pub fn shrink(args: &ShrinkArgs, host: &Host) -> Exit {
     })
 }
 
-/// Finds what a failure needs, when it became likely, and what cures it.
+/// Finds which parts of a scenario a failure needs, when the failure became likely, and what cures it.
 pub fn why(args: &WhyArgs, host: &Host) -> Exit {
-    with_failure(&args.failed, None, host, |failed, voice| {
+    with_failure(&args.failed, None, host, |failed, printer| {
         let stopwatch = Stopwatch::start();
-        let shrinking = shrink_first(args, failed, voice)?;
+        let shrinking = shrink_first(args, failed, printer)?;
         let (scenario, outcome) = match &shrinking {
             Some(shrinking) => (&shrinking.scenario, &shrinking.finished.outcome),
             None => (failed.scenario, failed.outcome()),
@@ -119,20 +119,20 @@ pub fn why(args: &WhyArgs, host: &Host) -> Exit {
             .reruns
             .unwrap_or(if args.failed.exec { PROGRAM_RERUNS } else { RERUNS });
         let warm = failed.backend.warm();
-        let warm = Reporting::new(&*warm, "leaving out parts", voice);
+        let warm = Reporting::new(&*warm, "leaving out parts", printer);
         let trials = Trials {
             quick: failed.backend.is_warm().then_some(&warm),
             ..failed.trials
         };
         let (signature, why) = diagnose::why_outcome(trials, scenario, outcome, reruns)?;
-        voice.say(format!("\n{}", text::why(&why)));
-        voice.flush();
+        printer.say(format!("\n{}", text::why(&why)));
+        printer.flush();
         let reruns = diagnose::reruns_to_rule_out(why.baseline);
         let remedies = remedies::find(failed.trials, failed.scenario, failed.outcome(), reruns);
         let wall = stopwatch.elapsed();
         let cures = remedies::text(&remedies);
         if !cures.is_empty() {
-            voice.say(cures);
+            printer.say(cures);
         }
         let original = failed.folder()?;
         let mut folder = original.clone();
@@ -141,38 +141,39 @@ pub fn why(args: &WhyArgs, host: &Host) -> Exit {
         }
         let report = files::keep_why(&folder, &signature, &why)?;
         if folder != original {
-            // Scripts read the result in the folder of the trial that they asked about.
+            // Also write the result to the original trial's folder, where scripts look for it.
             files::keep_why(&original, &signature, &why)?;
         }
-        voice.json(&Line {
+        printer.json(&Line {
             shrunk: shrinking.as_ref().map(|shrinking| &shrinking.shrunk),
             why: Some(&why),
             remedies: Some(&remedies),
             ..failed.line(wall, Some(&folder))
         });
-        voice.say(format!("\nreport to open: {}", shown(&report)));
+        printer.say(format!("\nreport to open: {}", shown(&report)));
         Ok(())
     })
 }
 
-/// A smaller trial with the same failure, if there is one. Of several faults that can each cause a failure none is
-/// needed, and reruns of a small trial cost less.
-fn shrink_first(args: &WhyArgs, failed: &Failed<'_>, voice: &mut Voice) -> Result<Option<Shrinking>, Error> {
+/// Shrinks the trial before `why` analyses it, and returns the smaller trial if there is one. When several faults can
+/// each cause the failure, none of them looks necessary until the others are removed. Reruns of a small trial are also
+/// cheaper.
+fn shrink_first(args: &WhyArgs, failed: &Failed<'_>, printer: &mut Printer) -> Result<Option<Shrinking>, Error> {
     if args.no_shrink || args.failed.exec || failed.scenario.failure.is_some() {
         return Ok(None);
     }
     let shrinking = failed
         .backend
-        .shrink(failed.scenario, failed.outcome(), SHRINK_TIME, voice)?;
+        .shrink(failed.scenario, failed.outcome(), SHRINK_TIME, printer)?;
     let (before, after) = (shrinking.shrunk.before, shrinking.shrunk.after);
     if after.faults >= before.faults && after.events >= before.events {
         return Ok(None);
     }
-    voice.say(format!("\n{}", text::removed(&shrinking.shrunk)));
+    printer.say(format!("\n{}", text::removed(&shrinking.shrunk)));
     Ok(Some(shrinking))
 }
 
-/// A trial that has been run once.
+/// The failing trial, after its first run.
 struct Failed<'a> {
     args: &'a FailedArgs,
     scenario: &'a Scenario,
@@ -187,7 +188,8 @@ impl Failed<'_> {
         &self.finished.outcome
     }
 
-    /// The folder with its files, which are written now unless the scenario file is one of them.
+    /// The folder with the trial's files. They are written now, unless the scenario file already comes from such a
+    /// folder.
     fn folder(&self) -> Result<PathBuf, KeepError> {
         let file = &*self.args.file;
         let folder = if file.is_dir() { Some(file) } else { file.parent() }.filter(|_| self.args.out.is_none());
@@ -208,16 +210,16 @@ impl Failed<'_> {
     }
 }
 
-/// Runs the trial, and does `work` if it has a signature. The exit code is that of the trial.
+/// Runs the trial, and calls `work` if it fails with a signature. Returns the trial's exit code.
 fn with_failure(
     args: &FailedArgs,
     to: Option<&Path>,
     host: &Host,
-    work: impl FnOnce(&Failed<'_>, &mut Voice) -> Result<(), Error>,
+    work: impl FnOnce(&Failed<'_>, &mut Printer) -> Result<(), Error>,
 ) -> Exit {
-    let mut voice = Voice::new(args.json, args.quiet);
+    let mut printer = Printer::new(args.json, args.quiet);
     let done = load(args, to, host).and_then(|(scenario, seed, store)| {
-        voice.remark(format!(
+        printer.info(format!(
             "trial {}: {}, seed {seed}",
             identity::build(),
             terminal(&scenario.name)
@@ -233,7 +235,7 @@ fn with_failure(
         let finished = backend.checking().finished(&scenario, seed, Wanted::files());
         let cold = backend.cold();
         with_trials(
-            &Reporting::new(&*cold, "rerunning", &voice),
+            &Reporting::new(&*cold, "rerunning", &printer),
             backend.threads,
             |trials| {
                 let failed = Failed {
@@ -245,8 +247,8 @@ fn with_failure(
                     store,
                 };
                 let judgement = &failed.outcome().judgement;
-                voice.say(verdict_text(&scenario, failed.outcome(), Occasion::First));
-                voice.flush();
+                printer.say(verdict_text(&scenario, failed.outcome(), RunKind::First));
+                printer.flush();
                 if let Some(difference) = failed.finished.difference() {
                     return Err(Error::NotDeterministic(format!(
                         "{difference}\n  files: {}",
@@ -254,16 +256,16 @@ fn with_failure(
                     )));
                 }
                 match judgement.cause {
-                    Some(_) => work(&failed, &mut voice)?,
-                    None => _ = voice.json(&failed.line(Duration::ZERO, None)),
+                    Some(_) => work(&failed, &mut printer)?,
+                    None => _ = printer.json(&failed.line(Duration::ZERO, None)),
                 }
                 Ok(Exit::of(judgement.word))
             },
         )
     });
     let exit = done.unwrap_or_else(|error| {
-        voice.report(match &error {
-            Error::Plan(error) => error.render(voice.terminal),
+        printer.report(match &error {
+            Error::Plan(error) => error.render(printer.terminal),
             error => format!("error: {error}"),
         });
         match error {
@@ -273,7 +275,7 @@ fn with_failure(
             Error::Diagnose(_) | Error::Keep(_) => Exit::Internal,
         }
     });
-    voice.end(exit)
+    printer.end(exit)
 }
 
 fn load(args: &FailedArgs, to: Option<&Path>, host: &Host) -> Result<(Scenario, u64, Store), Error> {
@@ -290,7 +292,7 @@ fn load(args: &FailedArgs, to: Option<&Path>, host: &Host) -> Result<(Scenario, 
             Err(error) => return Err(error.into()),
         }
     };
-    let store = args.out.as_deref().map_or(Store::by_time(wall::now), Store::at);
+    let store = args.out.as_deref().map_or(Store::by_time(wall_clock::now), Store::at);
     let store = store.with_plots(!args.no_plots);
     if args.out.is_some() {
         let prepared = store
@@ -307,7 +309,7 @@ fn load(args: &FailedArgs, to: Option<&Path>, host: &Host) -> Result<(Scenario, 
     Ok((scenario, seed, store))
 }
 
-/// Whether a folder has the files of this very trial.
+/// Whether a folder holds the files of exactly this trial: the same seed and digest.
 fn is_folder_of(folder: &Path, outcome: &Outcome) -> bool {
     let (kept, record) = (record::load(&folder.join("record.json")), outcome.record.as_ref());
     kept.is_ok_and(|kept| record.is_some_and(|record| (kept.seed, &kept.digest) == (record.seed, &record.digest)))

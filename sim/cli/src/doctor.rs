@@ -1,4 +1,4 @@
-//! `trial doctor`: what this host allows, and the remedies.
+//! `trial doctor`: checks which features this host supports, and suggests remedies.
 
 use std::net::{Ipv4Addr, TcpListener};
 use std::{env, io};
@@ -9,14 +9,14 @@ use sim_programs::portable;
 use sim_runner::sweep::identity;
 
 use super::exit::Exit;
-use super::voice::Voice;
+use super::printer::Printer;
 
 #[derive(Serialize)]
 struct Check {
     name: &'static str,
-    /// Whether `exec` or `--exec` fails without it.
+    /// Whether `exec` or `--exec` fails if this check does.
     required: bool,
-    /// What is refused, and the remedy.
+    /// The error and its remedy, if the check failed.
     problem: Option<String>,
 }
 
@@ -25,7 +25,7 @@ struct Diagnosis {
     real_time: bool,
     virtual_time: bool,
     checks: Vec<Check>,
-    /// The variables whose values are redacted, in whole or in part.
+    /// The environment variables whose values are redacted, in whole or in part.
     redacted: Vec<String>,
 }
 
@@ -54,7 +54,7 @@ fn diagnose() -> Diagnosis {
     let mut checks = vec![folder];
     if has_folder {
         checks.extend(
-            virtual_time::survey()
+            virtual_time::probe_host()
                 .into_iter()
                 .map(|(name, required, result)| Check {
                     name,
@@ -78,12 +78,12 @@ fn diagnose() -> Diagnosis {
     }
 }
 
-/// Fails as `exec` would if either kind of time is refused.
+/// Prints the diagnosis. Exits with the same error code as `exec` if real time or virtual time is unavailable.
 pub fn doctor(json: bool) -> Exit {
-    let mut voice = Voice::new(json, false);
+    let mut printer = Printer::new(json, false);
     let diagnosis = diagnose();
-    voice.json(&diagnosis);
-    voice.say(format!(
+    printer.json(&diagnosis);
+    printer.say(format!(
         "trial {} on {} {}",
         identity::build(),
         env::consts::OS,
@@ -100,13 +100,13 @@ pub fn doctor(json: bool) -> Exit {
             Some(_) if *required => "refused",
             Some(_) => "limited",
         };
-        voice.say(format!("  {status:8} {name}"));
+        printer.say(format!("  {status:8} {name}"));
         for line in problem.iter().flat_map(|problem| problem.lines()) {
-            voice.say(format!("{:13}{}", "", line.trim_start()));
+            printer.say(format!("{:13}{}", "", line.trim_start()));
         }
     }
     if !diagnosis.redacted.is_empty() {
-        voice.say(format!(
+        printer.say(format!(
             "variables with secrets to redact: {}",
             diagnosis.redacted.join(", ")
         ));
@@ -116,9 +116,9 @@ pub fn doctor(json: bool) -> Exit {
         ("programs in real time", diagnosis.real_time),
         ("programs in virtual time", diagnosis.virtual_time),
     ] {
-        voice.say(format!("{mode}: {}", if works { "available" } else { "not available" }));
+        printer.say(format!("{mode}: {}", if works { "available" } else { "not available" }));
     }
-    voice.end(if diagnosis.real_time && diagnosis.virtual_time {
+    printer.end(if diagnosis.real_time && diagnosis.virtual_time {
         Exit::AsExpected
     } else {
         Exit::Usage

@@ -4,17 +4,17 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::{fs, io};
 
+use reports::atomic_file;
 use reports::escape::{terminal, terminal_lines};
 use reports::numbers::counted;
-use reports::whole;
 use sim_drill::results::Results;
 use sim_drill::runbook::{self, CURED_FILE};
 use sim_drill::{Drill, DrillError, Options, Purpose, output};
 use sim_runner::load::files::Loaded;
+use sim_runner::sweep::counters::Counters;
 use sim_runner::sweep::engine::{Engine, Job};
-use sim_runner::sweep::executor::Trouble;
+use sim_runner::sweep::executor::RunError;
 use sim_runner::sweep::keep::{KeepError, Store, copy_trial};
-use sim_runner::sweep::tally::Tally;
 use sim_runner::trial::{Outcome, Wanted};
 use sim_scenario::scenario::Scenario;
 
@@ -24,20 +24,20 @@ use crate::conclusion::{Conclusion, StrictArgs};
 use crate::exit::Exit;
 use crate::folder::{check_files, is_drill, is_same_file};
 use crate::plan::{CI_FOLDER, PlanError, load_simulated, threads, variable_seed};
+use crate::printer::Printer;
 use crate::progress::Progress;
 use crate::publish::Publish;
 use crate::shard::Shard;
-use crate::voice::Voice;
 use crate::watchdog::Watchdog;
-use crate::{Host, wall};
+use crate::{Host, wall_clock};
 
 pub fn drill(args: &DrillArgs, host: &Host) -> Exit {
-    let mut voice = Voice::new(args.json, args.quiet);
-    let result = run(args, host, &mut voice);
-    end(result, voice)
+    let mut printer = Printer::new(args.json, args.quiet);
+    let result = run(args, host, &mut printer);
+    end(result, printer)
 }
 
-fn run(args: &DrillArgs, host: &Host, voice: &mut Voice) -> Result<Exit, PlanError> {
+fn run(args: &DrillArgs, host: &Host, printer: &mut Printer) -> Result<Exit, PlanError> {
     let Loaded { scenario, sources, .. } = match load_simulated(&args.file, &args.overrides) {
         Err(PlanError::NeedsExec(_)) => return Err(refusal(DrillError::FromWire)),
         loaded => loaded?,
@@ -57,23 +57,24 @@ fn run(args: &DrillArgs, host: &Host, voice: &mut Voice) -> Result<Exit, PlanErr
     let store = match (&args.out, args.profile) {
         (Some(out), _) => Store::at(out),
         (None, Some(Profile::Ci)) => Store::at(Path::new(CI_FOLDER)),
-        (None, None) => Store::by_time(wall::now),
+        (None, None) => Store::by_time(wall_clock::now),
     };
     let store = store.indexed().with_plots(false);
     store.prepare()?;
     host.destinations.claim_chosen()?;
-    // The cures of an earlier drill may be the very scenario of this one, which is known only once that is loaded.
+    // An earlier drill's cured scenario may be the input of this drill, so it can only be removed once the input is
+    // loaded.
     if let Some(cured) = store.used_folder().map(|folder| folder.join(CURED_FILE))
         && !sources.paths().any(|path| is_same_file(Path::new(path), &cured))
     {
-        // It has been copied to the earlier runbook.
+        // A generated file is safe to remove: the earlier runbook has a copy.
         if runbook::is_generated(&cured) {
-            (fs::remove_file(&cured).and_then(|()| whole::Output::at(&cured).remove()))
+            (fs::remove_file(&cured).and_then(|()| atomic_file::Output::at(&cured).remove()))
                 .map_err(KeepError::at(&cured))?;
         }
         check_files((!args.no_cures).then_some(cured))?;
     }
-    // The failures that name the trials are planned later.
+    // Trial folders are named after failures that are not planned yet, so check every existing folder.
     let earlier = store
         .used_folder()
         .into_iter()
@@ -89,12 +90,12 @@ fn run(args: &DrillArgs, host: &Host, voice: &mut Voice) -> Result<Exit, PlanErr
         host,
         store: &store,
         seed: options.seed,
-        troubles: Vec::new(),
+        errors: Vec::new(),
         announced: None,
     };
     let shard = args.shard.map(Shard::numbers);
     let drill = Drill::run(&scenario, &options, shard, &mut |purpose, scenarios, each| {
-        trials.run(purpose, scenarios, each, voice)
+        trials.run(purpose, scenarios, each, printer)
     });
     let Drill { mut results, cured, .. } = drill.map_err(refusal)?;
     results.file = args.file.to_string_lossy().into_owned();
@@ -103,30 +104,30 @@ fn run(args: &DrillArgs, host: &Host, voice: &mut Voice) -> Result<Exit, PlanErr
     }
     let folder = store.folder()?;
     let publish = Publish::new(&args.publish, Some(&folder), args.profile, host);
-    let mut conclusion = publish_drill(&results, &publish, args.verbose, voice);
+    let mut conclusion = publish_drill(&results, &publish, args.verbose, printer);
     if let Some(text) = cured {
         let path = folder.join(CURED_FILE);
-        match whole::write(&path, text.as_bytes()) {
-            Ok(()) => voice.say(terminal(&format!("with the cures: {}", path.display()))),
+        match atomic_file::write(&path, text.as_bytes()) {
+            Ok(()) => printer.say(terminal(&format!("with the cures: {}", path.display()))),
             Err(error) => trials
-                .troubles
-                .push(Trouble::Internal(format!("failed to write {CURED_FILE}: {error}"))),
+                .errors
+                .push(RunError::Internal(format!("failed to write {CURED_FILE}: {error}"))),
         }
     }
-    for trouble in trials.troubles {
-        voice.report(terminal(&format!("error: {trouble}")));
+    for error in trials.errors {
+        printer.report(terminal(&format!("error: {error}")));
         conclusion.worsen(Exit::Internal);
     }
-    Ok(finish(conclusion, &results, &publish, args.strict, voice))
+    Ok(finish(conclusion, &results, &publish, args.strict, printer))
 }
 
-/// Gives the drill's scenarios to the sweep engine.
+/// Runs the drill's scenarios on the sweep engine.
 struct Trials<'a> {
     args: &'a DrillArgs,
     host: &'a Host,
     store: &'a Store,
     seed: u64,
-    troubles: Vec<Trouble>,
+    errors: Vec<RunError>,
     announced: Option<Purpose>,
 }
 
@@ -136,36 +137,36 @@ impl Trials<'_> {
         purpose: Purpose,
         scenarios: Vec<&Scenario>,
         each: &mut dyn FnMut(usize, &Outcome),
-        voice: &mut Voice,
+        printer: &mut Printer,
     ) {
         let count = scenarios.len();
         let keep = matches!(purpose, Purpose::Failures | Purpose::Cures | Purpose::WeakerDefaults);
         if count == 0 {
             return;
         }
-        // The later rounds of cures would repeat the line.
+        // Announce each purpose only once, although cures take several rounds.
         if keep && self.announced.replace(purpose) != Some(purpose) {
             let failures = counted(count as u64, "failure");
-            voice.remark(match purpose {
+            printer.info(match purpose {
                 Purpose::Cures => format!("trying {failures} again, with cures"),
                 Purpose::WeakerDefaults => "trying one again, with other libraries as the assumed producers".to_owned(),
                 _ => format!("trying {failures}"),
             });
-            voice.flush();
+            printer.flush();
         }
-        let has_bar = voice.terminal && self.args.profile.is_none();
-        let progress = Mutex::new(Progress::new(Some(count as u64), has_bar, voice.is_quiet()));
+        let has_bar = printer.terminal && self.args.profile.is_none();
+        let progress = Mutex::new(Progress::new(Some(count as u64), has_bar, printer.is_quiet()));
         let watchdog = Watchdog::new(self.args.wall_limit);
         let engine = Engine {
             scenarios: scenarios.clone(),
             executor: &self.host.simulator,
             around: &|job, execute| {
                 let watched = watchdog.watch(scenarios[job.scenario], job.seed, false);
-                // Events would double the cost of a trial, and a replay records them.
+                // Recording the timeline would double the cost of a trial, and a replay can record it later.
                 execute(Wanted {
                     gauge: Some(&watched.gauge),
                     timeline: false,
-                    ..job.wanted()
+                    ..job.options()
                 })
             },
             evidence: |_| String::new(),
@@ -188,30 +189,30 @@ impl Trials<'_> {
             returns_record: true,
             ..Job::default()
         });
-        let swept = watchdog.patrolled(&progress, || {
-            engine.sweep(vec![Tally::default(); count], jobs, |job, finished, _| {
+        let swept = watchdog.monitored(&progress, || {
+            engine.sweep(vec![Counters::default(); count], jobs, |job, finished, _| {
                 each(job.scenario, &finished.outcome);
                 let mut progress = progress.lock().unwrap_or_else(PoisonError::into_inner);
                 progress.trial(&scenarios[job.scenario].name, &finished.outcome, finished.wall);
             })
         });
         progress.into_inner().unwrap_or_else(PoisonError::into_inner).end();
-        self.troubles.extend(swept.troubles);
+        self.errors.extend(swept.errors);
     }
 }
 
-/// At least one of the folders must have a drill.
-pub fn merge(args: &MergeArgs, host: &Host, mut voice: Voice) -> Exit {
+/// Merges the shards of a drill. At least one of the folders must contain a drill.
+pub fn merge(args: &MergeArgs, host: &Host, mut printer: Printer) -> Exit {
     let publish = Publish::new(&args.publish, args.out.as_deref(), None, host);
-    let result = merged(args).map(|whole| {
-        let conclusion = publish_drill(&whole, &publish, args.verbose, &mut voice);
-        finish(conclusion, &whole, &publish, args.strict, &mut voice)
+    let result = merged(args).map(|combined| {
+        let conclusion = publish_drill(&combined, &publish, args.verbose, &mut printer);
+        finish(conclusion, &combined, &publish, args.strict, &mut printer)
     });
-    end(result, voice)
+    end(result, printer)
 }
 
 fn merged(args: &MergeArgs) -> Result<Results, PlanError> {
-    let mut whole: Option<Results> = None;
+    let mut combined: Option<Results> = None;
     let mut trials: Vec<(&PathBuf, String)> = Vec::new();
     for folder in args
         .folders
@@ -226,9 +227,9 @@ fn merged(args: &MergeArgs) -> Result<Results, PlanError> {
                 .flat_map(|row| row.folders())
                 .map(|trial| (folder, trial.clone())),
         );
-        match &mut whole {
-            Some(whole) => whole.merge(shard, folder).map_err(refusal)?,
-            None => whole = Some(shard),
+        match &mut combined {
+            Some(combined) => combined.merge(shard, folder).map_err(refusal)?,
+            None => combined = Some(shard),
         }
     }
     if let Some(out) = &args.out {
@@ -236,45 +237,51 @@ fn merged(args: &MergeArgs) -> Result<Results, PlanError> {
             copy_trial(&folder.join(trial), &out.join(trial))?;
         }
     }
-    let mut whole = whole.expect("a folder has a drill");
-    whole.shard = None;
-    Ok(whole)
+    let mut combined = combined.expect("a folder has a drill");
+    combined.shard = None;
+    Ok(combined)
 }
 
 /// Draws the page of a stored drill again.
-pub fn redraw(folder: &Path, voice: &mut Voice) -> Result<Conclusion, Exit> {
-    let results = Results::load(folder).map_err(|error| refusal(error).report(voice))?;
-    output::save(&results, folder).map_err(|error| PlanError::from(KeepError::at(folder)(error)).report(voice))?;
+pub fn redraw(folder: &Path, printer: &mut Printer) -> Result<Conclusion, Exit> {
+    let results = Results::load(folder).map_err(|error| refusal(error).report(printer))?;
+    output::save(&results, folder).map_err(|error| PlanError::from(KeepError::at(folder)(error)).report(printer))?;
     Ok(Conclusion::of_drill(&results).of_part(results.shard.is_some_and(|(_, shards)| shards > 1)))
 }
 
-fn publish_drill(results: &Results, publish: &Publish, is_verbose: bool, voice: &mut Voice) -> Conclusion {
+fn publish_drill(results: &Results, publish: &Publish, is_verbose: bool, printer: &mut Printer) -> Conclusion {
     let mut conclusion = Conclusion::of_drill(results);
-    voice.json(results);
-    voice.say(output::terminal(results, is_verbose));
-    if let Err(error) = publish.write_drill(results, voice) {
-        voice.report(format!("error: {error}"));
+    printer.json(results);
+    printer.say(output::terminal(results, is_verbose));
+    if let Err(error) = publish.write_drill(results, printer) {
+        printer.report(format!("error: {error}"));
         conclusion.worsen(Exit::Internal);
         return conclusion;
     }
-    voice.say(format!("\n{}", publish.index_line().unwrap_or_default()));
+    printer.say(format!("\n{}", publish.index_line().unwrap_or_default()));
     if let Some(folder) = publish.folder.as_ref().filter(|_| !results.procedures.is_empty()) {
-        voice.say(terminal(&format!("runbook: {}", folder.join(runbook::FILE).display())));
+        printer.say(terminal(&format!("runbook: {}", folder.join(runbook::FILE).display())));
         if let Some(patch) = runbook::patch_in(folder) {
-            voice.say(terminal(&format!("patch for your files: {}", patch.display())));
+            printer.say(terminal(&format!("patch for your files: {}", patch.display())));
         }
     }
     conclusion
 }
 
-fn finish(conclusion: Conclusion, results: &Results, publish: &Publish, strict: StrictArgs, voice: &mut Voice) -> Exit {
-    let exit = conclusion.finish(strict, voice);
+fn finish(
+    conclusion: Conclusion,
+    results: &Results,
+    publish: &Publish,
+    strict: StrictArgs,
+    printer: &mut Printer,
+) -> Exit {
+    let exit = conclusion.finish(strict, printer);
     if let Some(replay) = publish
         .folder
         .as_ref()
         .and_then(|folder| output::replay(results, folder))
     {
-        voice.say(replay);
+        printer.say(replay);
     }
     exit
 }
@@ -283,7 +290,7 @@ pub fn refusal(error: impl ToString) -> PlanError {
     PlanError::Host(io::Error::other(terminal_lines(&error.to_string())))
 }
 
-pub fn end(result: Result<Exit, PlanError>, mut voice: Voice) -> Exit {
-    let exit = result.unwrap_or_else(|error| error.report(&mut voice));
-    voice.end(exit)
+pub fn end(result: Result<Exit, PlanError>, mut printer: Printer) -> Exit {
+    let exit = result.unwrap_or_else(|error| error.report(&mut printer));
+    printer.end(exit)
 }

@@ -1,4 +1,4 @@
-//! What the exit code says.
+//! The command's exit codes.
 
 use std::io;
 use std::process::ExitCode;
@@ -11,15 +11,15 @@ use sim_events::checks::Word;
 pub enum Exit {
     /// 0: every trial came out as its scenario expects.
     AsExpected = 0,
-    /// 1: a check was violated, a bound or a measure was not kept, or an anomaly that the scenario expects was found in
-    /// none of its trials. From `replay`: the failure was reproduced.
+    /// 1: a check was violated, a bound or a measure was missed, or an anomaly that the scenario expects was found in
+    /// none of its trials. For `replay`: the failure was reproduced.
     Violation = 1,
     /// 2: a requirement was not checked, a trial could not be judged, a hunt or a merge is incomplete, or a rerun failed
     /// differently.
     Inconclusive = 2,
     /// 3: one seed gave two different runs.
     NotDeterministic = 3,
-    /// 4: nothing was selected: a folder without scenarios, filters that mean none, an empty range of seeds.
+    /// 4: nothing was selected: a folder without scenarios, filters that match none, or an empty range of seeds.
     NothingSelected = 4,
     /// 64: the command line or a scenario file is wrong.
     Usage = 64,
@@ -28,7 +28,7 @@ pub enum Exit {
 }
 
 impl Exit {
-    /// All of them, as the help text lists them.
+    /// The list of exit codes for the help text.
     pub const MEANINGS: &'static str = "\
 Exit codes:
    0  every scenario had its expected outcome
@@ -41,8 +41,8 @@ Exit codes:
   70  internal error, or a failed write";
 
     /// The exit code of a verdict.
-    pub(crate) fn of(word: Word) -> Exit {
-        match word {
+    pub(crate) fn of(verdict: Word) -> Exit {
+        match verdict {
             Word::Pass | Word::Allowed | Word::Found => Exit::AsExpected,
             Word::Missed | Word::Violation => Exit::Violation,
             Word::Inconclusive => Exit::Inconclusive,
@@ -50,7 +50,8 @@ Exit codes:
         }
     }
 
-    /// The exit code of a file that was not written: the command line named the wrong place, or the write failed.
+    /// The exit code for a failed write: a usage error if the command line named an unsuitable path, otherwise an
+    /// internal error.
     pub(crate) fn of_write(error: &io::Error) -> Exit {
         use io::ErrorKind::{AlreadyExists, IsADirectory, NotADirectory, ResourceBusy};
         match error.kind() {
@@ -59,9 +60,9 @@ Exit codes:
         }
     }
 
-    /// The graver of two. What makes the other results doubtful is graver than they are.
+    /// The more severe of two exit codes. An outcome that casts doubt on the other results outranks them.
     pub fn or_worse(self, other: Exit) -> Exit {
-        let gravity = |exit: Exit| match exit {
+        let severity = |exit: Exit| match exit {
             Exit::AsExpected => 0,
             Exit::NothingSelected => 1,
             Exit::Inconclusive => 2,
@@ -70,7 +71,7 @@ Exit codes:
             Exit::Usage => 5,
             Exit::Internal => 6,
         };
-        if gravity(other) > gravity(self) { other } else { self }
+        if severity(other) > severity(self) { other } else { self }
     }
 }
 

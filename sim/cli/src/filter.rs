@@ -7,33 +7,33 @@ use sim_scenario::nearest::nearest;
 use sim_scenario::scenario::{Expectation, Scenario};
 use wildmatch::WildMatch;
 
-/// One `-E`.
+/// The value of one `-E` flag.
 #[derive(Clone, Debug)]
 pub struct Filter {
-    /// As it was typed.
+    /// The filter as the user typed it.
     pub text: String,
-    /// Whether it begins with `!`: what it means is left out.
+    /// Whether the filter begins with `!`, which excludes the matching scenarios.
     excludes: bool,
-    means: Means,
+    means: Matcher,
 }
 
 #[derive(Clone, Debug)]
-enum Means {
-    /// Scenarios with such a name.
+enum Matcher {
+    /// Matches scenarios by name.
     Name(WildMatch),
-    /// Scenarios whose verdict names this check.
+    /// Matches the scenarios whose verdict settings name this check.
     Check(Check),
 }
 
-/// Why a text is no filter.
+/// An error from parsing a filter.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum FilterError {
-    /// Nothing, or nothing after `!`.
+    /// The filter is empty, or has nothing after `!`.
     #[error(
         "a filter is a part of a scenario's name, a pattern with `*` and `?` for all of it, or check:NAME; `!` before it leaves out"
     )]
     Empty,
-    /// `check:` and the name of no check.
+    /// `check:` is followed by an unknown name.
     #[error("no check is called `{0}`{1}")]
     UnknownCheck(String, String),
 }
@@ -47,10 +47,10 @@ impl FromStr for Filter {
             None => (false, text.trim()),
         };
         let means = match term.strip_prefix("check:") {
-            Some(name) => Means::Check(check(name.trim())?),
+            Some(name) => Matcher::Check(check(name.trim())?),
             None if term.is_empty() => return Err(FilterError::Empty),
-            None if term.contains(['*', '?']) => Means::Name(WildMatch::new(term)),
-            None => Means::Name(WildMatch::new(&format!("*{term}*"))),
+            None if term.contains(['*', '?']) => Matcher::Name(WildMatch::new(term)),
+            None => Matcher::Name(WildMatch::new(&format!("*{term}*"))),
         };
         Ok(Filter {
             text: text.to_owned(),
@@ -63,8 +63,8 @@ impl FromStr for Filter {
 impl Filter {
     fn means(&self, scenario: &Scenario) -> bool {
         match &self.means {
-            Means::Name(pattern) => pattern.matches(&scenario.name),
-            Means::Check(check) => {
+            Matcher::Name(pattern) => pattern.matches(&scenario.name),
+            Matcher::Check(check) => {
                 let is_expected = match &scenario.expect {
                     Expectation::Finds(names) => names.iter().any(|expected| expected == check.id()),
                     Expectation::Pass => false,
@@ -79,27 +79,27 @@ impl Filter {
     }
 }
 
-/// Whether the scenario is selected: one of the filters means it, unless all of them leave out, and none leaves it out.
+/// Whether the scenario is selected: it matches an including filter, if there are any, and no excluding filter.
 pub fn selects(filters: &[Filter], scenario: &Scenario) -> bool {
     let (leave_out, take): (Vec<&Filter>, Vec<&Filter>) = filters.iter().partition(|filter| filter.excludes);
-    let is_meant = |filters: &[&Filter]| filters.iter().any(|filter| filter.means(scenario));
-    (take.is_empty() || is_meant(&take)) && !is_meant(&leave_out)
+    let any_matches = |filters: &[&Filter]| filters.iter().any(|filter| filter.means(scenario));
+    (take.is_empty() || any_matches(&take)) && !any_matches(&leave_out)
 }
 
-/// The filters that should add scenarios to those `selected`, and add none. One that leaves out need not match, since
-/// it hides no failure then.
+/// The including filters that match none of the `selected` scenarios. An excluding filter need not match, because an
+/// unused one hides no failure.
 pub fn unused<'a>(filters: &[Filter], selected: impl Iterator<Item = &'a Scenario> + Clone) -> Vec<Filter> {
     let is_unused = |filter: &&Filter| !filter.excludes && !selected.clone().any(|scenario| filter.means(scenario));
     filters.iter().filter(is_unused).cloned().collect()
 }
 
-/// The way out when `typed` filters select none of `names`.
+/// The hint to print when the `typed` filters select none of `names`.
 pub fn nothing_selected_hint(typed: &[Filter], names: &[String]) -> String {
     let take = typed.iter().filter(|filter| !filter.excludes);
     let near = take.filter_map(|filter| match &filter.means {
-        Means::Name(pattern) if names.iter().any(|name| pattern.matches(name)) => None,
-        Means::Name(pattern) => near_name(&pattern.to_string(), names),
-        Means::Check(_) => None,
+        Matcher::Name(pattern) if names.iter().any(|name| pattern.matches(name)) => None,
+        Matcher::Name(pattern) => near_name(&pattern.to_string(), names),
+        Matcher::Check(_) => None,
     });
     let near: Vec<String> = near.map(|name| format!("`{name}`")).collect();
     if near.is_empty() {
@@ -109,7 +109,7 @@ pub fn nothing_selected_hint(typed: &[Filter], names: &[String]) -> String {
     }
 }
 
-/// The scenario, folder, or last part of a name that was probably meant.
+/// The scenario name, folder or name segment that the user probably meant.
 fn near_name<'a>(pattern: &str, names: &'a [String]) -> Option<&'a str> {
     let parts = names.iter().flat_map(|name| name.split('/'));
     nearest(

@@ -1,11 +1,11 @@
-//! What an output folder holds: the results of one finished command, of an unfinished one, or of several.
+//! Inspects an output folder, which may hold the results of one finished command, of an unfinished one, or of several.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use reports::atomic_file::{self, Format, Output};
 use reports::escape::terminal;
 use reports::run::{self, RunSummary};
-use reports::whole::{self, Format, Output};
 use sim_drill::results::Results;
 use sim_drill::stored;
 use sim_hunt::corpus;
@@ -13,15 +13,16 @@ use sim_runner::sweep::keep::{KeepError, LATEST};
 
 use crate::conclusion::Conclusion;
 
-/// The stored verdict of a figure that only more faults or load have made worse.
+/// The stored verdict for a metric that is only worse because the test had more faults or load.
 pub const HARDER_TEST: &str = "harder test";
 
-/// Lies beside the summary of a command that ended before all its trials had run.
+/// The marker file that is written next to the summary if a command ended before all its trials had run.
 pub const UNFINISHED: &str = "unfinished.txt";
-/// Holds a baseline whose place the command that is compared with it has taken: in its folder, or beside `latest`.
+/// The folder that preserves a baseline when the command being compared with it overwrites it. It is inside the output
+/// folder, or next to `latest`.
 pub const REPLACED_BASELINE: &str = ".baseline";
 
-/// Why a folder gives no verdict.
+/// The reasons why a folder's results cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum FolderError {
     #[error("{0} has the results of both a run and a {1}")]
@@ -59,8 +60,8 @@ pub fn is_finished(folder: &Path) -> bool {
     (is_run(folder) || is_drill(folder)) && !is_marked_unfinished(folder)
 }
 
-/// Whether a folder has a finished pass in which everything was checked. No other result replaces a baseline, or a retry
-/// would be compared with the regression, and pass.
+/// Whether a folder holds a finished, passing result in which everything was checked. Only such a result may replace a
+/// baseline. Otherwise a retry would be compared with the regression, and pass.
 fn has_passed(folder: &Path) -> bool {
     let conclusion = match is_drill(folder) {
         true => Results::load(folder).ok().map(|results| Conclusion::of_drill(&results)),
@@ -72,7 +73,7 @@ fn has_passed(folder: &Path) -> bool {
     is_finished(folder) && conclusion.is_some_and(Conclusion::passes)
 }
 
-/// A harder test passes although its figures are worse.
+/// Whether any metric has the verdict "harder test", which passes although the metric is worse.
 fn has_worse_figures(summary: &RunSummary) -> bool {
     let verdicts = summary.scenarios.iter().filter_map(|one| one.row.baseline.as_ref());
     verdicts
@@ -80,21 +81,21 @@ fn has_worse_figures(summary: &RunSummary) -> bool {
         .any(|change| change.verdict == HARDER_TEST)
 }
 
-/// The earlier baseline that still stands for a folder, if there is one.
-pub fn standing_baseline(folder: &Path) -> Option<PathBuf> {
+/// The preserved baseline that still applies to a folder, if there is one.
+pub fn preserved_baseline(folder: &Path) -> Option<PathBuf> {
     let of_link = folder
         .ends_with(LATEST)
         .then(|| folder.with_file_name(REPLACED_BASELINE));
-    let mut places = of_link.into_iter().chain([folder.join(REPLACED_BASELINE)]);
-    places.find(|place| is_finished(place)).filter(|_| !has_passed(folder))
+    let mut dirs = of_link.into_iter().chain([folder.join(REPLACED_BASELINE)]);
+    dirs.find(|dir| is_finished(dir)).filter(|_| !has_passed(folder))
 }
 
-/// Refuses before the trials run if one of these files, whose names Trial chose, could not be replaced.
+/// Checks, before any trial runs, that these files can be replaced. For files whose names Trial chose.
 pub fn check_files(files: impl IntoIterator<Item = PathBuf>) -> Result<(), KeepError> {
     (files.into_iter()).try_for_each(|file| Output::at(&file).check().map_err(KeepError::at(&file)))
 }
 
-/// The same for the file that a flag names, and for its folder.
+/// Checks, before any trial runs, that a file named by a flag can be written to its folder.
 pub fn check_export(file: &Path, format: Format) -> Result<(), KeepError> {
     let output = Output::new(file, format);
     (output.check().and_then(|()| output.probe())).map_err(KeepError::at(file))
@@ -104,19 +105,20 @@ pub fn is_same_file(one: &Path, other: &Path) -> bool {
     fs::canonicalize(one).is_ok_and(|one| fs::canonicalize(other).is_ok_and(|other| one == other))
 }
 
-/// Must come before the summary is written, so that no moment shows the folder as finished.
+/// Marks a folder as unfinished. Call this before writing the summary, so that the folder never appears finished.
 pub fn mark_unfinished(folder: &Path) -> Result<(), KeepError> {
     let path = folder.join(UNFINISHED);
     let text = "The command ended before all trials had run. Its summary counts only those that did.\n";
-    whole::write(&path, text.as_bytes()).map_err(KeepError::at(&path))
+    atomic_file::write(&path, text.as_bytes()).map_err(KeepError::at(&path))
 }
 
-/// Refuses a folder whose results are not those of one finished command. One without any is left to its reader.
+/// Fails unless the folder's results come from one finished command. A folder without results passes, and is left for
+/// the caller to report.
 pub fn check(folder: &Path) -> Result<(), FolderError> {
     if is_run(folder) && is_drill(folder) {
         return Err(FolderError::Mixed(folder.to_owned(), "drill"));
     }
-    // A hunt's corpus outlives its summary, which unlike that of a run has no ranges of seeds.
+    // A hunt's corpus survives when a run overwrites the summary. Only a run's summary has seed ranges.
     let has_seeds = |summary: RunSummary| summary.scenarios.iter().any(|scenario| !scenario.seeds.is_empty());
     if folder.join(corpus::FILE).is_file() && RunSummary::load(folder).is_ok_and(has_seeds) {
         return Err(FolderError::Mixed(folder.to_owned(), "hunt"));
@@ -127,7 +129,7 @@ pub fn check(folder: &Path) -> Result<(), FolderError> {
     Ok(())
 }
 
-/// The same for the folders of a merge, which must also be of one kind.
+/// Applies [`check`] to the folders of a merge, and also requires them all to be runs or all to be drills.
 pub fn check_shards(folders: &[PathBuf], skips_unfinished: bool) -> Result<(), FolderError> {
     for folder in folders {
         match check(folder) {
@@ -143,7 +145,7 @@ pub fn check_shards(folders: &[PathBuf], skips_unfinished: bool) -> Result<(), F
     }
 }
 
-/// The folder that `--baseline` names. For a drill, it may name the file instead.
+/// The folder that `--baseline` names. For a drill, the flag may name the results file instead.
 pub fn of_baseline(path: &Path) -> PathBuf {
     match path.parent() {
         Some(folder) if path.ends_with(stored::FILE) => Path::new(".").join(folder),
@@ -151,7 +153,7 @@ pub fn of_baseline(path: &Path) -> PathBuf {
     }
 }
 
-/// Where `--baseline` is read from: a baseline stands until a command that took its place has passed.
+/// The path from which `--baseline` is read. A baseline stays in effect until a command that overwrote it has passed.
 pub fn stored_baseline(path: PathBuf) -> PathBuf {
-    standing_baseline(&of_baseline(&path)).unwrap_or(path)
+    preserved_baseline(&of_baseline(&path)).unwrap_or(path)
 }

@@ -1,4 +1,4 @@
-//! `run --vary`: turns each scenario into one for every combination of settings.
+//! `run --vary`: expands each scenario into one scenario per combination of settings.
 
 use core::str::FromStr;
 use std::collections::BTreeMap;
@@ -11,19 +11,18 @@ use sim_scenario::toml_file::assignment::Assignment;
 
 use super::overrides::Overrides;
 
-/// The size of the largest grid.
-const MOST_CELLS: usize = 256;
+const MAX_CELLS: usize = 256;
 
-/// One key with each of its values, of which there is at least one.
+/// The assignments of one varied key. Never empty.
 #[derive(Clone, Debug)]
 pub struct Axis(Vec<Assignment>);
 
-/// By the name of the scenario that runs it, each cell with what replays it from the file.
+/// Each cell with the overrides that reproduce it from the original file, by the name of the cell's scenario.
 pub type Cells = BTreeMap<String, (Cell, Overrides)>;
 
 #[derive(Debug, thiserror::Error)]
 pub enum GridError {
-    #[error("the grid has {0} cells, and at most {MOST_CELLS} are allowed")]
+    #[error("the grid has {0} cells, and at most {MAX_CELLS} are allowed")]
     TooLarge(usize),
     #[error("`{}` is varied, and also given to another --vary or to --set", printable(.0))]
     RepeatedKey(String),
@@ -44,7 +43,8 @@ impl GridError {
     }
 }
 
-/// Replaces each scenario with its cells, which `load` reads. Without axes, a scenario keeps its name and is no cell.
+/// Replaces each scenario with its cells, which `load` reads. Without axes, a scenario keeps its name and does not
+/// become a cell.
 pub fn expand<E: From<GridError>>(
     scenarios: &[Loaded],
     axes: &[Axis],
@@ -80,13 +80,13 @@ pub fn expand<E: From<GridError>>(
     Ok((expanded, cells))
 }
 
-/// The last axis changes fastest.
+/// Every combination of the axes' values. The last axis changes fastest.
 fn combinations(axes: &[Axis], fixed: &[Assignment]) -> Result<Vec<Vec<Assignment>>, GridError> {
     let size = axes
         .iter()
         .map(|Axis(values)| values.len())
         .fold(1, usize::saturating_mul);
-    if size > MOST_CELLS {
+    if size > MAX_CELLS {
         return Err(GridError::TooLarge(size));
     }
     let mut combinations = vec![Vec::new()];
@@ -135,7 +135,7 @@ impl FromStr for Axis {
     }
 }
 
-/// The numbers of a range, or else the item itself.
+/// Expands a range into its numbers. Any other item is returned as it is.
 fn values(item: &str) -> Result<Vec<String>, String> {
     if item.is_empty() {
         return Err("a value is missing; write a list such as `2,3,6`, or a range such as `2..6`".to_owned());
@@ -152,9 +152,9 @@ fn values(item: &str) -> Result<Vec<String>, String> {
     if first > last {
         return Err(format!("the range {item} is empty; write the lower number first"));
     }
-    if first.abs_diff(last) >= MOST_CELLS as u64 {
+    if first.abs_diff(last) >= MAX_CELLS as u64 {
         return Err(format!(
-            "a grid has at most {MOST_CELLS} cells; list a few values, such as `{first},{last}`"
+            "a grid has at most {MAX_CELLS} cells; list a few values, such as `{first},{last}`"
         ));
     }
     Ok((first..=last).map(|number| number.to_string()).collect())

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use reports::escape::terminal;
 use serde::Serialize;
-use sim_runner::load::files::{Loaded, Survey, load, survey};
+use sim_runner::load::files::{Loaded, Scan, load, scan};
 use sim_runner::sweep::failures::counted;
 use sim_scenario::scenario::lint::{limit_warnings, warnings};
 use sim_scenario::scenario::notes::{Level, notes};
@@ -13,7 +13,7 @@ use sim_scenario::toml_file::sources::Sources;
 
 use super::exit::Exit;
 use super::plan::PlanError;
-use super::voice::Voice;
+use super::printer::Printer;
 
 const SCHEMA_VERSION: u32 = 1;
 
@@ -29,18 +29,18 @@ struct Diagnostic<'a> {
     column: Option<usize>,
 }
 
-/// Validates the scenarios of `paths`: all that there are, whatever is wrong with other paths.
+/// Validates every scenario that can be found in `paths`, even if some of the paths are invalid.
 pub fn lint(paths: &[PathBuf], json: bool) -> Exit {
-    let mut voice = Voice::new(json, false);
-    let Survey { found, errors } = survey(paths);
+    let mut printer = Printer::new(json, false);
+    let Scan { found, errors } = scan(paths);
     let unusable = errors.len() as u64;
     let mut exit = Exit::AsExpected;
     for error in errors {
-        report_error(&error, &mut voice);
+        report_error(&error, &mut printer);
         exit = exit.or_worse(PlanError::from(error).exit());
     }
     if found.is_empty() {
-        return voice.end(exit);
+        return printer.end(exit);
     }
     let (mut wrong, mut doubtful) = (0, 0);
     for file in &found {
@@ -50,25 +50,25 @@ pub fn lint(paths: &[PathBuf], json: bool) -> Exit {
         });
         match validated {
             Ok(loaded) => {
-                let notes = notes(&loaded.scenario, &loaded.marks);
+                let notes = notes(&loaded.scenario, &loaded.spans);
                 let of = |levels: &[Level]| -> Vec<Problem> {
                     let notes = notes.iter().filter(|note| levels.contains(&note.level));
                     notes.map(|note| note.problem.clone()).collect()
                 };
-                let doubts = [warnings(&loaded.scenario, &loaded.marks), of(&[Level::Refused])].concat();
+                let doubts = [warnings(&loaded.scenario, &loaded.spans), of(&[Level::Refused])].concat();
                 doubtful += u64::from(!doubts.is_empty());
                 let notes = of(&[Level::Important, Level::NotModelled, Level::Ignored]);
                 for (problems, severity) in [(doubts, Severity::Warning), (notes, Severity::Note)] {
                     if !problems.is_empty() {
-                        voice.report(render_problems(&loaded.sources, &problems, severity, voice.terminal));
-                        print_json(&loaded.sources, &problems, severity, &mut voice);
+                        printer.report(render_problems(&loaded.sources, &problems, severity, printer.terminal));
+                        print_json(&loaded.sources, &problems, severity, &mut printer);
                     }
                 }
             }
             Err(error) => {
                 wrong += 1;
                 exit = exit.or_worse(Exit::Usage);
-                report_error(&error, &mut voice);
+                report_error(&error, &mut printer);
             }
         }
     }
@@ -76,32 +76,32 @@ pub fn lint(paths: &[PathBuf], json: bool) -> Exit {
         0 => String::new(),
         count => format!("; {} cannot be used", counted(count, "path")),
     };
-    voice.say(format!(
+    printer.say(format!(
         "{}: {wrong} wrong, {doubtful} doubtful{unused}",
         counted(found.len() as u64, "scenario")
     ));
-    voice.end(exit)
+    printer.end(exit)
 }
 
-/// Warns before the first trial of limits that will cut a scenario off.
-pub(super) fn warn_of_limits(loaded: &Loaded, voice: &mut Voice) {
-    for problem in limit_warnings(&loaded.scenario, &loaded.marks) {
-        voice.report(terminal(&format!(
+/// Warns, before the first trial, about limits that will cut a scenario short.
+pub(super) fn warn_of_limits(loaded: &Loaded, printer: &mut Printer) {
+    for problem in limit_warnings(&loaded.scenario, &loaded.spans) {
+        printer.report(terminal(&format!(
             "warning: {}: {}",
             loaded.scenario.name, problem.message
         )));
         if let Some(hint) = problem.hint {
-            voice.report(format!("  hint: {hint}"));
+            printer.report(format!("  hint: {hint}"));
         }
     }
 }
 
-fn report_error(error: &ScenarioError, voice: &mut Voice) {
-    voice.report(error.render(voice.terminal));
+fn report_error(error: &ScenarioError, printer: &mut Printer) {
+    printer.report(error.render(printer.terminal));
     if let ScenarioError::Invalid { sources, problems } = error {
-        print_json(sources, problems, Severity::Error, voice);
+        print_json(sources, problems, Severity::Error, printer);
     } else {
-        voice.json(&Diagnostic {
+        printer.json(&Diagnostic {
             schema_version: SCHEMA_VERSION,
             severity: "error",
             message: &error.to_string(),
@@ -110,7 +110,7 @@ fn report_error(error: &ScenarioError, voice: &mut Voice) {
     }
 }
 
-fn print_json(sources: &Sources, problems: &[Problem], severity: Severity, voice: &mut Voice) {
+fn print_json(sources: &Sources, problems: &[Problem], severity: Severity, printer: &mut Printer) {
     let severity = match severity {
         Severity::Error => "error",
         Severity::Warning => "warning",
@@ -118,7 +118,7 @@ fn print_json(sources: &Sources, problems: &[Problem], severity: Severity, voice
     };
     for problem in problems {
         let (file, line, column) = sources.position(&problem.span);
-        voice.json(&Diagnostic {
+        printer.json(&Diagnostic {
             schema_version: SCHEMA_VERSION,
             severity,
             message: &problem.message,

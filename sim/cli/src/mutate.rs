@@ -6,33 +6,33 @@ use std::sync::{Mutex, PoisonError};
 use reports::escape::{terminal, terminal_lines};
 use reports::requirements::{Listing, Status};
 use sim_drill::mutate::{self, MutateError, Options, Report};
+use sim_runner::sweep::counters::Counters;
 use sim_runner::sweep::engine::{Engine, Job};
 use sim_runner::sweep::keep::{KeepError, Store};
-use sim_runner::sweep::tally::Tally;
 use sim_runner::sweep::wall::Stopwatch;
 use sim_runner::trial::{Outcome, Wanted};
 use sim_scenario::scenario::Scenario;
 
 use crate::args::mutate::MutateArgs;
-use crate::conclusion::{Conclusion, StrictArgs, say_not_checked};
+use crate::conclusion::{Conclusion, StrictArgs, print_not_checked};
 use crate::drill::{end, refusal};
 use crate::exit::Exit;
 use crate::overrides::Overrides;
 use crate::plan::{self, NEEDS_EXEC, PlanError};
+use crate::printer::Printer;
 use crate::progress::Progress;
 use crate::publish::Publish;
 use crate::shard::Shard;
-use crate::voice::Voice;
 use crate::watchdog::Watchdog;
-use crate::{Host, wall};
+use crate::{Host, wall_clock};
 
 pub fn mutate(args: &MutateArgs, host: &Host) -> Exit {
-    let mut voice = Voice::new(args.json, args.quiet);
-    let result = run(args, host, &mut voice);
-    end(result, voice)
+    let mut printer = Printer::new(args.json, args.quiet);
+    let result = run(args, host, &mut printer);
+    end(result, printer)
 }
 
-fn run(args: &MutateArgs, host: &Host, voice: &mut Voice) -> Result<Exit, PlanError> {
+fn run(args: &MutateArgs, host: &Host, printer: &mut Printer) -> Result<Exit, PlanError> {
     let selected = plan::selected(plan::load_all(&args.paths, &Overrides::default())?, &args.filters)?;
     let (skipped, suite): (Vec<_>, Vec<_>) = selected.into_iter().partition(|file| plan::needs_exec(&file.scenario));
     let mut options = Options::default();
@@ -45,11 +45,11 @@ fn run(args: &MutateArgs, host: &Host, voice: &mut Voice) -> Result<Exit, PlanEr
     options.is_dry_run = args.no_write;
 
     let clock = Stopwatch::start();
-    let progress = Mutex::new(Progress::new(None, voice.terminal, voice.is_quiet()));
+    let progress = Mutex::new(Progress::new(None, printer.terminal, printer.is_quiet()));
     let watchdog = Watchdog::new(None);
-    // No trial is kept, so this folder is never made.
-    let store = Store::by_time(wall::now);
-    let mut troubles = Vec::new();
+    // No trial is kept, so this folder is never created.
+    let store = Store::by_time(wall_clock::now);
+    let mut sweep_errors = Vec::new();
     let mut trials = |scenario: &Scenario, seeds: Range<u64>, each: &mut dyn FnMut(&Outcome)| {
         if clock.elapsed() >= args.time {
             return false;
@@ -60,7 +60,7 @@ fn run(args: &MutateArgs, host: &Host, voice: &mut Voice) -> Result<Exit, PlanEr
             around: &|job, execute| {
                 let watched = watchdog.watch(scenario, job.seed, false);
                 let gauge = Some(&*watched.gauge);
-                execute(Wanted { gauge, ..job.wanted() })
+                execute(Wanted { gauge, ..job.options() })
             },
             evidence: |_| String::new(),
             threads: plan::threads(args.jobs),
@@ -72,15 +72,15 @@ fn run(args: &MutateArgs, host: &Host, voice: &mut Voice) -> Result<Exit, PlanEr
             is_last: &|_, outcome| !outcome.judgement.word.is_as_expected(),
         };
         let jobs = seeds.map(|seed| Job { seed, ..Job::default() });
-        let swept = engine.sweep(vec![Tally::default()], jobs, |_, finished, _| {
+        let swept = engine.sweep(vec![Counters::default()], jobs, |_, finished, _| {
             each(&finished.outcome);
             let mut progress = progress.lock().unwrap_or_else(PoisonError::into_inner);
             progress.trial(&scenario.name, &finished.outcome, finished.wall);
         });
-        troubles.extend(swept.troubles);
+        sweep_errors.extend(swept.errors);
         true
     };
-    let report = watchdog.patrolled(&progress, || mutate::mutate(&suite, &options, &mut trials));
+    let report = watchdog.monitored(&progress, || mutate::mutate(&suite, &options, &mut trials));
     progress.into_inner().unwrap_or_else(PoisonError::into_inner).end();
     let mut report = report.map_err(|error| match error {
         MutateError::Write(path, cause) => KeepError::Io { path, cause }.into(),
@@ -88,41 +88,44 @@ fn run(args: &MutateArgs, host: &Host, voice: &mut Voice) -> Result<Exit, PlanEr
     })?;
     report.not_run.merge(plan::not_run(&skipped, NEEDS_EXEC));
 
-    let mut conclusion = conclude(&report, args.strict, voice);
+    let mut conclusion = conclude(&report, args.strict, printer);
     let publish = Publish::new(&args.publish, None, None, host);
-    let written = publish.write_for_ci(|| report.junit(), &report.markdown(), &report.annotations(), voice);
-    let errors = troubles.iter().map(ToString::to_string).chain(report.errors.clone());
+    let written = publish.write_for_ci(|| report.junit(), &report.markdown(), &report.annotations(), printer);
+    let errors = sweep_errors
+        .iter()
+        .map(ToString::to_string)
+        .chain(report.errors.clone());
     for error in errors.chain(written.err().map(|error| error.to_string())) {
-        voice.report(terminal_lines(&format!("error: {error}")));
+        printer.report(terminal_lines(&format!("error: {error}")));
         conclusion.worsen(Exit::Internal);
     }
-    Ok(conclusion.finish(args.strict, voice))
+    Ok(conclusion.finish(args.strict, printer))
 }
 
-fn conclude(report: &Report, strict: StrictArgs, voice: &mut Voice) -> Conclusion {
-    voice.json(report);
+fn conclude(report: &Report, strict: StrictArgs, printer: &mut Printer) -> Conclusion {
+    printer.json(report);
     for line in report.table().lines().iter().filter(|_| !report.rows.is_empty()) {
-        voice.say(terminal(line.trim_end()));
+        printer.say(terminal(line.trim_end()));
     }
-    say_not_checked(&Listing::of(report.not_run.clone()), voice);
+    print_not_checked(&Listing::of(report.not_run.clone()), printer);
     for warning in &report.warnings {
-        voice.say(terminal(&format!("warning: {warning}")));
+        printer.say(terminal(&format!("warning: {warning}")));
     }
     for path in &report.written {
-        voice.say(terminal(&format!("wrote {}", path.display())));
+        printer.say(terminal(&format!("wrote {}", path.display())));
     }
     if let Some(hint) = report.hint() {
-        voice.say(terminal(&format!("hint: {hint}")));
+        printer.say(terminal(&format!("hint: {hint}")));
     }
     let requirements = report.requirements();
     let not_checked = requirements.not_checked().count();
     let is_open = not_checked > 0 && (strict.is_strict() || not_checked == requirements.iter().count());
-    let (exit, word) = if requirements.iter().any(|one| one.status == Status::Missed) {
+    let (exit, verdict) = if requirements.iter().any(|one| one.status == Status::Missed) {
         (Exit::Violation, "failed")
     } else if is_open {
         (Exit::Inconclusive, "inconclusive")
     } else {
         (Exit::AsExpected, "passed")
     };
-    Conclusion::new(exit, Listing::of(requirements)).stated(format!("{word}: {}", report.headline()))
+    Conclusion::new(exit, Listing::of(requirements)).with_statement(format!("{verdict}: {}", report.headline()))
 }

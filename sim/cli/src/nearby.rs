@@ -1,4 +1,5 @@
-//! Runs a finding with the seeds after its own. One schedule says little once the trial is no longer the recorded one.
+//! Reruns a finding with the seeds that follow its own. Once the trial differs from the recorded one, a single schedule
+//! proves little.
 
 use core::fmt;
 use core::ops::ControlFlow;
@@ -11,22 +12,23 @@ use sim_scenario::scenario::Failure;
 
 use super::exit::Exit;
 
-/// Bounds the replacement of seeds, since a fix may have removed the target of a fault.
+/// Limits how many seeds are tried as replacements, because a fix may have removed the target of a fault for all seeds.
 const ATTEMPTS_PER_SEED: u64 = 4;
 
-/// The seeds by their results.
+/// The seeds that were tried, grouped by result.
 #[derive(Default, Serialize)]
 pub struct Nearby {
-    /// They have the recorded signature.
+    /// The seeds that failed with the recorded signature.
     pub reproduced: Vec<u64>,
     pub failed_differently: Vec<u64>,
     pub passed: Vec<u64>,
-    /// They have no verdict, or passed although no fault took effect.
+    /// The seeds that gave no verdict, or passed although no fault took effect.
     pub inconclusive: Vec<u64>,
-    /// That of the trials with the recorded signature.
+    /// The exit code of the trials with the recorded signature.
     #[serde(skip)]
     pub exit: Option<Exit>,
-    /// Whether any read the same files of the project as the recorded trial. Which are read can depend on the seed.
+    /// Whether any trial read the same project files as the recorded trial. Which files are read can depend on the
+    /// seed.
     #[serde(skip)]
     pub has_same_project: bool,
 }
@@ -35,7 +37,7 @@ impl Nearby {
     /// How many seeds are tried by default.
     pub const SEEDS: u16 = 8;
 
-    /// Whether the finding's own seed has given another trial than the recorded one.
+    /// Whether the finding's own seed has produced a different trial from the recorded one.
     pub fn is_needed(failure: &Failure, outcome: &Outcome) -> bool {
         outcome.judgement.word != Word::Error && failure.digest != format!("{:016x}", outcome.digest)
     }

@@ -10,7 +10,7 @@ use sim_scenario::toml_file::assignment::Assignment;
 
 #[derive(Args, Clone, Debug, Default)]
 pub struct Overrides {
-    /// Change a key of the scenario, such as `workers.billing.count=6`. An entry of a list goes by its name, or by its
+    /// Change a key of the scenario, such as `workers.billing.count=6`. Select a list entry by its name, or by its
     /// index from 0; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub assignments: Vec<Assignment>,
@@ -33,7 +33,8 @@ pub enum OverrideError {
 }
 
 impl Overrides {
-    /// The scenario with the quirks and allowed checks added to its own. Assignments apply earlier, when it is read.
+    /// Adds the quirks and allowed checks to the scenario's own. Assignments are applied earlier, when the scenario is
+    /// read.
     pub fn apply(&self, mut loaded: Loaded) -> Result<Loaded, OverrideError> {
         let scenario = &mut loaded.scenario;
         for name in &self.quirks {
@@ -58,7 +59,7 @@ impl Overrides {
         Ok(loaded)
     }
 
-    /// The arguments that pass them on to another command, each once.
+    /// The arguments that pass these overrides on to another command, without duplicates.
     pub fn arguments(&self) -> Vec<&str> {
         let mut arguments = Vec::new();
         for assignment in &self.assignments {

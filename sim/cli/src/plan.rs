@@ -1,4 +1,4 @@
-//! From the command line to what exactly is to be run: parsed once, all names resolved.
+//! Turns the command line into an exact plan of what to run, with all names resolved.
 
 use core::ops::Range;
 use core::time::Duration;
@@ -17,90 +17,91 @@ use sim_scenario::scenario::{Expectation, Scenario, Time};
 use sim_scenario::toml_file::error::ScenarioError;
 
 use super::args::live::ServeArgs;
-use super::args::{RunArgs, Seed, SeedError, SeedRange, SweepArgs, places};
+use super::args::{RunArgs, Seed, SeedError, SeedRange, SweepArgs, scenario_paths};
 use super::exit::Exit;
 use super::filter::{Filter, nothing_selected_hint, selects, unused};
 use super::grid::{self, Cells, GridError};
 use super::overrides::{OverrideError, Overrides};
+use super::printer::Printer;
 use super::shard::Shard;
-use super::voice::Voice;
 
 /// The trials of one `trial run`, `exec` or `serve`.
 #[derive(Clone, Debug)]
 pub struct RunPlan {
     /// Scenarios and their seeds, in the order in which they are listed.
     pub scenarios: Vec<(Loaded, Range<u64>)>,
-    /// Those that were left out because they [need `--exec`](needs_exec), or have no programs for it to run.
+    /// The scenarios that were skipped because they [need `--exec`](needs_exec), or have no programs for it to run.
     pub skipped: Requirements,
-    /// Which seeds these are.
+    /// How the seeds were chosen.
     pub mode: Mode,
-    /// The part of them that is run.
+    /// The shard of the trials that this process runs.
     pub shard: Option<Shard>,
     /// With a shard, a hash of all scenarios and seeds that the shards divide.
     pub selection: Option<String>,
     /// How many trials are run at the same time.
     pub jobs: usize,
-    /// Whether the first failure ends it.
+    /// Whether the first failure ends the run.
     pub fail_fast: bool,
-    /// Where results go, if it was said.
+    /// The output folder, if one was given.
     pub out: Option<PathBuf>,
-    /// What the command line adds to each scenario.
+    /// The command line's changes to each scenario.
     pub overrides: Overrides,
-    /// The scenarios that `--vary` made.
+    /// The scenarios that `--vary` generated.
     pub cells: Cells,
     /// Whether the files of passing trials are kept too.
     pub keep: bool,
-    /// Whether not even each scenario's first trial is kept, unless it fails.
+    /// Whether to discard even each scenario's first trial, unless it fails.
     pub no_keep: bool,
     /// Whether kept trials and comparisons are plotted.
     pub plots: bool,
-    /// Of how many failing trials files are kept.
+    /// The maximum number of failing trials whose files are kept.
     pub keep_at_most: u64,
-    /// Whether progress is printed in lines, also to a terminal.
+    /// Whether progress is printed as plain lines even on a terminal.
     pub plain: bool,
-    /// One trial in so many is compared with the same trial in a second process; 0 for none.
+    /// Every nth trial is repeated in a second process to verify determinism. 0 disables this.
     pub verify_every: u64,
-    /// Whether to report what the trials reached.
+    /// Whether to report the coverage that the trials reached.
     pub reached: bool,
     /// How long one trial may take, in wall time.
     pub wall_limit: Option<Duration>,
-    /// How long failures may be shrunk.
+    /// The time limit for shrinking failures.
     pub shrink_for: Duration,
 }
 
-/// Which seeds are run.
+/// How the seeds of a run are chosen.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Mode {
-    /// Each scenario's own.
-    Own,
-    /// One for all.
+    /// Each scenario uses the seeds in its file.
+    PerScenario,
+    /// All scenarios use one given seed.
     One,
-    /// A range for all.
+    /// All scenarios use one given range of seeds.
     Sweep,
-    /// Further and further ones, until this much wall time has passed.
+    /// Successive seeds are run until this much wall time has passed.
     For(Duration),
 }
 
 impl RunPlan {
-    /// What turns the file of this scenario into the scenario.
+    /// The overrides that turn this scenario's file into the scenario.
     pub fn overrides_of(&self, loaded: &Loaded) -> &Overrides {
         let cell = self.cells.get(&loaded.scenario.name);
         cell.map_or(&self.overrides, |(_, overrides)| overrides)
     }
 
-    /// Whether the trial with this place in the run, from 0, is compared with the same trial in a second process: the
-    /// first, and every so many. A short run compares none, unless it was asked for more than the default.
-    pub fn verifies(&self, place: u64) -> bool {
+    /// Whether the trial with this zero-based index is repeated in a second process. That applies to the first trial
+    /// and every `verify_every` trials after it. A short run verifies none, unless the user asked for more verification
+    /// than the default.
+    pub fn verifies(&self, index: u64) -> bool {
         const FEW: u64 = 25;
-        self.trials() >= FEW.min(self.verify_every) && self.verify_every > 0 && place.is_multiple_of(self.verify_every)
+        self.trials() >= FEW.min(self.verify_every) && self.verify_every > 0 && index.is_multiple_of(self.verify_every)
     }
 
-    /// Whether one seed of one scenario was asked for.
+    /// Whether the user requested one seed of one scenario.
     pub fn is_single_trial(&self) -> bool {
         self.mode == Mode::One && self.scenarios.len() <= 1
     }
 
-    /// How many trials there are.
+    /// The total number of trials.
     pub fn trials(&self) -> u64 {
         self.scenarios
             .iter()
@@ -108,16 +109,16 @@ impl RunPlan {
     }
 }
 
-/// Why nothing can be run.
+/// An error that prevents any trial from running.
 #[derive(Debug, thiserror::Error)]
 pub enum PlanError {
-    /// A scenario with programs or pipelines says nothing without them.
+    /// A scenario with programs or pipelines is meaningless unless they run.
     #[error("{} has programs or pipelines, which run only with `--exec`", reports::escape::printable(.0))]
     NeedsExec(String),
     /// `--exec` runs programs in virtual time only.
     #[error("{} asks for real time, in which a seed does not repeat a trial", reports::escape::printable(.0))]
     RealTime(String),
-    /// Only its recording repeats such a trial.
+    /// A trial that ran in real time can only be repeated from its recording.
     #[error("the trial ran in real time, so its seed does not repeat it")]
     RecordedInRealTime,
     /// The programs cannot be run as given.
@@ -126,7 +127,7 @@ pub enum PlanError {
     /// The host does not allow virtual time, or cannot serve as asked. The error has its own hint.
     #[error("{0}")]
     Host(std::io::Error),
-    /// What is wrong with a recorded trial.
+    /// A recorded trial cannot be replayed.
     #[error("failed to replay the recording: {}", reports::escape::printable(.0))]
     Recording(String),
     /// A scenario cannot be used.
@@ -135,19 +136,19 @@ pub enum PlanError {
     /// A file without any setting would pass without testing anything.
     #[error("{} is empty", reports::escape::printable(.0))]
     Empty(String),
-    /// A quirk or a check of the command line is wrong.
+    /// A quirk or a check named on the command line is invalid.
     #[error("{0}")]
     Override(#[from] OverrideError),
-    /// The `--vary` flags do not make a grid.
+    /// The `--vary` flags do not form a valid grid.
     #[error("{0}")]
     Grid(#[from] GridError),
-    /// The environment's seed is none.
+    /// `TRIAL_SEED` is not a valid seed.
     #[error("TRIAL_SEED is `{0}`, but {1}")]
     SeedVariable(String, SeedError),
     /// No seed was given where one is needed.
     #[error("no seed was given")]
     NoSeed,
-    /// `A..A`.
+    /// The range of seeds is empty, as in `A..A`.
     #[error("the range of seeds {0}..{0} is empty")]
     NoSeeds(u64),
     /// A filter selects no scenario, or the filters together leave none.
@@ -155,17 +156,16 @@ pub enum PlanError {
     NoneSelected {
         /// The filters that select nothing, as flags.
         filters: String,
-        /// How many scenarios there are.
+        /// The number of scenarios before filtering.
         among: usize,
-        /// The way out.
         hint: String,
     },
     /// `--records` cannot export this trial.
-    #[error("the trial has about {} records, and `--records` exports at most {}", thousands(*.records), thousands(*.most))]
-    Export { records: u64, most: u64 },
-    /// The place of the results takes no files.
+    #[error("the trial has about {} records, and `--records` exports at most {}", thousands(*.records), thousands(*.max))]
+    Export { records: u64, max: u64 },
+    /// The output location cannot be written.
     #[error("failed to {0}")]
-    Place(#[from] KeepError),
+    Output(#[from] KeepError),
 }
 
 impl From<LoadError> for PlanError {
@@ -179,10 +179,9 @@ impl From<LoadError> for PlanError {
 }
 
 impl PlanError {
-    /// The exit code.
     pub fn exit(&self) -> Exit {
         match self {
-            PlanError::Host(error) if sim_programs::temporary::is_full(error) => Exit::Internal,
+            PlanError::Host(error) if sim_programs::temp_space::is_full(error) => Exit::Internal,
             PlanError::Scenario(ScenarioError::NothingThere { .. })
             | PlanError::NoSeeds(_)
             | PlanError::NeedsExec(_)
@@ -199,20 +198,20 @@ impl PlanError {
             | PlanError::Host(_)
             | PlanError::Recording(_)
             | PlanError::Export { .. } => Exit::Usage,
-            PlanError::Place(KeepError::Io { cause, .. } | KeepError::Plots(PlotError::Io { source: cause, .. })) => {
+            PlanError::Output(KeepError::Io { cause, .. } | KeepError::Plots(PlotError::Io { source: cause, .. })) => {
                 Exit::of_write(cause)
             }
-            PlanError::Place(_) => Exit::Internal,
+            PlanError::Output(_) => Exit::Internal,
         }
     }
 
-    /// Prints it, and returns the exit code.
-    pub(crate) fn report(&self, voice: &mut Voice) -> Exit {
-        voice.report(self.render(voice.terminal));
+    /// Prints the error, and returns its exit code.
+    pub(crate) fn report(&self, printer: &mut Printer) -> Exit {
+        printer.report(self.render(printer.terminal));
         self.exit()
     }
 
-    /// The error for a person.
+    /// The error message with its hint.
     pub fn render(&self, fancy: bool) -> String {
         let hint = match self {
             PlanError::Scenario(error) => return error.render(fancy),
@@ -232,14 +231,14 @@ impl PlanError {
             PlanError::Recording(_) => "give the trial's folder as `serve` or `run --exec` wrote it".to_owned(),
             PlanError::NoSeeds(_) => "A..B goes from A up to, but not including, B".to_owned(),
             PlanError::NoneSelected { hint, .. } => hint.clone(),
-            PlanError::Place(KeepError::Io { cause, .. }) if cause.kind() == std::io::ErrorKind::ResourceBusy => {
+            PlanError::Output(KeepError::Io { cause, .. }) if cause.kind() == std::io::ErrorKind::ResourceBusy => {
                 "wait until it has ended, or give this one its own `--out DIR`".to_owned()
             }
-            // A refusal, unlike an error of the system, names the way out.
-            PlanError::Place(KeepError::Io { cause, .. }) if cause.get_ref().is_none() => {
+            // Only OS errors need this hint. Trial's own refusals already include one.
+            PlanError::Output(KeepError::Io { cause, .. }) if cause.get_ref().is_none() => {
                 "make room, or choose another place with `--out DIR` or the flag that names the file".to_owned()
             }
-            PlanError::Place(_) => return format!("error: {self}\n"),
+            PlanError::Output(_) => return format!("error: {self}\n"),
         };
         format!("error: {self}\n  hint: {hint}\n")
     }
@@ -248,18 +247,18 @@ impl PlanError {
 /// How long `--profile ci` shrinks failures.
 const CI_SHRINK_TIME: Duration = Duration::from_secs(120);
 
-/// Where `--profile ci` puts the results of a run.
+/// The output folder of `--profile ci`.
 pub const CI_FOLDER: &str = "trial-runs/ci";
 
-/// What `trial run` is to run. `seed_variable` is the value of `TRIAL_SEED`, which `--seed` and `--seeds` go before.
+/// Plans `trial run`. `seed_variable` is the value of `TRIAL_SEED`, which `--seed` and `--seeds` override.
 pub fn plan(args: &RunArgs, seed_variable: Option<&str>) -> Result<RunPlan, PlanError> {
-    let seeds = asked_seeds(&args.sweep, args.seed, args.seeds.as_ref(), seed_variable)?;
-    // Only the selected scenarios need to have the keys that are set.
+    let seeds = requested_seeds(&args.sweep, args.seed, args.seeds.as_ref(), seed_variable)?;
+    // Apply `--set` after filtering, because only the selected scenarios need to have those keys.
     let unassigned = Overrides {
         assignments: Vec::new(),
         ..args.overrides.clone()
     };
-    let all = load_all(&places(&args.paths, args.shipped), &unassigned)?;
+    let all = load_all(&scenario_paths(&args.paths, args.shipped), &unassigned)?;
     let (skipped, selected): (Vec<Loaded>, Vec<Loaded>) = selected(all, &args.filters)?
         .into_iter()
         .partition(|of| needs_exec(&of.scenario));
@@ -278,22 +277,26 @@ pub fn plan(args: &RunArgs, seed_variable: Option<&str>) -> Result<RunPlan, Plan
     })
 }
 
-/// What `trial run --exec` is to run, given the scenarios that have programs.
+/// Plans `trial run --exec`, given the scenarios that have programs.
 pub fn plan_programs(
     args: &RunArgs,
     mut selected: Vec<Loaded>,
     seed_variable: Option<&str>,
 ) -> Result<RunPlan, PlanError> {
-    // Real programs are slow and have output to show, so the default is one trial: that of a finding, if it is one.
-    for Loaded { scenario, marks, .. } in &mut selected {
+    // Real programs are slow and have output to show, so default to one trial. If the file records a finding, use its
+    // seed.
+    for Loaded {
+        scenario, spans: marks, ..
+    } in &mut selected
+    {
         if let Some(failure) = &scenario.failure {
             scenario.seeds = only(Seed(failure.seed));
         } else if !marks.contains_key("seeds") {
             scenario.seeds = only(Seed(scenario.seeds.start));
         }
     }
-    let mut seeds = asked_seeds(&args.sweep, args.seed, args.seeds.as_ref(), seed_variable)?;
-    if let ((Mode::Own, _), [Loaded { scenario, .. }]) = (&seeds, &selected[..])
+    let mut seeds = requested_seeds(&args.sweep, args.seed, args.seeds.as_ref(), seed_variable)?;
+    if let ((Mode::PerScenario, _), [Loaded { scenario, .. }]) = (&seeds, &selected[..])
         && scenario.seeds.end - scenario.seeds.start == 1
     {
         seeds = (Mode::One, None);
@@ -331,8 +334,8 @@ pub fn plan_serve(
 ) -> Result<RunPlan, PlanError> {
     let loaded = args.overrides.apply(loaded)?;
     let first = one_seed(None, None, &loaded.scenario).unwrap_or(loaded.scenario.seeds.start);
-    let seeds = match asked_seeds(sweep, args.seed, None, seed_variable)? {
-        (Mode::Own, _) => (Mode::One, Some(only(Seed(first)))),
+    let seeds = match requested_seeds(sweep, args.seed, None, seed_variable)? {
+        (Mode::PerScenario, _) => (Mode::One, Some(only(Seed(first)))),
         seeds => seeds,
     };
     Ok(RunPlan {
@@ -345,7 +348,7 @@ pub fn plan_serve(
 /// The seeds that replace each scenario's own, if any do.
 type Seeds = (Mode, Option<Range<u64>>);
 
-fn asked_seeds(
+fn requested_seeds(
     sweep: &SweepArgs,
     seed: Option<Seed>,
     seeds: Option<&SeedRange>,
@@ -361,14 +364,14 @@ fn asked_seeds(
         (.., Some(range)) => (Mode::Sweep, Some(range.0.clone())),
         (None, None, None) => match variable_seed(variable)? {
             Some(seed) => (Mode::One, Some(only(seed))),
-            None => (Mode::Own, None),
+            None => (Mode::PerScenario, None),
         },
     })
 }
 
-/// The plan that follows from the flags which all sweeps share.
+/// Builds the part of a plan that depends on the flags common to all sweeps.
 fn sweep_plan(selected: Vec<Loaded>, (mode, seeds): Seeds, args: &SweepArgs, out: Option<PathBuf>) -> RunPlan {
-    let shard = args.shard.unwrap_or(Shard::WHOLE);
+    let shard = args.shard.unwrap_or(Shard::UNSHARDED);
     let selection = args.shard.map(|_| {
         let mut parts = Vec::new();
         for loaded in &selected {
@@ -378,18 +381,18 @@ fn sweep_plan(selected: Vec<Loaded>, (mode, seeds): Seeds, args: &SweepArgs, out
         identity::hash(parts.iter().map(String::as_str))
     });
     let selected = selected.into_iter().enumerate();
-    let scenarios = selected.map(|(place, loaded)| {
+    let scenarios = selected.map(|(index, loaded)| {
         let seeds = seeds.clone().unwrap_or_else(|| loaded.scenario.seeds.clone());
         let seeds = match mode {
             Mode::For(_) => shard.unending(seeds.start),
-            Mode::Own | Mode::One | Mode::Sweep => {
+            Mode::PerScenario | Mode::One | Mode::Sweep => {
                 let is_cut = loaded.scenario.expect == Expectation::Pass;
-                shard.part(place, seeds, is_cut)
+                shard.part(index, seeds, is_cut)
             }
         };
         (loaded, seeds)
     });
-    // Others have those of which no seed is left.
+    // Drop the scenarios whose seeds all belong to other shards.
     let scenarios = scenarios.filter(|(_, seeds)| !seeds.is_empty());
     RunPlan {
         scenarios: scenarios.collect(),
@@ -414,7 +417,7 @@ fn sweep_plan(selected: Vec<Loaded>, (mode, seeds): Seeds, args: &SweepArgs, out
     }
 }
 
-/// The scenarios that the filters mean.
+/// The scenarios that the filters select.
 pub fn selected(mut scenarios: Vec<Loaded>, filters: &[Filter]) -> Result<Vec<Loaded>, PlanError> {
     let names: Vec<String> = scenarios.iter().map(|loaded| loaded.scenario.name.clone()).collect();
     scenarios.retain(|loaded| selects(filters, &loaded.scenario));
@@ -433,7 +436,7 @@ pub fn selected(mut scenarios: Vec<Loaded>, filters: &[Filter]) -> Result<Vec<Lo
     Ok(scenarios)
 }
 
-/// The one seed of a replay: that of the flag, of the environment, or of the failure that the file records.
+/// The seed of a replay: from the flag, else from the environment, else from the failure that the file records.
 pub fn one_seed(seed: Option<Seed>, seed_variable: Option<&str>, scenario: &Scenario) -> Result<u64, PlanError> {
     match seed {
         Some(Seed(seed)) => Ok(seed),
@@ -447,7 +450,7 @@ pub fn one_seed(seed: Option<Seed>, seed_variable: Option<&str>, scenario: &Scen
 /// Why a scenario that [`needs_exec`] was skipped.
 pub const NEEDS_EXEC: &str = "it has programs or pipelines, which run only with `--exec`";
 
-/// Selected scenarios of which no trial runs, for this reason.
+/// Records selected scenarios as not checked, because `reason` prevents their trials from running.
 pub fn not_run<'a>(scenarios: impl IntoIterator<Item = &'a Loaded>, reason: &str) -> Requirements {
     let mut not_run = Requirements::default();
     for loaded in scenarios {
@@ -456,7 +459,7 @@ pub fn not_run<'a>(scenarios: impl IntoIterator<Item = &'a Loaded>, reason: &str
     not_run
 }
 
-/// Whether a scenario is about real programs.
+/// Whether a scenario involves real programs.
 pub fn needs_exec(scenario: &Scenario) -> bool {
     !scenario.programs.is_empty()
         || !scenario.pipelines.is_empty()
@@ -499,7 +502,7 @@ fn simulated(loaded: Loaded, overrides: &Overrides) -> Result<Loaded, PlanError>
     Ok(overrides.apply(loaded.assigned(&overrides.assignments)?)?)
 }
 
-/// How many trials run at the same time: as many as are asked for, or as there are cores.
+/// The number of trials to run in parallel: `jobs`, or else the number of cores.
 pub fn threads(jobs: Option<u16>) -> usize {
     let cores = || std::thread::available_parallelism().map_or(1, usize::from);
     jobs.map_or_else(cores, usize::from)
@@ -516,7 +519,7 @@ pub fn variable_seed(variable: Option<&str>) -> Result<Option<Seed>, PlanError> 
     }
 }
 
-/// The range of one seed.
+/// The range that contains only this seed.
 fn only(Seed(seed): Seed) -> Range<u64> {
     seed..seed + 1
 }

@@ -1,4 +1,4 @@
-//! How far a run is: a bar on a terminal, a line now and then elsewhere, nothing when quiet.
+//! Shows the progress of a run: a bar on a terminal, a periodic line elsewhere, and nothing when quiet.
 
 use core::time::Duration;
 use std::io;
@@ -13,25 +13,25 @@ use sim_runner::sweep::wall::Stopwatch;
 use sim_runner::trial::{Outcome, Wanted};
 use sim_scenario::scenario::Scenario;
 
-use super::voice::Voice;
+use super::printer::Printer;
 
-/// How often a line is written where there is no terminal.
+/// The interval between progress lines when there is no terminal.
 const LINE_EVERY: Duration = Duration::from_secs(10);
 
 /// The progress of one run.
 pub struct Progress {
     shown: Shown,
-    /// Begins each line.
+    /// The text at the start of each line.
     prefix: String,
     stopwatch: Stopwatch,
-    /// Unknown if only the time ends the run.
+    /// The number of trials. `None` if only a time limit ends the run.
     total: Option<u64>,
     done: u64,
     failed: u64,
     /// The failures that are being confirmed, or that wait for earlier trials to end.
     pub unconfirmed: u64,
     sim_seconds: f64,
-    /// The wall time of the trial that took longest, and its name.
+    /// The wall time and name of the slowest trial.
     slowest: (Duration, String),
 }
 
@@ -42,7 +42,7 @@ enum Shown {
 }
 
 impl Progress {
-    /// Of a run of `total` trials.
+    /// Starts showing the progress of a run of `total` trials.
     pub fn new(total: Option<u64>, terminal: bool, quiet: bool) -> Progress {
         let shown = match (quiet, terminal) {
             (true, _) => Shown::Nothing,
@@ -74,7 +74,7 @@ impl Progress {
         }
     }
 
-    /// One more trial.
+    /// Counts a finished trial.
     pub fn trial(&mut self, scenario: &str, outcome: &Outcome, wall: Duration) {
         self.done += 1;
         self.failed += u64::from(!outcome.judgement.word.is_as_expected());
@@ -84,7 +84,7 @@ impl Progress {
         }
     }
 
-    /// Some time has passed; `running` is how far the trial is that runs longest.
+    /// Refreshes the display. `running` describes the progress of the longest-running trial.
     pub fn tick(&mut self, running: Option<&str>) {
         let elapsed = self.stopwatch.elapsed();
         let last = (!self.slowest.0.is_zero()).then(|| self.message(elapsed));
@@ -118,7 +118,7 @@ impl Progress {
         }
     }
 
-    /// Takes the bar away, so that other words can be written.
+    /// Removes the bar, so that other output can be written.
     pub fn end(self) {
         if let Shown::Bar(bar) = self.shown {
             bar.finish_and_clear();
@@ -138,22 +138,23 @@ impl Progress {
     }
 }
 
-/// An executor that shows how many trials another has run. It writes lines, since results come in between.
+/// An executor that wraps another and reports how many trials it has run. It prints lines rather than a bar, because
+/// results are printed in between.
 pub struct Reporting<'a> {
     inner: &'a dyn Executor,
-    /// What the trials are for.
+    /// The purpose of the trials, such as "shrinking", printed at the start of each line.
     activity: &'static str,
     is_quiet: bool,
-    /// Starts with the first trial, which may be long after this was made.
+    /// Created at the first trial, which may come long after this executor was.
     progress: Mutex<Option<Progress>>,
 }
 
 impl<'a> Reporting<'a> {
-    pub fn new(inner: &'a dyn Executor, activity: &'static str, voice: &Voice) -> Reporting<'a> {
+    pub fn new(inner: &'a dyn Executor, activity: &'static str, printer: &Printer) -> Reporting<'a> {
         Reporting {
             inner,
             activity,
-            is_quiet: voice.is_quiet(),
+            is_quiet: printer.is_quiet(),
             progress: Mutex::new(None),
         }
     }
@@ -176,9 +177,9 @@ impl Executor for Reporting<'_> {
         self.inner.runs_programs()
     }
 
-    fn execute(&self, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> io::Result<Finished> {
+    fn execute(&self, scenario: &Scenario, seed: u64, options: Wanted<'_>) -> io::Result<Finished> {
         self.with_progress(|_| {});
-        let finished = self.inner.execute(scenario, seed, wanted)?;
+        let finished = self.inner.execute(scenario, seed, options)?;
         self.with_progress(|progress| {
             progress.trial(&scenario.name, &finished.outcome, finished.wall);
             progress.tick(None);

@@ -3,31 +3,31 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use reports::atomic_file::{Format, Output};
 use reports::escape::terminal;
 use reports::html::index;
 use reports::run::RunSummary;
-use reports::whole::{Format, Output};
 use sim_drill::output;
 use sim_drill::results::Results;
 
 use super::args::{Profile, PublishArgs};
 use super::baseline::Comparison;
-use super::voice::Voice;
+use super::printer::Printer;
 use super::{Host, stale};
 
-/// Where results go.
+/// The destinations of a run's results.
 pub struct Publish {
-    /// A folder gets `summary.json`, `summary.md` and `index.html`.
+    /// The folder that receives `summary.json`, `summary.md` and `index.html`.
     pub folder: Option<PathBuf>,
-    /// The run against its baseline, for the Markdown page and the annotations.
+    /// The comparison with the baseline, for the Markdown page and the annotations.
     pub comparison: Option<Comparison>,
     junit: Option<PathBuf>,
-    /// A file is added to.
+    /// The file to which the Markdown summary is appended.
     markdown: Option<PathBuf>,
     annotations: bool,
 }
 
-/// Something could not be written.
+/// A result file could not be written.
 #[derive(Debug, thiserror::Error)]
 #[error("failed to write {path}: {cause}")]
 pub struct PublishError {
@@ -36,7 +36,7 @@ pub struct PublishError {
 }
 
 impl Publish {
-    /// What the command line asks for, and what its profile adds.
+    /// The destinations that the flags request, plus those that the profile adds.
     pub fn new(args: &PublishArgs, folder: Option<&Path>, profile: Option<Profile>, host: &Host) -> Publish {
         let is_ci = profile == Some(Profile::Ci);
         let in_folder = folder.filter(|_| is_ci).map(|folder| folder.join(stale::JUNIT));
@@ -47,7 +47,7 @@ impl Publish {
             markdown: args
                 .markdown
                 .clone()
-                .or_else(|| host.job_page.clone().filter(|_| is_ci)),
+                .or_else(|| host.job_summary.clone().filter(|_| is_ci)),
             annotations: args.annotations || (is_ci && host.on_github),
         }
     }
@@ -58,8 +58,8 @@ impl Publish {
         Some(terminal(&format!("all results: {}", index.display())))
     }
 
-    /// Writes it.
-    pub fn write(&self, summary: &RunSummary, voice: &mut Voice) -> Result<(), PublishError> {
+    /// Writes a run's results to all destinations.
+    pub fn write(&self, summary: &RunSummary, printer: &mut Printer) -> Result<(), PublishError> {
         if let Some(folder) = &self.folder {
             self.at(folder, summary.save(folder))?;
             self.at(folder, index::draw(folder, summary).map(drop).map_err(io::Error::other))?;
@@ -71,39 +71,44 @@ impl Publish {
             annotations.extend(comparison.annotations());
         }
         let junit = || reports::run::junit(summary).map_err(io::Error::other);
-        self.write_for_ci(junit, &(markdown + &summary.markdown()), &annotations, voice)
+        self.write_for_ci(junit, &(markdown + &summary.markdown()), &annotations, printer)
     }
 
-    /// The same for a drill.
-    pub fn write_drill(&self, results: &Results, voice: &mut Voice) -> Result<(), PublishError> {
+    /// Writes a drill's results to all destinations.
+    pub fn write_drill(&self, results: &Results, printer: &mut Printer) -> Result<(), PublishError> {
         if let Some(folder) = &self.folder {
             self.at(folder, output::save(results, folder))?;
         }
         let junit = || output::junit(results, self.folder.as_deref().unwrap_or(Path::new("")));
-        self.write_for_ci(junit, &output::markdown(results), &output::annotations(results), voice)
+        self.write_for_ci(
+            junit,
+            &output::markdown(results),
+            &output::annotations(results),
+            printer,
+        )
     }
 
-    /// Writes what the flags ask for, and nothing to the folder.
+    /// Writes the JUnit file, the Markdown summary and the annotations, but nothing to the folder.
     pub fn write_for_ci(
         &self,
         junit: impl FnOnce() -> io::Result<String>,
         markdown: &str,
         annotations: &str,
-        voice: &mut Voice,
+        printer: &mut Printer,
     ) -> Result<(), PublishError> {
-        // A file may be standard output.
-        voice.flush();
+        // Flush first, because one of the files may be standard output.
+        printer.flush();
         if let Some(path) = &self.junit {
             let written = junit().and_then(|xml| Output::new(path, Format::Junit).write(xml.as_bytes()));
             self.at(path, written)?;
         }
         if let Some(path) = &self.markdown {
-            // The page of a job is one file for all of its steps.
+            // Append, because all steps of a CI job share one summary file.
             let appended = Output::at(path).append(markdown.as_bytes());
             self.at(path, appended.and_then(|()| stale::unmark_pending(path)))?;
         }
         if self.annotations && !annotations.is_empty() {
-            voice.workflow_commands(annotations);
+            printer.workflow_commands(annotations);
         }
         Ok(())
     }

@@ -5,7 +5,7 @@ use core::ops::ControlFlow;
 use std::collections::BTreeSet;
 
 use reports::numbers::counted;
-use sim_events::checks::{CAUGHT, Caught, Check, Word};
+use sim_events::checks::{Check, QUIRK_CHECKS, QuirkCheck, Word};
 use sim_runner::load::files::load_one;
 use sim_runner::load::shipped;
 use sim_runner::sweep::executor::Executor;
@@ -17,68 +17,70 @@ use super::Host;
 use super::args::QuirksArgs;
 use super::exit::Exit;
 use super::plan::threads;
-use super::voice::Voice;
+use super::printer::Printer;
 
-/// The most trials of one round.
-const MOST: u64 = 200;
+/// The maximum number of trials in one round.
+const MAX_TRIALS: u64 = 200;
 
 /// The width of the column of checks.
-const CHECK: usize = 32;
+const CHECK_WIDTH: usize = 32;
 
-/// How many of the checks that were violated with that of the quirk are named.
-const NAMED: usize = 3;
+/// The maximum number of checks listed as violated along with the quirk's own check.
+const MAX_NAMED: usize = 3;
 
-/// What came of one round: trials with further and further seeds, until the check of the quirk was violated.
+/// The result of one round: trials with successive seeds, until the quirk's check is violated.
 struct Round {
-    /// How many trials that took; `None` if it never was.
+    /// The number of trials until the check was violated. `None` if it never was.
     trials: Option<u64>,
     /// Other checks that were violated in an earlier trial.
     others: BTreeSet<Check>,
-    /// In how many trials Trial itself panicked.
+    /// The number of trials in which Trial itself panicked.
     errors: u64,
-    /// Other checks that were violated in the same trial.
+    /// Other checks that were violated in the trial that caught the quirk.
     also: Vec<Check>,
 }
 
-/// Plants the quirks that are named, or all, each in so many rounds with seeds of their own.
+/// Plants the named quirks, or all of them. Each runs for the requested number of rounds, and each round has its own
+/// seeds.
 pub fn quirks(args: &QuirksArgs, host: &Host) -> Exit {
-    let mut voice = Voice::new(false, false);
-    let is_wanted = |caught: &&Caught| args.names.is_empty() || args.names.iter().any(|name| name == caught.quirk);
+    let mut printer = Printer::new(false, false);
+    let is_requested =
+        |caught: &&QuirkCheck| args.names.is_empty() || args.names.iter().any(|name| name == caught.quirk);
     let mut planted = Vec::new();
-    for caught in CAUGHT.iter().filter(is_wanted) {
-        let mut scenario = match load_one(&shipped::path(&caught.story())) {
+    for caught in QUIRK_CHECKS.iter().filter(is_requested) {
+        let mut scenario = match load_one(&shipped::path(&caught.scenario())) {
             Ok(loaded) => loaded.scenario,
             Err(error) => {
-                voice.report(error.render(voice.terminal));
-                return voice.end(Exit::Internal);
+                printer.report(error.render(printer.terminal));
+                return printer.end(Exit::Internal);
             }
         };
         if let Err(error) = scenario.quirk_set.enable(caught.quirk) {
-            voice.report(format!("error: {error}"));
-            return voice.end(Exit::Internal);
+            printer.report(format!("error: {error}"));
+            return printer.end(Exit::Internal);
         }
         planted.push((caught, scenario));
     }
     let widest = planted.iter().map(|(caught, _)| caught.quirk.len()).max().unwrap_or(0);
-    voice.say(format!(
-        "{:<widest$}  {:<CHECK$} median  most trials until it is found",
+    printer.say(format!(
+        "{:<widest$}  {:<CHECK_WIDTH$} median  most trials until it is found",
         "quirk", "check"
     ));
-    voice.flush();
+    printer.flush();
     let jobs = planted
         .iter()
         .flat_map(|planted| (0..args.rounds).map(move |round| (planted, round)));
-    let work = |((caught, scenario), round): &(&(&Caught, Scenario), u64)| {
-        one_round(&host.simulator, scenario, caught.by, *round * MOST)
+    let work = |((caught, scenario), round): &(&(&QuirkCheck, Scenario), u64)| {
+        one_round(&host.simulator, scenario, caught.by, *round * MAX_TRIALS)
     };
     let mut rounds = Vec::new();
     let mut missed = 0;
-    let each = |((caught, _), round): (&(&Caught, Scenario), u64), came: Round| {
-        rounds.push(came);
+    let each = |((caught, _), round): (&(&QuirkCheck, Scenario), u64), result: Round| {
+        rounds.push(result);
         if round + 1 == args.rounds {
             let (line, is_found) = row(caught, &core::mem::take(&mut rounds));
-            voice.say(format!("{:<widest$}  {line}", caught.quirk));
-            voice.flush();
+            printer.say(format!("{:<widest$}  {line}", caught.quirk));
+            printer.flush();
             missed += u64::from(!is_found);
         }
         ControlFlow::Continue(())
@@ -88,17 +90,17 @@ pub fn quirks(args: &QuirksArgs, host: &Host) -> Exit {
         0 => Exit::AsExpected,
         _ => Exit::Violation,
     };
-    voice.say(format!(
+    printer.say(format!(
         "{} of {} found by the check that names the cause, in every round",
         planted.len() as u64 - missed,
         planted.len()
     ));
-    voice.end(exit)
+    printer.end(exit)
 }
 
 fn one_round(executor: &dyn Executor, scenario: &Scenario, by: Check, first: u64) -> Round {
     let (mut others, mut errors) = (BTreeSet::new(), 0);
-    for seed in first..first + MOST {
+    for seed in first..first + MAX_TRIALS {
         let outcome = executor.outcome(scenario, seed, Wanted::default());
         errors += u64::from(outcome.judgement.word == Word::Error);
         let checks = Check::ALL.iter().copied();
@@ -121,45 +123,45 @@ fn one_round(executor: &dyn Executor, scenario: &Scenario, by: Check, first: u64
     }
 }
 
-/// What is said of a quirk beside its name, and whether its check found it in every round.
-fn row(caught: &Caught, rounds: &[Round]) -> (String, bool) {
+/// Returns the table row that follows a quirk's name, and whether its check caught it in every round.
+fn row(caught: &QuirkCheck, rounds: &[Round]) -> (String, bool) {
     let mut trials: Vec<u64> = rounds.iter().filter_map(|round| round.trials).collect();
     trials.sort_unstable();
     let survived = rounds.len() - trials.len();
-    // The rounds that it survived are the longest.
-    let count = |place: usize| trials.get(place).map_or(format!(">{MOST}"), u64::to_string);
-    let (median, most) = (count(rounds.len() / 2), count(rounds.len() - 1));
+    // Rounds in which the quirk was never caught sort last, as the longest.
+    let count = |index: usize| trials.get(index).map_or(format!(">{MAX_TRIALS}"), u64::to_string);
+    let (median, max) = (count(rounds.len() / 2), count(rounds.len() - 1));
     let others: BTreeSet<Check> = rounds.iter().flat_map(|round| round.others.iter().copied()).collect();
     let others: Vec<&str> = others.iter().map(|check| check.name()).collect();
-    let mut remarks = Vec::new();
+    let mut notes = Vec::new();
     if survived > 0 {
-        remarks.push(format!(
-            "SURVIVED {MOST} trials in {survived} of {} rounds",
+        notes.push(format!(
+            "SURVIVED {MAX_TRIALS} trials in {survived} of {} rounds",
             rounds.len()
         ));
     }
     let errors: u64 = rounds.iter().map(|round| round.errors).sum();
     if errors > 0 {
-        remarks.push(format!("internal error in {}", counted(errors, "trial")));
+        notes.push(format!("internal error in {}", counted(errors, "trial")));
     }
     if !others.is_empty() {
-        remarks.push(format!("before it: {}", others.join(", ")));
+        notes.push(format!("before it: {}", others.join(", ")));
     }
-    remarks.extend(also(rounds));
+    notes.extend(also(rounds));
     let line = format!(
-        "{:<CHECK$} {median:>6} {most:>5}  {}",
+        "{:<CHECK_WIDTH$} {median:>6} {max:>5}  {}",
         caught.by.title(),
-        remarks.join("; ")
+        notes.join("; ")
     );
     (line.trim_end().to_owned(), survived == 0)
 }
 
-/// The other checks of the trials that found a quirk, the most frequent first.
+/// Lists the other checks that were violated in the trials that caught a quirk, most frequent first.
 fn also(rounds: &[Round]) -> Option<String> {
     let count = |check: &Check| rounds.iter().filter(|round| round.also.contains(check)).count();
     let mut checks: Vec<Check> = Check::ALL.iter().copied().filter(|check| count(check) > 0).collect();
     checks.sort_by_key(|check| Reverse(count(check)));
-    let named: Vec<&str> = checks.iter().take(NAMED).map(|check| check.id()).collect();
+    let named: Vec<&str> = checks.iter().take(MAX_NAMED).map(|check| check.id()).collect();
     let more = match checks.len() - named.len() {
         0 => String::new(),
         more => format!(" +{more}"),
@@ -179,7 +181,7 @@ mod tests {
             errors: 0,
             also: Vec::new(),
         });
-        let (line, is_found) = row(&CAUGHT[0], &rounds);
+        let (line, is_found) = row(&QUIRK_CHECKS[0], &rounds);
         assert!(!is_found && line.contains(">200  >200  SURVIVED"), "{line}");
     }
 
@@ -194,7 +196,7 @@ mod tests {
         let checks = [Check::R6, Check::R3, Check::R2, Check::R1];
         for (count, end) in [(0, " 1"), (1, "with it: R6"), (4, "with it: R6, R3, R2 +1")] {
             let rounds: Vec<Round> = (0..=count).map(|count| round(&checks[..count])).collect();
-            let (line, _) = row(&CAUGHT[0], &rounds);
+            let (line, _) = row(&QUIRK_CHECKS[0], &rounds);
             assert!(line.ends_with(end), "{line}");
         }
     }

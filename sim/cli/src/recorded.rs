@@ -10,14 +10,15 @@ use sim_scenario::scenario::Failure;
 use super::exit::Exit;
 use super::nearby::Nearby;
 
-/// With fewer passing seeds, a failure may just have moved to another schedule.
+/// The number of passing seeds needed to report a probable fix. With fewer, the failure may just have moved to another
+/// schedule.
 const PASSES_FOR_A_FIX: usize = 4;
 
 fn is_same_trial(failure: &Failure, outcome: &Outcome) -> bool {
     failure.digest == format!("{:016x}", outcome.digest)
 }
 
-/// The warning for a replay that has another digest than its kept trial.
+/// The warning for a replay whose digest differs from that of the kept trial.
 pub fn another_trial(stored: &RunRecord, outcome: &Outcome) -> String {
     let version = terminal(&stored.build);
     let hint = if stored.build != env!("CARGO_PKG_VERSION") {
@@ -37,7 +38,8 @@ pub fn another_trial(stored: &RunRecord, outcome: &Outcome) -> String {
     )
 }
 
-/// The last line of the replay, and its exit code. Only the recorded failure gives that of a violation.
+/// The last line of the replay, and its exit code. Only a reproduction of the recorded failure exits with
+/// `Exit::Violation`.
 pub fn compare(failure: &Failure, outcome: &Outcome, nearby: Option<&Nearby>) -> (String, Exit) {
     let (text, exit) = match outcome.programs.as_ref().zip(nearby) {
         Some((files, nearby)) => compare_programs(failure, outcome, files, nearby),
@@ -81,10 +83,10 @@ fn compare_one(failure: &Failure, outcome: &Outcome) -> (String, Exit) {
     }
 }
 
-/// Real programs have given another trial than the recorded one.
+/// Compares the results when real programs have produced a different trial from the recorded one.
 fn compare_programs(failure: &Failure, outcome: &Outcome, files: &ProgramFiles, nearby: &Nearby) -> (String, Exit) {
     let recorded = readable(failure.finding.as_ref().unwrap_or(&failure.signature));
-    let word = outcome.judgement.word;
+    let verdict = outcome.judgement.word;
     let has_changed = !nearby.has_same_project
         && failure
             .project
@@ -109,7 +111,7 @@ fn compare_programs(failure: &Failure, outcome: &Outcome, files: &ProgramFiles, 
     if outcome.reproduces(failure) {
         (
             format!("another trial: it has the same signature, and {nearby}; {cause}"),
-            Exit::of(word),
+            Exit::of(verdict),
         )
     } else if let Some((seed, exit)) = nearby.reproduced.first().zip(nearby.exit) {
         (
@@ -117,7 +119,8 @@ fn compare_programs(failure: &Failure, outcome: &Outcome, files: &ProgramFiles, 
             exit,
         )
     } else if failure.project.is_none() && failure.version != env!("CARGO_PKG_VERSION") {
-        // Such a file cannot tell a fix from a change of the system.
+        // The file has no hash of the project and comes from another version, so a fix cannot be told apart from a
+        // change in Trial.
         (
             format!(
                 "written by another version: Trial {} found `{recorded}` with this seed, and {nearby}",
@@ -125,7 +128,7 @@ fn compare_programs(failure: &Failure, outcome: &Outcome, files: &ProgramFiles, 
             ),
             Exit::Inconclusive,
         )
-    } else if !word.is_as_expected() || !nearby.failed_differently.is_empty() {
+    } else if !verdict.is_as_expected() || !nearby.failed_differently.is_empty() {
         (
             format!("fails differently: the file records `{recorded}`, and {nearby}; {cause}"),
             Exit::Inconclusive,

@@ -19,11 +19,11 @@ use sim_scenario::scenario::{Scenario, Time};
 
 use crate::Host;
 use crate::exit::Exit;
-use crate::line::TrialLine;
 use crate::overrides::Overrides;
 use crate::plan::{self, PlanError, one_seed};
+use crate::printer::Printer;
 use crate::summary::command;
-use crate::voice::Voice;
+use crate::trial_line::TrialLine;
 
 const SCENARIO: &str = "scenario.toml";
 pub const RECORD: &str = "record.json";
@@ -32,12 +32,12 @@ pub const RECORD: &str = "record.json";
 pub struct Recording {
     pub folder: PathBuf,
     header: Header,
-    /// How the trial came out when it was recorded. One that panicked has no record.
+    /// The result of the trial when it was recorded. `None` if the trial panicked.
     stored: Option<RunRecord>,
 }
 
 impl Recording {
-    /// The recording that `path` means, if any: it is the trial's folder, or the scenario or the recording in that.
+    /// The recording at `path`, if any. `path` may be the trial's folder, or the scenario or recording file in it.
     pub fn at(path: &Path) -> Result<Option<Recording>, PlanError> {
         let folder = trial_folder(path);
         let file = folder.join(RECORDING);
@@ -53,7 +53,7 @@ impl Recording {
         Ok(Some(Recording { folder, header, stored }))
     }
 
-    /// Its scenario, ready to run the programs again, and the seed to run by default.
+    /// Loads the recorded scenario so that its programs can run again. Also returns the default seed.
     pub fn load_to_exec(&self, command: &[OsString], overrides: &Overrides) -> Result<(Loaded, Seed), PlanError> {
         let file = self.folder.join(SCENARIO);
         if load_one(&file)?.scenario.time != Some(Time::Virtual) {
@@ -64,7 +64,8 @@ impl Recording {
         Ok((loaded, Seed(self.header.seed)))
     }
 
-    /// Its scenario and seed, which cannot be changed. `--allow` changes only how it is judged.
+    /// Loads the recorded scenario and seed, neither of which can be overridden. `--allow` only changes how the trial
+    /// is judged.
     pub fn load(&self, seed: Option<Seed>, overrides: &Overrides) -> Result<(Loaded, u64), PlanError> {
         let refuse = |why: String| Err(PlanError::Recording(why));
         let Header {
@@ -80,8 +81,8 @@ impl Recording {
         }
         let mut loaded = load_one(&self.folder.join(SCENARIO))?;
         let scenario = &mut loaded.scenario;
-        // The clients after the programs are Trial's own queries, whose number differs between versions. Whether the
-        // replay is the recorded trial is decided by its digest.
+        // The clients after the programs are Trial's own queries, whose number differs between versions, so only check
+        // a lower bound. The digest decides whether the replay is the recorded trial.
         let has_all_programs = site.ports.len() > scenario.instances().count();
         if !has_all_programs || !scenario.is_judged_from_wire() {
             return refuse(format!("{SCENARIO} is not the scenario that it was recorded with"));
@@ -90,46 +91,46 @@ impl Recording {
         Ok((overrides.apply(loaded)?, *recorded))
     }
 
-    /// Whether another build stored a verdict with it.
+    /// Whether the recording has a verdict that a different build stored.
     pub fn has_foreign_verdict(&self) -> bool {
         self.stored.is_some() && self.header.version != identity::build()
     }
 
-    /// Whether a replay is known to be another trial than the recorded one.
+    /// Whether a replay is known to differ from the recorded trial.
     pub fn differs_from(&self, outcome: &Outcome) -> bool {
         self.stored
             .as_ref()
             .is_some_and(|stored| stored.digest != format!("{:016x}", outcome.digest))
     }
 
-    /// After a replay that did not differ, shows the stored verdict if it may be another.
-    pub fn compare(&self, Outcome { judgement, .. }: &Outcome, voice: &mut Voice) {
+    /// After a replay with the same digest, shows the stored verdict if it may differ from the new one.
+    pub fn compare(&self, Outcome { judgement, .. }: &Outcome, printer: &mut Printer) {
         let Some(stored) = &self.stored else {
-            return voice.report(format!(
+            return printer.report(format!(
                 "warning: without {RECORD}, it is unknown whether this is the recorded trial"
             ));
         };
         let is_judged_alike = (stored.verdict, &stored.signature) == (judgement.word, &judgement.signature);
         if self.has_foreign_verdict() || !is_judged_alike {
-            self.print_verdict(stored, voice);
+            self.print_verdict(stored, printer);
         }
         if !is_judged_alike {
-            voice.say("the same events were repeated, and are now judged differently:");
+            printer.say("the same events were repeated, and are now judged differently:");
         }
     }
 
-    /// Shows the stored verdict in place of a replay. Recorded requests do not react to other responses, so a verdict
-    /// on a replay that differs would say nothing about the clients.
-    pub fn show_stored(&self, quirks: &[String], voice: &mut Voice) -> Exit {
+    /// Shows the stored verdict instead of the replay's. Recorded requests do not react to different responses, so the
+    /// verdict of a diverging replay would say nothing about the clients.
+    pub fn show_stored(&self, quirks: &[String], printer: &mut Printer) -> Exit {
         let stored = self.stored.as_ref().expect("only a stored trial can differ");
-        voice.json(&TrialLine::stored(stored.clone(), quirks.to_vec()));
+        printer.json(&TrialLine::stored(stored.clone(), quirks.to_vec()));
         for finding in &stored.findings {
-            voice.remark(terminal(&format!(
+            printer.info(terminal(&format!(
                 "{} ({}): {}",
                 finding.check, finding.ruling, finding.evidence
             )));
         }
-        self.print_verdict(stored, voice);
+        self.print_verdict(stored, printer);
         let why = match self.has_foreign_verdict() {
             true => format!(
                 "this build cannot repeat the trial, which needs Trial {}",
@@ -137,22 +138,22 @@ impl Recording {
             ),
             false => "the scenario or the recording has been changed".to_owned(),
         };
-        voice.say(terminal(&format!(
+        printer.say(terminal(&format!(
             "not replayed exactly: {why}; the stored verdict stands"
         )));
         Exit::NotDeterministic
     }
 
-    fn print_verdict(&self, stored: &RunRecord, voice: &mut Voice) {
-        voice.say(terminal(&format!(
+    fn print_verdict(&self, stored: &RunRecord, printer: &mut Printer) {
+        printer.say(terminal(&format!(
             "stored verdict of Trial {}: {}",
             self.header.version, stored.verdict
         )));
         if let Some(signature) = stored.title.as_ref().or(stored.signature.as_ref()) {
-            voice.say(format!("  {}\n  {}", terminal(signature), terminal(&stored.evidence)));
+            printer.say(format!("  {}\n  {}", terminal(signature), terminal(&stored.evidence)));
         }
         if let Some(checked) = stored.details.checked_line() {
-            voice.say(format!("  {}", terminal(&checked)));
+            printer.say(format!("  {}", terminal(&checked)));
         }
         let draw = || {
             format!(
@@ -160,7 +161,7 @@ impl Recording {
                 command("report", &Path::new(".").join(&self.folder), "", &[])
             )
         };
-        voice.remark(report_line(&self.folder).unwrap_or_else(draw));
+        printer.info(report_line(&self.folder).unwrap_or_else(draw));
     }
 }
 
@@ -172,7 +173,7 @@ fn trial_folder(path: &Path) -> &Path {
     }
 }
 
-/// The `record.json` of the kept trial that `path` means, if there is one.
+/// The `record.json` of the kept trial at `path`, if there is one.
 pub fn record_of(path: &Path) -> Option<PathBuf> {
     Some(trial_folder(path).join(RECORD)).filter(|file| file.exists())
 }
@@ -189,7 +190,7 @@ pub fn trial_to_simulate(
     if plan::needs_exec(&loaded.scenario) {
         return Err(PlanError::NeedsExec(loaded.scenario.name));
     }
-    // A replay warns of a record that cannot be read.
+    // Ignore an unreadable record here: the replay warns about it later.
     let stored = record_of(path).and_then(|file| record::load(&file).ok());
     let seed = seed.or(stored.as_ref().map(|stored| Seed(stored.seed)));
     if let Some(stored) = stored.filter(|_| file.is_some()) {
@@ -222,10 +223,10 @@ impl Executor for Recording {
         true
     }
 
-    fn execute(&self, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> io::Result<Finished> {
+    fn execute(&self, scenario: &Scenario, seed: u64, options: Wanted<'_>) -> io::Result<Finished> {
         let (header, mut gateway) = Replayer::open(&self.folder.join(RECORDING))?;
         Ok(timed(seed, || {
-            sim_programs::run(scenario, seed, &header.site, &mut gateway, wanted)
+            sim_programs::run(scenario, seed, &header.site, &mut gateway, options)
         }))
     }
 }

@@ -1,4 +1,4 @@
-//! `trial replay`: one trial again, and what happened in it.
+//! `trial replay`: runs one trial again, and shows what happened in it.
 
 use std::io::{self, BufWriter, Write};
 use std::sync::{Mutex, OnceLock, PoisonError};
@@ -12,10 +12,10 @@ use sim_programs::executors::virtual_time::{Rerun, VirtualTime};
 use sim_runner::follow::{FollowError, Followed, Window, journey_lines, with_trace};
 use sim_runner::load::files::Loaded;
 use sim_runner::observers::journey::RecordSelector;
+use sim_runner::sweep::describe::{describe, digest_mismatch};
 use sim_runner::sweep::executor::{Executor, Finished};
 use sim_runner::sweep::identity;
 use sim_runner::sweep::keep::{Store, report_line};
-use sim_runner::sweep::story::{another_trial, story};
 use sim_runner::sweep::summary::Notes;
 use sim_runner::sweep::wall::Stopwatch;
 use sim_runner::trial::records::RecordTable;
@@ -27,35 +27,34 @@ use sim_world::traced::Line;
 
 use super::args::ReplayArgs;
 use super::exit::Exit;
-use super::line::TrialLine;
 use super::nearby::Nearby;
 use super::plan::{PlanError, threads};
+use super::printer::Printer;
 use super::progress::Progress;
 use super::recording::{Recording, record_of, trial_to_exec, trial_to_simulate};
-use super::verdict::{Occasion, verdict_text};
-use super::verify::Again;
-use super::voice::Voice;
+use super::trial_line::TrialLine;
+use super::verdict::{RunKind, verdict_text};
+use super::verify::SecondRun;
 use super::watchdog::Watchdog;
 use super::{Host, export, recorded};
 
-/// Runs one trial again.
 pub fn replay(args: &ReplayArgs, host: &Host) -> Exit {
-    let mut voice = Voice::new(args.json, args.quiet);
-    let exit = open_and_run(args, host, &mut voice).unwrap_or_else(|error| {
-        voice.report(error.render(voice.terminal));
+    let mut printer = Printer::new(args.json, args.quiet);
+    let exit = open_and_run(args, host, &mut printer).unwrap_or_else(|error| {
+        printer.report(error.render(printer.terminal));
         error.exit()
     });
-    voice.end(exit)
+    printer.end(exit)
 }
 
-fn open_and_run(args: &ReplayArgs, host: &Host, voice: &mut Voice) -> Result<Exit, PlanError> {
+fn open_and_run(args: &ReplayArgs, host: &Host, printer: &mut Printer) -> Result<Exit, PlanError> {
     let recording = if args.exec { None } else { Recording::at(&args.file)? };
     let (loaded, seed) = match &recording {
         None if args.exec => trial_to_exec(&args.file, args.seed, &args.overrides, host)?,
         Some(recording) => match recording.load(args.seed, &args.overrides) {
             Err(PlanError::Scenario(error)) if recording.has_foreign_verdict() => {
-                voice.report(error.render(voice.terminal));
-                return Ok(recording.show_stored(&[], voice));
+                printer.report(error.render(printer.terminal));
+                return Ok(recording.show_stored(&[], printer));
             }
             loaded => loaded?,
         },
@@ -85,17 +84,17 @@ fn open_and_run(args: &ReplayArgs, host: &Host, voice: &mut Voice) -> Result<Exi
         recording,
         records: OnceLock::new(),
     };
-    Ok(replay.run(voice))
+    Ok(replay.run(printer))
 }
 
-/// The line of `--json`.
+/// The `--json` output.
 #[derive(serde::Serialize)]
 struct JsonLine<'a> {
     #[serde(flatten)]
     trial: &'a TrialLine,
     #[serde(skip_serializing_if = "Option::is_none")]
     nearby: Option<&'a Nearby>,
-    /// The digest of `--digest` or of the kept trial, if the replay has another.
+    /// The expected digest, from `--digest` or the kept trial. Only set if the replay's digest differs.
     #[serde(skip_serializing_if = "Option::is_none")]
     stored_digest: Option<&'a str>,
 }
@@ -105,9 +104,9 @@ struct Replay<'a> {
     executor: &'a dyn Executor,
     loaded: Loaded,
     seed: u64,
-    /// What the real clients did, if the trial had any.
+    /// The recorded traffic of the real clients, if the trial had any.
     recording: Option<&'a Recording>,
-    /// What `--records` writes.
+    /// The table that `--records` writes.
     records: OnceLock<RecordTable>,
 }
 
@@ -117,36 +116,36 @@ impl Replay<'_> {
         Window { since, until }
     }
 
-    /// Runs `work` under the wall-time limit, and shows progress unless it is traced. The flag says whether the limit cut
-    /// it off.
+    /// Runs `work` under the wall-time limit, and shows progress unless it is traced. Also returns whether the limit
+    /// cut it off.
     fn watched<T>(
         &self,
         scenario: &Scenario,
         traced: bool,
-        voice: &Voice,
+        printer: &Printer,
         work: impl FnOnce(&Gauge) -> T,
     ) -> (T, bool) {
         let watchdog = Watchdog::new(self.args.wall_limit);
-        let progress = Mutex::new(Progress::new(Some(1), voice.terminal, traced || voice.is_quiet()));
+        let progress = Mutex::new(Progress::new(Some(1), printer.terminal, traced || printer.is_quiet()));
         let ran = {
             let watched = watchdog.watch(scenario, self.seed, false);
-            let ran = watchdog.patrolled(&progress, || work(&watched.gauge));
+            let ran = watchdog.monitored(&progress, || work(&watched.gauge));
             (ran, watched.gauge.reason().is_some())
         };
         progress.into_inner().unwrap_or_else(PoisonError::into_inner).end();
         ran
     }
 
-    fn run(&self, voice: &mut Voice) -> Exit {
+    fn run(&self, printer: &mut Printer) -> Exit {
         let name = terminal(&self.loaded.scenario.name);
-        voice.remark(format!("trial {}: {name}, seed {}", identity::build(), self.seed));
-        // Events are printed as they happen, so it must be known before that they are the recorded ones.
+        printer.info(format!("trial {}: {name}, seed {}", identity::build(), self.seed));
+        // Events are printed as they happen, so first check in a separate run that they are the recorded ones.
         let prints_events = self.args.trace || self.args.follow.is_some() || self.window() != Window::default();
         if let Some(recording) = self.recording.filter(|_| prints_events) {
-            let whole = &self.loaded.scenario;
+            let full_scenario = &self.loaded.scenario;
             let run = |gauge: &Gauge| {
                 recording.outcome(
-                    whole,
+                    full_scenario,
                     self.seed,
                     Wanted {
                         gauge: Some(gauge),
@@ -154,37 +153,38 @@ impl Replay<'_> {
                     },
                 )
             };
-            if let (outcome, false) = self.watched(whole, false, voice, run)
+            if let (outcome, false) = self.watched(full_scenario, false, printer, run)
                 && recording.differs_from(&outcome)
             {
-                return recording.show_stored(&whole.quirks, voice);
+                return recording.show_stored(&full_scenario.quirks, printer);
             }
         }
         let scenario = self.window().case_up_to_end(&self.loaded.scenario, self.seed);
         let stopwatch = Stopwatch::start();
-        let (mut finished, is_cut_off) = match self.run_and_print(&scenario, voice) {
+        let (mut finished, is_cut_off) = match self.run_and_print(&scenario, printer) {
             Ok(ran) => ran,
             Err(exit) => return exit,
         };
-        let notes = Notes::of(&self.loaded.scenario, &self.loaded.marks);
+        let notes = Notes::of(&self.loaded.scenario, &self.loaded.spans);
         finished.outcome = finished.outcome.with_notes(&notes.all);
         let outcome = &finished.outcome;
-        // The verdict, the totals and the effect of faults are all statements about a whole trial.
+        // A trial cut short by `--until` gets no verdict, totals or fault effects, because those describe a whole
+        // trial.
         if let Some(until) = self.args.until
             && outcome.judgement.word != Word::Error
             && until.locate(last_event(outcome)).is_gt()
         {
             let files = if self.args.out.is_some() { " or files" } else { "" };
-            voice.remark(format!("ended at {until} without a verdict{files}"));
+            printer.info(format!("ended at {until} without a verdict{files}"));
             return Exit::AsExpected;
         }
         match self.recording {
             Some(_) if is_cut_off => {
-                voice.say("ended at the wall-time limit without a verdict");
+                printer.say("ended at the wall-time limit without a verdict");
                 return Exit::Inconclusive;
             }
             Some(recording) if recording.differs_from(outcome) => {
-                return recording.show_stored(&scenario.quirks, voice);
+                return recording.show_stored(&scenario.quirks, printer);
             }
             _ => {}
         }
@@ -192,64 +192,65 @@ impl Replay<'_> {
         let nearby = if is_cut_off {
             None
         } else {
-            self.try_nearby(outcome, voice)
+            self.try_nearby(outcome, printer)
         };
-        let stored = self.stored(voice);
-        let asked = self.args.digest.map(|digest| format!("{digest:016x}"));
-        let expected = asked.as_ref().or(stored.as_ref().map(|stored| &stored.digest));
+        let stored = self.stored(printer);
+        let requested = self.args.digest.map(|digest| format!("{digest:016x}"));
+        let expected = requested.as_ref().or(stored.as_ref().map(|stored| &stored.digest));
         // A recording has been compared already.
         let is_same_trial = expected.map_or(self.recording.is_some(), |digest| *digest == line.digest);
         // Requirements are no part of the digest, so `--set` can make the same trial fail for another reason.
         let signature = &outcome.judgement.signature;
         let is_same_failure =
             signature.is_none() || stored.as_ref().is_none_or(|stored| stored.signature == *signature);
-        let occasion = match is_same_trial && is_same_failure {
-            true => Occasion::Replay,
-            false => Occasion::First,
+        let run_kind = match is_same_trial && is_same_failure {
+            true => RunKind::Replay,
+            false => RunKind::First,
         };
         let other = expected.filter(|digest| !is_cut_off && **digest != line.digest);
-        voice.json(&JsonLine {
+        printer.json(&JsonLine {
             trial: &line,
             nearby: nearby.as_ref(),
             stored_digest: other.map(String::as_str),
         });
         let exported = match self.args.records.as_ref().zip(self.records.get()) {
-            Some((file, table)) => export::write(table, file, voice),
+            Some((file, table)) => export::write(table, file, printer),
             None => Exit::AsExpected,
         };
-        let mut exit = exported.or_worse(self.report(&scenario, &finished, nearby.as_ref(), occasion, voice));
-        if let Some(stored) = stored.as_ref().filter(|_| other.is_some() && asked.is_none()) {
-            voice.report(recorded::another_trial(stored, outcome));
+        let mut exit = exported.or_worse(self.report(&scenario, &finished, nearby.as_ref(), run_kind, printer));
+        if let Some(stored) = stored.as_ref().filter(|_| other.is_some() && requested.is_none()) {
+            printer.report(recorded::another_trial(stored, outcome));
         }
         if self.args.verify {
-            exit = exit.or_worse(self.verify(&line, &finished, voice));
+            exit = exit.or_worse(self.verify(&line, &finished, printer));
         }
         exit
     }
 
-    /// The record of the kept trial that is being replayed, if it is one. A recording makes its own comparison.
-    fn stored(&self, voice: &mut Voice) -> Option<RunRecord> {
+    /// The record of the kept trial that is being replayed, if any. `None` for a recording, which does its own
+    /// comparison.
+    fn stored(&self, printer: &mut Printer) -> Option<RunRecord> {
         let file = record_of(&self.args.file).filter(|_| self.recording.is_none())?;
         let stored = record::load(&file).inspect_err(|error| {
-            voice.report(format!(
+            printer.report(format!(
                 "warning: it is unknown whether this is the kept trial: failed to {error}"
             ));
         });
         stored.ok().filter(|stored| stored.seed == self.seed)
     }
 
-    /// Tries more seeds if a finding's programs have given another trial than the recorded one.
-    fn try_nearby(&self, outcome: &Outcome, voice: &mut Voice) -> Option<Nearby> {
+    /// Tries more seeds if a finding's programs have produced a different trial from the recorded one.
+    fn try_nearby(&self, outcome: &Outcome, printer: &mut Printer) -> Option<Nearby> {
         let scenario = &self.loaded.scenario;
         let failure = scenario.failure.as_ref().filter(|failure| failure.seed == self.seed)?;
         if !self.args.exec || !Nearby::is_needed(failure, outcome) {
             return None;
         }
         let count = self.args.nearby;
-        voice.remark(format!(
+        printer.info(format!(
             "the digest is not the recorded one; nearby seeds to try: {count}"
         ));
-        voice.flush();
+        printer.flush();
         let executor = self.executor;
         let watchdog = Watchdog::new(self.args.wall_limit);
         let trial = |seed: &u64| {
@@ -264,15 +265,15 @@ impl Replay<'_> {
             )
         };
         let hidden = Mutex::new(Progress::new(None, false, true));
-        Some(watchdog.patrolled(&hidden, || Nearby::run(failure, count, threads(None), trial)))
+        Some(watchdog.monitored(&hidden, || Nearby::run(failure, count, threads(None), trial)))
     }
 
     /// Runs the trial, and prints the trace or the journey that the flags ask for. Also returns whether the wall-time
     /// limit cut it off.
-    fn run_and_print(&self, scenario: &Scenario, voice: &mut Voice) -> Result<(Finished, bool), Exit> {
+    fn run_and_print(&self, scenario: &Scenario, printer: &mut Printer) -> Result<(Finished, bool), Exit> {
         let window = self.window();
         let run = |trace: bool, gauge: &Gauge| {
-            let wanted = Wanted {
+            let options = Wanted {
                 record: true,
                 timeline: self.args.out.is_some(),
                 trace,
@@ -280,23 +281,23 @@ impl Replay<'_> {
                 gauge: Some(gauge),
                 ..Wanted::default()
             };
-            self.executor.finished(scenario, self.seed, wanted)
+            self.executor.finished(scenario, self.seed, options)
         };
         let followed = Followed::find(scenario, &[], self.seed, self.args.follow.as_deref());
-        let subject = match followed.map_err(|error| usage_error(voice, &error))? {
+        let subject = match followed.map_err(|error| usage_error(printer, &error))? {
             Followed::Events(subject) => subject,
             Followed::Records(selector) => {
-                self.print_journey(scenario, selector, window, voice)?;
-                return Ok(self.watched(scenario, false, voice, |gauge| run(false, gauge)));
+                self.print_journey(scenario, selector, window, printer)?;
+                return Ok(self.watched(scenario, false, printer, |gauge| run(false, gauge)));
             }
         };
         let trace = self.args.trace || subject.is_some() || window != Window::default();
-        voice.flush();
+        printer.flush();
         let work = |gauge: &Gauge| match trace {
-            true => with_trace(window, subject, printer(self.args.json), || run(true, gauge)),
+            true => with_trace(window, subject, trace_writer(self.args.json), || run(true, gauge)),
             false => run(false, gauge),
         };
-        Ok(self.watched(scenario, trace, voice, work))
+        Ok(self.watched(scenario, trace, printer, work))
     }
 
     /// Prints the journey of records. It comes from a separate run of the same trial.
@@ -305,23 +306,23 @@ impl Replay<'_> {
         scenario: &Scenario,
         selector: RecordSelector,
         window: Window,
-        voice: &mut Voice,
+        printer: &mut Printer,
     ) -> Result<(), Exit> {
         let work = |gauge: &Gauge| panics::catch(|| follow(scenario, &[], self.seed, selector, Some(gauge)));
-        let stations = match self.watched(scenario, false, voice, work) {
-            (Ok(Ok(stations)), _) => stations,
+        let steps = match self.watched(scenario, false, printer, work) {
+            (Ok(Ok(steps)), _) => steps,
             (Ok(Err(error)), hit_wall_limit) => {
                 let end = match hit_wall_limit {
                     true => Some("the wall-time limit".to_owned()),
                     false => window.until.map(|until| until.to_string()),
                 };
-                return Err(usage_error(voice, &FollowError::no_record(error, end)));
+                return Err(usage_error(printer, &FollowError::no_record(error, end)));
             }
-            // The judged run reports the panic.
+            // The main run of the trial will report the panic.
             (Err(_), _) => return Ok(()),
         };
-        for line in journey_lines(stations, window) {
-            voice.remark(line.to_string());
+        for line in journey_lines(steps, window) {
+            printer.info(line.to_string());
         }
         Ok(())
     }
@@ -331,16 +332,16 @@ impl Replay<'_> {
         scenario: &Scenario,
         finished: &Finished,
         nearby: Option<&Nearby>,
-        occasion: Occasion,
-        voice: &mut Voice,
+        run_kind: RunKind,
+        printer: &mut Printer,
     ) -> Exit {
         let outcome = &finished.outcome;
-        let is_whole = outcome.judgement.word != Word::Error;
-        if is_whole {
-            voice.remark(story(outcome));
+        let is_complete = outcome.judgement.word != Word::Error;
+        if is_complete {
+            printer.info(describe(outcome));
         }
         let mut exit = Exit::AsExpected;
-        if let Some(out) = self.args.out.as_ref().filter(|_| is_whole) {
+        if let Some(out) = self.args.out.as_ref().filter(|_| is_complete) {
             let store = Store::at(out).with_plots(!self.args.no_plots);
             let kept = match self.recording {
                 Some(recording) => store.keep_replay(&self.loaded.scenario, outcome, &recording.folder),
@@ -348,45 +349,45 @@ impl Replay<'_> {
             };
             match kept {
                 Ok(folder) => {
-                    voice.remark(format!("files: {}", terminal(&folder.to_string_lossy())));
-                    report_line(&folder).into_iter().for_each(|line| voice.remark(line));
+                    printer.info(format!("files: {}", terminal(&folder.to_string_lossy())));
+                    report_line(&folder).into_iter().for_each(|line| printer.info(line));
                 }
                 Err(error) => {
-                    voice.report(format!("error: failed to {error}"));
+                    printer.report(format!("error: failed to {error}"));
                     exit = Exit::Internal;
                 }
             }
         }
         if let Some(recording) = self.recording {
-            recording.compare(outcome, voice);
+            recording.compare(outcome, printer);
         }
-        // `--digest` may name another trial than the one that the file records.
-        let is_meant = |failure: &&Failure| {
-            let is_asked = |digest| failure.digest == format!("{digest:016x}");
-            failure.seed == self.seed && self.args.digest.is_none_or(is_asked)
+        // `--digest` may name a different trial from the one that the file records.
+        let is_target = |failure: &&Failure| {
+            let is_requested = |digest| failure.digest == format!("{digest:016x}");
+            failure.seed == self.seed && self.args.digest.is_none_or(is_requested)
         };
-        let Some(failure) = scenario.failure.as_ref().filter(is_meant) else {
-            voice.say(verdict_text(scenario, outcome, occasion));
+        let Some(failure) = scenario.failure.as_ref().filter(is_target) else {
+            printer.say(verdict_text(scenario, outcome, run_kind));
             let may_be_cut_off = self.args.wall_limit.is_some() && outcome.judgement.word == Word::Inconclusive;
             let expected = self.args.digest.filter(|_| !may_be_cut_off);
-            if let Some(line) = expected.and_then(|digest| another_trial(outcome, digest)) {
-                voice.say(line);
+            if let Some(line) = expected.and_then(|digest| digest_mismatch(outcome, digest)) {
+                printer.say(line);
             }
             return exit.or_worse(Exit::of(outcome.judgement.word));
         };
         let (comparison, compared) = recorded::compare(failure, outcome, nearby);
-        voice.say(verdict_text(scenario, outcome, Occasion::First));
-        voice.say(comparison);
+        printer.say(verdict_text(scenario, outcome, RunKind::First));
+        printer.say(comparison);
         exit.or_worse(compared)
     }
 
-    fn verify(&self, here: &TrialLine, finished: &Finished, voice: &mut Voice) -> Exit {
+    fn verify(&self, here: &TrialLine, finished: &Finished, printer: &mut Printer) -> Exit {
         if let Some(difference) = finished.difference() {
-            voice.say(difference);
+            printer.say(difference);
             return Exit::NotDeterministic;
         }
         if self.executor.runs_programs() {
-            voice.say(match finished.is_verified {
+            printer.say(match finished.is_verified {
                 true => format!(
                     "verified: a second run gave the same {} events, digest {}",
                     show_count(here.events),
@@ -396,7 +397,7 @@ impl Replay<'_> {
             });
             return Exit::AsExpected;
         }
-        let again = Again {
+        let again = SecondRun {
             file: if self.recording.is_some() {
                 &self.args.file
             } else {
@@ -407,7 +408,7 @@ impl Replay<'_> {
         };
         match again.compare(here) {
             Ok(None) => {
-                voice.say(format!(
+                printer.say(format!(
                     "verified: a second process gave the same {} events, digest {}",
                     show_count(here.events),
                     here.digest
@@ -415,11 +416,11 @@ impl Replay<'_> {
                 Exit::AsExpected
             }
             Ok(Some(difference)) => {
-                voice.say(format!("not deterministic: {difference}"));
+                printer.say(format!("not deterministic: {difference}"));
                 Exit::NotDeterministic
             }
             Err(why) => {
-                voice.report(format!("error: failed to run the second process: {why}"));
+                printer.report(format!("error: failed to run the second process: {why}"));
                 Exit::Internal
             }
         }
@@ -433,8 +434,8 @@ fn last_event(outcome: &Outcome) -> At {
     }
 }
 
-/// Prints the lines of a trace.
-fn printer(to_stderr: bool) -> impl FnMut(Line) + Send {
+/// Returns a callback that prints the lines of a trace.
+fn trace_writer(to_stderr: bool) -> impl FnMut(Line) + Send {
     let mut out = BufWriter::<Box<dyn Write + Send>>::new(match to_stderr {
         true => Box::new(io::stderr()),
         false => Box::new(io::stdout()),
@@ -443,7 +444,7 @@ fn printer(to_stderr: bool) -> impl FnMut(Line) + Send {
     move |line| drop(writeln!(out, "{line}"))
 }
 
-fn usage_error(voice: &mut Voice, error: &FollowError) -> Exit {
-    voice.report(format!("error: {}", error.render()));
+fn usage_error(printer: &mut Printer, error: &FollowError) -> Exit {
+    printer.report(format!("error: {}", error.render()));
     Exit::Usage
 }

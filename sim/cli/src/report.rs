@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use reports::atomic_file::{Format, Output};
 use reports::diagnosis::SHRUNK_FOLDER;
 use reports::escape::{relative_path, terminal};
 use reports::html::trial::{self, SERIES, TRACE, Trial};
@@ -14,25 +15,24 @@ use reports::record::RunRecord;
 use reports::requirements::Listing;
 use reports::run::{self, FailureSummary, RunSummary, ScenarioSummary};
 use reports::summary::SummaryRow;
-use reports::whole::{Format, Output};
 use sim_runner::sweep::keep::{KeepError, meaning, report_line};
 
 use super::args::ReportArgs;
 use super::bands::Bands;
-use super::conclusion::{Conclusion, say_not_checked};
+use super::conclusion::{Conclusion, print_not_checked};
 use super::exit::Exit;
 use super::plan::PlanError;
-use super::voice::Voice;
+use super::printer::Printer;
 use super::{drill, folder};
 
 /// Draws every trial that can be read, and reports the others.
 pub fn report(args: &ReportArgs) -> Exit {
-    let mut voice = Voice::new(false, args.quiet);
-    let exit = draw_all(args, &mut voice).unwrap_or_else(|error| fail(&error, &mut voice));
-    voice.end(exit)
+    let mut printer = Printer::new(false, args.quiet);
+    let exit = draw_all(args, &mut printer).unwrap_or_else(|error| fail(&error, &mut printer));
+    printer.end(exit)
 }
 
-fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
+fn draw_all(args: &ReportArgs, printer: &mut Printer) -> Result<Exit, Error> {
     let folder = &args.folder;
     let has_summary = folder.join(run::FILE).is_file();
     let trials = if folder.is_dir() {
@@ -45,36 +45,36 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
             true => ("has no stored run or trial", Exit::NothingSelected),
             false => ("is not a folder", Exit::Usage),
         };
-        voice.report(format!(
+        printer.report(format!(
             "error: {} {what}\n  hint: name the folder of a run, such as trial-runs/latest, or of one of its trials",
             terminal(&folder.to_string_lossy())
         ));
         return Ok(exit);
     }
     if args.baseline.is_given() && folder::is_drill(folder) && !has_summary {
-        voice.report(
+        printer.report(
             "error: `report` compares only runs\n  hint: compare drills with `trial drill FILE --baseline DIR`",
         );
         return Ok(Exit::Usage);
     }
     if let Some(Err(error)) = (args.openmetrics.as_ref()).map(|file| folder::check_export(file, Format::Metrics)) {
-        return Ok(PlanError::from(error).report(voice));
+        return Ok(PlanError::from(error).report(printer));
     }
     let refusal = folder::check(folder).err();
     if let Some(error) = &refusal
         && args.baseline.is_given()
     {
-        voice.report(error.render());
+        printer.report(error.render());
         return Ok(Exit::Usage);
     }
-    // The trials of an unfinished run are still drawn, but they are no verdict.
+    // The trials of an unfinished run are still drawn, but they do not amount to a verdict.
     let mut exit = match refusal {
         Some(_) if args.strict.is_strict() => Exit::Usage,
         _ => Exit::AsExpected,
     };
     let summary = has_summary.then(|| RunSummary::load(folder)).transpose();
     let mut summary = summary.unwrap_or_else(|error| {
-        voice.report(format!(
+        printer.report(format!(
             "error: {error}\n  hint: the index lists only the trials that were kept"
         ));
         exit = Exit::Usage;
@@ -90,7 +90,7 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
             let record = trial.record();
             of_trials.add(&record.scenario, record.details.requirements.clone());
             stored = stored.or_worse(Exit::of(record.verdict));
-            // Otherwise `folder` is not that of the trial's run, but above or below it.
+            // Only index the trial if `folder` is its run's folder, and not one above or below that.
             if *path
                 == folder
                     .join(relative_path(&record.scenario))
@@ -99,12 +99,12 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
                 index::begin(folder)?;
                 kept.add(record);
             }
-            // A shrunk trial has the name of its original, but another scenario.
+            // Skip shrunk trials: they have the name of their original, but a different scenario.
             if args.openmetrics.is_some() && (path == folder || !path.ends_with(SHRUNK_FOLDER)) {
                 metrics.add(record);
             }
             if !args.no_plots {
-                exit = exit.or_worse(draw_skipped_plots(record, path, voice));
+                exit = exit.or_worse(draw_skipped_plots(record, path, printer));
             }
             draw(&trial, args).map(|()| trial.has_timeline())
         });
@@ -113,40 +113,40 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
                 drawn += 1;
                 without_events += u64::from(!has_timeline);
             }
-            Err(error) => exit = exit.or_worse(fail(&error, voice)),
+            Err(error) => exit = exit.or_worse(fail(&error, printer)),
         }
     }
     let exports = [(args.csv, SERIES), (args.perfetto, TRACE)];
     let exports: Vec<&str> = exports
         .iter()
-        .filter(|(is_asked, _)| *is_asked)
+        .filter(|(is_requested, _)| *is_requested)
         .map(|(_, file)| *file)
         .collect();
     let beside = (!exports.is_empty()).then(|| format!(", with {} beside each", exports.join(" and ")));
-    voice.remark(format!(
+    printer.info(format!(
         "drew {}{}",
         counted(drawn, "report"),
         beside.unwrap_or_default()
     ));
     if let Some(file) = &args.openmetrics {
-        exit = exit.or_worse(export_metrics(&metrics, file, voice));
+        exit = exit.or_worse(export_metrics(&metrics, file, printer));
     }
     if without_events > 0 {
-        voice.remark(format!(
+        printer.info(format!(
             "note: {} stored without events; `trial replay --out` records them",
             counted(without_events, "trial")
         ));
     }
     if folder::is_drill(folder) && !has_summary {
-        return Ok(match drill::redraw(folder, voice) {
-            Ok(stored) => conclude(stored, exit, args, voice),
+        return Ok(match drill::redraw(folder, printer) {
+            Ok(stored) => conclude(stored, exit, args, printer),
             Err(failed) => exit.or_worse(failed),
         });
     }
     match &mut summary {
-        Some(summary) => exit = exit.or_worse(over_seeds(summary, args, voice)),
+        Some(summary) => exit = exit.or_worse(over_seeds(summary, args, printer)),
         None if args.baseline.is_given() => {
-            voice.report(format!(
+            printer.report(format!(
                 "error: {} has no summary to compare with the baseline\n  hint: name the folder of a finished run",
                 terminal(&folder.to_string_lossy())
             ));
@@ -156,14 +156,14 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
     }
     let stored = match &summary {
         Some(summary) => Conclusion::of_run(summary).of_part(summary.is_single_shard()),
-        // The trials that a run has kept say nothing about its others.
+        // Without a summary the run is inconclusive: its kept trials say nothing about the trials that it did not keep.
         None if !kept.scenarios.is_empty() => Conclusion::new(stored.or_worse(Exit::Inconclusive), of_trials),
         None => Conclusion::new(stored, of_trials),
     };
     let last = match summary.is_some() || !kept.scenarios.is_empty() {
         true => {
             if let Some(error) = &refusal {
-                voice.report(terminal(&format!("warning: {error}")));
+                printer.report(terminal(&format!("warning: {error}")));
             }
             let index = match summary {
                 Some(summary) if refusal.is_none() => index::draw(folder, &summary)?,
@@ -177,18 +177,19 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
             .and_then(|first| report_line(first))
             .filter(|_| drawn > 0),
     };
-    last.into_iter().for_each(|line| voice.remark(line));
-    Ok(conclude(stored, exit, args, voice))
+    last.into_iter().for_each(|line| printer.info(line));
+    Ok(conclude(stored, exit, args, printer))
 }
 
-/// Repeats the stored verdict, unless `--no-strict` asks only for the drawing. `exit` is that of drawing and comparing.
-fn conclude(mut stored: Conclusion, exit: Exit, args: &ReportArgs, voice: &mut Voice) -> Exit {
+/// Repeats the stored verdict, unless `--no-strict` asks only for the reports. `exit` is the result of drawing and
+/// comparing.
+fn conclude(mut stored: Conclusion, exit: Exit, args: &ReportArgs, printer: &mut Printer) -> Exit {
     if !args.strict.is_strict() && !args.baseline.is_given() {
         return exit;
     }
-    say_not_checked(&stored.requirements, voice);
+    print_not_checked(&stored.requirements, printer);
     stored.worsen(exit);
-    stored.finish(args.strict, voice)
+    stored.finish(args.strict, printer)
 }
 
 fn draw(trial: &Trial<'_>, args: &ReportArgs) -> Result<(), Error> {
@@ -202,13 +203,13 @@ fn draw(trial: &Trial<'_>, args: &ReportArgs) -> Result<(), Error> {
 }
 
 /// Draws the plots over seeds and settings, and compares the run with its baseline.
-fn over_seeds(summary: &mut RunSummary, args: &ReportArgs, voice: &mut Voice) -> Exit {
+fn over_seeds(summary: &mut RunSummary, args: &ReportArgs, printer: &mut Printer) -> Exit {
     let mut exit = Exit::AsExpected;
     if let Some(comparison) = args.baseline.judge(summary) {
-        voice.say(comparison.text());
+        printer.say(comparison.text());
         exit = comparison.exit();
         if let Err(error) = summary.save(&args.folder) {
-            exit = exit.or_worse(PlanError::from(KeepError::at(&args.folder)(error)).report(voice));
+            exit = exit.or_worse(PlanError::from(KeepError::at(&args.folder)(error)).report(printer));
         }
     }
     let drawn = Bands::load(&[&args.folder]).and_then(|bands| {
@@ -217,49 +218,50 @@ fn over_seeds(summary: &mut RunSummary, args: &ReportArgs, voice: &mut Voice) ->
         args.baseline.write(summary, &bands, &args.folder)
     });
     if let Err(error) = drawn {
-        voice.report(format!("error: failed to {error}"));
+        printer.report(format!("error: failed to {error}"));
         exit = exit.or_worse(error.exit());
     }
     exit
 }
 
-fn draw_skipped_plots(record: &RunRecord, folder: &Path, voice: &mut Voice) -> Exit {
+fn draw_skipped_plots(record: &RunRecord, folder: &Path, printer: &mut Printer) -> Exit {
     let is_skipped = |name: &&str| !folder.join(format!("{name}.svg")).is_file();
     let skipped = Vec::from_iter(reports::record::PLOTS.iter().copied().filter(is_skipped));
     if let Err(error) = plot::write_chosen(record, folder, &skipped) {
-        return PlanError::from(KeepError::from(error)).report(voice);
+        return PlanError::from(KeepError::from(error)).report(printer);
     }
     Exit::AsExpected
 }
 
-fn export_metrics(metrics: &Exposition, file: &Path, voice: &mut Voice) -> Exit {
+fn export_metrics(metrics: &Exposition, file: &Path, printer: &mut Printer) -> Exit {
     let name = terminal(&file.to_string_lossy());
     if metrics.trials() == 0 {
-        voice.report(format!(
+        printer.report(format!(
             "error: no kept trial has metrics for {name}\n  hint: run the trials again with --keep"
         ));
         return Exit::NothingSelected;
     }
-    voice.flush();
+    printer.flush();
     if let Err(error) = Output::new(file, Format::Metrics).write(metrics.to_string().as_bytes()) {
-        return PlanError::from(KeepError::at(file)(error)).report(voice);
+        return PlanError::from(KeepError::at(file)(error)).report(printer);
     }
-    voice.remark(format!(
+    printer.info(format!(
         "wrote the metrics of {} to {name}",
         counted(metrics.trials() as u64, "trial")
     ));
     Exit::AsExpected
 }
 
-fn fail(error: &Error, voice: &mut Voice) -> Exit {
-    voice.report(format!("error: failed to {error}"));
+fn fail(error: &Error, printer: &mut Printer) -> Exit {
+    printer.report(format!("error: failed to {error}"));
     match error {
         Error::Write { cause, .. } => Exit::of_write(cause),
         Error::Record(_) | Error::Read { .. } | Error::Format { .. } | Error::Newer { .. } => Exit::Usage,
     }
 }
 
-/// What the kept trials say of a run that has no summary: it was interrupted, or it is an older one of `trial exec`.
+/// A summary rebuilt from the kept trials of a run that has none, because it was interrupted or comes from an older
+/// `trial exec`.
 #[derive(Default)]
 struct Kept {
     build: String,

@@ -1,9 +1,9 @@
-//! The progress of a sweep on disk, so that an interrupted one resumes.
+//! Stores the progress of a sweep on disk, so that an interrupted sweep can resume.
 //!
-//! `sweep.jsonl` has one line for each stretch of seeds that is finished, with its counters. Lines are only ever
-//! appended, each with one write, so that a sweep that is killed leaves whole lines and at most one torn one at the
-//! end, which the next run cuts off. A line belongs to a key made of scenario, quirks and build
-//! ([`super::identity::scenario_key`]); those of other keys are left alone.
+//! `sweep.jsonl` has one line for each finished range of seeds, with its counters. Lines are only appended, each with a
+//! single write. A killed sweep therefore leaves at most one torn line at the end, which the next run truncates. Each
+//! line has a key made of scenario, quirks and build ([`super::identity::scenario_key`]). Lines with other keys are
+//! left alone.
 
 use core::ops::Range;
 use core::time::Duration;
@@ -12,25 +12,25 @@ use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use sim_runner::sweep::tally::Tally;
+use sim_runner::sweep::counters::Counters;
 use sim_runner::sweep::wall::Stopwatch;
 
 pub const FILE: &str = "sweep.jsonl";
 
-/// How long, and for how many trials, finished seeds may wait until they are written.
+/// Finished seeds are written after at most this much time, or `FLUSH_TRIALS` trials.
 const FLUSH_EVERY: Duration = Duration::from_secs(1);
 const FLUSH_TRIALS: u64 = 256;
 
-/// A stretch of finished seeds.
+/// A range of finished seeds, stored as one line.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 struct Stretch {
     key: String,
     from: u64,
     to: u64,
-    tally: Tally,
+    tally: Counters,
 }
 
-/// What a [`Stretch`] has in every build.
+/// The fields of a [`Stretch`] that have the same format in every build.
 #[derive(Deserialize)]
 struct Header {
     key: String,
@@ -38,53 +38,53 @@ struct Header {
     to: u64,
 }
 
-/// The file, and what is not in it yet.
+/// The progress file, and the results that are not written to it yet.
 pub struct SweepFile {
     path: PathBuf,
-    /// The folders that were made for it, the inner ones first.
-    made: Vec<PathBuf>,
+    /// The folders that were created for the file, innermost first.
+    created: Vec<PathBuf>,
     file: File,
     before: Vec<Stretch>,
-    /// Key and number of trials of every line, also of those whose counters are in another build's format.
+    /// The key and seed range of every line, including lines whose counters are in another build's format.
     headers: Vec<Header>,
     pending: Option<Stretch>,
     flushed: Stopwatch,
 }
 
-/// What is left to do of a range of seeds, and the counters of what is done.
+/// The unfinished part of a range of seeds, and the counters of the finished part.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Remaining {
     /// The seeds that are not finished, in order.
     pub seeds: Vec<Range<u64>>,
-    /// The finished ones.
-    pub finished: Tally,
+    /// The counters of the finished seeds.
+    pub finished: Counters,
 }
 
 impl SweepFile {
-    /// Opens the file in `folder`, which is made if it is not there.
+    /// Opens the file in `folder`, creating the folder if necessary.
     pub fn open(folder: &Path) -> io::Result<SweepFile> {
         let above = folder
             .ancestors()
             .take_while(|above| !above.as_os_str().is_empty() && !above.exists());
-        let mut made: Vec<PathBuf> = above.map(Path::to_owned).collect();
+        let mut created: Vec<PathBuf> = above.map(Path::to_owned).collect();
         fs::create_dir_all(folder)?;
         let path = folder.join(FILE);
         if path.exists() {
-            // The sweep that was interrupted made its folder.
-            made.push(folder.to_owned());
+            // The interrupted sweep created this folder, so remove it on completion too.
+            created.push(folder.to_owned());
         }
         let mut file = OpenOptions::new().create(true).read(true).append(true).open(&path)?;
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes)?;
-        let whole = bytes
+        let intact = bytes
             .iter()
             .rposition(|byte| *byte == b'\n')
             .map_or(0, |newline| newline + 1);
-        if whole < bytes.len() {
-            file.set_len(whole as u64)?;
+        if intact < bytes.len() {
+            file.set_len(intact as u64)?;
         }
-        let lines = bytes[..whole].split(|byte| *byte == b'\n');
-        // A line that says nothing means only that its seeds are run again.
+        let lines = bytes[..intact].split(|byte| *byte == b'\n');
+        // Skip lines that cannot be parsed: their seeds are simply run again.
         let headers = lines
             .clone()
             .filter_map(|line| serde_json::from_slice(line).ok())
@@ -92,7 +92,7 @@ impl SweepFile {
         let before = lines.filter_map(|line| serde_json::from_slice(line).ok()).collect();
         Ok(SweepFile {
             path,
-            made,
+            created,
             file,
             before,
             headers,
@@ -101,7 +101,7 @@ impl SweepFile {
         })
     }
 
-    /// What of `seeds` is left to do under `key`.
+    /// The part of `seeds` that is still to be run under `key`.
     pub fn remaining(&self, key: &str, seeds: Range<u64>) -> Remaining {
         let inside = |stretch: &&Stretch| {
             stretch.key == key && stretch.from >= seeds.start && stretch.to <= seeds.end && stretch.from < stretch.to
@@ -135,8 +135,8 @@ impl SweepFile {
         })
     }
 
-    /// Notes that `seed` is finished. It may wait a moment for its neighbours before it is written.
-    pub fn note(&mut self, key: &str, seed: u64, tally: Tally) -> io::Result<()> {
+    /// Records that `seed` is finished. The write may be delayed so that consecutive seeds share a line.
+    pub fn note(&mut self, key: &str, seed: u64, counters: Counters) -> io::Result<()> {
         let continues = self
             .pending
             .as_ref()
@@ -148,17 +148,17 @@ impl SweepFile {
             key: key.to_owned(),
             from: seed,
             to: seed,
-            tally: Tally::default(),
+            tally: Counters::default(),
         });
         pending.to = seed + 1;
-        pending.tally.merge(tally);
+        pending.tally.merge(counters);
         if pending.to - pending.from >= FLUSH_TRIALS || self.flushed.elapsed() >= FLUSH_EVERY {
             self.flush()?;
         }
         Ok(())
     }
 
-    /// Writes what waits, as one line.
+    /// Writes the pending range as one line.
     pub fn flush(&mut self) -> io::Result<()> {
         self.flushed = Stopwatch::start();
         let Some(stretch) = self.pending.take() else {
@@ -169,15 +169,15 @@ impl SweepFile {
         self.file.write_all(&line)
     }
 
-    /// Removes the file, and of the folders that were made for it those with nothing else in them: the sweep is complete.
-    /// Another command that swept into the same folder may have removed it before.
+    /// Ends the sweep: removes the file, and any folders created for it that are now empty. Another command that used
+    /// the same folder may already have removed the file.
     pub fn complete(self) -> io::Result<()> {
         match fs::remove_file(&self.path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             Ok(()) | Err(_) => {}
         }
-        // A folder with results in it stays, which is what the error says.
-        let _ = self.made.iter().try_for_each(fs::remove_dir);
+        // This fails for a folder that contains results, which should stay.
+        let _ = self.created.iter().try_for_each(fs::remove_dir);
         Ok(())
     }
 }
@@ -193,11 +193,11 @@ mod tests {
         folder
     }
 
-    fn one() -> Tally {
-        Tally {
+    fn one() -> Counters {
+        Counters {
             trials: 1,
             records_acked: 10,
-            ..Tally::default()
+            ..Counters::default()
         }
     }
 
@@ -209,7 +209,7 @@ mod tests {
             file.remaining("a", 0..10),
             Remaining {
                 seeds: vec![0..10],
-                finished: Tally::default()
+                finished: Counters::default()
             }
         );
         for seed in [0, 1, 2, 5, 6] {
@@ -219,10 +219,10 @@ mod tests {
         file.flush().expect("is written");
         drop(file);
         let file = SweepFile::open(&folder).expect("opens again");
-        let five = Tally {
+        let five = Counters {
             trials: 5,
             records_acked: 50,
-            ..Tally::default()
+            ..Counters::default()
         };
         assert_eq!(
             file.remaining("a", 0..10),
@@ -238,7 +238,7 @@ mod tests {
                 finished: five
             }
         );
-        // A stretch that is only partly asked for cannot be split: its counters are of all of it.
+        // A stored range that is only partly requested cannot be used, because its counters cover all of it.
         assert_eq!(file.remaining("a", 1..7).seeds, [1..5]);
         assert_eq!(file.remaining("c", 0..2).seeds, [0..2]);
         assert_eq!(file.trials_of_other_keys(&["b".to_owned()]), 5);
@@ -278,13 +278,13 @@ mod tests {
         for cut in 0..bytes.len() {
             fs::write(&path, &bytes[..cut]).expect("is written");
             let mut file = SweepFile::open(&folder).expect("opens");
-            let whole = bytes[..cut].iter().filter(|byte| **byte == b'\n').count() as u64;
-            assert_eq!(file.remaining("a", 0..2).finished.trials, whole, "cut at {cut}");
+            let intact = bytes[..cut].iter().filter(|byte| **byte == b'\n').count() as u64;
+            assert_eq!(file.remaining("a", 0..2).finished.trials, intact, "cut at {cut}");
             file.note("a", 1, one()).expect("is written");
             file.flush().expect("is written");
             drop(file);
             let after = SweepFile::open(&folder).expect("opens").remaining("a", 0..2);
-            assert_eq!(after.finished.trials, whole + 1, "cut at {cut}");
+            assert_eq!(after.finished.trials, intact + 1, "cut at {cut}");
         }
         fs::remove_dir_all(&folder).expect("is removed");
     }

@@ -15,7 +15,7 @@ pub fn interruption() -> Arc<AtomicBool> {
     set_by_signals(interrupted)
 }
 
-/// Has the signals set a flag. Setting it in another way does not count as a first signal.
+/// Makes SIGINT and SIGTERM set `stop`. Setting the flag in another way does not count as a first signal.
 pub fn set_by_signals(stop: Arc<AtomicBool>) -> Arc<AtomicBool> {
     for signal in [SIGINT, SIGTERM] {
         flag::register(signal, Arc::clone(&stop)).expect("these signals can be handled");

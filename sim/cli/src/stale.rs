@@ -1,9 +1,9 @@
-//! Removes the results of an earlier command before a new one loads anything, so that a command that fails or is killed
-//! leaves none that could pass for its own.
+//! Removes the results of an earlier command before a new one loads anything. That way, a command that fails or is
+//! killed leaves no results that could be mistaken for its own.
 //!
-//! The summary is written last, so a folder without one is unfinished. What a sweep or a hunt resumes from stays, and so
-//! do the trials that failed. A file is removed only if Trial wrote it and nobody has edited it. If any other is in the
-//! way of the results, the command is refused.
+//! The summary is written last, so a folder without one is unfinished. The files from which a sweep or a hunt resumes
+//! are kept, and so are failed trials. A file is removed only if Trial wrote it and nobody has edited it. If any other
+//! file is in the way of the results, the command is refused.
 
 use core::ops::Range;
 use std::collections::BTreeMap;
@@ -15,10 +15,10 @@ use std::sync::Mutex;
 
 use clap::error::ErrorKind;
 use clap::{Arg, CommandFactory as _, value_parser};
+use reports::atomic_file::{self, Author, Format, Output};
 use reports::escape::terminal;
 use reports::html::index;
 use reports::html::trial::REPORT;
-use reports::whole::{self, Author, Format, Output};
 use reports::{record, run};
 use sim_drill::{runbook, stored};
 use sim_hunt::corpus;
@@ -27,26 +27,27 @@ use sim_runner::sweep::keep::{KeepError, LATEST};
 use crate::args::CommandLine;
 use crate::folder::{self, REPLACED_BASELINE, UNFINISHED, check_export, check_files, is_same_file};
 use crate::plan::CI_FOLDER;
+use crate::printer::Printer;
 use crate::recording::RECORD;
-use crate::voice::Voice;
 use crate::{bands, resume};
 
 /// The JUnit file of `--profile ci`.
 pub const JUNIT: &str = "junit.xml";
 
-/// The verbs that end with a verdict on a whole folder. The others only add trials to one.
-const VERBS: [&str; 7] = ["run", "serve", "hunt", "drill", "mutate", "confirm", "merge"];
+/// The subcommands that end with a verdict on a whole folder. The others only add trials to a folder.
+const SUBCOMMANDS: [&str; 7] = ["run", "serve", "hunt", "drill", "mutate", "confirm", "merge"];
 
-/// What a baseline consists of. The summaries are last, since they make a folder a finished one.
+/// The files of a baseline. The summaries are last, because they mark a folder as finished.
 const DATA: [&str; 3] = [bands::FILE, run::FILE, stored::FILE];
 
-/// Ends a Markdown page while its command runs. The page is shared with other commands, so it cannot be removed.
+/// The notice appended to a Markdown page while its command runs. The page is shared with other commands, so it cannot
+/// be removed.
 const PENDING: &str = "\n## trial: not finished\n\nA command started, and wrote no results. Those above are older.\n\n";
 
-/// Where a command is told to write its results, and which stored ones it reads.
+/// The paths to which a command writes its results, and the stored results that it reads.
 #[derive(Default)]
 pub struct Destinations {
-    verb: String,
+    subcommand: String,
     is_ci: bool,
     folder: Option<PathBuf>,
     junit: Option<PathBuf>,
@@ -54,9 +55,9 @@ pub struct Destinations {
     baseline: Option<PathBuf>,
     /// The folders that `merge` combines.
     shards: Vec<PathBuf>,
-    /// Whether the command gets a new folder, for which `trial-runs/latest` is to stand.
+    /// Whether the command gets a new folder, to which `trial-runs/latest` will point.
     takes_latest: bool,
-    /// The folders that this command has locked. The system releases them when it ends, however it ends.
+    /// The folders that this command has locked. The OS releases the locks when the process ends, however it ends.
     locks: Mutex<BTreeMap<PathBuf, File>>,
 }
 
@@ -65,13 +66,13 @@ pub struct Destinations {
 pub fn resolve_latest(mut arguments: Vec<OsString>) -> Vec<OsString> {
     if !arguments
         .get(1)
-        .is_some_and(|verb| VERBS.iter().any(|known| verb == known))
+        .is_some_and(|subcommand| SUBCOMMANDS.iter().any(|known| subcommand == known))
     {
         return arguments;
     }
     let baseline = baseline_argument(&arguments).map(|(index, _)| index);
-    let own = arguments.iter_mut().take_while(|argument| *argument != "--");
-    for (_, argument) in own.enumerate().filter(|(index, _)| Some(*index) != baseline) {
+    let trial_args = arguments.iter_mut().take_while(|argument| *argument != "--");
+    for (_, argument) in trial_args.enumerate().filter(|(index, _)| Some(*index) != baseline) {
         let Some((before, after)) = argument.to_str().and_then(|text| text.split_once(LATEST)) else {
             continue;
         };
@@ -93,8 +94,8 @@ pub fn resolve_latest(mut arguments: Vec<OsString>) -> Vec<OsString> {
 
 /// The index and the value of `--baseline`, even in a command line that cannot be parsed.
 fn baseline_argument(arguments: &[OsString]) -> Option<(usize, PathBuf)> {
-    let own = arguments.iter().take_while(|argument| *argument != "--");
-    own.enumerate().find_map(
+    let trial_args = arguments.iter().take_while(|argument| *argument != "--");
+    trial_args.enumerate().find_map(
         |(index, argument)| match argument.to_str()?.strip_prefix("--baseline")? {
             "" => Some((index + 1, arguments.get(index + 1)?.into())),
             rest => Some((index, rest.strip_prefix('=')?.into())),
@@ -103,40 +104,42 @@ fn baseline_argument(arguments: &[OsString]) -> Option<(usize, PathBuf)> {
 }
 
 impl Destinations {
-    /// Reads the command line without validating its values, because a baseline that fails to load is such a value.
+    /// Reads the command line without validating its values, because validation would fail on a baseline that does not
+    /// load.
     pub fn of(arguments: &[OsString]) -> Destinations {
         let unvalidated = |arg: Arg| match arg.get_action().takes_values() {
             true => arg.value_parser(value_parser!(OsString)),
             false => arg,
         };
         let mut command = CommandLine::command();
-        for verb in VERBS {
-            command = command.mut_subcommand(verb, |verb| verb.mut_args(unvalidated));
+        for subcommand in SUBCOMMANDS {
+            command = command.mut_subcommand(subcommand, |subcommand| subcommand.mut_args(unvalidated));
         }
         let lenient = command.clone();
-        // What follows `--` may be the user's command, for which most verbs have no argument.
+        // The arguments after `--` may be the user's command, which most subcommands do not declare.
         let without_command = arguments.iter().take_while(|argument| *argument != "--");
         let matches = command
             .try_get_matches_from_mut(arguments)
             .or_else(|_| command.try_get_matches_from_mut(without_command))
             .or_else(|error| match error.kind() {
-                // After any other error, the rest of the line is unread, and may name the folder as the baseline.
+                // Only these errors are safe to ignore. After any other, the rest of the line is unparsed, and may name
+                // the folder as the baseline.
                 ErrorKind::MissingRequiredArgument | ErrorKind::ArgumentConflict => {
                     lenient.ignore_errors(true).try_get_matches_from(arguments)
                 }
                 _ => Err(error),
             });
-        let Some((verb, matches)) = matches.as_ref().ok().and_then(|matches| matches.subcommand()) else {
-            let has_verb = arguments
+        let Some((subcommand, matches)) = matches.as_ref().ok().and_then(|matches| matches.subcommand()) else {
+            let has_subcommand = arguments
                 .get(1)
-                .is_some_and(|verb| VERBS.iter().any(|known| verb == known));
+                .is_some_and(|subcommand| SUBCOMMANDS.iter().any(|known| subcommand == known));
             return Destinations {
-                takes_latest: has_verb && matches.is_err_and(|error| error.use_stderr()),
+                takes_latest: has_subcommand && matches.is_err_and(|error| error.use_stderr()),
                 baseline: baseline_argument(arguments).map(|(_, path)| path),
                 ..Destinations::default()
             };
         };
-        if !VERBS.contains(&verb) {
+        if !SUBCOMMANDS.contains(&subcommand) {
             return Destinations::default();
         }
         let values = |id: &str| {
@@ -146,9 +149,9 @@ impl Destinations {
         let ci_folder = values("profile").next().map(|_| PathBuf::from(CI_FOLDER));
         let folder = values("out").next().or(ci_folder);
         Destinations {
-            verb: verb.to_owned(),
+            subcommand: subcommand.to_owned(),
             is_ci: values("profile").next().is_some(),
-            takes_latest: values("out").next().is_none() && verb != "merge",
+            takes_latest: values("out").next().is_none() && subcommand != "merge",
             folder,
             junit: values("junit").next(),
             markdown: values("markdown").next(),
@@ -158,8 +161,8 @@ impl Destinations {
         }
     }
 
-    /// Removes the earlier results from all of them.
-    pub fn clear(&self, voice: &mut Voice) -> Result<(), KeepError> {
+    /// Removes the earlier results from all destinations.
+    pub fn clear(&self, printer: &mut Printer) -> Result<(), KeepError> {
         if self.takes_latest {
             self.clear_latest()?;
         }
@@ -171,9 +174,9 @@ impl Destinations {
         if let Some(folder) = &self.folder {
             self.clear_folder(folder)?;
             if self.has_earlier_results(folder)
-                && let Some(kept) = runbook::set_aside(folder).map_err(KeepError::at(folder))?
+                && let Some(kept) = runbook::archive(folder).map_err(KeepError::at(folder))?
             {
-                voice.report(terminal(&format!("the earlier runbook is now in {}", kept.display())));
+                printer.report(terminal(&format!("the earlier runbook is now in {}", kept.display())));
             }
         }
         if let Some(page) = self.markdown.as_ref().filter(|page| is_page(page)) {
@@ -182,14 +185,14 @@ impl Destinations {
         Ok(())
     }
 
-    /// Removes the link. If it is the baseline, a copy of its results stands for it.
+    /// Removes the `latest` link. If it is the baseline, its results are first copied so that they remain the baseline.
     fn clear_latest(&self) -> Result<(), KeepError> {
         let (link, replaced) = (Path::new(LATEST), Path::new(LATEST).with_file_name(REPLACED_BASELINE));
         let baseline = self.baseline.as_deref().map(folder::of_baseline);
         let baseline = baseline.filter(|folder| {
             folder.ends_with(LATEST) && is_same_file(&folder.with_file_name(""), &link.with_file_name(""))
         });
-        let source = baseline.map(|folder| folder::standing_baseline(&folder).unwrap_or(folder));
+        let source = baseline.map(|folder| folder::preserved_baseline(&folder).unwrap_or(folder));
         if !source.as_ref().is_some_and(|source| is_same_file(source, &replaced)) {
             remove_baseline(&replaced)?;
             for (source, name) in source
@@ -198,7 +201,7 @@ impl Destinations {
                 .flat_map(|source| DATA.map(|name| (source, name)))
             {
                 if let Ok(bytes) = fs::read(source.join(name)) {
-                    whole::write(&replaced.join(name), &bytes).map_err(KeepError::at(&replaced))?;
+                    atomic_file::write(&replaced.join(name), &bytes).map_err(KeepError::at(&replaced))?;
                 }
             }
         }
@@ -231,23 +234,27 @@ impl Destinations {
             .map_or(Ok(()), |folder| self.check_folder(folder))
     }
 
-    /// The same for the files at the top of its folder.
+    /// Checks that the result files at the top of `folder` can be replaced.
     pub fn check_folder(&self, folder: &Path) -> Result<(), KeepError> {
         let mut names = Vec::from([index::FILE, UNFINISHED].map(PathBuf::from));
-        if self.verb == "drill" || self.shards.iter().any(|shard| folder::is_drill(shard)) {
+        if self.subcommand == "drill" || self.shards.iter().any(|shard| folder::is_drill(shard)) {
             names.extend([stored::FILE, "drill.md"].map(PathBuf::from));
             // A shard's own runbook is still there, and will be kept.
             let runbook = runbook::marked_files().into_iter();
             names.extend(runbook.filter(|name| !runbook::is_generated(&folder.join(name))));
         } else {
-            let progress = if self.verb == "run" { resume::FILE } else { corpus::FILE };
+            let progress = if self.subcommand == "run" {
+                resume::FILE
+            } else {
+                corpus::FILE
+            };
             names.extend([run::FILE, "summary.md", bands::FILE, progress].map(PathBuf::from));
             names.extend(self.baseline.as_ref().map(|_| "baseline.md".into()));
         }
         check_files(names.iter().map(|name| folder.join(name)))
     }
 
-    /// Makes a folder, and keeps other commands out of it until this one ends.
+    /// Creates a folder, and locks it against other commands until this one ends.
     pub fn claim(&self, folder: &Path) -> Result<(), KeepError> {
         let path = fs::create_dir_all(folder)
             .and_then(|()| fs::canonicalize(folder))
@@ -288,7 +295,7 @@ impl Destinations {
 
         let replaced = folder.join(REPLACED_BASELINE);
         let becomes_replaced =
-            self.is_baseline(folder) && folder::is_finished(folder) && folder::standing_baseline(folder).is_none();
+            self.is_baseline(folder) && folder::is_finished(folder) && folder::preserved_baseline(folder).is_none();
         let is_replaced_needed = self.is_baseline(&replaced) || self.is_baseline(folder) && !becomes_replaced;
         if !is_replaced_needed {
             remove_baseline(&replaced)?;
@@ -296,7 +303,7 @@ impl Destinations {
         for name in DATA {
             let file = folder.join(name);
             if becomes_replaced && Output::at(&file).author() == Author::Trial {
-                let moved = Output::at(&replaced.join(name)).take(&file);
+                let moved = Output::at(&replaced.join(name)).replace_with(&file);
                 moved.map_err(KeepError::at(&replaced))?;
             }
             remove(&file)?;
@@ -304,7 +311,8 @@ impl Destinations {
         remove(&folder.join(UNFINISHED))
     }
 
-    /// A shard's folder can take the merged run, which needs the shard's results first.
+    /// Whether `folder` may have stale results to remove. A shard's folder does not: it may receive the merged run, but
+    /// the merge must read its results first.
     fn has_earlier_results(&self, folder: &Path) -> bool {
         folder.is_dir() && !self.shards.iter().any(|shard| is_same_file(shard, folder))
     }
@@ -331,16 +339,16 @@ pub fn remove_passed_trials(trials: &Path, seeds: &[Range<u64>]) -> Result<(), K
     Ok(())
 }
 
-/// Refuses a baseline that was edited, which would otherwise stand for ever.
+/// Removes a preserved baseline. Fails if it was edited, because it would otherwise stay in effect forever.
 fn remove_baseline(replaced: &Path) -> Result<(), KeepError> {
     check_files(DATA.map(|name| replaced.join(name)))?;
     DATA.iter().rev().try_for_each(|name| remove(&replaced.join(name)))?;
-    // It stays if the user has put files into it.
+    // The folder stays if the user has put files into it.
     let _ = fs::remove_dir(replaced);
     Ok(())
 }
 
-/// Whether `--markdown` may add to a file. A shell's pattern can hand it a scenario.
+/// Whether `--markdown` may append to a file. This guards against a shell glob passing it a scenario file.
 fn is_page(file: &Path) -> bool {
     let is_text = |ending: &OsStr| {
         ["md", "markdown", "txt"]
@@ -352,7 +360,8 @@ fn is_page(file: &Path) -> bool {
         && (!file.is_file() || file.extension().is_none_or(is_text) || fs::read_to_string(file).is_ok_and(is_summary))
 }
 
-/// An empty page has no earlier results to disown, and a pipe or a terminal cannot take the notice back.
+/// Appends the [`PENDING`] notice to a non-empty regular file. An empty page has no earlier results to flag, and the
+/// notice could not be removed from a pipe or a terminal.
 fn mark_pending(page: &Path) -> io::Result<()> {
     if fs::symlink_metadata(page).is_ok_and(|file| file.is_file() && file.len() > 0) {
         Output::at(page).append(PENDING.as_bytes())?;
@@ -369,7 +378,7 @@ pub fn unmark_pending(page: &Path) -> io::Result<()> {
     let Some(start) = text.windows(PENDING.len()).rposition(|part| part == PENDING.as_bytes()) else {
         return Ok(());
     };
-    // The results have been appended since, and perhaps those of other commands.
+    // Keep what follows the notice: this command's results, and perhaps those of other commands.
     let mut file = OpenOptions::new().write(true).open(page)?;
     file.seek(SeekFrom::Start(start as u64))?;
     file.write_all(&text[start + PENDING.len()..])?;

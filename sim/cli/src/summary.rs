@@ -7,18 +7,19 @@ use reports::run::RunSummary;
 use reports::summary::{SummaryRow, brief_table, standard_table, table};
 use sim_scenario::secrets::masked_assignment;
 
-use super::voice::Voice;
+use super::printer::Printer;
 
-/// Columns of the table in a log or a file.
+/// The width of the table when it goes to a log or a file.
 const TABLE_WIDTH: usize = 120;
 
-/// The table, the warnings, and what was not checked. Of several scenarios each passing one gets the short form, unless `is_verbose`.
-pub fn results(summary: &RunSummary, is_verbose: bool, voice: &Voice) -> String {
+/// The table, the warnings, and what was not checked. With several scenarios, passing ones use the short form unless
+/// `is_verbose`.
+pub fn results(summary: &RunSummary, is_verbose: bool, printer: &Printer) -> String {
     let mut rows: Vec<SummaryRow> = summary.scenarios.iter().map(|scenario| scenario.row.clone()).collect();
     for row in rows.iter_mut().filter(|_| summary.is_single_shard()) {
         row.details.requirements.retain(|one| !one.is_idle);
     }
-    let (width, colour) = (voice.columns().unwrap_or(TABLE_WIDTH), voice.colour());
+    let (width, colour) = (printer.columns().unwrap_or(TABLE_WIDTH), printer.colour());
     let mut text = if is_verbose {
         table(&rows, width, colour)
     } else if rows.len() == 1 {
@@ -37,17 +38,17 @@ pub fn digest_flag(digest: u64) -> String {
     format!(" --digest {digest:016x}")
 }
 
-/// A command that a shell reads back as meant: `trial VERB FILE FLAGS ARGUMENTS…`.
-pub fn command(verb: &str, file: &Path, flags: &str, arguments: &[&str]) -> String {
+/// Formats a shell-quoted command: `trial SUBCOMMAND FILE FLAGS ARGUMENTS…`.
+pub fn command(subcommand: &str, file: &Path, flags: &str, arguments: &[&str]) -> String {
     let file = file.to_string_lossy();
-    // A path that begins with `-` would be a flag.
+    // A path that begins with `-` would be read as a flag.
     let prefix = if file.starts_with('-') { "./" } else { "" };
     let arguments: String = arguments
         .iter()
         .map(|argument| format!(" {}", shell_word(&masked_assignment(argument))))
         .collect();
     format!(
-        "trial {verb} {}{flags}{arguments}",
+        "trial {subcommand} {}{flags}{arguments}",
         shell_word(&format!("{prefix}{file}"))
     )
 }

@@ -8,7 +8,7 @@ use sim_runner::sweep::wall::timed;
 use sim_runner::trial::{Outcome, Wanted};
 use sim_scenario::scenario::Scenario;
 
-/// Whatever runs a trial: [`sim_runner::trial::run`], or a stand-in in tests of the command.
+/// The function that runs a trial: [`sim_runner::trial::run`], or a stand-in in tests of the command.
 pub type Runner = fn(&Scenario, u64, Wanted<'_>) -> Outcome;
 
 /// Runs trials whose clients are all simulated.
@@ -20,12 +20,12 @@ impl Executor for Simulator {
         true
     }
 
-    fn execute(&self, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> io::Result<Finished> {
-        Ok(timed(seed, || self.0(scenario, seed, wanted)))
+    fn execute(&self, scenario: &Scenario, seed: u64, options: Wanted<'_>) -> io::Result<Finished> {
+        Ok(timed(seed, || self.0(scenario, seed, options)))
     }
 }
 
-/// Calls `work` with what runs the trials of a diagnosis.
+/// Calls `work` with the `Trials` that a diagnosis uses for its reruns.
 pub(super) fn with_trials<T>(executor: &dyn Executor, threads: usize, work: impl FnOnce(Trials<'_>) -> T) -> T {
     work(Trials {
         executor,

@@ -1,17 +1,15 @@
-//! `--vary brokers=3..12`: a number of a scenario that is tried with several values.
+//! `--vary brokers=3..12`: tries a numeric property of a scenario with several values.
 
 use core::str::FromStr;
 
-/// What is varied, and the values.
+/// The varied property and its values.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Vary {
-    /// What.
     pub what: Varied,
-    /// The values.
     pub values: Vec<u32>,
 }
 
-/// A number of a scenario.
+/// A numeric property of a scenario.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Varied {
     /// How many brokers there are.
@@ -29,7 +27,7 @@ impl Varied {
         (Varied::Workers, "workers"),
     ];
 
-    /// Its name on the command line.
+    /// The property's name on the command line.
     pub fn name(self) -> &'static str {
         Varied::ALL[self as usize].1
     }

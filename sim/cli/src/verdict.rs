@@ -1,4 +1,4 @@
-//! The last lines about a single trial.
+//! Formats the closing lines of a single trial's output.
 
 use reports::escape::terminal;
 use reports::numbers::counted;
@@ -9,18 +9,18 @@ use sim_scenario::scenario::{Expectation, Scenario};
 
 /// Whether a trial is known, by its digest, to repeat an earlier one.
 #[derive(Clone, Copy)]
-pub enum Occasion {
+pub enum RunKind {
     First,
     Replay,
 }
 
-pub fn verdict_text(scenario: &Scenario, outcome: &Outcome, occasion: Occasion) -> String {
+pub fn verdict_text(scenario: &Scenario, outcome: &Outcome, run_kind: RunKind) -> String {
     let judgement = &outcome.judgement;
     let signature = terminal(&judgement.cause.as_ref().map(Signature::readable).unwrap_or_default());
     let evidence = terminal(&judgement.evidence);
-    let (reproduced, not_reproduced) = match occasion {
-        Occasion::First => ("", ""),
-        Occasion::Replay => (" reproduced", "no failure reproduced: "),
+    let (reproduced, not_reproduced) = match run_kind {
+        RunKind::First => ("", ""),
+        RunKind::Replay => (" reproduced", "no failure reproduced: "),
     };
     let records = reports::outcome::Outcome::new(judgement.word, &outcome.details).to_string();
     let judged = match judgement.word {

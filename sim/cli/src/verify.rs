@@ -7,12 +7,11 @@ use std::process::{Child, ChildStderr, Command, Stdio};
 
 use reports::units::show_count;
 
-use super::line::TrialLine;
 use super::overrides::Overrides;
+use super::trial_line::TrialLine;
 
-/// The trial to compare with.
-pub struct Again<'a> {
-    /// Its scenario file.
+/// Identifies the trial to rerun.
+pub struct SecondRun<'a> {
     pub file: &'a Path,
     pub seed: u64,
     pub overrides: &'a Overrides,
@@ -22,19 +21,19 @@ pub struct Again<'a> {
 pub struct Difference {
     here: TrialLine,
     there: TrialLine,
-    first: First,
+    first: FirstDifference,
 }
 
-/// The first event that differs.
-enum First {
-    /// What happened in the one and in the other process.
+/// The first event that differs between two new processes.
+enum FirstDifference {
+    /// The event as each of the two processes traced it.
     Event(String, String),
-    /// Two new processes agree with each other.
+    /// The two new processes agree with each other.
     None,
 }
 
-impl Again<'_> {
-    /// Runs the trial in a second process. None if it is the same there.
+impl SecondRun<'_> {
+    /// Runs the trial in a second process. Returns `None` if the result is the same.
     pub fn compare(&self, here: &TrialLine) -> Result<Option<Difference>, String> {
         let there = self.line()?;
         if here.same_run(&there) {
@@ -65,37 +64,37 @@ impl Again<'_> {
             .map_err(|error| format!("{error}: {}", String::from_utf8_lossy(&output.stderr).trim()))
     }
 
-    /// Two new processes state their events side by side, until these differ. Stories of whole trials are long: neither
-    /// is kept.
-    fn first_difference(&self) -> Result<First, String> {
-        let (mut one, mut other) = (Story::begin(self)?, Story::begin(self)?);
+    /// Traces the trial in two new processes side by side, until their events differ. Full traces are long, so neither
+    /// is stored.
+    fn first_difference(&self) -> Result<FirstDifference, String> {
+        let (mut one, mut other) = (ChildTrace::begin(self)?, ChildTrace::begin(self)?);
         loop {
             let (here, there) = (one.line(), other.line());
             if here != there {
                 let or_end = |line: Option<String>| line.unwrap_or_else(|| "the end".to_owned());
-                return Ok(First::Event(or_end(here), or_end(there)));
+                return Ok(FirstDifference::Event(or_end(here), or_end(there)));
             }
             if here.is_none() {
-                return Ok(First::None);
+                return Ok(FirstDifference::None);
             }
         }
     }
 }
 
 /// The events of a trial in another process, one line each.
-struct Story {
+struct ChildTrace {
     child: Child,
     lines: BufReader<ChildStderr>,
 }
 
-impl Story {
-    fn begin(again: &Again<'_>) -> Result<Story, String> {
-        let mut command = again.command()?;
-        command.arg("--trace").arg("--").arg(again.file);
+impl ChildTrace {
+    fn begin(second_run: &SecondRun<'_>) -> Result<ChildTrace, String> {
+        let mut command = second_run.command()?;
+        command.arg("--trace").arg("--").arg(second_run.file);
         let child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
         let mut child = child.map_err(|error| error.to_string())?;
         let lines = BufReader::new(child.stderr.take().expect("it is piped"));
-        Ok(Story { child, lines })
+        Ok(ChildTrace { child, lines })
     }
 
     fn line(&mut self) -> Option<String> {
@@ -107,9 +106,9 @@ impl Story {
     }
 }
 
-impl Drop for Story {
+impl Drop for ChildTrace {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The child may already have exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -129,11 +128,11 @@ impl fmt::Display for Difference {
             there.verdict
         )?;
         match first {
-            First::Event(one, other) => write!(
+            FirstDifference::Event(one, other) => write!(
                 f,
                 "\n  first difference (step, time, node: what)\n    {one}\n  in another process\n    {other}"
             ),
-            First::None => f.write_str(
+            FirstDifference::None => f.write_str(
                 "\n  two new processes agree: what this one keeps from earlier trials (a static, a counter) decides too",
             ),
         }

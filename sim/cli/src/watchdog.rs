@@ -14,16 +14,17 @@ use sim_world::gauge::Gauge;
 use super::exit::Exit;
 use super::progress::Progress;
 
-/// The time between two looks.
+/// The interval between checks of the running trials.
 const INTERVAL: Duration = Duration::from_millis(200);
 
-/// How long a trial may take to end once it is cut off. One that takes longer never will: some code in it does not wait.
+/// How long a trial may take to end once it is cut off. A trial that takes longer never will end, because some code in
+/// it never yields.
 const GRACE: Duration = Duration::from_secs(10);
 
-/// What runs, and how long it may.
+/// Tracks the running trials and their time limit.
 pub struct Watchdog {
     limit: Option<Duration>,
-    /// Cuts off all trials once it is set.
+    /// When this flag is set, all trials are cut off.
     pub interrupted: Arc<AtomicBool>,
     state: Mutex<State>,
     ended: Condvar,
@@ -35,31 +36,30 @@ struct State {
     has_ended: bool,
 }
 
-/// A trial that runs.
 struct Running {
     name: String,
     seed: u64,
-    /// Whether it is run a second time, for its files.
+    /// Whether this is a second run of the trial, to produce its files.
     again: bool,
     duration: Duration,
     since: Stopwatch,
-    /// How long it may run before its result is no longer wanted.
-    wanted_for: Option<Duration>,
+    /// How long the trial may run before its result is no longer needed.
+    budget: Option<Duration>,
     gauge: Arc<Gauge>,
 }
 
-/// Ends the watch over one trial when it is dropped.
+/// A guard that stops monitoring one trial when it is dropped.
 pub struct Watched<'a> {
     watchdog: &'a Watchdog,
-    /// Of the trial.
+    /// The trial's progress gauge.
     pub gauge: Arc<Gauge>,
 }
 
-/// Ends a patrol when it is dropped.
-struct Patrol<'a>(&'a Watchdog);
+/// A guard that stops the monitoring thread when it is dropped.
+struct MonitorGuard<'a>(&'a Watchdog);
 
 impl Watchdog {
-    /// Of trials that may take this long each.
+    /// Creates a watchdog that allows each trial `limit` of wall time.
     pub fn new(limit: Option<Duration>) -> Watchdog {
         Watchdog {
             limit,
@@ -69,7 +69,7 @@ impl Watchdog {
         }
     }
 
-    /// Begins to watch over a trial; `again` if it is run a second time, which has no limit.
+    /// Starts monitoring a trial. `again` marks a second run, which has no time limit.
     pub fn watch(&self, scenario: &Scenario, seed: u64, again: bool) -> Watched<'_> {
         let gauge = Arc::new(Gauge::default());
         self.lock().running.push(Running {
@@ -78,23 +78,23 @@ impl Watchdog {
             again,
             duration: scenario.duration,
             since: Stopwatch::start(),
-            wanted_for: None,
+            budget: None,
             gauge: Arc::clone(&gauge),
         });
         Watched { watchdog: self, gauge }
     }
 
-    /// Looks at all trials now and then while `work` is done, shows how far they are, and gives what `work` gives.
-    pub fn patrolled<T>(&self, progress: &Mutex<Progress>, work: impl FnOnce() -> T) -> T {
+    /// Runs `work` and returns its result. Meanwhile, a thread periodically checks all trials and shows their progress.
+    pub fn monitored<T>(&self, progress: &Mutex<Progress>, work: impl FnOnce() -> T) -> T {
         thread::scope(|scope| {
-            // Dropped before the scope waits for the patrol.
-            let _ending = Patrol(self);
-            scope.spawn(|| self.patrol(progress));
+            // Dropped before the scope joins the monitoring thread.
+            let _ending = MonitorGuard(self);
+            scope.spawn(|| self.monitor(progress));
             work()
         })
     }
 
-    fn patrol(&self, progress: &Mutex<Progress>) {
+    fn monitor(&self, progress: &Mutex<Progress>) {
         let mut state = self.lock();
         loop {
             let waited = self.ended.wait_timeout(state, INTERVAL);
@@ -108,7 +108,7 @@ impl Watchdog {
                 }
             }
             for running in &state.running {
-                if running.wanted_for.is_some_and(|time| running.since.elapsed() > time) {
+                if running.budget.is_some_and(|time| running.since.elapsed() > time) {
                     running.gauge.cut_off("the budget was spent".to_owned());
                 }
             }
@@ -123,7 +123,7 @@ impl Watchdog {
                     }
                 }
             }
-            // They begin one after the other.
+            // Trials are listed in start order, so the first has run the longest.
             let longest = state.running.first().map(Running::describe);
             let mut progress = progress.lock().unwrap_or_else(PoisonError::into_inner);
             progress.tick(longest.as_deref());
@@ -140,7 +140,7 @@ impl Watched<'_> {
     pub fn abandon_after(&self, time: Duration) {
         for running in &mut self.watchdog.lock().running {
             if Arc::ptr_eq(&running.gauge, &self.gauge) {
-                running.wanted_for = Some(time);
+                running.budget = Some(time);
             }
         }
     }
@@ -155,7 +155,7 @@ impl Drop for Watched<'_> {
     }
 }
 
-impl Drop for Patrol<'_> {
+impl Drop for MonitorGuard<'_> {
     fn drop(&mut self) {
         self.0.lock().has_ended = true;
         self.0.ended.notify_all();
@@ -163,7 +163,7 @@ impl Drop for Patrol<'_> {
 }
 
 impl Running {
-    /// Ends the command: nobody can end the trial.
+    /// Exits the process, because the stuck trial cannot be stopped.
     fn give_up(&self) -> ! {
         let (events, time) = self.gauge.read();
         eprintln!(
@@ -177,7 +177,7 @@ impl Running {
         std::process::exit(Exit::Inconclusive as i32)
     }
 
-    /// How far it is, in words.
+    /// Describes the trial's progress.
     fn describe(&self) -> String {
         let (events, time) = self.gauge.read();
         let seconds = self.since.elapsed().as_secs_f64().max(1e-3);

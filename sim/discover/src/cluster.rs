@@ -1,4 +1,4 @@
-//! The cluster of a draft.
+//! Writes the `[cluster]` table of a draft scenario.
 
 use broker_core::config::KafkaVersion;
 use sim_scenario::toml_file::writer::texts;
@@ -6,7 +6,7 @@ use sim_scenario::toml_file::writer::texts;
 use crate::deployment::TopicSettings;
 use crate::hosts::Hosts;
 
-const QUICK: [(&str, u32); 6] = [
+const FAST_SETTINGS: [(&str, u32); 6] = [
     ("offsets.topic.num.partitions", 3),
     ("transaction.state.log.num.partitions", 3),
     ("share.coordinator.state.topic.num.partitions", 3),
@@ -15,7 +15,6 @@ const QUICK: [(&str, u32); 6] = [
     ("group.initial.rebalance.delay.ms", 0),
 ];
 
-/// The `[cluster]` table, with its settings.
 pub(super) fn table(hosts: &Hosts, settings: &TopicSettings, has_share_groups: bool) -> String {
     let version = settings.version.unwrap_or(KafkaVersion::LATEST);
     let mut lines = vec![format!("[cluster]\nversion = \"{version}\"\nbrokers = 3")];
@@ -34,7 +33,7 @@ pub(super) fn table(hosts: &Hosts, settings: &TopicSettings, has_share_groups: b
     }
     lines.push("\n# Fewer partitions and quicker failovers than Kafka's defaults, for shorter trials.".to_owned());
     lines.push("[cluster.config]".to_owned());
-    for (key, value) in QUICK {
+    for (key, value) in FAST_SETTINGS {
         let is_relevant = has_share_groups || !key.starts_with("share.");
         if is_relevant && !settings.broker_config.contains_key(key) {
             lines.push(format!("\"{key}\" = {value}"));

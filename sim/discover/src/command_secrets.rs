@@ -1,14 +1,15 @@
-//! The secrets in the commands that the user gives to `init`. Its runs have them, and its files have placeholders.
+//! Hides the secrets in the commands that the user passes to `init`. Its runs use the real values, but the files that
+//! it writes get placeholders.
 
 use sim_programs::portable::Values;
 use sim_scenario::scenario::{ProgramGroup, Role, Scenario};
-use sim_scenario::secrets::named;
+use sim_scenario::secrets::detect;
 
-/// The programs as they are written, and the variables that their placeholders stand for.
+/// Returns the programs with placeholders for their secrets, and the names of the variables that supply the values.
 pub(super) fn conceal(programs: &[ProgramGroup]) -> (Vec<ProgramGroup>, Vec<String>) {
     let mut scenario = Scenario::blank();
     let mut found = Values::default();
-    // The secrets that are left in these texts are the public ones of a Compose file.
+    // Texts imported from a Compose file. Any secret that they still contain is already public.
     let mut imported = Vec::new();
     for program in programs {
         scenario.programs = vec![program.clone()];
@@ -22,7 +23,7 @@ pub(super) fn conceal(programs: &[ProgramGroup]) -> (Vec<ProgramGroup>, Vec<Stri
     }
     let mut secrets = Values::default();
     for (name, value) in found.0 {
-        let is_public = named::is_ordinary_word(&value) || imported.iter().any(|text| text.contains(&value));
+        let is_public = detect::is_ordinary_word(&value) || imported.iter().any(|text| text.contains(&value));
         if !is_public && !value.starts_with(['$', '`']) {
             // Without the prefix, an entry of `env` with the same name would supply the value.
             secrets.add(&format!("COMMAND_{name}"), &value);

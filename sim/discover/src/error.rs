@@ -1,4 +1,4 @@
-//! Why `trial init --exec` writes no file.
+//! The errors that stop `trial init --exec` from writing a scenario.
 
 use std::io;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! The parts of records and documents that a pipeline can name.
+//! Extracts the fields of records and documents that a pipeline can match on.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use serde_json::Value;
 use sim_check::{id_of, protobuf_fields};
 use sim_scenario::scenario::Match;
 
-/// The paths of the values in an object, other than objects and nulls.
+/// The leaf values of a JSON object, with their dotted paths. Nulls are skipped.
 pub(super) fn leaves(value: &Value) -> Vec<(String, &Value)> {
     let mut all = Vec::new();
     for (name, field) in value.as_object().into_iter().flatten() {
@@ -25,7 +25,7 @@ pub(super) fn leaves(value: &Value) -> Vec<(String, &Value)> {
     all
 }
 
-/// The fields of a JSON object in the order in which they are written, each named `prefix` and its path.
+/// The fields of a JSON object in source order, each named by `prefix` followed by its path.
 pub(super) fn of_json(prefix: &str, bytes: &[u8]) -> Vec<(String, Vec<u8>)> {
     let text = str::from_utf8(bytes).unwrap_or_default();
     let json = serde_json::from_str(text).unwrap_or_default();
@@ -42,7 +42,7 @@ pub(super) fn of_json(prefix: &str, bytes: &[u8]) -> Vec<(String, Vec<u8>)> {
     fields.collect()
 }
 
-/// The part of a record or a row that a field's name stands for.
+/// Parses a field name, such as `key` or `json:order.id`, into the part of a record or row that it refers to.
 pub(super) fn part(field: &str) -> Match {
     match field.split_once(':') {
         Some(("header", name)) => Match::Header(name.to_owned()),
@@ -55,7 +55,7 @@ pub(super) fn part(field: &str) -> Match {
 pub(super) fn of_record(record: &Record) -> Vec<(String, Vec<u8>)> {
     let value = record.value.as_deref().unwrap_or_default();
     let mut fields = match value {
-        // Confluent's serializers start with the id of a schema.
+        // Skip the header of Confluent's serializers: a zero byte and a four-byte schema id.
         [0, _, _, _, _, json @ ..] | json => of_json("json:", json),
     };
     let headers = record.headers.iter().filter(|header| !header.key.is_empty());
@@ -63,7 +63,7 @@ pub(super) fn of_record(record: &Record) -> Vec<(String, Vec<u8>)> {
     for part in headers.chain([Match::Key, Match::Value]) {
         fields.extend(id_of(&part, record).map(|id| (part.to_string(), id.to_vec())));
     }
-    // Plain text may be a valid message by chance.
+    // Try Protobuf only for binary values, since plain text may be a valid message by chance.
     if value.trim_ascii_end().iter().any(u8::is_ascii_control) {
         let numbered = protobuf_fields(value).into_iter();
         fields.extend(numbered.map(|(path, id)| (format!("json:{path}"), id.to_vec())));

@@ -1,18 +1,18 @@
-//! Small edits of a `[[programs]]` entry. They keep its lists sorted, and free of repetitions.
+//! Helpers for editing a `[[programs]]` entry. They keep its lists sorted and free of duplicates.
 
 use sim_scenario::scenario::{ProgramGroup, Ready};
 
 pub(crate) trait GroupExt {
     fn named(name: &str) -> Self;
-    /// Whether `host` is its name or one of its aliases.
+    /// Whether `host` is the program's name or one of its aliases.
     fn is_named(&self, host: &str) -> bool;
-    /// Whether it is a database or a stub.
+    /// Whether the program is a database or a stub.
     fn is_server(&self) -> bool;
-    /// Whether it runs once, before the load.
+    /// Whether the program runs once, before the load.
     fn is_job(&self) -> bool;
     fn variable(&self, name: &str) -> Option<&str>;
     fn set_variable(&mut self, name: &str, value: &str);
-    /// Sets a variable unless it has a value.
+    /// Sets an environment variable unless it is already set.
     fn default_variable(&mut self, name: &str, value: &str);
     fn add_alias(&mut self, alias: &str);
     fn depend_on(&mut self, name: &str);
@@ -72,13 +72,13 @@ fn insert<T: Ord>(sorted: &mut Vec<T>, item: T) {
     }
 }
 
-/// Whether a name stands for the machine that runs the containers.
+/// Whether a host name refers to the machine that runs the containers.
 pub fn is_docker_host(host: &str) -> bool {
     let names = ["localhost", "0.0.0.0", "[::1]", "::1", "host.docker.internal"];
     host.starts_with("127.") || names.iter().any(|name| name.eq_ignore_ascii_case(host))
 }
 
-/// Whether a scenario file takes `name` as a host name.
+/// Whether `name` is a valid host name in a scenario file.
 pub fn is_host_name(name: &str) -> bool {
     (1..=253).contains(&name.len()) && name.chars().all(is_in_host_name)
 }

@@ -1,25 +1,26 @@
-//! The shape of the ids in samples.
+//! Derives from a sample id a pattern for generating similar ids.
 
 use sim_scenario::scenario::Template;
 
 pub(super) const UUID: &str = "${uuid}";
 const UUID_LENGTH: usize = 36;
-/// A shorter id may be in a record by chance.
+/// The minimum length of an id that is unlikely to appear in a record by chance.
 const DISTINCTIVE_LENGTH: usize = 8;
 
 /// An id with a placeholder for the part that varies.
-pub(super) struct Shape {
+pub(super) struct IdPattern {
     prefix: String,
     placeholder: String,
     suffix: String,
-    /// That of the sample.
+    /// The length of the sample id, in bytes.
     length: usize,
 }
 
-impl Shape {
-    /// Replaces a UUID, or else the last word with a digit, which keeps its length.
-    pub fn of(id: &str) -> Shape {
-        let around = |start: usize, placeholder: &str, end: usize| Shape {
+impl IdPattern {
+    /// Puts a placeholder in place of the id's UUID, or else of its last word with a digit. Generated ids keep the
+    /// sample's length.
+    pub fn of(id: &str) -> IdPattern {
+        let around = |start: usize, placeholder: &str, end: usize| IdPattern {
             prefix: id[..start].to_owned(),
             placeholder: placeholder.to_owned(),
             suffix: id[end..].to_owned(),
@@ -41,7 +42,8 @@ impl Shape {
                 .take_while(|byte| byte.is_ascii_alphabetic())
                 .count();
         let end = digit + bytes[digit..].iter().take_while(is_in_word).count();
-        // A service that reads a plain number would drop leading zeros, and its outputs would match no input.
+        // Do not zero-pad a plain number: a service that parses it would drop the zeros, and its outputs would match no
+        // input.
         let is_number = !id.starts_with('0') && id.parse::<u64>().is_ok();
         match u8::try_from(end - start) {
             Ok(width @ 2..) if !is_number => around(start, &format!("${{id:{width}}}"), end),
@@ -49,13 +51,14 @@ impl Shape {
         }
     }
 
-    /// The shape whose ids differ from an application's counters, and from those with another `digit`.
-    pub fn distinctive(mut self, digit: usize) -> Shape {
+    /// Prefixes the varying part with `digit`, so that the ids differ from an application's counters and from patterns
+    /// with another `digit`.
+    pub fn distinctive(mut self, digit: usize) -> IdPattern {
         let width = self.length - self.prefix.len() - self.suffix.len();
         if self.placeholder == UUID {
             self.placeholder = format!("{digit:08}-0000-4000-8000-${{id:12}}");
         } else if self.placeholder == "${id}" || self.length < DISTINCTIVE_LENGTH {
-            // As a number, this fits into 32 bits.
+            // Eight digits still fit into a 32-bit integer.
             self.placeholder = format!("{digit}${{id:7}}");
         } else if width >= DISTINCTIVE_LENGTH {
             self.placeholder = format!("{digit}${{id:{}}}", width - 1);
@@ -73,7 +76,7 @@ impl Shape {
         template.render(number, b"", 0, 0)
     }
 
-    /// Its template, for a place in which text has to be encoded.
+    /// The template, with its literal parts passed through `encode`.
     pub fn encoded(&self, encode: impl Fn(&str) -> String) -> String {
         let [prefix, suffix] = [&self.prefix, &self.suffix].map(|text| encode(text).replace('$', "$$"));
         format!("{prefix}{}{suffix}", self.placeholder)
@@ -103,7 +106,7 @@ mod tests {
             ("1234", "${id}"),
             ("", "${id}"),
         ] {
-            assert_eq!(Shape::of(id).template(), expected);
+            assert_eq!(IdPattern::of(id).template(), expected);
         }
     }
 }

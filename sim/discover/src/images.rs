@@ -14,9 +14,9 @@ use crate::Console;
 use crate::deployment::{Program, escape, is_always_set};
 use crate::group::GroupExt;
 
-/// Unpacks the images that will run, and says which will not. `files` are the Compose files.
+/// Unpacks the images that will run, and reports the services that will not. `files` are the Compose files.
 pub(super) fn prepare(programs: &mut [Program], files: &[PathBuf], console: &mut dyn Console) -> Result<(), Error> {
-    let (dashboards, others): (Vec<_>, Vec<_>) = programs.iter_mut().partition(|program| program.is_idle);
+    let (dashboards, others): (Vec<_>, Vec<_>) = programs.iter_mut().partition(|program| program.is_commented_out);
     if !others
         .iter()
         .any(|program| program.group.image.is_some() && program.group.database.is_none())
@@ -66,11 +66,12 @@ fn unpack(program: &mut Program) -> io::Result<()> {
     Ok(())
 }
 
-/// Escapes each `${NAME}` that a trial would replace, and Docker would not. `entrypoint` and `env` are the image's.
+/// Escapes each `${NAME}` that a trial would substitute but Docker would not. `entrypoint` and `env` come from the
+/// image.
 fn keep_literal(group: &mut ProgramGroup, entrypoint: &[String], env: &[(String, String)]) {
     let is_in_image = |name: &str| env.iter().any(|(other, _)| other == name);
     for (_, value) in &mut group.env {
-        // The other names were escaped when the variable was copied.
+        // Only names that the image alone defines are left: the others were escaped when the variable was copied.
         *value = escape(value, |name| {
             is_in_image(name) && !is_always_set(name) && std::env::var_os(name).is_none()
         });
@@ -81,7 +82,7 @@ fn keep_literal(group: &mut ProgramGroup, entrypoint: &[String], env: &[(String,
         Command::Shell(_) => &mut [],
     };
     let argv = [group.entrypoint.as_deref().unwrap_or(entrypoint), command].concat();
-    // A trial leaves the arguments of `sh -c` alone.
+    // A trial does not substitute in the arguments of `sh -c`, so they need no escaping.
     if !argv
         .windows(2)
         .any(|pair| is_shell(&pair[0]) && pair[1].starts_with('-'))
@@ -102,11 +103,15 @@ fn describe_missing(programs: &[&Program], files: &[PathBuf]) -> Error {
             .map(|file| format!("-f {}", shell_word(&file.to_string_lossy()))),
     );
     let mut commands = Vec::new();
-    for (verb, is_built) in [("pull", false), ("build", true)] {
+    for (subcommand, is_built) in [("pull", false), ("build", true)] {
         let services = programs.iter().filter(|program| program.is_built == is_built);
         let names = Vec::from_iter(services.map(|program| shell_word(&program.group.name)));
         if !names.is_empty() {
-            commands.push(format!("docker compose {} {verb} {}", flags.join(" "), names.join(" ")));
+            commands.push(format!(
+                "docker compose {} {subcommand} {}",
+                flags.join(" "),
+                names.join(" ")
+            ));
         }
     }
     let images = programs
@@ -118,7 +123,7 @@ fn describe_missing(programs: &[&Program], files: &[PathBuf]) -> Error {
     )
 }
 
-/// Trial has merged this file, but Compose does not look for it once it gets `-f`.
+/// The override file that Trial merged implicitly. Compose needs it spelled out as soon as any `-f` is given.
 fn override_file(files: &[PathBuf]) -> Option<PathBuf> {
     let [file] = files else { return None };
     let has_usual_name = matches!(file.file_stem()?.to_str()?, "compose" | "docker-compose");
@@ -126,7 +131,7 @@ fn override_file(files: &[PathBuf]) -> Option<PathBuf> {
     candidates.find(|path| has_usual_name && path.is_file())
 }
 
-/// A service such as `admin` keeps its name as an alias.
+/// Renames services with a reserved name such as `admin`. The original name stays as an alias.
 fn rename_reserved(programs: &mut [Program]) {
     let renamed = |name: &String| {
         if is_reserved(name) {

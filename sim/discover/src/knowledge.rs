@@ -1,4 +1,4 @@
-//! What the runs so far have established.
+//! The state of the search: everything learned from the runs so far.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -8,34 +8,34 @@ use sim_check::programs::names;
 use sim_runner::observers::observation::Client;
 use sim_scenario::scenario::Request;
 
+use super::analysis::Analysis;
 use super::draft::Draft;
 use super::flow::Kind;
 use super::load::{self, Load};
 use super::rate;
 use super::records::Records;
 use super::runs::Run;
-use super::survey::Survey;
 use super::topics::TopicUse;
 
 #[derive(Clone, Default)]
 pub(super) struct Knowledge {
     /// The best scenario so far.
     pub draft: Draft,
-    /// The latest survey that agrees with its pipelines.
-    pub basis: Rc<Survey>,
+    /// The latest analysis that agrees with the draft's pipelines.
+    pub basis: Rc<Analysis>,
     pub topics: TopicUse,
-    /// What to return to if other unique values show no more hops.
+    /// The state to revert to if making other values unique reveals no more hops.
     pub fallback: Option<Box<Knowledge>>,
     pub tried: Tried,
 }
 
-/// The experiments that need not be repeated.
+/// The experiments that were already tried, and need not be repeated.
 #[derive(Clone, Default)]
 pub(super) struct Tried {
     pub brokers: BTreeSet<(String, u16)>,
-    /// A probe that blamed none of Trial's changes.
+    /// Whether a probe ran and found that none of Trial's changes to the sample caused the rejection.
     pub probe: bool,
-    /// Other unique values, which did not help.
+    /// Whether making other values unique was tried without success.
     pub variations: bool,
     pub overload: bool,
     pub wait: bool,
@@ -44,40 +44,40 @@ pub(super) struct Tried {
 }
 
 impl Knowledge {
-    /// Surveys a run of the draft, and adds everything that the programs turned out to need.
-    pub fn learn(&mut self, run: &Run) -> Rc<Survey> {
-        let survey = Rc::new(Survey::of(&self.draft, run));
+    /// Analyzes a run of the draft, and adds to the draft everything that the programs turned out to need.
+    pub fn learn(&mut self, run: &Run) -> Rc<Analysis> {
+        let analysis = Rc::new(Analysis::of(&self.draft, run));
         let draft = &mut self.draft;
         for refused in run.refusals() {
             draft.hosts.serve(&refused.program, &refused.host, refused.port);
-            draft.hosts.stand_in(&refused.host, refused.port);
+            draft.hosts.add_http_stub(&refused.host, refused.port);
         }
         draft.hosts.admit_clients(|program| run.output(program));
         draft
             .topic_settings
             .unpartitioned
-            .extend(overpartitioned(&survey.draft, run));
-        let feeds_itself = draft.inputs.is_empty() && !survey.flow.hops.is_empty();
+            .extend(overpartitioned(&analysis.draft, run));
+        let feeds_itself = draft.inputs.is_empty() && !analysis.flow.hops.is_empty();
         let needs_records = matches!(draft.records, Records::File { .. }) || draft.load.is_none() && !feeds_itself;
         self.topics
             .learn(&Vec::from_iter(run.observation.clients.values()), needs_records, draft);
-        learn_programs(draft, run, &survey);
-        learn_inputs(draft, run, &survey);
-        draft.caveats.lacks_records = !survey.has_records();
-        draft.caveats.starves_consumers = survey.starves_consumers();
-        let ends = survey.proposals.iter().map(|proposal| &proposal.ends);
+        learn_programs(draft, run, &analysis);
+        learn_inputs(draft, run, &analysis);
+        draft.caveats.lacks_records = !analysis.has_records();
+        draft.caveats.starves_consumers = analysis.starves_consumers();
+        let ends = analysis.proposals.iter().map(|proposal| &proposal.ends);
         let agrees = ends.eq(draft.pipelines.iter().map(|proposal| &proposal.ends)) && !self.basis.is_partial();
         if draft.pipelines.is_empty() || agrees {
-            self.basis = Rc::clone(&survey);
+            self.basis = Rc::clone(&analysis);
         }
-        survey
+        analysis
     }
 
-    /// Gives the draft the pipelines of a survey.
-    pub fn adopt(&mut self, survey: &Rc<Survey>) {
-        self.draft.pipelines.clone_from(&survey.proposals);
-        self.draft.load.clone_from(&survey.capturing_load);
-        self.basis = Rc::clone(survey);
+    /// Copies the pipelines that an analysis proposes into the draft.
+    pub fn adopt(&mut self, analysis: &Rc<Analysis>) {
+        self.draft.pipelines.clone_from(&analysis.proposals);
+        self.draft.load.clone_from(&analysis.capturing_load);
+        self.basis = Rc::clone(analysis);
         self.fallback = None;
         self.tried.proposals += 1;
     }
@@ -92,24 +92,24 @@ impl Knowledge {
         self.forget_results();
     }
 
-    /// Other inputs may take another path, at another speed.
+    /// Discards the results that depend on the inputs, since different inputs may take another path at another speed.
     fn forget_results(&mut self) {
         self.draft.pipelines.clear();
         self.tried.overload = false;
         self.tried.wait = false;
     }
 
-    pub fn has_better_fallback(&self, survey: &Survey) -> bool {
+    pub fn has_better_fallback(&self, analysis: &Analysis) -> bool {
         self.fallback
             .as_ref()
-            .is_some_and(|fallback| fallback.basis.flow.hops.len() >= survey.flow.hops.len())
+            .is_some_and(|fallback| fallback.basis.flow.hops.len() >= analysis.flow.hops.len())
     }
 
-    /// Remembers the current load, if its survey is the best so far.
-    pub fn keep_fallback(&mut self, survey: &Rc<Survey>) {
-        if !survey.flow.hops.is_empty() && !self.has_better_fallback(survey) {
+    /// Saves the current state as the fallback, if its analysis shows the most hops so far.
+    pub fn keep_fallback(&mut self, analysis: &Rc<Analysis>) {
+        if !analysis.flow.hops.is_empty() && !self.has_better_fallback(analysis) {
             let mut fallback = self.clone();
-            fallback.adopt(survey);
+            fallback.adopt(analysis);
             fallback.tried.variations = true;
             self.fallback = Some(Box::new(fallback));
         }
@@ -122,11 +122,11 @@ impl Knowledge {
     }
 }
 
-/// When the consumers are ready, and which programs only make up inputs.
-fn learn_programs(draft: &mut Draft, run: &Run, survey: &Survey) {
+/// Learns which request shows that each consumer is ready, and which programs only generate inputs.
+fn learn_programs(draft: &mut Draft, run: &Run, analysis: &Analysis) {
     for (name, client) in run.clients() {
         draft.share_groups.extend(client.share_groups.iter().cloned());
-        // It cannot wait for a topic that is created on the first request.
+        // A consumer's readiness cannot depend on a topic that is only created by the first request.
         let is_early = |topic: &String| draft.topics.contains(topic) || !is_created_late(topic, run);
         let mut fetches = [ApiKey::ShareFetch, ApiKey::Fetch].into_iter();
         if let Some(fetch) = fetches.find(|api| client.steps.contains_key(api))
@@ -136,9 +136,9 @@ fn learn_programs(draft: &mut Draft, run: &Run, survey: &Survey) {
             draft.consumers.insert(name.to_owned(), api);
         }
     }
-    let first_hops = survey.flow.hops.iter().filter(|hop| hop.is_first);
-    let writers = first_hops.flat_map(|hop| &survey.places[hop.from.place].rows[0].writers);
-    // One that uses a database may be the relay of an outbox, which has to finish its work.
+    let first_hops = analysis.flow.hops.iter().filter(|hop| hop.is_first);
+    let writers = first_hops.flat_map(|hop| &analysis.datasets[hop.from.dataset].rows[0].writers);
+    // A program that uses a database is no generator: it may be an outbox relay, which must finish its work.
     let isolated = run.programs(|client| client.reads.is_empty() && client.calls.is_empty());
     let is_generator = |program: &&String| isolated.contains(*program) && run.callers(program).is_empty();
     if !draft.is_real_time || draft.load.is_none() {
@@ -146,32 +146,35 @@ fn learn_programs(draft: &mut Draft, run: &Run, survey: &Survey) {
     }
 }
 
-/// What the requests pass on to each other, their rate, and the fields of guessed records.
-fn learn_inputs(draft: &mut Draft, run: &Run, survey: &Survey) {
+/// Learns the values that requests pass to each other, a sustainable request rate, and the fields of guessed records.
+fn learn_inputs(draft: &mut Draft, run: &Run, analysis: &Analysis) {
     if let Some(load) = &mut draft.load {
         load.link(&run.observation.requests);
     }
-    // A missing dependency explains a failure or a delay better than the inputs do.
-    if draft.hosts != survey.draft.hosts || !draft.pipelines.is_empty() {
+    // Leave the inputs alone if a dependency was missing, since that explains a failure or a delay better.
+    if draft.hosts != analysis.draft.hosts || !draft.pipelines.is_empty() {
         return;
     }
-    if draft.load.is_some() && draft.rate.is_none() && !survey.flow.hops.is_empty() {
+    if draft.load.is_some() && draft.rate.is_none() && !analysis.flow.hops.is_empty() {
         // An auto-commit comes up to 5 s late, so only a clear backlog counts.
         let mut throughput = rate::request_throughput(run).filter(|throughput| throughput * 2.0 < load::RATE);
-        if survey.is_partial() {
+        if analysis.is_partial() {
             throughput = throughput.or_else(|| rate::relay_throughput(run));
         }
         draft.rate = throughput.and_then(rate::sustainable);
     }
-    if !survey.draft.inputs.is_empty() {
+    if !analysis.draft.inputs.is_empty() {
         let failures = run
             .clients()
             .filter_map(|(_, client)| client.early_exit.as_ref()?.as_ref());
-        draft.records.learn(&Vec::from_iter(failures), unmatched_fields(survey));
+        draft
+            .records
+            .learn(&Vec::from_iter(failures), unmatched_fields(analysis));
     }
 }
 
-/// The topics that were assumed to have several partitions, but whose readers rely on Kafka's default of one.
+/// The topics that were assumed to have several partitions, but whose readers only read partition 0, relying on Kafka's
+/// default of one.
 fn overpartitioned(draft: &Draft, run: &Run) -> BTreeSet<String> {
     let settings = &draft.topic_settings;
     let is_member = |client: &Client| {
@@ -179,7 +182,8 @@ fn overpartitioned(draft: &Draft, run: &Run) -> BTreeSet<String> {
         joins.iter().any(|api| client.steps.contains_key(api))
     };
     let is_overpartitioned = |topic: &&String| {
-        // A member reads what its group assigns. A program that has exited may not have reached other partitions.
+        // Ignore group members, which read what they are assigned, and programs that exited, perhaps before reaching
+        // other partitions.
         let readers = run
             .clients()
             .filter(|(_, client)| !is_member(client) && client.early_exit.is_none());
@@ -192,7 +196,8 @@ fn overpartitioned(draft: &Draft, run: &Run) -> BTreeSet<String> {
     draft.topics.iter().filter(is_overpartitioned).cloned().collect()
 }
 
-/// The heartbeat of a program that has more instances than partitions. Some of them never fetch.
+/// The heartbeat API that signals readiness if a program has more instances than partitions, since the standby
+/// instances never fetch.
 fn standby_request(draft: &Draft, name: &str, client: &Client) -> Option<ApiKey> {
     let count = draft.hosts.programs.iter().find(|program| program.name == name)?.count;
     let partitions = |topic: &str| {
@@ -221,15 +226,16 @@ fn is_created_late(topic: &str, run: &Run) -> bool {
     })
 }
 
-/// A field that a service has found missing may show in its output as null or 0.
-fn unmatched_fields(survey: &Survey) -> Vec<String> {
-    if !survey.flow.hops.is_empty() {
+/// Guesses the fields that the input records lack from those of the service's output, where a missing field may show up
+/// as null or 0.
+fn unmatched_fields(analysis: &Analysis) -> Vec<String> {
+    if !analysis.flow.hops.is_empty() {
         return Vec::new();
     }
-    let output = survey
+    let output = analysis
         .written()
-        .find(|place| place.kind == Kind::Topic && !names::is_failure(&place.name));
-    let value = output.and_then(|place| place.rows[0].get("value"));
+        .find(|dataset| dataset.kind == Kind::Topic && !names::is_failure(&dataset.name));
+    let value = output.and_then(|dataset| dataset.rows[0].get("value"));
     let object: Option<serde_json::Map<_, _>> = value.and_then(|value| serde_json::from_slice(value).ok());
     object.into_iter().flatten().map(|(name, _)| name).collect()
 }

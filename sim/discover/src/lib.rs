@@ -1,8 +1,10 @@
-//! `trial init --exec`: runs a deployment, and writes the scenario that it fits.
+//! `trial init --exec`: runs a deployment, and infers a scenario that describes it.
 #![forbid(unsafe_code)]
 
+mod analysis;
 mod cluster;
 mod command_secrets;
+mod datasets;
 mod deployment;
 mod draft;
 mod error;
@@ -17,7 +19,6 @@ mod knowledge;
 mod load;
 mod omissions;
 mod pipelines;
-mod places;
 mod rate;
 mod records;
 mod report;
@@ -28,7 +29,6 @@ mod service;
 pub mod sources;
 mod start;
 mod steps;
-mod survey;
 mod topics;
 mod writes;
 
@@ -37,7 +37,7 @@ use std::path::PathBuf;
 pub use error::Error;
 pub use service::infer;
 
-/// The flags of `trial init --exec`, under their names.
+/// The flags of `trial init --exec`. Each field is named after its flag.
 #[derive(Default)]
 pub struct Inputs {
     pub from: Vec<PathBuf>,
@@ -54,12 +54,12 @@ pub struct Inputs {
     pub service: Option<String>,
 }
 
-/// Where messages go. They are already escaped for a terminal.
+/// The destination of messages for the user. Texts are already escaped for a terminal.
 pub trait Console {
     /// Prints a part of the result.
     fn say(&mut self, text: String);
     /// Prints progress.
-    fn remark(&mut self, text: String);
+    fn progress(&mut self, text: String);
     /// Prints a warning.
     fn report(&mut self, text: String);
     fn flush(&mut self);

@@ -15,7 +15,7 @@ pub(super) fn check_databases(programs: &mut [Program], console: &mut dyn Consol
         let name = terminal(&program.group.name);
         if let Err(error) = sim_programs::databases::check_installed(database.kind) {
             console.report(format!("warning: the database `{name}` is left as a comment: {error}"));
-            program.is_idle = true;
+            program.is_commented_out = true;
         }
         for path in std::mem::take(&mut database.init) {
             let (usable, errors) = sim_programs::databases::usable_scripts(database.kind, &path);
@@ -27,10 +27,11 @@ pub(super) fn check_databases(programs: &mut [Program], console: &mut dyn Consol
     }
 }
 
-/// Leaves out the services without a command, and the jobs that need them. The user has asked for those in `named`.
+/// Leaves out the services that have no command, and the jobs that depend on them. `named` lists the services that the
+/// user asked for explicitly.
 pub(super) fn check_commands(programs: &mut [Program], named: &[&str], console: &mut dyn Console) {
     for program in &mut *programs {
-        program.is_idle |= program.lacks_command();
+        program.is_commented_out |= program.lacks_command();
     }
     let mut warn = |names: Vec<String>, text: &str, hint: &str| {
         if !names.is_empty() {
@@ -52,12 +53,12 @@ pub(super) fn check_commands(programs: &mut [Program], named: &[&str], console: 
     warn(lacking(true), "these one-off jobs need their containers", hint);
 
     let is_stranded = |job: &Program, all: &[Program]| {
-        let is_implied = job.group.is_job() && !job.is_idle && !named.contains(&&*job.group.name);
-        is_implied && all.iter().any(|other| other.is_idle && job.needs(other))
+        let is_implied = job.group.is_job() && !job.is_commented_out && !named.contains(&&*job.group.name);
+        is_implied && all.iter().any(|other| other.is_commented_out && job.needs(other))
     };
     let mut stranded = Vec::new();
     while let Some(index) = programs.iter().position(|job| is_stranded(job, programs)) {
-        programs[index].is_idle = true;
+        programs[index].is_commented_out = true;
         stranded.push(programs[index].group.name.clone());
     }
     warn(
@@ -67,11 +68,11 @@ pub(super) fn check_commands(programs: &mut [Program], named: &[&str], console: 
     );
 }
 
-/// Lists the keys that the running programs lose.
+/// Warns about the Compose keys of the running programs that a scenario cannot express.
 pub(super) fn check_keys(programs: &[Program], console: &mut dyn Console) {
     let affected = programs
         .iter()
-        .filter(|program| !program.is_idle && !program.left_out.is_empty());
+        .filter(|program| !program.is_commented_out && !program.left_out.is_empty());
     let lists = Vec::from_iter(affected.map(|program| {
         let keys = Vec::from_iter(program.left_out.iter().map(String::as_str));
         format!("{} ({})", program.group.name, keys.join(", "))

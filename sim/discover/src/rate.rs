@@ -1,4 +1,4 @@
-//! A rate of inputs that the service can carry.
+//! Finds an input rate that the service can sustain.
 
 use core::time::Duration;
 
@@ -9,11 +9,12 @@ use super::draft::{DEFAULT_RATE, Draft};
 use super::runs::Run;
 
 const RATES: [f64; 7] = [DEFAULT_RATE, 5.0, 2.0, 1.0, 0.5, 0.2, 0.1];
-/// The load under which the service is measured. It is high enough that an auto-commit 5 s after its end does not
-/// make a fast service look slow.
+/// The records per second at which the service's throughput is measured. It is high enough that an auto-commit 5 s
+/// after the load ends does not make a fast service look slow.
 pub(super) const OVERLOAD: f64 = 40.0;
 
-/// Whether Trial sends records, and some reader did not finish the last one at twice the default rate.
+/// Whether Trial sends records, and some consumer took longer over the last one than twice the default rate would
+/// allow.
 pub(super) fn may_be_slow(draft: &Draft, run: &Run) -> bool {
     let sends = draft
         .inputs
@@ -27,7 +28,8 @@ pub(super) fn may_be_slow(draft: &Draft, run: &Run) -> bool {
     draft.load.is_none() && readers.any(|(_, client)| !client.last_write.or(client.last_commit).is_some_and(is_prompt))
 }
 
-/// The records per second that the slowest program took from each input, unless none showed progress.
+/// The records per second that the slowest program consumed from each input topic. `None` if no program made visible
+/// progress.
 pub(super) fn throughput(draft: &Draft, run: &Run) -> Option<f64> {
     let of_program = |program: &String| {
         let instances = Vec::from_iter(
@@ -65,7 +67,7 @@ fn committed(client: &Client, draft: &Draft) -> f64 {
     offsets.map(|(_, offset)| *offset as f64).chain(acknowledged).sum()
 }
 
-/// The requests per second that the programs got through, if a backlog made the run last longer.
+/// The requests per second that the programs processed, if a backlog made the run last longer than planned.
 pub(super) fn request_throughput(run: &Run) -> Option<f64> {
     let end = run.clients().filter_map(|(_, client)| client.last_commit).max()?;
     let (accepted, _) = run.load_results();
@@ -73,8 +75,8 @@ pub(super) fn request_throughput(run: &Run) -> Option<f64> {
     (seconds > run.duration.as_secs_f64()).then(|| accepted.len() as f64 / seconds)
 }
 
-/// The records per second in the fullest topic, if its writer has fallen behind the requests. No consumer lags behind
-/// a slow outbox relay, so the run ends before the backlog is gone.
+/// The records per second written to the fullest topic, if its writer fell behind the requests. A slow outbox relay
+/// causes no consumer lag, so the run ends before its backlog is cleared.
 pub(super) fn relay_throughput(run: &Run) -> Option<f64> {
     let sends = run.observation.senders.values().max_by_key(|sends| sends.len())?;
     let times = Vec::from_iter(sends.iter().filter_map(|(time, _)| seconds_until(*time, run)));
@@ -82,7 +84,8 @@ pub(super) fn relay_throughput(run: &Run) -> Option<f64> {
     lagging_pace(&times, accepted.len(), run.duration.as_secs_f64())
 }
 
-/// The rate of sends at `times`, if they never kept up with the requests and went on after their `end`.
+/// The rate of the sends at `times` (in seconds), if they never kept up with the requests and continued after the
+/// load's `end`.
 fn lagging_pace(times: &[f64], requests: usize, end: f64) -> Option<f64> {
     const FEWEST_SENDS: usize = 5;
     let last = *times.last()?;
@@ -92,12 +95,13 @@ fn lagging_pace(times: &[f64], requests: usize, end: f64) -> Option<f64> {
     (is_slower && is_behind).then(|| times.len() as f64 / last)
 }
 
-/// Counts from the first input.
+/// The seconds from the first input until `end`.
 fn seconds_until(end: SimTime, run: &Run) -> Option<f64> {
     Some(Duration::from_nanos(end.0).checked_sub(run.start())?.as_secs_f64())
 }
 
-/// The rate, if it is below the default. Half of the throughput stays free for catching up after a fault.
+/// A rate that the service can sustain, or `None` if the default will do. It leaves half of the throughput free for
+/// catching up after a fault.
 pub(super) fn sustainable(throughput: f64) -> Option<f64> {
     let rate = RATES.into_iter().find(|rate| rate * 2.0 <= throughput);
     rate.or(RATES.last().copied()).filter(|rate| *rate < DEFAULT_RATE)

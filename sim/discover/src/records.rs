@@ -15,21 +15,21 @@ use sim_scenario::toml_file::writer::{self, Written};
 
 use super::error::{Error, failed};
 use super::fields;
-use super::ids::{Shape, UUID};
+use super::ids::{IdPattern, UUID};
 
-/// How many fields of the user's records are tried as their only id.
-const MOST_CANDIDATES: usize = 3;
-/// The most fields of a guessed record.
-const MOST_FIELDS: usize = 16;
+/// The maximum number of fields of the user's records that are tried, one at a time, as the only id.
+const MAX_CANDIDATES: usize = 3;
+/// The maximum number of fields in a guessed record.
+const MAX_FIELDS: usize = 16;
 
 #[derive(Clone, PartialEq)]
 pub(super) enum Records {
-    /// Objects with these fields, each of which holds the record's number.
+    /// JSON objects with these fields, each of which holds the record's number.
     Guessed { fields: Vec<String>, has_uuids: bool },
     File {
         path: String,
         has_envelopes: bool,
-        /// The sets of fields that may be made unique, each field with its first value. The first set is in use.
+        /// The candidate sets of fields to make unique, as (path, value in the first record). The first set is in use.
         choices: Vec<Vec<(String, Value)>>,
     },
 }
@@ -47,8 +47,9 @@ impl Records {
     pub fn read(file: &Path) -> Result<Records, Error> {
         let path = file.canonicalize().map_err(failed("read", file))?;
         let unusable = |why: String| Error::Records(terminal(&file.to_string_lossy()), why);
-        // UTF-16 may take twice the bytes. A file that is cut off here is still too large.
-        let limit = 4 * samples::MOST_BYTES as u64;
+        // Read enough for UTF-16, which may need twice the bytes. A file truncated at this limit is still rejected as
+        // too large.
+        let limit = 4 * samples::MAX_BYTES as u64;
         let mut bytes = Vec::new();
         let read = File::open(&path).and_then(|file| file.take(limit).read_to_end(&mut bytes));
         read.map_err(failed("read", file))?;
@@ -70,7 +71,7 @@ impl Records {
         }
     }
 
-    /// The same records with other fields made unique, unless all have been tried.
+    /// A copy that uses the next set of unique fields, or `None` if all have been tried.
     pub fn with_other_ids(&self) -> Option<Records> {
         let mut records = self.clone();
         match &mut records {
@@ -80,7 +81,8 @@ impl Records {
         Some(records)
     }
 
-    /// Adapts guessed records to how programs have failed, and to the fields of outputs that match no input.
+    /// Adapts guessed records to the programs' error messages, and adds the `printed` fields of outputs that match no
+    /// input.
     pub fn learn(&mut self, failures: &[&String], printed: Vec<String>) {
         let Records::Guessed { fields, has_uuids } = self else {
             return;
@@ -94,13 +96,13 @@ impl Records {
             .filter_map(|failure| missing_field(failure))
             .chain(printed)
         {
-            if is_identifier(&field) && !fields.contains(&field) && fields.len() < MOST_FIELDS {
+            if is_identifier(&field) && !fields.contains(&field) && fields.len() < MAX_FIELDS {
                 fields.push(field);
             }
         }
     }
 
-    /// The table of a producer that sends them.
+    /// The scenario table for a producer that sends these records.
     pub fn table(&self, mut producer: ProducerGroup) -> Written {
         producer.keys = Keys::Uniform { count: 10 }.into();
         match self {
@@ -129,7 +131,7 @@ impl Records {
         }
         let mut table = producer.write(&[], Default::default());
         table.omit("tombstones");
-        // JSON is easier to edit without escaped quotes.
+        // Rewrite `value` so that its quotes need no escaping, which makes the JSON easier to edit.
         table.omit("value");
         table.put_some("value", producer.value.map(|value| writer::text(&value.to_string())));
         table.annotate(
@@ -142,14 +144,14 @@ impl Records {
 
 fn set_ids(producer: &mut ProducerGroup, ids: &[(String, Value)]) {
     for (index, (field, value)) in ids.iter().enumerate() {
-        let shape = Shape::of(value.as_str().unwrap_or_default());
+        let pattern = IdPattern::of(value.as_str().unwrap_or_default());
         if index == 0 {
             producer.id_field = Some(field.clone());
-            producer.id_template = (shape.template() != "${id}").then(|| template(&shape.template()));
+            producer.id_template = (pattern.template() != "${id}").then(|| template(&pattern.template()));
         } else {
             producer
                 .other_ids
-                .push((field.clone(), template(&shape.distinctive(index).template())));
+                .push((field.clone(), template(&pattern.distinctive(index).template())));
         }
     }
 }
@@ -159,7 +161,8 @@ fn template(text: &str) -> Template {
         .expect("shapes escape their text, and guessed fields are identifiers")
 }
 
-/// First every id that differs between the samples. One of them may have to exist, so each is then tried alone.
+/// The candidate sets of id fields. The first has every id that differs between the samples. Each is then tried alone,
+/// since one of them may have to refer to an existing row.
 fn id_choices(records: &[Value], text: &str) -> Vec<Vec<(String, Value)>> {
     let column = |path: &str| {
         let values = records.iter();
@@ -171,7 +174,8 @@ fn id_choices(records: &[Value], text: &str) -> Vec<Vec<(String, Value)>> {
         let distinct = BTreeSet::from_iter(column(path).into_iter().map(Value::to_string));
         (value.is_string() || value.is_number()) && distinct.len() == records.len()
     });
-    // Ids are named so, or grow from record to record, or are written first.
+    // Prefer fields that are named like ids, then those that increase from record to record, then those that come
+    // first.
     candidates.sort_by_key(|(path, _)| {
         let name = names::leaf(path);
         let numbers: Option<Vec<_>> = column(path).into_iter().map(Value::as_u64).collect();
@@ -189,7 +193,7 @@ fn id_choices(records: &[Value], text: &str) -> Vec<Vec<(String, Value)>> {
     let ids = Vec::from_iter(candidates.iter().filter(|(path, _)| names::is_id(path)).cloned());
     let alone = candidates
         .into_iter()
-        .take(MOST_CANDIDATES)
+        .take(MAX_CANDIDATES)
         .map(|candidate| vec![candidate]);
     (ids.len() > 1).then_some(ids).into_iter().chain(alone).collect()
 }
@@ -201,7 +205,7 @@ fn is_identifier(name: &str) -> bool {
             .all(|letter| letter.is_ascii_alphanumeric() || "_-".contains(letter))
 }
 
-/// The name in an error such as `KeyError: 'order'` or `no value for binding parameter :order.`
+/// Extracts the field name from an error such as `KeyError: 'order'` or `no value for binding parameter :order.`
 fn missing_field(failure: &str) -> Option<String> {
     let last = failure.lines().skip(1).last()?;
     let quoted = last

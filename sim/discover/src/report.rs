@@ -6,35 +6,35 @@ use reports::escape::terminal;
 use sim_check::programs::names;
 use sim_events::checks::{Check, Word};
 use sim_runner::observers::observation::Refused;
-use sim_runner::sweep::story;
+use sim_runner::sweep::describe;
 
+use super::analysis::Analysis;
 use super::draft::Draft;
-use super::flow::{Kind, Place, Reason};
+use super::flow::{Dataset, Kind, Reason};
 use super::knowledge::Knowledge;
 use super::pipelines;
 use super::records::Records;
 use super::runs::Run;
-use super::survey::Survey;
 use crate::Console;
 
 pub(super) fn joined(items: impl IntoIterator<Item = impl ToString>) -> String {
     terminal(&Vec::from_iter(items.into_iter().map(|item| item.to_string())).join(", "))
 }
 
-/// Why a run shows no hop, and what to supply.
-pub(super) fn gap(draft: &Draft, survey: &Survey, run: &Run) -> String {
+/// Explains why a run shows no hop, and what the user should supply.
+pub(super) fn missing_flow_reason(draft: &Draft, analysis: &Analysis, run: &Run) -> String {
     let better_input = if draft.load.is_some() {
         "Give it a `--request` that it can process, after those that create what it needs."
     } else {
         "Give it records that it accepts with `--records FILE`, or a request with `--request`."
     };
-    let omitted = &survey.flow.omitted;
-    let (dead, written): (Vec<_>, Vec<_>) = survey.written().partition(|place| names::is_failure(&place.name));
+    let omitted = &analysis.flow.omitted;
+    let (dead, written): (Vec<_>, Vec<_>) = analysis.written().partition(|dataset| names::is_failure(&dataset.name));
     let has_input = draft.load.is_some() || !draft.consumers.is_empty();
     if let Some(omitted) = omitted.iter().find(|omitted| omitted.reason == Reason::AllFailed) {
-        let place = joined([&survey.places[omitted.place]]);
+        let dataset = joined([&analysis.datasets[omitted.dataset]]);
         format!(
-            "Every input failed: all {} became dead letters ({place}). {better_input}",
+            "Every input failed: all {} became dead letters ({dataset}). {better_input}",
             omitted.inputs
         )
     } else if written.is_empty() && !dead.is_empty() {
@@ -52,7 +52,7 @@ pub(super) fn gap(draft: &Draft, survey: &Survey, run: &Run) -> String {
         format!("{} failed before any input had a result. {remedy}", terminal(program))
     } else if !has_input {
         "The service read no topic. Give it a sample request with `--request 'curl …'`.".to_owned()
-    } else if survey.lacks_listing {
+    } else if analysis.lacks_listing {
         format!("The programs never caught up, so their databases were not read. {better_input}")
     } else if written.is_empty() {
         format!(
@@ -89,14 +89,19 @@ pub(super) fn report(knowledge: &Knowledge, run: &Run, console: &mut dyn Console
         }
     }
     console.flush();
-    let results = [silence(draft, basis), shortfalls(basis), verdict(draft, basis, run)].concat();
-    for warning in surroundings(knowledge, run).iter().chain(&results) {
+    let results = [
+        empty_topic_warnings(draft, basis),
+        input_warnings(basis),
+        verdict_warnings(draft, basis, run),
+    ]
+    .concat();
+    for warning in setup_warnings(knowledge, run).iter().chain(&results) {
         console.report(format!("warning: {warning}"));
     }
     results.len()
 }
 
-fn flow(draft: &Draft, survey: &Survey, run: &Run) -> Vec<String> {
+fn flow(draft: &Draft, analysis: &Analysis, run: &Run) -> Vec<String> {
     let mut lines = Vec::new();
     for (proposal, counts) in draft.held().zip(&run.observation.compared) {
         let compared = match counts.total {
@@ -111,34 +116,34 @@ fn flow(draft: &Draft, survey: &Survey, run: &Run) -> Vec<String> {
     for proposal in draft.pipelines.iter().filter(|proposal| proposal.has_failed) {
         lines.push(format!("{}: fails, {}", proposal.title, proposal.pipeline.guarantee));
     }
-    if !lines.is_empty() && !survey.unchecked_programs.is_empty() {
+    if !lines.is_empty() && !analysis.unchecked_programs.is_empty() {
         lines.push(format!(
             "not checked: the work of {}",
-            joined(&survey.unchecked_programs)
+            joined(&analysis.unchecked_programs)
         ));
     }
     lines
 }
 
-/// A line for each reason, with all the places that have it.
-fn roles(draft: &Draft, survey: &Survey) -> Vec<String> {
-    let mut groups: BTreeMap<Reason, Vec<&Place>> = BTreeMap::new();
-    for (place, &reason) in survey.places.iter().zip(&survey.flow.reasons) {
+/// One line per `Reason`, listing the datasets that have it.
+fn roles(draft: &Draft, analysis: &Analysis) -> Vec<String> {
+    let mut groups: BTreeMap<Reason, Vec<&Dataset>> = BTreeMap::new();
+    for (dataset, &reason) in analysis.datasets.iter().zip(&analysis.flow.reasons) {
         let is_promised = matches!(reason, Reason::PassedOn | Reason::Reached | Reason::Divided);
         let is_checked = draft
             .pipelines
             .iter()
-            .any(|proposal| proposal.ends.contains(&place.to_string()));
+            .any(|proposal| proposal.ends.contains(&dataset.to_string()));
         let reason = if is_promised && !is_checked {
             Reason::Refuted
         } else {
             reason
         };
-        groups.entry(reason).or_default().push(place);
+        groups.entry(reason).or_default().push(dataset);
     }
-    let line = |(reason, places): (Reason, Vec<&Place>)| {
+    let line = |(reason, datasets): (Reason, Vec<&Dataset>)| {
         let (role, why) = reason.meaning();
-        format!("{role}: {} ({why})", joined(places))
+        format!("{role}: {} ({why})", joined(datasets))
     };
     groups.into_iter().map(line).collect()
 }
@@ -189,7 +194,7 @@ fn guesses(draft: &Draft) -> Vec<String> {
 }
 
 /// Warnings about servers, topics and secrets.
-fn surroundings(knowledge: &Knowledge, run: &Run) -> Vec<String> {
+fn setup_warnings(knowledge: &Knowledge, run: &Run) -> Vec<String> {
     let Knowledge { draft, topics, .. } = knowledge;
     let mut warnings = Vec::new();
     let way_out = if draft.hosts.programs.iter().any(|program| program.image.is_some()) {
@@ -207,7 +212,7 @@ fn surroundings(knowledge: &Knowledge, run: &Run) -> Vec<String> {
             terminal(host)
         ));
     }
-    for address in &draft.hosts.stand_ins {
+    for address in &draft.hosts.stubbed_addresses {
         warnings.push(format!(
             "a program was refused at {}, so a stub answers `{{}}` there\n  \
              hint: give the stub `responses`, or start the real server with `--program 'NAME=COMMAND'`",
@@ -226,7 +231,7 @@ fn surroundings(knowledge: &Knowledge, run: &Run) -> Vec<String> {
         .filter(|topic| draft.topic_settings.is_created(topic));
     let mut created = &topics.created | &by_compose.cloned().collect();
     let missing = &(&topics.written - &created) - &topics.provided;
-    created.retain(|topic| !names::is_detour(topic) && !draft.topic_settings.internal.contains(topic));
+    created.retain(|topic| !names::is_intermediate(topic) && !draft.topic_settings.internal.contains(topic));
     if (!created.is_empty() || draft.topic_settings.forbids_auto_creation) && !missing.is_empty() {
         warnings.push(format!(
             "the deployment creates {}, but writes to {}, which only this scenario creates\n  \
@@ -254,34 +259,34 @@ fn surroundings(knowledge: &Knowledge, run: &Run) -> Vec<String> {
     warnings
 }
 
-/// Warnings about records that were never sent.
-fn silence(draft: &Draft, survey: &Survey) -> Vec<String> {
-    let describe = |topic: &Place| {
+/// Warnings about topics that got no records.
+fn empty_topic_warnings(draft: &Draft, analysis: &Analysis) -> Vec<String> {
+    let describe = |topic: &Dataset| {
         format!(
             "{} is read by {}, but nothing wrote to it",
             joined([topic]),
             joined(&topic.readers)
         )
     };
-    let mut warnings = Vec::from_iter(survey.places_with(Reason::Silent).map(describe));
+    let mut warnings = Vec::from_iter(analysis.datasets_with(Reason::Silent).map(describe));
     if draft.caveats.lacks_records {
         warnings.push("no record was sent to Kafka, so the scenario fails until one is".to_owned());
     } else if draft.caveats.starves_consumers {
         warnings.push("no record reached a consumer, so the scenario fails until one does".to_owned());
     }
-    if let (Some(first), Some(error)) = (warnings.first_mut(), &survey.repeated_error) {
+    if let (Some(first), Some(error)) = (warnings.first_mut(), &analysis.repeated_error) {
         *first = format!("{first}\n  {error}");
     }
     warnings
 }
 
-/// Warnings about what became of the inputs.
-fn shortfalls(survey: &Survey) -> Vec<String> {
+/// Warnings about inputs that failed or did not reach every output.
+fn input_warnings(analysis: &Analysis) -> Vec<String> {
     let mut warnings = Vec::new();
-    for omitted in &survey.flow.omitted {
+    for omitted in &analysis.flow.omitted {
         let meaning = match omitted.reason {
             Reason::SomeFailed | Reason::AllFailed => "as failures",
-            Reason::Partial | Reason::LateStart if survey.flow.hops.is_empty() => {
+            Reason::Partial | Reason::LateStart if analysis.flow.hops.is_empty() => {
                 "and no place got them all. If all should arrive, that is a bug"
             }
             Reason::Partial | Reason::LateStart => "so it has no pipeline. If all should arrive, that is a bug",
@@ -289,43 +294,43 @@ fn shortfalls(survey: &Survey) -> Vec<String> {
             Reason::NamedAuxiliary => "but its name suggests bookkeeping. If it is a result, add a pipeline",
             _ => continue,
         };
-        let place = joined([&survey.places[omitted.place]]);
+        let dataset = joined([&analysis.datasets[omitted.dataset]]);
         warnings.push(format!(
-            "{} of {} inputs reached {place}, {meaning}",
+            "{} of {} inputs reached {dataset}, {meaning}",
             omitted.reached, omitted.inputs
         ));
     }
-    let hops = &survey.flow.hops;
-    for (index, place) in survey.places.iter().enumerate() {
-        if place.is_fed() && !hops.is_empty() && hops.iter().all(|hop| hop.from.place != index) {
+    let hops = &analysis.flow.hops;
+    for (index, dataset) in analysis.datasets.iter().enumerate() {
+        if dataset.is_fed() && !hops.is_empty() && hops.iter().all(|hop| hop.from.dataset != index) {
             warnings.push(format!(
                 "no result of {} was found, so it has no pipeline",
-                joined([place])
+                joined([dataset])
             ));
         }
     }
     for hop in hops {
-        let place = &survey.places[hop.to[0].place];
+        let dataset = &analysis.datasets[hop.to[0].dataset];
         if let Some(failure) = &hop.failure {
             warnings.push(format!(
                 "every result in {} is `{}`, so the successful outcome is not checked\n  \
                  hint: give a sample that succeeds, or the seed data that it needs",
-                joined([place]),
+                joined([dataset]),
                 terminal(failure)
             ));
         }
         let siblings = hops
             .iter()
-            .filter(|other| other.from.place == hop.from.place && other.programs == hop.programs);
+            .filter(|other| other.from.dataset == hop.from.dataset && other.programs == hop.programs);
         let mut results = siblings.flat_map(|other| &other.to);
-        if hop.failure.is_none() && results.all(|end| names::is_failure(&survey.places[end.place].name)) {
+        if hop.failure.is_none() && results.all(|end| names::is_failure(&analysis.datasets[end.dataset].name)) {
             warnings.push(format!(
                 "{} is checked as a result, although its name suggests failures\n  \
                  hint: if it holds dead letters, give a sample that succeeds",
-                joined([place])
+                joined([dataset])
             ));
         }
-        if let (Kind::Table(_), Some(only)) = (&place.kind, &hop.to[0].only)
+        if let (Kind::Table(_), Some(only)) = (&dataset.kind, &hop.to[0].only)
             && !only.is_negated
             && let Some(state) = only.values.iter().find(|state| names::is_unfinished(state))
         {
@@ -333,22 +338,22 @@ fn shortfalls(survey: &Survey) -> Vec<String> {
                 "`{}` counts as a final state in {}, because no input got further\n  \
                  hint: if they should, that is a bug; put the final states in `only_outputs` to see it",
                 terminal(state),
-                joined([place])
+                joined([dataset])
             ));
         }
-        if place.kind == Kind::Stub && !hop.is_once {
+        if dataset.kind == Kind::Stub && !hop.is_once {
             warnings.push(format!(
                 "without faults, {} received several calls or mails for one input, so duplicates are not checked\n  \
                  hint: if it should receive one, that is a bug; set `guarantee = \"exactly-once\"` to see it",
-                joined([place])
+                joined([dataset])
             ));
         }
     }
     warnings
 }
 
-/// Warnings about the last run, and about a file that checks no output.
-fn verdict(draft: &Draft, survey: &Survey, run: &Run) -> Vec<String> {
+/// Warnings about the last run's verdict, and about a scenario that checks no output.
+fn verdict_warnings(draft: &Draft, analysis: &Analysis, run: &Run) -> Vec<String> {
     let mut warnings = Vec::from_iter(run.warnings.iter().map(|warning| terminal(warning)));
     let (accepted, others) = run.load_results();
     if let Some(other) = others.last() {
@@ -360,7 +365,8 @@ fn verdict(draft: &Draft, survey: &Survey, run: &Run) -> Vec<String> {
         ));
     }
     let outcome = &run.finished.outcome;
-    // A listing has no inputs, and so is inconclusive. It is the last pipeline, and hides the verdict of no other.
+    // Ignore a verdict caused by the pipeline that only lists a database's contents. It has no inputs and so is
+    // inconclusive, but it comes last and hides no other verdict.
     let listing = format!("the pipeline from {}", pipelines::listing("").origin());
     let blames_listing = outcome
         .judgement
@@ -373,12 +379,12 @@ fn verdict(draft: &Draft, survey: &Survey, run: &Run) -> Vec<String> {
         let reason = match &outcome.judgement.signature {
             Some(signature) if outcome.judgement.evidence.is_empty() => terminal(signature),
             Some(signature) if outcome.judgement.word == Word::Inconclusive => {
-                format!("{}: {}", terminal(signature), story::evidence(outcome))
+                format!("{}: {}", terminal(signature), describe::evidence(outcome))
             }
-            _ => story::evidence(outcome),
+            _ => describe::evidence(outcome),
         };
-        let word = outcome.judgement.word;
-        warnings.push(format!("without faults, the verdict is `{word}`: {reason}"));
+        let verdict = outcome.judgement.word;
+        warnings.push(format!("without faults, the verdict is `{verdict}`: {reason}"));
     } else if let Some(failure) = run.failure() {
         warnings.push(format!("without faults, {failure}"));
     }
@@ -392,12 +398,13 @@ fn verdict(draft: &Draft, survey: &Survey, run: &Run) -> Vec<String> {
             ));
         }
     }
-    if let Some(gap) = &draft.caveats.gap {
-        let mut warning = format!("the pipeline is left as a comment, so no output will be checked. {gap}");
+    if let Some(missing_flow_reason) = &draft.caveats.gap {
+        let mut warning =
+            format!("the pipeline is left as a comment, so no output will be checked. {missing_flow_reason}");
         if let Some(result) = accepted.last() {
             warning = format!("{warning}\n  {result}: {}", terminal(result.body.trim()));
         }
-        if run.clients().any(|(_, client)| client.lists_topics) && survey.written().next().is_none() {
+        if run.clients().any(|(_, client)| client.lists_topics) && analysis.written().next().is_none() {
             warning += if draft.consumers.is_empty() {
                 "\n  hint: an input"
             } else {

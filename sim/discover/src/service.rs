@@ -1,4 +1,4 @@
-//! `trial init --exec`: runs a deployment a few times, and writes the scenario that it fits.
+//! The entry point of `trial init --exec`: runs a deployment a few times, and infers a scenario that describes it.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -9,19 +9,19 @@ use std::{env, fs};
 use reports::escape::terminal;
 use sim_programs::executors::virtual_time;
 use sim_programs::programs::path_text;
-use sim_runner::sweep::story;
+use sim_runner::sweep::describe;
 use sim_scenario::scenario::Request;
 
+use super::analysis::Reception;
 use super::error::{Error, failed};
 use super::knowledge::Knowledge;
 use super::load::Load;
 use super::records::Records;
 use super::runs::{Journal, Run, Runner};
 use super::search::Search;
-use super::survey::Reception;
 use super::{Console, Inputs, first_starts, report, start};
 
-/// The text of the scenario that belongs at `file`. Setting `interrupted` ends the current run, and the search.
+/// Infers the text of the scenario to be saved as `file`. Setting `interrupted` stops the current run and the search.
 pub fn infer(
     file: &Path,
     args: &Inputs,
@@ -68,7 +68,7 @@ pub fn infer(
     let text = Search::run(knowledge, runner).and_then(|search| conclude(search, &folder));
     if journal.folder.exists() {
         let kept = if text.is_ok() { "" } else { "an unchecked draft and " };
-        console.remark(terminal(&format!(
+        console.progress(terminal(&format!(
             "kept {kept}the programs' logs in {}",
             journal.folder.display()
         )));
@@ -76,31 +76,31 @@ pub fn infer(
     text
 }
 
-/// Reports what the search has found, and returns the text of a file in `folder`.
+/// Reports the search's results, and returns the scenario's text, with paths relative to `folder`.
 fn conclude(search: Search<'_>, folder: &Path) -> Result<String, Error> {
     let Search {
         runner,
         mut knowledge,
         run,
-        survey,
+        analysis,
     } = search;
     let draft = &mut knowledge.draft;
     if let Some(failure) = run.failure_of(|program| draft.is_job(program)) {
         return Err(Error::Job(failure));
     }
-    if let (Some(load), Reception::Refused { .. }) = (&draft.load, survey.reception) {
+    if let (Some(load), Reception::Refused { .. }) = (&draft.load, analysis.reception) {
         return Err(refusal(load, &run));
     }
     let exited = run.programs(|client| client.early_exit.is_some());
-    // A file with the service's databases is worth having, even if it cannot log in to them yet.
-    if !survey.has_reached_cluster
+    // Give up only if there are no databases. A scenario that has them is useful even if the service cannot log in yet.
+    if !analysis.has_reached_cluster
         && exited.contains(&draft.hosts.programs[0].name)
         && draft.hosts.databases().next().is_none()
     {
         return Err(Error::Silent(run.failure().unwrap_or_else(|| "it exited".to_owned())));
     }
     if draft.pipelines.is_empty() {
-        draft.caveats.gap = Some(report::gap(draft, &survey, &run));
+        draft.caveats.gap = Some(report::missing_flow_reason(draft, &analysis, &run));
     }
     let text = draft.file_in(folder)?;
     let warnings = report::report(&knowledge, &run, runner.console);
@@ -108,23 +108,23 @@ fn conclude(search: Search<'_>, folder: &Path) -> Result<String, Error> {
     Ok(text)
 }
 
-/// Why no request of the load was accepted.
+/// The error for a load none of whose requests was accepted.
 fn refusal(load: &Load, run: &Run) -> Error {
     let mut lines = Vec::from_iter(run.failure());
     let Some(result) = run.last_refusal() else {
         lines.extend(run.output(Request::HOST).lines().last().map(terminal));
         if lines.is_empty() {
-            lines.push(story::evidence(&run.finished.outcome));
+            lines.push(describe::evidence(&run.finished.outcome));
         }
         return Error::Unsent(lines.join("\n  "));
     };
-    let answer = match result.status {
+    let response = match result.status {
         Some(status) => format!("status {status}: {}", result.body.trim()),
         None => format!("no response: {}", result.error.as_deref().unwrap_or_default()),
     };
     if let (Some(300..400), Some(location)) = (result.status, &result.location) {
         return Error::Redirected(terminal(&load.title(&result.name)), terminal(location));
     }
-    lines.insert(0, terminal(&answer));
+    lines.insert(0, terminal(&response));
     Error::Refused(terminal(&load.title(&result.name)), lines.join("\n  "))
 }

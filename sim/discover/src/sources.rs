@@ -8,15 +8,16 @@ use std::path::{Path, PathBuf};
 use sim_import::{EXTENSIONS, Message, Source};
 use sim_scenario::toml_file::kafka_keys::Kind;
 
-/// The limit of a file that `--from` names, which may describe thousands of topics.
+/// The size limit of a file that `--from` names. Such a file may describe thousands of topics.
 const MAX_SOURCE_MIB: u64 = 64;
 
-/// The most files that a folder may hold.
+/// The maximum number of files in a folder.
 const MAX_FILES: usize = 100_000;
-/// Folders that hold copies of a project's files, or other people's.
+/// Folders of build output or third-party code, which are skipped.
 const GENERATED: [&str; 4] = ["target", "build", "node_modules", "vendor"];
-/// The files that mark a drill's results, which have changed copies of resources, and a broker's log directory.
-const MARKS: [&str; 2] = ["drill.json", "meta.properties"];
+/// A folder with one of these files is skipped: it is a drill's output, which has modified copies of resources, or a
+/// broker's log directory.
+const SKIP_MARKERS: [&str; 2] = ["drill.json", "meta.properties"];
 
 pub fn read_all(arguments: &[PathBuf]) -> Result<Vec<Source>, Message> {
     let mut sources = Vec::new();
@@ -36,7 +37,7 @@ pub fn read_all(arguments: &[PathBuf]) -> Result<Vec<Source>, Message> {
         for file in files.iter().filter(|file| !arguments.contains(file)) {
             sources.push(match read_file(file) {
                 _ if has_known_extension(file) => read(file, kind, true)?,
-                // The import only names such a file, so one that is large or locked is like one that is no text.
+                // The import only lists such a file by name, so treat one that is too large or unreadable as binary.
                 bytes => Source {
                     path: file.display().to_string(),
                     kind,
@@ -54,7 +55,7 @@ fn has_known_extension(path: &Path) -> bool {
     EXTENSIONS.contains(&extension.as_str())
 }
 
-/// Adds the files below `folder`. `visited` ends a cycle of links.
+/// Adds the files below `folder`, recursively. `visited` guards against symlink cycles.
 fn list(folder: &Path, visited: &mut BTreeSet<PathBuf>, files: &mut Vec<PathBuf>) -> io::Result<()> {
     if !visited.insert(fs::canonicalize(folder)?) {
         return Ok(());
@@ -69,7 +70,7 @@ fn list(folder: &Path, visited: &mut BTreeSet<PathBuf>, files: &mut Vec<PathBuf>
         if path.is_dir() {
             // Maven and Gradle package nothing from `src/test`.
             let is_deployed = !GENERATED.contains(&name.as_str()) && !path.ends_with("src/test");
-            if is_deployed && !MARKS.iter().any(|mark| path.join(mark).exists()) {
+            if is_deployed && !SKIP_MARKERS.iter().any(|marker| path.join(marker).exists()) {
                 list(&path, visited, files)?;
             }
         } else if path.is_file() {

@@ -1,4 +1,4 @@
-//! The first draft: what the command line and the Compose files say, before the service has run.
+//! Builds the first draft from the command line and the Compose files, before the service has run.
 
 use std::path::Path;
 
@@ -57,15 +57,15 @@ pub(super) fn draft(args: &Inputs, command: Vec<String>, console: &mut dyn Conso
         omissions::check_databases(&mut programs, console);
     }
     omissions::check_commands(&mut programs, &named, console);
-    programs.sort_by_key(|program| program.is_idle || program.group.is_server() || program.group.is_job());
+    programs.sort_by_key(|program| program.is_commented_out || program.group.is_server() || program.group.is_job());
     omissions::check_keys(&programs, console);
-    let idle = programs.iter().filter(|program| program.is_idle);
+    let idle = programs.iter().filter(|program| program.is_commented_out);
     let jobs = programs
         .iter()
-        .filter(|program| program.group.is_job() && !program.is_idle);
+        .filter(|program| program.group.is_job() && !program.is_commented_out);
     let mut hosts = Hosts {
         called_by_jobs: jobs.flat_map(|job| job.group.depends_on.clone()).collect(),
-        idle: idle.map(|program| program.group.name.clone()).collect(),
+        commented_out: idle.map(|program| program.group.name.clone()).collect(),
         programs: programs.into_iter().map(|program| program.group).collect(),
         replaced: deployment.replaced,
         ..Hosts::default()
@@ -80,7 +80,7 @@ pub(super) fn draft(args: &Inputs, command: Vec<String>, console: &mut dyn Conso
         topics,
         topic_settings: deployment.topic_settings,
         load,
-        // A certificate that was made a moment ago is then valid.
+        // Round the clock up, so that a certificate created a moment ago is already valid.
         wall_clock: next_minute(),
         ..Draft::default()
     })
@@ -91,14 +91,14 @@ fn load(arguments: &[String]) -> Result<Option<Load>, Error> {
     for argument in arguments {
         requests.extend(crate::request::requests(argument, &sources::read_file).map_err(Error::Import)?);
     }
-    // An error in the draft would quote the URL, which may hold a token.
+    // Validate URLs here, because an error from parsing the draft would quote the URL, which may contain a token.
     for request in &requests {
         Url::parse(&request.url).map_err(|(problem, hint)| Error::Url(problem, hint))?;
     }
     Ok(Load::new(requests))
 }
 
-/// The name of the script, class or executable.
+/// Derives a program name from the command's script, class or executable.
 fn program_name(command: &[String]) -> Option<String> {
     let mut files = command.iter().skip(1).filter(|word| Path::new(word).is_file());
     let path = Path::new(files.next().or(command.first())?);
@@ -111,7 +111,7 @@ fn program_name(command: &[String]) -> Option<String> {
     })
 }
 
-/// Gives the services their commands. That of the command after `--` comes first.
+/// Assigns commands to the services. The service of the command after `--` is moved to the front.
 fn add_commands(programs: &mut Vec<Program>, args: &Inputs, command: Vec<String>) -> Result<(), Error> {
     for argument in &args.program {
         add_program(programs, argument)?;
@@ -124,7 +124,8 @@ fn add_commands(programs: &mut Vec<Program>, args: &Inputs, command: Vec<String>
         None => outside_compose(programs, name),
     };
     service.group.command = Command::Argv(command);
-    // Its port may be a debugger's, and the runs will show when it is ready.
+    // Unless others depend on the service, drop its readiness check: its port may be a debugger's, and the runs will
+    // show when it is ready.
     if !programs
         .iter()
         .any(|other| other.group.depends_on.contains(&service.group.name))
@@ -135,7 +136,7 @@ fn add_commands(programs: &mut Vec<Program>, args: &Inputs, command: Vec<String>
     Ok(())
 }
 
-/// Takes `NAME=COMMAND`.
+/// Adds a program from a `NAME=COMMAND` argument.
 fn add_program(programs: &mut Vec<Program>, argument: &str) -> Result<(), Error> {
     let parts = argument
         .split_once('=')
@@ -160,7 +161,7 @@ fn applications(programs: &[Program]) -> impl Iterator<Item = (usize, &Program)>
     programs.filter(|(_, program)| program.lacks_command())
 }
 
-/// The index of the Compose service that the command starts, if it is one.
+/// The index of the Compose service that the command starts, or `None` if it starts none of them.
 fn chosen(programs: &[Program], given: Option<&str>, name: &str, command: &[String]) -> Result<Option<usize>, Error> {
     let matching = |test: &dyn Fn(&Program) -> bool| {
         Vec::from_iter(
@@ -180,7 +181,7 @@ fn chosen(programs: &[Program], given: Option<&str>, name: &str, command: &[Stri
             .ok_or_else(|| unclear(format!("the files have no application `{}`", terminal(given))));
     }
     let runs_same_file = |word: &String| Path::new(word).file_stem().is_some_and(|stem| stem == name);
-    // From the strongest sign to the weakest.
+    // Heuristics, from the most reliable to the least.
     let candidates = [
         matching(&|program| command.len() > 1 && program.words.ends_with(&command[1..])),
         matching(&|program| program.group.name == name),
@@ -194,7 +195,7 @@ fn chosen(programs: &[Program], given: Option<&str>, name: &str, command: &[Stri
     }
 }
 
-/// A service that runs beside the containers starts after all of them.
+/// Creates a program for a service that is not in the Compose files. It starts after all those that are.
 fn outside_compose(programs: &[Program], mut name: String) -> Program {
     while programs.iter().any(|program| program.group.is_named(&name)) {
         name += "-service";
@@ -206,7 +207,7 @@ fn outside_compose(programs: &[Program], mut name: String) -> Program {
     service
 }
 
-/// The time, rounded up to a whole minute.
+/// The current time, rounded up to a whole minute.
 fn next_minute() -> DateTime<Utc> {
     DateTime::from_timestamp_millis(epoch_millis().next_multiple_of(60_000) as i64).unwrap_or_default()
 }

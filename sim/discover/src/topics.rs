@@ -1,4 +1,4 @@
-//! What the programs do with topics, and so which ones the scenario declares and feeds.
+//! Tracks how the programs use topics, which decides the topics that the scenario declares and produces to.
 
 use std::collections::BTreeSet;
 
@@ -9,17 +9,18 @@ use sim_scenario::faults::valid_topic_name;
 
 use super::draft::Draft;
 
-/// What all runs so far have shown.
+/// The programs' use of topics, accumulated over all runs so far.
 #[derive(Clone, Default)]
 pub(super) struct TopicUse {
     pub created: BTreeSet<String>,
     pub written: BTreeSet<String>,
-    /// Those that the user has named, or that came to exist without being declared.
+    /// The topics that the user named, or that came to exist without being declared.
     pub provided: BTreeSet<String>,
 }
 
 impl TopicUse {
-    /// Declares the topics that `clients` need. If the draft `needs_records`, it also feeds their inputs.
+    /// Declares the topics that `clients` need. With `needs_records`, also makes the topics that they only read inputs
+    /// of the draft.
     pub fn learn(&mut self, clients: &[&Client], needs_records: bool, draft: &mut Draft) {
         let declared = draft.topics.clone();
         for client in clients {
@@ -40,7 +41,8 @@ impl TopicUse {
             draft.inputs = inputs(&draft.inputs, &draft.topics);
         }
         draft.inputs = &(&draft.inputs - &self.written) - &settings.internal;
-        // A program may need other settings for the topics that it creates, but a producer's topic has to be declared.
+        // Do not declare topics that a program creates, since it may need other settings. Input topics must be declared
+        // regardless.
         draft.topics = &(&draft.topics - &self.created) | &draft.inputs;
         draft
             .topics
@@ -55,31 +57,36 @@ pub(super) fn used(client: &Client) -> BTreeSet<String> {
 
 /// The topics in which a framework keeps its state.
 pub(super) fn internal(client: &Client) -> BTreeSet<String> {
-    let own = &of_partitions(&client.reads) & &client.created;
-    // A Connect worker creates three topics, and reads them outside of its group. Only its sinks fetch offsets.
+    let created_and_read = &of_partitions(&client.reads) & &client.created;
+    // Detect a Kafka Connect worker: it creates three topics, and reads them outside its group. Only its sinks fetch
+    // offsets.
     let has_sent = |api| client.steps.contains_key(&api);
-    let keeps_offsets = own.iter().any(|topic| names::ends_in(topic, "offset offsets"));
-    if own.len() >= 3 && has_sent(ApiKey::JoinGroup) && (keeps_offsets || !has_sent(ApiKey::OffsetFetch)) {
-        return own;
+    let keeps_offsets = created_and_read
+        .iter()
+        .any(|topic| names::ends_in(topic, "offset offsets"));
+    if created_and_read.len() >= 3 && has_sent(ApiKey::JoinGroup) && (keeps_offsets || !has_sent(ApiKey::OffsetFetch)) {
+        return created_and_read;
     }
     let mut topics = &used(client) | &client.named;
     topics
         .retain(|topic| names::has_word(topic, "connect") && names::ends_in(topic, "offsets configs status statuses"));
     for topic in client.created.iter().filter(|topic| names::is_stream_state(topic)) {
-        // Frameworks put the group's id beside the name of a store, so `price-changelog` is no state of `price`.
+        // Frameworks combine the group id with a store name, so a plain `price-changelog` is not internal state of the
+        // group `price`.
         let name = topic.trim_end_matches("changelog").trim_end_matches("repartition");
         let has_group = |group: &String| {
             let store = name.strip_prefix(&format!("{group}-"));
             store.is_some_and(|store| !store.is_empty()) || topic.contains(&format!("__{group}--"))
         };
-        if own.contains(topic) || client.groups.iter().any(has_group) {
+        if created_and_read.contains(topic) || client.groups.iter().any(has_group) {
             topics.insert(topic.clone());
         }
     }
     topics
 }
 
-/// Without failures, a topic for retries or dead letters is as empty as an input. Names decide if there is a choice.
+/// Picks the input topics among those that are `read`. Without failures, a retry or dead-letter topic is as empty as an
+/// unfed input, so they are told apart by name, unless no topic would be left.
 fn inputs(read: &BTreeSet<String>, known: &BTreeSet<String>) -> BTreeSet<String> {
     let is_primary = |topic: &&String| {
         let is_derived = read.iter().any(|other| other != *topic && topic.contains(other));
@@ -88,7 +95,7 @@ fn inputs(read: &BTreeSet<String>, known: &BTreeSet<String>) -> BTreeSet<String>
             .iter()
             .any(|other| other != *topic && names::share_word(topic, other));
         let is_for_failures = names::is_dead_letter_queue(topic) || names::is_failure(topic) && has_sibling;
-        !is_retry && !names::is_detour(topic) && !is_for_failures
+        !is_retry && !names::is_intermediate(topic) && !is_for_failures
     };
     let primary = BTreeSet::from_iter(read.iter().filter(is_primary).cloned());
     if primary.is_empty() { read.clone() } else { primary }

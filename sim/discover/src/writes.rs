@@ -1,4 +1,4 @@
-//! Which program writes which table, going by the words that it has sent to the database.
+//! Infers which program writes which table, from the words in its captured database traffic.
 
 use std::collections::BTreeSet;
 
@@ -11,17 +11,17 @@ const REDIS_WRITES: &str = "set setex setnx psetex mset hset hmset hsetnx sadd z
 pub(super) struct Writes {
     pub inserters: BTreeSet<String>,
     pub updaters: BTreeSet<String>,
-    /// The words of the updates' assignments, in lower case. The changed columns are among them.
+    /// The lowercase words in the `SET` clauses of updates. They include the changed columns.
     pub assigned: BTreeSet<String>,
 }
 
-/// The part of a `capture` log from this second on.
+/// The part of a `capture` log that starts at `second`.
 pub(super) fn since(log: &str, second: f64) -> &str {
     let is_earlier = |line: &&str| line.split('s').next().and_then(|time| time.parse().ok()) < Some(second);
     &log[log.split_inclusive('\n').take_while(is_earlier).map(str::len).sum()..]
 }
 
-/// The requests in a server's `capture` log: the program that sent each, and its words.
+/// The requests in a server's `capture` log, as (sending program, words of the request).
 pub(super) fn requests(log: &str) -> BTreeSet<(&str, Vec<String>)> {
     let requests = log.lines().filter_map(|line| {
         let (_, rest) = line.split_once(" #")?;
@@ -33,16 +33,16 @@ pub(super) fn requests(log: &str) -> BTreeSet<(&str, Vec<String>)> {
     requests.collect()
 }
 
-/// The words of bytes that are written with Rust's escapes.
+/// Splits bytes that were printed with Rust's escapes into lowercase words.
 fn words(escaped: &str) -> Vec<String> {
-    let mut pieces = escaped.split('\\');
-    let first = pieces.next();
-    let others = pieces.filter_map(|piece| piece.get(if piece.starts_with('x') { 3 } else { 1 }..));
+    let mut chunks = escaped.split('\\');
+    let first = chunks.next();
+    let others = chunks.filter_map(|chunk| chunk.get(if chunk.starts_with('x') { 3 } else { 1 }..));
     let is_separator = |letter: char| !letter.is_alphanumeric() && !"_-".contains(letter);
     let words = first
         .into_iter()
         .chain(others)
-        .flat_map(|piece| piece.split(is_separator));
+        .flat_map(|chunk| chunk.split(is_separator));
     words.filter(|word| !word.is_empty()).map(str::to_lowercase).collect()
 }
 
@@ -50,18 +50,19 @@ pub(super) fn of_table(kind: DatabaseKind, table: &str, requests: &BTreeSet<(&st
     let table = words(table);
     let mut writes = Writes::default();
     for (program, words) in requests {
-        for (index, verb) in words.iter().enumerate() {
+        for (index, keyword) in words.iter().enumerate() {
             let rest = &words[index + 1..];
-            // A schema may come first, and a byte of the message's length may look like a letter before the verb.
+            // The table's name may follow a schema name. The keyword may have a stray prefix, since a byte of the
+            // message length can look like a letter.
             let is_on_table = || rest.iter().take(2).any(|word| Some(word) == table.last());
             if kind == DatabaseKind::Redis {
                 let has_key = || table.iter().all(|part| rest.iter().any(|word| word.starts_with(part)));
-                if REDIS_WRITES.split(' ').any(|write| write == verb) && has_key() {
+                if REDIS_WRITES.split(' ').any(|write| write == keyword) && has_key() {
                     writes.inserters.insert((*program).to_owned());
                 }
-            } else if ["into", "insert", "copy"].contains(&verb.as_str()) && is_on_table() {
+            } else if ["into", "insert", "copy"].contains(&keyword.as_str()) && is_on_table() {
                 writes.inserters.insert((*program).to_owned());
-            } else if (verb.ends_with("update") || verb == "findandmodify") && is_on_table() {
+            } else if (keyword.ends_with("update") || keyword == "findandmodify") && is_on_table() {
                 writes.updaters.insert((*program).to_owned());
                 let assignments = rest.iter().skip_while(|word| *word != "set").skip(1);
                 let is_end = |word: &String| ["where", "returning", "lsid"].contains(&word.as_str());

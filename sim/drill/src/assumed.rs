@@ -1,4 +1,5 @@
-//! The clients that a drill had to assume, and what the defaults of other libraries would lose in their place.
+//! Tracks the clients whose library a drill had to assume, and what they would lose with the defaults of other
+//! libraries.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -18,7 +19,7 @@ use crate::scope::Flows;
 /// The most common libraries that default to `acks=1` and to `acks=0`.
 pub(crate) const WEAKEST: [Library; 2] = [Library::Sarama, Library::KafkaGo];
 
-/// The failures in which `acks` decides about a loss, the most ordinary first.
+/// The failures in which `acks` decides whether records are lost, the most common first.
 const TESTING_ACKS: [Kind; 6] = [
     Kind::BrokerCrash,
     Kind::ZoneCrash,
@@ -46,7 +47,7 @@ pub(crate) fn clients(scenario: &Scenario) -> AssumedClients {
     assumed
 }
 
-/// The scenario with the defaults of `library` for the producers of which nothing is known, if it has any.
+/// A copy of the scenario in which the unknown producers use the defaults of `library`. `None` if that changes nothing.
 pub(crate) fn with_producers_of(scenario: &Scenario, library: Library) -> Option<Scenario> {
     let mut weaker = scenario.clone();
     for producers in weaker.producers.iter_mut().filter(|producers| is_unknown(producers)) {
@@ -55,8 +56,9 @@ pub(crate) fn with_producers_of(scenario: &Scenario, library: Library) -> Option
     (weaker != *scenario).then_some(weaker)
 }
 
-/// How well a failure tests the `acks` of those producers; the more, the better. `None` if it takes none of their leaders.
-pub(crate) fn test_of_acks(scenario: &Scenario, failure: &Failure) -> Option<(Reverse<usize>, usize)> {
+/// Ranks how well a failure tests the `acks` of the unknown producers; higher is better. `None` if it hits no leader of
+/// their topics.
+pub(crate) fn acks_test_rank(scenario: &Scenario, failure: &Failure) -> Option<(Reverse<usize>, usize)> {
     let rank = TESTING_ACKS.iter().position(|kind| *kind == failure.kind)?;
     let names = topics(scenario);
     let topics = scenario.topics.iter().filter(|topic| names.contains(&topic.name));
@@ -67,7 +69,7 @@ pub(crate) fn test_of_acks(scenario: &Scenario, failure: &Failure) -> Option<(Re
     (failed > 0).then_some((Reverse(rank), failed))
 }
 
-/// How many records the topics of those producers lost in a row.
+/// The number of records that the unknown producers' topics lost in this row of results.
 pub(crate) fn lost(scenario: &Scenario, row: &Row) -> u64 {
     let topics = topics(scenario);
     let is_theirs = |subject: &Subject| matches!(subject, Subject::Topic(topic) if topics.contains(topic));
@@ -75,7 +77,8 @@ pub(crate) fn lost(scenario: &Scenario, row: &Row) -> u64 {
     cells.map(|cell| cell.figures.lost.records).sum()
 }
 
-/// The doubt that a row's reruns raise, if the user's `file` has unknown producers, and those could lose records.
+/// An unchecked requirement, if the user's `file` has unknown producers and the row's reruns with weaker defaults may
+/// have lost records.
 pub(crate) fn doubt(file: &Scenario, row: &Row) -> Option<Requirement> {
     let may_lose = row.weaker_defaults.iter().any(|rerun| rerun.lost != Some(0));
     let losses = losses(row).filter(|_| may_lose && file.producers.iter().any(is_unknown))?;
@@ -84,7 +87,7 @@ pub(crate) fn doubt(file: &Scenario, row: &Row) -> Option<Requirement> {
     Some(requirement.unknown(format!("Java's are assumed, but {losses}; {way_out}")))
 }
 
-/// `when broker 1 crashes, producers with sarama's defaults lose 17 records, and …`
+/// Describes the reruns' losses: `when broker 1 crashes, producers with sarama's defaults lose 17 records, and …`
 pub(crate) fn losses(row: &Row) -> Option<String> {
     let each = row
         .weaker_defaults
@@ -97,8 +100,8 @@ pub(crate) fn losses(row: &Row) -> Option<String> {
     Some(format!("when {}, producers {all}", row.title()))
 }
 
-/// Marks the harms that only show what a made-up client or load does.
-pub(crate) fn mark(scenario: &Scenario, row: &mut Row) {
+/// Sets `is_assumed` on the cells whose harm only comes from a client or load that Trial made up.
+pub(crate) fn flag_assumed_harms(scenario: &Scenario, row: &mut Row) {
     let flows = Flows::of(scenario);
     let has_assumed_load = |topic: &str| flows.producers(topic).iter().all(|producers| producers.assumed_rate);
     for cell in row.cells.iter_mut().filter(|cell| cell.harm().is_some()) {
@@ -130,7 +133,8 @@ fn is_unknown(producers: &ProducerGroup) -> bool {
     has_unknown_library(producers) && has_unknown_acks(producers) && producers.transactions.is_none()
 }
 
-/// Another library than Java's was chosen by the user, as with `--set`.
+/// Whether the library is only assumed. Any library other than Java must have been chosen by the user, for example with
+/// `--set`.
 fn has_unknown_library(producers: &ProducerGroup) -> bool {
     producers.assumed_library && producers.config.trial_client == Library::Java
 }

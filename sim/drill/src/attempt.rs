@@ -1,4 +1,4 @@
-//! One trial of a drill: a case for the representatives, and the row that it gives for all topics and groups.
+//! One trial of a drill. It runs only representative topics and groups, and yields a row of results for all of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,45 +12,46 @@ use crate::case::{self, Case};
 use crate::classes::Selection;
 use crate::judge::judge;
 use crate::kind::Kind;
-use crate::load::most_partitions;
+use crate::load::max_partitions;
 use crate::plan::Planned;
 use crate::results::{Row, Subject};
 use crate::treatment::Batch;
 use crate::{live, present};
 
-/// What trials are run for.
+/// The reason for running a batch of trials.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Purpose {
-    /// The outcome needs a timeline, and no files are kept.
+    /// Finding the cluster's layout. The outcome needs a timeline, and no files are kept.
     Layout,
-    /// No files are kept.
+    /// An auxiliary trial, such as one without a failure or at peak load. No files are kept.
     Calm,
     Failures,
     Cures,
-    /// A failure again, with other libraries for the assumed producers.
+    /// Repeating a failure with other libraries for the assumed producers.
     WeakerDefaults,
 }
 
-/// Runs each scenario with the drill's seed, and passes on its index and its outcome, which has a record.
+/// A callback that runs each scenario with the drill's seed, and reports its index and outcome. The outcome includes a
+/// run record.
 pub type Trials<'a> = &'a mut dyn FnMut(Purpose, Vec<&Scenario>, &mut dyn FnMut(usize, &Outcome));
 
 pub(crate) struct Attempt {
     case: Case,
-    /// The case's scenario with the cluster's present state, or with the operations of a cure.
+    /// The scenario to run: the case's, plus the cluster's present state or the operations of a cure.
     scenario: Scenario,
     selection: Selection,
 }
 
 impl Attempt {
-    /// The failure, on `base` as it is.
+    /// The first attempt: the failure on `base`, without any cure.
     pub fn first(
         base: &Scenario,
         planned: &Planned<'_>,
         name: &str,
         trials: Trials<'_>,
     ) -> Result<Attempt, ScenarioError> {
-        let is_wanted = |subject: &Subject| planned.only.as_ref().is_none_or(|only| only == subject);
-        let selection = Selection::new(&[base], &planned.failure, planned.load, &planned.pinned, is_wanted);
+        let is_selected = |subject: &Subject| planned.only.as_ref().is_none_or(|only| only == subject);
+        let selection = Selection::new(&[base], &planned.failure, planned.load, &planned.pinned, is_selected);
         let case = case_of(&reduced(base, planned, &selection), planned, name, trials)?;
         let mut scenario = case.scenario.clone();
         if planned.failure.kind != Kind::DiskFills {
@@ -59,27 +60,27 @@ impl Attempt {
         Attempt::new(case, scenario, selection)
     }
 
-    /// The failure again, after a batch's operations. All replicas are in sync, since a runbook begins with that.
+    /// A rerun of the failure after a batch of cures. All replicas start in sync, since that is a runbook's first step.
     pub fn rerun(
         batch: &Batch,
         planned: &Planned<'_>,
         name: &str,
         trials: Trials<'_>,
     ) -> Result<Attempt, ScenarioError> {
-        let is_wanted =
+        let is_selected =
             |subject: &Subject| batch.subjects.contains(subject) || batch.subjects.contains(&Subject::Cluster);
         let selection = Selection::new(
             &[planned.base, &batch.cured],
             &planned.failure,
             planned.load,
             &planned.pinned,
-            is_wanted,
+            is_selected,
         );
         let mut cured = reduced(&batch.cured, planned, &selection);
-        // A model of a disk has other topics and times than the cluster.
+        // A disk's scale model has different topics and times from the cluster, so cures cannot be applied live there.
         let is_live = planned.failure.kind != Kind::DiskFills;
         if is_live {
-            live::make_room(&mut cured, batch.restarts);
+            live::postpone_failure(&mut cured, batch.restarts);
         }
         let case = case_of(&cured, planned, name, trials)?;
         let mut scenario = case.scenario.clone();
@@ -114,12 +115,13 @@ fn case_of(base: &Scenario, planned: &Planned<'_>, name: &str, trials: Trials<'_
         *members.entry(&workers.group).or_default() += workers.count;
     }
     let mut owners = BTreeSet::new();
-    // The failure of an idle member tests nothing. A calm trial begins as the case will, and shows who has work.
+    // Failing an idle member tests nothing. A trial without faults starts exactly as the case will, and so shows which
+    // members own partitions.
     if matches!(planned.failure.kind, Kind::ConsumerCrash | Kind::ConsumerHang)
         && base
             .workers
             .iter()
-            .any(|workers| members[&*workers.group] > most_partitions(base, &workers.topics))
+            .any(|workers| members[&*workers.group] > max_partitions(base, &workers.topics))
     {
         trials(
             Purpose::Calm,
@@ -142,7 +144,7 @@ fn case_of(base: &Scenario, planned: &Planned<'_>, name: &str, trials: Trials<'_
     Case::new(base, &planned.failure, planned.load, name, &owners)
 }
 
-/// Runs the attempts. Each gives its row, and the results of its scenario's requirements.
+/// Runs the attempts, and returns for each its row and the results of its scenario's requirements.
 pub(crate) fn judged(purpose: Purpose, attempts: &[Attempt], trials: Trials<'_>) -> Vec<(Row, Requirements)> {
     let mut rows = Vec::new();
     let scenarios = attempts.iter().map(|attempt| &attempt.scenario).collect();

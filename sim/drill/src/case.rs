@@ -15,24 +15,24 @@ use sim_scenario::toml_file::error::ScenarioError;
 use crate::clients::commits_record_in_progress;
 use crate::disk_model::DiskModel;
 use crate::failure::Failure;
-use crate::faults::{LEAST_PROCESSING, Script, UNREPLICATED};
+use crate::faults::{MIN_PROCESSING, Script, UNREPLICATED};
 use crate::kind::Kind;
 use crate::layout::has_quorum;
 use crate::load;
 use crate::results::Load;
 use crate::timing::{OUTLAST, Timeouts, has_short_retention, usual_delay};
 
-/// Groups form and commit a priming burst within this time, apart from `group.initial.rebalance.delay.ms`.
+/// The time for groups to form and commit a priming burst of records, excluding `group.initial.rebalance.delay.ms`.
 const START_UP: Duration = Duration::from_secs(18);
 /// Normal lag and latency are measured for this long before the failure.
 const CALM: Duration = Duration::from_secs(10);
-/// A burst within this time after a failure begins reaches the transaction that is open then.
+/// A burst that is sent within this time after a failure begins joins the transaction that is open at that moment.
 const ONSET: Duration = Duration::from_millis(10);
-/// The load goes on for this long after the failure.
-const AFTERMATH: Duration = Duration::from_secs(25);
+/// The load continues for this long after the failure.
+const LOAD_AFTER_FAILURE: Duration = Duration::from_secs(25);
 
-/// The scenario from which all cases derive: without faults, and with a steady load on every topic. `unchecked` gets
-/// the requirements that it leaves out.
+/// The scenario from which all cases derive: without faults, and with a steady load on every topic. Requirements that
+/// it drops are added to `unchecked`.
 pub(crate) fn base(scenario: &Scenario, notes: &mut Vec<String>, unchecked: &mut Requirements) -> Scenario {
     let mut base = Scenario {
         faults: Vec::new(),
@@ -67,7 +67,8 @@ pub(crate) fn base(scenario: &Scenario, notes: &mut Vec<String>, unchecked: &mut
         base.assumed
             .push("topics without a producer are written with the Java client's defaults, such as acks=all".into());
     }
-    // Brokers enforce retention every five minutes, and a real failure can come at any point of that cycle.
+    // Check retention more often: brokers do so every five minutes by default, and a real failure can come at any point
+    // of that cycle.
     if base.topics.iter().any(has_short_retention) {
         let interval = &mut base.cluster.config.log_retention_check_interval_ms;
         *interval = (*interval).min(CALM.as_millis() as u64);
@@ -112,12 +113,12 @@ pub(crate) fn base(scenario: &Scenario, notes: &mut Vec<String>, unchecked: &mut
     base
 }
 
-/// When the failure begins.
+/// The time at which the failure begins.
 pub(crate) fn start(base: &Scenario) -> Duration {
     base.warm_up + CALM
 }
 
-/// The start-up and the calm time of `base`, which show its layout and its latencies.
+/// A scenario with only the start-up and the fault-free period of `base`, which shows its layout and its latencies.
 pub(crate) fn calm(base: &Scenario, load: Load) -> Result<Scenario, ScenarioError> {
     let mut scenario = base.clone();
     if load == Load::Probe {
@@ -131,14 +132,14 @@ pub(crate) fn calm(base: &Scenario, load: Load) -> Result<Scenario, ScenarioErro
 pub(crate) struct Case {
     pub scenario: Scenario,
     pub failure: Failure,
-    /// A probing load that needed no change is the full one.
+    /// The load that the case runs under. A probing load that equals the user's own counts as `Full`.
     pub load: Load,
     pub is_primed: bool,
     /// The user's limits that apply. The scenario also has the drill's own criteria.
     pub limits: Vec<Limit>,
-    /// The user's limits above 0, which a probing load can neither keep nor miss.
+    /// The user's nonzero limits, which cannot be judged under a probing load.
     pub waived: Vec<Limit>,
-    /// What `scenario` is a scale model of, if it is one.
+    /// The disk model, if `scenario` is a scale model of a filling disk.
     pub disk_model: Option<DiskModel>,
 }
 
@@ -172,21 +173,22 @@ impl Case {
             load::prime(&mut scenario, start);
         }
         match kind {
-            Kind::HotKey => load::heat_a_key(&mut scenario, base.warm_up),
+            Kind::HotKey => load::add_hot_key(&mut scenario, base.warm_up),
             Kind::DoubleLoad => load::double(&mut scenario, base.warm_up),
-            // A handler that takes no time would never have a record in progress.
+            // Enforce a minimum processing time, since an instant handler would never have a record in progress.
             Kind::ConsumerCrash => {
                 for workers in scenario
                     .workers
                     .iter_mut()
                     .filter(|workers| commits_record_in_progress(workers))
                 {
-                    workers.processing = workers.processing.max(LEAST_PROCESSING);
+                    workers.processing = workers.processing.max(MIN_PROCESSING);
                 }
             }
             _ => {}
         }
-        // No link carries only the metadata of a broker that is a voter too.
+        // Switch to dedicated controllers: a broker that is also a voter has no separate link on which to delay only
+        // its metadata.
         let cluster = &mut scenario.cluster;
         if failure.has_slow_metadata && cluster.dedicated_controllers == 0 && has_quorum(cluster, 1) {
             cluster.dedicated_controllers = std::mem::take(&mut cluster.combined_controllers);
@@ -195,11 +197,9 @@ impl Case {
         waived.retain(|limit| load == Load::Probe && limit.amount > 0);
         if load == Load::Probe || kind.is_severe() {
             scenario.measures.clear();
-            // Harm that must not happen at all counts under any load.
-            scenario.at_most.retain(|_, most| *most == 0 && !kind.is_severe());
-            scenario
-                .counts_at_most
-                .retain(|_, most| *most == 0 && !kind.is_severe());
+            // Keep the limits of zero, since harm that must never happen counts under any load.
+            scenario.at_most.retain(|_, max| *max == 0 && !kind.is_severe());
+            scenario.counts_at_most.retain(|_, max| *max == 0 && !kind.is_severe());
         }
         if kind.tests_capacity() || kind == Kind::SurvivorLoad {
             scenario
@@ -210,7 +210,7 @@ impl Case {
         let aftermath = if kind.tests_capacity() || kind == Kind::SurvivorLoad {
             Duration::ZERO
         } else {
-            AFTERMATH
+            LOAD_AFTER_FAILURE
         };
         scenario.faults = script.faults;
         scenario.teaches = format!("What happens when {} {}.", failure.target(), kind.verb());
@@ -269,13 +269,14 @@ fn with_load(base: &Scenario, kind: Kind, load: Load) -> Scenario {
             let every = Timeouts::of(&scenario).failover(kind) + OUTLAST;
             load::aim_at_handovers(&mut scenario, start(base), every);
         } else if kind.hits_servers() && !kind.is_severe() {
-            // A transactional producer that the failure finds in a commit just waits, with no record that could expire.
+            // Send a burst as the failure begins. A transactional producer that is caught in a commit would otherwise
+            // just wait, with no record that could expire.
             load::aim_at(&mut scenario, start(base), ONSET, |producers| {
                 producers.config.transactional_id.is_some() && load::gives_up_early(&producers.config)
             });
         }
         if kind == Kind::ConsumerCrash {
-            // A backlog keeps a member busy until its next background commit.
+            // Send a burst, so that a backlog keeps the member busy until its next background commit.
             let at_risk = base
                 .workers
                 .iter()
@@ -289,7 +290,7 @@ fn with_load(base: &Scenario, kind: Kind, load: Load) -> Scenario {
     scenario
 }
 
-/// States the drill's criteria in the scenario, so that `replay` and `confirm` fail where a cell does.
+/// Adds the drill's criteria to the scenario, so that `replay` and `confirm` fail whenever the drill's result does.
 fn require_survival(scenario: &mut Scenario, kind: Kind) {
     let mut checks = vec![
         Check::LostWrite,
@@ -337,13 +338,15 @@ fn require_survival(scenario: &mut Scenario, kind: Kind) {
     }
 }
 
-/// Reads the scenario back from its text, which validates it and makes the kept file repeat the trial.
+/// Sets the scenario's time limits, then writes and reparses it. That validates it, and ensures that the stored file
+/// reproduces the trial.
 fn finish(mut scenario: Scenario, name: &str, duration: Duration) -> Result<Scenario, ScenarioError> {
     scenario.duration = duration;
-    // A short `settle` was chosen for the file's own faults.
+    // Raise a short `settle`, which was chosen for the file's own faults.
     scenario.settle = scenario.settle.max(Duration::from_secs(180));
     scenario.wait_for_timers = true;
-    // The limit was chosen for the file's own duration, which a hung consumer exceeds many times.
+    // Raise the limits, which were chosen for the file's own duration. The trial of a hung consumer lasts many times
+    // longer.
     scenario.limits.memory = scenario.limits.memory.max(3 << 30);
     scenario.limits.sim_time = (duration + scenario.settle) * 2;
     Ok(parse(name, name, &scenario.write().to_string())?.scenario)

@@ -1,7 +1,9 @@
-//! Chooses the topics and groups that run in a trial, and infers the cells of the others.
+//! Groups topics and consumer groups into classes that fail alike. Only a few of each class run in a trial, and the
+//! results of the others are inferred.
 //!
-//! Topics are alike under a failure if they have the same settings and producers, and it takes the same replicas from
-//! them. Groups are alike if their members and topics are, and it takes the same replicas from their coordinators.
+//! Topics are in the same class if they have the same settings and producers, and the failure takes the same replicas
+//! from them. Groups are in the same class if their members and topics are alike, and the failure takes the same
+//! replicas from their coordinators.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,43 +16,43 @@ use crate::present;
 use crate::results::{Cell, Harm, Load, Row, Subject};
 use crate::scope::Flows;
 
-/// How many members of a class run. One alone can miss a narrow window.
+/// How many members of each class run. A single one could miss a narrow timing window.
 const REPRESENTATIVES: usize = 2;
-/// A group with more topics reads only one of each class, unless it must have its own load.
-const MOST_INPUTS: usize = 8;
+/// A group with more input topics than this reads only one of each class, unless it must run under its real load.
+const MAX_INPUTS: usize = 8;
 
-/// What runs in a trial.
+/// The topics and groups that run in a trial.
 #[derive(Default)]
 pub(crate) struct Selection {
     running: BTreeSet<Subject>,
-    /// The other subjects, each with the running ones of its class.
+    /// Each subject that does not run, with the running representatives of its class.
     inferred: BTreeMap<Subject, Vec<Subject>>,
-    /// The same for the running subjects that are not pinned.
+    /// Each running subject that is not pinned, with the running representatives of its class.
     peers: BTreeMap<Subject, Vec<Subject>>,
 }
 
-/// Numbers for the classes of one scenario's topics and groups.
+/// The class number of each topic and group in one scenario.
 type Classes = BTreeMap<Subject, usize>;
 
 impl Selection {
-    /// `versions` is a scenario, and in a rerun also the same with cures. `pinned` subjects run in any case. The others
-    /// get a cell if they are `wanted`.
+    /// Selects the subjects to run. `versions` holds the scenario, followed in a rerun by its cured version. `pinned`
+    /// subjects always run. Others get a result only if `is_selected` accepts them.
     pub fn new(
         versions: &[&Scenario],
         failure: &Failure,
         load: Load,
         pinned: &BTreeSet<Subject>,
-        is_wanted: impl Fn(&Subject) -> bool,
+        is_selected: impl Fn(&Subject) -> bool,
     ) -> Selection {
         let scenario = versions[versions.len() - 1];
         let classes = Vec::from_iter(versions.iter().map(|version| classify(version, failure, load, true)));
         let class_of = |subject: &Subject| Vec::from_iter(classes.iter().map(|classes| classes.get(subject).copied()));
         let mut members: BTreeMap<_, Vec<Subject>> = BTreeMap::new();
-        // Groups choose first, since their topics must run anyway. Small topics are the cheapest.
+        // Select groups first, since their topics must run anyway. Then prefer small topics, which are the cheapest.
         let mut topics = Vec::from_iter(&scenario.topics);
         topics.sort_by_key(|topic| topic.partitions);
         let topics = topics.into_iter().map(|topic| Subject::Topic(topic.name.clone()));
-        for subject in groups(scenario).into_iter().chain(topics).filter(&is_wanted) {
+        for subject in groups(scenario).into_iter().chain(topics).filter(&is_selected) {
             let is_topic = matches!(subject, Subject::Topic(_));
             members.entry((is_topic, class_of(&subject))).or_default().push(subject);
         }
@@ -100,9 +102,9 @@ impl Selection {
         selection
     }
 
-    /// Lets each sampled group take a result from any running one of its wider class.
+    /// Lets each sampled group take its result from any running group of its `wider` class, which ignores coordinators.
     ///
-    /// Whether a member stays with a deposed leader depends on the broker that it happens to ask for metadata. Its
+    /// Whether a member keeps using a deposed leader depends on which broker it happens to ask for metadata. Its
     /// coordinator only changes the odds.
     fn add_peers(&mut self, wider: &Classes) {
         for (subject, peers) in self.peers.iter_mut().chain(&mut self.inferred) {
@@ -114,7 +116,7 @@ impl Selection {
         }
     }
 
-    /// The scenario with only what runs.
+    /// Reduces the scenario to the subjects that run.
     pub fn apply(&self, scenario: &Scenario) -> Scenario {
         let has_topic = |name: &String| self.running.contains(&Subject::Topic(name.clone()));
         let has_group = |name: &String| self.running.contains(&Subject::Group(name.clone()));
@@ -141,8 +143,8 @@ impl Selection {
         reduced
     }
 
-    /// Gives each subject that did not run the worst cell of its class. So does one that ran, and escaped the loss or the
-    /// outage of another by chance.
+    /// Gives each subject that did not run the worst result of its class. A subject that did run gets it too, if it
+    /// only escaped a peer's loss or outage by chance.
     pub fn infer(&self, row: &mut Row) {
         let ran = BTreeMap::from_iter(row.cells.iter().map(|cell| (&cell.subject, cell)));
         let mut inferred = Vec::new();
@@ -154,7 +156,7 @@ impl Selection {
             let is_severe = matches!(worst.harm(), Some(Harm::Loss | Harm::Outage));
             let has_escaped = ran
                 .get(subject)
-                .is_some_and(|own| is_severe && own.harm() < worst.harm());
+                .is_some_and(|existing| is_severe && existing.harm() < worst.harm());
             if has_escaped || !self.running.contains(subject) {
                 inferred.push(Cell {
                     subject: subject.clone(),
@@ -169,7 +171,7 @@ impl Selection {
         row.cells.sort_by(|one, other| one.subject.cmp(&other.subject));
     }
 
-    /// The subject itself if it runs, or else one of its class.
+    /// The subject itself if it runs, or else a running one of its class.
     pub fn representative<'a>(&'a self, subject: &'a Subject) -> &'a Subject {
         self.inferred
             .get(subject)
@@ -199,7 +201,7 @@ fn groups(scenario: &Scenario) -> BTreeSet<Subject> {
     names.cloned().map(Subject::Group).collect()
 }
 
-/// Makes producers write to other topics, at the same rate for each.
+/// Makes producers write to other topics, keeping the rate per topic.
 pub(crate) fn retarget(producers: &mut ProducerGroup, topics: Vec<String>) {
     if topics.len() != producers.topics.len() {
         producers.rate *= topics.len() as f64 / producers.topics.len() as f64;
@@ -207,7 +209,7 @@ pub(crate) fn retarget(producers: &mut ProducerGroup, topics: Vec<String>) {
     producers.topics = topics;
 }
 
-/// What must run for a subject to have its load.
+/// The other subjects that must run for this one to get its load.
 fn needed_by<C: Ord>(
     subject: &Subject,
     scenario: &Scenario,
@@ -233,7 +235,7 @@ fn needed_by<C: Ord>(
             needed.extend(consumers.map(|consumers| topic(&consumers.topic)));
             for workers in flows.members(name) {
                 let mut inputs = Vec::from_iter(workers.topics.iter().map(|name| topic(name)));
-                if inputs.len() > MOST_INPUTS && load == Load::Probe {
+                if inputs.len() > MAX_INPUTS && load == Load::Probe {
                     let mut seen = BTreeSet::new();
                     inputs.retain(|input| seen.insert(class_of(input)));
                 }
@@ -245,10 +247,10 @@ fn needed_by<C: Ord>(
     needed
 }
 
-/// Gives equal values the same number.
-struct Numbers<T>(Vec<T>);
+/// Interns values: equal values get the same number.
+struct Interner<T>(Vec<T>);
 
-impl<T: PartialEq> Numbers<T> {
+impl<T: PartialEq> Interner<T> {
     fn of(&mut self, value: T) -> usize {
         self.0.iter().position(|known| *known == value).unwrap_or_else(|| {
             self.0.push(value);
@@ -264,10 +266,10 @@ fn classify(scenario: &Scenario, failure: &Failure, load: Load, by_coordinator: 
     let role = |replicated: Replicated<'_>| {
         let mut roles = Vec::from_iter(domains.iter().map(|brokers| role(replicated.partitions, brokers)));
         if let Some(shrunken) = out_of_sync.get(replicated.topic) {
-            let own = shrunken
+            let existing = shrunken
                 .iter()
                 .filter(|one| replicated.index.is_none_or(|index| index == one.index as usize));
-            let in_sync = Vec::from_iter(own.map(|partition| partition.isr.clone()));
+            let in_sync = Vec::from_iter(existing.map(|partition| partition.isr.clone()));
             for size in BTreeSet::from_iter(in_sync.iter().map(Vec::len)) {
                 let of_size = Vec::from_iter(in_sync.iter().filter(|isr| isr.len() == size).cloned());
                 roles.push((size, 0));
@@ -276,7 +278,7 @@ fn classify(scenario: &Scenario, failure: &Failure, load: Load, by_coordinator: 
         }
         (replicated.factor, roles)
     };
-    let mut kinds_of_producer = Numbers(Vec::new());
+    let mut kinds_of_producer = Interner(Vec::new());
     let producers = scenario.producers.iter();
     let producers = BTreeMap::from_iter(producers.map(|producers| {
         (
@@ -286,7 +288,7 @@ fn classify(scenario: &Scenario, failure: &Failure, load: Load, by_coordinator: 
     }));
 
     let mut classes = Classes::new();
-    let mut configs = Numbers(Vec::new());
+    let mut configs = Interner(Vec::new());
     let mut topics = BTreeMap::new();
     for topic in &scenario.topics {
         let writers = BTreeSet::from_iter(
@@ -301,14 +303,14 @@ fn classify(scenario: &Scenario, failure: &Failure, load: Load, by_coordinator: 
             topic.partitions > 1,
             role(Replicated::of(topic)),
             (flows.producers(&topic.name).len(), writers),
-            // Each output of a worker has records of its own kind.
+            // A topic that workers write to is a class of its own, since each output has different records.
             (!workers.is_empty()).then_some(&topic.name),
         );
         let next = topics.len();
         classes.insert(Subject::Topic(topic.name.clone()), *topics.entry(key).or_insert(next));
     }
     let partitions = BTreeMap::from_iter(scenario.topics.iter().map(|topic| (&topic.name, topic.partitions)));
-    let mut kinds_of_member = Numbers(Vec::new());
+    let mut kinds_of_member = Interner(Vec::new());
     let mut known_groups = BTreeMap::new();
     for group in groups(scenario) {
         let name = group.name();
@@ -342,7 +344,7 @@ fn classify(scenario: &Scenario, failure: &Failure, load: Load, by_coordinator: 
 fn domains(scenario: &Scenario, failure: &Failure) -> Vec<Vec<u32>> {
     let singly = match failure.kind {
         Kind::RollingRestart | Kind::DegradedRestart | Kind::EphemeralStorage => failure.domain.brokers.clone(),
-        // Which voter is active is known only in the trial.
+        // Include every voter, since the active controller is only known during the trial.
         kind if kind.hits_controller() && scenario.cluster.dedicated_controllers == 0 => scenario.cluster.voter_ids(),
         _ => Vec::new(),
     };
@@ -351,20 +353,22 @@ fn domains(scenario: &Scenario, failure: &Failure) -> Vec<Vec<u32>> {
     domains
 }
 
-/// The most replicas that one partition has on these brokers, and the same for the partitions that they lead.
+/// The maximum number of replicas that any partition has on these brokers, and the same maximum among the partitions
+/// that they lead.
 fn role(partitions: &[Vec<u32>], brokers: &[u32]) -> (usize, usize) {
-    let (mut most, mut most_led) = (0, 0);
+    let (mut max, mut max_led) = (0, 0);
     for replicas in partitions {
         let count = replicas.iter().filter(|replica| brokers.contains(replica)).count();
-        most = most.max(count);
+        max = max.max(count);
         if replicas.first().is_some_and(|leader| brokers.contains(leader)) {
-            most_led = most_led.max(count);
+            max_led = max_led.max(count);
         }
     }
-    (most, most_led)
+    (max, max_led)
 }
 
-/// The producers without their names, and with their rate for one topic. A transactional id stays, with its coordinator.
+/// A producer group without its name and topics, and with its rate per topic, for comparing classes. The transactional
+/// id stays, since it determines the coordinator.
 fn anonymous_producers(producers: &ProducerGroup, scenario: &Scenario) -> ProducerGroup {
     let mut anonymous = producers.clone();
     anonymous.name.clear();
@@ -378,7 +382,8 @@ fn anonymous_producers(producers: &ProducerGroup, scenario: &Scenario) -> Produc
 
 fn anonymous_workers(workers: &WorkerGroup) -> WorkerGroup {
     let mut anonymous = workers.clone();
-    // The coordinators of their transactions and share partitions are not part of a class.
+    // Keep the names of transactional and share workers, so that they stay distinct: classes do not account for their
+    // coordinators.
     if !workers.is_share() && workers.commit != CommitMode::Transaction {
         anonymous.name.clear();
         anonymous.group.clear();
@@ -397,7 +402,7 @@ mod tests {
     use crate::layout::Domain;
     use crate::testing::{row, scenario};
 
-    /// The topics `t0`, `t1` and so on have these keys, and `shop` writes to all.
+    /// A scenario whose topics `t0`, `t1` and so on have these TOML keys. The producer `shop` writes to all of them.
     fn cluster(topics: &[&str], more: &str) -> Scenario {
         let names = Vec::from_iter((0..topics.len()).map(|index| format!("t{index}")));
         let tables = names
@@ -439,7 +444,7 @@ mod tests {
         }
     }
 
-    /// `a`, `c` and `e` have partition 1 of the offsets topic, and `f` has partition 0.
+    /// A scenario with four groups: `a`, `c` and `e` map to partition 1 of the offsets topic, and `f` to partition 0.
     fn with_groups() -> Scenario {
         let workers = ["a", "c", "e", "f"].map(|name| format!("{{ name = '{name}', topics = ['t2'] }}"));
         let more = format!(

@@ -1,4 +1,5 @@
-//! The settings of clients in the terms of their libraries: names, defaults, and the changes that they accept.
+//! Expresses client settings in the terms of each client's library: its names, its defaults, and the changes that it
+//! accepts.
 
 use std::rc::Rc;
 
@@ -29,9 +30,9 @@ impl ClientConfig for ConsumerConfig {
 
 /// A change of a client's settings that its library accepts.
 pub(crate) struct Reconfiguration<T> {
-    /// `Producer.Idempotent=true, Net.MaxOpenRequests=1`
+    /// The change as text, such as `Producer.Idempotent=true, Net.MaxOpenRequests=1`.
     pub text: String,
-    /// It is empty if the program must change too.
+    /// The changed settings. Empty if the program's code must change too.
     pub settings: Vec<Setting>,
     pub edit: Rc<dyn Fn(&mut T)>,
 }
@@ -40,9 +41,9 @@ impl<T: ClientConfig> Reconfiguration<T> {
     /// `None` if `edit` changes nothing, or the library lacks a setting for it, or refuses the result.
     pub fn of(config: &T, edit: impl Fn(&mut T) + 'static) -> Option<Reconfiguration<T>> {
         let changed = move |config: &T| {
-            let mut wanted = config.clone();
-            edit(&mut wanted);
-            libraries::change(config, &wanted)
+            let mut requested = config.clone();
+            edit(&mut requested);
+            libraries::change(config, &requested)
         };
         let change = changed(config)?;
         let assignments = change.settings.iter().map(|(name, value)| assignment(name, value));
@@ -65,25 +66,25 @@ impl<T: ClientConfig> Reconfiguration<T> {
     }
 }
 
-/// The library's name for one of Java's settings, and that name with the client's value.
+/// Translates a Java setting to the library's name for it. Returns that name, and `name=value` with the client's value.
 pub(crate) fn stated<T: ClientConfig>(config: &T, java_key: &str) -> Option<(&'static str, String)> {
-    let (name, value) = libraries::spell(config, java_key)?;
+    let (name, value) = libraries::to_native(config, java_key)?;
     let mut text = assignment(name, &value);
-    // Users of other libraries often do not know that they have the value.
+    // Point out a library's default, since its users often do not know that they have this value.
     let library = config.library();
-    let default = libraries::spell(&defaults(config), java_key);
+    let default = libraries::to_native(&defaults(config), java_key);
     if library != Library::Java && default.is_some_and(|(_, default)| default == value) {
         text += &format!(" ({}'s default)", libraries::title(library));
     }
     Some((name, text))
 }
 
-/// The same client with the defaults of its library.
+/// The default config of this client's library.
 pub(crate) fn defaults<T: ClientConfig>(config: &T) -> T {
     libraries::with_defaults(&T::default(), config.library())
 }
 
-/// Whether a member that hangs can keep its partitions for good, whatever its settings are.
+/// Whether a hung member can keep its partitions forever, because its library has no `max.poll.interval.ms`.
 pub(crate) fn never_leaves(consumer: &ConsumerConfig) -> bool {
     libraries::name_of(Kind::Consumer, consumer.trial_client, "max.poll.interval.ms").is_none()
 }

@@ -1,7 +1,7 @@
-//! Adds clients for the weak partitions of internal topics that no client of the file uses.
+//! Adds clients that exercise the weak partitions of internal topics, if no client of the scenario uses those.
 //!
-//! Which partition a group or a transactional id gets depends on its name. A cluster must not pass because of the names
-//! that an import happened to see, or made up.
+//! The partition of a group or a transactional id depends on its name. A cluster must not pass just because of the
+//! names that an import happened to see or made up.
 
 use broker_core::config::{ProducerConfig, TopicConfig};
 use sim_scenario::scenario::{Scenario, Topic, WorkerGroup};
@@ -11,18 +11,20 @@ use crate::load::add_producer;
 use crate::results::{Results, Subject};
 use crate::{origins, placement, present};
 
-/// One of so many names has each partition of an internal topic, unless that has thousands.
-const NAMES: u32 = 10_000;
-/// The added transactional producers write to a sound topic of their own, so that no other is blamed for their harm.
+/// How many names to try. That is enough to hit every partition of an internal topic, unless it has thousands.
+const MAX_NAMES: u32 = 10_000;
+/// The topic of the added transactional producers. It is well replicated and theirs alone, so that no other topic is
+/// blamed for their failures.
 const TRANSACTIONAL_TOPIC: &str = "drill-transactions";
 
-/// `file` says which internal topics were described. `base` has their replicas pinned.
+/// Adds the clients to `base`, whose replicas must be pinned. Only the internal topics whose replicas `file` lists are
+/// considered.
 pub(crate) fn add_missing_clients(base: &mut Scenario, file: &Scenario) {
     let is_described = |name: &str| {
         let mut topics = file.internal_topics.iter();
         topics.any(|topic| topic.name == name && !topic.replicas.is_empty())
     };
-    // The sturdiest topic hides the least.
+    // Added groups read the most fault-tolerant topic, whose own outages are least likely to hide the coordinator's.
     let sturdiness = |topic: &Replicated<'_>| topic.factor.saturating_sub(topic.min_isr);
     let topic = base.topics.iter().rev().map(Replicated::of).max_by_key(sturdiness);
     let Some(topic) = topic.map(|topic| topic.topic.to_owned()) else {
@@ -47,10 +49,10 @@ pub(crate) fn add_missing_clients(base: &mut Scenario, file: &Scenario) {
                 transactional_id: Some(id),
                 ..ProducerConfig::of(base.cluster.config.version)
             };
-            let mut own = base.producers.iter().map(|producers| producers.config_of(1));
-            if !own.any(|config| is_weak(&config))
+            let mut configs = base.producers.iter().map(|producers| producers.config_of(1));
+            if !configs.any(|config| is_weak(&config))
                 && !base.workers.iter().any(|workers| is_weak(&workers.producer_of(1)))
-                // The first producer of a group has its number in its id.
+                // The first producer of a group gets `-1` appended to its transactional id.
                 && let Some(name) = names("transactions").find(|name| is_weak(&transactional(format!("{name}-1"))))
             {
                 let config = transactional(name.clone());
@@ -68,7 +70,7 @@ fn add_sound_topic(base: &mut Scenario) {
     if base.topics.iter().any(|topic| topic.name == TRANSACTIONAL_TOPIC) {
         return;
     }
-    // With a leader that another topic has too, it takes no further failures to cover it.
+    // Reuse another topic's leader, so that covering this topic needs no extra failures.
     let leader = base
         .topics
         .iter()
@@ -85,10 +87,10 @@ fn add_sound_topic(base: &mut Scenario) {
         ..TopicConfig::default()
     };
     base.topics.push(topic);
-    origins::make_up(base, TRANSACTIONAL_TOPIC);
+    origins::set_made_up(base, TRANSACTIONAL_TOPIC);
 }
 
-/// Gives the results of the added transactional producers to the topic that they tried.
+/// Attributes the results of the added transactional producers to `__transaction_state`, which is what they test.
 pub(crate) fn name_tried_topic(results: &mut Results) {
     let (added, tried) = (
         Subject::Topic(TRANSACTIONAL_TOPIC.to_owned()),
@@ -108,8 +110,8 @@ pub(crate) fn name_tried_topic(results: &mut Results) {
     }
 }
 
-/// Whether the described topic of the share groups' state has a weak partition. Which of them a client would use depends
-/// on the ids of its topics, so no name leads there.
+/// Whether the share groups' state topic has a weak partition that is not tested. A client's partition depends on the
+/// ids of its topics, so no choice of name can target it.
 pub(crate) fn has_weak_share_state(file: &Scenario) -> bool {
     let topic = Replicated::internal(file, SHARE_STATE);
     let is_tried = !topic.tolerates(1) && file.workers.iter().any(WorkerGroup::is_share);
@@ -117,14 +119,14 @@ pub(crate) fn has_weak_share_state(file: &Scenario) -> bool {
 }
 
 fn names(kind: &str) -> impl Iterator<Item = String> {
-    (1..=NAMES).map(move |number| format!("drill-{kind}-{number}"))
+    (1..=MAX_NAMES).map(move |number| format!("drill-{kind}-{number}"))
 }
 
 fn is_among(coordinator: Replicated<'_>, weak: &[usize]) -> bool {
     coordinator.index.is_some_and(|index| weak.contains(&index))
 }
 
-/// For each way in which partitions of the topic can be weak, the indexes of those that are.
+/// For each kind of weakness, the indexes of the topic's partitions that have it.
 fn weak_partitions(base: &Scenario, name: &'static str) -> Vec<Vec<usize>> {
     let topic = Replicated::internal(base, name);
     if !topic.tolerates(1) {
@@ -134,7 +136,7 @@ fn weak_partitions(base: &Scenario, name: &'static str) -> Vec<Vec<usize>> {
     let zones = Vec::from_iter(zones.map(|zone| Domain::zone(&base.cluster, zone)));
     let mut in_one_zone = Vec::new();
     for index in 0..topic.partitions.len() {
-        let stops = |zone: &Domain| !topic.tolerates(topic.only(index).most_on(&zone.brokers));
+        let stops = |zone: &Domain| !topic.tolerates(topic.only(index).max_on(&zone.brokers));
         if zones.len() > 1 && zones.iter().any(stops) {
             in_one_zone.push(index);
         }
@@ -170,7 +172,8 @@ mod tests {
     use super::*;
     use crate::testing::scenario;
 
-    /// How many groups and producers are added to a file with one group. `a` has partition 1, and `f` partition 0.
+    /// How many (groups, producers) are added to a scenario with one group. The group `a` maps to partition 1, and `f`
+    /// to partition 0.
     fn added(group: &str, internal: &str) -> (usize, usize) {
         let file = scenario(&format!(
             "topics = [{{ name = 'orders' }}]

@@ -14,24 +14,26 @@ use crate::scope::Scope;
 
 #[derive(Clone)]
 pub(crate) struct Cure {
-    /// Its `cure` is only a proposal until a rerun has verified it.
+    /// The cause. Its `cure` text is only a proposal until a rerun has verified it.
     pub cause: Cause,
     pub steps: Vec<Step>,
-    /// The harm that stays whatever the settings are.
+    /// The harm that remains under any settings.
     pub remains: Option<Harm>,
-    /// How bad the setting's value is. More is worse.
+    /// The severity of the setting's value. Higher is worse.
     pub grade: u64,
-    /// The clients that have the setting, if it is a client's.
+    /// The name of the clients that have the setting, if it is a client setting.
     pub owner: Option<String>,
 }
 
-/// An operation, and what the scenario is like after it.
+/// An operation, with its effect on the scenario.
 #[derive(Clone)]
 pub(crate) struct Step {
-    /// `procedures` fills in what it takes from the scenario: present values, moves and the library.
+    /// The operation. `procedures` later fills in the details from the scenario: current values, replica moves and the
+    /// library.
     pub operation: Operation,
     pub scope: Scope,
-    /// It sets values, and never adds to them, so that subjects can share it.
+    /// Applies the step to a scenario. It must set absolute values rather than add to them, so that several subjects
+    /// can share the step.
     edit: Rc<dyn Fn(&mut Scenario)>,
 }
 
@@ -61,8 +63,8 @@ impl Cure {
         self
     }
 
-    /// For a setting of which less is worse. The grade stays exact as a JSON number.
-    pub fn graded_by_lack(self, value: u64) -> Cure {
+    /// Grades a setting for which lower values are worse. The grade stays small enough to be exact as a JSON number.
+    pub fn graded_inversely(self, value: u64) -> Cure {
         self.graded((1_u64 << 52).saturating_sub(value))
     }
 
@@ -77,7 +79,7 @@ impl Cure {
         self.advise(format!("No setting cures this: {advice}."))
     }
 
-    /// What to do instead of a cure, in whole sentences.
+    /// Sets the advice to give instead of a cure, in full sentences.
     pub fn advise(mut self, advice: impl Into<String>) -> Cure {
         self.cause.advice = Some(advice.into());
         self
@@ -89,13 +91,13 @@ impl Cure {
         self
     }
 
-    /// A change that Kafka's tools cannot make.
-    pub fn by(self, change: impl Into<String>, edit: impl Fn(&mut Scenario) + 'static) -> Cure {
+    /// Adds a step that Kafka's tools cannot perform.
+    pub fn by_provisioning(self, change: impl Into<String>, edit: impl Fn(&mut Scenario) + 'static) -> Cure {
         let change = change.into();
         self.with(&change, [Step::provision(&change, edit)])
     }
 
-    /// Sets configs of a topic, each to a number or a boolean.
+    /// Adds a step that sets topic configs, each to a number or a boolean.
     pub fn on_topic(self, topic: &str, values: &[(&str, impl ToString)]) -> Cure {
         let assignments = values.iter().map(|(key, value)| format!("{key}={}", value.to_string()));
         self.with(
@@ -114,14 +116,14 @@ impl Cure {
         self.owned_by(name).with(change, [step])
     }
 
-    /// Edits the consumers of a `[[workers]]` entry.
+    /// Adds a step that reconfigures the consumers of a `[[workers]]` entry.
     pub fn by_consumers(self, name: &str, change: Reconfiguration<ConsumerConfig>) -> Cure {
         let Reconfiguration { text, settings, edit } = change;
         let cure = self.by_workers(name, text, move |workers| edit(&mut workers.consumer));
         cure.deploying(settings, None)
     }
 
-    /// Gives a `[[workers]]` entry at least `count` members.
+    /// Adds a step that gives a `[[workers]]` entry at least `count` members.
     pub fn by_members(self, name: &str, change: &str, count: u32) -> Cure {
         let cure = self.by_workers(name, change, move |workers| {
             workers.count = workers.count.max(count);
@@ -133,7 +135,7 @@ impl Cure {
         cure.deploying(Vec::new(), Some(count))
     }
 
-    /// Says what the deployment that was added last consists of.
+    /// Sets the changed settings and the member count of the `Deploy` step that was just added.
     fn deploying(mut self, changed: Vec<Setting>, count: Option<u32>) -> Cure {
         if let Some(Operation::Deploy { settings, members, .. }) = self.steps.last_mut().map(|step| &mut step.operation)
         {
@@ -142,7 +144,7 @@ impl Cure {
         self
     }
 
-    /// Edits the producers of a `[[producers]]` or `[[workers]]` entry.
+    /// Adds a step that reconfigures the producers of a `[[producers]]` or `[[workers]]` entry.
     pub fn by_producers(mut self, name: &str, change: Reconfiguration<ProducerConfig>) -> Cure {
         let Reconfiguration { text, settings, edit } = change;
         self.cause.setting = format!("{name}: {}", self.cause.setting);
@@ -207,7 +209,8 @@ impl Step {
         Step::new(operation, edit)
     }
 
-    /// With `rebalances`, leaders move too, so that new brokers get their share.
+    /// A step that reassigns a topic to `factor` replicas. With `rebalances`, leaders move too, so that new brokers get
+    /// their share.
     pub fn reassign(topic: &str, factor: u32, rebalances: bool) -> Step {
         let name = topic.to_owned();
         let operation = Operation::Reassign {
@@ -222,7 +225,7 @@ impl Step {
             placement::fit
         };
         Step::new(operation, move |scenario| {
-            placement::place(scenario, &name, factor, plan)
+            placement::assign_replicas(scenario, &name, factor, plan)
         })
     }
 
@@ -253,7 +256,7 @@ impl Step {
     }
 }
 
-/// A topic that is only described has the settings of the one that it is like.
+/// A topic's config. A topic that is only listed in `[described]` uses the config of the topic that its `like` names.
 fn topic_config<'a>(scenario: &'a mut Scenario, name: &str) -> Option<&'a mut TopicConfig> {
     if name.starts_with("__") {
         return Some(&mut internal_topic(scenario, name).config);
@@ -269,7 +272,7 @@ fn topic_config<'a>(scenario: &'a mut Scenario, name: &str) -> Option<&'a mut To
 /// The scenario after the operations of all these cures.
 pub(crate) fn applied<'a>(scenario: &Scenario, cures: impl IntoIterator<Item = &'a Cure>) -> Scenario {
     let mut steps = Vec::from_iter(cures.into_iter().flat_map(|cure| &cure.steps));
-    steps.sort_by_key(|step| (step.operation.stage(), &step.scope));
+    steps.sort_by_key(|step| (step.operation.phase(), &step.scope));
     steps.dedup_by_key(|step| &step.operation);
     let mut cured = scenario.clone();
     for step in steps {

@@ -1,8 +1,8 @@
-//! Cures a weak default of the brokers as a default, so that the next topic does not have the weakness again.
+//! Cures a weakness that a topic inherits by changing the brokers' default, so that new topics do not have it either.
 
 use broker_core::config::{BrokerConfig, Limit, ProducerConfig, TopicConfig};
 use sim_import::patch::REPLICAS;
-use sim_scenario::scenario::described::How;
+use sim_scenario::scenario::described::Provenance;
 use sim_scenario::scenario::{Scenario, Topic};
 
 use crate::cure::{Cure, Step};
@@ -11,19 +11,19 @@ use crate::operation::{Operation, Setting};
 use crate::origins::{self, MIN_ISR, Owner, default_key};
 use crate::{live, load, placement};
 
-/// The topic with which a drill tries the defaults.
+/// The topic that a drill creates to test the brokers' defaults.
 pub(crate) const NEW_TOPIC: &str = "drill-new-topic";
 
-/// Whether a topic's value is the brokers' default, and changes with it.
+/// Whether a topic inherits a value from the brokers' default, and so changes with it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Inheritance {
     Certain,
-    /// The two are equal, but `kafka-topics` shows an inherited value like the topic's own.
+    /// The value equals the default, but `kafka-topics` does not show whether it is inherited or set on the topic.
     Possible,
     None,
 }
 
-/// The cure with a change of each default that its topic inherits. It keeps the changes that the topic itself needs.
+/// Extends a cure to change each default that its topic inherits. Changes that the topic itself still needs are kept.
 pub(crate) fn extend(scenario: &Scenario, mut cure: Cure) -> Cure {
     let mut defaults = Vec::new();
     let mut has_made_up_topic = false;
@@ -39,15 +39,16 @@ pub(crate) fn extend(scenario: &Scenario, mut cure: Cure) -> Cure {
         match &step.operation {
             Operation::Reassign { factor, .. } if *factor > partitions.factor => {
                 let how = origins::how(scenario, Owner::Topic(topic), REPLICAS);
-                let has_default =
-                    matches!(how, Some(How::Inherited | How::Assumed)) && origins::shows_brokers(scenario);
+                let has_default = matches!(how, Some(Provenance::Inherited | Provenance::Assumed))
+                    && origins::shows_brokers(scenario);
                 if is_made_up || has_default && !topic.starts_with("__") {
                     defaults.extend(change(scenario, topic, REPLICAS, &factor.to_string()));
                 }
                 true
             }
             Operation::AlterTopic { settings, .. } => {
-                // A move lowers a minimum that exceeds the replicas on the topic itself, where it must be raised again.
+                // A reassignment first lowers a `min.insync.replicas` that exceeds the replica count. It does so on the
+                // topic, which must then be set again.
                 let mut is_needed = moves && partitions.min_isr > partitions.factor;
                 for Setting { name, to, .. } in settings {
                     let inheritance = inheritance(scenario, topic, name);
@@ -80,7 +81,7 @@ pub(crate) fn extend(scenario: &Scenario, mut cure: Cure) -> Cure {
     cure
 }
 
-/// The change of the default behind a topic's setting, unless the default has that value already.
+/// The change to the broker default behind a topic's setting, or `None` if the default needs none.
 fn change(scenario: &Scenario, topic: &str, setting: &str, value: &str) -> Option<Setting> {
     let key = default_key(topic, setting)?;
     let config = &scenario.cluster.config;
@@ -102,7 +103,7 @@ fn value_of(config: &TopicConfig, setting: &str) -> Option<String> {
     live::values(config).get(setting).map(toml::Value::to_string)
 }
 
-/// The settings of each topic that follows the brokers' defaults where it has none of its own.
+/// The name and config of each topic that inherits the brokers' defaults for the settings that it does not set.
 fn configs(scenario: &Scenario) -> impl Iterator<Item = (&str, &TopicConfig)> {
     let offsets = scenario.internal_topics.iter().filter(|topic| topic.name == OFFSETS);
     let declared = scenario.topics.iter().map(|topic| (topic.name.as_str(), &topic.config));
@@ -119,16 +120,16 @@ fn inheritance(scenario: &Scenario, topic: &str, setting: &str) -> Inheritance {
         return Inheritance::None;
     }
     match origins::how(scenario, Owner::Topic(topic), setting) {
-        Some(How::Inherited | How::Assumed) => Inheritance::Certain,
+        Some(Provenance::Inherited | Provenance::Assumed) => Inheritance::Certain,
         _ if default != value_of(&TopicConfig::default(), setting) => Inheritance::Possible,
         _ => Inheritance::None,
     }
 }
 
-/// Whether each other topic that may inherit `min.insync.replicas` can still spare a replica with a higher default. One
-/// with a single replica never could.
+/// Whether all other topics that may inherit `min.insync.replicas` can still lose a replica after the default is
+/// raised. Topics that cannot lose one now are ignored.
 fn spares_others(scenario: &Scenario, topic: &str, value: &str) -> bool {
-    let (default, wanted) = (
+    let (default, new_default) = (
         scenario.cluster.config.min_insync_replicas,
         value.parse().unwrap_or(u32::MAX),
     );
@@ -138,7 +139,7 @@ fn spares_others(scenario: &Scenario, topic: &str, value: &str) -> bool {
         .map(Replicated::of)
         .chain([Replicated::internal(scenario, OFFSETS)]);
     let mut inheriting = others.filter(|other| other.topic != topic && other.min_isr == default);
-    topic == TRANSACTIONS || inheriting.all(|other| other.factor > wanted || !other.tolerates(1))
+    topic == TRANSACTIONS || inheriting.all(|other| other.factor > new_default || !other.tolerates(1))
 }
 
 fn step(setting: Setting) -> Step {
@@ -179,13 +180,13 @@ fn set(config: &mut BrokerConfig, name: &str, value: &str) {
     }
 }
 
-/// Whether a topic that is created with the defaults takes writes while a broker is down.
+/// Whether a topic created with the brokers' defaults accepts writes while a broker is down.
 pub(crate) fn are_sound(config: &BrokerConfig) -> bool {
     u32::from(config.default_replication_factor) > config.min_insync_replicas
 }
 
-/// `base` with a topic that has the brokers' defaults and is led by `leader`, if those were imported and are weak. If no
-/// transaction log exists yet, and would be weak, the topic is written in transactions.
+/// Adds to `base` a topic with the brokers' defaults, led by `leader`. `None` unless those defaults were imported and
+/// are weak. If the transaction log does not exist yet and would be weak, the topic is written transactionally.
 pub(crate) fn with_new_topic(base: &Scenario, leader: u32) -> Option<Scenario> {
     let cluster = &base.cluster;
     let log = Replicated::internal(base, TRANSACTIONS);
@@ -196,26 +197,26 @@ pub(crate) fn with_new_topic(base: &Scenario, leader: u32) -> Option<Scenario> {
         return None;
     }
     let mut scenario = base.clone();
-    // A slow failover would get the blame, and has its own cure.
+    // Cap the session timeout: a slow failover would be blamed instead of the defaults, and it has its own cure.
     let (config, usual) = (&mut scenario.cluster.config, BrokerConfig::default());
     if config.broker_session_timeout_ms > usual.broker_session_timeout_ms {
         config.broker_session_timeout_ms = usual.broker_session_timeout_ms;
         config.broker_heartbeat_interval_ms = usual.broker_heartbeat_interval_ms;
     }
-    let place = |topic, factor| placement::fit(base, topic, &[vec![leader]], factor);
+    let assign = |topic, factor| placement::fit(base, topic, &[vec![leader]], factor);
     scenario.topics.push(Topic {
         name: NEW_TOPIC.to_owned(),
         partitions: 1,
         replication_factor: factor as u16,
-        replicas: place(NEW_TOPIC, factor),
+        replicas: assign(NEW_TOPIC, factor),
         ..Topic::blank(cluster)
     });
-    origins::make_up(&mut scenario, NEW_TOPIC);
+    origins::set_made_up(&mut scenario, NEW_TOPIC);
     let mut config = ProducerConfig::of(cluster.config.version);
     if has_weak_log {
         scenario.cluster.config.transaction_state_log_num_partitions = 1;
-        internal_topic(&mut scenario, TRANSACTIONS).replicas = place(TRANSACTIONS, log.factor);
-        origins::make_up(&mut scenario, TRANSACTIONS);
+        internal_topic(&mut scenario, TRANSACTIONS).replicas = assign(TRANSACTIONS, log.factor);
+        origins::set_made_up(&mut scenario, TRANSACTIONS);
         config.transactional_id = Some(NEW_TOPIC.to_owned());
     }
     let producers = load::add_producer(&mut scenario, NEW_TOPIC.to_owned(), NEW_TOPIC, config);
@@ -223,7 +224,7 @@ pub(crate) fn with_new_topic(base: &Scenario, leader: u32) -> Option<Scenario> {
     Some(scenario)
 }
 
-/// Whether an operation changes what new topics get.
+/// Whether an operation changes the replication defaults of new topics.
 pub(crate) fn is_change(operation: &Operation) -> bool {
     let topics = [NEW_TOPIC, TRANSACTIONS].into_iter();
     let keys = Vec::from_iter(topics.flat_map(|topic| [REPLICAS, MIN_ISR].map(|setting| default_key(topic, setting))));

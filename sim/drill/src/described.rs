@@ -1,16 +1,17 @@
-//! Adds the topics and groups that an import left out of its sample, so that a drill names them like any other.
+//! Adds the topics and groups that an import left out of its sample, so that a drill reports them like any other.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use sim_scenario::scenario::described::{DescribedGroup, DescribedTopic};
 use sim_scenario::scenario::{Cluster, Scenario, Topic, WorkerGroup};
 
-/// A topic with more partitions keeps one of each kind.
-const MOST_PARTITIONS: usize = 24;
+/// A topic with more partitions than this keeps only one for each combination of leader and zones.
+const MAX_PARTITIONS: usize = 24;
 
-/// Each added topic gets the settings and the producers of the one that it is like. The result is too large to run.
+/// Expands the sample to the whole cluster. Each added topic gets the settings and producers of the topic that its
+/// `like` names. The result is too large to run.
 pub(crate) fn expanded(sample: &Scenario) -> Scenario {
-    let mut whole = sample.clone();
+    let mut full = sample.clone();
     let topics = BTreeMap::from_iter(sample.topics.iter().map(|topic| (&topic.name, topic)));
     let mut alike: BTreeMap<&String, Vec<String>> = BTreeMap::new();
     for described in sample
@@ -20,11 +21,11 @@ pub(crate) fn expanded(sample: &Scenario) -> Scenario {
         .filter(|topic| !topics.contains_key(&topic.name))
     {
         if let Some(like) = described.like.as_ref().and_then(|name| topics.get(name)) {
-            whole.topics.push(topic_like(like, described, &sample.cluster));
+            full.topics.push(topic_like(like, described, &sample.cluster));
             alike.entry(&like.name).or_default().push(described.name.clone());
         }
     }
-    for producers in &mut whole.producers {
+    for producers in &mut full.producers {
         let added = Vec::from_iter(
             producers
                 .topics
@@ -37,7 +38,7 @@ pub(crate) fn expanded(sample: &Scenario) -> Scenario {
         topics.extend(added);
         crate::classes::retarget(producers, topics);
     }
-    let existing = BTreeSet::from_iter(whole.topics.iter().map(|topic| topic.name.clone()));
+    let existing = BTreeSet::from_iter(full.topics.iter().map(|topic| topic.name.clone()));
     let mut names = BTreeSet::from_iter(sample.producers.iter().map(|producers| producers.name.clone()));
     names.extend(sample.consumers.iter().map(|consumers| consumers.name.clone()));
     names.extend(sample.workers.iter().map(|workers| workers.name.clone()));
@@ -51,10 +52,10 @@ pub(crate) fn expanded(sample: &Scenario) -> Scenario {
             if workers.topics.is_empty() {
                 workers.topics.clone_from(&like.topics);
             }
-            whole.workers.push(workers);
+            full.workers.push(workers);
         }
     }
-    whole
+    full
 }
 
 fn topic_like(like: &Topic, described: &DescribedTopic, cluster: &Cluster) -> Topic {
@@ -62,13 +63,14 @@ fn topic_like(like: &Topic, described: &DescribedTopic, cluster: &Cluster) -> To
         name: described.name.clone(),
         ..like.clone()
     };
-    // A simulated topic has one replication factor, and its weakest partitions decide what it survives.
+    // Keep only the partitions with the fewest replicas: a simulated topic has one replication factor, and the weakest
+    // partitions decide what it survives.
     let Some(factor) = described.replicas.iter().map(Vec::len).min() else {
         return topic;
     };
     topic.replicas.clone_from(&described.replicas);
     topic.replicas.retain(|replicas| replicas.len() == factor);
-    if topic.replicas.len() > MOST_PARTITIONS {
+    if topic.replicas.len() > MAX_PARTITIONS {
         let mut kinds = BTreeSet::new();
         topic.replicas.retain(|replicas| {
             let mut zones = Vec::from_iter(replicas.iter().map(|broker| cluster.zone_of(*broker)));
@@ -81,7 +83,7 @@ fn topic_like(like: &Topic, described: &DescribedTopic, cluster: &Cluster) -> To
     topic
 }
 
-/// `names` has the names of all clients.
+/// Workers for a described group, copied from `like`. `names` holds all client names, and gets the new, unique one.
 fn group_like(like: &WorkerGroup, described: &DescribedGroup, names: &mut BTreeSet<String>) -> WorkerGroup {
     let mut name = described
         .name

@@ -1,11 +1,12 @@
 //! The trial of `disk-fills`: a scale model of the fullest disk.
 //!
-//! A real disk fills in hours or months. The model has one broker with a small disk, and one partition for each topic's
-//! replicas on the real one. Sizes shrink in proportion, and each topic's time runs so fast that it reaches its peak.
+//! A real disk takes hours or months to fill. The model has one broker with a small disk, and one partition for each
+//! topic's replicas on the real disk. Sizes shrink in proportion, and each topic's time is sped up so that it reaches
+//! its peak size.
 
 use std::collections::BTreeSet;
 
-use reports::account::Count;
+use reports::record_counts::Count;
 use sim_events::checks::Check;
 use sim_runner::trial::Outcome;
 use sim_scenario::scenario::Scenario;
@@ -15,9 +16,9 @@ use sim_scenario::toml_file::error::ScenarioError;
 use crate::disks::{Forecast, Logs, NEARLY_FULL};
 use crate::results::{Cell, Harm, Subject};
 
-/// The size of the model's disk. The metadata log takes a negligible part of it.
+/// The size of the model's disk, in bytes. The metadata log takes a negligible part of it.
 const DISK: f64 = 30e6;
-/// Records arrive at random, so it takes many for a log's size to be predictable.
+/// The record size in bytes. Records arrive at random, so a log needs many for its size to be predictable.
 const RECORD: f64 = 10e3;
 const SECONDS: f64 = 30.0;
 
@@ -36,7 +37,7 @@ impl DiskModel {
         (model.has_offline_directory || !model.forecast.disks.is_empty()).then_some(model)
     }
 
-    /// Why a disk may fill although the trial shows none that does.
+    /// The reason that a disk may fill even if the trial shows none filling, if there is one.
     pub fn doubt(&self) -> Option<&'static str> {
         if self.forecast.is_uncertain() {
             Some(
@@ -69,7 +70,8 @@ impl DiskModel {
             present.retain(|logs| logs.on(disk.broker) > 0.0 && logs.peak() > 0.0);
             let scale = |logs: &Logs| logs.on(disk.broker) * DISK / disk.size;
             let peak = |logs: &Logs| (logs.peak() * scale(logs)).min(DISK);
-            // Each topic gets twice its peak, but three disks' worth in all is enough to fill one.
+            // Write twice each topic's peak size, but at most three times the disk's size in total, which is enough to
+            // fill it.
             let total: f64 = present.iter().map(|logs| peak(logs)).sum();
             let factor = (3.0 * DISK / total).min(2.0);
             for (index, logs) in present.iter().enumerate() {
@@ -81,10 +83,11 @@ impl DiskModel {
         Ok(scenario)
     }
 
-    /// The topics that fill the disk, or else those that fit. The cluster has a cell if a disk is at risk.
+    /// The results for the topics that fill the disk, or else for those that fit. The cluster gets a result too if a
+    /// disk is at risk.
     pub fn cells(&self, outcome: &Outcome) -> Vec<Cell> {
         let forecast = &self.forecast;
-        // Chance can fill the model of a disk that is only nearly full.
+        // Require the forecast to agree, since the model of a nearly full disk can fill by chance.
         let has_halted = outcome.findings.found(Check::FullDisk) > 0;
         let filled = forecast.fullest().filter(|disk| has_halted && forecast.fills(disk));
         let mut cells = Vec::new();
@@ -93,21 +96,21 @@ impl DiskModel {
                 cells.push(harmed(Subject::Topic(topic.to_owned()), Harm::Outage));
             }
         } else if !forecast.disks.is_empty() {
-            let has_room = !forecast.is_uncertain();
+            let has_capacity = !forecast.is_uncertain();
             let tested = forecast
                 .logs
                 .iter()
-                .filter(|logs| logs.peak() > 0.0 || has_room && logs.ceiling().is_finite());
+                .filter(|logs| logs.peak() > 0.0 || has_capacity && logs.ceiling().is_finite());
             for topic in BTreeSet::from_iter(tested.map(|logs| &logs.topic)) {
                 cells.push(Cell::new(Subject::Topic(topic.clone())));
             }
         }
-        let account = &outcome.details.account;
-        // What a halted model loses says nothing about the real cluster.
+        let counts = &outcome.details.account;
+        // Ignore the record counts if the model's broker halted, since they say nothing about the real cluster.
         for cell in cells.iter_mut().filter(|_| !has_halted) {
-            cell.figures.lost = account.sum(Count::Lost);
-            cell.figures.duplicated = account.sum(Count::Duplicated);
-            cell.figures.reordered = account.sum(Count::Reordered);
+            cell.figures.lost = counts.sum(Count::Lost);
+            cell.figures.duplicated = counts.sum(Count::Duplicated);
+            cell.figures.reordered = counts.sum(Count::Reordered);
         }
         let is_at_risk = forecast.disks.iter().any(|disk| {
             let grown = if filled.is_some() { 0.0 } else { forecast.allowed(disk) };
@@ -126,12 +129,13 @@ fn harmed(subject: Subject, harm: Harm) -> Cell {
     cell
 }
 
-/// A topic that gets `written` bytes, and its producer. Each byte of a real replica is `scale` bytes in it.
+/// The TOML of a model topic that receives `written` bytes, and of its producer. One byte of a real replica is `scale`
+/// bytes in the model.
 fn scaled_topic(logs: &Logs, index: usize, scale: f64, written: f64) -> String {
     let records = (written / RECORD).ceil();
     let (rate, record_size) = (records / SECONDS, (written / records).ceil());
-    // The time in which the model writes some bytes of a real replica. Segments cannot be scaled by `segment.bytes`,
-    // which is at least 1 MiB.
+    // The time that the model takes to write this many bytes of a real replica. Segments are scaled by time, because
+    // `segment.bytes` is at least 1 MiB.
     let milliseconds = |bytes: f64| ((bytes * scale / written).min(2.0) * SECONDS * 1e3).ceil();
     let segment_ms = milliseconds(logs.segment()).max(1.0);
     let delay_ms = milliseconds(logs.rate * logs.delay);

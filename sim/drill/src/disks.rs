@@ -1,6 +1,7 @@
-//! How full the disks get, by the topics' retention and the rates that the file gives.
+//! Forecasts how full the disks get, from the topics' retention and the rates in the scenario.
 //!
-//! A topic's partitions grow evenly, apart from that of its busiest key, which may be on any of its brokers. Sizes are in bytes, and times in seconds.
+//! A topic's partitions are assumed to grow evenly, except the one with its busiest key, which may be on any of its
+//! brokers. Sizes are in bytes, and times in seconds.
 
 use std::collections::BTreeMap;
 
@@ -9,34 +10,35 @@ use broker_core::types::Compression;
 use sim_scenario::scenario::described::DescribedTopic;
 use sim_scenario::scenario::{KeyStrategy, Keys, ProducerGroup, Scenario, Topic};
 
-/// A disk is nearly full from this share on, which leaves no room to move replicas.
+/// The usage from which a disk counts as nearly full, leaving no room to move replicas.
 pub(crate) const NEARLY_FULL: f64 = 0.85;
-/// A disk is full from this share on. Indexes and the file system take the rest.
+/// The usage from which a disk counts as full. Indexes and the file system take the rest.
 const FULL: f64 = 0.98;
-/// A disk that takes longer to fill is only at risk.
+/// A disk that takes longer than this to fill is only reported as at risk.
 const HORIZON: f64 = 3.0 * YEAR;
 const YEAR: f64 = 365.0 * 86_400.0;
 const CENTURY: f64 = 100.0 * YEAR;
-/// A cure lets logs take this share of a disk.
-pub(crate) const FITTING: f64 = 0.75;
-/// A key matters if it has this share of an average partition's bytes.
+/// The fraction of a disk that logs may use after a cure.
+pub(crate) const TARGET_USAGE: f64 = 0.75;
+/// A key counts as hot if it has this fraction of an average partition's bytes.
 const SKEWED: f64 = 0.1;
-/// The least `segment.bytes` of Kafka 4.
-const LEAST_SEGMENT: f64 = (1 << 20) as f64;
+/// The minimum `segment.bytes` of Kafka 4.
+const MIN_SEGMENT: f64 = (1 << 20) as f64;
 
-/// The logs of a topic's replicas, or of those topics outside the sample that are like it. Figures are of one replica.
+/// The replica logs of one topic, or of the similar topics outside the sample that it represents. Figures are per
+/// replica.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct Logs {
-    /// The `[[topics]]` entry.
+    /// The name of the `[[topics]]` entry.
     pub topic: String,
     pub config: TopicConfig,
-    /// A lower bound, unless `is_known`.
+    /// Bytes written per second. Only a lower bound, unless `is_known`.
     pub rate: f64,
-    /// Whether its size follows from the file.
+    /// Whether the scenario determines the log's size.
     is_known: bool,
-    /// For how long a segment stays after it has expired.
+    /// How long a segment stays on disk after it has expired.
     pub delay: f64,
-    /// How many replicas each broker has.
+    /// The number of replicas, by broker id.
     replicas: BTreeMap<u32, f64>,
 }
 
@@ -45,20 +47,20 @@ impl Logs {
         self.replicas.get(&broker).copied().unwrap_or(0.0)
     }
 
-    /// What a replica holds at its peak, at least. Retention frees only whole segments.
+    /// A lower bound on a replica's peak size. It includes an extra segment, since retention frees only whole ones.
     pub fn peak(&self) -> f64 {
         self.retained() + self.segment() + self.rate * self.delay
     }
 
     pub fn retained(&self) -> f64 {
-        // How much compaction leaves depends on the number of keys.
+        // Count nothing for a compacted topic, whose size depends on the number of keys.
         if self.config.cleanup_policy.compacts() {
             return 0.0;
         }
         let by_size = self.size_limit();
         let by_time = match self.config.retention_ms.get() {
             Some(milliseconds) if self.config.cleanup_policy.deletes() => self.rate * milliseconds as f64 / 1e3,
-            // At any rate, it reaches its limit some day.
+            // Without a time limit, the log eventually reaches its size limit, however low the rate.
             _ if self.rate > 0.0 || by_size.is_finite() => f64::INFINITY,
             _ => 0.0,
         };
@@ -73,7 +75,7 @@ impl Logs {
         (self.rate * roll_ms as f64 / 1e3).min(self.config.segment_bytes as f64)
     }
 
-    /// What a replica holds at most, whatever the unknown rates are.
+    /// An upper bound on a replica's size, whatever the unknown rates are.
     pub fn ceiling(&self) -> f64 {
         if self.is_known {
             self.peak()
@@ -82,7 +84,7 @@ impl Logs {
         }
     }
 
-    /// The peak, or the `retention.bytes` that an unknown rate may reach.
+    /// A replica's peak size, assuming that an unknown rate fills its `retention.bytes`.
     fn allowed(&self) -> f64 {
         if self.is_known || self.size_limit().is_infinite() {
             self.peak()
@@ -98,20 +100,20 @@ impl Logs {
         }
     }
 
-    /// `retention.bytes` and `segment.bytes`, in whole MiB, with which a replica stays within `room`.
-    pub fn limits_within(&self, room: f64) -> Option<(u64, u64)> {
-        let whole = |bytes: f64| (bytes / LEAST_SEGMENT).floor() * LEAST_SEGMENT;
-        let segment = whole(room / 4.0).min(self.config.segment_bytes as f64);
-        let retention = whole(room - segment - self.rate * self.delay);
+    /// The `retention.bytes` and `segment.bytes`, as multiples of 1 MiB, that keep a replica within `budget` bytes.
+    pub fn limits_within(&self, budget: f64) -> Option<(u64, u64)> {
+        let floor_to_mib = |bytes: f64| (bytes / MIN_SEGMENT).floor() * MIN_SEGMENT;
+        let segment = floor_to_mib(budget / 4.0).min(self.config.segment_bytes as f64);
+        let retention = floor_to_mib(budget - segment - self.rate * self.delay);
         // A broker refuses a batch that is larger than a segment.
         let takes_batches = segment >= f64::from(self.config.max_message_bytes).min(self.config.segment_bytes as f64);
         (takes_batches && retention >= segment).then_some((retention.min(self.size_limit()) as u64, segment as u64))
     }
 
-    /// Whether it exceeds `room`, and a lower retention would delete no key's latest record.
-    pub fn is_cut_by(&self, room: f64) -> bool {
+    /// Whether a replica exceeds `budget`, and its retention can be lowered without deleting a key's latest record.
+    pub fn is_cut_by(&self, budget: f64) -> bool {
         let policy = self.config.cleanup_policy;
-        self.peak() > room && policy.deletes() && !policy.compacts()
+        self.peak() > budget && policy.deletes() && !policy.compacts()
     }
 }
 
@@ -125,7 +127,7 @@ pub(crate) struct Disk {
 }
 
 impl Disk {
-    /// Those whose sizes are known.
+    /// The brokers' disks whose sizes are known.
     pub fn all(scenario: &Scenario) -> Vec<Disk> {
         let mut disks = Vec::new();
         for broker in scenario.cluster.initial_ids() {
@@ -147,7 +149,7 @@ impl Disk {
         disks
     }
 
-    /// The share that is in use now.
+    /// The fraction of the disk that is in use now.
     pub fn usage(&self) -> f64 {
         self.used.unwrap_or(0.0) / self.size
     }
@@ -160,7 +162,7 @@ impl Disk {
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct Forecast {
     pub logs: Vec<Logs>,
-    /// Those whose sizes are known.
+    /// The disks whose sizes are known.
     pub disks: Vec<Disk>,
 }
 
@@ -183,12 +185,12 @@ impl Forecast {
         self.sum(disk, Logs::peak)
     }
 
-    /// The same if the topics of unknown rates reach their `retention.bytes`.
+    /// A disk's peak usage if the topics with unknown rates reach their `retention.bytes`.
     pub fn allowed(&self, disk: &Disk) -> f64 {
         self.sum(disk, Logs::allowed)
     }
 
-    /// The disk that fills first, or else comes nearest to that.
+    /// The disk that fills first or, if none fills, comes closest to it.
     pub fn fullest(&self) -> Option<&Disk> {
         let urgency = |disk: &Disk| {
             let speed = self.time_to_fill(disk).map_or(0.0, f64::recip);
@@ -203,7 +205,7 @@ impl Forecast {
         })
     }
 
-    /// Whether its logs outgrow a disk, and not only in the distant future.
+    /// Whether a disk's logs outgrow it, other than in the distant future.
     pub fn fills(&self, disk: &Disk) -> bool {
         let has_rate = self.sum(disk, |logs| logs.rate) > 0.0;
         let is_distant = has_rate && self.time_to_fill(disk).is_none_or(|seconds| seconds > HORIZON);
@@ -211,44 +213,44 @@ impl Forecast {
         self.peak(disk) > disk.size && (!is_distant || without_rate > disk.size)
     }
 
-    /// How much of a disk the known rates fill in a century, from empty, in hundredths. A baseline compares it.
+    /// The percentage of an empty disk that the known rates would fill in a century. Baselines compare this figure.
     pub fn speed(&self, disk: &Disk) -> u64 {
         let seconds = self.time_to_fill(&Disk { used: None, ..*disk });
         seconds.map_or(0, |seconds| (100.0 * CENTURY / seconds) as u64)
     }
 
-    /// Whether rates that the file does not give decide whether a disk fills.
+    /// Whether some disk may or may not fill, depending on rates that the scenario does not give.
     pub fn is_uncertain(&self) -> bool {
         self.disks.iter().any(|disk| self.may_fill(disk))
     }
 
-    /// The same for one disk.
+    /// Whether this disk may or may not fill, depending on rates that the scenario does not give.
     pub fn may_fill(&self, disk: &Disk) -> bool {
         let has_unknown = self.sum(disk, |logs| f64::from(logs.ceiling() > logs.peak())) > 0.0;
         !self.fills(disk) && has_unknown && self.sum(disk, Logs::ceiling) > disk.size
     }
 
-    /// Whether one volume of a disk can fill although all together have room. Kafka gives each as many replicas,
-    /// whatever their sizes are, so the smallest may get the largest.
+    /// Whether one volume of a disk can fill although the volumes together have enough space. Kafka gives each volume
+    /// the same number of replicas regardless of size, so the smallest volume may get the largest replicas.
     pub fn may_fill_a_volume(&self) -> bool {
         let mut disks = self.disks.iter().filter(|disk| disk.volumes > 1.0 && !self.fills(disk));
         disks.any(|disk| {
             let mut present = Vec::from_iter(self.logs.iter().filter(|logs| logs.on(disk.broker) > 0.0));
             present.sort_by(|a, b| b.allowed().total_cmp(&a.allowed()));
-            let mut places = (self.sum(disk, |_| 1.0) / disk.volumes).ceil();
+            let mut slots = (self.sum(disk, |_| 1.0) / disk.volumes).ceil();
             let mut held = 0.0;
             for logs in present {
-                let replicas = logs.on(disk.broker).min(places);
+                let replicas = logs.on(disk.broker).min(slots);
                 if replicas > 0.0 {
                     held += replicas * logs.allowed();
                 }
-                places -= replicas;
+                slots -= replicas;
             }
             held > disk.smallest_volume
         })
     }
 
-    /// When the known rates fill a disk. What it has already counts as their records.
+    /// The seconds until the known rates fill a disk, if they ever do. Its current usage is attributed to those rates.
     pub fn time_to_fill(&self, disk: &Disk) -> Option<f64> {
         let stored_after = |seconds: f64| self.sum(disk, |logs| logs.peak().min(logs.rate * seconds));
         let time_for = |bytes: f64| greatest(CENTURY, |seconds| stored_after(seconds) <= bytes);
@@ -256,25 +258,26 @@ impl Forecast {
         (stored_after(CENTURY) > disk.size).then(|| time_for(disk.size) - time_for(used))
     }
 
-    /// The most that a replica may hold so that all logs fit, if lower retention can achieve that.
-    pub fn room_per_replica(&self) -> Option<f64> {
+    /// The maximum size per replica at which all logs fit, if lowering retention can achieve that.
+    pub fn budget_per_replica(&self) -> Option<f64> {
         let largest = self.disks.iter().map(|disk| disk.size).fold(0.0, f64::max);
-        let room = greatest(largest, |room| {
-            let held = |logs: &Logs| if logs.is_cut_by(room) { room } else { logs.peak() };
+        let budget = greatest(largest, |budget| {
+            let held = |logs: &Logs| if logs.is_cut_by(budget) { budget } else { logs.peak() };
             self.disks
                 .iter()
-                .all(|disk| self.sum(disk, held) <= disk.size * FITTING)
+                .all(|disk| self.sum(disk, held) <= disk.size * TARGET_USAGE)
         });
-        let cut = Vec::from_iter(self.logs.iter().filter(|logs| logs.is_cut_by(room)));
-        let is_possible = !cut.is_empty() && cut.iter().all(|logs| logs.limits_within(room).is_some());
-        is_possible.then_some(room)
+        let cut = Vec::from_iter(self.logs.iter().filter(|logs| logs.is_cut_by(budget)));
+        let is_possible = !cut.is_empty() && cut.iter().all(|logs| logs.limits_within(budget).is_some());
+        is_possible.then_some(budget)
     }
 
-    /// The topics that fill a disk: those whose retention a cure lowers, or else those with an average share or more.
+    /// The topics to blame for filling a disk: those whose retention a cure lowers, or else those with at least an
+    /// average share.
     pub fn culprits(&self, disk: &Disk) -> Vec<&str> {
         let mut logs = Vec::from_iter(&self.logs);
-        if let Some(room) = self.room_per_replica() {
-            logs.retain(|logs| logs.is_cut_by(room));
+        if let Some(budget) = self.budget_per_replica() {
+            logs.retain(|logs| logs.is_cut_by(budget));
         } else {
             logs.retain(|logs| logs.on(disk.broker) > 0.0);
             let average = disk.size / logs.len() as f64;
@@ -286,9 +289,10 @@ impl Forecast {
     }
 }
 
-/// The greatest value up to `most` that `holds`, or 0. It must hold for all lower values too.
-fn greatest(most: f64, holds: impl Fn(f64) -> bool) -> f64 {
-    let (mut low, mut high) = (0.0, most);
+/// Binary search for the greatest value up to `max` that satisfies `holds`, or 0. `holds` must be true for all lower
+/// values too.
+fn greatest(max: f64, holds: impl Fn(f64) -> bool) -> f64 {
+    let (mut low, mut high) = (0.0, max);
     for _ in 0..50 {
         let middle = (low + high) / 2.0;
         if holds(middle) {
@@ -300,23 +304,23 @@ fn greatest(most: f64, holds: impl Fn(f64) -> bool) -> f64 {
     low
 }
 
-/// A topic's logs, and those of the topics that it stands for.
+/// The logs of a topic, and of the topics outside the sample that it represents.
 fn logs_of(scenario: &Scenario, topic: &Topic) -> Vec<Logs> {
     let described = &scenario.described.topics;
     let mut replicas = BTreeMap::new();
-    let own = described.iter().find(|described| described.name == topic.name);
-    let partitions = count_replicas(scenario, topic, own, &mut replicas);
+    let listed = described.iter().find(|described| described.name == topic.name);
+    let partitions = count_replicas(scenario, topic, listed, &mut replicas);
     let Written {
         rate,
         of_busiest_keys,
-        is_whole,
+        is_complete,
     } = written(scenario, topic);
     let delay_ms = scenario.cluster.config.log_retention_check_interval_ms;
     let mut all = vec![Logs {
         topic: topic.name.clone(),
         config: topic.config.clone(),
         rate: rate / partitions,
-        is_known: is_whole && !topic.config.cleanup_policy.compacts(),
+        is_known: is_complete && !topic.config.cleanup_policy.compacts(),
         delay: delay_ms.saturating_add(topic.config.file_delete_delay_ms) as f64 / 1e3,
         replicas,
     }];
@@ -379,13 +383,13 @@ fn count_replicas(
     placed.len() as f64
 }
 
-/// The bytes a second that the file says a topic stores.
+/// The bytes per second that a topic stores, according to the scenario.
 struct Written {
     rate: f64,
-    /// The part of `rate` that has each producer's most frequent key.
+    /// The part of `rate` that goes to each producer's most frequent key.
     of_busiest_keys: f64,
-    /// Whether nothing else writes to it.
-    is_whole: bool,
+    /// Whether `rate` covers all writers of the topic.
+    is_complete: bool,
 }
 
 fn written(scenario: &Scenario, topic: &Topic) -> Written {
@@ -393,7 +397,7 @@ fn written(scenario: &Scenario, topic: &Topic) -> Written {
     let mut written = Written {
         rate: 0.0,
         of_busiest_keys: 0.0,
-        is_whole: outputs.all(|output| output != topic.name),
+        is_complete: outputs.all(|output| output != topic.name),
     };
     for producers in scenario
         .producers
@@ -413,22 +417,22 @@ fn written(scenario: &Scenario, topic: &Topic) -> Written {
             written.rate += rate;
             written.of_busiest_keys += rate * busiest_key_share(producers);
         } else {
-            written.is_whole = false;
+            written.is_complete = false;
         }
     }
     written
 }
 
 fn busiest_key_share(producers: &ProducerGroup) -> f64 {
-    /// Further keys add little to the sum of the weights, and leaving them out errs on the safe side.
-    const WEIGHED: u64 = 10_000;
+    /// The number of Zipf weights to sum. Further keys add little, and leaving them out errs on the safe side.
+    const MAX_RANKS: u64 = 10_000;
     let share = match producers.keys.distribution {
         _ if producers.config.partitioner_ignore_keys => 0.0,
         Keys::None => 0.0,
         Keys::Uniform { count } => (count as f64).recip(),
         Keys::Hot { count, share } => share.max((count as f64).recip()),
         Keys::Zipf { count, exponent } => {
-            let weights = (1..=count.min(WEIGHED)).map(|rank| libm::pow(rank as f64, -exponent));
+            let weights = (1..=count.min(MAX_RANKS)).map(|rank| libm::pow(rank as f64, -exponent));
             weights.sum::<f64>().recip()
         }
     };
@@ -446,7 +450,7 @@ mod tests {
     const GIB: f64 = (1u64 << 30) as f64;
     const HOUR: f64 = 3_600.0;
 
-    /// 30 kB/s to each of three partitions, which all have a replica on each disk of 10 GiB.
+    /// A forecast for three partitions that get 30 kB/s each, with a replica on every 10 GiB disk.
     fn forecast(config: &str, producer: &str, rest: &str) -> Forecast {
         Forecast::of(&scenario(&format!(
             "cluster = {{ hardware = {{ disk_size = '10GiB' }} }}
@@ -516,12 +520,12 @@ mod tests {
     #[test]
     fn lower_retention_fits_and_spares_compacted_topics() {
         let weak = forecast("", "count = 1", "");
-        let room = weak.room_per_replica().unwrap();
-        let (retention, segment) = weak.logs[0].limits_within(room).unwrap();
+        let budget = weak.budget_per_replica().unwrap();
+        let (retention, segment) = weak.logs[0].limits_within(budget).unwrap();
         let limits = format!("'retention.bytes' = {retention}, 'segment.bytes' = {segment}");
         let cured = forecast(&limits, "count = 1", "");
         let share = cured.peak(&cured.disks[0]) / cured.disks[0].size;
-        assert!((0.74..=FITTING).contains(&share), "{share}");
+        assert!((0.74..=TARGET_USAGE).contains(&share), "{share}");
 
         let segments = forecast(
             "'retention.bytes' = 1000000, 'segment.bytes' = 2000000000",
@@ -533,7 +537,7 @@ mod tests {
 
         let small = "described.disks = [{ broker = 1, size = '1GiB' }]";
         let compacted = forecast("'cleanup.policy' = 'compact,delete'", "count = 1", small);
-        assert_eq!(compacted.room_per_replica(), None);
+        assert_eq!(compacted.budget_per_replica(), None);
         assert_eq!(compacted.culprits(&compacted.disks[0]), ["logs"]);
     }
 

@@ -9,7 +9,7 @@ use crate::kind::Kind;
 use crate::layout::{Domain, busiest, closest_pair, cover, has_quorum, is_ephemeral};
 use crate::load::FEW_RETRIES;
 
-/// A restart of more brokers shows nothing new, unless they have other roles.
+/// The number of brokers in a rolling restart. More show nothing new, unless they have other roles.
 const RESTARTED: usize = 3;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -17,7 +17,8 @@ pub(crate) struct Failure {
     pub kind: Kind,
     /// The brokers that fail, at once or in turn.
     pub domain: Domain,
-    /// Whether a new leader learns late that it has taken over. It stays so when a cure has raised the retries.
+    /// Whether a new leader learns late that it has taken over. This stays set in reruns, even if a cure has raised the
+    /// retries.
     pub has_slow_metadata: bool,
 }
 
@@ -43,7 +44,7 @@ impl Failure {
         }
     }
 
-    /// What fails, as the subject of its kind's verb.
+    /// The part that fails, as the grammatical subject for `Kind::verb`.
     pub fn target(&self) -> String {
         let brokers = &self.domain.brokers;
         match self.kind {
@@ -67,8 +68,8 @@ impl Failure {
     }
 }
 
-/// The failures of a scenario whose replicas are pinned. `untried` gets the kinds that it needs and that cannot be
-/// tried, each with the reason.
+/// The failures to try on a scenario whose replicas are pinned. Kinds that apply but cannot be tried are added to
+/// `untried`, with the reason.
 pub(crate) fn derive(
     scenario: &Scenario,
     every_broker: bool,
@@ -120,7 +121,7 @@ pub(crate) fn derive(
         Failure::of(Kind::ControllerCrash),
         Failure::of(Kind::PowerLoss),
     ];
-    // `disk-loss` covers the voters that are brokers, if the quorum can spare one.
+    // `disk-loss` already covers voters that are also brokers, if the quorum can spare one.
     let has_other_voters = cluster.dedicated_controllers > 0 || !has_quorum(cluster, 1) && ids.len() > 1;
     if has_other_voters && !scenario.described.zookeeper {
         failures.push(Failure::of(Kind::ControllerDiskLoss));
@@ -169,7 +170,8 @@ pub(crate) fn derive(
     failures
 }
 
-/// A handover takes milliseconds unless the metadata spreads slowly, so only that uses up a few retries.
+/// Whether some producer has few retries. A leader handover normally takes milliseconds, so only slow metadata can
+/// exhaust them.
 fn has_few_retries(scenario: &Scenario) -> bool {
     let writers = scenario
         .workers
@@ -180,7 +182,7 @@ fn has_few_retries(scenario: &Scenario) -> bool {
     configs.any(|config| (1..=FEW_RETRIES).contains(&config.retries))
 }
 
-/// Whether the file says both how much is sent and how fast its brokers are.
+/// Whether the scenario gives both real producer rates and the brokers' hardware speeds.
 fn has_load_and_hardware(scenario: &Scenario) -> bool {
     let mut speeds = scenario.cluster.hardware.clone();
     speeds.disk_size = None;

@@ -10,13 +10,13 @@ use sim_scenario::faults::kill::Kill;
 use sim_scenario::faults::partition::Partition;
 use sim_scenario::faults::pause::Pause;
 use sim_scenario::faults::power_loss::PowerLoss;
-use sim_scenario::faults::rolling_restart::{Rolling, RollingRestart};
+use sim_scenario::faults::rolling_restart::{RestartScope, RollingRestart};
 use sim_scenario::faults::slow_program::SlowProgram;
 use sim_scenario::faults::stall_appends::StallAppends;
 use sim_scenario::faults::stop::Stop;
 use sim_scenario::faults::stop_in_sync::StopInSync;
 use sim_scenario::faults::stuck_poll::StuckPoll;
-use sim_scenario::faults::trigger::Counted;
+use sim_scenario::faults::trigger::TriggerCounter;
 use sim_scenario::faults::wipe::Wipe;
 use sim_scenario::faults::{Ends, Fault, Messages, PlannedFault, Target, Trigger};
 use sim_scenario::scenario::{CommitMode, Scenario, WorkerGroup};
@@ -28,31 +28,31 @@ use crate::layout::{Domain, has_quorum, is_ephemeral};
 use crate::load::busy_readers;
 use crate::timing::{OUTLAST, Timeouts};
 
-/// For how long before a crash a broker's followers get nothing. A real crash has a window of about a millisecond,
-/// which no single moment hits for all partitions.
+/// How long before a crash the broker stops replicating. In a real crash this window is about a millisecond, but then
+/// no single moment would hit it for all partitions.
 pub(crate) const UNREPLICATED: Duration = Duration::from_millis(200);
 /// How long a short interruption lasts.
 const BRIEF: Duration = Duration::from_secs(5);
-/// For how long the survivors carry the whole load. An overload of 7 % makes records wait for 5 s by then.
+/// How long the surviving brokers carry the whole load. By then, an overload of 7 % delays records by 5 s.
 const SURVIVING: Duration = Duration::from_secs(75);
-/// The longest that a record is kept in progress for a background commit.
+/// The maximum time that a record is kept in progress while waiting for a background commit.
 const SLOWEST_RECORD: Duration = Duration::from_secs(10);
-/// The shortest `processing` that `slow_program` can stretch to that.
-pub(crate) const LEAST_PROCESSING: Duration = Duration::from_micros(10);
+/// The minimum `processing` time that `slow_program` can stretch to `SLOWEST_RECORD`.
+pub(crate) const MIN_PROCESSING: Duration = Duration::from_micros(10);
 
-/// The faults of a failure, and when it is over.
+/// The faults of a failure, and the time at which it ends.
 pub(crate) struct Script {
     pub faults: Vec<PlannedFault>,
     pub end: Duration,
 }
 
 impl Script {
-    /// `owners` has workers that own a partition at `start`.
+    /// The faults for a failure. `owners` lists the workers that own a partition at `start`.
     pub fn of(failure: &Failure, scenario: &Scenario, start: Duration, owners: &BTreeSet<String>) -> Script {
         Script::aimed(failure, failure.nodes(), scenario, start, owners)
     }
 
-    /// The same for other `nodes` than those of the failure's domain, such as a partition's leader.
+    /// Like `of`, but hits `nodes`, such as a partition's leader, instead of the failure's domain.
     pub fn aimed(
         failure: &Failure,
         nodes: Target,
@@ -71,7 +71,7 @@ impl Script {
         let down = |nodes| -> Fault {
             match failure.kind {
                 Kind::DiskLoss | Kind::LagAndDiskLoss => Wipe(nodes).into(),
-                // Without a quorum that can spare the disk, no cluster would be left to judge.
+                // Wipe the disk only if the quorum can spare it, or no cluster would be left to judge.
                 Kind::ControllerDiskLoss if has_quorum(&scenario.cluster, 1) => Wipe(nodes).into(),
                 Kind::LagAndCrash
                     if failure
@@ -86,7 +86,7 @@ impl Script {
             }
         };
         match failure.kind {
-            Kind::NoFailure | Kind::HotKey | Kind::DoubleLoad => script.end += watched(scenario),
+            Kind::NoFailure | Kind::HotKey | Kind::DoubleLoad => script.end += observation_time(scenario),
             Kind::BrokerCrash | Kind::ZoneCrash | Kind::ControllerCrash | Kind::ControllerDiskLoss | Kind::DiskLoss => {
                 if has_peers {
                     script.add(start, UNREPLICATED * 2, isolated);
@@ -94,15 +94,15 @@ impl Script {
                 script.add(start + UNREPLICATED, length, down(nodes));
                 for workers in &scenario.workers {
                     if failure.domain.has(workers) {
-                        let members = instances(&workers.name, scenario.most_workers(workers)).collect();
+                        let members = instances(&workers.name, scenario.max_workers(workers)).collect();
                         script.add(start + UNREPLICATED, length, Kill(Target::Several(members)));
                     }
                 }
             }
             Kind::PresentState | Kind::DiskFills => {}
             Kind::EphemeralStorage => {
-                for (turn, broker) in (0..).zip(&failure.domain.brokers) {
-                    let at = start + length * turn;
+                for (round, broker) in (0..).zip(&failure.domain.brokers) {
+                    let at = start + length * round;
                     let down = BRIEF * 3;
                     script.add(at, down, StopInSync(Target::Broker(*broker)));
                     if loses_disk(scenario, *broker) {
@@ -110,7 +110,7 @@ impl Script {
                     }
                 }
             }
-            // A graceful stop leaves no backlog that could be taken for an overload.
+            // Stop the brokers gracefully, which leaves no backlog that could be mistaken for an overload.
             Kind::SurvivorLoad => {
                 let domain = match &failure.domain.zone {
                     Some(zone) => Domain::zone(&scenario.cluster, zone),
@@ -126,7 +126,7 @@ impl Script {
                 if has_peers {
                     script.add(start, length, isolated);
                 }
-                // Its clients are cut off a little later, so that it acknowledges what it cannot replicate.
+                // Cut the clients off a little later, so that the broker acknowledges records that it cannot replicate.
                 let clients = clients(scenario, true);
                 script.add(
                     start + BRIEF / 2,
@@ -141,12 +141,12 @@ impl Script {
             }
             Kind::PowerLoss => script.add(start, BRIEF, PowerLoss(Target::All)),
             Kind::RollingRestart => {
-                for (turn, broker) in (0..).zip(&failure.domain.brokers) {
+                for (round, broker) in (0..).zip(&failure.domain.brokers) {
                     if failure.has_slow_metadata {
-                        script.delay_metadata(start + length * turn, scenario, *broker);
+                        script.delay_metadata(start + length * round, scenario, *broker);
                     }
                     script.add(
-                        start + length * turn,
+                        start + length * round,
                         length - BRIEF * 2,
                         StopInSync(Target::Broker(*broker)),
                     );
@@ -154,9 +154,9 @@ impl Script {
             }
             Kind::DegradedRestart => {
                 let (absent, others) = failure.domain.brokers.split_first().expect("it has brokers");
-                for (turn, broker) in (0..).zip(others) {
+                for (round, broker) in (0..).zip(others) {
                     script.add(
-                        start + OUTLAST + length * turn,
+                        start + OUTLAST + length * round,
                         length - BRIEF * 2,
                         Stop(Target::Broker(*broker)),
                     );
@@ -193,11 +193,11 @@ impl Script {
             Kind::Redeploy => {
                 for workers in &scenario.workers {
                     let restart = RollingRestart {
-                        of: Rolling::Workers(workers.name.clone()),
+                        of: RestartScope::Workers(workers.name.clone()),
                         every: BRIEF * 2,
                         down: BRIEF,
                     };
-                    script.end = script.end.max(start + restart.every * scenario.most_workers(workers));
+                    script.end = script.end.max(start + restart.every * scenario.max_workers(workers));
                     script.faults.push(PlannedFault::once(start, None, restart.into()));
                 }
             }
@@ -211,7 +211,7 @@ impl Script {
         self.end = self.end.max(at + length);
     }
 
-    /// Keeps the other brokers from learning that they have taken over from `stopping`, for less than their sessions.
+    /// Delays the news that the other brokers have taken over from `stopping`, by less than their session timeout.
     fn delay_metadata(&mut self, at: Duration, scenario: &Scenario, stopping: u32) {
         let others = scenario.cluster.initial_ids().into_iter().filter(|id| *id != stopping);
         let controllers = (1..=scenario.cluster.dedicated_controllers).map(Target::ControllerNode);
@@ -238,7 +238,8 @@ impl Script {
             return self.kill_in_progress(start, length, workers, member);
         }
         if matches!(workers.commit, CommitMode::AsyncPool { .. }) {
-            // A pool commits in each interval, however slow its tasks are. By then it has a slow one.
+            // A pool commits in every interval, however slow its tasks are. Wait for a commit that happens while a slow
+            // task is running.
             let committed = BRIEF / 2 + Duration::from_millis(workers.consumer.auto_commit_interval_ms);
             let wait = committed.min(length / 2);
             self.add(start, wait + UNREPLICATED, SlowProgram(client.clone(), 10_000.0));
@@ -250,9 +251,9 @@ impl Script {
             self.add(start, length, lose(client.clone(), Target::All, api, false));
         }
         let mut kill = PlannedFault::once(start, Some(start + length), Kill(client).into());
-        kill.occasions.delay = UNREPLICATED;
-        kill.occasions.when = Some(Trigger {
-            counted: Counted::RequestsOf(api, member),
+        kill.timing.delay = UNREPLICATED;
+        kill.timing.when = Some(Trigger {
+            counter: TriggerCounter::RequestsOf(api, member),
             bound: 1,
         });
         self.faults.push(kill);
@@ -261,18 +262,19 @@ impl Script {
     /// Keeps a worker busy with slow records, and kills it as soon as a background commit has succeeded.
     fn kill_in_progress(&mut self, start: Duration, length: Duration, workers: &WorkerGroup, member: String) {
         let client = Target::Client(member.clone());
-        // Each interval then has a new offset to commit, and the member stays in its group.
+        // Slow enough to be in progress at a commit, yet fast enough that each interval has a new offset and the member
+        // stays in its group.
         let config = &workers.consumer;
         let slow = Duration::from_millis((config.auto_commit_interval_ms / 3 * 2).min(config.max_poll_interval_ms / 2));
         let factor = slow.min(SLOWEST_RECORD).div_duration_f64(workers.processing).floor();
         if factor > 1.0 {
             self.add(start, length, SlowProgram(client.clone(), factor));
         }
-        // By then the burst of a probing load has arrived, however long its producer lingers by default.
+        // By this time, the burst of a probing load has arrived, under any library's default linger time.
         let busy = start + BRIEF / 2;
         let mut kill = PlannedFault::once(busy, Some(start + length), Kill(client).into());
-        kill.occasions.when = Some(Trigger {
-            counted: Counted::ResponsesTo(ApiKey::OffsetCommit, member),
+        kill.timing.when = Some(Trigger {
+            counter: TriggerCounter::ResponsesTo(ApiKey::OffsetCommit, member),
             bound: 1,
         });
         self.faults.push(kill);
@@ -280,7 +282,8 @@ impl Script {
     }
 }
 
-/// Whether a broker returns empty. A voter that the quorum cannot spare keeps its disk, or no trial could go on.
+/// Whether a broker restarts with an empty disk. A voter that the quorum cannot spare keeps its disk, or the trial
+/// could not continue.
 fn loses_disk(scenario: &Scenario, broker: u32) -> bool {
     is_ephemeral(scenario, broker) && has_quorum(&scenario.cluster, Domain::of(&[broker]).voters(scenario))
 }
@@ -293,7 +296,7 @@ fn lose(from: Target, to: Target, api: ApiKey, response: bool) -> Drop {
     })
 }
 
-/// Every instance that writes, and those that only read if `with_readers`.
+/// Every client instance that writes, plus those that only read if `with_readers`.
 fn clients(scenario: &Scenario, with_readers: bool) -> Vec<Target> {
     let mut groups = Vec::from_iter(scenario.producers.iter().map(|group| (&group.name, group.count)));
     for workers in &scenario.workers {
@@ -314,13 +317,13 @@ fn instances(name: &str, count: u32) -> impl Iterator<Item = Target> {
     (1..=count).map(move |number| Target::Client(format!("{name}/{number}")))
 }
 
-/// One member of each group. Groups are independent, so they share a trial.
+/// Picks one member of each group to fail. Groups are independent, so they can share a trial.
 fn victims<'a>(scenario: &'a Scenario, kind: Kind, owners: &BTreeSet<String>) -> Vec<(&'a WorkerGroup, String)> {
     let mut members = Vec::new();
     for workers in &scenario.workers {
         members.extend((1..=workers.count).map(|number| (workers, format!("{}/{number}", workers.name))));
     }
-    // The victim has work, and the riskiest settings in its group.
+    // Prefer a member that owns partitions and has the riskiest settings in its group.
     members.sort_by_key(|(workers, member)| {
         let can_skip = matches!(
             workers.commit,
@@ -343,8 +346,8 @@ fn victims<'a>(scenario: &'a Scenario, kind: Kind, owners: &BTreeSet<String>) ->
     members
 }
 
-/// For how long a load is watched. A slight overload shows only over many records.
-fn watched(scenario: &Scenario) -> Duration {
+/// How long to observe a load. A slight overload only shows over many records.
+fn observation_time(scenario: &Scenario) -> Duration {
     let slowest = busy_readers(scenario).into_values().fold(f64::INFINITY, f64::min);
     Duration::from_secs(((1_000.0 / slowest) as u64).clamp(40, 600))
 }

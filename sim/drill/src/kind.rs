@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Kind {
-    /// Its row is computed from the described state, without a trial.
+    /// Not a trial: the result is computed from the cluster's described state.
     PresentState,
     NoFailure,
     BrokerCrash,
@@ -36,7 +36,7 @@ pub enum Kind {
     SlowBroker,
 }
 
-/// Each kind with its name on the command line and in JSON, and with what happens to the part that fails.
+/// Each kind, with its name on the command line and in JSON, and the verb phrase that describes it.
 const KINDS: [(Kind, &str, &str); 28] = [
     (Kind::PresentState, "present-state", "is as described"),
     (Kind::NoFailure, "no-failure", "fails"),
@@ -81,17 +81,18 @@ impl Kind {
         KINDS[self as usize].2
     }
 
-    /// Whether it is incurable, or exceeds what a cluster is usually built to survive. It then never fails a drill.
+    /// Whether the failure is incurable, or worse than clusters are usually built to survive. Such a failure never
+    /// fails a drill.
     pub(crate) fn is_severe(self) -> bool {
         self >= Kind::PartialCut
     }
 
-    /// Whether it is a single failure that no setting lets a cluster survive.
+    /// Whether this is a single failure that no setting lets a cluster survive.
     pub(crate) fn is_incurable(self) -> bool {
         self == Kind::SlowBroker
     }
 
-    /// Whether hardly any cluster rides it out, whatever its settings are.
+    /// Whether hardly any cluster survives the failure unharmed, whatever its settings.
     pub(crate) fn harms_every_cluster(self) -> bool {
         matches!(
             self,
@@ -99,7 +100,7 @@ impl Kind {
         )
     }
 
-    /// Whether it takes the active controller, and nothing else.
+    /// Whether the failure hits only the active controller.
     pub(crate) fn hits_controller(self) -> bool {
         matches!(self, Kind::ControllerCrash | Kind::ControllerDiskLoss)
     }
@@ -108,7 +109,7 @@ impl Kind {
         matches!(self, Kind::ConsumerCrash | Kind::ConsumerHang | Kind::Redeploy)
     }
 
-    /// Whether it injects no fault, and only asks whether clients keep up.
+    /// Whether this kind injects no fault, and only tests whether clients keep up.
     pub(crate) fn tests_capacity(self) -> bool {
         matches!(self, Kind::NoFailure | Kind::HotKey | Kind::DoubleLoad)
     }
@@ -117,7 +118,7 @@ impl Kind {
         !self.hits_consumers() && !self.tests_capacity() && self != Kind::LostResponses
     }
 
-    /// Whether connections stay open, so that clients notice it only by their request timeouts.
+    /// Whether connections stay open, so that clients notice the failure only through request timeouts.
     pub(crate) fn is_silent(self) -> bool {
         matches!(
             self,

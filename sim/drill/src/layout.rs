@@ -1,4 +1,4 @@
-//! Where replicas and voters are, and which brokers must fail so that every role is tried.
+//! The placement of replicas and voters, and the choice of brokers to fail so that every role is covered.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,8 @@ pub(crate) const OFFSETS: &str = TopicName::CONSUMER_OFFSETS;
 pub(crate) const TRANSACTIONS: &str = TopicName::TRANSACTION_STATE;
 pub(crate) const SHARE_STATE: &str = TopicName::SHARE_GROUP_STATE;
 
-/// Writes the replicas that a trial had into its scenario, so that every later trial has the same, on Kafka too.
+/// Writes a trial's replica assignment into its scenario, so that all later trials use the same one, including on real
+/// Kafka.
 pub(crate) fn pin(scenario: &mut Scenario, outcome: &Outcome) {
     let replicas_of = |topic: &str| outcome.details.replicas.get(topic).cloned().unwrap_or_default();
     for topic in &mut scenario.topics {
@@ -47,15 +48,16 @@ pub(crate) fn internal_topic<'a>(scenario: &'a mut Scenario, name: &str) -> &'a 
     &mut topics[index]
 }
 
-/// The partitions of a topic on which a client depends.
+/// The replication of a topic, or of one of its partitions, that a client depends on.
 #[derive(Clone, Copy)]
 pub(crate) struct Replicated<'a> {
     pub topic: &'a str,
     pub factor: u32,
     pub min_isr: u32,
-    /// Empty if the controller places them. A cure that has raised `factor` adds replicas that are not listed.
+    /// Each partition's replicas; empty if the controller assigns them. After a cure has raised `factor`, the added
+    /// replicas are not listed.
     pub partitions: &'a [Vec<u32>],
-    /// That of its one partition, if it is a coordinator's.
+    /// The partition index, if this is a coordinator's single partition.
     pub index: Option<usize>,
 }
 
@@ -70,7 +72,7 @@ impl<'a> Replicated<'a> {
         }
     }
 
-    /// A whole internal topic.
+    /// All partitions of an internal topic.
     pub fn internal(scenario: &'a Scenario, topic: &'static str) -> Replicated<'a> {
         let config = &scenario.cluster.config;
         let (factor, min_isr) = match topic {
@@ -117,13 +119,13 @@ impl<'a> Replicated<'a> {
         }
     }
 
-    /// The most replicas that one partition has on these brokers.
-    pub fn most_on(&self, brokers: &[u32]) -> u32 {
+    /// The maximum number of replicas that any partition has on these brokers.
+    pub fn max_on(&self, brokers: &[u32]) -> u32 {
         let counts = self.partitions.iter().map(|replicas| count_on(replicas, brokers));
         counts.max().unwrap_or(1)
     }
 
-    /// Whether a partition takes writes without this many of its replicas.
+    /// Whether a partition still accepts writes with `down` of its replicas unavailable.
     pub fn tolerates(&self, down: u32) -> bool {
         self.factor.saturating_sub(down) >= self.min_isr.clamp(1, self.factor)
     }
@@ -159,7 +161,7 @@ pub(crate) fn is_only_on_ephemeral(scenario: &Scenario, name: &str) -> bool {
     partitions.any(|replicas| replicas.iter().all(|broker| is_ephemeral(scenario, *broker)))
 }
 
-/// Nodes that fail together.
+/// A failure domain: nodes that fail together.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Domain {
     pub brokers: Vec<u32>,
@@ -187,7 +189,7 @@ impl Domain {
         self.zone.is_some() && self.zone == workers.zone
     }
 
-    /// How many voters of the metadata quorum it has.
+    /// The number of metadata quorum voters in this domain.
     pub fn voters(&self, scenario: &Scenario) -> u32 {
         let dedicated = scenario.cluster.dedicated_controllers;
         if dedicated == 0 {
@@ -206,13 +208,13 @@ pub(crate) fn has_quorum(cluster: &Cluster, down: u32) -> bool {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Role<'a> {
     Voters(u32),
-    /// The index of a `[[workers]]` entry.
+    /// The domain hosts the members of the `[[workers]]` entry with this index.
     Members(usize),
-    /// The index of a partition.
+    /// The domain has a replica of the share state partition with this index.
     ShareState(usize),
     Replicas {
         topic: &'a str,
-        /// The group that loses its coordinator for good with these replicas.
+        /// The group that is left without a working coordinator if these replicas fail.
         group: Option<&'a str>,
         count: u32,
         factor: usize,
@@ -221,7 +223,7 @@ enum Role<'a> {
     },
 }
 
-/// Few of the domains, which between them have every role that any of them has.
+/// Greedily picks a few domains that together have every role that any of the domains has.
 pub(crate) fn cover(scenario: &Scenario, domains: &[Domain]) -> Vec<Domain> {
     let used = used_partitions(scenario);
     let mut untried = Vec::from_iter(domains.iter().map(|domain| roles(scenario, &used, domain)));
@@ -238,7 +240,7 @@ pub(crate) fn cover(scenario: &Scenario, domains: &[Domain]) -> Vec<Domain> {
     chosen.into_iter().map(|index| domains[index].clone()).collect()
 }
 
-/// The topics, and the partitions of coordinators, each with the group that it serves.
+/// The topics and coordinator partitions in use, each with the group that it serves, if any.
 fn used_partitions(scenario: &Scenario) -> Vec<(Replicated<'_>, Option<&str>)> {
     let mut used = Vec::from_iter(scenario.topics.iter().map(|topic| (Replicated::of(topic), None)));
     used.push((Replicated::internal(scenario, SHARE_STATE), None));
@@ -266,7 +268,8 @@ fn roles<'a>(scenario: &Scenario, used: &[(Replicated<'a>, Option<&'a str>)], do
         }
     }
     for (replicated, group) in used {
-        // Only some partitions of the share state are used, and their keys have random topic ids.
+        // Cover every partition of a weak share state topic: which ones are used is unpredictable, since their keys
+        // contain random topic ids.
         let is_unpredictable = replicated.topic == SHARE_STATE && !replicated.tolerates(1);
         for (index, replicas) in replicated.partitions.iter().enumerate() {
             let count = count_on(replicas, &domain.brokers);
@@ -289,7 +292,7 @@ fn roles<'a>(scenario: &Scenario, used: &[(Replicated<'a>, Option<&'a str>)], do
     roles
 }
 
-/// The domain whose loss leaves the others the most to do: it leads the most bytes.
+/// The domain that leads the most bytes, and whose loss therefore adds the most load to the others.
 pub(crate) fn busiest<'a>(scenario: &Scenario, domains: &'a [Domain]) -> Option<&'a Domain> {
     let led = |domain: &Domain| {
         let mut bytes = 0.0;
@@ -310,7 +313,7 @@ pub(crate) fn busiest<'a>(scenario: &Scenario, domains: &'a [Domain]) -> Option<
     domains.iter().rev().max_by(|a, b| led(a).total_cmp(&led(b)))
 }
 
-/// The two brokers that most often are a partition's leader and its first follower.
+/// The two brokers that are most often a partition's leader and first follower.
 pub(crate) fn closest_pair(scenario: &Scenario) -> Option<Domain> {
     let mut shared: BTreeMap<[u32; 2], u32> = BTreeMap::new();
     for replicas in scenario.topics.iter().flat_map(|topic| &topic.replicas) {
@@ -360,7 +363,7 @@ mod tests {
         assert_eq!(zones[2].brokers, [3, 6]);
         assert_eq!(zones[2].voters(&scenario), 1);
         assert!(cover(&scenario, &zones).contains(&zones[2]));
-        assert_eq!(Replicated::of(&scenario.topics[0]).most_on(&zones[2].brokers), 2);
+        assert_eq!(Replicated::of(&scenario.topics[0]).max_on(&zones[2].brokers), 2);
     }
 
     #[test]

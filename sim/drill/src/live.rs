@@ -1,7 +1,7 @@
-//! Makes a rerun begin with the weak cluster, and apply a cure's operations to it under load.
+//! Makes a rerun start with the weak cluster, and apply a cure's operations to it under load.
 //!
-//! Replicas and topic configs change in the trial, so a setting that Kafka reads only when it creates a topic cures
-//! nothing. New nodes, static settings, partitions and clients are there from the start.
+//! Replicas and topic configs change during the trial, so a setting that Kafka reads only when it creates a topic cures
+//! nothing. New nodes, static settings, added partitions and changed clients are in place from the start.
 
 use core::time::Duration;
 
@@ -13,27 +13,27 @@ use sim_scenario::faults::stop_in_sync::StopInSync;
 use sim_scenario::faults::{Assignment, Fault, PlannedFault, Procedure, Target};
 use sim_scenario::scenario::Scenario;
 
-/// The time for a reassignment to finish, for one broker's restart, and for it to get back in sync.
+/// The time allowed for each step: a reassignment, one broker's restart, or its return to the ISR.
 const STEP: Duration = Duration::from_secs(8);
-/// The operations begin this long before the usual warm-up ends, when groups have formed.
+/// The operations begin this long before the usual warm-up ends. Groups have formed by then.
 const EARLY: Duration = Duration::from_secs(6);
-/// A restart of more brokers shows nothing new.
+/// The number of brokers to restart. More would show nothing new.
 const RESTARTED: usize = 3;
 
 /// Postpones the failure until the operations have finished.
-pub(crate) fn make_room(cured: &mut Scenario, restarts: bool) {
+pub(crate) fn postpone_failure(cured: &mut Scenario, restarts: bool) {
     let before = cured.warm_up;
     cured.warm_up += STEP + STEP / 4;
     if restarts {
-        cured.warm_up += turn_length(cured) * restarted(cured).len() as u32 + STEP;
+        cured.warm_up += restart_time(cured) * restarted(cured).len() as u32 + STEP;
     }
     for measure in cured.measures.iter_mut().filter(|measure| measure.from == before) {
         measure.from = cured.warm_up;
     }
 }
 
-/// A restarted broker may be refused until its old session has expired.
-fn turn_length(scenario: &Scenario) -> Duration {
+/// The time allowed for one broker's restart. It may be unable to register until its old session has expired.
+fn restart_time(scenario: &Scenario) -> Duration {
     STEP.max(Duration::from_millis(scenario.cluster.config.broker_session_timeout_ms) + STEP / 4)
 }
 
@@ -43,7 +43,7 @@ fn restarted(scenario: &Scenario) -> Vec<u32> {
     brokers
 }
 
-/// Gives the topics of a cured case their weak state back, and adds the operations that lead from there to the cure.
+/// Reverts the topics of a cured case to their weak state, and adds the faults that apply the cure during the trial.
 pub(crate) fn operate(case: &mut Scenario, weak: &Scenario, restarts: bool) {
     let mut changes = Changes::default();
     for topic in &mut case.topics {
@@ -75,15 +75,16 @@ pub(crate) fn operate(case: &mut Scenario, weak: &Scenario, restarts: bool) {
         for broker in restarted(case) {
             let stop = StopInSync(Target::Broker(broker));
             faults.push(PlannedFault::once(at, Some(at + STEP / 2), stop.into()));
-            at += turn_length(case);
+            at += restart_time(case);
         }
-        // A restarted broker leads nothing, so the failure that follows would miss the leaders that it hit before.
+        // Elect the preferred leaders: a restarted broker leads nothing, so the failure would otherwise miss the
+        // leaders that it hit before.
         faults.push(PlannedFault::once(at + STEP, None, ElectLeaders::PREFERRED.into()));
     }
     case.faults.splice(..0, faults);
 }
 
-/// The fault that makes these moves, unless there are none.
+/// The fault that makes these moves, or `None` if there are none.
 pub(crate) fn reassign(moves: Vec<Assignment>) -> Option<Fault> {
     let procedure = Procedure {
         throttle: None,
@@ -102,7 +103,8 @@ struct Changes {
 }
 
 impl Changes {
-    /// Added partitions repeat the list of replicas.
+    /// Restores the weak replicas, and records the moves to the cured ones. For added partitions, the replica lists
+    /// repeat.
     fn revert_replicas(&mut self, topic: &str, cured: &mut Vec<Vec<u32>>, weak: &[Vec<u32>], partitions: u32) {
         let pairs = weak.iter().cycle().zip(cured.iter().cycle());
         for (partition, (from, to)) in (0..partitions).zip(pairs) {
@@ -128,7 +130,8 @@ impl Changes {
     }
 }
 
-/// The settings of a topic by their names in Kafka. TOML has no number above `i64::MAX`, and neither has Kafka.
+/// A topic's settings, keyed by their Kafka names. Numbers above `i64::MAX` are dropped, since neither TOML nor Kafka
+/// has them.
 pub(crate) fn values(config: &TopicConfig) -> toml::Table {
     let Ok(serde_json::Value::Object(settings)) = serde_json::to_value(config) else {
         unreachable!("settings are a table");
@@ -175,7 +178,7 @@ mod tests {
 
     #[test]
     fn a_setting_for_new_topics_changes_nothing() {
-        let cure = Cure::cause("", "").by("", |scenario| {
+        let cure = Cure::cause("", "").by_provisioning("", |scenario| {
             scenario.cluster.config.offsets_topic_replication_factor = 3
         });
         assert!(faults(&cure).is_empty());

@@ -1,4 +1,5 @@
-//! The load of a drill's trials.
+//! The load of a drill's trials: either the user's own, made steady, or a light *probing* load that reaches every
+//! partition.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,37 +11,40 @@ use sim_scenario::scenario::{Keys, ProducerGroup, RateChange, Scenario, Topic, W
 
 use crate::clients::defaults;
 
-/// A probing load sends at least this many records a second to each part of a topic that can fail, and to each topic.
+/// The minimum records per second that a probing load sends to each part of a topic that can fail separately.
+/// `TOPIC_RATE` is the minimum per topic.
 const PART_RATE: f64 = 0.4;
 const TOPIC_RATE: f64 = 2.0;
-/// A heavier load is scaled down to this many records, and bytes, a second, as far as those minimums allow.
+/// A probing load is scaled down to this many records per second, and to `TOTAL_BYTES` bytes per second, as far as the
+/// minimum rates allow.
 const TOTAL_RATE: f64 = 500.0;
 const TOTAL_BYTES: f64 = 500_000.0;
-/// With this many keys or records for each partition, 3 partitions in 10,000 get none.
+/// The number of keys or records to use per partition. With this many, only 3 partitions in 10,000 get none.
 const PER_PARTITION: u32 = 8;
-/// A burst fills batches of up to this many records.
+/// The largest batch, in records, that a burst tries to fill.
 const LARGEST_BATCH: u64 = 100;
-/// With this linger time, several batches leave during a handover.
+/// A linger time short enough that several batches are sent during a leader handover.
 const SHORT_LINGER_MS: u64 = 10;
-/// Readers are busy if their whole input would take more than this share of one member's time.
+/// Readers count as busy if their whole input would take more than this fraction of one member's time.
 pub(crate) const BUSY: f64 = 0.2;
 /// How many records each producer should have sent to each partition before a failure.
 const PRIMING: f64 = 16.0;
-/// The time from a priming burst to the failure, and the part of it in which readers must finish the burst.
+/// The time from a priming burst to the failure. Readers must finish the burst within `PRIMING_WORK`.
 const PRIMING_LEAD: Duration = Duration::from_secs(16);
 const PRIMING_WORK: Duration = Duration::from_secs(3);
-/// A broker that is asked to stop gives up its partitions within this time.
+/// A broker that shuts down gracefully hands over its partitions within this time.
 const HANDOVER: Duration = Duration::from_millis(50);
-/// A topic gets at least this many records in that time, which is several in each millisecond.
+/// The minimum number of records that a topic gets during a handover, which is several per millisecond.
 const HANDOVER_RECORDS: f64 = 300.0;
 
-/// How busy the workers are that stand for a group with an autoscaler.
+/// The target utilization when a group with an autoscaler is held at a fixed size.
 const SCALED_UTILIZATION: f64 = 0.7;
 
-/// With the default backoff, so many retries are used up within a few seconds.
+/// The number of retries that counts as few: with the default backoff, they are used up within a few seconds.
 pub(crate) const FEW_RETRIES: u32 = 10;
 
-/// Makes all clients run throughout, and gives each producer its mean rate, or a higher one that it ends with.
+/// Makes all clients run for the whole trial, and gives each producer its mean rate, or its final rate if that is
+/// higher.
 pub(crate) fn make_steady(scenario: &mut Scenario) {
     for producers in &mut scenario.producers {
         let end = producers.stop.unwrap_or(scenario.duration).min(scenario.duration);
@@ -68,18 +72,18 @@ pub(crate) fn make_steady(scenario: &mut Scenario) {
     }
 }
 
-/// Holds each group that has an autoscaler at the fewest workers that keep up with the steady load. A failure is
-/// over long before an autoscaler has settled, and may find the group that small.
+/// Fixes each autoscaled group at the fewest workers that keep up with the steady load. A failure may strike when the
+/// group is that small, and is over long before an autoscaler settles.
 pub(crate) fn hold_autoscalers(scenario: &mut Scenario, notes: &mut Vec<String>) {
     let rates = busy_readers(scenario);
     for index in 0..scenario.workers.len() {
-        let most = scenario.most_workers(&scenario.workers[index]);
+        let max = scenario.max_workers(&scenario.workers[index]);
         let workers = &mut scenario.workers[index];
         if workers.autoscale.take().is_some() {
             let work = rates
                 .get(&workers.group)
                 .map_or(0.0, |rate| rate * workers.processing.as_secs_f64());
-            workers.count = ((work / SCALED_UTILIZATION).ceil() as u32).clamp(workers.count, most);
+            workers.count = ((work / SCALED_UTILIZATION).ceil() as u32).clamp(workers.count, max);
             let members = reports::numbers::counted(workers.count.into(), "member");
             notes.push(format!(
                 "{} had {members} throughout, and a cure with more members raises `minReplicaCount`; `trial run` tests \
@@ -135,11 +139,13 @@ pub(crate) fn add_producer<'a>(
 /// Makes the load light, but such that every leader and every member gets a record every few seconds.
 pub(crate) fn make_probing(scenario: &mut Scenario) {
     let share = affordable_share(scenario);
-    // A worker writes rarely, or not at all while its input fails, so a producer with its settings stands in.
+    // A worker writes rarely, and not at all while its input is down, so add a producer with its settings to each of
+    // its outputs.
     for workers in scenario.workers.clone() {
         for topic in BTreeSet::from_iter(workers.outputs()) {
             let mut config = workers.producer.clone();
-            // Such a library would lose records without its transactions, and not with them.
+            // The added producer has no transactions. Use Java's defaults if the library would then lose records that
+            // the real worker does not.
             if config.transactional_id.take().is_some() && config.trial_client.has(Behaviour::ReusesSequences) {
                 config = ProducerConfig::of(scenario.cluster.config.version);
             }
@@ -149,7 +155,8 @@ pub(crate) fn make_probing(scenario: &mut Scenario) {
             }
         }
     }
-    // Their records in retry and dead-letter topics are no copies.
+    // Allow the provenance check: the added producers write records to retry and dead-letter topics that are not copies
+    // of inputs.
     if scenario
         .workers
         .iter()
@@ -163,27 +170,28 @@ pub(crate) fn make_probing(scenario: &mut Scenario) {
         scenario
             .topics
             .iter()
-            .map(|topic| (topic.name.clone(), least_rate(scenario, topic))),
+            .map(|topic| (topic.name.clone(), min_rate(scenario, topic))),
     );
     for (partitions, producers) in with_partitions(scenario) {
         let needed = producers.topics.iter().filter_map(|topic| needed.get(topic));
-        let least = per_producer(producers, needed.copied().fold(TOPIC_RATE, f64::max));
-        // A rate that an import made up says nothing, so it should cost no time.
-        let own = if producers.assumed_rate {
+        let min_needed = per_producer(producers, needed.copied().fold(TOPIC_RATE, f64::max));
+        // Ignore a rate that an import made up: it means nothing, and should not cost simulation time.
+        let scaled_rate = if producers.assumed_rate {
             0.0
         } else {
             producers.rate * share
         };
-        producers.rate = least.max(own);
+        producers.rate = min_needed.max(scaled_rate);
         let enough = u64::from(partitions * PER_PARTITION);
         let has_enough = matches!(producers.keys.distribution, Keys::Uniform { count } if count >= enough);
-        // Keys would reach no more partitions then, and would show a disorder that the real load cannot have.
+        // If the partitioner ignores keys, adding keys would reach no more partitions, and would show a reordering that
+        // the real load cannot have.
         let ignores_keys = producers.config.partitioner_ignore_keys;
         if partitions > 1 && !has_enough && !ignores_keys {
             producers.keys.distribution = Keys::Uniform { count: enough * 100 };
         }
     }
-    // Readers must drain a backlog quickly, or that could not be told from an outage.
+    // Readers must drain a backlog quickly, or it could not be distinguished from an outage.
     scenario.quotas.clear();
     let busy = busy_readers(scenario);
     let light = |rate: &f64| scaled(Duration::from_secs(1), BUSY / 2.0 / rate);
@@ -212,7 +220,8 @@ pub(crate) fn make_probing(scenario: &mut Scenario) {
     });
 }
 
-/// Lets readers finish a burst within [`PRIMING_WORK`]. `burst` gives its records in their topics.
+/// Speeds readers up so that they finish a burst within [`PRIMING_WORK`]. `burst` returns the burst's number of records
+/// in the given topics.
 fn speed_up_readers(scenario: &mut Scenario, burst: impl Fn(&[String]) -> f64) {
     let workers = scenario
         .workers
@@ -227,9 +236,9 @@ fn speed_up_readers(scenario: &mut Scenario, burst: impl Fn(&[String]) -> f64) {
     }
 }
 
-/// Makes every producer write to every partition before the failure, as a long-running one has.
+/// Makes every producer write to every partition before the failure, as a long-running producer would have.
 ///
-/// A failover can reorder a producer's very first batches, and then blocks the partition (KAFKA-19880).
+/// Otherwise a failover can reorder a producer's very first batches, which blocks the partition (KAFKA-19880).
 pub(crate) fn prime(scenario: &mut Scenario, failure: Duration) {
     let window = Duration::from_millis(20);
     for (partitions, producers) in with_partitions(scenario) {
@@ -244,14 +253,14 @@ pub(crate) fn prime(scenario: &mut Scenario, failure: Duration) {
     }
 }
 
-/// How many more records the group must send to each of its topics than it does anyway.
+/// The number of extra records that the producers must send to each of their topics for priming.
 fn priming_burst(producers: &ProducerGroup, partitions: u32) -> f64 {
     let sent = producers.rate / per_producer(producers, 1.0) * PRIMING_LEAD.as_secs_f64();
     (PRIMING * f64::from(partitions) * f64::from(producers.count) - sent).max(0.0)
 }
 
-/// The rate at which each member of a group gets [`PART_RATE`], and so does each set of partitions that fail alike.
-fn least_rate(scenario: &Scenario, topic: &Topic) -> f64 {
+/// The topic rate at which each group member gets [`PART_RATE`], as does each set of partitions that fail together.
+fn min_rate(scenario: &Scenario, topic: &Topic) -> f64 {
     let mut alike: BTreeMap<_, u32> = BTreeMap::new();
     for replicas in &topic.replicas {
         let mut zones = Vec::from_iter(replicas.iter().map(|id| scenario.cluster.zone_of(*id)));
@@ -267,7 +276,7 @@ fn least_rate(scenario: &Scenario, topic: &Topic) -> f64 {
     PART_RATE * f64::from(topic.partitions) / f64::from(smallest)
 }
 
-/// The share of the load, up to 1, that a probing load may have.
+/// The fraction of the user's load, up to 1, that a probing load may use.
 pub(crate) fn affordable_share(scenario: &Scenario) -> f64 {
     let mut records = 0.0;
     let mut bytes = 0.0;
@@ -279,7 +288,7 @@ pub(crate) fn affordable_share(scenario: &Scenario) -> f64 {
     (TOTAL_RATE / records).min(TOTAL_BYTES / bytes).min(1.0)
 }
 
-/// The groups and consumers that may take long over a backlog, each with the rate of its input.
+/// The groups and consumers that may be slow to drain a backlog, each with its input rate.
 pub(crate) fn busy_readers(scenario: &Scenario) -> BTreeMap<String, f64> {
     let mut rates: BTreeMap<&str, f64> = BTreeMap::new();
     for producers in &scenario.producers {
@@ -287,7 +296,7 @@ pub(crate) fn busy_readers(scenario: &Scenario) -> BTreeMap<String, f64> {
             *rates.entry(topic).or_default() += producers.rate / per_producer(producers, 1.0);
         }
     }
-    // The output of a worker is taken to be as large as the whole load.
+    // Assume that a worker's output is as large as the whole load.
     let total: f64 = rates.values().sum();
     for workers in &scenario.workers {
         rates.extend(workers.outputs().map(|topic| (topic, total)));
@@ -319,7 +328,8 @@ pub(crate) fn busy_readers(scenario: &Scenario) -> BTreeMap<String, f64> {
     busy
 }
 
-/// A worker that polls one record at a time waits for each output, so its producer lingers for each.
+/// The linger time that a worker pays for each record. A worker that polls one record at a time waits for each output
+/// to be sent.
 pub(crate) fn linger_per_record(workers: &WorkerGroup) -> Duration {
     let is_transform = matches!(workers.program, WorkerProgram::Transform { .. });
     let polls_one = workers.consumer.max_poll_records == 1 && workers.consumer.trial_client != Library::Java;
@@ -330,17 +340,17 @@ pub(crate) fn linger_per_record(workers: &WorkerGroup) -> Duration {
     }
 }
 
-/// Makes some producers send to each partition within a window.
+/// Adds a burst, so that the selected producers send to every partition within `window`.
 pub(crate) fn aim_at(
     scenario: &mut Scenario,
     start: Duration,
     window: Duration,
-    is_meant: impl Fn(&ProducerGroup) -> bool,
+    is_selected: impl Fn(&ProducerGroup) -> bool,
 ) {
     for (partitions, producers) in with_partitions(scenario) {
         let records = records_per_partition(producers, window);
         let rate = per_producer(producers, f64::from(partitions) * records / window.as_secs_f64());
-        if is_meant(producers) && producers.rate < rate {
+        if is_selected(producers) && producers.rate < rate {
             producers.schedule.push(RateChange {
                 length: Some(window),
                 ..RateChange::step(start, rate)
@@ -349,7 +359,7 @@ pub(crate) fn aim_at(
     }
 }
 
-/// How many records a group must send to a partition so that some of them leave within a window.
+/// The number of records that the producers must send to a partition for some to leave within `window`.
 fn records_per_partition(producers: &ProducerGroup, window: Duration) -> f64 {
     // A producer that lingers beyond the window sends only full batches within it.
     let lingers = Duration::from_millis(producers.config.linger_ms) > window;
@@ -366,13 +376,14 @@ fn fillable_batch(config: &ProducerConfig) -> Option<u64> {
         .filter(|records| *records <= LARGEST_BATCH)
 }
 
-/// Shortens the linger time of producers that a failure can harm, and whose batches no burst can fill. A lingering
-/// batch leaves at some point, and that may be just when its leader fails.
+/// Shortens the linger time of producers that a failure can harm, and whose batches no burst can fill. In reality, a
+/// lingering batch may be sent just as its leader fails.
 pub(crate) fn send_at_once(scenario: &mut Scenario) {
     for ProducerGroup { config, .. } in &mut scenario.producers {
         let is_at_risk = config.acks != AcksSetting::All || gives_up_early(config);
         if is_at_risk && config.linger_ms > SHORT_LINGER_MS && fillable_batch(config).is_none() {
-            // The delivery timeout includes the linger time, so the batch must not gain that for its retries.
+            // The delivery timeout includes the linger time, so shorten it too, or the batch would gain time for
+            // retries.
             if config.delivery_timeout_ms != defaults(config).delivery_timeout_ms {
                 let rest = config.delivery_timeout_ms.saturating_sub(config.linger_ms);
                 config.delivery_timeout_ms = rest + SHORT_LINGER_MS;
@@ -382,10 +393,10 @@ pub(crate) fn send_at_once(scenario: &mut Scenario) {
     }
 }
 
-/// Keeps the producers that a change of leader can harm sending while each broker hands over its partitions.
+/// Adds a burst during each broker's leader handover, for the producers that a leader change can harm.
 ///
-/// A light load misses that: a record is lost only within a millisecond, and a send fails only until the broker has
-/// closed its connections, which makes clients refresh their metadata.
+/// A light load would miss the harm. A record can only be lost within about a millisecond, and sends only fail until
+/// the broker closes its connections, which makes clients refresh their metadata.
 pub(crate) fn aim_at_handovers(scenario: &mut Scenario, start: Duration, every: Duration) {
     let mut total = 0.0;
     for (partitions, producers) in with_partitions(scenario) {
@@ -408,18 +419,18 @@ pub(crate) fn aim_at_handovers(scenario: &mut Scenario, start: Duration, every: 
         }
     }
     if total > 0.0 {
-        // Workers pass the burst on to their outputs.
+        // Speed up all readers, since workers pass the burst on to their outputs.
         speed_up_readers(scenario, |_| total);
     }
 }
 
-/// Whether its retries or its delivery timeout can end before a failover does.
+/// Whether a producer's retries or delivery timeout can run out before a failover ends.
 pub(crate) fn gives_up_early(config: &ProducerConfig) -> bool {
     config.retries <= FEW_RETRIES || config.delivery_timeout_ms <= 30_000
 }
 
 /// Gives half of each keyed producer's records to one key.
-pub(crate) fn heat_a_key(scenario: &mut Scenario, start: Duration) {
+pub(crate) fn add_hot_key(scenario: &mut Scenario, start: Duration) {
     for producers in &mut scenario.producers {
         if let Keys::Uniform { count } | Keys::Zipf { count, .. } = producers.keys.distribution {
             producers.keys.distribution = Keys::Hot { count, share: 0.5 };
@@ -434,8 +445,8 @@ pub(crate) fn double(scenario: &mut Scenario, start: Duration) {
     }
 }
 
-/// The partitions of the largest of these topics.
-pub(crate) fn most_partitions(scenario: &Scenario, topics: &[String]) -> u32 {
+/// The highest partition count among these topics.
+pub(crate) fn max_partitions(scenario: &Scenario, topics: &[String]) -> u32 {
     let named = scenario.topics.iter().filter(|topic| topics.contains(&topic.name));
     named.map(|topic| topic.partitions).max().unwrap_or(1)
 }
@@ -443,12 +454,12 @@ pub(crate) fn most_partitions(scenario: &Scenario, topics: &[String]) -> u32 {
 fn with_partitions(scenario: &mut Scenario) -> impl Iterator<Item = (u32, &mut ProducerGroup)> {
     let sizes = BTreeMap::from_iter(scenario.topics.iter().map(|topic| (&topic.name, topic.partitions)));
     scenario.producers.iter_mut().map(move |producers| {
-        let most = producers.topics.iter().filter_map(|topic| sizes.get(topic)).max();
-        (most.copied().unwrap_or(1), producers)
+        let max = producers.topics.iter().filter_map(|topic| sizes.get(topic)).max();
+        (max.copied().unwrap_or(1), producers)
     })
 }
 
-/// The rate of each producer at which the group sends `topic_rate` to each of its topics.
+/// The per-producer rate at which the group sends `topic_rate` to each of its topics.
 fn per_producer(producers: &ProducerGroup, topic_rate: f64) -> f64 {
     topic_rate * producers.topics.len() as f64 / f64::from(producers.count)
 }

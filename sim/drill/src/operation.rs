@@ -1,4 +1,4 @@
-//! What an operator does to a running cluster. A cure is a list of these.
+//! The operations that an operator applies to a running cluster. A cure is a list of them.
 
 use reports::units::duration;
 use serde::{Deserialize, Serialize};
@@ -11,15 +11,15 @@ pub enum Operation {
     Provision {
         change: String,
     },
-    /// It has no moves if the scenario does not say where the replicas are.
+    /// A partition reassignment. `moves` is empty if the scenario does not say where the replicas are.
     Reassign {
         topic: String,
-        /// The replication factor before, and `factor` after.
+        /// The replication factor before the move. `factor` is the one after it.
         from_factor: u32,
         factor: u32,
         moves: Vec<Move>,
     },
-    /// After a reassignment, it has `min.insync.replicas` even if that stays as it is.
+    /// Changes topic configs. After a reassignment, it includes `min.insync.replicas` even if that is unchanged.
     AlterTopic {
         topic: String,
         settings: Vec<Setting>,
@@ -29,11 +29,12 @@ pub enum Operation {
         client_id: Option<String>,
         settings: Vec<Setting>,
     },
-    /// Each broker's `broker.rack`. It takes a restart in turn.
+    /// Sets each broker's `broker.rack`, which needs a rolling restart.
     SetRacks {
         racks: Vec<(u32, String)>,
     },
-    /// Settings of brokers and controllers. It takes a restart in turn, unless all of them are dynamic.
+    /// Changes settings of brokers and controllers. This needs a rolling restart, unless all of the settings are
+    /// dynamic.
     ConfigureNodes {
         settings: Vec<Setting>,
     },
@@ -46,21 +47,21 @@ pub enum Operation {
         from: u32,
         to: u32,
     },
-    /// `change` has settings in the library's names, or describes a change of code or scale.
+    /// Redeploys a client. `change` lists settings under the library's names, or describes a change of code or scale.
     Deploy {
         service: String,
         library: String,
         change: String,
-        /// The settings of `change`, if it takes nothing else.
+        /// The settings in `change`. Empty if the change needs more than settings.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         settings: Vec<Setting>,
-        /// How many members the service gets, if that is the change.
+        /// The service's new member count, if that is the change.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         members: Option<u32>,
     },
 }
 
-/// The settings among the cures that can change for the whole cluster while it runs.
+/// The settings used by cures that can be changed cluster-wide without a restart.
 const DYNAMIC: [&str; 5] = [
     "min.insync.replicas",
     "unclean.leader.election.enable",
@@ -73,7 +74,7 @@ pub(crate) fn is_dynamic(setting: &str) -> bool {
     DYNAMIC.contains(&setting)
 }
 
-/// A partition's replicas, with the preferred leader first.
+/// A partition's old and new replicas, each with the preferred leader first.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub struct Move {
     pub partition: u32,
@@ -89,7 +90,7 @@ pub struct Setting {
 }
 
 impl Operation {
-    /// Whether it takes a restart of the brokers.
+    /// Whether the operation needs a restart of the brokers.
     pub fn restarts(&self) -> bool {
         match self {
             Operation::ConfigureNodes { settings } => !settings.iter().all(|setting| is_dynamic(&setting.name)),
@@ -97,7 +98,7 @@ impl Operation {
         }
     }
 
-    /// The topic that it changes.
+    /// The topic that the operation changes, if any.
     pub(crate) fn topic(&self) -> Option<&str> {
         match self {
             Operation::Reassign { topic, .. }
@@ -107,16 +108,18 @@ impl Operation {
         }
     }
 
-    /// Whether this operation moves each setting of `other` at least as far, and so makes `other` needless.
+    /// Whether this operation moves each setting of `other` at least as far, which makes `other` redundant.
     pub(crate) fn supersedes(&self, other: &Operation) -> bool {
-        let (Some((owner, settings)), Some((other_owner, wanted))) = (self.settings(), other.settings()) else {
+        let (Some((owner, settings)), Some((other_owner, requested))) = (self.settings(), other.settings()) else {
             return false;
         };
-        let is_reached = |wanted| settings.iter().any(|setting| setting.reaches(wanted));
-        (self.stage(), owner) == (other.stage(), other_owner) && !wanted.is_empty() && wanted.iter().all(is_reached)
+        let is_reached = |requested| settings.iter().any(|setting| setting.reaches(requested));
+        (self.phase(), owner) == (other.phase(), other_owner)
+            && !requested.is_empty()
+            && requested.iter().all(is_reached)
     }
 
-    /// The topic or service whose settings it changes, and those settings.
+    /// The name of the topic or service whose settings the operation changes, and those settings.
     fn settings(&self) -> Option<(&str, &[Setting])> {
         match self {
             Operation::AlterTopic { topic, settings } => Some((topic, settings)),
@@ -126,8 +129,8 @@ impl Operation {
         }
     }
 
-    /// No operation is safe before those of a lower stage have finished.
-    pub fn stage(&self) -> u8 {
+    /// The operation's position in the safe order: all operations of a lower phase must finish first.
+    pub fn phase(&self) -> u8 {
         match self {
             Operation::Provision { .. } => 0,
             Operation::Reassign { .. } => 1,
@@ -151,11 +154,11 @@ impl Setting {
         }
     }
 
-    /// Whether the value that `wanted` asks for lies on the way from this setting's present value to its new one.
-    fn reaches(&self, wanted: &Setting) -> bool {
+    /// Whether the new value of `other` lies between this setting's current value and its new one.
+    fn reaches(&self, requested: &Setting) -> bool {
         let amount = |text: &str| text.parse().ok().or_else(|| Some(duration(text).ok()?.as_millis()));
-        let amounts = [&self.from, &wanted.to, &self.to].map(|text| amount(text));
+        let amounts = [&self.from, &requested.to, &self.to].map(|text| amount(text));
         let is_on_the_way = !amounts.contains(&None) && (amounts.is_sorted() || amounts.iter().rev().is_sorted());
-        self.name == wanted.name && (self.to == wanted.to || is_on_the_way)
+        self.name == requested.name && (self.to == requested.to || is_on_the_way)
     }
 }

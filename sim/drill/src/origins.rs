@@ -1,11 +1,12 @@
-//! Where the values of an imported scenario came from, and which operations would change one that was only assumed.
+//! Tracks the origin of each value in an imported scenario, and finds the operations that would change a value that was
+//! only assumed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::config::BrokerConfig;
 use sim_import::patch::REPLICAS;
 use sim_scenario::scenario::Scenario;
-use sim_scenario::scenario::described::{How, Origin};
+use sim_scenario::scenario::described::{Origin, Provenance};
 use sim_scenario::toml_file::kafka_keys::Kind;
 use sim_scenario::toml_file::kafka_keys::librdkafka::are_synonyms;
 
@@ -23,7 +24,7 @@ pub(crate) enum Owner<'a> {
     Client(&'a str),
 }
 
-/// The setting of the brokers from which a topic gets one of its own when it is created.
+/// The broker setting that provides the default for a topic's setting.
 pub(crate) fn default_key(topic: &str, setting: &str) -> Option<&'static str> {
     Some(match (topic, setting) {
         (OFFSETS, REPLICAS) => "offsets.topic.replication.factor",
@@ -42,7 +43,7 @@ pub(crate) fn default_key(topic: &str, setting: &str) -> Option<&'static str> {
     })
 }
 
-/// The entry of a setting, or with `None` that of the owner's other settings.
+/// The origin entry for a setting. With `None`, the entry that covers all the owner's other settings.
 fn entry<'a>(scenario: &'a Scenario, owner: Owner<'_>, setting: Option<&str>) -> Option<&'a Origin> {
     scenario.described.origins.iter().find(|origin| {
         let client = origin.producer.as_deref().or(origin.consumer.as_deref());
@@ -52,18 +53,18 @@ fn entry<'a>(scenario: &'a Scenario, owner: Owner<'_>, setting: Option<&str>) ->
             Owner::Client(name) => client == Some(name),
         };
         let is_setting = match (origin.setting.as_deref(), setting, client) {
-            (Some(own), Some(setting), Some(_)) if origin.producer.is_some() => {
-                are_synonyms(Kind::Producer, own, setting)
+            (Some(recorded), Some(setting), Some(_)) if origin.producer.is_some() => {
+                are_synonyms(Kind::Producer, recorded, setting)
             }
-            (Some(own), Some(setting), Some(_)) => are_synonyms(Kind::Consumer, own, setting),
-            (own, ..) => own == setting,
+            (Some(recorded), Some(setting), Some(_)) => are_synonyms(Kind::Consumer, recorded, setting),
+            (recorded, ..) => recorded == setting,
         };
         is_theirs && is_setting
     })
 }
 
-/// `None` if the scenario does not say, as one that was written by hand.
-pub(crate) fn how(scenario: &Scenario, owner: Owner<'_>, setting: &str) -> Option<How> {
+/// How a setting got its value, or `None` if the scenario does not say, for example because it was written by hand.
+pub(crate) fn how(scenario: &Scenario, owner: Owner<'_>, setting: &str) -> Option<Provenance> {
     if let Some(origin) = entry(scenario, owner, Some(setting)) {
         return Some(origin.how);
     }
@@ -71,13 +72,13 @@ pub(crate) fn how(scenario: &Scenario, owner: Owner<'_>, setting: &str) -> Optio
         (Some(others), _) => others.how,
         (None, Owner::Topic(topic @ (OFFSETS | TRANSACTIONS | SHARE_STATE))) => {
             return match self::how(scenario, Owner::Brokers, default_key(topic, setting)?)? {
-                How::Assumed => Some(How::Assumed),
-                _ => Some(How::Inherited),
+                Provenance::Assumed => Some(Provenance::Assumed),
+                _ => Some(Provenance::Inherited),
             };
         }
         (None, _) => return None,
     };
-    // An import gives its defaults to what it assumes. Another value is one that the user has put in since.
+    // An import gives assumed settings their default values, so any other value must have been set by the user since.
     let config = &scenario.cluster.config;
     let is_edited = match owner {
         Owner::Brokers => {
@@ -90,32 +91,32 @@ pub(crate) fn how(scenario: &Scenario, owner: Owner<'_>, setting: &str) -> Optio
                 && (!producers.assumed_settings || producers.config.acks != clients::defaults(&producers.config).acks)
         }),
     };
-    Some(if how == How::Assumed && is_edited {
-        How::Stated
+    Some(if how == Provenance::Assumed && is_edited {
+        Provenance::Stated
     } else {
         how
     })
 }
 
-/// Whether the files showed the brokers' settings, so that their defaults are facts.
+/// Whether the imported files included the brokers' settings, so that their defaults are known rather than assumed.
 pub(crate) fn shows_brokers(scenario: &Scenario) -> bool {
-    entry(scenario, Owner::Brokers, None).is_none_or(|others| others.how != How::Assumed)
+    entry(scenario, Owner::Brokers, None).is_none_or(|others| others.how != Provenance::Assumed)
 }
 
 pub(crate) fn is_made_up(scenario: &Scenario, topic: &str) -> bool {
-    entry(scenario, Owner::Topic(topic), Some("name")).is_some_and(|origin| origin.how == How::Assumed)
+    entry(scenario, Owner::Topic(topic), Some("name")).is_some_and(|origin| origin.how == Provenance::Assumed)
 }
 
-/// Marks a topic that the drill has added, so that no operation names it.
-pub(crate) fn make_up(scenario: &mut Scenario, topic: &str) {
+/// Marks a topic as added by the drill, so that no operation refers to it.
+pub(crate) fn set_made_up(scenario: &mut Scenario, topic: &str) {
     let mut origin = Origin::default();
     origin.topic = Some(topic.to_owned());
     origin.setting = Some("name".to_owned());
-    origin.how = How::Assumed;
+    origin.how = Provenance::Assumed;
     scenario.described.origins.push(origin);
 }
 
-/// The files for which a runbook has a patch.
+/// The imported files, for which a runbook has a patch.
 pub(crate) fn files(scenario: &Scenario) -> Option<Imported> {
     let imported = scenario.described.imported.clone()?;
     let clients = |name: fn(&Origin) -> &Option<String>| {
@@ -135,38 +136,38 @@ pub(crate) fn files(scenario: &Scenario) -> Option<Imported> {
     })
 }
 
-/// Where the value is that an operation changes: `KAFKA_MIN_INSYNC_REPLICAS in compose.yml:12`.
+/// The source location of the value that an operation changes, such as `KAFKA_MIN_INSYNC_REPLICAS in compose.yml:12`.
 ///
-/// If the text of the cause names some of the changed settings, the others only accompany those.
+/// Settings that the `cause` text names are preferred, since the others only accompany them.
 pub(crate) fn trace(scenario: &Scenario, operation: &Operation, cause: &str) -> Option<String> {
     let (owner, mut names) = changed_values(operation)?;
     names.sort_by_key(|name| !cause.contains(name));
-    let place = |owner, setting: &str| {
-        let origin = entry(scenario, owner, Some(setting)).filter(|origin| origin.how != How::Assumed)?;
+    let location = |owner, setting: &str| {
+        let origin = entry(scenario, owner, Some(setting)).filter(|origin| origin.how != Provenance::Assumed)?;
         Some(match (&origin.name, origin.at.as_ref()?) {
             (Some(name), at) => format!("{name} in {at}"),
             (None, at) => at.clone(),
         })
     };
-    if let Some(place) = names.iter().find_map(|name| place(owner, name)) {
-        return Some(place);
+    if let Some(location) = names.iter().find_map(|name| location(owner, name)) {
+        return Some(location);
     }
     let first = names.first()?;
     match (owner, how(scenario, owner, first)?) {
-        (Owner::Topic(topic), how) if how != How::Stated => {
+        (Owner::Topic(topic), how) if how != Provenance::Stated => {
             let key = default_key(topic, first)?;
-            let source = match place(Owner::Brokers, key) {
-                Some(place) => format!("from the brokers: {place}"),
-                None if how == How::Assumed && !shows_brokers(scenario) => return Some("assumed".to_owned()),
+            let source = match location(Owner::Brokers, key) {
+                Some(location) => format!("from the brokers: {location}"),
+                None if how == Provenance::Assumed && !shows_brokers(scenario) => return Some("assumed".to_owned()),
                 None => format!("from Kafka's default of {key}"),
             };
             Some(match how {
                 _ if is_made_up(scenario, topic) => format!("an example of a new topic, {source}"),
-                How::Assumed => format!("assumed {source}"),
+                Provenance::Assumed => format!("assumed {source}"),
                 _ => format!("inherited {source}"),
             })
         }
-        (_, How::Assumed) => Some("assumed".to_owned()),
+        (_, Provenance::Assumed) => Some("assumed".to_owned()),
         _ => None,
     }
 }
@@ -195,10 +196,10 @@ pub(crate) fn withhold(scenario: &Scenario, procedure: &mut Procedure) {
         changed_values(operation).is_some_and(|(owner, names)| {
             names
                 .iter()
-                .all(|name| how(scenario, owner, name) == Some(How::Assumed))
+                .all(|name| how(scenario, owner, name) == Some(Provenance::Assumed))
         })
     };
-    // A topic's other changes rely on its new replicas.
+    // If a topic's reassignment is withheld, so are its other changes, which rely on the new replicas.
     let moves = operations
         .iter()
         .filter(|operation| matches!(operation, Operation::Reassign { .. }) && is_assumed(operation));

@@ -1,7 +1,8 @@
-//! Tries the file's bounds at its peak load, since the drill's other trials have a steady load that may be far lower.
+//! Checks the scenario's bounds at its peak load, since the drill's other trials use a steady load that may be far
+//! lower.
 
-use reports::account::Count;
 use reports::numbers::decimal;
+use reports::record_counts::Count;
 use reports::requirements::{Requirements, Status};
 use sim_runner::trial::outcome::{Limit, Limited};
 use sim_scenario::scenario::Scenario;
@@ -13,30 +14,30 @@ use crate::load::affordable_share;
 use crate::plan::Planned;
 use crate::results::Load;
 
-/// A heavy peak is tried only if it is at most this many times the steady load. A burst can be thousands of times that.
-const MOST_FACTOR: f64 = 10.0;
+/// A heavy peak is tried only up to this multiple of the steady load. A burst can be thousands of times higher.
+const MAX_FACTOR: f64 = 10.0;
 
-/// Repeats each single failure with the producers of `file` at their peak rates, and leaves each bound that does not
-/// hold then not checked. That is no miss, because the real peak ends, and readers may catch up in time.
+/// Repeats each single failure with the producers of `file` at their peak rates. A bound that then fails is reported as
+/// not checked rather than missed, because the real peak ends, and readers may catch up in time.
 pub(crate) fn check(
     file: &Scenario,
     planned: &[Planned<'_>],
     trials: Trials<'_>,
     requirements: &mut Requirements,
 ) -> Result<(), ScenarioError> {
-    // A row's own load comes after its probing load.
-    let own = planned.chunk_by(|one, next| one.failure == next.failure);
-    let mut rows = Vec::from_iter(own.filter_map(<[_]>::last));
+    // Take the last row of each failure: the user's own load comes after the probing load.
+    let group = planned.chunk_by(|one, next| one.failure == next.failure);
+    let mut rows = Vec::from_iter(group.filter_map(<[_]>::last));
     rows.retain(|row| !row.failure.kind.is_severe() && !matches!(row.failure.kind, Kind::DoubleLoad | Kind::DiskFills));
     let Some(steady) = rows.first().map(|row| row.base) else {
         return Ok(());
     };
     let mut peak = steady.clone();
     let mut edits = Vec::new();
-    for (index, own) in file.producers.iter().enumerate() {
-        let rate = own.peak_rate(file.duration);
+    for (index, group) in file.producers.iter().enumerate() {
+        let rate = group.peak_rate(file.duration);
         let mut producers = peak.producers.iter_mut();
-        if let Some(producers) = producers.find(|one| one.name == own.name && one.rate < rate * 0.999) {
+        if let Some(producers) = producers.find(|one| one.name == group.name && one.rate < rate * 0.999) {
             producers.rate = rate;
             let rate = decimal(rate).replace(',', "");
             edits.push(format!(
@@ -58,7 +59,7 @@ pub(crate) fn check(
         let reason = format!("{why}; to drill that load, pass `{}`", edits.join(" "));
         requirements.add(limit.open().unknown(reason));
     };
-    if affordable_share(&peak) < 1.0 && total_rate(&peak) > MOST_FACTOR * total_rate(steady) {
+    if affordable_share(&peak) < 1.0 && total_rate(&peak) > MAX_FACTOR * total_rate(steady) {
         for limit in &limits {
             doubt(limit, "the drill's steady load is far below the file's peak".to_owned());
         }
@@ -88,7 +89,8 @@ pub(crate) fn check(
     Ok(())
 }
 
-/// A probing load already shows whether a failure can lose, duplicate or reorder records.
+/// Whether a limit needs the real load. A probing load already shows whether a failure can lose, duplicate or reorder
+/// records.
 fn depends_on_load(limit: &Limit) -> bool {
     limit.amount > 0
         || matches!(

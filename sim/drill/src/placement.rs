@@ -45,7 +45,7 @@ pub(crate) fn fit(scenario: &Scenario, topic: &str, partitions: &[Vec<u32>], fac
     plan
 }
 
-/// Deals the leaders out over all brokers, and then places their followers.
+/// Spreads the leaders round-robin over all brokers, and then places their followers.
 pub(crate) fn rebalance(scenario: &Scenario, topic: &str, partitions: &[Vec<u32>], factor: u32) -> Replicas {
     let leaders = rotated(&scenario.cluster, topic)
         .into_iter()
@@ -59,7 +59,7 @@ pub(crate) fn rebalance(scenario: &Scenario, topic: &str, partitions: &[Vec<u32>
     )
 }
 
-/// The brokers that get new replicas only if no other will do: their disks are nearly full, or partly offline.
+/// The brokers that get new replicas only as a last resort, because their disks are nearly full or partly offline.
 fn crowded(scenario: &Scenario) -> Vec<u32> {
     let full = Disk::all(scenario)
         .into_iter()
@@ -68,7 +68,7 @@ fn crowded(scenario: &Scenario) -> Vec<u32> {
     Vec::from_iter(full.map(|disk| disk.broker).chain(offline.map(|disk| disk.broker)))
 }
 
-/// The brokers, from one that the topic's name picks, so that small topics do not all prefer the same.
+/// The broker ids, rotated by a hash of the topic's name, so that small topics do not all prefer the same broker.
 fn rotated(cluster: &Cluster, topic: &str) -> Vec<u32> {
     let mut brokers = cluster.initial_ids();
     let first = topic.bytes().map(usize::from).sum::<usize>() % brokers.len();
@@ -83,8 +83,8 @@ fn neighbours(cluster: &Cluster, broker: u32, replicas: &[u32]) -> usize {
     zone.map_or(0, |_| in_zone.count())
 }
 
-/// Gives a topic this replication factor, and the replicas of `plan` wherever the scenario has any.
-pub(crate) fn place(
+/// Sets a topic's replication factor, and recomputes with `plan` each replica list that the scenario has for it.
+pub(crate) fn assign_replicas(
     scenario: &mut Scenario,
     name: &str,
     factor: u32,
@@ -115,7 +115,7 @@ pub(crate) fn place(
     }
 }
 
-/// The replicas of every partition that a topic has in the real cluster. It is empty if they are unknown.
+/// The replicas of each of a topic's partitions in the real cluster. Empty if they are unknown.
 pub(crate) fn real_replicas<'a>(scenario: &'a Scenario, name: &str) -> &'a [Vec<u32>] {
     let described = scenario.described.topics.iter().find(|topic| topic.name == name);
     if let Some(topic) = described.filter(|topic| !topic.replicas.is_empty() || topic.partitions.is_some()) {
@@ -123,9 +123,9 @@ pub(crate) fn real_replicas<'a>(scenario: &'a Scenario, name: &str) -> &'a [Vec<
     }
     if let Some(topic) = scenario.topics.iter().find(|topic| topic.name == name) {
         let factor = usize::from(topic.replication_factor);
-        let is_whole = topic.replicas.len() == topic.partitions as usize
+        let is_complete = topic.replicas.len() == topic.partitions as usize
             && topic.replicas.iter().all(|replicas| replicas.len() == factor);
-        return if is_whole { &topic.replicas } else { &[] };
+        return if is_complete { &topic.replicas } else { &[] };
     }
     let internal = scenario.internal_topics.iter().find(|topic| topic.name == name);
     internal.map_or(&[], |topic| &topic.replicas)

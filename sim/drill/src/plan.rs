@@ -1,4 +1,4 @@
-//! The rows of a drill: each failure under each of its loads.
+//! Plans the rows of a drill: each failure under each of its loads.
 
 use std::collections::BTreeSet;
 
@@ -13,26 +13,26 @@ use crate::layout::Domain;
 use crate::results::{Load, Subject};
 use crate::{case, classes, present};
 
-/// With more than this share of one broker's bandwidth, topics can slow each other down.
+/// The fraction of one broker's bandwidth above which topics can slow each other down.
 const HEAVY: f64 = 0.05;
 
 #[derive(Clone, Debug, Default)]
 pub struct Options {
     pub seed: u64,
-    /// The names of the kinds to try; all, if it is empty.
+    /// The names of the failure kinds to try. Empty means all.
     pub only: Vec<String>,
     pub skip: Vec<String>,
     pub every_broker: bool,
     pub full_load: bool,
     pub no_cures: bool,
-    /// Every topic and group runs, not only representatives.
+    /// Whether every topic and group runs, instead of only representatives.
     pub all_topics: bool,
 }
 
 impl Options {
     pub(crate) fn selects(&self, kind: &str) -> bool {
         let lists = |names: &[String]| names.iter().any(|name| name == kind);
-        // No selection of failures makes a failing cluster pass.
+        // `--only` does not exclude `present-state`, so that no selection of failures lets a failing cluster pass.
         let is_implied = self.only.is_empty() || kind == Kind::PresentState.name();
         !lists(&self.skip) && (is_implied || lists(&self.only))
     }
@@ -40,10 +40,10 @@ impl Options {
 
 /// The scenarios from which a drill's trials derive. Their replicas are pinned.
 pub(crate) struct Bases {
-    /// With the topics and groups that the file simulates.
+    /// The scenario with only the topics and groups that the file simulates.
     pub sample: Scenario,
-    /// With those that it only describes, too.
-    pub whole: Scenario,
+    /// The scenario that also has the topics and groups that the file only describes.
+    pub full: Scenario,
 }
 
 /// A row that is yet to be tried.
@@ -56,21 +56,21 @@ pub(crate) struct Planned<'a> {
     pub base: &'a Scenario,
     /// The topics and groups that run even if others could represent them.
     pub pinned: BTreeSet<Subject>,
-    /// The only subject that gets a cell, if not all do.
+    /// If set, only this subject gets a result.
     pub only: Option<Subject>,
 }
 
-/// `unchecked` gets the selected kinds that cannot be tried.
+/// Plans the rows. Selected kinds that cannot be tried are added to `unchecked`.
 pub(crate) fn plan<'a>(
     bases: &'a Bases,
     options: &Options,
     notes: &mut Vec<String>,
     unchecked: &mut Requirements,
 ) -> Vec<Planned<'a>> {
-    let Bases { sample, whole } = bases;
+    let Bases { sample, full } = bases;
     let mut untried = Vec::new();
-    let mut failures = failure::derive(whole, options.every_broker, notes, &mut untried);
-    for broker in present::critical_brokers(whole) {
+    let mut failures = failure::derive(full, options.every_broker, notes, &mut untried);
+    for broker in present::critical_brokers(full) {
         let failure = Failure::on(Kind::BrokerCrash, Domain::of(&[broker]));
         if !failures.contains(&failure) {
             failures.push(failure);
@@ -78,7 +78,7 @@ pub(crate) fn plan<'a>(
     }
     failures.retain(|failure| options.selects(failure.kind.name()));
     let state = Kind::PresentState.name().to_owned();
-    if options.only.contains(&state) || (present::is_degraded(whole) && options.selects(&state)) {
+    if options.only.contains(&state) || (present::is_degraded(full) && options.selects(&state)) {
         failures.push(Failure::of(Kind::PresentState));
     }
     failures.sort_by_key(|failure| failure.kind);
@@ -109,12 +109,12 @@ pub(crate) fn plan<'a>(
             _ => case::loads(sample, kind, options.full_load),
         };
         for (index, suffix) in ["", "-full-load"].into_iter().enumerate().take(loads.len()) {
-            // The disk's model has the sum of all topics, and its own arithmetic for those that are only described.
-            let base = if kind == Kind::DiskFills { sample } else { whole };
-            let has_own_load = index + 1 == loads.len() && !kind.is_severe();
+            // The disk model uses the sample: it sums all topics, and accounts for the described ones itself.
+            let base = if kind == Kind::DiskFills { sample } else { full };
+            let has_user_load = index + 1 == loads.len() && !kind.is_severe();
             let pinned = if options.all_topics || kind == Kind::DiskFills {
                 classes::subjects(base)
-            } else if sample.authorizer.is_some() || (has_own_load && topics_interact(sample, loads[index])) {
+            } else if sample.authorizer.is_some() || (has_user_load && topics_interact(sample, loads[index])) {
                 classes::subjects(sample)
             } else {
                 BTreeSet::new()
@@ -149,7 +149,7 @@ pub(crate) fn plan<'a>(
     planned
 }
 
-/// Whether a result can depend on the sum of all topics, which representatives do not have.
+/// Whether a result can depend on the combined load of all topics, so that running only representatives would be wrong.
 fn topics_interact(scenario: &Scenario, load: Load) -> bool {
     let producers = scenario.producers.iter();
     let bytes: f64 = producers

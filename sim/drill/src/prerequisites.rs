@@ -1,4 +1,5 @@
-//! What the disks need before a cure is safe. A rerun cannot show that: its logs are small, and survive a restart.
+//! The storage changes that must precede a cure. A rerun cannot show the need for them, since its logs are small and
+//! survive a restart.
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -6,7 +7,7 @@ use std::collections::BTreeMap;
 use sim_scenario::scenario::Scenario;
 
 use crate::cure::{Cure, Step};
-use crate::disks::{Disk, FITTING, Forecast, NEARLY_FULL};
+use crate::disks::{Disk, Forecast, NEARLY_FULL, TARGET_USAGE};
 use crate::layout::Replicated;
 use crate::operation::Operation;
 use crate::placement::{self, real_replicas};
@@ -16,7 +17,8 @@ pub(crate) const PERSISTENT_PRICE: &str = "a volume for each broker, and a copy 
 
 pub(crate) struct Prerequisites<'a> {
     scenario: &'a Scenario,
-    /// What the fullest disk holds once replicas have moved, if one has no room for its part.
+    /// The bytes on the fullest disk after replicas have moved, or `None` if every disk has enough space. Computed
+    /// lazily.
     shortage: OnceCell<Option<f64>>,
 }
 
@@ -28,9 +30,9 @@ impl Prerequisites<'_> {
         }
     }
 
-    /// The cure, with the volumes that it needs first.
+    /// Adds to a cure the volume changes that it needs first.
     pub fn complete(&self, mut cure: Cure) -> Cure {
-        let has = |is_meant: fn(&Operation) -> bool| cure.steps.iter().any(|step| is_meant(&step.operation));
+        let has = |predicate: fn(&Operation) -> bool| cure.steps.iter().any(|step| predicate(&step.operation));
         let mut needed = Vec::new();
         if has(Operation::restarts) && self.scenario.described.disks.iter().any(|disk| disk.ephemeral) {
             needed.push((PERSISTENT.to_owned(), persistent_volumes()));
@@ -56,10 +58,10 @@ pub(crate) fn persistent_volumes() -> Step {
     })
 }
 
-/// The change that gives each broker room for so many bytes.
+/// The step that gives each broker enough disk for `bytes`, with its description.
 pub(crate) fn volumes_for(bytes: f64) -> (String, Step) {
     const GIB: u64 = 1 << 30;
-    let gibibytes = ((bytes / FITTING) as u64).div_ceil(GIB);
+    let gibibytes = ((bytes / TARGET_USAGE) as u64).div_ceil(GIB);
     let change = format!("volumes of {gibibytes} GiB");
     let step = Step::provision(&change, move |scenario| {
         enlarge(scenario, gibibytes.saturating_mul(GIB))
@@ -79,7 +81,8 @@ fn enlarge(scenario: &mut Scenario, needed: u64) {
     }
 }
 
-/// Cures are verified apart but applied together, so this moves the replicas of every topic that a cure would.
+/// The bytes on the fullest disk after the moves, if some disk runs short. Cures are verified separately but applied
+/// together, so this moves the replicas of every topic that any cure would.
 fn shortage(scenario: &Scenario) -> Option<f64> {
     if Disk::all(scenario).is_empty() {
         return None;
@@ -89,15 +92,15 @@ fn shortage(scenario: &Scenario) -> Option<f64> {
     if !held_after_moves(scenario, &before).iter().any(is_short) {
         return None;
     }
-    // Plans avoid crowded disks, so they differ once those are larger.
-    let mut roomy = scenario.clone();
-    enlarge(&mut roomy, u64::MAX);
-    let mut held = held_after_moves(&roomy, &before);
+    // Also plan with larger disks: placement avoids crowded disks, so enlarging them changes the plan.
+    let mut enlarged = scenario.clone();
+    enlarge(&mut enlarged, u64::MAX);
+    let mut held = held_after_moves(&enlarged, &before);
     held.extend(held_after_moves(scenario, &before));
     held.into_iter().map(|(_, held)| held).reduce(f64::max)
 }
 
-/// The disks that get new replicas, each with the most that it holds afterwards.
+/// The disks that get new replicas, each with its peak usage afterwards, in bytes.
 fn held_after_moves(scenario: &Scenario, before: &Forecast) -> Vec<(Disk, f64)> {
     let mut moved = scenario.clone();
     moved.cluster.brokers = moved.cluster.brokers.max(3);
@@ -105,8 +108,13 @@ fn held_after_moves(scenario: &Scenario, before: &Forecast) -> Vec<(Disk, f64)> 
     let average = average_replica(scenario, before);
     for topic in &scenario.topics {
         let replicated = Replicated::of(topic);
-        let least = if replicated.tolerates(1) { 1 } else { 3 };
-        placement::place(&mut moved, &topic.name, replicated.factor.max(least), placement::fit);
+        let min_factor = if replicated.tolerates(1) { 1 } else { 3 };
+        placement::assign_replicas(
+            &mut moved,
+            &topic.name,
+            replicated.factor.max(min_factor),
+            placement::fit,
+        );
         let partitions = real_replicas(scenario, &topic.name);
         let described = scenario.described.topics.iter().find(|one| one.name == topic.name);
         let size = described.and_then(|described| described.size);
@@ -121,17 +129,17 @@ fn held_after_moves(scenario: &Scenario, before: &Forecast) -> Vec<(Disk, f64)> 
     let mut held = Vec::new();
     for disk in &after.disks {
         let now = copied.get(&disk.broker).map(|copied| disk.used.unwrap_or(0.0) + copied);
-        // A disk that retention overfills anyway has a cure of its own.
+        // Ignore future growth on a disk that retention overfills anyway, since that has its own cure.
         let old = before.disks.iter().find(|old| old.broker == disk.broker);
         let has_fitted = old.is_none_or(|old| before.allowed(old) <= old.size);
         let later = after.allowed(disk);
         let later = (has_fitted && later.is_finite() && later > before.allowed(disk)).then_some(later);
-        held.extend(now.into_iter().chain(later).reduce(f64::max).map(|most| (*disk, most)));
+        held.extend(now.into_iter().chain(later).reduce(f64::max).map(|peak| (*disk, peak)));
     }
     held
 }
 
-/// It stands in where a topic's size is unknown.
+/// The average size of a replica in bytes, used where a topic's size is unknown.
 fn average_replica(scenario: &Scenario, forecast: &Forecast) -> f64 {
     let known = Vec::from_iter(forecast.disks.iter().filter(|disk| disk.used.is_some()));
     let partitions = scenario

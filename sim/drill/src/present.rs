@@ -1,4 +1,5 @@
-//! The cluster as it was described: partitions that are failing already, and the brokers that can be restarted.
+//! The cluster's present state, as described by an import: partitions that are already failing, and brokers that can be
+//! restarted.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,18 +16,18 @@ use crate::placement::real_replicas;
 use crate::results::{Cell, Harm, Load, Present, Row, Strimzi, Subject, Throttle};
 use crate::{live, origins};
 
-/// How long before the end of its warm-up a trial takes away the replicas that are out of sync. A fault ends a warm start,
-/// so groups must have formed by then.
+/// How long before the end of its warm-up a trial removes the out-of-sync replicas. A fault ends a warm start, so
+/// groups must have formed by then.
 const SHRINK_LEAD: Duration = Duration::from_secs(8);
 /// A sentence lists at most this many partitions or topics.
-const LISTED: usize = 8;
+const MAX_LISTED: usize = 8;
 
 /// A partition of the real cluster.
 #[derive(Clone)]
 pub(crate) struct Partition<'a> {
     pub index: u32,
     pub replicas: &'a [u32],
-    /// It is empty if the partition is offline.
+    /// The in-sync replicas. Empty if the partition is offline.
     pub isr: Vec<u32>,
     /// `min.insync.replicas`, or the number of replicas if that is smaller.
     min_isr: usize,
@@ -37,7 +38,7 @@ impl Partition<'_> {
         self.isr.len() < self.min_isr
     }
 
-    /// Whether it takes writes, and would stop without these brokers.
+    /// Whether the partition would stop accepting writes without these brokers.
     pub fn needs(&self, brokers: &[u32]) -> bool {
         let left = self.isr.iter().filter(|replica| !brokers.contains(replica)).count();
         left < self.isr.len() && left < self.min_isr
@@ -78,7 +79,7 @@ fn partitions<'a>(scenario: &'a Scenario, name: &str) -> Vec<Partition<'a>> {
     partitions
 }
 
-/// By topic, the partitions that have a replica out of sync.
+/// The partitions that have an out-of-sync replica, by topic.
 fn degraded(scenario: &Scenario) -> BTreeMap<&str, Vec<Partition<'_>>> {
     let mut found = BTreeMap::new();
     for topic in &scenario.described.topics {
@@ -105,7 +106,7 @@ fn full_brokers(scenario: &Scenario) -> Vec<u32> {
     full.map(|disk| disk.broker).collect()
 }
 
-/// The degraded partitions that still take writes.
+/// The degraded partitions that still accept writes, by topic.
 pub(crate) fn shrunken(scenario: &Scenario) -> BTreeMap<&str, Vec<Partition<'_>>> {
     let mut found = degraded(scenario);
     found.retain(|_, partitions| {
@@ -115,7 +116,7 @@ pub(crate) fn shrunken(scenario: &Scenario) -> BTreeMap<&str, Vec<Partition<'_>>
     found
 }
 
-/// The brokers without which one of those partitions would stop.
+/// The brokers whose failure would make a degraded partition stop accepting writes.
 pub(crate) fn critical_brokers(scenario: &Scenario) -> BTreeSet<u32> {
     let mut brokers = BTreeSet::new();
     for partition in shrunken(scenario).values().flatten() {
@@ -134,10 +135,10 @@ pub(crate) fn shrink(case: &mut Scenario, base: &Scenario) {
         let Some(partitions) = shrunken.get(name.as_str()) else {
             continue;
         };
-        let is_whole = real_replicas(base, name).len() == simulated.len();
+        let is_complete = real_replicas(base, name).len() == simulated.len();
         let mut partitions = partitions.clone();
-        // A sample has too few partitions for all of them, so it gets each of the smallest ISRs once.
-        if !is_whole {
+        // A sampled topic has too few partitions to mirror them all, so give it each distinct ISR once, smallest first.
+        if !is_complete {
             let mut seen = BTreeSet::new();
             partitions.retain(|partition| seen.insert(partition.isr.clone()));
             partitions.sort_by_key(|partition| partition.isr.len());
@@ -145,7 +146,7 @@ pub(crate) fn shrink(case: &mut Scenario, base: &Scenario) {
         for (position, partition) in (0..simulated.len() as u32).zip(partitions) {
             moves.push(Assignment {
                 topic: name.clone(),
-                partition: if is_whole { partition.index } else { position },
+                partition: if is_complete { partition.index } else { position },
                 replicas: partition.isr,
             });
         }
@@ -158,7 +159,7 @@ pub(crate) fn shrink(case: &mut Scenario, base: &Scenario) {
     }
 }
 
-/// The cause of a harm that a topic suffers because these brokers had its last in-sync replicas.
+/// The cause to report if a topic was harmed because these brokers held its last in-sync replicas.
 pub(crate) fn shrunken_cause(scenario: &Scenario, topic: &str, brokers: &[u32]) -> Option<Cure> {
     let mut described = scenario.described.topics.iter();
     described.find(|described| !described.isr.is_empty() && described.name == topic)?;
@@ -171,7 +172,7 @@ pub(crate) fn shrunken_cause(scenario: &Scenario, topic: &str, brokers: &[u32]) 
     Some(Cure::cause(&format!("{topic}: out-of-sync"), text).advise(repair(&partitions)))
 }
 
-/// The row for the partitions that take no writes now, if the cluster is degraded.
+/// The `present-state` row, which reports the partitions that already refuse writes.
 pub(crate) fn row(scenario: &Scenario) -> Row {
     let mut row = Row::new(Kind::PresentState, "the cluster".into(), Load::Full, String::new());
     for (topic, partitions) in degraded(scenario) {
@@ -252,7 +253,8 @@ fn topic_names(scenario: &Scenario) -> BTreeSet<&String> {
     names
 }
 
-/// Trials start with all voters, so none of them shows this.
+/// The cause to report if voters may be down and the quorum cannot spare another. Trials start with all voters, so none
+/// would show this.
 fn absent_voters_cause(scenario: &Scenario) -> Option<Cure> {
     let mut absent = absent_brokers(scenario);
     absent.retain(|broker| Domain::of(&[*broker]).voters(scenario) > 0);
@@ -266,7 +268,7 @@ fn absent_voters_cause(scenario: &Scenario) -> Option<Cure> {
     Some(Cure::cause("absent-voter", text).advise(advice))
 }
 
-/// `orders/0, orders/3`, unless there is no partition.
+/// Lists partitions as `orders/0, orders/3`, or returns `None` if there are none.
 fn listed(topic: &str, partitions: &[Partition<'_>]) -> Option<String> {
     let names = partitions
         .iter()
@@ -275,8 +277,8 @@ fn listed(topic: &str, partitions: &[Partition<'_>]) -> Option<String> {
 }
 
 pub(crate) fn abridged(mut names: Vec<String>) -> String {
-    let more = names.len().saturating_sub(LISTED);
-    names.truncate(LISTED);
+    let more = names.len().saturating_sub(MAX_LISTED);
+    names.truncate(MAX_LISTED);
     match more {
         0 => names.join(", "),
         _ => format!("{} and {more} more", names.join(", ")),
@@ -298,7 +300,7 @@ fn repair(partitions: &[Partition<'_>]) -> String {
     format!("Bring the replicas on {noun} {ids} back in sync before any other change, and describe the cluster again.")
 }
 
-/// `file` is the user's scenario, in which no replicas were placed by the seed.
+/// Summarizes the present state. `file` must be the user's scenario, without replicas that the seed placed.
 pub(crate) fn of(file: &Scenario) -> Present {
     let cluster = &file.cluster;
     let nic = cluster.hardware.nic_bytes_per_sec;
@@ -341,7 +343,7 @@ pub(crate) fn of(file: &Scenario) -> Present {
     let all = || topics.iter().flat_map(|(_, partitions)| partitions);
     let down = absent_brokers(file);
     let full = full_brokers(file);
-    // Any broker may have a partition of it, if the file does not say which do.
+    // If the file does not place the offsets topic, any broker may host one of its partitions.
     let offsets = Replicated::internal(file, OFFSETS);
     let has_fragile_offsets = offsets.partitions.is_empty() && !offsets.tolerates(1) && !file.workers.is_empty();
     for broker in cluster.initial_ids() {

@@ -15,14 +15,15 @@ use crate::results::{Cell, Procedure, Results, Subject};
 /// The scenarios from which an operation gets its details.
 #[derive(Clone, Copy)]
 pub(crate) struct Sources<'a> {
-    /// As the user wrote it. Replicas that it lacks were placed by the seed, and so are not those of the real cluster.
+    /// The scenario as the user wrote it. Any replicas that it lacks were placed by the seed, and so are not those of
+    /// the real cluster.
     pub file: &'a Scenario,
     pub weak: &'a Scenario,
     pub cured: &'a Scenario,
 }
 
 impl Sources<'_> {
-    /// The step's operation, with the present values, the moves and the library.
+    /// The step's operation, completed with the current values, the replica moves and the library.
     pub fn operation(self, step: &Step) -> Operation {
         let mut operation = step.operation.clone();
         match &mut operation {
@@ -86,7 +87,8 @@ impl Sources<'_> {
 }
 
 impl Results {
-    /// Adds procedures to those that it has. The result does not depend on their order, so shards merge into the whole.
+    /// Merges procedures into the results. The outcome does not depend on their order, so merged shards equal an
+    /// unsharded drill.
     pub(crate) fn add_procedures(&mut self, added: Vec<Procedure>) {
         let mut by_weakness: BTreeMap<(bool, String), Procedure> = BTreeMap::new();
         for procedure in std::mem::take(&mut self.procedures).into_iter().chain(added) {
@@ -106,7 +108,8 @@ impl Results {
         for procedure in &mut procedures {
             procedure.operations.sort();
             procedure.operations.dedup();
-            // One cell may need only a timeout's default, and another a shorter value to meet its bound.
+            // Drop superseded operations. One cell may only need a timeout's default, while another needs a shorter
+            // value to meet its bound.
             let all = procedure.operations.clone();
             let is_needless = |weak: &Operation| {
                 all.iter()
@@ -136,7 +139,8 @@ impl Results {
     }
 }
 
-/// A topic can have only one plan. That with the most replicas, on the most brokers, cures the other weaknesses too.
+/// Picks one reassignment per topic. The plan with the most replicas, on the most brokers, cures the other weaknesses
+/// too.
 fn agree_on_plans(procedures: &mut [Procedure]) {
     let mut best: BTreeMap<(bool, String), (u32, usize, Operation)> = BTreeMap::new();
     for procedure in &*procedures {
@@ -165,9 +169,9 @@ fn agree_on_plans(procedures: &mut [Procedure]) {
     }
 }
 
-/// For each subject, the cured cell in which the cure of a weakness needed the most other cures.
+/// For each subject, the cell that verifies the cure of `weakness` and needed the most other cures with it.
 ///
-/// Groups are left out if a topic has the weakness, since their reruns also have the cures of their other topics.
+/// Groups are left out if a topic has the weakness, since their reruns also include the cures of their other topics.
 pub(crate) fn proofs<'a, R>(cells: impl Iterator<Item = (R, &'a Cell)>, weakness: &str) -> Vec<(R, &'a Cell)> {
     let mut proofs: Vec<(R, &Cell)> = Vec::new();
     let mut indexes: BTreeMap<&Subject, usize> = BTreeMap::new();
@@ -186,14 +190,15 @@ pub(crate) fn proofs<'a, R>(cells: impl Iterator<Item = (R, &'a Cell)>, weakness
             proofs[index] = (row, cell);
         }
     }
-    // A cell that only borrowed the cure says little about what that needs.
-    let is_own = |cell: &Cell| {
+    // Prefer cells that have the weakness themselves. One that only borrowed the cure says little about its
+    // prerequisites.
+    let has_weakness = |cell: &Cell| {
         cell.causes
             .iter()
             .any(|cause| cause.text == weakness && cause.of.is_none())
     };
-    if proofs.iter().any(|(_, cell)| is_own(cell)) {
-        proofs.retain(|(_, cell)| is_own(cell));
+    if proofs.iter().any(|(_, cell)| has_weakness(cell)) {
+        proofs.retain(|(_, cell)| has_weakness(cell));
     }
     let first = proofs
         .iter()
@@ -204,7 +209,7 @@ pub(crate) fn proofs<'a, R>(cells: impl Iterator<Item = (R, &'a Cell)>, weakness
     proofs
 }
 
-/// The other weaknesses whose cures a cell's rerun had.
+/// The other weaknesses whose cures were part of a cell's rerun.
 pub(crate) fn companions<'a>(cell: &'a Cell, weakness: &str) -> BTreeSet<&'a str> {
     let others = cell
         .causes
@@ -222,7 +227,8 @@ mod tests {
     use crate::cure::Cure;
     use sim_scenario::toml_file::libraries::with_defaults;
 
-    /// The deployments that remain of the cures, each of which shortens a service's session timeout from 200 s.
+    /// The deployments that remain after merging the cures, each of which shortens a service's session timeout from 200
+    /// s.
     fn merged(library: Library, cures: &[(&str, u64)]) -> Vec<String> {
         let mut config = with_defaults(&ConsumerConfig::default(), library);
         config.session_timeout_ms = 200_000;

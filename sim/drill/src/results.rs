@@ -1,9 +1,9 @@
-//! What a drill found: a row for each failure, with a cell for each topic and group.
+//! The results of a drill: a row for each failure, with a cell for each topic and group.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use reports::account::{self, Amount, Causes, Count};
 use reports::demands::Demands;
+use reports::record_counts::{self, Amount, Causes, Count};
 pub use reports::requirements::Subject;
 use reports::requirements::{self, Listing, Requirement, Requirements, Status};
 use serde::{Deserialize, Serialize};
@@ -16,40 +16,40 @@ use crate::operation::Operation;
 pub struct Results {
     pub schema_version: u32,
     pub build: String,
-    /// The scenario file, as it was named.
+    /// The path of the scenario file, as the user gave it.
     pub file: String,
-    /// Equal for the shards of one drill.
+    /// Identifies the drill. All of its shards have the same key.
     pub key: String,
     pub seed: u64,
-    /// The rows of all shards together.
+    /// The number of rows in all shards together.
     pub planned_rows: usize,
     /// `(m, n)` for `--shard m/n`.
     pub shard: Option<(u16, u16)>,
     pub has_baseline: bool,
-    /// The kinds of failure that were tried wherever they applied. Older files lack it.
+    /// The kinds of failure that were tried wherever they applied. Absent in older files.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kinds: Vec<String>,
-    /// The names of its producers, consumers and workers, by which a baseline tells a renamed client from another one.
-    /// Files from before 0.12.0 lack them.
+    /// The names of the producers, consumers and workers, which let a baseline tell a renamed client from a different
+    /// one. Absent in files from before 0.12.0.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub clients: BTreeSet<String>,
-    /// Its topics and groups, for the same purpose.
+    /// The topics and groups, which let a baseline recognize renamed ones.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub subjects: BTreeSet<Subject>,
-    /// Its load and limits, by which a baseline notices a weaker test. Files from before 0.13.0 lack them.
+    /// The load and limits, which let a baseline notice a weaker test. Absent in files from before 0.13.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub demands: Option<Demands>,
-    /// What the scenario supposes about the real cluster.
+    /// The scenario's assumptions about the real cluster.
     pub assumed: Vec<String>,
-    /// The clients among those assumptions.
+    /// The clients whose library or settings are assumed.
     #[serde(default, skip_serializing_if = "AssumedClients::is_empty")]
     pub assumed_clients: AssumedClients,
-    /// Weaknesses that no trial shows. They fail nothing.
+    /// Weaknesses that no trial can show. They never fail the drill.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub risks: Vec<String>,
-    /// What was changed for the drill.
+    /// Notes on how the drill changed the scenario.
     pub notes: Vec<String>,
-    /// The single failures, and the limits of the scenario. It is absent in files from before 0.11.0.
+    /// The results for the single failures and for the scenario's limits. Absent in files from before 0.11.0.
     #[serde(default, skip_serializing_if = "Requirements::is_empty")]
     pub requirements: Requirements,
     pub rows: Vec<Row>,
@@ -63,18 +63,18 @@ pub struct Results {
 /// The verified cure of one weakness, for all the topics and groups that have it.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Procedure {
-    /// The text of its cause.
+    /// The text of the weakness's cause.
     pub weakness: String,
     pub subjects: BTreeSet<Subject>,
-    /// Whether only double failures show it.
+    /// Whether only double failures show the weakness.
     #[serde(rename = "severe")]
     pub is_severe: bool,
     pub prices: BTreeSet<String>,
-    /// The other weaknesses without whose cures this one was not verified.
+    /// The other weaknesses whose cures were in place when this cure was verified.
     pub needs: BTreeSet<String>,
-    /// Sorted, and so in a safe order.
+    /// The operations, sorted into a safe order.
     pub operations: Vec<Operation>,
-    /// The rest of the cure. It would change values that the import only assumed, so it gets no step.
+    /// Operations that get no runbook step, because they would change values that the import only assumed.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub withheld: BTreeSet<Operation>,
 }
@@ -85,7 +85,7 @@ pub struct Present {
     pub brokers: Vec<u32>,
     /// The release of Kafka that the scenario follows.
     pub version: String,
-    /// The bandwidth of a broker in bytes a second, if the scenario gives it.
+    /// A broker's bandwidth in bytes per second, if the scenario gives it.
     pub nic: Option<u64>,
     /// Whether the scenario says where all replicas are. If not, `restartable` and `blocked` are empty.
     #[serde(rename = "placed")]
@@ -93,15 +93,15 @@ pub struct Present {
     /// Whether a replica is out of sync, or a disk is full.
     #[serde(rename = "degraded")]
     pub is_degraded: bool,
-    /// Whether the import left out something that `restartable` may lack.
+    /// Whether the import left something out, so that `restartable` may be inaccurate.
     #[serde(default, rename = "partial")]
     pub is_partial: bool,
     /// A sentence about the largest lags of the groups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backlog: Option<String>,
-    /// The brokers of which any one can stop now, and leave every partition as available as it is.
+    /// The brokers that can be stopped now, one at a time, without reducing any partition's availability.
     pub restartable: Vec<u32>,
-    /// The other brokers, each with the reason.
+    /// The brokers that cannot be stopped now, each with the reason.
     pub blocked: Vec<(u32, String)>,
     pub strimzi: Option<Strimzi>,
     /// Whether a broker loses its logs with its pod or container.
@@ -131,12 +131,12 @@ pub struct Imported {
     pub folder: String,
     pub files: Vec<String>,
     pub profiles: Vec<String>,
-    /// By client, its file and the part of it.
+    /// For each client, the file and the location in it that it was imported from.
     pub producers: BTreeMap<String, String>,
     pub consumers: BTreeMap<String, String>,
 }
 
-/// The resources from which Strimzi runs the cluster.
+/// The Strimzi resources that define the cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Strimzi {
     pub cluster: String,
@@ -149,48 +149,48 @@ pub struct Strimzi {
     pub topics: BTreeMap<String, String>,
 }
 
-/// The clients that stand in for unknown ones.
+/// The clients whose library or settings the drill had to assume.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct AssumedClients {
-    /// The producers that are Java's because their library is unknown.
+    /// The producers that are simulated as Java clients because their library is unknown.
     pub producers: BTreeSet<String>,
-    /// The libraries whose defaults stand in for the unknown settings of other producers.
+    /// The libraries whose defaults were assumed for producers with a known library but unknown settings.
     pub producer_defaults: BTreeSet<String>,
-    /// The groups that have Java's consumers because their library is unknown.
+    /// The groups whose consumers are simulated as Java clients because their library is unknown.
     pub groups: BTreeSet<String>,
 }
 
-/// A failure, rerun with the defaults of another library for the assumed producers.
+/// A rerun of a failure with the defaults of another library for the assumed producers.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct WeakerDefaults {
     pub library: String,
-    /// The records that their topics lost. It is absent if the trial had no verdict.
+    /// The number of records that those producers' topics lost. `None` if the trial had no verdict.
     pub lost: Option<u64>,
     pub folder: String,
 }
 
-/// One trial of one failure.
+/// The results of one failure's trial.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Row {
-    /// Its index among the planned rows.
+    /// The row's index among the planned rows.
     pub number: usize,
     pub kind: Kind,
-    /// What fails: `broker 2`.
+    /// The part that fails, such as `broker 2`.
     pub target: String,
     pub load: Load,
-    /// The folder of its trial, relative to that of the drill.
+    /// The trial's folder, relative to the drill's.
     pub folder: String,
-    /// The digest of that trial.
+    /// The trial's digest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub digest: Option<String>,
-    /// The folder of the first rerun in which cures worked, or else for the last.
+    /// The folder of the first rerun in which cures worked, or else of the last rerun.
     pub cured_folder: Option<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub other_reruns: Vec<String>,
-    /// Whether the baseline did not try its kind of failure. It then fails nothing.
+    /// Whether the baseline did not try this kind of failure. If so, the row does not fail the drill.
     #[serde(default, rename = "beyond_baseline", skip_serializing_if = "std::ops::Not::not")]
     pub is_beyond_baseline: bool,
-    /// Why the trial does not show that anything survives.
+    /// The reason that the trial is inconclusive, and so does not show that anything survives.
     pub inconclusive: Option<String>,
     pub cells: Vec<Cell>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -206,7 +206,7 @@ pub enum Load {
     Probe,
 }
 
-/// What a failure did to one subject.
+/// The effect of a failure on one subject: a topic, a group or the cluster.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Cell {
     pub subject: Subject,
@@ -218,50 +218,51 @@ pub struct Cell {
     pub missed: Vec<Miss>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub causes: Vec<Cause>,
-    /// The same trial with the cures of all its causes, if they worked.
+    /// The results of the rerun with the cures of all causes, if they worked.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cured: Option<Cured>,
-    /// The folder of that trial, if it is not the row's `cured_folder`.
+    /// The folder of that rerun, if it differs from the row's `cured_folder`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cured_folder: Option<String>,
     /// Whether cures were tried, and did not work.
     #[serde(default, rename = "uncured", skip_serializing_if = "std::ops::Not::not")]
     pub is_uncured: bool,
-    /// The causes of its counts, from which the search for settings starts.
+    /// The causes of the record counts. The search for faulty settings starts from them.
     #[serde(default, skip_serializing_if = "Causes::is_empty")]
     pub counted_causes: Causes,
-    /// The settings that the first trial points to. A baseline compares these. Files from before 0.12.0 lack them.
+    /// The settings that the first trial implicates. Baselines compare them. Absent in files from before 0.12.0.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub weaknesses: BTreeSet<Suspect>,
-    /// The same without their owners, each with its worst grade.
+    /// The settings in `weaknesses` without their owners, each with its worst grade.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub suspects: BTreeMap<String, u64>,
-    /// Whether its harm rests on a client or a load that was made up.
+    /// Whether the harm depends on a client or a load that Trial made up.
     #[serde(default, rename = "assumed", skip_serializing_if = "std::ops::Not::not")]
     pub is_assumed: bool,
-    /// Whether the baseline has its harms too.
+    /// Whether the baseline has the same harms.
     #[serde(rename = "known")]
     pub is_known: bool,
-    /// The topic or group that ran in its place, or `its described state`.
+    /// If the cell was inferred: the topic or group that ran in its place, or the text `its described state`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub inferred_from: Option<String>,
-    /// What the brokers had too little of, if that explains the harm: `network`.
+    /// The broker resource that ran out, such as `network`, if that explains the harm.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub saturated: Option<String>,
 }
 
-/// A setting that a trial points to.
+/// A setting that a trial implicates.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub struct Suspect {
-    /// The clients that have it, unless the cell's subject or the cluster does.
+    /// The clients that have the setting. `None` if it belongs to the cell's subject or to the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
     pub setting: String,
-    /// How bad its value is. More is worse.
+    /// The severity of the setting's value. Higher is worse.
     pub grade: u64,
 }
 
-/// For a group, the counts are of skipped, repeated and out-of-order records. Times are in seconds.
+/// A cell's figures. For a group, `lost`, `duplicated` and `reordered` count skipped, repeated and out-of-order
+/// records. Times are in seconds.
 #[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct Figures {
     pub lost: Amount,
@@ -276,7 +277,7 @@ pub struct Figures {
     pub is_unrecovered: bool,
 }
 
-/// The worst comes last.
+/// The kinds of harm, from mildest to worst.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Harm {
@@ -292,7 +293,7 @@ pub enum Harm {
     FailedSends,
     /// A bound of the scenario was missed, or a check was violated.
     MissedBound,
-    /// No timeout ended the outage.
+    /// The subject was unavailable for longer than the timeouts explain.
     Outage,
     Loss,
 }
@@ -302,10 +303,11 @@ pub enum Harm {
 pub struct Miss {
     pub name: String,
     pub evidence: String,
-    /// Tells the bounds on one measure apart: `lag(billing) below 50`. Files from before 0.12.0 lack it.
+    /// Distinguishes several bounds on one measure, such as `lag(billing) below 50`. Absent in files from before
+    /// 0.12.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bound: Option<String>,
-    /// What a count came to.
+    /// The actual number of records, if the bound is on a count.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub amount: Option<u64>,
 }
@@ -315,17 +317,18 @@ pub struct Cause {
     /// The setting or key at fault, with its owner if the subject can have several.
     pub setting: String,
     pub text: String,
-    /// Present only if a rerun has shown that it works.
+    /// The cure. Present only if a rerun has shown that it works.
     pub cure: Option<String>,
-    /// What the cure costs besides latency.
+    /// The cure's costs, other than latency.
     pub price: Option<String>,
-    /// What to do where no setting is a cure. No rerun has tried it.
+    /// Advice for when no setting is a cure. No rerun has verified it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub advice: Option<String>,
-    /// The other topic or group that has this weakness. Without its cure, this cell's cures harmed that one.
+    /// Set if the weakness belongs to another topic or group, which this cell's cures harmed until its weakness was
+    /// cured too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub of: Option<Subject>,
-    /// Where the imported value came from.
+    /// The source of the imported value, such as a line of a Compose file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<String>,
 }
@@ -356,7 +359,7 @@ impl Results {
         }
     }
 
-    /// Makes each single failure a requirement. A baseline changes which of them are missed.
+    /// Records each single failure as a requirement. With a baseline, only new harms make it a miss.
     pub(crate) fn judge_failures(&mut self) {
         let mut failures = Requirements::default();
         for row in self.rows.iter().filter(|row| !row.kind.is_severe()) {
@@ -376,7 +379,7 @@ impl Results {
             self.requirements.set(failure.clone());
         }
         if let Some(demands) = &self.demands {
-            // Whether the comparison is accepted depends on the baseline too.
+            // Leave out the acceptance of the baseline comparison, which also depends on the baseline.
             let mut accepted = demands.accepted.clone();
             accepted.remove(&requirements::Kind::Baseline.to_string());
             self.requirements.accept(&accepted);
@@ -385,12 +388,12 @@ impl Results {
 
     pub fn listing(&self) -> Listing {
         let mut requirements = self.requirements.clone();
-        // Another shard may put to the test what this one did not.
+        // In a shard, drop the requirements that nothing exercised, since another shard may exercise them.
         requirements.retain(|one| !one.is_idle || self.shard.is_none_or(|(_, shards)| shards == 1));
         Listing::of(requirements)
     }
 
-    /// Why a row's failure was not tested, unless nobody requires that.
+    /// The reason that a row was inconclusive, or `None` if it was not, or if its failure is not required to be tested.
     pub(crate) fn doubt<'a>(&self, row: &'a Row) -> Option<&'a String> {
         let result = self.requirements.get(requirements::Kind::Failure, &row.title());
         let is_accepted = result.is_some_and(|result| result.status == Status::Accepted);
@@ -445,12 +448,12 @@ impl Row {
         }
     }
 
-    /// False if its cells follow from the cluster's description alone.
+    /// Whether the row had a trial. If not, its cells follow from the cluster's description alone.
     pub fn has_trial(&self) -> bool {
         !self.folder.is_empty()
     }
 
-    /// `broker 2 crashes`
+    /// The failure as a phrase, such as `broker 2 crashes`.
     pub(crate) fn title(&self) -> String {
         format!("{} {}", self.target, self.kind.verb())
     }
@@ -477,7 +480,7 @@ impl Cell {
         }
     }
 
-    /// Its worst harm.
+    /// The cell's worst harm.
     pub(crate) fn harm(&self) -> Option<Harm> {
         self.harms.last().copied()
     }
@@ -486,19 +489,20 @@ impl Cell {
         self.harms.contains(&harm)
     }
 
-    /// Whether it missed a bound or a check that may be about time. A count of harmed records is not.
+    /// Whether the cell missed a bound or check that may concern time, as opposed to a count of harmed records.
     pub(crate) fn has_missed_time(&self) -> bool {
         let is_of_harm = |miss: &Miss| Count::from_name(&miss.name).is_some_and(|count| count != Count::Remaining);
         self.has(Harm::MissedBound) && (self.missed.is_empty() || !self.missed.iter().all(is_of_harm))
     }
 
-    /// Whether the counts leave it open that one of these is a cause.
-    pub(crate) fn may_blame(&self, count: Count, suspected: &[account::Cause]) -> bool {
+    /// Whether one of the `suspected` causes may explain `count`: it is among the counted causes, or none were counted.
+    pub(crate) fn may_blame(&self, count: Count, suspected: &[record_counts::Cause]) -> bool {
         let mut found = self.counted_causes.of(count).peekable();
         found.peek().is_none() || found.any(|(cause, _)| suspected.contains(&cause))
     }
 
-    /// Whether the subject did not survive. While nothing fails, any harm counts but disorder: not every key needs order.
+    /// Whether the subject did not survive. In `no-failure`, any harm counts except disorder, since not every key needs
+    /// ordering.
     pub(crate) fn is_red(&self, kind: Kind) -> bool {
         let is_red = |harm: &Harm| *harm >= Harm::MissedBound || (kind == Kind::NoFailure && *harm != Harm::Disorder);
         self.harms.iter().any(is_red) || (kind == Kind::SurvivorLoad && self.saturated.is_some())
@@ -506,7 +510,7 @@ impl Cell {
 }
 
 impl Figures {
-    /// The worse of each figure.
+    /// Combines two sets of figures, taking the worse of each.
     pub(crate) fn worst(self, other: Figures) -> Figures {
         let more = |a: Amount, b: Amount| std::cmp::max_by_key(a, b, |amount| (amount.records, !amount.is_exact));
         let longer = |a: Option<f64>, b: Option<f64>| a.into_iter().chain(b).reduce(f64::max);

@@ -2,14 +2,15 @@
 
 use reports::numbers::{counted, size, time};
 use sim_scenario::scenario::Scenario;
-use sim_scenario::scenario::described::How;
+use sim_scenario::scenario::described::Provenance;
 
 use crate::clients::stated;
 use crate::disks::Forecast;
 use crate::present::abridged;
 use crate::{defaults, origins};
 
-/// A sentence for each. A file without assumptions was not imported, and its defaults say nothing of a real cluster.
+/// One sentence for each risk. Cluster defaults are only checked in an imported file, recognized by its assumptions,
+/// since otherwise they say nothing about a real cluster.
 pub(crate) fn of(file: &Scenario) -> Vec<String> {
     let mut risks = Vec::new();
     if !file.assumed.is_empty() {
@@ -26,7 +27,7 @@ pub(crate) fn of(file: &Scenario) -> Vec<String> {
     }
     for producers in &file.producers {
         let config = &producers.config;
-        // Some libraries wait for a second by default.
+        // Only flag more than a second, which is the default of some libraries.
         if let Some((_, setting)) = stated(config, "linger.ms").filter(|_| config.linger_ms > 1_000) {
             let (name, time) = (&producers.name, time(config.linger_ms as f64));
             risks.push(format!(
@@ -63,7 +64,7 @@ fn of_defaults(file: &Scenario) -> Vec<String> {
                 .to_owned(),
         );
     }
-    let is_assumed = |key| origins::how(file, origins::Owner::Brokers, key) == Some(How::Assumed);
+    let is_assumed = |key| origins::how(file, origins::Owner::Brokers, key) == Some(Provenance::Assumed);
     if is_assumed("default.replication.factor") && is_assumed(origins::MIN_ISR) {
         let risk = "no file shows the brokers' defaults; with those that are assumed, a new topic has one replica";
         return vec![risk.to_owned()];
@@ -77,7 +78,7 @@ fn of_transaction_log(file: &Scenario) -> Option<String> {
     let min_isr = cluster.config.transaction_state_log_min_isr;
     let key = "transaction.state.log.replication.factor";
     let setting = match origins::how(file, origins::Owner::Brokers, key) {
-        Some(How::Assumed) => format!("the assumed {key}={factor}"),
+        Some(Provenance::Assumed) => format!("the assumed {key}={factor}"),
         _ => format!("{key}={factor}"),
     };
     if factor > cluster.brokers {
@@ -120,7 +121,8 @@ fn of_racks(file: &Scenario) -> Option<String> {
     (file.cluster.distinct_zones().len() < 2 && !is_rack_aware).then(|| risk.to_owned())
 }
 
-/// A topic inherits the brokers' limit on its size even if it sets a retention time of its own.
+/// The risk that topics inherit the brokers' `log.retention.bytes`, which applies even if they set their own retention
+/// time.
 fn of_retention(file: &Scenario) -> Option<String> {
     let limit = file.cluster.config.log_retention_bytes;
     let bytes = limit.get()?;
@@ -139,7 +141,7 @@ fn of_retention(file: &Scenario) -> Option<String> {
     ))
 }
 
-/// A disk that retention lets fill, at rates that the file does not give.
+/// The risk that retention lets a disk fill, at rates that the file does not give.
 fn of_disks(file: &Scenario) -> Option<String> {
     let forecast = Forecast::of(file);
     let disk = forecast.disks.iter().find(|disk| forecast.may_fill(disk))?;
@@ -187,8 +189,8 @@ mod tests {
     const ZONES: &str = "zones = ['a', 'b', 'c']";
 
     #[track_caller]
-    fn assert_only(risks: &[String], words: &str) {
-        assert!(matches!(risks, [risk] if risk.contains(words)), "{risks:?}");
+    fn assert_only(risks: &[String], expected: &str) {
+        assert!(matches!(risks, [risk] if risk.contains(expected)), "{risks:?}");
     }
 
     #[test]
@@ -205,11 +207,11 @@ mod tests {
 
     #[test]
     fn the_transaction_log_must_be_able_to_spare_a_replica() {
-        for (factor, min_isr, words) in [(4, 2, "can begin"), (1, 1, "coordinator"), (2, 2, "one replica")] {
+        for (factor, min_isr, expected) in [(4, 2, "can begin"), (1, 1, "coordinator"), (2, 2, "one replica")] {
             let config = format!(
                 "'transaction.state.log.replication.factor' = {factor}\n'transaction.state.log.min.isr' = {min_isr}"
             );
-            assert_only(&risks(ZONES, &config, "", ""), words);
+            assert_only(&risks(ZONES, &config, "", ""), expected);
         }
     }
 

@@ -26,7 +26,7 @@ use crate::stored::SCHEMA_VERSION;
 use crate::treatment::Treatment;
 use crate::{assumed, case, coordinators, described, peak, present, risks};
 
-/// A cure can uncover another weakness, which is then cured too, in up to this many reruns.
+/// The maximum number of rounds of reruns. A cure can uncover another weakness, which the next round cures.
 const ROUNDS: usize = 4;
 
 #[derive(Debug, thiserror::Error)]
@@ -53,7 +53,7 @@ pub struct Drill {
 }
 
 impl Drill {
-    /// `shard` is `(m, n)`, for every nth failure from the mth on.
+    /// Runs the drill. With `shard` as `(m, n)`, runs every nth failure, starting at the mth.
     pub fn run(
         scenario: &Scenario,
         options: &Options,
@@ -71,10 +71,10 @@ impl Drill {
         let mut requirements = Requirements::default();
         let mut sample = case::base(scenario, &mut notes, &mut requirements);
         sample.seeds = options.seed..options.seed + 1;
-        survey(&mut sample, trials)?;
+        discover_layout(&mut sample, trials)?;
         coordinators::add_missing_clients(&mut sample, scenario);
         let bases = Bases {
-            whole: described::expanded(&sample),
+            full: described::expanded(&sample),
             sample,
         };
         omissions(scenario).for_each(|omission| requirements.set(omission));
@@ -96,10 +96,10 @@ impl Drill {
         if planned.is_empty() {
             return Err(DrillError::NothingSelected);
         }
-        // It is chosen before sharding, so that one shard runs it.
+        // Choose the row that tests `acks` before sharding, so that exactly one shard runs it.
         let tests = planned
             .iter()
-            .filter_map(|row| Some((assumed::test_of_acks(row.base, &row.failure)?, Reverse(row.number))));
+            .filter_map(|row| Some((assumed::acks_test_rank(row.base, &row.failure)?, Reverse(row.number))));
         let tests_acks = tests.max().map(|(_, Reverse(number))| number);
         if let Some((number, count)) = shard {
             planned.retain(|row| row.number % usize::from(count) + 1 == usize::from(number));
@@ -146,13 +146,13 @@ impl Drill {
             for _ in 0..ROUNDS {
                 rerun(scenario, &planned, &mut treatments, trials);
             }
-            price(&planned, &mut treatments, trials);
+            measure_latency_cost(&planned, &mut treatments, trials);
         }
         let leader = scenario.cluster.initial_ids()[0];
         let cures_defaults = !options.no_cures
             && options.selects(Kind::BrokerCrash.name())
             && shard.is_none_or(|(number, _)| number == 1);
-        let with_new_topic = defaults::with_new_topic(&bases.whole, leader).filter(|_| cures_defaults);
+        let with_new_topic = defaults::with_new_topic(&bases.full, leader).filter(|_| cures_defaults);
         let of_defaults = with_new_topic
             .as_ref()
             .map(|base| try_new_topic(scenario, base, leader, trials))
@@ -165,7 +165,7 @@ impl Drill {
         let mut procedures = of_defaults.map_or_else(Vec::new, procedures_of_defaults);
         for treatment in treatments {
             let mut row = treatment.finish(&mut procedures);
-            assumed::mark(&bases.whole, &mut row);
+            assumed::flag_assumed_harms(&bases.full, &mut row);
             rows.push(row);
         }
         let known_kinds = Kind::names().filter(|kind| options.selects(kind));
@@ -177,10 +177,10 @@ impl Drill {
             planned_rows,
             shard,
             kinds: known_kinds.map(str::to_owned).collect(),
-            clients: classes::clients(&bases.whole),
-            subjects: classes::subjects(&bases.whole),
+            clients: classes::clients(&bases.full),
+            subjects: classes::subjects(&bases.full),
             assumed: bases.sample.assumed.clone(),
-            assumed_clients: assumed::clients(&bases.whole),
+            assumed_clients: assumed::clients(&bases.full),
             demands: Some(demands(scenario, options)),
             risks: risks::of(scenario),
             notes,
@@ -193,14 +193,15 @@ impl Drill {
         coordinators::name_tried_topic(&mut results);
         results.judge_failures();
         let has_cures = cured != *scenario && shard.is_none();
-        // The files still have the weak values.
+        // Drop the link to the imported files, which still have the weak values.
         cured.described.imported = None;
         let cured = has_cures.then(|| cured.write().concise());
         Ok(Drill { results, cured })
     }
 }
 
-/// What a drill demands: the file's rates and limits, whatever its own faults and times, and the breadth of the drill.
+/// The demands of a drill, for baselines: the file's rates and limits, regardless of its own faults and times, and the
+/// flags that widen the drill.
 fn demands(file: &Scenario, options: &Options) -> Demands {
     let mut drilled = Scenario {
         faults: Vec::new(),
@@ -236,8 +237,9 @@ fn demands(file: &Scenario, options: &Options) -> Demands {
     demands
 }
 
-/// Pins the replicas where the controller puts them. A few clients are enough to have the internal topics created.
-fn survey(base: &mut Scenario, trials: Trials<'_>) -> Result<(), DrillError> {
+/// Runs a trial to pin the replicas where the controller puts them. A few clients are enough to get the internal topics
+/// created.
+fn discover_layout(base: &mut Scenario, trials: Trials<'_>) -> Result<(), DrillError> {
     let mut light = calm_selection(&[base], |_| true).apply(base);
     light.topics.clone_from(&base.topics);
     let calm = case::calm(&light, Load::Probe)?;
@@ -250,8 +252,8 @@ fn survey(base: &mut Scenario, trials: Trials<'_>) -> Result<(), DrillError> {
     Ok(())
 }
 
-/// The representatives while nothing fails. ACLs name clients, so all of those stay if there are any.
-fn calm_selection(versions: &[&Scenario], is_wanted: impl Fn(&Subject) -> bool) -> Selection {
+/// The representatives for a trial without a failure. If there are ACLs, all subjects run, because ACLs name clients.
+fn calm_selection(versions: &[&Scenario], is_selected: impl Fn(&Subject) -> bool) -> Selection {
     let pinned = match versions[0].authorizer {
         Some(_) => classes::subjects(versions[0]),
         None => BTreeSet::new(),
@@ -261,12 +263,12 @@ fn calm_selection(versions: &[&Scenario], is_wanted: impl Fn(&Subject) -> bool) 
         &Failure::of(Kind::LostResponses),
         Load::Probe,
         &pinned,
-        is_wanted,
+        is_selected,
     )
 }
 
-/// Crashes the `leader` of a topic that has the brokers' defaults, and searches for cures. That topic does not exist, so it
-/// gets no row, and no files are kept.
+/// Crashes the `leader` of a topic that has the brokers' defaults, and searches for cures. The topic does not exist in
+/// the real cluster, so it gets no row, and no files are kept.
 fn try_new_topic<'a>(
     file: &Scenario,
     base: &'a Scenario,
@@ -293,7 +295,8 @@ fn try_new_topic<'a>(
     Ok(treatment)
 }
 
-/// The other weaknesses that a new topic meets are those of the existing topics too.
+/// The procedures that change the brokers' defaults. A new topic's other weaknesses are dropped, since existing topics
+/// have them too.
 fn procedures_of_defaults(treatment: Treatment<'_>) -> Vec<Procedure> {
     let mut procedures = Vec::new();
     treatment.finish(&mut procedures);
@@ -305,7 +308,7 @@ fn procedures_of_defaults(treatment: Treatment<'_>) -> Vec<Procedure> {
     procedures
 }
 
-/// Reruns a failure with the weakest common defaults for the producers of which nothing is known.
+/// Reruns a failure with the weakest common library defaults for the unknown producers.
 fn weaker_defaults(planned: &Planned<'_>, trials: Trials<'_>) -> Result<Vec<WeakerDefaults>, ScenarioError> {
     let mut attempts = Vec::new();
     for library in assumed::WEAKEST {
@@ -348,7 +351,7 @@ fn rerun(file: &Scenario, planned: &[Planned<'_>], treatments: &mut [Treatment<'
 }
 
 /// Measures the latency that the verified cures cost while nothing fails.
-fn price(planned: &[Planned<'_>], treatments: &mut [Treatment<'_>], trials: Trials<'_>) {
+fn measure_latency_cost(planned: &[Planned<'_>], treatments: &mut [Treatment<'_>], trials: Trials<'_>) {
     let mut scenarios = Vec::new();
     let mut comparisons = Vec::new();
     for (index, (treatment, planned)) in treatments.iter().zip(planned).enumerate() {

@@ -1,4 +1,4 @@
-//! What an operation changes, and what the result of a topic or a group can depend on.
+//! Scopes: the parts of a scenario that an operation changes, and that the result of a topic or group can depend on.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,13 +16,13 @@ pub(crate) enum Scope {
     Client(String),
 }
 
-/// A scenario's clients, by the topics that they write to and by their groups.
+/// An index of a scenario's clients, by the topics that they write to and by their groups.
 #[derive(Default)]
 pub(crate) struct Flows<'a> {
     producers: BTreeMap<&'a str, Vec<&'a ProducerGroup>>,
     writing_workers: BTreeMap<&'a str, Vec<&'a WorkerGroup>>,
     members: BTreeMap<&'a str, Vec<&'a WorkerGroup>>,
-    /// The topic of each entry of `[[consumers]]`.
+    /// The topic of each `[[consumers]]` entry, by the entry's name.
     consumers: BTreeMap<&'a str, &'a str>,
 }
 
@@ -58,7 +58,7 @@ impl<'a> Flows<'a> {
         self.members.get(group).map_or(&[], Vec::as_slice)
     }
 
-    /// All that a subject's records pass through on their way to it, and all that it waits for.
+    /// Everything that a subject's records pass through on their way to it, and everything that it waits for.
     pub fn dependencies(&self, subject: &Subject) -> BTreeSet<Scope> {
         let mut found = BTreeSet::from([Scope::Cluster]);
         match subject {

@@ -31,7 +31,7 @@ struct Versioned {
 }
 
 impl Results {
-    /// Reads a drill's folder, or its file.
+    /// Loads results from a drill's folder, or directly from its `drill.json`.
     pub fn load(path: &Path) -> Result<Results, StoredError> {
         let path = if path.is_file() {
             path.to_owned()
@@ -46,7 +46,7 @@ impl Results {
         }
         let mut results: Results = serde_json::from_str(&text).map_err(damaged)?;
         migrate(&mut results);
-        // A merge replaces these folders, so they must lie within its own.
+        // A merge replaces these folders, so reject any path that could lead outside the drill's folder.
         for folder in results.rows.iter().flat_map(Row::folders) {
             let parts = Vec::from_iter(Path::new(folder).components());
             if !matches!(parts[..], [Component::Normal(_), Component::Normal(_)]) {
@@ -76,7 +76,7 @@ impl Results {
 }
 
 impl Row {
-    /// The folders of its trials.
+    /// The folders of all the row's trials, including reruns.
     pub fn folders(&self) -> impl Iterator<Item = &String> {
         let weaker = self.weaker_defaults.iter().map(|rerun| &rerun.folder);
         let first = self.has_trial().then_some(&self.folder).into_iter();

@@ -1,4 +1,4 @@
-//! What the unit tests share.
+//! Helpers for the unit tests.
 
 use sim_scenario::scenario::Scenario;
 use sim_scenario::scenario::parse::parse;
@@ -14,7 +14,7 @@ pub(crate) fn scenario(text: &str) -> Scenario {
     }
 }
 
-/// A row with these cells. A name is a topic's, unless it starts with `group `.
+/// A row with these cells. Each name is a topic, unless it starts with `group `.
 pub(crate) fn row(kind: Kind, cells: &[(&str, &[Harm])]) -> Row {
     let mut row = Row::new(kind, "broker 1".into(), Load::Probe, "trial/0".into());
     for (name, harms) in cells {

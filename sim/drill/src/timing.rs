@@ -1,4 +1,4 @@
-//! How long a failover may take, by the scenario's timeouts.
+//! Computes how long a failover may take, given the scenario's timeouts.
 
 use core::time::Duration;
 
@@ -7,22 +7,22 @@ use sim_scenario::scenario::{CommitMode, Scenario, Topic, WorkerGroup, WorkerPro
 
 use crate::kind::Kind;
 
-/// For backoffs, reconnections and rebalances.
+/// Extra time for backoffs, reconnections and rebalances.
 const MARGIN: Duration = Duration::from_secs(10);
-/// A fault outlasts the failover by this, which is time for each partition to get a record.
+/// A fault lasts this much longer than the failover, so that each partition gets a record in the meantime.
 pub(crate) const OUTLAST: Duration = Duration::from_secs(20);
-/// A longer outage counts as lasting, even if a timeout would end it.
-const LONGEST: Duration = Duration::from_secs(600);
+/// The longest tolerated failover. Anything longer counts as an outage, even if a timeout would end it.
+const MAX_FAILOVER: Duration = Duration::from_secs(600);
 
-/// A commit interval lengthens a failure by at most this.
-const LATEST_COMMIT: Duration = Duration::from_secs(120);
+/// The maximum time by which a commit interval lengthens a failure.
+const MAX_COMMIT_DELAY: Duration = Duration::from_secs(120);
 
 /// The longest timeouts of any client or broker.
 pub(crate) struct Timeouts {
     pub broker_session: Duration,
     /// The time until a leader drops a silent follower from the ISR.
     pub replica_lag: Duration,
-    /// For how long producers hold records back on purpose, in whole seconds.
+    /// How long producers hold records back on purpose, in whole seconds.
     pub batching: Duration,
     election: Duration,
     request: Duration,
@@ -55,9 +55,9 @@ impl Timeouts {
         let commit = workers().map(commit_interval).max().unwrap_or_default();
         let usual_commit = Duration::from_millis(ConsumerConfig::default().auto_commit_interval_ms);
         Timeouts {
-            late_commit: commit.saturating_sub(usual_commit).min(LATEST_COMMIT),
+            late_commit: commit.saturating_sub(usual_commit).min(MAX_COMMIT_DELAY),
             broker_session: Duration::from_millis(config.broker_session_timeout_ms),
-            replica_lag: Duration::from_millis(config.replica_lag_time_max_ms).min(LONGEST) * 3 / 2,
+            replica_lag: Duration::from_millis(config.replica_lag_time_max_ms).min(MAX_FAILOVER) * 3 / 2,
             batching: Duration::from_secs((linger + open).as_secs()),
             has_members_in_zones: workers().any(|group| group.zone.is_some()),
             election: election(config),
@@ -68,7 +68,7 @@ impl Timeouts {
         }
     }
 
-    /// The same with the defaults of Kafka and its Java client.
+    /// A copy with the default timeouts of Kafka and its Java client.
     pub fn defaults(&self) -> Timeouts {
         let broker = BrokerConfig::default();
         let consumer = ConsumerConfig::default();
@@ -86,15 +86,15 @@ impl Timeouts {
 
     /// The longest outage that these timeouts explain.
     pub fn failover(&self, kind: Kind) -> Duration {
-        // A new controller starts every broker's session afresh.
+        // Count the session twice, because a new controller restarts every broker's session.
         let fencing = self.election + self.broker_session * 2;
         let eviction = self.member_session.max(self.transaction + MARGIN);
         let explained = match kind {
-            // The request for new metadata can go to the silent broker too.
+            // Count two request timeouts, since the Metadata request can go to the silent broker too.
             _ if kind.is_silent() => fencing + self.request * 2,
             _ if kind.has_lagging_followers() => self.replica_lag + OUTLAST + fencing,
             Kind::RollingRestart | Kind::DegradedRestart | Kind::EphemeralStorage => self.broker_session,
-            // Where it only follows, it holds up acks=all until it is dropped from the ISR.
+            // As a follower, the slow broker holds up `acks=all` until it is dropped from the ISR.
             Kind::SlowBroker => self.replica_lag,
             Kind::ConsumerCrash | Kind::Redeploy => with_backlog(eviction + MARGIN / 2) + self.late_commit,
             Kind::ZoneCrash if self.has_members_in_zones => with_backlog(fencing + eviction) + self.late_commit,
@@ -102,11 +102,11 @@ impl Timeouts {
             Kind::ConsumerHang => with_backlog(self.poll + eviction) + self.late_commit,
             _ => fencing,
         };
-        (explained + self.batching + MARGIN).min(LONGEST)
+        (explained + self.batching + MARGIN).min(MAX_FAILOVER)
     }
 }
 
-/// Adds the time in which readers that are not busy drain the backlog of an outage.
+/// Adds to an outage the time that readers need to drain its backlog, if they are not otherwise busy.
 fn with_backlog(outage: Duration) -> Duration {
     outage * 6 / 5
 }
@@ -136,7 +136,7 @@ fn session_timeout_ms(scenario: &Scenario, workers: &WorkerGroup) -> u64 {
 /// Whether retention may delete a record during a failure.
 pub(crate) fn has_short_retention(topic: &Topic) -> bool {
     let time = topic.config.retention_ms.get().map(Duration::from_millis);
-    time.is_some_and(|time| time <= LONGEST) || topic.config.retention_bytes.get().is_some()
+    time.is_some_and(|time| time <= MAX_FAILOVER) || topic.config.retention_bytes.get().is_some()
 }
 
 /// How long a record can stay uncommitted in a healthy group.
@@ -145,7 +145,7 @@ pub(crate) fn usual_delay(workers: &WorkerGroup) -> Duration {
         WorkerProgram::RetryTopic { backoff, .. } => backoff,
         _ => Duration::ZERO,
     };
-    (commit_interval(workers) + backoff + workers.processing).min(LONGEST)
+    (commit_interval(workers) + backoff + workers.processing).min(MAX_FAILOVER)
 }
 
 fn commit_interval(workers: &WorkerGroup) -> Duration {
@@ -203,6 +203,6 @@ mod tests {
     #[test]
     fn no_timeout_explains_more_than_ten_minutes() {
         let endless = timeouts("'max.poll.interval.ms' = 86400000");
-        assert_eq!(endless.failover(Kind::ConsumerHang), LONGEST);
+        assert_eq!(endless.failover(Kind::ConsumerHang), MAX_FAILOVER);
     }
 }

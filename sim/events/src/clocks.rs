@@ -1,7 +1,7 @@
-//! The two clocks of a node, monotonic and wall: what each shows at a simulated time.
+//! A node's monotonic and wall clocks, as functions of simulated time.
 //!
-//! Both begin together, a little wrong and a little too fast or too slow. A fault may change the rate of either, and make
-//! the wall clock jump; the monotonic clock never jumps, so that a deadline always has one simulated time.
+//! Both clocks start with the same small random offset and drift. A fault may change the rate of either, or make the
+//! wall clock jump. The monotonic clock never jumps, so each deadline maps to exactly one simulated time.
 
 use broker_core::machine::{Instant, Now};
 use broker_core::random::Random;
@@ -9,55 +9,55 @@ use broker_core::types::Timestamp;
 
 use crate::history::{ClockPeriod, SimTime};
 
-/// What every clock would show at the beginning of a trial if it were right: 2023-11-14 22:13:20 UTC.
+/// The true time at the start of every trial, in nanoseconds since the Unix epoch: 2023-11-14 22:13:20 UTC.
 pub const EPOCH: u64 = 1_700_000_000_000_000_000;
-/// The largest offset of a clock, either way, in nanoseconds.
+/// The maximum initial offset of a clock in either direction, in nanoseconds.
 const MAX_OFFSET: u64 = 50_000_000;
-/// The largest drift of a clock by itself, either way, in parts per billion.
+/// The maximum natural drift of a clock in either direction, in parts per billion.
 const MAX_DRIFT: u64 = 50_000;
-/// A drift is a binary fraction, so that no division stands in the way of an event.
+/// The number of fractional bits in a drift. Fixed point avoids a division for every event.
 pub const FRACTION_BITS: u32 = 44;
-/// Further than any trial goes: 146 years, in nanoseconds.
-const FAR: u64 = 1 << 62;
+/// A time beyond the end of any trial: 146 years, in nanoseconds.
+const FAR_FUTURE: u64 = 1 << 62;
 
 /// The clocks of one node.
 #[derive(Clone, Copy, Debug)]
 pub struct NodeClocks {
     monotonic: Clock,
     wall: Clock,
-    /// The drift that both have by themselves.
-    own_drift: i64,
+    /// The natural drift of both clocks, without faults.
+    natural_drift: i64,
 }
 
-/// A clock that goes at one rate since `since`.
+/// A clock that has run at a constant rate from `since` on.
 #[derive(Clone, Copy, Debug)]
 struct Clock {
-    /// Simulated time.
+    /// The simulated time of the last rate change, in nanoseconds.
     since: u64,
-    /// What it showed then, in nanoseconds since the Unix epoch.
-    shown: u64,
-    /// Nanoseconds gained per nanosecond, as a fraction of 2^44; above -1.
+    /// The reading at `since`, in nanoseconds since the Unix epoch.
+    reading: u64,
+    /// Nanoseconds gained per nanosecond, in units of 2^-44. The gain is always above -1, so the clock never stops.
     drift: i64,
 }
 
 impl NodeClocks {
-    /// Clocks within ±50 ms and ±50 ppm.
+    /// Draws clocks with a random offset within ±50 ms and a random drift within ±50 ppm.
     pub fn draw(random: &mut Random) -> NodeClocks {
         let offset = random.within(0..=2 * MAX_OFFSET);
         let drift = random.within(0..=2 * MAX_DRIFT) as i64 - MAX_DRIFT as i64;
         let clock = Clock {
             since: 0,
-            shown: EPOCH - MAX_OFFSET + offset,
+            reading: EPOCH - MAX_OFFSET + offset,
             drift: (drift << FRACTION_BITS) / 1_000_000_000,
         };
         NodeClocks {
             monotonic: clock,
             wall: clock,
-            own_drift: clock.drift,
+            natural_drift: clock.drift,
         }
     }
 
-    /// What they show at `time`.
+    /// The readings of both clocks at `time`.
     pub fn at(&self, time: SimTime) -> Now {
         Now {
             monotonic: Instant(self.monotonic.at(time.0)),
@@ -65,14 +65,14 @@ impl NodeClocks {
         }
     }
 
-    /// The monotonic clock and the wall clock, each as a time, its reading then in nanoseconds since the Unix epoch,
-    /// and its rate with [`FRACTION_BITS`] fractional bits.
+    /// The monotonic and the wall clock, each as (start time, reading at that time in nanoseconds since the Unix epoch,
+    /// rate with [`FRACTION_BITS`] fractional bits).
     pub fn lines(&self) -> [(SimTime, u64, u64); 2] {
         let rate = |clock: Clock| (1_u64 << FRACTION_BITS).saturating_add_signed(clock.drift);
-        [self.monotonic, self.wall].map(|clock| (SimTime(clock.since), clock.shown, rate(clock)))
+        [self.monotonic, self.wall].map(|clock| (SimTime(clock.since), clock.reading, rate(clock)))
     }
 
-    /// How the wall clock runs from `from` on.
+    /// The wall clock's reading at `from`, and its rate from then on.
     pub fn wall_from(&self, from: SimTime) -> ClockPeriod {
         let [_, (_, _, rate)] = self.lines();
         let reading = self.wall.at(from.0);
@@ -86,32 +86,32 @@ impl NodeClocks {
     }
 }
 
-/// What faults do to them. The time is that of the change; nothing may be asked about earlier times afterwards.
+/// Clock faults. `time` is the moment of the change, and the clocks must not be read at earlier times afterwards.
 impl NodeClocks {
-    /// The wall clock jumps by so many nanoseconds, forward or back.
+    /// Moves the wall clock forward or back by `nanos` nanoseconds.
     pub fn jump_wall(&mut self, nanos: i64) {
-        self.wall.shown = self.wall.shown.saturating_add_signed(nanos);
+        self.wall.reading = self.wall.reading.saturating_add_signed(nanos);
     }
 
-    /// From `time` on the wall clock gains `ppm` microseconds a second more than it does by itself; 0 ends that, and
-    /// what it has gained stays.
+    /// From `time` on, the wall clock gains `ppm` microseconds per second on top of its natural drift. A `ppm` of 0
+    /// ends the fault, but keeps the time already gained.
     ///
     /// # Panics
     /// Unless -1,000,000 < `ppm` ≤ 1,000,000,000: a clock does not stop.
     pub fn drift_wall(&mut self, time: SimTime, ppm: i64) {
-        self.wall.go_on(time.0, self.own_drift + fraction(ppm));
+        self.wall.set_drift(time.0, self.natural_drift + fraction(ppm));
     }
 
-    /// The same for the monotonic clock.
+    /// Like [`NodeClocks::drift_wall`], for the monotonic clock.
     ///
     /// # Panics
     /// As [`NodeClocks::drift_wall`] does.
     pub fn drift_monotonic(&mut self, time: SimTime, ppm: i64) {
-        self.monotonic.go_on(time.0, self.own_drift + fraction(ppm));
+        self.monotonic.set_drift(time.0, self.natural_drift + fraction(ppm));
     }
 }
 
-/// Parts per million as a fraction of 2^44.
+/// Converts parts per million to units of 2^-44.
 fn fraction(ppm: i64) -> i64 {
     assert!(
         -1_000_000 < ppm && ppm <= 1_000_000_000,
@@ -121,35 +121,35 @@ fn fraction(ppm: i64) -> i64 {
 }
 
 impl Clock {
-    /// At `time`, which is not before `since`.
+    /// The reading at `time`, which must not be before `since`.
     fn at(&self, time: u64) -> u64 {
         let elapsed = time - self.since;
-        self.shown + elapsed.wrapping_add_signed(self.gained(elapsed))
+        self.reading + elapsed.wrapping_add_signed(self.gained(elapsed))
     }
 
     fn gained(&self, elapsed: u64) -> i64 {
         ((i128::from(elapsed) * i128::from(self.drift)) >> FRACTION_BITS) as i64
     }
 
-    /// The earliest time from `since` on at which it shows `shown` or later.
+    /// The earliest time, from `since` on, at which the clock reads at least `reading`.
     #[inline]
-    fn when(&self, shown: u64) -> u64 {
-        let ahead = shown.saturating_sub(self.shown).min(FAR);
+    fn when(&self, reading: u64) -> u64 {
+        let ahead = reading.saturating_sub(self.reading).min(FAR_FUTURE);
         if self.drift == 0 {
             return self.since + ahead;
         }
-        let wanted = u128::from(ahead) << FRACTION_BITS;
+        let scaled = u128::from(ahead) << FRACTION_BITS;
         let rate = (1_u64 << FRACTION_BITS).saturating_add_signed(self.drift);
-        let elapsed = wanted.div_ceil(u128::from(rate));
-        self.since + u64::try_from(elapsed).map_or(FAR, |elapsed| elapsed.min(FAR))
+        let elapsed = scaled.div_ceil(u128::from(rate));
+        self.since + u64::try_from(elapsed).map_or(FAR_FUTURE, |elapsed| elapsed.min(FAR_FUTURE))
     }
 
-    /// It goes on from what it shows at `time` with another drift.
-    fn go_on(&mut self, time: u64, drift: i64) {
+    /// Changes the drift at `time`, continuing from the reading at that time.
+    fn set_drift(&mut self, time: u64, drift: i64) {
         *self = Clock {
             since: time,
-            shown: self.at(time),
-            // The own drift may not stop a clock that hardly goes.
+            reading: self.at(time),
+            // Adding the natural drift must not stop a clock that a fault has slowed almost to zero.
             drift: drift.max(1 - (1 << FRACTION_BITS)),
         };
     }
@@ -167,7 +167,8 @@ mod tests {
         NodeClocks::draw(&mut Random::new(seed, "clock"))
     }
 
-    /// Milliseconds that the wall clock moves, and nanoseconds that the monotonic clock does, between two times.
+    /// How far the clocks advance between two times: the wall clock in milliseconds, and the monotonic clock in
+    /// nanoseconds.
     fn passed(before: (&NodeClocks, u64), after: (&NodeClocks, u64)) -> (i64, i64) {
         let [before, after] = [before, after].map(|(clocks, time)| clocks.at(SimTime(time)));
         (

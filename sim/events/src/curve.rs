@@ -1,22 +1,24 @@
-//! Exact statistics of a level or an age in a period: extremes, mean, percentiles, and what held for some time.
+//! Exact statistics of a level (such as lag) or an age over a period: extremes, mean, percentiles, and values sustained
+//! for some time.
 
 use super::steps::{Change, Steps};
 use crate::history::SimTime;
 
-/// How the values of [`Steps`] are read.
+/// How the values of [`Steps`] are interpreted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Shape {
+pub enum CurveKind {
     Level,
-    /// Each value is a time from [`waiting_since`], or 0 while nothing waits. The curve is the nanoseconds since then.
+    /// Each value is a start time from [`waiting_since`], or 0 while nothing is waiting. The curve is the time elapsed
+    /// since then, in nanoseconds.
     Age,
 }
 
-/// The value of an age that counts from `time`.
+/// Encodes `time` as the start of an age. The result is never 0, which means that nothing is waiting.
 pub fn waiting_since(time: SimTime) -> i64 {
     time.0.max(1) as i64
 }
 
-/// The older of two values of ages.
+/// The earlier of two start times from [`waiting_since`], ignoring any that is 0.
 pub fn oldest(one: i64, other: i64) -> i64 {
     if one == 0 || other == 0 {
         one.max(other)
@@ -25,24 +27,24 @@ pub fn oldest(one: i64, other: i64) -> i64 {
     }
 }
 
-/// A side of a threshold, which includes the threshold.
+/// The values on one side of a threshold, including the threshold itself.
 #[derive(Clone, Copy)]
 pub enum Side {
     AtLeast(i64),
     AtMost(i64),
 }
 
-/// A level or an age between two times, both included.
+/// A level or an age over the period `from..=until`.
 #[derive(Clone, Copy)]
 pub struct Curve<'a> {
     steps: &'a Steps,
-    shape: Shape,
+    kind: CurveKind,
     from: SimTime,
     until: SimTime,
 }
 
-/// A part of a curve that is flat, or that rises by one each nanosecond.
-struct Piece {
+/// A segment of a curve that is either flat or rises by one per nanosecond.
+struct Segment {
     from: SimTime,
     until: SimTime,
     first: i64,
@@ -50,46 +52,46 @@ struct Piece {
 }
 
 impl<'a> Curve<'a> {
-    /// A period that would end before it starts is only its start.
-    pub fn new(steps: &'a Steps, shape: Shape, from: SimTime, until: SimTime) -> Curve<'a> {
+    /// If `until` is before `from`, the period is the single instant `from`.
+    pub fn new(steps: &'a Steps, kind: CurveKind, from: SimTime, until: SimTime) -> Curve<'a> {
         Curve {
             steps,
-            shape,
+            kind,
             from,
             until: until.max(from),
         }
     }
 
     pub fn level(steps: &'a Steps, from: SimTime, until: SimTime) -> Curve<'a> {
-        Curve::new(steps, Shape::Level, from, until)
+        Curve::new(steps, CurveKind::Level, from, until)
     }
 
     pub fn nanos(self) -> u64 {
         self.until.0 - self.from.0
     }
 
-    /// The highest value, when it was first reached.
+    /// The highest value, and the time at which it was first reached.
     pub fn highest(self) -> Change {
         let mut highest = (self.from, i64::MIN);
-        for piece in self.pieces() {
-            if piece.last > highest.1 {
-                let time = if piece.last > piece.first {
-                    piece.until
+        for segment in self.segments() {
+            if segment.last > highest.1 {
+                let time = if segment.last > segment.first {
+                    segment.until
                 } else {
-                    piece.from
+                    segment.from
                 };
-                highest = (time, piece.last);
+                highest = (time, segment.last);
             }
         }
         highest
     }
 
-    /// The lowest value, when it was first reached.
+    /// The lowest value, and the time at which it was first reached.
     pub fn lowest(self) -> Change {
         let mut lowest = (self.from, i64::MAX);
-        for piece in self.pieces() {
-            if piece.first < lowest.1 {
-                lowest = (piece.from, piece.first);
+        for segment in self.segments() {
+            if segment.first < lowest.1 {
+                lowest = (segment.from, segment.first);
             }
         }
         lowest
@@ -99,40 +101,43 @@ impl<'a> Curve<'a> {
         (self.until, self.read(self.steps.at(self.until), self.until))
     }
 
-    /// The mean over time.
+    /// The time-weighted mean.
     pub fn mean(self) -> f64 {
         if self.nanos() == 0 {
             return self.last().1 as f64;
         }
-        let area =
-            |piece: Piece| (piece.first as f64).midpoint(piece.last as f64) * (piece.until.0 - piece.from.0) as f64;
-        self.pieces().map(area).sum::<f64>() / self.nanos() as f64
+        let area = |segment: Segment| {
+            (segment.first as f64).midpoint(segment.last as f64) * (segment.until.0 - segment.from.0) as f64
+        };
+        self.segments().map(area).sum::<f64>() / self.nanos() as f64
     }
 
-    /// The least value that was not exceeded for this share of the time.
+    /// The smallest value that the curve stayed at or below for the fraction `share` of the period.
     pub fn percentile(self, share: f64) -> i64 {
-        let wanted = (share * self.nanos() as f64).round() as u64;
-        self.least_value(|value| {
+        let required = (share * self.nanos() as f64).round() as u64;
+        self.min_value(|value| {
             let stretches = self.stretches(Side::AtMost(value));
-            stretches.map(|(from, until)| until.0 - from.0).sum::<u64>() >= wanted
+            stretches.map(|(from, until)| until.0 - from.0).sum::<u64>() >= required
         })
     }
 
-    /// The highest value that it stayed at or above for `nanos`, when it had first done so.
+    /// The highest value that the curve stayed at or above for `nanos` without a break, and the time at which it had
+    /// first done so.
     pub fn highest_held(self, nanos: u64) -> Option<Change> {
-        let value = self.least_value(|value| self.held(Side::AtLeast(value + 1), nanos).is_none());
+        let value = self.min_value(|value| self.held(Side::AtLeast(value + 1), nanos).is_none());
         Some((self.held(Side::AtLeast(value), nanos)?, value))
     }
 
-    /// The lowest value that it stayed at or below for `nanos`, when it had first done so.
+    /// The lowest value that the curve stayed at or below for `nanos` without a break, and the time at which it had
+    /// first done so.
     pub fn lowest_held(self, nanos: u64) -> Option<Change> {
-        let value = self.least_value(|value| self.held(Side::AtMost(value), nanos).is_some());
+        let value = self.min_value(|value| self.held(Side::AtMost(value), nanos).is_some());
         Some((self.held(Side::AtMost(value), nanos)?, value))
     }
 
     /// The start and the end of each unbroken stretch on one side of a threshold.
     pub fn stretches(self, side: Side) -> impl Iterator<Item = (SimTime, SimTime)> {
-        let mut parts = self.pieces().filter_map(move |piece| piece.part(side)).peekable();
+        let mut parts = self.segments().filter_map(move |segment| segment.part(side)).peekable();
         core::iter::from_fn(move || {
             let (from, mut until) = parts.next()?;
             while let Some((_, later)) = parts.next_if(|(start, _)| *start == until) {
@@ -147,8 +152,8 @@ impl<'a> Curve<'a> {
         Some(SimTime(from.0 + nanos))
     }
 
-    /// Bisects the curve's range of values, which needs no copy of a long curve.
-    fn least_value(self, is_enough: impl Fn(i64) -> bool) -> i64 {
+    /// The smallest value in the curve's range that satisfies `is_enough`. Bisection avoids copying a long curve.
+    fn min_value(self, is_enough: impl Fn(i64) -> bool) -> i64 {
         let mut low = self.lowest().1;
         let mut high = self.highest().1;
         while low < high {
@@ -162,14 +167,14 @@ impl<'a> Curve<'a> {
         low
     }
 
-    fn pieces(self) -> impl Iterator<Item = Piece> {
+    fn segments(self) -> impl Iterator<Item = Segment> {
         let mut cursor = self.steps.cursor(self.from);
         let mut next = Some((self.from, cursor.value));
         core::iter::from_fn(move || {
             let (from, value) = next?;
             next = cursor.next().filter(|(time, _)| *time <= self.until);
             let until = next.map_or(self.until, |(time, _)| time);
-            Some(Piece {
+            Some(Segment {
                 from,
                 until,
                 first: self.read(value, from),
@@ -179,14 +184,14 @@ impl<'a> Curve<'a> {
     }
 
     fn read(self, value: i64, time: SimTime) -> i64 {
-        match self.shape {
-            Shape::Age if value != 0 => (time.0 as i64 - value).max(0),
+        match self.kind {
+            CurveKind::Age if value != 0 => (time.0 as i64 - value).max(0),
             _ => value,
         }
     }
 }
 
-impl Piece {
+impl Segment {
     fn part(&self, side: Side) -> Option<(SimTime, SimTime)> {
         let reaches = |value: i64| SimTime(self.from.0 + (value - self.first) as u64);
         match side {
@@ -225,12 +230,15 @@ mod tests {
     #[test]
     fn an_age_grows_between_its_changes() {
         let steps = steps(&[(10, 10), (50, 30), (60, 0)]);
-        let curve = Curve::new(&steps, Shape::Age, SimTime(0), SimTime(100));
+        let curve = Curve::new(&steps, CurveKind::Age, SimTime(0), SimTime(100));
         assert_eq!(curve.highest(), (SimTime(50), 40));
         assert_eq!(curve.mean(), 10.5);
         assert_eq!(curve.percentile(0.95), 35);
         assert_eq!(curve.highest_held(15), Some((SimTime(50), 25)));
         assert_eq!(curve.highest_held(30), Some((SimTime(60), 20)));
-        assert_eq!(Curve::new(&steps, Shape::Age, SimTime(0), SimTime(25)).highest().1, 15);
+        assert_eq!(
+            Curve::new(&steps, CurveKind::Age, SimTime(0), SimTime(25)).highest().1,
+            15
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! What real programs do to their disks, and what a power loss undoes. Paths are relative to `TRIAL_STATE`.
+//! The disk operations of real programs, and the changes that a power loss undoes. Paths are relative to `TRIAL_STATE`.
 
 use core::fmt;
 use core::hash::{Hash, Hasher};
@@ -6,70 +6,68 @@ use core::hash::{Hash, Hasher};
 use reports::numbers::counted;
 use serde::{Deserialize, Serialize};
 
-/// What happens on the disk of a real program.
+/// An event on the disk of a real program.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum DiskEvent {
-    /// A call has changed a file or a name.
+    /// A system call changed a file or a directory entry.
     Changed(FileChange),
-    /// A sync has made changes durable. For the whole disk, the `path` is `.`.
+    /// A sync made changes durable. `path` is `.` if the whole disk was synced.
     Synced { path: String },
-    /// A fault has refused a `change`: with ENOSPC if the disk `is_full`, otherwise with EIO.
+    /// A fault rejected a change, with ENOSPC if `is_full` is set and otherwise with EIO.
     Refused { change: FileChange, is_full: bool },
-    /// The sync of a `path` has failed with EIO.
+    /// A sync of `path` failed with EIO.
     SyncFailed { path: String },
-    /// A power loss has `undone` changes. The `unchecked` files were spared, because they are mapped or shared.
+    /// A power loss reverted the changes in `undone`. The files in `unchecked` were left alone, because they are
+    /// memory-mapped or shared.
     PowerLost {
         undone: Vec<Undone>,
         unchecked: Vec<String>,
     },
 }
 
-/// What one call does to a file or a folder.
+/// The effect of one system call on a file or directory.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FileChange {
-    /// The name that it has at the call.
+    /// The file's path at the time of the call.
     pub path: String,
-    /// What the call does.
     pub kind: ChangeKind,
 }
 
 /// The kinds of [`FileChange`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum ChangeKind {
-    /// It writes `length` bytes at an `offset`.
+    /// Writes `length` bytes at `offset`.
     Write { offset: u64, length: u64 },
-    /// It changes the size `from` one number of bytes `to` another.
+    /// Changes the file's size, in bytes.
     Resize { from: u64, to: u64 },
-    /// It creates the name.
+    /// Creates the directory entry.
     Create,
-    /// It removes the name.
+    /// Removes the directory entry.
     Remove,
-    /// It moves the file `to` another path.
+    /// Moves the file to the path `to`.
     Rename { to: String },
 }
 
-/// What one file has lost, or one change of names that was undone.
+/// The data that one file lost in a power loss, or one change of a directory entry that was reverted.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Undone {
-    /// The earliest change that was undone, if only in part.
+    /// The earliest change that was fully or partly undone.
     pub first: FileChange,
-    /// When that was made, in nanoseconds.
+    /// The time of `first`, in nanoseconds.
     pub time: u64,
-    /// How many calls were undone.
+    /// The number of system calls that were undone.
     pub calls: u64,
-    /// How many of the bytes that they wrote are gone.
+    /// The number of written bytes that were lost.
     pub bytes: u64,
 }
 
 impl FileChange {
-    /// A change of the file at `path`.
     pub fn new(path: String, kind: ChangeKind) -> FileChange {
         FileChange { path, kind }
     }
 }
 
 impl Undone {
-    /// Takes the fields in their order.
     pub fn new(first: FileChange, time: u64, calls: u64, bytes: u64) -> Undone {
         Undone {
             first,
@@ -80,7 +78,7 @@ impl Undone {
     }
 }
 
-/// Only the kind enters a trial's digest, because `cp` and others visit files in the order of their inodes.
+/// Only the variant is hashed into a trial's digest, because tools such as `cp` visit files in inode order.
 impl Hash for DiskEvent {
     fn hash<H: Hasher>(&self, state: &mut H) {
         core::mem::discriminant(self).hash(state);
@@ -132,7 +130,7 @@ impl fmt::Display for FileChange {
     }
 }
 
-/// A file's name may have line breaks and escape sequences.
+/// Quotes and escapes a path, which may contain line breaks and escape sequences.
 fn quoted(path: &str) -> String {
     format!("`{}`", path.escape_debug())
 }

@@ -1,13 +1,13 @@
-//! What happens in a trial: its events, how they are worded, and the catalogue of checks.
+//! The events of a trial, their descriptions as text, and the catalogue of checks.
 #![forbid(unsafe_code)]
 
 pub mod checks;
 pub mod clocks;
 pub mod curve;
+pub mod describe;
 pub mod disks;
 pub mod history;
-pub mod mark;
+pub mod record_tags;
 pub mod requests;
 pub mod sparse;
 pub mod steps;
-pub mod words;

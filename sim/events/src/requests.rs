@@ -1,4 +1,4 @@
-//! What became of the HTTP requests of a scenario's `[[requests]]`.
+//! The results of the HTTP requests in a scenario's `[[requests]]`.
 
 use core::fmt;
 use core::hash::{Hash, Hasher};
@@ -6,42 +6,42 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// What the sender of a request knows about its effects.
+/// Whether a request took effect, as far as its sender can tell.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RequestOutcome {
-    /// The service owes them.
+    /// The service accepted the request, so its effects must happen.
     Accepted,
-    /// It got a 4xx, or no connection.
+    /// The request got a 4xx response, or could not connect.
     Refused,
-    /// It may have taken effect, as after a timeout or a 5xx.
+    /// The request may or may not have taken effect, as after a timeout or a 5xx response.
     #[default]
     Unknown,
 }
 
-/// A request that has ended.
+/// The result of a finished request.
 ///
-/// A response may hold tokens, so `body` and `location` are in neither recordings nor digests.
+/// A response may contain secret tokens, so `body` and `location` are left out of recordings and digests.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct RequestResult {
-    /// The name of its entry in the scenario.
+    /// The name of the request's entry in the scenario.
     pub name: String,
-    /// Its `${id}`.
+    /// The value of `${id}` in this request.
     pub number: u64,
-    /// Whether it is owed its effects.
+    /// Whether the request must have taken effect.
     pub outcome: RequestOutcome,
-    /// The status of its response.
+    /// The response's HTTP status.
     pub status: Option<u16>,
-    /// Why it has no response.
+    /// The error, if there was no response.
     pub error: Option<String>,
-    /// Counted from when it was due.
+    /// The latency, measured from the time at which the request was due to be sent.
     pub latency: Duration,
-    /// The values that a load has taken from the response, by name.
+    /// The values captured from the response, by name.
     pub captured: Vec<(String, String)>,
-    /// The start of the response's body, for a trial's first requests.
+    /// The start of the response's body. Kept only for a trial's first requests.
     #[serde(skip)]
     pub body: String,
-    /// The `Location` header of those responses.
+    /// The response's `Location` header. Kept only for a trial's first requests.
     #[serde(skip)]
     pub location: Option<String>,
 }
@@ -53,7 +53,7 @@ impl Hash for RequestResult {
 }
 
 impl fmt::Display for RequestResult {
-    /// `request 7 (checkout) got status 201`.
+    /// For example, `request 7 (checkout) got status 201`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "request {} ({}) ", self.number, self.name)?;
         match self.status {
@@ -63,18 +63,18 @@ impl fmt::Display for RequestResult {
     }
 }
 
-/// A line of JSON that the process of the load prints.
+/// A line of JSON printed by the process that sends the requests.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum LoadReport {
     /// The one-off requests have succeeded, and the load begins.
     Ready,
     /// A request has ended.
     Ended {
-        /// All of it that may be stored.
+        /// The parts of the result that may be stored.
         result: Box<RequestResult>,
-        /// For [`RequestResult::body`].
+        /// The value of [`RequestResult::body`], which `result` does not serialize.
         body: String,
-        /// For [`RequestResult::location`].
+        /// The value of [`RequestResult::location`], which `result` does not serialize.
         location: Option<String>,
     },
 }

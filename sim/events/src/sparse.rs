@@ -27,35 +27,33 @@ impl<T: Row> SparseVec<T> {
         }
     }
 
-    /// The index of the next item.
+    /// The index that the next item will get.
     #[inline]
     pub fn end(&self) -> usize {
         self.tail_start + self.tail.len()
     }
 
-    /// How many items it holds.
+    /// The number of items, not counting gaps.
     pub fn count(&self) -> usize {
         self.head.len() + self.tail.len()
     }
 
-    /// How many bytes they take.
+    /// The memory used by the items, in bytes.
     pub fn bytes(&self) -> usize {
         size_of_val(&self.head[..]) + self.tail.bytes()
     }
 
-    /// The newest items, to append to them.
+    /// The newest items, for appending in bulk.
     #[inline]
     pub fn tail_mut(&mut self) -> &mut Vec<T> {
         self.tail.tail_mut()
     }
 
-    /// Appends an item.
     #[inline]
     pub fn push(&mut self, item: T) {
         self.tail.push(item);
     }
 
-    /// The item at `index`.
     #[inline]
     pub fn get(&self, index: usize) -> Option<T> {
         match index.checked_sub(self.tail_start) {
@@ -64,7 +62,6 @@ impl<T: Row> SparseVec<T> {
         }
     }
 
-    /// The item at `index`.
     #[inline]
     pub fn get_mut(&mut self, index: usize) -> Option<&mut T> {
         match index.checked_sub(self.tail_start) {
@@ -73,19 +70,20 @@ impl<T: Row> SparseVec<T> {
         }
     }
 
-    /// The item at `index`, which must be there.
+    /// The item at `index`. Panics if there is none.
     #[inline]
     pub fn at(&self, index: usize) -> T {
         self.get(index).expect("an item that is referred to is not dropped")
     }
 
-    /// The item at `index`, which must be there.
+    /// The item at `index`. Panics if there is none.
     #[inline]
     pub fn at_mut(&mut self, index: usize) -> &mut T {
         self.get_mut(index).expect("an item that is referred to is not dropped")
     }
 
-    /// The item at `index`. If there is none, `filler` is put there, and at each index between the end and it.
+    /// The item at `index`, inserting `filler` if there is none. If `index` is past the end, the list is extended with
+    /// copies of `filler`.
     #[inline]
     pub fn get_or_fill(&mut self, index: usize, filler: T) -> &mut T {
         while index >= self.end() {
@@ -160,7 +158,7 @@ impl<T: Row> SparseVec<T> {
 mod tests {
     use super::*;
 
-    /// The indexes 0, 3 and 6 to 9, each with its own value.
+    /// A list with items at indexes 0, 3 and 6 to 9, each equal to its index.
     fn thinned() -> SparseVec<usize> {
         let mut list = SparseVec::default();
         list.tail_mut().extend(0..10);

@@ -1,7 +1,7 @@
-//! A number over time, with every change of it.
+//! A step function: a number over time, with every change recorded.
 //!
-//! Lag can only be computed after the trial, when it is known which transactions aborted and where each group began.
-//! Changes are therefore kept, as differences of about five bytes each.
+//! Lag can only be computed after the trial, once it is known which transactions aborted and where each group started.
+//! All changes are therefore kept, delta-encoded in about five bytes each.
 
 use core::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -13,7 +13,7 @@ use crate::history::SimTime;
 
 pub const MILLISECOND: u64 = 1_000_000;
 pub const SECOND: u64 = 1_000 * MILLISECOND;
-/// Reading can start about every so many bytes.
+/// The approximate distance between checkpoints, from which decoding can start.
 const CHECKPOINT_BYTES: usize = 128;
 
 /// A time, and the value from then on.
@@ -24,7 +24,7 @@ pub type Change = (SimTime, i64);
 pub struct Steps {
     /// Every change but the latest, as varints of its differences from the previous one. The first is at time 0.
     packed: Vec<u8>,
-    /// Some of the packed changes, each with the index of the byte after it.
+    /// Positions from which decoding can start: a packed change, and the index of the byte after it.
     checkpoints: Vec<(Change, usize)>,
     last_packed: Change,
     latest: Change,
@@ -45,7 +45,7 @@ impl Steps {
         self.latest.0
     }
 
-    /// Sets the value from `time` on. A time in the past counts as that of the latest change.
+    /// Sets the value from `time` on. A time before the latest change is treated as the time of that change.
     #[inline]
     pub fn set(&mut self, time: SimTime, value: i64) {
         if value != self.latest.1 && time > self.latest.0 {
@@ -71,7 +71,7 @@ impl Steps {
         }
     }
 
-    /// A reader that stands at `time`.
+    /// A cursor positioned at `time`.
     pub fn cursor(&self, time: SimTime) -> Cursor<'_> {
         let earlier = self.checkpoints.partition_point(|((at, _), _)| *at <= time);
         let (change, index) = self.checkpoints[..earlier].last().copied().unwrap_or_default();
@@ -89,7 +89,7 @@ impl Steps {
         self.cursor(time).value
     }
 
-    /// By how much it grew after `from`, up to and including `until`.
+    /// The increase in value after `from`, up to and including `until`.
     pub fn growth(&self, from: SimTime, until: SimTime) -> i64 {
         self.at(until) - self.at(from)
     }
@@ -100,7 +100,7 @@ impl Steps {
         [(SimTime(0), cursor.value)].into_iter().chain(cursor)
     }
 
-    /// When it was first above 0.
+    /// The first time at which the value was above 0.
     pub fn first_rise(&self) -> Option<SimTime> {
         self.changes().find(|(_, value)| *value > 0).map(|(time, _)| time)
     }
@@ -109,7 +109,7 @@ impl Steps {
         self.changes().map(|(time, value)| (time, convert(value))).collect()
     }
 
-    /// A function of this level and another, at every moment.
+    /// Combines this level with `other` by applying `function` at every point in time.
     pub fn combine(&self, other: &Steps, function: impl Fn(i64, i64) -> i64) -> Steps {
         let mut time = SimTime(0);
         let mut left = self.cursor(time);

@@ -1,12 +1,12 @@
-//! Refuses what reaches out of a trial: sockets, processes, threads, and files.
+//! Blocks access to the real world from inside a trial: sockets, processes, threads and files.
 //!
-//! What a trial gets from the real world is not in its seed. So while a [`Guard`] stands, some functions of the C
-//! library fail on its thread with `EPERM`, and the first that did is remembered ([`refusal`]). Other threads, and this one
-//! without a guard, are served as ever.
+//! Input from the real world is not determined by the seed. So while a [`Guard`] exists, some C library functions fail
+//! with `EPERM` on its thread, and the first such call is recorded ([`refusal`]). Threads without a guard are
+//! unaffected.
 //!
-//! On Linux the functions are replaced when a program is linked, as madsim does it for clocks and entropy: symbols of
-//! these names here come before those of the C library. What std, `libc` and most crates do goes through them; a raw
-//! system call (`syscall!` in assembly, as in `rustix` or mimalloc) does not. Elsewhere nothing is guarded ([`GUARDS`]).
+//! On Linux the functions are replaced at link time, as madsim does for clocks and entropy: this crate's symbols take
+//! precedence over the C library's. That covers std, `libc` and most crates, but not raw system calls (`syscall!` in
+//! assembly, as in `rustix` or mimalloc). On other systems nothing is guarded ([`IS_SUPPORTED`]).
 
 use core::cell::{Cell, RefCell};
 use core::marker::PhantomData;
@@ -15,24 +15,24 @@ use std::path::{Component, Path, PathBuf};
 #[cfg(target_os = "linux")]
 mod linux;
 
-/// Whether this system is one on which a [`Guard`] does anything.
-pub const GUARDS: bool = cfg!(target_os = "linux");
+/// Whether a [`Guard`] has any effect on this platform.
+pub const IS_SUPPORTED: bool = cfg!(target_os = "linux");
 
 thread_local! {
-    // Read in functions that may run when the thread has no other thread-locals any more.
+    // This flag is read by functions that may run after the thread's other thread-locals have been destroyed.
     static IS_ON: Cell<bool> = const { Cell::new(false) };
     static READABLE: RefCell<Vec<PathBuf>> = const { RefCell::new(Vec::new()) };
     static REFUSAL: RefCell<Option<Refusal>> = const { RefCell::new(None) };
 }
 
-/// Something that was refused.
+/// A call that the guard refused.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Refusal {
-    /// The name of the host, which in a simulation is that of the program.
+    /// The host name, which in a simulation is the program's name.
     pub program: String,
-    /// What it wanted: `open a socket`, `read the file /etc/hosts`.
+    /// The attempted action, such as `open a socket` or `read the file /etc/hosts`.
     pub what: String,
-    /// The way out.
+    /// Advice on what to do instead.
     pub hint: &'static str,
 }
 
@@ -46,16 +46,16 @@ impl core::fmt::Display for Refusal {
     }
 }
 
-/// While it stands, the functions are guarded on its thread.
+/// Guards the current thread until it is dropped.
 #[derive(Debug)]
 #[must_use = "a guard that is dropped guards nothing"]
 pub struct Guard {
-    /// It belongs to its thread.
+    /// Makes the guard `!Send`, since it belongs to one thread.
     _thread: PhantomData<*const ()>,
 }
 
 impl Guard {
-    /// Begins to guard this thread. Files in or under `readable` may be read.
+    /// Starts guarding the current thread. Files in or under `readable` may still be read.
     pub fn new(readable: &[PathBuf]) -> Guard {
         #[cfg(target_os = "linux")]
         linux::link();
@@ -72,17 +72,17 @@ impl Drop for Guard {
     }
 }
 
-/// What was refused first on this thread since its last [`Guard`] was made.
+/// The first call that was refused on this thread since its latest [`Guard`] was created.
 pub fn refusal() -> Option<Refusal> {
     REFUSAL.with_borrow(Clone::clone)
 }
 
-/// The same, which is forgotten.
+/// Like [`refusal`], but also clears the recorded refusal.
 pub fn take_refusal() -> Option<Refusal> {
     REFUSAL.take()
 }
 
-/// The path without `.` and `..`, from the root. None without a working directory.
+/// The absolute path, with `.` and `..` resolved lexically. `None` if the working directory is unavailable.
 fn absolute(path: &Path) -> Option<PathBuf> {
     let mut plain = PathBuf::new();
     for component in std::path::absolute(path).ok()?.components() {
@@ -115,7 +115,7 @@ mod tests {
     #[cfg(target_os = "linux")]
     #[test]
     fn what_reaches_out_is_refused_while_a_guard_stands() {
-        let own = Path::new(env!("CARGO_MANIFEST_DIR")).join("Cargo.toml");
+        let manifest = Path::new(env!("CARGO_MANIFEST_DIR")).join("Cargo.toml");
         let asked: [(&str, &dyn Fn() -> bool); 8] = [
             ("open a socket", &|| TcpListener::bind("127.0.0.1:0").is_ok()),
             ("look up the address of `localhost`", &|| {
@@ -123,7 +123,7 @@ mod tests {
             }),
             ("start a process", &|| Command::new("true").status().is_ok()),
             ("start a thread", &|| std::thread::Builder::new().spawn(|| ()).is_ok()),
-            ("read the file ", &|| File::open(&own).is_ok()),
+            ("read the file ", &|| File::open(&manifest).is_ok()),
             ("write the file /tmp/trial-guard", &|| {
                 File::create("/tmp/trial-guard").is_ok()
             }),
@@ -164,9 +164,9 @@ mod tests {
     #[cfg(target_os = "linux")]
     #[test]
     fn other_threads_are_served() {
-        let own = Path::new(env!("CARGO_MANIFEST_DIR")).join("Cargo.toml");
+        let manifest = Path::new(env!("CARGO_MANIFEST_DIR")).join("Cargo.toml");
         let (ask, asked) = std::sync::mpsc::channel::<()>();
-        let thread = std::thread::spawn(move || asked.recv().map(|()| File::open(own).is_ok()));
+        let thread = std::thread::spawn(move || asked.recv().map(|()| File::open(manifest).is_ok()));
         let _guard = Guard::new(&[]);
         ask.send(()).expect("it listens");
         assert_eq!(thread.join().expect("no panic"), Ok(true));

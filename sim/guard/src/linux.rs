@@ -1,8 +1,9 @@
-//! The functions of the C library that are guarded.
+//! Replacements for the guarded C library functions.
 //!
-//! Each has the name and the parameters of the original, asks whether its thread is guarded, and else calls the next
-//! symbol of its name, the original. The variadic `syscall` is declared with all parameters that it ever takes: on the
-//! ABIs of Linux they are passed alike, and the original looks only at those that the system call needs.
+//! Each replacement has the original's name and parameters. Unless its thread is guarded and the call is refused, it
+//! forwards to the original, which is the next symbol of that name. The variadic `syscall` is declared with the maximum
+//! number of parameters: Linux ABIs pass them in the same way, and the original reads only those that the system call
+//! needs.
 
 #![allow(
     unsafe_code,
@@ -27,12 +28,13 @@ const READING: &str =
     "read it before the trial (`include_str!`), or allow it by name: `Trial::reads(\"tests/fixtures\")`";
 const WRITING: &str = "keep it in memory, or send it to a topic; write files after the trial";
 
-/// Sees to it that the linker keeps this file, and that what is asked for later is known.
+/// Makes the linker keep this module, and caches the executable's path before the guard is turned on.
 pub(super) fn link() {
     executable();
 }
 
-/// Declares replacements: the refusal, if any, is decided first.
+/// Declares replacement functions. On a guarded thread, each fails if its `refused` expression is true. Otherwise it
+/// calls the original.
 macro_rules! replace {
     ($(fn $name:ident($($argument:ident: $type:ty),*) -> $result:ty { refused: $refused:expr, $failed:expr })+) => {$(
         #[unsafe(no_mangle)]
@@ -44,9 +46,9 @@ macro_rules! replace {
             }
             static NEXT: AtomicPtr<c_void> = AtomicPtr::new(null_mut());
             let next = next(&NEXT, concat!(stringify!($name), "\0"));
-            // SAFETY: it is the function of this name, whose parameters these are.
+            // SAFETY: `next` is the C library's function of this name, which has this signature.
             let next: unsafe extern "C" fn($($type),*) -> $result = unsafe { core::mem::transmute(next) };
-            // SAFETY: the caller keeps the original's contract.
+            // SAFETY: the caller upholds the original's contract.
             unsafe { next($($argument),*) }
         }
     )+};
@@ -100,10 +102,10 @@ macro_rules! replace_open {
             let mode: c_uint = if creates_file { unsafe { rest.next_arg() } } else { 0 };
             static NEXT: AtomicPtr<c_void> = AtomicPtr::new(null_mut());
             let next = next(&NEXT, concat!(stringify!($name), "\0"));
-            // SAFETY: it is the function of this name, whose parameters these are.
+            // SAFETY: `next` is the C library's function of this name, which has this signature.
             let next: unsafe extern "C" fn($($type,)? *const c_char, c_int, ...) -> c_int =
                 unsafe { core::mem::transmute(next) };
-            // SAFETY: the caller keeps the original's contract.
+            // SAFETY: the caller upholds the original's contract.
             unsafe { next($($folder,)? file, flags, mode) }
         }
     )+};
@@ -111,7 +113,7 @@ macro_rules! replace_open {
 
 replace_open!(open(), open64(), openat(folder: c_int), openat64(folder: c_int));
 
-/// Entropy asked for by number, as getrandom 0.2 does it, is what it is by name: madsim replaces that.
+/// Redirects `syscall(SYS_getrandom, …)`, which getrandom 0.2 uses, to the `getrandom` function that madsim replaces.
 #[unsafe(no_mangle)]
 #[inline(never)]
 unsafe extern "C" fn syscall(
@@ -124,23 +126,23 @@ unsafe extern "C" fn syscall(
     f: c_long,
 ) -> c_long {
     if number == libc::SYS_getrandom {
-        // SAFETY: these are the parameters of that system call.
+        // SAFETY: the arguments are those of the `getrandom` system call.
         return unsafe { libc::getrandom(a as *mut c_void, b as usize, c as c_uint) } as c_long;
     }
     type Syscall = unsafe extern "C" fn(c_long, c_long, c_long, c_long, c_long, c_long, c_long) -> c_long;
     static NEXT: AtomicPtr<c_void> = AtomicPtr::new(null_mut());
-    // SAFETY: it takes a number and up to six words, and the caller keeps its contract.
+    // SAFETY: `syscall` takes a number and up to six words, and the caller upholds its contract.
     unsafe { core::mem::transmute::<*mut c_void, Syscall>(next(&NEXT, "syscall\0"))(number, a, b, c, d, e, f) }
 }
 
-/// The next symbol of this name behind ours.
-fn next(known: &AtomicPtr<c_void>, name: &'static str) -> *mut c_void {
-    let mut next = known.load(Ordering::Relaxed);
+/// Looks up the original function, which is the next symbol of this name after ours, and caches it in `cache`.
+fn next(cache: &AtomicPtr<c_void>, name: &'static str) -> *mut c_void {
+    let mut next = cache.load(Ordering::Relaxed);
     if next.is_null() {
-        // SAFETY: the name ends with a zero.
+        // SAFETY: `name` is NUL-terminated.
         next = unsafe { libc::dlsym(libc::RTLD_NEXT, name.as_ptr().cast()) };
         assert!(!next.is_null(), "the C library has no `{name}`");
-        known.store(next, Ordering::Relaxed);
+        cache.store(next, Ordering::Relaxed);
     }
     next
 }
@@ -164,7 +166,7 @@ fn refuse_open(file: *const c_char, flags: c_int) -> bool {
 
 fn refuse_read(kind: &str, name: *const c_char) -> bool {
     let path = path(name);
-    if is_of_the_process(&path) || READABLE.with_borrow(|readable| is_under(&path, readable)) {
+    if is_process_file(&path) || READABLE.with_borrow(|readable| is_under(&path, readable)) {
         return false;
     }
     refuse(format!("read the {kind} {}", path.display()), READING)
@@ -178,7 +180,8 @@ fn refuse_change(operation: &str, name: *const c_char) -> bool {
     refuse(format!("{operation} {}", path.display()), WRITING)
 }
 
-/// Notes a refusal. A thread that panics is left alone: its report reads the executable.
+/// Records a refusal, and returns whether to refuse the call. A panicking thread is exempt, since its backtrace reads
+/// the executable.
 fn refuse(what: String, hint: &'static str) -> bool {
     if std::thread::panicking() {
         return false;
@@ -197,8 +200,8 @@ fn is_under(path: &Path, readable: &[PathBuf]) -> bool {
     absolute(path).is_some_and(|path| readable.iter().any(|folder| path.starts_with(folder)))
 }
 
-/// What backtraces read, and nothing that a seed could miss.
-fn is_of_the_process(path: &Path) -> bool {
+/// Whether the path is one that backtraces read. Reading these files does not affect determinism.
+fn is_process_file(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     path == Path::new("/dev/null")
         || path.starts_with("/proc/self")
@@ -216,7 +219,7 @@ fn executable() -> Option<&'static Path> {
 
 fn host_name() -> String {
     let mut name = [0_u8; 256];
-    // SAFETY: it writes at most as many bytes as it is given.
+    // SAFETY: `gethostname` writes at most the given number of bytes.
     let failed = unsafe { libc::gethostname(name.as_mut_ptr().cast(), name.len() - 1) } != 0;
     let end = name.iter().position(|byte| *byte == 0).unwrap_or(0);
     match failed {
@@ -229,7 +232,7 @@ fn path(name: *const c_char) -> PathBuf {
     if name.is_null() {
         return PathBuf::new();
     }
-    // SAFETY: the caller gives the original a string that ends with a zero.
+    // SAFETY: the original function requires the caller to pass a NUL-terminated string.
     let name = unsafe { CStr::from_ptr(name) };
     PathBuf::from(OsStr::from_bytes(name.to_bytes()))
 }

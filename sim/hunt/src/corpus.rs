@@ -5,12 +5,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-use reports::findings::{FindingRow, Identified, Status};
+use reports::atomic_file;
+use reports::findings::{FindingRow, IdentifiedFinding, Status};
 use reports::requirements::Requirements;
-use reports::whole;
 use serde::{Deserialize, Serialize};
-use sim_runner::sweep::story;
-use sim_runner::sweep::tally::Tally;
+use sim_runner::sweep::counters::Counters;
+use sim_runner::sweep::describe;
 use sim_runner::trial::Outcome;
 use sim_scenario::scenario::Scenario;
 use sim_scenario::scenario::parse::parse;
@@ -18,65 +18,63 @@ use sim_scenario::scenario::write::to_toml;
 
 use super::coverage::{Coverage, Moment};
 use super::envelope::Envelope;
-use super::schedule::Searched;
+use super::schedule::SearchState;
 use crate::derived::blame::rarity;
 
 /// The name of the file in a hunt's folder.
 pub const FILE: &str = "hunt.json";
-/// The version of its format.
+/// The version of the file format.
 const FORMAT: u32 = 1;
 
-/// What a hunt has learned and found.
+/// The coverage, cases and findings of a hunt.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Corpus {
-    /// Numbers the next trial, so that a resumed hunt repeats none.
+    /// The number of the next trial, so that a resumed hunt repeats none.
     pub position: u64,
-    /// What all trials have reached.
+    /// The combined coverage of all trials.
     pub coverage: Coverage,
-    /// By name.
-    pub scenarios: BTreeMap<String, Hunted>,
+    /// The state of each scenario, keyed by its name.
+    pub scenarios: BTreeMap<String, ScenarioState>,
 }
 
 /// One scenario's part of a corpus.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Hunted {
-    /// A hash of the scenario's text. The cases are of that text.
+pub struct ScenarioState {
+    /// A hash of the scenario's text. `cases` are valid only for that text.
     pub source: String,
-    /// A hash of its text, the quirks and the build. The tally and the findings are of those.
+    /// A hash of the scenario's text, the quirks and the build. `tally` and `findings` are valid only for this key.
     pub key: String,
     /// Whether the scenario tests Trial's own cluster.
     #[serde(default, rename = "self_test", skip_serializing_if = "core::ops::Not::not")]
     pub is_self_test: bool,
-    /// Its trials.
-    pub tally: Tally,
+    /// The counters of the scenario's trials.
+    pub tally: Counters,
     /// The first failure of each [key](super::keys).
     pub findings: BTreeMap<String, Finding>,
-    /// The failures that no rerun has confirmed, by their keys.
+    /// The failures that no rerun has confirmed, keyed like `findings`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unconfirmed: BTreeMap<String, Unconfirmed>,
-    /// With real programs, how often each finding was seen, accepted or not.
+    /// For real programs, how often each finding was seen, whether accepted or not.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub seen: Vec<FindingRow>,
-    /// The findings of other hunts, builds, quirks or texts of the scenario. They are never dropped.
+    /// Findings from earlier hunts, or from other builds, quirks or versions of the scenario. They are never dropped.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub earlier: Vec<Earlier>,
-    /// The cases that reached something new.
+    pub earlier: Vec<EarlierFinding>,
+    /// The cases that added coverage.
     pub cases: Vec<Case>,
-    /// Its derived faults. Like the cases, they outlast changes of the build and of the programs.
+    /// The state of the search for derived faults. Like the cases, it survives changes to the build and the programs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub derived: Option<Searched>,
+    pub derived: Option<SearchState>,
 }
 
 /// A finding from before the hunt's build, quirks or scenario changed.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Earlier {
-    /// How it failed.
+pub struct EarlierFinding {
     pub signature: String,
-    /// The [`Hunted::source`] that it was found with.
+    /// The [`ScenarioState::source`] of the scenario at the time of the finding.
     pub source: String,
-    /// The trial.
     pub finding: Finding,
-    /// Whether it has been run again without failing, with nearby seeds too.
+    /// Whether the finding no longer reproduces, with its own seed or nearby ones.
     #[serde(default)]
     pub is_dormant: bool,
 }
@@ -94,32 +92,31 @@ pub struct Unconfirmed {
 /// A failed trial.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Finding {
-    /// Its seed.
     pub seed: u64,
-    /// What happened.
+    /// A description of the failure.
     pub evidence: String,
-    /// The text of its scenario file.
+    /// The text of the scenario file that reproduces the failure.
     pub scenario: String,
-    /// The text of a smaller one that fails with the same signature.
+    /// The text of a smaller scenario that fails with the same signature.
     pub shrunk: Option<String>,
-    /// What it is, if it is about real programs. Older corpora do not say.
+    /// The finding's identity, if it is about real programs. Absent in older corpora.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub about: Option<Identified>,
+    pub about: Option<IdentifiedFinding>,
 }
 
-/// A trial that is worth mutating. Its scenario lists every fault, and leaves nothing to the seed.
+/// A trial that is worth mutating. Its scenario lists every fault explicitly, instead of drawing any from the seed.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Case {
     pub(super) seed: u64,
     pub(super) envelope: Envelope,
     pub(super) moments: Vec<Moment>,
     text: String,
-    /// A stored corpus has thousands of cases, so each is parsed when it is first mutated.
+    /// The parsed `text`. A stored corpus has thousands of cases, so each is parsed only when it is first mutated.
     #[serde(skip)]
     parsed: OnceLock<Option<Scenario>>,
 }
 
-/// The file's content.
+/// The contents of `hunt.json`.
 #[derive(Serialize)]
 struct Versioned<'a> {
     format: u32,
@@ -130,13 +127,12 @@ struct Versioned<'a> {
 /// Why a corpus cannot be read or written.
 #[derive(Debug, thiserror::Error)]
 pub enum CorpusError {
-    /// The file system refused.
     #[error("failed to access {}: {}", .0.display(), .1)]
     Io(PathBuf, io::Error),
-    /// The file is damaged, or something else.
+    /// The file is damaged, or is not a corpus.
     #[error("{} is not the corpus of a hunt: {}", .0.display(), .1)]
     Format(PathBuf, serde_json::Error),
-    /// A later version wrote it.
+    /// A later version of Trial wrote the file.
     #[error("{} has format {}, and this version reads formats up to {FORMAT}", .0.display(), .1)]
     Newer(PathBuf, u32),
 }
@@ -158,34 +154,35 @@ impl Corpus {
         }
     }
 
-    /// Writes it to `folder`, whole or not at all.
+    /// Writes the corpus to `folder` atomically.
     pub fn save(&self, folder: &Path) -> Result<(), CorpusError> {
         let file = Versioned {
             format: FORMAT,
             corpus: self,
         };
         let (path, json) = (folder.join(FILE), serde_json::to_vec(&file).expect("it is JSON"));
-        whole::write(&path, &json).map_err(|cause| CorpusError::Io(path, cause))
+        atomic_file::write(&path, &json).map_err(|cause| CorpusError::Io(path, cause))
     }
 
-    /// Declares which text (`source`) and build (`key`) the scenario `name` has now, and drops the cases and counts
-    /// of others.
+    /// Sets the current hashes of the scenario `name`. Drops its cases if the text (`source`) has changed, and resets
+    /// its results if `key` has.
     pub fn rebase(&mut self, name: &str, source: String, key: String) {
-        let hunted = self.scenarios.entry(name.to_owned()).or_default();
-        if hunted.source != source {
-            let moments = hunted.cases.drain(..).flat_map(|case| case.moments);
+        let state = self.scenarios.entry(name.to_owned()).or_default();
+        if state.source != source {
+            let moments = state.cases.drain(..).flat_map(|case| case.moments);
             moments.for_each(|moment| self.coverage.forget(moment.order));
-            hunted.derived = None;
+            state.derived = None;
         }
-        if hunted.key != key {
-            hunted.retire_results();
+        if state.key != key {
+            state.retire_results();
         }
-        (hunted.source, hunted.key) = (source, key);
+        (state.source, state.key) = (source, key);
     }
 
-    /// Adds another hunt's corpus. Where two cases were kept for one order, or a scenario's text differs, this corpus wins.
+    /// Merges another hunt's corpus into this one. This corpus wins if both have a case for the same order, or if a
+    /// scenario's text differs.
     pub fn merge(&mut self, other: Corpus) {
-        let cases = self.scenarios.values().flat_map(|hunted| &hunted.cases);
+        let cases = self.scenarios.values().flat_map(|state| &state.cases);
         let known: BTreeSet<u64> = cases
             .flat_map(|case| &case.moments)
             .map(|moment| moment.order)
@@ -204,26 +201,26 @@ impl Corpus {
         }
     }
 
-    /// How many trials its results are of.
+    /// The number of trials that the current results cover.
     pub fn trials(&self) -> u64 {
-        self.scenarios.values().map(|hunted| hunted.tally.trials).sum()
+        self.scenarios.values().map(|state| state.tally.trials).sum()
     }
 
-    /// How many cases it has.
+    /// The number of cases in all scenarios.
     pub fn cases(&self) -> u64 {
-        self.scenarios.values().map(|hunted| hunted.cases.len() as u64).sum()
+        self.scenarios.values().map(|state| state.cases.len() as u64).sum()
     }
 }
 
-impl Earlier {
-    /// Its [key](super::keys).
+impl EarlierFinding {
+    /// The finding's [key](super::keys).
     pub fn key(&self) -> String {
         let about = self.finding.about.as_ref();
         about.map_or_else(|| self.signature.clone(), |about| about.identity.to_string())
     }
 }
 
-impl Hunted {
+impl ScenarioState {
     /// Counts the findings of a trial, and keeps the first of each.
     pub(super) fn add_findings(&mut self, scenario: &Scenario, outcome: &Outcome) {
         for key in super::keys(outcome) {
@@ -235,7 +232,7 @@ impl Hunted {
             let about = &occurrence.about;
             let key = about.identity.to_string();
             self.count(about);
-            // A later hunt does not try this fault again, so it needs the trial once the finding is no longer accepted.
+            // Later hunts will not try this fault again, so save the trial in case the finding stops being accepted.
             if about.known.is_some()
                 && self
                     .earlier
@@ -250,7 +247,7 @@ impl Hunted {
     }
 
     /// Counts a trial that had this finding.
-    pub fn count(&mut self, about: &Identified) {
+    pub fn count(&mut self, about: &IdentifiedFinding) {
         let mut row = FindingRow::default();
         row.finding = about.clone();
         row.status = if about.known.is_some() {
@@ -263,9 +260,9 @@ impl Hunted {
         row.add_to(&mut self.seen);
     }
 
-    /// Prepares it for another hunt: drops the tally, and moves the findings to the earlier ones.
+    /// Prepares for another hunt: resets the counters, and moves the findings to `earlier`.
     pub fn retire_results(&mut self) {
-        self.tally = Tally::default();
+        self.tally = Counters::default();
         self.seen.clear();
         self.unconfirmed.clear();
         self.retire_findings();
@@ -275,7 +272,7 @@ impl Hunted {
         }
     }
 
-    /// Moves the findings to the earlier ones.
+    /// Moves the findings to `earlier`.
     pub fn retire_findings(&mut self) {
         for (key, finding) in core::mem::take(&mut self.findings) {
             self.retire(key, finding);
@@ -283,7 +280,7 @@ impl Hunted {
     }
 
     fn retire(&mut self, key: String, finding: Finding) {
-        self.remember(Earlier {
+        self.remember(EarlierFinding {
             signature: finding.about.as_ref().map_or(key, |about| about.signature.clone()),
             source: self.source.clone(),
             finding,
@@ -291,13 +288,13 @@ impl Hunted {
         });
     }
 
-    fn remember(&mut self, earlier: Earlier) {
+    fn remember(&mut self, earlier: EarlierFinding) {
         let texts = [earlier.finding.text(), &earlier.finding.scenario];
         self.earlier.retain(|known| !texts.contains(&known.finding.text()));
         self.earlier.push(earlier);
     }
 
-    fn merge(&mut self, mut other: Hunted) {
+    fn merge(&mut self, mut other: ScenarioState) {
         if self.key != other.key {
             other.retire_results();
         }
@@ -313,7 +310,7 @@ impl Hunted {
             row.add_to(&mut self.seen);
         }
         for (signature, finding) in other.findings {
-            // A merged summary names the lowest seed too.
+            // Keep the finding with the lowest seed, which is also the one that a merged summary names.
             if self
                 .findings
                 .get(&signature)
@@ -327,7 +324,7 @@ impl Hunted {
 }
 
 impl Finding {
-    /// The finding of a failed trial that has this [key](super::keys), not yet shrunk.
+    /// Builds the unshrunk finding for the failure with this [key](super::keys).
     pub fn new(scenario: &Scenario, outcome: &Outcome, key: &str) -> Finding {
         let about = outcome.identities.find(key).map(|one| one.about.clone());
         let signature = about.as_ref().map_or(key, |about| &about.signature);
@@ -341,14 +338,14 @@ impl Finding {
         };
         Finding {
             seed,
-            evidence: story::evidence(&outcome),
+            evidence: describe::evidence(&outcome),
             scenario: to_toml(&scenario),
             shrunk: None,
             about,
         }
     }
 
-    /// The text of its smallest file.
+    /// The text of the shrunk scenario if there is one, and otherwise of the original.
     pub fn text(&self) -> &str {
         self.shrunk.as_ref().unwrap_or(&self.scenario)
     }
@@ -365,7 +362,7 @@ impl Case {
         }
     }
 
-    /// `None` if this version cannot read it.
+    /// The case's scenario, or `None` if this version of Trial cannot parse it.
     pub(super) fn scenario(&self) -> Option<&Scenario> {
         let read = || Some(parse("case", FILE, &self.text).ok()?.scenario);
         self.parsed.get_or_init(read).as_ref()

@@ -1,4 +1,5 @@
-//! What the trials of a hunt have reached: kinds of facts, error codes, and their orders.
+//! The coverage of a hunt: the kinds of events and error codes that its trials reached, and their orders. An order is a
+//! pair of them on one node, with only routine events in between.
 
 use core::fmt::{self, Display, Formatter};
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,42 +8,42 @@ use broker_core::types::NodeId;
 use reports::numbers::counted;
 use serde::{Deserialize, Serialize};
 use sim_events::history::SimTime;
-use sim_runner::observers::reached::{Mark, Order, Reached};
+use sim_runner::observers::reached::{CoveragePoint, Order, Reached};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// An order's id, and the time and node of its first occurrence in a trial.
 pub type NewOrder = (u64, SimTime, NodeId);
 
-/// Where a case reached an order that no case had reached before.
+/// The time and node at which a case reached an order that no earlier case had.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Moment {
     /// The order's id.
     pub order: u64,
-    /// The simulated time.
+    /// The simulated time, in nanoseconds.
     pub nanos: u64,
     /// The node's name: `broker 2`, `checkout/1`.
     pub node: String,
 }
 
-/// What has been reached. Marks are stored by their names, and orders by a hash of two names, so that later versions can
-/// read both.
+/// The coverage so far. Kinds of events and errors are stored by name, and orders as a hash of two names, so that later
+/// versions can read both.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Coverage {
-    /// The kinds of facts and error codes.
+    /// The names of the kinds of events and error codes that were reached.
     marks: BTreeSet<String>,
-    /// How many trials reached each order.
+    /// The number of trials that reached each order, keyed by the order's id.
     orders: BTreeMap<u64, u64>,
-    /// Trials since the last new mark.
+    /// The number of trials since `marks` last grew.
     since_mark: u64,
-    /// Trials since the last new order.
+    /// The number of trials since `orders` last grew.
     since_order: u64,
 }
 
 impl Coverage {
-    /// Adds a trial, and returns the orders that are new.
+    /// Adds a trial's coverage, and returns the orders that are new.
     pub fn add(&mut self, reached: &Reached) -> Vec<NewOrder> {
         let known = self.marks.len();
-        self.marks.extend(reached.marks().map(|mark| mark.to_string()));
+        self.marks.extend(reached.points().map(|mark| mark.to_string()));
         let mut new = Vec::new();
         for (order, time, node) in reached.orders() {
             let id = id(order);
@@ -71,7 +72,7 @@ impl Coverage {
         self.orders.remove(&order);
     }
 
-    /// Adds what another hunt has reached.
+    /// Merges in another hunt's coverage.
     pub fn merge(&mut self, other: Coverage) {
         if self.marks.is_empty() {
             *self = other;
@@ -86,14 +87,14 @@ impl Coverage {
         self.since_order = self.since_order.min(other.since_order);
     }
 
-    /// The kinds of facts that no trial reached.
+    /// The kinds of events that no trial reached.
     pub fn never_reached(&self) -> Vec<String> {
-        let facts = Mark::facts().map(|mark| mark.to_string());
-        facts.filter(|name| !self.marks.contains(name)).collect()
+        let events = CoveragePoint::events().map(|mark| mark.to_string());
+        events.filter(|name| !self.marks.contains(name)).collect()
     }
 }
 
-/// How much was reached, and when that stopped growing.
+/// Reports the size of the coverage, and how long ago it last grew.
 impl Display for Coverage {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let (marks, since) = (self.marks.len(), counted(self.since_mark, "trial"));
@@ -111,8 +112,8 @@ impl Display for Coverage {
 
 fn id((first, second): Order) -> u64 {
     let hash = |seed, mark| match mark {
-        Mark::Fact(name) => xxh3_64_with_seed(name.as_bytes(), seed),
-        Mark::Answer(..) => xxh3_64_with_seed(mark.to_string().as_bytes(), seed),
+        CoveragePoint::Event(name) => xxh3_64_with_seed(name.as_bytes(), seed),
+        CoveragePoint::Response(..) => xxh3_64_with_seed(mark.to_string().as_bytes(), seed),
     };
     hash(first.map_or(0, |first| hash(0, first)), second)
 }

@@ -1,4 +1,4 @@
-//! The bounds within which a case's faults are mutated, so that they stay about as harsh as its scenario's.
+//! Limits on mutated faults, which keep them about as harsh as those of the original scenario.
 
 use core::time::Duration;
 
@@ -6,26 +6,26 @@ use serde::{Deserialize, Serialize};
 use sim_scenario::faults::PlannedFault;
 use sim_scenario::scenario::Scenario;
 
-/// How many more faults than the drawn case a mutated one may have.
+/// How many more faults a mutated case may have than the drawn case that it descends from.
 const EXTRA_FAULTS: usize = 6;
 
-/// What a drawn case allows to itself and to all that are mutated from it.
+/// The limits on the faults of a drawn case and of all cases mutated from it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Envelope {
-    /// No fault begins earlier.
+    /// The earliest start of any fault.
     pub from: Duration,
-    /// No fault begins later, and none with a length ends later.
+    /// The latest start of any fault, and the latest end of any fault that has a length.
     pub until: Duration,
-    /// No fault is longer, unless it lasts until the heal.
+    /// The maximum length of a fault, except for those that last until all faults are healed.
     pub longest: Duration,
-    /// How many nodes may be affected at once.
+    /// The maximum number of nodes affected at once.
     pub nodes: u32,
-    /// How many faults there may be.
+    /// The maximum number of faults.
     pub faults: usize,
 }
 
 impl Envelope {
-    /// The smallest envelope that holds both `plan` and whatever the nemesis of `scenario` may draw.
+    /// The smallest envelope that contains both `plan` and any fault that the scenario's nemesis could draw.
     pub fn of(scenario: &Scenario, plan: &[PlannedFault]) -> Envelope {
         let nemesis = || scenario.nemesis.iter();
         let starts = plan.iter().map(|fault| fault.at);
@@ -36,13 +36,13 @@ impl Envelope {
             from: starts.chain(nemesis().map(|spec| spec.start)).min().unwrap_or_default(),
             until: ends.chain(nemesis().map(|spec| spec.stop)).max().unwrap_or_default(),
             longest: lengths.max().unwrap_or_default(),
-            nodes: nemesis().fold(peak(scenario, plan), |most, spec| most.max(spec.max_concurrent)),
+            nodes: nemesis().fold(peak(scenario, plan), |max, spec| max.max(spec.max_concurrent)),
             faults: plan.len() + EXTRA_FAULTS,
         }
     }
 
-    /// Whether the faults of `scenario` are within it.
-    pub fn holds(&self, scenario: &Scenario) -> bool {
+    /// Whether the faults of `scenario` are within the envelope.
+    pub fn contains(&self, scenario: &Scenario) -> bool {
         let fits = |fault: &PlannedFault| {
             self.from <= fault.at
                 && fault.until.unwrap_or(fault.at) <= self.until
@@ -53,20 +53,21 @@ impl Envelope {
     }
 }
 
-/// How long a fault lasts, unless that is until the heal.
+/// The length of a fault, or `None` if it lasts until all faults are healed.
 pub fn length(fault: &PlannedFault) -> Option<Duration> {
     fault.until.map(|until| until.saturating_sub(fault.at))
 }
 
-/// The most nodes that are affected at once. As for the nemesis, a fault with a trigger counts from its time on.
+/// The maximum number of nodes affected at once. As in the nemesis, a fault with a trigger counts as active from its
+/// start time onwards.
 fn peak(scenario: &Scenario, plan: &[PlannedFault]) -> u32 {
     let servers = scenario.cluster.brokers + scenario.cluster.dedicated_controllers;
-    let surroundings = scenario.surroundings(&[]);
+    let fault_context = scenario.surroundings(&[]);
     let span = |planned: &PlannedFault| {
-        let until = planned.until.filter(|_| planned.occasions.when.is_none());
+        let until = planned.until.filter(|_| planned.timing.when.is_none());
         (
             planned.at..=until.unwrap_or(Duration::MAX),
-            surroundings.affected_by(&planned.fault, servers).0,
+            fault_context.affected_by(&planned.fault, servers).0,
         )
     };
     let spans: Vec<_> = plan.iter().map(span).collect();

@@ -2,13 +2,14 @@
 //!
 //! A hunt plans rounds of trials for the sweep engine. Each trial is *drawn* (a new seed of a scenario, as in a sweep),
 //! *derived* from the traffic of real programs, or *mutated* from a case in the [`Corpus`]. A case enters the corpus if
-//! it reaches an order of events that no other case has ([`coverage`]), and [`mutate`] changes its faults around the
-//! moment of that order.
+//! it is the first to reach some order, a pair of consecutive events on one node ([`coverage`]). [`mutate`] then
+//! changes its faults around that moment.
 //!
-//! Only a guided hunt mutates. Over seconds, new seeds find defects sooner (`docs/hunting.md`), so that is not the default.
+//! Only a guided hunt mutates. That is not the default, since in hunts of a few seconds new seeds find defects sooner
+//! (`docs/hunting.md`).
 //!
-//! A round is planned before any of its trials runs, and cost is counted in events. A hunt therefore depends on its seed
-//! and its corpus, and not on the number of threads or on the machine.
+//! Each round is planned before any of its trials runs, and cost is measured in simulated events. A hunt therefore
+//! depends only on its seed and corpus, not on the machine or the number of threads.
 #![forbid(unsafe_code)]
 
 pub mod corpus;
@@ -33,65 +34,66 @@ use corpus::Case;
 use coverage::Moment;
 use envelope::Envelope;
 use mutate::Mutation;
-use sim_runner::sweep::story;
-use sim_runner::sweep::tally::Tally;
+use sim_runner::sweep::counters::Counters;
+use sim_runner::sweep::describe;
 use sim_runner::trial::Outcome;
 
 /// The share of trials that are mutated, once their scenario has a case in the corpus.
-const MUTATED: f64 = 0.5;
-/// A trial that reaches something new is charged this many times less.
+const MUTATED_SHARE: f64 = 0.5;
+/// The cost of a trial that adds coverage is divided by this, so that its scenario gets more trials.
 const DISCOUNT: u64 = 4;
-/// What starting a trial costs, in events.
+/// The fixed cost of starting a trial, in events.
 const START_COST: u64 = 1_000;
-/// How many moments compete to be mutated. The rarest wins.
-const TOURNAMENT: usize = 6;
+/// The number of moments sampled for each mutation. The one with the rarest order is chosen.
+const TOURNAMENT_SIZE: usize = 6;
 /// How many recently drawn faults of a scenario are kept for mutations to insert.
-const DONORS: usize = 256;
-/// Derived trials learn nothing from each other, and threads idle at the end of a round, so their rounds are long.
+const MAX_DONORS: usize = 256;
+/// The number of trials in a round if all are derived. Rounds can be long, since derived trials do not depend on
+/// earlier results, and threads idle at the end of each round.
 const DERIVED_ROUND: u64 = 256;
-/// Drawn seeds are below this, so that people can type them.
-const SEEDS: u64 = 1_000_000_000;
+/// The upper bound for drawn seeds, which keeps them short enough to type.
+const SEED_LIMIT: u64 = 1_000_000_000;
 
 /// How a hunt searches.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
-    /// Decides every draw and mutation.
+    /// The seed for all draws and mutations.
     pub seed: u64,
-    /// Hunts with one seed and different shards run different trials.
+    /// The shard's number. Hunts with the same seed and different shards run different trials.
     pub shard: u64,
-    /// Whether cases are mutated, and scenarios that reach something new get more time. The corpus grows either way.
+    /// Whether to mutate cases, and give more time to scenarios that add coverage. The corpus grows either way.
     pub is_guided: bool,
 }
 
-/// A search in progress. [`Hunt::plan`] a round, run it, and [`Hunt::absorb`] its trials in their order.
+/// A hunt in progress. [`Hunt::plan`] a round, run it, and [`Hunt::absorb`] its trials in order.
 pub struct Hunt<'a> {
     sources: Vec<Source<'a>>,
     options: Options,
-    /// Whether a derived trial ends soon after a violation. That saves time, but hides its other findings.
+    /// Whether a derived trial ends soon after its first violation. This saves time, but hides later findings.
     pub ends_trials_early: bool,
-    /// Otherwise, how long a derived trial goes on after a violation, to show further findings.
-    pub aftermath: Option<core::time::Duration>,
-    /// What it has learned and found.
+    /// If `ends_trials_early` is false, how long a derived trial continues after a violation, to reveal further
+    /// findings.
+    pub after_violation: Option<core::time::Duration>,
+    /// The coverage, cases and findings so far.
     pub corpus: Corpus,
 }
 
-/// A scenario that is hunted in.
+/// One of the hunt's scenarios, with its scheduling state.
 struct Source<'a> {
     scenario: &'a Scenario,
     /// The expected cost of a trial.
     estimate: u64,
-    /// The cost of its trials, less discounts. The scenario with the least is next.
+    /// The total cost of the scenario's trials, after discounts. The scenario with the lowest total runs next.
     charged: u64,
     donors: VecDeque<PlannedFault>,
-    /// With it, every trial is derived.
+    /// If set, all of the scenario's trials are derived from this search.
     search: Option<Search>,
 }
 
 /// A trial to run.
 pub struct Planned {
-    /// The index of its scenario.
+    /// The index of the trial's scenario.
     pub source: usize,
-    /// Its seed.
     pub seed: u64,
     origin: Origin,
 }
@@ -103,7 +105,7 @@ enum Origin {
 }
 
 impl<'a> Hunt<'a> {
-    /// A hunt that goes on from `corpus`. `scenarios` is not empty, and their names differ.
+    /// Creates a hunt that continues from `corpus`. `scenarios` must be non-empty and have distinct names.
     pub fn new(scenarios: Vec<&'a Scenario>, mut corpus: Corpus, options: Options) -> Hunt<'a> {
         let source = |scenario: &'a Scenario| {
             corpus.scenarios.entry(scenario.name.clone()).or_default();
@@ -119,13 +121,13 @@ impl<'a> Hunt<'a> {
             sources: scenarios.into_iter().map(source).collect(),
             options,
             ends_trials_early: false,
-            aftermath: None,
+            after_violation: None,
             corpus,
         }
     }
 
-    /// Takes the trials of a scenario from `search`. `programs` is their fingerprint, and this hunt is `shard` m of n,
-    /// with m from 0.
+    /// Makes the scenario at index `source` take its trials from `search`. `programs` is the fingerprint of its
+    /// programs, and `shard` is (index from 0, number of shards).
     pub fn derive(&mut self, source: usize, mut search: Search, programs: Option<String>, shard: (u64, u64)) {
         let source = &mut self.sources[source];
         let hunted = self.corpus.scenarios.entry(source.scenario.name.clone()).or_default();
@@ -136,7 +138,7 @@ impl<'a> Hunt<'a> {
         source.search = Some(search);
     }
 
-    /// The next round.
+    /// Plans the next round of trials.
     pub fn plan(&self) -> Vec<Planned> {
         let mut counts = vec![0; self.sources.len()];
         let plan = |(source, position): (usize, u64)| {
@@ -151,7 +153,7 @@ impl<'a> Hunt<'a> {
             .collect()
     }
 
-    /// The scenario of each trial of the next round. Early rounds are short, because they learn the most.
+    /// The scenario index for each trial of the next round. Early rounds are short, because feedback matters most then.
     fn schedule(&self) -> Vec<usize> {
         let size = if self.sources.iter().all(|source| source.search.is_some()) {
             DERIVED_ROUND
@@ -169,7 +171,7 @@ impl<'a> Hunt<'a> {
         (0..size).map(next).collect()
     }
 
-    /// A derived trial is the same whichever shard runs it.
+    /// Plans a derived trial. Its randomness does not depend on the shard, so it is the same whichever shard runs it.
     fn plan_derived(&self, source: usize, ahead: u64) -> Option<Planned> {
         let search = self.sources[source].search.as_ref()?;
         let searched = self.corpus.scenarios[&self.sources[source].scenario.name]
@@ -177,11 +179,14 @@ impl<'a> Hunt<'a> {
             .as_ref()?;
         let (number, stream) = searched.upcoming(ahead);
         let mut random = self.random(0, stream);
-        let seed = random.below(SEEDS);
+        let seed = random.below(SEED_LIMIT);
         let mut derived = search.trial(number, &mut random);
         if !self.ends_trials_early {
-            derived.scenario.limits.after_violation =
-                self.sources[source].scenario.limits.after_violation.or(self.aftermath);
+            derived.scenario.limits.after_violation = self.sources[source]
+                .scenario
+                .limits
+                .after_violation
+                .or(self.after_violation);
         }
         Some(Planned {
             source,
@@ -192,7 +197,7 @@ impl<'a> Hunt<'a> {
 
     fn plan_drawn(&self, source: usize, position: u64) -> Planned {
         let mut random = self.random(self.options.shard, position);
-        let drawn_seed = random.below(SEEDS);
+        let drawn_seed = random.below(SEED_LIMIT);
         let (seed, origin) = match self.mutate(&self.sources[source], &mut random) {
             Some((scenario, seed, envelope)) => (seed, Origin::Mutated(Box::new(scenario), envelope)),
             None => (drawn_seed, Origin::Drawn),
@@ -204,17 +209,17 @@ impl<'a> Hunt<'a> {
         Random::new(self.options.seed, &format!("hunt {shard} {stream}"))
     }
 
-    /// A mutated case with its seed, unless this trial is to be drawn.
+    /// Returns a mutated case with its seed and envelope, or `None` if this trial should be drawn instead.
     fn mutate(&self, source: &Source<'_>, random: &mut Random) -> Option<(Scenario, u64, Envelope)> {
         let cases = &self.corpus.scenarios[&source.scenario.name].cases;
-        if !(self.options.is_guided && random.chance(MUTATED)) {
+        if !(self.options.is_guided && random.chance(MUTATED_SHARE)) {
             return None;
         }
         let candidate = |_| {
             let case = mutate::pick(cases, random)?;
             Some((case, mutate::pick(&case.moments, random)?))
         };
-        let candidates = (0..TOURNAMENT).filter_map(candidate);
+        let candidates = (0..TOURNAMENT_SIZE).filter_map(candidate);
         let (case, moment) = candidates.min_by_key(|(_, moment)| self.corpus.coverage.trials_with(moment.order))?;
         let mutation = Mutation {
             source: source.scenario,
@@ -226,7 +231,7 @@ impl<'a> Hunt<'a> {
         Some((scenario, seed, case.envelope))
     }
 
-    /// Names the faults of a trial's findings by their derived kinds.
+    /// Labels each of a trial's findings with the kind of derived fault that caused it.
     pub fn name_faults(&self, planned: &Planned, outcome: &mut Outcome) {
         let Some((search, derived)) = self.sources[planned.source].search.as_ref().zip(planned.derived()) else {
             return;
@@ -238,34 +243,37 @@ impl<'a> Hunt<'a> {
         }
     }
 
-    /// Adds a trial to the corpus. `scenario` is what ran, and `outcome` has [`Outcome::reached`].
+    /// Adds a trial to the corpus. `scenario` is the one that ran, and `outcome` must include [`Outcome::reached`].
     pub fn absorb(&mut self, planned: &Planned, scenario: &Scenario, outcome: &Outcome, wall: Duration) {
         let source = &mut self.sources[planned.source];
         let new = self.corpus.coverage.add(&outcome.reached);
         let cost = outcome.events + START_COST;
         let is_discounted = self.options.is_guided && !new.is_empty();
         source.charged += if is_discounted { cost / DISCOUNT } else { cost };
-        let mut tally = Tally::of(outcome, wall, story::evidence);
+        let mut counters = Counters::of(outcome, wall, describe::evidence);
         if planned.case().is_some() {
-            // With the scenario's own file, this seed gives another trial.
-            tally.allowed.values_mut().for_each(|allowed| allowed.first_seed = None);
-            // The user did not ask for the faults that the search has made up.
-            let requirements = &mut tally.details.requirements;
+            // The seed would not reproduce this trial with the original scenario file, so do not report it.
+            counters
+                .allowed
+                .values_mut()
+                .for_each(|allowed| allowed.first_seed = None);
+            // Faults that the search added are not the user's requirements.
+            let requirements = &mut counters.details.requirements;
             requirements.retain(|one| one.kind != reports::requirements::Kind::Fault);
         } else {
             source.donors.extend(outcome.plan.iter().cloned());
-            source.donors.drain(..source.donors.len().saturating_sub(DONORS));
+            source.donors.drain(..source.donors.len().saturating_sub(MAX_DONORS));
         }
         self.corpus.position += 1;
         let hunted = self.corpus.scenarios.get_mut(&source.scenario.name);
         let hunted = hunted.expect("every scenario got an entry at the start");
-        hunted.tally.merge(tally);
+        hunted.tally.merge(counters);
         if let Some((derived, searched)) = planned.derived().zip(hunted.derived.as_mut()) {
             derived.count_in(&mut searched.table, outcome);
             searched.advance();
         }
         hunted.add_findings(scenario, outcome);
-        // The mutations of a failed case would mostly fail in the same way, even if that is accepted.
+        // Do not keep failed cases, even with accepted failures: most of their mutations would fail in the same way.
         let has_failed = signature(outcome).is_some() || !outcome.identities.all.is_empty();
         if !has_failed && !new.is_empty() && planned.derived().is_none() {
             hunted.cases.push(planned.to_case(scenario, outcome, new));
@@ -273,8 +281,8 @@ impl<'a> Hunt<'a> {
     }
 }
 
-/// What a hunt files each failure of a trial under: the identities of the unaccepted findings, or else the signature.
-/// The first is that of the verdict.
+/// The keys under which a hunt files a trial's failures: the identities of its unaccepted findings, or else its
+/// signature. The first key belongs to the verdict.
 pub fn keys(outcome: &Outcome) -> Vec<String> {
     let identities = &outcome.identities;
     let Some(headline) = identities.headline() else {
@@ -297,7 +305,7 @@ pub fn signature(Outcome { judgement, .. }: &Outcome) -> Option<&str> {
 }
 
 impl Planned {
-    /// What to run, unless that is the scenario's own file.
+    /// The scenario to run, or `None` to run the original one.
     pub fn case(&self) -> Option<&Scenario> {
         match &self.origin {
             Origin::Drawn => None,
@@ -306,7 +314,7 @@ impl Planned {
         }
     }
 
-    /// Its faults, if a search has derived them.
+    /// The trial's derived faults, if it comes from a search.
     pub fn derived(&self) -> Option<&Derived> {
         match &self.origin {
             Origin::Derived(derived) => Some(derived),

@@ -1,7 +1,7 @@
 //! Small changes to a case.
 //!
-//! A mutated case keeps its parent's seed, so the two trials are equal up to the first change. A fault that is placed just
-//! after a rare moment therefore meets the cluster in that very state.
+//! A mutated case keeps its parent's seed, so the two trials are identical up to the first change. A fault placed just
+//! after a rare moment therefore hits the cluster in exactly that state.
 //!
 //! Mutations invent nothing: faults and settings come from other draws of the same scenario, within an [`Envelope`].
 
@@ -11,35 +11,35 @@ use std::collections::VecDeque;
 use broker_core::random::Random;
 use sim_scenario::faults::{PlannedFault, Target};
 use sim_scenario::scenario::{Bounds, CountBounds, Scenario, parse_fault, validate};
-use sim_scenario::toml_file::reader::Marks;
+use sim_scenario::toml_file::reader::Spans;
 use sim_scenario::toml_file::writer;
 
 use super::coverage::Moment;
 use super::envelope::{Envelope, length};
 
-/// How many mutations are tried until one is possible.
+/// The number of tries to produce a valid mutation.
 const ATTEMPTS: usize = 8;
 
-/// What a case is mutated with.
+/// The inputs for mutating a case.
 pub struct Mutation<'a> {
     /// The scenario that the case was drawn from.
     pub source: &'a Scenario,
-    /// Faults that other seeds of it have drawn.
+    /// Faults drawn by other seeds of the scenario.
     pub donors: &'a VecDeque<PlannedFault>,
     pub envelope: &'a Envelope,
-    /// The moment of the case that faults are aimed at.
+    /// The moment in the case that faults are aimed at.
     pub moment: &'a Moment,
 }
 
 impl Mutation<'_> {
-    /// A valid scenario near `parent`, and its seed. `None` if no attempt gave one.
+    /// Returns a valid mutation of `parent` and its seed, or `None` if no try produced one.
     pub fn apply(&self, parent: &Scenario, seed: u64, random: &mut Random) -> Option<(Scenario, u64)> {
         (0..ATTEMPTS).find_map(|_| {
             let mut case = Scenario {
                 name: self.source.name.clone(),
                 quirks: self.source.quirks.clone(),
                 quirk_set: self.source.quirk_set,
-                // These describe what the scenario's own faults lead to.
+                // Drop the expectations, which apply only to the scenario's original faults.
                 measures: Vec::new(),
                 at_least: Bounds::default(),
                 at_most: Bounds::default(),
@@ -50,7 +50,7 @@ impl Mutation<'_> {
             };
             self.change(&mut case, random)?;
             case.faults.sort_by_key(|fault| fault.at);
-            let is_possible = self.envelope.holds(&case) && validate::problems(&case, &Marks::new(), &[]).is_empty();
+            let is_possible = self.envelope.contains(&case) && validate::problems(&case, &Spans::new(), &[]).is_empty();
             is_possible.then_some((case, seed))
         })
     }
@@ -58,7 +58,7 @@ impl Mutation<'_> {
     fn change(&self, case: &mut Scenario, random: &mut Random) -> Option<()> {
         let moment = Duration::from_nanos(self.moment.nanos);
         match random.below(10) {
-            // A fault just after the moment, and sometimes a second one as the first begins or ends.
+            // Insert a fault just after the moment, and sometimes a second one as the first begins or ends.
             0..5 => {
                 let first = self.insert(case, moment + gap(random), random)?;
                 if random.chance(0.5) {
@@ -66,7 +66,7 @@ impl Mutation<'_> {
                     self.insert(case, edge + gap(random), random)?;
                 }
             }
-            // A fault ends just after the moment: a held response or a stale node meets the newer state.
+            // End a fault just after the moment, so that a delayed response or a stale node meets the newer state.
             5 => {
                 let fault = pick_mut(&mut case.faults, random).filter(|fault| fault.at < moment)?;
                 fault.until = Some(moment + gap(random));
@@ -96,13 +96,13 @@ impl Mutation<'_> {
         Some(())
     }
 
-    /// Adds a fault of another draw at `at`, often shorter and on the node of the moment.
+    /// Inserts a donor fault at `at`, often shortened, and often retargeted to the moment's node.
     fn insert(&self, case: &mut Scenario, at: Duration, random: &mut Random) -> Option<PlannedFault> {
         let index = random.below(self.donors.len().max(1) as u64) as usize;
         let donor = self.donors.get(index)?;
         let divisor = 1 << random.below(6).saturating_sub(2).pow(2);
         let mut fault = self.placed(donor, at, length(donor).map(|length| length / divisor));
-        (fault.occasions.when, fault.occasions.delay) = (None, Duration::ZERO);
+        (fault.timing.when, fault.timing.delay) = (None, Duration::ZERO);
         if random.chance(0.5) {
             fault = retargeted(case, &fault, &self.moment.node).unwrap_or(fault);
         }
@@ -110,7 +110,7 @@ impl Mutation<'_> {
         Some(fault)
     }
 
-    /// `fault` at another time, cut off at the end of the envelope.
+    /// A copy of `fault` that starts at `at`, clipped to the envelope.
     fn placed(&self, fault: &PlannedFault, at: Duration, length: Option<Duration>) -> PlannedFault {
         let end = |length: Duration| {
             (at + length.min(self.envelope.longest))
@@ -124,7 +124,8 @@ impl Mutation<'_> {
         }
     }
 
-    /// Takes one table from another draw. `None` if that changes nothing.
+    /// Replaces one group of settings (cluster and topics, producers, or consumers) with those of another seed. `None`
+    /// if nothing changes.
     fn redraw_settings(&self, case: &mut Scenario, random: &mut Random) -> Option<()> {
         self.source.cases.as_ref()?;
         let (other, before) = (self.source.case(random.next_u64()).into_owned(), case.clone());
@@ -138,7 +139,8 @@ impl Mutation<'_> {
     }
 }
 
-/// `planned` with its first target replaced by `node`, if both are brokers, dedicated controllers, or clients of one table.
+/// A copy of `planned` with its first target replaced by `node`. Both must be brokers, dedicated controllers, or
+/// clients of the same scenario entry.
 fn retargeted(case: &Scenario, planned: &PlannedFault, node: &str) -> Option<PlannedFault> {
     let targets = planned.fault.targets();
     let (_, old) = targets.first()?;
@@ -151,7 +153,7 @@ fn retargeted(case: &Scenario, planned: &PlannedFault, node: &str) -> Option<Pla
         }
         _ => node.starts_with("broker ").then(|| node.to_owned())?,
     };
-    // Every kind of fault can be written and read, and has no other way to change its target.
+    // Faults have no API for changing a target, so edit the fault's TOML text and parse it again.
     let value = planned
         .fault
         .write()
@@ -165,13 +167,13 @@ fn retargeted(case: &Scenario, planned: &PlannedFault, node: &str) -> Option<Pla
     })
 }
 
-/// From 16 µs to half a second, every power of two as likely as another.
+/// A random delay from 16 µs to half a second, roughly log-uniform.
 fn gap(random: &mut Random) -> Duration {
-    let least = 16 << random.below(15);
-    Duration::from_micros(random.within(least..=2 * least))
+    let min = 16 << random.below(15);
+    Duration::from_micros(random.within(min..=2 * min))
 }
 
-/// One of `items`, unless there are none.
+/// A random element of `items`, or `None` if it is empty.
 pub fn pick<'a, T>(items: &'a [T], random: &mut Random) -> Option<&'a T> {
     items.get(random.below(items.len().max(1) as u64) as usize)
 }

@@ -1,36 +1,37 @@
-//! How the trials of a search are divided among shards and among hunts that continue each other.
+//! Divides the trials of a search among shards, and among hunts that continue one another.
 
 use reports::faults::FaultTable;
 use serde::{Deserialize, Serialize};
 
 use crate::derived::Search;
 
-/// What a corpus stores of a scenario's search.
+/// The state of a scenario's search, as stored in the corpus.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Searched {
+pub struct SearchState {
     /// How often each derived fault was tried.
     pub table: FaultTable,
     /// The fingerprint of the programs in the latest hunt.
     programs: Option<String>,
-    /// Each trial has a random stream of its own. None from this one on has been used.
+    /// The first unused random stream. Each trial has its own.
     next_stream: u64,
-    /// Absent once the corpus has been merged or passed on.
+    /// `None` once the corpus has been merged, or handed on to another hunt.
     pub(super) schedule: Option<Schedule>,
 }
 
-/// The sequence of trials that all shards of a hunt compute alike, and how far this shard has come.
+/// The sequence of trials, which all shards of a hunt compute identically, and this shard's progress through it.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Schedule {
     seed: u64,
-    /// m of n, with m from 0.
+    /// The shard's index from 0, and the number of shards.
     shard: (u64, u64),
     repeats_opening: bool,
     first_stream: u64,
     done: u64,
 }
 
-impl Searched {
-    /// Orders `search`. The same hunt of the same programs goes on where it stopped; any other gets a new schedule.
+impl SearchState {
+    /// Sets the order of the trials in `search`. The same hunt of the same programs resumes where it stopped, and any
+    /// other gets a new schedule.
     pub(super) fn resume(&mut self, search: &mut Search, programs: Option<String>, seed: u64, shard: (u64, u64)) {
         let has_same_faults = search.list_in(&mut self.table);
         let has_same_programs = self.programs == programs;
@@ -50,13 +51,13 @@ impl Searched {
         search.continue_from(&self.table, seed, schedule.repeats_opening);
     }
 
-    /// The number in the search and the random stream of this shard's trial that comes `ahead` trials after its next.
+    /// The trial number and random stream of this shard's next trial, after skipping `ahead` trials.
     pub(super) fn upcoming(&self, ahead: u64) -> (u64, u64) {
         let schedule = self.schedule.expect("the search was resumed");
         let (shard, shards) = schedule.shard;
-        let turn = schedule.done + ahead;
-        // Listed and drawn trials alternate, so the shards rotate to get their share of both.
-        let number = turn * shards + (shard + turn) % shards;
+        let round = schedule.done + ahead;
+        // Listed and drawn trials alternate, so rotate the shards to give each its share of both.
+        let number = round * shards + (shard + round) % shards;
         (number, schedule.first_stream + number)
     }
 
@@ -66,7 +67,7 @@ impl Searched {
         self.schedule.as_mut().expect("the search was resumed").done += 1;
     }
 
-    pub(super) fn merge(&mut self, other: Searched) {
+    pub(super) fn merge(&mut self, other: SearchState) {
         self.table.merge(other.table);
         self.programs = self.programs.take().or(other.programs);
         self.next_stream = self.next_stream.max(other.next_stream);

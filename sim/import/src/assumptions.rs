@@ -1,4 +1,4 @@
-//! What a scenario needs and the files do not say, as the sentences of its key `assumed`.
+//! Lists what the import had to assume because no file says it, as sentences for the scenario's `assumed` key.
 
 use broker_core::config::{AcksSetting, KafkaVersion, Library, ProducerConfig};
 use reports::numbers::counted;
@@ -17,7 +17,7 @@ use crate::zookeeper;
 
 const MIN_ISR: &str = "min.insync.replicas";
 
-/// `flag` is the library of `--client`.
+/// All assumptions. `flag` is the library given with `--client`.
 pub(crate) fn of(
     version: KafkaVersion,
     cluster: &Cluster,
@@ -36,7 +36,7 @@ pub(crate) fn of(
     .concat()
 }
 
-/// `generated` is the library of the clients that no file describes.
+/// The assumptions about clients. `generated` is the library for the clients that no file describes.
 fn of_clients(files: &[File], generated: Library) -> Vec<String> {
     let mut assumed = vec!["rates, record sizes, keys and processing times are examples".to_owned()];
     if has_none(files, Kind::Producer) {
@@ -147,7 +147,8 @@ fn of_nodes(version: KafkaVersion, cluster: &Cluster, placement: &Placement) -> 
     assumed
 }
 
-/// Dedicated controllers decide on unclean elections by their own file, which none of Kafka's tools shows.
+/// The assumption about unclean elections. Dedicated controllers read that setting from their own file, which none of
+/// Kafka's tools shows.
 fn of_controllers(cluster: &Cluster, files: &[File]) -> Option<String> {
     const UNCLEAN: &str = "unclean.leader.election.enable";
     let is_shown = files.iter().any(|file| {
@@ -158,7 +159,7 @@ fn of_controllers(cluster: &Cluster, files: &[File]) -> Option<String> {
         .then(|| format!("the controllers, whose own files decide on unclean elections, have the brokers' {UNCLEAN}"))
 }
 
-/// What a scenario has to assume about the logs of nodes whose storage is in doubt.
+/// The assumption about the logs of nodes whose storage is unknown.
 fn of_storage(files: &[File]) -> Option<String> {
     let is_in_doubt = |file: &File| file.kind == Kind::Broker && file.storage.medium == Medium::UnknownContainer;
     let sentence = "the logs outlive their containers, although the files show no volume for them";
@@ -169,15 +170,15 @@ fn has_none(files: &[File], kind: Kind) -> bool {
     files.iter().all(|file| file.kind != kind)
 }
 
-fn consumers(files: &[File], is_meant: impl Fn(&File) -> bool) -> Option<String> {
-    names(files, |file| file.kind == Kind::Consumer && is_meant(file))
+fn consumers(files: &[File], is_match: impl Fn(&File) -> bool) -> Option<String> {
+    names(files, |file| file.kind == Kind::Consumer && is_match(file))
 }
 
-fn names(files: &[File], is_meant: impl Fn(&File) -> bool) -> Option<String> {
+fn names(files: &[File], is_match: impl Fn(&File) -> bool) -> Option<String> {
     some_of(&Vec::from_iter(
         files
             .iter()
-            .filter(|file| is_meant(file))
+            .filter(|file| is_match(file))
             .map(|file| file.stem.as_str()),
     ))
 }

@@ -1,23 +1,23 @@
-//! The cluster that the files of its nodes describe.
+//! Infers the cluster's size and settings from the files of its nodes.
 
 use std::collections::BTreeMap;
 
-use super::file::{File, Kept};
+use super::file::{File, KeptSetting};
 use super::message::Message;
-use sim_scenario::scenario::described::How;
+use sim_scenario::scenario::described::Provenance;
 use sim_scenario::toml_file::kafka_keys::Kind;
 use sim_scenario::toml_file::kafka_keys::definitions::matches;
 
-/// What only controllers read.
-const OF_CONTROLLERS: [&str; 5] = [
+/// The settings that only controllers read.
+const CONTROLLER_KEYS: [&str; 5] = [
     "controller.quorum.*",
     "metadata.max.idle.interval.ms",
     "broker.session.timeout.ms",
     "auto.leader.rebalance.enable",
     "leader.imbalance.*",
 ];
-/// What controllers and brokers read.
-const OF_BOTH: [&str; 5] = [
+/// The settings that both controllers and brokers read.
+const SHARED_KEYS: [&str; 5] = [
     "min.insync.replicas",
     "unclean.leader.election.*",
     "num.partitions",
@@ -25,19 +25,19 @@ const OF_BOTH: [&str; 5] = [
     "trial.*",
 ];
 
-/// The size of a cluster, and the replicas of a topic, where no file tells.
-const ASSUMED: u32 = 3;
+/// The number of nodes, and of replicas per topic, that is assumed if no file says otherwise.
+const ASSUMED_SIZE: u32 = 3;
 
 pub(crate) const RACK: &str = "broker.rack";
 
 pub(crate) struct Cluster {
     pub brokers: u32,
-    /// The key of `[cluster]` for the voters, and their number.
+    /// The `[cluster]` key that sets the number of voters, and that number.
     pub voters: (&'static str, u32),
     pub are_voters_known: bool,
     /// Whether a file gives a node both roles.
     pub is_combined: bool,
-    pub config: Vec<Kept>,
+    pub config: Vec<KeptSetting>,
     /// Whether a file describes a broker.
     is_described: bool,
     /// Whether a deployment states the number of brokers.
@@ -47,7 +47,7 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Settings that the cluster cannot take are moved out of their files' `kept`.
+    /// Infers the cluster. Settings that it cannot use are removed from their files' `kept` lists.
     pub fn of(files: &mut [File], has_zookeeper: bool) -> Cluster {
         let topics = files.iter().filter(|file| file.kind == Kind::Topic);
         let of_topics = topics
@@ -64,7 +64,8 @@ impl Cluster {
         }
 
         let is_described = nodes.iter().any(|node| is_broker(node));
-        // Beside a deployment, a properties file only adds settings to its nodes.
+        // If a deployment states the nodes, a properties file only adds settings to them, and does not count as another
+        // node.
         let is_counted = nodes
             .iter()
             .any(|node| is_broker(node) && node.size.instances > Some(0));
@@ -83,9 +84,9 @@ impl Cluster {
             _ if is_counted && listed <= Some(controller_files) => broker_files,
             Some(voters) if is_combined => broker_files.max(voters),
             _ if is_counted || broker_files > 1 => broker_files,
-            _ => ASSUMED,
+            _ => ASSUMED_SIZE,
         };
-        // Replicas that the files ask for are evidence of brokers that they do not name.
+        // A replication factor in the files implies at least that many brokers, even if no file describes them.
         let needed = [
             "default.replication.factor",
             "offsets.topic.replication.factor",
@@ -100,15 +101,15 @@ impl Cluster {
         };
         let has_all_controllers = controller_files > 1 || is_counted && controller_files == 1;
         let deployed = has_all_controllers.then_some(controller_files);
-        // The bootstrap servers of a dynamic quorum need not be all its voters, and a controller may be an observer.
+        // A dynamic quorum's bootstrap servers need not include all voters, and a controller may be only an observer.
         let is_dynamic = nodes.iter().any(|node| dynamic_quorum(node).is_some());
         let known_voters = if is_dynamic {
             listed.max(deployed)
         } else {
             listed.or(deployed)
         };
-        let voters = known_voters.unwrap_or(ASSUMED);
-        // ZooKeeper keeps its quorum when brokers fail, so the controllers that stand in for it are nodes of their own.
+        let voters = known_voters.unwrap_or(ASSUMED_SIZE);
+        // ZooKeeper keeps its quorum when brokers fail, so model it with dedicated controllers.
         let is_dedicated = has_zookeeper || !is_combined && nodes.iter().any(|node| node.text(ROLES).is_some());
         Cluster {
             brokers,
@@ -125,7 +126,7 @@ impl Cluster {
         }
     }
 
-    /// Whether a file gives the nodes this setting.
+    /// Whether any file sets `key` for the nodes.
     pub fn has(&self, key: &str) -> bool {
         self.config.iter().any(|kept| kept.key == key)
     }
@@ -134,34 +135,36 @@ impl Cluster {
         number(&self.config, "default.replication.factor").unwrap_or(1)
     }
 
-    /// The partitions and replicas of a topic that states none: the brokers' defaults, if a file gives the brokers.
+    /// The partition count and replication factor of a topic that states neither: the brokers' defaults, if a file
+    /// describes the brokers.
     pub fn topic_size(&self, file: Option<&File>) -> (u32, u32) {
         let topic = file.map_or(&[][..], |file| &file.kept);
-        // A topic with its own minimum was probably created with enough replicas.
+        // A topic with its own `min.insync.replicas` was probably created with enough replicas, rather than the
+        // default.
         let has_default = file.is_some_and(|file| file.is_declared)
             || self.has("default.replication.factor") && number(topic, "min.insync.replicas").is_none();
-        let default = |key| number(&self.config, key).unwrap_or(if self.is_described { 1 } else { ASSUMED });
+        let default = |key| number(&self.config, key).unwrap_or(if self.is_described { 1 } else { ASSUMED_SIZE });
         let min_isr = number(topic, "min.insync.replicas").or(number(&self.config, "min.insync.replicas"));
         let replicas = match (default("default.replication.factor"), min_isr.unwrap_or(1)) {
             (replicas, min_isr) if replicas >= min_isr || has_default && self.is_described => replicas,
-            // Such a topic was not created with the default.
+            // The default is below `min.insync.replicas`, so the topic was presumably created with more replicas.
             (_, min_isr) => min_isr + 1,
         };
         (default("num.partitions"), replicas.min(self.brokers))
     }
 }
 
-/// Whether a node with these `process.roles` has a use for a setting.
+/// Whether a node with these `process.roles` uses the setting `key`.
 pub(crate) fn is_read_by(roles: Option<&str>, key: &str) -> bool {
     let is_among = |patterns: &[&str]| patterns.iter().any(|pattern| matches(pattern, key));
     match roles.map(|roles| (roles.contains("broker"), roles.contains("controller"))) {
-        Some((false, true)) => is_among(&OF_CONTROLLERS) || is_among(&OF_BOTH),
+        Some((false, true)) => is_among(&CONTROLLER_KEYS) || is_among(&SHARED_KEYS),
         _ => true,
     }
 }
 
-/// Adds a node's settings to those of the cluster, in which all nodes have the same.
-fn merge(node: &mut File, has_controller: bool, config: &mut Vec<Kept>) {
+/// Merges a node's settings into the cluster's, since all nodes of a trial have the same settings.
+fn merge(node: &mut File, has_controller: bool, config: &mut Vec<KeptSetting>) {
     for kept in core::mem::take(&mut node.kept) {
         let is_among = |patterns: &[&str]| patterns.iter().any(|pattern| matches(pattern, kept.key));
         if !is_read_by(node.text(ROLES), kept.key) {
@@ -169,13 +172,13 @@ fn merge(node: &mut File, has_controller: bool, config: &mut Vec<Kept>) {
                 &kept.name,
                 "a trial applies it to brokers only, and this node is a controller",
             );
-        } else if has_controller && !is_controller(node) && is_among(&OF_CONTROLLERS) {
+        } else if has_controller && !is_controller(node) && is_among(&CONTROLLER_KEYS) {
             node.ignore(
                 &kept.name,
                 "a trial takes it from the controllers, and this node is a broker",
             );
         } else if kept.key == RACK {
-            // Each broker may have its own, and `placement` turns them into zones.
+            // Racks may differ between brokers. `placement` turns them into zones.
             node.kept.push(kept);
         } else if let Some(first) = config.iter().find(|it| it.key == kept.key && it.value != kept.value) {
             let hint = format!(
@@ -195,24 +198,25 @@ fn merge(node: &mut File, has_controller: bool, config: &mut Vec<Kept>) {
 
 const KRAFT_VERSION: &str = "kraft.version";
 
-/// A node that finds the quorum without a list of its voters was formatted for a dynamic one (KIP-853).
-fn dynamic_quorum(node: &File) -> Option<Kept> {
+/// Infers `kraft.version=1` for a node that has bootstrap servers but no static voters, and so uses a dynamic quorum
+/// (KIP-853).
+fn dynamic_quorum(node: &File) -> Option<KeptSetting> {
     let is_set = |name| node.text(name).is_some_and(|text| !text.is_empty());
-    (is_set("controller.quorum.bootstrap.servers") && !is_set(VOTERS)).then(|| Kept {
+    (is_set("controller.quorum.bootstrap.servers") && !is_set(VOTERS)).then(|| KeptSetting {
         name: KRAFT_VERSION.to_owned(),
         text: "1".to_owned(),
         key: KRAFT_VERSION,
         value: 1.into(),
         location: format!("{}, which has no static voters", node.path),
         written: "controller.quorum.bootstrap.servers".to_owned(),
-        how: How::Translated,
+        how: Provenance::Translated,
     })
 }
 
 pub(crate) const VOTERS: &str = "controller.quorum.voters";
 pub(crate) const ROLES: &str = "process.roles";
 
-/// A node without roles is a broker of a cluster with ZooKeeper.
+/// A node without `process.roles` is a broker in a ZooKeeper cluster.
 pub(crate) fn is_broker(node: &File) -> bool {
     node.text(ROLES).is_none_or(|roles| roles.contains("broker")) || !is_controller(node)
 }
@@ -236,7 +240,7 @@ fn voters(node: &File) -> Option<u32> {
     Some(list.split(',').filter(|voter| !voter.trim().is_empty()).count() as u32)
 }
 
-fn number(settings: &[Kept], key: &str) -> Option<u32> {
+fn number(settings: &[KeptSetting], key: &str) -> Option<u32> {
     let kept = settings.iter().find(|kept| kept.key == key)?;
     kept.value.as_integer()?.try_into().ok()
 }

@@ -1,4 +1,5 @@
-//! Sorts the settings of one node, topic or client into those that the scenario keeps, ignores and leaves out.
+//! Classifies the settings of one node, topic or client as kept in the scenario, ignored as irrelevant, or left out
+//! with a warning.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +14,7 @@ use super::properties::Property;
 use super::source::{Autoscaler, ConfiguredBy, Home, Settings, Size};
 use super::storage::Storage;
 use sim_scenario::nearest::nearest;
-use sim_scenario::scenario::described::How;
+use sim_scenario::scenario::described::Provenance;
 use sim_scenario::toml_file::interpret::{Meaning, interpret};
 use sim_scenario::toml_file::kafka_keys::Kind;
 use sim_scenario::toml_file::kafka_keys::definitions::{KAFKA, matches};
@@ -22,39 +23,39 @@ use sim_scenario::toml_file::kafka_keys::librdkafka;
 use sim_scenario::toml_file::libraries::{CLIENT_KEY, name_of, names, title};
 use sim_scenario::toml_file::settings::bounds;
 
-/// Of the settings that only cost precision, those that shape a failover.
-const OF_FAILOVERS: &str = "offsets.commit.required.acks topic.metadata.* controller.quorum.fetch.* \
+/// Unmodelled settings that normally cost only precision, but affect failovers, so omitting them is not harmless.
+const FAILOVER_KEYS: &str = "offsets.commit.required.acks topic.metadata.* controller.quorum.fetch.* \
     log.dir.failure.timeout.ms coordinator.query.interval.ms socket.max.fails";
-/// Of the settings that could fail a real cluster, those about requests that a drill does not send.
-const OUTSIDE_DRILLS: &str = "delete.topic.enable *.policy.class.name *message.timestamp.difference.max.ms";
-/// Kafka ignores a name that it does not know. Other products read these.
-const OF_VENDORS: &str = "confluent.*placement.constraints confluent.tier.enable confluent.tier.feature redpanda.*";
+/// Unmodelled settings that could make a real cluster fail, but only on requests that a drill never sends.
+const NON_DRILL_KEYS: &str = "delete.topic.enable *.policy.class.name *message.timestamp.difference.max.ms";
+/// Settings of other vendors' products. Apache Kafka ignores names that it does not know.
+const VENDOR_KEYS: &str = "confluent.*placement.constraints confluent.tier.enable confluent.tier.feature redpanda.*";
 
 /// A setting that goes into the scenario.
 #[derive(Clone, Debug)]
-pub(crate) struct Kept {
-    /// As the file has them.
+pub(crate) struct KeptSetting {
+    /// The setting's name and value text, as in the file.
     pub name: String,
     pub text: String,
-    /// As Trial reads them.
+    /// The setting's key and value, as Trial reads them.
     pub key: &'static str,
     pub value: Value,
     pub location: String,
-    /// As in [`Property`].
+    /// The name as written in the source, such as that of an environment variable (see [`Property`]).
     pub written: String,
-    pub how: How,
+    pub how: Provenance,
 }
 
-/// A file as the settings of one kind.
+/// The settings of one node, topic or client. A file shared by a producer and a consumer yields two of these.
 #[derive(Debug)]
 pub(crate) struct File {
     pub path: String,
     pub stem: String,
     pub kind: Kind,
     pub client: Library,
-    /// Whether it is a client whose library nothing shows.
+    /// Whether this is a client whose library could not be determined.
     pub is_library_assumed: bool,
-    /// What says that it is a client of another library.
+    /// Warnings about evidence that the client runs a different library than the chosen one.
     pub contradictions: Vec<Message>,
     pub size: Size,
     pub count_at: Option<String>,
@@ -62,23 +63,24 @@ pub(crate) struct File {
     pub assignment: Vec<Vec<u32>>,
     pub topics: Vec<String>,
     pub configured_by: ConfiguredBy,
-    /// Whether it is a topic that a resource or a command creates. Other files do not show how theirs was created.
+    /// Whether this is a topic that a resource or a command creates. For other topics, it is unknown how they were
+    /// created.
     pub is_declared: bool,
     pub storage: Storage,
     pub autoscaler: Option<Autoscaler>,
     pub properties: Vec<Property>,
-    pub kept: Vec<Kept>,
-    /// Names by the key of the scenario that stands for them.
+    pub kept: Vec<KeptSetting>,
+    /// The names of settings that the scenario expresses with a key of its own, keyed by that key.
     pub carried_over: BTreeMap<&'static str, Vec<String>>,
-    /// Names by the reason why they change nothing.
+    /// The names of settings that have no effect on a trial, keyed by the reason.
     pub ignored: BTreeMap<&'static str, Vec<String>>,
-    /// What may change the outcome on a real cluster.
+    /// Warnings about omitted settings, which may change the outcome on a real cluster.
     pub left_out: Vec<Message>,
     pub errors: Vec<Message>,
 }
 
 impl File {
-    /// `flag` is the library of `--client`.
+    /// `flag` is the library given with `--client`.
     pub fn new(settings: &Settings, kind: Kind, flag: Option<Library>) -> File {
         let Settings {
             name,
@@ -139,10 +141,10 @@ impl File {
             if last[file.target(name)] != index {
                 file.ignore(name, "a later line sets it again");
             } else if kind.has(name) {
-                file.sort(property);
+                file.classify(property);
             }
         }
-        // A deployment starts even if one of its scripts fails to create a topic.
+        // A deployment starts even if one of its scripts fails to create a topic, so these errors are only warnings.
         if file.is_scripted_topic() {
             file.left_out.append(&mut file.errors);
         }
@@ -157,12 +159,12 @@ impl File {
         self.kind == Kind::Topic && !self.is_internal_topic()
     }
 
-    /// Whether it is a topic that a Compose service creates.
+    /// Whether this is a topic that a Compose service creates.
     pub fn is_scripted_topic(&self) -> bool {
         self.kind == Kind::Topic && self.configured_by == ConfiguredBy::Command
     }
 
-    /// The name, or the one that it is an alias for.
+    /// The canonical name of a setting, with aliases resolved.
     fn target<'a>(&self, name: &'a str) -> &'a str {
         match self.client {
             Library::Librdkafka => librdkafka::definition(self.kind, name).map_or(name, |definition| definition.name),
@@ -170,23 +172,24 @@ impl File {
         }
     }
 
-    /// The text of a setting, modelled or not.
+    /// The value text of a setting, whether or not it is modelled.
     pub fn text(&self, name: &str) -> Option<&str> {
         let property = self.properties.iter().rev().find(|it| it.name == name);
         property.map(|it| it.value.as_str())
     }
 
-    /// The line of a setting, or the file if it lacks the setting.
+    /// The location of a setting's line, or the file's path if the setting is absent.
     pub fn location_of(&self, name: &str) -> String {
         let property = self.properties.iter().rfind(|property| property.name == name);
         property.map_or_else(|| self.path.clone(), Property::location)
     }
 
-    pub fn kept(&self, key: &str) -> Option<&Kept> {
+    pub fn kept(&self, key: &str) -> Option<&KeptSetting> {
         self.kept.iter().find(|kept| kept.key == key)
     }
 
-    /// Records that the scenario's `key` stands for the settings that match `patterns`, so they are not ignored.
+    /// Records that the scenario's `key` represents the settings that match `patterns`, so they are no longer listed as
+    /// ignored.
     pub fn carry_over(&mut self, patterns: &[&str], key: &'static str) {
         for names in self.ignored.values_mut() {
             for name in names.extract_if(.., |name| patterns.iter().any(|pattern| matches(pattern, name))) {
@@ -196,14 +199,14 @@ impl File {
         self.ignored.retain(|_, names| !names.is_empty());
     }
 
-    /// Whether the scenario takes anything that was stated here.
+    /// Whether the scenario uses anything that this file states.
     pub fn contributes(&self) -> bool {
         let is_kept = |it: &Property| it.line.is_some() && self.kept.iter().any(|kept| kept.name == it.name);
         self.size != Size::default() || !self.carried_over.is_empty() || self.properties.iter().any(is_kept)
     }
 
-    /// Removes a setting that the scenario states in another way.
-    pub fn take(&mut self, key: &str) -> Option<Kept> {
+    /// Removes and returns a kept setting, for one that the scenario expresses in another way.
+    pub fn take(&mut self, key: &str) -> Option<KeptSetting> {
         let index = self.kept.iter().position(|kept| kept.key == key)?;
         Some(self.kept.remove(index))
     }
@@ -226,26 +229,26 @@ impl File {
         self.left_out.push(message.harmless());
     }
 
-    fn sort(&mut self, property: &Property) {
+    fn classify(&mut self, property: &Property) {
         let Property { name, value: text, .. } = property;
         let meaning = interpret(self.kind, self.client, name, text);
         match meaning {
             // The summary lists only what the user wrote.
             Meaning::Unmodelled(Effect::None, _) if property.line.is_none() => {}
             Meaning::Unmodelled(Effect::None, reason) => self.ignore(name, reason),
-            Meaning::Unmodelled(Effect::Minor, reason) if is_among(OF_FAILOVERS, name) => {
+            Meaning::Unmodelled(Effect::Minor, reason) if is_among(FAILOVER_KEYS, name) => {
                 self.leave_out(property, reason)
             }
             Meaning::Unmodelled(Effect::Minor, reason) => self.leave_out_harmless(property, reason),
             Meaning::Unmodelled(Effect::Major, reason) => {
                 let why = format!("{reason}, so the scenario may pass where your cluster fails");
-                if is_among(OUTSIDE_DRILLS, name) {
+                if is_among(NON_DRILL_KEYS, name) {
                     self.leave_out_harmless(property, why);
                 } else {
                     self.leave_out(property, why);
                 }
             }
-            Meaning::Foreign | Meaning::Unknown => {
+            Meaning::OtherLibrary | Meaning::Unknown => {
                 let ours = title(self.client);
                 let why = match names::owners(self.kind, name).first() {
                     Some(owner) => format!(
@@ -256,18 +259,18 @@ impl File {
                 };
                 self.leave_out(property, why);
             }
-            Meaning::Lacking => {
+            Meaning::NoEquivalent => {
                 self.leave_out_harmless(property, format!("{} has no such setting", title(self.client)))
             }
-            // Without any id the producer would have no transactions.
+            // Substitute a fixed id, since without one the producer would not be transactional.
             Meaning::Sets(setting, ..) if setting.key == "transactional.id" && is_unresolved(text) => {
                 let hint = "it is a placeholder, so a fixed id stands in; if yours changes with each start, add \
                             `id = \"random\"` to `transactions`";
                 self.left_out
                     .push(self.message(property, format!("left out the value of `{name}`"), hint));
-                self.sort(&Property {
+                self.classify(&Property {
                     value: "transactional".to_owned(),
-                    how: How::Assumed,
+                    how: Provenance::Assumed,
                     ..property.clone()
                 });
             }
@@ -288,7 +291,7 @@ impl File {
             Meaning::Sets(setting, ..) if text.is_empty() && setting.takes == SettingType::String => {
                 self.ignore(name, "it is empty");
             }
-            Meaning::Sets(setting, value, _) if is_supported(setting, &value) => self.kept.push(Kept {
+            Meaning::Sets(setting, value, _) if is_supported(setting, &value) => self.kept.push(KeptSetting {
                 name: name.clone(),
                 text: text.clone(),
                 key: setting.key,
@@ -297,7 +300,8 @@ impl File {
                 written: property.written.clone(),
                 how: property.how,
             }),
-            // Only a running group gives a value that its library is not known to have.
+            // A value that the library is not known to support can come only from a running group, so it is not the
+            // user's error.
             Meaning::Invalid(..) if self.configured_by == ConfiguredBy::Cluster && self.kind.is_client() => {
                 self.leave_out(
                     property,
@@ -328,8 +332,8 @@ impl File {
             })
     }
 
-    /// A name is printed only if it looks like one. The rest of a password or a key that lacks its backslash does not, or
-    /// comes right after a security setting.
+    /// Reports an unknown setting. The name is printed only if it looks like a setting name and does not follow a
+    /// security setting, because the line may be the rest of a password or key that lacks its backslash.
     fn unknown(&mut self, property: &Property, follows_secret: bool) {
         let name = &property.name;
         let is_legal = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '.' | '_' | '-');
@@ -350,7 +354,7 @@ impl File {
             (None, None) => "Kafka ignores it, unless a plugin reads it".to_owned(),
         };
         let text = format!("left out {subject}, which is not a known setting here");
-        if is_among(OF_VENDORS, name) {
+        if is_among(VENDOR_KEYS, name) {
             self.left_out
                 .push(self.message(property, text, "Trial models only Apache Kafka"));
         } else {
@@ -367,15 +371,16 @@ fn has_password(text: &str) -> bool {
     let text = text.to_lowercase();
     ["password=", "password:", "secret="]
         .iter()
-        .any(|mark| text.contains(mark))
+        .any(|marker| text.contains(marker))
 }
 
-/// Whether a scenario takes the value: a number within Trial's bounds, or assignors that are not users' classes.
+/// Whether a scenario supports the value: numbers must be within Trial's bounds, and assignors must not be custom
+/// classes.
 fn is_supported(setting: &Setting, value: &Value) -> bool {
     match (setting.takes, value) {
-        (SettingType::Whole(_), Value::Integer(number)) => {
-            let (least, most) = bounds(setting);
-            (least..=most).contains(&number.unsigned_abs())
+        (SettingType::Integer(_), Value::Integer(number)) => {
+            let (min, max) = bounds(setting);
+            (min..=max).contains(&number.unsigned_abs())
         }
         (_, Value::Array(items)) => !items.iter().filter_map(Value::as_str).any(|item| item.contains('.')),
         _ => true,

@@ -1,4 +1,5 @@
-//! Chooses the files of a folder that an import reads. Unlike a file that the user names, the others are no error.
+//! Selects the files of a folder that an import reads. Unrecognised files are skipped, which would be an error for a
+//! file that the user names.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -9,11 +10,11 @@ use sim_scenario::toml_file::kafka_keys::Kind;
 use crate::compose::OVERRIDES;
 use crate::message::{Message, first_of, some_of};
 use crate::source::{Found, Source, folder, normal, stem};
-use crate::unread::is_telling;
+use crate::unread::is_kafka_config;
 use crate::yaml::Node;
 use crate::{describe, keda, logged, properties, syntax, terraform};
 
-/// The extensions of the files that may be read. An empty one stands for none.
+/// The extensions of the files that may be read. The empty string matches files without an extension.
 pub const EXTENSIONS: [&str; 12] = [
     "",
     "txt",
@@ -29,23 +30,23 @@ pub const EXTENSIONS: [&str; 12] = [
     "config",
 ];
 
-/// The most skipped files that the summary names.
-const NAMED: usize = 30;
+/// The maximum number of skipped files that the summary names.
+const MAX_NAMED: usize = 30;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Use {
     Read,
     Compose,
     Variables,
-    /// The reader of another file opens it if it applies.
+    /// The file is opened by the reader of another file, if that file refers to it or implies it.
     Implied,
     Skipped,
-    /// It seems to configure Kafka, in a format that is not read.
+    /// The file seems to configure Kafka, but in an unsupported format.
     Unreadable,
 }
 
 pub(crate) struct Selection<'a> {
-    /// The sources that were named, and those of folders that say something about Kafka.
+    /// The files to read: those that the user named, and those in folders that are about Kafka.
     pub read: Vec<&'a Source>,
     others: Vec<(&'a Source, Use)>,
 }
@@ -72,7 +73,7 @@ pub(crate) fn select(sources: &[Source]) -> Result<Selection<'_>, Message> {
     }
     let (read, others): (Vec<_>, _) = uses.into_iter().partition(|(_, usage)| match usage {
         Use::Read | Use::Compose => true,
-        // Compose decides which of them a service gets.
+        // With a Compose file, Compose decides which variable files a service gets.
         Use::Variables => compose.is_empty(),
         Use::Implied | Use::Skipped | Use::Unreadable => false,
     });
@@ -80,14 +81,14 @@ pub(crate) fn select(sources: &[Source]) -> Result<Selection<'_>, Message> {
         && let Some(names) = some_of(&Vec::from_iter(sources.iter().map(|source| source.path.as_str())))
     {
         let text = format!("the folder has no file that Trial reads: it skipped {names}");
-        let hint = sources.iter().find_map(terraform::way_out);
+        let hint = sources.iter().find_map(terraform::advice);
         return Err(Message::new("", text, hint.as_deref().unwrap_or(syntax::FORMATS)));
     }
     let read = read.into_iter().map(|(source, _)| source).collect();
     Ok(Selection { read, others })
 }
 
-/// Reads the files with the workload of a `ScaledObject` too.
+/// Also selects the files that define the workload of a `ScaledObject`.
 fn add_workloads(uses: &mut [(&Source, Use)]) {
     let read = uses.iter().filter(|(_, usage)| *usage == Use::Read);
     let mut objects = Vec::from_iter(read.flat_map(|(source, _)| resources(source, "ScaledObject")));
@@ -105,7 +106,7 @@ fn add_workloads(uses: &mut [(&Source, Use)]) {
     }
 }
 
-/// The resources of a YAML file, if it has this word and is valid.
+/// The resources in a YAML file. Empty unless the file is valid and contains `word`.
 fn resources(source: &Source, word: &str) -> Vec<Node> {
     let path = source.path.as_str();
     let text = properties::text(path, &source.bytes).unwrap_or_default();
@@ -115,26 +116,26 @@ fn resources(source: &Source, word: &str) -> Vec<Node> {
     syntax::resources(&syntax::yaml_documents(path, &text).unwrap_or_default())
 }
 
-/// Whether a Compose file has the other's path, as after `extends` or `include`.
+/// Whether a Compose file mentions the path of `other`, as in `extends` or `include`.
 fn refers_to(file: &Source, other: &Source) -> bool {
-    let (text, wanted) = (String::from_utf8_lossy(&file.bytes), normal(Path::new(&other.path)));
+    let (text, expected) = (String::from_utf8_lossy(&file.bytes), normal(Path::new(&other.path)));
     let lines = text.lines().filter(|line| !line.trim_start().starts_with('#'));
     let mut words = lines.flat_map(|line| line.split([' ', '"', '\'', ',', '[', ']', '{', '}']));
-    file.path != other.path && words.any(|word| normal(&folder(&file.path).join(word)) == wanted)
+    file.path != other.path && words.any(|word| normal(&folder(&file.path).join(word)) == expected)
 }
 
 impl Selection<'_> {
-    /// Names each file that no reader has `opened`. One that may configure Kafka is not checked.
+    /// Reports each file that is not in `opened`. One that may configure Kafka is reported as not checked.
     pub fn name_unread(&self, opened: &[PathBuf], found: &mut Found) {
         let opened = BTreeSet::from_iter(opened.iter().map(|path| normal(path)));
         let mut skipped = Vec::new();
         for (source, usage) in &self.others {
             let path = source.path.as_str();
-            let is_telling = || properties::text(path, &source.bytes).is_ok_and(|text| is_telling(&text));
+            let is_telling = || properties::text(path, &source.bytes).is_ok_and(|text| is_kafka_config(&text));
             match usage {
                 _ if opened.contains(&normal(Path::new(path))) => {}
                 Use::Unreadable => {
-                    let why = terraform::way_out(source).unwrap_or(format!(
+                    let why = terraform::advice(source).unwrap_or(format!(
                         "name it with `--from` if it has a format that Trial reads; otherwise {}",
                         syntax::FORMATS
                     ));
@@ -147,7 +148,7 @@ impl Selection<'_> {
                 _ => skipped.push(path),
             }
         }
-        if let Some(names) = first_of(&skipped, NAMED) {
+        if let Some(names) = first_of(&skipped, MAX_NAMED) {
             let count = counted(skipped.len() as u64, "file");
             found
                 .notes
@@ -165,15 +166,16 @@ fn use_of(source: &Source) -> Use {
         return Use::Skipped;
     };
     let extension = syntax::extension(path);
-    // What a README quotes is usually an example, which must not override the real files.
+    // Settings quoted in a README are usually examples, which must not override the real files.
     if !EXTENSIONS.contains(&extension.as_str()) || stem(path).eq_ignore_ascii_case("readme") {
         let is_unreadable =
-            is_telling(&text) || describe::output(&text).is_some() || terraform::way_out(source).is_some();
+            is_kafka_config(&text) || describe::output(&text).is_some() || terraform::advice(source).is_some();
         return if is_unreadable { Use::Unreadable } else { Use::Skipped };
     }
     let name = Path::new(path).file_name().unwrap_or_default();
     let has_line = |start: &str| text.lines().any(|line| line.starts_with(start));
-    // These are errors later, since a failed command leaves them.
+    // Empty files and error messages are left by failed commands. Select them, so that they are reported as errors
+    // later.
     let is_failed = syntax::is_blank(&text) || describe::failure(path, &text).is_some();
     if describe::output(&text).is_some() || is_failed && matches!(extension.as_str(), "txt" | "out") {
         return Use::Read;
@@ -204,7 +206,7 @@ fn use_of(source: &Source) -> Use {
         1 => return Use::Read,
         _ => return Use::Unreadable,
     }
-    // The output of a tool with something before each line, or the settings that a broker has logged.
+    // Tool output with a prefix on each line, or the settings in a broker's log.
     if [
         "CURRENT-OFFSET",
         "PartitionCount:",
@@ -216,9 +218,9 @@ fn use_of(source: &Source) -> Use {
     {
         return Use::Unreadable;
     }
-    // Dashboards and schemas name settings too.
+    // Dashboards and schemas mention settings without configuring anything.
     let is_about_settings = text.contains("\"$schema\"") || text.contains("\"panels\"");
-    let has_settings = is_telling(&text) && !is_about_settings;
+    let has_settings = is_kafka_config(&text) && !is_about_settings;
     // A resource in JSON, or a patch of one.
     let has_resource =
         (text.contains("KafkaTopic") || text.contains("KafkaNodePool") || text.contains("kafka.strimzi.io/"))
@@ -235,16 +237,17 @@ fn has_strimzi_resource(text: &str) -> bool {
     text.contains("kafka.strimzi.io/") && has_kind(text, &["Kafka", "KafkaNodePool", "KafkaTopic", "KafkaUser"])
 }
 
-/// It looks at the text, so that a resource with invalid YAML is an error and is not skipped.
-fn has_kind(text: &str, wanted: &[&str]) -> bool {
+/// Whether the text has a resource of one of these kinds. It searches the raw text, so that invalid YAML is reported as
+/// an error instead of skipped.
+fn has_kind(text: &str, expected: &[&str]) -> bool {
     let mut kinds = text
         .lines()
         .filter_map(|line| line.trim_start_matches([' ', '-']).strip_prefix("kind:"));
-    let is_wanted = |kind: &str| {
+    let is_expected = |kind: &str| {
         let kind = kind.split('#').next().unwrap_or_default();
-        wanted.contains(&kind.trim_matches([' ', '"', '\'']))
+        expected.contains(&kind.trim_matches([' ', '"', '\'']))
     };
-    !text.contains("kind: CustomResourceDefinition") && kinds.any(is_wanted)
+    !text.contains("kind: CustomResourceDefinition") && kinds.any(is_expected)
 }
 
 fn has_setting(source: &Source) -> bool {

@@ -1,4 +1,5 @@
-//! Hands each source to the reader of its format. Those of one format are read together, since they complete each other.
+//! Passes each source to the reader for its format. Sources of the same format are read together, since they complement
+//! each other.
 
 use std::cell::RefCell;
 use std::mem::take;
@@ -17,18 +18,18 @@ use super::{
     zookeeper,
 };
 
-/// The most nodes, topics and clients of an import.
+/// The maximum number of nodes, topics and clients in an import.
 const MAX_SETTINGS: usize = 1_000;
-/// The largest file of settings.
+/// The maximum size of a settings file.
 const MAX_BYTES: usize = 1 << 20;
 
 #[derive(Default)]
 struct Sorted<'a> {
     compose: Vec<(&'a Source, Node)>,
     strimzi: Vec<(&'a Source, Node)>,
-    /// The resources of files that have KEDA's or Strimzi's, or a workload.
+    /// All resources from files that contain a KEDA resource, a Strimzi resource or a workload.
     kubernetes: Vec<Node>,
-    /// The files that have only workloads and the like. A `ScaledObject` must refer to each.
+    /// The files that contain only workloads and related resources. Each must be referred to by a `ScaledObject`.
     workloads: Vec<(&'a Source, Vec<Node>)>,
     outputs: Vec<(&'a Source, String)>,
     spring: Vec<&'a Source>,
@@ -53,7 +54,7 @@ pub fn read(sources: &[Source], options: Options<'_>) -> Result<Found, Vec<Messa
     Ok(found)
 }
 
-/// The settings as the files have them, before any is translated.
+/// Reads the settings as written in the files, without translating any.
 pub fn read_editable(sources: &[Source], options: Options<'_>) -> Result<Vec<Settings>, Message> {
     let mut sorted = Sorted::default();
     for source in sources {
@@ -65,7 +66,7 @@ pub fn read_editable(sources: &[Source], options: Options<'_>) -> Result<Vec<Set
 /// YAML documents, each with its file.
 type Documents<'a> = Vec<(&'a Source, Node)>;
 
-/// The documents of Compose files, and the variables of the `.env` files among them.
+/// The documents of the Compose files in `sources`, and the variables of the `.env` files.
 pub fn compose_files(sources: &[Source]) -> Result<(Documents<'_>, Variables), Message> {
     let refusal = |source: &Source| {
         Message::new(
@@ -114,7 +115,7 @@ impl<'a> Sorted<'a> {
         }
         if let Some(format) = syntax::foreign(path, &text) {
             let mut refusal = syntax::refusal(path, format);
-            refusal.hint = terraform::way_out(source).unwrap_or(refusal.hint);
+            refusal.hint = terraform::advice(source).unwrap_or(refusal.hint);
             return Err(refusal);
         }
         if syntax::is_yaml(path, &text) {
@@ -190,7 +191,8 @@ impl<'a> Sorted<'a> {
             );
             return Err(refusal);
         }
-        // The reader of Strimzi's resources names all others as skipped, or as left out.
+        // Drop the resources that KEDA's reader uses, since the Strimzi reader reports every other resource as skipped
+        // or left out.
         self.strimzi
             .retain(|(_, it)| strimzi::is_resource(it) || !is_scaled(it) || unread::is_in_resource(it));
         let mut found = self.read_files(options)?;
@@ -207,7 +209,7 @@ impl<'a> Sorted<'a> {
         Ok(found)
     }
 
-    /// Reads all but the outputs of Kafka's tools.
+    /// Reads all sources except the output of Kafka's tools.
     fn read_files(mut self, options: Options<'_>) -> Result<Found, Message> {
         for (_, variables) in &mut self.variables {
             *variables = variables::trimmed(take(variables));
@@ -245,10 +247,10 @@ impl<'a> Sorted<'a> {
     }
 }
 
-/// Refuses what a failed command leaves in place of its output: nothing, or an error message.
+/// Rejects what a failed command leaves instead of its output: an empty file or an error message.
 fn check_not_failed(source: &Source, text: &str) -> Result<(), Message> {
     let path = source.path.as_str();
-    // People write these, and an empty one stands for the defaults.
+    // These files are written by hand, and an empty one means the defaults.
     let is_written = source.kind.is_some()
         || syntax::extension(path) == "properties"
         || syntax::is_variables(path, text)
@@ -261,7 +263,7 @@ fn check_not_failed(source: &Source, text: &str) -> Result<(), Message> {
                     leave the file out";
         return Err(Message::new(path, "the file is empty", hint));
     }
-    // A script in YAML may print anything.
+    // A script embedded in YAML may contain text that looks like an error message.
     let has_structure = text.lines().any(|line| {
         ["services:", "kind:", "spring:"]
             .iter()
@@ -273,7 +275,7 @@ fn check_not_failed(source: &Source, text: &str) -> Result<(), Message> {
     }
 }
 
-/// A Compose file may have only what other files share.
+/// Whether this is a Compose file that only defines things for other files to share, such as networks and volumes.
 fn is_compose_base(document: &Node) -> bool {
     let is_shared = |key: &str| matches!(key, "networks" | "volumes" | "configs" | "secrets");
     let keys = || document.entries().iter().map(|(key, _)| key.as_str());
@@ -285,14 +287,15 @@ fn is_setting(property: &Property) -> bool {
     Kind::ALL.iter().any(|kind| kind.has(&property.name))
 }
 
-/// A client's own file may configure Spring's serializers, and a profile's file may have only values for placeholders.
+/// Whether a properties file is Spring's. A plain client's file may also configure Spring's serializers, and a Spring
+/// profile's file may have only values for placeholders.
 fn is_spring(source: &Source, properties: &[Property]) -> bool {
     let is_likely =
         stem(&source.path).starts_with("application-") || properties.iter().any(|it| spring::is_spring(&it.name));
     properties.iter().any(|it| it.name.starts_with("spring.kafka.")) || is_likely && !properties.iter().any(is_setting)
 }
 
-/// Takes a file whose settings have one owner.
+/// Adds a plain file, whose settings all belong to one node, topic or client.
 fn plain(source: &Source, properties: Vec<Property>, home: Option<Home>, found: &mut Found) -> Result<(), Message> {
     let (title, name) = (source.path.clone(), stem(&source.path).to_owned());
     let kinds = match source.kind {

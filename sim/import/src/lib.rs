@@ -1,15 +1,19 @@
-//! From the settings of brokers, topics and clients to a scenario, for `trial init --from`.
+//! Builds a scenario from the settings of brokers, topics and clients, for `trial init --from`.
 //!
 //! Only user names and the values of modelled settings are copied, and no message quotes a line, so secrets stay in
 //! their files.
 //!
-//! `folders` chooses among the files of a folder.
-//! `formats` turns the sources into settings under Kafka's names, with `compose` for the nodes of Compose and
-//! `describe` for the output of Kafka's tools. `library` decides what each client runs, `file` which settings are kept,
-//! `cluster` counts the nodes, `placement` finds their ids and zones, `security` chooses a listener and `version` a
-//! release, `assumptions` lists what no file says, `risks` what no trial can show, `origins` where each value came from, and `text` writes
-//! the scenario. [`patch`] goes the other way, from a drill's cures to changes of the files.
-//! [`compose`] is public for `sim-init`, which reads the other services of Compose files.
+//! The stages of an import:
+//! - `folders` selects the files of a folder.
+//! - `formats` turns them into settings under Kafka's names, using `compose` for Compose and `describe` for the output
+//!   of Kafka's tools.
+//! - `library` decides which library each client runs, and `file` which settings are kept.
+//! - `cluster` counts the nodes, and `placement` finds their ids and zones.
+//! - `security` chooses a listener, and `version` a Kafka release.
+//! - `assumptions` lists what no file says, `risks` what no trial can show, and `origins` where each value came from.
+//! - `text` writes the scenario.
+//! - [`patch`] goes the other way, from a drill's cures to changes in the files.
+//! - [`compose`] is public for `sim-init`, which reads the other services of Compose files.
 #![forbid(unsafe_code)]
 
 mod assumptions;
@@ -65,7 +69,7 @@ use sim_scenario::scenario::described::Imported;
 use sim_scenario::scenario::lint::autoscaler_warnings;
 use sim_scenario::scenario::notes::notes;
 use sim_scenario::scenario::parse::{Parsed, parse};
-use sim_scenario::toml_file::MOST_BYTES;
+use sim_scenario::toml_file::MAX_FILE_BYTES;
 use sim_scenario::toml_file::error::{Problem, ScenarioError};
 use text::Text;
 
@@ -74,21 +78,22 @@ pub use message::Message;
 pub use source::{Options, Source, folder, normal};
 pub use stack::Stack;
 
-/// The largest scenario that an import writes. It leaves room for edits, and for the cures that a drill adds to a copy.
-const MAX_BYTES: usize = MOST_BYTES as usize / 2;
+/// The maximum size of an imported scenario. It leaves room for edits, and for the cures that a drill adds to a copy.
+const MAX_BYTES: usize = MAX_FILE_BYTES as usize / 2;
 
-/// A scenario, and how it was made.
+/// An imported scenario, with a report on how it was built.
 #[derive(Clone, Debug)]
 pub struct Import {
     /// The text of a valid scenario file.
     pub scenario: String,
     /// Lines that say how each file was read, what was ignored, and what was assumed.
     pub summary: Vec<String>,
-    /// Where the scenario may behave otherwise than the real cluster, or Kafka would refuse it.
+    /// The ways in which the scenario may differ from the real cluster, and settings that Kafka would reject.
     pub warnings: Vec<Message>,
 }
 
-/// Makes a scenario of `sources`. `folder` leads from the scenario's folder to the one where their paths start.
+/// Builds a scenario from `sources`. `folder` is the directory that their paths are relative to, as seen from the
+/// scenario's folder.
 pub fn import(sources: &[Source], folder: &str, options: Options<'_>) -> Result<Import, Vec<Message>> {
     let mut found = formats::read(sources, options)?;
     let mut files = Vec::new();
@@ -160,7 +165,7 @@ pub fn import(sources: &[Source], folder: &str, options: Options<'_>) -> Result<
 
     let message = |problem| located(&text, problem);
     let mut parsed = load(&text)?;
-    // The summary has the assumptions already.
+    // The summary already lists the assumptions.
     parsed.scenario.assumed.clear();
     let notes = notes(&parsed.scenario, &parsed.marks).into_iter();
     warnings.extend(
@@ -204,7 +209,7 @@ pub fn import(sources: &[Source], folder: &str, options: Options<'_>) -> Result<
     })
 }
 
-/// Reads the scenario as the other verbs will. Its errors name the places in the user's files.
+/// Parses the scenario as the other subcommands will. Errors point to locations in the user's files.
 fn load(text: &Text) -> Result<Parsed, Vec<Message>> {
     if text.toml.len() > MAX_BYTES {
         let problem = format!(
@@ -227,7 +232,7 @@ fn located(text: &Text, problem: Problem) -> Message {
     Message::new(text.location(&problem.span), problem.message, hint)
 }
 
-/// A sentence for each omission that could change a result. Nodes that are alike share one.
+/// One sentence for each omission that could change a result. Identical omissions on several nodes are reported once.
 fn not_checked(left_out: &[Message]) -> Vec<String> {
     let mut seen = BTreeSet::new();
     let mut sentences = Vec::new();
@@ -238,18 +243,18 @@ fn not_checked(left_out: &[Message]) -> Vec<String> {
             } else {
                 ""
             };
-            let place = if text.contains(location.as_str()) {
+            let suffix = if text.contains(location.as_str()) {
                 String::new()
             } else {
                 format!(" ({location})")
             };
-            sentences.push(format!("{subject}{text}{place}"));
+            sentences.push(format!("{subject}{text}{suffix}"));
         }
     }
     sentences
 }
 
-/// The messages without repetitions. A file that a producer and a consumer share gives each of its messages twice.
+/// Removes duplicate messages, which arise when a producer and a consumer share a file.
 pub fn distinct<'a>(messages: impl Iterator<Item = &'a Message>) -> Vec<Message> {
     let mut seen = BTreeSet::new();
     messages

@@ -13,13 +13,14 @@ use crate::source::Settings;
 /// The library of a producer or a consumer.
 #[derive(Debug, Default)]
 pub(crate) struct Choice {
-    /// Absent if nothing shows it. Java's client then stands in.
+    /// `None` if nothing identifies the library, in which case the Java client is assumed.
     pub known: Option<Library>,
-    /// What was overruled.
+    /// Warnings about conflicting evidence that was overruled.
     pub warnings: Vec<Message>,
 }
 
-/// A file that states its library comes first, then the running cluster, `--client`, and what the file's names suggest.
+/// Chooses the library. In order of precedence: the one that the file states, the running cluster's client ids,
+/// `--client`, and the names of the file's settings.
 pub(crate) fn choose(settings: &Settings, flag: Option<Library>) -> Result<Choice, Message> {
     let named = settings.text(CLIENT_KEY).and_then(Library::named).or(settings.client);
     let suggested = suggested(settings);
@@ -50,7 +51,7 @@ pub(crate) fn choose(settings: &Settings, flag: Option<Library>) -> Result<Choic
             "check that this file is the one that the group runs with".to_owned(),
         );
     }
-    // Some libraries share their names, which then contradict none of them.
+    // Some libraries share setting names, so a different suggestion is not always a contradiction.
     let is_ruled_out =
         has_foreign_names(settings, chosen) || of_client_id(settings).is_some() || suggested == Some(Library::Java);
     if let Some(suggested) = suggested
@@ -68,7 +69,8 @@ pub(crate) fn choose(settings: &Settings, flag: Option<Library>) -> Result<Choic
     })
 }
 
-/// Python's libraries share their names, and differ in their defaults.
+/// The error for settings that fit several libraries. Python's libraries share their setting names, but differ in their
+/// defaults.
 fn ambiguity(settings: &Settings) -> Option<Message> {
     let fitting = Library::ALL
         .iter()
@@ -85,12 +87,13 @@ fn ambiguity(settings: &Settings) -> Option<Message> {
     ))
 }
 
-/// Whether a client of `library` looks like one of `general` from outside.
+/// Whether `library` is a variant of `general` that looks the same from outside.
 pub(crate) fn refines(library: Library, general: Library) -> bool {
     general == Library::Java && matches!(library, Library::Java2 | Library::Spring)
 }
 
-/// The library that a file's `client.id` or its names suggest. The id can tell versions apart, and names cannot.
+/// The library suggested by a file's `client.id` or its setting names. The id takes precedence, since only it can tell
+/// versions apart.
 pub(crate) fn suggested(settings: &Settings) -> Option<Library> {
     let texts = settings
         .properties
@@ -108,16 +111,16 @@ pub(crate) fn suggested(settings: &Settings) -> Option<Library> {
         .or(is_java.then_some(Library::Java))
 }
 
-/// The last line that gives one of Java's settings a value, under any library's name.
+/// The last property that sets the Java setting `java_key`, under any library's name for it.
 pub(crate) fn stated<'a>(settings: &'a Settings, kind: Kind, java_key: &str) -> Option<&'a Property> {
     let sets_it = |property: &&Property| {
-        let is_own_name = |library: &Library| libraries::name_of(kind, *library, java_key) == Some(&*property.name);
-        property.name == java_key || Library::ALL.iter().any(is_own_name)
+        let is_library_name = |library: &Library| libraries::name_of(kind, *library, java_key) == Some(&*property.name);
+        property.name == java_key || Library::ALL.iter().any(is_library_name)
     };
     settings.properties.iter().rfind(sets_it)
 }
 
-/// `the Java client's`, `sarama's`
+/// The library's name as a possessive, such as `the Java client's` or `sarama's`.
 pub(crate) fn possessive(library: Library) -> String {
     match library {
         Library::Java => "the Java client's".to_owned(),
@@ -125,7 +128,8 @@ pub(crate) fn possessive(library: Library) -> String {
     }
 }
 
-/// People choose ids such as `consumer-1` for any library, so in a file those of Java show nothing.
+/// The library that the file's `client.id` suggests. Java-style ids such as `consumer-1` are ignored, since people
+/// choose them for any library.
 fn of_client_id(settings: &Settings) -> Option<Library> {
     let id = settings
         .kinds
@@ -137,6 +141,7 @@ fn of_client_id(settings: &Settings) -> Option<Library> {
 fn has_foreign_names(settings: &Settings, library: Library) -> bool {
     settings.properties.iter().any(|Property { name, value, .. }| {
         let mut kinds = settings.kinds.iter().filter(|kind| kind.has(name)).peekable();
-        kinds.peek().is_some() && kinds.all(|kind| matches!(interpret(*kind, library, name, value), Meaning::Foreign))
+        kinds.peek().is_some()
+            && kinds.all(|kind| matches!(interpret(*kind, library, name, value), Meaning::OtherLibrary))
     })
 }

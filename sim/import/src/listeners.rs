@@ -1,4 +1,5 @@
-//! Listeners that only some brokers have. A trial gives every client a way to every broker.
+//! Finds listeners that only some brokers advertise. A trial cannot model them, since all of its clients can reach
+//! every broker.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +7,7 @@ use sim_scenario::toml_file::kafka_keys::Kind;
 
 use crate::file::File;
 
-/// A sentence for `not_checked` about each such listener.
+/// One `not_checked` sentence for each listener that only some brokers advertise.
 pub(crate) fn uneven(files: &[File]) -> Vec<String> {
     let mut brokers = 0;
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();

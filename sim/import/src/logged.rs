@@ -9,12 +9,12 @@ fn is_heading(line: &str) -> bool {
     line.ends_with("ProducerConfig values:") || line.ends_with("ConsumerConfig values:")
 }
 
-/// How many clients have logged their settings in a text.
+/// The number of clients that logged their settings in `text`.
 pub(crate) fn count(text: &str) -> usize {
     text.lines().filter(|line| is_heading(line)).count()
 }
 
-/// The settings of the only such client. The log also lists those that are unset, and hides passwords.
+/// Parses the settings of the single client in the log, skipping unset values and hidden passwords.
 pub(crate) fn parse(path: &str, text: &str) -> Result<Vec<Property>, Message> {
     if count(text) > 1 {
         let hint = "save each list of `… values:` in a file of its own";

@@ -1,4 +1,4 @@
-//! What an import has to say about a place in a file.
+//! The errors and warnings of an import, each with a location in a file.
 
 use core::fmt;
 
@@ -7,18 +7,17 @@ use reports::escape;
 /// An error or a warning. It never quotes a value or a line, since either may hold a password.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Message {
-    /// `path:line`, a path, or nothing.
+    /// `path:line`, a path, or empty.
     pub location: String,
     /// What is wrong.
     pub text: String,
-    /// The way out, or the reason.
+    /// How to fix the problem, or the reason for it.
     pub hint: String,
-    /// Whether it is about an omission that cannot change the result of a drill.
+    /// Whether the message is about an omission that cannot change the result of a drill.
     pub(crate) is_harmless: bool,
 }
 
 impl Message {
-    /// A message about `location`.
     pub fn new(location: impl Into<String>, text: impl Into<String>, hint: impl Into<String>) -> Message {
         Message {
             location: location.into(),
@@ -28,7 +27,7 @@ impl Message {
         }
     }
 
-    /// The same warning, about an omission that cannot change the result of a drill.
+    /// Marks the warning as being about an omission that cannot change the result of a drill.
     pub(crate) fn harmless(self) -> Message {
         Message {
             is_harmless: true,
@@ -51,12 +50,12 @@ impl fmt::Display for Message {
     }
 }
 
-/// `a`, `a and b`, or `a, b, c and 4 more`. None if there are no names.
+/// Lists names as `a`, `a and b`, or `a, b, c and 4 more`. `None` if there are no names.
 pub(crate) fn some_of(names: &[&str]) -> Option<String> {
     first_of(names, 3)
 }
 
-/// The same with up to `count` names before the last word.
+/// Like `some_of`, with up to `count` names before the "and".
 pub(crate) fn first_of(names: &[&str], count: usize) -> Option<String> {
     Some(match names {
         [] => return None,

@@ -1,4 +1,4 @@
-//! Whose settings a properties file holds.
+//! Determines whether a properties file configures a broker, a topic, a producer or a consumer.
 
 use super::message::Message;
 use super::properties::Property;
@@ -18,21 +18,22 @@ const WORDS: [(&str, &[Kind]); 7] = [
     ("controller", &[Kind::Broker]),
 ];
 
-/// The kind that has most of the settings, or both kinds of client if they share the file. The file's name breaks ties.
+/// The kind that recognises the most settings, or both kinds of client if they share the file. The file name breaks
+/// ties.
 pub(crate) fn kinds(path: &str, stem: &str, properties: &[Property]) -> Result<Vec<Kind>, Message> {
     let stem = stem.to_lowercase();
     let suggested = WORDS.iter().find(|(word, _)| stem.contains(word));
     let suggested = suggested.map_or(&[][..], |(_, kinds)| kinds);
     let count = |kind: Kind| properties.iter().filter(|it| kind.has(&it.name)).count();
-    let most = Kind::ALL.into_iter().map(count).max().unwrap_or(0);
-    if most == 0 && (!properties.is_empty() || suggested.is_empty()) {
+    let max = Kind::ALL.into_iter().map(count).max().unwrap_or(0);
+    if max == 0 && (!properties.is_empty() || suggested.is_empty()) {
         return Err(Message::new(
             path,
             "the file has no setting of Kafka or of a client library",
             FORMATS,
         ));
     }
-    let mut best: Vec<Kind> = Kind::ALL.into_iter().filter(|kind| count(*kind) == most).collect();
+    let mut best: Vec<Kind> = Kind::ALL.into_iter().filter(|kind| count(*kind) == max).collect();
     if best.iter().any(|kind| suggested.contains(kind)) {
         best.retain(|kind| suggested.contains(kind));
     }

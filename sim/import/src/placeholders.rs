@@ -1,16 +1,16 @@
-//! `${NAME}`, as Compose and Spring replace it.
+//! Resolves `${NAME}` placeholders as Compose and Spring do.
 
 use std::collections::BTreeSet;
 
-use sim_scenario::secrets::named;
+use sim_scenario::secrets::detect;
 
-/// Stands for a value that cannot be resolved. Settings with it are left out.
+/// Replaces a value that cannot be resolved. Settings with this value are left out.
 pub const UNRESOLVED: &str = "${}";
 
-/// Stands for a secret in the variables of a program.
+/// Replaces a secret in a program's environment variables.
 pub const STAND_IN: &str = "trial";
 
-/// The limits of one value. They end cycles too.
+/// Limits on the expansion of one value, which also break cycles.
 const MAX_PLACEHOLDERS: usize = 64;
 const MAX_BYTES: usize = 8 << 10;
 
@@ -20,9 +20,9 @@ pub enum Syntax {
     Compose,
     /// Like `Compose`, but a secret becomes [`STAND_IN`], unless its default applies, and an unset variable is empty.
     ComposeWithStandIns,
-    /// Like `Compose`, for a container's variables. Secrets are copied too.
+    /// Like `Compose`, but for a container's environment variables, so secrets are copied too.
     Shell,
-    /// `${name:default}`, whose value may have placeholders again.
+    /// `${name:default}`, whose value may itself contain placeholders.
     Spring,
 }
 
@@ -31,7 +31,7 @@ pub fn resolve<'a>(syntax: Syntax, text: &str, lookup: &dyn Fn(&str) -> Option<&
     resolve_noting(syntax, text, lookup, &mut Substitutes::default())
 }
 
-/// The variables for which [`Syntax::ComposeWithStandIns`] has substituted something else.
+/// The variables that [`Syntax::ComposeWithStandIns`] replaced with an empty value or a stand-in.
 #[derive(Default)]
 pub struct Substitutes {
     pub unset: BTreeSet<String>,
@@ -53,11 +53,11 @@ pub fn resolve_noting<'a>(
     resolver.text(text).unwrap_or_else(|| UNRESOLVED.to_owned())
 }
 
-/// Whether some tool has yet to fill in or decrypt a value.
+/// Whether a value still has to be filled in or decrypted by some tool.
 pub fn is_unresolved(text: &str) -> bool {
     ["${", "{{", "#{", "$(", "{cipher}", "ENC("]
         .iter()
-        .any(|mark| text.contains(mark))
+        .any(|marker| text.contains(marker))
         || text.starts_with('@') && text.ends_with('@')
 }
 
@@ -78,7 +78,7 @@ impl Resolver<'_, '_> {
                     (self.placeholder(&after[1..end])?, end + 1)
                 }
                 (Syntax::Spring, _) => ("$".to_owned(), 0),
-                // No name starts with a digit, so a bcrypt hash keeps its `$2a$10`.
+                // Variable names cannot start with a digit, so a bcrypt hash keeps its `$2a$10`.
                 (Syntax::ComposeWithStandIns, _) if after.starts_with(|c: char| c.is_ascii_digit()) => {
                     ("$".to_owned(), 0)
                 }
@@ -100,8 +100,8 @@ impl Resolver<'_, '_> {
         let mut value = (self.lookup)(name);
         let after_colon = rest.strip_prefix(':');
         let default = after_colon.unwrap_or(rest).trim_start_matches('-');
-        // A secret is not copied even into a harmless setting.
-        let is_secret = self.syntax != Syntax::Shell && named::is_secret(name, value.unwrap_or(default));
+        // Never copy a secret, even into a harmless setting.
+        let is_secret = self.syntax != Syntax::Shell && detect::is_secret(name, value.unwrap_or(default));
         if self.syntax == Syntax::ComposeWithStandIns && is_secret {
             let has_default = after_colon.unwrap_or(rest).starts_with('-');
             value = (value.is_some() || !has_default).then_some(STAND_IN);
@@ -130,7 +130,7 @@ fn name_length(text: &str) -> usize {
         .unwrap_or(text.len())
 }
 
-/// The position of the brace that closes the one at the start.
+/// The position of the brace that matches the one at the start of `text`.
 fn closing_brace(text: &str) -> Option<usize> {
     let mut depth = 0;
     text.bytes().position(|byte| {

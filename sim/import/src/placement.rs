@@ -1,4 +1,4 @@
-//! What tells the brokers apart: their ids and their racks.
+//! Determines the brokers' ids and racks.
 
 use std::collections::BTreeSet;
 
@@ -12,23 +12,23 @@ use crate::source::Found;
 use crate::storage::Storage;
 use crate::strimzi::RACKS_LEFT_OUT;
 
-/// The keys of `[cluster]` that have an item for each broker. An empty list stands for the default.
+/// The values of the `[cluster]` keys that list one item per broker. An empty list means the default.
 pub(crate) struct Placement {
     pub node_ids: Vec<u32>,
     pub zones: Vec<String>,
-    /// Of each broker that the files name, with its id if they give that.
+    /// The storage of each broker in the files, with its id if that is known.
     storage: Vec<(Option<u32>, Storage)>,
 }
 
 struct Broker<'a> {
     id: Option<u32>,
     is_voter: bool,
-    /// A broker that only appears in a list of voters has no file.
+    /// `None` for a broker that appears only in a list of voters.
     file: Option<&'a File>,
 }
 
 impl Placement {
-    /// A rack that all brokers share is added to the cluster's settings instead.
+    /// Determines the placement. If all brokers share one rack, it becomes a cluster setting instead of a zone.
     pub fn of(cluster: &mut Cluster, files: &mut [File], found: &mut Found) -> Placement {
         let brokers = brokers(cluster, files);
         let placement = Placement {
@@ -47,7 +47,7 @@ impl Placement {
             if !placement.node_ids.is_empty() && is_broker(file) {
                 file.carry_over(&["node.id", "broker.id"], "node_ids");
             }
-            // A consumer finds its replica by the name of the rack.
+            // Rename `client.rack` like the zones, since a consumer finds its nearest replica by the rack's name.
             for kept in file.kept.iter_mut().filter(|kept| kept.key == "client.rack") {
                 if placement.zones.contains(&zone_name(&kept.text)) {
                     kept.text = zone_name(&kept.text);
@@ -57,7 +57,7 @@ impl Placement {
         placement
     }
 
-    /// What is known of the storage of the scenario's brokers, which have these `ids`.
+    /// The known storage of the scenario's brokers, whose ids are `ids`.
     pub fn disks(&self, ids: &[u32]) -> Vec<DescribedDisk> {
         let stated = BTreeSet::from_iter(self.storage.iter().filter_map(|(id, _)| *id));
         let are_kept = stated.len() == self.storage.len() && stated.iter().all(|id| ids.contains(id));
@@ -69,7 +69,7 @@ impl Placement {
     }
 }
 
-/// The brokers that the files name, in the order of a trial: the voters first, and then by id.
+/// The brokers in the files, ordered as in a trial: voters first, then by id.
 fn brokers<'a>(cluster: &Cluster, files: &'a [File]) -> Vec<Broker<'a>> {
     let nodes = files.iter().filter(|file| file.kind == Kind::Broker && is_broker(file));
     let mut brokers: Vec<Broker<'a>> = Vec::new();
@@ -103,19 +103,19 @@ fn brokers<'a>(cluster: &Cluster, files: &'a [File]) -> Vec<Broker<'a>> {
     brokers
 }
 
-/// A negative id asks ZooKeeper to generate one.
+/// Parses a broker id. Returns `None` for a negative id, which asks ZooKeeper to generate one.
 fn parse_id(text: &str) -> Option<u32> {
     text.trim().parse::<i32>().ok()?.try_into().ok()
 }
 
 fn ids(cluster: &Cluster, brokers: &[Broker<'_>], found: &mut Found) -> Vec<u32> {
     let mut seen = BTreeSet::new();
-    if let Some(twin) = brokers
+    if let Some(duplicate) = brokers
         .iter()
         .find(|broker| broker.id.is_some_and(|id| !seen.insert(id)))
     {
         found.left_out.push(Message::new(
-            twin.file.map_or("", |file| &file.path),
+            duplicate.file.map_or("", |file| &file.path),
             "two brokers have the same id, so they cannot be in one cluster on Kafka; the scenario has both",
             "give each broker its own id, or import one cluster at a time",
         ));
@@ -165,14 +165,14 @@ fn zones(cluster: &mut Cluster, brokers: &[Broker<'_>], files: &[File], found: &
         let why = "a trial spreads dedicated controllers evenly over the brokers' zones";
         found.leave_out(&controller.location_of(RACK), "the racks of the controllers", why);
     }
-    // Brokers take the zones in turn, so one round is enough if the others repeat it.
+    // Zones are assigned to brokers round-robin, so a repeating list can be cut to its first round.
     if zones.chunks(distinct).all(|round| zones.starts_with(round)) {
         zones.truncate(distinct);
     }
     zones
 }
 
-/// A rack's name with only the characters that a zone's may have: `/eu/1` becomes `_eu_1`.
+/// Replaces the characters that a zone name cannot contain: `/eu/1` becomes `_eu_1`.
 fn zone_name(rack: &str) -> String {
     rack.replace(
         |letter: char| !letter.is_ascii_alphanumeric() && !matches!(letter, '.' | '-'),

@@ -1,25 +1,25 @@
-//! Reads a properties file as `java.util.Properties` does, in the encodings that editors save.
+//! Parses a properties file as `java.util.Properties` does, but accepts all encodings that editors commonly save.
 
 use std::collections::BTreeSet;
 
-use sim_scenario::scenario::described::How;
+use sim_scenario::scenario::described::Provenance;
 
 use super::message::Message;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Property {
     pub name: String,
-    /// Without the spaces around it, which Kafka trims.
+    /// The value, trimmed as Kafka trims it.
     pub value: String,
-    /// Its file, or what implies it.
+    /// The file's path, or a description of what implies the setting.
     pub path: String,
-    /// The line on which it starts, from 1, unless it is implied.
+    /// The line on which the property starts, from 1. `None` if it is implied.
     pub line: Option<usize>,
-    /// Whether it has more than one line.
+    /// Whether the property spans several lines.
     pub is_continued: bool,
-    /// The name that its file has for it, such as that of a variable.
+    /// The name as written in the file, such as that of an environment variable.
     pub written: String,
-    pub how: How,
+    pub how: Provenance,
 }
 
 impl Property {
@@ -32,14 +32,14 @@ impl Property {
             line: None,
             is_continued: false,
             written: name.to_owned(),
-            how: How::Inherited,
+            how: Provenance::Inherited,
         }
     }
 
     pub fn stated(path: &str, line: usize, name: &str, value: &str) -> Property {
         Property {
             line: Some(line),
-            how: How::Stated,
+            how: Provenance::Stated,
             ..Property::implied(path.to_owned(), name, value)
         }
     }
@@ -50,7 +50,7 @@ impl Property {
     }
 }
 
-/// Adds `newer` to `properties`, in place of those with the same names.
+/// Adds `newer` to `properties`, replacing properties with the same names.
 pub fn overlay<'a>(properties: &mut Vec<Property>, newer: impl IntoIterator<Item = &'a Property>) {
     let newer = Vec::from_iter(newer);
     let names = BTreeSet::from_iter(newer.iter().map(|property| &property.name));
@@ -59,9 +59,9 @@ pub fn overlay<'a>(properties: &mut Vec<Property>, newer: impl IntoIterator<Item
 }
 
 const BLANKS: [char; 3] = [' ', '\t', '\x0c'];
-const UTF8_MARK: &[u8] = b"\xef\xbb\xbf";
+const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
 
-/// The text of a file in any format, with Unix line endings.
+/// Decodes a file of any format, and converts its line endings to `\n`.
 pub fn text(path: &str, bytes: &[u8]) -> Result<String, Message> {
     let hint = "give a file in UTF-8, with lines such as `acks=all`";
     let text =
@@ -77,14 +77,14 @@ pub fn parse(path: &str, bytes: &[u8]) -> Result<Vec<Property>, Message> {
         if first.is_empty() || first.starts_with(['#', '!']) {
             continue;
         }
-        let (mut whole, mut part, mut is_continued) = (first.to_owned(), first, false);
+        let (mut logical_line, mut part, mut is_continued) = (first.to_owned(), first, false);
         while (part.len() - part.trim_end_matches('\\').len()) % 2 == 1 {
-            whole.pop();
+            logical_line.pop();
             part = lines.next().map_or("", |(_, next)| next);
-            whole.push_str(part);
+            logical_line.push_str(part);
             is_continued = true;
         }
-        let (name, value) = split(&whole);
+        let (name, value) = split(&logical_line);
         let (Some(name), Some(value)) = (unescape(name), unescape(value)) else {
             let text = "`\\u` is not followed by four hexadecimal digits";
             return Err(Message::new(
@@ -101,19 +101,19 @@ pub fn parse(path: &str, bytes: &[u8]) -> Result<Vec<Property>, Message> {
     Ok(properties)
 }
 
-/// The warning about a file in which Kafka's `Utils.loadProps`, which reads Latin-1, misses settings that Trial finds.
+/// Warns if Kafka's `Utils.loadProps`, which reads Latin-1, would miss settings that Trial finds in this file.
 pub fn encoding_warning(path: &str, bytes: &[u8], properties: &[Property]) -> Option<Message> {
     let hint = "save it as UTF-8 without a byte order mark, or remove from the scenario what your cluster lacks";
     if bytes.contains(&0) {
         let text = "the file is in UTF-16, so Kafka finds none of its settings; Trial has read them";
         return Some(Message::new(path, text, hint));
     }
-    let is_first_lost = bytes.starts_with(UTF8_MARK) && properties.first()?.line == Some(1);
+    let is_first_lost = bytes.starts_with(UTF8_BOM) && properties.first()?.line == Some(1);
     let text = "Kafka ignores this setting, because a byte order mark precedes its name; Trial has read it";
     is_first_lost.then(|| Message::new(format!("{path}:1"), text, hint))
 }
 
-/// The name ends at the first `=`, `:` or blank that is not escaped.
+/// Splits a line into name and value. The name ends at the first unescaped `=`, `:` or blank.
 fn split(line: &str) -> (&str, &str) {
     let mut is_escaped = false;
     let end = line.find(|c: char| {
@@ -127,7 +127,7 @@ fn split(line: &str) -> (&str, &str) {
 }
 
 fn unescape(text: &str) -> Option<String> {
-    // Two `\u` escapes may be the halves of one character.
+    // Collect UTF-16 units, since two `\u` escapes may form a surrogate pair.
     let mut units = Vec::new();
     let mut chars = text.chars();
     while let Some(c) = chars.next() {

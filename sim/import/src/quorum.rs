@@ -1,4 +1,4 @@
-//! What a deployment's files say about the metadata quorum, and a trial cannot have.
+//! Warns about aspects of a deployment's metadata quorum that a trial cannot model.
 
 use sim_scenario::toml_file::kafka_keys::Kind;
 

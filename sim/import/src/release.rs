@@ -1,11 +1,11 @@
-//! What a file says about the release that a deployment runs.
+//! Infers the Kafka release that a deployment runs from its files.
 
-/// What brokers run.
+/// The release that the brokers run.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Release {
     /// Kafka 4.0 or later.
     Current,
-    /// A product of this name, to which Kafka 3.9 comes closest, and its version of Kafka if that is known.
+    /// A product that is closest to Kafka 3.9: its name, and its Kafka version if known.
     Older(String, Option<(u32, u32)>),
 }
 
@@ -21,14 +21,14 @@ const REMOVED: [&str; 4] = [
 pub(crate) const CAPS_MIN_ISR: (u32, u32) = (3, 7);
 
 impl Release {
-    /// What an image contains, if its name shows that.
+    /// The release in a container image, if its name and tag reveal it.
     pub fn of_image(repository: &str, tag: &str) -> Option<Release> {
         let mut parts = repository.rsplit('/');
         let product = parts.next()?;
         let (major, minor) = match (parts.next().unwrap_or_default(), product) {
             (_, "redpanda") => return Some(Release::Older("Redpanda".to_owned(), None)),
             ("spotify", _) => (0, 10),
-            // The versions of Scala and Strimzi come first.
+            // In these tags, the Scala or Strimzi version precedes the Kafka version.
             ("wurstmeister", _) => tag
                 .split_once('-')
                 .and_then(|(_, kafka)| numbers(kafka))
@@ -53,7 +53,7 @@ impl Release {
         Release::of_version(&format!("{major}.{minor}"))
     }
 
-    /// From a version of Kafka, such as `3.6.1`, `3.6-IV2` or `3`.
+    /// Parses a Kafka version, such as `3.6.1`, `3.6-IV2` or `3`.
     pub fn of_version(text: &str) -> Option<Release> {
         let major: u32 = text.split(['.', '-']).next()?.parse().ok()?;
         Some(match numbers(text) {
@@ -63,9 +63,9 @@ impl Release {
         })
     }
 
-    /// What it shows that a broker or a topic has this setting.
+    /// The release implied by a broker or topic having this setting, if any.
     pub fn of_setting(name: &str, value: &str) -> Option<Release> {
-        // The protocol may lag behind the release, so it only proves one that is new enough.
+        // The protocol version may lag behind the release, so it is only a lower bound.
         let protocol =
             numbers(value).filter(|version| name == "inter.broker.protocol.version" && *version >= CAPS_MIN_ISR);
         REMOVED

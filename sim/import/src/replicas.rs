@@ -9,7 +9,8 @@ use crate::message::Message;
 use crate::source::ConfiguredBy;
 use crate::variables;
 
-/// The scenario's notes say how to change the scenario. These say that the deployment is at fault, and how to fix it.
+/// Warnings that blame the deployment and say how to fix it, unlike the scenario's notes, which say how to change the
+/// scenario.
 pub(crate) fn warnings(scenario: &Scenario, files: &[File]) -> Vec<Message> {
     let Some(broker) = files.iter().find(|file| file.kind == Kind::Broker && is_broker(file)) else {
         return Vec::new();
@@ -70,7 +71,8 @@ pub(crate) fn warnings(scenario: &Scenario, files: &[File]) -> Vec<Message> {
     warnings
 }
 
-/// Leaves out the replication factors with which a Compose service would fail to create its topics.
+/// Drops the replication factors that exceed the broker count, with which a Compose service would fail to create its
+/// topics.
 pub(crate) fn limit_topics(brokers: u32, files: &mut [File]) {
     for file in files.iter_mut().filter(|file| file.is_scripted_topic()) {
         if file.size.replicas.take_if(|replicas| *replicas > brokers).is_some() {

@@ -1,6 +1,6 @@
-//! Weaknesses of the nodes that no trial can show, as the sentences of `described.risks`.
+//! Weaknesses of the nodes that no trial can show, as sentences for `described.risks`.
 //!
-//! The readers of Compose, Strimzi and ZooKeeper's settings add those of their formats.
+//! The Compose, Strimzi and ZooKeeper readers add the risks specific to their formats.
 
 use sim_scenario::toml_file::kafka_keys::Kind;
 

@@ -1,4 +1,4 @@
-//! What an import is given, and what the reader of each format makes of it.
+//! The inputs of an import, and the types that each format's reader produces.
 
 use std::io;
 use std::path::{Component, Path, PathBuf};
@@ -16,13 +16,12 @@ use super::yaml::Node;
 /// A file with settings.
 #[derive(Clone, Debug)]
 pub struct Source {
-    /// Its path, for messages and names.
+    /// The file's path, used in messages and to derive names.
     pub path: String,
-    /// Whose settings to take from it, if the user said so.
+    /// The kind of settings to take from the file, if the user specified one.
     pub kind: Option<Kind>,
-    /// Its content.
     pub bytes: Vec<u8>,
-    /// Whether the user named only its folder. It is then skipped unless it is about Kafka.
+    /// Whether the user named only the file's folder. Such a file is skipped unless it is about Kafka.
     pub is_from_folder: bool,
 }
 
@@ -46,7 +45,7 @@ impl Source {
 /// How sources are read.
 #[derive(Clone, Copy)]
 pub struct Options<'a> {
-    /// The library of the producers and consumers that show no other, if the user said so.
+    /// The library given with `--client`, used for clients that show no sign of another.
     pub client: Option<Library>,
     /// The active profiles of Spring and Compose.
     pub profiles: &'a [String],
@@ -55,12 +54,12 @@ pub struct Options<'a> {
 }
 
 impl Options<'_> {
-    /// The file that `name` means in the file at `path`, if it exists.
+    /// Opens `name` relative to the folder of the file at `path`. `None` if it does not exist.
     pub(crate) fn beside(&self, path: &str, name: &str) -> Result<Option<Source>, Message> {
         self.open(&folder(path).join(name))
     }
 
-    /// The file at `path`, if it exists.
+    /// Opens the file at `path`. `None` if it does not exist.
     pub(crate) fn open(&self, path: &Path) -> Result<Option<Source>, Message> {
         let path = path.display().to_string();
         match (self.read)(Path::new(&path)) {
@@ -85,7 +84,7 @@ pub fn folder(path: &str) -> &Path {
     Path::new(path).parent().unwrap_or(Path::new(""))
 }
 
-/// The path without `.`, and without the `..` that follow a folder.
+/// Normalises a path lexically, removing `.` and each `..` that follows a folder name.
 pub fn normal(path: &Path) -> PathBuf {
     let mut normal = PathBuf::new();
     for part in path.components() {
@@ -108,18 +107,18 @@ pub fn stem(path: &str) -> &str {
 /// The settings of a node, a topic or a client, under Kafka's names.
 #[derive(Clone, Default)]
 pub struct Settings {
-    /// The file, and the part of it.
+    /// Identifies the file and the part of it, for messages.
     pub title: String,
     pub name: String,
-    /// One, or both kinds of client.
+    /// One kind, or both kinds of client if a producer and a consumer share the settings.
     pub kinds: Vec<Kind>,
     /// The library, if the format implies it.
     pub client: Option<Library>,
-    /// The library that the client ids of a running group name.
+    /// The library indicated by the client ids of a running group.
     pub shown_client: Option<Library>,
     pub properties: Vec<Property>,
     pub size: Size,
-    /// Where a file states a consumer's `size.instances`, if one does.
+    /// The location at which a file states a consumer's `size.instances`, if any.
     pub count_at: Option<String>,
     /// The ids of the nodes, if an operator assigns them.
     pub node_ids: Vec<u32>,
@@ -128,7 +127,7 @@ pub struct Settings {
     /// The topics that a consumer reads, if they are known.
     pub topics: Vec<String>,
     pub configured_by: ConfiguredBy,
-    /// It is absent if no file that the user edits has the settings.
+    /// Where a patch can add settings. `None` if the settings are not in a file that the user edits.
     pub home: Option<Home>,
     pub storage: Storage,
     pub autoscaler: Option<Autoscaler>,
@@ -153,82 +152,83 @@ pub enum Home {
     Service(Node, &'static str),
     /// The command that starts a broker, or that creates a topic.
     Command,
-    /// A Strimzi resource, and the keys that lead to its settings.
+    /// A Strimzi resource, and the key path to its settings.
     Resource(Node, &'static str),
     SpringFile(String),
     /// The definition of a Compose service that configures Spring with variables.
     SpringService(Node),
 }
 
-/// Where a node's owner changes its settings.
+/// The mechanism through which the settings are given, and so where the user would change them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum ConfiguredBy {
     #[default]
     File,
     /// Environment variables with this prefix.
     Variables(&'static str),
-    /// `--override` in its command, or the command that creates a topic.
+    /// `--override` in a broker's command, or the command that creates a topic.
     Command,
-    /// A running cluster, which Kafka's tools have described.
+    /// A running cluster, as described by Kafka's tools.
     Cluster,
-    /// An image or a file that the import cannot look into, and which may have more settings.
+    /// An image or file that the import cannot inspect, and that may hold more settings.
     Unknown,
 }
 
 /// The numbers that a deployment states besides its settings.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Size {
-    /// How many nodes or consumers have the settings.
+    /// The number of nodes or consumers with these settings.
     pub instances: Option<u32>,
     pub partitions: Option<u32>,
     pub replicas: Option<u32>,
 }
 
-/// What the readers have found.
+/// The combined results of all readers.
 #[derive(Default)]
 pub struct Found {
     pub(crate) settings: Vec<Settings>,
     nodes: u32,
     /// The names of users that are declared outside of Kafka's settings.
     pub(crate) users: Vec<String>,
-    /// What the brokers run, and where that is stated.
+    /// The releases that the brokers run, each with the location that states it.
     pub(crate) releases: Vec<(String, Release)>,
     /// Whether ZooKeeper holds the cluster's metadata.
     pub(crate) has_zookeeper: bool,
-    /// Whether the files show all the settings of a broker, so that the others are known to have their defaults.
+    /// Whether the files show a broker's complete configuration, so that absent settings are known to have their
+    /// defaults.
     pub(crate) shows_brokers: bool,
-    /// The sources that the user edits, unlike logs and the output of tools, as `--from` takes them.
+    /// The sources that the user edits (not logs or tool output), as arguments for `--from`.
     pub(crate) editable: Vec<String>,
     /// Lines for the summary.
     pub notes: Vec<String>,
-    /// What may change the outcome on a real cluster.
+    /// Warnings about omissions, which may change the outcome on a real cluster.
     pub left_out: Vec<Message>,
-    /// What a reader had to assume.
+    /// The assumptions that the readers had to make.
     pub(crate) assumed: Vec<String>,
-    /// Where Kafka would read a file otherwise.
+    /// Warnings about files that Kafka would read differently from Trial.
     pub(crate) misread: Vec<Message>,
-    /// How the running cluster is failing already.
+    /// Warnings about problems that the running cluster already has.
     pub(crate) degraded: Vec<Message>,
-    /// What only a drill reads.
+    /// The scenario's `[described]` table, which only a drill reads.
     pub(crate) described: Described,
 }
 
 /// The table `[workers.autoscale]`.
 #[derive(Clone, Debug, Default)]
 pub struct Autoscaler {
-    /// Each line, with the place that it came from.
+    /// Each TOML line, with the source location that it came from.
     pub lines: Vec<(String, String)>,
 }
 
 impl Found {
-    /// Adds settings, unless the user wants only another kind from their source.
-    pub(crate) fn add(&mut self, wanted: Option<Kind>, settings: Settings) {
-        if wanted.is_none_or(|kind| settings.kinds.contains(&kind)) {
+    /// Adds settings, unless the user requested only another kind from their source.
+    pub(crate) fn add(&mut self, requested: Option<Kind>, settings: Settings) {
+        if requested.is_none_or(|kind| settings.kinds.contains(&kind)) {
             self.settings.push(settings);
         }
     }
 
-    /// Counts a deployment's nodes before their settings are read, so that too many are refused at once.
+    /// Counts a deployment's nodes before their settings are read, so that an excessive number is rejected early.
     pub(crate) fn count_nodes(&mut self, location: &str, instances: u32) -> Result<(), Message> {
         self.nodes += instances;
         if self.nodes > MAX_NODES {
@@ -263,7 +263,7 @@ impl Found {
 /// A scenario has at most 100 brokers and 100 dedicated controllers.
 const MAX_NODES: u32 = 200;
 
-/// A number of nodes, partitions, replicas or consumers.
+/// Parses a number of nodes, partitions, replicas or consumers.
 pub fn count(location: &str, name: &str, text: &str) -> Result<u32, Message> {
     let count = text.trim().parse().ok().filter(|count| *count <= 10_000);
     count.ok_or_else(|| {

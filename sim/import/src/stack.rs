@@ -14,14 +14,15 @@ pub struct Stack<'a> {
     pub project: Project<'a>,
     /// The services that Compose would start.
     pub members: Vec<Member>,
-    /// What they say about brokers and topics.
+    /// The brokers and topics that the services define.
     pub kafka: Kafka,
     /// The notes and warnings so far.
     pub found: Found,
 }
 
 impl<'a> Stack<'a> {
-    /// `programs` names the services that the user has a command for. There must be a source.
+    /// Loads the Compose files. `programs` names the services for which the user has given a command. `sources` must
+    /// not be empty.
     pub fn load(
         sources: &[Source],
         options: Options<'a>,

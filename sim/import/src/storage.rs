@@ -1,4 +1,4 @@
-//! Where brokers keep their logs: how much room they have, and whether the logs outlive a pod or a container.
+//! The storage of the brokers' logs: its capacity, and whether it outlives a pod or a container.
 
 use sim_scenario::scenario::described::DescribedDisk;
 
@@ -8,32 +8,33 @@ use crate::message::some_of;
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Storage {
     pub medium: Medium,
-    /// Bytes, of all its volumes together.
+    /// The total size of the node's volumes, in bytes.
     pub size: Option<u64>,
-    /// If it has several volumes, their number and the size of the smallest.
+    /// If the node has several volumes, their number and the size of the smallest.
     pub volumes: Option<(u32, u64)>,
     pub used: Option<u64>,
     /// Whether a log directory has failed.
     pub is_offline: bool,
 }
 
-/// What holds the logs, from the most durable to the least.
+/// The kind of storage that holds the logs, from most to least durable.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub enum Medium {
-    /// The format does not tell, as with a properties file.
+    /// The format does not say, as with a properties file.
     #[default]
     Unstated,
     Persistent,
-    /// A container whose log directory, or whose volumes, the files do not show.
+    /// A container whose log directory or volumes are not shown in the files.
     UnknownContainer,
-    /// A volume without a name. Compose hands it to a container's successor, unless it has removed the container first.
+    /// An unnamed volume. Compose passes it on when it recreates a container, but not if the container was removed
+    /// first.
     AnonymousVolume,
     /// A pod's `emptyDir`, a `tmpfs`, or a container's own file system.
     Ephemeral,
 }
 
 impl Storage {
-    /// The entry of `[described]`, if there is anything to say.
+    /// The broker's disk entry for `[described]`, or `None` if nothing is known.
     pub(crate) fn described(self, broker: u32) -> Option<DescribedDisk> {
         let mut disk = DescribedDisk::default();
         disk.size = self.size;
@@ -49,7 +50,7 @@ impl Storage {
     }
 }
 
-/// The directories in a node's `log.dirs` or `log.dir`, which `text` looks up.
+/// The directories in a node's `log.dirs` or `log.dir`. `text` looks up a setting's value.
 pub(crate) fn log_dirs<'a>(text: impl Fn(&str) -> Option<&'a str>) -> Vec<&'a str> {
     let stated = |name| text(name).filter(|list| !list.is_empty());
     let list = stated("log.dirs").or(stated("log.dir")).unwrap_or_default();

@@ -1,8 +1,8 @@
-//! Says what became of the settings of each file.
+//! Summarises what happened to the settings of each file.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sim_scenario::scenario::described::How;
+use sim_scenario::scenario::described::Provenance;
 use sim_scenario::toml_file::kafka_keys::Kind;
 use sim_scenario::toml_file::libraries::title;
 
@@ -10,7 +10,8 @@ use crate::file::File;
 use crate::message::Message;
 use crate::source::ConfiguredBy;
 
-/// The brokers and topics of a running cluster repeat each other's settings, so they share their lines.
+/// The lines of the summary. A running cluster's brokers and topics repeat the same settings, so their lines are
+/// merged.
 pub(crate) fn lines(files: &[File]) -> Vec<String> {
     let mut ignored: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for (reason, names) in files
@@ -31,7 +32,7 @@ pub(crate) fn lines(files: &[File]) -> Vec<String> {
         .collect()
 }
 
-/// The warnings about settings that were left out. A running cluster gets each only once.
+/// The warnings about settings that were left out, deduplicated for a running cluster.
 pub(crate) fn left_out(files: &[File]) -> Vec<&Message> {
     let mut seen = BTreeSet::new();
     let mut messages = Vec::new();
@@ -70,7 +71,7 @@ fn of_file(file: &File) -> Vec<String> {
     let (stated, defaults): (Vec<&str>, Vec<&str>) = file
         .kept
         .iter()
-        .filter(|kept| kept.how != How::Translated || is_stated(&kept.name))
+        .filter(|kept| kept.how != Provenance::Translated || is_stated(&kept.name))
         .map(|kept| kept.name.as_str())
         .partition(|name| is_stated(name));
     let kept = stated.len() + file.carried_over.values().map(Vec::len).sum::<usize>();

@@ -1,4 +1,4 @@
-//! Tells the syntax of a file from its name and its text, and names those that are not read.
+//! Detects a file's syntax from its name and text, and names the formats that Trial does not read.
 
 use std::path::Path;
 
@@ -31,7 +31,8 @@ fn lines(text: &str) -> impl Iterator<Item = &str> {
         .filter(|line| !line.is_empty() && !line.trim_start().starts_with(['#', '!']))
 }
 
-/// `docker compose logs` puts `service-1  | ` before each line, and CI systems a time such as `2027-01-04T10:15:00.123Z`.
+/// Strips a line's log prefix: `service-1  | ` from `docker compose logs`, or a timestamp such as
+/// `2027-01-04T10:15:00.123Z` from CI.
 pub(crate) fn without_log_prefix(line: &str) -> &str {
     let is_service = |name: &str| {
         !name.is_empty()
@@ -58,11 +59,12 @@ pub(crate) fn is_blank(text: &str) -> bool {
     lines(text).next().is_none()
 }
 
-/// The name of the file's format, if it is one that is not read. Nearly any text is a valid properties file.
+/// The name of the file's format, if Trial does not read it. This check is needed because nearly any text is a valid
+/// properties file.
 pub(crate) fn foreign(path: &str, text: &str) -> Option<&'static str> {
     let first = lines(text).next().unwrap_or_default().trim_start();
     let is_section = |line: &str| line.starts_with('[') && line.ends_with(']') && !line.contains(['{', '"', ',']);
-    // A shell's prompt and a line of a log start with a bracket too.
+    // Shell prompts and log lines can start with a bracket too.
     let items = first.strip_prefix('[').map(str::trim_start);
     let is_array = items.is_some_and(|items| items.is_empty() || items.starts_with(['{', '[', '"']));
     Some(match extension(path).as_str() {
@@ -108,9 +110,10 @@ pub(crate) fn is_variables(path: &str, text: &str) -> bool {
     variables + usize::from(is_named) > names().filter(|name| name.contains('.') || *name == "acks").count()
 }
 
-/// Parses YAML as it is in a repository, before a build has filled it in.
+/// Parses YAML as found in a repository, which may still contain a build's placeholders.
 pub(crate) fn yaml_documents(path: &str, text: &str) -> Result<Vec<Node>, Message> {
-    // Maven replaces `@name@`, with which no YAML value may start.
+    // Maven's `@name@` placeholders are not valid at the start of a YAML value, so replace them with an unresolved
+    // placeholder.
     let quote = |line: &str| match line
         .split_once(": @")
         .and_then(|(key, rest)| Some((key, rest.split_once('@')?.1)))
@@ -129,7 +132,7 @@ pub(crate) fn yaml_documents(path: &str, text: &str) -> Result<Vec<Node>, Messag
     })
 }
 
-/// Documents as resources of Kubernetes. `kubectl get` prints a list of them.
+/// The Kubernetes resources in YAML documents, flattening the lists that `kubectl get` prints.
 pub(crate) fn resources(documents: &[Node]) -> Vec<Node> {
     let resources = documents
         .iter()
@@ -137,7 +140,7 @@ pub(crate) fn resources(documents: &[Node]) -> Vec<Node> {
     resources.cloned().collect()
 }
 
-/// What YAML is that has no reader.
+/// Describes YAML that Trial has no reader for, such as "a Helm chart's values".
 pub(crate) fn foreign_yaml(documents: &[Node]) -> String {
     let has = |paths: &[&str]| {
         documents

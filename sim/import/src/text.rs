@@ -7,7 +7,7 @@ use broker_core::config::{KafkaVersion, Library};
 use reports::escape;
 
 use super::cluster::Cluster;
-use super::file::{File, Kept};
+use super::file::{File, KeptSetting};
 use super::message::Message;
 use super::origins;
 use super::placement::Placement;
@@ -33,7 +33,7 @@ seeds = "0..3"
 
 /// Records per second of a producer that writes to all topics.
 const RATE: usize = 100;
-/// Records per second of a producer for one of several topics, and of all those together.
+/// Records per second of each per-topic producer. `TOTAL_RATE` limits their sum.
 const TOPIC_RATE: usize = 5;
 const TOTAL_RATE: usize = 250;
 
@@ -43,16 +43,16 @@ pub(crate) struct Text {
     pub toml: String,
     locations: Vec<(Range<usize>, String)>,
     pub origins: Vec<Origin>,
-    /// As in [`Found`](crate::source::Found).
+    /// Whether the files show a broker's complete configuration, so that absent settings have their defaults.
     shows_brokers: bool,
-    /// The names of topics, and later of clients, that are taken.
+    /// The names already in use: first those of topics, and later those of clients.
     names: BTreeSet<String>,
     /// The library of the clients that no file describes, if the user named one.
     generated: Option<Library>,
 }
 
 impl Text {
-    /// The head of the file.
+    /// Starts the file with its header, assumptions and warnings.
     pub fn new(generated: Option<Library>, shows_brokers: bool, left_out: &[Message], assumed: &[String]) -> Text {
         let mut text = Text {
             generated,
@@ -80,7 +80,7 @@ impl Text {
         text
     }
 
-    /// The cluster, its topics and clients, and an example of a fault.
+    /// Writes the cluster, its topics and clients, and an example fault.
     pub fn deployment(
         &mut self,
         version: KafkaVersion,
@@ -145,7 +145,8 @@ impl Text {
         self.line(&format!("\n[[faults]]\nat = \"30s\"\nfor = \"15s\"\nkill = {target}"));
     }
 
-    /// What only a drill reads. It comes last, since it can have a line for each of thousands of topics.
+    /// Writes the `[described]` table, which only a drill reads. It comes last, since it can have a line for each of
+    /// thousands of topics.
     pub fn described(&mut self, described: &Described) {
         if *described != Described::default() {
             self.line("\n# The cluster as the files found it, for `trial drill`. Remove a line of `not_checked` or `risks` if it does not matter.");
@@ -153,7 +154,7 @@ impl Text {
         }
     }
 
-    /// The place in a file that the text at `span` came from, or nothing.
+    /// The source location that the text at `span` came from, or an empty string.
     pub fn location(&self, span: &Range<usize>) -> &str {
         let found = self.locations.iter().find(|(line, _)| line.contains(&span.start));
         found.map_or("", |(_, location)| location)
@@ -192,7 +193,7 @@ impl Text {
         }
     }
 
-    /// Returns the topic's name and its number of partitions.
+    /// Writes a topic, and returns its name and number of partitions.
     fn topic(&mut self, cluster: &Cluster, file: Option<&File>) -> (String, u32) {
         let name = match file {
             Some(file) if valid_topic_name(&file.stem).is_ok() => self.name(None, &file.stem),
@@ -251,7 +252,7 @@ impl Text {
         }
     }
 
-    /// The library of a client, if it is known. Otherwise this marks the client as assumed.
+    /// The client's library, if known. Otherwise writes `assumed_library = true` and returns `None`.
     fn library(&mut self, file: Option<&File>) -> Option<Library> {
         let library = match file {
             Some(file) => (!file.is_library_assumed).then_some(file.client),
@@ -287,7 +288,8 @@ impl Text {
             }
             Some(kept) => self.traced("commit = \"auto\"", &kept.location),
             None => match library.unwrap_or_default() {
-                // Workers of Java's client commit after processing unless the file says otherwise.
+                // Write the client's default explicitly, since a scenario's Java workers otherwise commit after
+                // processing.
                 Library::Java | Library::Java2 => self.line("commit = \"auto\" # the client's default"),
                 other => self.line(&format!("# They commit as {} does by default.", title(other))),
             },
@@ -299,12 +301,12 @@ impl Text {
         }
     }
 
-    fn settings(&mut self, table: &str, library: Option<Library>, settings: &[Kept]) {
+    fn settings(&mut self, table: &str, library: Option<Library>, settings: &[KeptSetting]) {
         self.line(&format!("\n[{table}]"));
         if let Some(library) = library {
             self.line(&format!("\"{CLIENT_KEY}\" = \"{library}\""));
         }
-        for Kept {
+        for KeptSetting {
             name, text, location, ..
         } in settings
         {
@@ -317,7 +319,7 @@ impl Text {
         }
     }
 
-    /// A name that is valid for a topic and for a client, and that nothing else has.
+    /// Reserves an unused name that is valid for both topics and clients.
     fn name(&mut self, file: Option<&File>, otherwise: &str) -> String {
         let legal = |c: char| {
             if c.is_ascii_alphanumeric() || matches!(c, '.' | '_') {
@@ -362,7 +364,8 @@ impl Text {
     }
 }
 
-/// The files of a kind, or one `None`: a scenario needs a topic, a producer and a consumer whatever was given.
+/// The files of one kind, or a single `None` if there are none, since a scenario always needs a topic, a producer and a
+/// consumer.
 fn of_kind(files: &mut [File], kind: Kind) -> Vec<Option<&mut File>> {
     let mut found: Vec<_> = files
         .iter_mut()

@@ -1,12 +1,12 @@
-//! Recognizes settings of Kafka in places that no reader interprets, so that they are named as not checked.
+//! Recognizes Kafka settings in places that no reader interprets, so that they can be reported as not checked.
 
 use crate::message::some_of;
 use crate::properties::Property;
 use crate::source::Found;
 use crate::yaml::Node;
 
-/// A text with one of these, in lower case and without separators, probably configures Kafka.
-const TELLING: [&str; 9] = [
+/// A text probably configures Kafka if it contains one of these, ignoring case and separators.
+const KEYWORDS: [&str; 9] = [
     "replicationfactor",
     "insyncreplicas",
     "uncleanleaderelection",
@@ -17,20 +17,21 @@ const TELLING: [&str; 9] = [
     "topicbuilder",
     "newtopic(",
 ];
-/// A single setting with such a name is Kafka's only if it also has one of these. Cassandra has replication factors too.
+/// A single setting counts as Kafka's only if it also mentions one of these words. Cassandra has replication factors
+/// too.
 const OWNERS: [&str; 6] = ["kafka", "topic", "producer", "consumer", "connect", "ksql"];
 
 /// Whether a file probably configures Kafka.
-pub(crate) fn is_telling(text: &str) -> bool {
+pub(crate) fn is_kafka_config(text: &str) -> bool {
     has_setting(text, &["kafka"])
 }
 
-/// `acks` counts only beside one of the `owners`.
+/// Whether the text mentions a Kafka setting. `acks` counts only if one of `owners` is mentioned too.
 fn has_setting(text: &str, owners: &[&str]) -> bool {
     let text = text.to_lowercase();
     let letters = text.replace(['.', '_', '-'], "");
     let mut words = text.split(|letter: char| !letter.is_ascii_alphanumeric());
-    TELLING.iter().any(|word| letters.contains(word))
+    KEYWORDS.iter().any(|word| letters.contains(word))
         || owners.iter().any(|owner| text.contains(owner)) && words.any(|word| word == "acks")
 }
 
@@ -40,7 +41,7 @@ pub(crate) fn is_setting(text: &str) -> bool {
     OWNERS.iter().any(|owner| lowercase.contains(owner)) && has_setting(text, &OWNERS)
 }
 
-/// The same for a resource of Kubernetes.
+/// Whether a Kubernetes resource probably configures Kafka.
 pub(crate) fn is_in_resource(resource: &Node) -> bool {
     fn append(node: &Node, text: &mut String) {
         if let Some(value) = node.text() {

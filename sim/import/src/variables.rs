@@ -10,24 +10,24 @@ use super::placeholders::{Syntax, UNRESOLVED, resolve};
 use super::properties::{self, Property};
 use super::source::Source;
 
-/// Variables by name, each with its place in a file.
+/// Variables by name, each with its location.
 pub type Variables = BTreeMap<String, Property>;
 
 pub const PREFIX: &str = "KAFKA_";
 pub const BITNAMI_PREFIX: &str = "KAFKA_CFG_";
 
-/// What the images' scripts read themselves, written as settings.
-const OF_IMAGES: &str = "opts *.opts jmx.* log4j.* tools.* *cluster.id enable.kraft version tls.* ssl.* *.user *.users \
+/// The variables that the images' own scripts read, which are not Kafka settings, as patterns of setting names.
+const IMAGE_VARIABLES: &str = "opts *.opts jmx.* log4j.* tools.* *cluster.id enable.kraft version tls.* ssl.* *.user *.users \
                          *.password *.passwords client.listener.name *host.name port advertised.port rest.*";
 
-/// Reads a `.env` file as Compose does. Its placeholders may name earlier lines.
+/// Reads a `.env` file as Compose does. Placeholders may refer to variables from earlier lines.
 pub fn parse(source: &Source) -> Result<Variables, Message> {
     parse_with(source, &|text, earlier| {
         resolve(Syntax::Compose, text, &|name| Some(&earlier.get(name)?.value))
     })
 }
 
-/// Reads an env file of the format `raw`, in which quotes and `$` mean nothing.
+/// Reads an env file in Compose's `raw` format, in which quotes and `$` have no special meaning.
 pub fn parse_raw(source: &Source) -> Result<Variables, Message> {
     let text = properties::text(&source.path, &source.bytes)?;
     let variable = |(line, text): (usize, &str)| {
@@ -40,7 +40,7 @@ pub fn parse_raw(source: &Source) -> Result<Variables, Message> {
     Ok((1..).zip(text.lines()).filter_map(variable).collect())
 }
 
-/// Kafka and Spring ignore the spaces around a setting's value.
+/// Trims the values, since Kafka and Spring ignore the spaces around a setting's value.
 pub fn trimmed(mut variables: Variables) -> Variables {
     for variable in variables.values_mut() {
         variable.value = variable.value.trim().to_owned();
@@ -54,7 +54,7 @@ pub fn parse_with(source: &Source, interpolate: &dyn Fn(&str, &Variables) -> Str
     let (mut lines, mut variables) = ((1..).zip(text.lines()), Variables::new());
     while let Some((line, first)) = lines.next() {
         let Some((name, rest)) = assignment(first) else {
-            // A name alone passes the variable through.
+            // A name without a value passes the variable through from the environment.
             let name = first.trim();
             if name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') {
                 let value = interpolate(&format!("${{{name}-}}"), &variables);
@@ -102,7 +102,7 @@ fn variable_at(source: &Source, line: usize, name: &str, value: &str) -> Propert
     }
 }
 
-/// The name and the rest of a line that sets a variable.
+/// Splits a line that sets a variable into the name and the rest.
 pub fn assignment(line: &str) -> Option<(&str, &str)> {
     let (name, rest) = line.split_once(['=', ':'])?;
     let name = name.trim().trim_start_matches("export ").trim_start();
@@ -143,8 +143,8 @@ pub fn setting(variable: &Property) -> Option<Property> {
         .replace('_', ".")
         .replace("...", "-")
         .replace("..", "_");
-    let is_setting =
-        Kind::ALL.iter().any(|kind| kind.has(&name)) || !OF_IMAGES.split(' ').any(|pattern| matches(pattern, &name));
+    let is_setting = Kind::ALL.iter().any(|kind| kind.has(&name))
+        || !IMAGE_VARIABLES.split(' ').any(|pattern| matches(pattern, &name));
     is_setting.then(|| Property {
         name,
         ..variable.clone()
@@ -157,7 +157,7 @@ pub fn name_of(prefix: &str, setting: &str) -> String {
     format!("{prefix}{}", name.to_uppercase())
 }
 
-/// Whether there is a setting that only a running node needs.
+/// Whether the settings include one that only a running node needs.
 pub fn starts_node(settings: &[Property]) -> bool {
     const NAMES: [&str; 5] = [
         "process.roles",

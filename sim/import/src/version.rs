@@ -9,7 +9,7 @@ use crate::properties::Property;
 use crate::release::{CAPS_MIN_ISR, Release};
 use crate::source::Found;
 
-/// Kafka 3.9 for any older cluster, and else the latest. It tells the user about an older one.
+/// Chooses Kafka 3.9 for any cluster older than 4.0, with a note for the user, and otherwise the latest version.
 pub(crate) fn choose(found: &mut Found) -> KafkaVersion {
     let latest = KafkaVersion::LATEST;
     let Some((location, product)) = older_product(found) else {
@@ -30,7 +30,7 @@ pub(crate) fn choose(found: &mut Found) -> KafkaVersion {
     version
 }
 
-/// A warning about the topics whose `acks=all` writes a broker before 3.7 refuses, although a trial takes them.
+/// Warns about topics whose `acks=all` writes a broker before 3.7 would reject, although a trial accepts them.
 pub(crate) fn uncapped_min_isr(scenario: &Scenario, found: &Found) -> Option<Message> {
     let (location, product) = older_product(found)?;
     let known = releases(found).into_iter().filter_map(|(_, release)| match release {
@@ -77,7 +77,8 @@ pub(crate) fn older_product(found: &Found) -> Option<(String, String)> {
         })
 }
 
-/// Settings count only where nothing states a release, because an upgrade can leave them behind.
+/// The releases that the brokers run. They are inferred from settings only if nothing states one, because an upgrade
+/// can leave old settings behind.
 fn releases(found: &Found) -> Vec<(String, Release)> {
     let mut releases = found.releases.clone();
     if releases.is_empty() {

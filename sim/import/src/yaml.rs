@@ -1,4 +1,4 @@
-//! YAML documents as trees that know their lines, with aliases and merge keys resolved.
+//! YAML documents as trees with line numbers, and with aliases and merge keys resolved.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -8,11 +8,11 @@ use saphyr_parser::{Event, Parser, ScalarStyle, Span, StrInput};
 use super::message::Message;
 use super::properties::Property;
 
-/// The limits hold with every alias expanded.
+/// These limits apply after all aliases are expanded.
 const MAX_DEPTH: usize = 64;
 const MAX_VALUES: usize = 200_000;
 const MAX_BYTES: usize = 8 << 20;
-/// How much text is parsed in all, before a lack of indentation is an error.
+/// The total number of bytes that may be parsed again to repair missing indentation, before it becomes an error.
 const MAX_REPARSED: usize = 2 << 20;
 
 /// A value of a YAML file.
@@ -22,18 +22,19 @@ pub struct Node {
     line: usize,
     /// See [`Node::position`].
     position: (usize, usize),
-    /// Whether Compose's `!override` or `!reset` makes it replace what an earlier file has.
+    /// Whether the value replaces an earlier file's instead of merging with it, through Compose's `!override` or
+    /// `!reset`.
     pub(crate) replaces: bool,
-    /// Which of a Compose project's folders and sets of variables its file uses.
+    /// Identifies the folder and the set of variables, within a Compose project, that the value's file uses.
     pub(crate) scope: usize,
-    /// Whether it is a scalar without quotes or a tag.
+    /// Whether the value is a scalar without quotes or a tag.
     is_plain: bool,
     content: Rc<Content>,
 }
 
 enum Content {
     Null,
-    /// With whether it has several lines.
+    /// A scalar's text, and whether it spans several lines.
     Text(String, bool),
     List(Vec<Node>),
     Map(Vec<(String, Node)>),
@@ -44,8 +45,8 @@ impl Node {
         &self.path
     }
 
-    /// The line, from 1, and the column, from 0, at which the content of a mapping or a list starts. That is after its
-    /// anchor and its bracket.
+    /// The line (from 1) and column (from 0) at which the content of a mapping or list starts, after any anchor and
+    /// bracket.
     pub(crate) fn position(&self) -> (usize, usize) {
         self.position
     }
@@ -54,7 +55,7 @@ impl Node {
         matches!(*self.content, Content::List(_))
     }
 
-    /// Its file and line.
+    /// The value's location, as `path:line`.
     pub fn location(&self) -> String {
         format!("{}:{}", self.path, self.line)
     }
@@ -78,14 +79,14 @@ impl Node {
         matches!(*self.content, Content::Null)
     }
 
-    /// Whether Kubernetes, which reads YAML 1.1, takes a scalar for something other than a string.
+    /// Whether Kubernetes, which reads YAML 1.1, parses this scalar as something other than a string.
     pub(crate) fn is_number_or_boolean(&self) -> bool {
         let text = self.text().filter(|_| self.is_plain).unwrap_or_default();
         let is_number = text.parse::<f64>().is_ok() && text.contains(|letter: char| letter.is_ascii_digit());
         is_number || ["true", "false", "yes", "no", "on", "off"].contains(&text.to_lowercase().as_str())
     }
 
-    /// A scalar as Compose passes it on, after it has read `True`, `010` or `1.50` as a boolean or a number.
+    /// The scalar as Compose passes it on, after parsing values such as `True`, `010` or `1.50` as booleans or numbers.
     pub(crate) fn canonical_text(&self) -> Option<String> {
         let text = self.text()?;
         let digits = text.replace('_', "");
@@ -116,7 +117,7 @@ impl Node {
         }
     }
 
-    /// The items of a list. A scalar is a list of itself.
+    /// The items of a list. A scalar is treated as a list of one item.
     pub fn items(&self) -> &[Node] {
         match &*self.content {
             Content::List(items) => items,
@@ -125,7 +126,7 @@ impl Node {
         }
     }
 
-    /// A scalar or a list of scalars as a setting.
+    /// Converts a scalar or a list of scalars to a setting.
     pub(crate) fn property(&self, name: &str) -> Property {
         let value = Vec::from_iter(self.items().iter().filter_map(Node::text)).join(",");
         Property {
@@ -134,11 +135,11 @@ impl Node {
         }
     }
 
-    /// All that is below a mapping, named by its keys with dots between them.
+    /// Flattens a mapping into properties, named by their keys joined with dots.
     pub(crate) fn flattened(&self) -> Vec<Property> {
         fn visit(node: &Node, prefix: &str, all: &mut Vec<Property>) {
             for (key, value) in node.entries() {
-                // No setting has a longer name, and every value below would repeat it.
+                // Truncate the name: no setting has a longer one, and every nested value would repeat it.
                 let name: String = prefix.chars().chain(key.chars()).take(250).collect();
                 match &*value.content {
                     // Spring and kubectl read YAML 1.1, in which these are booleans.
@@ -157,10 +158,10 @@ impl Node {
     }
 }
 
-/// The documents that are not empty.
+/// Parses the non-empty documents in `text`.
 ///
-/// YAML 1.2 demands indentation between brackets and between quotes, where it means nothing. The parsers of Compose,
-/// Spring and kubectl do not, and files rely on that. So such a line is indented, and the text is parsed again.
+/// YAML 1.2 requires indentation inside brackets and quotes, where it has no meaning. The parsers of Compose, Spring
+/// and kubectl do not, and real files rely on that. So an offending line is indented, and the text is parsed again.
 pub fn parse(path: &str, text: &str) -> Result<Vec<Node>, Message> {
     parse_in_scope(path, text, 0)
 }
@@ -226,7 +227,7 @@ impl<'a> Loader<'a> {
             .next_event()
             .unwrap_or(Ok((Event::StreamEnd, Span::default())));
         next.map_err(|error| {
-            // What follows a colon is quoted from the file.
+            // Drop what follows the colon, which quotes the file and could contain a secret.
             let why = error.info().split(": `").next().unwrap_or_default();
             let line = error.marker().line();
             self.unindented = match why {
@@ -287,22 +288,22 @@ impl<'a> Loader<'a> {
     }
 
     fn entries(&mut self, depth: usize) -> Result<Vec<(String, Node)>, Message> {
-        let (mut own, mut merged, mut keys) = (Vec::new(), Vec::new(), BTreeSet::new());
+        let (mut explicit, mut merged, mut keys) = (Vec::new(), Vec::new(), BTreeSet::new());
         while let Some(key) = self.node(depth)? {
             let Some(value) = self.node(depth)? else { break };
             match key.text() {
                 Some("<<") => merged.extend(value.items().iter().chain([&value]).flat_map(Node::entries).cloned()),
-                Some(name) if keys.insert(name.to_owned()) => own.push((name.to_owned(), value)),
+                Some(name) if keys.insert(name.to_owned()) => explicit.push((name.to_owned(), value)),
                 Some(_) => return Err(self.invalid(key.line, "the mapping has this key twice")),
                 None => return Err(self.invalid(key.line, "a key is not text")),
             }
         }
         merged.retain(|(key, _)| keys.insert(key.clone()));
-        merged.extend(own);
+        merged.extend(explicit);
         Ok(merged)
     }
 
-    /// Counts what an alias stands for.
+    /// Counts the expansion of an alias towards the limits.
     fn expand(&mut self, node: &Node, line: usize, depth: usize) -> Result<(), Message> {
         self.spend(line, depth, node.text().map_or(0, str::len))?;
         match &*node.content {

@@ -1,7 +1,7 @@
-//! Makes KRaft's controllers stand in for ZooKeeper.
+//! Models a ZooKeeper cluster with KRaft controllers.
 
 use reports::numbers::counted;
-use sim_scenario::scenario::described::How;
+use sim_scenario::scenario::described::Provenance;
 use sim_scenario::toml_file::kafka_keys::Kind;
 
 use crate::cluster::ROLES;
@@ -11,12 +11,13 @@ use crate::source::{Found, Settings};
 
 pub(crate) const CONNECT: &str = "zookeeper.connect";
 const SESSION: &str = "zookeeper.session.timeout.ms";
-/// Since Kafka 2.5.
+/// The default of `zookeeper.session.timeout.ms` since Kafka 2.5.
 const DEFAULT_SESSION_MS: &str = "18000";
-/// KRaft's default, which must be shorter than the session.
+/// KRaft's default heartbeat interval, which must be shorter than the session timeout.
 const HEARTBEAT_MS: u64 = 2_000;
 
-/// Gives the brokers ZooKeeper's session timeout, which decides when a crashed one is replaced.
+/// Copies ZooKeeper's session timeout to `broker.session.timeout.ms`, since it determines when a crashed broker is
+/// replaced.
 pub(crate) fn translate(found: &mut Found) {
     let is_used = is_used(found);
     let mut sessions = Vec::new();
@@ -27,14 +28,14 @@ pub(crate) fn translate(found: &mut Found) {
     if !is_used {
         return;
     }
-    // A file that does not state it may only add to one that does.
+    // A file without the setting may only supplement another file, so prefer any stated value to the default.
     let origin = "the default of ZooKeeper's session timeout".to_owned();
     let common = sessions.iter().flatten().next().cloned();
     let common = common.unwrap_or_else(|| Property::implied(origin, SESSION, DEFAULT_SESSION_MS));
     for (node, session) in found.settings.iter_mut().filter(|node| is_node(node)).zip(sessions) {
         let mut session = session.unwrap_or_else(|| common.clone());
         "broker.session.timeout.ms".clone_into(&mut session.name);
-        session.how = How::Translated;
+        session.how = Provenance::Translated;
         if let Ok(millis @ ..=HEARTBEAT_MS) = session.value.parse::<u64>() {
             let heartbeat = (millis / 3).to_string();
             let heartbeat = Property::implied(session.location(), "broker.heartbeat.interval.ms", &heartbeat);
@@ -59,7 +60,7 @@ pub(crate) fn translate(found: &mut Found) {
     }
 }
 
-/// A migration or an upgrade may have left ZooKeeper's settings behind.
+/// Whether the cluster really uses ZooKeeper. A migration or an upgrade may have left its settings behind.
 fn is_used(found: &Found) -> bool {
     let nodes = || found.settings.iter().filter(|node| is_node(node));
     let has = |node: &Settings, name: &str| node.text(name).is_some_and(|value| !value.is_empty());

@@ -1,21 +1,22 @@
-//! The way to virtual time on a host that is not Linux.
+//! Tells users on hosts other than Linux how to get virtual time through Docker.
 
 use std::{env, io};
 
 use reports::escape::shell_word;
 
-/// Docker's defaults forbid tracing, fixed addresses, user namespaces, and mounting `/proc` in one.
+/// The `docker run` flags that virtual time needs. Docker's defaults forbid ptrace, fixed addresses, user namespaces,
+/// and mounting `/proc` in such a namespace.
 const PERMISSIONS: &str = "--cap-add SYS_PTRACE --security-opt seccomp=unconfined --security-opt apparmor=unconfined \
     --security-opt systempaths=unconfined";
 
-/// The error of a command that needs virtual time.
+/// The error for a command that needs virtual time on an unsupported host.
 pub fn refusal() -> io::Error {
     let arguments = env::args_os().skip(1);
     io::Error::other(advice(arguments.map(|word| word.to_string_lossy().into_owned())))
 }
 
-/// Says how to run `trial` with these arguments in its image. The working directory keeps its path, so that the paths
-/// that Trial prints are the host's too.
+/// Explains how to run `trial` with these arguments in Trial's Docker image. The working directory is mounted at the
+/// same path, so that the paths that Trial prints are valid on the host too.
 fn advice(arguments: impl IntoIterator<Item = String>) -> String {
     let words: Vec<String> = arguments.into_iter().map(|argument| shell_word(&argument)).collect();
     format!(

@@ -17,7 +17,7 @@ pub enum LoadError {
     /// A command or its folder cannot be written to a scenario file.
     #[error("`{}` is not valid UTF-8\n  hint: rename it", printable(.0))]
     NotUnicode(String),
-    /// The host lacks something that the programs need. The error has its own hint.
+    /// The host lacks something that the programs need. The inner error includes its own hint.
     #[error("{0}")]
     Host(io::Error),
     #[error("{0}")]

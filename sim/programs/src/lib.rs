@@ -1,7 +1,8 @@
 //! The executors of real programs: in virtual time, in real time, and on real Kafka nodes.
 //!
-//! [`programs`] loads a scenario and builds its commands, with those of its `databases`, `containers` and `builtin`
-//! hosts. [`portable`] keeps this machine's paths and the user's secrets out of what is written.
+//! [`programs`] loads a scenario and builds its commands, including those for its `databases`, `containers` and
+//! `builtin` programs. [`portable`] keeps this machine's paths and the user's secrets out of the files that Trial
+//! writes.
 #![forbid(unsafe_code)]
 
 pub mod builtin;
@@ -18,19 +19,25 @@ pub mod kafka;
 pub mod portable;
 pub mod programs;
 mod security;
-pub mod temporary;
+pub mod temp_space;
 
 use sim_runner::trial as runner;
 use sim_runner::trial::{Outcome, Wanted};
 use sim_scenario::scenario::Scenario;
-use sim_world::world::external::{Gateway, Site};
+use sim_world::world::external::{Gateway, GatewayLocation};
 
 pub use error::LoadError;
 
-/// The recording in a trial's folder.
+/// The file name of the traffic recording in a trial's folder.
 pub const RECORDING: &str = "traffic.bin";
 
-/// Runs one trial with real clients, or its replay, on this thread. `scenario` is the case of the seed.
-pub fn run(scenario: &Scenario, seed: u64, site: &Site, gateway: &mut dyn Gateway, wanted: Wanted<'_>) -> Outcome {
-    runner::run_real(scenario, seed, site, gateway, wanted, identify::identify)
+/// Runs or replays one trial with real clients, on this thread. `scenario` is the concrete case for `seed`.
+pub fn run(
+    scenario: &Scenario,
+    seed: u64,
+    location: &GatewayLocation,
+    gateway: &mut dyn Gateway,
+    options: Wanted<'_>,
+) -> Outcome {
+    runner::run_real(scenario, seed, location, gateway, options, identify::identify)
 }

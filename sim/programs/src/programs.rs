@@ -17,12 +17,13 @@ use crate::builtin::commands as builtin;
 use crate::databases::commands as databases;
 use crate::gateway::{Command, Echo, Watch};
 
-/// Reads a file whose programs are to run in virtual time. `command` replaces its own.
+/// Loads a scenario file whose programs will run in virtual time. A non-empty `command` replaces the file's command.
 pub fn load_virtual(path: &Path, command: &[OsString], assignments: &[Assignment]) -> Result<Loaded, LoadError> {
     load_in(Time::Virtual, path, command, assignments)
 }
 
-/// The same in either time. Every file that is derived from it is [portable].
+/// Loads a scenario file for the given kind of time, and prepares its programs. Every file derived from the result is
+/// [portable].
 pub fn load_in(time: Time, path: &Path, command: &[OsString], assignments: &[Assignment]) -> Result<Loaded, LoadError> {
     let mut loaded = read(path, Some(time), assignments)?;
     let mut given = None;
@@ -43,18 +44,18 @@ pub fn load_in(time: Time, path: &Path, command: &[OsString], assignments: &[Ass
     crate::builtin::requests::Plan::new(&portable::attach(scenario)).map_err(LoadError::Host)?;
     databases::prepare(scenario, &base(path)).map_err(LoadError::Host)?;
     if cfg!(virtual_time) && scenario.programs.iter().any(|group| group.image.is_some()) {
-        // This fills the cache, so that no trial's time limit pays for it.
+        // Fill the image cache now, so that unpacking does not count against a trial's time limit.
         commands(scenario, time, &base(path), Path::new(""), Echo::No).map_err(LoadError::Host)?;
     }
     Ok(loaded)
 }
 
-/// Reads a file for real clients, and prepares nothing. `time` overrides the file's.
+/// Reads a scenario file for real clients, without preparing its programs. `time` overrides the file's setting.
 pub fn read(path: &Path, time: Option<Time>, assignments: &[Assignment]) -> Result<Loaded, LoadError> {
     Ok(files::load_for_real_clients(path, time)?.assigned_for_real_clients(assignments, time)?)
 }
 
-/// The clock that a file asks for. `None` for an invalid file too: loading it reports the error.
+/// The file's `time` setting. Also `None` if the file is invalid, since loading it reports that error.
 pub fn time_of(path: &Path, assignments: &[Assignment]) -> Option<Time> {
     read(path, None, assignments).ok()?.scenario.time
 }
@@ -84,8 +85,9 @@ pub fn path_text(path: &Path) -> Result<String, LoadError> {
     text.ok_or_else(|| LoadError::NotUnicode(path.display().to_string()))
 }
 
-/// What to run for each client, of which the first is the command. `base` is the folder of the scenario's file, and
-/// `logs` that for their output. `time` is not the scenario's when `confirm` runs it.
+/// The command for each client. Index 0 is the scenario's main command, if it has one. `base` is the folder of the
+/// scenario file, and `logs` is the folder for the commands' output. `time` differs from the scenario's under
+/// `trial confirm`.
 pub fn commands(
     scenario: &Scenario,
     time: Time,
@@ -130,7 +132,7 @@ pub fn commands(
             };
             let mut command = of(name, &log, &group.command, watch);
             command.is_database = group.database.is_some();
-            // A database opens its files at once.
+            // A snapshot would not help a database, which opens its files as soon as it starts.
             command.wants_snapshot = !command.is_database;
             command.cores = group.cores.unwrap_or(1);
             command.env.clone_from(&group.env);
@@ -171,7 +173,7 @@ pub fn main_command(argv: Vec<OsString>, directory: Option<PathBuf>, logs: &Path
     }
 }
 
-/// The default limits are made for trials of seconds. Those that the scenario has set stay.
+/// Raises the default limits, which are meant for trials that last seconds. Limits that the scenario sets are kept.
 pub fn raise_limits(scenario: &mut Scenario) {
     const DAY: Duration = Duration::from_secs(24 * 3600);
     let empty = files::text_for_real_clients("defaults", "").expect("an empty scenario is valid");

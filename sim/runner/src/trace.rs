@@ -1,4 +1,4 @@
-//! The history of a trial as people read it: with names in the place of ids.
+//! The human-readable history of a trial, with names instead of ids.
 
 use core::fmt;
 use std::sync::Arc;
@@ -8,12 +8,12 @@ use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{NodeId, Offset, TopicId};
 use bytes::Bytes;
 use reports::numbers::size;
+use sim_events::describe::{self, error_name};
 use sim_events::history::{
     At, CommitEnded, CommitInvoked, ConsumerFailure, Entry, Environment, Paused, ProcessEnded, ProcessOutcome,
-    Processing, SendFailed, SendPromise, SendUnknown, SendsOk, ServiceCalled, ShareStep, Sought, SoughtTo,
+    Processing, SeekInvoked, SeekToInvoked, SendFailed, SendGuarantees, SendUnknown, SendsOk, ServiceCalled, ShareStep,
     TransactionStep, Uid, What,
 };
-use sim_events::words::{self, error_name};
 
 /// The events of a trial in order: what clients sent, polled, processed and committed, and what the faults did.
 /// User-defined checks read it ([`crate::harness::Trial::check`], [`crate::harness::Trial::invariant`]).
@@ -21,7 +21,7 @@ use sim_events::words::{self, error_name};
 pub struct History {
     events: Vec<Event>,
     records: SortedMap<Uid, Sent>,
-    /// The records that close a trial: they are not reported.
+    /// The probe records that are sent at the end of a trial. They are left out of the history.
     probes: SortedSet<Uid>,
     names: SortedMap<NodeId, Arc<str>>,
     topics: SortedMap<TopicId, Arc<str>>,
@@ -224,7 +224,7 @@ pub enum Happened {
 }
 
 impl History {
-    /// Of nothing yet, in a trial whose nodes people call so.
+    /// An empty history. `names` has the display name of each node.
     pub(crate) fn new(names: &SortedMap<NodeId, String>) -> History {
         let names = names.iter().map(|(id, name)| (*id, name.as_str().into()));
         History {
@@ -291,7 +291,7 @@ impl History {
                 error: None,
             } if **of == *group => {
                 let mut offsets = offsets.iter();
-                let (_, offset) = offsets.find(|(place, _)| place.is(partition))?;
+                let (_, offset) = offsets.find(|(location, _)| location.is(partition))?;
                 Some(*offset)
             }
             _ => None,
@@ -306,15 +306,15 @@ impl History {
         })
     }
 
-    // ---- making
+    // ---- building
 
-    /// A topic exists.
+    /// Registers a topic's name.
     pub(crate) fn name_topic(&mut self, topic: TopicId, name: &str) {
         self.topics.insert(topic, name.into());
     }
 
-    /// Whether the line is about nothing but records that close a trial, or is a detail of a share consumer.
-    pub(crate) fn leaves_out(&mut self, entry: &Entry) -> bool {
+    /// Whether to omit an entry, because it concerns only probe records or is an internal step of a share consumer.
+    pub(crate) fn omits(&mut self, entry: &Entry) -> bool {
         match &entry.what {
             What::SendInvoked(sent) if sent.is_probe => self.probes.insert(sent.uid),
             What::SendsOk(SendsOk { uids, .. }) => self.probes.contains(&uids[0]),
@@ -327,7 +327,7 @@ impl History {
         }
     }
 
-    /// Adds a line, and returns the event that it became.
+    /// Appends an entry, and returns the resulting event.
     pub(crate) fn add(&mut self, entry: &Entry) -> &Event {
         let who = self.name_of(entry.process);
         if let What::SendInvoked(sent) = &entry.what {
@@ -369,7 +369,7 @@ impl History {
                 error: *error,
             },
             What::ProducerOpened(config) => Happened::ProducerOpened {
-                acks: SendPromise::of(config).acks,
+                acks: SendGuarantees::of(config).acks,
             },
             What::ConsumerOpened(_) => Happened::ConsumerOpened,
             What::BufferHeld(bytes) => Happened::BufferHeld(*bytes),
@@ -380,13 +380,13 @@ impl History {
                     "no offset for {}, and auto.offset.reset is none",
                     self.partition(*partition)
                 ),
-                ConsumerFailure::LogCut(partition, position) => {
+                ConsumerFailure::LogTruncated(partition, position) => {
                     format!(
                         "{} was truncated below its position, offset {position}",
                         self.partition(*partition)
                     )
                 }
-                ConsumerFailure::NoPlace(group, error) => {
+                ConsumerFailure::JoinRejected(group, error) => {
                     format!("it cannot join group {group}: {}", error_name(*error))
                 }
             }),
@@ -399,11 +399,11 @@ impl History {
                 });
                 Happened::Polled(reads.collect())
             }
-            What::Sought(Sought { partition, to }) => Happened::Sought {
+            What::SeekInvoked(SeekInvoked { partition, to }) => Happened::Sought {
                 partition: self.partition(*partition),
                 to: *to,
             },
-            What::SoughtTo(SoughtTo { partition, spec }) => Happened::SoughtTo {
+            What::SeekToInvoked(SeekToInvoked { partition, spec }) => Happened::SoughtTo {
                 partition: self.partition(*partition),
                 spec: *spec,
             },
@@ -510,7 +510,7 @@ impl fmt::Debug for Partition {
 }
 
 impl fmt::Display for Event {
-    /// One line: when, who, what.
+    /// Formats the event on one line: time, actor and action.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {} {}", self.at.time, self.who, self.what)
     }
@@ -519,7 +519,9 @@ impl fmt::Display for Event {
 impl fmt::Display for Happened {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let positions = |offsets: &[(Partition, Offset)]| {
-            let named = offsets.iter().map(|(place, offset)| format!("{place}@{}", offset.0));
+            let named = offsets
+                .iter()
+                .map(|(location, offset)| format!("{location}@{}", offset.0));
             named.collect::<Vec<_>>().join(", ")
         };
         match self {
@@ -541,7 +543,7 @@ impl fmt::Display for Happened {
                     error_name(*error)
                 )
             }
-            Happened::ProducerOpened { acks } => write!(f, "opens a producer with acks={}", words::acks(*acks)),
+            Happened::ProducerOpened { acks } => write!(f, "opens a producer with acks={}", describe::acks(*acks)),
             Happened::ConsumerOpened => f.write_str("opens a consumer"),
             Happened::BufferHeld(bytes) => write!(
                 f,
@@ -554,7 +556,7 @@ impl fmt::Display for Happened {
                 error,
                 ..
             } => {
-                let offsets = words::acknowledged_offsets(offsets);
+                let offsets = describe::acknowledged_offsets(offsets);
                 match error {
                     None => write!(f, "completes its request to {offsets} of {partition}"),
                     Some(error) => write!(f, "fails to {offsets} of {partition}: {}", error_name(*error)),
@@ -568,7 +570,9 @@ impl fmt::Display for Happened {
                 [first, .., last] => write!(f, "polls {} records, {first} to {last}", reads.len()),
             },
             Happened::Sought { partition, to } => write!(f, "seeks to {partition}@{}", to.0),
-            Happened::SoughtTo { partition, spec } => write!(f, "seeks {} of {partition}", words::edge(*spec)),
+            Happened::SoughtTo { partition, spec } => {
+                write!(f, "seeks {} of {partition}", describe::seek_target(*spec))
+            }
             Happened::Paused {
                 partition,
                 is_paused: true,
@@ -605,8 +609,8 @@ impl fmt::Display for Happened {
                     write!(f, " for record {}", uid.0)?;
                 }
                 let effect = if *effect { "takes effect" } else { "has no effect" };
-                let answer = if *ok { "success" } else { "a failure" };
-                write!(f, ": it {effect}, and the answer is {answer}")
+                let response = if *ok { "success" } else { "a failure" };
+                write!(f, ": it {effect}, and the answer is {response}")
             }
             Happened::Transaction { transactional_id, step } => match step {
                 TransactionStep::Initialized(..) => write!(f, "initialises transactional id {transactional_id:?}"),
@@ -615,13 +619,18 @@ impl fmt::Display for Happened {
                     write!(f, "sends offsets of {group} to transaction {}", number.0)
                 }
                 TransactionStep::EndInvoked(number, end) => {
-                    write!(f, "asks to {} transaction {}", words::decision(*end), number.0)
+                    write!(f, "asks to {} transaction {}", describe::decision(*end), number.0)
                 }
                 TransactionStep::Ended(number, end, ErrorCode::None) => {
-                    write!(f, "completes the {} of transaction {}", words::decision(*end), number.0)
+                    write!(
+                        f,
+                        "completes the {} of transaction {}",
+                        describe::decision(*end),
+                        number.0
+                    )
                 }
                 TransactionStep::Ended(number, end, error) => {
-                    let (end, error) = (words::decision(*end), error_name(*error));
+                    let (end, error) = (describe::decision(*end), error_name(*error));
                     write!(f, "fails to {end} transaction {}: {error}", number.0)
                 }
                 TransactionStep::Failed(error) => {
@@ -660,7 +669,10 @@ impl fmt::Display for Happened {
                     )
                 }
                 Environment::Ended => write!(f, "exits"),
-                Environment::Panicked { place, message } => write!(f, "panics at {place}: {message}"),
+                Environment::Panicked {
+                    place: location,
+                    message,
+                } => write!(f, "panics at {location}: {message}"),
                 Environment::FaultBegan(fault, _) => write!(f, "fault begins: {fault}"),
                 Environment::FaultEnded(fault) => write!(f, "fault ends: {fault}"),
                 Environment::FaultTargets(_) | Environment::ClockChanged(_) => write!(f, "is affected by a fault"),

@@ -1,4 +1,4 @@
-//! From the text of a scenario file to a [`scenario::Scenario`] and its fault plan. This crate reads no files.
+//! Turns the text of a scenario file into a [`scenario::Scenario`] and its fault plan. This crate reads no files.
 #![forbid(unsafe_code)]
 
 pub mod faults;

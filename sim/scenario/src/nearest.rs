@@ -1,13 +1,13 @@
-//! The known word that a mistyped one was probably meant to be.
+//! "Did you mean" suggestions for mistyped names.
 
-/// The candidate closest to `word`, if it is close enough to be what was meant.
+/// The candidate closest to `word`, if it is close enough for `word` to be a typo of it.
 pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    let plain = |text: &str| text.to_lowercase().replace(['_', '-', '.', ' '], "");
-    let wanted = plain(word);
-    let allowed = (wanted.chars().count() + 1).div_ceil(4);
+    let normalize = |text: &str| text.to_lowercase().replace(['_', '-', '.', ' '], "");
+    let normalized = normalize(word);
+    let allowed = (normalized.chars().count() + 1).div_ceil(4);
     let distances = candidates
         .into_iter()
-        .map(|candidate| (strsim::osa_distance(&wanted, &plain(candidate)), candidate));
+        .map(|candidate| (strsim::osa_distance(&normalized, &normalize(candidate)), candidate));
     distances
         .filter(|(distance, _)| *distance <= allowed)
         .min_by_key(|(distance, _)| *distance)

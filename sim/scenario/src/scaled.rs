@@ -1,34 +1,36 @@
-//! Durations that a seed decides: by `libm`, so that no release of the standard library rounds them in another way.
+//! Scaled and random durations. They use `libm`, so that their rounding does not depend on the standard library's
+//! version.
 
 use core::time::Duration;
 
 use broker_core::random::Random;
 
-/// `duration` times `factor`, to the nearest nanosecond. Nothing for factors that are not above 0, and the longest
-/// duration for those that lead beyond it.
+/// `duration` times `factor`, rounded to the nearest nanosecond. Returns zero unless `factor` is positive, and
+/// saturates at `Duration::MAX`.
 pub fn scaled(duration: Duration, factor: f64) -> Duration {
     let seconds = duration.as_secs() as f64 + f64::from(duration.subsec_nanos()) / 1e9;
     let product = seconds * factor;
-    let whole = libm::trunc(product);
-    // The rest is exact; rounded up, it may be a second.
-    let nanos = libm::rint((product - whole) * 1e9);
-    if whole >= u64::MAX as f64 {
+    let whole_seconds = libm::trunc(product);
+    // The fractional part is exact, but may round up to a full second.
+    let nanos = libm::rint((product - whole_seconds) * 1e9);
+    if whole_seconds >= u64::MAX as f64 {
         return Duration::MAX;
     }
-    Duration::from_secs(whole as u64).saturating_add(Duration::from_nanos(nanos as u64))
+    Duration::from_secs(whole_seconds as u64).saturating_add(Duration::from_nanos(nanos as u64))
 }
 
-/// A duration in nanoseconds, exponentially distributed with this mean, at least one.
+/// An exponentially distributed duration with this mean, in nanoseconds. At least 1.
 #[inline]
 pub fn exponential(mean: f64, random: &mut Random) -> u64 {
     ((-libm::log(1.0 - random.unit()) * mean) as u64).max(1)
 }
 
-/// A duration in nanoseconds, log-normally distributed: `median`, and one of a hundred longer than `tail` times that.
+/// A log-normally distributed duration in nanoseconds, with this `median` and a 99th percentile of `tail` times the
+/// median.
 pub fn log_normal(median: Duration, tail: f64, random: &mut Random) -> u64 {
-    /// What one of a hundred normally distributed numbers exceeds, in standard deviations.
+    /// The 99th percentile of the standard normal distribution.
     const P99: f64 = 2.326_347_874;
-    // Box and Muller's transformation.
+    // The Box-Muller transform.
     let length = libm::sqrt(-2.0 * libm::log(1.0 - random.unit()));
     let normal = length * libm::cos(core::f64::consts::TAU * random.unit());
     (median.as_nanos() as f64 * libm::exp(normal * libm::log(tail) / P99)) as u64
@@ -72,7 +74,7 @@ mod tests {
         assert_eq!(scaled(Duration::MAX, 2.0), Duration::MAX);
     }
 
-    /// Plans of earlier releases stay: this is how the standard library rounds at present.
+    /// The rounding must match the standard library's current behaviour, so that existing seeds keep their fault plans.
     #[test]
     #[allow(clippy::disallowed_methods)]
     fn it_is_what_the_standard_library_says() {

@@ -1,4 +1,4 @@
-//! What a registry needs of a format.
+//! The interface that each schema format implements for the registry.
 
 use std::sync::Arc;
 
@@ -7,12 +7,12 @@ use serde_json::Value;
 /// Appends the payload of a value, or says why it does not fit. Equal values give equal bytes.
 pub(crate) type Encode = Arc<dyn Fn(&Value, &mut Vec<u8>) -> Result<(), String> + Send + Sync>;
 
-/// The name and text of each schema that another one uses, directly or not. Each follows those that it uses itself.
+/// The name and text of each schema that a schema references, directly or indirectly, with dependencies first.
 pub(crate) type Imports<'a> = [(&'a str, &'a str)];
 
 /// A parsed schema.
 pub(crate) trait Codec: Send + Sync {
-    /// The schema without its layout. For Protobuf this is the registry's `serialized` format.
+    /// The schema in a form that ignores formatting. For Protobuf this is the registry's `serialized` format.
     fn canonical(&self) -> &str;
 
     /// Checks the defaults of Avro fields, which the registry does only when it is asked to normalize a schema.
@@ -21,7 +21,7 @@ pub(crate) trait Codec: Send + Sync {
         Ok(())
     }
 
-    /// `message` selects one of a Protobuf file.
+    /// For Protobuf, `message` selects one of the file's messages.
     fn encoder(self: Arc<Self>, message: Option<&str>) -> Result<Encode, String>;
 
     fn decode(&self, payload: &[u8]) -> Option<Value>;

@@ -1,9 +1,10 @@
-//! Schemas, and records in the framing of Confluent's Schema Registry: a zero, the schema's id, and the payload.
+//! Schemas, and records in the wire format of Confluent's Schema Registry: a zero byte, the schema id, and the payload.
 //!
 //! A [`Registry`] is a plain value. The same registrations in the same order give the same ids, so the gateway, the
-//! checks and a replay each keep their own. Records are JSON on Trial's side, whatever their format.
+//! checks and a replay each keep their own copy. Inside Trial, records of every format are represented as JSON.
 //!
-//! Only the `trial` command enables `formats`. Without it no library of a format is compiled, and no schema registers.
+//! Only the `trial` command enables the `formats` feature. Without it, the format libraries are not compiled and every
+//! registration fails.
 #![forbid(unsafe_code)]
 
 mod codec;

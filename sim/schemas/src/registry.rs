@@ -12,10 +12,10 @@ use crate::formats::compile;
 use crate::schema::{Format, Reference, Registration};
 
 const MAGIC: u8 = 0;
-/// The most versions of all subjects together, and the most bytes of their texts.
+/// The limits on the total number of versions across all subjects, and on their total size in bytes.
 const MAX_VERSIONS: usize = 10_000;
 const MAX_BYTES: usize = 32 << 20;
-/// The most schemas that one uses, directly or not.
+/// The limit on the schemas that one schema references, directly or indirectly.
 const MAX_IMPORTS: usize = 100;
 
 #[cfg(not(feature = "formats"))]
@@ -26,7 +26,7 @@ fn compile(_: Format, _: &str, _: &crate::codec::Imports<'_>) -> Result<Arc<dyn 
 /// A schema registry that checks no compatibility rules, and deletes nothing.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Registry {
-    /// The id of each is its index plus one.
+    /// A schema's id is its index plus one.
     schemas: Vec<Arc<Schema>>,
     /// The ids of each subject's versions.
     pub(crate) subjects: BTreeMap<String, Vec<u32>>,
@@ -37,13 +37,13 @@ pub(crate) struct Schema {
     pub format: Format,
     pub text: String,
     pub references: Vec<Reference>,
-    /// The names and ids of all that it uses, each after those that it uses itself.
+    /// The names and ids of all schemas that this one references, with dependencies first.
     imports: Vec<(String, u32)>,
     pub codec: Arc<dyn Codec>,
 }
 
 impl Registry {
-    /// Adds a schema to its subject unless it is there, and returns its id and version.
+    /// Adds a schema to its subject unless it is already registered there, and returns its id and version.
     pub fn register(&mut self, registration: &Registration) -> Result<(u32, i32), String> {
         let (schema, subject) = (self.parse(registration)?, &registration.subject);
         if let Some(found) = self.find(subject, &schema) {
@@ -66,18 +66,17 @@ impl Registry {
         Ok((id, versions.len() as i32))
     }
 
-    /// Whether it has no schema.
     pub fn is_empty(&self) -> bool {
         self.schemas.is_empty()
     }
 
-    /// A framed key or value as JSON, if its schema is registered and it can be read with that.
+    /// Decodes a framed key or value to JSON. `None` if its schema is not registered or the payload does not match it.
     pub fn decode(&self, bytes: &[u8]) -> Option<Value> {
         let (id, payload) = bytes.strip_prefix(&[MAGIC])?.split_first_chunk()?;
         self.schema(u32::from_be_bytes(*id))?.codec.decode(payload)
     }
 
-    /// The serializer of a schema. `message` selects one of a Protobuf file instead of the first.
+    /// The serializer for a schema. For Protobuf, `message` selects a message other than the file's first.
     pub fn serializer(&self, id: u32, message: Option<&str>) -> Result<Serializer, String> {
         let schema = Arc::clone(self.schema(id).ok_or("the schema is not registered")?);
         if message.is_some() && schema.format != Format::Protobuf {
@@ -96,7 +95,7 @@ impl Registry {
         self.schemas.get((id as usize).checked_sub(1)?)
     }
 
-    /// The id and number of a version, of which -1 is the latest.
+    /// Looks up a version of a subject, where -1 means the latest. Returns the schema id and the version number.
     pub(crate) fn version(&self, subject: &str, version: i32) -> Option<(u32, i32)> {
         let mut versions = self.subjects.get(subject)?.iter().copied().zip(1..);
         match version {
@@ -184,7 +183,7 @@ impl Serializer {
         (self.encode)(&value, &mut bytes).map(|()| bytes)
     }
 
-    /// A framed value that reads the same, with about `size` bytes.
+    /// Pads a framed value to about `size` bytes without changing what it decodes to.
     pub fn padded(&self, value: &[u8], size: usize) -> Vec<u8> {
         [value, &self.schema.codec.padding(size.saturating_sub(value.len()))].concat()
     }

@@ -21,9 +21,9 @@ const LEVELS: [&str; 7] = [
 ];
 
 /// The registry's error code, whose first three digits are the HTTP status, and a message.
-pub type Refusal = (u32, String);
+pub type ApiError = (u32, String);
 
-/// A registry that answers requests.
+/// The REST API on top of a [`Registry`].
 pub struct Api {
     registry: Registry,
     /// Compatibility levels by subject. Some clients set one and expect to read it back; nothing enforces it.
@@ -32,7 +32,6 @@ pub struct Api {
 }
 
 impl Api {
-    /// Serves `registry`.
     pub fn new(registry: Registry) -> Api {
         Api {
             registry,
@@ -46,8 +45,8 @@ impl Api {
         core::mem::take(&mut self.added)
     }
 
-    /// Answers a request. `target` is its path and query.
-    pub fn call(&mut self, method: &str, target: &str, body: &[u8]) -> Result<Value, Refusal> {
+    /// Handles a request. `target` is its path and query.
+    pub fn call(&mut self, method: &str, target: &str, body: &[u8]) -> Result<Value, ApiError> {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let is_serialized = query.split('&').any(|pair| pair == "format=serialized");
         let segments = path.split('/').filter(|segment| !segment.is_empty());
@@ -121,7 +120,7 @@ impl Api {
                 self.levels.insert(segments.get(1).map(ToString::to_string), level);
                 Ok(json!({ "compatibility": level }))
             }
-            // Clients take a 404 here for "compatible", and for "already deleted".
+            // Respond with 501, because clients would take a 404 to mean "compatible" or "already deleted".
             (_, ["compatibility", ..]) => Err((501, "Trial's registry does not check compatibility".to_owned())),
             ("DELETE", _) => Err((501, "Trial's registry deletes nothing".to_owned())),
             _ => Err((
@@ -131,7 +130,7 @@ impl Api {
         }
     }
 
-    fn versions(&self, subject: &str) -> Result<usize, Refusal> {
+    fn versions(&self, subject: &str) -> Result<usize, ApiError> {
         self.registry
             .subjects
             .get(subject)
@@ -139,19 +138,19 @@ impl Api {
             .ok_or_else(|| (40401, format!("Subject '{subject}' not found.")))
     }
 
-    fn version(&self, subject: &str, (id, version): (u32, i32), is_serialized: bool) -> Result<Value, Refusal> {
+    fn version(&self, subject: &str, (id, version): (u32, i32), is_serialized: bool) -> Result<Value, ApiError> {
         let mut body = self.schema(id, is_serialized)?;
         (body["subject"], body["id"], body["version"]) = (subject.into(), id.into(), version.into());
         Ok(body)
     }
 
-    fn schema(&self, id: u32, is_serialized: bool) -> Result<Value, Refusal> {
+    fn schema(&self, id: u32, is_serialized: bool) -> Result<Value, ApiError> {
         let schema = self
             .registry
             .schema(id)
             .ok_or((40403, format!("Schema {id} not found")))?;
         let mut body = match schema.format {
-            // Only Java's parser allows comments.
+            // Strip comments, since only Java's Avro parser allows them.
             Format::Avro => json!({ "schema": without_comments(&schema.text).trim_start() }),
             Format::Protobuf if is_serialized => {
                 json!({ "schemaType": schema.format, "schema": schema.codec.canonical() })
@@ -165,7 +164,7 @@ impl Api {
     }
 }
 
-fn registration(subject: &str, body: &[u8]) -> Result<Registration, Refusal> {
+fn registration(subject: &str, body: &[u8]) -> Result<Registration, ApiError> {
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]
     struct Body {
@@ -182,6 +181,6 @@ fn registration(subject: &str, body: &[u8]) -> Result<Registration, Refusal> {
     })
 }
 
-fn invalid(why: String) -> Refusal {
+fn invalid(why: String) -> ApiError {
     (42201, format!("Invalid schema: {why}"))
 }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum Format {
-    /// Apache Avro, which the registry assumes.
+    /// Apache Avro, the registry's default.
     #[default]
     Avro,
     /// Protocol Buffers: the text of a `.proto` file, or its descriptor in Base64.
@@ -15,26 +15,24 @@ pub enum Format {
     Json,
 }
 
-/// A schema for a subject. Recordings store it.
+/// A request to register a schema under a subject. Stored in recordings.
 #[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 pub struct Registration {
     /// Usually `TOPIC-value` or `TOPIC-key`.
     pub subject: String,
-    /// The language of `text`.
     pub format: Format,
-    /// The schema.
     pub text: String,
-    /// The registered schemas that it uses.
+    /// The registered schemas that this schema references.
     pub references: Vec<Reference>,
 }
 
-/// A schema that another one uses.
+/// A reference from one schema to another.
 #[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 pub struct Reference {
-    /// What the other calls it: an Avro type, a Protobuf import, or the URL of a `$ref`.
+    /// The name that the referring schema uses: an Avro type, a Protobuf import, or the URL of a `$ref`.
     pub name: String,
-    /// Where it is registered.
+    /// The subject of the referenced schema.
     pub subject: String,
-    /// Its version there, from 1. The latest is -1.
+    /// The version within that subject, starting at 1. -1 means the latest.
     pub version: i32,
 }

@@ -1,4 +1,5 @@
-//! Known encodings, the REST calls, and damaged input. `PROPTEST_CASES` makes the last a longer fuzz run.
+//! Tests of known encodings, the REST calls, and corrupted input. Raise `PROPTEST_CASES` to fuzz corrupted input for
+//! longer.
 
 use std::sync::LazyLock;
 
@@ -143,8 +144,8 @@ fn the_api_accepts_what_the_registrys_parsers_accept() {
         let body = json!({ "schemaType": format, "schema": schema }).to_string();
         for (normalize, is_accepted) in [(false, verdict != "invalid"), (true, verdict == "valid")] {
             let target = format!("/subjects/s/versions?normalize={normalize}");
-            let answer = Api::new(Registry::default()).call("POST", &target, body.as_bytes());
-            assert_eq!(answer.is_ok(), is_accepted, "{line}: {answer:?}");
+            let response = Api::new(Registry::default()).call("POST", &target, body.as_bytes());
+            assert_eq!(response.is_ok(), is_accepted, "{line}: {response:?}");
         }
     }
 }
@@ -305,7 +306,7 @@ fn the_api_registers_and_looks_up() {
     }
     let added = api.take_added();
     assert_eq!(added.len(), 3);
-    // Recordings have this form.
+    // Recordings store registrations in this form.
     assert_eq!(
         json!(added[2]),
         json!({ "subject": "c", "format": "AVRO", "text": "\"long\"", "references": [] })

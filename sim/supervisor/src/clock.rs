@@ -1,6 +1,6 @@
 //! Virtual time, and the clocks that a program reads it from.
 
-/// Nanoseconds of virtual time, or on a [`Clock`].
+/// Nanoseconds of virtual time, or a reading of a [`Clock`].
 pub type Nanos = u64;
 
 pub(crate) const NEVER: Nanos = Nanos::MAX;
@@ -8,15 +8,16 @@ pub(crate) const MICROSECOND: Nanos = 1_000;
 pub(crate) const MILLISECOND: Nanos = 1_000_000;
 pub(crate) const SECOND: Nanos = 1_000_000_000;
 
-/// The virtual time that a clock read takes at least, so that a loop that waits for the clock ends.
+/// The minimum virtual time that a clock read takes, so that a loop that busy-waits on the clock terminates.
 pub(crate) const CLOCK_READ_COST: Nanos = MICROSECOND;
-/// After a call that takes time, this many clock reads take no more than that.
+/// After a system call that takes time, this many clock reads cost exactly [`CLOCK_READ_COST`].
 pub(crate) const EVEN_READS: usize = 16;
-/// What further reads take, in a cycle.
+/// The costs of further clock reads, used cyclically.
 ///
-/// A calibration loop doubles its work until two reads are far enough apart: 1,001 ns for .NET. Work takes no time, so
-/// even steps would never end it. The length is prime, so that each read of such a loop meets each step.
-/// No step is shorter than usual, because other loops multiply their work by the time that is missing.
+/// A calibration loop doubles its work until two reads are far enough apart: 1,001 ns for .NET. Work takes no virtual
+/// time, so with constant costs it would never end. The cycle's length is prime, so that each read in such a loop meets
+/// each cost. No cost is below [`CLOCK_READ_COST`], because other loops scale their work by the time that is still
+/// missing.
 pub(crate) const UNEVEN_READ_COSTS: [Nanos; 13] = [
     1_200, 1_200, 1_000, 1_000, 1_000, 1_000, 1_000, 10_100, 1_000, 1_000, 1_000, 1_000, 1_000,
 ];
@@ -24,9 +25,9 @@ pub(crate) const UNEVEN_READ_COSTS: [Nanos; 13] = [
 /// A clock that runs at a constant rate.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Clock {
-    /// A moment of virtual time that has passed.
+    /// A past moment of virtual time that serves as the reference point.
     pub since: Nanos,
-    /// The reading at that moment.
+    /// The clock's reading at `since`.
     pub reading: Nanos,
     /// Nanoseconds per nanosecond of virtual time, in units of 2^-[`Clock::RATE_BITS`]. Not 0.
     pub rate: u64,
@@ -36,7 +37,7 @@ impl Clock {
     /// The number of fractional bits of a rate.
     pub const RATE_BITS: u32 = 44;
 
-    /// An exact clock with this reading at time 0.
+    /// A clock without drift that shows `reading` at virtual time 0.
     pub const fn starting_at(reading: Nanos) -> Clock {
         Clock {
             since: 0,
@@ -50,7 +51,7 @@ impl Clock {
         self.reading + elapsed as u64
     }
 
-    /// The earliest time at which it shows `reading` or more.
+    /// The earliest virtual time at which the clock shows `reading` or more.
     fn when(&self, reading: Nanos) -> Nanos {
         let elapsed = u128::from(reading.saturating_sub(self.reading)) << Clock::RATE_BITS;
         let elapsed = u64::try_from(elapsed.div_ceil(u128::from(self.rate)));
@@ -61,7 +62,7 @@ impl Clock {
 /// The clocks of one program.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Clocks {
-    /// `CLOCK_MONOTONIC`. It also stands in for the boot time clock.
+    /// `CLOCK_MONOTONIC`, which also serves as `CLOCK_BOOTTIME`.
     pub monotonic: Clock,
     /// `CLOCK_REALTIME`, since the Unix epoch.
     pub wall: Clock,
@@ -74,10 +75,11 @@ pub(crate) enum ClockKind {
 }
 
 impl ClockKind {
-    /// A bit for each id of a wall clock: `CLOCK_REALTIME`, its coarse and alarm forms, and `CLOCK_TAI`.
+    /// A bit mask of the wall clock ids: `CLOCK_REALTIME`, its coarse and alarm variants, and `CLOCK_TAI`.
     pub const WALL_IDS: u32 = 1 | 1 << 5 | 1 << 8 | 1 << 11;
 
-    /// The CPU time clocks of the calling process and thread. Those of others have negative ids.
+    /// A bit mask of the CPU-time clock ids of the calling process and thread. The clocks of other processes and
+    /// threads have negative ids.
     pub const CPU_IDS: u32 = 1 << 2 | 1 << 3;
 
     pub fn is_cpu_time(id: i32) -> bool {
@@ -94,7 +96,8 @@ impl ClockKind {
     }
 }
 
-/// A reading that a wait ends at. Its virtual time changes when the clock is set or changes its rate.
+/// The clock reading at which a wait ends. The corresponding virtual time changes when the clock is set or changes its
+/// rate.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Deadline {
     pub clock: ClockKind,
@@ -113,7 +116,7 @@ impl Clocks {
         self.get(kind).at(now)
     }
 
-    /// A relative timeout, which setting the wall clock does not move.
+    /// The deadline of a relative timeout, which setting the wall clock does not affect.
     pub(crate) fn after(&self, now: Nanos, timeout: Nanos) -> Deadline {
         Deadline {
             clock: ClockKind::Monotonic,
@@ -129,7 +132,7 @@ impl Clocks {
         deadline.reading.saturating_sub(self.read(deadline.clock, now))
     }
 
-    /// The same clocks from `now` on, with the monotonic one ahead by `lead` nanoseconds.
+    /// Returns these clocks with the monotonic one shifted ahead by `lead` nanoseconds from `now` on.
     pub(crate) fn with_monotonic_lead(self, lead: i64, now: Nanos) -> Clocks {
         let monotonic = Clock {
             since: now,
@@ -139,8 +142,8 @@ impl Clocks {
         Clocks { monotonic, ..self }
     }
 
-    /// Changes to `new` at `now`. A program may have read its clock after the moment of the change, so the monotonic
-    /// clock keeps what it has gained since.
+    /// Switches to `new` at `now`. The monotonic clock never goes back, since a program may already have read it after
+    /// the moment when the change was due.
     pub(crate) fn change(&mut self, new: Clocks, now: Nanos) {
         let monotonic = Clock {
             since: now,

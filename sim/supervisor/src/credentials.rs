@@ -11,7 +11,7 @@ pub struct Credentials {
     pub user: Ids,
     pub group: Ids,
     pub groups: Vec<u32>,
-    /// Root has asked to stay privileged under another user, as `setpriv` does.
+    /// Whether root has asked to keep its capabilities after switching user, as `setpriv` does.
     pub keeps_privileges: bool,
 }
 
@@ -28,7 +28,7 @@ pub enum Kind {
     Group,
 }
 
-/// In a call, -1 leaves an id as it is.
+/// Decodes an id argument of a system call, where -1 means "leave unchanged".
 pub fn given(id: u32) -> Option<u32> {
     (id != u32::MAX).then_some(id)
 }
@@ -81,13 +81,13 @@ impl Credentials {
     }
 
     /// `setresuid` and `setresgid`.
-    pub fn set_each(&mut self, kind: Kind, wanted: [Option<u32>; 3]) -> Result<()> {
+    pub fn set_each(&mut self, kind: Kind, requested: [Option<u32>; 3]) -> Result<()> {
         let old = self.ids(kind);
-        let is_own = |id| [old.real, old.effective, old.saved].contains(&id);
-        if !self.is_privileged() && !wanted.into_iter().flatten().all(is_own) {
+        let is_current = |id| [old.real, old.effective, old.saved].contains(&id);
+        if !self.is_privileged() && !requested.into_iter().flatten().all(is_current) {
             return Err(Errno::PERM);
         }
-        let [real, effective, saved] = wanted;
+        let [real, effective, saved] = requested;
         let new = Ids {
             real: real.unwrap_or(old.real),
             effective: effective.unwrap_or(old.effective),
@@ -100,7 +100,7 @@ impl Credentials {
         Ok(())
     }
 
-    /// `execve`.
+    /// Applies the effects of `execve`.
     pub fn execute(&mut self) {
         self.user.saved = self.user.effective;
         self.group.saved = self.group.effective;

@@ -2,12 +2,12 @@
 
 use crate::scheduler::ThreadId;
 
-/// What identifies a futex.
+/// The identity of a futex.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Key {
-    /// An address of the process that has this main thread.
+    /// An address in a process, which is identified by its main thread.
     Private { process: ThreadId, address: u64 },
-    /// A place in memory that processes share.
+    /// A location in shared memory.
     Shared { file: (u64, u64), offset: u64 },
 }
 
@@ -16,7 +16,7 @@ pub(crate) const ANY_BITS: u32 = u32::MAX;
 
 #[derive(Default)]
 pub(crate) struct Futexes {
-    /// The longest waiting first.
+    /// In FIFO order.
     waiters: Vec<Waiter>,
 }
 
@@ -35,7 +35,7 @@ impl Futexes {
         self.waiters.iter().any(|waiter| waiter.thread == thread)
     }
 
-    /// The thread, the address and the bits of each waiter on private memory, in their order.
+    /// The thread, address and bit mask of each waiter on a private futex, in FIFO order.
     pub fn private_waiters(&self) -> impl Iterator<Item = (ThreadId, u64, u32)> {
         self.waiters.iter().filter_map(|waiter| match waiter.key {
             Key::Private { address, .. } => Some((waiter.thread, address, waiter.bits)),

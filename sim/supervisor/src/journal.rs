@@ -1,11 +1,11 @@
-//! What the programs did, in order, so that two runs can be compared.
+//! An ordered record of what the programs did, so that two runs can be compared.
 
 use core::fmt;
 
 use crate::clock::Nanos;
 use crate::scheduler::ThreadId;
 
-/// Later entries are not kept. An entry takes 32 bytes.
+/// Entries beyond this limit are dropped. An entry takes 32 bytes.
 const MAX_ENTRIES: usize = 4 << 20;
 
 /// The system calls of a run, and the data that left its programs.
@@ -13,7 +13,7 @@ const MAX_ENTRIES: usize = 4 << 20;
 pub struct Journal {
     entries: Vec<Entry>,
     programs: Vec<String>,
-    /// By thread id: the index of its program, and its number there.
+    /// Indexed by thread id: the index of the thread's program, and the thread's number within that program.
     threads: Vec<(usize, usize)>,
 }
 
@@ -32,7 +32,7 @@ enum Entry {
     },
 }
 
-/// The first entry in which two runs differ, as each of them has it.
+/// The first entry at which two runs differ, described once for each run.
 #[derive(Debug)]
 pub struct Difference([String; 2]);
 
@@ -53,7 +53,7 @@ impl Journal {
         self.threads[thread.0 as usize].1
     }
 
-    /// `thread 3 of billing/1`
+    /// Names a thread for messages, such as `thread 3 of billing/1`.
     pub(crate) fn name(&self, thread: ThreadId) -> String {
         let (program, number) = self.threads[thread.0 as usize];
         format!("thread {number} of {}", self.programs[program])
@@ -78,7 +78,6 @@ impl Journal {
         }
     }
 
-    /// Where this run and another part ways.
     pub fn first_difference(&self, other: &Journal) -> Option<Difference> {
         let length = self.entries.len().max(other.entries.len());
         let index = (0..length).find(|index| self.entries.get(*index) != other.entries.get(*index))?;

@@ -1,8 +1,9 @@
-//! Runs unchanged programs one thread at a time, on a virtual clock. Linux only; elsewhere the crate is empty.
+//! Runs unmodified programs one thread at a time, on a virtual clock. Linux only: elsewhere the crate is empty.
 //!
-//! A seccomp filter stops a thread at each system call that can wait, tell the time or reach outside, and ptrace hands
-//! the stop to the [`Supervisor`]. A thread that would wait stays stopped. The kernel makes a call only once it cannot
-//! block, so files, pipes and epoll stay real. When every thread waits, the clock jumps to the earliest deadline.
+//! A seccomp filter stops a thread at each system call that can block, read the time or reach the outside world, and
+//! ptrace hands the stop to the [`Supervisor`]. A thread that would block stays stopped. A call is only passed to the
+//! kernel once it cannot block, so files, pipes and epoll stay real. When every thread is waiting, the clock jumps to
+//! the earliest deadline.
 //!
 //! | module | contents |
 //! |---|---|
@@ -12,9 +13,10 @@
 //! | `disk` | the unsynced changes of each host, and how a power loss undoes them |
 //! | `network` | hosts, their names and ports, and the relay between TCP sockets |
 //! | `snapshot` | saving and restoring the memory, descriptors and threads of processes |
-//! | `supervisor` | the loop, in `calls` what becomes of each system call, and in `snapshots` starts from snapshots |
+//! | `supervisor` | the main loop; `calls` handles each system call, and `snapshots` starts programs from snapshots |
 //!
-//! It is not a security sandbox. Internal to Trial: depend on `sim`, which re-exports what is stable.
+//! The supervisor is not a security sandbox. This crate is internal to Trial: depend on `sim`, which re-exports the
+//! stable API.
 #![cfg(virtual_time)]
 #![deny(unsafe_code)]
 
@@ -37,7 +39,7 @@ pub use clock::{Clock, Clocks, Nanos};
 pub use containers::{STATE, TEMPORARY};
 pub use disk::{ChangeKind, DiskEvent, DiskSettings, FileChange, Loss, Undone};
 pub use journal::{Difference, Journal};
-pub use kernel::launcher::{Launch, MOUNT_POINT, on_isolated_thread, survey};
+pub use kernel::launcher::{Launch, MOUNT_POINT, on_isolated_thread, probe_host};
 pub use network::{Attachment, ConnectionId, Delivery, Host, HostId, Refusal, Side, Topology, Traffic};
 pub use root::{Mount, Root, Source, User};
-pub use supervisor::{Account, Event, FileUse, Options, ProgramId, Snapshots, Stall, Supervisor};
+pub use supervisor::{Event, FileUse, Options, ProgramId, RunReport, Snapshots, Stall, Supervisor};

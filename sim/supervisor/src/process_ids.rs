@@ -1,19 +1,20 @@
 //! Process and thread ids that are the same in every run, for hosts that allow no PID namespace.
 //!
-//! Containers share one namespace, and each is shown its own first process as process 1.
+//! Containers share one PID namespace, and each sees its own first process as process 1.
 
 use std::collections::BTreeMap;
 
-/// Linux assigns no id this high. A real id that a program has found in `/proc` or in its C library thus stays valid,
-/// and a shown id that reaches the kernel untranslated never names a process of the host.
+/// The ids shown to programs start here, above any id that Linux assigns. A real id that a program has found in `/proc`
+/// or in its C library thus stays valid, and a shown id that reaches the kernel untranslated never names a process of
+/// the host.
 ///
-/// This first id stands for every process outside the trial.
+/// This id itself stands for every process outside the trial.
 const OUTSIDE: i32 = 5_000_000;
 
-/// Translates between the kernel's ids and those that programs are shown.
+/// Translates between the kernel's real ids and the ids shown to programs.
 pub struct ProcessIds {
     is_enabled: bool,
-    /// The real id of the first process in the container of the thread that runs.
+    /// The real id of the first process in the running thread's container.
     pub first: Option<i32>,
     last: i32,
     shown: BTreeMap<i32, i32>,
@@ -31,7 +32,8 @@ impl ProcessIds {
         }
     }
 
-    /// Gives a new thread the next id. An id outlasts its thread, which may still be waited for or name a group.
+    /// Assigns the next id to a new thread. The mapping outlives the thread, because its id may still be waited for or
+    /// name a process group.
     pub fn add(&mut self, real: i32) {
         if self.is_enabled {
             self.last += 1;
@@ -58,7 +60,7 @@ impl ProcessIds {
         if self.first == Some(real) { 1 } else { self.unique(real) }
     }
 
-    /// The id that is shown outside of the thread's container. It is valid inside too.
+    /// The shown id as seen from outside the thread's container. It is also valid inside.
     pub fn unique(&self, real: i32) -> i32 {
         if !self.is_enabled || real <= 0 {
             return real;
@@ -66,7 +68,7 @@ impl ProcessIds {
         self.shown.get(&real).copied().unwrap_or(OUTSIDE)
     }
 
-    /// A negative id names a process group.
+    /// Translates a shown id to the kernel's. A negative id names a process group.
     pub fn real(&self, shown: i32) -> i32 {
         if let (1, Some(first)) = (shown, self.first) {
             return first;

@@ -1,25 +1,26 @@
-//! Decides which thread runs next. It knows when each thread is due, and not what it waits for.
+//! Decides which thread runs next. The scheduler knows when each thread is due, but not what it is waiting for.
 
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng};
 
 use crate::clock::{MICROSECOND, MILLISECOND, NEVER, Nanos};
 
-/// Deadlines are rounded up to this, as by Linux's default timer slack. Threads that become due together then race.
+/// Deadlines are rounded up to a multiple of this, like Linux's default timer slack. Threads that become due together
+/// then race.
 const SLACK: Nanos = 50 * MICROSECOND;
-/// How much time a thread may use without resting.
-const SHARE: Nanos = MILLISECOND;
-/// The shortest wait that counts as a rest.
-const REST: Nanos = 200 * MICROSECOND;
-/// A thread that has used its share is held back, twice as long each time, up to this. A polling loop would otherwise
-/// run no faster than real time.
-const LONGEST_BACKOFF: Nanos = 10 * MILLISECOND;
-/// About the CPU time that finding a spin takes. It counts as spinning, which bounds the cost of an endless loop that
-/// signals keep interrupting.
+/// The virtual time that a thread may use without waiting for at least [`MIN_REST`].
+const QUANTUM: Nanos = MILLISECOND;
+/// The shortest wait that counts as a rest, which resets a thread's used time and backoff.
+const MIN_REST: Nanos = 200 * MICROSECOND;
+/// A thread that has used its [`QUANTUM`] is delayed, twice as long each time, up to this limit. A polling loop would
+/// otherwise run no faster than real time.
+const MAX_BACKOFF: Nanos = 10 * MILLISECOND;
+/// The approximate CPU time needed to detect a spinning thread. It is counted as time spun, which bounds the cost of an
+/// endless loop that signals keep interrupting.
 const SPIN_COST: Nanos = 50 * MILLISECOND;
-/// The longest time between two turns of a spinning thread.
-const LONGEST_SPIN: Nanos = 100 * MILLISECOND;
-/// A thread gives way to another that is due at one call in this many.
+/// The longest delay before a spinning thread runs again.
+const MAX_SPIN_DELAY: Nanos = 100 * MILLISECOND;
+/// At each system call, the running thread yields to another due thread with a probability of one in this many.
 const PREEMPT_ONE_IN: u32 = 8;
 
 /// Threads are numbered in the order of their creation, which is the same in every run.
@@ -27,10 +28,10 @@ const PREEMPT_ONE_IN: u32 = 8;
 pub(crate) struct ThreadId(pub u32);
 
 pub(crate) struct Scheduler {
-    /// In the order of their ids.
+    /// Sorted by id.
     threads: Vec<Entry>,
     random: ChaCha8Rng,
-    /// The thread that runs next whatever the seed says.
+    /// The thread that runs next, overriding the random choice.
     urgent: Option<ThreadId>,
     runs_urgently: bool,
 }
@@ -39,14 +40,14 @@ struct Entry {
     id: ThreadId,
     due: Nanos,
     is_paused: bool,
-    /// When its current wait began.
+    /// When the thread's current wait began.
     waiting_since: Option<Nanos>,
-    /// The part of its share that it has used.
+    /// How much of its [`QUANTUM`] the thread has used.
     used: Nanos,
     backoff: Nanos,
-    /// When its latest spin began.
+    /// When the thread's latest spin began.
     spinning_since: Nanos,
-    /// How long it has spun since it last rested.
+    /// How long the thread has spun since its last rest.
     spun: Nanos,
 }
 
@@ -64,7 +65,7 @@ impl Scheduler {
         self.random = ChaCha8Rng::seed_from_u64(seed);
     }
 
-    /// Adds a thread that is due at once. Its id is higher than any before.
+    /// Adds a thread that is due immediately. `id` must be higher than all earlier ids.
     pub fn add(&mut self, id: ThreadId) {
         self.threads.push(Entry {
             id,
@@ -83,7 +84,7 @@ impl Scheduler {
         self.urgent.take_if(|urgent| *urgent == id);
     }
 
-    /// The thread waits until it is woken, or until `deadline`.
+    /// Blocks the thread until it is woken, or until `deadline`.
     pub fn wait(&mut self, id: ThreadId, now: Nanos, deadline: Nanos) {
         let entry = self.entry(id);
         entry.due = deadline.checked_next_multiple_of(SLACK).unwrap_or(NEVER);
@@ -97,10 +98,10 @@ impl Scheduler {
         self.spin(id, now);
     }
 
-    /// Holds a spinning thread back until its next turn, for an eighth of the time that its spin has lasted.
+    /// Delays a spinning thread by an eighth of the time that its spin has lasted so far.
     pub fn spin(&mut self, id: ThreadId, now: Nanos) {
         let entry = self.entry(id);
-        let delay = ((now - entry.spinning_since) / 8).clamp(SLACK, LONGEST_SPIN);
+        let delay = ((now - entry.spinning_since) / 8).clamp(SLACK, MAX_SPIN_DELAY);
         entry.due = now + delay;
         entry.spun += delay;
     }
@@ -133,7 +134,7 @@ impl Scheduler {
         running.map(|entry| entry.due).min().unwrap_or(NEVER)
     }
 
-    /// Draws one of the threads that are due.
+    /// Picks one of the due threads at random, unless one is urgent.
     pub fn pick(&mut self, now: Nanos) -> Option<ThreadId> {
         let urgent = self.urgent.take();
         let due = self.threads.iter().filter(|entry| entry.is_due(now));
@@ -145,7 +146,7 @@ impl Scheduler {
         };
         self.runs_urgently = urgent == Some(id);
         let entry = self.entry(id);
-        if entry.waiting_since.take().is_some_and(|since| now - since >= REST) {
+        if entry.waiting_since.take().is_some_and(|since| now - since >= MIN_REST) {
             entry.used = 0;
             entry.backoff = 0;
             entry.spun = 0;
@@ -153,24 +154,24 @@ impl Scheduler {
         Some(id)
     }
 
-    /// Whether the latest thread was picked because of [`Scheduler::wake_first`].
+    /// Whether the most recently picked thread was chosen because of [`Scheduler::wake_first`].
     pub fn runs_urgently(&self) -> bool {
         self.runs_urgently
     }
 
-    /// Counts time that a thread has used, and returns what is left of its share.
+    /// Charges `time` to a thread, and returns what is left of its [`QUANTUM`].
     pub fn charge(&mut self, id: ThreadId, time: Nanos) -> Nanos {
         let entry = self.entry(id);
         entry.used += time;
-        SHARE.saturating_sub(entry.used)
+        QUANTUM.saturating_sub(entry.used)
     }
 
-    /// Whether the running thread has to give way. If it has used its share, it is also held back.
+    /// Whether the running thread must yield. If it has used its [`QUANTUM`], it is also delayed.
     pub fn preempts(&mut self, id: ThreadId, now: Nanos) -> bool {
         let entry = self.entry(id);
-        if entry.used >= SHARE {
+        if entry.used >= QUANTUM {
             entry.used = 0;
-            entry.backoff = (entry.backoff * 2).clamp(SLACK, LONGEST_BACKOFF);
+            entry.backoff = (entry.backoff * 2).clamp(SLACK, MAX_BACKOFF);
             entry.due = now + entry.backoff;
             return true;
         }
@@ -250,21 +251,21 @@ mod tests {
     fn a_busy_thread_is_held_back_until_it_rests() {
         let mut scheduler = with_threads(0, 1);
         let backoff = |scheduler: &mut Scheduler| {
-            scheduler.charge(FIRST, SHARE);
+            scheduler.charge(FIRST, QUANTUM);
             assert!(scheduler.preempts(FIRST, 0));
             scheduler.next_due()
         };
         let backoffs: Vec<Nanos> = (0..12).map(|_| backoff(&mut scheduler)).collect();
         assert_eq!(
             (backoffs[0], backoffs[1], backoffs[11]),
-            (SLACK, 2 * SLACK, LONGEST_BACKOFF)
+            (SLACK, 2 * SLACK, MAX_BACKOFF)
         );
 
         scheduler.wait(FIRST, 0, SLACK);
         scheduler.pick(SLACK);
-        assert_eq!(backoff(&mut scheduler), LONGEST_BACKOFF, "too short for a rest");
-        scheduler.wait(FIRST, 0, REST);
-        scheduler.pick(REST);
+        assert_eq!(backoff(&mut scheduler), MAX_BACKOFF, "too short for a rest");
+        scheduler.wait(FIRST, 0, MIN_REST);
+        scheduler.pick(MIN_REST);
         assert_eq!(backoff(&mut scheduler), SLACK);
     }
 }

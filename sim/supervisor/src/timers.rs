@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 use crate::clock::{ClockKind, Clocks, Deadline, NEVER, Nanos};
 use crate::scheduler::ThreadId;
 
-/// A timer of the process that has this main thread.
+/// Identifies a timer by its process's main thread and its id within the process.
 pub(crate) type Key = (ThreadId, TimerId);
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum TimerId {
-    /// That of `alarm` and `setitimer`.
+    /// The timer of `alarm` and `setitimer`.
     Alarm,
     Posix(i32),
-    /// A timer descriptor, by its tag. Processes can share one, so it belongs to its program's first process.
+    /// A timerfd, identified by its tag. Processes can share one, so it is stored under its program's first process.
     Descriptor(u32),
 }
 
@@ -21,7 +21,7 @@ pub(crate) enum TimerId {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Notification {
     pub signal: i32,
-    /// Without one, the process gets it.
+    /// The thread to signal. `None` signals the process.
     pub thread: Option<ThreadId>,
     pub value: u64,
 }
@@ -49,7 +49,7 @@ pub(crate) struct Timer {
 pub(crate) struct Expired {
     pub key: Key,
     pub notification: Option<Notification>,
-    /// How many intervals have passed.
+    /// The number of intervals that have elapsed.
     pub count: u64,
 }
 
@@ -74,7 +74,8 @@ impl Timers {
         self.0.retain(|key, _| !matches(*key));
     }
 
-    /// Nothing tells when a descriptor is closed, so this keeps the table from growing.
+    /// Drops disarmed timerfds. The supervisor does not see descriptors being closed, so the table would otherwise keep
+    /// growing.
     pub fn forget_idle_descriptors(&mut self) {
         self.0
             .retain(|(_, id), timer| timer.expiry.is_some() || !matches!(id, TimerId::Descriptor(_)));
@@ -90,14 +91,14 @@ impl Timers {
         self.0.values().map(|timer| timer.due).min().unwrap_or(NEVER)
     }
 
-    /// Follows a change of the clocks. `clocks` gives those of a process.
+    /// Recomputes the due times after the clocks have changed. `clocks` returns the clocks of a process.
     pub fn reschedule(&mut self, clocks: impl Fn(ThreadId) -> Clocks) {
         for ((process, _), timer) in &mut self.0 {
             timer.arm(timer.expiry, &clocks(*process));
         }
     }
 
-    /// Takes a timer that is due, and arms it for its next interval.
+    /// Expires one timer that is due, and rearms it if it has an interval.
     pub fn expire(&mut self, now: Nanos, clocks: impl Fn(ThreadId) -> Clocks) -> Option<Expired> {
         let (key, timer) = self.0.iter_mut().find(|(_, timer)| timer.due <= now)?;
         let (expiry, clocks) = (timer.expiry?, clocks(key.0));

@@ -3,12 +3,11 @@
 use broker_core::broker::Roles;
 use broker_core::types::{Endpoint, Host, Listener, Listeners, NodeId};
 
-/// The host of a node.
 pub(crate) fn host(node: NodeId) -> Host {
     Host(node.0)
 }
 
-/// Where a node listens, if it does.
+/// The endpoint of one of a node's listeners, whether or not the node has that listener.
 pub(crate) fn endpoint(node: NodeId, listener: Listener) -> Endpoint {
     let port = match listener {
         Listener::Broker => 9092,
@@ -28,10 +27,9 @@ pub(crate) fn listeners(node: NodeId, roles: Roles) -> Listeners {
     Listeners(listeners.iter().map(listen).collect())
 }
 
-/// What clients know of a cluster at first (`bootstrap.servers`): brokers, and where they listen.
+/// The brokers that clients know initially (`bootstrap.servers`), with their endpoints.
 pub(crate) type Bootstrap = Vec<(NodeId, Endpoint)>;
 
-/// These brokers.
 pub(crate) fn bootstrap(brokers: impl IntoIterator<Item = NodeId>) -> Bootstrap {
     let brokers = brokers.into_iter();
     brokers.map(|node| (node, endpoint(node, Listener::Broker))).collect()

@@ -1,32 +1,32 @@
-//! The codecs of simulated nodes: the real ones, and how much CPU time they would have taken there.
+//! Wraps the real compression codecs to measure the CPU time that they would take on a simulated node.
 //!
-//! Their speeds are those of lzbench on one core of about 5 GHz, on the Silesia corpus: the same for all hardware, since what
-//! matters is how the codecs compare with each other and with the network.
+//! The speeds come from lzbench on the Silesia corpus, on one core of about 5 GHz. They are the same for all simulated
+//! hardware, since what matters is how the codecs compare with each other and with the network.
 
 use std::cell::Cell;
 
 use broker_core::protocol::Codecs;
 use broker_core::types::Compression;
 
-/// The real codecs, which note their time.
+/// The real codecs, wrapped to accumulate their simulated CPU time.
 pub(crate) const CODECS: Codecs = Codecs {
     compress: |codec, bytes| {
         spend(bytes.len(), speeds(codec).0);
         (codecs::CODECS.compress)(codec, bytes)
     },
-    decompress: |codec, bytes, most| {
-        let plain = (codecs::CODECS.decompress)(codec, bytes, most)?;
+    decompress: |codec, bytes, max_len| {
+        let plain = (codecs::CODECS.decompress)(codec, bytes, max_len)?;
         spend(plain.len(), speeds(codec).1);
         Some(plain)
     },
 };
 
 thread_local! {
-    /// In nanoseconds.
+    /// The simulated codec time accumulated on this thread, in nanoseconds.
     static SPENT: Cell<u64> = const { Cell::new(0) };
 }
 
-/// How many nanoseconds the codecs of this thread would have taken since this was asked for last.
+/// Returns the simulated nanoseconds that this thread has spent in codecs since the last call.
 #[inline]
 pub(crate) fn take() -> u64 {
     SPENT.take()
@@ -36,7 +36,7 @@ fn spend(bytes: usize, speed: u64) {
     SPENT.set(SPENT.get() + bytes as u64 * 1_000 / speed);
 }
 
-/// Compression and decompression at Kafka's default levels, in MB of plain records a second.
+/// The compression and decompression speeds at Kafka's default levels, in MB of uncompressed records per second.
 fn speeds(codec: Compression) -> (u64, u64) {
     match codec {
         Compression::None => (u64::MAX, u64::MAX),
@@ -44,7 +44,7 @@ fn speeds(codec: Compression) -> (u64, u64) {
         Compression::Gzip => (35, 407),
         Compression::Snappy => (560, 1_790),
         Compression::Lz4 => (737, 4_448),
-        // Level 3, between 2 (356, 1067) and 5 (104, 932).
+        // Level 3, estimated from the figures for level 2 (356, 1067) and level 5 (104, 932).
         Compression::Zstd => (270, 1_020),
     }
 }

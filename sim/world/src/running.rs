@@ -9,43 +9,41 @@ use madsim::time::TimeHandle;
 use sim_events::history::SimTime;
 
 thread_local! {
-    /// The time at which programs of this thread run, while they do.
+    /// While programs run on this thread, an upper bound on their simulated time. `None` otherwise.
     static RUNNING: Cell<Option<SimTime>> = const { Cell::new(None) };
-    /// What the nodes of programs are called.
+    /// The name of the program on each madsim node.
     static NAMES: RefCell<SortedMap<HostId, String>> = const { RefCell::new(SortedMap::new()) };
 }
 
-/// Whose code panicked, and when.
+/// The program that was running when a panic happened, and the time.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct During {
-    /// The program's name.
+pub struct PanicOrigin {
     pub program: String,
-    /// The simulated time.
     pub time: SimTime,
 }
 
-/// A new trial begins on this thread.
-pub fn forget() {
+/// Resets this thread's state for a new trial.
+pub fn reset() {
     RUNNING.set(None);
     NAMES.take();
 }
 
-/// The program on this node has this name.
-pub fn call(node: HostId, name: String) {
+/// Registers the name of the program on `node`.
+pub fn set_name(node: HostId, name: String) {
     NAMES.with_borrow_mut(|names| names.insert(node, name));
 }
 
-/// Programs run, at this time at the latest; or none runs any more.
+/// Records that programs are running, at `time` or earlier. `None` means that they have stopped.
 #[inline]
-pub fn since(time: Option<SimTime>) {
+pub fn set_time(time: Option<SimTime>) {
     RUNNING.set(time);
 }
 
-/// The program of this thread whose code runs now, and the time.
-pub fn running_program() -> Option<During> {
-    // Between two events it is the time of a timer.
+/// The program that is currently running on this thread, and the simulated time.
+pub fn running_program() -> Option<PanicOrigin> {
+    // Between two of the world's events, a timer woke the program, so use madsim's clock.
     let elapsed = SimTime::after(TimeHandle::try_current()?.elapsed());
     let time = RUNNING.get()?.min(elapsed);
     let program = NAMES.with_borrow(|names| names.get(&plugin::node()).cloned())?;
-    Some(During { program, time })
+    Some(PanicOrigin { program, time })
 }

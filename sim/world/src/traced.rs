@@ -1,8 +1,8 @@
-//! What a trial says through `tracing`: events of the world, and what programs of users say beside them.
+//! A trial's `tracing` output: the world's events, and those that users' programs log.
 //!
-//! The world's events have the target [`WORLD`], the fields `step`, `time`, `node` (a node's name), and a message that
-//! calls partitions `orders/0`. A task of a program runs in a span of the target [`PROGRAM`] with the program's name and
-//! the simulated time.
+//! The world's events have the target [`WORLD`], the fields `step`, `time` and `node` (a node's name), and a message in
+//! which partitions are written as `orders/0`. A program's tasks run in a span with the target [`PROGRAM`], which
+//! carries the program's name and the simulated time.
 
 use core::fmt::{self, Write as _};
 
@@ -15,26 +15,26 @@ pub const WORLD: &str = "trial";
 /// The target of the spans in which programs run.
 pub const PROGRAM: &str = "trial::program";
 
-/// Whether this is an event of the world.
-pub fn is_of_world(metadata: &Metadata<'_>) -> bool {
+/// Whether `metadata` describes one of the world's events.
+pub fn is_world_event(metadata: &Metadata<'_>) -> bool {
     metadata.is_event() && metadata.target() == WORLD
 }
 
 /// The fields of an event or a span as text.
 #[derive(Clone, Default, Debug)]
 pub struct Line {
-    /// The world's step; an event of a program has none.
+    /// The world's step number. A program's events have none.
     pub step: u64,
-    /// As the world writes it: `12.000345s`.
+    /// The simulated time, formatted like `12.000345s`.
     pub time: String,
-    /// Who says it.
+    /// The name of the node that logged the event.
     pub node: String,
-    /// The message, and fields that nobody else reads.
+    /// The message, followed by any other fields.
     pub text: String,
 }
 
 impl Line {
-    /// The fields of an event of the world.
+    /// Collects the fields of one of the world's events.
     pub fn of(event: &Event<'_>) -> Line {
         let mut line = Line::default();
         event.record(&mut line);
@@ -45,7 +45,7 @@ impl Line {
 impl fmt::Display for Line {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Line { step, time, node, text } = self;
-        // Names, keys and panic messages come from users.
+        // Escape the line, because names, keys and panic messages come from users.
         let line = format!("{step:>8} {time:>12} {node}: {text}");
         f.write_str(&reports::escape::terminal(&line))
     }

@@ -1,5 +1,4 @@
-//! The module that the core gets in the build with mutants. `TRIAL_MUTANT` is the number of the one that is switched
-//! on.
+//! The module that the mutant build adds to `broker-core`. `TRIAL_MUTANT` holds the number of the active mutant.
 
 extern crate std;
 
@@ -9,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 static ON: LazyLock<Option<usize>> = LazyLock::new(|| std::env::var("TRIAL_MUTANT").ok()?.parse().ok());
 static REACHED: [AtomicBool; 1 << 16] = [const { AtomicBool::new(false) }; 1 << 16];
 
-/// Whether the calling code is to be wrong. The first call for each mutant is reported on standard error.
+/// Whether `mutant` is the active one. The first call for each mutant is logged to stderr.
 #[inline]
 pub fn is_on(mutant: usize) -> bool {
     if !REACHED[mutant].load(Relaxed) {
@@ -19,7 +18,8 @@ pub fn is_on(mutant: usize) -> bool {
     *ON == Some(mutant)
 }
 
-/// The right value of a condition, or the wrong one. Where they are equal, the mutant does not count as reached.
+/// Returns the correct value of a condition, or the mutated value if `mutant` is active. If the two are equal, the
+/// mutant does not count as reached.
 #[inline]
 pub fn choose(mutant: usize, right: bool, wrong: bool) -> bool {
     if right != wrong && is_on(mutant) { wrong } else { right }

@@ -1,4 +1,5 @@
-//! A copy of the repository whose core has a switch for each mutant, built once for all of them.
+//! Builds a copy of the repository in which `broker-core` has a run-time switch for each mutant, so that one build
+//! serves them all.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -7,7 +8,7 @@ use std::process::Command;
 
 use crate::sites::{self, Site};
 
-/// The files of the repository.
+/// The repository's tracked and untracked files, except ignored ones.
 fn files(root: &Path) -> Vec<String> {
     let mut git = Command::new("git");
     git.args(["ls-files", "--cached", "--others", "--exclude-standard"]);
@@ -31,13 +32,13 @@ pub fn build(root: &Path, copy: &Path, is_dev: bool, mutants: &[Site]) -> Result
         reuse_dependencies(&root.join("target").join(folder), &output);
     }
     remove_stale(copy, names.iter().map(String::as_str).collect());
-    write_if_new(
+    write_if_changed(
         &copy.join("broker-core/src/switch.rs"),
         include_bytes!("../planted/switch.rs"),
     );
     for name in &names {
         let text = fs::read(root.join(name)).expect("the file is there");
-        write_if_new(&copy.join(name), &planted(name, &text, mutants));
+        write_if_changed(&copy.join(name), &planted(name, &text, mutants));
     }
     let mut cargo = cargo(copy, "build");
     cargo.args(["--profile", profile, "--bin", "trial"]);
@@ -53,7 +54,8 @@ pub fn build(root: &Path, copy: &Path, is_dev: bool, mutants: &[Site]) -> Result
     Err(broken)
 }
 
-/// The unit tests of the core that fail in the built `copy`, with this mutant or without any.
+/// The unit tests of `broker-core` that fail in `copy` with the mutant `switch` active, or with no mutant if it is
+/// `None`.
 pub fn failing_tests(copy: &Path, switch: Option<usize>) -> Vec<String> {
     let output = cargo(copy, "test")
         .args(["--package", "broker-core", "--package", "test-features", "--lib"])
@@ -87,16 +89,17 @@ pub fn failing_tests(copy: &Path, switch: Option<usize>) -> Vec<String> {
 fn cargo(copy: &Path, subcommand: &str) -> Command {
     let mut cargo = Command::new("cargo");
     cargo.args([subcommand, "--message-format", "short", "--target-dir", "build"]);
-    // The copy is inside the repository, so cargo would add the flags of both.
+    // The copy is inside the repository, so cargo would otherwise combine the rustflags of both.
     cargo.env("RUSTFLAGS", "--cfg madsim");
     cargo.current_dir(copy);
     cargo
 }
 
-/// Starts from the repository's own build. Cargo rebuilds the workspace's crates, because their copies are newer.
+/// Seeds the build directory from the repository's own build. Cargo rebuilds the workspace's crates, because their
+/// copies are newer.
 fn reuse_dependencies(from: &Path, to: &Path) {
     fs::create_dir_all(to).expect("the folder can be made");
-    // Whatever is missing gets built.
+    // Errors are ignored, since cargo builds whatever is missing.
     let _ = Command::new("cp").arg("-pR").arg(from.join("build")).arg(to).output();
 }
 
@@ -108,19 +111,19 @@ fn remove_stale(copy: &Path, names: Vec<&str>) {
             let _ = fs::remove_file(copy.join(name));
         }
     }
-    write_if_new(&list, names.join("\n").as_bytes());
+    write_if_changed(&list, names.join("\n").as_bytes());
 }
 
-/// The mutant that is nearest to an error of the compiler.
+/// The id of the mutant nearest to the location of a compiler error.
 fn blamed(message: &str, mutants: &[Site]) -> Option<String> {
-    let (place, _) = message.strip_prefix("broker-core/src/")?.split_once(": error")?;
-    let mut parts = place.split(':');
+    let (location, _) = message.strip_prefix("broker-core/src/")?.split_once(": error")?;
+    let mut parts = location.split(':');
     let (file, line) = (Path::new(parts.next()?), parts.next()?.parse().ok()?);
     let of_file = mutants.iter().filter(|site| site.file == file);
     Some(of_file.min_by_key(|site| site.line.abs_diff(line))?.id.clone())
 }
 
-/// A file of the repository as it is built.
+/// A file's contents with the switches for its mutants inserted.
 fn planted(name: &str, text: &[u8], mutants: &[Site]) -> Vec<u8> {
     let Some(file) = name.strip_prefix("broker-core/src/") else {
         return text.to_vec();
@@ -136,8 +139,8 @@ fn planted(name: &str, text: &[u8], mutants: &[Site]) -> Vec<u8> {
     text.into_bytes()
 }
 
-/// Files that stay as they are need not be built again.
-fn write_if_new(file: &Path, text: &[u8]) {
+/// Writes a file only if its contents differ, so that cargo does not rebuild it needlessly.
+fn write_if_changed(file: &Path, text: &[u8]) {
     if fs::read(file).is_ok_and(|old| old == text) {
         return;
     }

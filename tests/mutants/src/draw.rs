@@ -1,13 +1,14 @@
-//! Which sites get a mutant.
+//! Selects the mutation sites to test.
 
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::sites::Site;
 
-/// Draws sites that share no code: every second is an omission, and every third is in transactions, if any is. With
-/// `operations`, half are in operations instead, and every third of the others is in transactions.
+/// Draws sites that do not overlap. Every second site is an omission, and every third is in transaction code, if there
+/// are any such sites. With `operations`, half of the sites are in operations code, and every third of the rest is in
+/// transaction code.
 ///
-/// A site's rank follows from its id, so most of a draw survives changes to other code.
+/// Sites are ranked by a hash of their id, so a draw stays mostly the same when other code changes.
 pub fn draw(sites: &[Site], seed: u64, count: usize, operations: bool) -> Vec<Site> {
     let mut ranked = Vec::from_iter(sites);
     ranked.sort_by_cached_key(|site| xxh3_64(format!("{seed} {}", site.id).as_bytes()));

@@ -1,17 +1,17 @@
-//! `finders.txt`: which rules report each quirk and each caught mutant.
+//! Reads and prints `finders.txt`, which lists the rules that detect each quirk and each caught mutant.
 
 use std::collections::BTreeSet;
 
 use crate::hunt::{Baseline, Hunter};
 use crate::sites::Site;
 
-/// The names of the listed quirks, or the ids of the listed mutants.
+/// The quirk names or mutant ids in `finders.txt`. `kind` is `quirk` or `mutant`.
 pub fn listed(kind: &str) -> impl Iterator<Item = &'static str> {
     let lines = include_str!("../finders.txt").lines();
     lines.filter_map(move |line| line.strip_prefix(kind)?.split([' ', ':']).nth(1))
 }
 
-/// Prints the lines of the file for these mutants and for the listed quirks.
+/// Prints the lines of `finders.txt` for these mutants and for the quirks that it already lists.
 pub fn print<'a>(hunter: &Hunter, baseline: &Baseline, mutants: impl Iterator<Item = (usize, &'a Site)>) {
     for quirk in listed("quirk") {
         print_line(&format!("quirk {quirk}"), hunter.quirk_finders(quirk));

@@ -11,33 +11,34 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-/// A hunt that reports no trial for this long is stuck in one. Trials of the swarm take less than a second.
-const STUCK: Duration = Duration::from_secs(30);
-/// The time for the first trial. A hunt first loads every swarm, which a busy machine must not turn into a finding.
-const START: Duration = Duration::from_secs(300);
-/// A mutant may allocate without end.
+/// A hunt that reports no trial for this long counts as stuck. Swarm trials normally take less than a second.
+const STUCK_TIMEOUT: Duration = Duration::from_secs(30);
+/// The timeout for the first trial. A hunt first loads every swarm, and slow loading on a busy machine must not count
+/// as a finding.
+const START_TIMEOUT: Duration = Duration::from_secs(300);
+/// The memory limit of a hunt, since a mutant may allocate without bound.
 const MEMORY_KIB: u64 = 8 << 20;
 
-/// How mutants are hunted.
+/// The settings for hunting mutants.
 pub struct Hunter {
-    /// `trial`, built with the switches.
+    /// The path of the `trial` binary that was built with the switches.
     pub program: PathBuf,
     /// The copy of the repository.
     pub folder: PathBuf,
-    /// The time for each hunt.
+    /// The time budget of each hunt.
     pub seconds: u32,
     /// More arguments for `trial hunt`.
     pub arguments: Vec<String>,
 }
 
-/// The hunt without a mutant.
+/// The results of the hunt without a mutant.
 pub struct Baseline {
-    /// By scenario and seed.
+    /// Keyed by scenario name and seed.
     trials: BTreeMap<(String, u64), Trial>,
     reached: BTreeSet<usize>,
 }
 
-/// A line of `--json`.
+/// One trial's line in the `--json` output.
 #[derive(Deserialize)]
 struct Trial {
     scenario: String,
@@ -49,14 +50,15 @@ struct Trial {
     violated_rules: BTreeMap<String, BTreeSet<String>>,
 }
 
-/// What became of a mutant.
-pub enum End {
+/// The outcome of hunting one mutant.
+pub enum HuntOutcome {
     Found {
         time: Duration,
         trials: usize,
         by: String,
     },
-    /// Of the trials that the baseline also ran, the mutant changed the digest of `changed`.
+    /// `compared` counts the trials that the baseline also ran, and `changed` counts those among them whose digest
+    /// differs.
     Survived {
         trials: usize,
         compared: usize,
@@ -96,15 +98,18 @@ impl Hunter {
         clippy::disallowed_methods,
         reason = "it measures real time"
     )]
-    pub fn hunt(&self, switch: usize, baseline: &Baseline) -> End {
-        // Until it reaches its mutant, a hunt repeats the baseline.
+    pub fn hunt(&self, switch: usize, baseline: &Baseline) -> HuntOutcome {
+        // A hunt is identical to the baseline until it reaches its mutant, so the mutant would not be reached now
+        // either.
         if !baseline.reached.contains(&switch) {
-            return End::NotReached;
+            return HuntOutcome::NotReached;
         }
         let (started, mut running) = (std::time::Instant::now(), self.start_hunt(Some(switch)));
         let (mut trials, mut compared, mut changed) = (0, 0, 0);
         loop {
-            let next = running.trials.recv_timeout(if trials == 0 { START } else { STUCK });
+            let next = running
+                .trials
+                .recv_timeout(if trials == 0 { START_TIMEOUT } else { STUCK_TIMEOUT });
             let time = started.elapsed();
             let by = match next {
                 Ok(trial) => {
@@ -129,18 +134,18 @@ impl Hunter {
                     )
                 }
                 Err(RecvTimeoutError::Disconnected) => {
-                    return End::Survived {
+                    return HuntOutcome::Survived {
                         trials,
                         compared,
                         changed,
                     };
                 }
             };
-            return End::Found { time, trials, by };
+            return HuntOutcome::Found { time, trials, by };
         }
     }
 
-    /// The rules that report a mutant in a whole hunt, apart from trials that fail without it.
+    /// The rules that detect a mutant over a full hunt. Only trials that pass without the mutant count.
     pub fn finders(&self, switch: usize, baseline: &Baseline) -> BTreeSet<String> {
         if !baseline.reached.contains(&switch) {
             return BTreeSet::new();
@@ -151,7 +156,7 @@ impl Hunter {
         })
     }
 
-    /// The rules that report a quirk in the first seeds of its scenario.
+    /// The rules that detect a quirk in the first seeds of its scenario.
     pub fn quirk_finders(&self, quirk: &str) -> BTreeSet<String> {
         let scenario = format!("shipped:history/{quirk}");
         let arguments = [
@@ -193,7 +198,7 @@ impl Hunter {
     /// Starts `trial COMMAND`, with its files in `COMMAND.out` and its standard error in `COMMAND.log`.
     fn start(&self, command: &str, arguments: &[&str], switch: Option<usize>) -> Running {
         let [out, log] = ["out", "log"].map(|ending| self.folder.join(command).with_extension(ending));
-        // It would resume what it finds there.
+        // `trial` would resume from an existing output directory.
         if out.exists() {
             fs::remove_dir_all(&out).expect("the folder can be removed");
         }
@@ -227,12 +232,12 @@ impl Hunter {
 impl Running {
     /// The rules that the selected trials violate, each as `rule/check`.
     fn finders(&self, is_selected: impl Fn(&Trial) -> bool) -> BTreeSet<String> {
-        /// More failures rarely add a rule, and a failing trial can be slow.
-        const FAILURES: usize = 12;
-        let first = self.trials.recv_timeout(START).into_iter();
-        let trials = first.chain(std::iter::from_fn(|| self.trials.recv_timeout(STUCK).ok()));
+        /// The number of failures to read. More failures rarely add a rule, and a failing trial can be slow.
+        const MAX_FAILURES: usize = 12;
+        let first = self.trials.recv_timeout(START_TIMEOUT).into_iter();
+        let trials = first.chain(std::iter::from_fn(|| self.trials.recv_timeout(STUCK_TIMEOUT).ok()));
         let failed = trials.filter(|trial| !trial.as_expected && is_selected(trial));
-        let violated = failed.take(FAILURES).flat_map(|trial| trial.violated_rules);
+        let violated = failed.take(MAX_FAILURES).flat_map(|trial| trial.violated_rules);
         violated
             .flat_map(|(check, rules)| rules.into_iter().map(move |rule| format!("{rule}/{check}")))
             .collect()
@@ -241,7 +246,7 @@ impl Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // It may have ended already.
+        // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -254,13 +259,13 @@ impl Display for Trial {
     }
 }
 
-impl Display for End {
+impl Display for HuntOutcome {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
-            End::Found { time, trials, by } => {
+            HuntOutcome::Found { time, trials, by } => {
                 write!(f, "found after {:.1} s, in trial {trials}: {by}", time.as_secs_f64())
             }
-            End::Survived {
+            HuntOutcome::Survived {
                 trials,
                 compared,
                 changed,
@@ -270,7 +275,7 @@ impl Display for End {
                     "SURVIVED {trials} trials: reached, and changed {changed} of the {compared} that were compared"
                 )
             }
-            End::NotReached => f.write_str("SURVIVED: never reached"),
+            HuntOutcome::NotReached => f.write_str("SURVIVED: never reached"),
         }
     }
 }

@@ -1,7 +1,7 @@
-//! Measures how many small defects of `broker-core` `trial hunt` finds.
+//! Mutation testing: measures how many small defects planted in `broker-core` are found by `trial hunt`.
 //!
-//! It draws mutants ([`sites`], [`draw`]), builds `trial` once with a switch for each ([`copy`]), hunts each until the
-//! first finding ([`hunt`]), and prints the results ([`score`]).
+//! The tool draws mutants ([`sites`], [`draw`]), builds `trial` once with a switch for each ([`copy`]), hunts each
+//! until the first finding ([`hunt`]), and prints the results ([`score`]).
 
 mod copy;
 mod draw;
@@ -14,7 +14,7 @@ mod survivors;
 use std::path::Path;
 
 use clap::Parser;
-use hunt::{End, Hunter};
+use hunt::{HuntOutcome, Hunter};
 
 /// Draws mutants of `broker-core`, and runs `trial hunt` on each
 #[derive(Parser)]
@@ -58,7 +58,7 @@ struct Arguments {
     /// Run the core's unit tests on each mutant that survives its hunt
     #[arg(long)]
     unit_tests: bool,
-    /// Build in the dev profile, which builds sooner and runs slower
+    /// Build in the dev profile, which builds faster and runs slower
     #[arg(long)]
     dev: bool,
     /// More arguments for `trial hunt`, such as `--jobs 1`
@@ -132,7 +132,7 @@ fn main() {
             site.line,
             site.change
         );
-        if arguments.unit_tests && !matches!(end, End::Found { .. }) {
+        if arguments.unit_tests && !matches!(end, HuntOutcome::Found { .. }) {
             match copy::failing_tests(&hunter.folder, Some(switch)).first() {
                 Some(test) => println!("    fails the unit test {test}"),
                 None => println!("    PASSES the unit tests"),

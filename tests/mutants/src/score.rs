@@ -1,19 +1,19 @@
-//! The table of a run.
+//! The summary table of a mutation run.
 
-use crate::hunt::End;
+use crate::hunt::HuntOutcome;
 use crate::sites::Site;
 use crate::survivors::is_harmless;
 
 /// How many mutants of each kind were found.
-pub fn table(results: &[(&Site, End)]) -> String {
+pub fn table(results: &[(&Site, HuntOutcome)]) -> String {
     let row = |name: &str, is_counted: fn(&Site) -> bool| {
         let mut counts = [0; 5];
         for (site, end) in results.iter().filter(|(site, _)| is_counted(site)) {
             let column = match end {
-                End::Found { .. } => 1,
+                HuntOutcome::Found { .. } => 1,
                 _ if is_harmless(site) => 4,
-                End::Survived { .. } => 2,
-                End::NotReached => 3,
+                HuntOutcome::Survived { .. } => 2,
+                HuntOutcome::NotReached => 3,
             };
             counts[0] += 1;
             counts[column] += 1;

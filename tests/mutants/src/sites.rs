@@ -1,4 +1,4 @@
-//! The places of `broker-core` where a small defect can be planted, and the code with a switch for each.
+//! Finds the mutation sites in `broker-core`, and rewrites the code with a switch for each mutant.
 
 use std::fs;
 use std::ops::Range;
@@ -23,20 +23,21 @@ const OPERATION_WORDS: [&str; 11] = [
     "/dynamic",
 ];
 
-/// One defect that can be switched on.
+/// A mutation site: a location in the code, and the defect that can be switched on there.
 #[derive(Clone)]
 pub struct Site {
-    /// Names it by its file, its function and its change: the same while other code changes.
+    /// A hash of the site's file, function and change, so it stays the same when other code changes.
     pub id: String,
-    /// The file, below the sources of the crate.
+    /// The path relative to the crate's `src`.
     pub file: PathBuf,
-    /// The line where it begins, from 1.
+    /// The first line of the mutated code, counted from 1.
     pub line: usize,
-    /// What is different, for people.
+    /// A human-readable description of the mutation.
     pub change: String,
-    /// Whether its file or its function is named after a part of transactions.
+    /// Whether the name of the file or function suggests transaction code.
     pub is_in_transactions: bool,
-    /// Whether they are named after moves, quotas, throttles, zones or dynamic broker configs.
+    /// Whether the name of the file or function suggests reassignments, quotas, throttles, zones or dynamic broker
+    /// configs.
     pub is_in_operations: bool,
     range: Range<usize>,
     defect: Defect,
@@ -44,24 +45,24 @@ pub struct Site {
 
 #[derive(Clone)]
 enum Defect {
-    /// This stands there instead.
-    Instead(String),
-    /// Two values are compared by the second operator, not by the first.
+    /// The code is replaced by this text.
+    Replace(String),
+    /// The two operands are compared with the second operator instead of the first.
     Boundary([String; 2], [&'static str; 2]),
     /// The condition is never true.
     Never,
     /// The statement is left out.
-    LeftOut,
+    Omit,
 }
 
-/// Every site of the crate whose sources these are, but for what only its tests have.
+/// Finds every mutation site of the crate in `sources`, except in test code.
 pub fn find(sources: &Path) -> Vec<Site> {
     let mut sites = Vec::new();
     search(sources, Path::new("lib.rs"), Path::new(""), &mut sites);
     sites
 }
 
-/// Searches `file`, whose modules lie in the folder `modules`.
+/// Searches `file` and its submodules, which are in the folder `modules`.
 fn search(sources: &Path, file: &Path, modules: &Path, sites: &mut Vec<Site>) {
     let text = fs::read_to_string(sources.join(file)).expect("the file is there");
     let parsed = syn::parse_file(&text).expect("it compiles");
@@ -84,7 +85,7 @@ fn search(sources: &Path, file: &Path, modules: &Path, sites: &mut Vec<Site>) {
     }
 }
 
-/// The text of a file with a switch for each of its sites. None may lie in another. Lines keep their numbers.
+/// Rewrites a file's text with a switch for each of its sites, preserving line numbers. The sites must not be nested.
 pub fn with_switches(text: &str, mut sites: Vec<(usize, &Site)>) -> String {
     sites.sort_by_key(|(_, site)| site.range.start);
     let (mut out, mut done) = (String::new(), 0);
@@ -92,12 +93,12 @@ pub fn with_switches(text: &str, mut sites: Vec<(usize, &Site)>) -> String {
         let (original, is_on) = (&text[range.clone()], format!("crate::switch::is_on({number})"));
         out += &text[done..range.start];
         let switched = match defect {
-            Defect::Instead(other) => format!("(if {is_on} {{ {other} }} else {{ {original} }})"),
+            Defect::Replace(other) => format!("(if {is_on} {{ {other} }} else {{ {original} }})"),
             Defect::Boundary([left, right], [good, bad]) => format!(
                 "(match (&({left}), &({right})) {{ (a, b) => crate::switch::choose({number}, a {good} b, a {bad} b) }})"
             ),
             Defect::Never => format!("crate::switch::choose({number}, {original}, false)"),
-            Defect::LeftOut => format!("if !{is_on} {{ {original} }}"),
+            Defect::Omit => format!("if !{is_on} {{ {original} }}"),
         };
         out += &in_one_line(&switched);
         out += &"\n".repeat(original.matches('\n').count());
@@ -106,7 +107,7 @@ pub fn with_switches(text: &str, mut sites: Vec<(usize, &Site)>) -> String {
     out + &text[done..]
 }
 
-/// Code without its comments and the ends of its lines.
+/// Joins code into one line, dropping its comments.
 fn in_one_line(code: &str) -> String {
     let lines = code.lines().filter_map(|line| line.split("// ").next());
     lines.flat_map(str::split_whitespace).collect::<Vec<_>>().join(" ")
@@ -118,9 +119,9 @@ impl Site {
         self.file == other.file && self.range.start < other.range.end && other.range.start < self.range.end
     }
 
-    /// Whether it leaves out a call or an assignment.
+    /// Whether the mutation leaves out a call or an assignment.
     pub fn is_omission(&self) -> bool {
-        matches!(self.defect, Defect::LeftOut)
+        matches!(self.defect, Defect::Omit)
     }
 }
 
@@ -128,17 +129,18 @@ struct Finder<'a> {
     file: &'a Path,
     text: &'a str,
     sites: &'a mut Vec<Site>,
-    /// The modules in files of their own.
+    /// The submodules that are in separate files.
     modules: Vec<String>,
     /// The function that is being searched.
     function: String,
 }
 
 impl Finder<'_> {
-    fn add(&mut self, whole: &impl Spanned, defect: Defect) {
-        let range = whole.span().byte_range();
+    fn add(&mut self, node: &impl Spanned, defect: Defect) {
+        let range = node.span().byte_range();
         let code = in_one_line(&self.text[range.clone()]);
-        // Quirks are defects already, and to keep silent about a fact changes nothing that a node does.
+        // Skip quirks, which are defects already, and code that reports events, since omitting an event does not change
+        // a node's behaviour.
         if ["quirks", ".trace(", ".reached("]
             .iter()
             .any(|word| code.contains(word))
@@ -150,20 +152,20 @@ impl Finder<'_> {
             _ => code.chars().take(69).chain(['…']).collect(),
         };
         let change = match &defect {
-            Defect::Instead(other) => format!("`{code}` is `{}`", in_one_line(other)),
+            Defect::Replace(other) => format!("`{code}` is `{}`", in_one_line(other)),
             Defect::Boundary(_, [_, other]) => format!("`{code}` has `{other}`"),
             Defect::Never => format!("`{code}` is never true"),
-            Defect::LeftOut => format!("`{code}` is left out"),
+            Defect::Omit => format!("`{code}` is left out"),
         };
         let function = format!("{} {}", self.file.display(), self.function);
         let name = format!("{function} {change}");
-        // A function may do the same twice.
+        // A function may contain the same code twice, so take the first unused id.
         let mut ids = (0..).map(|nth| format!("{:08x}", xxh3_64(format!("{name} {nth}").as_bytes()) as u32));
         let id = ids.find(|id| self.sites.iter().all(|site| site.id != *id));
         self.sites.push(Site {
             id: id.expect("there are more ids than places"),
             file: self.file.to_owned(),
-            line: whole.span().start().line,
+            line: node.span().start().line,
             change,
             is_in_transactions: TRANSACTION_WORDS.iter().any(|word| function.contains(word)),
             is_in_operations: OPERATION_WORDS.iter().any(|word| function.contains(word)),
@@ -196,10 +198,10 @@ impl<'ast> Visit<'ast> for Finder<'_> {
     }
 
     fn visit_item_impl(&mut self, item: &'ast syn::ItemImpl) {
-        let of_words = ["Debug", "Display"];
+        let formatting_traits = ["Debug", "Display"];
         let is_for_people = item.trait_.as_ref().is_some_and(|(path, _)| {
             let name = path.segments.last().map(|segment| segment.ident.to_string());
-            name.is_some_and(|name| of_words.contains(&&*name))
+            name.is_some_and(|name| formatting_traits.contains(&&*name))
         });
         if !Self::is_for_tests(&item.attrs) && !is_for_people {
             visit::visit_item_impl(self, item);
@@ -220,7 +222,7 @@ impl<'ast> Visit<'ast> for Finder<'_> {
         }
     }
 
-    // What the compiler computes has no switches.
+    // Skip code that is evaluated at compile time, which cannot hold a run-time switch.
     fn visit_item_const(&mut self, _: &'ast syn::ItemConst) {}
     fn visit_impl_item_const(&mut self, _: &'ast syn::ImplItemConst) {}
     fn visit_item_static(&mut self, _: &'ast syn::ItemStatic) {}
@@ -234,7 +236,7 @@ impl<'ast> Visit<'ast> for Finder<'_> {
         use syn::BinOp::{Add, And, Eq, Ge, Gt, Le, Lt, Ne, Or};
         let (left, right) = (self.text_of(&binary.left), self.text_of(&binary.right));
         let boundary = |operators| Some(Defect::Boundary([left.to_owned(), right.to_owned()], operators));
-        let instead = |operator| Some(Defect::Instead(format!("{left} {operator} {right}")));
+        let instead = |operator| Some(Defect::Replace(format!("{left} {operator} {right}")));
         let defect = match binary.op {
             _ if has_let(&binary.left) || has_let(&binary.right) => None,
             Lt(_) => boundary(["<", "<="]),
@@ -245,7 +247,7 @@ impl<'ast> Visit<'ast> for Finder<'_> {
             Ne(_) => instead("=="),
             And(_) => instead("||"),
             Or(_) => instead("&&"),
-            Add(_) if matches!(*binary.right, syn::Expr::Lit(_)) => Some(Defect::Instead(left.to_owned())),
+            Add(_) if matches!(*binary.right, syn::Expr::Lit(_)) => Some(Defect::Replace(left.to_owned())),
             _ => None,
         };
         if let Some(defect) = defect {
@@ -256,7 +258,7 @@ impl<'ast> Visit<'ast> for Finder<'_> {
 
     fn visit_expr_unary(&mut self, unary: &'ast syn::ExprUnary) {
         if let syn::UnOp::Not(_) = unary.op {
-            self.add(unary, Defect::Instead(self.text_of(&unary.expr).to_owned()));
+            self.add(unary, Defect::Replace(self.text_of(&unary.expr).to_owned()));
         }
         visit::visit_expr_unary(self, unary);
     }
@@ -269,7 +271,7 @@ impl<'ast> Visit<'ast> for Finder<'_> {
         };
         if let Some(other) = other {
             let (receiver, argument) = (self.text_of(&call.receiver), self.text_of(&call.args[0]));
-            self.add(call, Defect::Instead(format!("{receiver}.{other}({argument})")));
+            self.add(call, Defect::Replace(format!("{receiver}.{other}({argument})")));
         }
         visit::visit_expr_method_call(self, call);
     }
@@ -296,13 +298,13 @@ impl<'ast> Visit<'ast> for Finder<'_> {
         use syn::Expr::{Assign, Binary, Call, MethodCall};
         // As a statement, a binary expression is a compound assignment.
         if let syn::Stmt::Expr(MethodCall(_) | Call(_) | Assign(_) | Binary(_), Some(_)) = statement {
-            self.add(statement, Defect::LeftOut);
+            self.add(statement, Defect::Omit);
         }
         visit::visit_stmt(self, statement);
     }
 }
 
-/// Whether a condition binds names, so that it cannot stand anywhere else.
+/// Whether a condition contains `let`, and so cannot be wrapped in a switch.
 fn has_let(condition: &syn::Expr) -> bool {
     match condition {
         syn::Expr::Let(_) => true,

@@ -19,7 +19,7 @@ pub fn is_harmless(site: &Site) -> bool {
     labels().any(|(id, label)| id == site.id && is_harmless_label(label))
 }
 
-/// The ids of the survivors that do harm.
+/// The ids of the surviving mutants that are not labelled harmless.
 pub fn harmful() -> impl Iterator<Item = &'static str> {
     labels()
         .filter(|(_, label)| !is_harmless_label(label))

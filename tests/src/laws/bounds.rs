@@ -1,32 +1,35 @@
-//! The common form of laws 3 to 5: a variant that is no better meets no bound that the original misses by far.
+//! The check that laws 3 to 5 share: if a scenario misses a bound by far, a variant that is no better must not meet
+//! that bound.
 
 use serde_json::{Value, json};
 
 use super::command::{Outcome, Trial};
+use super::counters::Checks;
 use super::measures::{self, below, metric, subject, with};
 use super::scenario::{Scenario, seconds, time};
-use super::tally::Checks;
 
-/// Any change shifts a trial's random draws, as another seed does. Failover then takes between 9 and 15 s, so a bound
-/// is half of the original's figure.
+/// The bound, as a fraction of the original's figure. The margin is wide because any change shifts a trial's random
+/// draws, as a new seed does, and a failover then takes anywhere from 9 to 15 s.
 const MARGIN: f64 = 0.5;
 
-/// Shorter delays come and go with the phase of a heartbeat, a commit interval or a backoff.
-const LEAST_MS: f64 = 4_000.0;
+/// The shortest delay that gets a bound. Shorter delays depend on the phase of a heartbeat, a commit interval or a
+/// backoff.
+const MIN_MS: f64 = 4_000.0;
 
-/// Likewise for lag, and for the per cent of records that are late.
-const LEAST_AMOUNT: f64 = 40.0;
+/// The smallest lag, or percentage of late records, that gets a bound. Smaller values depend on timing.
+const MIN_AMOUNT: f64 = 40.0;
 
-/// No margin covers draws that decide whether a fault harms at all, such as whether the killed leader is also the
-/// group's coordinator. So a break counts only if this many further seeds repeat it, and is otherwise reported as
-/// unconfirmed. Chance breaks a law in at most one seed of four, and so passes this at most once in 256 times.
+/// The number of further seeds that must repeat a violation, which is otherwise reported as unconfirmed. No margin
+/// covers the random draws that decide whether a fault does harm at all, such as whether the killed leader is also the
+/// group coordinator. Chance breaks a law in at most one seed in four, so it passes this test at most once in 256
+/// times.
 const CONFIRMATIONS: u64 = 4;
 
-/// A scenario that should fare no better than its original.
+/// A modified scenario that should do no better than the original.
 pub(super) struct Variant {
     pub change: &'static str,
     pub scenario: Scenario,
-    /// By how many seconds its incident is later.
+    /// How many seconds later than in the original the fault starts.
     pub shift: u64,
 }
 
@@ -48,18 +51,18 @@ impl Variant {
     }
 }
 
-/// The bounds on delay and recovery that the trial misses by far. A time above `longest_ms` counts as that.
+/// Bounds on delay and recovery that the trial misses by far. Measured times are capped at `longest_ms`.
 pub(super) fn missed(outcome: &Outcome, longest_ms: f64) -> Vec<Value> {
     let bound = |measure: &Value| {
         let (value, unit) = (outcome.value(measure)?, &outcome.result(measure)["unit"]);
         if metric(measure) == "on_time" {
             let late = 100.0 - value;
-            (late >= LEAST_AMOUNT).then(|| with(measure, "above", json!((100.0 - late * MARGIN).round())))
+            (late >= MIN_AMOUNT).then(|| with(measure, "above", json!((100.0 - late * MARGIN).round())))
         } else if unit == "ms" {
             let value = value.min(longest_ms);
-            (value >= LEAST_MS).then(|| below(measure, unit, (value * MARGIN).round()))
+            (value >= MIN_MS).then(|| below(measure, unit, (value * MARGIN).round()))
         } else {
-            (value >= LEAST_AMOUNT).then(|| below(measure, unit, value * MARGIN))
+            (value >= MIN_AMOUNT).then(|| below(measure, unit, value * MARGIN))
         }
     };
     measures::delays(&outcome.scenario).iter().filter_map(bound).collect()
@@ -123,10 +126,11 @@ pub(super) fn check(
     }
 }
 
-/// For a bound on recovery, the measure of the group's delay just before the incident.
+/// For a bound on recovery, the measure of the group's delay just before the fault.
 ///
-/// This is an exception to the laws. Recovery is a return to the usual delay, so it says nothing about a bound that the
-/// usual delay itself nearly reaches. If slower workers are 20 s behind at all times, an outage of 5 s may have none.
+/// The laws make an exception here. Recovery means a return to the usual delay, so it says nothing about a bound that
+/// the usual delay nearly reaches by itself. If slower workers are always 20 s behind, an outage of 5 s may show no
+/// recovery time.
 fn usual_delay(bound: &Value) -> Option<Value> {
     let start = seconds(&bound["from"]);
     (metric(bound) == "recovery").then(|| {

@@ -1,12 +1,12 @@
-//! Law 5: an unrelated addition turns no miss into a pass.
+//! Law 5: adding something unrelated (a bystander) to a scenario never turns a missed bound into a pass.
 
 use serde_json::json;
 
 use super::bounds::{self, Variant};
+use super::counters::Checks;
 use super::folder::Folder;
 use super::measures::metric;
 use super::scenario::{Scenario, seconds, time};
-use super::tally::Checks;
 use super::{Case, Law};
 
 pub(super) const LAW: Law = Law {
@@ -27,23 +27,24 @@ pub(super) const DRILLS: Law = Law {
     check: check_drills,
 };
 
-/// A change that fails its baseline also fails it beside a larger fault and a slower group that both runs have.
+/// A change that fails the baseline comparison must still fail it if both runs also have a larger fault and a slower
+/// group.
 fn check_baselines(case: &Case<'_>, checks: &mut Checks) {
-    let calm = case.scenario.with("faults", json!([]));
-    // Each change is far beyond what another timing could give.
-    let member = format!("client {}/1", calm.readers()[0]);
-    let killed = calm.adding("faults", json!({ "at": "20s", "for": "35s", "kill": member }));
+    let fault_free = case.scenario.with("faults", json!([]));
+    // Each change has a far larger effect than different timing could have.
+    let member = format!("client {}/1", fault_free.readers()[0]);
+    let killed = fault_free.adding("faults", json!({ "at": "20s", "for": "35s", "kill": member }));
     let session = |timeout_ms: u32| {
         killed.editing("workers", |workers| {
             workers["consumer"]["session.timeout.ms"] = json!(timeout_ms)
         })
     };
-    let lingering = calm.editing("producers", |producers| producers["config"]["linger.ms"] = json!(900));
+    let lingering = fault_free.editing("producers", |producers| producers["config"]["linger.ms"] = json!(900));
     let changes = [
         session(6_000)
             .zip(session(30_000))
             .map(|pair| ("a longer session", pair.into())),
-        lingering.map(|lingering| ("a longer linger", [calm.clone(), lingering])),
+        lingering.map(|lingering| ("a longer linger", [fault_free.clone(), lingering])),
     ];
     let Some((change, pair)) = case.choose(BASELINES.name, changes) else {
         return;
@@ -65,14 +66,16 @@ fn check_baselines(case: &Case<'_>, checks: &mut Checks) {
     });
     checks.held(change, 1);
     let verdict = verdict(&beside);
-    // Two lower bounds cannot be told apart, so the baseline is then not checked.
+    // If neither run recovered, both figures are only lower bounds and cannot be compared, so the baseline is not
+    // checked.
     let is_unknown = verdict["is_partial"] == true && verdict["notes"].to_string().contains("did not recover");
     if !verdict["worse"][0].is_string() && !is_unknown {
         checks.broke(change, "the second file is no worse than the first".to_owned(), &beside);
     }
 }
 
-/// A producer that becomes weak fails a drill's baseline, also if that knows another weak one.
+/// A producer that changes to `acks=1` must fail a drill's baseline comparison, even if the baseline already has
+/// another such producer.
 fn check_drills(case: &Case<'_>, checks: &mut Checks) {
     let topic = &case.scenario.list("producers")[0]["topic"];
     let producers =
@@ -95,13 +98,13 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
     let variants = [earlier_burst, earlier_fault, later_fault, busy_group].map(|variant| variant(&case.scenario));
     if let Some(variant) = case.choose(LAW.name, variants) {
         let mut missed = bounds::missed(&case.outcome, f64::INFINITY);
-        // This is an exception. A worker that still has an earlier backlog, or earlier retries, does pause less.
+        // Exception to the law: a worker that still has an earlier backlog or earlier retries really does pause less.
         missed.retain(|bound| variant.shift == 0 || metric(bound) != "pause");
         bounds::check(case.trial, &case.scenario, &variant, &missed, |_, _| true, checks);
     }
 }
 
-/// The records of a minute at once, so that even fast workers lag.
+/// Adds a minute's worth of records as one burst before the fault, so that even fast workers lag.
 fn earlier_burst(scenario: &Scenario) -> Option<Variant> {
     let scenario = scenario.editing("producers", |producers| {
         let rate = producers["rate"].as_u64().expect("a whole rate");
@@ -118,7 +121,7 @@ fn earlier_fault(scenario: &Scenario) -> Option<Variant> {
     Some(variant)
 }
 
-/// Moves the incident back, so that the bystander's backlog has 30 s to drain.
+/// Delays the scenario's faults by `shift` seconds, so that the bystander's backlog has 30 s to drain.
 fn postponed(change: &'static str, scenario: &Scenario, shift: u64) -> Option<Variant> {
     let later = scenario.editing("faults", |fault| fault["at"] = time(seconds(&fault["at"]) + shift))?;
     Some(Variant {
@@ -136,13 +139,13 @@ fn later_fault(scenario: &Scenario) -> Option<Variant> {
     )
 }
 
-/// Pauses a client for 40 s. A fault of a broker would move leaders, and so change what the incident hits.
+/// Pauses a client for 40 s. A broker fault would move leaders, and so change what the original fault hits.
 fn with_pause(scenario: &Scenario, at: u64) -> Scenario {
     let client = format!("client {}/1", scenario.readers()[0]);
     scenario.adding("faults", json!({ "at": time(at), "for": "40s", "pause": client }))
 }
 
-/// Another topic, whose group is slow and has a large lag at all times.
+/// Adds another topic, with a slow group that always has a large lag.
 fn busy_group(scenario: &Scenario) -> Option<Variant> {
     let bursts = json!([{ "at": "12s", "for": "1s", "every": "20s", "rate": 300 }]);
     let producers =

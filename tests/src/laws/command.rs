@@ -14,19 +14,19 @@ use super::scenario::Scenario;
 /// Makes a command that runs `trial`, without arguments.
 type Program = Box<dyn Fn() -> Command + Sync>;
 
-/// The command whose figures are judged.
+/// The `trial` command under test.
 pub struct Trial {
     program: Program,
-    /// Exports the records instead, so that the figures of a release without `--records` can be judged.
+    /// Another build that exports the records, for testing a release that has no `--records`.
     exporter: Option<Program>,
     folder: PathBuf,
     runs: AtomicU64,
-    /// Releases up to 0.11.0 have neither `on_time` nor `--records`.
+    /// Whether the command is release 0.11.0 or older, and so has neither `on_time` nor `--records`.
     is_old: bool,
 }
 
 impl Trial {
-    /// Each run has a folder below `folder` for as long as it lasts.
+    /// Each run gets a temporary subfolder of `folder`.
     pub fn new(program: impl Fn() -> Command + Sync + 'static, folder: &Path) -> Trial {
         Trial {
             is_old: !prints(program().args(["explain", "measures"]), "on_time("),
@@ -65,7 +65,7 @@ impl Trial {
         (Outcome { scenario, json }, Some(records))
     }
 
-    /// `None` if no command can export them.
+    /// The trial's records, or `None` if neither build can export them.
     pub(super) fn records(&self, scenario: &Scenario) -> Option<Vec<Record>> {
         let program = self.exporter.as_ref().or((!self.is_old).then_some(&self.program))?;
         Some(self.replay(program, scenario).1)
@@ -89,7 +89,8 @@ impl Trial {
         folder
     }
 
-    /// The exit code is ignored, since most of these trials are meant to miss a bound.
+    /// Runs the command on `scenario`, and passes its output to `read`. The exit code is ignored, since most of these
+    /// trials are meant to miss a bound.
     fn execute<T>(
         &self,
         program: &Program,
@@ -115,14 +116,15 @@ fn prints(command: &mut Command, text: &str) -> bool {
     String::from_utf8_lossy(&command.output().expect("the command starts").stdout).contains(text)
 }
 
-/// What `trial run --json` printed for a scenario.
+/// A scenario and the output of `trial run --json` for it.
 pub(super) struct Outcome {
     pub scenario: Scenario,
     pub json: Value,
 }
 
 impl Outcome {
-    /// The result of one of the scenario's measures, with `value`, `unit` and `met`. It is null for any other.
+    /// The result of one of the scenario's measures, with `value`, `unit` and `met`. Null if the scenario has no such
+    /// measure.
     pub fn result(&self, measure: &Value) -> &Value {
         let index = self.scenario.list("measures").iter().position(|other| other == measure);
         index.map_or(&Value::Null, |index| &self.json["measures"][index])
@@ -136,7 +138,8 @@ impl Outcome {
         self.result(bound)["met"] == json!(true)
     }
 
-    /// Whether the requirement of a bound is met. A figure within its bound is no pass if nothing put it to the test.
+    /// Whether the bound's requirement has the status `met`. A figure within its bound does not pass if the trial never
+    /// tested it.
     pub fn passes(&self, bound: &Value) -> bool {
         let result = self.result(bound);
         let name = ["what", "bounds", "window"].map(|key| result[key].as_str().unwrap_or_default());

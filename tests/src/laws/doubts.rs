@@ -1,10 +1,10 @@
-//! Law 13: a pass has no doubts. Law 17: a doubt has a way out.
+//! Law 13: a passing run reports no doubts. Law 17: every doubt names a way to resolve it.
 
 use serde_json::{Value, json};
 
+use super::counters::Checks;
 use super::folder::Folder;
 use super::scenario::{Scenario, text};
-use super::tally::Checks;
 use super::{Case, Law};
 
 pub(super) const PASSES: Law = Law {
@@ -13,15 +13,15 @@ pub(super) const PASSES: Law = Law {
     check: check_passes,
 };
 
-pub(super) const WAYS_OUT: Law = Law {
+pub(super) const RESOLUTIONS: Law = Law {
     name: "17 a doubt has a way out",
     share: 0.5,
-    check: check_ways_out,
+    check: check_resolutions,
 };
 
 const QUIET: &str = "--no-keep --keep-at-most 0 --no-plots --jobs 1";
 
-/// The words with which a line questions a result.
+/// Phrases in the output that cast doubt on a result.
 const DOUBTS: [&str; 6] = [
     "warning:",
     "not checked",
@@ -31,7 +31,7 @@ const DOUBTS: [&str; 6] = [
     "differ from Kafka's",
 ];
 
-/// The scenario with two limits that its trial keeps by far, so that only a doubt can stand between it and a pass.
+/// The scenario with two limits that its trial easily meets, so that only a doubt can prevent a pass.
 fn with_generous_limits(case: &Case<'_>) -> Scenario {
     let counts = ["lost", "skipped", "duplicated", "out-of-order"].into_iter();
     let count = case.choose(
@@ -48,7 +48,7 @@ fn with_generous_limits(case: &Case<'_>) -> Scenario {
     scenario.with("forbid", json!(Vec::from_iter(count)))
 }
 
-/// The exit code, and all that a command printed.
+/// Runs a command, and returns its exit code with its stderr and stdout.
 fn printed(folder: &Folder<'_>, arguments: &str) -> (Option<i32>, String) {
     let output = folder.command(arguments).output().expect("the command starts");
     let text = [output.stderr, output.stdout].concat();
@@ -72,13 +72,15 @@ fn check_passes(case: &Case<'_>, checks: &mut Checks) {
             return checks.assert("a missing shard is no pass", exit != Some(0), &scenario, || output);
         }
         1 => {
-            let calm = scenario.with("faults", json!([]));
-            folder.write("law.toml", &calm);
+            let fault_free = scenario.with("faults", json!([]));
+            folder.write("law.toml", &fault_free);
             let (exit, output) = printed(
                 &folder,
                 "hunt law.toml --trials 1 --no-shrink --no-plots --jobs 1 --out out",
             );
-            return checks.assert("a hunt without faults is no pass", exit != Some(0), &calm, || output);
+            return checks.assert("a hunt without faults is no pass", exit != Some(0), &fault_free, || {
+                output
+            });
         }
         2..5 => (
             "the output of one trial",
@@ -104,14 +106,14 @@ fn check_passes(case: &Case<'_>, checks: &mut Checks) {
     }
 }
 
-fn check_ways_out(case: &Case<'_>, checks: &mut Checks) {
+fn check_resolutions(case: &Case<'_>, checks: &mut Checks) {
     let (folder, flags) = (Folder::new(case.trial), format!("--seed {}", case.scenario.seed));
     let scenario = with_generous_limits(case);
     let (exit, output) = run(&folder, &scenario, &flags);
     let doubts = not_checked(&folder);
     if exit == Some(0) && doubts.is_empty() {
         let faster = scenario.editing("workers", |workers| workers["processing"] = json!("1ms"));
-        // A fault that is aimed at a member by its number may find it idle once the timing has changed.
+        // Skip faults that target a member by number: with different timing, that member may be idle.
         let hits_client = scenario.to_string().contains("\"client ");
         if let Some(faster) = faster.filter(|_| !hits_client) {
             let (_, output) = run(&folder, &faster, &flags);
@@ -136,7 +138,7 @@ fn check_ways_out(case: &Case<'_>, checks: &mut Checks) {
         let is_settled = exit != Some(64) && !not_checked(&folder).contains(first);
         return checks.assert("the edit settles it", is_settled, &edited, || output);
     }
-    // A trial without a verdict has more than a doubt.
+    // Accepting the doubts cannot turn an inconclusive trial into a pass.
     if folder.json("out/summary.json")["scenarios"][0]["row"]["verdict"] != "inconclusive" {
         let entry = |(title, _): &(String, String)| json!({ "requirement": title, "reason": "known" });
         let accepting = scenario.with("allow", doubts.iter().map(entry).collect());
@@ -156,7 +158,7 @@ fn not_checked(folder: &Folder<'_>) -> Vec<(String, String)> {
     all.filter(|one| one["status"] == "not_checked").map(doubt).collect()
 }
 
-/// The scenario with the edit that a reason ends with, if that needs no judgement.
+/// Applies the edit that a doubt's `reason` suggests at its end. `None` if the edit cannot be applied mechanically.
 fn edited(scenario: &Scenario, reason: &str) -> Option<Scenario> {
     let set = |scenario: &Scenario, list: &str, pointer: &[&str], value: Value| {
         let is_named = |table: &Value| reason.contains(&format!(" {} ", text(&table["name"])));
@@ -166,14 +168,14 @@ fn edited(scenario: &Scenario, reason: &str) -> Option<Scenario> {
             }
         })
     };
-    let of_writers = |key: &str, value: Value| {
+    let set_on_producers = |key: &str, value: Value| {
         // Other libraries have other names for these settings.
         let is_java = !scenario.to_string().contains("trial.client");
         let edited = set(scenario, "producers", &["config", key], value.clone());
         (edited.or_else(|| set(scenario, "workers", &["producer", key], value))).filter(|_| is_java)
     };
     match reason.rsplit("; ").next()? {
-        "set `acks` to `all`" => of_writers("acks", json!("all")),
+        "set `acks` to `all`" => set_on_producers("acks", json!("all")),
         "set `commit` to `after`" => set(scenario, "workers", &["commit"], json!("after")),
         "set it to false" => set(
             scenario,

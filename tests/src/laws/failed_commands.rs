@@ -1,12 +1,12 @@
-//! Law 10: a command that fails, is killed or is refused leaves no pass behind.
+//! Law 10: after a command fails, is killed or is rejected, the stored results never read as a pass.
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Stdio};
 
 use serde_json::json;
 
+use super::counters::Checks;
 use super::folder::Folder;
-use super::tally::Checks;
 use super::{Case, Law};
 
 pub(super) const LAW: Law = Law {
@@ -58,7 +58,7 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
     }
 }
 
-/// A command that has finished its first trial.
+/// Spawns a command, and waits until it has finished its first trial.
 fn started(folder: &Folder<'_>, arguments: &str) -> Child {
     let mut command = folder.command(arguments);
     let mut child = command

@@ -20,7 +20,7 @@ pub(super) struct Folder<'a> {
 #[derive(PartialEq, Eq, Debug)]
 pub(super) struct Ending {
     pub exit: i32,
-    /// The lines that state a verdict.
+    /// The output lines that state a verdict.
     pub lines: Vec<String>,
 }
 
@@ -61,7 +61,7 @@ impl Folder<'_> {
         }
     }
 
-    /// Runs a scenario with `seeds` seeds from its own on, into the folder `out`.
+    /// Runs a scenario with `seeds` consecutive seeds, starting at `scenario.seed`, and stores the results in `out`.
     pub fn run(&self, scenario: &Scenario, seeds: u64, out: &str, flags: &str) -> Ending {
         self.write("suite/law.toml", scenario);
         let seeds = format!("{}..{}", scenario.seed, scenario.seed + seeds);
@@ -69,7 +69,7 @@ impl Folder<'_> {
         self.ending(format!("run suite --seeds {seeds} {quiet} --strict --out {out} {flags}").trim_end())
     }
 
-    /// Drills a scenario with one kind of failure, into the folder `out`.
+    /// Drills a scenario with one kind of failure, and stores the results in `out`.
     pub fn drill(&self, scenario: &Scenario, kind: &str, out: &str, flags: &str) -> Ending {
         self.write("drill.toml", scenario);
         let seed = scenario.seed;
@@ -78,7 +78,7 @@ impl Folder<'_> {
         self.ending(arguments.trim_end())
     }
 
-    /// Null if the file is not there.
+    /// Parses a JSON file, or returns null if the file does not exist.
     pub fn json(&self, file: &str) -> Value {
         let bytes = fs::read(self.path.join(file));
         bytes.map_or(Value::Null, |bytes| serde_json::from_slice(&bytes).expect("JSON"))
@@ -97,7 +97,7 @@ impl Drop for Folder<'_> {
 }
 
 impl Ending {
-    /// Whether it has one last line, whose first word is that of its exit code.
+    /// Whether there is exactly one verdict line, and its first word matches the exit code.
     pub fn is_consistent(&self) -> bool {
         let word = ["passed", "failed", "inconclusive"].get(self.exit as usize);
         matches!((&self.lines[..], word), ([line], Some(word)) if line.starts_with(word))

@@ -1,12 +1,13 @@
-//! Law 3: losing, skipping or dead-lettering late records turns no missed bound on delay or recovery into a met one.
+//! Law 3: losing, skipping or dead-lettering late records never turns a missed bound on delay or recovery into a met
+//! one.
 
 use serde_json::{Value, json};
 
 use super::bounds::{self, Variant};
 use super::command::{Outcome, amount};
+use super::counters::Checks;
 use super::measures::{self, metric, subject};
 use super::scenario::Scenario;
-use super::tally::Checks;
 use super::{Case, Law, oracle};
 
 pub(super) const LAW: Law = Law {
@@ -15,24 +16,25 @@ pub(super) const LAW: Law = Law {
     check,
 };
 
-/// One trial may give up a few records more than another by chance.
-const LEAST_GIVEN_UP: u64 = 5;
+/// The minimum number of extra records that a variant must give up. Smaller differences between trials happen by
+/// chance.
+const MIN_GIVEN_UP: u64 = 5;
 
 fn check(case: &Case<'_>, checks: &mut Checks) {
     let scenario = &case.scenario;
     let fault = &scenario.list("faults")[0];
     let hits_reader = (scenario.readers().iter()).any(|name| fault.to_string().contains(&format!("client {name}/")));
-    // Only variants that may give up what this fault delays.
+    // Choose only variants that can give up the records that this fault delays.
     let variants = if fault.get("service_down").is_some() {
         vec![one_attempt(scenario), short_retention(scenario)]
     } else if hits_reader {
         vec![short_retention(scenario)]
     } else if fault["drop"]["response"] == true {
-        // A send that fails for want of its response is stored all the same, so nothing is given up.
+        // A send that fails because its response was lost is stored anyway, so failing it sooner gives nothing up.
         vec![acks_one(scenario)]
     } else if fault.get("delete_topic").is_some() && has_transactions(scenario) {
-        // This is an exception. The topic may return with fewer partitions. A batch for another one then holds up its
-        // transaction, and all later records, until the delivery timeout.
+        // Exception to the law: the topic may be recreated with fewer partitions. A batch for a missing partition then
+        // blocks its transaction, and all later records, until the delivery timeout, so a short timeout really helps.
         vec![acks_one(scenario), no_retries(scenario)]
     } else {
         vec![acks_one(scenario), no_retries(scenario), short_timeout(scenario)]
@@ -40,8 +42,8 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
     let Some(variant) = case.choose(LAW.name, variants) else {
         return;
     };
-    // A backlog drains sooner without the records that were given up, and those that come later do gain from that.
-    // So only the time for which the fault itself lasts is held against the variant.
+    // A backlog drains sooner without the records that were given up, which really does help later records. So only
+    // delays up to the duration of the fault count against the variant.
     let longest_ms = scenario.length().unwrap_or(0) as f64 * 1e3;
     if bounds::missed(&case.outcome, longest_ms).is_empty() {
         return;
@@ -53,31 +55,33 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
     let original = impatient.as_ref().unwrap_or(&case.outcome);
 
     let gave_up_more = |bound: &Value, outcome: &Outcome| {
-        // Lag is in records, so only as many as the bound allows could have broken it.
-        let least = bound["below"].as_f64().map_or(0, |lag| lag.ceil() as u64);
-        let earlier = if least > 0 {
+        // A bound on lag counts records, so the variant must give up at least that many before they could have exceeded
+        // the bound.
+        let min_lag = bound["below"].as_f64().map_or(0, |lag| lag.ceil() as u64);
+        let earlier = if min_lag > 0 {
             queued_before(case, subject(bound))
         } else {
             0
         };
-        given_up(bound, outcome) >= given_up(bound, original) + least.max(LEAST_GIVEN_UP) + earlier
+        given_up(bound, outcome) >= given_up(bound, original) + min_lag.max(MIN_GIVEN_UP) + earlier
     };
     let missed = bounds::missed(original, longest_ms);
     bounds::check(case.trial, &original.scenario, &variant, &missed, gave_up_more, checks);
 }
 
-/// The records that waited for a group before the incident. A variant may give them up before a measure's period.
+/// The number of records that were already waiting for `group` before the fault. A variant may give them up before a
+/// measure's period starts.
 fn queued_before(case: &Case<'_>, group: &str) -> u64 {
     let start = case.scenario.start() as f64;
     let earlier = (case.records.iter().flatten()).filter(|record| record.group == group && record.due < start);
     earlier.filter_map(oracle::wait).filter(|wait| *wait > 2.0).count() as u64
 }
 
-/// How many of the records that a measure is about were given up before their time ended.
+/// The number of records that were given up before the point at which the bound's measure stops timing them.
 ///
-/// The others are exceptions to the law. Under `acks=1` an isolated leader does acknowledge at once. A record that a
-/// worker rejects was polled in time. A failed send is not in the log, so it is no lag: after an outage of 15 s, lag
-/// is 7 instead of 104 if the producers have dropped their backlog.
+/// Other records that were given up are exceptions to the law. With `acks=1`, an isolated leader really does
+/// acknowledge at once. A record that a worker rejects was still polled in time. A failed send is not in the log, so it
+/// adds no lag: after an outage of 15 s, lag is 7 instead of 104 if the producers have dropped their backlog.
 fn given_up(bound: &Value, outcome: &Outcome) -> u64 {
     let sum = |row: &Value, counts: &[&str]| counts.iter().filter_map(|count| amount(&row[count])).sum::<u64>();
     let name = subject(bound);
@@ -138,7 +142,8 @@ fn short_request_timeout(scenario: &Scenario) -> Option<Scenario> {
     with_producers(scenario, |config| config["request.timeout.ms"] = json!(800))
 }
 
-/// Edits the settings of Java's producers. Other libraries have other names for them.
+/// Edits the settings of the producers that model the Java client. Other libraries have different names for these
+/// settings.
 fn with_producers(scenario: &Scenario, edit: impl Fn(&mut Value)) -> Option<Scenario> {
     scenario.editing("producers", |producers| {
         let config = &mut producers["config"];

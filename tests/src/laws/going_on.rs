@@ -1,11 +1,12 @@
-//! Law 14: a limit that is met is no clear miss with ten more minutes of load and open faults, or with later faults.
+//! Law 14: a limit that is met does not become a clear miss if the load and any unhealed faults last ten minutes
+//! longer, or if the faults come later.
 
 use serde_json::{Value, json};
 
 use super::command::Outcome;
+use super::counters::Checks;
 use super::folder::statuses;
 use super::scenario::{Scenario, seconds, time};
-use super::tally::Checks;
 use super::{Case, Law};
 
 pub(super) const LAW: Law = Law {
@@ -16,21 +17,22 @@ pub(super) const LAW: Law = Law {
 
 const COUNTS: [&str; 5] = ["lost", "failed", "skipped", "duplicated", "repeated"];
 
-/// Chance costs a longer trial a few records, such as a rare poison pill or the batch that a crash hits.
-const CLEAR: u64 = 30;
+/// The smallest count that is a clear miss. A longer trial loses a few records by chance, such as a rare poison pill or
+/// the batch that a crash hits.
+const CLEAR_MISS: u64 = 30;
 
-/// A break counts only if this many further seeds repeat it, because a later fault also meets other random draws.
+/// The number of further seeds that must repeat a violation, because a later fault also gets different random draws.
 const CONFIRMATIONS: u64 = 2;
 
 fn check(case: &Case<'_>, checks: &mut Checks) {
     let mut forbidden = Vec::from(COUNTS);
     forbidden.push("key-moved");
     let scenario = case.scenario.with("forbid", json!(forbidden));
-    let going_on = |change, first: Scenario| (change, first.with("duration", time(first.duration() + 600)), first);
+    let extending = |change, first: Scenario| (change, first.with("duration", time(first.duration() + 600)), first);
     let delaying = |change, first: Scenario| (change, later(&first, 150 + 30 * (first.seed % 6)), first);
     let variants = [
-        left_open(&scenario).map(|first| going_on("an open fault", first)),
-        Some(going_on("new partitions", with_new_partitions(&scenario))),
+        left_open(&scenario).map(|first| extending("an open fault", first)),
+        Some(extending("new partitions", with_new_partitions(&scenario))),
         with_expiring_records(&scenario).map(|first| delaying("a short retention", first)),
         Some(delaying("later faults", scenario.clone())),
     ];
@@ -48,7 +50,7 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
         let is_met = |name: &&str| {
             statuses
                 .iter()
-                .any(|(own, status)| own.contains(name) && status == "met")
+                .any(|(limit, status)| limit.contains(name) && status == "met")
         };
         Vec::from_iter(forbidden.iter().copied().filter(is_met))
     };
@@ -72,15 +74,16 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
 
 fn is_clear_miss(outcome: &Outcome, name: &str) -> bool {
     if COUNTS.contains(&name) {
-        return outcome.total(name) >= CLEAR;
+        return outcome.total(name) >= CLEAR_MISS;
     }
     let statuses = statuses(&outcome.json["requirements"]);
     statuses
         .iter()
-        .any(|(own, status)| own.contains(name) && status == "missed")
+        .any(|(limit, status)| limit.contains(name) && status == "missed")
 }
 
-/// With a first fault that only the end of the load heals, before most timeouts have passed.
+/// The scenario with only its first fault, which now lasts until the load ends. The load ends before most timeouts
+/// expire.
 fn left_open(scenario: &Scenario) -> Option<Scenario> {
     scenario.length()?;
     let mut fault = scenario.list("faults")[0].clone();
@@ -89,7 +92,7 @@ fn left_open(scenario: &Scenario) -> Option<Scenario> {
     Some(open.with("duration", time(scenario.start() + 25)))
 }
 
-/// With more partitions for `orders`, instead of its faults.
+/// The scenario with its faults replaced by adding partitions to `orders`.
 pub(super) fn with_new_partitions(scenario: &Scenario) -> Scenario {
     let more = json!({ "topic": "orders", "partitions": 16 });
     scenario.with(
@@ -98,7 +101,7 @@ pub(super) fn with_new_partitions(scenario: &Scenario) -> Scenario {
     )
 }
 
-/// With a single worker that is stopped for longer than its topic keeps records.
+/// The scenario with a single worker that is stopped for longer than its topic's retention.
 fn with_expiring_records(scenario: &Scenario) -> Option<Scenario> {
     let name = *scenario.names("workers").first()?;
     let mut workers = scenario.reader(name).clone();

@@ -1,10 +1,10 @@
-//! Law 2: records that waited, or were given up, for some time give a recovery of about that time.
+//! Law 2: if a fault delays or loses records for some time, the reported recovery time is about that long.
 
 use serde_json::json;
 
+use super::counters::Checks;
 use super::measures;
 use super::oracle::{Harm, Oracle};
-use super::tally::Checks;
 use super::{Case, Law};
 
 pub(super) const LAW: Law = Law {
@@ -29,14 +29,20 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
         }
     }
 
-    let (Some(faulty), Some(calm)) = (&case.records, &case.trial.records(&scenario.with("faults", json!([])))) else {
+    let (Some(faulty), Some(fault_free)) = (&case.records, &case.trial.records(&scenario.with("faults", json!([]))))
+    else {
         return;
     };
-    let oracle = Oracle { scenario, faulty, calm };
-    // The oracle cannot tell several faults apart, so their recoveries count from the start of the first.
+    let oracle = Oracle {
+        scenario,
+        faulty,
+        fault_free,
+    };
+    // The oracle cannot tell several faults apart, so all recovery times count from the start of the first fault.
     let start = scenario.start() as f64;
-    // A fault without effect has no recovery, but still ends the wait of `warm_start`, so the loads can then differ.
-    if recoveries.is_empty() && calm.iter().all(|record| record.due > start) {
+    // A fault without effect has no recovery, but it still ends the wait of `warm_start`, so the two trials can have
+    // different loads.
+    if recoveries.is_empty() && fault_free.iter().all(|record| record.due > start) {
         return;
     }
     let ends = recoveries.iter().filter_map(|recovery| {
@@ -47,9 +53,9 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
     // A backlog drains faster once the load has ended, so a recovery that outlasts the load is only a lower bound.
     let load = scenario.duration() as f64 - start;
 
-    // This is an exception. If a group is scaled to zero at 10 s and returns at 45 s, one trial cannot tell what a fault
-    // at 40 s has added. Nor can it tell whether that fault has caused an outage at 100 s. The figures of that group and
-    // of the trial then say that they are lower bounds for such a reason, and meet no bound.
+    // Exception to the law: if a group is scaled to zero at 10 s and returns at 45 s, one trial cannot tell how much
+    // delay a fault at 40 s added, or whether that fault caused an outage at 100 s. The figures of that group and of
+    // the trial are then reported as lower bounds, with such a reason, and meet no bound.
     let has_doubt = recoveries
         .iter()
         .any(|recovery| matches!(recovery["unfinished"].as_str(), Some("scaled_in" | "late_afterwards")));
@@ -76,8 +82,9 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
             assert_shows(group, of_group(group), oracle.of_group(group), is_in_doubt);
         }
     }
-    // This is an exception. A group that cannot keep up never returns to a usual delay, with or without a fault. Two
-    // workers that take 300 ms for each of 10 records a second are further behind after every fault than before it.
+    // Exception to the law: a group that cannot keep up never returns to a usual delay, with or without a fault. For
+    // example, two workers that take 300 ms per record, at 10 records a second, are further behind after every fault
+    // than before it.
     if oracle.is_overloaded() {
         return checks.leave_out();
     }

@@ -1,10 +1,10 @@
-//! Law 17, for baselines: a further test or a better design never turns green into red.
+//! Law 17, for baselines: adding a test or improving the design never makes a passing baseline comparison fail.
 
 use serde_json::{Value, json};
 
+use super::counters::Checks;
 use super::folder::Folder;
 use super::scenario::{text, time};
-use super::tally::Checks;
 use super::{Case, Law};
 
 pub(super) const BASELINES: Law = Law {
@@ -43,27 +43,28 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
         folder.write("suite/other.toml", &scenario);
     }
     let ending = folder.run(&variant, 3, "after", "--baseline before");
-    // The variant may be red by itself, as when its new fault touches no work.
+    // Look only at the baseline requirements. The variant may fail for other reasons, as when its new fault affects no
+    // work.
     let summary = folder.json("after/summary.json");
     let rows = summary["scenarios"].as_array().into_iter().flatten();
     let requirements = rows.filter_map(|scenario| scenario["row"]["requirements"].as_array());
-    let is_red = |one: &&Value| one["kind"] == "baseline" && one["status"] != "met";
-    let red = Vec::from_iter(requirements.flatten().filter(is_red));
+    let is_failed = |one: &&Value| one["kind"] == "baseline" && one["status"] != "met";
+    let failed = Vec::from_iter(requirements.flatten().filter(is_failed));
     if ending.exit == 64 {
         return;
     }
     checks.held(change, 1);
-    if red.is_empty() {
+    if failed.is_empty() {
         return;
     }
-    let (what, files) = (format!("{red:?}"), [scenario.clone(), variant.clone()]);
-    // This is an exception. These two edits change the timing, and so draw each seed's luck anew. Three seeds cannot
-    // always tell that from harm, so the break counts only if more seeds repeat it.
+    let (what, files) = (format!("{failed:?}"), [scenario.clone(), variant.clone()]);
+    // Exception to the law: these two edits change the timing, and with it each seed's random outcomes. Three seeds
+    // cannot always tell that from harm, so the violation counts only if more seeds repeat it.
     let is_luck = matches!(change, "a new group" | "a faster worker") && {
         folder.run(&scenario, 10, "before", "");
         folder.run(&variant, 10, "after", "--baseline before");
         let requirements = folder.requirements("after");
-        !requirements.as_array().into_iter().flatten().any(|one| is_red(&one))
+        !requirements.as_array().into_iter().flatten().any(|one| is_failed(&one))
     };
     if is_luck {
         checks.unconfirmed(change, what, &files);

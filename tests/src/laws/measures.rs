@@ -1,4 +1,4 @@
-//! The measures that the laws ask for, as tables of a scenario file.
+//! The measures that the laws use, as tables of a scenario file.
 
 use std::collections::BTreeSet;
 
@@ -60,7 +60,7 @@ pub(super) fn all(scenario: &Scenario) -> Vec<Value> {
     measures
 }
 
-/// The measures of delay and recovery, from the start of the incident.
+/// The measures of delay and recovery, from the start of the first fault.
 pub(super) fn delays(scenario: &Scenario) -> Vec<Value> {
     let mut measures = Vec::new();
     for producers in scenario.list("producers") {
@@ -76,7 +76,7 @@ pub(super) fn delays(scenario: &Scenario) -> Vec<Value> {
     for measure in &mut measures {
         measure["from"] = time(scenario.start());
         measure["until"] = time(match metric(measure) {
-            // A longer period would dilute the records that the incident met.
+            // A longer period would dilute the records that the fault affected.
             "on_time" => scenario.start() + scenario.length().unwrap_or(0).max(10),
             _ => scenario.duration(),
         });
@@ -84,7 +84,7 @@ pub(super) fn delays(scenario: &Scenario) -> Vec<Value> {
     measures
 }
 
-/// Measures of the metrics in a list that is separated by blanks.
+/// A measure of `subject` for each of the space-separated `metrics`.
 pub(super) fn of(metrics: &str, subject: &str) -> Vec<Value> {
     let measure = |metric| match metric {
         "on_time" => json!({ "that": format!("on_time({subject})"), "within": "2s" }),

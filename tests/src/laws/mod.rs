@@ -1,13 +1,15 @@
-//! Laws that Trial's figures and verdicts obey in every scenario.
+//! Laws: properties that Trial's figures and verdicts must have in every scenario.
 //!
-//! A law relates two trials, or two outputs of one, and so needs no expected value. The laws drive `trial` as a
-//! process, and share no code with its figures. [`check`] generates a scenario from each seed, runs it once with every
-//! measure, and hands that [`Case`] to each law. A law runs the variants that it needs, and enters in a [`Tally`] each
-//! time that its premise held. To add a law, write a file with a `LAW`, and list it in `LAWS`.
+//! A law relates two trials, or two outputs of one trial, so it needs no expected value. The laws run `trial` as a
+//! process, and share no code with the code that computes its figures. [`check`] generates a scenario from each seed,
+//! runs it once with every measure, and passes that [`Case`] to each law. A law runs the variants that it needs, and
+//! counts in [`Counters`] each time that its premise held. To add a law, write a file with a `LAW`, and list it in
+//! `LAWS`.
 
 mod bounds;
 mod bystanders;
 mod command;
+mod counters;
 mod doubts;
 mod failed_commands;
 mod folder;
@@ -27,7 +29,6 @@ mod secrets;
 mod spelling;
 mod stated_defaults;
 mod stopping;
-mod tally;
 mod untested;
 
 use std::ops::Range;
@@ -37,9 +38,9 @@ use rayon::prelude::*;
 use serde_json::json;
 
 pub use command::Trial;
+pub use counters::Counters;
 pub use measures::metrics_of;
 pub use scenario::Scenario;
-pub use tally::Tally;
 
 use command::Outcome;
 use records::Record;
@@ -62,7 +63,7 @@ const LAWS: &[Law] = &[
     untested::DRILLS,
     failed_commands::LAW,
     doubts::PASSES,
-    doubts::WAYS_OUT,
+    doubts::RESOLUTIONS,
     going_on::LAW,
     stated_defaults::LAW,
     improvements::BASELINES,
@@ -71,51 +72,52 @@ const LAWS: &[Law] = &[
     secrets::LAW,
 ];
 
-/// Checks the laws with these numbers, or all if there are none, on the scenarios of these seeds. With 0 `jobs`, it uses
-/// every core.
-pub fn check(trial: &Trial, seeds: Range<u64>, numbers: &[&str], jobs: usize) -> Tally {
+/// Checks the laws in `numbers`, or all laws if it is empty, on the scenarios generated from `seeds`. If `jobs` is 0,
+/// every core is used.
+pub fn check(trial: &Trial, seeds: Range<u64>, numbers: &[&str], jobs: usize) -> Counters {
     let is_chosen =
         |law: &&Law| numbers.is_empty() || numbers.iter().any(|one| law.name.split(' ').next() == Some(one));
     let laws = Vec::from_iter(LAWS.iter().filter(is_chosen));
     let pool = rayon::ThreadPoolBuilder::new().num_threads(jobs).build();
-    let tallies = seeds.clone().into_par_iter().map(|seed| {
-        let mut tally = Tally::default();
+    let counters = seeds.clone().into_par_iter().map(|seed| {
+        let mut totals = Counters::default();
         let case = Case::new(trial, Scenario::generate(seed));
-        tally.reach(&case.outcome);
+        totals.reach(&case.outcome);
         for law in &laws {
-            let checks = tally.of(law.name);
+            let checks = totals.of(law.name);
             if Random::new(seed, &format!("share of law {}", law.name)).chance(law.share) {
                 (law.check)(&case, checks);
             }
         }
-        tally
+        totals
     });
     let pool = pool.expect("threads start");
-    let mut tally = pool.install(|| tallies.reduce(Tally::default, Tally::merge));
-    // A small sample may have had no scenario for a law with a small share.
+    let mut totals = pool.install(|| counters.reduce(Counters::default, Counters::merge));
+    // In a small sample, a law with a small share may never have applied. Try it on the first few seeds.
     for law in laws {
         for seed in seeds.clone().take(10) {
-            if tally.of(law.name).is_idle() {
-                (law.check)(&Case::new(trial, Scenario::generate(seed)), tally.of(law.name));
+            if totals.of(law.name).is_idle() {
+                (law.check)(&Case::new(trial, Scenario::generate(seed)), totals.of(law.name));
             }
         }
     }
-    tally
+    totals
 }
 
 struct Law {
     name: &'static str,
-    /// The share of the scenarios that it is tried on. A trial costs about 0.25 s, and most laws need one more.
+    /// The fraction of the scenarios that the law is checked on. A trial costs about 0.25 s, and most laws need an
+    /// extra one.
     share: f64,
-    check: fn(&Case<'_>, &mut tally::Checks),
+    check: fn(&Case<'_>, &mut counters::Checks),
 }
 
-/// A generated scenario, and what its trial gave.
+/// A generated scenario and the results of its trial.
 struct Case<'a> {
     trial: &'a Trial,
-    /// It has no measures.
+    /// The scenario, without measures.
     scenario: Scenario,
-    /// Of the scenario with every measure, none of which has a bound.
+    /// The outcome of running the scenario with every measure, all without bounds.
     outcome: Outcome,
     /// `None` if the command exports no records.
     records: Option<Vec<Record>>,
@@ -137,7 +139,7 @@ impl Case<'_> {
         }
     }
 
-    /// The scenario with limits of which its trial misses some and keeps others.
+    /// The scenario with limits added, of which its trial misses some and meets others.
     fn limited(&self) -> Scenario {
         let mut bounds = bounds::missed(&self.outcome, f64::INFINITY);
         bounds.truncate(usize::from(self.scenario.seed.is_multiple_of(2)));
@@ -149,7 +151,7 @@ impl Case<'_> {
         self.scenario.with_measures(bounds).with("forbid", forbidden)
     }
 
-    /// One of the variants that apply. Running them all would cost several times as much, for few other answers.
+    /// Picks one of the variants that apply. Running all of them would cost several times as much and find little more.
     fn choose<T>(&self, law: &str, variants: impl IntoIterator<Item = Option<T>>) -> Option<T> {
         let mut variants: Vec<T> = variants.into_iter().flatten().collect();
         let index = Random::new(self.scenario.seed, law).below(variants.len().max(1) as u64);

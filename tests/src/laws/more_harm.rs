@@ -1,11 +1,11 @@
-//! Law 4: a longer fault, a slower worker or a tighter bound turns no miss into a pass.
+//! Law 4: a longer fault, a slower worker or a tighter bound never turns a missed bound into a pass.
 
 use serde_json::{Map, Value, json};
 
 use super::bounds::{self, Variant};
+use super::counters::Checks;
 use super::measures::{self, COUNTS, below, metric, subject, with};
 use super::scenario::{Scenario, text, time};
-use super::tally::Checks;
 use super::{Case, Law};
 
 pub(super) const LAW: Law = Law {
@@ -15,21 +15,22 @@ pub(super) const LAW: Law = Law {
 };
 
 fn check(case: &Case<'_>, checks: &mut Checks) {
-    // Tighter bounds need no harmful fault, so there is no lack of scenarios for them.
+    // Tighter bounds need no harmful fault and apply to any scenario, so a quarter of the seeds is enough.
     if case.scenario.seed.is_multiple_of(4) {
         return tighter_bounds(case, checks);
     }
     let variants = [longer_fault(&case.scenario), slower_workers(&case.scenario)];
     if let Some(variant) = case.choose(LAW.name, variants) {
         let mut missed = bounds::missed(&case.outcome, f64::INFINITY);
-        // This is an exception. A slower worker passes its backlog on more evenly, so the next group does lag less: by
-        // 35 records instead of 92 when the first group returns from zero members.
+        // Exception to the law: a slower worker passes on its backlog more evenly, so the downstream group really does
+        // lag less, for example by 35 records instead of 92 after the first group scales up from zero members.
         missed.retain(|bound| variant.change != SLOWER_WORKERS || !is_lag_behind_workers(&case.scenario, bound));
         bounds::check(case.trial, &case.scenario, &variant, &missed, |_, _| true, checks);
     }
 }
 
-/// Only for a single fault. A follower that stays down for longer, say, is not there to be elected uncleanly.
+/// Makes the fault last longer, if there is only one. With several faults that can help: a follower that stays down
+/// longer cannot be elected uncleanly.
 fn longer_fault(scenario: &Scenario) -> Option<Variant> {
     let length = scenario.length().filter(|_| scenario.list("faults").len() == 1)?;
     // A producer's backlog becomes lag only after the fault, which must therefore end within the measures' period.
@@ -62,8 +63,8 @@ fn slower_workers(scenario: &Scenario) -> Option<Variant> {
     Variant::new(SLOWER_WORKERS, slower)
 }
 
-/// No measure or count meets a bound that is just inside its value, nor one that is far inside. Bounds do not change
-/// the trial, so the margin need only cover rounding.
+/// Checks that every measure and count misses a bound that is slightly stricter than its value, and one that is much
+/// stricter. Bounds do not change the trial, so the margin only needs to cover rounding.
 fn tighter_bounds(case: &Case<'_>, checks: &mut Checks) {
     const CHANGE: &str = "a tighter bound";
     let mut bounds = Vec::new();

@@ -1,8 +1,9 @@
-//! Finds until when a fault delayed or destroyed records, by comparing them with those of a trial without the fault.
+//! An independent estimate of how long a fault delayed or lost records, made by comparing them with the records of a
+//! fault-free trial.
 //!
-//! The fault shifts the random draws, so the trials have different records from then on, and different ones fail by
-//! chance. The calm trial therefore only says what can happen without the fault: how long a record can wait, how
-//! many can go missing, and how many in a row can fail.
+//! The fault shifts the random draws, so from then on the two trials have different records, and different records fail
+//! by chance. The fault-free trial therefore only shows what is normal: how long a record can wait, how many can go
+//! missing, and how many in a row can fail.
 
 use std::collections::BTreeSet;
 
@@ -11,26 +12,27 @@ use serde_json::Value;
 use super::records::Record;
 use super::scenario::{Scenario, seconds};
 
-/// A wait that exceeds those of the calm trial by less is no delay that a user would call an outage.
+/// How many seconds longer than in the fault-free trial a record may wait before it counts as delayed.
 const TOLERANCE: f64 = 1.0;
 
-/// An outage that is longer, in seconds, must show in every trial.
+/// An outage longer than this many seconds must show in every trial's figures.
 const CLEAR_OUTAGE: f64 = 5.0;
 
-/// The seconds in which missing records are counted together.
+/// The length, in seconds, of the window in which missing records are counted.
 const WINDOW: f64 = 5.0;
 
-/// What a fault did to some records. Times are seconds from its start.
+/// The effect of a fault on some records. Times are in seconds from the start of the fault.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Harm {
-    /// When the last record that it delayed was done, or the next one after the last that it destroyed.
+    /// When the harm ended: the last delayed record was done, or the first record after the last lost one was.
     pub end: f64,
-    /// The same for clear outages only. A stray loss long after one does not make it longer.
+    /// Like `end`, but only for outages longer than `CLEAR_OUTAGE`, so that a stray loss long after an outage does not
+    /// extend it.
     pub outage_end: f64,
 }
 
 impl Harm {
-    /// `outage` is how long a record was delayed, or records went on being destroyed.
+    /// `outage` is how long a record was delayed, or for how long records kept being lost.
     fn new(end: f64, outage: f64) -> Harm {
         Harm {
             end,
@@ -50,7 +52,7 @@ impl Harm {
 pub(super) struct Oracle<'a> {
     pub scenario: &'a Scenario,
     pub faulty: &'a [Record],
-    pub calm: &'a [Record],
+    pub fault_free: &'a [Record],
 }
 
 impl Oracle<'_> {
@@ -64,17 +66,17 @@ impl Oracle<'_> {
         topics.chain(groups).fold(Harm::default(), Harm::max)
     }
 
-    /// Of the group's own records, and of the sends to its topics.
+    /// The harm to the records that `group` reads, and to the sends to its topics.
     pub fn of_group(&self, group: &str) -> Harm {
         let commit = commit_seconds(self.scenario.reader(group)) + TOLERANCE;
-        let own = self.compare(|records| {
+        let of_inputs = self.compare(|records| {
             let inputs = records.iter().filter(|record| record.group == group);
             inputs
-                .filter_map(|record| Passage::through_group(record, commit))
+                .filter_map(|record| Delivery::through_group(record, commit))
                 .collect()
         });
         let topics = self.scenario.topics_of(group).into_iter();
-        topics.map(|topic| self.of_topic(topic)).fold(own, Harm::max)
+        topics.map(|topic| self.of_topic(topic)).fold(of_inputs, Harm::max)
     }
 
     /// Whether a group cannot keep up even without the fault: some of the load's last records wait for over 10 s, or
@@ -82,7 +84,7 @@ impl Oracle<'_> {
     pub fn is_overloaded(&self) -> bool {
         let end = self.scenario.duration() as f64;
         let mut last = self
-            .calm
+            .fault_free
             .iter()
             .filter(|record| (end - 20.0..end - TOLERANCE).contains(&record.due));
         last.any(|record| {
@@ -96,9 +98,10 @@ impl Oracle<'_> {
             let mut seen = BTreeSet::new();
             let sends = records.iter().filter(|record| record.topic == topic);
             let sends = sends.filter(|record| record.fate != "upstream" && seen.insert(record.uid));
-            // A reader of uncommitted records processes these, so their fate does not say that they were withdrawn.
+            // Leave out deliberate aborts. A `read_uncommitted` consumer processes such records, so their `fate` is not
+            // `withdrawn`.
             let sends = sends.filter(|record| record.send != "aborted" || !self.chooses_aborts(&record.producer));
-            sends.filter_map(Passage::into_topic).collect()
+            sends.filter_map(Delivery::into_topic).collect()
         })
     }
 
@@ -109,21 +112,22 @@ impl Oracle<'_> {
         producers.any(|producers| producers["name"] == name && !producers["transactions"]["abort_rate"].is_null())
     }
 
-    fn compare(&self, passages: impl Fn(&[Record]) -> Vec<Passage>) -> Harm {
-        let [faulty, calm] = [self.faulty, self.calm].map(|records| {
-            let mut passages = passages(records);
+    fn compare(&self, deliveries: impl Fn(&[Record]) -> Vec<Delivery>) -> Harm {
+        let [faulty, fault_free] = [self.faulty, self.fault_free].map(|records| {
+            let mut deliveries = deliveries(records);
             // The trial may end while the load's last records are still on their way, with or without a fault.
-            passages.retain(|passage| passage.has_arrived || passage.due < self.scenario.duration() as f64 - TOLERANCE);
-            passages.sort_by(|a, b| a.due.total_cmp(&b.due));
-            passages
+            deliveries
+                .retain(|delivery| delivery.has_arrived || delivery.due < self.scenario.duration() as f64 - TOLERANCE);
+            deliveries.sort_by(|a, b| a.due.total_cmp(&b.due));
+            deliveries
         });
         let start = self.scenario.start() as f64;
-        let harms = [delayed, missing, unfinished, failed].map(|harm| harm(&faulty, &calm, start));
+        let harms = [delayed, missing, unfinished, failed].map(|harm| harm(&faulty, &fault_free, start));
         harms.into_iter().fold(Harm::default(), Harm::max)
     }
 }
 
-/// How long a reader's work can wait for its commit. After an abort that it chooses, that takes a second transaction.
+/// How long a consumer's work can wait for its commit. After a deliberate abort, the commit takes a second transaction.
 fn commit_seconds(reader: &Value) -> f64 {
     let transactions = &reader["transactions"];
     let duration = transactions["duration"].as_str().unwrap_or("100ms");
@@ -143,25 +147,26 @@ pub(super) fn wait(record: &Record) -> Option<f64> {
     Some(record.attempted? - record.due)
 }
 
-/// A record's way into a topic, or through a group.
-struct Passage {
+/// The timing and result of one record being written to a topic or processed by a group.
+struct Delivery {
     due: f64,
-    /// When it was first dealt with, well or badly.
+    /// When the record was first handled, successfully or not.
     served: Option<f64>,
     done: Option<f64>,
-    /// Whether it was written, or reached the program.
+    /// Whether the record was written to the topic, or reached the group's program.
     has_arrived: bool,
-    /// Whether it was given up, or needed another attempt.
+    /// Whether the record was given up, or needed another attempt.
     has_failed: bool,
 }
 
-impl Passage {
-    fn into_topic(record: &Record) -> Option<Passage> {
+impl Delivery {
+    fn into_topic(record: &Record) -> Option<Delivery> {
         let is_written = record.send == "acknowledged";
         let done = record.acknowledged.zip(record.committed).filter(|_| is_written);
         let done = done.map(|(acknowledged, committed)| acknowledged.max(committed));
-        is_offered(record).then_some(Passage {
-            // An output or a retry is due when its input was, and the wait until it is sent is its group's.
+        is_offered(record).then_some(Delivery {
+            // An output or a retry has the due time of its input. Use its send time instead, because the wait until
+            // then belongs to the group.
             due: record.input.and(record.sent).unwrap_or(record.due),
             served: done,
             done,
@@ -171,9 +176,9 @@ impl Passage {
     }
 
     /// `commit` is how long the group may take to commit the work of an attempt that succeeded.
-    fn through_group(record: &Record, commit: f64) -> Option<Passage> {
+    fn through_group(record: &Record, commit: f64) -> Option<Delivery> {
         let done = record.done.filter(|_| record.fate == "processed");
-        (is_offered(record) && record.fate != "upstream").then_some(Passage {
+        (is_offered(record) && record.fate != "upstream").then_some(Delivery {
             due: record.due,
             served: record.attempted,
             done,
@@ -187,12 +192,14 @@ fn is_offered(record: &Record) -> bool {
     !matches!(record.fate.as_str(), "withdrawn" | "compacted")
 }
 
-/// Records that waited longer than any of the calm trial's that were due at about that time.
-fn delayed(faulty: &[Passage], calm: &[Passage], start: f64) -> Harm {
-    let waits: Vec<(f64, f64)> = (calm.iter())
-        .filter_map(|passage| Some((passage.due, passage.served? - passage.due)))
+/// The harm from records that waited longer than any record that was due at about the same time in the fault-free
+/// trial.
+fn delayed(faulty: &[Delivery], fault_free: &[Delivery], start: f64) -> Harm {
+    let waits: Vec<(f64, f64)> = (fault_free.iter())
+        .filter_map(|delivery| Some((delivery.due, delivery.served? - delivery.due)))
         .collect();
-    // For each second. The period is long enough to hold rare waits, and still follows a backlog that grows.
+    // The longest fault-free wait around each second. The period is long enough to include rare waits, and short enough
+    // to follow a growing backlog.
     let longest: Vec<f64> = (0..=faulty.last().map_or(0, |last| last.due as usize))
         .map(|second| {
             let period = start.min(second as f64) - 10.0..second as f64 + 20.0;
@@ -201,14 +208,14 @@ fn delayed(faulty: &[Passage], calm: &[Passage], start: f64) -> Harm {
         })
         .collect();
     let mut harm = Harm::default();
-    for passage in faulty {
-        let Some(served) = passage.served.filter(|served| *served > start) else {
+    for delivery in faulty {
+        let Some(served) = delivery.served.filter(|served| *served > start) else {
             continue;
         };
-        let (wait, usual) = (served - passage.due, longest[passage.due as usize]);
-        // Where chance makes records wait, it can also make one wait twice as long as any of the calm trial. So a
-        // smaller excess counts only while the backlog of a larger one drains.
-        let is_in_backlog = harm.end > 0.0 && passage.due < start + harm.end;
+        let (wait, usual) = (served - delivery.due, longest[delivery.due as usize]);
+        // Where records wait by chance, one may wait twice as long as any in the fault-free trial. So a smaller excess
+        // counts only while the backlog from a larger excess drains.
+        let is_in_backlog = harm.end > 0.0 && delivery.due < start + harm.end;
         if wait > if is_in_backlog { usual } else { 2.0 * usual } + TOLERANCE {
             harm = harm.max(Harm::new(served - start, wait - 2.0 * usual));
         }
@@ -216,39 +223,41 @@ fn delayed(faulty: &[Passage], calm: &[Passage], start: f64) -> Harm {
     harm
 }
 
-fn missing(faulty: &[Passage], calm: &[Passage], start: f64) -> Harm {
-    unusually_many(faulty, calm, start, |passage| !passage.has_arrived, 0)
+fn missing(faulty: &[Delivery], fault_free: &[Delivery], start: f64) -> Harm {
+    unusually_many(faulty, fault_free, start, |delivery| !delivery.has_arrived, 0)
 }
 
-/// Records that arrived and were never done. Two rare failures can meet, even if the calm trial has none.
-fn unfinished(faulty: &[Passage], calm: &[Passage], start: f64) -> Harm {
+/// The harm from records that arrived but were never done. Two are tolerated, since two rare failures can coincide even
+/// if the fault-free trial has none.
+fn unfinished(faulty: &[Delivery], fault_free: &[Delivery], start: f64) -> Harm {
     unusually_many(
         faulty,
-        calm,
+        fault_free,
         start,
-        |passage| passage.has_arrived && passage.done.is_none(),
+        |delivery| delivery.has_arrived && delivery.done.is_none(),
         2,
     )
 }
 
-/// Records of a kind, where the calm trial never has half as many in so short a time, apart from `spare` ones.
+/// The harm from records that match `is_hit`, in windows that have more of them than twice the fault-free maximum plus
+/// `spare`.
 fn unusually_many(
-    faulty: &[Passage],
-    calm: &[Passage],
+    faulty: &[Delivery],
+    fault_free: &[Delivery],
     start: f64,
-    is_hit: fn(&Passage) -> bool,
+    is_hit: fn(&Delivery) -> bool,
     spare: usize,
 ) -> Harm {
-    let [faulty_dues, calm_dues] = [faulty, calm].map(|passages| {
-        let hit = passages.iter().filter(|passage| is_hit(passage));
-        Vec::from_iter(hit.map(|passage| passage.due))
+    let [faulty_dues, fault_free_dues] = [faulty, fault_free].map(|deliveries| {
+        let hit = deliveries.iter().filter(|delivery| is_hit(delivery));
+        Vec::from_iter(hit.map(|delivery| delivery.due))
     });
     let recent = |dues: &[f64], due: f64| {
         dues.partition_point(|other| *other <= due) - dues.partition_point(|other| *other < due - WINDOW)
     };
     // Readers that start at the latest offset miss records in the first seconds, which says nothing about later ones.
-    let later = calm_dues.iter().filter(|due| **due > start - 10.0);
-    let by_chance = later.map(|due| recent(&calm_dues, *due)).max().unwrap_or(0);
+    let later = fault_free_dues.iter().filter(|due| **due > start - 10.0);
+    let by_chance = later.map(|due| recent(&fault_free_dues, *due)).max().unwrap_or(0);
     let mut harmed = faulty_dues.clone();
     harmed.retain(|due| recent(&faulty_dues, *due) > 2 * by_chance + spare);
     let periods = harmed.chunk_by(|a, b| b - a <= WINDOW);
@@ -256,17 +265,18 @@ fn unusually_many(
     harms.fold(Harm::default(), Harm::max)
 }
 
-/// Runs of failures that are over twice as long as any of the calm trial.
-fn failed(faulty: &[Passage], calm: &[Passage], start: f64) -> Harm {
-    let runs = |passages| <[Passage]>::split(passages, |passage| !passage.has_failed);
-    let by_chance = runs(calm).filter(|run| run.last().is_some_and(|last| last.due > start - 10.0));
-    let by_chance = by_chance.map(<[Passage]>::len).max().unwrap_or(0);
-    // Two rare failures can meet, even if the calm trial has none.
+/// The harm from runs of consecutive failures that are more than twice as long as any in the fault-free trial.
+fn failed(faulty: &[Delivery], fault_free: &[Delivery], start: f64) -> Harm {
+    let runs = |deliveries| <[Delivery]>::split(deliveries, |delivery| !delivery.has_failed);
+    let by_chance = runs(fault_free).filter(|run| run.last().is_some_and(|last| last.due > start - 10.0));
+    let by_chance = by_chance.map(<[Delivery]>::len).max().unwrap_or(0);
+    // Tolerate two more, since two rare failures can coincide even if the fault-free trial has none.
     let harms = runs(faulty).filter(|run| run.len() > 2 * by_chance + 2).map(|run| {
         let harm = given_up(faulty, run[0].due, run[run.len() - 1].due, start);
-        // Failures at both ends of the run may be chance, and their retries can come a minute later.
+        // Ignore the failures at both ends of the run. They may be due to chance, and their retries can come a minute
+        // later.
         let certain = &run[by_chance..run.len() - by_chance];
-        let retried = certain.iter().filter_map(|passage| Some(passage.done? - start));
+        let retried = certain.iter().filter_map(|delivery| Some(delivery.done? - start));
         let end = retried.fold(harm.end, f64::max);
         if harm.end > 0.0 { Harm { end, ..harm } } else { harm }
     });
@@ -274,13 +284,13 @@ fn failed(faulty: &[Passage], calm: &[Passage], start: f64) -> Harm {
 }
 
 /// The harm of giving up the records that were due from `first` to `last`.
-fn given_up(passages: &[Passage], first: f64, last: f64, start: f64) -> Harm {
+fn given_up(deliveries: &[Delivery], first: f64, last: f64, start: f64) -> Harm {
     if last <= start {
         return Harm::default();
     }
-    let later = passages.iter().filter(|passage| passage.due > last);
+    let later = deliveries.iter().filter(|delivery| delivery.due > last);
     let next = later
-        .filter_map(|passage| passage.done.map(|done| passage.served.unwrap_or(done)))
+        .filter_map(|delivery| delivery.done.map(|done| delivery.served.unwrap_or(done)))
         .reduce(f64::min);
     Harm::new(next.unwrap_or(last) - start, last - first.max(start))
 }

@@ -2,9 +2,9 @@
 
 use serde_json::{Value, json};
 
+use super::counters::Checks;
 use super::folder::{Folder, statuses};
 use super::scenario::text;
-use super::tally::Checks;
 use super::{Case, Law};
 
 pub(super) const LAW: Law = Law {
@@ -21,21 +21,19 @@ pub(super) const DRILLS: Law = Law {
 
 fn check(case: &Case<'_>, checks: &mut Checks) {
     let (folder, scenario) = (Folder::new(case.trial), case.limited());
-    let whole = folder.run(&scenario, 2, "whole", "");
-    checks.assert("one last line", whole.is_consistent(), &scenario, || {
-        format!("{whole:?}")
-    });
+    let full = folder.run(&scenario, 2, "whole", "");
+    checks.assert("one last line", full.is_consistent(), &scenario, || format!("{full:?}"));
 
     let reported = folder.ending("report whole --no-plots --strict");
-    checks.assert("report", reported == whole, &scenario, || {
-        format!("{reported:?} for {whole:?}")
+    checks.assert("report", reported == full, &scenario, || {
+        format!("{reported:?} for {full:?}")
     });
 
     folder.run(&scenario, 2, "1", "--shard 1/2");
     folder.run(&scenario, 2, "2", "--shard 2/2");
     let merged = folder.ending("merge 2 1 --strict --out merged");
-    let is_same = merged == whole && folder.requirements("merged") == folder.requirements("whole");
-    checks.assert("shards", is_same, &scenario, || format!("{merged:?} for {whole:?}"));
+    let is_same = merged == full && folder.requirements("merged") == folder.requirements("whole");
+    checks.assert("shards", is_same, &scenario, || format!("{merged:?} for {full:?}"));
 
     let of_run = case.trial.run(&scenario).json["requirements"].take();
     let of_replay = case.trial.run_with_records(&scenario).0.json["requirements"].take();
@@ -43,7 +41,7 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
         format!("{of_replay} for {of_run}")
     });
 
-    // The wire has its own definitions of times, so only counts must agree.
+    // Wire evidence defines times differently, so only the counts must agree.
     let counts = scenario.with_measures(Vec::new()).with("evidence", json!("wire"));
     folder.run(&counts, 1, "wire", "");
     let seen = statuses(&of_run);
@@ -64,18 +62,16 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
 
 fn check_drills(case: &Case<'_>, checks: &mut Checks) {
     let (folder, scenario) = (Folder::new(case.trial), case.limited());
-    // A risk gives the last line more to say.
+    // Add a risk, so that the verdict line has more content to compare.
     let scenario = scenario.with("described", json!({ "risks": ["its logs are in /tmp"] }));
-    let whole = folder.drill(&scenario, "broker-crash", "whole", "");
+    let full = folder.drill(&scenario, "broker-crash", "whole", "");
     let drilled = folder.json("whole/drill.json");
     let Some(rows) = drilled["rows"].as_array() else { return };
-    checks.assert("one last line", whole.is_consistent(), &scenario, || {
-        format!("{whole:?}")
-    });
+    checks.assert("one last line", full.is_consistent(), &scenario, || format!("{full:?}"));
 
     let reported = folder.ending("report whole --no-plots --strict");
-    checks.assert("report", reported == whole, &scenario, || {
-        format!("{reported:?} for {whole:?}")
+    checks.assert("report", reported == full, &scenario, || {
+        format!("{reported:?} for {full:?}")
     });
 
     let row = rows.last().expect("a drill has a row");

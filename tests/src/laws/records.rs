@@ -2,10 +2,10 @@
 
 use serde::Deserialize;
 
-/// One record, as one group saw it. Times are seconds.
+/// A row of the CSV: one record, as seen by one group. Times are in seconds.
 #[derive(Deserialize)]
 pub(super) struct Record {
-    /// Empty if the record is no group's input.
+    /// Empty if no group consumes the record.
     pub group: String,
     pub topic: String,
     #[serde(rename = "record")]
@@ -22,7 +22,7 @@ pub(super) struct Record {
     pub done: Option<f64>,
     pub send: String,
     pub fate: String,
-    /// Names joined by `+`.
+    /// The names of the causes, joined by `+`.
     pub cause: String,
     pub duplicated: u8,
     pub reordered: u8,

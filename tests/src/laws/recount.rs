@@ -1,14 +1,14 @@
-//! Law 1: a naive program gets the same counts and figures from the exported records.
+//! Law 1: recounting the exported records with a naive program gives the same counts and figures that Trial reports.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
 use super::command::amount;
+use super::counters::Checks;
 use super::measures::{metric, subject};
 use super::records::Record;
 use super::scenario::seconds;
-use super::tally::Checks;
 use super::{Case, Law};
 
 pub(super) const LAW: Law = Law {
@@ -17,7 +17,7 @@ pub(super) const LAW: Law = Law {
     check,
 };
 
-/// A count's key in JSON, and which records it counts.
+/// A count's JSON key, and a predicate for the records that it counts.
 type Count = (&'static str, fn(&Record) -> bool);
 
 const TOPIC_COUNTS: [Count; 7] = [
@@ -41,8 +41,8 @@ const GROUP_COUNTS: [Count; 6] = [
     ("out_of_order", |record| record.out_of_order == 1),
 ];
 
-/// The counts that have causes.
-const CAUSED: [Count; 5] = [
+/// The counts that are broken down by cause.
+const COUNTS_WITH_CAUSES: [Count; 5] = [
     TOPIC_COUNTS[1],
     TOPIC_COUNTS[2],
     TOPIC_COUNTS[4],
@@ -78,15 +78,15 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
         }
     }
     if let Some(value) = case.outcome.figures()["useful_throughput"].as_f64() {
-        let [least, most] = [false, true].map(|counts_unsure| throughput(case, records, counts_unsure));
-        let holds = (least - 0.001..=most + 0.001).contains(&value);
+        let [min, max] = [false, true].map(|counts_unsure| throughput(case, records, counts_unsure));
+        let holds = (min - 0.001..=max + 0.001).contains(&value);
         checks.assert("throughput", holds, &case.scenario, || {
-            format!("throughput is {value}, and the records give {least:.3} to {most:.3}")
+            format!("throughput is {value}, and the records give {min:.3} to {max:.3}")
         });
     }
 }
 
-/// Each record once, however many groups read it.
+/// The records of a topic, each listed once however many groups read it.
 fn of_topic<'a>(records: &'a [Record], topic: &str) -> Vec<&'a Record> {
     let mut seen = BTreeSet::new();
     let rows = (records.iter()).filter(|record| record.topic == topic && record.fate != "upstream");
@@ -104,14 +104,14 @@ fn counts(case: &Case<'_>, name: &str, row: &Value, counts: &[Count], records: &
         let recounted = counted().count() as u64;
         // A topic that got no record has no row.
         let reported = if row.is_null() { Some(0) } else { amount(&row[count]) };
-        // With `acks=0`, nobody knows how many sends failed.
+        // With `acks=0`, the number of failed sends is unknown.
         let is_unknown = *count == "failed" && row[count].is_null();
         if reported != Some(0) && !is_unknown || recounted > 0 {
             checks.assert("counts", reported == Some(recounted), &case.scenario, || {
                 format!("{count} of {name} is {}, and the records give {recounted}", row[count])
             });
         }
-        if recounted > 0 && CAUSED.iter().any(|(caused, _)| caused == count) {
+        if recounted > 0 && COUNTS_WITH_CAUSES.iter().any(|(caused, _)| caused == count) {
             let reported = &row["causes"][count];
             checks.assert(
                 "causes",
@@ -128,16 +128,21 @@ fn counts(case: &Case<'_>, name: &str, row: &Value, counts: &[Count], records: &
     }
 }
 
-/// A record that is in two counts, such as lost and out of order, has the causes of both in one cell. Its causes may
-/// therefore belong to either count, and only those of the other records must be in this one.
+/// Whether the reported causes of a count match its records. A record that is in two counts, such as lost and out of
+/// order, lists the causes of both in one CSV cell, so its causes may or may not appear in this count. The causes of
+/// the other records must appear.
 fn has_causes(reported: &Value, records: &[&Record]) -> bool {
     let mut ranges = BTreeMap::<&str, (u64, u64)>::new();
     for record in records {
-        let is_in_one = CAUSED.iter().filter(|(_, is_counted)| is_counted(record)).count() == 1;
+        let is_in_one = COUNTS_WITH_CAUSES
+            .iter()
+            .filter(|(_, is_counted)| is_counted(record))
+            .count()
+            == 1;
         for cause in record.cause.split('+') {
-            let (least, most) = ranges.entry(cause).or_default();
-            *least += u64::from(is_in_one);
-            *most += 1;
+            let (min, max) = ranges.entry(cause).or_default();
+            *min += u64::from(is_in_one);
+            *max += 1;
         }
     }
     let of = |cause: &str| reported[cause].as_u64().unwrap_or(0);
@@ -149,7 +154,7 @@ fn has_causes(reported: &Value, records: &[&Record]) -> bool {
         .sum();
     ranges
         .iter()
-        .all(|(cause, (least, most))| (*least..=*most).contains(&of(cause)))
+        .all(|(cause, (min, max))| (*min..=*max).contains(&of(cause)))
         && ranges.keys().map(|cause| of(cause)).sum::<u64>() == total
         && total >= records.len() as u64
 }
@@ -171,7 +176,8 @@ fn publish_latency(records: &[Record], measure: &Value) -> Option<f64> {
     latencies.reduce(f64::max)
 }
 
-/// The measure has a value for each processing, and the records only have the first that was kept.
+/// The maximum processed latency in ms. `None` if a record may have been processed more than once, because the measure
+/// covers every processing and the CSV has only the first that was kept.
 fn processed_latency(case: &Case<'_>, records: &[Record], measure: &Value) -> Option<f64> {
     let records = of_group(records, subject(measure));
     let is_transactional = case.scenario.reader(subject(measure))["commit"] == "transaction";
@@ -188,11 +194,12 @@ fn processed_latency(case: &Case<'_>, records: &[Record], measure: &Value) -> Op
         .reduce(f64::max)
 }
 
-/// The records of the load that were done before it ended, as a mean over the readers of each topic. The period begins
-/// with the half second of the first send.
+/// Records of the load that were done per second before the load ended, averaged over the consumer groups of each
+/// topic. The period starts at the first send, rounded down to half a second.
 ///
-/// The rows do not tell whether three kinds of record count: work whose transaction commits only after the period,
-/// a failed or lost send that was read, perhaps in an aborted transaction, and a lost record of a topic that nobody reads.
+/// The CSV does not show whether three kinds of record count, so they are included only if `counts_unsure`: work whose
+/// transaction commits only after the period; a failed or lost send that was read, perhaps in an aborted transaction;
+/// and a lost record of a topic that nobody reads.
 fn throughput(case: &Case<'_>, records: &[Record], counts_unsure: bool) -> f64 {
     let scenario = &case.scenario;
     let first_send = records

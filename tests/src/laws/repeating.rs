@@ -1,4 +1,4 @@
-//! Law 16: a command can be repeated, and destroys nothing.
+//! Law 16: any command can be run again, and never destroys the user's files.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -8,8 +8,8 @@ use std::process::{Command, Stdio};
 use broker_core::random::Random;
 use serde_json::{Value, json};
 
+use super::counters::Checks;
 use super::folder::Folder;
-use super::tally::Checks;
 use super::{Case, Law};
 
 pub(super) const LAW: Law = Law {
@@ -24,8 +24,8 @@ pub(super) const BASELINES: Law = Law {
     check: check_baselines,
 };
 
-/// Each verb with its output flags, after the command that it needs. `mutate` is left out, because its second run
-/// rightly passes with the scenarios that its first has added.
+/// Pairs of a setup command (or `""`) and a subcommand with its output flags. `mutate` is left out, because its second
+/// run correctly passes with the scenarios that its first run added.
 const COMMANDS: [(&str, &str); 9] = [
     (
         "",
@@ -75,7 +75,7 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
     let mut assert =
         |part, holds, what: String| checks.assert(part, holds, scenario, || format!("trial {command}: {what}"));
 
-    // Notes lie beside the outputs, and hidden files are gone, as from a CI artifact.
+    // Put the user's own notes next to the outputs. For even seeds, also remove hidden files, as a CI artifact does.
     let notes = Vec::from_iter(outputs.iter().map(|file| file.with_file_name("notes.txt")));
     notes.iter().for_each(|file| fs::write(file, "mine").expect("a note"));
     if scenario.seed.is_multiple_of(2) {
@@ -91,10 +91,11 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
     let lost = notes.iter().find(|file| !file.exists());
     assert("the user's notes", lost.is_none(), format!("removes {lost:?}"));
 
-    // No file may grow beyond 1 KiB, so a part of one would end at that size or at half of it.
+    // `ulimit -f 1` limits files to 512 or 1024 bytes, depending on the shell, so a truncated file has one of those
+    // sizes or is empty.
     let original = fs::read(output).unwrap_or_default();
     let _ = fs::remove_file(output);
-    let full = without_room(folder.command(&command));
+    let full = run_with_full_disk(folder.command(&command));
     let cut = files(&folder.path)
         .into_iter()
         .find(|(file, bytes)| outputs.contains(file) && matches!(bytes.len(), 0 | 512 | 1024) && *bytes != original);
@@ -107,7 +108,7 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
     for (part, content) in [("an edited output", &*edited), ("the user's file", b"mine")] {
         fs::write(output, content).expect("its folder is there");
         folder.ending(&command);
-        // A runbook moves to a subfolder.
+        // Search all folders, because an existing runbook is moved to a subfolder.
         let is_kept = |(file, bytes): (PathBuf, Vec<u8>)| file.file_name() == output.file_name() && bytes == content;
         assert(
             part,
@@ -125,19 +126,20 @@ fn check_baselines(case: &Case<'_>, checks: &mut Checks) {
         scenario.seed + 2
     );
     let drill = format!("drill law.toml --seed {} --only broker-crash --no-cures", scenario.seed);
-    let places = [
+    let locations = [
         (" --out out", "out"),
         ("", "trial-runs/latest"),
         (" --profile ci", "trial-runs/ci"),
     ];
-    let verb = case
+    let subcommand = case
         .choose("verb", [Some(run + " --shrink-for 0s"), Some(drill)])
         .expect("both apply");
-    let (flags, baseline) = case.choose("place", places.map(Some)).expect("all apply");
+    let (flags, baseline) = case.choose("place", locations.map(Some)).expect("all apply");
     folder.write("law.toml", scenario);
-    folder.ending(&format!("{verb}{flags}"));
+    folder.ending(&format!("{subcommand}{flags}"));
 
-    // With one replica of each partition, a failed broker is an outage. Without faults, a run has less to compare.
+    // Make the scenario worse: with one replica per partition, a failed broker is an outage. For even seeds, also
+    // remove the faults, so that the run has less to compare.
     let mut topics = scenario.list("topics").to_vec();
     for topic in topics.iter_mut().filter_map(Value::as_object_mut) {
         topic.insert("replication_factor".to_owned(), json!(1));
@@ -148,7 +150,7 @@ fn check_baselines(case: &Case<'_>, checks: &mut Checks) {
         worse = worse.with("faults", json!([]));
     }
     folder.write("law.toml", &worse);
-    let command = format!("{verb}{flags} --strict --baseline {baseline}");
+    let command = format!("{subcommand}{flags} --strict --baseline {baseline}");
     let exit = folder.ending(&command).exit;
     if matches!(exit, 1 | 2) {
         let again = folder.ending(&command).exit;
@@ -158,8 +160,8 @@ fn check_baselines(case: &Case<'_>, checks: &mut Checks) {
     }
 }
 
-/// The exit code of a command whose writes fail as on a full disk.
-fn without_room(command: Command) -> i32 {
+/// Runs a command whose writes fail as on a full disk, and returns its exit code.
+fn run_with_full_disk(command: Command) -> i32 {
     let mut limited = Command::new("sh");
     limited.args(["-c", r#"trap '' XFSZ; ulimit -f 1; exec "$@""#, "sh"]);
     limited.arg(command.get_program()).args(command.get_args());

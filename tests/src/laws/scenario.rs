@@ -5,7 +5,7 @@ use std::fmt::{self, Display};
 
 use serde_json::{Value, json};
 
-/// A file, and the seed of its trial. Times are whole seconds.
+/// A scenario file as JSON, and the seed of its trial. The methods use whole seconds for times.
 #[derive(Clone)]
 pub struct Scenario {
     pub(super) file: Value,
@@ -18,14 +18,14 @@ impl Scenario {
         Scenario::parse(&crate::ordinary::scenario_with_incident(seed), seed)
     }
 
-    /// Reads a generated file.
+    /// Parses a generated scenario file.
     pub fn parse(text: &str, seed: u64) -> Scenario {
         let mut file: Value = toml::from_str(text).expect("the generator writes TOML");
         file.as_object_mut().expect("a file is a table").remove("seeds");
         Scenario { file, seed }
     }
 
-    /// The keys that say what its faults do, such as `kill`.
+    /// The kinds of fault in the scenario, such as `kill`.
     pub fn fault_kinds(&self) -> BTreeSet<String> {
         let faults = self.list("faults").iter().filter_map(Value::as_object);
         let keys = faults.flat_map(|fault| fault.keys().cloned());
@@ -45,7 +45,7 @@ impl Scenario {
         [self.names("workers"), self.names("consumers")].concat()
     }
 
-    /// The table of these workers or plain consumers.
+    /// The table of the workers or plain consumers named `name`.
     pub(super) fn reader(&self, name: &str) -> &Value {
         let mut tables = self.list("workers").iter().chain(self.list("consumers"));
         tables.find(|table| table["name"] == name).expect("a reader's name")
@@ -68,7 +68,7 @@ impl Scenario {
         seconds(&self.list("faults")[0]["at"])
     }
 
-    /// How long the first fault lasts, unless it is an operation or a restart.
+    /// The duration of the first fault, or `None` for an operation or a restart.
     pub(super) fn length(&self) -> Option<u64> {
         self.list("faults")[0].get("for").map(seconds)
     }
@@ -89,12 +89,12 @@ impl Scenario {
         self.with("measures", measures.into())
     }
 
-    /// With one more table in a list.
+    /// A copy with `table` appended to the list `key`.
     pub(super) fn adding(&self, key: &str, table: Value) -> Scenario {
         self.with(key, [self.list(key), &[table]].concat().into())
     }
 
-    /// With `edit` applied to each table of a list, or `None` if that changes nothing.
+    /// A copy with `edit` applied to each table of the list `key`, or `None` if that changes nothing.
     pub(super) fn editing(&self, key: &str, edit: impl FnMut(&mut Value)) -> Option<Scenario> {
         let mut tables = self.list(key).to_vec();
         tables.iter_mut().for_each(edit);

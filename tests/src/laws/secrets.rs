@@ -1,12 +1,12 @@
-//! Law 21: a made-up secret, put wherever Trial recognises one, is in no output.
+//! Law 21: a fake secret, placed in any setting that Trial treats as secret, never appears in the output.
 
 use std::fs;
 use std::path::Path;
 
 use serde_json::json;
 
+use super::counters::Checks;
 use super::folder::Folder;
-use super::tally::Checks;
 use super::{Case, Law};
 
 pub(super) const LAW: Law = Law {
@@ -15,11 +15,11 @@ pub(super) const LAW: Law = Law {
     check,
 };
 
-/// Every secret has this part, which no output format escapes.
-const MARK: &str = "Zq7MadeUp";
+/// A substring of every fake secret, which no output format escapes.
+const MARKER: &str = "Zq7MadeUp";
 
 fn check(case: &Case<'_>, checks: &mut Checks) {
-    let secret = ["", "'<&>*_", "\"é\\"].map(|special| Some(format!("{MARK}{special}{}", case.scenario.seed)));
+    let secret = ["", "'<&>*_", "\"é\\"].map(|special| Some(format!("{MARKER}{special}{}", case.scenario.seed)));
     let secret = case.choose("secret", secret).expect("all apply");
     let jaas = format!("PlainLoginModule required username=\"me\" password={};", json!(secret));
     let settings = [
@@ -30,7 +30,7 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
         ("sasl.jaas.config", jaas),
     ];
     let (key, value) = case.choose("setting", settings.map(Some)).expect("all apply");
-    // Its trial misses a bound, so commands are printed and files are kept.
+    // Make the trial miss a bound, so that Trial prints commands and keeps files.
     let bound = json!({ "that": format!("lag({})", case.scenario.readers()[0]), "below": 0.5 });
     let plain = case.scenario.with("faults", json!([])).with_measures(vec![bound]);
     let scenario = plain.editing("producers", |producer| producer["config"][key] = json!(value));
@@ -44,7 +44,7 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
         process.args(set.iter().flat_map(|set| ["--set", set]));
         let output = process.output().expect("the command starts");
         let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        let mut leaks = Vec::from_iter(printed.lines().filter(|line| line.contains(MARK)).map(str::to_owned));
+        let mut leaks = Vec::from_iter(printed.lines().filter(|line| line.contains(MARKER)).map(str::to_owned));
         find_leaks(&folder.path.join("out"), &mut leaks);
         if output.status.code().is_some_and(|exit| exits.contains(&exit)) {
             checks.assert(part, leaks.is_empty(), &scenario, || {
@@ -77,13 +77,13 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
     assert_hides("a failed run", text, &run, set("0"), &[1]);
 }
 
-/// Adds the files below a folder that have the secret.
+/// Adds the paths of the files below `folder` that contain the secret to `leaks`.
 fn find_leaks(folder: &Path, leaks: &mut Vec<String>) {
     for entry in fs::read_dir(folder).into_iter().flatten() {
         let path = entry.expect("the folder can be listed").path();
         if path.is_dir() {
             find_leaks(&path, leaks);
-        } else if fs::read(&path).is_ok_and(|bytes| String::from_utf8_lossy(&bytes).contains(MARK)) {
+        } else if fs::read(&path).is_ok_and(|bytes| String::from_utf8_lossy(&bytes).contains(MARKER)) {
             leaks.push(path.display().to_string());
         }
     }

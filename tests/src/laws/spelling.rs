@@ -2,9 +2,9 @@
 
 use serde_json::{Map, Value, json};
 
+use super::counters::Checks;
 use super::folder::{Folder, statuses};
 use super::scenario::{Scenario, text};
-use super::tally::Checks;
 use super::{Case, Law};
 
 pub(super) const LAW: Law = Law {
@@ -90,7 +90,7 @@ fn check_drills(case: &Case<'_>, checks: &mut Checks) {
     }
 }
 
-/// With `at_most` 0 for `forbid`, and the measures in another order.
+/// An equivalent scenario: each `forbid` entry becomes an `at_most` of 0, and the measures are reversed.
 fn respelt(scenario: &Scenario) -> Scenario {
     let limits = scenario
         .list("forbid")

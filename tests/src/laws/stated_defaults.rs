@@ -1,11 +1,11 @@
-//! Law 15: writing out Kafka's settings at Kafka's defaults changes no result.
+//! Law 15: explicitly setting a Kafka config to its default value changes no result.
 
 use serde_json::{Value, json};
 
+use super::counters::Checks;
 use super::folder::statuses;
 use super::going_on::with_new_partitions;
 use super::scenario::Scenario;
-use super::tally::Checks;
 use super::{Case, Law};
 
 pub(super) const LAW: Law = Law {
@@ -42,22 +42,23 @@ fn with_defaults(scenario: &Scenario) -> Scenario {
         "log.retention.check.interval.ms": 300_000,
         "auto.leader.rebalance.enable": true,
     });
-    state(&mut stated.file["cluster"]["config"], &brokers);
+    add_defaults(&mut stated.file["cluster"]["config"], &brokers);
     let topics = json!({ "retention.ms": 604_800_000, "cleanup.policy": "delete" });
     let producers = json!({ "acks": "all", "delivery.timeout.ms": 120_000, "metadata.max.age.ms": 300_000 });
     for (list, key, defaults) in [("topics", "config", topics), ("producers", "config", producers)] {
-        let edited = stated.editing(list, |table| state(&mut table[key], &defaults));
+        let edited = stated.editing(list, |table| add_defaults(&mut table[key], &defaults));
         stated = edited.unwrap_or(stated);
     }
     for (list, key) in [("workers", "consumer"), ("consumers", "config")] {
         let edited = stated.editing(list, |table| {
             let mut defaults = json!({ "isolation.level": "read_uncommitted", "max.poll.records": 500 });
-            // This is an exception. A file must say whether a group that starts late owes the earlier records.
+            // Exception to the law: for a group that starts late, an explicit `auto.offset.reset` tells Trial whether
+            // the group must process the earlier records.
             if table.get("start").is_none() {
                 defaults["auto.offset.reset"] = json!("latest");
             }
             if table.get("share").is_none() {
-                state(&mut table[key], &defaults);
+                add_defaults(&mut table[key], &defaults);
             }
         });
         stated = edited.unwrap_or(stated);
@@ -65,8 +66,8 @@ fn with_defaults(scenario: &Scenario) -> Scenario {
     stated
 }
 
-/// Adds the defaults that a table of settings leaves out, unless it is another library's.
-fn state(settings: &mut Value, defaults: &Value) {
+/// Adds each of `defaults` that `settings` lacks, unless the settings are for another client library.
+fn add_defaults(settings: &mut Value, defaults: &Value) {
     if settings.get("trial.client").is_some() {
         return;
     }

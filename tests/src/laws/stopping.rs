@@ -1,13 +1,14 @@
-//! Law 8: a trial that stops during a breach or a stall does not meet the bound that the whole trial misses.
+//! Law 8: if the full trial misses a bound, a trial that stops during the breach or stall must not meet it.
 //!
-//! The two trials are nearly the same until the shorter one stops, so no further seeds are needed.
+//! The two trials are nearly identical until the shorter one stops, so a violation needs no confirmation with further
+//! seeds.
 
 use serde_json::{Value, json};
 
+use super::counters::Checks;
 use super::folder::Folder;
 use super::measures::{self, below, metric, subject};
 use super::scenario::{Scenario, seconds, time};
-use super::tally::Checks;
 use super::{Case, Law, bounds, oracle};
 
 pub(super) const LAW: Law = Law {
@@ -18,7 +19,7 @@ pub(super) const LAW: Law = Law {
 
 fn check(case: &Case<'_>, checks: &mut Checks) {
     check_ending(case, checks);
-    // A file whose rolling restart outlasts the load is refused.
+    // Trial rejects a scenario whose rolling restart outlasts the load.
     if case.scenario.fault_kinds().contains("rolling_restart") {
         return;
     }
@@ -36,7 +37,8 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
     }
     let at_stop = Vec::from_iter(levels(&case.scenario).into_iter().map(|[_, at_stop]| at_stop));
     let outcome = case.trial.run(&shorter.with_measures([&bounds[..], &at_stop].concat()));
-    // The last transactions of a load end differently, so the breach must be open in the shorter trial too.
+    // The last transactions before the load stops end differently, so keep only the breaches that are also ongoing in
+    // the shorter trial.
     bounds.retain(|bound| {
         let level = at_stop.iter().find(|level| level["that"] == bound["that"]);
         level.is_none_or(|level| outcome.value(level) >= case.outcome.value(level))
@@ -50,7 +52,7 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
     }
 }
 
-/// A trial that passes has not ended while a group that keeps up still had records to read.
+/// Checks that a trial does not pass if it ended while a group that can keep up still had records to read.
 fn check_ending(case: &Case<'_>, checks: &mut Checks) {
     // A recreated topic leaves a group's offsets beyond the end of its log.
     let reader = case.scenario.readers()[0];
@@ -70,7 +72,7 @@ fn check_ending(case: &Case<'_>, checks: &mut Checks) {
     }
 }
 
-/// When the shorter trial's load ends: before a failover, or about when one is over.
+/// The second at which the shorter trial's load ends: before a failover, or about when the failover completes.
 fn stop(scenario: &Scenario) -> u64 {
     scenario.start() + [4, 7, 12][(scenario.seed % 3) as usize]
 }
@@ -81,12 +83,13 @@ fn cut(scenario: &Scenario, stop: u64) -> Scenario {
     scenario.with("duration", time(stop)).with("faults", faults.into())
 }
 
-/// What the whole trial must measure for this law.
+/// The measures that this law needs from the full trial.
 pub(super) fn measures(scenario: &Scenario) -> Vec<Value> {
     levels(scenario).concat()
 }
 
-/// For each level, the worst that lasts longer than the shorter trial could show, and the least as that trial stops.
+/// Two measures for each gauge, such as lag: the worst value that persists for longer than the shorter trial could
+/// show, and the minimum in the second before that trial stops.
 fn levels(scenario: &Scenario) -> Vec<[Value; 2]> {
     let (start, stop) = (scenario.start(), stop(scenario));
     let mut levels = measures::of("under_replicated offline", "");
@@ -95,7 +98,7 @@ fn levels(scenario: &Scenario) -> Vec<[Value; 2]> {
     }
     let pair = |level: &Value| {
         let that = &level["that"];
-        // `for` needs a bound.
+        // `for` needs a bound, so give it one that is never reached.
         let never = if metric(level) == "time_lag" {
             json!("1h")
         } else {
@@ -109,19 +112,19 @@ fn levels(scenario: &Scenario) -> Vec<[Value; 2]> {
     levels.iter().map(pair).collect()
 }
 
-/// Bounds with `for` that the whole trial misses, and that are breached as the shorter one stops.
+/// Bounds with `for` that the full trial misses, and that are being breached when the shorter trial stops.
 fn open_breaches(case: &Case<'_>) -> Vec<Value> {
-    let bound = |[lasting, at_stop]: &[Value; 2]| {
-        let level = case.outcome.value(lasting)?.min(case.outcome.value(at_stop)?);
-        (level >= 1.0).then(|| below(lasting, &case.outcome.result(lasting)["unit"], 0.9 * level))
+    let bound = |[sustained, at_stop]: &[Value; 2]| {
+        let level = case.outcome.value(sustained)?.min(case.outcome.value(at_stop)?);
+        (level >= 1.0).then(|| below(sustained, &case.outcome.result(sustained)["unit"], 0.9 * level))
     };
     levels(&case.scenario).iter().filter_map(bound).collect()
 }
 
-/// Bounds on recovery and delay that the whole trial misses, for groups that are stalled as the shorter one stops.
+/// Bounds on recovery and delay that the full trial misses, for groups that are stalled when the shorter trial stops.
 ///
-/// The end of the load also ends the faults. If the trial may then settle, its records do finish sooner: after a
-/// pause that is cut from 30 s to 4 s, the longest delay is 4 s. So only recovery is then held to the law.
+/// The end of the load also ends the faults. If the trial then has time to settle, its records really do finish sooner:
+/// when a pause is cut from 30 s to 4 s, the longest delay is 4 s. In that case the law applies only to recovery.
 fn open_stalls(case: &Case<'_>, is_abrupt: bool) -> Vec<Value> {
     let Some(records) = &case.records else {
         return Vec::new();
@@ -135,7 +138,7 @@ fn open_stalls(case: &Case<'_>, is_abrupt: bool) -> Vec<Value> {
         };
         let before = records().filter(|record| record.due < start);
         let usual = before.filter_map(oracle::wait).fold(0.0, f64::max);
-        // The wait is far above any before the incident, and goes on for another second.
+        // Look for a record that has waited far longer than any before the fault, and keeps waiting for another second.
         records().any(|record| {
             record.sent.is_some_and(|sent| sent < stop)
                 && record.due >= start

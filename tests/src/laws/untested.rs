@@ -1,12 +1,12 @@
-//! Law 9: what nothing put to the test is not met.
+//! Law 9: a requirement that the trial never tested is not reported as met.
 
 use std::fs;
 
 use serde_json::{Value, json};
 
+use super::counters::Checks;
 use super::folder::Folder;
 use super::scenario::{Scenario, seconds, time};
-use super::tally::Checks;
 use super::{Case, Law};
 
 pub(super) const LAW: Law = Law {
@@ -63,7 +63,7 @@ type Variant = fn(&Case<'_>, &Scenario) -> Option<(&'static str, Scenario)>;
 fn after_the_load(case: &Case<'_>, scenario: &Scenario) -> Option<(&'static str, Scenario)> {
     let start = scenario.start();
     let scenario = scenario.editing("producers", |producers| producers["stop"] = time(start - 15))?;
-    // A backlog is load too.
+    // The backlog must be gone before the fault too, since it is also load.
     let mut times = case
         .trial
         .records(&scenario)?
@@ -112,7 +112,7 @@ fn on_a_stopped_group(_: &Case<'_>, scenario: &Scenario) -> Option<(&'static str
     let start = scenario.start();
     let scenario = scenario.editing("workers", |workers| {
         workers["stop"] = time(start - 5);
-        // An autoscaler would not let them stop.
+        // An autoscaler would not let the workers stop.
         workers.as_object_mut().expect("a table").remove("autoscale");
     })?;
     let client = format!("client {}/1", scenario.readers()[0]);
@@ -171,7 +171,8 @@ fn check_baselines(case: &Case<'_>, checks: &mut Checks) {
                 .with_measures(Vec::new()),
         );
     }
-    // With one seed, any change of timing could leave a doubt, whether or not the weakening is noticed.
+    // These changes alter the timing. With one seed, that alone could raise a doubt, whether or not the weaker test is
+    // noticed.
     let is_retimed = matches!(change, "a shorter fault" | "a lower rate");
     let seeds = if is_retimed { 3 } else { 1 };
     // Only a run that passes by itself shows what the comparison adds.
@@ -200,7 +201,7 @@ fn check_drills(case: &Case<'_>, checks: &mut Checks) {
     }
 }
 
-/// The change is too small for any figure to show it.
+/// Lowers the producers' rate by 3 %, which is too little to show in any figure.
 fn lighter(scenario: &Scenario) -> Option<Scenario> {
     scenario.editing("producers", |producers| {
         producers["rate"] = json!(producers["rate"].as_f64().expect("a rate") * 0.97);

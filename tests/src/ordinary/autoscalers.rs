@@ -1,10 +1,10 @@
-//! Autoscalers. They are drawn last, so the rest of a file is the same with and without them.
+//! Generates autoscalers. They are drawn last, so the rest of a file is the same with and without them.
 
 use super::Generator;
 use super::table::{Table, table};
 
-/// KEDA refuses it without a `topic`.
-const EVEN: &str = "ensureEvenDistributionOfPartitions";
+/// KEDA rejects this option without a `topic`.
+const EVEN_DISTRIBUTION: &str = "ensureEvenDistributionOfPartitions";
 
 impl Generator {
     /// Gives this share of the consumer groups an autoscaler.
@@ -27,28 +27,34 @@ impl Generator {
             let count = value("count")
                 .and_then(|count| count.parse().ok())
                 .expect("workers have a count");
-            // A rolling restart takes a turn for each worker that can run, and must end in time.
-            let most = if restarts_workers {
+            // A rolling restart takes one step for each worker that may be running, and must finish before the load
+            // ends.
+            let max_replicas = if restarts_workers {
                 count
             } else {
                 count + self.pick(&[0, 2, 6])
             };
-            let mut autoscale = self.autoscaler(count).with("maxReplicaCount", most);
-            let own = value("topics").expect("workers have topics");
-            let mut topics = Vec::from_iter(own.split(',').map(|topic| topic.trim_matches(['[', ']', ' ', '"'])));
+            let mut autoscale = self.autoscaler(count).with("maxReplicaCount", max_replicas);
+            let subscribed = value("topics").expect("workers have topics");
+            let mut topics = Vec::from_iter(
+                subscribed
+                    .split(',')
+                    .map(|topic| topic.trim_matches(['[', ']', ' ', '"'])),
+            );
             topics.extend(value("retry_topic"));
-            // Without a `topic`, KEDA misses the records of one that has no commit, which is a true violation.
+            // Without a `topic`, KEDA misses the records of a topic that has no committed offset, which is a true
+            // violation.
             if topics.len() > 1 {
                 autoscale = autoscale.with("type", "apache-kafka");
             }
-            if topics.len() > 1 || autoscale.settings().any(|(key, _)| key == EVEN) {
+            if topics.len() > 1 || autoscale.settings().any(|(key, _)| key == EVEN_DISTRIBUTION) {
                 autoscale = autoscale.with("topic", topics.join(","));
             }
             self.tables[index].1 = workers.with("autoscale", autoscale);
         }
     }
 
-    /// Trials are short, so most autoscalers shrink sooner than by default.
+    /// Generates an `autoscale` table. Trials are short, so most autoscalers scale down sooner than by default.
     fn autoscaler(&mut self, count: u64) -> Table {
         let activation = self.sometimes(0.2, &[5, 50]);
         let mut autoscale = table()
@@ -64,7 +70,7 @@ impl Generator {
         if activation.is_some() || self.chance(0.4) {
             autoscale = autoscale.with("offsetResetPolicy", "earliest");
         }
-        if let Some(key) = self.sometimes(0.3, &["allowIdleConsumers", EVEN]) {
+        if let Some(key) = self.sometimes(0.3, &["allowIdleConsumers", EVEN_DISTRIBUTION]) {
             autoscale = autoscale.with(key, true);
         }
         let window = self.sometimes(0.7, &[0, 20]);

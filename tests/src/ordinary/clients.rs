@@ -21,8 +21,8 @@ impl Generator {
                 .maybe("salted", self.sometimes(0.2, &[2, 8]));
             producers = producers.with("keys", keys);
         }
-        if let Some(shape) = self.sometimes(0.15, &["for", "for", "over"]) {
-            let change = table().with("at", "15s").with(shape, "10s").with("rate", rate * 3);
+        if let Some(ramp_key) = self.sometimes(0.15, &["for", "for", "over"]) {
+            let change = table().with("at", "15s").with(ramp_key, "10s").with("rate", rate * 3);
             producers = producers.with("schedule", [change]);
         }
         let mut library = self.library(false);
@@ -78,7 +78,7 @@ impl Generator {
             self.workers(name, topics);
         }
         if !self.file.outputs.is_empty() && self.chance(0.5) {
-            // The last output of workers that retry is their dead-letter topic.
+            // For workers that retry, the last output is their dead-letter topic.
             let mut output = self.file.outputs[self.file.outputs.len() - 1].clone();
             if self.chance(0.2) {
                 output = pick(&mut self.random, &self.file.outputs);
@@ -104,7 +104,8 @@ impl Generator {
         self.file.groups.push((name, count));
         let reads_orders = topics[0] == "orders";
         let meets_mishap = self.file.mishap.is_some() && self.file.groups.len() == 1;
-        // Workers that cannot keep up have no calm period, and no recovery. Some files still have them.
+        // Workers that cannot keep up have no steady state before the fault, and so no recovery. Make them rare in
+        // files with an incident.
         let processing = match self.file.incident {
             Some(_) => ["1ms", "5ms", "5ms", "5ms", "20ms", "20ms", "50ms", "100ms"],
             None => ["1ms", "5ms", "5ms", "20ms", "20ms", "50ms", "100ms", "300ms"],
@@ -158,7 +159,7 @@ impl Generator {
         self.tables.push(("workers", workers));
     }
 
-    /// Makes the first producers, those of `orders`, slow down while a group lags.
+    /// Makes the first producers, which write to `orders`, slow down while `group` lags.
     fn backpressure(&mut self, group: &str) {
         self.file.has_backpressure = true;
         let limit = table().with("group", group).with("lag", self.pick(&[5, 50]));
@@ -167,8 +168,8 @@ impl Generator {
         *producers = producers.clone().with("backpressure", limit);
     }
 
-    /// Adds what the workers of a consumer group do with a record, and how they commit. If they `meet_mishap`, they
-    /// forward or transform records. Also returns their library.
+    /// Chooses the workers' program and commit mode, and returns their table and client library. With `meet_mishap`,
+    /// the program forwards or transforms records.
     fn program(&mut self, name: &'static str, mut workers: Table, meet_mishap: bool) -> (Table, Library) {
         let forwarding = ["retry-topic", "retry-topic", "blocking-retry", "transform", "transform"];
         let program = if meet_mishap || self.chance(0.45) {
@@ -231,7 +232,7 @@ impl Generator {
     }
 
     fn retries(&mut self, workers: Table, failure_rates: &[f64]) -> Table {
-        // Rates are low, so a mishap meets a dead letter only if many records fail.
+        // Rates are low, so a mishap affects a dead-lettered record only if many records fail.
         if self.file.mishap.is_some() {
             return workers
                 .with("failure", self.pick(&[0.2, 0.5]))

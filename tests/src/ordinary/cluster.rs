@@ -77,7 +77,7 @@ impl Generator {
         }
     }
 
-    /// The topics that get the load, and their producers.
+    /// Generates the input topics and their producers.
     pub(super) fn inputs(&mut self) {
         let count = self.pick(&[1, 1, 1, 2]);
         for (name, producer) in [("orders", "shop"), ("clicks", "web")].into_iter().take(count) {

@@ -26,11 +26,12 @@ impl Generator {
         if let Some(mishap) = self.file.mishap {
             self.mishap(mishap, start);
         } else if self.file.has_service && self.chance(0.5) {
-            // Few files have a service, and only its failure makes workers give up records that they have received.
-            let lasting = table()
+            // Favour a service outage: few files have a service, and no other fault makes workers give up records that
+            // they have received.
+            let timed = table()
                 .with("at", format!("{start}s"))
                 .with("for", format!("{length}s"));
-            self.tables.push(("faults", lasting.with("service_down", "ledger")));
+            self.tables.push(("faults", timed.with("service_down", "ledger")));
         } else {
             self.fault(start, length);
         }
@@ -42,18 +43,18 @@ impl Generator {
 
     fn fault(&mut self, start: u64, length: u64) {
         let instant = table().with("at", format!("{start}s"));
-        let lasting = instant.clone().with("for", format!("{length}s"));
+        let timed = instant.clone().with("for", format!("{length}s"));
         let fault = match self.random.below(20) {
-            0..=5 => self.process_fault(instant, lasting),
-            6..=7 => self.disk_fault(lasting),
-            8..=11 => self.network_fault(lasting),
-            12..=15 => self.client_fault(instant, lasting),
-            _ => self.operation(instant, lasting),
+            0..=5 => self.process_fault(instant, timed),
+            6..=7 => self.disk_fault(timed),
+            8..=11 => self.network_fault(timed),
+            12..=15 => self.client_fault(instant, timed),
+            _ => self.operation(instant, timed),
         };
         self.tables.push(("faults", fault));
     }
 
-    fn process_fault(&mut self, instant: Table, lasting: Table) -> Table {
+    fn process_fault(&mut self, instant: Table, timed: Table) -> Table {
         let target = if self.file.has_zones && self.chance(0.3) {
             self.pick(&["zone a", "zone b"]).to_owned()
         } else if self.chance(0.04) {
@@ -72,20 +73,20 @@ impl Generator {
             "restart",
         ]) {
             "restart" => instant.with("restart", target),
-            kind => lasting.with(kind, target),
+            kind => timed.with(kind, target),
         }
     }
 
-    fn disk_fault(&mut self, lasting: Table) -> Table {
+    fn disk_fault(&mut self, timed: Table) -> Table {
         let target = self.server();
         match self.pick(&["slow_disk", "stuck_disk", "disk_full", "disk_error", "wipe"]) {
-            "wipe" if self.file.has_one_voter => lasting.with("power_loss", target),
-            "slow_disk" => lasting.with("slow_disk", self.slowdown(&target, &[5, 20, 100])),
-            kind => lasting.with(kind, target),
+            "wipe" if self.file.has_one_voter => timed.with("power_loss", target),
+            "slow_disk" => timed.with("slow_disk", self.slowdown(&target, &[5, 20, 100])),
+            kind => timed.with(kind, target),
         }
     }
 
-    fn network_fault(&mut self, lasting: Table) -> Table {
+    fn network_fault(&mut self, timed: Table) -> Table {
         let server = self.server();
         let client = self.client();
         let ends = if self.file.brokers == 1 || self.chance(0.5) {
@@ -94,14 +95,14 @@ impl Generator {
             table().with("from", "any broker").with("to", "another broker")
         };
         match self.random.below(12) {
-            0 if self.file.has_zones => lasting.with("partition", [["zone a"]]),
-            0..=3 if self.file.brokers > 1 => lasting.with("partition", [[server]]),
-            0..=4 => lasting.with("partition", [[client], [self.pick(&["all".to_owned(), server])]]),
-            5 => lasting.with("one_way", ends),
-            6 | 7 => lasting.with("link", ends.with("drop", self.pick(&[0.01, 0.05, 0.3]))),
-            8 => lasting.with("link", ends.with("delay", self.pick(&["20ms", "200ms", "1s"]))),
-            9 => lasting.with("link", ends.with("stall", true)),
-            10 => lasting.with(
+            0 if self.file.has_zones => timed.with("partition", [["zone a"]]),
+            0..=3 if self.file.brokers > 1 => timed.with("partition", [[server]]),
+            0..=4 => timed.with("partition", [[client], [self.pick(&["all".to_owned(), server])]]),
+            5 => timed.with("one_way", ends),
+            6 | 7 => timed.with("link", ends.with("drop", self.pick(&[0.01, 0.05, 0.3]))),
+            8 => timed.with("link", ends.with("delay", self.pick(&["20ms", "200ms", "1s"]))),
+            9 => timed.with("link", ends.with("stall", true)),
+            10 => timed.with(
                 "load_balancer",
                 table().with("clients", client).with("idle_timeout", "4s"),
             ),
@@ -111,17 +112,17 @@ impl Generator {
                     .with("to", "client shop/1")
                     .with("api", "Produce")
                     .with("response", true);
-                lasting.with(self.pick(&["hold", "drop"]), responses)
+                timed.with(self.pick(&["hold", "drop"]), responses)
             }
         }
     }
 
-    fn client_fault(&mut self, instant: Table, lasting: Table) -> Table {
+    fn client_fault(&mut self, instant: Table, timed: Table) -> Table {
         if self.file.groups.is_empty() || self.chance(0.2) {
-            return lasting.with(self.pick(&["kill", "pause"]), self.client());
+            return timed.with(self.pick(&["kill", "pause"]), self.client());
         }
         if self.file.has_service && self.chance(0.4) {
-            return lasting.with("service_down", "ledger");
+            return timed.with("service_down", "ledger");
         }
         let (group, count) = pick(&mut self.random, &self.file.groups);
         let worker = format!("client {group}/{}", self.random.within(1..=count));
@@ -136,13 +137,13 @@ impl Generator {
             "rolling_restart",
         ]) {
             "restart" => instant.with("restart", worker),
-            "slow_program" => lasting.with("slow_program", self.slowdown(&worker, &[3, 10])),
+            "slow_program" => timed.with("slow_program", self.slowdown(&worker, &[3, 10])),
             "rolling_restart" => self.rolling_restart(table().with("workers", group), count),
-            kind => lasting.with(kind, worker),
+            kind => timed.with(kind, worker),
         }
     }
 
-    fn operation(&mut self, instant: Table, lasting: Table) -> Table {
+    fn operation(&mut self, instant: Table, timed: Table) -> Table {
         let topic = self.input();
         let on_topic = table().with("topic", &topic.name);
         let brokers = self.file.brokers;
@@ -168,7 +169,7 @@ impl Generator {
                 instant.with("reassign", plan)
             }
             8 if topic.allows_deletion => instant.with("delete_records", on_topic),
-            9 => lasting.with("delete_topic", topic.name),
+            9 => timed.with("delete_topic", topic.name),
             10 => {
                 let config = self.pick(&[
                     table().with("retention.ms", 10_000),
@@ -179,19 +180,19 @@ impl Generator {
             }
             11 => {
                 let limit = self.pick(&["producer_byte_rate", "consumer_byte_rate"]);
-                lasting.with(
+                timed.with(
                     "quota",
                     table()
                         .with("client_id", "<default>")
                         .with(limit, self.pick(&["2kB/s", "20kB/s"])),
                 )
             }
-            12 => lasting.with("throttle_replication", on_topic.with("rate", "10kB/s")),
-            13 => lasting.with("stop_in_sync", self.server()),
-            14 => lasting.with("omit_topic", on_topic),
+            12 => timed.with("throttle_replication", on_topic.with("rate", "10kB/s")),
+            13 => timed.with("stop_in_sync", self.server()),
+            14 => timed.with("omit_topic", on_topic),
             _ => {
                 let target = if self.chance(0.7) { self.server() } else { self.client() };
-                lasting.with(
+                timed.with(
                     "clock",
                     table()
                         .with("target", target)

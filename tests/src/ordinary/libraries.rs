@@ -1,5 +1,5 @@
-//! Gives clients other libraries than Java's. The generator chooses settings in Java's names, and each library gets those
-//! that it has and accepts, in its own names.
+//! Generates clients of libraries other than the Java client. The generator chooses settings by their Java names, and
+//! each library gets those that it supports, translated to its own names.
 
 use broker_core::config::{ConsumerConfig, Library, ProducerConfig};
 use sim_scenario::toml_file::kafka_keys::Kind;
@@ -9,18 +9,18 @@ use super::table::{Table, table};
 use super::{Generator, pick};
 
 /// The share of clients that keep their library's defaults.
-const DEFAULTS: f64 = 0.4;
+const DEFAULTS_SHARE: f64 = 0.4;
 
 const TRANSACTIONAL_ID: &str = "transactional.id";
 
-/// What libraries ask of a producer before they let it be idempotent or transactional.
+/// Settings that some libraries require before a producer may be idempotent or transactional.
 const PREREQUISITES: [(&str, &str); 3] = [
     ("enable.idempotence", "true"),
     ("acks", "all"),
     ("max.in.flight.requests.per.connection", "1"),
 ];
 
-/// Applies each setting of a table to a library's defaults, and keeps those that are accepted.
+/// Translates a table of Java settings into a library's own names, and drops the settings that the library rejects.
 macro_rules! in_own_names {
     ($config:ty, $library:expr, $java:expr) => {{
         let mut config = with_defaults(&<$config>::default(), $library);
@@ -31,7 +31,7 @@ macro_rules! in_own_names {
             let mut wanted = config.clone();
             for (key, text) in [setting].into_iter().chain(prerequisites.iter().copied()) {
                 if wanted.parse_setting(key, text).is_none() {
-                    // Only serde reads the settings that are optional.
+                    // `parse_setting` does not handle optional settings, so set them through serde.
                     let mut json = serde_json::to_value(&wanted).expect("a config is plain data");
                     json[key] = text.parse::<u64>().map_or_else(|_| text.into(), Into::into);
                     wanted = serde_json::from_value(json).expect("it is a setting of Java's client");
@@ -50,7 +50,7 @@ macro_rules! in_own_names {
 }
 
 impl Generator {
-    /// The library of a group of clients. It is Java's unless the file mixes libraries.
+    /// Picks the library for a group of clients: the Java client, unless the file mixes libraries.
     pub(super) fn library(&mut self, needs_transactions: bool) -> Library {
         let Some(random) = &mut self.libraries else {
             return Library::Java;
@@ -61,7 +61,7 @@ impl Generator {
         pick(random, &libraries)
     }
 
-    /// Whether something happens that happens only where libraries are mixed.
+    /// True with this probability if the file mixes libraries, and otherwise always false.
     pub(super) fn mixed_chance(&mut self, probability: f64) -> bool {
         self.libraries.as_mut().is_some_and(|random| random.chance(probability))
     }
@@ -70,7 +70,7 @@ impl Generator {
         if library == Library::Java {
             return java;
         }
-        if self.file.mishap.is_none() && self.mixed_chance(DEFAULTS) {
+        if self.file.mishap.is_none() && self.mixed_chance(DEFAULTS_SHARE) {
             java.retain(&[TRANSACTIONAL_ID]);
         } else if self.file.mishap.is_none() {
             java = self.with_some_of(
@@ -87,7 +87,7 @@ impl Generator {
         in_own_names!(ProducerConfig, library, java)
     }
 
-    /// The producer of transactional workers, if their library needs settings for it.
+    /// The producer config for transactional workers, if their library needs one.
     pub(super) fn transactional_producer(library: Library) -> Option<Table> {
         let java = table().with("enable.idempotence", true);
         (library == Library::Sarama).then(|| in_own_names!(ProducerConfig, library, java))
@@ -97,7 +97,7 @@ impl Generator {
         if library == Library::Java {
             return java;
         }
-        if self.mixed_chance(DEFAULTS) {
+        if self.mixed_chance(DEFAULTS_SHARE) {
             java.retain(&[]);
         } else {
             java = self.with_some_of(
@@ -113,7 +113,7 @@ impl Generator {
         in_own_names!(ConsumerConfig, library, java)
     }
 
-    /// Adds some of the settings with which people harden these libraries.
+    /// Adds a random subset of `settings`, which users commonly set to harden these libraries.
     fn with_some_of(&mut self, mut java: Table, settings: &[(&str, &str)]) -> Table {
         for (key, text) in settings {
             if self.mixed_chance(0.2) && java.settings().all(|(other, _)| other != *key) {

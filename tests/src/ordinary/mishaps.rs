@@ -1,4 +1,5 @@
-//! Losses and duplicates that Kafka allows. Each needs a setting and a fault together, which chance seldom combines.
+//! Mishaps: losses and duplicates that Kafka allows. Each needs a particular setting together with a particular fault,
+//! which random choices seldom combine.
 
 use super::table::{Table, table};
 use super::{Generator, pick};
@@ -25,7 +26,7 @@ impl Mishap {
 }
 
 impl Generator {
-    /// The settings that the file's mishap needs of a producer without transactions, if any.
+    /// The config of a non-transactional producer that the file's mishap needs, if any.
     pub(super) fn exposed_producer(&mut self) -> Option<Table> {
         let acks = match self.file.mishap? {
             Mishap::RetryWithoutIdempotence => self.pick(&["1", "all"]),
@@ -40,7 +41,7 @@ impl Generator {
         )
     }
 
-    /// The settings of a topic, if the file has a mishap.
+    /// The topic config that the file's mishap needs, or `None` if the file has no mishap.
     pub(super) fn exposed_topic(&mut self) -> Option<Table> {
         Some(match self.file.mishap? {
             Mishap::UncleanElection => table().with("unclean.leader.election.enable", true),
@@ -51,10 +52,10 @@ impl Generator {
         })
     }
 
-    /// Adds the faults that bring the mishap about, in an input or in a topic that workers write to.
+    /// Adds the faults that cause the mishap, in an input topic or in a topic that workers write to.
     pub(super) fn mishap(&mut self, mishap: Mishap, start: u64) {
         let instant = |after: u64| table().with("at", format!("{}s", start + after));
-        let lasting = |after, length: u64| instant(after).with("for", format!("{length}s"));
+        let timed = |after, length: u64| instant(after).with("for", format!("{length}s"));
         let (topic, writer) = if self.file.outputs.is_empty() || self.chance(0.65) {
             ("orders".to_owned(), "shop")
         } else {
@@ -62,7 +63,7 @@ impl Generator {
         };
         let leader = format!("leader of {topic}/0");
         let (group, _) = pick(&mut self.random, &self.file.groups);
-        let outage = lasting(0, 30).with(self.pick(&["kill", "kill", "pause"]), format!("client {group}/1"));
+        let outage = timed(0, 30).with(self.pick(&["kill", "kill", "pause"]), format!("client {group}/1"));
         let faults = match mishap {
             Mishap::RetryWithoutIdempotence => {
                 let responses = table()
@@ -70,17 +71,17 @@ impl Generator {
                     .with("to", format!("client {writer}/1"))
                     .with("api", "Produce")
                     .with("response", true);
-                vec![lasting(0, self.pick(&[5, 10])).with("drop", responses)]
+                vec![timed(0, self.pick(&[5, 10])).with("drop", responses)]
             }
-            Mishap::AcksOneLoss => vec![lasting(0, 20).with("partition", [[leader]])],
-            // The only follower leaves the ISR, and returns when its leader is gone.
+            Mishap::AcksOneLoss => vec![timed(0, 20).with("partition", [[leader]])],
+            // The only follower leaves the ISR, and comes back after the leader is killed.
             Mishap::UncleanElection => vec![
-                lasting(0, 15).with("stop", format!("a follower of {topic}/0")),
-                lasting(14, 20).with("kill", leader),
+                timed(0, 15).with("stop", format!("a follower of {topic}/0")),
+                timed(14, 20).with("kill", leader),
             ],
             Mishap::Retention => vec![outage],
             Mishap::DeleteRecords => vec![outage, instant(10).with("delete_records", table().with("topic", topic))],
-            Mishap::DeleteTopic => vec![lasting(0, self.pick(&[2, 10, 20])).with("delete_topic", topic)],
+            Mishap::DeleteTopic => vec![timed(0, self.pick(&[2, 10, 20])).with("delete_topic", topic)],
         };
         self.tables.extend(faults.into_iter().map(|fault| ("faults", fault)));
     }

@@ -1,5 +1,6 @@
-//! Generates scenario files as users write them: Kafka's default timers, common settings, and one to four faults.
-//! In half of the files, a loss or a duplicate that Kafka allows meets retries, dead letters or transactions.
+//! Generates scenario files like those that users write: Kafka's default timers, common settings, and one to four
+//! faults. Half of the files combine a mishap (a loss or duplicate that Kafka allows) with retries, dead letters or
+//! transactions.
 //!
 //! The swarms shorten Kafka's timers, and so miss the false alarms that these files find. About one file in 110 has
 //! a true violation, such as a poll that outlasts its transaction. Rates are low to keep trials cheap.
@@ -22,24 +23,27 @@ use table::Table;
 /// The share of consumer groups that have an autoscaler.
 const AUTOSCALED: f64 = 0.15;
 
-/// The text of the file with this number, which is also the seed of its one trial.
+/// Generates the scenario file for `number`, which is also the seed of its single trial.
 pub fn scenario(number: u64) -> String {
     generate(number, None, AUTOSCALED)
 }
 
-/// The same with clients of all libraries, which have their defaults or a few settings in their own names.
+/// Like [`scenario`], but the clients model different libraries, each with its defaults or a few settings under that
+/// library's names.
 pub fn scenario_with_libraries(number: u64) -> String {
     generate(number, Some(Random::new(number, "client libraries")), 0.0)
 }
 
-/// A file in which every consumer group that can have an autoscaler has one. One in four mixes libraries.
+/// Generates a file in which every consumer group that can have an autoscaler has one. One file in four mixes
+/// libraries.
 pub fn scenario_with_autoscalers(number: u64) -> String {
     let libraries = (number % 4 == 3).then(|| Random::new(number, "client libraries"));
     generate(number, libraries, 1.0)
 }
 
-/// A file for the [laws](crate::laws): a calm period, one incident, and 65 s of load from its start. The incident is
-/// one fault or a mishap. One file in eight has a further fault, and one in eight mixes libraries.
+/// Generates a file for the [laws](crate::laws): a fault-free period, then one incident, with 65 s of load after the
+/// incident starts. The incident is one fault or a mishap. One file in eight has a further fault, and one in eight
+/// mixes libraries.
 pub fn scenario_with_incident(number: u64) -> String {
     let mut generator = Generator::new(Random::new(number, "scenario with an incident"), None);
     generator.libraries = generator.chance(0.125).then(|| Random::new(number, "client libraries"));
@@ -63,19 +67,19 @@ fn generate(number: u64, libraries: Option<Random>, autoscaled: f64) -> String {
 
 struct Generator {
     random: Random,
-    /// The choices of libraries and their settings, if the file mixes libraries.
+    /// The random source for choosing client libraries and their settings. `None` if all clients are Java's.
     libraries: Option<Random>,
     file: Outline,
-    /// Each table with the key of its list.
+    /// The generated tables, each with the key of the list that it belongs to.
     tables: Vec<(&'static str, Table)>,
 }
 
-/// What the file has so far, for later tables to refer to.
+/// A summary of what has been generated so far, for later tables to refer to.
 #[derive(Default)]
 struct Outline {
-    /// In seconds.
+    /// The duration of the load, in seconds.
     duration: u64,
-    /// The second at which the first fault begins, if the file is to be calm until then.
+    /// The second at which the first fault begins, if the file must have no fault before it.
     incident: Option<u64>,
     mishap: Option<Mishap>,
     brokers: u64,
@@ -90,7 +94,7 @@ struct Outline {
     inputs: Vec<Topic>,
     /// The topics that workers write to, each with the name of those workers.
     outputs: Vec<(String, &'static str)>,
-    /// Targets such as `client shop/1`.
+    /// The clients that faults can target, such as `client shop/1`.
     clients: Vec<String>,
     /// Each group with its number of workers.
     groups: Vec<(&'static str, u64)>,
@@ -134,7 +138,7 @@ impl Generator {
         lines.join("\n") + "\n"
     }
 
-    /// The tables, as a line for each of their lists.
+    /// Formats the tables as TOML, with one array for each list that is not empty.
     fn lists(&self) -> impl Iterator<Item = String> {
         let lists = [
             "topics",
@@ -160,7 +164,7 @@ impl Generator {
         pick(&mut self.random, values)
     }
 
-    /// One of `values` with this probability.
+    /// Picks one of `values` with this probability, and otherwise returns `None`.
     fn sometimes<T: Clone>(&mut self, probability: f64, values: &[T]) -> Option<T> {
         self.chance(probability).then(|| self.pick(values))
     }

@@ -1,4 +1,4 @@
-//! Files with sound designs and ordinary requirements, which must pass. They measure needless red.
+//! Generates files with sound designs and ordinary requirements. These must pass, so they measure false alarms.
 //!
 //! A design is sound if it has three replicas, two of them in sync, idempotent producers, commits after processing, and
 //! twice the capacity that it needs. Its faults come one at a time, and end long before the load does.
@@ -8,7 +8,7 @@ use broker_core::random::Random;
 use super::Generator;
 use super::table::{Table, table};
 
-/// The text of the file with this number, from which its three seeds count.
+/// Generates the file for `number`, which is also the first of its three seeds.
 pub fn sound_scenario(number: u64) -> String {
     Generator::new(Random::new(number, "sound scenario"), None).sound(number)
 }
@@ -35,7 +35,8 @@ impl Generator {
         for count in ["skipped", "duplicated", "reordered", "failed"] {
             forbid.extend(self.sometimes(0.5, &[count]));
         }
-        // A member that wakes up goes on with its records, beside their new owner.
+        // A paused member that resumes keeps processing its records alongside the partition's new owner, which breaks
+        // the order.
         if has_keys && keeps_order && !is_member_frozen {
             forbid.extend(self.sometimes(0.5, &["out-of-order"]));
         }
@@ -100,7 +101,7 @@ impl Generator {
         self.tables.push(("producers", producers));
     }
 
-    /// Returns whether they process the records of a key in order.
+    /// Generates the workers, and returns whether they process the records of a key in order.
     fn sound_workers(&mut self, members: u64) -> bool {
         let consumer = match self.random.below(5) {
             0 => table().with("group.protocol", "consumer"),
@@ -138,16 +139,16 @@ impl Generator {
         program != "retry-topic"
     }
 
-    /// A fault at this second, and whether it freezes a member. A few records without keys all go to one partition, so
-    /// only a topic with keys is sure to have work for a given leader or member.
+    /// Generates a fault at second `start`, and returns whether it pauses a member. At low rates, records without keys
+    /// all go to one partition, so only a topic with keys is sure to have work for a given leader or member.
     fn sound_fault(&mut self, start: u64, members: u64, has_keys: bool) -> (Table, bool) {
         let instant = table().with("at", format!("{start}s"));
-        let lasting = instant.clone().with("for", self.pick(&["3s", "10s", "20s"]));
+        let timed = instant.clone().with("for", self.pick(&["3s", "10s", "20s"]));
         if (has_keys || members == 1) && self.chance(0.35) {
             let member = format!("client billing/{}", self.random.within(1..=members));
             return match self.pick(&["kill", "stop", "pause", "restart"]) {
                 "restart" => (instant.with("restart", member), false),
-                kind => (lasting.with(kind, member), kind == "pause"),
+                kind => (timed.with(kind, member), kind == "pause"),
             };
         }
         let servers = [
@@ -168,9 +169,9 @@ impl Generator {
             "partition",
             "roll",
         ]) {
-            "partition" => lasting.with("partition", [[server]]),
+            "partition" => timed.with("partition", [[server]]),
             "roll" => instant.with("rolling_restart", table().with("brokers", true).with("every", "8s")),
-            kind => lasting.with(kind, server),
+            kind => timed.with(kind, server),
         };
         (fault, false)
     }

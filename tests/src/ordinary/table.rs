@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Debug, Display};
 
-/// Keys, each with its value in TOML.
+/// The table's keys, each with its value as TOML text.
 #[derive(Clone, Default)]
 pub(super) struct Table(Vec<(String, String)>);
 
@@ -23,7 +23,7 @@ impl Table {
         }
     }
 
-    /// Replaces any earlier value of the key.
+    /// Sets a key, replacing any earlier value.
     pub fn set(&mut self, key: &str, toml: impl Display) {
         self.0.retain(|(other, _)| other != key);
         self.0.push((key.to_owned(), toml.to_string()));
@@ -33,7 +33,7 @@ impl Table {
         self.0.retain(|(key, _)| keys.contains(&key.as_str()));
     }
 
-    /// Its keys, with their values as a properties file has them.
+    /// The keys and their values without quotes, as in a properties file.
     pub fn settings(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.iter().map(|(key, toml)| (key.as_str(), toml.trim_matches('"')))
     }

@@ -1,7 +1,7 @@
-//! `trial acls`, and what a run says of refused requests.
+//! Tests of `trial acls`, and of how a run reports denied requests.
 
 use crate::Test;
-use crate::place::Place;
+use crate::test_dir::TestDir;
 
 pub const TESTS: &[(&str, Test)] = tests![
     the_printed_acls_suffice_and_each_is_needed,
@@ -25,7 +25,7 @@ commit = "transaction"
 transactions = { duration = "500ms" }
 "#;
 
-const LEAST: &str = r#"[authorizer]
+const MINIMAL_ACLS: &str = r#"[authorizer]
 acls = [
     { user = "billing", allow = ["Write"], topic = "invoices" },
     { user = "billing", allow = ["Read"], topic = "orders" },
@@ -35,25 +35,25 @@ acls = [
 ]
 "#;
 
-fn the_printed_acls_suffice_and_each_is_needed(place: &Place) {
+fn the_printed_acls_suffice_and_each_is_needed(dir: &TestDir) {
     let run = |authorizer: &str| {
-        place.write("shop.toml", &format!("{SHOP}{authorizer}"));
-        place.real("run shop.toml")
+        dir.write("shop.toml", &format!("{SHOP}{authorizer}"));
+        dir.real("run shop.toml")
     };
     run("[authorizer]\nallow_everyone_if_no_acl_found = true").ended(0);
-    assert_eq!(place.real("acls").ended(0).out, LEAST);
+    assert_eq!(dir.real("acls").ended(0).out, MINIMAL_ACLS);
 
-    let sufficient = run(LEAST).ended(0);
+    let sufficient = run(MINIMAL_ACLS).ended(0);
     assert!(!sufficient.out.contains("was refused"), "{}", sufficient.out);
-    for entry in LEAST.lines().filter(|line| line.contains("user")) {
-        let lacking = run(&LEAST.replace(entry, ""));
+    for entry in MINIMAL_ACLS.lines().filter(|line| line.contains("user")) {
+        let lacking = run(&MINIMAL_ACLS.replace(entry, ""));
         assert_ne!(lacking.prints("was refused").exit, 0, "{entry} is not needed");
     }
 }
 
-fn a_run_without_an_authorizer_has_no_acls(place: &Place) {
-    place.real("acls").ended(64).prints("name the folder of a run");
-    place.write("shop.toml", SHOP);
-    place.real("run shop.toml").ended(0);
-    place.real("acls").ended(4).prints("allow_everyone_if_no_acl_found");
+fn a_run_without_an_authorizer_has_no_acls(dir: &TestDir) {
+    dir.real("acls").ended(64).prints("name the folder of a run");
+    dir.write("shop.toml", SHOP);
+    dir.real("run shop.toml").ended(0);
+    dir.real("acls").ended(4).prints("allow_everyone_if_no_acl_found");
 }

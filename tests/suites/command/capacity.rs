@@ -1,7 +1,7 @@
 //! `trial capacity`.
 
 use crate::Test;
-use crate::place::Place;
+use crate::test_dir::TestDir;
 
 pub const TESTS: &[(&str, Test)] = tests![
     #[ignore = "long"]
@@ -22,11 +22,11 @@ pub const TESTS: &[(&str, Test)] = tests![
 
 const FILE: &str = "shipped:hot-partitions/group-hot-key";
 
-/// Half of the records have one key, and a program takes 12 ms for each: its partition carries 83 a second, and the six
-/// partitions together 143.
-fn a_hot_key_limits_a_group(place: &Place) {
-    let said = place.real(&format!("capacity {FILE} --json")).ended(0);
-    let points = said.json();
+/// Half of the records have the same key, and each record takes 12 ms to process. So the hot partition sustains 83
+/// records a second, and all six partitions together 143.
+fn a_hot_key_limits_a_group(dir: &TestDir) {
+    let output = dir.real(&format!("capacity {FILE} --json")).ended(0);
+    let points = output.json();
     let rates = |is_carried: bool| {
         let points = points
             .iter()
@@ -37,24 +37,24 @@ fn a_hot_key_limits_a_group(place: &Place) {
     assert!(
         (120.0..150.0).contains(&carried) && too_high / carried < 1.06,
         "{}",
-        said.err
+        output.err
     );
-    for words in [
+    for phrase in [
         "what limits it: partition clicks/",
         "storage: ",
         "plot: trial-runs/capacity/",
     ] {
-        assert!(said.err.contains(words), "{}", said.err);
+        assert!(output.err.contains(phrase), "{}", output.err);
     }
     let plot = "trial-runs/capacity/hot-partitions-group-hot-key.svg".to_owned();
-    assert!(place.files().contains(&plot));
+    assert!(dir.files().contains(&plot));
 }
 
-/// Below what is carried a group keeps up in a run of its own, and above it does not.
-fn direct_runs_confirm_what_is_carried(place: &Place) {
+/// In a separate `trial run`, a group keeps up below the reported capacity, and falls behind above it.
+fn direct_runs_confirm_what_is_carried(dir: &TestDir) {
     let keyed = include_str!("../../../scenarios/hot-partitions/group-hot-key.toml").to_owned();
     let long = include_str!("../../../scenarios/groups/transcoders.toml");
-    // An hour of a single broker is enough to see who keeps up.
+    // One hour on a single broker is enough to see whether the group keeps up.
     let long = long.replace("forbid = [\"overload\"]\n", "").replace(
         "brokers = 3",
         "brokers = 1\nconfig.offsets.topic.replication.factor = 1",
@@ -63,15 +63,16 @@ fn direct_runs_confirm_what_is_carried(place: &Place) {
         "replication_factor = 3\nconfig = { \"min.insync.replicas\" = 2 }",
         "replication_factor = 1",
     );
-    // The rate of the file and how many producers have it; the group, and how many seconds of input it may be behind.
+    // (the file, its rate line, the number of producers, the group, and how many seconds of input the group may be
+    // behind)
     let files = [
         (keyed, "rate = 150\n", 2.0, "sessions", 10.0),
         (long, "rate = 0.02\n", 1.0, "transcoders", 1_200.0),
     ];
     for (text, rate, producers, group, slack) in files {
-        place.write("file.toml", &text);
-        let said = place.real("capacity file.toml --json").ended(0);
-        let points = said.json();
+        dir.write("file.toml", &text);
+        let output = dir.real("capacity file.toml --json").ended(0);
+        let points = output.json();
         let carried = points.iter().filter(|point| point["trouble"].is_null());
         let carried = carried.filter_map(|point| point["rate"].as_f64()).fold(0.0, f64::max);
         let text = text.split("[[measures]]").next().unwrap_or_default();
@@ -80,68 +81,68 @@ fn direct_runs_confirm_what_is_carried(place: &Place) {
             let behind = (total * slack).round();
             let measure = format!("[[measures]]\nthat = \"lag({group})\"\nbelow = {behind}\n");
             let text = text.replace(rate, &format!("rate = {:.6}\n", total / producers));
-            // What was too much is worked off in the end.
+            // Allow enough time to work off the backlog after the load.
             let text = text.replace("settle = \"2h\"", "settle = \"12h\"");
-            place.write("direct.toml", &(text + &measure));
-            let said = place.real("run direct.toml --seed 0 --json");
-            let lines = said.json();
+            dir.write("direct.toml", &(text + &measure));
+            let output = dir.real("run direct.toml --seed 0 --json");
+            let lines = output.json();
             let verdicts: Vec<_> = lines.iter().filter_map(|line| line["verdict"].as_str()).collect();
-            assert_eq!(verdicts, [expected], "{group} at {total}/s: {}", said.err);
+            assert_eq!(verdicts, [expected], "{group} at {total}/s: {}", output.err);
         }
     }
 }
 
-/// The highest rate that is carried, and the setting that limits it.
-fn limit_of(place: &Place, text: &str) -> (f64, String) {
-    place.write("file.toml", text);
-    let said = place.real("capacity file.toml --json").ended(0);
-    let points = said.json();
+/// The highest rate that the scenario sustains, and the setting that limits it.
+fn limit_of(dir: &TestDir, text: &str) -> (f64, String) {
+    dir.write("file.toml", text);
+    let output = dir.real("capacity file.toml --json").ended(0);
+    let points = output.json();
     let carried = points.iter().filter(|point| point["trouble"].is_null());
     let carried = carried.filter_map(|point| point["rate"].as_f64()).fold(0.0, f64::max);
     let setting = points.iter().find_map(|point| point["setting"].as_str());
-    (carried, setting.unwrap_or_else(|| panic!("{}", said.err)).to_owned())
+    (carried, setting.unwrap_or_else(|| panic!("{}", output.err)).to_owned())
 }
 
-/// The disk takes 500 records a second. The page cache would take all that four seconds bring.
+/// The disk can write 500 records a second. The page cache could absorb the whole four seconds of load.
 const SLOW_DISK: &str = "duration = \"4s\"
 cluster = { brokers = 1, hardware = { profile = \"m5.xlarge\", disk = \"5MB/s\" } }
 topics = [{ name = \"orders\" }]
 producers = [{ name = \"app\", topic = \"orders\", rate = 300, record_size = 10000 }]
 ";
 
-fn a_page_cache_does_not_raise_the_capacity(place: &Place) {
-    let (carried, setting) = limit_of(place, SLOW_DISK);
+fn a_page_cache_does_not_raise_the_capacity(dir: &TestDir) {
+    let (carried, setting) = limit_of(dir, SLOW_DISK);
     assert!((450.0..510.0).contains(&carried), "{carried}");
     assert_eq!(setting, "cluster.hardware.disk");
 }
 
-/// 64 KiB in each round trip of 50 ms are 131 records a second.
-fn a_tcp_window_limits_a_distant_consumer(place: &Place) {
+/// A window of 64 KiB per round trip of 50 ms allows 131 records a second.
+fn a_tcp_window_limits_a_distant_consumer(dir: &TestDir) {
     let text = "duration = \"40s\"
 cluster = { brokers = 1, network = { latency_min = \"25ms\", latency_mean = \"25ms\" } }
 topics = [{ name = \"orders\" }]
 producers = [{ name = \"app\", count = 4, topic = \"orders\", rate = 25, record_size = 10000 }]
 consumers = [{ name = \"reader\", topic = \"orders\" }]
 ";
-    let (carried, setting) = limit_of(place, text);
+    let (carried, setting) = limit_of(dir, text);
     assert!((110.0..145.0).contains(&carried), "{carried}");
     assert_eq!(setting, "receive.buffer.bytes");
 }
 
-fn a_short_load_has_no_steady_state(place: &Place) {
-    place.write("file.toml", SLOW_DISK);
-    let said = place.real("capacity file.toml --duration 4s").ended(0);
-    let words = "there is no steady state: the load is too short";
+fn a_short_load_has_no_steady_state(dir: &TestDir) {
+    dir.write("file.toml", SLOW_DISK);
+    let output = dir.real("capacity file.toml --duration 4s").ended(0);
+    let phrase = "there is no steady state: the load is too short";
     assert!(
-        said.out.contains(words) && !said.out.contains("carries"),
+        output.out.contains(phrase) && !output.out.contains("carries"),
         "{}",
-        said.out
+        output.out
     );
 }
 
-/// Half a coin a month for each GB, on three disks of 100 GB.
-fn storage_has_a_price(place: &Place) {
-    place.write(
+/// Three disks of 100 GB, at a price of 0.5 per GB per month.
+fn storage_has_a_price(dir: &TestDir) {
+    dir.write(
         "priced.toml",
         "duration = \"10s\"
 [cluster.hardware]
@@ -160,43 +161,45 @@ that = \"sent()\"
 below = 100.5
 ",
     );
-    let said = place.real("capacity priced.toml").ended(0);
-    let before = |words: &str| -> f64 {
-        let (start, _) = said
+    let output = dir.real("capacity priced.toml").ended(0);
+    let before = |phrase: &str| -> f64 {
+        let (start, _) = output
             .out
-            .split_once(words)
-            .unwrap_or_else(|| panic!("no `{words}` in {}", said.out));
+            .split_once(phrase)
+            .unwrap_or_else(|| panic!("no `{phrase}` in {}", output.out));
         let number = start.split_whitespace().last().expect("a number");
-        number.parse().unwrap_or_else(|_| panic!("`{number}` in {}", said.out))
+        number
+            .parse()
+            .unwrap_or_else(|_| panic!("`{number}` in {}", output.out))
     };
     let kept = before("GB in 1d (`retention.ms`)");
     assert!(
         (before(" a month at 0.5 a GB") - kept / 2.0).abs() < 0.05,
         "{}",
-        said.out
+        output.out
     );
-    assert!((before(" % of the disks") - kept / 3.0).abs() <= 0.6, "{}", said.out);
+    assert!((before(" % of the disks") - kept / 3.0).abs() <= 0.6, "{}", output.out);
     assert!(
         (before("GB; a rule of thumb is") - kept / 3.0).abs() < 0.1,
         "{}",
-        said.out
+        output.out
     );
 }
 
-/// Sends are random, so a bound on them that one seed just keeps is missed by others.
-fn the_seeds_that_hold_are_those_that_pass_at_that_rate(place: &Place) {
+/// Sends are random, so a bound on them that one seed barely meets is missed by other seeds.
+fn the_seeds_that_hold_are_those_that_pass_at_that_rate(dir: &TestDir) {
     let text = r#"duration = "12s"
 cluster = { brokers = 1 }
 topics = [{ name = "orders" }]
 producers = [{ name = "app", topic = "orders", rate = 40 }]
 measures = [{ that = "sent()", below = 60 }]
 "#;
-    place.write("file.toml", text);
-    let said = place.real("capacity file.toml --seeds 0..20 --json").ended(0);
-    let points = said.json();
+    dir.write("file.toml", text);
+    let output = dir.real("capacity file.toml --seeds 0..20 --json").ended(0);
+    let points = output.json();
     let found = points.iter().find(|point| point["seeds_tried"] == 20).expect("a rate");
     let rate = &found["rate"];
-    let direct = place.real(&format!(
+    let direct = dir.real(&format!(
         "run file.toml --seeds 0..20 --json --set producers.app.rate={rate}"
     ));
     let passed = direct
@@ -207,17 +210,17 @@ measures = [{ that = "sent()", below = 60 }]
         .count();
     assert_eq!(found["seeds_held"], passed);
     assert!(
-        said.err.contains(&format!("\n{passed} of 20 seeds held at ")),
+        output.err.contains(&format!("\n{passed} of 20 seeds held at ")),
         "{}",
-        said.err
+        output.err
     );
 }
 
-fn designs_are_compared(place: &Place) {
-    let said = place
+fn designs_are_compared(dir: &TestDir) {
+    let output = dir
         .real(&format!("capacity {FILE} --vary workers=1,6 --duration 20s"))
         .ended(0);
-    let rates: Vec<u64> = said
+    let rates: Vec<u64> = output
         .out
         .lines()
         .filter(|line| line.starts_with("workers="))
@@ -226,13 +229,17 @@ fn designs_are_compared(place: &Place) {
     assert!(
         matches!(rates[..], [one, six] if (60..90).contains(&one) && six > one * 3 / 2),
         "{}",
-        said.out
+        output.out
     );
 }
 
-fn what_cannot_be_scaled_is_refused(place: &Place) {
-    let said = place.trial(&format!("capacity {FILE} --vary brokers=2")).ended(64);
-    assert!(said.err.contains("3 replicas do not fit on 2 brokers"), "{}", said.err);
-    let said = place.trial(&format!("capacity {FILE} --vary racks=2")).ended(64);
-    assert!(said.err.contains("`racks` cannot be varied"), "{}", said.err);
+fn what_cannot_be_scaled_is_refused(dir: &TestDir) {
+    let output = dir.trial(&format!("capacity {FILE} --vary brokers=2")).ended(64);
+    assert!(
+        output.err.contains("3 replicas do not fit on 2 brokers"),
+        "{}",
+        output.err
+    );
+    let output = dir.trial(&format!("capacity {FILE} --vary racks=2")).ended(64);
+    assert!(output.err.contains("`racks` cannot be varied"), "{}", output.err);
 }

@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::Test;
-use crate::place::{Place, Said};
+use crate::test_dir::{CommandOutput, TestDir};
 
 pub const TESTS: &[(&str, Test)] = tests![
     list_explain_and_lint,
@@ -18,21 +18,21 @@ pub const TESTS: &[(&str, Test)] = tests![
     init_takes_real_settings,
 ];
 
-fn shipped_scenarios_need_no_files(place: &Place) {
-    let list = place.trial("list --shipped durability").ended(0).out;
+fn shipped_scenarios_need_no_files(dir: &TestDir) {
+    let list = dir.trial("list --shipped durability").ended(0).out;
     assert!(
         list.contains("\n  durability/nemesis ") && !list.contains("groups/nemesis"),
         "{list}"
     );
-    let run = place.trial("run --shipped durability/nemesis hot-partitions/even-keys --seed 3 --json");
+    let run = dir.trial("run --shipped durability/nemesis hot-partitions/even-keys --seed 3 --json");
     let lines = run.ended(0).json();
     let names: Vec<&str> = lines.iter().filter_map(|line| line["scenario"].as_str()).collect();
     assert_eq!(names, ["durability/nemesis", "hot-partitions/even-keys"]);
 
-    // The stand-in's trials lose nothing: what this one expects does not come.
-    let run = place.trial("run --shipped durability/isolated-leader-acks-1").ended(1);
+    // The stand-in simulator loses nothing, so the loss that this scenario expects does not occur.
+    let run = dir.trial("run --shipped durability/isolated-leader-acks-1").ended(1);
     assert_eq!(run.last_line(), "trial run shipped:durability/isolated-leader-acks-1");
-    let real = |arguments: &str| Said::by(place.command(arguments).env("TRIAL_STAND_IN", "real"));
+    let real = |arguments: &str| CommandOutput::by(dir.command(arguments).env("TRIAL_STAND_IN", "real"));
     let run = real("run --shipped durability/two-elections --seed 0 --quirk truncate-to-high-watermark").ended(1);
     let line = run.last_line().strip_prefix("trial ").expect("a command");
     assert_eq!(
@@ -40,10 +40,10 @@ fn shipped_scenarios_need_no_files(place: &Place) {
         "replay shipped:durability/two-elections --seed 0 --quirk truncate-to-high-watermark"
     );
     real(line).ended(1);
-    place.trial("replay shipped:durability/nemesis --seed 3").ended(0);
-    place.trial("lint shipped:durability/nemesis").ended(0);
+    dir.trial("replay shipped:durability/nemesis --seed 3").ended(0);
+    dir.trial("lint shipped:durability/nemesis").ended(0);
 
-    let wrong = place.trial("run --shipped durabilty").ended(64);
+    let wrong = dir.trial("run --shipped durabilty").ended(64);
     assert_eq!(
         wrong.err,
         "error: no shipped scenario or folder of them is called `durabilty`\n  hint: did you mean `durability`? `trial list \
@@ -51,18 +51,18 @@ fn shipped_scenarios_need_no_files(place: &Place) {
     );
 }
 
-fn the_schema_of_scenario_files_is_printed(place: &Place) {
-    let said = place.trial("schema").ended(0);
-    let printed: serde_json::Value = serde_json::from_str(&said.out).expect("JSON");
+fn the_schema_of_scenario_files_is_printed(dir: &TestDir) {
+    let output = dir.trial("schema").ended(0);
+    let printed: serde_json::Value = serde_json::from_str(&output.out).expect("JSON");
     assert_eq!(printed, sim_scenario::scenario::schema::schema());
-    assert_eq!(said.err, "");
-    place.trial("schema of").ended(64);
+    assert_eq!(output.err, "");
+    dir.trial("schema of").ended(64);
 }
 
-fn list_explain_and_lint(place: &Place) {
-    place.scenario("suite/one", "the first thing", "");
-    place.scenario("two", "another", "");
-    let list = place.trial("list").ended(0);
+fn list_explain_and_lint(dir: &TestDir) {
+    dir.scenario("suite/one", "the first thing", "");
+    dir.scenario("two", "another", "");
+    let list = dir.trial("list").ended(0);
     assert!(
         list.out
             .starts_with("scenarios\n  suite/one  the first thing\n  two        another\n\nchecks\n  panic "),
@@ -102,35 +102,35 @@ fn list_explain_and_lint(place: &Place) {
     ];
     let pages: Vec<String> = names
         .iter()
-        .map(|name| place.trial(&format!("explain {name}")).ended(0).out)
+        .map(|name| dir.trial(&format!("explain {name}")).ended(0).out)
         .collect();
     insta::assert_snapshot!("explain", pages.join("\n"));
-    let page = |name: &str| place.trial(&format!("explain {name}")).ended(0).out;
+    let page = |name: &str| dir.trial(&format!("explain {name}")).ended(0).out;
     assert_eq!(page("measure"), page("measures"));
     assert_eq!(page("inconclusive"), page("verdicts"));
     assert!(page("missed").starts_with(&page("verdicts")) && page("missed").contains("`trial mutate`"));
-    let unknown = place.trial("explain lost-wriet").ended(64);
+    let unknown = dir.trial("explain lost-wriet").ended(64);
     assert_eq!(
         unknown.err,
         "error: nothing is called `lost-wriet`\n  hint: did you mean `lost-write`?\n"
     );
-    let nameless = Said::by(place.command("explain").arg("")).ended(64);
+    let nameless = CommandOutput::by(dir.command("explain").arg("")).ended(64);
     assert!(
         nameless.err.starts_with("error: nothing is called ``\n  hint: "),
         "{}",
         nameless.err
     );
-    let lint = place.trial("lint scenarios").ended(0);
+    let lint = dir.trial("lint scenarios").ended(0);
     assert_eq!(
         (lint.out.as_str(), lint.err.as_str()),
         ("2 scenarios: 0 wrong, 0 doubtful\n", "")
     );
-    place.write(
+    dir.write(
         "scenarios/three.toml",
         "[[topics]]\nname = \"orders\"\n[cluster]\nbrokres = 3\n",
     );
-    place.write("scenarios/four.toml", "[[topics]]\nname = \"orders\"\n");
-    let lint = place.trial("lint scenarios").ended(64);
+    dir.write("scenarios/four.toml", "[[topics]]\nname = \"orders\"\n");
+    let lint = dir.trial("lint scenarios").ended(64);
     assert_eq!(lint.out, "4 scenarios: 1 wrong, 1 doubtful\n");
     assert!(
         lint.err.contains("[scenarios/three.toml:4:1]") && lint.err.contains("hint: did you mean `brokers`?"),
@@ -144,11 +144,11 @@ fn list_explain_and_lint(place: &Place) {
     );
 }
 
-fn all_that_is_listed_is_explained(place: &Place) {
-    let list = place.trial("list --shipped").ended(0).out;
+fn all_that_is_listed_is_explained(dir: &TestDir) {
+    let list = dir.trial("list --shipped").ended(0).out;
     let mut names = Vec::new();
     for line in list.lines().filter_map(|line| line.strip_prefix("  ")) {
-        // A check has its id and its name.
+        // A check is listed with both its id and its name.
         let title = line.split("  ").next().unwrap_or_default();
         names.extend(title.split_whitespace());
     }
@@ -163,32 +163,33 @@ fn all_that_is_listed_is_explained(place: &Place) {
         assert!(names.contains(&part), "{names:?}");
     }
     for name in names {
-        let said = place.trial(&format!("explain {name}")).ended(0).out;
-        assert!(said.contains(name), "{name}: {said}");
+        let output = dir.trial(&format!("explain {name}")).ended(0).out;
+        assert!(output.contains(name), "{name}: {output}");
         assert!(
-            said.lines()
+            output
+                .lines()
                 .any(|line| line.trim_start().to_lowercase().starts_with("allowed")),
-            "{name}: {said}"
+            "{name}: {output}"
         );
     }
 }
 
-fn without_scenarios_all_else_is_listed(place: &Place) {
-    fs::remove_dir(place.0.join("scenarios")).expect("it is empty");
-    let list = place.trial("list").ended(0);
+fn without_scenarios_all_else_is_listed(dir: &TestDir) {
+    fs::remove_dir(dir.0.join("scenarios")).expect("it is empty");
+    let list = dir.trial("list").ended(0);
     assert_eq!(list.err, "note: no scenarios are listed: scenarios does not exist\n");
     assert!(list.out.starts_with("checks\n  panic "), "{}", list.out);
     for what in ["ack-before-isr", "power_loss"] {
         assert!(list.out.contains(&format!("\n  {what}")), "{what}");
     }
-    let named = place.trial("list scenarios").ended(64);
+    let named = dir.trial("list scenarios").ended(64);
     assert_eq!(named.out, "");
 }
 
-fn lint_judges_all_that_is_there(place: &Place) {
-    place.scenario("one", "the first thing", "");
-    place.write("broken.toml", "topics = 3");
-    let lint = place.trial("lint missing.toml broken.toml scenarios").ended(64);
+fn lint_judges_all_that_is_there(dir: &TestDir) {
+    dir.scenario("one", "the first thing", "");
+    dir.write("broken.toml", "topics = 3");
+    let lint = dir.trial("lint missing.toml broken.toml scenarios").ended(64);
     assert_eq!(lint.out, "2 scenarios: 1 wrong, 0 doubtful; 1 path cannot be used\n");
     assert!(
         lint.err.starts_with("error: missing.toml does not exist\n") && lint.err.contains("[broken.toml:1:"),
@@ -197,86 +198,85 @@ fn lint_judges_all_that_is_there(place: &Place) {
     );
     #[cfg(unix)]
     {
-        std::os::unix::fs::symlink("nowhere", place.0.join("scenarios/link.toml")).expect("a link");
+        std::os::unix::fs::symlink("nowhere", dir.0.join("scenarios/link.toml")).expect("a link");
         let error = "error: scenarios/link.toml cannot be read: it is a link to what does not exist\n";
-        let lint = place.trial("lint scenarios").ended(64);
+        let lint = dir.trial("lint scenarios").ended(64);
         assert_eq!(
             (lint.out.as_str(), lint.err.as_str()),
             ("2 scenarios: 1 wrong, 0 doubtful\n", error)
         );
-        let list = place.trial("list").ended(64);
+        let list = dir.trial("list").ended(64);
         assert!(
             list.out.starts_with("scenarios\n  one  the first thing\n\nchecks"),
             "{}",
             list.out
         );
         assert_eq!(list.err, error);
-        assert_eq!(place.trial("run scenarios").ended(64).err, error);
+        assert_eq!(dir.trial("run scenarios").ended(64).err, error);
     }
 }
 
-fn init_writes_a_scenario_that_passes(place: &Place) {
-    let said = place.trial("init").ended(0);
-    assert_eq!(said.last_line(), "run it with: trial run scenario.toml");
-    let schema = fs::read_to_string(place.0.join("trial.schema.json")).expect("the schema");
-    assert_eq!(schema, place.trial("schema").ended(0).out);
-    assert!(place.trial("lint scenario.toml").ended(0).err.is_empty());
+fn init_writes_a_scenario_that_passes(dir: &TestDir) {
+    let output = dir.trial("init").ended(0);
+    assert_eq!(output.last_line(), "run it with: trial run scenario.toml");
+    let schema = fs::read_to_string(dir.0.join("trial.schema.json")).expect("the schema");
+    assert_eq!(schema, dir.trial("schema").ended(0).out);
+    assert!(dir.trial("lint scenario.toml").ended(0).err.is_empty());
 
-    let mut run = place.command("run scenario.toml --seed 0 --json");
-    let trials = Said::by(run.env("TRIAL_STAND_IN", "real")).ended(0).json();
+    let mut run = dir.command("run scenario.toml --seed 0 --json");
+    let trials = CommandOutput::by(run.env("TRIAL_STAND_IN", "real")).ended(0).json();
     assert_eq!(trials[0]["faults_fired"], 2);
     assert!(trials[0]["records_consumed"].as_u64() > Some(5_000));
 }
 
-fn init_takes_real_settings(place: &Place) {
+fn init_takes_real_settings(dir: &TestDir) {
     let node = "process.roles=broker,controller\ncontroller.quorum.voters=1@localhost:9093\n";
-    place.write("server.properties", node);
-    place.write("app.conf", "acks=1\nqueuing.strategy=lifo\nsasl.password=hunter2\n");
+    dir.write("server.properties", node);
+    dir.write("app.conf", "acks=1\nqueuing.strategy=lifo\nsasl.password=hunter2\n");
     let from = "--from server.properties --from producer=app.conf";
-    let said = place.trial(&format!("init {from}")).ended(0);
-    assert!(said.out.contains("app.conf: a librdkafka producer"), "{}", said.out);
-    assert!(said.err.contains("warning: app.conf:2: left out `queuing.strategy`"));
-    let scenario = fs::read_to_string(place.0.join("scenario.toml")).expect("the scenario");
-    assert!(![said.out, said.err, scenario].concat().contains("hunter2"));
+    let output = dir.trial(&format!("init {from}")).ended(0);
+    assert!(output.out.contains("app.conf: a librdkafka producer"), "{}", output.out);
+    assert!(output.err.contains("warning: app.conf:2: left out `queuing.strategy`"));
+    let scenario = fs::read_to_string(dir.0.join("scenario.toml")).expect("the scenario");
+    assert!(![output.out, output.err, scenario].concat().contains("hunter2"));
 
     // One broker cannot hold the three replicas of the offsets topic.
-    let said = place.real("run scenario.toml --seed 0").ended(1);
-    assert!(said.out.contains("no group gets a coordinator"), "{}", said.out);
-    place.write(
+    let output = dir.real("run scenario.toml --seed 0").ended(1);
+    assert!(output.out.contains("no group gets a coordinator"), "{}", output.out);
+    dir.write(
         "server.properties",
         &format!("{node}offsets.topic.replication.factor=1"),
     );
-    place.trial(&format!("init {from}")).ended(64);
-    place.trial(&format!("init fixed.toml {from}")).ended(0);
-    let said = place.real("run fixed.toml --seed 0 --json").ended(2);
+    dir.trial(&format!("init {from}")).ended(64);
+    dir.trial(&format!("init fixed.toml {from}")).ended(0);
+    let output = dir.real("run fixed.toml --seed 0 --json").ended(2);
     assert!(
-        said.err.contains("the import left out `queuing.strategy`"),
+        output.err.contains("the import left out `queuing.strategy`"),
         "{}",
-        said.err
+        output.err
     );
-    assert!(said.json()[0]["records_consumed"].as_u64() > Some(4_000));
+    assert!(output.json()[0]["records_consumed"].as_u64() > Some(4_000));
 
-    let said = place.trial("init none.toml --from missing.properties").ended(64);
-    assert!(said.err.contains("missing.properties") && !place.0.join("none.toml").exists());
+    let output = dir.trial("init none.toml --from missing.properties").ended(64);
+    assert!(output.err.contains("missing.properties") && !dir.0.join("none.toml").exists());
 }
 
-fn init_replaces_no_file(place: &Place) {
-    place.write("mine/trial.schema.json", "{}");
+fn init_replaces_no_file(dir: &TestDir) {
+    dir.write("mine/trial.schema.json", "{}");
     assert!(
-        place
-            .trial("init mine")
+        dir.trial("init mine")
             .ended(0)
             .out
             .contains("kept mine/trial.schema.json")
     );
-    place.write("mine/scenario.toml", "# edited");
-    assert!(place.trial("init mine").ended(64).err.contains("already exists"));
+    dir.write("mine/scenario.toml", "# edited");
+    assert!(dir.trial("init mine").ended(64).err.contains("already exists"));
     for (file, text) in [("trial.schema.json", "{}"), ("scenario.toml", "# edited")] {
         assert_eq!(
-            fs::read_to_string(place.0.join("mine").join(file)).expect("it is there"),
+            fs::read_to_string(dir.0.join("mine").join(file)).expect("it is there"),
             text
         );
     }
-    place.trial("init new/folder/other.toml").ended(0);
-    place.trial("lint new").ended(0);
+    dir.trial("init new/folder/other.toml").ended(0);
+    dir.trial("lint new").ended(0);
 }

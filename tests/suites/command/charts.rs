@@ -1,14 +1,14 @@
-//! What the plots and the index's charts show of real trials.
+//! Tests the plots and the index page's charts, with the real simulator.
 
 use std::fs;
 
-use reports::account::Count;
 use reports::chart;
 use reports::curves::Curves;
 use reports::record::{self, RunRecord};
+use reports::record_counts::Count;
 
 use crate::Test;
-use crate::place::Place;
+use crate::test_dir::TestDir;
 
 pub const TESTS: &[(&str, Test)] = tests![
     charts_have_the_peak_of_the_terminal,
@@ -27,37 +27,37 @@ topic = 'orders'
 rate = 20
 ";
 
-fn text(place: &Place, file: &str) -> String {
-    fs::read_to_string(place.0.join(file)).expect(file)
+fn text(dir: &TestDir, file: &str) -> String {
+    fs::read_to_string(dir.0.join(file)).expect(file)
 }
 
-fn run(place: &Place, keys: &str) -> RunRecord {
-    place.write("shop.toml", &format!("{keys}{SHOP}"));
-    place.real("run shop.toml --seed 0 --verify-every 0 --out out").ended(0);
-    record::load(&place.0.join("out/shop/0/record.json")).expect("a record")
+fn run(dir: &TestDir, keys: &str) -> RunRecord {
+    dir.write("shop.toml", &format!("{keys}{SHOP}"));
+    dir.real("run shop.toml --seed 0 --verify-every 0 --out out").ended(0);
+    record::load(&dir.0.join("out/shop/0/record.json")).expect("a record")
 }
 
-fn charts_have_the_peak_of_the_terminal(place: &Place) {
-    place.draw_plots();
-    let record = run(place, "duration = '15s'");
+fn charts_have_the_peak_of_the_terminal(dir: &TestDir) {
+    dir.draw_plots();
+    let record = run(dir, "duration = '15s'");
     let peak = chart::peak_lag(&record).expect("a group");
     assert!(
         record.lag_peaks()["billing"].iter().any(|lag| *lag > 2 * peak),
         "start-up has the highest lag"
     );
-    let plot = text(place, "out/shop/0/lag.svg");
+    let plot = text(dir, "out/shop/0/lag.svg");
     let texts: Vec<&str> = plot.lines().filter(|line| !line.starts_with('<')).collect();
     assert!(
         texts.ends_with(&["peak after start-up", "total", &peak.to_string()]),
         "{texts:?}"
     );
     assert!(texts.contains(&"start-up"));
-    assert!(text(place, "out/index.html").contains(&format!("peak {peak} after start-up")));
+    assert!(text(dir, "out/index.html").contains(&format!("peak {peak} after start-up")));
 }
 
-fn charts_of_a_long_trial_keep_a_short_hang(place: &Place) {
+fn charts_of_a_long_trial_keep_a_short_hang(dir: &TestDir) {
     let keys = "duration = '500s'\nfaults = [{ at = '100.5s', for = '2s', stuck_poll = 'client billing/1' }]";
-    let curves = Curves::of(&run(place, keys));
+    let curves = Curves::of(&run(dir, keys));
     assert_eq!(curves.step_seconds, 4.0);
     assert!(curves.useful_throughput[25] > 10.0, "the mean hides the hang");
     assert_eq!(curves.useful_range[25].0, 0.0);
@@ -65,8 +65,8 @@ fn charts_of_a_long_trial_keep_a_short_hang(place: &Place) {
     assert!(curves.lag[25] > 20.0);
 }
 
-fn charts_in_the_index_show_the_seed_with_the_anomaly(place: &Place) {
-    place.draw_plots();
+fn charts_in_the_index_show_the_seed_with_the_anomaly(dir: &TestDir) {
+    dir.draw_plots();
     let write = |keys: &str| {
         let scenario = format!(
             "{keys}
@@ -74,30 +74,28 @@ duration = '10s'
 faults = [{{ at = '6s', for = '2s', one_way = {{ from = 'broker 1', to = 'client shop/1' }} }}]{SHOP}
 config = {{ 'enable.idempotence' = {{ choose = [true, false] }}, 'request.timeout.ms' = 1000 }}"
         );
-        place.write("shop.toml", &scenario);
+        dir.write("shop.toml", &scenario);
     };
     write("seeds = '0..12'");
-    let lines = place.real("run shop.toml --json --no-keep").ended(0).json();
+    let lines = dir.real("run shop.toml --json --no-keep").ended(0).json();
     let has_duplicates = |seed: usize| lines[seed]["figures"][0]["anomalies"]["duplicated"].is_object();
     let seed = (1..12).find(|seed| has_duplicates(*seed) && !has_duplicates(seed - 1));
     let seed = seed.expect("only some seeds draw idempotence");
     for (jobs, expect) in [(1, "'pass'"), (2, "['duplicate']")] {
         write(&format!("seeds = '{}..{}'\nexpect = {expect}", seed - 1, seed + 1));
-        place
-            .real(&format!("run shop.toml --jobs {jobs} --out {jobs}"))
-            .ended(0);
-        let record = record::load(&place.0.join(format!("{jobs}/shop/{seed}/record.json"))).expect("it is kept");
+        dir.real(&format!("run shop.toml --jobs {jobs} --out {jobs}")).ended(0);
+        let record = record::load(&dir.0.join(format!("{jobs}/shop/{seed}/record.json"))).expect("it is kept");
         let duplicated = record.details.account.total(Count::Duplicated).expect("a count");
         let label = format!("{duplicated} duplicated");
-        assert!(text(place, &format!("{jobs}/index.html")).contains(&format!("● {label}")));
-        assert!(text(place, &format!("{jobs}/shop/{seed}/throughput.svg")).contains(&label));
+        assert!(text(dir, &format!("{jobs}/index.html")).contains(&format!("● {label}")));
+        assert!(text(dir, &format!("{jobs}/shop/{seed}/throughput.svg")).contains(&label));
     }
 }
 
-fn charts_have_each_fault_once_with_its_end(place: &Place) {
+fn charts_have_each_fault_once_with_its_end(dir: &TestDir) {
     let keys = "duration = '20s'
 faults = [{ at = '8s', for = '1s', pause = 'broker 1' }, { at = '10s', for = '3s', stop = 'client billing/1' }]";
-    let bands = Curves::of(&run(place, keys)).fault_bands;
+    let bands = Curves::of(&run(dir, keys)).fault_bands;
     let bands = Vec::from_iter(bands.iter().map(|band| (&*band.name, band.from, band.to)));
     assert_eq!(
         bands,

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::Test;
-use crate::place::Place;
+use crate::test_dir::TestDir;
 
 pub const TESTS: &[(&str, Test)] = tests![
     every_output_shows_the_same_loss,
@@ -36,129 +36,117 @@ fn lost(result: &Value) -> u64 {
     result["record_counts"]["topics"]["orders"]["lost"].as_u64().unwrap()
 }
 
-fn every_output_shows_the_same_loss(place: &Place) {
-    place.write("a.toml", CUT_OFF);
-    place.draw_plots();
-    let said = place
+fn every_output_shows_the_same_loss(dir: &TestDir) {
+    dir.write("a.toml", CUT_OFF);
+    dir.draw_plots();
+    let output = dir
         .real(&format!("run a.toml --seed 0 {ACKS_1} --out out --json"))
         .ended(0);
-    let trial = &said.json()[0];
+    let trial = &output.json()[0];
     let acknowledged = &trial["record_counts"]["topics"]["orders"]["acknowledged"];
     assert!(lost(trial) > 0);
     let sentence = format!("lost: {} of {acknowledged} records in orders", lost(trial));
-    said.prints(&format!("{sentence} (acks=1)"));
-    assert!(!said.err.contains("false-ack-offset"), "one loss is one line");
+    output.prints(&format!("{sentence} (acks=1)"));
+    assert!(!output.err.contains("false-ack-offset"), "one loss is one line");
     assert!(
-        said.err.find("\n    orders ").unwrap() < said.err.find("\n    audit ").unwrap(),
+        output.err.find("\n    orders ").unwrap() < output.err.find("\n    audit ").unwrap(),
         "worst first"
     );
     for file in ["summary.md", "index.html", "a/0/report.html"] {
-        assert!(place.text(&format!("out/{file}")).contains(&sentence), "{file}");
+        assert!(dir.text(&format!("out/{file}")).contains(&sentence), "{file}");
     }
-    let stored = |file| serde_json::from_str::<Value>(&place.text(file)).unwrap();
+    let stored = |file| serde_json::from_str::<Value>(&dir.text(file)).unwrap();
     assert_eq!(
         stored("out/summary.json")["scenarios"][0]["row"]["record_counts"],
         trial["record_counts"]
     );
     assert_eq!(lost(&stored("out/a/0/record.json")), lost(trial));
-    place
-        .real(&format!("run a.toml --seed 0 {ACKS_1} --verbose --no-keep"))
+    dir.real(&format!("run a.toml --seed 0 {ACKS_1} --verbose --no-keep"))
         .prints("false-ack-offset");
-    let grid = place.real("run a.toml --seed 0 --vary producers.shop.config.acks=all,1 --no-plots");
+    let grid = dir.real("run a.toml --seed 0 --vary producers.shop.config.acks=all,1 --no-plots");
     grid.prints("outcome lost")
         .prints(&format!("1 {0} lost {0} ", lost(trial)));
 }
 
-fn a_loss_that_appears_or_grows_fails_the_baseline(place: &Place) {
-    place.write("a.toml", CUT_OFF);
-    place.real("run a.toml --seeds 0..1 --out safe").ended(0);
-    let lossy = place
+fn a_loss_that_appears_or_grows_fails_the_baseline(dir: &TestDir) {
+    dir.write("a.toml", CUT_OFF);
+    dir.real("run a.toml --seeds 0..1 --out safe").ended(0);
+    let lossy = dir
         .real(&format!(
             "run a.toml --seeds 1..7 {ACKS_1} --baseline safe --out lossy --json"
         ))
         .ended(1);
     let total: u64 = lossy.json().iter().map(lost).sum();
     assert!(
-        place
-            .text("lossy/baseline.md")
+        dir.text("lossy/baseline.md")
             .contains(&format!("| **lost in orders** | **0** | **{total}** |"))
     );
-    assert!(
-        place
-            .text("lossy/index.html")
-            .contains("<strong>lost in orders</strong>")
-    );
+    assert!(dir.text("lossy/index.html").contains("<strong>lost in orders</strong>"));
 
     let again = format!("run a.toml --seeds 7..13 {ACKS_1} --baseline lossy");
-    place.real(&again).ended(0).prints("lost in orders");
+    dir.real(&again).ended(0).prints("lost in orders");
     let longer = format!("{again} --set faults.0.for=24s");
-    place.real(&longer).ended(0).prints("harder test");
+    dir.real(&longer).ended(0).prints("harder test");
     let longer = format!("{longer} --set producers.shop.config.linger.ms=6 --tolerance 1000% --annotations");
-    place
-        .real(&longer)
-        .ended(1)
-        .prints("::error title=a::lost in orders is");
+    dir.real(&longer).ended(1).prints("::error title=a::lost in orders is");
 
-    // A summary of 0.9.0 has no counts.
+    // Imitate a summary from release 0.9.0, which has no record counts.
     for (folder, exit, text) in [("safe", 1, "lost in orders 0"), ("lossy", 2, "before 0.10.0")] {
-        let summary = place.text(&format!("{folder}/summary.json"));
-        place.write("old/summary.json", &summary.replace("record_counts", "absent"));
-        place
-            .real("report lossy --baseline old")
+        let summary = dir.text(&format!("{folder}/summary.json"));
+        dir.write("old/summary.json", &summary.replace("record_counts", "absent"));
+        dir.real("report lossy --baseline old")
             .ended(exit)
             .prints(text)
             .prints("throughput (all writes)");
     }
 }
 
-fn a_rare_loss_in_other_seeds_of_the_same_scenario_is_noise(place: &Place) {
-    place.write("a.toml", WORKER);
-    place.real("run a.toml --seeds 0..5 --out main").ended(0);
+fn a_rare_loss_in_other_seeds_of_the_same_scenario_is_noise(dir: &TestDir) {
+    dir.write("a.toml", WORKER);
+    dir.real("run a.toml --seeds 0..5 --out main").ended(0);
     for (seeds, exit) in [("5..10", 0), ("4..9", 1)] {
-        place.real(&format!("run a.toml --seeds {seeds} --out new")).ended(0);
-        let mut summary: Value = serde_json::from_str(&place.text("new/summary.json")).unwrap();
+        dir.real(&format!("run a.toml --seeds {seeds} --out new")).ended(0);
+        let mut summary: Value = serde_json::from_str(&dir.text("new/summary.json")).unwrap();
         let row = &mut summary["scenarios"][0]["row"];
         row["record_counts"]["topics"]["orders"]["lost"] = 1.into();
         row["figures"][0]["anomalies"]["lost"]["orders"] = 1.into();
-        place.forge("new/summary.json", &summary.to_string());
-        place
-            .real("report new --baseline main")
+        dir.forge("new/summary.json", &summary.to_string());
+        dir.real("report new --baseline main")
             .ended(exit)
             .prints("lost in orders 0 1");
     }
 }
 
-fn fewer_retries_are_not_worse_than_the_baseline(place: &Place) {
+fn fewer_retries_are_not_worse_than_the_baseline(dir: &TestDir) {
     let retries = "program = 'retry-topic'\nretry_topic = 'retry'\ndead_letter_topic = 'dlq'\nfailure = 0.3";
-    place.write("a.toml", &format!("{WORKER}{retries}"));
-    place.real("run a.toml --seeds 0..5 --out main").ended(0);
-    place
-        .real("run a.toml --seeds 0..5 --baseline main --set workers.billing.failure=0.01")
+    dir.write("a.toml", &format!("{WORKER}{retries}"));
+    dir.real("run a.toml --seeds 0..5 --out main").ended(0);
+    dir.real("run a.toml --seeds 0..5 --baseline main --set workers.billing.failure=0.01")
         .ended(0)
         .prints("a throughput");
 }
 
-fn a_higher_abort_rate_is_worse_than_the_baseline(place: &Place) {
+fn a_higher_abort_rate_is_worse_than_the_baseline(dir: &TestDir) {
     let aborting = "rate = 10, config.transactional.id = 'shop', transactions = { duration = '1s', abort_rate = 0.1 }";
-    place.write(
+    dir.write(
         "a.toml",
         &WORKER
             .replace("rate = 10", aborting)
             .replace("brokers = 1", "brokers = 3"),
     );
-    place.real("run a.toml --seeds 0..5 --out main").ended(0);
-    let said = place.real("run a.toml --seeds 0..5 --baseline main --set producers.shop.transactions.abort_rate=0.4");
+    dir.real("run a.toml --seeds 0..5 --out main").ended(0);
+    let output = dir.real("run a.toml --seeds 0..5 --baseline main --set producers.shop.transactions.abort_rate=0.4");
     let is_worse = |line: &str| line.contains("aborted in orders") && line.ends_with(" worse");
-    assert!(said.out.lines().any(is_worse), "{}", said.out);
-    said.ended(1);
+    assert!(output.out.lines().any(is_worse), "{}", output.out);
+    output.ended(1);
 }
 
-fn a_grid_without_bounds_keeps_none_and_marks_an_overloaded_group(place: &Place) {
-    place.write("a.toml", WORKER);
+fn a_grid_without_bounds_keeps_none_and_marks_an_overloaded_group(dir: &TestDir) {
+    dir.write("a.toml", WORKER);
     let grid = "run a.toml --seeds 0..2 --vary workers.billing.processing=20ms,150ms --out out";
-    let said = place.real(grid).ended(0);
-    said.prints("2 settings, with no bounds to keep");
-    let markdown = place.text("out/summary.md");
+    let output = dir.real(grid).ended(0);
+    output.prints("2 settings, with no bounds to keep");
+    let markdown = dir.text("out/summary.md");
     assert!(
         !markdown.contains("kept") && markdown.contains("| 20ms | nothing lost |"),
         "{markdown}"
@@ -167,11 +155,11 @@ fn a_grid_without_bounds_keeps_none_and_marks_an_overloaded_group(place: &Place)
         markdown.contains("| 150ms | nothing lost; billing cannot keep up |"),
         "{markdown}"
     );
-    place.write("a.toml", &format!("forbid = ['duplicate']\n{WORKER}"));
-    place.real(grid).ended(0).prints("2 of 2 settings kept all bounds");
+    dir.write("a.toml", &format!("forbid = ['duplicate']\n{WORKER}"));
+    dir.real(grid).ended(0).prints("2 of 2 settings kept all bounds");
 }
 
-fn a_long_trial_has_a_close_up_of_its_fault(place: &Place) {
+fn a_long_trial_has_a_close_up_of_its_fault(dir: &TestDir) {
     let scenario = r#"
         duration = "15m"
         topics = [{ name = "orders" }]
@@ -179,10 +167,10 @@ fn a_long_trial_has_a_close_up_of_its_fault(place: &Place) {
         consumers = [{ name = "billing", topic = "orders" }]
         faults = [{ at = "10m", for = "30s", pause = "client billing/1" }]
     "#;
-    place.write("long.toml", scenario);
-    let said = place.real("run long.toml --seed 0 --keep --out out").ended(0);
-    said.prints("nothing lost; recovered in 30");
-    let record: Value = serde_json::from_str(&place.text("out/long/0/record.json")).expect("a record");
+    dir.write("long.toml", scenario);
+    let output = dir.real("run long.toml --seed 0 --keep --out out").ended(0);
+    output.prints("nothing lost; recovered in 30");
+    let record: Value = serde_json::from_str(&dir.text("out/long/0/record.json")).expect("a record");
     let close_up = &record["close_ups"][0];
     let number = |value: &Value| value.as_f64().expect("a number");
     let (from, width) = (number(&close_up["from"]), number(&close_up["bucket_seconds"]));

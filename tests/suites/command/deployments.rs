@@ -1,10 +1,10 @@
-//! Generates deployments with weaknesses, in the formats and styles in which people keep them.
+//! Generates deployment configs with planted weaknesses, in the formats and styles that people use.
 
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand::{RngExt as _, SeedableRng as _};
 
-/// Every deployment has it, next to its settings.
+/// A secret that every deployment has among its settings.
 pub const SECRET: &str = "s3cr3t-Zx91";
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -34,7 +34,7 @@ pub enum Weakness {
 
 use Weakness::*;
 
-const OF_BROKERS: [Weakness; 6] = [
+const BROKER_WEAKNESSES: [Weakness; 6] = [
     DefaultOneReplica,
     DefaultTwoReplicas,
     DefaultMinIsr,
@@ -42,9 +42,9 @@ const OF_BROKERS: [Weakness; 6] = [
     TransactionLogOneReplica,
     LongSession,
 ];
-const OF_PRODUCERS: [Weakness; 5] = [AcksOne, AcksZero, NoIdempotence, ShortDelivery, FewRetries];
-/// The members of each set the same key.
-const RIVALS: [&[Weakness]; 3] = [
+const PRODUCER_WEAKNESSES: [Weakness; 5] = [AcksOne, AcksZero, NoIdempotence, ShortDelivery, FewRetries];
+/// Sets of weaknesses that exclude each other, because they set the same key.
+const EXCLUSIVE: [&[Weakness]; 3] = [
     &[DefaultOneReplica, DefaultTwoReplicas, DefaultMinIsr],
     &[TopicOneReplica, TopicMinIsr],
     &[AcksOne, AcksZero, NoIdempotence],
@@ -61,24 +61,27 @@ pub struct Deployment {
 }
 
 impl Deployment {
-    /// Consecutive seeds take the formats in turn.
+    /// Consecutive seeds cycle through the formats.
     pub fn generate(seed: u64) -> Deployment {
         let mut random = Xoshiro256PlusPlus::seed_from_u64(seed);
         let format = [Format::Compose, Format::Properties, Format::Spring, Format::Strimzi][seed as usize % 4];
         let mut candidates = match format {
-            Format::Compose | Format::Strimzi => [&OF_BROKERS[..], &[TopicOneReplica, TopicMinIsr]].concat(),
-            Format::Properties => [&OF_BROKERS[..], &[TopicMinIsr], &OF_PRODUCERS].concat(),
-            Format::Spring => [&OF_BROKERS[..], &OF_PRODUCERS].concat(),
+            Format::Compose | Format::Strimzi => [&BROKER_WEAKNESSES[..], &[TopicOneReplica, TopicMinIsr]].concat(),
+            Format::Properties => [&BROKER_WEAKNESSES[..], &[TopicMinIsr], &PRODUCER_WEAKNESSES].concat(),
+            Format::Spring => [&BROKER_WEAKNESSES[..], &PRODUCER_WEAKNESSES].concat(),
         };
         candidates.shuffle(&mut random);
         let mut weaknesses = Vec::new();
         if format == Format::Spring {
-            weaknesses.extend(OF_PRODUCERS.choose(&mut random));
+            weaknesses.extend(PRODUCER_WEAKNESSES.choose(&mut random));
         }
         let count = random.random_range(1..=3);
         for candidate in candidates {
             let is_rival = |other: &Weakness| {
-                *other == candidate || RIVALS.iter().any(|set| set.contains(other) && set.contains(&candidate))
+                *other == candidate
+                    || EXCLUSIVE
+                        .iter()
+                        .any(|set| set.contains(other) && set.contains(&candidate))
             };
             if weaknesses.len() < count && !weaknesses.iter().any(is_rival) {
                 weaknesses.push(candidate);
@@ -110,7 +113,7 @@ impl Deployment {
     fn brokers(&mut self) -> Settings {
         let mut settings = vec![("num.partitions", "2")];
         if self.has(DefaultOneReplica) {
-            // That is Kafka's default too.
+            // These are also Kafka's defaults, so they are only sometimes written out.
             if self.flip() {
                 settings.extend([("default.replication.factor", "1"), ("min.insync.replicas", "1")]);
             }
@@ -138,7 +141,7 @@ impl Deployment {
         settings
     }
 
-    /// The replication factor of `orders`, if it states one, and its settings.
+    /// The replication factor of `orders`, if the deployment specifies one, and the topic's settings.
     fn topic(&mut self) -> (Option<u32>, Settings) {
         if self.has(TopicOneReplica) {
             (Some(1), Vec::new())
@@ -165,7 +168,7 @@ impl Deployment {
         settings
     }
 
-    /// Saves a file as an editor on some system would.
+    /// Adds a file, sometimes with CRLF line endings or without a final newline.
     fn add(&mut self, path: &str, text: String) {
         let text = match self.random.random_range(0..5) {
             0 => text.replace('\n', "\r\n"),
@@ -319,7 +322,7 @@ impl Deployment {
     fn strimzi(&mut self) {
         let mut settings = self.brokers();
         let is_flow = self.flip();
-        // A line with a secret cannot be in a patch.
+        // Flow style puts all settings on one line, and a patch must not contain a line with a secret.
         settings.retain(|(_, value)| !is_flow || *value != SECRET);
         let config = |indent: &str, settings: &Settings| {
             let entries = Vec::from_iter(settings.iter().map(|(name, value)| format!("{name}: {value}")));

@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::Value;
 
 use crate::Test;
-use crate::place::Place;
+use crate::test_dir::TestDir;
 
 pub const TESTS: &[(&str, Test)] = tests![
     #[ignore = "long"]
@@ -17,7 +17,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     why_names_the_faults_that_a_quirk_needs,
 ];
 
-/// Retried batches are stored twice. Only the last fault causes retries.
+/// A scenario in which retried batches are stored twice. Only the last fault causes retries.
 const DUPLICATES: &str = r#"
 duration = "6s"
 seeds = "0..1"
@@ -38,13 +38,11 @@ for = "1742ms"
 drop = { from = "leader of orders/0", to = "client app/1", api = "Produce", response = true }
 "#;
 
-fn a_shrunk_file_says_how_its_replay_compares(place: &Place) {
-    place.write("big.toml", DUPLICATES);
-    let said = place
-        .real("shrink big.toml --seed 0 --to small.toml --out out")
-        .ended(1);
-    assert_eq!(said.last_line(), "trial replay small.toml");
-    let small = fs::read_to_string(place.0.join("small.toml")).expect("it was written");
+fn a_shrunk_file_says_how_its_replay_compares(dir: &TestDir) {
+    dir.write("big.toml", DUPLICATES);
+    let output = dir.real("shrink big.toml --seed 0 --to small.toml --out out").ended(1);
+    assert_eq!(output.last_line(), "trial replay small.toml");
+    let small = fs::read_to_string(dir.0.join("small.toml")).expect("it was written");
     assert_eq!(small.matches("[[faults]]").count(), 1, "{small}");
     assert!(!small.contains("audit") && !small.contains("3217"), "{small}");
     for file in [
@@ -53,7 +51,7 @@ fn a_shrunk_file_says_how_its_replay_compares(place: &Place) {
         "shrunk/report.html",
         "shrunk/diagnosis.json",
     ] {
-        assert!(place.0.join("out/big/0").join(file).is_file(), "{file}");
+        assert!(dir.0.join("out/big/0").join(file).is_file(), "{file}");
     }
 
     let version = format!("version = \"{}\"", env!("CARGO_PKG_VERSION"));
@@ -77,52 +75,46 @@ fn a_shrunk_file_says_how_its_replay_compares(place: &Place) {
             "written by another version: Trial 0.0.1",
         ),
     ] {
-        place.write("edited.toml", &text);
-        let said = place.real("replay edited.toml").ended(exit);
-        assert!(said.last_line().starts_with(ending), "{}", said.out);
+        dir.write("edited.toml", &text);
+        let output = dir.real("replay edited.toml").ended(exit);
+        assert!(output.last_line().starts_with(ending), "{}", output.out);
     }
-    place.real("run small.toml --out again").ended(1);
+    dir.real("run small.toml --out again").ended(1);
 }
 
-fn shrink_refuses_what_would_lose_a_file(place: &Place) {
-    place.write("big.toml", DUPLICATES);
-    let said = place.real("shrink big.toml --seed 0 --to big.toml").ended(64);
-    assert!(said.err.contains("big.toml is the file to shrink"), "{}", said.err);
+fn shrink_refuses_what_would_lose_a_file(dir: &TestDir) {
+    dir.write("big.toml", DUPLICATES);
+    let output = dir.real("shrink big.toml --seed 0 --to big.toml").ended(64);
+    assert!(output.err.contains("big.toml is the file to shrink"), "{}", output.err);
     assert_eq!(
-        fs::read_to_string(place.0.join("big.toml")).expect("is there"),
+        fs::read_to_string(dir.0.join("big.toml")).expect("is there"),
         DUPLICATES
     );
-    assert!(
-        place
-            .real("shrink big.toml")
-            .ended(64)
-            .err
-            .contains("no seed was given")
-    );
+    assert!(dir.real("shrink big.toml").ended(64).err.contains("no seed was given"));
 
-    place.write("calm.toml", "duration = \"1s\"");
-    for verb in ["shrink --to none.toml", "why"] {
-        let said = place.real(&format!("{verb} calm.toml --seed 0")).ended(0);
-        assert!(said.out.contains("\npass\n"), "{}", said.out);
+    dir.write("calm.toml", "duration = \"1s\"");
+    for subcommand in ["shrink --to none.toml", "why"] {
+        let output = dir.real(&format!("{subcommand} calm.toml --seed 0")).ended(0);
+        assert!(output.out.contains("\npass\n"), "{}", output.out);
     }
-    assert!(!place.0.join("none.toml").exists());
+    assert!(!dir.0.join("none.toml").exists());
 }
 
-fn the_profile_for_ci_shrinks_a_failure(place: &Place) {
-    place.write("big.toml", DUPLICATES);
-    let shrunk = place.0.join("trial-runs/ci/big/0/shrunk/scenario.toml");
-    let said = place.real("run big.toml --profile ci --shrink-for 0s").ended(1);
-    assert!(said.out.contains("\ntrial shrink big.toml --seed 0\ntrial replay") && !shrunk.exists());
-    let said = place.real("run big.toml --profile ci").ended(1);
+fn the_profile_for_ci_shrinks_a_failure(dir: &TestDir) {
+    dir.write("big.toml", DUPLICATES);
+    let shrunk = dir.0.join("trial-runs/ci/big/0/shrunk/scenario.toml");
+    let output = dir.real("run big.toml --profile ci --shrink-for 0s").ended(1);
+    assert!(output.out.contains("\ntrial shrink big.toml --seed 0\ntrial replay") && !shrunk.exists());
+    let output = dir.real("run big.toml --profile ci").ended(1);
     assert!(
-        said.out.contains("from 2 to 1 fault,") && shrunk.is_file(),
+        output.out.contains("from 2 to 1 fault,") && shrunk.is_file(),
         "{}",
-        said.out
+        output.out
     );
 }
 
-/// Each of these scenarios has the faults of the bug's description, and no others. An idle one is added.
-fn why_names_the_faults_that_a_quirk_needs(place: &Place) {
+/// Each of these scenarios has exactly the faults that its bug needs. The test adds one fault that has no effect.
+fn why_names_the_faults_that_a_quirk_needs(dir: &TestDir) {
     const IDLE: &str = "[[faults]]\nat = \"4s\"\nfor = \"100ms\"\npause = \"client checkout/1\"";
     for (quirk, kinds) in [
         ("dedupe-window-missing", &["drop"][..]),
@@ -133,13 +125,13 @@ fn why_names_the_faults_that_a_quirk_needs(place: &Place) {
             env!("CARGO_MANIFEST_DIR")
         ));
         let shipped = shipped.expect("each quirk has a scenario");
-        place.write("bug.toml", &format!("quirks = [\"{quirk}\"]\n{shipped}\n{IDLE}"));
-        let found = place.real("run bug.toml --seeds 0..50 --fail-fast --json --keep-at-most 0 --out found");
+        dir.write("bug.toml", &format!("quirks = [\"{quirk}\"]\n{shipped}\n{IDLE}"));
+        let found = dir.real("run bug.toml --seeds 0..50 --fail-fast --json --keep-at-most 0 --out found");
         let seed = found.ended(1).json().pop().expect("a trial")["seed"].clone();
-        let said = place.real(&format!(
+        let output = dir.real(&format!(
             "why bug.toml --seed {seed} --no-shrink --reruns 6 --json --out out"
         ));
-        let why = &said.ended(1).json()[0]["why"];
+        let why = &output.ended(1).json()[0]["why"];
         let faults = why["parts"].as_array().expect("a list").iter();
         let faults: Vec<&Value> = faults.filter(|part| part["kind"] == "fault").collect();
         let needed = faults.iter().filter(|fault| fault["is_needed"] == true);
@@ -152,6 +144,6 @@ fn why_names_the_faults_that_a_quirk_needs(place: &Place) {
         let last = why["timeline"].as_array().and_then(|moments| moments.last());
         assert_eq!(last.expect("a moment")["chance"]["failed"], 6, "{why}");
         assert!(why["jumps"][0]["events"][0].is_string(), "{why}");
-        fs::remove_dir_all(place.0.join("found")).expect("the sweep has written it");
+        fs::remove_dir_all(dir.0.join("found")).expect("the sweep has written it");
     }
 }

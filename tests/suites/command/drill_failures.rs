@@ -1,9 +1,10 @@
-//! The failures of `trial drill` that depend on disks, hardware or narrow windows, each with a near miss.
+//! Tests of the `trial drill` failures that depend on disks, hardware or narrow time windows. Each is tested along with
+//! a similar case that passes.
 
 use serde_json::Value;
 
 use crate::Test;
-use crate::place::{Place, Said};
+use crate::test_dir::{CommandOutput, TestDir};
 
 pub const TESTS: &[(&str, Test)] = tests![
     a_slow_broker_is_shown_and_fails_no_drill,
@@ -34,15 +35,15 @@ const DISKS: &str = "cluster = { config = { 'min.insync.replicas' = 2 }, hardwar
     ]\n";
 const SOUND: &str = include_str!("drills/sound.toml");
 
-fn drill(place: &Place, scenario: &str, arguments: &str) -> Said {
-    place.write("cluster.toml", scenario);
-    place.real(&format!("drill cluster.toml --out out {arguments}"))
+fn drill(dir: &TestDir, scenario: &str, arguments: &str) -> CommandOutput {
+    dir.write("cluster.toml", scenario);
+    dir.real(&format!("drill cluster.toml --out out {arguments}"))
 }
 
-/// The harms of a topic or group in each row of the last drill.
-fn harms(place: &Place, name: &str) -> Vec<String> {
+/// The harm to a topic or group in each row of the last drill.
+fn harms(dir: &TestDir, name: &str) -> Vec<String> {
     let items = |list: &Value| list.as_array().cloned().unwrap_or_default();
-    let results: Value = serde_json::from_str(&place.text("out/drill.json")).unwrap();
+    let results: Value = serde_json::from_str(&dir.text("out/drill.json")).unwrap();
     let mut found = Vec::new();
     for cell in items(&results["rows"]).iter().flat_map(|row| items(&row["cells"])) {
         if cell["subject"]["topic"] == name || cell["subject"]["group"] == name {
@@ -53,29 +54,30 @@ fn harms(place: &Place, name: &str) -> Vec<String> {
     found
 }
 
-fn a_slow_broker_is_shown_and_fails_no_drill(place: &Place) {
-    let said = drill(place, SOUND, "--only slow-broker").ended(0);
-    said.prints("still sends heartbeats").prints("No setting cures this");
-    assert_eq!(harms(place, "orders"), ["outage"]);
+fn a_slow_broker_is_shown_and_fails_no_drill(dir: &TestDir) {
+    let output = drill(dir, SOUND, "--only slow-broker").ended(0);
+    output.prints("still sends heartbeats").prints("No setting cures this");
+    assert_eq!(harms(dir, "orders"), ["outage"]);
 }
 
-fn a_disk_that_fills_fails_a_drill_and_less_retention_cures_it(place: &Place) {
-    let said = drill(place, DISKS, "--only disk-fills").ended(1);
-    said.prints("fills from empty in about 5.96 h")
+fn a_disk_that_fills_fails_a_drill_and_less_retention_cures_it(dir: &TestDir) {
+    let output = drill(dir, DISKS, "--only disk-fills").ended(1);
+    output
+        .prints("fills from empty in about 5.96 h")
         .prints("Cure: retention.bytes=");
-    said.prints("h of records instead of 7 d");
-    assert_eq!(harms(place, "logs"), ["outage"]);
-    assert!(harms(place, "small").is_empty());
-    place.real("drill out/cured.toml --only disk-fills").ended(0);
+    output.prints("h of records instead of 7 d");
+    assert_eq!(harms(dir, "logs"), ["outage"]);
+    assert!(harms(dir, "small").is_empty());
+    dir.real("drill out/cured.toml --only disk-fills").ended(0);
 
-    // Seven days of records, and a segment for each partition, are 33.5 GB.
-    let sized = |size: &str| drill(place, &DISKS.replace("1GiB", size), "--only disk-fills");
+    // Seven days of records, plus one segment per partition, take 33.5 GB.
+    let sized = |size: &str| drill(dir, &DISKS.replace("1GiB", size), "--only disk-fills");
     sized("30GB").ended(1);
     sized("36GB").ended(0).prints("retention allows 33.5 GB");
     sized("45GB").ended(0).prints("passed: no loss");
 }
 
-fn many_topics_fill_a_disk_together(place: &Place) {
+fn many_topics_fill_a_disk_together(dir: &TestDir) {
     // Each topic keeps two segments of 1.8 GB on each broker, which makes 144 GB in all.
     let names = Vec::from_iter((0..40).map(|number| format!("'topic-{number}'")));
     let topics = Vec::from_iter(names.iter().map(|name| format!("{{ name = {name} }}")));
@@ -88,53 +90,53 @@ fn many_topics_fill_a_disk_together(place: &Place) {
     );
     let sized = |size: &str| {
         let arguments = format!("--only disk-fills --set cluster.hardware.disk_size={size}");
-        drill(place, &text, &arguments)
+        drill(dir, &text, &arguments)
     };
     for size in ["10GB", "125GB"] {
         sized(size).ended(1).prints("Cure: retention.bytes=");
-        assert_eq!(harms(place, "topic-39"), ["outage"]);
+        assert_eq!(harms(dir, "topic-39"), ["outage"]);
     }
     sized("180GB").ended(0).prints("passed: no loss");
 }
 
-fn a_compacted_topic_gets_larger_volumes_instead_of_less_retention(place: &Place) {
+fn a_compacted_topic_gets_larger_volumes_instead_of_less_retention(dir: &TestDir) {
     let compacted = DISKS.replace(
         "partitions = 3",
         "partitions = 3, config = { 'cleanup.policy' = 'compact' }",
     );
-    let said = drill(place, &compacted, "--only disk-fills").ended(1);
-    said.prints("Cure: volumes of 5 GiB");
-    assert!(!said.out.contains("retention.bytes="));
+    let output = drill(dir, &compacted, "--only disk-fills").ended(1);
+    output.prints("Cure: volumes of 5 GiB");
+    assert!(!output.out.contains("retention.bytes="));
 }
 
-fn a_disk_is_not_checked_without_rates_or_a_limit(place: &Place) {
+fn a_disk_is_not_checked_without_rates_or_a_limit(dir: &TestDir) {
     let unknown = DISKS.replace("rate = 50", "rate = 50, assumed_rate = true");
     let with = |config: &str| {
         let text = unknown.replace("partitions = 3", &format!("partitions = 3, config = {{ {config} }}"));
-        drill(place, &text, "--only disk-fills")
+        drill(dir, &text, "--only disk-fills")
     };
     with("").ended(2).prints("not checked");
     with("'retention.bytes' = 100000000, 'segment.bytes' = 50000000").ended(0);
     with("'retention.bytes' = 1073741824")
         .ended(2)
         .prints("retention allows 3.2 GB");
-    let said = with("'retention.bytes' = 1073741824, 'retention.ms' = -1").ended(1);
-    said.prints("fills before retention.bytes is reached");
-    said.prints("Cure: retention.bytes=");
+    let output = with("'retention.bytes' = 1073741824, 'retention.ms' = -1").ended(1);
+    output.prints("fills before retention.bytes is reached");
+    output.prints("Cure: retention.bytes=");
 }
 
-fn a_nearly_full_or_offline_disk_is_reported(place: &Place) {
+fn a_nearly_full_or_offline_disk_is_reported(dir: &TestDir) {
     for (disk, expected) in [
         ("size = '1TB', used = '900GB'", "the disk of broker 2 is 90 % full"),
         ("size = '1TB', used = '800GB'", "passed: no loss"),
         ("offline = true", "broker 2 has an offline log directory"),
     ] {
         let text = format!("{SOUND}described.disks = [{{ broker = 2, {disk} }}]");
-        drill(place, &text, "--only disk-fills").prints(expected);
+        drill(dir, &text, "--only disk-fills").prints(expected);
     }
 }
 
-fn survivors_that_cannot_carry_the_load_fail_a_drill(place: &Place) {
+fn survivors_that_cannot_carry_the_load_fail_a_drill(dir: &TestDir) {
     // The groups read 800 kB/s together.
     let text = "topics = [{ name = 'requests', partitions = 6, replication_factor = 2 }]
         producers = [{ name = 'edge', topic = 'requests', rate = 10, record_size = 40000 }]
@@ -144,36 +146,38 @@ fn survivors_that_cannot_carry_the_load_fail_a_drill(place: &Place) {
         dedicated_controllers = 3
         hardware = { nic = '680kB/s', shared_nic = true }
         config = { 'offsets.topic.replication.factor' = 2 }";
-    let said = drill(place, text, "--only survivor-load").ended(1);
-    said.prints("their network is saturated").prints("Cure: three brokers");
-    drill(place, &text.replace("680kB", "1000kB"), "--only survivor-load")
+    let output = drill(dir, text, "--only survivor-load").ended(1);
+    output
+        .prints("their network is saturated")
+        .prints("Cure: three brokers");
+    drill(dir, &text.replace("680kB", "1000kB"), "--only survivor-load")
         .ended(0)
         .prints("passed: no loss");
 }
 
-fn ephemeral_storage_is_a_weakness_that_no_flush_cures(place: &Place) {
+fn ephemeral_storage_is_a_weakness_that_no_flush_cures(dir: &TestDir) {
     let disks = [1, 2, 3].map(|broker| format!("{{ broker = {broker}, ephemeral = true }}"));
     let text = format!("{SOUND}described.disks = [{}]", disks.join(", "));
-    let said = drill(place, &text, "--only ephemeral-storage").ended(0);
-    said.prints("Cure: persistent volumes").prints("lesser weaknesses");
-    assert_eq!(harms(place, "orders"), [""]);
+    let output = drill(dir, &text, "--only ephemeral-storage").ended(0);
+    output.prints("Cure: persistent volumes").prints("lesser weaknesses");
+    assert_eq!(harms(dir, "orders"), [""]);
 
     drill(
-        place,
+        dir,
         &text,
         "--only ephemeral-storage --set topics.0.replication_factor=1",
     )
     .ended(1);
-    assert!(harms(place, "orders")[0].contains("loss"));
+    assert!(harms(dir, "orders")[0].contains("loss"));
 
     let flushed = "--only power-loss --set topics.0.config.flush.messages=1";
-    drill(place, &text, flushed).ended(0).prints("ephemeral storage");
-    assert!(harms(place, "orders")[0].contains("loss"));
-    drill(place, SOUND, flushed).ended(0);
-    assert!(!harms(place, "orders")[0].contains("loss"));
+    drill(dir, &text, flushed).ended(0).prints("ephemeral storage");
+    assert!(harms(dir, "orders")[0].contains("loss"));
+    drill(dir, SOUND, flushed).ended(0);
+    assert!(!harms(dir, "orders")[0].contains("loss"));
 }
 
-fn a_restart_exposes_weak_producers_under_a_light_load(place: &Place) {
+fn a_restart_exposes_weak_producers_under_a_light_load(dir: &TestDir) {
     for (config, expected) in [
         ("retries = 0, 'enable.idempotence' = false", "failed-sends"),
         ("'trial.client' = 'sarama'", "loss"),
@@ -183,57 +187,54 @@ fn a_restart_exposes_weak_producers_under_a_light_load(place: &Place) {
     ] {
         let text = SOUND.replace("rate = 10", &format!("rate = 0.1, config = {{ {config} }}"));
         for seed in 0..3 {
-            drill(
-                place,
-                &text,
-                &format!("--only rolling-restart --no-cures --seed {seed}"),
-            );
-            let found = &harms(place, "orders")[0];
+            drill(dir, &text, &format!("--only rolling-restart --no-cures --seed {seed}"));
+            let found = &harms(dir, "orders")[0];
             assert!(
                 found.ends_with(expected) && found.is_empty() == expected.is_empty(),
                 "{config}, seed {seed}: {found}"
             );
-            assert_eq!(harms(place, "billing"), [""], "{config}, seed {seed}");
+            assert_eq!(harms(dir, "billing"), [""], "{config}, seed {seed}");
         }
     }
 }
 
-fn a_restart_exposes_a_few_retries(place: &Place) {
+fn a_restart_exposes_a_few_retries(dir: &TestDir) {
     let with = |retries: u32| {
         let arguments = format!("--only rolling-restart --verbose --set producers.0.config.retries={retries}");
-        drill(place, SOUND, &arguments).ended(0)
+        drill(dir, SOUND, &arguments).ended(0)
     };
     with(5).prints("retries=5 gives up before the failover. Cure: retries=");
     with(10).prints("a few seconds late").prints("passed: no loss");
 }
 
-fn a_quorum_must_spare_a_controller_and_its_disk(place: &Place) {
+fn a_quorum_must_spare_a_controller_and_its_disk(dir: &TestDir) {
     let with = |count: u32| {
         let only = "--only controller-crash,controller-disk-loss";
         drill(
-            place,
+            dir,
             SOUND,
             &format!("{only} --set cluster.dedicated_controllers={count}"),
         )
     };
-    let said = with(1).ended(1);
-    said.prints("the cluster loss [1]")
+    let output = with(1).ended(1);
+    output
+        .prints("the cluster loss [1]")
         .prints("only 1 voter. Cure: three controllers");
     assert!(!with(2).ended(1).out.contains("loss ["));
     with(3).ended(0).prints("in 2 single failures");
 }
 
-fn lost_offsets_are_cured_in_the_offsets_topic(place: &Place) {
+fn lost_offsets_are_cured_in_the_offsets_topic(dir: &TestDir) {
     let text = "topics = [{ name = 'orders', partitions = 3, config = { 'min.insync.replicas' = 2 } }]
         producers = [{ name = 'shop', topic = 'orders', rate = 5 }]
         workers = [{ name = 'billing', count = 2, topics = ['orders'], commit = 'auto', consumer = { 'auto.offset.reset' = 'latest' } }]
         cluster = { dedicated_controllers = 3, config = { 'offsets.topic.replication.factor' = 2 } }";
-    let said = drill(place, text, "--only lag-and-disk-loss");
-    said.prints("Cure: reassign __consumer_offsets to 3 replicas");
-    assert!(!said.out.contains("earliest"), "{}", said.out);
+    let output = drill(dir, text, "--only lag-and-disk-loss");
+    output.prints("Cure: reassign __consumer_offsets to 3 replicas");
+    assert!(!output.out.contains("earliest"), "{}", output.out);
 }
 
-fn a_probing_load_shows_failed_transactional_sends(place: &Place) {
+fn a_probing_load_shows_failed_transactional_sends(dir: &TestDir) {
     let text = "topics = [{ name = 'orders', partitions = 3, config = { 'min.insync.replicas' = 2 } }]
         [[producers]]
         name = 'checkout'
@@ -241,39 +242,39 @@ fn a_probing_load_shows_failed_transactional_sends(place: &Place) {
         rate = 20
         transactions = { size = 10 }
         config = { 'trial.client' = 'librdkafka', 'transactional.id' = 't', 'transaction.timeout.ms' = 10000 }";
-    drill(place, text, "--only broker-crash --no-cures").prints("gives up before the failover");
-    drill(place, &text.replace("10000", "30000"), "--only broker-crash").prints("passed: no loss");
+    drill(dir, text, "--only broker-crash --no-cures").prints("gives up before the failover");
+    drill(dir, &text.replace("10000", "30000"), "--only broker-crash").prints("passed: no loss");
 }
 
-fn a_busy_group_has_the_outage_of_its_topic(place: &Place) {
+fn a_busy_group_has_the_outage_of_its_topic(dir: &TestDir) {
     let text = "topics = [{ name = 'audit', replicas = [[1]] }, { name = 'orders', partitions = 3 }]
         producers = [{ name = 'app', topics = ['audit', 'orders'], rate = 30 }]
         workers = [{ name = 'reader', count = 2, topics = ['audit', 'orders'], processing = '10ms' }]";
-    drill(place, text, "--only broker-crash --no-cures").ended(1);
-    // Each broker fails under both loads, and only the first has the replica.
-    assert_eq!(harms(place, "reader"), ["outage", "outage", "", ""]);
+    drill(dir, text, "--only broker-crash --no-cures").ended(1);
+    // Each of the two brokers fails under both loads, and only the first broker has the replica of `audit`.
+    assert_eq!(harms(dir, "reader"), ["outage", "outage", "", ""]);
 }
 
-fn a_commit_interval_is_blamed_only_if_it_turns_commits_off(place: &Place) {
+fn a_commit_interval_is_blamed_only_if_it_turns_commits_off(dir: &TestDir) {
     let interval = "--set workers.0.consumer.auto.commit.interval.ms";
-    drill(place, SOUND, &format!("--only consumer-crash {interval}=30000"))
+    drill(dir, SOUND, &format!("--only consumer-crash {interval}=30000"))
         .ended(0)
         .prints("passed: no loss");
     // A group that never commits never settles, so the limit ends its trial early.
     let librdkafka = "--set workers.0.consumer.trial.client=librdkafka --set limits.events=100000";
-    drill(place, SOUND, &format!("--only broker-crash {librdkafka} {interval}=0"))
+    drill(dir, SOUND, &format!("--only broker-crash {librdkafka} {interval}=0"))
         .ended(1)
         .prints("turns periodic commits off. Cure: auto.commit.interval.ms=5000");
 }
 
-fn a_loss_is_cured_although_sarama_still_fails_sends(place: &Place) {
+fn a_loss_is_cured_although_sarama_still_fails_sends(dir: &TestDir) {
     let text = "topics = [{ name = 'orders', partitions = 3, config = { 'min.insync.replicas' = 2 } }]
         producers = [{ name = 'checkout', topic = 'orders', rate = 10, config = { 'trial.client' = 'sarama' } }]";
-    let said = drill(place, text, "--only broker-crash").ended(1);
-    said.prints("Cure: Producer.RequiredAcks=WaitForAll");
+    let output = drill(dir, text, "--only broker-crash").ended(1);
+    output.prints("Cure: Producer.RequiredAcks=WaitForAll");
 }
 
-fn nothing_starts_on_a_coordinator_whose_appends_stall(place: &Place) {
+fn nothing_starts_on_a_coordinator_whose_appends_stall(dir: &TestDir) {
     // The early clients make the brokers create the internal topics, and the late ones start during the stall.
     let text = "duration = '40s'
         internal_topics = [
@@ -300,9 +301,9 @@ fn nothing_starts_on_a_coordinator_whose_appends_stall(place: &Place) {
         config = { 'offsets.topic.num.partitions' = 1, 'transaction.state.log.num.partitions' = 1 }";
     for version in ["3.9", "4.4"] {
         let run = format!("run stall.toml --seed 0 --set cluster.version={version}");
-        place.write("stall.toml", text);
-        place.real(&run).ended(0);
-        place.write("stall.toml", &text.replace("stall_appends", "stuck_disk"));
-        place.real(&run).ended(1);
+        dir.write("stall.toml", text);
+        dir.real(&run).ended(0);
+        dir.write("stall.toml", &text.replace("stall_appends", "stuck_disk"));
+        dir.real(&run).ended(1);
     }
 }

@@ -1,9 +1,9 @@
-//! The page of a drill, drawn from stored results.
+//! Tests a drill's HTML page, rendered from stored results.
 
 use serde_json::{Value, json};
 
 use crate::Test;
-use crate::place::Place;
+use crate::test_dir::TestDir;
 
 pub const TESTS: &[(&str, Test)] = tests![
     a_large_drill_has_a_small_page_with_its_worst_first,
@@ -25,22 +25,22 @@ fn row(number: usize, kind: &str, target: &str, cells: Vec<Value>) -> Value {
     })
 }
 
-/// The page for these rows, after its styles.
-fn page(place: &Place, rows: Vec<Value>, edit: impl FnOnce(&mut Value)) -> String {
+/// Renders the page for these rows, and returns the HTML after the style sheet.
+fn page(dir: &TestDir, rows: Vec<Value>, edit: impl FnOnce(&mut Value)) -> String {
     let mut results: Value = serde_json::from_str(include_str!("drills/drill.v1.json")).unwrap();
     results["planned_rows"] = rows.len().into();
     results["rows"] = rows.into();
     edit(&mut results);
-    place.write("stored/drill.json", &results.to_string());
-    place.real("merge stored --out out").ended(1);
-    place.text("out/index.html").split_once("<body>").unwrap().1.to_owned()
+    dir.write("stored/drill.json", &results.to_string());
+    dir.real("merge stored --out out").ended(1);
+    dir.text("out/index.html").split_once("<body>").unwrap().1.to_owned()
 }
 
 fn lines(page: &str) -> Vec<&str> {
     Vec::from_iter(page.lines().filter(|line| line.starts_with("<tr><th scope=\"row\">")))
 }
 
-fn a_large_drill_has_a_small_page_with_its_worst_first(place: &Place) {
+fn a_large_drill_has_a_small_page_with_its_worst_first(dir: &TestDir) {
     // Every fifth topic is down with one of two brokers, and the last one loses records.
     let crash = |broker: usize| {
         let cells = (0..5_000).map(|index| {
@@ -56,7 +56,7 @@ fn a_large_drill_has_a_small_page_with_its_worst_first(place: &Place) {
         });
         row(broker, "broker-crash", &format!("broker {broker}"), cells.collect())
     };
-    let page = page(place, vec![crash(0), crash(1)], |_| {});
+    let page = page(dir, vec![crash(0), crash(1)], |_| {});
     let [lossy, down, sound] = lines(&page)[..] else {
         panic!("{} lines", lines(&page).len());
     };
@@ -69,7 +69,7 @@ fn a_large_drill_has_a_small_page_with_its_worst_first(place: &Place) {
     assert!(!page.contains("runbook.md") && !page.contains("restarted now"));
 }
 
-fn a_drills_page_sets_apart_what_did_not_run_or_has_no_cure(place: &Place) {
+fn a_drills_page_sets_apart_what_did_not_run_or_has_no_cure(dir: &TestDir) {
     let mut offline = cell("audit", Some("outage"));
     offline["inferred_from"] = "its described state".into();
     let mut present = row(0, "present-state", "the cluster", vec![offline]);
@@ -79,7 +79,7 @@ fn a_drills_page_sets_apart_what_did_not_run_or_has_no_cure(place: &Place) {
         row(1, "power-loss", "all nodes", vec![cell("audit", Some("loss"))]),
         row(2, "slow-broker", "broker 1", vec![cell("audit", Some("outage"))]),
     ];
-    let page = page(place, rows, |results| {
+    let page = page(dir, rows, |results| {
         results["present"] = json!({
             "brokers": [1, 2], "version": "4.4", "placed": true, "degraded": true,
             "restartable": [2], "blocked": [[1, "<audit> has no other replica"]],

@@ -1,11 +1,11 @@
-//! How the command ends, above all where something is wrong.
+//! Tests of the command's exit codes and final messages, especially after errors.
 
 use std::fs;
 use std::io::Read;
 use std::process::Stdio;
 
 use crate::Test;
-use crate::place::{Place, Said};
+use crate::test_dir::{CommandOutput, TestDir};
 
 pub const TESTS: &[(&str, Test)] = tests![
     commits_that_fill_the_memory_are_named,
@@ -18,12 +18,12 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_reader_that_is_gone_is_no_error_but_a_full_disk_is,
 ];
 
-fn exit_codes(place: &Place) {
-    place.scenario("pass", "nothing", "");
-    place.scenario("endless", "endless", "");
-    place.scenario("worse", "endless/2 loses/3", "");
-    place.write("scenarios-none/notes.txt", "nothing");
-    place.write("wrong.toml", "topics = 3");
+fn exit_codes(dir: &TestDir) {
+    dir.scenario("pass", "nothing", "");
+    dir.scenario("endless", "endless", "");
+    dir.scenario("worse", "endless/2 loses/3", "");
+    dir.write("scenarios-none/notes.txt", "nothing");
+    dir.write("wrong.toml", "topics = 3");
     for (arguments, exit) in [
         ("run scenarios/pass.toml", 0),
         ("run scenarios/endless.toml", 2),
@@ -53,47 +53,49 @@ fn exit_codes(place: &Place) {
         ("list scenarios-none", 4),
         ("explain nothing-of-that-name", 64),
     ] {
-        let said = place.trial(arguments);
-        assert_eq!(said.exit, exit, "trial {arguments}\n{}\n{}", said.out, said.err);
+        let output = dir.trial(arguments);
+        assert_eq!(output.exit, exit, "trial {arguments}\n{}\n{}", output.out, output.err);
         if (exit == 64 || exit == 4) && arguments != "lint wrong.toml" {
             assert!(
-                said.out.is_empty() && !said.err.is_empty(),
+                output.out.is_empty() && !output.err.is_empty(),
                 "trial {arguments}\n{}",
-                said.out
+                output.out
             );
         }
     }
 }
 
-fn a_panic_is_an_internal_error_with_its_seed(place: &Place) {
-    place.scenario("broken", "panics/3", "seeds = \"1..8\"");
-    let said = place.trial("run scenarios").ended(70);
+fn a_panic_is_an_internal_error_with_its_seed(dir: &TestDir) {
+    dir.scenario("broken", "panics/3", "seeds = \"1..8\"");
+    let output = dir.trial("run scenarios").ended(70);
     assert!(
-        said.out.contains("internal error at tests/suites/command/stand_in.rs:"),
+        output
+            .out
+            .contains("internal error at tests/suites/command/stand_in.rs:"),
         "{}",
-        said.out
+        output.out
     );
-    assert!(said.out.contains("seed 3 broke it"), "{}", said.out);
+    assert!(output.out.contains("seed 3 broke it"), "{}", output.out);
     assert!(
-        said.out.contains("2 of 7 trials"),
+        output.out.contains("2 of 7 trials"),
         "the other seeds are run: {}",
-        said.out
+        output.out
     );
-    assert_eq!(said.last_command(), "trial replay scenarios/broken.toml --seed 3");
+    assert_eq!(output.last_command(), "trial replay scenarios/broken.toml --seed 3");
     assert!(
-        !said.err.contains("panicked"),
+        !output.err.contains("panicked"),
         "a panic inside a trial is reported once: {}",
-        said.err
+        output.err
     );
-    place.trial("replay scenarios/broken.toml --seed 3").ended(70);
-    place.trial("replay scenarios/broken.toml --seed 4").ended(0);
-    let said = place.trial("run scenarios --json").ended(70);
-    assert_eq!(said.json()[2]["verdict"], "error");
+    dir.trial("replay scenarios/broken.toml --seed 3").ended(70);
+    dir.trial("replay scenarios/broken.toml --seed 4").ended(0);
+    let output = dir.trial("run scenarios --json").ended(70);
+    assert_eq!(output.json()[2]["verdict"], "error");
 }
 
-fn a_place_that_takes_no_files_is_reported_before_the_first_trial(place: &Place) {
-    place.scenario("a", "panics", "");
-    place.write("taken", "a file");
+fn a_place_that_takes_no_files_is_reported_before_the_first_trial(dir: &TestDir) {
+    dir.scenario("a", "panics", "");
+    dir.write("taken", "a file");
     for arguments in [
         "run scenarios",
         "run scenarios --seed 1",
@@ -101,28 +103,28 @@ fn a_place_that_takes_no_files_is_reported_before_the_first_trial(place: &Place)
         "replay scenarios/a.toml --seed 1",
     ] {
         for out in ["taken", "taken/below"] {
-            let said = place.trial(&format!("{arguments} --out {out}")).ended(64);
-            assert_eq!(said.out, "", "{arguments}");
+            let output = dir.trial(&format!("{arguments} --out {out}")).ended(64);
+            assert_eq!(output.out, "", "{arguments}");
             assert!(
-                said.err.starts_with(&format!("error: failed to write to {out}: "))
-                    && said.err.contains("choose another place with `--out DIR`"),
+                output.err.starts_with(&format!("error: failed to write to {out}: "))
+                    && output.err.contains("choose another place with `--out DIR`"),
                 "{arguments}: {}",
-                said.err
+                output.err
             );
         }
     }
-    place.write("trial-runs", "a file");
-    let said = place.trial("run scenarios").ended(64);
+    dir.write("trial-runs", "a file");
+    let output = dir.trial("run scenarios").ended(64);
     assert!(
-        said.err.starts_with("error: failed to write to trial-runs: "),
+        output.err.starts_with("error: failed to write to trial-runs: "),
         "{}",
-        said.err
+        output.err
     );
 }
 
-fn a_reader_that_is_gone_is_no_error_but_a_full_disk_is(place: &Place) {
-    place.scenario("a", "nothing", "seeds = \"0..2000\"");
-    let mut child = place
+fn a_reader_that_is_gone_is_no_error_but_a_full_disk_is(dir: &TestDir) {
+    dir.scenario("a", "nothing", "seeds = \"0..2000\"");
+    let mut child = dir
         .command("run scenarios --json --quiet")
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -135,41 +137,49 @@ fn a_reader_that_is_gone_is_no_error_but_a_full_disk_is(place: &Place) {
         .expect("a pipe")
         .read_exact(&mut first)
         .expect("some bytes");
-    let said = Said::of(child.wait_with_output().expect("ends")).ended(0);
-    assert!(!said.err.contains("panicked"), "{}", said.err);
+    let output = CommandOutput::of(child.wait_with_output().expect("ends")).ended(0);
+    assert!(!output.err.contains("panicked"), "{}", output.err);
     if let Ok(full) = fs::OpenOptions::new().write(true).open("/dev/full") {
-        let said = Said::by(place.command("list").stdout(full)).ended(70);
-        assert!(said.err.contains("standard output cannot be written"), "{}", said.err);
+        let output = CommandOutput::by(dir.command("list").stdout(full)).ended(70);
+        assert!(
+            output.err.contains("standard output cannot be written"),
+            "{}",
+            output.err
+        );
     }
-    // Results that cannot be written are reported, and so is the verdict.
-    place.write("taken/a", "a file");
-    let said = place.trial("run scenarios --seed 1 --out taken").ended(70);
-    assert!(said.err.contains("error: failed to write to taken/a"), "{}", said.err);
-    assert!(said.out.contains("1 pass"), "{}", said.out);
+    // If the results cannot be written, both that error and the verdict are reported.
+    dir.write("taken/a", "a file");
+    let output = dir.trial("run scenarios --seed 1 --out taken").ended(70);
+    assert!(
+        output.err.contains("error: failed to write to taken/a"),
+        "{}",
+        output.err
+    );
+    assert!(output.out.contains("1 pass"), "{}", output.out);
 }
 
-fn a_run_warns_of_a_limit_that_it_will_hit(place: &Place) {
-    place.write(
+fn a_run_warns_of_a_limit_that_it_will_hit(dir: &TestDir) {
+    dir.write(
         "large.toml",
         "duration = '10s'
 topics = [{ name = 'orders' }]
 producers = [{ name = 'shop', topic = 'orders', rate = 20, record_size = 20000 }]",
     );
-    let said = place.real("run large.toml --seed 0 --set limits.memory=1MiB").ended(2);
+    let output = dir.real("run large.toml --seed 0 --set limits.memory=1MiB").ended(2);
     assert!(
-        said.err.starts_with("warning: large: logs and history grow to"),
+        output.err.starts_with("warning: large: logs and history grow to"),
         "{}",
-        said.err
+        output.err
     );
-    assert!(said.out.contains("more than 1 MiB of logs"), "{}", said.out);
+    assert!(output.out.contains("more than 1 MiB of logs"), "{}", output.out);
     // The 4 MB of records count once, although three replicas have them.
-    let said = place
+    let output = dir
         .real("run large.toml --seed 0 --no-keep --set limits.memory=6MB")
         .ended(0);
-    assert!(!said.err.contains("warning"), "{}", said.err);
+    assert!(!output.err.contains("warning"), "{}", output.err);
 }
 
-fn commits_that_fill_the_memory_are_named(place: &Place) {
+fn commits_that_fill_the_memory_are_named(dir: &TestDir) {
     let wide = r#"
         duration = "60s"
         limits = { memory = "8MiB" }
@@ -177,27 +187,27 @@ fn commits_that_fill_the_memory_are_named(place: &Place) {
         producers = [{ name = "shop", topic = "orders", rate = 50, keys = { distribution = "uniform", count = 1000 } }]
         workers = [{ name = "billing", count = 3, topics = ["orders"] }]
     "#;
-    place.write("wide.toml", wide);
-    let said = place.real("run wide.toml --seed 0 --no-keep").ended(2);
-    said.prints("of logs and history (workers commit all their partitions");
-    assert!(said.err.contains("set `commit = \"auto\"`"), "{}", said.err);
-    let cured = place
+    dir.write("wide.toml", wide);
+    let output = dir.real("run wide.toml --seed 0 --no-keep").ended(2);
+    output.prints("of logs and history (workers commit all their partitions");
+    assert!(output.err.contains("set `commit = \"auto\"`"), "{}", output.err);
+    let cured = dir
         .real("run wide.toml --seed 0 --no-keep --set workers.billing.commit=auto")
         .ended(0);
     assert!(!cured.err.contains("limits.memory"), "{}", cured.err);
 }
 
-fn too_many_listed_partitions_are_refused(place: &Place) {
+fn too_many_listed_partitions_are_refused(dir: &TestDir) {
     let replicas = "[1],".repeat(10_001);
-    place.write(
+    dir.write(
         "s.toml",
         &format!("topics = [{{ name = \"t\", replicas = [{replicas}] }}]\n"),
     );
-    let said = place.real("run s.toml").ended(64);
-    assert!(said.err.contains("more than 10,000 partitions"));
+    let output = dir.real("run s.toml").ended(64);
+    assert!(output.err.contains("more than 10,000 partitions"));
     for (partitions, code) in [(10_000, 0), (10_001, 64)] {
         let cluster = format!("cluster.config = {{ \"offsets.topic.num.partitions\" = {partitions} }}");
-        place.write("s.toml", &format!("{cluster}\ntopics = [{{ name = \"t\" }}]\n"));
-        place.real("lint s.toml").ended(code);
+        dir.write("s.toml", &format!("{cluster}\ntopics = [{{ name = \"t\" }}]\n"));
+        dir.real("lint s.toml").ended(code);
     }
 }

@@ -7,7 +7,7 @@ use reports::latency::Span;
 use serde_json::Value;
 
 use crate::Test;
-use crate::place::Place;
+use crate::test_dir::TestDir;
 
 pub const TESTS: &[(&str, Test)] = tests![
     figures_are_in_every_output_and_the_same_for_kept_trials,
@@ -45,15 +45,14 @@ workers = [{ name = "billing", topics = ["orders"], processing = "5ms" }]
 
 const PAUSE: &str = r#"faults = [{ at = "15s", for = "6s", pause = "client billing/1" }]"#;
 
-/// The JSON line of one trial.
-fn run(place: &Place, scenario: &str, exit: i32) -> Value {
-    run_with(place, scenario, "", exit)
+/// Runs one trial, asserts the exit code, and returns the trial's JSON line.
+fn run(dir: &TestDir, scenario: &str, exit: i32) -> Value {
+    run_with(dir, scenario, "", exit)
 }
 
-fn run_with(place: &Place, scenario: &str, flags: &str, exit: i32) -> Value {
-    place.write("shop.toml", scenario);
-    place
-        .real(format!("run shop.toml --seed 0 --json --no-keep {flags}").trim_end())
+fn run_with(dir: &TestDir, scenario: &str, flags: &str, exit: i32) -> Value {
+    dir.write("shop.toml", scenario);
+    dir.real(format!("run shop.toml --seed 0 --json --no-keep {flags}").trim_end())
         .ended(exit)
         .json()
         .remove(0)
@@ -67,10 +66,10 @@ fn measure(line: &Value, index: usize) -> f64 {
     line["measures"][index]["value"].as_f64().expect("a value")
 }
 
-fn figures_are_in_every_output_and_the_same_for_kept_trials(place: &Place) {
-    let line = run(place, &format!("{SHOP}{PAUSE}"), 0);
-    let said = place.real("run shop.toml --seed 0 --keep --out out").ended(0);
-    let record = reports::record::load(&place.0.join("out/shop/0/record.json")).expect("a record");
+fn figures_are_in_every_output_and_the_same_for_kept_trials(dir: &TestDir) {
+    let line = run(dir, &format!("{SHOP}{PAUSE}"), 0);
+    let output = dir.real("run shop.toml --seed 0 --keep --out out").ended(0);
+    let record = reports::record::load(&dir.0.join("out/shop/0/record.json")).expect("a record");
     assert_eq!(record.details.figures.trials(), [figures(&line)]);
     let peak = figures(&line).peak_lag.expect("a lag");
     assert!((90..160).contains(&peak), "{line}");
@@ -79,51 +78,52 @@ fn figures_are_in_every_output_and_the_same_for_kept_trials(place: &Place) {
         "{line}"
     );
     let headline = format!("/s · peak lag {peak} · recovery ");
-    said.prints(&headline);
-    assert!(place.text("out/index.html").contains(&headline));
-    assert!(place.text("out/summary.md").contains(&format!("/s | {peak} | ")));
+    output.prints(&headline);
+    assert!(dir.text("out/index.html").contains(&headline));
+    assert!(dir.text("out/summary.md").contains(&format!("/s | {peak} | ")));
 }
 
-fn figures_leave_out_start_up_but_not_overload(place: &Place) {
+fn figures_leave_out_start_up_but_not_overload(dir: &TestDir) {
     let scenario = format!("{SHOP}measures = [{{ that = 'lag(billing)' }}]");
-    let calm = run(place, &scenario, 0);
-    assert!(measure(&calm, 0) > 40.0, "{calm}");
-    assert!(figures(&calm).peak_lag.expect("a lag") < 15, "{calm}");
-    assert_eq!(figures(&calm).recoveries, []);
-    let overloaded = run(place, &scenario.replace("5ms", "65ms"), 0);
+    let fault_free = run(dir, &scenario, 0);
+    assert!(measure(&fault_free, 0) > 40.0, "{fault_free}");
+    assert!(figures(&fault_free).peak_lag.expect("a lag") < 15, "{fault_free}");
+    assert_eq!(figures(&fault_free).recoveries, []);
+    let overloaded = run(dir, &scenario.replace("5ms", "65ms"), 0);
     assert!(figures(&overloaded).peak_lag.expect("a lag") as f64 >= measure(&overloaded, 0));
 }
 
-fn figures_of_latency_and_rebalances_leave_out_start_up(place: &Place) {
-    let calm = run(place, SHOP, 0);
+fn figures_of_latency_and_rebalances_leave_out_start_up(dir: &TestDir) {
+    let fault_free = run(dir, SHOP, 0);
     assert!(
-        calm["latencies"]["end_to_end"]["p99_ms"].as_f64() > Some(2_000.0),
-        "{calm}"
+        fault_free["latencies"]["end_to_end"]["p99_ms"].as_f64() > Some(2_000.0),
+        "{fault_free}"
     );
-    assert!(figures(&calm).p99_ms[&Span::EndToEnd] < 1_000.0, "{calm}");
-    let said = place.real("run shop.toml --seed 0 --no-keep").ended(0);
-    said.prints("groups: 0 rebalances after start-up");
-    said.prints("ms (after start-up)");
+    assert!(figures(&fault_free).p99_ms[&Span::EndToEnd] < 1_000.0, "{fault_free}");
+    let output = dir.real("run shop.toml --seed 0 --no-keep").ended(0);
+    output.prints("groups: 0 rebalances after start-up");
+    output.prints("ms (after start-up)");
 
-    let restarted = figures(&run(place, &format!("{SHOP}{}", PAUSE.replace("pause", "stop")), 0));
+    let restarted = figures(&run(dir, &format!("{SHOP}{}", PAUSE.replace("pause", "stop")), 0));
     assert!(
         restarted.p99_ms[&Span::EndToEnd] > 5_000.0 && restarted.rebalances > 0,
         "{restarted:?}"
     );
 }
 
-fn figures_of_lag_leave_out_a_deleted_topic(place: &Place) {
-    // About 220 unread records are deleted. The producer has the topic created again, and writes 130 more by 24 s.
+fn figures_of_lag_leave_out_a_deleted_topic(dir: &TestDir) {
+    // About 220 unread records are deleted. The producer triggers the topic's auto-creation, and writes 130 more by 24
+    // s.
     let more = r#"
         measures = [{ that = "lag(billing)", from = "22s", until = "24s", below = 150 }]
         faults = [{ at = "8s", for = "20s", stop = "client billing/1" }, DELETION]"#;
     let deletion = r#"{ at = "18s", for = "2s", delete_topic = "orders" }"#;
-    let line = run(place, &format!("{SHOP}{}", more.replace("DELETION", deletion)), 0);
+    let line = run(dir, &format!("{SHOP}{}", more.replace("DELETION", deletion)), 0);
     assert!(figures(&line).recoveries[0].is_recovered, "{line}");
-    run(place, &format!("{SHOP}{}", more.replace(", DELETION", "")), 1);
+    run(dir, &format!("{SHOP}{}", more.replace(", DELETION", "")), 1);
 }
 
-fn figures_of_latency_run_across_a_retry_topic(place: &Place) {
+fn figures_of_latency_run_across_a_retry_topic(dir: &TestDir) {
     let scenario = r#"
         duration = "45s"
         warm_start = true
@@ -146,32 +146,32 @@ fn figures_of_latency_run_across_a_retry_topic(place: &Place) {
         retry_topic = "retry"
         dead_letter_topic = "dlq"
         service = "site""#;
-    let line = run(place, scenario, 1);
+    let line = run(dir, scenario, 1);
     for index in 0..2 {
         assert!((19_000.0..27_000.0).contains(&measure(&line, index)), "{line}");
     }
-    // The last retry is first polled up to a backoff before it is due.
+    // The last retry may be polled as much as one backoff before it is due.
     assert!((14_000.0..=measure(&line, 0)).contains(&measure(&line, 2)), "{line}");
     let polls = line["latencies"]["end_to_end"]["count"].as_u64();
     assert!(polls <= line["records_acked"].as_u64(), "{line}");
     assert!(measure(&line, 3) < 1_000.0, "{line}");
 }
 
-fn figures_of_latency_include_the_wait_before_a_send(place: &Place) {
+fn figures_of_latency_include_the_wait_before_a_send(dir: &TestDir) {
     let more = r#"
         faults = [{ at = "15s", for = "6s", pause = "client shop/1" }]
         measures = [
           { that = "processed_latency(billing).p95", from = "10s" },
           { that = "publish_latency(shop).p95", from = "10s" },
         ]"#;
-    let line = run(place, &format!("{SHOP}{more}"), 0);
+    let line = run(dir, &format!("{SHOP}{more}"), 0);
     // A fifth of the records came due in the pause, so one in twenty waited for at least three quarters of it.
     assert!((3_500.0..6_000.0).contains(&measure(&line, 0)), "{line}");
     assert!(measure(&line, 1) < 100.0, "{line}");
     assert!((6.0..8.0).contains(&figures(&line).recoveries[0].seconds), "{line}");
 }
 
-fn figures_from_the_wire_show_the_outage_of_one_partition(place: &Place) {
+fn figures_from_the_wire_show_the_outage_of_one_partition(dir: &TestDir) {
     let scenario = r#"
         duration = "35s"
         evidence = "wire"
@@ -181,25 +181,25 @@ fn figures_from_the_wire_show_the_outage_of_one_partition(place: &Place) {
         consumers = [{ name = "audit", topic = "orders" }]
         faults = [{ at = "12s", for = "10s", stop = "leader of orders/0" }]
         measures = [{ that = "recovery(audit)", below = "5s" }]"#;
-    let line = run(place, scenario, 1);
+    let line = run(dir, scenario, 1);
     assert!((10_000.0..15_000.0).contains(&measure(&line, 0)), "{line}");
-    run(place, &scenario.replace("factor = 1", "factor = 3"), 0);
+    run(dir, &scenario.replace("factor = 1", "factor = 3"), 0);
     // On the wire, a producer that has finished looks like one that cannot send.
-    run(place, &scenario.replace("rate = 20", "rate = 20, stop = '10s'"), 2);
+    run(dir, &scenario.replace("rate = 20", "rate = 20, stop = '10s'"), 2);
 }
 
-fn figures_of_waits_include_those_that_outlast_their_period(place: &Place) {
+fn figures_of_waits_include_those_that_outlast_their_period(dir: &TestDir) {
     for quantity in ["pause", "processed_latency", "end_to_end_latency"] {
         let measures =
             format!("measures = [{{ that = '{quantity}(billing)', below = '2s', from = '10s', until = '19s' }}]");
         let scenario = format!("{SHOP}{PAUSE}\n{measures}");
-        let line = run(place, &scenario, 1);
+        let line = run(dir, &scenario, 1);
         assert!((3_500.0..4_100.0).contains(&measure(&line, 0)), "{line}");
-        run(place, &scenario.replace("19s", "16s"), 0);
+        run(dir, &scenario.replace("19s", "16s"), 0);
     }
 }
 
-fn figures_of_a_gap_include_sends_that_failed_for_good(place: &Place) {
+fn figures_of_a_gap_include_sends_that_failed_for_good(dir: &TestDir) {
     let scenario = r#"
         duration = "30s"
         cluster.dedicated_controllers = 1
@@ -213,25 +213,25 @@ fn figures_of_a_gap_include_sends_that_failed_for_good(place: &Place) {
         stop = "15s"
         keys = { distribution = "uniform", count = 5 }
         config = { "request.timeout.ms" = 1000, "delivery.timeout.ms" = 2000 }"#;
-    let line = run(place, scenario, 1);
+    let line = run(dir, scenario, 1);
     assert!((7_000.0..10_000.0).contains(&measure(&line, 0)), "{line}");
-    // Without keys or retries, sends fail one by one, and nothing waits in between.
+    // Without keys or retries, sends fail one by one, so no record is waiting between the failures.
     let at_once = scenario.replace(r#"keys = { distribution = "uniform", count = 5 }"#, "");
-    let line = run(place, &at_once.replace("config = {", "config = { retries = 0,"), 1);
+    let line = run(dir, &at_once.replace("config = {", "config = { retries = 0,"), 1);
     assert!(measure(&line, 0) > 6_000.0, "{line}");
 }
 
-fn figures_of_recovery_do_not_end_with_a_deletion(place: &Place) {
+fn figures_of_recovery_do_not_end_with_a_deletion(dir: &TestDir) {
     let more = r#"
         faults = [
           { at = "12s", for = "16s", pause = "client billing/1" },
           { at = "20s", delete_records = { topic = "orders" } },
         ]"#;
-    let recoveries = figures(&run(place, &format!("{SHOP}{more}"), 0)).recoveries;
+    let recoveries = figures(&run(dir, &format!("{SHOP}{more}"), 0)).recoveries;
     assert!((16.0..19.0).contains(&recoveries[0].seconds), "{recoveries:?}");
 }
 
-fn figures_of_throughput_leave_out_aborted_work(place: &Place) {
+fn figures_of_throughput_leave_out_aborted_work(dir: &TestDir) {
     let scenario = r#"
         duration = "20s"
         settle = "10s"
@@ -246,8 +246,8 @@ fn figures_of_throughput_leave_out_aborted_work(place: &Place) {
         commit = "transaction"
         transactions.abort_rate = RATE"#;
     for (rate, expected) in [("0.0", 7.0..13.0), ("1.0", 0.0..0.1)] {
-        place.write("shop.toml", &scenario.replace("RATE", rate));
-        let line = place.real("run shop.toml --seed 0 --json --no-keep").json().remove(0);
+        dir.write("shop.toml", &scenario.replace("RATE", rate));
+        let line = dir.real("run shop.toml --seed 0 --json --no-keep").json().remove(0);
         assert!(
             expected.contains(&figures(&line).useful_throughput.expect("a rate")),
             "{line}"
@@ -255,7 +255,7 @@ fn figures_of_throughput_leave_out_aborted_work(place: &Place) {
     }
 }
 
-fn figures_of_producers_leave_out_probes(place: &Place) {
+fn figures_of_producers_leave_out_probes(dir: &TestDir) {
     // The probes begin while the ISR is still too small.
     let scenario = r#"
         duration = "12s"
@@ -266,12 +266,12 @@ fn figures_of_producers_leave_out_probes(place: &Place) {
           { that = "produce_errors()", below = 1, from = "5s" },
           { that = "produce_retries()", below = 1, from = "5s" },
         ]"#;
-    // The fault comes after the load on purpose, so that only probes meet it.
-    run_with(place, scenario, "--no-strict", 0);
-    run(place, &scenario.replace("4s", "11s"), 1);
+    // The fault deliberately comes after the load, so that it affects only the probes.
+    run_with(dir, scenario, "--no-strict", 0);
+    run(dir, &scenario.replace("4s", "11s"), 1);
 }
 
-fn figures_of_recovery_follow_each_outage(place: &Place) {
+fn figures_of_recovery_follow_each_outage(dir: &TestDir) {
     let more = r#"
         measures = [{ that = "time_lag(billing)" }, { that = "recovery(billing)", below = "6s", from = "20s" }]
         faults = [
@@ -279,7 +279,7 @@ fn figures_of_recovery_follow_each_outage(place: &Place) {
           { at = "25s", for = "3s", pause = "client billing/1" },
           { at = "35s", for = "10ms", pause = "client billing/1" },
         ]"#;
-    let line = run(place, &format!("{SHOP}{more}"), 0);
+    let line = run(dir, &format!("{SHOP}{more}"), 0);
     let recoveries = figures(&line).recoveries;
     assert_eq!(recoveries.len(), 3);
     for (recovery, expected) in recoveries.iter().zip([8.0..=10.0, 3.0..=5.0, 0.0..=0.0]) {
@@ -292,23 +292,23 @@ fn figures_of_recovery_follow_each_outage(place: &Place) {
     assert!((3_000.0..=5_000.0).contains(&measure(&line, 1)), "{line}");
 }
 
-fn figures_of_an_unfinished_recovery_meet_no_bound(place: &Place) {
+fn figures_of_an_unfinished_recovery_meet_no_bound(dir: &TestDir) {
     let faults = "faults = [{ at = '30s', pause = 'client billing/1' }]";
     for (bound, exit) in [("5s", 1), ("1m", 2)] {
         let measures = format!("measures = [{{ that = 'recovery(billing)', below = '{bound}' }}]");
-        let line = run(place, &format!("{SHOP}{faults}\n{measures}"), exit);
+        let line = run(dir, &format!("{SHOP}{faults}\n{measures}"), exit);
         assert!(!figures(&line).is_recovered());
     }
 }
 
-fn figures_of_a_recovery_after_the_producers_stop_meet_no_bound(place: &Place) {
+fn figures_of_a_recovery_after_the_producers_stop_meet_no_bound(dir: &TestDir) {
     let scenario = format!("{SHOP}{PAUSE}\nmeasures = [{{ that = 'recovery(billing)', below = '20s' }}]");
-    run(place, &scenario.replace("rate = 20", "rate = 20, stop = '30s'"), 0);
-    let line = run(place, &scenario.replace("rate = 20", "rate = 20, stop = '20s'"), 2);
+    run(dir, &scenario.replace("rate = 20", "rate = 20, stop = '30s'"), 0);
+    let line = run(dir, &scenario.replace("rate = 20", "rate = 20, stop = '20s'"), 2);
     assert!(line.to_string().contains("raise their `stop`"), "{line}");
 }
 
-fn figures_of_throughput_count_useful_work(place: &Place) {
+fn figures_of_throughput_count_useful_work(dir: &TestDir) {
     let useful = |figures: &Figures| figures.useful_throughput.expect("a rate");
     let retries = r#"
         duration = "40s"
@@ -322,25 +322,25 @@ fn figures_of_throughput_count_useful_work(place: &Place) {
         retry_topic = "retry"
         dead_letter_topic = "dlq"
         failure = 0.5"#;
-    let flaky = figures(&run(place, retries, 0));
-    let sound = figures(&run(place, &retries.replace("0.5", "0.01"), 0));
+    let flaky = figures(&run(dir, retries, 0));
+    let sound = figures(&run(dir, &retries.replace("0.5", "0.01"), 0));
     assert!(
         flaky.throughput > sound.throughput && useful(&flaky) < useful(&sound),
         "{flaky:?} {sound:?}"
     );
     assert!((17.0..23.0).contains(&useful(&sound)), "{sound:?}");
 
-    let overloaded = figures(&run(place, &SHOP.replace("5ms", "100ms"), 0));
+    let overloaded = figures(&run(dir, &SHOP.replace("5ms", "100ms"), 0));
     assert!((8.0..10.0).contains(&useful(&overloaded)), "{overloaded:?}");
 
-    place.write("shop.toml", &format!("{SHOP}{PAUSE}"));
-    place.real("run shop.toml --seed 0 --keep --out out").ended(0);
-    let record = reports::record::load(&place.0.join("out/shop/0/record.json")).expect("a record");
+    dir.write("shop.toml", &format!("{SHOP}{PAUSE}"));
+    dir.real("run shop.toml --seed 0 --keep --out out").ended(0);
+    let record = reports::record::load(&dir.0.join("out/shop/0/record.json")).expect("a record");
     assert_eq!(record.useful_throughput()[31..41], [0.0; 10]);
     assert!(record.throughput.committed[31..41].iter().all(|rate| *rate > 0.0));
 }
 
-fn figures_of_partitions_and_producers_show_a_crash(place: &Place) {
+fn figures_of_partitions_and_producers_show_a_crash(dir: &TestDir) {
     let scenario = r#"
         duration = "45s"
         cluster = { dedicated_controllers = 1 }
@@ -361,21 +361,21 @@ fn figures_of_partitions_and_producers_show_a_crash(place: &Place) {
           { that = "produce_errors(shop)", below = 1, from = "42s" },
           { that = "produce_retries(shop)", below = 1, from = "42s" },
         ]"#;
-    let line = run(place, scenario, 0);
+    let line = run(dir, scenario, 0);
     // Nobody consumes, so only the waiting sends show the outage.
     assert!((20.0..30.0).contains(&figures(&line).recoveries[0].seconds), "{line}");
-    let alerted = run(place, &scenario.replace(r#"for = "25s""#, r#"for = "5s""#), 1);
+    let alerted = run(dir, &scenario.replace(r#"for = "25s""#, r#"for = "5s""#), 1);
     assert_eq!(alerted["measures"][4]["met"], false);
 }
 
-fn figures_are_exported_and_skipped_plots_drawn(place: &Place) {
+fn figures_are_exported_and_skipped_plots_drawn(dir: &TestDir) {
     let scenario = SHOP.replace("40s", "10s");
-    place.write("a\"b.toml", &scenario);
-    place.real("run a\"b.toml --seed 0 --no-keep --out none").ended(0);
-    place.real("report none --openmetrics metrics.txt").ended(4);
-    place.real("run a\"b.toml --seed 0 --keep --out out").ended(0);
-    place.real("report out --openmetrics metrics.txt").ended(0);
-    let text = place.text("metrics.txt");
+    dir.write("a\"b.toml", &scenario);
+    dir.real("run a\"b.toml --seed 0 --no-keep --out none").ended(0);
+    dir.real("report none --openmetrics metrics.txt").ended(4);
+    dir.real("run a\"b.toml --seed 0 --keep --out out").ended(0);
+    dir.real("report out --openmetrics metrics.txt").ended(0);
+    let text = dir.text("metrics.txt");
     assert!(text.ends_with("\n# EOF\n"));
     assert!(
         text.contains(r#"trial_offline_partitions{scenario="a\"b",seed="0",topic="orders"} 0 10"#),
@@ -388,20 +388,20 @@ fn figures_are_exported_and_skipped_plots_drawn(place: &Place) {
         assert!(samples.insert((fields[2], time)), "{line} is repeated");
     }
 
-    let has_plots = || place.files().iter().any(|file| file.ends_with("0/throughput.png"));
+    let has_plots = || dir.files().iter().any(|file| file.ends_with("0/throughput.png"));
     assert!(!has_plots());
-    place.draw_plots();
-    place.real("report out").ended(0);
+    dir.draw_plots();
+    dir.real("report out").ended(0);
     assert!(has_plots());
 }
 
-fn figures_begin_after_the_first_automatic_commit(place: &Place) {
+fn figures_begin_after_the_first_automatic_commit(dir: &TestDir) {
     let commits = r#"commit = "auto", consumer = { "auto.commit.interval.ms" = 10000 }"#;
-    let line = run(place, &SHOP.replace(r#"processing = "5ms""#, commits), 0);
+    let line = run(dir, &SHOP.replace(r#"processing = "5ms""#, commits), 0);
     assert!(figures(&line).from >= 10.0, "{line}");
 }
 
-fn figures_include_a_peak_that_begins_before_start_up_has_drained(place: &Place) {
+fn figures_include_a_peak_that_begins_before_start_up_has_drained(dir: &TestDir) {
     let scenario = r#"
         duration = "80s"
         cluster = { config = { "group.initial.rebalance.delay.ms" = 10000 } }
@@ -412,11 +412,11 @@ fn figures_include_a_peak_that_begins_before_start_up_has_drained(place: &Place)
         ]
         workers = [{ name = "billing", topics = ["orders"], processing = "25ms", consumer = { "max.poll.records" = 5 } }]
         measures = [{ that = "lag(billing)", from = "18s" }]"#;
-    let line = run(place, scenario, 0);
+    let line = run(dir, scenario, 0);
     assert_eq!(figures(&line).peak_lag, Some(measure(&line, 0) as u64), "{line}");
 }
 
-fn figures_include_the_lag_that_added_workers_drain(place: &Place) {
+fn figures_include_the_lag_that_added_workers_drain(dir: &TestDir) {
     let scenario = r#"
         duration = "60s"
         topics = [{ name = "orders", partitions = 4 }]
@@ -426,18 +426,18 @@ fn figures_include_the_lag_that_added_workers_drain(place: &Place) {
           { name = "extra", group = "billing", count = 3, start = "16s", topics = ["orders"], processing = "60ms" },
         ]
         measures = [{ that = "lag(billing)", at = "17s", above = 100 }]"#;
-    let line = run(place, scenario, 0);
+    let line = run(dir, scenario, 0);
     assert!(figures(&line).peak_lag >= Some(measure(&line, 0) as u64), "{line}");
 }
 
-fn figures_from_the_wire_have_lag_before_the_first_commit(place: &Place) {
+fn figures_from_the_wire_have_lag_before_the_first_commit(dir: &TestDir) {
     let commits = r#"commit = "auto", consumer = { "auto.commit.interval.ms" = 25000 }"#;
     let prompt = format!("{SHOP}evidence = 'wire'\nmeasures = [{{ that = 'time_lag(billing)', below = '20s' }}]");
-    run(place, &prompt, 0);
-    run(place, &prompt.replace(r#"processing = "5ms""#, commits), 1);
+    run(dir, &prompt, 0);
+    run(dir, &prompt.replace(r#"processing = "5ms""#, commits), 1);
 }
 
-fn figures_of_lag_count_only_replicated_commits(place: &Place) {
+fn figures_of_lag_count_only_replicated_commits(dir: &TestDir) {
     let scenario = r#"
         duration = "60s"
         cluster = { config = { "min.insync.replicas" = 3 } }
@@ -446,12 +446,12 @@ fn figures_of_lag_count_only_replicated_commits(place: &Place) {
         workers = [{ name = "billing", topics = ["orders"], commit = "auto" }]
         faults = [{ at = "15s", for = "35s", stop = "broker 1" }]
         measures = [{ that = "time_lag(billing)", below = "20s" }]"#;
-    run(place, scenario, 1);
-    run(place, &scenario.replace(r#"replicas" = 3"#, r#"replicas" = 2"#), 0);
+    run(dir, scenario, 1);
+    run(dir, &scenario.replace(r#"replicas" = 3"#, r#"replicas" = 2"#), 0);
 }
 
 /// The group's last commits time out, and are replicated at 35 s.
-fn figures_of_lag_omit_the_commits_that_kafka_3_9_ignores(place: &Place) {
+fn figures_of_lag_omit_the_commits_that_kafka_3_9_ignores(dir: &TestDir) {
     let scenario = r#"
         duration = "60s"
         cluster = { version = "3.9", dedicated_controllers = 1 }
@@ -464,6 +464,6 @@ fn figures_of_lag_omit_the_commits_that_kafka_3_9_ignores(place: &Place) {
             { at = "27s", kill = "client billing/1" },
         ]
         measures = [{ that = "lag(billing)", from = "40s", until = "50s", below = 1 }]"#;
-    assert_eq!(run(place, scenario, 1)["verdict"], "missed");
-    run_with(place, &scenario.replace("3.9", "4.1"), "--no-strict", 0);
+    assert_eq!(run(dir, scenario, 1)["verdict"], "missed");
+    run_with(dir, &scenario.replace("3.9", "4.1"), "--no-strict", 0);
 }

@@ -1,7 +1,7 @@
 //! `--set` and `run --vary`.
 
 use crate::Test;
-use crate::place::Place;
+use crate::test_dir::TestDir;
 
 pub const TESTS: &[(&str, Test)] = tests![
     an_assignment_equals_an_edit_of_the_file,
@@ -20,14 +20,13 @@ measures = [{ that = "sent()", below = 60 }]
 "#;
 const GRID: &str = "run shop.toml --vary producers.app.rate=5,200 --vary topics.orders.v1.partitions=1..2 --seeds 0..2";
 
-fn an_assignment_equals_an_edit_of_the_file(place: &Place) {
-    place.write("base.toml", SHOP);
-    place.write("shop.toml", "include = \"base.toml\"");
+fn an_assignment_equals_an_edit_of_the_file(dir: &TestDir) {
+    dir.write("base.toml", SHOP);
+    dir.write("shop.toml", "include = \"base.toml\"");
     let expanded = |name: &str, flags: &str| {
-        place
-            .real(&format!("run {name}.toml --seed 0 --out out {flags}"))
+        dir.real(&format!("run {name}.toml --seed 0 --out out {flags}"))
             .ended(0);
-        let text = place.text(&format!("out/{name}/0/scenario.toml"));
+        let text = dir.text(&format!("out/{name}/0/scenario.toml"));
         Vec::from_iter(text.lines().filter(|line| !line.starts_with('#'))).join("\n")
     };
     let unchanged = expanded("shop", "");
@@ -47,20 +46,20 @@ fn an_assignment_equals_an_edit_of_the_file(place: &Place) {
             "brokers = 1, hardware.fsync = \"7ms\"",
         ),
     ] {
-        place.write("edited.toml", &SHOP.replace(old, new));
+        dir.write("edited.toml", &SHOP.replace(old, new));
         let assigned = expanded("shop", &format!("--set {assignment}"));
         assert_eq!(assigned, expanded("edited", ""), "{assignment}");
         assert_ne!(assigned, unchanged, "{assignment}");
     }
 }
 
-fn a_grid_marks_what_keeps_the_bounds_and_each_cell_replays(place: &Place) {
-    place.write("shop.toml", SHOP);
-    place.draw_plots();
-    let said = place
+fn a_grid_marks_what_keeps_the_bounds_and_each_cell_replays(dir: &TestDir) {
+    dir.write("shop.toml", SHOP);
+    dir.draw_plots();
+    let output = dir
         .real(&format!("{GRID} --json --out out --keep-at-most 0 --verify-every 3"))
         .ended(1);
-    let markdown = place.text("out/summary.md");
+    let markdown = dir.text("out/summary.md");
     for row in [
         "| kept | throughput |",
         "| 5 | 1 | yes, 2 of 2 |",
@@ -71,34 +70,32 @@ fn a_grid_marks_what_keeps_the_bounds_and_each_cell_replays(place: &Place) {
         assert!(markdown.contains(row), "{markdown}");
     }
     assert!(
-        place
-            .text("out/grid-shop.svg")
+        dir.text("out/grid-shop.svg")
             .contains("shop: 2 of 4 settings kept all bounds")
     );
-    assert!(place.text("out/index.html").contains("alt=\"Grid: shop\""));
+    assert!(dir.text("out/index.html").contains("alt=\"Grid: shop\""));
 
-    let replays = table(&said.err)
+    let replays = table(&output.err)
         .lines()
         .filter_map(|line| line.strip_prefix("  trial "));
-    let replayed = replays.map(|replay| place.real(&format!("{replay} --json")).json()[0]["digest"].clone());
-    let first_seeds = said.json().into_iter().filter(|trial| trial["seed"] == 0);
+    let replayed = replays.map(|replay| dir.real(&format!("{replay} --json")).json()[0]["digest"].clone());
+    let first_seeds = output.json().into_iter().filter(|trial| trial["seed"] == 0);
     let mut digests = Vec::from_iter(first_seeds.map(|trial| trial["digest"].clone()));
     assert_eq!(Vec::from_iter(replayed), digests);
     digests.dedup();
     assert_eq!(digests.len(), 4);
 }
 
-fn the_shards_of_a_grid_merge_into_the_same_table(place: &Place) {
-    place.write("shop.toml", SHOP);
-    let whole = place.real(GRID).ended(1);
+fn the_shards_of_a_grid_merge_into_the_same_table(dir: &TestDir) {
+    dir.write("shop.toml", SHOP);
+    let unsharded = dir.real(GRID).ended(1);
     for shard in [1, 2] {
-        place
-            .real(&format!("{GRID} --shard {shard}/2 --out part{shard}"))
+        dir.real(&format!("{GRID} --shard {shard}/2 --out part{shard}"))
             .ended(1);
     }
-    let merged = place.real("merge part1 part2 --out out").ended(1);
-    assert_eq!(table(&merged.out), table(&whole.out));
-    assert!(place.text("out/grid-shop.svg").contains("yes, 2 of 2"));
+    let merged = dir.real("merge part1 part2 --out out").ended(1);
+    assert_eq!(table(&merged.out), table(&unsharded.out));
+    assert!(dir.text("out/grid-shop.svg").contains("yes, 2 of 2"));
 }
 
 fn table(output: &str) -> &str {
@@ -108,16 +105,16 @@ fn table(output: &str) -> &str {
         .unwrap_or_else(|| panic!("no grid in {output}"))
 }
 
-fn a_varied_value_may_contain_commas(place: &Place) {
-    place.write("shop.toml", SHOP);
+fn a_varied_value_may_contain_commas(dir: &TestDir) {
+    dir.write("shop.toml", SHOP);
     let axes = r#"--vary producers.app.config={linger.ms=1,batch.size=900},{} --vary teaches="a\",b""#;
-    let said = place.real(&format!("run shop.toml --seed 0 {axes}")).ended(0);
-    said.prints("shop: 2 of 2 settings");
+    let output = dir.real(&format!("run shop.toml --seed 0 {axes}")).ended(0);
+    output.prints("shop: 2 of 2 settings");
 }
 
-fn a_bad_grid_is_refused_before_any_trial(place: &Place) {
-    place.write("shop.toml", SHOP);
-    for (flags, words) in [
+fn a_bad_grid_is_refused_before_any_trial(dir: &TestDir) {
+    dir.write("shop.toml", SHOP);
+    for (flags, phrase) in [
         ("--set producers.app.cont=2", "did you mean `count`?"),
         ("--set producers.ap.rate=2", "`producers` has no entry `ap`"),
         ("--set faults.1.at=1s", "`faults` has no entry `1`"),
@@ -142,8 +139,8 @@ fn a_bad_grid_is_refused_before_any_trial(place: &Place) {
             "is varied, and also",
         ),
     ] {
-        let said = place.real(&format!("run shop.toml {flags}")).ended(64);
-        assert!(said.err.contains(words), "{flags}: {}", said.err);
-        assert!(!place.0.join("trial-runs").exists(), "{flags}");
+        let output = dir.real(&format!("run shop.toml {flags}")).ended(64);
+        assert!(output.err.contains(phrase), "{flags}: {}", output.err);
+        assert!(!dir.0.join("trial-runs").exists(), "{flags}");
     }
 }

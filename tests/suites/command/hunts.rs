@@ -11,7 +11,7 @@ use sim_scenario::scenario::parse::parse;
 use sim_scenario::scenario::write::to_toml;
 
 use crate::Test;
-use crate::place::{Place, Said, without_wall};
+use crate::test_dir::{CommandOutput, TestDir, without_wall};
 
 pub const TESTS: &[(&str, Test)] = tests![
     a_finding_is_a_shrunk_file_that_replays,
@@ -28,61 +28,62 @@ pub const TESTS: &[(&str, Test)] = tests![
 
 const SCENARIO: &str = include_str!("hunt.toml");
 
-fn hunt(place: &Place, flags: &str) -> Said {
-    place.write("scenarios/small.toml", SCENARIO);
-    place.real(&format!("hunt scenarios --guided {flags}"))
+fn hunt(dir: &TestDir, flags: &str) -> CommandOutput {
+    dir.write("scenarios/small.toml", SCENARIO);
+    dir.real(&format!("hunt scenarios --guided {flags}"))
 }
 
-/// The digests of the drawn trials. A mutation may change nothing: `leader of orders/0` may be `broker 2`.
-fn digests(said: &Said) -> BTreeSet<String> {
-    let drawn = said.json().into_iter().filter(|line| line["mutated"] == false);
+/// The digests of the trials that were drawn rather than mutated. A mutated trial may repeat a digest, since
+/// `leader of orders/0` may be `broker 2`.
+fn digests(output: &CommandOutput) -> BTreeSet<String> {
+    let drawn = output.json().into_iter().filter(|line| line["mutated"] == false);
     let digests: BTreeSet<String> = drawn.map(|line| line["digest"].to_string()).collect();
     assert!(!digests.is_empty(), "no trial was drawn");
     digests
 }
 
-fn read(place: &Place, file: &str) -> Value {
-    serde_json::from_slice(&fs::read(place.0.join(file)).expect("the file")).expect("JSON")
+fn read(dir: &TestDir, file: &str) -> Value {
+    serde_json::from_slice(&fs::read(dir.0.join(file)).expect("the file")).expect("JSON")
 }
 
-fn trials_in(place: &Place, folder: &str) -> Value {
-    read(place, &format!("{folder}/summary.json"))["scenarios"][0]["row"]["trials"].clone()
+fn trials_in(dir: &TestDir, folder: &str) -> Value {
+    read(dir, &format!("{folder}/summary.json"))["scenarios"][0]["row"]["trials"].clone()
 }
 
-fn a_finding_is_a_shrunk_file_that_replays(place: &Place) {
+fn a_finding_is_a_shrunk_file_that_replays(dir: &TestDir) {
     let flags = "--trials 50 --fail-fast --quirk ack-before-isr --out h";
-    let said = hunt(place, &format!("{flags} --no-shrink --json")).ended(1);
-    assert!(!said.err.contains("never reached"), "{}", said.err);
-    let found = said.json().pop().expect("a trial");
-    let replay = said.err.lines().last().and_then(|line| line.strip_prefix("trial "));
+    let output = hunt(dir, &format!("{flags} --no-shrink --json")).ended(1);
+    assert!(!output.err.contains("never reached"), "{}", output.err);
+    let found = output.json().pop().expect("a trial");
+    let replay = output.err.lines().last().and_then(|line| line.strip_prefix("trial "));
     let replay = replay.expect("the last line is a command");
-    let replayed = || place.real(&format!("{replay} --json")).ended(1).json().remove(0);
+    let replayed = || dir.real(&format!("{replay} --json")).ended(1).json().remove(0);
     assert_eq!(replayed()["digest"], found["digest"]);
 
-    // Resuming shrinks what is not shrunk yet.
-    hunt(place, flags).ended(1);
+    // Resuming the hunt shrinks the findings that are not shrunk yet.
+    hunt(dir, flags).ended(1);
     let shrunk = replayed();
     assert_eq!(shrunk["signature"], found["signature"]);
     assert!(shrunk["events"].as_u64() < found["events"].as_u64(), "{shrunk}");
 }
 
-fn a_budget_of_trials_gives_one_hunt_on_any_number_of_threads(place: &Place) {
-    let lines = |flags: &str| without_wall(&hunt(place, &format!("--trials 24 --json {flags}")).ended(0).json());
+fn a_budget_of_trials_gives_one_hunt_on_any_number_of_threads(dir: &TestDir) {
+    let lines = |flags: &str| without_wall(&hunt(dir, &format!("--trials 24 --json {flags}")).ended(0).json());
     let one = lines("--jobs 1");
     assert_eq!(one.len(), 24);
     assert_eq!(one, lines("--jobs 3"));
     assert_ne!(one, lines("--seed 1"));
-    let unguided = place.real("hunt scenarios --trials 24 --json").ended(0).json();
+    let unguided = dir.real("hunt scenarios --trials 24 --json").ended(0).json();
     assert!(unguided.iter().all(|line| line["mutated"] == false));
-    // Only a drawn trial is that of its seed.
+    // Replaying the seed alone reproduces a drawn trial, but not a mutated one.
     for is_mutated in [false, true] {
         let line = one.iter().find(|line| line["mutated"] == is_mutated).expect("both");
-        let plain = place.real(&format!("replay scenarios/small.toml --seed {} --json", line["seed"]));
+        let plain = dir.real(&format!("replay scenarios/small.toml --seed {} --json", line["seed"]));
         assert_eq!(plain.json()[0]["digest"] != line["digest"], is_mutated);
     }
 }
 
-fn mutated_cases_are_ordinary_files_within_the_limits_of_their_nemesis(_: &Place) {
+fn mutated_cases_are_ordinary_files_within_the_limits_of_their_nemesis(_: &TestDir) {
     let read = |text: &str| parse("small", "small.toml", text).expect("a scenario").scenario;
     let scenario = read(SCENARIO);
     let options = Options {
@@ -121,47 +122,47 @@ fn mutated_cases_are_ordinary_files_within_the_limits_of_their_nemesis(_: &Place
     }
 }
 
-fn a_hunt_resumes_without_repeating_trials(place: &Place) {
-    let first = hunt(place, "--trials 10 --json --out h --set self_test=true").ended(0);
+fn a_hunt_resumes_without_repeating_trials(dir: &TestDir) {
+    let first = hunt(dir, "--trials 10 --json --out h --set self_test=true").ended(0);
     assert!(first.err.contains("never reached:\n"), "{}", first.err);
     assert!(first.err.contains("  a member left\n"), "{}", first.err);
     assert!(!first.err.contains("  a process was killed\n"), "{}", first.err);
-    let second = hunt(place, "--trials 8 --json --out h --set self_test=true").ended(0);
+    let second = hunt(dir, "--trials 8 --json --out h --set self_test=true").ended(0);
     assert!(digests(&first).is_disjoint(&digests(&second)));
-    // The first round of a new hunt has nothing to mutate.
+    // A mutated trial shows that the hunt was resumed, since the first round of a new hunt has nothing to mutate.
     assert!(second.json().iter().any(|line| line["mutated"] == true));
-    assert_eq!(trials_in(place, "h"), 18);
+    assert_eq!(trials_in(dir, "h"), 18);
 
-    place.write("scenarios/small.toml", &SCENARIO.replace("8s", "9s"));
-    let changed = place.real("hunt scenarios --guided --trials 8 --json --out h").ended(0);
+    dir.write("scenarios/small.toml", &SCENARIO.replace("8s", "9s"));
+    let changed = dir.real("hunt scenarios --guided --trials 8 --json --out h").ended(0);
     assert!(changed.json().iter().all(|line| line["mutated"] == false));
-    assert_eq!(trials_in(place, "h"), 8);
+    assert_eq!(trials_in(dir, "h"), 8);
 }
 
-fn a_users_hunt_prints_no_coverage_and_needs_faults(place: &Place) {
-    let said = hunt(place, "--trials 2 --out h").ended(0);
-    assert!(!said.out.contains("reached"), "{}", said.out);
-    assert!(read(place, "h/hunt.json")["coverage"]["marks"][0].is_string());
+fn a_users_hunt_prints_no_coverage_and_needs_faults(dir: &TestDir) {
+    let output = hunt(dir, "--trials 2 --out h").ended(0);
+    assert!(!output.out.contains("reached"), "{}", output.out);
+    assert!(read(dir, "h/hunt.json")["coverage"]["marks"][0].is_string());
 
-    place.write("calm.toml", &SCENARIO.replace("nemesis", "# nemesis"));
-    let said = place.real("hunt calm.toml --trials 2").ended(2);
-    said.prints("not checked: calm: fault nemesis: the hunt had no fault to try");
+    dir.write("calm.toml", &SCENARIO.replace("nemesis", "# nemesis"));
+    let output = dir.real("hunt calm.toml --trials 2").ended(2);
+    output.prints("not checked: calm: fault nemesis: the hunt had no fault to try");
 }
 
-fn shards_run_different_trials_and_merge(place: &Place) {
+fn shards_run_different_trials_and_merge(dir: &TestDir) {
     let [one, two] = [1, 2].map(|m| {
         hunt(
-            place,
+            dir,
             &format!("--trials 8 --json --shard {m}/2 --out s{m} --set self_test=true"),
         )
         .ended(0)
     });
     assert!(digests(&one).is_disjoint(&digests(&two)));
-    let merged = place.real("merge s1 s2 --out whole").ended(0);
+    let merged = dir.real("merge s1 s2 --out whole").ended(0);
     assert!(merged.out.contains("never reached:\n"), "{}", merged.out);
-    assert_eq!(trials_in(place, "whole"), 16);
+    assert_eq!(trials_in(dir, "whole"), 16);
     let orders = |folder: &str| -> BTreeSet<String> {
-        let corpus = read(place, &format!("{folder}/hunt.json"));
+        let corpus = read(dir, &format!("{folder}/hunt.json"));
         corpus["coverage"]["orders"]
             .as_object()
             .expect("a map")
@@ -172,41 +173,41 @@ fn shards_run_different_trials_and_merge(place: &Place) {
     assert_ne!(orders("s1"), orders("s2"));
     assert_eq!(orders("whole"), &orders("s1") | &orders("s2"));
 
-    let next = hunt(
-        place,
-        "--trials 8 --json --corpus whole --out next --set self_test=true",
-    )
-    .ended(0);
+    let next = hunt(dir, "--trials 8 --json --corpus whole --out next --set self_test=true").ended(0);
     assert!(next.json().iter().any(|line| line["mutated"] == true));
-    assert_eq!(trials_in(place, "next"), 8);
+    assert_eq!(trials_in(dir, "next"), 8);
 }
 
-fn a_corpus_of_format_1_is_mutated(place: &Place) {
-    place.write("old/hunt.json", include_str!("hunt.v1.json"));
-    let said = hunt(place, "--trials 8 --json --out old").ended(0);
-    assert!(said.json().iter().any(|line| line["mutated"] == true), "{}", said.err);
+fn a_corpus_of_format_1_is_mutated(dir: &TestDir) {
+    dir.write("old/hunt.json", include_str!("hunt.v1.json"));
+    let output = hunt(dir, "--trials 8 --json --out old").ended(0);
+    assert!(
+        output.json().iter().any(|line| line["mutated"] == true),
+        "{}",
+        output.err
+    );
 }
 
-fn a_corpus_that_cannot_be_read_is_refused_and_left_alone(place: &Place) {
+fn a_corpus_that_cannot_be_read_is_refused_and_left_alone(dir: &TestDir) {
     for (text, message) in [
         ("{\"format\": 1", "is not the corpus of a hunt"),
         ("{\"format\": 2}", "has format 2"),
     ] {
-        place.write("h/hunt.json", text);
-        let said = hunt(place, "--trials 1 --out h").ended(64);
-        assert!(said.err.contains(message), "{}", said.err);
-        assert_eq!(fs::read_to_string(place.0.join("h/hunt.json")).expect("it"), text);
+        dir.write("h/hunt.json", text);
+        let output = hunt(dir, "--trials 1 --out h").ended(64);
+        assert!(output.err.contains(message), "{}", output.err);
+        assert_eq!(fs::read_to_string(dir.0.join("h/hunt.json")).expect("it"), text);
     }
-    hunt(place, "--trials 1 --corpus nowhere").ended(64);
-    hunt(place, "--out no-budget").ended(64);
+    hunt(dir, "--trials 1 --corpus nowhere").ended(64);
+    hunt(dir, "--out no-budget").ended(64);
 }
 
-fn a_defect_of_the_model_does_not_end_a_hunt(place: &Place) {
+fn a_defect_of_the_model_does_not_end_a_hunt(dir: &TestDir) {
     for (outcome, trials) in [("defective", 5), ("endless", 1)] {
-        place.scenario("one", outcome, "");
-        let said = place.trial(&format!(
+        dir.scenario("one", outcome, "");
+        let output = dir.trial(&format!(
             "hunt scenarios --trials 5 --fail-fast --no-shrink --json --out {outcome}"
         ));
-        assert_eq!(said.ended(2).json().len(), trials, "{outcome}");
+        assert_eq!(output.ended(2).json().len(), trials, "{outcome}");
     }
 }

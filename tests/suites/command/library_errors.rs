@@ -1,11 +1,12 @@
-//! What the models of client libraries do on errors, and the limits that depend on what they do not model.
+//! Tests of how the client library models handle errors, and of the limits that depend on behaviour that is not
+//! modelled.
 //!
 //! `tests/interop/libraries` has the real libraries' results in such situations.
 
 use serde_json::Value;
 
 use crate::Test;
-use crate::place::{Place, Said};
+use crate::test_dir::{CommandOutput, TestDir};
 
 pub const TESTS: &[(&str, Test)] = tests![
     a_batch_that_is_too_large_fails_its_sends,
@@ -27,16 +28,13 @@ pub const TESTS: &[(&str, Test)] = tests![
     franz_go_fails_its_sends_to_a_recreated_topic_without_waiting,
 ];
 
-fn run(place: &Place, scenario: &str, library: &str, flags: &str) -> Said {
-    place.write("shop.toml", &scenario.replace("LIBRARY", library));
-    place.real(&format!("run shop.toml --no-keep {flags}"))
+fn run(dir: &TestDir, scenario: &str, library: &str, flags: &str) -> CommandOutput {
+    dir.write("shop.toml", &scenario.replace("LIBRARY", library));
+    dir.real(&format!("run shop.toml --no-keep {flags}"))
 }
 
-fn first_trial(place: &Place, scenario: &str, library: &str) -> Value {
-    run(place, scenario, library, "--seed 0 --json")
-        .ended(0)
-        .json()
-        .remove(0)
+fn first_trial(dir: &TestDir, scenario: &str, library: &str) -> Value {
+    run(dir, scenario, library, "--seed 0 --json").ended(0).json().remove(0)
 }
 
 const BIG_BATCHES: &str = r#"
@@ -54,7 +52,7 @@ stop = "5s"
 config = { "trial.client" = "LIBRARY", "linger.ms" = 1000, "acks" = "all" }
 "#;
 
-fn a_batch_that_is_too_large_fails_its_sends(place: &Place) {
+fn a_batch_that_is_too_large_fails_its_sends(dir: &TestDir) {
     for library in [
         "librdkafka",
         "sarama",
@@ -64,15 +62,15 @@ fn a_batch_that_is_too_large_fails_its_sends(place: &Place) {
         "kafka-python-2",
     ] {
         let scenario = format!("allow = [\"failed-sends\"]{BIG_BATCHES}");
-        let trial = first_trial(place, &scenario, library);
+        let trial = first_trial(dir, &scenario, library);
         let failed = trial["record_counts"]["topics"]["orders"]["failed"].as_u64();
         assert!(failed > Some(20), "{library} failed {failed:?} sends");
     }
 }
 
-fn kafka_python_halves_a_batch_that_is_too_large(place: &Place) {
+fn kafka_python_halves_a_batch_that_is_too_large(dir: &TestDir) {
     let scenario = format!("forbid = [\"failed\"]{BIG_BATCHES}");
-    run(place, &scenario, "kafka-python", "--seed 0").ended(0);
+    run(dir, &scenario, "kafka-python", "--seed 0").ended(0);
 }
 
 const GROUP: &str = r#"
@@ -93,14 +91,14 @@ processing = "100ms"
 consumer = { "trial.client" = "LIBRARY", "auto.offset.reset" = "earliest" }
 "#;
 
-fn a_coordinators_crash_repeats_records_in_some_libraries(place: &Place) {
+fn a_coordinators_crash_repeats_records_in_some_libraries(dir: &TestDir) {
     for library in ["sarama", "kafka-go", "kafkajs"] {
-        run(place, GROUP, library, "--seeds 0..3")
+        run(dir, GROUP, library, "--seeds 0..3")
             .ended(1)
             .prints("forbid: repeated");
     }
     for library in ["java", "librdkafka", "franz-go", "aiokafka"] {
-        run(place, GROUP, library, "--seeds 0..3").ended(0);
+        run(dir, GROUP, library, "--seeds 0..3").ended(0);
     }
 }
 
@@ -117,10 +115,10 @@ rate = 5
 config = { "trial.client" = "LIBRARY", "delivery.timeout.ms" = 2000 }
 "#;
 
-fn idempotent_franz_go_does_not_expire_a_batch_that_it_has_sent(place: &Place) {
-    // Both libraries fail the records that wait behind that batch.
+fn idempotent_franz_go_does_not_expire_a_batch_that_it_has_sent(dir: &TestDir) {
+    // Both libraries fail the records that are queued behind the in-flight batch.
     let longest_wait = |library| {
-        let trial = run(place, FROZEN_LEADER, library, "--seed 0 --json")
+        let trial = run(dir, FROZEN_LEADER, library, "--seed 0 --json")
             .ended(1)
             .json()
             .remove(0);
@@ -135,12 +133,12 @@ fn idempotent_franz_go_does_not_expire_a_batch_that_it_has_sent(place: &Place) {
         r#"for = "5s", pause = "leader of orders/0""#,
         r#"for = "20s", stop = "all""#,
     );
-    run(place, &outage, "franz-go", "--seed 0")
+    run(dir, &outage, "franz-go", "--seed 0")
         .ended(1)
         .prints("forbid: failed");
 }
 
-fn kafka_go_waits_for_its_first_bootstrap_broker(place: &Place) {
+fn kafka_go_waits_for_its_first_bootstrap_broker(dir: &TestDir) {
     let longest_wait = |frozen: u32| {
         let scenario = GROUP
             .replace(r#"forbid = ["repeated"]"#, "")
@@ -149,14 +147,14 @@ fn kafka_go_waits_for_its_first_bootstrap_broker(place: &Place) {
                 r#"for = "30s", kill = "broker 3""#,
                 &format!(r#"for = "50s", pause = "broker {frozen}""#),
             );
-        first_trial(place, &scenario, "kafka-go")["latencies"]["processed"]["max_ms"].as_f64()
+        first_trial(dir, &scenario, "kafka-go")["latencies"]["processed"]["max_ms"].as_f64()
     };
     // The Java producer of the input needs 30 s to leave the frozen leader.
     assert!(longest_wait(1) > Some(48_000.0));
     assert!(longest_wait(2) < Some(40_000.0));
 }
 
-fn kafka_go_keeps_committing_when_its_topic_is_recreated_with_fewer_partitions(place: &Place) {
+fn kafka_go_keeps_committing_when_its_topic_is_recreated_with_fewer_partitions(dir: &TestDir) {
     // The producer recreates the topic with one partition, and kafka-go keeps its assignment of three.
     let scenario = r#"
 duration = "30s"
@@ -171,69 +169,68 @@ topic = "orders"
 rate = 10
 config = { "delivery.timeout.ms" = 5000, "request.timeout.ms" = 2000 }
 "#;
-    // The count is 0 in the model, which is no promise about the real library.
-    run(place, scenario, "kafka-go", "--seeds 0..3 --no-strict").ended(0);
+    // The count is 0 in the model, but that guarantees nothing about the real library, hence `--no-strict`.
+    run(dir, scenario, "kafka-go", "--seeds 0..3 --no-strict").ended(0);
     // A worker that really cannot keep up still fails.
     let slow = "--seeds 0..3 --set workers.billing.processing=4s --set settle=30s";
-    run(place, scenario, "kafka-go", slow)
+    run(dir, scenario, "kafka-go", slow)
         .ended(1)
         .prints("forbid: remaining");
 }
 
-fn a_limit_on_transactions_is_not_checked_after_an_error(place: &Place) {
-    let calm = r#"
+fn a_limit_on_transactions_is_not_checked_after_an_error(dir: &TestDir) {
+    let fault_free = r#"
 duration = "20s"
 forbid = ["lost"]
 at_most = { failed = 1000 }
 topics = [{ name = "orders" }]
 producers = [{ name = "a", topic = "orders", rate = 5, config = { "trial.client" = "LIBRARY", "transactional.id" = "a", "transaction.timeout.ms" = 3000 } }]
 "#;
-    let faulty = format!(r#"{calm}faults = [{{ at = "2s", for = "14s", kill = "leader of orders/0" }}]"#);
-    run(place, calm, "librdkafka", "--seed 0").ended(0);
-    run(place, &faulty, "java", "--seed 0").ended(0);
-    let said = run(place, &faulty, "librdkafka", "--seed 0").ended(2);
-    said.prints("at_most failed: unlike its model, librdkafka handles the errors of transactions in its own way");
+    let faulty = format!(r#"{fault_free}faults = [{{ at = "2s", for = "14s", kill = "leader of orders/0" }}]"#);
+    run(dir, fault_free, "librdkafka", "--seed 0").ended(0);
+    run(dir, &faulty, "java", "--seed 0").ended(0);
+    let output = run(dir, &faulty, "librdkafka", "--seed 0").ended(2);
+    output.prints("at_most failed: unlike its model, librdkafka handles the errors of transactions in its own way");
     assert!(
-        said.last_line().contains("1 requirement not checked"),
+        output.last_line().contains("1 requirement not checked"),
         "{}",
-        said.last_line()
+        output.last_line()
     );
 }
 
-fn a_count_of_failed_sends_is_not_checked_where_the_library_may_fail_more(place: &Place) {
+fn a_count_of_failed_sends_is_not_checked_where_the_library_may_fail_more(dir: &TestDir) {
     let scenario = format!("at_most = {{ failed = 1000 }}\nallow = [\"failed-sends\"]{BIG_BATCHES}");
-    run(place, &scenario, "aiokafka", "--seed 0").ended(0);
+    run(dir, &scenario, "aiokafka", "--seed 0").ended(0);
     let idempotent = scenario.replace(r#""acks" = "all""#, "enable_idempotence = true");
-    let said = run(place, &idempotent, "aiokafka", "--seed 0").ended(2);
-    said.prints("aiokafka can fail all sends after one that has failed");
+    let output = run(dir, &idempotent, "aiokafka", "--seed 0").ended(2);
+    output.prints("aiokafka can fail all sends after one that has failed");
 }
 
-fn lint_worker(place: &Place, settings: &str) -> Said {
+fn lint_worker(dir: &TestDir, settings: &str) -> CommandOutput {
     let scenario = GROUP.replace(r#""trial.client" = "LIBRARY""#, settings);
-    place.write("shop.toml", &scenario);
-    place.real("lint shop.toml")
+    dir.write("shop.toml", &scenario);
+    dir.real("lint shop.toml")
 }
 
-fn a_real_option_gets_a_note_or_a_warning_and_a_misspelt_one_is_an_error(place: &Place) {
-    let said = lint_worker(place, r#""trial.client" = "sarama", Version = "3.6.0""#).ended(0);
-    said.prints("note: without effect in a trial: `Version`");
-    lint_worker(place, r#""trial.client" = "franz-go", AutoCommitMarks = true"#)
+fn a_real_option_gets_a_note_or_a_warning_and_a_misspelt_one_is_an_error(dir: &TestDir) {
+    let output = lint_worker(dir, r#""trial.client" = "sarama", Version = "3.6.0""#).ended(0);
+    output.prints("note: without effect in a trial: `Version`");
+    lint_worker(dir, r#""trial.client" = "franz-go", AutoCommitMarks = true"#)
         .prints("`AutoCommitMarks` is not modelled");
-    let said = lint_worker(place, r#""trial.client" = "franz-go", AutoCommitMark = true"#);
-    said.prints("error: unknown setting `AutoCommitMark`")
+    let output = lint_worker(dir, r#""trial.client" = "franz-go", AutoCommitMark = true"#);
+    output
+        .prints("error: unknown setting `AutoCommitMark`")
         .prints(r#"did you mean `"AutoCommitMarks"`?"#);
 }
 
-fn an_inverted_option_keeps_its_meaning(place: &Place) {
+fn an_inverted_option_keeps_its_meaning(dir: &TestDir) {
     for (is_disabled, commit) in [(true, "after"), (false, "auto")] {
         let settings = format!(r#""trial.client" = "franz-go", DisableAutoCommit = {is_disabled}"#);
-        lint_worker(place, &settings).ended(0);
-        let scenario = place.text("shop.toml");
+        lint_worker(dir, &settings).ended(0);
+        let scenario = dir.text("shop.toml");
         for stated in ["after", "auto"] {
-            place.write("shop.toml", &format!("{scenario}commit = '{stated}'"));
-            place
-                .real("lint shop.toml")
-                .ended(if stated == commit { 0 } else { 64 });
+            dir.write("shop.toml", &format!("{scenario}commit = '{stated}'"));
+            dir.real("lint shop.toml").ended(if stated == commit { 0 } else { 64 });
         }
     }
 }
@@ -245,7 +242,7 @@ topics = [{ name = "orders" }]
 producers = [{ name = "a", topic = "orders", rate = 5, config = { "trial.client" = LIBRARY } }]
 "#;
 
-fn a_limit_is_not_checked_beside_an_option_that_the_model_lacks(place: &Place) {
+fn a_limit_is_not_checked_beside_an_option_that_the_model_lacks(dir: &TestDir) {
     for (library, harmless, option, value) in [
         ("kafkajs", "logLevel", "retry.multiplier", "1"),
         ("librdkafka", "log_level", "topic.metadata.propagation.max.ms", "1000"),
@@ -253,38 +250,38 @@ fn a_limit_is_not_checked_beside_an_option_that_the_model_lacks(place: &Place) {
         ("sarama", "Version", "Version", r#""V0_10_2_0""#),
     ] {
         run(
-            place,
+            dir,
             LIMITED,
             &format!(r#""{library}", "{harmless}" = 5000"#),
             "--seed 0",
         )
         .ended(0);
-        let said = run(
-            place,
+        let output = run(
+            dir,
             LIMITED,
             &format!(r#""{library}", "{option}" = {value}"#),
             "--seed 0",
         );
-        said.ended(2).prints(&format!("with this `{option}`"));
+        output.ended(2).prints(&format!("with this `{option}`"));
     }
 }
 
-fn a_limit_is_not_checked_after_errors_that_the_model_handles_as_java_does(place: &Place) {
+fn a_limit_is_not_checked_after_errors_that_the_model_handles_as_java_does(dir: &TestDir) {
     let with_fault = |fault| format!(r#"{LIMITED}faults = [{{ at = "10s", for = "2s", {fault} }}]"#);
     let deleted = with_fault(r#"delete_topic = "orders""#);
-    run(place, &deleted, r#""java""#, "--seed 0").ended(0);
+    run(dir, &deleted, r#""java""#, "--seed 0").ended(0);
     run(
-        place,
+        dir,
         &with_fault(r#"pause = "leader of orders/0""#),
         r#""franz-go""#,
         "--seed 0",
     )
     .ended(0);
-    let said = run(place, &deleted, r#""franz-go""#, "--seed 0").ended(2);
-    said.prints("franz-go handles a missing topic in its own way");
+    let output = run(dir, &deleted, r#""franz-go""#, "--seed 0").ended(2);
+    output.prints("franz-go handles a missing topic in its own way");
 }
 
-fn settings_load_as_people_write_them(place: &Place) {
+fn settings_load_as_people_write_them(dir: &TestDir) {
     for (settings, loads) in [
         (
             r#""kafkajs", sasl = { mechanism = "plain", username = "a" }, ssl.rejectUnauthorized = false"#,
@@ -300,22 +297,24 @@ fn settings_load_as_people_write_them(place: &Place) {
         (r#""librdkafka", "sesion.timeout.ms" = 45000"#, false),
         (r#""spring", "spring.json.add.type.headers" = false"#, true),
     ] {
-        place.write("shop.toml", &LIMITED.replace("LIBRARY", settings));
-        place.real("lint shop.toml").ended(if loads { 0 } else { 64 });
+        dir.write("shop.toml", &LIMITED.replace("LIBRARY", settings));
+        dir.real("lint shop.toml").ended(if loads { 0 } else { 64 });
     }
 }
 
-fn a_drill_and_a_run_without_limits_name_an_option_that_the_model_lacks(place: &Place) {
+fn a_drill_and_a_run_without_limits_name_an_option_that_the_model_lacks(dir: &TestDir) {
     let scenario = LIMITED.replace("at_most = { duplicated = 1 }", "");
-    let said = run(place, &scenario, r#""kafkajs", "retry.multiplier" = 1"#, "--seed 0");
-    said.ended(2)
+    let output = run(dir, &scenario, r#""kafkajs", "retry.multiplier" = 1"#, "--seed 0");
+    output
+        .ended(2)
         .prints("option retry.multiplier: the library's model ignores it");
-    let said = place.real("drill shop.toml --only no-failure");
-    said.ended(2)
+    let output = dir.real("drill shop.toml --only no-failure");
+    output
+        .ended(2)
         .prints("option retry.multiplier: the library's model ignores it");
 }
 
-fn a_limit_is_not_checked_where_the_library_does_more_of_that_harm(place: &Place) {
+fn a_limit_is_not_checked_where_the_library_does_more_of_that_harm(dir: &TestDir) {
     for (count, library, topic, target) in [
         ("duplicated", "kafkajs", "", "leader of orders/0"),
         (
@@ -334,26 +333,26 @@ fn a_limit_is_not_checked_where_the_library_does_more_of_that_harm(place: &Place
             workers = [{{ name = "billing", topics = ["orders"], consumer = {{ "trial.client" = "LIBRARY" }} }}]
             faults = [{{ at = "10s", for = "2s", pause = "{target}" }}]"#
         );
-        run(place, &scenario, "franz-go", "--seed 0").ended(0);
-        run(place, &scenario, library, "--seed 0")
+        run(dir, &scenario, "franz-go", "--seed 0").ended(0);
+        run(dir, &scenario, library, "--seed 0")
             .ended(2)
             .prints("unlike its model");
     }
 }
 
-fn librdkafka_may_duplicate_records_once_a_send_has_timed_out(place: &Place) {
+fn librdkafka_may_duplicate_records_once_a_send_has_timed_out(dir: &TestDir) {
     let scenario = FROZEN_LEADER.replace(r#"forbid = ["failed"]"#, "at_most = { duplicated = 1000 }");
-    run(place, &scenario, "librdkafka", "--seed 0")
+    run(dir, &scenario, "librdkafka", "--seed 0")
         .ended(2)
         .prints("sends the rest of a batch again");
-    run(place, &scenario.replace("= 2000", "= 20000"), "librdkafka", "--seed 0").ended(0);
+    run(dir, &scenario.replace("= 2000", "= 20000"), "librdkafka", "--seed 0").ended(0);
 }
 
-fn franz_go_fails_its_sends_to_a_recreated_topic_without_waiting(place: &Place) {
+fn franz_go_fails_its_sends_to_a_recreated_topic_without_waiting(dir: &TestDir) {
     let scenario = FROZEN_LEADER
         .replace(r#"pause = "leader of orders/0""#, r#"delete_topic = "orders""#)
         .replace(r#", "delivery.timeout.ms" = 2000"#, "");
-    let trial = run(place, &scenario, "franz-go", "--seed 0 --json")
+    let trial = run(dir, &scenario, "franz-go", "--seed 0 --json")
         .ended(1)
         .json()
         .remove(0);

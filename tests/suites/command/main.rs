@@ -1,10 +1,10 @@
-//! The `trial` command as a process: what it prints, what it writes, how it ends.
+//! Tests the `trial` command as a process: its output, its files and its exit codes.
 //!
-//! This executable is both: started with `TRIAL_STAND_IN` set it is the command itself, with a stand-in for the trial
-//! whose outcome follows from the scenario's `teaches` line and the seed; so a second process that the command starts
-//! is one too. With `real` it is the command as it is.
+//! This executable is also the command under test: it acts as `trial` when `TRIAL_STAND_IN` is set, and so do any child
+//! processes that the command starts. The simulator is then replaced by a stand-in, whose outcome follows from the
+//! scenario's `teaches` line and the seed. With `TRIAL_STAND_IN=real`, the real simulator runs.
 
-/// Tests with their names. `#[ignore = "long"]` before a name works as it does on a `#[test]`.
+/// Builds a list of tests with their names. `#[ignore = "long"]` before a name works as it does on a `#[test]`.
 macro_rules! tests {
     (@is_ignored) => { false };
     (@is_ignored $reason:literal) => { true };
@@ -49,7 +49,6 @@ mod origins;
 mod output;
 mod own_files;
 mod patches;
-mod place;
 mod play;
 mod red_jobs;
 mod released;
@@ -66,6 +65,7 @@ mod selection;
 mod stale;
 mod stand_in;
 mod sweeps;
+mod test_dir;
 mod text;
 mod traces;
 mod usage;
@@ -75,7 +75,7 @@ mod warm_start;
 use std::process::ExitCode;
 
 use libtest_mimic::{Arguments, Failed, Trial};
-use place::Place;
+use test_dir::TestDir;
 
 fn main() -> ExitCode {
     if let [flag, mode] = &std::env::args().skip(1).collect::<Vec<_>>()[..] {
@@ -90,7 +90,7 @@ fn main() -> ExitCode {
         Ok(_) => return sim_cli::main_with(sim::SHIPPED, stand_in::run),
         Err(_) => {}
     }
-    let rooms = [
+    let suites = [
         runs::TESTS,
         sweeps::TESTS,
         stale::TESTS,
@@ -178,9 +178,9 @@ fn main() -> ExitCode {
         #[cfg(virtual_time)]
         live::hunts::TESTS,
     ];
-    let trials = rooms.into_iter().flatten().map(|(name, test)| {
+    let trials = suites.into_iter().flatten().map(|(name, test)| {
         Trial::test(*name, move || {
-            (test.run)(&Place::new(name));
+            (test.run)(&TestDir::new(name));
             Ok::<(), Failed>(())
         })
         .with_ignored_flag(test.is_ignored)
@@ -189,6 +189,6 @@ fn main() -> ExitCode {
 }
 
 struct Test {
-    run: fn(&Place),
+    run: fn(&TestDir),
     is_ignored: bool,
 }

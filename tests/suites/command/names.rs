@@ -1,9 +1,9 @@
-//! Users' text stays text: no name leads out of the output folder, or becomes a command in what is printed.
+//! User-supplied names are only data: no name can escape the output folder, or become a command in the printed output.
 
 use std::process::Command;
 
 use crate::Test;
-use crate::place::{Place, Said};
+use crate::test_dir::{CommandOutput, TestDir};
 
 pub const TESTS: &[(&str, Test)] = tests![
     files_stay_in_the_output_folder,
@@ -23,8 +23,8 @@ const HOSTILE: [&str; 5] = [
     "it's $(touch injected) `too`",
 ];
 
-fn files_stay_in_the_output_folder(place: &Place) {
-    place.draw_plots();
+fn files_stay_in_the_output_folder(dir: &TestDir) {
+    dir.draw_plots();
     let names = [
         "...toml",
         "a.b.toml",
@@ -34,14 +34,14 @@ fn files_stay_in_the_output_folder(place: &Place) {
         "plain.toml",
     ];
     let compares = ["x/../../../escaped", "acks 1/all", "acks 1%2Fall"];
-    let mut command = place.command("run --out deep/er/out");
+    let mut command = dir.command("run --out deep/er/out");
     for (index, name) in names.iter().enumerate() {
         let text = format!("{SCENARIO}compare = \"{}\"", compares[index / 2]);
-        place.write(&format!("scenarios/{name}"), &text);
+        dir.write(&format!("scenarios/{name}"), &text);
         command.arg(format!("scenarios/{name}"));
     }
-    let said = Said::by(&mut command).ended(1);
-    let files = place.files();
+    let output = CommandOutput::by(&mut command).ended(1);
+    let files = dir.files();
     assert!(files.iter().all(|file| file.starts_with("deep/er/out/")), "{files:#?}");
     let count = |is_meant: fn(&str) -> bool| files.iter().filter(|file| is_meant(file)).count();
     assert_eq!(
@@ -54,24 +54,26 @@ fn files_stay_in_the_output_folder(place: &Place) {
         2 * compares.len(),
         "{files:#?}"
     );
-    let report = said.out.lines().find_map(|line| line.strip_prefix("report to open: "));
+    let report = output
+        .out
+        .lines()
+        .find_map(|line| line.strip_prefix("report to open: "));
     assert!(
-        place.0.join(report.expect("a report is named")).is_file(),
+        dir.0.join(report.expect("a report is named")).is_file(),
         "{}",
-        said.out
+        output.out
     );
-    place
-        .trial("replay scenarios/...toml --seed 1 --out deep/er/out")
+    dir.trial("replay scenarios/...toml --seed 1 --out deep/er/out")
         .ended(1);
-    assert!(place.files().iter().all(|file| file.starts_with("deep/er/out/")));
+    assert!(dir.files().iter().all(|file| file.starts_with("deep/er/out/")));
 }
 
-fn a_name_cannot_start_a_line_or_a_workflow_command(place: &Place) {
+fn a_name_cannot_start_a_line_or_a_workflow_command(dir: &TestDir) {
     let printed = |name: &str| {
         let file = format!("scenarios/{name}.toml");
-        place.write(&file, &format!("{SCENARIO}expect = [\"duplicate\"]"));
-        let run = Said::by(place.command("run --annotations --out out").arg(&file)).ended(1);
-        let merge = place.trial("merge out").ended(1);
+        dir.write(&file, &format!("{SCENARIO}expect = [\"duplicate\"]"));
+        let run = CommandOutput::by(dir.command("run --annotations --out out").arg(&file)).ended(1);
+        let merge = dir.trial("merge out").ended(1);
         [run.out, run.err, merge.out, merge.err].concat()
     };
     let harmless = printed("a-name-long-enough-for-the-detail-to-go-below");
@@ -88,18 +90,18 @@ fn a_name_cannot_start_a_line_or_a_workflow_command(place: &Place) {
     }
 }
 
-fn a_shell_reads_the_replay_command_back(place: &Place) {
+fn a_shell_reads_the_replay_command_back(dir: &TestDir) {
     for name in HOSTILE {
         let file = format!("scenarios/{name}.toml");
-        place.write(&file, SCENARIO);
-        let said = Said::by(place.command("run").arg(&file)).ended(1);
-        let script = format!("trial() {{ printf '%s|' \"$@\"; }}; {}", said.last_line());
-        let shell = Said::by(Command::new("bash").args(["-c", &script]).current_dir(&place.0)).ended(0);
+        dir.write(&file, SCENARIO);
+        let output = CommandOutput::by(dir.command("run").arg(&file)).ended(1);
+        let script = format!("trial() {{ printf '%s|' \"$@\"; }}; {}", output.last_line());
+        let shell = CommandOutput::by(Command::new("bash").args(["-c", &script]).current_dir(&dir.0)).ended(0);
         assert_eq!(shell.out, format!("replay|{file}|--seed|0|--digest|0000000000005bd1|"));
     }
 }
 
-fn any_group_id_survives_a_kept_file_a_drill_and_shrinking(place: &Place) {
+fn any_group_id_survives_a_kept_file_a_drill_and_shrinking(dir: &TestDir) {
     let scenario = r#"
         duration = "12s"
         cluster = { config = { "offsets.topic.num.partitions" = 1 } }
@@ -108,17 +110,16 @@ fn any_group_id_survives_a_kept_file_a_drill_and_shrinking(place: &Place) {
         workers = [{ name = "billing", count = 2, group = 'ID', topics = ["orders"] }]
         faults = [{ at = "5s", for = "1s", when = 'lag(ID) >= 1', pause = 'the coordinator of ID' }]
         measures = [{ that = 'lag(ID)', below = 1 }]"#;
-    place.write("group.toml", &scenario.replace("ID", r#"CORP\svc "billing" (é, >= 1)"#));
-    let digest = |said: Said| said.ended(1).json()[0]["digest"].clone();
-    let first = digest(place.real("run group.toml --seed 0 --out out --json"));
+    dir.write("group.toml", &scenario.replace("ID", r#"CORP\svc "billing" (é, >= 1)"#));
+    let digest = |output: CommandOutput| output.ended(1).json()[0]["digest"].clone();
+    let first = digest(dir.real("run group.toml --seed 0 --out out --json"));
     assert_eq!(
-        digest(place.real("replay out/group/0/scenario.toml --seed 0 --json")),
+        digest(dir.real("replay out/group/0/scenario.toml --seed 0 --json")),
         first
     );
-    place.real("shrink group.toml --seed 0 --to small.toml").ended(1);
-    place.real("replay small.toml").ended(1).prints("reproduced");
-    place
-        .real("drill group.toml --only broker-crash --no-cures --out drill")
+    dir.real("shrink group.toml --seed 0 --to small.toml").ended(1);
+    dir.real("replay small.toml").ended(1).prints("reproduced");
+    dir.real("drill group.toml --only broker-crash --no-cures --out drill")
         .ended(1)
         .prints(r"CORP\svc");
 }

@@ -1,7 +1,7 @@
-//! Reassignments and brokers that join, as a scenario file asks for them.
+//! Tests of reassignments and of joining brokers, as specified in a scenario file.
 
 use crate::Test;
-use crate::place::{Place, unwrapped};
+use crate::test_dir::{TestDir, unwrapped};
 
 pub const TESTS: &[(&str, Test)] = tests![
     operations_follow_a_plan_of_kafkas_tool,
@@ -10,7 +10,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     operations_report_a_shutdown_that_waits_for_a_controller,
 ];
 
-fn write_scenario(place: &Place, fault: &str) {
+fn write_scenario(dir: &TestDir, fault: &str) {
     let text = format!(
         "duration = '8s'
 cluster = {{ brokers = 3, spare_brokers = 1 }}
@@ -22,7 +22,7 @@ faults = [
     {{ at = '4s', {fault} }},
 ]"
     );
-    place.write("move.toml", &text);
+    dir.write("move.toml", &text);
 }
 
 fn plan(partition: u32, replicas: &str) -> String {
@@ -31,7 +31,7 @@ fn plan(partition: u32, replicas: &str) -> String {
     format!("\u{feff}{{\"version\":1,\r\n\"partitions\":[{entry}]}}\r\n")
 }
 
-fn operations_use_the_ids_and_replicas_of_the_file(place: &Place) {
+fn operations_use_the_ids_and_replicas_of_the_file(dir: &TestDir) {
     let scenario = "duration = '8s'
 assumed = ['producers use acks=all']
 cluster = { node_ids = [1001, 0, 101], dedicated_controllers = 1 }
@@ -39,12 +39,12 @@ topics = [{ name = 'orders', replicas = [[0, 1001]] }]
 internal_topics = [{ name = '__consumer_offsets', replicas = [[101, 0, 1001]] }]
 producers = [{ name = 'shop', topic = 'orders', rate = 10 }]
 faults = [{ at = '4s', for = '2s', stop = 'broker 0' }]";
-    place.write("ids.toml", scenario);
+    dir.write("ids.toml", scenario);
     for (partition, leader) in [("orders/0", 1001), ("__consumer_offsets/7", 101)] {
-        let said = place
+        let output = dir
             .real(&format!("replay ids.toml --seed 0 --follow {partition}"))
             .ended(0);
-        let text = said.out + &said.err;
+        let text = output.out + &output.err;
         assert!(
             text.contains(&format!("broker {leader}: became leader of {partition}")),
             "{text}"
@@ -53,10 +53,10 @@ faults = [{ at = '4s', for = '2s', stop = 'broker 0' }]";
     }
 }
 
-fn operations_follow_a_plan_of_kafkas_tool(place: &Place) {
-    write_scenario(place, "reassign = { file = 'plan.json' }");
-    place.write("plan.json", &plan(1, "[4,2]"));
-    let said = place
+fn operations_follow_a_plan_of_kafkas_tool(dir: &TestDir) {
+    write_scenario(dir, "reassign = { file = 'plan.json' }");
+    dir.write("plan.json", &plan(1, "[4,2]"));
+    let output = dir
         .real("replay move.toml --seed 0 --follow orders/1 --out out")
         .ended(0);
     for expected in [
@@ -64,17 +64,16 @@ fn operations_follow_a_plan_of_kafkas_tool(place: &Place) {
         "broker 1: deleted its replica of orders/1",
         "broker 3: deleted its replica of orders/1",
     ] {
-        assert!(format!("{}{}", said.out, said.err).contains(expected), "{expected}");
+        assert!(format!("{}{}", output.out, output.err).contains(expected), "{expected}");
     }
-    let kept = place.files().into_iter().find(|file| file.ends_with("/scenario.toml"));
+    let kept = dir.files().into_iter().find(|file| file.ends_with("/scenario.toml"));
     assert!(
-        place
-            .text(&kept.expect("the trial is kept"))
+        dir.text(&kept.expect("the trial is kept"))
             .contains("replicas = [4, 2]")
     );
 }
 
-fn operations_that_are_impossible_are_refused_with_their_place(place: &Place) {
+fn operations_that_are_impossible_are_refused_with_their_place(dir: &TestDir) {
     let from_file = "reassign = { file = 'plan.json' }";
     for (fault, file, expected) in [
         ("reassign = { drain = 5 }", String::new(), "there is no broker 5"),
@@ -115,14 +114,14 @@ fn operations_that_are_impossible_are_refused_with_their_place(place: &Place) {
             "line 1 column 1",
         ),
     ] {
-        write_scenario(place, fault);
-        place.write("plan.json", &file);
-        let error = unwrapped(&place.trial("run move.toml").ended(64).err);
+        write_scenario(dir, fault);
+        dir.write("plan.json", &file);
+        let error = unwrapped(&dir.trial("run move.toml").ended(64).err);
         assert!(error.contains(expected) && error.contains("move.toml:8:"), "{error}");
     }
 }
 
-fn operations_report_a_shutdown_that_waits_for_a_controller(place: &Place) {
+fn operations_report_a_shutdown_that_waits_for_a_controller(dir: &TestDir) {
     let run = |faults: &str| {
         let scenario = format!(
             "duration = '320s'
@@ -130,8 +129,8 @@ cluster = {{ brokers = 1, dedicated_controllers = 1 }}
 topics = [{{ name = 'orders', replication_factor = 1 }}]
 faults = [{{ at = '10s', stop = 'broker 1' }}, {faults}]"
         );
-        place.write("stop.toml", &scenario);
-        place.real("run stop.toml --seed 0 --no-keep --no-strict").ended(0).out
+        dir.write("stop.toml", &scenario);
+        dir.real("run stop.toml --seed 0 --no-keep --no-strict").ended(0).out
     };
     let no_controller = "{ at = '8s', stop = 'controller 1' }";
     let out = run(no_controller);

@@ -1,10 +1,10 @@
-//! How a [generated ordinary file](tests::ordinary) is run changes none of its figures.
+//! The figures of a [generated ordinary file](tests::ordinary) do not depend on plots, jobs or shards.
 
 use serde_json::Value;
 
 use crate::Test;
-use crate::place::{Place, without_wall};
 use crate::seeded::for_seeds;
+use crate::test_dir::{TestDir, without_wall};
 
 pub const TESTS: &[(&str, Test)] = tests![
     plots_jobs_and_shards_change_no_figure_of_an_ordinary_file,
@@ -12,20 +12,20 @@ pub const TESTS: &[(&str, Test)] = tests![
     plots_jobs_and_shards_change_no_figure_of_many_ordinary_files,
 ];
 
-fn plots_jobs_and_shards_change_no_figure_of_an_ordinary_file(place: &Place) {
-    for_seeds(1, |seed| assert_same_figures(place, seed));
+fn plots_jobs_and_shards_change_no_figure_of_an_ordinary_file(dir: &TestDir) {
+    for_seeds(1, |seed| assert_same_figures(dir, seed));
 }
 
-fn plots_jobs_and_shards_change_no_figure_of_many_ordinary_files(place: &Place) {
-    for_seeds(6, |seed| assert_same_figures(place, seed));
+fn plots_jobs_and_shards_change_no_figure_of_many_ordinary_files(dir: &TestDir) {
+    for_seeds(6, |seed| assert_same_figures(dir, seed));
 }
 
-fn assert_same_figures(place: &Place, seed: u64) {
-    place.draw_plots();
-    place.write("shop.toml", &tests::ordinary::scenario(seed));
+fn assert_same_figures(dir: &TestDir, seed: u64) {
+    dir.draw_plots();
+    dir.write("shop.toml", &tests::ordinary::scenario(seed));
     let run = |out: &str, flags: &str| {
         let command = format!("run shop.toml --seeds 0..2 --json --out {seed}/{out} {flags}");
-        without_wall(&place.real(&command).json())
+        without_wall(&dir.real(&command).json())
     };
     let sorted = |mut lines: Vec<Value>| {
         lines.sort_by_key(|line| line["seed"].as_u64());

@@ -1,9 +1,10 @@
-//! A drill of an import cures each value where it came from, and changes none that was only assumed.
+//! When an imported cluster is drilled, each cure changes a value at the level where it was set, and never changes a
+//! value that the import only assumed.
 
 use std::process::Command;
 
 use crate::Test;
-use crate::place::{Place, Said};
+use crate::test_dir::{CommandOutput, TestDir};
 
 pub const TESTS: &[(&str, Test)] = tests![
     an_inherited_minimum_is_cured_as_a_default_and_a_stated_one_on_its_topic,
@@ -18,7 +19,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_weak_setting_is_read_or_named_wherever_it_stands,
 ];
 
-/// Three nodes with these settings, and topics with these specs.
+/// Strimzi resources for three nodes with this config, and for topics with these specs.
 fn strimzi(config: &str, topics: &[(&str, &str)]) -> String {
     let head = |kind: &str, name: &str| {
         format!("---\napiVersion: kafka.strimzi.io/v1\nkind: {kind}\nmetadata: {{ name: {name} }}\nspec:")
@@ -44,59 +45,60 @@ fn described(name: &str, replicas: &str, config: &str) -> String {
 }
 
 /// Imports the files, and crashes a broker.
-fn drill(place: &Place, files: &[(&str, &str)]) -> Said {
-    let _ = std::fs::remove_file(place.0.join("s.toml"));
+fn drill(dir: &TestDir, files: &[(&str, &str)]) -> CommandOutput {
+    let _ = std::fs::remove_file(dir.0.join("s.toml"));
     let mut command = "init s.toml --client java".to_owned();
     for (path, text) in files {
-        place.write(path, text);
+        dir.write(path, text);
         command += &format!(" --from {path}");
     }
-    place.real(&command).ended(0);
-    place.real("drill s.toml --only broker-crash --out out --verbose")
+    dir.real(&command).ended(0);
+    dir.real("drill s.toml --only broker-crash --out out --verbose")
 }
 
-fn steps(place: &Place) -> Vec<String> {
-    let page = place.text("out/runbook.md");
+fn steps(dir: &TestDir) -> Vec<String> {
+    let page = dir.text("out/runbook.md");
     let titles = page
         .lines()
         .filter_map(|line| Some(line.strip_prefix("## Step ")?.split_once(": ")?.1));
     titles.map(str::to_owned).collect()
 }
 
-fn an_inherited_minimum_is_cured_as_a_default_and_a_stated_one_on_its_topic(place: &Place) {
+fn an_inherited_minimum_is_cured_as_a_default_and_a_stated_one_on_its_topic(dir: &TestDir) {
     let inherited = strimzi(
         "default.replication.factor: 3, min.insync.replicas: 3",
         &[("orders", "replicas: 3")],
     );
-    let said = drill(place, &[("kafka.yaml", &inherited)]).ended(1);
-    said.prints("(inherited from the brokers: kafka.yaml:7). Cure: min.insync.replicas=2 on the brokers.");
-    assert_eq!(steps(place), ["Set `min.insync.replicas=2` for the cluster"]);
-    let cured = place.real("drill out/cured.toml --only broker-crash").ended(0);
+    let output = drill(dir, &[("kafka.yaml", &inherited)]).ended(1);
+    output.prints("(inherited from the brokers: kafka.yaml:7). Cure: min.insync.replicas=2 on the brokers.");
+    assert_eq!(steps(dir), ["Set `min.insync.replicas=2` for the cluster"]);
+    let cured = dir.real("drill out/cured.toml --only broker-crash").ended(0);
     assert!(!cured.out.contains("a new topic"), "{}", cured.out);
 
-    let own = [("orders", "replicas: 3, config: { min.insync.replicas: 3 }")];
-    let stated = strimzi("default.replication.factor: 3, min.insync.replicas: 2", &own);
-    drill(place, &[("kafka.yaml", &stated)]).ended(1);
-    assert_eq!(steps(place), ["Set `min.insync.replicas=2` on `orders`"]);
+    let overriding = [("orders", "replicas: 3, config: { min.insync.replicas: 3 }")];
+    let stated = strimzi("default.replication.factor: 3, min.insync.replicas: 2", &overriding);
+    drill(dir, &[("kafka.yaml", &stated)]).ended(1);
+    assert_eq!(steps(dir), ["Set `min.insync.replicas=2` on `orders`"]);
 }
 
-fn a_default_is_not_raised_if_another_topic_would_lose_its_spare_replica(place: &Place) {
+fn a_default_is_not_raised_if_another_topic_would_lose_its_spare_replica(dir: &TestDir) {
     for (other, is_raised) in [("replicas: 2", false), ("replicas: 3", true)] {
         let text = strimzi(
             "default.replication.factor: 3",
             &[("orders", "replicas: 1"), ("audit", other)],
         );
-        drill(place, &[("kafka.yaml", &text)]).ended(1);
-        let wanted = if is_raised { "for the cluster" } else { "on `orders`" };
-        assert_eq!(steps(place)[2..], [format!("Set `min.insync.replicas=2` {wanted}")]);
+        drill(dir, &[("kafka.yaml", &text)]).ended(1);
+        let expected = if is_raised { "for the cluster" } else { "on `orders`" };
+        assert_eq!(steps(dir)[2..], [format!("Set `min.insync.replicas=2` {expected}")]);
     }
 }
 
-fn no_step_names_an_example_topic(place: &Place) {
-    let said = drill(place, &[("server.properties", "num.partitions=2\n")]).ended(1);
-    said.prints("an example of a new topic")
+fn no_step_names_an_example_topic(dir: &TestDir) {
+    let output = drill(dir, &[("server.properties", "num.partitions=2\n")]).ended(1);
+    output
+        .prints("an example of a new topic")
         .prints("the example topic events");
-    let page = place.text("out/runbook.md");
+    let page = dir.text("out/runbook.md");
     let (cautions, steps) = page.split_once("## Before you start").unwrap();
     assert!(
         cautions.contains("`events` is an example") && !steps.contains("events"),
@@ -105,117 +107,106 @@ fn no_step_names_an_example_topic(place: &Place) {
     assert!(steps.contains("+default.replication.factor=3"), "{page}");
 }
 
-fn an_assumed_value_is_asked_for(place: &Place) {
+fn an_assumed_value_is_asked_for(dir: &TestDir) {
     let files = [
         ("server.properties", "process.roles=broker\n"),
         ("orders.properties", "segment.ms=60000\n"),
     ];
-    drill(place, &files)
-        .ended(1)
-        .prints("orders: one replica (assumed from");
-    let page = place.text("out/runbook.md");
+    drill(dir, &files).ended(1).prints("orders: one replica (assumed from");
+    let page = dir.text("out/runbook.md");
     assert!(page.contains("--describe --topic=orders` shows it"), "{page}");
-    assert!(steps(place).iter().all(|step| !step.contains("orders")), "{page}");
+    assert!(steps(dir).iter().all(|step| !step.contains("orders")), "{page}");
 
-    drill(place, &[files[0], ("topics.txt", &described("orders", "1", ""))]).ended(1);
-    assert!(steps(place).contains(&"Give `orders` 3 replicas".to_owned()));
+    drill(dir, &[files[0], ("topics.txt", &described("orders", "1", ""))]).ended(1);
+    assert!(steps(dir).contains(&"Give `orders` 3 replicas".to_owned()));
 }
 
-fn a_throttle_is_removed_before_a_restart(place: &Place) {
+fn a_throttle_is_removed_before_a_restart(dir: &TestDir) {
     let brokers = "Dynamic configs for broker 1 are:\n  leader.replication.throttled.rate=1024 sensitive=false \
                    synonyms={DYNAMIC_BROKER_CONFIG:leader.replication.throttled.rate=1024}\n";
     let topics = described("orders", "1,2,3", "min.insync.replicas=2");
     let server = "process.roles=broker\nbroker.session.timeout.ms=60000\n";
-    let said = drill(
-        place,
+    let output = drill(
+        dir,
         &[
             ("server.properties", server),
             ("topics.txt", &topics),
             ("brokers.txt", brokers),
         ],
     );
-    said.prints("risk: a replication throttle of 1,024 B/s");
-    let steps = steps(place);
+    output.prints("risk: a replication throttle of 1,024 B/s");
+    let steps = steps(dir);
     assert!(steps[0].contains("throttle"), "{steps:?}");
-    // The default is weak too, although no topic has it.
+    // The default replication factor is weak too, although no topic uses it.
     assert!(steps[2].contains("broker.session.timeout.ms=9000") && steps[2].contains("default.replication.factor=3"));
-    let page = place.text("out/runbook.md");
+    let page = dir.text("out/runbook.md");
     assert!(page.find("**Not checked:**").unwrap() < page.find("## Step").unwrap());
 }
 
-fn a_patch_applies_in_a_folder_of_a_repository(place: &Place) {
+fn a_patch_applies_in_a_folder_of_a_repository(dir: &TestDir) {
     let run = |folder: &str, command: &str| {
-        Said::by(
-            Command::new("sh")
-                .args(["-c", command])
-                .current_dir(place.0.join(folder)),
-        )
-        .ended(0)
+        CommandOutput::by(Command::new("sh").args(["-c", command]).current_dir(dir.0.join(folder))).ended(0)
     };
     let file = "my cluster/server.properties";
-    place.write(file, "default.replication.factor=3\nmin.insync.replicas=3\n");
-    place.write("ci/keep", "");
+    dir.write(file, "default.replication.factor=3\nmin.insync.replicas=3\n");
+    dir.write("ci/keep", "");
     run(".", "git init --quiet");
     let trial = |arguments: &[&str]| {
-        let mut command = place.command("");
-        Said::by(
+        let mut command = dir.command("");
+        CommandOutput::by(
             command
                 .args(arguments)
-                .current_dir(place.0.join("ci"))
+                .current_dir(dir.0.join("ci"))
                 .env("TRIAL_STAND_IN", "real"),
         )
     };
     trial(&["init", "trial/s.toml", "--from", &format!("../{file}")]).ended(0);
-    place
-        .real("drill ci/trial/s.toml --only broker-crash --out out")
-        .ended(1);
-    let page = place.text("out/runbook.md");
+    dir.real("drill ci/trial/s.toml --only broker-crash --out out").ended(1);
+    let page = dir.text("out/runbook.md");
     run("out", page.lines().find(|line| line.starts_with("git ")).unwrap());
-    assert_eq!(
-        place.text(file),
-        "default.replication.factor=3\nmin.insync.replicas=2\n"
-    );
+    assert_eq!(dir.text(file), "default.replication.factor=3\nmin.insync.replicas=2\n");
 
-    std::fs::remove_file(place.0.join(file)).unwrap();
-    place.real("report out").ended(1);
-    assert!(place.text("out/runbook.md").contains("There is no patch"));
-    assert!(!place.0.join("out/runbook/files.patch").exists());
+    std::fs::remove_file(dir.0.join(file)).unwrap();
+    dir.real("report out").ended(1);
+    assert!(dir.text("out/runbook.md").contains("There is no patch"));
+    assert!(!dir.0.join("out/runbook/files.patch").exists());
 }
 
-fn a_weak_transaction_log_is_not_blamed_on_a_topic(place: &Place) {
+fn a_weak_transaction_log_is_not_blamed_on_a_topic(dir: &TestDir) {
     let with = |clicks: &str| {
         let topics =
             described("clicks", "1,2,3", clicks) + &described("__transaction_state", "1,2", "min.insync.replicas=2");
-        drill(place, &[("topics.txt", &topics)]).ended(1)
+        drill(dir, &[("topics.txt", &topics)]).ended(1)
     };
     with("min.insync.replicas=2").prints("failed: __transaction_state did not survive");
     with("min.insync.replicas=3").prints("failed: __transaction_state, clicks");
 }
 
-fn an_ordinary_cluster_takes_thirty_lines(place: &Place) {
+fn an_ordinary_cluster_takes_thirty_lines(dir: &TestDir) {
     let topics = [
         ("orders", "replicas: 1"),
         ("audit", "replicas: 3, config: { min.insync.replicas: 3 }"),
     ];
-    place.write("kafka.yaml", &strimzi("offsets.topic.replication.factor: 1", &topics));
-    place.real("init s.toml --from kafka.yaml").ended(0);
-    let said = place.real("drill s.toml --out out").ended(1);
+    dir.write("kafka.yaml", &strimzi("offsets.topic.replication.factor: 1", &topics));
+    dir.real("init s.toml --from kafka.yaml").ended(0);
+    let output = dir.real("drill s.toml --out out").ended(1);
     assert!(
-        said.out.lines().count() + said.err.lines().count() <= 30,
+        output.out.lines().count() + output.err.lines().count() <= 30,
         "{}{}",
-        said.err,
-        said.out
+        output.err,
+        output.out
     );
-    said.prints("orders: one replica")
+    output
+        .prints("orders: one replica")
         .prints("audit: min.insync.replicas=3");
-    said.prints("as in every Kafka cluster").prints("more in `--verbose`");
-    assert!(place.real("merge out --verbose").ended(1).out.lines().count() > 50);
+    output.prints("as in every Kafka cluster").prints("more in `--verbose`");
+    assert!(dir.real("merge out --verbose").ended(1).out.lines().count() > 50);
 
-    let page = place.text("out/index.html");
+    let page = dir.text("out/index.html");
     assert!(page.find("Risks that no trial shows").unwrap() < page.find("</header>").unwrap());
 }
 
-fn each_file_of_a_folder_is_read_or_named(place: &Place) {
+fn each_file_of_a_folder_is_read_or_named(dir: &TestDir) {
     let fenced = format!("# Our topics\n\n```\n{}```\n", described("orders", "1,2,3", ""));
     let logged = "2027-01-04T10:15:00.1234567Z INFO ProducerConfig values: \n2027-01-04T10:15:00.1234567Z \tacks = 1\n";
     for (path, text) in [
@@ -229,11 +220,11 @@ fn each_file_of_a_folder_is_read_or_named(place: &Place) {
         ("application-prod.yml", "spring.kafka.producer.acks: 0\n"),
         ("logo.svg", "<svg/>\n"),
     ] {
-        place.write(&format!("repo/{path}"), text);
+        dir.write(&format!("repo/{path}"), text);
     }
-    let said = place.real("init s.toml --from repo").ended(0);
-    said.prints("skipped 1 file without Kafka's settings: repo/logo.svg");
-    let scenario = place.text("s.toml");
+    let output = dir.real("init s.toml --from repo").ended(0);
+    output.prints("skipped 1 file without Kafka's settings: repo/logo.svg");
+    let scenario = dir.text("s.toml");
     assert!(
         scenario.contains("name = \"orders\"") && scenario.contains("\"acks\" = 1"),
         "{scenario}"
@@ -245,13 +236,13 @@ fn each_file_of_a_folder_is_read_or_named(place: &Place) {
     }
 }
 
-fn a_weak_setting_is_read_or_named_wherever_it_stands(place: &Place) {
+fn a_weak_setting_is_read_or_named_wherever_it_stands(dir: &TestDir) {
     let service =
         |keys: &str| format!("services:\n  kafka:\n    image: apache/kafka\n  app:\n    image: app\n    {keys}\n");
     let sound = "environment: { SPRING_KAFKA_PRODUCER_ACKS: all }";
     let cluster = strimzi("", &[("orders", "replicas: 1")]);
     let config_map = "---\nkind: ConfigMap\ndata: { spring.kafka.producer.acks: 0 }\n";
-    let own_key = "spring.kafka.producer.acks=all\napp.kafka.acks=0\n";
+    let app_key = "spring.kafka.producer.acks=all\napp.kafka.acks=0\n";
     let running = described("orders", "1,2,3", "");
     let extending =
         "services:\n  app:\n    extends: { file: base/base.yml, service: app }\n  kafka:\n    image: apache/kafka\n";
@@ -332,7 +323,7 @@ fn a_weak_setting_is_read_or_named_wherever_it_stands(place: &Place) {
             &[("k.yaml", &(cluster.clone() + config_map))],
             "left out this ConfigMap",
         ),
-        (&[("application.properties", own_key)], "left out app.kafka.acks"),
+        (&[("application.properties", app_key)], "left out app.kafka.acks"),
         (
             &[("k.yaml", &cluster), ("topics.txt", &running)],
             "left out its replication factor of 1",
@@ -351,17 +342,17 @@ fn a_weak_setting_is_read_or_named_wherever_it_stands(place: &Place) {
     ];
     for (number, (files, expected)) in cases.into_iter().enumerate() {
         for (path, text) in files {
-            place.write(&format!("{number}/in/{path}"), text);
+            dir.write(&format!("{number}/in/{path}"), text);
         }
-        if place.0.join(format!("{number}/shared")).exists() {
+        if dir.0.join(format!("{number}/shared")).exists() {
             let linked = Command::new("ln")
                 .args(["-s", "../shared", &format!("{number}/in")])
-                .current_dir(&place.0)
+                .current_dir(&dir.0)
                 .status();
             assert!(linked.unwrap().success());
         }
-        place.real(&format!("init {number}.toml --from {number}/in")).ended(0);
-        let scenario = place
+        dir.real(&format!("init {number}.toml --from {number}/in")).ended(0);
+        let scenario = dir
             .text(&format!("{number}.toml"))
             .replace("\"0\"", "0")
             .replace("\"1\"", "1")
@@ -369,15 +360,15 @@ fn a_weak_setting_is_read_or_named_wherever_it_stands(place: &Place) {
         assert!(scenario.contains(expected), "{expected}: {scenario}");
     }
     let near_miss = "spring.kafka.producer.acks=${app.kafka.acks}\napp.kafka.acks=1\ncassandra.replication-factor=1\n";
-    place.write(
+    dir.write(
         "app/src/main/application.properties",
         &format!("{near_miss}spring.kafka.listener.ack-mode=record\n"),
     );
-    place.write(
+    dir.write(
         "app/src/test/application.properties",
         "spring.kafka.producer.retries=7\n",
     );
-    place.real("init s.toml --from app").ended(0);
-    assert!(!place.text("s.toml").contains("retries"));
-    assert!(!place.text("s.toml").contains("not_checked ="));
+    dir.real("init s.toml --from app").ended(0);
+    assert!(!dir.text("s.toml").contains("retries"));
+    assert!(!dir.text("s.toml").contains("not_checked ="));
 }

@@ -1,11 +1,11 @@
-//! What `trial run` says about trials that pass: how briefly, and with which causes.
+//! Tests the output of `trial run` for passing trials: its length, and the causes that it reports.
 
 use std::fs;
 
 use serde_json::Value;
 
 use crate::Test;
-use crate::place::{Place, unwrapped};
+use crate::test_dir::{TestDir, unwrapped};
 
 pub const TESTS: &[(&str, Test)] = tests![
     a_passing_scenario_gets_the_short_form_unless_more_is_asked_for,
@@ -22,7 +22,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_merge_keeps_warnings_and_nondeterminism,
 ];
 
-/// What the table, the JSON line, the record and a replay say of seed 0 of a scenario.
+/// The four outputs for seed 0 of a scenario: the table, the JSON line, the stored record and the replay.
 struct Results {
     table: String,
     line: Value,
@@ -30,22 +30,22 @@ struct Results {
     replay: String,
 }
 
-fn run(place: &Place, scenario: &str) -> Results {
-    place.write("case.toml", scenario);
-    let said = place
+fn run(dir: &TestDir, scenario: &str) -> Results {
+    dir.write("case.toml", scenario);
+    let output = dir
         .real("run case.toml --seed 0 --json --verify-every 1 --out out --no-strict")
         .ended(0);
-    let record = fs::read(place.0.join("out/case/0/record.json")).expect("a record");
+    let record = fs::read(dir.0.join("out/case/0/record.json")).expect("a record");
     Results {
-        line: said.json().remove(0),
-        table: said.err,
+        line: output.json().remove(0),
+        table: output.err,
         record: serde_json::from_slice(&record).expect("JSON"),
-        replay: place.real("replay case.toml --seed 0").ended(0).out,
+        replay: dir.real("replay case.toml --seed 0").ended(0).out,
     }
 }
 
 impl Results {
-    /// A field that the JSON line and the record must agree on.
+    /// Returns a field, after asserting that the JSON line and the record agree on it.
     #[track_caller]
     fn field(&self, name: &str) -> &Value {
         assert_eq!(self.line[name], self.record[name]);
@@ -59,11 +59,11 @@ impl Results {
     }
 }
 
-fn a_passing_scenario_gets_the_short_form_unless_more_is_asked_for(place: &Place) {
-    place.scenario("a", "may-lose", "measures = [{ that = \"failed()\", below = 1 }]");
-    place.scenario("b", "nothing", "");
+fn a_passing_scenario_gets_the_short_form_unless_more_is_asked_for(dir: &TestDir) {
+    dir.scenario("a", "may-lose", "measures = [{ that = \"failed()\", below = 1 }]");
+    dir.scenario("b", "nothing", "");
     let rows = |arguments: &str| -> Vec<String> {
-        let out = place.trial(arguments).ended(0).out;
+        let out = dir.trial(arguments).ended(0).out;
         out.lines()
             .skip(2)
             .take_while(|line| !line.is_empty())
@@ -71,7 +71,8 @@ fn a_passing_scenario_gets_the_short_form_unless_more_is_asked_for(place: &Place
             .collect()
     };
     let brief = rows("run scenarios");
-    // Each scenario has its figures, its lesson and its failed sends. The first also has an anomaly.
+    // Each scenario has lines for its figures, its `teaches` text and its failed sends. The first also has a line for
+    // an anomaly.
     assert_eq!(brief.len(), 7, "{brief:#?}");
     assert_eq!(brief[1], "    may-lose");
     assert!(
@@ -85,17 +86,17 @@ fn a_passing_scenario_gets_the_short_form_unless_more_is_asked_for(place: &Place
     }
 }
 
-fn a_run_ends_with_the_page_to_open(place: &Place) {
-    place.draw_plots();
-    place.scenario("alone", "nothing", "");
-    let said = place.trial("run scenarios --out out").ended(0);
-    assert_eq!(said.last_line(), "report to open: out/alone/0/report.html");
+fn a_run_ends_with_the_page_to_open(dir: &TestDir) {
+    dir.draw_plots();
+    dir.scenario("alone", "nothing", "");
+    let output = dir.trial("run scenarios --out out").ended(0);
+    assert_eq!(output.last_line(), "report to open: out/alone/0/report.html");
     for (name, compare) in [("a", "few"), ("b", "few"), ("c", "many"), ("d", "many"), ("e", "many")] {
-        place.scenario(name, "nothing", &format!("compare = \"{compare}\""));
+        dir.scenario(name, "nothing", &format!("compare = \"{compare}\""));
     }
-    let said = place.trial("run scenarios --out out").ended(0);
-    assert_eq!(said.last_line(), "all results: out/index.html");
-    let index = fs::read_to_string(place.0.join("out/index.html")).expect("an index");
+    let output = dir.trial("run scenarios --out out").ended(0);
+    assert_eq!(output.last_line(), "all results: out/index.html");
+    let index = fs::read_to_string(dir.0.join("out/index.html")).expect("an index");
     for shown in [
         "alt=\"Comparison: few\"",
         "alt=\"Comparison: many\"",
@@ -103,52 +104,56 @@ fn a_run_ends_with_the_page_to_open(place: &Place) {
     ] {
         assert!(index.contains(shown), "{shown}");
     }
-    assert!(place.0.join("out/compare-many.svg").is_file());
+    assert!(dir.0.join("out/compare-many.svg").is_file());
     // A sweep that passes keeps no trial, and names no report.
-    let said = place.trial("run scenarios --seeds 0..2 --out out").ended(0);
-    assert!(!said.out.contains("report.html"), "{}", said.out);
+    let output = dir.trial("run scenarios --seeds 0..2 --out out").ended(0);
+    assert!(!output.out.contains("report.html"), "{}", output.out);
 }
 
-/// The first command of the README.
-fn the_tour_is_short_and_small(place: &Place) {
-    place.draw_plots();
-    let said = place.real("run --shipped tour --out out").ended(0);
-    // Lines of progress depend on the machine's speed: one every ten seconds.
-    let errors = said.err.lines().filter(|line| !line.contains(" trials, "));
-    assert_eq!(errors.count(), 0, "{}", said.err);
-    let figures = said.out.matches("\n    throughput ").count();
-    assert_eq!(figures, 16, "one line of figures per scenario: {}", said.out);
+/// Runs the first command of the README.
+fn the_tour_is_short_and_small(dir: &TestDir) {
+    dir.draw_plots();
+    let output = dir.real("run --shipped tour --out out").ended(0);
+    // Ignore progress lines. One is printed every ten seconds, so their number depends on the machine's speed.
+    let errors = output.err.lines().filter(|line| !line.contains(" trials, "));
+    assert_eq!(errors.count(), 0, "{}", output.err);
+    let figures = output.out.matches("\n    throughput ").count();
+    assert_eq!(figures, 16, "one line of figures per scenario: {}", output.out);
     for price in ["records by sessions (salting)", "records in clicks (backpressure)"] {
-        assert!(said.out.contains(price), "{}", said.out);
+        assert!(output.out.contains(price), "{}", output.out);
     }
-    let size = |file: &String| fs::metadata(place.0.join(file)).expect("a file").len();
-    let bytes: u64 = place.files().iter().map(size).sum();
+    let size = |file: &String| fs::metadata(dir.0.join(file)).expect("a file").len();
+    let bytes: u64 = dir.files().iter().map(size).sum();
     assert!(bytes < 30_000_000, "{bytes} bytes");
     let ending =
         "all results: out/index.html\npassed; 39 requirements met; 54 records lost, 5,059 skipped, 30 duplicated\n";
-    assert!(said.out.ends_with(ending), "{}", said.out);
-    let index = fs::read_to_string(place.0.join("out/index.html")).expect("an index");
+    assert!(output.out.ends_with(ending), "{}", output.out);
+    let index = fs::read_to_string(dir.0.join("out/index.html")).expect("an index");
     assert!(index.contains("<h2>Comparisons</h2>"));
     assert!(index.contains("With acks=1, the same crash loses") && index.contains("(shows lost-write)"));
-    assert!(said.out.lines().all(|line| line.chars().count() <= 120), "{}", said.out);
     assert!(
-        said.out.contains("\n    With acks=1, the same crash loses"),
+        output.out.lines().all(|line| line.chars().count() <= 120),
         "{}",
-        said.out
+        output.out
     );
     assert!(
-        said.out.contains("sessions cannot keep up") && !said.out.contains("search cannot keep up"),
+        output.out.contains("\n    With acks=1, the same crash loses"),
         "{}",
-        said.out
+        output.out
     );
-    let (_, exactly_once) = said.out.split_once("13-exactly-once").expect("its row");
+    assert!(
+        output.out.contains("sessions cannot keep up") && !output.out.contains("search cannot keep up"),
+        "{}",
+        output.out
+    );
+    let (_, exactly_once) = output.out.split_once("13-exactly-once").expect("its row");
     let (exactly_once, _) = exactly_once.split_once("14-scale-out").expect("the next row");
     assert!(!unwrapped(exactly_once).contains("at least once"), "{exactly_once}");
 }
 
-fn failed_sends_state_their_cause(place: &Place) {
+fn failed_sends_state_their_cause(dir: &TestDir) {
     let results = run(
-        place,
+        dir,
         r#"duration = "10s"
         topics = [{ name = "events" }]
         producers = [{ name = "app", topic = "events", rate = 20 }]
@@ -161,9 +166,9 @@ fn failed_sends_state_their_cause(place: &Place) {
     results.prints("message.timestamp.after.max.ms");
 }
 
-fn failed_commits_state_their_cause(place: &Place) {
+fn failed_commits_state_their_cause(dir: &TestDir) {
     let results = run(
-        place,
+        dir,
         r#"duration = "100s"
         cluster = { config = { "offsets.topic.replication.factor" = 1, "offsets.topic.num.partitions" = 1 } }
         topics = [{ name = "orders" }]
@@ -180,9 +185,9 @@ fn failed_commits_state_their_cause(place: &Place) {
     }
 }
 
-fn a_consumer_that_received_nothing_is_reported(place: &Place) {
+fn a_consumer_that_received_nothing_is_reported(dir: &TestDir) {
     let results = run(
-        place,
+        dir,
         r#"duration = "10s"
         topics = [{ name = "events" }, { name = "unused" }]
         producers = [{ name = "app", topic = "events", rate = 10, stop = "3s" }]
@@ -195,15 +200,14 @@ fn a_consumer_that_received_nothing_is_reported(place: &Place) {
     let sentence = "nothing was consumed by late, although records were sent";
     assert_eq!(*results.field("untested"), serde_json::json!([sentence]));
     assert!(results.replay.contains(sentence), "{}", results.replay);
-    place
-        .real("run case.toml --seeds 0..2 --verbose")
+    dir.real("run case.toml --seeds 0..2 --verbose")
         .ended(0)
         .prints(sentence);
 }
 
-fn notes_on_the_scenario_are_reported(place: &Place) {
+fn notes_on_the_scenario_are_reported(dir: &TestDir) {
     let results = run(
-        place,
+        dir,
         r#"duration = "5s"
         topics = [{ name = "a", config = { "segment.bytes" = 50000 } }, { name = "b" }]
         producers = [{ name = "app", topics = ["a", "b"], rate = 10 }]
@@ -211,8 +215,8 @@ fn notes_on_the_scenario_are_reported(place: &Place) {
         workers = [{ name = "billing", topics = ["a"] }]"#,
     );
     let notes = results.field("notes").as_array().expect("notes");
-    place.write("other.toml", "duration = \"1s\"\ntopics = [{ name = \"a\" }]");
-    let brief = place.trial("run case.toml other.toml").ended(2).out;
+    dir.write("other.toml", "duration = \"1s\"\ntopics = [{ name = \"a\" }]");
+    let brief = dir.trial("run case.toml other.toml").ended(2).out;
     for subject in ["is a choice", "Kafka refuses `segment.bytes`"] {
         let note = notes
             .iter()
@@ -224,10 +228,10 @@ fn notes_on_the_scenario_are_reported(place: &Place) {
     }
 }
 
-fn compression_is_reported(place: &Place) {
+fn compression_is_reported(dir: &TestDir) {
     let batches = |config: &str| {
         let results = run(
-            place,
+            dir,
             &format!(
                 r#"duration = "5s"
                 topics = [{{ name = "logs", partitions = 1 }}]
@@ -257,10 +261,10 @@ fn compression_is_reported(place: &Place) {
 }
 
 /// The truncation comes long before the loss shows.
-fn the_headline_is_the_earliest_finding(place: &Place) {
+fn the_headline_is_the_earliest_finding(dir: &TestDir) {
     let arguments = "run shipped:durability/two-elections --seed 0 --quirk truncate-to-high-watermark --json";
-    let said = place.real(arguments).ended(1);
-    let line = said.json().remove(0);
+    let output = dir.real(arguments).ended(1);
+    let line = output.json().remove(0);
     let findings = line["findings"].as_array().expect("findings");
     let violations = findings.iter().filter(|finding| finding["ruling"] == "violation");
     let time = |finding: &&Value| finding["time_ns"].as_u64();
@@ -269,14 +273,14 @@ fn the_headline_is_the_earliest_finding(place: &Place) {
     let signature = line["signature"].as_str().expect("a signature");
     assert_eq!(signature.split(':').next(), earliest["check"].as_str());
     assert!(
-        said.err.contains("lost-write"),
+        output.err.contains("lost-write"),
         "what it cost is shown too: {}",
-        said.err
+        output.err
     );
 }
 
-/// The record's number and the times change whenever the simulation does.
-fn the_manual_follows_a_lost_record(place: &Place) {
+/// Checks the manual's example, whose record number and times change whenever the simulation does.
+fn the_manual_follows_a_lost_record(dir: &TestDir) {
     let manual = include_str!("../../../docs/hunting.md");
     let (_, section) = manual.split_once("## Replaying a failure").expect("the section");
     let (section, _) = section.split_once("\n## ").expect("the next section");
@@ -284,20 +288,23 @@ fn the_manual_follows_a_lost_record(place: &Place) {
     assert_eq!(examples.len(), 2);
     for example in examples {
         let mut lines = example.lines().take_while(|line| *line != "```");
-        let said = place.real(lines.next().expect("a command")).ended(1);
+        let output = dir.real(lines.next().expect("a command")).ended(1);
         for line in lines.filter(|line| *line != "…") {
-            assert!(said.out.contains(line), "no `{line}` in\n{}", said.out);
+            assert!(output.out.contains(line), "no `{line}` in\n{}", output.out);
         }
     }
 }
 
-fn a_merge_keeps_warnings_and_nondeterminism(place: &Place) {
-    place.scenario("a", "silent differs-by-process", "");
-    place.trial("run scenarios --seeds 0..2 --out one").ended(0);
-    place
-        .trial("run scenarios --seeds 2..4 --out two --verify-every 2")
+fn a_merge_keeps_warnings_and_nondeterminism(dir: &TestDir) {
+    dir.scenario("a", "silent differs-by-process", "");
+    dir.trial("run scenarios --seeds 0..2 --out one").ended(0);
+    dir.trial("run scenarios --seeds 2..4 --out two --verify-every 2")
         .ended(3);
-    let said = place.trial("merge one two --verbose").ended(3);
-    assert!(said.err.contains("a, seed 2 is not deterministic"), "{}", said.err);
-    assert!(said.out.contains("warning: a: no send was promised"), "{}", said.out);
+    let output = dir.trial("merge one two --verbose").ended(3);
+    assert!(output.err.contains("a, seed 2 is not deterministic"), "{}", output.err);
+    assert!(
+        output.out.contains("warning: a: no send was promised"),
+        "{}",
+        output.out
+    );
 }

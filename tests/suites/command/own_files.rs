@@ -1,10 +1,10 @@
-//! A command replaces only what Trial wrote and nobody edited, and never its baseline with a worse result.
+//! A command overwrites only unedited files that Trial wrote, and never replaces its baseline with a worse result.
 
 use std::fs::{self, File};
 use std::path::Path;
 
 use crate::Test;
-use crate::place::{Place, Said};
+use crate::test_dir::{CommandOutput, TestDir};
 
 pub const TESTS: &[(&str, Test)] = tests![
     own_files_are_refused_before_any_trial,
@@ -20,10 +20,10 @@ pub const TESTS: &[(&str, Test)] = tests![
 const ONE_REPLICA: &str = "topics = [{ name = 'payments', partitions = 2, replicas = [[1], [2]] }]
     producers = [{ name = 'api', topic = 'payments', rate = 4 }]";
 
-fn own_files_are_refused_before_any_trial(place: &Place) {
-    place.draw_plots();
-    place.scenario("a", "passes", "seeds = '0..1'");
-    place.trial("run scenarios --no-plots --out stored").ended(0);
+fn own_files_are_refused_before_any_trial(dir: &TestDir) {
+    dir.draw_plots();
+    dir.scenario("a", "passes", "seeds = '0..1'");
+    dir.trial("run scenarios --no-plots --out stored").ended(0);
     for (command, file) in [
         ("run scenarios --out out", "out/index.html"),
         ("run scenarios --out out", "out/summary.md"),
@@ -44,52 +44,51 @@ fn own_files_are_refused_before_any_trial(place: &Place) {
         ("report stored --openmetrics b.txt", "b.txt"),
         ("capacity scenarios/a.toml --out out", "out/a.svg"),
     ] {
-        place.write(file, "mine");
-        let said = place.trial(command).ended(64);
+        dir.write(file, "mine");
+        let output = dir.trial(command).ended(64);
         assert!(
-            said.err.contains(file) && said.out.lines().count() <= 1,
+            output.err.contains(file) && output.out.lines().count() <= 1,
             "{command}: {}{}",
-            said.out,
-            said.err
+            output.out,
+            output.err
         );
-        assert_eq!(place.text(file), "mine");
-        fs::remove_file(place.0.join(file)).unwrap();
+        assert_eq!(dir.text(file), "mine");
+        fs::remove_file(dir.0.join(file)).unwrap();
     }
 }
 
-fn own_files_include_edited_outputs(place: &Place) {
-    place.scenario("a", "passes", "seeds = '0..1'");
+fn own_files_include_edited_outputs(dir: &TestDir) {
+    dir.scenario("a", "passes", "seeds = '0..1'");
     let run = "run scenarios --out out --junit junit.xml";
     for file in ["out/summary.md", "out/a/0/scenario.toml", "junit.xml"] {
-        place.trial(run).ended(0);
-        let edited = place.text(file) + "\n";
-        place.write(file, &edited);
-        place
-            .trial(run)
+        dir.trial(run).ended(0);
+        let edited = dir.text(file) + "\n";
+        dir.write(file, &edited);
+        dir.trial(run)
             .ended(64)
             .prints("has changed since Trial wrote it; move or delete it");
-        assert_eq!(place.text(file), edited);
-        assert!(!place.0.join("out/summary.json").exists());
-        fs::remove_file(place.0.join(file)).unwrap();
+        assert_eq!(dir.text(file), edited);
+        assert!(!dir.0.join("out/summary.json").exists());
+        fs::remove_file(dir.0.join(file)).unwrap();
     }
 
-    // Nobody chose the folder of a sweep, so it takes another.
+    // The user did not choose this sweep's folder, so Trial picks another one instead of failing.
     let sweep = "run scenarios --seeds 0..2 --keep";
-    place.trial(sweep).ended(0);
-    let file = fs::canonicalize(place.0.join("trial-runs/latest/a/0/scenario.toml")).unwrap();
+    dir.trial(sweep).ended(0);
+    let file = fs::canonicalize(dir.0.join("trial-runs/latest/a/0/scenario.toml")).unwrap();
     fs::write(&file, "mine").unwrap();
-    place.trial(sweep).ended(0);
+    dir.trial(sweep).ended(0);
     assert_eq!(fs::read_to_string(file).unwrap(), "mine");
 }
 
-fn own_files_stay_beside_a_trial_that_is_replaced(place: &Place) {
-    place.scenario("a", "passes", "seeds = '0..1'");
-    place.write("out/a/0/notes.txt", "mine");
-    place.trial("run scenarios --out out").ended(0);
-    place.trial("report out --csv").ended(0);
-    place.trial("run scenarios --out out").ended(0);
-    assert_eq!(place.text("out/a/0/notes.txt"), "mine");
-    assert!(place.0.join("out/a/0/record.json").exists() && !place.0.join("out/a/0/series.csv").exists());
+fn own_files_stay_beside_a_trial_that_is_replaced(dir: &TestDir) {
+    dir.scenario("a", "passes", "seeds = '0..1'");
+    dir.write("out/a/0/notes.txt", "mine");
+    dir.trial("run scenarios --out out").ended(0);
+    dir.trial("report out --csv").ended(0);
+    dir.trial("run scenarios --out out").ended(0);
+    assert_eq!(dir.text("out/a/0/notes.txt"), "mine");
+    assert!(dir.0.join("out/a/0/record.json").exists() && !dir.0.join("out/a/0/series.csv").exists());
 }
 
 fn remove_checksums(folder: &Path) {
@@ -98,9 +97,10 @@ fn remove_checksums(folder: &Path) {
     }
 }
 
-/// Older releases wrote none, and CI artifacts leave them out. The second round differs, so it must replace each file.
-fn own_files_do_not_include_outputs_without_checksums(place: &Place) {
-    place.draw_plots();
+/// Older releases wrote no checksums, and CI artifacts leave them out. The second round has different results, so it
+/// must replace each file.
+fn own_files_do_not_include_outputs_without_checksums(dir: &TestDir) {
+    dir.draw_plots();
     for rate in [5, 6] {
         let scenario = format!(
             "duration = '8s'
@@ -109,7 +109,7 @@ fn own_files_do_not_include_outputs_without_checksums(place: &Place) {
             producers = [{{ name = 'shop', topic = 'orders', rate = {rate} }}]
             faults = [{{ at = '6s', for = '1s', wipe = 'broker 1' }}]"
         );
-        place.write("shop.toml", &scenario);
+        dir.write("shop.toml", &scenario);
         for command in [
             "run shop.toml --seeds 0..2 --keep-at-most 1 --out out --junit junit.xml",
             "report out --csv --perfetto --openmetrics metrics.txt --baseline out",
@@ -117,53 +117,46 @@ fn own_files_do_not_include_outputs_without_checksums(place: &Place) {
             "shrink shop.toml --seed 0 --for 1s --no-plots --out shrunk --to small.toml",
             "hunt shop.toml --trials 1 --no-shrink --no-plots --out hunt",
         ] {
-            place.real(command).ended(1);
-            remove_checksums(&place.0);
+            dir.real(command).ended(1);
+            remove_checksums(&dir.0);
         }
     }
 }
 
-fn own_files_do_not_include_standard_output(place: &Place) {
-    place.scenario("a", "passes", "seeds = '0..1'");
-    // A mistake would replace this link, and not the system's.
-    std::os::unix::fs::symlink("/dev/stdout", place.0.join("stdout")).unwrap();
+fn own_files_do_not_include_standard_output(dir: &TestDir) {
+    dir.scenario("a", "passes", "seeds = '0..1'");
+    // Use a link of our own, so that a bug would replace that link and not `/dev/stdout`.
+    std::os::unix::fs::symlink("/dev/stdout", dir.0.join("stdout")).unwrap();
     let run = "run scenarios --junit stdout --markdown stdout";
-    let piped = place.trial(run).ended(0).out;
-    Said::by(place.command(run).stdout(File::create(place.0.join("log")).unwrap())).ended(0);
-    for printed in [piped, place.text("log")] {
+    let piped = dir.trial(run).ended(0).out;
+    CommandOutput::by(dir.command(run).stdout(File::create(dir.0.join("log")).unwrap())).ended(0);
+    for printed in [piped, dir.text("log")] {
         let parts = ["1 scenario, 1 trial", "<?xml", "</testsuites>", "## trial"].map(|part| printed.find(part));
         assert!(parts[0].is_some() && parts.is_sorted(), "{printed}");
     }
-    assert!(place.0.join("stdout").is_symlink());
+    assert!(dir.0.join("stdout").is_symlink());
 }
 
-fn own_files_include_earlier_runbooks(place: &Place) {
-    place.write("weak.toml", ONE_REPLICA);
-    let drill = |only: &str| place.real(&format!("drill weak.toml --only {only} --out out"));
-    let earlier = || {
-        Vec::from_iter(
-            place
-                .files()
-                .into_iter()
-                .filter(|file| file.starts_with("out/earlier/")),
-        )
-    };
+fn own_files_include_earlier_runbooks(dir: &TestDir) {
+    dir.write("weak.toml", ONE_REPLICA);
+    let drill = |only: &str| dir.real(&format!("drill weak.toml --only {only} --out out"));
+    let earlier = || Vec::from_iter(dir.files().into_iter().filter(|file| file.starts_with("out/earlier/")));
     drill("disk-loss").ended(1);
-    place.real("report out").ended(1);
+    dir.real("report out").ended(1);
     assert_eq!(earlier(), [""; 0]);
 
-    let page = place.text("out/runbook.md") + "Step 1 is done.\n";
-    place.write("out/runbook.md", &page);
-    let texts = ["runbook.md", "runbook/step-1-undo-1.json", "cured.toml"]
-        .map(|file| (file, place.text(&format!("out/{file}"))));
-    remove_checksums(&place.0.join("out/runbook"));
+    let page = dir.text("out/runbook.md") + "Step 1 is done.\n";
+    dir.write("out/runbook.md", &page);
+    let texts =
+        ["runbook.md", "runbook/step-1-undo-1.json", "cured.toml"].map(|file| (file, dir.text(&format!("out/{file}"))));
+    remove_checksums(&dir.0.join("out/runbook"));
     drill("no-failure").prints("the earlier runbook is now in out/earlier/2");
     for (file, text) in texts {
         let kept = earlier().into_iter().find(|kept| kept.ends_with(file));
-        assert_eq!(place.text(&kept.expect(file)), text);
+        assert_eq!(dir.text(&kept.expect(file)), text);
     }
 
-    // The same runbook is kept once.
+    // An identical runbook is archived only once.
     let counts = [(); 3].map(|()| {
         drill("disk-loss").ended(1);
         earlier().len()
@@ -171,15 +164,15 @@ fn own_files_include_earlier_runbooks(place: &Place) {
     assert!(counts[0] < counts[1] && counts[1] == counts[2], "{counts:?}");
 }
 
-fn own_files_include_the_baseline_of_a_drill(place: &Place) {
+fn own_files_include_the_baseline_of_a_drill(dir: &TestDir) {
     for (flags, baseline) in [
         ("--out known", "known/drill.json"),
         ("--profile ci", "trial-runs/ci"),
         ("", "trial-runs/latest"),
     ] {
         let drill = |text: &str, more: &str| {
-            place.write("shop.toml", text);
-            place.real(&format!(
+            dir.write("shop.toml", text);
+            dir.real(&format!(
                 "drill shop.toml --only broker-crash --no-cures {flags} {more}"
             ))
         };
@@ -197,26 +190,26 @@ fn own_files_include_the_baseline_of_a_drill(place: &Place) {
     }
 }
 
-fn own_files_include_the_baseline_behind_latest(place: &Place) {
+fn own_files_include_the_baseline_behind_latest(dir: &TestDir) {
     let scenario = "duration = '20s'
         topics = [{ name = 'orders' }]
         producers = [{ name = 'shop', topic = 'orders', rate = 20 }]
         workers = [{ name = 'billing', topics = ['orders'], processing = '30ms' }]";
-    place.write("suite/shop.toml", scenario);
-    place.write("suite/other.toml", scenario);
-    let run = |flags: &str| place.real(&format!("run {flags} --baseline trial-runs/latest"));
-    place.real("run suite").ended(0);
+    dir.write("suite/shop.toml", scenario);
+    dir.write("suite/other.toml", scenario);
+    let run = |flags: &str| dir.real(&format!("run {flags} --baseline trial-runs/latest"));
+    dir.real("run suite").ended(0);
     for _ in 0..2 {
         run("suite --set workers.billing.processing=200ms")
             .ended(1)
             .prints("worse");
-        place.real("report").ended(1);
+        dir.real("report").ended(1);
         run("suite --unknown").ended(64);
         run("suite -E shop").ended(2);
     }
     run("suite -E shop --no-strict").ended(0);
     run("suite -E shop").ended(2);
-    // A better run is the next baseline.
+    // A better run becomes the next baseline.
     run("suite --set workers.billing.processing=1ms").ended(0);
     run("suite").ended(1).prints("worse");
 }

@@ -1,4 +1,4 @@
-//! The law that a cure cures: once a runbook's patch is applied to the user's files, their weaknesses are gone.
+//! Cures must work: once a runbook's patch is applied to the user's files, their weaknesses are gone.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::Test;
 use crate::deployments::{Deployment, SECRET};
 use crate::drills::{cells, items};
-use crate::place::{Place, Said, unwrapped};
+use crate::test_dir::{CommandOutput, TestDir, unwrapped};
 
 pub const TESTS: &[(&str, Test)] = tests![
     the_generated_deployments_have_every_weakness,
@@ -26,20 +26,20 @@ const MANY: Range<u64> = 0..60;
 /// Each generated weakness shows in one of these failures.
 const REVEALING: &str = "--only broker-crash,rolling-restart,lost-responses";
 
-fn the_generated_deployments_have_every_weakness(_: &Place) {
+fn the_generated_deployments_have_every_weakness(_: &TestDir) {
     let weaknesses = MANY.flat_map(|seed| Deployment::generate(seed).weaknesses);
     assert_eq!(BTreeSet::from_iter(weaknesses).len(), 13);
 }
 
-fn a_patch_cures_a_few_generated_deployments(_: &Place) {
+fn a_patch_cures_a_few_generated_deployments(_: &TestDir) {
     assert_cured(0..4, REVEALING);
 }
 
-fn a_patch_cures_many_generated_deployments(_: &Place) {
+fn a_patch_cures_many_generated_deployments(_: &TestDir) {
     assert_cured(MANY, "");
 }
 
-fn a_patch_has_no_value_that_needs_more_brokers(place: &Place) {
+fn a_patch_has_no_value_that_needs_more_brokers(dir: &TestDir) {
     let compose = "services:
   kafka:
     image: apache/kafka:4.1.2
@@ -52,18 +52,18 @@ fn a_patch_has_no_value_that_needs_more_brokers(place: &Place) {
     image: apache/kafka:4.1.2
     command: kafka-topics.sh --bootstrap-server kafka:9092 --create --topic orders --replication-factor 1
 ";
-    place.write("compose.yml", compose);
-    place.real("init --from compose.yml").ended(0);
-    place.real("drill scenario.toml --only broker-crash --set producers.0.rate=5 --out out");
-    let runbook = unwrapped(&place.text("out/runbook.md"));
+    dir.write("compose.yml", compose);
+    dir.real("init --from compose.yml").ended(0);
+    dir.real("drill scenario.toml --only broker-crash --set producers.0.rate=5 --out out");
+    let runbook = unwrapped(&dir.text("out/runbook.md"));
     let (_, lacking) = runbook.split_once("**No patch has**").expect(&runbook);
     for change in ["three brokers", "`offsets.topic.replication.factor=3`"] {
         assert!(lacking.contains(change), "{lacking}");
     }
-    assert!(!place.0.join("out/runbook/files.patch").exists());
+    assert!(!dir.0.join("out/runbook/files.patch").exists());
 }
 
-fn a_cure_with_restarts_is_verified_against_a_leader(place: &Place) {
+fn a_cure_with_restarts_is_verified_against_a_leader(dir: &TestDir) {
     let broker = |id| {
         format!(
             "  k{id}:
@@ -75,41 +75,38 @@ fn a_cure_with_restarts_is_verified_against_a_leader(place: &Place) {
 "
         )
     };
-    place.write("compose.yml", &format!("services:\n{}", [1, 2, 3].map(broker).concat()));
-    place.write("producer.properties", "acks=1\n");
-    place
-        .real("init --from compose.yml --from producer.properties --client java")
+    dir.write("compose.yml", &format!("services:\n{}", [1, 2, 3].map(broker).concat()));
+    dir.write("producer.properties", "acks=1\n");
+    dir.real("init --from compose.yml --from producer.properties --client java")
         .ended(0);
     // The brokers' defaults need restarts, after which the broker that crashes must lead again.
-    place.real("drill scenario.toml --only broker-crash --out out").ended(1);
-    let patch = place.text("out/runbook/files.patch");
+    dir.real("drill scenario.toml --only broker-crash --out out").ended(1);
+    let patch = dir.text("out/runbook/files.patch");
     for line in ["KAFKA_DEFAULT_REPLICATION_FACTOR: 3", "+acks=all"] {
         assert!(patch.contains(line), "{patch}");
     }
 }
 
-fn what_an_import_left_out_is_a_doubt_of_a_run_too(place: &Place) {
+fn what_an_import_left_out_is_a_doubt_of_a_run_too(dir: &TestDir) {
     let scenario = "duration = '5s'
         topics = [{ name = 'orders' }]
         producers = [{ name = 'shop', topic = 'orders', rate = 5 }]
         described.not_checked = ['the import left out `paused-replicas`']";
-    place.write("shop.toml", scenario);
-    place
-        .real("run shop.toml --seed 0")
+    dir.write("shop.toml", scenario);
+    dir.real("run shop.toml --seed 0")
         .ended(2)
         .prints("left out `paused-replicas`");
-    place
-        .real("run shop.toml --seed 0 --set described.not_checked=[]")
+    dir.real("run shop.toml --seed 0 --set described.not_checked=[]")
         .ended(0);
 }
 
-/// The folder of a deployment that breaks the law is kept.
+/// Asserts that the patch cures each generated deployment. The folder of a failing deployment is kept.
 fn assert_cured(seeds: Range<u64>, flags: &str) {
     let mut broken = Vec::new();
     for seed in seeds.clone() {
         let deployment = Deployment::generate(seed);
         let name = format!("deployment-{seed}-of-{}", seeds.end);
-        if catch_unwind(AssertUnwindSafe(|| cure(&Place::new(&name), &deployment, flags))).is_err() {
+        if catch_unwind(AssertUnwindSafe(|| cure(&TestDir::new(&name), &deployment, flags))).is_err() {
             eprintln!(
                 "{name} broke the law: {:?} {:?}",
                 deployment.format, deployment.weaknesses
@@ -125,58 +122,52 @@ fn assert_cured(seeds: Range<u64>, flags: &str) {
     );
 }
 
-fn cure(place: &Place, deployment: &Deployment, flags: &str) {
+fn cure(dir: &TestDir, deployment: &Deployment, flags: &str) {
     for (path, text) in &deployment.files {
-        place.write(path, text);
+        dir.write(path, text);
     }
-    place.real("init trial/weak.toml --from deploy").ended(0);
-    place.real(&format!("drill trial/weak.toml --jobs 1 --out weak {flags}"));
-    let (runbook, patch) = (place.text("weak/runbook.md"), place.text("weak/runbook/files.patch"));
+    dir.real("init trial/weak.toml --from deploy").ended(0);
+    dir.real(&format!("drill trial/weak.toml --jobs 1 --out weak {flags}"));
+    let (runbook, patch) = (dir.text("weak/runbook.md"), dir.text("weak/runbook/files.patch"));
     for text in [
         &runbook,
         &patch,
-        &place.text("trial/weak.toml"),
-        &place.text("weak/drill.json"),
+        &dir.text("trial/weak.toml"),
+        &dir.text("weak/drill.json"),
     ] {
         assert!(!text.contains(SECRET), "{text}");
     }
     for (path, text) in &deployment.files {
-        assert_eq!(place.text(path), *text, "Trial must not edit {path}");
+        assert_eq!(dir.text(path), *text, "Trial must not edit {path}");
     }
 
     let command = runbook
         .lines()
         .find(|line| line.starts_with("git "))
         .expect("a command");
-    Said::by(
-        Command::new("sh")
-            .args(["-c", command])
-            .current_dir(place.0.join("weak")),
-    )
-    .ended(0);
+    CommandOutput::by(Command::new("sh").args(["-c", command]).current_dir(dir.0.join("weak"))).ended(0);
     for (path, before) in &deployment.files {
-        let after = place.text(path);
+        let after = dir.text(path);
         assert_eq!(comments(&after), comments(before), "{path}");
         let has_bare_newline = |text: &str| text.replace("\r\n", "").contains('\n');
         assert_eq!(has_bare_newline(&after), has_bare_newline(before), "{path}");
     }
 
-    // The file of this topic states nothing that a cure changes, so it has the brokers' defaults.
-    place.write("deploy/later.properties", "segment.ms=86400000\n");
-    place.real("init trial/cured.toml --from deploy --client java").ended(0);
-    let said = place.real(&format!(
+    // Add a topic that sets none of the cured settings, so that it tests the brokers' defaults.
+    dir.write("deploy/later.properties", "segment.ms=86400000\n");
+    dir.real("init trial/cured.toml --from deploy --client java").ended(0);
+    let output = dir.real(&format!(
         "drill trial/cured.toml --jobs 1 --no-cures --json --out cured {REVEALING}"
     ));
-    let results = &said.ended(0).json()[0];
+    let results = &output.ended(0).json()[0];
     let is_later = |cell: &Value| cell["subject"]["topic"] == "later";
     assert!(cells(results).any(is_later), "{results}");
     let harmed = Vec::from_iter(cells(results).filter(|cell| cell["harms"].is_array()));
     assert!(harmed.is_empty(), "{harmed:#?}");
-    place
-        .real(&format!(
-            "drill trial/cured.toml --jobs 1 --no-cures --out all --no-strict {flags}"
-        ))
-        .ended(0);
+    dir.real(&format!(
+        "drill trial/cured.toml --jobs 1 --no-cures --out all --no-strict {flags}"
+    ))
+    .ended(0);
     for risk in items(&results["risks"]).filter_map(Value::as_str) {
         assert!(!risk.contains("replication.factor"), "{risk}");
     }

@@ -1,4 +1,4 @@
-//! The server of `trial play`: who may call it, and what it refuses. `tests/browser` tests its page.
+//! Tests the server of `trial play`: who may call it, and what it rejects. `tests/browser` tests its page.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -7,7 +7,7 @@ use std::process::{Child, Stdio};
 use serde_json::{Value, json};
 
 use crate::Test;
-use crate::place::Place;
+use crate::test_dir::TestDir;
 
 pub const TESTS: &[(&str, Test)] = tests![
     play_ends_in_a_file_with_the_same_digest,
@@ -36,13 +36,13 @@ struct Server {
 }
 
 impl Server {
-    fn start(place: &Place) -> Server {
-        place.write("shop.toml", SHOP);
-        Server::of(place, "play shop.toml --no-open")
+    fn start(dir: &TestDir) -> Server {
+        dir.write("shop.toml", SHOP);
+        Server::of(dir, "play shop.toml --no-open")
     }
 
-    fn of(place: &Place, line: &str) -> Server {
-        let mut command = place.command(line);
+    fn of(dir: &TestDir, line: &str) -> Server {
+        let mut command = dir.command(line);
         let mut process = command
             .env("TRIAL_STAND_IN", "real")
             .stdout(Stdio::piped())
@@ -74,11 +74,11 @@ impl Server {
         stream
     }
 
-    fn ask(&self, route: &str, text: &str, change: &Value) -> TcpStream {
+    fn request(&self, route: &str, text: &str, change: &Value) -> TcpStream {
         self.post(route, &json!({ "text": text }), change)
     }
 
-    /// Sends a change of the scenario that `last` has, as the page does.
+    /// Posts a change to the scenario in the previous response `last`, as the page does.
     fn post(&self, route: &str, last: &Value, change: &Value) -> TcpStream {
         let (text, history) = (&last["text"], &last["history"]);
         let body = json!({ "name": "shop", "text": text, "history": history, "seed": "3", "change": change });
@@ -105,7 +105,7 @@ impl Server {
     }
 
     fn run(&self, text: &str, change: &Value) -> (u16, Value) {
-        let (status, body) = response(self.ask("run", text, change));
+        let (status, body) = response(self.request("run", text, change));
         (status, serde_json::from_str(&body).unwrap())
     }
 
@@ -134,34 +134,34 @@ fn set(owner: &str, label: &str, value: &str) -> Value {
     json!({ "kind": "set", "owner": owner, "label": label, "value": value })
 }
 
-fn value_of<'a>(answer: &'a Value, owner: &str, label: &str) -> &'a Value {
-    let mut controls = answer["controls"].as_array().unwrap().iter();
+fn value_of<'a>(reply: &'a Value, owner: &str, label: &str) -> &'a Value {
+    let mut controls = reply["controls"].as_array().unwrap().iter();
     &controls
         .find(|one| one["owner"] == owner && one["label"] == label)
         .unwrap()["value"]
 }
 
-fn play_ends_in_a_file_with_the_same_digest(place: &Place) {
-    let server = Server::start(place);
+fn play_ends_in_a_file_with_the_same_digest(dir: &TestDir) {
+    let server = Server::start(dir);
     let crash = json!({ "kind": "add-fault", "action": "crash", "targets": ["broker 2"], "at": 4.5, "seconds": 2 });
-    let (_, calm) = server.run(SHOP, &Value::Null);
+    let (_, fault_free) = server.run(SHOP, &Value::Null);
     let (status, crashed) = server.run(SHOP, &crash);
-    assert!(status == 200 && crashed["digest"] != calm["digest"], "{crashed}");
+    assert!(status == 200 && crashed["digest"] != fault_free["digest"], "{crashed}");
     let line = format!("GET /{}/{}", server.token, crashed["report"].as_str().unwrap());
     let (_, report) = response(server.send(&line, &format!("Host: {}", server.host), ""));
     assert!(report.contains("kill broker 2") && report.contains(r#""is_playable":true"#));
-    assert_eq!(place.files(), ["shop.toml"]);
+    assert_eq!(dir.files(), ["shop.toml"]);
 
-    for run in [calm, crashed] {
-        place.write("kept.toml", run["file"]["text"].as_str().unwrap());
-        let lines = place.real("run kept.toml --json --no-keep").ended(0).json();
+    for run in [fault_free, crashed] {
+        dir.write("kept.toml", run["file"]["text"].as_str().unwrap());
+        let lines = dir.real("run kept.toml --json --no-keep").ended(0).json();
         assert_eq!(lines.len(), 20, "the file keeps the seeds that the page tries");
         assert_eq!((&lines[3]["seed"], &lines[3]["digest"]), (&json!(3), &run["digest"]));
     }
 }
 
-fn play_keeps_draws_or_says_that_it_fixes_them(place: &Place) {
-    let server = Server::start(place);
+fn play_keeps_draws_or_says_that_it_fixes_them(dir: &TestDir) {
+    let server = Server::start(dir);
     let drawn = SHOP.replace("rate = 10", "rate = { choose = [5, 10] }");
     let (_, strict) = server.run(&drawn, &set("forbid", "lost", "true"));
     assert_eq!(strict["text"], format!("forbid = [\"lost\"]\n{drawn}"));
@@ -170,20 +170,20 @@ fn play_keeps_draws_or_says_that_it_fixes_them(place: &Place) {
     let (_, later) = server.run(fixed["text"].as_str().unwrap(), &set("topic orders", "partitions", "1"));
     assert!(later["notes"][0].to_string().contains("seed 3 drew"), "{later}");
 
-    place.write("drawn.toml", &drawn);
-    place.write("outer.toml", "include = 'drawn.toml'");
-    place.real("play outer.toml --no-open").ended(64).prints("pass --seed");
+    dir.write("drawn.toml", &drawn);
+    dir.write("outer.toml", "include = 'drawn.toml'");
+    dir.real("play outer.toml --no-open").ended(64).prints("pass --seed");
 }
 
-fn play_answers_only_its_own_page(place: &Place) {
-    let server = Server::start(place);
+fn play_answers_only_its_own_page(dir: &TestDir) {
+    let server = Server::start(dir);
     let Server { host, token, .. } = &server;
     let body = json!({ "name": "shop", "text": SHOP, "seed": "0" }).to_string();
-    let own = format!("Host: {host}\r\nOrigin: http://{host}");
+    let same_origin = format!("Host: {host}\r\nOrigin: http://{host}");
     for (target, headers, expected) in [
-        (format!("/{token}/run"), own.clone(), 200),
-        ("/run".to_owned(), own.clone(), 403),
-        (format!("/{}/run", &token[1..]), own.clone(), 403),
+        (format!("/{token}/run"), same_origin.clone(), 200),
+        ("/run".to_owned(), same_origin.clone(), 403),
+        (format!("/{}/run", &token[1..]), same_origin.clone(), 403),
         (
             format!("/{token}/run"),
             format!("Host: {host}\r\nOrigin: http://shop.example"),
@@ -199,14 +199,14 @@ fn play_answers_only_its_own_page(place: &Place) {
         let (status, _) = response(server.send(&format!("POST {target}"), &headers, &body));
         assert_eq!(status, expected, "{target} {headers}");
     }
-    assert_ne!(Server::start(place).token, *token);
+    assert_ne!(Server::start(dir).token, *token);
 }
 
-fn text_from_the_page_starts_no_program_and_reads_no_file(place: &Place) {
-    let server = Server::start(place);
-    place.write("rates.csv", "0,5\n5,10\n");
-    place.write("values.jsonl", "{\"id\": \"${id}\"}\n");
-    place.write(
+fn text_from_the_page_starts_no_program_and_reads_no_file(dir: &TestDir) {
+    let server = Server::start(dir);
+    dir.write("rates.csv", "0,5\n5,10\n");
+    dir.write("values.jsonl", "{\"id\": \"${id}\"}\n");
+    dir.write(
         "plan.json",
         r#"{"version":1,"partitions":[{"topic":"orders","partition":0,"replicas":[3,2,1]}]}"#,
     );
@@ -216,36 +216,36 @@ fn text_from_the_page_starts_no_program_and_reads_no_file(place: &Place) {
         SHOP.replace("rate = 10", "rate = 10, values_file = 'values.jsonl'"),
         format!("{SHOP}faults = [{{ at = '2s', reassign = {{ file = 'plan.json' }} }}]"),
     ] {
-        place.write("valid.toml", &text);
-        place.real("lint valid.toml").ended(0);
+        dir.write("valid.toml", &text);
+        dir.real("lint valid.toml").ended(0);
         server.refusal(&text);
     }
     let program = format!("{SHOP}programs = [{{ name = 'app', command = ['touch', 'started'] }}]");
     assert!(server.refusal(&program).contains("starts no programs"));
-    assert!(!place.0.join("started").exists());
+    assert!(!dir.0.join("started").exists());
 }
 
-fn play_refuses_a_run_beyond_its_limits(place: &Place) {
-    let server = Server::start(place);
+fn play_refuses_a_run_beyond_its_limits(dir: &TestDir) {
+    let server = Server::start(dir);
     let refusal = server.refusal(&SHOP.replace("rate = 10", "rate = 60000"));
     assert!(refusal.starts_with("the scenario has 600,000 records"), "{refusal}");
     let growth = "faults = [{ at = '2s', create_partitions = { topic = 'orders', partitions = 2000 } }]";
     assert!(server.refusal(&format!("{SHOP}{growth}")).contains("6,000 replicas"));
     let (status, error) = server.run(&SHOP.replace("rate = 10", "rate = 'fast'"), &Value::Null);
     assert_eq!((status, &error["line"]), (422, &json!(4)));
-    place.write("large.toml", &format!("{SHOP}cluster.brokers = 60"));
-    place.real("play large.toml --no-open").ended(64).prints("60 brokers");
+    dir.write("large.toml", &format!("{SHOP}cluster.brokers = 60"));
+    dir.real("play large.toml --no-open").ended(64).prints("60 brokers");
 }
 
-fn a_new_change_cancels_the_last(place: &Place) {
-    let server = Server::start(place);
+fn a_new_change_cancels_the_last(dir: &TestDir) {
+    let server = Server::start(dir);
     // These twenty trials would take minutes.
-    let long = server.ask(
+    let long = server.request(
         "seeds",
         &SHOP.replace("10s", "3000s").replace("rate = 10", "rate = 100"),
         &Value::Null,
     );
-    let (status, refusal) = response(server.ask("seeds", SHOP, &Value::Null));
+    let (status, refusal) = response(server.request("seeds", SHOP, &Value::Null));
     assert!(
         status == 409 && refusal.contains("other trials are running"),
         "{refusal}"
@@ -254,20 +254,21 @@ fn a_new_change_cancels_the_last(place: &Place) {
     assert_eq!(response(long).0, 409);
 }
 
-fn undoing_an_edit_of_the_tour_gives_the_first_scenario(place: &Place) {
-    let server = Server::of(place, "play --no-open");
+fn undoing_an_edit_of_the_tour_gives_the_first_scenario(dir: &TestDir) {
+    let server = Server::of(dir, "play --no-open");
     assert_edits_are_undone(&server, &server.choices());
 }
 
-fn undoing_an_edit_of_a_generated_scenario_gives_the_first(place: &Place) {
+fn undoing_an_edit_of_a_generated_scenario_gives_the_first(dir: &TestDir) {
     let generated = |seed| json!({ "name": seed, "text": tests::ordinary::scenario_with_incident(seed) });
-    assert_edits_are_undone(&Server::start(place), &Vec::from_iter((1..9).map(generated)));
+    assert_edits_are_undone(&Server::start(dir), &Vec::from_iter((1..9).map(generated)));
 }
 
-/// Sets each control to each of its values, and back. An equal scenario has an equal result, so no trial runs.
+/// Sets each control to each of its values and back, and asserts that the scenario is unchanged. Equal scenarios have
+/// equal results, so no trial needs to run.
 fn assert_edits_are_undone(server: &Server, choices: &[Value]) {
-    let in_full = |answer: &Value| {
-        let parsed = sim_scenario::scenario::parse::parse("shop", "shop.toml", answer["text"].as_str().unwrap());
+    let in_full = |reply: &Value| {
+        let parsed = sim_scenario::scenario::parse::parse("shop", "shop.toml", reply["text"].as_str().unwrap());
         parsed.unwrap().scenario.case(3).write().to_string()
     };
     let (mut edits, mut broken) = (0, Vec::new());
@@ -311,8 +312,8 @@ fn assert_edits_are_undone(server: &Server, choices: &[Value]) {
     );
 }
 
-fn undoing_an_edit_keeps_the_others_and_restores_the_text(place: &Place) {
-    let server = Server::start(place);
+fn undoing_an_edit_keeps_the_others_and_restores_the_text(dir: &TestDir) {
+    let server = Server::start(dir);
     let first = json!({ "text": format!("# A comment.\n{SHOP}") });
     let mut last = first.clone();
     for (label, value, acks, is_idempotent) in [
@@ -321,7 +322,7 @@ fn undoing_an_edit_keeps_the_others_and_restores_the_text(place: &Place) {
         ("idempotence", "true", "all", "true"),
         ("acks", "0", "0", "false"),
         ("acks", "all", "all", "true"),
-        // The last choice of `acks` stays.
+        // Turning idempotence off keeps the last choice of `acks`.
         ("idempotence", "false", "all", "false"),
     ] {
         last = server.edit(&last, &set("producer shop", label, value)).unwrap();
@@ -335,8 +336,8 @@ fn undoing_an_edit_keeps_the_others_and_restores_the_text(place: &Place) {
     assert_eq!(last["text"], first["text"]);
 }
 
-fn another_library_keeps_the_settings_that_the_file_states(place: &Place) {
-    let server = Server::of(place, "play --no-open");
+fn another_library_keeps_the_settings_that_the_file_states(dir: &TestDir) {
+    let server = Server::of(dir, "play --no-open");
     let stated = json!({ "text": SHOP.replace("rate = 10", "rate = 10, config = { acks = 'all' }") });
     for (first, producer, acks) in [
         (&json!({ "text": SHOP }), "producer shop", "1"),
@@ -350,8 +351,8 @@ fn another_library_keeps_the_settings_that_the_file_states(place: &Place) {
     }
 }
 
-fn play_says_when_a_forbid_is_met_by_luck(place: &Place) {
-    let server = Server::start(place);
+fn play_says_when_a_forbid_is_met_by_luck(dir: &TestDir) {
+    let server = Server::start(dir);
     let strict = format!("forbid = ['lost']\n{SHOP}");
     let notes = |change: &Value| server.run(&strict, change).1["notes"].to_string();
     assert!(!notes(&Value::Null).contains("does not promise"));

@@ -1,9 +1,9 @@
-//! The way from a red job to its cause.
+//! Tests the steps that lead a user from a failed CI job to the cause.
 
 use serde_json::json;
 
 use crate::Test;
-use crate::place::Place;
+use crate::test_dir::TestDir;
 
 pub const TESTS: &[(&str, Test)] = tests![
     a_failure_has_its_own_share_and_its_folder_replays,
@@ -27,55 +27,59 @@ faults = [
 ]
 "#;
 
-fn a_failure_has_its_own_share_and_its_folder_replays(place: &Place) {
-    let calm = "duration = '3s'\ntopics = [{ name = 't' }]\nproducers = [{ name = 'p', topic = 't', rate = 5 }]\n";
-    place.write("suite/calm.toml", calm);
-    place.write(
+fn a_failure_has_its_own_share_and_its_folder_replays(dir: &TestDir) {
+    let fault_free =
+        "duration = '3s'\ntopics = [{ name = 't' }]\nproducers = [{ name = 'p', topic = 't', rate = 5 }]\n";
+    dir.write("suite/calm.toml", fault_free);
+    dir.write(
         "suite/slow.toml",
-        &format!("{calm}measures = [{{ that = 'acked(p)', above = 99 }}]"),
+        &format!("{fault_free}measures = [{{ that = 'acked(p)', above = 99 }}]"),
     );
-    let said = place
+    let output = dir
         .real("run suite --seeds 2..5 --profile ci --out out --json")
         .ended(1);
-    said.prints("3 of 3 trials of slow (100.0 %), first with seed 2");
-    assert!(!said.err.contains("shrunk:"), "{}", said.err);
-    let kept = said.json().into_iter().find(|line| line["scenario"] == "slow").unwrap();
-    std::fs::rename(place.0.join("out/slow/2"), place.0.join("artifact")).unwrap();
+    output.prints("3 of 3 trials of slow (100.0 %), first with seed 2");
+    assert!(!output.err.contains("shrunk:"), "{}", output.err);
+    let kept = output
+        .json()
+        .into_iter()
+        .find(|line| line["scenario"] == "slow")
+        .unwrap();
+    std::fs::rename(dir.0.join("out/slow/2"), dir.0.join("artifact")).unwrap();
     for path in ["artifact", "artifact/scenario.toml"] {
-        let replayed = &place.real(&format!("replay {path} --json")).ended(1).json()[0];
+        let replayed = &dir.real(&format!("replay {path} --json")).ended(1).json()[0];
         assert_eq!((&replayed["seed"], &replayed["digest"]), (&json!(2), &kept["digest"]));
     }
 }
 
-fn a_replay_leads_with_the_loss(place: &Place) {
-    let said = place
+fn a_replay_leads_with_the_loss(dir: &TestDir) {
+    let output = dir
         .real("replay shipped:durability/two-elections --seed 0 --quirk truncate-to-high-watermark")
         .ended(1);
     assert!(
-        said.out.lines().nth(1).unwrap().starts_with("lost: 3 of"),
+        output.out.lines().nth(1).unwrap().starts_with("lost: 3 of"),
         "{}",
-        said.out
+        output.out
     );
-    assert!(said.out.find("\nlost-write:").unwrap() < said.out.find("\nR3 ").unwrap());
+    assert!(output.out.find("\nlost-write:").unwrap() < output.out.find("\nR3 ").unwrap());
 }
 
-fn why_shrinks_first_where_either_fault_is_enough(place: &Place) {
-    place.write("s.toml", TWO_LOSSES);
-    let whole = place.real("why s.toml --seed 0 --reruns 2 --no-shrink").ended(1);
-    whole.prints("no single fault is needed, because the others can cause such a failure too:");
-    let line = &place.real("why s.toml --seed 0 --reruns 2 --json").ended(1).json()[0];
+fn why_shrinks_first_where_either_fault_is_enough(dir: &TestDir) {
+    dir.write("s.toml", TWO_LOSSES);
+    let unshrunk = dir.real("why s.toml --seed 0 --reruns 2 --no-shrink").ended(1);
+    unshrunk.prints("no single fault is needed, because the others can cause such a failure too:");
+    let line = &dir.real("why s.toml --seed 0 --reruns 2 --json").ended(1).json()[0];
     let parts = line["why"]["parts"].as_array().unwrap();
     let faults = Vec::from_iter(parts.iter().filter(|part| part["kind"] == "fault"));
     assert!(faults.len() == 1 && faults[0]["is_needed"] == true, "{parts:?}");
     assert!(
-        place
-            .text(&format!("{}/diagnosis.json", line["folder"].as_str().unwrap()))
+        dir.text(&format!("{}/diagnosis.json", line["folder"].as_str().unwrap()))
             .contains("is_needed")
     );
 }
 
-fn the_advice_about_a_nemesis_helps(place: &Place) {
-    place.write(
+fn the_advice_about_a_nemesis_helps(dir: &TestDir) {
+    dir.write(
         "s.toml",
         "duration = '30s'
         warm_start = true
@@ -84,16 +88,14 @@ fn the_advice_about_a_nemesis_helps(place: &Place) {
         consumers = [{ name = 'billing', topic = 'orders' }]
         nemesis = { start = '5s', stop = '30s', interval = '4s' }",
     );
-    let first = crate::place::unwrapped(&place.real("run s.toml --seeds 0..4 --no-keep").ended(0).out);
+    let first = crate::test_dir::unwrapped(&dir.real("run s.toml --seeds 0..4 --no-keep").ended(0).out);
     let (_, advice) = first.split_once("stop it earlier (try `").expect(&first);
     let flags = advice.split('`').next().unwrap();
-    let second = place
-        .real(&format!("run s.toml --seeds 0..4 --no-keep {flags}"))
-        .ended(0);
+    let second = dir.real(&format!("run s.toml --seeds 0..4 --no-keep {flags}")).ended(0);
     assert!(!second.out.contains("lower bound"), "{}", second.out);
 }
 
-fn explain_finds_everyday_words_and_every_label(place: &Place) {
+fn explain_finds_everyday_words_and_every_label(dir: &TestDir) {
     for (word, name) in [
         ("salt", "salted"),
         ("retry", "retry-topic"),
@@ -102,9 +104,9 @@ fn explain_finds_everyday_words_and_every_label(place: &Place) {
         ("compression", "compression.type"),
         ("replay", "trial help replay"),
     ] {
-        place.real(&format!("explain {word}")).ended(0).prints(name);
+        dir.real(&format!("explain {word}")).ended(0).prints(name);
     }
-    let tour = place
+    let tour = dir
         .real("run shipped:tour/04-consumer-dies --seeds 0..2 --no-keep")
         .ended(0);
     let heads = tour
@@ -118,7 +120,11 @@ fn explain_finds_everyday_words_and_every_label(place: &Place) {
         .into_iter()
         .chain(["longest outage", "cannot keep up", "end to end"])
     {
-        let said = crate::place::Said::by(place.command("explain").arg(label)).ended(0);
-        assert!(!said.out.starts_with("names that are about"), "{label}: {}", said.out);
+        let output = crate::test_dir::CommandOutput::by(dir.command("explain").arg(label)).ended(0);
+        assert!(
+            !output.out.starts_with("names that are about"),
+            "{label}: {}",
+            output.out
+        );
     }
 }

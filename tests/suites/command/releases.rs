@@ -18,7 +18,7 @@ use tests::json::assert_keeps_values;
 use tests::report::Report;
 
 use crate::Test;
-use crate::place::{Place, Said};
+use crate::test_dir::{CommandOutput, TestDir};
 
 pub const TESTS: &[(&str, Test)] = tests![
     every_release_has_an_archive,
@@ -44,7 +44,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     released_recordings_with_a_database_keep_their_findings,
 ];
 
-/// These need virtual time.
+/// The tests that need virtual time.
 #[cfg(virtual_time)]
 pub const SERVICE_TESTS: &[(&str, Test)] = tests![
     released_0_7_hunt_with_derived_faults_resumes,
@@ -59,11 +59,11 @@ pub const SERVICE_TESTS: &[(&str, Test)] = tests![
 ];
 
 const VERSIONS: [&str; 7] = ["0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0", "0.12.0"];
-/// The binary of the release, to write the latest archive with.
+/// The environment variable that names a release's binary, with which the latest archive is then written.
 const FREEZE: &str = "TRIAL_FREEZE_COMMAND";
 
-/// Stands for the folder in which the release ran.
-const PLACE: &str = "$PLACE";
+/// The placeholder for the directory in which the release ran.
+const DIR_PLACEHOLDER: &str = "$PLACE";
 
 const DUPLICATES: &str = r#"
 duration = "4s"
@@ -100,7 +100,7 @@ topics = ["orders"]
 consumer = { "session.timeout.ms" = 6000, "heartbeat.interval.ms" = 1000 }
 "#;
 
-/// A drill finds that it loses records, and a cure.
+/// A scenario in which a drill finds lost records and a cure.
 const ACKS_1: &str = r#"
 cluster.config = { "min.insync.replicas" = 2, "offsets.topic.num.partitions" = 1 }
 topics = [{ name = "orders", partitions = 1 }]
@@ -126,7 +126,7 @@ const COMMANDS: [(&str, &str, i32); 9] = [
     ("drill", DRILL, 1),
 ];
 
-/// `billing` is a link to this executable.
+/// A scenario that runs a real program. `billing` is a link to this executable.
 const SERVICE: &str = r#"
 time = "virtual"
 duration = "2s"
@@ -140,7 +140,7 @@ pipelines = [{ input = "orders", outputs = ["invoices"], match = "json:id" }]
 const SERVICE_TRIAL: &str = "virtual/drops/0";
 const SERVICE_HUNT: &str = "hunt commits-early.toml --exec --fail-fast --no-shrink --jobs 1 --out derived";
 
-/// By path. Only JSON and TOML files have their text.
+/// Output files by path. Only JSON and TOML files are stored with their text.
 type Files = BTreeMap<String, Option<String>>;
 
 #[derive(Default, Serialize, Deserialize)]
@@ -165,220 +165,211 @@ fn release(version: &str) -> Release {
 }
 
 /// Writes the archive of the latest release if [`FREEZE`] is set, and checks that every release has one.
-fn every_release_has_an_archive(place: &Place) {
+fn every_release_has_an_archive(dir: &TestDir) {
     if let Some(binary) = env::var_os(FREEZE) {
-        freeze(binary.as_ref(), place);
+        freeze(binary.as_ref(), dir);
     }
     for version in VERSIONS {
         assert!(!release(version).files.is_empty(), "{version}");
     }
 }
 
-fn freeze(binary: &Path, place: &Place) {
+fn freeze(binary: &Path, dir: &TestDir) {
     let mut latest = Release {
-        files: files(binary, place),
-        service_files: service_files(binary, place),
-        recording: fs::read(place.0.join(SERVICE_TRIAL).join("traffic.bin")).unwrap(),
+        files: files(binary, dir),
+        service_files: service_files(binary, dir),
+        recording: fs::read(dir.0.join(SERVICE_TRIAL).join("traffic.bin")).unwrap(),
         ..Release::default()
     };
-    let said = trial(binary, place, &format!("{SERVICE_HUNT} --trials 20")).ended(1);
-    let (_, suggestion) = said.out.split_once("give a reason:\n\n").unwrap();
+    let output = trial(binary, dir, &format!("{SERVICE_HUNT} --trials 20")).ended(1);
+    let (_, suggestion) = output.out.split_once("give a reason:\n\n").unwrap();
     let (entries, _) = suggestion.split_once("reason = ").unwrap();
     latest.known_findings = format!("{entries}reason = \"SHOP-12\"\n");
-    latest.hunt = fs::read_to_string(place.0.join("derived/hunt.json")).unwrap();
+    latest.hunt = fs::read_to_string(dir.0.join("derived/hunt.json")).unwrap();
     let [.., version] = VERSIONS;
     let mut archive = GzEncoder::new(File::create(archive(version)).unwrap(), Compression::best());
     let text = serde_json::to_string(&latest)
         .unwrap()
-        .replace(place.0.to_str().unwrap(), PLACE);
+        .replace(dir.0.to_str().unwrap(), DIR_PLACEHOLDER);
     archive.write_all(text.as_bytes()).unwrap();
     archive.finish().unwrap();
 }
 
-fn trial(binary: &Path, place: &Place, arguments: &str) -> Said {
+fn trial(binary: &Path, dir: &TestDir, arguments: &str) -> CommandOutput {
     let mut command = Command::new(binary);
-    command.args(arguments.split_whitespace()).current_dir(&place.0);
-    Said::by(command.env("TRIAL_STAND_IN", "real").env_remove("TRIAL_SEED"))
+    command.args(arguments.split_whitespace()).current_dir(&dir.0);
+    CommandOutput::by(command.env("TRIAL_STAND_IN", "real").env_remove("TRIAL_SEED"))
 }
 
-/// Runs the commands. The first JSON line that each prints is among the files, as `FOLDER.json`.
-fn files(binary: &Path, place: &Place) -> Files {
-    place.write("scenarios/duplicates.toml", DUPLICATES);
-    place.write("scenarios/empty.toml", "");
-    place.write("scenarios/queue.toml", QUEUE);
-    place.write("scenarios/dead-worker.toml", DEAD_WORKER);
-    place.write("scenarios/acks-1.toml", ACKS_1);
+/// Runs the commands and collects their files. Each command's first JSON line is included as `FOLDER.json`.
+fn files(binary: &Path, dir: &TestDir) -> Files {
+    dir.write("scenarios/duplicates.toml", DUPLICATES);
+    dir.write("scenarios/empty.toml", "");
+    dir.write("scenarios/queue.toml", QUEUE);
+    dir.write("scenarios/dead-worker.toml", DEAD_WORKER);
+    dir.write("scenarios/acks-1.toml", ACKS_1);
     for (folder, command, exit) in COMMANDS {
-        let (verb, arguments) = command.split_once(' ').unwrap();
-        let said = trial(binary, place, &format!("{verb} --out {folder} --json {arguments}")).ended(exit);
-        let line = said.out.lines().find(|line| line.starts_with('{')).expect(verb);
-        place.write(&format!("{folder}.json"), line);
+        let (subcommand, arguments) = command.split_once(' ').unwrap();
+        let output = trial(binary, dir, &format!("{subcommand} --out {folder} --json {arguments}")).ended(exit);
+        let line = output.out.lines().find(|line| line.starts_with('{')).expect(subcommand);
+        dir.write(&format!("{folder}.json"), line);
     }
-    read_files(place)
+    read_files(dir)
 }
 
-fn write_service(place: &Place) {
-    std::os::unix::fs::symlink(env::current_exe().unwrap(), place.0.join("billing")).unwrap();
+fn write_service(dir: &TestDir) {
+    std::os::unix::fs::symlink(env::current_exe().unwrap(), dir.0.join("billing")).unwrap();
     for mode in ["drops", "commits-early"] {
-        place.write(&format!("{mode}.toml"), &SERVICE.replace("MODE", mode));
+        dir.write(&format!("{mode}.toml"), &SERVICE.replace("MODE", mode));
     }
 }
 
-fn service_files(binary: &Path, place: &Place) -> Files {
-    write_service(place);
-    let said = trial(
+fn service_files(binary: &Path, dir: &TestDir) -> Files {
+    write_service(dir);
+    let output = trial(
         binary,
-        place,
+        dir,
         "run drops.toml --exec --seed 0 --no-plots --json --out virtual",
     )
     .ended(1);
-    place.write("virtual/line.json", &said.json()[0].to_string());
-    place.write("virtual/doctor.json", &trial(binary, place, "doctor --json").out);
-    let mut files = read_files(place);
+    dir.write("virtual/line.json", &output.json()[0].to_string());
+    dir.write("virtual/doctor.json", &trial(binary, dir, "doctor --json").out);
+    let mut files = read_files(dir);
     files.retain(|path, _| path.starts_with("virtual/"));
     files
 }
 
-fn read_files(place: &Place) -> Files {
+fn read_files(dir: &TestDir) -> Files {
     let with_text = |path: String| {
         let is_text = path.ends_with(".json") || path.ends_with(".toml");
-        let text = is_text.then(|| fs::read_to_string(place.0.join(&path)).unwrap());
+        let text = is_text.then(|| fs::read_to_string(dir.0.join(&path)).unwrap());
         (path, text)
     };
-    place.files().into_iter().map(with_text).collect()
+    dir.files().into_iter().map(with_text).collect()
 }
 
 fn parse(text: &str) -> Value {
     serde_json::from_str(text).unwrap()
 }
 
-fn unpack(place: &Place, files: &Files) {
+fn unpack(dir: &TestDir, files: &Files) {
     for (path, text) in files {
         if let Some(text) = text {
-            place.write(path, &text.replace(PLACE, place.0.to_str().unwrap()));
+            dir.write(path, &text.replace(DIR_PLACEHOLDER, dir.0.to_str().unwrap()));
         }
     }
 }
 
-fn stored(place: &Place, path: &str) -> Value {
-    parse(&fs::read_to_string(place.0.join(path)).unwrap())
+fn stored(dir: &TestDir, path: &str) -> Value {
+    parse(&fs::read_to_string(dir.0.join(path)).unwrap())
 }
 
-/// The record of a trial loads, and its report has the stored `parts`.
-fn assert_opens_whole(place: &Place, folder: &str, parts: &[&str]) {
+/// Asserts that a trial's record loads without losing values, and that its report has the stored `parts`.
+fn assert_opens_fully(dir: &TestDir, folder: &str, parts: &[&str]) {
     let path = format!("{folder}/record.json");
-    let record = reports::record::load(&place.0.join(&path)).unwrap();
-    assert_keeps_values(&stored(place, &path), &parse(&reports::record::to_json(&record)));
+    let record = reports::record::load(&dir.0.join(&path)).unwrap();
+    assert_keeps_values(&stored(dir, &path), &parse(&reports::record::to_json(&record)));
     let exit = i32::from(!record.verdict.is_as_expected());
-    place.real(&format!("report {folder}")).ended(exit);
-    let report = Report::read(&place.0.join(folder));
+    dir.real(&format!("report {folder}")).ended(exit);
+    let report = Report::read(&dir.0.join(folder));
     for part in parts {
-        assert_keeps_values(&stored(place, &format!("{folder}/{part}.json")), &report.0[part]);
+        assert_keeps_values(&stored(dir, &format!("{folder}/{part}.json")), &report.0[part]);
     }
 }
 
-fn released_0_6_files_open_whole(place: &Place) {
-    assert_files_open_whole(place, "0.6.0", "why/duplicates/0");
+fn released_0_6_files_open_whole(dir: &TestDir) {
+    assert_files_open_whole(dir, "0.6.0", "why/duplicates/0");
 }
 
-fn released_0_8_files_open_whole(place: &Place) {
-    assert_files_open_whole(place, "0.8.0", "why/duplicates/0");
-    assert_opens_whole(place, "share/queue/0", &["timeline"]);
-    place
-        .real("acls share")
+fn released_0_8_files_open_whole(dir: &TestDir) {
+    assert_files_open_whole(dir, "0.8.0", "why/duplicates/0");
+    assert_opens_fully(dir, "share/queue/0", &["timeline"]);
+    dir.real("acls share")
         .ended(0)
         .prints(r#"{ user = "billing", allow = ["Read"], group = "billing" }"#);
 }
 
-fn released_0_9_files_open_whole(place: &Place) {
-    assert_files_open_whole(place, "0.9.0", "why/duplicates/0");
-    assert_opens_whole(place, "share/queue/0", &["timeline"]);
+fn released_0_9_files_open_whole(dir: &TestDir) {
+    assert_files_open_whole(dir, "0.9.0", "why/duplicates/0");
+    assert_opens_fully(dir, "share/queue/0", &["timeline"]);
 }
 
-fn released_0_10_files_open_whole(place: &Place) {
-    assert_files_open_whole(place, "0.10.0", "why/duplicates/0");
-    assert_opens_whole(place, "share/queue/0", &["timeline"]);
+fn released_0_10_files_open_whole(dir: &TestDir) {
+    assert_files_open_whole(dir, "0.10.0", "why/duplicates/0");
+    assert_opens_fully(dir, "share/queue/0", &["timeline"]);
 }
 
-fn released_0_11_files_open_whole(place: &Place) {
-    assert_files_open_whole(place, "0.11.0", "why/duplicates/0/shrunk");
-    assert_opens_whole(place, "why/duplicates/0", &["timeline"]);
-    assert_opens_whole(place, "share/queue/0", &["timeline"]);
+fn released_0_11_files_open_whole(dir: &TestDir) {
+    assert_files_open_whole(dir, "0.11.0", "why/duplicates/0/shrunk");
+    assert_opens_fully(dir, "why/duplicates/0", &["timeline"]);
+    assert_opens_fully(dir, "share/queue/0", &["timeline"]);
 }
 
-fn released_0_12_files_open_whole(place: &Place) {
-    assert_files_open_whole(place, "0.12.0", "why/duplicates/0/shrunk");
-    assert_opens_whole(place, "why/duplicates/0", &["timeline"]);
-    assert_opens_whole(place, "share/queue/0", &["timeline"]);
+fn released_0_12_files_open_whole(dir: &TestDir) {
+    assert_files_open_whole(dir, "0.12.0", "why/duplicates/0/shrunk");
+    assert_opens_fully(dir, "why/duplicates/0", &["timeline"]);
+    assert_opens_fully(dir, "share/queue/0", &["timeline"]);
 }
 
-fn released_0_10_drill_opens_whole_and_serves_as_a_baseline(place: &Place) {
-    assert_drill_opens_whole_and_serves_as_a_baseline(place, "0.10.0");
+fn released_0_10_drill_opens_whole_and_serves_as_a_baseline(dir: &TestDir) {
+    assert_drill_opens_whole_and_serves_as_a_baseline(dir, "0.10.0");
 }
 
-fn released_0_11_drill_opens_whole_and_serves_as_a_baseline(place: &Place) {
-    assert_drill_opens_whole_and_serves_as_a_baseline(place, "0.11.0");
-    assert!(place.text("merged/runbook.md").contains("acks=all"));
+fn released_0_11_drill_opens_whole_and_serves_as_a_baseline(dir: &TestDir) {
+    assert_drill_opens_whole_and_serves_as_a_baseline(dir, "0.11.0");
+    assert!(dir.text("merged/runbook.md").contains("acks=all"));
 }
 
-fn released_0_12_drill_opens_whole_and_serves_as_a_baseline(place: &Place) {
-    assert_drill_opens_whole_and_serves_as_a_baseline(place, "0.12.0");
-    assert!(place.text("merged/runbook.md").contains("acks=all"));
+fn released_0_12_drill_opens_whole_and_serves_as_a_baseline(dir: &TestDir) {
+    assert_drill_opens_whole_and_serves_as_a_baseline(dir, "0.12.0");
+    assert!(dir.text("merged/runbook.md").contains("acks=all"));
 }
 
-fn assert_drill_opens_whole_and_serves_as_a_baseline(place: &Place, version: &str) {
-    unpack(place, &release(version).files);
-    place.real("merge drill --out merged").ended(1).prints("Cure: acks=all");
-    assert_keeps_values(&stored(place, "drill/drill.json"), &stored(place, "merged/drill.json"));
-    place.real("report drill").ended(1);
-    place.real("lint drill/cured.toml").ended(0);
+fn assert_drill_opens_whole_and_serves_as_a_baseline(dir: &TestDir, version: &str) {
+    unpack(dir, &release(version).files);
+    dir.real("merge drill --out merged").ended(1).prints("Cure: acks=all");
+    assert_keeps_values(&stored(dir, "drill/drill.json"), &stored(dir, "merged/drill.json"));
+    dir.real("report drill").ended(1);
+    dir.real("lint drill/cured.toml").ended(0);
 
-    place.write("scenarios/acks-1.toml", ACKS_1);
+    dir.write("scenarios/acks-1.toml", ACKS_1);
     let compared = format!("{DRILL} --no-cures --baseline drill --out compared");
-    place
-        .real(&compared)
+    dir.real(&compared)
         .ended(2)
         .prints("known loss")
         .prints("store it again");
-    place
-        .real(&format!("{compared} --set topics.orders.replication_factor=1"))
+    dir.real(&format!("{compared} --set topics.orders.replication_factor=1"))
         .ended(1)
         .prints("worse than the baseline");
 }
 
-fn released_0_9_run_opens_whole_and_serves_as_a_baseline(place: &Place) {
-    assert_run_opens_whole_and_serves_as_a_baseline(place, "0.9.0");
+fn released_0_9_run_opens_whole_and_serves_as_a_baseline(dir: &TestDir) {
+    assert_run_opens_whole_and_serves_as_a_baseline(dir, "0.9.0");
 }
 
-fn released_0_10_run_opens_whole_and_serves_as_a_baseline(place: &Place) {
-    assert_run_opens_whole_and_serves_as_a_baseline(place, "0.10.0");
+fn released_0_10_run_opens_whole_and_serves_as_a_baseline(dir: &TestDir) {
+    assert_run_opens_whole_and_serves_as_a_baseline(dir, "0.10.0");
 }
 
-fn released_0_11_run_opens_whole_and_serves_as_a_baseline(place: &Place) {
-    assert_run_opens_whole_and_its_counts_compare(place, "0.11.0");
+fn released_0_11_run_opens_whole_and_serves_as_a_baseline(dir: &TestDir) {
+    assert_run_opens_whole_and_its_counts_compare(dir, "0.11.0");
 }
 
-fn released_0_12_run_opens_whole_and_serves_as_a_baseline(place: &Place) {
-    assert_run_opens_whole_and_its_counts_compare(place, "0.12.0");
+fn released_0_12_run_opens_whole_and_serves_as_a_baseline(dir: &TestDir) {
+    assert_run_opens_whole_and_its_counts_compare(dir, "0.12.0");
 }
 
 /// A later release may measure times and rates differently, and then does not compare them. Counts keep their meaning.
-fn assert_run_opens_whole_and_its_counts_compare(place: &Place, version: &str) {
-    assert_run_opens_whole(place, version);
-    let selection = |folder: &str| stored(place, &format!("{folder}/summary.json"))["selection"].take();
+fn assert_run_opens_whole_and_its_counts_compare(dir: &TestDir, version: &str) {
+    assert_run_opens_whole(dir, version);
+    let selection = |folder: &str| stored(dir, &format!("{folder}/summary.json"))["selection"].take();
     assert!(selection("seeds").is_string());
     assert_eq!(selection("seeds"), selection("merged"));
-    place
-        .real("report seeds --no-plots")
-        .ended(0)
-        .prints("1 requirement met");
+    dir.real("report seeds --no-plots").ended(0).prints("1 requirement met");
 
-    place.write("scenarios/dead-worker.toml", DEAD_WORKER);
+    dir.write("scenarios/dead-worker.toml", DEAD_WORKER);
     let run = "run scenarios/dead-worker.toml --seeds 0..6 --baseline seeds --no-plots";
-    place
-        .real(&format!("{run} --out same"))
-        .ended(2)
-        .prints("store it again");
+    dir.real(&format!("{run} --out same")).ended(2).prints("store it again");
 
     // The producer loses some responses, and sends those records again.
     let retries = r#"rate = 10, config = { "enable.idempotence" = false, "request.timeout.ms" = 500 }"#;
@@ -390,209 +381,202 @@ fn assert_run_opens_whole_and_its_counts_compare(place: &Place, version: &str) {
             "faults = [",
             &format!(r#"faults = [{{ at = "30s", for = "1s", {drop} }}, "#),
         );
-    place.write("scenarios/dead-worker.toml", &duplicating);
-    place.real(&format!("{run} --out duplicating")).ended(1);
-    let table = place.text("duplicating/baseline.md");
+    dir.write("scenarios/dead-worker.toml", &duplicating);
+    dir.real(&format!("{run} --out duplicating")).ended(1);
+    let table = dir.text("duplicating/baseline.md");
     for count in ["duplicated in orders", "repeated in billing"] {
         assert!(table.contains(&format!("**{count}**")), "{table}");
     }
 }
 
-fn assert_run_opens_whole(place: &Place, version: &str) {
-    place.draw_plots();
-    unpack(place, &release(version).files);
-    place.real("merge seeds --out merged --no-strict").ended(0);
-    let curves = |folder: &str| stored(place, &format!("{folder}/curves.json"))["scenarios"].take();
+fn assert_run_opens_whole(dir: &TestDir, version: &str) {
+    dir.draw_plots();
+    unpack(dir, &release(version).files);
+    dir.real("merge seeds --out merged --no-strict").ended(0);
+    let curves = |folder: &str| stored(dir, &format!("{folder}/curves.json"))["scenarios"].take();
     let band = curves("seeds").as_object().unwrap().values().next().unwrap().clone();
     assert_eq!(band["trials"].as_array().unwrap().len(), 6);
     assert_keeps_values(&curves("seeds"), &curves("merged"));
-    let row = |folder: &str| stored(place, &format!("{folder}/summary.json"))["scenarios"][0]["row"].take();
+    let row = |folder: &str| stored(dir, &format!("{folder}/summary.json"))["scenarios"][0]["row"].take();
     assert_eq!(row("seeds")["figures"].as_array().unwrap().len(), 6);
     assert_keeps_values(&row("seeds"), &row("merged"));
 }
 
-fn assert_run_opens_whole_and_serves_as_a_baseline(place: &Place, version: &str) {
-    assert_run_opens_whole(place, version);
-    place.write("scenarios/dead-worker.toml", DEAD_WORKER);
+fn assert_run_opens_whole_and_serves_as_a_baseline(dir: &TestDir, version: &str) {
+    assert_run_opens_whole(dir, version);
+    dir.write("scenarios/dead-worker.toml", DEAD_WORKER);
     let run = "run scenarios/dead-worker.toml --seeds 0..6 --baseline seeds";
-    place
-        .real(&format!("{run} --no-plots --out same"))
+    dir.real(&format!("{run} --no-plots --out same"))
         .ended(2)
         .prints("store it again");
-    place.write("scenarios/dead-worker.toml", &DEAD_WORKER.replace("6000", "12000"));
-    place.real(&format!("{run} --out slower")).ended(1);
-    let comparison = place.text("slower/baseline.md");
+    dir.write("scenarios/dead-worker.toml", &DEAD_WORKER.replace("6000", "12000"));
+    dir.real(&format!("{run} --out slower")).ended(1);
+    let comparison = dir.text("slower/baseline.md");
     assert!(comparison.contains("**processed p99**"), "{comparison}");
     assert!(
         comparison.contains(&format!("recovery is not compared: the baseline is from {version}")),
         "{comparison}"
     );
     assert!(
-        place
-            .text("slower/dead-worker/baseline.svg")
+        dir.text("slower/dead-worker/baseline.svg")
             .contains("baseline: 6 seeds")
     );
 }
 
-/// `explained` is the trial that `trial why` explained, which is the shrunk one since 0.11.0.
-fn assert_files_open_whole(place: &Place, version: &str, explained: &str) {
-    unpack(place, &release(version).files);
+/// `explained` is the folder of the trial that `trial why` explained. Since 0.11.0, that is the shrunk trial.
+fn assert_files_open_whole(dir: &TestDir, version: &str, explained: &str) {
+    unpack(dir, &release(version).files);
     for (folder, parts) in [
         ("run/duplicates/0", &["timeline"][..]),
         ("shrink/duplicates/0", &["timeline", "diagnosis"]),
         (explained, &["timeline", "diagnosis"]),
         ("exec/empty/0", &["timeline"]),
     ] {
-        assert_opens_whole(place, folder, parts);
+        assert_opens_fully(dir, folder, parts);
     }
-    place.real("merge run --out merged").ended(1);
-    let row = |folder: &str| stored(place, &format!("{folder}/summary.json"))["scenarios"][0]["row"].take();
+    dir.real("merge run --out merged").ended(1);
+    let row = |folder: &str| stored(dir, &format!("{folder}/summary.json"))["scenarios"][0]["row"].take();
     assert_eq!(row("run")["verdict"], "violation");
     assert_keeps_values(&row("run"), &row("merged"));
 }
 
-fn released_0_7_recording_in_virtual_time_keeps_its_verdict(place: &Place) {
-    assert_recording_keeps_its_verdict(place, "0.7.0");
+fn released_0_7_recording_in_virtual_time_keeps_its_verdict(dir: &TestDir) {
+    assert_recording_keeps_its_verdict(dir, "0.7.0");
 }
 
-fn released_0_8_recording_in_virtual_time_keeps_its_verdict(place: &Place) {
-    assert_recording_keeps_its_verdict(place, "0.8.0");
+fn released_0_8_recording_in_virtual_time_keeps_its_verdict(dir: &TestDir) {
+    assert_recording_keeps_its_verdict(dir, "0.8.0");
 }
 
-fn released_0_9_recording_in_virtual_time_keeps_its_verdict(place: &Place) {
-    assert_recording_keeps_its_verdict(place, "0.9.0");
+fn released_0_9_recording_in_virtual_time_keeps_its_verdict(dir: &TestDir) {
+    assert_recording_keeps_its_verdict(dir, "0.9.0");
 }
 
-fn released_0_10_recording_in_virtual_time_keeps_its_verdict(place: &Place) {
-    assert_recording_keeps_its_verdict(place, "0.10.0");
+fn released_0_10_recording_in_virtual_time_keeps_its_verdict(dir: &TestDir) {
+    assert_recording_keeps_its_verdict(dir, "0.10.0");
 }
 
-fn released_0_11_recording_in_virtual_time_keeps_its_verdict(place: &Place) {
-    assert_recording_keeps_its_verdict(place, "0.11.0");
+fn released_0_11_recording_in_virtual_time_keeps_its_verdict(dir: &TestDir) {
+    assert_recording_keeps_its_verdict(dir, "0.11.0");
 }
 
-fn released_0_12_recording_in_virtual_time_keeps_its_verdict(place: &Place) {
-    assert_recording_keeps_its_verdict(place, "0.12.0");
+fn released_0_12_recording_in_virtual_time_keeps_its_verdict(dir: &TestDir) {
+    assert_recording_keeps_its_verdict(dir, "0.12.0");
 }
 
-fn released_recordings_with_a_database_keep_their_findings(place: &Place) {
-    // Databases came with 0.8.0.
+fn released_recordings_with_a_database_keep_their_findings(dir: &TestDir) {
+    // Databases were added in 0.8.0.
     for version in &VERSIONS[2..] {
         let folder = format!("database-{version}");
-        fs::create_dir(place.0.join(&folder)).unwrap();
+        fs::create_dir(dir.0.join(&folder)).unwrap();
         for file in fs::read_dir(archive(version).with_file_name(&folder)).unwrap() {
             let packed = file.unwrap().path();
-            let mut unpacked = File::create(place.0.join(&folder).join(packed.file_stem().unwrap())).unwrap();
+            let mut unpacked = File::create(dir.0.join(&folder).join(packed.file_stem().unwrap())).unwrap();
             io::copy(&mut GzDecoder::new(File::open(packed).unwrap()), &mut unpacked).unwrap();
         }
-        assert_opens_whole(place, &folder, &["timeline"]);
-        let said = place.real(&format!("replay {folder} --json"));
-        said.prints(&format!("stored verdict of Trial {version}"))
+        assert_opens_fully(dir, &folder, &["timeline"]);
+        let output = dir.real(&format!("replay {folder} --json"));
+        output
+            .prints(&format!("stored verdict of Trial {version}"))
             .prints("duplicate-output");
-        let line = &said.json()[0];
+        let line = &output.json()[0];
         assert_eq!(line["verdict"], "violation");
-        assert_eq!(
-            line["digest"],
-            stored(place, &format!("{folder}/record.json"))["digest"]
-        );
-        said.ended(if line["repeated"] == false { 3 } else { 1 });
+        assert_eq!(line["digest"], stored(dir, &format!("{folder}/record.json"))["digest"]);
+        output.ended(if line["repeated"] == false { 3 } else { 1 });
 
-        // The recording has no clients for so many programs.
+        // Add more programs than the recording has clients for.
         let scenario = format!("{folder}/scenario.toml");
         let more = "\n[[programs]]\nname = 'more'\ncommand = 'true'\ncount = 9\n";
-        place.write(&scenario, &(place.text(&scenario) + more));
-        place
-            .real(&format!("replay {folder}"))
+        dir.write(&scenario, &(dir.text(&scenario) + more));
+        dir.real(&format!("replay {folder}"))
             .ended(64)
             .prints("is not the scenario that it was recorded with");
     }
 }
 
-fn assert_recording_keeps_its_verdict(place: &Place, version: &str) {
+fn assert_recording_keeps_its_verdict(dir: &TestDir, version: &str) {
     let release = release(version);
-    unpack(place, &release.service_files);
-    fs::write(place.0.join(SERVICE_TRIAL).join("traffic.bin"), release.recording).unwrap();
-    assert_opens_whole(place, SERVICE_TRIAL, &["timeline"]);
-    let said = place.real(&format!("replay {SERVICE_TRIAL} --json"));
-    let line = &said.json()[0];
+    unpack(dir, &release.service_files);
+    fs::write(dir.0.join(SERVICE_TRIAL).join("traffic.bin"), release.recording).unwrap();
+    assert_opens_fully(dir, SERVICE_TRIAL, &["timeline"]);
+    let output = dir.real(&format!("replay {SERVICE_TRIAL} --json"));
+    let line = &output.json()[0];
     assert_eq!(line["verdict"], "violation");
-    assert_eq!(line["digest"], stored(place, "virtual/line.json")["digest"]);
+    assert_eq!(line["digest"], stored(dir, "virtual/line.json")["digest"]);
     // A build that simulates differently shows the stored verdict, and says so with its exit code.
-    said.ended(if line["repeated"] == false { 3 } else { 1 });
+    output.ended(if line["repeated"] == false { 3 } else { 1 });
 }
 
 #[cfg(virtual_time)]
-fn released_0_7_hunt_with_derived_faults_resumes(place: &Place) {
-    assert_hunt_resumes(place, "0.7.0");
+fn released_0_7_hunt_with_derived_faults_resumes(dir: &TestDir) {
+    assert_hunt_resumes(dir, "0.7.0");
 }
 
 #[cfg(virtual_time)]
-fn released_0_8_hunt_with_derived_faults_resumes(place: &Place) {
-    assert_hunt_resumes(place, "0.8.0");
+fn released_0_8_hunt_with_derived_faults_resumes(dir: &TestDir) {
+    assert_hunt_resumes(dir, "0.8.0");
 }
 
 #[cfg(virtual_time)]
-fn released_0_9_hunt_with_derived_faults_resumes(place: &Place) {
-    assert_hunt_resumes(place, "0.9.0");
+fn released_0_9_hunt_with_derived_faults_resumes(dir: &TestDir) {
+    assert_hunt_resumes(dir, "0.9.0");
 }
 
 #[cfg(virtual_time)]
-fn released_0_10_hunt_with_derived_faults_resumes(place: &Place) {
-    assert_hunt_resumes(place, "0.10.0");
+fn released_0_10_hunt_with_derived_faults_resumes(dir: &TestDir) {
+    assert_hunt_resumes(dir, "0.10.0");
 }
 
 #[cfg(virtual_time)]
-fn released_0_11_hunt_with_derived_faults_resumes(place: &Place) {
-    assert_hunt_resumes(place, "0.11.0");
+fn released_0_11_hunt_with_derived_faults_resumes(dir: &TestDir) {
+    assert_hunt_resumes(dir, "0.11.0");
 }
 
 #[cfg(virtual_time)]
-fn released_0_12_hunt_with_derived_faults_resumes(place: &Place) {
-    assert_hunt_resumes(place, "0.12.0");
+fn released_0_12_hunt_with_derived_faults_resumes(dir: &TestDir) {
+    assert_hunt_resumes(dir, "0.12.0");
 }
 
 #[cfg(virtual_time)]
-fn released_0_10_known_findings_are_still_accepted(place: &Place) {
-    assert_known_findings_are_accepted(place, "0.10.0");
+fn released_0_10_known_findings_are_still_accepted(dir: &TestDir) {
+    assert_known_findings_are_accepted(dir, "0.10.0");
 }
 
 #[cfg(virtual_time)]
-fn released_0_11_known_findings_are_still_accepted(place: &Place) {
-    assert_known_findings_are_accepted(place, "0.11.0");
+fn released_0_11_known_findings_are_still_accepted(dir: &TestDir) {
+    assert_known_findings_are_accepted(dir, "0.11.0");
 }
 
 #[cfg(virtual_time)]
-fn released_0_12_known_findings_are_still_accepted(place: &Place) {
-    assert_known_findings_are_accepted(place, "0.12.0");
+fn released_0_12_known_findings_are_still_accepted(dir: &TestDir) {
+    assert_known_findings_are_accepted(dir, "0.12.0");
 }
 
 #[cfg(virtual_time)]
-fn assert_known_findings_are_accepted(place: &Place, version: &str) {
+fn assert_known_findings_are_accepted(dir: &TestDir, version: &str) {
     let release = release(version);
-    write_service(place);
-    unpack(place, &[("derived/hunt.json".to_owned(), Some(release.hunt))].into());
-    place.write("known-findings.toml", &release.known_findings);
-    place
-        .real(&format!("{SERVICE_HUNT} --trials 1"))
+    write_service(dir);
+    unpack(dir, &[("derived/hunt.json".to_owned(), Some(release.hunt))].into());
+    dir.write("known-findings.toml", &release.known_findings);
+    dir.real(&format!("{SERVICE_HUNT} --trials 1"))
         .ended(0)
         .prints("nothing new")
         .prints("SHOP-12");
 }
 
 #[cfg(virtual_time)]
-fn assert_hunt_resumes(place: &Place, version: &str) {
-    write_service(place);
+fn assert_hunt_resumes(dir: &TestDir, version: &str) {
+    write_service(dir);
     unpack(
-        place,
+        dir,
         &[("derived/hunt.json".to_owned(), Some(release(version).hunt))].into(),
     );
-    let load = || sim_hunt::Corpus::load(&place.0.join("derived")).unwrap();
+    let load = || sim_hunt::Corpus::load(&dir.0.join("derived")).unwrap();
     let before = load();
     let finding = before.scenarios["commits-early"].findings.values().next().unwrap();
     assert!(finding.scenario.contains("[[faults]]"), "{}", finding.scenario);
 
-    place
-        .real(&format!("{SERVICE_HUNT} --trials 1"))
+    dir.real(&format!("{SERVICE_HUNT} --trials 1"))
         .ended(1)
         .prints("missing-output");
     let after = load();

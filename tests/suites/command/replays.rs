@@ -1,10 +1,10 @@
-//! Which seeds are run, and one run again.
+//! Tests of how seeds are selected, and of `trial replay`.
 
 use std::fs;
 use std::path::Path;
 
 use crate::Test;
-use crate::place::{Place, Said};
+use crate::test_dir::{CommandOutput, TestDir};
 
 pub const TESTS: &[(&str, Test)] = tests![
     seeds_come_from_flags_then_the_environment_then_the_file,
@@ -19,14 +19,14 @@ pub const TESTS: &[(&str, Test)] = tests![
     the_real_trial_is_the_same_in_two_processes,
 ];
 
-fn seeds_come_from_flags_then_the_environment_then_the_file(place: &Place) {
-    place.scenario("a", "nothing", "seeds = \"4..6\"");
+fn seeds_come_from_flags_then_the_environment_then_the_file(dir: &TestDir) {
+    dir.scenario("a", "nothing", "seeds = \"4..6\"");
     let seeds = |arguments: &str, variable: Option<&str>| -> Vec<u64> {
-        let mut command = place.command(&format!("run scenarios --json {arguments}"));
+        let mut command = dir.command(&format!("run scenarios --json {arguments}"));
         if let Some(variable) = variable {
             command.env("TRIAL_SEED", variable);
         }
-        Said::by(&mut command)
+        CommandOutput::by(&mut command)
             .ended(0)
             .json()
             .iter()
@@ -42,19 +42,19 @@ fn seeds_come_from_flags_then_the_environment_then_the_file(place: &Place) {
         seeds("--seed a7af33650fde95ed1b3ef1b1f5bc73b63a0d7f2f", None),
         [0xa7af_3365_0fde_95ed]
     );
-    let wrong = Said::by(place.command("run scenarios").env("TRIAL_SEED", "today")).ended(64);
+    let wrong = CommandOutput::by(dir.command("run scenarios").env("TRIAL_SEED", "today")).ended(64);
     assert!(
         wrong.err.contains("TRIAL_SEED is `today`, but a seed is"),
         "{}",
         wrong.err
     );
-    let replay = Said::by(place.command("replay scenarios/a.toml --json").env("TRIAL_SEED", "9"));
+    let replay = CommandOutput::by(dir.command("replay scenarios/a.toml --json").env("TRIAL_SEED", "9"));
     assert_eq!(replay.ended(0).json()[0]["seed"], 9);
 }
 
-fn replay_says_whether_the_failure_came_again(place: &Place) {
-    place.scenario("bad", "loses/2", "");
-    place.scenario("known", "loses/2", "expect = [\"lost-write\"]");
+fn replay_says_whether_the_failure_came_again(dir: &TestDir) {
+    dir.scenario("bad", "loses/2", "");
+    dir.scenario("known", "loses/2", "expect = [\"lost-write\"]");
     for (arguments, exit, expected) in [
         (
             "bad.toml --seed 2",
@@ -73,19 +73,19 @@ fn replay_says_whether_the_failure_came_again(place: &Place) {
             "\nthis seed does not show the expected lost-write",
         ),
     ] {
-        let said = place.trial(&format!("replay scenarios/{arguments}")).ended(exit);
-        assert!(said.out.contains(expected), "{arguments}: {}", said.out);
+        let output = dir.trial(&format!("replay scenarios/{arguments}")).ended(exit);
+        assert!(output.out.contains(expected), "{arguments}: {}", output.out);
     }
     assert_eq!(
-        place.files(),
+        dir.files(),
         Vec::<String>::new(),
         "a replay writes nothing unless `--out` says where"
     );
-    place.trial("replay scenarios/bad.toml --seed 2 --out here").ended(1);
-    assert!(place.0.join("here/bad/2/record.json").is_file());
+    dir.trial("replay scenarios/bad.toml --seed 2 --out here").ended(1);
+    assert!(dir.0.join("here/bad/2/record.json").is_file());
 }
 
-/// A worker commits what its pool has yet to process, and is then killed.
+/// A worker commits records that its thread pool has not processed yet, and is then killed.
 const REFUNDS: &str = r#"
 duration = "20s"
 forbid = ["skipped"]
@@ -103,13 +103,13 @@ tasks = 16
 consumer = { "session.timeout.ms" = 6000, "auto.commit.interval.ms" = 50 }
 "#;
 
-fn a_printed_command_says_reproduced_only_of_the_same_trial(place: &Place) {
-    place.write("refunds.toml", REFUNDS);
-    let run = place
+fn a_printed_command_says_reproduced_only_of_the_same_trial(dir: &TestDir) {
+    dir.write("refunds.toml", REFUNDS);
+    let run = dir
         .real("run refunds.toml --seeds 0..2 --out out --junit out/junit.xml")
         .ended(1);
     let printed = run.last_line();
-    let digest = place
+    let digest = dir
         .text("out/refunds/0/record.json")
         .parse::<serde_json::Value>()
         .unwrap()["digest"]
@@ -123,48 +123,38 @@ fn a_printed_command_says_reproduced_only_of_the_same_trial(place: &Place) {
         "junit.xml",
         "refunds/0/report.html",
     ] {
-        assert!(place.text(&format!("out/{file}")).contains(&flag), "{file}");
+        assert!(dir.text(&format!("out/{file}")).contains(&flag), "{file}");
     }
     let replay = printed.strip_prefix("trial ").unwrap();
-    place
-        .real(replay)
+    dir.real(replay)
         .ended(1)
         .prints("violation reproduced: forbid: skipped");
 
     let kept = "replay out/refunds/0/scenario.toml --seed 0";
-    place
-        .real(kept)
-        .ended(1)
-        .prints("violation reproduced: forbid: skipped");
-    let other = place.real(&format!("{kept} --set forbid=[] --set at_most.acknowledged=1"));
+    dir.real(kept).ended(1).prints("violation reproduced: forbid: skipped");
+    let other = dir.real(&format!("{kept} --set forbid=[] --set at_most.acknowledged=1"));
     let other = other.ended(1);
     let other = other.prints("at_most: acknowledged").prints(digest.as_str().unwrap());
     assert!(!other.out.contains("reproduced"), "{}", other.out);
 
-    place.write("refunds.toml", &REFUNDS.replace("rate = 15", "rate = 14"));
-    let edited = place.real(replay).ended(1);
+    dir.write("refunds.toml", &REFUNDS.replace("rate = 15", "rate = 14"));
+    let edited = dir.real(replay).ended(1);
     assert!(edited.last_line().starts_with("another trial: "), "{}", edited.out);
-    assert_eq!(
-        place.real(&format!("{replay} --json")).json()[0]["stored_digest"],
-        digest
-    );
-    for said in [edited, place.real("replay refunds.toml --seed 0").ended(1)] {
+    assert_eq!(dir.real(&format!("{replay} --json")).json()[0]["stored_digest"], digest);
+    for output in [edited, dir.real("replay refunds.toml --seed 0").ended(1)] {
         assert!(
-            !said.prints("violation: forbid: skipped").out.contains("reproduced"),
+            !output.prints("violation: forbid: skipped").out.contains("reproduced"),
             "{}",
-            said.out
+            output.out
         );
     }
-    place
-        .real(&replay[..replay.len() - 1])
-        .ended(64)
-        .prints("16 hex digits");
+    dir.real(&replay[..replay.len() - 1]).ended(64).prints("16 hex digits");
 }
 
-fn a_replay_leads_with_the_forbidden_finding_and_its_fault(place: &Place) {
-    place.write("refunds.toml", REFUNDS);
-    let said = place.real("replay refunds.toml --seed 0").ended(1);
-    let (first, _) = said
+fn a_replay_leads_with_the_forbidden_finding_and_its_fault(dir: &TestDir) {
+    dir.write("refunds.toml", REFUNDS);
+    let output = dir.real("replay refunds.toml --seed 0").ended(1);
+    let (first, _) = output
         .out
         .split_once("\nretry-key-order: ")
         .expect("the earlier, allowed finding is listed");
@@ -175,41 +165,41 @@ fn a_replay_leads_with_the_forbidden_finding_and_its_fault(place: &Place) {
     ] {
         assert!(first.contains(words), "no `{words}` in\n{first}");
     }
-    place.write("refunds.toml", &REFUNDS.replace("forbid = [\"skipped\"]", ""));
-    assert!(!place.real("replay refunds.toml --seed 0").out.contains("(forbidden"));
+    dir.write("refunds.toml", &REFUNDS.replace("forbid = [\"skipped\"]", ""));
+    assert!(!dir.real("replay refunds.toml --seed 0").out.contains("(forbidden"));
 }
 
-fn a_kept_trial_with_another_digest_gets_a_warning(place: &Place) {
-    place.write("a.toml", "duration = '2s'\ntopics = [{ name = 'orders' }]");
-    place.real("run a.toml --seed 0 --keep --out out").ended(0);
+fn a_kept_trial_with_another_digest_gets_a_warning(dir: &TestDir) {
+    dir.write("a.toml", "duration = '2s'\ntopics = [{ name = 'orders' }]");
+    dir.real("run a.toml --seed 0 --keep --out out").ended(0);
     let replay = |seed| {
-        place
-            .real(&format!("replay out/a/0/scenario.toml --seed {seed} --json"))
+        dir.real(&format!("replay out/a/0/scenario.toml --seed {seed} --json"))
             .ended(0)
     };
     assert!(!replay(0).err.contains("kept trial"));
     assert!(!replay(1).err.contains("kept trial"));
 
-    let file = place.0.join("out/a/0/record.json");
+    let file = dir.0.join("out/a/0/record.json");
     let mut record = reports::record::load(&file).unwrap();
     record.build = "0.2.0".to_owned();
     record.digest = "0123456789abcdef".to_owned();
     reports::record::save(&record, &file).unwrap();
-    let said = replay(0);
-    said.prints("not the kept trial").prints("replay it with Trial 0.2.0");
-    assert_eq!(said.json()[0]["stored_digest"], record.digest);
+    let output = replay(0);
+    output.prints("not the kept trial").prints("replay it with Trial 0.2.0");
+    assert_eq!(output.json()[0]["stored_digest"], record.digest);
 
-    place.write("out/a/0/record.json", "{");
+    dir.write("out/a/0/record.json", "{");
     replay(0).prints("unknown whether this is the kept trial");
 }
 
-fn replay_follows_a_node_or_a_partition(place: &Place) {
-    place.scenario("a", "nothing", "");
+fn replay_follows_a_node_or_a_partition(dir: &TestDir) {
+    dir.scenario("a", "nothing", "");
     let trace = |arguments: &str| -> Vec<String> {
-        let said = place
+        let output = dir
             .trial(&format!("replay scenarios/a.toml --seed 1 --quiet {arguments}"))
             .ended(0);
-        said.out
+        output
+            .out
             .lines()
             .filter(|line| line.starts_with("  "))
             .map(|line| line.trim().to_owned())
@@ -227,12 +217,7 @@ fn replay_follows_a_node_or_a_partition(place: &Place) {
     assert_eq!(steps("--follow orders/0"), ["2", "3"]);
     assert_eq!(steps("--follow orders/1"), ["4"]);
     assert_eq!(steps("--follow app/1"), ["5"]);
-    let followed = Said::by(
-        place
-            .command("replay scenarios/a.toml --seed 1 --follow")
-            .arg("broker 2"),
-    )
-    .ended(0);
+    let followed = CommandOutput::by(dir.command("replay scenarios/a.toml --seed 1 --follow").arg("broker 2")).ended(0);
     assert!(
         followed
             .out
@@ -241,65 +226,62 @@ fn replay_follows_a_node_or_a_partition(place: &Place) {
         followed.out
     );
     assert!(!followed.out.contains("broker 1:"), "{}", followed.out);
-    let mut client = place.command("replay scenarios/a.toml --seed 1 --follow");
-    let followed = Said::by(client.arg("client app/1")).ended(0);
+    let mut client = dir.command("replay scenarios/a.toml --seed 1 --follow");
+    let followed = CommandOutput::by(client.arg("client app/1")).ended(0);
     assert!(
         followed.out.contains("       5         0.1s client app/1: sends\n"),
         "{}",
         followed.out
     );
-    let said = place
-        .trial("replay scenarios/a.toml --seed 1 --follow order/0")
-        .ended(64);
-    assert!(said.err.contains("hint: did you mean `orders/0`?"), "{}", said.err);
+    let output = dir.trial("replay scenarios/a.toml --seed 1 --follow order/0").ended(64);
+    assert!(output.err.contains("hint: did you mean `orders/0`?"), "{}", output.err);
 }
 
-fn a_trial_in_a_subfolder_is_the_same_in_a_second_process(place: &Place) {
-    place.write(
+fn a_trial_in_a_subfolder_is_the_same_in_a_second_process(dir: &TestDir) {
+    dir.write(
         "suite/orders/idle.toml",
         "duration = '1s'\ntopics = [{ name = 'orders' }]",
     );
-    let said = place.real("run suite --seeds 0..60 --out out").ended(0);
-    let printed = said.out + &said.err;
+    let output = dir.real("run suite --seeds 0..60 --out out").ended(0);
+    let printed = output.out + &output.err;
     assert!(
         printed.contains("compared with the same in a second process"),
         "{printed}"
     );
 }
 
-fn one_seed_with_two_runs_is_reported(place: &Place) {
-    place.scenario("steady", "loses", "");
-    place.scenario("by-process", "differs-by-process", "");
-    place.scenario("by-call", "differs-by-call loses", "");
-    let said = place.trial("replay scenarios/steady.toml --seed 3 --verify").ended(1);
+fn one_seed_with_two_runs_is_reported(dir: &TestDir) {
+    dir.scenario("steady", "loses", "");
+    dir.scenario("by-process", "differs-by-process", "");
+    dir.scenario("by-call", "differs-by-call loses", "");
+    let output = dir.trial("replay scenarios/steady.toml --seed 3 --verify").ended(1);
     assert!(
-        said.out
+        output
+            .out
             .contains("verified: a second process gave the same 1,003 events"),
         "{}",
-        said.out
+        output.out
     );
-    let said = place
-        .trial("replay scenarios/by-process.toml --seed 3 --verify")
-        .ended(3);
-    assert!(said.out.contains("not deterministic: digest"), "{}", said.out);
-    // A failing trial is run twice, the second time for its record.
-    place.trial("run scenarios/steady.toml --seeds 1..2").ended(1);
-    let said = place.trial("run scenarios/by-call.toml --jobs 1").ended(3);
+    let output = dir.trial("replay scenarios/by-process.toml --seed 3 --verify").ended(3);
+    assert!(output.out.contains("not deterministic: digest"), "{}", output.out);
+    // A failing trial is run a second time to write its record, which also exposes nondeterminism.
+    dir.trial("run scenarios/steady.toml --seeds 1..2").ended(1);
+    let output = dir.trial("run scenarios/by-call.toml --jobs 1").ended(3);
     assert!(
-        said.err.contains("by-call, seed 1 is not deterministic: digest"),
+        output.err.contains("by-call, seed 1 is not deterministic: digest"),
         "{}",
-        said.err
+        output.err
     );
 }
 
-/// Every line of a trace is an event, and a client's are found under both of its names.
-fn the_real_trace_is_of_the_trial_alone(place: &Place) {
-    place.scenario("short", "nothing", "duration = \"2s\"");
+/// Every line of a trace is an event, and `--follow` finds a client's events as either `app/1` or `client app/1`.
+fn the_real_trace_is_of_the_trial_alone(dir: &TestDir) {
+    dir.scenario("short", "nothing", "duration = \"2s\"");
     let trace = |flag: &str, name: &str| -> Vec<String> {
-        let mut command = place.command("replay scenarios/short.toml --seed 1 --quiet --until 500");
-        let output = command.arg(flag).args(Some(name).filter(|name| !name.is_empty()));
-        let said = Said::by(output.env("TRIAL_STAND_IN", "real")).ended(0);
-        said.out.lines().map(str::to_owned).collect()
+        let mut command = dir.command("replay scenarios/short.toml --seed 1 --quiet --until 500");
+        let with_flag = command.arg(flag).args(Some(name).filter(|name| !name.is_empty()));
+        let output = CommandOutput::by(with_flag.env("TRIAL_STAND_IN", "real")).ended(0);
+        output.out.lines().map(str::to_owned).collect()
     };
     let all = trace("--trace", "");
     for line in &all {
@@ -315,19 +297,19 @@ fn the_real_trace_is_of_the_trial_alone(place: &Place) {
     assert!(!followed.is_empty());
 }
 
-/// A second process runs the very same trial: nothing of the first one's address space, threads or clock is in it.
-fn the_real_trial_is_the_same_in_two_processes(place: &Place) {
+/// A second process must run an identical trial, so nothing may depend on a process's addresses, threads or clock.
+fn the_real_trial_is_the_same_in_two_processes(dir: &TestDir) {
     let shipped = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios/durability/nemesis.toml");
-    place.write(
+    dir.write(
         "scenarios/real.toml",
         &fs::read_to_string(shipped).expect("a shipped scenario"),
     );
-    let mut command = place.command("replay scenarios/real.toml --seed 7 --verify");
-    let said = Said::by(command.env("TRIAL_STAND_IN", "real"));
+    let mut command = dir.command("replay scenarios/real.toml --seed 7 --verify");
+    let output = CommandOutput::by(command.env("TRIAL_STAND_IN", "real"));
     assert!(
-        said.out.contains("verified: a second process gave the same"),
+        output.out.contains("verified: a second process gave the same"),
         "{}\n{}",
-        said.out,
-        said.err
+        output.out,
+        output.err
     );
 }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tests::report::{Report, assert_in_order, list};
 
 use crate::Test;
-use crate::place::Place;
+use crate::test_dir::TestDir;
 
 pub const TESTS: &[(&str, Test)] = tests![
     the_report_of_a_safety_failure_shows_its_cause,
@@ -30,28 +30,28 @@ consumers = [{ name = "reader", topic = "orders" }]
 faults = [{ at = "2s", for = "1s", kill = "broker 2" }]
 "#;
 
-fn read(place: &Place, path: &str) -> String {
-    fs::read_to_string(place.0.join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
+fn read(dir: &TestDir, path: &str) -> String {
+    fs::read_to_string(dir.0.join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
 /// Copies a file below `tests/suites` into the test's folder.
-fn restore(place: &Place, fixture: &str, to: &str) {
+fn restore(dir: &TestDir, fixture: &str, to: &str) {
     let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("suites").join(fixture);
-    place.write(to, &fs::read_to_string(fixture).expect("a fixture"));
+    dir.write(to, &fs::read_to_string(fixture).expect("a fixture"));
 }
 
-/// The value of a replica's column at a time.
+/// The value of one of a replica's offset series at `time`.
 fn at(replica: &Value, column: &str, time: f64) -> i64 {
     let earlier = list(&replica["ends"]["time"]).partition_point(|since| since.as_f64() <= Some(time));
     replica["ends"][column][earlier - 1].as_i64().expect("an offset")
 }
 
-fn the_report_of_a_safety_failure_shows_its_cause(place: &Place) {
+fn the_report_of_a_safety_failure_shows_its_cause(dir: &TestDir) {
     let trial = "replay shipped:durability/two-elections --seed 0 --quirk truncate-to-high-watermark --json";
-    let plain = place.real(trial).ended(1).json();
-    let kept = place.real(&format!("{trial} --out out")).ended(1).json();
+    let plain = dir.real(trial).ended(1).json();
+    let kept = dir.real(&format!("{trial} --out out")).ended(1).json();
     assert_eq!(plain[0]["digest"], kept[0]["digest"]);
-    let folder = place.0.join("out/durability/two-elections/0");
+    let folder = dir.0.join("out/durability/two-elections/0");
     assert!(fs::metadata(folder.join("report.html")).expect("a report").len() < 2_000_000);
 
     let report = Report::read(&folder);
@@ -66,7 +66,8 @@ fn the_report_of_a_safety_failure_shows_its_cause(place: &Place) {
     );
     assert!(report.causes().len() < 40);
 
-    // The follower that the finding names held the record until then. The old leader had committed it.
+    // The follower that the finding names held the record until the time of the finding, and the old leader had
+    // committed it.
     let replicas = list(&timeline["logs"][0]["replicas"]);
     let of = |node: &Value| replicas.iter().find(|replica| replica["node"] == *node).expect("a log");
     let (follower, killed) = (of(&finding["nodes"][0]), of(&timeline["outages"][0]["node"]));
@@ -86,10 +87,10 @@ fn the_report_of_a_safety_failure_shows_its_cause(place: &Place) {
     assert!(report.0["missing"][0].to_string().contains("routine events"));
 }
 
-fn the_report_of_a_liveness_failure_shows_where_progress_stopped(place: &Place) {
+fn the_report_of_a_liveness_failure_shows_where_progress_stopped(dir: &TestDir) {
     let trial = "replay shipped:history/no-check-quorum --seed 0 --quirk no-check-quorum --out out";
-    place.real(trial).ended(1);
-    let report = Report::read(&place.0.join("out/history/no-check-quorum/0"));
+    dir.real(trial).ended(1);
+    let report = Report::read(&dir.0.join("out/history/no-check-quorum/0"));
     let leader = report.node(&report.0["findings"][0]["nodes"][0]);
     assert_in_order(&report.witness(), &["fault started: isolate", leader]);
     let lost_fetch = format!("to {leader}, which never arrived: __cluster_metadata/0 from offset");
@@ -97,12 +98,12 @@ fn the_report_of_a_liveness_failure_shows_where_progress_stopped(place: &Place) 
     assert_in_order(&report.causes(), &[&lost_fetch, &ignored]);
 }
 
-fn a_missed_measure_is_drawn_with_the_values_that_were_judged(place: &Place) {
-    place.draw_plots();
-    place.draw_plots();
-    place.write("missed.toml", include_str!("../../browser/missed.toml"));
-    place.real("run missed.toml --seed 0 --out out").ended(1);
-    let record = reports::record::load(&place.0.join("out/missed/0/record.json")).expect("it was kept");
+fn a_missed_measure_is_drawn_with_the_values_that_were_judged(dir: &TestDir) {
+    dir.draw_plots();
+    dir.draw_plots();
+    dir.write("missed.toml", include_str!("../../browser/missed.toml"));
+    dir.real("run missed.toml --seed 0 --out out").ended(1);
+    let record = reports::record::load(&dir.0.join("out/missed/0/record.json")).expect("it was kept");
     let misses: Vec<_> = record.misses().collect();
     let [lag, latency, rate, count] = misses[..] else {
         panic!("{misses:?}")
@@ -113,33 +114,33 @@ fn a_missed_measure_is_drawn_with_the_values_that_were_judged(place: &Place) {
     }
     assert!((16.0..17.0).contains(&latency.1.at), "the pause ends at 16 s");
     assert_eq!(count.1.points.last().map(|(_, total)| *total), count.0.value);
-    assert!(read(place, "out/missed/0/measure-1.svg").contains("bound: below 50"));
-    assert!(!place.0.join("out/missed/0/measure-2.svg").exists(), "it was met");
-    assert!(read(place, "out/index.html").contains("lag over time"));
+    assert!(read(dir, "out/missed/0/measure-1.svg").contains("bound: below 50"));
+    assert!(!dir.0.join("out/missed/0/measure-2.svg").exists(), "it was met");
+    assert!(read(dir, "out/index.html").contains("lag over time"));
 }
 
-fn reports_have_the_same_bytes_wherever_and_whenever_they_are_drawn(place: &Place) {
-    place.write("scenarios/small.toml", SMALL);
-    let pages = |out: &str| ["index.html", "small/0/report.html"].map(|page| read(place, &format!("{out}/{page}")));
-    place.real("run scenarios --seed 0 --out one").ended(0);
-    place.real("run scenarios --seed 0 --out deeper/two").ended(0);
+fn reports_have_the_same_bytes_wherever_and_whenever_they_are_drawn(dir: &TestDir) {
+    dir.write("scenarios/small.toml", SMALL);
+    let pages = |out: &str| ["index.html", "small/0/report.html"].map(|page| read(dir, &format!("{out}/{page}")));
+    dir.real("run scenarios --seed 0 --out one").ended(0);
+    dir.real("run scenarios --seed 0 --out deeper/two").ended(0);
     let first = pages("one");
     assert!(first == pages("deeper/two"));
     for page in &first {
-        assert!(!page.contains(&*place.0.to_string_lossy()) && !page.contains(concat!(env!("CARGO_PKG_VERSION"), "+")));
+        assert!(!page.contains(&*dir.0.to_string_lossy()) && !page.contains(concat!(env!("CARGO_PKG_VERSION"), "+")));
     }
     for page in ["one/index.html", "one/small/0/report.html"] {
-        fs::remove_file(place.0.join(page)).expect("it exists");
+        fs::remove_file(dir.0.join(page)).expect("it exists");
     }
-    let said = place.trial("report one").ended(0);
+    let output = dir.trial("report one").ended(0);
     assert_eq!(
-        said.out,
+        output.out,
         "drew 1 report\nall results: one/index.html\npassed; 1 requirement met\n"
     );
     assert!(first == pages("one"));
-    let report = Report::read(&place.0.join("one/small/0"));
+    let report = Report::read(&dir.0.join("one/small/0"));
     assert_eq!(report.each("links", "href")[0], "../../index.html");
-    let digest = reports::record::load(&place.0.join("one/small/0/record.json"))
+    let digest = reports::record::load(&dir.0.join("one/small/0/record.json"))
         .unwrap()
         .digest;
     assert_eq!(
@@ -148,42 +149,42 @@ fn reports_have_the_same_bytes_wherever_and_whenever_they_are_drawn(place: &Plac
     );
 }
 
-fn a_report_shows_its_diagnosis_and_links_to_the_shrunk_trial(place: &Place) {
+fn a_report_shows_its_diagnosis_and_links_to_the_shrunk_trial(dir: &TestDir) {
     let size = json!({ "faults": 1, "records": 2, "events": 3, "sim_seconds": 4.0 });
     let shrunk = json!({
         "scenario": "", "seed": 0, "before": size, "after": size, "parts": [], "trials": 17, "is_minimal": true,
     });
-    place.scenario("bad", "loses/1", "");
-    place.trial("run scenarios --seed 0 --out out").ended(1);
-    place.write("out/bad/0/shrunk/record.json", &read(place, "out/bad/0/record.json"));
+    dir.scenario("bad", "loses/1", "");
+    dir.trial("run scenarios --seed 0 --out out").ended(1);
+    dir.write("out/bad/0/shrunk/record.json", &read(dir, "out/bad/0/record.json"));
     for (folder, is_shrunk) in [("out/bad/0", false), ("out/bad/0/shrunk", true)] {
         let diagnosis = json!({ "format": 1, "signature": "", "shrunk": shrunk, "is_shrunk": is_shrunk });
-        place.write(&format!("{folder}/diagnosis.json"), &diagnosis.to_string());
+        dir.write(&format!("{folder}/diagnosis.json"), &diagnosis.to_string());
     }
-    place.trial("report out").ended(1);
-    let original = Report::read(&place.0.join("out/bad/0"));
+    dir.trial("report out").ended(1);
+    let original = Report::read(&dir.0.join("out/bad/0"));
     assert_eq!(original.0["diagnosis"]["shrunk"], shrunk);
     assert_eq!(original.each("commands", "purpose"), ["replay", "why"]);
     assert_eq!(original.each("links", "href")[1], "shrunk/report.html");
-    let small = Report::read(&place.0.join("out/bad/0/shrunk"));
+    let small = Report::read(&dir.0.join("out/bad/0/shrunk"));
     assert_eq!(
         small.each("links", "href")[..2],
         ["../../../index.html", "../report.html"]
     );
-    assert!(read(place, "out/index.html").contains("href=\"bad/0/shrunk/report.html\""));
+    assert!(read(dir, "out/index.html").contains("href=\"bad/0/shrunk/report.html\""));
 }
 
-fn users_text_stays_text_in_reports(place: &Place) {
+fn users_text_stays_text_in_reports(dir: &TestDir) {
     let (name, text) = ("<b>#?'%", "</script><!-- <b>");
-    place.scenario(name, "loses/1", &format!("compare = \"{text}\""));
-    place.scenario("other", "loses/1", "");
-    place.trial("run scenarios --seed 0 --out out").ended(1);
-    let index = read(place, "out/index.html");
+    dir.scenario(name, "loses/1", &format!("compare = \"{text}\""));
+    dir.scenario("other", "loses/1", "");
+    dir.trial("run scenarios --seed 0 --out out").ended(1);
+    let index = read(dir, "out/index.html");
     let folder = reports::escape::file_name(name);
     assert!(index.contains("&lt;b&gt;#?") && index.contains("href=\"%253Cb%253E%23%253F%27%25/0/report.html\""));
-    let page = read(place, &format!("out/{folder}/0/report.html"));
+    let page = read(dir, &format!("out/{folder}/0/report.html"));
     assert!(!index.contains("<b>") && !page.contains("<b>") && !page.contains("<!--"));
-    let report = Report::read(&place.0.join("out").join(folder).join("0"));
+    let report = Report::read(&dir.0.join("out").join(folder).join("0"));
     assert_eq!(report.0["scenario"], name);
     assert!(
         report.0["scenario_text"]
@@ -192,15 +193,15 @@ fn users_text_stays_text_in_reports(place: &Place) {
     );
 }
 
-fn the_index_of_a_report_lists_signatures_also_after_a_merge(place: &Place) {
-    place.scenario("bad", "loses/2", "");
-    place.scenario("good", "nothing", "");
-    place.trial("run scenarios --seeds 0..4 --out a").ended(1);
-    place.trial("run scenarios --seeds 4..10 --out b").ended(1);
-    let said = place.trial("merge a b --out both").ended(1);
-    assert!(said.out.contains("all results: both/index.html\n"), "{}", said.out);
-    assert!(read(place, "b/index.html").contains("<a href=\"bad/4/report.html\">bad, seed 4</a>"));
-    let index = read(place, "both/index.html");
+fn the_index_of_a_report_lists_signatures_also_after_a_merge(dir: &TestDir) {
+    dir.scenario("bad", "loses/2", "");
+    dir.scenario("good", "nothing", "");
+    dir.trial("run scenarios --seeds 0..4 --out a").ended(1);
+    dir.trial("run scenarios --seeds 4..10 --out b").ended(1);
+    let output = dir.trial("merge a b --out both").ended(1);
+    assert!(output.out.contains("all results: both/index.html\n"), "{}", output.out);
+    assert!(read(dir, "b/index.html").contains("<a href=\"bad/4/report.html\">bad, seed 4</a>"));
+    let index = read(dir, "both/index.html");
     for shown in [
         "<h1>1 of 2 scenarios failed</h1>",
         "<strong>lost-write: the only copy died</strong>",
@@ -211,52 +212,48 @@ fn the_index_of_a_report_lists_signatures_also_after_a_merge(place: &Place) {
     }
 }
 
-fn report_draws_the_files_of_earlier_releases(place: &Place) {
+fn report_draws_the_files_of_earlier_releases(dir: &TestDir) {
     // Without --out, a run of that release had no summary.
-    restore(place, "stored/data/record-lossy.json", "run/lossy/0/record.json");
-    restore(place, "stored/data/record-calm.json", "run/calm/0/record.json");
-    let said = place.trial("report run --csv --perfetto --no-strict").ended(0);
-    assert!(said.out.contains("2 trials stored without events"), "{}", said.out);
-    let report = Report::read(&place.0.join("run/lossy/0"));
+    restore(dir, "stored/data/record-lossy.json", "run/lossy/0/record.json");
+    restore(dir, "stored/data/record-calm.json", "run/calm/0/record.json");
+    let output = dir.trial("report run --csv --perfetto --no-strict").ended(0);
+    assert!(output.out.contains("2 trials stored without events"), "{}", output.out);
+    let report = Report::read(&dir.0.join("run/lossy/0"));
     assert!(report.0["timeline"].is_null() && report.0["missing"][0].to_string().contains("no timeline.json"));
     assert!(!list(&report.0["findings"]).is_empty() && !list(&report.0["series"]).is_empty());
-    assert!(read(place, "run/index.html").contains("<a href=\"lossy/0/report.html\">lossy, seed 0</a>"));
+    assert!(read(dir, "run/index.html").contains("<a href=\"lossy/0/report.html\">lossy, seed 0</a>"));
 
-    restore(place, "stored/data/merged/summary.json", "merged/summary.json");
-    place.trial("report merged").ended(1);
-    assert!(read(place, "merged/index.html").contains("<h2>Failures</h2>"));
+    restore(dir, "stored/data/merged/summary.json", "merged/summary.json");
+    dir.trial("report merged").ended(1);
+    assert!(read(dir, "merged/index.html").contains("<h2>Failures</h2>"));
 
-    restore(place, "command/data/timeline-1.json", "run/calm/0/timeline.json");
-    let said = place.trial("report run/calm/0 --no-strict").ended(0);
-    assert_eq!(said.last_line(), "report to open: run/calm/0/report.html");
-    assert_in_order(&Report::read(&place.0.join("run/calm/0")).events(), &["was killed"]);
+    restore(dir, "command/data/timeline-1.json", "run/calm/0/timeline.json");
+    let output = dir.trial("report run/calm/0 --no-strict").ended(0);
+    assert_eq!(output.last_line(), "report to open: run/calm/0/report.html");
+    assert_in_order(&Report::read(&dir.0.join("run/calm/0")).events(), &["was killed"]);
 
-    restore(
-        place,
-        "command/data/timeline-1-picture.json",
-        "run/calm/0/timeline.json",
-    );
-    place.trial("report run/calm/0 --no-strict").ended(0);
-    let stored: Value = serde_json::from_str(&read(place, "run/calm/0/timeline.json")).expect("JSON");
-    let drawn = &Report::read(&place.0.join("run/calm/0")).0["timeline"]["picture"];
+    restore(dir, "command/data/timeline-1-picture.json", "run/calm/0/timeline.json");
+    dir.trial("report run/calm/0 --no-strict").ended(0);
+    let stored: Value = serde_json::from_str(&read(dir, "run/calm/0/timeline.json")).expect("JSON");
+    let drawn = &Report::read(&dir.0.join("run/calm/0")).0["timeline"]["picture"];
     assert!(
         !list(&drawn["values"]).is_empty() && !list(&drawn["cuts"]).is_empty() && !list(&drawn["marks"]).is_empty()
     );
     assert_eq!(*drawn, stored["picture"]);
 
-    restore(place, "command/data/diagnosis-1.json", "run/calm/0/diagnosis.json");
-    place.trial("report run/calm/0 --no-strict").ended(0);
-    let stored: Value = serde_json::from_str(&read(place, "run/calm/0/diagnosis.json")).expect("JSON");
-    assert_eq!(Report::read(&place.0.join("run/calm/0")).0["diagnosis"], stored);
+    restore(dir, "command/data/diagnosis-1.json", "run/calm/0/diagnosis.json");
+    dir.trial("report run/calm/0 --no-strict").ended(0);
+    let stored: Value = serde_json::from_str(&read(dir, "run/calm/0/diagnosis.json")).expect("JSON");
+    assert_eq!(Report::read(&dir.0.join("run/calm/0")).0["diagnosis"], stored);
 }
 
-fn report_exports_series_and_a_trace(place: &Place) {
-    place.write("scenarios/small.toml", SMALL);
-    place.real("replay scenarios/small.toml --seed 0 --out out").ended(0);
-    place.trial("report out/small/0 --csv --perfetto").ended(0);
-    let record = reports::record::load(&place.0.join("out/small/0/record.json")).expect("a record");
+fn report_exports_series_and_a_trace(dir: &TestDir) {
+    dir.write("scenarios/small.toml", SMALL);
+    dir.real("replay scenarios/small.toml --seed 0 --out out").ended(0);
+    dir.trial("report out/small/0 --csv --perfetto").ended(0);
+    let record = reports::record::load(&dir.0.join("out/small/0/record.json")).expect("a record");
 
-    let csv = read(place, "out/small/0/series.csv");
+    let csv = read(dir, "out/small/0/series.csv");
     let rows: Vec<Vec<&str>> = csv.lines().map(|line| line.split(',').collect()).collect();
     assert_eq!(rows[0][..2], ["seconds", "\"throughput: produced (records/s)\""]);
     assert!(
@@ -268,7 +265,7 @@ fn report_exports_series_and_a_trace(place: &Place) {
     let rates = rows[1..].iter().map(|row| row[1].parse::<f64>().expect("a rate"));
     assert_eq!(rates.collect::<Vec<_>>(), record.throughput.produced);
 
-    let trace: Value = serde_json::from_str(&read(place, "out/small/0/trace.json")).expect("JSON");
+    let trace: Value = serde_json::from_str(&read(dir, "out/small/0/trace.json")).expect("JSON");
     let events = list(&trace["traceEvents"]);
     let of = |phase: &'static str| events.iter().filter(move |event| event["ph"] == phase);
     let broker = of("M")
@@ -284,17 +281,16 @@ fn report_exports_series_and_a_trace(place: &Place) {
     );
 }
 
-fn report_names_what_it_cannot_read_and_draws_the_rest(place: &Place) {
+fn report_names_what_it_cannot_read_and_draws_the_rest(dir: &TestDir) {
     assert!(
-        place
-            .trial("report")
+        dir.trial("report")
             .ended(64)
             .err
             .contains("trial-runs/latest is not a folder")
     );
-    assert!(place.trial("report scenarios").ended(4).err.contains("no stored run"));
-    restore(place, "command/data/timeline-1.json", "timeline.json");
-    let mut short: Value = serde_json::from_str(&read(place, "timeline.json")).expect("JSON");
+    assert!(dir.trial("report scenarios").ended(4).err.contains("no stored run"));
+    restore(dir, "command/data/timeline-1.json", "timeline.json");
+    let mut short: Value = serde_json::from_str(&read(dir, "timeline.json")).expect("JSON");
     short["strings"] = json!([]);
     for (file, text, error) in [
         ("record.json", "{", "it is not JSON"),
@@ -302,13 +298,17 @@ fn report_names_what_it_cannot_read_and_draws_the_rest(place: &Place) {
         ("timeline.json", &short.to_string(), "`events.text` has the index"),
         ("diagnosis.json", "{\"format\": 1}", "missing field"),
     ] {
-        let _ = fs::remove_dir_all(place.0.join("run"));
-        restore(place, "stored/data/record-calm.json", "run/calm/0/record.json");
-        restore(place, "stored/data/record-lossy.json", "run/lossy/0/record.json");
-        place.write(&format!("run/calm/0/{file}"), text);
-        let said = place.trial("report run --perfetto").ended(64);
-        assert!(said.err.contains(&format!("run/calm/0/{file}: ")), "{}", said.err);
-        assert!(said.err.contains(error) && said.err.contains("hint: "), "{}", said.err);
-        assert!(place.0.join("run/lossy/0/report.html").is_file());
+        let _ = fs::remove_dir_all(dir.0.join("run"));
+        restore(dir, "stored/data/record-calm.json", "run/calm/0/record.json");
+        restore(dir, "stored/data/record-lossy.json", "run/lossy/0/record.json");
+        dir.write(&format!("run/calm/0/{file}"), text);
+        let output = dir.trial("report run --perfetto").ended(64);
+        assert!(output.err.contains(&format!("run/calm/0/{file}: ")), "{}", output.err);
+        assert!(
+            output.err.contains(error) && output.err.contains("hint: "),
+            "{}",
+            output.err
+        );
+        assert!(dir.0.join("run/lossy/0/report.html").is_file());
     }
 }

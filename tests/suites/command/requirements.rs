@@ -1,9 +1,9 @@
-//! Requirements in each output, and `--no-strict` in each verb.
+//! Tests of how each output reports requirements, and of `--no-strict` in each subcommand.
 
 use serde_json::{Value, json};
 
 use crate::Test;
-use crate::place::Place;
+use crate::test_dir::TestDir;
 
 pub const TESTS: &[(&str, Test)] = tests![
     every_output_says_what_was_not_checked,
@@ -39,12 +39,12 @@ services = [{ name = "db", latency = "50ms" }]
 workers = [{ name = "admit", topics = ["queue"], service = "db", commit = "async-pool" }]
 "#;
 
-fn stored(place: &Place, path: &str) -> Value {
-    serde_json::from_str(&place.text(path)).expect("JSON")
+fn stored(dir: &TestDir, path: &str) -> Value {
+    serde_json::from_str(&dir.text(path)).expect("JSON")
 }
 
-fn every_output_says_what_was_not_checked(place: &Place) {
-    place.write("a.toml", &format!("forbid = ['lost', 'skipped']\n{UNREAD}"));
+fn every_output_says_what_was_not_checked(dir: &TestDir) {
+    dir.write("a.toml", &format!("forbid = ['lost', 'skipped']\n{UNREAD}"));
     let reason = "the scenario has no consumer or worker; add one";
     let expected = |trials: u64, stored: &Value| {
         let judged = &stored["record_counts"]["topics"]["orders"]["acknowledged"];
@@ -54,16 +54,14 @@ fn every_output_says_what_was_not_checked(place: &Place) {
             { "kind": "forbid", "name": "skipped", "status": "not_checked", "reason": reason, "idle": true, "trials": trials },
         ])
     };
-    let said = place
-        .real("run a.toml --out out --junit junit.xml --no-strict")
-        .ended(0);
-    said.prints(&format!("not checked: a: forbid skipped: {reason}"));
-    assert_eq!(said.last_line(), "passed; 1 requirement not checked");
-    let summary = stored(place, "out/summary.json");
-    let (row, record) = (&summary["scenarios"][0]["row"], stored(place, "out/a/0/record.json"));
+    let output = dir.real("run a.toml --out out --junit junit.xml --no-strict").ended(0);
+    output.prints(&format!("not checked: a: forbid skipped: {reason}"));
+    assert_eq!(output.last_line(), "passed; 1 requirement not checked");
+    let summary = stored(dir, "out/summary.json");
+    let (row, record) = (&summary["scenarios"][0]["row"], stored(dir, "out/a/0/record.json"));
     assert_eq!(row["requirements"], expected(3, row));
     assert_eq!(record["requirements"], expected(1, &record));
-    let junit = place.text("junit.xml");
+    let junit = dir.text("junit.xml");
     assert!(
         junit.contains(&format!("<skipped message=\"not checked: {reason}\"")),
         "{junit}"
@@ -72,7 +70,7 @@ fn every_output_says_what_was_not_checked(place: &Place) {
         junit.contains("met: forbid lost") && !junit.contains("<failure"),
         "{junit}"
     );
-    let page = place.text("out/summary.md");
+    let page = dir.text("out/summary.md");
     assert!(
         page.starts_with("## trial: 1 scenario as expected; 1 requirement not checked"),
         "{page}"
@@ -82,33 +80,35 @@ fn every_output_says_what_was_not_checked(place: &Place) {
         "{page}"
     );
     for file in ["out/index.html", "out/a/0/report.html"] {
-        assert!(place.text(file).contains(reason), "{file}");
+        assert!(dir.text(file).contains(reason), "{file}");
     }
-    let said = place.real("run a.toml --seed 0 --json").ended(2);
-    assert_eq!(said.json()[0]["requirements"], expected(1, &said.json()[0]));
-    assert_eq!(said.err.lines().last(), Some("inconclusive; 1 requirement not checked"));
+    let output = dir.real("run a.toml --seed 0 --json").ended(2);
+    assert_eq!(output.json()[0]["requirements"], expected(1, &output.json()[0]));
+    assert_eq!(
+        output.err.lines().last(),
+        Some("inconclusive; 1 requirement not checked")
+    );
 
-    place
-        .real("merge out --annotations")
+    dir.real("merge out --annotations")
         .prints("::warning title=not checked::");
     for command in ["hunt a.toml --trials 1", "merge out", "report out", "report out/a/0"] {
-        place.real(&format!("{command} --no-strict")).ended(0);
-        place.real(command).ended(2).prints(reason);
-        place.real(&format!("{command} --no-strict --strict")).ended(2);
+        dir.real(&format!("{command} --no-strict")).ended(0);
+        dir.real(command).ended(2).prints(reason);
+        dir.real(&format!("{command} --no-strict --strict")).ended(2);
     }
-    let said = place.real("run a.toml --seed 0 --set forbid=['lost']").ended(0);
-    assert_eq!(said.last_line(), "passed; 1 requirement met");
+    let output = dir.real("run a.toml --seed 0 --set forbid=['lost']").ended(0);
+    assert_eq!(output.last_line(), "passed; 1 requirement met");
 }
 
-fn a_violation_outweighs_what_was_not_checked(place: &Place) {
-    place.write("a.toml", &format!("forbid = ['acknowledged', 'skipped']\n{UNREAD}"));
-    let said = place.real("run a.toml --seed 0").ended(1);
-    said.prints("failed; 1 requirement missed, 1 not checked");
-    assert_eq!(said.last_command(), "trial replay a.toml --seed 0");
+fn a_violation_outweighs_what_was_not_checked(dir: &TestDir) {
+    dir.write("a.toml", &format!("forbid = ['acknowledged', 'skipped']\n{UNREAD}"));
+    let output = dir.real("run a.toml --seed 0").ended(1);
+    output.prints("failed; 1 requirement missed, 1 not checked");
+    assert_eq!(output.last_command(), "trial replay a.toml --seed 0");
 }
 
-fn a_forbidden_count_is_replayed_shrunk_explained_and_hunted(place: &Place) {
-    place.write("a.toml", &format!("forbid = ['out of order']\n{POOL}"));
+fn a_forbidden_count_is_replayed_shrunk_explained_and_hunted(dir: &TestDir) {
+    dir.write("a.toml", &format!("forbid = ['out of order']\n{POOL}"));
     for (command, exit) in [
         ("replay a.toml --seed 0", 1),
         ("shrink a.toml --seed 0 --out small", 1),
@@ -116,62 +116,58 @@ fn a_forbidden_count_is_replayed_shrunk_explained_and_hunted(place: &Place) {
         ("why small/a/0/shrunk/scenario.toml --reruns 2", 1),
         ("hunt a.toml --trials 1 --no-shrink", 1),
     ] {
-        place.real(command).ended(exit).prints("forbid: out-of-order");
+        dir.real(command).ended(exit).prints("forbid: out-of-order");
     }
-    assert!(place.text("small/a/0/shrunk/scenario.toml").contains("async-pool"));
+    assert!(dir.text("small/a/0/shrunk/scenario.toml").contains("async-pool"));
 }
 
-fn hints_lead_to_a_requirement_that_works(place: &Place) {
-    place.write("a.toml", POOL);
-    let run = |name: &str| place.real(&format!("run a.toml --seed 0 --set forbid=['{name}']"));
+fn hints_lead_to_a_requirement_that_works(dir: &TestDir) {
+    dir.write("a.toml", POOL);
+    let run = |name: &str| dir.real(&format!("run a.toml --seed 0 --set forbid=['{name}']"));
     run("out-of-oder").ended(64).prints("did you mean `out-of-order`?");
     run("disorder").ended(64).prints("the counts are lost, skipped,");
     run("output-order").ended(2).prints("name `out-of-order` instead");
     run("out-of-order")
         .ended(1)
         .prints("records by admit (worker pool), which the scenario forbids");
-    place
-        .real("run a.toml --allow lost")
-        .ended(64)
-        .prints("that is a count");
-    place
-        .real("explain out_of_order")
+    dir.real("run a.toml --allow lost").ended(64).prints("that is a count");
+    dir.real("explain out_of_order")
         .ended(0)
         .prints("forbid = [\"out-of-order\"]");
 }
 
-/// Some seeds send nothing.
+/// A scenario whose rate is so low that some seeds send nothing.
 const SOMETIMES: &str = r#"duration = "5s"
 forbid = ["lost"]
 topics = [{ name = "orders" }]
 producers = [{ name = "shop", topic = "orders", rate = 0.2 }]
 "#;
 
-fn merged_shards_check_what_one_of_them_could_not(place: &Place) {
-    place.write("a.toml", SOMETIMES);
-    let lines = place.real("run a.toml --seeds 0..12 --json").ended(0).json();
+fn merged_shards_check_what_one_of_them_could_not(dir: &TestDir) {
+    dir.write("a.toml", SOMETIMES);
+    let lines = dir.real("run a.toml --seeds 0..12 --json").ended(0).json();
     let seed_with = |status: &str| {
         let line = lines.iter().find(|line| line["requirements"][0]["status"] == status);
         line.expect("the seeds differ")["seed"].clone()
     };
     for (out, status, exit) in [("idle", "not_checked", 2), ("busy", "met", 0)] {
         let seed = seed_with(status);
-        place.real(&format!("run a.toml --seed {seed} --out {out}")).ended(exit);
+        dir.real(&format!("run a.toml --seed {seed} --out {out}")).ended(exit);
     }
-    let said = place.real("merge idle busy").ended(0);
-    assert_eq!(said.last_line(), "passed; 1 requirement met");
+    let output = dir.real("merge idle busy").ended(0);
+    assert_eq!(output.last_line(), "passed; 1 requirement met");
 
-    place.real("run a.toml --seeds 0..12 --shard 1/2 --out half").ended(0);
-    place.real("merge half --no-strict").ended(0);
-    place.real("merge half").ended(2).prints("shard 2 of 2 is missing");
+    dir.real("run a.toml --seeds 0..12 --shard 1/2 --out half").ended(0);
+    dir.real("merge half --no-strict").ended(0);
+    dir.real("merge half").ended(2).prints("shard 2 of 2 is missing");
 }
 
-fn a_resumed_sweep_remembers_what_was_not_checked(place: &Place) {
-    place.write("a.toml", &format!("forbid = ['acknowledged', 'skipped']\n{UNREAD}"));
+fn a_resumed_sweep_remembers_what_was_not_checked(dir: &TestDir) {
+    dir.write("a.toml", &format!("forbid = ['acknowledged', 'skipped']\n{UNREAD}"));
     let sweep = "run a.toml --seeds 0..3 --jobs 1 --out out";
-    place.real(&format!("{sweep} --fail-fast")).ended(1);
-    place.real(sweep).ended(1).prints("1 trial skipped");
-    let summary = stored(place, "out/summary.json");
+    dir.real(&format!("{sweep} --fail-fast")).ended(1);
+    dir.real(sweep).ended(1).prints("1 trial skipped");
+    let summary = stored(dir, "out/summary.json");
     let skipped = &summary["scenarios"][0]["row"]["requirements"][1];
     assert_eq!(
         (&skipped["status"], &skipped["trials"]),
@@ -179,83 +175,82 @@ fn a_resumed_sweep_remembers_what_was_not_checked(place: &Place) {
     );
 }
 
-fn a_latency_is_not_checked_while_records_wait(place: &Place) {
+fn a_latency_is_not_checked_while_records_wait(dir: &TestDir) {
     let scenario = r#"duration = "20s"
         warm_start = true
         topics = [{ name = "orders" }]
         producers = [{ name = "shop", topic = "orders", rate = 5, stop = "14s" }]
         workers = [{ name = "billing", topics = ["orders"], stop = "16s" }]
         measures = [{ that = "processed_latency(orders)", below = "2s" }]"#;
-    place.write("a.toml", scenario);
-    place.real("run a.toml --seed 0").ended(0);
-    place.write("a.toml", &scenario.replace("14s", "20s"));
-    let said = place.real("run a.toml --seed 0").ended(2);
-    said.prints("remaining, which could have broken the bound");
+    dir.write("a.toml", scenario);
+    dir.real("run a.toml --seed 0").ended(0);
+    dir.write("a.toml", &scenario.replace("14s", "20s"));
+    let output = dir.real("run a.toml --seed 0").ended(2);
+    output.prints("remaining, which could have broken the bound");
 }
 
-fn a_report_repeats_the_stored_verdict(place: &Place) {
-    place.write("a.toml", &format!("forbid = ['out-of-order']\n{POOL}"));
-    place.real("run a.toml --seed 0 --out out").ended(1);
-    place.real("report out --no-strict").ended(0);
-    place.real("report out").ended(1);
-    place.real("report out/a/0").ended(1);
+fn a_report_repeats_the_stored_verdict(dir: &TestDir) {
+    dir.write("a.toml", &format!("forbid = ['out-of-order']\n{POOL}"));
+    dir.real("run a.toml --seed 0 --out out").ended(1);
+    dir.real("report out --no-strict").ended(0);
+    dir.real("report out").ended(1);
+    dir.real("report out/a/0").ended(1);
 
-    place.write("a.toml", UNREAD);
-    place.real("run a.toml --seed 0 --keep --out passed").ended(0);
-    place.real("report passed").ended(0);
-    place.write("a.toml", "durration = '1s'");
-    place.real("run a.toml --out passed").ended(64);
-    place.real("report passed").ended(2);
+    dir.write("a.toml", UNREAD);
+    dir.real("run a.toml --seed 0 --keep --out passed").ended(0);
+    dir.real("report passed").ended(0);
+    dir.write("a.toml", "durration = '1s'");
+    dir.real("run a.toml --out passed").ended(64);
+    dir.real("report passed").ended(2);
 }
 
-fn a_baseline_names_the_counts_that_this_run_lacks(place: &Place) {
+fn a_baseline_names_the_counts_that_this_run_lacks(dir: &TestDir) {
     let scenario = format!("{UNREAD}workers = [{{ name = 'billing', topics = ['orders'] }}]");
-    place.write("a.toml", &scenario.replace("5s", "15s"));
-    place.real("run a.toml --out base").ended(0);
-    let said = place.real("run a.toml --set evidence=wire --out change --baseline base");
-    assert_eq!(said.last_line(), "inconclusive; 1 requirement not checked");
-    said.prints("skipped in billing is not compared: it is unknown in this run");
-    let said = place
+    dir.write("a.toml", &scenario.replace("5s", "15s"));
+    dir.real("run a.toml --out base").ended(0);
+    let output = dir.real("run a.toml --set evidence=wire --out change --baseline base");
+    assert_eq!(output.last_line(), "inconclusive; 1 requirement not checked");
+    output.prints("skipped in billing is not compared: it is unknown in this run");
+    let output = dir
         .real("run a.toml --set workers=[] --out change --baseline base")
         .ended(2);
-    said.prints("group billing had ");
+    output.prints("group billing had ");
 }
 
-fn failed_sends_are_not_checked_from_the_wire(place: &Place) {
-    place.write(
+fn failed_sends_are_not_checked_from_the_wire(dir: &TestDir) {
+    dir.write(
         "a.toml",
         &format!("{UNREAD}measures = [{{ that = 'failed()', below = 1 }}]"),
     );
-    place.real("run a.toml --seed 0").ended(0);
-    let said = place.real("run a.toml --seed 0 --set evidence=wire").ended(2);
-    said.prints("the wire does not show the sends that fail");
-    assert!(!said.out.contains("met in"), "{}", said.out);
+    dir.real("run a.toml --seed 0").ended(0);
+    let output = dir.real("run a.toml --seed 0 --set evidence=wire").ended(2);
+    output.prints("the wire does not show the sends that fail");
+    assert!(!output.out.contains("met in"), "{}", output.out);
 }
 
-fn a_baseline_fails_a_group_that_stops_reading_a_topic(place: &Place) {
+fn a_baseline_fails_a_group_that_stops_reading_a_topic(dir: &TestDir) {
     let scenario = r#"duration = "20s"
         warm_start = true
         topics = [{ name = "orders" }, { name = "refunds" }]
         producers = [{ name = "shop", topic = "orders", rate = 20 }, { name = "desk", topic = "refunds", rate = 5 }]
         workers = [{ name = "billing", topics = ["orders", "refunds"] }]"#;
-    place.write("a.toml", scenario);
-    place.real("run a.toml --out base").ended(0);
-    place
-        .real("run a.toml --seeds 3..6 --out change --baseline base")
+    dir.write("a.toml", scenario);
+    dir.real("run a.toml --out base").ended(0);
+    dir.real("run a.toml --seeds 3..6 --out change --baseline base")
         .ended(0);
-    place.write(
+    dir.write(
         "a.toml",
         &scenario.replace(r#"["orders", "refunds"]"#, r#"["refunds"]"#),
     );
-    let said = place.real("run a.toml --out change --baseline base").ended(1);
-    said.prints("throughput in billing");
-    place.real("report change").ended(1);
-    let said = place.real("merge change --out merged").ended(2);
-    said.prints("trial report --baseline");
-    place.real("report merged").ended(2);
+    let output = dir.real("run a.toml --out change --baseline base").ended(1);
+    output.prints("throughput in billing");
+    dir.real("report change").ended(1);
+    let output = dir.real("merge change --out merged").ended(2);
+    output.prints("trial report --baseline");
+    dir.real("report merged").ended(2);
 }
 
-fn a_bound_that_leaves_out_the_harm_is_not_checked(place: &Place) {
+fn a_bound_that_leaves_out_the_harm_is_not_checked(dir: &TestDir) {
     let worker = "workers = [{ name = 'billing', topics = ['orders'], commit = 'auto' }]";
     let lost_responses = "{ at = '10s', for = '2s', one_way = { from = 'leader of orders/0', to = 'client shop/1' } }";
     for (requirement, harm, reason) in [
@@ -279,60 +274,61 @@ fn a_bound_that_leaves_out_the_harm_is_not_checked(place: &Place) {
         ),
     ] {
         let load = UNREAD.replace("5s", "20s");
-        place.write("a.toml", &format!("{load}{requirement}\n{worker}"));
-        place.real("run a.toml --seed 0").ended(0);
-        place.write("a.toml", &format!("{load}{requirement}\n{harm}"));
-        place.real("run a.toml --seed 0").ended(2).prints(reason);
+        dir.write("a.toml", &format!("{load}{requirement}\n{worker}"));
+        dir.real("run a.toml --seed 0").ended(0);
+        dir.write("a.toml", &format!("{load}{requirement}\n{harm}"));
+        dir.real("run a.toml --seed 0").ended(2).prints(reason);
     }
 }
 
-fn a_skipped_scenario_is_not_checked(place: &Place) {
-    place.scenario("simulated", "passes", "faults = [{ at = '1s', kill = 'broker 1' }]");
-    place.scenario("real", "passes", "programs = [{ name = 'job', command = 'true' }]");
+fn a_skipped_scenario_is_not_checked(dir: &TestDir) {
+    dir.scenario("simulated", "passes", "faults = [{ at = '1s', kill = 'broker 1' }]");
+    dir.scenario("real", "passes", "programs = [{ name = 'job', command = 'true' }]");
     let reason = "not checked: scenario real: it has programs or pipelines";
-    for verb in [
+    for subcommand in [
         "run scenarios --out out --junit junit.xml",
         "merge out",
         "hunt scenarios --trials 1",
     ] {
-        let said = place.trial(&format!("{verb} --no-strict")).ended(0);
-        assert_eq!(said.prints(reason).last_line(), "passed; 1 requirement not checked");
-        place.trial(verb).ended(2);
+        let output = dir.trial(&format!("{subcommand} --no-strict")).ended(0);
+        assert_eq!(output.prints(reason).last_line(), "passed; 1 requirement not checked");
+        dir.trial(subcommand).ended(2);
     }
-    assert!(place.text("junit.xml").contains("<skipped"));
-    assert_eq!(stored(place, "out/summary.json")["not_run"][0]["name"], "real");
-    place.trial("run scenarios -E !real").ended(0);
+    assert!(dir.text("junit.xml").contains("<skipped"));
+    assert_eq!(stored(dir, "out/summary.json")["not_run"][0]["name"], "real");
+    dir.trial("run scenarios -E !real").ended(0);
 }
 
-fn a_trigger_that_never_fired_is_not_checked(place: &Place) {
+fn a_trigger_that_never_fired_is_not_checked(dir: &TestDir) {
     // The first fault's time differs from seed to seed.
     let faults = "faults = [{ at = { from = '1s', to = '2s' }, when = 'elections(orders/0) >= 5', kill = 'broker 2' }, \
         { at = '3s', for = '10ms', pause = 'broker 1' }]";
-    place.write("a.toml", &format!("{faults}\n{UNREAD}"));
-    let said = place.real("run a.toml").ended(2);
-    said.prints("not checked: a: fault 1 (kill): its trigger never fired");
-    assert_eq!(said.last_line(), "inconclusive; 1 requirement not checked");
+    dir.write("a.toml", &format!("{faults}\n{UNREAD}"));
+    let output = dir.real("run a.toml").ended(2);
+    output.prints("not checked: a: fault 1 (kill): its trigger never fired");
+    assert_eq!(output.last_line(), "inconclusive; 1 requirement not checked");
 }
 
-fn a_drill_judges_counts_and_names_what_it_did_not_try(place: &Place) {
-    place.write("a.toml", &format!("forbid = ['lost']\n{UNREAD}"));
+fn a_drill_judges_counts_and_names_what_it_did_not_try(dir: &TestDir) {
+    dir.write("a.toml", &format!("forbid = ['lost']\n{UNREAD}"));
     let drill = "drill a.toml --no-cures --out out --junit junit.xml --only no-failure";
-    place.real(drill).ended(0);
-    let said = place.real(&format!("{drill} --set forbid=['acknowledged']")).ended(1);
-    said.prints("which the scenario forbids");
+    dir.real(drill).ended(0);
+    let output = dir.real(&format!("{drill} --set forbid=['acknowledged']")).ended(1);
+    output.prints("which the scenario forbids");
 
-    let said = place
+    let output = dir
         .real(&format!("{drill},zone-crash --set forbid=['skipped'] --no-strict"))
         .ended(0);
-    said.prints("not checked: failure zone-crash: it does not apply")
+    output
+        .prints("not checked: failure zone-crash: it does not apply")
         .prints("not checked: forbid skipped: the scenario has no consumer");
     assert_eq!(
-        said.last_line(),
+        output.last_line(),
         "passed: no loss and no lasting outage in 0 single failures; 2 requirements not checked"
     );
-    assert_eq!(place.text("junit.xml").matches("<skipped").count(), 2);
-    assert!(place.text("out/drill.md").contains("2 requirements not checked"));
+    assert_eq!(dir.text("junit.xml").matches("<skipped").count(), 2);
+    assert!(dir.text("out/drill.md").contains("2 requirements not checked"));
     for command in [&format!("{drill},zone-crash"), "merge out", "report out"] {
-        place.real(command).ended(2);
+        dir.real(command).ended(2);
     }
 }

@@ -1,19 +1,19 @@
-//! Which scenarios and which trials of them are run.
+//! Tests of the filters that select scenarios and trials.
 
 use crate::Test;
-use crate::place::Place;
+use crate::test_dir::TestDir;
 
 pub const TESTS: &[(&str, Test)] = tests![filters_select_by_name_and_check, filters_that_mean_nothing_say_so,];
 
-fn four(place: &Place) {
-    place.scenario("durability/kill", "nothing", "");
-    place.scenario("durability/losses", "loses/1", "expect = [\"lost-write\"]");
-    place.scenario("groups/kill", "nothing", "forbid = [\"lost-write\"]");
-    place.scenario("groups/nemesis", "nothing", "at_most = { duplicate = 3 }");
+fn write_four_scenarios(dir: &TestDir) {
+    dir.scenario("durability/kill", "nothing", "");
+    dir.scenario("durability/losses", "loses/1", "expect = [\"lost-write\"]");
+    dir.scenario("groups/kill", "nothing", "forbid = [\"lost-write\"]");
+    dir.scenario("groups/nemesis", "nothing", "at_most = { duplicate = 3 }");
 }
 
-fn filters_select_by_name_and_check(place: &Place) {
-    four(place);
+fn filters_select_by_name_and_check(dir: &TestDir) {
+    write_four_scenarios(dir);
     for (filters, expected) in [
         ("-E kill", &["durability/kill", "groups/kill"][..]),
         ("-E groups/", &["groups/kill", "groups/nemesis"]),
@@ -28,13 +28,13 @@ fn filters_select_by_name_and_check(place: &Place) {
         ("-E check:duplicate", &["groups/nemesis"]),
         ("-E !check:lost-write", &["durability/kill", "groups/nemesis"]),
     ] {
-        let lines = place
+        let lines = dir
             .trial(&format!("run scenarios --seeds 1..2 --json {filters}"))
             .ended(0)
             .json();
         let names: Vec<&str> = lines.iter().filter_map(|line| line["scenario"].as_str()).collect();
         assert_eq!(names, expected, "{filters}");
-        let list = place.trial(&format!("list {filters}")).ended(0).out;
+        let list = dir.trial(&format!("list {filters}")).ended(0).out;
         let listed = list
             .lines()
             .skip(1)
@@ -43,8 +43,8 @@ fn filters_select_by_name_and_check(place: &Place) {
     }
 }
 
-fn filters_that_mean_nothing_say_so(place: &Place) {
-    four(place);
+fn filters_that_mean_nothing_say_so(dir: &TestDir) {
+    write_four_scenarios(dir);
     for (filter, exit, expected) in [
         (
             "-E nemisis",
@@ -68,9 +68,9 @@ fn filters_that_mean_nothing_say_so(place: &Place) {
         ),
         ("-E !", 64, "a filter is a part of a scenario's name"),
     ] {
-        for verb in ["run scenarios", "list", "hunt scenarios --trials 1", "mutate scenarios"] {
-            let said = place.trial(&format!("{verb} {filter}")).ended(exit);
-            assert!(said.err.contains(expected), "{filter}: {}", said.err);
+        for subcommand in ["run scenarios", "list", "hunt scenarios --trials 1", "mutate scenarios"] {
+            let output = dir.trial(&format!("{subcommand} {filter}")).ended(exit);
+            assert!(output.err.contains(expected), "{filter}: {}", output.err);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! A stand-in for the trial, so that a test decides how each one comes out.
+//! A stand-in for the simulator, which lets a test decide the outcome of each trial.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
@@ -14,8 +14,9 @@ use sim_runner::observers::reached::Reached;
 use sim_runner::trial::outcome::{IdleFault, Warning};
 use sim_scenario::scenario::Scenario;
 
-/// An outcome that follows from the scenario's `teaches` line.
-pub fn run(scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> Outcome {
+/// Builds the outcome that the scenario's `teaches` line specifies. A word `WHAT/N` there applies to the seeds that are
+/// multiples of `N`.
+pub fn run(scenario: &Scenario, seed: u64, options: Wanted<'_>) -> Outcome {
     static CALLS: AtomicU64 = AtomicU64::new(0);
     let calls = CALLS.fetch_add(1, Ordering::SeqCst);
     let mut findings = Findings::default();
@@ -29,17 +30,17 @@ pub fn run(scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> Outcome {
             continue;
         }
         match what {
-            "loses" => find(
+            "loses" => add_finding(
                 &mut findings,
                 Check::LostWrite,
                 Ruling::Violation,
                 "the only copy died",
                 seed,
             ),
-            "doubles" => find(&mut findings, Check::Duplicate, Ruling::Violation, "", seed),
+            "doubles" => add_finding(&mut findings, Check::Duplicate, Ruling::Violation, "", seed),
             "may-lose" => {
                 let clause = "acks=1 promises the leader's log alone".to_owned();
-                find(
+                add_finding(
                     &mut findings,
                     Check::LostWrite,
                     Ruling::Allowed(clause),
@@ -48,7 +49,7 @@ pub fn run(scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> Outcome {
                 );
             }
             "buggy" if scenario.quirk_set.ack_before_isr => {
-                find(
+                add_finding(
                     &mut findings,
                     Check::LostWrite,
                     Ruling::Violation,
@@ -66,7 +67,7 @@ pub fn run(scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> Outcome {
                 verdict = Verdict::Inconclusive { reason };
             }
             "lasts" => {
-                let gauge = wanted.gauge.expect("a run watches its trials");
+                let gauge = options.gauge.expect("a run watches its trials");
                 while gauge.reason().is_none() {
                     thread::sleep(Duration::from_millis(1));
                 }
@@ -91,7 +92,7 @@ pub fn run(scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> Outcome {
             signature: worst.signature(),
         };
     }
-    if wanted.trace {
+    if options.trace {
         for (step, node, message) in [
             (1_u64, "broker 1", "wake"),
             (2, "broker 2", "Appended { partition: orders/0 }"),
@@ -116,7 +117,7 @@ pub fn run(scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> Outcome {
     };
     Outcome {
         seed,
-        record: wanted
+        record: options
             .record
             .then(|| record(scenario, seed, judgement.word, &measures, digest)),
         timeline: None,
@@ -153,14 +154,14 @@ pub fn run(scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> Outcome {
     }
 }
 
-/// Of a trial of two seconds.
+/// The length of every stand-in trial: two seconds.
 const LENGTH: Length = Length {
     duration: Duration::from_secs(2),
     end: SimTime(2_000_000_000),
     is_cut_off: false,
 };
 
-/// Readers with a lag of ten records for each number of the seed.
+/// Series in which the consumer's lag is ten times the seed.
 fn series(seed: u64) -> Series {
     let lag = LagSeries {
         consumer: "reader".to_owned(),
@@ -190,7 +191,7 @@ fn series(seed: u64) -> Series {
     }
 }
 
-fn find(findings: &mut Findings, check: Check, ruling: Ruling, shape: &str, seed: u64) {
+fn add_finding(findings: &mut Findings, check: Check, classification: Ruling, category: &str, seed: u64) {
     let at = At {
         step: 17,
         time: SimTime(1_500_000_000),
@@ -198,9 +199,9 @@ fn find(findings: &mut Findings, check: Check, ruling: Ruling, shape: &str, seed
     let evidence = format!("uid {seed} is gone");
     findings.add(Finding {
         check,
-        ruling,
+        ruling: classification,
         clause: None,
-        shape: shape.to_owned(),
+        shape: category.to_owned(),
         evidence,
         at,
         witness: vec!["broker 1 died".to_owned()],

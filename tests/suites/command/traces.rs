@@ -1,7 +1,7 @@
-//! What `trial replay` prints of a real trial with `--until` and `--follow`.
+//! Tests the trace that `trial replay` prints with `--until` and `--follow`, using the real simulator.
 
 use crate::Test;
-use crate::place::{Place, Said};
+use crate::test_dir::{CommandOutput, TestDir};
 
 pub const TESTS: &[(&str, Test)] = tests![
     a_replay_that_stops_early_gives_no_verdict,
@@ -22,10 +22,10 @@ workers = [{ name = "billing", topics = ["orders"] }]
 faults = [{ at = "3s", for = "1s", kill = "leader of orders/0" }, { at = "14s", for = "1s", pause = "broker 2" }]
 "#;
 
-fn replay(place: &Place, scenario: &str, flags: &[&str]) -> Said {
-    place.write("scenarios/a.toml", scenario);
-    let mut command = place.command("replay scenarios/a.toml --seed 1");
-    Said::by(command.args(flags).env("TRIAL_STAND_IN", "real"))
+fn replay(dir: &TestDir, scenario: &str, flags: &[&str]) -> CommandOutput {
+    dir.write("scenarios/a.toml", scenario);
+    let mut command = dir.command("replay scenarios/a.toml --seed 1");
+    CommandOutput::by(command.args(flags).env("TRIAL_STAND_IN", "real"))
 }
 
 /// The step, the time in seconds and the rest of a trace line.
@@ -35,21 +35,21 @@ fn event(line: &str) -> Option<(u64, f64, &str)> {
     Some((step.parse().ok()?, time.parse().ok()?, rest))
 }
 
-fn events(said: &Said) -> Vec<(u64, f64, &str)> {
-    said.out.lines().filter_map(event).collect()
+fn events(output: &CommandOutput) -> Vec<(u64, f64, &str)> {
+    output.out.lines().filter_map(event).collect()
 }
 
-fn a_replay_that_stops_early_gives_no_verdict(place: &Place) {
+fn a_replay_that_stops_early_gives_no_verdict(dir: &TestDir) {
     for follow in ["broker 2", "uid:5"] {
-        let whole = replay(place, FAULTY, &["--follow", follow]).ended(1);
-        assert!(whole.out.contains("\nviolation: "), "{}", whole.out);
-        let all = events(&whole);
+        let full = replay(dir, FAULTY, &["--follow", follow]).ended(1);
+        assert!(full.out.contains("\nviolation: "), "{}", full.out);
+        let all = events(&full);
         let (step, ..) = all[all.len() / 2];
         for (until, shown, is_before) in [
             ("10s".to_owned(), "10s".to_owned(), (u64::MAX, 10.0)),
             (step.to_string(), "step ".to_owned(), (step, f64::MAX)),
         ] {
-            let cut = replay(place, FAULTY, &["--follow", follow, "--until", &until, "--out", "kept"]).ended(0);
+            let cut = replay(dir, FAULTY, &["--follow", follow, "--until", &until, "--out", "kept"]).ended(0);
             let mut expected = all.clone();
             expected.retain(|(step, time, _)| *step <= is_before.0 && *time <= is_before.1);
             assert_eq!(events(&cut), expected, "{follow} until {until}");
@@ -59,40 +59,40 @@ fn a_replay_that_stops_early_gives_no_verdict(place: &Place) {
             assert!(rest[0].ends_with(" without a verdict or files"), "{rest:?}");
         }
     }
-    assert_eq!(place.files(), Vec::<String>::new());
-    let unsent = replay(place, FAULTY, &["--follow", "uid:100", "--until", "2s"]).ended(64);
+    assert_eq!(dir.files(), Vec::<String>::new());
+    let unsent = replay(dir, FAULTY, &["--follow", "uid:100", "--until", "2s"]).ended(64);
     assert!(unsent.err.contains("up to 2s, no record "), "{}", unsent.err);
 }
 
-fn a_replay_that_ends_before_until_gives_its_verdict(place: &Place) {
-    let said = replay(place, FAULTY, &["--follow", "uid:5", "--until", "1h"]).ended(1);
-    assert!(said.out.contains("\nviolation: "), "{}", said.out);
-    // The scenario's own limit is not the requested end.
+fn a_replay_that_ends_before_until_gives_its_verdict(dir: &TestDir) {
+    let output = replay(dir, FAULTY, &["--follow", "uid:5", "--until", "1h"]).ended(1);
+    assert!(output.out.contains("\nviolation: "), "{}", output.out);
+    // Hitting the scenario's own event limit is not the stop that `--until` requested.
     let limited = format!("{FAULTY}limits = {{ events = 100 }}");
-    let said = replay(place, &limited, &["--until", "1h"]).ended(2);
-    assert!(said.out.contains("more than 100 events"), "{}", said.out);
+    let output = replay(dir, &limited, &["--until", "1h"]).ended(2);
+    assert!(output.out.contains("more than 100 events"), "{}", output.out);
 }
 
-fn internal_topics_can_be_followed(place: &Place) {
+fn internal_topics_can_be_followed(dir: &TestDir) {
     for (name, expected) in [
         ("__consumer_offsets", "finished loading groups from __consumer_offsets/"),
         ("__consumer_offsets/1", "became leader of __consumer_offsets/1 "),
         ("__cluster_metadata", "transitioned to Leader"),
         ("__cluster_metadata/0", " to __cluster_metadata/0 as follower"),
     ] {
-        let said = replay(place, FAULTY, &["--follow", name, "--until", "3s"]).ended(0);
-        assert!(said.out.contains(expected), "{name}: {}", said.out);
-        assert!(events(&said).iter().all(|(.., text)| text.contains(name)), "{name}");
+        let output = replay(dir, FAULTY, &["--follow", name, "--until", "3s"]).ended(0);
+        assert!(output.out.contains(expected), "{name}: {}", output.out);
+        assert!(events(&output).iter().all(|(.., text)| text.contains(name)), "{name}");
     }
 }
 
-fn a_client_shows_its_requests_and_their_responses(place: &Place) {
+fn a_client_shows_its_requests_and_their_responses(dir: &TestDir) {
     for (client, apis) in [
         ("app/1", &["Metadata", "InitProducerId", "Produce"][..]),
         ("billing/1", &["FindCoordinator", "OffsetFetch", "Fetch"]),
     ] {
-        let said = replay(place, FAULTY, &["--follow", client, "--until", "10s"]).ended(0);
-        let lines: Vec<&str> = events(&said).into_iter().map(|(.., text)| text).collect();
+        let output = replay(dir, FAULTY, &["--follow", client, "--until", "10s"]).ended(0);
+        let lines: Vec<&str> = events(&output).into_iter().map(|(.., text)| text).collect();
         for api in apis {
             let received = format!("client {client}: received {api} response ");
             let response = lines
@@ -106,13 +106,13 @@ fn a_client_shows_its_requests_and_their_responses(place: &Place) {
     }
 }
 
-fn names_cannot_break_trace_lines(place: &Place) {
+fn names_cannot_break_trace_lines(dir: &TestDir) {
     let hostile = FAULTY.replace(
         "name = \"billing\"",
         r#"name = "billing", group = "a\n::error::\u001b[2Jb""#,
     );
-    let said = replay(place, &hostile, &["--follow", "billing", "--until", "3s", "--quiet"]).ended(0);
-    assert!(said.out.contains("::error::"), "the group is in the trace");
-    assert!(!said.out.contains('\u{1b}'));
-    assert_eq!(events(&said).len(), said.out.lines().count());
+    let output = replay(dir, &hostile, &["--follow", "billing", "--until", "3s", "--quiet"]).ended(0);
+    assert!(output.out.contains("::error::"), "the group is in the trace");
+    assert!(!output.out.contains('\u{1b}'));
+    assert_eq!(events(&output).len(), output.out.lines().count());
 }

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use crate::Test;
-use crate::place::Place;
+use crate::test_dir::TestDir;
 
 pub const TESTS: &[(&str, Test)] = tests![
     help_has_each_verb_in_one_group,
@@ -16,9 +16,9 @@ pub const TESTS: &[(&str, Test)] = tests![
     an_import_reads_the_active_profile,
 ];
 
-fn help_has_each_verb_in_one_group(place: &Place) {
-    let help = place.trial("help").ended(0).out;
-    assert_eq!(help, place.trial("--help").ended(0).out);
+fn help_has_each_verb_in_one_group(dir: &TestDir) {
+    let help = dir.trial("help").ended(0).out;
+    assert_eq!(help, dir.trial("--help").ended(0).out);
     let (groups, _) = help.split_once("\nOptions:").expect("options follow the verbs");
     assert!(groups.contains("\nRun trials:\n  run "), "{help}");
     let mut listed = Vec::from_iter(
@@ -28,23 +28,20 @@ fn help_has_each_verb_in_one_group(place: &Place) {
     );
     listed.sort_unstable();
 
-    let completions = place.trial("completions fish").ended(0).out;
-    let verbs = completions
+    let completions = dir.trial("completions fish").ended(0).out;
+    let subcommands = completions
         .lines()
         .filter_map(|line| line.split_once("needs_command\" -f -a \"")?.1.split('"').next());
-    let mut verbs = Vec::from_iter(verbs.filter(|verb| *verb != "help"));
-    verbs.sort_unstable();
-    assert_eq!(listed, verbs);
+    let mut subcommands = Vec::from_iter(subcommands.filter(|subcommand| *subcommand != "help"));
+    subcommands.sort_unstable();
+    assert_eq!(listed, subcommands);
 
-    assert_eq!(
-        place.trial("help run").ended(0).out,
-        place.trial("run --help").ended(0).out
-    );
-    place.trial("help walk").ended(64);
+    assert_eq!(dir.trial("help run").ended(0).out, dir.trial("run --help").ended(0).out);
+    dir.trial("help walk").ended(64);
 }
 
-fn help_groups_the_flags_of_run(place: &Place) {
-    let help = place.trial("run --help").ended(0).out;
+fn help_groups_the_flags_of_run(dir: &TestDir) {
+    let help = dir.trial("run --help").ended(0).out;
     let headings = help.lines().filter(|line| !line.starts_with(' '));
     assert_eq!(
         Vec::from_iter(headings.filter_map(|line| line.strip_suffix(':'))).join(", "),
@@ -53,7 +50,7 @@ fn help_groups_the_flags_of_run(place: &Place) {
     );
 }
 
-fn tips_fit_mistakes_on_the_command_line(place: &Place) {
+fn tips_fit_mistakes_on_the_command_line(dir: &TestDir) {
     for (line, tip) in [
         ("run tour", "`shipped:tour`"),
         ("run", "`trial run shipped:tour`"),
@@ -63,40 +60,40 @@ fn tips_fit_mistakes_on_the_command_line(place: &Place) {
         ("drill a.toml --partitions=6", "`--set topics.NAME.partitions=VALUE`"),
         ("run a.toml --seeds 10", "`--seeds 0..10`"),
     ] {
-        place.trial(line).ended(64).prints(tip);
+        dir.trial(line).ended(64).prints(tip);
     }
-    let without_set = place.trial("lint a.toml --brokers 5").ended(64);
+    let without_set = dir.trial("lint a.toml --brokers 5").ended(64);
     assert!(!without_set.err.contains("--set"), "{}", without_set.err);
-    place.trial("explain consumer group").ended(0).prints("(Kafka term)");
+    dir.trial("explain consumer group").ended(0).prints("(Kafka term)");
 }
 
-fn trials_counts_seeds_from_zero(place: &Place) {
-    place.scenario("a", "nothing", "seeds = \"7..9\"");
-    let trials = place.trial("run scenarios --trials 4 --json").ended(0).json();
+fn trials_counts_seeds_from_zero(dir: &TestDir) {
+    dir.scenario("a", "nothing", "seeds = \"7..9\"");
+    let trials = dir.trial("run scenarios --trials 4 --json").ended(0).json();
     assert_eq!(
         Vec::from_iter(trials.iter().map(|trial| trial["seed"].clone())),
         [0, 1, 2, 3]
     );
     for flags in ["0", "2 --seed 1", "2 --seeds 0..2", "2 --for 1s"] {
-        place.trial(&format!("run scenarios --trials {flags}")).ended(64);
+        dir.trial(&format!("run scenarios --trials {flags}")).ended(64);
     }
 }
 
-fn one_list_is_printed_unless_a_folder_has_its_name(place: &Place) {
-    let lists = ["checks", "quirks", "faults"].map(|title| place.trial(&format!("list {title}")).ended(0).out);
+fn one_list_is_printed_unless_a_folder_has_its_name(dir: &TestDir) {
+    let lists = ["checks", "quirks", "faults"].map(|title| dir.trial(&format!("list {title}")).ended(0).out);
     assert!(lists[0].contains("\n  lost-write "), "{}", lists[0]);
-    assert_eq!(lists.join("\n"), place.trial("list").ended(0).out);
-    place.write("faults/mine.toml", "teaches = \"My own.\"");
-    place.trial("list faults").ended(0).prints("mine My own.");
+    assert_eq!(lists.join("\n"), dir.trial("list").ended(0).out);
+    dir.write("faults/mine.toml", "teaches = \"My own.\"");
+    dir.trial("list faults").ended(0).prints("mine My own.");
 }
 
-fn lint_prints_each_problem_as_json(place: &Place) {
-    place.scenario("clean", "", "");
-    assert_eq!(place.trial("lint scenarios --json").ended(0).out, "");
+fn lint_prints_each_problem_as_json(dir: &TestDir) {
+    dir.scenario("clean", "", "");
+    assert_eq!(dir.trial("lint scenarios --json").ended(0).out, "");
 
-    place.write("base.toml", "[cluster]\n  brokres = 3\n");
-    place.write("wrong.toml", "include = \"base.toml\"\n");
-    let problems = place.trial("lint missing.toml wrong.toml --json").ended(64).json();
+    dir.write("base.toml", "[cluster]\n  brokres = 3\n");
+    dir.write("wrong.toml", "include = \"base.toml\"\n");
+    let problems = dir.trial("lint missing.toml wrong.toml --json").ended(64).json();
     let expected = [
         json!({ "schema_version": 1, "severity": "error", "message": "missing.toml does not exist",
                 "hint": null, "file": null, "line": null, "column": null }),
@@ -105,34 +102,33 @@ fn lint_prints_each_problem_as_json(place: &Place) {
     ];
     assert_eq!(problems, expected);
 
-    place.write("idle.toml", "topics = [{ name = \"orders\" }]");
+    dir.write("idle.toml", "topics = [{ name = \"orders\" }]");
     assert_eq!(
-        place.trial("lint idle.toml --json").ended(0).json()[0]["severity"],
+        dir.trial("lint idle.toml --json").ended(0).json()[0]["severity"],
         "warning"
     );
 }
 
-fn simulated_services_are_services(place: &Place) {
-    place.scenario("base", "nothing", "services = [{ name = \"bank\", latency = \"7ms\" }]");
+fn simulated_services_are_services(dir: &TestDir) {
+    dir.scenario("base", "nothing", "services = [{ name = \"bank\", latency = \"7ms\" }]");
     let alias = "simulated_services = [{ name = \"bank\", failure = 0.25 }]";
-    place.write("variant.toml", &format!("include = \"scenarios/base.toml\"\n{alias}"));
-    place.trial("run variant.toml --seed 0 --out out").ended(0);
-    let kept = place.text("out/variant/0/scenario.toml");
+    dir.write("variant.toml", &format!("include = \"scenarios/base.toml\"\n{alias}"));
+    dir.trial("run variant.toml --seed 0 --out out").ended(0);
+    let kept = dir.text("out/variant/0/scenario.toml");
     assert!(
         kept.contains("name = \"bank\"\nlatency = \"7ms\"\nfailure = 0.25"),
         "{kept}"
     );
 
-    place.write("both.toml", &format!("services = []\n{alias}"));
-    place.trial("lint both.toml").ended(64).prints("are the same key");
-    place.trial("explain simulated_services").ended(0).prints("ambiguous");
+    dir.write("both.toml", &format!("services = []\n{alias}"));
+    dir.trial("lint both.toml").ended(64).prints("are the same key");
+    dir.trial("explain simulated_services").ended(0).prints("ambiguous");
 }
 
-fn an_import_reads_the_active_profile(place: &Place) {
-    place.write("application.properties", "spring.kafka.producer.acks=all");
-    place.write("application-fast.properties", "spring.kafka.producer.batch-size=4321");
-    place
-        .trial("init a.toml --from application.properties --active-profile fast")
+fn an_import_reads_the_active_profile(dir: &TestDir) {
+    dir.write("application.properties", "spring.kafka.producer.acks=all");
+    dir.write("application-fast.properties", "spring.kafka.producer.batch-size=4321");
+    dir.trial("init a.toml --from application.properties --active-profile fast")
         .ended(0);
-    assert!(place.text("a.toml").contains("4321"));
+    assert!(dir.text("a.toml").contains("4321"));
 }

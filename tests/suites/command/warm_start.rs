@@ -1,9 +1,9 @@
-//! `warm_start`: when the load begins, and what a run says if it could not wait.
+//! Tests of `warm_start`: when the load begins, and what a run reports if it could not wait.
 
 use reports::record::{self, RunRecord};
 
 use crate::Test;
-use crate::place::Place;
+use crate::test_dir::TestDir;
 
 pub const TESTS: &[(&str, Test)] = tests![
     a_warm_start_leaves_no_backlog_in_any_kind_of_group,
@@ -11,8 +11,8 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_warm_start_that_cannot_wait_says_why,
 ];
 
-/// What a run printed, and its record. `workers` are more keys of the group.
-fn run(place: &Place, workers: &str, flags: &str) -> (String, RunRecord) {
+/// Runs a trial, and returns its printed output and its record. `workers` holds extra keys for the workers' table.
+fn run(dir: &TestDir, workers: &str, flags: &str) -> (String, RunRecord) {
     let scenario = format!(
         "duration = '40s'
 warm_start = true
@@ -27,10 +27,10 @@ count = 3
 topics = ['orders']
 {workers}"
     );
-    place.write("shop.toml", &scenario);
-    let said = place.real(format!("run shop.toml --seed 0 --verify-every 0 --out out {flags}").trim());
-    let record = record::load(&place.0.join("out/shop/0/record.json"));
-    (said.out, record.expect(&said.err))
+    dir.write("shop.toml", &scenario);
+    let output = dir.real(format!("run shop.toml --seed 0 --verify-every 0 --out out {flags}").trim());
+    let record = record::load(&dir.0.join("out/shop/0/record.json"));
+    (output.out, record.expect(&output.err))
 }
 
 fn load_start(record: &RunRecord) -> f64 {
@@ -42,8 +42,8 @@ fn highest_lag(record: &RunRecord) -> u64 {
     record.lag_totals().into_values().flatten().max().expect("a group")
 }
 
-fn a_warm_start_leaves_no_backlog_in_any_kind_of_group(place: &Place) {
-    let (_, cold) = run(place, "", "--set warm_start=false");
+fn a_warm_start_leaves_no_backlog_in_any_kind_of_group(dir: &TestDir) {
+    let (_, cold) = run(dir, "", "--set warm_start=false");
     assert!(highest_lag(&cold) > 20);
     for workers in [
         "",
@@ -52,7 +52,7 @@ fn a_warm_start_leaves_no_backlog_in_any_kind_of_group(place: &Place) {
         "consumer = { 'group.protocol' = 'consumer' }",
         "share = {}",
     ] {
-        let (out, record) = run(place, workers, "");
+        let (out, record) = run(dir, workers, "");
         assert!(!out.contains("warning"), "{workers}: {out}");
         assert!(highest_lag(&record) < 10, "{workers}: {}", highest_lag(&record));
         assert_eq!(record.totals.consumed, record.totals.acked, "{workers}");
@@ -61,11 +61,11 @@ fn a_warm_start_leaves_no_backlog_in_any_kind_of_group(place: &Place) {
     }
 }
 
-fn a_warm_start_moves_no_fault_and_awaits_no_late_group(place: &Place) {
-    let (_, record) = run(place, "", "");
+fn a_warm_start_moves_no_fault_and_awaits_no_late_group(dir: &TestDir) {
+    let (_, record) = run(dir, "", "");
     assert_eq!((record.faults[0].from, record.healed_at), (38.0, Some(40.0)));
     let (out, late) = run(
-        place,
+        dir,
         "start = '10s'\nconsumer = { 'auto.offset.reset' = 'earliest' }",
         "",
     );
@@ -73,14 +73,14 @@ fn a_warm_start_moves_no_fault_and_awaits_no_late_group(place: &Place) {
     assert!(load_start(&late) < 4.0 && highest_lag(&late) > 50);
 }
 
-fn a_warm_start_that_cannot_wait_says_why(place: &Place) {
+fn a_warm_start_that_cannot_wait_says_why(dir: &TestDir) {
     let never_forms = "--set cluster.config.group.max.size=2";
     for (flags, cause, start) in [
         ("--set faults.0.at=4s", "a fault began", 4.0),
         ("--set producers.shop.stop=8s", "half of a producer's time", 4.0),
         (never_forms, "half of a producer's time", 20.0),
     ] {
-        let (out, record) = run(place, "", &format!("--verbose {flags}"));
+        let (out, record) = run(dir, "", &format!("--verbose {flags}"));
         let warning = format!("`warm_start` stopped waiting for group billing because {cause}");
         assert!(out.contains(&warning), "{flags}: {out}");
         assert!((start..start + 1.0).contains(&load_start(&record)), "{flags}");

@@ -1,4 +1,5 @@
-//! A process that dies between any two operations of its disk leaves the old records or the new ones: never both, never neither.
+//! A process that dies between any two disk operations leaves either the old records or the new ones, never both and
+//! never neither.
 
 use broker_core::disk::{DiskError, DiskOp, DiskReply};
 use broker_core::log::LogConfig;
@@ -9,24 +10,24 @@ use broker_core::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequenc
 use sim_world::world::Disk;
 use tests::replica::{Replica, Storage};
 
-/// What a power loss leaves is drawn so often for each operation.
+/// The number of random power losses to try after each operation.
 const POWER_LOSSES: u64 = 6;
 
-/// A disk whose process dies after some more operations that change something.
-struct Dying {
+/// A disk that simulates the death of its process: it ignores all writes after `left` more of them.
+struct CrashingDisk {
     disk: Disk,
     left: u64,
 }
 
-impl Storage for Dying {
-    fn carry_out(&mut self, what: DiskOp) -> Result<Option<DiskReply>, DiskError> {
+impl Storage for CrashingDisk {
+    fn execute(&mut self, what: DiskOp) -> Result<Option<DiskReply>, DiskError> {
         if !matches!(what, DiskOp::List | DiskOp::Read { .. }) {
             if self.left == 0 {
                 return Ok(None);
             }
             self.left -= 1;
         }
-        Ok(self.disk.carry_out(what))
+        Ok(self.disk.execute(what))
     }
 }
 
@@ -35,18 +36,19 @@ type Records = Vec<(i64, Vec<u8>, Vec<u8>)>;
 
 #[derive(Clone, Copy, Debug)]
 enum Step {
-    /// So many batches of two records each.
+    /// Appends this many batches of two records each.
     Produce(u8),
     Flush,
     Clean,
     Truncate(i64),
-    /// Everything below is deleted, if it is in a segment of its own.
+    /// Raises the log start offset to this value, and deletes the segments that lie entirely below it.
     Delete(i64),
     Close,
 }
 
-/// Rolls, cuts at a segment's border and within one, cleans what was merged before, and ends in good order.
-const STORY: &[Step] = &[
+/// Steps that roll segments, truncate at a segment boundary and inside a segment, clean segments that were merged
+/// before, and shut down cleanly.
+const STEPS: &[Step] = &[
     Step::Produce(9),
     Step::Flush,
     Step::Clean,
@@ -76,7 +78,7 @@ fn config() -> LogConfig {
     }
 }
 
-fn records(replica: &mut Replica<Dying>) -> Records {
+fn records(replica: &mut Replica<CrashingDisk>) -> Records {
     let mut records = Records::new();
     let mut from = replica.log.log_start_offset();
     while from < replica.log.log_end_offset() {
@@ -92,7 +94,7 @@ fn records(replica: &mut Replica<Dying>) -> Records {
     records
 }
 
-fn take(replica: &mut Replica<Dying>, step: Step, produced: &mut u8) {
+fn run_step(replica: &mut Replica<CrashingDisk>, step: Step, produced: &mut u8) {
     match step {
         Step::Produce(batches) => {
             for _ in 0..batches {
@@ -126,14 +128,14 @@ fn take(replica: &mut Replica<Dying>, step: Step, produced: &mut u8) {
     }
 }
 
-/// The operations of the whole story, and the records after each step.
+/// Runs all of `STEPS` without a crash. Returns the number of disk operations, and the records after each step.
 fn undisturbed() -> (u64, Vec<Records>) {
     let disk = Disk::default();
-    let mut replica = Replica::start(Dying { disk, left: u64::MAX }, config());
+    let mut replica = Replica::start(CrashingDisk { disk, left: u64::MAX }, config());
     let mut produced = 0;
     let mut after = vec![Records::new()];
-    for step in STORY {
-        take(&mut replica, *step, &mut produced);
+    for step in STEPS {
+        run_step(&mut replica, *step, &mut produced);
         after.push(records(&mut replica));
     }
     (u64::MAX - replica.storage.left, after)
@@ -149,16 +151,17 @@ pub fn between_any_two_operations() {
     }
 }
 
-/// Plays the story until the process dies. The last of the `power_loss`es is none: then only the process has died.
+/// Runs `STEPS` until the process dies after `left` operations, and checks the recovered log. If `power_loss` equals
+/// `POWER_LOSSES`, only the process dies and the power stays on.
 fn crash(left: u64, power_loss: u64, after: &[Records]) {
     let disk = Disk::default();
-    let mut replica = Replica::start(Dying { disk, left }, config());
+    let mut replica = Replica::start(CrashingDisk { disk, left }, config());
     let mut produced = 0;
-    let mut steps = STORY.iter().zip(after.windows(2)).zip(1..);
+    let mut steps = STEPS.iter().zip(after.windows(2)).zip(1..);
     let (step, old, new, durable, taken) = loop {
         let ((step, records), taken) = steps.next().expect("the process dies before the end");
         let durable = replica.log.flushed_end();
-        take(&mut replica, *step, &mut produced);
+        run_step(&mut replica, *step, &mut produced);
         if replica.storage.left == 0 {
             break (step, &records[0], &records[1], durable, taken);
         }
@@ -168,30 +171,30 @@ fn crash(left: u64, power_loss: u64, after: &[Records]) {
     if !has_power {
         disk.lose_power(&mut Random::new(left * POWER_LOSSES + power_loss, "power"));
     }
-    replica.restart(Dying { disk, left: u64::MAX });
+    replica.restart(CrashingDisk { disk, left: u64::MAX });
     let found = records(&mut replica);
-    let scene = format!("dead after {left} operations, in {step:?}, power loss {power_loss}");
+    let context = format!("dead after {left} operations, in {step:?}, power loss {power_loss}");
 
     assert!(
         found.is_sorted_by(|one, next| one.0 < next.0),
-        "{scene}: twice: {found:?}"
+        "{context}: twice: {found:?}"
     );
-    // A cut that no sync has made durable may be undone.
+    // A truncation that was not synced may be undone.
     let ever = || after.iter().take(taken + 1).flatten();
     for record in &found {
-        assert!(ever().any(|known| known == record), "{scene}: {record:?} never was");
+        assert!(ever().any(|known| known == record), "{context}: {record:?} never was");
     }
     let kept = old.iter().filter(|record| new.contains(record));
     for record in kept.filter(|record| has_power || record.0 < durable.0) {
-        assert!(found.contains(record), "{scene}: {record:?} is gone");
+        assert!(found.contains(record), "{context}: {record:?} is gone");
     }
 
-    // It goes on, and what it has now outlives the next end.
-    take(&mut replica, Step::Produce(1), &mut produced);
-    take(&mut replica, Step::Close, &mut produced);
+    // The recovered log accepts new records, and they all survive the next restart.
+    run_step(&mut replica, Step::Produce(1), &mut produced);
+    run_step(&mut replica, Step::Close, &mut produced);
     let last = records(&mut replica);
-    assert_eq!(last.len(), found.len() + 2, "{scene}");
+    assert_eq!(last.len(), found.len() + 2, "{context}");
     let disk = std::mem::take(&mut replica.storage.disk);
-    replica.restart(Dying { disk, left: u64::MAX });
-    assert_eq!(records(&mut replica), last, "{scene}");
+    replica.restart(CrashingDisk { disk, left: u64::MAX });
+    assert_eq!(records(&mut replica), last, "{context}");
 }

@@ -1,4 +1,5 @@
-//! The segment files of a log, read by a program that is not Trial's: the record parser of kafka-python. So are their indexes.
+//! Reads a log's segment files with an independent implementation, the record parser of kafka-python. The index files
+//! are checked too.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -15,13 +16,14 @@ use serde_json::{Value, json};
 use tests::data_folder::DataFolder;
 use tests::replica::{PARTITION, Replica};
 
-use super::Folder;
+use super::TempDir;
 
-/// Names the Python interpreter that has the package. With it, a missing package is a failure.
+/// The environment variable that names a Python interpreter with the package. If it is set, a missing package is a
+/// failure.
 const VARIABLE: &str = "KAFKA_PYTHON";
 const PACKAGE: &str = "kafka-python[lz4,snappy,zstd]";
 
-/// One test for each codec. Without the package they are ignored, and say so.
+/// One test for each codec. If the package is missing, the tests are ignored with a message.
 pub fn trials() -> Vec<Trial> {
     let named = std::env::var(VARIABLE).ok();
     let python = named.clone().unwrap_or_else(|| "python3".to_owned());
@@ -45,7 +47,7 @@ pub fn trials() -> Vec<Trial> {
 }
 
 fn kafka_python_reads_what_a_log_writes(python: &str, codec: Compression) -> Result<(), Failed> {
-    let folder = Folder::new();
+    let folder = TempDir::new();
     let open = || DataFolder::open(&folder.0).expect("it is there");
     let config = LogConfig {
         segment_bytes: 6_000,
@@ -61,7 +63,7 @@ fn kafka_python_reads_what_a_log_writes(python: &str, codec: Compression) -> Res
     records.truncate(cut as usize);
     replica.log.begin_epoch(LeaderEpoch(1));
     produce(&mut replica, &mut records, codec, 260);
-    // No further segment begins until the cut is durable.
+    // No new segment is rolled until the truncation is durable.
     replica.flush();
     produce(&mut replica, &mut records, codec, 500);
     replica.flush();
@@ -95,7 +97,8 @@ fn kafka_python_reads_what_a_log_writes(python: &str, codec: Compression) -> Res
     Ok(())
 }
 
-/// Appends five records a batch up to the offset `end`, and notes each as the reader prints it.
+/// Appends batches of five records up to the offset `end`, and adds each record to `records` as the Python reader
+/// prints it.
 fn produce(replica: &mut Replica<DataFolder>, records: &mut Vec<Value>, codec: Compression, end: i64) {
     let epoch = replica.log.latest_epoch().unwrap_or(LeaderEpoch(0));
     let hexadecimal = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
@@ -136,7 +139,7 @@ fn produce(replica: &mut Replica<DataFolder>, records: &mut Vec<Value>, codec: C
     }
 }
 
-/// The segment files in the order of their names, which is that of their records.
+/// The segment files, sorted by name and therefore by offset.
 fn segments(folder: &Path) -> Vec<PathBuf> {
     let files = fs::read_dir(folder.join(PARTITION.to_string())).expect("it is there");
     let files = files.map(|file| file.expect("it can be read").path());

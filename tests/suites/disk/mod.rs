@@ -1,4 +1,5 @@
-//! What a log writes is the same on the simulated disk and in real files, other programs can read it, and it is whole after a crash.
+//! A log writes the same bytes to the simulated disk and to real files, other programs can read them, and the log is
+//! intact after a crash.
 
 mod crashes;
 mod kafka_python;
@@ -39,28 +40,28 @@ pub fn trials() -> Vec<Trial> {
     trials
 }
 
-/// A folder that goes away again.
-struct Folder(PathBuf);
+/// A temporary folder that is removed on drop.
+struct TempDir(PathBuf);
 
-impl Folder {
-    fn new() -> Folder {
+impl TempDir {
+    fn new() -> TempDir {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let name = format!("disk-{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
         let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(name);
         fs::create_dir_all(&path).expect("a temporary folder");
-        Folder(path)
+        TempDir(path)
     }
 }
 
-impl Drop for Folder {
+impl Drop for TempDir {
     fn drop(&mut self) {
         let _ = fs::remove_dir_all(&self.0);
     }
 }
 
-/// Linux has a device that is always full. Here it is the second segment.
+/// Puts the second segment on `/dev/full`, the Linux device that is always full.
 fn a_full_device() {
-    let folder = Folder::new();
+    let folder = TempDir::new();
     let config = LogConfig {
         segment_bytes: 100,
         ..LogConfig::PLAIN
@@ -76,9 +77,12 @@ fn a_full_device() {
     append().expect("nothing waits for a write");
     assert_eq!(replica.log.log_end_offset(), Offset(2));
     while replica.deliver() {}
-    let said = replica.said.join("\n");
-    assert!(replica.log.is_offline(), "{said}");
-    assert!(said.contains(&format!("Failed({:?})", DiskError::NoSpace)), "{said}");
+    let history = replica.history.join("\n");
+    assert!(replica.log.is_offline(), "{history}");
+    assert!(
+        history.contains(&format!("Failed({:?})", DiskError::NoSpace)),
+        "{history}"
+    );
     let refused = replica.call(|log, ctx| log.append_as_leader(ctx, &batch, LeaderEpoch(0)));
     assert_eq!(refused, Err(ErrorCode::KafkaStorageError));
 }

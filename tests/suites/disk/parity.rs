@@ -1,4 +1,4 @@
-//! The simulated disk and real files are alike: operation by operation, and under a log.
+//! The simulated disk and real files must behave the same, both for single operations and as the storage of a log.
 
 use std::fs;
 use std::path::Path;
@@ -16,19 +16,19 @@ use sim_world::world::Disk;
 use tests::data_folder::DataFolder;
 use tests::replica::{PARTITION, Replica, Storage};
 
-use super::Folder;
+use super::TempDir;
 
-/// Both disks have the same files with the same content, and nothing else.
+/// Checks that both disks have the same files with the same contents.
 fn are_alike(simulated: &mut Disk, real: &mut DataFolder, folder: &Path) -> Result<(), TestCaseError> {
-    let Some(DiskReply::Files(files)) = simulated.carry_out(DiskOp::List) else {
+    let Some(DiskReply::Files(files)) = simulated.execute(DiskOp::List) else {
         panic!("it lists its files");
     };
-    let Ok(Some(DiskReply::Files(real))) = real.carry_out(DiskOp::List) else {
+    let Ok(Some(DiskReply::Files(real))) = real.execute(DiskOp::List) else {
         panic!("it lists its files");
     };
     prop_assert_eq!(&files, &real);
     for (file, len) in files {
-        let bytes = match simulated.carry_out(DiskOp::Read { file, at: 0, len }) {
+        let bytes = match simulated.execute(DiskOp::Read { file, at: 0, len }) {
             Some(DiskReply::Data(bytes)) => bytes,
             other => panic!("a read gives data, not {other:?}"),
         };
@@ -78,7 +78,8 @@ fn operation() -> impl Strategy<Value = DiskOp> {
     })
 }
 
-/// Machines write no further than to the end of a file, and cut none to more than it has.
+/// Clamps an operation to what nodes really do: they never write beyond the end of a file, or truncate a file to a
+/// greater length.
 fn within(operation: DiskOp, files: &[(FileName, u64)]) -> DiskOp {
     let named = |name: FileName| files.iter().find(|(file, _)| *file == name);
     let length = |name: FileName| named(name).map_or(0, |(_, len)| *len);
@@ -98,14 +99,14 @@ fn within(operation: DiskOp, files: &[(FileName, u64)]) -> DiskOp {
 
 pub fn of_operations() {
     proptest!(config(24), |(script in prop::collection::vec((operation(), any::<bool>()), 1..40))| {
-        let folder = Folder::new();
+        let folder = TempDir::new();
         let mut simulated = Disk::default();
         let mut real = DataFolder::open(&folder.0).expect("it is there");
         for (operation, is_killed) in script {
             let operation = within(operation, &simulated.list());
-            let answers = (simulated.carry_out(operation.clone()), real.carry_out(operation.clone()));
-            let (simulated_answer, real_answer) = (format!("{:?}", answers.0), format!("{:?}", answers.1.expect("it works")));
-            prop_assert_eq!(simulated_answer, real_answer, "{:?}", operation);
+            let replies = (simulated.execute(operation.clone()), real.execute(operation.clone()));
+            let (simulated_reply, real_reply) = (format!("{:?}", replies.0), format!("{:?}", replies.1.expect("it works")));
+            prop_assert_eq!(simulated_reply, real_reply, "{:?}", operation);
             if is_killed {
                 real = DataFolder::open(&folder.0).expect("it is there");
             }
@@ -114,24 +115,24 @@ pub fn of_operations() {
     });
 }
 
-// ---- under a log
+// ---- as the storage of a log
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// Records of these lengths, each under one of few keys.
+    /// Appends records, each given as one of a few keys and a value length.
     Produce(Vec<(u8, usize)>, Compression),
     Fetch(Index, u64),
     Truncate(Index),
     StartOver(i64),
-    /// As much is committed.
+    /// Deletes old segments, with the high watermark at this position in the log.
     DeleteOld(Index),
     Clean,
     Flush,
-    /// The disk answers.
-    Answer,
-    /// Milliseconds pass.
+    /// Delivers a reply from the disk.
+    Reply,
+    /// Advances time by this many milliseconds.
     Wait(u64),
-    /// The process ends, perhaps in good order.
+    /// The process ends, with a clean shutdown if `is_closed`.
     End {
         is_closed: bool,
     },
@@ -148,14 +149,14 @@ fn step() -> impl Strategy<Value = Step> {
         2 => any::<Index>().prop_map(Step::DeleteOld),
         2 => Just(Step::Clean),
         2 => Just(Step::Flush),
-        6 => Just(Step::Answer),
+        6 => Just(Step::Reply),
         2 => (0..3_000_u64).prop_map(Step::Wait),
         1 => any::<bool>().prop_map(|is_closed| Step::End { is_closed }),
     ]
 }
 
 fn log_config() -> impl Strategy<Value = LogConfig> {
-    let limit = |most: u64| prop_oneof![Just(Limit::NONE), (0..most).prop_map(Limit::at)];
+    let limit = |max: u64| prop_oneof![Just(Limit::NONE), (0..max).prop_map(Limit::at)];
     let numbers = (
         150..1500_u64,
         0..1000_u64,
@@ -183,9 +184,10 @@ fn log_config() -> impl Strategy<Value = LogConfig> {
     )
 }
 
-/// Takes a step, and returns all that was said about it. A killed process begins anew on what `reopen` gives.
-fn take<S: Storage>(replica: &mut Replica<S>, step: &Step, reopen: impl FnOnce(&mut S) -> S) -> Vec<String> {
-    let place = |index: &Index, log: &Log| {
+/// Runs a step, and returns the replica's history of it. After the process ends, it restarts on the storage that
+/// `reopen` returns.
+fn run_step<S: Storage>(replica: &mut Replica<S>, step: &Step, reopen: impl FnOnce(&mut S) -> S) -> Vec<String> {
+    let offset_at = |index: &Index, log: &Log| {
         let (start, end) = (log.log_start_offset().0, log.log_end_offset().0);
         Offset(start + index.index((end - start + 1) as usize) as i64)
     };
@@ -199,15 +201,15 @@ fn take<S: Storage>(replica: &mut Replica<S>, step: &Step, reopen: impl FnOnce(&
             }
             let batch = builder.build().compressed(*codec, CODECS);
             let outcome = replica.call(|log, ctx| log.append_as_leader(ctx, &batch, epoch));
-            replica.said.push(format!("{outcome:?}"));
+            replica.history.push(format!("{outcome:?}"));
         }
         Step::Fetch(from, max_bytes) => {
-            let from = place(from, &replica.log);
+            let from = offset_at(from, &replica.log);
             let fetched = replica.fetch(from, *max_bytes);
-            replica.said.push(format!("{fetched:?}"));
+            replica.history.push(format!("{fetched:?}"));
         }
         Step::Truncate(to) => {
-            let to = place(to, &replica.log);
+            let to = offset_at(to, &replica.log);
             replica.truncate(to, epoch);
             replica.log.begin_epoch(LeaderEpoch(epoch.0 + 1));
         }
@@ -215,12 +217,12 @@ fn take<S: Storage>(replica: &mut Replica<S>, step: &Step, reopen: impl FnOnce(&
             replica.call(|log, ctx| log.truncate_fully_and_start_at(ctx, Offset(*start), epoch));
         }
         Step::DeleteOld(committed) => {
-            let committed = place(committed, &replica.log);
+            let committed = offset_at(committed, &replica.log);
             replica.call(|log, ctx| log.delete_old_segments(ctx, committed, ReplicaRole::Leader));
         }
         Step::Clean => replica.clean(),
         Step::Flush => replica.call(|log, ctx| log.flush(ctx)),
-        Step::Answer => {
+        Step::Reply => {
             replica.deliver();
         }
         Step::Wait(milliseconds) => replica.wait(*milliseconds),
@@ -233,19 +235,19 @@ fn take<S: Storage>(replica: &mut Replica<S>, step: &Step, reopen: impl FnOnce(&
             replica.restart(storage);
         }
     }
-    std::mem::take(&mut replica.said)
+    std::mem::take(&mut replica.history)
 }
 
 pub fn of_a_log() {
     let script = prop::collection::vec(step(), 1..120);
     proptest!(config(24), |(config in log_config(), script in script)| {
-        let folder = Folder::new();
+        let folder = TempDir::new();
         let open = || DataFolder::open(&folder.0).expect("it is there");
         let mut simulated = Replica::start(Disk::default(), config);
         let mut real = Replica::start(open(), config);
         for step in &script {
-            let said = take(&mut simulated, step, std::mem::take);
-            prop_assert_eq!(said, take(&mut real, step, |_| open()), "{:?}", step);
+            let history = run_step(&mut simulated, step, std::mem::take);
+            prop_assert_eq!(history, run_step(&mut real, step, |_| open()), "{:?}", step);
             are_alike(&mut simulated.storage, &mut real.storage, &folder.0)?;
         }
     });

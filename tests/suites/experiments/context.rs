@@ -1,4 +1,4 @@
-//! What the steps of one round of an experiment share, and single requests without retries.
+//! The state that the steps of an experiment's round share, and helpers that send single requests without retries.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -15,12 +15,12 @@ use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, Str
 
 use super::gateway::{Connection, Host};
 
-/// What wall clocks show at time 0, in milliseconds.
+/// The wall-clock time at simulated time 0, in milliseconds since the epoch.
 pub const WALL_CLOCK: i64 = 1_700_000_000_000;
 pub const POLL_INTERVAL: Duration = Duration::from_millis(100);
 pub const DISCONNECTED: &str = "disconnected";
 
-/// The result of a step. An error is a result too, but it ends the step early.
+/// The result of a step. An error is a valid observation too, but ends the step early.
 pub type Outcome<T = String> = Result<T, String>;
 
 /// A group member.
@@ -33,7 +33,7 @@ pub struct Member {
     pub assignment: Vec<TopicPartitions>,
 }
 
-/// A member that keeps itself in its group.
+/// A background consumer that keeps itself in its group.
 #[derive(Clone, Copy, Default)]
 pub struct Consumer {
     pub owned: usize,
@@ -53,7 +53,7 @@ pub struct Context {
     pub name: String,
     /// The broker that is asked for metadata.
     pub via: Cell<u32>,
-    /// The ids of the active faults, each with the step that ends it.
+    /// The active faults, each as the step that ends it and the fault's id.
     pub faults: RefCell<Vec<(String, usize)>>,
     pub producer_id: Cell<Option<i64>>,
     pub members: RefCell<BTreeMap<String, Member>>,
@@ -80,7 +80,8 @@ impl Context {
         Ok(self.host.connect(NodeId(broker)).ok_or(DISCONNECTED)?)
     }
 
-    /// Gives the request a connection to itself, and keeps that for a later one with the same client id.
+    /// Sends a request on a connection that no other request is using, and keeps the connection for later requests with
+    /// the same client id.
     async fn call<R: Request>(&self, broker: u32, client_id: &str, version: i16, request: &R) -> Outcome<R::Response> {
         let key = (broker, client_id.to_owned());
         let idle = self.idle.borrow_mut().remove(&key).filter(Connection::is_open);
@@ -110,7 +111,7 @@ pub async fn exchange<R: Request>(
     Ok(R::Response::decode(&mut frame, version).unwrap())
 }
 
-/// A step with its arguments: words, and options written as `key=value`.
+/// A step's arguments: positional words, and options written as `key=value`.
 #[derive(Clone)]
 pub struct Call {
     pub context: Rc<Context>,
@@ -145,7 +146,7 @@ impl Call {
     }
 
     /// Sends a request that any broker can serve.
-    pub async fn ask<R: Request>(&self, version: i16, request: &R) -> Outcome<R::Response> {
+    pub async fn request<R: Request>(&self, version: i16, request: &R) -> Outcome<R::Response> {
         let broker = self
             .option("at")
             .map_or(self.context.via.get(), |at| at.parse().unwrap());
@@ -158,7 +159,7 @@ impl Call {
                 MetadataRequestTopic::default().with_name(Some(self.topic())),
             ]))
             .with_allow_auto_topic_creation(self.option("auto_create").is_some());
-        let topic = self.ask(9, &request).await?.topics.remove(0);
+        let topic = self.request(9, &request).await?.topics.remove(0);
         check(topic.error_code).map(|_| topic)
     }
 
@@ -167,9 +168,9 @@ impl Call {
         Ok(partitions.find(|partition| partition.partition_index == 0).unwrap())
     }
 
-    pub async fn ask_leader<R: Request>(&self, version: i16, request: &R) -> Outcome<R::Response> {
+    pub async fn request_leader<R: Request>(&self, version: i16, request: &R) -> Outcome<R::Response> {
         if self.option("at").is_some() {
-            return self.ask(version, request).await;
+            return self.request(version, request).await;
         }
         let partition = self.partition().await?;
         check(partition.error_code)?;
@@ -180,13 +181,13 @@ impl Call {
 
     pub async fn coordinator(&self) -> Outcome<u32> {
         let request = FindCoordinatorRequest::default().with_key(self.group());
-        let response = self.ask(2, &request).await?;
+        let response = self.request(2, &request).await?;
         check(response.error_code).map(|_| response.node_id.0 as u32)
     }
 
-    pub async fn ask_coordinator<R: Request>(&self, version: i16, request: &R) -> Outcome<R::Response> {
+    pub async fn request_coordinator<R: Request>(&self, version: i16, request: &R) -> Outcome<R::Response> {
         if self.option("at").is_some() {
-            return self.ask(version, request).await;
+            return self.request(version, request).await;
         }
         self.context
             .call(self.coordinator().await?, self.client_id(), version, request)
@@ -216,7 +217,7 @@ pub fn yes_or_no(is_true: bool) -> String {
     if is_true { "yes" } else { "no" }.to_owned()
 }
 
-/// `ok`, or the error under Kafka's name for it.
+/// Returns `ok`, or Kafka's name for the error.
 pub fn check(error_code: i16) -> Outcome {
     let Some(error) = ResponseError::try_from_code(error_code) else {
         return Ok(ok());

@@ -19,11 +19,11 @@ use sim_events::history::{At, Entry, Observer, SimTime};
 use sim_scenario::nemesis;
 use sim_scenario::scenario::Scenario;
 use sim_world::world;
-use sim_world::world::external::{self, Arrival, Control, Emission, Gateway, Site, State};
+use sim_world::world::external::{self, Arrival, Control, Emission, Gateway, GatewayLocation, State};
 
 /// Runs a cluster until `main` returns.
 pub fn run<T>(scenario: &Scenario, seed: u64, main: impl AsyncFnOnce(Host) -> Result<T, String>) -> Result<T, String> {
-    let site = Site {
+    let location = GatewayLocation {
         host: "127.0.0.1".to_owned(),
         ports: vec![(9092..).take(scenario.cluster.brokers as usize).collect()],
         ends_with_duration: false,
@@ -43,7 +43,7 @@ pub fn run<T>(scenario: &Scenario, seed: u64, main: impl AsyncFnOnce(Host) -> Re
         tasks: Vec::new(),
         result: None,
     };
-    let (report, ..) = external::run(setup, &site, &mut executor, Unobserved);
+    let (report, ..) = external::run(setup, &location, &mut executor, Unobserved);
     let result = executor.result.take();
     result.unwrap_or_else(|| Err(format!("the trial ended first: {:?}", report.end)))
 }
@@ -51,12 +51,12 @@ pub fn run<T>(scenario: &Scenario, seed: u64, main: impl AsyncFnOnce(Host) -> Re
 struct Unobserved;
 
 impl Observer for Unobserved {
-    fn fact(&mut self, _: At, _: NodeId, _: &Event) {}
+    fn event(&mut self, _: At, _: NodeId, _: &Event) {}
 
     fn entry(&mut self, _: &Entry) {}
 }
 
-/// What tasks have instead of an operating system.
+/// The tasks' interface to the simulation: time, spawning, connections and control requests.
 #[derive(Clone, Default)]
 pub struct Host(Rc<RefCell<Shared>>);
 
@@ -97,12 +97,12 @@ impl Host {
         self.notify();
     }
 
-    /// Has all tasks polled again, after a change that one of them may wait for.
+    /// Makes the executor poll all tasks again, after a change that a task may be waiting for.
     pub fn notify(&self) {
         self.0.borrow_mut().needs_poll = true;
     }
 
-    /// Waits for a change that is followed by [`Host::notify`].
+    /// Waits until `condition` returns `Some`. Code that changes the condition must call [`Host::notify`].
     pub async fn until<T>(&self, mut condition: impl FnMut() -> Option<T>) -> T {
         self.wait(|_| condition()).await
     }
@@ -144,14 +144,14 @@ impl Connection {
         self.0.0.borrow().connections.contains_key(&self.1)
     }
 
-    /// Sends a request without its size.
+    /// Sends a request frame, given without its size prefix.
     pub fn send(&self, frame: Bytes) {
         let connection = self.1;
         let mut shared = self.0.0.borrow_mut();
         shared.arrivals.push_back(Arrival::Frame { connection, frame });
     }
 
-    /// The next response with its size, or `None` once the connection is closed.
+    /// The next response, including its size prefix, or `None` once the connection is closed.
     pub async fn receive(&self) -> Option<Bytes> {
         let received = |shared: &mut Shared| match shared.connections.get_mut(&self.1) {
             Some(response) => response.take().map(Some),

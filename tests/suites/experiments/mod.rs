@@ -1,6 +1,8 @@
-//! The experiments of `tests/kafka/experiments` in simulated time, against the results that Apache Kafka gave.
+//! Runs the experiments of `tests/kafka/experiments` in simulated time, and compares them with the results that Apache
+//! Kafka gave.
 //!
-//! The scripts are those of the live comparison. They reach the world as real clients do, through a [`gateway`].
+//! The scripts are the same as in the live comparison. They reach the simulated cluster as real clients do, through a
+//! [`gateway`].
 
 mod context;
 mod gateway;
@@ -23,7 +25,7 @@ use script::{Observations, Round};
 const SEEDS: u64 = 3;
 const TOLERANCE: f64 = 0.15;
 
-/// A file of `scripts`.
+/// A file in the folder `scripts`.
 #[derive(Clone, Deserialize)]
 struct Suite {
     brokers: u32,
@@ -35,7 +37,7 @@ struct Suite {
     settings: toml::Table,
     #[serde(default)]
     prepare: String,
-    /// The releases of Kafka on which it runs. The results of the first are stored.
+    /// The Kafka releases that the suite runs on. The results of the first release are stored.
     #[serde(default)]
     versions: Vec<String>,
     experiments: Vec<Experiment>,
@@ -46,12 +48,12 @@ struct Experiment {
     name: String,
     script: String,
     rounds: Option<u32>,
-    /// For each observation that is known to differ, the row of `docs/kafka.md`.
+    /// Maps each observation that is known to differ to the row of `docs/kafka.md` that explains it.
     #[serde(default)]
     differs: BTreeMap<String, String>,
 }
 
-/// A file of `observed`.
+/// Kafka's results, from a file in the folder `observed`.
 #[derive(Deserialize)]
 struct Stored {
     format: u32,
@@ -116,7 +118,7 @@ impl Suite {
     /// Runs all rounds of an experiment in a new cluster for each seed.
     fn run(&self, experiment: &Experiment, drawn: &BTreeMap<String, u64>) -> Result<Observations, String> {
         let (scenario, rounds) = (self.scenario()?, experiment.rounds.unwrap_or(1));
-        // In reverse order, a name comes before its prefixes.
+        // Substitute in reverse order, so that a name is replaced before any name that is its prefix.
         let script = drawn
             .iter()
             .rev()
@@ -143,7 +145,7 @@ impl Suite {
     }
 }
 
-/// Every observation must agree with Kafka's, except those that name a row of the table. These must differ.
+/// Every observation must agree with Kafka's, except those in `differs`, which must differ.
 fn compare(experiment: &Experiment, kafka: &KafkaResult, trial: &Observations) -> Result<(), String> {
     let is_current = kafka.facts.keys().eq(trial.facts.keys()) && kafka.timers.keys().eq(trial.timers.keys());
     if !is_current || kafka.facts.len() + kafka.timers.len() == 0 {

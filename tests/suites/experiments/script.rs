@@ -11,10 +11,10 @@ use futures::future::{Either, select};
 use super::context::{Call, Context, DISCONNECTED, Exit, POLL_INTERVAL, listed, ok, yes_or_no};
 use super::steps;
 
-const PATIENCE: Duration = Duration::from_secs(90);
+const STEP_TIMEOUT: Duration = Duration::from_secs(90);
 const TIMEOUT: &str = "timeout";
 
-/// What all rounds of an experiment saw.
+/// The observations of all rounds of an experiment.
 #[derive(Default)]
 pub struct Observations {
     pub facts: BTreeMap<String, BTreeSet<String>>,
@@ -34,7 +34,7 @@ impl Observations {
 
 pub struct Round {
     context: Rc<Context>,
-    /// The share of the experiment's rounds that have run before this one.
+    /// The fraction of the experiment's rounds that ran before this round.
     share: f64,
     mark: Cell<Duration>,
     /// The results of the spawned steps that have ended.
@@ -51,17 +51,17 @@ impl Round {
         })
     }
 
-    /// Fails if the script cannot create its situation.
+    /// Runs the script, and returns its observations. Fails if a step that sets up the situation fails.
     pub async fn run(self: &Rc<Round>, script: &str) -> Result<Observations, String> {
         let mut seen = Observations::default();
         let mut variables = BTreeMap::from([("$name".to_owned(), self.context.name.clone())]);
         for line in script.lines().filter(|line| !line.starts_with('#')) {
-            // In reverse order, a name comes before its prefixes.
+            // Substitute in reverse order, so that a name is replaced before any name that is its prefix.
             let replace = |line: String, (name, value): (&String, &String)| line.replace(name, value);
             let line = variables.iter().rev().fold(line.to_owned(), replace);
             match line.split_whitespace().collect::<Vec<_>>()[..] {
                 ["see", name, "=", ref step @ ..] => {
-                    let result = self.within(PATIENCE, step).await;
+                    let result = self.within(STEP_TIMEOUT, step).await;
                     seen.facts.entry(name.to_owned()).or_default().insert(result);
                 }
                 ["time", name] => seen
@@ -114,7 +114,7 @@ impl Round {
     }
 
     async fn require(&self, step: &[&str]) -> Result<String, String> {
-        let result = self.within(PATIENCE, step).await;
+        let result = self.within(STEP_TIMEOUT, step).await;
         let is_error = result
             .chars()
             .all(|letter| letter.is_ascii_uppercase() || letter == '_');

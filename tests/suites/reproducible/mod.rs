@@ -1,7 +1,8 @@
-//! A seed reproduces, whatever the program of a user does: with every usual source of chance, in any order of seeds, on
-//! several threads, and in another process.
+//! A seed must reproduce its trial whatever a user's program does: with every common source of randomness, in any order
+//! of seeds, on several threads, and in another process.
 //!
-//! The test is its own second process: started with [`CHILD`] set it prints digests instead of testing.
+//! The test executable also serves as the second process: with [`CHILD`] set, it prints digests instead of running
+//! tests.
 
 #![allow(
     clippy::disallowed_methods,
@@ -9,18 +10,18 @@
     reason = "programs of users may do all this"
 )]
 
-mod chance;
+mod randomness;
 
 use std::process::Command;
 use std::thread;
 
 use libtest_mimic::{Failed, Trial};
 
-use chance::{SOURCES, Source, digest};
+use randomness::{SOURCES, Source, digest};
 
-/// Set in the second process.
+/// The environment variable that is set in the second process.
 const CHILD: &str = "TRIAL_REPRODUCIBLE_CHILD";
-/// The seed that is looked at, and the orders of seeds in which it is not the first.
+/// The seed under test, and sequences of seeds in which it runs after other trials.
 const SEED: u64 = 2;
 const ORDERS: [&[u64]; 3] = [&[0, 1, 2], &[5, 2], &[2, 2]];
 
@@ -28,7 +29,7 @@ const ORDERS: [&[u64]; 3] = [&[0, 1, 2], &[5, 2], &[2, 2]];
 pub fn run_if_child() -> bool {
     let is_child = std::env::var_os(CHILD).is_some();
     if is_child {
-        // In reverse, so that state kept by the process is met in another order.
+        // Go in reverse order, so that any state kept by the process differs from the parent's.
         for (name, source) in SOURCES.iter().rev() {
             println!("{name}: {:016x}", digest(*source, SEED));
         }
@@ -71,7 +72,7 @@ fn another_process() -> Result<(), Failed> {
     Ok(())
 }
 
-/// Else the tests above would compare nothing.
+/// The drawn values must affect the digest, or the tests above would compare nothing.
 fn what_is_drawn_matters() -> Result<(), Failed> {
     let constants: [Source; 2] = [|| vec![1, 2], || vec![2, 1]];
     assert_ne!(digest(constants[0], SEED), digest(constants[1], SEED));

@@ -1,6 +1,6 @@
-//! Situations that Kafka's users meet, most of them from public bug reports. Each file is one test, whose snapshot has
-//! what a user reads. A file's first line gives its source, if it has one, and the right result. A verdict of `pass`
-//! cannot show that the situation came about, so [`occurrence`] checks that.
+//! Situations that Kafka users run into, most of them from public bug reports. Each scenario file is one test, whose
+//! snapshot holds the output that a user sees. A file's first line gives its source, if any, and the correct result. A
+//! verdict of `pass` does not show that the situation actually occurred, so [`occurrence`] checks that.
 
 mod occurrence;
 
@@ -43,7 +43,8 @@ fn reads_as_before(name: &str, text: &str) {
     settings.bind(|| insta::assert_snapshot!(name, description));
 }
 
-/// The first line of the file, and what a user reads of it: errors, or doubts and how the first seed comes out.
+/// The snapshot text: the file's first line, followed by its errors, or by its warnings and the outcome of its first
+/// seed.
 fn describe(name: &str, text: &str) -> String {
     let path = format!("{name}.toml");
     let mut description = format!("{}\n\n", text.lines().next().unwrap_or_default());
@@ -66,7 +67,7 @@ fn describe(name: &str, text: &str) -> String {
 fn describe_outcome(outcome: &Outcome, description: &mut String) {
     let judged = &outcome.judgement;
     let _ = writeln!(description, "{}", judged.word);
-    // When exactly it was changes with everything.
+    // Drop the exact time, which changes with any change to the simulation.
     let (evidence, _) = judged.evidence.split_once(" (at ").unwrap_or((&judged.evidence, ""));
     for line in [judged.signature.as_deref(), Some(evidence)] {
         if let Some(line) = line.filter(|line| !line.is_empty()) {
@@ -76,18 +77,18 @@ fn describe_outcome(outcome: &Outcome, description: &mut String) {
     for fault in &outcome.idle_faults {
         let _ = writeln!(description, "  no effect: {fault}");
     }
-    let mut rulings: Vec<String> = Vec::new();
+    let mut classifications: Vec<String> = Vec::new();
     for finding in outcome.findings.kept() {
-        let (check, shape) = (finding.check.title(), &finding.shape);
-        rulings.push(match &finding.ruling {
-            Ruling::Violation => format!("{check}, violation: {shape}"),
-            Ruling::Allowed(clause) => format!("{check}, allowed: {shape} ({clause})"),
-            Ruling::Unknown(reason) => format!("{check}, unknown: {shape} ({reason})"),
+        let (check, category) = (finding.check.title(), &finding.shape);
+        classifications.push(match &finding.ruling {
+            Ruling::Violation => format!("{check}, violation: {category}"),
+            Ruling::Allowed(clause) => format!("{check}, allowed: {category} ({clause})"),
+            Ruling::Unknown(reason) => format!("{check}, unknown: {category} ({reason})"),
         });
     }
-    rulings.sort();
-    rulings.dedup();
-    for ruling in rulings {
-        let _ = writeln!(description, "  {ruling}");
+    classifications.sort();
+    classifications.dedup();
+    for classification in classifications {
+        let _ = writeln!(description, "  {classification}");
     }
 }

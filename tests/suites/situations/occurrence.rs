@@ -1,4 +1,4 @@
-//! What each situation's trial must contain, so that its verdict is about that situation.
+//! The condition that each situation's trial must meet, to prove that the situation occurred.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,8 @@ use sim_events::history::{At, Effect, Entry, Environment, Observer, SendsOk, Sen
 use sim_scenario::scenario::Scenario;
 use sim_world::world::{self, Setup};
 
-/// Panics unless the trial contains its situation. One with findings needs no condition: its snapshot lists them.
+/// Panics unless the situation occurred in the trial. A situation with findings needs no condition, because its
+/// snapshot lists them.
 pub fn assert_occurred(name: &str, scenario: &Scenario, outcome: &Outcome) {
     match condition(name) {
         Some(condition) => assert!(condition(&Recording::of(scenario, outcome)), "{name} did not occur"),
@@ -22,27 +23,27 @@ fn condition(name: &str) -> Option<fn(&Recording) -> bool> {
     Some(match name {
         "01-freeze-two-of-three" => |trial| trial.has_entry(|what| matches!(what, What::SendUnknown(_))),
         "03-min-isr-above-rf" => |trial| {
-            trial.has_fact(|fact| {
-                matches!(fact, Event::ProduceAnswered(answer)
-                    if answer.acks == Acks::All && answer.error.is_ok() && answer.isr_at_append == 1)
+            trial.has_event(|event| {
+                matches!(event, Event::ProduceAnswered(response)
+                    if response.acks == Acks::All && response.error.is_ok() && response.isr_at_append == 1)
             })
         },
         "06-online-migration-848" => {
-            |trial| trial.has_fact(|fact| matches!(fact, Event::Branch(Branch::GroupUpgraded)))
+            |trial| trial.has_event(|event| matches!(event, Event::Branch(Branch::GroupUpgraded)))
         }
         "14-keyless-slow-broker" => |trial| {
             let acked = trial.acked_by_partition(15.0, 55.0);
             acked[&0] * 2 < acked[&1].min(acked[&2])
         },
         "20-retention-deletes-unread" => |trial| {
-            trial.has_fact(|fact| matches!(fact, Event::LogStartRaised(raised) if raised.cause == StartCause::Age))
-                && trial.has_fact(
-                    |fact| matches!(fact, Event::PositionReset(reset) if reset.cause == ResetCause::OutOfRange),
+            trial.has_event(|event| matches!(event, Event::LogStartRaised(raised) if raised.cause == StartCause::Age))
+                && trial.has_event(
+                    |event| matches!(event, Event::PositionReset(reset) if reset.cause == ResetCause::OutOfRange),
                 )
         },
         "21-transactions" => |trial| {
             trial.all_batches(RecordBatch::is_transactional)
-                && trial.has_fact(|fact| matches!(fact, Event::FetchServed(served) if served.stable.is_some()))
+                && trial.has_event(|event| matches!(event, Event::FetchServed(served) if served.stable.is_some()))
         },
         "22-compaction" => a_late_reader_got_the_last_values_only,
         "23-compression" => |trial| {
@@ -53,7 +54,7 @@ fn condition(name: &str) -> Option<fn(&Recording) -> bool> {
                     .sent()
                     .all(|record| is_large(record) && acked.contains(&record.uid))
         },
-        "25-rack" => |trial| trial.has_fact(|fact| matches!(fact, Event::RackRegistered(_))),
+        "25-rack" => |trial| trial.has_event(|event| matches!(event, Event::RackRegistered(_))),
         "26-partitioners-differ" => |trial| {
             let keys: BTreeMap<_, _> = trial.sent().map(|record| (record.uid, &record.key)).collect();
             let mut first_partition = BTreeMap::new();
@@ -86,7 +87,7 @@ fn condition(name: &str) -> Option<fn(&Recording) -> bool> {
         },
         "34-delete-topic" => |trial| {
             let topics: BTreeSet<TopicId> = trial.acks().map(|(_, ok)| ok.partition.topic).collect();
-            topics.len() == 2 && trial.has_fact(|fact| matches!(fact, Event::TopicDeleted(_)))
+            topics.len() == 2 && trial.has_event(|event| matches!(event, Event::TopicDeleted(_)))
         },
         "43-idle-partition-delays-busy-one" => |trial| trial.acked_by_partition(0.0, 60.0).len() == 1,
         "45-consumers-group-id" => {
@@ -102,18 +103,16 @@ fn condition(name: &str) -> Option<fn(&Recording) -> bool> {
             trial.sent().count() > 2 * processed.count()
         },
         "idle-members" => {
-            |trial| trial.has_fact(|fact| matches!(fact, Event::GroupChanged(group) if group.members == 5))
+            |trial| trial.has_event(|event| matches!(event, Event::GroupChanged(group) if group.members == 5))
         }
         "late-latest" => |trial| {
-            trial.has_fact(|fact| {
-                matches!(fact, Event::PositionReset(reset) if reset.cause == ResetCause::NoPosition && reset.to.0 > 0)
+            trial.has_event(|event| {
+                matches!(event, Event::PositionReset(reset) if reset.cause == ResetCause::NoPosition && reset.to.0 > 0)
             })
         },
-        "min-isr" => {
-            |trial| {
-                trial.has_fact(|fact| matches!(fact, Event::ProduceAnswered(answer) if answer.error == ErrorCode::NotEnoughReplicas))
-            }
-        }
+        "min-isr" => |trial| {
+            trial.has_event(|event| matches!(event, Event::ProduceAnswered(response) if response.error == ErrorCode::NotEnoughReplicas))
+        },
         _ => return None,
     })
 }
@@ -124,7 +123,7 @@ fn a_late_reader_got_the_last_values_only(trial: &Recording) -> bool {
         _ => None,
     });
     let read: BTreeSet<_> = polls.flatten().filter_map(|record| record.uid).collect();
-    // The end of the recording may come before the reader has the newest records.
+    // The recording may end before the consumer has read the newest records.
     let last: BTreeMap<_, _> = trial.sent().map(|record| (&record.key, record)).collect();
     let newest_read = read.last().copied();
     let mut due = last
@@ -134,7 +133,7 @@ fn a_late_reader_got_the_last_values_only(trial: &Recording) -> bool {
 }
 
 fn a_forgotten_producer_continued(trial: &Recording) -> bool {
-    let forgotten = trial.facts.iter().find_map(|(at, fact)| match fact {
+    let forgotten = trial.events.iter().find_map(|(at, event)| match event {
         Event::BecameLeader(leader) if trial.is_of_orders(leader.partition) => {
             (leader.epoch_start_offset.0 > 0 && leader.log.producers.is_empty()).then_some(at.step)
         }
@@ -148,13 +147,13 @@ fn a_forgotten_producer_continued(trial: &Recording) -> bool {
 
 fn the_preferred_leader_came_back(trial: &Recording) -> bool {
     let mut moved = BTreeSet::new();
-    trial.facts.iter().any(|(_, fact)| match fact {
+    trial.events.iter().any(|(_, event)| match event {
         Event::PartitionChanged(change) if trial.is_of_orders(change.partition) => {
             let is_preferred = change.leader == change.replicas.first().copied();
             if !is_preferred {
                 moved.insert(change.partition);
             }
-            // A restarted broker replays older changes, in which the first leader had epoch 0.
+            // Ignore low epochs: a restarted broker replays older changes, in which the first leader had epoch 0.
             is_preferred && change.leader_epoch.0 > 1 && moved.contains(&change.partition)
         }
         _ => false,
@@ -164,31 +163,31 @@ fn the_preferred_leader_came_back(trial: &Recording) -> bool {
 fn a_leader_moved_before_its_broker_ended(trial: &Recording) -> bool {
     let mut entries = trial.entries.iter();
     let ended = entries.find(|entry| matches!(entry.what, What::Environment(Environment::Ended)));
-    trial.facts.iter().any(|(at, fact)| {
-        matches!(fact, Event::PartitionChanged(change)
+    trial.events.iter().any(|(at, event)| {
+        matches!(event, Event::PartitionChanged(change)
             if trial.is_of_orders(change.partition) && change.leader_epoch.0 > 0 && change.leader.is_some())
             && ended.is_some_and(|ended| at.step < ended.at.step)
     })
 }
 
-/// Every fact and history entry of a trial, up to the end of its last send.
+/// Every event and history entry of a trial, up to the end of its last send.
 #[derive(Default)]
 struct Recording {
-    facts: Vec<(At, Event)>,
+    events: Vec<(At, Event)>,
     entries: Vec<Entry>,
     orders: BTreeSet<TopicId>,
-    /// The time of the heal, after which probes write to every partition.
+    /// The second at which the load ends and faults are healed. After that, probes write to every partition.
     duration: f64,
 }
 
 impl Observer for Recording {
-    fn fact(&mut self, at: At, _node: NodeId, event: &Event) {
+    fn event(&mut self, at: At, _node: NodeId, event: &Event) {
         if let Event::TopicCreated(created) = event
             && &*created.name.0 == "orders"
         {
             self.orders.insert(created.topic);
         }
-        self.facts.push((at, event.clone()));
+        self.events.push((at, event.clone()));
     }
 
     fn entry(&mut self, entry: &Entry) {
@@ -216,8 +215,8 @@ impl Recording {
         self.orders.contains(&partition.topic)
     }
 
-    fn has_fact(&self, is_it: impl Fn(&Event) -> bool) -> bool {
-        self.facts.iter().any(|(_, fact)| is_it(fact))
+    fn has_event(&self, is_it: impl Fn(&Event) -> bool) -> bool {
+        self.events.iter().any(|(_, event)| is_it(event))
     }
 
     fn has_entry(&self, is_it: impl Fn(&What) -> bool) -> bool {
@@ -238,7 +237,7 @@ impl Recording {
         })
     }
 
-    /// Records acknowledged between two times in seconds, by partition index.
+    /// The number of records acknowledged between the seconds `from` and `until`, by partition index.
     fn acked_by_partition(&self, from: f64, until: f64) -> BTreeMap<i32, usize> {
         let mut counts = BTreeMap::new();
         for (_, ok) in self.acks().filter(|(at, _)| (from..until).contains(&at.time.seconds())) {
@@ -247,13 +246,13 @@ impl Recording {
         counts
     }
 
-    /// The batches that leaders appended to `orders` before the heal.
+    /// The batches that leaders appended to `orders` before the faults were healed.
     fn batches(&self) -> impl Iterator<Item = (At, &RecordBatch)> {
         let before_heal = self
-            .facts
+            .events
             .iter()
             .take_while(|(at, _)| at.time.seconds() < self.duration);
-        before_heal.filter_map(|(at, fact)| match fact {
+        before_heal.filter_map(|(at, event)| match event {
             Event::Appended(append) if append.role == ReplicaRole::Leader && self.is_of_orders(append.partition) => {
                 Some((*at, &append.batch))
             }

@@ -1,4 +1,4 @@
-//! Records that the release wrote open whole, and can be drawn.
+//! Trial records that an earlier release wrote must load without losing values, and must be plottable.
 
 use std::fs;
 use std::panic::catch_unwind;

@@ -1,7 +1,8 @@
-//! The scenario files of the releases still load, and mean the same.
+//! The scenario files of earlier releases must still load, with the same meaning.
 //!
-//! An archive has the text of each file, and the scenario that the release made of it for its first seed,
-//! with includes, draws and defaults resolved. Since 0.7.0 it has only the files that differ from the release before.
+//! Each release has an archive with the text of each file, and the scenario that the release resolved it to for its
+//! first seed, with includes, random draws and defaults applied. Since 0.7.0, an archive has only the files that differ
+//! from the previous release.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -17,7 +18,7 @@ use tests::json::assert_keeps_values;
 
 use super::data;
 
-/// Each of these is unpacked over those before it.
+/// The archives, oldest first. Each is unpacked over the earlier ones.
 const ARCHIVES: [&str; 7] = [
     "scenario-files-0.6.0.json.gz",
     "scenario-files-0.7.0.json.gz",
@@ -27,7 +28,7 @@ const ARCHIVES: [&str; 7] = [
     "scenario-files-0.11.0.json.gz",
     "scenario-files-0.12.0.json.gz",
 ];
-/// A folder of scenarios to write the latest archive from.
+/// The environment variable that names a folder of scenarios, from which the latest archive is then written.
 const FREEZE: &str = "TRIAL_FREEZE_SCENARIOS";
 
 #[derive(Serialize, Deserialize)]
@@ -108,7 +109,7 @@ fn assert_same_meaning(archives: &[&str], file_count: usize) {
         }
         forget_changed_defaults(&mut released, &path(name));
         assert_keeps_values(&released, &with_default_reset(&resolve(&path(name))));
-        // Users keep the resolved `scenario.toml` of a failed trial, too.
+        // Also check the resolved file, because users keep the `scenario.toml` of a failed trial.
         fs::write(path("resolved"), &file.resolved).expect("a new file");
         assert_keeps_values(
             &as_json(&file.resolved),
@@ -118,9 +119,9 @@ fn assert_same_meaning(archives: &[&str], file_count: usize) {
     fs::remove_dir_all(folder).expect("it was written");
 }
 
-/// Leaves out the values that a file does not state, and whose defaults 0.13.0 has corrected.
+/// Removes the values that the file does not set and whose defaults 0.13.0 corrected.
 fn forget_changed_defaults(scenario: &mut serde_json::Value, file: &Path) {
-    let marks = files::load_one(file).expect("it loads").marks;
+    let spans = files::load_one(file).expect("it loads").spans;
     let mut changed = vec![("/nemesis".to_owned(), "stop")];
     for index in 0..scenario["workers"].as_array().map_or(0, Vec::len) {
         let consumer = format!("/workers/{index}/consumer");
@@ -130,14 +131,14 @@ fn forget_changed_defaults(scenario: &mut serde_json::Value, file: &Path) {
         changed.push((format!("/consumers/{index}/config"), "auto.offset.reset"));
     }
     for (table, key) in changed {
-        let is_stated = marks.contains_key(&format!("{}.{key}", table[1..].replace('/', ".")));
+        let is_stated = spans.contains_key(&format!("{}.{key}", table[1..].replace('/', ".")));
         if let Some(table) = scenario.pointer_mut(&table).filter(|_| !is_stated) {
             table.as_object_mut().expect("a table").remove(key);
         }
     }
 }
 
-/// Earlier releases wrote `auto.offset.reset=latest`, which is now the default.
+/// Fills in `auto.offset.reset=latest`, which earlier releases wrote explicitly and which is now the default.
 fn with_default_reset(text: &str) -> serde_json::Value {
     let mut scenario = as_json(text);
     for (list, table) in [("workers", "consumer"), ("consumers", "config")] {
@@ -151,7 +152,8 @@ fn with_default_reset(text: &str) -> serde_json::Value {
     scenario
 }
 
-/// A profile names a machine. What its CPU and network cost are estimates, which measurements may replace.
+/// Removes the CPU and network costs that come from a hardware profile. They are estimates, which a later release may
+/// replace with measurements.
 fn forget_estimates(scenario: &mut serde_json::Value) {
     for (table, key) in [
         ("hardware", "cpu_per_byte"),

@@ -36,7 +36,10 @@ fn cluster() -> (Cluster, [TopicId; 2]) {
     cluster.start(CONTROLLER);
     cluster.start(BROKER);
     cluster.pass(5 * SECOND);
-    let created: CreateTopicsResponse = cluster.ask(BROKER, create(&["orders", "payments"])).try_into().unwrap();
+    let created: CreateTopicsResponse = cluster
+        .request(BROKER, create(&["orders", "payments"]))
+        .try_into()
+        .unwrap();
     let topics = [0, 1].map(|index| created.topics[index].2.unwrap());
     cluster.find(BROKER, "workers", None);
     cluster.pass(SECOND);
@@ -50,8 +53,8 @@ fn cluster() -> (Cluster, [TopicId; 2]) {
         transactional_id: Some("billing".into()),
         transaction_timeout: SECOND,
     };
-    while !cluster.ask(BROKER, init.clone()).errors().is_empty() {
-        cluster.ask(BROKER, FindCoordinatorRequest::of_transaction("billing".into()));
+    while !cluster.request(BROKER, init.clone()).errors().is_empty() {
+        cluster.request(BROKER, FindCoordinatorRequest::of_transaction("billing".into()));
         cluster.pass(SECOND);
     }
     cluster.grant(&acl("bob", Operation::All, ResourceType::Topic, "*"));
@@ -81,12 +84,12 @@ fn acl(user: &str, operation: Operation, resource_type: ResourceType, name: &str
 impl Cluster {
     fn grant(&mut self, acl: &Acl) {
         let acls = [acl.clone()].into();
-        assert_eq!(self.ask(BROKER, CreateAclsRequest { acls }).errors(), []);
+        assert_eq!(self.request(BROKER, CreateAclsRequest { acls }).errors(), []);
         self.pass(SECOND);
     }
 
     /// Sends a request as the user `ann`, over a new connection. `None` if there is no response.
-    fn ask_as_ann(&mut self, to: u32, request: impl Into<Request>) -> Option<Response> {
+    fn request_as_ann(&mut self, to: u32, request: impl Into<Request>) -> Option<Response> {
         let number = 200 + self.requests;
         let connection = ConnectionId::Inbound(number);
         let listener = if to == CONTROLLER {
@@ -108,7 +111,7 @@ impl Cluster {
     }
 }
 
-/// The words of a message that are not error codes, in order.
+/// A response's debug text with every error code replaced by `None`.
 fn without_errors(response: &Response) -> String {
     let errors = response.errors().into_iter();
     errors.fold(format!("{response:?}"), |text, error| {
@@ -116,16 +119,16 @@ fn without_errors(response: &Response) -> String {
     })
 }
 
-/// Whether a response says more than one that was made from the request alone.
+/// Whether a response contains more than an error response built from the request alone.
 fn reveals_something(request: &Request, response: &Response) -> bool {
     match response {
-        // Anyone may learn the APIs and the brokers.
+        // Listing the APIs and the brokers needs no permission.
         Response::ApiVersions(_) => false,
         Response::Metadata(body) => body
             .topics
             .iter()
             .any(|topic| topic.error != DENIED || topic.id.is_some()),
-        // Anyone may have a session.
+        // Creating a fetch session needs no permission.
         Response::Fetch(body) => body.partitions.iter().any(|read| {
             let refusal = FetchPartitionResponse::error(read.partition, read.error);
             read.error.is_ok() || format!("{read:?}") != format!("{refusal:?}")
@@ -153,8 +156,8 @@ fn a_user_without_acls_reads_and_changes_nothing() {
             if !api.is_served_by(listener) {
                 continue;
             }
-            let Some(response) = cluster.ask_as_ann(node, request.clone()) else {
-                assert!(!request.is_answered(), "no response to {request:?}");
+            let Some(response) = cluster.request_as_ann(node, request.clone()) else {
+                assert!(!request.expects_response(), "no response to {request:?}");
                 continue;
             };
             assert!(!reveals_something(&request, &response), "{request:?} got {response:?}");
@@ -170,18 +173,18 @@ fn a_user_without_acls_reads_and_changes_nothing() {
         [ApiKey::ApiVersions, ApiKey::ListGroups, ApiKey::ListTransactions]
     );
     assert!(cluster.logs() == logs, "a log has changed");
-    // Every change in memory, such as a new member or a vote, would be a fact.
+    // Any in-memory change, such as a new member or a vote, would have emitted an event.
     for (_, event) in &cluster.events {
         match event {
             Event::AccessDecided(decision) => assert!(!decision.is_allowed, "{decision:?}"),
-            Event::ProduceAnswered(answer) => assert!(!topics.contains(&answer.partition.topic), "{answer:?}"),
+            Event::ProduceAnswered(response) => assert!(!topics.contains(&response.partition.topic), "{response:?}"),
             other => panic!("{other:?}"),
         }
     }
-    // The listings were empty because of the user.
+    // Confirm that the listings were empty only because the user lacks permission.
     let transactions = ListTransactionsRequest { duration_filter: None };
     for listing in [Request::from(ListGroupsRequest), transactions.into()] {
-        assert!(reveals_something(&listing, &cluster.ask(BROKER, listing.clone())));
+        assert!(reveals_something(&listing, &cluster.request(BROKER, listing.clone())));
     }
 }
 
@@ -189,7 +192,7 @@ fn a_user_without_acls_reads_and_changes_nothing() {
 fn the_controller_decides_about_each_topic_of_a_forwarded_request() {
     let (mut cluster, _) = cluster();
     cluster.grant(&acl("ann", Operation::Create, ResourceType::Topic, "b"));
-    let response = cluster.ask_as_ann(BROKER, create(&["a", "b", "orders"])).unwrap();
+    let response = cluster.request_as_ann(BROKER, create(&["a", "b", "orders"])).unwrap();
     let results = CreateTopicsResponse::try_from(response).unwrap().topics;
     let errors: Vec<_> = results.iter().map(|(name, error, _)| (&*name.0, *error)).collect();
     assert_eq!(errors, [("a", DENIED), ("b", ErrorCode::None), ("orders", DENIED)]);
@@ -198,7 +201,7 @@ fn the_controller_decides_about_each_topic_of_a_forwarded_request() {
         .iter()
         .filter(|(_, event)| matches!(event, Event::AccessDecided(_)));
     assert_eq!(decisions.map(|(node, _)| *node).collect::<Vec<_>>(), [CONTROLLER; 4]);
-    assert_eq!(cluster.ask(BROKER, create(&["a"])).errors(), []);
+    assert_eq!(cluster.request(BROKER, create(&["a"])).errors(), []);
 }
 
 #[test]
@@ -229,7 +232,7 @@ fn a_fetch_session_loses_and_regains_a_topic_with_its_acl() {
             rack: None,
         };
         let sent = cluster.now;
-        let response: FetchResponse = cluster.ask_as_ann(BROKER, request).unwrap().try_into().unwrap();
+        let response: FetchResponse = cluster.request_as_ann(BROKER, request).unwrap().try_into().unwrap();
         assert!(cluster.now.since(sent) >= SECOND / 2, "it waits for the other topic");
         metadata = metadata.next(response.session_id);
         response
@@ -241,7 +244,7 @@ fn a_fetch_session_loses_and_regains_a_topic_with_its_acl() {
     assert_eq!(fetch(&mut cluster), topics.map(|topic| (topic, ErrorCode::None)));
     assert_eq!(fetch(&mut cluster), []);
     let filters = [orders.clone().into()].into();
-    cluster.ask(BROKER, DeleteAclsRequest { filters });
+    cluster.request(BROKER, DeleteAclsRequest { filters });
     cluster.pass(SECOND);
     for _ in 0..2 {
         assert_eq!(fetch(&mut cluster), [(topics[0], DENIED)]);
@@ -265,7 +268,10 @@ fn acls_survive_a_restart_and_need_an_authorizer() {
         }
         cluster.pass(15 * SECOND);
         let filter = AclFilter::default();
-        let response: DescribeAclsResponse = cluster.ask(BROKER, DescribeAclsRequest { filter }).try_into().unwrap();
+        let response: DescribeAclsResponse = cluster
+            .request(BROKER, DescribeAclsRequest { filter })
+            .try_into()
+            .unwrap();
         assert_eq!(response.acls, expected);
     }
 }

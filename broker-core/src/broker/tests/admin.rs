@@ -1,4 +1,4 @@
-//! What administrators do to topics: creating them, changing their configs, and electing leaders.
+//! Admin operations on topics: creation, config changes and leader elections.
 
 use super::*;
 use crate::config::{ConfigChange, Limit, TopicConfig, TopicSettings};
@@ -13,7 +13,7 @@ fn started(config: BrokerConfig) -> Cluster {
     cluster
 }
 
-/// Node 1 is the only controller, so that metadata changes while both brokers are down.
+/// A cluster in which node 1 is the only controller, so that metadata can change while both brokers are down.
 fn dedicated() -> Cluster {
     let roles = [Roles::Controller, Roles::Broker, Roles::Broker];
     let mut cluster = Cluster::of(roles, BrokerConfig::default(), Quirks::default(), 1);
@@ -54,7 +54,7 @@ fn setting(topic: &str, key: &str, value: &str) -> IncrementalAlterConfigsReques
 impl Cluster {
     /// The error in the response, once the cluster has had time to act on the request.
     pub(super) fn outcome(&mut self, through: u32, request: impl Into<Request>) -> ErrorCode {
-        let error = match self.ask(through, request) {
+        let error = match self.request(through, request) {
             Response::CreateTopics(body) => body.topics[0].1,
             Response::CreatePartitions(body) => body.error,
             Response::IncrementalAlterConfigs(body) => body.error,
@@ -72,7 +72,7 @@ impl Cluster {
     }
 
     fn topic(&mut self, name: &str) -> MetadataTopic {
-        match self.ask(2, metadata(&[name], false)) {
+        match self.request(2, metadata(&[name], false)) {
             Response::Metadata(mut body) => body.topics.remove(0),
             other => panic!("{other:?}"),
         }
@@ -94,7 +94,7 @@ impl Cluster {
     }
 
     fn settings(&mut self, through: u32, topic: &str) -> Result<TopicSettings, ErrorCode> {
-        match self.ask(
+        match self.request(
             through,
             DescribeConfigsRequest {
                 resource: ConfigResource::Topic,
@@ -108,7 +108,7 @@ impl Cluster {
 
     fn elect(&mut self, is_unclean: bool, partition: Option<TopicPartition>) -> Vec<ErrorCode> {
         let partitions = partition.map(|partition| [partition].into());
-        let Response::ElectLeaders(body) = self.ask(1, ElectLeadersRequest { is_unclean, partitions }) else {
+        let Response::ElectLeaders(body) = self.request(1, ElectLeadersRequest { is_unclean, partitions }) else {
             panic!("another response")
         };
         self.pass(SECOND);
@@ -125,7 +125,7 @@ fn metadata_creates_a_topic_only_if_client_and_broker_allow_it() {
             default_replication_factor: 2,
             ..BrokerConfig::default()
         });
-        let Response::Metadata(first) = cluster.ask(3, metadata(&["new", "new", "not legal"], is_allowed)) else {
+        let Response::Metadata(first) = cluster.request(3, metadata(&["new", "new", "not legal"], is_allowed)) else {
             panic!("another response")
         };
         assert_eq!(first.topics[0].error, ErrorCode::UnknownTopicOrPartition);

@@ -1,4 +1,5 @@
-//! Any requests in any order: no node panics or halts of them, and each is answered. Any responses: no node panics.
+//! Fuzz tests. Arbitrary requests in any order must each get a response, without a node panicking or halting. Arbitrary
+//! responses must not make a node panic.
 
 use proptest::prelude::*;
 
@@ -9,23 +10,23 @@ use crate::types::TopicId;
 
 const DEDICATED: [Roles; 3] = [Roles::Controller, Roles::Broker, Roles::Broker];
 
-/// Longer than anything that a request may wait for, and those before it on its connection.
-const PATIENCE: Duration = Duration::from_secs(300);
+/// Longer than any request can wait, including behind earlier requests on its connection.
+const MAX_WAIT: Duration = Duration::from_secs(300);
 
-/// Which requests are thrown.
+/// The kinds of request to generate.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Whose {
-    /// Those that clients send.
+enum Senders {
+    /// Only the requests that clients send.
     Clients,
-    /// All of them. A lie about the quorum's epoch can keep a node from its controller, and then what needs a block of
-    /// producer ids waits on; everything else is answered still.
-    Anybodys,
+    /// Requests between nodes too. A forged quorum epoch can cut a node off from its controller, so a request that
+    /// needs a block of producer ids may wait forever. All others must still get a response.
+    ClientsAndNodes,
 }
 
 #[derive(Clone, Debug)]
-enum Act {
-    /// A request over one of the client's connections, or of a peer.
-    Ask {
+enum Action {
+    /// Sends a request, from the client or in the name of a peer.
+    Send {
         to: u32,
         connection: u64,
         from: u32,
@@ -44,14 +45,14 @@ enum Act {
     Pass(u64),
 }
 
-fn act() -> impl Strategy<Value = Act> {
+fn action() -> impl Strategy<Value = Action> {
     prop_oneof![
         10 => (1..=3u32, 100..104u64, prop_oneof![6 => Just(CLIENT.0), 1 => 1..=4u32], any::<u64>())
-            .prop_map(|(to, connection, from, seed)| Act::Ask { to, connection, from, seed }),
+            .prop_map(|(to, connection, from, seed)| Action::Send { to, connection, from, seed }),
         1 => (1..=3u32, 100..104u64, any::<bool>())
-            .prop_map(|(to, connection, is_controllers)| Act::Open { to, connection, is_controllers }),
-        1 => (1..=3u32, 100..104u64).prop_map(|(at, connection)| Act::Close { at, connection }),
-        3 => (0..3_000u64).prop_map(Act::Pass),
+            .prop_map(|(to, connection, is_controllers)| Action::Open { to, connection, is_controllers }),
+        1 => (1..=3u32, 100..104u64).prop_map(|(at, connection)| Action::Close { at, connection }),
+        3 => (0..3_000u64).prop_map(Action::Pass),
     ]
 }
 
@@ -63,7 +64,7 @@ impl Cluster {
     }
 }
 
-/// The cluster with something in it to ask about.
+/// A cluster with some existing state for requests to refer to.
 fn cluster(roles: [Roles; 3], seed: u64) -> (Cluster, Vec<TopicId>) {
     let config = BrokerConfig {
         offsets_topic_num_partitions: 1,
@@ -81,7 +82,7 @@ fn cluster(roles: [Roles; 3], seed: u64) -> (Cluster, Vec<TopicId>) {
         overrides: Vec::new(),
     };
     let topics = [topic].into();
-    cluster.ask(
+    cluster.request(
         2,
         CreateTopicsRequest {
             topics,
@@ -89,7 +90,7 @@ fn cluster(roles: [Roles; 3], seed: u64) -> (Cluster, Vec<TopicId>) {
         },
     );
     cluster.find(2, "workers", None);
-    let Response::Metadata(known) = cluster.ask(
+    let Response::Metadata(known) = cluster.request(
         2,
         MetadataRequest {
             topics: None,
@@ -103,22 +104,23 @@ fn cluster(roles: [Roles; 3], seed: u64) -> (Cluster, Vec<TopicId>) {
     (cluster, ids)
 }
 
-fn play(roles: [Roles; 3], seed: u64, whose: Whose, acts: Vec<Act>) -> Result<(), TestCaseError> {
+fn play(roles: [Roles; 3], seed: u64, senders: Senders, actions: Vec<Action>) -> Result<(), TestCaseError> {
     let (mut cluster, topics) = cluster(roles, seed);
     let mut waiting = SortedMap::new();
-    for act in acts {
-        match act {
-            Act::Ask {
+    for action in actions {
+        match action {
+            Action::Send {
                 to,
                 connection,
                 from,
                 seed,
             } => {
-                let body = Arbitrary(&mut Random::new(seed, "request"), &topics).request(whose == Whose::Anybodys);
+                let body =
+                    Arbitrary(&mut Random::new(seed, "request"), &topics).request(senders == Senders::ClientsAndNodes);
                 if from == CLIENT.0 {
-                    let is_read = body.is_answered();
-                    let may_wait = whose == Whose::Anybodys && matches!(body, Request::InitProducerId(_));
-                    // Nothing behind it would be read.
+                    let is_read = body.expects_response();
+                    let may_wait = senders == Senders::ClientsAndNodes && matches!(body, Request::InitProducerId(_));
+                    // Use a separate connection, since this request may block all those behind it.
                     let connection = if may_wait { 2_000 + cluster.requests } else { connection };
                     let id = cluster.send_over(connection, to, body.clone());
                     if is_read && !may_wait {
@@ -126,7 +128,7 @@ fn play(roles: [Roles; 3], seed: u64, whose: Whose, acts: Vec<Act>) -> Result<()
                         waiting.insert(id, (to, connection, closed, body));
                     }
                 } else {
-                    // Its answer goes to a node that has not asked.
+                    // The response goes to a node that never sent this request.
                     cluster.requests += 1;
                     let reply_to = ReplyTo {
                         node: NodeId(from.min(3)),
@@ -141,7 +143,7 @@ fn play(roles: [Roles; 3], seed: u64, whose: Whose, acts: Vec<Act>) -> Result<()
                     cluster.post(to, None, Input::Request { reply_to, body });
                 }
             }
-            Act::Open {
+            Action::Open {
                 to,
                 connection,
                 is_controllers,
@@ -158,23 +160,23 @@ fn play(roles: [Roles; 3], seed: u64, whose: Whose, acts: Vec<Act>) -> Result<()
                 };
                 cluster.post(to, None, opened);
             }
-            Act::Close { at, connection } => {
+            Action::Close { at, connection } => {
                 waiting.retain(|_, (to, over, ..)| (*to, *over) != (at, connection));
                 cluster.close(at, connection);
             }
-            Act::Pass(millis) => cluster.pass(Duration::from_millis(millis)),
+            Action::Pass(millis) => cluster.pass(Duration::from_millis(millis)),
         }
     }
-    cluster.pass(PATIENCE);
-    // A node may close a connection over a request that it cannot answer, and with it go those behind that.
+    cluster.pass(MAX_WAIT);
+    // A node may close a connection on a request that it cannot serve, which also drops the requests behind it.
     waiting.retain(|id, (to, connection, closed, _)| {
-        !cluster.answers.contains_key(id) && cluster.hang_ups(*to, *connection) == *closed
+        !cluster.responses.contains_key(id) && cluster.hang_ups(*to, *connection) == *closed
     });
     prop_assert!(waiting.is_empty(), "not answered: {waiting:?}");
     Ok(())
 }
 
-/// Forges some of the answers that nodes get, while clients ask anything and nodes restart.
+/// Forges some of the responses that nodes receive, while clients send arbitrary requests and nodes restart.
 fn forge(roles: [Roles; 3], seed: u64) {
     let (mut cluster, topics) = cluster(roles, seed);
     let (mut random, known) = (Random::new(seed, "responses"), topics.clone());
@@ -209,22 +211,22 @@ proptest! {
     }
 
     #[test]
-    fn clients_of_nodes_that_are_everything(seed in any::<u64>(), acts in proptest::collection::vec(act(), 1..80)) {
-        play([Roles::Combined; 3], seed, Whose::Clients, acts)?;
+    fn clients_of_nodes_that_are_everything(seed in any::<u64>(), actions in proptest::collection::vec(action(), 1..80)) {
+        play([Roles::Combined; 3], seed, Senders::Clients, actions)?;
     }
 
     #[test]
-    fn clients_of_nodes_with_one_role(seed in any::<u64>(), acts in proptest::collection::vec(act(), 1..80)) {
-        play(DEDICATED, seed, Whose::Clients, acts)?;
+    fn clients_of_nodes_with_one_role(seed in any::<u64>(), actions in proptest::collection::vec(action(), 1..80)) {
+        play(DEDICATED, seed, Senders::Clients, actions)?;
     }
 
     #[test]
-    fn anybody_and_nodes_that_are_everything(seed in any::<u64>(), acts in proptest::collection::vec(act(), 1..80)) {
-        play([Roles::Combined; 3], seed, Whose::Anybodys, acts)?;
+    fn anybody_and_nodes_that_are_everything(seed in any::<u64>(), actions in proptest::collection::vec(action(), 1..80)) {
+        play([Roles::Combined; 3], seed, Senders::ClientsAndNodes, actions)?;
     }
 
     #[test]
-    fn anybody_and_nodes_with_one_role(seed in any::<u64>(), acts in proptest::collection::vec(act(), 1..80)) {
-        play(DEDICATED, seed, Whose::Anybodys, acts)?;
+    fn anybody_and_nodes_with_one_role(seed in any::<u64>(), actions in proptest::collection::vec(action(), 1..80)) {
+        play(DEDICATED, seed, Senders::ClientsAndNodes, actions)?;
     }
 }

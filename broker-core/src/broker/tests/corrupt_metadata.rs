@@ -1,4 +1,4 @@
-//! Fetched metadata whose CRC is right and whose records are not.
+//! Fetched metadata with a valid CRC but invalid records.
 
 use super::*;
 use crate::controller::records::MetadataRecord;
@@ -17,13 +17,16 @@ fn a_node_halts_over_committed_metadata_that_it_cannot_apply() {
         cluster.pass(5 * SECOND);
         cluster.forger = Some(Box::new(move |request| {
             let Request::Fetch(fetch) = request else { return None };
-            let wanted = fetch.partitions.first()?;
-            let answer = FetchPartitionResponse {
-                high_watermark: wanted.fetch_offset.plus(1),
-                records: [batch.clone().stamped(wanted.fetch_offset, wanted.current_leader_epoch?)].into(),
-                ..FetchPartitionResponse::error(wanted.partition, ErrorCode::None)
+            let requested = fetch.partitions.first()?;
+            let response = FetchPartitionResponse {
+                high_watermark: requested.fetch_offset.plus(1),
+                records: [batch
+                    .clone()
+                    .stamped(requested.fetch_offset, requested.current_leader_epoch?)]
+                .into(),
+                ..FetchPartitionResponse::error(requested.partition, ErrorCode::None)
             };
-            Some(FetchResponse::of_all([answer].into()).into())
+            Some(FetchResponse::sessionless([response].into()).into())
         }));
         cluster.pass(SECOND);
         let is_expected = |halt: &&HaltReason| matches!(halt, HaltReason::CorruptState(why) if why.contains(expected));
@@ -42,7 +45,7 @@ fn batch_of(value: &[u8]) -> RecordBatch {
     builder.build()
 }
 
-/// Its record claims to be longer than the batch.
+/// A batch whose record claims to be longer than the batch.
 fn unreadable() -> RecordBatch {
     const CRC: core::ops::Range<usize> = 17..21;
     const FIRST_RECORD: usize = 61;

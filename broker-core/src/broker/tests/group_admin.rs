@@ -1,4 +1,4 @@
-//! What administrators do to groups: listing, describing and deleting them and their offsets.
+//! Admin operations on groups: listing, describing and deleting groups and their offsets.
 
 use alloc::string::{String, ToString};
 
@@ -24,21 +24,21 @@ fn offset_deletion(partition: TopicPartition) -> OffsetDeleteRequest {
 
 impl Cluster {
     fn group(&mut self, at: u32, group: &str) -> Result<GroupDescription, ErrorCode> {
-        match self.ask(at, DescribeGroupsRequest { group: group.into() }) {
+        match self.request(at, DescribeGroupsRequest { group: group.into() }) {
             Response::DescribeGroups(body) => body.group.map(|group| *group),
             other => panic!("{other:?}"),
         }
     }
 
     fn list(&mut self, at: u32) -> Result<Vec<(String, &'static str)>, ErrorCode> {
-        match self.ask(at, ListGroupsRequest) {
+        match self.request(at, ListGroupsRequest) {
             Response::ListGroups(body) if !body.error.is_ok() => Err(body.error),
             Response::ListGroups(body) => Ok(body.groups.iter().map(|it| (it.id.to_string(), it.state)).collect()),
             other => panic!("{other:?}"),
         }
     }
 
-    /// A member of the consumer protocol that joins alone.
+    /// Joins the group as its only member, using the consumer protocol.
     fn join_consumer(&mut self, at: u32) -> Member {
         let (id, epoch) = ("a".into(), GroupEpoch::ZERO);
         let mut member = Member { id, epoch };
@@ -146,7 +146,7 @@ fn a_deleted_group_stays_deleted_after_a_failover() {
             true => cluster.join_classic(coordinator),
             false => cluster.join_consumer(coordinator),
         };
-        // The member's session ends.
+        // Let the member's session expire.
         cluster.pass(60 * SECOND);
         assert_eq!(cluster.list(coordinator), Ok([(GROUP.into(), "Empty")].into()));
         assert_eq!(cluster.outcome(coordinator, deletion(GROUP)), ErrorCode::None);

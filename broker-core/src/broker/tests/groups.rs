@@ -69,7 +69,7 @@ fn a_commit_outlives_its_coordinator() {
     assert_eq!(cluster.fetch(third, GROUP, partition), Ok(Some(9)));
 }
 
-/// What a coordinator says that it has read is what the log has.
+/// The digest that a coordinator reports after loading must match the log.
 #[test]
 fn the_digest_of_what_was_read_is_that_of_the_log() {
     let (mut cluster, partition, first) = with_coordinator(Quirks::default());
@@ -93,7 +93,7 @@ fn the_digest_of_what_was_read_is_that_of_the_log() {
             && (*node, *partition) == (second, of)
             && batch.last_offset() < end
         {
-            compacted.take_in(batch).expect("well formed");
+            compacted.apply(batch).expect("well formed");
         }
     }
     assert_eq!(compacted.digest(), digest);
@@ -105,7 +105,7 @@ fn what_never_reaches_the_isr_is_not_answered() {
     let (mut cluster, partition, first) = with_coordinator(Quirks::default());
     assert_eq!(cluster.commit(first, GROUP, partition, 1), ErrorCode::None);
     cluster.isolate(first);
-    // The client still reaches it.
+    // The client can still reach the isolated coordinator.
     cluster.cut.retain(|(from, to)| *from != CLIENT.0 && *to != CLIENT.0);
     assert_eq!(
         cluster.commit(first, GROUP, partition, 2),
@@ -117,11 +117,11 @@ fn what_never_reaches_the_isr_is_not_answered() {
     cluster.pass(SECOND);
     assert_eq!(cluster.fetch(second, GROUP, partition), Ok(Some(1)));
 
-    // Two more wait at the old coordinator when it learns that it is none.
+    // Two more requests are waiting at the old coordinator when it learns that it has been replaced.
     let waiting = cluster.send(first, commit_of(GROUP, partition, 3));
     let reader = cluster.send(first, fetch_of(GROUP, partition));
     cluster.pass(SECOND);
-    assert!(!cluster.answers.contains_key(&waiting) && !cluster.answers.contains_key(&reader));
+    assert!(!cluster.responses.contains_key(&waiting) && !cluster.responses.contains_key(&reader));
     cluster.cut.clear();
     for id in [waiting, reader] {
         let error = match cluster.wait(id, 4 * SECOND).expect("an answer") {
@@ -139,7 +139,8 @@ fn a_coordinator_that_loads_answers_nobody() {
     let loading = ErrorCode::CoordinatorLoadInProgress;
     for (quirk, fetched, committed, afterwards) in [
         (false, Err(loading), loading, Some(4)),
-        // It believes that there is nothing, and then takes what is old for new.
+        // With the quirk, a loading coordinator finds no offset and accepts a commit, then overwrites it with the older
+        // one from the log.
         (true, Ok(None), ErrorCode::None, Some(4)),
     ] {
         let quirks = Quirks {
@@ -154,7 +155,7 @@ fn a_coordinator_that_loads_answers_nobody() {
         let second = cluster.find(through, GROUP, Some(first));
         assert_eq!(cluster.fetch(second, GROUP, partition), fetched);
         assert_eq!(cluster.commit(second, GROUP, partition, 6), committed);
-        cluster.free(second);
+        cluster.release_disk(second);
         cluster.pass(6 * SECOND);
         assert_eq!(cluster.fetch(second, GROUP, partition), Ok(afterwards));
     }

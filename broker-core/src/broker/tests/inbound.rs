@@ -1,4 +1,4 @@
-//! Connections that peers have opened: one request of each at a time, and none without use.
+//! Inbound connections: one request at a time on each, and idle ones are closed.
 
 use super::*;
 use crate::protocol::{
@@ -12,7 +12,7 @@ fn produce(partition: TopicPartition, acks: Acks) -> ProduceRequest {
     builder.push(Timestamp(0), None, Some(b"x"), &[]);
     ProduceRequest {
         acks,
-        // Longer than followers wait for the answers that were lost (`request.timeout.ms`).
+        // Longer than followers wait for their lost responses (`request.timeout.ms`).
         timeout: 45 * SECOND,
         partitions: [(partition, builder.build())].into(),
         transaction: None,
@@ -20,11 +20,11 @@ fn produce(partition: TopicPartition, acks: Acks) -> ProduceRequest {
 }
 
 impl Cluster {
-    /// A topic whose leader's followers cannot reach it, and that leader.
+    /// Creates a topic whose followers cannot reach the leader. Returns its partition and the leader.
     fn waiting_topic(&mut self) -> (TopicPartition, u32) {
         let orders = self.create_topic("orders");
         let topics = Some([TopicName::from("orders")].into());
-        let Response::Metadata(body) = self.ask(
+        let Response::Metadata(body) = self.request(
             1,
             MetadataRequest {
                 topics,
@@ -60,7 +60,7 @@ fn what_comes_behind_a_produce_request_waits_for_its_answer() {
             allow_auto_topic_creation: false,
         },
     );
-    // Another connection goes its own way.
+    // Other connections are not blocked.
     let other = cluster.send_over(101, leader, produce(orders, Acks::All));
     let metadata = cluster.send_over(
         102,
@@ -71,11 +71,11 @@ fn what_comes_behind_a_produce_request_waits_for_its_answer() {
         },
     );
     cluster.pass(SECOND / 2);
-    assert!(cluster.answers.remove(&metadata).is_some());
-    assert!(cluster.answers.is_empty(), "{:?}", cluster.answers);
+    assert!(cluster.responses.remove(&metadata).is_some());
+    assert!(cluster.responses.is_empty(), "{:?}", cluster.responses);
     cluster.cut.clear();
     assert_eq!(cluster.base_offset(first), 0);
-    assert!(!cluster.answers.contains_key(&second) && !cluster.answers.contains_key(&third));
+    assert!(!cluster.responses.contains_key(&second) && !cluster.responses.contains_key(&third));
     assert_eq!([other, second].map(|id| cluster.base_offset(id)), [1, 2]);
     assert!(cluster.wait(third, SECOND).is_some());
 }
@@ -85,7 +85,7 @@ fn what_comes_behind_a_fetch_or_a_join_waits_for_its_answer() {
     let mut cluster = Cluster::new(Quirks::default());
     let orders = cluster.create_topic("orders");
     let topics = Some([TopicName::from("orders")].into());
-    let Response::Metadata(body) = cluster.ask(
+    let Response::Metadata(body) = cluster.request(
         1,
         MetadataRequest {
             topics,
@@ -138,7 +138,7 @@ fn what_comes_behind_a_fetch_or_a_join_waits_for_its_answer() {
         cluster.send_over(102, coordinator, metadata()),
     ];
     cluster.pass(SECOND / 2);
-    assert!(cluster.answers.is_empty(), "{:?}", cluster.answers);
+    assert!(cluster.responses.is_empty(), "{:?}", cluster.responses);
     for id in first.into_iter().chain(behind) {
         assert!(cluster.wait(id, 5 * SECOND).is_some());
     }
@@ -162,11 +162,11 @@ fn a_controller_decides_one_request_of_a_connection_after_another() {
         validate_only: false,
     };
     let same = [create("orders"), create("orders")].map(|body| cluster.send(1, body));
-    let answers = same.map(|id| match cluster.wait(id, SECOND) {
+    let responses = same.map(|id| match cluster.wait(id, SECOND) {
         Some(Response::CreateTopics(body)) => body.topics[0].1,
         other => panic!("{other:?}"),
     });
-    assert_eq!(answers, [ErrorCode::None, ErrorCode::TopicAlreadyExists]);
+    assert_eq!(responses, [ErrorCode::None, ErrorCode::TopicAlreadyExists]);
 }
 
 #[test]
@@ -180,7 +180,7 @@ fn a_request_that_is_given_up_lets_the_next_one_in() {
     let first = cluster.send(leader, short);
     let second = cluster.send(leader, produce(orders, Acks::Leader));
     cluster.pass(SECOND / 20);
-    assert!(cluster.answers.is_empty());
+    assert!(cluster.responses.is_empty());
     assert_eq!(cluster.base_offset(first), -1, "its time is up");
     assert_eq!(cluster.base_offset(second), 1);
 }
@@ -280,7 +280,7 @@ fn a_connection_without_use_is_closed() {
     assert!(closed(&cluster, 101) && !closed(&cluster, 102));
     cluster.pass(4 * SECOND);
     assert!(closed(&cluster, 102));
-    // What comes afterwards over another is answered as ever, and the nodes have gone on with each other.
+    // A new connection still works, and so does communication between the nodes.
     metadata(&mut cluster, 103);
     cluster.create_topic("orders");
 }

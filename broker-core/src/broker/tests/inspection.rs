@@ -4,7 +4,7 @@ use super::*;
 use crate::protocol::{DescribeQuorumRequest, DescribeQuorumResponse, QuorumDescription};
 
 fn quorum(cluster: &mut Cluster, through: u32) -> QuorumDescription {
-    let response = DescribeQuorumResponse::try_from(cluster.ask(through, DescribeQuorumRequest));
+    let response = DescribeQuorumResponse::try_from(cluster.request(through, DescribeQuorumRequest));
     *response.unwrap().quorum.unwrap()
 }
 

@@ -1,11 +1,11 @@
-//! A disk that fails, or has less than its files say.
+//! Disks that fail, or that hold less data than their files claim.
 
 use super::*;
 use crate::protocol::{IsolationLevel, ListOffsetsRequest, OffsetSpec};
 use crate::types::Timestamp;
 
-/// The broker ends, and the controller gives its leadership to a follower: nobody is ejected by a leader that cannot serve
-/// the others.
+/// The broker halts and a follower takes over, so a leader that cannot serve its followers never removes them from the
+/// ISR.
 #[test]
 fn a_leader_whose_only_log_directory_fails_ends_and_another_takes_over() {
     let mut cluster = Cluster::new(Quirks::default());
@@ -55,7 +55,7 @@ fn a_checkpoint_above_the_end_of_a_log_is_corrected() {
     assert_eq!(cluster.nodes[&1].files[&FileName::HighWatermarkCheckpoint], b"");
 }
 
-/// What a process reads may be in the page cache alone.
+/// The vote that a restarted process reads may exist only in the page cache.
 #[test]
 fn the_vote_of_an_open_election_is_stored_again_after_a_restart() {
     let mut cluster = Cluster::new(Quirks::default());
@@ -78,7 +78,7 @@ fn the_vote_of_an_open_election_is_stored_again_after_a_restart() {
     assert_eq!(voter(&cluster), Some(first));
 }
 
-/// A broker trusts an indexed segment when it starts, so it would halt over the same damage again.
+/// A broker trusts an indexed segment at startup, so with the index it would halt on the same damage again.
 #[test]
 fn a_broker_that_halts_over_a_damaged_segment_removes_its_index() {
     let config = BrokerConfig {

@@ -28,7 +28,7 @@ impl Member {
 
 impl Cluster {
     fn commit_as(&mut self, to: u32, member: &Member, partition: TopicPartition, offset: i64) -> ErrorCode {
-        match self.ask(to, member.commit(partition, offset)) {
+        match self.request(to, member.commit(partition, offset)) {
             Response::OffsetCommit(body) => body.partitions[0].1,
             other => panic!("{other:?}"),
         }
@@ -50,13 +50,13 @@ impl Cluster {
             protocol_type: "consumer".into(),
             protocols: [(AssignorName::from("range"), subscription.encode())].into(),
         };
-        match self.ask(to, request) {
+        match self.request(to, request) {
             Response::JoinGroup(body) => body,
             other => panic!("{other:?}"),
         }
     }
 
-    /// A member that joins alone, and assigns itself everything.
+    /// Joins the classic group as its only member, and assigns itself all partitions.
     pub(super) fn join_classic(&mut self, to: u32) -> Member {
         let first = self.join(to, None);
         assert_eq!(first.error, ErrorCode::MemberIdRequired);
@@ -75,7 +75,7 @@ impl Cluster {
             protocol: None,
             assignments: [(id.clone(), assignment.encode())].into(),
         };
-        let Response::SyncGroup(SyncGroupResponse { error, .. }) = self.ask(to, request) else {
+        let Response::SyncGroup(SyncGroupResponse { error, .. }) = self.request(to, request) else {
             panic!("another answer")
         };
         assert_eq!(error, ErrorCode::None);
@@ -90,13 +90,13 @@ impl Cluster {
             member: member.id.clone(),
             instance: None,
         };
-        match self.ask(to, request) {
+        match self.request(to, request) {
             Response::Heartbeat(body) => body.error,
             other => panic!("{other:?}"),
         }
     }
 
-    /// The heartbeat of a member of the consumer protocol, which reports what it owns.
+    /// Sends a consumer protocol heartbeat that reports the partitions in `owned`.
     pub(super) fn consumer_heartbeat(
         &mut self,
         to: u32,
@@ -115,13 +115,13 @@ impl Cluster {
             server_assignor: None,
             owned: Some(owned.to_vec()),
         };
-        match self.ask(to, request) {
+        match self.request(to, request) {
             Response::ConsumerGroupHeartbeat(body) => body,
             other => panic!("{other:?}"),
         }
     }
 
-    /// Ends the coordinator, and finds the next one once it has loaded.
+    /// Kills the coordinator, and returns its successor once that has loaded.
     pub(super) fn fail_over(&mut self, coordinator: u32) -> u32 {
         self.kill(coordinator);
         let through = BROKERS
@@ -165,7 +165,7 @@ fn a_classic_member_stays_one_when_its_coordinator_dies() {
         ErrorCode::IllegalGeneration
     );
 
-    // Silent for its session timeout, it is none any more, and then anybody may commit.
+    // After its session timeout the member is removed. The group is then empty, so non-members may commit.
     cluster.pass(SESSION + SECOND);
     assert_eq!(cluster.heartbeat(second, &member), ErrorCode::UnknownMemberId);
     assert_eq!(
@@ -209,7 +209,8 @@ fn a_member_of_the_consumer_protocol_stays_one_when_its_coordinator_dies() {
     assert_eq!(cluster.fetch(second, GROUP, partition), Ok(Some(5)));
 }
 
-/// Kafka's rule and the two quirks that break it, by what a former member of a classic group may store.
+/// Checks which commits from former members of a classic group are accepted, under Kafka's rule and under the two
+/// quirks that break it.
 #[test]
 fn former_members_may_not_commit() {
     let zombie = Quirks {
@@ -245,14 +246,14 @@ fn former_members_may_not_commit() {
     }
 }
 
-/// `GroupMetadataManager`: a client id, or the id of a static member's instance, and what no other has.
+/// As in `GroupMetadataManager`, a member id is the client id (or a static member's instance id) plus a unique suffix.
 #[test]
 fn a_new_member_is_named_after_its_client() {
     let mut cluster = Cluster::new(Quirks::default());
     let coordinator = cluster.find(1, "workers", None);
-    let answer = cluster.join(coordinator, None);
-    assert_eq!(answer.error, ErrorCode::MemberIdRequired);
-    let id = answer.member.expect("an id to join with");
+    let response = cluster.join(coordinator, None);
+    assert_eq!(response.error, ErrorCode::MemberIdRequired);
+    let id = response.member.expect("an id to join with");
     assert!(id.0.starts_with("app-"), "{id}");
     let other = cluster.join(coordinator, None).member;
     assert!(other.is_some_and(|other| other != id && other.0.starts_with("app-")));

@@ -1,4 +1,4 @@
-//! Whole nodes without a world: three of them, a client that asks, and a disk each.
+//! Tests of whole nodes without the simulator: three nodes, each with an in-memory disk, and one client.
 
 mod acls;
 mod admin;
@@ -49,7 +49,7 @@ use crate::types::{
 
 const CLIENT: NodeId = NodeId(9);
 const BROKERS: [u32; 3] = [1, 2, 3];
-/// Messages and disks take so long.
+/// The latency of every message and disk operation.
 const LATENCY: Duration = Duration::from_millis(1);
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -59,8 +59,7 @@ const CODECS: Codecs = Codecs {
     decompress: |_, bytes, _| Some(bytes.iter().rev().copied().collect()),
 };
 
-/// Three nodes, each broker and controller unless they are given other roles. Everything on its way arrives after
-/// [`LATENCY`], in order.
+/// Three nodes, by default each both broker and controller. All messages arrive in order, after [`LATENCY`].
 struct Cluster {
     now: Instant,
     roles: [Roles; 3],
@@ -68,38 +67,38 @@ struct Cluster {
     quirks: Quirks,
     seed: u64,
     nodes: SortedMap<u32, Node>,
-    on_their_way: VecDeque<(Instant, Delivery)>,
-    /// Messages from the first to the second are lost.
+    in_transit: VecDeque<(Instant, Delivery)>,
+    /// The `(from, to)` pairs whose messages are dropped.
     cut: SortedSet<(u32, u32)>,
-    /// The disks of these nodes fail for every file of the partition.
+    /// The `(node, partition)` pairs for which every disk operation fails.
     broken: SortedSet<(u32, TopicPartition)>,
-    /// Disk reads of these nodes are not answered.
+    /// The nodes whose disk reads hang.
     stuck: SortedSet<u32>,
-    answers: SortedMap<RequestId, Response>,
-    /// Connections that nodes have closed on their peers.
+    responses: SortedMap<RequestId, Response>,
+    /// The inbound connections that nodes have closed.
     hung_up: Vec<(u32, ConnectionId)>,
     requests: u64,
     /// The connections that each run of a node has accepted.
     accepted: SortedSet<(u32, u64, ConnectionId)>,
-    /// What nodes stated about groups and their logs.
+    /// The events that nodes emitted about groups and their logs.
     events: Vec<(u32, Event)>,
     forger: Option<Forger>,
-    /// That of the nodes that start from now on.
+    /// The authorizer for nodes that start from now on.
     authorizer: Option<Authorizer>,
-    /// A broker may be without a controller for so long that it gives up registering, and exits.
+    /// Whether a broker may exit because it found no controller to register with in time.
     may_fail_to_register: bool,
-    /// Why nodes have halted over forged answers.
+    /// The reasons for which nodes halted on forged responses.
     halts: Vec<HaltReason>,
 }
 
-/// Sees each request of a node, and may answer it in the place of the peer.
+/// Sees each request that a node sends, and may forge the peer's response.
 type Forger = Box<dyn FnMut(&Request) -> Option<Response>>;
 
 #[derive(Default)]
 struct Node {
     machine: Option<Broker>,
     files: SortedMap<FileName, Vec<u8>>,
-    /// Counts starts; what was on its way to an earlier run does not arrive.
+    /// The number of starts. Inputs addressed to an earlier run are dropped.
     run: u64,
     stuck: Vec<Input>,
     peers: Peers,
@@ -107,13 +106,13 @@ struct Node {
 
 struct Delivery {
     to: NodeId,
-    /// The run of the receiver that it is for, if it is for no other.
+    /// The run of the receiver that the input is for. `None` means any run.
     run: Option<u64>,
     input: Input,
 }
 
 impl Cluster {
-    /// Three nodes that have started, with offsets topics of two partitions.
+    /// Three started nodes, whose offsets topic has two partitions.
     fn new(quirks: Quirks) -> Cluster {
         let config = BrokerConfig {
             offsets_topic_num_partitions: 2,
@@ -134,11 +133,11 @@ impl Cluster {
             quirks,
             seed,
             nodes: SortedMap::new(),
-            on_their_way: VecDeque::new(),
+            in_transit: VecDeque::new(),
             cut: SortedSet::new(),
             broken: SortedSet::new(),
             stuck: SortedSet::new(),
-            answers: SortedMap::new(),
+            responses: SortedMap::new(),
             hung_up: Vec::new(),
             requests: 0,
             accepted: SortedSet::new(),
@@ -179,7 +178,7 @@ impl Cluster {
         self.drain(id);
     }
 
-    /// Ends the process; its files stay.
+    /// Kills a node's process, keeping its files.
     fn kill(&mut self, id: u32) {
         let node = self.nodes.get_mut(&id).unwrap();
         node.machine = None;
@@ -193,7 +192,7 @@ impl Cluster {
         }
     }
 
-    /// Asks a node to end, and says how long that takes; none if it does not end within a minute.
+    /// Stops a node gracefully and returns how long that took, or `None` if it still runs after a minute.
     fn stop(&mut self, id: u32) -> Option<Duration> {
         let begin = self.now;
         self.post(id, None, Input::Stop);
@@ -205,7 +204,7 @@ impl Cluster {
         Some(self.now.since(begin))
     }
 
-    /// Nothing leaves the node and nothing reaches it.
+    /// Drops all messages to and from a node.
     fn isolate(&mut self, id: u32) {
         for other in BROKERS.into_iter().chain([CLIENT.0]).filter(|other| *other != id) {
             self.cut.extend([(id, other), (other, id)]);
@@ -214,11 +213,11 @@ impl Cluster {
 
     fn post(&mut self, to: u32, run: Option<u64>, input: Input) {
         let to = NodeId(to);
-        self.on_their_way
+        self.in_transit
             .push_back((self.now + LATENCY, Delivery { to, run, input }));
     }
 
-    /// A run of a node accepts a connection before the first request that comes over it.
+    /// Sends `Input::Opened` for a connection, unless this run of the node has already accepted it.
     fn announce(&mut self, to: u32, connection: ConnectionId, from: u32, listener: Listener) {
         let run = self.nodes[&to].run;
         if self.accepted.insert((to, run, connection)) {
@@ -242,16 +241,16 @@ impl Cluster {
 
     fn drain(&mut self, id: u32) {
         while let Some(output) = self.nodes.get_mut(&id).unwrap().machine.as_mut().and_then(Broker::poll) {
-            self.carry_out(id, output);
+            self.execute(id, output);
         }
     }
 
-    fn carry_out(&mut self, from: u32, output: Output) {
+    fn execute(&mut self, from: u32, output: Output) {
         if let Output::Close {
             connection: connection @ ConnectionId::Inbound(_),
         } = output
         {
-            // A peer that goes on opens another one.
+            // If the peer sends again, that counts as a new connection.
             self.accepted.remove(&(from, self.nodes[&from].run, connection));
             return self.hung_up.push((from, connection));
         }
@@ -311,7 +310,7 @@ impl Cluster {
                     return;
                 }
                 if to.node == CLIENT {
-                    self.answers.insert(to.id, body);
+                    self.responses.insert(to.id, body);
                     return;
                 }
                 let (connection, id) = (outbound(to.connection), to.id);
@@ -393,8 +392,8 @@ impl Cluster {
         }
     }
 
-    /// The disk of a node answers again.
-    fn free(&mut self, id: u32) {
+    /// Releases a node's hanging disk reads.
+    fn release_disk(&mut self, id: u32) {
         self.stuck.remove(&id);
         let run = self.nodes[&id].run;
         for input in core::mem::take(&mut self.nodes.get_mut(&id).unwrap().stuck) {
@@ -402,9 +401,9 @@ impl Cluster {
         }
     }
 
-    /// Does what comes next, if it comes until `end`.
+    /// Runs the next delivery or timer, if one is due by `end`.
     fn step(&mut self, end: Instant) -> bool {
-        let arrival = self.on_their_way.front().map(|(at, _)| *at);
+        let arrival = self.in_transit.front().map(|(at, _)| *at);
         let deadlines = self.nodes.iter().filter_map(|(id, node)| {
             let at = node.machine.as_ref()?.deadline()?;
             Some((at.max(self.now), *id))
@@ -417,7 +416,7 @@ impl Cluster {
         };
         self.now = at;
         let (id, input) = if arrival == Some(at) {
-            let (_, Delivery { to, run, input }) = self.on_their_way.pop_front().unwrap();
+            let (_, Delivery { to, run, input }) = self.in_transit.pop_front().unwrap();
             let node = &self.nodes[&to.0];
             if run.is_some_and(|run| run != node.run) {
                 return true;
@@ -465,29 +464,29 @@ impl Cluster {
         id
     }
 
-    /// The client's connection is gone.
+    /// Closes one of the client's connections.
     fn close(&mut self, at: u32, connection: u64) {
         let (connection, reason) = (ConnectionId::Inbound(connection), CloseReason::Peer);
         self.accepted.remove(&(at, self.nodes[&at].run, connection));
         self.post(at, None, Input::Closed { connection, reason });
     }
 
-    /// Waits for an answer for so long.
+    /// Waits up to `time` for a response.
     fn wait(&mut self, id: RequestId, time: Duration) -> Option<Response> {
         let end = self.now + time;
-        while !self.answers.contains_key(&id) && self.step(end) {}
-        self.answers.remove(&id)
+        while !self.responses.contains_key(&id) && self.step(end) {}
+        self.responses.remove(&id)
     }
 
-    fn ask(&mut self, to: u32, body: impl Into<Request>) -> Response {
+    fn request(&mut self, to: u32, body: impl Into<Request>) -> Response {
         let id = self.send(to, body);
         self.wait(id, 60 * SECOND).expect("an answer within a minute")
     }
 
-    /// Whom `through` takes for the coordinator of a group.
+    /// Asks the broker `through` for a group's coordinator, once.
     fn try_to_find(&mut self, through: u32, group: &str) -> Result<u32, ErrorCode> {
         let request = FindCoordinatorRequest::of_group(GroupId::from(group));
-        match self.ask(through, request) {
+        match self.request(through, request) {
             Response::FindCoordinator(body) => match body.coordinator.map(|(node, _)| node) {
                 Some(coordinator) => Ok(coordinator.0),
                 None => Err(body.error),
@@ -496,11 +495,11 @@ impl Cluster {
         }
     }
 
-    /// The coordinator of a group, once there is one that is not `but`.
-    fn find(&mut self, through: u32, group: &str, but: Option<u32>) -> u32 {
+    /// Waits until the group has a coordinator other than `except`, and returns it.
+    fn find(&mut self, through: u32, group: &str, except: Option<u32>) -> u32 {
         for _ in 0..600 {
             if let Ok(found) = self.try_to_find(through, group)
-                && Some(found) != but
+                && Some(found) != except
             {
                 return found;
             }
@@ -510,15 +509,15 @@ impl Cluster {
     }
 
     fn commit(&mut self, to: u32, group: &str, partition: TopicPartition, offset: i64) -> ErrorCode {
-        match self.ask(to, commit_of(group, partition, offset)) {
+        match self.request(to, commit_of(group, partition, offset)) {
             Response::OffsetCommit(body) => body.partitions[0].1,
             other => panic!("{other:?}"),
         }
     }
 
-    /// The stored position; none if there is none.
+    /// Fetches the group's committed offset, if it has one.
     fn fetch(&mut self, from: u32, group: &str, partition: TopicPartition) -> Result<Option<i64>, ErrorCode> {
-        match self.ask(from, fetch_of(group, partition)) {
+        match self.request(from, fetch_of(group, partition)) {
             Response::OffsetFetch(body) => position_in(&body.partitions, body.error),
             other => panic!("{other:?}"),
         }
@@ -536,7 +535,7 @@ impl Cluster {
         };
         for _ in 0..100 {
             let topics = [topic.clone()].into();
-            if let Response::CreateTopics(body) = self.ask(
+            if let Response::CreateTopics(body) = self.request(
                 1,
                 crate::protocol::CreateTopicsRequest {
                     topics,
@@ -584,7 +583,7 @@ fn position_in(
     }
 }
 
-/// The number of a node's connection at its peer.
+/// Maps an outbound connection's id to the id that the accepting peer uses.
 fn inbound(from: u32, connection: ConnectionId) -> ConnectionId {
     match connection {
         ConnectionId::Outbound(number) => ConnectionId::Inbound(u64::from(from) << 32 | number),
@@ -592,7 +591,7 @@ fn inbound(from: u32, connection: ConnectionId) -> ConnectionId {
     }
 }
 
-/// The same connection at the node that opened it.
+/// Maps an inbound connection's id to the id that the opening node uses.
 fn outbound(connection: ConnectionId) -> ConnectionId {
     match connection {
         ConnectionId::Inbound(number) => ConnectionId::Outbound(number & u64::from(u32::MAX)),

@@ -4,10 +4,11 @@ use super::*;
 use crate::protocol::InitProducerIdRequest;
 use crate::types::{ProducerEpoch, ProducerId};
 
-/// An allocation is given up after five seconds, an election lasts for less.
+/// Just over the allocation timeout of five seconds. An election takes less time.
 const REFUSED: Duration = Duration::from_secs(6);
 
-/// Whoever asks gets an id that nobody had, also who says that it has one: a next epoch of that would fence its owner.
+/// Every request gets a fresh id, even if it claims an existing one: bumping that id's epoch would fence its real
+/// owner.
 #[test]
 fn nobody_gets_the_next_epoch_of_an_id_that_it_claims_to_have() {
     let mut cluster = Cluster::new(Quirks::default());
@@ -15,7 +16,7 @@ fn nobody_gets_the_next_epoch_of_an_id_that_it_claims_to_have() {
     let mut current = None;
     for through in [1, 1, 2, 1] {
         let body = loop {
-            let Response::InitProducerId(body) = cluster.ask(
+            let Response::InitProducerId(body) = cluster.request(
                 through,
                 InitProducerIdRequest {
                     current,
@@ -24,7 +25,7 @@ fn nobody_gets_the_next_epoch_of_an_id_that_it_claims_to_have() {
             ) else {
                 panic!("another answer")
             };
-            // It has no block before it is registered.
+            // The broker has no block of ids until it has registered.
             if body.error != ErrorCode::CoordinatorLoadInProgress {
                 break body;
             }
@@ -37,7 +38,8 @@ fn nobody_gets_the_next_epoch_of_an_id_that_it_claims_to_have() {
     assert!(!given.contains(&ProducerId::NONE));
 }
 
-/// Whoever has to wait for the controller is refused: what it asked for besides comes over the same connection.
+/// A request that would have to wait for the controller is rejected, so that it does not block the client's other
+/// requests on that connection.
 #[test]
 fn without_a_controller_nobody_waits_for_an_id() {
     let mut cluster = Cluster::new(Quirks::default());

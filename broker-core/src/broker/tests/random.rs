@@ -1,11 +1,11 @@
-//! Any interleaving of commits with failovers: the stored position is a register.
+//! Property test: under any interleaving of commits and failovers, the committed offset behaves as a register.
 
 use proptest::prelude::*;
 
 use super::*;
 
 #[derive(Clone, Debug)]
-enum Act {
+enum Action {
     Commit,
     Fetch,
     Kill(u32),
@@ -16,33 +16,33 @@ enum Act {
     Pass(u64),
 }
 
-fn act() -> impl Strategy<Value = Act> {
+fn action() -> impl Strategy<Value = Action> {
     prop_oneof![
-        6 => Just(Act::Commit),
-        4 => Just(Act::Fetch),
-        2 => (1..=3u32).prop_map(Act::Kill),
-        3 => (1..=3u32).prop_map(Act::Start),
-        1 => (1..=3u32).prop_map(Act::Isolate),
-        1 => (1..=3u32).prop_map(Act::Deafen),
-        2 => Just(Act::Heal),
-        3 => (1..12_000u64).prop_map(Act::Pass),
+        6 => Just(Action::Commit),
+        4 => Just(Action::Fetch),
+        2 => (1..=3u32).prop_map(Action::Kill),
+        3 => (1..=3u32).prop_map(Action::Start),
+        1 => (1..=3u32).prop_map(Action::Isolate),
+        1 => (1..=3u32).prop_map(Action::Deafen),
+        2 => Just(Action::Heal),
+        3 => (1..12_000u64).prop_map(Action::Pass),
     ]
 }
 
-/// A client that does one thing after the other, and what it may find.
+/// A sequential client, with the committed offsets that it may legally read.
 struct Register {
     cluster: Cluster,
     partition: TopicPartition,
     next: i64,
-    /// Nodes that the client reaches, but no other node: one of them may be deposed without knowing it. What it answers about
-    /// what was committed before is old, as in Kafka; what it takes must not be lost.
+    /// Nodes that only the client can reach, so one may have been deposed without knowing. As in Kafka, such a node may
+    /// return stale offsets, but a commit that it acknowledges must not be lost.
     deaf: SortedSet<u32>,
-    /// The last value that was answered, and what was tried since without an answer that says whether it is stored.
+    /// The last confirmed offset, plus later commits whose outcome is unknown.
     possible: SortedSet<Option<i64>>,
 }
 
 impl Register {
-    /// A coordinator, by the word of any node that runs.
+    /// The coordinator according to any running node.
     fn coordinator(&mut self) -> Option<u32> {
         let through = BROKERS.into_iter().find(|id| self.is_up(*id))?;
         let request = FindCoordinatorRequest::of_group(GroupId::from("workers"));
@@ -108,8 +108,8 @@ impl Register {
         self.deaf.insert(id);
     }
 
-    /// A coordinator that was cut off answers from what it knows until it learns of its successor, as Kafka's does: it needs
-    /// the time to, and a majority that can say so.
+    /// Reconnects all nodes. As in Kafka, an isolated coordinator serves stale data until it learns of its successor,
+    /// which takes time and needs a running majority.
     fn heal(&mut self) {
         self.cluster.cut.clear();
         self.cluster.pass(5 * SECOND);
@@ -119,7 +119,7 @@ impl Register {
     }
 
     fn revive(&mut self) {
-        // A broker that runs now may be about to give up registering.
+        // Two rounds, because a broker that is running now may be about to give up registering and exit.
         for _ in 0..2 {
             for id in BROKERS {
                 if self.cluster.nodes[&id].machine.is_none() {
@@ -135,7 +135,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 24, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_position_is_a_register(seed in any::<u64>(), acts in proptest::collection::vec(act(), 1..40)) {
+    fn a_position_is_a_register(seed in any::<u64>(), actions in proptest::collection::vec(action(), 1..40)) {
         let config = BrokerConfig {
             offsets_topic_num_partitions: 1,
             ..BrokerConfig::default()
@@ -145,26 +145,26 @@ proptest! {
         let partition = cluster.create_topic("orders");
         cluster.find(1, "workers", None);
         let mut register = Register { cluster, partition, next: 0, deaf: SortedSet::new(), possible: [None].into() };
-        for act in acts {
+        for action in actions {
             let cluster = &mut register.cluster;
-            match act {
-                Act::Commit => register.commit(),
-                Act::Fetch => drop(register.fetch()?),
-                Act::Kill(id) => if cluster.nodes[&id].machine.is_some() { cluster.kill(id) },
-                Act::Start(id) => if cluster.nodes[&id].machine.is_none() { cluster.start(id) },
-                Act::Isolate(id) => register.isolate(id),
-                Act::Deafen(id) => register.deafen(id),
-                Act::Heal => register.heal(),
-                Act::Pass(millis) => cluster.pass(Duration::from_millis(millis)),
+            match action {
+                Action::Commit => register.commit(),
+                Action::Fetch => drop(register.fetch()?),
+                Action::Kill(id) => if cluster.nodes[&id].machine.is_some() { cluster.kill(id) },
+                Action::Start(id) => if cluster.nodes[&id].machine.is_none() { cluster.start(id) },
+                Action::Isolate(id) => register.isolate(id),
+                Action::Deafen(id) => register.deafen(id),
+                Action::Heal => register.heal(),
+                Action::Pass(millis) => cluster.pass(Duration::from_millis(millis)),
             }
         }
         register.revive();
-        let mut is_answered = false;
+        let mut has_response = false;
         for _ in 0..60 {
             register.cluster.pass(SECOND);
-            is_answered = register.fetch()?;
-            if is_answered { break }
+            has_response = register.fetch()?;
+            if has_response { break }
         }
-        prop_assert!(is_answered, "a whole cluster answers with positions");
+        prop_assert!(has_response, "a whole cluster answers with positions");
     }
 }

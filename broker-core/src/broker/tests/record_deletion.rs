@@ -1,4 +1,4 @@
-//! Records that are deleted before their time: who may ask for it, and when it is done.
+//! DeleteRecords: which requests are allowed, and when a deletion completes.
 
 use super::*;
 use crate::protocol::{DeleteRecordsRequest, IsolationLevel, ListOffsetsRequest, MetadataRequest, OffsetSpec};
@@ -10,16 +10,16 @@ impl Cluster {
             partitions: [(partition, to.map(Offset))].into(),
             timeout: 2 * SECOND,
         };
-        match self.ask(at, request) {
+        match self.request(at, request) {
             Response::DeleteRecords(body) => body.partitions[0].1.map(|low_watermark| low_watermark.0),
             other => panic!("{other:?}"),
         }
     }
 
-    /// A partition of the offsets topic, and who leads it.
-    fn positions(&mut self) -> (TopicPartition, u32) {
+    /// A partition of the offsets topic, and its leader.
+    fn offsets_partition(&mut self) -> (TopicPartition, u32) {
         let topics = Some([TopicName::from(TopicName::CONSUMER_OFFSETS)].into());
-        match self.ask(
+        match self.request(
             1,
             MetadataRequest {
                 topics,
@@ -40,14 +40,14 @@ impl Cluster {
             isolation: IsolationLevel::ReadUncommitted,
             partitions: [(partition, None, OffsetSpec::Earliest)].into(),
         };
-        match self.ask(at, request) {
+        match self.request(at, request) {
             Response::ListOffsets(body) => body.partitions[0].offset.map(|offset| offset.0),
             other => panic!("{other:?}"),
         }
     }
 }
 
-/// As Kafka's `DeleteRecordsRequestTest` and `PlaintextAdminIntegrationTest`.
+/// Follows Kafka's `DeleteRecordsRequestTest` and `PlaintextAdminIntegrationTest`.
 #[test]
 fn a_leader_deletes_what_is_committed() {
     let mut cluster = Cluster::new(Quirks::default());
@@ -58,7 +58,7 @@ fn a_leader_deletes_what_is_committed() {
     }
     cluster.find(1, "workers", None);
     cluster.pass(SECOND);
-    let (positions, their_leader) = cluster.positions();
+    let (offsets_partition, their_leader) = cluster.offsets_partition();
     let unknown = TopicPartition::new(TopicId(77), 0);
     for (at, partition, to, expected, earliest) in [
         (leader, orders, Some(3), Ok(3), 3),
@@ -67,7 +67,7 @@ fn a_leader_deletes_what_is_committed() {
         (leader, orders, Some(-2), Err(ErrorCode::OffsetOutOfRange), 3),
         (leader % 3 + 1, orders, Some(4), Err(ErrorCode::NotLeaderOrFollower), 3),
         (leader, unknown, None, Err(ErrorCode::UnknownTopicOrPartition), 3),
-        (their_leader, positions, None, Err(ErrorCode::InvalidTopic), 3),
+        (their_leader, offsets_partition, None, Err(ErrorCode::InvalidTopic), 3),
         (leader, orders, None, Ok(5), 5),
     ] {
         assert_eq!(cluster.delete_records(at, partition, to), expected, "{to:?}");
@@ -75,7 +75,7 @@ fn a_leader_deletes_what_is_committed() {
     }
 }
 
-/// A follower that does not answer delays it until the request's time is up, or the follower is fenced.
+/// An unresponsive follower delays the deletion until the request times out or the follower is fenced.
 #[test]
 fn it_is_done_when_every_replica_that_is_alive_has_done_it() {
     let mut cluster = Cluster::new(Quirks::default());

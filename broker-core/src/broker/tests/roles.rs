@@ -1,4 +1,4 @@
-//! Requests that reach a node of another role, and those that a broker passes on to the controller.
+//! Requests that reach a node with the wrong role, and requests that a broker forwards to the controller.
 
 use super::*;
 use crate::protocol::{
@@ -7,7 +7,7 @@ use crate::protocol::{
 };
 use crate::types::{BrokerEpoch, Timestamp, TopicId};
 
-/// A controller, and two brokers.
+/// A cluster with one controller and two brokers.
 fn dedicated() -> Cluster {
     let roles = [Roles::Controller, Roles::Broker, Roles::Broker];
     let mut cluster = Cluster::of(roles, BrokerConfig::default(), Quirks::default(), 1);
@@ -35,7 +35,7 @@ fn produce(acks: Acks) -> ProduceRequest {
     }
 }
 
-/// As Kafka's `SocketServer` does.
+/// Matches Kafka's `SocketServer`.
 #[test]
 fn a_request_that_its_listener_does_not_serve_ends_the_connection() {
     let mut cluster = dedicated();
@@ -61,7 +61,7 @@ fn a_request_that_its_listener_does_not_serve_ends_the_connection() {
         cluster.pass(SECOND);
         let closed = (node, ConnectionId::Inbound(connection));
         assert!(cluster.hung_up.contains(&closed), "{body:?}");
-        assert!(!cluster.answers.contains_key(&unserved) && !cluster.answers.contains_key(&behind));
+        assert!(!cluster.responses.contains_key(&unserved) && !cluster.responses.contains_key(&behind));
     }
     let id = cluster.send(1, more_partitions());
     assert!(cluster.wait(id, SECOND).is_some(), "other connections go on");
@@ -70,7 +70,7 @@ fn a_request_that_its_listener_does_not_serve_ends_the_connection() {
 #[test]
 fn a_broker_is_not_the_controller() {
     let mut cluster = dedicated();
-    // What reaches its controller is not passed on once more.
+    // A request that arrives on the controller listener is not forwarded again.
     cluster.cut.insert((2, 1));
     let reply_to = ReplyTo {
         node: NodeId(3),
@@ -88,13 +88,13 @@ fn a_broker_is_not_the_controller() {
     machine.handle(Now::at(cluster.now), opened);
     let body = more_partitions().into();
     machine.handle(Now::at(cluster.now), Input::Request { reply_to, body });
-    let answers = core::iter::from_fn(|| machine.poll()).filter_map(|output| match output {
+    let responses = core::iter::from_fn(|| machine.poll()).filter_map(|output| match output {
         Output::Response { to, body } if to == reply_to => Some(body),
         _ => None,
     });
-    let answers: Vec<Response> = answers.collect();
-    let [Response::CreatePartitions(body)] = &answers[..] else {
-        panic!("{answers:?}")
+    let responses: Vec<Response> = responses.collect();
+    let [Response::CreatePartitions(body)] = &responses[..] else {
+        panic!("{responses:?}")
     };
     assert_eq!(body.error, ErrorCode::NotController);
 }
@@ -131,20 +131,20 @@ fn a_controller_that_resigns_while_it_appends_does_not_report_success() {
 #[test]
 fn a_request_that_was_passed_on_is_sent_again_for_a_minute() {
     let mut cluster = dedicated();
-    let passed_on = |cluster: &mut Cluster| match cluster.ask(2, more_partitions()) {
+    let forwarded = |cluster: &mut Cluster| match cluster.request(2, more_partitions()) {
         Response::CreatePartitions(body) => body.error,
         other => panic!("{other:?}"),
     };
     assert_eq!(
-        passed_on(&mut cluster),
+        forwarded(&mut cluster),
         ErrorCode::UnknownTopicOrPartition,
         "the controller's own answer"
     );
-    // The controller gets nothing more, and then its connection breaks.
+    // The controller stops receiving messages, and then the connection to it breaks.
     cluster.cut.extend([(1, 2), (2, 1)]);
     let id = cluster.send(2, more_partitions());
     cluster.pass(SECOND / 10);
-    assert!(cluster.answers.is_empty(), "it waits");
+    assert!(cluster.responses.is_empty(), "it waits");
     for lost in cluster.nodes[&2].peers.lost(NodeId(1)) {
         cluster.post(2, None, lost);
     }
@@ -152,7 +152,7 @@ fn a_request_that_was_passed_on_is_sent_again_for_a_minute() {
     cluster.cut.clear();
     let response = cluster.wait(id, 30 * SECOND).expect("another attempt");
     assert_eq!(response.errors(), [ErrorCode::UnknownTopicOrPartition]);
-    // The controller falls silent for good.
+    // The controller becomes permanently unreachable.
     cluster.cut.extend([(1, 2), (2, 1)]);
     let (begin, id) = (cluster.now, cluster.send(2, more_partitions()));
     let response = cluster.wait(id, 100 * SECOND).expect("a response");
@@ -161,11 +161,12 @@ fn a_request_that_was_passed_on_is_sent_again_for_a_minute() {
     assert!(waited >= 60 * SECOND && waited < 61 * SECOND, "{waited:?}");
 }
 
-/// Numbers and versions as Kafka 4.1.1 has them (`ApiKeys`), and by the listeners of its message definitions.
+/// The expected API keys and versions are Kafka 4.1.1's (`ApiKeys`), and the listeners come from its message
+/// definitions.
 #[test]
 fn a_listener_says_what_it_serves() {
     let mut cluster = dedicated();
-    let mut ask = |node: u32, listener: Listener, name: &str| {
+    let mut api_versions = |node: u32, listener: Listener, name: &str| {
         let reply_to = ReplyTo {
             node: NodeId(9),
             connection: ConnectionId::Inbound(77),
@@ -189,12 +190,12 @@ fn a_listener_says_what_it_serves() {
             body: body.into(),
         };
         machine.handle(Now::at(cluster.now), request);
-        let answered = core::iter::from_fn(|| machine.poll()).find_map(|output| match output {
+        let response = core::iter::from_fn(|| machine.poll()).find_map(|output| match output {
             Output::Response { to, body } if to == reply_to => Some(body),
             _ => None,
         });
-        let Some(Response::ApiVersions(body)) = answered else {
-            panic!("{answered:?}")
+        let Some(Response::ApiVersions(body)) = response else {
+            panic!("{response:?}")
         };
         let versions = body.api_keys.iter();
         let versions = versions.map(|api| (api.api_key, api.min_version, api.max_version));
@@ -270,14 +271,17 @@ fn a_listener_says_what_it_serves() {
         (64, 0, 0),
         (67, 0, 0),
     ];
-    assert_eq!(ask(2, Listener::Broker, "trial"), (ErrorCode::None, of_broker.to_vec()));
     assert_eq!(
-        ask(1, Listener::Controller, "apache-kafka-java"),
+        api_versions(2, Listener::Broker, "trial"),
+        (ErrorCode::None, of_broker.to_vec())
+    );
+    assert_eq!(
+        api_versions(1, Listener::Controller, "apache-kafka-java"),
         (ErrorCode::None, of_controller.to_vec())
     );
     for name in ["", "-trial", "trial.", "tri al"] {
         assert_eq!(
-            ask(2, Listener::Broker, name),
+            api_versions(2, Listener::Broker, name),
             (ErrorCode::InvalidRequest, Vec::new()),
             "{name:?}"
         );

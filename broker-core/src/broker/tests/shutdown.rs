@@ -9,11 +9,12 @@ impl Cluster {
     /// The node that last became the leader of the quorum.
     pub(super) fn controller(&self) -> Option<u32> {
         let leads =
-            |event: &Event| matches!(event, Event::QuorumRoleChanged(fact) if fact.role == trace::QuorumRole::Leader);
+            |event: &Event| matches!(event, Event::QuorumRoleChanged(event) if event.role == trace::QuorumRole::Leader);
         self.events.iter().rfind(|(_, event)| leads(event)).map(|(id, _)| *id)
     }
 
-    /// Creates `orders` with a leader that is not the active controller, whose successor would have new sessions.
+    /// Creates `orders` with a leader other than the active controller, because a new controller would restart all
+    /// broker sessions.
     fn orders_off_the_controller(&mut self) -> TopicPartition {
         self.create_topic("other");
         let mut replicas = BROKERS;
@@ -26,7 +27,7 @@ impl Cluster {
     /// The partition of a topic as a broker describes it.
     pub(super) fn describe(&mut self, through: u32, topic: &str) -> MetadataPartition {
         let topics = Some([TopicName::from(topic)].into());
-        match self.ask(
+        match self.request(
             through,
             MetadataRequest {
                 topics,
@@ -51,16 +52,16 @@ impl Cluster {
             partitions: [(partition, builder.build())].into(),
             transaction: None,
         };
-        match self.ask(to, request) {
+        match self.request(to, request) {
             Response::Produce(body) => body.partitions[0].error,
             other => panic!("{other:?}"),
         }
     }
 
-    /// How far a node says that it has flushed a partition.
+    /// The last flushed offset that a node reported for a partition.
     fn flushed(&self, node: u32, partition: TopicPartition) -> Option<Offset> {
-        let mut flushed = self.events.iter().filter_map(|(stated_by, event)| match event {
-            Event::Flushed(trace::Flushed { partition: of, end }) if *stated_by == node && *of == partition => {
+        let mut flushed = self.events.iter().filter_map(|(reporter, event)| match event {
+            Event::Flushed(trace::Flushed { partition: of, end }) if *reporter == node && *of == partition => {
                 Some(*end)
             }
             _ => None,
@@ -78,7 +79,7 @@ fn a_controlled_shutdown_moves_leaders_first() {
     assert_eq!(cluster.produce(leader, orders), ErrorCode::None);
     cluster.pass(SECOND);
     assert_eq!(cluster.flushed(leader, orders), None, "Kafka flushes lazily");
-    // Somebody else leads before the broker has ended.
+    // Leadership moves before the broker exits.
     cluster.post(leader, None, Input::Stop);
     cluster.pass(SECOND / 10);
     assert!(cluster.nodes[&leader].machine.is_some());
@@ -88,14 +89,14 @@ fn a_controlled_shutdown_moves_leaders_first() {
     assert_eq!(moved.leader_epoch, LeaderEpoch(1));
     assert_eq!(cluster.produce(leader, orders), ErrorCode::NotLeaderOrFollower);
     assert_eq!(cluster.produce(moved.leader.unwrap().0, orders), ErrorCode::None);
-    // It waits until all others know it, which they report every two seconds.
+    // The broker waits until all others have seen the change, which they report every two seconds.
     let took = cluster.stop(leader).expect("it ends");
     assert!(took < 3 * SECOND, "{took:?}");
     assert!(
         cluster.flushed(leader, orders) >= Some(Offset(1)),
         "the log is on the disk"
     );
-    // It cannot register until its old session has expired.
+    // The restarted broker cannot register until its old session has expired.
     cluster.start(leader);
     cluster.pass(8 * SECOND);
     assert_eq!(cluster.describe(other, "orders").isr.len(), 2);
@@ -140,7 +141,7 @@ fn the_broker_listener_closes_before_the_logs_are_flushed() {
     let mut cluster = Cluster::with(config, Quirks::default(), 1);
     cluster.create_topic("orders");
     let now = Now::at(cluster.now);
-    // From here on, no disk operation ends.
+    // From here on, no disk operation completes.
     let mut broker = cluster.nodes.get_mut(&1).unwrap().machine.take().unwrap();
     let mut handle = |input| -> Vec<Output> {
         broker.handle(now, input);
@@ -153,10 +154,10 @@ fn the_broker_listener_closes_before_the_logs_are_flushed() {
         client_id: None,
     };
     let closes = |outputs: &[Output], number| {
-        let wanted = ConnectionId::Inbound(number);
+        let expected = ConnectionId::Inbound(number);
         outputs
             .iter()
-            .any(|output| matches!(output, Output::Close { connection } if *connection == wanted))
+            .any(|output| matches!(output, Output::Close { connection } if *connection == expected))
     };
     assert!(!closes(&handle(opened(901, Listener::Broker)), 901));
     handle(opened(902, Listener::Controller));
@@ -210,7 +211,7 @@ fn who_has_not_begun_ends_at_once() {
     assert!(took <= 2 * LATENCY, "{took:?}");
 }
 
-/// A process that shut down cleanly has left an index for each segment. Without a right one all is read.
+/// A clean shutdown leaves an index for each segment. A segment without a valid index is read in full.
 #[test]
 fn what_an_index_speaks_of_is_not_read_again() {
     const NODE: u32 = 2;

@@ -1,19 +1,18 @@
-//! When a whole broker acts, and what ends the wait of a request.
+//! The timing of a broker's periodic actions, and of the requests that wait in it.
 
 use super::members::with_coordinator;
 use super::*;
 use crate::protocol::{Acks, ApiKey, BatchBuilder, DeleteRecordsRequest, InitProducerIdRequest, ProduceRequest};
 
 impl Cluster {
-    /// Runs until such a request is on its way, and returns its place in the queue.
-    fn await_request(&mut self, is_wanted: impl Fn(&Request) -> bool) -> usize {
+    /// Runs until a matching request is in transit, and returns its index in the queue.
+    fn await_request(&mut self, is_match: impl Fn(&Request) -> bool) -> usize {
         let end = self.now + 60 * SECOND;
         loop {
-            let mut inputs = self.on_their_way.iter().map(|(_, delivery)| &delivery.input);
-            if let Some(place) =
-                inputs.position(|input| matches!(input, Input::Request { body, .. } if is_wanted(body)))
+            let mut inputs = self.in_transit.iter().map(|(_, delivery)| &delivery.input);
+            if let Some(index) = inputs.position(|input| matches!(input, Input::Request { body, .. } if is_match(body)))
             {
-                return place;
+                return index;
             }
             assert!(self.step(end), "no such request within a minute");
         }
@@ -21,11 +20,11 @@ impl Cluster {
 
     /// Runs until a request of this API is sent, and drops it.
     pub(super) fn lose_next(&mut self, api: ApiKey) {
-        let place = self.await_request(|request| request.api_key() == api);
-        self.on_their_way.remove(place);
+        let index = self.await_request(|request| request.api_key() == api);
+        self.in_transit.remove(index);
     }
 
-    /// The errors of a response that must take exactly this long.
+    /// Asserts that a response takes exactly `time`, and returns its errors.
     #[track_caller]
     pub(super) fn errors_after(&mut self, id: RequestId, time: Duration) -> Vec<ErrorCode> {
         let start = self.now;
@@ -56,8 +55,8 @@ impl Cluster {
         self.wait(id, SECOND / 10).expect("a response").errors()
     }
 
-    /// The last offset that each broker has stated in an event of some kind.
-    fn last_stated(&self, offset_of: impl Fn(&Event) -> Option<Offset>) -> [Option<Offset>; 3] {
+    /// For each broker, the offset in its latest event that `offset_of` selects.
+    fn last_reported(&self, offset_of: impl Fn(&Event) -> Option<Offset>) -> [Option<Offset>; 3] {
         BROKERS.map(|broker| {
             let events = self.events.iter().filter(|(node, _)| *node == broker);
             events.rev().find_map(|(_, event)| offset_of(event))
@@ -138,8 +137,8 @@ fn the_scheduler_flushes_every_replica_after_flush_ms() {
     for end in 1..=3 {
         assert_eq!(cluster.produce(1, orders), ErrorCode::None);
         cluster.pass(Duration::from_millis(1_100));
-        let flushed = cluster.last_stated(|event| match event {
-            Event::Flushed(fact) if fact.partition == orders => Some(fact.end),
+        let flushed = cluster.last_reported(|event| match event {
+            Event::Flushed(event) if event.partition == orders => Some(event.end),
             _ => None,
         });
         assert_eq!(flushed, [Some(Offset(end)); 3]);
@@ -164,13 +163,13 @@ fn the_cleaner_reaches_every_dirty_replica_within_its_backoff() {
             partitions: [(orders, builder.build())].into(),
             transaction: None,
         };
-        assert_eq!(cluster.ask(1, request).errors(), []);
+        assert_eq!(cluster.request(1, request).errors(), []);
         cluster.pass(Duration::from_millis(2_100));
-        let cleaned = cluster.last_stated(|event| match event {
-            Event::LogCleaned(fact) if fact.partition == orders => Some(fact.end),
+        let cleaned = cluster.last_reported(|event| match event {
+            Event::LogCleaned(event) if event.partition == orders => Some(event.end),
             _ => None,
         });
-        // Each record closes the segment of the one before it.
+        // Each record rolls the segment that holds the previous one.
         assert_eq!(cleaned, [(offset > 0).then_some(Offset(offset)); 3]);
     }
 }

@@ -1,4 +1,4 @@
-//! Topics that grow, and topics that are deleted.
+//! Adding partitions to topics, and deleting topics.
 
 use super::*;
 use crate::protocol::{
@@ -17,7 +17,7 @@ fn new_partitions_reach_clients_and_have_leaders() {
         validate_only: false,
     };
     for (through, error) in [(2, ErrorCode::None), (3, ErrorCode::InvalidPartitions)] {
-        let Response::CreatePartitions(body) = cluster.ask(through, request.clone()) else {
+        let Response::CreatePartitions(body) = cluster.request(through, request.clone()) else {
             panic!("another answer")
         };
         assert_eq!(body.error, error, "asked of {through}");
@@ -25,7 +25,7 @@ fn new_partitions_reach_clients_and_have_leaders() {
     }
     for through in BROKERS {
         let topics = Some([TopicName::from("orders")].into());
-        let Response::Metadata(body) = cluster.ask(
+        let Response::Metadata(body) = cluster.request(
             through,
             MetadataRequest {
                 topics,
@@ -51,7 +51,7 @@ fn new_partitions_reach_clients_and_have_leaders() {
     assert_eq!(leaders.count(), 3, "each new partition is led by one");
 }
 
-/// What brokers know of a topic that was deleted, and perhaps recreated: its files, and what they answer.
+/// Checks the brokers' files and responses after a topic is deleted, and after it is recreated.
 #[test]
 fn a_deleted_topic_leaves_no_log_behind() {
     let mut cluster = Cluster::new(Quirks::default());
@@ -67,7 +67,7 @@ fn a_deleted_topic_leaves_no_log_behind() {
     }
     cluster.pass(SECOND);
 
-    // One broker is away meanwhile, and one fetch waits.
+    // During the deletion, one broker is down and one fetch is waiting.
     let away = BROKERS
         .into_iter()
         .find(|node| ![leader, coordinator].contains(node))
@@ -80,7 +80,7 @@ fn a_deleted_topic_leaves_no_log_behind() {
         panic!("it is answered at once")
     };
     assert_eq!(body.partitions[0].error, ErrorCode::UnknownTopicOrPartition);
-    // The broker that is away leaves the ISR, and what coordinators write is committed.
+    // Wait for the stopped broker to leave the ISR, so that the coordinators' writes commit.
     cluster.pass(20 * SECOND);
     for (node, has_old) in [(leader, false), (coordinator, false), (away, true)] {
         assert_eq!(cluster.has_files(node, old), has_old, "node {node}");
@@ -92,7 +92,7 @@ fn a_deleted_topic_leaves_no_log_behind() {
     let refused = cluster.commit(coordinator, "workers", old, 1);
     assert_eq!(refused, ErrorCode::UnknownTopicOrPartition);
 
-    // The broker learns of it when it comes back, also if the name is in use again.
+    // The broker learns of the deletion when it restarts, even though the name is in use again.
     let new = cluster.create_topic("orders");
     assert_ne!(new.topic, old.topic);
     cluster.start(away);
@@ -127,7 +127,7 @@ fn a_replica_that_is_lost_while_its_broker_is_down_keeps_its_disk_space() {
                 partitions: [(orders, Some([NodeId(leader)].into()))].into(),
                 allow_replication_factor_change: true,
             };
-            cluster.ask(leader, request);
+            cluster.request(leader, request);
         }
         if is_down {
             cluster.start(follower);
@@ -144,7 +144,7 @@ fn a_replica_that_is_lost_while_its_broker_is_down_keeps_its_disk_space() {
     }
 }
 
-/// Kafka lets anybody delete the offsets topic: groups have lost their positions then, and it is recreated.
+/// Kafka allows the offsets topic to be deleted. Groups then lose their committed offsets, and the topic is recreated.
 #[test]
 fn groups_outlive_the_deletion_of_their_topic() {
     let mut cluster = Cluster::new(Quirks::default());
@@ -166,7 +166,7 @@ fn groups_outlive_the_deletion_of_their_topic() {
 impl Cluster {
     fn delete_topic(&mut self, through: u32, name: &str) {
         let topics = [TopicReference::Name(TopicName::from(name))].into();
-        let Response::DeleteTopics(body) = self.ask(through, DeleteTopicsRequest { topics }) else {
+        let Response::DeleteTopics(body) = self.request(through, DeleteTopicsRequest { topics }) else {
             panic!("another answer")
         };
         assert_eq!(body.topics[0].1, ErrorCode::None);

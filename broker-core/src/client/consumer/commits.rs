@@ -1,6 +1,6 @@
 //! Offset commits: explicit, automatic (`enable.auto.commit`), and before partitions are revoked.
 //!
-//! Each is sent at once, in the name of the member that the consumer is then, and does not wait for the response to earlier ones.
+//! Each commit is sent at once, with the consumer's current member id and epoch, without waiting for earlier commits.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -12,46 +12,46 @@ use crate::machine::{Instant, earliest};
 use crate::protocol::{ErrorCode, OffsetAndMetadata, OffsetCommitRequest, Request, Response};
 use crate::types::{GroupEpoch, GroupId, MemberId, Offset, TopicPartition};
 
-use super::asked::GroupAsked;
 use super::assignment::{Assigned, Position};
-use super::step::{Action, Question, Step};
+use super::pending::PendingGroupRequest;
+use super::step::{Action, GroupRequestKind, Step};
 use super::{CommitId, ConsumerNotice};
 
-/// Positions to be stored.
+/// The offsets of one commit.
 pub(super) type Offsets = Vec<(TopicPartition, OffsetAndMetadata)>;
 
-/// All commits that have not ended, and when the next auto-commit is due.
+/// The unfinished commits, and the auto-commit timer.
 #[derive(Default)]
 pub(super) struct Commits {
-    /// Those that wait for the coordinator or for their back-off, oldest first.
+    /// The commits that wait for the coordinator or for their backoff, oldest first.
     unsent: VecDeque<Commit>,
     in_flight: VecDeque<Commit>,
-    /// None of them expires before.
+    /// A lower bound on when the next commit expires.
     next_expiry: Option<Instant>,
     /// The commit that a rebalance or a close waits for.
-    parting: Option<CommitId>,
+    blocking_commit: Option<CommitId>,
     auto_due: Option<Instant>,
     /// The offsets of the last background commit, unless a commit has failed since.
     committed_on_timer: Offsets,
-    /// How many there ever were.
+    /// The number of commits so far, which is the next commit's id.
     count: u64,
 }
 
 struct Commit {
     id: CommitId,
-    occasion: Occasion,
+    reason: CommitReason,
     offsets: Offsets,
     expires: Instant,
     retry_at: Instant,
     failures: u32,
 }
 
-/// Why something is committed.
+/// The reason for a commit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Occasion {
-    /// The application waits for it, in a commit or a close.
+pub(super) enum CommitReason {
+    /// The application waits for the result, in a commit or close call.
     Sync,
-    /// The application does not wait for it.
+    /// The application does not wait for the result.
     Async,
     /// `auto.commit.interval.ms` has passed.
     Interval,
@@ -59,18 +59,18 @@ pub(super) enum Occasion {
     Rebalance,
 }
 
-impl Occasion {
-    /// For how long it is retried; `None` if it never is.
+impl CommitReason {
+    /// How long a commit is retried. `None` if it is never retried.
     fn timeout(self, step: &Step<'_>) -> Option<Duration> {
         match self {
-            Occasion::Sync => Some(millis(step.config.default_api_timeout_ms)),
-            Occasion::Rebalance => Some(millis(step.config.rebalance_timeout_ms())),
-            Occasion::Async | Occasion::Interval => None,
+            CommitReason::Sync => Some(millis(step.config.default_api_timeout_ms)),
+            CommitReason::Rebalance => Some(millis(step.config.rebalance_timeout_ms())),
+            CommitReason::Async | CommitReason::Interval => None,
         }
     }
 }
 
-// A `refusal` is why the consumer may not commit at present, if it may not.
+// In these methods, `refusal` is the error that currently prevents the consumer from committing, if any.
 impl Commits {
     pub fn is_empty(&self) -> bool {
         self.unsent.is_empty() && self.in_flight.is_empty()
@@ -80,21 +80,21 @@ impl Commits {
         !self.unsent.is_empty()
     }
 
-    /// Whether the commit of [`Commits::before_parting`] has not ended.
-    pub fn is_parting(&self) -> bool {
-        self.parting.is_some()
+    /// Whether the commit started by [`Commits::commit_before_revoke`] is unfinished.
+    pub fn has_blocking_commit(&self) -> bool {
+        self.blocking_commit.is_some()
     }
 
-    /// The application commits these positions, or all current ones.
-    pub fn asked(
+    /// Starts a commit for the application, of `offsets` or else of all current positions.
+    pub fn requested(
         &mut self,
         step: &mut Step<'_>,
         offsets: Option<Offsets>,
-        occasion: Occasion,
+        reason: CommitReason,
         refusal: Option<ErrorCode>,
     ) -> CommitId {
         let offsets = offsets.unwrap_or_else(|| consumed(step));
-        let commit = self.begin(step, offsets, occasion);
+        let commit = self.begin(step, offsets, reason);
         let id = commit.id;
         match refusal {
             Some(error) => self.end(step, &commit, error),
@@ -104,7 +104,7 @@ impl Commits {
         id
     }
 
-    /// The application has polled: auto-commits if it is time to.
+    /// Auto-commits during a poll, if an auto-commit is due.
     pub fn on_poll(&mut self, step: &mut Step<'_>) {
         let next = step.now + millis(step.config.auto_commit_interval_ms);
         let is_after_batch =
@@ -112,15 +112,15 @@ impl Commits {
         if *self.auto_due.get_or_insert(next) > step.now && !is_after_batch {
             return;
         }
-        // Only the consumer of KIP-848 waits for its last auto-commit.
+        // Only the KIP-848 consumer waits for its previous auto-commit to finish.
         let mut open = self.unsent.iter().chain(&self.in_flight);
         if step.config.group_protocol == GroupProtocol::Consumer
-            && open.any(|commit| matches!(commit.occasion, Occasion::Interval | Occasion::Rebalance))
+            && open.any(|commit| matches!(commit.reason, CommitReason::Interval | CommitReason::Rebalance))
         {
             return;
         }
         self.auto_due = Some(next);
-        if let Some(commit) = self.begin_auto(step, Occasion::Interval) {
+        if let Some(commit) = self.begin_auto(step, CommitReason::Interval) {
             self.enqueue(commit);
         }
     }
@@ -132,7 +132,7 @@ impl Commits {
             .get_or_insert(step.now + millis(step.config.auto_commit_interval_ms))
     }
 
-    /// Auto-commits if it is time to and an offset has changed, and wakes for the next time.
+    /// Auto-commits in the background if that is due and an offset has changed, and schedules the next wake-up.
     pub fn on_timer(&mut self, step: &mut Step<'_>) {
         let due = self.start_timer(step);
         if due > step.now {
@@ -152,12 +152,12 @@ impl Commits {
         let offsets = auto_committed(step);
         if !offsets.is_empty() && offsets != self.committed_on_timer {
             self.committed_on_timer.clone_from(&offsets);
-            let commit = self.begin(step, offsets, Occasion::Interval);
+            let commit = self.begin(step, offsets, CommitReason::Interval);
             self.enqueue(commit);
         }
     }
 
-    /// A rebalance has ended: the interval starts again.
+    /// Restarts the auto-commit interval after a rebalance.
     pub fn restart_interval(&mut self, step: &Step<'_>) {
         if !step.config.trial_client.has(Behaviour::CommitsOnFixedTimer) {
             self.auto_due = Some(step.now + millis(step.config.auto_commit_interval_ms));
@@ -165,29 +165,30 @@ impl Commits {
     }
 
     /// Auto-commits all positions before a rebalance or a close.
-    pub fn before_parting(&mut self, step: &mut Step<'_>, occasion: Occasion) {
-        if let Some(commit) = self.begin_auto(step, occasion) {
-            self.parting = Some(commit.id);
+    pub fn commit_before_revoke(&mut self, step: &mut Step<'_>, reason: CommitReason) {
+        if let Some(commit) = self.begin_auto(step, reason) {
+            self.blocking_commit = Some(commit.id);
             self.enqueue(commit);
         }
     }
 
-    /// The consumer closes: what has not ended never will.
+    /// Fails all unfinished commits, because the consumer is closing.
     pub fn abandon(&mut self, step: &mut Step<'_>) {
         self.end_where(step, ErrorCode::RequestTimedOut, |_| true);
     }
 
-    /// The coordinator cannot be reached: the unsent commits fail, unless they are retried.
+    /// Fails the unsent commits that are never retried, because the coordinator is unreachable.
     pub fn fail_unsent(&mut self, step: &mut Step<'_>) {
         for commit in core::mem::take(&mut self.unsent) {
-            match commit.occasion.timeout(step) {
+            match commit.reason.timeout(step) {
                 Some(_) => self.unsent.push_back(commit),
                 None => self.end(step, &commit, ErrorCode::CoordinatorNotAvailable),
             }
         }
     }
 
-    /// Ends the commits that have expired or may not be sent any more, and wants the next one sent; false if none is due.
+    /// Fails the commits that have expired or may no longer be sent, and asks for the next due one to be sent. Returns
+    /// false if none is due.
     pub fn pump(&mut self, step: &mut Step<'_>, refusal: Option<ErrorCode>) -> bool {
         let now = step.now;
         if self.next_expiry.is_some_and(|at| at <= now) {
@@ -204,18 +205,18 @@ impl Commits {
             step.wake_at(at);
         }
         self.unsent.iter().any(|commit| {
-            step.ask_at(commit.retry_at, Question::Commit);
+            step.send_at(commit.retry_at, GroupRequestKind::Commit);
             commit.retry_at <= step.now
         })
     }
 
-    /// The next commit goes out, in the name of a member or of nobody.
+    /// Builds the request for the next due commit. `committer` is `None` for a consumer that is not a group member.
     pub fn request(
         &mut self,
         step: &Step<'_>,
         group: GroupId,
         committer: Option<(MemberId, GroupEpoch)>,
-    ) -> Option<(Request, GroupAsked)> {
+    ) -> Option<(Request, PendingGroupRequest)> {
         let index = self.unsent.iter().position(|commit| commit.retry_at <= step.now)?;
         let commit = self.unsent.remove(index)?;
         let (member, epoch) = committer.unzip();
@@ -227,20 +228,20 @@ impl Commits {
             partitions: commit.offsets.clone(),
             is_classic_only: false,
         };
-        let asked = GroupAsked::Commit(commit.id, request.generation_id_or_member_epoch);
+        let requested = PendingGroupRequest::Commit(commit.id, request.generation_id_or_member_epoch);
         self.in_flight.push_back(commit);
-        Some((request.into(), asked))
+        Some((request.into(), requested))
     }
 
-    /// An attempt has ended.
-    pub fn answered(&mut self, step: &mut Step<'_>, id: CommitId, error: ErrorCode) {
-        // Else it has expired.
+    /// Handles the result of one attempt, and retries or completes the commit.
+    pub fn on_result(&mut self, step: &mut Step<'_>, id: CommitId, error: ErrorCode) {
+        // A commit that is no longer in flight has expired.
         let index = self.in_flight.iter().position(|commit| commit.id == id);
         let Some(mut commit) = index.and_then(|index| self.in_flight.remove(index)) else {
             return;
         };
         let is_reconciling =
-            commit.occasion == Occasion::Rebalance && step.config.group_protocol == GroupProtocol::Consumer;
+            commit.reason == CommitReason::Rebalance && step.config.group_protocol == GroupProtocol::Consumer;
         let reaction = step
             .config
             .trial_client
@@ -249,40 +250,40 @@ impl Commits {
             ErrorCode::StaleMemberEpoch => is_reconciling,
             _ if reaction == Some(Reaction::GiveUp) => false,
             ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId if is_reconciling => false,
-            error => is_transient(error) && commit.occasion.timeout(step).is_some(),
+            error => is_transient(error) && commit.reason.timeout(step).is_some(),
         };
         if !is_retried {
             return self.end(step, &commit, error);
         }
-        // Kafka's background thread retries with the positions of now, although the application may still be processing the
-        // records before them (`CommitRequestManager.autoCommitSyncBeforeRebalanceWithRetries`).
+        // Kafka's background thread retries with the current positions, although the application may still be
+        // processing the records before them (`CommitRequestManager.autoCommitSyncBeforeRebalanceWithRetries`).
         if is_reconciling {
             self.end(step, &commit, error);
-            let Some(next) = self.begin_auto(step, commit.occasion) else {
+            let Some(next) = self.begin_auto(step, commit.reason) else {
                 return;
             };
             (commit.id, commit.offsets) = (next.id, next.offsets);
-            self.parting = Some(commit.id);
+            self.blocking_commit = Some(commit.id);
         }
         commit.retry_at = step.retry_at(commit.failures);
         commit.failures += 1;
         self.enqueue(commit);
     }
 
-    fn begin_auto(&mut self, step: &mut Step<'_>, occasion: Occasion) -> Option<Commit> {
+    fn begin_auto(&mut self, step: &mut Step<'_>, reason: CommitReason) -> Option<Commit> {
         let offsets = auto_committed(step);
-        (!offsets.is_empty()).then(|| self.begin(step, offsets, occasion))
+        (!offsets.is_empty()).then(|| self.begin(step, offsets, reason))
     }
 
-    fn begin(&mut self, step: &mut Step<'_>, offsets: Offsets, occasion: Occasion) -> Commit {
+    fn begin(&mut self, step: &mut Step<'_>, offsets: Offsets, reason: CommitReason) -> Commit {
         let id = CommitId(self.count);
         self.count += 1;
-        step.want(Action::Notify(sent(id, &offsets)));
+        step.push(Action::Notify(sent(id, &offsets)));
         Commit {
             id,
-            occasion,
+            reason,
             offsets,
-            expires: occasion
+            expires: reason
                 .timeout(step)
                 .map_or(Instant::NEVER, |timeout| step.now + timeout),
             retry_at: Instant(0),
@@ -306,15 +307,15 @@ impl Commits {
     }
 
     fn end(&mut self, step: &mut Step<'_>, commit: &Commit, error: ErrorCode) {
-        self.parting.take_if(|id| *id == commit.id);
-        step.want(Action::Notify(completed(commit.id, &commit.offsets, error)));
+        self.blocking_commit.take_if(|id| *id == commit.id);
+        step.push(Action::Notify(completed(commit.id, &commit.offsets, error)));
         if !error.is_ok() {
             self.committed_on_timer.clear();
         }
         // Kafka's KIP-848 consumer waits for the next interval: it would back off only after a
         // RetriableCommitFailedException, which its auto-commits never fail with.
         let is_classic = step.config.group_protocol == GroupProtocol::Classic;
-        let is_in_poll = commit.occasion == Occasion::Interval && !commits_in_background(step.config);
+        let is_in_poll = commit.reason == CommitReason::Interval && !commits_in_background(step.config);
         if is_classic && is_in_poll && is_transient(error) {
             self.auto_due = Some(step.now + millis(step.config.retry_backoff_ms));
         }
@@ -328,7 +329,7 @@ pub(super) fn commits_in_background(config: &ConsumerConfig) -> bool {
         && (config.trial_client.has(Behaviour::BackgroundCommits) || config.trial_auto_offset_store)
 }
 
-/// Whether Kafka's consumer takes this error of a commit for retriable.
+/// Whether Kafka's consumer treats this commit error as retriable.
 fn is_transient(error: ErrorCode) -> bool {
     matches!(
         error,
@@ -342,19 +343,19 @@ fn is_transient(error: ErrorCode) -> bool {
     )
 }
 
-/// How an attempt to commit has ended.
+/// The first error in the reply to a commit, or `ErrorCode::None`.
 pub(super) fn error_of(reply: &Reply) -> ErrorCode {
     match reply {
-        Reply::Answer(Response::OffsetCommit(answer)) => {
-            let failed = answer.partitions.iter().find(|(_, error)| !error.is_ok());
+        Reply::Response(Response::OffsetCommit(response)) => {
+            let failed = response.partitions.iter().find(|(_, error)| !error.is_ok());
             failed.map_or(ErrorCode::None, |(_, error)| *error)
         }
-        Reply::Answer(_) => ErrorCode::UnknownServerError,
+        Reply::Response(_) => ErrorCode::UnknownServerError,
         Reply::Lost(error) => *error,
     }
 }
 
-/// The positions that `enable.auto.commit` stores.
+/// The offsets that an auto-commit sends.
 fn auto_committed(step: &Step<'_>) -> Offsets {
     let mut offsets = if commits_in_background(step.config) && !step.config.trial_auto_offset_store {
         positions(step, |partition| step.assigned.finished_position(partition))
@@ -370,7 +371,7 @@ fn auto_committed(step: &Step<'_>) -> Offsets {
     offsets
 }
 
-/// All valid positions. The epoch is that of the record before, if that was read.
+/// All valid positions, each with the leader epoch of the preceding record if that was read.
 fn consumed(step: &Step<'_>) -> Offsets {
     positions(step, Assigned::valid_position)
 }
@@ -383,8 +384,8 @@ fn positions(step: &Step<'_>, position_of: impl Fn(&Assigned) -> Option<Position
         let has_read = |position: &Position| position.offset_epoch.is_some() || partition.was_read();
         let mut position = position_of(partition).filter(|position| !needs_record || has_read(position))?;
         if stops_at_record {
-            // These libraries commit only new records. A partition that a recreated topic lacks has none, and
-            // would make every commit fail.
+            // Libraries with `CommitsOnlyRecords` commit only new records. Skip a partition that a recreated topic
+            // lacks: it has none, and would make every commit fail.
             let topic = step.metadata.topic(&partition.topic);
             if topic.is_some_and(|topic| i64::from(partition.partition.0) >= i64::from(topic.partitions)) {
                 return None;

@@ -1,17 +1,17 @@
-//! Which broker coordinates the group, and how it is found again when it was lost (Kafka `AbstractCoordinator`).
+//! Discovery of the group coordinator, and rediscovery after it is lost (Kafka `AbstractCoordinator`).
 
 use crate::machine::Instant;
 use crate::types::NodeId;
 
 use super::step::Step;
 
-/// What is known of the coordinator.
+/// The state of coordinator discovery.
 #[derive(Default)]
 pub(super) struct Coordinator {
     state: State,
-    /// Nobody is asked before.
+    /// The earliest time for the next lookup.
     retry_at: Instant,
-    /// Fruitless answers in a row.
+    /// The number of consecutive failed lookups.
     failures: u32,
 }
 
@@ -19,8 +19,8 @@ pub(super) struct Coordinator {
 enum State {
     #[default]
     Unknown,
-    /// Somebody is asked who it is.
-    Sought,
+    /// A FindCoordinator request is in flight.
+    LookingUp,
     Known(NodeId),
 }
 
@@ -29,22 +29,22 @@ impl Coordinator {
     pub fn node(&self) -> Option<NodeId> {
         match self.state {
             State::Known(node) => Some(node),
-            State::Unknown | State::Sought => None,
+            State::Unknown | State::LookingUp => None,
         }
     }
 
-    /// When it may be looked up; never while it is known or sought.
+    /// When the next lookup may start. `None` while the coordinator is known or being looked up.
     pub fn lookup_at(&self) -> Option<Instant> {
         (self.state == State::Unknown).then_some(self.retry_at)
     }
 
     pub fn begin_lookup(&mut self) {
-        self.state = State::Sought;
+        self.state = State::LookingUp;
     }
 
     pub fn end_lookup(&mut self, step: &mut Step<'_>, found: Option<NodeId>) {
         self.state = found.map_or(State::Unknown, State::Known);
-        // A coordinator that denies being one at once is asked after with a pause, too.
+        // Back off after a successful lookup too, in case that broker at once denies being the coordinator.
         self.failures = if found.is_some() { 0 } else { self.failures + 1 };
         self.retry_at = step.retry_at(self.failures.saturating_sub(1));
     }

@@ -1,4 +1,4 @@
-//! What the consumer does with the replies to its requests.
+//! Handles responses to the consumer's requests, and lost connections.
 
 use crate::client::metadata::is_refused;
 use crate::client::network::{Lost, Reply};
@@ -8,25 +8,25 @@ use crate::protocol::{ErrorCode, FetchPartitionResponse, Response};
 use crate::trace::{Event, ResetCause};
 use crate::types::{NodeId, TopicName, TopicPartition};
 
-use super::asked::Asked;
-use super::assignment::{Change, Outcome, Stage, Tenure};
+use super::assignment::{Change, Outcome, Ownership, Stage};
 use super::fetcher::Fetched;
 use super::offset_fetcher;
+use super::pending::PendingRequest;
 use super::{Consumer, ConsumerNotice};
 
-/// KafkaJS pauses five times before it restarts its consumer. The model keeps to the last of those pauses.
+/// KafkaJS backs off five times before it restarts its consumer. This model repeats the fifth backoff instead.
 const PAUSE_DOUBLINGS: u32 = 4;
 
 impl Consumer {
-    /// Closes the connections that were given up, and those whose oldest request has waited for too long.
+    /// Closes the connections that were abandoned or have timed out.
     pub(super) fn close_connections(&mut self, now: Instant) {
         while let Some(lost) = self.network.expire(&mut context!(self, now)) {
             self.connection_lost(now, lost);
         }
     }
 
-    /// A connection was lost, and all requests on it.
-    pub(super) fn connection_lost(&mut self, now: Instant, lost: Lost<Asked>) {
+    /// Handles a lost connection, and fails the requests that were in flight on it.
+    pub(super) fn connection_lost(&mut self, now: Instant, lost: Lost<PendingRequest>) {
         let keeps_metadata = |failure| self.on_fetch(failure) == Some(Reaction::KeepMetadata);
         let is_ignored =
             lost.is_idle && keeps_metadata(Failure::Idle) || keeps_metadata(Failure::Unused) && self.is_unused(&lost);
@@ -54,8 +54,8 @@ impl Consumer {
                 });
             }
         }
-        for asked in lost.requests {
-            self.replied(now, asked, Reply::Lost(lost.error));
+        for pending in lost.requests {
+            self.on_reply(now, pending, Reply::Lost(lost.error));
         }
     }
 
@@ -69,36 +69,37 @@ impl Consumer {
     }
 
     /// Whether no request, partition or group depended on a lost connection.
-    fn is_unused(&self, lost: &Lost<Asked>) -> bool {
+    fn is_unused(&self, lost: &Lost<PendingRequest>) -> bool {
         let (node, channel) = lost.peer;
         let mut sources = self.assigned.iter().filter_map(|partition| partition.source());
         channel == Channel::Client && lost.requests.is_empty() && sources.all(|(source, _)| source != node)
     }
 
-    /// What the library does about this failure of a fetch, if it differs from Java's client.
+    /// The library's reaction to this fetch failure, if it differs from the Java client's.
     fn on_fetch(&self, failure: Failure) -> Option<Reaction> {
         self.config.trial_client.on(Exchange::Fetch, failure)
     }
 
-    /// A request was answered, or its connection was lost.
-    pub(super) fn replied(&mut self, now: Instant, asked: Asked, reply: Reply) {
-        match (asked, reply) {
-            (Asked::Metadata, Reply::Answer(Response::Metadata(answer))) => {
-                if let Some(topic) = answer.topics.iter().find(|topic| is_refused(topic)) {
+    /// Handles a request's response, or the loss of its connection.
+    pub(super) fn on_reply(&mut self, now: Instant, pending: PendingRequest, reply: Reply) {
+        match (pending, reply) {
+            (PendingRequest::Metadata, Reply::Response(Response::Metadata(response))) => {
+                if let Some(topic) = response.topics.iter().find(|topic| is_refused(topic)) {
                     self.notices.push_back(ConsumerNotice::Error(topic.error));
                 }
-                // A partition without a leader keeps asking, but a subscription alone waits for metadata.max.age.ms.
+                // A denied topic is retried only if it is assigned. One that is merely subscribed waits for
+                // `metadata.max.age.ms`.
                 let is_assigned =
                     |name: &TopicName| (0..self.assigned.len()).any(|index| self.assigned.at(index).topic == *name);
-                if answer
+                if response
                     .topics
                     .iter()
                     .any(|topic| topic.error.is_denial() && is_assigned(&topic.name))
                 {
                     self.metadata.request_update();
                 }
-                let has_denial = answer.topics.iter().any(|topic| topic.error.is_denial());
-                if self.metadata.update(&mut context!(self, now), answer) || has_denial {
+                let has_denial = response.topics.iter().any(|topic| topic.error.is_denial());
+                if self.metadata.update(&mut context!(self, now), response) || has_denial {
                     self.follow_metadata(now);
                 }
                 if self
@@ -111,28 +112,29 @@ impl Consumer {
                     });
                 }
             }
-            (Asked::Metadata, _) => self.metadata.failed(&mut context!(self, now)),
-            (Asked::Fetch { to }, reply) => self.fetch_replied(now, to, reply),
-            (Asked::Partitions { kind, turns }, reply) => {
-                let places = self.assigned.end_turns(turns);
-                for (place, outcome) in offset_fetcher::replied(&mut self.assigned, kind, places, reply, &self.config) {
-                    self.conclude(now, place, outcome);
+            (PendingRequest::Metadata, _) => self.metadata.failed(&mut context!(self, now)),
+            (PendingRequest::Fetch { to }, reply) => self.fetch_replied(now, to, reply),
+            (PendingRequest::Partitions { kind, tokens }, reply) => {
+                let indexes = self.assigned.end_request(tokens);
+                for (index, outcome) in offset_fetcher::on_reply(&mut self.assigned, kind, indexes, reply, &self.config)
+                {
+                    self.handle_outcome(now, index, outcome);
                 }
             }
-            (Asked::Coordinator, reply) => self.coordinator_found(now, reply),
-            (Asked::Committed { to, turns }, reply) => self.committed_found(now, to, turns, reply),
-            (Asked::Group { to, what }, reply) => {
-                self.step(now, |session, step| session.replied(step, to, what, reply))
+            (PendingRequest::Coordinator, reply) => self.coordinator_found(now, reply),
+            (PendingRequest::Committed { to, tokens }, reply) => self.committed_found(now, to, tokens, reply),
+            (PendingRequest::Group { to, pending: request }, reply) => {
+                self.step(now, |session, step| session.on_reply(step, to, request, reply))
             }
         }
     }
 
-    /// Takes new metadata over: ids and leaders.
+    /// Applies the topic ids and leaders of new metadata to the assigned partitions.
     pub(super) fn follow_metadata(&mut self, now: Instant) {
-        for place in 0..self.assigned.len() {
-            let partition = self.assigned.at(place);
+        for index in 0..self.assigned.len() {
+            let partition = self.assigned.at(index);
             let Some(topic) = self.metadata.topic(&partition.topic) else {
-                self.assigned.follow(place, None);
+                self.assigned.set_leader(index, None);
                 continue;
             };
             let id = TopicPartition {
@@ -142,123 +144,126 @@ impl Consumer {
             let is_readable = !self.config.trial_client.has(Behaviour::KeepsTopicIds)
                 || self.metadata.replaced_id(&partition.topic).is_none();
             if partition.id() != Some(id) {
-                self.identify(now, place, id);
+                self.set_partition_id(now, index, id);
             }
             self.assigned
-                .follow(place, self.metadata.leader(id).filter(|_| is_readable));
+                .set_leader(index, self.metadata.leader(id).filter(|_| is_readable));
         }
         self.session.follow_metadata(&self.metadata);
     }
 
-    /// A partition's topic is known now, or was recreated. Kafka's consumer knows its partitions by name, and does not notice that.
-    fn identify(&mut self, now: Instant, index: usize, id: TopicPartition) {
+    /// Sets a partition's topic id, when the topic is first seen or has been recreated. Kafka's consumer identifies
+    /// partitions by name, so it does not notice a recreation.
+    fn set_partition_id(&mut self, now: Instant, index: usize, id: TopicPartition) {
         let partition = self.assigned.at(index);
-        if let Some(old) = partition.id().filter(|_| partition.tenure() != Tenure::Coming) {
+        if let Some(old) = partition.id().filter(|_| partition.ownership() != Ownership::Pending) {
             self.step(now, |session, step| session.partition_recreated(step, old, id));
         }
         let (first_stage, policy) = (self.first_stage(), self.config.auto_offset_reset);
         let change = self.assigned.identify(index, id, first_stage, policy);
-        self.announce(change);
+        self.report_change(change);
     }
 
     fn fetch_replied(&mut self, now: Instant, from: NodeId, reply: Reply) {
-        match self.fetcher.replied(&self.assigned, from, reply) {
+        match self.fetcher.on_reply(&self.assigned, from, reply) {
             Fetched::Partitions(partitions) => {
                 for partition in partitions {
-                    if let Some(place) = self.assigned.awaiting(&partition, from) {
-                        self.fetched(now, place, partition);
+                    if let Some(index) = self.assigned.awaiting(&partition, from) {
+                        self.fetched(now, index, partition);
                     }
                 }
             }
-            Fetched::Failed(places) => {
-                for place in places {
-                    self.back_off(now, place);
+            Fetched::Failed(indexes) => {
+                for index in indexes {
+                    self.back_off(now, index);
                 }
             }
         }
     }
 
-    fn fetched(&mut self, now: Instant, place: usize, mut answer: FetchPartitionResponse) {
-        let reaction = self.on_fetch(Failure::Error(answer.error));
+    fn fetched(&mut self, now: Instant, index: usize, mut response: FetchPartitionResponse) {
+        let reaction = self.on_fetch(Failure::Error(response.error));
         if reaction == Some(Reaction::RefreshMetadata) {
             self.metadata.request_update();
         }
-        // A leader that has only just returned refuses the first fetch, which fails that attempt too.
-        if !answer.error.is_ok() && self.fetch_pauses > 0 {
+        // A leader that has only just restarted rejects the first fetch, which causes one more pause.
+        if !response.error.is_ok() && self.fetch_pauses > 0 {
             self.pause_fetches(now);
             self.fetch_pauses = 0;
         }
         if reaction == Some(Reaction::BackOff) {
             self.metadata.postpone(now + self.retry_backoff.initial);
-        } else if let Some(leader) = answer.current_leader
-            && self.metadata.learn_leader(answer.partition, leader)
+        } else if let Some(leader) = response.current_leader
+            && self.metadata.learn_leader(response.partition, leader)
         {
-            // KIP-951: the new leader is asked without back-off.
-            self.assigned.follow(place, self.metadata.leader(answer.partition));
-            if !answer.error.is_ok() || self.assigned.at(place).stage() != Stage::Fetch {
+            // KIP-951: fetch from the new leader without backoff.
+            self.assigned
+                .set_leader(index, self.metadata.leader(response.partition));
+            if !response.error.is_ok() || self.assigned.at(index).stage() != Stage::Fetch {
                 return;
             }
         }
-        // The leader may well have the offset, so the position stays. Java goes by the preference, not by who responded:
-        // once that is gone, a follower's error resets the position (`FetchCollector.handleInitializeErrors`).
-        if answer.error == ErrorCode::OffsetOutOfRange && self.assigned.at_mut(place).read_replica.take().is_some() {
-            return self.back_off(now, place);
+        // The leader may still have the offset, so keep the position and go back to the leader. Java checks whether a
+        // read replica is set, not which broker responded, so once that is cleared, a follower's error resets the
+        // position (`FetchCollector.handleInitializeErrors`).
+        if response.error == ErrorCode::OffsetOutOfRange && self.assigned.at_mut(index).read_replica.take().is_some() {
+            return self.back_off(now, index);
         }
-        if reaction == Some(Reaction::RejoinIfRead) && self.assigned.at(place).was_read() {
+        if reaction == Some(Reaction::RejoinIfRead) && self.assigned.at(index).was_read() {
             self.session.rejoin();
         }
-        if let Some(replica) = answer.preferred_read_replica.filter(|_| answer.error.is_ok()) {
-            self.prefer_read_replica(now, place, replica);
+        if let Some(replica) = response.preferred_read_replica.filter(|_| response.error.is_ok()) {
+            self.prefer_read_replica(now, index, replica);
         }
-        // The batches before a corrupt one are delivered, so that it comes first in the next fetch.
-        if let Some(corrupt) = answer.records.iter().position(|batch| !batch.is_intact()) {
+        // Deliver the batches before a corrupt one, so that the corrupt batch comes first in the next fetch.
+        if let Some(corrupt) = response.records.iter().position(|batch| !batch.is_intact()) {
             if corrupt == 0 {
-                let change = self.assigned.halt_at_corrupt_batch(place);
-                return self.announce(Some(change));
+                let change = self.assigned.halt_at_corrupt_batch(index);
+                return self.report_change(Some(change));
             }
-            answer.records.truncate(corrupt);
+            response.records.truncate(corrupt);
         }
-        for batch in &mut answer.records {
-            // One that cannot be read stops the partition when its turn comes.
+        for batch in &mut response.records {
+            // A batch that fails to decompress halts the partition later, when the consumer reaches it.
             if let Ok(plain) = batch.decompressed(self.codecs) {
                 *batch = plain;
             }
         }
         if self.config.trial_client.has(Behaviour::KeepsAbortedRecords) {
-            answer.aborted_transactions = Default::default();
+            response.aborted_transactions = Default::default();
         }
-        let outcome = self.assigned.fetched(place, answer, self.config.auto_offset_reset);
-        self.conclude(now, place, outcome);
+        let outcome = self.assigned.fetched(index, response, self.config.auto_offset_reset);
+        self.handle_outcome(now, index, outcome);
     }
 
-    /// Does what an answer about a partition calls for.
-    fn conclude(&mut self, now: Instant, place: usize, outcome: Outcome) {
+    /// Acts on the outcome of a response for one partition.
+    fn handle_outcome(&mut self, now: Instant, index: usize, outcome: Outcome) {
         match outcome {
-            Outcome::Done(change) => self.announce(change),
+            Outcome::Done(change) => self.report_change(change),
             Outcome::Failed => {
-                self.assigned.at_mut(place).read_replica = None;
+                self.assigned.at_mut(index).read_replica = None;
                 self.metadata.request_update();
-                if self.quirks.reset_on_transient_error && self.assigned.at(place).stage() == Stage::Fetch {
+                if self.quirks.reset_on_transient_error && self.assigned.at(index).stage() == Stage::Fetch {
                     let policy = self.config.auto_offset_reset;
-                    let change = self.assigned.reset(place, ResetCause::OutOfRange, policy);
-                    self.announce(change);
+                    let change = self.assigned.reset(index, ResetCause::OutOfRange, policy);
+                    self.report_change(change);
                 }
-                self.back_off(now, place);
+                self.back_off(now, index);
             }
-            Outcome::Unanswered => self.back_off(now, place),
+            Outcome::Retry => self.back_off(now, index),
             Outcome::Unexpected(error) => {
-                if self.assigned.at(place).stage() != Stage::Fetch {
+                if self.assigned.at(index).stage() != Stage::Fetch {
                     self.metadata.request_update();
                 }
                 self.notices.push_back(ConsumerNotice::Error(error));
-                self.back_off(now, place);
+                self.back_off(now, index);
             }
-            Outcome::NoOffset => self.assigned.at_mut(place).retry_at = now + millis(self.config.request_timeout_ms),
+            Outcome::NoOffset => self.assigned.at_mut(index).retry_at = now + millis(self.config.request_timeout_ms),
         }
     }
 
-    /// Makes known what became of a position.
-    pub(super) fn announce(&mut self, change: Option<Change>) {
+    /// Reports a moved position to the trace, or a halted partition to the application.
+    pub(super) fn report_change(&mut self, change: Option<Change>) {
         match change {
             Some(Change::Moved(reset)) => self.out.trace(Event::PositionReset(reset)),
             Some(Change::Halted(notice)) => self.notices.push_back(notice),
@@ -266,9 +271,9 @@ impl Consumer {
         }
     }
 
-    /// Nothing is asked about a partition for a while.
-    pub(super) fn back_off(&mut self, now: Instant, place: usize) {
-        let partition = self.assigned.at_mut(place);
+    /// Delays the next request for a partition.
+    pub(super) fn back_off(&mut self, now: Instant, index: usize) {
+        let partition = self.assigned.at_mut(index);
         partition.retry_at = now + self.retry_backoff.after(partition.failures, &mut self.rng);
         partition.failures = partition.failures.saturating_add(1);
     }

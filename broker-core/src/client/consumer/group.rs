@@ -12,61 +12,60 @@ use crate::sorted::SortedSet;
 use crate::topic_pattern::{InvalidPattern, TopicPattern};
 use crate::types::{GroupEpoch, Listener, MemberId, NodeId, TopicName, TopicPartition};
 
-use super::asked::{Asked, GroupAsked};
-use super::commits::{Occasion, Offsets, commits_in_background};
+use super::commits::{CommitReason, Offsets, commits_in_background};
 use super::membership::Membership;
+use super::pending::{PendingGroupRequest, PendingRequest};
 use super::session::Session;
 use super::step::{Action, Step};
 use super::{CommitId, Consumer, ConsumerGroupMetadata, ConsumerNotice, Rebalance};
 
-/// How much longer than the rebalance timeout a JoinGroup waits for its answer (`JOIN_GROUP_TIMEOUT_LAPSE`).
+/// How much longer than the rebalance timeout a JoinGroup waits for its response (`JOIN_GROUP_TIMEOUT_LAPSE`).
 const JOIN_TIMEOUT_LAPSE: Duration = Duration::from_secs(5);
-/// `ConsumerGroupConfig.Timeout`, which a `Reader` does not let its users set.
+/// kafka-go's `ConsumerGroupConfig.Timeout`, which users of a `Reader` cannot set.
 const KAFKA_GO_GROUP_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Consumer {
-    /// Shares the partitions of these topics with the other members of `group.id`. What was assigned by hand is given
-    /// up; what was owned by an earlier subscription is handed over gracefully. Topics that do not exist yet are
-    /// waited for.
+    /// Subscribes to these topics as a member of `group.id`. A manual assignment is dropped, and partitions from an
+    /// earlier subscription are revoked gracefully. The consumer waits for topics that do not exist yet.
     pub fn subscribe(&mut self, now: Now, topics: Vec<TopicName>) {
-        self.metadata.want_matching(None, false);
+        self.metadata.set_pattern(None, false);
         let topics: SortedSet<TopicName> = topics.into_iter().collect();
         self.begin_subscription(now, topics.into_iter().collect(), None);
     }
 
-    /// Shares the partitions of the topics whose whole names match a regular expression. A classic member looks for them
-    /// itself in each metadata answer, and leaves the cluster's own out; in the consumer protocol the coordinator does
-    /// (KIP-848), and refuses what is no pattern (INVALID_REGULAR_EXPRESSION, as
-    /// [`GroupFailed`](super::ConsumerNotice::GroupFailed)).
+    /// Subscribes to the topics whose whole names match a regular expression. A classic member matches it against each
+    /// Metadata response itself, excluding internal topics. In the consumer protocol the coordinator does the matching
+    /// (KIP-848), and rejects an invalid pattern with INVALID_REGULAR_EXPRESSION, reported as
+    /// [`GroupFailed`](super::ConsumerNotice::GroupFailed).
     pub fn subscribe_pattern(&mut self, now: Now, pattern: &str) -> Result<(), InvalidPattern> {
-        let is_looked_for_by_coordinator = self.config.group_protocol == GroupProtocol::Consumer;
+        let is_server_side = self.config.group_protocol == GroupProtocol::Consumer;
         let compiled = match TopicPattern::new(pattern) {
             Ok(compiled) => Some(compiled),
-            Err(_) if is_looked_for_by_coordinator => None,
+            Err(_) if is_server_side => None,
             Err(error) => return Err(error),
         };
-        self.metadata.want_matching(compiled, is_looked_for_by_coordinator);
+        self.metadata.set_pattern(compiled, is_server_side);
         self.begin_subscription(now, Vec::new(), Some(pattern.into()));
         Ok(())
     }
 
     fn begin_subscription(&mut self, now: Now, topics: Vec<TopicName>, pattern: Option<String>) {
-        let now = self.note(now);
+        let now = self.record_time(now);
         if self.step(now, |session, step| session.subscribe(step, topics, pattern)) {
             self.pump(now);
         }
     }
 
-    /// An application that does not poll for longer than this is taken for dead (`max.poll.interval.ms`).
+    /// The longest time between polls before the application is considered dead (`max.poll.interval.ms`).
     pub fn max_poll_interval(&self) -> Duration {
         millis(self.config.max_poll_interval_ms)
     }
 
-    /// The application polls: it is alive, takes part in rebalances, and is done with what it got before, so that
-    /// positions may be committed automatically (`enable.auto.commit`). One that waits in its poll for longer than
-    /// `max.poll.interval.ms` says so again in between.
+    /// Signals the start of a poll. This proves that the application is alive, lets rebalances proceed, and marks the
+    /// previous records as processed so that they may be auto-committed. An application that blocks in one poll for
+    /// longer than `max.poll.interval.ms` must call this again meanwhile.
     pub fn polled(&mut self, now: Now) {
-        let now = self.note(now);
+        let now = self.record_time(now);
         self.assigned.finish_poll();
         if self.session.group().is_some() {
             self.step_in_poll(now, Session::polled);
@@ -79,34 +78,34 @@ impl Consumer {
         self.needs_poll
     }
 
-    /// Whether only a listener makes rebalances wait for the application: in the consumer protocol without auto-commit,
-    /// and in some libraries.
+    /// Whether rebalances wait for the application only if it has a listener. True in the consumer protocol without
+    /// auto-commit, and in some libraries.
     pub fn rebalances_in_background(&self) -> bool {
         self.config.group_protocol == GroupProtocol::Consumer && !self.config.enable_auto_commit
             || self.config.trial_client.has(Behaviour::BackgroundRebalances)
     }
 
-    /// What the application must be notified of next, before it gets more records.
+    /// The rebalance notification that the application must handle before it gets more records.
     #[inline]
     pub fn rebalance(&self) -> Option<&Rebalance> {
         self.session.membership()?.rebalance(self.session.is_open())
     }
 
-    /// The application is done with the rebalance that [`Consumer::rebalance`] announces.
+    /// Signals that the application has handled the notification from [`Consumer::rebalance`].
     pub fn rebalance_done(&mut self, now: Now) {
-        let now = self.note(now);
+        let now = self.record_time(now);
         if self.session.membership().is_some() {
             self.step_in_poll(now, Session::rebalance_done);
         }
     }
 
-    /// Its member id and epoch, while it is a member.
+    /// The consumer's member id and epoch, while it is a group member.
     pub fn group_metadata(&self) -> Option<(MemberId, GroupEpoch)> {
         self.session.membership()?.member()
     }
 
-    /// What a transactional producer needs to commit this consumer's offsets; `None` without `group.id`. As Kafka's
-    /// `groupMetadata`, it names the last membership also when that has ended.
+    /// The metadata that a transactional producer needs to commit this consumer's offsets, or `None` without
+    /// `group.id`. Like Kafka's `groupMetadata`, it describes the last membership even after that has ended.
     pub fn transactional_group_metadata(&self) -> Option<ConsumerGroupMetadata> {
         let (member, generation) = self.session.membership().and_then(Membership::last_member).unzip();
         Some(ConsumerGroupMetadata {
@@ -117,29 +116,29 @@ impl Consumer {
         })
     }
 
-    /// Commits these positions, or all current ones, as Kafka's `commitSync` does: it retries within `default.api.timeout.ms`
-    /// while the coordinator is unavailable. Its end comes as a notice.
+    /// Commits `offsets`, or all current positions, like Kafka's `commitSync`: it retries for up to
+    /// `default.api.timeout.ms` while the coordinator is unavailable. The result arrives as a notice.
     pub fn commit(&mut self, now: Now, offsets: Option<Vec<(TopicPartition, OffsetAndMetadata)>>) -> CommitId {
-        self.begin_commit(now, offsets, Occasion::Sync)
+        self.begin_commit(now, offsets, CommitReason::Sync)
     }
 
-    /// The same as Kafka's `commitAsync`: it does not wait for earlier commits, and is never retried.
+    /// Commits like Kafka's `commitAsync`: without waiting for earlier commits, and without retries.
     pub fn commit_async(&mut self, now: Now, offsets: Option<Vec<(TopicPartition, OffsetAndMetadata)>>) -> CommitId {
-        self.begin_commit(now, offsets, Occasion::Async)
+        self.begin_commit(now, offsets, CommitReason::Async)
     }
 
-    fn begin_commit(&mut self, now: Now, offsets: Option<Offsets>, occasion: Occasion) -> CommitId {
-        let now = self.note(now);
-        let id = self.step(now, |session, step| session.commit(step, offsets, occasion));
+    fn begin_commit(&mut self, now: Now, offsets: Option<Offsets>, reason: CommitReason) -> CommitId {
+        let now = self.record_time(now);
+        let id = self.step(now, |session, step| session.commit(step, offsets, reason));
         self.pump(now);
         id
     }
 
-    /// Commits if auto-commit is on, gives up all partitions gracefully, and leaves its group. A static member of
-    /// the classic protocol does not leave: it may come back within its session timeout. Go on with what
-    /// [`Consumer::rebalance`] announces until [`Consumer::is_closed`]; after that nothing comes from it any more.
+    /// Starts closing: commits if auto-commit is on, revokes all partitions, and leaves the group. A static member of
+    /// the classic protocol does not leave, so that it can return within its session timeout. Keep handling
+    /// [`Consumer::rebalance`] until [`Consumer::is_closed`], after which the consumer produces no more output.
     pub fn close(&mut self, now: Now) {
-        let now = self.note(now);
+        let now = self.record_time(now);
         if self.session.is_open() {
             self.assigned.finish_poll();
             self.step(now, Session::close);
@@ -147,14 +146,12 @@ impl Consumer {
         }
     }
 
-    /// Whether [`Consumer::close`] has finished: answered, or timed out.
+    /// Whether [`Consumer::close`] has completed or timed out.
     pub fn is_closed(&self) -> bool {
         self.session.is_closed()
     }
 
-    // ---- what drives the session
-
-    /// Does what is due about the group.
+    /// Performs all group work that is due.
     pub(super) fn pump_group(&mut self, now: Instant) {
         self.step(now, Session::follow_application);
         if !self.session.is_open() {
@@ -163,8 +160,8 @@ impl Consumer {
         if self.session.group().is_none() || self.is_closed() {
             return;
         }
-        for duty in self.session.duties() {
-            self.step(now, |session, step| session.attend(step, *duty));
+        for task in self.session.tasks() {
+            self.step(now, |session, step| session.run_task(step, *task));
         }
         if commits_in_background(&self.config) {
             self.step(now, Session::commit_on_timer);
@@ -174,16 +171,16 @@ impl Consumer {
         self.find_coordinator(now);
     }
 
-    /// Lets the session take a step on the application's thread, and does all that waited for that.
-    fn step_in_poll(&mut self, now: Instant, take: impl FnOnce(&mut Session, &mut Step<'_>)) {
+    /// Runs a session step as part of a poll, followed by all work that was waiting for a poll.
+    fn step_in_poll(&mut self, now: Instant, run: impl FnOnce(&mut Session, &mut Step<'_>)) {
         self.is_polling = true;
-        self.step(now, take);
+        self.step(now, run);
         self.pump(now);
         self.is_polling = false;
     }
 
-    /// Lets the session take a step, and does what it wants.
-    pub(super) fn step<T>(&mut self, now: Instant, take: impl FnOnce(&mut Session, &mut Step<'_>) -> T) -> T {
+    /// Runs a session step, and performs the actions that it requests.
+    pub(super) fn step<T>(&mut self, now: Instant, run: impl FnOnce(&mut Session, &mut Step<'_>) -> T) -> T {
         let mut step = Step {
             now,
             config: &self.config,
@@ -197,7 +194,7 @@ impl Consumer {
             actions: Vec::new(),
             wake: self.wake,
         };
-        let result = take(&mut self.session, &mut step);
+        let result = run(&mut self.session, &mut step);
         (self.wake, self.needs_poll) = (step.wake, step.needs_poll);
         let actions = step.actions;
         if !actions.is_empty() {
@@ -206,7 +203,7 @@ impl Consumer {
         result
     }
 
-    /// Out of line, because `step` has many copies and most steps have no action.
+    /// Not inlined, because `step` is instantiated many times and most steps have no actions.
     #[inline(never)]
     fn perform_all(&mut self, now: Instant, actions: Vec<Action>) {
         for action in actions {
@@ -216,15 +213,23 @@ impl Consumer {
 
     fn perform(&mut self, now: Instant, action: Action) {
         match action {
-            Action::Ask(question) => {
+            Action::Send(kind) => {
                 let Some(to) = self.ready_coordinator(now) else {
-                    return self.step(now, |session, step| session.not_asked(step, &question));
+                    return self.step(now, |session, step| session.not_sent(step, &kind));
                 };
-                if let Some((request, what)) = self.step(now, |session, step| session.request(step, question)) {
-                    self.ask_coordinator(now, to, request, Asked::Group { to, what });
+                if let Some((request, pending_group)) = self.step(now, |session, step| session.request(step, kind)) {
+                    self.send_to_coordinator(
+                        now,
+                        to,
+                        request,
+                        PendingRequest::Group {
+                            to,
+                            pending: pending_group,
+                        },
+                    );
                 }
             }
-            Action::GiveUp(node) => self.network.give_up((node, Channel::Coordinator)),
+            Action::Abandon(node) => self.network.abandon((node, Channel::Coordinator)),
             Action::UpdateMetadata => self.metadata.request_update(),
             Action::RefreshMetadata => self.metadata.refresh_now(),
             Action::WatchTopics => self.watch_topics(),
@@ -233,7 +238,7 @@ impl Consumer {
         }
     }
 
-    /// Asks any broker who the coordinator is, if the session wants to know.
+    /// Sends FindCoordinator to any broker, if the session needs a lookup.
     fn find_coordinator(&mut self, now: Instant) {
         let Some(due) = self.session.lookup_at(&self.assigned) else {
             return;
@@ -246,20 +251,21 @@ impl Consumer {
             && let Some(request) = self.session.begin_lookup()
         {
             let to = (node, Channel::Client);
-            self.network.request(&mut cx, to, request.into(), Asked::Coordinator);
-        } else if let Some(at) = self.metadata.asks_at(&self.network, Some(now), None) {
+            self.network
+                .request(&mut cx, to, request.into(), PendingRequest::Coordinator);
+        } else if let Some(at) = self.metadata.next_request_at(&self.network, Some(now), None) {
             self.wake_at(at);
         }
     }
 
     pub(super) fn coordinator_found(&mut self, now: Instant, reply: Reply) {
         let found = match reply {
-            Reply::Answer(Response::FindCoordinator(answer)) => {
-                self.throw_unless_retriable(answer.error);
-                self.step(now, |session, step| session.join_refused(step, answer.error));
-                answer.coordinator.filter(|_| answer.error.is_ok())
+            Reply::Response(Response::FindCoordinator(response)) => {
+                self.throw_unless_retriable(response.error);
+                self.step(now, |session, step| session.join_refused(step, response.error));
+                response.coordinator.filter(|_| response.error.is_ok())
             }
-            Reply::Answer(_) | Reply::Lost(_) => None,
+            Reply::Response(_) | Reply::Lost(_) => None,
         };
         if let Some((node, endpoint)) = found {
             self.out.learn(node, Listener::Broker, endpoint);
@@ -268,7 +274,7 @@ impl Consumer {
         self.step(now, |session, step| session.end_lookup(step, node));
     }
 
-    /// Has the next poll fail with an error that Kafka does not retry by itself.
+    /// Makes the next poll fail with this error, unless Kafka would retry it.
     pub(super) fn throw_unless_retriable(&mut self, error: ErrorCode) {
         if !error.is_ok() && !error.is_retriable() {
             self.notices.push_back(ConsumerNotice::Error(error));
@@ -287,36 +293,39 @@ impl Consumer {
         self.network.ready(&mut context!(self, now), peer).then_some(node)
     }
 
-    /// Sends the coordinator a request, over a connection of its own.
-    pub(super) fn ask_coordinator(&mut self, now: Instant, to: NodeId, request: Request, asked: Asked) {
+    /// Sends a request to the coordinator, over a dedicated connection.
+    pub(super) fn send_to_coordinator(&mut self, now: Instant, to: NodeId, request: Request, pending: PendingRequest) {
         let mut timeout = match self.config.trial_client {
             // Each heartbeat extends the deadline of the connection, and so of a commit that waits on it.
             Library::KafkaGo if matches!(request, Request::OffsetCommit(_)) => {
                 KAFKA_GO_GROUP_TIMEOUT + millis(self.config.heartbeat_interval_ms)
             }
-            // The heartbeat may wait behind a commit that the coordinator itself gives up after as long.
+            // A heartbeat may wait behind a commit, which the coordinator times out after the same five seconds, so add
+            // a margin.
             Library::KafkaGo => KAFKA_GO_GROUP_TIMEOUT + Duration::from_millis(500),
             _ => millis(self.config.request_timeout_ms),
         };
-        if let Asked::Group { what, .. } = &asked
-            && matches!(what, GroupAsked::Join { .. })
+        if let PendingRequest::Group {
+            pending: pending_group, ..
+        } = &pending
+            && matches!(pending_group, PendingGroupRequest::Join { .. })
         {
             timeout = timeout.max(millis(self.config.rebalance_timeout_ms()) + JOIN_TIMEOUT_LAPSE);
         }
         let to = (to, Channel::Coordinator);
         self.network
-            .request_within(&mut context!(self, now), timeout, to, request, asked);
+            .request_within(&mut context!(self, now), timeout, to, request, pending);
     }
 
-    /// Asks for the metadata of all topics that matter, and of no others.
+    /// Tracks the metadata of exactly the topics that are assigned or that the membership watches.
     pub(super) fn watch_topics(&mut self) {
-        let mut wanted: SortedSet<TopicName> = self.assigned.iter().map(|assigned| assigned.topic.clone()).collect();
+        let mut needed: SortedSet<TopicName> = self.assigned.iter().map(|assigned| assigned.topic.clone()).collect();
         if let Some(membership) = self.session.membership() {
-            wanted.extend(membership.watched_topics().cloned());
+            needed.extend(membership.watched_topics().cloned());
         }
-        for topic in &wanted {
-            self.metadata.want(topic);
+        for topic in &needed {
+            self.metadata.add_topic(topic);
         }
-        self.metadata.retain(|topic| wanted.contains(topic));
+        self.metadata.retain(|topic| needed.contains(topic));
     }
 }

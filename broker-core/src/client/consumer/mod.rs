@@ -1,4 +1,4 @@
-//! The consumer: positions, fetches, resets, and its part in a group.
+//! The consumer: positions, fetching, offset resets and group membership.
 
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
@@ -15,7 +15,6 @@ use crate::sorted::{SortedMap, SortedSet};
 use crate::trace::ResetCause;
 use crate::types::{ClientId, Endpoint, GroupId, NodeId, Offset, PartitionIndex, Timestamp, TopicName, TopicPartition};
 
-mod asked;
 mod assignment;
 pub mod assignor;
 mod commits;
@@ -27,6 +26,7 @@ mod membership;
 mod offset_fetcher;
 mod offsets;
 mod output;
+mod pending;
 mod pump;
 mod read_replicas;
 mod recovery;
@@ -36,69 +36,71 @@ mod step;
 #[cfg(test)]
 mod tests;
 
-use asked::Asked;
 use assignment::{Assigned, Assignment, Stage};
 use fetcher::Fetcher;
 pub use output::{CommitId, ConsumerGroupMetadata, ConsumerNotice, ConsumerRecord, ConsumerRecords, Rebalance};
+use pending::PendingRequest;
 use session::Session;
 
-/// How many requests to one broker may be unanswered (a constant of the Java consumer).
+/// The maximum number of requests in flight to one broker (a constant in the Java consumer).
 const MAX_IN_FLIGHT: usize = 100;
 
 /// A consumer: the Java client's semantics without its threads.
 ///
-/// It reads the partitions that it is given by hand ([`Consumer::assign`]) or as a member of its group
-/// ([`Consumer::subscribe`]). These two, [`Consumer::seek`], [`Consumer::commit`], [`Consumer::polled`],
-/// [`Consumer::take_records`] and the like come from the application, [`Machine::handle`] from the network and the
-/// clock. After each of them drain [`Machine::poll`] and [`Consumer::next_notice`], and ask [`Machine::deadline`].
+/// The consumer reads partitions that are assigned manually ([`Consumer::assign`]) or by its group
+/// ([`Consumer::subscribe`]). The application calls these two, [`Consumer::seek`], [`Consumer::commit`],
+/// [`Consumer::polled`], [`Consumer::take_records`] and so on. The host calls [`Machine::handle`] for the network and
+/// timers. After each call, drain [`Machine::poll`] and [`Consumer::next_notice`], and check [`Machine::deadline`].
 ///
-/// The application's poll is three steps: [`Consumer::polled`] says that it has come, and that it is done with what
-/// it got before; while [`Consumer::rebalance`] announces something it takes note of that and says [`Consumer::rebalance_done`];
-/// then it takes records. Heartbeats go on in between by the consumer's own deadlines, as by Kafka's heartbeat thread, but a
-/// rebalance does not: an application that waits for records polls again when [`Consumer::needs_poll`] says so.
+/// An application's poll has three steps. First, [`Consumer::polled`] signals that the previous records have been
+/// processed. Next, while [`Consumer::rebalance`] returns a notification, the application handles it and calls
+/// [`Consumer::rebalance_done`]. Last, it takes records. Heartbeats continue between polls on the consumer's own
+/// timers, like Kafka's heartbeat thread. Rebalances do not, so an application that waits for records must poll again
+/// when [`Consumer::needs_poll`] is true.
 ///
-/// As in Kafka there is at most one fetch per broker, and none while records of a partition that it leads wait to be
-/// taken: the last of them goes to the application, and the next fetch leaves, for all of the broker's partitions, while
-/// the application works (`AbstractFetch`, KAFKA-17182). A partition without a position asks for the offset that
-/// `auto.offset.reset` names; one whose leader epoch changed first asks the new leader whether its log still agrees
-/// with what was read (KIP-320). Positions move past transaction markers, and with `isolation.level=read_committed` past
-/// aborted transactions, as soon as these are fetched.
+/// As in Kafka, at most one fetch per broker is in flight, and none is sent while records from that broker are
+/// buffered. When the application takes the last of them, the next fetch is sent for all of the broker's partitions,
+/// and overlaps with the processing (`AbstractFetch`, KAFKA-17182). A partition without a position looks up the offset
+/// that `auto.offset.reset` selects. After a leader epoch change, the position is first validated against the new
+/// leader's log (KIP-320). Positions skip transaction markers, and with `isolation.level=read_committed` aborted
+/// transactions, as soon as these are fetched.
 ///
-/// With `trial.client` it follows another library wherever a [`Behaviour`] or the table of errors says so.
+/// With `trial.client`, the consumer imitates another library wherever a [`Behaviour`] or the error table has an entry
+/// for it.
 pub struct Consumer {
     config: ConsumerConfig,
     quirks: Quirks,
     codecs: Codecs,
     rng: Random,
     out: Outbox,
-    network: Network<Asked>,
+    network: Network<PendingRequest>,
     metadata: Metadata,
     retry_backoff: Backoff,
     assigned: Assignment,
     /// See [`Consumer::unread_partitions`].
     unread: BTreeSet<(TopicName, PartitionIndex)>,
     fetcher: Fetcher,
-    /// No fetch is sent before, in a library that pauses them all when one fails.
+    /// The end of the current pause, in libraries that pause all fetches when one fails.
     fetches_paused_until: Instant,
-    /// How many such pauses there have been since a leader was lost.
+    /// The number of fetch pauses since a leader was lost.
     fetch_pauses: u32,
     notices: VecDeque<ConsumerNotice>,
     session: Session,
-    /// The application is in the call of a poll.
+    /// Whether the application is inside a poll call.
     is_polling: bool,
-    /// Something is due that happens only then.
+    /// Whether work is due that can only happen inside a poll.
     needs_poll: bool,
-    /// What the wall clock shows at this input or call.
+    /// The wall clock time of the current input or call.
     wall: Timestamp,
-    /// When something that waits for nothing but time comes due.
+    /// The next deadline of the consumer's own timers.
     wake: Option<Instant>,
 }
 
 impl Consumer {
-    /// A consumer that knows the cluster by `bootstrap`.
+    /// Creates a consumer with the given bootstrap brokers.
     pub fn new(config: ConsumerConfig, bootstrap: Vec<(NodeId, Endpoint)>, rng: Random) -> Consumer {
-        let retry_backoff = Backoff::of_millis(config.retry_backoff_ms, config.retry_backoff_max_ms);
-        let reconnect = Backoff::of_millis(config.reconnect_backoff_ms, config.reconnect_backoff_max_ms);
+        let retry_backoff = Backoff::from_millis(config.retry_backoff_ms, config.retry_backoff_max_ms);
+        let reconnect = Backoff::from_millis(config.reconnect_backoff_ms, config.reconnect_backoff_max_ms);
         let session = Session::new(config.group_id.as_deref().map(GroupId::from));
         let mut out = Outbox::with_set_up_timeout(
             millis(config.socket_connection_setup_timeout_ms),
@@ -109,7 +111,7 @@ impl Consumer {
         let creates_topics = config.allow_auto_create_topics;
         let mut metadata = Metadata::new(&mut out, bootstrap, max_age, retry_backoff, creates_topics);
         if config.trial_client.on(Exchange::Fetch, Failure::TimedOut) == Some(Reaction::AskFirstBroker) {
-            metadata.ask_in_order();
+            metadata.use_bootstrap_in_order();
         }
         metadata.forgets_deleted = config.trial_client.has(Behaviour::ForgetsDeletedTopics);
         let mut assigned = Assignment::default();
@@ -142,8 +144,9 @@ impl Consumer {
         }
     }
 
-    /// The partitions that begin at the start of their log if they have no position, even with `auto.offset.reset=latest`.
-    /// With them, a host makes a new consumer stand in for one that has been running.
+    /// The partitions that start at the beginning of their log if they have no position, even with
+    /// `auto.offset.reset=latest`. A host uses this to make a new consumer stand in for one that has already been
+    /// running.
     pub fn unread_partitions(&mut self) -> &mut BTreeSet<(TopicName, PartitionIndex)> {
         &mut self.unread
     }
@@ -153,29 +156,29 @@ impl Consumer {
         self.metadata.set_uptime(now, uptime);
     }
 
-    /// Plants defects.
+    /// Injects the given bugs.
     pub fn with_quirks(mut self, quirks: Quirks) -> Consumer {
         self.quirks = quirks;
         self
     }
 
-    /// The same with the host's codecs: without them it cannot read compressed records.
+    /// Sets the host's codecs, without which the consumer cannot read compressed records.
     pub fn with_codecs(mut self, codecs: Codecs) -> Consumer {
         self.codecs = codecs;
         self
     }
 
-    /// Reads these partitions from now on, and no others; a partition that stays keeps its position. Topics that do
-    /// not exist yet are waited for. With `group.id` it begins at the group's stored positions. A subscription ends:
-    /// what was owned through it is given up, and the group is left.
+    /// Replaces the assignment with these partitions. A partition that stays keeps its position, and the consumer waits
+    /// for topics that do not exist yet. With `group.id`, new partitions start at the group's committed offsets. Any
+    /// subscription ends: its partitions are given up, and the consumer leaves the group.
     pub fn assign(&mut self, now: Now, partitions: Vec<(TopicName, PartitionIndex)>) {
-        let now = self.note(now);
+        let now = self.record_time(now);
         if !self.session.is_open() {
             return;
         }
         if self.session.membership().is_some() {
             self.step(now, Session::unsubscribe);
-            self.metadata.want_matching(None, false);
+            self.metadata.set_pattern(None, false);
         }
         let first_stage = self.first_stage();
         let kept = self.assigned.take_all().into_iter();
@@ -186,7 +189,7 @@ impl Consumer {
             if !seen.insert(key.clone()) {
                 continue;
             }
-            self.metadata.want(&key.0);
+            self.metadata.add_topic(&key.0);
             let partition = kept.remove(&key);
             assigned.push(partition.unwrap_or_else(|| self.assigned.new_partition(key.0, key.1, first_stage)));
         }
@@ -198,8 +201,8 @@ impl Consumer {
 
     /// The id of an assigned partition, once its topic is known.
     pub fn partition_id(&self, topic: &TopicName, partition: PartitionIndex) -> Option<TopicPartition> {
-        let is_it = |assigned: &&Assigned| assigned.topic == *topic && assigned.partition == partition;
-        self.assigned.iter().find(is_it)?.id()
+        let is_match = |assigned: &&Assigned| assigned.topic == *topic && assigned.partition == partition;
+        self.assigned.iter().find(is_match)?.id()
     }
 
     /// The name of a partition's topic, if the partition is assigned or its topic is in the metadata.
@@ -208,43 +211,43 @@ impl Consumer {
         assigned.or_else(|| self.metadata.name(partition.topic)).cloned()
     }
 
-    /// The partitions that it reads: assigned by hand, or owned as a member.
+    /// The partitions that are assigned, manually or by the group.
     pub fn assignment(&self) -> Vec<TopicPartition> {
         self.assigned.owned().collect()
     }
 
-    /// Stops fetching these, and keeps back what was fetched; their positions stay.
+    /// Stops fetching these partitions and withholds their buffered records. Their positions are kept.
     pub fn pause(&mut self, now: Now, partitions: &[TopicPartition]) {
-        let now = self.note(now);
+        let now = self.record_time(now);
         self.set_paused(now, partitions, true);
     }
 
-    /// Fetches these again.
+    /// Resumes paused partitions.
     pub fn resume(&mut self, now: Now, partitions: &[TopicPartition]) {
-        let now = self.note(now);
+        let now = self.record_time(now);
         self.set_paused(now, partitions, false);
     }
 
     /// Moves the position; fetched records of the partition are dropped. Does nothing for a partition that is not
     /// assigned.
     pub fn seek(&mut self, now: Now, partition: TopicPartition, offset: Offset) {
-        let now = self.note(now);
-        let Some(place) = self.assigned.place(partition) else {
+        let now = self.record_time(now);
+        let Some(index) = self.assigned.index(partition) else {
             return;
         };
-        let change = self.assigned.seek(place, offset);
-        self.announce(change);
+        let change = self.assigned.seek(index, offset);
+        self.report_change(change);
         self.pump(now);
     }
 
-    /// Moves the position to an offset that the leader is asked for (Kafka's `seekToBeginning` and `seekToEnd`); fetched
-    /// records of the partition are dropped. Does nothing for a partition that is not assigned.
-    pub fn seek_to(&mut self, now: Now, partition: TopicPartition, sought: OffsetSpec) {
-        let now = self.note(now);
-        let Some(place) = self.assigned.place(partition) else {
+    /// Moves the position to an offset that is looked up at the leader (Kafka's `seekToBeginning` and `seekToEnd`), and
+    /// drops the partition's fetched records. Does nothing if the partition is not assigned.
+    pub fn seek_to(&mut self, now: Now, partition: TopicPartition, target: OffsetSpec) {
+        let now = self.record_time(now);
+        let Some(index) = self.assigned.index(partition) else {
             return;
         };
-        self.assigned.seek_to(place, sought);
+        self.assigned.seek_to(index, target);
         self.pump(now);
     }
 
@@ -254,8 +257,8 @@ impl Consumer {
         assigned.valid_position().map(|position| position.offset)
     }
 
-    /// The leader's high watermark less the position, as of the last fetch. For a `read_committed` consumer it is the last
-    /// stable offset that counts.
+    /// The leader's high watermark minus the position, as of the last fetch. A `read_committed` consumer uses the last
+    /// stable offset instead.
     pub fn lag(&self, partition: TopicPartition) -> Option<u64> {
         let position = self.position(partition)?;
         let assigned = self.assigned.find(partition)?;
@@ -266,10 +269,10 @@ impl Consumer {
         Some(u64::try_from(end.0.saturating_sub(position.0)).unwrap_or(0))
     }
 
-    /// The next fetched records, at most `max.poll.records`; moves the positions past them. Fetches ahead. None while
-    /// the application has a rebalance to take note of. Drain [`Machine::poll`] afterwards.
+    /// Returns up to `max.poll.records` fetched records, advances the positions past them, and prefetches. Returns
+    /// nothing while a rebalance notification is pending. Drain [`Machine::poll`] afterwards.
     pub fn take_records(&mut self, now: Now) -> Vec<ConsumerRecords> {
-        let now = self.note(now);
+        let now = self.record_time(now);
         if !self.has_records() {
             return Vec::new();
         }
@@ -281,7 +284,7 @@ impl Consumer {
         records
     }
 
-    /// Whether [`Consumer::take_records`] would give any.
+    /// Whether [`Consumer::take_records`] would return any records.
     #[inline]
     pub fn has_records(&self) -> bool {
         self.assigned.has_ready()
@@ -292,23 +295,23 @@ impl Consumer {
                 && self.session.awaits_coordinator())
     }
 
-    /// Whether a fetch has brought nothing but markers and aborted records since [`Consumer::take_skipped`]. Kafka's `poll`
-    /// returns at once then, without records, so that the application sees the new position (KAFKA-12980).
+    /// Whether a fetch has returned only markers and aborted records since [`Consumer::take_skipped`]. Kafka's `poll`
+    /// then returns at once without records, so that the application sees the new position (KAFKA-12980).
     pub fn has_skipped(&self) -> bool {
         self.assigned.has_skipped
     }
 
-    /// The same, for a poll that returns.
+    /// Returns and clears [`Consumer::has_skipped`]. Call this when a poll returns.
     pub fn take_skipped(&mut self) -> bool {
         core::mem::take(&mut self.assigned.has_skipped)
     }
 
-    /// The next notice.
     pub fn next_notice(&mut self) -> Option<ConsumerNotice> {
         self.notices.pop_front()
     }
 
-    /// What a new partition needs first: the position that its group has stored, or one by `auto.offset.reset`.
+    /// The initial stage of a new partition: fetching the committed offset if there is a group, otherwise applying
+    /// `auto.offset.reset`.
     fn first_stage(&self) -> Stage {
         match self.session.group() {
             Some(_) => Stage::Committed,
@@ -323,13 +326,13 @@ impl Consumer {
         self.pump(now);
     }
 
-    /// Takes the wall clock's time down, for all that this input or call leads to; returns the monotonic clock's.
-    fn note(&mut self, now: Now) -> Instant {
+    /// Records the wall clock time for the current input or call, and returns the monotonic time.
+    fn record_time(&mut self, now: Now) -> Instant {
         self.wall = now.wall;
         now.monotonic
     }
 
-    /// Something comes due then.
+    /// Schedules a wake-up for `at`, unless an earlier one is scheduled.
     fn wake_at(&mut self, at: Instant) {
         self.wake = earliest([self.wake, Some(at)]);
     }
@@ -340,13 +343,13 @@ impl Machine for Consumer {
         if self.is_closed() {
             return;
         }
-        let now = self.note(now);
+        let now = self.record_time(now);
         match input {
             Input::Response { connection, id, body } => {
                 if let Some(peer) = self.out.peer(connection)
-                    && let Some((asked, body)) = self.network.answered(now, peer, id, body)
+                    && let Some((pending, body)) = self.network.on_response(now, peer, id, body)
                 {
-                    self.replied(now, asked, Reply::Answer(body));
+                    self.on_reply(now, pending, Reply::Response(body));
                 }
             }
             Input::Connected { connection } => {
@@ -360,7 +363,7 @@ impl Machine for Consumer {
                     self.connection_lost(now, lost);
                 }
             }
-            // A client serves nobody and has no disk, and all that a consumer asks is answered.
+            // A client accepts no connections and has no disk, and all of a consumer's requests get a response.
             Input::Opened { .. }
             | Input::LoggedIn { .. }
             | Input::Request { .. }
@@ -381,8 +384,10 @@ impl Machine for Consumer {
         if self.is_closed() {
             return None;
         }
-        let own = earliest([self.wake, self.network.deadline(), self.out.deadline()]);
-        let asks = self.metadata.asks_at(&self.network, self.metadata.refresh_at(), own);
-        earliest([own, asks])
+        let timers = earliest([self.wake, self.network.deadline(), self.out.deadline()]);
+        let refresh = self
+            .metadata
+            .next_request_at(&self.network, self.metadata.refresh_at(), timers);
+        earliest([timers, refresh])
     }
 }

@@ -1,5 +1,5 @@
-//! What the leaders of partitions are asked besides records: the offset to begin at, and whether their logs agree with what was
-//! read (Kafka's `OffsetFetcher`).
+//! Offset lookups at partition leaders, to reset a position or to validate it against the leader's log (Kafka's
+//! `OffsetFetcher`).
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -11,31 +11,31 @@ use crate::sorted::SortedMap;
 use crate::trace::ResetCause;
 use crate::types::{Offset, PartitionIndex, Timestamp, TopicName, TopicPartition};
 
-use super::asked::Kind;
 use super::assignment::{Assigned, Assignment, Outcome, Stage};
+use super::pending::LookupKind;
 
-/// What the leader of a partition in this stage is asked, if anything but records.
-pub(super) fn kind(stage: Stage) -> Option<Kind> {
+/// The lookup that a partition in this stage needs, if any.
+pub(super) fn kind(stage: Stage) -> Option<LookupKind> {
     match stage {
-        Stage::Reset(_) => Some(Kind::Offsets),
-        Stage::Validate => Some(Kind::EpochEnds),
+        Stage::Reset(_) => Some(LookupKind::Offsets),
+        Stage::Validate => Some(LookupKind::EpochEnds),
         Stage::Committed | Stage::Fetch | Stage::Halted => None,
     }
 }
 
-/// What is sent to the leader of the partitions in these places, at this wall clock time.
+/// Builds the lookup request for the partitions at these indexes. `wall` is the current wall clock time.
 pub(super) fn request(
     assigned: &Assignment,
-    kind: Kind,
-    places: &[usize],
+    kind: LookupKind,
+    indexes: &[usize],
     config: &ConsumerConfig,
     unread: &BTreeSet<(TopicName, PartitionIndex)>,
     wall: Timestamp,
 ) -> Request {
-    let partitions = places.iter().map(|place| assigned.at(*place));
+    let partitions = indexes.iter().map(|index| assigned.at(*index));
     match kind {
-        Kind::Offsets => offsets_request(partitions, config, unread, wall).into(),
-        Kind::EpochEnds => epoch_ends_request(partitions).into(),
+        LookupKind::Offsets => offsets_request(partitions, config, unread, wall).into(),
+        LookupKind::EpochEnds => epoch_ends_request(partitions).into(),
     }
 }
 
@@ -46,8 +46,8 @@ fn offsets_request<'a>(
     wall: Timestamp,
 ) -> ListOffsetsRequest {
     let of = |partition: &Assigned| {
-        let sought = partition
-            .sought
+        let target = partition
+            .seek_target
             .filter(|_| partition.stage() == Stage::Reset(ResetCause::Seek));
         let is_out_of_range = partition.stage() == Stage::Reset(ResetCause::OutOfRange);
         let is_unread = partition.stage() == Stage::Reset(ResetCause::NoPosition)
@@ -65,7 +65,7 @@ fn offsets_request<'a>(
         Some((
             partition.id()?,
             partition.leader().map(|(_, epoch)| epoch),
-            sought.unwrap_or(by_policy),
+            target.unwrap_or(by_policy),
         ))
     };
     ListOffsetsRequest {
@@ -108,43 +108,43 @@ fn epoch_ends_request<'a>(partitions: impl Iterator<Item = &'a Assigned>) -> Off
     }
 }
 
-/// Takes the answer over for the partitions for which it still counts, by their places. What each of them calls for; nothing
-/// if the connection was lost, whose back-off is enough.
-pub(super) fn replied(
+/// Applies a lookup's reply to the partitions in `requested`, which maps those still waiting for it to their indexes.
+/// Returns each one's outcome, or nothing if the connection was lost, since the reconnect backoff is enough then.
+pub(super) fn on_reply(
     assigned: &mut Assignment,
-    kind: Kind,
-    mut asked: SortedMap<TopicPartition, usize>,
+    kind: LookupKind,
+    mut requested: SortedMap<TopicPartition, usize>,
     reply: Reply,
     config: &ConsumerConfig,
 ) -> Vec<(usize, Outcome)> {
-    let mut outcomes = Vec::with_capacity(asked.len());
+    let mut outcomes = Vec::with_capacity(requested.len());
     match (kind, reply) {
-        (Kind::Offsets, Reply::Answer(Response::ListOffsets(answer))) => {
-            for partition in answer.partitions {
-                let Some(place) = asked.remove(&partition.partition) else {
+        (LookupKind::Offsets, Reply::Response(Response::ListOffsets(response))) => {
+            for partition in response.partitions {
+                let Some(index) = requested.remove(&partition.partition) else {
                     continue;
                 };
-                if partition.error.is_ok() && waits_beyond_end(assigned.at(place), partition.offset, config) {
-                    assigned.enter(place, Stage::Fetch);
-                    outcomes.push((place, Outcome::Unanswered));
+                if partition.error.is_ok() && waits_beyond_end(assigned.at(index), partition.offset, config) {
+                    assigned.enter(index, Stage::Fetch);
+                    outcomes.push((index, Outcome::Retry));
                 } else {
-                    outcomes.push((place, assigned.offset_found(place, &partition)));
+                    outcomes.push((index, assigned.offset_found(index, &partition)));
                 }
             }
         }
-        (Kind::EpochEnds, Reply::Answer(Response::OffsetForLeaderEpoch(answer))) => {
-            for (partition, error, end) in answer.partitions {
-                if let Some(place) = asked.remove(&partition) {
+        (LookupKind::EpochEnds, Reply::Response(Response::OffsetForLeaderEpoch(response))) => {
+            for (partition, error, end) in response.partitions {
+                if let Some(index) = requested.remove(&partition) {
                     outcomes.push((
-                        place,
-                        assigned.epoch_end_found(place, error, end, config.auto_offset_reset),
+                        index,
+                        assigned.epoch_end_found(index, error, end, config.auto_offset_reset),
                     ));
                 }
             }
         }
         (_, Reply::Lost(_)) => return outcomes,
-        (_, Reply::Answer(_)) => {}
+        (_, Reply::Response(_)) => {}
     }
-    outcomes.extend(asked.into_values().map(|place| (place, Outcome::Unanswered)));
+    outcomes.extend(requested.into_values().map(|index| (index, Outcome::Retry)));
     outcomes
 }

@@ -1,4 +1,5 @@
-//! Where new partitions begin: the positions that the group has stored (`ConsumerCoordinator.fetchCommittedOffsets`).
+//! Fetches the group's committed offsets as the starting positions of new partitions
+//! (`ConsumerCoordinator.fetchCommittedOffsets`).
 
 use alloc::vec::Vec;
 
@@ -10,12 +11,12 @@ use crate::sorted::SortedMap;
 use crate::types::{GroupEpoch, NodeId, TopicPartition};
 
 use super::Consumer;
-use super::asked::Asked;
 use super::assignment::Stage;
 use super::membership::Membership;
+use super::pending::PendingRequest;
 
 impl Consumer {
-    /// Asks for the stored positions of all partitions that wait for theirs.
+    /// Sends OffsetFetch for all partitions that are waiting for their committed offset.
     pub(super) fn fetch_committed(&mut self, now: Instant) {
         let mut waiting = Vec::new();
         let mut next = None;
@@ -40,78 +41,80 @@ impl Consumer {
             return;
         };
         let (member, epoch) = self.session.membership().and_then(Membership::offset_reader).unzip();
-        let turns = self.assigned.begin_turns(&waiting);
+        let tokens = self.assigned.begin_request(&waiting);
         let request = OffsetFetchRequest {
             group: group.clone(),
             member,
             member_epoch: epoch.unwrap_or(GroupEpoch::NONE),
-            partitions: Some(turns.iter().map(|(id, _)| *id).collect()),
+            partitions: Some(tokens.iter().map(|(id, _)| *id).collect()),
             require_stable: true,
         };
-        self.ask_coordinator(now, to, request.into(), Asked::Committed { to, turns });
+        self.send_to_coordinator(now, to, request.into(), PendingRequest::Committed { to, tokens });
     }
 
-    /// The stored positions were answered.
+    /// Handles the reply to OffsetFetch.
     pub(super) fn committed_found(
         &mut self,
         now: Instant,
         from: NodeId,
-        turns: Vec<(TopicPartition, u64)>,
+        tokens: Vec<(TopicPartition, u64)>,
         reply: Reply,
     ) {
-        let mut turns = self.assigned.end_turns(turns);
+        let mut tokens = self.assigned.end_request(tokens);
         match reply {
-            Reply::Answer(Response::OffsetFetch(answer)) if !answer.denied.is_empty() => {
+            Reply::Response(Response::OffsetFetch(response)) if !response.denied.is_empty() => {
                 self.throw_unless_retriable(ErrorCode::TopicAuthorizationFailed);
             }
-            // A transaction has yet to commit or abort offsets of some partition (KIP-447): all are asked for again.
-            Reply::Answer(Response::OffsetFetch(answer)) if !answer.unstable.is_empty() => {}
-            Reply::Answer(Response::OffsetFetch(answer)) if answer.error.is_ok() => {
+            // Some partition has offsets pending in an open transaction (KIP-447), so retry all of them.
+            Reply::Response(Response::OffsetFetch(response)) if !response.unstable.is_empty() => {}
+            Reply::Response(Response::OffsetFetch(response)) if response.error.is_ok() => {
                 let ignores_epochs =
                     self.assigned.skips_validation || self.config.trial_client.has(Behaviour::TrustsCommittedOffsets);
-                for (id, mut stored) in answer.partitions {
+                for (id, mut stored) in response.partitions {
                     if let Some(stored) = stored.as_mut().filter(|_| ignores_epochs) {
                         stored.leader_epoch = None;
                     }
-                    // A leader from before the offset's epoch would take the offset for truncated.
+                    // Wait for metadata with this epoch: a leader from an earlier epoch would report the offset as
+                    // truncated.
                     if let Some(epoch) = stored.as_ref().and_then(|stored| stored.leader_epoch)
                         && self.metadata.learn_committed_epoch(id, epoch)
                     {
                         self.follow_metadata(now);
                     }
-                    if let Some(index) = turns.remove(&id) {
+                    if let Some(index) = tokens.remove(&id) {
                         self.begin_at(index, stored);
                     }
                 }
             }
-            Reply::Answer(Response::OffsetFetch(answer)) => {
+            Reply::Response(Response::OffsetFetch(response)) => {
                 self.step(now, |session, step| {
-                    session.follow_coordinator_error(step, from, Exchange::Heartbeat, answer.error)
+                    session.follow_coordinator_error(step, from, Exchange::Heartbeat, response.error)
                 });
-                // The next heartbeat brings the member its epoch.
-                if answer.error != ErrorCode::StaleMemberEpoch || self.config.group_protocol == GroupProtocol::Classic {
-                    self.throw_unless_retriable(answer.error);
+                // In the consumer protocol a stale epoch is not reported, as the next heartbeat brings the new one.
+                if response.error != ErrorCode::StaleMemberEpoch || self.config.group_protocol == GroupProtocol::Classic
+                {
+                    self.throw_unless_retriable(response.error);
                 }
-                if self.quirks.reset_on_transient_error && answer.error.is_retriable() {
-                    return self.begin_anywhere(turns);
+                if self.quirks.reset_on_transient_error && response.error.is_retriable() {
+                    return self.begin_without_offsets(tokens);
                 }
             }
-            Reply::Answer(_) | Reply::Lost(_) => {}
+            Reply::Response(_) | Reply::Lost(_) => {}
         }
-        for index in turns.into_values() {
+        for index in tokens.into_values() {
             self.back_off(now, index);
         }
     }
 
-    /// The quirk `reset-on-transient-error`: nobody asks again.
-    fn begin_anywhere(&mut self, turns: SortedMap<TopicPartition, usize>) {
-        for index in turns.into_values() {
+    /// The quirk `reset-on-transient-error`: acts as if there were no committed offsets, instead of retrying.
+    fn begin_without_offsets(&mut self, tokens: SortedMap<TopicPartition, usize>) {
+        for index in tokens.into_values() {
             self.begin_at(index, None);
         }
     }
 
-    fn begin_at(&mut self, place: usize, stored: Option<OffsetAndMetadata>) {
-        let change = self.assigned.begin_at(place, stored, self.config.auto_offset_reset);
-        self.announce(change);
+    fn begin_at(&mut self, index: usize, stored: Option<OffsetAndMetadata>) {
+        let change = self.assigned.begin_at(index, stored, self.config.auto_offset_reset);
+        self.report_change(change);
     }
 }

@@ -1,4 +1,4 @@
-//! What the application gets from a consumer: records, notices, and rebalances.
+//! A consumer's output to the application: records, notices and rebalance notifications.
 
 use alloc::vec::Vec;
 
@@ -7,21 +7,18 @@ use crate::types::{
     GroupEpoch, GroupId, GroupInstanceId, LeaderEpoch, MemberId, Offset, TimestampType, TopicPartition,
 };
 
-/// Records of one batch as the application gets them.
+/// The records of one batch, as delivered to the application.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConsumerRecords {
-    /// Where from.
     pub partition: TopicPartition,
-    /// The epoch of the leader that appended them.
+    /// The epoch of the leader that appended the batch.
     pub leader_epoch: LeaderEpoch,
-    /// Who stamped them.
     pub timestamp_type: TimestampType,
-    /// The records; never none.
+    /// Never empty.
     pub records: Decoded,
 }
 
 impl ConsumerRecords {
-    /// Each of them by itself.
     pub fn into_records(self) -> impl Iterator<Item = ConsumerRecord> {
         let ConsumerRecords {
             partition,
@@ -41,27 +38,23 @@ impl ConsumerRecords {
 /// A record as the application gets it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConsumerRecord {
-    /// Where from.
     pub partition: TopicPartition,
-    /// The epoch of the leader that appended it.
+    /// The epoch of the leader that appended the record.
     pub leader_epoch: LeaderEpoch,
-    /// Who stamped it.
     pub timestamp_type: TimestampType,
-    /// Offset, timestamp, key, value, headers.
     pub record: Record,
 }
 
-/// The group member in whose name a transactional producer commits offsets. The coordinator refuses those of a member that it
-/// has replaced (KIP-447).
+/// The group member on whose behalf a transactional producer commits offsets. The coordinator rejects the offsets of a
+/// member that it has replaced (KIP-447).
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub struct ConsumerGroupMetadata {
-    /// The group.
     pub group: GroupId,
     /// The member id; `None` if the consumer has never been a member.
     pub member: Option<MemberId>,
-    /// Its generation or member epoch; [`GroupEpoch::NONE`] without a member id.
+    /// The generation or member epoch; [`GroupEpoch::NONE`] without a member id.
     pub generation: GroupEpoch,
-    /// Its `group.instance.id`.
+    /// The member's `group.instance.id`.
     pub instance: Option<GroupInstanceId>,
 }
 
@@ -77,39 +70,35 @@ impl ConsumerGroupMetadata {
     }
 }
 
-/// Names one commit among all that a consumer was asked for.
+/// Identifies a commit within one consumer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub struct CommitId(pub u64);
 
-/// What a rebalance listener is notified of (Kafka `ConsumerRebalanceListener`). Until the application says
-/// [`Consumer::rebalance_done`](super::Consumer::rebalance_done) the consumer does not go on with the rebalance.
+/// A notification for the rebalance listener (Kafka `ConsumerRebalanceListener`). The rebalance does not proceed until
+/// the application calls [`Consumer::rebalance_done`](super::Consumer::rebalance_done).
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub enum Rebalance {
-    /// These are being revoked gracefully; their positions can still be committed.
+    /// Partitions that are being revoked gracefully. Their positions can still be committed.
     Revoked(Vec<TopicPartition>),
-    /// These are gone already: somebody else may own them.
+    /// Partitions that are already lost, and may have another owner.
     Lost(Vec<TopicPartition>),
-    /// These have come. Every rebalance ends with this, also if there are none.
+    /// Newly assigned partitions. Every rebalance ends with this notification, even if the list is empty.
     Assigned(Vec<TopicPartition>),
 }
 
-/// Something that the application may want to know.
+/// An event or error that the consumer reports to the application.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub enum ConsumerNotice {
-    /// A commit was sent: asked for by the application, or by the consumer itself (`enable.auto.commit`).
+    /// An explicit or automatic commit was sent.
     CommitSent {
-        /// Which.
         id: CommitId,
-        /// The positions.
         offsets: Vec<(TopicPartition, Offset)>,
     },
-    /// A commit ended.
+    /// A commit succeeded or failed.
     CommitCompleted {
-        /// Which.
         id: CommitId,
-        /// The positions.
         offsets: Vec<(TopicPartition, Offset)>,
-        /// Success, or why not.
+        /// `ErrorCode::None` on success.
         error: ErrorCode,
     },
     /// The consumer cannot stay in its group, and will not come back by itself (FENCED_INSTANCE_ID,
@@ -119,20 +108,16 @@ pub enum ConsumerNotice {
     NoOffset(TopicPartition),
     /// The position is out of range and `auto.offset.reset=none`: the partition is stalled until a seek.
     OffsetOutOfRange {
-        /// The partition.
         partition: TopicPartition,
-        /// The position.
         position: Offset,
     },
     /// A broker returned an error that Kafka's `poll` throws, such as CORRUPT_MESSAGE. The consumer tries again.
     Error(ErrorCode),
-    /// The log was cut below the position and `auto.offset.reset=none`: it is stalled until a seek.
+    /// The log was truncated below the position and `auto.offset.reset=none`: the partition is stalled until a seek.
     LogTruncated {
-        /// The partition.
         partition: TopicPartition,
-        /// The position.
         position: Offset,
-        /// Where the logs part, if known.
+        /// The offset at which the leader's log diverges from what was read, if known.
         diverging: Option<Offset>,
     },
 }

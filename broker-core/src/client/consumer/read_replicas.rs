@@ -11,38 +11,38 @@ use crate::types::NodeId;
 use super::Consumer;
 
 impl Consumer {
-    /// A response names the replica to fetch a partition from. Naming the same one again does not extend its time.
-    pub(super) fn prefer_read_replica(&mut self, now: Instant, place: usize, replica: NodeId) {
-        let preferred = &mut self.assigned.at_mut(place).read_replica;
+    /// Sets the read replica that a fetch response named. Naming the same replica again does not extend its expiry.
+    pub(super) fn prefer_read_replica(&mut self, now: Instant, index: usize, replica: NodeId) {
+        let preferred = &mut self.assigned.at_mut(index).read_replica;
         if self.config.client_rack.is_some() && preferred.is_none_or(|(known, _)| known != replica) {
             *preferred = Some((replica, now + millis(self.config.metadata_max_age_ms)));
         }
     }
 
-    /// The connection to a broker was lost, or could not be established.
+    /// Stops reading from a follower whose connection was lost or could not be established.
     pub(super) fn read_replica_lost(&mut self, broker: NodeId) {
         if self.config.client_rack.is_none() || self.quirks.offline_read_replica_kept {
             return;
         }
-        for place in 0..self.assigned.len() {
+        for index in 0..self.assigned.len() {
             if self
                 .assigned
-                .at(place)
+                .at(index)
                 .read_replica
                 .is_some_and(|(replica, _)| replica == broker)
             {
-                self.assigned.at_mut(place).read_replica = None;
+                self.assigned.at_mut(index).read_replica = None;
             }
         }
     }
 
-    /// Gives up the read replicas whose time is over, and those that are offline.
+    /// Clears the read replicas that have expired or are offline.
     pub(super) fn expire_read_replicas(&mut self, now: Instant) {
         if self.config.client_rack.is_none() {
             return;
         }
-        for place in 0..self.assigned.len() {
-            let Some((replica, expires)) = self.assigned.at(place).read_replica else {
+        for index in 0..self.assigned.len() {
+            let Some((replica, expires)) = self.assigned.at(index).read_replica else {
                 continue;
             };
             let is_offline = !self.metadata.is_online(replica) && !self.quirks.offline_read_replica_kept;
@@ -50,7 +50,7 @@ impl Consumer {
                 self.metadata.request_update();
             }
             if is_offline || now > expires {
-                self.assigned.at_mut(place).read_replica = None;
+                self.assigned.at_mut(index).read_replica = None;
             }
         }
     }

@@ -1,4 +1,5 @@
-//! What a classic member does when its coordinator fails it, in the libraries that do not just look for it again.
+//! How a classic member recovers from failed coordinator requests, in libraries that do more than look the coordinator
+//! up again.
 
 use core::time::Duration;
 
@@ -15,17 +16,17 @@ const HEARTBEAT_RETRIES: u32 = 3;
 /// kafka-go's `JoinGroupBackoff`.
 const JOIN_GROUP_BACKOFF: Duration = Duration::from_secs(5);
 
-/// The failures since the coordinator last responded, and what the table of errors has made of them.
+/// The failures since the coordinator last responded, and the recovery that the library's error table has started.
 #[derive(Default)]
 pub(super) struct Recovery {
     failures: u32,
-    /// The member commits nothing more, and ends its generation when its next heartbeat is due.
+    /// Whether the member has stopped committing, and will end its generation when its next heartbeat is due.
     is_rejoining: bool,
-    /// When the fetches that such a member waits for after that heartbeat have returned, at the latest.
+    /// The deadline for the in-flight fetches that a rejoining member waits for after that heartbeat.
     fetches_end: Option<Instant>,
-    /// The coordinator is neither looked up nor asked before.
+    /// Until this time, the member neither looks up the coordinator nor sends it requests.
     paused_until: Instant,
-    /// How many failures there had been when the application last got records.
+    /// The value of `failures` when the application last received records.
     failures_at_poll: u32,
 }
 
@@ -58,8 +59,8 @@ impl Recovery {
         }
     }
 
-    /// Does what the library does about a failure of a member's request. `None` if it does what Java's client does, and
-    /// otherwise whether the member keeps its coordinator.
+    /// Applies the library's reaction to a failed group request. Returns whether the member keeps its coordinator, or
+    /// `None` if the library behaves like the Java client.
     pub fn react(
         &mut self,
         step: &mut Step<'_>,
@@ -94,19 +95,19 @@ impl Recovery {
                 step.wake_at(step.now);
             }
             Reaction::RetrySameCoordinator if self.failures <= COORDINATOR_RETRIES => {
-                // Each retry waits for the fetches that are under way. The first finds them partly over.
+                // Each retry waits for the fetches in flight. At the first retry, these are assumed to be half done.
                 let fetch = millis(step.config.fetch_max_wait_ms) / if self.failures == 1 { 2 } else { 1 };
                 self.paused_until = step.retry_at(self.failures - 1) + fetch;
                 return Some(true);
             }
-            // The failures of a member that waits to restart do not put that off.
+            // Further failures do not delay a restart that is already scheduled.
             _ if exchange == Exchange::Join && self.paused_until > step.now => self.failures = 0,
             _ => self.restart(step, membership),
         }
         Some(false)
     }
 
-    /// Ends the generation that a failure has doomed, once a heartbeat is due.
+    /// Ends the generation of a rejoining member, once its next heartbeat is due.
     pub fn rejoin_when_due(&mut self, step: &mut Step<'_>, membership: &mut Membership) {
         match membership.heartbeat_at() {
             Some(due) if due > step.now && self.fetches_end.is_none() => return step.wake_at(due),
@@ -123,7 +124,7 @@ impl Recovery {
         }
         *self = Recovery::default();
         if step.config.trial_client == Library::KafkaJs {
-            // It first waits for its fetches.
+            // KafkaJS waits for its fetches before it rejoins.
             self.paused_until = step.now + millis(step.config.fetch_max_wait_ms);
         }
     }

@@ -1,4 +1,4 @@
-//! The group session: all that goes on between a consumer and its group's coordinator.
+//! The group session: all interaction between a consumer and its group coordinator.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -11,41 +11,41 @@ use crate::machine::Instant;
 use crate::protocol::{ErrorCode, FindCoordinatorRequest, Request, Response};
 use crate::types::{GroupEpoch, GroupId, MemberId, NodeId, TopicName, TopicPartition};
 
-use super::asked::GroupAsked;
 use super::assignment::{Assignment, Stage};
-use super::commits::{self, Commits, Occasion, Offsets};
+use super::commits::{self, CommitReason, Commits, Offsets};
 use super::coordinator::Coordinator;
-use super::membership::{Duty, Membership, Next};
+use super::membership::{Membership, Next, Task};
+use super::pending::PendingGroupRequest;
 use super::recovery::Recovery;
-use super::step::{Action, Question, Step};
+use super::step::{Action, GroupRequestKind, Step};
 use super::{CommitId, ConsumerNotice};
 
-/// How long closing takes at most (`ConsumerUtils.DEFAULT_CLOSE_TIMEOUT_MS`).
+/// The maximum time that closing may take (`ConsumerUtils.DEFAULT_CLOSE_TIMEOUT_MS`).
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Finds the coordinator, keeps the membership alive, and commits. It knows no connection.
+/// Finds the coordinator, keeps the membership alive, and commits offsets. Connections are left to the consumer.
 ///
-/// It moves by [`Step`]s: for a call of the application, for what is due, for an answer. Each hands back [`Action`]s, which
-/// the consumer does before the next. A [`Question`] among them comes back to [`Session::request`] if the coordinator can be
-/// asked, and else to [`Session::not_asked`].
+/// The session advances in [`Step`]s, each triggered by an application call, a timer or a response. A step returns
+/// [`Action`]s, which the consumer performs before the next step. For an [`Action::Send`], the consumer calls
+/// [`Session::request`] if the coordinator is ready, and [`Session::not_sent`] otherwise.
 pub(super) struct Session {
     /// `group.id`. Without one, subscriptions and commits are refused.
     group: Option<GroupId>,
     coordinator: Coordinator,
     recovery: Recovery,
     commits: Commits,
-    /// Its part in the group, while it subscribes.
+    /// `Some` while the consumer is subscribed.
     membership: Option<Membership>,
     closing: Closing,
 }
 
-/// How far [`Session::close`] has come.
+/// The progress of [`Session::close`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Closing {
     Open,
-    /// Commits, and gives up its partitions; it closes then at the latest.
+    /// Committing and revoking partitions. Holds the close deadline.
     Releasing(Instant),
-    /// Leaves its group; it closes then at the latest.
+    /// Leaving the group. Holds the close deadline.
     Leaving(Instant),
     Closed,
 }
@@ -86,31 +86,31 @@ impl Session {
         self.closing == Closing::Closed
     }
 
-    /// The coordinator is not asked before.
+    /// No request goes to the coordinator before this time.
     #[inline]
     pub fn paused_until(&self) -> Instant {
         self.recovery.paused_until()
     }
 
-    /// Whether a commit has not ended, or a failed request is yet to be tried again.
+    /// Whether a commit is unfinished, or a failed request has yet to be retried.
     pub fn awaits_coordinator(&self) -> bool {
         !self.commits.is_empty() || self.recovery.has_polled_since_failure()
     }
 
-    // ---- the application
+    // ---- application calls
 
     #[inline]
     pub fn records_taken(&mut self) {
         self.recovery.records_taken();
     }
 
-    /// Begins or changes the subscription; false if it cannot have one.
+    /// Starts or changes the subscription. Returns false if the session is closing or has no group.
     pub fn subscribe(&mut self, step: &mut Step<'_>, topics: Vec<TopicName>, pattern: Option<String>) -> bool {
         if !self.is_open() {
             return false;
         }
         let Some(group) = &self.group else {
-            step.want(Action::Notify(ConsumerNotice::GroupFailed(ErrorCode::InvalidGroupId)));
+            step.push(Action::Notify(ConsumerNotice::GroupFailed(ErrorCode::InvalidGroupId)));
             return false;
         };
         match &mut self.membership {
@@ -120,11 +120,11 @@ impl Session {
                 *former = Some(Membership::new(step, group.clone(), topics, pattern, former.take()));
             }
         }
-        step.want(Action::WatchTopics);
+        step.push(Action::WatchTopics);
         true
     }
 
-    /// Ends a subscription because partitions are assigned by hand.
+    /// Ends the subscription, because partitions are being assigned manually.
     pub fn unsubscribe(&mut self, step: &mut Step<'_>) {
         if let Some(membership) = self.membership.take() {
             membership.end(step);
@@ -140,7 +140,7 @@ impl Session {
         }
     }
 
-    /// Auto-commits in the background, if it is time to.
+    /// Auto-commits in the background, if that is due.
     pub fn commit_on_timer(&mut self, step: &mut Step<'_>) {
         if step.config.trial_client.has(Behaviour::CommitsOnFixedTimer) {
             self.commits.start_timer(step);
@@ -160,20 +160,20 @@ impl Session {
         }
     }
 
-    pub fn commit(&mut self, step: &mut Step<'_>, offsets: Option<Offsets>, occasion: Occasion) -> CommitId {
-        self.commits.asked(step, offsets, occasion, self.committer().err())
+    pub fn commit(&mut self, step: &mut Step<'_>, offsets: Option<Offsets>, reason: CommitReason) -> CommitId {
+        self.commits.requested(step, offsets, reason, self.committer().err())
     }
 
     pub fn close(&mut self, step: &mut Step<'_>) {
         self.closing = Closing::Releasing(step.now + CLOSE_TIMEOUT);
         if self.membership.is_none() && self.group.is_some() && step.config.enable_auto_commit {
-            self.commits.before_parting(step, Occasion::Sync);
+            self.commits.commit_before_revoke(step, CommitReason::Sync);
         }
     }
 
-    // ---- what is due
+    // ---- pending work
 
-    /// A consumer that closes commits, gives up its partitions gracefully, and leaves its group.
+    /// Advances a close: commits, revokes the partitions gracefully, and leaves the group.
     pub fn pump_closing(&mut self, step: &mut Step<'_>) {
         let (Closing::Releasing(until) | Closing::Leaving(until)) = self.closing else {
             return;
@@ -194,7 +194,7 @@ impl Session {
                 if membership.release_all(step, &mut self.commits) || !self.commits.is_empty() {
                     return;
                 }
-                // It does not look for a coordinator just to leave.
+                // Do not look up a coordinator just to leave.
                 if self.coordinator.node().is_none() || !membership.leave(step) {
                     self.closed(step);
                 }
@@ -203,51 +203,51 @@ impl Session {
         }
     }
 
-    /// Leaves the group if the application has stopped polling, and goes on with a handover whose commit has ended.
+    /// Leaves the group if the application has stopped polling, and resumes a revocation whose commit has finished.
     pub fn follow_application(&mut self, step: &mut Step<'_>) {
         if let Some(membership) = &mut self.membership {
             if self.closing == Closing::Open && self.coordinator.node().is_some() {
-                membership.mind_poll_interval(step);
+                membership.check_poll_interval(step);
             }
             membership.follow_commits(step, &self.commits);
         }
     }
 
-    /// What a member must attend to, each in a step of its own.
-    pub fn duties(&self) -> &'static [Duty] {
+    /// The member's recurring tasks. Each runs in its own step.
+    pub fn tasks(&self) -> &'static [Task] {
         match (&self.membership, self.closing) {
-            (Some(membership), Closing::Open | Closing::Releasing(_)) => membership.duties(self.is_open()),
+            (Some(membership), Closing::Open | Closing::Releasing(_)) => membership.tasks(self.is_open()),
             _ => &[],
         }
     }
 
     #[inline]
-    pub fn attend(&mut self, step: &mut Step<'_>, duty: Duty) {
-        // An earlier duty may have ended the membership.
+    pub fn run_task(&mut self, step: &mut Step<'_>, task: Task) {
+        // An earlier task may have ended the membership.
         let Some(membership) = self.membership.as_mut().filter(|membership| membership.is_active()) else {
             return;
         };
-        match duty {
-            Duty::Heartbeat if self.recovery.is_rejoining() => self.recovery.rejoin_when_due(step, membership),
-            Duty::Heartbeat => {
+        match task {
+            Task::Heartbeat if self.recovery.is_rejoining() => self.recovery.rejoin_when_due(step, membership),
+            Task::Heartbeat => {
                 if membership.pump_heartbeat(step) {
                     self.failed(step, Exchange::Heartbeat, Failure::Silence);
                 }
             }
-            Duty::ReadJoinResponse => {
+            Task::ReadJoinResponse => {
                 if let Some((from, next)) = membership.read_join_response(step) {
-                    self.go_on(step, from, Some(next));
+                    self.apply_next(step, from, Some(next));
                 }
             }
-            Duty::Assign => membership.assign_group(step),
-            Duty::Rebalance if self.recovery.is_rejoining() => {}
-            Duty::Rebalance => membership.pump_rebalance(step, &mut self.commits, self.coordinator.node().is_some()),
-            Duty::Reconcile => _ = membership.reconcile(step, &mut self.commits),
-            Duty::ConsumerHeartbeat => membership.pump_consumer_heartbeat(step),
+            Task::Assign => membership.assign_group(step),
+            Task::Rebalance if self.recovery.is_rejoining() => {}
+            Task::Rebalance => membership.pump_rebalance(step, &mut self.commits, self.coordinator.node().is_some()),
+            Task::Reconcile => _ = membership.reconcile(step, &mut self.commits),
+            Task::ConsumerHeartbeat => membership.pump_consumer_heartbeat(step),
         }
     }
 
-    /// Wants the next commit sent; false if none is due.
+    /// Asks for the next commit to be sent. Returns false if none is due.
     pub fn pump_commits(&mut self, step: &mut Step<'_>) -> bool {
         if self.commits.is_empty() {
             return false;
@@ -259,77 +259,81 @@ impl Session {
         is_due
     }
 
-    // ---- questions and answers
+    // ---- requests and responses
 
-    /// The coordinator can be asked: what goes out.
-    pub fn request(&mut self, step: &mut Step<'_>, question: Question) -> Option<(Request, GroupAsked)> {
-        match question {
-            Question::Join => self.membership.as_mut()?.join(step),
-            Question::Sync(assignments) => self.membership.as_mut()?.sync(step, assignments),
-            Question::Heartbeat { request, turn } => {
+    /// Builds the request for an [`Action::Send`], now that the coordinator is ready.
+    pub fn request(&mut self, step: &mut Step<'_>, kind: GroupRequestKind) -> Option<(Request, PendingGroupRequest)> {
+        match kind {
+            GroupRequestKind::Join => self.membership.as_mut()?.join(step),
+            GroupRequestKind::Sync(assignments) => self.membership.as_mut()?.sync(step, assignments),
+            GroupRequestKind::Heartbeat { request, token } => {
                 self.membership.as_mut()?.heartbeat_sent(step);
-                Some((request.into(), GroupAsked::Heartbeat { turn }))
+                Some((request.into(), PendingGroupRequest::Heartbeat { token }))
             }
-            Question::ConsumerHeartbeat => self.membership.as_mut()?.consumer_heartbeat(step),
-            Question::Commit => self.commits.request(step, self.group.clone()?, self.committer().ok()?),
-            Question::Leave(request) => {
+            GroupRequestKind::ConsumerHeartbeat => self.membership.as_mut()?.consumer_heartbeat(step),
+            GroupRequestKind::Commit => self.commits.request(step, self.group.clone()?, self.committer().ok()?),
+            GroupRequestKind::Leave(request) => {
                 if let Closing::Releasing(until) = self.closing {
                     self.closing = Closing::Leaving(until);
                 }
                 if request.is_none() {
                     self.left(step);
                 }
-                Some((*request?, GroupAsked::Leave))
+                Some((*request?, PendingGroupRequest::Leave))
             }
         }
     }
 
-    /// The coordinator cannot be asked now. Most questions just stay due.
-    pub fn not_asked(&mut self, step: &mut Step<'_>, question: &Question) {
-        match (question, &mut self.membership) {
-            // It was lost since the answer to the join.
-            (Question::Sync(_), Some(membership)) => membership.retry_later(step),
-            (Question::Leave(_), _) => self.left(step),
+    /// Handles an [`Action::Send`] while the coordinator is not ready. Most requests simply remain due.
+    pub fn not_sent(&mut self, step: &mut Step<'_>, kind: &GroupRequestKind) {
+        match (kind, &mut self.membership) {
+            // The coordinator was lost after the JoinGroup response.
+            (GroupRequestKind::Sync(_), Some(membership)) => membership.retry_later(step),
+            (GroupRequestKind::Leave(_), _) => self.left(step),
             _ => {}
         }
     }
 
-    /// A request was answered, or its connection was lost.
-    pub fn replied(&mut self, step: &mut Step<'_>, from: NodeId, what: GroupAsked, reply: Reply) {
-        if matches!(reply, Reply::Answer(_)) {
+    /// Handles a request's response, or the loss of its connection.
+    pub fn on_reply(&mut self, step: &mut Step<'_>, from: NodeId, pending: PendingGroupRequest, reply: Reply) {
+        if matches!(reply, Reply::Response(_)) {
             self.recovery.coordinator_responded();
         }
         let member = self.membership.as_mut();
-        let next = match what {
-            GroupAsked::Join { turn } => return member.map_or((), |member| member.join_answered(turn, from, reply)),
-            GroupAsked::Sync { turn } => member.and_then(|member| member.synced(turn, reply)),
-            GroupAsked::Heartbeat { turn } => {
+        let next = match pending {
+            PendingGroupRequest::Join { token } => {
+                return member.map_or((), |member| member.on_join_reply(token, from, reply));
+            }
+            PendingGroupRequest::Sync { token } => member.and_then(|member| member.on_sync_reply(token, reply)),
+            PendingGroupRequest::Heartbeat { token } => {
                 let soon = step.retry_at(0);
                 member.and_then(|member| {
-                    let next = member.heartbeat_answered(step, turn, soon, &reply)?;
-                    if let Reply::Answer(Response::Heartbeat(answer)) = &reply
-                        && answer.error == ErrorCode::RebalanceInProgress
+                    let next = member.on_heartbeat_reply(step, token, soon, &reply)?;
+                    if let Reply::Response(Response::Heartbeat(response)) = &reply
+                        && response.error == ErrorCode::RebalanceInProgress
                         && !step.config.enable_auto_commit
                         && step.assigned.owned().next().is_some()
                     {
                         self.recovery
-                            .react(step, member, Exchange::Heartbeat, Failure::Error(answer.error));
+                            .react(step, member, Exchange::Heartbeat, Failure::Error(response.error));
                     }
                     Some(next)
                 })
             }
-            GroupAsked::ConsumerHeartbeat { turn } => {
-                member.and_then(|member| member.consumer_heartbeat_answered(step.now, turn, reply))
+            PendingGroupRequest::ConsumerHeartbeat { token } => {
+                member.and_then(|member| member.on_consumer_heartbeat_reply(step.now, token, reply))
             }
-            GroupAsked::Commit(id, epoch) => self.commit_answered(step, from, (id, epoch), commits::error_of(&reply)),
-            GroupAsked::Leave => return self.left(step),
+            PendingGroupRequest::Commit(id, epoch) => {
+                self.on_commit_result(step, from, (id, epoch), commits::error_of(&reply))
+            }
+            PendingGroupRequest::Leave => return self.left(step),
         };
-        self.go_on(step, from, next);
+        self.apply_next(step, from, next);
     }
 
-    /// Does what a response of `from` leads to.
-    fn go_on(&mut self, step: &mut Step<'_>, from: NodeId, next: Option<Next>) {
-        if let Some(Next::JoinLater(Some(error)) | Next::HeartbeatLater(error) | Next::GoOn(error)) = next {
+    /// Performs the follow-up to a response from the coordinator `from`.
+    fn apply_next(&mut self, step: &mut Step<'_>, from: NodeId, next: Option<Next>) {
+        if let Some(Next::JoinLater(Some(error)) | Next::HeartbeatLater(error) | Next::Continue(error)) = next {
             self.follow_coordinator_error(step, from, Exchange::Heartbeat, error);
         }
         if let (Some(membership), Some(next)) = (&mut self.membership, next) {
@@ -337,11 +341,11 @@ impl Session {
                 let failure = Failure::Error(ErrorCode::UnknownMemberId);
                 self.recovery.react(step, membership, Exchange::Heartbeat, failure);
             }
-            membership.go_on(step, next);
+            membership.apply_next(step, next);
         }
     }
 
-    /// An owned partition has another id from now on.
+    /// Traces an owned partition's change of topic id as a revocation and an assignment.
     pub fn partition_recreated(&mut self, step: &mut Step<'_>, old: TopicPartition, new: TopicPartition) {
         if let Some(membership) = &self.membership {
             membership.trace_revoked(step, Vec::from([old]));
@@ -349,7 +353,7 @@ impl Session {
         }
     }
 
-    /// A classic member ends its generation gracefully, and joins again.
+    /// Makes a classic member end its generation gracefully and rejoin.
     pub fn rejoin(&mut self) {
         if let Some(membership) = &mut self.membership {
             membership.rejoin();
@@ -362,7 +366,7 @@ impl Session {
         }
     }
 
-    fn commit_answered(
+    fn on_commit_result(
         &mut self,
         step: &mut Step<'_>,
         from: NodeId,
@@ -370,11 +374,11 @@ impl Session {
         error: ErrorCode,
     ) -> Option<Next> {
         self.follow_coordinator_error(step, from, Exchange::OffsetCommit, error);
-        self.commits.answered(step, id, error);
-        self.membership.as_mut()?.commit_answered(epoch, error)
+        self.commits.on_result(step, id, error);
+        self.membership.as_mut()?.on_commit_result(epoch, error)
     }
 
-    /// In whose name it commits now: in nobody's without a subscription.
+    /// The member id and epoch to commit with, `None` without a subscription, or the error that prevents commits.
     fn committer(&self) -> Result<Option<(MemberId, GroupEpoch)>, ErrorCode> {
         self.group().ok_or(ErrorCode::InvalidGroupId)?;
         if self.recovery.is_rejoining() {
@@ -383,7 +387,7 @@ impl Session {
         self.membership().map(Membership::committer).transpose()
     }
 
-    /// The answer to a leave request has come, or never will.
+    /// Finishes closing, once the leave request has a response or will never get one.
     fn left(&mut self, step: &mut Step<'_>) {
         if matches!(self.closing, Closing::Leaving(_)) {
             self.closed(step);
@@ -397,12 +401,12 @@ impl Session {
         step.assigned.take_all();
     }
 
-    // ---- the coordinator
+    // ---- coordinator discovery and failures
 
-    /// When it wants to ask who the coordinator is: if one is needed and not known.
+    /// When to look up the coordinator. `None` unless one is needed and unknown.
     pub fn lookup_at(&self, assigned: &Assignment) -> Option<Instant> {
         let due = self.coordinator.lookup_at().filter(|_| !self.recovery.is_rejoining())?;
-        let lacks_position = |place| assigned.at(place).stage() == Stage::Committed;
+        let lacks_position = |index| assigned.at(index).stage() == Stage::Committed;
         let is_needed = !self.commits.is_empty()
             || self.membership().is_some_and(Membership::is_active)
             || assigned.unsettled().any(lacks_position);
@@ -419,11 +423,12 @@ impl Session {
         self.coordinator.end_lookup(step, found);
         if found.is_none() && step.config.group_protocol == GroupProtocol::Classic {
             self.commits.fail_unsent(step);
-            step.want(Action::UpdateMetadata);
+            step.push(Action::UpdateMetadata);
         }
     }
 
-    /// Java's client just tries again after this error. Other libraries may not, if they are joining.
+    /// Handles an error that the Java client simply retries. Other libraries may react differently while they are
+    /// joining.
     pub fn join_refused(&mut self, step: &mut Step<'_>, error: ErrorCode) {
         if let Some(membership) = self.membership.as_mut().filter(|membership| !membership.has_joined()) {
             self.recovery
@@ -431,20 +436,20 @@ impl Session {
         }
     }
 
-    /// The connection to `node` has failed.
+    /// Handles a failed connection to `node`, if that is the coordinator.
     pub fn coordinator_lost(&mut self, step: &mut Step<'_>, node: NodeId, failure: Failure) {
         if self.coordinator() == Some(node) {
             self.failed(step, Exchange::Heartbeat, failure);
         }
     }
 
-    /// Does what the library does about a failure. Java's client looks for the coordinator again.
+    /// Applies the library's reaction to a failure. The Java client looks up the coordinator again.
     pub fn failed(&mut self, step: &mut Step<'_>, exchange: Exchange, failure: Failure) {
         let membership = self.membership.as_mut();
         match membership.and_then(|membership| self.recovery.react(step, membership, exchange, failure)) {
             Some(true) if failure == Failure::Silence => return,
             Some(true) => return self.commits.fail_unsent(step),
-            // Java's client notices only that the coordinator itself has failed.
+            // The Java client reacts only to failures of the coordinator itself.
             None if matches!(failure, Failure::NoBroker | Failure::Unlisted) => return,
             Some(false) | None => {}
         }
@@ -453,8 +458,9 @@ impl Session {
         };
         self.coordinator.forget();
         self.commits.fail_unsent(step);
-        // What it was asked is to be asked of another, or of the same one once it is found again.
-        step.want(Action::GiveUp(node));
+        // Abandon the requests in flight. They are resent once a coordinator has been found, even if it is the same
+        // one.
+        step.push(Action::Abandon(node));
         if let Some(membership) = &mut self.membership {
             membership.coordinator_lost();
         }

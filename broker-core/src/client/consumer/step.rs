@@ -1,4 +1,4 @@
-//! One step of the group session: what it may look at, and what it wants done.
+//! One step of the group session: the state that it may access, and the actions that it returns.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -17,7 +17,7 @@ use crate::types::{GroupInstanceId, MemberId, NodeId};
 use super::ConsumerNotice;
 use super::assignment::Assignment;
 
-/// What the session is lent for one step, and what it hands back.
+/// The consumer state that the session borrows for one step, and the step's results.
 pub(super) struct Step<'a> {
     pub now: Instant,
     pub config: &'a ConsumerConfig,
@@ -26,65 +26,66 @@ pub(super) struct Step<'a> {
     pub assigned: &'a mut Assignment,
     pub backoff: &'a Backoff,
     pub rng: &'a mut Random,
-    /// The application is in the call of a poll.
+    /// Whether the application is inside a poll call.
     pub is_polling: bool,
-    /// Something is due that happens only then.
+    /// Whether work is due that can only happen inside a poll.
     pub needs_poll: bool,
-    /// What the session wants done before its next step, in this order.
+    /// The actions to perform before the session's next step, in order.
     pub actions: Vec<Action>,
-    /// When something that waits for nothing but time comes due.
+    /// The next deadline of the consumer's own timers.
     pub wake: Option<Instant>,
 }
 
-/// What the session wants the consumer to do.
+/// An action that the session asks the consumer to perform.
 pub(super) enum Action {
-    /// Ask the coordinator, if it can be asked now.
-    Ask(Question),
-    /// Wait for no more answers of this former coordinator.
-    GiveUp(NodeId),
+    /// Send a request to the coordinator, if it is ready.
+    Send(GroupRequestKind),
+    /// Abandon the requests in flight to this former coordinator.
+    Abandon(NodeId),
     UpdateMetadata,
-    /// The same without a backoff.
+    /// Like `UpdateMetadata`, but without backoff.
     RefreshMetadata,
-    /// Other topics matter now.
+    /// Update the set of topics whose metadata is tracked.
     WatchTopics,
     Notify(ConsumerNotice),
     Trace(Event),
 }
 
-/// What the session wants to ask its coordinator. It counts as asked only once it is made into a request.
-pub(super) enum Question {
+/// A request that the session wants to send to its coordinator. It counts as sent only once the actual request has been
+/// built.
+pub(super) enum GroupRequestKind {
     Join,
-    /// With the assignments of a leader.
+    /// Carries the assignments if this member is the group leader.
     Sync(Vec<(MemberId, Bytes)>),
     Heartbeat {
         request: HeartbeatRequest,
-        turn: u64,
+        token: u64,
     },
     ConsumerHeartbeat,
     Commit,
-    /// With the request, which outlives the membership; a static classic member has none.
+    /// Carries the request, since the membership may be gone when it is sent. `None` for a static classic member.
     Leave(Option<Box<Request>>),
 }
 
 impl Step<'_> {
-    pub fn want(&mut self, action: Action) {
+    pub fn push(&mut self, action: Action) {
         self.actions.push(action);
     }
 
-    pub fn ask(&mut self, question: Question) {
-        self.want(Action::Ask(question));
+    pub fn send(&mut self, kind: GroupRequestKind) {
+        self.push(Action::Send(kind));
     }
 
-    /// Asks if it is time to, and else waits for that.
-    pub fn ask_at(&mut self, due: Instant, question: Question) {
+    /// Asks for the request to be sent if it is due, and otherwise schedules a wake-up.
+    pub fn send_at(&mut self, due: Instant, kind: GroupRequestKind) {
         if due > self.now {
             self.wake_at(due);
         } else {
-            self.ask(question);
+            self.send(kind);
         }
     }
 
-    /// Whether something that Kafka does on the application's thread can be done now. If not, it waits for the next poll.
+    /// Whether work that Kafka does on the application's thread may run now. If not, sets `needs_poll`.
     pub fn claim_poll(&mut self) -> bool {
         let may_act = self.is_polling || self.config.trial_client.has(Behaviour::BackgroundRebalances);
         self.needs_poll |= !may_act;
@@ -96,7 +97,7 @@ impl Step<'_> {
         self.wake = earliest([self.wake, Some(at)]);
     }
 
-    /// Draws when to try again, with so many failures before this one.
+    /// The time of the next retry, with random jitter, after `failures` earlier failures.
     pub fn retry_at(&mut self, failures: u32) -> Instant {
         self.now + self.backoff.after(failures, self.rng)
     }

@@ -1,5 +1,5 @@
-//! The batches of every partition, from the first record until nobody waits for them any more; and which of them may
-//! be sent to whom, and when (Kafka's `RecordAccumulator`).
+//! Holds each partition's batches from their first record until they complete, and decides which may be sent to which
+//! broker, and when (Kafka's `RecordAccumulator`).
 
 use alloc::vec::Vec;
 
@@ -15,9 +15,9 @@ use super::rules::{RetryOrder, Rules};
 use super::sequence::ProducerIdentity;
 use super::{ProducerRecord, SendId, size_upper_bound};
 
-/// All batches. After every change of a partition [`Accumulator::update`] lists it again, so that nothing is ever
-/// searched: each node has the list of its partitions that may be sent, and one timer per partition stands for the
-/// end of its linger or back-off and for the expiry of its oldest batch.
+/// The batches of all partitions. Call [`Accumulator::update`] after every change to a partition, to maintain the
+/// indexes that avoid scans: each node's set of sendable partitions, and one timer per partition for its linger, its
+/// backoff and the expiry of its oldest batch.
 pub(super) struct Accumulator {
     rules: Rules,
     partitions: Vec<Partition>,
@@ -25,24 +25,23 @@ pub(super) struct Accumulator {
     nodes: SortedMap<NodeId, NodeQueue>,
     timers: SortedSet<(Instant, usize)>,
     open: SortedSet<usize>,
-    /// The producer's identity, once it has one.
+    /// The producer id and epoch, once assigned.
     identity: Option<ProducerIdentity>,
-    /// The partitions that cannot go on under the present identity.
+    /// The partitions that need new sequence numbers under a new epoch.
     to_renumber: SortedSet<usize>,
-    /// Some partition has gone on in a new topic, and has no leader yet.
+    /// Whether some partition has switched to a recreated topic, and so needs its leader set.
     has_moved: bool,
 }
 
-/// The partitions that one node leads and that have a batch which nothing but time keeps back.
+/// The partitions led by one node that have a sendable batch, apart from linger and backoff.
 #[derive(Default)]
 struct NodeQueue {
-    /// All of them.
     sendable: SortedSet<usize>,
-    /// Those whose time has come: any of them makes the node send.
+    /// The subset of `sendable` whose linger or backoff is over. Any of them triggers a request.
     due: SortedSet<usize>,
     /// Where the next request begins, so that a full request does not starve the same partitions each time.
     cursor: usize,
-    /// When a batch was last sent to it, or first waited for it (Kafka's `NodeLatencyStats.drainTimeMs`).
+    /// When a batch was last sent to this node, or first waited for it (Kafka's `NodeLatencyStats.drainTimeMs`).
     drained_at: Option<Instant>,
 }
 
@@ -61,12 +60,11 @@ impl Accumulator {
         }
     }
 
-    /// Compresses by these codecs from now on.
     pub fn set_compressor(&mut self, compressor: Compressor) {
         self.rules.compressor = compressor;
     }
 
-    /// The index of a partition, which is made known if it was not.
+    /// The index of a partition, which is added if it is new.
     pub fn index(&mut self, id: TopicPartition) -> usize {
         *self.by_id.entry(id).or_insert_with(|| {
             self.partitions.push(Partition::new(id, self.rules.compressor));
@@ -74,7 +72,7 @@ impl Accumulator {
         })
     }
 
-    /// A topic was deleted and recreated: what waits for the old one goes to the new one, in its order.
+    /// Redirects the batches of a deleted topic to the recreated one, keeping their order.
     pub fn replace_topic(&mut self, now: Instant, old: TopicId, new: TopicId) {
         let first = TopicPartition::new(old, 0);
         let of_old = self.by_id.range(first..).take_while(|(id, _)| id.topic == old);
@@ -88,12 +86,12 @@ impl Accumulator {
         }
     }
 
-    /// Whether some partition has gone on in a new topic since the last call.
+    /// Whether some partition has switched to a recreated topic since the last call.
     pub fn take_has_moved(&mut self) -> bool {
         core::mem::take(&mut self.has_moved)
     }
 
-    /// How many records of a partition have not ended.
+    /// The number of incomplete sends to a partition.
     pub fn queued(&self, id: TopicPartition) -> u64 {
         let index = self.by_id.get(&id);
         index.map_or(0, |index| self.partitions[*index].queued())
@@ -124,13 +122,14 @@ impl Accumulator {
         &mut self.partitions[index]
     }
 
-    /// Whether no batch of the partition takes records, so that a sticky partition may be left (KIP-794).
+    /// Whether the partition has no open batch, so that the sticky partitioner may switch (KIP-794).
     pub fn all_batches_full(&self, index: usize) -> bool {
         self.partitions[index].open.is_none()
     }
 
-    /// Adds a record, stamped with `timestamp`, to the partition's open batch, or to a new one. It takes `memory`, as
-    /// [`Accumulator::memory_for`] says. Returns the bytes that it takes there, and whether something may have become due.
+    /// Adds a record to the partition's open batch, or to a new one, and charges `memory` as computed by
+    /// [`Accumulator::memory_for`]. Returns the record's size in the batch, and whether a batch may have become ready
+    /// to send.
     pub fn append(
         &mut self,
         now: Instant,
@@ -141,7 +140,7 @@ impl Accumulator {
         memory: u64,
     ) -> (u64, bool) {
         let needs_batch = if self.rules.library.has(Behaviour::CountsRecordBytes) {
-            !self.has_room(index, record) || self.has_closed_on_time(now, index)
+            !self.fits(index, record) || self.has_closed_on_time(now, index)
         } else {
             memory > 0
         };
@@ -187,7 +186,8 @@ impl Accumulator {
         (size - before, is_changed)
     }
 
-    /// Makes the partition's open batch due if `enough` records linger for its leader; true if so.
+    /// Ends the linger of the partition's open batch if at least `enough` records are lingering for its leader. Returns
+    /// true if it did.
     #[cold]
     fn end_linger_at(&mut self, enough: u64, now: Instant, index: usize) -> bool {
         let leader_of = |partition: &Partition| partition.leader.map(|(leader, _)| leader);
@@ -206,9 +206,9 @@ impl Accumulator {
         true
     }
 
-    /// Closes the partition's open batch if the record does not fit into it; true if so.
-    pub fn make_room(&mut self, index: usize, record: &ProducerRecord) -> bool {
-        let is_full = self.partitions[index].open.is_some() && !self.has_room(index, record);
+    /// Closes the partition's open batch if the record does not fit. Returns true if it did.
+    pub fn close_if_full(&mut self, index: usize, record: &ProducerRecord) -> bool {
+        let is_full = self.partitions[index].open.is_some() && !self.fits(index, record);
         if is_full {
             self.partitions[index].close();
         }
@@ -216,7 +216,7 @@ impl Accumulator {
     }
 
     /// Whether the partition has an open batch that the record fits into.
-    fn has_room(&self, index: usize, record: &ProducerRecord) -> bool {
+    fn fits(&self, index: usize, record: &ProducerRecord) -> bool {
         let partition = &self.partitions[index];
         let (key, value) = (record.key.as_deref(), record.value.as_deref());
         partition.open.as_ref().is_some_and(|open| {
@@ -225,12 +225,12 @@ impl Accumulator {
         })
     }
 
-    /// Whether a batch waits for the partition that the record does not fit into.
+    /// Whether the partition has an unsent batch that the record does not fit into.
     pub fn has_full_batch(&self, index: usize, record: &ProducerRecord) -> bool {
         let partition = &self.partitions[index];
         // A batch that is being retried leaves the queue at each attempt, which makes room for another.
         match (&partition.open, partition.queue.back()) {
-            (Some(_), _) => !self.has_room(index, record),
+            (Some(_), _) => !self.fits(index, record),
             (None, last) => last.is_some_and(|batch| batch.attempts == 0),
         }
     }
@@ -245,19 +245,18 @@ impl Accumulator {
         open.is_some_and(|open| open.due <= now)
     }
 
-    /// What the record takes of `buffer.memory`. With Java's pool of buffers that is nothing if it goes into the open batch,
-    /// and otherwise the memory of a new one.
+    /// The bytes of `buffer.memory` that the record takes. With Java's buffer pool, that is 0 if it fits into the open
+    /// batch, and otherwise the size of a new batch.
     pub fn memory_for(&self, index: usize, record: &ProducerRecord) -> u64 {
         if self.rules.library.has(Behaviour::CountsRecordBytes) {
             return record.value.as_ref().map_or(0, |value| value.len() as u64);
         }
-        match self.has_room(index, record) {
+        match self.fits(index, record) {
             true => 0,
             false => self.rules.batch_size.max(size_upper_bound(record)),
         }
     }
 
-    /// Whether any batch still takes records.
     pub fn has_open(&self) -> bool {
         !self.open.is_empty()
     }
@@ -270,8 +269,8 @@ impl Accumulator {
         }
     }
 
-    /// Who leads the partition. A leader of a later epoch than the one that a batch failed at is tried without
-    /// back-off (KIP-951).
+    /// Sets the partition's leader. A batch that failed in an earlier leader epoch is retried without backoff
+    /// (KIP-951).
     pub fn set_leader(&mut self, now: Instant, index: usize, leader: Option<(NodeId, LeaderEpoch)>) {
         let partition = &mut self.partitions[index];
         if partition.leader == leader {
@@ -290,14 +289,14 @@ impl Accumulator {
         self.update(now, index);
     }
 
-    /// Keeps the partition's batches from being sent, or lets them go.
+    /// Blocks or unblocks the sending of the partition's batches.
     pub fn set_withheld(&mut self, now: Instant, index: usize, is_withheld: bool) {
         if core::mem::replace(&mut self.partitions[index].is_withheld, is_withheld) != is_withheld {
             self.update(now, index);
         }
     }
 
-    /// The producer's identity changed; `None` stops all sending.
+    /// Sets the producer id and epoch. `None` stops all sending.
     pub fn set_identity(&mut self, now: Instant, identity: Option<ProducerIdentity>) {
         self.identity = identity;
         if let Some(identity) = identity {
@@ -310,7 +309,7 @@ impl Accumulator {
         }
     }
 
-    /// The partition's batches need new sequence numbers under the next epoch.
+    /// Marks the partition's batches as needing new sequence numbers under the next epoch.
     pub fn request_new_epoch(&mut self, index: usize) {
         self.to_renumber.insert(index);
     }
@@ -321,26 +320,27 @@ impl Accumulator {
         self.identity.is_some() && !self.to_renumber.is_empty()
     }
 
-    /// The same for a transactional producer, which aborts instead: the partitions wait no longer.
+    /// Returns and clears the need for a new epoch. For a transactional producer, which aborts instead of bumping its
+    /// epoch.
     pub fn take_epoch_need(&mut self) -> bool {
         !core::mem::take(&mut self.to_renumber).is_empty()
     }
 
-    /// A node with something due for which `is_ready` says yes.
+    /// A node that has a due batch and satisfies `is_ready`.
     #[inline]
     pub fn next_due_node(&self, is_ready: impl Fn(NodeId) -> bool) -> Option<NodeId> {
         let due = self.nodes.iter().filter(|(_, queue)| !queue.due.is_empty());
         due.map(|(node, _)| *node).find(|node| is_ready(*node))
     }
 
-    /// The nodes with something due.
+    /// The nodes that have a due batch.
     #[inline]
     pub fn due_nodes(&self) -> impl Iterator<Item = NodeId> + '_ {
         let due = self.nodes.iter().filter(|(_, queue)| !queue.due.is_empty());
         due.map(|(node, _)| *node)
     }
 
-    /// What is due now waits for its node: the time counts from the last batch that the node took.
+    /// Starts the wait timer of each node that has a due batch and has never been drained.
     pub fn note_waiting(&mut self, now: Instant) {
         let due = self.nodes.values_mut().filter(|queue| !queue.due.is_empty());
         for queue in due {
@@ -348,14 +348,15 @@ impl Accumulator {
         }
     }
 
-    /// Since when the node has taken no batch, if some are due.
+    /// If the node has due batches, the time since which it has not been drained.
     pub fn waits_since(&self, node: NodeId) -> Option<Instant> {
         let queue = self.nodes.get(&node).filter(|queue| !queue.due.is_empty());
         queue.and_then(|queue| queue.drained_at)
     }
 
-    /// Puts one batch of each of the node's partitions in flight, up to `max.request.size`, also batches that would
-    /// still linger: they travel for nothing. Returns the partitions; the batch is the last in flight of each.
+    /// Puts one batch of each of the node's partitions in flight, up to `max.request.size`. This includes lingering
+    /// batches, since the request is sent anyway. Returns the partitions, each of which has the batch as its last in
+    /// flight.
     pub fn drain(&mut self, now: Instant, node: NodeId) -> Vec<usize> {
         let Some(queue) = self.nodes.get(&node) else {
             return Vec::new();
@@ -384,14 +385,14 @@ impl Accumulator {
             queue.cursor = cursor;
             queue.drained_at = Some(now);
         }
-        // Also those held back by their back-off: they are due no more if the clock was set back.
+        // Also update the partitions held back by their backoff: they are no longer due if the clock was set back.
         for index in drained.iter().chain(&held_back) {
             self.update(now, *index);
         }
         drained
     }
 
-    /// The request with this batch has ended. The batch, unless it has expired.
+    /// Removes a batch whose request has finished. Returns `None` if the batch has already expired.
     pub fn take_in_flight(&mut self, index: usize, position: u64) -> Option<Batch> {
         let partition = &mut self.partitions[index];
         partition.on_wire -= 1;
@@ -402,7 +403,7 @@ impl Accumulator {
         Some(partition.in_flight.remove(at))
     }
 
-    /// Takes a batch back that is to be sent again.
+    /// Queues a batch for a retry.
     pub fn requeue(&mut self, index: usize, batch: Batch) {
         let queue = &mut self.partitions[index].queue;
         let at = match self.rules.retry_order {
@@ -444,7 +445,7 @@ impl Accumulator {
         }
     }
 
-    /// The partitions whose timer has come; [`Accumulator::update`] sets the next.
+    /// The next partition whose timer has fired. [`Accumulator::update`] sets its timer again.
     #[inline]
     pub fn next_timer(&mut self, now: Instant) -> Option<usize> {
         let (at, index) = *self.timers.first()?;
@@ -456,13 +457,13 @@ impl Accumulator {
         Some(index)
     }
 
-    /// When the next timer comes.
+    /// When the next timer fires.
     #[inline]
     pub fn deadline(&self) -> Option<Instant> {
         self.timers.first().map(|(at, _)| *at)
     }
 
-    /// Whether a batch of the partition has not ended within `delivery.timeout.ms`.
+    /// Whether a batch of the partition has exceeded `delivery.timeout.ms`.
     pub fn is_overdue(&self, now: Instant, index: usize) -> bool {
         self.expires_at(index).is_some_and(|at| at <= now)
     }
@@ -479,7 +480,8 @@ impl Accumulator {
         partition.oldest().map(|oldest| oldest + self.rules.delivery_timeout)
     }
 
-    /// Whether the library would rather fail the partition's next batch than send it. Java's client sends it first.
+    /// Whether the library fails the partition's next batch instead of sending it, because it has expired. The Java
+    /// client sends it first.
     #[inline]
     fn is_too_old_to_send(&self, now: Instant, index: usize) -> bool {
         if !self.rules.library.has(Behaviour::ExpiresOnlyUnsent) {
@@ -493,12 +495,12 @@ impl Accumulator {
         created.is_some_and(|created| created + self.rules.delivery_timeout <= now)
     }
 
-    /// Whether the library sends this batch until it knows whether it was appended, whatever its limits.
+    /// Whether the library retries this batch, regardless of its limits, until it knows whether it was appended.
     pub fn must_resolve(&self, batch: &Batch) -> bool {
-        batch.is_unsure && self.rules.idempotent && self.rules.library.has(Behaviour::ExpiresOnlyUnsent)
+        batch.is_indeterminate && self.rules.idempotent && self.rules.library.has(Behaviour::ExpiresOnlyUnsent)
     }
 
-    /// Takes those batches out.
+    /// Removes and returns the partition's expired batches.
     pub fn take_expired(&mut self, now: Instant, index: usize) -> Vec<Batch> {
         if self.rules.library.has(Behaviour::ExpiresOnlyUnsent) {
             return match self.is_overdue(now, index) {
@@ -519,17 +521,17 @@ impl Accumulator {
         partition.take_where(|batch| batch.created + timeout <= now)
     }
 
-    /// Closes the open batch, and takes these batches out.
-    pub fn take_where(&mut self, now: Instant, index: usize, is_wanted: fn(&Batch) -> bool) -> Vec<Batch> {
+    /// Closes the open batch, then removes and returns the batches that match the predicate.
+    pub fn take_where(&mut self, now: Instant, index: usize, is_selected: fn(&Batch) -> bool) -> Vec<Batch> {
         let partition = &mut self.partitions[index];
         partition.close();
         self.open.remove(&index);
-        let batches = partition.take_where(is_wanted);
+        let batches = partition.take_where(is_selected);
         self.update(now, index);
         batches
     }
 
-    /// Lists a partition again after something about it has changed.
+    /// Updates the node queues and the timer after a change to a partition.
     pub fn update(&mut self, now: Instant, index: usize) {
         self.has_moved |= self.partitions[index].take_next_id();
         self.settle_sequence(index);
@@ -570,8 +572,9 @@ impl Accumulator {
         }
     }
 
-    /// Once no numbered batch is left, a partition with an unresolved one needs a new epoch unless everything was acknowledged, and
-    /// any takes the producer's new identity (`TransactionManager.maybeResolveSequences`, `maybeUpdateProducerIdAndEpoch`).
+    /// Runs once the partition has no batch with sequence numbers left. If a sequence is unresolved and not everything
+    /// was acknowledged, requests a new epoch. Also adopts the producer's current id and epoch
+    /// (`TransactionManager.maybeResolveSequences`, `maybeUpdateProducerIdAndEpoch`).
     fn settle_sequence(&mut self, index: usize) {
         let partition = &mut self.partitions[index];
         if partition.has_numbered() {
@@ -586,7 +589,7 @@ impl Accumulator {
         }
     }
 
-    /// From when on the partition's first batch may be sent; `None` while something other than time keeps it back.
+    /// The earliest time to send the partition's first batch. `None` while it is blocked by something other than time.
     fn ready_at(&self, index: usize) -> Option<Instant> {
         let partition = &self.partitions[index];
         let at = self.due_at(index)?;
@@ -594,7 +597,7 @@ impl Accumulator {
         may_send.then_some(at)
     }
 
-    /// The same, whether or not the partition has a leader and sequence numbers.
+    /// Like `ready_at`, but ignoring whether the partition has a leader and usable sequence numbers.
     #[inline]
     fn due_at(&self, index: usize) -> Option<Instant> {
         let partition = &self.partitions[index];
@@ -607,7 +610,8 @@ impl Accumulator {
         (!is_muted).then_some(at)
     }
 
-    /// `RecordAccumulator.shouldStopDrainBatchesForPartition`: what keeps the order of an idempotent producer.
+    /// Whether an idempotent producer can send the partition's next batch without breaking the order
+    /// (`RecordAccumulator.shouldStopDrainBatchesForPartition`).
     fn is_in_sequence(&self, partition: &Partition) -> bool {
         let sequence = &partition.sequence;
         if self.identity.is_none() {
@@ -615,7 +619,7 @@ impl Accumulator {
         }
         match partition.queue.front().filter(|batch| batch.sequence.is_some()) {
             Some(_) if self.rules.library.has(Behaviour::DrainsBeforeRetry) => partition.in_flight.is_empty(),
-            // A retry waits until it is the oldest that has not ended; until then nothing after it is sent either.
+            // A retry waits until it is the oldest incomplete batch, and blocks all later batches meanwhile.
             Some(retry) => partition.in_flight.iter().all(|batch| batch.position > retry.position),
             None => sequence.identity == self.identity && sequence.unresolved.is_none(),
         }

@@ -1,4 +1,4 @@
-//! A closed batch on its way, and the batch that is still being filled.
+//! Open batches, which are still being filled, and closed batches, which are being sent.
 
 use alloc::vec::Vec;
 
@@ -13,57 +13,58 @@ use super::sequence::{Ordinal, ProducerIdentity, wrapped};
 /// A batch that still takes records.
 pub(super) struct OpenBatch {
     pub created: Instant,
-    /// It stops lingering then.
+    /// When the batch stops lingering.
     pub due: Instant,
-    /// What it takes of `buffer.memory`, however many records come into it.
+    /// The bytes of `buffer.memory` that the batch takes.
     pub charged: u64,
     pub builder: BatchBuilder,
-    /// Its sequence numbers, if they are known when it is closed. That saves computing its CRC twice.
+    /// The producer id and first sequence number, if known before the batch is closed. This saves computing the CRC
+    /// twice.
     pub sequence: Option<(ProducerIdentity, Ordinal)>,
     pub sends: Vec<SendId>,
 }
 
-/// A batch that takes no more records. It keeps its place in the partition by `position` whatever happens to it.
+/// A closed batch. Its `position` fixes its order within the partition, even across retries.
 pub(super) struct Batch {
-    /// How many records the partition had been given before its first one. Orders the batches of a partition.
+    /// The number of records sent to the partition before this batch's first.
     pub position: u64,
     /// When its first record was sent: `delivery.timeout.ms` counts from here.
     pub created: Instant,
-    /// The sends in it, in the order of its records.
+    /// The sends, in record order.
     pub sends: Vec<SendId>,
-    /// Its records, stamped with `sequence` if it has one.
+    /// The records, stamped with `sequence` if that is set.
     pub records: RecordBatch,
-    /// Its share of `buffer.memory`.
+    /// The bytes of `buffer.memory` that the batch takes.
     pub charged: u64,
-    /// Its sequence numbers, once it has been sent by an idempotent producer.
+    /// The producer id and first sequence number, once an idempotent producer has sent the batch.
     pub sequence: Option<(ProducerIdentity, Ordinal)>,
-    /// How often it was put into a request.
+    /// The number of times that the batch was put into a request.
     pub attempts: u32,
-    /// How many of those attempts do not count against `retries`.
+    /// The number of `attempts` that do not count against `retries`.
     pub uncounted: u32,
-    /// It is not sent again before.
+    /// The earliest time for the next attempt.
     pub retry_at: Instant,
-    /// The highest leader epoch that an attempt went to. Only a higher one cuts a back-off short, also in a recreated
-    /// topic.
+    /// The highest leader epoch of any attempt. Only a higher one cancels a backoff, even in a recreated topic.
     pub sent_epoch: LeaderEpoch,
-    /// Some attempt may have been appended: it went unanswered, or the answer does not exclude it. Never taken back.
+    /// Whether some attempt may have been appended: it got no response, or its response does not rule that out. Never
+    /// cleared.
     pub maybe_appended: bool,
-    /// Some attempt went unanswered: a copy of it may still reach a broker.
-    pub is_unanswered: bool,
-    /// Some attempt went unanswered, or its response says that it may yet be replicated.
-    pub is_unsure: bool,
-    /// It was queued for a retry at least once.
+    /// Whether some attempt got no response, so that a copy may still reach a broker.
+    pub has_lost_attempt: bool,
+    /// Whether some attempt got no response, or a response saying that it may yet be replicated.
+    pub is_indeterminate: bool,
+    /// Whether the batch was ever queued for a retry.
     pub is_retried: bool,
-    /// It has got other sequence numbers since it was last sent.
+    /// Whether the batch got new sequence numbers since it was last sent.
     pub is_renumbered: bool,
-    /// Its sends have ended as far as the application knows (`flush-misses-split-batch`).
+    /// Whether the sends were already reported as complete, by the quirk `flush-misses-split-batch`.
     pub is_reported: bool,
-    /// It is a part of a batch that was too large.
+    /// Whether the batch resulted from splitting one that was too large.
     pub is_split: bool,
 }
 
 impl OpenBatch {
-    /// An empty batch that has room for `records` of `bytes`, as many as the one before took.
+    /// An empty batch with capacity for `records` records and `bytes` bytes, taken from the size of the previous batch.
     pub fn new(now: Instant, (records, bytes): (usize, u64), charged: u64) -> OpenBatch {
         OpenBatch {
             created: now,
@@ -92,8 +93,8 @@ impl OpenBatch {
             retry_at: Instant(0),
             sent_epoch: LeaderEpoch::NONE,
             maybe_appended: false,
-            is_unanswered: false,
-            is_unsure: false,
+            has_lost_attempt: false,
+            is_indeterminate: false,
             is_retried: false,
             is_renumbered: false,
             is_reported: false,
@@ -108,19 +109,19 @@ impl Batch {
         self.sends.len() as u64
     }
 
-    /// The ordinal after its last record, if it is sequenced.
+    /// The ordinal after the batch's last record, if the batch has sequence numbers.
     pub fn next_ordinal(&self) -> Option<Ordinal> {
         self.sequence.map(|(_, ordinal)| ordinal + self.count())
     }
 
-    /// Takes the sequence numbers and stamps them on the records.
+    /// Sets the producer id and sequence numbers, and stamps them on the records.
     pub fn set_sequence(&mut self, identity: ProducerIdentity, ordinal: Ordinal) {
         self.sequence = Some((identity, ordinal));
         self.records.set_producer(identity.id, identity.epoch, wrapped(ordinal));
     }
 
-    /// Its records in batches of at most `batch_size`, for a broker that finds it too large. They count as never sent, but keep
-    /// the sequence numbers.
+    /// Splits a batch that the broker found too large into batches of at most `batch_size` bytes. The parts count as
+    /// never sent, but keep their sequence numbers.
     pub fn split(self, compressor: &mut Compressor, batch_size: u64) -> Vec<Batch> {
         compressor.was_too_large();
         let mut parts: Vec<OpenBatch> = Vec::new();

@@ -1,4 +1,4 @@
-//! What becomes of a batch after an attempt to send it, and how sends end (`Sender.completeBatch`, `failBatch`).
+//! Retries, completes or fails a batch after an attempt to send it (`Sender.completeBatch`, `failBatch`).
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -15,20 +15,20 @@ use super::sequence::ProducerIdentity;
 use super::topics::Parked;
 use super::{Producer, SendCompletion, SendFailed, SendId, SendOk};
 
-/// What became of one attempt to send a batch.
+/// The result of one attempt to send a batch.
 pub(super) struct Attempt {
     pub error: ErrorCode,
-    pub is_answered: bool,
+    pub has_response: bool,
     pub base_offset: Option<Offset>,
     pub current_leader: Option<LeaderIdAndEpoch>,
 }
 
 impl Attempt {
-    /// An attempt that nobody answered.
+    /// An attempt that got no response.
     pub fn lost(error: ErrorCode) -> Attempt {
         Attempt {
             error,
-            is_answered: false,
+            has_response: false,
             base_offset: None,
             current_leader: None,
         }
@@ -36,8 +36,8 @@ impl Attempt {
 }
 
 impl Producer {
-    /// An attempt to send a batch has ended.
-    pub(super) fn attempted(&mut self, now: Instant, index: usize, position: u64, attempt: Attempt) {
+    /// Handles the result of an attempt to send a batch.
+    pub(super) fn on_attempt_result(&mut self, now: Instant, index: usize, position: u64, attempt: Attempt) {
         let id = self.accumulator.partition(index).id;
         if attempt.error.is_stale_metadata() {
             self.metadata.request_update();
@@ -54,35 +54,37 @@ impl Producer {
         self.accumulator.update(now, index);
     }
 
-    /// What becomes of a batch after an attempt (`Sender.completeBatch`).
+    /// Completes, retries, splits or fails a batch, depending on the attempt's result (`Sender.completeBatch`).
     fn decide(&mut self, now: Instant, index: usize, mut batch: Batch, attempt: Attempt) {
         let error = attempt.error;
         let is_idempotent = self.identity.is_some() || self.transactions.is_some();
         let outcome = match outcome(self.config.trial_client, error, is_idempotent) {
             outcome if self.transactions.is_some() => self.outcome_in_transaction(index, &batch, outcome, error),
             Outcome::Reorder if self.stops_at_gap(index, &batch, error) => Outcome::FailProducer,
-            Outcome::Retry if self.quirks.epoch_bump_after_ambiguous_error && !attempt.is_answered => Outcome::Renumber,
+            Outcome::Retry if self.quirks.epoch_bump_after_ambiguous_error && !attempt.has_response => {
+                Outcome::Renumber
+            }
             outcome => outcome,
         };
         if outcome == Outcome::Appended {
             return self.complete(index, batch, attempt.base_offset);
         }
         batch.maybe_appended |= !excludes_append(error);
-        batch.is_unanswered |= !attempt.is_answered;
-        batch.is_unsure |= !attempt.is_answered
+        batch.has_lost_attempt |= !attempt.has_response;
+        batch.is_indeterminate |= !attempt.has_response
             || matches!(
                 error,
                 ErrorCode::RequestTimedOut | ErrorCode::NotEnoughReplicasAfterAppend
             );
-        // In a transaction, a batch that was refused keeps its turn and its numbers.
-        let is_overtaken = self.identity.is_some() || is_idempotent && !attempt.is_answered;
+        // In a transaction, a batch that the broker rejected keeps its order and its sequence numbers.
+        let is_overtaken = self.identity.is_some() || is_idempotent && !attempt.has_response;
         if self.config.trial_client.has(Behaviour::ReusesSequences) && is_overtaken {
             self.accumulator.partition_mut(index).close_gap(&batch);
             batch.sequence = None;
         }
         let may_retry = self.may_retry(now, &batch);
         match outcome {
-            Outcome::Retry if may_retry && self.quirks.inflight_accounting && !attempt.is_answered => {
+            Outcome::Retry if may_retry && self.quirks.inflight_accounting && !attempt.has_response => {
                 self.retry_behind(now, index, batch);
             }
             Outcome::Retry if may_retry => self.retry(now, index, batch),
@@ -129,7 +131,7 @@ impl Producer {
                 self.stop(now, error);
             }
             outcome => {
-                // A batch that has used up its retries may be in the log, so its numbers count as taken.
+                // A batch that has used up its retries may be in the log, so its sequence numbers count as used.
                 let leaves_gap = matches!(outcome, Outcome::Reorder | Outcome::Renumber) || self.has_retries(&batch);
                 if batch.sequence.is_some() && leaves_gap && !self.quirks.sequence_burned_for_unsent {
                     match self.transactions {
@@ -151,7 +153,7 @@ impl Producer {
         }
     }
 
-    /// Whether the leader lacks a batch that was acknowledged, and the library takes that for a fatal error.
+    /// Whether the leader has lost an acknowledged batch, and the library treats that as fatal.
     fn stops_at_gap(&self, index: usize, batch: &Batch, error: ErrorCode) -> bool {
         let sequence = &self.accumulator.partition(index).sequence;
         self.reaction(Failure::Error(error)) == Some(Reaction::StopAtGap)
@@ -182,7 +184,7 @@ impl Producer {
         batch.attempts - batch.uncounted <= self.config.retries
     }
 
-    /// The pause before a batch with so many `attempts` is sent again.
+    /// The delay before retrying a batch that has had `attempts` attempts.
     fn backoff(&mut self, attempts: u32) -> Duration {
         if self.config.trial_client.has(Behaviour::QuadraticBackoff) {
             let pause = self
@@ -217,8 +219,8 @@ impl Producer {
         self.end(index, batch, ErrorCode::None, Ok(SendOk { base_offset }));
     }
 
-    /// Ends a batch after `delivery.timeout.ms`. Only one that was retried leaves its sequence numbers unresolved: after another,
-    /// the next batch is refused until it expires, too (`Sender.failExpiredBatches`).
+    /// Fails a batch after `delivery.timeout.ms`. Only a retried batch leaves its sequence numbers unresolved.
+    /// Otherwise the broker rejects the next batch until that expires too (`Sender.failExpiredBatches`).
     pub(super) fn expire(&mut self, index: usize, batch: Batch) {
         if self.quirks.sequence_burned_for_unsent {
             self.burn_sequence(index, &batch);
@@ -257,7 +259,7 @@ impl Producer {
         });
     }
 
-    /// Ends the send of a record that never got a partition.
+    /// Fails the send of a record that never got a partition.
     pub(super) fn fail_parked(&mut self, parked: &Parked, error: ErrorCode) {
         self.buffered -= parked.charged;
         self.report(SendCompletion {
@@ -270,25 +272,25 @@ impl Producer {
         });
     }
 
-    /// Ends the sends that wait for the metadata of a topic. False if no accepted send is among them.
+    /// Fails the sends that wait for a topic's metadata. Returns false if none of them had been accepted.
     pub(super) fn fail_topic(&mut self, topic: usize, error: ErrorCode) -> bool {
         let (parked, _) = self.topics.take_parked(topic);
         parked.iter().for_each(|parked| self.fail_parked(parked, error));
         parked.iter().any(|parked| parked.id != SendId::REFUSED)
     }
 
-    /// A fatal error: everything fails.
+    /// Stops the producer on a fatal error, and fails all sends.
     pub(super) fn stop(&mut self, now: Instant, error: ErrorCode) {
         self.fatal = Some(error);
         self.fail_where(now, error, |_| true);
     }
 
-    /// Ends the sends that were never in a request (`RecordAccumulator.abortUndrainedBatches`).
+    /// Fails the sends that were never in a request (`RecordAccumulator.abortUndrainedBatches`).
     pub(super) fn fail_unsent(&mut self, now: Instant, error: ErrorCode) {
         self.fail_where(now, error, |batch| batch.sequence.is_none());
     }
 
-    /// Ends the sends that have no batch yet, and those of these batches.
+    /// Fails the sends that have no batch yet, and the batches that match `is_failed`.
     fn fail_where(&mut self, now: Instant, error: ErrorCode, is_failed: fn(&Batch) -> bool) {
         for topic in 0..self.topics.len() {
             self.fail_topic(topic, error);
@@ -300,18 +302,18 @@ impl Producer {
         }
     }
 
-    /// Goes on to the next epoch if some partition needs one.
-    pub(super) fn follow_epoch_need(&mut self, now: Instant) {
+    /// Bumps the producer epoch if some partition needs that.
+    pub(super) fn bump_epoch_if_needed(&mut self, now: Instant) {
         while self.accumulator.needs_new_epoch()
             && let Some(identity) = &mut self.identity
         {
             let next = identity.next_epoch();
-            self.take_identity(now, next);
+            self.set_identity(now, next);
         }
     }
 
-    /// Numbers records under this identity from now on.
-    pub(super) fn take_identity(&mut self, now: Instant, identity: Option<ProducerIdentity>) {
+    /// Uses this producer id and epoch for all further sequence numbers.
+    pub(super) fn set_identity(&mut self, now: Instant, identity: Option<ProducerIdentity>) {
         if let Some(news) = identity {
             self.out.trace(Event::ProducerIdAssigned(trace::ProducerIdAssigned {
                 producer_id: news.id,

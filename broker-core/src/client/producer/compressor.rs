@@ -4,11 +4,11 @@ use crate::protocol::record_batch::HEADER_SIZE;
 use crate::protocol::{Codecs, RecordBatch};
 use crate::types::Compression;
 
-/// By how much the ratio may fall with one batch that is smaller than expected.
+/// The maximum decrease of the estimated ratio after a batch that is smaller than expected.
 const IMPROVING: f64 = 0.005;
-/// By how much it rises at least with one that is larger.
+/// The minimum increase of the estimated ratio after a batch that is larger than expected.
 const DETERIORATING: f64 = 0.05;
-/// Expected sizes are larger by this, since too large a batch comes back.
+/// A safety factor on estimated sizes, since the broker rejects a batch that is too large.
 const MARGIN: f64 = 1.05;
 
 /// Compresses the batches of one partition.
@@ -16,7 +16,7 @@ const MARGIN: f64 = 1.05;
 pub(super) struct Compressor {
     codec: Compression,
     codecs: Codecs,
-    /// Compressed by uncompressed bytes of the records, as expected.
+    /// The estimated ratio of compressed to uncompressed record bytes.
     ratio: f64,
 }
 
@@ -29,7 +29,7 @@ impl Compressor {
         }
     }
 
-    /// The size that a batch of so many bytes will have.
+    /// The estimated compressed size of a batch of `size` bytes.
     #[inline]
     pub fn expected(&self, size: u64) -> u64 {
         if self.codec == Compression::None {
@@ -39,7 +39,7 @@ impl Compressor {
         HEADER_SIZE as u64 + (records as f64 * self.ratio * MARGIN) as u64
     }
 
-    /// The batch as it is sent.
+    /// Compresses a batch, and updates the estimated ratio.
     pub fn compress(&mut self, batch: RecordBatch) -> RecordBatch {
         let records = |batch: &RecordBatch| (batch.size() - HEADER_SIZE as u64) as f64;
         let before = records(&batch);
@@ -52,13 +52,12 @@ impl Compressor {
         batch
     }
 
-    /// The batch as it was built.
     pub fn decompress(&self, batch: &RecordBatch) -> RecordBatch {
         let plain = batch.decompressed(self.codecs);
         plain.expect("the producer can read the batches that it has built")
     }
 
-    /// A broker found a batch too large: expect the worst.
+    /// Resets the estimate to no compression, after a broker found a batch too large.
     pub fn was_too_large(&mut self) {
         self.ratio = self.ratio.max(1.0);
     }

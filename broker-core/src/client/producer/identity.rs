@@ -1,4 +1,4 @@
-//! Getting a producer id, and going on to the next epoch of it.
+//! Obtaining a producer id, and bumping its epoch.
 
 use crate::backoff::Backoff;
 use crate::machine::{Context, Instant};
@@ -7,13 +7,13 @@ use crate::types::ProducerEpoch;
 
 use super::sequence::ProducerIdentity;
 
-/// The producer's identity (`TransactionManager` of a producer without transactional id). Any broker is asked for an id;
-/// the producer alone has it, and goes on to its next epoch without asking (`bumpIdempotentProducerEpoch`).
+/// The producer id state of a non-transactional producer (Kafka's `TransactionManager`). Any broker can assign the id.
+/// Since no other producer has it, the epoch is bumped locally, without a request (`bumpIdempotentProducerEpoch`).
 pub(super) struct Identity {
     current: Option<ProducerIdentity>,
-    /// An id is to be asked for, or is being asked for.
-    wants_id: bool,
-    is_asked: bool,
+    /// Whether an InitProducerId request is needed or in flight.
+    needs_id: bool,
+    is_in_flight: bool,
     retry_at: Instant,
     attempts: u32,
     backoff: Backoff,
@@ -23,25 +23,25 @@ impl Identity {
     pub fn new(backoff: Backoff) -> Identity {
         Identity {
             current: None,
-            wants_id: false,
-            is_asked: false,
+            needs_id: false,
+            is_in_flight: false,
             retry_at: Instant(0),
             attempts: 0,
             backoff,
         }
     }
 
-    /// Asks for an id, if there is none.
+    /// Requests a producer id if there is none.
     #[inline]
-    pub fn want(&mut self) {
-        self.wants_id |= self.current.is_none();
+    pub fn ensure_id(&mut self) {
+        self.needs_id |= self.current.is_none();
     }
 
-    /// Goes on to the next epoch. After the last one of an id there is none until a new id is given.
+    /// Bumps the epoch. If the epochs are exhausted, returns `None` and requests a new id.
     pub fn next_epoch(&mut self) -> Option<ProducerIdentity> {
         let current = self.current?;
         match current.epoch.0.checked_add(1) {
-            None => self.renounce(),
+            None => self.reset(),
             Some(epoch) => {
                 let epoch = ProducerEpoch(epoch);
                 self.current = Some(ProducerIdentity { epoch, ..current });
@@ -50,38 +50,38 @@ impl Identity {
         self.current
     }
 
-    /// Gives the identity up and asks for a new one.
-    fn renounce(&mut self) {
+    /// Drops the producer id and requests a new one.
+    fn reset(&mut self) {
         self.current = None;
-        self.wants_id = true;
+        self.needs_id = true;
     }
 
-    /// When a request is due.
+    /// When the next InitProducerId request is due, if one is needed.
     #[inline]
     pub fn due(&self) -> Option<Instant> {
-        (self.wants_id && !self.is_asked).then_some(self.retry_at)
+        (self.needs_id && !self.is_in_flight).then_some(self.retry_at)
     }
 
-    /// The request, which is out from now on.
+    /// Builds the InitProducerId request, and marks it as in flight.
     pub fn request(&mut self) -> InitProducerIdRequest {
-        self.is_asked = true;
+        self.is_in_flight = true;
         InitProducerIdRequest::default()
     }
 
-    /// The request failed.
+    /// Schedules a retry after a failed request.
     pub fn failed(&mut self, cx: &mut Context<'_>) {
-        self.is_asked = false;
+        self.is_in_flight = false;
         self.retry_at = cx.now + self.backoff.after(self.attempts, cx.rng);
         self.attempts = self.attempts.saturating_add(1);
     }
 
-    /// The answer.
-    pub fn answered(&mut self, answer: ProducerIdentity) {
+    /// Stores the id and epoch from a successful response.
+    pub fn on_assigned(&mut self, identity: ProducerIdentity) {
         self.attempts = 0;
         self.retry_at = Instant(0);
-        self.is_asked = false;
-        self.wants_id = false;
-        self.current = Some(answer);
+        self.is_in_flight = false;
+        self.needs_id = false;
+        self.current = Some(identity);
     }
 }
 
@@ -104,7 +104,7 @@ mod tests {
             id: ProducerId(7),
             epoch: ProducerEpoch(epoch),
         };
-        identity.answered(of(i16::MAX - 1));
+        identity.on_assigned(of(i16::MAX - 1));
         assert_eq!(identity.next_epoch(), Some(of(i16::MAX)));
         assert_eq!(identity.due(), None, "nobody is asked");
         assert_eq!(identity.next_epoch(), None);

@@ -1,4 +1,4 @@
-//! The producer: partitioner, batches, the sender with its retries, idempotence, transactions.
+//! The producer: partitioning, batching, retries, idempotence and transactions.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -41,70 +41,64 @@ use accumulator::Accumulator;
 use compressor::Compressor;
 use identity::Identity;
 use rules::Rules;
-use sender::Asked;
+use sender::PendingRequest;
 use topics::{Parked, Topics};
 use transactions::Transactions;
 pub use transactions::{TransactionCall, TransactionError};
 
-/// The most bytes that a record has besides its key, value and headers (`DefaultRecord.MAX_RECORD_OVERHEAD`).
+/// The maximum size of a record apart from its key, value and headers (`DefaultRecord.MAX_RECORD_OVERHEAD`).
 const MAX_RECORD_OVERHEAD: usize = 21;
 
 /// A record to be sent.
 #[derive(Clone, Debug)]
 pub struct ProducerRecord {
-    /// Where to.
     pub topic: TopicName,
-    /// The partition, if the application chooses; else by key, else sticky (KIP-794).
+    /// If `None`, the partition is chosen by key, or else by the sticky partitioner (KIP-794).
     pub partition: Option<PartitionIndex>,
-    /// The key.
     pub key: Option<Bytes>,
-    /// The value.
     pub value: Option<Bytes>,
-    /// The headers.
     pub headers: Vec<Header>,
-    /// The timestamp; `None` takes the clock at the send.
+    /// If `None`, the wall clock time of the send is used.
     pub timestamp: Option<Timestamp>,
 }
 
-/// Names one send of a producer, counted from 0.
+/// Identifies a send within one producer, counting from 0.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub struct SendId(pub u64);
 
-/// Why a record was not taken.
+/// The reason that the producer rejected a record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, thiserror::Error)]
 pub enum SendRefused {
-    /// `buffer.memory` or `trial.queue.records` is used up; try again when something completed.
+    /// `buffer.memory` or `trial.queue.records` is used up. Retry after a send has completed.
     #[error("the buffer is full")]
     BufferFull,
-    /// The record is larger than `max.request.size`, or the batch for it than `buffer.memory`.
+    /// The record exceeds `max.request.size`, or its batch would exceed `buffer.memory`.
     #[error("the record is too large")]
     RecordTooLarge,
     /// The producer met a fatal error or was closed.
     #[error("the producer is closed")]
     Closed,
-    /// The producer is transactional, and has no open transaction or one that has failed. Like Java's, it keeps a
-    /// record that it refuses with `IllegalState` or `MustRetry`, and sends it with the next transaction that writes to
-    /// its partition.
+    /// The producer is transactional, and its transaction is not open or has failed. Like the Java producer, it keeps a
+    /// record that it rejects with `IllegalState` or `MustRetry`, and sends it with the next transaction that writes to
+    /// that partition.
     #[error(transparent)]
     Transaction(TransactionError),
 }
 
-/// How the sends of one batch ended.
+/// The result of the sends in one batch.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub struct SendCompletion {
-    /// Which sends, in the order of their records.
+    /// The sends, in record order.
     pub ids: Vec<SendId>,
-    /// Their partition, once chosen.
+    /// `None` if the sends failed before a partition was chosen.
     pub partition: Option<TopicPartition>,
-    /// The result of all of them.
     pub result: Result<SendOk, SendFailed>,
 }
 
-/// Sends that succeeded.
+/// The result of a successful batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub struct SendOk {
-    /// The offset of the first record, behind which the others stand; `None` at acks=0 and where the broker no longer
-    /// knew it.
+    /// The offset of the batch's first record. `None` with `acks=0`, or if the broker no longer knew the offset.
     pub base_offset: Option<Offset>,
 }
 
@@ -118,35 +112,36 @@ impl SendOk {
 /// A send that failed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub struct SendFailed {
-    /// Why, as the application sees it.
+    /// The error that the application sees.
     pub error: ErrorCode,
-    /// Whether some attempt may have been appended, now or later: nobody answered it, or the answer does not
-    /// exclude it. False means that the record is in no log and never will be.
+    /// Whether some attempt may have been appended, or may still be: it got no response, or its response does not rule
+    /// that out. If false, the record is in no log and never will be.
     pub maybe_appended: bool,
 }
 
 /// A producer: the Java client's semantics without its threads.
 ///
-/// [`Producer::send`] and [`Producer::flush`] come from the application, [`Machine::handle`] from the network and the
-/// clock. After each of them drain [`Machine::poll`] and [`Producer::next_completion`], and ask [`Machine::deadline`].
-/// Every accepted send ends exactly once.
+/// The application calls [`Producer::send`] and [`Producer::flush`]. The host calls [`Machine::handle`] for the network
+/// and timers. After each call, drain [`Machine::poll`] and [`Producer::next_completion`], and check
+/// [`Machine::deadline`]. Every accepted send completes exactly once.
 ///
-/// Where the Java client blocks, this one waits on the application's behalf: records for a topic without metadata are
-/// kept for up to `max.block.ms`, then fail with REQUEST_TIMED_OUT. A full buffer refuses instead.
+/// This producer never blocks. Where the Java client would block for a topic's metadata, the record is parked for up to
+/// `max.block.ms`, and then fails with REQUEST_TIMED_OUT. When the buffer is full, the send is rejected.
 ///
 /// As in Kafka, idempotence needs `acks=all`, retries, and at most 5 requests in flight; with other settings it is off.
 /// An idempotent producer with a `transactional.id` sends only within transactions: see [`Producer::init_transactions`].
 ///
-/// With `trial.client` it follows another library wherever a [`Behaviour`] or the table of errors says so.
+/// With `trial.client`, the producer imitates another library wherever a [`Behaviour`] or the error table has an entry
+/// for it.
 pub struct Producer {
     config: ProducerConfig,
     quirks: Quirks,
     version: KafkaVersion,
     rng: Random,
     out: Outbox,
-    network: Network<Asked>,
+    network: Network<PendingRequest>,
     metadata: Metadata,
-    /// `None` without idempotence, and with transactions.
+    /// The producer id state of an idempotent producer that is not transactional.
     identity: Option<Identity>,
     transactions: Option<Box<Transactions>>,
     topics: Topics,
@@ -154,45 +149,46 @@ pub struct Producer {
     retry_backoff: Backoff,
     completions: VecDeque<SendCompletion>,
     next_send: u64,
-    /// How many records have not ended, including the `refused` ones.
+    /// The number of incomplete sends, including the `refused` ones.
     pending: usize,
-    /// How many records are kept although their sends were refused.
+    /// The number of records that are kept although their sends were refused.
     refused: usize,
     /// Bytes of `buffer.memory` in use.
     buffered: u64,
-    /// A send was refused for want of memory: what waits is sent without lingering.
+    /// When a send was refused for lack of memory. While this is set, batches are sent without lingering.
     exhausted_at: Option<Instant>,
-    /// What the wall clock shows at this input or call.
+    /// The wall clock time of the current input or call.
     wall: Timestamp,
-    /// How many Metadata responses in a row lacked a topic or a partition that records wait for.
+    /// The number of consecutive Metadata responses that lacked a topic or partition that records wait for.
     unknown_topic_responses: u32,
     /// When a connection first failed after the last Metadata response.
     lacks_metadata_since: Option<Instant>,
-    /// How many Metadata responses there had been when a failed connection last used up attempts.
+    /// The count of Metadata responses when a failed connection last counted as an attempt.
     responses_at_attempt: u64,
     /// The leader at which a request last timed out, and when, if the library keeps that connection.
     silent_leader: Option<(NodeId, Instant)>,
-    /// The producer cannot go on.
+    /// The fatal error that stopped the producer.
     fatal: Option<ErrorCode>,
-    /// The sends before this one were flushed.
+    /// Sends with an id below this have been flushed.
     flushed: u64,
-    /// Where requests are on their way whose buffers are free (`buffer-reused-in-flight`).
+    /// For the quirk `buffer-reused-in-flight`: the partition and leader of each in-flight request whose buffer has
+    /// been freed.
     freed_early: Vec<(TopicPartition, NodeId)>,
 }
 
 impl Producer {
-    /// A producer that knows the cluster by `bootstrap`.
+    /// Creates a producer with the given bootstrap brokers.
     pub fn new(config: ProducerConfig, bootstrap: Vec<(NodeId, Endpoint)>, rng: Random) -> Producer {
         let max_in_flight = config.max_in_flight_requests_per_connection.max(1) as usize;
         let idempotent = config.enable_idempotence
             && config.acks == AcksSetting::All
             && config.retries > 0
             && max_in_flight <= sequence::DUPLICATE_WINDOW;
-        let retry_backoff = Backoff::of_millis(config.retry_backoff_ms, config.retry_backoff_max_ms);
-        let reconnect = Backoff::of_millis(config.reconnect_backoff_ms, config.reconnect_backoff_max_ms);
+        let retry_backoff = Backoff::from_millis(config.retry_backoff_ms, config.retry_backoff_max_ms);
+        let reconnect = Backoff::from_millis(config.reconnect_backoff_ms, config.reconnect_backoff_max_ms);
         let metadata_backoff = config
             .trial_metadata_backoff_ms
-            .map_or(retry_backoff, |pause| Backoff::of_millis(pause, pause));
+            .map_or(retry_backoff, |pause| Backoff::from_millis(pause, pause));
         let rules = Rules::of(&config, idempotent);
         let mut out = Outbox::with_set_up_timeout(
             millis(config.socket_connection_setup_timeout_ms),
@@ -212,7 +208,7 @@ impl Producer {
         let mut metadata = Metadata::new(&mut out, bootstrap, max_age, metadata_backoff, creates_topics);
         metadata.hides_replaced = config.trial_client.has(Behaviour::KeepsTopicIds);
         if config.trial_client.has(Behaviour::PollsMetadata) && transactions.is_none() {
-            network.lookups = Channel::Coordinator;
+            network.lookup_channel = Channel::Coordinator;
             metadata.is_polled = true;
         }
         Producer {
@@ -256,22 +252,22 @@ impl Producer {
         self.metadata.set_uptime(now, uptime);
     }
 
-    /// Plants defects.
+    /// Injects the given bugs.
     pub fn with_quirks(mut self, quirks: Quirks) -> Producer {
         self.quirks = quirks;
         self
     }
 
-    /// The same with the host's codecs: without them `compression.type` has no effect.
+    /// Sets the host's codecs, without which `compression.type` has no effect.
     pub fn with_codecs(mut self, codecs: Codecs) -> Producer {
         let compressor = Compressor::new(self.config.compression_type, codecs);
         self.accumulator.set_compressor(compressor);
         self
     }
 
-    /// Takes a record. Its end comes from [`Producer::next_completion`]. Drain [`Machine::poll`] afterwards.
+    /// Sends a record. The result comes from [`Producer::next_completion`]. Drain [`Machine::poll`] afterwards.
     pub fn send(&mut self, now: Now, record: &ProducerRecord) -> Result<SendId, SendRefused> {
-        let now = self.note(now);
+        let now = self.record_time(now);
         let out_of_order = match self
             .transactions
             .as_ref()
@@ -316,18 +312,18 @@ impl Producer {
         let is_due = match partition {
             Some(partition) => self.append(now, topic, partition, record, id, needed),
             None => {
-                self.metadata.want(&record.topic);
+                self.metadata.add_topic(&record.topic);
                 self.metadata.request_update();
                 self.buffered += bound;
-                let patience = self.patience_without_topic(topic);
-                let expires = now + patience.unwrap_or_else(|| self.metadata_timeout());
+                let topic_timeout = self.missing_topic_timeout(topic);
+                let expires = now + topic_timeout.unwrap_or_else(|| self.metadata_timeout());
                 self.topics.park(
                     topic,
                     Parked {
                         id,
                         record: record.clone(),
                         expires,
-                        error: patience.map_or(ErrorCode::RequestTimedOut, |_| ErrorCode::UnknownTopicOrPartition),
+                        error: topic_timeout.map_or(ErrorCode::RequestTimedOut, |_| ErrorCode::UnknownTopicOrPartition),
                         charged: bound,
                     },
                 );
@@ -359,49 +355,49 @@ impl Producer {
         }
     }
 
-    /// Sends everything that waits, without lingering.
+    /// Sends all buffered records without lingering.
     pub fn flush(&mut self, now: Now) {
-        let now = self.note(now);
+        let now = self.record_time(now);
         self.flushed = self.next_send;
         self.topics.flush_parked();
         self.accumulator.close_all(now);
         self.pump(now);
     }
 
-    /// Takes the wall clock's time down, for all that this input or call leads to; returns the monotonic clock's.
-    fn note(&mut self, now: Now) -> Instant {
+    /// Records the wall clock time for the current input or call, and returns the monotonic time.
+    fn record_time(&mut self, now: Now) -> Instant {
         self.wall = now.wall;
         now.monotonic
     }
 
-    /// The error that has ended the producer, if one has.
     pub fn fatal_error(&self) -> Option<ErrorCode> {
         self.fatal
     }
 
-    /// How many sends have not ended, including refused ones whose records are kept.
+    /// The number of incomplete sends, including refused ones whose records are kept.
     pub fn pending(&self) -> usize {
         self.pending
     }
 
-    /// The bytes of `buffer.memory` in use: `batch.size` for each batch until it has ended, or more if its first record is
-    /// larger (Kafka `BufferPool`), and the records that wait for metadata.
+    /// The bytes of `buffer.memory` in use. Each incomplete batch takes `batch.size`, or more if its first record is
+    /// larger (Kafka `BufferPool`). Records that wait for metadata count too.
     pub fn buffered_bytes(&self) -> u64 {
         self.buffered
     }
 
-    /// How many records for this partition have not ended; 0 for a partition that the producer does not know.
+    /// The number of incomplete sends to this partition; 0 for an unknown partition.
     pub fn queued(&self, partition: TopicPartition) -> u64 {
         self.accumulator.queued(partition)
     }
 
-    /// The next batch whose sends ended.
+    /// Takes the result of the next completed batch.
     #[inline]
     pub fn next_completion(&mut self) -> Option<SendCompletion> {
         self.completions.pop_front()
     }
 
-    /// Adds a record to a batch, which takes `memory` if it is a new one; true if something may have become due.
+    /// Adds a record to a batch, and charges `memory` bytes to the buffer. Returns true if a batch may have become
+    /// ready to send.
     fn append(
         &mut self,
         now: Instant,
@@ -430,20 +426,20 @@ impl Producer {
 
 impl Machine for Producer {
     fn handle(&mut self, now: Now, input: Input) {
-        let now = self.note(now);
+        let now = self.record_time(now);
         match input {
             Input::Response { connection, id, body } => {
                 if let Some(peer) = self.out.peer(connection)
-                    && let Some((asked, body)) = self.network.answered(now, peer, id, body)
+                    && let Some((request, body)) = self.network.on_response(now, peer, id, body)
                 {
-                    self.replied(now, asked, Reply::Answer(body));
+                    self.on_reply(now, request, Reply::Response(body));
                 }
             }
             Input::Sent { connection, id } => {
                 if let Some(peer) = self.out.peer(connection)
-                    && let Some(asked) = self.network.sent(peer, id)
+                    && let Some(request) = self.network.sent(peer, id)
                 {
-                    self.sent(now, asked);
+                    self.sent(now, request);
                 }
             }
             Input::Connected { connection } => {
@@ -458,7 +454,7 @@ impl Machine for Producer {
                     self.connection_lost(now, lost);
                 }
             }
-            // A client serves nobody and has no disk.
+            // A client accepts no connections and has no disk.
             Input::Opened { .. }
             | Input::LoggedIn { .. }
             | Input::Request { .. }
@@ -478,11 +474,11 @@ impl Machine for Producer {
     }
 }
 
-/// The largest size that a batch of this record alone could have.
+/// An upper bound on the size of a batch that holds only this record.
 #[inline]
 pub(super) fn size_upper_bound(record: &ProducerRecord) -> u64 {
     let len = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
-    // Two lengths of at most 5 bytes each.
+    // The key and value lengths are varints of at most 5 bytes each.
     let header = |header: &Header| 10 + header.key.len() + len(&header.value);
     let headers: usize = record.headers.iter().map(header).sum();
     (HEADER_SIZE + MAX_RECORD_OVERHEAD + len(&record.key) + len(&record.value) + headers) as u64

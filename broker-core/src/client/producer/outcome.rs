@@ -1,13 +1,14 @@
-//! What an answer to a produce request means for the batch.
+//! Maps the error in a Produce response to the batch's outcome.
 
 use crate::config::{Exchange, Failure, Library, Reaction};
 use crate::protocol::ErrorCode;
 
-/// Whether `error` as an answer says that this attempt is in no log and never will be.
+/// Whether this error guarantees that the attempt is in no log and never will be.
 ///
-/// NOT_LEADER_OR_FOLLOWER is not among them: a leader that resigns while it waits for replicas answers with it after
-/// the append. UNKNOWN_TOPIC_OR_PARTITION may come after it too, when the topic is deleted while the batch waits; then the
-/// log is gone, and nobody has read the batch. An unknown server error and a storage error can happen in the middle of one.
+/// NOT_LEADER_OR_FOLLOWER does not: a leader that resigns while it waits for replication returns it after the append.
+/// Nor do an unknown server error or a storage error, which can occur during the append. UNKNOWN_TOPIC_OR_PARTITION can
+/// also follow an append, if the topic is deleted while the batch waits. It still counts, since the log is gone and
+/// nobody has read the batch.
 pub(super) fn excludes_append(error: ErrorCode) -> bool {
     use ErrorCode as E;
     matches!(
@@ -36,34 +37,34 @@ pub(super) fn excludes_append(error: ErrorCode) -> bool {
     )
 }
 
-/// What happens to a batch after an answer, before retries and `delivery.timeout.ms` are looked at.
+/// The outcome of an attempt, before `retries` and `delivery.timeout.ms` are taken into account.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Outcome {
-    /// It is in the log.
+    /// The batch is in the log.
     Appended,
-    /// It is sent again.
+    /// Retry the batch.
     Retry,
-    /// The same, and the attempt does not count.
+    /// Retry without counting the attempt against `retries`.
     RetryUncounted,
-    /// It is sent again in two halves, if it has more than one record.
+    /// Retry in two halves, if the batch has more than one record.
     Halve,
-    /// It is sent again in parts, if it has more than one record.
+    /// Retry in smaller batches, if the batch has more than one record.
     Split,
-    /// It is sent again, in sequence order; there may be a gap in the log (idempotent producers only).
+    /// Retry in sequence order. The log may have a gap (idempotent producers only).
     Reorder,
-    /// It is sent again under a new epoch: the broker has lost the producer's state (idempotent producers only).
+    /// Retry under a new epoch, because the broker has lost the producer's state (idempotent producers only).
     Renumber,
-    /// It has failed.
+    /// Fail the batch.
     Fail,
-    /// It has failed, and the producer does nothing about the gap in its sequence numbers.
+    /// Fail the batch, and leave the gap in the sequence numbers.
     FailInEpoch,
-    /// It has failed, and so have the batches that wait for its partition.
+    /// Fail the batch and all unsent batches of its partition.
     FailPartition,
-    /// It has failed, and so has the producer.
+    /// Fail the batch and stop the producer.
     FailProducer,
 }
 
-/// The library's row of the table of errors, or else what Java's client does.
+/// The outcome according to the library's entry in the error table, or else the Java client's behaviour.
 pub(super) fn outcome(library: Library, error: ErrorCode, idempotent: bool) -> Outcome {
     if matches!(error, ErrorCode::None | ErrorCode::DuplicateSequenceNumber) {
         return Outcome::Appended;

@@ -14,25 +14,25 @@ use super::sequence::{PartitionSequence, ProducerIdentity};
 /// One partition's batches, in the order in which they will be sent: `in_flight`, then `queue`, then `open`.
 pub(super) struct Partition {
     pub id: TopicPartition,
-    /// Its topic was deleted and recreated: this is its id as soon as no request about the old one is out.
+    /// The partition's id in a recreated topic. It replaces `id` once no request for the old topic is in flight.
     pub next_id: Option<TopicPartition>,
     pub sequence: PartitionSequence,
     pub leader: Option<(NodeId, LeaderEpoch)>,
-    /// In a request that has no answer yet.
+    /// The batches in requests that have no response yet.
     pub in_flight: Vec<Batch>,
-    /// Closed. Batches that are to be sent again stand where the producer's `RetryOrder` puts them.
+    /// The closed batches that wait to be sent. The producer's `RetryOrder` decides where retries are inserted.
     pub queue: VecDeque<Batch>,
     pub open: Option<OpenBatch>,
     pub compressor: Compressor,
-    /// Unanswered requests with a batch of this partition, also if that batch has expired since.
+    /// The number of in-flight requests with a batch of this partition, even if that batch has since expired.
     pub on_wire: u32,
-    /// How many records closed batches have been given.
+    /// The total number of records in all batches closed so far.
     pub closed_records: u64,
-    /// How many records, and bytes, the last closed batch had.
+    /// The record count and byte size of the last closed batch.
     pub last_size: (usize, u64),
-    /// It is not part of the producer's transaction, so its batches wait.
+    /// Whether the batches are held back because the partition is not part of the transaction.
     pub is_withheld: bool,
-    /// Under which node it is listed.
+    /// The node in whose queue the accumulator lists this partition.
     pub listed_at: Option<NodeId>,
     pub timer: Option<Instant>,
 }
@@ -57,9 +57,9 @@ impl Partition {
         }
     }
 
-    /// Goes on in the new topic, if there is one and no request about the old one is out; true if so. Batches keep their
-    /// numbers: a new log takes any first one, and if the id only came from a broker that was behind, the real topic still
-    /// knows their copies.
+    /// Switches to the recreated topic, if there is one and no request for the old topic is in flight. Returns true if
+    /// it did. Batches keep their sequence numbers: a new log accepts any first sequence, and if the id came from a
+    /// stale broker, the real topic can still deduplicate them.
     pub fn take_next_id(&mut self) -> bool {
         let Some(id) = self.next_id.take_if(|_| self.on_wire == 0) else {
             return false;
@@ -69,24 +69,22 @@ impl Partition {
         true
     }
 
-    /// Who leads it.
     pub fn leader(&self) -> Option<(NodeId, LeaderEpoch)> {
         self.leader
     }
 
-    /// How many records have not ended.
+    /// The number of incomplete sends.
     pub fn queued(&self) -> u64 {
         let batches = self.in_flight.iter().chain(&self.queue);
         let open = self.open.as_ref().map_or(0, |open| open.sends.len() as u64);
         batches.map(Batch::count).sum::<u64>() + open
     }
 
-    /// How many batches wait to be sent.
     pub fn waiting_batches(&self) -> u64 {
         self.queue.len() as u64 + u64::from(self.open.is_some())
     }
 
-    /// Whether it ever had a batch.
+    /// Whether the partition ever had a batch.
     pub fn was_used(&self) -> bool {
         self.open.is_some() || self.closed_records > 0
     }
@@ -156,8 +154,8 @@ impl Partition {
         self.in_flight.push(batch);
     }
 
-    /// Numbers its incomplete batches from 0 under `identity`, also those that are in flight or may be in the log
-    /// (`TxnPartitionEntry.startSequencesAtBeginning`).
+    /// Renumbers the incomplete batches from 0 under `identity`, including those that are in flight or may be in the
+    /// log (`TxnPartitionEntry.startSequencesAtBeginning`).
     pub fn renumber(&mut self, identity: ProducerIdentity) {
         self.sequence.begin(identity);
         let batches = self.in_flight.iter_mut().chain(&mut self.queue);
@@ -170,7 +168,8 @@ impl Partition {
         }
     }
 
-    /// Gives the sequence numbers of a batch that has failed to those after it (`adjustSequencesDueToFailedBatch`).
+    /// Shifts the sequence numbers of later batches down to fill the gap that a failed batch left
+    /// (`adjustSequencesDueToFailedBatch`).
     pub fn close_gap(&mut self, failed: &Batch) {
         self.sequence.next = self.sequence.next.saturating_sub(failed.count());
         for batch in self.in_flight.iter_mut().chain(&mut self.queue) {
@@ -181,13 +180,14 @@ impl Partition {
         }
     }
 
-    /// Whether a batch with sequence numbers has not ended.
+    /// Whether any incomplete batch has sequence numbers.
     pub fn has_numbered(&self) -> bool {
         let mut batches = self.in_flight.iter().chain(self.queue.front());
         batches.any(|batch| batch.sequence.is_some())
     }
 
-    /// When the oldest batch began. Batches that wait for their first attempt are in order of age; the others are few.
+    /// The creation time of the oldest batch. Batches that were never sent are in age order, so the scan stops at the
+    /// first of them.
     pub fn oldest(&self) -> Option<Instant> {
         let mut oldest = self.open.as_ref().map(|open| open.created);
         for batch in &self.in_flight {
@@ -202,15 +202,15 @@ impl Partition {
         oldest
     }
 
-    /// Takes batches out, oldest position first. Those in flight may be in the log.
-    pub fn take_where(&mut self, is_wanted: impl Fn(&Batch) -> bool) -> Vec<Batch> {
-        let (mut taken, kept): (Vec<Batch>, Vec<Batch>) = self.in_flight.drain(..).partition(&is_wanted);
+    /// Removes the matching batches, ordered by position. Those that were in flight are marked as possibly appended.
+    pub fn take_where(&mut self, is_selected: impl Fn(&Batch) -> bool) -> Vec<Batch> {
+        let (mut taken, kept): (Vec<Batch>, Vec<Batch>) = self.in_flight.drain(..).partition(&is_selected);
         self.in_flight = kept;
         for batch in &mut taken {
             batch.maybe_appended = true;
-            batch.is_unanswered = true;
+            batch.has_lost_attempt = true;
         }
-        let (waiting, kept): (VecDeque<Batch>, VecDeque<Batch>) = self.queue.drain(..).partition(&is_wanted);
+        let (waiting, kept): (VecDeque<Batch>, VecDeque<Batch>) = self.queue.drain(..).partition(&is_selected);
         self.queue = kept;
         taken.extend(waiting);
         sort_by_key(&mut taken, |batch| batch.position);

@@ -1,4 +1,4 @@
-//! Which partition a record goes to (KIP-480, KIP-794).
+//! Chooses partitions for records without a key (KIP-480, KIP-794).
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -6,60 +6,59 @@ use core::time::Duration;
 use crate::machine::Instant;
 use crate::random::Random;
 
-/// How things stand with one partition, for records that may go to any.
+/// A partition's load, as the sticky partitioner sees it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Queue {
-    /// It has no leader.
+pub(super) enum QueueState {
+    /// The partition has no leader.
     Leaderless,
-    /// Batches wait for it, and its leader has taken none for `partitioner.availability.timeout.ms`.
+    /// Batches are waiting, and the leader has taken none for `partitioner.availability.timeout.ms`.
     Unavailable,
-    /// So many batches wait for it.
+    /// The number of waiting batches.
     Waiting(u64),
 }
 
 /// The sticky partition of one topic: records without a key go to it until `batch.size` bytes have gone there.
 ///
-/// Kafka's `BuiltInPartitioner`: the next partition is drawn from those that have a leader, and the more batches wait
-/// for one, the less likely it is to be drawn; those that are not available are left out. Without
-/// `partitioner.adaptive.partitioning.enable`, until each partition has had a batch, and when none is available, all
-/// are equally likely.
+/// As in Kafka's `BuiltInPartitioner`, the next partition is drawn from those that have a leader and are available,
+/// favouring short queues. The draw is uniform without `partitioner.adaptive.partitioning.enable`, until every
+/// partition has had a batch, and when none is available.
 #[derive(Default, Debug)]
 pub(super) struct StickyPartitioner {
-    /// Partition and the bytes that went to it.
+    /// The sticky partition, and the bytes sent to it so far.
     current: Option<(usize, u64)>,
 }
 
 impl StickyPartitioner {
-    /// The partition for the next record. A topic that was created again may have fewer than before.
+    /// The partition for the next record. A new one is drawn if a recreated topic no longer has the sticky one.
     pub fn partition(
         &mut self,
-        queues: impl ExactSizeIterator<Item = Queue>,
+        queues: impl ExactSizeIterator<Item = QueueState>,
         adaptive: bool,
         rng: &mut Random,
     ) -> usize {
         if let Some((partition, _)) = self.current.filter(|(partition, _)| *partition < queues.len()) {
             return partition;
         }
-        let queues: Vec<Queue> = queues.collect();
+        let queues: Vec<QueueState> = queues.collect();
         let weights = weights(&queues, adaptive);
         let total: u64 = weights.iter().sum();
         let partition = match total {
             0 => rng.below(queues.len() as u64) as usize,
-            total => drawn(&weights, rng.below(total)),
+            total => pick_weighted(&weights, rng.below(total)),
         };
         self.current = Some((partition, 0));
         partition
     }
 
-    /// Before a record is added to the sticky partition: leaves it if it has had its bytes and no batch of it is open. True if
-    /// another must be drawn.
+    /// Call before adding a record. Leaves the sticky partition if it has received `batch_size` bytes and has no open
+    /// batch. Returns true if a new partition must be drawn.
     pub fn leave_if_exhausted(&mut self, batch_size: u64, all_batches_full: bool) -> bool {
         self.produced(0, batch_size, all_batches_full);
         self.current.is_none()
     }
 
-    /// `bytes` were added. The partition is left at a batch's end, so that no small batch stays behind, but never
-    /// later than after twice the bytes.
+    /// Counts `bytes` towards the sticky partition. The switch waits for a batch boundary, so that no small batch is
+    /// left behind, but happens at twice `batch_size` at the latest.
     pub fn produced(&mut self, bytes: u64, batch_size: u64, all_batches_full: bool) {
         if let Some((_, produced)) = &mut self.current {
             *produced += bytes;
@@ -70,7 +69,7 @@ impl StickyPartitioner {
     }
 }
 
-/// Deals the records of one topic out to its partitions in turn.
+/// Assigns a topic's records to its partitions in turn.
 #[derive(Default, Debug)]
 pub(super) struct RoundRobin {
     /// The partition of the last record, and when its turn ends.
@@ -78,8 +77,8 @@ pub(super) struct RoundRobin {
 }
 
 impl RoundRobin {
-    /// The partition for the next record, among `count`. Each keeps its turn for `period`. Unavailable ones are passed over,
-    /// unless all are.
+    /// The partition for the next record, among `count`. Each is used for `period`. Unavailable partitions are skipped,
+    /// unless all are unavailable.
     pub fn partition(
         &mut self,
         now: Instant,
@@ -101,29 +100,29 @@ impl RoundRobin {
     }
 }
 
-/// How likely each partition is to be the next, in shares of the sum (`BuiltInPartitioner.updatePartitionLoadStats`).
-fn weights(queues: &[Queue], adaptive: bool) -> Vec<u64> {
+/// Each partition's weight in the draw (`BuiltInPartitioner.updatePartitionLoadStats`).
+fn weights(queues: &[QueueState], adaptive: bool) -> Vec<u64> {
     let lengths = queues.iter().filter_map(|queue| match queue {
-        Queue::Waiting(length) => Some(*length),
-        Queue::Leaderless | Queue::Unavailable => None,
+        QueueState::Waiting(length) => Some(*length),
+        QueueState::Leaderless | QueueState::Unavailable => None,
     });
     let longest = lengths.max().filter(|_| adaptive);
-    let weight = |queue: &Queue| match (queue, longest) {
-        (Queue::Leaderless, _) | (Queue::Unavailable, Some(_)) => 0,
-        (Queue::Waiting(length), Some(longest)) => longest + 1 - length,
-        (Queue::Waiting(_) | Queue::Unavailable, None) => 1,
+    let weight = |queue: &QueueState| match (queue, longest) {
+        (QueueState::Leaderless, _) | (QueueState::Unavailable, Some(_)) => 0,
+        (QueueState::Waiting(length), Some(longest)) => longest + 1 - length,
+        (QueueState::Waiting(_) | QueueState::Unavailable, None) => 1,
     };
     queues.iter().map(weight).collect()
 }
 
-/// Where a lot below the sum of the weights falls.
-fn drawn(weights: &[u64], lot: u64) -> usize {
+/// The index that a random number below the sum of the weights selects, by cumulative weight.
+fn pick_weighted(weights: &[u64], point: u64) -> usize {
     let mut end = 0;
     let ends = weights.iter().map(|weight| {
         end += weight;
         end
     });
-    ends.take_while(|end| *end <= lot).count()
+    ends.take_while(|end| *end <= point).count()
 }
 
 #[cfg(test)]
@@ -136,7 +135,7 @@ mod tests {
     fn a_partition_that_is_gone_is_left() {
         let mut rng = Random::new(1, "partitioner");
         let mut sticky = StickyPartitioner::default();
-        let mut partition = |count| sticky.partition(vec![Queue::Waiting(0); count].into_iter(), true, &mut rng);
+        let mut partition = |count| sticky.partition(vec![QueueState::Waiting(0); count].into_iter(), true, &mut rng);
         let among_many = partition(1_000);
         assert!(among_many > 0, "by this seed");
         assert_eq!(partition(1_000), among_many);
@@ -145,8 +144,8 @@ mod tests {
 
     #[test]
     fn the_longer_the_queue_the_smaller_the_share() {
-        use Queue::{Leaderless, Unavailable, Waiting};
-        // The first row is the example in Kafka's code, the second that of its test.
+        use QueueState::{Leaderless, Unavailable, Waiting};
+        // The first row is the example in Kafka's source, and the second is from its test.
         let rows = [
             (vec![Waiting(0), Waiting(3), Waiting(1)], vec![4, 1, 3]),
             (
@@ -164,8 +163,12 @@ mod tests {
             let even: Vec<u64> = queues.iter().map(|queue| u64::from(*queue != Leaderless)).collect();
             assert_eq!(weights(&queues, false), even, "{queues:?}");
         }
-        let lots: Vec<usize> = (0..8).map(|lot| drawn(&[4, 1, 3], lot)).collect();
-        assert_eq!(lots, [0, 0, 0, 0, 1, 2, 2, 2]);
-        assert_eq!(drawn(&[0, 5, 1], 0), 1, "a partition without a leader is never drawn");
+        let picks: Vec<usize> = (0..8).map(|point| pick_weighted(&[4, 1, 3], point)).collect();
+        assert_eq!(picks, [0, 0, 0, 0, 1, 2, 2, 2]);
+        assert_eq!(
+            pick_weighted(&[0, 5, 1], 0),
+            1,
+            "a partition without a leader is never drawn"
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! Mistakes that real producers made ([`crate::config::Quirks`]), each behind one line where the correct code decides.
+//! Bugs that real producers have had ([`crate::config::Quirks`]). Each is enabled by a one-line check in the correct
+//! code.
 
 use alloc::vec::Vec;
 
@@ -10,13 +11,13 @@ use super::batch::Batch;
 use super::{Producer, SendCompletion, SendOk};
 
 impl Producer {
-    /// `sequence-reset-on-metadata-loss`: what is known of a topic goes with its metadata, the sequence numbers too,
-    /// while the producer id stays.
-    pub(super) fn forget_lost_topics(&mut self, answer: &MetadataResponse) {
+    /// `sequence-reset-on-metadata-loss`: when a topic is missing from the metadata, its sequence numbers are reset,
+    /// although the producer id is kept.
+    pub(super) fn forget_lost_topics(&mut self, response: &MetadataResponse) {
         for topic in 0..self.topics.len() {
             let name = self.topics.name(topic);
-            let mut answered = answer.topics.iter();
-            if answered.any(|topic| topic.name == *name && topic.error.is_ok()) {
+            let mut listed = response.topics.iter();
+            if listed.any(|topic| topic.name == *name && topic.error.is_ok()) {
                 continue;
             }
             for index in self.topics.partitions(topic) {
@@ -30,16 +31,16 @@ impl Producer {
         }
     }
 
-    /// `sequence-burned-for-unsent`: a batch that ends takes its numbers with it, sent or not, and nobody notices that
-    /// they are missing.
+    /// `sequence-burned-for-unsent`: a failed batch uses up sequence numbers even if it was never sent, and the gap
+    /// goes unnoticed.
     pub(super) fn burn_sequence(&mut self, index: usize, batch: &Batch) {
         if batch.sequence.is_none() {
             self.accumulator.partition_mut(index).sequence.next += batch.count();
         }
     }
 
-    /// `inflight-accounting`: a batch whose connection broke was never in flight. What comes after it goes first, under
-    /// its numbers.
+    /// `inflight-accounting`: a batch whose connection broke is treated as never sent. Later batches go first, and
+    /// reuse its sequence numbers.
     pub(super) fn retry_behind(&mut self, now: Instant, index: usize, mut batch: Batch) {
         batch.retry_at = now + self.retry_backoff.after(batch.attempts - 1, &mut self.rng);
         let partition = self.accumulator.partition_mut(index);
@@ -50,17 +51,18 @@ impl Producer {
         partition.queue.push_back(batch);
     }
 
-    /// `buffer-reused-in-flight`: the request of a batch that has expired is still on its way, and its buffer is free.
+    /// `buffer-reused-in-flight`: frees the buffer of an expired batch whose request is still in flight.
     pub(super) fn free_buffer_early(&mut self, index: usize, batch: &Batch) {
         let partition = self.accumulator.partition(index);
-        if batch.is_unanswered
+        if batch.has_lost_attempt
             && let Some((leader, _)) = partition.leader()
         {
             self.freed_early.push((partition.id, leader));
         }
     }
 
-    /// The next batch is written into such a buffer: the old request brings it to the old place.
+    /// `buffer-reused-in-flight`: the next batch overwrites a buffer that was freed early, so the old request delivers
+    /// the new records to the old partition.
     pub(super) fn reuse_buffer(&mut self, now: Instant, request: &ProduceRequest) {
         let Some((_, records)) = request.partitions.first() else {
             return;
@@ -81,8 +83,8 @@ impl Producer {
         context!(self, now).request(to.1, to.0, overwritten.into());
     }
 
-    /// `epoch-bump-mid-txn`: a transactional producer recovers from a change of leader as an idempotent one would, with a new
-    /// epoch, and carries on with its transaction. True if the batch is to be sent again under that epoch.
+    /// `epoch-bump-mid-txn`: a transactional producer handles a leader change like an idempotent one, by bumping its
+    /// epoch, and continues the transaction. Returns true if the batch is to be retried under the new epoch.
     pub(super) fn bump_mid_transaction(&mut self, batch: &Batch, error: ErrorCode) -> bool {
         let is_bumped = error.is_stale_metadata() || error == ErrorCode::OutOfOrderSequenceNumber;
         if let Some(transactions) = self.transactions.as_mut().filter(|_| is_bumped && !batch.is_retried) {
@@ -91,14 +93,15 @@ impl Producer {
         is_bumped
     }
 
-    /// The batches of every partition are numbered anew under the next identity.
+    /// Marks every partition's batches for renumbering under the next epoch.
     pub(super) fn renumber_all(&mut self) {
         for index in 0..self.accumulator.len() {
             self.accumulator.request_new_epoch(index);
         }
     }
 
-    /// `flush-misses-split-batch`: the flush waits for the batch that is no more, and not for its parts.
+    /// `flush-misses-split-batch`: a flush waits only for the original batch, and not for the parts that it was split
+    /// into.
     pub(super) fn report_flushed(&mut self, index: usize, batch: &mut Batch) {
         let is_flushed = batch.sends.last().is_some_and(|last| last.0 < self.flushed);
         if batch.is_reported || !is_flushed {

@@ -8,12 +8,12 @@ use crate::machine::Instant;
 use super::{Producer, SendCompletion, SendId, SendOk};
 
 impl SendId {
-    /// Takes the place of such a record among the sends of its batch. The application never sees it.
+    /// The placeholder for a refused record among the sends of its batch. The application never sees it.
     pub(super) const REFUSED: SendId = SendId(u64::MAX);
 }
 
 impl Producer {
-    /// Keeps back the batches of partitions that are not in the transaction (`isSendToPartitionAllowed`).
+    /// Holds back the batches of partitions that are not in the transaction (`isSendToPartitionAllowed`).
     pub(super) fn withhold_refused(&mut self, now: Instant) {
         if let Some(transactions) = self.transactions.as_ref().filter(|_| self.refused > 0) {
             for index in 0..self.accumulator.len() {
@@ -23,7 +23,7 @@ impl Producer {
         }
     }
 
-    /// Tells the application how these sends ended, except for the refused ones.
+    /// Reports the result of these sends to the application, leaving out the refused ones.
     pub(super) fn report(&mut self, completion: SendCompletion) {
         self.pending -= completion.ids.len();
         if self.refused == 0 {

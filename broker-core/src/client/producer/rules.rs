@@ -1,4 +1,4 @@
-//! What a producer's settings and its library mean for its batches.
+//! The batching rules that follow from a producer's settings and its library.
 
 use core::time::Duration;
 
@@ -7,27 +7,26 @@ use crate::protocol::Codecs;
 
 use super::compressor::Compressor;
 
-/// The settings that decide about batches.
 pub(super) struct Rules {
     pub library: Library,
     pub batch_size: u64,
     pub batch_records: usize,
     pub linger: Duration,
     pub linger_records: Option<u64>,
-    /// How long after its first record a batch expires by itself.
+    /// The time from a batch's first record until it expires.
     pub delivery_timeout: Duration,
     pub max_request_size: u64,
-    /// One request at a time: a partition waits for the end of its request.
+    /// Whether a partition may have only one request in flight.
     pub one_in_flight: bool,
     pub idempotent: bool,
     pub retry_order: RetryOrder,
     pub compressor: Compressor,
 }
 
-/// Where a batch that is to be retried stands among the waiting batches of its partition.
+/// Where a retry is inserted among its partition's waiting batches.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum RetryOrder {
-    /// In front, so the last one to fail is retried first.
+    /// At the front, so the last batch to fail is retried first.
     LastFailed,
     /// In the order of the sends.
     Position,

@@ -1,4 +1,4 @@
-//! The producer's sender: requests out, answers in, and the passing of time (Kafka's `Sender`).
+//! The producer's sender: sends requests, handles responses and runs timers (Kafka's `Sender`).
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -13,29 +13,28 @@ use crate::types::{NodeId, Sequence, TopicPartition};
 
 use super::completion::Attempt;
 use super::partition::Partition;
-use super::partitioner::Queue;
+use super::partitioner::QueueState;
 use super::sequence::ProducerIdentity;
 use super::{Producer, ProducerRecord, SendId};
 
 /// librdkafka's `sticky.partitioning.linger.ms`.
-const BRIEF_STAY: Duration = Duration::from_millis(10);
+const STICKY_LINGER: Duration = Duration::from_millis(10);
 
-/// What a producer remembers of an unanswered request.
-pub(super) enum Asked {
-    /// Batches, by partition and position.
+/// The context needed to handle a request's response.
+pub(super) enum PendingRequest {
+    /// The batches in the request, as (partition index, batch position).
     Produce(Vec<(usize, u64)>),
-    /// Metadata.
     Metadata,
-    /// A producer id.
+    /// InitProducerId for a non-transactional producer.
     ProducerId,
-    /// The transactional request that is under way.
+    /// The transaction manager's current request.
     Transaction,
 }
 
 impl Producer {
-    /// Does all that is due after an input. Batches expire only while they may be sent (`Sender.runOnce`).
+    /// Performs all work that is due after an input. Batches expire only while sending is allowed (`Sender.runOnce`).
     pub(super) fn run_once(&mut self, now: Instant) {
-        self.keep_time(now);
+        self.handle_timeouts(now);
         while self.send_other_requests(now) {
             let overdue = self.fire_batch_timers(now);
             if overdue.is_empty() {
@@ -52,7 +51,7 @@ impl Producer {
         }
     }
 
-    /// Sends the requests that go before batches. True if batches may follow.
+    /// Sends the requests that must precede batches. Returns true if batches may be sent.
     fn send_other_requests(&mut self, now: Instant) -> bool {
         if self.fatal.is_some() {
             return false;
@@ -60,11 +59,11 @@ impl Producer {
         if self.pending > 0
             && let Some(identity) = &mut self.identity
         {
-            identity.want();
+            identity.ensure_id();
         }
-        self.follow_epoch_need(now);
-        self.ask_metadata(now);
-        self.ask_identity(now);
+        self.bump_epoch_if_needed(now);
+        self.send_metadata_request(now);
+        self.send_init_producer_id(now);
         if self.transactions.is_some() {
             self.pump_transaction(now);
             self.withhold_refused(now);
@@ -73,7 +72,8 @@ impl Producer {
     }
 
     fn send_batches(&mut self, now: Instant) {
-        // A node that is not connected is connected to, and not ready until it is.
+        // The loop ends for a disconnected node too: `send_to` starts connecting, and the node is not ready until that
+        // is done.
         while let Some(node) = self
             .accumulator
             .next_due_node(|node| self.network.is_ready(now, (node, Channel::Client)))
@@ -85,8 +85,8 @@ impl Producer {
         }
     }
 
-    /// Ends the requests, and the waits for metadata, that have run out of time.
-    fn keep_time(&mut self, now: Instant) {
+    /// Expires timed-out requests, and records that have waited too long for metadata.
+    fn handle_timeouts(&mut self, now: Instant) {
         while let Some(lost) = self.network.expire(&mut context!(self, now)) {
             self.connection_lost(now, lost);
         }
@@ -101,7 +101,7 @@ impl Producer {
         }
     }
 
-    /// Ends lingering and back-offs. Returns the partitions that have an overdue batch.
+    /// Fires the linger and backoff timers. Returns the partitions that have an overdue batch.
     fn fire_batch_timers(&mut self, now: Instant) -> Vec<usize> {
         let mut overdue = Vec::new();
         while let Some(index) = self.accumulator.next_timer(now) {
@@ -114,14 +114,14 @@ impl Producer {
                 self.accumulator.update(now, index);
             }
         }
-        // Their timers are due again at once, so the loop would not have ended.
+        // Update these only after the loop: their timers are due again at once, so it would never end.
         for index in &overdue {
             self.accumulator.update(now, *index);
         }
         overdue
     }
 
-    /// Each node gets one request first, so an overdue batch can be both written and failed
+    /// Fails overdue batches. Each node gets one request first, so an overdue batch can be both written and failed
     /// (`Sender.sendProducerData`).
     fn expire_batches(&mut self, now: Instant, overdue: &[usize]) {
         for node in Vec::from_iter(self.accumulator.due_nodes()) {
@@ -138,7 +138,7 @@ impl Producer {
         }
     }
 
-    /// When something happens without input.
+    /// The producer's next deadline.
     pub(super) fn next_wake(&self) -> Option<Instant> {
         if self.fatal.is_some() {
             return earliest([self.network.deadline(), self.out.deadline()]);
@@ -148,7 +148,7 @@ impl Producer {
             .filter_map(|node| self.network.ready_at((node, Channel::Client)))
             .min();
         let batches = earliest([reconnect, self.accumulator.deadline()]).filter(|_| !self.is_held_by_transaction());
-        let own = earliest([
+        let timers = earliest([
             self.exhausted_at,
             self.transaction_deadline(),
             batches,
@@ -158,38 +158,38 @@ impl Producer {
         ]);
         let identity = self.identity.as_ref().and_then(|identity| identity.due());
         let due = earliest([self.metadata.refresh_at(), identity]);
-        earliest([own, self.metadata.asks_at(&self.network, due, own)])
+        earliest([timers, self.metadata.next_request_at(&self.network, due, timers)])
     }
 
-    /// A request was answered.
-    pub(super) fn replied(&mut self, now: Instant, asked: Asked, reply: Reply) {
-        self.take_reply(now, asked, reply);
+    /// Handles a request's response, or the loss of its connection.
+    pub(super) fn on_reply(&mut self, now: Instant, pending: PendingRequest, reply: Reply) {
+        self.take_reply(now, pending, reply);
         if self.accumulator.take_has_moved() {
             self.follow_leaders(now);
         }
     }
 
-    fn take_reply(&mut self, now: Instant, asked: Asked, reply: Reply) {
-        match (asked, reply) {
-            (Asked::Produce(batches), Reply::Answer(Response::Produce(answer))) => {
-                self.produced(now, &batches, answer);
+    fn take_reply(&mut self, now: Instant, pending: PendingRequest, reply: Reply) {
+        match (pending, reply) {
+            (PendingRequest::Produce(batches), Reply::Response(Response::Produce(response))) => {
+                self.produced(now, &batches, response);
             }
-            (Asked::Produce(batches), reply) => {
+            (PendingRequest::Produce(batches), reply) => {
                 for (index, position) in batches {
-                    self.attempted(now, index, position, Attempt::lost(error_of(&reply)));
+                    self.on_attempt_result(now, index, position, Attempt::lost(error_of(&reply)));
                 }
             }
-            (Asked::Metadata, Reply::Answer(Response::Metadata(answer))) => {
+            (PendingRequest::Metadata, Reply::Response(Response::Metadata(response))) => {
                 if self.quirks.sequence_reset_on_metadata_loss {
-                    self.forget_lost_topics(&answer);
+                    self.forget_lost_topics(&response);
                 }
-                for invalid in answer.topics.iter().filter(|topic| is_refused(topic)) {
+                for invalid in response.topics.iter().filter(|topic| is_refused(topic)) {
                     let topic = self.topics.index(&invalid.name);
                     if self.fail_topic(topic, invalid.error) {
                         self.fail_transaction(invalid.error);
                     }
                 }
-                if self.metadata.update(&mut context!(self, now), answer) {
+                if self.metadata.update(&mut context!(self, now), response) {
                     self.follow_metadata(now);
                 }
                 self.lacks_metadata_since = None;
@@ -198,19 +198,20 @@ impl Producer {
                 // A record or a batch may be for a partition that the topic does not have yet.
                 if self.topics.deadline().is_some()
                     || self.accumulator.has_leaderless_batch()
-                    || self.asks_about_down_leader(now)
+                    || self.refreshes_for_down_leader(now)
                 {
                     self.metadata.request_update();
                 }
             }
-            (Asked::Metadata, _) => self.metadata.failed(&mut context!(self, now)),
-            (Asked::ProducerId, reply) => self.identity_replied(now, reply),
-            (Asked::Transaction, reply) => self.transaction_replied(now, reply),
+            (PendingRequest::Metadata, _) => self.metadata.failed(&mut context!(self, now)),
+            (PendingRequest::ProducerId, reply) => self.identity_replied(now, reply),
+            (PendingRequest::Transaction, reply) => self.on_transaction_reply(now, reply),
         }
     }
 
-    /// Whether a batch waits for the next attempt to connect to its leader, and the library asks for metadata meanwhile.
-    fn asks_about_down_leader(&self, now: Instant) -> bool {
+    /// Whether a batch is waiting for the reconnect backoff to its leader, in a library that refreshes metadata
+    /// meanwhile.
+    fn refreshes_for_down_leader(&self, now: Instant) -> bool {
         let is_backing_off = |node| {
             self.network
                 .ready_at((node, Channel::Client))
@@ -220,8 +221,8 @@ impl Producer {
             && self.accumulator.due_nodes().any(is_backing_off)
     }
 
-    /// A connection was lost, and all requests on it.
-    pub(super) fn connection_lost(&mut self, now: Instant, lost: Lost<Asked>) {
+    /// Handles a lost connection, and fails the requests that were in flight on it.
+    pub(super) fn connection_lost(&mut self, now: Instant, lost: Lost<PendingRequest>) {
         let reaction = self.reaction(Failure::of_connection(lost.error));
         match reaction {
             Some(Reaction::RetrySameLeader | Reaction::RefreshIfRetried) if !lost.requests.is_empty() => {}
@@ -230,16 +231,16 @@ impl Producer {
             _ if self.is_silent(now, lost.peer.0) => {}
             _ => self.metadata.request_update(),
         }
-        // A poll that reaches no broker has failed, and the next one comes at its own time.
-        let is_poll = self.metadata.is_polled && lost.peer.1 == self.network.lookups;
-        if is_poll && !self.metadata.is_asked() && self.network.has_failed_all(self.metadata.brokers()) {
+        // A metadata poll that reaches no broker counts as failed, and the next follows the normal schedule.
+        let is_poll = self.metadata.is_polled && lost.peer.1 == self.network.lookup_channel;
+        if is_poll && !self.metadata.is_in_flight() && self.network.has_failed_all(self.metadata.brokers()) {
             self.metadata.failed(&mut context!(self, now));
         }
         if let Some(transactions) = &mut self.transactions {
             transactions.connection_lost(lost.peer);
         }
-        for asked in lost.requests {
-            self.replied(now, asked, Reply::Lost(lost.error));
+        for pending in lost.requests {
+            self.on_reply(now, pending, Reply::Lost(lost.error));
         }
         if reaction == Some(Reaction::RefreshIfRetried) && self.accumulator.has_retried_batch() {
             self.metadata.request_update();
@@ -249,7 +250,7 @@ impl Producer {
         }
     }
 
-    /// The partition of a record, if it can be chosen yet.
+    /// The record's partition. `None` while the metadata needed to choose it is missing.
     pub(super) fn choose_partition(&mut self, now: Instant, topic: usize, record: &ProducerRecord) -> Option<usize> {
         let partitions = self.topics.partitions(topic);
         let count = partitions.len();
@@ -264,7 +265,7 @@ impl Producer {
             return Some(partitions[self.config.partitioner_class.partition(key, count as u32) as usize]);
         }
         if self.config.trial_client.has(Behaviour::SpreadsRecords) {
-            return Some(self.next_in_turn(now, topic));
+            return Some(self.next_round_robin(now, topic));
         }
         let batch_size = u64::from(self.config.batch_size);
         let timeout = self.config.partitioner_availability_timeout_ms;
@@ -279,14 +280,14 @@ impl Producer {
             let queues = || partitions.iter().map(|index| accumulator.partition(*index));
             let adaptive = self.config.partitioner_adaptive_partitioning_enable && queues().all(Partition::was_used);
             let queues = queues().map(|partition| match (partition.leader(), partition.waiting_batches()) {
-                (None, _) => Queue::Leaderless,
-                (Some((leader, _)), 1..) if takes_nothing(leader) => Queue::Unavailable,
-                (Some(_), waiting) => Queue::Waiting(waiting),
+                (None, _) => QueueState::Leaderless,
+                (Some((leader, _)), 1..) if takes_nothing(leader) => QueueState::Unavailable,
+                (Some(_), waiting) => QueueState::Waiting(waiting),
             });
             let chosen = partitions[sticky.partition(queues, adaptive, &mut self.rng)];
-            // A batch that this record would not fit into is full: the moment to leave the partition. It is sent now,
-            // so that it does not take along the batch that this record starts.
-            if self.accumulator.make_room(chosen, record) {
+            // If the record does not fit, the batch is full, and this is the moment to switch partitions. Send that
+            // batch now, so that its request does not also take the batch that this record starts.
+            if self.accumulator.close_if_full(chosen, record) {
                 self.accumulator.update(now, chosen);
                 self.pump(now);
             }
@@ -298,34 +299,35 @@ impl Producer {
         }
     }
 
-    /// The next partition of a topic in turn.
-    fn next_in_turn(&mut self, now: Instant, topic: usize) -> usize {
-        let (turns, partitions) = self.topics.round_robin(topic);
+    /// The topic's next partition in round-robin order.
+    fn next_round_robin(&mut self, now: Instant, topic: usize) -> usize {
+        let (round_robin, partitions) = self.topics.round_robin(topic);
         let library = self.config.trial_client;
-        let is_available = |place: usize| {
+        let is_available = |index: usize| {
             library.has(Behaviour::ChoosesLeaderless)
-                || self.accumulator.partition(partitions[place]).leader().is_some()
+                || self.accumulator.partition(partitions[index]).leader().is_some()
         };
         let period = if library.has(Behaviour::SticksBriefly) {
-            BRIEF_STAY
+            STICKY_LINGER
         } else {
             Duration::ZERO
         };
-        partitions[turns.partition(now, period, partitions.len(), is_available)]
+        partitions[round_robin.partition(now, period, partitions.len(), is_available)]
     }
 
-    fn ask_metadata(&mut self, now: Instant) {
+    fn send_metadata_request(&mut self, now: Instant) {
         if self.metadata.refresh_at().is_some_and(|due| due <= now) {
             let mut cx = context!(self, now);
             if let Some(node) = self.metadata.any_broker(&mut cx, &mut self.network) {
                 let request = self.metadata.request();
-                let to = (node, self.network.lookups);
-                self.network.request(&mut cx, to, request.into(), Asked::Metadata);
+                let to = (node, self.network.lookup_channel);
+                self.network
+                    .request(&mut cx, to, request.into(), PendingRequest::Metadata);
             }
         }
     }
 
-    fn ask_identity(&mut self, now: Instant) {
+    fn send_init_producer_id(&mut self, now: Instant) {
         let Some(identity) = &mut self.identity else {
             return;
         };
@@ -333,13 +335,14 @@ impl Producer {
             let mut cx = context!(self, now);
             if let Some(node) = self.metadata.any_broker(&mut cx, &mut self.network) {
                 let request = identity.request();
-                let to = (node, self.network.lookups);
-                self.network.request(&mut cx, to, request.into(), Asked::ProducerId);
+                let to = (node, self.network.lookup_channel);
+                self.network
+                    .request(&mut cx, to, request.into(), PendingRequest::ProducerId);
             }
         }
     }
 
-    /// Sends one request with a batch of each partition that the node leads, or connects to it.
+    /// Sends one request with a batch of each partition that the node leads, or starts connecting to the node.
     fn send_to(&mut self, now: Instant, node: NodeId) {
         if !self.network.ready(&mut context!(self, now), (node, Channel::Client)) {
             return;
@@ -389,12 +392,14 @@ impl Producer {
         let mut cx = context!(self, now);
         let to = (node, Channel::Client);
         self.network
-            .request(&mut cx, to, request.into(), Asked::Produce(batches));
+            .request(&mut cx, to, request.into(), PendingRequest::Produce(batches));
     }
 
-    /// A connection has taken a request that nobody answers (acks=0): its sends are over.
-    pub(super) fn sent(&mut self, now: Instant, asked: Asked) {
-        let Asked::Produce(batches) = asked else { return };
+    /// Completes the sends of an `acks=0` request once it has been written to the connection.
+    pub(super) fn sent(&mut self, now: Instant, pending: PendingRequest) {
+        let PendingRequest::Produce(batches) = pending else {
+            return;
+        };
         for (index, position) in batches {
             if let Some(batch) = self.accumulator.take_in_flight(index, position) {
                 self.complete(index, batch, None);
@@ -403,21 +408,21 @@ impl Producer {
         }
     }
 
-    fn produced(&mut self, now: Instant, batches: &[(usize, u64)], answer: ProduceResponse) {
-        let mut answers = answer.partitions;
+    fn produced(&mut self, now: Instant, batches: &[(usize, u64)], response: ProduceResponse) {
+        let mut responses = response.partitions;
         for (at, (index, position)) in batches.iter().enumerate() {
             let id = self.accumulator.partition(*index).id;
-            let attempt = match take_answer(&mut answers, at, id) {
-                Some(answer) => Attempt {
-                    error: answer.error,
-                    is_answered: true,
-                    base_offset: answer.base_offset,
-                    current_leader: answer.current_leader,
+            let attempt = match find_response(&mut responses, at, id) {
+                Some(response) => Attempt {
+                    error: response.error,
+                    has_response: true,
+                    base_offset: response.base_offset,
+                    current_leader: response.current_leader,
                 },
-                // A broker that leaves a partition out has said nothing about it.
+                // A partition that the response omits is treated as if the response were lost.
                 None => Attempt::lost(ErrorCode::UnknownServerError),
             };
-            self.attempted(now, *index, *position, attempt);
+            self.on_attempt_result(now, *index, *position, attempt);
         }
     }
 
@@ -426,35 +431,36 @@ impl Producer {
             return;
         };
         match reply {
-            Reply::Answer(Response::InitProducerId(answer)) if answer.error.is_ok() => {
-                let news = ProducerIdentity {
-                    id: answer.producer_id,
-                    epoch: answer.producer_epoch,
+            Reply::Response(Response::InitProducerId(response)) if response.error.is_ok() => {
+                let assigned = ProducerIdentity {
+                    id: response.producer_id,
+                    epoch: response.producer_epoch,
                 };
-                identity.answered(news);
-                self.take_identity(now, Some(news));
+                identity.on_assigned(assigned);
+                self.set_identity(now, Some(assigned));
             }
-            // The sends so far fail, but the producer keeps asking (`Sender.shouldHandleAuthorizationError`).
-            Reply::Answer(Response::InitProducerId(answer)) if answer.error.is_denial() => {
+            // The pending sends fail, but the producer keeps requesting an id
+            // (`Sender.shouldHandleAuthorizationError`).
+            Reply::Response(Response::InitProducerId(response)) if response.error.is_denial() => {
                 identity.failed(&mut context!(self, now));
-                self.fail_unsent(now, answer.error);
+                self.fail_unsent(now, response.error);
             }
-            Reply::Answer(Response::InitProducerId(answer)) if !answer.error.is_retriable() => {
-                self.stop(now, answer.error);
+            Reply::Response(Response::InitProducerId(response)) if !response.error.is_retriable() => {
+                self.stop(now, response.error);
             }
             _ => identity.failed(&mut context!(self, now)),
         }
     }
 
-    /// Takes new metadata over: partitions, leaders, and the records that waited for them.
+    /// Applies new metadata: updates partitions and leaders, and releases the records that waited for them.
     fn follow_metadata(&mut self, now: Instant) {
         for topic in 0..self.topics.len() {
             let Some(known) = self.metadata.topic(self.topics.name(topic)) else {
-                // Unknown so far, or deleted: records wait until it is there.
+                // The topic is not known yet, or was deleted. Records wait until it exists.
                 self.topics.set_partitions(topic, Vec::new());
                 continue;
             };
-            if let Some(old) = self.topics.identify(topic, known.id) {
+            if let Some(old) = self.topics.set_id(topic, known.id) {
                 self.accumulator.replace_topic(now, old, known.id);
             }
             let ids = (0..known.partitions).map(|partition| TopicPartition::new(known.id, partition as i32));
@@ -480,7 +486,7 @@ impl Producer {
             match self.choose_partition(now, topic, &parked.record) {
                 Some(partition) => {
                     self.buffered -= parked.charged;
-                    // It may take more now than there is: the next records wait for that.
+                    // This may exceed the free memory, in which case later records must wait.
                     let memory = self.accumulator.memory_for(partition, &parked.record);
                     self.append(now, topic, partition, &parked.record, parked.id, memory);
                 }
@@ -494,22 +500,22 @@ impl Producer {
     }
 }
 
-/// The answer for a partition: brokers keep the order of the request, but need not.
-fn take_answer(
-    answers: &mut [ProducePartitionResponse],
+/// The response for a partition. Brokers usually keep the order of the request, so index `at` is tried first.
+fn find_response(
+    responses: &mut [ProducePartitionResponse],
     at: usize,
     id: TopicPartition,
 ) -> Option<ProducePartitionResponse> {
-    let found = match answers.get(at) {
-        Some(answer) if answer.partition == id => Some(at),
-        _ => answers.iter().position(|answer| answer.partition == id),
+    let found = match responses.get(at) {
+        Some(response) if response.partition == id => Some(at),
+        _ => responses.iter().position(|response| response.partition == id),
     };
-    found.map(|found| answers[found].clone())
+    found.map(|found| responses[found].clone())
 }
 
 fn error_of(reply: &Reply) -> ErrorCode {
     match reply {
-        Reply::Answer(_) => ErrorCode::UnknownServerError,
+        Reply::Response(_) => ErrorCode::UnknownServerError,
         Reply::Lost(error) => *error,
     }
 }

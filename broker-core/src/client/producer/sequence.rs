@@ -2,20 +2,20 @@
 
 use crate::types::{ProducerEpoch, ProducerId, Sequence};
 
-/// How many unanswered batches of one producer and partition a broker can detect duplicates of
+/// The number of recent batches per producer and partition for which a broker can detect duplicates
 /// (`ProducerStateEntry.NUM_BATCHES_TO_RETAIN`).
 pub(super) const DUPLICATE_WINDOW: usize = 5;
 
-/// A record's place in the order in which an idempotent producer has sent records to a partition in one epoch, from
-/// 0. It is the sequence number before wrapping, so it has an order.
+/// A record's sequence number before wrapping, so that it can be compared. Ordinals count from 0 per partition and
+/// epoch.
 pub(super) type Ordinal = u64;
 
-/// The sequence number that stands for an ordinal: it wraps past 2147483647 to 0.
+/// The sequence number for an ordinal. It wraps from 2147483647 to 0.
 pub(super) fn wrapped(ordinal: Ordinal) -> Sequence {
     Sequence((ordinal & 0x7fff_ffff) as i32)
 }
 
-/// Id and epoch, as a broker gave them.
+/// A producer id and epoch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct ProducerIdentity {
     pub id: ProducerId,
@@ -24,22 +24,24 @@ pub(super) struct ProducerIdentity {
 
 /// The sequence numbers of one partition (Kafka's `TxnPartitionEntry`).
 ///
-/// Batches get their numbers when they are first sent, and keep them in every retry, unless the partition needs a new epoch.
-/// The first batch does not go alone, although a broker accepts any first sequence number (KAFKA-19880).
+/// A batch gets its sequence numbers when it is first sent, and keeps them across retries unless the partition needs a
+/// new epoch. Later batches do not wait for the first to be acknowledged, although a broker accepts any first sequence
+/// number (KAFKA-19880).
 #[derive(Clone, Default, Debug)]
 pub(super) struct PartitionSequence {
-    /// Whose numbers these are.
+    /// The producer id and epoch that the sequence numbers belong to.
     pub identity: Option<ProducerIdentity>,
-    /// The ordinal of the next record that gets one.
+    /// The next ordinal to assign.
     pub next: Ordinal,
     /// The ordinal after the last record that a broker has acknowledged.
     pub acked: Ordinal,
-    /// The ordinal after a retried batch that expired. No new numbers are given until all numbered batches have ended.
+    /// The ordinal after a retried batch that expired. While this is set, no new sequence numbers are assigned until
+    /// all numbered batches have completed.
     pub unresolved: Option<Ordinal>,
 }
 
 impl PartitionSequence {
-    /// Begins at 0 under `identity`.
+    /// Restarts the sequence at 0 under `identity`.
     pub fn begin(&mut self, identity: ProducerIdentity) {
         *self = PartitionSequence {
             identity: Some(identity),
@@ -47,17 +49,17 @@ impl PartitionSequence {
         };
     }
 
-    /// Begins at 0 again in the same epoch (`TransactionManager.resetSequenceForPartition`).
+    /// Restarts the sequence at 0 in the same epoch (`TransactionManager.resetSequenceForPartition`).
     pub fn restart(&mut self) {
         if let Some(identity) = self.identity {
             self.begin(identity);
         }
     }
 
-    /// Numbers for the next `count` records.
+    /// Assigns ordinals to the next `count` records, and returns the first.
     ///
     /// # Panics
-    /// Before [`PartitionSequence::begin`].
+    /// If called before [`PartitionSequence::begin`].
     pub fn take(&mut self, count: u64) -> (ProducerIdentity, Ordinal) {
         let identity = self
             .identity
@@ -67,8 +69,9 @@ impl PartitionSequence {
         (identity, first)
     }
 
-    /// Whether OUT_OF_ORDER_SEQUENCE_NUMBER for the batch at `ordinal` shows a gap in the log. Otherwise the producer takes it that
-    /// an earlier batch is still to come, and retries until the batch expires (`TransactionManager.canRetry`).
+    /// Whether OUT_OF_ORDER_SEQUENCE_NUMBER for the batch at `ordinal` proves a gap in the log. Otherwise the producer
+    /// assumes that an earlier batch is still to come, and retries until the batch expires
+    /// (`TransactionManager.canRetry`).
     pub fn is_after_gap(&self, ordinal: Ordinal, is_renumbered: bool) -> bool {
         match self.unresolved {
             Some(unresolved) => ordinal == unresolved,

@@ -15,10 +15,10 @@ use super::{ProducerRecord, SendId};
 pub(super) struct Parked {
     pub id: SendId,
     pub record: ProducerRecord,
-    /// It fails then, with this error.
+    /// When the record fails with `error`.
     pub expires: Instant,
     pub error: ErrorCode,
-    /// Its share of `buffer.memory`.
+    /// The bytes of `buffer.memory` that the record takes.
     pub charged: u64,
 }
 
@@ -27,26 +27,26 @@ pub(super) struct Parked {
 pub(super) struct Topics {
     by_name: SortedMap<TopicName, usize>,
     topics: Vec<Topic>,
-    /// How many records are parked in all.
+    /// The total number of parked records.
     parked: usize,
 }
 
 struct Topic {
     name: TopicName,
-    /// Its latest id.
+    /// The latest known topic id.
     id: Option<TopicId>,
-    /// Its partitions in the accumulator; empty until the metadata is known.
+    /// The accumulator index of each partition. Empty until the metadata is known.
     partitions: Vec<usize>,
     sticky: StickyPartitioner,
     round_robin: RoundRobin,
-    /// In the order of their sends, which is that of their expiry.
+    /// In send order, which is also the order of expiry.
     parked: VecDeque<Parked>,
-    /// The application flushed while records were parked.
+    /// Whether the application flushed while records were parked.
     is_flushed: bool,
 }
 
 impl Topics {
-    /// The index of a topic, which is made known if it was not.
+    /// The index of a topic, which is added if it is new.
     pub fn index(&mut self, name: &TopicName) -> usize {
         if let Some(index) = self.by_name.get(name) {
             return *index;
@@ -72,13 +72,13 @@ impl Topics {
         &self.topics[topic].name
     }
 
-    /// Its partitions in the accumulator, by partition index; empty until the metadata is known.
+    /// The accumulator index of each of the topic's partitions. Empty until the metadata is known.
     pub fn partitions(&self, topic: usize) -> &[usize] {
         &self.topics[topic].partitions
     }
 
-    /// Takes its id over. The one that it had before, if that was another: the topic was deleted and recreated.
-    pub fn identify(&mut self, topic: usize, id: TopicId) -> Option<TopicId> {
+    /// Sets a topic's id. Returns the previous id if it differs, which means that the topic was recreated.
+    pub fn set_id(&mut self, topic: usize, id: TopicId) -> Option<TopicId> {
         self.topics[topic].id.replace(id).filter(|old| *old != id)
     }
 
@@ -86,13 +86,13 @@ impl Topics {
         self.topics[topic].partitions = partitions;
     }
 
-    /// Its sticky partitioner, with its partitions in the accumulator.
+    /// The topic's sticky partitioner, with the accumulator indexes of its partitions.
     pub fn sticky(&mut self, topic: usize) -> (&mut StickyPartitioner, &[usize]) {
         let topic = &mut self.topics[topic];
         (&mut topic.sticky, &topic.partitions)
     }
 
-    /// Its round-robin partitioner, with its partitions in the accumulator.
+    /// The topic's round-robin partitioner, with the accumulator indexes of its partitions.
     pub fn round_robin(&mut self, topic: usize) -> (&mut RoundRobin, &[usize]) {
         let topic = &mut self.topics[topic];
         (&mut topic.round_robin, &topic.partitions)
@@ -103,7 +103,7 @@ impl Topics {
         self.parked += 1;
     }
 
-    /// Records that wait are not to linger once they can be sent.
+    /// Marks the parked records as flushed, so that they do not linger once they can be sent.
     pub fn flush_parked(&mut self) {
         if self.parked > 0 {
             for topic in &mut self.topics {
@@ -112,7 +112,7 @@ impl Topics {
         }
     }
 
-    /// Takes all parked records of a topic out, and whether they were flushed.
+    /// Removes all parked records of a topic. Also returns whether they were flushed.
     pub fn take_parked(&mut self, topic: usize) -> (VecDeque<Parked>, bool) {
         let topic = &mut self.topics[topic];
         self.parked -= topic.parked.len();
@@ -122,7 +122,7 @@ impl Topics {
         )
     }
 
-    /// Takes a parked record out that has waited for too long.
+    /// Removes a parked record that has expired.
     pub fn take_expired(&mut self, now: Instant) -> Option<Parked> {
         if self.parked == 0 {
             return None;
@@ -133,7 +133,7 @@ impl Topics {
         topic.parked.pop_front()
     }
 
-    /// When the next parked record has waited for too long.
+    /// When the next parked record expires.
     #[inline]
     pub fn deadline(&self) -> Option<Instant> {
         if self.parked == 0 {

@@ -13,7 +13,7 @@ use super::batch::Batch;
 
 /// How long sarama looks for a leader: `Metadata.Retry.Max` times `Metadata.Retry.Backoff`.
 const LEADER_LOOKUP: Duration = Duration::from_millis(750);
-/// A request that has waited this long holds up its connection. Some libraries send Metadata requests there anyway.
+/// A request that has waited this long is blocking its connection, which some libraries also use for Metadata requests.
 const HELD_UP: Duration = Duration::from_millis(50);
 /// How often KafkaJS repeats a Metadata request by default.
 const LOOKUP_RETRIES: u32 = 5;
@@ -21,19 +21,19 @@ const LOOKUP_RETRIES: u32 = 5;
 const UNKNOWN_TOPIC_RETRIES: u32 = 4;
 
 impl Producer {
-    /// What the library does about this failure of a Produce request, if it differs from Java's client.
+    /// The library's reaction to this failure of a Produce request, if it differs from the Java client's.
     pub(super) fn reaction(&self, failure: Failure) -> Option<Reaction> {
         self.config.trial_client.on(Exchange::Produce, failure)
     }
 
-    /// Whether the library would still be waiting on the connection at which a request has timed out.
+    /// Whether the library would still be waiting on its connection to `node`, on which a request has timed out.
     pub(super) fn is_silent(&self, now: Instant, node: NodeId) -> bool {
         let timeout = millis(self.config.request_timeout_ms);
         self.silent_leader
             .is_some_and(|(leader, since)| leader == node && now < since + timeout)
     }
 
-    /// The connection to `node` was lost, or could not be established.
+    /// Handles a connection to `node` that was lost or could not be established.
     pub(super) fn leader_unreachable(&mut self, now: Instant, node: NodeId, error: ErrorCode) {
         let Some(reaction) = self.reaction(Failure::Disconnected) else {
             return;
@@ -42,7 +42,7 @@ impl Producer {
             self.lacks_metadata_since.get_or_insert(now);
         }
         // A Metadata request may wait behind Produce requests, and the library then waits with it.
-        let lacks_metadata = self.metadata.is_asked()
+        let lacks_metadata = self.metadata.is_in_flight()
             || self.network.has_waited(now, HELD_UP)
             || self.network.has_connection() && self.metadata.responses() == self.responses_at_attempt;
         let awaits_metadata = reaction == Reaction::RetryAfterMetadata && error == ErrorCode::NetworkException;
@@ -61,7 +61,7 @@ impl Producer {
         }
     }
 
-    /// Counts an attempt against each batch of the partition that is due.
+    /// Counts a failed attempt against each of the partition's due batches.
     #[cold]
     pub(super) fn fail_attempt(&mut self, now: Instant, index: usize, error: ErrorCode) {
         for mut batch in self.accumulator.take_due(now, index) {
@@ -77,7 +77,8 @@ impl Producer {
         self.accumulator.update(now, index);
     }
 
-    /// A Metadata response has come: gives up on what too many of them in a row did not have.
+    /// Counts consecutive Metadata responses that lack a needed topic or partition, and fails its records after too
+    /// many.
     pub(super) fn count_unknown_topics(&mut self, now: Instant) {
         let error = ErrorCode::UnknownTopicOrPartition;
         if self.reaction(Failure::Error(error)) != Some(Reaction::FailAfterFiveLookups) {
@@ -111,10 +112,10 @@ impl Producer {
         }
     }
 
-    /// How long a record waits for a topic that the brokers do not have, if the library treats it as one without leaders.
-    pub(super) fn patience_without_topic(&mut self, topic: usize) -> Option<Duration> {
+    /// How long a record waits for a nonexistent topic, if the library treats that like a topic without leaders.
+    pub(super) fn missing_topic_timeout(&mut self, topic: usize) -> Option<Duration> {
         let name = self.topics.name(topic);
-        let is_missing = self.metadata.is_answered(name) && self.metadata.topic(name).is_none();
+        let is_missing = self.metadata.is_resolved(name) && self.metadata.topic(name).is_none();
         Some(match self.reaction(Failure::NoLeader).filter(|_| is_missing)? {
             Reaction::Fail => Duration::ZERO,
             Reaction::FailAfterLookup => LEADER_LOOKUP,

@@ -10,9 +10,9 @@ use crate::types::Offset;
 
 #[derive(Default)]
 pub(super) struct Acknowledgements {
-    /// Those of the application.
+    /// The application's acknowledgements.
     pub records: BTreeMap<Offset, AcknowledgeType>,
-    /// Those that the consumer makes itself, for gaps and corrupt batches.
+    /// The acknowledgements that the consumer makes itself, for gaps and corrupt batches.
     pub skipped: Vec<AcknowledgementBatch>,
 }
 
@@ -38,7 +38,7 @@ impl Acknowledgements {
         self.records.values().any(|kind| *kind == AcknowledgeType::Renew)
     }
 
-    /// Ascending batches of one type each.
+    /// The acknowledgements as batches in ascending offset order, each with a single type.
     pub fn batches(&self) -> Vec<AcknowledgementBatch> {
         let mut parts = self.skipped.clone();
         parts.extend(self.records.iter().map(|(offset, kind)| batch(*offset, *offset, *kind)));

@@ -13,26 +13,26 @@ use crate::protocol::{
 use crate::sorted::SortedMap;
 use crate::types::{NodeId, Offset, TopicPartition};
 
-/// A partition, and the leader that has its locks. No other broker can take their acknowledgements.
+/// A partition, with the leader that holds its records' locks. Only that broker can take their acknowledgements.
 pub(super) type Source = (NodeId, TopicPartition);
 
 type Records = BTreeMap<(TopicPartition, Offset), (NodeId, ShareRecord)>;
 
 #[derive(Default)]
 pub(super) struct Held {
-    /// Acquired, and not yet returned by a poll. Their locks are already running.
+    /// Records acquired but not yet returned by a poll. Their locks are already running down.
     buffer: VecDeque<Fetched>,
-    /// Returned by the last poll.
+    /// The records returned by the last poll.
     delivered: Records,
-    /// Invariant: each of their records is in `delivered`.
+    /// Acknowledgements that can still be changed. Invariant: each of their records is in `delivered`.
     acknowledged: SortedMap<Source, Acknowledgements>,
-    /// Their renewals are on the way.
+    /// Records whose lock renewal is in progress.
     renewing: Records,
-    /// The next poll returns these again.
+    /// Renewed records, which the next poll returns again.
     renewed: Records,
 }
 
-/// The acquired records of one batch, and the offsets around them that have none.
+/// The acquired records of one batch, and the acquired offsets around them that have no record.
 struct Fetched {
     source: Source,
     records: Vec<ShareRecord>,
@@ -101,7 +101,7 @@ impl Held {
         !self.renewing.is_empty()
     }
 
-    /// The records of a poll: the renewed ones alone while there are renewals, or else whole batches up to `limit`.
+    /// The records for a poll: only renewed ones while there are renewals, and otherwise whole batches up to `limit`.
     pub fn deliver(&mut self, limit: usize) -> Vec<ShareRecord> {
         let mut records = mem::take(&mut self.renewed);
         if records.is_empty() && self.renewing.is_empty() {
@@ -155,7 +155,7 @@ impl Held {
         counts.sum::<usize>() == self.delivered.len()
     }
 
-    /// Makes the acknowledgements so far final.
+    /// Takes the pending acknowledgements, which can no longer be changed afterwards.
     pub fn take_acknowledged(&mut self) -> SortedMap<Source, Acknowledgements> {
         for ((_, partition), acknowledgements) in &self.acknowledged {
             for (offset, kind) in &acknowledgements.records {
@@ -166,7 +166,7 @@ impl Held {
         mem::take(&mut self.acknowledged)
     }
 
-    /// Acknowledgements have ended. A record whose renewal has failed is forgotten.
+    /// Handles the result of sent acknowledgements. A record whose renewal failed is dropped.
     pub fn completed(&mut self, partition: TopicPartition, acknowledgements: &Acknowledgements, is_ok: bool) {
         for offset in acknowledgements.records.keys() {
             if let Some((leader, mut record)) = self.renewing.remove(&(partition, *offset))
@@ -187,7 +187,7 @@ fn decode(batch: &RecordBatch, codecs: Codecs) -> Option<Vec<Record>> {
     plain.records().map(Result::ok).collect()
 }
 
-/// The acquired offsets that the records of a response have not reached yet.
+/// The acquired offsets that have not been matched to a record of the response yet.
 struct Unseen(VecDeque<AcquiredRecords>);
 
 impl Unseen {
@@ -199,7 +199,7 @@ impl Unseen {
         }
     }
 
-    /// The delivery count of `offset`, if it is the next acquired one.
+    /// Consumes `offset` and returns its delivery count, if it is the next acquired offset.
     fn take(&mut self, offset: Offset) -> Option<u16> {
         let range = self.0.front().filter(|range| range.first_offset == offset)?;
         let delivery_count = range.delivery_count;

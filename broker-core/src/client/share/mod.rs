@@ -26,70 +26,70 @@ use acknowledgements::Acknowledgements;
 use held::{Held, Source};
 use membership::Membership;
 pub use output::{ShareError, ShareNotice, ShareRecord};
-use session::{Pending, Sending, Session};
+use session::{PendingAcks, SendMode, Session};
 
-/// How many requests to one broker may be unanswered (a constant of the Java consumer).
+/// The maximum number of requests in flight to one broker (a constant in the Java consumer).
 const MAX_IN_FLIGHT: usize = 100;
 /// How long Java's `close()` waits for the brokers.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A share consumer: the semantics of Java's `KafkaShareConsumer` without its threads.
 ///
-/// A poll of the application is [`ShareConsumer::begin_poll`], and then [`ShareConsumer::continue_poll`] whenever
-/// [`ShareConsumer::has_news`], until there are records or the time is over. After each call, and after
-/// [`Machine::handle`], drain [`Machine::poll`] and [`ShareConsumer::next_notice`], and ask [`Machine::deadline`].
+/// An application's poll calls [`ShareConsumer::begin_poll`], and then [`ShareConsumer::continue_poll`] whenever
+/// [`ShareConsumer::can_continue_poll`] is true, until it gets records or times out. After each call, and after
+/// [`Machine::handle`], drain [`Machine::poll`] and [`ShareConsumer::next_notice`], and check [`Machine::deadline`].
 ///
-/// The consumer fetches from a poll that finds no records until the first broker delivers some. What other brokers
-/// deliver then waits for the next poll, with its locks running. Each broker has one request at a time, so a commit
-/// waits for a fetch that is parked there, and no fetch is sent while a commit is under way.
+/// The consumer starts fetching when a poll finds no records, and stops when the first broker returns some. Records
+/// that other brokers return afterwards wait for the next poll, while their acquisition locks run down. Each broker has
+/// one request in flight at a time, so a commit waits behind a parked fetch, and no fetch is sent during a commit.
 pub struct ShareConsumer {
     config: ConsumerConfig,
     codecs: Codecs,
     rng: Random,
     out: Outbox,
-    network: Network<Asked>,
+    network: Network<PendingRequest>,
     metadata: Metadata,
     retry_backoff: Backoff,
     membership: Membership,
     sessions: SortedMap<NodeId, Session>,
     held: Held,
-    /// The names of all topics that it has fetched from, deleted ones too.
+    /// The names of all topics ever fetched from, including deleted ones.
     names: SortedMap<TopicId, TopicName>,
     wants_records: bool,
     /// In `record_limit` mode, the one broker whose fetch may acquire records.
     fetching_from: Option<NodeId>,
     /// The first error of the last synchronous commit.
     commit_error: Option<ErrorCode>,
-    /// What the next poll fails with.
+    /// The error that the next poll returns.
     poll_error: Option<ErrorCode>,
     notices: VecDeque<ShareNotice>,
-    life: Life,
-    /// What the wall clock shows at this input or call.
+    lifecycle: Lifecycle,
+    /// The wall clock time of the current input or call.
     wall: Timestamp,
-    /// When something that waits for nothing but time comes due.
+    /// The next deadline of the consumer's own timers.
     wake: Option<Instant>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Life {
+enum Lifecycle {
     Open,
     Closing { until: Instant },
     Closed,
 }
 
-/// What an unanswered request is for.
+/// The purpose of a request in flight.
 #[derive(Clone, Copy)]
-enum Asked {
+enum PendingRequest {
     Metadata,
     Membership,
     Session(NodeId),
 }
 
 impl ShareConsumer {
-    /// A consumer in `group` that knows the cluster by `bootstrap`.
+    /// Creates a consumer in `group` with the given bootstrap brokers.
     pub fn new(group: GroupId, config: ConsumerConfig, bootstrap: Vec<(NodeId, Endpoint)>, mut rng: Random) -> Self {
-        let retry_backoff = Backoff::of_millis(config.retry_backoff_ms, config.retry_backoff_max_ms);
-        let reconnect = Backoff::of_millis(config.reconnect_backoff_ms, config.reconnect_backoff_max_ms);
+        let retry_backoff = Backoff::from_millis(config.retry_backoff_ms, config.retry_backoff_max_ms);
+        let reconnect = Backoff::from_millis(config.reconnect_backoff_ms, config.reconnect_backoff_max_ms);
         let mut out = Outbox::with_set_up_timeout(
             millis(config.socket_connection_setup_timeout_ms),
             millis(config.socket_connection_setup_timeout_max_ms),
@@ -120,7 +120,7 @@ impl ShareConsumer {
             commit_error: None,
             poll_error: None,
             notices: VecDeque::new(),
-            life: Life::Open,
+            lifecycle: Lifecycle::Open,
             wall: Timestamp::NONE,
             wake: None,
         }
@@ -134,16 +134,16 @@ impl ShareConsumer {
 
     /// Replaces the subscription. The next poll joins the group; an empty subscription leaves it.
     pub fn subscribe(&mut self, now: Now, topics: Vec<TopicName>) {
-        let now = self.note(now);
+        let now = self.record_time(now);
         self.metadata.retain(|name| topics.contains(name));
-        topics.iter().for_each(|name| self.metadata.want(name));
+        topics.iter().for_each(|name| self.metadata.add_topic(name));
         self.membership.subscribe(topics);
         self.pump(now);
     }
 
-    /// Sends the acknowledgements of the last poll, and returns the records that are at hand, or starts to fetch.
+    /// Sends the acknowledgements of the last poll. Returns the buffered records, or starts fetching if there are none.
     pub fn begin_poll(&mut self, now: Now) -> Result<Vec<ShareRecord>, ShareError> {
-        let now = self.note(now);
+        let now = self.record_time(now);
         self.accept_implicitly();
         if !self.held.is_acknowledged() {
             return Err(ShareError::Unacknowledged);
@@ -158,28 +158,29 @@ impl ShareConsumer {
             .is_ok_and(|records| records.is_empty() || self.held.is_renewing())
         {
             self.wants_records = true;
-            self.enqueue(now, acknowledged, Sending::Piggyback);
+            self.enqueue(now, acknowledged, SendMode::Piggyback);
         } else {
-            self.enqueue(now, acknowledged, Sending::Async);
+            self.enqueue(now, acknowledged, SendMode::Async);
         }
         self.pump(now);
         result
     }
 
     /// Whether a poll that is waiting should call [`ShareConsumer::continue_poll`].
-    pub fn has_news(&self) -> bool {
+    pub fn can_continue_poll(&self) -> bool {
         self.held.can_deliver() || self.poll_error.is_some() || self.membership.failure().is_some()
     }
 
     /// The records that have arrived for a poll that is waiting.
     pub fn continue_poll(&mut self, now: Now) -> Result<Vec<ShareRecord>, ShareError> {
-        let now = self.note(now);
+        let now = self.record_time(now);
         let result = self.deliver(now);
         self.pump(now);
         result
     }
 
-    /// Acknowledges a record of the last poll. The next poll or commit sends that; until then it can be changed.
+    /// Acknowledges a record of the last poll. The acknowledgement can be changed until the next poll or commit sends
+    /// it.
     pub fn acknowledge(
         &mut self,
         partition: TopicPartition,
@@ -192,53 +193,53 @@ impl ShareConsumer {
         self.held.acknowledge(partition, offset, kind)
     }
 
-    /// Sends the acknowledgements so far. [`ShareConsumer::commit_result`] tells when they have ended.
+    /// Sends the pending acknowledgements. [`ShareConsumer::commit_result`] gives the result.
     pub fn commit_sync(&mut self, now: Now) {
         self.commit_error = None;
-        self.commit(now, Sending::Sync);
+        self.commit(now, SendMode::Sync);
     }
 
-    /// Sends the acknowledgements so far. Only a notice tells their result.
+    /// Sends the pending acknowledgements. The result arrives only as a notice.
     pub fn commit_async(&mut self, now: Now) {
-        self.commit(now, Sending::Async);
+        self.commit(now, SendMode::Async);
     }
 
-    /// Success or the first error of the last [`ShareConsumer::commit_sync`]; `None` while it is under way.
+    /// The result of the last [`ShareConsumer::commit_sync`]: its first error, or `ErrorCode::None`. `None` while it is
+    /// in progress.
     pub fn commit_result(&self) -> Option<ErrorCode> {
-        let is_under_way = self.sessions.values().any(|session| session.has(Sending::Sync));
+        let is_under_way = self.sessions.values().any(|session| session.has(SendMode::Sync));
         (!is_under_way).then(|| self.commit_error.unwrap_or(ErrorCode::None))
     }
 
-    /// Sends the explicit acknowledgements so far, closes the sessions, which releases all other records, and leaves
-    /// the group. Unlike a poll, it accepts nothing implicitly.
+    /// Sends the pending explicit acknowledgements, closes the sessions (which releases all other records), and leaves
+    /// the group. Unlike a poll, this accepts nothing implicitly.
     pub fn close(&mut self, now: Now) {
-        let now = self.note(now);
-        if self.life == Life::Open {
-            self.life = Life::Closing {
+        let now = self.record_time(now);
+        if self.lifecycle == Lifecycle::Open {
+            self.lifecycle = Lifecycle::Closing {
                 until: now + CLOSE_TIMEOUT,
             };
             let acknowledged = self.held.take_acknowledged();
-            self.enqueue(now, acknowledged, Sending::Piggyback);
+            self.enqueue(now, acknowledged, SendMode::Piggyback);
             self.pump(now);
         }
     }
 
-    /// Whether [`ShareConsumer::close`] has ended.
+    /// Whether [`ShareConsumer::close`] has finished.
     pub fn is_closed(&self) -> bool {
-        self.life == Life::Closed
+        self.lifecycle == Lifecycle::Closed
     }
 
-    /// Whether it has partitions, and a leader has answered a fetch.
+    /// Whether the consumer has partitions, and some leader has responded to a fetch.
     pub fn is_fetching(&self) -> bool {
         !self.membership.assignment.is_empty() && self.sessions.values().any(Session::is_open)
     }
 
-    /// The name of a topic from which it has records.
+    /// The name of a topic that the consumer has fetched from.
     pub fn topic_name(&self, topic: TopicId) -> Option<&TopicName> {
         self.names.get(&topic)
     }
 
-    /// The next notice.
     pub fn next_notice(&mut self) -> Option<ShareNotice> {
         self.notices.pop_front()
     }
@@ -254,16 +255,16 @@ impl ShareConsumer {
         let records = self.held.deliver(self.config.max_poll_records.max(1) as usize);
         if records.is_empty() {
             let gaps = self.held.take_acknowledged();
-            self.enqueue(now, gaps, Sending::Async);
+            self.enqueue(now, gaps, SendMode::Async);
         }
         Ok(records)
     }
 
-    fn commit(&mut self, now: Now, sending: Sending) {
-        let now = self.note(now);
+    fn commit(&mut self, now: Now, mode: SendMode) {
+        let now = self.record_time(now);
         self.accept_implicitly();
         let acknowledged = self.held.take_acknowledged();
-        self.enqueue(now, acknowledged, sending);
+        self.enqueue(now, acknowledged, mode);
         self.pump(now);
     }
 
@@ -273,17 +274,17 @@ impl ShareConsumer {
         }
     }
 
-    fn enqueue(&mut self, now: Instant, acknowledged: SortedMap<Source, Acknowledgements>, sending: Sending) {
+    fn enqueue(&mut self, now: Instant, acknowledged: SortedMap<Source, Acknowledgements>, mode: SendMode) {
         let deadline = now + millis(self.config.default_api_timeout_ms);
         for ((leader, partition), acknowledgements) in acknowledged {
             if !acknowledgements.records.is_empty() {
                 self.notices
                     .push_back(ShareNotice::Acknowledged(partition, acknowledgements.offsets()));
             }
-            let pending = Pending {
+            let pending = PendingAcks {
                 partition,
                 acknowledgements,
-                sending,
+                mode,
                 deadline,
                 failures: 0,
             };
@@ -291,10 +292,10 @@ impl ShareConsumer {
         }
     }
 
-    fn complete(&mut self, pending: &Pending, error: ErrorCode) {
+    fn complete(&mut self, pending: &PendingAcks, error: ErrorCode) {
         self.held
             .completed(pending.partition, &pending.acknowledgements, error.is_ok());
-        if pending.sending == Sending::Sync && !error.is_ok() {
+        if pending.mode == SendMode::Sync && !error.is_ok() {
             self.commit_error.get_or_insert(error);
         }
         let offsets = pending.acknowledgements.offsets();
@@ -304,8 +305,8 @@ impl ShareConsumer {
         }
     }
 
-    /// Keeps the wall clock's time for all that this input or call leads to, and returns the monotonic clock's.
-    fn note(&mut self, now: Now) -> Instant {
+    /// Records the wall clock time for the current input or call, and returns the monotonic time.
+    fn record_time(&mut self, now: Now) -> Instant {
         self.wall = now.wall;
         now.monotonic
     }
@@ -316,13 +317,13 @@ impl Machine for ShareConsumer {
         if self.is_closed() {
             return;
         }
-        let now = self.note(now);
+        let now = self.record_time(now);
         match input {
             Input::Response { connection, id, body } => {
                 if let Some(peer) = self.out.peer(connection)
-                    && let Some((asked, body)) = self.network.answered(now, peer, id, body)
+                    && let Some((purpose, body)) = self.network.on_response(now, peer, id, body)
                 {
-                    self.replied(now, asked, Reply::Answer(body));
+                    self.on_reply(now, purpose, Reply::Response(body));
                 }
             }
             Input::Connected { connection } => {
@@ -352,10 +353,11 @@ impl Machine for ShareConsumer {
         if self.is_closed() {
             return None;
         }
-        let own = earliest([self.wake, self.network.deadline(), self.out.deadline()]);
+        let timers = earliest([self.wake, self.network.deadline(), self.out.deadline()]);
         earliest([
-            own,
-            self.metadata.asks_at(&self.network, self.metadata.refresh_at(), own),
+            timers,
+            self.metadata
+                .next_request_at(&self.network, self.metadata.refresh_at(), timers),
         ])
     }
 }

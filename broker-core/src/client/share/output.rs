@@ -1,4 +1,4 @@
-//! What the application gets from a share consumer: records, notices and errors.
+//! A share consumer's output to the application: records, notices and errors.
 
 use alloc::vec::Vec;
 
@@ -9,22 +9,21 @@ use crate::types::{Offset, TopicPartition};
 /// A record that the consumer has acquired.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ShareRecord {
-    /// The record.
     pub record: ConsumerRecord,
-    /// How often the leader has delivered it, from 1.
+    /// The number of times that the leader has delivered the record, counting from 1.
     pub delivery_count: u16,
     /// Whether an earlier poll has returned this delivery, and its lock was renewed since.
     pub is_renewed: bool,
 }
 
-/// Something that the application may want to know.
+/// An event that the consumer reports to the application.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ShareNotice {
-    /// These acknowledgements are final, and wait for a request.
+    /// These acknowledgements are final, and are waiting to be sent.
     Acknowledged(TopicPartition, Vec<(Offset, AcknowledgeType)>),
-    /// These acknowledgements have ended (Kafka's `AcknowledgementCommitCallback`).
+    /// These acknowledgements have succeeded or failed (Kafka's `AcknowledgementCommitCallback`).
     Completed(TopicPartition, Vec<(Offset, AcknowledgeType)>, ErrorCode),
-    /// The group has refused the member for good.
+    /// The group has permanently rejected the member.
     GroupFailed(ErrorCode),
 }
 
@@ -44,10 +43,10 @@ pub enum ShareError {
     /// The record is not from the last poll, or its acknowledgement has been committed.
     #[error("the record is not from the last poll, or its acknowledgement has been committed")]
     NotHeld,
-    /// A broker returned an error that the consumer does not hide. The next poll tries again.
+    /// A broker returned an error that the consumer does not handle itself. The next poll tries again.
     #[error("a broker returned {0:?}")]
     Broker(ErrorCode),
-    /// The group has refused the member for good, so every further poll fails too.
+    /// The group has permanently rejected the member, so every further poll fails too.
     #[error("the consumer cannot join its share group: {0:?}")]
     Group(ErrorCode),
 }

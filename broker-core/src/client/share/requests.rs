@@ -3,8 +3,8 @@
 use alloc::vec::Vec;
 use core::mem;
 
-use super::session::{Pending, Sending, Session};
-use super::{Asked, Life, ShareConsumer};
+use super::session::{PendingAcks, SendMode, Session};
+use super::{Lifecycle, PendingRequest, ShareConsumer};
 use crate::client::network::Peer;
 use crate::config::{AcquireMode, wire_millis};
 use crate::machine::{Channel, Instant, earliest};
@@ -31,23 +31,23 @@ impl ShareConsumer {
             self.fail_unsendable(node);
             self.send_acknowledgements(now, node);
         }
-        let is_committing = |session: &Session| session.has(Sending::Async) || session.has(Sending::Sync);
-        if self.life == Life::Open && self.wants_records && !self.sessions.values().any(is_committing) {
+        let is_committing = |session: &Session| session.has(SendMode::Async) || session.has(SendMode::Sync);
+        if self.lifecycle == Lifecycle::Open && self.wants_records && !self.sessions.values().any(is_committing) {
             self.send_fetches(now);
         }
         let has_sessions = self
             .sessions
             .values()
             .any(|session| session.is_open() || session.in_flight.is_some());
-        if self.life != Life::Open && !has_sessions {
+        if self.lifecycle != Lifecycle::Open && !has_sessions {
             self.membership.leave();
         }
         self.send_heartbeat(now);
-        self.ask_for_metadata(now);
-        if let Life::Closing { until } = self.life
+        self.send_metadata_request(now);
+        if let Lifecycle::Closing { until } = self.lifecycle
             && (self.is_due(now, until) || !has_sessions && !self.membership.is_leaving())
         {
-            self.life = Life::Closed;
+            self.lifecycle = Lifecycle::Closed;
             for session in mem::take(&mut self.sessions).into_values() {
                 for pending in session.in_flight.iter().flatten().chain(&session.waiting) {
                     self.complete(pending, ErrorCode::RequestTimedOut);
@@ -56,7 +56,7 @@ impl ShareConsumer {
         }
     }
 
-    /// Whether `due` has come. If not, the consumer wakes then.
+    /// Whether `due` has been reached. If not, schedules a wake-up for it.
     fn is_due(&mut self, now: Instant, due: Instant) -> bool {
         if due > now {
             self.wake = earliest([self.wake, Some(due)]);
@@ -76,16 +76,16 @@ impl ShareConsumer {
         session.in_flight.is_none() && self.is_due(now, retry_at) && self.can_send(now, (node, Channel::Client))
     }
 
-    fn send(&mut self, now: Instant, peer: Peer, request: Request, asked: Asked) {
-        self.network.request(&mut context!(self, now), peer, request, asked);
+    fn send(&mut self, now: Instant, peer: Peer, request: Request, purpose: PendingRequest) {
+        self.network.request(&mut context!(self, now), peer, request, purpose);
     }
 
-    fn ask_for_metadata(&mut self, now: Instant) {
+    fn send_metadata_request(&mut self, now: Instant) {
         if self.metadata.refresh_at().is_some_and(|due| due <= now)
             && let Some(node) = self.metadata.any_broker(&mut context!(self, now), &mut self.network)
         {
             let request = self.metadata.request();
-            self.send(now, (node, Channel::Client), request.into(), Asked::Metadata);
+            self.send(now, (node, Channel::Client), request.into(), PendingRequest::Metadata);
         }
     }
 
@@ -96,27 +96,32 @@ impl ShareConsumer {
         if let Some(node) = self.membership.coordinator {
             if self.can_send(now, (node, Channel::Coordinator)) {
                 let request = self.membership.heartbeat(self.config.client_rack.as_deref());
-                self.send(now, (node, Channel::Coordinator), request.into(), Asked::Membership);
+                self.send(
+                    now,
+                    (node, Channel::Coordinator),
+                    request.into(),
+                    PendingRequest::Membership,
+                );
             }
         } else if let Some(node) = self.metadata.any_broker(&mut context!(self, now), &mut self.network) {
             self.membership.begin_lookup();
             let request = FindCoordinatorRequest::of_group(self.membership.group.clone());
-            self.send(now, (node, Channel::Client), request.into(), Asked::Membership);
+            self.send(now, (node, Channel::Client), request.into(), PendingRequest::Membership);
         } else {
-            self.wake = earliest([self.wake, self.metadata.asks_at(&self.network, Some(now), None)]);
+            self.wake = earliest([self.wake, self.metadata.next_request_at(&self.network, Some(now), None)]);
         }
     }
 
-    /// Fails the acknowledgements whose locks have ended with their session or their leader.
+    /// Fails the acknowledgements whose locks were lost with their session or in a leader change.
     fn fail_unsendable(&mut self, node: NodeId) {
         let session = self.sessions.entry(node).or_default();
-        let is_unsendable = |pending: &mut Pending| {
+        let is_unsendable = |pending: &mut PendingAcks| {
             let has_moved = self
                 .metadata
                 .leader(pending.partition)
                 .is_some_and(|(leader, _)| leader != node);
             // Java commits only for partitions that are still in the session.
-            has_moved || pending.sending != Sending::Piggyback && !session.partitions.contains(&pending.partition)
+            has_moved || pending.mode != SendMode::Piggyback && !session.partitions.contains(&pending.partition)
         };
         let (failed, error) = if session.is_open() {
             (
@@ -134,10 +139,10 @@ impl ShareConsumer {
     /// Sends the next commit, or closes the session once there is none.
     fn send_acknowledgements(&mut self, now: Instant, node: NodeId) {
         let session = self.sessions.entry(node).or_default();
-        let commit = [Sending::Async, Sending::Sync]
+        let commit = [SendMode::Async, SendMode::Sync]
             .into_iter()
-            .find(|sending| session.has(*sending));
-        let is_needed = session.is_open() && (commit.is_some() || self.life != Life::Open);
+            .find(|mode| session.has(*mode));
+        let is_needed = session.is_open() && (commit.is_some() || self.lifecycle != Lifecycle::Open);
         if !is_needed || !self.can_use_session(now, node) {
             return;
         }
@@ -145,7 +150,7 @@ impl ShareConsumer {
         if commit.is_none() {
             session.epoch = ShareSessionEpoch::FINAL;
         }
-        let (partitions, is_renew_ack) = session.begin_request(commit.unwrap_or(Sending::Piggyback));
+        let (partitions, is_renew_ack) = session.begin_request(commit.unwrap_or(SendMode::Piggyback));
         let request = ShareAcknowledgeRequest {
             group: self.membership.group.clone(),
             member: self.membership.id.clone(),
@@ -153,11 +158,16 @@ impl ShareConsumer {
             is_renew_ack,
             partitions,
         };
-        self.send(now, (node, Channel::Client), request.into(), Asked::Session(node));
+        self.send(
+            now,
+            (node, Channel::Client),
+            request.into(),
+            PendingRequest::Session(node),
+        );
     }
 
     fn send_fetches(&mut self, now: Instant) {
-        let mut wanted: SortedMap<NodeId, SortedSet<TopicPartition>> =
+        let mut requested: SortedMap<NodeId, SortedSet<TopicPartition>> =
             self.sessions.keys().map(|node| (*node, SortedSet::new())).collect();
         let mut chosen = None;
         let is_limited = self.config.share_acquire_mode == AcquireMode::RecordLimit;
@@ -167,7 +177,7 @@ impl ShareConsumer {
                 self.metadata.request_update();
                 continue;
             };
-            wanted.entry(leader).or_default().insert(partition);
+            requested.entry(leader).or_default().insert(partition);
             if is_limited && self.fetching_from.is_none() && self.can_use_session(now, leader) {
                 self.fetching_from = Some(leader);
                 chosen = Some(index);
@@ -176,22 +186,27 @@ impl ShareConsumer {
         if let Some(index) = chosen {
             self.membership.assignment[index..].rotate_left(1);
         }
-        for (node, partitions) in wanted {
+        for (node, partitions) in requested {
             let may_acquire = !partitions.is_empty() && (!is_limited || self.fetching_from == Some(node));
             let session = self.sessions.entry(node).or_default();
             let is_needed = may_acquire || !session.waiting.is_empty() || session.partitions != partitions;
             if is_needed && self.can_use_session(now, node) {
                 let request = self.fetch(node, partitions, may_acquire);
-                self.send(now, (node, Channel::Client), request.into(), Asked::Session(node));
+                self.send(
+                    now,
+                    (node, Channel::Client),
+                    request.into(),
+                    PendingRequest::Session(node),
+                );
             }
         }
     }
 
-    fn fetch(&mut self, node: NodeId, wanted: SortedSet<TopicPartition>, may_acquire: bool) -> ShareFetchRequest {
+    fn fetch(&mut self, node: NodeId, requested: SortedSet<TopicPartition>, may_acquire: bool) -> ShareFetchRequest {
         let session = self.sessions.entry(node).or_default();
-        let (acknowledged, is_renew_ack) = session.begin_request(Sending::Piggyback);
+        let (acknowledged, is_renew_ack) = session.begin_request(SendMode::Piggyback);
         let mut partitions: SortedMap<_, _> = acknowledged.into_iter().collect();
-        for added in wanted.difference(&session.partitions) {
+        for added in requested.difference(&session.partitions) {
             partitions.entry(*added).or_default();
             if let Some(name) = self.metadata.name(added.topic) {
                 self.names.insert(added.topic, name.clone());
@@ -199,8 +214,8 @@ impl ShareConsumer {
         }
         // An acknowledgement adds its partition to the session, unless the request also forgets it.
         let known: SortedSet<TopicPartition> = session.partitions.iter().chain(partitions.keys()).copied().collect();
-        let forgotten = known.difference(&wanted).copied().collect();
-        session.partitions = wanted;
+        let forgotten = known.difference(&requested).copied().collect();
+        session.partitions = requested;
         let limit = |setting: u32| if may_acquire && !is_renew_ack { setting } else { 0 };
         ShareFetchRequest {
             group: self.membership.group.clone(),

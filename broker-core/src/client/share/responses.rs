@@ -1,18 +1,18 @@
-//! What a share consumer does with the responses to its requests.
+//! Handles the responses to a share consumer's requests.
 
 use super::output::ShareNotice;
-use super::session::Sending;
-use super::{Asked, ShareConsumer};
+use super::session::SendMode;
+use super::{PendingRequest, ShareConsumer};
 use crate::client::network::{Lost, Reply};
 use crate::machine::{Channel, Instant};
 use crate::protocol::{ErrorCode, FindCoordinatorResponse, Response, ShareAcknowledgeResponse, ShareFetchResponse};
 use crate::types::{LeaderIdAndEpoch, Listener, NodeId, TopicPartition};
 
 impl ShareConsumer {
-    pub(super) fn connection_lost(&mut self, now: Instant, lost: Lost<Asked>) {
+    pub(super) fn connection_lost(&mut self, now: Instant, lost: Lost<PendingRequest>) {
         self.metadata.request_update();
-        for asked in lost.requests {
-            self.replied(now, asked, Reply::Lost(lost.error));
+        for purpose in lost.requests {
+            self.on_reply(now, purpose, Reply::Lost(lost.error));
         }
         let (node, channel) = lost.peer;
         if channel == Channel::Coordinator {
@@ -22,21 +22,21 @@ impl ShareConsumer {
         }
     }
 
-    pub(super) fn replied(&mut self, now: Instant, asked: Asked, reply: Reply) {
-        match (asked, reply) {
-            (Asked::Metadata, Reply::Answer(Response::Metadata(response))) => {
+    pub(super) fn on_reply(&mut self, now: Instant, purpose: PendingRequest, reply: Reply) {
+        match (purpose, reply) {
+            (PendingRequest::Metadata, Reply::Response(Response::Metadata(response))) => {
                 let mut errors = response.topics.iter().map(|topic| topic.error);
                 self.poll_error = self.poll_error.or(errors.find(|error| fails_poll(*error)));
                 self.metadata.update(&mut context!(self, now), response);
             }
-            (Asked::Metadata, _) => self.metadata.failed(&mut context!(self, now)),
-            (Asked::Membership, reply) => self.membership_replied(now, reply),
-            (Asked::Session(node), reply) => {
+            (PendingRequest::Metadata, _) => self.metadata.failed(&mut context!(self, now)),
+            (PendingRequest::Membership, reply) => self.membership_replied(now, reply),
+            (PendingRequest::Session(node), reply) => {
                 self.fetching_from.take_if(|chosen| *chosen == node);
                 match reply {
-                    Reply::Answer(Response::ShareFetch(response)) => self.fetched(now, node, response),
-                    Reply::Answer(Response::ShareAcknowledge(response)) => self.acknowledged(now, node, &response),
-                    Reply::Answer(_) => self.session_failed(node, ErrorCode::UnknownServerError),
+                    Reply::Response(Response::ShareFetch(response)) => self.fetched(now, node, response),
+                    Reply::Response(Response::ShareAcknowledge(response)) => self.acknowledged(now, node, &response),
+                    Reply::Response(_) => self.session_failed(node, ErrorCode::UnknownServerError),
                     Reply::Lost(error) => self.session_failed(node, error),
                 }
             }
@@ -45,17 +45,17 @@ impl ShareConsumer {
 
     fn membership_replied(&mut self, now: Instant, reply: Reply) {
         let error = match reply {
-            Reply::Answer(Response::ShareGroupHeartbeat(response)) if response.error.is_ok() => {
+            Reply::Response(Response::ShareGroupHeartbeat(response)) if response.error.is_ok() => {
                 return self.membership.succeeded(now, response);
             }
-            Reply::Answer(Response::FindCoordinator(FindCoordinatorResponse {
+            Reply::Response(Response::FindCoordinator(FindCoordinatorResponse {
                 error: ErrorCode::None,
                 coordinator: Some((node, endpoint)),
             })) => {
                 self.out.learn(node, Listener::Broker, endpoint);
                 return self.membership.found(node);
             }
-            Reply::Answer(response) => response
+            Reply::Response(response) => response
                 .errors()
                 .first()
                 .copied()
@@ -103,7 +103,7 @@ impl ShareConsumer {
                 }
             }
         }
-        // Java fetches again at once, which would only fill a trial with errors.
+        // Back off, although Java fetches again at once: that would only fill a trial with errors.
         if has_failed && self.wants_records {
             self.sessions.entry(node).or_default().retry_at = now + self.retry_backoff.initial;
         }
@@ -119,7 +119,7 @@ impl ShareConsumer {
             if has_moved(error) {
                 self.follow_leader(pending.partition, result.and_then(|result| result.current_leader));
                 self.complete(&pending, error);
-            } else if !error.is_retriable() || pending.sending == Sending::Piggyback {
+            } else if !error.is_retriable() || pending.mode == SendMode::Piggyback {
                 self.complete(&pending, error);
             } else if now >= pending.deadline {
                 self.complete(&pending, ErrorCode::RequestTimedOut);
@@ -140,7 +140,7 @@ impl ShareConsumer {
     }
 }
 
-/// The result of a partition's acknowledgements, given the error of the response and that of the partition.
+/// The result of a partition's acknowledgements, given the response's top-level error and the partition's error.
 fn outcome(response: ErrorCode, partition: Option<ErrorCode>) -> ErrorCode {
     if response.is_ok() {
         partition.unwrap_or(ErrorCode::InvalidRecordState)
@@ -171,7 +171,7 @@ fn fails_poll(error: ErrorCode) -> bool {
 #[cfg(test)]
 mod tests {
     use super::super::acknowledgements::Acknowledgements;
-    use super::super::session::Pending;
+    use super::super::session::PendingAcks;
     use super::*;
     use crate::config::ConsumerConfig;
     use crate::random::Random;
@@ -182,10 +182,10 @@ mod tests {
         let broker = NodeId(1);
         let rng = Random::new(1, "consumer");
         let mut consumer = ShareConsumer::new("crew".into(), ConsumerConfig::default(), [].into(), rng);
-        consumer.sessions.entry(broker).or_default().enqueue(Pending {
+        consumer.sessions.entry(broker).or_default().enqueue(PendingAcks {
             partition: TopicPartition::new(TopicId(100), 0),
             acknowledgements: Acknowledgements::default(),
-            sending: Sending::Sync,
+            mode: SendMode::Sync,
             deadline: Instant(10),
             failures: 0,
         });
@@ -199,7 +199,7 @@ mod tests {
                 .sessions
                 .entry(broker)
                 .or_default()
-                .begin_request(Sending::Sync);
+                .begin_request(SendMode::Sync);
             consumer.acknowledged(Instant(now), broker, &response);
             assert_eq!(consumer.commit_result(), result);
         }

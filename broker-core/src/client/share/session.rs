@@ -13,19 +13,20 @@ pub(super) struct Session {
     pub epoch: ShareSessionEpoch,
     /// The partitions that the broker has in the session.
     pub partitions: SortedSet<TopicPartition>,
-    /// Oldest first. Invariant: at most one for each partition and [`Sending`], apart from retries.
-    pub waiting: Vec<Pending>,
-    /// The acknowledgements of the one request in flight, if there is such a request.
-    pub in_flight: Option<Vec<Pending>>,
-    /// Nothing is sent before.
+    /// Unsent acknowledgements, oldest first. Invariant: at most one entry per partition and [`SendMode`], apart from
+    /// retries.
+    pub waiting: Vec<PendingAcks>,
+    /// The acknowledgements in the request in flight. `None` if no request is in flight.
+    pub in_flight: Option<Vec<PendingAcks>>,
+    /// The earliest time for the next request.
     pub retry_at: Instant,
 }
 
-/// Acknowledgements that have not ended.
-pub(super) struct Pending {
+/// One partition's acknowledgements that have no result yet.
+pub(super) struct PendingAcks {
     pub partition: TopicPartition,
     pub acknowledgements: Acknowledgements,
-    pub sending: Sending,
+    pub mode: SendMode,
     /// A commit is not retried after this time.
     pub deadline: Instant,
     pub failures: u32,
@@ -33,7 +34,7 @@ pub(super) struct Pending {
 
 /// How acknowledgements reach the broker.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Sending {
+pub(super) enum SendMode {
     /// With the next fetch, or the request that closes the session.
     Piggyback,
     Async,
@@ -62,24 +63,24 @@ impl Session {
         self.partitions.clear();
     }
 
-    pub fn enqueue(&mut self, new: Pending) {
-        let is_alike = |old: &&mut Pending| old.partition == new.partition && old.sending == new.sending;
+    pub fn enqueue(&mut self, new: PendingAcks) {
+        let is_alike = |old: &&mut PendingAcks| old.partition == new.partition && old.mode == new.mode;
         match self.waiting.iter_mut().find(is_alike) {
             Some(old) => old.acknowledgements.merge(new.acknowledgements),
             None => self.waiting.push(new),
         }
     }
 
-    pub fn has(&self, sending: Sending) -> bool {
+    pub fn has(&self, mode: SendMode) -> bool {
         let mut all = self.waiting.iter().chain(self.in_flight.iter().flatten());
-        all.any(|pending| pending.sending == sending)
+        all.any(|pending| pending.mode == mode)
     }
 
-    /// Puts a request in flight, with the oldest such acknowledgements of each partition. Returns them, and whether
-    /// they renew a lock.
-    pub fn begin_request(&mut self, sending: Sending) -> (Vec<(TopicPartition, Vec<AcknowledgementBatch>)>, bool) {
+    /// Starts a request with each partition's oldest acknowledgements of this mode. Returns their batches, and whether
+    /// any renews a lock.
+    pub fn begin_request(&mut self, mode: SendMode) -> (Vec<(TopicPartition, Vec<AcknowledgementBatch>)>, bool) {
         let mut seen = SortedSet::new();
-        let is_next = |pending: &mut Pending| pending.sending == sending && seen.insert(pending.partition);
+        let is_next = |pending: &mut PendingAcks| pending.mode == mode && seen.insert(pending.partition);
         let sent = self.in_flight.insert(self.waiting.extract_if(.., is_next).collect());
         let batches = sent
             .iter()
@@ -90,8 +91,8 @@ impl Session {
         )
     }
 
-    /// The request in flight has ended with this top-level error. Returns its acknowledgements.
-    pub fn end_request(&mut self, error: ErrorCode) -> Vec<Pending> {
+    /// Finishes the request in flight, given its top-level error, and returns its acknowledgements.
+    pub fn end_request(&mut self, error: ErrorCode) -> Vec<PendingAcks> {
         let is_gone = matches!(
             error,
             ErrorCode::ShareSessionNotFound | ErrorCode::InvalidShareSessionEpoch | ErrorCode::ShareSessionLimitReached

@@ -1,4 +1,4 @@
-//! The controller over a quorum of one: requests go in, and what leaves is seen only once the disk has answered.
+//! Tests of the controller on a single-node quorum. Responses appear only after the disk operations complete.
 
 mod alter_partition;
 mod brokers;
@@ -23,40 +23,40 @@ use crate::protocol::{
     BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerRegistrationRequest, BrokerRegistrationResponse,
     CreateTopicsRequest, ErrorCode, NewTopic, Request, Response,
 };
-use crate::quorum::{Quorum, QuorumFact};
+use crate::quorum::{Quorum, QuorumEvent};
 use crate::random::Random;
 use crate::types::{
     BrokerEpoch, DirectoryId, Listeners, NodeId, Offset, ReplicaKey, TopicId, TopicName, TopicPartition,
 };
 
-/// A controller with its quorum, the image of what is committed, and a disk that answers at once or on demand.
-struct Cell {
+/// A controller with its quorum, the committed image, and a disk that completes operations at once or on demand.
+struct Bench {
     now: Instant,
     quorum: Quorum,
     controller: Controller,
     committed: ClusterImage,
     out: Outbox,
     rng: Random,
-    disk_answers: bool,
+    disk_responds: bool,
     waiting: Vec<(OpId, FileName)>,
-    answers: Vec<(RequestId, Response)>,
+    responses: Vec<(RequestId, Response)>,
     requests: u64,
     /// Batches of records as they were committed.
     decisions: Vec<Vec<MetadataRecord>>,
 }
 
-impl Cell {
+impl Bench {
     /// An active controller of an empty cluster, at second 1.
-    fn active() -> Cell {
-        let mut cell = Cell::waiting();
-        cell.disk_answers = true;
-        cell.answer_disk();
-        assert!(cell.controller.deadline().is_some(), "it is active");
-        cell
+    fn active() -> Bench {
+        let mut bench = Bench::waiting();
+        bench.disk_responds = true;
+        bench.complete_disk_ops();
+        assert!(bench.controller.deadline().is_some(), "it is active");
+        bench
     }
 
-    /// A leader whose disk has not answered yet.
-    fn waiting() -> Cell {
+    /// A quorum leader whose first disk operations have not completed yet.
+    fn waiting() -> Bench {
         let config = BrokerConfig {
             controller_quorum_append_linger_ms: 0,
             ..BrokerConfig::default()
@@ -82,21 +82,21 @@ impl Cell {
             &Bytes::new(),
             log,
         );
-        let mut cell = Cell {
+        let mut bench = Bench {
             now,
             quorum: quorum.expect("an empty state is intact"),
             controller: Controller::new(&config, Quirks::NONE),
             committed: ClusterImage::default(),
             out,
             rng,
-            disk_answers: false,
+            disk_responds: false,
             waiting: Vec::new(),
-            answers: Vec::new(),
+            responses: Vec::new(),
             requests: 0,
             decisions: Vec::new(),
         };
-        cell.pump();
-        cell
+        bench.pump();
+        bench
     }
 
     fn with<R>(&mut self, call: impl FnOnce(&mut Controller, &mut Quorum, &mut Context<'_>) -> R) -> R {
@@ -110,7 +110,7 @@ impl Cell {
         loop {
             while let Some(output) = self.out.poll() {
                 match output {
-                    Output::Response { to, body } => self.answers.push((to.id, body)),
+                    Output::Response { to, body } => self.responses.push((to.id, body)),
                     Output::Disk { op, what } => match what {
                         DiskOp::Sync { file } | DiskOp::Replace { file, .. } => self.waiting.push((op, file)),
                         DiskOp::Write { .. } => {}
@@ -121,16 +121,16 @@ impl Cell {
                 }
             }
             let mut ctx = Context::new(Now::at(self.now), &mut self.rng, &mut self.out);
-            if self.disk_answers && !self.waiting.is_empty() {
+            if self.disk_responds && !self.waiting.is_empty() {
                 let (op, file) = self.waiting.remove(0);
-                let answer = Ok(DiskReply::Done);
-                self.quorum.on_disk(&mut ctx, op, file, &answer).expect("a good disk");
+                let reply = Ok(DiskReply::Done);
+                self.quorum.on_disk(&mut ctx, op, file, &reply).expect("a good disk");
                 continue;
             }
-            let Some(fact) = self.quorum.next_fact() else {
+            let Some(event) = self.quorum.next_event() else {
                 return;
             };
-            if let QuorumFact::Committed { entries, .. } = &fact {
+            if let QuorumEvent::Committed { entries, .. } = &event {
                 let records = entries.iter().map(|(offset, value)| {
                     let record = MetadataRecord::decode(value).expect("the controller's own");
                     self.committed.replay(*offset, &record).unwrap();
@@ -139,14 +139,14 @@ impl Cell {
                 self.decisions.push(records.collect());
             }
             self.controller
-                .on_quorum(&mut ctx, &mut self.quorum, &self.committed, &fact);
+                .on_quorum(&mut ctx, &mut self.quorum, &self.committed, &event);
         }
     }
 
-    fn answer_disk(&mut self) {
-        let disk_answers = core::mem::replace(&mut self.disk_answers, true);
+    fn complete_disk_ops(&mut self) {
+        let disk_responds = core::mem::replace(&mut self.disk_responds, true);
         self.pump();
-        self.disk_answers = disk_answers;
+        self.disk_responds = disk_responds;
     }
 
     fn send(&mut self, body: impl Into<Request>) -> RequestId {
@@ -162,17 +162,17 @@ impl Cell {
         id
     }
 
-    fn take_answer(&mut self, id: RequestId) -> Option<Response> {
-        let position = self.answers.iter().position(|(answered, _)| *answered == id)?;
-        Some(self.answers.remove(position).1)
+    fn take_response(&mut self, id: RequestId) -> Option<Response> {
+        let position = self.responses.iter().position(|(responded, _)| *responded == id)?;
+        Some(self.responses.remove(position).1)
     }
 
-    fn ask(&mut self, body: impl Into<Request>) -> Response {
+    fn call(&mut self, body: impl Into<Request>) -> Response {
         let id = self.send(body);
-        self.take_answer(id).expect("an answer at once")
+        self.take_response(id).expect("an answer at once")
     }
 
-    /// Time passes, and what is due at the very end of it happens.
+    /// Advances the clock, running the tasks that fall due, including at the very end of `time`.
     fn pass(&mut self, time: Duration) {
         let end = self.now + time;
         while let Some(at) = self.controller.deadline().filter(|at| *at <= end) {
@@ -183,7 +183,7 @@ impl Cell {
         self.now = end;
     }
 
-    /// Time passes until every broker but `alive` is fenced.
+    /// Advances the clock until every broker except `alive` is fenced.
     fn only_alive(&mut self, alive: &[u32]) {
         for _ in 0..3 {
             self.pass(4 * SECOND);
@@ -197,11 +197,11 @@ impl Cell {
     fn fail_over(&mut self) {
         let (end, image) = (self.quorum.high_watermark(), self.committed.clone());
         self.with(|controller, quorum, ctx| {
-            controller.on_quorum(ctx, quorum, &image, &QuorumFact::LostLeadership);
+            controller.on_quorum(ctx, quorum, &image, &QuorumEvent::LostLeadership);
             assert_eq!(controller.deadline(), None);
             let (epoch, entries) = (quorum.epoch(), Vec::new());
-            controller.on_quorum(ctx, quorum, &image, &QuorumFact::BecameLeader { epoch });
-            controller.on_quorum(ctx, quorum, &image, &QuorumFact::Committed { entries, end });
+            controller.on_quorum(ctx, quorum, &image, &QuorumEvent::BecameLeader { epoch });
+            controller.on_quorum(ctx, quorum, &image, &QuorumEvent::Committed { entries, end });
         });
     }
 
@@ -224,7 +224,7 @@ impl Cell {
             previous_broker_epoch,
             rack: None,
         };
-        match self.ask(request) {
+        match self.call(request) {
             Response::BrokerRegistration(body) => body,
             other => panic!("{other:?}"),
         }
@@ -247,7 +247,7 @@ impl Cell {
     }
 
     fn heartbeat_with(&mut self, request: BrokerHeartbeatRequest) -> BrokerHeartbeatResponse {
-        match self.ask(request) {
+        match self.call(request) {
             Response::BrokerHeartbeat(body) => body,
             other => panic!("{other:?}"),
         }
@@ -278,7 +278,7 @@ impl Cell {
             assignments: Vec::new(),
             overrides: Vec::new(),
         };
-        match self.ask(CreateTopicsRequest {
+        match self.call(CreateTopicsRequest {
             topics: [topic].into(),
             validate_only: false,
         }) {
@@ -310,8 +310,7 @@ impl Cell {
         self.committed.partition(partition).expect("a partition")
     }
 
-    /// Leader, ISR, leader epoch and partition epoch.
-    /// The id of a topic that was created.
+    /// The id of an existing topic.
     fn topic(&self, name: &str) -> TopicId {
         self.committed.topic_ids[&TopicName::from(name)]
     }

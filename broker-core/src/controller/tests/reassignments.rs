@@ -1,4 +1,4 @@
-//! Reassignments start, change, complete and are cancelled, and brokers are unregistered.
+//! Tests of starting, changing, completing and cancelling reassignments, and of unregistering brokers.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -15,13 +15,13 @@ fn numbers(digits: &str) -> Vec<u32> {
     digits.chars().filter_map(|digit| digit.to_digit(10)).collect()
 }
 
-impl Cell {
-    /// Takes one step: `move BROKERS`, `resize BROKERS` (refused if it is one), `cancel`, `isr BROKERS`, `alive BROKERS`
-    /// or `unregister BROKER`.
+impl Bench {
+    /// Runs one step: `move BROKERS`, `resize BROKERS` (a move that may not change the replication factor), `cancel`,
+    /// `isr BROKERS`, `alive BROKERS` or `unregister BROKER`.
     fn operate(&mut self, partition: TopicPartition, step: &str) -> ErrorCode {
-        let (verb, brokers) = step.split_once(' ').unwrap_or((step, ""));
+        let (action, brokers) = step.split_once(' ').unwrap_or((step, ""));
         let brokers = numbers(brokers);
-        let response = match verb {
+        let response = match action {
             "isr" => {
                 let (leader, _, leader_epoch, partition_epoch) = self.state(partition);
                 return propose(
@@ -37,21 +37,21 @@ impl Cell {
                 self.only_alive(&brokers);
                 return ErrorCode::None;
             }
-            "unregister" => self.ask(UnregisterBrokerRequest {
+            "unregister" => self.call(UnregisterBrokerRequest {
                 broker: NodeId(brokers[0]),
             }),
-            _ => self.ask(AlterPartitionReassignmentsRequest {
-                partitions: [(partition, (verb != "cancel").then(|| nodes(&brokers)))].into(),
-                allow_replication_factor_change: verb != "resize",
+            _ => self.call(AlterPartitionReassignmentsRequest {
+                partitions: [(partition, (action != "cancel").then(|| nodes(&brokers)))].into(),
+                allow_replication_factor_change: action != "resize",
             }),
         };
         response.errors().pop().unwrap_or(ErrorCode::None)
     }
 
-    /// Replicas with the listed reassignment, ISR and ELR, and leader with its epoch.
+    /// Formats the partition as `replicas+adding-removing isr/elr leader@epoch`.
     fn placement(&mut self, partition: TopicPartition) -> String {
         let Response::ListPartitionReassignments(listed) =
-            self.ask(ListPartitionReassignmentsRequest { partitions: None })
+            self.call(ListPartitionReassignmentsRequest { partitions: None })
         else {
             panic!("another response")
         };
@@ -69,7 +69,8 @@ impl Cell {
     }
 }
 
-/// Steps | the last one's error | the result | what the row shows. The partition starts on brokers 1 and 2 of five.
+/// Steps | the last step's error | the resulting placement | what the row shows. The partition starts on brokers 1 and
+/// 2 of five.
 const MOVES: &str = "
     move 13                        | None                     | 132+3-2 12/ 1@0  | the replicas become the union
     move 13, isr 123               | None                     | 13 13/ 1@1       | a removal starts a new leader epoch
@@ -105,14 +106,17 @@ fn reassignments_follow_the_table() {
     };
     for row in MOVES.trim().lines() {
         let cells: Vec<&str> = row.split('|').map(str::trim).collect();
-        let mut cell = Cell::active();
-        cell.join(&[1, 2]);
-        let partition = cell.create_configured(&[1, 2], &config);
-        cell.join(&[3, 4, 5]);
-        let errors: Vec<ErrorCode> = cells[0].split(", ").map(|step| cell.operate(partition, step)).collect();
+        let mut bench = Bench::active();
+        bench.join(&[1, 2]);
+        let partition = bench.create_configured(&[1, 2], &config);
+        bench.join(&[3, 4, 5]);
+        let errors: Vec<ErrorCode> = cells[0]
+            .split(", ")
+            .map(|step| bench.operate(partition, step))
+            .collect();
         let (last, earlier) = errors.split_last().unwrap();
         assert!(earlier.iter().all(|error| error.is_ok()), "{row}: {errors:?}");
-        assert_eq!([format!("{last:?}"), cell.placement(partition)], cells[1..3], "{row}");
+        assert_eq!([format!("{last:?}"), bench.placement(partition)], cells[1..3], "{row}");
     }
 }
 
@@ -122,11 +126,11 @@ fn a_cancellation_may_be_an_unclean_election() {
         unclean_leader_election_enable: true,
         ..TopicConfig::default()
     };
-    let mut cell = Cell::active();
-    cell.join(&[1, 2, 3, 4]);
-    let partition = cell.create_configured(&[1], &config);
+    let mut bench = Bench::active();
+    bench.join(&[1, 2, 3, 4]);
+    let partition = bench.create_configured(&[1], &config);
     for step in ["move 34", "isr 13", "alive 234", "alive 1234", "cancel"] {
-        assert_eq!(cell.operate(partition, step), ErrorCode::None, "{step}");
+        assert_eq!(bench.operate(partition, step), ErrorCode::None, "{step}");
     }
-    assert_eq!(cell.placement(partition), "1 1/ 1@2");
+    assert_eq!(bench.placement(partition), "1 1/ 1@2");
 }

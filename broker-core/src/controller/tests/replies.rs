@@ -1,4 +1,4 @@
-//! When replies leave, and what a node says that is not the active controller.
+//! Tests of when responses are sent, and of how a node that is not the active controller responds.
 
 use super::*;
 use crate::protocol::{
@@ -75,22 +75,22 @@ fn error_of(response: &Response) -> ErrorCode {
 
 #[test]
 fn only_the_active_controller_decides() {
-    let mut cell = Cell::active();
-    let image = cell.committed.clone();
-    cell.with(|controller, quorum, ctx| controller.on_quorum(ctx, quorum, &image, &QuorumFact::LostLeadership));
+    let mut bench = Bench::active();
+    let image = bench.committed.clone();
+    bench.with(|controller, quorum, ctx| controller.on_quorum(ctx, quorum, &image, &QuorumEvent::LostLeadership));
     for request in every_request() {
         let api = request.api_key();
-        let response = cell.ask(request);
+        let response = bench.call(request);
         assert_eq!(
             (response.api_key(), error_of(&response)),
             (api, ErrorCode::NotController)
         );
     }
-    assert_eq!(cell.controller.deadline(), None);
-    let mut cell = Cell::active();
+    assert_eq!(bench.controller.deadline(), None);
+    let mut bench = Bench::active();
     for request in every_request() {
         let api = request.api_key();
-        let response = cell.ask(request);
+        let response = bench.call(request);
         assert_eq!((response.api_key(), error_of(&response)), (api, ErrorCode::None));
     }
 }
@@ -98,30 +98,32 @@ fn only_the_active_controller_decides() {
 #[test]
 fn a_leader_keeps_requests_until_its_first_entry_is_committed() {
     for is_elected in [true, false] {
-        let mut cell = Cell::waiting();
-        // The disk has the vote, but not the entry.
-        let (op, file) = cell.waiting.remove(0);
-        cell.with(|_, quorum, ctx| {
+        let mut bench = Bench::waiting();
+        // The vote is on disk, but the epoch's first entry is not.
+        let (op, file) = bench.waiting.remove(0);
+        bench.with(|_, quorum, ctx| {
             quorum
                 .on_disk(ctx, op, file, &Ok(DiskReply::Done))
                 .expect("a good disk")
         });
-        assert!(cell.quorum.is_leader());
-        let requests: Vec<RequestId> = every_request().into_iter().map(|request| cell.send(request)).collect();
-        assert!(cell.answers.is_empty());
-        assert_eq!(cell.controller.deadline(), None);
+        assert!(bench.quorum.is_leader());
+        let requests: Vec<RequestId> = every_request().into_iter().map(|request| bench.send(request)).collect();
+        assert!(bench.responses.is_empty());
+        assert_eq!(bench.controller.deadline(), None);
         if is_elected {
-            cell.answer_disk();
+            bench.complete_disk_ops();
         } else {
             let image = ClusterImage::default();
-            cell.with(|controller, quorum, ctx| controller.on_quorum(ctx, quorum, &image, &QuorumFact::LostLeadership));
+            bench.with(|controller, quorum, ctx| {
+                controller.on_quorum(ctx, quorum, &image, &QuorumEvent::LostLeadership)
+            });
         }
         let expected = match is_elected {
             true => ErrorCode::None,
             false => ErrorCode::NotController,
         };
         for id in requests {
-            let response = cell.take_answer(id).expect("an answer");
+            let response = bench.take_response(id).expect("an answer");
             assert_eq!(error_of(&response), expected, "{response:?}");
         }
     }
@@ -129,9 +131,9 @@ fn a_leader_keeps_requests_until_its_first_entry_is_committed() {
 
 #[test]
 fn replies_wait_for_the_commit_in_order() {
-    let mut cell = Cell::active();
-    cell.disk_answers = false;
-    let register = cell.send(BrokerRegistrationRequest {
+    let mut bench = Bench::active();
+    bench.disk_responds = false;
+    let register = bench.send(BrokerRegistrationRequest {
         broker: NodeId(1),
         incarnation: 5,
         directory: DirectoryId::FIRST,
@@ -139,8 +141,8 @@ fn replies_wait_for_the_commit_in_order() {
         rack: None,
         listeners: Listeners::default(),
     });
-    // Asked again: no record, but the answer speaks of one that is not committed.
-    let again = cell.send(BrokerRegistrationRequest {
+    // A retry writes no record, but must wait too, because its response refers to an uncommitted record.
+    let again = bench.send(BrokerRegistrationRequest {
         broker: NodeId(1),
         incarnation: 5,
         directory: DirectoryId::FIRST,
@@ -148,21 +150,21 @@ fn replies_wait_for_the_commit_in_order() {
         rack: None,
         listeners: Listeners::default(),
     });
-    assert!(cell.answers.is_empty());
-    assert!(cell.committed.brokers.is_empty());
-    cell.answer_disk();
-    let answered: Vec<RequestId> = cell.answers.iter().map(|(id, _)| *id).collect();
-    assert_eq!(answered, [register, again]);
-    assert_eq!(error_of(&cell.answers[1].1), ErrorCode::None);
-    assert_eq!(cell.decisions.iter().flatten().count(), 1);
+    assert!(bench.responses.is_empty());
+    assert!(bench.committed.brokers.is_empty());
+    bench.complete_disk_ops();
+    let responded: Vec<RequestId> = bench.responses.iter().map(|(id, _)| *id).collect();
+    assert_eq!(responded, [register, again]);
+    assert_eq!(error_of(&bench.responses[1].1), ErrorCode::None);
+    assert_eq!(bench.decisions.iter().flatten().count(), 1);
 }
 
 #[test]
 fn decisions_see_what_is_not_committed_yet() {
-    let mut cell = Cell::active();
-    cell.join(&[1]);
-    cell.disk_answers = false;
-    let create = |cell: &mut Cell| {
+    let mut bench = Bench::active();
+    bench.join(&[1]);
+    bench.disk_responds = false;
+    let create = |bench: &mut Bench| {
         let topic = NewTopic {
             name: TopicName::from("orders"),
             partitions: 1,
@@ -171,16 +173,16 @@ fn decisions_see_what_is_not_committed_yet() {
             assignments: Vec::new(),
             overrides: Vec::new(),
         };
-        cell.send(CreateTopicsRequest {
+        bench.send(CreateTopicsRequest {
             topics: [topic].into(),
             validate_only: false,
         })
     };
-    let first = create(&mut cell);
-    let second = create(&mut cell);
-    cell.answer_disk();
-    let first = cell.take_answer(first).expect("an answer");
-    let second = cell.take_answer(second).expect("an answer");
+    let first = create(&mut bench);
+    let second = create(&mut bench);
+    bench.complete_disk_ops();
+    let first = bench.take_response(first).expect("an answer");
+    let second = bench.take_response(second).expect("an answer");
     assert_eq!(
         (error_of(&first), error_of(&second)),
         (ErrorCode::None, ErrorCode::TopicAlreadyExists)
@@ -189,54 +191,55 @@ fn decisions_see_what_is_not_committed_yet() {
 
 #[test]
 fn a_lost_leadership_answers_everybody_and_forgets() {
-    let mut cell = Cell::active();
-    cell.join(&[1]);
-    cell.disk_answers = false;
-    // The last kind writes a record, and all that come after it wait for that.
+    let mut bench = Bench::active();
+    bench.join(&[1]);
+    bench.disk_responds = false;
+    // In reverse order the first request writes a record, so all the others wait for its commit.
     let requests = every_request().into_iter().rev();
-    let requests: Vec<RequestId> = requests.map(|request| cell.send(request)).collect();
-    assert!(cell.answers.is_empty());
-    let image = cell.committed.clone();
-    cell.with(|controller, quorum, ctx| controller.on_quorum(ctx, quorum, &image, &QuorumFact::LostLeadership));
+    let requests: Vec<RequestId> = requests.map(|request| bench.send(request)).collect();
+    assert!(bench.responses.is_empty());
+    let image = bench.committed.clone();
+    bench.with(|controller, quorum, ctx| controller.on_quorum(ctx, quorum, &image, &QuorumEvent::LostLeadership));
     for id in requests {
-        let response = cell.take_answer(id).expect("an answer");
+        let response = bench.take_response(id).expect("an answer");
         assert_eq!(error_of(&response), ErrorCode::NotController, "{response:?}");
     }
-    // What it appended is committed after all; a controller that is inactive takes no notice.
-    cell.answer_disk();
-    assert!(cell.answers.is_empty());
-    assert_eq!(cell.controller.deadline(), None);
+    // The appended record is committed after all, which an inactive controller ignores.
+    bench.complete_disk_ops();
+    assert!(bench.responses.is_empty());
+    assert_eq!(bench.controller.deadline(), None);
 }
 
 #[test]
 fn an_idle_controller_writes_a_no_op_every_half_second() {
-    let mut cell = Cell::active();
-    cell.decisions.clear();
-    cell.pass(10 * SECOND);
-    assert_eq!(cell.decisions.len(), 20);
+    let mut bench = Bench::active();
+    bench.decisions.clear();
+    bench.pass(10 * SECOND);
+    assert_eq!(bench.decisions.len(), 20);
     assert!(
-        cell.decisions
+        bench
+            .decisions
             .iter()
             .all(|records| records[..] == [MetadataRecord::NoOp])
     );
-    // Other records do not put it off.
-    cell.pass(Duration::from_millis(400));
-    cell.register(1, 1);
-    cell.pass(Duration::from_millis(99));
-    assert_eq!(cell.decisions.len(), 21);
-    cell.pass(Duration::from_millis(1));
-    assert_eq!(cell.decisions.len(), 22);
+    // Other records do not postpone the next no-op.
+    bench.pass(Duration::from_millis(400));
+    bench.register(1, 1);
+    bench.pass(Duration::from_millis(99));
+    assert_eq!(bench.decisions.len(), 21);
+    bench.pass(Duration::from_millis(1));
+    assert_eq!(bench.decisions.len(), 22);
 }
 
 #[test]
 fn equal_images_have_equal_digests_and_different_ones_differ() {
-    let story = |brokers: &[u32]| {
-        let mut cell = Cell::active();
-        cell.join(brokers);
-        cell.create("orders", 3, 2, TopicConfig::default());
-        cell
+    let scenario = |brokers: &[u32]| {
+        let mut bench = Bench::active();
+        bench.join(brokers);
+        bench.create("orders", 3, 2, TopicConfig::default());
+        bench
     };
-    let (one, same, other) = (story(&[1, 2]), story(&[1, 2]), story(&[1, 2, 3]));
+    let (one, same, other) = (scenario(&[1, 2]), scenario(&[1, 2]), scenario(&[1, 2, 3]));
     assert_eq!(one.committed, same.committed);
     assert_eq!(one.committed.digest(), same.committed.digest());
     assert_ne!(one.committed.digest(), other.committed.digest());

@@ -10,20 +10,20 @@ use crate::types::LeaderEpoch;
 
 #[test]
 fn topics_are_created_or_refused() {
-    let mut cell = Cell::active();
+    let mut bench = Bench::active();
     let plain = TopicConfig::default;
     assert_eq!(
-        cell.create("early", 1, 1, plain()),
+        bench.create("early", 1, 1, plain()),
         ErrorCode::InvalidReplicationFactor,
         "no brokers"
     );
-    cell.register(1, 1);
+    bench.register(1, 1);
     assert_eq!(
-        cell.create("early", 1, 1, plain()),
+        bench.create("early", 1, 1, plain()),
         ErrorCode::InvalidReplicationFactor,
         "all fenced"
     );
-    cell.join(&[2, 3]);
+    bench.join(&[2, 3]);
     let long = String::from_utf8(alloc::vec![b'x'; 250]).expect("ASCII");
     for (name, partitions, replication_factor, error) in [
         ("orders", 3, 2, ErrorCode::None),
@@ -37,25 +37,25 @@ fn topics_are_created_or_refused() {
         (&long[1..], 1, 1, ErrorCode::None),
         ("none", 0, 1, ErrorCode::InvalidPartitions),
         ("zero", 1, 0, ErrorCode::InvalidReplicationFactor),
-        // Broker 1 is fenced, and counts as a place all the same.
+        // Broker 1 is fenced, but can still be assigned a replica.
         ("all", 1, 3, ErrorCode::None),
         ("more", 1, 4, ErrorCode::InvalidReplicationFactor),
     ] {
         assert_eq!(
-            cell.create(name, partitions, replication_factor, plain()),
+            bench.create(name, partitions, replication_factor, plain()),
             error,
             "{name}"
         );
     }
-    let mut ids: Vec<_> = cell.committed.topic_ids.values().copied().collect();
+    let mut ids: Vec<_> = bench.committed.topic_ids.values().copied().collect();
     ids.sort_unstable();
     ids.dedup();
-    assert_eq!(ids, cell.committed.topics.keys().copied().collect::<Vec<_>>());
+    assert_eq!(ids, bench.committed.topics.keys().copied().collect::<Vec<_>>());
     assert_eq!(ids.len(), 4, "each has an id of its own");
     let is_reserved = |id: &TopicId| [TopicId::ZERO, TopicId::CLUSTER_METADATA].contains(id);
     assert!(!ids.iter().any(is_reserved), "{ids:?}");
-    let all = TopicPartition::new(cell.committed.topic_ids[&TopicName::from("all")], 0);
-    let state = cell.partition(all);
+    let all = TopicPartition::new(bench.committed.topic_ids[&TopicName::from("all")], 0);
+    let state = bench.partition(all);
     assert_eq!(state.replicas[2], NodeId(1), "the fenced one comes last");
     assert_eq!(state.isr, state.replicas[..2], "and is not in sync");
     assert_eq!(state.leader, Some(state.replicas[0]));
@@ -63,8 +63,8 @@ fn topics_are_created_or_refused() {
 
 #[test]
 fn one_request_creates_each_topic_by_itself() {
-    let mut cell = Cell::active();
-    cell.join(&[1]);
+    let mut bench = Bench::active();
+    bench.join(&[1]);
     let topic = |name: &str, partitions| NewTopic {
         name: TopicName::from(name),
         partitions,
@@ -74,7 +74,7 @@ fn one_request_creates_each_topic_by_itself() {
         overrides: Vec::new(),
     };
     let topics = [topic("a", 2), topic("b", 0), topic("a", 1), topic("c", 1)];
-    let Response::CreateTopics(response) = cell.ask(CreateTopicsRequest {
+    let Response::CreateTopics(response) = bench.call(CreateTopicsRequest {
         topics: topics.into(),
         validate_only: false,
     }) else {
@@ -82,13 +82,13 @@ fn one_request_creates_each_topic_by_itself() {
     };
     let errors: Vec<_> = response.topics.iter().map(|(_, error, id)| (*error, *id)).collect();
     let expected = [
-        (ErrorCode::None, Some(cell.topic("a"))),
+        (ErrorCode::None, Some(bench.topic("a"))),
         (ErrorCode::InvalidPartitions, None),
         (ErrorCode::InvalidRequest, None),
-        (ErrorCode::None, Some(cell.topic("c"))),
+        (ErrorCode::None, Some(bench.topic("c"))),
     ];
     assert_eq!(errors, expected);
-    let decision = cell.decisions.last().expect("a decision");
+    let decision = bench.decisions.last().expect("a decision");
     assert_eq!(
         decision.len(),
         5,
@@ -98,12 +98,12 @@ fn one_request_creates_each_topic_by_itself() {
 
 #[test]
 fn leaders_are_spread_evenly_and_pairs_fairly() {
-    let mut cell = Cell::active();
-    cell.join(&[1, 2, 3, 4]);
-    assert_eq!(cell.create("wide", 200, 2, TopicConfig::default()), ErrorCode::None);
+    let mut bench = Bench::active();
+    bench.join(&[1, 2, 3, 4]);
+    assert_eq!(bench.create("wide", 200, 2, TopicConfig::default()), ErrorCode::None);
     let mut leaders: SortedMap<NodeId, u32> = SortedMap::new();
     let mut pairs: SortedMap<Vec<NodeId>, u32> = SortedMap::new();
-    for (_, state) in cell.committed.partitions() {
+    for (_, state) in bench.committed.partitions() {
         assert_ne!(state.replicas[0], state.replicas[1]);
         assert_eq!(state.isr, state.replicas);
         *leaders.entry(state.replicas[0]).or_default() += 1;
@@ -119,21 +119,21 @@ fn leaders_are_spread_evenly_and_pairs_fairly() {
 fn every_replica_set_has_no_broker_twice() {
     for brokers in 1..=6u32 {
         for fenced in 0..brokers {
-            let mut cell = Cell::active();
+            let mut bench = Bench::active();
             for broker in 1..=brokers {
-                cell.register(broker, 1);
+                bench.register(broker, 1);
                 if broker > fenced {
-                    cell.heartbeat(broker);
+                    bench.heartbeat(broker);
                 }
             }
             for replication_factor in 1..=brokers as u16 {
                 let name = alloc::format!("rf-{replication_factor}");
                 assert_eq!(
-                    cell.create(&name, 13, replication_factor, TopicConfig::default()),
+                    bench.create(&name, 13, replication_factor, TopicConfig::default()),
                     ErrorCode::None
                 );
             }
-            for (partition, state) in cell.committed.partitions() {
+            for (partition, state) in bench.committed.partitions() {
                 let mut distinct = state.replicas.clone();
                 distinct.sort_unstable();
                 distinct.dedup();
@@ -152,10 +152,10 @@ fn every_replica_set_has_no_broker_twice() {
 
 #[test]
 fn topics_grow_or_stay() {
-    let mut cell = Cell::active();
-    cell.join(&[1, 2, 3]);
-    cell.create("orders", 2, 2, TopicConfig::default());
-    let before = cell.committed.topics[&cell.topic("orders")].clone();
+    let mut bench = Bench::active();
+    bench.join(&[1, 2, 3]);
+    bench.create("orders", 2, 2, TopicConfig::default());
+    let before = bench.committed.topics[&bench.topic("orders")].clone();
     for (name, count, error, partitions) in [
         ("absent", 4, ErrorCode::UnknownTopicOrPartition, 2),
         ("orders", 0, ErrorCode::InvalidPartitions, 2),
@@ -171,14 +171,14 @@ fn topics_grow_or_stay() {
             assignments: Vec::new(),
             validate_only: false,
         };
-        let Response::CreatePartitions(response) = cell.ask(request) else {
+        let Response::CreatePartitions(response) = bench.call(request) else {
             panic!("another answer")
         };
         assert_eq!(response.error, error, "{name} to {count}");
-        let topic = &cell.committed.topics[&cell.topic("orders")];
+        let topic = &bench.committed.topics[&bench.topic("orders")];
         assert_eq!(topic.partitions.len(), partitions, "{name} to {count}");
     }
-    let after = &cell.committed.topics[&cell.topic("orders")];
+    let after = &bench.committed.topics[&bench.topic("orders")];
     assert_eq!(after.partitions[..2], before.partitions, "what was there stays");
     let mut leaders: Vec<_> = after.partitions[2..].iter().map(|state| state.leader).collect();
     leaders.sort_unstable();
@@ -189,16 +189,16 @@ fn topics_grow_or_stay() {
 
 #[test]
 fn topics_are_deleted_or_not() {
-    let mut cell = Cell::active();
-    cell.join(&[1, 2, 3]);
+    let mut bench = Bench::active();
+    bench.join(&[1, 2, 3]);
     let by_name = |name: &str| TopicReference::Name(TopicName::from(name));
     let absent = TopicReference::Id(TopicId(100));
     for name in ["a", "b", "c", "d", TopicName::CONSUMER_OFFSETS] {
-        assert_eq!(cell.create(name, 2, 2, TopicConfig::default()), ErrorCode::None);
+        assert_eq!(bench.create(name, 2, 2, TopicConfig::default()), ErrorCode::None);
     }
-    let id = |cell: &Cell, name: &str| TopicReference::Id(cell.topic(name));
-    let (a, b, c) = (id(&cell, "a"), id(&cell, "b"), id(&cell, "c"));
-    for (asked, errors, left) in [
+    let id = |bench: &Bench, name: &str| TopicReference::Id(bench.topic(name));
+    let (a, b, c) = (id(&bench, "a"), id(&bench, "b"), id(&bench, "c"));
+    for (requested, errors, left) in [
         (vec![], vec![], 5),
         (vec![by_name("absent")], vec![ErrorCode::UnknownTopicOrPartition], 5),
         (vec![absent.clone()], vec![ErrorCode::UnknownTopicId], 5),
@@ -217,36 +217,38 @@ fn topics_are_deleted_or_not() {
         ),
         (vec![by_name("a")], vec![ErrorCode::UnknownTopicOrPartition], 3),
         (vec![a.clone(), b], vec![ErrorCode::UnknownTopicId; 2], 3),
-        // Kafka does not keep anybody from it.
+        // Kafka allows deleting internal topics.
         (vec![by_name(TopicName::CONSUMER_OFFSETS)], vec![ErrorCode::None], 2),
     ] {
-        let request = DeleteTopicsRequest { topics: asked.clone() };
-        let Response::DeleteTopics(response) = cell.ask(request) else {
+        let request = DeleteTopicsRequest {
+            topics: requested.clone(),
+        };
+        let Response::DeleteTopics(response) = bench.call(request) else {
             panic!("another answer")
         };
-        let expected: Vec<_> = asked.iter().cloned().zip(errors).collect();
+        let expected: Vec<_> = requested.iter().cloned().zip(errors).collect();
         assert_eq!(response.topics, expected);
-        assert_eq!(cell.committed.topics.len(), left, "{asked:?}");
-        assert_eq!(cell.committed.topic_ids.len(), left, "{asked:?}");
+        assert_eq!(bench.committed.topics.len(), left, "{requested:?}");
+        assert_eq!(bench.committed.topic_ids.len(), left, "{requested:?}");
     }
 
     assert_eq!(
-        cell.create("a", 1, 1, TopicConfig::default()),
+        bench.create("a", 1, 1, TopicConfig::default()),
         ErrorCode::None,
         "the name is free"
     );
-    assert_ne!(id(&cell, "a"), a, "an id is never given again");
+    assert_ne!(id(&bench, "a"), a, "an id is never given again");
     assert_eq!(
-        cell.partition(TopicPartition::new(cell.topic("a"), 0)).leader_epoch,
+        bench.partition(TopicPartition::new(bench.topic("a"), 0)).leader_epoch,
         LeaderEpoch(0)
     );
 }
 
 #[test]
 fn placement_uses_every_registered_rack_and_prefers_unfenced_brokers() {
-    let mut cell = Cell::active();
+    let mut bench = Bench::active();
     for (broker, rack) in [(1, "a"), (2, "a"), (3, "b"), (4, "b")] {
-        cell.ask(BrokerRegistrationRequest {
+        bench.call(BrokerRegistrationRequest {
             broker: NodeId(broker),
             incarnation: 1,
             directory: DirectoryId::FIRST,
@@ -256,11 +258,11 @@ fn placement_uses_every_registered_rack_and_prefers_unfenced_brokers() {
         });
     }
     for broker in [1, 2, 3] {
-        assert!(!cell.heartbeat(broker).is_fenced);
+        assert!(!bench.heartbeat(broker).is_fenced);
     }
-    assert_eq!(cell.create("wide", 24, 2, TopicConfig::default()), ErrorCode::None);
-    assert_eq!(cell.committed.partitions().count(), 24);
-    for (_, state) in cell.committed.partitions() {
+    assert_eq!(bench.create("wide", 24, 2, TopicConfig::default()), ErrorCode::None);
+    assert_eq!(bench.committed.partitions().count(), 24);
+    for (_, state) in bench.committed.partitions() {
         let mut replicas = state.replicas.clone();
         replicas.sort();
         assert!(matches!(replicas[..], [NodeId(1 | 2), NodeId(3)]), "{replicas:?}");

@@ -1,27 +1,27 @@
-//! `uniform` when members subscribe to different topics.
+//! The `uniform` assignor for members that subscribe to different topics.
 //!
-//! What members have and still subscribe to stays. The rest goes, topic by topic, to the subscriber with the fewest
-//! partitions; topics with many partitions per subscriber come first, because they leave the least choice. Then, topic
-//! by topic, partitions move from the subscriber with most to the one with fewest while that makes them more equal.
-//! Among subscribers with equally many, the order that they had at the start of the topic's turn decides (Kafka
-//! `UniformHeterogeneousAssignmentBuilder.MemberAssignmentBalancer`): who began with fewer gets first and gives last.
+//! Members keep the partitions that they have and still subscribe to. The rest are assigned topic by topic, each to the
+//! subscriber with the fewest partitions. Topics with many partitions per subscriber come first, because they leave the
+//! least choice. Then, again topic by topic, partitions move from the most loaded subscriber to the least loaded while
+//! that improves the balance. Ties go by the loads before the topic was processed: the member that had fewer partitions
+//! receives first and gives last (Kafka's `UniformHeterogeneousAssignmentBuilder.MemberAssignmentBalancer`).
 
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
-use super::{Members, Target, exists, nothing, partitions};
+use super::{Members, Target, empty_target, exists, partitions};
 use crate::sorted::{SortedMap, sort_by, sort_by_key};
 use crate::types::{MemberId, TopicId, TopicPartition};
 
-/// How often the topics are gone through. Members with overlapping subscriptions need more than one round, and each
-/// about halves what is left to do (a constant of Kafka's `UniformHeterogeneousAssignmentBuilder`).
+/// The maximum number of balancing rounds over all topics. Overlapping subscriptions need several rounds, each of which
+/// roughly halves the imbalance (a constant of Kafka's `UniformHeterogeneousAssignmentBuilder`).
 const MAX_ROUNDS: usize = 16;
 
 pub(super) fn assign(members: &Members, topics: &SortedMap<TopicId, u32>) -> Target {
     let mut balance = Balance::new(members, topics);
     balance.assign_rest();
     balance.even_out();
-    let mut target = nothing(members);
+    let mut target = empty_target(members);
     for (partition, owner) in balance.owners {
         target
             .get_mut(&balance.ids[owner])
@@ -32,9 +32,9 @@ pub(super) fn assign(members: &Members, topics: &SortedMap<TopicId, u32>) -> Tar
 }
 
 struct Balance {
-    /// Members are indexes here, in the order of their ids.
+    /// The member ids, sorted. The other fields refer to members by their index in this list.
     ids: Vec<MemberId>,
-    /// The subscribed topics with their partition counts and subscribers, in the order in which they are gone through.
+    /// The subscribed topics with their partition counts and subscribers, in processing order.
     topics: Vec<(TopicId, u32, Vec<usize>)>,
     owners: SortedMap<TopicPartition, usize>,
     /// How many partitions each member has.
@@ -88,9 +88,9 @@ impl Balance {
             let order = by_count(subscribers, &self.counts);
             for partition in partitions(*topic, *count) {
                 if !self.owners.contains_key(&partition) {
-                    let least = taker(&order, &self.counts);
-                    self.owners.insert(partition, least);
-                    self.counts[least] += 1;
+                    let least_loaded = taker(&order, &self.counts);
+                    self.owners.insert(partition, least_loaded);
+                    self.counts[least_loaded] += 1;
                 }
             }
         }
@@ -108,28 +108,28 @@ impl Balance {
         }
     }
 
-    /// A topic's turn: moves its partitions from the subscriber that has most to the one that has fewest, while that
-    /// has at least two fewer. Returns whether any moved.
+    /// Balances one topic: moves its partitions from the most loaded subscriber to the least loaded, while their loads
+    /// differ by at least two. Returns whether any moved.
     fn even_out_topic(&mut self, at: usize) -> bool {
         let (topic, count, subscribers) = &self.topics[at];
         let mut order = by_count(subscribers, &self.counts);
-        let most = order.last().expect("the topic has subscribers");
-        if self.counts[*most] < self.counts[order[0]] + 2 {
+        let most_loaded = order.last().expect("the topic has subscribers");
+        if self.counts[*most_loaded] < self.counts[order[0]] + 2 {
             return false;
         }
-        // What each subscriber has of this topic as the turn begins, its last partition at the end.
-        let mut own: SortedMap<usize, Vec<TopicPartition>> = SortedMap::new();
+        // Each subscriber's partitions of this topic before any move, in ascending order.
+        let mut owned: SortedMap<usize, Vec<TopicPartition>> = SortedMap::new();
         for partition in partitions(*topic, *count) {
-            own.entry(self.owners[&partition]).or_default().push(partition);
+            owned.entry(self.owners[&partition]).or_default().push(partition);
         }
         let mut moved = false;
-        // Those from here on have nothing of the topic to give.
+        // The members in `order[end..]` have no partitions of this topic left to give.
         let mut end = order.len();
-        while let Some(place) = (0..end).max_by_key(|&place| (self.counts[order[place]], place)) {
-            let giver = order[place];
-            let Some(partition) = own.get_mut(&giver).and_then(Vec::pop) else {
+        while let Some(index) = (0..end).max_by_key(|&index| (self.counts[order[index]], index)) {
+            let giver = order[index];
+            let Some(partition) = owned.get_mut(&giver).and_then(Vec::pop) else {
                 end -= 1;
-                order.swap(place, end);
+                order.swap(index, end);
                 continue;
             };
             let taker = taker(&order, &self.counts);
@@ -145,14 +145,14 @@ impl Balance {
     }
 }
 
-/// A topic's subscribers at the start of its turn: by what they have, then by id.
+/// Sorts a topic's subscribers by their number of partitions, then by id.
 fn by_count(subscribers: &[usize], counts: &[usize]) -> Vec<usize> {
     let mut order = subscribers.to_vec();
     sort_by_key(&mut order, |&member| (counts[member], member));
     order
 }
 
-/// Who gets the next partition: the first in the order of those that have fewest.
+/// The member that gets the next partition: the first in `order` among those with the fewest.
 fn taker(order: &[usize], counts: &[usize]) -> usize {
     let first_with_fewest = order.iter().min_by_key(|&&member| counts[member]);
     *first_with_fewest.expect("the topic has subscribers")

@@ -1,7 +1,8 @@
-//! `uniform` when all members subscribe to the same topics.
+//! The `uniform` assignor for members that all subscribe to the same topics.
 //!
-//! With p partitions and m members, everybody gets floor(p / m) partitions, and p mod m members one more: first those
-//! that have more already, then the last ones. Members keep what they have up to that.
+//! With p partitions and m members, each member gets floor(p / m) partitions, and p mod m members get one extra. The
+//! extras go first to members that already have more, then to the last members. Members keep their current partitions
+//! up to their quota.
 
 use alloc::vec::Vec;
 
@@ -24,29 +25,29 @@ pub(super) fn assign(members: &Members, topics: &SortedMap<TopicId, u32>) -> Tar
     let mut at_quota_or_below: Vec<&MemberId> = Vec::new();
     let mut kept = SortedSet::new();
     for (id, member) in members {
-        let mut own = member.target.clone();
-        own.retain(|partition| {
+        let mut owned = member.target.clone();
+        owned.retain(|partition| {
             let valid = subscription.contains(&partition.topic) && exists(topics, *partition);
             valid && !kept.contains(partition)
         });
-        own.sort();
-        if own.len() > quota && larger > 0 {
+        owned.sort();
+        if owned.len() > quota && larger > 0 {
             larger -= 1;
-            own.truncate(quota + 1);
+            owned.truncate(quota + 1);
         } else {
-            own.truncate(quota);
+            owned.truncate(quota);
             at_quota_or_below.push(id);
         }
-        kept.extend(own.iter().copied());
-        target.insert(id.clone(), own);
+        kept.extend(owned.iter().copied());
+        target.insert(id.clone(), owned);
     }
 
     let mut rest = all.into_iter().filter(|partition| !kept.contains(partition));
     let smaller = at_quota_or_below.len() - larger;
     for (rank, id) in at_quota_or_below.into_iter().enumerate() {
-        let own = target.get_mut(id).expect("every member has an entry");
-        let missing = quota + usize::from(rank >= smaller) - own.len();
-        own.extend(rest.by_ref().take(missing));
+        let owned = target.get_mut(id).expect("every member has an entry");
+        let missing = quota + usize::from(rank >= smaller) - owned.len();
+        owned.extend(rest.by_ref().take(missing));
     }
     target
 }

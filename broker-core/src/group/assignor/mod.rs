@@ -20,16 +20,15 @@ pub(super) const DEFAULT: &str = "uniform";
 #[derive(Debug)]
 pub(super) struct Subscriber {
     pub(super) instance: Option<GroupInstanceId>,
-    /// What it subscribes to: topics that exist.
+    /// The subscribed topics that exist.
     pub(super) topics: SortedSet<TopicId>,
-    /// Its last target assignment.
+    /// The member's previous target assignment.
     pub(super) target: Vec<TopicPartition>,
 }
 
-/// The members by id.
 pub(super) type Members = SortedMap<MemberId, Subscriber>;
 
-/// What every member is to own, in order.
+/// A target assignment: the sorted partitions of each member.
 pub(super) type Target = SortedMap<MemberId, Vec<TopicPartition>>;
 
 pub(super) fn supported(name: &AssignorName) -> bool {
@@ -41,24 +40,24 @@ pub(super) fn supported(name: &AssignorName) -> bool {
 pub(super) fn assign(name: &AssignorName, members: &Members, topics: &SortedMap<TopicId, u32>) -> Target {
     let mut target = match &*name.0 {
         "range" => range::assign(members, topics),
-        _ if alike(members) => homogeneous::assign(members, topics),
+        _ if is_homogeneous(members) => homogeneous::assign(members, topics),
         _ => heterogeneous::assign(members, topics),
     };
-    for own in target.values_mut() {
-        own.sort();
+    for owned in target.values_mut() {
+        owned.sort();
     }
     target
 }
 
 /// Whether all members subscribe to the same topics.
-fn alike(members: &Members) -> bool {
+fn is_homogeneous(members: &Members) -> bool {
     let mut topics = members.values().map(|member| &member.topics);
     let first = topics.next();
     topics.all(|topics| Some(topics) == first)
 }
 
-/// Every member, with nothing.
-fn nothing(members: &Members) -> Target {
+/// A target that assigns no partitions to any member.
+fn empty_target(members: &Members) -> Target {
     members.keys().map(|member| (member.clone(), Vec::new())).collect()
 }
 
@@ -66,7 +65,6 @@ fn partitions(topic: TopicId, count: u32) -> impl Iterator<Item = TopicPartition
     (0..count).map(move |index| TopicPartition::new(topic, index as i32))
 }
 
-/// Whether the partition exists.
 fn exists(topics: &SortedMap<TopicId, u32>, partition: TopicPartition) -> bool {
     topics
         .get(&partition.topic)

@@ -1,13 +1,13 @@
-//! `range`: of each topic, every subscriber gets a run of neighbouring partitions, static members first.
+//! The `range` assignor: each subscriber gets a contiguous range of each topic's partitions, static members first.
 
 use alloc::vec::Vec;
 
-use super::{Members, Target, nothing, partitions};
+use super::{Members, Target, empty_target, partitions};
 use crate::sorted::{SortedMap, sort_by_key};
 use crate::types::TopicId;
 
 pub(super) fn assign(members: &Members, topics: &SortedMap<TopicId, u32>) -> Target {
-    let mut target = nothing(members);
+    let mut target = empty_target(members);
     let mut sorted: Vec<_> = members.iter().collect();
     sort_by_key(&mut sorted, |(id, member)| {
         (member.instance.is_none(), &member.instance, *id)
@@ -24,8 +24,8 @@ pub(super) fn assign(members: &Members, topics: &SortedMap<TopicId, u32>) -> Tar
         let one_more = count as usize % subscribers.len();
         let mut rest = partitions(topic, count);
         for (rank, (id, _)) in subscribers.iter().enumerate() {
-            let own = target.get_mut(*id).expect("every member has an entry");
-            own.extend(rest.by_ref().take(each + usize::from(rank < one_more)));
+            let owned = target.get_mut(*id).expect("every member has an entry");
+            owned.extend(rest.by_ref().take(each + usize::from(rank < one_more)));
         }
     }
     target

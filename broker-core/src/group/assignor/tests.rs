@@ -9,16 +9,17 @@ fn partition(text: &str) -> TopicPartition {
     TopicPartition::new(TopicId(topic.parse().expect("an id")), index.parse().expect("an index"))
 }
 
-/// The words of `a,b,c`; none for nothing.
+/// Splits a comma-separated list, which may be empty.
 fn list(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').filter(|word| !word.is_empty())
 }
 
-/// Members without partitions are as good as absent in the vectors.
+/// Maps each partition to its owner, so that members without partitions do not affect comparisons with the test
+/// vectors.
 fn owners(target: &Target) -> SortedMap<TopicPartition, &str> {
     target
         .iter()
-        .flat_map(|(member, own)| own.iter().map(|partition| (*partition, &*member.0)))
+        .flat_map(|(member, owned)| owned.iter().map(|partition| (*partition, &*member.0)))
         .collect()
 }
 
@@ -52,7 +53,7 @@ fn targets_are_those_of_kafka() {
                         ("topics", ids) => {
                             member.topics = list(ids).map(|id| TopicId(id.parse().expect("id"))).collect()
                         }
-                        ("target", own) => member.target = list(own).map(partition).collect(),
+                        ("target", owned) => member.target = list(owned).map(partition).collect(),
                         (key, _) => panic!("what is {key}?"),
                     }
                 }
@@ -61,7 +62,7 @@ fn targets_are_those_of_kafka() {
             name => {
                 let expected: SortedMap<TopicPartition, &str> = words
                     .filter_map(|word| word.split_once('='))
-                    .flat_map(|(member, own)| list(own).map(move |text| (partition(text), member)))
+                    .flat_map(|(member, owned)| list(owned).map(move |text| (partition(text), member)))
                     .collect();
                 let target = assign(&AssignorName::from(name), &members, &topics);
                 assert_eq!(owners(&target), expected, "{case}: {name}");
@@ -73,7 +74,8 @@ fn targets_are_those_of_kafka() {
     assert_eq!(compared, 19);
 }
 
-/// Up to 5 topics of up to 8 partitions, up to 8 members, alike or not, with any targets before.
+/// Generates up to 5 topics of up to 8 partitions, and up to 8 members with equal or different subscriptions and
+/// arbitrary previous targets.
 fn groups() -> impl Strategy<Value = (Members, SortedMap<TopicId, u32>)> {
     let member = (
         any::<bool>(),
@@ -123,8 +125,8 @@ proptest! {
         let expected: Vec<TopicPartition> = subscribed.flat_map(|(&topic, &count)| partitions(topic, count)).collect();
         for name in ["uniform", "range"] {
             let target = assign(&AssignorName::from(name), &members, &topics);
-            for (id, own) in &target {
-                prop_assert!(own.iter().all(|partition| members[id].topics.contains(&partition.topic)), "{}", name);
+            for (id, owned) in &target {
+                prop_assert!(owned.iter().all(|partition| members[id].topics.contains(&partition.topic)), "{}", name);
             }
             let mut given: Vec<_> = target.into_values().flatten().collect();
             given.sort();
@@ -138,16 +140,16 @@ proptest! {
         let range = assign(&AssignorName::from("range"), &members, &topics);
         for topic in topics.keys() {
             let subscribers = members.iter().filter(|(_, member)| member.topics.contains(topic));
-            let of_topic = subscribers.map(|(id, _)| range[id].iter().filter(|own| own.topic == *topic).count());
+            let of_topic = subscribers.map(|(id, _)| range[id].iter().filter(|owned| owned.topic == *topic).count());
             prop_assert!(spread(of_topic.collect()) <= 1);
         }
         let uniform = assign(&AssignorName::from("uniform"), &members, &topics);
-        if alike(&members) {
+        if is_homogeneous(&members) {
             prop_assert!(spread(uniform.values().map(Vec::len).collect()) <= 1);
         }
-        // Nobody could take over a partition from one who has two more.
-        for (giver, own) in &uniform {
-            for partition in own {
+        // No member has two or more partitions more than another member that could take one of them.
+        for (giver, owned) in &uniform {
+            for partition in owned {
                 for (taker, _) in members.iter().filter(|(_, member)| member.topics.contains(&partition.topic)) {
                     prop_assert!(uniform[giver].len() <= uniform[taker].len() + 1);
                 }
@@ -155,7 +157,8 @@ proptest! {
         }
     }
 
-    /// Once a target is there it stays; and when a member of many alike leaves, the others keep what they have.
+    /// Assigning again does not change the target. When a member of a homogeneous group leaves, the others keep their
+    /// partitions.
     #[test]
     fn stickiness((mut members, topics) in groups(), leaving in 0..8usize) {
         let name = AssignorName::from("uniform");
@@ -165,11 +168,11 @@ proptest! {
         }
         prop_assert_eq!(&assign(&name, &members, &topics), &target);
         let id = members.keys().nth(leaving).cloned();
-        if let Some(id) = id.filter(|_| alike(&members)) {
+        if let Some(id) = id.filter(|_| is_homogeneous(&members)) {
             members.remove(&id);
             let after = assign(&name, &members, &topics);
-            for (id, own) in &after {
-                prop_assert!(target[id].iter().all(|partition| own.contains(partition)));
+            for (id, owned) in &after {
+                prop_assert!(target[id].iter().all(|partition| owned.contains(partition)));
             }
         }
     }

@@ -41,6 +41,7 @@ impl ClassicGroup {
     /// A subscription that cannot be read may name any topic.
     pub(in crate::group) fn subscribes_to(&self, topic: &TopicName) -> bool {
         let mut subscriptions = self.members.values().flat_map(|member| &member.protocols);
-        subscriptions.any(|(_, bytes)| Subscription::decode(bytes).map_or(true, |of| of.topics.contains(topic)))
+        subscriptions
+            .any(|(_, bytes)| Subscription::decode(bytes).map_or(true, |decoded| decoded.topics.contains(topic)))
     }
 }

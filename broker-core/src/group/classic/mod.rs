@@ -17,7 +17,7 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use super::records::{StoredClassicGroup, StoredClassicMember, StoredClassicProtocol, StoredConsumerMember};
-use super::turn::{Timer, Timers, Turn};
+use super::step::{Step, Timer, Timers};
 use super::{GroupRecord, Topics};
 use crate::config::BrokerConfig;
 use crate::machine::{Instant, ReplyTo};
@@ -46,7 +46,7 @@ mod tests;
 pub(super) struct ClassicGroup {
     state: GroupState,
     generation: GroupEpoch,
-    /// Names what the members agree on; none while nobody ever joined.
+    /// The embedded protocol that the members use, such as `consumer`. `None` until the first member joins.
     protocol_type: Option<String>,
     /// The assignor of this generation.
     protocol: Option<AssignorName>,
@@ -54,17 +54,17 @@ pub(super) struct ClassicGroup {
     members: SortedMap<MemberId, Member>,
     /// Ids that were given out and have not joined yet (KIP-394).
     pending: SortedSet<MemberId>,
-    /// While a group that was empty waits for more members: how long it may still go on waiting, and whether anybody
-    /// has come since it last looked.
+    /// Set during the initial rebalance delay of a group that was empty: how much longer it may wait, and whether a
+    /// member has joined since the timer last fired.
     first_rebalance: Option<FirstRebalance>,
-    /// Since when an empty group is empty.
+    /// When the group became empty. Only meaningful while it is.
     since: Timestamp,
 }
 
-/// A member of a classic group as a consumer group knows it, with its partitions.
+/// A classic member converted to a consumer group member, with its partitions.
 pub(super) type UpgradedMember = (MemberId, StoredConsumerMember, Vec<TopicPartition>);
 
-/// What members say to each other is not what consumers say.
+/// The error for a subscription or assignment that is not in the format of Kafka's `ConsumerProtocol`.
 #[derive(Debug)]
 pub(super) struct Unreadable;
 
@@ -77,21 +77,21 @@ struct Member {
     instance: Option<GroupInstanceId>,
     session_timeout: Duration,
     rebalance_timeout: Duration,
-    /// Its assignors, best first, each with its subscription.
+    /// The member's assignors in order of preference, each with its subscription.
     protocols: Vec<(AssignorName, Bytes)>,
     assignment: Bytes,
-    /// Its JoinGroup, while the rebalance gathers members.
+    /// The member's parked JoinGroup, during the join phase.
     joining: Option<ReplyTo>,
-    /// Its SyncGroup, while the leader's assignment is awaited.
+    /// The member's parked SyncGroup, until the leader sends the assignment.
     syncing: Option<ReplyTo>,
-    /// It has never got its id with an answer to a join, so it cannot send heartbeats.
+    /// The member has not completed a join yet, so it cannot send heartbeats.
     new: bool,
-    /// It has not synced in this generation.
+    /// The member has not sent SyncGroup in this generation.
     to_sync: bool,
 }
 
 impl ClassicGroup {
-    /// A group that nobody has joined; generations count on from `generation`.
+    /// Creates an empty group that starts at `generation`.
     pub(super) fn new(generation: GroupEpoch) -> ClassicGroup {
         ClassicGroup {
             state: GroupState::Empty,
@@ -106,7 +106,7 @@ impl ClassicGroup {
         }
     }
 
-    /// The group as it was written.
+    /// Restores a group from its record.
     pub(super) fn load(value: &StoredClassicGroup) -> ClassicGroup {
         let member = |stored: &StoredClassicMember| Member {
             instance: stored.instance.clone(),
@@ -143,18 +143,18 @@ impl ClassicGroup {
         }
     }
 
-    /// Every member without a session gets one.
+    /// Starts a session for every member that has none.
     pub(super) fn start_sessions(&self, group: &GroupId, timers: &mut Timers, now: Instant) {
         for (id, member) in &self.members {
             timers.ensure(group, Timer::Session(id.clone()), now + member.session_timeout);
         }
         if self.leader.is_none() && !self.members.is_empty() {
-            // It was a consumer group until its last record, and nobody has assigned since.
+            // The last record downgraded the group from the consumer protocol, and no leader has assigned since.
             timers.ensure(group, Timer::Downgraded, now);
         }
     }
 
-    /// What was decided is in the log: the leader's assignment, or the new id of a static member.
+    /// Applies a record that this group has just written: the leader's assignment, or the new id of a static member.
     pub(super) fn replay(&mut self, value: &StoredClassicGroup) {
         for stored in &value.members {
             let renamed = stored
@@ -174,32 +174,32 @@ impl ClassicGroup {
         self.since = value.since;
     }
 
-    pub(super) fn on_request(&mut self, turn: &mut Turn<'_, '_>, to: ReplyTo, request: Request) {
+    pub(super) fn on_request(&mut self, step: &mut Step<'_, '_>, to: ReplyTo, request: Request) {
         match request {
-            Request::JoinGroup(request) => self.join(turn, to, *request),
-            Request::SyncGroup(request) => self.sync(turn, to, request),
+            Request::JoinGroup(request) => self.join(step, to, *request),
+            Request::SyncGroup(request) => self.sync(step, to, request),
             Request::Heartbeat(request) => {
-                let error = self.heartbeat(turn, &request);
-                turn.reply(to, HeartbeatResponse { error });
+                let error = self.heartbeat(step, &request);
+                step.reply(to, HeartbeatResponse { error });
             }
             Request::LeaveGroup(request) => {
-                let error = self.leave(turn, &request);
-                turn.reply(to, LeaveGroupResponse { error });
+                let error = self.leave(step, &request);
+                step.reply(to, LeaveGroupResponse { error });
             }
             _ => {}
         }
     }
 
-    pub(super) fn on_timer(&mut self, turn: &mut Turn<'_, '_>, timer: Timer) {
+    pub(super) fn on_timer(&mut self, step: &mut Step<'_, '_>, timer: Timer) {
         match timer {
-            Timer::Session(id) => self.session_expired(turn, &id),
+            Timer::Session(id) => self.session_expired(step, &id),
             Timer::Pending(id) => {
                 self.pending.remove(&id);
-                self.complete_join_if_all_are_here(turn);
+                self.complete_join_if_all_are_here(step);
             }
-            Timer::Join => self.join_time_is_up(turn),
-            Timer::Sync => self.sync_time_is_up(turn),
-            Timer::Downgraded if self.state == GroupState::Stable => self.prepare_rebalance(turn),
+            Timer::Join => self.join_time_is_up(step),
+            Timer::Sync => self.sync_time_is_up(step),
+            Timer::Downgraded if self.state == GroupState::Stable => self.prepare_rebalance(step),
             Timer::Patterns
             | Timer::AssignmentInterval
             | Timer::Downgraded
@@ -209,16 +209,16 @@ impl ClassicGroup {
         }
     }
 
-    /// The leader's assignment did not get into the log, so that nobody knows it: once more from the start. Or a static
-    /// member did not get its new id: its former self still is the member.
-    pub(super) fn append_failed(&mut self, turn: &mut Turn<'_, '_>) {
-        self.start_sessions(&turn.group, turn.timers, turn.ctx.now);
+    /// Recovers from a failed append. If the record held the leader's assignment, no member knows it, so the rebalance
+    /// restarts. If it held a static member's new id, the old id remains the member.
+    pub(super) fn append_failed(&mut self, step: &mut Step<'_, '_>) {
+        self.start_sessions(&step.group, step.timers, step.ctx.now);
         if self.state == GroupState::CompletingRebalance {
-            self.prepare_rebalance(turn);
+            self.prepare_rebalance(step);
         }
     }
 
-    /// All parked requests, answered with `error`.
+    /// Takes all parked requests, and returns a response with `error` for each.
     pub(super) fn abandon(&mut self, error: ErrorCode) -> Vec<(ReplyTo, Response)> {
         let mut replies = Vec::new();
         for (id, member) in self.members.iter_mut() {
@@ -240,20 +240,21 @@ impl ClassicGroup {
         self.members.is_empty()
     }
 
-    /// Whether somebody has got an id and is about to join.
-    pub(super) fn is_awaited(&self) -> bool {
+    /// Whether a client has been given a member id and has not joined with it yet.
+    pub(super) fn has_pending_members(&self) -> bool {
         !self.pending.is_empty()
     }
 
-    /// Whether the group may become one of the consumer protocol.
+    /// Whether the group may be upgraded to the consumer protocol.
     pub(super) fn may_upgrade(&self, config: &BrokerConfig) -> bool {
         config.group_consumer_migration_policy.allows_upgrade()
             && self.protocol_type.as_deref() == Some("consumer")
             && self.members.len() <= config.group_consumer_max_size as usize
     }
 
-    /// The members as a consumer group knows them, each with what it has. Who has joined and never synced has nothing,
-    /// and what a member has yet to revoke in a cooperative rebalance counts as free (Kafka `ConsumerGroup.fromClassicGroup`).
+    /// Converts the members to consumer group members, each with its partitions. A member that joined but never synced
+    /// has none. Partitions that a member has yet to revoke in a cooperative rebalance count as free (Kafka's
+    /// `ConsumerGroup.fromClassicGroup`).
     pub(super) fn described_for_upgrade(&self, topics: &dyn Topics) -> Result<Vec<UpgradedMember>, Unreadable> {
         let describe = |(id, member): (&MemberId, &Member)| {
             let chosen = member
@@ -266,7 +267,7 @@ impl ClassicGroup {
                 .into_sorted_topics();
             Assignment::decode(&member.assignment).map_err(|_| Unreadable)?;
             let protocols = member.protocols.iter();
-            let wishes = StoredConsumerMember {
+            let metadata = StoredConsumerMember {
                 instance: member.instance.clone(),
                 rebalance_timeout: member.rebalance_timeout,
                 subscribed_topics,
@@ -277,12 +278,12 @@ impl ClassicGroup {
                     protocols: protocols.map(|(name, bytes)| (name.clone(), bytes.to_vec())).collect(),
                 }),
             };
-            Ok((id.clone(), wishes, partitions(topics, &member.assignment)))
+            Ok((id.clone(), metadata, partitions(topics, &member.assignment)))
         };
         self.members.iter().map(describe).collect()
     }
 
-    /// Whether there is nothing to be known about it: nobody has joined it, or is about to.
+    /// Whether the group holds no state: no member has ever joined, and none is about to.
     pub(super) fn is_blank(&self) -> bool {
         self.is_empty() && self.pending.is_empty() && self.generation == GroupEpoch::ZERO
     }
@@ -305,17 +306,18 @@ impl ClassicGroup {
         Ok(())
     }
 
-    /// A commit is a sign of life.
+    /// Renews the member's session, since a commit counts as a heartbeat.
     pub(super) fn committed(&self, group: &GroupId, timers: &mut Timers, now: Instant, member: &MemberId) {
         if let Some(known) = self.members.get(member) {
             timers.start(group, Timer::Session(member.clone()), now + known.session_timeout);
         }
     }
 
-    /// See [`Groups::unused_since`](super::Groups::unused_since); `topic` is the partition's, if it exists.
+    /// See [`Groups::unused_since`](super::Groups::unused_since). `topic` is the name of the partition's topic, if
+    /// known.
     pub(super) fn unused_since(&self, topic: Option<&TopicName>, committed: Timestamp) -> Option<Timestamp> {
         match self.state {
-            // Later commits, of consumers that assign their partitions, do not restart the time.
+            // Later commits, by consumers that assign partitions manually, do not restart the retention period.
             GroupState::Empty if self.since != Timestamp::NONE => Some(self.since),
             GroupState::Empty => Some(committed),
             GroupState::Stable if self.protocol_type.as_deref() == Some("consumer") => {
@@ -332,7 +334,8 @@ impl ClassicGroup {
         }
     }
 
-    /// Is this a member, and the one that goes by its instance id?
+    /// Checks that `member` is in the group and, if `instance` is given, that it is the current holder of that instance
+    /// id.
     fn check_member(&self, member: &MemberId, instance: Option<&GroupInstanceId>) -> Result<(), ErrorCode> {
         if let Some(instance) = instance {
             match self.static_member(instance) {
@@ -354,7 +357,7 @@ impl ClassicGroup {
             .map(|(id, _)| id.clone())
     }
 
-    /// A static member goes on under another id.
+    /// Changes the member id of a static member.
     fn rename(&mut self, old: &MemberId, new: &MemberId) {
         let member = self.members.remove(old).expect("who is renamed is a member");
         self.members.insert(new.clone(), member);
@@ -363,38 +366,38 @@ impl ClassicGroup {
         }
     }
 
-    fn become_state(&mut self, turn: &mut Turn<'_, '_>, state: GroupState) {
+    fn become_state(&mut self, step: &mut Step<'_, '_>, state: GroupState) {
         assert!(
             state::may_become(self.state, state),
             "a classic group went from {:?} to {state:?}",
             self.state
         );
         self.state = state;
-        let fact = self.state_fact(turn, state);
-        turn.trace(fact);
+        let event = self.state_event(step, state);
+        step.trace(event);
     }
 
-    fn state_fact(&self, turn: &Turn<'_, '_>, state: GroupState) -> Event {
+    fn state_event(&self, step: &Step<'_, '_>, state: GroupState) -> Event {
         Event::GroupChanged(trace::GroupChanged {
-            group: turn.group.clone(),
+            group: step.group.clone(),
             state,
             epoch: self.generation,
             members: self.members.len() as u32,
         })
     }
 
-    fn assignment_fact(&self, turn: &Turn<'_, '_>, id: &MemberId, member: &Member, assignment: &[u8]) -> Event {
+    fn assignment_event(&self, step: &Step<'_, '_>, id: &MemberId, member: &Member, assignment: &[u8]) -> Event {
         Event::MemberChanged(trace::MemberChanged {
-            group: turn.group.clone(),
+            group: step.group.clone(),
             member: id.clone(),
             instance: member.instance.clone(),
             epoch: self.generation,
-            assigned: partitions(turn.topics, assignment),
+            assigned: partitions(step.topics, assignment),
             revoking: Vec::new(),
         })
     }
 
-    /// The record that would give this group.
+    /// The record that would recreate this group.
     pub(super) fn to_record(&self, group: &GroupId) -> GroupRecord {
         GroupRecord::ClassicGroup {
             group: group.clone(),
@@ -402,7 +405,6 @@ impl ClassicGroup {
         }
     }
 
-    /// The group as a record.
     fn to_stored(&self, since: Timestamp) -> StoredClassicGroup {
         let member = |(id, member): (&MemberId, &Member)| StoredClassicMember {
             member: id.clone(),
@@ -422,9 +424,9 @@ impl ClassicGroup {
         }
     }
 
-    fn record(&self, turn: &mut Turn<'_, '_>, value: StoredClassicGroup) {
-        let group = turn.group.clone();
-        turn.record(GroupRecord::ClassicGroup {
+    fn record(&self, step: &mut Step<'_, '_>, value: StoredClassicGroup) {
+        let group = step.group.clone();
+        step.record(GroupRecord::ClassicGroup {
             group,
             value: Some(value),
         });
@@ -437,7 +439,7 @@ fn subscription(protocol: Option<&AssignorName>, member: &Member) -> Bytes {
     chosen.map(|(_, subscription)| subscription.clone()).unwrap_or_default()
 }
 
-/// The partitions of an assignment; bytes of another protocol, and topics that are gone, mean none.
+/// Decodes the partitions of an assignment. Undecodable bytes yield none, and deleted topics are skipped.
 fn partitions(topics: &dyn Topics, assignment: &[u8]) -> Vec<TopicPartition> {
     let mut partitions = Vec::new();
     for (name, indexes) in Assignment::decode(assignment).unwrap_or_default().partitions {

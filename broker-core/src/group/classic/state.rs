@@ -1,4 +1,4 @@
-//! The states of a classic group and the ways between them (Kafka `ClassicGroupState`).
+//! The valid state transitions of a classic group (Kafka's `ClassicGroupState`).
 
 use crate::trace::GroupState;
 

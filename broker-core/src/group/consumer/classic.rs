@@ -1,10 +1,9 @@
-//! Members that speak the classic protocol in a group of the consumer protocol, while the group moves from one to the
-//! other (KIP-848, "online migration").
+//! Classic-protocol members of a consumer group, during an online migration (KIP-848).
 //!
-//! Nobody leads and nobody waits for the others: a JoinGroup is a full heartbeat, with the owned partitions of its
-//! subscription, and takes the member a step towards its target; SyncGroup says what it may own; a Heartbeat calls it to
-//! join again whenever there is a step to take. Its generation is its member epoch. (Kafka
-//! `GroupMetadataManager.classicGroupJoinToConsumerGroup` and its siblings.)
+//! There is no group leader and no barrier. A JoinGroup acts as a full heartbeat, with the owned partitions taken from
+//! its subscription, and moves the member one step towards its target. SyncGroup returns the member's current
+//! assignment. Heartbeat tells the member to rejoin whenever it can make another step. The member's generation is its
+//! member epoch. (Kafka's `GroupMetadataManager.classicGroupJoinToConsumerGroup` and related methods.)
 
 use bytes::Bytes;
 
@@ -20,43 +19,43 @@ use crate::protocol::{
 };
 
 impl ConsumerGroup {
-    /// Takes a JoinGroup, SyncGroup, Heartbeat or LeaveGroup.
-    pub(in crate::group) fn on_classic_request(&self, turn: &mut Turn<'_, '_>, to: ReplyTo, request: &Request) {
+    /// Handles a JoinGroup, SyncGroup, Heartbeat or LeaveGroup.
+    pub(in crate::group) fn on_classic_request(&self, step: &mut Step<'_, '_>, to: ReplyTo, request: &Request) {
         let response = match request {
-            Request::JoinGroup(request) => match self.join(turn, request) {
+            Request::JoinGroup(request) => match self.join(step, request) {
                 Ok(response) => Response::JoinGroup(response),
                 Err(error) => JoinGroupResponse::error(error, None).into(),
             },
-            Request::SyncGroup(request) => match self.sync(turn, request) {
+            Request::SyncGroup(request) => match self.sync(step, request) {
                 Ok(assignment) => SyncGroupResponse::assigned(assignment).into(),
                 Err(error) => SyncGroupResponse::error(error).into(),
             },
             Request::Heartbeat(request) => {
-                let error = self.classic_heartbeat(turn, request).err().unwrap_or(ErrorCode::None);
+                let error = self.classic_heartbeat(step, request).err().unwrap_or(ErrorCode::None);
                 Response::Heartbeat(HeartbeatResponse { error })
             }
             Request::LeaveGroup(request) => {
-                let error = self.leave_group(turn, request).err().unwrap_or(ErrorCode::None);
+                let error = self.leave_group(step, request).err().unwrap_or(ErrorCode::None);
                 Response::LeaveGroup(LeaveGroupResponse { error })
             }
             _ => return,
         };
-        turn.reply(to, response);
+        step.reply(to, response);
     }
 
-    fn join(&self, turn: &mut Turn<'_, '_>, request: &JoinGroupRequest) -> Result<JoinGroupResponse, ErrorCode> {
+    fn join(&self, step: &mut Step<'_, '_>, request: &JoinGroupRequest) -> Result<JoinGroupResponse, ErrorCode> {
         let session_timeouts =
-            millis(turn.config.group_min_session_timeout_ms)..=millis(turn.config.group_max_session_timeout_ms);
+            millis(step.config.group_min_session_timeout_ms)..=millis(step.config.group_max_session_timeout_ms);
         if !session_timeouts.contains(&request.session_timeout) {
             return Err(ErrorCode::InvalidSessionTimeout);
         }
-        if turn.config.group_consumer_migration_policy == MigrationPolicy::Disabled
-            && turn.config.version.has(Difference::ClassicJoinNeedsMigration)
+        if step.config.group_consumer_migration_policy == MigrationPolicy::Disabled
+            && step.config.version.has(Difference::ClassicJoinNeedsMigration)
         {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
         let is_known = request.member.as_ref().is_some_and(|id| self.members.contains_key(id));
-        if !is_known && self.is_full(turn.config, request.instance.as_ref()) {
+        if !is_known && self.is_full(step.config, request.instance.as_ref()) {
             return Err(ErrorCode::GroupMaxSizeReached);
         }
         if !self.supports(request) {
@@ -64,9 +63,9 @@ impl ConsumerGroup {
         }
         let id = match (&request.member, &request.instance) {
             (Some(id), _) => id.clone(),
-            (None, Some(instance)) => new_id(turn, Some(instance)),
+            (None, Some(instance)) => new_id(step, Some(instance)),
             (None, None) => {
-                let id = new_id(turn, None);
+                let id = new_id(step, None);
                 return Ok(JoinGroupResponse::error(ErrorCode::MemberIdRequired, Some(id)));
             }
         };
@@ -74,15 +73,15 @@ impl ConsumerGroup {
         let subscription = Subscription::decode(subscription).map_err(|_| ErrorCode::UnknownServerError)?;
         let replaced = self.replaced_by(request, &id)?;
 
-        let owned = owned_by(&subscription, turn.topics);
-        let mut draft = Draft::new(self, turn);
+        let owned = owned_by(&subscription, step.topics);
+        let mut change = PendingChange::new(self, step);
         if let Some(former) = replaced {
-            draft.replace(former, &id);
+            change.replace(former, &id);
         }
-        let before = draft.group.members.get(&id).map(|member| member.wishes.clone());
-        let before = before.unwrap_or(NO_WISHES);
+        let before = change.group.members.get(&id).map(|member| member.metadata.clone());
+        let before = before.unwrap_or(NO_METADATA);
         let stored = |(name, subscription): &(_, Bytes)| (AssignorName::clone(name), subscription.to_vec());
-        draft.take_wishes(
+        change.apply_metadata(
             &id,
             StoredConsumerMember {
                 instance: request.instance.clone().or(before.instance),
@@ -96,18 +95,18 @@ impl ConsumerGroup {
                 }),
             },
         );
-        draft.update_target();
-        draft.reconcile(&id, Some(&owned));
-        draft.state_member(&id);
-        let generation = draft.group.members[&id].current.epoch;
-        if replaced.is_some_and(|former| self.may_downgrade_without(former, draft.turn.config)) {
-            draft.downgrade();
+        change.update_target();
+        change.reconcile(&id, Some(&owned));
+        change.trace_member(&id);
+        let generation = change.group.members[&id].current.epoch;
+        if replaced.is_some_and(|former| self.may_downgrade_without(former, change.step.config)) {
+            change.downgrade();
         }
-        draft.finish();
-        turn.stop(Timer::MemberJoin(id.clone()));
-        turn.start(Timer::Session(id.clone()), request.session_timeout);
-        turn.start(Timer::MemberSync(id.clone()), request.rebalance_timeout);
-        // A member that has joined leads nobody.
+        change.finish();
+        step.stop(Timer::MemberJoin(id.clone()));
+        step.start(Timer::Session(id.clone()), request.session_timeout);
+        step.start(Timer::MemberSync(id.clone()), request.rebalance_timeout);
+        // The response names no leader, since the coordinator assigns.
         Ok(JoinGroupResponse {
             generation,
             protocol: Some(protocol.clone()),
@@ -115,11 +114,11 @@ impl ConsumerGroup {
         })
     }
 
-    /// Whether all classic members and this one support some assignor. None of them runs, but a group that moves back
-    /// must be able to choose one.
+    /// Whether some assignor is supported by the joining member and all classic members. Client-side assignors do not
+    /// run here, but a downgrade must be able to choose one.
     fn supports(&self, request: &JoinGroupRequest) -> bool {
         let supported_by = |member: &Member, name: &AssignorName| {
-            let classic = member.wishes.classic.as_ref();
+            let classic = member.metadata.classic.as_ref();
             classic.is_none_or(|classic| classic.protocols.iter().any(|(other, _)| other == name))
         };
         let mut names = request.protocols.iter().map(|(name, _)| name);
@@ -127,8 +126,8 @@ impl ConsumerGroup {
             && names.any(|name| self.members.values().all(|member| supported_by(member, name)))
     }
 
-    /// The former self of a static member that joins without an id. It need not have left: members of the classic
-    /// protocol do not say that they will come back.
+    /// The old member id of a static member that joins without an id. The old member need not have left, since the
+    /// classic protocol has no temporary leave.
     fn replaced_by(&self, request: &JoinGroupRequest, id: &MemberId) -> Result<Option<&MemberId>, ErrorCode> {
         let Some(instance) = &request.instance else {
             return Ok(None);
@@ -142,7 +141,7 @@ impl ConsumerGroup {
         }
     }
 
-    fn sync(&self, turn: &mut Turn<'_, '_>, request: &SyncGroupRequest) -> Result<Bytes, ErrorCode> {
+    fn sync(&self, step: &mut Step<'_, '_>, request: &SyncGroupRequest) -> Result<Bytes, ErrorCode> {
         let (id, instance) = (&request.member, request.instance.as_ref());
         let (member, classic) = self.classic_member(id, instance, request.generation)?;
         let (protocol, subscription) = &classic.protocols[0];
@@ -153,34 +152,34 @@ impl ConsumerGroup {
         {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
-        // Who has to release partitions has joined already, and will again once it has.
-        if member.current.epoch < self.rejoin_epoch(turn.config)
+        // A member that must revoke partitions has already joined, and will rejoin after revoking them.
+        if member.current.epoch < self.rejoin_epoch(step.config)
             && member.current.state != MemberState::UnrevokedPartitions
         {
-            turn.ensure(Timer::MemberJoin(id.clone()), member.wishes.rebalance_timeout);
+            step.ensure(Timer::MemberJoin(id.clone()), member.metadata.rebalance_timeout);
             return Err(ErrorCode::RebalanceInProgress);
         }
-        turn.stop(Timer::MemberSync(id.clone()));
-        turn.start(Timer::Session(id.clone()), classic.session_timeout);
-        Ok(assignment_of(&member.current.assigned, subscription, turn.topics))
+        step.stop(Timer::MemberSync(id.clone()));
+        step.start(Timer::Session(id.clone()), classic.session_timeout);
+        Ok(assignment_of(&member.current.assigned, subscription, step.topics))
     }
 
-    fn classic_heartbeat(&self, turn: &mut Turn<'_, '_>, request: &HeartbeatRequest) -> Result<(), ErrorCode> {
+    fn classic_heartbeat(&self, step: &mut Step<'_, '_>, request: &HeartbeatRequest) -> Result<(), ErrorCode> {
         let (id, instance) = (&request.member, request.instance.as_ref());
         let (member, classic) = self.classic_member(id, instance, request.generation)?;
-        turn.start(Timer::Session(id.clone()), classic.session_timeout);
+        step.start(Timer::Session(id.clone()), classic.session_timeout);
         let current = &member.current;
-        let can_go_on = current.epoch < self.rejoin_epoch(turn.config)
+        let can_go_on = current.epoch < self.rejoin_epoch(step.config)
             || current.state == MemberState::UnrevokedPartitions
             || (current.state == MemberState::UnreleasedPartitions && !self.waits_for_others(id, current));
         if can_go_on {
-            turn.ensure(Timer::MemberJoin(id.clone()), member.wishes.rebalance_timeout);
+            step.ensure(Timer::MemberJoin(id.clone()), member.metadata.rebalance_timeout);
             return Err(ErrorCode::RebalanceInProgress);
         }
         Ok(())
     }
 
-    /// A classic member in an earlier epoch than this one is told to join again.
+    /// Classic members with an epoch below the returned one are told to rejoin.
     fn rejoin_epoch(&self, config: &BrokerConfig) -> GroupEpoch {
         if config.version.has(Difference::AssignmentInterval) {
             self.target_epoch
@@ -189,14 +188,14 @@ impl ConsumerGroup {
         }
     }
 
-    /// Whether something that the member is to own belongs to others still.
+    /// Whether another member still owns a partition of this member's target.
     fn waits_for_others(&self, id: &MemberId, current: &StoredCurrentAssignment) -> bool {
         let target = self.targets.get(id).map_or(&[][..], Vec::as_slice);
         let mut missing = target.iter().filter(|partition| !current.assigned.contains(partition));
         missing.any(|partition| self.owners.contains_key(partition))
     }
 
-    fn leave_group(&self, turn: &mut Turn<'_, '_>, request: &LeaveGroupRequest) -> Result<(), ErrorCode> {
+    fn leave_group(&self, step: &mut Step<'_, '_>, request: &LeaveGroupRequest) -> Result<(), ErrorCode> {
         let by_instance = match &request.instance {
             Some(instance) => Some(self.static_member(instance).ok_or(ErrorCode::UnknownMemberId)?),
             None => None,
@@ -206,17 +205,17 @@ impl ConsumerGroup {
             (Some(id), _) => id,
             (None, known) => known.ok_or(ErrorCode::UnknownMemberId)?,
         };
-        // Administrators remove members of either protocol in this way.
+        // Administrators use LeaveGroup to remove members of either protocol.
         if !self.members.contains_key(id) {
             return Err(ErrorCode::UnknownMemberId);
         }
-        let mut draft = Draft::new(self, turn);
-        draft.fence(id, RemovalCause::Left);
-        draft.finish();
+        let mut change = PendingChange::new(self, step);
+        change.fence(id, RemovalCause::Left);
+        change.finish();
         Ok(())
     }
 
-    /// The member, if it is one that speaks the classic protocol, goes by its instance id, and is in this generation.
+    /// Looks up a member, and checks that it uses the classic protocol, holds `instance`, and is in `generation`.
     fn classic_member(
         &self,
         id: &MemberId,
@@ -227,7 +226,7 @@ impl ConsumerGroup {
             self.check_instance(instance, id)?;
         }
         let member = self.members.get(id).ok_or(ErrorCode::UnknownMemberId)?;
-        let classic = member.wishes.classic.as_ref().ok_or(ErrorCode::UnknownMemberId)?;
+        let classic = member.metadata.classic.as_ref().ok_or(ErrorCode::UnknownMemberId)?;
         if member.current.epoch != generation {
             return Err(ErrorCode::IllegalGeneration);
         }
@@ -235,7 +234,7 @@ impl ConsumerGroup {
     }
 }
 
-/// The partitions that a subscription says its member owns, of topics that exist.
+/// The owned partitions that a subscription reports, skipping topics that do not exist.
 fn owned_by(subscription: &Subscription, topics: &dyn Topics) -> Vec<TopicPartition> {
     let mut owned = Vec::new();
     for (name, indexes) in &subscription.owned {
@@ -246,7 +245,7 @@ fn owned_by(subscription: &Subscription, topics: &dyn Topics) -> Vec<TopicPartit
     owned
 }
 
-/// An assignment as members of the classic protocol read it, in the version of the member's subscription.
+/// Encodes an assignment for a classic member, in the version of the member's subscription.
 pub(super) fn assignment_of(assigned: &[TopicPartition], subscription: &[u8], topics: &dyn Topics) -> Bytes {
     let mut by_topic: SortedMap<TopicName, Vec<PartitionIndex>> = SortedMap::new();
     for partition in assigned {

@@ -17,15 +17,15 @@ impl ConsumerGroup {
         };
         let members = self.members.iter().map(|(id, member)| MemberDescription {
             id: id.clone(),
-            instance: member.wishes.instance.clone(),
+            instance: member.metadata.instance.clone(),
             client: None,
             state: MemberDetails::Consumer {
                 epoch: member.current.epoch,
-                topics: member.wishes.subscribed_topics.clone(),
-                regex: member.wishes.subscribed_topic_regex.clone(),
+                topics: member.metadata.subscribed_topics.clone(),
+                regex: member.metadata.subscribed_topic_regex.clone(),
                 assigned: assigned(member),
                 target: self.targets.get(id).cloned().unwrap_or_default(),
-                is_classic: member.wishes.classic.is_some(),
+                is_classic: member.metadata.classic.is_some(),
             },
         });
         GroupDescription {

@@ -1,4 +1,5 @@
-//! ConsumerGroupHeartbeat: the one request of the consumer protocol. It joins, reports and leaves.
+//! ConsumerGroupHeartbeat, the only request of the consumer protocol: members use it to join, report their state and
+//! leave.
 
 use super::*;
 use crate::config::millis;
@@ -7,16 +8,16 @@ use crate::machine::ReplyTo;
 use crate::protocol::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 
 impl ConsumerGroup {
-    /// Takes a heartbeat of a group that is there, or that this heartbeat may create.
+    /// Handles a heartbeat for an existing group, or for a new one that this heartbeat may create.
     pub(in crate::group) fn heartbeat(
         &self,
-        turn: &mut Turn<'_, '_>,
+        step: &mut Step<'_, '_>,
         to: ReplyTo,
         request: &ConsumerGroupHeartbeatRequest,
     ) {
-        let response = self.answer(turn, request).unwrap_or_else(|error| {
+        let response = self.handle(step, request).unwrap_or_else(|error| {
             if request.member_epoch > GroupEpoch::ZERO {
-                turn.trace(Event::HeartbeatRefused(trace::HeartbeatRefused {
+                step.trace(Event::HeartbeatRefused(trace::HeartbeatRefused {
                     group: request.group.clone(),
                     member: request.member.clone(),
                     epoch: request.member_epoch,
@@ -24,23 +25,23 @@ impl ConsumerGroup {
                     error,
                 }));
             }
-            refused(turn.config, request, error)
+            refused(step.config, request, error)
         });
-        turn.reply(to, response);
+        step.reply(to, response);
     }
 
-    fn answer(
+    fn handle(
         &self,
-        turn: &mut Turn<'_, '_>,
+        step: &mut Step<'_, '_>,
         request: &ConsumerGroupHeartbeatRequest,
     ) -> Result<ConsumerGroupHeartbeatResponse, ErrorCode> {
         check(request)?;
         if request.member_epoch < GroupEpoch::ZERO {
-            return self.leave(turn, request);
+            return self.leave(step, request);
         }
         let joins = request.member_epoch == GroupEpoch::ZERO;
         let known = self.members.get(&request.member);
-        if joins && known.is_none() && self.is_full(turn.config, request.instance.as_ref()) {
+        if joins && known.is_none() && self.is_full(step.config, request.instance.as_ref()) {
             return Err(ErrorCode::GroupMaxSizeReached);
         }
         let replaced = match &request.instance {
@@ -51,8 +52,8 @@ impl ConsumerGroup {
             }
             None => None,
         };
-        // A member that is still in the group and may not start over is fenced until its session has ended.
-        let may_start_over = request.instance.is_some() || turn.config.version.has(Difference::RejoinWithEpochZero);
+        // A known member that may not rejoin with epoch 0 is fenced until its session expires.
+        let may_start_over = request.instance.is_some() || step.config.version.has(Difference::RejoinWithEpochZero);
         if !joins || known.is_some() && !may_start_over {
             check_epoch(&known.ok_or(ErrorCode::UnknownMemberId)?.current, request)?;
         }
@@ -61,42 +62,45 @@ impl ConsumerGroup {
             return Err(ErrorCode::InvalidRegularExpression);
         }
         if !joins {
-            turn.trace(Event::HeartbeatTaken(trace::HeartbeatTaken {
+            step.trace(Event::HeartbeatTaken(trace::HeartbeatTaken {
                 group: request.group.clone(),
                 member: request.member.clone(),
                 epoch: request.member_epoch,
             }));
         }
 
-        let mut draft = Draft::new(self, turn);
+        let mut change = PendingChange::new(self, step);
         if let Some(old) = replaced {
-            draft.replace(old, &request.member);
+            change.replace(old, &request.member);
         }
-        draft.update_wishes(request);
-        draft.schedule_patterns();
-        let before = draft.group.members[&request.member].current.assigned.clone();
-        draft.update_target();
-        draft.reconcile(&request.member, request.owned.as_deref());
-        draft.state_member(&request.member);
+        change.update_metadata(request);
+        change.schedule_patterns();
+        let before = change.group.members[&request.member].current.assigned.clone();
+        change.update_target();
+        change.reconcile(&request.member, request.owned.as_deref());
+        change.trace_member(&request.member);
 
-        let current = draft.group.members[&request.member].current.clone();
+        let current = change.group.members[&request.member].current.clone();
         let full = request.rebalance_timeout.is_some() && names_topics(request);
         let is_known = !joins && current.assigned == before && !(full && request.owned.is_some());
-        draft.finish();
-        let own = turn.topics.group_config(&turn.group);
-        turn.start(Timer::Session(request.member.clone()), own.session_timeout(turn.config));
+        change.finish();
+        let group_config = step.topics.group_config(&step.group);
+        step.start(
+            Timer::Session(request.member.clone()),
+            group_config.session_timeout(step.config),
+        );
         Ok(ConsumerGroupHeartbeatResponse {
             error: ErrorCode::None,
             member_epoch: current.epoch,
-            heartbeat_interval: own.heartbeat_interval(turn.config),
+            heartbeat_interval: group_config.heartbeat_interval(step.config),
             assignment: (!is_known).then_some(current.assigned),
         })
     }
 
-    /// A member goes. A static one that means to come back keeps its partitions until its session ends.
+    /// Handles a leave. A static member that leaves temporarily keeps its partitions until its session expires.
     fn leave(
         &self,
-        turn: &mut Turn<'_, '_>,
+        step: &mut Step<'_, '_>,
         request: &ConsumerGroupHeartbeatRequest,
     ) -> Result<ConsumerGroupHeartbeatResponse, ErrorCode> {
         let id = &request.member;
@@ -104,12 +108,12 @@ impl ConsumerGroup {
             self.check_instance(instance, id)?;
         }
         let member = self.members.get(id).ok_or(ErrorCode::UnknownMemberId)?;
-        let response = refused(turn.config, request, ErrorCode::None);
-        let mut draft = Draft::new(self, turn);
+        let response = refused(step.config, request, ErrorCode::None);
+        let mut change = PendingChange::new(self, step);
         if request.member_epoch == GroupEpoch::LEAVE_STATIC {
             let (epoch, revoking) = (GroupEpoch::LEAVE_STATIC, Vec::new());
-            draft.turn.stop(Timer::Revocation(id.clone()));
-            draft.set_current(
+            change.step.stop(Timer::Revocation(id.clone()));
+            change.set_current(
                 id,
                 StoredCurrentAssignment {
                     epoch,
@@ -117,20 +121,21 @@ impl ConsumerGroup {
                     ..member.current.clone()
                 },
             );
-            draft.state_member(id);
+            change.trace_member(id);
         } else {
-            draft.fence(id, RemovalCause::Left);
+            change.fence(id, RemovalCause::Left);
         }
-        draft.finish();
+        change.finish();
         Ok(response)
     }
 
-    /// The former self of a static member that joins. It must have left, even if it has the same member id, for two
-    /// processes may not go by one instance id; but the classic protocol knows no word for that.
+    /// The old member id of a joining static member. The old member must have left, even if the id is the same, because
+    /// two processes must not share an instance id. Classic members are exempt, since their protocol has no temporary
+    /// leave.
     fn released_instance(&self, instance: &GroupInstanceId) -> Result<Option<&MemberId>, ErrorCode> {
         let former = self.static_member(instance);
         let is_released =
-            |known: &Member| known.current.epoch == GroupEpoch::LEAVE_STATIC || known.wishes.classic.is_some();
+            |known: &Member| known.current.epoch == GroupEpoch::LEAVE_STATIC || known.metadata.classic.is_some();
         match former.is_none_or(|former| is_released(&self.members[former])) {
             true => Ok(former),
             false => Err(ErrorCode::UnreleasedInstanceId),
@@ -146,47 +151,46 @@ impl ConsumerGroup {
     }
 }
 
-impl Draft<'_, '_, '_, '_> {
-    /// Takes over what the request says about the member's wishes.
-    fn update_wishes(&mut self, request: &ConsumerGroupHeartbeatRequest) {
+impl PendingChange<'_, '_, '_, '_> {
+    /// Merges the fields that the request sets into the member's metadata.
+    fn update_metadata(&mut self, request: &ConsumerGroupHeartbeatRequest) {
         let before = self
             .group
             .members
             .get(&request.member)
-            .map(|member| member.wishes.clone());
-        let mut wishes = before.unwrap_or(NO_WISHES);
+            .map(|member| member.metadata.clone());
+        let mut metadata = before.unwrap_or(NO_METADATA);
         if let Some(instance) = &request.instance {
-            wishes.instance = Some(instance.clone());
+            metadata.instance = Some(instance.clone());
         }
         if let Some(timeout) = request.rebalance_timeout {
-            wishes.rebalance_timeout = timeout;
+            metadata.rebalance_timeout = timeout;
         }
         if let Some(topics) = &request.subscribed_topics {
-            wishes.subscribed_topics = SortedSet::from_iter(topics.iter().cloned()).into_iter().collect();
+            metadata.subscribed_topics = SortedSet::from_iter(topics.iter().cloned()).into_iter().collect();
         }
         if let Some(regex) = &request.subscribed_topic_regex {
-            wishes.subscribed_topic_regex = Some(regex.clone()).filter(|regex| !regex.is_empty());
+            metadata.subscribed_topic_regex = Some(regex.clone()).filter(|regex| !regex.is_empty());
         }
         if let Some(assignor) = &request.server_assignor {
-            wishes.server_assignor = Some(assignor.clone());
+            metadata.server_assignor = Some(assignor.clone());
         }
-        wishes.classic = None;
-        self.take_wishes(&request.member, wishes);
+        metadata.classic = None;
+        self.apply_metadata(&request.member, metadata);
     }
 
-    /// Takes over what a member wants. Another subscription, or topics that are not what they were, call for another
-    /// target assignment.
-    pub(super) fn take_wishes(&mut self, id: &MemberId, wishes: StoredConsumerMember) {
-        let before = self.group.members.get(id).map(|member| &member.wishes);
-        let has_other_topics = before.map_or(&[][..], |before| &before.subscribed_topics) != wishes.subscribed_topics;
+    /// Stores a member's metadata. Bumps the group epoch if the subscription or the subscribed topics have changed.
+    pub(super) fn apply_metadata(&mut self, id: &MemberId, metadata: StoredConsumerMember) {
+        let before = self.group.members.get(id).map(|member| &member.metadata);
+        let has_other_topics = before.map_or(&[][..], |before| &before.subscribed_topics) != metadata.subscribed_topics;
         let has_other_pattern =
-            before.is_some_and(|before| before.subscribed_topic_regex != wishes.subscribed_topic_regex);
+            before.is_some_and(|before| before.subscribed_topic_regex != metadata.subscribed_topic_regex);
         self.has_new_subscription = has_other_topics || has_other_pattern;
         let mut has_other_assignor = false;
-        if before != Some(&wishes) {
-            let rebalances = self.turn.config.version.has(Difference::RebalanceOnAssignorChange);
+        if before != Some(&metadata) {
+            let rebalances = self.step.config.version.has(Difference::RebalanceOnAssignorChange);
             let assignor = rebalances.then(|| self.group.assignor());
-            self.set_wishes(id, wishes);
+            self.set_metadata(id, metadata);
             has_other_assignor = assignor.is_some_and(|assignor| assignor != self.group.assignor());
             self.drop_unused_patterns();
         }
@@ -195,19 +199,19 @@ impl Draft<'_, '_, '_, '_> {
             || has_other_assignor
             || self.group.epoch == GroupEpoch::ZERO
             || !self.group.has_unresolved_pattern()
-                && (has_other_pattern || self.group.subscribed_topics(self.turn.topics) != self.group.topics)
+                && (has_other_pattern || self.group.subscribed_topics(self.step.topics) != self.group.topics)
         {
             self.bump_epoch();
         }
     }
 }
 
-/// Whether it says what the member subscribes to.
+/// Whether the request contains a subscription.
 fn names_topics(request: &ConsumerGroupHeartbeatRequest) -> bool {
     request.subscribed_topics.is_some() || request.subscribed_topic_regex.is_some()
 }
 
-/// Refuses what makes no sense in itself.
+/// Validates a request, without looking at the group.
 pub(in crate::group) fn check(request: &ConsumerGroupHeartbeatRequest) -> Result<(), ErrorCode> {
     let epoch = request.member_epoch;
     let incomplete_join = epoch == GroupEpoch::ZERO
@@ -233,8 +237,8 @@ pub(in crate::group) fn check(request: &ConsumerGroupHeartbeatRequest) -> Result
     Ok(())
 }
 
-/// A member must speak from its epoch. It may also speak from the one before, if what it owns is its own: then the
-/// answer that named the new epoch was lost.
+/// Checks that the request has the member's current epoch. The previous epoch is accepted too if the member owns only
+/// assigned partitions, since the response with the new epoch must then have been lost.
 fn check_epoch(current: &StoredCurrentAssignment, request: &ConsumerGroupHeartbeatRequest) -> Result<(), ErrorCode> {
     if request.member_epoch == current.epoch {
         return Ok(());

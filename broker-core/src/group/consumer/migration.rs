@@ -1,16 +1,17 @@
-//! A group changes its protocol while it has members (KIP-848; Kafka `GroupMetadataManager.convertToConsumerGroup` and
-//! `convertToClassicGroup`). `group.consumer.migration.policy` says which way is open.
+//! Online migration: a non-empty group changes its protocol (KIP-848; Kafka's
+//! `GroupMetadataManager.convertToConsumerGroup` and `convertToClassicGroup`). `group.consumer.migration.policy` sets
+//! the allowed directions.
 //!
-//! | way | what calls for it | what becomes of the members |
+//! | direction | trigger | effect on the members |
 //! |---|---|---|
-//! | upgrade | the first member of the consumer protocol joins a classic group | they are members with what they have; joins and syncs that wait are answered that they must join again |
-//! | downgrade | the last member of the consumer protocol goes | they are members of a classic group, and called to join |
+//! | upgrade | a consumer-protocol member joins a classic group | they keep their partitions; parked joins and syncs are told to rejoin |
+//! | downgrade | the last consumer-protocol member leaves | they become members of a classic group, and must rejoin |
 //!
-//! Either way one batch of records ends the one group and begins the other, so that the next coordinator finds the one or
-//! the other. A classic group without a leader is one that has just come back: nobody has assigned since, so it begins
-//! with a rebalance, whoever coordinates it by then.
+//! In both directions, one batch of records deletes the old group and creates the new one, so the next coordinator
+//! finds exactly one of them. A classic group without a leader has just been downgraded and has no leader's assignment
+//! yet, so whichever broker coordinates it starts a rebalance.
 
-use super::draft::Draft;
+use super::pending_change::PendingChange;
 use super::*;
 use crate::group::classic::{ClassicGroup, Unreadable};
 use crate::group::records::{StoredClassicGroup, StoredClassicMember};
@@ -18,8 +19,8 @@ use crate::trace::Branch;
 use crate::types::AssignorName;
 
 impl ConsumerGroup {
-    /// The group of the consumer protocol that a classic one becomes, with the records that say so and the facts that hold
-    /// from then on.
+    /// Converts a classic group to a consumer group. Also returns the records of the conversion, and the events to emit
+    /// once they are written.
     pub(in crate::group) fn upgraded(
         id: &GroupId,
         classic: &ClassicGroup,
@@ -27,7 +28,7 @@ impl ConsumerGroup {
     ) -> Result<(ConsumerGroup, Vec<GroupRecord>, Vec<Event>), Unreadable> {
         let epoch = classic.generation();
         let mut members = Vec::new();
-        for (member, wishes, assigned) in classic.described_for_upgrade(topics)? {
+        for (member, metadata, assigned) in classic.described_for_upgrade(topics)? {
             let current = StoredCurrentAssignment {
                 epoch,
                 previous_epoch: epoch,
@@ -35,18 +36,19 @@ impl ConsumerGroup {
                 assigned,
                 revoking: Vec::new(),
             };
-            members.push((member, wishes, current));
+            members.push((member, metadata, current));
         }
         let mut records = Vec::new();
-        // Stated before what the members have, since from now on that is the coordinator's word.
-        let mut facts = Vec::from([Event::GroupChanged(trace::GroupChanged {
+        // Emit the group event before the members' assignments: from now on the coordinator makes them, not a group
+        // leader.
+        let mut events = Vec::from([Event::GroupChanged(trace::GroupChanged {
             group: id.clone(),
             state: GroupState::Assigning,
             epoch,
             members: members.len() as u32,
         })]);
-        for (member, wishes, _) in &members {
-            records.push(GroupRecord::wishes(id, member, Some(wishes.clone())));
+        for (member, metadata, _) in &members {
+            records.push(GroupRecord::member_metadata(id, member, Some(metadata.clone())));
         }
         let mut upgraded = ConsumerGroup::new(epoch);
         records.iter().for_each(|record| upgraded.replay(record));
@@ -57,11 +59,11 @@ impl ConsumerGroup {
             records.push(GroupRecord::target(id, member, Some(current.assigned.clone())));
         }
         records.push(GroupRecord::target_epoch(id, Some(epoch)));
-        for (member, wishes, current) in members {
-            facts.push(Event::MemberChanged(trace::MemberChanged {
+        for (member, metadata, current) in members {
+            events.push(Event::MemberChanged(trace::MemberChanged {
                 group: id.clone(),
                 member: member.clone(),
-                instance: wishes.instance,
+                instance: metadata.instance,
                 epoch,
                 assigned: current.assigned.clone(),
                 revoking: Vec::new(),
@@ -70,12 +72,12 @@ impl ConsumerGroup {
         }
         let rest = records.iter().skip(replayed);
         rest.for_each(|record| upgraded.replay(record));
-        Ok((upgraded, records, facts))
+        Ok((upgraded, records, events))
     }
 
-    /// Whether the group may become a classic one when this member, which speaks the consumer protocol, goes.
+    /// Whether the group may be downgraded when `leaving` goes, which must be its last member of the consumer protocol.
     pub(super) fn may_downgrade_without(&self, leaving: &MemberId, config: &BrokerConfig) -> bool {
-        let is_classic = |member: &Member| member.wishes.classic.is_some();
+        let is_classic = |member: &Member| member.metadata.classic.is_some();
         let (mut others, count) = (
             self.members.iter().filter(|(id, _)| *id != leaving),
             self.members.len() - 1,
@@ -88,14 +90,14 @@ impl ConsumerGroup {
     }
 }
 
-impl Draft<'_, '_, '_, '_> {
-    /// Ends the group, whose members all speak the classic protocol, and begins a classic one with them.
+impl PendingChange<'_, '_, '_, '_> {
+    /// Replaces this group, whose members all use the classic protocol, with a classic group.
     pub(super) fn downgrade(&mut self) {
-        self.turn.ctx.out.reached(Branch::GroupDowngraded);
+        self.step.ctx.out.reached(Branch::GroupDowngraded);
         let protocol = self.group.common_assignor();
         let stored = |(id, member): (&MemberId, &Member)| {
             let classic = member
-                .wishes
+                .metadata
                 .classic
                 .as_ref()
                 .expect("all members speak the classic protocol");
@@ -109,10 +111,10 @@ impl Draft<'_, '_, '_, '_> {
             let target = self.group.targets.get(id).map_or(&[][..], Vec::as_slice);
             StoredClassicMember {
                 member: id.clone(),
-                instance: member.wishes.instance.clone(),
+                instance: member.metadata.instance.clone(),
                 session_timeout: classic.session_timeout,
-                rebalance_timeout: member.wishes.rebalance_timeout,
-                assignment: super::classic::assignment_of(target, &subscription, self.turn.topics).to_vec(),
+                rebalance_timeout: member.metadata.rebalance_timeout,
+                assignment: super::classic::assignment_of(target, &subscription, self.step.topics).to_vec(),
                 subscription,
             }
         };
@@ -121,41 +123,41 @@ impl Draft<'_, '_, '_, '_> {
             generation: self.group.epoch,
             protocol: protocol.clone(),
             leader: None,
-            since: self.turn.ctx.wall,
+            since: self.step.ctx.wall,
             members: self.group.members.iter().map(stored).collect(),
         };
         let members: Vec<MemberId> = self.group.members.keys().cloned().collect();
-        let group = self.turn.group.clone();
+        let group = self.step.group.clone();
         for member in members {
             for tombstone in GroupRecord::member_tombstones(&group, &member) {
-                self.turn.record(tombstone);
+                self.step.record(tombstone);
             }
             for timer in [
                 Timer::Revocation(member.clone()),
                 Timer::MemberJoin(member.clone()),
                 Timer::MemberSync(member),
             ] {
-                self.turn.stop(timer);
+                self.step.stop(timer);
             }
         }
         for tombstone in self.group.tombstones(&group) {
-            self.turn.record(tombstone);
+            self.step.record(tombstone);
         }
         let value = Some(value);
-        self.turn.record(GroupRecord::ClassicGroup { group, value });
-        self.turn.stop(Timer::AssignmentInterval);
-        self.turn.start(Timer::Downgraded, Duration::ZERO);
+        self.step.record(GroupRecord::ClassicGroup { group, value });
+        self.step.stop(Timer::AssignmentInterval);
+        self.step.start(Timer::Downgraded, Duration::ZERO);
         self.downgraded = true;
     }
 }
 
 impl ConsumerGroup {
-    /// An assignor that all classic members support: the first in the order of names.
+    /// The alphabetically first assignor that all classic members support.
     fn common_assignor(&self) -> Option<AssignorName> {
         let mut classic = self
             .members
             .values()
-            .filter_map(|member| member.wishes.classic.as_ref());
+            .filter_map(|member| member.metadata.classic.as_ref());
         let names = |of: &StoredClassicProtocol| -> SortedSet<AssignorName> {
             of.protocols.iter().map(|(name, _)| name.clone()).collect()
         };

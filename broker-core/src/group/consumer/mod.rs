@@ -1,10 +1,11 @@
 //! A group of the consumer protocol (KIP-848): members send heartbeats, the coordinator assigns.
 //!
-//! Three epochs follow each other. The *group epoch* grows with every change that asks for another assignment; the
-//! *target assignment* is computed for a group epoch; each *member epoch* follows when the member has released what it
-//! is to lose. All of it is durable: only sessions and deadlines are in memory.
+//! Three epochs follow each other. The *group epoch* is bumped by every change that requires a new assignment. The
+//! *target assignment* is computed for a group epoch. Each *member epoch* catches up once the member has revoked the
+//! partitions that it is losing. All of this is durable: only sessions and deadlines are kept in memory.
 //!
-//! While a group moves from the classic protocol to this one or back, members of both are in it (`classic`, `migration`).
+//! During a migration from or to the classic protocol, the group has members of both protocols (`classic`,
+//! `migration`).
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -15,7 +16,7 @@ use super::records::{
     MemberState, StoredClassicProtocol, StoredConsumerGroup, StoredConsumerMember, StoredCurrentAssignment,
     StoredResolvedPattern,
 };
-use super::turn::{Timer, Timers, Turn};
+use super::step::{Step, Timer, Timers};
 use super::{GroupRecord, Topics};
 use crate::config::{BrokerConfig, Difference, KafkaVersion};
 use crate::machine::Instant;
@@ -30,46 +31,48 @@ use crate::types::{
 
 mod classic;
 mod describe;
-mod draft;
 mod heartbeat;
 mod migration;
 mod patterns;
+mod pending_change;
 mod reconcile;
 
 #[cfg(test)]
 mod tests;
 
-use draft::Draft;
 pub(super) use heartbeat::{check as check_heartbeat, refused};
+use pending_change::PendingChange;
 
 /// A group of the consumer protocol.
 #[derive(Clone, Default)]
 pub(super) struct ConsumerGroup {
     epoch: GroupEpoch,
-    /// The topics that the members subscribe to, as they were in that epoch.
+    /// The name, id and partition count of each subscribed topic, as of `epoch`.
     topics: Vec<(TopicName, TopicId, u32)>,
     members: SortedMap<MemberId, Member>,
     target_epoch: GroupEpoch,
     targets: SortedMap<MemberId, Vec<TopicPartition>>,
-    /// Who owns a partition, or has still to release it. There is no other owner before it is gone from here.
+    /// The member that owns each partition, or has yet to revoke it. No other member gets a partition while it is
+    /// listed here.
     owners: SortedMap<TopicPartition, MemberId>,
-    /// Those of the members' patterns that have been resolved.
+    /// The members' subscription patterns that have been resolved.
     patterns: SortedMap<String, StoredResolvedPattern>,
-    /// A new group has its initial epochs without a record. It keeps them while its first member's pattern is resolved.
+    /// Whether the log has a record of the epoch. A new group starts with its initial epochs but no record, and stays
+    /// so while its first member's pattern is being resolved.
     is_epoch_stored: bool,
     is_target_epoch_stored: bool,
 }
 
 #[derive(Clone)]
 struct Member {
-    wishes: StoredConsumerMember,
+    metadata: StoredConsumerMember,
 
     current: StoredCurrentAssignment,
-    /// The epoch in which it got each partition that it owns or has still to release.
+    /// The epoch in which the member received each partition that it owns or has yet to revoke.
     assignment_epochs: SortedMap<TopicPartition, GroupEpoch>,
 }
 
-/// Where a member stands that has just come.
+/// The assignment of a member that has just joined.
 const NEWCOMER: StoredCurrentAssignment = StoredCurrentAssignment {
     epoch: GroupEpoch::ZERO,
     previous_epoch: GroupEpoch::ZERO,
@@ -78,8 +81,8 @@ const NEWCOMER: StoredCurrentAssignment = StoredCurrentAssignment {
     revoking: Vec::new(),
 };
 
-/// What a member wants that has not said so yet.
-const NO_WISHES: StoredConsumerMember = StoredConsumerMember {
+/// The metadata of a member that has not sent any yet.
+const NO_METADATA: StoredConsumerMember = StoredConsumerMember {
     instance: None,
     rebalance_timeout: Duration::ZERO,
     subscribed_topics: Vec::new(),
@@ -89,7 +92,7 @@ const NO_WISHES: StoredConsumerMember = StoredConsumerMember {
 };
 
 impl ConsumerGroup {
-    /// A group that nobody has joined; epochs count on from `epoch`.
+    /// Creates an empty group that starts at `epoch`.
     pub(super) fn new(epoch: GroupEpoch) -> ConsumerGroup {
         ConsumerGroup {
             epoch,
@@ -103,7 +106,7 @@ impl ConsumerGroup {
         ConsumerGroup::new(GroupEpoch(version.has(Difference::InitialGroupEpoch).into()))
     }
 
-    /// Takes over a record of the group.
+    /// Applies a record of this group.
     pub(super) fn replay(&mut self, record: &GroupRecord) {
         match record {
             GroupRecord::ConsumerGroup {
@@ -116,11 +119,11 @@ impl ConsumerGroup {
             }
             GroupRecord::ConsumerMember {
                 member,
-                value: Some(wishes),
+                value: Some(metadata),
                 ..
             } => {
                 let member = self.members.entry(member.clone()).or_insert_with(Member::unknown);
-                member.wishes = wishes.clone();
+                member.metadata = metadata.clone();
             }
             GroupRecord::ConsumerMember {
                 member, value: None, ..
@@ -149,7 +152,7 @@ impl ConsumerGroup {
                 value: Some(current),
                 ..
             } => {
-                // A compacted log may have it before the member's wishes.
+                // In a compacted log, this record may come before the member's metadata.
                 self.members
                     .entry(member.clone())
                     .or_insert_with(Member::unknown)
@@ -174,7 +177,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// The records that would give this group.
+    /// The records that would recreate this group.
     pub(super) fn to_records(&self, id: &GroupId) -> Vec<GroupRecord> {
         let mut records = Vec::new();
         if self.is_epoch_stored {
@@ -188,7 +191,7 @@ impl ConsumerGroup {
             records.push(GroupRecord::target_epoch(id, Some(self.target_epoch)));
         }
         for (name, member) in &self.members {
-            records.push(GroupRecord::wishes(id, name, Some(member.wishes.clone())));
+            records.push(GroupRecord::member_metadata(id, name, Some(member.metadata.clone())));
             records.push(GroupRecord::current(id, name, Some(member.current.clone())));
         }
         for (name, target) in &self.targets {
@@ -204,36 +207,36 @@ impl ConsumerGroup {
         records
     }
 
-    /// The member owns these, and nothing else any more.
+    /// Replaces the partitions that `member` owns in `owners`.
     fn own(&mut self, member: &MemberId, partitions: &[TopicPartition]) {
         self.owners.retain(|_, owner| owner != member);
         self.owners
             .extend(partitions.iter().map(|partition| (*partition, member.clone())));
     }
 
-    /// Every member without a session gets one, and time to release what it has to.
+    /// Starts the members' session and revocation timers that are not running.
     pub(super) fn start_sessions(&self, group: &GroupId, timeout: Duration, timers: &mut Timers, now: Instant) {
         for (id, member) in &self.members {
             timers.ensure(group, Timer::Session(id.clone()), now + member.session_timeout(timeout));
-            if member.current.state == MemberState::UnrevokedPartitions && member.wishes.classic.is_none() {
+            if member.current.state == MemberState::UnrevokedPartitions && member.metadata.classic.is_none() {
                 timers.ensure(
                     group,
                     Timer::Revocation(id.clone()),
-                    now + member.wishes.rebalance_timeout,
+                    now + member.metadata.rebalance_timeout,
                 );
             }
         }
     }
 
-    /// The sessions of all members restart.
     pub(super) fn restart_sessions(&self, group: &GroupId, timeout: Duration, timers: &mut Timers, now: Instant) {
         for (id, member) in &self.members {
             timers.start(group, Timer::Session(id.clone()), now + member.session_timeout(timeout));
         }
     }
 
-    /// A member's session is over, or it has not released its partitions, joined or synced in time.
-    pub(super) fn on_timer(&self, turn: &mut Turn<'_, '_>, timer: Timer) {
+    /// Handles an expired timer. Most timers fence a member: its session expired, or it did not revoke, rejoin or sync
+    /// in time.
+    pub(super) fn on_timer(&self, step: &mut Step<'_, '_>, timer: Timer) {
         let (member, cause) = match timer {
             Timer::Session(member) => (member, RemovalCause::SessionTimeout),
             Timer::Revocation(member) => {
@@ -244,20 +247,20 @@ impl ConsumerGroup {
                 (member, RemovalCause::RebalanceTimeout)
             }
             Timer::MemberJoin(member) | Timer::MemberSync(member) => (member, RemovalCause::RebalanceTimeout),
-            Timer::Patterns => return self.resolve_patterns(turn),
+            Timer::Patterns => return self.resolve_patterns(step),
             Timer::Pending(_) | Timer::Join | Timer::Sync | Timer::Downgraded | Timer::AssignmentInterval => return,
         };
         if self.members.contains_key(&member) {
-            let mut draft = Draft::new(self, turn);
-            draft.fence(&member, cause);
-            draft.finish();
+            let mut change = PendingChange::new(self, step);
+            change.fence(&member, cause);
+            change.finish();
         }
     }
 
-    /// Nothing of a decision is in memory before it is in the log, but for timers.
-    pub(super) fn append_failed(&self, turn: &mut Turn<'_, '_>) {
-        let timeout = turn.topics.group_config(&turn.group).session_timeout(turn.config);
-        self.start_sessions(&turn.group, timeout, turn.timers, turn.ctx.now);
+    /// Restores the timers, which are all that a decision changes before its records are in the log.
+    pub(super) fn append_failed(&self, step: &mut Step<'_, '_>) {
+        let timeout = step.topics.group_config(&step.group).session_timeout(step.config);
+        self.start_sessions(&step.group, timeout, step.timers, step.ctx.now);
     }
 
     pub(super) fn epoch(&self) -> GroupEpoch {
@@ -268,7 +271,7 @@ impl ConsumerGroup {
         self.members.is_empty()
     }
 
-    /// The records that make the empty group be gone.
+    /// The tombstones that delete this group, which must be empty.
     pub(super) fn tombstones(&self, group: &GroupId) -> [GroupRecord; 2] {
         [
             GroupRecord::target_epoch(group, None),
@@ -279,7 +282,7 @@ impl ConsumerGroup {
     /// The assignor that most members ask for.
     fn assignor(&self) -> AssignorName {
         let members = self.members.values();
-        let winner = elect(members.filter_map(|member| member.wishes.server_assignor.as_ref()));
+        let winner = elect(members.filter_map(|member| member.metadata.server_assignor.as_ref()));
         winner.unwrap_or_else(|| AssignorName::from(super::assignor::DEFAULT))
     }
 
@@ -297,7 +300,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// Whether there is no room for an unknown member id with this instance id.
+    /// Whether the group is too full to admit a new member id with this instance id.
     fn is_full(&self, config: &BrokerConfig, instance: Option<&GroupInstanceId>) -> bool {
         let returns = || instance.is_some_and(|instance| self.static_member(instance).is_some());
         self.members.len() >= config.group_consumer_max_size as usize
@@ -307,7 +310,7 @@ impl ConsumerGroup {
     fn static_member(&self, instance: &GroupInstanceId) -> Option<&MemberId> {
         let mut members = self.members.iter();
         members
-            .find(|(_, member)| member.wishes.instance.as_ref() == Some(instance))
+            .find(|(_, member)| member.metadata.instance.as_ref() == Some(instance))
             .map(|(id, _)| id)
     }
 
@@ -316,11 +319,12 @@ impl ConsumerGroup {
         let members = self.members.values();
         let matched = self.patterns.values().flat_map(|resolved| &resolved.topics);
         let named = members
-            .flat_map(|member| &member.wishes.subscribed_topics)
+            .flat_map(|member| &member.metadata.subscribed_topics)
             .chain(matched);
         let mut names = SortedSet::new();
         for name in named {
-            // Members can name any number of topics that do not exist, and each insertion moves the set.
+            // Check existence first: members can name any number of topics that do not exist, and each insertion into
+            // the sorted set is O(n).
             if !names.contains(&name) && topics.topic(name).is_some() {
                 names.insert(name);
             }
@@ -332,9 +336,9 @@ impl ConsumerGroup {
 
     /// Whether a member subscribes to a topic, by its name or by a resolved pattern.
     fn is_subscribed(&self, member: &Member, topic: &TopicName) -> bool {
-        let pattern = member.wishes.subscribed_topic_regex.as_ref();
+        let pattern = member.metadata.subscribed_topic_regex.as_ref();
         let resolved = pattern.and_then(|pattern| self.patterns.get(pattern));
-        member.wishes.subscribed_topics.contains(topic)
+        member.metadata.subscribed_topics.contains(topic)
             || resolved.is_some_and(|resolved| resolved.topics.contains(topic))
     }
 
@@ -351,7 +355,7 @@ impl ConsumerGroup {
         }
         let member = request.member.as_ref().and_then(|member| self.members.get(member));
         let member = member.ok_or(ErrorCode::UnknownMemberId)?;
-        if request.is_classic_only && member.wishes.classic.is_none() {
+        if request.is_classic_only && member.metadata.classic.is_none() {
             return Err(ErrorCode::UnsupportedVersion);
         }
         let current = member.current.epoch;
@@ -382,7 +386,8 @@ impl ConsumerGroup {
         }
     }
 
-    /// See [`Groups::unused_since`](super::Groups::unused_since); `topic` is the partition's, if it exists.
+    /// See [`Groups::unused_since`](super::Groups::unused_since). `topic` is the name of the partition's topic, if
+    /// known.
     pub(super) fn unused_since(&self, topic: Option<&TopicName>, committed: Timestamp) -> Option<Timestamp> {
         let subscribes = |member: &Member| topic.is_some_and(|topic| self.is_subscribed(member, topic));
         (!self.members.values().any(subscribes)).then_some(committed)
@@ -390,10 +395,10 @@ impl ConsumerGroup {
 }
 
 impl Member {
-    /// A member of which nothing is known yet.
+    /// A placeholder for a member whose records have not been replayed yet.
     fn unknown() -> Member {
         Member {
-            wishes: NO_WISHES,
+            metadata: NO_METADATA,
 
             current: NEWCOMER,
             assignment_epochs: SortedMap::new(),
@@ -403,7 +408,7 @@ impl Member {
     fn set_current(&mut self, current: StoredCurrentAssignment) {
         let assigned_in = |partition: &TopicPartition| match self.assignment_epochs.get(partition) {
             _ if current.epoch == GroupEpoch::LEAVE_STATIC => GroupEpoch::ZERO,
-            // A partition that it has released and gets back in one step counts as new.
+            // A partition that the member revokes and gets back in one step counts as newly assigned.
             Some(_) if self.current.revoking.contains(partition) && current.assigned.contains(partition) => {
                 current.epoch
             }
@@ -421,17 +426,17 @@ impl Member {
             .is_some_and(|assigned_in| *assigned_in <= epoch)
     }
 
-    /// The error for a commit or a fetch of offsets from another epoch.
+    /// The error for an OffsetCommit or OffsetFetch with the wrong epoch.
     fn wrong_epoch(&self) -> ErrorCode {
-        match self.wishes.classic {
+        match self.metadata.classic {
             None => ErrorCode::StaleMemberEpoch,
             Some(_) => ErrorCode::IllegalGeneration,
         }
     }
 
-    /// A classic member brings its own; the others have that of the group.
+    /// A classic member has its own session timeout. All others use the group's.
     fn session_timeout(&self, of_group: Duration) -> Duration {
-        let own = self.wishes.classic.as_ref().map(|classic| classic.session_timeout);
+        let own = self.metadata.classic.as_ref().map(|classic| classic.session_timeout);
         own.unwrap_or(of_group)
     }
 }

@@ -1,15 +1,15 @@
-//! Subscriptions by pattern. A heartbeat only asks for the group's patterns to be resolved. That happens afterwards, so the
-//! member gets its topics with a later heartbeat (Kafka `GroupMetadataManager.maybeUpdateRegularExpressions`).
+//! Subscriptions by pattern. A heartbeat only schedules the resolution of the group's patterns, so the member gets its
+//! topics with a later heartbeat (Kafka's `GroupMetadataManager.maybeUpdateRegularExpressions`).
 
 use super::*;
 
-/// The patterns of a group are resolved at most once in so many milliseconds.
+/// The minimum time between two resolutions of a group's patterns.
 const MIN_REFRESH_INTERVAL_MS: i64 = 10_000;
 
 impl ConsumerGroup {
     fn subscribed_patterns(&self) -> impl Iterator<Item = &String> {
         let members = self.members.values();
-        members.filter_map(|member| member.wishes.subscribed_topic_regex.as_ref())
+        members.filter_map(|member| member.metadata.subscribed_topic_regex.as_ref())
     }
 
     pub(super) fn has_unresolved_pattern(&self) -> bool {
@@ -18,15 +18,15 @@ impl ConsumerGroup {
     }
 
     /// Resolves all patterns, and starts a new epoch if the members' topics have changed.
-    pub(super) fn resolve_patterns(&self, turn: &mut Turn<'_, '_>) {
-        let (topics, at) = (turn.topics, turn.ctx.wall);
-        let mut draft = Draft::new(self, turn);
+    pub(super) fn resolve_patterns(&self, step: &mut Step<'_, '_>) {
+        let (topics, at) = (step.topics, step.ctx.wall);
+        let mut change = PendingChange::new(self, step);
         let mut has_changed = false;
         for pattern in self.subscribed_patterns().collect::<SortedSet<_>>() {
             let mut matched = TopicPattern::new(pattern).map_or(Vec::new(), |pattern| topics.matching(&pattern));
-            matched.retain(|topic| topics.is_visible_to(&draft.turn.group, topic));
+            matched.retain(|topic| topics.is_visible_to(&change.step.group, topic));
             has_changed |= self.patterns.get(pattern).map_or(&[][..], |before| &before.topics) != matched;
-            draft.set_pattern(
+            change.set_pattern(
                 pattern,
                 Some(StoredResolvedPattern {
                     topics: matched,
@@ -35,26 +35,27 @@ impl ConsumerGroup {
                 }),
             );
         }
-        if has_changed || draft.group.subscribed_topics(topics) != self.topics {
-            draft.bump_epoch();
+        if has_changed || change.group.subscribed_topics(topics) != self.topics {
+            change.bump_epoch();
         }
-        draft.finish();
+        change.finish();
     }
 }
 
-impl Draft<'_, '_, '_, '_> {
-    /// Has the patterns resolved if one is new, a topic was created, or `group.consumer.regex.refresh.interval.ms` has passed.
+impl PendingChange<'_, '_, '_, '_> {
+    /// Schedules a resolution if a pattern is new, a topic was created, or `group.consumer.regex.refresh.interval.ms`
+    /// has passed.
     pub(super) fn schedule_patterns(&mut self) {
-        let (has_unresolved, turn) = (self.group.has_unresolved_pattern(), &mut *self.turn);
+        let (has_unresolved, step) = (self.group.has_unresolved_pattern(), &mut *self.step);
         let is_due = self.group.patterns.values().next().map_or(has_unresolved, |last| {
-            let age = turn.ctx.wall.0.saturating_sub(last.at.0);
+            let age = step.ctx.wall.0.saturating_sub(last.at.0);
             age > MIN_REFRESH_INTERVAL_MS
                 && (has_unresolved
-                    || last.created < turn.topics.created()
-                    || age.cast_unsigned() > turn.config.group_consumer_regex_refresh_interval_ms)
+                    || last.created < step.topics.created()
+                    || age.cast_unsigned() > step.config.group_consumer_regex_refresh_interval_ms)
         });
         if is_due {
-            turn.ensure(Timer::Patterns, Duration::ZERO);
+            step.ensure(Timer::Patterns, Duration::ZERO);
         }
     }
 
@@ -68,7 +69,7 @@ impl Draft<'_, '_, '_, '_> {
     }
 
     fn set_pattern(&mut self, pattern: &str, value: Option<StoredResolvedPattern>) {
-        let (group, pattern) = (self.turn.group.clone(), pattern.into());
+        let (group, pattern) = (self.step.group.clone(), pattern.into());
         self.record(GroupRecord::ResolvedPattern { group, pattern, value });
     }
 }

@@ -1,4 +1,4 @@
-//! One step of a member towards its target assignment (Kafka `CurrentAssignmentBuilder`).
+//! Reconciliation: moves a member one step towards its target assignment (Kafka's `CurrentAssignmentBuilder`).
 //!
 //! ```text
 //! Stable ─target drops partitions─▶ UnrevokedPartitions ─member has released them─▶ Stable
@@ -15,23 +15,23 @@ use crate::group::records::{MemberState, StoredCurrentAssignment};
 use crate::sorted::SortedSet;
 use crate::types::{GroupEpoch, TopicPartition};
 
-/// Where a member is to go, and what is known about the way.
+/// The inputs for reconciling one member.
 pub(super) struct Reconciliation<'a> {
     pub(super) version: KafkaVersion,
-    /// Whether the member may have this partition by its subscription, which can be newer than the target.
+    /// Whether the member's subscription, which may be newer than the target, covers a partition.
     pub(super) is_subscribed: &'a dyn Fn(TopicPartition) -> bool,
     /// The epoch of the target assignment.
     pub(super) target_epoch: GroupEpoch,
-    /// What the member is to own.
+    /// The member's target assignment.
     pub(super) target: &'a [TopicPartition],
-    /// What the member says it owns; none if it says nothing.
+    /// The partitions that the member reports owning. `None` if the heartbeat omits them.
     pub(super) owned: Option<&'a [TopicPartition]>,
-    /// Whether another member owns this partition, or has still to release it.
+    /// Whether another member owns a partition, or has yet to revoke it.
     pub(super) taken: &'a dyn Fn(TopicPartition) -> bool,
 }
 
 impl Reconciliation<'_> {
-    /// Where the member stands now; the same as before if it cannot go on.
+    /// The member's next assignment, which equals `current` if it cannot make progress.
     pub(super) fn next(&self, current: &StoredCurrentAssignment) -> StoredCurrentAssignment {
         match current.state {
             MemberState::Stable if current.epoch == self.target_epoch => current.clone(),
@@ -40,12 +40,12 @@ impl Reconciliation<'_> {
             MemberState::UnrevokedPartitions if self.version.has(Difference::EpochKeptWhileRevoking) => {
                 self.advance(current, current.epoch)
             }
-            // It has released everything, so it has reached the next epoch, whatever the target is by now.
+            // The member has revoked everything, so it moves to the next epoch, even if the target has changed since.
             MemberState::UnrevokedPartitions => self.advance(current, current.epoch.next()),
         }
     }
 
-    /// Takes away the partitions of topics that the member no longer subscribes to, within its epoch.
+    /// Revokes the partitions of topics that the member no longer subscribes to, without changing its epoch.
     pub(super) fn without_unsubscribed(&self, current: StoredCurrentAssignment) -> StoredCurrentAssignment {
         let (assigned, mut revoking): (Vec<_>, Vec<_>) = current
             .assigned
@@ -114,7 +114,7 @@ fn step(
 ) -> StoredCurrentAssignment {
     StoredCurrentAssignment {
         epoch,
-        // Also within an epoch, after which a heartbeat with the epoch before it is fenced.
+        // Updated even if the epoch stays the same. From then on, a heartbeat with the older epoch is fenced.
         previous_epoch: current.epoch,
         state,
         assigned,
@@ -139,10 +139,11 @@ mod tests {
         [of(1, first), of(2, second)].concat()
     }
 
-    /// A state, an epoch, what is assigned and what is being revoked, of both topics.
-    type Standing<'a> = (MemberState, i32, (&'a [i32], &'a [i32]), (&'a [i32], &'a [i32]));
+    /// A member's state, epoch, assigned partitions and revoking partitions. Partitions are pairs of lists, one per
+    /// topic.
+    type Snapshot<'a> = (MemberState, i32, (&'a [i32], &'a [i32]), (&'a [i32], &'a [i32]));
 
-    fn current((state, epoch, assigned, revoking): Standing<'_>) -> StoredCurrentAssignment {
+    fn current((state, epoch, assigned, revoking): Snapshot<'_>) -> StoredCurrentAssignment {
         StoredCurrentAssignment {
             epoch: GroupEpoch(epoch),
             previous_epoch: GroupEpoch(epoch - 1),
@@ -152,8 +153,8 @@ mod tests {
         }
     }
 
-    /// The rows of Kafka's `CurrentAssignmentBuilderTest`. Its row 14, a state of a later version that this one does
-    /// not know, has no counterpart: a record with such a state cannot be read.
+    /// The cases of Kafka's `CurrentAssignmentBuilderTest`, except case 14: an unknown state from a later version,
+    /// which cannot be decoded here.
     #[test]
     fn steps() {
         const NONE: (&[i32], &[i32]) = (&[], &[]);
@@ -164,9 +165,9 @@ mod tests {
         const OTHER: (&[i32], &[i32]) = (&[2, 3, 4], &[5, 6, 7]);
         const NEW: (&[i32], &[i32]) = (&[4], &[7]);
         const FEW: (&[i32], &[i32]) = (&[3], &[6]);
-        let stable: Standing<'_> = (Stable, 10, ALL, NONE);
-        let unrevoked: Standing<'_> = (Unrevoked, 10, LESS, GONE);
-        let unreleased: Standing<'_> = (Unreleased, 11, LESS, NONE);
+        let stable: Snapshot<'_> = (Stable, 10, ALL, NONE);
+        let unrevoked: Snapshot<'_> = (Unrevoked, 10, LESS, GONE);
+        let unreleased: Snapshot<'_> = (Unreleased, 11, LESS, NONE);
         for (row, from, (epoch, target), taken, owned, expected) in [
             ("1", stable, (11, ALL), NONE, None, (Stable, 11, ALL, NONE)),
             ("2", stable, (11, MORE), NONE, None, (Stable, 11, MORE, NONE)),

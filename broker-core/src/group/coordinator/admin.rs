@@ -1,4 +1,4 @@
-//! What administrators ask of a coordinator: describing and deleting groups, and deleting offsets.
+//! Admin requests: describing and deleting groups, and deleting offsets.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -41,7 +41,7 @@ impl Shard {
         Some(group)
     }
 
-    /// Whether the group exists even if nobody has ever joined it.
+    /// Whether the group exists without ever having had members (Kafka's "simple" group).
     pub(super) fn is_simple(&self, id: &GroupId) -> bool {
         self.offsets.has(id) || self.named.contains(id)
     }
@@ -61,7 +61,7 @@ impl Shard {
                 for partition in self.offsets.partitions(id) {
                     delete_offset(&mut decision, id, partition);
                 }
-                self.groups.end(id, &mut decision);
+                self.groups.delete(id, &mut decision);
                 ErrorCode::None
             }
         };
@@ -78,21 +78,21 @@ impl Shard {
         let (mut decision, id) = (Decision::default(), &request.group);
         let error = match self.describe(id) {
             None => ErrorCode::GroupIdNotFound,
-            // The subscriptions of other kinds of members cannot be read.
+            // The subscriptions of other protocol types cannot be decoded.
             Some(group) if group.state != "Empty" && group.protocol_type != "consumer" => ErrorCode::NonEmptyGroup,
             Some(_) => ErrorCode::None,
         };
-        let mut wanted = request.partitions.clone();
-        wanted.sort();
-        wanted.dedup();
-        // Subscriptions are decoded for this, so it is done once per topic.
+        let mut requested = request.partitions.clone();
+        requested.sort();
+        requested.dedup();
+        // The check decodes every subscription, so cache its result per topic.
         let mut subscribed = SortedMap::new();
         let mut is_subscribed = |topic: TopicName| {
             let entry = subscribed.entry(topic.clone());
             *entry.or_insert_with(|| self.groups.subscribes_to(id, &topic))
         };
         let mut partitions = Vec::new();
-        for (partition, stored) in self.offsets.fetch(id, Some(&wanted)) {
+        for (partition, stored) in self.offsets.fetch(id, Some(&requested)) {
             let error = match topics.name(partition.topic) {
                 _ if !error.is_ok() => break,
                 None => ErrorCode::UnknownTopicOrPartition,
@@ -113,7 +113,7 @@ impl Shard {
 fn delete_offset(decision: &mut Decision, group: &GroupId, partition: TopicPartition) {
     let tombstone = GroupRecord::offset_commit(group, partition, None);
     decision.records.push(tombstone);
-    decision.facts.push(Event::OffsetDeleted(trace::OffsetDeleted {
+    decision.events.push(Event::OffsetDeleted(trace::OffsetDeleted {
         group: group.clone(),
         partition,
         is_requested: true,

@@ -1,8 +1,8 @@
-//! Offsets that expire, and those of deleted topics.
+//! Deleting offsets that have expired, or whose topic was deleted.
 //!
-//! Kafka keeps offsets by topic name. The coordinators that are loaded when a topic is deleted remove its offsets
-//! (`OffsetMetadataManager.onPartitionsDeleted`). One that loads later never learns of the deletion: it keeps them, and a
-//! topic that is created under the same name inherits them.
+//! Kafka keys offsets by topic name. Coordinators that are loaded when a topic is deleted remove its offsets
+//! (`OffsetMetadataManager.onPartitionsDeleted`). A coordinator that loads later never learns of the deletion: it keeps
+//! the offsets, and a new topic with the same name inherits them.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -22,11 +22,11 @@ impl Shard {
             .expired(ctx.wall, retention, |group, partition, committed| {
                 self.groups.unused_since(host.topics, group, partition, committed)
             });
-        let fact = |group, partition| Event::OffsetExpired(trace::OffsetExpired { group, partition });
-        self.drop_offsets(ctx, host, expired, fact);
+        let event = |group, partition| Event::OffsetExpired(trace::OffsetExpired { group, partition });
+        self.drop_offsets(ctx, host, expired, event);
     }
 
-    /// Call it when the partition is loaded.
+    /// Records the topics that were deleted before this shard was loaded. Call once loading is complete.
     pub(super) fn note_missed_deletions(&mut self, topics: &dyn Topics) {
         let orphaned = self
             .offsets
@@ -44,7 +44,7 @@ impl Shard {
         self.drop_offsets(ctx, host, orphaned, deleted);
     }
 
-    /// Moves the offsets that have outlived their topic to the topic that has its name now.
+    /// Moves the offsets of a deleted topic to the topic that was recreated under its name.
     pub(super) fn inherit_offsets(&mut self, ctx: &mut Context<'_>, host: &mut Host<'_>) {
         for (group, partitions) in self.offsets.orphaned(host.topics) {
             for old in partitions {
@@ -78,7 +78,7 @@ impl Shard {
         ctx: &mut Context<'_>,
         host: &mut Host<'_>,
         offsets: Vec<(GroupId, Vec<TopicPartition>)>,
-        fact: fn(GroupId, TopicPartition) -> Event,
+        event: fn(GroupId, TopicPartition) -> Event,
     ) {
         for (group, partitions) in offsets {
             let tombstones: Vec<_> = partitions
@@ -87,7 +87,7 @@ impl Shard {
                 .collect();
             if self.append(ctx, host, &tombstones).is_ok() {
                 for partition in partitions {
-                    ctx.out.trace(fact(group.clone(), partition));
+                    ctx.out.trace(event(group.clone(), partition));
                 }
             }
         }

@@ -3,7 +3,7 @@
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
 
-use super::answers;
+use super::responses;
 use super::shard::{Host, OffsetAccess, Shard, is_old};
 use crate::coordinator::{by_name, each_by_name};
 use crate::group::offsets::Offsets;
@@ -43,18 +43,18 @@ impl Shard {
         let max_metadata = host.config.offset_metadata_max_bytes as usize;
         let checked = Offsets::check(request, host.topics, ctx.wall, max_metadata);
         let response = OffsetCommitResponse {
-            partitions: checked.answers,
+            partitions: checked.results,
         };
         let allowed = self.check_min_isr(host, &checked.records);
         match allowed.and_then(|()| self.append(ctx, host, &checked.records)) {
             Ok(base_offset) => {
-                for fact in self.commit_facts(request, &checked.records, base_offset) {
-                    ctx.out.trace(Event::OffsetCommitted(fact));
+                for event in self.commit_events(request, &checked.records, base_offset) {
+                    ctx.out.trace(Event::OffsetCommitted(event));
                 }
                 let access = OffsetAccess::Committed(base_offset..base_offset.plus(checked.records.len() as i64));
                 self.reply(ctx, host, reply_to, response.into(), Some(access));
             }
-            Err(error) => ctx.out.respond(reply_to, answers::failed(response.into(), error)),
+            Err(error) => ctx.out.respond(reply_to, responses::failed(response.into(), error)),
         }
     }
 
@@ -66,8 +66,8 @@ impl Shard {
         Ok(())
     }
 
-    /// The facts about a commit whose records were appended from `base_offset` on.
-    pub(super) fn commit_facts(
+    /// The events for a commit whose records were appended at `base_offset`.
+    pub(super) fn commit_events(
         &self,
         request: &OffsetCommitRequest,
         records: &[GroupRecord],
@@ -112,7 +112,7 @@ impl Shard {
             true => self.offsets.fetch(&request.group, listed.as_deref()),
             false => self.offsets.fetch_replicated(&request.group, listed.as_deref()),
         };
-        let mut fact = trace::OffsetsFetched {
+        let mut event = trace::OffsetsFetched {
             group: request.group.clone(),
             client: reply_to.node,
             partitions: Vec::new(),
@@ -121,20 +121,24 @@ impl Shard {
         let mut response = OffsetFetchResponse::of(ErrorCode::None, Vec::new());
         let must_be_stable = request.require_stable && !host.quirks.unstable_offset_ignored;
         for (index, (partition, position)) in found.into_iter().enumerate() {
-            let asked = request.partitions.as_ref().map_or(partition, |asked| asked[index]);
+            let requested = request
+                .partitions
+                .as_ref()
+                .map_or(partition, |requested| requested[index]);
             let is_pending = self.offsets.is_pending(&request.group, partition)
                 || is_old(host.config) && self.offsets.is_unreplicated(&request.group, partition, self.loaded_end);
             if must_be_stable && is_pending {
-                response.unstable.push(asked);
+                response.unstable.push(requested);
             } else {
-                fact.partitions
+                event
+                    .partitions
                     .push((partition, position.as_ref().map(|position| position.offset)));
-                response.partitions.push((asked, position));
+                response.partitions.push((requested, position));
             }
         }
         let response = response.into();
         match request.require_stable {
-            true => self.reply(ctx, host, reply_to, response, Some(OffsetAccess::Fetched(fact))),
+            true => self.reply(ctx, host, reply_to, response, Some(OffsetAccess::Fetched(event))),
             false => ctx.out.respond(reply_to, response),
         }
     }
@@ -149,8 +153,8 @@ pub(super) fn refusal(request: &OffsetCommitRequest, error: ErrorCode) -> Event 
     })
 }
 
-/// A commit with the topic ids under which it would be stored. A member that still holds a partition of a deleted topic
-/// does not hold that of the recreated one.
+/// Replaces a commit's topic ids with the current ones, under which it would be stored. Owning a partition of a deleted
+/// topic then does not count as owning that of the recreated topic.
 pub(super) fn with_current_ids<'a>(
     request: &'a OffsetCommitRequest,
     topics: &dyn Topics,

@@ -1,14 +1,14 @@
 //! The coordinators of one broker: one for each partition of the offsets topic that it leads.
 //!
-//! [`GroupCoordinator`] is driven by the broker with requests, with the facts that the replicas report about the offsets
-//! topic, with changes of metadata and with time. `shard` holds one partition's coordinator, `commits` and `transactions` how
-//! offsets are stored, `cleanup` how they go, and `answers` the answers that fit a request when there is nothing to say but an error.
-//! `share_members`, `share_offsets` and `share_jobs` add share groups, whose progress share coordinators store.
+//! The broker drives [`GroupCoordinator`] with requests, replica events for the offsets topic, metadata changes and
+//! time. `shard` is one partition's coordinator. `commits` and `transactions` store offsets, and `cleanup` deletes
+//! them. `responses` builds error responses. `share_members`, `share_offsets` and `share_jobs` add share groups, whose
+//! progress is stored by the share coordinators.
 
 mod admin;
-mod answers;
 mod cleanup;
 mod commits;
+mod responses;
 mod shard;
 mod share_jobs;
 mod share_members;
@@ -26,7 +26,7 @@ use crate::machine::{ConnectionId, Context, HaltReason, Instant, ReplyTo};
 use crate::protocol::{
     ErrorCode, ListGroupsResponse, RecordBatch, Request, TxnOffsetCommitRequest, TxnOffsetCommitResponse,
 };
-use crate::replica::{ReplicaFact, Replicas, VerificationGuard};
+use crate::replica::{ReplicaEvent, Replicas, VerificationGuard};
 use crate::share_state::Persister;
 use crate::types::{ClientId, GroupId, PartitionIndex, TopicId, TopicPartition};
 
@@ -34,15 +34,15 @@ pub(crate) use shard::CompletionId;
 use shard::{Shard, Shared, Waiter, is_old};
 use share_jobs::Job;
 
-/// All coordinators of one broker.
+/// All group coordinator shards of one broker.
 pub struct GroupCoordinator {
     runtime: Runtime<Shard>,
-    /// How many markers it was asked to write.
+    /// The number of transaction markers requested so far, used to allocate [`CompletionId`]s.
     markers: u64,
 }
 
 impl GroupCoordinator {
-    /// A broker that leads no partition of the offsets topic yet.
+    /// Creates a coordinator that leads no partition of the offsets topic yet.
     pub fn new(config: &BrokerConfig, quirks: Quirks) -> GroupCoordinator {
         GroupCoordinator {
             runtime: Runtime::new(config, quirks, Shared::default()),
@@ -50,7 +50,7 @@ impl GroupCoordinator {
         }
     }
 
-    /// The offsets topic is there, with so many partitions.
+    /// Sets the id and the partition count of the offsets topic, once it exists.
     pub fn set_topic(&mut self, topic: TopicId, partitions: u32) {
         self.runtime.set_topic(topic, partitions);
     }
@@ -62,7 +62,7 @@ impl GroupCoordinator {
 
     /// The groups that are coordinated here.
     pub fn list(&self) -> ListGroupsResponse {
-        match self.runtime.shards().values().all(Shard::answers) {
+        match self.runtime.shards().values().all(Shard::is_serving) {
             true => ListGroupsResponse {
                 error: ErrorCode::None,
                 groups: self.runtime.shards().values().flat_map(Shard::list).collect(),
@@ -74,7 +74,8 @@ impl GroupCoordinator {
         }
     }
 
-    /// Takes a request about one group. The answer comes when what it says is committed, or with the error that says why not.
+    /// Handles a request about one group. The response is sent once the state that it reflects is committed, or with an
+    /// error if that fails.
     pub fn on_request(
         &mut self,
         ctx: &mut Context<'_>,
@@ -84,7 +85,7 @@ impl GroupCoordinator {
         client: Option<&ClientId>,
         request: Request,
     ) {
-        let Some(group) = answers::group_of(&request) else {
+        let Some(group) = responses::group_of(&request) else {
             return ctx.out.refuse(reply_to, &request, ErrorCode::InvalidRequest);
         };
         if let Err(error) = self.check(group, &request) {
@@ -93,7 +94,7 @@ impl GroupCoordinator {
         if let Request::DescribeShareGroupOffsets(body) = &request
             && let Some(partitions) = &body.partitions
         {
-            // This needs nothing of the group's coordinator, so any broker serves it.
+            // With explicit partitions the request needs no group state, so any broker can serve it.
             let job = Job::describe(reply_to, group, partitions.iter().copied());
             return self.runtime.shared.share_jobs.push(job);
         }
@@ -105,7 +106,7 @@ impl GroupCoordinator {
             });
     }
 
-    /// What any broker refuses, whether it coordinates the group or not.
+    /// Validation that every broker performs, whether or not it coordinates the group.
     fn check(&self, group: &GroupId, request: &Request) -> Result<(), ErrorCode> {
         let config = &self.runtime.config;
         let session_timeouts =
@@ -130,7 +131,8 @@ impl GroupCoordinator {
         }
     }
 
-    /// Why the old coordinator refuses a request before it validates it, where the new one does so afterwards.
+    /// The error that the old (pre-4.0) coordinator returns before validating a request, if it is not the group's
+    /// coordinator or is still loading. The new coordinator validates first.
     fn early_refusal(&self, group: &GroupId) -> Option<ErrorCode> {
         if !is_old(&self.runtime.config) {
             return None;
@@ -142,13 +144,14 @@ impl GroupCoordinator {
             .values()
             .find(|shard| Some(shard.log.partition) == partition)
         {
-            Some(shard) if shard.answers() => None,
+            Some(shard) if shard.is_serving() => None,
             Some(_) => Some(ErrorCode::CoordinatorLoadInProgress),
             None => Some(ErrorCode::NotCoordinator),
         }
     }
 
-    /// The partition that has to be in the transaction of a TxnOffsetCommit. Answers the request if there is none.
+    /// The partition of the offsets topic that must be part of the transaction of a TxnOffsetCommit. If there is none,
+    /// responds with an error and returns `None`.
     pub(crate) fn route_transactional(
         &self,
         ctx: &mut Context<'_>,
@@ -169,7 +172,7 @@ impl GroupCoordinator {
         None
     }
 
-    /// Takes a TxnOffsetCommit with the outcome of its verification.
+    /// Handles a TxnOffsetCommit, given the outcome of its verification.
     pub(crate) fn commit_transactional(
         &mut self,
         ctx: &mut Context<'_>,
@@ -191,7 +194,7 @@ impl GroupCoordinator {
                 (Err(ErrorCode::NetworkException), _) => Err(ErrorCode::CoordinatorLoadInProgress),
                 (Err(error), _) => Err(client_error(error)),
                 (Ok(_), None) => Err(ErrorCode::NotCoordinator),
-                (Ok(_), Some(shard)) if !shard.answers() => Err(ErrorCode::CoordinatorLoadInProgress),
+                (Ok(_), Some(shard)) if !shard.is_serving() => Err(ErrorCode::CoordinatorLoadInProgress),
                 (Ok(guard), Some(shard)) => shard.commit_transactional(ctx, host, reply_to, request, guard),
             }
         });
@@ -200,7 +203,8 @@ impl GroupCoordinator {
         }
     }
 
-    /// Writes a transaction marker to a partition of the offsets topic. [`GroupCoordinator::next_completion`] has the outcome.
+    /// Writes a transaction marker to a partition of the offsets topic. [`GroupCoordinator::next_completion`] later
+    /// returns the outcome.
     pub(crate) fn complete_transaction(
         &mut self,
         ctx: &mut Context<'_>,
@@ -214,7 +218,7 @@ impl GroupCoordinator {
         self.runtime
             .with_shard(replicas, topics, Some(partition), |shard, host| {
                 let shard = shard
-                    .filter(|shard| shard.answers())
+                    .filter(|shard| shard.is_serving())
                     .ok_or(ErrorCode::NotLeaderOrFollower);
                 if let Err(error) = shard.and_then(|shard| shard.complete_transaction(ctx, host, id, marker)) {
                     host.shared.completions.push_back((id, error));
@@ -223,12 +227,12 @@ impl GroupCoordinator {
         id
     }
 
-    /// The next marker that is committed, or has failed.
+    /// The outcome of the next marker write that has been committed or has failed.
     pub(crate) fn next_completion(&mut self) -> Option<(CompletionId, ErrorCode)> {
         self.runtime.shared.completions.pop_front()
     }
 
-    /// Calls share coordinators for the share groups here, and acts on the outcomes.
+    /// Calls the share coordinators for this broker's share groups, and handles the outcomes.
     pub(crate) fn drive_share_jobs(
         &mut self,
         ctx: &mut Context<'_>,
@@ -240,7 +244,7 @@ impl GroupCoordinator {
             let partition = self.partition_of(&job.group);
             self.runtime.with_shard(replicas, topics, partition, |shard, host| {
                 let shard = match shard {
-                    Some(shard) if shard.answers() => Ok(shard),
+                    Some(shard) if shard.is_serving() => Ok(shard),
                     Some(_) => Err(ErrorCode::CoordinatorLoadInProgress),
                     None => Err(ErrorCode::NotCoordinator),
                 };
@@ -256,35 +260,34 @@ impl GroupCoordinator {
         self.runtime.shared.share_jobs.has_ready()
     }
 
-    /// Takes a fact about a partition of the offsets topic.
+    /// Handles a replica event for a partition of the offsets topic.
     pub fn on_replica(
         &mut self,
         ctx: &mut Context<'_>,
         replicas: &mut Replicas,
         topics: &dyn Topics,
-        fact: ReplicaFact,
+        event: ReplicaEvent,
     ) -> Result<(), HaltReason> {
-        self.runtime.on_replica(ctx, replicas, topics, fact)
+        self.runtime.on_replica(ctx, replicas, topics, event)
     }
 
-    /// Topics came, grew or went.
+    /// Called when topics are created, expanded or deleted.
     pub fn topics_changed(&mut self, ctx: &mut Context<'_>, replicas: &mut Replicas, topics: &dyn Topics) {
         self.runtime
             .for_each(replicas, topics, |shard, host| shard.topics_changed(ctx, host));
     }
 
-    /// Nobody waits any more for answers over `connection`.
+    /// Drops the pending responses for a closed connection.
     pub fn on_closed(&mut self, connection: ConnectionId) {
         self.runtime
             .discard(|waiter| matches!(waiter, Waiter::Reply(reply) if reply.reply_to.connection == connection));
     }
 
-    /// Acts on what is due.
+    /// Runs the timers that are due.
     pub fn on_wake(&mut self, ctx: &mut Context<'_>, replicas: &mut Replicas, topics: &dyn Topics) {
         self.runtime.on_wake(ctx, replicas, topics);
     }
 
-    /// When something is due next.
     #[inline]
     pub fn deadline(&self) -> Option<Instant> {
         self.runtime.deadline()

@@ -6,14 +6,14 @@ use alloc::string::String;
 use core::ops::Range;
 use core::time::Duration;
 
-use super::answers;
+use super::responses;
 use super::share_jobs::{Job, Jobs};
 use crate::config::{BrokerConfig, Difference, millis};
 use crate::coordinator::{self, Election, StateLog, client_error};
 use crate::group::offsets::Offsets;
 use crate::group::records::Serialized;
 use crate::group::share::ShareGroup;
-use crate::group::turn::Timers;
+use crate::group::step::Timers;
 use crate::group::{Decision, GroupRecord, Groups};
 use crate::machine::{Context, Instant, ReplyTo, earliest};
 use crate::protocol::{
@@ -23,23 +23,23 @@ use crate::sorted::{SortedMap, SortedSet};
 use crate::trace::{self, Event};
 use crate::types::{ClientId, GroupId, MemberId, Offset, ProducerId, TopicId};
 
-/// The pause after a decision of time could not be appended (Kafka's `CoordinatorRuntime`, 500 ms).
+/// The backoff after the records of a timer could not be appended (500 ms in Kafka's `CoordinatorRuntime`).
 pub(super) const TIMER_RETRY: Duration = Duration::from_millis(500);
 
-/// How long the quirk `group-load-partial-state` puts off the reading: trials have short logs, and the defect needs a
-/// long one to show.
+/// How long the quirk `group-load-partial-state` delays loading. The defect needs a slow load to show, and trials have
+/// short logs.
 const LONG_LOAD: Duration = Duration::from_secs(5);
 
 pub(super) type Host<'a> = coordinator::Host<'a, Shared>;
 
-/// Whether it responds as the coordinator that Kafka had before 4.0.
+/// Whether to behave like the old group coordinator, which Kafka had before 4.0.
 pub(super) fn is_old(config: &BrokerConfig) -> bool {
     !config.version.has(Difference::NewGroupCoordinator)
 }
 
-/// The groups of one partition, led here in one epoch. Lives as long as that leadership.
+/// The groups of one partition that this broker leads. Lives for one leader epoch.
 pub(super) struct Shard {
-    /// Once it is loaded, everything that its writer has accepted is replayed.
+    /// After loading, every record that the writer has accepted has also been replayed.
     pub(super) log: StateLog<Waiter>,
     pub(super) groups: Groups,
     pub(super) offsets: Offsets,
@@ -48,33 +48,33 @@ pub(super) struct Shard {
     pub(super) share_sessions: Timers,
     /// The `client.id` of each member. Kafka stores it; here a new coordinator learns it from the next heartbeat.
     pub(super) clients: SortedMap<MemberId, ClientId>,
-    /// The groups that a commit or a join has named since the last check for expired offsets. They exist, as empty groups,
-    /// even if they have neither members nor offsets.
+    /// The groups that a commit or a join has mentioned since the last check for expired offsets. They exist as empty
+    /// groups, even without members or offsets.
     pub(super) named: SortedSet<GroupId>,
     /// The topics with offsets here that were deleted before the partition was loaded.
     pub(super) missed_deletions: SortedSet<TopicId>,
-    /// The end of what it has loaded. It has written the records from there on itself.
+    /// The offset at which loading ended. This shard wrote all records from there on.
     pub(super) loaded_end: Offset,
     /// The quirk `group-load-partial-state`.
-    answers_while_loading: bool,
+    serves_while_loading: bool,
     next_expiry_check: Instant,
-    /// Groups do not learn the time before: what they decided last could not be appended.
+    /// Group timers do not fire before this time, because the records of the last one could not be appended.
     paused_until: Option<Instant>,
 }
 
-/// Names a marker that a group coordinator is writing.
+/// Identifies a transaction marker that a group coordinator is writing.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct CompletionId(pub(super) u64);
 
-/// What the shards of a broker have in common.
+/// State shared by all shards of a broker.
 #[derive(Default)]
 pub(super) struct Shared {
-    /// The outcomes of markers, until the broker takes them.
+    /// The outcomes of marker writes, queued until the broker takes them.
     pub completions: VecDeque<(CompletionId, ErrorCode)>,
     pub share_jobs: Jobs,
 }
 
-/// What waits for the log to be committed.
+/// An operation that waits for the log to be committed.
 pub(super) enum Waiter {
     Reply(Box<Reply>),
     Marker(CompletionId),
@@ -87,11 +87,11 @@ pub(super) struct Reply {
     access: Option<OffsetAccess>,
 }
 
-/// What a request whose response is waiting did with committed offsets.
+/// How a request with a pending response accessed committed offsets.
 pub(super) enum OffsetAccess {
-    /// The fact to trace when the response is sent.
+    /// An OffsetFetch, with the event to emit when the response is sent.
     Fetched(trace::OffsetsFetched),
-    /// Where the records of an OffsetCommit are in the log.
+    /// An OffsetCommit, with the log offsets of its records.
     Committed(Range<Offset>),
 }
 
@@ -105,7 +105,7 @@ impl Shard {
         }
     }
 
-    /// A digest of all that it serves, as the keys and values of records.
+    /// A digest of the shard's whole state, encoded as record keys and values.
     pub fn digest(&self) -> u64 {
         let share_groups = self.share_groups.iter();
         let records = self
@@ -122,12 +122,12 @@ impl Shard {
         Compacted::of(latest.collect(), pending.collect()).digest()
     }
 
-    /// It knows all that its log says, or believes so.
-    pub fn answers(&self) -> bool {
-        !self.log.is_loading() || self.answers_while_loading
+    /// Whether the shard serves requests: it has finished loading, or a quirk lets it serve early.
+    pub fn is_serving(&self) -> bool {
+        !self.log.is_loading() || self.serves_while_loading
     }
 
-    /// Decides about a request; refuses it while loading.
+    /// Handles a request, or rejects it while loading.
     pub fn on_request(
         &mut self,
         ctx: &mut Context<'_>,
@@ -136,7 +136,7 @@ impl Shard {
         client: Option<&ClientId>,
         request: Request,
     ) {
-        if !self.answers() {
+        if !self.is_serving() {
             return ctx.out.respond(reply_to, while_loading(&request, host.config));
         }
         if self.on_share_request(ctx, host, reply_to, client, &request) {
@@ -153,16 +153,17 @@ impl Shard {
             Request::DeleteGroups(body) => {
                 let decision = self.delete_group(reply_to, &body.group);
                 self.named.remove(&body.group);
-                self.carry_out(ctx, host, decision);
+                self.execute(ctx, host, decision);
             }
             Request::OffsetDelete(body) => {
                 let decision = self.delete_offsets(host.topics, reply_to, &body);
-                // The members have no part in it, so a failed append must not start a rebalance.
-                self.try_to_carry_out(ctx, host, decision);
+                // OffsetDelete does not involve the members, so a failed append must not start a rebalance.
+                self.try_execute(ctx, host, decision);
             }
             request => {
-                let member = answers::member_of(&request).filter(|member| !self.clients.contains_key(member));
-                let unnoted = member.and_then(|member| Some((member.clone(), answers::group_of(&request)?.clone())));
+                let member = responses::member_of(&request).filter(|member| !self.clients.contains_key(member));
+                let new_member =
+                    member.and_then(|member| Some((member.clone(), responses::group_of(&request)?.clone())));
                 let mut instance = None;
                 if let Request::JoinGroup(join) = &request
                     && join.member.is_none()
@@ -171,9 +172,9 @@ impl Shard {
                     instance = join.instance.clone().map(|instance| (join.group.clone(), instance));
                 }
                 let decision = self.groups.on_request(ctx, host.topics, reply_to, client, request);
-                self.carry_out(ctx, host, decision);
-                // A static member has just been given its id.
-                let unnoted = unnoted.or_else(|| {
+                self.execute(ctx, host, decision);
+                // A static member that joined without an id has just been given one.
+                let new_member = new_member.or_else(|| {
                     let (group, instance) = instance?;
                     let mut members = self.groups.describe(&group)?.members.into_iter();
                     Some((
@@ -181,8 +182,8 @@ impl Shard {
                         group,
                     ))
                 });
-                // Anybody can make up member ids, so only those of members take memory.
-                if let Some(((member, group), client)) = unnoted.zip(client)
+                // Clients can send arbitrary member ids, so store client ids only for actual members.
+                if let Some(((member, group), client)) = new_member.zip(client)
                     && self.groups.has_member(&group, &member)
                 {
                     self.clients.insert(member, client.clone());
@@ -191,21 +192,21 @@ impl Shard {
         }
     }
 
-    /// Appends and replays what was decided, and answers when it is committed. If that cannot be appended, the answers
-    /// go out as errors, and the groups settle what they had changed in memory.
-    fn carry_out(&mut self, ctx: &mut Context<'_>, host: &mut Host<'_>, decision: Decision) -> bool {
+    /// Appends and replays a decision's records, and responds once they are committed. If the append fails, responds
+    /// with errors, lets the groups repair their in-memory state, and returns `false`.
+    fn execute(&mut self, ctx: &mut Context<'_>, host: &mut Host<'_>, decision: Decision) -> bool {
         let groups: SortedSet<GroupId> = decision.records.iter().map(|record| record.group().clone()).collect();
-        if self.try_to_carry_out(ctx, host, decision) {
+        if self.try_execute(ctx, host, decision) {
             return true;
         }
         for group in groups {
             let settled = self.groups.append_failed(ctx, &group);
-            self.try_to_carry_out(ctx, host, settled);
+            self.try_execute(ctx, host, settled);
         }
         false
     }
 
-    fn try_to_carry_out(&mut self, ctx: &mut Context<'_>, host: &mut Host<'_>, decision: Decision) -> bool {
+    fn try_execute(&mut self, ctx: &mut Context<'_>, host: &mut Host<'_>, decision: Decision) -> bool {
         let assigns =
             |(_, response): &(ReplyTo, Response)| matches!(response, Response::SyncGroup(body) if body.error.is_ok());
         let allowed = if decision.replies.iter().any(assigns) {
@@ -215,13 +216,13 @@ impl Shard {
         };
         let appended = allowed.and_then(|()| self.append(ctx, host, &decision.records));
         if appended.is_ok() {
-            for fact in decision.facts {
-                ctx.out.trace(fact);
+            for event in decision.events {
+                ctx.out.trace(event);
             }
         }
         for (reply_to, response) in decision.replies {
             match appended {
-                Ok(_) if decision.records.is_empty() && answers::is_immediate(&response) => {
+                Ok(_) if decision.records.is_empty() && responses::is_immediate(&response) => {
                     ctx.out.respond(reply_to, response)
                 }
                 Ok(_)
@@ -230,7 +231,7 @@ impl Shard {
                     ctx.out.respond(reply_to, response)
                 }
                 Ok(_) => self.reply(ctx, host, reply_to, response, None),
-                Err(error) => ctx.out.respond(reply_to, answers::failed(response, error)),
+                Err(error) => ctx.out.respond(reply_to, responses::failed(response, error)),
             }
         }
         appended.is_ok()
@@ -252,7 +253,7 @@ impl Shard {
         Ok(base_offset)
     }
 
-    /// Serializes records, or as many as show that they do not fit into a batch.
+    /// Serializes records, stopping early once they exceed the maximum batch size.
     pub(super) fn serialize(&self, host: &Host<'_>, records: &[GroupRecord]) -> Serialized {
         Serialized::of(
             records,
@@ -260,7 +261,8 @@ impl Shard {
         )
     }
 
-    /// Answers when everything so far is committed: even a decision without records was made from it.
+    /// Responds once everything written so far is committed. Even a decision without records may depend on uncommitted
+    /// state.
     pub(super) fn reply(
         &mut self,
         ctx: &mut Context<'_>,
@@ -284,14 +286,14 @@ impl Shard {
         }
     }
 
-    /// Topics came, grew or went.
+    /// Called when topics are created, expanded or deleted.
     pub fn topics_changed(&mut self, ctx: &mut Context<'_>, host: &mut Host<'_>) {
-        if self.answers() {
+        if self.is_serving() {
             self.drop_offsets_of_deleted_topics(ctx, host);
             self.inherit_offsets(ctx, host);
             self.forget_deleted_share_topics(ctx, host);
             let decision = self.groups.topics_changed(ctx, host.topics);
-            self.carry_out(ctx, host, decision);
+            self.execute(ctx, host, decision);
         }
     }
 }
@@ -320,14 +322,14 @@ impl coordinator::Shard for Shard {
             named: SortedSet::new(),
             missed_deletions: SortedSet::new(),
             loaded_end: Offset::ZERO,
-            answers_while_loading: host.quirks.group_load_partial_state,
+            serves_while_loading: host.quirks.group_load_partial_state,
             next_expiry_check: ctx.now
                 + host
                     .config
                     .rest_of(millis(host.config.offsets_retention_check_interval_ms)),
             paused_until: None,
         };
-        if shard.answers_while_loading {
+        if shard.serves_while_loading {
             shard.groups.loaded(ctx.now);
             shard.log.delay_loading(ctx.now + LONG_LOAD);
         }
@@ -383,7 +385,8 @@ impl coordinator::Shard for Shard {
         match (waiter, outcome) {
             (Waiter::Reply(reply), Ok(())) => reply.send(ctx),
             (Waiter::Reply(reply), Err(error @ ErrorCode::RequestTimedOut)) if is_old(host.config) => {
-                // The old coordinator caches only acknowledged commits. The records count again at the next load.
+                // The old coordinator caches only acknowledged commits. The records stay in the log, and take effect at
+                // the next load.
                 if let Some(OffsetAccess::Committed(records)) = &reply.access {
                     self.offsets.revert(records.clone());
                 }
@@ -404,7 +407,7 @@ impl coordinator::Shard for Shard {
     }
 
     fn on_wake(&mut self, ctx: &mut Context<'_>, host: &mut Host<'_>) {
-        if !self.answers() {
+        if !self.is_serving() {
             return;
         }
         if self.next_expiry_check <= ctx.now {
@@ -412,14 +415,14 @@ impl coordinator::Shard for Shard {
             self.expire_offsets(ctx, host);
             self.prune_clients();
             self.named = SortedSet::new();
-            let unused = self.groups.end_unused(|group| self.offsets.has(group));
-            self.carry_out(ctx, host, unused);
+            let unused = self.groups.delete_unused(|group| self.offsets.has(group));
+            self.execute(ctx, host, unused);
         }
         self.expire_share_sessions(ctx, host);
         self.paused_until.take_if(|until| *until <= ctx.now);
         while self.paused_until.is_none() && self.groups.deadline().is_some_and(|at| at <= ctx.now) {
             let decision = self.groups.on_wake(ctx, host.topics);
-            if !self.carry_out(ctx, host, decision) {
+            if !self.execute(ctx, host, decision) {
                 self.paused_until = Some(ctx.now + TIMER_RETRY);
             }
         }
@@ -427,7 +430,7 @@ impl coordinator::Shard for Shard {
 
     fn deadline(&self) -> Option<Instant> {
         let groups = self.groups.deadline().map(|at| self.paused_until.unwrap_or(at).max(at));
-        earliest([groups, self.share_sessions.next(), Some(self.next_expiry_check)]).filter(|_| self.answers())
+        earliest([groups, self.share_sessions.next(), Some(self.next_expiry_check)]).filter(|_| self.is_serving())
     }
 
     fn unload(self, ctx: &mut Context<'_>, _: &mut Host<'_>) {
@@ -443,19 +446,19 @@ impl coordinator::Shard for Shard {
 
 impl Reply {
     fn send(self, ctx: &mut Context<'_>) {
-        if let Some(OffsetAccess::Fetched(fact)) = self.access {
-            ctx.out.trace(Event::OffsetsFetched(fact));
+        if let Some(OffsetAccess::Fetched(event)) = self.access {
+            ctx.out.trace(Event::OffsetsFetched(event));
         }
         ctx.out.respond(self.reply_to, self.response);
     }
 
     fn fail(self, ctx: &mut Context<'_>, error: ErrorCode) {
-        ctx.out.respond(self.reply_to, answers::failed(self.response, error));
+        ctx.out.respond(self.reply_to, responses::failed(self.response, error));
     }
 }
 
-/// "I am loading": as in Kafka, a heartbeat is taken for good meanwhile, since its member can do nothing better than
-/// to go on.
+/// The response to a request that arrives during loading. As in Kafka, a classic heartbeat succeeds, since the member
+/// can only carry on anyway.
 fn while_loading(request: &Request, config: &BrokerConfig) -> Response {
     match request {
         Request::Heartbeat(_) => HeartbeatResponse { error: ErrorCode::None }.into(),

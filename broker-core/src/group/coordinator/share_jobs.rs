@@ -1,4 +1,4 @@
-//! What the group coordinators of a broker have asked of share coordinators. A job outlives the shard that began it.
+//! Jobs: calls from a broker's group coordinators to share coordinators. A job outlives the shard that started it.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -9,7 +9,7 @@ use crate::protocol::{
     AlterShareGroupOffsetsResponse, DeleteGroupsResponse, DeleteShareGroupOffsetsResponse,
     DescribeShareGroupOffsetsResponse, ErrorCode, Response, SharePartitionOffset, ShareState,
 };
-use crate::share_state::{CallId, Found, Operation, Persister};
+use crate::share_state::{CallId, CallResult, Operation, Persister};
 use crate::sorted::SortedMap;
 use crate::types::{GroupId, TopicName, TopicPartition};
 
@@ -20,7 +20,8 @@ pub(super) struct Job {
     pub purpose: Purpose,
 }
 
-/// What follows when all operations of a job have ended. A response is kept with the results that are known already.
+/// Why a job runs, which determines what happens when its operations have completed. Variants that respond carry the
+/// results known so far.
 pub(super) enum Purpose {
     /// Members have subscribed to partitions without state.
     Subscribe,
@@ -33,7 +34,7 @@ pub(super) enum Purpose {
     MeasureLag(ReplyTo, Vec<(TopicPartition, ShareState)>),
 }
 
-pub(super) type Outcomes = SortedMap<TopicPartition, Result<Found, ErrorCode>>;
+pub(super) type Outcomes = SortedMap<TopicPartition, Result<CallResult, ErrorCode>>;
 
 impl Job {
     pub fn new(group: &GroupId, operations: Vec<(TopicPartition, Operation)>, purpose: Purpose) -> Job {
@@ -115,7 +116,7 @@ impl Job {
 #[derive(Default)]
 pub(super) struct Jobs {
     ready: VecDeque<Job>,
-    /// By their first calls. The calls of one job have consecutive ids.
+    /// Keyed by the id of the job's first call. The calls of one job have consecutive ids.
     running: BTreeMap<CallId, Running>,
 }
 
@@ -163,7 +164,7 @@ impl Jobs {
 /// The stored state of each partition. Kafka treats state that it could not read as absent.
 pub(super) fn summaries(partitions: &[TopicPartition], outcomes: &Outcomes) -> Vec<(TopicPartition, ShareState)> {
     let state = |partition| match outcomes.get(partition) {
-        Some(Ok(Found::State(state))) => state.clone(),
+        Some(Ok(CallResult::State(state))) => state.clone(),
         _ => ShareState::default(),
     };
     partitions
@@ -178,7 +179,7 @@ pub(super) fn with_lag(
 ) -> DescribeShareGroupOffsetsResponse {
     let partitions = states.iter().map(|(partition, state)| {
         let (error, end) = match end_offsets.get(partition) {
-            Some(Ok(Found::EndOffset(end))) => (ErrorCode::None, Some(end.0)),
+            Some(Ok(CallResult::EndOffset(end))) => (ErrorCode::None, Some(end.0)),
             Some(Err(error)) => (*error, None),
             _ => (ErrorCode::None, None),
         };
@@ -198,7 +199,8 @@ pub(super) fn with_lag(
     }
 }
 
-/// How many offsets of a partition are finished, if that is known.
+/// The number of finished records in a partition: the start offset plus the completed deliveries above it. `None` if
+/// either is unknown.
 fn finished_records(state: &ShareState) -> Option<i64> {
     Some(state.start_offset?.plus(state.delivery_complete_count?.into()).0)
 }

@@ -7,7 +7,7 @@ use super::shard::{Host, Shard, TIMER_RETRY};
 use super::share_jobs::{Job, Purpose};
 use crate::config::{ShareGroupConfig, millis};
 use crate::group::share::{Heartbeat, ShareGroup};
-use crate::group::turn::Timer;
+use crate::group::step::Timer;
 use crate::group::{GroupRecord, ShareGroupRecord};
 use crate::machine::{Context, ReplyTo};
 use crate::protocol::{
@@ -68,7 +68,8 @@ impl Shard {
         self.share_groups.get(id).ok_or(ErrorCode::GroupIdNotFound)
     }
 
-    /// The share group of this id, or `new` if the id is free. Even an empty group never becomes a share group.
+    /// The share group with this id, or `new` if the id is unused. A group of another type never becomes a share group,
+    /// even if it is empty.
     pub(super) fn share_group_or<'a>(&'a self, id: &GroupId, new: &'a ShareGroup) -> Result<&'a ShareGroup, ErrorCode> {
         match self.share_group(id) {
             Err(_) if self.describe(id).is_none() => Ok(new),
@@ -139,7 +140,7 @@ impl Shard {
         Ok(())
     }
 
-    /// Gives every member that was loaded a whole session.
+    /// Gives every loaded member a fresh session.
     pub(super) fn start_share_sessions(&mut self, ctx: &Context<'_>, host: &Host<'_>) {
         for (id, group) in self.share_groups.iter_mut() {
             group.partitions_since = Some(ctx.now);
@@ -176,7 +177,7 @@ impl Shard {
         Ok(())
     }
 
-    /// A share group exists as long as any of its records has a value.
+    /// Applies a share group record. The group exists until all its records have been deleted by tombstones.
     pub(super) fn replay_share(&mut self, id: &GroupId, record: &ShareGroupRecord) {
         let group = self.share_groups.entry(id.clone()).or_default();
         group.replay(record.clone());

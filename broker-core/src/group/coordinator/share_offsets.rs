@@ -1,7 +1,8 @@
 //! Creating, resetting and deleting the state of share groups.
 //!
-//! Each has three steps: the group coordinator commits its intent, share coordinators change the state, and the group
-//! coordinator records the result. So it always knows for which partitions there may be state.
+//! Each operation has three steps: the group coordinator commits its intent, the share coordinators change the state,
+//! and the group coordinator records the result. The group coordinator therefore always knows which partitions may have
+//! state.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
@@ -123,7 +124,8 @@ impl Shard {
         Ok(())
     }
 
-    /// Share coordinators delete the state of deleted topics by themselves.
+    /// Removes deleted topics from the groups' partition records. Share coordinators delete the state of those topics
+    /// on their own.
     pub(super) fn forget_deleted_share_topics(&mut self, ctx: &mut Context<'_>, host: &mut Host<'_>) {
         let topics = host.topics;
         let is_kept = |topic: TopicId| topics.deleted_name(topic).is_none();
@@ -159,7 +161,7 @@ impl Shard {
         self.append_share(ctx, host, id, [ShareGroupRecord::Partitions(Some(stored))].into())
     }
 
-    /// Writes what `change` makes of a group's partitions, unless that is nothing new or the group is gone.
+    /// Applies `change` to a group's partition record and writes it, unless nothing changed or the group is gone.
     fn update_share_partitions(
         &mut self,
         ctx: &mut Context<'_>,
@@ -177,7 +179,7 @@ impl Shard {
     }
 }
 
-/// The last step of a job. `shard` is the group's coordinator, if that is still on this broker.
+/// The last step of a job. `shard` is the group's coordinator, or the error if this broker no longer serves the group.
 pub(super) fn finish(
     ctx: &mut Context<'_>,
     host: &mut Host<'_>,
@@ -203,7 +205,7 @@ pub(super) fn finish(
         Purpose::Subscribe => shard?.update_share_partitions(ctx, host, id, end_initializing)?,
         Purpose::AlterOffsets(reply_to, results) => {
             if failures.is_empty() {
-                // Kafka reports success whether or not it can record it.
+                // Kafka reports success even if this write fails.
                 let _ = shard.and_then(|shard| shard.update_share_partitions(ctx, host, id, end_initializing));
             }
             let partitions = results
@@ -275,7 +277,7 @@ fn deletion(group: &GroupId, partitions: BTreeSet<TopicPartition>, purpose: Purp
     Job::new(group, operations.collect(), purpose)
 }
 
-/// All partitions of those topics that still exist.
+/// All partitions of the topics in `ids` that still exist.
 fn partitions_of(topics: &dyn Topics, ids: &BTreeSet<TopicId>) -> BTreeSet<TopicPartition> {
     let existing = ids.iter().filter_map(|id| topics.topic(&topics.name(*id)?));
     existing

@@ -1,6 +1,7 @@
 //! Offsets that are committed in a transaction (KIP-98, KIP-447).
 //!
-//! They are written as a transactional batch, and stay pending until their producer's marker reaches the partition.
+//! Such offsets are written as a transactional batch, and stay pending until the producer's transaction marker reaches
+//! the partition.
 
 use alloc::boxed::Box;
 
@@ -17,7 +18,7 @@ use crate::trace::{self, Event};
 use crate::types::{Offset, Sequence};
 
 impl Shard {
-    /// Takes a TxnOffsetCommit whose producer has this partition in its transaction.
+    /// Handles a TxnOffsetCommit whose producer has this partition in its transaction.
     pub(super) fn commit_transactional(
         &mut self,
         ctx: &mut Context<'_>,
@@ -61,7 +62,7 @@ impl Shard {
                 let at = base_offset.plus(index);
                 self.offsets.replay_pending(at, request.producer_id, record);
             }
-            for commit in self.commit_facts(&commit, &checked.records, base_offset) {
+            for commit in self.commit_events(&commit, &checked.records, base_offset) {
                 ctx.out
                     .trace(Event::TxnOffsetCommitted(Box::new(trace::TxnOffsetCommitted {
                         commit,
@@ -70,7 +71,7 @@ impl Shard {
                     })));
             }
         }
-        let partitions = checked.answers;
+        let partitions = checked.results;
         self.reply(ctx, host, reply_to, TxnOffsetCommitResponse { partitions }.into(), None);
         Ok(())
     }

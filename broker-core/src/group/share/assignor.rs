@@ -1,6 +1,7 @@
-//! Kafka's `SimpleAssignor`: it shares partitions just enough for every member to have one, and moves few.
+//! Kafka's `SimpleAssignor`: shares partitions only as much as needed to give every member one, and moves as few as
+//! possible.
 //!
-//! Where Kafka goes by the order of hash tables over random ids, this goes by the order of the ids.
+//! Where Kafka iterates over hash tables of random ids, this implementation iterates in id order.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -12,12 +13,12 @@ pub(super) const NAME: &str = "simple";
 
 pub(super) struct Subscriber<'a> {
     pub topics: SortedSet<TopicId>,
-    /// Its part of the previous target assignment.
+    /// The member's part of the previous target assignment.
     pub previous: &'a [TopicPartition],
 }
 
-/// Each member's share of `partitions`, which are in order and all subscribed to. If subscriptions differ, each topic
-/// is balanced separately.
+/// Returns each member's share of `partitions`, which must be sorted and each have a subscriber. If subscriptions
+/// differ, each topic is balanced separately.
 pub(super) fn assign(members: &[Subscriber<'_>], partitions: &[TopicPartition]) -> Vec<Vec<TopicPartition>> {
     let is_homogeneous = members.iter().all(|member| member.topics == members[0].topics);
     let mut targets = alloc::vec![Vec::new(); members.len()];

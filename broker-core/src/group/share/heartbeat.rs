@@ -1,4 +1,4 @@
-//! What a heartbeat, or the end of a membership, changes in a share group.
+//! Heartbeats and member removal in a share group.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -15,7 +15,7 @@ use crate::sorted::{SortedMap, SortedSet, sort};
 use crate::trace::ShareMemberChanged;
 use crate::types::{ClientId, GroupEpoch, MemberId, Offset, StateEpoch, Timestamp, TopicId, TopicPartition};
 
-/// A heartbeat with which a member joins or stays, and its circumstances.
+/// The heartbeat of a member that joins or stays, with the context needed to handle it.
 pub(in crate::group) struct Heartbeat<'a> {
     pub request: &'a ShareGroupHeartbeatRequest,
     pub client: Option<&'a ClientId>,
@@ -27,18 +27,18 @@ pub(in crate::group) struct Heartbeat<'a> {
     pub wall: Timestamp,
 }
 
-/// What follows from a heartbeat that was accepted.
+/// The effects of an accepted heartbeat.
 pub(in crate::group) struct Accepted {
     pub records: Vec<ShareGroupRecord>,
     pub change: Option<ShareMemberChanged>,
     pub response: ShareGroupHeartbeatResponse,
-    /// What to ask of the share coordinators once the records are committed.
+    /// The operations to send to the share coordinators once the records are committed.
     pub initializations: Vec<(TopicPartition, Operation)>,
 }
 
 type Members<'a> = SortedMap<&'a MemberId, &'a StoredShareMember>;
 
-/// What any broker refuses, whether it coordinates the group or not.
+/// Validation that every broker performs, whether or not it coordinates the group.
 pub(in crate::group) fn check_heartbeat(request: &ShareGroupHeartbeatRequest) -> Result<(), ErrorCode> {
     let rack = request.rack.as_ref().map(|rack| rack.as_str());
     let mut names = [&*request.group.0, &*request.member.0].into_iter().chain(rack);
@@ -90,8 +90,8 @@ impl ShareGroup {
             (self.target_epoch(), self.targets.get(id).cloned().unwrap_or_default())
         };
         // The target may be older than the subscription.
-        let wanted = topic_ids(&member, topics);
-        partitions.retain(|partition| wanted.contains(&partition.topic));
+        let subscribed_ids = topic_ids(&member, topics);
+        partitions.retain(|partition| subscribed_ids.contains(&partition.topic));
         let next = StoredShareAssignment {
             epoch: target_epoch,
             previous_epoch: if target_epoch == current.epoch {
@@ -125,7 +125,7 @@ impl ShareGroup {
         })
     }
 
-    /// The records that remove a member. The next heartbeat of another one reassigns its partitions.
+    /// The records that remove a member. Its partitions are reassigned at the next heartbeat of another member.
     pub fn remove(&self, id: &MemberId, topics: &dyn Topics) -> Result<Vec<ShareGroupRecord>, ErrorCode> {
         let mut members: Members<'_> = self.members.iter().collect();
         members.remove(id).ok_or(ErrorCode::UnknownMemberId)?;
@@ -142,7 +142,7 @@ impl ShareGroup {
         Ok(records)
     }
 
-    /// The sender of a heartbeat as it describes itself now, if it may be a member.
+    /// Validates the sender's membership, and returns its metadata as updated by the heartbeat.
     fn updated_member(
         &self,
         heartbeat: &Heartbeat<'_>,
@@ -192,7 +192,7 @@ impl ShareGroup {
         members.keys().copied().cloned().zip(targets).collect()
     }
 
-    /// Begins to initialize the partitions without state, except those for which that has begun recently.
+    /// Starts initializing the partitions that have no state, except those whose initialization started recently.
     fn initialize(
         &self,
         heartbeat: &Heartbeat<'_>,

@@ -17,10 +17,10 @@ use crate::types::{GroupEpoch, GroupId, MemberId, Timestamp, TopicId, TopicParti
 
 pub(super) use heartbeat::{Heartbeat, check_heartbeat};
 
-/// The group epoch and the assignment epoch of a group that nobody has joined.
+/// The group epoch and the assignment epoch of a new group.
 const FIRST_EPOCH: GroupEpoch = GroupEpoch(1);
 
-/// The latest value of each of a group's records. Only [`ShareGroup::replay`] changes those.
+/// The latest value of each of a group's records. Only [`ShareGroup::replay`] changes them.
 #[derive(Default, PartialEq)]
 pub(super) struct ShareGroup {
     epoch: Option<(GroupEpoch, Vec<(TopicId, u32)>)>,
@@ -29,7 +29,8 @@ pub(super) struct ShareGroup {
     targets: SortedMap<MemberId, Vec<TopicPartition>>,
     assignments: SortedMap<MemberId, StoredShareAssignment>,
     partitions: Option<StoredSharePartitions>,
-    /// When `partitions` was written or loaded. Initializations that have not ended are repeated some time after that.
+    /// When `partitions` was written or loaded. Unfinished initializations are retried a fixed interval after this
+    /// time.
     pub partitions_since: Option<Instant>,
 }
 
@@ -54,7 +55,7 @@ impl ShareGroup {
         }
     }
 
-    /// The records that would give this group.
+    /// The records that would recreate this group.
     pub fn to_records(&self) -> Vec<ShareGroupRecord> {
         let mut records = Vec::new();
         for (id, assignment) in &self.assignments {

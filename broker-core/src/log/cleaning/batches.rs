@@ -1,7 +1,8 @@
-//! What the cleaner makes of each batch (Kafka `Cleaner.cleanInto` and `CleanedTransactionMetadata`).
+//! Cleaning individual batches (Kafka's `Cleaner.cleanInto` and `CleanedTransactionMetadata`).
 //!
-//! Aborted records go at once. A marker stays while any batch of its transaction does, even an empty one. The first pass that
-//! finds none sets the marker's delete horizon, so that a consumer which has read the records still finds their outcome.
+//! Aborted records are removed at once. A marker stays while any batch of its transaction does, even an empty one. The
+//! first pass that finds none sets the marker's delete horizon, so that a consumer that has read the records can still
+//! find their outcome.
 
 use alloc::vec::Vec;
 use core::ops::Range;
@@ -18,14 +19,14 @@ use crate::types::{Compression, Offset, ProducerId, Timestamp};
 #[derive(Default, Debug)]
 pub(super) struct Latest(HashTable<(Bytes, Offset)>);
 
-/// The table uses both ends of a hash.
+/// Repeats the CRC in both halves, because the hash table uses both the low and the high bits.
 fn hash(key: &[u8]) -> u64 {
     let checksum = u64::from(crc32c::crc32c(key));
     checksum << 32 | checksum
 }
 
 impl Latest {
-    pub(super) fn take_in(&mut self, batch: &RecordBatch, codecs: Codecs) -> Result<(), CorruptBatch> {
+    pub(super) fn track(&mut self, batch: &RecordBatch, codecs: Codecs) -> Result<(), CorruptBatch> {
         if batch.is_control() || batch.count() == 0 {
             return Ok(());
         }
@@ -42,7 +43,7 @@ impl Latest {
         Ok(())
     }
 
-    /// Whether a record goes. Those without a key say nothing in a compacted log.
+    /// Whether a record is to be removed: its key has a later record, or it has no key.
     fn supersedes(&self, record: &RecordView<'_>) -> bool {
         let Some(key) = record.key else { return true };
         let latest = self.0.find(hash(key), |(known, _)| known == key);
@@ -60,20 +61,20 @@ impl Aborted {
         Aborted(by_producer.collect())
     }
 
-    /// Whether a data batch belongs to one of them.
+    /// Whether a data batch belongs to an aborted transaction.
     pub(super) fn has(&self, batch: &RecordBatch) -> bool {
         let (producer_id, offset) = (batch.producer_id(), batch.base_offset());
         let next = self.0.range((producer_id, offset)..).next();
-        batch.is_transactional() && next.is_some_and(|((of, _), first)| *of == producer_id && *first <= offset)
+        batch.is_transactional() && next.is_some_and(|((owner, _), first)| *owner == producer_id && *first <= offset)
     }
 }
 
-/// What decides about the records of a segment.
+/// The context for cleaning the batches of one segment.
 pub(super) struct Cleaning<'a> {
     pub(super) latest: &'a Latest,
     pub(super) aborted: &'a Aborted,
     pub(super) producers: &'a ProducerStates,
-    /// The producers of which the pass has found transactional batches since their last marker.
+    /// The producers for which the pass has seen transactional batches since their last marker.
     pub(super) in_transaction: &'a mut SortedSet<ProducerId>,
     pub(super) now: Timestamp,
     pub(super) delete_retention_ms: u64,

@@ -1,13 +1,13 @@
-//! Compaction: of each key the latest record stays (Kafka `Cleaner` and `LogCleanerManager`; KIP-354, KIP-534).
+//! Log compaction: keeps the latest record of each key (Kafka's `Cleaner` and `LogCleanerManager`; KIP-354, KIP-534).
 //!
-//! A pass first reads what has come since the last one, to know the latest record of each key. Then it goes through the log
-//! from its start: what is left of some segments, as many as fit into one, takes the place of the first of them, and the
-//! others go. Replacing a file is atomic, so a crash leaves the old records or the new ones, and older segments are always
-//! cleaned before younger ones.
+//! A pass first reads the dirty part of the log to find the latest offset of each key. It then rewrites the log from
+//! its start in groups: the surviving records of as many segments as fit into one replace the group's first segment,
+//! and the others are removed. Replacing a file is atomic, so a crash leaves either the old records or the new ones,
+//! and older segments are always cleaned before newer ones.
 //!
-//! Offsets stay, so that readers find gaps between records. Between batches there are none: where whole batches go, one
-//! without records holds their place (Kafka leaves the gap). So recovery tells a batch that was lost from one that was
-//! cleaned away, and leader epochs and producers still follow from the batches alone.
+//! Records keep their offsets, so readers see gaps between them. There are no gaps between batches, though: unlike in
+//! Kafka, an empty placeholder batch covers the offsets of removed batches. Recovery can therefore tell a lost batch
+//! from a compacted one, and leader epochs and producer state can still be derived from the batches alone.
 
 mod batches;
 
@@ -29,19 +29,20 @@ use crate::types::{Offset, ProducerId, Timestamp};
 /// One pass over a log.
 #[derive(Debug)]
 pub struct Pass {
-    /// How often the log had been cut when it began: what it has read since is not the log's any more after another cut.
-    cuts: u64,
-    /// Where the segments end that it goes over.
+    /// The log's count of truncations when the pass began. Another truncation invalidates what the pass has read.
+    truncations: u64,
+    /// The end offset of the segments that this pass cleans.
     end: Offset,
-    /// Where the next segment begins that it reads.
+    /// The base offset of the next segment to read.
     next: Offset,
     phase: Phase,
     latest: Latest,
-    /// What is left of the last segments, while more may fit.
+    /// The group being built, to which more segments may be added.
     group: Option<Group>,
-    /// The same, once it is to be written.
+    /// A completed group that is ready to be written.
     full: Option<Group>,
-    /// The producers as they were at `end`. What comes behind may still be cut or lost: then these are what they are again.
+    /// The producer state as of `end`. The current state would not do, since later batches may still be truncated or
+    /// lost.
     producers: ProducerStates,
     /// See [`Cleaning::in_transaction`].
     in_transaction: SortedSet<ProducerId>,
@@ -56,14 +57,14 @@ enum Phase {
 }
 
 impl Log {
-    /// Whether it still has the segments that a group was made of.
+    /// Whether the log still has all the segments that `group` was built from.
     fn has_all(&self, group: &Group) -> bool {
         group.base_offset >= self.segments[0].base_offset
     }
 
-    /// How much of what the cleaner may go over has come since its last pass, if it is time for the next one. The active
-    /// segment is left alone, and what is not durable, not below the last stable offset, or too young.
-    pub fn dirt(&self, high_watermark: Offset, now: Timestamp) -> Option<Ratio> {
+    /// The dirty ratio of the cleanable segments, or `None` if no pass is due. Not cleanable are the active segment,
+    /// and segments that are not durable, not below the last stable offset, or too young.
+    pub fn dirty_ratio(&self, high_watermark: Offset, now: Timestamp) -> Option<Ratio> {
         if !self.config.compacts || self.is_uncleanable || self.is_offline() {
             return None;
         }
@@ -76,8 +77,8 @@ impl Log {
         (ratio > self.config.min_dirty_ratio || waits > self.config.max_compaction_lag_ms).then_some(ratio)
     }
 
-    /// The cleaner leaves it alone from now on, until it is opened again: one of its segments is damaged, and other logs
-    /// are to be cleaned, too (Kafka's uncleanable partitions).
+    /// Excludes the log from cleaning until it is reopened, so that a corrupt segment does not block the cleaning of
+    /// other logs (Kafka's uncleanable partitions).
     pub fn give_up_cleaning(&mut self) {
         self.is_uncleanable = true;
     }
@@ -87,7 +88,7 @@ impl Log {
         self.segments.len() > 1
     }
 
-    /// How many of the first segments the cleaner may go over.
+    /// The number of leading segments that may be cleaned.
     fn cleanable(&self, high_watermark: Offset, now: Timestamp) -> usize {
         let settled = match self.config.quirks.cleaner_past_hw {
             false => self.last_stable_offset(high_watermark).min(self.flushed_end),
@@ -102,7 +103,7 @@ impl Log {
         kept.unwrap_or(closed.len())
     }
 
-    /// Puts what is left of some segments in the place of the first of them.
+    /// Replaces the segments of `group` with one segment of its cleaned batches.
     fn replace_segments(&mut self, ctx: &mut Context<'_>, group: Group) -> OpId {
         let first = self.segment_of(group.base_offset);
         let count = self.segments[first..].partition_point(|segment| segment.base_offset < group.end);
@@ -116,7 +117,7 @@ impl Log {
             self.partition
         );
         segment.flushed_end = segment.end;
-        segment.asked_end = segment.end;
+        segment.requested_end = segment.end;
         let bytes: Vec<u8> = group.batches.iter().flat_map(|batch| batch.bytes().to_vec()).collect();
         self.keep_as_deleted(ctx, group.base_offset);
         let replaced = ctx.out.replace_file(segment.file(self.partition), bytes.into());
@@ -139,10 +140,11 @@ impl Log {
         replaced
     }
 
-    /// An operation has succeeded: if it was a segment's replacement, the files go whose records it has. Returns whether it was.
+    /// Handles a successful disk operation. If it was a segment replacement, removes the files of the merged segments
+    /// and returns `true`.
     pub(super) fn on_replaced(&mut self, ctx: &mut Context<'_>, op: OpId) -> bool {
-        let is_it = |replacement: &Replacement| replacement.op == op;
-        if !self.replacement.as_ref().is_some_and(is_it) {
+        let is_awaited = |replacement: &Replacement| replacement.op == op;
+        if !self.replacement.as_ref().is_some_and(is_awaited) {
             return false;
         }
         self.remove_merged(ctx);
@@ -154,7 +156,7 @@ impl Log {
         true
     }
 
-    /// Removes the files whose records another one has.
+    /// Removes the files of segments that were merged into another.
     pub(super) fn remove_merged(&mut self, ctx: &mut Context<'_>) {
         let replacement = self.replacement.as_mut();
         let merged = replacement.map(|replacement| core::mem::take(&mut replacement.merged));
@@ -164,30 +166,30 @@ impl Log {
     }
 }
 
-/// A segment that takes the place of others.
+/// A cleaned segment that is being written in place of one or more old ones.
 #[derive(Clone, Debug)]
 pub(super) struct Replacement {
-    /// Once this is done, it has.
+    /// The disk operation that performs the replacement.
     op: OpId,
-    /// Its base offset.
+    /// The base offset of the cleaned segment.
     pub(super) segment: Offset,
-    /// Those of the others whose records it has: their files go then.
+    /// The base offsets of the other segments merged into it, whose files are removed once `op` completes.
     merged: Vec<Offset>,
 }
 
-/// What is left of some segments.
+/// The cleaned batches of consecutive segments, which will form one segment.
 #[derive(Debug)]
 struct Group {
-    /// Where the first of them begins.
+    /// The base offset of the first segment.
     base_offset: Offset,
-    /// Where the last of them ends.
+    /// The end offset of the last segment.
     end: Offset,
     batches: Vec<RecordBatch>,
-    /// The index of the first of them before it was cleaned.
+    /// The index entries of the first segment before cleaning.
     first_entries: BatchEntries,
-    /// Of its batches, in bytes.
+    /// The total size of `batches`, in bytes.
     size: u64,
-    /// Whether it is more or less than one of them.
+    /// Whether the group needs writing: cleaning changed a batch, or segments were merged.
     is_changed: bool,
 }
 
@@ -212,7 +214,7 @@ impl Group {
         self.size += next.size;
         self.is_changed = true;
         let mut batches = next.batches.into_iter().peekable();
-        // One placeholder is enough for what went on both sides of the border.
+        // Merge the placeholders on both sides of the segment boundary into one.
         if let (Some(last), Some(first)) = (self.batches.last_mut(), batches.peek())
             && let Some(joined) = last.joined(first)
         {
@@ -223,14 +225,14 @@ impl Group {
     }
 }
 
-/// What a pass waits for next.
+/// The operation that a pass waits for next.
 #[derive(Debug)]
 pub enum Next {
-    /// A segment is to be read; hand the result to [`Pass::on_read`].
+    /// A read of a segment. Pass the result to [`Pass::on_read`].
     Read(FileRead),
-    /// The disk replaces a segment, by this operation.
+    /// The disk operation that replaces a segment.
     Replace(OpId),
-    /// Nothing: it is over.
+    /// The pass has ended.
     Nothing,
 }
 
@@ -238,10 +240,10 @@ impl Pass {
     /// A pass over everything that may be cleaned now.
     pub fn new(log: &Log, high_watermark: Offset, now: Timestamp) -> Pass {
         let count = log.cleanable(high_watermark, now);
-        let mut producers = log.producers_behind(count);
+        let mut producers = log.producers_after(count);
         producers.retain(&log.producers);
         Pass {
-            cuts: log.cuts,
+            truncations: log.truncations,
             end: log.segments[count].base_offset,
             next: log.cleaned_end,
             phase: Phase::Reading,
@@ -253,13 +255,14 @@ impl Pass {
         }
     }
 
-    /// Goes on, once what it waited for has come. It is over at the end of what may be cleaned, or when the log is not what it
-    /// was.
+    /// Advances the pass, once the previous operation has completed. The pass ends after the last cleanable segment, or
+    /// when the log was truncated or went offline.
     pub fn next(&mut self, ctx: &mut Context<'_>, log: &mut Log) -> Next {
-        if log.cuts != self.cuts || log.is_offline() {
+        if log.truncations != self.truncations || log.is_offline() {
             return Next::Nothing;
         }
-        // Retention has deleted some segments of a group meanwhile. Its others are read again: no later pass knows these keys.
+        // Retention has meanwhile deleted some segments of a group. Read the remaining ones again, because no later
+        // pass will know these keys.
         if self.full.iter().chain(&self.group).any(|group| !log.has_all(group)) {
             (self.full, self.group, self.next) = (None, None, Offset::ZERO);
         }
@@ -281,7 +284,7 @@ impl Pass {
             self.phase = Phase::Cleaning;
             self.next = Offset::ZERO;
         }
-        // Retention may have deleted some meanwhile.
+        // Retention may have deleted segments meanwhile.
         let next = self.next.max(log.segments[0].base_offset);
         if next < self.end {
             let segment = &log.segments[log.segment_of(next)];
@@ -295,7 +298,7 @@ impl Pass {
                 end: segment.end,
                 max_bytes: u64::MAX,
                 partial_len: 0,
-                cuts: log.cuts,
+                truncations: log.truncations,
             });
         }
         self.full = self.group.take().filter(|group| group.is_changed);
@@ -311,7 +314,7 @@ impl Pass {
         Next::Nothing
     }
 
-    /// Takes the segment that was read.
+    /// Processes the batches of the segment that was read.
     pub fn on_read(
         &mut self,
         now: Timestamp,
@@ -320,7 +323,7 @@ impl Pass {
         codecs: Codecs,
     ) -> Result<(), CorruptBatch> {
         let segment = &log.segments[log.segment_of(self.next.max(log.segments[0].base_offset))];
-        if log.cuts != self.cuts || segment.base_offset != self.next {
+        if log.truncations != self.truncations || segment.base_offset != self.next {
             return Ok(());
         }
         if batches.last().map(RecordBatch::next_offset) != Some(segment.end) {
@@ -330,7 +333,7 @@ impl Pass {
         let aborted = Aborted::within(log, segment.base_offset..segment.end);
         if self.phase == Phase::Reading {
             let mut counted = batches.iter().filter(|batch| !aborted.has(batch));
-            return counted.try_for_each(|batch| self.latest.take_in(batch, codecs));
+            return counted.try_for_each(|batch| self.latest.track(batch, codecs));
         }
         if segment.base_offset == log.segments[0].base_offset {
             // Recovery starts with the transactions that deleted segments left open, so it needs their markers.

@@ -1,12 +1,12 @@
-//! One story a test, mostly of Kafka's `UnifiedLogTest`.
+//! Individual test cases, mostly from Kafka's `UnifiedLogTest`.
 //!
-//! Left out: remote storage and moves between folders, because a log has one folder. Transactions have tests of their own. What
-//! a leader asks of records (their size, keys and timestamps) is tested where it takes them, in `replica`.
+//! Omitted: remote storage and moves between log directories, since a log has only one directory. Transactions have
+//! their own tests. The validation of record sizes, keys and timestamps is tested in `replica`, which performs it.
 
 use alloc::vec;
 use alloc::vec::Vec;
 
-use super::disk::Asked;
+use super::disk::Requested;
 use super::*;
 use crate::protocol::ErrorCode;
 use crate::trace::{self, ReplicaRole, TruncationCause};
@@ -59,7 +59,7 @@ fn a_leader_stamps_offsets_and_epoch() {
 #[test]
 fn what_no_producer_may_send_is_refused() {
     let good = produced(7, 0, 0, 2);
-    // Offset, bytes, outcome. Changing the bytes calls for another CRC.
+    // Columns: name, byte position, replacement bytes, outcome. The CRC is recomputed after the change.
     for (what, at, to, expected) in [
         ("as it is", 0, vec![], appended(0, 1)),
         ("no records", 57, vec![0; 4], Err(ErrorCode::InvalidRecord)),
@@ -81,7 +81,7 @@ fn what_no_producer_may_send_is_refused() {
         let mut rig = Rig::new(LAZY);
         assert_eq!(rig.lead(&batch, 0), expected, "{what}");
         let written = if expected.is_ok() { 1 } else { 0 };
-        assert_eq!(rig.disk.asked.len(), written, "{what}");
+        assert_eq!(rig.disk.requested.len(), written, "{what}");
     }
 }
 
@@ -102,7 +102,8 @@ fn a_leader_of_the_past_is_a_defect() {
     let _outcome = rig.lead(&batch(1, 1), 3);
 }
 
-/// A duplicate of one of the last five batches gets its offsets, an older one or a part of one an error.
+/// A duplicate of one of the last five batches gets the original's offsets. An older or partial duplicate gets an
+/// error.
 #[test]
 fn duplicates_are_found() {
     let mut rig = Rig::new(LAZY);
@@ -161,7 +162,7 @@ fn a_follower_takes_what_continues_its_log() {
         (0, 3, Err(ErrorCode::OffsetOutOfRange)),
         (3, 3, Err(ErrorCode::OffsetOutOfRange)),
         (2, 2, Err(ErrorCode::InvalidRecord)),
-        // The same sequence numbers again: the leader took them, so they are right.
+        // A follower accepts repeated sequence numbers, since the leader accepted them.
         (2, 3, Ok(())),
         (4, 5, Ok(())),
     ] {
@@ -177,8 +178,8 @@ fn a_follower_takes_what_continues_its_log() {
     assert_eq!(entries, [(3, 0), (5, 4)]);
 }
 
-/// A segment of 10 batches less one byte each, and 11 appends (Kafka: 2 segments), then one that fits nowhere: refusing
-/// that is up to the replica.
+/// The segment size is that of 10 batches less one byte each, so 11 appends give 2 segments, as in Kafka. A batch
+/// larger than a segment is accepted too: rejecting it is up to the replica.
 #[test]
 fn segments_roll_when_full() {
     let size = batch(1, 10).size();
@@ -192,8 +193,11 @@ fn segments_roll_when_full() {
     let bases = |rig: &Rig| rig.disk.segments().iter().map(|(base, _)| base.0).collect::<Vec<_>>();
     assert_eq!(bases(&rig), [0, 9]);
     // The closed segment is flushed, the active one is not.
-    assert_eq!(rig.disk.asked[9..11], [Asked::Sync(0), Asked::Write(9, 0, size)]);
-    rig.answer_all();
+    assert_eq!(
+        rig.disk.requested[9..11],
+        [Requested::Sync(0), Requested::Write(9, 0, size)]
+    );
+    rig.complete_all();
     assert_eq!(rig.log.flushed_end(), Offset(9));
     assert_eq!(rig.log.ackable_end(), Offset(11));
     assert!(rig.lead(&batch(1, 2000), 0).is_ok());
@@ -201,7 +205,7 @@ fn segments_roll_when_full() {
     assert_eq!(bases(&rig), [0, 9, 11, 12]);
 }
 
-/// Epochs 0 at 0, 1 at 10 and 2 at 16, of 20 records.
+/// The log has 20 records, with epoch 0 from offset 0, epoch 1 from 10 and epoch 2 from 16.
 #[test]
 fn epochs_go_with_the_records() {
     for (to, epochs) in [(20, vec![0, 1, 2]), (11, vec![0, 1]), (10, vec![0]), (0, vec![])] {
@@ -298,10 +302,10 @@ fn the_tail_is_bounded_and_the_rest_is_read_from_the_disk() {
             "{from} {limit} {max_bytes}"
         );
     }
-    // A batch that is larger than the whole tail is there alone.
+    // A batch that is larger than the whole tail cache evicts all others.
     assert!(rig.lead(&batch(1, 1000), 0).is_ok());
     assert_eq!(rig.in_memory(), 1);
-    // A cut below the tail leaves nothing in memory, until more is appended.
+    // Truncating below the tail cache empties it until the next append.
     rig.truncate(2);
     assert_eq!(rig.in_memory(), 0);
     assert_eq!(found(rig.log.read(Offset(1), Offset(2), 1)), on_disk(1, 1));
@@ -309,7 +313,7 @@ fn the_tail_is_bounded_and_the_rest_is_read_from_the_disk() {
     assert_eq!(rig.in_memory(), 1);
 }
 
-/// Wherever it is: what comes before it is still given.
+/// Damage is detected at any position, and the batches before it are still returned.
 #[test]
 fn damage_is_noticed() {
     let mut rig = Rig::new(LogConfig {
@@ -362,7 +366,7 @@ fn bytes_from_before_a_cut_are_not_the_logs() {
             end: Offset(limit),
             max_bytes,
             partial_len: 0,
-            cuts: 0,
+            truncations: 0,
         };
         let batches = rig.log.batches_of(bytes, &read, read.limit, RecordBatch::parse);
         batches.iter().map(|batch| batch.base_offset().0).collect::<Vec<_>>()
@@ -386,7 +390,7 @@ fn bytes_from_before_a_cut_are_not_the_logs() {
     let torn = before.slice(..before.len() - 1);
     assert_eq!(bases(&rig, &torn, 0, 3, u64::MAX), [0, 1]);
     assert_eq!(bases(&rig, &before.slice(1..), 0, 3, u64::MAX), Vec::<i64>::new());
-    // Bytes that begin behind the wanted offset do not answer the read.
+    // Bytes that start after the requested offset yield no batches.
     assert_eq!(
         bases(&rig, &before.slice(size as usize..), 0, 3, u64::MAX),
         Vec::<i64>::new()
@@ -394,7 +398,7 @@ fn bytes_from_before_a_cut_are_not_the_logs() {
 
     rig.truncate(1);
     assert_eq!(bases(&rig, &before, 0, 3, u64::MAX), [0]);
-    // The same offsets again, with other content or in another epoch.
+    // Rewrite the same offsets, with other content or in another epoch.
     assert!(rig.lead(&batch(1, 11), 0).is_ok());
     assert!(rig.lead(&batch(1, 10), 1).is_ok());
     assert_eq!(bases(&rig, &before, 0, 3, u64::MAX), [0]);
@@ -449,14 +453,22 @@ fn a_cut_removes_segments_and_cuts_one() {
     let size = batch(2, 1).size();
     for (to, end, operations) in [
         (12, 12, vec![]),
-        (11, 10, vec![Asked::Truncate(8, size)]),
-        (10, 10, vec![Asked::Truncate(8, size)]),
-        (9, 8, vec![Asked::Truncate(8, 0)]),
-        (8, 8, vec![Asked::Remove(8)]),
-        (7, 6, vec![Asked::Remove(8), Asked::Truncate(4, size)]),
-        (4, 4, vec![Asked::Remove(8), Asked::Remove(4)]),
-        (1, 0, vec![Asked::Remove(8), Asked::Remove(4), Asked::Truncate(0, 0)]),
-        (-5, -5, vec![Asked::Remove(0), Asked::Remove(4), Asked::Remove(8)]),
+        (11, 10, vec![Requested::Truncate(8, size)]),
+        (10, 10, vec![Requested::Truncate(8, size)]),
+        (9, 8, vec![Requested::Truncate(8, 0)]),
+        (8, 8, vec![Requested::Remove(8)]),
+        (7, 6, vec![Requested::Remove(8), Requested::Truncate(4, size)]),
+        (4, 4, vec![Requested::Remove(8), Requested::Remove(4)]),
+        (
+            1,
+            0,
+            vec![Requested::Remove(8), Requested::Remove(4), Requested::Truncate(0, 0)],
+        ),
+        (
+            -5,
+            -5,
+            vec![Requested::Remove(0), Requested::Remove(4), Requested::Remove(8)],
+        ),
     ] {
         let mut rig = Rig::new(LogConfig {
             segment_bytes: 2 * size,
@@ -465,10 +477,10 @@ fn a_cut_removes_segments_and_cuts_one() {
         for _ in 0..6 {
             assert!(rig.lead(&batch(2, 1), 0).is_ok());
         }
-        rig.disk.asked.clear();
+        rig.disk.requested.clear();
         rig.events.clear();
         rig.truncate(to);
-        assert_eq!(rig.disk.asked, operations, "to {to}");
+        assert_eq!(rig.disk.requested, operations, "to {to}");
         assert_eq!(rig.log.log_end_offset(), Offset(end), "to {to}");
         let stated: Vec<_> = rig
             .events
@@ -482,7 +494,7 @@ fn a_cut_removes_segments_and_cuts_one() {
         let expected = if to == 12 { vec![] } else { vec![end] };
         assert_eq!(stated, expected, "to {to}");
         let keeps_empty_segment =
-            matches!(rig.events.last(), Some(Event::SegmentBegun(fact)) if fact.base_offset.0 == end);
+            matches!(rig.events.last(), Some(Event::SegmentBegun(event)) if event.base_offset.0 == end);
         assert_eq!(keeps_empty_segment, to == 9, "to {to}");
     }
 }
@@ -510,12 +522,12 @@ fn the_index_of_a_removed_log_does_not_return_with_a_power_loss() {
     });
     assert!(rig.lead(&batch(2, 1), 0).is_ok());
     rig.call(Log::close);
-    rig.answer_all();
+    rig.complete_all();
     assert_eq!(rig.disk.log().indexes.len(), 1);
 
     rig.call(Log::remove_files);
     rig.log = Log::new(PARTITION, rig.config, Offset::ZERO);
-    rig.answer_all();
+    rig.complete_all();
     assert!(rig.lead(&batch(2, 1), 0).is_ok());
     rig.disk.lose_power(|_| true);
     assert!(rig.disk.log().indexes.is_empty());
@@ -531,12 +543,12 @@ fn starting_over() {
     for _ in 0..2 {
         assert!(rig.lead(&produced(7, 0, 0, 1), 0).is_ok());
     }
-    rig.disk.asked.clear();
+    rig.disk.requested.clear();
     rig.call(|log, ctx| log.truncate_fully_and_start_at(ctx, Offset(50), LeaderEpoch(2)));
-    // The name of an empty file says where the log ends.
-    assert_eq!(rig.disk.asked, [Asked::Remove(0), Asked::Write(50, 0, 0)]);
+    // The name of an empty segment file records the log end offset.
+    assert_eq!(rig.disk.requested, [Requested::Remove(0), Requested::Write(50, 0, 0)]);
     let mut files = rig.disk.log();
-    rig.call(|_, ctx| files.remove_behind_gap(ctx, PARTITION));
+    rig.call(|_, ctx| files.remove_after_gap(ctx, PARTITION));
     assert_eq!(files.segments.len(), 1, "a file says that the log begins there");
     let ends = (
         rig.log.log_start_offset(),
@@ -557,7 +569,7 @@ fn starting_over() {
     ));
     assert_eq!(rig.lead(&batch(1, 1), 2), appended(50, 50));
     assert_eq!(rig.log.read(Offset(49), Offset(51), 1), Err(OffsetOutOfRange));
-    rig.answer_all();
+    rig.complete_all();
     assert_eq!(rig.log.flushed_end(), Offset(51));
 }
 
@@ -573,7 +585,7 @@ fn a_log_without_its_first_segment_is_empty() {
         }
         let mut files = rig.disk.log();
         files.segments.retain(|(base, _)| base.0 != missing);
-        rig.call(|_, ctx| files.remove_behind_gap(ctx, PARTITION));
+        rig.call(|_, ctx| files.remove_after_gap(ctx, PARTITION));
         let log = Log::recover(PARTITION, rig.config, files).log;
         assert_eq!((log.log_start_offset(), log.log_end_offset()), (Offset(0), Offset(end)));
     }

@@ -1,7 +1,7 @@
-//! What the cleaner leaves: rows of Kafka's `LogCleanerTest` and `LogCleanerManagerTest`, and a log that crashes meanwhile.
+//! Tests of compaction: cases from Kafka's `LogCleanerTest` and `LogCleanerManagerTest`, and crashes during a pass.
 //!
-//! Left out: a full offset map, and segments that the offsets of an index cannot span, because both have room for all; the
-//! checkpoint file, because a restart forgets what is clean. Transactions have tests of their own.
+//! Omitted: a full offset map and segments whose offsets overflow an index, since neither is bounded here, and the
+//! checkpoint file. Transactions have their own tests.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -19,12 +19,12 @@ pub(super) const COMPACTED: LogConfig = LogConfig {
     ..LAZY
 };
 
-/// A batch of records: a key each, with a tombstone if it stands behind a minus.
+/// A batch with one record per space-separated key. A key prefixed with `-` gets a tombstone.
 pub(super) fn keyed(keys: &str) -> RecordBatch {
     keyed_at(keys, 5)
 }
 
-/// The same with this timestamp.
+/// Like [`keyed`], with the given timestamp.
 fn keyed_at(keys: &str, timestamp: i64) -> RecordBatch {
     let mut builder = BatchBuilder::new();
     for key in keys.split(' ') {
@@ -36,16 +36,17 @@ fn keyed_at(keys: &str, timestamp: i64) -> RecordBatch {
 }
 
 impl Rig {
-    /// The next step of a pass; false when it is over. A replacement ends only if it may `finish`.
+    /// Runs one step of a pass, and returns `false` once it is over. A segment replacement is completed only if
+    /// `finish` is set.
     pub(super) fn clean_once(&mut self, pass: &mut Pass, finish: bool) -> bool {
         self.clean_once_while(pass, finish, |_| {})
     }
 
-    /// The same, and `reading` happens before the result of a read arrives.
+    /// Like [`Rig::clean_once`], but calls `reading` before the result of a read arrives.
     fn clean_once_while(&mut self, pass: &mut Pass, finish: bool, reading: impl FnOnce(&mut Rig)) -> bool {
         match self.call(|log, ctx| pass.next(ctx, log)) {
             Next::Nothing => return false,
-            Next::Replace(_) if finish => self.answer_all(),
+            Next::Replace(_) if finish => self.complete_all(),
             Next::Replace(_) => {}
             Next::Read(read) => {
                 let file = self.disk.file(read.file).expect("it is there");
@@ -61,12 +62,12 @@ impl Rig {
 
     pub(super) fn clean(&mut self) {
         self.call(|log, ctx| log.flush(ctx));
-        self.answer_all();
+        self.complete_all();
         let mut pass = Pass::new(&self.log, self.log.log_end_offset(), self.wall);
         while self.clean_once(&mut pass, true) {}
     }
 
-    /// The offsets of its records, read from the disk.
+    /// The offsets of the log's records, read from disk.
     fn offsets(&self) -> Vec<i64> {
         let files = self.disk.log();
         let batches = Log::recover(PARTITION, self.config, files).batches;
@@ -126,7 +127,7 @@ fn the_latest_record_of_each_key_stays() {
         }
         rig.clean();
         assert_eq!(rig.offsets(), after_one, "{name}");
-        // The time of a tombstone counts from its first cleaning, not from its own timestamp.
+        // A tombstone's retention counts from its first cleaning, not from its timestamp.
         for (milliseconds, expected) in [(999, after_one), (1, after_horizon)] {
             rig.wall.0 += milliseconds;
             rig.log.cleaned_end = Offset::ZERO;
@@ -154,11 +155,11 @@ fn removed_batches_take_one_place() {
     rig.log.cleaned_end = Offset::ZERO;
     rig.clean();
     let batches = rig.restart();
-    let places: Vec<_> = batches
+    let layout: Vec<_> = batches
         .iter()
         .map(|batch| (batch.base_offset().0, batch.count()))
         .collect();
-    assert_eq!(places, [(0, 0), (4, 0), (9, 1), (10, 1)], "one for each leader epoch");
+    assert_eq!(layout, [(0, 0), (4, 0), (9, 1), (10, 1)], "one for each leader epoch");
 }
 
 #[test]
@@ -190,7 +191,8 @@ fn what_may_be_cleaned_ends_early() {
         min_compaction_lag_ms: 3_600_000,
         ..COMPACTED
     };
-    // Seven batches, each in its segment: so many of timestamp 5, and the others an hour and a millisecond younger.
+    // Seven batches, one per segment. The first `old` have timestamp 5, and the rest are an hour and a millisecond
+    // newer.
     for (name, config, old, high_watermark, now, expected) in [
         ("all but the active segment", COMPACTED, 7, 7, 5, 6),
         ("what is not committed stays", COMPACTED, 7, 4, 5, 4),
@@ -206,12 +208,16 @@ fn what_may_be_cleaned_ends_early() {
             rig.lead(&keyed_at("a", timestamp), 0).expect("it is taken");
         }
         rig.call(|log, ctx| log.flush(ctx));
-        rig.answer_all();
+        rig.complete_all();
         let (high_watermark, now) = (Offset(high_watermark), Timestamp(now));
         let mut pass = Pass::new(&rig.log, high_watermark, now);
         while rig.clean_once(&mut pass, true) {}
         assert_eq!(rig.log.cleaned_end, Offset(expected), "{name}");
-        assert_eq!(rig.log.dirt(high_watermark, now), None, "{name}: it is clean now");
+        assert_eq!(
+            rig.log.dirty_ratio(high_watermark, now),
+            None,
+            "{name}: it is clean now"
+        );
     }
 }
 
@@ -238,9 +244,9 @@ fn a_log_is_cleaned_when_enough_of_it_is_dirty() {
             rig.lead(&keyed("a"), 0).expect("it is taken");
         }
         rig.call(|log, ctx| log.flush(ctx));
-        rig.answer_all();
+        rig.complete_all();
         rig.log.cleaned_end = Offset(cleaned);
-        let dirt = rig.log.dirt(Offset(high_watermark), Timestamp(60));
+        let dirt = rig.log.dirty_ratio(Offset(high_watermark), Timestamp(60));
         assert_eq!(dirt, expected, "{name}");
     }
 }
@@ -258,10 +264,10 @@ fn what_is_clean_lies_within_the_log() {
     for _ in 3..7 {
         rig.lead(&keyed("b"), 0).expect("it is taken");
         rig.call(|log, ctx| log.flush(ctx));
-        rig.answer_all();
+        rig.complete_all();
     }
     rig.call(|log, ctx| log.flush(ctx));
-    rig.answer_all();
+    rig.complete_all();
     rig.call(|log, ctx| {
         log.raise_start(ctx, Offset(4), Offset(7), StartCause::Request);
         log.delete_old_segments(ctx, Offset(7), ReplicaRole::Leader);
@@ -297,11 +303,11 @@ fn a_crash_leaves_every_value_epoch_and_producer() {
             rig.lead(&batch, number / 10).expect("it is taken");
         }
         rig.call(|log, ctx| log.flush(ctx));
-        rig.answer_all();
+        rig.complete_all();
         let values = |rig: &Rig| {
             let mut compacted = Compacted::default();
             for batch in Log::recover(PARTITION, rig.config, rig.disk.log()).batches {
-                compacted.take_in(&batch).expect("well formed");
+                compacted.apply(&batch).expect("well formed");
             }
             compacted.digest()
         };
@@ -320,13 +326,13 @@ fn a_crash_leaves_every_value_epoch_and_producer() {
             assert_eq!(rig.log.log_end_offset(), end, "seed {seed}");
             assert_eq!(values(&rig), before, "seed {seed}");
             assert_eq!(rig.log.state(), state, "seed {seed}");
-            rig.answer_all();
+            rig.complete_all();
         }
     }
 }
 
-/// A batch without records stays while its producer may send it again. Kafka keeps the last one of each producer for that,
-/// this log the last five.
+/// An empty batch is kept while its producer may retry it. Kafka keeps each producer's last batch for that, and this
+/// log keeps the last five.
 #[test]
 fn batches_without_records_stay_for_their_producers() {
     let mut rig = Rig::new(COMPACTED);
@@ -334,7 +340,7 @@ fn batches_without_records_stay_for_their_producers() {
         let batch = keyed(key).with_producer(ProducerId(id), ProducerEpoch(0), Sequence(sequence));
         rig.lead(&batch, 0).expect("it is taken");
     };
-    // Of each batch its offset, its producer, and how many records are left.
+    // Each batch's base offset, producer and number of remaining records.
     let batches = |rig: &mut Rig| {
         let batches = rig.restart();
         let of_each = |batch: &RecordBatch| (batch.base_offset().0, batch.producer_id().0, batch.count());
@@ -374,7 +380,7 @@ fn producers_are_known_when_newer_batches_are_cut() {
         rig.lead(&of(sequence), 0).expect("it is taken");
     }
     rig.call(|log, ctx| log.flush(ctx));
-    rig.answer_all();
+    rig.complete_all();
     // Only the first three are committed.
     let mut pass = Pass::new(&rig.log, Offset(3), rig.wall);
     while rig.clean_once(&mut pass, true) {}
@@ -395,7 +401,7 @@ fn a_segment_that_is_deleted_during_a_pass_leaves_no_other_unclean() {
             rig.lead(&keyed(key), 0).expect("it is taken");
         }
         rig.call(|log, ctx| log.flush(ctx));
-        rig.answer_all();
+        rig.complete_all();
         let end = rig.log.log_end_offset();
         let mut pass = Pass::new(&rig.log, end, rig.wall);
         for _ in 0..steps {
@@ -406,7 +412,7 @@ fn a_segment_that_is_deleted_during_a_pass_leaves_no_other_unclean() {
                 log.raise_start(ctx, Offset(4), end, StartCause::Age);
                 log.delete_old_segments(ctx, end, ReplicaRole::Leader)
             });
-            rig.answer_all();
+            rig.complete_all();
         };
         match is_reading {
             true => assert!(rig.clean_once_while(&mut pass, true, delete)),
@@ -458,21 +464,21 @@ fn a_restart_does_not_make_a_clean_log_dirty() {
         rig.lead(&keyed("a"), 0).expect("it is taken");
     }
     rig.clean();
-    rig.answer_all();
+    rig.complete_all();
     let restarted = |rig: &mut Rig| {
         rig.restart();
-        rig.answer_all();
+        rig.complete_all();
         rig.log.cleaned_end
     };
     assert_eq!(restarted(&mut rig), Offset(4));
-    assert_eq!(rig.log.dirt(Offset(5), rig.wall), None);
+    assert_eq!(rig.log.dirty_ratio(Offset(5), rig.wall), None);
 
     // The records that replace truncated ones are not compacted.
     rig.truncate(0);
     for _ in 0..5 {
         rig.lead(&keyed("a"), 9).expect("it is taken");
     }
-    rig.answer_all();
+    rig.complete_all();
     assert_eq!(restarted(&mut rig), Offset(0));
 }
 
@@ -485,7 +491,7 @@ fn a_segment_stays_usable_when_a_truncation_ends_the_pass_that_emptied_its_index
     });
     for keys in ["a b", "a", "c", "d"] {
         assert!(rig.lead(&keyed(keys), 0).is_ok());
-        rig.answer_all();
+        rig.complete_all();
     }
     rig.log.forget_batches(Offset(5));
     assert!(rig.log.segments[0].forgotten.is_some());

@@ -1,4 +1,4 @@
-//! Files that remember what was synced.
+//! A fake disk that tracks which content of each file has been synced.
 
 use alloc::vec::Vec;
 
@@ -9,7 +9,7 @@ use crate::log::{LogFiles, SegmentIndex};
 use crate::sorted::SortedMap;
 use crate::types::Offset;
 
-/// Small, so that the small batches of the tests are torn.
+/// A small sector size, so that the tests' small batches can be torn.
 pub(super) const SECTOR: usize = 32;
 
 #[derive(Default)]
@@ -18,19 +18,19 @@ pub(super) struct TestDisk {
     syncs: Vec<OpenSync>,
     /// Durable content of files that were removed, until a later sync of any file succeeds.
     ghosts: Vec<Ghost>,
-    /// How many operations were asked for so far.
+    /// The number of operations issued so far.
     operations: u64,
-    /// Every operation that was asked for, without the bytes.
-    pub(super) asked: Vec<Asked>,
+    /// Every operation issued so far, without its data.
+    pub(super) requested: Vec<Requested>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct File {
-    /// Tells a file from a removed one of the same name.
+    /// Distinguishes this file from a removed one of the same name.
     generation: u64,
     pub(super) content: Vec<u8>,
     pub(super) durable: Vec<u8>,
-    /// Its content was replaced as a whole, and that is not durable yet.
+    /// The content was replaced atomically, and the replacement is not durable yet.
     is_replaced: bool,
 }
 
@@ -43,15 +43,15 @@ struct Ghost {
 struct OpenSync {
     op: OpId,
     file: FileName,
-    asked_at: u64,
+    requested_at: u64,
     generation: Option<u64>,
     content: Vec<u8>,
 }
 
-/// An operation on the segment of this base offset.
+/// An operation on a segment. The first field is the segment's base offset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Asked {
-    /// Position and length.
+pub(super) enum Requested {
+    /// Base offset, position and length.
     Write(i64, u64, u64),
     Sync(i64),
     Truncate(i64, u64),
@@ -59,12 +59,13 @@ pub(super) enum Asked {
 }
 
 impl TestDisk {
-    /// Writes, cuts and removes at once; a sync waits for [`TestDisk::finish_sync`].
-    pub(super) fn carry_out(&mut self, op: OpId, what: DiskOp) {
+    /// Performs writes, truncations and removals at once. A sync stays pending until [`TestDisk::finish_sync`].
+    pub(super) fn execute(&mut self, op: OpId, what: DiskOp) {
         self.operations += 1;
         match what {
             DiskOp::Write { file, at, bytes } => {
-                self.asked.push(Asked::Write(base_offset(file), at, bytes.len() as u64));
+                self.requested
+                    .push(Requested::Write(base_offset(file), at, bytes.len() as u64));
                 let created = File {
                     generation: self.operations,
                     content: Vec::new(),
@@ -76,23 +77,23 @@ impl TestDisk {
                 content.extend_from_slice(&bytes);
             }
             DiskOp::Sync { file } => {
-                self.asked.push(Asked::Sync(base_offset(file)));
+                self.requested.push(Requested::Sync(base_offset(file)));
                 let synced = self.files.get(&file);
                 self.syncs.push(OpenSync {
                     op,
                     file,
-                    asked_at: self.operations,
+                    requested_at: self.operations,
                     generation: synced.map(|file| file.generation),
                     content: synced.map(|file| file.content.clone()).unwrap_or_default(),
                 });
                 let generations: Vec<_> = self.syncs.iter().map(|sync| sync.generation).collect();
                 let newest = generations.last().expect("one was pushed");
                 let alike = generations.iter().filter(|generation| *generation == newest);
-                // One makes its records durable, and one the names in its folder.
+                // One sync makes the file's records durable, and the other its directory's entries.
                 assert!(alike.count() <= 2, "two syncs a file are in flight at the most");
             }
             DiskOp::Truncate { file, len } => {
-                self.asked.push(Asked::Truncate(base_offset(file), len));
+                self.requested.push(Requested::Truncate(base_offset(file), len));
                 let content = &mut self.files.get_mut(&file).expect("it is there").content;
                 assert!(len < content.len() as u64, "a truncation cuts");
                 content.truncate(len as usize);
@@ -101,7 +102,7 @@ impl TestDisk {
             DiskOp::Link { .. } => {}
             DiskOp::Remove { file } => {
                 if let FileName::Segment { .. } = file {
-                    self.asked.push(Asked::Remove(base_offset(file)));
+                    self.requested.push(Requested::Remove(base_offset(file)));
                 }
                 if let Some(removed) = self.files.remove(&file)
                     && !removed.durable.is_empty()
@@ -125,7 +126,7 @@ impl TestDisk {
                 self.syncs.push(OpenSync {
                     op,
                     file,
-                    asked_at: self.operations,
+                    requested_at: self.operations,
                     generation: Some(replaced.generation),
                     content: bytes.to_vec(),
                 });
@@ -138,12 +139,13 @@ impl TestDisk {
         self.syncs.len()
     }
 
-    /// Ends the oldest sync of the file that the `which`-th open sync is about: operations on one file end in order.
+    /// Completes the oldest sync of the file that the `which`-th pending sync refers to, since operations on one file
+    /// complete in order.
     pub(super) fn finish_sync(&mut self, which: usize) -> OpId {
         let file = self.syncs[which].file;
         let oldest = self.syncs.iter().position(|sync| sync.file == file);
         let sync = self.syncs.remove(oldest.expect("it is one of them"));
-        self.ghosts.retain(|ghost| ghost.removed_at > sync.asked_at);
+        self.ghosts.retain(|ghost| ghost.removed_at > sync.requested_at);
         if let Some(file) = self.files.get_mut(&sync.file)
             && Some(file.generation) == sync.generation
         {
@@ -161,7 +163,7 @@ impl TestDisk {
         self.files.get(&file)
     }
 
-    /// The segments as recovery wants them.
+    /// The segment files, in the form that recovery takes.
     pub(super) fn segments(&self) -> Vec<(Offset, Bytes)> {
         let segments = self.files.iter().filter_map(|(name, file)| match name {
             FileName::Segment { base_offset, .. } => Some((*base_offset, file.content.clone().into())),
@@ -170,7 +172,7 @@ impl TestDisk {
         segments.collect()
     }
 
-    /// All that there is of the log.
+    /// All files of the log.
     pub(super) fn log(&self) -> LogFiles {
         let mut found = LogFiles::default();
         for (name, file) in self.files.iter() {
@@ -194,7 +196,7 @@ impl TestDisk {
         found
     }
 
-    /// Removes the indexes that recovery has not taken, as the reading of a disk does.
+    /// Removes the indexes that recovery did not accept, as a broker does when it reads its disk.
     pub(super) fn remove_indexes_except(&mut self, taken: &LogFiles) {
         let unused = |name: &FileName| match name {
             FileName::SegmentIndex { base_offset, .. } => !taken.indexes.contains_key(base_offset),
@@ -202,21 +204,22 @@ impl TestDisk {
         };
         let unused: Vec<FileName> = self.files.keys().copied().filter(unused).collect();
         for file in unused {
-            self.carry_out(OpId(0), DiskOp::Remove { file });
+            self.execute(OpId(0), DiskOp::Remove { file });
         }
     }
 
-    /// All segments one after the other.
+    /// The concatenated content of all segments.
     pub(super) fn content(&self) -> Vec<u8> {
         self.segments().iter().flat_map(|(_, bytes)| bytes.to_vec()).collect()
     }
 
-    /// Loses any part of what was not synced: of each file, length and each sector are the durable or the current ones,
-    /// and removed files may be back, also in place of new ones. `chance` decides each, given a probability.
+    /// Simulates a power loss. Each file's length, and each of its sectors, is either the durable or the current
+    /// version. Removed files may come back, even in place of new ones. `chance` makes each choice, given its
+    /// probability.
     pub(super) fn lose_power(&mut self, mut chance: impl FnMut(f64) -> bool) {
         for file in self.files.values_mut() {
             if core::mem::take(&mut file.is_replaced) {
-                // Whole or not at all.
+                // A replacement is atomic.
                 let versions = [&file.durable, &file.content];
                 file.content = versions[usize::from(chance(0.5))].clone();
                 file.durable.clone_from(&file.content);
@@ -233,7 +236,7 @@ impl TestDisk {
                     survived[at..end].copy_from_slice(&version[at..end]);
                 }
             }
-            // What was synced and not overwritten since is there whatever the length.
+            // Data that was synced and not overwritten since always survives, whichever length was chosen.
             let kept = file
                 .durable
                 .iter()

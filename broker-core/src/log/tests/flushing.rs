@@ -1,14 +1,14 @@
-//! What counts as flushed, and what a failure ends.
+//! Tests of what counts as flushed, and of disk failures.
 
 use alloc::vec;
 use alloc::vec::Vec;
 
-use super::disk::Asked;
+use super::disk::Requested;
 use super::*;
 use crate::disk::{DiskError, DiskReply};
 use crate::protocol::ErrorCode;
 
-/// `flush.messages=1`: one sync is in flight, and one more covers all that came meanwhile.
+/// With `flush.messages=1`, one sync is in flight, and the next covers everything appended meanwhile.
 #[test]
 fn group_commit() {
     let mut rig = Rig::new(LogConfig {
@@ -20,10 +20,10 @@ fn group_commit() {
     }
     assert_eq!(rig.disk.open_syncs(), 1);
     assert_eq!(rig.log.ackable_end(), Offset(0));
-    assert_eq!(rig.answer(0), DiskProgress::Flushed);
+    assert_eq!(rig.complete_sync(0), DiskProgress::Flushed);
     assert_eq!((rig.log.flushed_end(), rig.log.ackable_end()), (Offset(1), Offset(1)));
     assert_eq!(rig.disk.open_syncs(), 1);
-    assert_eq!(rig.answer(0), DiskProgress::Flushed);
+    assert_eq!(rig.complete_sync(0), DiskProgress::Flushed);
     assert_eq!((rig.log.flushed_end(), rig.log.ackable_end()), (Offset(3), Offset(3)));
     assert_eq!(rig.disk.open_syncs(), 0);
     let flushed = rig.events.iter().filter_map(|event| match event {
@@ -46,10 +46,10 @@ fn syncs_of_two_segments_may_end_in_any_order() {
         assert!(rig.lead(&batch(1, 1), 0).is_ok());
     }
     assert_eq!(rig.disk.open_syncs(), 3);
-    assert_eq!(rig.answer(2), DiskProgress::Nothing);
-    assert_eq!(rig.answer(0), DiskProgress::Flushed);
+    assert_eq!(rig.complete_sync(2), DiskProgress::Nothing);
+    assert_eq!(rig.complete_sync(0), DiskProgress::Flushed);
     assert_eq!(rig.log.flushed_end(), Offset(1));
-    assert_eq!(rig.answer(0), DiskProgress::Flushed);
+    assert_eq!(rig.complete_sync(0), DiskProgress::Flushed);
     assert_eq!(rig.log.flushed_end(), Offset(3));
 }
 
@@ -64,7 +64,7 @@ fn a_flush_every_so_many_records_does_not_hold_acks_back() {
         assert!(rig.lead(&batch(2, 1), 0).is_ok());
         assert_eq!(rig.log.ackable_end(), rig.log.log_end_offset());
         syncs.push(rig.disk.open_syncs());
-        rig.answer_all();
+        rig.complete_all();
     }
     assert_eq!(syncs, [0, 0, 1, 0, 0, 1]);
     assert_eq!(rig.log.flushed_end(), Offset(12));
@@ -82,13 +82,13 @@ fn what_waits_for_long_is_flushed() {
         assert!(rig.lead(&batch(1, 1), 0).is_ok());
         rig.call(|log, ctx| log.flush_if_due(ctx));
         syncs.push(rig.disk.open_syncs());
-        rig.answer_all();
+        rig.complete_all();
     }
     assert_eq!(syncs, [0, 0, 1, 0, 1, 0]);
     assert_eq!(rig.log.flushed_end(), Offset(5));
 }
 
-/// A sync that was asked for before a cut proves nothing about what was written after it.
+/// A sync issued before a truncation proves nothing about what was written after it.
 #[test]
 fn a_sync_from_before_a_cut() {
     let mut rig = Rig::new(LogConfig {
@@ -97,24 +97,24 @@ fn a_sync_from_before_a_cut() {
     });
     for _ in 0..3 {
         assert!(rig.lead(&batch(1, 1), 0).is_ok());
-        rig.answer_all();
+        rig.complete_all();
     }
     assert!(rig.lead(&batch(1, 1), 0).is_ok());
     rig.truncate(2);
     assert_eq!(rig.log.flushed_end(), Offset(2));
     assert!(rig.lead(&batch(1, 2), 1).is_ok());
     assert!(rig.lead(&batch(1, 2), 1).is_ok());
-    // The answer to the sync of offset 3 as it was, then that of the new segment: the cut still waits for its own.
-    assert_eq!(rig.answer(0), DiskProgress::Nothing);
-    assert_eq!(rig.answer(0), DiskProgress::Nothing);
+    // The stale sync of the old offset 3 completes, then that of the new segment. The truncation still needs its own.
+    assert_eq!(rig.complete_sync(0), DiskProgress::Nothing);
+    assert_eq!(rig.complete_sync(0), DiskProgress::Nothing);
     assert_eq!(rig.log.flushed_end(), Offset(2));
-    assert_eq!(rig.answer(0), DiskProgress::Flushed);
+    assert_eq!(rig.complete_sync(0), DiskProgress::Flushed);
     assert_eq!(rig.log.flushed_end(), Offset(3));
-    assert_eq!(rig.answer(0), DiskProgress::Flushed);
+    assert_eq!(rig.complete_sync(0), DiskProgress::Flushed);
     assert_eq!(rig.log.flushed_end(), Offset(4));
 }
 
-/// The same when the cut removed the segment, and another one got its name.
+/// A sync of a segment that a truncation removed proves nothing about a new segment of the same name.
 #[test]
 fn a_sync_of_a_removed_segment() {
     let mut rig = Rig::new(LogConfig {
@@ -123,19 +123,19 @@ fn a_sync_of_a_removed_segment() {
         ..LAZY
     });
     assert!(rig.lead(&batch(1, 1), 0).is_ok());
-    rig.answer_all();
+    rig.complete_all();
     assert!(rig.lead(&batch(1, 1), 0).is_ok());
     rig.truncate(1);
     assert!(rig.lead(&batch(1, 2), 1).is_ok());
     assert_eq!(rig.disk.open_syncs(), 2);
-    assert_eq!(rig.answer(0), DiskProgress::Nothing);
+    assert_eq!(rig.complete_sync(0), DiskProgress::Nothing);
     assert_eq!(rig.log.flushed_end(), Offset(1));
-    assert_eq!(rig.answer(0), DiskProgress::Flushed);
+    assert_eq!(rig.complete_sync(0), DiskProgress::Flushed);
     assert_eq!(rig.log.flushed_end(), Offset(2));
 }
 
-/// A cut end that comes back after a power loss would part a log from its next segment: nothing there counts as
-/// flushed before the cut is.
+/// If a truncated end came back after a power loss, the next segment would no longer continue the log. So nothing in
+/// that segment counts as flushed until the truncation is durable.
 #[test]
 fn a_cut_is_durable_before_what_follows_it() {
     let size = batch(1, 1).size();
@@ -147,19 +147,19 @@ fn a_cut_is_durable_before_what_follows_it() {
     for _ in 0..2 {
         assert!(rig.lead(&batch(1, 1), 0).is_ok());
     }
-    rig.answer_all();
-    rig.disk.asked.clear();
+    rig.complete_all();
+    rig.disk.requested.clear();
     rig.truncate(1);
-    assert_eq!(rig.disk.asked, [Asked::Truncate(0, size)]);
+    assert_eq!(rig.disk.requested, [Requested::Truncate(0, size)]);
     assert_eq!(rig.log.flushed_end(), Offset(1));
     assert!(rig.lead(&batch(1, 2), 1).is_ok());
     assert_eq!(
-        rig.disk.asked[1..],
-        [Asked::Sync(0), Asked::Write(1, 0, size + 1), Asked::Sync(1)]
+        rig.disk.requested[1..],
+        [Requested::Sync(0), Requested::Write(1, 0, size + 1), Requested::Sync(1)]
     );
-    assert_eq!(rig.answer(1), DiskProgress::Nothing);
+    assert_eq!(rig.complete_sync(1), DiskProgress::Nothing);
     assert_eq!(rig.log.flushed_end(), Offset(1));
-    assert_eq!(rig.answer(0), DiskProgress::Flushed);
+    assert_eq!(rig.complete_sync(0), DiskProgress::Flushed);
     assert_eq!(rig.log.flushed_end(), Offset(2));
 }
 
@@ -171,13 +171,13 @@ fn a_failed_operation_takes_the_log_offline() {
     });
     assert!(rig.lead(&batch(1, 1), 0).is_ok());
     let op = rig.disk.finish_sync(0);
-    let mut answer = |result| rig.call(|log, ctx| log.on_disk(ctx, op, &result));
+    let mut complete_sync = |result| rig.call(|log, ctx| log.on_disk(ctx, op, &result));
     assert_eq!(
-        answer(Err(DiskError::NoSpace)),
+        complete_sync(Err(DiskError::NoSpace)),
         DiskProgress::Failed(DiskError::NoSpace)
     );
-    assert_eq!(answer(Err(DiskError::Io)), DiskProgress::Nothing);
-    assert_eq!(answer(Ok(DiskReply::Done)), DiskProgress::Nothing);
+    assert_eq!(complete_sync(Err(DiskError::Io)), DiskProgress::Nothing);
+    assert_eq!(complete_sync(Ok(DiskReply::Done)), DiskProgress::Nothing);
     assert!(rig.log.is_offline());
     assert_eq!(rig.log.flushed_end(), Offset(0));
     let offline = |event: &&Event| {
@@ -191,7 +191,7 @@ fn a_failed_operation_takes_the_log_offline() {
     };
     assert_eq!(rig.events.iter().filter(offline).count(), 1);
 
-    rig.disk.asked.clear();
+    rig.disk.requested.clear();
     rig.events.clear();
     assert_eq!(rig.lead(&batch(1, 1), 0), Err(ErrorCode::KafkaStorageError));
     let batch = batch(1, 1).stamped(Offset(1), LeaderEpoch(0));
@@ -201,7 +201,7 @@ fn a_failed_operation_takes_the_log_offline() {
     rig.call(|log, ctx| log.truncate_fully_and_start_at(ctx, Offset(5), LeaderEpoch(0)));
     rig.call(|log, ctx| log.flush(ctx));
     assert_eq!(rig.log.read(Offset(0), Offset(1), 100), Ok(Read::Batches(vec![])));
-    assert!(rig.disk.asked.is_empty() && rig.events.is_empty());
+    assert!(rig.disk.requested.is_empty() && rig.events.is_empty());
 }
 
 #[test]
@@ -212,16 +212,16 @@ fn a_cut_is_synced_only_by_the_next_flush() {
             assert!(rig.lead(&batch(1, 1), 0).is_ok());
         }
         rig.call(|log, ctx| log.flush(ctx));
-        rig.answer_all();
-        rig.disk.asked.clear();
+        rig.complete_all();
+        rig.disk.requested.clear();
         rig.truncate(1);
         for _ in 0..appends {
             assert!(rig.lead(&batch(1, 1), 1).is_ok());
         }
         assert_eq!(rig.disk.open_syncs(), 0);
         rig.call(|log, ctx| log.flush(ctx));
-        assert!(rig.disk.asked.contains(&Asked::Sync(0)));
-        rig.answer_all();
+        assert!(rig.disk.requested.contains(&Requested::Sync(0)));
+        rig.complete_all();
         assert_eq!(rig.log.flushed_end(), Offset(1 + appends));
     }
 }

@@ -1,4 +1,4 @@
-//! The log as a whole: on a disk of its own, by cases, against a model, and after damage.
+//! Tests of the whole log on a fake disk: individual cases, comparison with a model, and recovery from damage.
 
 mod cases;
 mod cleaning;
@@ -29,7 +29,7 @@ const PARTITION: TopicPartition = TopicPartition {
 /// Lazy flush, everything in memory, one segment.
 const LAZY: LogConfig = LogConfig::PLAIN;
 
-/// A log, its disk, and what it stated.
+/// A log, its disk, and the events that it emitted.
 struct Rig {
     log: Log,
     config: LogConfig,
@@ -38,7 +38,6 @@ struct Rig {
     rng: Random,
     out: Outbox,
     now: Instant,
-    /// What the wall clock shows.
     wall: Timestamp,
 }
 
@@ -56,7 +55,7 @@ impl Rig {
         }
     }
 
-    /// Calls the log and carries out what it asks for.
+    /// Calls the log, and performs the disk operations that it issues.
     fn call<R>(&mut self, call: impl FnOnce(&mut Log, &mut Context<'_>) -> R) -> R {
         let now = Now {
             monotonic: self.now,
@@ -66,7 +65,7 @@ impl Rig {
         let result = call(&mut self.log, &mut ctx);
         while let Some(output) = self.out.poll() {
             match output {
-                Output::Disk { op, what } => self.disk.carry_out(op, what),
+                Output::Disk { op, what } => self.disk.execute(op, what),
                 Output::Trace(event) => self.events.push(event),
                 other => panic!("a log does not ask for {other:?}"),
             }
@@ -74,19 +73,19 @@ impl Rig {
         result
     }
 
-    /// Answers the oldest sync of the file that the `which`-th open sync is about.
-    fn answer(&mut self, which: usize) -> DiskProgress {
+    /// Completes the oldest sync of the file that the `which`-th pending sync refers to.
+    fn complete_sync(&mut self, which: usize) -> DiskProgress {
         let op = self.disk.finish_sync(which);
         self.call(|log, ctx| log.on_disk(ctx, op, &Ok(crate::disk::DiskReply::Done)))
     }
 
-    fn answer_all(&mut self) {
+    fn complete_all(&mut self) {
         while self.disk.open_syncs() > 0 {
-            self.answer(0);
+            self.complete_sync(0);
         }
     }
 
-    /// Starts again from what the disk has, and returns the batches that the log found.
+    /// Recovers the log from the disk, and returns the batches that it found.
     fn restart(&mut self) -> Vec<RecordBatch> {
         self.disk.forget_syncs();
         let files = self.disk.log();
@@ -116,7 +115,7 @@ impl Rig {
         }
     }
 
-    /// What the disk gives for a read.
+    /// Performs a read on the test disk.
     fn read(&self, read: &FileRead) -> Result<crate::disk::DiskReply, crate::disk::DiskError> {
         let DiskOp::Read { file, at, len } = read.op() else {
             unreachable!("it is a read");
@@ -149,7 +148,7 @@ fn batches_of(mut bytes: bytes::Bytes) -> Vec<RecordBatch> {
     core::iter::from_fn(next).collect()
 }
 
-/// A batch of so many records with a value of so many bytes each; timestamps from 1000 on, one each.
+/// A batch of `records` records with values of `value` bytes, and timestamps counting up from 1000.
 fn batch(records: usize, value: usize) -> RecordBatch {
     let mut builder = BatchBuilder::new();
     for index in 0..records {
@@ -158,7 +157,7 @@ fn batch(records: usize, value: usize) -> RecordBatch {
     builder.build()
 }
 
-/// The same of an idempotent producer.
+/// A batch of `records` records from an idempotent producer.
 fn produced(id: i64, epoch: i16, base_sequence: i32, records: usize) -> RecordBatch {
     batch(records, 3).with_producer(ProducerId(id), ProducerEpoch(epoch), Sequence(base_sequence))
 }

@@ -1,4 +1,4 @@
-//! Random operations against a list of batches, which is what a log is.
+//! Property test: random operations on a log, compared with a model that is a plain list of batches.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -36,17 +36,17 @@ enum Step {
         max_bytes: u64,
     },
     Flush,
-    /// As much is committed.
+    /// Runs retention, with the high watermark at this position.
     DeleteOld(Index),
-    Answer(Index),
-    /// The process ends, perhaps cleanly.
+    CompleteSync(Index),
+    /// The process ends, with a clean shutdown if `is_closed`.
     End {
         is_closed: bool,
     },
     PowerLoss,
 }
 
-/// Which idempotent producer sends, and whether epoch and sequence number are the ones that follow.
+/// The idempotent producer of a batch, and how far its epoch and sequence number are from the expected ones.
 #[derive(Clone, Copy, Debug)]
 struct Producer {
     id: i64,
@@ -81,7 +81,7 @@ fn step() -> impl Strategy<Value = Step> {
         }),
         2 => Just(Step::Flush),
         2 => any::<Index>().prop_map(Step::DeleteOld),
-        8 => any::<Index>().prop_map(Step::Answer),
+        8 => any::<Index>().prop_map(Step::CompleteSync),
         1 => any::<bool>().prop_map(|is_closed| Step::End { is_closed }),
         1 => Just(Step::PowerLoss),
     ]
@@ -111,7 +111,7 @@ fn config() -> impl Strategy<Value = LogConfig> {
     )
 }
 
-/// A log is a list of batches, where it starts, and perhaps an epoch that was begun at its end.
+/// The model of a log: its start offset, its batches, and possibly an empty epoch begun at its end.
 struct Model {
     start: Offset,
     batches: Vec<RecordBatch>,
@@ -138,7 +138,7 @@ impl Model {
         self.begun = None;
     }
 
-    /// The batches of a producer in its newest epoch, the newest five.
+    /// A producer's latest epoch, and its last five batches in that epoch.
     fn recent(&self, id: i64) -> (Option<ProducerEpoch>, Vec<&RecordBatch>) {
         let mut batches: Vec<_> = self
             .gone
@@ -304,7 +304,7 @@ fn run(rig: &mut Rig, model: &mut Model, step: Step) -> Result<(), TestCaseError
                             }
                         }
                     }
-                    // A read from the disk ends with the segment.
+                    // A read from disk stops at the end of the segment.
                     let data = rig.read(&read);
                     let done = rig.log.read_done(&read, &data);
                     let batches = done.expect("nothing is damaged");
@@ -331,7 +331,7 @@ fn run(rig: &mut Rig, model: &mut Model, step: Step) -> Result<(), TestCaseError
             }
             model.gone.extend(deleted);
             model.start = start;
-            // What is left is as much as is wanted, and no oldest segment could go without there being less.
+            // At least `retention.bytes` remain, and deleting the oldest segment would leave less.
             if let Some(keep) = rig.config.retention_bytes.get() {
                 let size = rig.log.size();
                 prop_assert!(!moved || size >= keep);
@@ -341,20 +341,20 @@ fn run(rig: &mut Rig, model: &mut Model, step: Step) -> Result<(), TestCaseError
                 prop_assert!(!may_go || size - oldest.size < keep);
             }
         }
-        Step::Answer(which) => {
+        Step::CompleteSync(which) => {
             if rig.disk.open_syncs() > 0 {
-                let (before, starting) = (rig.log.flushed_end(), rig.log.starting_over);
-                let progress = rig.answer(which.index(rig.disk.open_syncs()));
+                let (before, starting) = (rig.log.flushed_end(), rig.log.pending_reset);
+                let progress = rig.complete_sync(which.index(rig.disk.open_syncs()));
                 prop_assert_eq!(
                     progress == DiskProgress::Flushed,
-                    rig.log.flushed_end() > before || rig.log.starting_over != starting
+                    rig.log.flushed_end() > before || rig.log.pending_reset != starting
                 );
             }
         }
         Step::End { is_closed } => {
             if is_closed {
                 rig.call(|log, ctx| log.close(ctx));
-                rig.answer_all();
+                rig.complete_all();
                 prop_assert!(rig.log.is_closed());
                 let left = rig
                     .disk
@@ -366,7 +366,7 @@ fn run(rig: &mut Rig, model: &mut Model, step: Step) -> Result<(), TestCaseError
                 prop_assert!(left == 0 || !rig.config.has_indexes, "{left} bytes are left to read");
             }
             let end = model.end();
-            // Segments that were deleted while the file was written that says so for those before them come back.
+            // Segments deleted while an earlier write of the `log-beginning` file was in flight may come back.
             let deleted = &rig.log.deleted;
             let may_return = deleted.durable.is_some_and(|(_, count)| count < deleted.files.len());
             let found = rig.restart();
@@ -387,19 +387,19 @@ fn run(rig: &mut Rig, model: &mut Model, step: Step) -> Result<(), TestCaseError
             model.batches = found;
         }
         Step::PowerLoss => {
-            let promised = rig.log.flushed_end();
+            let guaranteed = rig.log.flushed_end();
             let mut rng = rig.rng.clone();
             rig.disk.lose_power(|probability| rng.chance(probability));
             rig.rng.next_u64();
             let found = rig.restart();
             if model.gone.is_empty() && !rig.disk.log().beginning.is_empty() {
-                // The file of a log that was given up since is back: it knows what the model has forgotten.
+                // The `log-beginning` file from before a reset has come back, with state that the model has discarded.
                 return Err(TestCaseError::reject("an earlier beginning has returned"));
             }
             let kept: Vec<_> = model
                 .batches
                 .iter()
-                .filter(|batch| batch.last_offset() < promised)
+                .filter(|batch| batch.last_offset() < guaranteed)
                 .cloned()
                 .collect();
             let returned = found.iter().take_while(|batch| batch.base_offset() < model.start);
@@ -409,8 +409,8 @@ fn run(rig: &mut Rig, model: &mut Model, step: Step) -> Result<(), TestCaseError
                 found,
                 kept
             );
-            prop_assert!(model.gone.is_empty() || rig.log.log_end_offset() >= promised);
-            // It may not have been durable yet that they were deleted.
+            prop_assert!(model.gone.is_empty() || rig.log.log_end_offset() >= guaranteed);
+            // The deletion of these batches may not have been durable.
             model
                 .gone
                 .retain(|batch| batch.base_offset() < rig.log.log_start_offset());
@@ -440,7 +440,7 @@ fn check(rig: &Rig, model: &Model) -> Result<(), TestCaseError> {
     };
     prop_assert_eq!(log.ackable_end(), ackable);
 
-    // The files are the log, and what counts as flushed is durable.
+    // The files match the model, and everything that counts as flushed is durable.
     let bytes: Vec<u8> = model.batches.iter().flat_map(|batch| batch.bytes().to_vec()).collect();
     let files = rig.disk.segments();
     let (deleted, files): (Vec<_>, Vec<_>) = files
@@ -453,7 +453,7 @@ fn check(rig: &Rig, model: &Model) -> Result<(), TestCaseError> {
         if segment.forgotten.is_none() {
             let timestamps = segment.batches.iter().map(|entry| entry.max_timestamp);
             prop_assert_eq!(segment.max_timestamp, timestamps.max().unwrap_or(Timestamp::NONE));
-            // No segment begins behind a cut until that is durable.
+            // A segment may exceed its size limit after a truncation, because it cannot roll until that is durable.
             let holds_cut = |event: &Event| matches!(event, Event::Truncated(cut) if (segment.base_offset..segment.end).contains(&cut.to));
             prop_assert!(
                 segment.size <= rig.config.segment_bytes
@@ -461,8 +461,8 @@ fn check(rig: &Rig, model: &Model) -> Result<(), TestCaseError> {
                     || rig.events.iter().any(holds_cut)
             );
         }
-        prop_assert!(segment.base_offset <= segment.flushed_end && segment.flushed_end <= segment.asked_end);
-        prop_assert!(segment.asked_end <= segment.end);
+        prop_assert!(segment.base_offset <= segment.flushed_end && segment.flushed_end <= segment.requested_end);
+        prop_assert!(segment.requested_end <= segment.end);
         for entry in segment
             .batches
             .iter()
@@ -474,7 +474,7 @@ fn check(rig: &Rig, model: &Model) -> Result<(), TestCaseError> {
         }
     }
 
-    // Epochs and producers are those of the batches.
+    // The epochs and the producer state match the batches.
     prop_assert_eq!(log.epochs().entries(), model.epochs());
     for id in 0..3 {
         let (epoch, recent) = model.recent(id);
@@ -508,7 +508,7 @@ proptest! {
         }
         // In the end everything becomes durable.
         rig.call(|log, ctx| log.flush(ctx));
-        rig.answer_all();
+        rig.complete_all();
         prop_assert_eq!(rig.log.flushed_end(), model.end());
     }
 }

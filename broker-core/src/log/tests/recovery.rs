@@ -1,4 +1,4 @@
-//! A damaged log comes back as its longest intact prefix.
+//! Tests that a damaged log is recovered as its longest intact prefix.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -12,11 +12,11 @@ use crate::disk::DiskOp;
 
 type Segments = Vec<(Offset, Bytes)>;
 
-/// A log of segments of so many batches of two records each; the epoch changes every third batch.
-fn segments(start: i64, shape: &[usize]) -> (Segments, Vec<RecordBatch>) {
+/// Builds segments with the given numbers of two-record batches. The leader epoch changes every third batch.
+fn segments(start: i64, batch_counts: &[usize]) -> (Segments, Vec<RecordBatch>) {
     let mut segments = Vec::new();
     let mut batches: Vec<RecordBatch> = Vec::new();
-    for count in shape {
+    for count in batch_counts {
         let base = batches.last().map_or(Offset(start), RecordBatch::next_offset);
         let mut bytes = Vec::new();
         for _ in 0..*count {
@@ -69,7 +69,7 @@ fn no_files_are_an_empty_log() {
     assert!(recovered.repairs.is_empty() && recovered.batches.is_empty());
 }
 
-/// Three segments of two batches each, at 0, 4 and 8, with one thing wrong.
+/// Three segments of two batches each, at offsets 0, 4 and 8, with one defect per case.
 #[test]
 fn the_first_bad_batch_cuts() {
     let (files, batches) = segments(0, &[2, 2, 2]);
@@ -212,18 +212,18 @@ fn the_repairs_syncs_make_the_log_durable() {
     ));
     rig.call(|log, ctx| log.flush(ctx));
     assert_eq!(rig.disk.open_syncs(), 3);
-    rig.answer_all();
+    rig.complete_all();
     assert_eq!(rig.log.ackable_end(), Offset(3));
 
-    // Who carries the repairs out alone asks for a flush.
+    // A caller that issues the repairs itself must flush.
     let recovered = Log::recover(PARTITION, rig.config, rig.disk.segments());
     rig.log = recovered.log;
     rig.call(|log, ctx| log.flush(ctx));
-    rig.answer_all();
+    rig.complete_all();
     assert_eq!(rig.log.ackable_end(), Offset(3));
 }
 
-/// What the power losses of a story leave, a bit for each choice.
+/// Decides what survives the power losses of a scenario, with one bit per choice.
 struct Choices {
     bits: u32,
     used: u32,
@@ -238,15 +238,16 @@ impl Choices {
     }
 }
 
-/// Plays a story that ends with a power loss, once for each thing that may be left of the files. The log then has
-/// batches that were appended, as they were and behind the same: none with the offset or epoch of one and the records of another.
-fn no_batch_is_made_of_two(config: LogConfig, story: impl Fn(&mut Rig, &mut Choices)) {
+/// Runs a scenario that ends in a power loss, once for every possible outcome on disk. Asserts that each recovered
+/// batch was appended exactly so, after the same predecessor: none combines the offset or epoch of one batch with the
+/// records of another.
+fn no_batch_is_made_of_two(config: LogConfig, scenario: impl Fn(&mut Rig, &mut Choices)) {
     let mut outcomes = 1;
     let mut bits = 0;
     while bits < outcomes {
         let mut rig = Rig::new(config);
         let mut choices = Choices { bits, used: 0 };
-        story(&mut rig, &mut choices);
+        scenario(&mut rig, &mut choices);
         let flushed = rig.log.flushed_end();
         choices.lose_power(&mut rig);
         assert!(
@@ -286,22 +287,22 @@ fn no_batch_is_made_of_two(config: LogConfig, story: impl Fn(&mut Rig, &mut Choi
     assert!(outcomes > 1, "there was something to lose");
 }
 
-/// A batch whose records are this producer's; all have the same length.
+/// A batch of producer `id`. All such batches have the same size.
 fn of_producer(id: i64) -> RecordBatch {
-    // Behind one such batch, what the CRC of the next one leaves out lies in one sector, and all else in those behind.
+    // Choose the size so that the next batch's fields outside the CRC end at a sector boundary.
     let outside_crc = 16;
     let aligned = |value: &usize| (batch(1, *value).size() + outside_crc).is_multiple_of(disk::SECTOR as u64);
     let value = (0..).find(aligned).expect("a byte more is a byte more");
     batch(1, value).with_producer(ProducerId(id), ProducerEpoch(0), Sequence(0))
 }
 
-/// Two batches that are durable.
+/// Appends two batches and flushes them.
 fn two_flushed(rig: &mut Rig) {
     for id in [1, 2] {
         assert!(rig.lead(&of_producer(id), 0).is_ok());
     }
     rig.call(|log, ctx| log.flush(ctx));
-    rig.answer_all();
+    rig.complete_all();
 }
 
 #[test]
@@ -326,7 +327,7 @@ fn a_power_loss_after_an_append_to_a_log_that_was_cut_to_nothing() {
     });
 }
 
-/// The new process does not know whether the cut is durable.
+/// After a restart, the log does not know whether the truncation is durable.
 #[test]
 fn a_power_loss_after_a_cut_a_restart_and_an_append() {
     for to in [0, 1] {
@@ -341,13 +342,13 @@ fn a_power_loss_after_a_cut_a_restart_and_an_append() {
     }
 }
 
-/// The first power loss leaves parts of batches, which the repair cuts.
+/// The first power loss leaves partial batches, which recovery truncates.
 #[test]
 fn a_power_loss_after_an_append_behind_a_repair() {
     no_batch_is_made_of_two(LAZY, |rig, choices| {
         assert!(rig.lead(&of_producer(1), 0).is_ok());
         rig.call(|log, ctx| log.flush(ctx));
-        rig.answer_all();
+        rig.complete_all();
         assert!(rig.lead(&of_producer(2), 0).is_ok());
         choices.lose_power(rig);
         rig.restart();
@@ -356,7 +357,7 @@ fn a_power_loss_after_an_append_behind_a_repair() {
     });
 }
 
-/// A segment under the name of one that the cut removed.
+/// A new segment reuses the name of one that the truncation removed.
 #[test]
 fn a_power_loss_after_a_segment_was_made_anew() {
     let segment_bytes = 2 * of_producer(0).size();
@@ -370,7 +371,7 @@ fn a_power_loss_after_a_segment_was_made_anew() {
     });
 }
 
-/// A new segment would begin just where the old batches end.
+/// A new segment would begin exactly where the truncated batches ended.
 #[test]
 fn a_power_loss_after_a_segment_has_filled_behind_a_cut() {
     let segment_bytes = batch(1, 1).size() * 2;
@@ -380,7 +381,7 @@ fn a_power_loss_after_a_segment_has_filled_behind_a_cut() {
                 assert!(rig.lead(&batch(1, 1), 0).is_ok());
             }
             rig.call(|log, ctx| log.flush(ctx));
-            rig.answer_all();
+            rig.complete_all();
             rig.truncate(to);
             for records in [2 - to, 1] {
                 assert!(rig.lead(&batch(records as _, 2), 1).is_ok());
@@ -389,23 +390,23 @@ fn a_power_loss_after_a_segment_has_filled_behind_a_cut() {
     }
 }
 
-/// Once a cut is durable, the file goes on.
+/// Once a truncation is durable, appends continue in the same file.
 #[test]
 fn an_append_behind_a_durable_cut_needs_no_segment() {
     let mut rig = Rig::new(LAZY);
     two_flushed(&mut rig);
     rig.truncate(1);
     rig.call(|log, ctx| log.sync_truncations(ctx));
-    rig.answer_all();
+    rig.complete_all();
     assert!(rig.lead(&of_producer(3), 1).is_ok());
     assert_eq!(rig.log.segments.len(), 1);
     rig.restart();
-    rig.answer_all();
+    rig.complete_all();
     assert!(rig.lead(&of_producer(4), 1).is_ok());
     assert_eq!(rig.log.segments.len(), 1);
 }
 
-/// How many of the batches stand, whole and where they belong, at the front of the files.
+/// The number of leading batches that are intact and in the right position in the files.
 fn intact_prefix(files: &Segments, batches: &[RecordBatch]) -> usize {
     let mut kept = 0;
     for (index, (base, bytes)) in files.iter().enumerate() {
@@ -449,7 +450,7 @@ fn damage() -> impl Strategy<Value = Damage> {
 
 fn harm(files: &mut Segments, damage: &Damage) {
     let file = match damage {
-        // Without its first file a log begins later: another log, not a damaged one.
+        // Never lose the first file: the result would be a valid log that starts later, not a damaged one.
         Damage::Lose(_) if files.len() == 1 => return,
         Damage::Lose(file) => return drop(files.remove(1 + file.index(files.len() - 1))),
         Damage::Flip(file, ..) | Damage::Cut(file, _) | Damage::Zero(file, ..) | Damage::Append(file, _) => {
@@ -480,25 +481,26 @@ fn harm(files: &mut Segments, damage: &Damage) {
 proptest! {
     #[test]
     fn the_longest_intact_prefix_comes_back(
-        shape in prop::collection::vec(1..5_usize, 1..5),
+        batch_counts in prop::collection::vec(1..5_usize, 1..5),
         damages in prop::collection::vec(damage(), 0..4),
     ) {
-        let (mut files, batches) = segments(0, &shape);
+        let (mut files, batches) = segments(0, &batch_counts);
         for damage in damages {
             harm(&mut files, &damage);
         }
         let recovered = Log::recover(PARTITION, LAZY, files.clone());
         let kept = intact_prefix(&files, &batches);
-        // Only the leader epoch lies outside the CRC: a flip there that still grows is not to be seen.
+        // The CRC does not cover the leader epoch, so a bit flip there goes undetected unless it makes the epoch
+        // decrease.
         let seen: Vec<_> = recovered.batches.iter().map(|batch| (batch.base_offset(), batch.crc())).collect();
-        let whole: Vec<_> = batches.iter().map(|batch| (batch.base_offset(), batch.crc())).collect();
-        prop_assert!(whole.starts_with(&seen), "{:?}", seen);
+        let original: Vec<_> = batches.iter().map(|batch| (batch.base_offset(), batch.crc())).collect();
+        prop_assert!(original.starts_with(&seen), "{:?}", seen);
         prop_assert!(seen.len() >= kept, "{} of {} batches", seen.len(), kept);
         if seen.len() > kept {
             prop_assert!(recovered.batches[kept].leader_epoch() != batches[kept].leader_epoch());
         }
 
-        // Once repaired, the same log comes back, and nothing is left to repair.
+        // After the repairs, recovery yields the same log and finds nothing to repair.
         let mut repaired: crate::sorted::SortedMap<_, _> = files.into_iter().collect();
         for (repair, base, len) in shown(&recovered.repairs) {
             match repair {

@@ -1,6 +1,6 @@
-//! What retention deletes, and when a segment is closed: the rows of Kafka's `UnifiedLogTest`.
+//! Tests of retention and segment rolling, after Kafka's `UnifiedLogTest`.
 //!
-//! Left out: how many snapshots of producers stay, because there are none; what producers are known then is tested.
+//! Omitted: how many producer snapshots are kept, since there are none. The producer state after retention is tested.
 
 use alloc::vec::Vec;
 
@@ -15,7 +15,7 @@ fn at(timestamp: i64) -> RecordBatch {
     builder.build()
 }
 
-/// Fifteen batches of one record each, five a segment.
+/// A log of fifteen single-record batches, five per segment.
 fn fifteen(config: LogConfig, timestamp: i64, now: i64) -> Rig {
     let mut rig = Rig::new(LogConfig {
         segment_bytes: 5 * at(0).size(),
@@ -29,7 +29,7 @@ fn fifteen(config: LogConfig, timestamp: i64, now: i64) -> Rig {
     rig
 }
 
-/// As often as there is something to flush first.
+/// Runs retention, and repeats it whenever it had to flush first. Returns whether the log start offset moved.
 fn delete(rig: &mut Rig, high_watermark: i64) -> bool {
     let mut has_moved = false;
     loop {
@@ -37,11 +37,11 @@ fn delete(rig: &mut Rig, high_watermark: i64) -> bool {
         if rig.log.flushed_end() == rig.log.log_end_offset() || rig.disk.open_syncs() == 0 {
             return has_moved;
         }
-        rig.answer_all();
+        rig.complete_all();
     }
 }
 
-/// Segments and the log's start.
+/// The number of segments, and the log start offset.
 fn left(rig: &Rig) -> (usize, i64) {
     (rig.log.segments.len(), rig.log.log_start_offset().0)
 }
@@ -96,16 +96,16 @@ fn an_expired_active_segment_is_deleted_while_it_is_written_to() {
         rig.call(|log, ctx| log.delete_old_segments(ctx, Offset(end), ReplicaRole::Leader));
         assert!(rig.lead(&at(10), 0).is_ok());
         assert!(!finish(&mut rig), "it is not durable yet");
-        rig.answer_all();
+        rig.complete_all();
         assert!(finish(&mut rig));
         assert_eq!(left(&rig), (1, end), "what came after the check stays until the next");
-        rig.answer_all();
+        rig.complete_all();
         assert!(!finish(&mut rig));
     }
     assert_eq!(rig.restart()[0].base_offset(), Offset(5));
 }
 
-/// Their age is that of the last write to the segment. A process that finds them takes them for new.
+/// Records without a timestamp are as old as the last write to their segment. After a restart they count as new.
 #[test]
 fn records_without_a_timestamp_have_an_age() {
     let (now, none) = (1_000_000_000, Timestamp::NONE.0);
@@ -156,8 +156,8 @@ fn the_start_never_passes_what_is_committed() {
         assert!(others.all(|segment| segment.base_offset > Offset(high_watermark)));
     }
     assert_eq!(left(&rig), (1, 15));
-    // The next record follows, also after a restart, and from the disk.
-    rig.answer_all();
+    // The next record continues at the same offset, even after a restart.
+    rig.complete_all();
     assert!(rig.restart().is_empty());
     assert_eq!(rig.log.log_end_offset(), Offset(15));
     assert!(rig.lead(&at(1), 1).is_ok());
@@ -188,14 +188,14 @@ fn what_a_client_has_deleted_stays_deleted() {
         let mut rig = fifteen(LAZY, 0, 0);
         for (to, high_watermark, expected) in [(7, 15, 7), (3, 15, 7), (12, 10, 7), (15, 15, 15)] {
             rig.call(|log, ctx| log.raise_start(ctx, Offset(to), Offset(high_watermark), cause));
-            rig.answer_all();
+            rig.complete_all();
             rig.restart();
             assert_eq!(rig.log.log_start_offset(), Offset(expected), "{cause:?}: to {to}");
         }
     }
 }
 
-/// Epochs 0 at 0, 1 at 7 and 2 at 10, and the first five records go.
+/// Epoch 0 starts at offset 0, epoch 1 at 7 and epoch 2 at 10. Retention deletes the first five records.
 #[test]
 fn epochs_begin_with_the_log() {
     let mut rig = Rig::new(LogConfig {
@@ -213,13 +213,13 @@ fn epochs_begin_with_the_log() {
         .collect();
     assert_eq!(entries, [(0, 5), (1, 7), (2, 10)]);
     let raised = rig.events.iter().filter_map(|event| match event {
-        Event::LogStartRaised(fact) => Some((fact.from.0, fact.to.0, fact.cause)),
+        Event::LogStartRaised(event) => Some((event.from.0, event.to.0, event.cause)),
         _ => None,
     });
     assert_eq!(raised.collect::<Vec<_>>(), [(0, 5, StartCause::Size)]);
 }
 
-/// Files go once it is durable what they leave behind, and whatever a crash brings back of them is not the log's.
+/// Files are removed only once the `log-beginning` file is durable, and recovery ignores any that a crash brings back.
 #[test]
 fn what_is_deleted_does_not_come_back() {
     let mut rig = Rig::new(LogConfig {
@@ -232,7 +232,7 @@ fn what_is_deleted_does_not_come_back() {
         assert!(rig.lead(&produced(7, 0, sequence, 1), 3).is_ok());
     }
     rig.call(|log, ctx| log.flush(ctx));
-    rig.answer_all();
+    rig.complete_all();
     let before = rig.disk.segments().len();
     assert!(rig.call(|log, ctx| log.delete_old_segments(ctx, Offset(4), ReplicaRole::Leader)));
     assert_eq!(
@@ -248,7 +248,7 @@ fn what_is_deleted_does_not_come_back() {
     assert_eq!(known.1, Some(LeaderEpoch(3)));
     assert!(rig.restart().is_empty(), "a process that ends now has deleted them");
     assert_eq!(remembered(&rig), known);
-    rig.answer_all();
+    rig.complete_all();
     assert_eq!(rig.disk.segments().len(), 1);
     assert_eq!(
         rig.lead(&produced(7, 0, 3, 1), 3),
@@ -288,7 +288,8 @@ fn a_segment_is_closed_when_it_has_aged() {
     assert_eq!(segments(config, &[0, first, first + HOUR]), 3);
 }
 
-/// Batches of a quarter of `index.interval.bytes`, in segments whose indexes have room for so many bytes.
+/// Each row sets `segment.index.bytes` and `index.interval.bytes`, and gives the expected number of segments for 15
+/// batches.
 #[test]
 fn a_segment_is_closed_when_its_index_is_full() {
     let size = at(0).size();
@@ -296,7 +297,7 @@ fn a_segment_is_closed_when_its_index_is_full() {
         (10_485_760, 4 * size, 1),
         (36, 4 * size, 2),
         (36, size, 8),
-        // Each batch has its entry, however short the interval.
+        // There is at most one entry per batch, however short the interval.
         (36, 0, 8),
         (60, size, 4),
     ] {
@@ -314,7 +315,7 @@ fn a_segment_is_closed_when_its_index_is_full() {
     }
 }
 
-/// Deleted records take their segments along, in a compacted log, too; age alone deletes nothing there.
+/// Segments below the log start offset are deleted even in a compacted log, where age alone deletes nothing.
 #[test]
 fn whole_segments_go_below_the_start() {
     let of_policy = |cleanup_policy: CleanupPolicy| {
@@ -347,7 +348,8 @@ fn whole_segments_go_below_the_start() {
     }
 }
 
-/// The old end of a cut file may come back after a power loss, and what was flushed behind it would not continue that.
+/// The old end of a truncated file may come back after a power loss, and the flushed segments after it would then not
+/// continue it.
 #[test]
 fn a_segment_whose_cut_is_not_durable_stays() {
     let mut rig = Rig::new(LogConfig {
@@ -358,12 +360,12 @@ fn a_segment_whose_cut_is_not_durable_stays() {
         assert!(rig.lead(&at(0), 0).is_ok());
     }
     rig.call(|log, ctx| log.flush(ctx));
-    rig.answer_all();
+    rig.complete_all();
     rig.truncate(1);
     assert!(rig.lead(&at(1), 1).is_ok());
     let delete = |rig: &mut Rig| rig.call(|log, ctx| log.delete_old_segments(ctx, Offset(1), ReplicaRole::Follower));
     assert!(!delete(&mut rig), "its cut may be undone");
-    rig.answer_all();
+    rig.complete_all();
     assert!(delete(&mut rig));
     assert_eq!(left(&rig), (1, 1));
 }
@@ -373,12 +375,12 @@ fn a_start_behind_what_a_power_loss_left_does_not_come_back() {
     let mut rig = Rig::new(LogConfig::PLAIN);
     rig.lead(&batch(3, 1), 0).expect("it is taken");
     rig.call(|log, ctx| log.raise_start(ctx, Offset(2), Offset(3), StartCause::Request));
-    rig.answer_all();
+    rig.complete_all();
     rig.disk.lose_power(|_| false);
     rig.restart();
     assert_eq!(rig.log.log_end_offset(), Offset(0));
     rig.lead(&batch(3, 1), 1).expect("it is taken");
-    rig.answer_all();
+    rig.complete_all();
     rig.restart();
     assert_eq!(rig.log.log_start_offset(), Offset(0));
 }
@@ -388,7 +390,7 @@ fn a_log_that_begins_anew_goes_on_once_that_is_durable() {
     let mut rig = Rig::new(LogConfig::PLAIN);
     rig.call(|log, ctx| log.truncate_fully_and_start_at(ctx, Offset(12), LeaderEpoch(1)));
     assert!(!rig.log.is_ackable());
-    rig.answer_all();
+    rig.complete_all();
     assert!(rig.log.is_ackable());
 }
 
@@ -399,7 +401,7 @@ fn a_cut_of_the_batch_in_which_a_log_starts_takes_the_start_back() {
     rig.call(|log, ctx| log.raise_start(ctx, Offset(1), Offset(3), StartCause::Request));
     rig.truncate(2);
     rig.lead(&batch(3, 1), 1).expect("it is taken");
-    rig.answer_all();
+    rig.complete_all();
     rig.restart();
     assert_eq!(rig.log.log_start_offset(), Offset(0));
 }

@@ -12,14 +12,14 @@ use crate::trace::{ReplicaRole, StartCause};
 struct Txn {
     producer_id: ProducerId,
     first: Offset,
-    /// The offset of its marker, and whether that commits it.
+    /// The offset of the marker, and whether it is a commit. `None` while the transaction is open.
     end: Option<(Offset, bool)>,
 }
 
 struct Model {
     rig: Rig,
     random: Random,
-    /// All that was appended and not truncated, whatever retention and the cleaner have done since.
+    /// Every batch that was appended and not truncated, regardless of retention and compaction.
     batches: Vec<RecordBatch>,
     high_watermark: Offset,
 }
@@ -63,7 +63,7 @@ impl Model {
         all
     }
 
-    /// The start of a batch from `lowest` on, or the log's end.
+    /// A random batch boundary at or above `lowest`, which may be the log end.
     fn boundary_from(&mut self, lowest: Offset) -> Offset {
         let starts = self.batches.iter().map(RecordBatch::base_offset);
         let mut choices: Vec<Offset> = starts.filter(|start| *start >= lowest).collect();
@@ -91,10 +91,10 @@ impl Model {
 
     fn sync(&mut self) {
         self.rig.call(|log, ctx| log.flush(ctx));
-        self.rig.answer_all();
+        self.rig.complete_all();
     }
 
-    /// Restarts, and copies the committed batches that were lost from the leader.
+    /// Restarts the log, and re-replicates the committed batches that it lost.
     fn restart(&mut self) {
         self.rig.restart();
         let (end, committed) = (self.rig.log.log_end_offset(), self.high_watermark);
@@ -127,7 +127,7 @@ impl Model {
         let to = start.plus(self.random.below(8) as i64);
         self.rig
             .call(|log, ctx| log.raise_start(ctx, to, committed, StartCause::Request));
-        self.rig.answer_all();
+        self.rig.complete_all();
         self.rig
             .call(|log, ctx| log.delete_old_segments(ctx, committed, ReplicaRole::Follower));
     }
@@ -142,7 +142,8 @@ impl Model {
                 let to = self.boundary_from(self.high_watermark);
                 self.rig.truncate(to.0);
                 self.batches.retain(|batch| batch.base_offset() < to);
-                // A later sync makes the truncation durable. The model does not know batches that come back.
+                // Make the truncation durable with a later sync, because the model cannot handle batches that come
+                // back.
                 self.append();
                 self.sync();
             }
@@ -156,7 +157,7 @@ impl Model {
         }
     }
 
-    /// The offsets that Kafka's consumer returns of `from..to`, if it fetches a few batches at a time.
+    /// The offsets in `from..to` that Kafka's consumer would return, fetching a few batches at a time.
     fn consume(&mut self, from: Offset, to: Offset) -> BTreeSet<Offset> {
         let log = &self.rig.log;
         let files = self.rig.disk.segments().into_iter();
@@ -183,7 +184,7 @@ impl Model {
         returned.split_off(&from)
     }
 
-    /// Compares the log with the replay, and returns how many aborted transactions it has.
+    /// Compares the log with the model, and returns its number of aborted transactions.
     fn check(&mut self, seed: u64) -> usize {
         let (log, all, committed) = (&self.rig.log, self.transactions(), self.high_watermark);
         let start = log.log_start_offset();
@@ -255,7 +256,7 @@ fn transactions_follow_from_the_batches_that_were_written() {
             aborted += model.check(seed);
         }
         let cleaned = model.rig.events.iter().filter_map(|event| match event {
-            Event::SegmentCleaned(fact) => Some(&fact.batches),
+            Event::SegmentCleaned(event) => Some(&event.batches),
             _ => None,
         });
         emptied += cleaned

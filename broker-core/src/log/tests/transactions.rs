@@ -21,10 +21,10 @@ pub(super) fn marker(id: i64, epoch: i16, committed: bool, coordinator_epoch: i3
     marker.batch(ProducerId(id), ProducerEpoch(epoch), Timestamp(5))
 }
 
-/// Runs steps that are separated by `;`. Each is a command, and after ` = ` its result unless that is empty.
+/// Runs steps separated by `;`. Each step is a command, followed by ` = ` and its expected result unless that is empty.
 ///
-/// A producer is `id[/epoch[/number]]`. The number is a marker's coordinator epoch, or a batch's first sequence number if that is
-/// not the next one. Records are keys, or a count.
+/// A producer is written `id[/epoch[/number]]`. The number is a marker's coordinator epoch, or a batch's base sequence
+/// if that is not the next one. Records are given as keys or as a count.
 struct Script {
     rig: Rig,
     origin: AppendOrigin,
@@ -109,13 +109,13 @@ impl Script {
             ["expire"] => rig.log.expire_producers(Timestamp(rig.wall.0 + 2_000), 500),
             ["restart"] => {
                 rig.call(|log, ctx| log.close(ctx));
-                rig.answer_all();
+                rig.complete_all();
                 rig.restart();
             }
             ["delete", to] => {
                 let to = Offset(to.parse().unwrap());
                 rig.call(|log, ctx| log.flush(ctx));
-                rig.answer_all();
+                rig.complete_all();
                 rig.call(|log, ctx| log.raise_start(ctx, to, end, StartCause::Request));
                 rig.call(|log, ctx| log.delete_old_segments(ctx, end, ReplicaRole::Leader));
             }
@@ -127,7 +127,7 @@ impl Script {
             }
             _ => panic!("unknown step {words:?}"),
         }
-        rig.answer_all();
+        rig.complete_all();
     }
 
     fn producer(&self, who: &str) -> (ProducerId, ProducerEpoch, Sequence) {
@@ -179,7 +179,7 @@ fn list(items: impl Iterator<Item = impl ToString>) -> String {
     items.map(|item| item.to_string()).collect::<Vec<_>>().join(" ")
 }
 
-/// A segment with an index for each batch.
+/// One indexed segment per batch.
 const INDEXED: LogConfig = LogConfig {
     segment_bytes: 1,
     has_indexes: true,

@@ -14,16 +14,14 @@ use crate::types::acl::Operation;
 /// Asks the controller to serve a request as if its user had sent it.
 #[derive(Clone, Debug, Hash)]
 pub struct EnvelopeRequest {
-    /// Who sent the request to the broker.
+    /// The user who sent the request to the broker.
     pub user: String,
-    /// The request.
     pub request: Box<Request>,
 }
 
-/// The response to an [`EnvelopeRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct EnvelopeResponse {
-    /// The response for the user.
+    /// The response to pass on to the user.
     pub response: Box<Response>,
 }
 

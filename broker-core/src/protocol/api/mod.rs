@@ -1,4 +1,5 @@
-//! The registry of APIs. Each declares itself beside its messages, and the tables here derive from that.
+//! The registry of Kafka APIs. Each API implements `Api` next to its messages, and the enums here dispatch to those
+//! implementations.
 
 mod envelope;
 
@@ -25,7 +26,7 @@ use crate::protocol::ErrorCode;
 use crate::sorted::sort;
 use crate::types::{Listener, TransactionVersion};
 
-/// The type in which [`Request`] holds a request.
+/// The type that a [`Request`] variant stores: the request itself, or a pointer to it.
 macro_rules! held {
     ($request:ident) => { $request };
     ($request:ident in $pointer:ident) => { $pointer<$request> };
@@ -33,7 +34,7 @@ macro_rules! held {
 
 macro_rules! api {
     ($($(#[$doc:meta])* $name:ident($request:ident $(in $pointer:ident)?, $response:ident);)*) => {
-        /// Every request, by API.
+        /// A request of any API.
         #[derive(Clone, Debug, Hash)]
         pub enum Request {
             $($(#[$doc])* $name(held!($request $(in $pointer)?)),)*
@@ -41,19 +42,17 @@ macro_rules! api {
             VersionedTxnMarkers(WriteTxnMarkersRequest, Vec<TransactionVersion>),
         }
 
-        /// Every response, by API.
+        /// A response of any API.
         #[derive(Clone, Debug, Hash)]
         pub enum Response { $($(#[$doc])* $name($response),)* }
 
-        /// The APIs.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
         pub enum ApiKey { $($(#[$doc])* $name,)* }
 
         impl ApiKey {
-            /// All of them.
             pub const ALL: &'static [ApiKey] = &[$(ApiKey::$name,)*];
 
-            /// Kafka's number of the API, and the first and last version that Kafka 4.1 serves.
+            /// The API's numeric key, and the range of versions that Kafka 4.1 supports.
             pub const fn version(self) -> ApiVersion {
                 match self {
                     $(ApiKey::$name => ApiVersion {
@@ -64,14 +63,13 @@ macro_rules! api {
                 }
             }
 
-            /// Whether such requests may arrive on this listener.
+            /// Whether `listener` accepts requests of this API.
             pub fn is_served_by(self, listener: Listener) -> bool {
                 match self { $(ApiKey::$name => $request::ROUTE.is_served_by(listener),)* }
             }
         }
 
         impl Request {
-            /// Which API it is.
             pub fn api_key(&self) -> ApiKey {
                 match self {
                     $(Request::$name(_) => ApiKey::$name,)*
@@ -79,8 +77,8 @@ macro_rules! api {
                 }
             }
 
-            /// The response of a node that refuses the whole request with `error`. A producer with `acks=0` reads no
-            /// response, not even this one.
+            /// The response that rejects the whole request with `error`. A producer with `acks=0` reads no response,
+            /// not even this one.
             pub fn error_response(&self, error: ErrorCode) -> Response {
                 match self {
                     $(Request::$name(body) => Response::$name(body.error_response(error)),)*
@@ -107,12 +105,11 @@ macro_rules! api {
         }
 
         impl Response {
-            /// Which API it is.
             pub fn api_key(&self) -> ApiKey {
                 match self { $(Response::$name(_) => ApiKey::$name,)* }
             }
 
-            /// Every error in it, of the whole and of its topics and partitions, each once.
+            /// The distinct errors in the response, including those of its topics and partitions.
             pub fn errors(&self) -> Vec<ErrorCode> {
                 let mut errors = match self { $(Response::$name(body) => $request::error_codes(body),)* };
                 errors.retain(|error| !error.is_ok());
@@ -132,7 +129,7 @@ macro_rules! api {
             fn from(body: $response) -> Response { Response::$name(body) }
         }
         impl TryFrom<Response> for $response {
-            /// The API that the response belongs to instead.
+            /// The API that the response actually belongs to.
             type Error = ApiKey;
 
             fn try_from(response: Response) -> Result<$response, ApiKey> {
@@ -151,27 +148,27 @@ api! {
     Produce(ProduceRequest, ProduceResponse);
     /// Read records: consumers, followers, and voters and observers of the metadata quorum.
     Fetch(FetchRequest, FetchResponse);
-    /// Which offset is the earliest, the latest, the first at a time?
+    /// Look up the earliest offset, the latest offset, or the first offset at a timestamp.
     ListOffsets(ListOffsetsRequest, ListOffsetsResponse);
-    /// Where does a leader epoch end?
+    /// Look up the end offset of a leader epoch.
     OffsetForLeaderEpoch(OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse);
-    /// Who leads what?
+    /// Look up brokers, topics and partition leaders.
     Metadata(MetadataRequest, MetadataResponse);
     /// Create topics; a broker forwards it to the controller.
     CreateTopics(CreateTopicsRequest, CreateTopicsResponse);
-    /// A producer id for an idempotent or transactional producer.
+    /// Get a producer id for an idempotent or transactional producer.
     InitProducerId(InitProducerIdRequest, InitProducerIdResponse);
-    /// A block of producer ids for a broker (KIP-730).
+    /// Allocate a block of producer ids to a broker (KIP-730).
     AllocateProducerIds(AllocateProducerIdsRequest, AllocateProducerIdsResponse);
     /// A broker joins the cluster (KIP-631).
     BrokerRegistration(BrokerRegistrationRequest, BrokerRegistrationResponse);
-    /// A broker is alive (KIP-631).
+    /// A broker's heartbeat to the controller (KIP-631).
     BrokerHeartbeat(BrokerHeartbeatRequest, BrokerHeartbeatResponse);
-    /// A leader proposes another ISR (KIP-497).
+    /// A partition leader proposes a new ISR (KIP-497).
     AlterPartition(AlterPartitionRequest, AlterPartitionResponse);
     /// A candidate asks for a vote (KIP-595; pre-vote KIP-996).
     Vote(VoteRequest, VoteResponse);
-    /// A new quorum leader makes itself known.
+    /// A new quorum leader announces itself.
     BeginQuorumEpoch(BeginQuorumEpochRequest, BeginQuorumEpochResponse);
     /// A quorum leader resigns.
     EndQuorumEpoch(EndQuorumEpochRequest, EndQuorumEpochResponse);
@@ -181,23 +178,24 @@ api! {
     DeleteTopics(DeleteTopicsRequest, DeleteTopicsResponse);
     /// Delete records from the front of partitions (KIP-107).
     DeleteRecords(DeleteRecordsRequest, DeleteRecordsResponse);
-    /// Which broker coordinates a group or a transactional id?
+    /// Find the coordinator of a group or a transactional id.
     FindCoordinator(FindCoordinatorRequest, FindCoordinatorResponse);
-    /// A member of the classic protocol joins, or joins again.
+    /// A member of a classic group joins or rejoins.
     JoinGroup(JoinGroupRequest in Box, JoinGroupResponse);
-    /// A member of the classic protocol asks for its assignment; the leader brings all of them.
+    /// A member of a classic group requests its assignment. The group leader's request carries the assignments of all
+    /// members.
     SyncGroup(SyncGroupRequest, SyncGroupResponse);
-    /// A member of the classic protocol is alive.
+    /// The heartbeat of a member of a classic group.
     Heartbeat(HeartbeatRequest, HeartbeatResponse);
-    /// A member of the classic protocol leaves.
+    /// A member of a classic group leaves.
     LeaveGroup(LeaveGroupRequest, LeaveGroupResponse);
-    /// A member of the consumer protocol joins, is alive, reports what it owns, or leaves (KIP-848).
+    /// A member of a consumer-protocol group joins, heartbeats, reports the partitions it owns, or leaves (KIP-848).
     ConsumerGroupHeartbeat(ConsumerGroupHeartbeatRequest in Box, ConsumerGroupHeartbeatResponse);
-    /// Store positions of a group.
+    /// Commit a group's offsets.
     OffsetCommit(OffsetCommitRequest, OffsetCommitResponse);
-    /// The stored positions of a group.
+    /// Read a group's committed offsets.
     OffsetFetch(OffsetFetchRequest, OffsetFetchResponse);
-    /// Which APIs does the listener serve, and in which versions (KIP-35)?
+    /// List the APIs and versions that the listener supports (KIP-35).
     ApiVersions(ApiVersionsRequest, ApiVersionsResponse);
     /// Read the configs of a topic or broker.
     DescribeConfigs(DescribeConfigsRequest, DescribeConfigsResponse);
@@ -237,13 +235,13 @@ api! {
     DescribeClientQuotas(DescribeClientQuotasRequest, DescribeClientQuotasResponse);
     /// Set or remove client quotas; a broker forwards it to the controller.
     AlterClientQuotas(AlterClientQuotasRequest, AlterClientQuotasResponse);
-    /// Start or cancel moves of partitions; a broker forwards it to the controller.
+    /// Start or cancel partition reassignments; a broker forwards it to the controller.
     AlterPartitionReassignments(AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse);
-    /// List the moves in progress; a broker forwards it to the controller.
+    /// List the reassignments in progress; a broker forwards it to the controller.
     ListPartitionReassignments(ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse);
     /// Delete a broker's registration; a broker forwards it to the controller.
     UnregisterBroker(UnregisterBrokerRequest, UnregisterBrokerResponse);
-    /// A member of a share group joins, stays or leaves (KIP-932).
+    /// A member of a share group joins, heartbeats or leaves (KIP-932).
     ShareGroupHeartbeat(ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse);
     /// Describe a share group.
     ShareGroupDescribe(ShareGroupDescribeRequest, ShareGroupDescribeResponse);
@@ -257,11 +255,11 @@ api! {
     DeleteShareGroupState(DeleteShareGroupStateRequest, DeleteShareGroupStateResponse);
     /// Read the stored start offsets of share partitions.
     ReadShareGroupStateSummary(ReadShareGroupStateSummaryRequest, ReadShareGroupStateSummaryResponse);
-    /// The start offsets and the lag of a share group.
+    /// Read the start offsets and the lag of a share group.
     DescribeShareGroupOffsets(DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse);
     /// Set start offsets of an empty share group.
     AlterShareGroupOffsets(AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse);
-    /// Delete the state that an empty share group has in topics.
+    /// Delete an empty share group's state for the given topics.
     DeleteShareGroupOffsets(DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse);
     /// A member of a share group acknowledges records, and acquires more (KIP-932).
     ShareFetch(ShareFetchRequest in Box, ShareFetchResponse);
@@ -273,13 +271,13 @@ api! {
     CreateAcls(CreateAclsRequest, CreateAclsResponse);
     /// Delete ACLs; a broker forwards it to the controller.
     DeleteAcls(DeleteAclsRequest, DeleteAclsResponse);
-    /// A forwarded request with its user (KIP-590).
+    /// A forwarded request, with the user who sent it (KIP-590).
     Envelope(EnvelopeRequest, EnvelopeResponse);
 }
 
 impl ApiKey {
-    /// The APIs that exist for transactions alone.
-    pub const OF_TRANSACTIONS: [ApiKey; 8] = [
+    /// The APIs that are used only for transactions.
+    pub const TRANSACTION_APIS: [ApiKey; 8] = [
         ApiKey::AddPartitionsToTxn,
         ApiKey::AddOffsetsToTxn,
         ApiKey::EndTxn,
@@ -290,28 +288,28 @@ impl ApiKey {
         ApiKey::ListTransactions,
     ];
 
-    /// Whether a node of this version takes such requests on this listener.
+    /// Whether a node of this Kafka version accepts requests of this API on `listener`.
     #[inline]
     pub(crate) fn is_offered(self, listener: Listener, version: KafkaVersion) -> bool {
         self.is_served_by(listener) && version.has_api(self.version().api_key)
     }
 }
 
-// The large and rare ones lie in boxes, so that the others are moved in a few instructions: every message of a cluster
-// is moved a dozen times on its way.
+// Large, rare requests are boxed to keep the enums cheap to move: every message is moved about a dozen times on its way
+// through a cluster.
 const _: () = assert!(size_of::<Request>() <= 96 && size_of::<Response>() <= 96);
 
 impl ApiVersionsResponse {
-    /// What a listener serves, with the default version and `transaction.version`.
+    /// The APIs that `listener` serves, with the default Kafka version and `transaction.version`.
     pub fn of(listener: Listener) -> ApiVersionsResponse {
         ApiVersionsResponse::of_version(listener, KafkaVersion::default())
     }
 
-    /// What a listener serves in this version of Kafka.
+    /// The APIs that `listener` serves in the given Kafka version.
     pub fn of_version(listener: Listener, version: KafkaVersion) -> ApiVersionsResponse {
         let served = ApiKey::ALL.iter().filter(|api| api.is_offered(listener, version));
         let mut api_keys: Vec<ApiVersion> = served.map(|api| api.version()).collect();
-        // Each client of each trial asks, so the shared sort would be too slow.
+        // Every client in every trial sends this request, so the crate's shared `sort` would be too slow.
         api_keys.sort_unstable_by_key(|api| api.api_key);
         ApiVersionsResponse {
             error: ErrorCode::None,

@@ -1,4 +1,4 @@
-//! Requests about ACLs, and envelopes.
+//! Random ACL requests and envelopes.
 
 use alloc::boxed::Box;
 

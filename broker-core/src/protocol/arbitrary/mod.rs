@@ -1,4 +1,4 @@
-//! Any well-typed request and response, for tests: plausible values, wrong ones, and the ends of their ranges.
+//! Random well-typed requests and responses for tests, with plausible, invalid and boundary values.
 
 mod acls;
 mod quotas;
@@ -24,7 +24,8 @@ use crate::types::{
     ProducerEpoch, ProducerId, Sequence, Timestamp, TopicId, TopicName, TopicPartition, TransactionVersion,
 };
 
-/// Draws messages from a stream of randomness. Names and ids are few, so that they meet; the topics' ids are given.
+/// Generates random messages. Names and ids come from small sets, so that messages often refer to the same things. The
+/// second field lists the topic ids to use.
 pub struct Arbitrary<'a>(pub &'a mut Random, pub &'a [TopicId]);
 
 impl Arbitrary<'_> {
@@ -62,7 +63,7 @@ impl Arbitrary<'_> {
         Duration::from_millis(self.0.below(20_000))
     }
 
-    /// One of a session or rebalance timeout that a group may take.
+    /// A group's session or rebalance timeout.
     fn timeout(&mut self) -> Duration {
         let millis = self.one_of(&[0, 1, 6_000, 10_000, 45_000, u64::MAX]);
         Duration::from_millis(millis)
@@ -139,7 +140,7 @@ impl Arbitrary<'_> {
         self.list(|draw| (draw.topic(), draw.list(|draw| PartitionIndex(draw.small()))))
     }
 
-    /// A subscription or an assignment, in order or not.
+    /// An encoded subscription, an encoded assignment, or garbage.
     fn group_bytes(&mut self) -> Bytes {
         match self.0.below(3) {
             0 => Subscription {
@@ -253,7 +254,7 @@ impl Arbitrary<'_> {
         }
     }
 
-    /// Mostly none.
+    /// Replica assignments; usually empty.
     fn assignments(&mut self) -> Vec<Vec<NodeId>> {
         match self.0.chance(0.3) {
             true => self.list(|draw| draw.list(Self::node)),
@@ -332,8 +333,8 @@ impl Arbitrary<'_> {
         }
     }
 
-    /// Any request that a client may send; those of brokers and controllers too if `peers` says so. What a replica says of
-    /// its own log is believed, so that no voter claims to hold what it does not.
+    /// A random client request or, if `peers` is set, possibly a request between brokers and controllers. Nodes trust
+    /// what a replica reports about its own log, so no generated voter claims records that it does not have.
     pub fn request(&mut self, peers: bool) -> Request {
         if self.0.chance(0.05) {
             return self.share_session_request();

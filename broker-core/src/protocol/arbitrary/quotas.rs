@@ -1,4 +1,4 @@
-//! Requests about quotas, throttles and the dynamic configs of brokers.
+//! Random requests for quotas, throttles and dynamic broker configs.
 
 use alloc::boxed::Box;
 

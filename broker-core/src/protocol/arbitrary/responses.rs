@@ -1,17 +1,17 @@
-//! Any response to a request.
+//! Random responses.
 
 use super::*;
 
 impl Arbitrary<'_> {
-    /// An answer to this request: right in its type, and with something about what was asked or about anything else.
+    /// A random response of the right type for `request`. The content may or may not match what was requested.
     pub fn response(&mut self, request: &Request) -> Response {
         if self.0.chance(0.1) {
             return request.error_response(self.error());
         }
         match request {
             Request::Produce(body) => {
-                let asked: Vec<TopicPartition> = body.partitions.iter().map(|(partition, _)| *partition).collect();
-                let partitions = self.about(&asked, |draw, partition| ProducePartitionResponse {
+                let requested: Vec<TopicPartition> = body.partitions.iter().map(|(partition, _)| *partition).collect();
+                let partitions = self.per_partition(&requested, |draw, partition| ProducePartitionResponse {
                     partition,
                     error: draw.error(),
                     base_offset: draw.some(Self::offset),
@@ -26,8 +26,8 @@ impl Arbitrary<'_> {
                 .into()
             }
             Request::Fetch(body) => {
-                let asked: Vec<TopicPartition> = body.partitions.iter().map(|fetch| fetch.partition).collect();
-                let partitions = self.about(&asked, |draw, partition| FetchPartitionResponse {
+                let requested: Vec<TopicPartition> = body.partitions.iter().map(|fetch| fetch.partition).collect();
+                let partitions = self.per_partition(&requested, |draw, partition| FetchPartitionResponse {
                     partition,
                     error: draw.error(),
                     high_watermark: draw.offset(),
@@ -49,8 +49,8 @@ impl Arbitrary<'_> {
                 .into()
             }
             Request::ListOffsets(body) => {
-                let asked: Vec<TopicPartition> = body.partitions.iter().map(|(partition, ..)| *partition).collect();
-                let partitions = self.about(&asked, |draw, partition| ListOffsetsPartitionResponse {
+                let requested: Vec<TopicPartition> = body.partitions.iter().map(|(partition, ..)| *partition).collect();
+                let partitions = self.per_partition(&requested, |draw, partition| ListOffsetsPartitionResponse {
                     partition,
                     error: draw.error(),
                     offset: draw.some(Self::offset),
@@ -60,8 +60,8 @@ impl Arbitrary<'_> {
                 ListOffsetsResponse { partitions }.into()
             }
             Request::OffsetForLeaderEpoch(body) => {
-                let asked: Vec<TopicPartition> = body.partitions.iter().map(|(partition, ..)| *partition).collect();
-                let partitions = self.about(&asked, |draw, partition| {
+                let requested: Vec<TopicPartition> = body.partitions.iter().map(|(partition, ..)| *partition).collect();
+                let partitions = self.per_partition(&requested, |draw, partition| {
                     (partition, draw.error(), draw.some(Self::epoch_end))
                 });
                 OffsetForLeaderEpochResponse { partitions }.into()
@@ -123,8 +123,8 @@ impl Arbitrary<'_> {
             }
             .into(),
             Request::OffsetCommit(body) => {
-                let asked: Vec<TopicPartition> = body.partitions.iter().map(|(partition, _)| *partition).collect();
-                let partitions = self.about(&asked, |draw, partition| (partition, draw.error()));
+                let requested: Vec<TopicPartition> = body.partitions.iter().map(|(partition, _)| *partition).collect();
+                let partitions = self.per_partition(&requested, |draw, partition| (partition, draw.error()));
                 OffsetCommitResponse { partitions }.into()
             }
             Request::ApiVersions(_) => ApiVersionsResponse {
@@ -138,11 +138,12 @@ impl Arbitrary<'_> {
             }
             .into(),
             Request::OffsetFetch(body) => {
-                let asked = body.partitions.clone().unwrap_or_default();
+                let requested = body.partitions.clone().unwrap_or_default();
                 OffsetFetchResponse {
                     error: self.error(),
-                    partitions: self.about(&asked, |draw, partition| (partition, draw.some(Self::position))),
-                    unstable: asked.into_iter().filter(|_| self.0.chance(0.1)).collect(),
+                    partitions: self
+                        .per_partition(&requested, |draw, partition| (partition, draw.some(Self::position))),
+                    unstable: requested.into_iter().filter(|_| self.0.chance(0.1)).collect(),
                     denied: Vec::new(),
                 }
                 .into()
@@ -180,8 +181,9 @@ impl Arbitrary<'_> {
             }
             .into(),
             Request::AlterPartition(body) => {
-                let asked: Vec<TopicPartition> = body.partitions.iter().map(|proposal| proposal.partition).collect();
-                let partitions = self.about(&asked, |draw, partition| AlterPartitionResult {
+                let requested: Vec<TopicPartition> =
+                    body.partitions.iter().map(|proposal| proposal.partition).collect();
+                let partitions = self.per_partition(&requested, |draw, partition| AlterPartitionResult {
                     partition,
                     error: draw.error(),
                     leader: draw.some(Self::node),
@@ -203,9 +205,10 @@ impl Arbitrary<'_> {
             }
             .into(),
             Request::ShareFetch(body) => {
-                let mut asked: Vec<TopicPartition> = body.partitions.iter().map(|(partition, _)| *partition).collect();
-                asked.push(self.partition());
-                let partitions = self.about(&asked, |draw, partition| {
+                let mut requested: Vec<TopicPartition> =
+                    body.partitions.iter().map(|(partition, _)| *partition).collect();
+                requested.push(self.partition());
+                let partitions = self.per_partition(&requested, |draw, partition| {
                     let records = draw.list(Self::batch);
                     let mut ranges: Vec<_> = records
                         .iter()
@@ -235,8 +238,8 @@ impl Arbitrary<'_> {
                 .into()
             }
             Request::ShareAcknowledge(body) => {
-                let asked: Vec<TopicPartition> = body.partitions.iter().map(|(partition, _)| *partition).collect();
-                let partitions = self.about(&asked, |draw, partition| ShareAcknowledgePartitionResponse {
+                let requested: Vec<TopicPartition> = body.partitions.iter().map(|(partition, _)| *partition).collect();
+                let partitions = self.per_partition(&requested, |draw, partition| ShareAcknowledgePartitionResponse {
                     partition,
                     error: draw.error(),
                     current_leader: draw.some(Self::leader),
@@ -258,12 +261,19 @@ impl Arbitrary<'_> {
         }
     }
 
-    /// What is said about each of these partitions, or about others.
-    fn about<T>(&mut self, asked: &[TopicPartition], mut draw: impl FnMut(&mut Self, TopicPartition) -> T) -> Vec<T> {
-        let mut about: Vec<TopicPartition> = asked.to_vec();
+    /// Generates one entry per requested partition, or sometimes entries for random partitions instead.
+    fn per_partition<T>(
+        &mut self,
+        requested: &[TopicPartition],
+        mut draw: impl FnMut(&mut Self, TopicPartition) -> T,
+    ) -> Vec<T> {
+        let mut per_partition: Vec<TopicPartition> = requested.to_vec();
         if self.0.chance(0.2) {
-            about = self.list(Self::partition);
+            per_partition = self.list(Self::partition);
         }
-        about.into_iter().map(|partition| draw(self, partition)).collect()
+        per_partition
+            .into_iter()
+            .map(|partition| draw(self, partition))
+            .collect()
     }
 }

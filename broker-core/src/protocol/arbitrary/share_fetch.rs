@@ -1,4 +1,4 @@
-//! The requests of share consumers to partition leaders.
+//! Random requests from share consumers to partition leaders.
 
 use super::*;
 use crate::config::AcquireMode;

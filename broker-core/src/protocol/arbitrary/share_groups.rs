@@ -1,4 +1,4 @@
-//! Requests about share groups to group coordinators and share coordinators.
+//! Random share group requests to group coordinators and share coordinators.
 
 use super::*;
 use crate::types::StateEpoch;

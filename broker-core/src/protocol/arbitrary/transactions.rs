@@ -1,4 +1,4 @@
-//! Any request about transactions.
+//! Random transaction requests.
 
 use super::*;
 use crate::types::{TransactionResult, TransactionalId};
@@ -38,7 +38,7 @@ impl Arbitrary<'_> {
         }
     }
 
-    /// Only `peers` write markers.
+    /// Generates WriteTxnMarkers requests only if `peers` is set.
     pub(super) fn transaction_request(&mut self, peers: bool) -> Request {
         let transactional_id = self.transactional_id();
         let (producer_id, producer_epoch) = (self.producer_id(), self.producer_epoch());

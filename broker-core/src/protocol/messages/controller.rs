@@ -1,4 +1,4 @@
-//! Requests of brokers to the active controller.
+//! Requests from brokers to the active controller.
 
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
@@ -12,23 +12,19 @@ use crate::types::{
     TopicPartition,
 };
 
-/// A block of producer ids, please.
+/// Requests a block of producer ids.
 #[derive(Clone, Debug, Hash)]
 pub struct AllocateProducerIdsRequest {
-    /// The broker.
     pub broker: NodeId,
-    /// Its registration.
     pub broker_epoch: BrokerEpoch,
 }
 
-/// The answer to an [`AllocateProducerIdsRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct AllocateProducerIdsResponse {
-    /// Success, or why not.
     pub error: ErrorCode,
     /// The first id of the block.
     pub start: ProducerId,
-    /// How many ids it has.
+    /// The number of ids in the block.
     pub len: u32,
 }
 
@@ -55,29 +51,26 @@ impl Api for AllocateProducerIdsRequest {
     }
 }
 
-/// A broker joins.
+/// Registers a broker with the controller.
 #[derive(Clone, Debug)]
 pub struct BrokerRegistrationRequest {
-    /// The broker.
     pub broker: NodeId,
-    /// Names this run of the broker's process, drawn at its start.
+    /// Identifies this run of the broker process. Chosen at random on startup.
     pub incarnation: u64,
-    /// Its data folder (KIP-858).
+    /// The id of the broker's log directory (KIP-858).
     pub directory: DirectoryId,
-    /// Where it listens for clients and other brokers.
+    /// The endpoints on which the broker listens for clients and other brokers.
     pub listeners: Listeners,
-    /// The registration in which it last shut down cleanly (KIP-966).
+    /// The broker epoch at the broker's last clean shutdown (KIP-966).
     pub previous_broker_epoch: Option<BrokerEpoch>,
-    /// Its `broker.rack`.
+    /// The value of `broker.rack`.
     pub rack: Option<RackId>,
 }
 
-/// The answer to a [`BrokerRegistrationRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct BrokerRegistrationResponse {
-    /// Success, or why not.
     pub error: ErrorCode,
-    /// The epoch of the registration.
+    /// The epoch assigned to this registration.
     pub broker_epoch: BrokerEpoch,
 }
 
@@ -103,31 +96,27 @@ impl Api for BrokerRegistrationRequest {
     }
 }
 
-/// A broker is alive.
+/// Tells the controller that a broker is alive.
 #[derive(Clone, Debug, Hash)]
 pub struct BrokerHeartbeatRequest {
-    /// The broker.
     pub broker: NodeId,
-    /// Its registration.
     pub broker_epoch: BrokerEpoch,
-    /// The end of the metadata that it has applied.
+    /// The end offset of the metadata that the broker has applied.
     pub current_metadata_offset: Offset,
-    /// It asks to stay fenced (or to be fenced).
+    /// The broker asks to be fenced, or to stay fenced.
     pub want_fence: bool,
-    /// It asks for a controlled shutdown.
+    /// The broker asks for a controlled shutdown.
     pub want_shut_down: bool,
 }
 
-/// The answer to a [`BrokerHeartbeatRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct BrokerHeartbeatResponse {
-    /// Success, or why not.
     pub error: ErrorCode,
-    /// It has applied the metadata up to its own registration.
+    /// The broker has applied the metadata log up to its own registration.
     pub is_caught_up: bool,
-    /// The controller holds it fenced.
+    /// The controller considers the broker fenced.
     pub is_fenced: bool,
-    /// It may stop now.
+    /// The broker may shut down now.
     pub should_shut_down: bool,
 }
 
@@ -155,36 +144,31 @@ impl Api for BrokerHeartbeatRequest {
     }
 }
 
-/// A leader proposes another ISR for some partitions.
+/// A leader proposes a new ISR for some partitions.
 #[derive(Clone, Debug, Hash)]
 pub struct AlterPartitionRequest {
     /// The leader.
     pub broker: NodeId,
-    /// Its registration.
     pub broker_epoch: BrokerEpoch,
-    /// The proposals.
     pub partitions: Vec<AlterPartition>,
 }
 
-/// A proposal for one partition.
+/// The proposed ISR change for one partition.
 #[derive(Clone, Debug, Hash)]
 pub struct AlterPartition {
-    /// The partition.
     pub partition: TopicPartition,
-    /// The leader's epoch.
     pub leader_epoch: LeaderEpoch,
-    /// The proposed ISR, each member with the registration in which it caught up (KIP-903).
+    /// The proposed ISR. Each member comes with the broker epoch in which it caught up (KIP-903).
     pub new_isr: Vec<(NodeId, BrokerEpoch)>,
     /// The partition epoch on which the proposal is based.
     pub partition_epoch: PartitionEpoch,
 }
 
-/// The answer to an [`AlterPartitionRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct AlterPartitionResponse {
     /// An error for the request as a whole (NOT_CONTROLLER, STALE_BROKER_EPOCH).
     pub error: ErrorCode,
-    /// One answer per partition of the request, if there is no error.
+    /// One result per requested partition. Empty if `error` is set.
     pub partitions: Vec<AlterPartitionResult>,
 }
 
@@ -206,21 +190,18 @@ impl Api for AlterPartitionRequest {
     }
 
     fn error_codes(response: &AlterPartitionResponse) -> Vec<ErrorCode> {
-        let of_partitions = response.partitions.iter().map(|result| result.error);
-        of_partitions.chain([response.error]).collect()
+        let partition_errors = response.partitions.iter().map(|result| result.error);
+        partition_errors.chain([response.error]).collect()
     }
 }
 
 /// The state of one partition after a proposal.
 #[derive(Clone, Debug, Hash)]
 pub struct AlterPartitionResult {
-    /// The partition.
     pub partition: TopicPartition,
-    /// Success, or why not; the rest is only meant on success.
+    /// The fields below are only meaningful on success.
     pub error: ErrorCode,
-    /// Its leader.
     pub leader: Option<NodeId>,
-    /// The leader's epoch.
     pub leader_epoch: LeaderEpoch,
     /// The committed ISR.
     pub isr: Vec<NodeId>,

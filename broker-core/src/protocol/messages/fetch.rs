@@ -16,46 +16,46 @@ use crate::types::{
     TopicPartition,
 };
 
-/// Who fetches, if it is a replica.
+/// Identifies the replica that sends a fetch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub struct FetchingReplica {
-    /// The follower.
     pub id: NodeId,
-    /// Its registration (KIP-903); `None` for voters and observers of the metadata quorum.
+    /// The follower's broker epoch (KIP-903); `None` for voters and observers of the metadata quorum.
     pub broker_epoch: Option<BrokerEpoch>,
-    /// Its data folder, as the metadata quorum knows it: with `kraft.version=1`, a voter with another one than the first is none any more (KIP-853).
+    /// The id of the replica's log directory, used by the metadata quorum. With `kraft.version=1`, a voter whose
+    /// directory id differs from its original one is no longer a voter (KIP-853).
     pub directory: DirectoryId,
 }
 
-/// To which fetch session a request belongs, and its number in it (KIP-227; Kafka `FetchMetadata`).
+/// A request's fetch session, and its sequence number within the session (KIP-227; Kafka's `FetchMetadata`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub struct FetchMetadata {
-    /// The session; 0 where there is none.
+    /// 0 if there is no session.
     pub session_id: i32,
-    /// 0 begins a session, -1 wants none; both name all partitions. From 1 on the requests of a session are counted, and
-    /// each names what changed since the one before.
+    /// 0 starts a session and -1 fetches without one; both list all partitions. Epochs from 1 number the incremental
+    /// requests, which list only what changed since the previous request.
     pub epoch: i32,
 }
 
 impl FetchMetadata {
-    /// A request that begins a session.
+    /// Starts a new session.
     pub const INITIAL: FetchMetadata = FetchMetadata {
         session_id: 0,
         epoch: 0,
     };
-    /// A request of a reader that wants no session.
+    /// Fetches without a session.
     pub const NONE: FetchMetadata = FetchMetadata {
         session_id: 0,
         epoch: -1,
     };
 
-    /// Whether the request names all partitions that are read.
+    /// Whether this is a full fetch, which lists all partitions, rather than an incremental one.
     #[inline]
     pub fn is_full(self) -> bool {
         self.epoch <= 0
     }
 
-    /// What comes after this request in the session `session_id`.
+    /// The metadata of the next request in session `session_id`.
     #[inline]
     pub fn next(self, session_id: i32) -> FetchMetadata {
         let epoch = match self.epoch {
@@ -65,7 +65,7 @@ impl FetchMetadata {
         FetchMetadata { session_id, epoch }
     }
 
-    /// A request that ends this session, and begins another.
+    /// The metadata of a request that closes this session and starts a new one.
     pub fn replace(self) -> FetchMetadata {
         FetchMetadata { epoch: 0, ..self }
     }
@@ -76,59 +76,56 @@ impl FetchMetadata {
 pub struct FetchRequest {
     /// The replica that fetches; `None` for consumers.
     pub replica: Option<FetchingReplica>,
-    /// The fetch session.
     pub metadata: FetchMetadata,
     /// How long to wait for `min_bytes`, in ms.
     pub max_wait_ms: u32,
-    /// Answer once this many bytes are there.
+    /// Respond as soon as this many bytes are available.
     pub min_bytes: u32,
-    /// Answer with at most this many bytes, but always with at least one batch if there is one (KIP-74).
+    /// The size limit of the response, which still has at least one batch if any is available (KIP-74).
     pub max_bytes: u32,
-    /// What the reader may see.
     pub isolation: IsolationLevel,
-    /// From where; within a session, what is new or has changed.
+    /// The partitions to read. An incremental fetch lists only new or changed ones.
     pub partitions: Vec<FetchPartition>,
-    /// What a session does not read any more.
+    /// The partitions to remove from the session.
     pub forgotten: Box<[TopicPartition]>,
-    /// The rack of a consumer that can fetch from followers (KIP-392). Without one, only the leader serves it.
+    /// The rack of a consumer that can fetch from followers (KIP-392). A consumer without a rack is served only by the
+    /// leader.
     pub rack: Option<RackId>,
 }
 
-/// From where to read in one partition.
+/// The fetch position and size limit for one partition.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub struct FetchPartition {
-    /// The partition.
     pub partition: TopicPartition,
-    /// The leader epoch that the reader believes in; the leader refuses another (KIP-320).
+    /// The leader epoch known to the fetcher. The leader rejects the fetch if its own epoch differs (KIP-320).
     pub current_leader_epoch: Option<LeaderEpoch>,
-    /// The first offset wanted.
     pub fetch_offset: Offset,
-    /// The epoch of the last record that the reader has; the leader checks that its own log agrees (KIP-595).
+    /// The epoch of the fetcher's last record, from which the leader detects a diverging log (KIP-595).
     pub last_fetched_epoch: Option<LeaderEpoch>,
-    /// Where a follower's log begins.
+    /// The follower's log start offset.
     pub log_start_offset: Offset,
     /// At most this many bytes from this partition.
     pub max_bytes: u32,
 }
 
-/// The answer to a [`FetchRequest`].
 #[derive(Clone, Debug)]
 pub struct FetchResponse {
-    /// How long the client should pause, because it is above its quota. Then there are no partitions (KIP-219).
+    /// How long the client should pause because it exceeded its quota. A throttled response has no partitions
+    /// (KIP-219).
     pub throttle_time_ms: u32,
-    /// Success, or what is wrong with the session (FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH).
+    /// A session error (FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH), if any.
     pub error: ErrorCode,
     /// The session that the next request may continue; 0 if there is none.
     pub session_id: i32,
-    /// One answer per partition of a request that names all; within a session, those about which there is something to
-    /// say.
+    /// One entry per partition for a full fetch. An incremental fetch returns only the partitions that have something
+    /// to report.
     pub partitions: Vec<FetchPartitionResponse>,
 }
 
 impl FetchResponse {
-    /// The answer to a request that names all partitions, without a session to continue.
+    /// The response to a full fetch, without a session.
     #[inline]
-    pub fn of_all(partitions: Vec<FetchPartitionResponse>) -> FetchResponse {
+    pub fn sessionless(partitions: Vec<FetchPartitionResponse>) -> FetchResponse {
         FetchResponse {
             throttle_time_ms: 0,
             error: ErrorCode::None,
@@ -165,8 +162,8 @@ impl Api for FetchRequest {
     }
 
     fn error_response(&self, error: ErrorCode) -> FetchResponse {
-        let asked = self.partitions.iter().map(|fetch| fetch.partition);
-        let partitions = asked.map(|partition| FetchPartitionResponse::error(partition, error));
+        let requested = self.partitions.iter().map(|fetch| fetch.partition);
+        let partitions = requested.map(|partition| FetchPartitionResponse::error(partition, error));
         FetchResponse {
             throttle_time_ms: 0,
             error,
@@ -176,17 +173,15 @@ impl Api for FetchRequest {
     }
 
     fn error_codes(response: &FetchResponse) -> Vec<ErrorCode> {
-        let of_partitions = response.partitions.iter().map(|result| result.error);
-        of_partitions.chain([response.error]).collect()
+        let partition_errors = response.partitions.iter().map(|result| result.error);
+        partition_errors.chain([response.error]).collect()
     }
 }
 
-/// What was read from one partition.
+/// The fetch result for one partition.
 #[derive(Clone, Debug)]
 pub struct FetchPartitionResponse {
-    /// The partition.
     pub partition: TopicPartition,
-    /// Success, or why not.
     pub error: ErrorCode,
     /// The leader's high watermark.
     pub high_watermark: Offset,
@@ -194,22 +189,23 @@ pub struct FetchPartitionResponse {
     pub last_stable_offset: Offset,
     /// The first offset of the leader's log.
     pub log_start_offset: Offset,
-    /// Where the reader's log stops agreeing with the leader's; then there are no records.
+    /// The point where the fetcher's log diverges from the leader's. If set, there are no records.
     pub diverging_epoch: Option<EpochEndOffset>,
-    /// Who leads, if the receiver does not or the reader's epoch is old.
+    /// The current leader. Set if the receiver is not the leader, or the fetcher's epoch is stale.
     pub current_leader: Option<LeaderIdAndEpoch>,
     /// Whole batches in offset order; the first may begin below the fetch offset.
     pub records: Vec<RecordBatch>,
-    /// The start of the next batch, if the byte limit fell within it. The reader discards it and fetches it again.
+    /// The start of the next batch, if the byte limit cut it off. The fetcher discards these bytes and fetches the
+    /// batch again.
     pub partial_batch: Bytes,
-    /// For a `read_committed` reader: the transactions whose records it must skip.
+    /// The transactions whose records a `read_committed` consumer must skip.
     pub aborted_transactions: Box<[AbortedTransaction]>,
-    /// The follower that a consumer should fetch from instead (KIP-392); then there are no records.
+    /// The follower that a consumer should fetch from instead (KIP-392). If set, there are no records.
     pub preferred_read_replica: Option<NodeId>,
 }
 
 impl FetchPartitionResponse {
-    /// An answer without records.
+    /// An error response without records.
     #[inline]
     pub fn error(partition: TopicPartition, error: ErrorCode) -> FetchPartitionResponse {
         FetchPartitionResponse {
@@ -227,21 +223,21 @@ impl FetchPartitionResponse {
         }
     }
 
-    /// The bytes of the log that were sent, including the partial batch.
+    /// The number of log bytes in the response, including the partial batch.
     #[inline]
     pub(crate) fn records_size(&self) -> u64 {
         self.records.iter().map(RecordBatch::size).sum::<u64>() + self.partial_batch.len() as u64
     }
 }
 
-/// Which offset is looked for.
+/// The offset that a ListOffsets request looks up.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub enum OffsetSpec {
     /// The first offset of the log.
     Earliest,
     /// The high watermark (or the last stable offset).
     Latest,
-    /// The first offset whose record is not older than this.
+    /// The offset of the first record whose timestamp is at least the given one.
     AtTimestamp(Timestamp),
     /// The first of the records that have the largest timestamp (KIP-734).
     MaxTimestamp,
@@ -250,16 +246,14 @@ pub enum OffsetSpec {
 /// Look up offsets.
 #[derive(Clone, Debug, Hash)]
 pub struct ListOffsetsRequest {
-    /// What the reader may see.
     pub isolation: IsolationLevel,
-    /// Partition, believed leader epoch, and what is looked for.
+    /// Each entry is (partition, leader epoch known to the client, offset to look up).
     pub partitions: Vec<(TopicPartition, Option<LeaderEpoch>, OffsetSpec)>,
 }
 
-/// The answer to a [`ListOffsetsRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct ListOffsetsResponse {
-    /// One answer per partition of the request.
+    /// One result per requested partition.
     pub partitions: Vec<ListOffsetsPartitionResponse>,
 }
 
@@ -295,29 +289,27 @@ impl Api for ListOffsetsRequest {
 /// The offset of one partition.
 #[derive(Clone, Debug, Hash)]
 pub struct ListOffsetsPartitionResponse {
-    /// The partition.
     pub partition: TopicPartition,
-    /// Success, or why not.
     pub error: ErrorCode,
-    /// The offset; `None` where there is no such record.
+    /// `None` if no record matches.
     pub offset: Option<Offset>,
     /// The timestamp of the record found, for [`OffsetSpec::AtTimestamp`] and [`OffsetSpec::MaxTimestamp`].
     pub timestamp: Timestamp,
-    /// The leader epoch of that offset.
+    /// The leader epoch at `offset`.
     pub leader_epoch: Option<LeaderEpoch>,
 }
 
-/// Where do epochs end?
+/// Look up the end offsets of leader epochs.
 #[derive(Clone, Debug, Hash)]
 pub struct OffsetForLeaderEpochRequest {
-    /// Partition, believed leader epoch, and the epoch asked about.
+    /// Each entry is (partition, leader epoch known to the sender, epoch to look up).
     pub partitions: Vec<(TopicPartition, Option<LeaderEpoch>, LeaderEpoch)>,
 }
 
-/// The answer to an [`OffsetForLeaderEpochRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct OffsetForLeaderEpochResponse {
-    /// Partition, error, and the end; `None` if the leader knows no epoch up to the asked one.
+    /// Each entry is (partition, error, epoch end). The end is `None` if the leader knows no epoch at or below the
+    /// requested one.
     pub partitions: Vec<(TopicPartition, ErrorCode, Option<EpochEndOffset>)>,
 }
 
@@ -335,8 +327,8 @@ impl Api for OffsetForLeaderEpochRequest {
     }
 
     fn error_response(&self, error: ErrorCode) -> OffsetForLeaderEpochResponse {
-        let asked = self.partitions.iter();
-        let partitions = asked.map(|(partition, ..)| (*partition, error, None)).collect();
+        let requested = self.partitions.iter();
+        let partitions = requested.map(|(partition, ..)| (*partition, error, None)).collect();
         OffsetForLeaderEpochResponse { partitions }
     }
 

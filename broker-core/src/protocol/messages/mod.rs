@@ -1,4 +1,4 @@
-//! Requests and responses of the cluster, and those of its logs; those of groups are in `groups`.
+//! Requests and responses for cluster management and log access. Group messages are in `groups`.
 
 mod controller;
 mod fetch;

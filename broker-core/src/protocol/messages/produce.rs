@@ -1,4 +1,4 @@
-//! Appending records, and the producer id that makes it idempotent.
+//! Produce, and InitProducerId, which makes producing idempotent.
 
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
@@ -10,36 +10,35 @@ use crate::protocol::{ErrorCode, ProduceTransaction, RecordBatch};
 use crate::types::acl::Operation;
 use crate::types::{LeaderIdAndEpoch, Offset, ProducerEpoch, ProducerId, Timestamp, TopicPartition, TransactionalId};
 
-/// How many replicas must have a batch before the producer is answered.
+/// How many replicas must have a batch before the leader responds.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub enum Acks {
-    /// Nobody is asked and nothing is answered.
+    /// `acks=0`: the leader sends no response.
     None,
-    /// The leader alone.
+    /// `acks=1`: only the leader.
     Leader,
-    /// Every member of the ISR, and at least `min.insync.replicas` of them.
+    /// `acks=all`: every member of the ISR, which must have at least `min.insync.replicas` members.
     All,
 }
 
-/// Append one batch to each of some partitions that the receiver leads.
+/// Append one batch to each of the listed partitions, which the receiver must lead.
 #[derive(Clone, Debug)]
 pub struct ProduceRequest {
-    /// When to answer.
     pub acks: Acks,
     /// How long to wait for replicas at `acks=all` (the client's `request.timeout.ms`).
     pub timeout: Duration,
-    /// One batch per partition.
+    /// The batch for each partition.
     pub partitions: Vec<(TopicPartition, RecordBatch)>,
     /// Set by a transactional producer.
     pub transaction: Option<ProduceTransaction>,
 }
 
-/// The answer to a [`ProduceRequest`] with acks other than none.
+/// The response to a [`ProduceRequest`]. Not sent with `acks=0`.
 #[derive(Clone, Debug)]
 pub struct ProduceResponse {
     /// How long the client should pause, because it is above its quota (KIP-219).
     pub throttle_time_ms: u32,
-    /// One answer per partition of the request.
+    /// One result per requested partition.
     pub partitions: Vec<ProducePartitionResponse>,
 }
 
@@ -81,42 +80,36 @@ impl Api for ProduceRequest {
     }
 }
 
-/// What became of one batch.
+/// The result of appending one batch.
 #[derive(Clone, Debug, Hash)]
 pub struct ProducePartitionResponse {
-    /// The partition.
     pub partition: TopicPartition,
-    /// Success, or why not.
     pub error: ErrorCode,
-    /// The offset of the batch's first record; `None` on errors and where the broker no longer knows it.
+    /// The offset of the batch's first record; `None` on errors, or if the broker no longer knows the offset.
     pub base_offset: Option<Offset>,
     /// The timestamp that the leader gave the records, if the topic uses `LogAppendTime`.
     pub log_append_time: Option<Timestamp>,
-    /// The first offset of the log.
     pub log_start_offset: Offset,
-    /// With NOT_LEADER_OR_FOLLOWER: who leads now, if the broker knows (KIP-951).
+    /// With NOT_LEADER_OR_FOLLOWER: the current leader, if the broker knows it (KIP-951).
     pub current_leader: Option<LeaderIdAndEpoch>,
 }
 
-/// Asks for a producer id. The default is the request of a producer that is only idempotent.
+/// Requests a producer id. The default value is the request of an idempotent, non-transactional producer.
 #[derive(Clone, Default, Debug)]
 pub struct InitProducerIdRequest {
-    /// The id and epoch that a transactional producer has, to get the next epoch of it (KIP-360); means nothing for others.
+    /// The current id and epoch of a transactional producer that wants an epoch bump (KIP-360). Ignored for other
+    /// producers.
     pub current: Option<(ProducerId, ProducerEpoch)>,
     /// Set by a transactional producer, which must send the request to its coordinator.
     pub transactional_id: Option<TransactionalId>,
-    /// Its `transaction.timeout.ms`. Zero is invalid with a transactional id.
+    /// The producer's `transaction.timeout.ms`. Zero is invalid with a transactional id.
     pub transaction_timeout: Duration,
 }
 
-/// The answer to an [`InitProducerIdRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct InitProducerIdResponse {
-    /// Success, or why not.
     pub error: ErrorCode,
-    /// The producer's id.
     pub producer_id: ProducerId,
-    /// The producer's epoch.
     pub producer_epoch: ProducerEpoch,
 }
 

@@ -9,33 +9,29 @@ use crate::protocol::declaration::{Api, Route};
 use crate::types::acl::Operation;
 use crate::types::{LeaderEpoch, NodeId, Offset};
 
-/// A vote, please.
+/// A candidate requests a vote.
 #[derive(Clone, Debug, Hash)]
 pub struct VoteRequest {
     /// The epoch of the election (for a pre-vote: the candidate's current epoch).
     pub epoch: LeaderEpoch,
-    /// Who asks.
     pub candidate: NodeId,
     /// The epoch of the candidate's last entry.
     pub last_epoch: LeaderEpoch,
     /// The end of the candidate's log.
     pub last_epoch_end_offset: Offset,
-    /// Only asked whether a vote would be granted; nothing is remembered (KIP-996).
+    /// A pre-vote only asks whether the vote would be granted, and the voter stores nothing (KIP-996).
     pub pre_vote: bool,
 }
 
-/// The answer to a [`VoteRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct VoteResponse {
-    /// Success, or why the request is void.
     pub error: ErrorCode,
     /// The voter's epoch.
     pub epoch: LeaderEpoch,
-    /// The leader of that epoch, if the voter knows it.
+    /// The leader of `epoch`, if the voter knows it.
     pub leader: Option<NodeId>,
-    /// The vote.
     pub granted: bool,
-    /// Echo of the request.
+    /// Copied from the request.
     pub pre_vote: bool,
 }
 
@@ -64,23 +60,20 @@ impl Api for VoteRequest {
     }
 }
 
-/// "I lead epoch `epoch`."
+/// Announces that `leader` leads the quorum in `epoch`.
 #[derive(Clone, Debug, Hash)]
 pub struct BeginQuorumEpochRequest {
-    /// The leader.
     pub leader: NodeId,
-    /// Its epoch.
     pub epoch: LeaderEpoch,
 }
 
-/// The answer to a [`BeginQuorumEpochRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct BeginQuorumEpochResponse {
     /// Success, or FENCED_LEADER_EPOCH.
     pub error: ErrorCode,
     /// The receiver's epoch.
     pub epoch: LeaderEpoch,
-    /// The leader of that epoch, if the receiver knows it.
+    /// The leader of `epoch`, if the receiver knows it.
     pub leader: Option<NodeId>,
 }
 
@@ -107,18 +100,16 @@ impl Api for BeginQuorumEpochRequest {
     }
 }
 
-/// "I no longer lead epoch `epoch`."
+/// Announces that the leader of `epoch` resigns.
 #[derive(Clone, Debug, Hash)]
 pub struct EndQuorumEpochRequest {
     /// The leader that resigns.
     pub leader: NodeId,
-    /// Its epoch.
     pub epoch: LeaderEpoch,
-    /// Who should stand first, best first.
+    /// The voters that should run for election next, best first.
     pub preferred_successors: Vec<NodeId>,
 }
 
-/// The answer to an [`EndQuorumEpochRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct EndQuorumEpochResponse {
     /// Success, or FENCED_LEADER_EPOCH.

@@ -12,21 +12,20 @@ use crate::protocol::declaration::{Api, Route};
 use crate::types::acl::Operation;
 use crate::types::{Endpoint, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 
-/// Who leads what?
+/// Look up brokers, topics and partition leaders.
 #[derive(Clone, Debug, Hash)]
 pub struct MetadataRequest {
-    /// The topics; `None` asks for all.
+    /// `None` requests all topics.
     pub topics: Option<Vec<TopicName>>,
-    /// Create those that do not exist, if `auto.create.topics.enable` permits it.
+    /// Create requested topics that do not exist, if `auto.create.topics.enable` permits it.
     pub allow_auto_topic_creation: bool,
 }
 
-/// The answer to a [`MetadataRequest`], as far as the answering broker knows.
+/// The cluster's metadata, as far as the responding broker knows it.
 #[derive(Clone, Debug, Hash)]
 pub struct MetadataResponse {
-    /// Live brokers, each with its endpoint of the listener that the request came over.
+    /// The live brokers, each with its endpoint for the listener on which the request arrived.
     pub brokers: Vec<(NodeId, Endpoint)>,
-    /// Topics by name.
     pub topics: Vec<MetadataTopic>,
 }
 
@@ -72,7 +71,7 @@ impl Api for MetadataRequest {
     }
 }
 
-/// A missing topic that the request would create needs the permission for that too.
+/// Requires the Describe permission, and also Create if the request would auto-create the topic.
 fn authorize_description(access: &mut dyn Access, name: &TopicName, may_create: bool) -> Result<(), ErrorCode> {
     access.require(Operation::Describe, name)?;
     if may_create && access.creates_topics() && !access.has_topic(name) {
@@ -82,68 +81,58 @@ fn authorize_description(access: &mut dyn Access, name: &TopicName, may_create: 
     Ok(())
 }
 
-/// One topic of a [`MetadataResponse`].
+/// A topic in a [`MetadataResponse`].
 #[derive(Clone, Debug, Hash)]
 pub struct MetadataTopic {
-    /// Its name.
     pub name: TopicName,
-    /// Its id; `None` with an error.
+    /// `None` if `error` is set.
     pub id: Option<TopicId>,
     /// Success, or UNKNOWN_TOPIC_OR_PARTITION.
     pub error: ErrorCode,
-    /// Its partitions by index.
+    /// The partitions, in index order.
     pub partitions: Vec<MetadataPartition>,
 }
 
-/// One partition of a [`MetadataTopic`].
+/// A partition in a [`MetadataTopic`].
 #[derive(Clone, Debug, Hash)]
 pub struct MetadataPartition {
-    /// Its index.
     pub index: PartitionIndex,
     /// Success, or LEADER_NOT_AVAILABLE.
     pub error: ErrorCode,
-    /// Its leader, if it has one.
     pub leader: Option<NodeId>,
-    /// The leader's epoch.
     pub leader_epoch: LeaderEpoch,
-    /// Its replicas, the preferred leader first.
+    /// The replicas, with the preferred leader first.
     pub replicas: Vec<NodeId>,
-    /// Those in sync.
     pub isr: Vec<NodeId>,
-    /// Its eligible leader replicas, which only DescribeTopicPartitions shows.
+    /// The eligible leader replicas. Only DescribeTopicPartitions exposes them.
     pub elr: Vec<NodeId>,
-    /// Its last leader while it has none, likewise.
+    /// The last leader of a partition that now has none. Only DescribeTopicPartitions exposes it.
     pub last_known_leader: Option<NodeId>,
 }
 
 /// Create topics.
 #[derive(Clone, Debug, Hash)]
 pub struct CreateTopicsRequest {
-    /// The topics.
     pub topics: Vec<NewTopic>,
-    /// Only check the request.
+    /// Validate the request without creating anything.
     pub validate_only: bool,
 }
 
 /// A topic to be created.
 #[derive(Clone, Debug, Hash)]
 pub struct NewTopic {
-    /// Its name.
     pub name: TopicName,
-    /// How many partitions.
     pub partitions: u32,
-    /// How many replicas of each.
     pub replication_factor: u16,
-    /// Its settings.
     pub config: TopicConfig,
-    /// Those of them that an administrator has set, as text.
+    /// The entries of `config` that an administrator set explicitly, as text.
     pub overrides: Vec<(String, String)>,
-    /// The replicas of each partition. If it is empty, the controller places them.
+    /// The replicas of each partition. If empty, the controller assigns them.
     pub assignments: Vec<Vec<NodeId>>,
 }
 
 impl NewTopic {
-    /// A topic whose replicas the controller places.
+    /// A topic whose replicas the controller assigns.
     pub fn new(name: TopicName, partitions: u32, replication_factor: u16, config: TopicConfig) -> NewTopic {
         NewTopic {
             name,
@@ -156,10 +145,9 @@ impl NewTopic {
     }
 }
 
-/// The answer to a [`CreateTopicsRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct CreateTopicsResponse {
-    /// Name, error, and the id on success.
+    /// Each entry is (name, error, topic id on success).
     pub topics: Vec<(TopicName, ErrorCode, Option<TopicId>)>,
 }
 
@@ -187,24 +175,23 @@ impl Api for CreateTopicsRequest {
     }
 }
 
-/// Delete topics, with all that they have.
+/// Delete topics and all their data.
 #[derive(Clone, Debug, Hash)]
 pub struct DeleteTopicsRequest {
-    /// The topics, each once.
+    /// Must not contain duplicates.
     pub topics: Vec<TopicReference>,
 }
 
-/// A topic by its name, whichever has it, or by its id, which no other topic ever has.
+/// Refers to a topic by name, which a later topic may reuse, or by id, which is never reused.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub enum TopicReference {
-    /// The topic that has this name when the controller looks.
+    /// The topic that has this name when the controller handles the request.
     Name(TopicName),
-    /// The topic with this id.
     Id(TopicId),
 }
 
 impl TopicReference {
-    /// A user who may describe a topic, but not delete it, still learns that it does not exist.
+    /// A user who may describe a topic but not delete it gets UNKNOWN_TOPIC_OR_PARTITION if the topic does not exist.
     fn authorize_deletion(&self, access: &mut dyn Access, may_delete_any: bool) -> Result<(), ErrorCode> {
         let name = match self {
             TopicReference::Name(name) => name.clone(),
@@ -218,11 +205,10 @@ impl TopicReference {
     }
 }
 
-/// The answer to a [`DeleteTopicsRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct DeleteTopicsResponse {
-    /// One for each topic of the request, in its order: success, or why not (UNKNOWN_TOPIC_OR_PARTITION for a name,
-    /// UNKNOWN_TOPIC_ID for an id, INVALID_REQUEST for a topic that is named twice, NOT_CONTROLLER).
+    /// One result per requested topic, in request order. Errors: UNKNOWN_TOPIC_OR_PARTITION for a name,
+    /// UNKNOWN_TOPIC_ID for an id, INVALID_REQUEST for a topic listed twice, and NOT_CONTROLLER.
     pub topics: Vec<(TopicReference, ErrorCode)>,
 }
 
@@ -251,18 +237,17 @@ impl Api for DeleteTopicsRequest {
 /// Delete records from the front of partitions (KIP-107).
 #[derive(Clone, Debug, Hash)]
 pub struct DeleteRecordsRequest {
-    /// Each partition with the first offset that stays; `None` deletes everything that is committed.
+    /// Each partition with the first offset to keep; `None` deletes all committed records.
     pub partitions: Vec<(TopicPartition, Option<Offset>)>,
     /// How long the leader waits for the other replicas.
     pub timeout: Duration,
 }
 
-/// The answer to a [`DeleteRecordsRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct DeleteRecordsResponse {
-    /// One for each partition of the request, in its order: where the log begins on every replica that is alive, or why not
-    /// (NOT_LEADER_OR_FOLLOWER, OFFSET_OUT_OF_RANGE above the high watermark, POLICY_VIOLATION for a topic that is not
-    /// deleted from, INVALID_TOPIC_EXCEPTION for an internal one, REQUEST_TIMED_OUT).
+    /// One result per requested partition, in request order: the log start offset that all live replicas have reached,
+    /// or an error. Errors: NOT_LEADER_OR_FOLLOWER, OFFSET_OUT_OF_RANGE above the high watermark, POLICY_VIOLATION if
+    /// `cleanup.policy` lacks `delete`, INVALID_TOPIC_EXCEPTION for an internal topic, and REQUEST_TIMED_OUT.
     pub partitions: Vec<(TopicPartition, Result<Offset, ErrorCode>)>,
 }
 
@@ -279,8 +264,8 @@ impl Api for DeleteRecordsRequest {
     }
 
     fn error_response(&self, error: ErrorCode) -> DeleteRecordsResponse {
-        let asked = self.partitions.iter();
-        let partitions = asked.map(|(partition, _)| (*partition, Err(error))).collect();
+        let requested = self.partitions.iter();
+        let partitions = requested.map(|(partition, _)| (*partition, Err(error))).collect();
         DeleteRecordsResponse { partitions }
     }
 
@@ -292,20 +277,18 @@ impl Api for DeleteRecordsRequest {
 /// Give a topic more partitions.
 #[derive(Clone, Debug, Hash)]
 pub struct CreatePartitionsRequest {
-    /// The topic.
     pub topic: TopicName,
-    /// How many partitions it has afterwards; more than before.
+    /// The new total number of partitions, which must exceed the current one.
     pub count: u32,
-    /// The replicas of each new partition. If it is empty, the controller places them.
+    /// The replicas of each new partition. If empty, the controller assigns them.
     pub assignments: Vec<Vec<NodeId>>,
-    /// Only check the request.
+    /// Validate the request without creating anything.
     pub validate_only: bool,
 }
 
-/// The answer to a [`CreatePartitionsRequest`].
 #[derive(Clone, Debug, Hash)]
 pub struct CreatePartitionsResponse {
-    /// Success, or why not (INVALID_PARTITIONS, UNKNOWN_TOPIC_OR_PARTITION, NOT_CONTROLLER).
+    /// Success, INVALID_PARTITIONS, UNKNOWN_TOPIC_OR_PARTITION or NOT_CONTROLLER.
     pub error: ErrorCode,
 }
 

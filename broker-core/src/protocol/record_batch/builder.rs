@@ -9,8 +9,8 @@ use super::{
 use crate::protocol::varint;
 use crate::types::{LeaderEpoch, ProducerEpoch, ProducerId, Sequence, Timestamp};
 
-/// The bytes for which a batch has room at least before it must grow: enough for some small records.
-const ROOM: usize = 1024;
+/// The minimum initial capacity of a batch, in bytes: enough for a few small records.
+const MIN_CAPACITY: usize = 1024;
 
 /// Builds one uncompressed batch, record by record, with offsets from 0.
 ///
@@ -28,7 +28,7 @@ pub struct BatchBuilder {
     bytes: Vec<u8>,
     attributes: i16,
     count: i32,
-    /// The first record's timestamp, from which the others are counted.
+    /// The first record's timestamp, which the timestamp deltas are relative to.
     base_timestamp: Timestamp,
     max_timestamp: Timestamp,
 }
@@ -39,30 +39,30 @@ impl BatchBuilder {
         BatchBuilder::with_attributes(0)
     }
 
-    /// An empty control batch, for the one record of a quorum's leader change (KIP-595) or a transaction's marker.
+    /// An empty control batch, for a quorum leader change record (KIP-595) or a transaction marker.
     pub fn control() -> BatchBuilder {
         BatchBuilder::with_attributes(CONTROL)
     }
 
-    /// An empty batch with these of the bits [`TRANSACTIONAL`] and [`CONTROL`].
+    /// An empty batch with the given attributes. Only [`TRANSACTIONAL`] and [`CONTROL`] may be set.
     ///
     /// # Panics
-    /// With any other bit.
+    /// If any other bit is set.
     pub fn with_attributes(attributes: i16) -> BatchBuilder {
         assert!(
             attributes & !(TRANSACTIONAL | CONTROL) == 0,
             "attributes {attributes:#x} are not for a builder to set"
         );
-        BatchBuilder::with_room(ROOM, attributes)
+        BatchBuilder::allocate(MIN_CAPACITY, attributes)
     }
 
-    /// An empty batch that need not grow before it has so many bytes.
+    /// An empty batch that can hold `bytes` bytes without reallocating.
     pub fn with_capacity(bytes: usize) -> BatchBuilder {
-        BatchBuilder::with_room(bytes.max(ROOM), 0)
+        BatchBuilder::allocate(bytes.max(MIN_CAPACITY), 0)
     }
 
-    fn with_room(room: usize, attributes: i16) -> BatchBuilder {
-        let mut bytes = Vec::with_capacity(room);
+    fn allocate(capacity: usize, attributes: i16) -> BatchBuilder {
+        let mut bytes = Vec::with_capacity(capacity);
         bytes.resize(HEADER_SIZE, 0);
         BatchBuilder {
             bytes,
@@ -73,7 +73,6 @@ impl BatchBuilder {
         }
     }
 
-    /// Adds a record.
     pub fn push(&mut self, timestamp: Timestamp, key: Option<&[u8]>, value: Option<&[u8]>, headers: &[Header]) {
         if self.count == 0 {
             self.base_timestamp = timestamp;
@@ -89,12 +88,11 @@ impl BatchBuilder {
         write_record(&mut self.bytes, (timestamp_delta, offset_delta), key, value, headers);
     }
 
-    /// How many records it has.
+    /// The number of records.
     pub fn len(&self) -> usize {
         self.count as usize
     }
 
-    /// True without records.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -105,7 +103,7 @@ impl BatchBuilder {
         self.bytes.len() as u64
     }
 
-    /// The size in bytes that the batch would have with one more record of these parts (an upper bound).
+    /// An upper bound on the batch's size in bytes after adding this record.
     #[inline]
     pub fn size_with(&self, key: Option<&[u8]>, value: Option<&[u8]>, headers: &[Header]) -> u64 {
         // Record length, attributes, and both deltas at their longest.
@@ -113,15 +111,15 @@ impl BatchBuilder {
         self.size() + (deltas + content_size(key, value, headers)) as u64
     }
 
-    /// The finished batch, without producer, base offset 0 and leader epoch `NONE`.
+    /// Finishes the batch, with no producer, base offset 0 and leader epoch `NONE`.
     ///
     /// # Panics
-    /// Without a record (a batch has at least one), or beyond 2 GiB.
+    /// If the batch is empty or larger than 2 GiB.
     pub fn build(self) -> RecordBatch {
         self.build_for(ProducerId::NONE, ProducerEpoch::NONE, Sequence::NONE)
     }
 
-    /// The same under a producer's id, epoch and first sequence number.
+    /// Like [`BatchBuilder::build`], but sets the producer id, epoch and base sequence.
     pub(crate) fn build_for(self, id: ProducerId, epoch: ProducerEpoch, base_sequence: Sequence) -> RecordBatch {
         assert!(self.count > 0, "a batch has at least one record");
         let mut bytes = self.bytes;
@@ -146,7 +144,7 @@ impl Default for BatchBuilder {
     }
 }
 
-/// Appends a record: timestamp and offset count from those of its batch.
+/// Encodes a record. The timestamp and offset are deltas from the batch's base values.
 pub(super) fn write_record(
     out: &mut Vec<u8>,
     (timestamp_delta, offset_delta): (i64, i32),
@@ -171,7 +169,7 @@ pub(super) fn write_record(
     }
 }
 
-/// The bytes of a record behind its offset delta.
+/// The encoded size of a record's key, value and headers.
 #[inline]
 fn content_size(key: Option<&[u8]>, value: Option<&[u8]>, headers: &[Header]) -> usize {
     let headers_size: usize = headers

@@ -10,17 +10,17 @@ use super::{
 };
 use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp, TimestampType};
 
-/// Attribute bit 6: the base timestamp is the time from which the cleaner may remove the tombstones (KIP-534).
+/// Attribute bit 6: the base timestamp is the delete horizon, from which the cleaner may remove tombstones (KIP-534).
 const DELETE_HORIZON: i16 = 0x40;
 
 impl RecordBatch {
-    /// From when on its tombstones may go, once the cleaner has said so (KIP-534).
+    /// The time from which the batch's tombstones may be removed, if the cleaner has set one (KIP-534).
     pub fn delete_horizon(&self) -> Option<Timestamp> {
         (self.attributes() & DELETE_HORIZON != 0).then(|| self.base_timestamp())
     }
 
-    /// The same batch with those of its records that `keep` takes, and with a `delete_horizon` if one is given. Offsets,
-    /// timestamps, epochs and sequence numbers stay. Its records must not be compressed.
+    /// A copy with only the records that `keep` accepts, and with `delete_horizon` if given. Offsets, timestamps,
+    /// epochs and sequence numbers are preserved. The batch must not be compressed.
     pub fn retained(
         &self,
         delete_horizon: Option<Timestamp>,
@@ -52,7 +52,8 @@ impl RecordBatch {
         Ok(RecordBatch::finished(bytes, count))
     }
 
-    /// A batch with the same header and other records, whose offsets must ascend within its range. It must not be compressed.
+    /// A batch with this header and the given records, whose offsets must ascend within the batch's range. The batch
+    /// must not be compressed.
     pub fn rewritten(&self, records: &[Record]) -> RecordBatch {
         let mut bytes = self.0[..HEADER_SIZE].to_vec();
         for record in records {
@@ -69,7 +70,7 @@ impl RecordBatch {
         RecordBatch::finished(bytes, records.len() as i32)
     }
 
-    /// A batch without records that holds the place of removed ones, at most `i32::MAX` offsets of one leader epoch.
+    /// An empty batch that stands in for removed records. It covers at most `i32::MAX` offsets of one leader epoch.
     pub fn placeholder(offsets: Range<Offset>, epoch: LeaderEpoch, max_timestamp: Timestamp) -> RecordBatch {
         let mut bytes = alloc::vec![0; HEADER_SIZE];
         let last_delta = i32::try_from(offsets.end.0 - offsets.start.0 - 1).expect("the range fits into a batch");
@@ -83,12 +84,12 @@ impl RecordBatch {
         RecordBatch::finished(bytes, 0)
     }
 
-    /// Whether it only holds the place of removed records, and says nothing of a producer.
+    /// Whether the batch only stands in for removed records, and carries no producer state.
     pub fn is_placeholder(&self) -> bool {
         self.count() == 0 && self.producer_id() == ProducerId::NONE && !self.is_control()
     }
 
-    /// This placeholder and the next one as one, if they are of one leader epoch and fit into one.
+    /// Merges two adjacent placeholders, if they have the same leader epoch and their offsets fit into one batch.
     pub fn joined(&self, next: &RecordBatch) -> Option<RecordBatch> {
         let fits = i32::try_from(next.next_offset().0 - self.base_offset().0).is_ok();
         let are_alike = self.is_placeholder() && next.is_placeholder() && self.leader_epoch() == next.leader_epoch();
@@ -102,7 +103,8 @@ impl RecordBatch {
         })
     }
 
-    /// What a log that ends at `from` has not yet of this batch: a part of a placeholder is one, too.
+    /// The part of this placeholder that starts at `from`, for a log that ends there. `None` unless the batch is a
+    /// placeholder and `from` is strictly inside it.
     #[inline]
     pub fn beginning_at(&self, from: Offset) -> Option<RecordBatch> {
         let is_within = self.base_offset() < from && from < self.next_offset();
@@ -110,7 +112,7 @@ impl RecordBatch {
             .then(|| RecordBatch::placeholder(from..self.next_offset(), self.leader_epoch(), self.max_timestamp()))
     }
 
-    /// Header and records with their number, length and checksum.
+    /// Completes a header and its records by writing the length, record count and CRC.
     fn finished(mut bytes: Vec<u8>, count: i32) -> RecordBatch {
         let length = i32::try_from(bytes.len() - LOG_OVERHEAD).expect("a batch is smaller than 2 GiB");
         bytes[8..12].copy_from_slice(&length.to_be_bytes());
@@ -154,8 +156,8 @@ mod tests {
             ("one", Some(Timestamp(90_000)), &[1]),
             ("none", Some(Timestamp(90_000)), &[]),
         ] {
-            let wanted = |record: &RecordView<'_>| kept.contains(&(record.offset.0 - 10));
-            let cleaned = batch.retained(horizon, wanted).expect("well formed");
+            let is_kept = |record: &RecordView<'_>| kept.contains(&(record.offset.0 - 10));
+            let cleaned = batch.retained(horizon, is_kept).expect("well formed");
             let cleaned = RecordBatch::parse(cleaned.bytes()).expect("its checksum is right");
             let expected: Vec<Record> = kept.iter().map(|index| all[*index as usize].clone()).collect();
             assert_eq!(records(&cleaned), expected, "{row}");
@@ -170,20 +172,20 @@ mod tests {
 
     #[test]
     fn placeholders_join_within_an_epoch() {
-        let place =
+        let placeholder =
             |from, to, epoch| RecordBatch::placeholder(Offset(from)..Offset(to), LeaderEpoch(epoch), Timestamp(9));
-        let one = place(3, 5, 1);
+        let one = placeholder(3, 5, 1);
         assert!(one.is_placeholder() && !batch().is_placeholder());
-        assert_eq!(one.joined(&place(5, 9, 1)), Some(place(3, 9, 1)));
-        assert_eq!(one.joined(&place(5, 9, 2)), None, "another epoch");
-        assert_eq!(one.joined(&place(6, 9, 1)), None, "a gap");
+        assert_eq!(one.joined(&placeholder(5, 9, 1)), Some(placeholder(3, 9, 1)));
+        assert_eq!(one.joined(&placeholder(5, 9, 2)), None, "another epoch");
+        assert_eq!(one.joined(&placeholder(6, 9, 1)), None, "a gap");
         assert_eq!(
-            one.joined(&place(5, i64::from(i32::MAX) + 4, 1)),
+            one.joined(&placeholder(5, i64::from(i32::MAX) + 4, 1)),
             None,
             "too many offsets"
         );
-        assert_eq!(place(3, 9, 1).beginning_at(Offset(5)), Some(place(5, 9, 1)));
-        assert_eq!(place(3, 9, 1).beginning_at(Offset(3)), None, "it begins there");
+        assert_eq!(placeholder(3, 9, 1).beginning_at(Offset(5)), Some(placeholder(5, 9, 1)));
+        assert_eq!(placeholder(3, 9, 1).beginning_at(Offset(3)), None, "it begins there");
         assert_eq!(batch().beginning_at(Offset(11)), None, "records are not cut");
     }
 }

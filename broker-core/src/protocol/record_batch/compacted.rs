@@ -1,4 +1,4 @@
-//! What a log says after compaction.
+//! The key-value state that a compacted log represents.
 
 use alloc::vec::Vec;
 
@@ -9,8 +9,8 @@ use crate::digest::digest_of;
 use crate::sorted::SortedMap;
 use crate::types::{Offset, ProducerId};
 
-/// The latest value of each key; a tombstone takes its key away. The records of a transaction count once its marker commits
-/// them. Whoever reads the same log, in whatever pieces and however far it is compacted, comes to the same digest.
+/// The latest value of each key in a log. A tombstone removes its key, and transactional records count once a marker
+/// commits them. The digest does not depend on how the log is split into batches, or on how far it has been compacted.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Compacted {
     latest: SortedMap<Bytes, Bytes>,
@@ -19,7 +19,6 @@ pub struct Compacted {
 }
 
 impl Compacted {
-    /// The state of a log, from the fields' contents.
     pub(crate) fn of(
         latest: SortedMap<Bytes, Bytes>,
         pending: SortedMap<(Bytes, ProducerId), (Offset, Option<Bytes>)>,
@@ -27,8 +26,8 @@ impl Compacted {
         Compacted { latest, pending }
     }
 
-    /// Takes in the records of the next batch. Records without a key say nothing.
-    pub fn take_in(&mut self, batch: &RecordBatch) -> Result<(), CorruptBatch> {
+    /// Applies the records of the next batch. Records without a key are ignored.
+    pub fn apply(&mut self, batch: &RecordBatch) -> Result<(), CorruptBatch> {
         if batch.is_control() {
             if let Some(marker) = batch.end_txn_marker() {
                 let ended = self.pending.extract_if(|(_, of), _| *of == batch.producer_id());
@@ -61,7 +60,7 @@ impl Compacted {
         };
     }
 
-    /// A digest of keys and values, the same on every machine.
+    /// A platform-independent digest of the keys and values.
     pub fn digest(&self) -> u64 {
         match self.pending.is_empty() {
             true => digest_of(&self.latest),
@@ -89,14 +88,14 @@ mod tests {
     fn digest(batches: &[RecordBatch]) -> u64 {
         let mut compacted = Compacted::default();
         for batch in batches {
-            compacted.take_in(batch).expect("well formed");
+            compacted.apply(batch).expect("well formed");
         }
         compacted.digest()
     }
 
     #[test]
     fn only_the_latest_value_of_a_key_counts() {
-        let whole = digest(&[batch(&[("a", Some("1")), ("b", Some("2")), ("a", Some("3"))])]);
+        let single_batch = digest(&[batch(&[("a", Some("1")), ("b", Some("2")), ("a", Some("3"))])]);
         for (row, batches, is_same) in [
             (
                 "in pieces",
@@ -126,7 +125,7 @@ mod tests {
             ("a key too few", vec![batch(&[("a", Some("3"))])], false),
             ("moved bytes", vec![batch(&[("a", Some("3")), ("b2", Some(""))])], false),
         ] {
-            assert_eq!(digest(&batches) == whole, is_same, "{row}");
+            assert_eq!(digest(&batches) == single_batch, is_same, "{row}");
         }
     }
 

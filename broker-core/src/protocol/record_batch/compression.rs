@@ -1,4 +1,5 @@
-//! Compressed records. The codecs come from the host: their libraries need an operating system, this crate does not.
+//! Batch compression. The host supplies the codecs, because their libraries need an operating system and this crate is
+//! `no_std`.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -6,20 +7,19 @@ use core::fmt;
 use super::{ATTRIBUTES_AT, COMPRESSION, CorruptBatch, HEADER_SIZE, LOG_OVERHEAD, RecordBatch, seal};
 use crate::types::Compression;
 
-/// The most bytes that the records of one batch may have once they are decompressed.
-const MOST: usize = 1 << 30;
+/// The maximum decompressed size of one batch's records, in bytes.
+const MAX_DECOMPRESSED_BYTES: usize = 1 << 30;
 
-/// The codecs of the host.
+/// The compression functions that the host supplies.
 #[derive(Clone, Copy)]
 pub struct Codecs {
-    /// Compresses bytes.
     pub compress: fn(Compression, &[u8]) -> Vec<u8>,
-    /// Gives back what was compressed, if the bytes are that and it is not longer than the last number.
+    /// Returns `None` if the input is invalid, or if the output would exceed the given number of bytes.
     pub decompress: fn(Compression, &[u8], usize) -> Option<Vec<u8>>,
 }
 
 impl Codecs {
-    /// None: compressed records cannot be read, and records stay as they are.
+    /// No codecs: compressed records cannot be read, and compressing leaves a batch unchanged.
     pub const NONE: Codecs = Codecs {
         compress: |_, _| Vec::new(),
         decompress: |_, _, _| None,
@@ -33,7 +33,7 @@ impl fmt::Debug for Codecs {
 }
 
 impl RecordBatch {
-    /// The same batch with its records compressed. It stays as it is if they are already, or if there is no such codec.
+    /// Compresses the records. Returns the batch unchanged if it is already compressed or the codec is unavailable.
     pub fn compressed(self, codec: Compression, codecs: Codecs) -> RecordBatch {
         if codec == Compression::None || self.compression() != 0 {
             return self;
@@ -45,13 +45,13 @@ impl RecordBatch {
         }
     }
 
-    /// The same batch with records that can be read.
+    /// A copy of the batch with its records decompressed.
     #[inline]
     pub fn decompressed(&self, codecs: Codecs) -> Result<RecordBatch, CorruptBatch> {
-        self.decompressed_within(codecs, MOST)
+        self.decompressed_within(codecs, MAX_DECOMPRESSED_BYTES)
     }
 
-    /// The same, for a sender that is not trusted.
+    /// Like [`RecordBatch::decompressed`], but with a limit on the decompressed size, for untrusted senders.
     #[inline]
     pub fn decompressed_within(&self, codecs: Codecs, max_bytes: usize) -> Result<RecordBatch, CorruptBatch> {
         let unknown = CorruptBatch::Compressed(self.compression());

@@ -1,4 +1,4 @@
-//! Records that are read from their batch once, whoever looks at them later.
+//! Records that are parsed once, and can then be read many times.
 
 use alloc::vec::Vec;
 use core::ops::Range;
@@ -6,16 +6,16 @@ use core::ops::Range;
 use super::{CorruptBatch, Header, Record, RecordBatch, RecordView};
 use crate::types::{Offset, Timestamp};
 
-/// Some records of a batch, in order, where they lie in it.
+/// Parsed records of one batch, in order. Keys and values stay in the batch's buffer.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Decoded {
     batch: RecordBatch,
-    places: Vec<Place>,
+    entries: Vec<Entry>,
 }
 
-/// Where a record lies.
+/// A parsed record, with the location of its key and value in the batch.
 #[derive(Clone, PartialEq, Eq, Debug)]
-struct Place {
+struct Entry {
     offset: Offset,
     timestamp: Timestamp,
     key: Option<Span>,
@@ -23,7 +23,7 @@ struct Place {
     headers: Vec<Header>,
 }
 
-/// Bytes of the batch: a batch has fewer than 2^31.
+/// A byte range within the batch. `u32` suffices because a batch is smaller than 2^31 bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Span {
     from: u32,
@@ -47,18 +47,18 @@ impl Span {
 }
 
 impl RecordBatch {
-    /// Its records from this offset on.
+    /// Parses the records at or after offset `from`.
     pub fn decoded(&self, from: Offset) -> Result<Decoded, CorruptBatch> {
         if self.compression() != 0 {
-            // How many there are is not checked: no memory is reserved for what the header claims.
+            // Return before allocating, because the record count of a compressed batch has not been validated.
             return Err(CorruptBatch::Compressed(self.compression()));
         }
         let bytes = self.bytes();
-        let mut places = Vec::with_capacity(self.count() as usize);
+        let mut entries = Vec::with_capacity(self.count() as usize);
         for view in self.views() {
             let view = view?;
             if view.offset >= from {
-                places.push(Place {
+                entries.push(Entry {
                     offset: view.offset,
                     timestamp: view.timestamp,
                     key: view.key.map(|key| Span::of(key, bytes)),
@@ -68,56 +68,54 @@ impl RecordBatch {
             }
         }
         let batch = self.clone();
-        Ok(Decoded { batch, places })
+        Ok(Decoded { batch, entries })
     }
 }
 
 impl Decoded {
-    /// How many there are.
     pub fn len(&self) -> usize {
-        self.places.len()
+        self.entries.len()
     }
 
-    /// Whether there are none.
     pub fn is_empty(&self) -> bool {
-        self.places.is_empty()
+        self.entries.is_empty()
     }
 
-    /// The offset after the last of them.
+    /// The offset after the last record.
     pub fn next_offset(&self) -> Option<Offset> {
-        Some(self.places.last()?.offset.next())
+        Some(self.entries.last()?.offset.next())
     }
 
-    /// Takes the first `count` of them out, or all.
+    /// Removes and returns the first `count` records, or all of them if there are fewer.
     pub fn split_to(&mut self, count: usize) -> Decoded {
-        let rest = self.places.split_off(count.min(self.places.len()));
+        let rest = self.entries.split_off(count.min(self.entries.len()));
         Decoded {
             batch: self.batch.clone(),
-            places: core::mem::replace(&mut self.places, rest),
+            entries: core::mem::replace(&mut self.entries, rest),
         }
     }
 
-    /// Each of them, to look at.
+    /// Iterates over borrowed views of the records.
     pub fn views(&self) -> impl Iterator<Item = RecordView<'_>> {
         let bytes = self.batch.bytes();
-        self.places.iter().map(|place| RecordView {
-            offset: place.offset,
-            timestamp: place.timestamp,
-            key: place.key.map(|key| &bytes[key.range()]),
-            value: place.value.map(|value| &bytes[value.range()]),
-            headers: place.headers.clone(),
+        self.entries.iter().map(|entry| RecordView {
+            offset: entry.offset,
+            timestamp: entry.timestamp,
+            key: entry.key.map(|key| &bytes[key.range()]),
+            value: entry.value.map(|value| &bytes[value.range()]),
+            headers: entry.headers.clone(),
         })
     }
 
-    /// Each of them, with handles on the batch.
+    /// Converts into owned records that share the batch's buffer.
     pub fn into_records(self) -> impl Iterator<Item = Record> {
-        let Decoded { batch, places } = self;
-        places.into_iter().map(move |place| Record {
-            offset: place.offset,
-            timestamp: place.timestamp,
-            key: place.key.map(|key| batch.bytes().slice(key.range())),
-            value: place.value.map(|value| batch.bytes().slice(value.range())),
-            headers: place.headers,
+        let Decoded { batch, entries } = self;
+        entries.into_iter().map(move |entry| Record {
+            offset: entry.offset,
+            timestamp: entry.timestamp,
+            key: entry.key.map(|key| batch.bytes().slice(key.range())),
+            value: entry.value.map(|value| batch.bytes().slice(value.range())),
+            headers: entry.headers,
         })
     }
 }
@@ -127,7 +125,7 @@ mod tests {
     use super::super::BatchBuilder;
     use super::*;
 
-    /// The header may claim two thousand million records, and its CRC be right.
+    /// A header can claim two billion records and still have a valid CRC.
     #[test]
     fn compressed_records_get_no_memory_for_what_their_header_claims() {
         let mut builder = BatchBuilder::new();

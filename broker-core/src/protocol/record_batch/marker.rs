@@ -1,6 +1,7 @@
 //! Transaction markers: the control batches that end a transaction in a partition (KIP-98; `EndTransactionMarker.java`).
 //!
-//! A marker's one record has a version and the control type as its key, and a version and the coordinator's epoch as its value.
+//! A marker has a single record. The key holds a version and the control type, and the value holds a version and the
+//! coordinator epoch.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,12 +12,12 @@ use crate::types::{LeaderEpoch, ProducerEpoch, ProducerId, Sequence, Timestamp};
 const ABORT: i16 = 0;
 const COMMIT: i16 = 1;
 
-/// What a transaction marker says. The producer's id and epoch are in the header of its batch.
+/// The content of a transaction marker. The producer id and epoch are in the batch header.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 pub struct EndTxnMarker {
-    /// Whether the transaction was committed, and not aborted.
+    /// True for a commit, false for an abort.
     pub committed: bool,
-    /// The leader epoch of the `__transaction_state` partition whose coordinator sent it.
+    /// The leader epoch of the `__transaction_state` partition whose coordinator sent the marker.
     pub coordinator_epoch: LeaderEpoch,
 }
 
@@ -53,7 +54,7 @@ impl RecordBatch {
         })
     }
 
-    /// The same records as part of their producer's transaction.
+    /// Sets the batch's transactional attribute.
     pub fn into_transactional(mut self) -> RecordBatch {
         let attributes = self.attributes() | TRANSACTIONAL;
         self.change(|bytes| bytes[super::ATTRIBUTES_AT..23].copy_from_slice(&attributes.to_be_bytes()));

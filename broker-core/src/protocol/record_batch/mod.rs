@@ -1,8 +1,7 @@
 //! RecordBatch v2: Kafka's record format on the wire and in segment files (KIP-98; `DefaultRecordBatch.java`).
 //!
-//! A [`RecordBatch`] is a checked handle on shared bytes: cloning it copies nothing, and every field is
-//! read where it stands. Offset and leader epoch lie outside the CRC, so a leader stamps them
-//! without recomputing it.
+//! A [`RecordBatch`] is a validated handle to shared bytes: cloning copies nothing, and fields are read in place. The
+//! CRC does not cover the base offset and leader epoch, so a leader can set them without recomputing it.
 //!
 //! Bytes of a batch, big-endian: base offset 0..8 · length of the rest 8..12 · leader epoch 12..16 · magic 16 ·
 //! CRC-32C 17..21 · attributes 21..23 · last offset delta 23..27 · base timestamp 27..35 · max timestamp 35..43 ·
@@ -31,18 +30,18 @@ pub use marker::EndTxnMarker;
 use records::Records;
 pub use records::{Header, Record, RecordView};
 
-/// The bytes before the first record of a batch.
+/// The number of bytes before the first record of a batch.
 pub const HEADER_SIZE: usize = 61;
-/// The bytes of a batch before its length field ends: base offset and length.
+/// The size of the base offset and length fields, which the batch length does not count.
 pub const LOG_OVERHEAD: usize = 12;
 
 /// Attribute bits 0 to 2: the codec of the records, 0 for none.
 pub const COMPRESSION: i16 = 0x07;
-/// Attribute bit 3: all records have the batch's max timestamp, which the leader set at the append.
+/// Attribute bit 3: all records have the batch's max timestamp, which the leader set on append.
 pub const LOG_APPEND_TIME: i16 = 0x08;
 /// Attribute bit 4: the records belong to a transaction.
 pub const TRANSACTIONAL: i16 = 0x10;
-/// Attribute bit 5: the one record is for the protocol, not for applications.
+/// Attribute bit 5: a control batch, whose single record is hidden from applications.
 pub const CONTROL: i16 = 0x20;
 
 const MAGIC_AT: usize = 16;
@@ -50,52 +49,48 @@ const CRC_AT: usize = 17;
 const ATTRIBUTES_AT: usize = 21;
 /// The smallest length field of any format that Kafka ever had (message format 0).
 const SMALLEST_LENGTH: i32 = 14;
-/// The smallest record: length, attributes, two deltas, null key, null value and no headers, a byte each.
+/// The minimum size of a record: one byte each for length, attributes, two deltas, null key, null value and header
+/// count.
 const SMALLEST_RECORD: usize = 7;
 
-/// One well-formed batch whose CRC has been checked, or that was built here.
+/// A well-formed batch that was either parsed with a verified CRC or built here.
 #[derive(Clone, PartialEq, Eq)]
 pub struct RecordBatch(Bytes);
 
-/// The bytes are not a record batch.
+/// The reason why bytes are not a valid record batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum CorruptBatch {
-    /// Fewer bytes are left than the batch says; at the end of a file this is a torn write.
+    /// Fewer bytes remain than the length field requires. At the end of a file, this is a torn write.
     #[error("truncated: {have} of {need} bytes")]
-    Truncated {
-        /// Bytes there.
-        have: usize,
-        /// Bytes needed.
-        need: usize,
-    },
+    Truncated { have: usize, need: usize },
     /// The length field is impossible.
     #[error("impossible length {0}")]
     Length(i32),
-    /// Not format 2.
+    /// The magic byte is not 2.
     #[error("magic {0} is not 2")]
     Magic(i8),
-    /// The CRC-32C of the content is not the one in the header.
+    /// The CRC-32C of the content differs from the one in the header.
     #[error("crc {actual:#010x} instead of {expected:#010x}")]
     Crc {
-        /// From the header.
+        /// The CRC in the header.
         expected: u32,
-        /// Of the content.
+        /// The CRC computed from the content.
         actual: u32,
     },
-    /// The offsets leave the range of offsets, or the header counts more records than it has offsets for.
+    /// The offsets are out of range, or the record count exceeds the number of offsets that the batch spans.
     #[error("impossible offsets or record count")]
     Offsets,
-    /// The records are compressed, and cannot be read: [`RecordBatch::decompressed`] gives them if they are whole.
+    /// The records are compressed, so they cannot be read directly. Use [`RecordBatch::decompressed`].
     #[error("compressed with codec {0}")]
     Compressed(i16),
-    /// The records do not fill the batch as its header says.
+    /// The records do not match the length and count in the header.
     #[error("malformed records")]
     Records,
 }
 
 impl RecordBatch {
-    /// The first batch of `bytes`, checked (length, magic, CRC, and that offsets and record count are possible),
-    /// and without a copy. The records themselves are checked by [`RecordBatch::records`].
+    /// Parses the first batch of `bytes` without copying, and validates its length, magic, CRC, offsets and record
+    /// count. The records themselves are validated by [`RecordBatch::records`].
     pub fn parse(bytes: &Bytes) -> Result<RecordBatch, CorruptBatch> {
         let batch = RecordBatch::framed(bytes)?;
         let (expected, actual) = (batch.crc(), batch.actual_crc());
@@ -106,14 +101,14 @@ impl RecordBatch {
         Ok(batch)
     }
 
-    /// As [`RecordBatch::parse`], but whatever the checksum says.
+    /// Like [`RecordBatch::parse`], but does not verify the CRC.
     pub(crate) fn parse_unverified(bytes: &Bytes) -> Result<RecordBatch, CorruptBatch> {
         let batch = RecordBatch::framed(bytes)?;
         batch.check_counts()?;
         Ok(batch)
     }
 
-    /// Whether the CRC in the header is that of the content. Brokers serve batches from their disks without verifying it.
+    /// Whether the CRC in the header matches the content. Brokers serve batches from disk without verifying it.
     #[inline]
     pub fn is_intact(&self) -> bool {
         self.crc() == self.actual_crc()
@@ -124,7 +119,7 @@ impl RecordBatch {
         crc32c::crc32c(&self.0[ATTRIBUTES_AT..])
     }
 
-    /// The bytes that the length names, if they can be a batch of this format.
+    /// Slices the first batch out of `bytes`, checking only its length and magic.
     fn framed(bytes: &Bytes) -> Result<RecordBatch, CorruptBatch> {
         let have = bytes.len();
         if have < LOG_OVERHEAD {
@@ -138,7 +133,7 @@ impl RecordBatch {
             return Err(CorruptBatch::Length(length));
         }
         let need = LOG_OVERHEAD + length as usize;
-        // Old formats have their magic at the same place, and shorter lengths.
+        // Older formats have the magic byte at the same position, and may be shorter.
         if let Some(magic) = bytes.get(MAGIC_AT)
             && *magic != 2
         {
@@ -153,16 +148,16 @@ impl RecordBatch {
         Ok(RecordBatch(bytes.slice(..need)))
     }
 
-    /// Cleaning may leave fewer records than offsets, even none; more are impossible. What other methods add up
-    /// stays in range.
+    /// Checks the offsets and the record count, so that arithmetic in other methods cannot overflow. Compaction may
+    /// leave fewer records than offsets, or even none, but never more.
     fn check_counts(&self) -> Result<(), CorruptBatch> {
         let (base, delta, count) = (self.base_offset().0, self.last_offset_delta(), self.count());
         let in_range = base >= 0 && base.checked_add(i64::from(delta) + 1).is_some();
         if !in_range || delta < 0 || count < 0 || i64::from(count) > i64::from(delta) + 1 {
             return Err(CorruptBatch::Offsets);
         }
-        let room = self.0.len() - HEADER_SIZE;
-        if self.compression() == 0 && count as usize > room / SMALLEST_RECORD {
+        let records_size = self.0.len() - HEADER_SIZE;
+        if self.compression() == 0 && count as usize > records_size / SMALLEST_RECORD {
             return Err(CorruptBatch::Records);
         }
         Ok(())
@@ -173,7 +168,7 @@ impl RecordBatch {
         RecordBatch(Bytes::copy_from_slice(&self.0))
     }
 
-    /// The same records stamped by the leader: base offset and leader epoch. One copy, no new CRC.
+    /// A copy with the base offset and leader epoch that the leader assigns. The CRC stays valid.
     ///
     /// # Panics
     /// When the offsets would be negative or too large.
@@ -190,10 +185,10 @@ impl RecordBatch {
         stamped
     }
 
-    /// The same records under a header that says who set their time, and the largest timestamp. With the time of the append
-    /// (`message.timestamp.type`) that one is every record's.
-    pub fn with_timestamps(mut self, set_by: TimestampType, largest: Timestamp) -> RecordBatch {
-        let attributes = match set_by {
+    /// Sets the timestamp type (`message.timestamp.type`) and the max timestamp in the header. With `LogAppendTime`,
+    /// the max timestamp applies to every record.
+    pub fn with_timestamps(mut self, timestamp_type: TimestampType, largest: Timestamp) -> RecordBatch {
+        let attributes = match timestamp_type {
             TimestampType::CreateTime => self.attributes() & !LOG_APPEND_TIME,
             TimestampType::LogAppendTime => self.attributes() | LOG_APPEND_TIME,
         };
@@ -204,19 +199,18 @@ impl RecordBatch {
         self
     }
 
-    /// The same records under a producer's id, epoch and first sequence number.
+    /// Returns the batch with the given producer id, epoch and base sequence.
     pub fn with_producer(mut self, id: ProducerId, epoch: ProducerEpoch, base_sequence: Sequence) -> RecordBatch {
         self.set_producer(id, epoch, base_sequence);
         self
     }
 
-    /// Puts the records under a producer's id, epoch and first sequence number, with a new CRC. Copies them only if
-    /// somebody else has a handle on them.
+    /// Sets the producer id, epoch and base sequence, and updates the CRC. Copies the bytes only if they are shared.
     pub fn set_producer(&mut self, id: ProducerId, epoch: ProducerEpoch, base_sequence: Sequence) {
         self.change(|bytes| write_producer(bytes, id, epoch, base_sequence));
     }
 
-    /// Changes what the CRC covers.
+    /// Applies `change` to the bytes, then recomputes the CRC.
     fn change(&mut self, change: impl FnOnce(&mut [u8])) {
         let bytes = core::mem::take(&mut self.0);
         let mut bytes = bytes
@@ -227,49 +221,47 @@ impl RecordBatch {
         self.0 = bytes.freeze();
     }
 
-    /// The bytes, as they go to the wire and to the segment file.
+    /// The encoded batch, as sent on the wire and stored in segment files.
     #[inline]
     pub fn bytes(&self) -> &Bytes {
         &self.0
     }
 
-    /// How many bytes.
+    /// The size in bytes.
     #[inline]
     pub fn size(&self) -> u64 {
         self.0.len() as u64
     }
 
-    /// The offset of its first record.
     #[inline]
     pub fn base_offset(&self) -> Offset {
         Offset(i64::from_be_bytes(self.field(0)))
     }
 
-    /// The offset of its last record.
     #[inline]
     pub fn last_offset(&self) -> Offset {
         self.base_offset().plus(i64::from(self.last_offset_delta()))
     }
 
-    /// The offset of its last record less that of its first.
+    /// The last offset minus the base offset.
     #[inline]
     pub fn last_offset_delta(&self) -> i32 {
         i32::from_be_bytes(self.field(23))
     }
 
-    /// The offset after its last record.
+    /// The offset after the last record.
     #[inline]
     pub fn next_offset(&self) -> Offset {
         self.last_offset().next()
     }
 
-    /// The epoch of the leader that appended it.
+    /// The epoch of the leader that appended the batch.
     #[inline]
     pub fn leader_epoch(&self) -> LeaderEpoch {
         LeaderEpoch(i32::from_be_bytes(self.field(12)))
     }
 
-    /// The CRC-32C of everything behind the CRC field: names the content.
+    /// The CRC-32C stored in the header. It covers everything after the CRC field, so it identifies the content.
     #[inline]
     pub fn crc(&self) -> u32 {
         u32::from_be_bytes(self.field(CRC_AT))
@@ -281,19 +273,17 @@ impl RecordBatch {
         self.attributes() & CONTROL != 0
     }
 
-    /// True for batches of a transaction.
     #[inline]
     pub fn is_transactional(&self) -> bool {
         self.attributes() & TRANSACTIONAL != 0
     }
 
-    /// The attribute bits.
     #[inline]
     pub fn attributes(&self) -> i16 {
         i16::from_be_bytes(self.field(ATTRIBUTES_AT))
     }
 
-    /// Who stamped its records.
+    /// Whether the producer or the broker set the records' timestamps.
     #[inline]
     pub fn timestamp_type(&self) -> TimestampType {
         match self.attributes() & LOG_APPEND_TIME {
@@ -302,25 +292,24 @@ impl RecordBatch {
         }
     }
 
-    /// The codec of its records, 0 for none.
+    /// The compression codec's id, or 0 for none.
     #[inline]
     pub fn compression(&self) -> i16 {
         self.attributes() & COMPRESSION
     }
 
-    /// The timestamp from which those of its records are counted.
+    /// The timestamp that the records' timestamp deltas are relative to.
     #[inline]
     pub fn base_timestamp(&self) -> Timestamp {
         Timestamp(i64::from_be_bytes(self.field(27)))
     }
 
-    /// The largest timestamp of its records.
     #[inline]
     pub fn max_timestamp(&self) -> Timestamp {
         Timestamp(i64::from_be_bytes(self.field(35)))
     }
 
-    /// The idempotent producer, or `NONE`.
+    /// The id of the idempotent producer, or `NONE`.
     #[inline]
     pub fn producer_id(&self) -> ProducerId {
         ProducerId(i64::from_be_bytes(self.field(43)))
@@ -332,13 +321,13 @@ impl RecordBatch {
         ProducerEpoch(i16::from_be_bytes(self.field(51)))
     }
 
-    /// The sequence number of its first record, or `NONE`.
+    /// The sequence number of the first record, or `NONE`.
     #[inline]
     pub fn base_sequence(&self) -> Sequence {
         Sequence(i32::from_be_bytes(self.field(53)))
     }
 
-    /// The sequence number of its last record, or `NONE`.
+    /// The sequence number of the last record, or `NONE`.
     pub fn last_sequence(&self) -> Sequence {
         match self.base_sequence() {
             Sequence::NONE => Sequence::NONE,
@@ -346,13 +335,14 @@ impl RecordBatch {
         }
     }
 
-    /// How many records it has.
+    /// The number of records.
     #[inline]
     pub fn count(&self) -> i32 {
         i32::from_be_bytes(self.field(57))
     }
 
-    /// Its records in order. Stops with an error at the first malformed one, or at once if they are compressed.
+    /// Iterates over the records. Ends with an error at the first malformed record, or immediately if the batch is
+    /// compressed.
     pub fn records(&self) -> impl Iterator<Item = Result<Record, CorruptBatch>> + '_ {
         self.views().map(|view| {
             let view = view?;
@@ -366,7 +356,7 @@ impl RecordBatch {
         })
     }
 
-    /// The same as [`RecordBatch::records`], without handles on the batch.
+    /// Like [`RecordBatch::records`], but borrows keys and values instead of creating `Bytes` handles.
     #[inline]
     pub fn views(&self) -> impl Iterator<Item = Result<RecordView<'_>, CorruptBatch>> {
         Records::new(self)
@@ -397,7 +387,7 @@ fn field<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
 }
 
 impl Hash for RecordBatch {
-    /// Base offset, leader epoch, CRC and size stand for the content.
+    /// Hashes only the base offset, leader epoch, CRC and size, which identify the content.
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.base_offset().hash(state);
         self.leader_epoch().hash(state);
@@ -423,7 +413,7 @@ impl fmt::Debug for RecordBatch {
 mod tests {
     use super::*;
 
-    /// The bytes of Kafka 4.1.1's own builder; more are in the record format suite.
+    /// The expected bytes come from Kafka 4.1.1's own builder. The record format suite has more cases.
     #[test]
     fn bytes_of_kafka() {
         let mut builder = BatchBuilder::new();
@@ -441,7 +431,7 @@ mod tests {
         let record = batch.records().next().expect("one record").expect("well formed");
         assert_eq!(record.offset, Offset(42));
         assert_eq!(record.value.as_deref(), Some(b"value".as_slice()));
-        // Shared with the batch, not copied.
+        // The value shares the batch's buffer instead of being copied.
         assert!(
             batch
                 .bytes()

@@ -8,42 +8,34 @@ use super::{CorruptBatch, HEADER_SIZE, LOG_APPEND_TIME, RecordBatch};
 use crate::protocol::varint::Reader;
 use crate::types::{Offset, Timestamp};
 
-/// One record, its key, value and header values shared with the batch.
+/// A record whose key, value and headers share the batch's buffer.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Record {
-    /// Its offset in the partition.
     pub offset: Offset,
-    /// Its timestamp.
     pub timestamp: Timestamp,
-    /// Its key, if it has one.
     pub key: Option<Bytes>,
-    /// Its value; `None` is a tombstone.
+    /// `None` for a tombstone.
     pub value: Option<Bytes>,
-    /// Its headers in order.
     pub headers: Vec<Header>,
 }
 
-/// One record where it lies in its batch, for who only looks.
+/// A record whose key and value are borrowed from its batch.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RecordView<'a> {
-    /// Its offset in the partition.
     pub offset: Offset,
-    /// Its timestamp.
     pub timestamp: Timestamp,
-    /// Its key, if it has one.
     pub key: Option<&'a [u8]>,
-    /// Its value; `None` is a tombstone.
+    /// `None` for a tombstone.
     pub value: Option<&'a [u8]>,
-    /// Its headers in order.
     pub headers: Vec<Header>,
 }
 
 /// A header of a record.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub struct Header {
-    /// Its key, UTF-8.
+    /// The header's key, in UTF-8.
     pub key: Bytes,
-    /// Its value.
+    /// The header's value, which may be null.
     pub value: Option<Bytes>,
 }
 
@@ -59,7 +51,7 @@ impl RecordBatch {
     }
 }
 
-/// Walks through the records of a batch. What its header says of all of them is read once.
+/// An iterator over the records of a batch. The header fields that apply to all records are read once.
 pub(super) struct Records<'a> {
     batch: &'a RecordBatch,
     reader: Reader<'a>,
@@ -69,7 +61,7 @@ pub(super) struct Records<'a> {
     base_timestamp: Timestamp,
     /// The timestamp of every record, if the leader set it.
     append_time: Option<Timestamp>,
-    /// How many records are still to come, as the header says.
+    /// The number of records left, according to the header.
     left: i32,
     /// The smallest offset delta that the next record may have.
     next_delta: i64,
@@ -150,9 +142,9 @@ impl<'a> Records<'a> {
     }
 }
 
-/// So many headers, with which a record ends.
+/// Parses the `count` headers at the end of a record. `None` if they are malformed or bytes are left over.
 fn headers(batch: &RecordBatch, mut reader: Reader<'_>, count: usize) -> Option<Vec<Header>> {
-    // Each takes two bytes or more: a count that cannot be true must not reserve memory.
+    // A header takes at least two bytes. Reject an impossible count before allocating for it.
     if count > reader.left() / 2 {
         return None;
     }
@@ -166,7 +158,7 @@ fn headers(batch: &RecordBatch, mut reader: Reader<'_>, count: usize) -> Option<
     (reader.left() == 0).then_some(headers)
 }
 
-/// A length and as many bytes; length -1 means that there is no field.
+/// Reads a length-prefixed field. Returns `Some(None)` for a null field (length -1), and `None` for malformed input.
 #[inline(always)]
 fn field<'a>(reader: &mut Reader<'a>) -> Option<Option<&'a [u8]>> {
     let length = reader.varint()?;

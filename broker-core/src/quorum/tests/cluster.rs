@@ -1,4 +1,5 @@
-//! Voters and observers over a network that may lose, delay, duplicate and cut, driven event by event.
+//! A test cluster of voters and observers, driven event by event, on a network that can lose, delay and duplicate
+//! messages, or be partitioned.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -13,7 +14,7 @@ use crate::disk::{FileName, OpId};
 use crate::log::{Log, LogConfig};
 use crate::machine::{ConnectionId, Context, Instant, Now, Outbox, Output, Peers, ReplyTo, RequestId};
 use crate::protocol::{Request, Response, VoteRequest};
-use crate::quorum::{NotLeader, Quorum, QuorumFact};
+use crate::quorum::{NotLeader, Quorum, QuorumEvent};
 use crate::random::Random;
 use crate::sorted::{SortedMap, SortedSet};
 use crate::trace::{self, Event, QuorumRole};
@@ -27,45 +28,45 @@ pub(super) struct Cluster {
     nodes: SortedMap<NodeId, Node>,
     voters: Vec<NodeId>,
     log_config: LogConfig,
-    /// `controller.quorum.append.linger.ms` of the nodes that start from now on.
+    /// The `controller.quorum.append.linger.ms` of nodes started from now on.
     pub linger_ms: u64,
-    /// Their version of Kafka.
+    /// The Kafka version of nodes started from now on.
     pub version: KafkaVersion,
     queue: BTreeMap<(Instant, u64), Queued>,
     sequence: u64,
     rng: Random,
-    votes_asked: SortedMap<ReplyTo, VoteRequest>,
-    /// Answers to nodes that are none of the cluster's.
-    pub answers: Vec<Response>,
+    vote_requests: SortedMap<ReplyTo, VoteRequest>,
+    /// Responses sent to nodes outside the cluster.
+    pub responses: Vec<Response>,
     next_value: u64,
 }
 
-/// The dials of the network and the disks.
+/// The latencies and faults of the network and the disks.
 pub(super) struct Network {
-    /// Microseconds a message takes.
+    /// The range of message delays, in microseconds.
     pub delay_us: (u64, u64),
     pub loss: f64,
     pub duplication: f64,
-    /// How many of the messages come late, by up to twenty seconds: elections later.
+    /// The fraction of messages that are delayed by up to 20 seconds, long enough for several elections.
     pub late: f64,
-    /// Nothing passes from the first to the second.
+    /// Blocked links, as (from, to).
     pub cut: SortedSet<(NodeId, NodeId)>,
-    /// Microseconds a disk operation takes.
+    /// The range of disk latencies, in microseconds.
     pub disk_us: (u64, u64),
-    /// Nodes whose disks do not answer.
+    /// Nodes whose disk operations never complete.
     pub stuck_disks: SortedSet<NodeId>,
 }
 
-/// A node that is none of the cluster's.
-const STRANGER: NodeId = NodeId(99);
+/// A node outside the cluster.
+const OUTSIDER: NodeId = NodeId(99);
 
 pub(super) struct Node {
     disk: Disk,
     directory: DirectoryId,
-    /// Counts the runs of the process.
+    /// Incremented each time the process starts.
     run: u64,
     running: Option<Running>,
-    /// What facts reported in this run, without `Committed`.
+    /// The leadership changes reported in this run: the epoch when gained, `None` when lost.
     pub leaderships: Vec<Option<LeaderEpoch>>,
     pub roles: Vec<(QuorumRole, LeaderEpoch, Option<NodeId>)>,
     pub events: Vec<Event>,
@@ -88,7 +89,7 @@ enum Queued {
 impl Cluster {
     /// A cluster whose nodes all start at once, with messages that take about 1 ms and disks that take 2 ms.
     pub fn new(voters: u32, observers: u32, seed: u64) -> Cluster {
-        // Small segments and hardly a tail, so that reads go to the disk.
+        // Use small segments and a tiny tail cache, so that reads go to the disk.
         Cluster::with_log(
             voters,
             observers,
@@ -123,8 +124,8 @@ impl Cluster {
             queue: BTreeMap::new(),
             sequence: 0,
             rng: Random::new(seed, "network"),
-            votes_asked: SortedMap::new(),
-            answers: Vec::new(),
+            vote_requests: SortedMap::new(),
+            responses: Vec::new(),
             next_value: 0,
         };
         for id in (1..=voters + observers).map(NodeId) {
@@ -175,22 +176,30 @@ impl Cluster {
             controller_quorum_append_linger_ms: self.linger_ms,
             ..BrokerConfig::of(self.version)
         };
-        let own = ReplicaKey {
+        let local = ReplicaKey {
             id,
             directory: node.directory,
         };
-        let quorum = Quorum::new(&mut ctx, own, self.voters.clone(), &config, Quirks::NONE, &stored, log)
-            .expect("an intact file");
+        let quorum = Quorum::new(
+            &mut ctx,
+            local,
+            self.voters.clone(),
+            &config,
+            Quirks::NONE,
+            &stored,
+            log,
+        )
+        .expect("an intact file");
         node.running = Some(Running {
             quorum,
             out,
             peers: Peers::default(),
             rng,
         });
-        self.carry_out(id);
+        self.run_outputs(id);
     }
 
-    /// The process ends, and its disk is replaced.
+    /// Kills the process and replaces its disk with an empty one.
     pub fn wipe(&mut self, id: NodeId) {
         self.kill(id);
         let node = self.nodes.get_mut(&id).expect("a node");
@@ -198,21 +207,21 @@ impl Cluster {
         node.directory.0 += 1;
     }
 
-    /// The process ends; its page cache stays.
+    /// Kills the process. Its page cache survives.
     pub fn kill(&mut self, id: NodeId) {
         let node = self.nodes.get_mut(&id).expect("a node");
         node.running = None;
         node.disk.kill(&mut self.rng);
     }
 
-    /// The process ends, and what was not synced may be lost.
+    /// Kills the process. Unsynced data may be lost.
     pub fn lose_power(&mut self, id: NodeId) {
         let node = self.nodes.get_mut(&id).expect("a node");
         node.running = None;
         node.disk.lose_power(&mut self.rng);
     }
 
-    /// Nothing passes between `id` and the others.
+    /// Blocks all links to and from `id`.
     pub fn isolate(&mut self, id: NodeId) {
         for other in self.ids() {
             self.network.cut.insert((id, other));
@@ -235,23 +244,23 @@ impl Cluster {
         result
     }
 
-    /// Asks `id` as a node outside the cluster, and waits for the answer.
-    pub fn ask(&mut self, id: NodeId, body: impl Into<Request>) -> Response {
+    /// Sends a request to `id` from outside the cluster, and waits for the response.
+    pub fn call(&mut self, id: NodeId, body: impl Into<Request>) -> Response {
         self.post(id, body);
-        self.run_until(1, |cluster| !cluster.answers.is_empty());
-        self.answers.remove(0)
+        self.run_until(1, |cluster| !cluster.responses.is_empty());
+        self.responses.remove(0)
     }
 
-    /// Asks like `ask`, but leaves the answer to `answers`.
+    /// Like `call`, but does not wait. The response ends up in `responses`.
     pub fn post(&mut self, id: NodeId, body: impl Into<Request>) {
         let reply_to = ReplyTo {
-            node: STRANGER,
+            node: OUTSIDER,
             connection: ConnectionId::Inbound(0),
             id: RequestId(0),
         };
         let body = body.into();
         if let Request::Vote(vote) = &body {
-            self.votes_asked.insert(reply_to, vote.clone());
+            self.vote_requests.insert(reply_to, vote.clone());
         }
         self.with(id, |quorum, ctx| quorum.on_request(ctx, reply_to, body));
     }
@@ -268,7 +277,7 @@ impl Cluster {
             .map(|(id, _)| id)
     }
 
-    /// All running nodes know one leader, and all that it has is committed, reported, and known to be so.
+    /// Whether all running nodes know the same leader, and have committed and delivered its whole log.
     pub fn is_settled(&self) -> bool {
         let Some(leader) = self.leader() else {
             return false;
@@ -363,12 +372,12 @@ impl Cluster {
         match queued {
             Queued::Request(to, reply_to, body) if self.is_running(to) => {
                 if let Request::Vote(vote) = &body {
-                    self.votes_asked.insert(reply_to, vote.clone());
+                    self.vote_requests.insert(reply_to, vote.clone());
                 }
                 self.with(to, |quorum, ctx| quorum.on_request(ctx, reply_to, body));
             }
             Queued::Request(to, reply_to, _) => {
-                // Nobody listens there.
+                // The destination is down, so the sender sees a disconnect.
                 self.push(
                     Duration::from_millis(1),
                     Queued::Disconnected(reply_to.node, run_of(reply_to), to),
@@ -398,11 +407,11 @@ impl Cluster {
         let running = node.running.as_mut().expect("the node runs");
         let mut ctx = Context::new(Now::at(self.now), &mut running.rng, &mut running.out);
         call(&mut running.quorum, &mut ctx);
-        self.carry_out(id);
+        self.run_outputs(id);
     }
 
-    /// Carries out what the node asks for, in order, and holds it to the rules.
-    fn carry_out(&mut self, id: NodeId) {
+    /// Executes the node's outputs in order, and checks them against the invariants.
+    fn run_outputs(&mut self, id: NodeId) {
         while let Some(output) = self.running(id).out.poll() {
             let peers = &mut self.running(id).peers;
             let Some(output) = peers.follow(output) else {
@@ -445,13 +454,13 @@ impl Cluster {
                 Output::Open { .. } | Output::Close { .. } => {}
             }
         }
-        while let Some(fact) = self.running(id).quorum.next_fact() {
+        while let Some(event) = self.running(id).quorum.next_event() {
             let node = self.nodes.get_mut(&id).expect("a node");
-            match fact {
-                QuorumFact::BecameLeader { epoch } => node.leaderships.push(Some(epoch)),
-                QuorumFact::Unreadable { offset } => panic!("{id} cannot read {offset}"),
-                QuorumFact::LostLeadership => node.leaderships.push(None),
-                QuorumFact::Committed { entries, end } => self.rules.on_committed(id, &entries, end),
+            match event {
+                QuorumEvent::BecameLeader { epoch } => node.leaderships.push(Some(epoch)),
+                QuorumEvent::Unreadable { offset } => panic!("{id} cannot read {offset}"),
+                QuorumEvent::LostLeadership => node.leaderships.push(None),
+                QuorumEvent::Committed { entries, end } => self.rules.on_committed(id, &entries, end),
             }
         }
     }
@@ -482,12 +491,12 @@ impl Cluster {
         if let Response::Vote(vote) = &body
             && vote.granted
         {
-            let request = &self.votes_asked[&to];
+            let request = &self.vote_requests[&to];
             let stored = self.nodes[&from].disk.durable(FileName::QuorumState);
             self.rules.on_vote_granted(from, request, &stored);
         }
-        if to.node == STRANGER {
-            self.answers.push(body);
+        if to.node == OUTSIDER {
+            self.responses.push(body);
             return;
         }
         self.transmit(from, to.node, || Queued::Response(to, from, body.clone()));
@@ -522,7 +531,7 @@ impl Cluster {
     }
 }
 
-/// The run of the node that asked.
+/// The `run` number of the node that sent the request.
 fn run_of(reply_to: ReplyTo) -> u64 {
     match reply_to.connection {
         ConnectionId::Inbound(run) => run,

@@ -1,4 +1,4 @@
-//! The disk of one node: a page cache over what is durable, as `crate::disk` promises and no better.
+//! One node's disk: a page cache over durable storage, with no more guarantees than `crate::disk` gives.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -15,7 +15,7 @@ use crate::types::{LeaderEpoch, Offset};
 #[derive(Default)]
 pub(super) struct Disk {
     files: SortedMap<FileName, File>,
-    /// Operations of earlier runs of the node are forgotten when it stops, those without effect so far undone.
+    /// Operations in progress, by number. When the node stops, they are dropped without completing.
     pending: SortedMap<u64, (FileName, Effect)>,
     next: u64,
 }
@@ -24,7 +24,7 @@ pub(super) struct Disk {
 struct File {
     cached: Vec<u8>,
     durable: Vec<u8>,
-    /// Operations on one file end in order.
+    /// Operations on one file complete in order.
     busy_until: Instant,
 }
 
@@ -34,7 +34,7 @@ enum Effect {
     Read(Bytes),
 }
 
-/// One batch of a log, as far as agreement is concerned.
+/// The parts of a batch that matter when comparing logs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Entry {
     pub base: Offset,
@@ -55,7 +55,7 @@ impl Entry {
 }
 
 impl Disk {
-    /// Takes an operation; returns when it is answered, and under which number, if it is.
+    /// Starts an operation. Returns its completion time and number, or `None` if it has no reply.
     pub fn submit(&mut self, now: Instant, latency: Duration, what: DiskOp) -> Option<(Instant, u64)> {
         let (file, effect) = match what {
             DiskOp::Write { file, at, bytes } => {
@@ -92,7 +92,7 @@ impl Disk {
         Some((at, self.next))
     }
 
-    /// An operation ends. `None` if the node stopped meanwhile.
+    /// Completes an operation. `None` if the node stopped in the meantime.
     pub fn complete(&mut self, number: u64) -> Option<(FileName, DiskReply)> {
         let (file, effect) = self.pending.remove(&number)?;
         let state = self.files.entry(file).or_default();
@@ -111,7 +111,7 @@ impl Disk {
         Some((file, reply))
     }
 
-    /// The process is gone: the page cache stays, and a replacement on its way happens or not.
+    /// Simulates a process kill: the page cache survives, and each pending file replacement may or may not take effect.
     pub fn kill(&mut self, rng: &mut Random) {
         for (_, (file, effect)) in core::mem::take(&mut self.pending) {
             if let Effect::Replace(bytes) = effect
@@ -127,7 +127,7 @@ impl Disk {
         }
     }
 
-    /// The power is gone: of what was not synced, any subset of sectors stays.
+    /// Simulates a power loss: a random subset of the unsynced sectors survives.
     pub fn lose_power(&mut self, rng: &mut Random) {
         self.kill(rng);
         for state in self.files.values_mut() {
@@ -148,7 +148,7 @@ impl Disk {
         }
     }
 
-    /// What is in a file now.
+    /// The file's current content, including unsynced writes.
     pub fn content(&self, file: FileName) -> Bytes {
         let state = self.files.get(&file);
         state
@@ -156,7 +156,7 @@ impl Disk {
             .unwrap_or_default()
     }
 
-    /// What of a file is durable.
+    /// The file's durable content.
     pub fn durable(&self, file: FileName) -> Bytes {
         let state = self.files.get(&file);
         state
@@ -173,7 +173,7 @@ impl Disk {
         segments.collect()
     }
 
-    /// The batches that would be there after a power loss that keeps nothing more than it must.
+    /// The batches that are guaranteed to survive a power loss.
     pub fn durable_entries(&self) -> Vec<Entry> {
         let mut entries: Vec<Entry> = Vec::new();
         for file in self.files.keys() {

@@ -1,9 +1,10 @@
-//! Quorums without a world: a network and disks with faults, rules that hold after every step, stories and sweeps.
+//! Tests of the quorum without the simulator: a faulty network and disks, invariants checked after every step, scripted
+//! scenarios, and random sweeps.
 
-mod answers;
 mod cluster;
 mod disk;
+mod responses;
 mod rules;
-mod stories;
+mod scenarios;
 mod sweep;
 mod timers;

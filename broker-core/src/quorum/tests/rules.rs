@@ -1,7 +1,14 @@
-//! What must hold after every step, under any faults. Assertion messages start with the id of their rule:
-//! Q1 one leader and one vote an epoch, Q2 leaders only append, Q3 log matching, Q4 leader completeness, Q6 durable
-//! epochs never fall, Q7 high watermarks rise, by an entry of the leader's own epoch, Q8 majorities really hold what
-//! is committed, Q9 nothing committed is cut, Q11 votes only for logs at least as long, and: acknowledged is durable.
+//! Invariants that must hold after every step, under any faults. Assertion messages start with the invariant's id:
+//! - Q1: each epoch has at most one leader, and one vote per voter.
+//! - Q2: leaders only append.
+//! - Q3: log matching.
+//! - Q4: leader completeness.
+//! - Q6: durable epochs never decrease.
+//! - Q7: high watermarks only rise, and only over an entry of the leader's own epoch.
+//! - Q8: a majority really has every committed entry.
+//! - Q9: committed entries are never truncated.
+//! - Q11: votes go only to candidates whose log is at least as long.
+//! - Without an id: acknowledged entries are durable.
 
 use alloc::vec::Vec;
 
@@ -9,8 +16,8 @@ use bytes::Bytes;
 
 use super::disk::Entry;
 use crate::protocol::VoteRequest;
+use crate::quorum::election_state::ElectionState;
 use crate::quorum::majority::majority;
-use crate::quorum::stored::ElectionState;
 use crate::sorted::SortedMap;
 use crate::trace::{self, Event, QuorumRole};
 use crate::types::{LeaderEpoch, NodeId, Offset};
@@ -21,9 +28,9 @@ pub(super) struct Rules {
     leaders: SortedMap<LeaderEpoch, NodeId>,
     votes: SortedMap<(NodeId, LeaderEpoch), NodeId>,
     durable_epochs: SortedMap<NodeId, LeaderEpoch>,
-    /// Every entry that any log ever had, with the one before it: epoch and offset name it.
+    /// Every entry that any log ever had, keyed by epoch and offset, with the epoch of the entry before it.
     entries: SortedMap<(LeaderEpoch, Offset), (Entry, Option<LeaderEpoch>)>,
-    /// By base offset; without gaps.
+    /// The committed entries, in offset order and without gaps.
     committed: Vec<Entry>,
     values: SortedMap<Offset, Bytes>,
     nodes: SortedMap<NodeId, Observed>,
@@ -46,7 +53,7 @@ impl Rules {
         }
     }
 
-    /// The end of what is committed.
+    /// The offset after the last committed entry.
     pub fn committed_end(&self) -> Offset {
         end_of(&self.committed)
     }
@@ -56,12 +63,12 @@ impl Rules {
         self.values.values().cloned().collect()
     }
 
-    /// A node starts: what it had in memory is gone.
+    /// Forgets the in-memory state of a node that starts.
     pub fn on_start(&mut self, node: NodeId) {
         self.nodes.insert(node, Observed::default());
     }
 
-    /// `durable` gives what a node's disk holds for certain at this moment.
+    /// `durable` returns the entries that are durable on a node's disk right now.
     pub fn on_event(&mut self, node: NodeId, event: &Event, durable: impl Fn(NodeId) -> Vec<Entry>) {
         let observed = self.nodes.entry(node).or_default();
         match event {
@@ -162,7 +169,8 @@ impl Rules {
         observed.log.push(entry);
     }
 
-    /// A granted vote leaves `voter`: the disk knows it, and the candidate's log is not the shorter one.
+    /// Checks that a granted vote is on the voter's disk, and that the candidate's log is at least as long as the
+    /// voter's.
     pub fn on_vote_granted(&mut self, voter: NodeId, request: &VoteRequest, stored: &Bytes) {
         let stored = ElectionState::decode(stored).expect("an intact file");
         if !request.pre_vote {
@@ -170,16 +178,16 @@ impl Rules {
                 || (stored.epoch == request.epoch && stored.voted_for == Some(request.candidate));
             assert!(is_stored, "Q1: {voter} gives {request:?} with {stored:?} on its disk");
         }
-        let own = self.nodes[&voter].log.last();
-        let own = (
-            own.map_or(LeaderEpoch::NONE, |last| last.epoch),
-            own.map_or(Offset::ZERO, |last| last.next),
+        let local = self.nodes[&voter].log.last();
+        let local = (
+            local.map_or(LeaderEpoch::NONE, |last| last.epoch),
+            local.map_or(Offset::ZERO, |last| last.next),
         );
         let candidate = (request.last_epoch, request.last_epoch_end_offset);
-        assert!(candidate >= own, "Q11: {voter} with {own:?} gives {request:?}");
+        assert!(candidate >= local, "Q11: {voter} with {local:?} gives {request:?}");
     }
 
-    /// A fetch leaves `node`: it acknowledges only what its disk has.
+    /// Checks that a fetch acknowledges only what is on the sender's disk.
     pub fn on_fetch(&self, node: NodeId, fetch_offset: Offset, epoch: LeaderEpoch, disk: &[Entry], stored: &Bytes) {
         assert!(
             end_of(disk) >= fetch_offset,
@@ -194,7 +202,7 @@ impl Rules {
         );
     }
 
-    /// A node says that values are committed.
+    /// Checks the values that a node reports as committed.
     pub fn on_committed(&mut self, node: NodeId, entries: &[(Offset, Bytes)], end: Offset) {
         let observed = self.nodes.entry(node).or_default();
         assert!(

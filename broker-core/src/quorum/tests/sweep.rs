@@ -1,11 +1,11 @@
-//! Random faults for a while, then peace: safety always, progress in the end.
+//! Random faults followed by a quiet period. Safety must always hold, and the quorum must make progress in the end.
 
 use core::time::Duration;
 
 use super::cluster::Cluster;
 use crate::random::Random;
 
-/// Rolls faults for half a minute of simulated time, then heals all and wants agreement.
+/// Injects random faults for 30 s of simulated time, then heals everything and expects the nodes to agree.
 fn sweep(seed: u64) {
     let mut rng = Random::new(seed, "nemesis");
     let voters = [1, 2, 3, 3, 3, 5][rng.below(6) as usize];
@@ -31,7 +31,7 @@ fn sweep(seed: u64) {
             }
             8 | 9 => cluster.heal(),
             10 if rng.chance(0.1) => {
-                // The whole site loses its power.
+                // All nodes lose power.
                 for id in ids {
                     if cluster.is_running(id) {
                         cluster.lose_power(id);
@@ -40,7 +40,7 @@ fn sweep(seed: u64) {
                 }
             }
             _ => {
-                // Whoever believes that it leads is asked, not only the one that does.
+                // Append on every running node, so that stale leaders accept values too.
                 for id in ids {
                     if cluster.is_running(id) {
                         for _ in 0..rng.below(3) {

@@ -1,4 +1,4 @@
-//! How long a voter keeps each role when it hears nothing (KIP-595).
+//! How long a voter stays in each role when it receives no messages (KIP-595).
 
 use core::ops::Range;
 use core::time::Duration;

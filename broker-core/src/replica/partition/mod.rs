@@ -1,7 +1,7 @@
-//! One partition on one broker: its log, its high watermark and its part, leader or follower.
+//! One replica of a partition: its log, its high watermark, and its role as leader or follower.
 //!
-//! Driven by [`Replicas`](super::Replicas), which knows all partitions and parks requests. Every method says in its
-//! result what moved, so that the caller can complete what waited for it.
+//! Driven by [`Replicas`](super::Replicas), which owns all partitions and parks requests. Methods return what they
+//! changed, so that the caller can complete the requests that were waiting for it.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -22,9 +22,10 @@ use crate::types::{
     TimestampType, TopicPartition,
 };
 
-/// One partition on one broker.
+/// The replica of a partition on this broker.
 ///
-/// Invariant: `log start <= high_watermark <= log end`. A follower's may fall, when its log is cut.
+/// Invariant: `log start <= high_watermark <= log end`. A follower's high watermark may decrease when its log is
+/// truncated.
 pub struct Partition {
     partition: TopicPartition,
     log: Log,
@@ -33,45 +34,46 @@ pub struct Partition {
     state: PartitionState,
     leader: Option<Leader>,
     high_watermark: Offset,
-    /// The last stable offset that this leader has stated, if that was below its high watermark.
-    stated_stable: Option<Offset>,
-    /// As a follower: whether it had all that was committed when its leader last sent records. A throttle goes by this.
+    /// The last stable offset that this leader last traced, if it was below the high watermark.
+    traced_stable: Option<Offset>,
+    /// On a follower: whether it had all committed records when its leader last sent records. Replication throttles
+    /// skip caught-up followers.
     pub(super) is_caught_up: Option<bool>,
 }
 
-/// What an operation moved.
+/// What an operation changed, which tells the caller which delayed requests to check.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub(super) struct Moved {
     /// There is more for followers to fetch.
     pub log_end: bool,
     /// There is more for consumers to fetch, and produce requests may be complete.
     pub high_watermark: bool,
-    /// More is ackable: `acks=1` produce requests may be complete.
+    /// The log's ackable end has advanced, so `acks=1` produce requests may be complete.
     pub ackable: bool,
-    /// The leader wants another ISR and has recorded the proposal.
+    /// The leader has recorded a new ISR proposal.
     pub isr_proposed: bool,
-    /// A follower's log begins elsewhere than before.
+    /// A follower's log start offset has changed.
     pub start: bool,
 }
 
-/// Which change a new controller state brought.
+/// The effect of a new partition state from the controller.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Transition {
-    /// Nothing new.
+    /// Nothing changed.
     None,
-    /// It leads a new epoch.
+    /// This broker leads a new epoch.
     BecameLeader,
-    /// It goes on leading in the next epoch, because a replica was removed.
+    /// This broker stays leader in the next epoch, which started because a replica was removed.
     EpochBumped,
-    /// It follows, or waits for a leader, in a new epoch.
+    /// This broker follows, or waits for a leader, in a new epoch.
     BecameFollower,
-    /// It goes on leading with another ISR.
+    /// This broker stays leader, with a different ISR.
     IsrChanged,
 }
 
 impl Partition {
-    /// A replica that takes no part until [`Partition::apply`]. The checkpointed high watermark is a hint; it is
-    /// clamped into the log.
+    /// A replica without a role until [`Partition::apply`]. The checkpointed high watermark is only a hint, and is
+    /// clamped to the log's range.
     pub fn new(
         partition: TopicPartition,
         config: TopicConfig,
@@ -95,18 +97,18 @@ impl Partition {
             },
             leader: None,
             high_watermark,
-            stated_stable: None,
+            traced_stable: None,
             is_caught_up: None,
         }
     }
 
-    /// Everything below is committed, as far as this replica knows.
+    /// All records below this offset are committed, as far as this replica knows.
     #[inline]
     pub fn high_watermark(&self) -> Offset {
         self.high_watermark
     }
 
-    /// Every transaction that starts below is decided, and its marker is committed.
+    /// Every transaction that starts below this offset has ended with a committed marker.
     #[inline]
     pub fn last_stable_offset(&self) -> Offset {
         let stable = self.log.last_stable_offset(self.high_watermark);
@@ -116,7 +118,7 @@ impl Partition {
         stable
     }
 
-    /// Where a consumer's view of the log ends.
+    /// The offset up to which a consumer with this isolation level may read.
     #[inline]
     pub fn visible_end(&self, isolation: IsolationLevel) -> Offset {
         match isolation {
@@ -125,36 +127,33 @@ impl Partition {
         }
     }
 
-    /// The configs of its topic.
     pub fn config(&self) -> &TopicConfig {
         &self.config
     }
 
-    /// Its log.
     #[inline]
     pub fn log(&self) -> &Log {
         &self.log
     }
 
-    /// The leader epoch as this broker knows it.
     #[inline]
     pub fn leader_epoch(&self) -> LeaderEpoch {
         self.state.leader_epoch
     }
 
-    /// The ISR as this broker knows it to be committed.
+    /// The committed ISR, as far as this broker knows.
     #[inline]
     pub fn isr(&self) -> &[NodeId] {
         &self.state.isr
     }
 
-    /// What it knows of its followers; `None` if it follows.
+    /// The leader's state; `None` on a follower.
     #[inline]
     pub(super) fn as_leader(&self) -> Option<&Leader> {
         self.leader.as_ref()
     }
 
-    /// Where the epoch of this leader begins; `None` if it follows.
+    /// The first offset of the leader's epoch; `None` on a follower.
     pub fn epoch_start_offset(&self) -> Option<Offset> {
         self.leader.as_ref().map(Leader::epoch_start_offset)
     }
@@ -165,12 +164,11 @@ impl Partition {
         u64::from(self.config.max_message_bytes)
     }
 
-    /// How its records are compressed, unless the producer chooses that.
+    /// The topic's compression codec; `None` if the producer's codec is kept.
     pub fn compression(&self) -> Option<Compression> {
         self.config.compression_type.codec()
     }
 
-    /// Takes new configs.
     pub fn configure(&mut self, ctx: &mut Context<'_>, config: TopicConfig, log: LogConfig) {
         self.config = config;
         self.log.configure(ctx, log);
@@ -181,16 +179,17 @@ impl Partition {
         self.config.message_timestamp_type == TimestampType::LogAppendTime
     }
 
-    /// Whether its log is compacted: its records need keys for that.
+    /// Whether the topic is compacted, in which case records must have keys.
     pub fn is_compacted(&self) -> bool {
         self.config.cleanup_policy.compacts()
     }
 
     /// Whether a record that arrives at `now` may have this timestamp (`message.timestamp.before.max.ms`,
-    /// `message.timestamp.after.max.ms`), in a batch that says who set it: only a leader sets the time of the append.
-    pub fn takes_timestamp(&self, timestamp: Timestamp, set_by: TimestampType, now: Timestamp) -> bool {
+    /// `message.timestamp.after.max.ms`). `set_by` is the batch's timestamp type; only a leader may set
+    /// `LogAppendTime`.
+    pub fn accepts_timestamp(&self, timestamp: Timestamp, set_by: TimestampType, now: Timestamp) -> bool {
         let TopicConfig {
-            message_timestamp_type: wanted,
+            message_timestamp_type: configured_type,
             message_timestamp_before_max_ms: before,
             message_timestamp_after_max_ms: after,
             ..
@@ -199,18 +198,18 @@ impl Partition {
             now.0.saturating_sub_unsigned(before),
             now.0.saturating_add_unsigned(after),
         );
-        match wanted == TimestampType::LogAppendTime || timestamp == Timestamp::NONE {
+        match configured_type == TimestampType::LogAppendTime || timestamp == Timestamp::NONE {
             true => set_by == TimestampType::CreateTime,
             false => (since..=until).contains(&timestamp.0),
         }
     }
 
-    /// The defects that are planted in it.
+    /// The quirks (deliberate defects) that are enabled.
     pub fn quirks(&self) -> Quirks {
         self.quirks
     }
 
-    /// Whether this replica leads and its disk works.
+    /// Whether this replica is the leader and its log is online.
     #[inline]
     pub fn leads(&self) -> bool {
         self.leader.is_some() && !self.log.is_offline()
@@ -225,13 +224,13 @@ impl Partition {
         }
     }
 
-    /// The ISR that `acks=all` and the high watermark ask for; never more than there are replicas.
+    /// `min.insync.replicas`, capped at the number of replicas. Applies to `acks=all` and to the high watermark.
     #[inline]
     pub fn min_insync_replicas(&self) -> usize {
         (self.config.min_insync_replicas as usize).min(self.state.replicas.len())
     }
 
-    /// Takes over the controller's state, if it is newer than the one held (KIP-497: by partition epoch).
+    /// Applies the controller's state, if its partition epoch is newer than the current one (KIP-497).
     pub fn apply(&mut self, ctx: &mut Context<'_>, view: View<'_>, state: PartitionState) -> (Transition, Moved) {
         if state.partition_epoch <= self.state.partition_epoch {
             return (Transition::None, Moved::default());
@@ -284,7 +283,7 @@ impl Partition {
             isr: self.state.isr.clone(),
             log: Box::new(self.log.state()),
         }));
-        self.stated_stable = None;
+        self.traced_stable = None;
         self.trace_last_stable_offset(ctx);
         self.advance_high_watermark(ctx, view)
     }
@@ -327,7 +326,7 @@ impl Partition {
         Ok((outcome, moved))
     }
 
-    /// Whether a follower's fetch says how far it is: it agrees with this leader's log, and about the epoch.
+    /// Whether a follower's fetch counts as progress: its leader epoch is current, and its log matches this leader's.
     #[inline]
     pub fn accepts_follower(&self, fetch: &FetchPartition) -> bool {
         self.leads()
@@ -337,7 +336,7 @@ impl Partition {
             && fetch.fetch_offset <= self.log.log_end_offset()
     }
 
-    /// Until `at` each fetch of a follower found it at the log's end, as this one says where that was.
+    /// Records that a follower was at the log end until time `at`. `fetch` is its cached request, which has the offset.
     #[inline]
     pub fn follower_had_all(&mut self, at: Instant, replica: FetchingReplica, fetch: &FetchPartition) {
         if self.accepts_follower(fetch)
@@ -347,7 +346,7 @@ impl Partition {
         }
     }
 
-    /// Notes how far a follower is, from its fetch (Kafka `Partition.updateFollowerFetchState`).
+    /// Records a follower's progress from its fetch (Kafka's `Partition.updateFollowerFetchState`).
     pub fn follower_fetched(
         &mut self,
         ctx: &mut Context<'_>,
@@ -356,8 +355,8 @@ impl Partition {
     ) -> Result<Moved, ErrorCode> {
         let log_end = self.log.log_end_offset();
         let leader = self.leader.as_mut().ok_or(ErrorCode::NotLeaderOrFollower)?;
-        let news = leader.note_fetch(ctx.now, fetch, log_end)?;
-        if news {
+        let has_changed = leader.note_fetch(ctx.now, fetch, log_end)?;
+        if has_changed {
             ctx.out.trace(Event::FollowerFetched(trace::FollowerFetched {
                 partition: self.partition,
                 follower: fetch.follower,
@@ -368,7 +367,7 @@ impl Partition {
             }));
         }
         let start = leader.note_start(fetch);
-        let expanded = leader.wants_to_add(fetch.follower, self.high_watermark, view);
+        let expanded = leader.expanded_isr(fetch.follower, self.high_watermark, view);
         if let Some(isr) = expanded {
             leader.propose(isr);
             self.trace_isr_proposed(ctx);
@@ -386,20 +385,21 @@ impl Partition {
         let Some(leader) = self.leader.as_mut() else {
             return Moved::default();
         };
-        let dropped = leader.wants_to_drop(ctx.now, view.lag_time_max, log_end);
+        let dropped = leader.shrunk_isr(ctx.now, view.lag_time_max, log_end);
         let isr_proposed = dropped.is_some();
         if let Some(isr) = dropped {
             leader.propose(isr);
             self.trace_isr_proposed(ctx);
         }
-        // Time alone may have ended the wait for a replica that was about to join.
+        // The high watermark may advance anyway, since the wait for a replica that was about to join may have timed
+        // out.
         Moved {
             isr_proposed,
             ..self.advance_high_watermark(ctx, view)
         }
     }
 
-    /// The controller accepted a proposal, or answered with a newer state.
+    /// Applies the ISR from an AlterPartition response: the accepted proposal, or a newer state.
     pub fn isr_committed(
         &mut self,
         ctx: &mut Context<'_>,
@@ -420,7 +420,7 @@ impl Partition {
         self.advance_high_watermark(ctx, view)
     }
 
-    /// The controller refused a proposal for good: back to the committed ISR.
+    /// Reverts to the committed ISR after the controller has rejected a proposal permanently.
     pub fn isr_rejected(&mut self, ctx: &mut Context<'_>, view: View<'_>, error: ErrorCode) -> Moved {
         let Some(leader) = self.leader.as_mut() else {
             return Moved::default();
@@ -433,8 +433,8 @@ impl Partition {
         self.advance_high_watermark(ctx, view)
     }
 
-    /// Advances a leader's high watermark to what every member of the maximal ISR has (KIP-497), and not at all while
-    /// the ISR is below `min.insync.replicas` (KIP-966).
+    /// Advances a leader's high watermark to the offset that every member of the maximal ISR has reached (KIP-497). It
+    /// does not advance while the ISR is below `min.insync.replicas` (KIP-966).
     pub fn advance_high_watermark(&mut self, ctx: &mut Context<'_>, view: View<'_>) -> Moved {
         let Some(leader) = &self.leader else {
             return Moved::default();
@@ -457,14 +457,15 @@ impl Partition {
         }
     }
 
-    /// Appends what the leader sent and takes over its high watermark and its log's start. Returns false if the batches do
-    /// not continue the log. If one of them is corrupt, none is appended (Kafka `UnifiedLog.analyzeAndValidateRecords`).
+    /// Appends the fetched batches, and adopts the leader's high watermark and log start offset. Returns false if the
+    /// batches do not continue the log. If any batch is corrupt, none is appended (Kafka's
+    /// `UnifiedLog.analyzeAndValidateRecords`).
     #[inline]
-    pub fn append_fetched(&mut self, ctx: &mut Context<'_>, answer: &FetchPartitionResponse) -> bool {
-        if !answer.records.iter().all(RecordBatch::is_intact) {
+    pub fn append_fetched(&mut self, ctx: &mut Context<'_>, fetched: &FetchPartitionResponse) -> bool {
+        if !fetched.records.iter().all(RecordBatch::is_intact) {
             return false;
         }
-        for batch in &answer.records {
+        for batch in &fetched.records {
             if batch.next_offset() <= self.log.log_end_offset() {
                 continue;
             }
@@ -481,31 +482,33 @@ impl Partition {
                 self.log.checkpoint_epochs(ctx);
             }
         }
-        let reached = answer.high_watermark.min(self.log.log_end_offset());
+        let reached = fetched.high_watermark.min(self.log.log_end_offset());
         if reached > self.high_watermark {
             self.set_high_watermark(ctx, reached, ReplicaRole::Follower);
         }
         self.log
-            .raise_start(ctx, answer.log_start_offset, self.high_watermark, StartCause::Leader);
+            .raise_start(ctx, fetched.log_start_offset, self.high_watermark, StartCause::Leader);
         true
     }
 
-    /// Cuts a follower's log where the leader's answer says that the two part (KIP-595; Kafka
-    /// `AbstractFetcherThread.getOffsetTruncationState`). `Some` says what to read first.
+    /// Truncates a follower's log at the divergence that the leader reported (KIP-595; Kafka's
+    /// `AbstractFetcherThread.getOffsetTruncationState`). Returns the disk read that must happen first, if any.
     pub fn truncate_at_divergence(
         &mut self,
         ctx: &mut Context<'_>,
         diverging: EpochEndOffset,
         leader_start: Offset,
     ) -> Option<FileRead> {
-        let own_end = match self.log.end_offset_for(diverging.leader_epoch) {
-            // The leader's epoch is unknown here: cut to where the largest lower epoch ends, and ask again.
-            Some(own) => own.end_offset,
+        let local_end = match self.log.end_offset_for(diverging.leader_epoch) {
+            // If this log lacks the leader's epoch, this is the end of the largest lower epoch. The next fetch then
+            // checks again.
+            Some(local) => local.end_offset,
             None => self.log.log_start_offset(),
         };
         let start = self.log.log_start_offset();
-        match own_end.max(start).min(diverging.end_offset) {
-            // The leader cannot say whether they part in what it has deleted.
+        match local_end.max(start).min(diverging.end_offset) {
+            // The leader cannot tell whether the logs diverge in records that it has deleted, so start over at its log
+            // start offset.
             to if start < to && to <= leader_start => {
                 self.restart_at(ctx, leader_start);
                 None
@@ -514,10 +517,10 @@ impl Partition {
         }
     }
 
-    /// The leader's log ends before this one, and no epochs say where they part: cut to what the leader has committed.
-    /// `Some` says what to read first.
-    pub fn truncate_to_leader(&mut self, ctx: &mut Context<'_>, answer: &FetchPartitionResponse) -> Option<FileRead> {
-        self.truncate(ctx, answer.high_watermark, TruncationCause::OutOfRange)
+    /// Truncates to the leader's high watermark, when the leader's log is shorter than this one and no epoch shows
+    /// where they diverge. Returns the disk read that must happen first, if any.
+    pub fn truncate_to_leader(&mut self, ctx: &mut Context<'_>, fetched: &FetchPartitionResponse) -> Option<FileRead> {
+        self.truncate(ctx, fetched.high_watermark, TruncationCause::OutOfRange)
     }
 
     /// Empties the log. Its next record will have the offset `start`.
@@ -528,8 +531,8 @@ impl Partition {
     }
 
     fn truncate(&mut self, ctx: &mut Context<'_>, to: Offset, cause: TruncationCause) -> Option<FileRead> {
-        // Only deleted records would remain, and they may diverge too. As in Kafka, the follower goes on there without
-        // their epochs and producers, and does not copy what its leader has before it.
+        // Only deleted records would remain, and those may diverge too. As in Kafka, the follower restarts at that
+        // offset without their epochs and producer state, and does not copy the leader's earlier records.
         let start = self.log.log_start_offset();
         if start > Offset::ZERO && self.log.end_after_truncation(to) <= start {
             self.restart_at(ctx, to.min(start));
@@ -543,7 +546,8 @@ impl Partition {
         first
     }
 
-    /// Where the reader's log parts from this one, if it does (KIP-595): the reader's last epoch ends earlier here.
+    /// Where the reader's log diverges from this one, if it does (KIP-595). That is the case if the reader's last epoch
+    /// ends earlier in this log.
     pub fn divergence(&self, fetch: &FetchPartition) -> Option<EpochEndOffset> {
         let last_fetched = fetch.last_fetched_epoch?;
         let Some(end) = self.log.end_offset_for(last_fetched) else {
@@ -559,19 +563,19 @@ impl Partition {
             };
             return (end.end_offset < fetch.fetch_offset).then_some(end);
         }
-        let parts = end.leader_epoch < last_fetched || end.end_offset < fetch.fetch_offset;
-        // A follower may end just where this log starts, with other records than were deleted here.
+        let diverges = end.leader_epoch < last_fetched || end.end_offset < fetch.fetch_offset;
+        // A follower's log may end exactly at this log's start, and have different records than the ones deleted here.
         let start = self.log.log_start_offset();
-        let parts_before = fetch.fetch_offset == start
+        let diverges_before = fetch.fetch_offset == start
             && fetch.log_start_offset < start
             && self.log.epoch_before_start().is_some_and(|epoch| epoch != last_fetched);
-        (parts || parts_before).then_some(end)
+        (diverges || diverges_before).then_some(end)
     }
 
-    /// Refuses a request of another epoch (KIP-320).
+    /// Rejects a request whose leader epoch is not the current one (KIP-320).
     #[inline]
-    pub fn check_epoch(&self, believed: Option<LeaderEpoch>) -> Result<(), ErrorCode> {
-        match believed {
+    pub fn check_epoch(&self, expected_epoch: Option<LeaderEpoch>) -> Result<(), ErrorCode> {
+        match expected_epoch {
             _ if self.quirks.fetch_epoch_unfenced => Ok(()),
             Some(epoch) if epoch < self.state.leader_epoch => Err(ErrorCode::FencedLeaderEpoch),
             Some(epoch) if epoch > self.state.leader_epoch => Err(ErrorCode::UnknownLeaderEpoch),
@@ -579,19 +583,19 @@ impl Partition {
         }
     }
 
-    /// The ISR that an AlterPartition request is to carry, if there is one that none has carried yet.
-    pub fn send_proposal(&mut self, own_epoch: BrokerEpoch) -> Option<AlterPartition> {
+    /// Returns the pending ISR proposal if it has not been sent yet, and marks it as sent.
+    pub fn send_proposal(&mut self, local_epoch: BrokerEpoch) -> Option<AlterPartition> {
         let leader = self.leader.as_mut().filter(|leader| leader.has_unsent_proposal())?;
         leader.set_proposal_sent(true);
         Some(AlterPartition {
             partition: self.partition,
             leader_epoch: self.state.leader_epoch,
-            new_isr: leader.proposed_members(own_epoch),
+            new_isr: leader.proposed_members(local_epoch),
             partition_epoch: self.state.partition_epoch,
         })
     }
 
-    /// The request that carried the proposal may be lost. Returns whether there is one to carry again.
+    /// Marks the proposal as unsent, because its request may have been lost. Returns whether there is a proposal.
     pub fn send_proposal_again(&mut self) -> bool {
         let Some(leader) = self.leader.as_mut().filter(|leader| leader.proposal().is_some()) else {
             return false;
@@ -600,14 +604,15 @@ impl Partition {
         true
     }
 
-    /// Lets the oldest records go that need not be kept. Returns whether the log's start has moved.
+    /// Applies retention. Returns whether the log start offset has advanced.
     pub fn delete_old_segments(&mut self, ctx: &mut Context<'_>) -> bool {
         let has_moved = self.log.delete_old_segments(ctx, self.high_watermark, self.role());
         self.trace_last_stable_offset(ctx);
         has_moved
     }
 
-    /// Deletes what the last retention check had to flush first. Returns whether the log's start has moved.
+    /// Deletes the segments that the last retention check deferred until a flush. Returns whether the log start offset
+    /// has advanced.
     pub fn delete_deferred(&mut self, ctx: &mut Context<'_>) -> bool {
         let has_moved = self.log.delete_deferred(ctx, self.high_watermark, self.role());
         self.trace_last_stable_offset(ctx);
@@ -621,7 +626,8 @@ impl Partition {
         }
     }
 
-    /// Deletes the records below `to`, or all that are committed. Returns that offset: the log begins there or later.
+    /// Deletes the records below `to`, or all committed records if it is `None`. Returns that offset; the log start
+    /// offset is now at least as high.
     pub fn delete_records(&mut self, ctx: &mut Context<'_>, to: Option<Offset>) -> Result<Offset, ErrorCode> {
         let to = to.unwrap_or(self.high_watermark);
         if !self.config.cleanup_policy.deletes() {
@@ -635,41 +641,41 @@ impl Partition {
         Ok(to)
     }
 
-    /// Where the log begins on the leader and all replicas that are alive (KIP-107); `None` if it follows, or one of them has
-    /// not said so yet.
+    /// The lowest log start offset of the leader and its live followers (KIP-107). `None` on a follower, or if a live
+    /// follower has not reported its offset yet.
     pub fn low_watermark(&self, view: View<'_>) -> Option<Offset> {
         let start = self.log.log_start_offset();
         Some(start.min(self.leader.as_ref()?.followers_start(view)?))
     }
 
-    /// How dirty its log is, if that is to be cleaned.
-    pub fn dirt(&self, now: Timestamp) -> Option<Ratio> {
-        self.log.dirt(self.high_watermark, now)
+    /// The log's dirty ratio, if the log is due for compaction.
+    pub fn dirty_ratio(&self, now: Timestamp) -> Option<Ratio> {
+        self.log.dirty_ratio(self.high_watermark, now)
     }
 
-    /// A pass of the cleaner over its log.
+    /// Starts a cleaner pass over the log.
     pub fn begin_pass(&self, now: Timestamp) -> Pass {
         Pass::new(&self.log, self.high_watermark, now)
     }
 
-    /// Takes the next step of a cleaner's pass over its log.
+    /// Runs the next step of a cleaner pass.
     pub fn clean(&mut self, ctx: &mut Context<'_>, pass: &mut Pass) -> Next {
         pass.next(ctx, &mut self.log)
     }
 
-    /// Its log, for maintenance that concerns neither replication nor the high watermark.
+    /// The log, for maintenance that affects neither replication nor the high watermark.
     #[inline]
     pub fn log_mut(&mut self) -> &mut Log {
         &mut self.log
     }
 
-    /// How long the files of its deleted segments stay on the disk.
+    /// How long the files of deleted segments stay on disk.
     #[inline]
     pub fn file_delete_delay(&self) -> Duration {
         millis(self.config.file_delete_delay_ms)
     }
 
-    /// Takes a disk answer about its log.
+    /// Handles the result of a disk operation on the log.
     pub fn on_disk(
         &mut self,
         ctx: &mut Context<'_>,
@@ -704,7 +710,7 @@ impl Partition {
         self.trace_last_stable_offset(ctx);
     }
 
-    /// States a leader's last stable offset if it has changed, unless it just follows the high watermark.
+    /// Traces a leader's last stable offset when it changes, except while it simply equals the high watermark.
     #[inline]
     fn trace_last_stable_offset(&mut self, ctx: &mut Context<'_>) {
         if self.leader.is_none() {
@@ -712,7 +718,7 @@ impl Partition {
         }
         let last_stable_offset = self.last_stable_offset();
         let lagging = (last_stable_offset < self.high_watermark).then_some(last_stable_offset);
-        if core::mem::replace(&mut self.stated_stable, lagging) != lagging {
+        if core::mem::replace(&mut self.traced_stable, lagging) != lagging {
             ctx.out
                 .trace(Event::LastStableOffsetChanged(trace::LastStableOffsetChanged {
                     partition: self.partition,

@@ -1,4 +1,4 @@
-//! One replica on its own: checkpoints, and truncation near the start of its log.
+//! Tests of a single replica: checkpoints, and truncation near the log start offset.
 
 use super::*;
 use crate::log::LogConfig;
@@ -7,7 +7,7 @@ use crate::random::Random;
 use crate::replica::checkpoint::{self, Checkpoint};
 use crate::types::{ProducerEpoch, ProducerId, Sequence, TopicId};
 
-/// A log with a record of each of these epochs.
+/// A log with one record for each of the given epochs.
 fn log_of(ctx: &mut Context<'_>, id: TopicPartition, epochs: &[i32]) -> Log {
     let mut log = Log::new(id, LogConfig::PLAIN, Offset::ZERO);
     for epoch in epochs {

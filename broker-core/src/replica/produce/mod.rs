@@ -1,4 +1,4 @@
-//! Producers' appends: append at once, answer when the asked-for replicas have the batch.
+//! Serves Produce requests: appends immediately, and responds once the replicas that `acks` requires have the batch.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -15,17 +15,17 @@ use crate::sorted::SortedMap;
 use crate::trace::{self, Event};
 use crate::types::{Offset, Timestamp, TimestampType, TopicPartition};
 
-/// A produce request or a marker that waits for replicas, or for its own disk.
+/// A Produce request or a marker that waits for replicas or for the local disk.
 pub(super) struct ParkedProduce {
     pub waiter: Waiter,
     pub acks: Acks,
-    /// One per partition of the request, in its order.
+    /// One entry per partition, in request order.
     pub partitions: Vec<ParkedAppend>,
-    /// How many of them still wait.
+    /// The number of partitions that still wait.
     pub waiting: usize,
 }
 
-/// One partition of a parked produce request.
+/// The append to one partition within a parked Produce request.
 pub(super) struct ParkedAppend {
     pub response: ProducePartitionResponse,
     /// First and last offset, once appended.
@@ -35,8 +35,8 @@ pub(super) struct ParkedAppend {
 }
 
 impl Replicas {
-    /// Appends a producer's batches (Kafka `ReplicaManager.appendRecords`). Answers at once, or parks until replicas
-    /// have them or the request's time is up; never answers at `acks=0`.
+    /// Appends a producer's batches (Kafka's `ReplicaManager.appendRecords`). Responds immediately, or parks the
+    /// request until the replicas have the batches or it times out. With `acks=0` there is no response.
     pub fn on_produce(&mut self, ctx: &mut Context<'_>, reply_to: ReplyTo, request: ProduceRequest) {
         match request.partitions.iter().any(|(_, batch)| batch.is_transactional()) {
             true => self.verify_produce(ctx, reply_to, request),
@@ -61,7 +61,7 @@ impl Replicas {
         self.settle_led(ctx);
     }
 
-    /// Answers now, or once no append waits any more.
+    /// Responds now if no append has to wait, and parks the request otherwise.
     pub(super) fn await_appends(
         &mut self,
         ctx: &mut Context<'_>,
@@ -92,7 +92,7 @@ impl Replicas {
         origin: AppendOrigin,
     ) -> ParkedAppend {
         let append = self.try_append(ctx, acks, id, batch, origin).unwrap_or_else(|error| {
-            // Kafka adds it to the errors that come from the contents of a batch or from the ISR.
+            // Kafka includes the log start offset only with errors that come from the batch's content or from the ISR.
             let has_start = !matches!(
                 error,
                 ErrorCode::NotLeaderOrFollower
@@ -104,7 +104,7 @@ impl Replicas {
             self.refused(id, error, has_start)
         });
         if !append.waiting {
-            self.trace_answer(ctx, acks, &append);
+            self.trace_response(ctx, acks, &append);
         }
         append
     }
@@ -141,7 +141,7 @@ impl Replicas {
     ) -> Result<ParkedAppend, ErrorCode> {
         let partition = self.partitions.get_mut(&id);
         let Some(partition) = partition.filter(|partition| partition.leads()) else {
-            return Err(self.refusal(id, not_led(self.partitions.get(&id))));
+            return Err(self.refine_error(id, not_led(self.partitions.get(&id))));
         };
         if origin.writer == Writer::Client && self.watched.contains(&id.topic) {
             return Err(ErrorCode::InvalidTopic);
@@ -151,7 +151,7 @@ impl Replicas {
             return Err(ErrorCode::InvalidRecord);
         }
         let isr_at_append = partition.isr().len();
-        let (outcome, moved) = self::append(ctx, self.own.view(), partition, acks, batch, origin)?;
+        let (outcome, moved) = self::append(ctx, self.local.view(), partition, acks, batch, origin)?;
         self.moved.push((id, moved));
         let (AppendOutcome::Appended {
             base_offset,
@@ -198,7 +198,7 @@ impl Replicas {
         }
     }
 
-    /// Answers the produce requests of a partition that wait no longer.
+    /// Completes the partition's parked appends whose required offset has been reached.
     #[inline]
     pub(super) fn complete_appends(&mut self, ctx: &mut Context<'_>, id: TopicPartition) {
         while let Some((request, error)) = self.next_reached(id) {
@@ -209,7 +209,8 @@ impl Replicas {
     fn next_reached(&mut self, id: TopicPartition) -> Option<(ParkedId, ErrorCode)> {
         let partition = self.partitions.get(&id)?;
         if let Some(request) = self.for_isr.pop_reached(id, partition.high_watermark()) {
-            // The batch is on every replica that is in sync now, but those are fewer than the producer asked for.
+            // All in-sync replicas have the batch, but the ISR may have shrunk below `min.insync.replicas` since the
+            // append.
             let enough = partition.isr().len() >= partition.min_insync_replicas();
             let error = if enough {
                 ErrorCode::None
@@ -222,14 +223,14 @@ impl Replicas {
         Some((request, ErrorCode::None))
     }
 
-    /// Ends everything that waits at a partition which this broker does not lead any more, or not in that epoch.
+    /// Fails all requests that wait on a partition which this broker no longer leads in the same epoch.
     pub(super) fn refuse_waiting(&mut self, ctx: &mut Context<'_>, id: TopicPartition) {
         self.refuse_appends(ctx, id, ErrorCode::NotLeaderOrFollower);
-        self.answer_deletions(ctx);
+        self.complete_deletions(ctx);
         self.notify_all_readers(ctx, id);
     }
 
-    /// Answers the produce requests that wait at a partition with an error.
+    /// Fails the partition's parked appends with `error`.
     pub(super) fn refuse_appends(&mut self, ctx: &mut Context<'_>, id: TopicPartition, error: ErrorCode) {
         let for_isr = self.for_isr.drain(id);
         for request in for_isr.into_iter().chain(self.for_disk.drain(id)) {
@@ -237,7 +238,8 @@ impl Replicas {
         }
     }
 
-    /// Lets the fetches that wait at a partition, and its coordinator, know what became of it.
+    /// Notifies the partition's parked fetches, its coordinator and the share partition leader that its state has
+    /// changed.
     pub(super) fn notify_all_readers(&mut self, ctx: &mut Context<'_>, id: TopicPartition) {
         self.notify_readers(id, |_| true);
         self.complete_fetches(ctx, id);
@@ -264,20 +266,20 @@ impl Replicas {
             .position(|append| append.response.partition == id);
         let parked = self.produces.get(request).expect("it was just there");
         if let Waiter::Producer(_) = parked.waiter {
-            self.trace_answer(ctx, acks, &parked.partitions[index.expect("it was just found")]);
+            self.trace_response(ctx, acks, &parked.partitions[index.expect("it was just found")]);
         }
         if done && let Some(parked) = self.produces.remove(request) {
             self.respond(ctx, parked);
         }
     }
 
-    /// The time of a request is up: what still waits is answered REQUEST_TIMED_OUT.
-    pub(super) fn answer_late(&mut self, ctx: &mut Context<'_>, mut parked: ParkedProduce) {
+    /// Responds to a request that has timed out. Partitions that still wait get REQUEST_TIMED_OUT.
+    pub(super) fn expire_produce(&mut self, ctx: &mut Context<'_>, mut parked: ParkedProduce) {
         for append in parked.partitions.iter_mut().filter(|append| append.waiting) {
             append.waiting = false;
             fail(append, ErrorCode::RequestTimedOut);
             if let Waiter::Producer(_) = parked.waiter {
-                self.trace_answer(ctx, parked.acks, append);
+                self.trace_response(ctx, parked.acks, append);
             }
         }
         self.respond(ctx, parked);
@@ -286,13 +288,13 @@ impl Replicas {
     fn respond(&mut self, ctx: &mut Context<'_>, parked: ParkedProduce) {
         let mut partitions = parked.partitions.into_iter().map(|append| append.response);
         match parked.waiter {
-            Waiter::Marker(id) => self.markers.results.extend(partitions.map(|answer| (id, answer.error))),
+            Waiter::Marker(id) => self.markers.results.extend(partitions.map(|result| (id, result.error))),
             Waiter::Disconnected(connection) => self.quotas.charge_disconnected(ctx.now, connection),
-            // Nobody reads an answer. The end of the connection says that something is wrong, and the client asks for metadata
-            // (Kafka `KafkaApis.handleProduceRequest`).
+            // With `acks=0` there is no response. Closing the connection signals the error, and makes the client
+            // refresh its metadata (Kafka's `KafkaApis.handleProduceRequest`).
             Waiter::Producer(reply_to) if parked.acks == Acks::None => {
                 self.quotas.charge_produce(ctx, reply_to);
-                if partitions.any(|answer| !answer.error.is_ok()) {
+                if partitions.any(|result| !result.error.is_ok()) {
                     ctx.out.hang_up(reply_to.connection);
                 }
             }
@@ -311,7 +313,7 @@ impl Replicas {
         }
     }
 
-    fn trace_answer(&self, ctx: &mut Context<'_>, acks: Acks, append: &ParkedAppend) {
+    fn trace_response(&self, ctx: &mut Context<'_>, acks: Acks, append: &ParkedAppend) {
         let id = append.response.partition;
         let Some(partition) = self.partitions.get(&id) else {
             return;
@@ -344,7 +346,7 @@ pub(super) fn append(
     if acks == Acks::All && partition.isr().len() < partition.min_insync_replicas() {
         return Err(ErrorCode::NotEnoughReplicas);
     }
-    // Records that nobody could read are refused, as by Kafka's `LogValidator`.
+    // Reject unreadable records, as Kafka's `LogValidator` does.
     let plain = batch.decompressed(view.codecs).map_err(|_| ErrorCode::InvalidRecord)?;
     if batch.compression() != 0 && plain.has_record_above(partition.config().max_decompressed_message_bytes) {
         return Err(ErrorCode::InvalidRecord);
@@ -357,7 +359,7 @@ pub(super) fn append(
         if record.key.is_none() && partition.is_compacted() {
             have_keys = false;
         } else {
-            in_time &= partition.takes_timestamp(record.timestamp, batch.timestamp_type(), ctx.wall);
+            in_time &= partition.accepts_timestamp(record.timestamp, batch.timestamp_type(), ctx.wall);
         }
     }
     if !in_time {
@@ -378,7 +380,8 @@ pub(super) fn append(
     if batch.size() > partition.config().segment_bytes {
         return Err(ErrorCode::RecordListTooLarge);
     }
-    // Retention goes by what the records say, whatever the producer wrote into the header.
+    // Retention must use the records' actual timestamps, so correct the header if the producer wrote something else
+    // there.
     if (batch.timestamp_type(), batch.max_timestamp()) != (TimestampType::CreateTime, newest) {
         batch = batch.with_timestamps(TimestampType::CreateTime, newest);
     }

@@ -1,8 +1,8 @@
-//! What a leader makes of the records of a producer's batch: rows of Kafka's `LogValidatorTest`.
+//! The leader's validation of produced records, with cases from Kafka's `LogValidatorTest`.
 //!
-//! Left out: older message formats, because there is one; several batches for a partition, because a request has room for
-//! one; which records are wrong, because an answer has no room for that. Batches that are refused by their header are among
-//! the tests of `replica` and the cases of `log`.
+//! Omitted, because Trial does not model them: older message formats, several batches per partition in one request, and
+//! per-record errors in the response. Batches that are rejected for their header are covered by the tests of `replica`
+//! and `log`.
 
 use core::time::Duration;
 
@@ -23,7 +23,7 @@ fn at(milliseconds: i64) -> Timestamp {
     Timestamp(Now::at(Instant(0)).wall.0 + milliseconds)
 }
 
-/// Records with these keys, or none, and timestamps.
+/// A batch with the given keys and timestamps. An empty key stands for no key.
 fn batch(records: &[(&str, Timestamp)]) -> RecordBatch {
     let mut builder = BatchBuilder::new();
     for (key, timestamp) in records {
@@ -33,7 +33,7 @@ fn batch(records: &[(&str, Timestamp)]) -> RecordBatch {
     builder.build()
 }
 
-/// Sends a batch to the leader of a new partition; returns what is in the log then.
+/// Sends a batch to the leader of a new partition, and returns the batch as stored in the log.
 fn send(config: &TopicConfig, batch: &RecordBatch) -> Result<RecordBatch, ErrorCode> {
     let (mut rng, mut out) = (Random::new(1, "produce"), Outbox::default());
     let mut ctx = Context::new(Now::at(Instant(0)), &mut rng, &mut out);
@@ -75,7 +75,7 @@ fn send(config: &TopicConfig, batch: &RecordBatch) -> Result<RecordBatch, ErrorC
 const PRODUCER: u8 = 9;
 const BROKER: u8 = 1;
 
-/// Codecs that put their number and level before the records.
+/// Fake codecs that prefix the records with the codec's id and the level.
 fn codecs<const LEVEL: u8>() -> Codecs {
     Codecs {
         compress: |codec, records| [&[codec as u8, LEVEL], records].concat(),
@@ -126,7 +126,7 @@ fn every_record_needs_its_time_and_in_a_compacted_topic_a_key() {
             no_key,
         ),
         ("neither key nor time", &compacted, &[("", at(1_001))], no_key),
-        // The wrong time counts for more, wherever it is.
+        // An invalid timestamp takes precedence over a missing key, in either order.
         (
             "no key, then no time",
             &compacted,
@@ -179,7 +179,8 @@ fn a_leader_that_stamps_records_changes_only_their_header() {
     );
 }
 
-/// Retention and lookups by time go by the largest timestamp, which is the records' whatever the header says.
+/// Retention and timestamp lookups use the max timestamp, so it must come from the records, whatever the producer's
+/// header says.
 #[test]
 fn only_the_leader_says_what_the_header_says_of_time() {
     let created = TopicConfig::default();
@@ -205,7 +206,7 @@ fn only_the_leader_says_what_the_header_says_of_time() {
 fn records_are_compressed_again_only_for_another_codec() {
     use TopicCompression as Topic;
     let plain = batch(&[("a", at(0)), ("b", at(0))]);
-    for (wanted, sent, expected) in [
+    for (configured, sent, expected) in [
         (Topic::Producer, Compression::None, None),
         (Topic::Producer, Compression::Gzip, Some((Compression::Gzip, PRODUCER))),
         (Topic::Gzip, Compression::Gzip, Some((Compression::Gzip, PRODUCER))),
@@ -214,15 +215,15 @@ fn records_are_compressed_again_only_for_another_codec() {
         (Topic::Uncompressed, Compression::Gzip, None),
     ] {
         let config = TopicConfig {
-            compression_type: wanted,
+            compression_type: configured,
             ..TopicConfig::default()
         };
         let batch = plain.clone().compressed(sent, codecs::<PRODUCER>());
         let stored = send(&config, &batch).expect("it is taken");
         let records = &stored.bytes()[HEADER_SIZE..];
         let (codec, level) = expected.unwrap_or((Compression::None, 0));
-        assert_eq!(stored.compression(), codec as i16, "{wanted:?} {sent:?}");
-        assert!(level == 0 || records[1] == level, "{wanted:?} {sent:?}");
+        assert_eq!(stored.compression(), codec as i16, "{configured:?} {sent:?}");
+        assert!(level == 0 || records[1] == level, "{configured:?} {sent:?}");
         let read = stored.decompressed(codecs::<BROKER>()).expect("it is whole");
         assert_eq!(read.bytes()[HEADER_SIZE..], plain.bytes()[HEADER_SIZE..]);
     }
@@ -236,7 +237,7 @@ fn a_batch_may_be_as_large_as_the_topic_says() {
     for (name, compression_type, max_message_bytes, expected) in [
         ("as large", TopicCompression::Producer, size, Ok(())),
         ("larger", TopicCompression::Producer, size - 1, too_large),
-        // These codecs add two bytes.
+        // The fake codecs add two bytes.
         ("as large then", TopicCompression::Gzip, size + 2, Ok(())),
         ("larger then", TopicCompression::Gzip, size + 1, too_large),
     ] {
@@ -275,7 +276,7 @@ fn a_batch_must_fit_into_a_segment_as_it_is_stored() {
     for (compression_type, segment_bytes, expected) in [
         (TopicCompression::Producer, batch.size(), Ok(())),
         (TopicCompression::Producer, batch.size() - 1, too_large),
-        // These codecs add two bytes.
+        // The fake codecs add two bytes.
         (TopicCompression::Gzip, batch.size() + 1, too_large),
     ] {
         let config = TopicConfig {

@@ -19,7 +19,7 @@ const ORDERS: TopicPartition = TopicPartition {
     topic: TopicId(100),
     partition: PartitionIndex(0),
 };
-/// The size of every batch.
+/// The size of every batch, in bytes.
 const BATCH: u32 = 1_000;
 
 /// Broker 1, which leads a partition that broker 2 follows.
@@ -33,7 +33,7 @@ struct Bench {
 }
 
 impl Bench {
-    /// The log has six batches, of which four are in the first segment.
+    /// Starts with six batches in the log, four of them in the first segment.
     fn new(config: &BrokerConfig, isr: &[u32]) -> Bench {
         let mut rng = Random::new(1, "limits");
         let now = Instant(0);
@@ -72,7 +72,7 @@ impl Bench {
         bench
     }
 
-    /// Acts, serves the disk operations that follow, and returns the response if there is one.
+    /// Runs `act`, executes the resulting disk operations, and returns the response, if any.
     fn with(&mut self, act: impl FnOnce(&mut Replicas, &mut Context<'_>)) -> Option<Response> {
         let ctx = &mut Context::new(Now::at(self.now), &mut self.rng, &mut self.out);
         act(&mut self.replicas, ctx);
@@ -198,9 +198,9 @@ fn a_fetch_is_a_slice_of_the_segment_from_memory_and_from_the_disk() {
             ("beyond the segment", 3, 1_500, 1_000),
             ("beyond the high watermark", 4, 1_500, 1_000),
         ] {
-            let answer = bench.fetch(consumer_fetch(offset, limit)).unwrap().partitions.remove(0);
-            let mut sent: Vec<u8> = answer.records.iter().flat_map(|batch| batch.bytes().to_vec()).collect();
-            sent.extend(answer.partial_batch);
+            let data = bench.fetch(consumer_fetch(offset, limit)).unwrap().partitions.remove(0);
+            let mut sent: Vec<u8> = data.records.iter().flat_map(|batch| batch.bytes().to_vec()).collect();
+            sent.extend(data.partial_batch);
             assert_eq!(sent, log[offset as usize * BATCH as usize..][..size], "{case}");
         }
         assert_eq!(bench.replicas.damaged(), None);
@@ -218,7 +218,7 @@ fn a_partial_batch_counts_on_the_network_and_against_a_quota() {
         bench.set_quota(QuotaKind::Fetch, 200);
         let first = bench.fetch(consumer_fetch(0, 1_720)).unwrap();
         assert_eq!(first.wire_size(), 1_800);
-        // Two such responses take 18 s of the quota, and a new client has 10 s.
+        // Two such responses use 18 s worth of the quota, and a new client starts with 10 s worth.
         assert_eq!(bench.fetch(consumer_fetch(1, 1_720)).unwrap().throttle_time_ms, 8_000);
     }
 }
@@ -248,7 +248,7 @@ fn a_produce_counts_against_the_quota_after_its_connection_has_closed() {
     assert!(bench.with(Replicas::on_wake).is_none());
     assert!(!bench.replicas.quotas.is_metered(bench.connection));
 
-    // Each request takes 9 s of the quota, and a new client has 10 s.
+    // Each request uses 9 s worth of the quota, and a new client starts with 10 s worth.
     bench.connection = ConnectionId::Inbound(2);
     assert_eq!(
         bench.produce(Acks::Leader).unwrap().throttle_time(),
@@ -262,7 +262,7 @@ fn a_leader_counts_the_headers_of_responses_without_records() {
     bench.fetch(follower_fetch(6, BATCH));
     assert!(bench.throttle(ThrottleSide::Leader, 15));
     assert!(!bench.throttle(ThrottleSide::Leader, 16));
-    // The partition is listed now, so its header and its topic's count too.
+    // The partition is now listed as throttled, so the partition and topic headers count too.
     bench.fetch(follower_fetch(6, BATCH));
     assert!(bench.throttle(ThrottleSide::Leader, 16 + 70));
     assert!(!bench.throttle(ThrottleSide::Leader, 16 + 71));

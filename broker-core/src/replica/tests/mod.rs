@@ -1,10 +1,10 @@
-//! Replicas without a world, driven by scripts.
+//! Scripted tests of the replica layer, without the simulator.
 
 mod limits;
 mod offsets;
 mod removal;
+mod scenarios;
 mod selector;
 mod sessions;
-mod stories;
 mod timers;
 mod transactions;

@@ -1,4 +1,4 @@
-//! Lookups by time: the answer is the record itself, whether its batch is in memory or has to be read.
+//! Timestamp lookups must find the exact record, whether its batch is in memory or on disk.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -15,8 +15,8 @@ pub(super) const TP: TopicPartition = TopicPartition {
     partition: PartitionIndex(0),
 };
 
-/// A broker with one partition that nobody else replicates, and its disk.
-pub(super) struct Alone {
+/// A broker with the only replica of one partition, and its disk.
+pub(super) struct SingleBroker {
     pub replicas: Replicas,
     pub now: Instant,
     out: Outbox,
@@ -24,8 +24,8 @@ pub(super) struct Alone {
     files: SortedMap<FileName, Vec<u8>>,
 }
 
-impl Alone {
-    pub fn new(tail_cache_bytes: u64) -> Alone {
+impl SingleBroker {
+    pub fn new(tail_cache_bytes: u64) -> SingleBroker {
         let config = BrokerConfig {
             log_tail_cache_bytes: tail_cache_bytes,
             ..BrokerConfig::default()
@@ -33,7 +33,7 @@ impl Alone {
         let mut rng = Random::new(0, "alone");
         let (id, found) = (NodeId(1), SortedMap::new());
         let replicas = Replicas::new(Instant(0), &mut rng, id, &config, Quirks::NONE, found, &Bytes::new());
-        let mut alone = Alone {
+        let mut broker = SingleBroker {
             replicas,
             now: Instant(0),
             out: Outbox::default(),
@@ -47,18 +47,18 @@ impl Alone {
             leader_epoch: LeaderEpoch(0),
             partition_epoch: PartitionEpoch(0),
         };
-        alone.call(|replicas, ctx| replicas.apply(ctx, TP, &TopicConfig::default(), state));
-        alone
+        broker.call(|replicas, ctx| replicas.apply(ctx, TP, &TopicConfig::default(), state));
+        broker
     }
 
-    /// Calls the broker, carries out what it asks of its disk, and returns its answer and how often it has read.
+    /// Calls the broker and executes its disk operations. Returns the response and the number of disk reads.
     pub fn call(&mut self, call: impl FnOnce(&mut Replicas, &mut Context<'_>)) -> (Option<Response>, u32) {
         let now = Now::at(self.now);
         call(&mut self.replicas, &mut Context::new(now, &mut self.rng, &mut self.out));
-        let (mut answer, mut reads) = (None, 0);
+        let (mut response, mut reads) = (None, 0);
         while let Some(output) = self.out.poll() {
             match output {
-                Output::Response { body, .. } => answer = Some(body),
+                Output::Response { body, .. } => response = Some(body),
                 Output::Disk { op, what } => match what {
                     DiskOp::Write { file, bytes, .. } => self.files.entry(file).or_default().extend_from_slice(&bytes),
                     DiskOp::Read { file, at, len } => {
@@ -73,7 +73,7 @@ impl Alone {
                 _ => {}
             }
         }
-        (answer, reads)
+        (response, reads)
     }
 
     pub fn reply_to() -> ReplyTo {
@@ -95,19 +95,19 @@ impl Alone {
             partitions: vec![(TP, builder.build())],
             transaction: None,
         };
-        self.call(|replicas, ctx| replicas.on_produce(ctx, Alone::reply_to(), request));
+        self.call(|replicas, ctx| replicas.on_produce(ctx, SingleBroker::reply_to(), request));
     }
 }
 
 #[test]
 fn the_first_record_at_a_time_is_found() {
     for (tail_cache_bytes, reads_files) in [(1 << 20, false), (0, true)] {
-        let mut alone = Alone::new(tail_cache_bytes);
+        let mut broker = SingleBroker::new(tail_cache_bytes);
         for timestamps in [&[100, 110][..], &[300, 200], &[250, 260], &[270]] {
-            alone.produce(timestamps);
+            broker.produce(timestamps);
         }
         let at = |timestamp| OffsetSpec::AtTimestamp(Timestamp(timestamp));
-        for (asked, expected) in [
+        for (requested, expected) in [
             (at(0), Some((0, 100))),
             (at(105), Some((1, 110))),
             (at(111), Some((2, 300))),
@@ -117,17 +117,17 @@ fn the_first_record_at_a_time_is_found() {
         ] {
             let request = ListOffsetsRequest {
                 isolation: IsolationLevel::ReadUncommitted,
-                partitions: vec![(TP, None, asked)],
+                partitions: vec![(TP, None, requested)],
             };
-            let (answer, reads) =
-                alone.call(|replicas, ctx| replicas.on_list_offsets(ctx, Alone::reply_to(), &request));
-            let Some(Response::ListOffsets(answer)) = answer else {
-                panic!("no answer for {asked:?}");
+            let (response, reads) =
+                broker.call(|replicas, ctx| replicas.on_list_offsets(ctx, SingleBroker::reply_to(), &request));
+            let Some(Response::ListOffsets(response)) = response else {
+                panic!("no answer for {requested:?}");
             };
-            let found = &answer.partitions[0];
+            let found = &response.partitions[0];
             let found = found.offset.map(|offset| (offset.0, found.timestamp.0));
-            assert_eq!(found, expected, "{asked:?}");
-            assert_eq!(reads > 0, reads_files && expected.is_some(), "{asked:?}");
+            assert_eq!(found, expected, "{requested:?}");
+            assert_eq!(reads > 0, reads_files && expected.is_some(), "{requested:?}");
         }
     }
 }

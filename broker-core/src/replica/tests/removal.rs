@@ -1,4 +1,4 @@
-//! What a broker does when a reassignment takes a replica from it.
+//! Tests of a broker that loses a replica in a reassignment.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -24,7 +24,7 @@ fn partition(index: i32) -> TopicPartition {
     TopicPartition::new(TopicId(100), index)
 }
 
-/// The outputs of a broker that leads this many partitions, whose follower never fetches.
+/// Runs `script` on a broker that leads `partitions` partitions whose follower never fetches, and returns the outputs.
 fn outputs(partitions: i32, script: impl FnOnce(&mut Replicas, &mut Context<'_>)) -> Vec<Output> {
     let now = Instant(0);
     let broker = NodeId(1);

@@ -22,7 +22,7 @@ const REPLY_TO: ReplyTo = ReplyTo {
     id: RequestId(1),
 };
 
-/// One replica of a partition that broker 1 leads. Brokers 1 and 4 are in rack `a`, and 2 and 3 in rack `b`.
+/// A replica of a partition that broker 1 leads. Brokers 1 and 4 are in rack `a`, and 2 and 3 in rack `b`.
 struct Bench {
     replicas: Replicas,
     out: Outbox,
@@ -77,7 +77,7 @@ impl Bench {
         core::iter::from_fn(|| self.out.poll()).collect()
     }
 
-    /// The response that a follower, or else a consumer, gets at once.
+    /// Fetches as `follower`, or as a consumer if that is `None`. Returns the immediate response, if any.
     fn fetch(&mut self, follower: Option<u32>, rack: Option<&str>, offset: i64) -> Option<FetchPartitionResponse> {
         let request = FetchRequest {
             replica: follower.map(|id| FetchingReplica {
@@ -125,7 +125,8 @@ fn batch() -> RecordBatch {
 #[test]
 fn a_leader_chooses_the_most_caught_up_member_of_the_isr_in_the_consumers_rack() {
     let selector = Some(ReplicaSelector::RackAware);
-    // The ISR, where brokers 2 and 3 fetch, the consumer's rack and offset, and the choice. The leader has two records.
+    // Columns: name, selector, ISR, fetch offsets of brokers 2 and 3, the consumer's rack and offset, expected replica.
+    // The leader has two records.
     for (row, selector, isr, ends, rack, offset, chosen) in [
         ("the longer log", selector, &[1, 2, 3][..], [2, 1], "b", 0, Some(2)),
         ("the higher id", selector, &[1, 2, 3], [2, 2], "b", 0, Some(3)),
@@ -173,7 +174,7 @@ fn a_follower_serves_consumers_with_a_rack_up_to_its_own_high_watermark() {
             .values()
             .find_map(Fetcher::in_flight)
             .unwrap();
-        let response = FetchResponse::of_all(vec![FetchPartitionResponse {
+        let response = FetchResponse::sessionless(vec![FetchPartitionResponse {
             high_watermark: Offset(high_watermark),
             log_start_offset: Offset::ZERO,
             records: offsets

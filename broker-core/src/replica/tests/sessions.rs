@@ -1,4 +1,4 @@
-//! Fetch sessions as their readers see them: what is answered, when, and to whom (Kafka `FetchSessionTest`).
+//! Fetch sessions as their readers see them: the content and timing of responses (Kafka's `FetchSessionTest`).
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -34,9 +34,9 @@ struct Bench {
     requests: u64,
 }
 
-/// An answer: error, session, and of each partition its number, how many batches, and the high watermark.
+/// A summary of a fetch response. Each partition is (index, number of batches, high watermark).
 #[derive(PartialEq, Eq, Debug)]
-struct Answer {
+struct Reply {
     error: ErrorCode,
     session: i32,
     partitions: Vec<(i32, usize, i64)>,
@@ -107,9 +107,15 @@ impl Bench {
         }
     }
 
-    /// Sends a fetch; returns what is answered at once.
-    fn fetch(&mut self, reader: NodeId, metadata: (i32, i32), wanted: &[(i32, i64)], forgotten: &[i32]) -> Vec<Answer> {
-        self.fetch_at_least(1, reader, metadata, wanted, forgotten)
+    /// Sends a fetch, and returns the immediate responses.
+    fn fetch(
+        &mut self,
+        reader: NodeId,
+        metadata: (i32, i32),
+        requested: &[(i32, i64)],
+        forgotten: &[i32],
+    ) -> Vec<Reply> {
+        self.fetch_at_least(1, reader, metadata, requested, forgotten)
     }
 
     fn fetch_at_least(
@@ -117,9 +123,9 @@ impl Bench {
         min_bytes: u32,
         reader: NodeId,
         (session_id, epoch): (i32, i32),
-        wanted: &[(i32, i64)],
+        requested: &[(i32, i64)],
         forgotten: &[i32],
-    ) -> Vec<Answer> {
+    ) -> Vec<Reply> {
         let is_replica = reader == FOLLOWER;
         let of = |(partition, offset): &(i32, i64)| FetchPartition {
             partition: tp(*partition),
@@ -140,61 +146,61 @@ impl Bench {
             min_bytes,
             max_bytes: 1 << 20,
             isolation: IsolationLevel::ReadUncommitted,
-            partitions: wanted.iter().map(of).collect(),
+            partitions: requested.iter().map(of).collect(),
             forgotten: forgotten.iter().map(|partition| tp(*partition)).collect(),
             rack: None,
         };
         let reply_to = self.reply_to(reader);
         self.with(|replicas, ctx| replicas.on_fetch(ctx, reply_to, request));
-        self.answers()
+        self.replies()
     }
 
-    /// The answers to fetches since the last call.
-    fn answers(&mut self) -> Vec<Answer> {
-        let mut answers = Vec::new();
+    /// The fetch responses since the last call.
+    fn replies(&mut self) -> Vec<Reply> {
+        let mut replies = Vec::new();
         while let Some(output) = self.out.poll() {
             if let Output::Response {
                 body: Response::Fetch(body),
                 ..
             } = output
             {
-                let partitions = body.partitions.iter().map(|answer| {
-                    assert!(answer.error.is_ok() || answer.records.is_empty());
-                    let high_watermark = match answer.error {
-                        ErrorCode::None => answer.high_watermark.0,
+                let partitions = body.partitions.iter().map(|data| {
+                    assert!(data.error.is_ok() || data.records.is_empty());
+                    let high_watermark = match data.error {
+                        ErrorCode::None => data.high_watermark.0,
                         error => -(error as i64),
                     };
-                    (answer.partition.partition.0, answer.records.len(), high_watermark)
+                    (data.partition.partition.0, data.records.len(), high_watermark)
                 });
-                answers.push(Answer {
+                replies.push(Reply {
                     error: body.error,
                     session: body.session_id,
                     partitions: partitions.collect(),
                 });
             }
         }
-        answers
+        replies
     }
 
-    fn pass(&mut self, time: Duration) -> Vec<Answer> {
+    fn pass(&mut self, time: Duration) -> Vec<Reply> {
         self.now = self.now + time;
         self.with(|replicas, ctx| replicas.on_wake(ctx));
-        self.answers()
+        self.replies()
     }
 
-    /// A session of `reader` over all partitions, from offset 0.
+    /// Opens a session for `reader` over all partitions, from offset 0, and returns its id.
     fn begin(&mut self, reader: NodeId) -> i32 {
         self.fetch(reader, (0, 0), &[(0, 0), (1, 0), (2, 0)], &[]);
-        let answers = self.pass(WAIT);
-        assert_eq!(answers[0].partitions.len(), 3, "the first answer names all");
-        answers[0].session
+        let replies = self.pass(WAIT);
+        assert_eq!(replies[0].partitions.len(), 3, "the first answer names all");
+        replies[0].session
     }
 }
 
 const WAIT: Duration = Duration::from_millis(500);
 
-fn one(session: i32, partitions: &[(i32, usize, i64)]) -> Vec<Answer> {
-    vec![Answer {
+fn one(session: i32, partitions: &[(i32, usize, i64)]) -> Vec<Reply> {
+    vec![Reply {
         error: ErrorCode::None,
         session,
         partitions: partitions.to_vec(),
@@ -210,8 +216,8 @@ fn a_session_answers_what_is_new() {
     assert_eq!(bench.pass(WAIT), one(session, &[]), "nothing is new");
     assert_eq!(bench.fetch(CONSUMER, (session, 2), &[], &[]), []);
     bench.append(1);
-    assert_eq!(bench.answers(), one(session, &[(1, 1, 1)]));
-    // The reader did not take it: it gets it again.
+    assert_eq!(bench.replies(), one(session, &[(1, 1, 1)]));
+    // The reader did not advance its offset, so it gets the same batch again.
     assert_eq!(
         bench.fetch(CONSUMER, (session, 3), &[], &[]),
         one(session, &[(1, 1, 1)])
@@ -221,13 +227,13 @@ fn a_session_answers_what_is_new() {
         bench.fetch(CONSUMER, (session, 4), &[(1, 1)], &[]),
         one(session, &[(0, 1, 1)])
     );
-    // It goes on with one partition only.
+    // The reader continues with only one partition.
     assert_eq!(bench.fetch(CONSUMER, (session, 5), &[(0, 1)], &[1, 2]), []);
     bench.append(2);
-    assert_eq!(bench.answers(), []);
+    assert_eq!(bench.replies(), []);
     bench.append(0);
-    assert_eq!(bench.answers(), one(session, &[(0, 1, 2)]));
-    // And then with none, which ends the session.
+    assert_eq!(bench.replies(), one(session, &[(0, 1, 2)]));
+    // Forgetting the last partition ends the session.
     assert_eq!(bench.fetch(CONSUMER, (session, 6), &[], &[0]), one(0, &[]));
     let gone = bench.fetch(CONSUMER, (session, 7), &[], &[]);
     assert_eq!(gone[0].error, ErrorCode::FetchSessionIdNotFound);
@@ -242,10 +248,10 @@ fn a_session_has_an_id_a_number_and_a_connection() {
         ((session, 2), ErrorCode::InvalidFetchSessionEpoch),
         ((0, 1), ErrorCode::FetchSessionIdNotFound),
     ] {
-        let answers = bench.fetch(CONSUMER, metadata, &[], &[]);
-        assert_eq!((answers[0].error, answers[0].session), (error, 0), "{metadata:?}");
+        let replies = bench.fetch(CONSUMER, metadata, &[], &[]);
+        assert_eq!((replies[0].error, replies[0].session), (error, 0), "{metadata:?}");
     }
-    // A full request ends the session that it names.
+    // A full fetch ends the session whose id it carries.
     bench.fetch(CONSUMER, (session, 0), &[(0, 0)], &[]);
     let next = bench.pass(WAIT)[0].session;
     let gone = bench.fetch(CONSUMER, (session, 1), &[], &[]);
@@ -253,7 +259,7 @@ fn a_session_has_an_id_a_number_and_a_connection() {
     bench.with(|replicas, _| replicas.on_closed(ConnectionId::Inbound(9)));
     let gone = bench.fetch(CONSUMER, (next, 1), &[], &[]);
     assert_eq!(gone[0].error, ErrorCode::FetchSessionIdNotFound);
-    // A request without a session is answered, and leaves nothing behind.
+    // A sessionless fetch is served, and leaves no session behind.
     bench.append(0);
     assert_eq!(bench.fetch(CONSUMER, (0, -1), &[(0, 0)], &[]), one(0, &[(0, 1, 1)]));
 }
@@ -266,7 +272,7 @@ fn a_fetch_that_is_given_up_for_the_next_is_answered() {
     let given_up = bench.fetch(CONSUMER, (session, 2), &[], &[]);
     assert_eq!(given_up[0].error, ErrorCode::InvalidFetchSessionEpoch);
     bench.append(2);
-    assert_eq!(bench.answers(), one(session, &[(2, 1, 1)]));
+    assert_eq!(bench.replies(), one(session, &[(2, 1, 1)]));
     assert_eq!(bench.fetch(CONSUMER, (session, 3), &[(2, 1)], &[]), []);
     let given_up = bench.fetch(CONSUMER, (session, 0), &[(0, 0)], &[]);
     assert_eq!(given_up[0].error, ErrorCode::InvalidFetchSessionEpoch);
@@ -279,10 +285,10 @@ fn bytes_are_counted_over_all_partitions() {
     assert_eq!(bench.fetch_at_least(400, CONSUMER, (session, 1), &[], &[]), []);
     bench.append(0);
     bench.append(1);
-    assert_eq!(bench.answers(), []);
+    assert_eq!(bench.replies(), []);
     bench.append(0);
-    assert_eq!(bench.answers(), one(session, &[(0, 2, 2), (1, 1, 1)]));
-    // Those that gave records are read last.
+    assert_eq!(bench.replies(), one(session, &[(0, 2, 2), (1, 1, 1)]));
+    // Partitions that returned records are read last.
     bench.append(2);
     assert_eq!(
         bench.fetch(CONSUMER, (session, 2), &[], &[]),
@@ -296,14 +302,14 @@ fn a_follower_learns_the_high_watermark_but_does_not_wake_for_it() {
     let session = bench.begin(FOLLOWER);
     assert_eq!(bench.fetch(FOLLOWER, (session, 1), &[], &[]), []);
     bench.append(0);
-    assert_eq!(bench.answers(), one(session, &[(0, 1, 0)]));
+    assert_eq!(bench.replies(), one(session, &[(0, 1, 0)]));
     assert_eq!(bench.fetch(FOLLOWER, (session, 2), &[(0, 1)], &[]), []);
     assert_eq!(bench.pass(WAIT), one(session, &[(0, 0, 1)]), "now it is committed");
     assert_eq!(bench.fetch(FOLLOWER, (session, 3), &[], &[]), []);
     assert_eq!(bench.pass(WAIT), one(session, &[]));
 }
 
-/// Fetches of a session that have nothing to say about a partition count for it.
+/// An incremental fetch that omits an idle partition still counts as a fetch of that partition.
 #[test]
 fn a_follower_of_an_idle_partition_stays_in_sync() {
     let mut bench = Bench::new(1_000, &[1, 2]);
@@ -317,7 +323,7 @@ fn a_follower_of_an_idle_partition_stays_in_sync() {
         fetch(&mut bench);
         bench.pass(WAIT);
     }
-    // Records reach an idle partition, and the look at the followers right behind them.
+    // A record arrives at an idle partition, and the ISR check runs before the follower fetches again.
     bench.append(0);
     bench.now = bench.now + Duration::from_secs(20);
     bench.with(|replicas, ctx| replicas.shrink_isrs(ctx));
@@ -328,7 +334,8 @@ fn a_follower_of_an_idle_partition_stays_in_sync() {
     assert!(!bench.replicas.partitions.get_mut(&tp(1)).unwrap().send_proposal_again());
 }
 
-/// A follower outside the ISR proposes to come back with any fetch, whether it is named in it or not.
+/// Any fetch by a follower outside the ISR triggers a proposal to add it, even if the fetch does not list the
+/// partition.
 #[test]
 fn a_follower_comes_back_without_news() {
     let mut bench = Bench::new(1_000, &[1, 2]);
@@ -363,7 +370,7 @@ fn an_error_ends_the_wait_and_is_answered_until_it_passes() {
     assert_eq!(bench.fetch(CONSUMER, (session, 1), &[], &[]), []);
     let fenced = -(ErrorCode::FencedLeaderEpoch as i64);
     bench.lead(1, 1, &[1]);
-    assert_eq!(bench.answers(), one(session, &[(1, 0, fenced)]));
+    assert_eq!(bench.replies(), one(session, &[(1, 0, fenced)]));
     assert_eq!(
         bench.fetch(CONSUMER, (session, 2), &[], &[]),
         one(session, &[(1, 0, fenced)])
@@ -382,7 +389,8 @@ fn an_error_ends_the_wait_and_is_answered_until_it_passes() {
     assert_eq!(bench.pass(WAIT), one(session, &[(0, 0, 0)]), "it is well again");
 }
 
-/// Slots, and who gives way to whom: the reader and age of the session that holds the only slot, and the newcomer.
+/// Session eviction. Columns: name, number of slots, reader and age of the session in the only slot, new reader,
+/// whether it gets a session.
 #[test]
 fn slots_are_few() {
     let minutes = |minutes: u64| Duration::from_secs(60 * minutes);
@@ -415,8 +423,8 @@ fn slots_are_few() {
         let got = bench.begin(newcomer);
         assert_eq!(got != 0, gets_it, "{row}");
         if let Some((holder, held)) = holder.zip(held) {
-            let answers = bench.fetch_at_least(0, holder, (held, 1), &[], &[]);
-            assert_eq!(answers[0].error.is_ok(), !gets_it, "{row}");
+            let replies = bench.fetch_at_least(0, holder, (held, 1), &[], &[]);
+            assert_eq!(replies[0].error.is_ok(), !gets_it, "{row}");
         }
     }
 }
@@ -439,7 +447,7 @@ fn the_fetch_that_commits_a_record_wakes_a_waiting_consumer() {
     let session = bench.begin(CONSUMER);
     assert_eq!(bench.fetch(CONSUMER, (session, 1), &[], &[]), []);
     bench.append(0);
-    assert_eq!(bench.answers(), []);
+    assert_eq!(bench.replies(), []);
     assert_eq!(
         bench.fetch(FOLLOWER, (0, -1), &[(0, 1)], &[]),
         one(session, &[(0, 1, 1)])

@@ -1,6 +1,6 @@
-//! When leaders and followers act: not before their time, and not after it.
+//! Tests that the timers of leaders and followers fire neither early nor late.
 
-use super::stories::{CONTROLLER, FETCH_WAIT, TP, Trio, min_isr};
+use super::scenarios::{CONTROLLER, FETCH_WAIT, TP, Trio, min_isr};
 use crate::config::{ThrottleSide, ThrottledReplicas};
 use crate::protocol::{Acks, BatchBuilder};
 use crate::replica::*;
@@ -28,14 +28,14 @@ fn a_waiting_produce_request_ends_with_its_timeout_or_the_leadership() {
     trio.cut.insert((3, 1));
     let first = trio.produce(1, Acks::All);
     trio.pass(30 * SECOND - MILLISECOND);
-    assert_eq!(trio.answer(first), None);
+    assert_eq!(trio.result(first), None);
     trio.pass(MILLISECOND);
-    assert_eq!(trio.answer(first), Some(ErrorCode::RequestTimedOut));
+    assert_eq!(trio.result(first), Some(ErrorCode::RequestTimedOut));
 
     let second = trio.produce(1, Acks::All);
-    assert_eq!(trio.answer(second), None);
+    assert_eq!(trio.result(second), None);
     trio.elect(2, &[1, 2], &[1]);
-    assert_eq!(trio.answer(second), Some(ErrorCode::NotLeaderOrFollower));
+    assert_eq!(trio.result(second), Some(ErrorCode::NotLeaderOrFollower));
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn a_follower_stays_in_the_isr_until_it_has_lagged_for_the_maximum_time() {
     trio.cut.insert((3, 1));
     produce_for(&mut trio, 30);
     assert!(trio.proposals.is_empty());
-    // The leader checks twice in each `replica.lag.time.max.ms`.
+    // The leader checks for lagging followers twice per `replica.lag.time.max.ms`.
     produce_for(&mut trio, 15);
     let (_, _, request) = &trio.proposals[0];
     assert!(request.partitions[0].new_isr.iter().map(|(id, _)| id.0).eq([1, 2]));
@@ -91,7 +91,7 @@ fn an_isr_proposal_is_sent_at_once_and_again_until_it_is_decided() {
     assert_resent_after(&mut trio, 50 * MILLISECOND, "a lost connection");
 
     let (from, id, _) = trio.proposals.remove(0);
-    trio.answer_proposal(from, id, ErrorCode::UnknownServerError);
+    trio.respond_to_proposal(from, id, ErrorCode::UnknownServerError);
     assert_resent_after(&mut trio, 50 * MILLISECOND, "an error");
 
     trio.with(1, |replicas, ctx| replicas.set_controller(ctx, Some(NodeId(2))));
@@ -137,7 +137,8 @@ fn a_new_replica_catches_up_at_the_throttled_rate() {
         trio.notify(&[3]);
         for second in 1..=10 {
             trio.pass(SECOND);
-            // A broker stops only once it is above its rate, and a leader counts headers too.
+            // The bounds are loose because a broker throttles only once it is above its rate, and a leader counts
+            // headers too.
             let expected = 2 * second - 2..=2 * second + 1;
             let (copied, _) = trio.ends()[2];
             assert!(expected.contains(&copied), "{side:?}: {copied} batches in {second} s");

@@ -3,7 +3,7 @@
 use alloc::vec;
 use alloc::vec::Vec;
 
-use super::offsets::{Alone, TP};
+use super::offsets::{SingleBroker, TP};
 use crate::protocol::{
     Acks, BatchBuilder, DescribeProducersRequest, EndTxnMarker, FetchMetadata, FetchPartition, FetchRequest,
     FetchingReplica, IsolationLevel, ListOffsetsRequest, OffsetSpec, ProduceRequest, ProduceTransaction, RecordBatch,
@@ -33,16 +33,16 @@ fn fetched(response: Option<Response>) -> Option<Fetched> {
     let Response::Fetch(body) = response? else {
         panic!("not a fetch");
     };
-    let answer = &body.partitions[0];
-    let aborted = answer.aborted_transactions.iter();
+    let partition = &body.partitions[0];
+    let aborted = partition.aborted_transactions.iter();
     Some((
-        answer.last_stable_offset.0,
-        answer.records.iter().map(|batch| batch.base_offset().0).collect(),
+        partition.last_stable_offset.0,
+        partition.records.iter().map(|batch| batch.base_offset().0).collect(),
         aborted.map(|txn| (txn.producer_id.0, txn.first_offset.0)).collect(),
     ))
 }
 
-impl Alone {
+impl SingleBroker {
     fn send(&mut self, version: TransactionVersion, batches: &[RecordBatch]) -> Option<ErrorCode> {
         let request = ProduceRequest {
             acks: Acks::Leader,
@@ -54,17 +54,17 @@ impl Alone {
             }),
         };
         error_of(
-            self.call(|replicas, ctx| replicas.on_produce(ctx, Alone::reply_to(), request))
+            self.call(|replicas, ctx| replicas.on_produce(ctx, SingleBroker::reply_to(), request))
                 .0,
         )
     }
 
-    /// Answers the next verification as its coordinator.
+    /// Responds to the next verification request, as the coordinator would.
     fn verify(&mut self, error: ErrorCode) -> Option<ErrorCode> {
-        let asked = self.replicas.next_verification().expect("the leader has asked");
-        assert_eq!(asked.partitions, [TP]);
+        let verification = self.replicas.next_verification().expect("the leader has asked");
+        assert_eq!(verification.partitions, [TP]);
         error_of(
-            self.call(|replicas, ctx| replicas.on_verified(ctx, asked.id, &[(TP, error)]))
+            self.call(|replicas, ctx| replicas.on_verified(ctx, verification.id, &[(TP, error)]))
                 .0,
         )
     }
@@ -74,7 +74,7 @@ impl Alone {
         assert_eq!(self.verify(ErrorCode::None), Some(ErrorCode::None));
     }
 
-    /// Appends a marker, and returns the answer to a fetch that waited for it.
+    /// Appends a marker, and returns the response to a fetch that was waiting for it.
     fn end(&mut self, id: i64, committed: bool) -> Option<Fetched> {
         let marker = EndTxnMarker {
             committed,
@@ -111,7 +111,7 @@ impl Alone {
             rack: None,
         };
         fetched(
-            self.call(|replicas, ctx| replicas.on_fetch(ctx, Alone::reply_to(), request))
+            self.call(|replicas, ctx| replicas.on_fetch(ctx, SingleBroker::reply_to(), request))
                 .0,
         )
     }
@@ -120,7 +120,7 @@ impl Alone {
         let partitions = vec![(TP, None, spec)];
         let request = ListOffsetsRequest { isolation, partitions };
         match self
-            .call(|replicas, ctx| replicas.on_list_offsets(ctx, Alone::reply_to(), &request))
+            .call(|replicas, ctx| replicas.on_list_offsets(ctx, SingleBroker::reply_to(), &request))
             .0
         {
             Some(Response::ListOffsets(body)) => body.partitions[0].offset.map(|offset| offset.0),
@@ -147,7 +147,7 @@ impl Alone {
 #[test]
 fn the_coordinators_errors_are_mapped_for_the_producer() {
     use ErrorCode as E;
-    for (version, answer, expected) in [
+    for (version, partition, expected) in [
         (V1, E::None, E::None),
         (V2, E::None, E::None),
         (V1, E::TransactionAbortable, E::TransactionAbortable),
@@ -159,16 +159,20 @@ fn the_coordinators_errors_are_mapped_for_the_producer() {
         (V2, E::CoordinatorNotAvailable, E::NotEnoughReplicas),
         (V1, E::NotCoordinator, E::NotEnoughReplicas),
     ] {
-        let mut alone = Alone::new(1 << 20);
+        let mut alone = SingleBroker::new(1 << 20);
         assert_eq!((alone.send(version, &[data(1)]), alone.log_end()), (None, 0));
-        assert_eq!(alone.verify(answer), Some(expected), "{version:?} {answer:?}");
-        assert_eq!(alone.log_end(), i64::from(expected.is_ok()), "{version:?} {answer:?}");
+        assert_eq!(alone.verify(partition), Some(expected), "{version:?} {partition:?}");
+        assert_eq!(
+            alone.log_end(),
+            i64::from(expected.is_ok()),
+            "{version:?} {partition:?}"
+        );
     }
 }
 
 #[test]
 fn adding_a_partition_is_retried_for_100_ms() {
-    let mut alone = Alone::new(1 << 20);
+    let mut alone = SingleBroker::new(1 << 20);
     alone.send(V2, &[data(1)]);
     for _ in 0..5 {
         assert_eq!(alone.verify(ErrorCode::ConcurrentTransactions), None);
@@ -183,13 +187,13 @@ fn adding_a_partition_is_retried_for_100_ms() {
 
 #[test]
 fn what_happens_during_a_verification_counts() {
-    let mut alone = Alone::new(1 << 20);
+    let mut alone = SingleBroker::new(1 << 20);
     alone.send(V1, &[data(1)]);
     alone.end(1, false);
     assert_eq!(alone.verify(ErrorCode::None), Some(ErrorCode::InvalidTxnState));
 
     alone.send(V1, &[data(2)]);
-    alone.replicas.on_closed(Alone::reply_to().connection);
+    alone.replicas.on_closed(SingleBroker::reply_to().connection);
     assert_eq!(
         (alone.verify(ErrorCode::None), alone.log_end()),
         (None, 2),
@@ -203,7 +207,7 @@ fn what_happens_during_a_verification_counts() {
 
 #[test]
 fn the_coordinator_is_asked_only_when_needed() {
-    let mut alone = Alone::new(1 << 20);
+    let mut alone = SingleBroker::new(1 << 20);
     assert_eq!(
         alone.send(V2, &[data(1), data(2)]),
         Some(ErrorCode::InvalidProducerIdMapping)
@@ -218,7 +222,7 @@ fn the_coordinator_is_asked_only_when_needed() {
         alone
             .replicas
             .next_verification()
-            .is_some_and(|asked| !asked.verify_only)
+            .is_some_and(|verification| !verification.verify_only)
     );
 }
 
@@ -226,7 +230,7 @@ fn the_coordinator_is_asked_only_when_needed() {
 fn read_committed_stops_at_the_last_stable_offset() {
     use IsolationLevel::{ReadCommitted, ReadUncommitted};
     for tail_cache_bytes in [1 << 20, 0] {
-        let mut alone = Alone::new(tail_cache_bytes);
+        let mut alone = SingleBroker::new(tail_cache_bytes);
         alone.open(1);
         alone.open(2);
         assert_eq!(alone.fetch(None, ReadUncommitted, 0), Some((0, vec![0, 1], vec![])));
@@ -257,7 +261,7 @@ fn a_marker_counts_once_it_is_replicated() {
         broker_epoch: Some(BrokerEpoch(2)),
         directory: DirectoryId::FIRST,
     });
-    let mut alone = Alone::new(1 << 20);
+    let mut alone = SingleBroker::new(1 << 20);
     alone.open(1);
     alone.replicate(1, &[1, 2], 1);
     alone.end(1, true);
@@ -276,7 +280,7 @@ fn a_marker_counts_once_it_is_replicated() {
 
 #[test]
 fn followers_describe_their_producers_too() {
-    let mut alone = Alone::new(1 << 20);
+    let mut alone = SingleBroker::new(1 << 20);
     alone.open(1);
     alone.open(2);
     alone.end(1, true);

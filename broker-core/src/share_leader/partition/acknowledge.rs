@@ -26,8 +26,8 @@ pub fn is_well_formed(batches: &[AcknowledgementBatch], may_renew: bool) -> bool
 }
 
 impl SharePartition {
-    /// Applies all of a member's well-formed acknowledgements, or none. Those below the start offset are ignored, so
-    /// they succeed even if another member finished the records.
+    /// Applies a member's well-formed acknowledgements atomically. Offsets below the start offset are ignored, so
+    /// acknowledging them succeeds even if another member finished the records.
     pub fn acknowledge(
         &mut self,
         now: Instant,
@@ -65,7 +65,8 @@ impl SharePartition {
         Ok(Write::awaited(to_write))
     }
 
-    /// The acknowledged offsets in the window by type, if the member holds them all.
+    /// Checks that the member holds all acknowledged offsets in the window, and returns them as ranges with their
+    /// acknowledgement type.
     fn validate(
         &self,
         member: &MemberId,
@@ -93,7 +94,7 @@ impl SharePartition {
         Ok(valid)
     }
 
-    /// Refuses offsets that were never fetched. Kafka's error depends on whether earlier ones are in flight.
+    /// Rejects offsets that were never fetched. Kafka's error depends on whether earlier offsets are in flight.
     fn check_fetched(&self, batch: &AcknowledgementBatch) -> Result<(), ErrorCode> {
         let is_fetched = |run: &Run| run.batch.is_some();
         if self.window.run_at(batch.last_offset).is_some_and(is_fetched) {

@@ -1,8 +1,8 @@
 //! Chooses the records that a fetch acquires.
 //!
-//! New records are acquired up to the end of a batch of the log, and are redelivered in the same groups. From half the
-//! delivery limit on, each delivery halves such a group, and the last delivery has one record. So a record that crashes
-//! its consumer does not use up the deliveries of its neighbours.
+//! New records are acquired up to the end of a log batch, and are redelivered in the same groups. Once the delivery
+//! count reaches half the limit, each further delivery halves the group, and the last delivery has a single record.
+//! That way, a record that crashes its consumer does not use up the delivery attempts of its neighbours.
 
 use alloc::vec::Vec;
 use core::ops::{Range, RangeInclusive};
@@ -23,25 +23,25 @@ pub struct Demand {
     pub mode: AcquireMode,
 }
 
-/// What was read from the log for a fetch.
+/// The data that was read from the log for a fetch.
 #[derive(Clone, Copy)]
 pub struct Fetched<'a> {
     /// Consecutive batches.
     pub batches: &'a [RecordBatch],
-    /// The offsets of those that the group's isolation level hides.
+    /// The offsets of the aborted batches that the group's isolation level hides.
     pub aborted: &'a [Range<Offset>],
 }
 
-/// The available records in `offsets`, which one fetch takes together.
+/// The available records in `offsets`, which one fetch acquires together.
 struct Selection {
     offsets: Range<Offset>,
     records: i64,
-    /// Whether the fetch may take nothing more from this partition.
+    /// Whether the fetch must stop acquiring from this partition after this selection.
     is_throttled: bool,
 }
 
 impl SharePartition {
-    /// The offset to read from, unless the limit of locks stops the partition.
+    /// The offset to read from; `None` if no record is available and the lock limit is reached.
     pub fn fetch_offset(&self, policy: Policy) -> Option<Offset> {
         match self.window.available(self.window.start()).next() {
             Some(run) => Some(run.offsets.start),
@@ -49,31 +49,32 @@ impl SharePartition {
         }
     }
 
-    /// The offsets whose batches a fetch needs. Reading more would make each fetch as costly as the whole backlog.
+    /// The offsets whose batches a fetch needs. Reading further would make the cost of each fetch grow with the
+    /// backlog.
     pub fn next_read(&self, demand: Demand, policy: Policy) -> Option<RangeInclusive<Offset>> {
         let first = self.fetch_offset(policy)?;
-        let mut wanted = demand.max_records;
+        let mut needed = demand.max_records;
         let mut end = first;
         for run in self.window.available(first) {
-            let records = wanted.min(count(&run.offsets));
-            wanted -= records;
+            let records = needed.min(count(&run.offsets));
+            needed -= records;
             end = match &run.batch {
                 _ if policy.is_last_delivery(run) => run.offsets.start.next(),
                 Some(batch) if demand.mode == AcquireMode::BatchOptimized || policy.is_throttled(run) => batch.end,
                 _ => run.offsets.start.plus(records),
             };
-            if wanted == 0 || policy.is_throttled(run) {
+            if needed == 0 || policy.is_throttled(run) {
                 return Some(first..=end.plus(-1));
             }
         }
-        if let Some(room) = self.room(policy) {
-            end = self.window.end().plus(wanted.min(room));
+        if let Some(capacity) = self.capacity(policy) {
+            end = self.window.end().plus(needed.min(capacity));
         }
         Some(first..=end.plus(-1))
     }
 
-    /// Locks records of `fetched` for a member. Transaction markers, and offsets that compaction has emptied between
-    /// records, are acquired too: the member acknowledges them as gaps.
+    /// Acquires records of `fetched` for a member. Transaction markers and offsets emptied by compaction are acquired
+    /// too, and the member acknowledges them as gaps.
     pub fn acquire(
         &mut self,
         now: Instant,
@@ -82,7 +83,7 @@ impl SharePartition {
         fetched: Fetched<'_>,
         policy: Policy,
     ) -> Vec<AcquiredRecords> {
-        // Kafka's log has no placeholders, so its read begins after them.
+        // Kafka's log has no placeholder batches, so its read would start after them.
         let removed = fetched.batches.iter().take_while(|batch| batch.is_placeholder());
         let (removed, batches) = fetched.batches.split_at(removed.count());
         for batch in removed {
@@ -94,8 +95,8 @@ impl SharePartition {
             self.overlook_first_batch(batches);
         }
         let selected = self.select(demand, batches, policy);
-        // Only a write moves the start offset past these. As in Kafka 4.4, if they fill the window, nothing is left to
-        // acknowledge, and the partition stops for good.
+        // Only a write moves the start offset past aborted records. As in Kafka 4.4, if they fill the window, nothing
+        // is left to acknowledge and the partition stalls permanently.
         for offsets in fetched.aborted {
             self.discard(offsets.clone(), RecordCause::Aborted);
         }
@@ -120,17 +121,18 @@ impl SharePartition {
         acquired
     }
 
-    /// Archives available records that no member should get. This is never written, since any leader finds it again.
+    /// Archives available records that no member should get. This is not persisted, since any leader would reach the
+    /// same result.
     fn discard(&mut self, offsets: Range<Offset>, cause: RecordCause) {
         self.transition(offsets, cause, Run::is_available, archive);
     }
 
-    /// How many more offsets the limit of locks admits to the window, if any.
-    fn room(&self, policy: Policy) -> Option<i64> {
-        Some(policy.max_locks - self.window.size()).filter(|room| *room > 0)
+    /// How many more offsets the lock limit allows in the window; `None` if the window is full.
+    fn capacity(&self, policy: Policy) -> Option<i64> {
+        Some(policy.max_locks - self.window.size()).filter(|capacity| *capacity > 0)
     }
 
-    /// The ranges whose available records the fetch takes.
+    /// Chooses the offset ranges whose available records the fetch acquires.
     fn select(&mut self, mut demand: Demand, batches: &[RecordBatch], policy: Policy) -> Vec<Range<Offset>> {
         let mut selected = Vec::new();
         let Some((first, last)) = batches.first().zip(batches.last()) else {
@@ -138,8 +140,8 @@ impl SharePartition {
         };
         let mut next = first.base_offset();
         let mut end = last.next_offset();
-        match self.room(policy) {
-            Some(room) => demand.max_records = demand.max_records.min(room),
+        match self.capacity(policy) {
+            Some(capacity) => demand.max_records = demand.max_records.min(capacity),
             None => end = end.min(self.window.end()),
         }
         while demand.max_records > 0 {
@@ -164,16 +166,16 @@ impl SharePartition {
         selected
     }
 
-    /// Forms one in-flight batch at the start of `offsets`, which have never been delivered.
+    /// Forms one in-flight batch at the start of `offsets`, a range that has never been delivered.
     fn select_new(&mut self, offsets: Range<Offset>, demand: Demand, batches: &[RecordBatch]) -> Selection {
-        let wanted = match demand.mode {
+        let needed = match demand.mode {
             AcquireMode::BatchOptimized => demand.max_records.min(demand.batch_size.max(1)),
             AcquireMode::RecordLimit => demand.max_records,
         };
-        let wanted_end = offsets.start.plus(wanted).min(offsets.end);
-        let last = &batches[batches.partition_point(|batch| batch.next_offset() < wanted_end)];
+        let needed_end = offsets.start.plus(needed).min(offsets.end);
+        let last = &batches[batches.partition_point(|batch| batch.next_offset() < needed_end)];
         let aligned_end = if last.is_placeholder() {
-            wanted_end
+            needed_end
         } else {
             last.next_offset().min(offsets.end)
         };
@@ -182,7 +184,7 @@ impl SharePartition {
         self.window.update(batch.clone(), |run| run.batch = Some(batch.clone()));
         let offsets = match demand.mode {
             AcquireMode::BatchOptimized => batch,
-            AcquireMode::RecordLimit => batch.start..wanted_end,
+            AcquireMode::RecordLimit => batch.start..needed_end,
         };
         Selection {
             records: count(&offsets),
@@ -191,7 +193,7 @@ impl SharePartition {
         }
     }
 
-    /// Selects from `offsets`, which lie in one in-flight batch of `batch_size` offsets.
+    /// Selects records for redelivery from `offsets`, which lie within one in-flight batch of `batch_size` offsets.
     fn select_again(&self, offsets: Range<Offset>, batch_size: i64, demand: Demand, policy: Policy) -> Selection {
         let mut limit = match demand.mode {
             AcquireMode::BatchOptimized => i64::MAX,
@@ -211,7 +213,7 @@ impl SharePartition {
             } else if policy.is_throttled(run) && !selection.is_throttled {
                 let halvings = run.delivery_count - policy.throttle_from() + 1;
                 let share = (batch_size >> halvings.min(63)).max(1);
-                // Kafka stops when it reaches this number exactly, so one that it has passed has no effect.
+                // Kafka stops only when it hits this count exactly, so a limit that is already exceeded has no effect.
                 if share > selection.records {
                     limit = limit.min(share);
                 }
@@ -234,8 +236,8 @@ impl SharePartition {
             .any(|run| policy.is_throttled(run))
     }
 
-    /// The quirk `share-batches-overlap`: an in-flight batch that begins between the base offset of the log's batch
-    /// and the start offset is not found, so its records count as new.
+    /// Implements the quirk `share-batches-overlap`: an in-flight batch that starts between the log batch's base offset
+    /// and the start offset is overlooked, so its records count as new.
     fn overlook_first_batch(&mut self, batches: &[RecordBatch]) {
         let start = self.window.start();
         let in_flight = self.window.run_at(start).and_then(|run| run.batch.clone());

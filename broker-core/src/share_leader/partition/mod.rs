@@ -6,8 +6,8 @@
 //!     └──────────────────────────┴─ release, lock expiry, end of the session
 //! ```
 //!
-//! Without a dead-letter topic, archiving is skipped. Acquisitions and renewals are never written, so a new leader
-//! knows neither the locks nor the deliveries that were in progress.
+//! Without a dead-letter topic, the archiving state is skipped. Acquisitions and renewals are never persisted, so a new
+//! leader knows nothing of the locks and deliveries that were in progress.
 
 mod acknowledge;
 mod acquire;
@@ -30,15 +30,15 @@ pub(super) use acknowledge::is_well_formed;
 pub(super) use acquire::{Demand, Fetched};
 use window::{Run, Window};
 
-/// A share partition. It knows neither the log nor the share coordinator.
+/// A share partition's state machine. It has no access to the log or the share coordinator.
 ///
-/// The caller reads what [`SharePartition::next_read`] names and passes it to [`SharePartition::acquire`]. It stores
-/// each [`Write`] that a method returns, and reports the result to [`SharePartition::complete`]. After each call, it
-/// takes the changes and the records that need dead letters.
+/// The caller reads the offsets that [`SharePartition::next_read`] returns, and passes the batches to
+/// [`SharePartition::acquire`]. It must persist each [`Write`] that a method returns, and report the result to
+/// [`SharePartition::complete`]. After each call, it drains `take_changes` and `take_undeliverable`.
 pub(super) struct SharePartition {
     window: Window,
-    /// The members that held records when these were deleted, and when their last lock ends. Kafka ignores their
-    /// acknowledgements, and keeps the start offset where it is until these locks have ended.
+    /// The members that held records when those records were deleted, each with the expiry of its last lock. Kafka
+    /// ignores their acknowledgements, and does not advance the start offset until these locks have ended.
     stranded: SortedMap<MemberId, Instant>,
     quirks: Quirks,
     changes: Vec<SharePartitionChange>,
@@ -59,16 +59,16 @@ pub(super) struct Policy {
 #[derive(Debug)]
 pub(super) struct Write {
     changes: Vec<RecordsChanged>,
-    /// Whether the changes wait for the write, and are undone if it fails.
+    /// Whether the changes take effect only once the write succeeds. They are rolled back if it fails.
     is_awaited: bool,
 }
 
-/// Archiving records, which need dead letters.
+/// Records in the archiving state, which need dead letters.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Undeliverable {
     pub offsets: Range<Offset>,
     pub delivery_count: u16,
-    /// Whether a member rejected them. Otherwise they reached the delivery limit.
+    /// True if a member rejected the records, false if they reached the delivery limit.
     pub is_rejected: bool,
 }
 
@@ -103,7 +103,7 @@ impl SharePartition {
         self.window.update(offsets.clone(), |run| {
             run.batch = Some(offsets.clone());
             run.delivery_count = batch.delivery_count;
-            // No leader writes the acquired state, and without a lock nothing would end it.
+            // No leader persists the acquired state. Ignore it, because without a lock it would never expire.
             if batch.state != RecordState::Acquired {
                 run.state = batch.state;
             }
@@ -141,7 +141,7 @@ impl SharePartition {
         core::mem::take(&mut self.undeliverable)
     }
 
-    /// Ends the locks that have run out. Their records can be acquired at once, before the write completes.
+    /// Releases the expired locks. Their records can be acquired again immediately, before the write completes.
     pub fn expire_locks(&mut self, now: Instant, policy: Policy) -> Option<Write> {
         if self.stranded.extract_if(|_, until| *until <= now).count() > 0 {
             self.advance();
@@ -162,7 +162,7 @@ impl SharePartition {
         Write::background(changes)
     }
 
-    /// Releases what a member holds, because its session has ended. The deliveries stay counted.
+    /// Releases a member's records when its session ends. Their delivery counts are kept.
     pub fn release_all(&mut self, member: &MemberId, policy: Policy) -> Option<Write> {
         if self.stranded.remove(member).is_some() {
             self.advance();
@@ -184,7 +184,7 @@ impl SharePartition {
         Write::awaited(changes)
     }
 
-    /// Takes the result of a write. Returns whether the start offset moved.
+    /// Handles the result of a write. Returns whether the start offset moved.
     pub fn complete(&mut self, now: Instant, write: &Write, is_stored: bool, policy: Policy) -> bool {
         for change in &write.changes {
             let offsets = change.first_offset..change.last_offset.next();
@@ -211,7 +211,7 @@ impl SharePartition {
     }
 
     fn roll_back(&mut self, now: Instant, offsets: Range<Offset>, policy: Policy) {
-        // Kafka writes no dead letter for a record whose last lock ran out during a failed write.
+        // Kafka writes no dead letter for a record whose last lock expired during a failed write.
         let policy = Policy {
             has_dead_letters: false,
             ..policy
@@ -231,7 +231,7 @@ impl SharePartition {
         Write::background(self.transition(offsets, cause, is_archiving, archive))
     }
 
-    /// Gives up the records below the start of the log. The next write stores the new start offset.
+    /// Archives the records below the log start offset. The next write stores the new start offset.
     pub fn skip_to(&mut self, log_start: Offset) {
         self.window.extend_to(log_start);
         let deleted = self.window.start()..log_start;
@@ -262,7 +262,8 @@ impl SharePartition {
         has_moved
     }
 
-    /// Applies `change` to the runs in `offsets` that `applies` selects. Records and returns what became of them.
+    /// Applies `change` to the runs in `offsets` that `applies` selects. Records the resulting changes, and returns
+    /// them.
     fn transition(
         &mut self,
         offsets: Range<Offset>,
@@ -290,8 +291,8 @@ impl SharePartition {
                 _ => changes.push(changed),
             }
         });
-        let facts = changes.iter().cloned().map(SharePartitionChange::Records);
-        self.changes.extend(facts);
+        let events = changes.iter().cloned().map(SharePartitionChange::Records);
+        self.changes.extend(events);
         changes
     }
 }

@@ -1,4 +1,4 @@
-//! The records in flight of a share partition, as runs of offsets that have the same state.
+//! A share partition's in-flight records, stored as runs of consecutive offsets with the same state.
 //!
 //! Indexes find the available runs and the next lock to expire, so that no fetch or acknowledgement scans the window.
 
@@ -12,17 +12,17 @@ use crate::types::{MemberId, Offset};
 /// The offsets from the start offset to the highest one that was fetched.
 pub(super) struct Window {
     offsets: Range<Offset>,
-    /// By first offset. Invariant: the runs cover `offsets` without gaps or overlaps.
+    /// Keyed by first offset. Invariant: the runs cover `offsets` without gaps or overlaps.
     runs: BTreeMap<Offset, Run>,
     index: Index,
 }
 
-/// What derives from the runs. A run leaves it before it changes, and enters it again afterwards.
+/// Lookup structures derived from the runs. Remove a run before changing it, and insert it again afterwards.
 #[derive(Default)]
 struct Index {
     /// The first offsets of the runs that can be acquired.
     available: BTreeSet<Offset>,
-    /// When the lock of each acquired run expires, with its first offset.
+    /// The lock expiry and first offset of each acquired run.
     expiries: BTreeSet<(Instant, Offset)>,
     /// The number of offsets that are acknowledged or archived.
     finished: i64,
@@ -32,11 +32,13 @@ struct Index {
 #[derive(Clone, Debug)]
 pub(super) struct Run {
     pub offsets: Range<Offset>,
-    /// The offsets with which it was first acquired or loaded (Kafka's `InFlightBatch`). They are redelivered together.
+    /// The offset range with which this run was first acquired or loaded (Kafka's `InFlightBatch`). That range is
+    /// redelivered together.
     pub batch: Option<Range<Offset>>,
     pub state: RecordState,
     pub delivery_count: u16,
-    /// The lock outlasts the acquired state until the next state is written, because a failed write restores it.
+    /// Kept after the run leaves the acquired state, until the new state is persisted, because a failed write restores
+    /// the lock.
     pub lock: Option<Lock>,
 }
 
@@ -101,7 +103,7 @@ impl Window {
         self.offsets.end
     }
 
-    /// The number of offsets that count against the limit of locks, which includes the finished ones.
+    /// The number of offsets that count against the lock limit, including the finished ones.
     pub fn size(&self) -> i64 {
         count(&self.offsets)
     }
@@ -143,7 +145,8 @@ impl Window {
         }
     }
 
-    /// Changes the runs in `offsets`, after splitting those that reach beyond it. `change` must keep a run's offsets.
+    /// Applies `change` to the runs in `offsets`, after splitting the runs that cross its bounds. `change` must not
+    /// alter a run's offsets.
     pub fn update(&mut self, offsets: Range<Offset>, mut change: impl FnMut(&mut Run)) {
         if offsets.is_empty() {
             return;
@@ -157,7 +160,8 @@ impl Window {
         }
     }
 
-    /// Drops the finished runs at the start that no failed write can bring back. Returns whether there were any.
+    /// Drops the leading finished runs, except those that a failed write could still roll back. Returns whether any
+    /// were dropped.
     pub fn advance(&mut self) -> bool {
         let before = self.start();
         let is_final = |run: &Run| run.is_finished() && !run.awaits_write();

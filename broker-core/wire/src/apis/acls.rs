@@ -22,26 +22,26 @@ const MATCH: i8 = 2;
 pub(super) fn describe(
     cx: Context<'_>,
     _: Call,
-    asked: kafka::DescribeAclsRequest,
+    incoming: kafka::DescribeAclsRequest,
 ) -> Plan<kafka::DescribeAclsResponse> {
-    let asked = DeleteAclsFilter::default()
-        .with_resource_type_filter(asked.resource_type_filter)
-        .with_resource_name_filter(asked.resource_name_filter)
-        .with_pattern_type_filter(asked.pattern_type_filter)
-        .with_principal_filter(asked.principal_filter)
-        .with_host_filter(asked.host_filter)
-        .with_operation(asked.operation)
-        .with_permission_type(asked.permission_type);
-    if let Some(refusal) = refusal([filter_codes(&asked)].into_iter()) {
+    let incoming = DeleteAclsFilter::default()
+        .with_resource_type_filter(incoming.resource_type_filter)
+        .with_resource_name_filter(incoming.resource_name_filter)
+        .with_pattern_type_filter(incoming.pattern_type_filter)
+        .with_principal_filter(incoming.principal_filter)
+        .with_host_filter(incoming.host_filter)
+        .with_operation(incoming.operation)
+        .with_permission_type(incoming.permission_type);
+    if let Some(refusal) = refusal([filter_codes(&incoming)].into_iter()) {
         return Plan::Refuse(refusal);
     }
-    let request = filter(&asked).filter(|_| cx.catalog.authorizer.is_some());
-    Plan::ask_all(
+    let request = filter(&incoming).filter(|_| cx.catalog.authorizer.is_some());
+    Plan::send_all(
         request.map(|filter| core::DescribeAclsRequest { filter }),
-        |cx, mut answers| {
-            let acls = match answers.next() {
+        |cx, mut replies| {
+            let acls = match replies.next() {
                 Some(core::DescribeAclsResponse { acls }) => acls,
-                None => obstacle(cx, Operation::Describe).map_or(Ok(Vec::new()), Err),
+                None => access_error(cx, Operation::Describe).map_or(Ok(Vec::new()), Err),
             };
             let error = acls.as_ref().err().copied().unwrap_or(ErrorCode::None);
             let acls = acls.unwrap_or_default();
@@ -71,7 +71,7 @@ fn described(acls: &[Acl]) -> DescribeAclsResource {
         .with_acls(entries.collect())
 }
 
-pub(super) fn create(cx: Context<'_>, _: Call, asked: kafka::CreateAclsRequest) -> Plan<kafka::CreateAclsResponse> {
+pub(super) fn create(cx: Context<'_>, _: Call, incoming: kafka::CreateAclsRequest) -> Plan<kafka::CreateAclsResponse> {
     let codes = |acl: &AclCreation| {
         [
             acl.resource_type,
@@ -80,11 +80,11 @@ pub(super) fn create(cx: Context<'_>, _: Call, asked: kafka::CreateAclsRequest) 
             acl.permission_type,
         ]
     };
-    if let Some(refusal) = refusal(asked.creations.iter().map(codes)) {
+    if let Some(refusal) = refusal(incoming.creations.iter().map(codes)) {
         return Plan::Refuse(refusal);
     }
-    // A code that only filters may have fails the whole request.
-    let has_filter = asked
+    // ANY and MATCH are valid only in filters. Using either in an ACL fails the whole request.
+    let has_filter = incoming
         .creations
         .iter()
         .any(|acl| codes(acl).contains(&ANY) || acl.resource_pattern_type == MATCH);
@@ -93,39 +93,39 @@ pub(super) fn create(cx: Context<'_>, _: Call, asked: kafka::CreateAclsRequest) 
     } else {
         ErrorCode::InvalidRequest
     };
-    let parsed: Vec<Option<Acl>> = asked.creations.iter().map(acl).collect();
+    let parsed: Vec<Option<Acl>> = incoming.creations.iter().map(acl).collect();
     let acls = parsed.iter().flatten().cloned().collect();
     let request = (cx.catalog.authorizer.is_some() && !has_filter).then_some(core::CreateAclsRequest { acls });
-    Plan::ask_all(request, move |cx, answers| {
-        let unsent = obstacle(cx, Operation::Alter).unwrap_or(invalid);
-        let mut answers = answers.flat_map(|answer: core::CreateAclsResponse| answer.results);
+    Plan::send_all(request, move |cx, replies| {
+        let unsent = access_error(cx, Operation::Alter).unwrap_or(invalid);
+        let mut replies = replies.flat_map(|reply: core::CreateAclsResponse| reply.results);
         let results = parsed.into_iter().map(|acl| {
-            let (error, objection) = acl.and_then(|_| answers.next()).unwrap_or((unsent, None));
+            let (error, validation_error) = acl.and_then(|_| replies.next()).unwrap_or((unsent, None));
             AclCreationResult::default()
                 .with_error_code(error as i16)
-                .with_error_message(objection.map_or_else(|| message(error), error_text))
+                .with_error_message(validation_error.map_or_else(|| message(error), error_text))
         });
         kafka::CreateAclsResponse::default().with_results(results.collect())
     })
 }
 
-pub(super) fn delete(cx: Context<'_>, _: Call, asked: kafka::DeleteAclsRequest) -> Plan<kafka::DeleteAclsResponse> {
-    if let Some(refusal) = refusal(asked.filters.iter().map(filter_codes)) {
+pub(super) fn delete(cx: Context<'_>, _: Call, incoming: kafka::DeleteAclsRequest) -> Plan<kafka::DeleteAclsResponse> {
+    if let Some(refusal) = refusal(incoming.filters.iter().map(filter_codes)) {
         return Plan::Refuse(refusal);
     }
-    let parsed: Vec<Option<AclFilter>> = asked.filters.iter().map(filter).collect();
+    let parsed: Vec<Option<AclFilter>> = incoming.filters.iter().map(filter).collect();
     let filters = parsed.iter().flatten().cloned().collect();
     let request = cx
         .catalog
         .authorizer
         .is_some()
         .then_some(core::DeleteAclsRequest { filters });
-    Plan::ask_all(request, |cx, answers| {
-        let unsent = obstacle(cx, Operation::Alter).unwrap_or(ErrorCode::InvalidRequest);
-        let mut answers = answers.flat_map(|answer: core::DeleteAclsResponse| answer.results);
+    Plan::send_all(request, |cx, replies| {
+        let unsent = access_error(cx, Operation::Alter).unwrap_or(ErrorCode::InvalidRequest);
+        let mut replies = replies.flat_map(|reply: core::DeleteAclsResponse| reply.results);
         let results = parsed.into_iter().map(|filter| {
             let result = DeleteAclsFilterResult::default().with_error_message(None);
-            match filter.and_then(|_| answers.next()).unwrap_or(Err(unsent)) {
+            match filter.and_then(|_| replies.next()).unwrap_or(Err(unsent)) {
                 Ok(acls) => result.with_matching_acls(acls.into_iter().map(deleted).collect()),
                 Err(error) => result.with_error_code(error as i16).with_error_message(message(error)),
             }
@@ -146,7 +146,8 @@ fn deleted(acl: Acl) -> DeleteAclsMatchingAcl {
         .with_permission_type(acl.permission as i8)
 }
 
-/// Why a request with these ACLs or filters closes its connection. Kafka cannot parse one with UNKNOWN.
+/// The reason, if any, to close the connection on a request with these ACLs or filters. Kafka cannot parse a request
+/// that contains UNKNOWN.
 fn refusal(mut codes: impl ExactSizeIterator<Item = [i8; 4]>) -> Option<Refusal> {
     if codes.len() > MAX_KEYS {
         return Some(Refusal::TooManyKeys);
@@ -156,8 +157,9 @@ fn refusal(mut codes: impl ExactSizeIterator<Item = [i8; 4]>) -> Option<Refusal>
         .then_some(Refusal::Malformed)
 }
 
-/// The error that takes precedence over what is wrong with an ACL or a filter.
-fn obstacle(cx: Context<'_>, operation: Operation) -> Option<ErrorCode> {
+/// The authorization or SECURITY_DISABLED error, if any, which takes precedence over errors in an individual ACL or
+/// filter.
+fn access_error(cx: Context<'_>, operation: Operation) -> Option<ErrorCode> {
     match cx.catalog.authorizer {
         Some(_) => cx.cluster_denial(operation),
         None => Some(ErrorCode::SecurityDisabled),
@@ -189,25 +191,25 @@ fn filter_codes(filter: &DeleteAclsFilter) -> [i8; 4] {
     ]
 }
 
-/// `None` if a code has no meaning.
-fn filter(asked: &DeleteAclsFilter) -> Option<AclFilter> {
+/// Converts a filter to the core's type. `None` if it has an unrecognized code.
+fn filter(incoming: &DeleteAclsFilter) -> Option<AclFilter> {
     fn any_or<T>(code: i8, parse: fn(i8) -> Option<T>) -> Option<Option<T>> {
         if code == ANY { Some(None) } else { parse(code).map(Some) }
     }
-    let includes_covering = asked.pattern_type_filter == MATCH;
+    let includes_covering = incoming.pattern_type_filter == MATCH;
     let pattern_type = if includes_covering {
         ANY
     } else {
-        asked.pattern_type_filter
+        incoming.pattern_type_filter
     };
     Some(AclFilter {
-        resource_type: any_or(asked.resource_type_filter, ResourceType::from_code)?,
-        name: asked.resource_name_filter.as_deref().map(str::to_owned),
+        resource_type: any_or(incoming.resource_type_filter, ResourceType::from_code)?,
+        name: incoming.resource_name_filter.as_deref().map(str::to_owned),
         pattern_type: any_or(pattern_type, PatternType::from_code)?,
         includes_covering,
-        principal: asked.principal_filter.as_deref().map(str::to_owned),
-        host: asked.host_filter.as_deref().map(str::to_owned),
-        operation: any_or(asked.operation, Operation::from_code)?,
-        permission: any_or(asked.permission_type, Permission::from_code)?,
+        principal: incoming.principal_filter.as_deref().map(str::to_owned),
+        host: incoming.host_filter.as_deref().map(str::to_owned),
+        operation: any_or(incoming.operation, Operation::from_code)?,
+        permission: any_or(incoming.permission_type, Permission::from_code)?,
     })
 }

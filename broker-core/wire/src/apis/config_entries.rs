@@ -1,4 +1,5 @@
-//! The entries of DescribeConfigs: each config with its value, where that comes from, and the values that it hides.
+//! The entries of a DescribeConfigs response: each config with its value, its source, and the synonyms that it
+//! overrides.
 
 use broker_core::config::{
     BrokerConfig, BrokerConfigs, ConfiguredTopic, Difference, DynamicKey, GroupConfig, Setting, SettingType,
@@ -33,7 +34,7 @@ const LIST: i8 = 7;
 
 const MIN_ISR: &str = "min.insync.replicas";
 
-/// Where the configs of a broker come from. Without a broker: what holds for all of them.
+/// The sources of a broker's configs, or of the cluster-wide defaults if `broker` is `None`.
 pub(super) struct Sources<'a> {
     cx: Context<'a>,
     dynamic: &'a BrokerConfigs,
@@ -58,7 +59,7 @@ impl<'a> Sources<'a> {
         }
     }
 
-    /// Every config of a topic. One that the scenario gave it counts as set for the topic.
+    /// Every config of a topic. A config that the scenario sets for the topic counts as a topic override.
     pub fn of_topic(&self, name: &TopicName, settings: &TopicSettings) -> Vec<Entry> {
         let (defaults, overrides) = (self.cx.config.topic_defaults(), &settings.overrides);
         let config = &settings.config;
@@ -98,7 +99,7 @@ impl<'a> Sources<'a> {
         modelled.chain(inert).map(with_source).collect()
     }
 
-    /// Every config of the broker, or those that are set as the cluster default.
+    /// Every config of the broker or, if `broker` is `None`, the configs that have a dynamic cluster-wide default.
     pub fn of_broker(&self) -> Vec<Entry> {
         let modelled = self.of_this_version(BrokerConfig::SETTINGS);
         let mut entries: Vec<Entry> = modelled
@@ -111,11 +112,11 @@ impl<'a> Sources<'a> {
         }
         let described = entries.into_iter().filter_map(|mut entry| {
             let name = entry.name.clone();
-            let own = [name.as_str()];
+            let own_key = [name.as_str()];
             let mut families = TOPIC_SYNONYMS.iter().map(|(_, keys)| *keys);
             // Kafka lists the flush scheduler's interval under `log.flush.interval.ms`, but not the other way round.
-            let family = families.find(|keys| keys.contains(&own[0]) && !own[0].contains("scheduler"));
-            let mut synonyms = self.synonyms(family.unwrap_or(&own));
+            let family = families.find(|keys| keys.contains(&own_key[0]) && !own_key[0].contains("scheduler"));
+            let mut synonyms = self.synonyms(family.unwrap_or(&own_key));
             let first = synonyms.iter().position(|synonym| synonym.name == name);
             synonyms.drain(..first.unwrap_or(synonyms.len()));
             if self.broker.is_none() {
@@ -155,7 +156,7 @@ impl<'a> Sources<'a> {
         described.into()
     }
 
-    /// The values of broker configs that mean the same, the one in effect first.
+    /// The values of the synonymous broker configs `keys`, in order of precedence.
     fn synonyms(&self, keys: &[&str]) -> Vec<Synonym> {
         let set = |broker, key: &str| {
             let mut configs = self.dynamic.get(broker).iter();
@@ -163,7 +164,8 @@ impl<'a> Sources<'a> {
         };
         let value = |source, key: &str| match source {
             DYNAMIC_BROKER => self.broker.and_then(|_| set(self.broker, key)),
-            // With eligible leader replicas, the controller makes the file's minimum a default of the whole cluster.
+            // With eligible leader replicas, the controller turns the static `min.insync.replicas` into a dynamic
+            // cluster-wide default.
             DYNAMIC_CLUSTER if key == MIN_ISR && self.cx.config.eligible_leader_replicas_version > 0 => {
                 set(None, key).or_else(|| plain(&self.file[key]))
             }
@@ -180,7 +182,7 @@ impl<'a> Sources<'a> {
     }
 }
 
-/// The configs of a group. Kafka calls one that comes from the broker's file a default.
+/// The configs of a group. Kafka reports a value from the broker's static config as a default.
 pub(super) fn of_group(group: GroupConfig, overrides: &[(String, String)], broker: &BrokerConfig) -> Vec<Entry> {
     let millis = |key, set: Option<u64>, default: u64| {
         (
@@ -232,7 +234,7 @@ pub(super) fn of_group(group: GroupConfig, overrides: &[(String, String)], broke
     entries.into_iter().map(with_source).collect()
 }
 
-/// A struct of settings as JSON, which has Kafka's keys.
+/// Serializes a settings struct to a JSON object keyed by Kafka's config names.
 fn values(config: &impl Serialize) -> Value {
     serde_json::to_value(config).expect("settings are plain values")
 }
@@ -263,13 +265,13 @@ fn plain_entry(key: &str, value: &str, config_type: i8) -> Entry {
 fn entry(setting: &Setting, value: &Value) -> Entry {
     let config_type = match setting.takes {
         SettingType::Boolean => BOOLEAN,
-        SettingType::Whole(max) if max <= u32::MAX.into() => INT,
-        SettingType::Whole(_)
+        SettingType::Integer(max) if max <= u32::MAX.into() => INT,
+        SettingType::Integer(_)
             if ["segment.bytes", "segment.index.bytes", "index.interval.bytes"].contains(&setting.key) =>
         {
             INT
         }
-        SettingType::Whole(_) | SettingType::Limit => LONG,
+        SettingType::Integer(_) | SettingType::Limit => LONG,
         SettingType::Ratio => DOUBLE,
         _ if setting.key.ends_with("cleanup.policy") => LIST,
         _ => STRING,
@@ -281,7 +283,8 @@ fn entry(setting: &Setting, value: &Value) -> Entry {
         .with_documentation(Some(text(setting.meaning)))
 }
 
-/// A value as Kafka writes it after it has parsed it, for the types where the value in effect may say less.
+/// Normalizes a value as Kafka prints it after parsing. Covers only the types whose effective value in Trial may have
+/// lost information.
 fn canonical(config_type: i8, value: &str) -> Option<StrBytes> {
     match config_type {
         BOOLEAN => Some(text(value.to_ascii_lowercase())),

@@ -34,7 +34,8 @@ fn invalid(message: &str) -> Failure {
     (ErrorCode::InvalidRequest, error_text(message))
 }
 
-/// The broker that a resource names, which must be the one that is asked; `None` for the cluster default.
+/// Parses a resource name as a broker id, which must be that of the receiving broker. `None` means the cluster-wide
+/// default.
 fn named_broker(call: Call, name: &str) -> Result<Option<NodeId>, Failure> {
     match name.parse() {
         _ if name.is_empty() => Ok(None),
@@ -46,24 +47,25 @@ fn named_broker(call: Call, name: &str) -> Result<Option<NodeId>, Failure> {
     }
 }
 
-/// Kafka also lists the groups and client metrics that have configs. Version 0 asks for the latter, which Trial lacks.
+/// Lists brokers, broker loggers and topics. Kafka also lists the groups and client metrics that have configs. Version
+/// 0 lists only client metrics, which Trial lacks.
 pub(super) fn list_resources(
     cx: Context<'_>,
     call: Call,
-    asked: kafka::ListConfigResourcesRequest,
+    incoming: kafka::ListConfigResourcesRequest,
 ) -> Plan<kafka::ListConfigResourcesResponse> {
-    let (types, response) = (asked.resource_types, kafka::ListConfigResourcesResponse::default());
+    let (types, response) = (incoming.resource_types, kafka::ListConfigResourcesResponse::default());
     if let Some(error) = cx.cluster_denial(Operation::DescribeConfigs) {
         return Plan::respond(response.with_error_code(error as i16));
     }
-    if types.iter().any(|wanted| !RESOURCE_TYPES.contains(wanted)) {
+    if types.iter().any(|requested| !RESOURCE_TYPES.contains(requested)) {
         return Plan::respond(response.with_error_code(ErrorCode::UnsupportedVersion as i16));
     }
     let request = core::MetadataRequest {
         topics: None,
         allow_auto_topic_creation: false,
     };
-    Plan::ask(request, move |cx, _: core::MetadataResponse| {
+    Plan::send(request, move |cx, _: core::MetadataResponse| {
         // The list includes the topics that Metadata hides from the user.
         let topics = cx.catalog.ids().map(|id| (TOPIC, cx.topic_name(id).0));
         let brokers = cx
@@ -85,53 +87,55 @@ pub(super) fn list_resources(
 pub(super) fn describe(
     cx: Context<'_>,
     call: Call,
-    mut asked: kafka::DescribeConfigsRequest,
+    mut incoming: kafka::DescribeConfigsRequest,
 ) -> Plan<kafka::DescribeConfigsResponse> {
-    if asked.resources.len() > MAX_KEYS {
+    if incoming.resources.len() > MAX_KEYS {
         return Plan::Refuse(Refusal::TooManyKeys);
     }
-    dedup(&mut asked.resources, |of| {
+    dedup(&mut incoming.resources, |of| {
         (
             of.resource_type,
             of.resource_name.clone(),
             of.configuration_keys.clone(),
         )
     });
-    let repeated = dedup(&mut asked.resources, |of| (of.resource_type, of.resource_name.clone()));
-    let requests = asked.resources.iter().filter_map(|wanted| {
-        let resource = match wanted.resource_type {
+    let repeated = dedup(&mut incoming.resources, |of| {
+        (of.resource_type, of.resource_name.clone())
+    });
+    let requests = incoming.resources.iter().filter_map(|requested| {
+        let resource = match requested.resource_type {
             TOPIC => core::ConfigResource::Topic,
             BROKER => core::ConfigResource::Broker(Some(call.broker)),
             GROUP => core::ConfigResource::Group,
             _ => return None,
         };
-        let topic = wanted.resource_name.as_str().into();
+        let topic = requested.resource_name.as_str().into();
         Some(core::DescribeConfigsRequest { resource, topic })
     });
-    let has_unknown_type = asked
+    let has_unknown_type = incoming
         .resources
         .iter()
         .any(|resource| !is_known(cx, resource.resource_type));
-    Plan::ask_all(requests.collect::<Vec<_>>(), move |cx, mut answers| {
-        let results = asked.resources.into_iter().map(|resource| {
+    Plan::send_all(requests.collect::<Vec<_>>(), move |cx, mut replies| {
+        let results = incoming.resources.into_iter().map(|resource| {
             let entries = match resource.resource_type {
                 _ if has_unknown_type => Err(invalid("A resource has an unknown type.")),
                 kind @ (TOPIC | BROKER | GROUP) => {
-                    let answer: core::DescribeConfigsResponse = answers.next().expect("each was asked for");
-                    let sources = |broker| Sources::new(cx, &answer.broker_configs, broker);
+                    let reply: core::DescribeConfigsResponse = replies.next().expect("each was asked for");
+                    let sources = |broker| Sources::new(cx, &reply.broker_configs, broker);
                     let name = TopicName::from(resource.resource_name.as_str());
-                    match (kind, &answer.settings) {
+                    match (kind, &reply.settings) {
                         (TOPIC, Ok(settings)) => Ok(sources(Some(call.broker)).of_topic(&name, settings)),
                         (TOPIC, Err(_)) if !name.is_legal() => Err((ErrorCode::InvalidTopic, None)),
                         (_, Err(error)) => Err((*error, None)),
                         (GROUP, Ok(_)) if name.0.is_empty() => Err(invalid("A group's name must not be empty.")),
-                        (GROUP, Ok(settings)) => Ok(of_group(answer.group_config, &settings.overrides, cx.config)),
+                        (GROUP, Ok(settings)) => Ok(of_group(reply.group_config, &settings.overrides, cx.config)),
                         (_, Ok(_)) => named_broker(call, &name.0).map(|broker| sources(broker).of_broker()),
                     }
                 }
                 _ => Err(invalid("Trial only has the configs of topics, brokers and groups.")),
             };
-            // The one entry for a resource that is named with different keys has all keys.
+            // A resource that is requested more than once gets a single result with all of its keys.
             let is_repeated = repeated.contains(&(resource.resource_type, resource.resource_name.clone()));
             let result = DescribeConfigsResult::default()
                 .with_resource_type(resource.resource_type)
@@ -143,8 +147,8 @@ pub(super) fn describe(
             let keys = resource.configuration_keys.unwrap_or_default();
             entries.retain(|entry| is_repeated || keys.is_empty() || keys.contains(&entry.name));
             for entry in &mut entries {
-                entry.documentation.take_if(|_| !asked.include_documentation);
-                entry.synonyms.retain(|_| asked.include_synonyms);
+                entry.documentation.take_if(|_| !incoming.include_documentation);
+                entry.synonyms.retain(|_| incoming.include_synonyms);
             }
             result.with_error_message(None).with_configs(entries)
         });
@@ -152,22 +156,22 @@ pub(super) fn describe(
     })
 }
 
-/// A resource, and for each key Kafka's operation and the value.
+/// A resource's type and name, and the key, operation code and value of each config change.
 type Resource = (i8, StrBytes, Vec<(StrBytes, i8, Option<StrBytes>)>);
 
 pub(super) fn replace(
     cx: Context<'_>,
     call: Call,
-    asked: kafka::AlterConfigsRequest,
+    incoming: kafka::AlterConfigsRequest,
 ) -> Plan<kafka::AlterConfigsResponse> {
-    let resources = asked.resources.into_iter().map(|resource| {
+    let resources = incoming.resources.into_iter().map(|resource| {
         let configs = resource
             .configs
             .into_iter()
             .map(|config| (config.name, 0, config.value));
         (resource.resource_type, resource.resource_name, configs.collect())
     });
-    change(cx, call, resources.collect(), true, asked.validate_only).and_then(|results| {
+    change(cx, call, resources.collect(), true, incoming.validate_only).and_then(|results| {
         let results = results.into_iter().map(|(kind, name, (error, message))| {
             alter_configs_response::AlterConfigsResourceResponse::default()
                 .with_resource_type(kind)
@@ -182,16 +186,16 @@ pub(super) fn replace(
 pub(super) fn alter(
     cx: Context<'_>,
     call: Call,
-    asked: kafka::IncrementalAlterConfigsRequest,
+    incoming: kafka::IncrementalAlterConfigsRequest,
 ) -> Plan<kafka::IncrementalAlterConfigsResponse> {
-    let resources = asked.resources.into_iter().map(|resource| {
+    let resources = incoming.resources.into_iter().map(|resource| {
         let configs = resource
             .configs
             .into_iter()
             .map(|config| (config.name, config.config_operation, config.value));
         (resource.resource_type, resource.resource_name, configs.collect())
     });
-    change(cx, call, resources.collect(), false, asked.validate_only).and_then(|results| {
+    change(cx, call, resources.collect(), false, incoming.validate_only).and_then(|results| {
         let results = results.into_iter().map(|(kind, name, (error, message))| {
             incremental_alter_configs_response::AlterConfigsResourceResponse::default()
                 .with_resource_type(kind)
@@ -255,12 +259,12 @@ fn change(
     };
     let requests: Vec<_> = resources.iter().map(request).collect();
     let valid: Vec<_> = requests.iter().filter_map(|request| request.clone().ok()).collect();
-    Plan::ask_all(valid, move |_, mut answers| {
+    Plan::send_all(valid, move |_, mut replies| {
         let results = resources.into_iter().zip(requests).map(|((kind, name, _), request)| {
             let outcome = request.err().unwrap_or_else(|| {
-                let answer: core::IncrementalAlterConfigsResponse =
-                    answers.next().expect("each valid one was asked for");
-                (answer.error, answer.message.as_deref().and_then(error_text))
+                let reply: core::IncrementalAlterConfigsResponse =
+                    replies.next().expect("each valid one was asked for");
+                (reply.error, reply.message.as_deref().and_then(error_text))
             });
             (kind, name, outcome)
         });

@@ -1,4 +1,4 @@
-//! Conversions of single values.
+//! Conversions of individual values between Kafka's types and the core's.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,13 +17,13 @@ pub(super) fn text(text: impl ToString) -> StrBytes {
     StrBytes::from_string(text.to_string())
 }
 
-/// An error message. One that quotes a long name or value is cut, or it might not fit into a string of the protocol.
+/// Truncates an error message, which may quote a long name or value, so that it fits into a protocol string.
 pub(super) fn error_text(message: &str) -> Option<StrBytes> {
     Some(text(&message[..message.floor_char_boundary(1_000)]))
 }
 
-/// Keeps the first item for each key, and returns the keys that were repeated. Otherwise a small request could have a large
-/// answer repeated thousands of times.
+/// Keeps the first item for each key, and returns the keys that were repeated. Without deduplication, a small request
+/// could make the response repeat a large result thousands of times.
 pub(super) fn dedup<T, K: Ord + Clone>(items: &mut Vec<T>, key: impl Fn(&T) -> K) -> BTreeSet<K> {
     let (mut seen, mut repeated) = (BTreeSet::new(), BTreeSet::new());
     items.retain(|item| {
@@ -34,7 +34,7 @@ pub(super) fn dedup<T, K: Ord + Clone>(items: &mut Vec<T>, key: impl Fn(&T) -> K
     repeated
 }
 
-/// An id that Kafka leaves empty when there is none.
+/// Converts an optional id, for which Kafka uses the empty string to mean none.
 pub(super) fn optional<T: for<'a> From<&'a str>>(text: &str) -> Option<T> {
     (!text.is_empty()).then(|| text.into())
 }
@@ -72,7 +72,7 @@ pub(super) fn uuid(id: TopicId) -> Uuid {
     Uuid::from_u128(id.0)
 }
 
-/// The code of an error in a request that named its topic.
+/// The error code to return when the request identified its topic by name rather than by id.
 pub(super) fn by_name(error: ErrorCode) -> i16 {
     match error {
         ErrorCode::UnknownTopicId => UNKNOWN_PARTITION,
@@ -92,7 +92,8 @@ pub(super) fn by_topic<T>(items: impl IntoIterator<Item = (TopicPartition, T)>) 
     topics
 }
 
-/// What depends on a request's version in transactions. Each method takes the first version with the newer behaviour.
+/// Version-dependent behaviour of the transaction APIs. Each method takes the first version that has the newer
+/// behaviour.
 impl Call {
     pub(super) fn v2_since(self, version: i16) -> TransactionVersion {
         match self.version >= version {
@@ -101,7 +102,7 @@ impl Call {
         }
     }
 
-    /// Replaces PRODUCER_FENCED for a client that does not know it (KIP-588).
+    /// Replaces PRODUCER_FENCED for clients that predate that error code (KIP-588).
     pub(super) fn fenced_since(self, version: i16, error: ErrorCode) -> ErrorCode {
         match error {
             ErrorCode::ProducerFenced if self.version < version => ErrorCode::InvalidProducerEpoch,
@@ -109,7 +110,7 @@ impl Call {
         }
     }
 
-    /// Replaces TRANSACTION_ABORTABLE for a client that does not know it (KIP-890).
+    /// Replaces TRANSACTION_ABORTABLE for clients that predate that error code (KIP-890).
     pub(super) fn abortable_since(self, version: i16, error: ErrorCode) -> ErrorCode {
         match error {
             ErrorCode::TransactionAbortable if self.version < version => ErrorCode::InvalidTxnState,
@@ -123,14 +124,14 @@ impl Context<'_> {
         TopicName(self.catalog.name(id).map(text).unwrap_or_default())
     }
 
-    /// Where a client reaches a broker.
+    /// The host and port that a broker advertises to clients.
     pub(super) fn address(&self, broker: NodeId) -> (StrBytes, i32) {
         let index = self.brokers.iter().position(|id| *id == broker);
         let port = index.and_then(|index| self.ports.get(index));
         (text(self.host), port.map_or(-1, |port| (*port).into()))
     }
 
-    /// A partition of a topic that newer versions identify by id, and older ones by name.
+    /// Resolves a partition by topic id (newer versions) or, if `id` is nil, by topic name (older versions).
     pub(super) fn partition(&self, name: &str, id: Uuid, index: i32) -> Result<TopicPartition, ErrorCode> {
         let id = match id.is_nil() {
             true => self.catalog.id(name).ok_or(ErrorCode::UnknownTopicOrPartition)?,
@@ -147,7 +148,8 @@ impl Context<'_> {
         }
     }
 
-    /// A broker of the core knows only its replicas. For any other partition that exists, Kafka says that it does not lead.
+    /// Translates the core's partition error to Kafka's. The core's brokers know only their own replicas, whereas Kafka
+    /// returns NOT_LEADER_OR_FOLLOWER for any other partition that exists.
     pub(super) fn error_at(&self, broker: NodeId, partition: TopicPartition, error: ErrorCode) -> ErrorCode {
         match (error, self.catalog.state(partition)) {
             (ErrorCode::UnknownTopicOrPartition, Some(state)) if !state.replicas.contains(&broker) => {
@@ -166,14 +168,15 @@ impl Context<'_> {
     }
 }
 
-/// The partitions of a request by topic, each with what the core calls it if it exists. The response follows this layout.
+/// The partitions of a request, grouped by topic. The response lists its results in the same order.
 pub(super) struct Layout(Vec<(TopicName, Vec<Entry>)>);
 
-/// The index of a partition, and the partition if it exists.
+/// A partition index, and the core's id for the partition if it exists.
 type Entry = (i32, Option<TopicPartition>);
 
 impl Layout {
-    /// Resolves the names in a request. Also returns the partitions that exist, each with its part of the request.
+    /// Resolves the topic names in a request. Also returns the partitions that exist, each with its entry from the
+    /// request.
     pub fn resolve<P>(
         cx: Context<'_>,
         topics: impl IntoIterator<Item = (TopicName, Vec<P>)>,
@@ -183,7 +186,7 @@ impl Layout {
         for (name, parts) in topics {
             let mut partitions = Vec::new();
             for part in parts {
-                let partition = cx.catalog.named(&name, index(&part));
+                let partition = cx.catalog.partition_by_name(&name, index(&part));
                 partitions.push((index(&part), partition));
                 known.extend(partition.map(|partition| (partition, part)));
             }
@@ -192,7 +195,7 @@ impl Layout {
         (Layout(layout), known)
     }
 
-    /// The same, but a partition that exists is kept once, with the last part that names it.
+    /// Like `resolve`, but if an existing partition is listed more than once, keeps only its last entry.
     pub fn resolve_distinct<P>(
         cx: Context<'_>,
         topics: impl IntoIterator<Item = (TopicName, Vec<P>)>,
@@ -217,8 +220,9 @@ impl Layout {
         entries.any(|(_, partition)| partition.is_none())
     }
 
-    /// Builds a response. `partition` gets each index with the core's result for it, if there is one.
-    /// `denied` has the result for a topic's partitions that do not exist, if the user may not learn that.
+    /// Builds the response's topics. `partition` is called with each index and the core's result for it, if any.
+    /// `denied` gives the result for a topic's nonexistent partitions when the user is not authorized to learn that
+    /// they do not exist.
     pub fn fill<A, P, T>(
         self,
         results: impl IntoIterator<Item = (TopicPartition, A)>,

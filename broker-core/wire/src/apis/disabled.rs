@@ -1,4 +1,4 @@
-//! Delegation tokens, answered as by a Kafka that issues none.
+//! The delegation token APIs, which respond like a Kafka cluster that does not issue tokens.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages as kafka;
@@ -11,10 +11,10 @@ const TOKEN_ERROR: ResponseError = ResponseError::DelegationTokenRequestNotAllow
 pub(super) fn create_token(
     _: Context<'_>,
     call: Call,
-    asked: kafka::CreateDelegationTokenRequest,
+    incoming: kafka::CreateDelegationTokenRequest,
 ) -> Plan<kafka::CreateDelegationTokenResponse> {
     let requester = (text("User"), text("ANONYMOUS"));
-    let owner = asked.owner_principal_type.zip(asked.owner_principal_name);
+    let owner = incoming.owner_principal_type.zip(incoming.owner_principal_name);
     let (owner_type, owner_name) = owner
         .filter(|(_, name)| !name.is_empty())
         .unwrap_or_else(|| requester.clone());

@@ -7,9 +7,9 @@ use kafka_protocol::messages::api_versions_response::{FinalizedFeatureKey, Suppo
 use super::convert::text;
 
 /// Adds the supported range and the finalized level of each feature that Trial has.
-pub(super) fn listed(response: ApiVersionsResponse, config: &BrokerConfig, version: i16) -> ApiVersionsResponse {
+pub(super) fn add_features(response: ApiVersionsResponse, config: &BrokerConfig, version: i16) -> ApiVersionsResponse {
     let metadata_version = config.version.metadata_version();
-    // Kafka calls these levels 3.3-IV3 and 3.0-IV1.
+    // Level 7 is Kafka's 3.3-IV3, and level 1 is 3.0-IV1.
     let oldest = if config.version.has(Difference::OldApiVersionsRemoved) {
         7
     } else {

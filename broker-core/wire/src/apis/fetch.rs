@@ -28,7 +28,8 @@ const BY_ID: i16 = 13;
 pub(super) fn fetch(cx: Context<'_>, call: Call, request: kafka::FetchRequest) -> Plan<kafka::FetchResponse> {
     let (mut partitions, mut indexes, mut unknown) = (Vec::new(), BTreeMap::new(), Vec::new());
     let refuses_zstd = call.version < WITH_ZSTD && !cx.config.version.has(Difference::ZstdInOldFetches);
-    // A session keeps the partitions that do not exist, and reports their errors each time.
+    // With topic ids, nonexistent partitions are passed on too: a fetch session keeps them and reports their errors in
+    // every response.
     let resolve = |name: &str, id, index| match call.version {
         BY_ID.. => Ok(TopicPartition::new(topic_id(id), index)),
         _ => match cx.partition(name, id, index)? {
@@ -40,16 +41,16 @@ pub(super) fn fetch(cx: Context<'_>, call: Call, request: kafka::FetchRequest) -
     };
     for topic in request.topics {
         let mut refused = Vec::new();
-        for wanted in &topic.partitions {
-            match resolve(&topic.topic, topic.topic_id, wanted.partition) {
+        for requested in &topic.partitions {
+            match resolve(&topic.topic, topic.topic_id, requested.partition) {
                 Ok(partition) => {
                     let fetch = core::FetchPartition {
                         partition,
-                        current_leader_epoch: epoch(wanted.current_leader_epoch.max(-1)),
-                        fetch_offset: Offset(wanted.fetch_offset),
-                        last_fetched_epoch: epoch(wanted.last_fetched_epoch.max(-1)),
+                        current_leader_epoch: epoch(requested.current_leader_epoch.max(-1)),
+                        fetch_offset: Offset(requested.fetch_offset),
+                        last_fetched_epoch: epoch(requested.last_fetched_epoch.max(-1)),
                         log_start_offset: Offset(-1),
-                        max_bytes: unsigned(wanted.partition_max_bytes),
+                        max_bytes: unsigned(requested.partition_max_bytes),
                     };
                     let index = *indexes.entry(partition).or_insert(partitions.len());
                     match partitions.get_mut(index) {
@@ -59,7 +60,7 @@ pub(super) fn fetch(cx: Context<'_>, call: Call, request: kafka::FetchRequest) -
                 }
                 Err(error) => refused.push(
                     PartitionData::default()
-                        .with_partition_index(wanted.partition)
+                        .with_partition_index(requested.partition)
                         .with_error_code(cx.topic_denial(Operation::Read, &topic.topic).unwrap_or(error) as i16)
                         .with_high_watermark(-1)
                         .with_records((error != ErrorCode::UnsupportedCompressionType).then(Bytes::new)),
@@ -82,8 +83,8 @@ pub(super) fn fetch(cx: Context<'_>, call: Call, request: kafka::FetchRequest) -
         session_id: request.session_id,
         epoch: request.session_epoch,
     };
-    // The core's sessions hold topic ids, so they cannot wait for a name to get a topic. Such a session is declined, or
-    // reported as evicted, and the client names its partitions again.
+    // The core's fetch sessions hold topic ids, so they cannot track a topic name that does not exist yet. Such a
+    // session is declined or reported as evicted, which makes the client send its full partition list again.
     if metadata.is_full() && !unknown.is_empty() {
         metadata.epoch = FetchMetadata::NONE.epoch;
     }
@@ -105,15 +106,15 @@ pub(super) fn fetch(cx: Context<'_>, call: Call, request: kafka::FetchRequest) -
         forgotten: forgotten.collect(),
         rack: (call.version >= WITH_RACK && uses_racks).then(|| request.rack_id.as_str().into()),
     };
-    Plan::ask(request, move |cx, mut answer: core::FetchResponse| {
+    Plan::send(request, move |cx, mut reply: core::FetchResponse| {
         let is_deleted = |read: &core::FetchPartitionResponse| cx.catalog.state(read.partition).is_none();
-        let lacks_topic = !unknown.is_empty() || call.version < BY_ID && answer.partitions.iter().any(is_deleted);
+        let lacks_topic = !unknown.is_empty() || call.version < BY_ID && reply.partitions.iter().any(is_deleted);
         if lacks_topic && !metadata.is_full() {
             return kafka::FetchResponse::default().with_error_code(ErrorCode::FetchSessionIdNotFound as i16);
         }
-        for read in answer.partitions.iter_mut().filter(|read| !read.error.is_ok()) {
+        for read in reply.partitions.iter_mut().filter(|read| !read.error.is_ok()) {
             let error = cx.error_at(call.broker, read.partition, read.error);
-            // Only followers need the offsets that the core adds to an error.
+            // Drop the offsets that the core adds to an error, since only followers need them.
             let leader = read.current_leader.or_else(|| cx.leader(read.partition));
             let names_leader = matches!(error, ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch);
             *read = core::FetchPartitionResponse {
@@ -121,8 +122,8 @@ pub(super) fn fetch(cx: Context<'_>, call: Call, request: kafka::FetchRequest) -
                 ..core::FetchPartitionResponse::error(read.partition, error)
             };
         }
-        offsets_topic::translate(cx, &mut answer.partitions);
-        let leaders = answer.partitions.iter().filter_map(|of| of.current_leader?.leader);
+        offsets_topic::translate(cx, &mut reply.partitions);
+        let leaders = reply.partitions.iter().filter_map(|of| of.current_leader?.leader);
         let leaders: BTreeSet<NodeId> = leaders.collect();
         let endpoints = leaders.into_iter().map(|leader| {
             let (host, port) = cx.address(leader);
@@ -132,20 +133,20 @@ pub(super) fn fetch(cx: Context<'_>, call: Call, request: kafka::FetchRequest) -
                 .with_port(port)
                 .with_rack(cx.catalog.rack(leader).map(text))
         });
-        let read = answer
+        let read = reply
             .partitions
             .iter()
             .map(|of| (of.partition, fetched(call, isolation, of)));
-        // An error of the whole request comes without partitions.
-        let unknown = unknown.into_iter().filter(|_| answer.error.is_ok());
+        // A response with a top-level error has no partitions.
+        let unknown = unknown.into_iter().filter(|_| reply.error.is_ok());
         let topics = by_topic(read).into_iter().map(|(id, partitions)| {
             let named = FetchableTopicResponse::default().with_topic(cx.topic_name(id));
             named.with_topic_id(uuid(id)).with_partitions(partitions)
         });
         kafka::FetchResponse::default()
-            .with_error_code(answer.error as i16)
-            .with_throttle_time_ms(answer.throttle_time_ms.cast_signed())
-            .with_session_id(answer.session_id)
+            .with_error_code(reply.error as i16)
+            .with_throttle_time_ms(reply.throttle_time_ms.cast_signed())
+            .with_session_id(reply.session_id)
             .with_responses(topics.chain(unknown).collect())
             .with_node_endpoints(endpoints.collect())
     })
@@ -162,8 +163,8 @@ fn fetched(call: Call, isolation: IsolationLevel, read: &core::FetchPartitionRes
     let records = match &read.records[..] {
         [batch] if read.partial_batch.is_empty() => batch.bytes().clone(),
         batches => {
-            let whole = batches.iter().map(RecordBatch::bytes);
-            let parts: Vec<&[u8]> = whole.chain([&read.partial_batch]).map(Bytes::as_ref).collect();
+            let all_bytes = batches.iter().map(RecordBatch::bytes);
+            let parts: Vec<&[u8]> = all_bytes.chain([&read.partial_batch]).map(Bytes::as_ref).collect();
             parts.concat().into()
         }
     };
@@ -206,17 +207,17 @@ pub(super) fn list_offsets(
 ) -> Plan<kafka::ListOffsetsResponse> {
     let mut counts: BTreeMap<_, usize> = BTreeMap::new();
     for topic in &request.topics {
-        for asked in &topic.partitions {
-            *counts.entry((&topic.name, asked.partition_index)).or_default() += 1;
+        for incoming in &topic.partitions {
+            *counts.entry((&topic.name, incoming.partition_index)).or_default() += 1;
         }
     }
     let (mut partitions, mut layout) = (Vec::new(), Vec::new());
     for topic in &request.topics {
         let mut entries = Vec::new();
-        for asked in &topic.partitions {
-            let spec = match (asked.timestamp, call.version) {
-                _ if counts[&(&topic.name, asked.partition_index)] > 1 => Err(ErrorCode::InvalidRequest),
-                (0.., _) => Ok(OffsetSpec::AtTimestamp(Timestamp(asked.timestamp))),
+        for incoming in &topic.partitions {
+            let spec = match (incoming.timestamp, call.version) {
+                _ if counts[&(&topic.name, incoming.partition_index)] > 1 => Err(ErrorCode::InvalidRequest),
+                (0.., _) => Ok(OffsetSpec::AtTimestamp(Timestamp(incoming.timestamp))),
                 (-1, _) => Ok(OffsetSpec::Latest),
                 // All segments are local, so the search for the last tiered offset must find nothing.
                 (-2, _) | (-4, 8..) => Ok(OffsetSpec::Earliest),
@@ -225,15 +226,15 @@ pub(super) fn list_offsets(
                 _ => Err(ErrorCode::UnsupportedVersion),
             };
             let partition = spec.and_then(|spec| {
-                let partition = cx.catalog.named(&topic.name, asked.partition_index);
+                let partition = cx.catalog.partition_by_name(&topic.name, incoming.partition_index);
                 let partition = partition.ok_or_else(|| {
                     cx.topic_denial(Operation::Describe, &topic.name)
                         .unwrap_or(ErrorCode::UnknownTopicOrPartition)
                 })?;
-                partitions.push((partition, epoch(asked.current_leader_epoch), spec));
+                partitions.push((partition, epoch(incoming.current_leader_epoch), spec));
                 Ok(partition)
             });
-            entries.push((asked.partition_index, partition));
+            entries.push((incoming.partition_index, partition));
         }
         layout.push((topic.name.clone(), entries));
     }
@@ -241,8 +242,8 @@ pub(super) fn list_offsets(
         isolation: isolation(request.isolation_level),
         partitions,
     };
-    Plan::ask(request, move |cx, answer: core::ListOffsetsResponse| {
-        let results: BTreeMap<TopicPartition, _> = answer.partitions.iter().map(|of| (of.partition, of)).collect();
+    Plan::send(request, move |cx, reply: core::ListOffsetsResponse| {
+        let results: BTreeMap<TopicPartition, _> = reply.partitions.iter().map(|of| (of.partition, of)).collect();
         let listed = |(index, partition): (i32, Result<TopicPartition, ErrorCode>)| {
             let response = ListOffsetsPartitionResponse::default().with_partition_index(index);
             let found = match partition.and_then(|id| results.get(&id).ok_or(ErrorCode::UnknownServerError)) {
@@ -274,22 +275,22 @@ pub(super) fn offset_for_leader_epoch(
     request: kafka::OffsetForLeaderEpochRequest,
 ) -> Plan<kafka::OffsetForLeaderEpochResponse> {
     let topics = request.topics.into_iter().map(|topic| (topic.topic, topic.partitions));
-    let (layout, known) = Layout::resolve(cx, topics, |wanted| wanted.partition);
-    let partitions = known.into_iter().map(|(partition, wanted)| {
+    let (layout, known) = Layout::resolve(cx, topics, |requested| requested.partition);
+    let partitions = known.into_iter().map(|(partition, requested)| {
         (
             partition,
-            epoch(wanted.current_leader_epoch),
-            LeaderEpoch(wanted.leader_epoch),
+            epoch(requested.current_leader_epoch),
+            LeaderEpoch(requested.leader_epoch),
         )
     });
     let request = core::OffsetForLeaderEpochRequest {
         partitions: partitions.collect(),
     };
-    Plan::ask(request, move |cx, answer: core::OffsetForLeaderEpochResponse| {
-        // A partition that is named twice has two results, in the order of the request.
-        let mut results = answer.partitions.iter();
+    Plan::send(request, move |cx, reply: core::OffsetForLeaderEpochResponse| {
+        // A partition that is requested twice has two results, in request order.
+        let mut results = reply.partitions.iter();
         kafka::OffsetForLeaderEpochResponse::default().with_topics(layout.fill(
-            answer.partitions.iter().map(|(partition, ..)| (*partition, Ok(()))),
+            reply.partitions.iter().map(|(partition, ..)| (*partition, Ok(()))),
             |topic| {
                 cx.cluster_denial(Operation::ClusterAction)
                     .and(cx.topic_denial(Operation::Describe, topic))

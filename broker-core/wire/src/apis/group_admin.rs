@@ -17,22 +17,22 @@ use crate::plan::{Call, Context, MAX_KEYS, Plan, Refusal};
 /// The core does not know where a client connects from.
 pub(super) const CLIENT_HOST: &str = "/127.0.0.1";
 
-pub(super) fn list(_: Context<'_>, _: Call, asked: kafka::ListGroupsRequest) -> Plan<kafka::ListGroupsResponse> {
-    if asked.states_filter.len() + asked.types_filter.len() > MAX_KEYS {
+pub(super) fn list(_: Context<'_>, _: Call, incoming: kafka::ListGroupsRequest) -> Plan<kafka::ListGroupsResponse> {
+    if incoming.states_filter.len() + incoming.types_filter.len() > MAX_KEYS {
         return Plan::Refuse(Refusal::TooManyKeys);
     }
-    Plan::ask(core::ListGroupsRequest, move |cx, answer: core::ListGroupsResponse| {
+    Plan::send(core::ListGroupsRequest, move |cx, reply: core::ListGroupsResponse| {
         let trims = cx.config.version.has(Difference::NewGroupCoordinator);
-        let states: Vec<&str> = asked
+        let states: Vec<&str> = incoming
             .states_filter
             .iter()
             .map(|state| if trims { state.trim() } else { state.as_str() })
             .collect();
-        let types: Vec<&str> = asked.types_filter.iter().map(StrBytes::as_str).collect();
+        let types: Vec<&str> = incoming.types_filter.iter().map(StrBytes::as_str).collect();
         let passes = |filter: &[&str], value: &str| {
-            filter.is_empty() || filter.iter().any(|wanted| wanted.eq_ignore_ascii_case(value))
+            filter.is_empty() || filter.iter().any(|requested| requested.eq_ignore_ascii_case(value))
         };
-        let groups = answer.groups.iter().filter_map(|group| {
+        let groups = reply.groups.iter().filter_map(|group| {
             let kind = match group.epochs {
                 None => "classic",
                 Some(_) if group.is_share() => "share",
@@ -47,7 +47,7 @@ pub(super) fn list(_: Context<'_>, _: Call, asked: kafka::ListGroupsRequest) -> 
             })
         });
         kafka::ListGroupsResponse::default()
-            .with_error_code(answer.error as i16)
+            .with_error_code(reply.error as i16)
             .with_groups(groups.collect())
     })
 }
@@ -62,9 +62,10 @@ fn describe(groups: &mut Vec<GroupId>) -> Vec<core::DescribeGroupsRequest> {
         .collect()
 }
 
-/// The group if it is of the wanted protocol. Each API denies the groups of the other.
-fn of_protocol(answer: core::DescribeGroupsResponse, is_consumer: bool) -> Result<GroupDescription, ErrorCode> {
-    let group = match answer.group {
+/// Returns the group if it uses the requested protocol (consumer or classic). Each describe API reports groups of the
+/// other protocol as not found.
+fn of_protocol(reply: core::DescribeGroupsResponse, is_consumer: bool) -> Result<GroupDescription, ErrorCode> {
+    let group = match reply.group {
         // Only the description of a consumer group depends on the ACLs of topics.
         Err(ErrorCode::TopicAuthorizationFailed) if !is_consumer => return Err(ErrorCode::GroupIdNotFound),
         group => *group?,
@@ -81,11 +82,11 @@ pub(super) fn message(id: &GroupId, error: ErrorCode) -> Option<StrBytes> {
 pub(super) fn describe_classic(
     _: Context<'_>,
     call: Call,
-    mut asked: kafka::DescribeGroupsRequest,
+    mut incoming: kafka::DescribeGroupsRequest,
 ) -> Plan<kafka::DescribeGroupsResponse> {
-    Plan::ask_all(describe(&mut asked.groups), move |cx, answers| {
-        let groups = asked.groups.into_iter().zip(answers).map(|(id, answer)| {
-            let described = match of_protocol(answer, false) {
+    Plan::send_all(describe(&mut incoming.groups), move |cx, replies| {
+        let groups = incoming.groups.into_iter().zip(replies).map(|(id, reply)| {
+            let described = match of_protocol(reply, false) {
                 Ok(group) => DescribedGroup::default()
                     .with_group_state(text(group.state))
                     .with_protocol_type(text(group.protocol_type))
@@ -106,7 +107,7 @@ pub(super) fn describe_classic(
             let allowed = cx.operations(
                 ResourceType::Group,
                 &id,
-                described.error_code == 0 && asked.include_authorized_operations,
+                described.error_code == 0 && incoming.include_authorized_operations,
             );
             described.with_group_id(id).with_authorized_operations(allowed)
         });
@@ -131,11 +132,11 @@ fn classic_member(member: MemberDescription) -> Option<DescribedGroupMember> {
 pub(super) fn describe_consumer(
     _: Context<'_>,
     _: Call,
-    mut asked: kafka::ConsumerGroupDescribeRequest,
+    mut incoming: kafka::ConsumerGroupDescribeRequest,
 ) -> Plan<kafka::ConsumerGroupDescribeResponse> {
-    Plan::ask_all(describe(&mut asked.group_ids), move |cx, answers| {
-        let groups = asked.group_ids.into_iter().zip(answers).map(|(id, answer)| {
-            let described = match of_protocol(answer, true) {
+    Plan::send_all(describe(&mut incoming.group_ids), move |cx, replies| {
+        let groups = incoming.group_ids.into_iter().zip(replies).map(|(id, reply)| {
+            let described = match of_protocol(reply, true) {
                 // Admin clients then fall back on DescribeGroups.
                 _ if !cx.config.version.has(Difference::ConsumerProtocol) => {
                     consumer::DescribedGroup::default().with_error_code(ErrorCode::UnsupportedVersion as i16)
@@ -162,7 +163,7 @@ pub(super) fn describe_consumer(
             let allowed = cx.operations(
                 ResourceType::Group,
                 &id,
-                described.error_code == 0 && asked.include_authorized_operations,
+                described.error_code == 0 && incoming.include_authorized_operations,
             );
             described.with_group_id(id).with_authorized_operations(allowed)
         });
@@ -211,22 +212,22 @@ fn consumer_member(cx: Context<'_>, member: MemberDescription) -> Option<consume
 pub(super) fn delete(
     _: Context<'_>,
     _: Call,
-    mut asked: kafka::DeleteGroupsRequest,
+    mut incoming: kafka::DeleteGroupsRequest,
 ) -> Plan<kafka::DeleteGroupsResponse> {
-    dedup(&mut asked.groups_names, GroupId::clone);
-    let requests = asked.groups_names.iter().map(|id| core::DeleteGroupsRequest {
+    dedup(&mut incoming.groups_names, GroupId::clone);
+    let requests = incoming.groups_names.iter().map(|id| core::DeleteGroupsRequest {
         group: id.as_str().into(),
     });
-    Plan::ask_all(requests.collect::<Vec<_>>(), |_, answers| {
+    Plan::send_all(requests.collect::<Vec<_>>(), |_, replies| {
         let results =
-            asked
+            incoming
                 .groups_names
                 .into_iter()
-                .zip(answers)
-                .map(|(id, answer): (_, core::DeleteGroupsResponse)| {
+                .zip(replies)
+                .map(|(id, reply): (_, core::DeleteGroupsResponse)| {
                     DeletableGroupResult::default()
                         .with_group_id(id)
-                        .with_error_code(answer.error as i16)
+                        .with_error_code(reply.error as i16)
                 });
         kafka::DeleteGroupsResponse::default().with_results(results.collect())
     })

@@ -26,25 +26,25 @@ const CONTROLLER_PORT: u16 = 9093;
 pub(super) fn describe_log_dirs(
     _: Context<'_>,
     _: Call,
-    asked: kafka::DescribeLogDirsRequest,
+    incoming: kafka::DescribeLogDirsRequest,
 ) -> Plan<kafka::DescribeLogDirsResponse> {
-    Plan::ask(
+    Plan::send(
         core::DescribeLogDirsRequest,
-        move |cx, mut answer: core::DescribeLogDirsResponse| {
-            if answer.error.is_denial() {
-                return kafka::DescribeLogDirsResponse::default().with_error_code(answer.error as i16);
+        move |cx, mut reply: core::DescribeLogDirsResponse| {
+            if reply.error.is_denial() {
+                return kafka::DescribeLogDirsResponse::default().with_error_code(reply.error as i16);
             }
-            if let Some(topics) = &asked.topics {
-                let wanted = topics.iter().flat_map(|requested| {
+            if let Some(topics) = &incoming.topics {
+                let selected = topics.iter().flat_map(|requested| {
                     requested
                         .partitions
                         .iter()
-                        .filter_map(|index| cx.catalog.named(&requested.topic, *index))
+                        .filter_map(|index| cx.catalog.partition_by_name(&requested.topic, *index))
                 });
-                let wanted: BTreeSet<_> = wanted.collect();
-                answer.sizes.retain(|(partition, _)| wanted.contains(partition));
+                let selected: BTreeSet<_> = selected.collect();
+                reply.sizes.retain(|(partition, _)| selected.contains(partition));
             }
-            let logs = answer.sizes.into_iter().map(|(partition, size)| {
+            let logs = reply.sizes.into_iter().map(|(partition, size)| {
                 let log = DescribeLogDirsPartition::default().with_partition_index(partition.partition.0);
                 (partition, log.with_partition_size(size as i64))
             });
@@ -53,7 +53,7 @@ pub(super) fn describe_log_dirs(
                 topic.with_partitions(partitions)
             });
             let directory = DescribeLogDirsResult::default()
-                .with_error_code(answer.error as i16)
+                .with_error_code(reply.error as i16)
                 .with_log_dir(text(LOG_DIR))
                 .with_topics(topics.collect());
             kafka::DescribeLogDirsResponse::default().with_results(vec![directory])
@@ -65,11 +65,11 @@ pub(super) fn describe_log_dirs(
 pub(super) fn alter_replica_log_dirs(
     _: Context<'_>,
     _: Call,
-    asked: kafka::AlterReplicaLogDirsRequest,
+    incoming: kafka::AlterReplicaLogDirsRequest,
 ) -> Plan<kafka::AlterReplicaLogDirsResponse> {
-    // The last directory that names a partition counts.
+    // If a partition is listed under several directories, the last one wins.
     let mut moves: BTreeMap<kafka::TopicName, BTreeMap<i32, bool>> = BTreeMap::new();
-    for directory in asked.dirs {
+    for directory in incoming.dirs {
         let is_found = directory.path.as_str() == LOG_DIR;
         for topic in directory
             .topics
@@ -80,14 +80,14 @@ pub(super) fn alter_replica_log_dirs(
             moves.entry(topic.name).or_default().extend(partitions);
         }
     }
-    Plan::ask(
+    Plan::send(
         core::DescribeLogDirsRequest,
-        move |cx, answer: core::DescribeLogDirsResponse| {
-            let refusal = cx.cluster_denial(Operation::Alter).unwrap_or(answer.error);
-            let replicas = BTreeMap::from_iter(answer.sizes);
+        move |cx, reply: core::DescribeLogDirsResponse| {
+            let refusal = cx.cluster_denial(Operation::Alter).unwrap_or(reply.error);
+            let replicas = BTreeMap::from_iter(reply.sizes);
             let topics = moves.into_iter().map(|(name, partitions)| {
                 let results = partitions.into_iter().map(|(index, is_found)| {
-                    let error = match cx.catalog.named(&name, index) {
+                    let error = match cx.catalog.partition_by_name(&name, index) {
                         _ if !refusal.is_ok() => refusal as i16,
                         _ if !is_found => ResponseError::LogDirNotFound.code(),
                         Some(partition) if replicas.contains_key(&partition) => ErrorCode::None as i16,
@@ -109,18 +109,18 @@ pub(super) fn alter_replica_log_dirs(
 pub(super) fn describe_quorum(
     _: Context<'_>,
     call: Call,
-    asked: kafka::DescribeQuorumRequest,
+    incoming: kafka::DescribeQuorumRequest,
 ) -> Plan<kafka::DescribeQuorumResponse> {
-    let is_metadata_log = matches!(&asked.topics[..], [topic] if topic.topic_name.as_str() == METADATA_TOPIC
+    let is_metadata_log = matches!(&incoming.topics[..], [topic] if topic.topic_name.as_str() == METADATA_TOPIC
         && topic.partitions.iter().map(|partition| partition.partition_index).eq([0]));
-    Plan::ask(
+    Plan::send(
         core::DescribeQuorumRequest,
-        move |_, answer: core::DescribeQuorumResponse| {
+        move |_, reply: core::DescribeQuorumResponse| {
             let response = kafka::DescribeQuorumResponse::default();
-            let quorum = match answer.quorum {
+            let quorum = match reply.quorum {
                 Err(error) => return response.with_error_code(error as i16),
                 Ok(_) if !is_metadata_log => {
-                    return response.with_topics(asked.topics.into_iter().map(unknown).collect());
+                    return response.with_topics(incoming.topics.into_iter().map(unknown).collect());
                 }
                 Ok(quorum) => quorum,
             };
@@ -139,14 +139,14 @@ pub(super) fn describe_quorum(
     )
 }
 
-fn unknown(asked: kafka::describe_quorum_request::TopicData) -> TopicData {
-    let partitions = asked.partitions.iter().map(|requested| {
+fn unknown(incoming: kafka::describe_quorum_request::TopicData) -> TopicData {
+    let partitions = incoming.partitions.iter().map(|requested| {
         let partition = PartitionData::default().with_partition_index(requested.partition_index);
         partition.with_error_code(UNKNOWN_PARTITION)
     });
     TopicData::default()
         .with_partitions(partitions.collect())
-        .with_topic_name(asked.topic_name)
+        .with_topic_name(incoming.topic_name)
 }
 
 fn replica(id: NodeId, progress: Option<ReplicaProgress>) -> ReplicaState {

@@ -1,4 +1,4 @@
-//! Metadata, DescribeCluster and DescribeTopicPartitions, which all follow from the core's Metadata.
+//! Metadata, DescribeCluster and DescribeTopicPartitions, all built from the core's Metadata response.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ use super::convert::{broker_id, text, topic_id, unsigned, uuid};
 use crate::plan::{Call, Context, Plan};
 
 /// Kafka's `max.request.partition.size.limit`.
-const PAGE: u32 = 2_000;
+const PAGE_SIZE: u32 = 2_000;
 const MISMATCHED_ENDPOINT_TYPE: i16 = 114;
 const UNSUPPORTED_ENDPOINT_TYPE: i16 = 115;
 
@@ -29,8 +29,8 @@ fn request(topics: Option<BTreeSet<TopicName>>, allow_auto_topic_creation: bool)
     }
 }
 
-pub(super) fn metadata(cx: Context<'_>, call: Call, asked: kafka::MetadataRequest) -> Plan<kafka::MetadataResponse> {
-    let topics = asked.topics.iter().flatten();
+pub(super) fn metadata(cx: Context<'_>, call: Call, incoming: kafka::MetadataRequest) -> Plan<kafka::MetadataResponse> {
+    let topics = incoming.topics.iter().flatten();
     let by_id = topics.clone().any(|topic| !topic.topic_id.is_nil());
     // Versions 10 and 11 have the fields for ids, but Kafka never supported them.
     if !(by_id && call.version >= 12) && (by_id || topics.clone().any(|topic| topic.name.is_none())) {
@@ -42,7 +42,7 @@ pub(super) fn metadata(cx: Context<'_>, call: Call, asked: kafka::MetadataReques
         });
         return Plan::respond(kafka::MetadataResponse::default().with_topics(refused.collect()));
     }
-    // If there are ids, names are ignored.
+    // If any topic is given by id, the topics given by name are ignored.
     let (mut names, mut unknown_ids) = (BTreeSet::new(), BTreeSet::new());
     for topic in topics.filter(|topic| topic.topic_id.is_nil() != by_id) {
         match (cx.catalog.current_name(topic_id(topic.topic_id)), &topic.name) {
@@ -51,13 +51,13 @@ pub(super) fn metadata(cx: Context<'_>, call: Call, asked: kafka::MetadataReques
             _ => unknown_ids.insert(topic.topic_id),
         };
     }
-    let is_all = asked
+    let is_all = incoming
         .topics
         .as_ref()
         .is_none_or(|topics| call.version == 0 && topics.is_empty());
-    let request = request((!is_all).then_some(names), asked.allow_auto_topic_creation);
-    Plan::ask(request, move |cx, answer: core::MetadataResponse| {
-        let brokers = answer.brokers.iter().map(|(broker, _)| {
+    let request = request((!is_all).then_some(names), incoming.allow_auto_topic_creation);
+    Plan::send(request, move |cx, reply: core::MetadataResponse| {
+        let brokers = reply.brokers.iter().map(|(broker, _)| {
             let (host, port) = cx.address(*broker);
             MetadataResponseBroker::default()
                 .with_node_id(broker_id(*broker))
@@ -65,8 +65,8 @@ pub(super) fn metadata(cx: Context<'_>, call: Call, asked: kafka::MetadataReques
                 .with_port(port)
                 .with_rack(cx.catalog.rack(*broker).map(text))
         });
-        let topics = answer.topics.iter().map(|topic| {
-            // A denial repeats what the request named, and keeps the rest secret.
+        let topics = reply.topics.iter().map(|topic| {
+            // An authorization error echoes only the requested id, and does not reveal the topic's name.
             if by_id && topic.error.is_denial() {
                 let id = cx.catalog.id(&topic.name.0).map(uuid).unwrap_or_default();
                 return MetadataResponseTopic::default()
@@ -82,7 +82,7 @@ pub(super) fn metadata(cx: Context<'_>, call: Call, asked: kafka::MetadataReques
                     .with_leader_epoch(partition.leader_epoch.0)
                     .with_replica_nodes(ids(&partition.replicas))
                     .with_isr_nodes(ids(&partition.isr))
-                    .with_offline_replicas(offline(&answer, partition))
+                    .with_offline_replicas(offline(&reply, partition))
             });
             MetadataResponseTopic::default()
                 .with_error_code(error(topic))
@@ -93,7 +93,7 @@ pub(super) fn metadata(cx: Context<'_>, call: Call, asked: kafka::MetadataReques
                 .with_topic_authorized_operations(cx.operations(
                     ResourceType::Topic,
                     &topic.name.0,
-                    asked.include_topic_authorized_operations && !topic.error.is_denial(),
+                    incoming.include_topic_authorized_operations && !topic.error.is_denial(),
                 ))
         });
         let unknown = unknown_ids.into_iter().map(|id| {
@@ -103,12 +103,12 @@ pub(super) fn metadata(cx: Context<'_>, call: Call, asked: kafka::MetadataReques
         kafka::MetadataResponse::default()
             .with_brokers(brokers.collect())
             .with_cluster_id(Some(text(&cx.catalog.cluster_id)))
-            .with_controller_id(controller(call, &answer))
+            .with_controller_id(controller(call, &reply))
             .with_topics(topics.chain(unknown).collect())
             .with_cluster_authorized_operations(cx.operations(
                 ResourceType::Cluster,
                 CLUSTER_NAME,
-                asked.include_cluster_authorized_operations,
+                incoming.include_cluster_authorized_operations,
             ))
     })
 }
@@ -116,21 +116,21 @@ pub(super) fn metadata(cx: Context<'_>, call: Call, asked: kafka::MetadataReques
 pub(super) fn describe_cluster(
     _: Context<'_>,
     call: Call,
-    asked: kafka::DescribeClusterRequest,
+    incoming: kafka::DescribeClusterRequest,
 ) -> Plan<kafka::DescribeClusterResponse> {
-    if asked.endpoint_type != 1 {
-        let error = match asked.endpoint_type {
+    if incoming.endpoint_type != 1 {
+        let error = match incoming.endpoint_type {
             2 => MISMATCHED_ENDPOINT_TYPE,
             _ => UNSUPPORTED_ENDPOINT_TYPE,
         };
         let response = kafka::DescribeClusterResponse::default().with_error_code(error);
         return Plan::respond(response.with_error_message(Some(text("This is the endpoint of a broker."))));
     }
-    Plan::ask(
+    Plan::send(
         request(Some(BTreeSet::new()), false),
-        move |cx, answer: core::MetadataResponse| {
-            let all = cx.brokers.iter().map(|id| (*id, !is_live(&answer, *id)));
-            let brokers = all.filter(|(_, is_fenced)| !is_fenced || asked.include_fenced_brokers);
+        move |cx, reply: core::MetadataResponse| {
+            let all = cx.brokers.iter().map(|id| (*id, !is_live(&reply, *id)));
+            let brokers = all.filter(|(_, is_fenced)| !is_fenced || incoming.include_fenced_brokers);
             let brokers = brokers.map(|(broker, is_fenced)| {
                 let (host, port) = cx.address(broker);
                 let rack = cx.catalog.rack(broker).map(text);
@@ -141,12 +141,12 @@ pub(super) fn describe_cluster(
             });
             kafka::DescribeClusterResponse::default()
                 .with_cluster_id(text(&cx.catalog.cluster_id))
-                .with_controller_id(controller(call, &answer))
+                .with_controller_id(controller(call, &reply))
                 .with_brokers(brokers.collect())
                 .with_cluster_authorized_operations(cx.operations(
                     ResourceType::Cluster,
                     CLUSTER_NAME,
-                    asked.include_cluster_authorized_operations,
+                    incoming.include_cluster_authorized_operations,
                 ))
         },
     )
@@ -155,35 +155,35 @@ pub(super) fn describe_cluster(
 pub(super) fn describe_topic_partitions(
     _: Context<'_>,
     _: Call,
-    asked: kafka::DescribeTopicPartitionsRequest,
+    incoming: kafka::DescribeTopicPartitionsRequest,
 ) -> Plan<kafka::DescribeTopicPartitionsResponse> {
-    let names: BTreeSet<TopicName> = asked.topics.iter().map(|topic| topic.name.as_str().into()).collect();
-    if let Some(cursor) = &asked.cursor
+    let names: BTreeSet<TopicName> = incoming.topics.iter().map(|topic| topic.name.as_str().into()).collect();
+    if let Some(cursor) = &incoming.cursor
         && (cursor.partition_index < 0
             || !names.is_empty() && !names.contains(&TopicName::from(cursor.topic_name.as_str())))
     {
-        let refused = asked.topics.into_iter().map(|topic| {
+        let refused = incoming.topics.into_iter().map(|topic| {
             let refused = DescribeTopicPartitionsResponseTopic::default().with_name(Some(topic.name));
             refused.with_error_code(ErrorCode::InvalidRequest as i16)
         });
         return Plan::respond(kafka::DescribeTopicPartitionsResponse::default().with_topics(refused.collect()));
     }
     let request = request((!names.is_empty()).then_some(names), false);
-    Plan::ask(request, move |cx, mut answer: core::MetadataResponse| {
-        answer.topics.sort_by(|one, other| one.name.cmp(&other.name));
-        let cursor = asked.cursor.as_ref();
+    Plan::send(request, move |cx, mut reply: core::MetadataResponse| {
+        reply.topics.sort_by(|one, other| one.name.cmp(&other.name));
+        let cursor = incoming.cursor.as_ref();
         let (from, first) = cursor.map_or(("", 0), |at| (at.topic_name.as_str(), unsigned(at.partition_index)));
-        let mut room = unsigned(asked.response_partition_limit).clamp(1, PAGE) as usize;
+        let mut remaining = unsigned(incoming.response_partition_limit).clamp(1, PAGE_SIZE) as usize;
         let mut response = kafka::DescribeTopicPartitionsResponse::default();
-        for topic in answer.topics.iter().filter(|topic| &*topic.name.0 >= from) {
+        for topic in reply.topics.iter().filter(|topic| &*topic.name.0 >= from) {
             let cursor = Cursor::default().with_topic_name(text(&topic.name).into());
-            if room == 0 {
+            if remaining == 0 {
                 return response.with_next_cursor(Some(cursor));
             }
             let skipped = if &*topic.name.0 == from { first as usize } else { 0 };
             let left = topic.partitions.get(skipped..).unwrap_or_default();
-            let (page, rest) = left.split_at(left.len().min(room));
-            room -= page.len();
+            let (page, rest) = left.split_at(left.len().min(remaining));
+            remaining -= page.len();
             let partitions = page.iter().map(|partition| {
                 DescribeTopicPartitionsResponsePartition::default()
                     .with_partition_index(partition.index.0)
@@ -193,7 +193,7 @@ pub(super) fn describe_topic_partitions(
                     .with_isr_nodes(ids(&partition.isr))
                     .with_eligible_leader_replicas(Some(ids(&partition.elr)))
                     .with_last_known_elr(Some(ids(partition.last_known_leader.as_slice())))
-                    .with_offline_replicas(offline(&answer, partition))
+                    .with_offline_replicas(offline(&reply, partition))
             });
             let described = DescribeTopicPartitionsResponseTopic::default()
                 .with_error_code(error(topic))
@@ -215,10 +215,10 @@ pub(super) fn describe_topic_partitions(
     })
 }
 
-/// Under KRaft any live broker stands in for the controller, to which it forwards.
-fn controller(call: Call, answer: &core::MetadataResponse) -> BrokerId {
-    let first = answer.brokers.first().map(|(broker, _)| *broker);
-    broker_id(Some(call.broker).filter(|broker| is_live(answer, *broker)).or(first))
+/// The controller id to report. Under KRaft this can be any live broker, since brokers forward to the real controller.
+fn controller(call: Call, reply: &core::MetadataResponse) -> BrokerId {
+    let first = reply.brokers.first().map(|(broker, _)| *broker);
+    broker_id(Some(call.broker).filter(|broker| is_live(reply, *broker)).or(first))
 }
 
 fn error(topic: &core::MetadataTopic) -> i16 {
@@ -229,18 +229,18 @@ fn error(topic: &core::MetadataTopic) -> i16 {
     }) as i16
 }
 
-fn is_live(answer: &core::MetadataResponse, broker: NodeId) -> bool {
-    answer.brokers.iter().any(|(live, _)| *live == broker)
+fn is_live(reply: &core::MetadataResponse, broker: NodeId) -> bool {
+    reply.brokers.iter().any(|(live, _)| *live == broker)
 }
 
 fn ids(brokers: &[NodeId]) -> Vec<BrokerId> {
     brokers.iter().copied().map(broker_id).collect()
 }
 
-fn offline(answer: &core::MetadataResponse, partition: &core::MetadataPartition) -> Vec<BrokerId> {
+fn offline(reply: &core::MetadataResponse, partition: &core::MetadataPartition) -> Vec<BrokerId> {
     let replicas = partition.replicas.iter().copied();
     replicas
-        .filter(|replica| !is_live(answer, *replica))
+        .filter(|replica| !is_live(reply, *replica))
         .map(broker_id)
         .collect()
 }

@@ -1,4 +1,4 @@
-//! The APIs that are served: from a frame to the plan for its response.
+//! The supported APIs. Decodes a request frame and dispatches it to the handler that plans the response.
 
 mod acls;
 mod config_entries;
@@ -40,7 +40,7 @@ use crate::plan::{Call, Context, Plan, Refusal, ping};
 use crate::{OldVersion, bounded};
 pub(crate) use needs::need;
 
-/// The first and last version of an API: as the core declares them, or as given for one that the core does not have.
+/// The min and max version of an API: from the core's declaration, or given explicitly for an API that the core lacks.
 macro_rules! versions {
     ($api:ident) => {{
         let declared = core::ApiKey::$api.version();
@@ -174,7 +174,7 @@ pub fn served_versions(release: KafkaVersion, key: i16) -> Option<RangeInclusive
     Some(min..=max)
 }
 
-/// Plans the response to a frame, and notes its `client.id`.
+/// Plans the response to a request frame, and stores the request's `client.id` in `client_id`.
 pub(crate) fn serve(cx: Context<'_>, call: Call, mut frame: Bytes, client_id: &mut Option<ClientId>) -> Plan<Bytes> {
     let Some(&[key_0, key_1, version_0, version_1]) = frame.first_chunk() else {
         return Plan::Refuse(Refusal::Malformed);
@@ -253,11 +253,9 @@ fn api_versions(_: Context<'_>, call: Call, request: kafka::ApiVersionsRequest) 
             client_software_version: request.client_software_version.as_str().into(),
         },
     };
-    Plan::ask(request, move |cx, answer: core::ApiVersionsResponse| {
-        match answer.error {
-            ErrorCode::None => features::listed(offer(cx, ErrorCode::None), cx.config, call.version),
-            error => offer(cx, error),
-        }
+    Plan::send(request, move |cx, reply: core::ApiVersionsResponse| match reply.error {
+        ErrorCode::None => features::add_features(offer(cx, ErrorCode::None), cx.config, call.version),
+        error => offer(cx, error),
     })
 }
 
@@ -273,7 +271,8 @@ fn offer(cx: Context<'_>, error: ErrorCode) -> kafka::ApiVersionsResponse {
         let min = match key.try_into().ok()? {
             // Kafka offers Produce from version 0 and refuses 0 to 2, because librdkafka would not compress otherwise.
             ApiKey::Produce => 0,
-            // Clients infer features from this range, too. One that needs an old record format gets a clear refusal.
+            // Clients also infer broker features from the Fetch range. A client that needs an old record format gets a
+            // clear error.
             ApiKey::Fetch if !release.has(Difference::OldApiVersionsRemoved) => 0,
             _ => min,
         };

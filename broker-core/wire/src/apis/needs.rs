@@ -1,4 +1,4 @@
-//! Recognises the requests for what the cluster does not have.
+//! Recognises requests for features that the cluster lacks.
 
 use broker_core::config::{Difference, KafkaVersion};
 use bytes::Bytes;
@@ -8,19 +8,19 @@ use kafka_protocol::protocol::StrBytes;
 use super::served_versions;
 use crate::OldVersion;
 use crate::bounded::decode;
-use crate::need::{Absent, Need};
+use crate::need::{MissingFeature, Need};
 
 const STREAMS_GROUP_APIS: [i16; 3] = [88, 89, 93];
 const GROUP_KEY_TYPE: i8 = 0;
-/// Names that peers choose are cut to this length.
+/// Names supplied by peers are truncated to this many characters.
 const MAX_NAME: usize = 255;
 
-/// The `client.id` of a frame, and what it shows of that client's needs.
+/// The `client.id` of a request frame, and the need that the request reveals.
 pub(crate) fn need(kafka_version: KafkaVersion, mut frame: Bytes) -> Option<(Vec<u8>, Need)> {
     let key = i16::from_be_bytes(*frame.first_chunk()?);
     let mut version = i16::from_be_bytes(*frame[2..].first_chunk()?);
-    if let Some(absent) = absent_api(kafka_version, key, version) {
-        return Some((Vec::new(), Need::Absent(absent)));
+    if let Some(missing) = missing_api(kafka_version, key, version) {
+        return Some((Vec::new(), Need::MissingFeature(missing)));
     }
     let api = ApiKey::try_from(key).ok()?;
     let header: RequestHeader = decode(&mut frame, api.request_header_version(version))?;
@@ -28,8 +28,9 @@ pub(crate) fn need(kafka_version: KafkaVersion, mut frame: Bytes) -> Option<(Vec
         frame = old.upgrade_request(&frame)?;
         version = old.successor;
     }
-    let setting =
-        |key: &str, value: &Option<StrBytes>| absent_setting(kafka_version, key, value.as_deref()?).map(Need::Absent);
+    let setting = |key: &str, value: &Option<StrBytes>| {
+        missing_setting(kafka_version, key, value.as_deref()?).map(Need::MissingFeature)
+    };
     let need = match api {
         ApiKey::FindCoordinator => {
             let request: kafka::FindCoordinatorRequest = decode(&mut frame, version)?;
@@ -71,36 +72,36 @@ pub(crate) fn need(kafka_version: KafkaVersion, mut frame: Bytes) -> Option<(Vec
     ))
 }
 
-fn absent_api(kafka_version: KafkaVersion, key: i16, version: i16) -> Option<Absent> {
+fn missing_api(kafka_version: KafkaVersion, key: i16, version: i16) -> Option<MissingFeature> {
     let name = || ApiKey::try_from(key).map_or_else(|()| format!("API {key}"), |api| format!("{api:?}"));
     let is_served_by = |release| served_versions(release, key).is_some_and(|served| served.contains(&version));
     let has_records = key == ApiKey::Produce as i16 || key == ApiKey::Fetch as i16;
     match served_versions(kafka_version, key) {
-        // A client starts with the newest version that it knows, and the refusal tells it which to use.
+        // Clients first try their newest ApiVersions version, and learn from the error which version to use.
         _ if key == ApiKey::ApiVersions as i16 => None,
-        _ if !kafka_version.has_api(key) => Some(Absent::ShareGroups),
-        _ if STREAMS_GROUP_APIS.contains(&key) => Some(Absent::StreamsGroups),
+        _ if !kafka_version.has_api(key) => Some(MissingFeature::ShareGroups),
+        _ if STREAMS_GROUP_APIS.contains(&key) => Some(MissingFeature::StreamsGroups),
         _ if key == ApiKey::ConsumerGroupHeartbeat as i16 && !kafka_version.has(Difference::ConsumerProtocol) => {
-            Some(Absent::ConsumerProtocol)
+            Some(MissingFeature::ConsumerProtocol)
         }
         Some(served) if served.contains(&version) => None,
         Some(served) if has_records && (0..*served.start()).contains(&version) => {
-            Some(Absent::RecordFormat(name(), version))
+            Some(MissingFeature::RecordFormat(name(), version))
         }
-        Some(_) if is_served_by(KafkaVersion::V3_9) => Some(Absent::RemovedVersion(name(), version)),
-        Some(_) if is_served_by(KafkaVersion::LATEST) => Some(Absent::NewerVersion(name(), version)),
-        Some(_) => Some(Absent::ApiVersion(name(), version)),
-        None => Some(Absent::Api(name())),
+        Some(_) if is_served_by(KafkaVersion::V3_9) => Some(MissingFeature::RemovedVersion(name(), version)),
+        Some(_) if is_served_by(KafkaVersion::LATEST) => Some(MissingFeature::NewerVersion(name(), version)),
+        Some(_) => Some(MissingFeature::ApiVersion(name(), version)),
+        None => Some(MissingFeature::Api(name())),
     }
 }
 
-fn absent_setting(version: KafkaVersion, key: &str, value: &str) -> Option<Absent> {
+fn missing_setting(version: KafkaVersion, key: &str, value: &str) -> Option<MissingFeature> {
     if key == "remote.storage.enable" && value.trim().eq_ignore_ascii_case("true") {
-        Some(Absent::TieredStorage)
+        Some(MissingFeature::TieredStorage)
     } else if key.starts_with("streams.") {
-        Some(Absent::StreamsGroups)
+        Some(MissingFeature::StreamsGroups)
     } else {
-        (!version.has_setting(key)).then(|| Absent::Setting(shortened(key)))
+        (!version.has_setting(key)).then(|| MissingFeature::Setting(shortened(key)))
     }
 }
 

@@ -15,15 +15,16 @@ use kafka_protocol::messages::{self as kafka, TopicName};
 use super::convert::{Layout, UNKNOWN_PARTITION, by_name, by_topic, dedup, optional, position, text};
 use crate::plan::{Call, Context, Plan};
 
-/// This version of OffsetCommit and OffsetFetch keeps offsets in ZooKeeper. A KRaft broker offers it, and fails it.
+/// This version of OffsetCommit and OffsetFetch stores offsets in ZooKeeper. A KRaft broker advertises it, but returns
+/// an error.
 const IN_ZOOKEEPER: i16 = 0;
 
 pub(super) fn commit(
     cx: Context<'_>,
     call: Call,
-    asked: kafka::OffsetCommitRequest,
+    incoming: kafka::OffsetCommitRequest,
 ) -> Plan<kafka::OffsetCommitResponse> {
-    let topics = asked.topics.into_iter().map(|topic| (topic.name, topic.partitions));
+    let topics = incoming.topics.into_iter().map(|topic| (topic.name, topic.partitions));
     let (layout, mut known) = Layout::resolve(cx, topics, |commit| commit.partition_index);
     let needs_zookeeper = call.version == IN_ZOOKEEPER && !known.is_empty();
     if needs_zookeeper {
@@ -40,17 +41,17 @@ pub(super) fn commit(
         )
     });
     let request = core::OffsetCommitRequest {
-        group: asked.group_id.as_str().into(),
-        generation_id_or_member_epoch: GroupEpoch(asked.generation_id_or_member_epoch),
-        member: optional(&asked.member_id),
-        instance: asked.group_instance_id.as_deref().map(Into::into),
+        group: incoming.group_id.as_str().into(),
+        generation_id_or_member_epoch: GroupEpoch(incoming.generation_id_or_member_epoch),
+        member: optional(&incoming.member_id),
+        instance: incoming.group_instance_id.as_deref().map(Into::into),
         partitions: partitions.collect(),
         is_classic_only: call.version < 9,
     };
-    Plan::ask(request, move |cx, answer: core::OffsetCommitResponse| {
+    Plan::send(request, move |cx, reply: core::OffsetCommitResponse| {
         kafka::OffsetCommitResponse::default().with_topics(layout.fill(
-            answer.partitions,
-            |topic| cx.commit_denial(&asked.group_id, topic),
+            reply.partitions,
+            |topic| cx.commit_denial(&incoming.group_id, topic),
             |index, error| {
                 let partition = OffsetCommitResponsePartition::default().with_partition_index(index);
                 partition.with_error_code(match error {
@@ -68,10 +69,14 @@ pub(super) fn commit(
     })
 }
 
-pub(super) fn fetch(cx: Context<'_>, call: Call, asked: kafka::OffsetFetchRequest) -> Plan<kafka::OffsetFetchResponse> {
-    let mut groups = asked.groups;
+pub(super) fn fetch(
+    cx: Context<'_>,
+    call: Call,
+    incoming: kafka::OffsetFetchRequest,
+) -> Plan<kafka::OffsetFetchResponse> {
+    let mut groups = incoming.groups;
     if call.version < 8 {
-        let topics = asked.topics.map(|topics| {
+        let topics = incoming.topics.map(|topics| {
             let topics = topics.into_iter().map(|topic| {
                 OffsetFetchRequestTopics::default()
                     .with_name(topic.name)
@@ -81,11 +86,11 @@ pub(super) fn fetch(cx: Context<'_>, call: Call, asked: kafka::OffsetFetchReques
         });
         groups.push(
             OffsetFetchRequestGroup::default()
-                .with_group_id(asked.group_id)
+                .with_group_id(incoming.group_id)
                 .with_topics(topics),
         );
     }
-    // Each group has one entry in the response, which cannot answer two different questions.
+    // The response has one entry per group, so a group that is listed twice gets INVALID_REQUEST.
     let repeated = dedup(&mut groups, |group| group.group_id.clone());
     let (mut requests, mut layouts) = (Vec::new(), Vec::new());
     for group in groups {
@@ -99,24 +104,24 @@ pub(super) fn fetch(cx: Context<'_>, call: Call, asked: kafka::OffsetFetchReques
             member: group.member_id.as_deref().map(Into::into),
             member_epoch: GroupEpoch(group.member_epoch),
             partitions: known.map(|known| known.into_iter().map(|(partition, _)| partition).collect()),
-            require_stable: asked.require_stable,
+            require_stable: incoming.require_stable,
         });
         layouts.push((group.group_id, layout));
     }
-    Plan::ask_all(requests, move |cx, answers| {
+    Plan::send_all(requests, move |cx, replies| {
         let mut groups =
             layouts
                 .into_iter()
-                .zip(answers)
-                .map(|((id, layout), mut answer): (_, core::OffsetFetchResponse)| {
+                .zip(replies)
+                .map(|((id, layout), mut reply): (_, core::OffsetFetchResponse)| {
                     if repeated.contains(&id) {
-                        answer.error = ErrorCode::InvalidRequest;
+                        reply.error = ErrorCode::InvalidRequest;
                     }
                     if call.version == IN_ZOOKEEPER {
-                        answer.error = ErrorCode::UnsupportedVersion;
-                        answer.partitions.clear();
+                        reply.error = ErrorCode::UnsupportedVersion;
+                        reply.partitions.clear();
                     }
-                    group_offsets(cx, call, layout, answer).with_group_id(id)
+                    group_offsets(cx, call, layout, reply).with_group_id(id)
                 });
         match call.version {
             8.. => kafka::OffsetFetchResponse::default().with_groups(groups.collect()),
@@ -125,18 +130,18 @@ pub(super) fn fetch(cx: Context<'_>, call: Call, asked: kafka::OffsetFetchReques
     })
 }
 
-/// `layout` is `None` if all offsets were asked for.
+/// Builds one group's part of an OffsetFetch response. `layout` is `None` if all offsets were requested.
 fn group_offsets(
     cx: Context<'_>,
     call: Call,
     layout: Option<Layout>,
-    answer: core::OffsetFetchResponse,
+    reply: core::OffsetFetchResponse,
 ) -> OffsetFetchResponseGroup {
     let partition = |index, found: Option<&Result<&OffsetAndMetadata, ErrorCode>>| {
         let position = found.and_then(|found| found.ok());
         OffsetFetchResponsePartitions::default()
             .with_partition_index(index)
-            .with_error_code(found.and_then(|found| found.err()).unwrap_or(answer.error) as i16)
+            .with_error_code(found.and_then(|found| found.err()).unwrap_or(reply.error) as i16)
             .with_committed_offset(position.map_or(-1, |position| position.offset.0))
             .with_committed_leader_epoch(
                 position
@@ -152,26 +157,26 @@ fn group_offsets(
             .with_name(name)
             .with_partitions(all)
     };
-    let stored = answer
+    let stored = reply
         .partitions
         .iter()
         .filter_map(|(id, position)| Some((*id, Ok(position.as_ref()?))));
     let stored = stored.chain(
-        answer
+        reply
             .unstable
             .iter()
             .map(|id| (*id, Err(ErrorCode::UnstableOffsetCommit))),
     );
-    let denied = answer.denied.iter();
+    let denied = reply.denied.iter();
     let stored = stored.chain(denied.map(|id| (*id, Err(ErrorCode::TopicAuthorizationFailed))));
     let topics = match layout {
-        // Version 1 has no error for the whole request.
-        _ if !answer.error.is_ok() && call.version > 1 => Vec::new(),
+        // Version 1 has no top-level error code.
+        _ if !reply.error.is_ok() && call.version > 1 => Vec::new(),
         Some(layout) => layout.fill(
             stored,
             |topic| {
                 cx.topic_denial(Operation::Describe, topic)
-                    .filter(|_| answer.error.is_ok())
+                    .filter(|_| reply.error.is_ok())
                     .map(Err)
             },
             partition,
@@ -186,11 +191,11 @@ fn group_offsets(
         }
     };
     OffsetFetchResponseGroup::default()
-        .with_error_code(answer.error as i16)
+        .with_error_code(reply.error as i16)
         .with_topics(topics)
 }
 
-/// The response of the versions before 8.
+/// Converts a group's result to the response format of versions before 8.
 fn single_group(group: OffsetFetchResponseGroup) -> kafka::OffsetFetchResponse {
     let topics = group.topics.into_iter().map(|topic| {
         let partitions = topic.partitions.into_iter().map(|partition| {
@@ -210,20 +215,24 @@ fn single_group(group: OffsetFetchResponseGroup) -> kafka::OffsetFetchResponse {
         .with_topics(topics.collect())
 }
 
-pub(super) fn delete(cx: Context<'_>, _: Call, asked: kafka::OffsetDeleteRequest) -> Plan<kafka::OffsetDeleteResponse> {
-    let topics = asked.topics.into_iter().map(|topic| (topic.name, topic.partitions));
+pub(super) fn delete(
+    cx: Context<'_>,
+    _: Call,
+    incoming: kafka::OffsetDeleteRequest,
+) -> Plan<kafka::OffsetDeleteResponse> {
+    let topics = incoming.topics.into_iter().map(|topic| (topic.name, topic.partitions));
     let (layout, known) = Layout::resolve(cx, topics, |partition| partition.partition_index);
     let request = core::OffsetDeleteRequest {
-        group: asked.group_id.as_str().into(),
+        group: incoming.group_id.as_str().into(),
         partitions: known.into_iter().map(|(partition, _)| partition).collect(),
     };
-    Plan::ask(request, |cx, answer: core::OffsetDeleteResponse| {
-        let response = kafka::OffsetDeleteResponse::default().with_error_code(answer.error as i16);
-        if answer.error != ErrorCode::None {
+    Plan::send(request, |cx, reply: core::OffsetDeleteResponse| {
+        let response = kafka::OffsetDeleteResponse::default().with_error_code(reply.error as i16);
+        if reply.error != ErrorCode::None {
             return response;
         }
         response.with_topics(layout.fill(
-            answer.partitions,
+            reply.partitions,
             |topic| cx.topic_denial(Operation::Read, topic),
             |index, error| {
                 let partition = OffsetDeleteResponsePartition::default().with_partition_index(index);

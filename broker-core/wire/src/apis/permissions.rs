@@ -1,4 +1,5 @@
-//! The permissions behind those parts of a response that the core has no part in, such as topics that do not exist.
+//! Authorization checks for the parts of a response that do not come from the core, such as results for nonexistent
+//! topics.
 
 use broker_core::config::Difference;
 use broker_core::protocol::ErrorCode;
@@ -7,7 +8,7 @@ use broker_core::types::acl::{CLUSTER_NAME, Operation, ResourceType};
 use crate::plan::Context;
 
 impl Context<'_> {
-    /// The error for the session's user, if that lacks this permission.
+    /// The authorization error, if the session's user lacks this permission.
     pub(super) fn denial(&self, operation: Operation, resource_type: ResourceType, name: &str) -> Option<ErrorCode> {
         let authorizer = self.catalog.authorizer.as_ref()?;
         let is_allowed = authorizer.allows(&self.catalog.acls, self.user, operation, (resource_type, name));
@@ -31,9 +32,10 @@ impl Context<'_> {
         of_group.or_else(|| self.topic_denial(Operation::Read, topic))
     }
 
-    /// What the user may do to a resource, as a bit field, or Kafka's value for "omitted" (KIP-430).
-    pub(super) fn operations(&self, resource_type: ResourceType, name: &str, is_wanted: bool) -> i32 {
-        if !is_wanted {
+    /// The user's authorized operations on a resource as a bit field, or Kafka's value for "omitted" if they were not
+    /// requested (KIP-430).
+    pub(super) fn operations(&self, resource_type: ResourceType, name: &str, is_requested: bool) -> i32 {
+        if !is_requested {
             return i32::MIN;
         }
         let is_allowed = |operation: &Operation| self.denial(*operation, resource_type, name).is_none();

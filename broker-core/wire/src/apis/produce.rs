@@ -16,21 +16,21 @@ use kafka_protocol::messages::produce_response::{
 use super::convert::{broker_id, by_name, error_text, millis};
 use crate::plan::{Call, Context, Plan};
 
-/// Positions in a batch.
+/// Byte offsets within a record batch.
 const LENGTH_AT: usize = 8;
 const MAGIC_AT: usize = 16;
 const ATTRIBUTES_END: usize = 23;
 /// The length of the smallest message in any format.
 const SMALLEST_LENGTH: i32 = 14;
 
-/// What the batches of one request may still hold once they are decompressed.
+/// The remaining limit on the decompressed records and bytes of one request's batches.
 struct Budget {
     records: usize,
     bytes: usize,
 }
 
 impl Budget {
-    /// A few kilobytes can decompress to gigabytes, so a small request gets less than a large one.
+    /// The byte budget scales with the request's size, because a few kilobytes can decompress to gigabytes.
     fn of(request: &kafka::ProduceRequest) -> Budget {
         let partitions = request.topic_data.iter().flat_map(|topic| &topic.partition_data);
         let size: usize = partitions
@@ -51,14 +51,14 @@ pub(super) fn produce(cx: Context<'_>, call: Call, request: kafka::ProduceReques
         -1 => Ok(Acks::All),
         _ => Err(ErrorCode::InvalidRequiredAcks),
     };
-    let whole = check_request(&request);
-    // Of a partition that is named twice the last batch is appended, and both entries get the same response.
+    let validation = check_request(&request);
+    // If a partition is listed twice, its last batch is appended and both entries get the same response.
     let (mut batches, mut refused, mut layout) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
     let mut budget = Budget::of(&request);
     for topic in request.topic_data {
         let mut partitions = Vec::new();
         for data in topic.partition_data {
-            let partition = whole.and_then(|()| cx.partition(&topic.name, topic.topic_id, data.index));
+            let partition = validation.and_then(|()| cx.partition(&topic.name, topic.topic_id, data.index));
             let partition = partition.map_err(|error| {
                 let of_transaction = request
                     .transactional_id
@@ -103,10 +103,10 @@ pub(super) fn produce(cx: Context<'_>, call: Call, request: kafka::ProduceReques
     if request.acks == Acks::None {
         let mut partitions = layout.iter().flat_map(|(_, partitions)| partitions);
         let has_failed = !refused.is_empty() || partitions.any(|(_, partition)| partition.is_err());
-        return Plan::Tell(request.into(), has_failed);
+        return Plan::OneWay(request.into(), has_failed);
     }
     let sent: BTreeMap<TopicPartition, RecordBatch> = request.partitions.iter().cloned().collect();
-    Plan::ask(request, move |cx, answer: core::ProduceResponse| {
+    Plan::send(request, move |cx, reply: core::ProduceResponse| {
         let refused = refused
             .into_iter()
             .map(|(partition, error)| core::ProducePartitionResponse {
@@ -117,7 +117,7 @@ pub(super) fn produce(cx: Context<'_>, call: Call, request: kafka::ProduceReques
                 log_start_offset: Offset(-1),
                 current_leader: None,
             });
-        let results = answer.partitions.into_iter().chain(refused).map(|mut result| {
+        let results = reply.partitions.into_iter().chain(refused).map(|mut result| {
             result.error = cx.error_at(call.broker, result.partition, call.abortable_since(11, result.error));
             if result.error == ErrorCode::NotLeaderOrFollower {
                 result.current_leader = result.current_leader.or_else(|| cx.leader(result.partition));
@@ -131,7 +131,7 @@ pub(super) fn produce(cx: Context<'_>, call: Call, request: kafka::ProduceReques
                 match result {
                     Ok(result) => match sent.get(&result.partition) {
                         Some(batch) if result.error == ErrorCode::InvalidRecord && call.version >= 8 => {
-                            naming_keyless(appended(call, result), batch)
+                            with_keyless_errors(appended(call, result), batch)
                         }
                         _ => appended(call, result),
                     },
@@ -153,7 +153,7 @@ pub(super) fn produce(cx: Context<'_>, call: Call, request: kafka::ProduceReques
                 .with_port(port)
         });
         kafka::ProduceResponse::default()
-            .with_throttle_time_ms(answer.throttle_time_ms.cast_signed())
+            .with_throttle_time_ms(reply.throttle_time_ms.cast_signed())
             .with_responses(topics.collect())
             .with_node_endpoints(endpoints.collect())
     })
@@ -177,8 +177,9 @@ fn appended(call: Call, result: &core::ProducePartitionResponse) -> PartitionPro
         .with_current_leader(leader.unwrap_or_default())
 }
 
-/// Names the records at fault (KIP-467). After [`parse`], the core only refuses those without a key, in a compacted topic.
-fn naming_keyless(response: PartitionProduceResponse, batch: &RecordBatch) -> PartitionProduceResponse {
+/// Adds a record error for each record without a key (KIP-467). After [`parse`], the only records that the core rejects
+/// are keyless ones in a compacted topic.
+fn with_keyless_errors(response: PartitionProduceResponse, batch: &RecordBatch) -> PartitionProduceResponse {
     let plain = batch.decompressed(CODECS);
     let records = plain.iter().flat_map(RecordBatch::views).map_while(Result::ok);
     let errors = records
@@ -189,7 +190,7 @@ fn naming_keyless(response: PartitionProduceResponse, batch: &RecordBatch) -> Pa
         .with_error_message(error_text("A compacted topic cannot accept a record without a key."))
 }
 
-/// The first batch, if all of it is there. Kafka ignores a part of one.
+/// The first batch, if it is complete. Kafka ignores a partial batch.
 fn first_batch(records: &Bytes) -> Result<Option<Bytes>, ErrorCode> {
     let Some(mut length) = records.get(LENGTH_AT..LENGTH_AT + 4) else {
         return Ok(None);
@@ -202,12 +203,12 @@ fn first_batch(records: &Bytes) -> Result<Option<Bytes>, ErrorCode> {
     Ok((size <= records.len()).then(|| records.slice(..size)))
 }
 
-/// The low byte of a batch's attributes, if it has the current format.
+/// The low byte of a batch's attributes. `None` if the batch is not in record format v2.
 fn attributes(batch: &[u8]) -> Option<i16> {
     (batch[MAGIC_AT] == 2).then(|| batch[ATTRIBUTES_END - 1].into())
 }
 
-/// What Kafka refuses for all partitions, before it looks at any of them.
+/// The checks that Kafka applies to the request as a whole. An error fails every partition.
 fn check_request(request: &kafka::ProduceRequest) -> Result<(), ErrorCode> {
     let partitions = request.topic_data.iter().flat_map(|topic| &topic.partition_data);
     for records in partitions.filter_map(|data| data.records.as_ref()) {
@@ -220,7 +221,8 @@ fn check_request(request: &kafka::ProduceRequest) -> Result<(), ErrorCode> {
     Ok(())
 }
 
-/// The one batch that a partition may have in a request (Kafka's `ProduceRequest.validateRecords`).
+/// Extracts a partition's batch. A request must have exactly one per partition (Kafka's
+/// `ProduceRequest.validateRecords`).
 fn only_batch(call: Call, records: &Bytes) -> Result<Bytes, ErrorCode> {
     let batch = first_batch(records)?.ok_or(ErrorCode::InvalidRecord)?;
     let codec = attributes(&batch).ok_or(ErrorCode::InvalidRecord)? & COMPRESSION;
@@ -233,7 +235,7 @@ fn only_batch(call: Call, records: &Bytes) -> Result<Bytes, ErrorCode> {
     }
 }
 
-/// Checks what the core takes for granted of a batch, with the errors of Kafka's `LogValidator`.
+/// Parses a batch and validates what the core assumes about it, returning the same errors as Kafka's `LogValidator`.
 fn parse(records: &Bytes, budget: &mut Budget) -> Result<RecordBatch, ErrorCode> {
     let batch = RecordBatch::parse(records).map_err(|error| match error {
         CorruptBatch::Crc { .. } | CorruptBatch::Length(_) => ErrorCode::CorruptMessage,
@@ -249,7 +251,8 @@ fn parse(records: &Bytes, budget: &mut Budget) -> Result<RecordBatch, ErrorCode>
         return Err(ErrorCode::InvalidRecord);
     }
     budget.records = budget.records.checked_sub(count).ok_or(ErrorCode::MessageTooLarge)?;
-    // A failure may have cost the whole budget. Halving it bounds the work of a request, and leaves room for other batches.
+    // A failed decompression may have used the whole budget. Charging half bounds the work per request, yet leaves some
+    // for other batches.
     let bytes = budget.bytes;
     budget.bytes /= 2;
     let plain = batch

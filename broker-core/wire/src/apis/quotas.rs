@@ -1,4 +1,5 @@
-//! DescribeClientQuotas and AlterClientQuotas, and what else `kafka-configs.sh` asks about users.
+//! DescribeClientQuotas, AlterClientQuotas, and DescribeUserScramCredentials, which `kafka-configs.sh` also sends for
+//! users.
 //!
 //! Only byte rates of users and client ids can be set. Other quotas are refused, since they would have no effect.
 
@@ -29,7 +30,7 @@ const EXACT: i8 = 0;
 const DEFAULT: i8 = 1;
 const SPECIFIED: i8 = 2;
 
-/// The types that an entity has, each with its name, or `None` for the default.
+/// The components of a quota entity: each entity type with its name, or `None` for the default entity.
 fn parts(entity: &QuotaEntity) -> Vec<(&'static str, Option<&str>)> {
     let parts = [(CLIENT_ID, &entity.client_id), (USER, &entity.user)].into_iter();
     let named = parts.filter_map(|(kind, name)| match name.as_ref()? {
@@ -73,14 +74,14 @@ pub(super) fn describe(
         let refused = response.with_error_code(error as i16).with_entries(None);
         return Plan::respond(refused.with_error_message(error_text(message)));
     }
-    Plan::ask(
+    Plan::send(
         core::DescribeClientQuotasRequest,
-        move |_, answer: core::DescribeClientQuotasResponse| {
-            let entries = answer.quotas.iter().filter_map(|(entity, rates)| {
+        move |_, reply: core::DescribeClientQuotasResponse| {
+            let entries = reply.quotas.iter().filter_map(|(entity, rates)| {
                 let parts = parts(entity);
-                let has = |wanted: &ComponentData| {
-                    let mut of_type = parts.iter().filter(|(kind, _)| *kind == wanted.entity_type.as_str());
-                    of_type.any(|(_, name)| wanted.match_type == SPECIFIED || *name == wanted._match.as_deref())
+                let has = |requested: &ComponentData| {
+                    let mut of_type = parts.iter().filter(|(kind, _)| *kind == requested.entity_type.as_str());
+                    of_type.any(|(_, name)| requested.match_type == SPECIFIED || *name == requested._match.as_deref())
                 };
                 if !filter.components.iter().all(has) || filter.strict && parts.len() != filter.components.len() {
                     return None;
@@ -97,13 +98,13 @@ pub(super) fn describe(
                 Some(entry.with_values(values.collect()))
             });
             response
-                .with_error_code(answer.error as i16)
+                .with_error_code(reply.error as i16)
                 .with_entries(Some(entries.collect()))
         },
     )
 }
 
-/// An entity by type. A type that is named twice has its last name, as in Kafka.
+/// A quota entity as a map from entity type to name. If a type is listed twice, its last name wins, as in Kafka.
 type Names = BTreeMap<StrBytes, Option<StrBytes>>;
 
 fn names(entry: &asked::EntryData) -> Names {
@@ -127,11 +128,11 @@ fn change(entry: &asked::EntryData, validate_only: bool) -> Result<core::AlterCl
     let (mut changes, mut keys) = (Vec::new(), BTreeSet::new());
     for op in &entry.ops {
         let key = op.key.as_str();
-        let is_whole = op.value <= i64::MAX as f64 && (op.value % 1.0).abs() <= 1e-6;
+        let is_integer = op.value <= i64::MAX as f64 && (op.value % 1.0).abs() <= 1e-6;
         match QuotaKind::ALL.into_iter().find(|kind| kind.key() == key) {
             _ if !keys.insert(key) => return Err(format!("Duplicate quota key {key}")),
             Some(kind) if op.remove => changes.push((kind, None)),
-            Some(kind) if is_whole => changes.push((kind, Some(op.value as u64))),
+            Some(kind) if is_integer => changes.push((kind, Some(op.value as u64))),
             Some(_) => return Err(format!("{key} must be a whole number that fits a LONG.")),
             None if op.remove => {}
             None => {
@@ -151,22 +152,22 @@ fn change(entry: &asked::EntryData, validate_only: bool) -> Result<core::AlterCl
 pub(super) fn alter(
     _: Context<'_>,
     _: Call,
-    mut asked: kafka::AlterClientQuotasRequest,
+    mut incoming: kafka::AlterClientQuotasRequest,
 ) -> Plan<kafka::AlterClientQuotasResponse> {
-    if asked.entries.len() > MAX_KEYS {
+    if incoming.entries.len() > MAX_KEYS {
         return Plan::Refuse(Refusal::TooManyKeys);
     }
-    let repeated = dedup(&mut asked.entries, names);
-    let entries = asked.entries.iter();
+    let repeated = dedup(&mut incoming.entries, names);
+    let entries = incoming.entries.iter();
     let changes: Vec<_> = entries
-        .map(|entry| (names(entry), change(entry, asked.validate_only)))
+        .map(|entry| (names(entry), change(entry, incoming.validate_only)))
         .collect();
     let valid: Vec<_> = changes.iter().filter_map(|(_, change)| change.clone().ok()).collect();
-    Plan::ask_all(valid, move |_, mut answers| {
+    Plan::send_all(valid, move |_, mut replies| {
         let results = changes.into_iter().map(|(names, change)| {
-            let answer = change.map(|_| answers.next().expect("each valid one was asked for"));
-            let (error, message) = match answer {
-                // Kafka applies the first change of such an entity, and still reports an error.
+            let reply = change.map(|_| replies.next().expect("each valid one was asked for"));
+            let (error, message) = match reply {
+                // Kafka applies the first change to a duplicated entity, but still reports an error.
                 _ if repeated.contains(&names) => (ErrorCode::InvalidRequest, error_text("Ignoring duplicate entity")),
                 Ok(core::AlterClientQuotasResponse { error, message }) => (error, message.and_then(error_text)),
                 Err(message) => (ErrorCode::InvalidRequest, error_text(&message)),
@@ -184,13 +185,14 @@ pub(super) fn alter(
     })
 }
 
-/// The tool asks this along with a user's quotas. The metadata has no credentials here: the host keeps the passwords.
+/// `kafka-configs.sh` sends this when it describes a user's quotas. No credentials are ever found, because passwords
+/// are kept by the host and not in the cluster metadata.
 pub(super) fn describe_scram_credentials(
     _: Context<'_>,
     _: Call,
-    asked: kafka::DescribeUserScramCredentialsRequest,
+    incoming: kafka::DescribeUserScramCredentialsRequest,
 ) -> Plan<kafka::DescribeUserScramCredentialsResponse> {
-    let mut users = asked.users.unwrap_or_default();
+    let mut users = incoming.users.unwrap_or_default();
     if users.len() > MAX_KEYS {
         return Plan::Refuse(Refusal::TooManyKeys);
     }
@@ -204,7 +206,7 @@ pub(super) fn describe_scram_credentials(
         result.with_error_code(error.code())
     });
     let response = kafka::DescribeUserScramCredentialsResponse::default().with_results(results.collect());
-    Plan::ask(ping(), |cx, answer: core::ApiVersionsResponse| {
-        response.with_error_code(cx.cluster_denial(Operation::Describe).unwrap_or(answer.error) as i16)
+    Plan::send(ping(), |cx, reply: core::ApiVersionsResponse| {
+        response.with_error_code(cx.cluster_denial(Operation::Describe).unwrap_or(reply.error) as i16)
     })
 }

@@ -1,4 +1,4 @@
-//! Moving partitions, and unregistering brokers.
+//! The partition reassignment APIs, and UnregisterBroker.
 
 use broker_core::protocol::{self as core, ErrorCode};
 use broker_core::types::NodeId;
@@ -17,11 +17,11 @@ use crate::plan::{Call, Context, Plan};
 pub(super) fn alter(
     cx: Context<'_>,
     _: Call,
-    asked: kafka::AlterPartitionReassignmentsRequest,
+    incoming: kafka::AlterPartitionReassignmentsRequest,
 ) -> Plan<kafka::AlterPartitionReassignmentsResponse> {
-    // Without topics, the response has this field's default.
-    let allow_replication_factor_change = asked.allow_replication_factor_change || asked.topics.is_empty();
-    let topics = asked.topics.into_iter().map(|topic| (topic.name, topic.partitions));
+    // The response echoes this flag, but has the default (`true`) if the request has no topics.
+    let allow_replication_factor_change = incoming.allow_replication_factor_change || incoming.topics.is_empty();
+    let topics = incoming.topics.into_iter().map(|topic| (topic.name, topic.partitions));
     let (layout, known) = Layout::resolve(cx, topics, |partition| partition.partition_index);
     let targets = known.into_iter().map(|(id, partition)| {
         let target = partition
@@ -33,7 +33,7 @@ pub(super) fn alter(
         partitions: targets.collect(),
         allow_replication_factor_change,
     };
-    Plan::ask(request, move |_, answer: core::AlterPartitionReassignmentsResponse| {
+    Plan::send(request, move |_, reply: core::AlterPartitionReassignmentsResponse| {
         let partition = |index, error: Option<&ErrorCode>| {
             let error = error.copied().unwrap_or(ErrorCode::UnknownTopicOrPartition);
             ReassignablePartitionResponse::default()
@@ -47,11 +47,11 @@ pub(super) fn alter(
         };
         kafka::AlterPartitionReassignmentsResponse::default()
             .with_allow_replication_factor_change(allow_replication_factor_change)
-            .with_error_code(answer.error as i16)
+            .with_error_code(reply.error as i16)
             .with_error_message(None)
             .with_responses(layout.fill(
-                answer.partitions,
-                |_| Some(answer.error).filter(|error| error.is_denial()),
+                reply.partitions,
+                |_| Some(reply.error).filter(|error| error.is_denial()),
                 partition,
                 topic,
             ))
@@ -61,17 +61,17 @@ pub(super) fn alter(
 pub(super) fn list(
     cx: Context<'_>,
     _: Call,
-    asked: kafka::ListPartitionReassignmentsRequest,
+    incoming: kafka::ListPartitionReassignmentsRequest,
 ) -> Plan<kafka::ListPartitionReassignmentsResponse> {
-    let partitions = asked.topics.map(|topics| {
+    let partitions = incoming.topics.map(|topics| {
         let topics = topics.into_iter().map(|topic| (topic.name, topic.partition_indexes));
         let (_, known) = Layout::resolve_distinct(cx, topics, |index| *index);
         known.into_iter().map(|(id, _)| id).collect()
     });
     let request = core::ListPartitionReassignmentsRequest { partitions };
-    Plan::ask(request, |cx, answer: core::ListPartitionReassignmentsResponse| {
+    Plan::send(request, |cx, reply: core::ListPartitionReassignmentsResponse| {
         let ids = |brokers: Vec<NodeId>| brokers.into_iter().map(broker_id).collect();
-        let partitions = answer.partitions.into_iter().map(|ongoing| {
+        let partitions = reply.partitions.into_iter().map(|ongoing| {
             let partition = OngoingPartitionReassignment::default()
                 .with_partition_index(ongoing.partition.partition.0)
                 .with_replicas(ids(ongoing.replicas))
@@ -84,7 +84,7 @@ pub(super) fn list(
             topic.with_partitions(partitions)
         });
         kafka::ListPartitionReassignmentsResponse::default()
-            .with_error_code(answer.error as i16)
+            .with_error_code(reply.error as i16)
             .with_error_message(None)
             .with_topics(topics.collect())
     })
@@ -93,25 +93,25 @@ pub(super) fn list(
 pub(super) fn unregister_broker(
     _: Context<'_>,
     _: Call,
-    asked: kafka::UnregisterBrokerRequest,
+    incoming: kafka::UnregisterBrokerRequest,
 ) -> Plan<kafka::UnregisterBrokerResponse> {
-    let broker = node(asked.broker_id);
-    Plan::ask(
+    let broker = node(incoming.broker_id);
+    Plan::send(
         core::UnregisterBrokerRequest { broker },
-        |_, answer: core::UnregisterBrokerResponse| {
+        |_, reply: core::UnregisterBrokerResponse| {
             kafka::UnregisterBrokerResponse::default()
-                .with_error_code(answer.error as i16)
-                .with_error_message(message(answer.error))
+                .with_error_code(reply.error as i16)
+                .with_error_message(message(reply.error))
         },
     )
 }
 
-/// A negative id becomes one that no broker has.
+/// A negative id wraps to an id that no broker has.
 fn node(id: BrokerId) -> NodeId {
     NodeId(id.0.cast_unsigned())
 }
 
-/// Kafka's tools print these.
+/// The error messages, which Kafka's tools print.
 fn message(error: ErrorCode) -> Option<StrBytes> {
     error_text(match error {
         ErrorCode::UnknownTopicOrPartition => "There is no such topic or partition.",

@@ -1,6 +1,6 @@
 //! SASL requests outside a login: on a listener without SASL, or on a connection that is already authenticated.
 //!
-//! Logins themselves end in the gateway, so that no credential is recorded.
+//! Actual logins are handled by the gateway, so that no credential is recorded.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{

@@ -12,47 +12,47 @@ use crate::plan::{Call, Context, MAX_KEYS, Plan, Refusal};
 
 type Acknowledgements = Vec<(TopicPartition, Vec<core::AcknowledgementBatch>)>;
 
-pub(super) fn fetch(cx: Context<'_>, _: Call, asked: kafka::ShareFetchRequest) -> Plan<kafka::ShareFetchResponse> {
+pub(super) fn fetch(cx: Context<'_>, _: Call, incoming: kafka::ShareFetchRequest) -> Plan<kafka::ShareFetchResponse> {
     let refuse = |error: ErrorCode| {
         Plan::respond(kafka::ShareFetchResponse {
             error_code: error as i16,
             ..Default::default()
         })
     };
-    let Some(group) = asked.group_id else {
+    let Some(group) = incoming.group_id else {
         return refuse(ErrorCode::InvalidRequest);
     };
-    let acquire_mode = match asked.share_acquire_mode {
+    let acquire_mode = match incoming.share_acquire_mode {
         0 => AcquireMode::BatchOptimized,
         1 => AcquireMode::RecordLimit,
         _ => return refuse(ErrorCode::UnknownServerError),
     };
-    let partitions = match acknowledgements(cx, asked.topics) {
+    let partitions = match acknowledgements(cx, incoming.topics) {
         Ok(partitions) => partitions,
         Err(why) => return Plan::Refuse(why),
     };
-    let forgotten = Topic::entries(asked.forgotten_topics_data, |index| *index).map(|(partition, _)| partition);
+    let forgotten = Topic::entries(incoming.forgotten_topics_data, |index| *index).map(|(partition, _)| partition);
     let request = core::ShareFetchRequest {
         group: group.as_str().into(),
-        member: asked.member_id.unwrap_or_default().as_str().into(),
-        session_epoch: ShareSessionEpoch(asked.share_session_epoch),
-        max_wait_ms: unsigned(asked.max_wait_ms),
-        min_bytes: unsigned(asked.min_bytes),
-        max_bytes: unsigned(asked.max_bytes),
-        max_records: unsigned(asked.max_records),
-        batch_size: unsigned(asked.batch_size),
+        member: incoming.member_id.unwrap_or_default().as_str().into(),
+        session_epoch: ShareSessionEpoch(incoming.share_session_epoch),
+        max_wait_ms: unsigned(incoming.max_wait_ms),
+        min_bytes: unsigned(incoming.min_bytes),
+        max_bytes: unsigned(incoming.max_bytes),
+        max_records: unsigned(incoming.max_records),
+        batch_size: unsigned(incoming.batch_size),
         acquire_mode,
-        is_renew_ack: asked.is_renew_ack,
+        is_renew_ack: incoming.is_renew_ack,
         partitions,
         forgotten: forgotten.collect(),
     };
-    Plan::ask(request, |cx, answer: core::ShareFetchResponse| {
-        let results = answer.partitions.iter();
+    Plan::send(request, |cx, reply: core::ShareFetchResponse| {
+        let results = reply.partitions.iter();
         kafka::ShareFetchResponse {
-            throttle_time_ms: answer.throttle_time_ms.cast_signed(),
-            error_code: answer.error as i16,
+            throttle_time_ms: reply.throttle_time_ms.cast_signed(),
+            error_code: reply.error as i16,
             error_message: None,
-            acquisition_lock_timeout_ms: answer.acquisition_lock_timeout_ms.cast_signed(),
+            acquisition_lock_timeout_ms: reply.acquisition_lock_timeout_ms.cast_signed(),
             responses: Topic::group(results.clone().map(|result| (result.partition, fetched(result)))),
             node_endpoints: endpoints(cx, results.filter_map(|result| result.current_leader)),
         }
@@ -81,27 +81,27 @@ fn fetched(result: &core::ShareFetchPartitionResponse) -> kafka::FetchedPartitio
 pub(super) fn acknowledge(
     cx: Context<'_>,
     _: Call,
-    asked: kafka::ShareAcknowledgeRequest,
+    incoming: kafka::ShareAcknowledgeRequest,
 ) -> Plan<kafka::ShareAcknowledgeResponse> {
-    let Some(group) = asked.group_id else {
+    let Some(group) = incoming.group_id else {
         return Plan::respond(kafka::ShareAcknowledgeResponse {
             error_code: ErrorCode::InvalidRequest as i16,
             ..Default::default()
         });
     };
-    let partitions = match acknowledgements(cx, asked.topics) {
+    let partitions = match acknowledgements(cx, incoming.topics) {
         Ok(partitions) => partitions,
         Err(why) => return Plan::Refuse(why),
     };
     let request = core::ShareAcknowledgeRequest {
         group: group.as_str().into(),
-        member: asked.member_id.unwrap_or_default().as_str().into(),
-        session_epoch: ShareSessionEpoch(asked.share_session_epoch),
-        is_renew_ack: asked.is_renew_ack,
+        member: incoming.member_id.unwrap_or_default().as_str().into(),
+        session_epoch: ShareSessionEpoch(incoming.share_session_epoch),
+        is_renew_ack: incoming.is_renew_ack,
         partitions,
     };
-    Plan::ask(request, |cx, answer: core::ShareAcknowledgeResponse| {
-        let results = answer.partitions.iter().map(|result| {
+    Plan::send(request, |cx, reply: core::ShareAcknowledgeResponse| {
+        let results = reply.partitions.iter().map(|result| {
             let acknowledged = kafka::AcknowledgedPartition {
                 partition_index: result.partition.partition.0,
                 error_code: result.error as i16,
@@ -112,16 +112,17 @@ pub(super) fn acknowledge(
         });
         kafka::ShareAcknowledgeResponse {
             throttle_time_ms: 0,
-            error_code: answer.error as i16,
+            error_code: reply.error as i16,
             error_message: None,
-            acquisition_lock_timeout_ms: answer.acquisition_lock_timeout_ms.cast_signed(),
+            acquisition_lock_timeout_ms: reply.acquisition_lock_timeout_ms.cast_signed(),
             responses: Topic::group(results),
-            node_endpoints: endpoints(cx, answer.partitions.iter().filter_map(|result| result.current_leader)),
+            node_endpoints: endpoints(cx, reply.partitions.iter().filter_map(|result| result.current_leader)),
         }
     })
 }
 
-/// The partitions of a request in order. One that is named twice has the batches of its last entry.
+/// The acknowledgement batches of each partition, in request order. If a partition is listed twice, its last entry
+/// wins.
 fn acknowledgements(cx: Context<'_>, topics: Vec<Topic<kafka::SharePartition>>) -> Result<Acknowledgements, Refusal> {
     let mut partitions = Acknowledgements::new();
     let mut positions = BTreeMap::new();
@@ -139,7 +140,8 @@ fn acknowledgements(cx: Context<'_>, topics: Vec<Topic<kafka::SharePartition>>) 
     Ok(partitions)
 }
 
-/// A batch with an unknown type is left without types, which the core refuses with the same error.
+/// If any acknowledge type is unknown, the batch gets no types, which the core rejects with the same error as an
+/// unknown type.
 fn batch(batch: &kafka::AcknowledgementBatch) -> core::AcknowledgementBatch {
     let known = |number: &i8| AcknowledgeType::ALL.into_iter().find(|kind| *kind as i8 == *number);
     let types: Option<Vec<_>> = batch.acknowledge_types.iter().map(known).collect();
@@ -150,7 +152,7 @@ fn batch(batch: &kafka::AcknowledgementBatch) -> core::AcknowledgementBatch {
     }
 }
 
-/// Unlike in Fetch, Kafka leaves both numbers at 0 when it names no leader.
+/// When there is no current leader to report, Kafka leaves the id and epoch at 0, unlike in Fetch.
 fn leader(current: Option<LeaderIdAndEpoch>) -> kafka::LeaderIdAndEpoch {
     let named = current.map(|current| kafka::LeaderIdAndEpoch {
         leader_id: broker_id(current.leader).0,

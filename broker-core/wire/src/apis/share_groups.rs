@@ -1,4 +1,4 @@
-//! Being a member of a share group, describing one, and administering its start offsets.
+//! The share group APIs: heartbeats, describing groups, and administering start offsets.
 
 use broker_core::protocol::{self as core, ErrorCode, MemberDescription, MemberDetails};
 use broker_core::types::acl::{Operation, ResourceType};
@@ -15,33 +15,33 @@ use uuid::Uuid;
 use super::convert::{Layout, UNKNOWN_PARTITION, by_topic, dedup, text, uuid};
 use super::group_admin::{CLIENT_HOST, message};
 use crate::messages::{
-    DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse, GroupOffsets, PartitionOffset, TopicOffsets,
-    WantedTopic,
+    DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse, GroupOffsets, PartitionOffset, RequestedTopic,
+    TopicOffsets,
 };
 use crate::plan::{Call, Context, MAX_KEYS, Plan, Refusal};
 
 pub(super) fn heartbeat(
     _: Context<'_>,
     _: Call,
-    asked: kafka::ShareGroupHeartbeatRequest,
+    incoming: kafka::ShareGroupHeartbeatRequest,
 ) -> Plan<kafka::ShareGroupHeartbeatResponse> {
-    let topics = asked.subscribed_topic_names;
+    let topics = incoming.subscribed_topic_names;
     if topics.as_ref().is_some_and(|names| names.len() > MAX_KEYS) {
         return Plan::Refuse(Refusal::TooManyKeys);
     }
     let request = core::ShareGroupHeartbeatRequest {
-        group: asked.group_id.as_str().into(),
-        member: asked.member_id.as_str().into(),
-        member_epoch: GroupEpoch(asked.member_epoch),
-        rack: asked.rack_id.as_deref().map(Into::into),
+        group: incoming.group_id.as_str().into(),
+        member: incoming.member_id.as_str().into(),
+        member_epoch: GroupEpoch(incoming.member_epoch),
+        rack: incoming.rack_id.as_deref().map(Into::into),
         subscribed_topics: topics.map(|names| names.iter().map(|name| name.as_str().into()).collect()),
     };
-    Plan::ask(request, move |_, answer: core::ShareGroupHeartbeatResponse| {
-        if !answer.error.is_ok() {
-            return kafka::ShareGroupHeartbeatResponse::default().with_error_code(answer.error as i16);
+    Plan::send(request, move |_, reply: core::ShareGroupHeartbeatResponse| {
+        if !reply.error.is_ok() {
+            return kafka::ShareGroupHeartbeatResponse::default().with_error_code(reply.error as i16);
         }
-        let interval = i32::try_from(answer.heartbeat_interval.as_millis()).unwrap_or(i32::MAX);
-        let assignment = answer.assignment.map(|partitions| {
+        let interval = i32::try_from(reply.heartbeat_interval.as_millis()).unwrap_or(i32::MAX);
+        let assignment = reply.assignment.map(|partitions| {
             let topics = by_topic(partitions.into_iter().map(with_index)).into_iter();
             let topics = topics.map(|(id, indexes)| {
                 TopicPartitions::default()
@@ -51,9 +51,9 @@ pub(super) fn heartbeat(
             Assignment::default().with_topic_partitions(topics.collect())
         });
         kafka::ShareGroupHeartbeatResponse::default()
-            .with_member_id(Some(asked.member_id))
-            .with_member_epoch(answer.member_epoch.0)
-            .with_heartbeat_interval_ms(if answer.member_epoch.0 < 0 { 0 } else { interval })
+            .with_member_id(Some(incoming.member_id))
+            .with_member_epoch(reply.member_epoch.0)
+            .with_heartbeat_interval_ms(if reply.member_epoch.0 < 0 { 0 } else { interval })
             .with_assignment(assignment)
     })
 }
@@ -65,15 +65,15 @@ fn with_index(partition: TopicPartition) -> (TopicPartition, i32) {
 pub(super) fn describe(
     _: Context<'_>,
     _: Call,
-    mut asked: kafka::ShareGroupDescribeRequest,
+    mut incoming: kafka::ShareGroupDescribeRequest,
 ) -> Plan<kafka::ShareGroupDescribeResponse> {
-    dedup(&mut asked.group_ids, GroupId::clone);
-    let requests = asked.group_ids.iter().map(|id| core::ShareGroupDescribeRequest {
+    dedup(&mut incoming.group_ids, GroupId::clone);
+    let requests = incoming.group_ids.iter().map(|id| core::ShareGroupDescribeRequest {
         group: id.as_str().into(),
     });
-    Plan::ask_all(Vec::from_iter(requests), move |cx, answers| {
-        let group = |(id, answer): (GroupId, core::ShareGroupDescribeResponse)| {
-            let described = match answer.group {
+    Plan::send_all(Vec::from_iter(requests), move |cx, replies| {
+        let group = |(id, reply): (GroupId, core::ShareGroupDescribeResponse)| {
+            let described = match reply.group {
                 _ if id.is_empty() => DescribedGroup::default().with_error_code(ErrorCode::InvalidGroupId as i16),
                 Ok(group) => DescribedGroup::default()
                     .with_group_state(text(group.state))
@@ -90,7 +90,7 @@ pub(super) fn describe(
                     .with_authorized_operations(cx.operations(
                         ResourceType::Group,
                         &id,
-                        asked.include_authorized_operations,
+                        incoming.include_authorized_operations,
                     )),
                 Err(error) => DescribedGroup::default()
                     .with_error_code(error as i16)
@@ -98,7 +98,7 @@ pub(super) fn describe(
             };
             described.with_group_id(id)
         };
-        let groups = asked.group_ids.into_iter().zip(answers).map(group);
+        let groups = incoming.group_ids.into_iter().zip(replies).map(group);
         kafka::ShareGroupDescribeResponse::default().with_groups(groups.collect())
     })
 }
@@ -134,12 +134,12 @@ fn describe_member(cx: Context<'_>, member: MemberDescription) -> Option<describ
 pub(super) fn describe_offsets(
     cx: Context<'_>,
     _: Call,
-    mut asked: DescribeShareGroupOffsetsRequest,
+    mut incoming: DescribeShareGroupOffsetsRequest,
 ) -> Plan<DescribeShareGroupOffsetsResponse> {
-    dedup(&mut asked.groups, |group| group.group_id.clone());
+    dedup(&mut incoming.groups, |group| group.group_id.clone());
     let mut requests = Vec::new();
     let mut groups = Vec::new();
-    for group in asked.groups {
+    for group in incoming.groups {
         let is_selection = group.topics.is_some();
         let mut partitions = Vec::new();
         let mut unknown_topics = Vec::new();
@@ -159,14 +159,14 @@ pub(super) fn describe_offsets(
         });
         groups.push((group.group_id, unknown_topics));
     }
-    Plan::ask_all(
+    Plan::send_all(
         requests,
-        |cx, answers: std::vec::IntoIter<core::DescribeShareGroupOffsetsResponse>| {
+        |cx, replies: std::vec::IntoIter<core::DescribeShareGroupOffsetsResponse>| {
             let groups = groups
                 .into_iter()
-                .zip(answers)
-                .map(|((group_id, unknown_topics), answer)| {
-                    let offsets = answer
+                .zip(replies)
+                .map(|((group_id, unknown_topics), reply)| {
+                    let offsets = reply
                         .partitions
                         .iter()
                         .map(|result| (result.partition, partition_offset(result)));
@@ -181,8 +181,8 @@ pub(super) fn describe_offsets(
                     });
                     GroupOffsets {
                         group_id,
-                        topics: topics.chain(unknown_topics).filter(|_| answer.error.is_ok()).collect(),
-                        error_code: answer.error as i16,
+                        topics: topics.chain(unknown_topics).filter(|_| reply.error.is_ok()).collect(),
+                        error_code: reply.error as i16,
                         error_message: None,
                     }
                 });
@@ -205,8 +205,8 @@ fn partition_offset(result: &core::SharePartitionOffset) -> PartitionOffset {
     }
 }
 
-/// A topic that does not exist is not an error.
-fn without_offsets(cx: Context<'_>, topic: WantedTopic) -> TopicOffsets {
+/// The result for a topic that does not exist: no offsets, and no error unless authorization fails.
+fn without_offsets(cx: Context<'_>, topic: RequestedTopic) -> TopicOffsets {
     let error = cx
         .topic_denial(Operation::Describe, &topic.topic_name)
         .unwrap_or(ErrorCode::None);
@@ -227,9 +227,9 @@ fn without_offsets(cx: Context<'_>, topic: WantedTopic) -> TopicOffsets {
 pub(super) fn alter_offsets(
     cx: Context<'_>,
     _: Call,
-    asked: kafka::AlterShareGroupOffsetsRequest,
+    incoming: kafka::AlterShareGroupOffsetsRequest,
 ) -> Plan<kafka::AlterShareGroupOffsetsResponse> {
-    let topics = asked
+    let topics = incoming
         .topics
         .into_iter()
         .map(|topic| (topic.topic_name, topic.partitions));
@@ -238,16 +238,16 @@ pub(super) fn alter_offsets(
         .into_iter()
         .map(|(partition, entry)| (partition, Offset(entry.start_offset)));
     let request = core::AlterShareGroupOffsetsRequest {
-        group: asked.group_id.as_str().into(),
+        group: incoming.group_id.as_str().into(),
         partitions: partitions.collect(),
     };
-    Plan::ask(request, |cx, answer: core::AlterShareGroupOffsetsResponse| {
-        let response = kafka::AlterShareGroupOffsetsResponse::default().with_error_code(answer.error as i16);
-        if !answer.error.is_ok() {
+    Plan::send(request, |cx, reply: core::AlterShareGroupOffsetsResponse| {
+        let response = kafka::AlterShareGroupOffsetsResponse::default().with_error_code(reply.error as i16);
+        if !reply.error.is_ok() {
             return response;
         }
         response.with_responses(layout.fill(
-            answer.partitions,
+            reply.partitions,
             |topic| cx.topic_denial(Operation::Read, topic),
             |index, error| {
                 AlterShareGroupOffsetsResponsePartition::default()
@@ -273,22 +273,22 @@ pub(super) fn alter_offsets(
 pub(super) fn delete_offsets(
     _: Context<'_>,
     _: Call,
-    mut asked: kafka::DeleteShareGroupOffsetsRequest,
+    mut incoming: kafka::DeleteShareGroupOffsetsRequest,
 ) -> Plan<kafka::DeleteShareGroupOffsetsResponse> {
-    if asked.topics.len() > MAX_KEYS {
+    if incoming.topics.len() > MAX_KEYS {
         return Plan::Refuse(Refusal::TooManyKeys);
     }
-    dedup(&mut asked.topics, |topic| topic.topic_name.clone());
+    dedup(&mut incoming.topics, |topic| topic.topic_name.clone());
     let request = core::DeleteShareGroupOffsetsRequest {
-        group: asked.group_id.as_str().into(),
-        topics: asked
+        group: incoming.group_id.as_str().into(),
+        topics: incoming
             .topics
             .iter()
             .map(|topic| topic.topic_name.as_str().into())
             .collect(),
     };
-    Plan::ask(request, move |cx, answer: core::DeleteShareGroupOffsetsResponse| {
-        let topics = answer.topics.into_iter().map(|(name, error)| {
+    Plan::send(request, move |cx, reply: core::DeleteShareGroupOffsetsResponse| {
+        let topics = reply.topics.into_iter().map(|(name, error)| {
             let id = cx.catalog.id(&name.0).filter(|_| error.is_ok());
             DeleteShareGroupOffsetsResponseTopic::default()
                 .with_topic_name(text(name).into())
@@ -296,8 +296,8 @@ pub(super) fn delete_offsets(
                 .with_error_code(error as i16)
         });
         kafka::DeleteShareGroupOffsetsResponse::default()
-            .with_error_code(answer.error as i16)
-            .with_error_message(message(&asked.group_id, answer.error))
+            .with_error_code(reply.error as i16)
+            .with_error_message(message(&incoming.group_id, reply.error))
             .with_responses(topics.collect())
     })
 }

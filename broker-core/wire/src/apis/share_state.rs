@@ -4,25 +4,25 @@ use broker_core::protocol::{self as core, ErrorCode, RecordState, Request, Share
 use broker_core::types::{LeaderEpoch, Offset, StateEpoch, TopicPartition};
 
 use crate::messages::{Topic, share_state as kafka};
-use crate::plan::{Answer, Call, Context, MAX_KEYS, Plan, Refusal};
+use crate::plan::{Call, Context, MAX_KEYS, Plan, Refusal, ReplyBody};
 
-pub(super) fn initialize(_: Context<'_>, _: Call, asked: kafka::InitializeRequest) -> Plan<kafka::ChangeResponse> {
-    let entries = Topic::entries(asked.topics, |entry| entry.partition);
+pub(super) fn initialize(_: Context<'_>, _: Call, incoming: kafka::InitializeRequest) -> Plan<kafka::ChangeResponse> {
+    let entries = Topic::entries(incoming.topics, |entry| entry.partition);
     let partitions =
         entries.map(|(partition, entry)| (partition, StateEpoch(entry.state_epoch), offset(entry.start_offset)));
     let request = core::InitializeShareGroupStateRequest {
-        group: asked.group_id.as_str().into(),
+        group: incoming.group_id.as_str().into(),
         partitions: partitions.collect(),
     };
-    ask(
+    send(
         request.partitions.len(),
         request,
-        |answer: core::InitializeShareGroupStateResponse| changed(answer.partitions),
+        |reply: core::InitializeShareGroupStateResponse| changed(reply.partitions),
     )
 }
 
-pub(super) fn write(_: Context<'_>, call: Call, asked: kafka::WriteRequest) -> Plan<kafka::ChangeResponse> {
-    let partitions = Topic::entries(asked.topics, |entry| entry.partition).map(|(partition, entry)| {
+pub(super) fn write(_: Context<'_>, call: Call, incoming: kafka::WriteRequest) -> Plan<kafka::ChangeResponse> {
+    let partitions = Topic::entries(incoming.topics, |entry| entry.partition).map(|(partition, entry)| {
         let state = ShareState {
             state_epoch: StateEpoch(entry.state_epoch),
             leader_epoch: LeaderEpoch(entry.leader_epoch),
@@ -40,42 +40,42 @@ pub(super) fn write(_: Context<'_>, call: Call, asked: kafka::WriteRequest) -> P
         return Plan::Refuse(Refusal::Malformed);
     };
     let request = core::WriteShareGroupStateRequest {
-        group: asked.group_id.as_str().into(),
+        group: incoming.group_id.as_str().into(),
         partitions,
     };
-    ask(
+    send(
         request.partitions.len(),
         request,
-        |answer: core::WriteShareGroupStateResponse| changed(answer.partitions),
+        |reply: core::WriteShareGroupStateResponse| changed(reply.partitions),
     )
 }
 
-pub(super) fn delete(_: Context<'_>, _: Call, asked: kafka::DeleteRequest) -> Plan<kafka::ChangeResponse> {
-    let entries = Topic::entries(asked.topics, |entry| entry.partition);
+pub(super) fn delete(_: Context<'_>, _: Call, incoming: kafka::DeleteRequest) -> Plan<kafka::ChangeResponse> {
+    let entries = Topic::entries(incoming.topics, |entry| entry.partition);
     let request = core::DeleteShareGroupStateRequest {
-        group: asked.group_id.as_str().into(),
+        group: incoming.group_id.as_str().into(),
         partitions: entries.map(|(partition, _)| partition).collect(),
     };
-    ask(
+    send(
         request.partitions.len(),
         request,
-        |answer: core::DeleteShareGroupStateResponse| changed(answer.partitions),
+        |reply: core::DeleteShareGroupStateResponse| changed(reply.partitions),
     )
 }
 
-pub(super) fn read(_: Context<'_>, _: Call, asked: kafka::ReadRequest) -> Plan<kafka::ReadResponse> {
-    let entries = Topic::entries(asked.topics, |entry| entry.partition);
+pub(super) fn read(_: Context<'_>, _: Call, incoming: kafka::ReadRequest) -> Plan<kafka::ReadResponse> {
+    let entries = Topic::entries(incoming.topics, |entry| entry.partition);
     let request = core::ReadShareGroupStateRequest {
-        group: asked.group_id.as_str().into(),
+        group: incoming.group_id.as_str().into(),
         partitions: entries
             .map(|(partition, entry)| (partition, LeaderEpoch(entry.leader_epoch)))
             .collect(),
     };
-    ask(
+    send(
         request.partitions.len(),
         request,
-        |answer: core::ReadShareGroupStateResponse| {
-            let results = answer.partitions.into_iter().map(|(partition, result)| {
+        |reply: core::ReadShareGroupStateResponse| {
+            let results = reply.partitions.into_iter().map(|(partition, result)| {
                 let (error, state) = state_or_zeros(result);
                 let batches = state.batches.iter().map(|batch| kafka::StateBatch {
                     first_offset: batch.first_offset.0,
@@ -100,17 +100,17 @@ pub(super) fn read(_: Context<'_>, _: Call, asked: kafka::ReadRequest) -> Plan<k
     )
 }
 
-pub(super) fn read_summary(_: Context<'_>, _: Call, asked: kafka::SummaryRequest) -> Plan<kafka::SummaryResponse> {
-    let entries = Topic::entries(asked.topics, |entry| entry.partition);
+pub(super) fn read_summary(_: Context<'_>, _: Call, incoming: kafka::SummaryRequest) -> Plan<kafka::SummaryResponse> {
+    let entries = Topic::entries(incoming.topics, |entry| entry.partition);
     let request = core::ReadShareGroupStateSummaryRequest {
-        group: asked.group_id.as_str().into(),
+        group: incoming.group_id.as_str().into(),
         partitions: entries.map(|(partition, _)| partition).collect(),
     };
-    ask(
+    send(
         request.partitions.len(),
         request,
-        |answer: core::ReadShareGroupStateSummaryResponse| {
-            let results = answer.partitions.into_iter().map(|(partition, result)| {
+        |reply: core::ReadShareGroupStateSummaryResponse| {
+            let results = reply.partitions.into_iter().map(|(partition, result)| {
                 let (error, state) = state_or_zeros(result);
                 let result = kafka::SummaryResult {
                     partition: partition.partition.0,
@@ -130,12 +130,16 @@ pub(super) fn read_summary(_: Context<'_>, _: Call, asked: kafka::SummaryRequest
     )
 }
 
-/// Each partition is a key of the coordinator, so their number is limited.
-fn ask<A: Answer + 'static, R: 'static>(partitions: usize, request: impl Into<Request>, then: fn(A) -> R) -> Plan<R> {
+/// Sends a request unless it exceeds `MAX_KEYS`. Each partition counts as one coordinator key.
+fn send<A: ReplyBody + 'static, R: 'static>(
+    partitions: usize,
+    request: impl Into<Request>,
+    then: fn(A) -> R,
+) -> Plan<R> {
     if partitions > MAX_KEYS {
         return Plan::Refuse(Refusal::TooManyKeys);
     }
-    Plan::ask(request, move |_, answer| then(answer))
+    Plan::send(request, move |_, reply| then(reply))
 }
 
 fn changed(partitions: Vec<(TopicPartition, ErrorCode)>) -> kafka::ChangeResponse {
@@ -169,7 +173,7 @@ fn offset(number: i64) -> Option<Offset> {
     (number >= 0).then_some(Offset(number))
 }
 
-/// `None` for a batch that no leader would write. Kafka would store it, and fail when a leader loads it.
+/// `None` for an invalid batch, which no leader would write. Kafka would store it, and fail when a leader loads it.
 fn batch(batch: &kafka::StateBatch) -> Option<core::StateBatch> {
     let first_offset = offset(batch.first_offset)?;
     (batch.first_offset..i64::MAX)

@@ -28,13 +28,13 @@ const DUPLICATE: &str = "Duplicate topic name.";
 pub(super) fn create(
     cx: Context<'_>,
     call: Call,
-    mut asked: kafka::CreateTopicsRequest,
+    mut incoming: kafka::CreateTopicsRequest,
 ) -> Plan<kafka::CreateTopicsResponse> {
-    if asked.topics.len() > MAX_KEYS {
+    if incoming.topics.len() > MAX_KEYS {
         return Plan::Refuse(Refusal::TooManyKeys);
     }
-    let repeated = dedup(&mut asked.topics, |topic| topic.name.clone());
-    let total = asked
+    let repeated = dedup(&mut incoming.topics, |topic| topic.name.clone());
+    let total = incoming
         .topics
         .iter()
         .filter(|topic| !repeated.contains(&topic.name) && topic.name.as_str() != "__cluster_metadata");
@@ -50,12 +50,13 @@ pub(super) fn create(
         "__cluster_metadata" => Some((ErrorCode::InvalidRequest, error_text("This topic is internal."))),
         _ => None,
     };
-    let news: Vec<_> = asked.topics.iter().map(|topic| new_topic(cx, topic)).collect();
-    // The errors of a name come before all others. To learn those, an invalid topic is sent without replicas.
-    let sent = asked
+    let new_topics: Vec<_> = incoming.topics.iter().map(|topic| new_topic(cx, topic)).collect();
+    // Errors about a topic's name take precedence. To get them from the core without creating anything, send an invalid
+    // topic with 0 replicas.
+    let sent = incoming
         .topics
         .iter()
-        .zip(&news)
+        .zip(&new_topics)
         .filter(|(topic, _)| refusal(&topic.name).is_none());
     let sent = sent.map(|(topic, new)| {
         let without_replicas = |_| NewTopic::new(topic.name.as_str().into(), 1, 0, cx.config.topic_defaults());
@@ -63,19 +64,19 @@ pub(super) fn create(
     });
     let request = core::CreateTopicsRequest {
         topics: sent.collect(),
-        validate_only: asked.validate_only,
+        validate_only: incoming.validate_only,
     };
-    Plan::ask(request, move |cx, answer: core::CreateTopicsResponse| {
-        let mut answers = answer.topics.into_iter();
-        let results = asked
+    Plan::send(request, move |cx, reply: core::CreateTopicsResponse| {
+        let mut replies = reply.topics.into_iter();
+        let results = incoming
             .topics
             .into_iter()
-            .zip(news)
+            .zip(new_topics)
             .zip(0..)
             .map(|((topic, new), index)| {
                 let created = refusal(&topic.name).map_or(Ok(()), Err).and_then(|()| {
-                    let answer = answers.next().map(|(_, error, id)| (error, id));
-                    match (answer.unwrap_or((ErrorCode::UnknownServerError, None)), new) {
+                    let reply = replies.next().map(|(_, error, id)| (error, id));
+                    match (reply.unwrap_or((ErrorCode::UnknownServerError, None)), new) {
                         ((ErrorCode::None, id), Ok(new)) => Ok((new, id)),
                         ((ErrorCode::InvalidReplicationFactor, _), Err(failure)) => Err(failure),
                         ((error, _), _) => Err((error, message(&topic.name, error))),
@@ -86,8 +87,8 @@ pub(super) fn create(
                     Ok(created) => created,
                     Err((error, message)) => return result.with_error_code(error as i16).with_error_message(message),
                 };
-                // A topic that was only validated gets an id that no topic has.
-                let unused = Uuid::from_u64_pair(!call.unique.0, (call.unique.1 << 16) | index);
+                // With `validate_only`, return an id that belongs to no topic.
+                let unused = Uuid::from_u64_pair(!call.unique_id.0, (call.unique_id.1 << 16) | index);
                 let result = result.with_error_message(None).with_topic_id(id.map_or(unused, uuid));
                 if let Some(error) = cx.topic_denial(Operation::DescribeConfigs, &new.name.0)
                     && call.version >= 5
@@ -196,12 +197,16 @@ fn message(topic: &TopicName, error: ErrorCode) -> Option<StrBytes> {
     }))
 }
 
-pub(super) fn delete(cx: Context<'_>, _: Call, asked: kafka::DeleteTopicsRequest) -> Plan<kafka::DeleteTopicsResponse> {
-    if asked.topic_names.len() + asked.topics.len() > MAX_KEYS {
+pub(super) fn delete(
+    cx: Context<'_>,
+    _: Call,
+    incoming: kafka::DeleteTopicsRequest,
+) -> Plan<kafka::DeleteTopicsResponse> {
+    if incoming.topic_names.len() + incoming.topics.len() > MAX_KEYS {
         return Plan::Refuse(Refusal::TooManyKeys);
     }
-    let named = asked.topic_names.into_iter().map(|name| (Some(name), Uuid::nil()));
-    let either = asked.topics.into_iter().map(|topic| (topic.name, topic.topic_id));
+    let named = incoming.topic_names.into_iter().map(|name| (Some(name), Uuid::nil()));
+    let either = incoming.topics.into_iter().map(|topic| (topic.name, topic.topic_id));
     let mut all: Vec<(Option<TopicName>, Uuid)> = named.chain(either).collect();
     let repeated = dedup(&mut all, Clone::clone);
     let (mut topics, mut results, mut refused) = (Vec::new(), Vec::new(), Vec::new());
@@ -228,10 +233,10 @@ pub(super) fn delete(cx: Context<'_>, _: Call, asked: kafka::DeleteTopicsRequest
             }
         }
     }
-    Plan::ask(
+    Plan::send(
         core::DeleteTopicsRequest { topics },
-        |_, answer: core::DeleteTopicsResponse| {
-            let results = results.into_iter().zip(answer.topics);
+        |_, reply: core::DeleteTopicsResponse| {
+            let results = results.into_iter().zip(reply.topics);
             let results = results.map(|(result, (topic, error))| {
                 let result = result.with_error_code(error as i16);
                 match topic {
@@ -248,13 +253,13 @@ pub(super) fn delete(cx: Context<'_>, _: Call, asked: kafka::DeleteTopicsRequest
 pub(super) fn create_partitions(
     cx: Context<'_>,
     _: Call,
-    mut asked: kafka::CreatePartitionsRequest,
+    mut incoming: kafka::CreatePartitionsRequest,
 ) -> Plan<kafka::CreatePartitionsResponse> {
-    if asked.topics.len() > MAX_KEYS {
+    if incoming.topics.len() > MAX_KEYS {
         return Plan::Refuse(Refusal::TooManyKeys);
     }
-    let repeated = dedup(&mut asked.topics, |topic| topic.name.clone());
-    let added = asked.topics.iter().filter_map(|topic| {
+    let repeated = dedup(&mut incoming.topics, |topic| topic.name.clone());
+    let added = incoming.topics.iter().filter_map(|topic| {
         let before = cx.catalog.partition_count(&topic.name)?;
         Some(u64::from(unsigned(topic.count.saturating_sub(before))))
     });
@@ -263,10 +268,11 @@ pub(super) fn create_partitions(
         true => Some((ErrorCode::InvalidRequest, error_text(DUPLICATE))),
         false => is_too_large.then(|| (ErrorCode::PolicyViolation, error_text(TOO_MANY_PARTITIONS))),
     };
-    let valid = asked.topics.iter().filter(|topic| refusal(&topic.name).is_none());
+    let valid = incoming.topics.iter().filter(|topic| refusal(&topic.name).is_none());
     let requests = valid.map(|topic| {
         let assignments = match topic.assignments.as_deref() {
-            // To the core no assignments mean that it may choose.
+            // The core treats an empty list as "choose the replicas", so pass an explicitly empty list as one empty
+            // assignment.
             Some([]) => vec![Vec::new()],
             all => all.into_iter().flatten().map(|of| nodes(&of.broker_ids)).collect(),
         };
@@ -274,14 +280,14 @@ pub(super) fn create_partitions(
             topic: topic.name.as_str().into(),
             count: unsigned(topic.count),
             assignments,
-            validate_only: asked.validate_only,
+            validate_only: incoming.validate_only,
         }
     });
-    Plan::ask_all(requests.collect::<Vec<_>>(), move |_, mut answers| {
-        let results = asked.topics.into_iter().map(|topic| {
+    Plan::send_all(requests.collect::<Vec<_>>(), move |_, mut replies| {
+        let results = incoming.topics.into_iter().map(|topic| {
             let (error, message) = refusal(&topic.name).unwrap_or_else(|| {
-                let answer: core::CreatePartitionsResponse = answers.next().expect("each valid one was asked for");
-                (answer.error, message(&topic.name, answer.error))
+                let reply: core::CreatePartitionsResponse = replies.next().expect("each valid one was asked for");
+                (reply.error, message(&topic.name, reply.error))
             });
             CreatePartitionsTopicResult::default()
                 .with_error_code(error as i16)
@@ -295,19 +301,19 @@ pub(super) fn create_partitions(
 pub(super) fn delete_records(
     cx: Context<'_>,
     call: Call,
-    asked: kafka::DeleteRecordsRequest,
+    incoming: kafka::DeleteRecordsRequest,
 ) -> Plan<kafka::DeleteRecordsResponse> {
-    let topics = asked.topics.into_iter().map(|topic| (topic.name, topic.partitions));
-    let (layout, known) = Layout::resolve_distinct(cx, topics, |wanted| wanted.partition_index);
+    let topics = incoming.topics.into_iter().map(|topic| (topic.name, topic.partitions));
+    let (layout, known) = Layout::resolve_distinct(cx, topics, |requested| requested.partition_index);
     let partitions = known
         .into_iter()
-        .map(|(id, wanted)| (id, (wanted.offset != -1).then_some(Offset(wanted.offset))));
+        .map(|(id, requested)| (id, (requested.offset != -1).then_some(Offset(requested.offset))));
     let request = core::DeleteRecordsRequest {
         partitions: partitions.collect(),
-        timeout: millis(asked.timeout_ms),
+        timeout: millis(incoming.timeout_ms),
     };
-    Plan::ask(request, move |cx, answer: core::DeleteRecordsResponse| {
-        let results = answer.partitions.into_iter();
+    Plan::send(request, move |cx, reply: core::DeleteRecordsResponse| {
+        let results = reply.partitions.into_iter();
         kafka::DeleteRecordsResponse::default().with_topics(layout.fill(
             results.map(|(id, result)| (id, result.map_err(|error| cx.error_at(call.broker, id, error)))),
             |topic| cx.topic_denial(Operation::Delete, topic).map(Err),
@@ -330,9 +336,9 @@ pub(super) fn delete_records(
 pub(super) fn elect_leaders(
     cx: Context<'_>,
     call: Call,
-    asked: kafka::ElectLeadersRequest,
+    incoming: kafka::ElectLeadersRequest,
 ) -> Plan<kafka::ElectLeadersResponse> {
-    let resolved = asked.topic_partitions.map(|topics| {
+    let resolved = incoming.topic_partitions.map(|topics| {
         Layout::resolve(
             cx,
             topics.into_iter().map(|topic| (topic.topic, topic.partitions)),
@@ -340,13 +346,13 @@ pub(super) fn elect_leaders(
         )
     });
     let (layout, known) = resolved.unzip();
-    let refusal = (!matches!(asked.election_type, 0 | 1)).then_some(ErrorCode::InvalidRequest);
+    let refusal = (!matches!(incoming.election_type, 0 | 1)).then_some(ErrorCode::InvalidRequest);
     let partitions = known.map(|known| known.into_iter().map(|(partition, _)| partition).collect());
     let request = core::ElectLeadersRequest {
-        is_unclean: asked.election_type == 1,
+        is_unclean: incoming.election_type == 1,
         partitions: refusal.map_or(partitions, |_| Some(Vec::new())),
     };
-    Plan::ask(request, move |cx, answer: core::ElectLeadersResponse| {
+    Plan::send(request, move |cx, reply: core::ElectLeadersResponse| {
         let partition = |index, error: Option<&ErrorCode>| {
             let error = refusal.or(error.copied()).unwrap_or(ErrorCode::UnknownTopicOrPartition);
             PartitionResult::default()
@@ -361,15 +367,15 @@ pub(super) fn elect_leaders(
         };
         let results = match layout {
             Some(layout) => layout.fill(
-                answer.partitions,
-                |_| Some(answer.error).filter(|error| error.is_denial()),
+                reply.partitions,
+                |_| Some(reply.error).filter(|error| error.is_denial()),
                 partition,
                 topic,
             ),
-            None if refusal.is_some() || answer.error.is_denial() => Vec::new(),
+            None if refusal.is_some() || reply.error.is_denial() => Vec::new(),
             None => {
                 let mut all: BTreeMap<_, Vec<_>> = cx.catalog.ids().map(|id| (id, Vec::new())).collect();
-                for (id, error) in &answer.partitions {
+                for (id, error) in &reply.partitions {
                     all.entry(id.topic)
                         .or_default()
                         .push(partition(id.partition.0, Some(error)));
@@ -381,7 +387,7 @@ pub(super) fn elect_leaders(
             .with_error_code(if call.version == 0 {
                 0
             } else {
-                refusal.unwrap_or(answer.error) as i16
+                refusal.unwrap_or(reply.error) as i16
             })
             .with_replica_election_results(results)
     })

@@ -18,18 +18,18 @@ use crate::plan::{Call, Context, Plan};
 pub(super) fn describe(
     _: Context<'_>,
     _: Call,
-    asked: kafka::DescribeTransactionsRequest,
+    incoming: kafka::DescribeTransactionsRequest,
 ) -> Plan<kafka::DescribeTransactionsResponse> {
-    let mut ids = asked.transactional_ids;
+    let mut ids = incoming.transactional_ids;
     dedup(&mut ids, Clone::clone);
     let requests = ids.iter().map(|id| core::DescribeTransactionsRequest {
         transactional_id: id.as_str().into(),
     });
-    Plan::ask_all(requests.collect::<Vec<_>>(), |_, answers| {
-        let states = answers
+    Plan::send_all(requests.collect::<Vec<_>>(), |_, replies| {
+        let states = replies
             .zip(ids)
-            .map(|(answer, id): (core::DescribeTransactionsResponse, _)| {
-                let state = match answer.transaction {
+            .map(|(reply, id): (core::DescribeTransactionsResponse, _)| {
+                let state = match reply.transaction {
                     Ok(transaction) => description(&transaction),
                     Err(error) => described::TransactionState::default().with_error_code(error as i16),
                 };
@@ -60,28 +60,28 @@ fn description(transaction: &TransactionDescription) -> described::TransactionSt
 pub(super) fn list(
     _: Context<'_>,
     _: Call,
-    asked: kafka::ListTransactionsRequest,
+    incoming: kafka::ListTransactionsRequest,
 ) -> Plan<kafka::ListTransactionsResponse> {
     let request = core::ListTransactionsRequest {
-        duration_filter: u64::try_from(asked.duration_filter).ok().map(Duration::from_millis),
+        duration_filter: u64::try_from(incoming.duration_filter).ok().map(Duration::from_millis),
     };
-    Plan::ask(request, move |_, answer: core::ListTransactionsResponse| {
+    Plan::send(request, move |_, reply: core::ListTransactionsResponse| {
         let refused = |error| kafka::ListTransactionsResponse::default().with_error_code(error as i16);
-        let pattern = asked.transactional_id_pattern.filter(|pattern| !pattern.is_empty());
+        let pattern = incoming.transactional_id_pattern.filter(|pattern| !pattern.is_empty());
         let pattern = match pattern.as_deref().map(TopicPattern::new).transpose() {
-            _ if !answer.error.is_ok() => return refused(answer.error),
+            _ if !reply.error.is_ok() => return refused(reply.error),
             Err(_) => return refused(ErrorCode::InvalidRegularExpression),
             Ok(pattern) => pattern,
         };
-        let producers: BTreeSet<i64> = asked.producer_id_filters.iter().map(|id| id.0).collect();
-        let states: BTreeSet<_> = asked.state_filters.into_iter().collect();
-        let is_wanted = |of: &&TransactionDescription| {
+        let producers: BTreeSet<i64> = incoming.producer_id_filters.iter().map(|id| id.0).collect();
+        let states: BTreeSet<_> = incoming.state_filters.into_iter().collect();
+        let is_requested = |of: &&TransactionDescription| {
             let id = TopicName(of.transactional_id.0.clone());
             (producers.is_empty() || producers.contains(&of.producer_id.0))
                 && (states.is_empty() || states.contains(&text(of.state)))
                 && pattern.as_ref().is_none_or(|pattern| pattern.matches(&id))
         };
-        let transactions = answer.transactions.iter().filter(is_wanted).map(|of| {
+        let transactions = reply.transactions.iter().filter(is_requested).map(|of| {
             listed::TransactionState::default()
                 .with_transactional_id(text(&of.transactional_id).into())
                 .with_producer_id(of.producer_id.0.into())
@@ -98,15 +98,15 @@ pub(super) fn list(
 pub(super) fn describe_producers(
     cx: Context<'_>,
     call: Call,
-    asked: kafka::DescribeProducersRequest,
+    incoming: kafka::DescribeProducersRequest,
 ) -> Plan<kafka::DescribeProducersResponse> {
-    let topics = asked.topics.into_iter().map(|of| (of.name, of.partition_indexes));
+    let topics = incoming.topics.into_iter().map(|of| (of.name, of.partition_indexes));
     let (layout, known) = Layout::resolve_distinct(cx, topics, |index| *index);
     let request = core::DescribeProducersRequest {
         partitions: known.into_iter().map(|(partition, _)| partition).collect(),
     };
-    Plan::ask(request, move |cx, answer: core::DescribeProducersResponse| {
-        let results = answer.partitions.into_iter();
+    Plan::send(request, move |cx, reply: core::DescribeProducersResponse| {
+        let results = reply.partitions.into_iter();
         let results = results.map(|(id, result)| (id, result.map_err(|error| cx.error_at(call.broker, id, error))));
         kafka::DescribeProducersResponse::default().with_topics(layout.fill(
             results,

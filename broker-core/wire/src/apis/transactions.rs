@@ -28,25 +28,28 @@ const FROM_BROKER: i16 = 4;
 pub(super) fn init_producer_id(
     _: Context<'_>,
     call: Call,
-    asked: kafka::InitProducerIdRequest,
+    incoming: kafka::InitProducerIdRequest,
 ) -> Plan<kafka::InitProducerIdResponse> {
-    let (id, epoch) = (ProducerId(asked.producer_id.0), ProducerEpoch(asked.producer_epoch));
+    let (id, epoch) = (
+        ProducerId(incoming.producer_id.0),
+        ProducerEpoch(incoming.producer_epoch),
+    );
     if (id == ProducerId::NONE) != (epoch == ProducerEpoch::NONE) {
         let response = kafka::InitProducerIdResponse::default().with_producer_epoch(-1);
         return Plan::respond(response.with_error_code(ErrorCode::InvalidRequest as i16));
     }
-    let transactional = asked.transactional_id.map(|name| core::InitProducerIdRequest {
+    let transactional = incoming.transactional_id.map(|name| core::InitProducerIdRequest {
         current: (id != ProducerId::NONE).then_some((id, epoch)),
         transactional_id: Some(name.as_str().into()),
-        transaction_timeout: millis(asked.transaction_timeout_ms),
+        transaction_timeout: millis(incoming.transaction_timeout_ms),
     });
-    Plan::ask(
+    Plan::send(
         transactional.unwrap_or_default(),
-        move |_, answer: core::InitProducerIdResponse| {
+        move |_, reply: core::InitProducerIdResponse| {
             kafka::InitProducerIdResponse::default()
-                .with_error_code(call.fenced_since(4, answer.error) as i16)
-                .with_producer_id(answer.producer_id.0.into())
-                .with_producer_epoch(answer.producer_epoch.0)
+                .with_error_code(call.fenced_since(4, reply.error) as i16)
+                .with_producer_id(reply.producer_id.0.into())
+                .with_producer_epoch(reply.producer_epoch.0)
         },
     )
 }
@@ -54,16 +57,16 @@ pub(super) fn init_producer_id(
 pub(super) fn add_partitions(
     cx: Context<'_>,
     call: Call,
-    asked: kafka::AddPartitionsToTxnRequest,
+    incoming: kafka::AddPartitionsToTxnRequest,
 ) -> Plan<kafka::AddPartitionsToTxnResponse> {
-    let mut all = asked.transactions;
+    let mut all = incoming.transactions;
     if call.version < FROM_BROKER {
         all.push(
             AddPartitionsToTxnTransaction::default()
-                .with_transactional_id(asked.v3_and_below_transactional_id)
-                .with_producer_id(asked.v3_and_below_producer_id)
-                .with_producer_epoch(asked.v3_and_below_producer_epoch)
-                .with_topics(asked.v3_and_below_topics),
+                .with_transactional_id(incoming.v3_and_below_transactional_id)
+                .with_producer_id(incoming.v3_and_below_producer_id)
+                .with_producer_epoch(incoming.v3_and_below_producer_epoch)
+                .with_topics(incoming.v3_and_below_topics),
         );
     }
     if all.len() > MAX_KEYS {
@@ -74,7 +77,7 @@ pub(super) fn add_partitions(
     for transaction in all {
         let topics = transaction.topics.into_iter().map(|of| (of.name, of.partitions));
         let (layout, known) = Layout::resolve_distinct(cx, topics, |index| *index);
-        // One partition that does not exist fails the others too, so the coordinator must see that there is one.
+        // One nonexistent partition fails the others too, so send the coordinator a placeholder for it.
         let unknown = layout.has_unknown().then(|| TopicPartition::new(TopicId::ZERO, 0));
         transactions.push(core::AddPartitionsToTxnTransaction {
             transactional_id: transaction.transactional_id.as_str().into(),
@@ -89,12 +92,12 @@ pub(super) fn add_partitions(
         transactions,
         transaction_version: call.v2_since(FROM_BROKER),
     };
-    Plan::ask(request, move |cx, answer: core::AddPartitionsToTxnResponse| {
-        let mut errors = answer.transactions.iter().flat_map(|(_, results)| results);
+    Plan::send(request, move |cx, reply: core::AddPartitionsToTxnResponse| {
+        let mut errors = reply.transactions.iter().flat_map(|(_, results)| results);
         if let Some((_, error)) = errors.find(|(_, error)| *error == ErrorCode::ClusterAuthorizationFailed) {
             return kafka::AddPartitionsToTxnResponse::default().with_error_code(*error as i16);
         }
-        let mut by_id: BTreeMap<_, _> = answer.transactions.into_iter().map(|(id, all)| (id.0, all)).collect();
+        let mut by_id: BTreeMap<_, _> = reply.transactions.into_iter().map(|(id, all)| (id.0, all)).collect();
         let mut results = layouts.into_iter().map(|(id, layout)| {
             let denial = |topic: &str| {
                 let denial = cx.transaction_denial(&id).or(cx.topic_denial(Operation::Write, topic));
@@ -136,32 +139,32 @@ fn added(
 pub(super) fn add_offsets(
     _: Context<'_>,
     call: Call,
-    asked: kafka::AddOffsetsToTxnRequest,
+    incoming: kafka::AddOffsetsToTxnRequest,
 ) -> Plan<kafka::AddOffsetsToTxnResponse> {
     let request = core::AddOffsetsToTxnRequest {
-        transactional_id: asked.transactional_id.as_str().into(),
-        producer_id: ProducerId(asked.producer_id.0),
-        producer_epoch: ProducerEpoch(asked.producer_epoch),
-        group: asked.group_id.as_str().into(),
+        transactional_id: incoming.transactional_id.as_str().into(),
+        producer_id: ProducerId(incoming.producer_id.0),
+        producer_epoch: ProducerEpoch(incoming.producer_epoch),
+        group: incoming.group_id.as_str().into(),
     };
-    Plan::ask(request, move |_, answer: core::AddOffsetsToTxnResponse| {
-        kafka::AddOffsetsToTxnResponse::default().with_error_code(call.fenced_since(2, answer.error) as i16)
+    Plan::send(request, move |_, reply: core::AddOffsetsToTxnResponse| {
+        kafka::AddOffsetsToTxnResponse::default().with_error_code(call.fenced_since(2, reply.error) as i16)
     })
 }
 
-pub(super) fn end(_: Context<'_>, call: Call, asked: kafka::EndTxnRequest) -> Plan<kafka::EndTxnResponse> {
+pub(super) fn end(_: Context<'_>, call: Call, incoming: kafka::EndTxnRequest) -> Plan<kafka::EndTxnResponse> {
     let request = core::EndTxnRequest {
-        transactional_id: asked.transactional_id.as_str().into(),
-        producer_id: ProducerId(asked.producer_id.0),
-        producer_epoch: ProducerEpoch(asked.producer_epoch),
-        result: result(asked.committed),
+        transactional_id: incoming.transactional_id.as_str().into(),
+        producer_id: ProducerId(incoming.producer_id.0),
+        producer_epoch: ProducerEpoch(incoming.producer_epoch),
+        result: result(incoming.committed),
         transaction_version: call.v2_since(5),
     };
-    Plan::ask(request, move |_, answer: core::EndTxnResponse| {
+    Plan::send(request, move |_, reply: core::EndTxnResponse| {
         kafka::EndTxnResponse::default()
-            .with_error_code(call.fenced_since(2, answer.error) as i16)
-            .with_producer_id(answer.producer_id.0.into())
-            .with_producer_epoch(answer.producer_epoch.0)
+            .with_error_code(call.fenced_since(2, reply.error) as i16)
+            .with_producer_id(reply.producer_id.0.into())
+            .with_producer_epoch(reply.producer_epoch.0)
     })
 }
 
@@ -175,22 +178,22 @@ fn result(is_commit: bool) -> TransactionResult {
 pub(super) fn commit_offsets(
     cx: Context<'_>,
     call: Call,
-    asked: kafka::TxnOffsetCommitRequest,
+    incoming: kafka::TxnOffsetCommitRequest,
 ) -> Plan<kafka::TxnOffsetCommitResponse> {
-    let topics = asked.topics.into_iter().map(|topic| (topic.name, topic.partitions));
+    let topics = incoming.topics.into_iter().map(|topic| (topic.name, topic.partitions));
     let (layout, known) = Layout::resolve(cx, topics, |commit| commit.partition_index);
     let partitions = known.into_iter().map(|(partition, of)| {
         let position = position(of.committed_offset, of.committed_leader_epoch, of.committed_metadata);
         (partition, position)
     });
     let request = core::TxnOffsetCommitRequest {
-        transactional_id: asked.transactional_id.as_str().into(),
-        producer_id: ProducerId(asked.producer_id.0),
-        producer_epoch: ProducerEpoch(asked.producer_epoch),
-        group: asked.group_id.as_str().into(),
-        generation: GroupEpoch(asked.generation_id_or_member_epoch),
-        member: optional(&asked.member_id),
-        instance: asked.group_instance_id.as_deref().map(Into::into),
+        transactional_id: incoming.transactional_id.as_str().into(),
+        producer_id: ProducerId(incoming.producer_id.0),
+        producer_epoch: ProducerEpoch(incoming.producer_epoch),
+        group: incoming.group_id.as_str().into(),
+        generation: GroupEpoch(incoming.generation_id_or_member_epoch),
+        member: optional(&incoming.member_id),
+        instance: incoming.group_instance_id.as_deref().map(Into::into),
         partitions: partitions.collect(),
         transaction_version: call.v2_since(5),
     };
@@ -198,14 +201,14 @@ pub(super) fn commit_offsets(
         ErrorCode::CoordinatorLoadInProgress if call.version < 2 => ErrorCode::CoordinatorNotAvailable as i16,
         error => by_name(call.abortable_since(4, error)),
     };
-    // Without a partition that exists, the coordinator is not asked, and so does not join the transaction.
+    // If none of the partitions exists, skip the group coordinator, so that it does not join the transaction.
     let request = Some(request).filter(|request| !request.partitions.is_empty());
-    Plan::ask_all(request, move |cx, answers| {
+    Plan::send_all(request, move |cx, replies| {
         kafka::TxnOffsetCommitResponse::default().with_topics(layout.fill(
-            answers.flat_map(|answer: core::TxnOffsetCommitResponse| answer.partitions),
+            replies.flat_map(|reply: core::TxnOffsetCommitResponse| reply.partitions),
             |topic| {
-                cx.transaction_denial(&asked.transactional_id)
-                    .or(cx.commit_denial(&asked.group_id, topic))
+                cx.transaction_denial(&incoming.transactional_id)
+                    .or(cx.commit_denial(&incoming.group_id, topic))
             },
             |index, error| {
                 let partition = TxnOffsetCommitResponsePartition::default().with_partition_index(index);
@@ -222,15 +225,15 @@ pub(super) fn commit_offsets(
 pub(super) fn write_markers(
     cx: Context<'_>,
     _: Call,
-    asked: kafka::WriteTxnMarkersRequest,
+    incoming: kafka::WriteTxnMarkersRequest,
 ) -> Plan<kafka::WriteTxnMarkersResponse> {
-    if asked.markers.len() > MAX_KEYS {
+    if incoming.markers.len() > MAX_KEYS {
         return Plan::Refuse(Refusal::TooManyKeys);
     }
     // The response has one entry for all markers of a producer.
     let mut by_producer: BTreeMap<ProducerId, Vec<_>> = BTreeMap::new();
     let mut markers = Vec::new();
-    for marker in asked.markers {
+    for marker in incoming.markers {
         let producer_id = ProducerId(marker.producer_id.0);
         let topics = marker.topics.into_iter().map(|of| (of.name, of.partition_indexes));
         let topics: Vec<_> = topics.collect();
@@ -248,9 +251,9 @@ pub(super) fn write_markers(
     let layouts = layouts.map(|(id, topics)| (id, Layout::resolve_distinct(cx, topics, |index| *index).0));
     let layouts: Vec<_> = layouts.collect();
     let request = core::WriteTxnMarkersRequest { markers };
-    Plan::ask(request, |cx, answer: core::WriteTxnMarkersResponse| {
+    Plan::send(request, |cx, reply: core::WriteTxnMarkersResponse| {
         let results = layouts.into_iter().map(|(id, layout)| {
-            let of_producer = answer.markers.iter().filter(|(producer, _)| *producer == id);
+            let of_producer = reply.markers.iter().filter(|(producer, _)| *producer == id);
             let topics = layout.fill(
                 of_producer.flat_map(|(_, results)| results.iter().copied()),
                 |_| {

@@ -12,7 +12,7 @@ pub(super) const NO_TAGGED_FIELDS: &[u8] = &[0];
 pub(super) trait Field: Sized {
     fn read(buf: &mut impl ByteBuf, version: i16) -> Result<Self>;
 
-    /// Passes the encoded value to `put` in pieces, so that the same code can measure it without a copy.
+    /// Passes the encoded value to `put` in chunks, so that the same code can compute its size without copying.
     fn write(&self, put: &mut dyn FnMut(&[u8]), version: i16);
 }
 
@@ -55,7 +55,7 @@ macro_rules! request {
     };
 }
 
-/// The same for responses.
+/// Implements the traits of `kafka-protocol` for response types.
 macro_rules! responses {
     ($min:literal..=$max:literal: $($response:ty),*) => {
         $($crate::messages::encoding::message!($response, $min..=$max, header 1);)*
@@ -125,7 +125,7 @@ fn read_varint(buf: &mut impl ByteBuf) -> Result<usize> {
     bail!("a varint has more than five bytes")
 }
 
-/// `None` stands for null.
+/// Reads a compact length. `None` means null.
 fn read_length(buf: &mut impl ByteBuf) -> Result<Option<usize>> {
     Ok(read_varint(buf)?.checked_sub(1))
 }
@@ -175,7 +175,7 @@ impl Field for Uuid {
     }
 }
 
-/// A value that follows its length, and so can be null.
+/// A length-prefixed value, which can therefore be null.
 trait Sequence: Sized {
     fn read_items(buf: &mut impl ByteBuf, length: usize, version: i16) -> Result<Self>;
 

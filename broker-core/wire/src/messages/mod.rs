@@ -1,4 +1,4 @@
-//! The messages of share groups. Unlike the types of `kafka-protocol`, they share the parts that they have in common.
+//! The protocol messages of share groups. Unlike the types in `kafka-protocol`, they reuse structs across APIs.
 
 mod encoding;
 mod share_clients;

@@ -1,4 +1,4 @@
-//! What share consumers and administrators send.
+//! The share group messages that share consumers and admin clients use.
 
 use bytes::Bytes;
 use kafka_protocol::protocol::StrBytes;
@@ -98,13 +98,13 @@ responses!(0..=1: DescribeShareGroupOffsetsResponse);
 
 structs! {
     DescribeShareGroupOffsetsRequest {
-        groups: Vec<WantedGroup>,
+        groups: Vec<RequestedGroup>,
     }
-    WantedGroup {
+    RequestedGroup {
         group_id: StrBytes,
-        topics: Option<Vec<WantedTopic>>,
+        topics: Option<Vec<RequestedTopic>>,
     }
-    WantedTopic {
+    RequestedTopic {
         topic_name: StrBytes,
         partitions: Vec<i32>,
     }

@@ -1,4 +1,4 @@
-//! What brokers send to the share coordinator. The five APIs have most of their parts in common.
+//! The messages between brokers and the share coordinator. The five APIs share most of their structs.
 
 use kafka_protocol::protocol::StrBytes;
 
@@ -58,13 +58,13 @@ structs! {
 
     ReadRequest {
         group_id: StrBytes,
-        topics: Vec<Topic<WantedState>>,
+        topics: Vec<Topic<RequestedState>>,
     }
     SummaryRequest {
         group_id: StrBytes,
-        topics: Vec<Topic<WantedState>>,
+        topics: Vec<Topic<RequestedState>>,
     }
-    WantedState {
+    RequestedState {
         partition: i32,
         leader_epoch: i32,
     }

@@ -30,7 +30,7 @@ impl<P> Topic<P> {
         topics
     }
 
-    /// Each entry with its partition.
+    /// Flattens topics into (partition, entry) pairs.
     pub fn entries(topics: Vec<Topic<P>>, index: fn(&P) -> i32) -> impl Iterator<Item = (TopicPartition, P)> {
         topics.into_iter().flat_map(move |topic| {
             let id = TopicId(topic.topic_id.as_u128());

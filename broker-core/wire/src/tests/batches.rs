@@ -1,4 +1,4 @@
-//! Record batches that are stored as they came, and those that are refused.
+//! Valid record batches are stored unchanged, and invalid ones are rejected.
 
 use broker_core::protocol::{BatchBuilder, CorruptBatch, RecordBatch};
 use broker_core::types::{Compression, Timestamp};
@@ -15,8 +15,8 @@ pub const COMPRESSIONS: [Compression; 5] = [
     Compression::Zstd,
 ];
 
-/// The bytes with a CRC that fits them.
-pub fn sealed(mut bytes: Vec<u8>) -> Bytes {
+/// Recomputes the CRC of a batch.
+pub fn with_valid_crc(mut bytes: Vec<u8>) -> Bytes {
     if let Err(CorruptBatch::Crc { actual, .. }) = RecordBatch::parse(&bytes.clone().into()) {
         bytes[17..21].copy_from_slice(&actual.to_be_bytes());
     }
@@ -42,7 +42,7 @@ fn a_batch_is_fetched_as_it_was_produced() {
             .records
             .clone()
             .unwrap();
-        // The base offset and the leader epoch come before.
+        // Skip the first 16 bytes, which include the base offset and the leader epoch that the broker sets.
         assert!(fetched[16..] == sent[16..], "{codec:?}");
     }
 }
@@ -61,31 +61,31 @@ fn an_invalid_batch_is_refused_and_nothing_is_appended() {
         ("two batches", valid.repeat(2).into(), E::InvalidRecord),
         ("a base offset", with(7, &[5]).into(), E::InvalidRecord),
         ("magic 1", with(16, &[1]).into(), E::InvalidRecord),
-        ("an unknown codec", sealed(with(22, &[5])), E::InvalidRecord),
-        ("not really gzip", sealed(with(22, &[1])), E::InvalidRecord),
-        ("a control batch", sealed(with(22, &[0x20])), E::InvalidRecord),
+        ("an unknown codec", with_valid_crc(with(22, &[5])), E::InvalidRecord),
+        ("not really gzip", with_valid_crc(with(22, &[1])), E::InvalidRecord),
+        ("a control batch", with_valid_crc(with(22, &[0x20])), E::InvalidRecord),
         (
             "no transaction",
-            sealed(with(22, &[0x10])),
+            with_valid_crc(with(22, &[0x10])),
             E::TransactionalIdAuthorizationFailed,
         ),
         (
             "a last offset beyond the records",
-            sealed(with(26, &[9])),
+            with_valid_crc(with(26, &[9])),
             E::InvalidRecord,
         ),
         (
             "a producer without a sequence",
-            sealed(with(43, &[0; 8])),
+            with_valid_crc(with(43, &[0; 8])),
             E::InvalidRecord,
         ),
-        ("a huge count", sealed(with(57, &[0x7f])), E::InvalidRecord),
+        ("a huge count", with_valid_crc(with(57, &[0x7f])), E::InvalidRecord),
         (
             "a record longer than its batch",
-            sealed(with(61, &[0x7e])),
+            with_valid_crc(with(61, &[0x7e])),
             E::InvalidRecord,
         ),
-        ("a gap in the offsets", sealed(with(64, &[2])), E::InvalidRecord),
+        ("a gap in the offsets", with_valid_crc(with(64, &[2])), E::InvalidRecord),
     ];
     for (what, records, error) in cases {
         assert_eq!(produce(&mut host, &names, records), error as i16, "{what}");
@@ -123,7 +123,7 @@ fn an_invalid_batch_does_not_affect_other_partitions() {
     let (mut host, names) = Host::populated();
     let mut not_gzip = batch(&[b"a"]).bytes().to_vec();
     not_gzip[22] = 1;
-    let not_gzip = sealed(not_gzip);
+    let not_gzip = with_valid_crc(not_gzip);
     let mut request = names.produce(9, -1, not_gzip);
     let partitions = &mut request.topic_data[0].partition_data;
     let valid = batch(&[b"a"]).compressed(Compression::Lz4, CODECS).bytes().clone();

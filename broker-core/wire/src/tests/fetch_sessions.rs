@@ -1,11 +1,11 @@
-//! Fetch sessions in the versions that name their topics.
+//! Fetch sessions in the Fetch versions that identify topics by name.
 
 use super::*;
 
 const BY_NAME: i16 = 12;
 const EVICTED: i16 = ErrorCode::FetchSessionIdNotFound as i16;
 
-/// Opens a session at the end of the topic. Returns its next request, which names no partition.
+/// Opens a fetch session at the end of the topic. Returns the next incremental request, which lists no partitions.
 fn open(host: &mut Host, names: &Names) -> kafka::FetchRequest {
     let mut request = names.fetch(BY_NAME);
     request.topics[0].partitions[0].fetch_offset = 2;

@@ -6,11 +6,12 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use broker_core::random::Random;
 use codecs::CODECS;
 
-use super::batches::{COMPRESSIONS, sealed};
+use super::batches::{COMPRESSIONS, with_valid_crc};
 use super::requests::batch;
 use super::*;
 
-/// How many inputs one broker takes. By then they have deleted or changed most of what the valid frames name.
+/// The broker is replaced after this many inputs, which by then have deleted or changed most of what the valid frames
+/// refer to.
 const INPUTS_PER_BROKER: u64 = 500;
 
 /// Lengths and numbers at the ends of their ranges.
@@ -63,10 +64,11 @@ fn no_mutated_frame_panics_or_gets_a_huge_response() {
     let samples: BTreeMap<(i16, i16), _> = every_version()
         .map(|(api, version)| ((api as i16, version), names.sample(api, version)))
         .collect();
-    // The CRC would keep nearly every change of a frame from the records, so batches are mutated by themselves too.
+    // The CRC check would reject almost any mutated frame before its records are parsed, so batches are also mutated
+    // separately.
     let batches = COMPRESSIONS.map(|codec| batch(&[b"a", &[7; 40]]).compressed(codec, CODECS));
     let mut random = Random::new(1, "frames");
-    let (mut answered, mut refused, mut largest) = (0, 0, 0);
+    let (mut responded, mut refused, mut largest) = (0, 0, 0);
     for input in 0..inputs {
         if input % INPUTS_PER_BROKER == 0 {
             host = Host::populated().0;
@@ -75,9 +77,9 @@ fn no_mutated_frame_panics_or_gets_a_huge_response() {
         let version = random.within(min as u64..=max as u64) as i16;
         let request = if random.chance(0.1) {
             let valid = pick(&mut random, &batches).bytes();
-            frame(9, &names.produce(9, -1, sealed(mutate(&mut random, valid))))
+            frame(9, &names.produce(9, -1, with_valid_crc(mutate(&mut random, valid))))
         } else if key == ApiKey::DeleteTopics as i16 && input % INPUTS_PER_BROKER < INPUTS_PER_BROKER / 2 {
-            // Otherwise the topic would be gone after a few dozen inputs.
+            // Delete an unknown topic at first, or the test topic would be gone after a few dozen inputs.
             mutate(
                 &mut random,
                 &Names::unknown().sample(ApiKey::DeleteTopics, version).frame,
@@ -89,26 +91,26 @@ fn no_mutated_frame_panics_or_gets_a_huge_response() {
         let outcome = catch_unwind(AssertUnwindSafe(|| host.exchange(request.clone())));
         match outcome.unwrap_or_else(|_| panic!("input {input}: {request:x}")) {
             Outcome::Response(response) => {
-                // The largest that is fair lists 10,000 partitions that an earlier input has created.
+                // The largest legitimate response lists 10,000 partitions that an earlier input created.
                 assert!(response.len() < 1 << 20, "input {input}: {request:x}");
                 largest = largest.max(response.len());
                 let mut header = request.clone();
-                // The others are versions of ApiVersions that are not served.
+                // Only unsupported versions of ApiVersions get a response but have no sample.
                 if let Some(sample) = samples.get(&(header.get_i16(), header.get_i16())) {
                     (sample.decode)(request.slice(2..).get_i16(), response);
                 }
-                answered += 1;
+                responded += 1;
             }
             Outcome::Refused(why) => {
                 assert_ne!(why, Refusal::Unencodable, "input {input}: {request:x}");
                 refused += 1;
             }
-            Outcome::Silence | Outcome::HungUp | Outcome::Waiting => {}
+            Outcome::NoResponse | Outcome::HungUp | Outcome::Waiting => {}
         }
     }
-    println!("{inputs} inputs: {answered} answered, {refused} refused; the largest response had {largest} bytes");
+    println!("{inputs} inputs: {responded} answered, {refused} refused; the largest response had {largest} bytes");
     assert!(
-        answered >= inputs / 10 && refused >= inputs / 10,
+        responded >= inputs / 10 && refused >= inputs / 10,
         "the mutations are too harsh or too mild"
     );
 }

@@ -16,19 +16,19 @@ use crate::{Action, Catalog, Context, Session};
 
 const BROKER: NodeId = NodeId(1);
 const CLIENT: NodeId = NodeId(9);
-/// The client's connections are numbered from here; those below are the node's to itself.
+/// The first id of the client's connections. Lower ids are the node's connections to itself.
 const FIRST_CONNECTION: u64 = 1 << 32;
 
-/// What came of a frame.
+/// The result of sending a request frame.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Outcome {
     Response(Bytes),
-    /// It is finished, and has no response.
-    Silence,
+    /// The request finished without a response.
+    NoResponse,
     Refused(Refusal),
     /// The broker closed the connection.
     HungUp,
-    /// The broker holds it back.
+    /// The broker has not responded yet.
     Waiting,
 }
 
@@ -129,7 +129,7 @@ impl Host {
         });
     }
 
-    /// Sends frames without waiting in between, and returns what comes of them within a second.
+    /// Sends frames without waiting in between, and returns their outcomes after at most one simulated second.
     pub fn pipeline(&mut self, frames: &[Bytes]) -> Vec<Outcome> {
         for frame in frames {
             self.session
@@ -137,7 +137,7 @@ impl Host {
         }
         self.run(Duration::from_secs(1), frames.len());
         let outcomes = std::mem::take(&mut self.outcomes);
-        let is_open = matches!(outcomes.last(), Some(Outcome::Response(_) | Outcome::Silence));
+        let is_open = matches!(outcomes.last(), Some(Outcome::Response(_) | Outcome::NoResponse));
         if !is_open || outcomes.len() < frames.len() {
             self.reconnect();
         }
@@ -156,22 +156,22 @@ impl Host {
         }
     }
 
-    /// What comes of a frame if `respond` stands in for the broker.
+    /// The outcome of a frame, with `respond` mocking the broker.
     pub fn canned(&self, frame: Bytes, mut respond: impl FnMut(&core::Request) -> core::Response) -> Outcome {
         let mut session = Session::new(BROKER, 0);
         session.on_frame(self.context(), frame);
         loop {
             match session.poll().expect("every request has its response") {
                 Action::Request(_, request) => session.on_response(self.context(), respond(&request)),
-                Action::Finished(frame) => return frame.map_or(Outcome::Silence, Outcome::Response),
+                Action::Finished(frame) => return frame.map_or(Outcome::NoResponse, Outcome::Response),
                 Action::Close(why) => return Outcome::Refused(why),
             }
         }
     }
 
-    /// Runs until nothing is under way and there are enough outcomes, or for `patience`.
-    fn run(&mut self, patience: Duration, outcomes: usize) {
-        let end = self.now + patience;
+    /// Runs until nothing is pending and `outcomes` outcomes have been collected, or until `timeout` has passed.
+    fn run(&mut self, timeout: Duration, outcomes: usize) {
+        let end = self.now + timeout;
         loop {
             if let Some(action) = self.session.poll() {
                 self.act(action);
@@ -193,7 +193,7 @@ impl Host {
     fn act(&mut self, action: Action) {
         match action {
             Action::Request(id, body) => {
-                if !body.is_answered() {
+                if !body.expects_response() {
                     self.session.on_sent(context(&self.catalog, &self.config));
                 }
                 let reply_to = ReplyTo {
@@ -203,7 +203,7 @@ impl Host {
                 };
                 self.inputs.push_back(Input::Request { reply_to, body });
             }
-            Action::Finished(frame) => self.outcomes.push(frame.map_or(Outcome::Silence, Outcome::Response)),
+            Action::Finished(frame) => self.outcomes.push(frame.map_or(Outcome::NoResponse, Outcome::Response)),
             Action::Close(why) => self.outcomes.push(Outcome::Refused(why)),
         }
     }
@@ -283,7 +283,7 @@ impl Host {
                 content[at as usize..end].copy_from_slice(&bytes);
             }
             DiskOp::Truncate { file, len } => self.files.entry(file).or_default().truncate(len as usize),
-            // Nothing reads a link.
+            // Links can be ignored, because nothing reads them.
             DiskOp::Link { .. } => {}
             DiskOp::Remove { file } => drop(self.files.remove(&file)),
         }

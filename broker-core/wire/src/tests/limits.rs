@@ -1,4 +1,4 @@
-//! Small requests stay cheap, whatever they claim or repeat.
+//! Small requests stay cheap to handle, whatever lengths they claim or keys they repeat.
 
 use super::requests::batch;
 use super::*;
@@ -6,14 +6,14 @@ use crate::{MAX_FIELDS, MAX_KEYS};
 
 const MALFORMED: Outcome = Outcome::Refused(Refusal::Malformed);
 
-/// A frame with this body.
+/// A request frame with a valid header and the given raw body.
 fn raw<Q: Request + Default>(version: i16, body: &[u8]) -> Bytes {
-    let whole = frame(version, &Q::default());
-    let header = whole.len() - Q::default().compute_size(version).unwrap();
-    [&whole[..header], body].concat().into()
+    let full = frame(version, &Q::default());
+    let header = full.len() - Q::default().compute_size(version).unwrap();
+    [&full[..header], body].concat().into()
 }
 
-/// Decoding any of these directly would reserve hundreds of gigabytes, and abort.
+/// Without the probe, decoding these frames would allocate hundreds of gigabytes and abort.
 #[test]
 fn an_array_that_claims_a_huge_length_is_malformed() {
     let mut host = Host::new();
@@ -23,7 +23,7 @@ fn an_array_that_claims_a_huge_length_is_malformed() {
             (8, &[0x7f, 0xff, 0xff, 0xff][..]),
             (9, &[0xff, 0xff, 0xff, 0xff, 0x0f]),
             (9, &[0xff, 0xff, 0xff, 0xff, 0xff]),
-            // Small numbers with excess bytes, whose tails look like large ones.
+            // Small varints with redundant bytes, whose last bytes look like a large varint.
             (9, &[0x82, 0x80, 0x80, 0x80, 0x70]),
             (9, &[0x82, 0x80, 0x80, 0x80, 0x80, 0x7f]),
         ] {
@@ -50,7 +50,7 @@ fn a_boolean_may_be_any_byte_and_hides_no_length() {
 #[test]
 fn long_byte_strings_pass_and_long_strings_do_not() {
     let (mut host, mut names) = Host::populated();
-    // With the batch's overhead, their lengths lie on both sides of the cap.
+    // With the batch overhead, these sizes straddle the cap.
     for size in (MAX_FIELDS - 80..MAX_FIELDS - 68).chain([1_000_000]) {
         for version in [8, 9] {
             let records = batch(&[&vec![1; size]]).bytes().clone();
@@ -173,7 +173,7 @@ fn a_commit_or_a_subscription_too_large_to_store_is_refused() {
     join.protocols[0].metadata = vec![0; 5 << 20].into();
     assert_eq!(host.call(9, &join).error_code, refused);
 
-    // Every record has the group's id, which makes 1.6 GB of them.
+    // Every offset record repeats the group id, so this commit would write 1.6 GB.
     (names.generation, names.member) = (-1, String::new());
     let mut commit = names.commit(5, &"g".repeat(32_000));
     let partitions = &mut commit.topics[0].partitions;

@@ -1,6 +1,6 @@
-//! Frames in and frames out, through a session and a real broker or canned responses.
+//! Tests that pass frames through a session, backed by a real broker or by canned responses.
 
-/// A message of `kafka-protocol`. A field with a pattern is set only in those versions.
+/// Builds a `kafka-protocol` message. A field followed by a version pattern is set only in the matching versions.
 macro_rules! message {
     ($type:ty { $($field:ident $([$version:ident $($versions:tt)+])?: $value:expr),* $(,)? }) => {{
         let mut message = <$type>::default();
@@ -11,12 +11,12 @@ macro_rules! message {
     }};
 }
 
-mod absences;
 mod batches;
 mod fetch_sessions;
 mod fuzz;
 mod host;
 mod limits;
+mod missing_features;
 mod offsets_topic;
 mod old_versions;
 mod pipelining;
@@ -42,7 +42,7 @@ fn name<T: From<StrBytes>>(text: &str) -> T {
     StrBytes::from_string(text.to_owned()).into()
 }
 
-/// A request as a session takes it: with its header, without its size.
+/// Encodes a request frame for a session: with its header, but without the size prefix.
 fn frame<Q: Request>(version: i16, request: &Q) -> Bytes {
     let header = message!(RequestHeader {
         request_api_key: Q::KEY,
@@ -56,7 +56,7 @@ fn frame<Q: Request>(version: i16, request: &Q) -> Bytes {
     frame.freeze()
 }
 
-/// The body of a response frame, which must have nothing else in it.
+/// Decodes the body of a response frame, and asserts that no bytes are left over.
 fn decode<R: Decodable + HeaderVersion>(version: i16, mut frame: Bytes) -> R {
     assert_eq!(frame.get_i32() as usize, frame.len());
     ResponseHeader::decode(&mut frame, R::header_version(version)).unwrap();

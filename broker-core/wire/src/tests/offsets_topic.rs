@@ -8,7 +8,7 @@ use broker_core::types::{
     LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp, TopicId, TopicName, TopicPartition,
 };
 
-use super::batches::sealed;
+use super::batches::with_valid_crc;
 use super::*;
 
 fn commit(topic: uuid::Uuid, offset: Option<i64>) -> GroupRecord {
@@ -30,15 +30,15 @@ fn stored(records: &[GroupRecord]) -> RecordBatch {
     batch.stamped(Offset(40), LeaderEpoch(2))
 }
 
-/// What a client gets when the broker returns this batch of a topic.
+/// The batch that a client receives when the broker returns `batch` from `topic`.
 fn fetched(host: &Host, names: &Names, topic: &str, batch: &RecordBatch) -> RecordBatch {
-    let partition = host.context().catalog.named(topic, 0).unwrap();
+    let partition = host.context().catalog.partition_by_name(topic, 0).unwrap();
     let read = core::FetchPartitionResponse {
         records: vec![batch.clone()],
         ..core::FetchPartitionResponse::error(partition, ErrorCode::None)
     };
-    let answer = core::FetchResponse::of_all(vec![read]);
-    let Outcome::Response(response) = host.canned(frame(12, &names.fetch(12)), |_| answer.clone().into()) else {
+    let reply = core::FetchResponse::sessionless(vec![read]);
+    let Outcome::Response(response) = host.canned(frame(12, &names.fetch(12)), |_| reply.clone().into()) else {
         panic!("no response")
     };
     let response: kafka::FetchResponse = decode(12, response);
@@ -85,7 +85,7 @@ fn a_mutated_batch_is_translated_or_passed_on() {
     let valid = stored(&[commit(names.topic_id, Some(5)), commit(names.topic_id, None)]);
     let (mut random, mut translated) = (Random::new(1, "offsets"), 0);
     for _ in 0..fuzz::inputs() / 5 {
-        let Ok(batch) = RecordBatch::parse(&sealed(fuzz::mutate(&mut random, valid.bytes()))) else {
+        let Ok(batch) = RecordBatch::parse(&with_valid_crc(fuzz::mutate(&mut random, valid.bytes()))) else {
             continue;
         };
         let read = fetched(&host, &names, TopicName::CONSUMER_OFFSETS, &batch);

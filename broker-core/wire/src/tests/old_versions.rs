@@ -1,4 +1,5 @@
-//! The versions that Kafka 4.0 removed. Their frames are written out, so that no test shares the table of fields.
+//! The API versions that Kafka 4.0 removed. Frames are spelled out byte by byte, so that the tests do not depend on the
+//! field table under test.
 
 use broker_core::config::KafkaVersion::{V3_9, V4_1, V4_4};
 
@@ -6,7 +7,7 @@ use super::*;
 
 /// Version 0: the topic `t`, with one partition and one replica.
 const CREATE_TOPICS: &[u8] = b"\0\0\0\x01\0\x01t\0\0\0\x01\0\x01\0\0\0\0\0\0\0\0\0\0\x13\x88";
-/// The start of a list with partition 0 of `t`.
+/// The start of a topic array that contains partition 0 of topic `t`.
 const PARTITION: &[u8] = b"\0\0\0\x01\0\x01t\0\0\0\x01\0\0\0\0";
 
 fn old_frame(api: ApiKey, version: u8, body: &[&[u8]]) -> Bytes {

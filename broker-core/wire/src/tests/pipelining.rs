@@ -1,4 +1,4 @@
-//! The order of responses, and requests that have none.
+//! The order of responses to pipelined requests, including requests that have no response.
 
 use broker_core::protocol::Request as CoreRequest;
 use broker_core::types::NodeId;
@@ -11,14 +11,14 @@ fn produce(names: &Names, acks: i16) -> Bytes {
     frame(9, &names.produce(9, acks, batch(&[b"x"]).bytes().clone()))
 }
 
-/// The base offset in each response; `None` for a request without one.
+/// The base offset in each Produce response, or `None` if the request had no response.
 fn base_offsets(outcomes: &[Outcome]) -> Vec<Option<i64>> {
     let base_offset = |outcome: &Outcome| match outcome {
         Outcome::Response(frame) => {
             let response: kafka::ProduceResponse = decode(9, frame.clone());
             Some(response.responses[0].partition_responses[0].base_offset)
         }
-        Outcome::Silence => None,
+        Outcome::NoResponse => None,
         other => panic!("{other:?}"),
     };
     outcomes.iter().map(base_offset).collect()

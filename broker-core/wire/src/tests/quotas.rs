@@ -122,7 +122,7 @@ fn quotas_are_set_listed_and_removed() {
     ] {
         assert_eq!(host.set_quota(entity, key, rate), error, "{entity:?} {key} {rate:?}");
     }
-    // The entity type, the match type, the name, and the rates that are found.
+    // Each case is an entity type, a match type, a name, and the expected rates.
     for (kind, match_type, entity, expected) in [
         ("user", 0, Some("ann"), &[200.0][..]),
         ("user", 1, None, &[100.0]),
@@ -149,7 +149,7 @@ fn a_throttled_produce_is_written_and_its_connection_is_not_read() {
         host.set_quota(("client-id", Some("app")), "producer_byte_rate", Some(100.0)),
         0
     );
-    // Ten seconds of the quota are free, and the rest takes over ten more.
+    // The first ten seconds' worth of quota is not throttled. The excess needs a little over ten more seconds.
     let response = host.call(9, &names.produce(9, 1, batch(&[&[0; 2_000]]).bytes().clone()));
     assert_eq!(response.responses[0].partition_responses[0].base_offset, 2);
     assert!((10_000..13_000).contains(&response.throttle_time_ms), "{response:?}");
@@ -166,7 +166,7 @@ fn a_throttled_fetch_is_empty_and_does_not_count() {
     let throttle_times = [(); 2].map(|()| {
         let response = host.call(12, &names.fetch(12));
         assert_eq!((response.responses.len(), response.session_id), (0, 0));
-        // It times out on the muted connection, and the host opens another.
+        // This request times out on the muted connection, so the host opens a new connection.
         assert_eq!(host.exchange(names.sample(ApiKey::Metadata, 9).frame), Outcome::Waiting);
         response.throttle_time_ms
     });

@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use super::{Bytes, Host, Request, decode, frame, name};
 
-/// What requests are about.
+/// The topics, groups and producers that the sample requests refer to.
 #[derive(Clone)]
 pub struct Names {
     pub topic: String,
@@ -26,11 +26,12 @@ pub struct Names {
     pub idle: String,
     /// A share group without members. A share session holds offset 0 of partition 0.
     pub share: String,
-    /// Producer 0 in epoch 0. Its open transaction has a record in partition 1, and may commit offsets.
+    /// The transactional id of producer 0, epoch 0. Its open transaction has a record in partition 1, and may commit
+    /// offsets.
     pub transactional_id: String,
 }
 
-/// A request, and how to read its response.
+/// A request frame, and the function that decodes its response.
 pub struct Sample {
     pub frame: Bytes,
     pub decode: fn(i16, Bytes) -> Box<dyn Debug>,
@@ -53,7 +54,7 @@ pub fn batch(values: &[&[u8]]) -> RecordBatch {
 }
 
 impl Host {
-    /// A broker with all that the names name, and two records in partition 0 of the topic.
+    /// A broker on which everything in the returned `Names` exists, with two records in partition 0 of the topic.
     pub fn populated() -> (Host, Names) {
         let mut host = Host::new();
         let mut names = Names {
@@ -71,7 +72,7 @@ impl Host {
         names.topic_id = host.call(7, &names.create_topics()).topics[0].topic_id;
         names.new_topic = "payments".into();
         host.call(9, &names.produce(9, -1, batch(&[b"a", b"b"]).bytes().clone()));
-        // The first one has the offsets topic created.
+        // The first FindCoordinator triggers the creation of the offsets topic.
         host.call(0, &message!(FindCoordinatorRequest { key: name("any") }));
         host.call(9, &names.commit(9, &names.idle));
         let joined = host.call(9, &names.join(9));
@@ -80,7 +81,7 @@ impl Host {
         host.call(9, &names.commit(9, &names.classic));
         host.call(1, &names.consumer_heartbeat(1));
         host.call(1, &message!(FindCoordinatorRequest { key_type: 1 }));
-        // The first one may only fetch a block of producer ids.
+        // The first attempt may fail while the broker fetches a block of producer ids.
         let initialized = (0..2).any(|_| host.call(5, &names.init_transactions()).error_code == 0);
         assert!(initialized);
         host.call(12, &names.produce_in_transaction(12, 1));
@@ -91,7 +92,7 @@ impl Host {
 }
 
 impl Names {
-    /// Names of things that do not exist, or cannot.
+    /// Names that do not exist or are invalid.
     pub fn unknown() -> Names {
         Names {
             topic: "unknown".into(),
@@ -274,7 +275,7 @@ impl Names {
         })
     }
 
-    /// The request of an API at version `v`.
+    /// A sample request for `api` at version `v`.
     pub fn sample(&self, api: ApiKey, v: i16) -> Sample {
         let topic = || name::<TopicName>(&self.topic);
         macro_rules! of {

@@ -1,4 +1,4 @@
-//! The samples of the share APIs, and the fields that only their newer versions have.
+//! Sample requests for the share APIs, and tests of the fields that only their newer versions have.
 
 use kafka_protocol::messages::alter_share_group_offsets_request::*;
 use kafka_protocol::messages::delete_share_group_offsets_request::*;
@@ -12,10 +12,10 @@ const RENEW: i8 = 4;
 const RECORD_LIMIT: i8 = 1;
 
 impl Names {
-    /// The request of a share API at a version.
+    /// A sample request for `api`, or `None` if it is not a share API.
     pub fn share_sample(&self, api: ApiKey, version: i16) -> Option<Sample> {
         let group_id: StrBytes = name(&self.share);
-        let wanted = self.in_topic(share_state::WantedState::default());
+        let requested = self.in_topic(share_state::RequestedState::default());
         Some(match api {
             ApiKey::ShareGroupHeartbeat => sample(
                 version,
@@ -63,14 +63,14 @@ impl Names {
                 version,
                 share_state::ReadRequest {
                     group_id,
-                    topics: wanted,
+                    topics: requested,
                 },
             ),
             ApiKey::ReadShareGroupStateSummary => sample(
                 version,
                 share_state::SummaryRequest {
                     group_id,
-                    topics: wanted,
+                    topics: requested,
                 },
             ),
             _ => return None,
@@ -94,7 +94,7 @@ impl Names {
         })
     }
 
-    /// Opens a session, and asks for one record of partition 0.
+    /// A request that opens a share session and fetches one record from partition 0.
     fn share_fetch(&self, member: &str) -> messages::ShareFetchRequest {
         messages::ShareFetchRequest {
             group_id: Some(name(&self.share)),
@@ -110,7 +110,7 @@ impl Names {
         }
     }
 
-    /// Acknowledges offset 0 as its holder.
+    /// A request that acknowledges offset 0, from the member that acquired it.
     fn acknowledge(&self, share_session_epoch: i32, kind: i8) -> messages::ShareAcknowledgeRequest {
         messages::ShareAcknowledgeRequest {
             group_id: Some(name(&self.share)),
@@ -128,11 +128,11 @@ impl Names {
     }
 
     fn describe_share_offsets(&self) -> messages::DescribeShareGroupOffsetsRequest {
-        let topic = messages::WantedTopic {
+        let topic = messages::RequestedTopic {
             topic_name: name(&self.topic),
             partitions: vec![0],
         };
-        let group = messages::WantedGroup {
+        let group = messages::RequestedGroup {
             group_id: name(&self.share),
             topics: Some(vec![topic]),
         };
@@ -148,7 +148,7 @@ impl Host {
             names.share,
             broker_core::types::TopicId(names.topic_id.as_u128())
         );
-        // This has the state topic created.
+        // This request triggers the creation of the share state topic.
         self.call(
             6,
             &message!(kafka::FindCoordinatorRequest {
@@ -200,7 +200,8 @@ fn a_share_group_is_listed_under_its_own_type() {
     }
 }
 
-/// The generated messages have the older versions, and so are an independent check of the declared ones.
+/// The generated types of `kafka-protocol` cover the older versions, so they are an independent check of the messages
+/// declared in this crate.
 #[test]
 fn the_generated_messages_read_the_older_versions() {
     fn check<Q: Request>(host: &mut Host, names: &Names) {

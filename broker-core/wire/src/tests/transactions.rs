@@ -68,7 +68,7 @@ impl Names {
         })
     }
 
-    /// The first batch of the transaction for a partition.
+    /// A Produce request with the transaction's first batch for `partition`.
     pub fn produce_in_transaction(&self, v: i16, partition: i32) -> ProduceRequest {
         let batch = batch(&[b"t"]).with_producer(ProducerId(0), ProducerEpoch(0), Sequence(0));
         let mut request = self.produce(v, -1, batch.into_transactional().bytes().clone());
@@ -164,7 +164,7 @@ fn older_versions_get_the_errors_that_they_know() {
         for (version, expected) in [(since - 1, older), (since, error)] {
             let sample = names.sample(api, version);
             let outcome = host.canned(sample.frame.clone(), |request| request.error_response(error));
-            let shown = versions::shown((api, version), &sample, outcome);
+            let shown = versions::debug_text((api, version), &sample, outcome);
             assert_eq!(versions::errors(&shown), [expected as i16], "{api:?} {version}");
         }
     }

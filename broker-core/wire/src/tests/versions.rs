@@ -8,9 +8,9 @@ use broker_core::types::{EpochEndOffset, LeaderEpoch, LeaderIdAndEpoch, NodeId, 
 use super::requests::{Sample, batch};
 use super::*;
 
-/// The response as `Debug` shows it, which lets one test look into all kinds.
+/// The response's `Debug` output, so that one test can inspect responses of every type.
 #[track_caller]
-pub fn shown((api, version): (ApiKey, i16), sample: &Sample, outcome: Outcome) -> String {
+pub fn debug_text((api, version): (ApiKey, i16), sample: &Sample, outcome: Outcome) -> String {
     match outcome {
         Outcome::Response(frame) => {
             assert_eq!(frame[4..8], CORRELATION_ID.to_be_bytes());
@@ -21,9 +21,9 @@ pub fn shown((api, version): (ApiKey, i16), sample: &Sample, outcome: Outcome) -
 }
 
 /// The error codes at any level of a response.
-pub fn errors(shown: &str) -> Vec<i16> {
+pub fn errors(debug_text: &str) -> Vec<i16> {
     let code = |rest: &str| rest.split([',', ' ']).next().unwrap().parse().unwrap();
-    let codes: BTreeSet<i16> = shown.split("error_code: ").skip(1).map(code).collect();
+    let codes: BTreeSet<i16> = debug_text.split("error_code: ").skip(1).map(code).collect();
     codes.into_iter().filter(|code| *code != 0).collect()
 }
 
@@ -50,7 +50,7 @@ fn every_version_of_a_disabled_feature_says_so() {
     for (api, version) in every_version() {
         let Some(error) = disabled(api) else { continue };
         let sample = names.sample(api, version);
-        let shown = shown((api, version), &sample, host.exchange(sample.frame.clone()));
+        let shown = debug_text((api, version), &sample, host.exchange(sample.frame.clone()));
         assert_eq!(errors(&shown), [error], "{api:?} {version}: {shown}");
     }
 }
@@ -60,7 +60,7 @@ fn every_version_succeeds() {
     for (api, version) in every_enabled_version() {
         let (mut host, names) = Host::populated();
         let sample = names.sample(api, version);
-        let shown = shown((api, version), &sample, host.exchange(sample.frame.clone()));
+        let shown = debug_text((api, version), &sample, host.exchange(sample.frame.clone()));
         let expected = match (api, version) {
             (ApiKey::Produce, _) => "base_offset: 2,",
             (ApiKey::Fetch, _) => "high_watermark: 2, last_stable_offset: 2,",
@@ -118,7 +118,7 @@ fn every_version_reports_what_does_not_exist() {
     for (api, version) in every_enabled_version() {
         let (mut host, _) = Host::populated();
         let sample = Names::unknown().sample(api, version);
-        let shown = shown((api, version), &sample, host.exchange(sample.frame.clone()));
+        let shown = debug_text((api, version), &sample, host.exchange(sample.frame.clone()));
         let expected = match (api, version) {
             (ApiKey::Produce | ApiKey::Fetch, 13..) | (ApiKey::Metadata, 12..) | (ApiKey::DeleteTopics, 6..) => {
                 E::UnknownTopicId
@@ -143,7 +143,7 @@ fn every_version_reports_what_does_not_exist() {
             (ApiKey::ShareGroupHeartbeat | ApiKey::DescribeShareGroupOffsets, _) => E::None,
             (ApiKey::ShareGroupDescribe | ApiKey::DeleteShareGroupOffsets, _) => E::GroupIdNotFound,
             (ApiKey::ShareFetch, _) => E::UnknownTopicId,
-            // Kafka looks for the state before it looks for the topic.
+            // Kafka checks for the share state before it checks for the topic.
             (ApiKey::ReadShareGroupState | ApiKey::WriteShareGroupState, _) => E::InvalidRequest,
             (ApiKey::ShareAcknowledge, _) => E::ShareSessionNotFound,
             _ => E::UnknownTopicOrPartition,
@@ -167,8 +167,9 @@ fn every_version_passes_on_the_errors_of_the_broker() {
         ] {
             let sample = names.sample(api, version);
             let outcome = host.canned(sample.frame.clone(), |request| request.error_response(error));
-            let shown = shown((api, version), &sample, outcome);
-            // These name no topic, and the core's Metadata has no other place for an error.
+            let shown = debug_text((api, version), &sample, outcome);
+            // These APIs send the core a Metadata request that names no topic, and its response can only report errors
+            // per topic.
             let is_lost = matches!(api, ApiKey::DescribeCluster | ApiKey::ListConfigResources);
             let expected = Vec::from_iter((!is_lost).then_some(error as i16));
             assert_eq!(errors(&shown), expected, "{api:?} {version}: {shown}");
@@ -201,7 +202,7 @@ fn hints_about_leaders_are_left_out_of_older_versions() {
             }
             response
         });
-        let shown = shown((api, version), &sample, outcome);
+        let shown = debug_text((api, version), &sample, outcome);
         let since = if api == ApiKey::Produce { [10, 10] } else { [16, 16] };
         let has = ["leader_id: 1, leader_epoch: 4,", "port: 9092"].map(|hint| shown.contains(hint));
         assert_eq!(has, since.map(|since| version >= since), "{api:?} {version}: {shown}");

@@ -4,24 +4,24 @@ use std::path::Path;
 
 use serde::Serialize;
 
-use crate::account::Mark;
 use crate::chart::{self, Anomaly};
 use crate::checked::{Checked, Comparison};
 use crate::diagnosis::{self, Diagnosis, SHRUNK_FOLDER};
 use crate::escape::{relative_path, shell_word};
 use crate::html::error::{Error, list, read, read_json};
 use crate::html::series::{Series, drawn, rounded};
-use crate::html::timeline::{self, Command, Purpose, Site, Timeline};
+use crate::html::timeline::{self, Command, FindingLocation, Purpose, Timeline};
 use crate::html::trial::{Meaning, RECORD, REPORT, Trial};
 use crate::html::{page, text};
 use crate::numbers::{counted, thousands};
 use crate::outcome::Outcome;
 use crate::record::{FindingLine, Miss, RunRecord, Totals};
+use crate::record_counts::AnomalyMark;
 use crate::table::Table;
 use crate::verdict::Word;
 
 const SCENARIO: &str = "scenario.toml";
-/// What the real clients of a trial sent.
+/// The file with the recorded traffic of a trial's real clients.
 const RECORDING: &str = "traffic.bin";
 
 #[derive(Serialize)]
@@ -65,7 +65,7 @@ pub(crate) struct Data<'a> {
     kafka_plot: Option<String>,
     timeline: Option<&'a Timeline>,
     lags: Vec<Lag<'a>>,
-    tallies: Vec<&'a Mark>,
+    tallies: Vec<&'a AnomalyMark>,
     pub is_playable: bool,
 }
 
@@ -88,7 +88,7 @@ struct Finding<'a> {
     time: f64,
     step: u64,
     #[serde(flatten)]
-    site: Site,
+    site: FindingLocation,
 }
 
 #[derive(Serialize)]
@@ -137,7 +137,7 @@ struct Owner<'a> {
 }
 
 impl<'a> Data<'a> {
-    /// The data of a trial, with what else is in its folder now.
+    /// The data of a trial, including what the other files in its folder provide.
     pub fn of(trial: &'a Trial<'_>, meaning: Meaning) -> Result<Data<'a>, Error> {
         let scenario_text = read(&trial.folder.join(SCENARIO))?;
         let diagnosis = own_diagnosis(trial)?;
@@ -240,22 +240,23 @@ impl<'a> Data<'a> {
     }
 }
 
-/// A trial's diagnosis, without a `why` that is about its shrunk form: the times in that are of another trial.
+/// Reads a trial's diagnosis. Drops a `why` that describes the shrunk trial, since its times do not apply to this
+/// trial.
 fn own_diagnosis(trial: &Trial<'_>) -> Result<Option<Diagnosis>, Error> {
     let read = |folder: &Path| read_json::<Diagnosis>(&folder.join(diagnosis::FILE), diagnosis::FORMAT);
-    let Some(mut own) = read(trial.folder)? else {
+    let Some(mut found) = read(trial.folder)? else {
         return Ok(None);
     };
-    if own.why.is_some() && read(&trial.folder.join(SHRUNK_FOLDER))?.is_some_and(|shrunk| shrunk.why == own.why) {
-        own.why = None;
+    if found.why.is_some() && read(&trial.folder.join(SHRUNK_FOLDER))?.is_some_and(|shrunk| shrunk.why == found.why) {
+        found.why = None;
     }
-    Ok(Some(own))
+    Ok(Some(found))
 }
 
-/// The lag of each reader in each partition, with fewer samples if there are many.
+/// The lag of each reader in each partition, downsampled if there are many series.
 fn lags(record: &RunRecord) -> Vec<Lag<'_>> {
     const SAMPLES: usize = 4_000;
-    const LEAST_BUCKETS: usize = 20;
+    const MIN_BUCKETS: usize = 20;
     let mut all = Vec::new();
     for lag in record.lag.iter().filter(|lag| !record.is_in_group(&lag.consumer)) {
         all.push((&lag.consumer, &lag.partition, &lag.records));
@@ -263,7 +264,7 @@ fn lags(record: &RunRecord) -> Vec<Lag<'_>> {
     for group in &record.groups {
         all.extend(group.lag.iter().map(|lag| (&group.group, &lag.partition, &lag.records)));
     }
-    let buckets = (SAMPLES / all.len().max(1)).max(LEAST_BUCKETS);
+    let buckets = (SAMPLES / all.len().max(1)).max(MIN_BUCKETS);
     let stride = record.throughput.produced.len().div_ceil(buckets).max(1);
     Vec::from_iter(all.into_iter().map(|(reader, partition, records)| Lag {
         reader,
@@ -273,7 +274,8 @@ fn lags(record: &RunRecord) -> Vec<Lag<'_>> {
     }))
 }
 
-/// The plot that `trial confirm` draws beside its trials. Trials of the model may share that folder.
+/// The plot that `trial confirm` draws in the parent folder of its trials. `None` unless this trial ran on real Kafka,
+/// since simulated trials may share that folder.
 fn kafka_plot(trial: &Trial<'_>) -> Result<Option<String>, Error> {
     let ran_on_kafka = list(trial.folder)?.iter().any(|name| name.starts_with("kafka.broker-"));
     if ran_on_kafka {
@@ -283,7 +285,7 @@ fn kafka_plot(trial: &Trial<'_>) -> Result<Option<String>, Error> {
     }
 }
 
-/// Exports and links use a series' name, so the page explains it instead of changing it.
+/// Adds an explanation to a series. Its name stays unchanged, because exports and links use it.
 fn line(record: &RunRecord, series: Series) -> Line {
     let is_shared = |name: &str| record.operations.share_groups.iter().any(|share| share.group == name);
     let (meaning, is_detail) = match (series.chart, &*series.name) {
@@ -311,7 +313,8 @@ fn line(record: &RunRecord, series: Series) -> Line {
     }
 }
 
-/// The scenario is read as plain TOML, because that of another release need not be valid in this one.
+/// The scenario's quirks. The scenario is parsed as plain TOML, because a file from another release may not be valid in
+/// this one.
 fn quirks(scenario: &str) -> Option<Vec<String>> {
     let table: toml::Table = scenario.parse().ok()?;
     let names = table.get("quirks")?.as_array()?.iter();
@@ -338,9 +341,9 @@ fn findings<'a>(record: &'a RunRecord, timeline: Option<&Timeline>, meaning: Mea
             evidence: &line.evidence,
             time: (line.time_ns / 1_000) as f64 / 1e6,
             step: line.step,
-            site: site.unwrap_or_else(|| Site {
+            site: site.unwrap_or_else(|| FindingLocation {
                 witness: line.witness.iter().map(|line| text::witness_line(line)).collect(),
-                ..Site::default()
+                ..FindingLocation::default()
             }),
         }
     };
@@ -361,14 +364,14 @@ fn missing(trial: &Trial<'_>, has_scenario: bool) -> Vec<String> {
     missing
 }
 
-/// The replay, and for a failure the commands whose results the folder does not have yet.
+/// The replay command and, for a failure, the commands whose results are not in the folder yet.
 fn commands(trial: &Trial<'_>, diagnosis: Option<&Diagnosis>) -> Vec<Command> {
     let command = |purpose, label: &str, command| Command {
         purpose,
         label: format!("{label}, from this folder"),
         command,
     };
-    let of_file = |verb: &str| format!("trial {verb} {SCENARIO} --seed {}", trial.record.seed);
+    let of_file = |subcommand: &str| format!("trial {subcommand} {SCENARIO} --seed {}", trial.record.seed);
     let mut commands = match trial.timeline.as_ref().map(|timeline| &timeline.commands) {
         Some(commands) if !commands.is_empty() => commands.clone(),
         _ if trial.folder.join(RECORDING).is_file() => {
@@ -411,7 +414,7 @@ fn links(trial: &Trial<'_>, diagnosis: Option<&Diagnosis>) -> Result<Vec<Link>, 
     if exists(&format!("{SHRUNK_FOLDER}/{RECORD}")) {
         links.push(link("shrunk", "The shrunk trial", &format!("{SHRUNK_FOLDER}/{REPORT}")));
     }
-    // Each plot is also there as SVG.
+    // Skip PNG files, since each plot also exists as SVG.
     let is_listed = |name: &String| exists(name) && !name.ends_with(".png") && name != REPORT && name != timeline::FILE;
     let files = list(trial.folder)?.into_iter().filter(is_listed);
     links.extend(files.map(|name| link("file", &name, &name)));

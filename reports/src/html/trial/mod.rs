@@ -11,7 +11,6 @@ use crate::html::{page, perfetto, series};
 use crate::record::{self, RunRecord};
 use data::Data;
 
-/// The report.
 pub const REPORT: &str = "report.html";
 /// The series as CSV.
 pub const SERIES: &str = "series.csv";
@@ -20,7 +19,7 @@ pub const TRACE: &str = "trace.json";
 /// The run record, which every trial's folder has.
 pub(crate) const RECORD: &str = "record.json";
 
-/// Says what a violation of the check with this id means.
+/// Returns an explanation of what a violation means, given the check's id.
 pub type Meaning = fn(&str) -> Option<&'static str>;
 
 /// A kept trial.
@@ -60,12 +59,11 @@ impl<'a> Trial<'a> {
         })
     }
 
-    /// Its record.
     pub fn record(&self) -> &RunRecord {
         &self.record
     }
 
-    /// Whether its events were recorded. Releases before 0.5 did not record them.
+    /// Whether the trial's events were recorded. Folders from before release 0.5 have no timeline.
     pub fn has_timeline(&self) -> bool {
         self.timeline.is_some()
     }
@@ -87,7 +85,7 @@ impl<'a> Trial<'a> {
     }
 }
 
-/// The report of a trial for `trial play`, whose page embeds it. Its picture offers faults.
+/// The report of a trial for embedding in the page of `trial play`. Its picture lets the user inject faults.
 pub fn playable(record: &RunRecord, timeline: Option<&Timeline>, meaning: Meaning) -> String {
     let mut data = Data::new(record, timeline, None, meaning);
     data.is_playable = true;

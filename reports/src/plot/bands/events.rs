@@ -1,12 +1,12 @@
 //! What the trials of a band have in common: their faults, and what happened to their records.
 
-use crate::account::Count;
 use crate::curves::Curves;
 use crate::numbers::counted;
+use crate::plot::drawing::Colour;
 use crate::plot::marks;
-use crate::plot::scene::Colour;
 use crate::plot::sheet::QUIET;
 use crate::record::FaultBand;
+use crate::record_counts::Count;
 
 /// A labelled period above the panels, in seconds.
 #[derive(PartialEq, Debug)]
@@ -18,7 +18,7 @@ pub struct Event {
     pub is_fault: bool,
 }
 
-/// The faults of all sets, each once, and then their anomalies.
+/// The faults of all sets, deduplicated, followed by their anomalies.
 pub fn of(sets: &[(&str, &[Curves])]) -> Vec<Event> {
     let mut events = Vec::new();
     for fault in sets.iter().flat_map(|(_, trials)| common_faults(trials)) {
@@ -50,7 +50,7 @@ pub fn of(sets: &[(&str, &[Curves])]) -> Vec<Event> {
     events
 }
 
-/// The faults that begin at the same time in all trials, each until its latest end.
+/// The faults that begin at the same time in all trials. Each lasts until its latest end in any trial.
 fn common_faults(trials: &[Curves]) -> Vec<Event> {
     let mut unmatched: Vec<Vec<FaultBand>> = trials.iter().map(|trial| trial.fault_bands.clone()).collect();
     let mut common = Vec::new();
@@ -78,7 +78,8 @@ fn common_faults(trials: &[Curves]) -> Vec<Event> {
     common
 }
 
-/// `name` with an N for each number that differs, because a target such as a leader is another broker in each seed.
+/// `name` with an N for each number that differs between `faults`. A target such as a leader can be a different broker
+/// in each seed.
 fn common_name(name: &str, faults: &[FaultBand]) -> String {
     let mut words = Vec::new();
     for (index, word) in name.split(' ').enumerate() {

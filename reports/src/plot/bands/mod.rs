@@ -1,13 +1,13 @@
-//! Throughput and lag over seeds: a median and a band for each set of trials, on shared axes.
+//! Throughput and lag across seeds: a median line and a min–max band for each set of trials, on shared axes.
 
 mod events;
 
 use self::events::Event;
-use super::lanes::{self, Room};
-use super::scene::{Anchor, Colour, Point, Scene, Text, WIDTH};
+use super::drawing::{Anchor, Colour, Drawing, Point, Text, WIDTH};
+use super::lanes::{self, Extent};
 use super::sheet::{INK, LEFT, MARGIN, QUIET, SMALL};
 use super::{marks, text, ticks};
-use crate::chart::{self, steady};
+use crate::chart::{self, smoothing};
 use crate::curves::Curves;
 use crate::numbers::{counted, decimal, thousands};
 
@@ -24,7 +24,7 @@ const LEGEND_ROW: f64 = 42.0;
 const LANE: f64 = 20.0;
 const LANES: usize = 8;
 
-/// One curve of each trial.
+/// Selects one of a trial's curves.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Curve {
     Processed,
@@ -49,7 +49,7 @@ impl Curve {
         }
     }
 
-    /// Lag has none, and is never clipped.
+    /// The rate under normal conditions, which determines clipping. 0 for lag, which is never clipped.
     fn normal_rate(self, trial: &Curves) -> f64 {
         match self {
             Curve::Lag => 0.0,
@@ -58,7 +58,7 @@ impl Curve {
     }
 }
 
-/// What both panels show.
+/// The data that the throughput and lag panels share.
 struct Panels<'a> {
     sets: &'a [(&'a str, &'a [Curves])],
     lines: Lines<'a>,
@@ -67,7 +67,7 @@ struct Panels<'a> {
     end: f64,
 }
 
-/// The values of all trials at one time.
+/// The min, median and max over all trials at one time.
 #[derive(PartialEq, Debug)]
 struct Sample {
     seconds: f64,
@@ -76,7 +76,7 @@ struct Sample {
     max: f64,
 }
 
-/// Trials that are drawn one by one.
+/// Trials that are drawn as individual lines.
 #[derive(Clone, Copy)]
 struct Lines<'a> {
     trials: &'a [Curves],
@@ -85,7 +85,7 @@ struct Lines<'a> {
 }
 
 /// The plot of named sets of trials. A single set also shows the curves of its worst seed.
-pub fn scene(title: &str, sets: &[(&str, &[Curves])]) -> Scene {
+pub fn drawing(title: &str, sets: &[(&str, &[Curves])]) -> Drawing {
     let (worst, note) = match sets {
         [(_, trials)] => (Curves::worst(trials), " · black: the worst seed"),
         _ => (None, ""),
@@ -96,11 +96,11 @@ pub fn scene(title: &str, sets: &[(&str, &[Curves])]) -> Scene {
         width: 1.2,
     };
     let key = format!("line: median · band: lowest to highest seed{note}");
-    // A baseline of an older release has only what was committed.
+    // A baseline from an older release has only the committed throughput.
     let mut trials = sets.iter().flat_map(|(_, trials)| *trials);
     let has_work = trials.all(|trial| !trial.useful_throughput.is_empty());
     let throughput = if has_work { Curve::Processed } else { Curve::Committed };
-    let mut scene = panels(title, &key, sets, lines, throughput);
+    let mut drawing = panels(title, &key, sets, lines, throughput);
     for (index, (name, trials)) in sets.iter().enumerate() {
         let Some(worst) = Curves::worst(trials) else { continue };
         let why = match worst.peak_lag {
@@ -109,13 +109,13 @@ pub fn scene(title: &str, sets: &[(&str, &[Curves])]) -> Scene {
         };
         let seeds = counted(trials.len() as u64, "seed");
         let label = format!("{name}: {seeds}; the worst is seed {}, with {why}", worst.seed);
-        legend_row(&mut scene, colour(index), true, &label, &worst.replay);
+        legend_row(&mut drawing, colour(index), true, &label, &worst.replay);
     }
-    scene
+    drawing
 }
 
-/// The plot of trials on Kafka over the band of the model.
-pub fn kafka_scene(scenario: &str, version: &str, kafka: &[Curves], model: &[Curves]) -> Scene {
+/// The plot of trials on real Kafka, drawn over the band of the simulated trials.
+pub fn kafka_drawing(scenario: &str, version: &str, kafka: &[Curves], model: &[Curves]) -> Drawing {
     let title = format!("{scenario} — Kafka {version} over the model");
     let key = "orange: each seed on Kafka · blue: the model's median, and its lowest to highest seed";
     let lines = Lines {
@@ -123,21 +123,21 @@ pub fn kafka_scene(scenario: &str, version: &str, kafka: &[Curves], model: &[Cur
         colour: KAFKA,
         width: if kafka.len() == 1 { 2.0 } else { 1.2 },
     };
-    let mut scene = panels(&title, key, &[("model", model)], lines, Curve::Committed);
+    let mut drawing = panels(&title, key, &[("model", model)], lines, Curve::Committed);
     let repeat = Curves::worst(kafka).map_or("", |worst| &worst.replay);
     legend_row(
-        &mut scene,
+        &mut drawing,
         KAFKA,
         false,
         &format!("Kafka {version}: {}", peaks(kafka)),
         repeat,
     );
     let note = "Kafka's nodes ran on Trial's clock and network, so this compares protocol and timers, not capacity.";
-    legend_row(&mut scene, colour(0), true, &format!("model: {}", peaks(model)), note);
-    scene
+    legend_row(&mut drawing, colour(0), true, &format!("model: {}", peaks(model)), note);
+    drawing
 }
 
-/// `20 seeds, with a peak lag of 205 to 419 after start-up`
+/// A summary such as `20 seeds, with a peak lag of 205 to 419 after start-up`.
 fn peaks(trials: &[Curves]) -> String {
     let seeds = counted(trials.len() as u64, "seed");
     let lags = trials.iter().filter_map(|trial| trial.peak_lag);
@@ -149,16 +149,16 @@ fn peaks(trials: &[Curves]) -> String {
     format!("{seeds}, with a peak lag of {range} after start-up")
 }
 
-/// Everything above the legend.
-fn panels(title: &str, key: &str, sets: &[(&str, &[Curves])], lines: Lines<'_>, throughput: Curve) -> Scene {
-    let mut scene = Scene {
+/// Draws everything above the legend.
+fn panels(title: &str, key: &str, sets: &[(&str, &[Curves])], lines: Lines<'_>, throughput: Curve) -> Drawing {
+    let mut drawing = Drawing {
         title: title.to_owned(),
         height: LEGEND_TOP,
-        ..Scene::default()
+        ..Drawing::default()
     };
-    scene.text(Text::new((MARGIN, 44.0), 22.0, INK, title).bold());
+    drawing.text(Text::new((MARGIN, 44.0), 22.0, INK, title).bold());
     let key = format!("{key} · grey: a fault in every seed");
-    scene.text(Text::new((MARGIN, 66.0), 14.0, QUIET, key));
+    drawing.text(Text::new((MARGIN, 66.0), 14.0, QUIET, key));
     let trials = sets.iter().flat_map(|(_, trials)| *trials).chain(lines.trials);
     let panels = Panels {
         sets,
@@ -166,25 +166,25 @@ fn panels(title: &str, key: &str, sets: &[(&str, &[Curves])], lines: Lines<'_>, 
         events: events::of(sets),
         end: trials.map(Curves::seconds).fold(1.0, f64::max),
     };
-    let lanes = panels.name_events(&mut scene, 92.0);
-    scene.height += lanes;
-    panels.paint(&mut scene, 114.0 + lanes, throughput);
-    panels.paint(&mut scene, 372.0 + lanes, Curve::Lag);
-    let axis = Text::new((RIGHT, scene.height - 22.0), 13.0, INK, "simulated time");
-    scene.text(axis.bold().anchored(Anchor::End));
-    scene
+    let lanes = panels.name_events(&mut drawing, 92.0);
+    drawing.height += lanes;
+    panels.paint(&mut drawing, 114.0 + lanes, throughput);
+    panels.paint(&mut drawing, 372.0 + lanes, Curve::Lag);
+    let axis = Text::new((RIGHT, drawing.height - 22.0), 13.0, INK, "simulated time");
+    drawing.text(axis.bold().anchored(Anchor::End));
+    drawing
 }
 
-/// Extends the scene by a row.
-fn legend_row(scene: &mut Scene, colour: Colour, has_band: bool, label: &str, note: &str) {
-    let y = scene.height;
-    scene.height += LEGEND_ROW;
+/// Appends a legend row, increasing the drawing's height.
+fn legend_row(drawing: &mut Drawing, colour: Colour, has_band: bool, label: &str, note: &str) {
+    let y = drawing.height;
+    drawing.height += LEGEND_ROW;
     if has_band {
-        scene.rect((LEFT - 40.0, y - 12.0), (LEFT - 10.0, y + 2.0), colour.alpha(0.2));
+        drawing.rect((LEFT - 40.0, y - 12.0), (LEFT - 10.0, y + 2.0), colour.alpha(0.2));
     }
-    scene.line(vec![(LEFT - 40.0, y - 5.0), (LEFT - 10.0, y - 5.0)], colour, 2.4);
-    scene.text(Text::new((LEFT, y), 14.0, INK, label).bold());
-    scene.text(Text::new((LEFT, y + 18.0), 13.0, QUIET, note));
+    drawing.line(vec![(LEFT - 40.0, y - 5.0), (LEFT - 10.0, y - 5.0)], colour, 2.4);
+    drawing.text(Text::new((LEFT, y), 14.0, INK, label).bold());
+    drawing.text(Text::new((LEFT, y + 18.0), 13.0, QUIET, note));
 }
 
 fn colour(index: usize) -> Colour {
@@ -196,40 +196,40 @@ impl Panels<'_> {
         LEFT + (RIGHT - LEFT) * (seconds / self.end).min(1.0)
     }
 
-    /// Paints a labelled bar for each event, from this baseline down. Returns the height that they take.
-    fn name_events(&self, scene: &mut Scene, top: f64) -> f64 {
+    /// Paints a labelled bar for each event, from baseline `top` downwards. Returns the height used.
+    fn name_events(&self, drawing: &mut Drawing, top: f64) -> f64 {
         let mut labels = Vec::new();
-        let mut rooms = Vec::new();
+        let mut extents = Vec::new();
         for event in &self.events {
             let name = text::cut(&event.label, SMALL, true, RIGHT - LEFT);
             let mut label = Text::new((0.0, top), SMALL, event.colour, name).bold();
             let left = self.x(event.from).min(RIGHT - label.width());
             label.at.0 = left;
-            rooms.push(Room {
+            extents.push(Extent {
                 left,
                 right: self.x(event.to).max(left + label.width()),
             });
             labels.push(label);
         }
-        let lanes = lanes::place(&rooms, LANES);
+        let lanes = lanes::assign(&extents, LANES);
         let mut height: f64 = 0.0;
         for ((event, mut label), lane) in self.events.iter().zip(labels).zip(&lanes) {
             let Some(lane) = lane else { continue };
             label.at.1 += LANE * *lane as f64;
             let left = self.x(event.from);
             let right = self.x(event.to).max(left + 3.0);
-            scene.rect((left, label.at.1 + 4.0), (right, label.at.1 + 7.0), event.colour);
+            drawing.rect((left, label.at.1 + 4.0), (right, label.at.1 + 7.0), event.colour);
             height = height.max(label.at.1 - top + LANE);
-            scene.text(label);
+            drawing.text(label);
         }
         let left_out = lanes.iter().filter(|lane| lane.is_none()).count();
         if left_out > 0 {
-            scene.text(Text::new((MARGIN, top), SMALL, QUIET, format!("+ {left_out} more")));
+            drawing.text(Text::new((MARGIN, top), SMALL, QUIET, format!("+ {left_out} more")));
         }
         height
     }
 
-    fn paint(&self, scene: &mut Scene, top: f64, curve: Curve) {
+    fn paint(&self, drawing: &mut Drawing, top: f64, curve: Curve) {
         let Panels { sets, lines, end, .. } = *self;
         let bottom = top + PANEL_HEIGHT;
         let trials = sets.iter().flat_map(|(_, trials)| *trials).chain(lines.trials);
@@ -242,60 +242,61 @@ impl Panels<'_> {
         let max = *values.last().expect("an axis has ticks");
         let at =
             |seconds: f64, value: f64| -> Point { (self.x(seconds), bottom - PANEL_HEIGHT * value.min(max) / max) };
-        scene.text(Text::new((LEFT, top - 12.0), 15.0, INK, curve.title()).bold());
+        drawing.text(Text::new((LEFT, top - 12.0), 15.0, INK, curve.title()).bold());
         let start_up = trials.filter_map(|trial| trial.start_up).reduce(f64::min);
-        marks::start_up(scene, (LEFT, top), at(start_up.unwrap_or(0.0), 0.0));
+        marks::start_up(drawing, (LEFT, top), at(start_up.unwrap_or(0.0), 0.0));
         for value in values {
             let (x, y) = at(0.0, value);
-            scene.line(vec![(x, y), (RIGHT, y)], GRID, 1.0);
-            scene.text(Text::new((x - 10.0, y + 4.0), SMALL, QUIET, decimal(value)).anchored(Anchor::End));
+            drawing.line(vec![(x, y), (RIGHT, y)], GRID, 1.0);
+            drawing.text(Text::new((x - 10.0, y + 4.0), SMALL, QUIET, decimal(value)).anchored(Anchor::End));
         }
         for (seconds, label) in ticks::times(end) {
             let (x, y) = at(seconds, 0.0);
-            scene.line(vec![(x, y), (x, y + 5.0)], QUIET, 1.0);
-            scene.text(Text::new((x, y + 19.0), SMALL, QUIET, label).anchored(Anchor::Middle));
+            drawing.line(vec![(x, y), (x, y + 5.0)], QUIET, 1.0);
+            drawing.text(Text::new((x, y + 19.0), SMALL, QUIET, label).anchored(Anchor::Middle));
         }
         for event in &self.events {
             if event.is_fault {
-                scene.rect(at(event.from, max), at(event.to, 0.0), QUIET.alpha(0.1));
+                drawing.rect(at(event.from, max), at(event.to, 0.0), QUIET.alpha(0.1));
             }
-            scene.dashes(at(event.from, max), at(event.from, 0.0), event.colour, 1.0);
+            drawing.dashes(at(event.from, max), at(event.from, 0.0), event.colour, 1.0);
         }
         if samples.clone().next().is_none() {
-            scene.text(Text::new(at(end / 2.0, max / 2.0), 17.0, QUIET, "not measured").anchored(Anchor::Middle));
+            drawing.text(Text::new(at(end / 2.0, max / 2.0), 17.0, QUIET, "not measured").anchored(Anchor::Middle));
         }
         for (index, band) in bands.iter().enumerate() {
             let pairs = band
                 .iter()
                 .map(|sample| (at(sample.seconds, sample.min), at(sample.seconds, sample.max)));
-            marks::range(scene, pairs, colour(index).alpha(0.2));
+            marks::range(drawing, pairs, colour(index).alpha(0.2));
         }
         for (index, band) in bands.iter().enumerate().rev() {
             let medians = band.iter().map(|sample| at(sample.seconds, sample.median));
-            scene.line(medians.collect(), colour(index), 2.4);
+            drawing.line(medians.collect(), colour(index), 2.4);
         }
         for single in &singles {
             let points = single.iter().map(|sample| at(sample.seconds, sample.median));
-            scene.line(points.collect(), lines.colour, lines.width);
+            drawing.line(points.collect(), lines.colour, lines.width);
         }
         let clipped = samples.filter(|sample| sample.max > max);
         marks::spikes(
-            scene,
+            drawing,
             clipped.map(|sample| (self.x(sample.seconds), sample.max)).collect(),
             (RIGHT, top),
         );
     }
 }
 
-/// Samples the trials in the middle of each of their steps, so that no peak is missed. A trial counts until it ends.
+/// Samples the trials in the middle of each of their steps, so that no peak is missed. A trial contributes only until
+/// it ends.
 fn band(trials: &[Curves], curve: Curve) -> Vec<Sample> {
     let drawn = |trial: &Curves| match curve {
         Curve::Lag => trial.lag.clone(),
-        _ => steady::rates(curve.of(trial), trial.step_seconds),
+        _ => smoothing::rates(curve.of(trial), trial.step_seconds),
     };
     let drawn = Vec::from_iter(trials.iter().map(drawn));
-    // Without thinning, a range is that of buckets of half a second.
-    let range = |(trial, rates): (&Curves, &Vec<f64>)| steady::range(&trial.useful_range, rates, 0.5);
+    // Unless the run record itself had long buckets, the extremes were measured over half-second buckets.
+    let range = |(trial, rates): (&Curves, &Vec<f64>)| smoothing::range(&trial.useful_range, rates, 0.5);
     let ranges = Vec::from_iter(trials.iter().zip(&drawn).map(range));
     let mut times = Vec::new();
     for trial in trials {
@@ -330,7 +331,7 @@ fn band(trials: &[Curves], curve: Curve) -> Vec<Sample> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plot::scene::Mark;
+    use crate::plot::drawing::Shape;
 
     #[test]
     fn kafka_stays_in_the_panel_when_it_leaves_the_band() {
@@ -340,14 +341,14 @@ mod tests {
             peak_lag: Some(peak),
             ..Curves::default()
         };
-        let scene = kafka_scene("crash", "4.4.0", &[trial(1_000)], &[trial(10), trial(20)]);
-        let peak = scene.marks.iter().find_map(|mark| match mark {
-            Mark::Line { points, colour, .. } if colour.rgb == KAFKA.rgb => points.last(),
+        let drawing = kafka_drawing("crash", "4.4.0", &[trial(1_000)], &[trial(10), trial(20)]);
+        let peak = drawing.shapes.iter().find_map(|shape| match shape {
+            Shape::Line { points, colour, .. } if colour.rgb == KAFKA.rgb => points.last(),
             _ => None,
         });
         assert!((372.0..420.0).contains(&peak.unwrap().1), "{peak:?}");
         assert!(
-            scene
+            drawing
                 .texts()
                 .any(|text| text.text.starts_with("model: 2 seeds, with a peak lag of 10 to 20"))
         );

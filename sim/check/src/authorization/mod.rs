@@ -1,6 +1,7 @@
-//! wrong-authorization: a node decides as Kafka's standard authorizer would, by ACLs that are not older than its process.
+//! wrong-authorization: a node decides as Kafka's standard authorizer would, using ACLs that are at least as recent as
+//! the start of its process.
 
-mod needs;
+mod requirements;
 
 use broker_core::machine::RequestId;
 use broker_core::protocol::{ApiKey, ErrorCode};
@@ -12,30 +13,33 @@ use sim_events::history::{At, Link, Traffic};
 use sim_scenario::scenario::Authorization;
 
 use crate::Finish;
-use crate::model::{Model, NO_END, Scene};
-use crate::rule::{Range, Rule, Tier, violation};
+use crate::model::{Context, Model, NO_END};
+use crate::rule::{EvidenceLevel, Range, Rule, violation};
 use crate::verdict::Check;
-use needs::{Need, need, on_cluster};
+use requirements::{Requirement, on_cluster, requirement};
 
-/// Compares the ACLs with each decision that a node reports, and with each response, for which it may have made none.
+/// Checks each reported access decision against the ACLs. Responses are checked too, in case the node skipped
+/// authorization.
 #[derive(Default)]
 pub(crate) struct AccessDecisions {
-    /// When the first node applied each change of the ACLs, by its offset.
+    /// When each ACL change was first applied by any node, keyed by its metadata offset.
     committed: SortedMap<Offset, At>,
     /// Each ACL, with the values of [`Applied::end`] at which it exists.
     acls: Vec<(Acl, Range<Offset>)>,
     nodes: SortedMap<NodeId, Applied>,
-    /// By connection: what the server had applied when each open request was sent, and what that needs.
-    open: SortedMap<(usize, RequestId), (Offset, Vec<Need>)>,
-    /// They are judged at the next tick, since the checks may see a response before the grant that preceded it.
+    /// For each in-flight request, keyed by connection and request id: the server's applied offset when it was sent,
+    /// and the permissions that it requires.
+    open: SortedMap<(usize, RequestId), (Offset, Vec<Requirement>)>,
+    /// The served operations, which are judged at the next tick, since the checks may see a response before the grant
+    /// that preceded it.
     served: SortedSet<Served>,
 }
 
-/// What the current process of a node knows.
+/// The ACL state of a node's current process.
 #[derive(Default)]
 struct Applied {
     started: Option<At>,
-    /// The offset after the last change.
+    /// The offset after the last ACL change that the node applied.
     end: Offset,
 }
 
@@ -44,68 +48,69 @@ struct Served {
     server: NodeId,
     client: NodeId,
     api: ApiKey,
-    need: Need,
-    /// The server decided by the ACLs up to here, or by later ones.
+    requirement: Requirement,
+    /// The server had applied at least the ACL changes below this offset when it decided.
     applied: Offset,
 }
 
 impl Rule for AccessDecisions {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
+    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
         match (event, &model.contract.authorizer) {
             (Event::AclChanged(change), _) => {
                 let end = change.offset.next();
-                self.applied(scene, scene.node).end = end;
+                self.applied(context, context.node).end = end;
                 if self.committed.contains_key(&change.offset) {
                     return;
                 }
-                self.committed.insert(change.offset, scene.at);
-                for (_, life) in self.acls.iter_mut().filter(|(acl, _)| *acl == change.acl) {
-                    life.end = life.end.min(end);
+                self.committed.insert(change.offset, context.at);
+                for (_, lifetime) in self.acls.iter_mut().filter(|(acl, _)| *acl == change.acl) {
+                    lifetime.end = lifetime.end.min(end);
                 }
                 self.acls
                     .extend(change.exists.then(|| (change.acl.clone(), end..NO_END)));
             }
-            (Event::AccessDecided(decision), Some(settings)) => self.judge(scene, settings, decision),
+            (Event::AccessDecided(decision), Some(settings)) => self.judge(context, settings, decision),
             _ => {}
         }
     }
 
-    fn authorized_traffic(&mut self, scene: &mut Scene<'_>, model: &Model, link: Link, traffic: Traffic<'_>) {
+    fn authorized_traffic(&mut self, context: &mut Context<'_>, model: &Model, link: Link, traffic: Traffic<'_>) {
         let Link { number, client, server } = link;
         let contract = &model.contract;
-        // The checks do not see as whom a connection has logged in.
+        // The checks cannot see which user a connection authenticated as.
         if contract.user_of(client) == INTERNAL_USER || contract.has_logins && contract.real_clients.contains(&client) {
             return;
         }
         match traffic {
-            Traffic::Asked(id, request) if request.is_answered() => {
-                let mut needs = needs::of_request(model, request);
-                // The refusal of a request without any item has no place for an error.
-                needs.retain(|_| {
+            Traffic::Requested(id, request) if request.expects_response() => {
+                let mut requirements = requirements::of_request(model, request);
+                // A request without any items has no field for an error in its response, so a denial would look like
+                // success.
+                requirements.retain(|_| {
                     !request
                         .error_response(ErrorCode::ClusterAuthorizationFailed)
                         .errors()
                         .is_empty()
                 });
-                let applied = self.applied(scene, server).end;
-                self.open.insert((number, id), (applied, needs));
+                let applied = self.applied(context, server).end;
+                self.open.insert((number, id), (applied, requirements));
             }
-            Traffic::Answered(id, response) => {
-                let Some((applied, mut needs)) = self.open.remove(&(number, id)) else {
+            Traffic::Responded(id, response) => {
+                let Some((applied, mut requirements)) = self.open.remove(&(number, id)) else {
                     return;
                 };
                 if !response.errors().is_empty() {
-                    needs.clear();
+                    requirements.clear();
                 }
-                needs.extend(needs::of_response(model, response));
+                requirements.extend(requirements::of_response(model, response));
                 let api = response.api_key();
-                self.served.extend(needs.into_iter().map(|need| Served {
+                self.served.extend(requirements.into_iter().map(|requirement| Served {
                     server,
                     client,
                     api,
-                    need,
+                    requirement,
                     applied,
                 }));
             }
@@ -113,7 +118,7 @@ impl Rule for AccessDecisions {
         }
     }
 
-    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
+    fn tick(&mut self, context: &mut Context<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
         let Some(settings) = &model.contract.authorizer else {
             return;
         };
@@ -121,35 +126,37 @@ impl Rule for AccessDecisions {
             server,
             client,
             api,
-            need,
+            requirement,
             applied,
         } in core::mem::take(&mut self.served)
         {
             let user = model.contract.user_of(client);
-            let is_denied = |end, need: &Need| {
+            let is_denied = |end, requirement: &Requirement| {
                 matches!(
-                    reason(settings, self.acls_at(end), user, need),
+                    reason(settings, self.acls_at(end), user, requirement),
                     Some(Reason::Denial(_) | Reason::NoPermission)
                 )
             };
             let later = self.committed.range(applied..).map(|(offset, _)| offset.next());
-            let alternative = need.or_on_cluster.map(on_cluster);
+            let alternative = requirement.or_on_cluster.map(on_cluster);
             let mut ends = [applied].into_iter().chain(later);
-            if ends.all(|end| is_denied(end, &need) && alternative.iter().all(|need| is_denied(end, need))) {
-                let Need {
+            if ends.all(|end| {
+                is_denied(end, &requirement) && alternative.iter().all(|requirement| is_denied(end, requirement))
+            }) {
+                let Requirement {
                     operation,
                     resource_type,
                     name,
                     ..
-                } = need;
-                violation!(scene, scene.nodes.named(server), Check::WrongAuthorization => SERVED,
+                } = requirement;
+                violation!(context, context.nodes.named(server), Check::WrongAuthorization => SERVED,
                     "served {api:?} to user {user}, who lacks {operation:?} on {resource_type:?}:{name}");
             }
         }
     }
 
-    fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Finish<'_>) {
-        self.tick(scene, model, &[], &[]);
+    fn finish(&mut self, context: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
+        self.tick(context, model, &[], &[]);
     }
 }
 
@@ -157,12 +164,12 @@ impl AccessDecisions {
     fn acls_at(&self, end: Offset) -> impl Iterator<Item = &Acl> + Clone {
         self.acls
             .iter()
-            .filter(move |(_, life)| life.contains(&end))
+            .filter(move |(_, lifetime)| lifetime.contains(&end))
             .map(|(acl, _)| acl)
     }
 
-    fn applied(&mut self, scene: &Scene<'_>, node: NodeId) -> &mut Applied {
-        let started = Some(scene.nodes.started_at(node));
+    fn applied(&mut self, context: &Context<'_>, node: NodeId) -> &mut Applied {
+        let started = Some(context.nodes.started_at(node));
         let applied = self.nodes.entry(node).or_default();
         if applied.started != started {
             *applied = Applied {
@@ -174,16 +181,16 @@ impl AccessDecisions {
     }
 
     #[cold]
-    fn judge(&mut self, scene: &mut Scene<'_>, settings: &Authorization, decision: &AccessDecided) {
-        let end = self.applied(scene, scene.node).end;
-        let applied = &self.nodes[&scene.node];
+    fn judge(&mut self, context: &mut Context<'_>, settings: &Authorization, decision: &AccessDecided) {
+        let end = self.applied(context, context.node).end;
+        let applied = &self.nodes[&context.node];
         let mut missing = self.committed.range(end..);
         let is_unloaded = missing.next().is_some_and(|(_, at)| Some(*at) < applied.started);
-        let asked = need(decision.operation, decision.resource_type, &decision.name);
-        let Some(reason) = reason(settings, self.acls_at(end), &decision.user, &asked) else {
+        let required = requirement(decision.operation, decision.resource_type, &decision.name);
+        let Some(reason) = reason(settings, self.acls_at(end), &decision.user, &required) else {
             return;
         };
-        let (shape, although) = match (reason, decision.is_allowed) {
+        let (category, although) = match (reason, decision.is_allowed) {
             (Reason::SuperUser, true) => return,
             (Reason::SuperUser, false) => (DENIED, "that is a super user".to_owned()),
             _ if is_unloaded => (
@@ -196,9 +203,11 @@ impl AccessDecisions {
             (Reason::Unprotected, false) => (DENIED, "it has no ACL and is open to everyone".to_owned()),
             _ => return,
         };
-        scene.name().violation(scene, Check::WrongAuthorization, shape, || {
-            format!("{decision}, although {although}")
-        });
+        context
+            .name()
+            .violation(context, Check::WrongAuthorization, category, || {
+                format!("{decision}, although {although}")
+            });
     }
 }
 
@@ -207,7 +216,7 @@ const SERVED: &str = "a request was served against the ACLs";
 const DENIED: &str = "an operation was denied against the ACLs";
 const UNLOADED: &str = "a request was authorized before the ACLs were loaded";
 
-/// What settles a question.
+/// The deciding factor of an access decision.
 enum Reason<'a> {
     SuperUser,
     Denial(&'a Acl),
@@ -216,17 +225,17 @@ enum Reason<'a> {
     NoPermission,
 }
 
-/// `None` if the answer may depend on the client's address, which the facts do not have.
+/// Evaluates the ACLs. `None` if the result may depend on the client's address, which events do not include.
 fn reason<'a>(
     settings: &Authorization,
     acls: impl Iterator<Item = &'a Acl> + Clone,
     user: &str,
-    asked: &Need,
+    required: &Requirement,
 ) -> Option<Reason<'a>> {
     if settings.super_users.iter().any(|name| name == user) {
         return Some(Reason::SuperUser);
     }
-    let of_resource = acls.filter(|acl| acl.resource_type == asked.resource_type && covers(acl, &asked.name));
+    let of_resource = acls.filter(|acl| acl.resource_type == required.resource_type && covers(acl, &required.name));
     if settings.allow_everyone_if_no_acl_found && of_resource.clone().next().is_none() {
         return Some(Reason::Unprotected);
     }
@@ -240,8 +249,8 @@ fn reason<'a>(
             .clone()
             .find(|acl| acl.permission == permission && operations.contains(&acl.operation))
     };
-    let direct = [asked.operation, Operation::All];
-    let implying: &[Operation] = match asked.operation {
+    let direct = [required.operation, Operation::All];
+    let implying: &[Operation] = match required.operation {
         Operation::Describe => &[Operation::Read, Operation::Write, Operation::Delete, Operation::Alter],
         Operation::DescribeConfigs => &[Operation::AlterConfigs],
         _ => &[],

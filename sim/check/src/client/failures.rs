@@ -1,4 +1,4 @@
-//! Clients that fail for good: thrown-out, dead-worker and failed-sends.
+//! Clients that fail permanently: thrown-out, dead-worker and failed-sends.
 
 use broker_core::config::Library;
 use broker_core::protocol::{ErrorCode, Request, Response};
@@ -6,114 +6,117 @@ use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{AclChanged, Event};
 use broker_core::types::acl::{Operation, Permission, ResourceType};
 use broker_core::types::{GroupEpoch, NodeId, Offset};
+use sim_events::describe::error_name;
 use sim_events::history::{At, ConsumerFailure, Decision, SimTime};
-use sim_events::words::error_name;
 
 use crate::Finish;
 use crate::authorization::covers;
-use crate::client_libraries::{Habit, consumer_setting, gives_up_on_unknown_topic, is_java, producer_setting};
+use crate::client_libraries::{Behaviour, consumer_setting, gives_up_on_unknown_topic, is_java, producer_setting};
 use crate::deadline::slack;
 use crate::kafka::is_retriable;
 use crate::model::names::error_text;
-use crate::model::send_counts::Bad;
+use crate::model::send_counts::SendFailures;
 use crate::model::witness::{Evidence, Notes};
-use crate::model::{Model, Nodes, Scene};
-use crate::rule::{Rule, Tier};
-use crate::verdict::{Check, Clause, Count, Ruling, Unit, way_out_of, with_way_out};
+use crate::model::{Context, Model, Nodes};
+use crate::rule::{EvidenceLevel, Rule};
+use crate::verdict::{Check, Classification, Clause, Count, Unit, advice_for_error, with_advice};
 
-/// Every consumer can continue, or its application deals with the error.
+/// Every consumer can continue, or its application handles the error.
 #[derive(Default)]
 pub(crate) struct FailedConsumers {
-    /// The consumers whose last ConsumerGroupHeartbeat was that of a member, not a join.
+    /// The consumers whose last ConsumerGroupHeartbeat had a member epoch, and so was not a join.
     had_epoch: SortedSet<NodeId>,
 }
 
 impl Rule for FailedConsumers {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn group_response_received(&mut self, scene: &mut Scene<'_>, _: &Model, request: &Request, _: &Response) {
+    fn group_response_received(&mut self, context: &mut Context<'_>, _: &Model, request: &Request, _: &Response) {
         match request {
             Request::ConsumerGroupHeartbeat(heartbeat) if heartbeat.member_epoch == GroupEpoch::ZERO => {
-                self.had_epoch.remove(&scene.node);
+                self.had_epoch.remove(&context.node);
             }
-            Request::ConsumerGroupHeartbeat(_) => _ = self.had_epoch.insert(scene.node),
+            Request::ConsumerGroupHeartbeat(_) => _ = self.had_epoch.insert(context.node),
             _ => {}
         }
     }
 
-    fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, end: &Finish<'_>) {
-        let nodes = scene.nodes;
+    fn finish(&mut self, context: &mut Context<'_>, model: &Model, end: &Finish<'_>) {
+        let nodes = context.nodes;
         for (&node, failed) in &model.clients.failed {
             if end.cut_off.is_some() || failed.is_early && (nodes.is_up(node) || nodes.was_stopped(node)) {
                 continue;
             }
             let library = library_of_consumer(model, nodes, node);
-            let thrown_out = |shape: &str, what: String| {
-                let (policy, way_out) = if is_java(library) {
+            let thrown_out = |category: &str, what: String| {
+                let (policy, advice) = if is_java(library) {
                     (
                         "with auto.offset.reset=none",
                         Check::ThrownOut.way_out().map(str::to_owned),
                     )
                 } else {
                     let setting = consumer_setting(library, "auto.offset.reset", "the reset policy");
-                    let way_out = format!("seek when poll returns an error, or let {setting} choose a position");
-                    ("without a reset policy", Some(way_out))
+                    let advice = format!("seek when poll returns an error, or let {setting} choose a position");
+                    ("without a reset policy", Some(advice))
                 };
                 let text = format!("{what}; {policy} poll returned an error, and the application did not seek");
-                (Check::ThrownOut, shape.to_owned(), text, way_out)
+                (Check::ThrownOut, category.to_owned(), text, advice)
             };
             let name = nodes.named(node);
-            let (check, shape, text, way_out) = match &failed.failure {
+            let (check, category, text, advice) = match &failed.failure {
                 ConsumerFailure::NoPosition(partition) => thrown_out(
                     "a consumer has no valid position",
                     format!("{name} has no valid position in {}", model.label(*partition)),
                 ),
-                ConsumerFailure::LogCut(partition, position) => thrown_out(
+                ConsumerFailure::LogTruncated(partition, position) => thrown_out(
                     "the log was truncated below a consumer's position",
                     format!(
                         "{} was truncated below offset {position}, the position of {name}",
                         model.label(*partition)
                     ),
                 ),
-                ConsumerFailure::NoPlace(group, error) => (
+                ConsumerFailure::JoinRejected(group, error) => (
                     Check::DeadWorker,
                     format!("a consumer cannot rejoin its group ({})", error_name(*error)),
                     format!("{name} is out of group {group} for good: {}", error_text(*error)),
-                    way_out_for(library, *error),
+                    advice_for(library, *error),
                 ),
             };
-            let ruling = match (failed.fenced_by, &failed.failure) {
+            let classification = match (failed.fenced_by, &failed.failure) {
                 (Some(clause), _) => clause.into(),
-                (None, ConsumerFailure::NoPlace(_, ErrorCode::GroupIdNotFound)) if self.had_epoch.contains(&node) => {
+                (None, ConsumerFailure::JoinRejected(_, ErrorCode::GroupIdNotFound))
+                    if self.had_epoch.contains(&node) =>
+                {
                     Clause::GroupNotFound.into()
                 }
-                (None, _) => Ruling::Violation,
+                (None, _) => Classification::Violation,
             };
-            scene
+            context
                 .earlier(failed.at)
-                .rule(check, ruling, &shape, &Notes::default(), || {
-                    Evidence::from(with_way_out(text.clone(), way_out.as_deref())).because(failed.at, text)
+                .finding(check, classification, &category, &Notes::default(), || {
+                    Evidence::from(with_advice(text.clone(), advice.as_deref())).because(failed.at, text)
                 });
         }
     }
 }
 
-/// The consumer may have closed, so this goes by the contract. A user's program counts as Java's.
+/// Looks up a consumer's library in the contract, since the consumer may have closed. User programs count as Java
+/// clients.
 fn library_of_consumer(model: &Model, nodes: &Nodes, node: NodeId) -> Library {
     let of_worker = model.groups.workers.of(node).map(|workers| &workers.consumer);
     let mut readers = model.contract.consumers.iter();
     let of_reader = readers
-        .find(|reader| nodes.is_of(node, &reader.name))
+        .find(|reader| nodes.is_instance_of(node, &reader.name))
         .map(|reader| &reader.config);
     of_worker
         .or(of_reader)
         .map_or(Library::Java, |config| config.trial_client)
 }
 
-/// What to do about a client that keeps getting this error, in its library's names.
-fn way_out_for(library: Library, error: ErrorCode) -> Option<String> {
+/// Advice for a client that keeps getting this error, using its library's setting names.
+fn advice_for(library: Library, error: ErrorCode) -> Option<String> {
     Some(match error {
-        _ if is_java(library) => way_out_of(error)?.to_owned(),
+        _ if is_java(library) => advice_for_error(error)?.to_owned(),
         ErrorCode::FencedInstanceId | ErrorCode::UnreleasedInstanceId => {
             let setting = consumer_setting(library, "group.instance.id", "instance id");
             format!("give each member its own {setting}")
@@ -122,10 +125,10 @@ fn way_out_for(library: Library, error: ErrorCode) -> Option<String> {
             let setting = consumer_setting(library, "session.timeout.ms", "the session timeout");
             format!("keep {setting} within group.min.session.timeout.ms and group.max.session.timeout.ms")
         }
-        ErrorCode::OutOfOrderSequenceNumber if Habit::StopsAtGap.is_of(library) => {
+        ErrorCode::OutOfOrderSequenceNumber if Behaviour::StopsAtGap.applies_to(library) => {
             "the library does not recover from this error: create a new producer".to_owned()
         }
-        ErrorCode::UnknownTopicId if Habit::KeepsTopicIds.is_of(library) => {
+        ErrorCode::UnknownTopicId if Behaviour::KeepsTopicIds.applies_to(library) => {
             "the library keeps the id of a deleted topic: purge the topic from the client, or create a new one"
                 .to_owned()
         }
@@ -141,21 +144,22 @@ fn way_out_for(library: Library, error: ErrorCode) -> Option<String> {
             let setting = producer_setting(library, "transaction.timeout.ms", "the transaction timeout");
             format!("keep {setting} within the brokers' transaction.max.timeout.ms")
         }
-        _ => way_out_of(error)?.to_owned(),
+        _ => advice_for_error(error)?.to_owned(),
     })
 }
 
-/// Some send of every producer succeeds, also after the faults have ended.
+/// Every producer has at least one successful send, both overall and after the faults have ended.
 #[derive(Default)]
 pub(crate) struct FailedSends {
-    /// The changes of ACLs by their offsets, each with the time when the first node applied it.
+    /// The ACL changes by metadata offset, each with the time at which it was first applied.
     acl_changes: SortedMap<Offset, (SimTime, AclChanged)>,
     /// The resources to which each user was denied access.
     denied: SortedMap<String, SortedSet<(ResourceType, String)>>,
 }
 
 impl FailedSends {
-    /// Whether a broker may then have lacked a deleted Write ACL for a resource that this client's user was denied.
+    /// Whether, at `time`, a Write ACL had been revoked (or restored too recently to reach every broker) for a resource
+    /// that this client's user was denied.
     fn was_revoked(&self, client: &str, time: SimTime) -> bool {
         let user = client.rsplit_once('/').map_or(client, |(name, _)| name);
         let mut revoked = SortedSet::new();
@@ -180,14 +184,14 @@ impl FailedSends {
 }
 
 impl Rule for FailedSends {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn fact(&mut self, scene: &mut Scene<'_>, _: &Model, event: &Event) {
+    fn event(&mut self, context: &mut Context<'_>, _: &Model, event: &Event) {
         match event {
             Event::AclChanged(change) => {
                 self.acl_changes
                     .entry(change.offset)
-                    .or_insert_with(|| (scene.at.time, AclChanged::clone(change)));
+                    .or_insert_with(|| (context.at.time, AclChanged::clone(change)));
             }
             Event::AccessDecided(decision) if !decision.is_allowed => {
                 let denied = self.denied.entry(decision.user.clone()).or_default();
@@ -197,51 +201,53 @@ impl Rule for FailedSends {
         }
     }
 
-    fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, end: &Finish<'_>) {
-        /// Fewer sends with an unknown outcome, or after the faults, may be chance.
+    fn finish(&mut self, context: &mut Context<'_>, model: &Model, end: &Finish<'_>) {
+        /// The minimum number of sends for a finding, if their outcome is unknown or they came after the faults. Fewer
+        /// could be chance.
         const MANY: u64 = 5;
-        let nodes = scene.nodes;
-        // From the first to the last, the sends timed out in an outage, which may be several crashes in a row.
-        let is_outage = |scene: &Scene<'_>, node, bad: Bad| {
-            let was_down = |sent: At, ended: At| scene.was_outage(model, node, sent.time, ended.time);
+        let nodes = context.nodes;
+        // Whether both the first and the last failed send timed out during an outage, which may be several crashes in a
+        // row.
+        let is_outage = |context: &Context<'_>, node, failures: SendFailures| {
+            let was_down = |sent: At, ended: At| context.was_outage(model, node, sent.time, ended.time);
             // A batch for a partition that the recreated topic lacks waits until it expires.
             let has_lost_partition =
-                |topic| model.has_lost_partition(&model.sends.topic_at(topic).0, node, bad.last_sent.time);
+                |topic| model.has_lost_partition(&model.sends.topic_at(topic).0, node, failures.last_sent.time);
             let library = model.sends.library_of(node);
-            let is_out_of_retries = is_retriable(bad.error) && Habit::RetriesWithoutLeader.is_of(library)
-                || gives_up_on_unknown_topic(library, bad.error);
-            (bad.error == ErrorCode::RequestTimedOut || is_out_of_retries)
-                && (bad.topic.is_some_and(has_lost_partition)
-                    || was_down(bad.first_sent, bad.first) && was_down(bad.last_sent, bad.last))
+            let is_out_of_retries = is_retriable(failures.error) && Behaviour::RetriesWithoutLeader.applies_to(library)
+                || gives_up_on_unknown_topic(library, failures.error);
+            (failures.error == ErrorCode::RequestTimedOut || is_out_of_retries)
+                && (failures.topic.is_some_and(has_lost_partition)
+                    || was_down(failures.first_sent, failures.first) && was_down(failures.last_sent, failures.last))
         };
-        let is_revocation = |node, bad: Bad| {
+        let is_revocation = |node, failures: SendFailures| {
             let client = nodes.named(node).to_string();
-            bad.error.is_denial()
-                && self.was_revoked(&client, bad.first.time)
-                && self.was_revoked(&client, bad.last.time)
+            failures.error.is_denial()
+                && self.was_revoked(&client, failures.first.time)
+                && self.was_revoked(&client, failures.last.time)
         };
         for (node, (ever, since_heal)) in model.sends.counts().iter().filter(|_| end.cut_off.is_none()) {
-            // One transaction that fails may keep its producer busy for as long as the faults last. An abort also fails the
-            // records that were not sent yet.
+            // A single failing transaction may occupy its producer for as long as the faults last. An abort also fails
+            // the records that were not sent yet.
             let transactions = || {
                 let all = model.transactions.begun.values();
                 all.filter(|of| of.node == *node && !of.sends.is_empty())
             };
             let has_committed =
                 || transactions().any(|of| of.ended.is_some_and(|(_, decision)| decision == Decision::Commit));
-            let is_few_aborts = |bad: Bad| {
+            let is_few_aborts = |failures: SendFailures| {
                 use ErrorCode::{IllegalGeneration, InvalidProducerEpoch, TransactionAbortable, UnknownMemberId};
-                let since = transactions().filter(|of| of.ended.is_none_or(|(ended, _)| ended >= bad.first));
+                let since = transactions().filter(|of| of.ended.is_none_or(|(ended, _)| ended >= failures.first));
                 matches!(
-                    bad.error,
+                    failures.error,
                     TransactionAbortable | InvalidProducerEpoch | UnknownMemberId | IllegalGeneration
                 ) && (since.count() as u64) < MANY
             };
             let (counts, when) = if ever.ok == 0
                 && (ever.failed > 0 || ever.unknown >= MANY)
                 && !ever
-                    .bad
-                    .is_some_and(|bad| is_outage(scene, *node, bad) || is_revocation(*node, bad))
+                    .failures
+                    .is_some_and(|failures| is_outage(context, *node, failures) || is_revocation(*node, failures))
                 && !has_committed()
             {
                 (ever, "")
@@ -250,33 +256,37 @@ impl Rule for FailedSends {
             } else {
                 continue;
             };
-            // Transactional producers that were fenced, or that reuse sequence numbers, have a rule of their own.
+            // Transactional producers that were fenced, or that reuse sequence numbers, are judged by another rule.
             let is_judged_elsewhere =
                 model.transactions.fenced.contains(node) || model.refused_transactions().any(|of| of.node == *node);
-            let is_transient = |bad| is_few_aborts(bad) || is_first_after_recreation(model, *node, bad);
-            let Some(bad) = counts.bad.filter(|bad| !is_judged_elsewhere && !is_transient(*bad)) else {
+            let is_transient = |failures| is_few_aborts(failures) || is_first_after_recreation(model, *node, failures);
+            let Some(failures) = counts
+                .failures
+                .filter(|failures| !is_judged_elsewhere && !is_transient(*failures))
+            else {
                 continue;
             };
             let (name, count) = (nodes.named(*node), counts.failed + counts.unknown);
-            let shape = format!("no send of a producer succeeds ({})", error_name(bad.error));
+            let category = format!("no send of a producer succeeds ({})", error_name(failures.error));
             let is_stranded = |topic| model.is_topic_stranded(&model.sends.topic_at(topic).0);
-            let ruling = if bad.error == ErrorCode::RequestTimedOut && bad.topic.is_some_and(is_stranded) {
-                model.excuse_stranded()
-            } else {
-                Ruling::Violation
-            };
-            let scene = &mut scene.earlier(bad.first);
-            scene.rule_counting(
+            let classification =
+                if failures.error == ErrorCode::RequestTimedOut && failures.topic.is_some_and(is_stranded) {
+                    model.excuse_stranded()
+                } else {
+                    Classification::Violation
+                };
+            let context = &mut context.earlier(failures.first);
+            context.counted_finding(
                 Check::FailedSends,
-                ruling,
-                &shape,
+                classification,
+                &category,
                 &Notes::default(),
                 Count::Plus(count),
                 || {
-                    let to = bad
+                    let to = failures
                         .topic
                         .map_or_else(String::new, |topic| format!(" to {}", model.sends.topic_at(topic)));
-                    let (sends, error) = (Unit::Sends.show(count), error_text(bad.error));
+                    let (sends, error) = (Unit::Sends.show(count), error_text(failures.error));
                     let mut text =
                         format!("no send from {name}{to} succeeded{when}: {sends} failed, the last with {error}");
                     if counts.unknown > 0 {
@@ -286,8 +296,8 @@ impl Rule for FailedSends {
                         );
                     }
                     let library = model.sends.library_of(*node);
-                    Evidence::from(with_way_out(text, way_out_for(library, bad.error).as_deref()))
-                        .because(bad.first, format!("the first of these sends from {name} failed"))
+                    Evidence::from(with_advice(text, advice_for(library, failures.error).as_deref()))
+                        .because(failures.first, format!("the first of these sends from {name} failed"))
                 },
             );
         }
@@ -297,9 +307,12 @@ impl Rule for FailedSends {
 /// Whether the sends were out of sequence in their producer's first transaction since their topic was recreated.
 ///
 /// The previous transaction's marker goes to the new log, whose leader then expects sequence number 0. The producer
-/// recovers by aborting and bumping its epoch, so a second transaction must not fail in that way.
-fn is_first_after_recreation(model: &Model, node: NodeId, bad: Bad) -> bool {
-    let Some(topic) = bad.topic.filter(|_| bad.error == ErrorCode::OutOfOrderSequenceNumber) else {
+/// recovers by aborting and bumping its epoch, so a second transaction must not fail in the same way.
+fn is_first_after_recreation(model: &Model, node: NodeId, failures: SendFailures) -> bool {
+    let Some(topic) = failures
+        .topic
+        .filter(|_| failures.error == ErrorCode::OutOfOrderSequenceNumber)
+    else {
         return false;
     };
     let partitions = || model.partitions_of(&model.sends.topic_at(topic).0);
@@ -317,9 +330,9 @@ fn is_first_after_recreation(model: &Model, node: NodeId, bad: Bad) -> bool {
         return false;
     };
     partitions().filter(|log| log.created >= Some(recreated)).any(|log| {
-        let markers = log.ledger.markers_of(transaction.producer.0);
+        let markers = log.committed_log.markers_of(transaction.producer.0);
         markers
             .first()
-            .is_some_and(|marker| log.appended_at(marker.offset) < bad.last)
+            .is_some_and(|marker| log.appended_at(marker.offset) < failures.last)
     })
 }

@@ -1,4 +1,4 @@
-//! The rules about what producers and consumers get.
+//! Rules about what producers and consumers observe.
 //!
 //! | file | checks |
 //! |---|---|

@@ -1,51 +1,58 @@
-//! A consumer returns committed records in order, without gaps, from where its application put it.
+//! A consumer returns committed records in order and without gaps, starting at the position that its application set.
 
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{PositionReset, ResetCause};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
+use sim_events::describe;
 use sim_events::history::PolledRecord;
-use sim_events::words;
 
-use crate::client_libraries::Habit;
+use crate::client_libraries::Behaviour;
 use crate::model::names::record_name;
 use crate::model::reads::Poll;
-use crate::model::records::tally;
-use crate::model::{Model, Partition, Scene};
-use crate::rule::{Rule, Tier};
-use crate::verdict::{Check, Clause, Count, Ruling, Unit, Weakness};
+use crate::model::records::count_records;
+use crate::model::{Context, Model, Partition};
+use crate::rule::{EvidenceLevel, Rule};
+use crate::verdict::{Check, Classification, Clause, Count, Unit, Weakness};
 
-/// uncommitted-read, poll-skip, nonmonotonic-poll and paused-poll.
+/// Checks for uncommitted-read, poll-skip, nonmonotonic-poll and paused-poll.
 #[derive(Default)]
 pub(crate) struct Polls;
 
 impl Rule for Polls {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn polled(&mut self, scene: &mut Scene<'_>, model: &Model, records: &[PolledRecord], poll: &Poll) {
-        let (partition, node) = (&model.partitions[poll.partition], scene.name());
+    fn polled(&mut self, context: &mut Context<'_>, model: &Model, records: &[PolledRecord], poll: &Poll) {
+        let (partition, node) = (&model.partitions[poll.partition], context.name());
         let (label, notes) = (&partition.label, &partition.notes);
         if poll.is_paused {
-            let shape = "poll returned records of a paused partition";
+            let category = "poll returned records of a paused partition";
             let count = Count::records(records.iter().filter_map(|record| record.uid));
-            scene.rule_counting(Check::PausedPoll, Ruling::Violation, shape, notes, count, || {
-                format!(
-                    "{node} received offset {} of {label}, which the application had paused",
-                    records[0].offset
-                )
-            });
+            context.counted_finding(
+                Check::PausedPoll,
+                Classification::Violation,
+                category,
+                notes,
+                count,
+                || {
+                    format!(
+                        "{node} received offset {} of {label}, which the application had paused",
+                        records[0].offset
+                    )
+                },
+            );
         }
         for &(due, offset) in &poll.jumps {
             let text = || format!("{node} received offset {offset} of {label} when offset {due} was next");
             if offset < due {
-                scene.violation(Check::NonmonotonicPoll, "a consumer went backwards", notes, text);
+                context.violation(Check::NonmonotonicPoll, "a consumer went backwards", notes, text);
                 continue;
             }
-            let (total, count) = tally(partition.due(due, offset, poll.isolation));
+            let (total, count) = count_records(partition.due(due, offset, poll.isolation));
             let skipped = Unit::Records.show(total.max(1));
             let count = if total == 0 { Count::ONE } else { count };
-            scene.rule_counting(
+            context.counted_finding(
                 Check::PollSkip,
-                Ruling::Violation,
+                Classification::Violation,
                 "a consumer skipped records",
                 notes,
                 count,
@@ -53,7 +60,7 @@ impl Rule for Polls {
             );
         }
         for record in &poll.uncommitted {
-            let (shape, there) = match partition.ledger.at(record.offset) {
+            let (category, there) = match partition.committed_log.at(record.offset) {
                 Some(there) => (
                     "a consumer received a record that differs from the committed one",
                     format!("{} of leader epoch {}", record_name(there.uid), there.epoch),
@@ -63,7 +70,7 @@ impl Rule for Polls {
                     "nothing".to_owned(),
                 ),
             };
-            scene.violation(Check::UncommittedRead, shape, notes, || {
+            context.violation(Check::UncommittedRead, category, notes, || {
                 let (name, epoch, offset) = (record_name(record.uid), record.leader_epoch, record.offset);
                 format!("{node} received {name} of leader epoch {epoch} at offset {offset} of {label}, where {there} is committed")
             });
@@ -71,17 +78,18 @@ impl Rule for Polls {
     }
 }
 
-/// unexplained-reset: after a seek to the beginning, the end or a timestamp, a consumer goes where a leader says that is.
+/// unexplained-reset: after a seek to the beginning, the end or a timestamp, a consumer moves to an offset that a
+/// leader returned for it.
 #[derive(Default)]
 pub(crate) struct Seeks;
 
 impl Rule for Seeks {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn polled(&mut self, scene: &mut Scene<'_>, model: &Model, records: &[PolledRecord], poll: &Poll) {
+    fn polled(&mut self, context: &mut Context<'_>, model: &Model, records: &[PolledRecord], poll: &Poll) {
         let Some((spec, _)) = poll.before.lookup else { return };
-        let (partition, node) = (&model.partitions[poll.partition], scene.name());
-        scene.violation(
+        let (partition, node) = (&model.partitions[poll.partition], context.name());
+        context.violation(
             Check::UnexplainedReset,
             "a consumer kept its old position after a seek",
             &partition.notes,
@@ -90,20 +98,24 @@ impl Rule for Seeks {
                     "{node} received offset {} of {} after a seek {}",
                     records[0].offset,
                     partition.label,
-                    words::edge(spec)
+                    describe::seek_target(spec)
                 )
             },
         );
     }
 
-    fn position_reset(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &PositionReset) {
-        if let Some((partition, cursor)) = model.cursor_before(scene, fact)
-            && let (ResetCause::Seek, Some((spec, asked))) = (fact.cause, cursor.lookup)
-            && !(partition.listed.iter()).any(|of| (of.spec, of.offset) == (spec, fact.to) && of.at.step > asked.step)
+    fn position_reset(&mut self, context: &mut Context<'_>, model: &Model, event: &PositionReset) {
+        if let Some((partition, cursor)) = model.cursor_before(context, event)
+            && let (ResetCause::Seek, Some((spec, requested_at))) = (event.cause, cursor.lookup)
+            && !(partition.listed.iter())
+                .any(|of| (of.spec, of.offset) == (spec, event.to) && of.at.step > requested_at.step)
         {
-            let (node, shape) = (scene.name(), "a consumer moved to an offset that it was not asked for");
-            scene.violation(Check::UnexplainedReset, shape, &partition.notes, || {
-                let (to, label, target) = (fact.to, &partition.label, words::edge(spec));
+            let (node, category) = (
+                context.name(),
+                "a consumer moved to an offset that it was not asked for",
+            );
+            context.violation(Check::UnexplainedReset, category, &partition.notes, || {
+                let (to, label, target) = (event.to, &partition.label, describe::seek_target(spec));
                 format!("{node} moved to offset {to} of {label} after a seek {target}, but no leader has returned that offset since")
             });
         }
@@ -113,30 +125,31 @@ impl Rule for Seeks {
 /// A consumer notices when the log was truncated below its position, and resumes where the logs diverge (KIP-320).
 #[derive(Default)]
 pub(crate) struct TruncationDetection {
-    /// For each position without a leader epoch: the partition's epoch when the consumer took it, and at its next poll.
+    /// For each position without a leader epoch: the partition's epoch when the position was set, and at the consumer's
+    /// next poll.
     unvalidated: SortedMap<(NodeId, TopicPartition), (LeaderEpoch, Option<LeaderEpoch>)>,
 }
 
 impl Rule for TruncationDetection {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn polled(&mut self, scene: &mut Scene<'_>, model: &Model, records: &[PolledRecord], poll: &Poll) {
+    fn polled(&mut self, context: &mut Context<'_>, model: &Model, records: &[PolledRecord], poll: &Poll) {
         let partition = &model.partitions[poll.partition];
         if poll.before.epoch.is_none()
-            && let Some((_, at_poll)) = self.unvalidated.get_mut(&(scene.node, partition.id))
+            && let Some((_, at_poll)) = self.unvalidated.get_mut(&(context.node, partition.id))
         {
             at_poll.get_or_insert(newest_epoch(partition));
         }
         if let Some((offset, epoch)) = poll.before.resumed.filter(|(offset, _)| *offset == records[0].offset) {
             self.check_epoch(
-                (scene, model),
+                (context, model),
                 partition,
                 offset,
                 epoch,
                 "a consumer resumed beyond a truncation",
             );
         }
-        if partition.ledger.versions.is_empty() {
+        if partition.committed_log.lost_versions.is_empty() {
             return;
         }
         let mut previous = poll
@@ -145,12 +158,12 @@ impl Rule for TruncationDetection {
             .zip(poll.before.epoch)
             .filter(|_| !poll.pending_reset.0);
         for record in records {
-            let committed = partition.ledger.at(record.offset);
+            let committed = partition.committed_log.at(record.offset);
             if let Some((offset, epoch)) = previous.filter(|(position, _)| *position == record.offset)
                 && committed.is_some_and(|of| (of.uid, of.epoch) == (record.uid, record.leader_epoch))
             {
                 self.check_epoch(
-                    (scene, model),
+                    (context, model),
                     partition,
                     offset,
                     epoch,
@@ -161,36 +174,39 @@ impl Rule for TruncationDetection {
         }
     }
 
-    fn position_reset(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &PositionReset) {
-        let key = (scene.node, fact.partition);
-        match model.find(fact.partition) {
-            Some(partition) if fact.leader_epoch.is_none() => {
+    fn position_reset(&mut self, context: &mut Context<'_>, model: &Model, event: &PositionReset) {
+        let key = (context.node, event.partition);
+        match model.find(event.partition) {
+            Some(partition) if event.leader_epoch.is_none() => {
                 self.unvalidated.insert(key, (newest_epoch(partition), None))
             }
             _ => self.unvalidated.remove(&key),
         };
-        let (ResetCause::Truncated, Some(_)) = (fact.cause, fact.from) else {
+        let (ResetCause::Truncated, Some(_)) = (event.cause, event.from) else {
             return;
         };
-        let Some((partition, Some(epoch))) = model.cursor_before(scene, fact).map(|(of, cursor)| (of, cursor.epoch))
+        let Some((partition, Some(epoch))) = model
+            .cursor_before(context, event)
+            .map(|(of, cursor)| (of, cursor.epoch))
         else {
             return;
         };
         let leaders = partition.replicas.iter().filter(|replica| replica.leading.is_some());
-        // A leader that was deposed before that epoch knows no end of it, and `auto.offset.reset` applies.
+        // A leader that was deposed before the consumer's epoch knows no end offset for it, so `auto.offset.reset`
+        // applies.
         if leaders.clone().any(|leader| leader.epoch < epoch) {
             return;
         }
         let epoch_ends = leaders.map(|leader| {
-            let log = leader.mirror.kept();
+            let log = leader.replica_log.kept();
             log[..log.partition_point(|batch| batch.epoch <= epoch)]
                 .last()
                 .map_or(Offset::ZERO, |last| last.next)
         });
-        if let Some(end) = epoch_ends.min().filter(|end| fact.to < *end) {
-            let (node, shape) = (scene.name(), "a consumer did not resume where the log was truncated");
-            scene.violation(Check::UnexplainedReset, shape, &partition.notes, || {
-                let (to, label) = (fact.to, &partition.label);
+        if let Some(end) = epoch_ends.min().filter(|end| event.to < *end) {
+            let (node, category) = (context.name(), "a consumer did not resume where the log was truncated");
+            context.violation(Check::UnexplainedReset, category, &partition.notes, || {
+                let (to, label) = (event.to, &partition.label);
                 format!("{node} went back to offset {to} of {label}, although leader epoch {epoch}, which it had read, ends at {end}")
             });
         }
@@ -198,33 +214,34 @@ impl Rule for TruncationDetection {
 }
 
 impl TruncationDetection {
-    /// The record before `position`, which the consumer knows to be of `epoch`, has not been replaced by one of a later epoch.
+    /// Checks that the record before `position`, which the consumer read in `epoch`, has not been replaced by one from
+    /// a later epoch.
     fn check_epoch(
         &self,
-        (scene, model): (&mut Scene<'_>, &Model),
+        (context, model): (&mut Context<'_>, &Model),
         partition: &Partition,
         position: Offset,
         epoch: LeaderEpoch,
-        shape: &str,
+        category: &str,
     ) {
-        // A leader knows no epochs of what it has deleted.
+        // A leader has no epoch information for deleted offsets.
         let below = partition
-            .ledger
+            .committed_log
             .at(position.plus(-1))
             .filter(|_| position > partition.deleted_below);
         if let Some(below) = below.filter(|below| below.epoch > epoch) {
-            let (node, label) = (scene.name(), &partition.label);
-            let client = model.wire.clients.get(scene.node);
-            let ruling = match self.unvalidated.get(&(scene.node, partition.id)) {
-                _ if client.is_some_and(|client| Habit::SkipsValidation.is_of(client.library())) => {
+            let (node, label) = (context.name(), &partition.label);
+            let client = model.wire.clients.get(context.node);
+            let classification = match self.unvalidated.get(&(context.node, partition.id)) {
+                _ if client.is_some_and(|client| Behaviour::SkipsValidation.applies_to(client.library())) => {
                     Clause::UnvalidatedPosition.into()
                 }
                 Some((at_reset, Some(at_poll))) if *at_reset < below.epoch && below.epoch <= *at_poll => {
                     Weakness::StaleFetchBuffer.into()
                 }
-                _ => Ruling::Violation,
+                _ => Classification::Violation,
             };
-            scene.rule(Check::UndetectedTruncation, ruling, shape, &partition.notes, || {
+            context.finding(Check::UndetectedTruncation, classification, category, &partition.notes, || {
             format!(
                 "{node} continued at offset {position} of {label} after a record of leader epoch {epoch}, but the log has leader epoch {} there",
                 below.epoch

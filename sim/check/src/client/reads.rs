@@ -1,71 +1,72 @@
-//! A replica shows consumers only what is committed, and a leader all of it.
+//! A replica serves consumers only committed records, and a leader serves all of them.
 
 use broker_core::protocol::{IsolationLevel, OffsetSpec};
 use broker_core::trace::{Event, FetchServed, OffsetListed};
 use broker_core::types::Timestamp;
 
-use crate::model::mirror::{Batch, Mirror};
-use crate::model::{Model, Partition, Scene};
-use crate::rule::{Rule, Tier};
+use crate::model::replica_log::{Batch, ReplicaLog};
+use crate::model::{Context, Model, Partition};
+use crate::rule::{EvidenceLevel, Rule};
 use crate::verdict::Check;
 
 #[derive(Default)]
 pub(crate) struct LeaderReads;
 
 impl Rule for LeaderReads {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn fetch_served(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &FetchServed) {
-        if fact.from < fact.to {
-            fetch_served(scene, model, fact);
+    fn fetch_served(&mut self, context: &mut Context<'_>, model: &Model, event: &FetchServed) {
+        if event.from < event.to {
+            fetch_served(context, model, event);
         }
     }
 
-    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
-        if let Event::OffsetListed(fact) = event {
-            offset_listed(scene, model, fact);
+    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
+        if let Event::OffsetListed(payload) = event {
+            offset_listed(context, model, payload);
         }
     }
 }
 
-fn fetch_served(scene: &mut Scene<'_>, model: &Model, fact: &FetchServed) {
-    let Some(partition) = model.find(fact.partition) else {
+fn fetch_served(context: &mut Context<'_>, model: &Model, event: &FetchServed) {
+    let Some(partition) = model.find(event.partition) else {
         return;
     };
-    let limit = fact.high_watermark.min(partition.ledger.ever_end);
-    if fact.to > limit {
+    let limit = event.high_watermark.min(partition.committed_log.ever_end);
+    if event.to > limit {
         let is_follower = |slot| partition.replica(slot).leading.is_none();
-        let shape = match partition.slot_of(scene.node).is_some_and(is_follower) {
+        let category = match partition.slot_of(context.node).is_some_and(is_follower) {
             true => "a follower served records above the high watermark",
             false => "a leader served records above the high watermark",
         };
-        let node = scene.name();
-        scene.violation(Check::UncommittedRead, shape, &partition.notes, || {
+        let node = context.name();
+        context.violation(Check::UncommittedRead, category, &partition.notes, || {
             format!(
                 "{node} served {} up to offset {}, but the high watermark is {limit}",
-                partition.label, fact.to
+                partition.label, event.to
             )
         });
     }
 }
 
-fn offset_listed(scene: &mut Scene<'_>, model: &Model, fact: &OffsetListed) {
-    let Some(partition) = model.find(fact.partition) else {
+fn offset_listed(context: &mut Context<'_>, model: &Model, event: &OffsetListed) {
+    let Some(partition) = model.find(event.partition) else {
         return;
     };
-    let Some(replica) = partition.replica_on(scene.node) else {
+    let Some(replica) = partition.replica_on(context.node) else {
         return;
     };
-    let (log, offset, ledger) = (&replica.mirror, fact.offset, &partition.ledger);
-    // A deposed leader may know less. A new one must wait until it knows all that is committed (KIP-207).
-    let is_newest = fact.leader_epoch == partition.newest_epoch() && !partition.is_giving_up();
+    let (log, offset, committed_log) = (&replica.replica_log, event.offset, &partition.committed_log);
+    // A deposed leader may report an older end offset. A new leader must wait until it knows everything that is
+    // committed (KIP-207).
+    let is_newest = event.leader_epoch == partition.newest_epoch() && !partition.is_electing_unclean();
     let end = |end| format!("as the end, but the log is committed up to {end}");
-    let least = match fact.isolation {
-        IsolationLevel::ReadUncommitted => ledger.end(),
-        IsolationLevel::ReadCommitted => partition.least_stable_offset(Some(scene.node), ledger.end()),
+    let min = match event.isolation {
+        IsolationLevel::ReadUncommitted => committed_log.end(),
+        IsolationLevel::ReadCommitted => partition.min_stable_offset(Some(context.node), committed_log.end()),
     };
-    let (check, shape, why) = match fact.spec {
+    let (check, category, why) = match event.spec {
         OffsetSpec::Earliest if offset != log.start => {
             let why = format!("as the beginning, but its log starts at {}", log.start);
             (
@@ -74,49 +75,50 @@ fn offset_listed(scene: &mut Scene<'_>, model: &Model, fact: &OffsetListed) {
                 why,
             )
         }
-        OffsetSpec::Latest if offset < least && is_newest => (
+        OffsetSpec::Latest if offset < min && is_newest => (
             Check::EndOffsetRegression,
             "the end offset of a partition decreased",
-            end(least),
+            end(min),
         ),
-        OffsetSpec::Latest if offset > ledger.ever_end => (
+        OffsetSpec::Latest if offset > committed_log.ever_end => (
             Check::UncommittedRead,
             "a leader reported an end offset above the high watermark",
-            end(ledger.ever_end),
+            end(committed_log.ever_end),
         ),
         OffsetSpec::AtTimestamp(time) => {
-            let Some((shape, why)) = wrong_lookup(partition, log, time, fact) else {
+            let Some((category, why)) = wrong_lookup(partition, log, time, event) else {
                 return;
             };
             (
                 Check::OffsetsForTimes,
-                shape,
+                category,
                 format!("for timestamp {}, but {why}", time.0),
             )
         }
         _ => return,
     };
-    let node = scene.name();
-    scene.violation(check, shape, &partition.notes, || {
+    let node = context.name();
+    context.violation(check, category, &partition.notes, || {
         format!("{node} returned offset {offset} of {} {why}", partition.label)
     });
 }
 
-/// A lookup by timestamp returns a record that is not older, from the first batch that has one.
+/// Describes what is wrong with a lookup by timestamp, if anything. The result must be a record at or after `time`,
+/// from the first batch that has one.
 fn wrong_lookup(
     partition: &Partition,
-    log: &Mirror,
+    log: &ReplicaLog,
     time: Timestamp,
-    fact: &OffsetListed,
+    event: &OffsetListed,
 ) -> Option<(&'static str, String)> {
-    if fact.timestamp < time {
-        let why = format!("that record is {} ms older", time.0 - fact.timestamp.0);
+    if event.timestamp < time {
+        let why = format!("that record is {} ms older", time.0 - event.timestamp.0);
         return Some(("a lookup by timestamp returned an older record", why));
     }
     let mut candidates = log.kept().iter().filter(|batch| batch.timestamp >= time);
-    let has_it = |batch: Option<&Batch>| batch.is_some_and(|batch| (batch.base..batch.next).contains(&fact.offset));
+    let has_it = |batch: Option<&Batch>| batch.is_some_and(|batch| (batch.base..batch.next).contains(&event.offset));
     let first = candidates.next();
-    // The log may start after the first batch's newest record, or compaction may have removed that.
+    // The first batch's newest record may be below the log start, or may have been removed by compaction.
     let is_right = has_it(first) || first.is_some_and(|first| first.base < log.start) && has_it(candidates.next());
     let why = match first {
         _ if is_right || partition.is_cleaned => return None,

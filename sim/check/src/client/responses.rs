@@ -7,15 +7,15 @@ use broker_core::sorted::IndexedMap;
 use broker_core::trace::{BatchCompleted, ProduceAnswered};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use reports::units::show_seconds;
-use sim_events::history::Neglect;
+use sim_events::history::ResponseAnomaly;
 
-use crate::deadline::{Deadline, Excuses, Who, slack};
+use crate::deadline::{Deadline, Excuses, Scope, slack};
 use crate::model::witness::Notes;
-use crate::model::{Model, ReplicaRef, Scene};
-use crate::rule::{Rule, Tier, violation};
+use crate::model::{Context, Model, ReplicaRef};
+use crate::rule::{EvidenceLevel, Rule, violation};
 use crate::verdict::Check;
 
-/// unfounded-ack.
+/// unfounded-ack: a producer reports a batch as stored only if a leader acknowledged it.
 #[derive(Default)]
 pub(crate) struct ProducerAcks {
     /// The base offsets that leaders acknowledged and that no producer has reported yet.
@@ -23,90 +23,95 @@ pub(crate) struct ProducerAcks {
 }
 
 impl Rule for ProducerAcks {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
     #[inline]
-    fn produce_answered(&mut self, _: &mut Scene<'_>, _: ReplicaRef<'_>, answer: &ProduceAnswered) {
-        if answer.error.is_ok() && answer.acks != Acks::None {
-            let acked = self.acked.entry(answer.partition).or_default();
-            acked.extend(answer.offsets.map(|(first, _)| first));
+    fn produce_responded(&mut self, _: &mut Context<'_>, _: ReplicaRef<'_>, response: &ProduceAnswered) {
+        if response.error.is_ok() && response.acks != Acks::None {
+            let acked = self.acked.entry(response.partition).or_default();
+            acked.extend(response.offsets.map(|(first, _)| first));
         }
     }
 
-    fn batch_completed(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &BatchCompleted) {
-        if fact.error.is_ok() {
-            self.completed(scene, model, fact);
+    fn batch_completed(&mut self, context: &mut Context<'_>, model: &Model, event: &BatchCompleted) {
+        if event.error.is_ok() {
+            self.completed(context, model, event);
         }
     }
 }
 
 impl ProducerAcks {
-    fn completed(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &BatchCompleted) {
+    fn completed(&mut self, context: &mut Context<'_>, model: &Model, event: &BatchCompleted) {
         if model
             .sends
-            .promise_of(scene.node)
-            .is_none_or(|promise| promise.acks == Acks::None)
+            .guarantee_of(context.node)
+            .is_none_or(|guarantee| guarantee.acks == Acks::None)
         {
             return;
         }
-        let acked = self.acked.entry(fact.partition).or_default();
-        if let Some(index) = acked.iter().rposition(|first| Some(*first) == fact.base_offset) {
+        let acked = self.acked.entry(event.partition).or_default();
+        if let Some(index) = acked.iter().rposition(|first| Some(*first) == event.base_offset) {
             acked.remove(index);
             return;
         }
-        let node = scene.name();
+        let node = context.name();
         let none = Notes::default();
-        let shape = "a producer reported a batch as stored that no leader acknowledged";
-        let notes = model.find(fact.partition).map_or(&none, |partition| &partition.notes);
-        scene.violation(Check::UnfoundedAck, shape, notes, || {
-            let at = fact
+        let category = "a producer reported a batch as stored that no leader acknowledged";
+        let notes = model.find(event.partition).map_or(&none, |partition| &partition.notes);
+        context.violation(Check::UnfoundedAck, category, notes, || {
+            let at = event
                 .base_offset
                 .map_or_else(String::new, |base| format!(" at offset {base}"));
             format!(
                 "{node} reported a batch as stored{at} in {}, but no leader acknowledged it",
-                model.label(fact.partition)
+                model.label(event.partition)
             )
         });
     }
 }
 
-/// answer-order and unanswered.
+/// answer-order and unanswered: each request gets a response, in order.
 #[derive(Default)]
 pub(crate) struct Responses;
 
 impl Rule for Responses {
-    const EVIDENCE: Tier = Tier::Requests;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Requests;
 
-    fn neglected(&mut self, scene: &mut Scene<'_>, _: &Model, client: NodeId, how: Neglect) {
-        let (node, name) = (scene.name(), scene.nodes.named(client));
+    fn neglected(&mut self, context: &mut Context<'_>, _: &Model, client: NodeId, how: ResponseAnomaly) {
+        let (node, name) = (context.name(), context.nodes.named(client));
         match how {
-            // Kafka's clients match each response with their oldest request.
-            Neglect::Overtaken => {
-                violation!(scene, node, Check::AnswerOrder => "responses on one connection are out of order",
+            // Kafka's clients match each response with their oldest in-flight request.
+            ResponseAnomaly::Overtaken => {
+                violation!(context, node, Check::ResponseOrder => "responses on one connection are out of order",
                     "responded to a request from {name} before an earlier one on the same connection");
             }
-            Neglect::GivenUpEarly(api, waited, timeout) => {
-                violation!(scene, node, Check::Unanswered => "a request timed out too early",
+            ResponseAnomaly::TimedOutEarly(api, waited, timeout) => {
+                violation!(context, node, Check::Unanswered => "a request timed out too early",
                     "timed out a {api:?} request from {name} after {}, but its timeout is {}",
                     show_seconds(waited), show_seconds(timeout));
             }
-            Neglect::Unanswered(api, waited) if is_owed(scene, client, api, waited) => {
-                violation!(scene, node, Check::Unanswered => "a request got no response",
+            ResponseAnomaly::Unanswered(api, waited) if is_response_overdue(context, client, api, waited) => {
+                violation!(context, node, Check::Unanswered => "a request got no response",
                     "had not responded to a {api:?} request from {name} when the client gave up after {}",
                     show_seconds(waited));
             }
-            Neglect::Unanswered(..) => {}
+            ResponseAnomaly::Unanswered(..) => {}
         }
     }
 }
 
-fn is_owed(scene: &Scene<'_>, client: NodeId, api: ApiKey, waited: Duration) -> bool {
-    // Members wait for each other, producers and transaction coordinators for followers, and consumers for records.
+fn is_response_overdue(context: &Context<'_>, client: NodeId, api: ApiKey, waited: Duration) -> bool {
+    // These requests may block: members wait for each other, producers and transaction coordinators for followers, and
+    // consumers for records.
     let may_wait = matches!(
         api,
         ApiKey::JoinGroup | ApiKey::SyncGroup | ApiKey::Produce | ApiKey::Fetch | ApiKey::WriteTxnMarkers
     );
-    // A broker that is gone stays in the ISR until its session has expired and the cluster has recovered from that.
-    let recovery = Deadline::recovery(Who::ServersAnd(client), Excuses::AnyFault, waited + slack::RECOVERY * 3);
-    !may_wait && waited >= slack::PROGRESS * 2 && scene.is_overdue(recovery)
+    // A broker that is down stays in the ISR until its session has expired and the cluster has reacted.
+    let recovery = Deadline::recovery(
+        Scope::ServersAnd(client),
+        Excuses::AnyFault,
+        waited + slack::RECOVERY * 3,
+    );
+    !may_wait && waited >= slack::PROGRESS * 2 && context.is_overdue(recovery)
 }

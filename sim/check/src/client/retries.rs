@@ -1,5 +1,5 @@
-//! A producer backs off between attempts (KIP-580; L11), expires a batch after `delivery.timeout.ms` (KIP-91), and gives
-//! up only for a cause (L5).
+//! A producer backs off between attempts (KIP-580; L11), expires a batch after `delivery.timeout.ms` (KIP-91), and
+//! gives up only for a valid reason (L5).
 
 use core::time::Duration;
 
@@ -10,16 +10,19 @@ use broker_core::types::{NodeId, Sequence, TopicPartition};
 use reports::units::show_seconds;
 use sim_events::history::{At, Link, SimTime};
 
-use crate::client_libraries::{Habit, longest_delivery, metadata_timeout, patience, producer_setting, stale_metadata};
-use crate::deadline::{Deadline, Excuses, Who, slack};
+use crate::client_libraries::{
+    Behaviour, longest_delivery, metadata_timeout, producer_setting, retry_window, stale_metadata,
+};
+use crate::deadline::{Deadline, Excuses, Scope, slack};
 use crate::kafka::is_retriable;
 use crate::model::names::error_text;
-use crate::model::{Evidence, Harm, Model, Notes, Partition, Scene};
-use crate::rule::{Rule, Tier, violation};
-use crate::verdict::{Check, Ruling};
+use crate::model::{Context, Evidence, Harm, Model, Notes, Partition};
+use crate::rule::{EvidenceLevel, Rule, violation};
+use crate::verdict::{Check, Classification};
 
-/// A single retry without a back-off may have a cause, such as the same leader in a new epoch. This many in a row have none.
-const HASTY: u32 = 4;
+/// The number of consecutive retries without backoff that is a violation. A single one may be legitimate, such as a
+/// retry to the same leader in a new epoch.
+const EARLY_RETRY_LIMIT: u32 = 4;
 
 #[derive(Default)]
 pub(crate) struct Retries {
@@ -27,8 +30,8 @@ pub(crate) struct Retries {
     retried: SortedMap<(NodeId, TopicPartition), Vec<Retried>>,
     /// When each producer last sent any batch.
     last_sent: IndexedMap<NodeId, SimTime>,
-    /// The last tick at which each client was still connecting to a broker that was down when it began. TCP backs
-    /// off, so the attempt can outlast the fault until its timeout.
+    /// The last tick at which each client was still connecting to a broker that was down when the attempt began. TCP
+    /// backs off, so the attempt can outlast the fault, up to the connection timeout.
     last_stale_connect: SortedMap<NodeId, SimTime>,
 }
 
@@ -36,36 +39,36 @@ struct Retried {
     sequence: Sequence,
     attempts: u32,
     first_retry: At,
-    /// When it was last sent, and to whom.
+    /// When and to which broker the batch was last sent.
     last: (SimTime, NodeId),
-    /// How often in a row it was sent too soon.
-    hasty: u32,
+    /// The number of consecutive retries that were sent too soon.
+    early_retries: u32,
 }
 
 impl Rule for Retries {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn batch_sent(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &BatchSent) {
-        self.last_sent.insert(scene.node, scene.at.time);
-        if fact.attempt > 1 && fact.base_sequence != Sequence::NONE {
-            self.retried(scene, model, fact);
+    fn batch_sent(&mut self, context: &mut Context<'_>, model: &Model, event: &BatchSent) {
+        self.last_sent.insert(context.node, context.at.time);
+        if event.attempt > 1 && event.base_sequence != Sequence::NONE {
+            self.retried(context, model, event);
         }
     }
 
-    fn batch_completed(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &BatchCompleted) {
-        self.completed(scene, model, fact);
+    fn batch_completed(&mut self, context: &mut Context<'_>, model: &Model, event: &BatchCompleted) {
+        self.completed(context, model, event);
     }
 
-    /// A send that is never retried expires too, once it has waited for metadata and for its delivery.
-    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
-        self.note_stale_connects(scene, model);
+    /// Checks that sends expire even if they are never retried, once the metadata and delivery timeouts have passed.
+    fn tick(&mut self, context: &mut Context<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
+        self.note_stale_connects(context, model);
         for (node, oldest) in model.sends.oldest_of_each() {
             let Some(config) = model.wire.clients.producer(node) else {
                 continue;
             };
             let send = model.sends.sends.at(oldest);
             let timeout = metadata_timeout(config) + longest_delivery(config);
-            check_expiry(scene, model, node, send.invoked, timeout, || {
+            check_expiry(context, model, node, send.invoked, timeout, || {
                 model.sends.record(send).to_string()
             });
         }
@@ -73,108 +76,108 @@ impl Rule for Retries {
 }
 
 impl Retries {
-    fn retried(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &BatchSent) {
-        let (now, node, attempt) = (scene.at.time, scene.name(), fact.attempt);
-        let batches = self.retried.entry((scene.node, fact.partition)).or_default();
-        batches.retain(|batch| batch.first_retry.time >= scene.nodes.started_at(scene.node).time);
-        // A sequence number may be assigned again.
+    fn retried(&mut self, context: &mut Context<'_>, model: &Model, event: &BatchSent) {
+        let (now, node, attempt) = (context.at.time, context.name(), event.attempt);
+        let batches = self.retried.entry((context.node, event.partition)).or_default();
+        batches.retain(|batch| batch.first_retry.time >= context.nodes.started_at(context.node).time);
+        // Match on the attempt too, because a sequence number may be reused.
         let Some(batch) = batches
             .iter_mut()
-            .rfind(|of| (of.sequence, of.attempts + 1) == (fact.base_sequence, attempt))
+            .rfind(|of| (of.sequence, of.attempts + 1) == (event.base_sequence, attempt))
         else {
             return batches.push(Retried {
-                sequence: fact.base_sequence,
+                sequence: event.base_sequence,
                 attempts: attempt,
-                first_retry: scene.at,
-                last: (now, fact.to),
-                hasty: 0,
+                first_retry: context.at,
+                last: (now, event.to),
+                early_retries: 0,
             });
         };
-        let (last, to) = core::mem::replace(&mut batch.last, (now, fact.to));
+        let (last, to) = core::mem::replace(&mut batch.last, (now, event.to));
         batch.attempts = attempt;
-        let Some((promise, config)) = model
+        let Some((guarantee, config)) = model
             .sends
-            .promise_of(scene.node)
-            .zip(model.wire.clients.producer(scene.node))
+            .guarantee_of(context.node)
+            .zip(model.wire.clients.producer(context.node))
         else {
             return;
         };
-        let pause = scene.nodes.clocks.elapsed(scene.node, last, now);
-        // Where batches take over each other's sequence numbers, the last attempt may have been another's.
-        let is_same_batch = !Habit::ReturnsSequences.is_of(config.trial_client);
-        let is_hasty = is_same_batch && to == fact.to && pause < promise.least_pause(attempt - 1);
-        batch.hasty = if is_hasty { batch.hasty + 1 } else { 0 };
-        if batch.hasty == HASTY {
-            let to = scene.nodes.named(to);
-            violation!(scene, node, Check::L11 => "a producer retries a batch sooner than its back-off allows",
+        let pause = context.nodes.clocks.elapsed(context.node, last, now);
+        // If the library reuses sequence numbers, the previous attempt may have been for another batch.
+        let is_same_batch = !Behaviour::ReusesSequences.applies_to(config.trial_client);
+        let is_early = is_same_batch && to == event.to && pause < guarantee.min_backoff(attempt - 1);
+        batch.early_retries = if is_early { batch.early_retries + 1 } else { 0 };
+        if batch.early_retries == EARLY_RETRY_LIMIT {
+            let to = context.nodes.named(to);
+            violation!(context, node, Check::L11 => "a producer retries a batch sooner than its back-off allows",
                 "sent attempt {attempt} of a batch to {to} only {} after the previous one", show_seconds(pause));
         }
         check_expiry(
-            scene,
+            context,
             model,
-            scene.node,
+            context.node,
             batch.first_retry,
             longest_delivery(config),
             || "a retried batch".to_owned(),
         );
     }
 
-    fn note_stale_connects(&mut self, scene: &Scene<'_>, model: &Model) {
+    fn note_stale_connects(&mut self, context: &Context<'_>, model: &Model) {
         for connection in model.wire.connections.open() {
             let Link { client, server, .. } = connection.link;
             if let Some(since) = connection.opening
                 && let Some(library) = model.wire.clients.get(client)
                 // The timeout has up to 20 % of jitter.
-                && scene.at.time.since(since) <= library.timing.setup_timeout * 6 / 5
-                && scene.is_excused(Who::Node(server), Excuses::Downtime, since, since)
+                && context.at.time.since(since) <= library.timing.setup_timeout * 6 / 5
+                && context.is_excused(Scope::Node(server), Excuses::Downtime, since, since)
             {
-                self.last_stale_connect.insert(client, scene.at.time);
+                self.last_stale_connect.insert(client, context.at.time);
             }
         }
     }
 
-    fn completed(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &BatchCompleted) {
-        // A busy producer may expire batches that it never got round to.
+    fn completed(&mut self, context: &mut Context<'_>, model: &Model, event: &BatchCompleted) {
+        // A busy producer may expire batches that it never had a chance to send.
         let is_idle = || {
-            scene
+            context
                 .at
                 .time
-                .since(self.last_sent.get(&scene.node).copied().unwrap_or_default())
+                .since(self.last_sent.get(&context.node).copied().unwrap_or_default())
                 > slack::RECOVERY
         };
-        if is_retriable(fact.error)
-            && (fact.attempts >= 2 || is_idle())
-            && let Some(config) = model.wire.clients.producer(scene.node)
+        if is_retriable(event.error)
+            && (event.attempts >= 2 || is_idle())
+            && let Some(config) = model.wire.clients.producer(context.node)
         {
-            let last_stale_connect = self.last_stale_connect.get(&scene.node).copied();
-            gave_up(scene, model, fact, patience(config), last_stale_connect);
+            let last_stale_connect = self.last_stale_connect.get(&context.node).copied();
+            check_give_up(context, model, event, retry_window(config), last_stale_connect);
         }
         if let Some(batches) = self
             .retried
-            .get_mut(&(scene.node, fact.partition))
-            .filter(|_| fact.attempts > 0)
+            .get_mut(&(context.node, event.partition))
+            .filter(|_| event.attempts > 0)
         {
-            // After a failure, later batches may get its sequence numbers.
-            batches.retain(|batch| fact.error.is_ok() && batch.attempts != fact.attempts);
+            // After a failure, later batches may reuse the failed batch's sequence numbers.
+            batches.retain(|batch| event.error.is_ok() && batch.attempts != event.attempts);
         }
     }
 }
 
 /// Checks that a producer does not hold on to a record or a batch for longer than `timeout` after it was `sent`.
 fn check_expiry(
-    scene: &mut Scene<'_>,
+    context: &mut Context<'_>,
     model: &Model,
     node: NodeId,
     sent: At,
     timeout: Duration,
     name: impl Fn() -> String,
 ) {
-    let now = scene.at;
+    let now = context.at;
     let deadline = Deadline::timer(node, sent.time, timeout + slack::PROGRESS);
-    if scene.is_overdue(deadline) && !model.wire.clients.may_be_held(node, now.time) {
-        let producer = scene.nodes.named(node);
-        let shape = "a producer does not expire a batch in time";
-        scene.finds(Check::L5, shape, || {
+    if context.is_overdue(deadline) && !model.wire.clients.may_be_held(node, now.time) {
+        let producer = context.nodes.named(node);
+        let category = "a producer does not expire a batch in time";
+        context.bare_violation(Check::L5, category, || {
             let waits = format!(
                 "{producer} was still waiting for {} to be acknowledged or to expire",
                 name()
@@ -188,32 +191,34 @@ fn check_expiry(
     }
 }
 
-/// A producer gave up on a batch for which it had `timeout`.
-fn gave_up(
-    scene: &mut Scene<'_>,
+/// Checks that a producer had a valid reason to give up on a batch, which it could retry for `timeout`.
+fn check_give_up(
+    context: &mut Context<'_>,
     model: &Model,
-    fact: &BatchCompleted,
+    event: &BatchCompleted,
     timeout: Duration,
     last_stale_connect: Option<SimTime>,
 ) {
-    let (producer, node, config) = (scene.node, scene.name(), &model.config);
+    let (producer, node, config) = (context.node, context.name(), &model.config);
     let text = |why: String| {
         format!(
             "{node} gave up on a batch for {} with {}, although {why}",
-            model.label(fact.partition),
-            error_text(fact.error)
+            model.label(event.partition),
+            error_text(event.error)
         )
     };
     let client = model.wire.clients.get(producer);
-    let refused = Harm::RefusedSequence.since(scene.ago(timeout)).node(producer);
-    if let Some(ruling @ Ruling::Allowed(..)) = model.find(fact.partition).map(|partition| partition.excuse(refused)) {
-        let shape = "a batch expired while sequence numbers were refused";
-        return scene.rule(Check::L5, ruling, shape, &Notes::default(), || {
+    let refused = Harm::RefusedSequence.since(context.ago(timeout)).node(producer);
+    if let Some(classification @ Classification::Allowed(..)) =
+        model.find(event.partition).map(|partition| partition.excuse(refused))
+    {
+        let category = "a batch expired while sequence numbers were refused";
+        return context.finding(Check::L5, classification, category, &Notes::default(), || {
             text("its leader was up: the leader expected another batch first, and refused every retry".to_owned())
         });
     }
     // A recreated topic may lack the partition.
-    let Some(partition) = model.find(fact.partition).filter(|of| model.exists(of)) else {
+    let Some(partition) = model.find(event.partition).filter(|of| model.exists(of)) else {
         return;
     };
     // A change of `min.insync.replicas` clears the ELR. If the ISR is empty too, only an unclean election helps.
@@ -224,13 +229,13 @@ fn gave_up(
     {
         return;
     }
-    // A restarted broker waits for its old session to expire, and again after each change of controller.
+    // A restarted broker waits for its old session to expire, and the wait restarts with each controller change.
     let session = millis(config.broker_session_timeout_ms + 2 * config.broker_heartbeat_interval_ms);
     let recovery = slack::RECOVERY.max(session + slack::PROGRESS);
-    let (who, now) = (Who::ServersAnd(producer), scene.at.time);
-    if !scene.is_excused(who, Excuses::AnyFault, now, now) {
+    let (scope, now) = (Scope::ServersAnd(producer), context.at.time);
+    if !context.is_excused(scope, Excuses::AnyFault, now, now) {
         let budget = recovery.max(timeout / 2);
-        let since = model.quorum.led_since().max(partition.promise.since.min(now));
+        let since = model.quorum.led_since().max(partition.guarantee.since.min(now));
         // A throttle may have kept the ISR below its minimum.
         let held = partition
             .replicas
@@ -238,35 +243,35 @@ fn gave_up(
             .filter_map(|replica| model.limits.last_held(partition.id, replica.node));
         let since = held
             .filter(|time| partition.had_small_isr_since(*time))
-            // A client asks no other broker for metadata while it is connecting to one.
+            // While a client is connecting to one broker, it requests no metadata from others.
             .chain(last_stale_connect)
             .fold(since, SimTime::max);
-        if scene.is_overdue(Deadline::new(who, Excuses::AnyFault, since, budget).without_slack()) {
-            // A transaction cannot go on while one of its partitions has no leader.
+        if context.is_overdue(Deadline::new(scope, Excuses::AnyFault, since, budget).without_slack()) {
+            // A transaction cannot proceed while one of its partitions has no leader.
             let last = model
                 .transactions
                 .begun
                 .values()
                 .rfind(|transaction| transaction.node == producer);
-            let ruling =
+            let classification =
                 if partition.is_stranded() || last.is_some_and(|transaction| model.sends_to_stranded(transaction)) {
                     model.excuse_stranded()
                 } else {
                     let id = last.and_then(|transaction| model.transactions.ids.get(&transaction.id));
-                    Ruling::any(id.map(|id| model.ruling_of_refused_markers(id)))
+                    Classification::any(id.map(|id| model.classify_refused_markers(id)))
                 };
-            let shape = "a producer gave up on a batch without a cause";
-            scene.rule(Check::L5, ruling, shape, &Notes::default(), || {
+            let category = "a producer gave up on a batch without a cause";
+            context.finding(Check::L5, classification, category, &Notes::default(), || {
                 text(format!("there had been no fault for {}", show_seconds(budget)))
             });
         }
         return;
     }
-    // Some brokers are down. Without a controller a broker cannot get producer ids.
-    if client.is_some_and(|client| client.denied_id_by.is_some()) && !model.quorum.works(scene.nodes, now) {
+    // From here on, some brokers are down. Without a controller, a broker cannot allocate producer ids.
+    if client.is_some_and(|client| client.denied_id_by.is_some()) && !model.quorum.works(context.nodes, now) {
         return;
     }
-    // A transactional batch also waits for its coordinator, and for the markers of the transaction before.
+    // A transactional batch also waits for its coordinator, and for the previous transaction's markers.
     if model.wire.clients.is_transactional(producer) {
         return;
     }
@@ -275,9 +280,9 @@ fn gave_up(
         .wire
         .clients
         .producer(producer)
-        .map(|config| stale_metadata(config, fact.error));
+        .map(|config| stale_metadata(config, event.error));
     let found = Deadline::recovery(
-        who,
+        scope,
         Excuses::Impairment,
         timeout * 2 + recovery + stale.unwrap_or_default(),
     );
@@ -286,8 +291,8 @@ fn gave_up(
         .partitions
         .iter()
         .filter(|of| of.deleted.is_none() && leader(of) == leader(partition));
-    if neighbours.all(|of| scene.is_overdue(found.needing(scene, of))) {
-        scene.violation(
+    if neighbours.all(|of| context.is_overdue(found.requiring_leader(context, of))) {
+        context.violation(
             Check::L5,
             "a producer does not find the leader of a partition",
             &partition.notes,

@@ -1,12 +1,12 @@
 //! Deadlines: whether something happened too late or too early, given what the faults did meanwhile.
 //!
-//! A rule states who owes something, since when, its budget, and which faults excuse it: a [`Deadline`]. It asks
-//! [`Scene::is_overdue`] about it, or keeps it in [`Obligations`] until it is met. Only this module knows what a fault
-//! excuses and how much [`slack`] a deadline gets.
+//! A [`Deadline`] states which nodes must act, from when, within what budget, and which faults excuse a delay. A rule
+//! tests it with [`Context::is_overdue`], or keeps it in [`Obligations`] until it is met. Only this module knows what a
+//! fault excuses and how much [`slack`] a deadline gets.
 //!
-//! A fault or congestion excuses only the nodes that it affects, and only while it lasts: the budget starts again when
-//! it ends. So does a quota, for the throttle times of its client. A wrong clock excuses no timer at all, because a
-//! timer is measured on the clock of its node.
+//! A fault or congestion excuses only the nodes that it affects, and only while it lasts: the budget restarts when it
+//! ends. A quota excuses its client in the same way while the client is throttled. A wrong clock never excuses a timer,
+//! because timers are measured on their node's own clock.
 
 mod excuses;
 mod programs;
@@ -21,28 +21,28 @@ use sim_events::history::SimTime;
 
 use crate::model::clocks::ClockError;
 pub(crate) use crate::model::disturbances::slack;
-use crate::model::{Model, Nodes, Partition, Scene};
-pub(crate) use excuses::{Excuses, Who};
+use crate::model::{Context, Model, Nodes, Partition};
+pub(crate) use excuses::{Excuses, Scope};
 
 /// Something that must happen within `budget` of `since`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Deadline {
-    /// The nodes that have to work for it to happen.
-    pub who: Who,
-    /// What excuses them.
+    /// The nodes that must be working for the deadline to be met.
+    pub scope: Scope,
+    /// The disturbances that excuse a delay.
     pub excuses: Excuses,
     pub since: SimTime,
-    /// What the settings allow, without any slack.
+    /// The time that the settings allow, without any slack.
     pub budget: Duration,
     has_slack: bool,
-    /// How long after a disturbance the deadline cannot pass, whatever its budget.
+    /// The minimum time after a disturbance before the deadline can pass, regardless of the budget.
     back_off: Duration,
 }
 
 impl Deadline {
-    pub fn new(who: Who, excuses: Excuses, since: SimTime, budget: Duration) -> Deadline {
+    pub fn new(scope: Scope, excuses: Excuses, since: SimTime, budget: Duration) -> Deadline {
         Deadline {
-            who,
+            scope,
             excuses,
             since,
             budget,
@@ -51,17 +51,17 @@ impl Deadline {
         }
     }
 
-    /// A timer in the process of `node`. It needs no disk and no other node.
+    /// A deadline for a timer in the process of `node`, which depends on no disk and no other node.
     pub fn timer(node: NodeId, since: SimTime, budget: Duration) -> Deadline {
-        Deadline::new(Who::Node(node), Excuses::Downtime, since, budget)
+        Deadline::new(Scope::Node(node), Excuses::Downtime, since, budget)
     }
 
-    /// The servers, or they and clients, are back to normal within `budget` of the start and of each disturbance.
-    pub fn recovery(who: Who, excuses: Excuses, budget: Duration) -> Deadline {
-        Deadline::new(who, excuses, SimTime(0), budget).without_slack()
+    /// A deadline for the given nodes to recover within `budget` of the trial's start and of each disturbance.
+    pub fn recovery(scope: Scope, excuses: Excuses, budget: Duration) -> Deadline {
+        Deadline::new(scope, excuses, SimTime(0), budget).without_slack()
     }
 
-    /// The same for a budget that includes its margin.
+    /// Disables the slack, for a budget that already includes a margin.
     pub fn without_slack(self) -> Deadline {
         Deadline {
             has_slack: false,
@@ -74,9 +74,9 @@ impl Deadline {
         Deadline { back_off, ..self }
     }
 
-    /// The same, but time counts only since `partition` has had its leader and enough replicas to commit.
-    pub fn needing(self, scene: &Scene<'_>, partition: &Partition) -> Deadline {
-        self.not_before(scene.ago(partition.is_led_for(scene).unwrap_or_default()))
+    /// Counts time only from when `partition` has had its current leader and enough replicas to commit.
+    pub fn requiring_leader(self, context: &Context<'_>, partition: &Partition) -> Deadline {
+        self.not_before(context.ago(partition.led_for(context).unwrap_or_default()))
     }
 
     fn not_before(self, time: SimTime) -> Deadline {
@@ -88,7 +88,8 @@ impl Deadline {
 }
 
 impl Model {
-    /// Whether a replication throttle is holding a follower back at `now`. It then owes no progress in that partition.
+    /// Whether a replication throttle is holding a follower back at `now`. If so, it need not make progress in that
+    /// partition.
     pub fn is_replica_throttled(&self, id: TopicPartition, follower: NodeId, now: SimTime) -> bool {
         let last = self.limits.last_held(id, follower);
         last.is_some_and(|last| now <= last + self.throttle_gap() + slack::TIMER)
@@ -96,29 +97,34 @@ impl Model {
 }
 
 impl Nodes {
-    /// Whether a quota has made `client` pause at some moment of an interval.
+    /// Whether a quota throttled `client` at any time in the interval.
     pub fn was_throttled(&self, client: NodeId, from: SimTime, until: SimTime) -> bool {
-        self.disturbances.throttled_until(Who::Node(client), Excuses::Io, until) >= Some(from)
+        self.disturbances
+            .throttled_until(Scope::Node(client), Excuses::Io, until)
+            >= Some(from)
     }
 
     /// Whether nothing kept `node` from writing to its disk during an interval.
     pub fn could_write(&self, node: NodeId, from: SimTime, until: SimTime) -> bool {
-        !self.disturbances.excuse(Who::Node(node), Excuses::Io, from, until)
+        !self.disturbances.excuse(Scope::Node(node), Excuses::Io, from, until)
     }
 
     /// Whether `node` runs at `now`, and its links, disk and clocks have no fault.
     pub fn is_healthy(&self, node: NodeId, now: SimTime) -> bool {
-        self.is_awake(node) && !self.disturbances.excuse(Who::Node(node), Excuses::Impairment, now, now)
+        self.is_awake(node)
+            && !self
+                .disturbances
+                .excuse(Scope::Node(node), Excuses::Impairment, now, now)
     }
 }
 
-impl Scene<'_> {
-    /// Whether a deadline has passed, and no fault excuses that.
+impl Context<'_> {
+    /// Whether a deadline has passed without an excuse.
     ///
-    /// What a single node owes is measured on its own clock, and is void once its process has ended.
+    /// A deadline for a single node is measured on that node's clock, and is cancelled when its process ends.
     pub fn is_overdue(&self, deadline: Deadline) -> bool {
         let Deadline {
-            who,
+            scope,
             excuses,
             since,
             budget,
@@ -126,43 +132,44 @@ impl Scene<'_> {
             back_off,
         } = deadline;
         let (now, nodes) = (self.at.time, self.nodes);
-        let slack = match (who, excuses) {
+        let slack = match (scope, excuses) {
             _ if !has_slack => Duration::ZERO,
-            (Who::Node(_), Excuses::Downtime) => budget / 50 + slack::TIMER,
-            (Who::Node(_), _) => budget / 50 + slack::IO,
+            (Scope::Node(_), Excuses::Downtime) => budget / 50 + slack::TIMER,
+            (Scope::Node(_), _) => budget / 50 + slack::IO,
             _ => slack::PROGRESS + nodes.round_trips,
         };
         let is_over = |since: SimTime| {
-            let elapsed = match who {
-                Who::Node(node) => nodes.clocks.elapsed(node, since, now),
+            let elapsed = match scope {
+                Scope::Node(node) => nodes.clocks.elapsed(node, since, now),
                 _ => now.since(since),
             };
             since < now && elapsed >= budget.saturating_add(slack)
         };
         let calm_since = self.ago(back_off);
         is_over(since)
-            && !matches!(who, Who::Node(node) if nodes.has_ended_since(node, since))
-            && is_over(nodes.disturbances.last_restart(who, excuses, since, now))
-            && (back_off.is_zero() || nodes.disturbances.last_restart(who, excuses, calm_since, now) == calm_since)
+            && !matches!(scope, Scope::Node(node) if nodes.has_ended_since(node, since))
+            && is_over(nodes.disturbances.last_restart(scope, excuses, since, now))
+            && (back_off.is_zero() || nodes.disturbances.last_restart(scope, excuses, calm_since, now) == calm_since)
     }
 
     /// Whether a disturbance explains a timeout or a missed step in an interval.
-    pub fn is_excused(&self, who: Who, excuses: Excuses, from: SimTime, until: SimTime) -> bool {
-        self.nodes.disturbances.excuse(who, excuses, from, until)
+    pub fn is_excused(&self, scope: Scope, excuses: Excuses, from: SimTime, until: SimTime) -> bool {
+        self.nodes.disturbances.excuse(scope, excuses, from, until)
     }
 
-    /// Whether a server or `client` was out of service at some moment of an interval. A restarted broker is, until the
-    /// controller accepts its registration: that waits for the session of its last process to expire.
+    /// Whether a server or `client` was out of service at any time in the interval. A restarted broker counts as out of
+    /// service until the controller accepts its registration, which happens only after its previous session has
+    /// expired.
     pub fn was_outage(&self, model: &Model, client: NodeId, from: SimTime, until: SimTime) -> bool {
         let was_registering = model.brokers.iter().any(|(broker, registration)| {
             let started = self.nodes.started_at(*broker).time;
-            self.nodes.life(*broker) > 0 && started <= until && started.max(from) < registration.since.time
+            self.nodes.incarnation(*broker) > 0 && started <= until && started.max(from) < registration.since.time
         });
-        was_registering || self.is_excused(Who::ServersAnd(client), Excuses::Downtime, from, until)
+        was_registering || self.is_excused(Scope::ServersAnd(client), Excuses::Downtime, from, until)
     }
 
-    /// Whether a node has no excuse at this tick: it is healthy, and waits for no peer that is slow or gone.
-    pub fn is_free(&self, model: &Model, node: NodeId) -> bool {
+    /// Whether a node has no excuse at this tick: it is healthy, and is not waiting for a slow or dead peer.
+    pub fn is_unhindered(&self, model: &Model, node: NodeId) -> bool {
         self.nodes.is_healthy(node, self.at.time) && model.wire.held_up.get(&node) != Some(&self.at.time)
     }
 
@@ -171,8 +178,8 @@ impl Scene<'_> {
         self.nodes.clocks.elapsed(node, since, self.at.time) < timeout - timeout / 50
     }
 
-    /// How wrong the wall clock of `node` may have been when it decided what it does now. After a pause or a disk fault
-    /// that decision may be of any age.
+    /// The possible error of the wall clock of `node` when it decided on its current action. After a pause or a disk
+    /// fault, that decision may be arbitrarily old.
     pub fn clock_error(&self, node: NodeId) -> ClockError {
         let (from, now) = (self.ago(slack::PROGRESS + slack::TICK), self.at.time);
         match self.nodes.clocks.error([node], SimTime(0), now) {
@@ -182,7 +189,7 @@ impl Scene<'_> {
     }
 }
 
-/// Open deadlines, each under a key that says what is owed. Each is reported at most once.
+/// Open deadlines, keyed by what must happen. Each is reported at most once.
 pub(crate) struct Obligations<K>(SortedMap<K, Obligation>);
 
 struct Obligation {
@@ -197,7 +204,7 @@ impl<K> Default for Obligations<K> {
 }
 
 impl<K: Ord + Clone> Obligations<K> {
-    /// Opens an obligation. One that is open already keeps its start.
+    /// Opens an obligation. If it is already open, it keeps its start time.
     fn open(&mut self, key: K, deadline: Deadline) {
         let is_reported = false;
         let open = self.0.entry(key).or_insert(Obligation { deadline, is_reported });
@@ -207,10 +214,11 @@ impl<K: Ord + Clone> Obligations<K> {
         };
     }
 
-    /// Opens all of `owed`, and closes the others: they were met, or no longer apply. Call it at each tick.
-    pub fn renew(&mut self, owed: Vec<(K, Deadline)>) {
+    /// Opens all obligations in `current`, and closes the others, which were met or no longer apply. Call it at each
+    /// tick.
+    pub fn renew(&mut self, current: Vec<(K, Deadline)>) {
         let mut before = core::mem::take(self);
-        for (key, deadline) in owed {
+        for (key, deadline) in current {
             if let Some(open) = before.0.remove(&key) {
                 self.0.insert(key.clone(), open);
             }
@@ -219,10 +227,10 @@ impl<K: Ord + Clone> Obligations<K> {
     }
 
     /// The obligations that have become overdue since the last call.
-    pub fn overdue(&mut self, scene: &Scene<'_>) -> Vec<(K, Deadline)> {
+    pub fn overdue(&mut self, context: &Context<'_>) -> Vec<(K, Deadline)> {
         let unreported = self.0.iter_mut().filter(|(_, open)| !open.is_reported);
         let overdue = unreported.filter_map(|(key, open)| {
-            open.is_reported = scene.is_overdue(open.deadline);
+            open.is_reported = context.is_overdue(open.deadline);
             open.is_reported.then(|| (key.clone(), open.deadline))
         });
         overdue.collect()

@@ -56,17 +56,17 @@ fn jump(seconds: i64, node: NodeId) -> Timeline {
     clock(ClockChange::Jump(nanos), ClockChange::Jump(-nanos), node)
 }
 
-/// Asks a question at `second`, after the events of the timeline until then.
-fn ask<T>(timeline: &Timeline, second: u64, question: impl FnOnce(&Scene<'_>) -> T) -> T {
-    ask_congested(timeline, None, second, question)
+/// Applies the timeline's events up to `second`, and then evaluates `question`.
+fn evaluate<T>(timeline: &Timeline, second: u64, question: impl FnOnce(&Context<'_>) -> T) -> T {
+    evaluate_congested(timeline, None, second, question)
 }
 
-/// The same, with a node that is congested from second 10 to second 20.
-fn ask_congested<T>(
+/// Like [`evaluate`], but the `congested` node is congested from second 10 to second 20.
+fn evaluate_congested<T>(
     timeline: &Timeline,
     congested: Option<NodeId>,
     second: u64,
-    question: impl FnOnce(&Scene<'_>) -> T,
+    question: impl FnOnce(&Context<'_>) -> T,
 ) -> T {
     let names = [
         (BROKER, "broker 1"),
@@ -82,22 +82,22 @@ fn ask_congested<T>(
     if congested.is_some() {
         nodes.disturbances.congested(congested, at(10).time, at(20).time);
     }
-    question(&Scene {
+    question(&Context {
         reporter: crate::rules::SETTLING,
         policy: &Default::default(),
         at: at(second),
         node: BROKER,
         nodes: &nodes,
         findings: &mut Findings::default(),
-        drafts: &mut Vec::new(),
-        sightings: &mut Default::default(),
+        pending_witnesses: &mut Vec::new(),
+        observations: &mut Default::default(),
     })
 }
 
 #[test]
 fn a_fault_excuses_only_its_nodes_and_its_interval() {
     // Each deadline starts at second 8 and has a budget of 6 s. The last column is the first second at which it is overdue.
-    let (node, cluster) = (Who::Node(BROKER), Who::ServersAnd(CLIENT));
+    let (node, cluster) = (Scope::Node(BROKER), Scope::ServersAnd(CLIENT));
     let slow = |node| fault(Effect::Disturbance, node);
     let cut_off = |node| fault(Effect::Isolation, node);
     let table = [
@@ -116,8 +116,8 @@ fn a_fault_excuses_only_its_nodes_and_its_interval() {
         (cluster, Excuses::AnyFault, kill(OTHER_BROKER), Some(29)),
         (cluster, Excuses::AnyFault, kill(CLIENT), Some(29)),
         (cluster, Excuses::AnyFault, kill(OTHER_CLIENT), Some(17)),
-        (Who::Servers, Excuses::AnyFault, kill(CLIENT), Some(17)),
-        (Who::Everyone, Excuses::AnyFault, kill(OTHER_CLIENT), Some(29)),
+        (Scope::Servers, Excuses::AnyFault, kill(CLIENT), Some(17)),
+        (Scope::Everyone, Excuses::AnyFault, kill(OTHER_CLIENT), Some(29)),
         (cluster, Excuses::Impairment, kill(BROKER), Some(19)),
         (cluster, Excuses::Impairment, cut_off(BROKER), Some(29)),
         (cluster, Excuses::Impairment, drift(-500_000, BROKER), Some(29)),
@@ -125,10 +125,10 @@ fn a_fault_excuses_only_its_nodes_and_its_interval() {
         (cluster, Excuses::ImpairmentExceptPartitions, cut_off(BROKER), Some(19)),
         (cluster, Excuses::OnlyChanges, slow(BROKER), Some(19)),
     ];
-    for (who, excuses, timeline, expected) in table {
-        let deadline = Deadline::new(who, excuses, at(8).time, Duration::from_secs(6));
-        let first = (8..60).find(|second| ask(&timeline, *second, |scene| scene.is_overdue(deadline)));
-        assert_eq!(first, expected, "{who:?} {excuses:?} {timeline:?}");
+    for (scope, excuses, timeline, expected) in table {
+        let deadline = Deadline::new(scope, excuses, at(8).time, Duration::from_secs(6));
+        let first = (8..60).find(|second| evaluate(&timeline, *second, |context| context.is_overdue(deadline)));
+        assert_eq!(first, expected, "{scope:?} {excuses:?} {timeline:?}");
     }
 }
 
@@ -136,33 +136,33 @@ fn a_fault_excuses_only_its_nodes_and_its_interval() {
 fn a_new_leader_after_a_move_restarts_the_budget_of_the_cluster_once() {
     let mut nodes = Nodes::new(&SortedMap::new(), Duration::from_millis(10));
     nodes.disturbances.moved(at(10), BROKER);
-    for (who, excuses, expected) in [
-        (Who::Servers, Excuses::AnyFault, 19),
-        (Who::Node(BROKER), Excuses::Downtime, 15),
-        (Who::Node(OTHER_BROKER), Excuses::AnyFault, 15),
+    for (scope, excuses, expected) in [
+        (Scope::Servers, Excuses::AnyFault, 19),
+        (Scope::Node(BROKER), Excuses::Downtime, 15),
+        (Scope::Node(OTHER_BROKER), Excuses::AnyFault, 15),
     ] {
         let is_overdue = |second: &u64| {
-            let scene = Scene {
+            let context = Context {
                 reporter: crate::rules::SETTLING,
                 policy: &Default::default(),
                 at: at(*second),
                 node: BROKER,
                 nodes: &nodes,
                 findings: &mut Findings::default(),
-                drafts: &mut Vec::new(),
-                sightings: &mut Default::default(),
+                pending_witnesses: &mut Vec::new(),
+                observations: &mut Default::default(),
             };
-            scene.is_overdue(Deadline::new(who, excuses, at(8).time, Duration::from_secs(6)))
+            context.is_overdue(Deadline::new(scope, excuses, at(8).time, Duration::from_secs(6)))
         };
-        assert_eq!((10..60).find(is_overdue), Some(expected), "{who:?} {excuses:?}");
+        assert_eq!((10..60).find(is_overdue), Some(expected), "{scope:?} {excuses:?}");
     }
 }
 
 #[test]
 fn a_timer_is_early_by_the_clock_of_its_node() {
     let is_early = |timeline: &Timeline, since: u64| {
-        ask(timeline, since + 4, |scene| {
-            scene.is_early(BROKER, at(since).time, Duration::from_secs(6))
+        evaluate(timeline, since + 4, |context| {
+            context.is_early(BROKER, at(since).time, Duration::from_secs(6))
         })
     };
     assert!(!is_early(&drift(1_000_000, BROKER), 12));
@@ -174,7 +174,7 @@ fn a_timer_is_early_by_the_clock_of_its_node() {
 #[test]
 fn a_wall_clock_is_right_again_after_a_jump_but_keeps_what_it_gained_by_drift() {
     let error = |timeline: &Timeline, second| {
-        let error = ask(timeline, second, |scene| scene.clock_error(BROKER));
+        let error = evaluate(timeline, second, |context| context.clock_error(BROKER));
         (error.ahead, error.behind)
     };
     assert_eq!(error(&jump(90, BROKER), 15), (90_000, 0));
@@ -192,10 +192,10 @@ fn an_obligation_keeps_its_start_and_is_reported_once() {
     let mut reported = Vec::new();
     for second in 0..20 {
         let deadline = Deadline::timer(BROKER, at(second).time, Duration::from_secs(3));
-        let mut owed = vec![("stuck", deadline), ("interrupted", deadline)];
-        owed.retain(|(key, _)| *key == "stuck" || second != 3);
-        obligations.renew(owed);
-        let overdue = ask(&Vec::new(), second, |scene| obligations.overdue(scene));
+        let mut current = vec![("stuck", deadline), ("interrupted", deadline)];
+        current.retain(|(key, _)| *key == "stuck" || second != 3);
+        obligations.renew(current);
+        let overdue = evaluate(&Vec::new(), second, |context| obligations.overdue(context));
         reported.extend(overdue.into_iter().map(|(key, _)| (key, second)));
     }
     assert_eq!(reported, [("stuck", 4), ("interrupted", 8)]);
@@ -205,7 +205,7 @@ fn an_obligation_keeps_its_start_and_is_reported_once() {
 fn congestion_excuses_only_its_node_and_its_interval() {
     let budget = Duration::from_secs(6);
     let timer = |since| Deadline::timer(BROKER, at(since).time, budget);
-    let step = Deadline::new(Who::ServersAnd(CLIENT), Excuses::AnyFault, at(8).time, budget);
+    let step = Deadline::new(Scope::ServersAnd(CLIENT), Excuses::AnyFault, at(8).time, budget);
     for (deadline, congested, expected) in [
         (timer(8), BROKER, 29),
         (timer(8), OTHER_BROKER, 15),
@@ -216,8 +216,8 @@ fn congestion_excuses_only_its_node_and_its_interval() {
         (step, OTHER_CLIENT, 17),
     ] {
         let is_overdue = |second: &u64| {
-            ask_congested(&Vec::new(), Some(congested), *second, |scene| {
-                scene.is_overdue(deadline)
+            evaluate_congested(&Vec::new(), Some(congested), *second, |context| {
+                context.is_overdue(deadline)
             })
         };
         assert_eq!((0..60).find(is_overdue), Some(expected), "{deadline:?}, {congested}");
@@ -228,8 +228,8 @@ fn congestion_excuses_only_its_node_and_its_interval() {
 fn a_missed_write_is_excused_only_by_its_node_in_its_interval() {
     for (timeline, congested) in [(fault(Effect::Disturbance, BROKER), None), (Vec::new(), Some(BROKER))] {
         let could_write = |(node, from, until)| {
-            ask_congested(&timeline, congested, 30, |scene| {
-                scene.nodes.could_write(node, at(from).time, at(until).time)
+            evaluate_congested(&timeline, congested, 30, |context| {
+                context.nodes.could_write(node, at(from).time, at(until).time)
             })
         };
         let writes = [(BROKER, 9, 11), (BROKER, 5, 9), (BROKER, 21, 25), (OTHER_BROKER, 9, 11)];

@@ -1,17 +1,17 @@
-//! The fault budget: a partition keeps what is committed as long as fewer of its replicas lose records at one time than
-//! `min.insync.replicas` says (KIP-966). A trial that goes beyond that says less of durability.
+//! The fault budget: a partition keeps its committed records as long as fewer than `min.insync.replicas` of its
+//! replicas lose records at the same time (KIP-966). A trial that exceeds the budget says less about durability.
 
 use crate::model::nodes::{DiskLoss, Nodes};
 use crate::model::{Model, Partition};
 
-/// The first partition whose budget is exceeded now, in words.
+/// Describes the first partition whose budget is currently exceeded.
 pub(crate) fn exceeded(model: &Model, nodes: &Nodes) -> Option<String> {
     let written = model
         .partitions
         .iter()
-        .filter(|partition| partition.deleted.is_none() && !partition.ledger.batches.is_empty());
+        .filter(|partition| partition.deleted.is_none() && !partition.committed_log.batches.is_empty());
     let (partition, count) = written
-        .map(|partition| (partition, losers(partition, nodes)))
+        .map(|partition| (partition, lossy_replicas(partition, nodes)))
         .find(|(partition, count)| *count >= partition.effective_min_isr())?;
     Some(format!(
         "{count} of the replicas of {} may have lost records, and min.insync.replicas covers {}",
@@ -20,23 +20,26 @@ pub(crate) fn exceeded(model: &Model, nodes: &Nodes) -> Option<String> {
     ))
 }
 
-/// How many replicas have lost records and not got them back, or may have and are still down.
-fn losers(partition: &Partition, nodes: &Nodes) -> u32 {
-    let losers = partition
+/// The number of replicas that lost records and have not recovered them, or that may have lost some and are still down.
+fn lossy_replicas(partition: &Partition, nodes: &Nodes) -> u32 {
+    let lossy_replicas = partition
         .replicas
         .iter()
         .filter(|replica| replica.unassigned.is_none())
         .filter(|replica| {
-            let log = &replica.mirror;
-            let takes_records = |loss: &DiskLoss| match loss {
+            let log = &replica.replica_log;
+            let loses_records = |loss: &DiskLoss| match loss {
                 DiskLoss::Nothing => false,
-                DiskLoss::Unflushed(bytes) => *bytes > 0 && log.flushed < partition.ledger.end().min(log.end()),
+                DiskLoss::Unflushed(bytes) => *bytes > 0 && log.flushed < partition.committed_log.end().min(log.end()),
                 DiskLoss::Damaged | DiskLoss::Everything => true,
             };
             log.lost
                 .as_ref()
-                .is_some_and(|lost| lost.start < partition.ledger.end())
-                || nodes.crashes_since(replica.node, log.life).iter().any(takes_records)
+                .is_some_and(|lost| lost.start < partition.committed_log.end())
+                || nodes
+                    .crashes_since(replica.node, log.incarnation)
+                    .iter()
+                    .any(loses_records)
         });
-    losers.count() as u32
+    lossy_replicas.count() as u32
 }

@@ -1,4 +1,4 @@
-//! The rules about what became of each send. They run when every unknown outcome has shown itself.
+//! Rules about the outcome of each send. They run once all unknown outcomes have been resolved.
 //!
 //! | file | checks |
 //! |---|---|
@@ -7,7 +7,8 @@
 //! | [`order`] | duplicate, nonmonotonic-send |
 //! | [`keys`] | key-moved, wrong-partition |
 //!
-//! [`blame`] knows when the contract allows a loss, and [`budget`] when a trial has had more losses than a topic tolerates.
+//! [`blame`] decides whether the contract allows a loss, and [`budget`] whether a trial had more losses than a topic
+//! tolerates.
 
 pub(crate) mod acks;
 pub(crate) mod budget;
@@ -23,21 +24,22 @@ use sim_events::history::{At, Uid};
 use crate::model::names::record_name;
 use crate::model::nodes::Nodes;
 use crate::model::witness::{Evidence, Line};
-use crate::model::{Commit, Model, Partition, Scene};
-use crate::verdict::{Check, Count, Description, Ruling, Worded};
+use crate::model::{Commit, Context, Model, Partition};
+use crate::verdict::{Check, Classification, Count, Description, Worded};
 
-/// A record at an offset of a partition. After a loss another record may take that offset, so the uid is part of it.
+/// A record at an offset of a partition. The uid is included because another record may take the same offset after data
+/// loss.
 #[derive(Clone, Copy)]
-struct Site<'a> {
+struct RecordLocation<'a> {
     model: &'a Model,
     partition: &'a Partition,
     offset: Offset,
     uid: Option<Uid>,
 }
 
-impl<'a> Site<'a> {
-    fn new(model: &'a Model, partition: &'a Partition, offset: Offset, uid: Option<Uid>) -> Site<'a> {
-        Site {
+impl<'a> RecordLocation<'a> {
+    fn new(model: &'a Model, partition: &'a Partition, offset: Offset, uid: Option<Uid>) -> RecordLocation<'a> {
+        RecordLocation {
             model,
             partition,
             offset,
@@ -54,24 +56,28 @@ impl<'a> Site<'a> {
         Some(Line { at: append.at, text })
     }
 
-    /// How it was committed, also if it was lost later.
+    /// The record's commit, even if the record was lost later.
     fn committed(&self) -> Option<Commit> {
-        let (ledger, offset) = (&self.partition.ledger, self.offset);
-        let lost = ledger
-            .versions
+        let (committed_log, offset) = (&self.partition.committed_log, self.offset);
+        let lost = committed_log
+            .lost_versions
             .iter()
             .map(|lost| (lost.at(offset), lost.commit(offset)));
-        let mut all = lost.chain([(ledger.at(offset), ledger.commits.get(ledger.count_below(offset)))]);
+        let mut all = lost.chain([(
+            committed_log.at(offset),
+            committed_log.commits.get(committed_log.count_below(offset)),
+        )]);
         all.find(|(record, _)| record.is_some_and(|record| record.uid == self.uid))?
             .1
     }
 
-    /// `at`, or its commit if that is later. Findings that are dated too early get a witness only to be dropped.
+    /// The later of `at` and the record's commit. A finding that is dated too early would have its witness built only
+    /// to be dropped.
     fn committed_or(&self, at: At) -> At {
         self.committed().map_or(at, |commit| commit.at.max(at))
     }
 
-    /// Its commit as a witness line.
+    /// The record's commit as a witness line.
     fn commit(&self, nodes: &Nodes) -> Option<Line> {
         let (commit, offset) = (self.committed()?, self.offset);
         let isr = commit
@@ -86,56 +92,63 @@ impl<'a> Site<'a> {
         Some(Line { at: commit.at, text })
     }
 
-    /// Its send, append and commit, as far as there were any.
+    /// Witness lines for the record's send, append and commit, where they exist.
     fn history(&self, nodes: &Nodes) -> impl Iterator<Item = Line> + use<> {
         let send = self.uid.and_then(|uid| self.model.sends.find(uid));
         let send = send.map(|send| self.model.sends.line(send, nodes));
         [send, self.append(nodes), self.commit(nodes)].into_iter().flatten()
     }
 
-    /// Reports a finding that counts for this record, and that became true at `at` or with the last event of its witness.
+    /// Reports a finding about this record, dated at `at` or at the last event of its witness, whichever is later.
     fn report<E: Into<Evidence>>(
         &self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         at: At,
-        kind: (Check, Ruling, &str),
+        kind: (Check, Classification, &str),
         evidence: impl FnOnce() -> E,
     ) {
-        self.report_counting(scene, at, kind, Count::record(self.uid), evidence);
+        self.report_counting(context, at, kind, Count::record(self.uid), evidence);
     }
 
-    /// The same for a violation that nothing excuses.
-    fn violation(&self, scene: &mut Scene<'_>, at: At, check: Check, shape: &str, text: impl FnOnce() -> String) {
-        self.report(scene, at, (check, Ruling::Violation, shape), text);
+    /// Reports a violation about this record that nothing excuses.
+    fn violation(
+        &self,
+        context: &mut Context<'_>,
+        at: At,
+        check: Check,
+        category: &str,
+        text: impl FnOnce() -> String,
+    ) {
+        self.report(context, at, (check, Classification::Violation, category), text);
     }
 
     #[cold]
     #[inline(never)]
     fn report_counting<E: Into<Evidence>>(
         &self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         at: At,
-        (check, ruling, shape): (Check, Ruling, &str),
+        (check, classification, category): (Check, Classification, &str),
         count: Count,
         evidence: impl FnOnce() -> E,
     ) {
-        let nodes = scene.nodes;
-        ruling.report(
-            scene.findings,
-            scene.policy,
-            (scene.reporter, check),
+        let nodes = context.nodes;
+        classification.report(
+            context.findings,
+            context.policy,
+            (context.reporter, check),
             at,
             count,
-            |ruling| {
+            |classification| {
                 let mut evidence = evidence().into().and(self.history(nodes));
                 let at = evidence.latest().map_or(at, |latest| latest.max(at));
                 Description {
                     witness: self.partition.notes.witness(check, at, &mut evidence, nodes),
                     evidence: with_reason(
                         format!("{} offset {}: {}", self.partition.label, self.offset, evidence.text),
-                        ruling,
+                        classification,
                     ),
-                    shape,
+                    category,
                     at,
                 }
             },
@@ -144,8 +157,8 @@ impl<'a> Site<'a> {
 }
 
 /// The evidence, followed by why it is allowed or undecided.
-fn with_reason(evidence: String, ruling: &Worded) -> String {
-    match ruling {
+fn with_reason(evidence: String, classification: &Worded) -> String {
+    match classification {
         Worded::Violation => evidence,
         Worded::Allowed(reason) | Worded::Unknown(reason) => format!("{evidence}; {reason}"),
     }

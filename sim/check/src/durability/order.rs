@@ -6,87 +6,93 @@ use broker_core::trace::{BatchCompleted, BatchSent};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use sim_events::history::At;
 
-use super::Site;
-use crate::client_libraries::Habit;
-use crate::deadline::{Excuses, Who};
+use super::RecordLocation;
+use crate::client_libraries::Behaviour;
+use crate::deadline::{Excuses, Scope};
 use crate::log::producers::had_expired;
-use crate::model::ledger::Commit;
-use crate::model::placement::PlacedBatch;
+use crate::model::committed_log::Commit;
+use crate::model::locate::LocatedBatch;
 use crate::model::sends::{Outcome, Send};
 use crate::model::wire::Exchange;
 use crate::model::witness::{Evidence, Line};
-use crate::model::{Harm, Model, Nodes, Partition, Scene, grown};
-use crate::rule::{Rule, Tier};
-use crate::verdict::{Check, Clause, Ruling};
+use crate::model::{Context, Harm, Model, Nodes, Partition, get_or_grow};
+use crate::rule::{EvidenceLevel, Rule};
+use crate::verdict::{Check, Classification, Clause};
 
-/// How many batches of a producer a leader remembers.
+/// The number of recent batches per producer that a leader remembers for deduplication.
 const DEDUPLICATED: usize = 5;
 
 #[derive(Default)]
 pub(crate) struct SendOrder {
     /// When each producer that has sent batches retried one, and for which partition.
     retries: IndexedMap<NodeId, Vec<(At, TopicPartition)>>,
-    /// When each producer had a cause to renumber the batches of a partition: one failed, or its numbers were refused.
-    setbacks: SortedMap<(NodeId, TopicPartition), Vec<At>>,
-    /// Whether the first batch that a producer is retrying is committed already. A leader must then recognise it.
+    /// The times at which each producer had a reason to renumber a partition's batches: a batch failed, or its sequence
+    /// numbers were rejected.
+    batch_failures: SortedMap<(NodeId, TopicPartition), Vec<At>>,
+    /// Whether the first batch that a producer is retrying is already committed. If so, the leader must recognise it as
+    /// a duplicate.
     retries_committed: SortedMap<(NodeId, TopicPartition), bool>,
     /// By partition and program: the latest send that is in the log so far.
     latest: Vec<Vec<usize>>,
 }
 
 impl Rule for SendOrder {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn batch_sent(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &BatchSent) {
-        if fact.attempt > 1
-            && let Some(partition) = model.find(fact.partition)
+    fn batch_sent(&mut self, context: &mut Context<'_>, model: &Model, event: &BatchSent) {
+        if event.attempt > 1
+            && let Some(partition) = model.find(event.partition)
         {
             self.retries_committed
-                .entry((scene.node, fact.partition))
+                .entry((context.node, event.partition))
                 .or_insert_with(|| {
-                    let recent = partition.ledger.batches.iter().rev().take(DEDUPLICATED);
-                    let mut numbers = recent.filter_map(|batch| batch.numbered);
-                    fact.base_sequence.0 > 0
-                        && numbers.any(|of| (of.first, of.records) == (fact.base_sequence, fact.records as i32))
+                    let recent = partition.committed_log.batches.iter().rev().take(DEDUPLICATED);
+                    let mut numbers = recent.filter_map(|batch| batch.producer_info);
+                    event.base_sequence.0 > 0
+                        && numbers.any(|of| (of.first, of.records) == (event.base_sequence, event.records as i32))
                 });
         }
-        let retries = self.retries.entry(scene.node).or_default();
-        retries.extend((fact.attempt > 1).then_some((scene.at, fact.partition)));
+        let retries = self.retries.entry(context.node).or_default();
+        retries.extend((event.attempt > 1).then_some((context.at, event.partition)));
     }
 
-    fn batch_completed(&mut self, scene: &mut Scene<'_>, _: &Model, fact: &BatchCompleted) {
-        self.retries_committed.remove(&(scene.node, fact.partition));
-        if !fact.error.is_ok() {
-            self.setback(scene, fact.partition);
+    fn batch_completed(&mut self, context: &mut Context<'_>, _: &Model, event: &BatchCompleted) {
+        self.retries_committed.remove(&(context.node, event.partition));
+        if !event.error.is_ok() {
+            self.note_batch_failure(context, event.partition);
         }
     }
 
     #[inline]
-    fn response_received(&mut self, scene: &mut Scene<'_>, _: &Model, _: &Exchange, response: &Response) {
+    fn response_received(&mut self, context: &mut Context<'_>, _: &Model, _: &Exchange, response: &Response) {
         let Response::Produce(response) = response else { return };
         for of in &response.partitions {
             if of.error == ErrorCode::OutOfOrderSequenceNumber
-                && self.retries_committed.get(&(scene.node, of.partition)) != Some(&true)
+                && self.retries_committed.get(&(context.node, of.partition)) != Some(&true)
             {
-                self.setback(scene, of.partition);
+                self.note_batch_failure(context, of.partition);
             }
         }
     }
 
-    fn batch_placed(&mut self, scene: &mut Scene<'_>, model: &Model, placed: &PlacedBatch) {
-        let (partition, sends) = (&model.partitions[placed.partition], &model.sends);
-        let commit = partition.ledger.commits.at(placed.batch);
-        grown(&mut self.latest, placed.partition).resize(sends.nodes.len(), 0);
-        for record in &placed.records {
+    fn batch_located(&mut self, context: &mut Context<'_>, model: &Model, located: &LocatedBatch) {
+        let (partition, sends) = (&model.partitions[located.partition], &model.sends);
+        let commit = partition.committed_log.commits.at(located.batch);
+        get_or_grow(&mut self.latest, located.partition).resize(sends.nodes.len(), 0);
+        for record in &located.records {
             let Some(index) = record.send else { continue };
             let send = sends.sends.at(index);
-            let site = Site::new(model, partition, record.offset, record.record.uid);
-            let latest = &mut self.latest[placed.partition][send.program as usize];
+            let location = RecordLocation::new(model, partition, record.offset, record.record.uid);
+            let latest = &mut self.latest[located.partition][send.program as usize];
             match (record.earlier, *latest) {
-                (Some((of, first)), _) if of == placed.partition => self.duplicate(scene, site, send, first, commit),
-                // A copy in another partition is corruption.
+                (Some((of, first)), _) if of == located.partition => {
+                    self.duplicate(context, location, send, first, commit)
+                }
+                // A copy in another partition is reported as corruption instead.
                 (Some(_), _) => {}
-                (None, later) if later > index => self.overtaken(scene, site, send, sends.sends.at(later), commit),
+                (None, later) if later > index => {
+                    self.overtaken(context, location, send, sends.sends.at(later), commit)
+                }
                 (None, _) => *latest = index,
             }
         }
@@ -94,60 +100,90 @@ impl Rule for SendOrder {
 }
 
 impl SendOrder {
-    fn setback(&mut self, scene: &Scene<'_>, partition: TopicPartition) {
-        self.setbacks.entry((scene.node, partition)).or_default().push(scene.at);
+    fn note_batch_failure(&mut self, context: &Context<'_>, partition: TopicPartition) {
+        self.batch_failures
+            .entry((context.node, partition))
+            .or_default()
+            .push(context.at);
     }
 
-    /// A producer renumbers its batches only after a setback. Any other `cause` stands as it is.
-    fn confirm(&self, cause: Ruling, site: Site<'_>, send: Send, commit: Commit) -> Ruling {
-        let node = site.model.sends.nodes[send.program as usize];
-        let mut setbacks = self.setbacks.get(&(node, site.partition.id)).into_iter().flatten();
+    /// Turns a `RenumberedBatch` excuse into a violation unless the producer had a reason to renumber. Any other
+    /// `cause` is returned unchanged.
+    fn confirm(
+        &self,
+        cause: Classification,
+        location: RecordLocation<'_>,
+        send: Send,
+        commit: Commit,
+    ) -> Classification {
+        let node = location.model.sends.nodes[send.program as usize];
+        let mut batch_failures = self
+            .batch_failures
+            .get(&(node, location.partition.id))
+            .into_iter()
+            .flatten();
         if cause == Clause::RenumberedBatch.into()
-            && !setbacks.any(|at| (send.invoked.time..=commit.at.time).contains(&at.time))
+            && !batch_failures.any(|at| (send.invoked.time..=commit.at.time).contains(&at.time))
         {
-            return Ruling::Violation;
+            return Classification::Violation;
         }
         cause
     }
 
     /// Whether the producer may have retried the send before `until`, and its last retry for that partition.
-    fn retry(&self, scene: &Scene<'_>, site: Site<'_>, send: Send, until: At) -> (bool, Option<Line>) {
-        let node = site.model.sends.nodes[send.program as usize];
+    fn retry(
+        &self,
+        context: &Context<'_>,
+        location: RecordLocation<'_>,
+        send: Send,
+        until: At,
+    ) -> (bool, Option<Line>) {
+        let node = location.model.sends.nodes[send.program as usize];
         let Some(retries) = self.retries.get(&node) else {
             return (true, None);
         };
         let before = retries[..retries.partition_point(|(at, _)| *at <= until)].iter().rev();
         let last = before
             .take_while(|(at, _)| *at >= send.invoked)
-            .find(|(_, of)| *of == site.partition.id);
+            .find(|(_, of)| *of == location.partition.id);
         let text = || {
             format!(
                 "{} retried a batch for {}",
-                scene.nodes.named(node),
-                site.partition.label
+                context.nodes.named(node),
+                location.partition.label
             )
         };
         (last.is_some(), last.map(|&(at, _)| Line { at, text: text() }))
     }
 
     #[cold]
-    fn duplicate(&self, scene: &mut Scene<'_>, site: Site<'_>, send: Send, first: Offset, commit: Commit) {
-        let (partition, sends, nodes) = (site.partition, &site.model.sends, scene.nodes);
-        let (may_be_retry, retry) = self.retry(scene, site, send, commit.at);
-        let ruling = if may_be_retry {
-            let cause = cause_of_duplicate(site.model, nodes, partition, send, first, site.offset);
-            self.confirm(cause, site, send, commit)
+    fn duplicate(
+        &self,
+        context: &mut Context<'_>,
+        location: RecordLocation<'_>,
+        send: Send,
+        first: Offset,
+        commit: Commit,
+    ) {
+        let (partition, sends, nodes) = (location.partition, &location.model.sends, context.nodes);
+        let (may_be_retry, retry) = self.retry(context, location, send, commit.at);
+        let classification = if may_be_retry {
+            let cause = cause_of_duplicate(location.model, nodes, partition, send, first, location.offset);
+            self.confirm(cause, location, send, commit)
         } else {
-            Ruling::Violation
+            Classification::Violation
         };
-        let ruling = ruling.or_else(|| partition.excuse_mixed_log(site.offset));
-        site.report(
-            scene,
+        let classification = classification.or_else(|| partition.excuse_mixed_log(location.offset));
+        location.report(
+            context,
             commit.at,
-            (Check::Duplicate, ruling, "one record is at two offsets"),
+            (Check::Duplicate, classification, "one record is at two offsets"),
             || {
                 let text = format!("{} is already committed at offset {first}", sends.record(send));
-                let first = Site { offset: first, ..site };
+                let first = RecordLocation {
+                    offset: first,
+                    ..location
+                };
                 Evidence::from(text)
                     .and(first.append(nodes))
                     .and(first.commit(nodes))
@@ -157,24 +193,31 @@ impl SendOrder {
     }
 
     #[cold]
-    fn overtaken(&self, scene: &mut Scene<'_>, site: Site<'_>, send: Send, later: Send, commit: Commit) {
-        let (partition, sends, nodes) = (site.partition, &site.model.sends, scene.nodes);
-        let (may_be_retry, retry) = self.retry(scene, site, send, commit.at);
-        let may_reorder = sends.promise(send).is_some_and(|promise| {
-            promise.may_reorder && may_be_retry
-                || promise.may_reorder_parts
+    fn overtaken(
+        &self,
+        context: &mut Context<'_>,
+        location: RecordLocation<'_>,
+        send: Send,
+        later: Send,
+        commit: Commit,
+    ) {
+        let (partition, sends, nodes) = (location.partition, &location.model.sends, context.nodes);
+        let (may_be_retry, retry) = self.retry(context, location, send, commit.at);
+        let may_reorder = sends.guarantee(send).is_some_and(|guarantee| {
+            guarantee.may_reorder && may_be_retry
+                || guarantee.may_reorder_parts
                     && partition.is_damaged(Harm::SplitBatch.during(send.invoked.time, commit.at.time))
         });
         let had_no_ack = matches!(send.outcome, Outcome::Unknown | Outcome::Pending)
             || sends.ack(send).is_some_and(|ack| ack.acks == Acks::None);
-        let is_idempotent = partition.ledger.producer_at(site.offset).is_some();
+        let is_idempotent = partition.committed_log.producer_at(location.offset).is_some();
         let node = sends.nodes[send.program as usize];
-        let ruling = match is_idempotent {
-            // An attempt that found no leader has left no trace, except that the record was held up.
-            _ if Habit::RetriesIndependently.is_of(sends.library_of(node))
+        let classification = match is_idempotent {
+            // An attempt that found no leader leaves no trace other than the record's delay.
+            _ if Behaviour::RetriesIndependently.applies_to(sends.library_of(node))
                 && (may_be_retry
-                    || scene.is_excused(
-                        Who::ServersAnd(node),
+                    || context.is_excused(
+                        Scope::ServersAnd(node),
                         Excuses::AnyFault,
                         send.invoked.time,
                         commit.at.time,
@@ -186,7 +229,7 @@ impl SendOrder {
             false if had_no_ack => Clause::LateRequest.into(),
             true if may_be_retry
                 && !sends.transactions.contains_key(&send.uid)
-                && has_expired_since(nodes, site, later) =>
+                && has_expired_since(nodes, location, later) =>
             {
                 Clause::ProducerStateExpired.into()
             }
@@ -195,30 +238,36 @@ impl SendOrder {
                     .location()
                     .filter(|(of, _)| *of == partition.index)
                     .map(|(_, at)| at);
-                let cause = lost_or_renumbered(site.model, partition, send, other, site.offset);
-                self.confirm(cause, site, send, commit)
+                let cause = lost_or_renumbered(location.model, partition, send, other, location.offset);
+                self.confirm(cause, location, send, commit)
             }
         };
-        let shape = "records are not in the order in which they were sent";
-        site.report(scene, commit.at, (Check::NonmonotonicSend, ruling, shape), || {
-            let text = format!(
-                "{} was sent before {}, which precedes it in the log",
-                sends.record(send),
-                sends.record(later)
-            );
-            let later = later.location().map(|(_, offset)| Site {
-                offset,
-                uid: Some(later.uid),
-                ..site
-            });
-            Evidence::from(text)
-                .and(later.into_iter().flat_map(|later| later.history(nodes)))
-                .and(retry)
-        });
+        let category = "records are not in the order in which they were sent";
+        location.report(
+            context,
+            commit.at,
+            (Check::NonmonotonicSend, classification, category),
+            || {
+                let text = format!(
+                    "{} was sent before {}, which precedes it in the log",
+                    sends.record(send),
+                    sends.record(later)
+                );
+                let later = later.location().map(|(_, offset)| RecordLocation {
+                    offset,
+                    uid: Some(later.uid),
+                    ..location
+                });
+                Evidence::from(text)
+                    .and(later.into_iter().flat_map(|later| later.history(nodes)))
+                    .and(retry)
+            },
+        );
     }
 }
 
-/// What lets a retry store a record at `second` that is at `first` already. [`SendOrder`] also demands that retry.
+/// Classifies a retry that stored a record at `second` although it was already at `first`. [`SendOrder`] also checks
+/// that there was a retry.
 pub(crate) fn cause_of_duplicate(
     model: &Model,
     nodes: &Nodes,
@@ -226,61 +275,74 @@ pub(crate) fn cause_of_duplicate(
     send: Send,
     first: Offset,
     second: Offset,
-) -> Ruling {
-    let ledger = &partition.ledger;
-    if ledger.producer_at(second).is_none() && model.sends.promise(send).is_some_and(|promise| promise.may_double) {
+) -> Classification {
+    let committed_log = &partition.committed_log;
+    if committed_log.producer_at(second).is_none()
+        && model
+            .sends
+            .guarantee(send)
+            .is_some_and(|guarantee| guarantee.may_duplicate)
+    {
         return Clause::RetryWithoutIdempotence.into();
     }
-    if ledger.producer_at(second).is_some() && model.sends.returns_sequences(send) {
+    if committed_log.producer_at(second).is_some() && model.sends.reuses_sequences(send) {
         return Clause::ReturnedSequence.into();
     }
-    let committed = ledger.commits.at(ledger.count_below(second)).at;
+    let committed = committed_log.commits.at(committed_log.count_below(second)).at;
     forgotten_producer(nodes, partition, send, first, second, committed)
         .or_else(|| lost_or_renumbered(model, partition, send, Some(first), second))
 }
 
-/// What lets an idempotent producer store a record at `offset` too late or again, with `other` at an earlier offset.
+/// Classifies a record that an idempotent producer stored at `offset` out of order or as a duplicate. `other` is the
+/// earlier offset of the overtaking record or the first copy.
 fn lost_or_renumbered(
     model: &Model,
     partition: &Partition,
     send: Send,
     other: Option<Offset>,
     offset: Offset,
-) -> Ruling {
-    let committed = partition.ledger.commits.at(partition.ledger.count_below(offset)).at;
+) -> Classification {
+    let committed = partition
+        .committed_log
+        .commits
+        .at(partition.committed_log.count_below(offset))
+        .at;
     let since = other.and_then(|other| renumbered_since(partition, other, offset));
     let start = since.map_or(send.invoked, |since| since.min(send.invoked));
-    // With a producer's batches, a leader loses what it needs to recognise one that comes again or late.
-    // A loss after the append explains nothing: the batch may be committed again once it has come back.
+    // A leader that loses a producer's batches also loses the state to detect duplicate or late ones. A loss after the
+    // append explains nothing, although the batch may be committed again once it has been restored.
     let append = partition.append_of_record(send.uid, offset, Some(committed));
     let lost = Harm::LostBatches.during(start.time, append.map_or(committed, |append| append.at).time);
-    let producer = partition.ledger.producer_at(offset);
-    match Ruling::any(producer.map(|producer| partition.excuse(lost.producer(producer)))) {
-        Ruling::Violation if since.is_some() && !model.sends.transactions.contains_key(&send.uid) => {
+    let producer = partition.committed_log.producer_at(offset);
+    match Classification::any(producer.map(|producer| partition.excuse(lost.producer(producer)))) {
+        Classification::Violation if since.is_some() && !model.sends.transactions.contains_key(&send.uid) => {
             Clause::RenumberedBatch.into()
         }
-        ruling => ruling,
+        classification => classification,
     }
 }
 
-/// Whether the producer of the record at `site` has expired since a `later` send overtook it. A leader then takes any
-/// sequence number, and those that follow it.
-fn has_expired_since(nodes: &Nodes, site: Site<'_>, later: Send) -> bool {
-    let partition = site.partition;
-    let ledger = &partition.ledger;
+/// Whether this record's producer state has expired since a `later` send overtook the record. A leader then accepts any
+/// sequence number, and continues from it.
+fn has_expired_since(nodes: &Nodes, location: RecordLocation<'_>, later: Send) -> bool {
+    let partition = location.partition;
+    let committed_log = &partition.committed_log;
     let Some((_, overtaking)) = later.location().filter(|(index, _)| *index == partition.index) else {
         return false;
     };
-    let producer = ledger.producer_at(site.offset);
-    let batches = ledger.batches.iter().skip(ledger.count_below(overtaking) + 1);
+    let producer = committed_log.producer_at(location.offset);
+    let batches = committed_log
+        .batches
+        .iter()
+        .skip(committed_log.count_below(overtaking) + 1);
     batches
-        .take_while(|batch| batch.base <= site.offset)
+        .take_while(|batch| batch.base <= location.offset)
         .filter(|batch| batch.producer() == producer)
         .any(|batch| had_expired(nodes, partition, batch.base, partition.appended_at(batch.base)))
 }
 
-/// The ruling on a record that is at offset `first`, and was `committed` again at `second` by a leader that may have
-/// forgotten its producer.
+/// Classifies a record that is at offset `first`, and was `committed` again at `second` by a leader that may have lost
+/// the producer's state.
 pub(crate) fn forgotten_producer(
     nodes: &Nodes,
     partition: &Partition,
@@ -288,25 +350,29 @@ pub(crate) fn forgotten_producer(
     first: Offset,
     second: Offset,
     committed: At,
-) -> Ruling {
+) -> Classification {
     match partition.append_of_record(send.uid, second, Some(committed)) {
-        Some(append) if partition.began_behind(append.slot as usize, first, append.at) => {
+        Some(append) if partition.was_reset_past(append.slot as usize, first, append.at) => {
             Clause::ProducerStateDeleted.into()
         }
         Some(append) if had_expired(nodes, partition, second, append.at) => Clause::ProducerStateExpired.into(),
-        _ => Ruling::Violation,
+        _ => Classification::Violation,
     }
 }
 
-/// When the leader of the first copy started to append, if the second copy has another producer epoch. A producer learns
-/// of a loss only from the next leader, which may be after the send.
+/// When the leader of the first copy started appending, if the second copy has a different producer epoch. A producer
+/// learns of data loss only from the next leader, which may be after the send.
 fn renumbered_since(partition: &Partition, first: Offset, second: Offset) -> Option<At> {
-    let [first, second] =
-        [first, second].map(|offset| partition.ledger.batches.get(partition.ledger.count_below(offset)));
+    let [first, second] = [first, second].map(|offset| {
+        partition
+            .committed_log
+            .batches
+            .get(partition.committed_log.count_below(offset))
+    });
     let (first, second) = first.zip(second)?;
     let began = partition
         .leader_appends
         .iter()
         .find(|append| append.epoch == first.epoch)?;
-    (first.numbered?.epoch != second.numbered?.epoch).then_some(began.at)
+    (first.producer_info?.epoch != second.producer_info?.epoch).then_some(began.at)
 }

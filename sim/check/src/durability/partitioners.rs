@@ -1,8 +1,8 @@
-//! Where the clients of Kafka send a key, written apart from the core's partitioners: for wrong-partition.
+//! The key partitioners of Kafka's clients, for wrong-partition. They are implemented independently of the core's.
 
 use broker_core::config::Partitioner;
 
-/// The partition of a key, among so many.
+/// The partition for `key` in a topic with `count` partitions.
 pub(crate) fn partition(partitioner: Partitioner, key: &[u8], count: u32) -> u32 {
     let bytes = key.iter().map(|byte| u32::from(*byte));
     let hash = match partitioner {

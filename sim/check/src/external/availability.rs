@@ -1,6 +1,7 @@
-//! An API that has accepted a load's requests accepts them again after the heal.
+//! An API that accepted a load's requests accepts them again after the faults have healed.
 //!
-//! A load whose last request has failed goes on through most of `settle`, so a service that recovers can show it.
+//! A load whose last request failed keeps sending through most of `settle`, so that a service can show that it has
+//! recovered.
 
 use core::time::Duration;
 
@@ -12,8 +13,8 @@ use sim_events::requests::{RequestOutcome, RequestResult};
 use crate::model::Evidence;
 use crate::model::witness::Subject;
 
-pub(super) const SHAPE: &str = "an API keeps failing although no fault is active";
-/// A circuit breaker commonly stays open for a minute.
+pub(super) const CATEGORY: &str = "an API keeps failing although no fault is active";
+/// The time that an API gets to recover. A circuit breaker commonly stays open for a minute.
 const RECOVERY: Duration = Duration::from_secs(70);
 
 #[derive(Default)]
@@ -27,7 +28,7 @@ pub(super) struct Availability {
 
 #[derive(Default)]
 struct Load {
-    /// The highest number of a request that has ended. An older one that ends later says less about the API.
+    /// The highest number of a completed request. An older request that completes later is ignored.
     newest: u64,
     outage: Option<Outage>,
 }
@@ -41,7 +42,7 @@ struct Outage {
     last_ended: At,
 }
 
-/// What an outage that lasts to the end means for the trial.
+/// The result for an outage that lasts until the end of the trial.
 pub(super) enum Judgement {
     Violation(Box<Evidence>),
     Undecided(String),
@@ -55,7 +56,7 @@ impl Availability {
             Environment::FaultBegan(..) | Environment::Killed | Environment::Paused | Environment::PowerLost { .. } => {
                 self.has_seen_fault = true;
             }
-            // A program that ends before the first request is a part of the start-up.
+            // A program that exits before the first request is part of the start-up, and not a fault.
             Environment::Ended | Environment::Failed(_) => self.has_seen_fault |= !self.loads.is_empty(),
             _ => {}
         }
@@ -70,7 +71,8 @@ impl Availability {
             }
             return;
         }
-        // A request is not sent if its `before_each` step has failed, and only that step has the status.
+        // If a request's `before_each` step fails, the request is not sent, and is reported under the same number
+        // without a status.
         let was_sent = self.last_failed.replace(result.number) != Some(result.number);
         if was_sent
             && let Some(load) = self.loads.get_mut(&result.name)
@@ -101,7 +103,7 @@ impl Outage {
         let name = &last.name;
         let since_heal = self.last_ended.time.max(healed.time).since(healed.time);
         let was_sent_after_heal = since_heal > last.latency;
-        // Stock runs out, and sessions end.
+        // A status below 500 may be deliberate, for example because stock ran out or a session ended.
         let may_be_deliberate = last.status.is_some_and(|status| status < 500);
         if !was_sent_after_heal || may_be_deliberate && !self.follows_fault {
             return Judgement::Unchecked(format!(

@@ -1,4 +1,4 @@
-//! What clients have left to do, as far as the wire shows it. A trial does not settle until they have done it.
+//! The work that clients have left, as far as the wire shows it. A trial does not settle until it is done.
 
 use core::time::Duration;
 
@@ -9,23 +9,23 @@ use sim_events::history::At;
 
 use crate::deadline::slack;
 use crate::liveness::settling::finds_position;
-use crate::model::external::{Claim, Pipelined};
+use crate::model::external::{Claim, PipelineState};
 use crate::model::share::ShareGroup;
 use crate::model::{Model, Nodes, Partition};
 use crate::verdict::Weakness;
 
-/// How long a service has at least to write what its source lists, even if `settle` is used up.
+/// The minimum time that a service gets to write what its source lists, even if `settle` is used up.
 const AFTER_SOURCE: Duration = Duration::from_secs(10);
-/// How long a group may take to find a new partition. Sarama refreshes its metadata every 10 minutes, and compares it
-/// with the assignment as often.
+/// How long a group may take to discover a new partition. Sarama refreshes its metadata every 10 minutes, and compares
+/// it with the assignment on another 10-minute timer.
 const DISCOVERY: Duration = Duration::from_secs(21 * 60);
 
-/// How long the programs must have done nothing before a certain loss ends the wait for them.
+/// How long the programs must be inactive before a definite loss ends the wait for them.
 pub(crate) const SILENCE: Duration = Duration::from_secs(90);
 
 /// Something that a client has yet to do.
 pub(super) struct Task {
-    /// Who has to do it, if that is known.
+    /// The client that has to do the task, if known.
     pub node: Option<NodeId>,
     pub text: String,
 }
@@ -36,7 +36,7 @@ impl Task {
     }
 }
 
-/// What the end of a trial waits for.
+/// Describes everything that the trial must wait for before it ends.
 pub(crate) fn waits(model: &Model, nodes: &Nodes, now: At) -> Vec<String> {
     if model.external.is_decided {
         return Vec::new();
@@ -45,7 +45,7 @@ pub(crate) fn waits(model: &Model, nodes: &Nodes, now: At) -> Vec<String> {
         .into_iter()
         .map(|task| task.text)
         .collect();
-    // Programs may commit or flush only when they shut down, so they get the chance once `settle` is used up.
+    // Programs may commit or flush only at shutdown, so stop waiting and shut them down once `settle` is used up.
     let has_time = has_time(model, now);
     for pipeline in model.external.pipelines.iter().filter(|_| is_any_working(model, nodes)) {
         let may_follow = match (&pipeline.source, &pipeline.spec.sink) {
@@ -82,9 +82,9 @@ pub(crate) fn has_time(model: &Model, now: At) -> bool {
         && healed.is_none_or(|healed| now.time.since(healed.time) + slack::TIMER < model.contract.settle)
 }
 
-/// Whether an input partition has records that no program has received. A service with a sink may keep its offsets
-/// there.
-fn is_unread(model: &Model, pipeline: &Pipelined) -> bool {
+/// Whether an input partition has records that no program has received. Read positions are used because a service with
+/// a sink may store its offsets in the sink.
+fn is_unread(model: &Model, pipeline: &PipelineState) -> bool {
     let mut sharing = pipeline.groups(model);
     sharing.retain(|group| model.shares.groups.contains_key(*group));
     pipeline.input_partitions(model).any(|partition| {
@@ -108,13 +108,14 @@ fn may_be_unknown(model: &Model, partition: &Partition, now: At) -> bool {
         && model.is_undiscovered(partition)
 }
 
-/// A dependency outlives the services at the end of a trial, and will not do their work.
+/// Whether any service is still running. Dependencies outlive the services at the end of a trial, but will not do their
+/// work.
 pub(crate) fn is_any_working(model: &Model, nodes: &Nodes) -> bool {
     let real = &model.contract.real_clients;
     real.is_empty() || !model.are_programs_stopping() && real.iter().any(|node| nodes.is_up(*node))
 }
 
-/// What running clients have no reason to put off.
+/// The tasks that running clients have no reason to delay.
 pub(super) fn unconsumed(model: &Model, nodes: &Nodes, now: At) -> Vec<Task> {
     let (external, mut tasks) = (&model.external, Vec::new());
     for (node, group) in external.members.joined.keys().filter(|(node, _)| nodes.is_up(*node)) {
@@ -129,7 +130,7 @@ pub(super) fn unconsumed(model: &Model, nodes: &Nodes, now: At) -> Vec<Task> {
     if model.contract.has_real_brokers {
         tasks.extend(unread(model, nodes));
     }
-    // The members may be workers of the scenario, which go on when no real client runs.
+    // The members may be simulated workers, which keep going even when no real client runs.
     if !model.are_programs_stopping() {
         tasks.extend(
             model
@@ -139,28 +140,32 @@ pub(super) fn unconsumed(model: &Model, nodes: &Nodes, now: At) -> Vec<Task> {
                 .filter_map(|(id, group)| unfinished(model, nodes, id, group)),
         );
     }
-    tasks.extend(answering(model, nodes).filter_map(|pipeline| unanswered(model, nodes, pipeline, &claims, now)));
+    tasks.extend(
+        producing_pipelines(model, nodes)
+            .filter_map(|pipeline| first_pending_input(model, nodes, pipeline, &claims, now)),
+    );
     tasks
 }
 
-/// The pipelines that answer their inputs with records, as long as a service is there to do so.
-fn answering<'a>(model: &'a Model, nodes: &Nodes) -> impl Iterator<Item = &'a Pipelined> + use<'a> {
+/// The pipelines whose outputs are Kafka records, as long as a service is running to produce them.
+fn producing_pipelines<'a>(model: &'a Model, nodes: &Nodes) -> impl Iterator<Item = &'a PipelineState> + use<'a> {
     let is_working = is_any_working(model, nodes);
     let pipelines = model.external.pipelines.iter();
     pipelines.filter(move |pipeline| is_working && pipeline.spec.sink.is_none())
 }
 
-/// Whether [`waits`] would name an unanswered input. Unlike naming the first, this need not go through a long backlog.
-pub(crate) fn has_unanswered_input(model: &Model, nodes: &Nodes, now: At) -> bool {
+/// Whether [`waits`] would list an input without an output. Unlike finding the first such input, this need not scan a
+/// long backlog.
+pub(crate) fn has_pending_input(model: &Model, nodes: &Nodes, now: At) -> bool {
     !model.external.is_decided
-        && answering(model, nodes).any(|pipeline| {
+        && producing_pipelines(model, nodes).any(|pipeline| {
             let partitions = pipeline.input_partitions(model);
             let ahead = partitions.filter_map(|partition| inputs_ahead(model, pipeline, partition, now));
             ahead.flatten().next().is_some()
         })
 }
 
-/// The partitions that members own, and have not fetched to the end.
+/// The partitions that members own but have not fetched to the end.
 pub(super) fn unfetched(model: &Model, nodes: &Nodes, claims: &[&Claim]) -> Vec<Task> {
     let mut tasks = Vec::new();
     for claim in claims
@@ -179,24 +184,27 @@ pub(super) fn unfetched(model: &Model, nodes: &Nodes, claims: &[&Claim]) -> Vec<
     tasks
 }
 
-/// The partitions that the scenario's consumers have yet to read to the end. No group shows that they want them.
+/// The partitions that the scenario's group-less consumers have yet to read to the end. No group assignment shows that
+/// they need them.
 fn unread<'a>(model: &'a Model, nodes: &'a Nodes) -> impl Iterator<Item = Task> {
     let is_steady = |node| {
         let mut steady = model.contract.steady_consumers.iter();
-        steady.any(|consumers| nodes.is_of(node, &consumers.name) && finds_position(consumers.config.auto_offset_reset))
+        steady.any(|consumers| {
+            nodes.is_instance_of(node, &consumers.name) && finds_position(consumers.config.auto_offset_reset)
+        })
     };
     let cursors = model.external.reads.cursors.iter();
     cursors.filter_map(move |(&(node, partition), cursor)| {
         let partition = model.find(partition).filter(|partition| model.exists(partition))?;
         let position = cursor.position.unwrap_or_default();
-        let is_owed = nodes.is_up(node) && is_steady(node);
-        (is_owed && !model.is_caught_up(partition, position, cursor.isolation))
+        let must_read = nodes.is_up(node) && is_steady(node);
+        (must_read && !model.is_caught_up(partition, position, cursor.isolation))
             .then(|| Task::of(node, lag(&nodes.named(node).to_string(), position, partition)))
     })
 }
 
 fn lag(reader: &str, position: Offset, partition: &Partition) -> String {
-    let end = partition.ledger.end();
+    let end = partition.committed_log.end();
     format!(
         "{reader} is at offset {position} of {}, which ends at offset {end}",
         partition.label
@@ -233,12 +241,12 @@ fn unfinished(model: &Model, nodes: &Nodes, id: &GroupId, group: &ShareGroup) ->
     })
 }
 
-/// The commits that some clients owe. They may take their time: a commit interval, or the delay of a retry.
-pub(super) fn uncommitted(model: &Model, nodes: &Nodes, is_meant: impl Fn(NodeId) -> bool) -> Vec<Task> {
+/// The outstanding commits of the selected clients. These may be delayed by a commit interval or a retry backoff.
+pub(super) fn uncommitted(model: &Model, nodes: &Nodes, is_selected: impl Fn(NodeId) -> bool) -> Vec<Task> {
     let (claims, _) = model.active_and_paused_claims();
     let claims = claims
         .into_iter()
-        .filter(|claim| is_meant(claim.node) && claim.is_committing(model));
+        .filter(|claim| is_selected(claim.node) && claim.is_committing(model));
     let task = |claim: &Claim| {
         let text = format!("{} (last owned by {})", claim.lag(model)?, nodes.named(claim.node));
         Some(Task::of(claim.node, text))
@@ -246,9 +254,9 @@ pub(super) fn uncommitted(model: &Model, nodes: &Nodes, is_meant: impl Fn(NodeId
     claims.filter_map(task).collect()
 }
 
-/// The partitions with more inputs that are neither in the sink nor committed than the service usually handles at once.
-/// A client may go on fetching them after its application has got stuck.
-pub(super) fn unstored(model: &Model, nodes: &Nodes, pipeline: &Pipelined) -> Vec<Task> {
+/// The partitions in which more inputs are neither in the sink nor committed than the service usually handles at once.
+/// A client may keep fetching after its application has got stuck.
+pub(super) fn unstored(model: &Model, nodes: &Nodes, pipeline: &PipelineState) -> Vec<Task> {
     let groups = pipeline.groups(model);
     let is_read = matches!(pipeline.sink, Some(Ok(_)));
     let claims = model
@@ -279,10 +287,11 @@ pub(super) fn unstored(model: &Model, nodes: &Nodes, pipeline: &Pipelined) -> Ve
     tasks.collect()
 }
 
-/// The offsets of a partition's inputs that have no output, and that the service has not passed. They are not in order.
+/// The offsets of a partition's inputs that have no output and that the service has not moved past, in no particular
+/// order.
 fn inputs_ahead<'a>(
     model: &Model,
-    pipeline: &'a Pipelined,
+    pipeline: &'a PipelineState,
     partition: &'a Partition,
     now: At,
 ) -> Option<impl Iterator<Item = Offset> + use<'a>> {
@@ -298,8 +307,14 @@ fn inputs_ahead<'a>(
     Some(ahead.map(|input| input.offset))
 }
 
-/// The first input that has no output, and that the service has not passed.
-fn unanswered(model: &Model, nodes: &Nodes, pipeline: &Pipelined, claims: &[&Claim], now: At) -> Option<Task> {
+/// The first input that has no output and that the service has not moved past.
+fn first_pending_input(
+    model: &Model,
+    nodes: &Nodes,
+    pipeline: &PipelineState,
+    claims: &[&Claim],
+    now: At,
+) -> Option<Task> {
     let groups = pipeline.groups(model);
     pipeline.input_partitions(model).find_map(|partition| {
         let offset = inputs_ahead(model, pipeline, partition, now)?.min()?;
@@ -319,7 +334,7 @@ fn unanswered(model: &Model, nodes: &Nodes, pipeline: &Pipelined, claims: &[&Cla
     })
 }
 
-/// `billing/1 (member rdkafka-1 of group billing)`.
+/// Describes a partition's owner: `billing/1 (member rdkafka-1 of group billing)`.
 fn owner(nodes: &Nodes, claim: &Claim) -> String {
     let (name, group) = (nodes.named(claim.node), &claim.group);
     match (&claim.member, claim.released) {

@@ -1,4 +1,4 @@
-//! What the wire shows of why a program has stalled or crashed.
+//! Explains from the wire why a program stalled or crashed.
 
 use broker_core::protocol::{ApiKey, CoordinatorType, ErrorCode, Request, Response};
 use broker_core::sorted::{SortedMap, sort};
@@ -9,58 +9,58 @@ use crate::model::external::wording::Wording;
 use crate::model::external::{Call, Operation, first_error};
 use crate::model::names::error_text;
 use crate::model::witness::{Line, Subject};
-use crate::model::{Model, Partition, Scene};
+use crate::model::{Context, Model, Partition};
 use crate::verdict::Unit;
 
 #[derive(Default)]
 pub(super) struct Causes {
-    /// The error in the last response of each API that a client got: when, and how often in a row.
+    /// By client and API: the error in the last response, with its time and the number of consecutive occurrences.
     errors: SortedMap<(NodeId, ApiKey), (At, ErrorCode, u64)>,
-    /// What each client was last told about the coordinator of a group or a transactional id.
+    /// The coordinator that each client last looked up for a group or a transactional id, and when.
     coordinators: SortedMap<(NodeId, String), (At, NodeId)>,
 }
 
 impl Causes {
-    pub fn answered(&mut self, scene: &Scene<'_>, request: Option<&Request>, response: &Response) {
-        let key = (scene.node, response.api_key());
+    pub fn on_response(&mut self, context: &Context<'_>, request: Option<&Request>, response: &Response) {
+        let key = (context.node, response.api_key());
         let previous = self.errors.remove(&key);
         if let Some(error) = first_error(response) {
             let earlier = previous
                 .filter(|previous| previous.1 == error)
                 .map_or(0, |previous| previous.2);
-            self.errors.insert(key, (scene.at, error, earlier + 1));
+            self.errors.insert(key, (context.at, error, earlier + 1));
         }
-        if let (Some(Request::FindCoordinator(asked)), Response::FindCoordinator(body)) = (request, response)
+        if let (Some(Request::FindCoordinator(lookup)), Response::FindCoordinator(body)) = (request, response)
             && let Some((broker, _)) = &body.coordinator
         {
-            let subject = match asked.key_type {
-                CoordinatorType::Group => format!("group {}", asked.group),
-                CoordinatorType::Transaction => format!("transactional id {}", asked.group),
-                CoordinatorType::Share => format!("share partition {}", asked.group),
+            let subject = match lookup.key_type {
+                CoordinatorType::Group => format!("group {}", lookup.group),
+                CoordinatorType::Transaction => format!("transactional id {}", lookup.group),
+                CoordinatorType::Share => format!("share partition {}", lookup.group),
             };
-            self.coordinators.insert((scene.node, subject), (scene.at, *broker));
+            self.coordinators.insert((context.node, subject), (context.at, *broker));
         }
     }
 
-    /// Says so if the last fetch of a client's current process was out of range.
-    pub fn missing_reset(&self, scene: &Scene<'_>, node: NodeId) -> Option<String> {
+    /// Describes the problem if the last fetch of a client's current process was out of range.
+    pub fn missing_reset(&self, context: &Context<'_>, node: NodeId) -> Option<String> {
         let &(at, error, _) = self.errors.get(&(node, ApiKey::Fetch))?;
-        let name = scene.nodes.named(node);
-        (error == ErrorCode::OffsetOutOfRange && at >= scene.nodes.started_at(node))
+        let name = context.nodes.named(node);
+        (error == ErrorCode::OffsetOutOfRange && at >= context.nodes.started_at(node))
             .then(|| format!("{name} got OFFSET_OUT_OF_RANGE, and did not reset its position to a valid offset"))
     }
 
-    /// What is still wrong for some clients, the weightiest first: a coordinator that is gone, and errors since `since`
-    /// that no success has followed.
-    pub fn of_stall(&self, scene: &Scene<'_>, is_meant: impl Fn(NodeId) -> bool, since: At) -> Vec<Line> {
-        let nodes = scene.nodes;
+    /// The unresolved problems of the selected clients, most important first: a coordinator that is down, then errors
+    /// after `since` with no later success.
+    pub fn stall_causes(&self, context: &Context<'_>, is_selected: impl Fn(NodeId) -> bool, since: At) -> Vec<Line> {
+        let nodes = context.nodes;
         let gone = self
             .coordinators
             .iter()
-            .filter_map(|((node, subject), (told, broker))| {
+            .filter_map(|((node, subject), (looked_up_at, broker))| {
                 let at = nodes
                     .down_since(*broker)
-                    .filter(|_| is_meant(*node) && *told >= nodes.started_at(*node))?;
+                    .filter(|_| is_selected(*node) && *looked_up_at >= nodes.started_at(*node))?;
                 let (name, broker) = (nodes.named(*node), nodes.named(*broker));
                 let text = format!("{broker} went down, and {name} has not looked up the new coordinator of {subject}");
                 Some(Line { at, text })
@@ -68,7 +68,7 @@ impl Causes {
         let errors = self
             .errors
             .iter()
-            .filter(|((node, ..), (last, ..))| is_meant(*node) && *last >= since.max(nodes.started_at(*node)));
+            .filter(|((node, ..), (last, ..))| is_selected(*node) && *last >= since.max(nodes.started_at(*node)));
         let errors = errors.map(|(&(node, api), &(at, error, count))| {
             let (name, error, times) = (nodes.named(node), error_text(error), Unit::Times.show(count));
             let text = format!("{api:?} requests of {name} failed {times} with {error}, and none has succeeded since");
@@ -80,24 +80,24 @@ impl Causes {
     }
 }
 
-/// The last request that the applications of some clients made before `until`. A client commits by itself, so a commit
-/// counts only if there is no other.
+/// Describes the last request that the selected clients' applications made before `until`. Client libraries commit
+/// automatically, so a commit is used only if there is no other request.
 pub(super) fn last_request(
-    scene: &Scene<'_>,
+    context: &Context<'_>,
     model: &Model,
-    is_meant: impl Fn(NodeId) -> bool,
+    is_selected: impl Fn(NodeId) -> bool,
     until: At,
 ) -> Option<String> {
     let calls = model.external.handling.calls.all().iter().rev();
-    let mut calls =
-        calls.filter(|call| is_meant(call.client) && (scene.nodes.started_at(call.client)..until).contains(&call.sent));
+    let mut calls = calls
+        .filter(|call| is_selected(call.client) && (context.nodes.started_at(call.client)..until).contains(&call.sent));
     let is_commit = |call: &&Call| call.operation == Operation::Kafka(ApiKey::OffsetCommit);
     let call = calls
         .clone()
-        .find(|call| call.is_of_producer() || call.is_to_dependency());
+        .find(|call| call.is_producer_call() || call.is_to_dependency());
     let call = call.or_else(|| calls.find(is_commit))?;
-    let name = scene.nodes.named(call.client);
-    let subject = if call.is_of_producer() {
+    let name = context.nodes.named(call.client);
+    let subject = if call.is_producer_call() {
         format!("the last request of {name}'s producer")
     } else if call.is_to_dependency() {
         format!("{name}'s last call to another program")
@@ -113,8 +113,8 @@ pub(super) fn last_request(
     Some(format!("{subject} was {}{awaited}", Wording(model).call(call)))
 }
 
-/// Says so if a member of a classic group has lost its partitions, and its process has not tried to join again.
-pub(super) fn missing_join(scene: &Scene<'_>, model: &Model, node: NodeId) -> Option<String> {
+/// Describes the problem if a member of a classic group lost its partitions, and its process has not tried to rejoin.
+pub(super) fn missing_join(context: &Context<'_>, model: &Model, node: NodeId) -> Option<String> {
     let handling = &model.external.handling;
     let change = handling.assignments.iter().rfind(|change| change.node == node)?;
     let mut calls = handling.calls.all().iter();
@@ -126,27 +126,30 @@ pub(super) fn missing_join(scene: &Scene<'_>, model: &Model, node: NodeId) -> Op
         format!(
             "{} lost its partitions at {} and has sent no JoinGroup since, as when a rebalance callback blocks or \
              polling has ended",
-            scene.nodes.named(node),
+            context.nodes.named(node),
             change.at.time
         )
     })
 }
 
-/// Whether some groups have records left to commit, and in each partition that is only the last one.
+/// Whether there are uncommitted records, and exactly one in each affected partition: the last.
 pub(super) fn are_commits_one_short(model: &Model) -> bool {
     let claims = model.external.claims.all().filter(|claim| claim.is_committing(model));
     let mut lags = claims
-        .filter_map(|claim| Some(claim.uncommitted(model)?.ledger.end().0 - claim.committed(model)?.0))
+        .filter_map(|claim| Some(claim.uncommitted(model)?.committed_log.end().0 - claim.committed(model)?.0))
         .peekable();
     lags.peek().is_some() && lags.all(|lag| lag == 1)
 }
 
-/// The record that some clients received first and have not committed.
-pub(super) fn oldest_uncommitted(model: &Model, is_meant: impl Fn(NodeId) -> bool) -> Option<(TopicPartition, Offset)> {
+/// The uncommitted record that the selected clients received first.
+pub(super) fn oldest_uncommitted(
+    model: &Model,
+    is_selected: impl Fn(NodeId) -> bool,
+) -> Option<(TopicPartition, Offset)> {
     let (claims, _) = model.active_and_paused_claims();
     let claims = claims
         .into_iter()
-        .filter(|claim| is_meant(claim.node) && claim.is_committing(model));
+        .filter(|claim| is_selected(claim.node) && claim.is_committing(model));
     let records = claims.filter_map(|claim| {
         let committed = claim.committed(model).unwrap_or_default();
         let mut deliveries = model.external.handling.deliveries.get(&claim.partition)?.iter();
@@ -156,17 +159,17 @@ pub(super) fn oldest_uncommitted(model: &Model, is_meant: impl Fn(NodeId) -> boo
     records.min().map(|(_, partition, offset)| (partition, offset))
 }
 
-/// The subject of a finding that the scene's process has failed, perhaps at the record `suspect`.
-pub(super) fn subject_of_failure(scene: &Scene<'_>, model: &Model, suspect: Option<Uid>, failure: &str) -> Subject {
+/// The subject of a finding that the context's process failed, possibly at the record `suspect`.
+pub(super) fn subject_of_failure(context: &Context<'_>, model: &Model, suspect: Option<Uid>, failure: &str) -> Subject {
     let location = suspect.and_then(|uid| {
-        let claims = model.external.claims.of(scene.node);
+        let claims = model.external.claims.of(context.node);
         claims
             .filter_map(|claim| Some((model.find(claim.partition)?, claim.committed(model).unwrap_or_default())))
             .find_map(|(partition, committed)| {
-                let mut offsets = (committed.0..partition.ledger.end().0).map(Offset);
+                let mut offsets = (committed.0..partition.committed_log.end().0).map(Offset);
                 let offset = offsets.find(|offset| {
                     partition
-                        .ledger
+                        .committed_log
                         .at(*offset)
                         .is_some_and(|record| record.uid == Some(uid))
                 })?;
@@ -175,34 +178,35 @@ pub(super) fn subject_of_failure(scene: &Scene<'_>, model: &Model, suspect: Opti
     });
     let first_delivery = location.and_then(|(partition, offset)| {
         let mut deliveries = model.external.handling.deliveries_of(partition, offset);
-        deliveries.find(|delivery| delivery.node == scene.node)
+        deliveries.find(|delivery| delivery.node == context.node)
     });
-    let since = first_delivery.map_or(scene.nodes.started_at(scene.node), |delivery| delivery.at);
+    let since = first_delivery.map_or(context.nodes.started_at(context.node), |delivery| delivery.at);
     Subject {
-        nodes: vec![scene.node],
+        nodes: vec![context.node],
         records: location.into_iter().collect(),
         last_lines: failure.lines().skip(1).map(str::to_owned).collect(),
-        ..Subject::during(since..scene.at)
+        ..Subject::during(since..context.at)
     }
 }
 
-/// The record that the scene's process most likely failed at, and lines about it and the last one that it received.
+/// The record at which the context's process most likely failed, with witness lines for that record and for the last
+/// one received.
 ///
-/// Clients fetch ahead, so that may be any record which it has not committed. A tombstone or a record that its pipeline
-/// cannot read stands out, and otherwise it is the oldest.
-pub(super) fn last_records(scene: &Scene<'_>, model: &Model) -> (Option<Uid>, Vec<Line>) {
-    let (external, name) = (&model.external, scene.name());
+/// Clients fetch ahead, so any uncommitted record could be the culprit. A tombstone or a record that the pipeline
+/// cannot parse is preferred, and otherwise the oldest.
+pub(super) fn last_records(context: &Context<'_>, model: &Model) -> (Option<Uid>, Vec<Line>) {
+    let (external, name) = (&model.external, context.name());
     let cursors = external
         .reads
         .cursors
         .iter()
-        .filter(|((node, _), _)| *node == scene.node);
+        .filter(|((node, _), _)| *node == context.node);
     let deliveries = cursors.filter_map(|((_, id), cursor)| Some((model.find(*id)?, cursor.delivered?)));
-    let send = |partition: &Partition, offset| model.sends.find(partition.ledger.at(offset)?.uid?);
+    let send = |partition: &Partition, offset| model.sends.find(partition.committed_log.at(offset)?.uid?);
     let uncommitted = deliveries.clone().flat_map(|(partition, (next, at))| {
         let claim = external
             .claims
-            .of(scene.node)
+            .of(context.node)
             .find(|claim| claim.partition == partition.id);
         let from = claim.map_or(next, |claim| claim.committed(model).unwrap_or_default());
         (from.0..next.0)

@@ -6,25 +6,25 @@ use broker_core::types::{GroupId, MemberId, NodeId, Offset, TopicPartition};
 use sim_events::history::At;
 
 use crate::model::external::reads::Cursor;
-use crate::model::{Evidence, Model, Notes, Scene};
-use crate::rule::{Rule, Tier};
-use crate::verdict::{Check, Clause, Count, Ruling};
+use crate::model::{Context, Evidence, Model, Notes};
+use crate::rule::{EvidenceLevel, Rule};
+use crate::verdict::{Check, Classification, Clause, Count};
 
 /// A member commits only what it has received, and not for a partition that it knows to have lost.
 #[derive(Default)]
 pub(crate) struct Commits;
 
 impl Rule for Commits {
-    const EVIDENCE: Tier = Tier::Requests;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Requests;
 
-    fn client_answered(
+    fn broker_responded(
         &mut self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
-        asked: Option<(At, &Request)>,
+        sent_request: Option<(At, &Request)>,
         response: &Response,
     ) {
-        let Some((sent, request)) = asked else { return };
+        let Some((sent, request)) = sent_request else { return };
         let (group, member, offsets, results) = match (request, response) {
             (Request::OffsetCommit(of), Response::OffsetCommit(body)) => {
                 (&of.group, &of.member, &of.partitions, &body.partitions)
@@ -37,22 +37,22 @@ impl Rule for Commits {
         let Some(member) = member else { return };
         for (partition, position) in offsets {
             if results.contains(&(*partition, ErrorCode::None)) {
-                check_delivered(scene, model, group, *partition, position.offset);
-                check_owner(scene, model, (sent, group, member), *partition, position.offset);
+                check_delivered(context, model, group, *partition, position.offset);
+                check_owner(context, model, (sent, group, member), *partition, position.offset);
             }
         }
     }
 }
 
-fn check_delivered(scene: &mut Scene<'_>, model: &Model, group: &GroupId, id: TopicPartition, offset: Offset) {
-    let (name, label) = (scene.name(), model.label(id));
+fn check_delivered(context: &mut Context<'_>, model: &Model, group: &GroupId, id: TopicPartition, offset: Offset) {
+    let (name, label) = (context.name(), model.label(id));
     // The producer and the consumer of a simulated program are two nodes.
     let cursors = model.external.reads.cursors(id);
-    let cursors = cursors.filter(|(node, _)| model.groups.workers.is_one_program(*node, scene.node));
-    let reach = |cursor: &Cursor| cursor.reached.unwrap_or_default().max(cursor.sought);
+    let cursors = cursors.filter(|(node, _)| model.groups.workers.is_one_program(*node, context.node));
+    let reach = |cursor: &Cursor| cursor.reached.unwrap_or_default().max(cursor.max_requested);
     let cursor = cursors.map(|(_, cursor)| cursor).max_by_key(reach).unwrap_or_default();
     let furthest = reach(&cursor);
-    // Offsets belong to a topic's name in the client, which may not have noticed that the topic was recreated.
+    // Clients track offsets by topic name, and may not have noticed that the topic was recreated.
     let mut earlier = model
         .namesakes(id)
         .skip(1)
@@ -60,13 +60,13 @@ fn check_delivered(scene: &mut Scene<'_>, model: &Model, group: &GroupId, id: To
     if offset <= furthest
         || model.find(id).is_none()
         || earlier
-            .any(|(node, cursor)| model.groups.workers.is_one_program(node, scene.node) && offset <= reach(&cursor))
+            .any(|(node, cursor)| model.groups.workers.is_one_program(node, context.node) && offset <= reach(&cursor))
     {
         return;
     }
-    let at = scene.at;
-    let shape = "a member committed beyond what it had received";
-    scene.finds(Check::UndeliveredCommit, shape, || {
+    let at = context.at;
+    let category = "a member committed beyond what it had received";
+    context.bare_violation(Check::UndeliveredCommit, category, || {
         let text = format!("{name} committed offset {offset} of {label} for group {group}");
         let evidence = Evidence::from(format!("{text}, but had only reached offset {furthest}")).because(at, text);
         match cursor.delivered {
@@ -77,7 +77,7 @@ fn check_delivered(scene: &mut Scene<'_>, model: &Model, group: &GroupId, id: To
 }
 
 fn check_owner(
-    scene: &mut Scene<'_>,
+    context: &mut Context<'_>,
     model: &Model,
     (sent, group, sender): (At, &GroupId, &MemberId),
     id: TopicPartition,
@@ -90,14 +90,14 @@ fn check_owner(
     let Some((lost, (owner, since))) = lost.zip(owner).filter(|(lost, (_, since))| *lost.max(since) < sent) else {
         return;
     };
-    // To repeat the committed offset changes nothing.
+    // Committing the same offset again is harmless.
     let committed = model.external.reads.last_commit(group, id);
     if committed.is_some_and(|(_, changed)| changed < sent) {
         return;
     }
-    let (name, owner, label) = (scene.name(), scene.nodes.named(owner), model.label(id));
-    let shape = "a member committed for a partition of another";
-    scene.finds(Check::StaleOwnerCommit, shape, || {
+    let (name, owner, label) = (context.name(), context.nodes.named(owner), model.label(id));
+    let category = "a member committed for a partition of another";
+    context.bare_violation(Check::StaleOwnerCommit, category, || {
         let text = format!("{name} committed offset {offset} of {label} for group {group}");
         Evidence::from(format!("{text}, which {owner} owned"))
             .because(lost, format!("{name} received an assignment without {label}"))
@@ -106,62 +106,73 @@ fn check_owner(
     });
 }
 
-/// A consumer goes on where it or its group left off.
+/// A consumer continues where it or its group left off.
 #[derive(Default)]
 pub(crate) struct Skips;
 
 impl Rule for Skips {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn client_asked(&mut self, scene: &mut Scene<'_>, model: &Model, request: &Request) {
+    fn client_requested(&mut self, context: &mut Context<'_>, model: &Model, request: &Request) {
         let Request::Fetch(fetch) = request else { return };
-        for wanted in &fetch.partitions {
-            let cursor = model.external.reads.cursor(scene.node, wanted.partition);
-            let to = wanted.fetch_offset;
+        for requested in &fetch.partitions {
+            let cursor = model.external.reads.cursor(context.node, requested.partition);
+            let to = requested.fetch_offset;
             let Some((from, partition)) = cursor
                 .reached
                 .filter(|from| *from < to)
-                .zip(model.find(wanted.partition))
+                .zip(model.find(requested.partition))
             else {
                 continue;
             };
-            let offsets = from.max(partition.deleted_below).0..to.min(partition.ledger.end()).0;
+            let offsets = from.max(partition.deleted_below).0..to.min(partition.committed_log.end()).0;
             let skipped = offsets.filter_map(|offset| {
                 partition
-                    .ledger
+                    .committed_log
                     .at(Offset(offset))
                     .filter(|record| record.is_due(fetch.isolation))?
                     .uid
             });
-            let (count, name, label) = (Count::records(skipped), scene.name(), &partition.label);
-            let ruling = Ruling::allowed(Clause::Suspected, "it may be a seek");
-            let shape = "a consumer's position jumped ahead";
-            scene.rule_counting(Check::PollSkip, ruling, shape, &partition.notes, count, || {
-                format!("{name} fetched {label} from offset {to}, but had only reached offset {from}")
-            });
+            let (count, name, label) = (Count::records(skipped), context.name(), &partition.label);
+            let classification = Classification::allowed(Clause::Suspected, "it may be a seek");
+            let category = "a consumer's position jumped ahead";
+            context.counted_finding(
+                Check::PollSkip,
+                classification,
+                category,
+                &partition.notes,
+                count,
+                || format!("{name} fetched {label} from offset {to}, but had only reached offset {from}"),
+            );
         }
     }
 }
 
-/// A member does not start over below its group's committed offset, unless a leader has refused its position.
+/// A member does not restart below its group's committed offset, unless a leader rejected its position as out of range.
 #[derive(Default)]
 pub(crate) struct Resets {
     /// The offset that each client has looked up since its last fetch.
     looked_up: SortedMap<(NodeId, TopicPartition), Offset>,
-    /// The positions that were refused since their last lookup was used.
+    /// The positions that were rejected as out of range since a looked-up offset was last used.
     refused: SortedSet<(NodeId, TopicPartition)>,
 }
 
 impl Rule for Resets {
-    const EVIDENCE: Tier = Tier::Requests;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Requests;
 
-    fn client_answered(&mut self, scene: &mut Scene<'_>, _: &Model, _: Option<(At, &Request)>, response: &Response) {
+    fn broker_responded(
+        &mut self,
+        context: &mut Context<'_>,
+        _: &Model,
+        _: Option<(At, &Request)>,
+        response: &Response,
+    ) {
         match response {
             Response::ListOffsets(body) => {
                 let found = body
                     .partitions
                     .iter()
-                    .filter_map(|of| Some(((scene.node, of.partition), of.offset?)));
+                    .filter_map(|of| Some(((context.node, of.partition), of.offset?)));
                 self.looked_up.extend(found);
             }
             Response::Fetch(body) => {
@@ -169,16 +180,16 @@ impl Rule for Resets {
                     .partitions
                     .iter()
                     .filter(|of| of.error == ErrorCode::OffsetOutOfRange);
-                self.refused.extend(refused.map(|of| (scene.node, of.partition)));
+                self.refused.extend(refused.map(|of| (context.node, of.partition)));
             }
             _ => {}
         }
     }
 
-    fn client_asked(&mut self, scene: &mut Scene<'_>, model: &Model, request: &Request) {
+    fn client_requested(&mut self, context: &mut Context<'_>, model: &Model, request: &Request) {
         let Request::Fetch(fetch) = request else { return };
-        for wanted in &fetch.partitions {
-            let (node, id, offset) = (scene.node, wanted.partition, wanted.fetch_offset);
+        for requested in &fetch.partitions {
+            let (node, id, offset) = (context.node, requested.partition, requested.fetch_offset);
             if self.looked_up.remove(&(node, id)) != Some(offset) || self.refused.remove(&(node, id)) {
                 continue;
             }
@@ -196,11 +207,11 @@ impl Rule for Resets {
             let Some(((group, _), (committed, _))) = undone else {
                 continue;
             };
-            let name = scene.name();
+            let name = context.name();
             let label = model.label(id);
-            let ruling = Ruling::allowed(Clause::Suspected, "it may be a seek");
-            let shape = "a member started over below its committed offset";
-            scene.rule(Check::UnexplainedReset, ruling, shape, &Notes::default(), || {
+            let classification = Classification::allowed(Clause::Suspected, "it may be a seek");
+            let category = "a member started over below its committed offset";
+            context.finding(Check::UnexplainedReset, classification, category, &Notes::default(), || {
                 format!(
                     "{name} reset {label} to offset {offset}, although group {group} had committed offset {committed}"
                 )

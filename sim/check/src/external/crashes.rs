@@ -1,4 +1,4 @@
-//! Tells a crash loop from a program that fails, is restarted and goes on.
+//! Distinguishes a crash loop from a program that fails, is restarted and continues.
 
 use core::time::Duration;
 
@@ -8,15 +8,16 @@ use sim_events::history::Uid;
 use super::backlog::uncommitted;
 use super::stalls::last_progress;
 use crate::deadline::slack;
-use crate::model::{Evidence, Model, Scene};
+use crate::model::{Context, Evidence, Model};
 
-/// How many failures in a row are a loop.
+/// The number of consecutive failures that count as a loop.
 pub(super) const CRASHES: u32 = 3;
-pub(super) const SHAPE: &str = "a program keeps failing after its restarts";
+pub(super) const CATEGORY: &str = "a program keeps failing after its restarts";
 /// A program that has no record to work on and fails sooner than this has failed to start.
 const STARTUP: Duration = Duration::from_secs(10);
 
-/// By the name of the programs, because a record goes to another instance when its owner fails.
+/// The failure streaks, keyed by program name and not by instance, because a record moves to another instance when its
+/// owner fails.
 #[derive(Default)]
 pub(super) struct CrashLoops(SortedMap<String, Streak>);
 
@@ -28,25 +29,26 @@ struct Streak {
 }
 
 impl CrashLoops {
-    /// The scene's process has failed, perhaps at `record`. Gives `evidence` back if that makes a loop.
+    /// Records that the context's process failed, possibly at `record`. Returns `evidence` if this completes a crash
+    /// loop.
     pub fn failed(
         &mut self,
-        scene: &Scene<'_>,
+        context: &Context<'_>,
         model: &Model,
         record: Option<Uid>,
         evidence: Evidence,
     ) -> Option<Evidence> {
-        let started = scene.nodes.started_at(scene.node);
+        let started = context.nodes.started_at(context.node);
         let streak = self
             .0
-            .entry(model.contract.program_of(scene.node)?.to_owned())
+            .entry(model.contract.program_of(context.node)?.to_owned())
             .or_default();
         let is_stuck = || {
             last_progress(model) < Some(started)
-                && !uncommitted(model, scene.nodes, |node| node == scene.node).is_empty()
+                && !uncommitted(model, context.nodes, |node| node == context.node).is_empty()
         };
-        let counts = !scene.is_program_excused(model, scene.node, started.time.min(scene.ago(slack::BACK_OFF)))
-            && (record.is_some() || scene.at.time.since(started.time) < STARTUP || is_stuck());
+        let counts = !context.is_program_excused(model, context.node, started.time.min(context.ago(slack::BACK_OFF)))
+            && (record.is_some() || context.at.time.since(started.time) < STARTUP || is_stuck());
         if !counts || streak.record != record {
             streak.failures = 0;
         }
@@ -55,8 +57,8 @@ impl CrashLoops {
         (streak.failures == CRASHES).then(|| core::mem::take(&mut streak.last))
     }
 
-    /// A record that has ended two runs, and is still not committed. With long session timeouts, `settle` leaves no
-    /// time for a third.
+    /// The evidence for a record that has crashed two runs and is still uncommitted. With long session timeouts,
+    /// `settle` leaves no time for a third crash.
     pub fn unresolved(&mut self, model: &Model) -> Option<Evidence> {
         let is_uncommitted = |uid| {
             let location = model.sends.find(uid).and_then(|send| send.location());

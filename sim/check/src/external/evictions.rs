@@ -1,7 +1,7 @@
-//! Finds the members of real programs that keep outlasting their poll interval.
+//! Finds group members of real programs that repeatedly exceed their poll interval.
 //!
 //! A client with a heartbeat thread then leaves the group by itself. A static member, or a client that sends heartbeats
-//! only between records, falls silent until its session expires. Either joins again afterwards, which tells an eviction
+//! only between records, goes silent until its session expires. Both rejoin afterwards, which distinguishes an eviction
 //! from a shutdown.
 
 use core::time::Duration;
@@ -15,10 +15,10 @@ use reports::units::show_duration;
 
 use crate::deadline::slack;
 use crate::model::witness::{Line, Subject};
-use crate::model::{Evidence, Model, Scene};
+use crate::model::{Context, Evidence, Model};
 
-pub(super) const SHAPE: &str = "members are evicted because they poll too late";
-/// How many evictions of one instance are a finding.
+pub(super) const CATEGORY: &str = "members are evicted because they poll too late";
+/// The number of evictions of one instance that count as a finding.
 const EVICTIONS: usize = 3;
 
 #[derive(Default)]
@@ -27,17 +27,17 @@ pub(super) struct Evictions(SortedMap<(NodeId, GroupId), Consumer>);
 #[derive(Default)]
 struct Consumer {
     session_timeout: Duration,
-    /// Most clients send `max.poll.interval.ms` as this.
+    /// Most clients send `max.poll.interval.ms` as their rebalance timeout.
     rebalance_timeout: Duration,
-    /// Its last eviction, until it joins again.
+    /// The consumer's last eviction, until it rejoins.
     pending: Option<Line>,
     evictions: Vec<Line>,
 }
 
 impl Evictions {
-    /// Returns the evidence if the scene's client comes back from one eviction too many.
-    pub fn asked(&mut self, scene: &Scene<'_>, model: &Model, request: &Request) -> Option<Evidence> {
-        model.contract.program_of(scene.node)?;
+    /// Returns the evidence if the context's client is rejoining after its [`EVICTIONS`]th eviction.
+    pub fn on_request(&mut self, context: &Context<'_>, model: &Model, request: &Request) -> Option<Evidence> {
+        model.contract.program_of(context.node)?;
         let (group, session_timeout, rebalance_timeout) = match request {
             Request::JoinGroup(join) => (&join.group, join.session_timeout, join.rebalance_timeout),
             Request::ConsumerGroupHeartbeat(join) if join.member_epoch == GroupEpoch::ZERO => (
@@ -46,39 +46,40 @@ impl Evictions {
                 join.rebalance_timeout?,
             ),
             Request::ConsumerGroupHeartbeat(leave) if leave.member_epoch < GroupEpoch::ZERO => {
-                self.leaves(scene, model, &leave.group, &leave.member);
+                self.leaves(context, model, &leave.group, &leave.member);
                 return None;
             }
             Request::LeaveGroup(leave) => {
-                self.leaves(scene, model, &leave.group, leave.member.as_ref()?);
+                self.leaves(context, model, &leave.group, leave.member.as_ref()?);
                 return None;
             }
             _ => return None,
         };
-        let consumer = self.0.entry((scene.node, group.clone())).or_default();
+        let consumer = self.0.entry((context.node, group.clone())).or_default();
         consumer.session_timeout = session_timeout;
         consumer.rebalance_timeout = rebalance_timeout;
         consumer.evictions.push(consumer.pending.take()?);
-        (consumer.evictions.len() == EVICTIONS).then(|| evidence(scene.node, &consumer.evictions, ""))
+        (consumer.evictions.len() == EVICTIONS).then(|| evidence(context.node, &consumer.evictions, ""))
     }
 
-    fn leaves(&mut self, scene: &Scene<'_>, model: &Model, group: &GroupId, id: &MemberId) {
+    fn leaves(&mut self, context: &Context<'_>, model: &Model, group: &GroupId, id: &MemberId) {
         let member = model.external.members.of(group).find(|(other, _)| *other == id);
-        let (Some(consumer), Some((_, member))) = (self.0.get_mut(&(scene.node, group.clone())), member) else {
+        let (Some(consumer), Some((_, member))) = (self.0.get_mut(&(context.node, group.clone())), member) else {
             return;
         };
         let interval = consumer.rebalance_timeout;
-        let last_poll = scene.ago(interval * 9 / 10);
+        let last_poll = context.ago(interval * 9 / 10);
         let reads = &model.external.reads;
         let was_working = member.assigned.iter().any(|(partition, assigned)| {
-            let cursor = reads.cursor(scene.node, *partition);
+            let cursor = reads.cursor(context.node, *partition);
             let committed = reads.last_commit(group, *partition).map(|(offset, _)| offset);
             assigned.time <= last_poll
                 && cursor
                     .delivered
                     .is_some_and(|(next, at)| at > *assigned || Some(next) > committed)
         });
-        // An automatic commit may follow the last poll. A consumer that commits more often is closed on purpose.
+        // One auto-commit may follow the last poll. A consumer that commits more often was still polling, and is
+        // closing on purpose.
         let has_polled = member
             .assigned
             .keys()
@@ -88,11 +89,11 @@ impl Evictions {
                 "left group {group} when its max.poll.interval.ms of {} had passed",
                 show_duration(interval)
             );
-            consumer.evict(scene, model, scene.node, interval, &how);
+            consumer.evict(context, model, context.node, interval, &how);
         }
     }
 
-    pub fn removed(&mut self, scene: &Scene<'_>, model: &Model, removal: &MemberRemoved) {
+    pub fn removed(&mut self, context: &Context<'_>, model: &Model, removal: &MemberRemoved) {
         let group = &removal.group;
         let Some(node) = model.external.members.expelled(group, &removal.member) else {
             return;
@@ -109,7 +110,7 @@ impl Evictions {
             "was removed from group {group} because it {omission} for {}",
             show_duration(timeout)
         );
-        consumer.evict(scene, model, node, timeout, &how);
+        consumer.evict(context, model, node, timeout, &how);
     }
 
     /// A process that is stopped before the end of the trial may have left its groups on purpose.
@@ -122,8 +123,8 @@ impl Evictions {
         }
     }
 
-    /// An instance that was evicted twice, committed nothing of a partition in between, and still lags there. With
-    /// long batches, `settle` leaves no time for a third.
+    /// The evidence for an instance that was evicted twice, committed nothing for a partition in between, and still
+    /// lags there. With long batches, `settle` leaves no time for a third eviction.
     pub fn unresolved(&self, model: &Model) -> Option<Evidence> {
         self.0.iter().find_map(|((node, group), consumer)| {
             let evictions = Vec::from_iter(consumer.evictions.iter().chain(&consumer.pending).cloned());
@@ -146,16 +147,16 @@ impl Evictions {
 }
 
 impl Consumer {
-    fn evict(&mut self, scene: &Scene<'_>, model: &Model, node: NodeId, timeout: Duration, how: &str) {
+    fn evict(&mut self, context: &Context<'_>, model: &Model, node: NodeId, timeout: Duration, how: &str) {
         // A fault that had ended when the process started cannot have blocked it.
-        let started = scene.nodes.started_at(node).time + slack::TIMER;
-        let since = scene.ago(timeout + slack::RECOVERY).max(started);
+        let started = context.nodes.started_at(node).time + slack::TIMER;
+        let since = context.ago(timeout + slack::RECOVERY).max(started);
         if !model.are_programs_stopping()
-            && !scene.is_program_excused(model, node, since)
-            && !scene.nodes.was_throttled(node, since, scene.at.time)
+            && !context.is_program_excused(model, node, since)
+            && !context.nodes.was_throttled(node, since, context.at.time)
         {
-            let text = format!("{} {how}", scene.nodes.named(node));
-            self.pending = Some(Line { at: scene.at, text });
+            let text = format!("{} {how}", context.nodes.named(node));
+            self.pending = Some(Line { at: context.at, text });
         }
     }
 }

@@ -7,23 +7,23 @@ use sim_events::history::{At, Entry, Environment, What};
 use super::backlog;
 use crate::Finish;
 use crate::model::witness::{Line, Subject};
-use crate::model::{Evidence, Model, Scene};
+use crate::model::{Context, Evidence, Model};
 use crate::readers::log_line::error_line;
-use crate::rule::{Rule, Tier};
+use crate::rule::{EvidenceLevel, Rule};
 use crate::verdict::Check;
 
 #[derive(Default)]
 pub(crate) struct Invariants {
-    /// Whether each invariant that was run held, unless its command broke.
+    /// Whether each invariant that was run held, by its index. `None` if its command broke.
     pub held: BTreeMap<usize, Option<bool>>,
-    /// Why an invariant is neither kept nor violated.
+    /// Why an invariant could not be judged, if any could not.
     pub undecided: Option<String>,
 }
 
 impl Rule for Invariants {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn entry(&mut self, scene: &mut Scene<'_>, model: &Model, entry: &Entry) {
+    fn entry(&mut self, context: &mut Context<'_>, model: &Model, entry: &Entry) {
         let What::Environment(Environment::InvariantChecked { invariant, violation }) = &entry.what else {
             return;
         };
@@ -32,9 +32,9 @@ impl Rule for Invariants {
         let name = &model.contract.invariants[*invariant].name;
         let why = match violation {
             Ok(None) => return,
-            Ok(Some(message)) => match unfinished_work(scene, model) {
+            Ok(Some(message)) => match unfinished_work(context, model) {
                 Some(work) => format!("it failed with `{}`, but {work}; raise `settle`", headline(message)),
-                None => return report(scene, name, message),
+                None => return report(context, name, message),
             },
             Err(failure) => {
                 let mut lines = failure.lines();
@@ -46,7 +46,7 @@ impl Rule for Invariants {
         self.leave_undecided(name, &why);
     }
 
-    fn finish(&mut self, _: &mut Scene<'_>, model: &Model, _: &Finish<'_>) {
+    fn finish(&mut self, _: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
         for (index, invariant) in model.contract.invariants.iter().enumerate() {
             if !self.held.contains_key(&index) {
                 self.leave_undecided(
@@ -65,22 +65,22 @@ impl Invariants {
     }
 }
 
-/// The work that was left because `settle` had run out. An invariant may need it to be done.
-fn unfinished_work(scene: &Scene<'_>, model: &Model) -> Option<String> {
+/// Describes work that was left undone because `settle` ran out. An invariant may depend on that work.
+fn unfinished_work(context: &Context<'_>, model: &Model) -> Option<String> {
     let mut partitions = model.partitions.iter();
     if let Some(partition) =
-        partitions.find(|partition| !partition.ledger.batches.is_empty() && model.is_undiscovered(partition))
+        partitions.find(|partition| !partition.committed_log.batches.is_empty() && model.is_undiscovered(partition))
     {
         return Some(format!(
             "the service had not found the new partition {}",
             partition.label
         ));
     }
-    let uncommitted = backlog::uncommitted(model, scene.nodes, |node| scene.nodes.is_up(node));
+    let uncommitted = backlog::uncommitted(model, context.nodes, |node| context.nodes.is_up(node));
     let is_late = model
         .external
         .healed
-        .is_some_and(|healed| scene.at.time >= healed.time + model.contract.settle);
+        .is_some_and(|healed| context.at.time >= healed.time + model.contract.settle);
     uncommitted.into_iter().next().filter(|_| is_late).map(|task| task.text)
 }
 
@@ -88,12 +88,12 @@ fn headline(message: &str) -> &str {
     error_line(message.lines()).unwrap_or_default()
 }
 
-fn report(scene: &mut Scene<'_>, name: &str, message: &str) {
-    let at = scene.at;
+fn report(context: &mut Context<'_>, name: &str, message: &str) {
+    let at = context.at;
     let printed = message
         .lines()
         .map(|line| Line::new(at, format!("the invariant printed: {line}")));
-    scene.finds(Check::Own, name, || {
+    context.bare_violation(Check::Own, name, || {
         Evidence::from(format!("the invariant `{name}` is violated: {}", headline(message)))
             .and(printed)
             .about(Subject::during(At::default()..at))

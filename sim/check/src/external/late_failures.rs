@@ -1,4 +1,4 @@
-//! A program crashes or stands still long after the last fault, although it catches up in the end: late-failure.
+//! late-failure: a program crashes or stalls long after the last fault, even if it catches up in the end.
 
 use core::time::Duration;
 
@@ -14,88 +14,90 @@ use super::stalls::{LONGEST_TIMEOUT, Stalls};
 use crate::deadline::slack;
 use crate::model::external::Operation;
 use crate::model::witness::Subject;
-use crate::model::{Evidence, Model, Notes, Scene};
+use crate::model::{Context, Evidence, Model, Notes};
 use crate::verdict::{Check, Clause};
 
 const CRASH: &str = "a program crashed long after the last fault";
 const STANDSTILL: &str = "a program stood still long after the last fault";
-/// Beyond the default session timeout, and beyond the timers of a minute that many frameworks have.
-const PATIENCE: Duration = Duration::from_secs(65);
+/// The shortest stall that is reported. It exceeds the default session timeout, and the one-minute timers of many
+/// frameworks.
+const MIN_STALL: Duration = Duration::from_secs(65);
 
 #[derive(Default)]
 pub(super) struct LateFailures {
     /// Since when each member has had records to fetch.
     behind: SortedMap<NodeId, At>,
-    /// The first of each instance.
+    /// The first late crash of each instance.
     crashes: SortedMap<NodeId, Evidence>,
-    /// The first of each instance, with its length when it was noted.
+    /// The first late stall of each instance, with its length when it was detected.
     standstills: SortedMap<NodeId, (Duration, Evidence)>,
 }
 
 impl LateFailures {
-    /// The scene's process has failed, and will be restarted.
-    pub fn crashed(&mut self, scene: &Scene<'_>, model: &Model, quiet: &Quiet, mut evidence: Evidence) {
-        let node = scene.node;
-        let length = quiet.length(scene, model, node);
-        if model.are_programs_stopping() || length < slack::BACK_OFF || quiet.has_open_error(scene, model, node) {
+    /// Records that the context's process failed and will be restarted.
+    pub fn crashed(&mut self, context: &Context<'_>, model: &Model, quiet: &Quiet, mut evidence: Evidence) {
+        let node = context.node;
+        let length = quiet.length(context, model, node);
+        if model.are_programs_stopping() || length < slack::BACK_OFF || quiet.has_open_error(context, model, node) {
             return;
         }
         evidence.text += &format!(". It had met no fault, error or rebalance for {}", show_seconds(length));
         self.crashes.entry(node).or_insert(evidence);
     }
 
-    pub fn tick(&mut self, scene: &Scene<'_>, model: &Model, quiet: &Quiet, stalls: &Stalls) {
-        let tasks = backlog::unfetched(model, scene.nodes, &model.active_and_paused_claims().0);
+    pub fn tick(&mut self, context: &Context<'_>, model: &Model, quiet: &Quiet, stalls: &Stalls) {
+        let tasks = backlog::unfetched(model, context.nodes, &model.active_and_paused_claims().0);
         self.behind
             .retain(|node, _| tasks.iter().any(|task| task.node == Some(*node)));
         for Task { node, text } in tasks {
             let Some(node) = node.filter(|node| !self.standstills.contains_key(node)) else {
                 continue;
             };
-            let behind = *self.behind.entry(node).or_insert(scene.at);
+            let behind = *self.behind.entry(node).or_insert(context.at);
             let Some((began, ended)) = quiet.last_fault(node) else {
                 continue;
             };
-            // A back-off that doubles can last as long as the fault did.
-            let budget = PATIENCE + ended.since(began).min(LONGEST_TIMEOUT);
-            if scene.at.time.since(behind.time.max(ended)) < budget {
+            // An exponential backoff can last as long as the fault did.
+            let budget = MIN_STALL + ended.since(began).min(LONGEST_TIMEOUT);
+            if context.at.time.since(behind.time.max(ended)) < budget {
                 continue;
             }
             let since = last_activity(model, node).max(behind);
-            let length = scene.at.time.since(since.time);
-            // A pause that follows no fault may be the program's design.
+            let length = context.at.time.since(since.time);
+            // A pause that does not follow a fault may be intentional.
             if since.time > ended + slack::BACK_OFF
                 || length < budget.max(stalls.budget(model, node))
-                || quiet.length(scene, model, node) < budget
-                || quiet.has_open_error(scene, model, node)
+                || quiet.length(context, model, node) < budget
+                || quiet.has_open_error(context, model, node)
             {
                 continue;
             }
             let summary = format!(
                 "{} did nothing for over {}, although records were waiting",
-                scene.nodes.named(node),
+                context.nodes.named(node),
                 show_seconds(length)
             );
             let subject = Subject {
                 nodes: vec![node],
                 is_stall: true,
                 summary: Some(summary),
-                ..Subject::during(since..scene.at)
+                ..Subject::during(since..context.at)
             };
             let text = format!(
                 "{text}. It stood still from {} until after {}, and the last fault was over by {ended}",
-                since.time, scene.at.time
+                since.time, context.at.time
             );
             self.standstills
                 .insert(node, (length, Evidence::from(text).about(subject)));
         }
     }
 
-    /// They are dated at the end of the trial, so that a loss which follows from one decides the signature.
-    pub fn report(self, scene: &mut Scene<'_>, stalls: &Stalls, skipped: &SortedSet<NodeId>) {
+    /// Reports the findings. They are dated at the end of the trial, so that any loss that they caused comes first and
+    /// determines the signature.
+    pub fn report(self, context: &mut Context<'_>, stalls: &Stalls, skipped: &SortedSet<NodeId>) {
         let mut findings = SortedMap::new();
         for (node, (length, evidence)) in self.standstills {
-            // By now the program may have shown that it is always that slow.
+            // By now the program may have shown that such pauses are normal for it.
             if length > 2 * stalls.pace(node) {
                 findings.insert(node, (STANDSTILL, evidence));
             }
@@ -106,11 +108,11 @@ impl LateFailures {
                 .map(|(node, evidence)| (node, (CRASH, evidence))),
         );
         findings.retain(|node, _| !skipped.contains(node));
-        for (shape, evidence) in findings.into_values() {
-            scene.rule(
+        for (category, evidence) in findings.into_values() {
+            context.finding(
                 Check::LateFailure,
                 Clause::Suspected.into(),
-                shape,
+                category,
                 &Notes::default(),
                 || evidence,
             );

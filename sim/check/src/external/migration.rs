@@ -1,4 +1,4 @@
-//! When a group changes between the classic and the consumer protocol, as far as responses show it.
+//! Tracks a group's migration between the classic and consumer protocols, as far as responses show it.
 
 use broker_core::protocol::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 use broker_core::sorted::SortedMap;
@@ -7,17 +7,18 @@ use sim_events::history::{At, SimTime};
 
 #[derive(Default)]
 pub(super) struct Migration {
-    /// The members of the consumer protocol, each with when its next heartbeat is due. No response tells when the
-    /// coordinator removes a member that is late.
+    /// The consumer-protocol members, each with the time at which its next heartbeat is due. No response reveals when
+    /// the coordinator removes a late member.
     due: SortedMap<MemberId, SimTime>,
-    /// The group has had such a member since its last classic rebalance.
+    /// Whether the group has had a consumer-protocol member since its last classic rebalance.
     was_upgraded: bool,
-    /// When one last joined as the only one, before the classic rebalance that follows a downgrade had ended.
+    /// The last time that a consumer-protocol member joined after a downgrade, before the resulting classic rebalance
+    /// had completed.
     pub upgraded_early_at: Option<At>,
 }
 
 impl Migration {
-    pub fn heartbeat_answered(
+    pub fn on_heartbeat_response(
         &mut self,
         at: At,
         request: &ConsumerGroupHeartbeatRequest,
@@ -38,7 +39,7 @@ impl Migration {
             .insert(request.member.clone(), at.time + response.heartbeat_interval);
     }
 
-    /// The coordinator accepted the assignments of a group leader, which only a classic group has.
+    /// Records that the coordinator accepted a group leader's assignments, which happens only in a classic group.
     pub fn rebalanced(&mut self) {
         self.due.clear();
         self.was_upgraded = false;

@@ -1,8 +1,8 @@
-//! The rules about clients that are judged from the wire. They see nothing in other trials.
+//! Rules about clients that are judged from the wire. They are inactive in other trials.
 //!
-//! A violation is *proved* by requests, responses and the logs. What has an innocent explanation that the wire cannot rule
-//! out is *suspected*: it is allowed, and a scenario can forbid it. Lost writes, phantoms and sequence gaps are found by
-//! the usual rules, from the derived history.
+//! A violation is *proved* by requests, responses and the logs. Behaviour with an innocent explanation that the wire
+//! cannot rule out is only *suspected*: it is allowed unless the scenario forbids it. Lost writes, phantoms and
+//! sequence gaps are found by the usual rules, from the derived history.
 
 mod availability;
 pub(crate) mod backlog;
@@ -24,6 +24,6 @@ pub(crate) mod stalls;
 pub(crate) mod storms;
 mod stuck_commits;
 
-/// What no such trial checks.
+/// What cannot be checked in any trial that is judged from the wire.
 const UNSEEN: &str = "what clients did with delivered records, whether they were told of failed sends, their \
     timeouts and buffers, and commits without a group member: only requests and responses are visible";

@@ -1,9 +1,10 @@
 //! overlapping-owners and G4, from requests and responses alone.
 //!
-//! A member holds a partition from the response that assigns it until its own request gives it up. No response tells
-//! when a coordinator removes a silent member and rightly reassigns its partitions. So an overlap is a violation only
-//! once the same coordinator has accepted a later heartbeat of the holder. An upgrade just after a downgrade makes that
-//! heartbeat fail, and there it is enough that the holder's session cannot have expired.
+//! A member holds a partition from the response that assigns it until the request in which it gives it up. No response
+//! reveals when a coordinator removes a silent member and legitimately reassigns its partitions. So an overlap is a
+//! violation only once the same coordinator has accepted a later heartbeat from the holder. The exception is an upgrade
+//! just after a downgrade, which makes that heartbeat fail: there it is enough that the holder's session cannot have
+//! expired.
 
 use core::time::Duration;
 
@@ -16,9 +17,9 @@ use sim_events::history::{At, SimTime};
 
 use super::migration::Migration;
 use crate::groups::after_state_loss;
-use crate::model::{Evidence, Model, Notes, Scene};
-use crate::rule::{Rule, Tier};
-use crate::verdict::{Check, Count, Ruling, Weakness};
+use crate::model::{Context, Evidence, Model, Notes};
+use crate::rule::{EvidenceLevel, Rule};
+use crate::verdict::{Check, Classification, Count, Weakness};
 
 /// No partition is assigned to two members at once.
 #[derive(Default)]
@@ -35,19 +36,19 @@ struct Group {
 #[derive(Default)]
 struct Member {
     node: NodeId,
-    /// The run of its process.
-    life: usize,
-    /// `None` in the consumer protocol, where the brokers set it.
+    /// The incarnation of the member's process.
+    incarnation: usize,
+    /// The session timeout. `None` in the consumer protocol, where the brokers set it.
     classic_session: Option<Duration>,
-    /// The broker that last accepted one of its requests, and when that request was sent.
+    /// The broker that last accepted a request from the member. `accepted` is when that request was sent.
     coordinator: NodeId,
     accepted: SimTime,
-    /// Its last assignment, and when it received that.
+    /// The member's last assignment, received at `assigned_at`.
     assigned: Vec<TopicPartition>,
     assigned_at: At,
-    /// The partitions that it holds, each with since when.
+    /// The partitions that the member holds, each with the time at which it took ownership.
     held: SortedMap<TopicPartition, At>,
-    /// The overlaps that count if it turns out to be a member still.
+    /// The overlaps that become violations if the member turns out to be still in the group.
     suspected: Vec<Overlap>,
 }
 
@@ -61,9 +62,9 @@ struct Overlap {
 }
 
 impl Rule for Owners {
-    const EVIDENCE: Tier = Tier::Requests;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Requests;
 
-    fn client_asked(&mut self, _: &mut Scene<'_>, model: &Model, request: &Request) {
+    fn client_requested(&mut self, _: &mut Context<'_>, model: &Model, request: &Request) {
         match request {
             Request::JoinGroup(join) => {
                 // Only a cooperative member lists partitions that it keeps.
@@ -96,26 +97,26 @@ impl Rule for Owners {
         }
     }
 
-    fn client_answered(
+    fn broker_responded(
         &mut self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
-        asked: Option<(At, &Request)>,
+        sent_request: Option<(At, &Request)>,
         response: &Response,
     ) {
-        match (asked.map(|(_, request)| request), response) {
+        match (sent_request.map(|(_, request)| request), response) {
             (Some(Request::SyncGroup(sync)), Response::SyncGroup(body))
                 if body.error.is_ok()
                     && !sync.assignments.is_empty()
-                    && !model.external.members.foreign.contains(&sync.group) =>
+                    && !model.external.members.non_consumer_groups.contains(&sync.group) =>
             {
                 self.group(&sync.group).migration.rebalanced();
-                check_assignments(scene, sync);
+                check_assignments(context, sync);
             }
             (Some(Request::ConsumerGroupHeartbeat(heartbeat)), Response::ConsumerGroupHeartbeat(body)) => {
                 self.group(&heartbeat.group)
                     .migration
-                    .heartbeat_answered(scene.at, heartbeat, body);
+                    .on_heartbeat_response(context.at, heartbeat, body);
             }
             _ => {}
         }
@@ -123,7 +124,7 @@ impl Rule for Owners {
 
     fn client_received(
         &mut self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
         server: NodeId,
         sent: At,
@@ -133,29 +134,29 @@ impl Rule for Owners {
         match (request, response) {
             (Request::JoinGroup(join), Response::JoinGroup(body)) if body.error.is_ok() => {
                 if let Some(id) = &body.member {
-                    let member = self.group(&join.group).accepted(scene, id, server, sent);
+                    let member = self.group(&join.group).accepted(context, id, server, sent);
                     member.classic_session = Some(join.session_timeout);
                 }
             }
             (Request::SyncGroup(sync), Response::SyncGroup(body))
-                if body.error.is_ok() && !model.external.members.foreign.contains(&sync.group) =>
+                if body.error.is_ok() && !model.external.members.non_consumer_groups.contains(&sync.group) =>
             {
                 let partitions = resolve(
                     model,
                     Assignment::decode(&body.assignment).unwrap_or_default().partitions,
                 );
                 let group = self.group(&sync.group);
-                let member = group.accepted(scene, &sync.member, server, sent);
+                let member = group.accepted(context, &sync.member, server, sent);
                 member.held.retain(|partition, _| partitions.contains(partition));
-                member.hold(scene.at, &partitions);
-                group.assign(scene, model, &sync.group, &sync.member, &partitions);
+                member.hold(context.at, &partitions);
+                group.assign(context, model, &sync.group, &sync.member, &partitions);
             }
             (Request::Heartbeat(heartbeat), Response::Heartbeat(body)) => {
                 let group = self.group(&heartbeat.group);
                 match body.error {
                     ErrorCode::None | ErrorCode::RebalanceInProgress => {
-                        let member = group.accepted(scene, &heartbeat.member, server, sent);
-                        member.confirm_overlaps(scene, model, &heartbeat.group, sent);
+                        let member = group.accepted(context, &heartbeat.member, server, sent);
+                        member.confirm_overlaps(context, model, &heartbeat.group, sent);
                     }
                     ErrorCode::UnknownMemberId | ErrorCode::FencedInstanceId => {
                         _ = group.members.remove(&heartbeat.member)
@@ -167,15 +168,16 @@ impl Rule for Owners {
                 if body.error.is_ok() && body.member_epoch > GroupEpoch::ZERO =>
             {
                 let group = self.group(&heartbeat.group);
-                let member = group.accepted(scene, &heartbeat.member, server, sent);
-                member.confirm_overlaps(scene, model, &heartbeat.group, sent);
-                // The coordinator takes an unreported partition for revoked, so only a reported one is held.
+                let member = group.accepted(context, &heartbeat.member, server, sent);
+                member.confirm_overlaps(context, model, &heartbeat.group, sent);
+                // The coordinator treats a partition that the member does not report as revoked, so only reported ones
+                // are held.
                 let assigned = body.assignment.as_ref().unwrap_or(&member.assigned);
                 let mut owned = heartbeat.owned.clone().unwrap_or_default();
                 owned.retain(|partition| assigned.contains(partition));
-                member.hold(scene.at, &owned);
+                member.hold(context.at, &owned);
                 if let Some(partitions) = &body.assignment {
-                    group.assign(scene, model, &heartbeat.group, &heartbeat.member, partitions);
+                    group.assign(context, model, &heartbeat.group, &heartbeat.member, partitions);
                 }
             }
             _ => {}
@@ -190,40 +192,40 @@ impl Owners {
 }
 
 impl Group {
-    /// `server` has accepted a request that the scene's node `sent` as this member.
-    fn accepted(&mut self, scene: &Scene<'_>, id: &MemberId, server: NodeId, sent: At) -> &mut Member {
+    /// Records that `server` accepted a request that the context's node `sent` as this member.
+    fn accepted(&mut self, context: &Context<'_>, id: &MemberId, server: NodeId, sent: At) -> &mut Member {
         let member = self.members.entry(id.clone()).or_default();
         if member.coordinator != server {
             member.suspected.clear();
         }
-        member.node = scene.node;
-        member.life = scene.nodes.life(scene.node);
+        member.node = context.node;
+        member.incarnation = context.nodes.incarnation(context.node);
         member.coordinator = server;
         member.accepted = sent.time;
         member
     }
 
-    /// A member has received an assignment, in response to its last accepted request.
+    /// Records that a member received an assignment in response to its last accepted request.
     fn assign(
         &mut self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
         group: &GroupId,
         id: &MemberId,
         partitions: &[TopicPartition],
     ) {
         self.members
-            .retain(|_, member| scene.nodes.is_in_run(member.node, member.life));
+            .retain(|_, member| context.nodes.is_incarnation_up(member.node, member.incarnation));
         let Some(receiver) = self.members.get_mut(id) else {
             return;
         };
         receiver.assigned = partitions.to_vec();
-        receiver.assigned_at = scene.at;
+        receiver.assigned_at = context.at;
         let coordinator = receiver.coordinator;
         let requested = receiver.accepted;
         for (_, holder) in self.members.iter_mut().filter(|(other, _)| *other != id) {
             for &partition in partitions {
-                // A response that was delayed may be older than the holder's.
+                // Skip partitions that the holder took after this request was sent: a delayed response may be outdated.
                 let Some(&held_since) = holder.held.get(&partition).filter(|since| since.time < requested) else {
                     continue;
                 };
@@ -234,15 +236,15 @@ impl Group {
                     partition,
                     holder: holder.node,
                     held_since,
-                    receiver: scene.node,
-                    at: scene.at,
+                    receiver: context.node,
+                    at: context.at,
                 };
                 let is_in_session = holder
                     .classic_session
-                    .is_some_and(|session| scene.at.time < holder.accepted + session);
+                    .is_some_and(|session| context.at.time < holder.accepted + session);
                 if is_in_session && self.migration.upgraded_early_at > Some(holder.assigned_at) {
                     for check in [Check::G4, Check::OverlappingOwners] {
-                        overlap.report(scene, model, group, check, Weakness::UpgradeAfterDowngrade.into());
+                        overlap.report(context, model, group, check, Weakness::UpgradeAfterDowngrade.into());
                     }
                 } else if holder.coordinator == coordinator {
                     holder.suspected.push(overlap);
@@ -259,31 +261,39 @@ impl Member {
         }
     }
 
-    /// Reports the overlaps from before a heartbeat that was `sent` then and accepted.
-    fn confirm_overlaps(&mut self, scene: &mut Scene<'_>, model: &Model, id: &GroupId, sent: At) {
+    /// Reports the suspected overlaps from before `sent`, the send time of a heartbeat that was accepted.
+    fn confirm_overlaps(&mut self, context: &mut Context<'_>, model: &Model, id: &GroupId, sent: At) {
         for overlap in self.suspected.extract_if(.., |overlap| overlap.at < sent) {
             let group = model.groups.named(&id.0);
-            let ruling = Ruling::any(group.map(|group| after_state_loss(model, group, overlap.held_since, scene.at)));
-            overlap.report(scene, model, id, Check::OverlappingOwners, ruling);
+            let classification =
+                Classification::any(group.map(|group| after_state_loss(model, group, overlap.held_since, context.at)));
+            overlap.report(context, model, id, Check::OverlappingOwners, classification);
         }
     }
 }
 
 impl Overlap {
-    fn report(&self, scene: &mut Scene<'_>, model: &Model, group: &GroupId, check: Check, ruling: Ruling) {
-        let holder = scene.nodes.named(self.holder);
-        let receiver = scene.nodes.named(self.receiver);
+    fn report(
+        &self,
+        context: &mut Context<'_>,
+        model: &Model,
+        group: &GroupId,
+        check: Check,
+        classification: Classification,
+    ) {
+        let holder = context.nodes.named(self.holder);
+        let receiver = context.nodes.named(self.receiver);
         let other = if self.holder == self.receiver {
             "another member in "
         } else {
             ""
         };
         let label = model.label(self.partition);
-        let shape = "a partition was assigned before its owner had released it";
+        let category = "a partition was assigned before its owner had released it";
         let count = Count::id(digest_of(&label));
-        scene
+        context
             .earlier(self.at)
-            .rule_counting(check, ruling, shape, &Notes::default(), count, || {
+            .counted_finding(check, classification, category, &Notes::default(), count, || {
                 Evidence::from(format!(
                     "group {group} assigned {label} to {receiver} while {other}{holder} owned it"
                 ))
@@ -293,7 +303,7 @@ impl Overlap {
     }
 }
 
-/// The partitions that the classic protocol lists by topic name.
+/// Resolves the topic names that the classic protocol uses to partitions.
 fn resolve(model: &Model, topics: impl IntoIterator<Item = (TopicName, Vec<PartitionIndex>)>) -> Vec<TopicPartition> {
     let mut partitions = Vec::new();
     for (name, indexes) in topics {
@@ -307,18 +317,18 @@ fn resolve(model: &Model, topics: impl IntoIterator<Item = (TopicName, Vec<Parti
     partitions
 }
 
-/// A group's leader gives each partition to one member.
-fn check_assignments(scene: &mut Scene<'_>, sync: &SyncGroupRequest) {
-    let (mut owners, name) = (SortedMap::new(), scene.name());
+/// Checks that a group's leader assigns each partition to at most one member.
+fn check_assignments(context: &mut Context<'_>, sync: &SyncGroupRequest) {
+    let (mut owners, name) = (SortedMap::new(), context.name());
     for (member, bytes) in &sync.assignments {
         for (topic, indexes) in Assignment::decode(bytes).unwrap_or_default().partitions {
             for label in indexes.iter().map(|index| format!("{topic}/{index}")) {
                 let Some(other) = owners.insert(label.clone(), member).filter(|other| *other != member) else {
                     continue;
                 };
-                let shape = "the group's leader assigned a partition twice";
+                let category = "the group's leader assigned a partition twice";
                 let count = Count::id(digest_of(&label));
-                scene.rule_counting(Check::OverlappingOwners, Ruling::Violation, shape, &Notes::default(), count, || {
+                context.counted_finding(Check::OverlappingOwners, Classification::Violation, category, &Notes::default(), count, || {
                     let (group, generation) = (&sync.group, sync.generation);
                     format!(
                         "{name} assigned {label} to {other} and to {member} in generation {generation} of group {group}"

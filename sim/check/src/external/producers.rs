@@ -10,73 +10,80 @@ use sim_events::history::{At, SimTime, Uid};
 
 use crate::durability::order::forgotten_producer;
 use crate::kafka::is_retriable;
-use crate::model::placement::PlacedBatch;
-use crate::model::{Evidence, Harm, Model, Notes, Scene};
-use crate::rule::{Rule, Tier, violation};
-use crate::verdict::{Check, Clause, Count, Ruling};
+use crate::model::locate::LocatedBatch;
+use crate::model::{Context, Evidence, Harm, Model, Notes};
+use crate::rule::{EvidenceLevel, Rule, violation};
+use crate::verdict::{Check, Classification, Clause, Count};
 
-/// A record is in the log once, and after those that were sent before it on its connection.
+/// A record is in the log once, and after the records that were sent before it on the same connection.
 #[derive(Default)]
 pub(crate) struct Retried {
-    /// Where the first copy of each record is that was sent more than once.
+    /// The offset of the first copy of each record that was sent more than once.
     copies: BTreeMap<Uid, Offset>,
-    /// The first attempts of all such records.
-    roots: Option<std::collections::BTreeSet<Uid>>,
+    /// The first attempts of all records that were sent more than once.
+    first_attempts: Option<std::collections::BTreeSet<Uid>>,
     /// By partition and connection: the latest record that is in the log so far.
     latest: BTreeMap<(usize, usize), (Uid, Offset)>,
 }
 
 impl Rule for Retried {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn batch_placed(&mut self, scene: &mut Scene<'_>, model: &Model, placed: &PlacedBatch) {
+    fn batch_located(&mut self, context: &mut Context<'_>, model: &Model, located: &LocatedBatch) {
         if !model.contract.is_from_wire {
             return;
         }
-        let (partition, sends) = (&model.partitions[placed.partition], &model.external.sends);
-        let scene = &mut scene.earlier(partition.ledger.commits.at(placed.batch).at);
+        let (partition, sends) = (&model.partitions[located.partition], &model.external.sends);
+        let context = &mut context.earlier(partition.committed_log.commits.at(located.batch).at);
         let label = &partition.label;
-        let nodes = scene.nodes;
-        let roots = self
-            .roots
+        let nodes = context.nodes;
+        let first_attempts = self
+            .first_attempts
             .get_or_insert_with(|| sends.repeats.values().copied().collect());
         // An application may send the records of an aborted transaction again.
-        for record in placed.records.iter().filter(|of| of.record.status.is_effective()) {
+        for record in located.records.iter().filter(|of| of.record.status.is_effective()) {
             let Some(send) = record.send.map(|send| model.sends.sends.at(send)) else {
                 continue;
             };
-            let (offset, root) = (record.offset, sends.repeats.get(&send.uid).copied().unwrap_or(send.uid));
-            let mut report = |check, ruling, shape, how: &dyn Fn() -> String| {
-                let sender = model.sends.sender(send, scene.nodes);
-                scene.rule_counting(check, ruling, shape, &partition.notes, Count::id(send.uid.0), || {
-                    let record = model.sends.record(send);
-                    Evidence::from(format!("{label} offset {offset}: {record} of {sender} {}", how()))
-                        .because(send.invoked, format!("{sender} sent {record}"))
-                });
+            let (offset, first_attempt) = (record.offset, sends.repeats.get(&send.uid).copied().unwrap_or(send.uid));
+            let mut report = |check, classification, category, how: &dyn Fn() -> String| {
+                let sender = model.sends.sender(send, context.nodes);
+                context.counted_finding(
+                    check,
+                    classification,
+                    category,
+                    &partition.notes,
+                    Count::id(send.uid.0),
+                    || {
+                        let record = model.sends.record(send);
+                        Evidence::from(format!("{label} offset {offset}: {record} of {sender} {}", how()))
+                            .because(send.invoked, format!("{sender} sent {record}"))
+                    },
+                );
             };
-            if let Some((_, first)) = record.earlier.filter(|(of, _)| *of == placed.partition) {
-                // The same batch of an idempotent producer.
-                let until = partition.ledger.commits.at(placed.batch).at;
+            if let Some((_, first)) = record.earlier.filter(|(of, _)| *of == located.partition) {
+                // An idempotent producer's batch was stored twice.
+                let until = partition.committed_log.commits.at(located.batch).at;
                 let lost = Harm::LostBatches.during(send.invoked.time, until.time);
-                let ruling = forgotten_producer(nodes, partition, send, first, offset, until)
-                    .or_else(|| partition.excuse(lost.producer(partition.ledger.producer_at(offset))))
+                let classification = forgotten_producer(nodes, partition, send, first, offset, until)
+                    .or_else(|| partition.excuse(lost.producer(partition.committed_log.producer_at(offset))))
                     .or_else(|| partition.excuse_mixed_log(offset));
                 let how = || format!("is already committed at offset {first}");
-                report(Check::Duplicate, ruling, "one record is at two offsets", &how);
+                report(Check::Duplicate, classification, "one record is at two offsets", &how);
                 continue;
             }
-            let batch = sends.batch_of(root);
-            let first = if roots.contains(&root) {
-                *self.copies.entry(root).or_insert(offset)
+            let batch = sends.batch_of(first_attempt);
+            let first = if first_attempts.contains(&first_attempt) {
+                *self.copies.entry(first_attempt).or_insert(offset)
             } else {
                 offset
             };
             let latest = self
                 .latest
-                .entry((placed.partition, batch.link.number))
-                .or_insert((root, offset));
+                .entry((located.partition, batch.link.number))
+                .or_insert((first_attempt, offset));
             if first != offset {
-                let ruling = Ruling::allowed(
+                let classification = Classification::allowed(
                     Clause::Suspected,
                     match batch.producer {
                         Some(_) => "a retry under another producer epoch or sequence",
@@ -86,32 +93,33 @@ impl Rule for Retried {
                 let how = || format!("equals the record at offset {first}, whose request had failed");
                 report(
                     Check::Duplicate,
-                    ruling,
+                    classification,
                     "a record was sent again and stored twice",
                     &how,
                 );
-            } else if latest.0 > root {
-                let ruling: Ruling = Ruling::allowed(Clause::Suspected, "a retry was overtaken");
+            } else if latest.0 > first_attempt {
+                let classification: Classification =
+                    Classification::allowed(Clause::Suspected, "a retry was overtaken");
                 let how = || format!("was first sent before the record at offset {}", latest.1);
                 report(
                     Check::NonmonotonicSend,
-                    ruling,
+                    classification,
                     "records are not in the order in which they were sent",
                     &how,
                 );
             } else {
-                *latest = (root, offset);
+                *latest = (first_attempt, offset);
             }
         }
     }
 }
 
-/// A producer that has skipped sequence numbers sends them after all, or starts a new epoch.
+/// A producer that has skipped sequence numbers eventually sends them, or starts a new epoch.
 #[derive(Default)]
 pub(crate) struct SequenceGaps {
     /// The first sequence number that each producer has not sent.
     next: BTreeMap<Sequenced, i64>,
-    /// By client and partition, while its latest batch lies beyond a gap.
+    /// The open gaps by client and partition. A gap is open while the client's latest batch lies beyond it.
     gaps: SortedMap<(NodeId, TopicPartition), Gap>,
 }
 
@@ -119,18 +127,19 @@ type Sequenced = (TopicPartition, ProducerId, ProducerEpoch);
 
 struct Gap {
     of: Sequenced,
-    /// The sequence number after that batch.
+    /// The sequence number after the client's latest batch.
     end: i64,
     refusals: u32,
 }
 
-/// Twice the batches that may be in flight behind one that never left its client.
+/// The number of rejections that count as stuck: twice the batches that may be in flight behind one that was never
+/// sent.
 const REFUSALS: u32 = 10;
 
 impl Rule for SequenceGaps {
-    const EVIDENCE: Tier = Tier::Requests;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Requests;
 
-    fn client_asked(&mut self, scene: &mut Scene<'_>, _: &Model, request: &Request) {
+    fn client_requested(&mut self, context: &mut Context<'_>, _: &Model, request: &Request) {
         let Request::Produce(produce) = request else { return };
         for (partition, batch) in produce
             .partitions
@@ -140,37 +149,37 @@ impl Rule for SequenceGaps {
             let of = (*partition, batch.producer_id(), batch.producer_epoch());
             let first = i64::from(batch.base_sequence().0);
             let (next, end) = (self.next.entry(of).or_default(), first + i64::from(batch.count()));
-            let open = self.gaps.remove(&(scene.node, *partition)).filter(|gap| gap.of == of);
+            let open = self.gaps.remove(&(context.node, *partition)).filter(|gap| gap.of == of);
             if first <= *next {
                 *next = end.max(*next);
             } else {
                 let refusals = open.map_or(0, |gap| gap.refusals);
-                self.gaps.insert((scene.node, *partition), Gap { of, end, refusals });
+                self.gaps.insert((context.node, *partition), Gap { of, end, refusals });
             }
         }
     }
 
-    fn client_answered(
+    fn broker_responded(
         &mut self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
         _: Option<(At, &Request)>,
         response: &Response,
     ) {
         let Response::Produce(body) = response else { return };
         for result in &body.partitions {
-            let key = (scene.node, result.partition);
+            let key = (context.node, result.partition);
             let Some(gap) = self.gaps.get_mut(&key) else { continue };
             if result.error.is_ok() {
-                // A leader accepts any sequence of a producer that it does not know.
+                // A leader accepts any sequence number from a producer that it does not know.
                 self.next.insert(gap.of, gap.end);
                 self.gaps.remove(&key);
             } else if result.error == ErrorCode::OutOfOrderSequenceNumber {
                 gap.refusals += 1;
                 if gap.refusals == REFUSALS {
-                    let (name, label, next) = (scene.name(), model.label(result.partition), self.next[&gap.of]);
-                    let shape = "a producer is stuck behind a gap in its sequences";
-                    violation!(scene, name, Check::L5 => shape,
+                    let (name, label, next) = (context.name(), model.label(result.partition), self.next[&gap.of]);
+                    let category = "a producer is stuck behind a gap in its sequences";
+                    violation!(context, name, Check::L5 => category,
                         "never sent sequence {next} to {label}, and {REFUSALS} later batches were refused");
                 }
             }
@@ -178,30 +187,36 @@ impl Rule for SequenceGaps {
     }
 }
 
-/// A client waits before it repeats a request that has failed.
+/// A client backs off before it retries a failed request.
 #[derive(Default)]
 pub(crate) struct HastyRetries(SortedMap<(NodeId, ApiKey), (SimTime, u32)>);
 
-/// Failed requests of one API per second that are tolerated: a process may have many clients and requests in flight.
+/// The failed requests per API and second that are tolerated. A process may have many clients and requests in flight.
 const BURST: u32 = 500;
 
 impl Rule for HastyRetries {
-    const EVIDENCE: Tier = Tier::Requests;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Requests;
 
-    fn client_answered(&mut self, scene: &mut Scene<'_>, _: &Model, _: Option<(At, &Request)>, response: &Response) {
+    fn broker_responded(
+        &mut self,
+        context: &mut Context<'_>,
+        _: &Model,
+        _: Option<(At, &Request)>,
+        response: &Response,
+    ) {
         if !response.errors().iter().any(|error| is_retriable(*error)) {
             return;
         }
-        let (api, now, name) = (response.api_key(), scene.at.time, scene.name());
-        let (since, count) = self.0.entry((scene.node, api)).or_default();
+        let (api, now, name) = (response.api_key(), context.at.time, context.name());
+        let (since, count) = self.0.entry((context.node, api)).or_default();
         if now.since(*since) > Duration::from_secs(1) {
             (*since, *count) = (now, 0);
         }
         *count += 1;
         if *count == BURST {
-            let ruling = Ruling::allowed(Clause::Suspected, "or it has many clients");
-            let shape = "a client retries without a back-off";
-            scene.rule(Check::L11, ruling, shape, &Notes::default(), || {
+            let classification = Classification::allowed(Clause::Suspected, "or it has many clients");
+            let category = "a client retries without a back-off";
+            context.finding(Check::L11, classification, category, &Notes::default(), || {
                 format!("{BURST} {api:?} requests of {name} failed within a second")
             });
         }

@@ -12,7 +12,7 @@ use sim_events::history::{At, Entry, Environment, What};
 use super::availability::{self, Availability, Judgement};
 use super::backlog::{self, Task};
 use super::causes::{self, Causes};
-use super::crashes::{CRASHES, CrashLoops, SHAPE};
+use super::crashes::{CATEGORY, CRASHES, CrashLoops};
 use super::evictions::{self, Evictions};
 use super::late_failures::LateFailures;
 use super::quiet::Quiet;
@@ -22,14 +22,14 @@ use super::{races, stuck_commits};
 use crate::Finish;
 use crate::model::external::Claim;
 use crate::model::witness::{Line, Subject};
-use crate::model::{Evidence, Model, Scene};
+use crate::model::{Context, Evidence, Model};
 use crate::readers::log_line::{error_line, log_message};
 use crate::readers::race_reports::Report;
-use crate::rule::{Rule, Tier};
+use crate::rule::{EvidenceLevel, Rule};
 use crate::verdict::Check;
 
-/// command-failed, crash-loop, data-race, late-failure, slow-poll, stalled-consumer and stuck-commit, and L5 for HTTP
-/// requests.
+/// Checks for command-failed, crash-loop, data-race, late-failure, slow-poll, stalled-consumer and stuck-commit, and L5
+/// for HTTP requests.
 #[derive(Default)]
 pub(crate) struct Programs {
     availability: Availability,
@@ -42,148 +42,150 @@ pub(crate) struct Programs {
     evictions: Evictions,
     quiet: Quiet,
     late_failures: LateFailures,
-    /// As they were when the programs were asked to stop.
+    /// The commits that were overdue when the programs were asked to stop.
     overdue_commits: Option<stuck_commits::Overdue>,
-    /// The instances with a violation, which says more than a suspicion about them.
+    /// The instances that have a violation. Mere suspicions about them are not reported.
     failing: SortedSet<NodeId>,
     has_stalled: bool,
-    /// How far the trial fell behind real time at most. Clients were kept waiting then, and are not to blame for what follows.
+    /// The furthest that the trial fell behind real time. Clients were kept waiting then, and are not to blame for the
+    /// consequences.
     lag: Duration,
     pub(super) races: Vec<Report>,
     /// What could not be checked.
     pub unchecked: Vec<String>,
-    /// Why the trial is no pass, although nothing was held against the programs.
+    /// Why the trial cannot count as a pass, although the programs had no findings.
     pub undecided: Option<String>,
 }
 
 impl Rule for Programs {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn client_answered(
+    fn broker_responded(
         &mut self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         _: &Model,
-        asked: Option<(At, &Request)>,
+        sent_request: Option<(At, &Request)>,
         response: &Response,
     ) {
-        self.stalls.answered(scene.node, response);
-        self.quiet.answered(scene, response);
-        self.causes.answered(scene, asked.map(|(_, request)| request), response);
+        self.stalls.on_response(context.node, response);
+        self.quiet.on_response(context, response);
+        self.causes
+            .on_response(context, sent_request.map(|(_, request)| request), response);
     }
 
     fn client_received(
         &mut self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
         _: NodeId,
         _: At,
         _: &Request,
         response: &Response,
     ) {
-        if let Some(evidence) = self.refetches.received(scene, model, response)
+        if let Some(evidence) = self.refetches.received(context, model, response)
             && !self.has_stalled
         {
             self.has_stalled = true;
-            self.blame(scene, Check::StalledConsumer, refetches::SHAPE, evidence);
+            self.blame(context, Check::StalledConsumer, refetches::CATEGORY, evidence);
         }
     }
 
-    fn client_asked(&mut self, scene: &mut Scene<'_>, model: &Model, request: &Request) {
-        self.refetches.asked(scene.node, request);
-        if let Some(evidence) = self.evictions.asked(scene, model, request) {
-            self.blame(scene, Check::SlowPoll, evictions::SHAPE, evidence);
+    fn client_requested(&mut self, context: &mut Context<'_>, model: &Model, request: &Request) {
+        self.refetches.on_request(context.node, request);
+        if let Some(evidence) = self.evictions.on_request(context, model, request) {
+            self.blame(context, Check::SlowPoll, evictions::CATEGORY, evidence);
         }
     }
 
-    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
+    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
         if let Event::MemberRemoved(removal) = event {
-            self.evictions.removed(scene, model, removal);
+            self.evictions.removed(context, model, removal);
         }
     }
 
-    fn entry(&mut self, scene: &mut Scene<'_>, model: &Model, entry: &Entry) {
+    fn entry(&mut self, context: &mut Context<'_>, model: &Model, entry: &Entry) {
         if !model.contract.is_from_wire {
             return;
         }
         self.stalls.entry(model, entry);
         if let What::Environment(event) = &entry.what {
-            self.availability.apply(scene.at, event);
+            self.availability.apply(context.at, event);
         }
         match &entry.what {
-            What::Environment(Environment::Failed(failure)) => self.report_failure(scene, model, failure),
+            What::Environment(Environment::Failed(failure)) => self.report_failure(context, model, failure),
             What::Environment(Environment::HostLagged(lag)) => self.lag = self.lag.max(*lag),
             What::Environment(Environment::Stopping) => {
-                self.stalls.stopping(scene, model);
-                self.overdue_commits = Some(stuck_commits::overdue(scene, model, &self.quiet, &self.stalls));
+                self.stalls.stopping(context, model);
+                self.overdue_commits = Some(stuck_commits::overdue(context, model, &self.quiet, &self.stalls));
             }
-            What::Environment(Environment::Ended | Environment::Killed) => self.evictions.stopped(model, scene.node),
+            What::Environment(Environment::Ended | Environment::Killed) => self.evictions.stopped(model, context.node),
             _ => {}
         }
     }
 
-    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
+    fn tick(&mut self, context: &mut Context<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
         if !model.contract.is_from_wire {
             return;
         }
-        self.quiet.tick(scene, model);
-        self.late_failures.tick(scene, model, &self.quiet, &self.stalls);
-        if let Some((shape, task)) = self.stalls.tick(scene, model)
+        self.quiet.tick(context, model);
+        self.late_failures.tick(context, model, &self.quiet, &self.stalls);
+        if let Some((category, task)) = self.stalls.tick(context, model)
             && !self.has_stalled
         {
-            self.report_stall(scene, model, shape, &task);
+            self.report_stall(context, model, category, &task);
         }
     }
 
-    fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, end: &Finish<'_>) {
+    fn finish(&mut self, context: &mut Context<'_>, model: &Model, end: &Finish<'_>) {
         if !model.contract.is_from_wire {
             return;
         }
         self.note_unchecked(model);
         for race in &self.races {
-            races::judge(race, scene, model);
+            races::judge(race, context, model);
         }
         if let Some(healed) = model.external.healed
             && end.cut_off.is_none()
         {
-            self.judge_remaining_work(scene, model, healed);
-            self.report_suspicions(scene, model);
+            self.judge_remaining_work(context, model, healed);
+            self.report_suspicions(context, model);
         }
     }
 }
 
 impl Programs {
-    fn judge_remaining_work(&mut self, scene: &mut Scene<'_>, model: &Model, healed: At) {
-        let nodes = scene.nodes;
+    fn judge_remaining_work(&mut self, context: &mut Context<'_>, model: &Model, healed: At) {
+        let nodes = context.nodes;
         let contract = &model.contract;
         let is_service = |node| nodes.is_up(node) || contract.real_clients.contains(&node) && contract.is_service(node);
         if let Some(mut evidence) = self.crash_loops.unresolved(model) {
             evidence.text += "; that happened twice, and the record was never committed";
-            return self.blame(scene, Check::CrashLoop, SHAPE, evidence);
+            return self.blame(context, Check::CrashLoop, CATEGORY, evidence);
         }
         if let Some(evidence) = self.evictions.unresolved(model) {
-            return self.blame(scene, Check::SlowPoll, evictions::SHAPE, evidence);
+            return self.blame(context, Check::SlowPoll, evictions::CATEGORY, evidence);
         }
         for judgement in self.availability.judge(healed) {
             match judgement {
-                Judgement::Violation(evidence) => self.blame(scene, Check::L5, availability::SHAPE, *evidence),
+                Judgement::Violation(evidence) => self.blame(context, Check::L5, availability::CATEGORY, *evidence),
                 Judgement::Undecided(text) => self.undecided = Some(text),
                 Judgement::Unchecked(text) => self.unchecked.push(text),
             }
         }
-        let tasks = backlog::unconsumed(model, nodes, scene.at);
-        let abandoned = self.stalls.abandoned(scene, model);
+        let tasks = backlog::unconsumed(model, nodes, context.at);
+        let abandoned = self.stalls.abandoned(context, model);
         let overdue = tasks
             .iter()
-            .find(|task| self.stalls.is_overdue_at_end(scene, model, task));
+            .find(|task| self.stalls.is_overdue_at_end(context, model, task));
         if let Some(task) = overdue.or(abandoned.as_ref()) {
             if !self.has_stalled {
-                self.report_stall(scene, model, stalls::STOPPED, task);
+                self.report_stall(context, model, stalls::STOPPED, task);
             }
         } else if let Some(task) = tasks.first() {
-            let text = self.explain(scene, model, task).text;
+            let text = self.explain(context, model, task).text;
             self.undecided = Some(format!("`settle` ended before the programs had caught up: {text}"));
         } else if let Some(task) = backlog::uncommitted(model, nodes, is_service).first() {
-            let mut text = self.explain(scene, model, task).text;
+            let mut text = self.explain(context, model, task).text;
             if causes::are_commits_one_short(model) {
                 text = format!(
                     "the commits are one record short, as when a program commits a record's own offset instead of the \
@@ -196,31 +198,31 @@ impl Programs {
         }
     }
 
-    fn report_suspicions(&mut self, scene: &mut Scene<'_>, model: &Model) {
+    fn report_suspicions(&mut self, context: &mut Context<'_>, model: &Model) {
         if !self.lag.is_zero() {
             return;
         }
         let overdue = self
             .overdue_commits
-            .get_or_insert_with(|| stuck_commits::overdue(scene, model, &self.quiet, &self.stalls));
+            .get_or_insert_with(|| stuck_commits::overdue(context, model, &self.quiet, &self.stalls));
         let failing = SortedSet::from_iter(self.failing.iter().flat_map(|node| model.peers_of(*node)));
         overdue.retain(|(group, _)| model.external.claims.users(group).all(|node| !failing.contains(&node)));
-        stuck_commits::report(scene, model, overdue);
-        core::mem::take(&mut self.late_failures).report(scene, &self.stalls, &failing);
+        stuck_commits::report(context, model, overdue);
+        core::mem::take(&mut self.late_failures).report(context, &self.stalls, &failing);
     }
 
-    /// A task that is not done, with what has held its client up.
-    fn explain(&self, scene: &Scene<'_>, model: &Model, task: &Task) -> Evidence {
-        let is_meant = |node| match task.node {
+    /// The evidence for an unfinished task, including what held up its client.
+    fn explain(&self, context: &Context<'_>, model: &Model, task: &Task) -> Evidence {
+        let is_selected = |node| match task.node {
             Some(owner) => model.groups.workers.is_one_program(owner, node),
             None => model.contract.is_under_test(node),
         };
-        // A client goes on fetching after its application has got stuck, so errors count from its last commit on.
+        // A client keeps fetching after its application has got stuck, so count errors from its last commit.
         let claims = model
             .external
             .claims
             .all()
-            .filter(|claim| is_meant(claim.node) && claim.uncommitted(model).is_some());
+            .filter(|claim| is_selected(claim.node) && claim.uncommitted(model).is_some());
         let last_commit = |claim: &Claim| {
             let commit = model.external.reads.last_commit(&claim.group, claim.partition);
             commit.map_or(claim.since, |(_, at)| at)
@@ -230,44 +232,49 @@ impl Programs {
             .min()
             .or_else(|| last_progress(model))
             .unwrap_or_default();
-        let until = model.external.handling.stopping.unwrap_or(scene.at);
+        let until = model.external.handling.stopping.unwrap_or(context.at);
         let failure = self.last_failure.clone().filter(|failure| failure.at >= since);
-        let causes = Vec::from_iter(failure.into_iter().chain(self.causes.of_stall(scene, is_meant, since)));
+        let causes = Vec::from_iter(
+            failure
+                .into_iter()
+                .chain(self.causes.stall_causes(context, is_selected, since)),
+        );
         let mut clauses = vec![task.text.clone()];
-        clauses.extend(task.node.and_then(|node| causes::missing_join(scene, model, node)));
-        clauses.extend(causes::last_request(scene, model, is_meant, until));
+        clauses.extend(task.node.and_then(|node| causes::missing_join(context, model, node)));
+        clauses.extend(causes::last_request(context, model, is_selected, until));
         clauses.extend(causes.first().map(|cause| cause.text.clone()));
         let subject = Subject {
             nodes: task.node.into_iter().collect(),
-            records: causes::oldest_uncommitted(model, is_meant).into_iter().collect(),
+            records: causes::oldest_uncommitted(model, is_selected).into_iter().collect(),
             is_stall: true,
-            cause: task.node.and_then(|node| self.causes.missing_reset(scene, node)),
+            cause: task.node.and_then(|node| self.causes.missing_reset(context, node)),
             ..Subject::during(since.min(until)..until)
         };
         Evidence::from(clauses.join("; ")).and(causes).about(subject)
     }
 
-    fn report_stall(&mut self, scene: &mut Scene<'_>, model: &Model, shape: &str, task: &Task) {
-        let (mut evidence, last) = (self.explain(scene, model, task), last_progress(model));
-        let idle = show_seconds(scene.at.time.since(last.unwrap_or_default().time));
-        // On real brokers the scenario's own consumers are judged here too, and their progress is not a program's.
+    fn report_stall(&mut self, context: &mut Context<'_>, model: &Model, category: &str, task: &Task) {
+        let (mut evidence, last) = (self.explain(context, model, task), last_progress(model));
+        let idle = show_seconds(context.at.time.since(last.unwrap_or_default().time));
+        // On real brokers, the scenario's simulated consumers are judged here too, but `last_progress` covers only
+        // programs.
         if last.is_some() || !model.contract.has_real_brokers {
             evidence.text += &format!("; nothing was delivered, committed or produced for {idle}");
         }
         let text = "the last delivery, commit or output".to_owned();
         let evidence = evidence
             .and(last.map(|at| Line { at, text }))
-            .because(scene.at, &task.text);
+            .because(context.at, &task.text);
         self.has_stalled = true;
-        self.blame(scene, Check::StalledConsumer, shape, evidence);
+        self.blame(context, Check::StalledConsumer, category, evidence);
     }
 
-    fn report_failure(&mut self, scene: &mut Scene<'_>, model: &Model, failure: &str) {
-        let name = match model.contract.is_service(scene.node) {
-            true => scene.name().to_string(),
+    fn report_failure(&mut self, context: &mut Context<'_>, model: &Model, failure: &str) {
+        let name = match model.contract.is_service(context.node) {
+            true => context.name().to_string(),
             false => "the command".to_owned(),
         };
-        let (mut lines, (suspect, records), at) = (failure.lines(), causes::last_records(scene, model), scene.at);
+        let (mut lines, (suspect, records), at) = (failure.lines(), causes::last_records(context, model), context.at);
         let mut text = format!("{name} {}", lines.next().unwrap_or_default());
         text.extend(
             error_line(lines.clone())
@@ -275,7 +282,7 @@ impl Programs {
                 .map(|line| format!(" after printing `{line}`")),
         );
         text.extend(records.first().map(|record| format!("; {}", record.text)));
-        if let Some(damage) = model.recent_disk_damage(scene.node, at) {
+        if let Some(damage) = model.recent_disk_damage(context.node, at) {
             text = format!("{damage}. Then {text}");
         }
         let printed = lines
@@ -284,32 +291,32 @@ impl Programs {
         let evidence = |did: &str| {
             let subject = Subject {
                 summary: Some(format!("{name} {did}")),
-                ..causes::subject_of_failure(scene, model, suspect, failure)
+                ..causes::subject_of_failure(context, model, suspect, failure)
             };
             Evidence::from(text.clone())
                 .and(records.clone())
                 .and(printed.clone())
                 .about(subject)
         };
-        if !model.contract.restarting.contains(&scene.node) {
+        if !model.contract.restarting.contains(&context.node) {
             let evidence = evidence("failed");
-            return self.blame(scene, Check::CommandFailed, "a command failed", evidence);
+            return self.blame(context, Check::CommandFailed, "a command failed", evidence);
         }
         self.late_failures
-            .crashed(scene, model, &self.quiet, evidence("crashed long after any fault"));
+            .crashed(context, model, &self.quiet, evidence("crashed long after any fault"));
         let evidence = evidence("keeps failing after its restarts");
         self.last_failure = Some(Line::new(at, evidence.text.clone()));
-        if let Some(mut evidence) = self.crash_loops.failed(scene, model, suspect, evidence) {
+        if let Some(mut evidence) = self.crash_loops.failed(context, model, suspect, evidence) {
             evidence.text += &format!("; that happened {CRASHES} times in a row");
-            self.blame(scene, Check::CrashLoop, SHAPE, evidence);
+            self.blame(context, Check::CrashLoop, CATEGORY, evidence);
         }
     }
 
-    fn blame(&mut self, scene: &mut Scene<'_>, check: Check, shape: &str, evidence: Evidence) {
+    fn blame(&mut self, context: &mut Context<'_>, check: Check, category: &str, evidence: Evidence) {
         self.failing.extend(evidence.nodes().iter().copied());
         match self.host_lag() {
             Some(lag) => self.undecided = Some(format!("{lag}; that may be why {}", evidence.text)),
-            None => scene.finds(check, shape, || evidence),
+            None => context.bare_violation(check, category, || evidence),
         }
     }
 

@@ -1,6 +1,7 @@
 //! Finds a consumer that does not move past a transaction marker.
 //!
-//! An application may seek back to a record in order to retry it. It never sees a marker, so it cannot mean to.
+//! An application may seek back to a record in order to retry it. But it never sees a marker, so refetching one cannot
+//! be intentional.
 
 use broker_core::protocol::{RecordBatch, Request, Response};
 use broker_core::sorted::SortedMap;
@@ -8,17 +9,17 @@ use broker_core::types::{NodeId, Offset, TopicPartition};
 use sim_events::history::At;
 
 use crate::model::witness::Subject;
-use crate::model::{Evidence, Model, Scene};
+use crate::model::{Context, Evidence, Model};
 
-pub(super) const SHAPE: &str = "a consumer keeps fetching the same transaction marker";
+pub(super) const CATEGORY: &str = "a consumer keeps fetching the same transaction marker";
 
-/// How often in a row a client must have received the marker. Restarts and rebalances repeat only a few fetches.
+/// The consecutive deliveries of a marker that count as stuck. Restarts and rebalances repeat only a few fetches.
 const REPEATS: u32 = 100;
 
 #[derive(Default)]
 pub(super) struct Refetches(SortedMap<(NodeId, TopicPartition), Streak>);
 
-/// Responses that had only the marker at one offset.
+/// Consecutive fetch responses that contained only the marker at `offset`.
 #[derive(Clone, Copy)]
 struct Streak {
     offset: Offset,
@@ -27,15 +28,15 @@ struct Streak {
 }
 
 impl Refetches {
-    pub fn asked(&mut self, node: NodeId, request: &Request) {
+    pub fn on_request(&mut self, node: NodeId, request: &Request) {
         if let Request::Fetch(fetch) = request {
-            for wanted in &fetch.partitions {
-                self.fetches((node, wanted.partition), wanted.fetch_offset);
+            for requested in &fetch.partitions {
+                self.fetches((node, requested.partition), requested.fetch_offset);
             }
         }
     }
 
-    pub fn received(&mut self, scene: &Scene<'_>, model: &Model, response: &Response) -> Option<Evidence> {
+    pub fn received(&mut self, context: &Context<'_>, model: &Model, response: &Response) -> Option<Evidence> {
         let Response::Fetch(body) = response else { return None };
         let mut stuck = None;
         for read in body
@@ -44,23 +45,23 @@ impl Refetches {
             .filter(|read| read.records.iter().all(RecordBatch::is_control))
         {
             if let Some(marker) = read.records.first()
-                && let Some(streak) = self.got((scene.node, read.partition), marker.base_offset(), scene.at)
+                && let Some(streak) = self.on_marker((context.node, read.partition), marker.base_offset(), context.at)
             {
                 stuck = Some((read.partition, streak));
             }
         }
-        let (partition, Streak { offset, since, .. }) = stuck.filter(|_| model.contract.is_under_test(scene.node))?;
+        let (partition, Streak { offset, since, .. }) = stuck.filter(|_| model.contract.is_under_test(context.node))?;
         let text = format!(
             "{} fetched offset {offset} of {} {REPEATS} times in a row, although each response had the transaction \
              marker at that offset",
-            scene.name(),
+            context.name(),
             model.label(partition)
         );
         let subject = Subject {
-            nodes: vec![scene.node],
-            summary: Some(SHAPE.to_owned()),
+            nodes: vec![context.node],
+            summary: Some(CATEGORY.to_owned()),
             cause: Some("its client does not advance after a response that has no record".to_owned()),
-            ..Subject::during(since..scene.at)
+            ..Subject::during(since..context.at)
         };
         Some(
             Evidence::from(text)
@@ -75,8 +76,8 @@ impl Refetches {
         }
     }
 
-    /// Returns the streak when it becomes too long.
-    fn got(&mut self, key: (NodeId, TopicPartition), offset: Offset, at: At) -> Option<Streak> {
+    /// Counts a response, and returns the streak when it reaches [`REPEATS`].
+    fn on_marker(&mut self, key: (NodeId, TopicPartition), offset: Offset, at: At) -> Option<Streak> {
         self.fetches(key, offset);
         let streak = self.0.entry(key).or_insert(Streak {
             offset,
@@ -94,7 +95,8 @@ mod tests {
 
     use super::*;
 
-    /// Whether a client is found that receives the marker at offset 7 many times, and fetches `next` after each.
+    /// Whether a client counts as stuck if it receives the marker at offset 7 many times, and fetches `next` after
+    /// each.
     fn is_stuck(next: i64) -> bool {
         let partition = TopicPartition {
             topic: TopicId(1),
@@ -102,7 +104,7 @@ mod tests {
         };
         let (mut refetches, key) = (Refetches::default(), (NodeId(1), partition));
         (0..2 * REPEATS).any(|_| {
-            let streak = refetches.got(key, Offset(7), At::default());
+            let streak = refetches.on_marker(key, Offset(7), At::default());
             refetches.fetches(key, Offset(next));
             streak.is_some()
         })

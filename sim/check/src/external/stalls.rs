@@ -10,39 +10,40 @@ use broker_core::types::{NodeId, Offset, TopicPartition};
 use sim_events::history::{At, Entry, Environment, SimTime, What};
 
 use super::backlog::{self, Task};
-use crate::deadline::{Deadline, Excuses, Who, slack};
-use crate::model::{Model, Scene};
+use crate::deadline::{Deadline, Excuses, Scope, slack};
+use crate::model::{Context, Model};
 
 pub(super) const STOPPED: &str = "a program stopped consuming";
 const NO_FAILOVER: &str = "a program stood still although the cluster had failed over";
 
-/// The least time that a program with work may go without progress.
+/// The minimum time that a program with pending work may go without progress.
 const IDLE: Duration = Duration::from_secs(10);
-/// How long a client may wait for something that a fault took: the default `metadata.max.age.ms`, and a back-off.
+/// The longest that a client may take to recover from a fault: the default `metadata.max.age.ms` plus a backoff.
 pub(super) const LONGEST_TIMEOUT: Duration = Duration::from_secs(330);
-/// A fetch that returns this many records of a partition is part of a backlog.
+/// A fetch that returns at least this many records of a partition is part of a backlog.
 const BACKLOG: usize = 20;
-/// The time for each record of a backlog. Unless results go to a sink, one must show within `LONGEST_BATCH`.
+/// The time allowed per backlog record. Unless results go to a sink, the total is capped at `LONGEST_BATCH`.
 const PER_RECORD: Duration = Duration::from_millis(100);
 const LONGEST_BATCH: Duration = Duration::from_secs(60);
-/// The further time for each successful call to a dependency. Health checks are too rare to keep up with that.
+/// The extra time allowed per successful call to a dependency. Health checks are too rare to extend the deadline
+/// forever.
 const PER_CALL: Duration = Duration::from_secs(1);
 const CALLS_PER_RECORD: u32 = 4;
 
 #[derive(Default)]
 pub(super) struct Stalls {
     progress: Option<At>,
-    /// How many successful calls each instance had made by then.
+    /// The number of successful dependency calls that each instance had made at the time of `progress`.
     earlier_calls: SortedMap<NodeId, u32>,
     /// When the programs last made progress, or their tasks were last listed.
     checked: SimTime,
-    /// By the node of their tasks.
+    /// The current silences, keyed by the node that owns the tasks.
     silences: SortedMap<Option<NodeId>, Silence>,
-    /// The longest silence that each program has ended by itself.
+    /// The longest silence from which each program has recovered by itself.
     paces: SortedMap<Option<NodeId>, Duration>,
     /// The offsets of the backlog that each running process has received.
     backlogs: SortedMap<(NodeId, TopicPartition), Range<Offset>>,
-    /// The brokers that were killed or stopped, and refuse connections. Clients notice that at once.
+    /// The brokers that were killed or stopped and so refuse connections, which clients notice immediately.
     refusing: SortedSet<NodeId>,
     /// When the cluster last lacked a leader or a controller.
     unavailable: SimTime,
@@ -50,10 +51,10 @@ pub(super) struct Stalls {
     silent_at_stop: SortedMap<NodeId, At>,
 }
 
-/// A time in which a program has work, and nothing moves.
+/// A period in which a program has work, but nothing makes progress.
 struct Silence {
     since: SimTime,
-    /// Its length so far, unless a fault or a rebalance accounts for it.
+    /// The length so far. `None` if a fault or a rebalance explains the silence.
     unexplained: Option<Duration>,
 }
 
@@ -80,16 +81,17 @@ impl Stalls {
         }
     }
 
-    /// A consumer cannot start while an open transaction has offsets of its group. That ends with the timeout.
-    pub fn answered(&mut self, node: NodeId, response: &Response) {
+    /// Ends a consumer's silence on UNSTABLE_OFFSET_COMMIT: it cannot start while an open transaction holds offsets of
+    /// its group, which lasts at most until the transaction times out.
+    pub fn on_response(&mut self, node: NodeId, response: &Response) {
         if matches!(response, Response::OffsetFetch(_)) && response.errors().contains(&ErrorCode::UnstableOffsetCommit)
         {
             self.silences.remove(&Some(node));
         }
     }
 
-    /// A task that is overdue even if it is done later, with the shape of its finding.
-    pub fn tick(&mut self, scene: &Scene<'_>, model: &Model) -> Option<(&'static str, Task)> {
+    /// Returns a task that is so overdue that finishing it later would not help, with the category of its finding.
+    pub fn tick(&mut self, context: &Context<'_>, model: &Model) -> Option<(&'static str, Task)> {
         let progress = last_progress(model);
         if progress > self.progress {
             self.progress = progress;
@@ -104,16 +106,16 @@ impl Stalls {
             }
             return None;
         }
-        let tasks = backlog::unconsumed(model, scene.nodes, scene.at);
-        self.note_silences(scene, model, &tasks);
-        // A program that has done nothing yet may be starting.
+        let tasks = backlog::unconsumed(model, context.nodes, context.at);
+        self.note_silences(context, model, &tasks);
+        // A program that has done nothing yet may still be starting.
         if tasks.is_empty() || progress.is_none() {
             return None;
         }
-        if !is_available(scene, model) {
-            self.unavailable = scene.at.time;
+        if !is_available(context, model) {
+            self.unavailable = context.at.time;
         }
-        let (shape, excuses, least, back_off) = if self.is_only_refused(scene, model) {
+        let (category, excuses, min, back_off) = if self.is_only_refused(context, model) {
             (
                 NO_FAILOVER,
                 Excuses::Impairment,
@@ -134,10 +136,13 @@ impl Stalls {
                 return false;
             };
             let silence = &self.silences[&task.node];
-            let budget = self.budget(model, node).max(least);
-            let deadline = Deadline::new(Who::Servers, excuses, silence.since.max(self.unavailable), budget);
-            model.peers_of(node).into_iter().any(|peer| scene.nodes.is_awake(peer))
-                && scene.is_program_overdue(
+            let budget = self.budget(model, node).max(min);
+            let deadline = Deadline::new(Scope::Servers, excuses, silence.since.max(self.unavailable), budget);
+            model
+                .peers_of(node)
+                .into_iter()
+                .any(|peer| context.nodes.is_awake(peer))
+                && context.is_program_overdue(
                     model,
                     node,
                     deadline
@@ -145,11 +150,11 @@ impl Stalls {
                         .backing_off(back_off + rejoin_time(model, node)),
                 )
         });
-        overdue.map(|task| (shape, task))
+        overdue.map(|task| (category, task))
     }
 
-    /// Whether a task that is left when the trial ends has had enough time.
-    pub fn is_overdue_at_end(&self, scene: &Scene<'_>, model: &Model, task: &Task) -> bool {
+    /// Whether a task that is unfinished at the end of the trial has had enough time.
+    pub fn is_overdue_at_end(&self, context: &Context<'_>, model: &Model, task: &Task) -> bool {
         let Some(silence) = self
             .silences
             .get(&task.node)
@@ -157,47 +162,48 @@ impl Stalls {
         else {
             return false;
         };
-        let clients = scene.nodes.disturbances.clients.iter().copied();
+        let clients = context.nodes.disturbances.clients.iter().copied();
         let mut owners = clients.filter(|node| {
             task.node
                 .map_or(model.contract.is_service(*node), |owner| owner == *node)
         });
-        // Deliveries to the scenario's own consumers are no progress of the programs, and do not end a silence.
+        // Deliveries to simulated consumers do not count as program progress or end a silence, so account for them
+        // here.
         let cursors = model.external.reads.cursors.iter();
         let deliveries = cursors
             .filter(|((node, _), _)| task.node == Some(*node))
             .filter_map(|(_, cursor)| Some(cursor.delivered?.1.time));
         let since = deliveries.fold(silence.since, SimTime::max);
-        owners.all(|node| self.has_outlasted(scene, model, node, since, IDLE))
+        owners.all(|node| self.has_outlasted(context, model, node, since, IDLE))
     }
 
-    /// The programs are asked to stop, and may store what they have buffered.
-    pub fn stopping(&mut self, scene: &Scene<'_>, model: &Model) {
+    /// Records which programs are silent when they are asked to stop. They may still flush what they have buffered.
+    pub fn stopping(&mut self, context: &Context<'_>, model: &Model) {
         let Some(progress) = last_progress(model) else { return };
         let instances = model.contract.instances.keys().copied();
-        let silent = instances.filter(|node| self.has_outlasted(scene, model, *node, progress.time, LONGEST_BATCH));
+        let silent = instances.filter(|node| self.has_outlasted(context, model, *node, progress.time, LONGEST_BATCH));
         self.silent_at_stop = silent.map(|node| (node, progress)).collect();
     }
 
-    /// A task for a sink that a program has done neither in time nor during its shutdown.
-    pub fn abandoned(&self, scene: &Scene<'_>, model: &Model) -> Option<Task> {
+    /// A write to a sink that a program made neither in time nor during its shutdown.
+    pub fn abandoned(&self, context: &Context<'_>, model: &Model) -> Option<Task> {
         let progress = last_progress(model)?;
         let pipelines = model.external.pipelines.iter();
-        let mut tasks = pipelines.flat_map(|pipeline| backlog::unstored(model, scene.nodes, pipeline));
+        let mut tasks = pipelines.flat_map(|pipeline| backlog::unstored(model, context.nodes, pipeline));
         tasks.find(|task| task.node.and_then(|node| self.silent_at_stop.get(&node)) == Some(&progress))
     }
 
-    fn has_outlasted(&self, scene: &Scene<'_>, model: &Model, node: NodeId, since: SimTime, least: Duration) -> bool {
-        let budget = self.budget(model, node).max(least);
-        let deadline = Deadline::new(Who::Servers, Excuses::OnlyChanges, since, budget).without_slack();
-        scene.is_program_overdue(
+    fn has_outlasted(&self, context: &Context<'_>, model: &Model, node: NodeId, since: SimTime, min: Duration) -> bool {
+        let budget = self.budget(model, node).max(min);
+        let deadline = Deadline::new(Scope::Servers, Excuses::OnlyChanges, since, budget).without_slack();
+        context.is_program_overdue(
             model,
             node,
             deadline.backing_off(slack::BACK_OFF + rejoin_time(model, node)),
         )
     }
 
-    fn note_silences(&mut self, scene: &Scene<'_>, model: &Model, tasks: &[Task]) {
+    fn note_silences(&mut self, context: &Context<'_>, model: &Model, tasks: &[Task]) {
         let owners: SortedSet<Option<NodeId>> = tasks.iter().map(|task| task.node).collect();
         self.silences.retain(|owner, _| owners.contains(owner));
         for owner in owners {
@@ -206,22 +212,22 @@ impl Stalls {
                 unexplained: Some(Duration::ZERO),
             });
             let is_free = owner.is_some_and(|node| {
-                scene.nodes.is_up(node)
+                context.nodes.is_up(node)
                     && rejoin_time(model, node).is_zero()
-                    && !scene.is_program_excused(model, node, scene.ago(slack::RECOVERY))
+                    && !context.is_program_excused(model, node, context.ago(slack::RECOVERY))
             });
             silence.unexplained = silence
                 .unexplained
-                .and(is_free.then(|| scene.at.time.since(silence.since)));
+                .and(is_free.then(|| context.at.time.since(silence.since)));
         }
-        self.checked = scene.at.time;
+        self.checked = context.at.time;
     }
 
     pub fn pace(&self, node: NodeId) -> Duration {
         self.paces.get(&Some(node)).copied().unwrap_or_default()
     }
 
-    /// How long a program may be silent, given its usual pace and the backlog that it is working on.
+    /// How long a program may be silent, given its usual pauses and the backlog that it is working on.
     pub fn budget(&self, model: &Model, node: NodeId) -> Duration {
         let external = &model.external;
         let claims = external.claims.of(node);
@@ -249,22 +255,27 @@ impl Stalls {
             + PER_CALL * calls.min(records.saturating_mul(CALLS_PER_RECORD))
     }
 
-    /// Whether some brokers refuse connections, and there is no other fault.
-    fn is_only_refused(&self, scene: &Scene<'_>, model: &Model) -> bool {
-        let nodes = scene.nodes;
+    /// Whether the only fault is that some brokers refuse connections.
+    fn is_only_refused(&self, context: &Context<'_>, model: &Model) -> bool {
+        let nodes = context.nodes;
         let is_fine = |node: &NodeId| self.refusing.contains(node) || nodes.was_stopped(*node) || nodes.is_awake(*node);
         !self.refusing.is_empty()
             && model.contract.names.keys().all(is_fine)
-            && nodes.disturbances.faults(scene.at.time, scene.at.time).next().is_none()
+            && nodes
+                .disturbances
+                .faults(context.at.time, context.at.time)
+                .next()
+                .is_none()
     }
 }
 
-fn is_available(scene: &Scene<'_>, model: &Model) -> bool {
+fn is_available(context: &Context<'_>, model: &Model) -> bool {
     let mut partitions = model.partitions.iter().filter(|partition| model.exists(partition));
-    model.quorum.works(scene.nodes, scene.at.time) && partitions.all(|partition| partition.is_led_for(scene).is_some())
+    model.quorum.works(context.nodes, context.at.time)
+        && partitions.all(|partition| partition.led_for(context).is_some())
 }
 
-/// How long a program that lacks its assignment may have to wait for the session of a dead member to expire.
+/// How long a program without an assignment may have to wait for a dead member's session to expire.
 fn rejoin_time(model: &Model, node: NodeId) -> Duration {
     let members = &model.external.members;
     let joined = members

@@ -1,4 +1,4 @@
-//! A group of programs does not keep rebalancing without a cause: rebalance-storm.
+//! rebalance-storm: a group of programs does not keep rebalancing without a cause.
 
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::Event;
@@ -6,14 +6,14 @@ use broker_core::types::{GroupId, MemberId};
 use sim_events::history::{At, Entry, Environment, What};
 
 use crate::model::witness::{Line, Subject};
-use crate::model::{Evidence, Model, Scene};
-use crate::rule::{Rule, Tier};
+use crate::model::{Context, Evidence, Model};
+use crate::rule::{EvidenceLevel, Rule};
 use crate::verdict::Check;
 
-/// How many times a member must go and another come.
+/// The number of times that a member must be removed and another must join to count as a storm.
 const ROUNDS: usize = 5;
 
-/// Counts from the last event of the environment. A member that has joined since then belongs to a running process.
+/// Counting restarts at each environment event, so any member that has joined since belongs to a running process.
 #[derive(Default)]
 pub(crate) struct RebalanceStorms {
     groups: SortedMap<GroupId, Churn>,
@@ -28,40 +28,40 @@ struct Churn {
 }
 
 impl Rule for RebalanceStorms {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn entry(&mut self, _: &mut Scene<'_>, _: &Model, entry: &Entry) {
+    fn entry(&mut self, _: &mut Context<'_>, _: &Model, entry: &Entry) {
         if matches!(&entry.what, What::Environment(event) if !matches!(event, Environment::Disk(_))) {
             self.groups.clear();
         }
     }
 
-    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
+    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
         if model.contract.real_clients.is_empty() {
             return;
         }
         match event {
-            Event::MemberRemoved(fact) => {
-                let Some(churn) = self.groups.get_mut(&fact.group) else {
+            Event::MemberRemoved(event) => {
+                let Some(churn) = self.groups.get_mut(&event.group) else {
                     return;
                 };
-                if churn.joined.remove(&fact.member) {
+                if churn.joined.remove(&event.member) {
                     let text = format!(
                         "member {} was removed because {}",
-                        fact.member,
-                        sim_events::words::removal(fact.cause)
+                        event.member,
+                        sim_events::describe::removal(event.cause)
                     );
-                    churn.removal = Some(Line { at: scene.at, text });
+                    churn.removal = Some(Line { at: context.at, text });
                 }
             }
-            Event::MemberChanged(fact) => {
-                let churn = self.groups.entry(fact.group.clone()).or_default();
-                if churn.joined.insert(fact.member.clone())
+            Event::MemberChanged(event) => {
+                let churn = self.groups.entry(event.group.clone()).or_default();
+                if churn.joined.insert(event.member.clone())
                     && let Some(removal) = churn.removal.take()
                 {
                     churn.rounds.push(removal);
                     if churn.rounds.len() == ROUNDS {
-                        report(scene, model, &fact.group, &churn.rounds);
+                        report(context, model, &event.group, &churn.rounds);
                     }
                 }
             }
@@ -70,16 +70,16 @@ impl Rule for RebalanceStorms {
     }
 }
 
-fn report(scene: &mut Scene<'_>, model: &Model, group: &GroupId, rounds: &[Line]) {
+fn report(context: &mut Context<'_>, model: &Model, group: &GroupId, rounds: &[Line]) {
     let (since, last): (At, _) = (rounds[0].at, &rounds[ROUNDS - 1].text);
     let mut users = model.external.claims.users(group);
-    if users.any(|node| model.contract.is_service(node) && !scene.is_program_excused(model, node, since.time)) {
+    if users.any(|node| model.contract.is_service(node) && !context.is_program_excused(model, node, since.time)) {
         let subject = Subject {
             nodes: model.external.claims.users(group).collect(),
-            ..Subject::during(since..scene.at)
+            ..Subject::during(since..context.at)
         };
-        let shape = "a group keeps rebalancing without a fault";
-        scene.finds(Check::RebalanceStorm, shape, || {
+        let category = "a group keeps rebalancing without a fault";
+        context.bare_violation(Check::RebalanceStorm, category, || {
             let text = format!(
                 "group {group} lost a member and rebalanced {ROUNDS} times since {}; last, {last}",
                 since.time

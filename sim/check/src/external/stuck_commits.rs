@@ -1,4 +1,4 @@
-//! A group goes on receiving the records of a partition, and never commits again: stuck-commit.
+//! stuck-commit: a group keeps receiving a partition's records, but never commits again.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -13,31 +13,33 @@ use super::stalls::{Stalls, last_progress};
 use crate::deadline::slack;
 use crate::model::external::{Claim, Delivery};
 use crate::model::witness::Subject;
-use crate::model::{Evidence, Model, Notes, Scene};
+use crate::model::{Context, Evidence, Model, Notes};
 use crate::verdict::{Check, Clause};
 
-const SHAPE: &str = "a group never commits again";
-/// Beyond the longest of the usual commit intervals, which is Kafka Connect's 60 s.
+const CATEGORY: &str = "a group never commits again";
+/// Just above the longest common commit interval, which is Kafka Connect's 60 s.
 const INTERVAL: Duration = Duration::from_secs(65);
-/// Fewer records may be the rest of a batch.
+/// The minimum number of uncommitted records. Fewer may just be the rest of a batch.
 const RECORDS: i64 = 10;
-/// A program may look at its commit timer only when a record arrives, so the records must span a usual interval.
+/// The minimum time that the uncommitted records must span, because a program may check its commit timer only when a
+/// record arrives.
 const SPAN: Duration = Duration::from_secs(5);
 
-/// The partitions whose owners have had nothing to do but commit them, for longer than any usual interval.
+/// The partitions whose owners have had nothing left to do but commit, for longer than any common commit interval.
 pub(super) type Overdue = SortedSet<(GroupId, TopicPartition)>;
 
-pub(super) fn overdue(scene: &Scene<'_>, model: &Model, quiet: &Quiet, stalls: &Stalls) -> Overdue {
+pub(super) fn overdue(context: &Context<'_>, model: &Model, quiet: &Quiet, stalls: &Stalls) -> Overdue {
     let external = &model.external;
     let progress = last_progress(model).unwrap_or_default();
     let mut overdue = Overdue::new();
     for claim in external.claims.all().filter(|claim| claim.uncommitted(model).is_some()) {
         let node = claim.node;
         let key = (claim.group.clone(), claim.partition);
-        // Unless its writes are visible, only its commits of other partitions show that a program is still at work.
+        // Unless a program's writes are visible, only its commits for other partitions show that it is still working.
         let mut calls = external.handling.calls.all().iter();
         let write = calls.rfind(|call| {
-            model.groups.workers.is_one_program(call.client, node) && (call.is_of_producer() || call.is_to_dependency())
+            model.groups.workers.is_one_program(call.client, node)
+                && (call.is_producer_call() || call.is_to_dependency())
         });
         let deliveries = external.handling.deliveries.get(&claim.partition);
         let delivered = deliveries
@@ -53,9 +55,9 @@ pub(super) fn overdue(scene: &Scene<'_>, model: &Model, quiet: &Quiet, stalls: &
             .get(&key)
             .map_or(worked, |(_, at)| worked.max(*at));
         if model.contract.is_service(node)
-            && scene.nodes.is_up(node)
-            && scene.at.time.since(busy.time) >= INTERVAL.max(stalls.budget(model, node))
-            && quiet.length(scene, model, node) >= INTERVAL
+            && context.nodes.is_up(node)
+            && context.at.time.since(busy.time) >= INTERVAL.max(stalls.budget(model, node))
+            && quiet.length(context, model, node) >= INTERVAL
         {
             overdue.insert(key);
         }
@@ -63,18 +65,18 @@ pub(super) fn overdue(scene: &Scene<'_>, model: &Model, quiet: &Quiet, stalls: &
     overdue
 }
 
-/// Reports those that were not committed at the shutdown either.
-pub(super) fn report(scene: &mut Scene<'_>, model: &Model, overdue: &Overdue) {
+/// Reports the overdue partitions that were not committed during shutdown either.
+pub(super) fn report(context: &mut Context<'_>, model: &Model, overdue: &Overdue) {
     for claim in model.active_and_paused_claims().0 {
         if overdue.contains(&(claim.group.clone(), claim.partition))
             && claim.is_committing(model)
             && !claim.is_self_fed(model)
-            && let Some(evidence) = evidence(scene, model, claim)
+            && let Some(evidence) = evidence(context, model, claim)
         {
-            scene.rule(
+            context.finding(
                 Check::StuckCommit,
                 Clause::Suspected.into(),
-                SHAPE,
+                CATEGORY,
                 &Notes::default(),
                 || evidence,
             );
@@ -82,18 +84,18 @@ pub(super) fn report(scene: &mut Scene<'_>, model: &Model, overdue: &Overdue) {
     }
 }
 
-fn evidence(scene: &Scene<'_>, model: &Model, claim: &Claim) -> Option<Evidence> {
+fn evidence(context: &Context<'_>, model: &Model, claim: &Claim) -> Option<Evidence> {
     let handling = &model.external.handling;
     let partition = claim.uncommitted(model)?;
     let committed = claim.committed(model).unwrap_or_default();
     let members = SortedSet::from_iter(model.external.claims.users(&claim.group));
-    // A program need not repeat a commit that a fault has failed, if no further record arrives.
+    // A program need not retry a commit that failed because of a fault, if no further record arrives.
     let mut commits = handling.commits(claim.partition);
     let has_tried = commits.any(|(offset, call)| offset > committed && members.contains(&call.client));
     let recovery = if has_tried { slack::BACK_OFF } else { slack::PROGRESS };
     let is_undisturbed = |delivery: &Delivery| {
         let since = SimTime::after(delivery.at.time.since(SimTime::after(recovery)));
-        !scene.nodes.disturbances.had_fault(since, delivery.at.time)
+        !context.nodes.disturbances.had_fault(since, delivery.at.time)
     };
     let deliveries = Vec::from_iter(handling.deliveries.get(&claim.partition)?.iter().filter(|delivery| {
         members.contains(&delivery.node) && delivery.offsets.end > committed && is_undisturbed(delivery)
@@ -104,21 +106,21 @@ fn evidence(scene: &Scene<'_>, model: &Model, claim: &Claim) -> Option<Evidence>
         .iter()
         .flat_map(|delivery| delivery.offsets.start.max(committed).0..delivery.offsets.end.0);
     let is_record = |offset: &i64| {
-        let record = partition.ledger.at(Offset(*offset));
+        let record = partition.committed_log.at(Offset(*offset));
         record.is_some_and(|record| record.is_due(IsolationLevel::ReadCommitted))
     };
     let received = BTreeSet::from_iter(offsets.filter(is_record)).len() as i64;
-    // A program that commits by count may count each partition, or all together.
+    // A program that commits every N records may count per partition or across all partitions.
     let siblings = model.external.claims.all().filter(|other| other.group == claim.group);
     let advances = siblings.filter_map(|other| {
         let usual = model.external.reads.usual_advance(&other.group, other.partition);
         usual.or(other.committed(model).map(|offset| offset.0))
     });
-    let lag = partition.ledger.end().0 - committed.max(partition.deleted_below).0;
+    let lag = partition.committed_log.end().0 - committed.max(partition.deleted_below).0;
     if received < RECORDS || lag <= 2 * advances.max().unwrap_or_default() || last.time.since(first.time) < SPAN {
         return None;
     }
-    let name = scene.nodes.named(claim.node);
+    let name = context.nodes.named(claim.node);
     let attempts = if has_tried {
         "its later commits failed"
     } else {

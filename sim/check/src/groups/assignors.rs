@@ -1,5 +1,5 @@
-//! G7: an assignment has the properties that its assignor guarantees (KIP-54, KIP-429, KIP-848). No code is shared with the
-//! core's assignors. G2: it leaves out no topic that the same members shared before.
+//! G7: an assignment has the properties that its assignor guarantees (KIP-54, KIP-429, KIP-848). G2: an assignment
+//! omits no topic that the same members were assigned before. No code is shared with the core's assignors.
 
 use broker_core::protocol::consumer_protocol::{Assignment, Subscription};
 use broker_core::protocol::{JoinGroupRequest, JoinGroupResponse, Request, Response, SyncGroupRequest};
@@ -12,34 +12,36 @@ use crate::deadline::slack;
 use crate::model::groups::Group;
 use crate::model::groups::coordinators::Term;
 use crate::model::wire::Exchange;
-use crate::model::{Model, Scene};
-use crate::rule::{Rule, Tier, violation};
+use crate::model::{Context, Model};
+use crate::rule::{EvidenceLevel, Rule, violation};
 use crate::verdict::Check;
 
 const UNSUBSCRIBED: &str = "a member was assigned a topic that it does not subscribe to";
 
 #[derive(Default)]
 pub(crate) struct Assignors {
-    groups: SortedMap<usize, OfGroup>,
-    /// The topics that the last Metadata response to a client did not know.
+    groups: SortedMap<usize, GroupHistory>,
+    /// The topics that were unknown in the last Metadata response to each client.
     unknown_topics: SortedMap<NodeId, Vec<TopicName>>,
 }
 
 #[derive(Default)]
-struct OfGroup {
-    /// The JoinGroup responses of leaders that have not sent their assignment yet, and `received` as it was then.
-    /// A leader may be so late that another coordinator has used the same generations meanwhile.
+struct GroupHistory {
+    /// For each group leader that has not sent its assignment yet: its JoinGroup response, and a snapshot of `received`
+    /// from that time. A leader may be so late that another coordinator has reused the same generations in the
+    /// meantime.
     leaders: SortedMap<NodeId, (JoinGroupResponse, Received)>,
     /// The topics with which each classic member last joined.
     topics: SortedMap<NodeId, Vec<TopicName>>,
     last: (GroupEpoch, SortedMap<MemberId, Partitions>),
-    /// What each classic member last received. A leader may compute two assignments in one generation, and only one counts.
+    /// The assignment that each classic member last received. A leader may compute two assignments in one generation,
+    /// of which only one counts.
     received: Received,
-    /// The generations in which a partition that a member claimed was assigned to nobody.
+    /// The generations in which a partition that a member claimed was left unassigned.
     withholding: SortedSet<GroupEpoch>,
-    /// Who shared which topics when the group was last stable.
+    /// The members and their assigned topics when the group was last stable.
     shared: (SortedSet<MemberId>, SortedSet<TopicId>),
-    /// In which epoch that was.
+    /// The epoch in which the group was last stable.
     shared_in: GroupEpoch,
     /// The topics that the leader did not know when it computed the last assignment.
     unknown_topics: Vec<TopicName>,
@@ -48,33 +50,33 @@ struct OfGroup {
 type Partitions = SortedSet<(TopicName, PartitionIndex)>;
 type Received = SortedMap<MemberId, (GroupEpoch, Partitions)>;
 
-/// A member's part in an assignment.
-struct Share {
+/// One member's part of an assignment.
+struct MemberAssignment {
     member: MemberId,
     topics: SortedSet<TopicName>,
-    /// What it had in the previous epoch, as far as the assignor knows.
+    /// The member's partitions in the previous epoch, as far as the assignor knows.
     had: Partitions,
-    gets: Partitions,
+    assigned: Partitions,
 }
 
 impl Rule for Assignors {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn group_request_sent(&mut self, scene: &mut Scene<'_>, model: &Model, request: &Request) {
+    fn group_request_sent(&mut self, context: &mut Context<'_>, model: &Model, request: &Request) {
         if let Request::SyncGroup(sync) = request
             && let Some(group) = model.groups.named(&sync.group.0)
         {
-            let unknown_topics = self.unknown_topics.get(&scene.node).cloned().unwrap_or_default();
+            let unknown_topics = self.unknown_topics.get(&context.node).cloned().unwrap_or_default();
             let of = self.of(group);
-            if of.leaders.contains_key(&scene.node) {
+            if of.leaders.contains_key(&context.node) {
                 of.unknown_topics = unknown_topics;
             }
-            of.leader_assigned(scene, group, sync);
+            of.leader_assigned(context, group, sync);
         }
     }
 
     #[inline]
-    fn control_response_received(&mut self, _: &mut Scene<'_>, _: &Model, exchange: &Exchange, response: &Response) {
+    fn control_response_received(&mut self, _: &mut Context<'_>, _: &Model, exchange: &Exchange, response: &Response) {
         if let Response::Metadata(body) = response {
             let unknown = body.topics.iter().filter(|topic| topic.partitions.is_empty());
             let names = unknown.map(|topic| topic.name.clone()).collect();
@@ -84,7 +86,7 @@ impl Rule for Assignors {
 
     fn group_response_received(
         &mut self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
         request: &Request,
         response: &Response,
@@ -95,11 +97,11 @@ impl Rule for Assignors {
                     return;
                 };
                 if !body.members.is_empty() && body.member != body.leader {
-                    let shape = "a member other than the leader received the list of members";
-                    violation!(scene, scene.name(), Check::WrongAnswer => shape,
+                    let category = "a member other than the leader received the list of members";
+                    violation!(context, context.name(), Check::WrongResponse => category,
                         "received the subscriptions of group {}, which it does not lead", group.id);
                 }
-                self.of(group).joined(scene, group, join, body);
+                self.of(group).joined(context, group, join, body);
             }
             (Request::SyncGroup(sync), Response::SyncGroup(body)) => {
                 let (Some(group), Ok(given)) =
@@ -107,11 +109,11 @@ impl Rule for Assignors {
                 else {
                     return;
                 };
-                if let Some(topics) = self.of(group).topics.get(&scene.node)
+                if let Some(topics) = self.of(group).topics.get(&context.node)
                     && let Some((topic, _)) = given.partitions.iter().find(|(topic, _)| !topics.contains(topic))
                 {
-                    let member = scene.name();
-                    scene.violation(Check::G7, UNSUBSCRIBED, &group.notes, || {
+                    let member = context.name();
+                    context.violation(Check::G7, UNSUBSCRIBED, &group.notes, || {
                         format!(
                             "{member} of group {} was assigned {topic} without subscribing to it",
                             group.id
@@ -127,43 +129,52 @@ impl Rule for Assignors {
         }
     }
 
-    fn group_fact(&mut self, _: &mut Scene<'_>, _: &Model, group: &Group, term: Option<Term>, event: &Event) {
-        // If it returns under the same id, it is a new member.
-        if let Event::MemberRemoved(fact) = event {
-            self.of(group).shared.0.remove(&fact.member);
+    fn group_event(&mut self, _: &mut Context<'_>, _: &Model, group: &Group, term: Option<Term>, event: &Event) {
+        // A member that returns under the same id counts as a new member.
+        if let Event::MemberRemoved(payload) = event {
+            self.of(group).shared.0.remove(&payload.member);
         }
         // If an assignment was already computed for this epoch, it was never committed.
-        if let (Event::GroupChanged(fact), Some(Term { is_newest: true, .. })) = (event, term)
-            && matches!(fact.state, GroupState::Assigning | GroupState::Reconciling)
-            && fact.epoch <= self.of(group).last.0
+        if let (Event::GroupChanged(payload), Some(Term { is_newest: true, .. })) = (event, term)
+            && matches!(payload.state, GroupState::Assigning | GroupState::Reconciling)
+            && payload.epoch <= self.of(group).last.0
         {
             self.of(group).last.1.clear();
             self.of(group).received.clear();
         }
     }
 
-    fn group_settled(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, at: At, epoch: GroupEpoch) {
-        let scene = &mut scene.earlier(at);
-        self.of(group).check_topics(scene, model, group, epoch);
-        self.of(group).coordinator_assigned(scene, model, group, epoch);
+    fn group_settled(&mut self, context: &mut Context<'_>, model: &Model, group: &Group, at: At, epoch: GroupEpoch) {
+        let context = &mut context.earlier(at);
+        self.of(group).check_topics(context, model, group, epoch);
+        self.of(group).coordinator_assigned(context, model, group, epoch);
     }
 }
 
 impl Assignors {
-    fn of(&mut self, group: &Group) -> &mut OfGroup {
+    fn of(&mut self, group: &Group) -> &mut GroupHistory {
         self.groups.entry(group.index).or_default()
     }
 }
 
-impl OfGroup {
-    fn joined(&mut self, scene: &mut Scene<'_>, group: &Group, join: &JoinGroupRequest, response: &JoinGroupResponse) {
-        self.leaders.remove(&scene.node);
+impl GroupHistory {
+    fn joined(
+        &mut self,
+        context: &mut Context<'_>,
+        group: &Group,
+        join: &JoinGroupRequest,
+        response: &JoinGroupResponse,
+    ) {
+        self.leaders.remove(&context.node);
         let Some(chosen) = response.protocol.as_ref().filter(|_| response.error.is_ok()) else {
             return;
         };
         if join.protocols.iter().all(|(name, _)| name != chosen) {
-            let (member, shape) = (scene.name(), "a group chose an assignor that a member does not support");
-            violation!(scene, group, Check::G7 => shape,
+            let (member, category) = (
+                context.name(),
+                "a group chose an assignor that a member does not support",
+            );
+            violation!(context, group, Check::G7 => category,
                 "chose {chosen}, which {member} did not list");
         }
         let subscription = join
@@ -172,23 +183,23 @@ impl OfGroup {
             .and_then(|(_, bytes)| Subscription::decode(bytes).ok());
         // A static member that returns without a rebalance gets its old assignment, whatever it subscribes to now.
         match join.member.is_none() && response.generation <= self.last.0 {
-            true => self.topics.remove(&scene.node),
+            true => self.topics.remove(&context.node),
             false => self
                 .topics
-                .insert(scene.node, subscription.map(|of| of.topics).unwrap_or_default()),
+                .insert(context.node, subscription.map(|of| of.topics).unwrap_or_default()),
         };
         if !response.members.is_empty() && !response.skip_assignment {
             self.leaders
-                .insert(scene.node, (response.clone(), self.received.clone()));
+                .insert(context.node, (response.clone(), self.received.clone()));
         }
     }
 
-    /// The classic protocol: a member syncs, and if it is the leader it sends the assignment.
-    fn leader_assigned(&mut self, scene: &mut Scene<'_>, group: &Group, sync: &SyncGroupRequest) {
-        let Some((joined, received)) = self.leaders.remove(&scene.node) else {
+    /// Classic protocol: checks the assignment in a SyncGroup request, if it comes from the group leader.
+    fn leader_assigned(&mut self, context: &mut Context<'_>, group: &Group, sync: &SyncGroupRequest) {
+        let Some((joined, received)) = self.leaders.remove(&context.node) else {
             return;
         };
-        let (mut shares, mut claimed) = (Vec::new(), Partitions::new());
+        let (mut assignments, mut claimed) = (Vec::new(), Partitions::new());
         for member in &joined.members {
             let given = sync.assignments.iter().find(|(id, _)| *id == member.member);
             let given = Assignment::decode(given.map_or(&[][..], |(_, bytes)| bytes));
@@ -199,17 +210,17 @@ impl OfGroup {
             let had = received.get(&member.member).filter(|(generation, _)| {
                 [subscription.generation, self.last.0] == [*generation; 2] && generation.0 + 1 == sync.generation.0
             });
-            shares.push(Share {
+            assignments.push(MemberAssignment {
                 member: member.member.clone(),
                 topics: subscription.topics.into_iter().collect(),
                 had: had.map(|(_, had)| had.clone()).unwrap_or_default(),
-                gets: flatten(given.partitions),
+                assigned: flatten(given.partitions),
             });
         }
         // A partition that moves in a cooperative rebalance is assigned to nobody until the next one.
         let is_complete = claimed
             .iter()
-            .all(|claim| shares.iter().any(|share| share.gets.contains(claim)));
+            .all(|claim| assignments.iter().any(|assignment| assignment.assigned.contains(claim)));
         if !is_complete {
             self.withholding.insert(sync.generation);
         }
@@ -219,54 +230,62 @@ impl OfGroup {
             .filter(|_| is_complete)
             .map_or("", |name| &name.0);
         if assignor == "cooperative-sticky" {
-            for share in &mut shares {
-                share.had.retain(|partition| claimed.contains(partition));
+            for assignment in &mut assignments {
+                assignment.had.retain(|partition| claimed.contains(partition));
             }
         }
-        self.check(scene, group, assignor, sync.generation, shares);
+        self.check(context, group, assignor, sync.generation, assignments);
     }
 
-    /// The consumer protocol: the group is stable with what the coordinator assigned.
-    fn coordinator_assigned(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, epoch: GroupEpoch) {
+    /// Consumer protocol: checks the coordinator's assignment once the group is stable.
+    fn coordinator_assigned(&mut self, context: &mut Context<'_>, model: &Model, group: &Group, epoch: GroupEpoch) {
         let by_name = |partition: &TopicPartition| {
             let name = &model.topics[model.find(*partition)?.topic?].name;
             let was_never_deleted = model.partitions_of(name).take(1).all(|first| first.deleted.is_none());
             was_never_deleted.then(|| (name.as_str().into(), partition.partition))
         };
         let mut assignors = SortedSet::new();
-        let shares = group.members.certain().map(|(id, member)| {
+        let assignments = group.members.certain().map(|(id, member)| {
             let session = group.sessions.get(id)?;
             assignors.insert(session.assignor.as_ref().map_or("uniform", |name| &name.0));
-            Some(Share {
+            Some(MemberAssignment {
                 member: id.clone(),
                 topics: session.topics.as_ref()?.iter().cloned().collect(),
                 had: self.had(id, epoch),
-                gets: member.assigned.iter().map(by_name).collect::<Option<_>>()?,
+                assigned: member.assigned.iter().map(by_name).collect::<Option<_>>()?,
             })
         });
-        if let Some(shares) = shares.collect() {
+        if let Some(assignments) = assignments.collect() {
             let assignor = assignors.first().filter(|_| assignors.len() == 1);
-            self.check(scene, group, assignor.unwrap_or(&""), epoch, shares);
+            self.check(context, group, assignor.unwrap_or(&""), epoch, assignments);
         }
     }
 
-    /// What a member had in the epoch before this one.
+    /// A member's partitions in the epoch before `epoch`.
     fn had(&self, member: &MemberId, epoch: GroupEpoch) -> Partitions {
-        let (last, shares) = &self.last;
-        shares
+        let (last, assignments) = &self.last;
+        assignments
             .get(member)
             .filter(|_| last.0 + 1 == epoch.0)
             .cloned()
             .unwrap_or_default()
     }
 
-    /// An empty `assignor` is held to what all of them guarantee.
-    fn check(&mut self, scene: &mut Scene<'_>, group: &Group, assignor: &str, epoch: GroupEpoch, shares: Vec<Share>) {
-        if let Some(shape) = flaw(assignor, &shares) {
-            scene.violation(Check::G7, shape, &group.notes, || {
+    /// Checks an assignment. If `assignor` is empty, checks only what all assignors guarantee.
+    fn check(
+        &mut self,
+        context: &mut Context<'_>,
+        group: &Group,
+        assignor: &str,
+        epoch: GroupEpoch,
+        assignments: Vec<MemberAssignment>,
+    ) {
+        if let Some(category) = flaw(assignor, &assignments) {
+            context.violation(Check::G7, category, &group.notes, || {
                 let label = |(topic, index): &(TopicName, PartitionIndex)| format!("{topic}/{index}");
-                let list = |share: &Share| share.gets.iter().map(label).collect::<Vec<_>>().join(" ");
-                let lists = shares.iter().take(8).map(list).collect::<Vec<_>>().join("], [");
+                let list =
+                    |assignment: &MemberAssignment| assignment.assigned.iter().map(label).collect::<Vec<_>>().join(" ");
+                let lists = assignments.iter().take(8).map(list).collect::<Vec<_>>().join("], [");
                 let assignor = format!("{assignor} assignor");
                 format!(
                     "in epoch {epoch} the {} of group {} assigned [{lists}]",
@@ -277,12 +296,16 @@ impl OfGroup {
         }
         self.last = (
             epoch,
-            shares.into_iter().map(|share| (share.member, share.gets)).collect(),
+            assignments
+                .into_iter()
+                .map(|assignment| (assignment.member, assignment.assigned))
+                .collect(),
         );
     }
 
-    /// The same members, or some of them, still share the topics that all of them subscribe to.
-    fn check_topics(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, epoch: GroupEpoch) {
+    /// Checks that, if no member was added, every previously assigned topic that all members subscribe to is still
+    /// assigned.
+    fn check_topics(&mut self, context: &mut Context<'_>, model: &Model, group: &Group, epoch: GroupEpoch) {
         let members: SortedSet<MemberId> = group.members.certain().map(|(id, _)| id.clone()).collect();
         let assigned = group.members.certain().flat_map(|(_, member)| &member.assigned);
         // A whole topic may be moving from one member to another.
@@ -292,17 +315,17 @@ impl OfGroup {
             .chain(moving.copied())
             .collect();
         let (had_members, had_topics) = core::mem::replace(&mut self.shared, (members, topics));
-        // A classic leader assigns what its metadata has.
-        let since = scene.ago(group.longest_session() + slack::RECOVERY);
-        let mut faults = scene.nodes.disturbances.faults(since, scene.at.time);
+        // A classic group leader can only assign the topics in its own metadata.
+        let since = context.ago(group.longest_session() + slack::RECOVERY);
+        let mut faults = context.nodes.disturbances.faults(since, context.at.time);
         let may_not_know = group.members.is_classic && faults.any(|(.., effect)| *effect == Effect::WrongMetadata);
-        // After a loss of the group's log, they have all joined a new group.
+        // If the group's log was lost, all members have joined a new group, whose epochs start over.
         let has_started_over = core::mem::replace(&mut self.shared_in, epoch) >= epoch;
         if may_not_know || has_started_over || !self.shared.0.is_subset(&had_members) {
             return;
         }
         for topic in had_topics.difference(&self.shared.1) {
-            // A topic's only partition may be moving as well.
+            // A topic's only partition may also be moving, so check only topics with at least two.
             let second = model
                 .find(TopicPartition::new(*topic, 1))
                 .filter(|of| !model.may_be_confused(of.id, since));
@@ -314,7 +337,7 @@ impl OfGroup {
             }
             let mut workers = model.groups.workers.of_group(&group.id).peekable();
             if workers.peek().is_some() && workers.all(|of| of.subscription().any(|topic| topic == name)) {
-                violation!(scene, group, Check::G2 => "a topic is assigned to nobody",
+                violation!(context, group, Check::G2 => "a topic is assigned to nobody",
                     "became stable in epoch {epoch} without {name}, which its members had before");
             }
         }
@@ -328,54 +351,66 @@ fn flatten(topics: Vec<(TopicName, Vec<PartitionIndex>)>) -> Partitions {
     topics.into_iter().flat_map(of_topic).collect()
 }
 
-fn flaw(assignor: &str, shares: &[Share]) -> Option<&'static str> {
-    if shares
-        .iter()
-        .any(|share| share.gets.iter().any(|(topic, _)| !share.topics.contains(topic)))
-    {
+fn flaw(assignor: &str, assignments: &[MemberAssignment]) -> Option<&'static str> {
+    if assignments.iter().any(|assignment| {
+        assignment
+            .assigned
+            .iter()
+            .any(|(topic, _)| !assignment.topics.contains(topic))
+    }) {
         return Some(UNSUBSCRIBED);
     }
-    let all: Partitions = shares.iter().flat_map(|share| share.gets.iter().cloned()).collect();
+    let all: Partitions = assignments
+        .iter()
+        .flat_map(|assignment| assignment.assigned.iter().cloned())
+        .collect();
     let follows_gap = |(topic, index): &(TopicName, PartitionIndex)| {
         index.0 > 0 && !all.contains(&(topic.clone(), PartitionIndex(index.0 - 1)))
     };
     if !assignor.is_empty() && all.iter().any(follows_gap) {
         return Some("an assignor left a partition out");
     }
-    let are_alike = shares.iter().all(|share| share.topics == shares[0].topics);
+    let are_alike = assignments
+        .iter()
+        .all(|assignment| assignment.topics == assignments[0].topics);
     let is_sticky = matches!(assignor, "sticky" | "cooperative-sticky" | "uniform");
     let is_even = |topic: &TopicName| {
-        let of_topic = |share: &Share| share.gets.iter().filter(|(of, _)| of == topic).count();
-        let load = |share: &Share| match assignor {
-            "range" => of_topic(share),
-            "roundrobin" if !are_alike => of_topic(share),
-            _ => share.gets.len(),
+        let of_topic = |assignment: &MemberAssignment| assignment.assigned.iter().filter(|(of, _)| of == topic).count();
+        let load = |assignment: &MemberAssignment| match assignor {
+            "range" => of_topic(assignment),
+            "roundrobin" if !are_alike => of_topic(assignment),
+            _ => assignment.assigned.len(),
         };
-        let least = shares
+        let min = assignments
             .iter()
-            .filter(|share| share.topics.contains(topic))
+            .filter(|assignment| assignment.topics.contains(topic))
             .map(load)
             .min();
-        let most = shares.iter().filter(|share| of_topic(share) > 0).map(load).max();
-        most <= least.map(|least| least + 1)
+        let max = assignments
+            .iter()
+            .filter(|assignment| of_topic(assignment) > 0)
+            .map(load)
+            .max();
+        max <= min.map(|min| min + 1)
     };
     let topics: SortedSet<&TopicName> = all.iter().map(|(topic, _)| topic).collect();
     if !assignor.is_empty() && !topics.into_iter().all(is_even) {
         return Some("a member has two partitions more than another that could take one");
     }
-    let swaps = |share: &Share| {
-        !share.gets.is_subset(&share.had)
-            && share
+    let swaps = |assignment: &MemberAssignment| {
+        !assignment.assigned.is_subset(&assignment.had)
+            && assignment
                 .had
                 .iter()
-                .any(|had| all.contains(had) && !share.gets.contains(had))
+                .any(|had| all.contains(had) && !assignment.assigned.contains(had))
     };
-    // With other subscriptions a member may trade one topic for another, but two members never a partition of the same.
-    let passes = |from: &Share, to: &Share, topic: &TopicName| {
-        from.had.iter().any(|had| had.0 == *topic && to.gets.contains(had))
+    // With differing subscriptions, a member may trade one topic for another. But two members never swap partitions of
+    // the same topic.
+    let passes = |from: &MemberAssignment, to: &MemberAssignment, topic: &TopicName| {
+        from.had.iter().any(|had| had.0 == *topic && to.assigned.contains(had))
     };
-    let exchanges = |one: &Share| {
-        shares.iter().any(|other| {
+    let exchanges = |one: &MemberAssignment| {
+        assignments.iter().any(|other| {
             other.member != one.member
                 && one
                     .topics
@@ -384,9 +419,9 @@ fn flaw(assignor: &str, shares: &[Share]) -> Option<&'static str> {
         })
     };
     (is_sticky
-        && shares
+        && assignments
             .iter()
-            .any(|share| swaps(share) && (are_alike || exchanges(share))))
+            .any(|assignment| swaps(assignment) && (are_alike || exchanges(assignment))))
     .then_some("a sticky assignor took a partition from a member and gave it another")
 }
 
@@ -394,23 +429,23 @@ fn flaw(assignor: &str, shares: &[Share]) -> Option<&'static str> {
 mod tests {
     use super::*;
 
-    /// `topics:had:gets` for each member, where `a0` is partition 0 of topic `a`.
-    fn shares(text: &str) -> Vec<Share> {
+    /// Parses `topics:previous:assigned` for each member, where `a0` is partition 0 of topic `a`.
+    fn assignments(text: &str) -> Vec<MemberAssignment> {
         let partitions = |text: &str| {
             text.split_terminator(',')
                 .map(|of| (of[..1].into(), PartitionIndex(of[1..].parse().unwrap())))
                 .collect()
         };
-        let share = |text: &str| {
+        let assignment = |text: &str| {
             let parts: Vec<&str> = text.split(':').collect();
-            Share {
+            MemberAssignment {
                 member: text.into(),
                 topics: parts[0].split(',').map(Into::into).collect(),
                 had: partitions(parts[1]),
-                gets: partitions(parts[2]),
+                assigned: partitions(parts[2]),
             }
         };
-        text.split(' ').map(share).collect()
+        text.split(' ').map(assignment).collect()
     }
 
     #[test]
@@ -428,7 +463,7 @@ mod tests {
             ("sticky", "a:a0:a1 a:a1:a0", Some("gave it another")),
             ("range", "a:a0:a1 a:a1:a0", None),
         ] {
-            let flaw = flaw(assignor, &shares(text));
+            let flaw = flaw(assignor, &assignments(text));
             assert_eq!(flaw.is_some(), found.is_some(), "{assignor} {text}: {flaw:?}");
             assert!(
                 flaw.unwrap_or_default().contains(found.unwrap_or_default()),

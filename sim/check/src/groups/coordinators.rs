@@ -5,26 +5,26 @@ use broker_core::sorted::SortedMap;
 use broker_core::trace::{CoordinatorLoaded, Event, ReplicaRole};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionIndex, TopicPartition};
 
-use super::written::Written;
+use super::written::WrittenBatches;
 use crate::model::groups::Group;
 use crate::model::groups::coordinators::Term;
-use crate::model::mirror::count_below;
-use crate::model::{Append, Model, ReplicaRef, Scene};
-use crate::rule::{Rule, Tier};
+use crate::model::replica_log::count_below;
+use crate::model::{Append, Context, Model, ReplicaRef};
+use crate::rule::{EvidenceLevel, Rule};
 use crate::verdict::Check;
 
 #[derive(Default)]
 pub(crate) struct Coordinators {
     of_epoch: SortedMap<(TopicPartition, LeaderEpoch), NodeId>,
-    /// What leaders wrote to the offsets topic.
-    written: SortedMap<PartitionIndex, Written>,
+    /// The batches that leaders wrote to each partition of the offsets topic.
+    written: SortedMap<PartitionIndex, WrittenBatches>,
 }
 
 impl Rule for Coordinators {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn appended(&mut self, _: &mut Scene<'_>, replica: ReplicaRef<'_>, append: &Append<'_>) {
+    fn appended(&mut self, _: &mut Context<'_>, replica: ReplicaRef<'_>, append: &Append<'_>) {
         if replica.partition.is_offsets_log() && append.role == ReplicaRole::Leader {
             self.written
                 .entry(replica.partition.id.partition)
@@ -33,73 +33,88 @@ impl Rule for Coordinators {
         }
     }
 
-    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
+    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
         match event {
-            Event::CoordinatorLoading(fact) => self.check_unique(scene, model, fact.partition, fact.leader_epoch),
-            Event::CoordinatorLoaded(fact) => {
-                self.check_unique(scene, model, fact.partition, fact.leader_epoch);
-                self.check_state(scene, model, fact);
+            Event::CoordinatorLoading(event) => self.check_unique(context, model, event.partition, event.leader_epoch),
+            Event::CoordinatorLoaded(event) => {
+                self.check_unique(context, model, event.partition, event.leader_epoch);
+                self.check_state(context, model, event);
             }
             _ => {}
         }
     }
 
-    fn group_fact(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, term: Option<Term>, event: &Event) {
+    fn group_event(
+        &mut self,
+        context: &mut Context<'_>,
+        model: &Model,
+        group: &Group,
+        term: Option<Term>,
+        event: &Event,
+    ) {
         let did = match (event, term) {
             (Event::OffsetsFetched(_), None) => "returned the offsets",
             (Event::TxnOffsetCommitted(_), None) => "accepted a transaction's offsets",
             _ => return,
         };
-        let (node, coordinators) = (scene.name(), &model.groups.coordinators);
-        let (shape, why) = match coordinators.is_loading(scene, coordinators.partition_of(&group.id)) {
+        let (node, coordinators) = (context.name(), &model.groups.coordinators);
+        let (category, why) = match coordinators.is_loading(context, coordinators.partition_of(&group.id)) {
             true => ("a coordinator responded while it was loading", "was still loading it"),
             false => (
                 "a broker responded that is not the coordinator",
                 "is not its coordinator",
             ),
         };
-        scene.finds(Check::G1, shape, || {
+        context.bare_violation(Check::G1, category, || {
             format!("{node} {did} of group {} although it {why}", group.id)
         });
     }
 }
 
 impl Coordinators {
-    fn check_unique(&mut self, scene: &mut Scene<'_>, model: &Model, partition: TopicPartition, epoch: LeaderEpoch) {
+    fn check_unique(
+        &mut self,
+        context: &mut Context<'_>,
+        model: &Model,
+        partition: TopicPartition,
+        epoch: LeaderEpoch,
+    ) {
         if let Some(other) = self
             .of_epoch
-            .insert((partition, epoch), scene.node)
-            .filter(|other| *other != scene.node)
+            .insert((partition, epoch), context.node)
+            .filter(|other| *other != context.node)
         {
-            let (other, node, label) = (scene.nodes.named(other), scene.name(), model.label(partition));
-            scene.finds(Check::G1, "two coordinators in one epoch", || {
+            let (other, node, label) = (context.nodes.named(other), context.name(), model.label(partition));
+            context.bare_violation(Check::G1, "two coordinators in one epoch", || {
                 format!("{other} and {node} both coordinate {label} in epoch {epoch}")
             });
         }
     }
 
-    fn check_state(&self, scene: &mut Scene<'_>, model: &Model, fact: &CoordinatorLoaded) {
+    fn check_state(&self, context: &mut Context<'_>, model: &Model, event: &CoordinatorLoaded) {
         if let Some(expected) = self
-            .replay(model, scene.node, fact)
-            .filter(|expected| *expected != fact.digest)
+            .replay(model, context.node, event)
+            .filter(|expected| *expected != event.digest)
         {
-            let (node, label, end, digest) = (scene.name(), model.label(fact.partition), fact.end, fact.digest);
-            scene.finds(Check::G1, "a coordinator loaded a state that differs from its log", || {
+            let (node, label, end, digest) = (context.name(), model.label(event.partition), event.end, event.digest);
+            context.bare_violation(Check::G1, "a coordinator loaded a state that differs from its log", || {
                 format!("{node} loaded {label} up to offset {end} with digest {digest:016x}, but the log has {expected:016x}")
             });
         }
     }
 
-    /// The digest of what `node` should have loaded, if all of its log is known.
-    fn replay(&self, model: &Model, node: NodeId, fact: &CoordinatorLoaded) -> Option<u64> {
-        let replica = model.find(fact.partition).and_then(|log| log.replica_on(node));
-        let batches = replica.as_ref().map_or(&[][..], |replica| replica.mirror.batches());
-        let batches = &batches[..count_below(batches, fact.end)];
+    /// The digest of the state that `node` should have loaded. `None` unless its entire log is known.
+    fn replay(&self, model: &Model, node: NodeId, event: &CoordinatorLoaded) -> Option<u64> {
+        let replica = model.find(event.partition).and_then(|log| log.replica_on(node));
+        let batches = replica
+            .as_ref()
+            .map_or(&[][..], |replica| replica.replica_log.batches());
+        let batches = &batches[..count_below(batches, event.end)];
         let mut state = Compacted::default();
-        let mut written = self.written.get(&fact.partition.partition).map(Written::reader);
+        let mut written = self.written.get(&event.partition.partition).map(WrittenBatches::reader);
         for batch in batches {
-            state.take_in(&written.as_mut()?.get(batch.base, batch.crc)?).ok()?;
+            state.apply(&written.as_mut()?.get(batch.base, batch.crc)?).ok()?;
         }
-        (batches.last().map_or(Offset::ZERO, |last| last.next) == fact.end).then(|| state.digest())
+        (batches.last().map_or(Offset::ZERO, |last| last.next) == event.end).then(|| state.digest())
     }
 }

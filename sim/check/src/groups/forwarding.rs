@@ -10,33 +10,33 @@ use sim_scenario::scenario::WorkerProgram;
 use super::skipping::{copy_topics, early_commit_clause};
 use crate::Finish;
 use crate::model::groups::Group;
-use crate::model::groups::copies::Copied;
+use crate::model::groups::copies::RecordCopy;
 use crate::model::groups::work::Flags;
 use crate::model::sends::Outcome;
 use crate::model::witness::{Evidence, Notes};
-use crate::model::{Harm, Model, Scene};
-use crate::rule::{Rule, Tier};
-use crate::verdict::{Check, Clause, Count, Ruling};
+use crate::model::{Context, Harm, Model};
+use crate::rule::{EvidenceLevel, Rule};
+use crate::verdict::{Check, Classification, Clause, Count};
 
 #[derive(Default)]
 pub(crate) struct Forwarding;
 
 impl Rule for Forwarding {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
     #[inline]
-    fn process_begun(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, processing: &Processing) {
+    fn process_begun(&mut self, context: &mut Context<'_>, model: &Model, group: &Group, processing: &Processing) {
         if let Some(copy) = processing.uid.and_then(|uid| model.groups.copies.get(uid))
-            && let Some(due) = copy.hop.not_before.filter(|due| scene.at.time < *due)
-            && !only_watches(model, scene.node, group, copy)
+            && let Some(due) = copy.hop.not_before.filter(|due| context.at.time < *due)
+            && !only_watches(model, context.node, group, copy)
         {
-            let (node, attempt, now) = (scene.name(), processing.attempt, scene.at.time);
-            let shape = "a record was retried before its back-off had elapsed";
+            let (node, attempt, now) = (context.name(), processing.attempt, context.at.time);
+            let category = "a record was retried before its back-off had elapsed";
             report(
-                scene,
+                context,
                 model,
                 copy,
-                (Check::EarlyRetry, Ruling::Violation, shape),
+                (Check::EarlyRetry, Classification::Violation, category),
                 || {
                     Evidence::from(format!(
                         "{node} started attempt {attempt} at {now}, but it was not due before {due}"
@@ -48,40 +48,40 @@ impl Rule for Forwarding {
     }
 
     #[inline]
-    fn entry(&mut self, scene: &mut Scene<'_>, model: &Model, entry: &Entry) {
+    fn entry(&mut self, context: &mut Context<'_>, model: &Model, entry: &Entry) {
         if let What::SendsOk(ok) = &entry.what
             && !model.groups.copies.is_empty()
         {
             for copy in ok.uids.iter().filter_map(|uid| model.groups.copies.get(*uid)) {
-                check_acked(scene, model, copy);
+                check_acked(context, model, copy);
             }
         }
     }
 
-    fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Finish<'_>) {
+    fn finish(&mut self, context: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
         let (sends, copies) = (&model.sends, &model.groups.copies);
-        let mut stored: Vec<&Copied> = copies.all().filter(|copy| model.is_standing(copy.uid)).collect();
+        let mut stored: Vec<&RecordCopy> = copies.all().filter(|copy| model.has_taken_effect(copy.uid)).collect();
         sort_by_key(&mut stored, |copy| copy.at);
         let mut attempts = BTreeMap::new();
         for copy in stored {
-            let scene = &mut scene.earlier(copy.at);
+            let context = &mut context.earlier(copy.at);
             if let Some(flaw) = flaw(model, copy) {
                 report(
-                    scene,
+                    context,
                     model,
                     copy,
                     (
                         Check::Provenance,
-                        Ruling::Violation,
+                        Classification::Violation,
                         "a copy does not match its headers",
                     ),
                     || flaw.into(),
                 );
             }
-            // After a loss another record may be read from the same offset, so the origin is part of the key.
+            // After data loss, another record may be read from the same offset, so the origin is part of the key.
             if let Some(first) = attempts.insert((copy.group, copy.hop.from, copy.hop.origin, copy.hop.attempts), copy)
             {
-                report_duplicate(scene, model, first, copy);
+                report_duplicate(context, model, first, copy);
             }
         }
         let topics: Vec<&str> = model.groups.workers.all.iter().flat_map(copy_topics).collect();
@@ -89,12 +89,12 @@ impl Rule for Forwarding {
             .in_topics(&topics)
             .filter(|send| !send.is_probe && send.location().is_some() && copies.get(send.uid).is_none())
         {
-            let shape = "a record in a retry or dead-letter topic is not a copy";
+            let category = "a record in a retry or dead-letter topic is not a copy";
             let count = Count::record(send.uid);
-            scene.earlier(send.invoked).rule_counting(
+            context.earlier(send.invoked).counted_finding(
                 Check::Provenance,
-                Ruling::Violation,
-                shape,
+                Classification::Violation,
+                category,
                 &Notes::default(),
                 count,
                 || {
@@ -109,22 +109,22 @@ impl Rule for Forwarding {
     }
 }
 
-/// Whether a worker reads another group's retry, and has no program that would wait for its back-off.
-fn only_watches(model: &Model, node: NodeId, group: &Group, copy: &Copied) -> bool {
+/// Whether a worker merely observes another group's retry record, without a program that would honour its backoff.
+fn only_watches(model: &Model, node: NodeId, group: &Group, copy: &RecordCopy) -> bool {
     let workers = model.groups.workers.of(node);
     !copy.is_retry_of(group.index)
         && workers.is_some_and(|workers| !matches!(workers.program, WorkerProgram::RetryTopic { .. }))
 }
 
 /// The flags of the record that a copy was made from.
-fn source_flags(group: &Group, copy: &Copied) -> Flags {
+fn source_flags(group: &Group, copy: &RecordCopy) -> Flags {
     let (partition, offset): (_, Offset) = copy.hop.from;
-    let mark = group.work.of(partition).and_then(|progress| progress.mark(offset));
-    mark.map_or(Flags::default(), |mark| mark.flags)
+    let state = group.work.of(partition).and_then(|progress| progress.state(offset));
+    state.map_or(Flags::default(), |state| state.flags)
 }
 
-/// A copy is acknowledged before its source's offset is committed.
-fn check_acked(scene: &mut Scene<'_>, model: &Model, copy: &Copied) {
+/// Checks that a copy is acknowledged before its source's offset is committed.
+fn check_acked(context: &mut Context<'_>, model: &Model, copy: &RecordCopy) {
     let group = copy.group.map(|group| &model.groups.list()[group]);
     let Some(group) = group.filter(|group| source_flags(group, copy).has(Flags::COMMITTED_EARLY)) else {
         return;
@@ -140,27 +140,33 @@ fn check_acked(scene: &mut Scene<'_>, model: &Model, copy: &Copied) {
     {
         Some(Clause::RecreatedTopic)
     } else {
-        early_commit_clause(model.groups.workers.of(scene.node), is_retry)
+        early_commit_clause(model.groups.workers.of(context.node), is_retry)
     };
-    let ruling = clause.map_or(Ruling::Violation, Ruling::from);
-    let at = scene.at;
-    let sender = scene.name();
-    let shape = "an offset was committed before the record's copy was acknowledged";
-    report(scene, model, copy, (Check::HopBeforeCommit, ruling, shape), || {
-        Evidence::from(format!(
-            "group {} committed past that offset before the copy was acknowledged",
-            group.id
-        ))
-        .and(group.offsets.line(model, copy.hop.from.0, at))
-        .because(at, format!("{sender} received the ack for uid {}", copy.uid.0))
-    });
+    let classification = clause.map_or(Classification::Violation, Classification::from);
+    let at = context.at;
+    let sender = context.name();
+    let category = "an offset was committed before the record's copy was acknowledged";
+    report(
+        context,
+        model,
+        copy,
+        (Check::HopBeforeCommit, classification, category),
+        || {
+            Evidence::from(format!(
+                "group {} committed past that offset before the copy was acknowledged",
+                group.id
+            ))
+            .and(group.offsets.line(model, copy.hop.from.0, at))
+            .because(at, format!("{sender} received the ack for uid {}", copy.uid.0))
+        },
+    );
 }
 
-fn report_duplicate(scene: &mut Scene<'_>, model: &Model, first: &Copied, copy: &Copied) {
+fn report_duplicate(context: &mut Context<'_>, model: &Model, first: &RecordCopy, copy: &RecordCopy) {
     let group = copy.group.map(|group| &model.groups.list()[group]);
     let attempts = model.transaction_of(first.uid).zip(model.transaction_of(copy.uid));
-    let ruling = if let Some((group, (one, other))) = group.zip(attempts) {
-        model.ruling_of_input(group.index, copy.hop.from.0, copy.hop.from.1, &[one, other])
+    let classification = if let Some((group, (one, other))) = group.zip(attempts) {
+        model.classify_input(group.index, copy.hop.from.0, copy.hop.from.1, &[one, other])
     } else if first.by != copy.by || group.is_none_or(|group| source_flags(group, copy).has(Flags::REPROCESSED)) {
         Clause::Rebalance.into()
     } else if model
@@ -168,32 +174,32 @@ fn report_duplicate(scene: &mut Scene<'_>, model: &Model, first: &Copied, copy: 
         .find(first.uid)
         .is_some_and(|send| matches!(send.outcome, Outcome::Ok(..)))
     {
-        Ruling::Violation
+        Classification::Violation
     } else {
         Clause::ForwardUnacknowledged.into()
     };
-    let nodes = scene.nodes;
+    let nodes = context.nodes;
     report(
-        scene,
+        context,
         model,
         copy,
-        (Check::DuplicateHop, ruling, "one attempt was forwarded twice"),
+        (Check::DuplicateHop, classification, "one attempt was forwarded twice"),
         || Evidence::from(format!("uid {} is a copy of the same attempt", first.uid.0)).and([first.line(nodes)]),
     );
 }
 
-/// How a copy contradicts its headers, if it does.
-fn flaw(model: &Model, copy: &Copied) -> Option<String> {
+/// Describes how a copy contradicts its headers, if it does.
+fn flaw(model: &Model, copy: &RecordCopy) -> Option<String> {
     let (hop, attempts, copies) = (&copy.hop, copy.hop.attempts, &model.groups.copies);
     let Some(origin) = model.sends.find(hop.origin) else {
         return Some("its origin was never sent".to_owned());
     };
-    // After a loss it is unknown which record was read at the source offset.
+    // After data loss, it is unknown which record was read at the source offset.
     let log = model
         .find(hop.from.0)
         .filter(|log| !log.is_damaged(Harm::LostRecords.at(hop.from.1)));
     let source = log.map(|log| {
-        let uid = log.ledger.at(hop.from.1)?.uid?;
+        let uid = log.committed_log.at(hop.from.1)?.uid?;
         Some(
             copies
                 .get(uid)
@@ -221,34 +227,41 @@ fn flaw(model: &Model, copy: &Copied) -> Option<String> {
             format!("its attempt count is {attempts}, but its sender was at attempt {attempt}")
         }
         (.., Some(limit)) if hop.dead_letter != (attempts >= limit) => {
-            let fate = if hop.dead_letter {
+            let outcome = if hop.dead_letter {
                 "dead-lettered"
             } else {
                 "sent for another retry"
             };
-            format!("it was {fate} after {attempts} of {limit} attempts")
+            format!("it was {outcome} after {attempts} of {limit} attempts")
         }
         _ => return None,
     })
 }
 
-/// Reports a finding about a copy. It counts for the original record.
+/// Reports a finding about a copy, counted against the original record.
 fn report(
-    scene: &mut Scene<'_>,
+    context: &mut Context<'_>,
     model: &Model,
-    copy: &Copied,
-    (check, ruling, shape): (Check, Ruling, &str),
+    copy: &RecordCopy,
+    (check, classification, category): (Check, Classification, &str),
     evidence: impl FnOnce() -> Evidence,
 ) {
-    let (nodes, none, (from, offset)) = (scene.nodes, Notes::default(), copy.hop.from);
+    let (nodes, none, (from, offset)) = (context.nodes, Notes::default(), copy.hop.from);
     let notes = copy.group.map_or(&none, |group| &model.groups.list()[group].notes);
-    scene.rule_counting(check, ruling, shape, notes, Count::record(copy.hop.origin), || {
-        let mut evidence = evidence();
-        let (uid, origin, label) = (copy.uid.0, copy.hop.origin.0, model.label(from));
-        evidence.text = format!(
-            "uid {uid}, a copy of uid {origin} from offset {offset} of {label}: {}",
-            evidence.text
-        );
-        evidence.on(from).and([copy.line(nodes)])
-    });
+    context.counted_finding(
+        check,
+        classification,
+        category,
+        notes,
+        Count::record(copy.hop.origin),
+        || {
+            let mut evidence = evidence();
+            let (uid, origin, label) = (copy.uid.0, copy.hop.origin.0, model.label(from));
+            evidence.text = format!(
+                "uid {uid}, a copy of uid {origin} from offset {offset} of {label}: {}",
+                evidence.text
+            );
+            evidence.on(from).and([copy.line(nodes)])
+        },
+    );
 }

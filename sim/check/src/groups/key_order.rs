@@ -2,25 +2,25 @@
 
 use broker_core::sorted::SortedMap;
 use broker_core::types::{GroupId, NodeId, Offset, TopicPartition};
-use reports::account::Cause;
+use reports::record_counts::Cause;
 use sim_events::history::{At, ProcessEnded, ProcessOutcome, Uid};
 use sim_scenario::scenario::{CommitMode, WorkerProgram};
 
 use super::after_record_loss;
-use crate::client_libraries::Habit;
+use crate::client_libraries::Behaviour;
 use crate::model::groups::Group;
 use crate::model::groups::work::Flags;
-use crate::model::places::Places;
+use crate::model::indexes::Indexer;
 use crate::model::uid_set::RecordsByCause;
 use crate::model::witness::Evidence;
-use crate::model::{Model, Partition, Scene};
-use crate::rule::{Rule, Tier};
-use crate::verdict::{Check, Clause, Count, Ruling};
+use crate::model::{Context, Model, Partition};
+use crate::rule::{EvidenceLevel, Rule};
+use crate::verdict::{Check, Classification, Clause, Count};
 
 #[derive(Default)]
 pub(crate) struct KeyOrder {
-    /// Gives each group, topic and key an index into `latest`.
-    indexes: Places,
+    /// Maps each (group, topic, key) to an index into `latest`.
+    indexes: Indexer,
     latest: Vec<Latest>,
     /// The records that each group processed out of order.
     pub late: SortedMap<GroupId, RecordsByCause>,
@@ -34,20 +34,20 @@ struct Latest {
     uid: Uid,
     program: u32,
     by: NodeId,
-    stint: u32,
+    position_epoch: u32,
     at: At,
 }
 
 impl Rule for KeyOrder {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn process_ended(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, ended: &ProcessEnded) {
+    fn process_ended(&mut self, context: &mut Context<'_>, model: &Model, group: &Group, ended: &ProcessEnded) {
         let (processing, sends, copies) = (&ended.processing, &model.sends, &model.groups.copies);
         let (Some(uid), ProcessOutcome::Processed) = (processing.uid, ended.outcome) else {
             return;
         };
         let (original, (partition, offset)) = copies.input(group.index, uid, (processing.partition, processing.offset));
-        let Some(index) = sends.place_of(original).filter(|index| sends.sends.at(*index).has_key) else {
+        let Some(index) = sends.index_of(original).filter(|index| sends.sends.at(*index).has_key) else {
             return;
         };
         let mut flags = group.work.flags(processing.partition, processing.offset, uid);
@@ -59,23 +59,23 @@ impl Rule for KeyOrder {
             return;
         }
         let send = sends.sends.at(index);
-        let stint = group.work.of(partition).map_or(0, |progress| progress.stint);
+        let position_epoch = group.work.of(partition).map_or(0, |progress| progress.position_epoch);
         let this = Latest {
             partition,
             offset,
             send: index,
             uid: send.uid,
             program: send.program,
-            by: scene.node,
-            stint,
-            at: scene.at,
+            by: context.node,
+            position_epoch,
+            at: context.at,
         };
-        let key = self.indexes.place(&(group.index, send.topic, sends.keys.get(index)));
+        let key = self.indexes.index(&(group.index, send.topic, sends.keys.get(index)));
         let Some(latest) = self.latest.get_mut(key) else {
             return self.latest.push(this);
         };
         let was_lost = |log: &Partition| {
-            let mut records = log.ledger.ever_at(latest.offset);
+            let mut records = log.committed_log.ever_at(latest.offset);
             records
                 .find(|(record, _)| record.uid == Some(latest.uid))
                 .is_some_and(|(_, version)| version.is_some())
@@ -83,24 +83,26 @@ impl Rule for KeyOrder {
         let is_late = match latest.partition == partition {
             true if offset >= latest.offset => false,
             true if !model.find(partition).is_some_and(was_lost) => true,
-            // Across partitions or a loss, only one producer's own order says which came first.
+            // Across partitions or after data loss, offsets are not comparable, so only a single producer's send order
+            // applies.
             _ => index < latest.send && latest.program == send.program,
         };
         if !is_late {
             *latest = this;
             return;
         }
-        // The position moved back while the program worked through its poll, and so before the later record was processed.
+        // Whether a background rejoin moved the position back while the program was still working through its poll,
+        // before the later record was processed.
         let has_rejoined_meanwhile = || {
-            let (workers, progress) = (model.groups.workers.of(scene.node), group.work.of(partition));
-            workers.is_some_and(|workers| Habit::RejoinsInBackground.is_of(workers.consumer.trial_client))
+            let (workers, progress) = (model.groups.workers.of(context.node), group.work.of(partition));
+            workers.is_some_and(|workers| Behaviour::RejoinsInBackground.applies_to(workers.consumer.trial_client))
                 && progress.is_some_and(|progress| progress.was_polled_twice(this.by, offset))
         };
-        let is_resized = |log| model.partition_counts(log, scene.at.time).len() > 1;
-        let ruling = match model
+        let is_resized = |log| model.partition_counts(log, context.at.time).len() > 1;
+        let classification = match model
             .groups
             .workers
-            .of(scene.node)
+            .of(context.node)
             .map(|workers| (&workers.program, workers.commit))
         {
             _ if latest.partition != partition
@@ -111,23 +113,23 @@ impl Rule for KeyOrder {
             _ if latest.partition != partition => Clause::PartitionsAdded.into(),
             Some((WorkerProgram::RetryTopic { .. }, _)) => Clause::RetryTopic.into(),
             Some((_, CommitMode::AsyncPool { .. })) => Clause::WorkerPool.into(),
-            _ if latest.by != scene.node || has_rejoined_meanwhile() => Clause::Rebalance.into(),
+            _ if latest.by != context.node || has_rejoined_meanwhile() => Clause::Rebalance.into(),
             _ if group
                 .work
                 .of(partition)
-                .is_some_and(|progress| progress.went_back(latest.stint, offset)) =>
+                .is_some_and(|progress| progress.went_back(latest.position_epoch, offset)) =>
             {
                 Clause::PositionReset.into()
             }
             _ => after_record_loss(model, partition, latest.offset, Some(latest.uid)),
         };
         let late = self.late.entry(group.id.clone()).or_default();
-        late.insert(original, cause_of(&ruling));
-        let (nodes, shape) = (scene.nodes, "records of one key were processed out of order");
-        scene.rule_counting(
+        late.insert(original, cause_of(&classification));
+        let (nodes, category) = (context.nodes, "records of one key were processed out of order");
+        context.counted_finding(
             Check::RetryKeyOrder,
-            ruling,
-            shape,
+            classification,
+            category,
             &group.notes,
             Count::record(original),
             || {
@@ -151,15 +153,15 @@ impl Rule for KeyOrder {
     }
 }
 
-fn cause_of(ruling: &Ruling) -> Cause {
-    match ruling {
-        Ruling::Allowed(Clause::PartitionsAdded, _) => Cause::PartitionsAdded,
-        Ruling::Allowed(Clause::RetryTopic, _) => Cause::RetryTopic,
-        Ruling::Allowed(Clause::WorkerPool, _) => Cause::WorkerPool,
-        Ruling::Allowed(Clause::Rebalance, _) => Cause::Rebalance,
-        Ruling::Allowed(Clause::PositionReset, _) => Cause::Rewind,
-        Ruling::Allowed(Clause::AfterLoss, _) => Cause::ReusedOffset,
-        Ruling::Weakness(_) => Cause::KafkaWeakness,
+fn cause_of(classification: &Classification) -> Cause {
+    match classification {
+        Classification::Allowed(Clause::PartitionsAdded, _) => Cause::PartitionsAdded,
+        Classification::Allowed(Clause::RetryTopic, _) => Cause::RetryTopic,
+        Classification::Allowed(Clause::WorkerPool, _) => Cause::WorkerPool,
+        Classification::Allowed(Clause::Rebalance, _) => Cause::Rebalance,
+        Classification::Allowed(Clause::PositionReset, _) => Cause::Rewind,
+        Classification::Allowed(Clause::AfterLoss, _) => Cause::ReusedOffset,
+        Classification::Weakness(_) => Cause::KafkaWeakness,
         _ => Cause::Unexplained,
     }
 }

@@ -1,4 +1,4 @@
-//! The rules about consumer groups. The state that they share is in [`crate::model::groups`].
+//! Rules about consumer groups. Their shared state is in [`crate::model::groups`].
 //!
 //! | file | checks |
 //! |---|---|
@@ -14,16 +14,16 @@
 //! | [`reprocessing`] | reprocessed, unexplained-reprocess |
 //! | [`key_order`] | retry-key-order |
 //! | [`forwarding`] | hop-before-commit, duplicate-hop, provenance, early-retry |
-//! | [`progress`], [`fate`] | L7, L8, L9, and overload, slow-poll and idle-group in their place |
+//! | [`progress`], [`lag_causes`] | L7, L8 and L9, or the more specific overload, slow-poll and idle-group |
 
 pub(crate) mod assignments;
 pub(crate) mod assignors;
 pub(crate) mod coordinators;
 pub(crate) mod epochs;
-pub(crate) mod fate;
 pub(crate) mod fencing;
 pub(crate) mod forwarding;
 pub(crate) mod key_order;
+pub(crate) mod lag_causes;
 pub(crate) mod offsets;
 pub(crate) mod ownership;
 mod progress;
@@ -39,27 +39,27 @@ use sim_events::history::{At, SimTime, Uid};
 use crate::deadline::slack;
 use crate::model::groups::Group;
 use crate::model::{Harm, Model, Partition};
-use crate::verdict::Ruling;
+use crate::verdict::Classification;
 
-/// The ruling on something that only a coordinator does that has forgotten what it knew at `since`: it is allowed if the
-/// offsets topic has lost records of this group since, in a way that the contract allows.
-pub(crate) fn after_state_loss(model: &Model, group: &Group, since: At, now: At) -> Ruling {
-    // What a coordinator decided before a loss may reach a member after it.
+/// Classifies behaviour that implies that a coordinator lost the state it had at `since`. It is allowed if the offsets
+/// topic has since lost records of this group in a way that the contract allows.
+pub(crate) fn after_state_loss(model: &Model, group: &Group, since: At, now: At) -> Classification {
+    // A coordinator's decision from before a loss may reach a member after it.
     let since = SimTime(since.time.0.saturating_sub(slack::RECOVERY.as_nanos() as u64));
-    group.log(model).map_or(Ruling::Violation, |log| {
+    group.log(model).map_or(Classification::Violation, |log| {
         log.excuse(Harm::LostGroupState.during(since, now.time).group(group.index))
     })
 }
 
-/// The ruling on something that a loss of the record at this offset explains. A record that has taken the offset of a
-/// lost one is not affected.
-fn after_record_loss(model: &Model, partition: TopicPartition, offset: Offset, uid: Option<Uid>) -> Ruling {
+/// Classifies behaviour that is explained if the record at this offset was lost. A record that reused a lost record's
+/// offset is not excused.
+fn after_record_loss(model: &Model, partition: TopicPartition, offset: Offset, uid: Option<Uid>) -> Classification {
     let was_lost = |log: &&Partition| {
-        log.ledger
+        log.committed_log
             .ever_at(offset)
             .any(|(record, lost)| lost.is_some() && record.uid == uid)
     };
-    Ruling::any(
+    Classification::any(
         model
             .find(partition)
             .filter(was_lost)

@@ -1,4 +1,4 @@
-//! Committed offsets are durable (lost-committed-offset), and expire only when Kafka says so (G5).
+//! Committed offsets are durable (lost-committed-offset), and expire only as Kafka specifies (G5).
 
 use core::time::Duration;
 
@@ -19,8 +19,8 @@ use crate::model::groups::coordinators::Term;
 use crate::model::groups::offsets::OffsetCommit;
 use crate::model::wire::Exchange;
 use crate::model::witness::Evidence;
-use crate::model::{Model, Partition, Scene};
-use crate::rule::{Rule, Tier};
+use crate::model::{Context, Model, Partition};
+use crate::rule::{EvidenceLevel, Rule};
 use crate::verdict::Check;
 
 /// A coordinator returns the last committed offset, once it is replicated.
@@ -28,20 +28,27 @@ use crate::verdict::Check;
 pub(crate) struct FetchedOffsets;
 
 impl Rule for FetchedOffsets {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn group_fact(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, term: Option<Term>, event: &Event) {
+    fn group_event(
+        &mut self,
+        context: &mut Context<'_>,
+        model: &Model,
+        group: &Group,
+        term: Option<Term>,
+        event: &Event,
+    ) {
         let Event::OffsetsFetched(OffsetsFetched { partitions, .. }) = event else {
             return;
         };
-        let (node, id, at) = (scene.name(), &group.id, scene.at);
+        let (node, id, at) = (context.name(), &group.id, context.at);
         if let Some((log, leading)) = group
             .log(model)
-            .and_then(|log| log.led_by(scene.node, at.time, scene.nodes))
+            .and_then(|log| log.led_by(context.node, at.time, context.nodes))
             && log.high_watermark < leading.start
         {
-            let shape = "a coordinator responded before what it had loaded was replicated";
-            scene.violation(Check::LostCommittedOffset, shape, &group.notes, || {
+            let category = "a coordinator responded before what it had loaded was replicated";
+            context.violation(Check::LostCommittedOffset, category, &group.notes, || {
                 let (loaded, replicated) = (leading.start, log.high_watermark);
                 format!(
                     "{node} loaded the log of group {id} up to offset {loaded}, but its high watermark is {replicated}"
@@ -49,10 +56,10 @@ impl Rule for FetchedOffsets {
             });
         }
         for &(partition, offset) in partitions {
-            let Some(valid) = valid_offsets(scene, model, group, term, partition) else {
+            let Some(valid) = valid_offsets(context, model, group, term, partition) else {
                 continue;
             };
-            let shape = match offset {
+            let category = match offset {
                 None if !valid.contains(&offset) => "a coordinator returned no offset although one was committed",
                 Some(_) if !valid.contains(&offset) => {
                     "a coordinator returned an offset other than the last committed one"
@@ -62,7 +69,7 @@ impl Rule for FetchedOffsets {
                 }
                 _ => continue,
             };
-            scene.violation(Check::LostCommittedOffset, shape, &group.notes, || {
+            context.violation(Check::LostCommittedOffset, category, &group.notes, || {
                 let (returned, label) = (show_offset(offset), model.label(partition));
                 let why = match valid.contains(&offset) {
                     true => "that commit is not replicated yet".to_owned(),
@@ -77,10 +84,10 @@ impl Rule for FetchedOffsets {
     }
 }
 
-/// What a coordinator may return now: the newest offset in its own log, then those that were replaced only recently,
-/// since a response may wait for replication. `None` if that is unknown.
+/// The offsets that a coordinator may return now: the newest in its own log, then any that were replaced only recently,
+/// since a response may wait for replication. `None` if they are unknown.
 pub(super) fn valid_offsets(
-    scene: &Scene<'_>,
+    context: &Context<'_>,
     model: &Model,
     group: &Group,
     term: Option<Term>,
@@ -92,14 +99,14 @@ pub(super) fn valid_offsets(
     let mut valid = Vec::new();
     for commit in group.offsets.of(partition).rev() {
         if commit.term != term.number {
-            // Whether its log has a removal by another coordinator is not traced.
+            // There is no trace of whether this log contains another coordinator's deletion of the offset.
             commit.offset?;
             if !commit.is_on(model, term.node) {
                 continue;
             }
         }
         valid.push(commit.offset);
-        if scene.at.time.since(commit.at.time) > slack::RECOVERY && !may_be_ignored(scene, model, term, commit) {
+        if context.at.time.since(commit.at.time) > slack::RECOVERY && !may_be_ignored(context, model, term, commit) {
             return Some(valid);
         }
     }
@@ -107,13 +114,14 @@ pub(super) fn valid_offsets(
     (!group.offsets.is_incomplete(partition)).then_some(valid)
 }
 
-/// Whether a commit timed out at this coordinator, which in Kafka 3.9 then ignores it until it loads again.
-fn may_be_ignored(scene: &Scene<'_>, model: &Model, term: Term, commit: &OffsetCommit) -> bool {
+/// Whether a commit may have timed out at this coordinator. Kafka 3.9 ignores such a commit until the coordinator
+/// reloads.
+fn may_be_ignored(context: &Context<'_>, model: &Model, term: Term, commit: &OffsetCommit) -> bool {
     if Change::TimedOutCommitsApplied.applies(&model.config) || commit.term != term.number || commit.offset.is_none() {
         return false;
     }
-    let until = commit.replicated_at(model).unwrap_or(scene.at);
-    let waited = scene.nodes.clocks.elapsed(term.node, commit.at.time, until.time);
+    let until = commit.replicated_at(model).unwrap_or(context.at);
+    let waited = context.nodes.clocks.elapsed(term.node, commit.at.time, until.time);
     // Timers are rounded to milliseconds.
     waited + millis(1) >= millis(model.config.offsets_commit_timeout_ms)
 }
@@ -124,11 +132,11 @@ fn is_replicated(model: &Model, group: &Group, partition: TopicPartition, offset
         || group.offsets.is_incomplete(partition)
 }
 
-/// A coordinator stores what consumers commit and nothing else (G3), and replicates it before it acknowledges it.
+/// A coordinator stores only offsets that consumers commit (G3), and replicates them before acknowledging.
 #[derive(Default)]
 pub(crate) struct CommittedOffsets {
-    /// The commits that reached a coordinator with old metadata, which may lack their partitions, and when they were
-    /// sent. Each stays until its consumer has the response to a later commit of that offset.
+    /// By consumer: the commits, with their send times, that reached a coordinator whose stale metadata may lack their
+    /// partitions. Each stays until the consumer receives the response to a later commit of the same offset.
     premature: SortedMap<NodeId, SortedMap<(TopicPartition, Offset), SimTime>>,
 }
 
@@ -140,13 +148,13 @@ impl CommittedOffsets {
 }
 
 impl Rule for CommittedOffsets {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn control_request_read(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange) {
+    fn control_request_read(&mut self, context: &mut Context<'_>, model: &Model, exchange: &Exchange) {
         if let Some(Request::OffsetCommit(commit)) = exchange.request()
-            && model.wire.applied.is_behind(scene, exchange.link.server)
+            && model.wire.applied.is_behind(context, exchange.link.server)
         {
-            let premature = self.premature.entry(scene.node).or_default();
+            let premature = self.premature.entry(context.node).or_default();
             for (partition, committed) in &commit.partitions {
                 let sent = premature.entry((*partition, committed.offset)).or_default();
                 *sent = exchange.sent.max(*sent);
@@ -154,11 +162,11 @@ impl Rule for CommittedOffsets {
         }
     }
 
-    fn control_response_received(&mut self, scene: &mut Scene<'_>, _: &Model, exchange: &Exchange, _: &Response) {
+    fn control_response_received(&mut self, context: &mut Context<'_>, _: &Model, exchange: &Exchange, _: &Response) {
         let Some(Request::OffsetCommit(commit)) = exchange.request() else {
             return;
         };
-        let Some(premature) = self.premature.get_mut(&scene.node) else {
+        let Some(premature) = self.premature.get_mut(&context.node) else {
             return;
         };
         for (partition, committed) in &commit.partitions {
@@ -172,38 +180,38 @@ impl Rule for CommittedOffsets {
     #[inline]
     fn offset_committed(
         &mut self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
         group: &Group,
         _: &Commit,
-        fact: &OffsetCommitted,
+        event: &OffsetCommitted,
     ) {
-        check_requested(scene, model, group, fact);
+        check_requested(context, model, group, event);
     }
 
-    fn group_fact(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, _: Option<Term>, event: &Event) {
-        if let Event::TxnOffsetCommitted(fact) = event {
-            check_requested(scene, model, group, &fact.commit);
+    fn group_event(&mut self, context: &mut Context<'_>, model: &Model, group: &Group, _: Option<Term>, event: &Event) {
+        if let Event::TxnOffsetCommitted(payload) = event {
+            check_requested(context, model, group, &payload.commit);
         }
     }
 
-    fn commit_ended(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, commit: &CommitEnded) {
+    fn commit_ended(&mut self, context: &mut Context<'_>, model: &Model, group: &Group, commit: &CommitEnded) {
         for &(partition, offset) in &commit.offsets {
-            // A deleted topic does not keep the offsets of other topics from being stored.
-            let is_owed = commit.error.is_ok()
+            // An error for a deleted topic does not prevent the offsets of other topics from being stored.
+            let must_be_stored = commit.error.is_ok()
                 || commit.error == ErrorCode::UnknownTopicOrPartition
                     && model.find(partition).is_some()
-                    && !self.is_premature(scene.node, partition, offset)
-                    && !model.may_be_confused(partition, scene.ago(slack::RECOVERY));
-            if is_owed
+                    && !self.is_premature(context.node, partition, offset)
+                    && !model.may_be_confused(partition, context.ago(slack::RECOVERY));
+            if must_be_stored
                 && !model
                     .namesakes(partition)
                     .any(|of| is_replicated(model, group, of, offset))
             {
-                let node = scene.name();
-                let at = scene.at;
-                let shape = "a commit was acknowledged before it was replicated";
-                scene.violation(Check::LostCommittedOffset, shape, &group.notes, || {
+                let node = context.name();
+                let at = context.at;
+                let category = "a commit was acknowledged before it was replicated";
+                context.violation(Check::LostCommittedOffset, category, &group.notes, || {
                     let (id, label) = (&group.id, model.label(partition));
                     let text = format!(
                         "{node} of group {id} completed its commit of offset {offset} of {label}, which is not replicated in the offsets topic"
@@ -215,12 +223,12 @@ impl Rule for CommittedOffsets {
     }
 }
 
-fn check_requested(scene: &mut Scene<'_>, model: &Model, group: &Group, fact: &OffsetCommitted) {
-    let may_be_requested = |partition| group.offsets.may_be_requested(partition, fact.offset);
-    if !model.groups.is_reset(fact) && !model.namesakes(fact.partition).any(may_be_requested) {
-        let shape = "an offset was stored that nobody had committed";
-        scene.violation(Check::G3, shape, &group.notes, || {
-            format!("{}, which no consumer had requested", fencing::accepted(model, fact))
+fn check_requested(context: &mut Context<'_>, model: &Model, group: &Group, event: &OffsetCommitted) {
+    let may_be_requested = |partition| group.offsets.may_be_requested(partition, event.offset);
+    if !model.groups.is_reset(event) && !model.namesakes(event.partition).any(may_be_requested) {
+        let category = "an offset was stored that nobody had committed";
+        context.violation(Check::G3, category, &group.notes, || {
+            format!("{}, which no consumer had requested", fencing::accepted(model, event))
         });
     }
 }
@@ -230,10 +238,17 @@ fn check_requested(scene: &mut Scene<'_>, model: &Model, group: &Group, fact: &O
 pub(crate) struct OffsetExpiry;
 
 impl Rule for OffsetExpiry {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn group_fact(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, term: Option<Term>, event: &Event) {
-        let at = scene.at;
+    fn group_event(
+        &mut self,
+        context: &mut Context<'_>,
+        model: &Model,
+        group: &Group,
+        term: Option<Term>,
+        event: &Event,
+    ) {
+        let at = context.at;
         let evidence = |partition, why: &str| {
             let text = format!(
                 "group {} lost its committed offset of {} {why}",
@@ -245,50 +260,57 @@ impl Rule for OffsetExpiry {
                 .and(group.offsets.line(model, partition, at))
         };
         let partition = match event {
-            Event::OffsetExpired(fact) => fact.partition,
-            Event::OffsetDeleted(fact) if !fact.is_requested && !model.is_deleted(fact.partition) => {
-                let shape = "an offset was deleted although its topic exists";
-                return scene.violation(Check::G5, shape, &group.notes, || {
-                    evidence(fact.partition, "although the topic exists")
+            Event::OffsetExpired(event) => event.partition,
+            Event::OffsetDeleted(event) if !event.is_requested && !model.is_deleted(event.partition) => {
+                let category = "an offset was deleted although its topic exists";
+                return context.violation(Check::G5, category, &group.notes, || {
+                    evidence(event.partition, "although the topic exists")
                 });
             }
             _ => return,
         };
         let mut commits = group.offsets.of(partition).rev();
         let commit = commits.find(|commit| {
-            commit.is_on(model, scene.node) && !term.is_some_and(|term| may_be_ignored(scene, model, term, commit))
+            commit.is_on(model, context.node) && !term.is_some_and(|term| may_be_ignored(context, model, term, commit))
         });
-        // The consumer protocol counts from each commit, the classic one from when the group became empty.
+        // The consumer protocol measures retention from each commit, the classic protocol from when the group became
+        // empty.
         let empty_since = group.members.empty_since.filter(|_| group.members.is_classic);
         let used = commit.map(|commit| empty_since.or(commit.inherited).unwrap_or(commit.at));
-        // One coordinator stamps a commit, and another may expire it.
+        // Allow for clock skew: one coordinator timestamps a commit, and another may expire it.
         let replicas = group
             .log(model)
             .into_iter()
             .flat_map(|log| &log.replicas)
             .map(|replica| replica.node);
-        let clocks = scene
+        let clocks = context
             .nodes
             .clocks
             .error(replicas, used.unwrap_or_default().time, at.time);
         let tolerance = slack::TICK + Duration::from_millis(clocks.spread().cast_unsigned());
         let retention = retention(model);
         if let Some(used) = used.filter(|used| at.time.since(used.time) + tolerance < retention) {
-            // If the newest commit was lost, an older one has expired.
-            let ruling = after_state_loss(model, group, used, at);
-            scene.rule(Check::G5, ruling, "an offset expired too early", &group.notes, || {
-                let (age, retention) = (show_seconds(at.time.since(used.time)), show_duration(retention));
-                evidence(
-                    partition,
-                    &format!("{age} after its last use, but the retention is {retention}"),
-                )
-            });
+            // If the newest commit was lost, the expired one was an older commit.
+            let classification = after_state_loss(model, group, used, at);
+            context.finding(
+                Check::G5,
+                classification,
+                "an offset expired too early",
+                &group.notes,
+                || {
+                    let (age, retention) = (show_seconds(at.time.since(used.time)), show_duration(retention));
+                    evidence(
+                        partition,
+                        &format!("{age} after its last use, but the retention is {retention}"),
+                    )
+                },
+            );
         } else if term.is_none_or(|term| term.is_newest)
-            && (group.owners.live(scene.nodes, partition).last())
+            && (group.owners.live(context.nodes, partition).last())
                 .is_some_and(|owner| !group.members.was_removed(&owner.member))
         {
-            let shape = "an offset expired while it was in use";
-            scene.violation(Check::G5, shape, &group.notes, || {
+            let category = "an offset expired while it was in use";
+            context.violation(Check::G5, category, &group.notes, || {
                 evidence(partition, "while a member owned the partition")
             });
         }
@@ -302,28 +324,29 @@ fn retention(model: &Model) -> Duration {
 /// A coordinator that is loaded when it learns of a topic's deletion removes the topic's offsets.
 #[derive(Default)]
 pub(crate) struct DeletedTopicOffsets {
-    /// By the index of a group and a partition: when its coordinator learned of the deletion, and which one that is.
-    owed: SortedMap<(usize, TopicPartition), (At, NodeId)>,
+    /// The offsets that must be deleted, keyed by group index and partition, with when and on which node the
+    /// coordinator learned of the topic's deletion.
+    pending: SortedMap<(usize, TopicPartition), (At, NodeId)>,
 }
 
 impl Rule for DeletedTopicOffsets {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
-        let Event::TopicDeleted(fact) = event else { return };
+    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
+        let Event::TopicDeleted(payload) = event else { return };
         let coordinators = &model.groups.coordinators;
         for group in model.groups.list() {
-            let Some(term) = coordinators.term(scene, coordinators.partition_of(&group.id)) else {
+            let Some(term) = coordinators.term(context, coordinators.partition_of(&group.id)) else {
                 continue;
             };
             for partition in group.offsets.partitions() {
                 let newest = group
                     .offsets
                     .of(partition)
-                    .rfind(|commit| !may_be_ignored(scene, model, term, commit));
-                if partition.topic == fact.topic && newest.is_some_and(|commit| commit.is_on(model, term.node)) {
-                    self.owed.insert((group.index, partition), (scene.at, term.node));
+                    .rfind(|commit| !may_be_ignored(context, model, term, commit));
+                if partition.topic == payload.topic && newest.is_some_and(|commit| commit.is_on(model, term.node)) {
+                    self.pending.insert((group.index, partition), (context.at, term.node));
                 }
             }
         }
@@ -332,36 +355,36 @@ impl Rule for DeletedTopicOffsets {
     #[inline]
     fn offset_committed(
         &mut self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
         group: &Group,
         _: &Commit,
-        fact: &OffsetCommitted,
+        event: &OffsetCommitted,
     ) {
-        // Handing an offset on to a recreated topic deletes it too.
-        if group.inherited(model, fact).is_some() {
-            self.tick(scene, model, &[], &[]);
+        // Carrying an offset over to a recreated topic also deletes the old one.
+        if group.inherited(model, event).is_some() {
+            self.tick(context, model, &[], &[]);
         }
     }
 
-    fn group_fact(&mut self, _: &mut Scene<'_>, _: &Model, group: &Group, _: Option<Term>, event: &Event) {
-        if let Event::OffsetDeleted(fact) = event {
-            self.owed.remove(&(group.index, fact.partition));
+    fn group_event(&mut self, _: &mut Context<'_>, _: &Model, group: &Group, _: Option<Term>, event: &Event) {
+        if let Event::OffsetDeleted(payload) = event {
+            self.pending.remove(&(group.index, payload.partition));
         }
     }
 
-    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
-        for ((group, partition), (learned, node)) in core::mem::take(&mut self.owed) {
+    fn tick(&mut self, context: &mut Context<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
+        for ((group, partition), (learned, node)) in core::mem::take(&mut self.pending) {
             let group = &model.groups.list()[group];
             let could_append = |log: &Partition| {
-                let leader = log.led_by(node, learned.time, scene.nodes);
+                let leader = log.led_by(node, learned.time, context.nodes);
                 leader.is_some_and(|(_, leading)| {
                     leading.isr_since < learned.time && leading.isr.len() >= log.effective_min_isr()
                 })
             };
             if group.log(model).is_some_and(could_append) {
-                let (node, id, label) = (scene.nodes.named(node), &group.id, model.label(partition));
-                scene.violation(
+                let (node, id, label) = (context.nodes.named(node), &group.id, model.label(partition));
+                context.violation(
                     Check::G5,
                     "a coordinator kept an offset of a deleted topic",
                     &group.notes,

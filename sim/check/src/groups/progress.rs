@@ -1,14 +1,14 @@
-//! What groups must reach once the faults have ended: L7, L8, L9.
+//! L7, L8 and L9: the state that groups must reach once the faults have ended.
 
 use broker_core::types::{GroupId, TopicPartition};
+use sim_events::describe;
 use sim_events::history::At;
-use sim_events::words;
 use sim_scenario::scenario::{CommitMode, WorkerGroup, WorkerProgram};
 
 use crate::deadline::slack;
 use crate::liveness::scaling;
 use crate::liveness::settling::finds_position;
-use crate::liveness::wait::{On, Wait};
+use crate::liveness::wait::{Wait, WaitTarget};
 use crate::model::groups::work::Progress;
 use crate::model::groups::{Group, Groups};
 use crate::model::nodes::Nodes;
@@ -18,8 +18,8 @@ use crate::model::{Model, Partition};
 use crate::verdict::Check;
 
 impl Groups {
-    /// The witness of a group that is not where it should be: what became of its commits and its members.
-    pub fn why(
+    /// The witness for a group that has not settled: what happened to its commits and its members.
+    pub fn witness(
         &self,
         model: &Model,
         nodes: &Nodes,
@@ -36,7 +36,8 @@ impl Groups {
         group.notes.witness(check, at, &mut evidence, nodes)
     }
 
-    /// Whether some workers lag. Trials wait longest for this, and it is cheaper to find out than all of [`Groups::waits`].
+    /// Whether any workers lag. This is what trials wait for longest, and it is cheaper to compute than
+    /// [`Groups::waits`].
     pub fn is_any_behind(&self, nodes: &Nodes, model: &Model) -> bool {
         self.staying().any(|workers| {
             let group = self.named(&workers.group);
@@ -46,11 +47,12 @@ impl Groups {
         })
     }
 
-    /// Adds what is still waited for.
+    /// Appends the unmet conditions of all groups to `waits`.
     pub fn waits(&self, nodes: &Nodes, model: &Model, waits: &mut Vec<Wait>) {
         for workers in self.staying().filter(|workers| !model.is_share(workers)) {
             let (id, before) = (&workers.group, waits.len());
-            let wait = |check, partition, text| Wait::new(check, On::Group(id.as_str().into(), partition), text);
+            let wait =
+                |check, partition, text| Wait::new(check, WaitTarget::Group(id.as_str().into(), partition), text);
             let Some(group) = self.named(id) else {
                 waits.push(wait(Check::L7, None, format!("group {id} has no members")));
                 continue;
@@ -72,11 +74,11 @@ impl Groups {
             if is_at_zero {
                 continue;
             }
-            // An application that is stuck on a record takes no part in rebalances either. Its lag says it all, as long
-            // as every partition has an owner.
+            // An application that is stuck on a record does not take part in rebalances either. If every partition has
+            // an owner, report only the lag.
             let is_stuck = waits.len() > before && waits[before..].iter().all(|wait| wait.check != Check::L7);
             if !group.members.may_be_stable() && !is_stuck {
-                let state = group.members.last_state.map_or("unknown", words::group_state);
+                let state = group.members.last_state.map_or("unknown", describe::group_state);
                 waits.push(wait(Check::L7, None, format!("group {id} is not stable ({state})")));
             }
             // A consumer may wait forever to join while the others carry on.
@@ -103,7 +105,7 @@ impl Groups {
     }
 }
 
-/// The partitions that these workers must drain, each with the check that demands it.
+/// The partitions that these workers must drain, each with the check that requires it.
 fn inputs<'a>(model: &'a Model, workers: &'a WorkerGroup) -> impl Iterator<Item = (Check, &'a Partition)> {
     let retry = match &workers.program {
         WorkerProgram::RetryTopic { retry_topic, .. } => Some((Check::L9, retry_topic)),
@@ -114,27 +116,29 @@ fn inputs<'a>(model: &'a Model, workers: &'a WorkerGroup) -> impl Iterator<Item 
     partitions.filter(|(_, partition)| model.exists(partition))
 }
 
-/// When the first record of a group's lag arrived, if that was well after the load: workers with a backlog go on writing.
+/// When the first record of a group's lag arrived, if that was well after the load ended. Upstream workers with a
+/// backlog keep writing.
 fn late_input(model: &Model, group: &Group, partition: &Partition) -> Option<At> {
-    let ledger = &partition.ledger;
-    let arrived = ledger
+    let committed_log = &partition.committed_log;
+    let arrived = committed_log
         .commits
-        .get(ledger.count_below(group.position(partition.id)?))?
+        .get(committed_log.count_below(group.position(partition.id)?))?
         .at;
     (arrived.time > model.external.healed?.time + slack::RECOVERY).then_some(arrived)
 }
 
-/// Where a group is in a partition, unless it has processed and committed everything.
+/// Describes a group's lag in a partition. `None` if it has processed and committed everything.
 fn lag(model: &Model, nodes: &Nodes, group: &Group, workers: &WorkerGroup, partition: &Partition) -> Option<String> {
     if model.groups.workers.at_zero(&group.id).is_some() {
         return scaling::backlog(model, group, partition);
     }
-    let is_end = |offset: Option<_>| offset.is_some_and(|offset| partition.is_worked_off(offset, group.work.isolation));
+    let is_end =
+        |offset: Option<_>| offset.is_some_and(|offset| partition.is_fully_processed(offset, group.work.isolation));
     let committed = group.position(partition.id);
     let owner = group.owners.owner(nodes, partition.id);
-    let stream = owner.and_then(|owner| model.reads.find(owner, model.place_of(partition.id)?));
+    let stream = owner.and_then(|owner| model.reads.find(owner, model.index_of(partition.id)?));
     let position = stream.and_then(Stream::next);
-    let (id, label, end) = (&group.id, &partition.label, partition.ledger.end());
+    let (id, label, end) = (&group.id, &partition.label, partition.committed_log.end());
     if finds_position(workers.consumer.auto_offset_reset) && stream.is_some_and(|stream| stream.is_overtaken(partition))
     {
         let start = partition.deleted_below;
@@ -142,24 +146,24 @@ fn lag(model: &Model, nodes: &Nodes, group: &Group, workers: &WorkerGroup, parti
             "group {id} has not reached offset {start}, at which {label} now starts"
         ));
     }
-    // An offset that was kept from a deleted topic can lie beyond records that nobody has read.
-    let has_stale_offset = committed > Some(end) && partition.ledger.versions.is_empty();
+    // An offset inherited from a deleted topic can lie beyond records that nobody has read.
+    let has_stale_offset = committed > Some(end) && partition.committed_log.lost_versions.is_empty();
     let will_start = finds_position(workers.consumer.auto_offset_reset);
     let is_beyond_log = has_stale_offset && position.map_or(will_start, |position| position > end);
     if is_end(committed) && !is_beyond_log {
         // An offset may have been committed before processing, or before the log lost the records below it.
         let is_processing = workers.commit != CommitMode::Transaction
             && owner.is_some_and(|owner| group.utilization.is_processing(owner, partition.id));
-        let has_lost_records = !partition.ledger.versions.is_empty();
+        let has_lost_records = !partition.committed_log.lost_versions.is_empty();
         let is_rereading =
             (has_lost_records || has_stale_offset) && position.is_some() && (position > Some(end) || !is_end(position));
         return (is_processing || is_rereading)
             .then(|| format!("group {id} has yet to process the last records of {label}"));
     }
     // A group that has received nothing has nothing to commit.
-    let owes_no_commit =
+    let needs_no_commit =
         committed.is_none() && stream.is_none_or(Stream::is_unread) || workers.commit == CommitMode::None;
-    // Nor has one that once committed everything, before a late commit or an expiry undid that.
+    // Nor must a group commit again if it once committed everything, and a late commit or an expiry undid that.
     let highest = || {
         group
             .offsets
@@ -170,14 +174,15 @@ fn lag(model: &Model, nodes: &Nodes, group: &Group, workers: &WorkerGroup, parti
             .max()
     };
     let is_at_end = is_end(position) && !is_beyond_log;
-    if is_at_end && (owes_no_commit || partition.ledger.versions.is_empty() && is_end(highest())) {
+    if is_at_end && (needs_no_commit || partition.committed_log.lost_versions.is_empty() && is_end(highest())) {
         return None;
     }
-    // Nor has one that was reset to the end, as `latest` does after a loss of offsets. The reset has a rule of its own.
+    // A group that was reset to the end, as with `latest` after losing its offsets, has nothing to commit. Another rule
+    // checks the reset.
     if is_at_end && is_end(group.work.of(partition.id).and_then(Progress::last_jump)) {
         return None;
     }
-    let state = match (committed.filter(|_| !owes_no_commit), position) {
+    let state = match (committed.filter(|_| !needs_no_commit), position) {
         (Some(committed), _) => format!("has committed offset {committed}"),
         (None, Some(position)) => format!("is at offset {position}"),
         _ if committed.is_none() && !finds_position(workers.consumer.auto_offset_reset) => return None,

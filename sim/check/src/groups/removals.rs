@@ -1,18 +1,18 @@
-//! G6: a coordinator removes a member when it leaves or its time is up, and not before.
+//! G6: a coordinator removes a member when it leaves or times out, and not before.
 
 use broker_core::protocol::{Request, Response};
 use broker_core::trace::{Event, GroupState, MemberRemoved, RemovalCause};
 use broker_core::types::GroupEpoch;
 use reports::units::show_seconds;
-use sim_events::words;
+use sim_events::describe;
 
 use crate::client_libraries::rebalance_timeout;
 use crate::deadline::slack;
 use crate::model::groups::Group;
 use crate::model::groups::coordinators::Term;
 use crate::model::groups::sessions::GroupExchange;
-use crate::model::{Model, Scene};
-use crate::rule::{Rule, Tier};
+use crate::model::{Context, Model};
+use crate::rule::{EvidenceLevel, Rule};
 use crate::verdict::Check;
 
 const TIME_LEFT: &str = "a member was removed before its rebalance timeout";
@@ -22,40 +22,48 @@ const TIME_LEFT: &str = "a member was removed before its rebalance timeout";
 pub(crate) struct EarlyRemovals;
 
 impl Rule for EarlyRemovals {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn group_fact(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, term: Option<Term>, event: &Event) {
-        let Event::MemberRemoved(fact) = event else { return };
+    fn group_event(
+        &mut self,
+        context: &mut Context<'_>,
+        model: &Model,
+        group: &Group,
+        term: Option<Term>,
+        event: &Event,
+    ) {
+        let Event::MemberRemoved(payload) = event else { return };
         let is_newest = term.is_some_and(|term| term.is_newest);
-        let by_coordinator = || during_join(scene, model, group, fact).or_else(|| despite_request(scene, group, fact));
+        let by_coordinator =
+            || during_join(context, model, group, payload).or_else(|| despite_request(context, group, payload));
         let early = is_newest.then(by_coordinator).flatten();
-        let Some((shape, why)) = early else {
+        let Some((category, why)) = early else {
             return;
         };
-        let (coordinator, name) = (scene.name(), group.owners.name(scene.nodes, &fact.member));
-        scene.violation(Check::G6, shape, &group.notes, || {
+        let (coordinator, name) = (context.name(), group.owners.name(context.nodes, &payload.member));
+        context.violation(Check::G6, category, &group.notes, || {
             format!(
                 "{coordinator} removed {name} from group {} ({}) although {why}",
                 group.id,
-                words::removal(fact.cause)
+                describe::removal(payload.cause)
             )
         });
     }
 }
 
-/// The join phase lasts for the longest rebalance timeout of the members. A static member that misses it stays until
-/// its session expires (KIP-345).
+/// Checks a removal during the join phase, which lasts for the members' longest rebalance timeout. A static member that
+/// misses the phase stays until its session expires (KIP-345).
 fn during_join(
-    scene: &Scene<'_>,
+    context: &Context<'_>,
     model: &Model,
     group: &Group,
-    fact: &MemberRemoved,
+    event: &MemberRemoved,
 ) -> Option<(&'static str, String)> {
     let joining = group.members.in_state(GroupState::PreparingRebalance);
     let since = joining
-        .filter(|_| fact.cause == RemovalCause::RebalanceTimeout)?
+        .filter(|_| event.cause == RemovalCause::RebalanceTimeout)?
         .state_since;
-    if group.members.is_static(&fact.member) {
+    if group.members.is_static(&event.member) {
         return Some((
             "a static member was removed for missing a rebalance",
             "it is a static member".to_owned(),
@@ -66,7 +74,7 @@ fn during_join(
         Some(rebalance_timeout(&workers.consumer))
     };
     let timeout = group.members.certain().filter_map(timeout).max()?;
-    let waited = scene.nodes.clocks.elapsed(scene.node, since, scene.at.time);
+    let waited = context.nodes.clocks.elapsed(context.node, since, context.at.time);
     (waited + slack::PROGRESS < timeout).then(|| {
         (
             TIME_LEFT,
@@ -79,19 +87,21 @@ fn during_join(
     })
 }
 
-/// The last request that the coordinator accepted from the member shows that it had time left, or nothing left to do.
-fn despite_request(scene: &Scene<'_>, group: &Group, fact: &MemberRemoved) -> Option<(&'static str, String)> {
-    let (session, member) = (group.sessions.get(&fact.member)?, group.members.get(&fact.member));
-    let (_, renewed) = session.renewed.filter(|(coordinator, _)| *coordinator == scene.node)?;
+/// Checks whether the member's last accepted request shows that it still had time, or had nothing left to do.
+fn despite_request(context: &Context<'_>, group: &Group, event: &MemberRemoved) -> Option<(&'static str, String)> {
+    let (session, member) = (group.sessions.get(&event.member)?, group.members.get(&event.member));
+    let (_, renewed) = session
+        .renewed
+        .filter(|(coordinator, _)| *coordinator == context.node)?;
     let is_synced = session.is_synced
         && session.joined == group.sessions.values().filter_map(|other| other.joined).max()
         && session.last_request == renewed
         && !group.members.is_joining();
     let has_revoked = session.topics.is_some() && member.is_some_and(|member| member.revoking.is_empty());
     let revoking_since = member.and_then(|member| member.revoking_since);
-    let is_early = |since, timeout| scene.is_early(scene.node, since, timeout);
+    let is_early = |since, timeout| context.is_early(context.node, since, timeout);
     let shortest = group.session_timeouts.iter().copied().fold(session.timeout, Ord::min);
-    let shape = match fact.cause {
+    let category = match event.cause {
         RemovalCause::SessionTimeout if is_early(renewed, shortest) => {
             "a member was removed before its session expired"
         }
@@ -108,7 +118,10 @@ fn despite_request(scene: &Scene<'_>, group: &Group, fact: &MemberRemoved) -> Op
         }
         _ => return None,
     };
-    Some((shape, format!("it had accepted the member's request sent at {renewed}")))
+    Some((
+        category,
+        format!("it had accepted the member's request sent at {renewed}"),
+    ))
 }
 
 /// A member that leaves is removed.
@@ -116,11 +129,11 @@ fn despite_request(scene: &Scene<'_>, group: &Group, fact: &MemberRemoved) -> Op
 pub(crate) struct MissedRemovals;
 
 impl Rule for MissedRemovals {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     fn group_response_sent(
         &mut self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
         exchange: GroupExchange<'_>,
         response: &Response,
@@ -142,8 +155,8 @@ impl Rule for MissedRemovals {
                 .get(member)
                 .is_some_and(|member| member.changed < exchange.sent)
         {
-            let name = scene.name();
-            scene.violation(
+            let name = context.name();
+            context.violation(
                 Check::G6,
                 "a member that has left stays in its group",
                 &group.notes,

@@ -1,4 +1,4 @@
-//! A record is processed again only if its offset could not be committed: reprocessed and unexplained-reprocess.
+//! reprocessed and unexplained-reprocess: a record is processed again only if its offset could not be committed.
 
 use broker_core::config::GroupProtocol;
 use broker_core::protocol::ErrorCode;
@@ -9,71 +9,81 @@ use sim_events::history::{At, CommitEnded, Processing};
 use sim_scenario::scenario::CommitMode;
 
 use super::{after_record_loss, after_state_loss};
-use crate::client_libraries::Habit;
-use crate::deadline::{Deadline, Excuses, Who, slack};
+use crate::client_libraries::Behaviour;
+use crate::deadline::{Deadline, Excuses, Scope, slack};
 use crate::model::groups::Group;
-use crate::model::groups::work::Mark;
+use crate::model::groups::work::ProcessingState;
 use crate::model::names::{error_text, record_name};
 use crate::model::nodes::Nodes;
-use crate::model::witness::{Evidence, Line, Note, Noted, OfGroup};
-use crate::model::{Extent, Harm, Model, Scene};
-use crate::rule::{Rule, Tier};
-use crate::verdict::{Check, Clause, Count, Ruling};
+use crate::model::witness::{Evidence, GroupEvent, Line, Note, NoteKind};
+use crate::model::{Context, Extent, Harm, Model};
+use crate::rule::{EvidenceLevel, Rule};
+use crate::verdict::{Check, Classification, Clause, Count};
 
 #[derive(Default)]
 pub(crate) struct Reprocessing {
-    /// The error with which each consumer's commit of each partition last failed.
+    /// The error of the last failed commit, by consumer and partition.
     errors: SortedMap<(NodeId, TopicPartition), ErrorCode>,
-    /// The highest and the latest commit that had been acknowledged when each consumer last took a position in each
-    /// partition.
+    /// By consumer and partition: the highest and the latest acknowledged commit at the time of the last position
+    /// reset.
     acked_at_move: SortedMap<(NodeId, TopicPartition), (Offset, Offset)>,
 }
 
 impl Rule for Reprocessing {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn commit_ended(&mut self, scene: &mut Scene<'_>, _: &Model, _: &Group, commit: &CommitEnded) {
+    fn commit_ended(&mut self, context: &mut Context<'_>, _: &Model, _: &Group, commit: &CommitEnded) {
         for (partition, _) in commit.offsets.iter().filter(|_| !commit.error.is_ok()) {
-            self.errors.insert((scene.node, *partition), commit.error);
+            self.errors.insert((context.node, *partition), commit.error);
         }
     }
 
-    fn position_reset(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &PositionReset) {
-        let group = model.groups.of_member(scene.node);
-        let progress = group.and_then(|group| group.work.of(fact.partition));
+    fn position_reset(&mut self, context: &mut Context<'_>, model: &Model, event: &PositionReset) {
+        let group = model.groups.of_member(context.node);
+        let progress = group.and_then(|group| group.work.of(event.partition));
         let acked = progress.map(|progress| progress.acked).unwrap_or_default();
-        self.acked_at_move.insert((scene.node, fact.partition), acked);
+        self.acked_at_move.insert((context.node, event.partition), acked);
     }
 
     #[inline]
-    fn process_begun(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, processing: &Processing) {
-        let mark = group.work.mark(processing.partition, processing.offset, processing.uid);
-        if let Some(first) = mark.filter(|mark| mark.flags.is_finished())
-            && !first.is_retried_by(scene.node, processing.attempt)
+    fn process_begun(&mut self, context: &mut Context<'_>, model: &Model, group: &Group, processing: &Processing) {
+        let state = group
+            .work
+            .state(processing.partition, processing.offset, processing.uid);
+        if let Some(first) = state.filter(|state| state.flags.is_finished())
+            && !first.is_retried_by(context.node, processing.attempt)
         {
-            self.report(scene, model, group, processing, first);
+            self.report(context, model, group, processing, first);
         }
     }
 }
 
 impl Reprocessing {
     #[cold]
-    fn report(&self, scene: &mut Scene<'_>, model: &Model, group: &Group, processing: &Processing, first: Mark) {
+    fn report(
+        &self,
+        context: &mut Context<'_>,
+        model: &Model,
+        group: &Group,
+        processing: &Processing,
+        first: ProcessingState,
+    ) {
         let (partition, offset, uid) = (processing.partition, processing.offset, processing.uid);
-        let (now, node, nodes) = (scene.at, scene.node, scene.nodes);
+        let (now, node, nodes) = (context.at, context.node, context.nodes);
         let Some(progress) = group.work.of(partition) else {
             return;
         };
         let damage = |extent: Extent| {
-            Ruling::any(
+            Classification::any(
                 model
                     .find(partition)
                     .map(|log| log.excuse(extent.at(offset).group(group.index))),
             )
         };
-        let moved = Ruling::any([Harm::Displaced, Harm::Sought].map(|harm| damage(harm.since(first.ended.time))))
-            .clause(Check::Reprocessed);
-        let between = Between::new(group, partition, first, node, moved);
+        let moved =
+            Classification::any([Harm::Displaced, Harm::Rewound].map(|harm| damage(harm.since(first.ended.time))))
+                .clause(Check::Reprocessed);
+        let between = EventsBetween::new(group, partition, first, node, moved);
         let is_transactional = model
             .groups
             .workers
@@ -81,21 +91,22 @@ impl Reprocessing {
             .is_some_and(|workers| workers.commit == CommitMode::Transaction);
         let cause = between.cause(is_transactional);
         // A consumer receives a record twice only if its position moved or it was assigned the partition twice.
-        let is_explained =
-            first.node != node || progress.went_back(first.stint, offset) || progress.was_polled_twice(node, offset);
+        let is_explained = first.node != node
+            || progress.went_back(first.position_epoch, offset)
+            || progress.was_polled_twice(node, offset);
         let needed = now.time.since(first.ended.time) + slack::RECOVERY;
-        let is_calm = scene.is_overdue(Deadline::recovery(Who::Everyone, Excuses::AnyFault, needed));
+        let is_calm = context.is_overdue(Deadline::recovery(Scope::Everyone, Excuses::AnyFault, needed));
         let mode = model.groups.workers.of(node).map(|workers| workers.commit);
-        // A cooperative member auto-commits before it joins, reads on, and revokes without a commit. One that rejoins in the
-        // background does not wait for its program.
+        // A cooperative member auto-commits before it joins, keeps reading, and then revokes without committing. A
+        // member that rejoins in the background does not wait for its program.
         let revokes_uncommitted = model.groups.workers.of(first.node).is_some_and(|workers| {
             let mut strategies = workers.consumer.partition_assignment_strategy.iter();
-            Habit::RejoinsInBackground.is_of(workers.consumer.trial_client)
+            Behaviour::RejoinsInBackground.applies_to(workers.consumer.trial_client)
                 || workers.commit == CommitMode::Auto
                     && workers.consumer.group_protocol == GroupProtocol::Classic
                     && strategies.all(|name| name == "cooperative-sticky")
         });
-        // A commit that was given up on may arrive after its successors and move the offset back.
+        // A commit that the client gave up on may arrive after later ones and move the offset back.
         let moved_back = || {
             let committed = group.offsets.of(partition).map(|commit| commit.offset);
             let mut pairs = committed.clone().zip(committed.skip(1));
@@ -103,14 +114,15 @@ impl Reprocessing {
         };
         let workers = model.groups.workers.of(node);
         let rejoins_in_background =
-            workers.is_some_and(|workers| Habit::RejoinsInBackground.is_of(workers.consumer.trial_client));
+            workers.is_some_and(|workers| Behaviour::RejoinsInBackground.applies_to(workers.consumer.trial_client));
         let was_committed = match mode {
             // The program is still working through a poll from before its library rejoined.
-            _ if rejoins_in_background && progress.is_from_earlier_stint(node, offset) => false,
-            // The commit that precedes this second processing does not count.
+            _ if rejoins_in_background && progress.is_stale_delivery(node, offset) => false,
+            // Ignore the commit that was made just before this second processing.
             Some(CommitMode::Before) => {
                 let (highest, latest) = *self.acked_at_move.get(&(node, partition)).unwrap_or(&progress.acked);
-                // A worker that gives a record back commits a lower offset, and may process it although its next commit fails.
+                // A worker that rewinds to a record commits a lower offset, and may process the record even if its next
+                // commit fails.
                 let mut commits = group.offsets.of(partition);
                 let when_finished = commits
                     .rfind(|commit| commit.at <= first.ended)
@@ -118,7 +130,7 @@ impl Reprocessing {
                 let stood = offset < latest || Some(offset) < when_finished;
                 offset < highest.min(progress.acked.0) && stood && moved.is_none()
             }
-            // These commit what they have processed when they revoke a partition.
+            // In these modes, a worker commits what it has processed when it revokes a partition.
             Some(CommitMode::After | CommitMode::Auto)
                 if is_calm && !revokes_uncommitted && between.was_handed_over() =>
             {
@@ -126,11 +138,11 @@ impl Reprocessing {
             }
             _ => offset < progress.acked.1 && between.had_committed_offset() && (is_calm || !moved_back()),
         };
-        // A loss may have removed the record, and its producer may have brought it back to the same offset.
-        let ruling = match after_record_loss(model, partition, offset, uid) {
+        // The record may have been lost, and then resent by its producer to the same offset.
+        let classification = match after_record_loss(model, partition, offset, uid) {
             _ if is_explained && !was_committed => cause.into(),
-            // Only a commit before processing can have been lost before processing finished.
-            Ruling::Violation if is_explained => {
+            // A lost commit from before the first processing ended matters only in modes that can commit that early.
+            Classification::Violation if is_explained => {
                 let since = if matches!(mode, Some(CommitMode::After) | None) {
                     first.ended
                 } else {
@@ -138,77 +150,86 @@ impl Reprocessing {
                 };
                 damage(Harm::LostCommits.since(since.time)).or_else(|| after_state_loss(model, group, first.ended, now))
             }
-            ruling => ruling,
+            classification => classification,
         };
-        let (check, shape) = match is_explained {
+        let (check, category) = match is_explained {
             true => (Check::Reprocessed, "a record was processed twice"),
             false => (
                 Check::UnexplainedReprocess,
                 "a record was processed again without a cause",
             ),
         };
-        scene.rule_counting(check, ruling, shape, &group.notes, Count::record(uid), || {
-            let (name, by, label) = (nodes.named(node), nodes.named(first.node), model.label(partition));
-            let mut resets = group.offsets.resets_of(partition);
-            let was_reset = resets.any(|reset| reset.at > first.ended && (reset.to..reset.from).contains(&offset));
-            let why = match (cause, self.errors.get(&(first.node, partition))) {
-                _ if !is_explained => "neither its position nor its assignment had changed".to_owned(),
-                _ if was_committed => "its offset was committed or should have been".to_owned(),
-                (Clause::CommitFailed, Some(error)) => format!("the commit of {by} failed with {}", error_text(*error)),
-                (Clause::OffsetExpired, _) => "the committed offset had expired".to_owned(),
-                (Clause::PositionReset, _) if was_reset => "an operator had reset the group's offset".to_owned(),
-                (Clause::Seek, _) => "the application called seek".to_owned(),
-                (Clause::AbortedTransaction, _) => format!("the transaction of {by} was aborted"),
-                (Clause::ConsumerCrash, _) => format!("{by} stopped before it committed"),
-                (Clause::Rebalance, _) => format!("the partition was reassigned before {by} committed"),
-                _ => "its position was reset".to_owned(),
-            };
-            let record = format!("{} at offset {offset} of {label}", record_name(uid));
-            let commit = group.offsets.of(partition).next_back().and_then(|commit| {
-                let committed = commit.offset.filter(|committed| *committed <= offset)?;
-                let text = format!("committed offset {committed} of {label} does not cover record {offset}");
-                Some(Line { at: commit.at, text })
-            });
-            Evidence::from(format!(
-                "{name} of group {} reprocessed {record}, which {by} had finished: {why}",
-                group.id
-            ))
-            .because(first.ended, format!("{by} finished {record}"))
-            .because(now, format!("{name} started to process it again"))
-            .and(between.lines(group, nodes))
-            .and(commit.or_else(|| group.offsets.line(model, partition, now)))
-            .alone()
-        });
+        context.counted_finding(
+            check,
+            classification,
+            category,
+            &group.notes,
+            Count::record(uid),
+            || {
+                let (name, by, label) = (nodes.named(node), nodes.named(first.node), model.label(partition));
+                let mut resets = group.offsets.resets_of(partition);
+                let was_reset = resets.any(|reset| reset.at > first.ended && (reset.to..reset.from).contains(&offset));
+                let why = match (cause, self.errors.get(&(first.node, partition))) {
+                    _ if !is_explained => "neither its position nor its assignment had changed".to_owned(),
+                    _ if was_committed => "its offset was committed or should have been".to_owned(),
+                    (Clause::CommitFailed, Some(error)) => {
+                        format!("the commit of {by} failed with {}", error_text(*error))
+                    }
+                    (Clause::OffsetExpired, _) => "the committed offset had expired".to_owned(),
+                    (Clause::PositionReset, _) if was_reset => "an operator had reset the group's offset".to_owned(),
+                    (Clause::Seek, _) => "the application called seek".to_owned(),
+                    (Clause::AbortedTransaction, _) => format!("the transaction of {by} was aborted"),
+                    (Clause::ConsumerCrash, _) => format!("{by} stopped before it committed"),
+                    (Clause::Rebalance, _) => format!("the partition was reassigned before {by} committed"),
+                    _ => "its position was reset".to_owned(),
+                };
+                let record = format!("{} at offset {offset} of {label}", record_name(uid));
+                let commit = group.offsets.of(partition).next_back().and_then(|commit| {
+                    let committed = commit.offset.filter(|committed| *committed <= offset)?;
+                    let text = format!("committed offset {committed} of {label} does not cover record {offset}");
+                    Some(Line { at: commit.at, text })
+                });
+                Evidence::from(format!(
+                    "{name} of group {} reprocessed {record}, which {by} had finished: {why}",
+                    group.id
+                ))
+                .because(first.ended, format!("{by} finished {record}"))
+                .because(now, format!("{name} started to process it again"))
+                .and(between.lines(group, nodes))
+                .and(commit.or_else(|| group.offsets.line(model, partition, now)))
+                .alone()
+            },
+        );
     }
 }
 
-/// What happened to a partition since a record of it was finished.
-struct Between<'a> {
-    events: Vec<(&'a Note, OfGroup)>,
-    /// Who finished the record, and who processes it now.
+/// The group events for a partition between the first and the second processing of a record.
+struct EventsBetween<'a> {
+    events: Vec<(&'a Note, GroupEvent)>,
+    /// The consumer that first finished the record. `second` is the one that processes it now.
     first: NodeId,
     second: NodeId,
-    /// What has moved the group back over the record.
+    /// The reason why the group's position moved back over the record, if it did.
     moved: Option<Clause>,
 }
 
-impl<'a> Between<'a> {
+impl<'a> EventsBetween<'a> {
     fn new(
         group: &'a Group,
         partition: TopicPartition,
-        first: Mark,
+        first: ProcessingState,
         second: NodeId,
         moved: Option<Clause>,
-    ) -> Between<'a> {
+    ) -> EventsBetween<'a> {
         let notes = group
             .notes
             .since(first.ended)
             .filter(|note| note.what.is_about(partition));
         let events = notes.filter_map(|note| match note.what {
-            Noted::OfGroup { what, .. } => Some((note, what)),
+            NoteKind::GroupEvent { what, .. } => Some((note, what)),
             _ => None,
         });
-        Between {
+        EventsBetween {
             events: events.collect(),
             first: first.node,
             second,
@@ -216,27 +237,32 @@ impl<'a> Between<'a> {
         }
     }
 
-    /// The events of these kinds, of one node or of any.
-    fn of(&self, node: Option<NodeId>, kinds: &'static [OfGroup]) -> impl Iterator<Item = &(&'a Note, OfGroup)> {
+    /// The events of these kinds at `node`, or at any node if it is `None`.
+    fn of(&self, node: Option<NodeId>, kinds: &'static [GroupEvent]) -> impl Iterator<Item = &(&'a Note, GroupEvent)> {
         let events = self.events.iter();
         events.filter(move |(note, what)| kinds.contains(what) && node.is_none_or(|node| node == note.node))
     }
 
-    fn has(&self, node: Option<NodeId>, kinds: &'static [OfGroup]) -> bool {
+    fn has(&self, node: Option<NodeId>, kinds: &'static [GroupEvent]) -> bool {
         self.of(node, kinds).next().is_some()
     }
 
     /// The most specific reason why the committed offset did not cover the record.
     fn cause(&self, is_transactional: bool) -> Clause {
-        use OfGroup::{Aborted, Died, Refused};
+        use GroupEvent::{Aborted, CommitFailed, Died};
         let first = Some(self.first);
         match self.moved {
             Some(clause @ (Clause::OffsetExpired | Clause::PositionReset)) => clause,
             _ if is_transactional || self.has(first, &[Aborted]) => Clause::AbortedTransaction,
             Some(Clause::Seek) => Clause::Seek,
-            _ if self.has(first, &[Refused]) => Clause::CommitFailed,
+            _ if self.has(first, &[CommitFailed]) => Clause::CommitFailed,
             _ if self.has(first, &[Died]) => Clause::ConsumerCrash,
-            _ if self.first != self.second || self.has(None, &[OfGroup::Owns, OfGroup::Released, OfGroup::Lost]) => {
+            _ if self.first != self.second
+                || self.has(
+                    None,
+                    &[GroupEvent::TookOwnership, GroupEvent::Released, GroupEvent::Lost],
+                ) =>
+            {
                 Clause::Rebalance
             }
             _ => Clause::PositionReset,
@@ -245,31 +271,34 @@ impl<'a> Between<'a> {
 
     /// Whether the second consumer started from the committed offset.
     fn had_committed_offset(&self) -> bool {
-        self.has(Some(self.second), &[OfGroup::Owns]) && self.moved.is_none()
+        self.has(Some(self.second), &[GroupEvent::TookOwnership]) && self.moved.is_none()
     }
 
     /// Whether every owner revoked the partition gracefully and no commit failed.
     fn was_handed_over(&self) -> bool {
-        use OfGroup::{Died, Loaded, Lost, Owns, Refused, Released, Removed};
+        use GroupEvent::{CommitFailed, Died, Loaded, Lost, Released, Removed, TookOwnership};
         // A consumer that had lost the partition before it finished the record has nothing to revoke.
-        let change = self.of(Some(self.first), &[Owns, Released, Lost]).next();
+        let change = self.of(Some(self.first), &[TookOwnership, Released, Lost]).next();
         matches!(change, Some((_, Released)))
             && self.had_committed_offset()
-            && !self.has(None, &[Lost, Refused, Died, Removed, Loaded])
+            && !self.has(None, &[Lost, CommitFailed, Died, Removed, Loaded])
     }
 
-    /// Up to five events: what became of the offset and the first consumer, and how the second one started.
+    /// Witness lines for up to five events: what happened to the offset and to the first consumer, and how the second
+    /// consumer started.
     fn lines(&self, group: &Group, nodes: &Nodes) -> Vec<Line> {
-        use OfGroup::{Aborted, Died, Expired, Lost, Moved, Owns, Refused, Released, Reset, Sought};
+        use GroupEvent::{
+            Aborted, CommitFailed, Died, Expired, Lost, PositionSet, Released, Reset, Seeked, TookOwnership,
+        };
         let (first, second) = (Some(self.first), Some(self.second));
         let events = [
             self.of(None, &[Expired]).next(),
-            self.of(first, &[Refused, Aborted]).next(),
+            self.of(first, &[CommitFailed, Aborted]).next(),
             self.of(first, &[Died]).next(),
             self.of(first, &[Released, Lost]).next(),
-            self.of(second, &[Sought]).last(),
-            self.of(second, &[Owns]).last(),
-            self.of(second, &[Moved, Reset]).last(),
+            self.of(second, &[Seeked]).last(),
+            self.of(second, &[TookOwnership]).last(),
+            self.of(second, &[PositionSet, Reset]).last(),
         ];
         events
             .into_iter()

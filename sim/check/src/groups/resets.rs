@@ -1,5 +1,5 @@
-//! A consumer moves its position only for a true cause (unexplained-reset), and what a group misses by starting at the end
-//! is reported (poll-skip).
+//! A consumer resets its position only for a valid reason (unexplained-reset). Records that a group misses by starting
+//! at the end are reported (poll-skip).
 
 use broker_core::config::AutoOffsetReset;
 use broker_core::sorted::{SortedMap, SortedSet};
@@ -14,17 +14,18 @@ use crate::deadline::slack;
 use crate::model::groups::Group;
 use crate::model::groups::coordinators::Term;
 use crate::model::reads::{Poll, Stream};
-use crate::model::records::tally;
+use crate::model::records::count_records;
 use crate::model::witness::{Evidence, Notes};
-use crate::model::{Harm, Model, Partition, Scene};
-use crate::rule::{Rule, Tier};
+use crate::model::{Context, Harm, Model, Partition};
+use crate::rule::{EvidenceLevel, Rule};
 use crate::verdict::{Check, Clause, Unit};
 
 #[derive(Default)]
 pub(crate) struct PositionResets {
-    /// The offsets that coordinators returned to each consumer since it last moved.
+    /// The committed offsets that coordinators returned to each consumer since its last position reset.
     fetched: SortedMap<(NodeId, TopicPartition), Vec<Fetched>>,
-    /// The consumers that have yet to read a recreated topic, at a position that they had in the deleted one.
+    /// The consumers that carried a position over from a deleted topic to its recreation, and have not read from it
+    /// yet.
     inherited: SortedSet<(NodeId, TopicPartition)>,
 }
 
@@ -32,46 +33,60 @@ pub(crate) struct PositionResets {
 type Fetched = (Option<Offset>, bool);
 
 impl Rule for PositionResets {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn group_fact(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, term: Option<Term>, event: &Event) {
-        let Event::OffsetsFetched(fact) = event else { return };
-        for &(partition, offset) in &fact.partitions {
+    fn group_event(
+        &mut self,
+        context: &mut Context<'_>,
+        model: &Model,
+        group: &Group,
+        term: Option<Term>,
+        event: &Event,
+    ) {
+        let Event::OffsetsFetched(payload) = event else { return };
+        for &(partition, offset) in &payload.partitions {
             let is_valid =
-                valid_offsets(scene, model, group, term, partition).is_none_or(|valid| valid.contains(&offset));
-            let fetched = self.fetched.entry((fact.client, partition)).or_default();
+                valid_offsets(context, model, group, term, partition).is_none_or(|valid| valid.contains(&offset));
+            let fetched = self.fetched.entry((payload.client, partition)).or_default();
             if fetched.len() < 64 {
                 fetched.push((offset, is_valid));
             }
         }
     }
 
-    fn polled(&mut self, scene: &mut Scene<'_>, model: &Model, records: &[PolledRecord], poll: &Poll) {
-        if self.inherited.is_empty() || !self.inherited.remove(&(scene.node, records[0].partition)) {
+    fn polled(&mut self, context: &mut Context<'_>, model: &Model, records: &[PolledRecord], poll: &Poll) {
+        if self.inherited.is_empty() || !self.inherited.remove(&(context.node, records[0].partition)) {
             return;
         }
         let (partition, first) = (&model.partitions[poll.partition], records[0].offset);
-        let (skipped, count) = tally(partition.due(Offset::ZERO, first, poll.isolation));
-        let (node, records) = (scene.name(), Unit::Records.show(skipped));
-        let shape = "a consumer skipped the first records of a recreated topic";
-        let ruling = Clause::RecreatedTopic.into();
-        scene.rule_counting(Check::PollSkip, ruling, shape, &partition.notes, count, || {
-            format!(
-                "{node} continued at offset {first} of the new {}, skipping {records}",
-                partition.label
-            )
-        });
+        let (skipped, count) = count_records(partition.due(Offset::ZERO, first, poll.isolation));
+        let (node, records) = (context.name(), Unit::Records.show(skipped));
+        let category = "a consumer skipped the first records of a recreated topic";
+        let classification = Clause::RecreatedTopic.into();
+        context.counted_finding(
+            Check::PollSkip,
+            classification,
+            category,
+            &partition.notes,
+            count,
+            || {
+                format!(
+                    "{node} continued at offset {first} of the new {}, skipping {records}",
+                    partition.label
+                )
+            },
+        );
     }
 
-    fn position_reset(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &PositionReset) {
-        let (node, at, partition) = (scene.name(), scene.at, fact.partition);
-        let fetched = self.fetched.remove(&(scene.node, partition)).unwrap_or_default();
+    fn position_reset(&mut self, context: &mut Context<'_>, model: &Model, event: &PositionReset) {
+        let (node, at, partition) = (context.name(), context.at, event.partition);
+        let fetched = self.fetched.remove(&(context.node, partition)).unwrap_or_default();
         let group = model
             .groups
-            .of_member(scene.node)
-            .filter(|group| group.owns(scene.nodes, scene.node, partition));
-        let is_inherited = match fact.cause {
-            ResetCause::Recreated => model.cursor_before(scene, fact).is_none(),
+            .of_member(context.node)
+            .filter(|group| group.owns(context.nodes, context.node, partition));
+        let is_inherited = match event.cause {
+            ResetCause::Recreated => model.cursor_before(context, event).is_none(),
             ResetCause::Committed => group
                 .and_then(|group| group.offsets.of(partition).next_back())
                 .is_some_and(|commit| commit.inherited.is_some()),
@@ -80,50 +95,51 @@ impl Rule for PositionResets {
         // Until it has read something, a consumer may have a position or a leader epoch of a deleted topic.
         let is_unread = || {
             model
-                .place_of(partition)
-                .and_then(|index| model.reads.find(scene.node, index))
+                .index_of(partition)
+                .and_then(|index| model.reads.find(context.node, index))
                 .is_none_or(Stream::is_unread)
         };
         let is_foreign =
             |from| model.may_be_confused(partition, at.time) || is_unread() && model.may_be_inherited(partition, from);
         if is_inherited {
-            self.inherited.insert((scene.node, partition));
-        } else if fact.cause != ResetCause::Truncated {
-            self.inherited.remove(&(scene.node, partition));
+            self.inherited.insert((context.node, partition));
+        } else if event.cause != ResetCause::Truncated {
+            self.inherited.remove(&(context.node, partition));
         }
         let was_returned = |other| {
             self.fetched
-                .get(&(scene.node, other))
+                .get(&(context.node, other))
                 .into_iter()
                 .flatten()
-                .any(|(offset, _)| *offset == Some(fact.to))
+                .any(|(offset, _)| *offset == Some(event.to))
         };
         let namesake_had_no_offset = || {
-            let mut answers = model
+            let mut responses = model
                 .namesakes(partition)
-                .filter_map(|other| self.fetched.get(&(scene.node, other))?.last());
+                .filter_map(|other| self.fetched.get(&(context.node, other))?.last());
             fetched.is_empty()
-                && model.may_be_confused(partition, scene.ago(slack::RECOVERY))
-                && answers.any(|answer| *answer == (None, true))
+                && model.may_be_confused(partition, context.ago(slack::RECOVERY))
+                && responses.any(|response| *response == (None, true))
         };
-        let why = match (fact.cause, group) {
+        let why = match (event.cause, group) {
             (ResetCause::OutOfRange | ResetCause::Truncated, _)
                 if model
                     .find(partition)
-                    .zip(fact.from)
-                    .is_some_and(|(log, from)| is_in_every_log(scene, log, from) && !is_foreign(from)) =>
+                    .zip(event.from)
+                    .is_some_and(|(log, from)| is_in_every_log(context, log, from) && !is_foreign(from)) =>
             {
                 "as if its position were out of range, although every leader's log has it".to_owned()
             }
-            // Offsets go by name, so the coordinator may have named the partition by the id of another topic.
+            // Offsets are stored by topic name, so the coordinator may have used the id of another topic with the same
+            // name.
             (ResetCause::Committed, _) if model.namesakes(partition).skip(1).any(was_returned) => {
                 return;
             }
-            (ResetCause::Committed, Some(_)) if !fetched.iter().any(|(offset, _)| *offset == Some(fact.to)) => {
+            (ResetCause::Committed, Some(_)) if !fetched.iter().any(|(offset, _)| *offset == Some(event.to)) => {
                 "as the committed offset, which no coordinator had returned".to_owned()
             }
             (ResetCause::NoPosition, Some(group)) if fetched.contains(&(None, true)) || namesake_had_no_offset() => {
-                return report_skipped(scene, model, group, fact);
+                return report_skipped(context, model, group, event);
             }
             (ResetCause::NoPosition, Some(_)) => match fetched.last() {
                 None => "without having fetched the committed offset".to_owned(),
@@ -134,12 +150,12 @@ impl Rule for PositionResets {
         };
         let none = Notes::default();
         let notes = group.map_or(&none, |group| &group.notes);
-        scene.violation(
+        context.violation(
             Check::UnexplainedReset,
             "a position was reset without a valid cause",
             notes,
             || {
-                let (from, to, label) = (show_offset(fact.from), fact.to, model.label(partition));
+                let (from, to, label) = (show_offset(event.from), event.to, model.label(partition));
                 let committed = group.and_then(|group| group.offsets.line(model, partition, at));
                 Evidence::from(format!("{node} moved from {from} to offset {to} of {label} {why}"))
                     .on(partition)
@@ -149,48 +165,49 @@ impl Rule for PositionResets {
     }
 }
 
-/// Whether no leader's log can have started after a position, ended before it or differed below it.
-fn is_in_every_log(scene: &Scene<'_>, partition: &Partition, position: Offset) -> bool {
-    // A deposed leader may have responded, whose log differs from where the loss began.
+/// Whether `position` was valid in every leader's log: none can have started after it, ended before it or diverged
+/// below it.
+fn is_in_every_log(context: &Context<'_>, partition: &Partition, position: Offset) -> bool {
+    // The response may have come from a deposed leader, whose log diverges from the start of the lost range.
     !partition.is_damaged(Harm::LostRecords.at(position.plus(-1)))
         && !partition.is_damaged(
             Harm::LostRecords
-                .since(scene.ago(slack::RECOVERY))
+                .since(context.ago(slack::RECOVERY))
                 .over(Offset::ZERO..position),
         )
-        && (partition.deleted_below..=partition.ledger.end()).contains(&position)
+        && (partition.deleted_below..=partition.committed_log.end()).contains(&position)
         && partition
             .leaders
             .values()
-            .all(|slot| partition.replicas[*slot].mirror.end() >= position)
+            .all(|slot| partition.replicas[*slot].replica_log.end() >= position)
 }
 
-/// A member without a committed offset started after records that were written while its group existed.
-fn report_skipped(scene: &mut Scene<'_>, model: &Model, group: &Group, fact: &PositionReset) {
-    let (Some(partition), Some(began)) = (model.find(fact.partition), group.owners.began) else {
+/// Reports a member without a committed offset that skipped records written while its group existed.
+fn report_skipped(context: &mut Context<'_>, model: &Model, group: &Group, event: &PositionReset) {
+    let (Some(partition), Some(began)) = (model.find(event.partition), group.owners.began) else {
         return;
     };
-    let ledger = &partition.ledger;
-    let first_new = ledger
+    let committed_log = &partition.committed_log;
+    let first_new = committed_log
         .batches
-        .get(ledger.commits.partition_point(|commit| commit.at <= began));
+        .get(committed_log.commits.partition_point(|commit| commit.at <= began));
     let reach = group
         .work
-        .of(fact.partition)
+        .of(event.partition)
         .map_or(Offset::ZERO, |progress| progress.reach());
-    let mut from = first_new.map_or(fact.to, |batch| batch.base.max(reach));
-    let consumer = model.wire.clients.consumer(scene.node);
-    if consumer.is_some_and(|consumer| reset_policy(&consumer.config, fact.cause) == AutoOffsetReset::Earliest) {
-        // It passes the deleted records, which `deleted-unread` reports.
+    let mut from = first_new.map_or(event.to, |batch| batch.base.max(reach));
+    let consumer = model.wire.clients.consumer(context.node);
+    if consumer.is_some_and(|consumer| reset_policy(&consumer.config, event.cause) == AutoOffsetReset::Earliest) {
+        // A reset to `earliest` skips only deleted records, which `deleted-unread` reports.
         from = from.max(partition.deleted_below);
     }
-    let (skipped, count) = tally(partition.due(from, fact.to, group.work.isolation));
-    let (node, records) = (scene.name(), Unit::Records.show(skipped));
-    let shape = "a group without a committed offset skipped records";
-    let ruling = Clause::ResetToLatest.into();
-    scene.rule_counting(Check::PollSkip, ruling, shape, &group.notes, count, || {
-        let (id, to, label) = (&group.id, fact.to, &partition.label);
+    let (skipped, count) = count_records(partition.due(from, event.to, group.work.isolation));
+    let (node, records) = (context.name(), Unit::Records.show(skipped));
+    let category = "a group without a committed offset skipped records";
+    let classification = Clause::ResetToLatest.into();
+    context.counted_finding(Check::PollSkip, classification, category, &group.notes, count, || {
+        let (id, to, label) = (&group.id, event.to, &partition.label);
         let text = format!("{node} of group {id} started at offset {to} of {label}, skipping {records} written after the group had started");
-        Evidence::from(text).on(fact.partition)
+        Evidence::from(text).on(event.partition)
     });
 }

@@ -1,4 +1,4 @@
-//! Every record below a group's committed offset was processed or forwarded: skipped-processing and terminal-outcome.
+//! skipped-processing and terminal-outcome: every record below a group's committed offset was processed or forwarded.
 
 use core::iter::once;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,17 +20,17 @@ use crate::durability::order::cause_of_duplicate;
 use crate::model::groups::Group;
 use crate::model::groups::commit::Commit;
 use crate::model::groups::coordinators::Term;
-use crate::model::groups::copies::Copied;
+use crate::model::groups::copies::RecordCopy;
 use crate::model::groups::offsets::OffsetCommit;
 use crate::model::groups::work::Flags;
-use crate::model::placement::PlacedBatch;
-use crate::model::witness::{Evidence, Line, Noted, OfGroup};
-use crate::model::{Harm, Model, Nodes, Partition, Scene, blame};
-use crate::rule::{Rule, Tier};
-use crate::verdict::{Check, Clause, Count, Ruling, Unit, with_way_out};
+use crate::model::locate::LocatedBatch;
+use crate::model::witness::{Evidence, GroupEvent, Line, NoteKind};
+use crate::model::{Context, Harm, Model, Nodes, Partition, blame};
+use crate::rule::{EvidenceLevel, Rule};
+use crate::verdict::{Check, Classification, Clause, Count, Unit, with_advice};
 
-/// The clause by which these workers may commit a record's offset before they are finished with it, in a commit that
-/// `is_retry` or not.
+/// The clause that lets these workers commit a record's offset before they have finished the record. `is_retry` says
+/// whether the commit was a retry.
 pub(super) fn early_commit_clause(workers: Option<&WorkerGroup>, is_retry: bool) -> Option<Clause> {
     match (&workers?.program, workers?.commit) {
         (WorkerProgram::RetryTopic { copy_first: false, .. }, _) => Some(Clause::CommitBeforeForwarding),
@@ -45,7 +45,7 @@ pub(super) fn early_commit_clause(workers: Option<&WorkerGroup>, is_retry: bool)
     }
 }
 
-/// Names the library that commits unfinished records, and the way out.
+/// Names the library that commits unfinished records, and says how to avoid that.
 fn background_commit_advice(workers: &WorkerGroup) -> String {
     let library = title(workers.consumer.trial_client);
     format!(
@@ -62,8 +62,9 @@ pub(super) fn copy_topics(workers: &WorkerGroup) -> Vec<&str> {
     }
 }
 
-/// Collects the commits that cover unfinished records, and at the end reports the records that were never finished. If
-/// there are none, such commits are still a violation unless the contract allows them: a crash would have lost the records.
+/// Collects the commits that cover unfinished records, and at the end reports the records that were never finished.
+/// Even if all were finished, such a commit is a violation unless the contract allows it, since a crash would have lost
+/// the records.
 #[derive(Default)]
 pub(crate) struct SkippedProcessing {
     early: SortedMap<(usize, TopicPartition), Vec<EarlyCommit>>,
@@ -73,7 +74,7 @@ struct EarlyCommit {
     at: At,
     requested: Option<At>,
     coordinator: NodeId,
-    /// The member that had the partition then.
+    /// The member that owned the partition at the time of the commit.
     owner: Option<NodeId>,
     offset: Offset,
     unfinished: Vec<(Offset, Option<Uid>)>,
@@ -84,7 +85,7 @@ impl SkippedProcessing {
     /// Remembers the unfinished records that a commit covers, if there are any.
     fn note_early_commit(
         &mut self,
-        scene: &Scene<'_>,
+        context: &Context<'_>,
         model: &Model,
         group: &Group,
         (partition, offset): (TopicPartition, Offset),
@@ -104,20 +105,24 @@ impl SkippedProcessing {
         } else {
             workers.find_map(|workers| early_commit_clause(Some(workers), is_retry))
         };
-        // The offset may be a position in the deleted topic.
+        // The offset may be a position from a deleted topic of the same name.
         let requested = group.offsets.requested_at(partition, offset);
         let is_inherited = |offset, at: Option<At>| model.may_be_old_position(partition, offset, at);
         let clause = clause.or(is_inherited(offset, requested).then_some(Clause::RecreatedTopic));
-        // What those workers lose is reported as terminal-outcome.
+        // Records that these workers lose are reported as terminal-outcome instead.
         if clause == Some(Clause::CommitBeforeForwarding) {
             return;
         }
-        // So may the previous one, which was not judged if the group had not started on the new partition. A commit
-        // that was lost with its coordinator did not replace it.
-        let stands = |commit: &&OffsetCommit| {
-            commit.stored_at.is_none() || commit.is_on(model, scene.node) || commit.is_replicated(model)
+        // The previous commit may be such an inherited position too. It was not judged if the group had not started on
+        // the new partition. Ignore commits that were lost with their coordinator.
+        let is_in_effect = |commit: &&OffsetCommit| {
+            commit.stored_at.is_none() || commit.is_on(model, context.node) || commit.is_replicated(model)
         };
-        let previous = group.offsets.of(partition).rfind(stands).filter(|_| clause.is_none());
+        let previous = group
+            .offsets
+            .of(partition)
+            .rfind(is_in_effect)
+            .filter(|_| clause.is_none());
         let inherited = previous.and_then(|commit| commit.offset.filter(|end| is_inherited(*end, Some(commit.at))));
         let (below, rest): (Vec<_>, Vec<_>) = unfinished.into_iter().partition(|record| Some(record.0) < inherited);
         let (delivered, rest): (Vec<_>, Vec<_>) = rest.into_iter().partition(|record| {
@@ -134,10 +139,10 @@ impl SkippedProcessing {
                 .entry((group.index, partition))
                 .or_default()
                 .push(EarlyCommit {
-                    at: scene.at,
+                    at: context.at,
                     requested,
-                    coordinator: scene.node,
-                    owner: group.owners.owner(scene.nodes, partition),
+                    coordinator: context.node,
+                    owner: group.owners.owner(context.nodes, partition),
                     offset,
                     unfinished,
                     clause,
@@ -147,32 +152,32 @@ impl SkippedProcessing {
 }
 
 impl Rule for SkippedProcessing {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
     #[inline]
     fn offset_committed(
         &mut self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
         group: &Group,
         _: &Commit,
-        fact: &OffsetCommitted,
+        event: &OffsetCommitted,
     ) {
-        if group.work.is_ahead(fact.partition, fact.offset) {
-            let is_reset = model.groups.is_reset(fact);
-            self.note_early_commit(scene, model, group, (fact.partition, fact.offset), is_reset);
+        if group.work.is_ahead(event.partition, event.offset) {
+            let is_reset = model.groups.is_reset(event);
+            self.note_early_commit(context, model, group, (event.partition, event.offset), is_reset);
         }
     }
 
-    fn group_fact(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, _: Option<Term>, event: &Event) {
-        if let Event::TxnOffsetApplied(fact) = event
-            && group.work.is_ahead(fact.partition, fact.offset)
+    fn group_event(&mut self, context: &mut Context<'_>, model: &Model, group: &Group, _: Option<Term>, event: &Event) {
+        if let Event::TxnOffsetApplied(payload) = event
+            && group.work.is_ahead(payload.partition, payload.offset)
         {
-            self.note_early_commit(scene, model, group, (fact.partition, fact.offset), false);
+            self.note_early_commit(context, model, group, (payload.partition, payload.offset), false);
         }
     }
 
-    fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Finish<'_>) {
+    fn finish(&mut self, context: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
         let (mut is_any_violated, groups) = (false, model.groups.list());
         for (&(group, partition), commits) in &self.early {
             let group = &groups[group];
@@ -182,8 +187,8 @@ impl Rule for SkippedProcessing {
             let is_open = |&(offset, uid): &(Offset, Option<Uid>)| {
                 group
                     .work
-                    .mark(partition, offset, uid)
-                    .is_some_and(|mark| !mark.flags.is_finished())
+                    .state(partition, offset, uid)
+                    .is_some_and(|state| !state.flags.is_finished())
             };
             // A duplicate of the record may have been processed at another offset.
             let open = commits
@@ -191,11 +196,11 @@ impl Rule for SkippedProcessing {
                 .flat_map(|commit| &commit.unfinished)
                 .filter(|record| is_open(record));
             let mut never: BTreeSet<Option<Uid>> = open.map(|(_, uid)| *uid).collect();
-            for mark in progress
-                .marks()
-                .filter(|mark| mark.flags.is_finished() && mark.uid.is_some())
+            for state in progress
+                .states()
+                .filter(|state| state.flags.is_finished() && state.uid.is_some())
             {
-                never.remove(&mark.uid);
+                never.remove(&state.uid);
             }
             for commit in commits {
                 let skipped = commit
@@ -204,12 +209,12 @@ impl Rule for SkippedProcessing {
                     .filter(|record| is_open(record) && never.contains(&record.1));
                 let skipped: Vec<_> = skipped.copied().collect();
                 is_any_violated |= commit.clause.is_none() && !skipped.is_empty();
-                commit.report(scene, model, (group, partition), &skipped, true);
+                commit.report(context, model, (group, partition), &skipped, true);
             }
         }
         for (&(group, partition), commits) in self.early.iter().filter(|_| !is_any_violated) {
             for commit in commits.iter().filter(|commit| commit.clause.is_none()) {
-                commit.report(scene, model, (&groups[group], partition), &commit.unfinished, false);
+                commit.report(context, model, (&groups[group], partition), &commit.unfinished, false);
             }
         }
     }
@@ -218,7 +223,7 @@ impl Rule for SkippedProcessing {
 impl EarlyCommit {
     fn report(
         &self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
         (group, partition): (&Group, TopicPartition),
         records: &[(Offset, Option<Uid>)],
@@ -229,25 +234,25 @@ impl EarlyCommit {
             Some(_) => Count::records(records.iter().filter_map(|(_, uid)| *uid)),
             None => Count::ONE,
         };
-        let ruling = self.clause.map_or(Ruling::Violation, Ruling::from);
-        let shape = "an offset was committed past unprocessed records";
-        let (nodes, coordinator) = (scene.nodes, scene.nodes.named(self.coordinator));
+        let classification = self.clause.map_or(Classification::Violation, Classification::from);
+        let category = "an offset was committed past unprocessed records";
+        let (nodes, coordinator) = (context.nodes, context.nodes.named(self.coordinator));
         // The work is lost when its owner is interrupted, so the finding and its witness end there.
         let interruption = is_lost.then(|| self.interruption(nodes, group, partition)).flatten();
         let at = interruption.as_ref().map_or(self.at, |line| line.at);
-        scene.earlier(at).rule_counting(Check::SkippedProcessing, ruling, shape, &group.notes, count, || {
+        context.earlier(at).counted_finding(Check::SkippedProcessing, classification, category, &group.notes, count, || {
             let (id, offset, label) = (&group.id, self.offset, model.label(partition));
             let were = if records.len() == 1 { "was" } else { "were" };
-            let fate = match is_lost {
+            let outcome = match is_lost {
                 true => format!("{were} never processed"),
                 false => format!("{were} still unprocessed, and a crash would have skipped that work"),
             };
             let records = Unit::Records.show(records.len() as u64);
             let moved = if self.clause == Some(Clause::SkippedByOperator) { "was reset to" } else { "committed" };
-            let text = format!("group {id} {moved} offset {offset} of {label}, but {records} from offset {first} {fate}");
+            let text = format!("group {id} {moved} offset {offset} of {label}, but {records} from offset {first} {outcome}");
             let way_out = model.groups.workers.of_group(id).find(|workers| commits_on_delivery(workers));
             let way_out = way_out.filter(|_| self.clause == Some(Clause::BackgroundCommit)).map(background_commit_advice);
-            let text = with_way_out(text, way_out.as_deref());
+            let text = with_advice(text, way_out.as_deref());
             let requested = self.requested.map(|at| Line {
                 at,
                 text: format!("a member requested the commit of offset {offset} of {label} before offset {first} was processed"),
@@ -257,9 +262,9 @@ impl EarlyCommit {
         });
     }
 
-    /// What ended the owner's work on the partition after the commit.
+    /// The event after the commit that ended the owner's work on the partition.
     fn interruption(&self, nodes: &Nodes, group: &Group, partition: TopicPartition) -> Option<Line> {
-        // If the notes no longer reach back to the commit, the first of them may be about a later incident.
+        // If the notes no longer reach back to the commit, the first match could be an unrelated later incident.
         group
             .notes
             .newest_first()
@@ -268,8 +273,8 @@ impl EarlyCommit {
         let end = group.notes.since(self.at).find(|note| {
             matches!(
                 note.what,
-                Noted::OfGroup {
-                    what: OfGroup::Died | OfGroup::Lost,
+                NoteKind::GroupEvent {
+                    what: GroupEvent::Died | GroupEvent::Lost,
                     ..
                 }
             ) && Some(note.node) == self.owner
@@ -279,35 +284,36 @@ impl EarlyCommit {
     }
 }
 
-/// In a group that forwards what it cannot process, each committed record has one outcome or waits for it.
+/// In a group that forwards what it cannot process, each committed record has exactly one outcome, or is still waiting
+/// for it.
 #[derive(Default)]
 pub(crate) struct TerminalOutcomes {
-    /// The records that a partition has more than once, with the cause.
-    duplicates: BTreeMap<Uid, Ruling>,
+    /// The records that are duplicated within a partition, each with the classification of its duplicate.
+    duplicates: BTreeMap<Uid, Classification>,
 }
 
 impl Rule for TerminalOutcomes {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn batch_placed(&mut self, scene: &mut Scene<'_>, model: &Model, placed: &PlacedBatch) {
+    fn batch_located(&mut self, context: &mut Context<'_>, model: &Model, located: &LocatedBatch) {
         if model.groups.copies.is_empty() {
             return;
         }
-        let partition = &model.partitions[placed.partition];
-        for record in &placed.records {
+        let partition = &model.partitions[located.partition];
+        for record in &located.records {
             if let (Some(index), Some((log, first))) = (record.send, record.earlier)
-                && log == placed.partition
+                && log == located.partition
             {
                 let send = model.sends.sends.at(index);
-                let cause = cause_of_duplicate(model, scene.nodes, partition, send, first, record.offset);
+                let cause = cause_of_duplicate(model, context.nodes, partition, send, first, record.offset);
                 self.duplicates
                     .insert(send.uid, cause.or_else(|| partition.excuse_mixed_log(record.offset)));
             }
         }
     }
 
-    fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Finish<'_>) {
-        let mut copies: BTreeMap<(Option<usize>, Uid), Vec<&Copied>> = BTreeMap::new();
+    fn finish(&mut self, context: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
+        let mut copies: BTreeMap<(Option<usize>, Uid), Vec<&RecordCopy>> = BTreeMap::new();
         for copy in model.groups.copies.all() {
             copies.entry((copy.group, copy.input)).or_default().push(copy);
         }
@@ -325,9 +331,9 @@ impl Rule for TerminalOutcomes {
                 let Some((progress, end)) = group.work.of(partition.id).zip(group.position(partition.id)) else {
                     continue;
                 };
-                for offset in (progress.start().0..end.min(partition.ledger.end()).0).map(Offset) {
+                for offset in (progress.start().0..end.min(partition.committed_log.end()).0).map(Offset) {
                     let record = partition
-                        .ledger
+                        .committed_log
                         .at(offset)
                         .filter(|record| record.is_for_programs(group.work.isolation));
                     if let Some(uid) = record
@@ -336,7 +342,7 @@ impl Rule for TerminalOutcomes {
                     {
                         let copies = copies.get(&(Some(group.index), uid)).map_or(&[][..], |copies| copies);
                         check_outcome(
-                            scene,
+                            context,
                             model,
                             (group, workers),
                             (partition, offset, uid),
@@ -351,38 +357,38 @@ impl Rule for TerminalOutcomes {
 }
 
 fn check_outcome(
-    scene: &mut Scene<'_>,
+    context: &mut Context<'_>,
     model: &Model,
     (group, workers): (&Group, &WorkerGroup),
     (partition, offset, uid): (&Partition, Offset, Uid),
-    copies: &[&Copied],
-    duplicates: &BTreeMap<Uid, Ruling>,
+    copies: &[&RecordCopy],
+    duplicates: &BTreeMap<Uid, Classification>,
 ) {
     let mut flags = group.work.flags(partition.id, offset, uid);
     flags.add(model.groups.copies.flags(group.index, uid));
-    let place = |copy: &Copied| {
+    let location = |copy: &RecordCopy| {
         model
             .sends
             .find(copy.uid)
-            .filter(|_| model.is_standing(copy.uid))?
+            .filter(|_| model.has_taken_effect(copy.uid))?
             .location()
     };
-    // An abort undoes a dead letter.
-    let is_buried = flags.has(Flags::DEAD_LETTERED) && {
+    // A dead letter in an aborted transaction does not count.
+    let is_dead_lettered = flags.has(Flags::DEAD_LETTERED) && {
         let mut letters = copies.iter().filter(|copy| copy.hop.dead_letter).peekable();
         letters.peek().is_none()
-            || letters.any(|copy| model.transaction_of(copy.uid).is_none() || place(copy).is_some())
+            || letters.any(|copy| model.transaction_of(copy.uid).is_none() || location(copy).is_some())
     };
-    let is_pending = |copy: &&Copied| {
+    let is_pending = |copy: &&RecordCopy| {
         let is_open = |(log, offset): (usize, _)| {
             let retries = model.partitions[log].id;
             // An attempt in a transaction counts only once its offset is committed.
             let may_be_undone = workers.commit == CommitMode::Transaction && group.position(retries) <= Some(offset);
             may_be_undone || !group.work.flags(retries, offset, copy.uid).is_finished()
         };
-        !copy.hop.dead_letter && place(copy).is_some_and(is_open)
+        !copy.hop.dead_letter && location(copy).is_some_and(is_open)
     };
-    let (excuse, shape, what) = match (flags.has(Flags::PROCESSED), is_buried) {
+    let (excuse, category, what) = match (flags.has(Flags::PROCESSED), is_dead_lettered) {
         (false, false) if !flags.has(Flags::SKIPPED) && !copies.iter().any(is_pending) => {
             let is_retry = group.offsets.was_retried(partition.id, offset.next()..);
             let excuse = match early_commit_clause(Some(workers), is_retry) {
@@ -397,7 +403,7 @@ fn check_outcome(
             (excuse, "a record has no outcome", "was neither processed nor forwarded")
         }
         (true, true) => {
-            let stored = copies.iter().filter(|copy| place(copy).is_some());
+            let stored = copies.iter().filter(|copy| location(copy).is_some());
             let attempts: SortedSet<_> = stored.clone().map(|copy| (copy.hop.from, copy.hop.attempts)).collect();
             let was_repeated = flags.was_started_twice() || attempts.len() < stored.count();
             let excuse = match workers.commit {
@@ -418,29 +424,29 @@ fn check_outcome(
         after_record_loss(model, partition.id, offset, Some(uid)),
         after_reuse(group, partition, offset, uid),
     ]);
-    let ruling = excuse.or_else(|| Ruling::any(losses));
-    let (nodes, label) = (scene.nodes, &partition.label);
-    let mark = group
+    let classification = excuse.or_else(|| Classification::any(losses));
+    let (nodes, label) = (context.nodes, &partition.label);
+    let state = group
         .work
-        .mark(partition.id, offset, Some(uid))
-        .filter(|mark| mark.flags.is_finished());
+        .state(partition.id, offset, Some(uid))
+        .filter(|state| state.flags.is_finished());
     let commit = group
         .offsets
         .of(partition.id)
         .find(|commit| commit.offset > Some(offset));
-    let steps = copies.iter().map(|copy| copy.at).chain(mark.map(|mark| mark.ended));
-    let at = steps.chain(commit.map(|commit| commit.at)).max().unwrap_or(scene.at);
-    scene.earlier(at).rule_counting(
+    let steps = copies.iter().map(|copy| copy.at).chain(state.map(|state| state.ended));
+    let at = steps.chain(commit.map(|commit| commit.at)).max().unwrap_or(context.at);
+    context.earlier(at).counted_finding(
         Check::TerminalOutcome,
-        ruling,
-        shape,
+        classification,
+        category,
         &group.notes,
         Count::record(uid),
         || {
             let record = format!("uid {} at offset {offset} of {label}", uid.0);
-            let work = mark.map(|mark| Line {
-                at: mark.ended,
-                text: format!("{} finished its attempt at {record}", nodes.named(mark.node)),
+            let work = state.map(|state| Line {
+                at: state.ended,
+                text: format!("{} finished its attempt at {record}", nodes.named(state.node)),
             });
             Evidence::from(format!(
                 "{record} is below the committed offset of group {} but {what}",
@@ -454,13 +460,13 @@ fn check_outcome(
     );
 }
 
-/// The ruling on an input without an outcome, if a transaction did not commit one of its copies, and a reset then passed
-/// over the record that the copy was made from. Or the group's offset, from a log that was lost, lay beyond it already.
-fn after_aborted_attempt(model: &Model, group: &Group, copies: &[&Copied]) -> Ruling {
-    Ruling::any(copies.iter().filter_map(|copy| {
+/// Classifies an input without an outcome, where a transaction failed to commit one of its copies. This is excused if a
+/// reset then skipped the copy's source record, or if the group's offset from a lost log was already past it.
+fn after_aborted_attempt(model: &Model, group: &Group, copies: &[&RecordCopy]) -> Classification {
+    Classification::any(copies.iter().filter_map(|copy| {
         let transaction = model
             .transaction_of(copy.uid)
-            .filter(|_| !model.is_standing(copy.uid))?;
+            .filter(|_| !model.has_taken_effect(copy.uid))?;
         let (partition, offset) = copy.hop.from;
         let passed = Harm::PassedOver
             .since(transaction.begun.time)
@@ -471,97 +477,101 @@ fn after_aborted_attempt(model: &Model, group: &Group, copies: &[&Copied]) -> Ru
     }))
 }
 
-/// The ruling on an input without an outcome, if one of its copies was aborted although its transaction committed. That
+/// Classifies an input without an outcome, where one of its copies was aborted although its transaction committed. This
 /// happens when the copy's log loses the commit marker, and the producer's next marker is an abort.
-fn after_lost_marker(model: &Model, copies: &[&Copied]) -> Ruling {
-    Ruling::any(copies.iter().filter_map(|copy| {
+fn after_lost_marker(model: &Model, copies: &[&RecordCopy]) -> Classification {
+    Classification::any(copies.iter().filter_map(|copy| {
         let transaction = model.transaction_of(copy.uid)?;
         let (log, _) = model.sends.find(copy.uid)?.location()?;
         let (ended, decision) = transaction.ended?;
         let lost = Harm::LostBatches.since(ended.time).producer(transaction.producer.0);
-        (decision == Decision::Commit && !model.is_standing(copy.uid)).then(|| model.partitions[log].excuse(lost))
+        (decision == Decision::Commit && !model.has_taken_effect(copy.uid)).then(|| model.partitions[log].excuse(lost))
     }))
 }
 
-/// The ruling on a record at an offset that the group's committed offset had passed in a lost log, before the record
-/// existed, and has passed ever since. Each new owner starts above it.
-fn after_stale_commit(group: &Group, log: &Partition, offset: Offset) -> Ruling {
-    let written = log.ledger.commits.get(log.ledger.count_below(offset));
+/// Classifies a record whose offset the group had already committed past in a lost log, before the record existed. If
+/// the committed offset has stayed past it, every new owner skips the record.
+fn after_stale_commit(group: &Group, log: &Partition, offset: Offset) -> Classification {
+    let written = log.committed_log.commits.get(log.committed_log.count_below(offset));
     match group.offsets.passed_since(log.id, offset).zip(written) {
         Some((passed, written)) if passed < written.at => log.excuse(Harm::LostRecords.at(offset)),
-        _ => Ruling::Violation,
+        _ => Classification::Violation,
     }
 }
 
-/// The ruling on an input with two outcomes, if it or one of its copies was written twice: as a duplicate, or again after
-/// a loss. Each of the two has its own outcome, but only one.
+/// Classifies an input with two outcomes, where the input or one of its copies was written twice: as a duplicate, or
+/// again after data loss. Each of the two writes may have one outcome.
 fn after_second_write(
     model: &Model,
     group: &Group,
     input: Uid,
-    copies: &[&Copied],
-    duplicates: &BTreeMap<Uid, Ruling>,
-) -> Ruling {
+    copies: &[&RecordCopy],
+    duplicates: &BTreeMap<Uid, Classification>,
+) -> Classification {
     let uids = || once(input).chain(copies.iter().map(|copy| copy.uid));
     for copy in copies {
         let (partition, offset) = copy.hop.from;
         let mut sources = uids().map(|uid| group.work.flags(partition, offset, uid));
         if sources.any(|flags| flags.has(Flags::PROCESSED) && !flags.was_started_twice()) {
-            return Ruling::Violation;
+            return Classification::Violation;
         }
     }
-    Ruling::any(uids().filter_map(|uid| duplicates.get(&uid).cloned().or_else(|| after_lost_commit(model, uid))))
+    Classification::any(
+        uids().filter_map(|uid| duplicates.get(&uid).cloned().or_else(|| after_lost_commit(model, uid))),
+    )
 }
 
-/// The ruling on a record that the group never received, at an offset that it had passed in a log that was then lost.
-fn after_reuse(group: &Group, partition: &Partition, offset: Offset, uid: Uid) -> Ruling {
+/// Classifies a record that the group never received, because it had passed the same offset in a log that was then
+/// lost.
+fn after_reuse(group: &Group, partition: &Partition, offset: Offset, uid: Uid) -> Classification {
     let Some(progress) = group.work.of(partition.id) else {
-        return Ruling::Violation;
+        return Classification::Violation;
     };
-    // A transaction marker or an aborted record has no mark, so the next record shows which log the group read.
+    // A transaction marker or an aborted record is not tracked, so use the next record to tell which log the group
+    // read.
     let mut at = offset;
     while progress
-        .mark(at)
-        .is_some_and(|mark| mark.uid.is_none() && !mark.flags.is_finished())
+        .state(at)
+        .is_some_and(|state| state.uid.is_none() && !state.flags.is_finished())
     {
         at = at.next();
     }
     let present = if at == offset {
         Some(uid)
     } else {
-        partition.ledger.at(at).and_then(|record| record.uid)
+        partition.committed_log.at(at).and_then(|record| record.uid)
     };
-    if let Some(lost) = progress.mark(at)
+    if let Some(lost) = progress.state(at)
         && lost.uid != present
         && lost.flags.is_finished()
-        && !progress.was_polled_after(lost.stint, offset)
+        && !progress.was_polled_after(lost.position_epoch, offset)
     {
         return partition.excuse(Harm::LostRecords.at(offset));
     }
-    Ruling::Violation
+    Classification::Violation
 }
 
-/// The ruling on something that follows from the loss of a committed record, if it was lost.
-fn after_lost_commit(model: &Model, uid: Uid) -> Option<Ruling> {
+/// Classifies a consequence of the loss of a committed record. `None` if the record was not lost.
+fn after_lost_commit(model: &Model, uid: Uid) -> Option<Classification> {
     let &(index, version, offset) = model.sends.lost.get(&uid)?;
     let partition = &model.partitions[index];
-    Some(partition.after_loss(partition.ledger.versions[version].ruling(offset)))
+    Some(partition.after_loss(partition.committed_log.lost_versions[version].classification(offset)))
 }
 
-/// The ruling on something that follows from the loss of a record that the group sent.
-fn after_lost_send(model: &Model, uid: Uid) -> Ruling {
+/// Classifies a consequence of the loss of a record that the group sent.
+fn after_lost_send(model: &Model, uid: Uid) -> Classification {
     let Some(send) = model.sends.find(uid).filter(|send| send.location().is_none()) else {
-        return Ruling::Violation;
+        return Classification::Violation;
     };
     match (after_lost_commit(model, uid), model.sends.ack(send)) {
-        (Some(ruling), _) => ruling,
-        (None, Some(ack)) if model.took_returned_sequence(send) => {
+        (Some(classification), _) => classification,
+        (None, Some(ack)) if model.took_reused_sequence(send) => {
             model.partitions[ack.partition].after_loss(&Clause::ReturnedSequence.into())
         }
         (None, Some(ack)) if ack.acks != Acks::All => {
             let partition = &model.partitions[ack.partition];
             partition.after_loss(&blame::uncommitted_loss(partition, uid, ack))
         }
-        _ => Ruling::Violation,
+        _ => Classification::Violation,
     }
 }

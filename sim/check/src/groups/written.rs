@@ -1,5 +1,5 @@
-//! Every batch that leaders wrote to a partition of the offsets topic. A group that commits after each poll writes as many
-//! batches as its producers, so older ones are held compressed.
+//! Stores every batch that leaders wrote to a partition of the offsets topic. A group that commits after each poll
+//! writes as many batches as its producers, so older batches are compressed.
 
 use core::ops::RangeInclusive;
 use std::collections::BTreeMap;
@@ -8,19 +8,19 @@ use broker_core::protocol::RecordBatch;
 use broker_core::types::Offset;
 use bytes::Bytes;
 
-/// About this many bytes are compressed together. They are still in the processor's cache then.
+/// The approximate size of a block before compression. It is small enough to still be in the CPU cache.
 const BLOCK_BYTES: usize = 256 << 10;
 const ZSTD_LEVEL: i32 = 1;
 
-/// By base offset and CRC, since each leader epoch may put another batch at an offset.
+/// Batches keyed by base offset and CRC, since each leader epoch may put a different batch at an offset.
 type Batches = BTreeMap<(Offset, u32), RecordBatch>;
 
 #[derive(Default)]
-pub(super) struct Written {
+pub(super) struct WrittenBatches {
     blocks: Vec<Block>,
-    /// The batches after the last block, one after the other.
+    /// The concatenated batches that are not yet in a block.
     recent: Vec<u8>,
-    /// The lowest and the highest base offset among those.
+    /// The lowest and highest base offset in `recent`.
     recent_offsets: Option<(Offset, Offset)>,
 }
 
@@ -30,14 +30,14 @@ struct Block {
     len: usize,
 }
 
-/// Looks batches up. That is fast if their offsets ascend.
+/// Looks up batches, which is fast when offsets ascend.
 pub(super) struct Reader<'a> {
     blocks: &'a [Block],
     recent: Batches,
     open_block: Batches,
 }
 
-impl Written {
+impl WrittenBatches {
     pub fn insert(&mut self, batch: &RecordBatch) {
         let offset = batch.base_offset();
         let (lowest, highest) = self.recent_offsets.take().unwrap_or((offset, offset));
@@ -109,7 +109,7 @@ mod tests {
         };
         let first_leader = (0..6_000).map(|offset| batch(0, offset));
         let batches = Vec::from_iter(first_leader.chain((4_000..8_000).map(|offset| batch(1, offset))));
-        let mut written = Written::default();
+        let mut written = WrittenBatches::default();
         for batch in &batches {
             written.insert(batch);
         }

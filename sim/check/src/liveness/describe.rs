@@ -1,18 +1,18 @@
-//! Says which event an unfinished wait needs, and what stands in its way.
+//! Describes the event that an unfinished wait needs, and what prevents it.
 
 use broker_core::types::NodeId;
 
 use super::outages::{Unavailable, corrupt_leader, replicas};
 use super::settling::Settling;
-use super::wait::{On, Wait, last_error};
+use super::wait::{Wait, WaitTarget, last_error};
 use crate::deadline::slack;
 use crate::model::Partition;
-use crate::model::witness::{Evidence, Line, Notes, SHOWN, shown};
+use crate::model::witness::{Evidence, Line, Notes, SHOWN, format_witness};
 use crate::verdict::{Check, Description};
 
 impl<'a> Settling<'a> {
     pub(super) fn describe(self, wait: &Wait) -> Description<'static> {
-        let shape = match wait.check {
+        let category = match wait.check {
             Check::L1 => "no single controller after the heal",
             Check::L2 => "a partition did not recover after the heal",
             Check::L5 => "a send did not succeed after the heal",
@@ -29,9 +29,9 @@ impl<'a> Settling<'a> {
         let evidence = format!("{}: {waiting}{obstacle}", wait.text);
         let mut witness = self.causes(wait);
         witness.drain(..witness.len().saturating_sub(SHOWN - 1));
-        witness.extend(shown(vec![Line::new(self.now, waiting)]));
+        witness.extend(format_witness(vec![Line::new(self.now, waiting)]));
         Description {
-            shape,
+            category,
             evidence,
             at: self.now,
             witness,
@@ -42,16 +42,16 @@ impl<'a> Settling<'a> {
     fn awaited(self, wait: &Wait) -> String {
         let Settling { model, nodes, .. } = self;
         let label = |index: &usize| &model.partitions[*index].label;
-        match &wait.on {
-            On::Quorum => "all voters to agree on one leader".to_owned(),
-            On::Node(node) => format!("{} to start", nodes.named(*node)),
-            On::Partition(index) if wait.check == Check::L2 => {
+        match &wait.target {
+            WaitTarget::Quorum => "all voters to agree on one leader".to_owned(),
+            WaitTarget::Node(node) => format!("{} to start", nodes.named(*node)),
+            WaitTarget::Partition(index) if wait.check == Check::L2 => {
                 format!("a leader of {} to commit its whole log", label(index))
             }
-            On::Partition(index) => format!("every replica of {} to catch up and be in the ISR", label(index)),
-            On::Transaction(_) => "its coordinator to complete the transaction".to_owned(),
-            On::Reader(index) => format!("a poll that returns the last record of {}", label(index)),
-            On::Send(index) => {
+            WaitTarget::Partition(index) => format!("every replica of {} to catch up and be in the ISR", label(index)),
+            WaitTarget::Transaction(_) => "its coordinator to complete the transaction".to_owned(),
+            WaitTarget::Reader(index) => format!("a poll that returns the last record of {}", label(index)),
+            WaitTarget::Send(index) => {
                 let send = model.sends.sends.at(*index);
                 format!(
                     "an acknowledgement to {} from {}",
@@ -59,16 +59,16 @@ impl<'a> Settling<'a> {
                     model.sends.topic(send)
                 )
             }
-            On::Group(id, _) if model.shares.groups.contains_key(id) => {
+            WaitTarget::Group(id, _) if model.shares.groups.contains_key(id) => {
                 format!("share group {id} to finish its records")
             }
-            On::Group(id, Some(partition)) if wait.check != Check::L7 => {
+            WaitTarget::Group(id, Some(partition)) if wait.check != Check::L7 => {
                 format!(
                     "group {id} to process and commit the last record of {}",
                     model.label(*partition)
                 )
             }
-            On::Group(id, _) => {
+            WaitTarget::Group(id, _) => {
                 format!("a rebalance of group {id} that admits every member and gives each partition one owner")
             }
         }
@@ -77,24 +77,24 @@ impl<'a> Settling<'a> {
     /// The partitions and the clients that a wait depends on.
     pub(super) fn involved(self, wait: &Wait) -> (Vec<&'a Partition>, Vec<NodeId>) {
         let Settling { model, nodes, .. } = self;
-        match &wait.on {
-            On::Quorum | On::Node(_) | On::Transaction(_) => (Vec::new(), Vec::new()),
-            On::Partition(index) => (vec![&model.partitions[*index]], Vec::new()),
-            On::Reader(index) => {
+        match &wait.target {
+            WaitTarget::Quorum | WaitTarget::Node(_) | WaitTarget::Transaction(_) => (Vec::new(), Vec::new()),
+            WaitTarget::Partition(index) => (vec![&model.partitions[*index]], Vec::new()),
+            WaitTarget::Reader(index) => {
                 let streams = model.reads.streams().iter().filter(|stream| stream.partition == *index);
                 (
                     vec![&model.partitions[*index]],
                     streams.map(|stream| stream.node).collect(),
                 )
             }
-            On::Send(index) => {
+            WaitTarget::Send(index) => {
                 let send = model.sends.sends.at(*index);
                 (
                     model.partitions_of(&model.sends.topic(send).0).collect(),
                     vec![model.sends.nodes[send.program as usize]],
                 )
             }
-            On::Group(id, partition) => {
+            WaitTarget::Group(id, partition) => {
                 let log = model.groups.named(&id.0).and_then(|group| group.log(model));
                 let partitions = log.into_iter().chain(partition.and_then(|id| model.find(id)));
                 (
@@ -105,12 +105,12 @@ impl<'a> Settling<'a> {
         }
     }
 
-    /// What keeps that event from happening, if it is known: a partition out of service, a hung member, or else a client's
-    /// last error.
+    /// What prevents the awaited event, if known: an unavailable partition, a hung member, or else a client's last
+    /// error.
     fn obstacle(self, wait: &Wait) -> Option<String> {
         let Settling { model, nodes, .. } = self;
         let (partitions, clients) = self.involved(wait);
-        if let On::Group(id, Some(partition)) = &wait.on
+        if let WaitTarget::Group(id, Some(partition)) = &wait.target
             && let Some(group) = model.groups.named(&id.0)
             && group.members.has_static_returned
             && group.owners.owner(nodes, *partition).is_none()
@@ -138,27 +138,31 @@ impl<'a> Settling<'a> {
     fn causes(self, wait: &Wait) -> Vec<String> {
         let Settling { model, nodes, now } = self;
         let of = |notes: &Notes| notes.witness(wait.check, now, &mut Evidence::default(), nodes);
-        match &wait.on {
-            On::Quorum => of(&model.quorum.notes),
-            On::Node(node) => {
+        match &wait.target {
+            WaitTarget::Quorum => of(&model.quorum.notes),
+            WaitTarget::Node(node) => {
                 let text = format!("the process of {} ended", nodes.named(*node));
-                shown(vec![Line::new(nodes.down_since(*node).unwrap_or(now), text)])
+                format_witness(vec![Line::new(nodes.down_since(*node).unwrap_or(now), text)])
             }
-            On::Transaction(id) => shown(model.transactions.ids[id].lines(nodes, now).collect()),
-            On::Partition(index) | On::Reader(index) => of(&model.partitions[*index].notes),
-            On::Send(index) => {
+            WaitTarget::Transaction(id) => format_witness(model.transactions.ids[id].lines(nodes, now).collect()),
+            WaitTarget::Partition(index) | WaitTarget::Reader(index) => of(&model.partitions[*index].notes),
+            WaitTarget::Send(index) => {
                 let send = model.sends.sends.at(*index);
                 let sent = model.sends.line(send, nodes);
                 let elections = model.partitions_of(&model.sends.topic(send).0).filter_map(|partition| {
                     let elected = partition.notes.newest_first().find(|note| note.what.is_election())?;
                     Some(partition.notes.line(elected, nodes))
                 });
-                shown([sent].into_iter().chain(elections).take(SHOWN - 1).collect())
+                format_witness([sent].into_iter().chain(elections).take(SHOWN - 1).collect())
             }
-            On::Group(group, Some(partition)) if model.shares.groups.contains_key(group) => {
-                shown(super::share::steps(model, nodes, group, *partition, now).unwrap_or_default())
+            WaitTarget::Group(group, Some(partition)) if model.shares.groups.contains_key(group) => {
+                format_witness(super::share::steps(model, nodes, group, *partition, now).unwrap_or_default())
             }
-            On::Group(group, partition) => model.groups.why(model, nodes, (wait.check, now), (group, *partition)),
+            WaitTarget::Group(group, partition) => {
+                model
+                    .groups
+                    .witness(model, nodes, (wait.check, now), (group, *partition))
+            }
         }
     }
 }

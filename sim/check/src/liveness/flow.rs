@@ -1,13 +1,13 @@
-//! What comes in against what is worked off: overload.
+//! overload: compares the rate at which records arrive with the rate at which they are processed.
 
 use reports::units::show_small;
 use sim_events::history::{At, SimTime};
 
 use crate::model::Partition;
-use crate::model::witness::{Line, shown};
+use crate::model::witness::{Line, format_witness};
 use crate::verdict::{Check, Clause, Finding};
 
-/// What came into topics.
+/// The records that arrived in some partitions: their number, and the first and last commit times.
 #[derive(Default)]
 pub(crate) struct Flow {
     records: u64,
@@ -16,7 +16,7 @@ pub(crate) struct Flow {
 }
 
 impl Flow {
-    /// What came into these partitions.
+    /// Measures the inflow to these partitions.
     pub fn to<'a>(partitions: impl Iterator<Item = &'a Partition>) -> Flow {
         let mut flow = Flow::default();
         for partition in partitions {
@@ -37,57 +37,61 @@ impl Flow {
         within.map(|(_, count)| count).sum()
     }
 
-    /// In records a second.
+    /// The arrival rate in records per second.
     pub fn rate(&self) -> f64 {
         let seconds = (self.last.time.0 - self.first.time.0) as f64 / 1e9;
         self.records as f64 / seconds.max(1e-3)
     }
 
-    /// `who` processes `work` records a second, without a pause, and that is too few.
+    /// The finding that `who` is too slow, although it processes `work` records per second without a pause.
     pub fn overload(&self, who: &str, work: f64, waits_for: &str, now: At) -> Finding {
-        let (come, go) = (two_digits(self.rate()), two_digits(work));
-        let said = format!("{come} records/s come in for {who} and {go}/s are processed");
+        let (inflow, outflow) = (two_digits(self.rate()), two_digits(work));
+        let summary = format!("{inflow} records/s come in for {who} and {outflow}/s are processed");
         let line = |at, text| Line { at, text };
         Finding {
             check: Check::Overload,
             clause: Some(Clause::Overload),
-            ruling: Clause::Overload.with(format_args!("{come}/s arrive and {go}/s are processed")),
+            ruling: Clause::Overload.with(format_args!("{inflow}/s arrive and {outflow}/s are processed")),
             shape: "records come in faster than they are processed".to_owned(),
-            evidence: format!("{said}; {waits_for}"),
+            evidence: format!("{summary}; {waits_for}"),
             at: now,
-            witness: shown(vec![
+            witness: format_witness(vec![
                 line(self.first, format!("the first of {} records came in", self.records)),
-                line(self.last, format!("the last of them came in: {come}/s")),
-                line(now, format!("{who} was still working without a pause: {go}/s")),
+                line(self.last, format!("the last of them came in: {inflow}/s")),
+                line(now, format!("{who} was still working without a pause: {outflow}/s")),
             ]),
         }
     }
 }
 
-/// Whether a consumer may get so many records of a partition while its other partitions wait. It drains one fetch at a
-/// time, and the next may be there by then.
-pub(crate) fn may_be_one_turn(partition: &Partition, records: u64, fetch_bytes: u32) -> bool {
-    partition.ledger.batches.iter().any(|batch| {
+/// Whether a consumer may receive `records` records of one partition while its other partitions wait. It drains one
+/// fetch at a time, and the next fetch may have arrived by then.
+pub(crate) fn may_be_one_round(partition: &Partition, records: u64, fetch_bytes: u32) -> bool {
+    partition.committed_log.batches.iter().any(|batch| {
         // A fetch returns at least one batch, however large it is.
         let batches_per_fetch = u64::from(fetch_bytes / batch.size.max(1)).max(1);
         records <= 2 * batches_per_fetch * (batch.next.0 - batch.base.0) as u64
     })
 }
 
-/// When each batch for programs was committed, and how many records it has.
+/// The commit time and record count of each batch, counting only records that programs can see.
 fn batches(partition: &Partition) -> impl Iterator<Item = (At, u64)> + '_ {
-    let ledger = &partition.ledger;
-    let batches = ledger.batches.iter().zip(ledger.commits.iter()).map(|(batch, commit)| {
-        let records = ledger.records.between(batch.base, batch.next);
-        let count = records
-            .filter(|record| record.visible && !record.is_probe && record.status.is_effective())
-            .count() as u64;
-        (commit.at, count)
-    });
+    let committed_log = &partition.committed_log;
+    let batches = committed_log
+        .batches
+        .iter()
+        .zip(committed_log.commits.iter())
+        .map(|(batch, commit)| {
+            let records = committed_log.records.between(batch.base, batch.next);
+            let count = records
+                .filter(|record| record.visible && !record.is_probe && record.status.is_effective())
+                .count() as u64;
+            (commit.at, count)
+        });
     batches.filter(|(_, count)| *count > 0)
 }
 
-/// A rate to two digits, so that trials of one kind say the same.
+/// Rounds a rate to two significant digits, so that similar trials give the same text.
 fn two_digits(rate: f64) -> String {
     let mut scale = 1.0;
     while rate / scale >= 100.0 {

@@ -1,12 +1,13 @@
-//! Workers that are still in a record which `slow_program` made endless. The heal does not shorten work that has begun.
+//! Workers that hang on a record because of a `slow_program` fault. Healing does not shorten work that has already
+//! begun.
 
 use broker_core::types::NodeId;
 use sim_scenario::scenario::WorkerGroup;
 use sim_scenario::toml_file::libraries::title;
 
 use super::settling::Settling;
-use super::wait::{On, Wait};
-use crate::client_libraries::{Habit, NEVER_MS};
+use super::wait::{Wait, WaitTarget};
+use crate::client_libraries::{Behaviour, NEVER_MS};
 use crate::model::groups::Group;
 use crate::verdict::Check;
 
@@ -26,9 +27,11 @@ impl Settling<'_> {
             && self.now.time.since(begun).as_secs_f64() <= longest
     }
 
-    /// Names a hung member of the group that a wait is for.
+    /// Describes a hung member of the group that a wait is for.
     pub(super) fn hung_member(self, wait: &Wait) -> Option<String> {
-        let On::Group(id, _) = &wait.on else { return None };
+        let WaitTarget::Group(id, _) = &wait.target else {
+            return None;
+        };
         let group = self.model.groups.named(&id.0)?;
         let mut members = self.model.groups.workers.members_of(id);
         let (node, workers) = members.find(|(node, _)| self.is_hung(group, *node))?;
@@ -47,7 +50,7 @@ impl Settling<'_> {
     /// Whether hung members explain a wait that no timer will end.
     pub(super) fn is_held_by_hung_members(self, wait: &Wait) -> bool {
         let Settling { model, nodes, .. } = self;
-        let On::Group(id, partition) = &wait.on else {
+        let WaitTarget::Group(id, partition) = &wait.target else {
             return false;
         };
         let Some(group) = model.groups.named(&id.0) else {
@@ -58,7 +61,7 @@ impl Settling<'_> {
         if !members().any(|(node, _)| is_hung(node)) {
             return false;
         }
-        // One that has left its group, or was removed, does not come back.
+        // A hung member that has left its group, or was removed, does not come back.
         let Some(partition) = partition else {
             let working = members().filter(|(node, _)| !is_hung(*node)).count();
             return group.members.may_be_stable() && group.member_count() >= Some(working);
@@ -71,7 +74,7 @@ impl Settling<'_> {
             let mut readers = members().filter(|(_, workers)| workers.subscription().any(|name| Some(name) == topic));
             return working.is_empty() && readers.all(|(node, _)| is_hung(node));
         }
-        // A member that the coordinator has replaced lets go of its partitions only when its program returns.
+        // A member that the coordinator has replaced releases its partitions only when its handler returns.
         let may_have_successor = wait.check == Check::L7;
         working.len() <= usize::from(may_have_successor)
             && hung
@@ -80,7 +83,8 @@ impl Settling<'_> {
     }
 }
 
-/// Whether nothing makes these workers leave their group while their program hangs.
+/// Whether these workers stay in their group indefinitely while their program hangs.
 fn stays_when_hung(workers: &WorkerGroup) -> bool {
-    workers.consumer.max_poll_interval_ms >= NEVER_MS || Habit::HeartbeatsWhileHung.is_of(workers.consumer.trial_client)
+    workers.consumer.max_poll_interval_ms >= NEVER_MS
+        || Behaviour::HeartbeatsWhileHung.applies_to(workers.consumer.trial_client)
 }

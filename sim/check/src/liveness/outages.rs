@@ -1,30 +1,30 @@
-//! `unavailable-partition`: clients stand still because a partition that they need is out of service. Kafka allows that,
-//! and the finding says why.
+//! `unavailable-partition`: clients stall because a partition that they need is unavailable. Kafka allows this, and the
+//! finding explains the cause.
 
 use broker_core::config::millis;
 use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
 use reports::units::show_seconds;
+use sim_events::describe;
 use sim_events::history::At;
-use sim_events::words;
 
 use crate::Finish;
-use crate::client_libraries::Habit;
+use crate::client_libraries::Behaviour;
 use crate::deadline::slack;
 use crate::model::nodes::Nodes;
 use crate::model::quorum::QuorumOutage;
 use crate::model::reads::Stream;
 use crate::model::transactions::ids::Id;
 use crate::model::witness::Evidence;
-use crate::model::{Model, Partition, Scene};
-use crate::rule::{Rule, Tier};
-use crate::verdict::{Check, Clause, Ruling, Weakness};
+use crate::model::{Context, Model, Partition};
+use crate::rule::{EvidenceLevel, Rule};
+use crate::verdict::{Check, Classification, Clause, Weakness};
 
-/// Why a partition is out of service.
+/// Why a partition is unavailable.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Unavailable {
     NoLeader,
-    /// The controller has not replaced it.
+    /// The leader is down or paused, and the controller has not replaced it.
     LeaderAway,
     UnderMinIsr,
     /// The high watermark waits for a follower that no controller can remove from the ISR.
@@ -50,14 +50,14 @@ impl Unavailable {
         }
     }
 
-    /// The outage of the controller quorum, if a controller could have put the partition back into service.
+    /// The controller quorum's outage, if a working controller could have made the partition available again.
     pub fn quorum_outage(self, model: &Model, nodes: &Nodes, partition: &Partition) -> Option<QuorumOutage> {
         let replicas = partition.state.as_ref()?.replicas.iter();
         let awake = replicas
             .filter(|slot| nodes.is_awake(partition.replicas[*slot].node))
             .count();
         let needed = match self {
-            // Without a controller a broker is not even fenced.
+            // Without a controller, a dead broker is not even fenced.
             Unavailable::LeaderAway | Unavailable::FollowerAway => 0,
             Unavailable::NoLeader => 1,
             Unavailable::UnderMinIsr => partition.effective_min_isr(),
@@ -69,7 +69,7 @@ impl Unavailable {
         }
     }
 
-    /// A clause such as `orders/0 had no leader`.
+    /// Describes the reason, as in `orders/0 had no leader`.
     pub fn describe(self, partition: &Partition, quorum: Option<QuorumOutage>) -> String {
         let label = &partition.label;
         let state = match self {
@@ -85,35 +85,35 @@ impl Unavailable {
     }
 }
 
-/// Reports the outages that clients had to sit out, unless they were as short as an ordinary failover.
+/// Reports the outages that clients had to wait through, unless they were as short as an ordinary failover.
 #[derive(Default)]
 pub(crate) struct Outages(SortedMap<usize, Outage>);
 
 struct Outage {
-    /// The first and the last tick that saw it.
+    /// The first tick at which the outage was seen. `last` is the latest.
     first: At,
     last: At,
-    /// The gravest outage of the controller quorum that has prolonged it.
+    /// The most severe controller quorum outage that prolonged this outage.
     quorum: Option<QuorumOutage>,
-    /// Written at the first tick at which it has outlasted a failover and a client waits for it.
+    /// Set at the first tick at which the outage has outlasted a failover and a client is waiting.
     report: Option<Report>,
 }
 
 struct Report {
     /// What clients could not do, and why.
     summary: String,
-    /// The state of the replicas.
+    /// A description of the replicas' state.
     replicas: String,
     at: At,
 }
 
 impl Rule for Outages {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
-        let (at, nodes) = (scene.at, scene.nodes);
+    fn tick(&mut self, context: &mut Context<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
+        let (at, nodes) = (context.at, context.nodes);
         let failover = millis(model.config.broker_session_timeout_ms) + slack::RECOVERY;
-        let mut look_at = |(index, partition): (usize, &Partition)| {
+        let mut check = |(index, partition): (usize, &Partition)| {
             let Some(reason) = Unavailable::of(model, partition, nodes) else {
                 return;
             };
@@ -127,9 +127,10 @@ impl Rule for Outages {
             outage.quorum = outage.quorum.max(reason.quorum_outage(model, nodes, partition));
             if outage.report.is_none()
                 && at.time.since(outage.first.time) > failover
-                && let Some(harm) = harm(model, nodes, index, reason)
+                && let Some(harm) = impact(model, nodes, index, reason)
             {
-                // An earlier election explains a late failover, since a new controller starts every session again.
+                // An earlier controller election explains a late failover, since a new controller restarts every
+                // broker's session timeout.
                 let quorum = match reason {
                     Unavailable::LeaderAway => outage.quorum,
                     _ => reason.quorum_outage(model, nodes, partition),
@@ -142,41 +143,44 @@ impl Rule for Outages {
                 });
             }
         };
-        // An idle partition can only be out of service for want of a replica's process.
+        // An idle partition can be unavailable only if a broker is down or paused.
         match model.brokers.keys().all(|broker| nodes.is_awake(*broker)) {
-            true => model.partitions.active().for_each(&mut look_at),
-            false => model.partitions.iter().enumerate().for_each(&mut look_at),
+            true => model.partitions.active().for_each(&mut check),
+            false => model.partitions.iter().enumerate().for_each(&mut check),
         }
         self.0.retain(|index, outage| {
             if outage.last != at {
-                outage.conclude(scene, &model.partitions[*index]);
+                outage.conclude(context, &model.partitions[*index]);
             }
             outage.last == at
         });
     }
 
-    fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Finish<'_>) {
+    fn finish(&mut self, context: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
         for (index, outage) in &self.0 {
-            outage.conclude(scene, &model.partitions[*index]);
+            outage.conclude(context, &model.partitions[*index]);
         }
     }
 }
 
 impl Outage {
-    fn conclude(&self, scene: &mut Scene<'_>, partition: &Partition) {
+    fn conclude(&self, context: &mut Context<'_>, partition: &Partition) {
         let Some(Report { summary, replicas, at }) = &self.report else {
             return;
         };
         let (since, lasted) = (self.first.time, show_seconds(self.last.time.since(self.first.time)));
-        let shape = match partition.is_internal {
+        let category = match partition.is_internal {
             _ if partition.is_transaction_log => "a partition of __transaction_state was unavailable",
             true => "a group's partition of the offsets topic was unavailable",
             false => "a partition was unavailable to its clients",
         };
-        let ruling = Ruling::allowed(Clause::PartitionUnavailable, summary);
-        scene
-            .earlier(*at)
-            .rule(Check::UnavailablePartition, ruling, shape, &partition.notes, || {
+        let classification = Classification::allowed(Clause::PartitionUnavailable, summary);
+        context.earlier(*at).finding(
+            Check::UnavailablePartition,
+            classification,
+            category,
+            &partition.notes,
+            || {
                 Evidence::from(format!(
                     "{summary} ({replicas}); it was unavailable for at least {lasted} from {since}"
                 ))
@@ -184,12 +188,13 @@ impl Outage {
                     *at,
                     format!("clients were still waiting for {} to become available", partition.label),
                 )
-            });
+            },
+        );
     }
 }
 
-/// What clients cannot do during an outage of a partition; `None` if none needs it.
-fn harm(model: &Model, nodes: &Nodes, index: usize, reason: Unavailable) -> Option<String> {
+/// Describes what clients cannot do during a partition's outage. `None` if no client needs the partition.
+fn impact(model: &Model, nodes: &Nodes, index: usize, reason: Unavailable) -> Option<String> {
     let partition = &model.partitions[index];
     if partition.is_transaction_log {
         let is_used = |id: &&Id| {
@@ -203,7 +208,7 @@ fn harm(model: &Model, nodes: &Nodes, index: usize, reason: Unavailable) -> Opti
         let id = model.transactions.ids.values().find(is_used)?;
         return Some(format!(
             "{} could not begin or end a transaction",
-            words::transactional_id(&id.name)
+            describe::transactional_id(&id.name)
         ));
     }
     if partition.is_internal {
@@ -215,11 +220,10 @@ fn harm(model: &Model, nodes: &Nodes, index: usize, reason: Unavailable) -> Opti
         return (!groups.is_empty()).then(|| format!("{} could not commit offsets or rebalance", groups.join(" and ")));
     }
     let topic = &model.topics[partition.topic?].name;
-    let is_read = model
-        .reads
-        .streams()
-        .iter()
-        .any(|stream| stream.partition == index && nodes.is_in_run(stream.node, stream.life));
+    let is_read =
+        model.reads.streams().iter().any(|stream| {
+            stream.partition == index && nodes.is_incarnation_up(stream.node, stream.process_incarnation)
+        });
     let is_written = model
         .sends
         .oldest_of_each()
@@ -230,7 +234,7 @@ fn harm(model: &Model, nodes: &Nodes, index: usize, reason: Unavailable) -> Opti
     })
 }
 
-/// The state of each replica: `its only replica: broker 2 down`.
+/// Describes the state of each replica: `its only replica: broker 2 down`.
 pub(super) fn replicas(model: &Model, nodes: &Nodes, partition: &Partition) -> String {
     let Some(state) = &partition.state else {
         return String::new();
@@ -259,14 +263,14 @@ pub(super) fn replicas(model: &Model, nodes: &Nodes, partition: &Partition) -> S
     )
 }
 
-/// Says that the leader's log has a corrupt batch, which no consumer and no follower gets past.
+/// Describes a corrupt batch in the leader's log, which neither consumers nor followers can read past.
 pub(super) fn corrupt_leader(partition: &Partition, nodes: &Nodes) -> Option<String> {
     let leader = &partition.replicas[partition.state.as_ref()?.leader?];
     let offset = leader
-        .mirror
+        .replica_log
         .damaged
         .iter()
-        .filter(|offset| **offset >= leader.mirror.start)
+        .filter(|offset| **offset >= leader.replica_log.start)
         .min()?;
     Some(format!(
         "{} leads {} with a corrupt batch at offset {offset}",
@@ -275,13 +279,13 @@ pub(super) fn corrupt_leader(partition: &Partition, nodes: &Nodes) -> Option<Str
     ))
 }
 
-/// The weakness of Kafka that keeps a consumer from reading on, if there is one.
+/// The weakness of Kafka that keeps a consumer from making progress, if any.
 pub(super) fn held_up_by(model: &Model, stream: &Stream) -> Option<Weakness> {
     let consumer = model.wire.clients.consumer(stream.node)?;
     if consumer
         .committed_epochs
         .is_stalled(model.partitions[stream.partition].id)
-        && !Habit::SkipsValidation.is_of(consumer.config.trial_client)
+        && !Behaviour::SkipsValidation.applies_to(consumer.config.trial_client)
     {
         return Some(Weakness::CommittedEpochStall);
     }
@@ -295,15 +299,15 @@ fn awaits_missed_watermark(model: &Model, stream: &Stream) -> bool {
     let Some(leader) = leaders.next().filter(|leader| leaders.next() == Some(leader)) else {
         return false;
     };
-    let end = partition.ledger.end();
+    let end = partition.committed_log.end();
     let leading = partition.replicas[*leader].leading.as_ref();
     let consumer = model.wire.clients.consumer(stream.node);
     model.config.replica_selector_class.is_some()
         && consumer.is_some_and(|consumer| consumer.config.client_rack.is_some())
-        && leading.is_some_and(|leading| partition.ledger.end_at(leading.since) == end)
+        && leading.is_some_and(|leading| partition.committed_log.end_at(leading.since) == end)
         && partition.replicas.iter().any(|replica| {
             replica.leading.is_none()
-                && replica.mirror.end() == end
+                && replica.replica_log.end() == end
                 && replica.high_watermark < end
                 && stream.next() == Some(replica.high_watermark)
         })

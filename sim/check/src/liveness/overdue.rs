@@ -1,4 +1,4 @@
-//! Judges what a trial still waits for when it ends. Each wait gets one [`Reason`], which decides how it is reported.
+//! Judges the waits that remain when a trial ends. Each wait gets one [`Reason`], which decides how it is reported.
 
 use core::time::Duration;
 
@@ -11,45 +11,46 @@ use super::outages::held_up_by;
 use super::scaling;
 use super::settling::Settling;
 use super::timers::Timer;
-use super::wait::{Fate, On, Wait};
+use super::wait::{LagCause, Wait, WaitTarget};
 use crate::Finish;
 use crate::client_libraries::consumer_setting;
 use crate::deadline::slack;
 use crate::model::reads::Stream;
 use crate::model::sends::Outcome;
-use crate::model::{Partition, Scene};
-use crate::verdict::{Check, Clause, Count, Finding, Findings, Ruling, Weakness};
+use crate::model::{Context, Partition};
+use crate::verdict::{Check, Classification, Clause, Count, Finding, Findings, Weakness};
 
-/// A producer that still sends this long after `duration` is behind its schedule: the cluster cannot take its load.
+/// A producer that is still sending this long after `duration` is behind schedule: the cluster cannot handle its load.
 const BEHIND: Duration = slack::RECOVERY.saturating_mul(3);
 
-/// The most that timers add to the default `settle`. Some users turn a timeout off by setting it to weeks.
+/// The maximum by which pending timers extend the default `settle`. Some users disable a timeout by setting it to
+/// weeks.
 const LONGEST_EXTENSION: Duration = Duration::from_secs(2 * 3600);
 
 /// Why a wait has not ended.
 enum Reason {
-    /// Nothing explains it.
+    /// Nothing explains the wait.
     Overdue,
-    /// Kafka would not end it either.
-    Standstill(Ruling),
-    /// A consumer or a group is at fault, as this finding says.
+    /// The wait would not end in real Kafka either.
+    Standstill(Classification),
+    /// A consumer or a group is at fault, as the finding describes.
     Client(Client, Box<Finding>),
-    /// A finding of another wait or rule covers it.
+    /// The wait is covered by the finding of another wait or rule.
     ReportedElsewhere,
-    /// It began just before the end. That matters only if the trial waits for nothing else.
+    /// The wait began just before the end. This is reported only if the trial waits for nothing else.
     Recent,
-    /// A longer trial might have seen it end.
+    /// The wait might have ended in a longer trial.
     NeedsTime(Delay),
 }
 
 enum Delay {
-    /// This limit ended the trial.
+    /// The named limit ended the trial early.
     CutOff(String),
     OpenTransaction,
     Timer(Timer),
     Throttle,
     LateLoad,
-    /// At this many records per second.
+    /// The consumers are catching up, at this many records per second.
     CatchingUp(f64),
 }
 
@@ -59,7 +60,7 @@ enum Client {
     Consumer(NodeId),
 }
 
-/// A wait may depend on those of earlier layers.
+/// The layers of the system, in dependency order. A wait may be caused by waits in earlier layers.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Layer {
     Cluster,
@@ -68,9 +69,9 @@ enum Layer {
     Consumers,
 }
 
-/// What the waits so far mean for those of later layers.
+/// What the waits classified so far imply for waits in later layers.
 #[derive(Default)]
-struct Earlier {
+struct EarlierLayers {
     /// The first layer with an overdue wait.
     overdue: Option<Layer>,
     has_open_transaction: bool,
@@ -79,8 +80,9 @@ struct Earlier {
 }
 
 impl Settling<'_> {
-    /// Reports what is still missing. Returns whether findings about clients, or a weakness of Kafka, explain all of it.
-    pub fn judge(self, end: &Finish<'_>, scene: &mut Scene<'_>) -> bool {
+    /// Reports the remaining waits. Returns whether all are explained by findings about clients or by a weakness of
+    /// Kafka.
+    pub fn judge(self, end: &Finish<'_>, context: &mut Context<'_>) -> bool {
         if !self.model.sends.are_healed() {
             return false;
         }
@@ -92,44 +94,46 @@ impl Settling<'_> {
                 .iter()
                 .map(|_| Reason::NeedsTime(Delay::CutOff(limit.clone())))
                 .collect(),
-            None => self.classify(&waits, end.settled, scene.findings),
+            None => self.classify(&waits, end.settled, context.findings),
         };
 
-        // A stuck producer keeps the trial from settling without a wait, and has a rule of its own.
+        // A stuck producer keeps the trial from settling without creating a wait. Another rule reports it.
         let has_cause = reasons.iter().any(|reason| !matches!(reason, Reason::Recent))
             || !end.settled && end.cut_off.is_none() && self.model.has_stuck_producer(self.nodes);
         let is_open = |reason: &Reason| matches!(reason, Reason::Overdue | Reason::NeedsTime(_));
         let is_explained = has_cause && !reasons.iter().any(is_open);
 
-        // A client may lag in several partitions, and gets one finding.
+        // A client gets one finding, even if it lags in several partitions.
         let mut clients = SortedMap::new();
         for (wait, reason) in waits.iter().zip(reasons) {
-            let ruling = match reason {
-                Reason::Overdue => Ruling::Violation,
-                Reason::Standstill(ruling) => ruling,
-                Reason::NeedsTime(delay) => Ruling::Unknown(delay.advice()),
-                Reason::Recent if !has_cause => Ruling::Unknown("it began just before the end: raise `settle`".into()),
+            let classification = match reason {
+                Reason::Overdue => Classification::Violation,
+                Reason::Standstill(classification) => classification,
+                Reason::NeedsTime(delay) => Classification::Unknown(delay.advice()),
+                Reason::Recent if !has_cause => {
+                    Classification::Unknown("it began just before the end: raise `settle`".into())
+                }
                 Reason::Recent | Reason::ReportedElsewhere => continue,
                 Reason::Client(client, finding) => {
                     clients.entry(client).or_insert(*finding);
                     continue;
                 }
             };
-            let finder = (scene.reporter, wait.check);
-            ruling.report(scene.findings, scene.policy, finder, self.now, Count::ONE, |_| {
+            let finder = (context.reporter, wait.check);
+            classification.report(context.findings, context.policy, finder, self.now, Count::ONE, |_| {
                 self.describe(wait)
             });
         }
         for finding in clients.into_values() {
-            scene
+            context
                 .findings
-                .record_rule(finding.check, &finding.ruling, scene.reporter.name);
-            scene.findings.add(finding);
+                .record_rule(finding.check, &finding.ruling, context.reporter.name);
+            context.findings.add(finding);
         }
         is_explained
     }
 
-    /// When the last timer that an unexplained wait depends on expires. Catching up counts as one.
+    /// When the last timer expires that an unexplained wait depends on. The time needed to catch up counts as a timer.
     pub fn last_expiry(self, findings: &Findings) -> Option<SimTime> {
         let healed = self.model.external.healed?.time;
         let mut waits = self.waits();
@@ -140,9 +144,10 @@ impl Settling<'_> {
                 last = last.max(self.last_timer(wait).map(|timer| timer.expiry));
             }
             if matches!(reason, Reason::NeedsTime(Delay::CatchingUp(_))) {
-                // Consumers that are faster than the load need less than its duration for all of it, unless they retry.
+                // Consumers that are faster than the load need less than the load's duration to process all of it,
+                // unless they retry.
                 last = last.max(Some(healed + self.model.contract.duration));
-                if let On::Group(id, _) = &wait.on {
+                if let WaitTarget::Group(id, _) = &wait.target {
                     last = last.max(self.model.groups.named(&id.0).map(|group| group.utilization.advanced));
                 }
             }
@@ -152,7 +157,7 @@ impl Settling<'_> {
 
     /// The reason for each of `waits`, which are sorted by layer.
     fn classify(self, waits: &[Wait], has_settled: bool, findings: &Findings) -> Vec<Reason> {
-        let mut earlier = Earlier::default();
+        let mut earlier = EarlierLayers::default();
         let mut reasons = Vec::new();
         for wait in waits {
             let reason = if !has_settled {
@@ -174,7 +179,7 @@ impl Settling<'_> {
     }
 
     /// The first reason that applies to a wait that has outlasted `settle`.
-    fn reason(self, wait: &Wait, waits: &[Wait], earlier: &Earlier, findings: &Findings) -> Reason {
+    fn reason(self, wait: &Wait, waits: &[Wait], earlier: &EarlierLayers, findings: &Findings) -> Reason {
         let layer = layer(wait);
         let is_held_up = earlier.overdue.is_some_and(|overdue| overdue < layer);
         let pending_timer = self.pending_timer(wait);
@@ -185,7 +190,7 @@ impl Settling<'_> {
         if self.is_recent(wait) {
             Reason::Recent
         } else if layer == Layer::Transactions {
-            // `open_transactions` reports one that has outlasted its timeout.
+            // The `open_transactions` rule reports a transaction that has outlasted its timeout.
             if is_held_up || self.is_stranded(wait) || findings.found(Check::L6) > 0 {
                 Reason::ReportedElsewhere
             } else if self.is_worker_transacting(wait) {
@@ -193,8 +198,8 @@ impl Settling<'_> {
             } else {
                 Reason::NeedsTime(Delay::OpenTransaction)
             }
-        } else if let Some(ruling) = self.standstill(wait) {
-            Reason::Standstill(ruling)
+        } else if let Some(classification) = self.standstill(wait) {
+            Reason::Standstill(classification)
         } else if earlier.has_open_transaction {
             Reason::NeedsTime(Delay::OpenTransaction)
         } else if self.is_blocked(wait) {
@@ -208,14 +213,14 @@ impl Settling<'_> {
         } else if self.is_load_late() {
             Reason::NeedsTime(Delay::LateLoad)
         } else {
-            match self.fate(wait, waits) {
+            match self.lag_cause(wait, waits) {
                 // The timer may have kept the group from starting at all.
-                Some((_, Fate::Found(finding))) if finding.check == Check::IdleGroup && pending_timer.is_some() => {
+                Some((_, LagCause::Found(finding))) if finding.check == Check::IdleGroup && pending_timer.is_some() => {
                     unexplained
                 }
-                Some((client, Fate::Found(finding))) => Reason::Client(client, finding),
-                Some((_, Fate::CatchingUp(rate))) => Reason::NeedsTime(Delay::CatchingUp(rate)),
-                Some((_, Fate::Gone)) => Reason::ReportedElsewhere,
+                Some((client, LagCause::Found(finding))) => Reason::Client(client, finding),
+                Some((_, LagCause::CatchingUp(rate))) => Reason::NeedsTime(Delay::CatchingUp(rate)),
+                Some((_, LagCause::Gone)) => Reason::ReportedElsewhere,
                 None => unexplained,
             }
         }
@@ -229,10 +234,13 @@ impl Settling<'_> {
         self.last_timer(wait).filter(|timer| timer.is_pending(self.now.time))
     }
 
-    /// Whether a wait is for a transaction that a worker has begun since the heal. One with a backlog always has one open.
+    /// Whether a wait is for a transaction that a worker began after the heal. A worker with a backlog always has one
+    /// open.
     fn is_worker_transacting(self, wait: &Wait) -> bool {
         let model = self.model;
-        let On::Transaction(id) = &wait.on else { return false };
+        let WaitTarget::Transaction(id) = &wait.target else {
+            return false;
+        };
         let last = model
             .transactions
             .begun
@@ -243,8 +251,8 @@ impl Settling<'_> {
         })
     }
 
-    /// The ruling on a wait that can never end, for a known cause.
-    fn standstill(self, wait: &Wait) -> Option<Ruling> {
+    /// Classifies a wait that can never end for a known reason.
+    fn standstill(self, wait: &Wait) -> Option<Classification> {
         if self.is_stranded(wait) {
             return Some(self.model.excuse_stranded());
         }
@@ -255,7 +263,7 @@ impl Settling<'_> {
             return Some(clause.into());
         }
         if let Some(setting) = self.unwatched_by(wait) {
-            return Some(Ruling::allowed(
+            return Some(Classification::allowed(
                 Clause::UnwatchedPartitions,
                 format_args!("{setting}=false"),
             ));
@@ -263,11 +271,11 @@ impl Settling<'_> {
         if self.is_held_by_hung_members(wait) {
             return Some(Clause::HungMember.into());
         }
-        let On::Group(id, partition) = &wait.on else {
+        let WaitTarget::Group(id, partition) = &wait.target else {
             return None;
         };
         if let Some(cause) = scaling::unreached_activation(self.model, id) {
-            return Some(Ruling::allowed(Clause::BelowActivation, cause));
+            return Some(Classification::allowed(Clause::BelowActivation, cause));
         }
         if let Some(group) = self.model.groups.named(&id.0)
             && group.is_left_to_classic_members(self.model, self.nodes)
@@ -281,14 +289,15 @@ impl Settling<'_> {
             return Some(Weakness::StaticLeaderStall.into());
         }
         let share = self.model.shares.find(id, (*partition)?)?;
-        Some(share.standstill(self.model, self.nodes)).filter(|ruling| *ruling != Ruling::Violation)
+        Some(share.classify_stall(self.model, self.nodes))
+            .filter(|classification| *classification != Classification::Violation)
     }
 
-    /// The clause under which a client of a wait has stopped using its topic for good.
+    /// The clause that applies if a client that the wait depends on has permanently stopped using its topic.
     fn given_up_by_library(self, wait: &Wait) -> Option<Clause> {
         let Settling { model, nodes, .. } = self;
-        let (partition, clients) = match &wait.on {
-            On::Send(index) => {
+        let (partition, clients) = match &wait.target {
+            WaitTarget::Send(index) => {
                 let send = model.sends.sends.at(*index);
                 let Outcome::Failed(error) = send.outcome else {
                     return None;
@@ -296,8 +305,8 @@ impl Settling<'_> {
                 let node = model.sends.nodes[send.program as usize];
                 return model.excuse_stopped_producer(nodes, node, &model.sends.topic(send).0, error);
             }
-            On::Group(_, Some(partition)) => (model.find(*partition)?, self.involved(wait).1),
-            On::Reader(index) => {
+            WaitTarget::Group(_, Some(partition)) => (model.find(*partition)?, self.involved(wait).1),
+            WaitTarget::Reader(index) => {
                 let partition = &model.partitions[*index];
                 let is_of_predecessor =
                     |stream: &&Stream| model.predecessors(partition).any(|old| old.index == stream.partition);
@@ -313,10 +322,10 @@ impl Settling<'_> {
         is_kept.then_some(Clause::KeptTopicId)
     }
 
-    /// The setting for want of which a group has not noticed that the partition of a wait was added.
+    /// The name of the disabled setting that kept a group from noticing that the wait's partition was added.
     fn unwatched_by(self, wait: &Wait) -> Option<&'static str> {
         let model = self.model;
-        let On::Group(id, Some(partition)) = &wait.on else {
+        let WaitTarget::Group(id, Some(partition)) = &wait.target else {
             return None;
         };
         let mut configs = model.groups.workers.of_group(id).map(|workers| &workers.consumer);
@@ -334,11 +343,11 @@ impl Settling<'_> {
             .then(|| consumer_setting(config.trial_client, "trial.watch.partitions", "trial.watch.partitions"))
     }
 
-    /// A weakness that holds up a consumer that a wait is for, if all of those consumers are held up.
+    /// A weakness that blocks one of the wait's consumers, provided that all of its lagging consumers are blocked.
     fn consumers_held_up_by(self, wait: &Wait) -> Option<Weakness> {
         let Settling { model, nodes, .. } = self;
-        match &wait.on {
-            On::Reader(index) => {
+        match &wait.target {
+            WaitTarget::Reader(index) => {
                 let is_held_up = |stream: &Stream| held_up_by(model, stream).is_some();
                 let are_all_held_up = self.consumers(&model.partitions[*index], is_held_up).is_none();
                 let mut streams = self.streams().filter(|stream| stream.partition == *index);
@@ -346,9 +355,9 @@ impl Settling<'_> {
                     .find_map(|stream| held_up_by(model, stream))
                     .filter(|_| are_all_held_up)
             }
-            On::Group(id, Some(partition)) if wait.check != Check::L7 => {
+            WaitTarget::Group(id, Some(partition)) if wait.check != Check::L7 => {
                 let owner = model.groups.named(&id.0)?.owners.owner(nodes, *partition)?;
-                held_up_by(model, model.reads.find(owner, model.place_of(*partition)?)?)
+                held_up_by(model, model.reads.find(owner, model.index_of(*partition)?)?)
             }
             _ => None,
         }
@@ -358,7 +367,7 @@ impl Settling<'_> {
         super::transactions::is_blocked(self.model, self.nodes, wait)
     }
 
-    /// Whether what is waited for was being held back by a quota or a replication throttle when the trial ended.
+    /// Whether a quota or a replication throttle was holding back the awaited event when the trial ended.
     fn is_throttled(self, wait: &Wait) -> bool {
         let (Settling { model, nodes, .. }, now) = (self, self.now.time);
         let (partitions, clients) = self.involved(wait);
@@ -367,34 +376,35 @@ impl Settling<'_> {
             let mut replicas = partition.replicas.iter();
             replicas.any(|replica| model.is_replica_throttled(partition.id, replica.node, now))
         };
-        match wait.on {
-            On::Partition(_) => partitions.iter().any(is_held),
+        match wait.target {
+            WaitTarget::Partition(_) => partitions.iter().any(is_held),
             _ => clients
                 .into_iter()
                 .any(|client| nodes.was_throttled(client, lately, now)),
         }
     }
 
-    /// A producer that cannot reach a partition at all is not merely late.
+    /// Whether the producers are behind schedule. A producer that cannot reach a partition at all does not count as
+    /// merely late.
     fn is_load_late(self) -> bool {
         let sends = &self.model.sends;
         sends.is_behind(BEHIND) && sends.unreached(self.nodes).next().is_none()
     }
 
-    /// Why the group or the consumer of a wait lags although the cluster works.
-    fn fate(self, wait: &Wait, waits: &[Wait]) -> Option<(Client, Fate)> {
+    /// Why the group or consumer of a wait lags although the cluster works.
+    fn lag_cause(self, wait: &Wait, waits: &[Wait]) -> Option<(Client, LagCause)> {
         let Settling { model, nodes, now } = self;
-        match &wait.on {
-            On::Reader(index) => {
-                let (node, fate) = self.fate_of_reader(*index, &wait.text)?;
-                Some((Client::Consumer(node), fate))
+        match &wait.target {
+            WaitTarget::Reader(index) => {
+                let (node, lag_cause) = self.lag_cause_of_reader(*index, &wait.text)?;
+                Some((Client::Consumer(node), lag_cause))
             }
-            On::Group(id, _) if model.shares.groups.contains_key(id) => Some((
+            WaitTarget::Group(id, _) if model.shares.groups.contains_key(id) => Some((
                 Client::Group(id.clone()),
-                super::share::fate(model, id, &wait.text, now)?,
+                super::share::lag_cause(model, id, &wait.text, now)?,
             )),
-            On::Group(id, _) => {
-                let is_of_group = |wait: &&Wait| matches!(&wait.on, On::Group(group, _) if group == id);
+            WaitTarget::Group(id, _) => {
+                let is_of_group = |wait: &&Wait| matches!(&wait.target, WaitTarget::Group(group, _) if group == id);
                 let is_young = |wait: &Wait| self.is_recent(wait) || self.pending_timer(wait).is_some();
                 let group_waits: Vec<&Wait> = waits
                     .iter()
@@ -403,7 +413,7 @@ impl Settling<'_> {
                     .collect();
                 Some((
                     Client::Group(id.clone()),
-                    model.groups.fate(id, &group_waits, is_young, (model, nodes), now)?,
+                    model.groups.diagnose(id, &group_waits, is_young, (model, nodes), now)?,
                 ))
             }
             _ => None,
@@ -412,11 +422,11 @@ impl Settling<'_> {
 }
 
 fn layer(wait: &Wait) -> Layer {
-    match wait.on {
-        On::Quorum | On::Node(_) | On::Partition(_) => Layer::Cluster,
-        On::Transaction(_) => Layer::Transactions,
-        On::Send(_) => Layer::Producers,
-        On::Group(..) | On::Reader(_) => Layer::Consumers,
+    match wait.target {
+        WaitTarget::Quorum | WaitTarget::Node(_) | WaitTarget::Partition(_) => Layer::Cluster,
+        WaitTarget::Transaction(_) => Layer::Transactions,
+        WaitTarget::Send(_) => Layer::Producers,
+        WaitTarget::Group(..) | WaitTarget::Reader(_) => Layer::Consumers,
     }
 }
 

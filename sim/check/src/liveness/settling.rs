@@ -6,8 +6,8 @@ use broker_core::types::NodeId;
 use sim_events::history::At;
 use sim_scenario::scenario::ConsumerGroup;
 
-use super::flow::{Flow, may_be_one_turn};
-use super::wait::{Fate, On, Wait};
+use super::flow::{Flow, may_be_one_round};
+use super::wait::{LagCause, Wait, WaitTarget};
 use crate::model::nodes::Nodes;
 use crate::model::reads::Stream;
 use crate::model::{Model, Partition};
@@ -22,27 +22,27 @@ pub(crate) struct Settling<'a> {
 }
 
 impl<'a> Settling<'a> {
-    /// What is still missing. Empty when the cluster has recovered and drained.
+    /// The unmet conditions. Empty when the cluster has recovered and drained.
     pub fn waits(self) -> Vec<Wait> {
         let Settling { model, nodes, .. } = self;
         let mut waits = Vec::from_iter(
             model
                 .quorum
                 .waits_for(nodes)
-                .map(|text| Wait::new(Check::L1, On::Quorum, text)),
+                .map(|text| Wait::new(Check::L1, WaitTarget::Quorum, text)),
         );
         let down = nodes
             .down()
             .map(|node| (node, format!("{} is not running", nodes.named(node))));
-        waits.extend(down.map(|(node, text)| Wait::new(Check::L8, On::Node(node), text)));
+        waits.extend(down.map(|(node, text)| Wait::new(Check::L8, WaitTarget::Node(node), text)));
         let partitions = || model.partitions.iter().filter(|partition| model.exists(partition));
         partitions().for_each(|partition| self.replicas(partition, &mut waits));
-        // The wire does not show whether a client has given a send up.
+        // The wire does not show whether a client has given up on a send.
         if let Some(oldest) = model.sends.oldest_pending().filter(|_| !model.contract.is_from_wire) {
             let text = format!("{} sends have not completed", model.sends.pending());
             waits.push(Wait {
                 since: model.sends.sends.at(oldest).invoked,
-                ..Wait::new(Check::L5, On::Send(oldest), text)
+                ..Wait::new(Check::L5, WaitTarget::Send(oldest), text)
             });
         }
         waits.extend(
@@ -56,7 +56,7 @@ impl<'a> Settling<'a> {
                         .fenced
                         .contains(&model.sends.nodes[model.sends.sends.at(*send).program as usize])
                 })
-                .map(|(text, send)| Wait::new(Check::L5, On::Send(send), text)),
+                .map(|(text, send)| Wait::new(Check::L5, WaitTarget::Send(send), text)),
         );
         waits.extend(partitions().filter_map(|partition| self.consumers(partition, |_| false)));
         model.groups.waits(nodes, model, &mut waits);
@@ -65,12 +65,12 @@ impl<'a> Settling<'a> {
         waits
     }
 
-    /// A partition has a leader that has committed everything, and all replicas are in sync.
+    /// Adds waits unless the partition has a leader that has committed everything, and all replicas are in sync.
     fn replicas(self, partition: &Partition, waits: &mut Vec<Wait>) {
         let (Some(state), label) = (&partition.state, &partition.label) else {
             return;
         };
-        let wait = |check, text| Wait::new(check, On::Partition(partition.index), text);
+        let wait = |check, text| Wait::new(check, WaitTarget::Partition(partition.index), text);
         let leader = state
             .leader
             .filter(|slot| partition.is_live(*slot, self.nodes))
@@ -88,7 +88,7 @@ impl<'a> Settling<'a> {
             };
             return waits.push(wait(Check::L2, format!("{label} has no active leader{cause}")));
         };
-        let (end, high_watermark) = (leader.mirror.end(), leader.high_watermark);
+        let (end, high_watermark) = (leader.replica_log.end(), leader.high_watermark);
         if high_watermark < end {
             let since = partition
                 .append_of(high_watermark, self.now)
@@ -101,7 +101,7 @@ impl<'a> Settling<'a> {
         }
         for slot in state.replicas.iter() {
             let missing = match () {
-                // An administrator has given up on it.
+                // An administrator has unregistered this broker.
                 () if self.model.unregistered.contains(&partition.replicas[slot].node) => continue,
                 () if !partition.is_live(slot, self.nodes) => "has not opened its replica of",
                 () if !partition.holds_all(slot) => "lacks committed records of",
@@ -124,22 +124,23 @@ impl<'a> Settling<'a> {
             .filter(|reader| reader.start < contract.duration)
     }
 
-    /// The streams of the consumers' current processes.
+    /// The read streams of the consumers' current processes.
     pub(super) fn streams(self) -> impl Iterator<Item = &'a Stream> {
         self.model
             .reads
             .streams()
             .iter()
-            .filter(move |stream| stream.life == self.nodes.life(stream.node))
+            .filter(move |stream| stream.process_incarnation == self.nodes.incarnation(stream.node))
     }
 
-    /// Those consumers have read a partition to its end or are excused, unless it was added after they had started.
+    /// A wait unless all group-less consumers have read the partition to its end or are excused. Partitions that were
+    /// added later are exempt.
     pub(super) fn consumers(self, partition: &Partition, is_excused: impl Fn(&Stream) -> bool) -> Option<Wait> {
         let topic = &self.model.topics[partition.topic?];
         let reads =
             |reader: &&ConsumerGroup| reader.topic == topic.name && finds_position(reader.config.auto_offset_reset);
-        let wanted = self.readers().filter(reads).count();
-        if wanted == 0
+        let expected = self.readers().filter(reads).count();
+        if expected == 0
             || topic
                 .partitions
                 .is_some_and(|initial| partition.id.partition.0 >= initial as i32)
@@ -152,58 +153,59 @@ impl<'a> Settling<'a> {
                 stream.partition == partition.index && (is_drained(stream, partition) || is_excused(stream))
             })
             .count();
-        (done < wanted).then(|| {
+        (done < expected).then(|| {
             let text = format!(
-                "{done} of {wanted} consumers have read {} up to {}",
+                "{done} of {expected} consumers have read {} up to {}",
                 partition.label,
-                partition.ledger.end()
+                partition.committed_log.end()
             );
-            Wait::new(Check::L8, On::Reader(partition.index), text)
+            Wait::new(Check::L8, WaitTarget::Reader(partition.index), text)
         })
     }
 
-    /// Why the slowest of the consumers that lag in a partition does, if all of them are busy all the time.
-    pub(super) fn fate_of_reader(self, index: usize, waits_for: &str) -> Option<(NodeId, Fate)> {
+    /// Why the slowest lagging consumer of a partition lags, provided that all lagging consumers are constantly busy.
+    pub(super) fn lag_cause_of_reader(self, index: usize, waits_for: &str) -> Option<(NodeId, LagCause)> {
         let Settling { model, nodes, now } = self;
         let partition = &model.partitions[index];
         let lagging = self
             .streams()
             .filter(|stream| stream.partition == index && !is_drained(stream, partition));
         let rates = lagging.map(|&Stream { node, .. }| {
-            let reader = self.readers().find(|reader| nodes.is_of(node, &reader.name))?;
+            let reader = self.readers().find(|reader| nodes.is_instance_of(node, &reader.name))?;
             let rate = model.clients.busy_rate(node, reader.processing, now)?;
             let fetch_bytes = reader.config.max_partition_fetch_bytes;
             let awaits_turn = model.clients.received(node).all(|(other, records)| {
                 model
                     .find(other)
-                    .is_some_and(|other| may_be_one_turn(other, records, fetch_bytes))
+                    .is_some_and(|other| may_be_one_round(other, records, fetch_bytes))
             });
-            (awaits_turn || model.clients.gets_on(node, partition.id, now)).then_some((rate, node))
+            (awaits_turn || model.clients.is_progressing(node, partition.id, now)).then_some((rate, node))
         });
         let (rate, node) = rates
             .collect::<Option<Vec<_>>>()?
             .into_iter()
             .min_by(|a, b| a.0.total_cmp(&b.0))?;
-        // A consumer shares its time between all partitions that it reads.
+        // A consumer divides its time among all partitions that it reads.
         let flow = Flow::to(
             self.streams()
                 .filter(|stream| stream.node == node)
                 .map(|stream| &model.partitions[stream.partition]),
         );
-        let fate = match flow.rate() > rate {
-            true => Fate::Found(Box::new(flow.overload(
+        let lag_cause = match flow.rate() > rate {
+            true => LagCause::Found(Box::new(flow.overload(
                 &nodes.named(node).to_string(),
                 rate,
                 waits_for,
                 now,
             ))),
-            false => Fate::CatchingUp(rate),
+            false => LagCause::CatchingUp(rate),
         };
-        Some((node, fate))
+        Some((node, lag_cause))
     }
 }
 
-/// Whether a consumer gets a position by itself. With `by_duration` it has none for as long as no record is young enough.
+/// Whether a consumer with this policy is sure to get a position. With `by_duration`, it has none as long as no record
+/// is recent enough.
 pub(crate) fn finds_position(policy: AutoOffsetReset) -> bool {
     matches!(policy, AutoOffsetReset::Earliest | AutoOffsetReset::Latest)
 }

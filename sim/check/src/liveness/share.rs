@@ -5,7 +5,7 @@ use broker_core::types::{GroupId, Offset, TopicPartition};
 use sim_events::history::At;
 
 use super::flow::Flow;
-use super::wait::{Fate, On, Wait};
+use super::wait::{LagCause, Wait, WaitTarget};
 use crate::deadline::slack;
 use crate::model::clients::BUSY;
 use crate::model::share::offsets;
@@ -27,7 +27,7 @@ pub(super) fn waits(model: &Model, nodes: &Nodes, waits: &mut Vec<Wait>) {
         for log in model.partitions_of(topic).filter(|log| model.exists(log)) {
             if let Some(offset) = model.first_unfinished(&id, log) {
                 let text = format!("share group {id} has not finished offset {offset} of {}", log.label);
-                waits.push(Wait::new(Check::L8, On::Group(id.clone(), Some(log.id)), text));
+                waits.push(Wait::new(Check::L8, WaitTarget::Group(id.clone(), Some(log.id)), text));
             }
         }
     }
@@ -39,12 +39,12 @@ pub(super) fn waits(model: &Model, nodes: &Nodes, waits: &mut Vec<Wait>) {
             .filter(|(node, work)| work.since.is_some() && nodes.is_up(**node));
         if let Some((node, _)) = busy.find(|(node, _)| all.of(**node).is_some_and(|workers| workers.is_share())) {
             let text = format!("{} is still processing a record", nodes.named(*node));
-            waits.push(Wait::new(Check::L8, On::Group(id.clone(), None), text));
+            waits.push(Wait::new(Check::L8, WaitTarget::Group(id.clone(), None), text));
         }
     }
 }
 
-/// What has happened to the first record that a group has not finished.
+/// Witness lines for the first record that a group has not finished.
 pub(super) fn steps(
     model: &Model,
     nodes: &Nodes,
@@ -58,7 +58,7 @@ pub(super) fn steps(
 }
 
 /// Why a share group lags, if the cluster is not to blame.
-pub(super) fn fate(model: &Model, id: &GroupId, waits_for: &str, now: At) -> Option<Fate> {
+pub(super) fn lag_cause(model: &Model, id: &GroupId, waits_for: &str, now: At) -> Option<LagCause> {
     let group = model.shares.groups.get(id)?;
     if model
         .groups
@@ -66,7 +66,7 @@ pub(super) fn fate(model: &Model, id: &GroupId, waits_for: &str, now: At) -> Opt
         .members_of(id)
         .all(|(node, _)| group.refused.contains(&node))
     {
-        return Some(Fate::Gone);
+        return Some(LagCause::Gone);
     }
     let healed = model.external.healed?;
     let is_working = group.work.values().any(|work| work.since.is_some());
@@ -74,7 +74,7 @@ pub(super) fn fate(model: &Model, id: &GroupId, waits_for: &str, now: At) -> Opt
         return None;
     }
     let finished = group.partitions.values().flat_map(|share| {
-        let all = offsets(Offset::ZERO, share.log(model).ledger.end());
+        let all = offsets(Offset::ZERO, share.log(model).committed_log.end());
         all.filter_map(|offset| share.record(offset)?.ending)
             .filter(|(at, _)| *at > healed)
     });
@@ -86,8 +86,8 @@ pub(super) fn fate(model: &Model, id: &GroupId, waits_for: &str, now: At) -> Opt
         (work.busy + current.unwrap_or_default()).as_secs_f64() >= BUSY * seconds
     });
     Some(if is_busy && flow.rate() > rate {
-        Fate::Found(Box::new(flow.overload(&id.0, rate, waits_for, now)))
+        LagCause::Found(Box::new(flow.overload(&id.0, rate, waits_for, now)))
     } else {
-        Fate::CatchingUp(rate)
+        LagCause::CatchingUp(rate)
     })
 }

@@ -1,9 +1,9 @@
-//! What cannot finish while a weakness of Kafka keeps a partition from recovering.
+//! Finds the waits that cannot end because a weakness of Kafka keeps a partition from recovering.
 
 use broker_core::types::{GroupId, NodeId, TopicPartition};
 
 use super::settling::Settling;
-use super::wait::{On, Wait};
+use super::wait::{Wait, WaitTarget};
 use crate::model::Partition;
 use crate::model::transactions::ids::{Id, Write, is_unfinished};
 
@@ -11,13 +11,13 @@ impl Settling<'_> {
     /// Whether a wait depends on a [stranded](Partition::is_stranded) partition.
     pub(super) fn is_stranded(self, wait: &Wait) -> bool {
         let model = self.model;
-        match &wait.on {
-            On::Quorum | On::Node(_) => false,
-            On::Partition(index) => model.partitions[*index].is_stranded(),
-            On::Reader(index) => self.blocks_readers(&model.partitions[*index]),
-            On::Transaction(id) => self.blocks_transactions(&model.transactions.ids[id]),
-            On::Group(id, partition) => self.blocks_group(id, *partition),
-            On::Send(index) => {
+        match &wait.target {
+            WaitTarget::Quorum | WaitTarget::Node(_) => false,
+            WaitTarget::Partition(index) => model.partitions[*index].is_stranded(),
+            WaitTarget::Reader(index) => self.blocks_readers(&model.partitions[*index]),
+            WaitTarget::Transaction(id) => self.blocks_transactions(&model.transactions.ids[id]),
+            WaitTarget::Group(id, partition) => self.blocks_group(id, *partition),
+            WaitTarget::Send(index) => {
                 let send = model.sends.sends.at(*index);
                 model.is_topic_stranded(&model.sends.topic(send).0)
                     || self.blocks_program(model.sends.nodes[send.program as usize])
@@ -25,7 +25,8 @@ impl Settling<'_> {
         }
     }
 
-    /// A transaction needs its coordinator's log, and a leader for each of its records and markers.
+    /// Whether a stranded partition blocks this transactional id. A transaction needs its coordinator's log, and a
+    /// leader for each of its records and markers.
     fn blocks_transactions(self, id: &Id) -> bool {
         let log = &self.model.partitions[id.log];
         let entry = id.current(log).and_then(Write::entry);
@@ -40,9 +41,10 @@ impl Settling<'_> {
                 .any(Partition::is_stranded)
     }
 
-    /// A transaction that cannot end holds back the last stable offset.
+    /// Whether a partition's readers are blocked: it is stranded, or a blocked transaction holds back its last stable
+    /// offset.
     fn blocks_readers(self, partition: &Partition) -> bool {
-        let open = partition.ledger.transactions.open();
+        let open = partition.committed_log.transactions.open();
         let mut owners = open.filter_map(|span| self.model.transactions.owner(span.producer));
         partition.is_stranded() || owners.any(|id| self.blocks_transactions(id))
     }

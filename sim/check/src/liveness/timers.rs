@@ -1,4 +1,4 @@
-//! The timers that Kafka, or a worker, lets expire before a wait can end.
+//! The timers in Kafka or in a worker that must expire before a wait can end.
 
 use core::fmt;
 use core::time::Duration;
@@ -13,21 +13,21 @@ use sim_scenario::scenario::{CommitMode, WorkerGroup, WorkerProgram};
 
 use super::scaling;
 use super::settling::Settling;
-use super::wait::{On, Wait};
+use super::wait::{Wait, WaitTarget};
 use crate::client_libraries::{
-    NEVER_MS, consumer_setting, patience, poll_limit, producer_setting, rebalance_timeout, rebalance_timeout_name,
+    NEVER_MS, consumer_setting, poll_limit, producer_setting, rebalance_timeout, rebalance_timeout_name, retry_window,
 };
 use crate::deadline::slack;
 use crate::model::groups::Group;
 use crate::model::{Harm, Partition};
 use crate::verdict::Check;
 
-/// A timer that the faults or the load have started. No timer starts again by itself, so none excuses a wait for ever.
+/// A timer that the faults or the load have started. No timer restarts by itself, so none excuses a wait forever.
 #[derive(Clone, Copy)]
 pub(super) struct Timer {
     setting: &'static str,
     length: Duration,
-    /// When it has expired at the latest.
+    /// The latest time at which the timer expires.
     pub expiry: SimTime,
 }
 
@@ -42,7 +42,7 @@ impl Timer {
         }
     }
 
-    /// Whether it has yet to expire, or has expired too recently for clients to have recovered.
+    /// Whether the timer has yet to expire, or expired too recently for clients to have recovered.
     pub fn is_pending(&self, now: SimTime) -> bool {
         now < self.expiry || now.since(self.expiry) < slack::RECOVERY.min(self.length)
     }
@@ -55,7 +55,7 @@ impl fmt::Display for Timer {
 }
 
 impl Settling<'_> {
-    /// Of the timers that a wait depends on, the last to expire.
+    /// The last to expire of the timers that a wait depends on.
     pub(super) fn last_timer(self, wait: &Wait) -> Option<Timer> {
         let model = self.model;
         let healed = model.external.healed?.time;
@@ -67,15 +67,15 @@ impl Settling<'_> {
         for partition in &partitions {
             timers.extend(self.broker_sessions(partition));
         }
-        match &wait.on {
-            On::Quorum | On::Node(_) | On::Partition(_) | On::Reader(_) => {}
-            On::Send(index) => timers.extend(self.undeliverable_send(*index, healed)),
-            On::Transaction(id) => {
+        match &wait.target {
+            WaitTarget::Quorum | WaitTarget::Node(_) | WaitTarget::Partition(_) | WaitTarget::Reader(_) => {}
+            WaitTarget::Send(index) => timers.extend(self.undeliverable_send(*index, healed)),
+            WaitTarget::Transaction(id) => {
                 let id = &model.transactions.ids[id];
                 let entry = id.current(&model.partitions[id.log])?.entry()?;
                 timers.push(Timer::new("transaction.timeout.ms", millis(entry.timeout_ms), healed));
             }
-            On::Group(id, partition) if model.shares.groups.contains_key(id) => {
+            WaitTarget::Group(id, partition) if model.shares.groups.contains_key(id) => {
                 let settings = model.share_settings(id);
                 if let Some(acquired) = partition.and_then(|partition| self.locked_since(id, partition)) {
                     timers.push(Timer::new("share.record.lock.duration.ms", settings.lock, acquired));
@@ -84,7 +84,7 @@ impl Settling<'_> {
                     timers.push(Timer::new("share.session.timeout.ms", settings.session_timeout, ended));
                 }
             }
-            On::Group(id, _) => {
+            WaitTarget::Group(id, _) => {
                 let group = model.groups.named(&id.0)?;
                 timers.extend(self.abandoned_sessions(group, healed));
                 timers.extend(self.autoscaler(id, healed));
@@ -104,7 +104,7 @@ impl Settling<'_> {
                         timers.push(Timer::new(setting, limit, healed));
                     }
                 }
-                // The workers' own waits begin once they have their partitions, and again with each new record.
+                // The workers' own delays begin once they have their partitions, and restart with each new record.
                 if !timers.iter().any(|timer| timer.is_pending(self.now.time)) {
                     let assigned = timers.iter().map(|timer| timer.expiry).fold(healed, SimTime::max);
                     for workers in model.groups.workers.of_group(id) {
@@ -116,12 +116,13 @@ impl Settling<'_> {
         timers.into_iter().max_by_key(|timer| timer.expiry)
     }
 
-    /// A group at zero waits for the first poll after its last input. Any other waits for pods to start or to stop.
+    /// The autoscaler's timer. A group that is scaled to zero waits for the autoscaler's first poll after its last
+    /// input. Any other group waits for pods to start or stop.
     fn autoscaler(self, id: &GroupId, healed: SimTime) -> Option<Timer> {
         let (workers, scaled) = self.model.groups.workers.scaled(id)?;
         let spec = workers.autoscale.as_ref()?;
         if scaled.replicas == 0 {
-            let inputs = scaling::partitions(self.model, workers).filter_map(|of| of.ledger.commits.last());
+            let inputs = scaling::partitions(self.model, workers).filter_map(|of| of.committed_log.commits.last());
             let start = inputs
                 .map(|commit| commit.at.time)
                 .fold(healed.max(scaled.changed), SimTime::max);
@@ -139,7 +140,8 @@ impl Settling<'_> {
         client.map_or(Library::Java, |client| client.library())
     }
 
-    /// A fault may have taken a request or its response without closing the connection.
+    /// The timeouts of a client's requests from before the heal. A fault may have dropped a request or its response
+    /// without closing the connection.
     fn unanswered_requests(self, client: NodeId, healed: SimTime) -> impl Iterator<Item = Timer> {
         let wire = &self.model.wire;
         let exchanges = wire.connections.of(client).flat_map(|connection| &connection.exchanges);
@@ -147,14 +149,14 @@ impl Settling<'_> {
             .filter(move |exchange| exchange.sent <= healed)
             .filter_map(move |exchange| {
                 let library = self.library(client);
-                let own_name = match wire.clients.producer(client) {
+                let setting_name = match wire.clients.producer(client) {
                     Some(_) => producer_setting,
                     None => consumer_setting,
                 };
                 let (setting, length) = match exchange.request() {
                     Some(Request::JoinGroup(join)) => (rebalance_timeout_name(library), join.rebalance_timeout),
                     _ => (
-                        own_name(library, "request.timeout.ms", "the library's request timeout"),
+                        setting_name(library, "request.timeout.ms", "the library's request timeout"),
                         wire.clients.get(client)?.timing.request_timeout,
                     ),
                 };
@@ -162,19 +164,21 @@ impl Settling<'_> {
             })
     }
 
-    /// A broker that has crashed cannot register again until its previous session has expired.
+    /// The session timeouts of restarted brokers. A crashed broker cannot register again until its previous session has
+    /// expired.
     fn broker_sessions(self, partition: &Partition) -> impl Iterator<Item = Timer> {
         let Settling { model, nodes, .. } = self;
         let session = millis(model.config.broker_session_timeout_ms);
-        // Otherwise the broker gives up and halts.
+        // If the session outlasts the registration timeout, the broker gives up and halts.
         let can_wait = session < millis(model.config.initial_broker_registration_timeout_ms);
         let brokers = partition.replicas.iter().map(|replica| replica.node);
         brokers
-            .filter(move |broker| can_wait && nodes.life(*broker) > 0)
+            .filter(move |broker| can_wait && nodes.incarnation(*broker) > 0)
             .map(move |broker| Timer::new("broker.session.timeout.ms", session, nodes.started_at(broker).time))
     }
 
-    /// A producer retries a batch until it expires if its partition is gone, or if the leader refuses its sequence number.
+    /// The delivery timeout of a send that cannot succeed. A producer retries a batch until it expires if its partition
+    /// is gone, or if the leader rejects its sequence number.
     fn undeliverable_send(self, index: usize, healed: SimTime) -> Option<Timer> {
         let model = self.model;
         let send = model.sends.sends.at(index);
@@ -187,7 +191,7 @@ impl Settling<'_> {
         }
         let config = model.wire.clients.producer(producer)?;
         let setting = producer_setting(config.trial_client, "delivery.timeout.ms", "the producer's retries");
-        Some(Timer::new(setting, patience(config), sent))
+        Some(Timer::new(setting, retry_window(config), sent))
     }
 
     /// When a share group's first unfinished record of a partition was last acquired.
@@ -203,17 +207,18 @@ impl Settling<'_> {
 
     fn last_worker_exit(self, id: &GroupId) -> Option<SimTime> {
         let workers = self.model.groups.workers.members_of(id);
-        let restarted = workers.filter(|(node, _)| self.nodes.life(*node) > 0);
+        let restarted = workers.filter(|(node, _)| self.nodes.incarnation(*node) > 0);
         restarted.map(|(node, _)| self.nodes.ended_at(node).time).max()
     }
 
-    /// A member that has gone without leaving keeps its partitions, and holds up rebalances, until its session expires.
+    /// The session timeouts of members that died without leaving. Such a member keeps its partitions, and holds up
+    /// rebalances, until its session expires.
     fn abandoned_sessions(self, group: &Group, healed: SimTime) -> Vec<Timer> {
-        // A static member that returns takes over its session.
+        // A static member that returns takes over its old session.
         if group.members.has_static_returned && group.members.may_be_stable() {
             return Vec::new();
         }
-        // A new coordinator starts every session again.
+        // A new coordinator restarts every session timeout.
         let replicas = group.log(self.model).into_iter().flat_map(|log| &log.replicas);
         let elected = replicas
             .filter_map(|replica| Some(replica.leading.as_ref()?.since))
@@ -222,7 +227,7 @@ impl Settling<'_> {
         let has_extra_members = group.member_count() > Some(workers().count());
         let rebalance_timeouts = workers().map(|(_, workers)| rebalance_timeout(&workers.consumer));
         let longest_rebalance = rebalance_timeouts.max().unwrap_or_default();
-        // An autoscaler removes members after the faults too.
+        // An autoscaler may remove members even after the faults have ended.
         let scaled = self.model.groups.workers.scaled(&group.id);
         let last_exit = scaled.map_or(healed, |(_, scaled)| scaled.removed.max(healed));
         let mut timers = Vec::new();
@@ -247,7 +252,7 @@ impl Settling<'_> {
                 }
             };
             let mut start = session.last_request.max(elected.unwrap_or_default());
-            // The session of a member that went while it was joining starts only when that rebalance ends.
+            // If a member died while it was joining, its session timeout starts only when that rebalance ends.
             if has_extra_members && session.has_left.is_none() && !session.is_synced {
                 start = start + longest_rebalance;
             }
@@ -256,7 +261,8 @@ impl Settling<'_> {
         timers
     }
 
-    /// Nothing tells a classic group of added partitions. Its leader finds them when it next refreshes its metadata.
+    /// The metadata refresh timer. A classic group is not notified of added partitions: its leader finds them at its
+    /// next metadata refresh.
     fn metadata_refresh(self, workers: &WorkerGroup, healed: SimTime) -> Option<Timer> {
         let has_grown = |topic| {
             let creations = || {
@@ -269,7 +275,7 @@ impl Settling<'_> {
         if workers.consumer.group_protocol != GroupProtocol::Classic || !workers.subscription().any(has_grown) {
             return None;
         }
-        // Until the heal, a broker with stale metadata may have answered.
+        // Count from the heal, since a broker with stale metadata may have responded until then.
         let library = workers.consumer.trial_client;
         Some(Timer::new(
             consumer_setting(library, "metadata.max.age.ms", "the library's metadata refresh"),
@@ -279,7 +285,7 @@ impl Settling<'_> {
     }
 }
 
-/// The waits that workers add to the last record of the load.
+/// The delays that workers add after the last record of the load.
 fn program_timers(workers: &WorkerGroup, wait: &Wait, start: SimTime) -> Vec<Timer> {
     let mut timers = Vec::new();
     if let (WorkerProgram::RetryTopic { attempts, backoff, .. }, Check::L9)

@@ -1,9 +1,9 @@
-//! What the end of a trial waits for in transactions.
+//! The transactions that a trial must wait for before it ends.
 
 use broker_core::trace::TransactionPhase;
-use sim_events::words;
+use sim_events::describe;
 
-use super::wait::{On, Wait};
+use super::wait::{Wait, WaitTarget};
 use crate::model::transactions::ids::is_unfinished;
 use crate::model::{Model, Nodes, Partition};
 use crate::verdict::Check;
@@ -21,7 +21,7 @@ pub(super) fn waits(model: &Model, nodes: &Nodes, waits: &mut Vec<Wait>) {
             continue;
         };
         let is_open_in = |partition: &Partition| {
-            let mut open = partition.ledger.transactions.open();
+            let mut open = partition.committed_log.transactions.open();
             partition.deleted.is_none() && open.any(|span| span.producer == entry.producer_id)
         };
         let is_awaited = match entry.phase {
@@ -29,24 +29,27 @@ pub(super) fn waits(model: &Model, nodes: &Nodes, waits: &mut Vec<Wait>) {
             phase => is_unfinished(phase),
         };
         if is_awaited && !model.is_exhausted(nodes, id) {
-            let (name, phase) = (words::transactional_id(&id.name), words::transaction_phase(entry.phase));
+            let (name, phase) = (
+                describe::transactional_id(&id.name),
+                describe::transaction_phase(entry.phase),
+            );
             let text = format!("{name} is in state {phase}");
-            waits.push(Wait::new(Check::L6, On::Transaction(id.name.clone()), text));
+            waits.push(Wait::new(Check::L6, WaitTarget::Transaction(id.name.clone()), text));
         }
     }
 }
 
-/// Whether a client waits for a transaction that nothing will end, which is a finding of its own.
+/// Whether a client is waiting for a transaction that will never end, which another rule reports.
 pub(super) fn is_blocked(model: &Model, nodes: &Nodes, wait: &Wait) -> bool {
     let has_hanging = |log: &Partition| {
-        log.ledger
+        log.committed_log
             .transactions
             .open()
             .any(|span| model.is_hanging(nodes, log, span))
     };
-    let log = match &wait.on {
-        On::Group(id, _) => model.groups.named(&id.0).and_then(|group| group.log(model)),
-        On::Send(_) => None,
+    let log = match &wait.target {
+        WaitTarget::Group(id, _) => model.groups.named(&id.0).and_then(|group| group.log(model)),
+        WaitTarget::Send(_) => None,
         _ => return false,
     };
     model.has_stuck_producer(nodes) || log.is_some_and(has_hanging)

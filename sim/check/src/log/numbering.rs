@@ -6,64 +6,69 @@ use broker_core::sorted::SortedMap;
 use broker_core::types::{LeaderEpoch, ProducerEpoch, ProducerId, Sequence};
 
 use super::producers::had_expired;
-use crate::model::mirror::{Kind, Numbered};
-use crate::model::{ReplicaRef, RoleChange, Scene, grown};
-use crate::rule::{Rule, Tier, violation};
+use crate::model::replica_log::{Kind, ProducerInfo};
+use crate::model::{Context, ReplicaRef, RoleChange, get_or_grow};
+use crate::rule::{EvidenceLevel, Rule, violation};
 use crate::verdict::Check;
 
-/// S1, S2, X7: the committed batches of a producer have consecutive sequence numbers, and its epoch never falls (KIP-98).
+/// S1, S2, X7: a producer's committed batches have consecutive sequence numbers, and its epoch never decreases
+/// (KIP-98).
 #[derive(Default)]
 pub(crate) struct Sequences(Vec<Numbering>);
 
 impl Rule for Sequences {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn role_changed(&mut self, _: &mut Scene<'_>, leader: ReplicaRef<'_>, change: &RoleChange<'_>) {
-        let ledger = &leader.partition.ledger;
-        if let Some(lost) = ledger.versions.last().filter(|_| change.has_lost) {
-            let numbering = grown(&mut self.0, leader.partition.index);
+    fn role_changed(&mut self, _: &mut Context<'_>, leader: ReplicaRef<'_>, change: &RoleChange<'_>) {
+        let committed_log = &leader.partition.committed_log;
+        if let Some(lost) = committed_log.lost_versions.last().filter(|_| change.has_lost) {
+            let numbering = get_or_grow(&mut self.0, leader.partition.index);
             numbering.0.clear();
-            for numbered in ledger.batches[..lost.first].iter().filter_map(|batch| batch.numbered) {
-                numbering.follow(numbered);
+            for producer_info in committed_log.batches[..lost.first]
+                .iter()
+                .filter_map(|batch| batch.producer_info)
+            {
+                numbering.follow(producer_info);
             }
         }
     }
 
-    fn committed(&mut self, scene: &mut Scene<'_>, leader: ReplicaRef<'_>, _: LeaderEpoch, indexes: &Range<usize>) {
-        let (partition, batches) = (leader.partition, &leader.partition.ledger.batches);
-        let numbering = grown(&mut self.0, partition.index);
+    fn committed(&mut self, context: &mut Context<'_>, leader: ReplicaRef<'_>, _: LeaderEpoch, indexes: &Range<usize>) {
+        let (partition, batches) = (leader.partition, &leader.partition.committed_log.batches);
+        let numbering = get_or_grow(&mut self.0, partition.index);
         for index in indexes.clone() {
-            let Some(numbered) = batches[index].numbered else {
+            let Some(producer_info) = batches[index].producer_info else {
                 continue;
             };
-            // A coordinator does not number its batches.
-            let flaw = numbering.follow(numbered);
-            let Some((check, shape)) = flaw.filter(|(check, _)| *check == Check::X7 || !partition.is_internal) else {
+            // A coordinator's batches have no sequence numbers.
+            let flaw = numbering.follow(producer_info);
+            let Some((check, category)) = flaw.filter(|(check, _)| *check == Check::X7 || !partition.is_internal)
+            else {
                 continue;
             };
-            // Any sequence number is right for a leader that has lost the producer's state. An earlier leader may have
-            // appended the batch.
+            // A leader that has lost the producer's state accepts any sequence number. The batch may have been appended
+            // by an earlier leader.
             let previous = batches[..index]
                 .iter()
-                .rfind(|batch| batch.producer() == Some(numbered.producer));
+                .rfind(|batch| batch.producer() == Some(producer_info.producer));
             let has_forgotten = |slot: &usize| {
                 previous.is_some_and(|batch| {
-                    partition.began_behind(*slot, batch.base, scene.at)
+                    partition.was_reset_past(*slot, batch.base, context.at)
                         || leader
                             .peer(*slot)
                             .may_have_compacted(batch.producer(), partition.append_time(batch))
                 })
             };
             let base = batches[index].base;
-            let append = partition.append_of(base, scene.at);
+            let append = partition.append_of(base, context.at);
             if !has_forgotten(&leader.slot)
                 && !partition.leaders.get(&batches[index].epoch).is_some_and(has_forgotten)
-                && !append.is_some_and(|append| had_expired(scene.nodes, partition, base, append.at))
+                && !append.is_some_and(|append| had_expired(context.nodes, partition, base, append.at))
             {
-                let Numbered {
+                let ProducerInfo {
                     producer, epoch, first, ..
-                } = numbered;
-                violation!(scene, partition, check => shape,
+                } = producer_info;
+                violation!(context, partition, check => category,
                     "offset {base} has producer id {producer}, producer epoch {epoch} and base sequence {first}");
             }
         }
@@ -75,9 +80,9 @@ impl Rule for Sequences {
 struct Numbering(SortedMap<ProducerId, (ProducerEpoch, Sequence)>);
 
 impl Numbering {
-    /// The next batch. S1 or S2 if it does not continue what its producer has in the log: a log that has nothing of it
-    /// may have lost that, so that any number is right.
-    fn follow(&mut self, batch: Numbered) -> Option<(Check, &'static str)> {
+    /// Applies the next batch, and returns the violated check if it does not continue its producer's sequence. Any
+    /// number is valid for an unknown producer, since the log may have lost its batches.
+    fn follow(&mut self, batch: ProducerInfo) -> Option<(Check, &'static str)> {
         let next = match self.0.get(&batch.producer()) {
             _ if !batch.is_marker() => batch.first.plus(batch.records),
             Some(&(epoch, next)) if epoch == batch.epoch => next,
@@ -106,7 +111,7 @@ mod tests {
 
     #[test]
     fn numbers_go_on_in_an_epoch_and_begin_anew_in_the_next() {
-        let batch = |epoch, first, records| Numbered {
+        let batch = |epoch, first, records| ProducerInfo {
             producer: ProducerId(7),
             epoch: ProducerEpoch(epoch),
             first: Sequence(first),

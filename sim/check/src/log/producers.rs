@@ -1,4 +1,4 @@
-//! The state that logs derive from their batches, and producer ids.
+//! Rules about the state that logs derive from their batches, and about producer ids.
 
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, LogState, ProducerState};
@@ -6,12 +6,12 @@ use broker_core::types::{LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId,
 use sim_events::history::{At, SimTime};
 
 use crate::deadline::slack;
-use crate::model::mirror::{Batch, Kind};
-use crate::model::{CLOCKS, Harm, Model, Nodes, Notes, Partition, ReplicaRef, RoleChange, Scene};
-use crate::rule::{Rule, Tier, violation};
+use crate::model::replica_log::{Batch, Kind};
+use crate::model::{CLOCK_SKEW_MS, Context, Harm, Model, Nodes, Notes, Partition, ReplicaRef, RoleChange};
+use crate::rule::{EvidenceLevel, Rule, violation};
 use crate::verdict::Check;
 
-/// How many batches of a producer a log remembers (KIP-98).
+/// The number of recent batches per producer that a log remembers (KIP-98).
 const REMEMBERED: u32 = 5;
 
 /// S3: a log's leader epoch cache and producer state follow from its batches.
@@ -19,17 +19,17 @@ const REMEMBERED: u32 = 5;
 pub(crate) struct LogStates;
 
 impl Rule for LogStates {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn role_changed(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>, change: &RoleChange<'_>) {
-        self.state_rebuilt(scene, replica, change.log);
+    fn role_changed(&mut self, context: &mut Context<'_>, replica: ReplicaRef<'_>, change: &RoleChange<'_>) {
+        self.state_rebuilt(context, replica, change.log);
     }
 
-    fn state_rebuilt(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>, state: &LogState) {
-        let (partition, log, kept) = (replica.partition, &replica.mirror, replica.mirror.kept());
+    fn state_rebuilt(&mut self, context: &mut Context<'_>, replica: ReplicaRef<'_>, state: &LogState) {
+        let (partition, log, kept) = (replica.partition, &replica.replica_log, replica.replica_log.kept());
         let leads = replica.leading.is_some().then_some(replica.epoch);
         let LogState { mut epochs, producers } = replay(log.batches(), leads);
-        // A follower may still have the epoch in which it led and wrote nothing.
+        // A follower may still have a cache entry for an epoch in which it led but wrote nothing.
         if let (None, Some(&(epoch, start))) = (leads, state.epochs.last())
             && start == log.end()
             && epochs.last().is_none_or(|written| written.0 < epoch)
@@ -37,52 +37,53 @@ impl Rule for LogStates {
             epochs.push((epoch, start));
         }
         begin_at(log.start, &mut epochs);
-        // A log that restarted without a record has no earlier epoch.
+        // A log that was restarted empty has no entry for an earlier epoch.
         if state.epochs != epochs && !(kept.is_empty() && epochs.get(1..) == Some(&state.epochs)) {
-            return violation!(scene, replica, Check::S3 => "a leader epoch cache does not match its log",
+            return violation!(context, replica, Check::S3 => "a leader epoch cache does not match its log",
                 "has the leader epoch cache {:?}, but its batches give {epochs:?}", state.epochs);
         }
         if state.producers == producers {
             return;
         }
-        // The producers of deleted segments stay known, in a log that had those segments.
-        let had_all = partition.begun_anew.iter().all(|(_, slot, _)| *slot != replica.slot)
-            && !scene.nodes.has_new_folder_since(replica.node, 0)
+        // A log still knows the producers of deleted segments, provided that it once had those segments.
+        let had_all = partition.log_resets.iter().all(|(_, slot, _)| *slot != replica.slot)
+            && !context.nodes.has_new_log_dir_since(replica.node, 0)
             && !partition.is_cleaned;
         let remembered = if had_all { log.batches() } else { kept };
-        let may_forget = |id| is_expired(scene.nodes, scene.at.time, partition, remembered, id);
-        // Compaction removes the markers and the empty batches of transactions, and a marker outlives an expired state.
-        let is_outlined = |id| {
-            let has_markers = !partition.ledger.markers_of(id).is_empty();
+        let may_forget = |id| is_expired(context.nodes, context.at.time, partition, remembered, id);
+        // Whether the producer's state cannot be derived exactly: compaction removes the markers and empty batches of
+        // transactions, and a marker outlives an expired state.
+        let is_uncertain = |id| {
+            let has_markers = !partition.committed_log.markers_of(id).is_empty();
             let recent = log
                 .batches()
                 .iter()
                 .rev()
                 .filter(|batch| batch.is_sent_by(id))
                 .take(REMEMBERED as usize);
-            has_markers && (partition.is_cleaned || partition.producers_expire_ms < scene.at.time.0 / 1_000_000)
+            has_markers && (partition.is_cleaned || partition.producers_expire_ms < context.at.time.0 / 1_000_000)
                 || log.is_cleaned
                     && recent
                         .last()
                         .is_some_and(|oldest| replica.may_have_compacted(Some(id), partition.append_time(oldest)))
         };
         let mut stated = state.producers.clone();
-        stated.retain(|state| !is_outlined(state.producer_id));
-        let may_forget = |id| is_outlined(id) || may_forget(id);
+        stated.retain(|state| !is_uncertain(state.producer_id));
+        let may_forget = |id| is_uncertain(id) || may_forget(id);
         // A producer that expired and came back is known only by its later batches.
-        let expired = expired_until(scene.nodes, scene.at.time, partition);
+        let expired = expired_until(context.nodes, context.at.time, partition);
         let mut recent = remembered.to_vec();
         recent.retain(|batch| batch.timestamp.0 > expired);
         let known = replay(&recent, None).producers;
-        if !are_producers_of(&stated, &producers, &known, may_forget, log.batches()) {
-            violation!(scene, replica, Check::S3 => "a producer state does not match its log",
+        if !is_valid_producer_state(&stated, &producers, &known, may_forget, log.batches()) {
+            violation!(context, replica, Check::S3 => "a producer state does not match its log",
                 "has the producer state {:?}, but its batches give {producers:?}", state.producers);
         }
     }
 }
 
-/// Whether a producer has written nothing to `log` for `producer.id.expiration.ms`, so that a replica may forget it. A marker
-/// does not bring back what is forgotten.
+/// Whether a producer has written nothing to `log` for `producer.id.expiration.ms`, so that a replica may forget it. A
+/// marker does not restore forgotten state.
 pub(super) fn is_expired(nodes: &Nodes, now: SimTime, partition: &Partition, log: &[Batch], id: ProducerId) -> bool {
     let newest = log
         .iter()
@@ -91,19 +92,19 @@ pub(super) fn is_expired(nodes: &Nodes, now: SimTime, partition: &Partition, log
     newest <= expired_until(nodes, now, partition)
 }
 
-/// The newest timestamp with which a producer may have expired. Kafka goes by the timestamp of its last batch, not by
+/// The latest last-batch timestamp at which a producer may have expired by now. Kafka uses the batch's timestamp, not
 /// the time of the append (`ProducerStateManager.isProducerExpired`).
 fn expired_until(nodes: &Nodes, now: SimTime, partition: &Partition) -> i64 {
-    // A replica whose clock was ahead for a moment has forgotten it for good.
+    // A replica whose clock was ahead, even briefly, has forgotten the producer permanently.
     let replicas = partition.replicas.iter().map(|replica| replica.node);
-    let latest = nodes.wall(now).0 + CLOCKS / 10 + nodes.clocks.error(replicas, SimTime(0), now).ahead;
+    let latest = nodes.wall(now).0 + CLOCK_SKEW_MS / 10 + nodes.clocks.error(replicas, SimTime(0), now).ahead;
     latest.saturating_sub_unsigned(partition.producers_expire_ms)
 }
 
 /// Whether the producer of the committed batch with this offset had been idle for `producer.id.expiration.ms` when that
 /// batch was appended.
 pub(crate) fn had_expired(nodes: &Nodes, partition: &Partition, offset: Offset, appended: At) -> bool {
-    let batches = &partition.ledger.batches;
+    let batches = &partition.committed_log.batches;
     let (before, from) = batches.split_at(batches.partition_point(|batch| batch.next <= offset));
     let Some(id) = from.first().and_then(Batch::producer) else {
         return false;
@@ -111,7 +112,7 @@ pub(crate) fn had_expired(nodes: &Nodes, partition: &Partition, offset: Offset, 
     before.iter().any(|batch| batch.is_sent_by(id)) && is_expired(nodes, appended.time, partition, before, id)
 }
 
-/// Leaves the epochs of what lies from `start` on.
+/// Trims a leader epoch cache so that it begins at offset `start`.
 pub(crate) fn begin_at(start: Offset, epochs: &mut Vec<(LeaderEpoch, Offset)>) {
     if let Some(holder) = epochs.partition_point(|(_, begins)| *begins <= start).checked_sub(1) {
         epochs.drain(..holder);
@@ -119,9 +120,10 @@ pub(crate) fn begin_at(start: Offset, epochs: &mut Vec<(LeaderEpoch, Offset)>) {
     }
 }
 
-/// Whether a log may say this of its producers. `all` follows from everything that it ever had, and `kept` from what
-/// retention has left: of the rest it may have forgotten some since it started again, and those that `are_idle`.
-fn are_producers_of(
+/// Whether `stated` is a valid producer state for a log. `all` is derived from every batch that the log ever had, and
+/// `kept` from the batches that retention has left. The log may have forgotten the deleted batches in a restart, and
+/// the producers that `are_idle`.
+fn is_valid_producer_state(
     stated: &[ProducerState],
     all: &[ProducerState],
     kept: &[ProducerState],
@@ -130,32 +132,32 @@ fn are_producers_of(
 ) -> bool {
     let find = |states: &[ProducerState], id: ProducerId| states.iter().find(|state| state.producer_id == id).copied();
     let is_known = |state: &ProducerState| {
-        let (kept, most) = (find(kept, state.producer_id), find(all, state.producer_id));
-        most.is_some_and(|most| {
-            // A log that began after a producer's records knows it from its marker alone.
-            let mut numbered = log.iter().filter_map(|batch| batch.numbered);
-            let last = numbered.rfind(|batch| batch.producer() == state.producer_id);
+        let (kept, complete) = (find(kept, state.producer_id), find(all, state.producer_id));
+        complete.is_some_and(|complete| {
+            // A log that starts after a producer's records knows the producer only from its marker.
+            let mut producer_info = log.iter().filter_map(|batch| batch.producer_info);
+            let last = producer_info.rfind(|batch| batch.producer() == state.producer_id);
             let ends_in_records = last.is_some_and(|batch| !batch.is_marker());
-            let least = kept.map_or(u32::from(ends_in_records), |kept| kept.batches);
+            let min = kept.map_or(u32::from(ends_in_records), |kept| kept.batches);
             let (batches, transaction_start) = (state.batches, state.transaction_start);
             let last_sequence = if batches == 0 {
                 Sequence::NONE
             } else {
-                most.last_sequence
+                complete.last_sequence
             };
-            let is_start_right = match (transaction_start, most.transaction_start) {
+            let is_start_right = match (transaction_start, complete.transaction_start) {
                 (Some(start), Some(first)) => {
                     first <= start && kept.is_none_or(|kept| Some(start) <= kept.transaction_start)
                 }
                 (start, first) => start == first,
             };
-            (least..=most.batches).contains(&batches)
+            (min..=complete.batches).contains(&batches)
                 && is_start_right
                 && ProducerState {
                     last_sequence,
                     batches,
                     transaction_start,
-                    ..most
+                    ..complete
                 } == *state
         })
     };
@@ -163,7 +165,8 @@ fn are_producers_of(
     stated.iter().all(is_known) && kept.iter().all(is_there)
 }
 
-/// What a log must know of its epochs and producers (S3): a replay of its batches. A leader's own epoch begins at the end.
+/// Replays a log's batches to derive its expected leader epochs and producer state (S3). If the replica `leads`, its
+/// own epoch begins at the log end.
 pub(crate) fn replay(log: &[Batch], leads: Option<LeaderEpoch>) -> LogState {
     let mut epochs: Vec<(LeaderEpoch, Offset)> = Vec::new();
     let mut producers: SortedMap<ProducerId, ProducerState> = SortedMap::new();
@@ -174,7 +177,7 @@ pub(crate) fn replay(log: &[Batch], leads: Option<LeaderEpoch>) -> LogState {
             epochs.push((epoch, start));
         }
     }
-    for (base, batch) in log.iter().filter_map(|batch| Some((batch.base, batch.numbered?))) {
+    for (base, batch) in log.iter().filter_map(|batch| Some((batch.base, batch.producer_info?))) {
         let before = producers.get(&batch.producer());
         let known = before.filter(|known| known.producer_epoch == batch.epoch);
         let (last_sequence, batches) = known.map_or((Sequence::NONE, 0), |known| (known.last_sequence, known.batches));
@@ -198,23 +201,26 @@ pub(crate) fn replay(log: &[Batch], leads: Option<LeaderEpoch>) -> LogState {
     }
 }
 
-/// S4: a producer id and epoch are given to one producer.
+/// S4: each producer id and epoch is given to only one producer.
 #[derive(Default)]
 pub(crate) struct ProducerIds {
-    /// The node, the run of its process and the newest epoch of each idempotent producer.
+    /// The node, process incarnation and newest epoch of each idempotent producer.
     idempotent: SortedMap<ProducerId, (NodeId, usize, ProducerEpoch)>,
-    /// The producers of a transactional id share its producer id, and may learn their epochs in any order.
+    /// The node and process incarnation for each transactional producer id and epoch. Producers with the same
+    /// transactional id share a producer id, and may learn their epochs in any order.
     transactional: SortedMap<(ProducerId, ProducerEpoch), (NodeId, usize)>,
 }
 
 impl Rule for ProducerIds {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
-        let Event::ProducerIdAssigned(fact) = event else { return };
-        let (id, epoch) = (fact.producer_id, fact.producer_epoch);
-        let this = (scene.node, scene.nodes.life(scene.node));
-        let other = match model.wire.clients.is_transactional(scene.node) {
+    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
+        let Event::ProducerIdAssigned(payload) = event else {
+            return;
+        };
+        let (id, epoch) = (payload.producer_id, payload.producer_epoch);
+        let this = (context.node, context.nodes.incarnation(context.node));
+        let other = match model.wire.clients.is_transactional(context.node) {
             true => {
                 let other = self
                     .transactional
@@ -225,15 +231,17 @@ impl Rule for ProducerIds {
             }
             false => {
                 let other = self.idempotent.insert(id, (this.0, this.1, epoch));
-                let other = other.filter(|&(holder, life, before)| epoch <= before || (holder, life) != this);
+                let other =
+                    other.filter(|&(holder, incarnation, before)| epoch <= before || (holder, incarnation) != this);
                 other.map(|(holder, _, before)| (holder, before))
             }
         };
         if let Some((holder, before)) = other {
-            let (first, second) = (scene.nodes.named(holder), scene.name());
-            let ruling = model.excuse_at_coordinator(id, Harm::LostTransactionState.since(scene.ago(slack::RECOVERY)));
-            let shape = "a producer id and epoch were given twice";
-            scene.rule(Check::S4, ruling, shape, &Notes::default(), || {
+            let (first, second) = (context.nodes.named(holder), context.name());
+            let classification =
+                model.excuse_at_coordinator(id, Harm::LostTransactionState.since(context.ago(slack::RECOVERY)));
+            let category = "a producer id and epoch were given twice";
+            context.finding(Check::S4, classification, category, &Notes::default(), || {
                 format!("{second} got producer id {id} with epoch {epoch}, which {first} had with epoch {before}")
             });
         }

@@ -1,4 +1,4 @@
-//! What is durable, and what a restart finds.
+//! Rules about flushing, recovery after a restart, and disk space.
 
 use core::ops::Range;
 
@@ -8,21 +8,21 @@ use reports::numbers::size;
 use sim_events::history::{Entry, Environment, What};
 
 use crate::model::format::{self, Intact};
-use crate::model::{Evidence, Log, Model, Recovered, Scene};
-use crate::rule::{Rule, Tier, violation};
-use crate::verdict::{Check, Ruling, Weakness, with_way_out};
+use crate::model::{Context, Evidence, Log, Model, Recovered};
+use crate::rule::{EvidenceLevel, Rule, violation};
+use crate::verdict::{Check, Classification, Weakness, with_advice};
 
-/// D1: what a node treats as flushed is synced to its disk.
+/// D1: data that a node treats as flushed has been synced to its disk.
 #[derive(Default)]
 pub(crate) struct Flushes;
 
 impl Rule for Flushes {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn not_durable(&mut self, scene: &mut Scene<'_>, model: &Model, id: TopicPartition, offsets: &Range<Offset>) {
+    fn not_durable(&mut self, context: &mut Context<'_>, model: &Model, id: TopicPartition, offsets: &Range<Offset>) {
         let notes = model.find(id).map_or(&model.quorum.notes, |partition| &partition.notes);
-        let (Range { start, end }, shape) = (offsets, "a log counted as flushed before its disk had synced it");
-        scene.violation_by(scene.node, Check::D1, shape, notes, || {
+        let (Range { start, end }, category) = (offsets, "a log counted as flushed before its disk had synced it");
+        context.violation_by(context.node, Check::D1, category, notes, || {
             format!("treated its log as flushed up to offset {end}, but its disk has synced nothing from {start} on")
         });
     }
@@ -33,11 +33,11 @@ impl Rule for Flushes {
 pub(crate) struct Recovery;
 
 impl Rule for Recovery {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn log_recovered(&mut self, scene: &mut Scene<'_>, log: Log<'_>, found: &Recovered<'_>) {
-        if let Some(fact) = found.fact {
-            compare_with_files(scene, log, fact);
+    fn log_recovered(&mut self, context: &mut Context<'_>, log: Log<'_>, found: &Recovered<'_>) {
+        if let Some(event) = found.event {
+            compare_with_files(context, log, event);
         }
         if found.is_new_disk {
             return;
@@ -45,21 +45,21 @@ impl Rule for Recovery {
         let (start, (before, is_segment_start)) = (found.start, found.start_before);
         let moved_start = || format!("recovered its log from offset {start}, but its log start offset was {before}");
         if !found.may_lose && start < before && !is_segment_start {
-            log.violation(scene, Check::L10, "deleted records reappear", moved_start);
+            log.violation(context, Check::L10, "deleted records reappear", moved_start);
         }
         if start > before {
-            let shape = "a log was recovered without its first records";
-            log.violation(scene, Check::D2, shape, moved_start);
+            let category = "a log was recovered without its first records";
+            log.violation(context, Check::D2, category, moved_start);
         }
         if let Some(offset) = found.foreign {
-            let ruling = if found.has_stale_segment {
+            let classification = if found.has_stale_segment {
                 Weakness::StaleSegment.into()
             } else {
-                Ruling::Violation
+                Classification::Violation
             };
-            let shape = "a log recovered records that were never written to it";
-            let name = scene.name();
-            scene.rule(Check::D2, ruling, shape, log.notes, || {
+            let category = "a log recovered records that were never written to it";
+            let name = context.name();
+            context.finding(Check::D2, classification, category, log.notes, || {
                 format!(
                     "{}: {name} recovered other records at offset {offset} than it had written",
                     log.notes.about
@@ -67,52 +67,56 @@ impl Rule for Recovery {
             });
         }
         let (end, reached, flushed) = (found.kept_end, found.end_before, found.flushed_before);
-        let cut = found.fact.map_or(0, |fact| fact.cut_bytes);
+        let cut = found.event.map_or(0, |event| event.cut_bytes);
         if !found.may_lose && (found.is_shorter || cut > 0) {
-            violation!(scene, log, Check::D2 => "a log lost records in a restart without a power loss",
+            violation!(context, log, Check::D2 => "a log lost records in a restart without a power loss",
                 "recovered up to offset {end} of {reached} and discarded {cut} bytes, without a power loss");
         }
         if found.may_lose && end < flushed {
-            violation!(scene, log, Check::D2 => "a log lost flushed records",
+            violation!(context, log, Check::D2 => "a log lost flushed records",
                 "recovered up to offset {end}, but had flushed up to {flushed}");
         }
     }
 }
 
-/// A restart recovers the longest intact prefix of its files.
-fn compare_with_files(scene: &mut Scene<'_>, log: Log<'_>, fact: &LogRecovered) {
-    let (first, end) = (fact.files.first(), fact.log_end_offset);
-    let first = first.map_or(fact.log_start_offset, |file| file.base_offset);
-    let on_disk = scene.nodes.disks.intact_end(scene.node, fact.partition, first);
-    // Damage that an index covers is only found when it is read.
-    if let Some(intact) =
-        on_disk.filter(|intact| *intact != end && log.mirror.damaged.is_empty() && log.mirror.cut_by_damage.is_none())
-    {
-        violation!(scene, log, Check::D2 => "a recovered log differs from what its disk holds",
+/// Checks that a restart recovers the longest intact prefix of its files.
+fn compare_with_files(context: &mut Context<'_>, log: Log<'_>, event: &LogRecovered) {
+    let (first, end) = (event.files.first(), event.log_end_offset);
+    let first = first.map_or(event.log_start_offset, |file| file.base_offset);
+    let on_disk = context.nodes.disks.intact_end(context.node, event.partition, first);
+    // Damage in a range that an index covers is found only when it is read, not during recovery.
+    if let Some(intact) = on_disk.filter(|intact| {
+        *intact != end && log.replica_log.damaged.is_empty() && log.replica_log.cut_by_damage.is_none()
+    }) {
+        violation!(context, log, Check::D2 => "a recovered log differs from what its disk holds",
             "recovered up to offset {end}, but the log on its disk is intact up to {intact}");
     }
-    let ((expected, rest), cut) = (format::longest_prefix(&fact.files), fact.cut_bytes);
-    if cut != rest || !fact.batches.iter().map(Intact::stated).eq(expected.iter().copied()) {
-        let intact = expected.last().map_or(fact.log_start_offset, |last| last.next);
-        violation!(scene, log, Check::D2 => "a recovered log differs from the files that were read",
+    let ((expected, rest), cut) = (format::longest_prefix(&event.files), event.cut_bytes);
+    if cut != rest || !event.batches.iter().map(Intact::stated).eq(expected.iter().copied()) {
+        let intact = expected.last().map_or(event.log_start_offset, |last| last.next);
+        violation!(context, log, Check::D2 => "a recovered log differs from the files that were read",
             "recovered up to offset {end} and discarded {cut} bytes, but its files are intact up to {intact}, \
              followed by {rest} bytes");
     }
 }
 
-/// full-disk: what a cluster is configured to retain fits on its disks.
+/// full-disk: the data that a cluster is configured to retain fits on its disks.
 #[derive(Default)]
 pub(crate) struct DiskSpace;
 
 impl Rule for DiskSpace {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn entry(&mut self, scene: &mut Scene<'_>, _: &Model, entry: &Entry) {
+    fn entry(&mut self, context: &mut Context<'_>, _: &Model, entry: &Entry) {
         if let What::Environment(Environment::DiskFull { disk_size, .. }) = entry.what {
-            let text = format!("{} has filled its disk of {} and halted", scene.name(), size(disk_size));
-            let evidence = Evidence::from(with_way_out(text.clone(), Check::FullDisk.way_out()));
-            let shape = "brokers keep more than their disks have room for";
-            scene.finds(Check::FullDisk, shape, || evidence.because(entry.at, text));
+            let text = format!(
+                "{} has filled its disk of {} and halted",
+                context.name(),
+                size(disk_size)
+            );
+            let evidence = Evidence::from(with_advice(text.clone(), Check::FullDisk.way_out()));
+            let category = "brokers keep more than their disks have room for";
+            context.bare_violation(Check::FullDisk, category, || evidence.because(entry.at, text));
         }
     }
 }

@@ -11,12 +11,12 @@ use sim_events::history::PolledRecord;
 
 use crate::contract::Contract;
 use crate::model::reads::Poll;
-use crate::model::records::tally;
-use crate::model::{CLOCKS, Listed, Model, Nodes, Partition, Scene, grown};
-use crate::rule::{Rule, Tier};
+use crate::model::records::count_records;
+use crate::model::{CLOCK_SKEW_MS, Context, ListedOffset, Model, Nodes, Partition, get_or_grow};
+use crate::rule::{EvidenceLevel, Rule};
 use crate::verdict::{Check, Clause};
 
-/// deleted-unread: a consumer's position was deleted, or it starts at the earliest offset and that is no longer 0.
+/// deleted-unread: a consumer's position was deleted, or it starts at an earliest offset that is no longer 0.
 #[derive(Default)]
 pub(crate) struct DeletedUnread {
     /// By the partition's index: the offset after the last record that each node has polled.
@@ -24,66 +24,74 @@ pub(crate) struct DeletedUnread {
 }
 
 impl Rule for DeletedUnread {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn polled(&mut self, scene: &mut Scene<'_>, _: &Model, records: &[PolledRecord], poll: &Poll) {
-        let polled = grown(&mut self.polled, poll.partition).entry(scene.node).or_default();
+    fn polled(&mut self, context: &mut Context<'_>, _: &Model, records: &[PolledRecord], poll: &Poll) {
+        let polled = get_or_grow(&mut self.polled, poll.partition)
+            .entry(context.node)
+            .or_default();
         *polled = records.last().map_or(*polled, |last| last.offset.next().max(*polled));
     }
 
-    fn position_reset(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &PositionReset) {
-        let Some(partition) = model.find(fact.partition).filter(|of| of.deleted_below > Offset::ZERO) else {
+    fn position_reset(&mut self, context: &mut Context<'_>, model: &Model, event: &PositionReset) {
+        let Some(partition) = model.find(event.partition).filter(|of| of.deleted_below > Offset::ZERO) else {
             return;
         };
-        let is_earliest = |listed: &Listed| (listed.spec, listed.offset) == (OffsetSpec::Earliest, fact.to);
-        let from = match (fact.cause, fact.from) {
+        let is_earliest = |listed: &ListedOffset| (listed.spec, listed.offset) == (OffsetSpec::Earliest, event.to);
+        let from = match (event.cause, event.from) {
             (ResetCause::OutOfRange, Some(from)) => from,
             (ResetCause::NoPosition, _) if partition.listed.iter().any(is_earliest) => {
-                // An earlier run of it, or another member of its group, may have read some without committing.
-                let group = group_of(&model.contract, scene.node);
-                let is_peer = |node| node == scene.node || group.is_some() && group_of(&model.contract, node) == group;
-                let polled = grown(&mut self.polled, partition.index).iter();
+                // An earlier run of this consumer, or another member of its group, may have read some records without
+                // committing.
+                let group = group_of(&model.contract, context.node);
+                let is_peer =
+                    |node| node == context.node || group.is_some() && group_of(&model.contract, node) == group;
+                let polled = get_or_grow(&mut self.polled, partition.index).iter();
                 let of_peers = polled.filter_map(|(node, offset)| is_peer(*node).then_some(*offset));
                 of_peers.max().unwrap_or_default()
             }
             _ => return,
         };
-        report(scene, partition, from, fact.to, model.reads.isolation(scene.node));
+        report(context, partition, from, event.to, model.reads.isolation(context.node));
     }
 }
 
-/// The name of the consumers with which a node shares its partitions.
+/// The name of the group or consumer set with which a node shares its partitions.
 fn group_of(contract: &Contract, node: NodeId) -> Option<&str> {
     let (name, _) = contract.names.get(&node)?.split_once('/')?;
     let workers = contract.workers.iter().find(|workers| workers.name == name);
     Some(workers.map_or(name, |workers| &workers.group))
 }
 
-/// Reports the deleted records from offset `from` on, which the scene's consumer skips to continue at `to`.
-fn report(scene: &mut Scene<'_>, partition: &Partition, from: Offset, to: Offset, isolation: IsolationLevel) {
+/// Reports the deleted records from offset `from` on, which the context's consumer skips to continue at `to`.
+fn report(context: &mut Context<'_>, partition: &Partition, from: Offset, to: Offset, isolation: IsolationLevel) {
     let start = partition.deleted_below;
-    let deleted = (from.0..).zip(partition.ledger.records.between(from, start));
+    let deleted = (from.0..).zip(partition.committed_log.records.between(from, start));
     let unread = deleted.filter(|(_, record)| record.is_for_programs(isolation));
     let Some((first, _)) = unread.clone().next() else {
         return;
     };
-    let (_, count) = tally(unread.clone().map(|(_, record)| record));
-    let (node, label, ruling) = (scene.name(), &partition.label, Clause::DeletionIgnoresConsumers.into());
-    let (nodes, shape) = (scene.nodes, "records were deleted before a consumer had read them");
-    scene.rule_counting(Check::DeletedUnread, ruling, shape, &partition.notes, count, || {
+    let (_, count) = count_records(unread.clone().map(|(_, record)| record));
+    let (node, label, classification) = (
+        context.name(),
+        &partition.label,
+        Clause::DeletionIgnoresConsumers.into(),
+    );
+    let (nodes, category) = (context.nodes, "records were deleted before a consumer had read them");
+    context.counted_finding(Check::DeletedUnread, classification, category, &partition.notes, count, || {
         let records = counted(unread.count() as u64, "record");
         let cause = old_timestamps(nodes, partition, Offset(first)).unwrap_or_default();
         format!("{label}: {node} missed {records} between offset {first} and the log start offset {start}, and continues at {to}{cause}")
     });
 }
 
-/// Says so if the record at `offset` expired early because its timestamp was already old when it was committed.
+/// An explanation, if the record at `offset` expired early because its timestamp was already old when it was committed.
 fn old_timestamps(nodes: &Nodes, partition: &Partition, offset: Offset) -> Option<String> {
-    let (ledger, keeps) = (&partition.ledger, partition.promise.retention_ms.get()?);
-    let index = ledger.count_below(offset);
-    let timestamp = ledger.batches[index].timestamp.0;
-    let age = u64::try_from(nodes.wall(ledger.commits.at(index).at.time).0 - timestamp).ok()?;
-    (timestamp >= 0 && age > (keeps / 2).max(CLOCKS as u64)).then(|| {
+    let (committed_log, keeps) = (&partition.committed_log, partition.guarantee.retention_ms.get()?);
+    let index = committed_log.count_below(offset);
+    let timestamp = committed_log.batches[index].timestamp.0;
+    let age = u64::try_from(nodes.wall(committed_log.commits.at(index).at.time).0 - timestamp).ok()?;
+    (timestamp >= 0 && age > (keeps / 2).max(CLOCK_SKEW_MS as u64)).then(|| {
         let unit = if age < 3_600_000 { 1_000 } else { 60_000 };
         let age = show_duration(millis((age + unit / 2) / unit * unit));
         format!(

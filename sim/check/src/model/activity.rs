@@ -2,15 +2,14 @@
 
 use core::ops::{Deref, Index, IndexMut};
 
-/// Reads like a slice. An item becomes active whenever it is borrowed mutably, so no change can go unnoticed, and stays so
-/// until [`Activity::mark_idle`] finds it idle.
+/// A list that derefs to a slice. An item becomes active whenever it is borrowed mutably, so no change goes unnoticed,
+/// and stays active until [`Activity::mark_idle`] finds it idle.
 pub(crate) struct Activity<T> {
     items: Vec<T>,
     is_active: Vec<bool>,
 }
 
 impl<T> Activity<T> {
-    /// An empty list.
     pub fn new() -> Activity<T> {
         Activity {
             items: Vec::new(),
@@ -24,26 +23,27 @@ impl<T> Activity<T> {
         self.is_active.push(true);
     }
 
-    /// All items, which become active.
+    /// Iterates over all items, and marks them active.
     pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut T> {
         self.is_active.fill(true);
         self.items.iter_mut()
     }
 
-    /// The active items with their places, in order.
+    /// The active items with their indexes, in order.
     pub fn active(&self) -> impl Iterator<Item = (usize, &T)> {
         self.items
             .iter()
             .enumerate()
-            .filter(|(place, _)| self.is_active[*place])
+            .filter(|(index, _)| self.is_active[*index])
     }
 
-    /// The item at `place`, if it is active.
-    pub fn if_active(&self, place: usize) -> Option<&T> {
-        self.is_active[place].then(|| &self.items[place])
+    /// The item at `index`, if it is active.
+    pub fn if_active(&self, index: usize) -> Option<&T> {
+        self.is_active[index].then(|| &self.items[index])
     }
 
-    /// Marks the active items for which `is_idle` holds. It must depend on the item alone, not on the time.
+    /// Deactivates the items for which `is_idle` holds. The predicate must depend only on the item, and not on the
+    /// time.
     pub fn mark_idle(&mut self, is_idle: impl Fn(&T) -> bool) {
         for (item, is_active) in self.items.iter().zip(&mut self.is_active) {
             *is_active = *is_active && !is_idle(item);
@@ -63,16 +63,16 @@ impl<T> Index<usize> for Activity<T> {
     type Output = T;
 
     #[inline]
-    fn index(&self, place: usize) -> &T {
-        &self.items[place]
+    fn index(&self, index: usize) -> &T {
+        &self.items[index]
     }
 }
 
 impl<T> IndexMut<usize> for Activity<T> {
     #[inline]
-    fn index_mut(&mut self, place: usize) -> &mut T {
-        self.is_active[place] = true;
-        &mut self.items[place]
+    fn index_mut(&mut self, index: usize) -> &mut T {
+        self.is_active[index] = true;
+        &mut self.items[index]
     }
 }
 
@@ -82,7 +82,7 @@ mod tests {
 
     #[test]
     fn an_idle_item_is_skipped_until_it_is_borrowed_mutably() {
-        let active = |list: &Activity<u32>| list.active().map(|(place, _)| place).collect::<Vec<_>>();
+        let active = |list: &Activity<u32>| list.active().map(|(index, _)| index).collect::<Vec<_>>();
         let mut list = Activity::new();
         for item in [0, 1, 0] {
             list.push(item);

@@ -7,123 +7,127 @@ use broker_core::types::{NodeId, TopicId, TopicName, TopicPartition};
 use sim_events::history::{At, Entry, Environment, What};
 
 use super::change::{Change, Update};
-use super::{Listed, Model, Noted, Partition, Promise, Registration, Scene, Topic};
+use super::{Context, ListedOffset, Model, NoteKind, Partition, Registration, Topic, TopicGuarantee};
 
 const METADATA: TopicPartition = TopicPartition::CLUSTER_METADATA;
 
 impl Model {
-    /// Applies a fact of the scene's node. If the change [is implied](Change::is_implied), apply the fact again.
+    /// Applies an event of the context's node. If the change [is implied](Change::is_implied), the caller must apply
+    /// the event again.
     #[inline(always)]
-    pub fn apply<'a>(&mut self, scene: &Scene<'_>, event: &'a Event) -> Change<'a> {
-        // Expands to the update of the node's replica of the fact's partition.
+    pub fn apply<'a>(&mut self, context: &Context<'_>, event: &'a Event) -> Change<'a> {
+        // Expands to an update of the node's replica of the event's partition.
         macro_rules! replica {
             ($fact:ident, $update:ident) => {
-                self.update_replica(scene, $fact.partition, |partition, slot| {
-                    partition.$update(scene, slot, $fact)
+                self.update_replica(context, $fact.partition, |partition, slot| {
+                    partition.$update(context, slot, $fact)
                 })
             };
         }
         let quorum = &mut self.quorum;
         match event {
-            Event::LogRecovered(fact) if fact.partition == METADATA => quorum.restart(scene, Some(fact)),
-            Event::Appended(fact) if fact.partition == METADATA => quorum.apply(scene, event),
-            Event::Truncated(fact) if fact.partition == METADATA => quorum.apply(scene, event),
-            Event::Flushed(fact) if fact.partition == METADATA => quorum.apply(scene, event),
-            Event::HighWatermarkChanged(fact) if fact.partition == METADATA => quorum.apply(scene, event),
-            Event::LogStateRebuilt(fact) if fact.partition == METADATA => Change::None,
-            Event::SegmentBegun(fact) if fact.partition == METADATA => Change::None,
-            Event::FollowerFetched(fact) if fact.partition == METADATA => Change::None,
+            Event::LogRecovered(payload) if payload.partition == METADATA => quorum.restart(context, Some(payload)),
+            Event::Appended(payload) if payload.partition == METADATA => quorum.apply(context, event),
+            Event::Truncated(payload) if payload.partition == METADATA => quorum.apply(context, event),
+            Event::Flushed(payload) if payload.partition == METADATA => quorum.apply(context, event),
+            Event::HighWatermarkChanged(payload) if payload.partition == METADATA => quorum.apply(context, event),
+            Event::LogStateRebuilt(payload) if payload.partition == METADATA => Change::None,
+            Event::SegmentBegun(payload) if payload.partition == METADATA => Change::None,
+            Event::FollowerFetched(payload) if payload.partition == METADATA => Change::None,
             Event::QuorumRoleChanged(_) | Event::VoteStored(_) | Event::VoteGranted(_) | Event::MetadataApplied(_) => {
-                quorum.apply(scene, event)
+                quorum.apply(context, event)
             }
 
-            // Every node traces these. Only the first one changes the model.
-            Event::TopicCreated(fact) => quorum
-                .repeated(fact.offset, fact)
-                .unwrap_or_else(|| self.create_topic(fact)),
-            Event::TopicConfigured(fact) => quorum
-                .repeated(fact.offset, fact)
-                .unwrap_or_else(|| self.configure(fact)),
-            Event::BrokerConfigured(fact) => quorum
-                .repeated(fact.offset, fact)
-                .unwrap_or_else(|| self.configure_broker(fact)),
-            Event::AclChanged(fact) => quorum.repeated(fact.offset, fact).unwrap_or(Change::None),
-            Event::QuotaChanged(fact) => quorum.repeated(fact.offset, fact).unwrap_or(Change::None),
-            Event::GroupConfigured(fact) => quorum.repeated(fact.offset, fact).unwrap_or_else(|| {
+            // Every node traces these metadata events, and only the first to do so changes the model.
+            Event::TopicCreated(payload) => quorum
+                .repeated(payload.offset, payload)
+                .unwrap_or_else(|| self.create_topic(payload)),
+            Event::TopicConfigured(payload) => quorum
+                .repeated(payload.offset, payload)
+                .unwrap_or_else(|| self.configure(payload)),
+            Event::BrokerConfigured(payload) => quorum
+                .repeated(payload.offset, payload)
+                .unwrap_or_else(|| self.configure_broker(payload)),
+            Event::AclChanged(payload) => quorum.repeated(payload.offset, payload).unwrap_or(Change::None),
+            Event::QuotaChanged(payload) => quorum.repeated(payload.offset, payload).unwrap_or(Change::None),
+            Event::GroupConfigured(payload) => quorum.repeated(payload.offset, payload).unwrap_or_else(|| {
                 let default = self.config.group_consumer_session_timeout_ms;
-                let timeouts = [fact.config.session_timeout_ms.unwrap_or(default), default].map(millis);
-                self.groups.configure(&fact.group, timeouts);
+                let timeouts = [payload.config.session_timeout_ms.unwrap_or(default), default].map(millis);
+                self.groups.configure(&payload.group, timeouts);
                 let longest = &mut self.external.members.longest_session;
                 *longest = timeouts.into_iter().fold(*longest, Ord::max);
                 Change::None
             }),
-            Event::TopicDeleted(fact) => {
-                let repeated = quorum.repeated(fact.offset, fact);
-                repeated.unwrap_or_else(|| self.delete_topic(scene.at, fact.topic))
+            Event::TopicDeleted(payload) => {
+                let repeated = quorum.repeated(payload.offset, payload);
+                repeated.unwrap_or_else(|| self.delete_topic(context.at, payload.topic))
             }
-            Event::BrokerChanged(fact) => {
-                let repeated = quorum.repeated(fact.offset, fact);
-                repeated.unwrap_or_else(|| self.register(scene.at, fact))
+            Event::BrokerChanged(payload) => {
+                let repeated = quorum.repeated(payload.offset, payload);
+                repeated.unwrap_or_else(|| self.register(context.at, payload))
             }
-            Event::BrokerUnregistered(fact) => quorum
-                .repeated(fact.offset, fact)
-                .unwrap_or_else(|| self.unregister(fact)),
-            Event::PartitionReassigning(fact) => {
-                self.partition(fact.partition).announce(fact);
+            Event::BrokerUnregistered(payload) => quorum
+                .repeated(payload.offset, payload)
+                .unwrap_or_else(|| self.unregister(payload)),
+            Event::PartitionReassigning(payload) => {
+                self.partition(payload.partition).announce(payload);
                 Change::None
             }
-            Event::PartitionChanged(fact) => quorum.repeated(fact.offset, fact).unwrap_or_else(|| {
-                self.count_recreated(scene, fact.partition);
-                let partition = self.partition(fact.partition);
-                Change::Partition(partition.index, fact, partition.set_state(scene, fact))
+            Event::PartitionChanged(payload) => quorum.repeated(payload.offset, payload).unwrap_or_else(|| {
+                self.count_recreated(context, payload.partition);
+                let partition = self.partition(payload.partition);
+                Change::Partition(partition.index, payload, partition.set_state(context, payload))
             }),
 
-            Event::LogRecovered(fact) => {
-                let partition = self.partition(fact.partition);
-                let slot = partition.slot(scene.node);
-                Change::Replica(partition.index, slot, partition.restart(scene, slot, Some(fact)))
+            Event::LogRecovered(payload) => {
+                let partition = self.partition(payload.partition);
+                let slot = partition.slot(context.node);
+                Change::Replica(partition.index, slot, partition.restart(context, slot, Some(payload)))
             }
-            // It may be of files that this run of the node has not opened.
-            Event::ReplicaRemoved(fact) => {
-                let partition = self.partition(fact.partition);
-                let slot = partition.slot(scene.node);
-                partition.remove_replica(scene, slot);
+            // The removal may concern files that the node has not opened since its restart.
+            Event::ReplicaRemoved(payload) => {
+                let partition = self.partition(payload.partition);
+                let slot = partition.slot(context.node);
+                partition.remove_replica(context, slot);
                 Change::Replica(partition.index, slot, Update::Removed)
             }
-            Event::Appended(fact) => replica!(fact, append),
-            Event::Truncated(fact) => replica!(fact, truncate),
-            Event::Flushed(fact) => replica!(fact, flush),
-            Event::LogStartRaised(fact) => replica!(fact, raise_start),
-            Event::SegmentBegun(fact) => replica!(fact, roll),
-            Event::SegmentCleaned(fact) => replica!(fact, clean_segment),
-            Event::LogCleaned(fact) => replica!(fact, end_cleaning),
-            Event::LogWentOffline(fact) => replica!(fact, go_offline),
-            Event::BecameLeader(fact) => {
-                let index = self.place(fact.partition);
-                self.ever_led.entry(scene.node).or_default().insert(index);
-                let change = replica!(fact, lead);
-                self.ledger_changed(scene, index);
-                // The new leader acts on its log in this very step.
+            Event::Appended(payload) => replica!(payload, append),
+            Event::Truncated(payload) => replica!(payload, truncate),
+            Event::Flushed(payload) => replica!(payload, flush),
+            Event::LogStartRaised(payload) => replica!(payload, raise_start),
+            Event::SegmentBegun(payload) => replica!(payload, roll),
+            Event::SegmentCleaned(payload) => replica!(payload, clean_segment),
+            Event::LogCleaned(payload) => replica!(payload, end_cleaning),
+            Event::LogWentOffline(payload) => replica!(payload, go_offline),
+            Event::BecameLeader(payload) => {
+                let index = self.partition_index(payload.partition);
+                self.ever_led.entry(context.node).or_default().insert(index);
+                let change = replica!(payload, lead);
+                self.committed_log_changed(context, index);
+                // Assess losses now, because the new leader acts on its log in this same step.
                 self.assess_losses(u64::MAX);
                 change
             }
-            Event::BecameFollower(fact) => replica!(fact, follow),
-            Event::HighWatermarkChanged(fact) => {
-                let (index, change) = (self.place(fact.partition), replica!(fact, set_high_watermark));
-                self.ledger_changed(scene, index);
+            Event::BecameFollower(payload) => replica!(payload, follow),
+            Event::HighWatermarkChanged(payload) => {
+                let (index, change) = (
+                    self.partition_index(payload.partition),
+                    replica!(payload, set_high_watermark),
+                );
+                self.committed_log_changed(context, index);
                 change
             }
-            Event::FollowerFetched(fact) => replica!(fact, record_fetch),
-            Event::IsrProposed(fact) => replica!(fact, propose_isr),
-            Event::IsrChanged(fact) => replica!(fact, adopt_isr),
-            Event::IsrProposalRejected(fact) => replica!(fact, withdraw_proposal),
-            Event::ProduceAnswered(fact) => replica!(fact, record_answer),
-            Event::LogStateRebuilt(fact) => {
-                self.update_replica(scene, fact.partition, |_, _| Update::StateRebuilt(&fact.log))
+            Event::FollowerFetched(payload) => replica!(payload, record_fetch),
+            Event::IsrProposed(payload) => replica!(payload, propose_isr),
+            Event::IsrChanged(payload) => replica!(payload, adopt_isr),
+            Event::IsrProposalRejected(payload) => replica!(payload, withdraw_proposal),
+            Event::ProduceAnswered(payload) => replica!(payload, record_response),
+            Event::LogStateRebuilt(payload) => {
+                self.update_replica(context, payload.partition, |_, _| Update::StateRebuilt(&payload.log))
             }
-            Event::OffsetListed(fact) => self.update_replica(scene, fact.partition, |partition, _| {
-                let (at, spec, offset) = (scene.at, fact.spec, fact.offset);
-                partition.listed.push(Listed { at, spec, offset });
+            Event::OffsetListed(payload) => self.update_replica(context, payload.partition, |partition, _| {
+                let (at, spec, offset) = (context.at, payload.spec, payload.offset);
+                partition.listed.push(ListedOffset { at, spec, offset });
                 Update::None
             }),
             _ => Change::None,
@@ -131,25 +135,30 @@ impl Model {
     }
 
     #[inline]
-    fn ledger_changed(&mut self, scene: &Scene<'_>, index: usize) {
+    fn committed_log_changed(&mut self, context: &Context<'_>, index: usize) {
         let partition = &self.partitions[index];
-        if !partition.ledger.newly_lost.is_empty() {
-            self.unassessed.push((scene.at, index));
-            if let Some(lost) = partition.ledger.versions.last().filter(|lost| lost.at == scene.at) {
-                self.rewind_groups(scene.at.time, partition.id, lost.base);
+        if !partition.committed_log.newly_lost.is_empty() {
+            self.unassessed.push((context.at, index));
+            if let Some(lost) = partition
+                .committed_log
+                .lost_versions
+                .last()
+                .filter(|lost| lost.at == context.at)
+            {
+                self.rewind_groups(context.at.time, partition.id, lost.base);
             }
         }
         if self.partitions[index].is_internal {
-            self.serve_commits(scene.at.time, index);
+            self.serve_commits(context.at.time, index);
         }
     }
 
-    /// Applies a response that the scene's node received.
+    /// Applies a response that the context's node received.
     #[inline]
-    pub fn apply_response(&mut self, scene: &Scene<'_>, server: NodeId, response: &Response) {
-        let (node, now) = (scene.node, scene.at.time);
+    pub fn apply_response(&mut self, context: &Context<'_>, server: NodeId, response: &Response) {
+        let (node, now) = (context.node, context.at.time);
         match response {
-            Response::Produce(body) => self.note_refused_sequences(scene, server, body),
+            Response::Produce(body) => self.note_refused_sequences(context, server, body),
             Response::Metadata(body) if !self.deleted.is_empty() => {
                 for id in body
                     .topics
@@ -170,12 +179,12 @@ impl Model {
         if let What::Environment(Environment::BatchDamaged { partition, offset }) = entry.what {
             let partition = self.partition(partition);
             let slot = partition.slot(entry.process);
-            partition.replicas[slot].mirror.damaged.push(offset);
+            partition.replicas[slot].replica_log.damaged.push(offset);
         }
     }
 
-    /// Notes the end of a node's process for every log that it has.
-    pub fn note_crash(&mut self, at: At, node: NodeId, how: &Noted) {
+    /// Adds a note about the end of a node's process to each of its logs.
+    pub fn note_crash(&mut self, at: At, node: NodeId, how: &NoteKind) {
         if self.quorum.nodes.contains_key(&node) {
             self.quorum.notes.add(at, node, how.clone());
         }
@@ -186,39 +195,39 @@ impl Model {
         }
     }
 
-    /// The update is built in place: copying it costs more than most updates do.
+    /// Updates the node's replica. The `Update` is built in place, because copying it costs more than most updates do.
     #[inline(always)]
     fn update_replica<'a>(
         &mut self,
-        scene: &Scene<'_>,
+        context: &Context<'_>,
         id: TopicPartition,
         update: impl FnOnce(&mut Partition, usize) -> Update<'a>,
     ) -> Change<'a> {
-        let index = self.place(id);
+        let index = self.partition_index(id);
         let partition = &mut self.partitions[index];
-        let slot = partition.slot(scene.node);
-        match partition.replicas[slot].mirror.life == scene.nodes.life(scene.node) {
+        let slot = partition.slot(context.node);
+        match partition.replicas[slot].replica_log.incarnation == context.nodes.incarnation(context.node) {
             true => Change::Replica(index, slot, update(partition, slot)),
-            false => Change::Replica(index, slot, partition.restart(scene, slot, None)),
+            false => Change::Replica(index, slot, partition.restart(context, slot, None)),
         }
     }
 
-    fn register<'a>(&mut self, at: At, fact: &'a BrokerChanged) -> Change<'a> {
-        let before = self.brokers.get(&fact.broker).copied();
-        let same = before.filter(|before| before.epoch == fact.broker_epoch);
+    fn register<'a>(&mut self, at: At, event: &'a BrokerChanged) -> Change<'a> {
+        let before = self.brokers.get(&event.broker).copied();
+        let same = before.filter(|before| before.epoch == event.broker_epoch);
         let registration = Registration {
-            epoch: before.map_or(fact.broker_epoch, |before| before.epoch.max(fact.broker_epoch)),
+            epoch: before.map_or(event.broker_epoch, |before| before.epoch.max(event.broker_epoch)),
             since: same.map_or(at, |same| same.since),
             changed: at,
-            fenced: fact.fenced,
+            fenced: event.fenced,
         };
-        self.brokers.insert(fact.broker, registration);
-        self.unregistered.remove(&fact.broker);
-        Change::Broker(fact, before)
+        self.brokers.insert(event.broker, registration);
+        self.unregistered.remove(&event.broker);
+        Change::Broker(event, before)
     }
 
-    fn create_topic(&mut self, fact: &TopicCreated) -> Change<'static> {
-        let (id, name) = (fact.topic, &*fact.name.0);
+    fn create_topic(&mut self, event: &TopicCreated) -> Change<'static> {
+        let (id, name) = (event.topic, &*event.name.0);
         if self.ids.contains_key(&id) {
             return Change::None;
         }
@@ -227,7 +236,7 @@ impl Model {
             self.topic_indexes.insert(name.to_owned(), self.topics.len());
             self.topics.push(Topic {
                 name: name.to_owned(),
-                promise: Promise::least(&self.config),
+                guarantee: TopicGuarantee::weakest(&self.config),
                 partitions: None,
                 logs: Vec::new(),
             });
@@ -238,18 +247,18 @@ impl Model {
         if name == TopicName::CONSUMER_OFFSETS {
             self.offsets_topic = Some(id);
             if let Some(config) = &self.contract.offsets_config {
-                self.topics[index].promise = Promise::least_under(config, &self.config);
+                self.topics[index].guarantee = TopicGuarantee::weakest_under(config, &self.config);
             }
         } else if self.contract.is_from_wire || is_recreated || declared.is_none() {
-            // A client may have created it, with other configs than the scenario's.
-            self.topics[index].promise = Promise::of(&fact.config, &self.config);
+            // A client may have created the topic, with different configs than the scenario's.
+            self.topics[index].guarantee = TopicGuarantee::of(&event.config, &self.config);
         }
         for partition in self.partitions.iter_mut().filter(|partition| partition.id.topic == id) {
             partition.set_topic(index, &self.topics[index]);
             self.topics[index].logs.push(partition.index);
         }
         self.topics[index].logs.sort_unstable();
-        self.configure_new_topic(fact);
+        self.configure_new_topic(event);
         Change::None
     }
 

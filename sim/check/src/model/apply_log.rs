@@ -12,74 +12,79 @@ use broker_core::types::{LeaderEpoch, Offset, ProducerId};
 use super::change::{Append, Restart, Truncation, Update};
 use super::format::segment_bases;
 use super::{
-    Batch, Deletion, Harm, LeaderAppend, Loss, NO_END, Noted, Partition, Scene, WatermarkHistory, originals, recovery,
-    uids_of,
+    Batch, Context, Deletion, Harm, LeaderAppend, Loss, NO_END, NoteKind, Partition, WatermarkHistory, originals,
+    recovery, uids_of,
 };
 use crate::verdict::{Clause, Weakness};
 
 impl<'a> Partition {
-    /// A new run of the node opened the log; without a fact it has no files.
-    pub(super) fn restart(&mut self, scene: &Scene<'_>, slot: usize, fact: Option<&'a LogRecovered>) -> Update<'a> {
-        let (nodes, now) = (scene.nodes, scene.at.time);
+    /// Applies the opening of the log after a restart. There is no recovery event if the log has no files.
+    pub(super) fn restart(
+        &mut self,
+        context: &Context<'_>,
+        slot: usize,
+        event: Option<&'a LogRecovered>,
+    ) -> Update<'a> {
+        let (nodes, now) = (context.nodes, context.at.time);
         self.keep_uncommitted(slot);
-        self.replicas[slot].has_new_folder = self.has_new_folder(slot, nodes);
+        self.replicas[slot].has_new_log_dir = self.has_new_log_dir(slot, nodes);
         let replica = &mut self.replicas[slot];
-        // Runs that ended before they opened the log do not count.
-        let life = replica.mirror.life;
+        // Skip incarnations that ended before they opened the log.
+        let incarnation = replica.replica_log.incarnation;
         let restart = Restart {
-            log: recovery::recover(scene, &mut replica.mirror, &mut self.notes, fact),
-            ended: nodes.end_of_run(scene.node, life).unwrap_or_default(),
-            was_stopped: nodes.was_stopped(scene.node) && life + 1 == nodes.life(scene.node),
+            log: recovery::recover(context, &mut replica.replica_log, &mut self.notes, event),
+            ended: nodes.end_of_incarnation(context.node, incarnation).unwrap_or_default(),
+            was_stopped: nodes.was_stopped(context.node) && incarnation + 1 == nodes.incarnation(context.node),
             epoch: replace(&mut replica.epoch, LeaderEpoch::NONE),
             high_watermark: take(&mut replica.high_watermark),
             history: replace(&mut replica.history, WatermarkHistory::since(now)),
-            lowered: replace(&mut replica.lowered, now),
+            end_lowered_at: replace(&mut replica.end_lowered_at, now),
         };
         (replica.active, replica.leading) = (None, None);
         if restart.log.foreign.is_none() || restart.log.has_stale_segment {
             replica.cut_before_power_loss = restart.log.unsynced_cut.or(replica.cut_before_power_loss);
         }
-        let segments = fact.iter().flat_map(|fact| {
-            let bases = segment_bases(&fact.files).into_iter();
-            bases.filter(|base| *base < fact.log_end_offset)
+        let segments = event.iter().flat_map(|event| {
+            let bases = segment_bases(&event.files).into_iter();
+            bases.filter(|base| *base < event.log_end_offset)
         });
-        replica.mirror.segments_found(segments.collect());
-        replica.mirror.forget_records(&self.ledger.batches);
-        replica.mirror.detach();
-        replica.mirror.regain(&self.ledger.batches);
+        replica.replica_log.segments_found(segments.collect());
+        replica.replica_log.forget_records(&self.committed_log.batches);
+        replica.replica_log.detach();
+        replica.replica_log.regain(&self.committed_log.batches);
         if let Some(base) = restart.log.foreign.filter(|_| restart.log.has_stale_segment) {
-            let stale = Harm::StaleRecords.since(now).over(base..replica.mirror.end());
-            self.record_damage(Weakness::StaleSegment, stale.node(scene.node));
+            let stale = Harm::StaleRecords.since(now).over(base..replica.replica_log.end());
+            self.record_damage(Weakness::StaleSegment, stale.node(context.node));
         }
         self.losses.extend(restart.log.lost_from.map(|from| Loss {
             failed_at: restart.ended,
-            at: scene.at,
+            at: context.at,
             slot,
             from,
         }));
-        self.note_shortened(scene, slot);
+        self.note_shortened(context, slot);
         Update::Restarted(Box::new(restart))
     }
 
-    pub(super) fn append(&mut self, scene: &Scene<'_>, slot: usize, fact: &'a Appended) -> Update<'a> {
-        let (role, batch) = (fact.role, &fact.batch);
+    pub(super) fn append(&mut self, context: &Context<'_>, slot: usize, event: &'a Appended) -> Update<'a> {
+        let (role, batch) = (event.role, &event.batch);
         let leader = self.leaders.get(&self.replicas[slot].epoch).copied();
-        let source = leader.map(|leader| &self.replicas[leader].mirror);
+        let source = leader.map(|leader| &self.replicas[leader].replica_log);
         let is_copy = role == ReplicaRole::Follower;
         let start = source
             .map_or(Offset::ZERO, |source| source.start)
-            .max(self.replicas[slot].mirror.start);
+            .max(self.replicas[slot].replica_log.start);
         if is_copy && batch.base_offset() <= start {
             self.skip_deleted(slot, batch.base_offset());
         }
         let replica = &mut self.replicas[slot];
-        let (segment, index) = (replica.active, replica.mirror.batches().len());
+        let (segment, index) = (replica.active, replica.replica_log.batches().len());
         replica.active = segment.map(|(bytes, first)| (bytes + batch.size(), first.or(Some(batch.max_timestamp()))));
         let mut change = Append {
             role,
             batch,
-            end: replica.mirror.end(),
-            last_epoch: replica.mirror.batches().last().map(|last| last.epoch),
+            end: replica.replica_log.end(),
+            last_epoch: replica.replica_log.batches().last().map(|last| last.epoch),
             segment,
             compacted: None,
         };
@@ -87,33 +92,33 @@ impl<'a> Partition {
             let missed = Harm::MissedMarker
                 .ongoing()
                 .at(batch.base_offset())
-                .node(scene.node)
+                .node(context.node)
                 .producer(batch.producer_id());
             self.damage_mut(missed)
                 .for_each(|extent| extent.offsets.end = batch.next_offset());
         }
         if is_copy && let Some(originals) = self.originals_of(batch) {
-            self.replicas[slot].mirror.append_originals(originals.as_slice());
-            self.replicas[slot].mirror.is_cleaned = true;
-            self.note_missed_markers(scene, slot, batch, &originals);
-            change.compacted = Some(self.ledger.compact(scene.at.time, batch, Offset::ZERO));
+            self.replicas[slot].replica_log.append_originals(originals.as_slice());
+            self.replicas[slot].replica_log.is_cleaned = true;
+            self.note_missed_markers(context, slot, batch, &originals);
+            change.compacted = Some(self.committed_log.compact(context.at.time, batch, Offset::ZERO));
             return Update::Appended(change);
         }
-        // A follower's batch is usually its leader's buffer, whose checksum is known.
+        // A follower's batch usually shares its buffer with the leader's, whose checksum is already known.
         let source = leader.filter(|_| is_copy);
-        let outline = source.and_then(|source| self.replicas[source].mirror.outline_of(index, batch));
+        let summary = source.and_then(|source| self.replicas[source].replica_log.summary_of(index, batch));
         let replica = &mut self.replicas[slot];
-        replica.mirror.append(batch, outline);
-        replica.mirror.regain(&self.ledger.batches);
+        replica.replica_log.append(batch, summary);
+        replica.replica_log.regain(&self.committed_log.batches);
         if is_copy {
-            replica.mirror.forget_records(&self.ledger.batches);
+            replica.replica_log.forget_records(&self.committed_log.batches);
         } else {
             if let Some(leading) = &mut replica.leading {
-                leading.appends.push((batch.base_offset(), scene.at.time));
+                leading.appends.push((batch.base_offset(), context.at.time));
             }
             self.leaders.entry(batch.leader_epoch()).or_insert(slot);
             self.leader_appends.push(LeaderAppend {
-                at: scene.at,
+                at: context.at,
                 slot: slot as u32,
                 epoch: batch.leader_epoch(),
                 base: batch.base_offset(),
@@ -123,23 +128,26 @@ impl<'a> Partition {
         Update::Appended(change)
     }
 
-    /// A follower goes on at `next`, and either it or its leader has deleted all earlier records. Kafka does not compare
-    /// those, so they count as the committed ones, or as the leader's if they are not committed yet.
+    /// A follower continues at `next`, and either it or its leader has deleted all earlier records. Kafka does not
+    /// compare deleted records, so they are assumed to match the committed log, or the leader's log if they are not
+    /// committed yet.
     #[cold]
     fn skip_deleted(&mut self, slot: usize, next: Offset) {
-        if next <= self.ledger.end() {
-            self.replicas[slot].mirror.go_on_at(next, &self.ledger.batches);
+        if next <= self.committed_log.end() {
+            self.replicas[slot]
+                .replica_log
+                .skip_to(next, &self.committed_log.batches);
         } else if let Some(&leader) = self.leaders.get(&self.replicas[slot].epoch)
             && let Ok([follower, leader]) = self.replicas.get_disjoint_mut([slot, leader])
         {
-            follower.mirror.go_on_at(next, leader.mirror.batches());
+            follower.replica_log.skip_to(next, leader.replica_log.batches());
         }
     }
 
-    /// A follower copied a cleaned batch. A marker that is gone from it matters if the follower has records of its
+    /// Records damage if a follower copied a cleaned batch that lacks a marker, while it has records of that marker's
     /// transaction.
-    fn note_missed_markers(&mut self, scene: &Scene<'_>, slot: usize, batch: &RecordBatch, originals: &[Batch]) {
-        if batch.end_txn_marker().is_some() || self.ledger.transactions.is_empty() {
+    fn note_missed_markers(&mut self, context: &Context<'_>, slot: usize, batch: &RecordBatch, originals: &[Batch]) {
+        if batch.end_txn_marker().is_some() || self.committed_log.transactions.is_empty() {
             return;
         }
         if batch.producer_id() == ProducerId::NONE {
@@ -147,105 +155,115 @@ impl<'a> Partition {
         }
         for marker in originals {
             let has = |index: &usize| {
-                let base = self.ledger.batches[*index].base;
+                let base = self.committed_log.batches[*index].base;
                 !self.replicas[slot].gaps.iter().rev().any(|gap| gap.contains(&base))
             };
-            if let Some(numbered) = marker.numbered.filter(|numbered| numbered.is_marker())
-                && let Some(span) = self.ledger.transactions.span_at(numbered.producer, marker.base)
+            if let Some(producer_info) = marker.producer_info.filter(|producer_info| producer_info.is_marker())
+                && let Some(span) = self
+                    .committed_log
+                    .transactions
+                    .span_at(producer_info.producer, marker.base)
                 && span.batches.iter().any(has)
             {
-                let extent = Harm::MissedMarker.since(scene.at.time).over(span.first..NO_END);
-                self.record_damage(Clause::MissedMarker, extent.producer(span.producer).node(scene.node));
+                let extent = Harm::MissedMarker.since(context.at.time).over(span.first..NO_END);
+                self.record_damage(Clause::MissedMarker, extent.producer(span.producer).node(context.node));
             }
         }
     }
 
-    /// A log that was cut no longer has the marker that made up for a missed one, or not even the transaction.
-    pub(super) fn note_shortened(&mut self, scene: &Scene<'_>, slot: usize) {
-        let end = self.replicas[slot].mirror.end();
+    /// Updates missed-marker damage after a truncation. The log may have lost the later marker that made up for the
+    /// missed one, or the whole transaction.
+    pub(super) fn note_shortened(&mut self, context: &Context<'_>, slot: usize) {
+        let end = self.replicas[slot].replica_log.end();
         self.replicas[slot].gaps.retain(|gap| gap.end <= end);
-        for extent in self.damage_mut(Harm::MissedMarker.ongoing().node(scene.node).over(end..NO_END)) {
+        for extent in self.damage_mut(Harm::MissedMarker.ongoing().node(context.node).over(end..NO_END)) {
             match extent.offsets.start < end {
                 true => extent.offsets.end = NO_END,
-                false => extent.until = scene.at.time,
+                false => extent.until = context.at.time,
             }
         }
     }
 
-    /// The committed batches that the cleaner made this one of, if it did.
+    /// The committed batches that this batch was compacted from, if it is the result of compaction.
     fn originals_of(&self, batch: &RecordBatch) -> Option<Vec<Batch>> {
-        let originals = self.is_cleaned.then(|| originals(&self.ledger.batches, batch))??;
+        let originals = self
+            .is_cleaned
+            .then(|| originals(&self.committed_log.batches, batch))??;
         (originals[0].epoch == batch.leader_epoch()).then(|| originals.to_vec())
     }
 
-    pub(super) fn truncate(&mut self, scene: &Scene<'_>, slot: usize, fact: &'a Truncated) -> Update<'a> {
-        let (to, epoch, cause) = (fact.to, fact.leader_epoch, fact.cause);
+    pub(super) fn truncate(&mut self, context: &Context<'_>, slot: usize, event: &'a Truncated) -> Update<'a> {
+        let (to, epoch, cause) = (event.to, event.leader_epoch, event.cause);
         self.keep_uncommitted(slot);
         let replica = &mut self.replicas[slot];
-        let (from, held) = (replica.mirror.end(), replica.mirror.common(&self.ledger.batches));
-        replica.mirror.remember_uncut(to);
+        let (from, held) = (
+            replica.replica_log.end(),
+            replica.replica_log.common(&self.committed_log.batches),
+        );
+        replica.replica_log.save_prior_log(to);
         // A follower that shares nothing with its leader starts over at the leader's log start offset or its own.
         if cause == TruncationCause::OutOfRange && (to > from || to <= self.deleted_below) {
-            replica.mirror.start_over(to, &self.ledger.batches);
-            self.begun_anew.push((scene.at, slot, to));
+            replica.replica_log.reset_to(to, &self.committed_log.batches);
+            self.log_resets.push((context.at, slot, to));
         }
-        let removed_committed = replica.mirror.truncate(to) < held;
-        replica.mirror.start = replica.mirror.start.min(to);
+        let removed_committed = replica.replica_log.truncate(to) < held;
+        replica.replica_log.start = replica.replica_log.start.min(to);
         replica.high_watermark = replica.high_watermark.min(to);
         replica.history.truncate(to);
-        (replica.active, replica.lowered, replica.cut) = (None, scene.at.time, scene.at.time);
-        if replica.mirror.start == to {
+        (replica.active, replica.end_lowered_at, replica.cut) = (None, context.at.time, context.at.time);
+        if replica.replica_log.start == to {
             self.skip_deleted(slot, to);
         }
-        scene.note(&mut self.notes, Noted::Truncated { from, to, epoch, cause });
-        for stale in self.damage_mut(Harm::StaleRecords.over(to..NO_END).node(scene.node)) {
+        context.note(&mut self.notes, NoteKind::Truncated { from, to, epoch, cause });
+        for stale in self.damage_mut(Harm::StaleRecords.over(to..NO_END).node(context.node)) {
             stale.offsets.end = to;
         }
-        self.repair_stale_epochs(scene, slot, to);
-        self.note_shortened(scene, slot);
+        self.repair_stale_epochs(context, slot, to);
+        self.note_shortened(context, slot);
         Update::Truncated(Truncation {
-            fact,
+            event,
             from,
             removed_committed,
         })
     }
 
-    /// A replica may be about to drop its uncommitted batches, which witnesses need to tell the records at an offset apart.
+    /// Saves a replica's uncommitted batches before it may drop them. Witnesses need them to distinguish records at the
+    /// same offset.
     pub(super) fn keep_uncommitted(&mut self, slot: usize) {
-        for batch in self.replicas[slot].mirror.recent() {
+        for batch in self.replicas[slot].replica_log.recent() {
             let (epoch, base) = (batch.leader_epoch(), batch.base_offset());
-            if self.ledger.at(base).is_none_or(|record| record.epoch != epoch) {
+            if self.committed_log.at(base).is_none_or(|record| record.epoch != epoch) {
                 let entry = self.uncommitted.entry((epoch, base));
-                entry.or_insert_with(|| uids_of(batch, self.ledger.uids.as_ref()));
+                entry.or_insert_with(|| uids_of(batch, self.committed_log.uids.as_ref()));
             }
         }
     }
 
-    pub(super) fn flush(&mut self, _: &Scene<'_>, slot: usize, fact: &Flushed) -> Update<'a> {
-        let mirror = &mut self.replicas[slot].mirror;
-        mirror.flushed = fact.end.min(mirror.end());
-        Update::Flushed(fact.end)
+    pub(super) fn flush(&mut self, _: &Context<'_>, slot: usize, event: &Flushed) -> Update<'a> {
+        let replica_log = &mut self.replicas[slot].replica_log;
+        replica_log.flushed = event.end.min(replica_log.end());
+        Update::Flushed(event.end)
     }
 
-    pub(super) fn roll(&mut self, _: &Scene<'_>, slot: usize, fact: &SegmentBegun) -> Update<'a> {
-        self.replicas[slot].mirror.segment_begun(fact.base_offset);
+    pub(super) fn roll(&mut self, _: &Context<'_>, slot: usize, event: &SegmentBegun) -> Update<'a> {
+        self.replicas[slot].replica_log.segment_begun(event.base_offset);
         self.replicas[slot].active = Some((0, None));
         Update::None
     }
 
-    pub(super) fn go_offline(&mut self, scene: &Scene<'_>, slot: usize, _: &LogWentOffline) -> Update<'a> {
-        self.replicas[slot].mirror.offline = true;
-        scene.note(&mut self.notes, Noted::WentOffline);
+    pub(super) fn go_offline(&mut self, context: &Context<'_>, slot: usize, _: &LogWentOffline) -> Update<'a> {
+        self.replicas[slot].replica_log.offline = true;
+        context.note(&mut self.notes, NoteKind::WentOffline);
         Update::None
     }
 
-    pub(super) fn raise_start(&mut self, scene: &Scene<'_>, slot: usize, fact: &'a LogStartRaised) -> Update<'a> {
-        let &LogStartRaised { from, to, cause, .. } = fact;
-        let start = to.min(self.ledger.end());
-        if start > self.ledger.start && !self.replica(slot).has_lost_records() {
-            self.ledger.set_start(scene.at.time, start);
+    pub(super) fn raise_start(&mut self, context: &Context<'_>, slot: usize, event: &'a LogStartRaised) -> Update<'a> {
+        let &LogStartRaised { from, to, cause, .. } = event;
+        let start = to.min(self.committed_log.end());
+        if start > self.committed_log.start && !self.replica(slot).holds_lost_records() {
+            self.committed_log.set_start(context.at.time, start);
             self.deletions.push(Deletion {
-                at: scene.at,
+                at: context.at,
                 start,
                 was_requested: cause == StartCause::Request,
             });
@@ -254,35 +272,45 @@ impl<'a> Partition {
         if replica.leading.is_some() {
             replica.start_as_leader = Some((replica.epoch, to));
         }
-        let mirror = &mut replica.mirror;
-        mirror.start_raised = scene.at.time;
+        let replica_log = &mut replica.replica_log;
+        replica_log.start_raised = context.at.time;
         self.deleted_below = self.deleted_below.max(to);
-        scene.note(&mut self.notes, Noted::StartRaised { from, to });
-        Update::StartRaised(fact, replace(&mut mirror.start, to))
+        context.note(&mut self.notes, NoteKind::StartRaised { from, to });
+        Update::StartRaised(event, replace(&mut replica_log.start, to))
     }
 
-    pub(super) fn clean_segment(&mut self, scene: &Scene<'_>, slot: usize, fact: &'a SegmentCleaned) -> Update<'a> {
-        let is_stale = self.replica(slot).has_lost_records();
+    pub(super) fn clean_segment(
+        &mut self,
+        context: &Context<'_>,
+        slot: usize,
+        event: &'a SegmentCleaned,
+    ) -> Update<'a> {
+        let is_stale = self.replica(slot).holds_lost_records();
         let replica = &mut self.replicas[slot];
-        (self.is_cleaned, replica.mirror.is_cleaned) = (true, true);
+        (self.is_cleaned, replica.replica_log.is_cleaned) = (true, true);
         self.cleaned_by = self.cleaned_by.max(replica.high_watermark);
-        if let (Some(first), Some(last)) = (fact.batches.first(), fact.batches.last()) {
-            replica.mirror.segments_joined(first.base_offset(), last.next_offset());
+        if let (Some(first), Some(last)) = (event.batches.first(), event.batches.last()) {
+            replica
+                .replica_log
+                .segments_joined(first.base_offset(), last.next_offset());
         }
         let mut removed = Vec::new();
-        for batch in &fact.batches {
+        for batch in &event.batches {
             if !is_stale {
-                removed.extend(self.ledger.compact(scene.at.time, batch, replica.mirror.start));
+                removed.extend(
+                    self.committed_log
+                        .compact(context.at.time, batch, replica.replica_log.start),
+                );
             }
-            // Below its log start offset a replica may have other records than were committed.
-            if is_stale || batch.base_offset() < replica.mirror.start {
-                self.ledger.cleaned_by_stale(batch);
+            // Below its log start offset, a replica's records may differ from the committed ones.
+            if is_stale || batch.base_offset() < replica.replica_log.start {
+                self.committed_log.cleaned_by_stale(batch);
             }
         }
-        Update::SegmentCleaned(fact, removed)
+        Update::SegmentCleaned(event, removed)
     }
 
-    pub(super) fn end_cleaning(&mut self, _: &Scene<'_>, slot: usize, fact: &LogCleaned) -> Update<'a> {
-        Update::LogCleaned(replace(&mut self.replicas[slot].mirror.cleaned_end, fact.end))
+    pub(super) fn end_cleaning(&mut self, _: &Context<'_>, slot: usize, event: &LogCleaned) -> Update<'a> {
+        Update::LogCleaned(replace(&mut self.replicas[slot].replica_log.cleaned_end, event.end))
     }
 }

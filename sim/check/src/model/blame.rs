@@ -1,28 +1,30 @@
-//! When may an acknowledged record be lost? The table "When losing an ok write is allowed" of the catalogue.
+//! Decides when an acknowledged record may be lost. Implements the table "When losing an ok write is allowed" in the
+//! catalogue of checks.
 //!
-//! The blame is exact: it follows every replica that held the record through the power losses and new disks that hit it.
+//! The attribution is exact: it tracks every replica that held the record through its power losses and disk
+//! replacements.
 
 use broker_core::protocol::Acks;
 use broker_core::types::{LeaderEpoch, Offset};
-use reports::account::Cause;
+use reports::record_counts::Cause;
 use sim_events::history::Uid;
 
 use crate::model::Partition;
-use crate::model::ledger::{Commit, cause_of_election};
-use crate::model::mirror::Batch;
+use crate::model::committed_log::{Commit, cause_of_election};
 use crate::model::nodes::{DiskLoss, Nodes};
+use crate::model::replica_log::Batch;
 use crate::model::sends::Ack;
-use crate::verdict::{Check, Clause, Ruling, Weakness};
+use crate::verdict::{Check, Classification, Clause, Weakness};
 
-/// Whether a committed batch may be missing in the log with which `leader` begins to lead.
+/// Classifies the loss of a committed batch that is missing from the log of the new `leader`.
 pub(crate) fn committed_loss(
     partition: &Partition,
     nodes: &Nodes,
     leader: usize,
     batch: &Batch,
     commit: Commit,
-) -> Ruling {
-    if partition.unclean_pending && partition.promise.may_elect_unclean {
+) -> Classification {
+    if partition.unclean_pending && partition.guarantee.may_elect_unclean {
         return partition.unclean_clause.into();
     }
     if partition
@@ -36,18 +38,19 @@ pub(crate) fn committed_loss(
         .or_else(|| partition.excuse_stale_epochs(leader, batch.next.plus(-1)))
 }
 
-/// What a loss with this ruling is due to. An unclean election is the cause only if a replica still had the batch.
+/// The cause of a loss with this classification. An unclean election is the cause only if some replica still had the
+/// batch.
 pub(crate) fn cause_of_committed_loss(
     partition: &Partition,
     nodes: &Nodes,
     leader: usize,
     (batch, commit): (&Batch, Commit),
-    ruling: &Ruling,
+    classification: &Classification,
 ) -> Cause {
-    match ruling {
-        Ruling::Allowed(..) => {}
-        Ruling::Weakness(_) => return Cause::KafkaWeakness,
-        Ruling::Violation | Ruling::Unknown(_) => return Cause::Unexplained,
+    match classification {
+        Classification::Allowed(..) => {}
+        Classification::Weakness(_) => return Cause::KafkaWeakness,
+        Classification::Violation | Classification::Unknown(_) => return Cause::Unexplained,
     }
     let keepers = partition.keepers(commit);
     let is_gone = keepers
@@ -59,7 +62,7 @@ pub(crate) fn cause_of_committed_loss(
             .isr
             .iter()
             .any(|slot| partition.has_bad_disk(nodes, slot, batch))
-    } else if let Some(election) = cause_of_election(ruling) {
+    } else if let Some(election) = cause_of_election(classification) {
         return election;
     } else {
         partition.has_bad_disk(nodes, leader, batch)
@@ -71,18 +74,18 @@ pub(crate) fn cause_of_committed_loss(
     }
 }
 
-/// Whether power losses and damaged disks explain that `leader` lacks a committed batch.
-fn loss_on_disks(partition: &Partition, nodes: &Nodes, leader: usize, batch: &Batch, commit: Commit) -> Ruling {
+/// Classifies `leader` lacking a committed batch, based on power losses and damaged disks.
+fn loss_on_disks(partition: &Partition, nodes: &Nodes, leader: usize, batch: &Batch, commit: Commit) -> Classification {
     let commit = partition.keepers(commit);
-    let is_in_new_folder = |slot: usize| partition.has_new_folder(slot, nodes);
-    let is_damaged = |slot: usize| partition.replicas[slot].mirror.has_lost_to_damage(batch.base);
+    let has_new_log_dir = |slot: usize| partition.has_new_log_dir(slot, nodes);
+    let is_damaged = |slot: usize| partition.replicas[slot].replica_log.has_lost_to_damage(batch.base);
     let has_lost = |slot: usize| partition.has_lost(nodes, slot, batch, commit);
     let is_gone = commit.isr.iter().all(has_lost);
-    if is_gone && commit.isr.iter().any(|slot| is_in_new_folder(slot) || is_damaged(slot)) {
+    if is_gone && commit.isr.iter().any(|slot| has_new_log_dir(slot) || is_damaged(slot)) {
         return Clause::IsrDiskLoss.into();
     }
     if !has_lost(leader) {
-        return Ruling::Violation;
+        return Classification::Violation;
     }
     if is_gone {
         return Clause::IsrPowerLoss.into();
@@ -92,19 +95,19 @@ fn loss_on_disks(partition: &Partition, nodes: &Nodes, leader: usize, batch: &Ba
     }
     let isr = partition.state.as_ref().map(|state| state.isr);
     let is_alone = isr.is_some_and(|isr| isr.len() == 1 && isr.contains(leader));
-    // Damage may be found after a clean shutdown.
-    if is_alone && is_damaged(leader) && !is_in_new_folder(leader) {
+    // Disk damage may be discovered even after a clean shutdown.
+    if is_alone && is_damaged(leader) && !has_new_log_dir(leader) {
         return Clause::LastReplicaCorrupt.into();
     }
     // Any other loss comes with an unclean shutdown, which the controller notices.
     if partition.has_elr {
-        return Ruling::Violation;
+        return Classification::Violation;
     }
-    if is_in_new_folder(leader) {
+    if has_new_log_dir(leader) {
         let was_alone = partition.isrs.values().rev().nth(1).copied() == isr;
         return match is_alone && was_alone {
             true => Clause::LastReplicaCorrupt.into(),
-            false => Ruling::Violation,
+            false => Classification::Violation,
         };
     }
     if is_alone {
@@ -114,11 +117,11 @@ fn loss_on_disks(partition: &Partition, nodes: &Nodes, leader: usize, batch: &Ba
     let hits = (0..partition.replicas.len())
         .filter(|slot| partition.replicas[*slot].unassigned.is_none() && has_lost(*slot))
         .count() as u32;
-    // One loss is what every setting covers, even min.insync.replicas=1, while others are in sync.
+    // Every configuration, even `min.insync.replicas=1`, must survive a single loss while other replicas are in sync.
     if hits >= min.max(2) {
         return Clause::TooManyPowerLosses.into();
     }
-    Ruling::Violation
+    Classification::Violation
 }
 
 impl Partition {
@@ -127,21 +130,24 @@ impl Partition {
         if self.has_bad_disk(nodes, slot, batch) {
             return true;
         }
-        // What was committed was durable everywhere.
-        if self.promise.flushes_each || self.was_due(nodes, slot, batch.base, commit) {
+        // A committed record that was already flushed cannot be lost to a power loss.
+        if self.guarantee.flushes_each || self.was_flush_due(nodes, slot, batch.base, commit) {
             return false;
         }
         let replica = &self.replicas[slot];
-        let mirror = &replica.mirror;
-        // A node that lost power and is not back yet has lost what its disk does not have.
-        let first = mirror.oldest_segment().first().map_or(mirror.start, |first| first.base);
+        let replica_log = &replica.replica_log;
+        // A node that lost power and has not restarted yet has lost whatever is not on its disk.
+        let first = replica_log
+            .oldest_segment()
+            .first()
+            .map_or(replica_log.start, |first| first.base);
         let on_disk = nodes
             .disks
             .intact_end(replica.node, self.id, first)
-            .filter(|_| !mirror.has_unsynced_cut());
-        let unknown_yet = nodes.crashes_since(replica.node, mirror.life).iter();
-        mirror.has_lost(batch.base)
-            || batch.next > mirror.flushed
+            .filter(|_| !replica_log.has_unsynced_truncation());
+        let unknown_yet = nodes.crashes_since(replica.node, replica_log.incarnation).iter();
+        replica_log.has_lost(batch.base)
+            || batch.next > replica_log.flushed
                 && on_disk < Some(batch.next)
                 && unknown_yet
                     .into_iter()
@@ -150,32 +156,34 @@ impl Partition {
 
     /// Whether a replica has a new log directory, or has lost a batch to damage.
     fn has_bad_disk(&self, nodes: &Nodes, slot: usize, batch: &Batch) -> bool {
-        self.has_new_folder(slot, nodes) || self.replicas[slot].mirror.has_lost_to_damage(batch.base)
+        self.has_new_log_dir(slot, nodes) || self.replicas[slot].replica_log.has_lost_to_damage(batch.base)
     }
 
-    /// Whether a replica of the commit should have flushed a record long before the power loss that took it: `flush.ms`.
-    fn was_due(&self, nodes: &Nodes, slot: usize, offset: Offset, commit: Commit) -> bool {
-        let Some(within) = self.promise.flushes_within.filter(|_| commit.isr.contains(slot)) else {
+    /// Whether `flush.ms` required a replica in the commit's ISR to flush the record well before the power loss that
+    /// took it.
+    fn was_flush_due(&self, nodes: &Nodes, slot: usize, offset: Offset, commit: Commit) -> bool {
+        let Some(within) = self.guarantee.flushes_within.filter(|_| commit.isr.contains(slot)) else {
             return false;
         };
         let mut losses = self
             .losses
             .iter()
             .filter(|loss| loss.slot == slot && loss.from <= offset);
-        // It may have got the record again after the first of them.
+        // Use the first loss after the commit: the replica may have fetched the record again since.
         let first = losses.find(|loss| loss.failed_at >= commit.at.time);
         let node = self.replicas[slot].node;
         let failed_at = first.map_or(nodes.ended_at(node).time, |loss| loss.failed_at);
-        // Behind a cut it has copied the record again.
+        // After a truncation, the replica had to copy the record again, so count from then.
         let due = commit.at.time.max(self.replicas[slot].cut) + within;
         let had_time = nodes.clocks.elapsed(node, commit.at.time, due) >= within;
         failed_at > due && had_time && nodes.could_write(node, commit.at.time, due)
     }
 
-    /// The ruling on a consequence of a loss in this partition: it is allowed if the loss was, and shares its weakness.
-    pub fn after_loss(&self, loss: &Ruling) -> Ruling {
+    /// Classifies a consequence of a loss in this partition: it is allowed if the loss was, and inherits the loss's
+    /// weakness.
+    pub fn after_loss(&self, loss: &Classification) -> Classification {
         match loss.clause(Check::LostWrite) {
-            Some(clause) => Ruling::allowed(
+            Some(clause) => Classification::allowed(
                 Clause::AfterLoss,
                 format_args!("{} lost records ({})", self.label, clause.name()),
             ),
@@ -184,8 +192,8 @@ impl Partition {
     }
 }
 
-/// Whether an acknowledged record may never have been committed.
-pub(crate) fn uncommitted_loss(partition: &Partition, uid: Uid, ack: Ack) -> Ruling {
+/// Classifies the loss of an acknowledged record that was never committed.
+pub(crate) fn uncommitted_loss(partition: &Partition, uid: Uid, ack: Ack) -> Classification {
     let Ack {
         acks,
         offset,
@@ -194,7 +202,7 @@ pub(crate) fn uncommitted_loss(partition: &Partition, uid: Uid, ack: Ack) -> Rul
     } = ack;
     match acks {
         Acks::None => return Clause::AcksZero.into(),
-        Acks::All => return Ruling::Violation,
+        Acks::All => return Classification::Violation,
         Acks::Leader if partition.deleted.is_some() => return Clause::AcksOneTopicDeleted.into(),
         Acks::Leader => {}
     }
@@ -206,19 +214,21 @@ pub(crate) fn uncommitted_loss(partition: &Partition, uid: Uid, ack: Ack) -> Rul
         return if partition.leaders.len() > 1 {
             Clause::AcksOneLeaderChange.into()
         } else {
-            Ruling::Violation
+            Classification::Violation
         };
     };
-    let answers = &partition.leader_acks[..partition.leader_acks.partition_point(|ack| ack.at <= acked)];
-    let mut of_offset = answers.iter().filter(|ack| ack.first <= offset && offset <= ack.last);
-    // A response can reach its producer after a later leader has acknowledged another record at the same offset.
-    // The leader that appended this one may have had a new epoch by the time that it answered.
+    let earlier_acks = &partition.leader_acks[..partition.leader_acks.partition_point(|ack| ack.at <= acked)];
+    let mut of_offset = earlier_acks
+        .iter()
+        .filter(|ack| ack.first <= offset && offset <= ack.last);
+    // A response can reach its producer after a later leader has acknowledged another record at the same offset. Match
+    // by replica, since the leader that appended this record may have had a new epoch by the time it responded.
     let ack = match partition.append_of_record(uid, offset, Some(acked)) {
         Some(append) => of_offset.find(|ack| ack.slot == append.slot as usize && ack.at >= append.at),
         None => of_offset.next_back(),
     };
     let Some(ack) = ack else {
-        return Ruling::Violation;
+        return Classification::Violation;
     };
     if ack.epoch < newest {
         return Clause::AcksOneLeaderChange.into();
@@ -227,9 +237,9 @@ pub(crate) fn uncommitted_loss(partition: &Partition, uid: Uid, ack: Ack) -> Rul
         .losses
         .iter()
         .any(|loss| loss.slot == ack.slot && loss.at >= ack.at && loss.from <= offset);
-    if taken && !partition.promise.flushes_each {
+    if taken && !partition.guarantee.flushes_each {
         Clause::AcksOnePowerLoss.into()
     } else {
-        Ruling::Violation
+        Classification::Violation
     }
 }

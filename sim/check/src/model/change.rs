@@ -1,4 +1,4 @@
-//! What [`Model::apply`](super::Model::apply) returns: the fact, with the old values that it replaced.
+//! The result of [`Model::apply`](super::Model::apply): the event, with the old values that it replaced.
 
 use core::ops::Range;
 
@@ -8,49 +8,49 @@ use broker_core::trace::{
     ProduceAnswered, QuorumRoleChanged, ReplicaRole, SegmentCleaned, Truncated, VoteStored,
 };
 use broker_core::types::{LeaderEpoch, Offset, PartitionEpoch, Timestamp};
+use sim_events::describe;
 use sim_events::history::SimTime;
-use sim_events::words;
 
 use super::{ControllerState, Fetched, Partition, Proposal, Recovered, Registration, ReplicaSet, WatermarkHistory};
 
-/// What a fact changed.
+/// What an event changed in the model.
 pub(crate) enum Change<'a> {
-    /// Nothing that has a hook of its own.
+    /// No change that has a dedicated hook.
     None,
-    /// A replica, by the index of its partition and its slot in it.
+    /// A replica changed: the partition's index, the replica's slot and the update.
     Replica(usize, usize, Update<'a>),
-    /// The node's part in the metadata quorum.
+    /// The node's state in the metadata quorum changed.
     Quorum(QuorumUpdate<'a>),
-    /// The committed state of the partition with this index, and the previous one.
+    /// A partition's committed state changed: its index, the event and the previous state.
     Partition(usize, &'a PartitionChanged, Option<ControllerState>),
-    /// A broker's registration, and the previous one.
+    /// A broker's registration changed: the event and the previous registration.
     Broker(&'a BrokerChanged, Option<Registration>),
 }
 
 /// What changed in a replica.
 pub(crate) enum Update<'a> {
-    /// Nothing that has a hook of its own.
+    /// No change that has a dedicated hook.
     None,
     Restarted(Box<Restart<'a>>),
     Appended(Append<'a>),
     Truncated(Truncation<'a>),
     Flushed(Offset),
-    /// With the previous log start offset.
+    /// Includes the previous log start offset.
     StartRaised(&'a LogStartRaised, Offset),
-    /// With the committed offsets that no replica had removed before, in order.
+    /// Includes the committed offsets that no replica had removed before, in order.
     SegmentCleaned(&'a SegmentCleaned, Vec<Offset>),
-    /// With the end of the previous pass.
+    /// Includes the end offset of the previous cleaning pass.
     LogCleaned(Offset),
     StateRebuilt(&'a LogState),
     Role(RoleChange<'a>),
     HighWatermark(Watermark<'a>),
     Fetched(FollowerFetch<'a>),
-    /// With the proposal that was pending before.
+    /// The new proposal, and the one that was pending before.
     IsrProposed(Proposal, Option<Proposal>),
-    /// The leader adopted the ISR of this state, or its proposal was rejected.
+    /// The leader adopted this ISR and partition epoch, or `None` if its proposal was rejected.
     IsrSettled(Option<(PartitionEpoch, ReplicaSet)>),
-    ProduceAnswered(&'a ProduceAnswered),
-    /// Its broker deleted it.
+    ProduceResponded(&'a ProduceAnswered),
+    /// The broker deleted the replica.
     Removed,
 }
 
@@ -61,25 +61,25 @@ pub(crate) enum QuorumUpdate<'a> {
     Truncated(Truncation<'a>),
     Flushed(Offset),
     Role(QuorumRoleChange<'a>),
-    /// With the previous durable epoch.
+    /// Includes the previous durable epoch.
     VoteStored(&'a VoteStored, LeaderEpoch),
     HighWatermark(Watermark<'a>),
     Applied(&'a MetadataApplied),
-    /// The node applied another metadata record at this offset than the first node did.
+    /// The node applied a different metadata record at this offset than the first node did.
     Diverged(Offset),
 }
 
-/// A replica's log was opened by a new run of its node. The other fields describe the previous run.
+/// A restarted node opened a replica's log. All fields but `log` describe the state before the restart.
 pub(crate) struct Restart<'a> {
     pub log: Recovered<'a>,
     pub ended: SimTime,
-    /// It ended in a clean shutdown.
+    /// Whether the previous process shut down cleanly.
     pub was_stopped: bool,
     pub epoch: LeaderEpoch,
     pub high_watermark: Offset,
     pub history: WatermarkHistory,
-    /// See [`Replica::lowered`](super::Replica::lowered).
-    pub lowered: SimTime,
+    /// See [`Replica::end_lowered_at`](super::Replica::end_lowered_at).
+    pub end_lowered_at: SimTime,
 }
 
 /// A batch was appended to a log.
@@ -98,19 +98,19 @@ pub(crate) struct Append<'a> {
 
 /// A log was truncated, or reset to its leader's log start offset.
 pub(crate) struct Truncation<'a> {
-    pub fact: &'a Truncated,
+    pub event: &'a Truncated,
     /// The previous log end offset.
     pub from: Offset,
     pub removed_committed: bool,
 }
 
 impl Truncation<'_> {
-    /// What the node did, in words, where the offsets below `committed` are committed.
+    /// Describes the truncation, given that the offsets below `committed` are committed.
     pub fn describe(&self, committed: Offset) -> String {
         let from = self.from;
-        let to = self.fact.to;
-        let epoch = self.fact.leader_epoch;
-        let why = words::truncation(self.fact.cause);
+        let to = self.event.to;
+        let epoch = self.event.leader_epoch;
+        let why = describe::truncation(self.event.cause);
         format!("truncated from offset {from} to {to} in epoch {epoch} {why}; offsets below {committed} are committed")
     }
 }
@@ -118,7 +118,7 @@ impl Truncation<'_> {
 /// The controller committed a new state of a partition.
 pub(crate) struct StateChange<'a> {
     pub partition: &'a Partition,
-    pub fact: &'a PartitionChanged,
+    pub event: &'a PartitionChanged,
     pub state: &'a ControllerState,
     pub before: Option<&'a ControllerState>,
 }
@@ -133,57 +133,57 @@ impl StateChange<'_> {
 
 /// A replica became leader or follower.
 pub(crate) struct RoleChange<'a> {
-    /// Its previous leader epoch; `NONE` for the first role of a run.
+    /// The replica's previous leader epoch. `NONE` for its first role after a restart.
     pub epoch_before: LeaderEpoch,
-    /// Its log end offset as it reports it; `None` if it already led this epoch.
+    /// The log end offset that the replica reports. `None` if it was already the leader of this epoch.
     pub reported_end: Option<Offset>,
-    /// The epochs and producers that it reports.
+    /// The leader epochs and producer state that the replica reports.
     pub log: &'a LogState,
-    /// The committed state that a leader acts on, and the ISR that it reports for it.
+    /// For a leader: the partition epoch that it acts on, and the ISR that it reports for that epoch.
     pub state: Option<(PartitionEpoch, ReplicaSet)>,
     /// The highest offset that had been committed.
     pub ever_committed: Offset,
-    /// It lacks committed records, which are now the ledger's last version.
+    /// Whether the new leader lacks committed records. They are now the last lost version of the committed log.
     pub has_lost: bool,
-    /// The batches that it added to the ledger.
+    /// The indexes of the batches that this change committed.
     pub committed: Range<usize>,
 }
 
 /// A log's high watermark moved.
 pub(crate) struct Watermark<'a> {
-    pub fact: &'a HighWatermarkChanged,
+    pub event: &'a HighWatermarkChanged,
     pub before: Offset,
-    /// The batches that it added to its partition's ledger.
+    /// The indexes of the batches that this change committed.
     pub committed: Range<usize>,
 }
 
 /// A leader handled a follower's fetch.
 pub(crate) struct FollowerFetch<'a> {
-    pub fact: &'a FollowerFetched,
+    pub event: &'a FollowerFetched,
     /// The follower's slot.
     pub follower: usize,
-    /// Its previous fetch in this leader epoch.
+    /// The follower's previous fetch in this leader epoch.
     pub before: Option<Fetched>,
-    /// The replica leads the epoch of the fetch.
+    /// Whether the replica is the leader in the fetch's epoch.
     pub is_current: bool,
 }
 
 /// A node's role in the metadata quorum changed.
 pub(crate) struct QuorumRoleChange<'a> {
-    pub fact: &'a QuorumRoleChanged,
+    pub event: &'a QuorumRoleChanged,
     pub epoch_before: LeaderEpoch,
     /// The first committed offset that a new leader lacks.
     pub missing: Option<Offset>,
 }
 
 impl Change<'_> {
-    /// Whether the fact has yet to be applied. A restarted node reports no recovery for a log without files, so its first
-    /// other fact about that log implies one, which is a change of its own.
+    /// Whether the event has yet to be applied. A restarted node reports no recovery for a log without files, so its
+    /// first other event about that log implies a recovery, which is returned as a separate change first.
     #[inline]
     pub fn is_implied(&self) -> bool {
         match self {
-            Change::Replica(_, _, Update::Restarted(restart)) => restart.log.fact.is_none(),
-            Change::Quorum(QuorumUpdate::Restarted(log)) => log.fact.is_none(),
+            Change::Replica(_, _, Update::Restarted(restart)) => restart.log.event.is_none(),
+            Change::Quorum(QuorumUpdate::Restarted(log)) => log.event.is_none(),
             _ => false,
         }
     }

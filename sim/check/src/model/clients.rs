@@ -9,13 +9,14 @@ use sim_events::history::{At, ConsumerFailure, PolledRecord, SimTime};
 
 use crate::verdict::Clause;
 
-/// A consumer that works for a smaller share of the time is not held up by its work.
+/// The fraction of its time that a consumer must spend processing to count as limited by its work.
 pub(crate) const BUSY: f64 = 0.75;
 
 #[derive(Default)]
 pub(crate) struct Clients {
     pub failed: SortedMap<NodeId, Failed>,
-    /// How many records each consumer received from each partition, and when the last.
+    /// The number of records that each consumer received from each partition since the heal, and when it received the
+    /// last.
     read: IndexedMap<NodeId, SortedMap<TopicPartition, (u64, SimTime)>>,
     /// When each consumer last received records, and how many.
     last_polls: IndexedMap<NodeId, (SimTime, u32)>,
@@ -26,20 +27,21 @@ pub(crate) struct Clients {
 pub(crate) struct Failed {
     pub at: At,
     pub failure: ConsumerFailure,
-    /// It is a static member that came back before its previous session had ended, and may try again.
+    /// Whether this is a static member that came back before its previous session had ended, and may try again.
     pub is_early: bool,
-    /// Why it was fenced, if Kafka allows that.
+    /// The clause under which the consumer was fenced, if Kafka allows that.
     pub fenced_by: Option<Clause>,
 }
 
 impl Clients {
-    /// A consumer failed. It may be known that no other has its instance id, and that one of its joins got no response.
+    /// Records a consumer's failure. `has_unique_instance` means that no other consumer has its instance id.
+    /// `reason_to_fence` is set if fencing is excused, as when one of its joins got no response.
     pub fn fail(
         &mut self,
         at: At,
         node: NodeId,
         failure: &ConsumerFailure,
-        has_own_instance: bool,
+        has_unique_instance: bool,
         reason_to_fence: Option<Clause>,
     ) {
         let failed = self.failed.entry(node).or_insert_with(|| Failed {
@@ -48,18 +50,18 @@ impl Clients {
             is_early: false,
             fenced_by: None,
         });
-        if let ConsumerFailure::NoPlace(_, error) = failure {
+        if let ConsumerFailure::JoinRejected(_, error) = failure {
             (failed.at, failed.failure) = (at, failure.clone());
-            failed.is_early |= has_own_instance && *error == ErrorCode::UnreleasedInstanceId;
-            if has_own_instance && *error == ErrorCode::FencedInstanceId {
+            failed.is_early |= has_unique_instance && *error == ErrorCode::UnreleasedInstanceId;
+            if has_unique_instance && *error == ErrorCode::FencedInstanceId {
                 failed.fenced_by = failed.fenced_by.or(reason_to_fence);
             }
         }
     }
 
-    /// A consumer has a position in this partition again.
+    /// Clears a consumer's failure for this partition, because it has a position again.
     pub fn has_position(&mut self, node: NodeId, partition: TopicPartition) {
-        if let Some(ConsumerFailure::NoPosition(of) | ConsumerFailure::LogCut(of, _)) =
+        if let Some(ConsumerFailure::NoPosition(of) | ConsumerFailure::LogTruncated(of, _)) =
             self.failed.get(&node).map(|failed| &failed.failure)
             && *of == partition
         {
@@ -67,7 +69,7 @@ impl Clients {
         }
     }
 
-    /// A poll returned this run of records of one partition.
+    /// Records that a poll returned these records of one partition.
     pub fn polled(&mut self, node: NodeId, records: &[PolledRecord], now: SimTime) {
         let poll = self.last_polls.entry(node).or_default();
         if poll.0 != now {
@@ -106,18 +108,22 @@ impl Clients {
         partitions.map(|(partition, (records, _))| (*partition, *records))
     }
 
-    /// Whether a consumer has received records from a partition in the later half of the time since the faults ended.
-    pub fn gets_on(&self, node: NodeId, partition: TopicPartition, now: At) -> bool {
+    /// Whether a consumer has received records from a partition in the second half of the time since the faults ended.
+    pub fn is_progressing(&self, node: NodeId, partition: TopicPartition, now: At) -> bool {
         let read = self.read.get(&node).and_then(|read| read.get(&partition));
         read.zip(self.healed)
             .is_some_and(|((_, last), healed)| last.since(healed) >= now.time.since(healed) / 2)
     }
 
-    /// Whether a consumer failed through no fault of the cluster. One that is fenced may have a coordinator that forgot it.
+    /// Whether a consumer failed through no fault of the cluster. A fenced one may instead have been forgotten by its
+    /// coordinator.
     pub fn has_failed_by_itself(&self, node: NodeId) -> bool {
         self.failed.get(&node).is_some_and(|failed| {
             failed.fenced_by.is_some()
-                || !matches!(failed.failure, ConsumerFailure::NoPlace(_, ErrorCode::FencedInstanceId))
+                || !matches!(
+                    failed.failure,
+                    ConsumerFailure::JoinRejected(_, ErrorCode::FencedInstanceId)
+                )
         })
     }
 }
@@ -149,13 +155,13 @@ mod tests {
         clients.polled(node, &[record(0)], time(5));
         clients.healed(time(10));
         assert!(
-            !clients.gets_on(node, of(0), now),
+            !clients.is_progressing(node, of(0), now),
             "what was before the heal does not count"
         );
         clients.polled(node, &[record(0), record(0)], time(15));
         clients.polled(node, &[record(1)], time(15));
         clients.polled(node, &[record(1)], time(22));
-        assert!(!clients.gets_on(node, of(0), now) && clients.gets_on(node, of(1), now));
+        assert!(!clients.is_progressing(node, of(0), now) && clients.is_progressing(node, of(1), now));
         let rate = |seconds| clients.busy_rate(node, Duration::from_secs(seconds), now);
         assert_eq!((rate(5), rate(1)), (Some(0.2), None), "four records in twenty seconds");
     }

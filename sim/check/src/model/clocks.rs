@@ -7,18 +7,18 @@ use broker_core::types::NodeId;
 use sim_events::clocks::FRACTION_BITS;
 use sim_events::history::{ClockChange, SimTime};
 
-/// The margins of the rules cover this much of a clock's own drift, in milliseconds.
+/// How much natural clock drift the rules' margins already cover, in milliseconds.
 const COVERED_DRIFT: i64 = 50;
 
 #[derive(Default)]
 pub(crate) struct Clocks {
     /// The changes of each node's clocks, oldest first. Most trials have none.
     changes: SortedMap<NodeId, Vec<Period>>,
-    /// What each node's clocks gain without a fault, as a fraction with [`FRACTION_BITS`] bits.
-    own_drifts: SortedMap<NodeId, i64>,
+    /// The natural drift rate of each node's clocks, as a fixed-point fraction with [`FRACTION_BITS`] bits.
+    natural_drifts: SortedMap<NodeId, i64>,
 }
 
-/// The time from one change to the next. Errors are in nanoseconds, rates in parts per million.
+/// The state of a node's clocks from one change to the next. Errors are in nanoseconds, rates in parts per million.
 #[derive(Clone, Copy, Default)]
 struct Period {
     from: SimTime,
@@ -40,7 +40,8 @@ impl Drift {
     }
 }
 
-/// How far faults, or the drift of a long trial, have put a wall clock ahead and behind at most, in milliseconds. Neither is negative.
+/// The maximum amounts by which faults or long-term drift have put a wall clock ahead and behind, in milliseconds.
+/// Neither is negative.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct ClockError {
     pub ahead: i64,
@@ -50,16 +51,16 @@ pub(crate) struct ClockError {
 impl ClockError {
     pub const NONE: ClockError = ClockError { ahead: 0, behind: 0 };
 
-    /// How much longer an interval can look than it is.
+    /// How much longer than its true length an interval can appear.
     pub fn spread(self) -> i64 {
         self.ahead + self.behind
     }
 }
 
 impl Clocks {
-    /// A node's wall clock runs at this rate from now on. Only its first rate is free of faults.
+    /// Observes the rate of a node's wall clock. Only the first rate is kept, since later ones include faults.
     pub fn observe(&mut self, node: NodeId, rate: u64) {
-        self.own_drifts
+        self.natural_drifts
             .entry(node)
             .or_insert(rate as i64 - (1 << FRACTION_BITS));
     }
@@ -97,8 +98,8 @@ impl Clocks {
         let (mut gained, mut lost) = (0, 0);
         for node in nodes {
             // Nothing synchronises the clocks, so each can be off by seconds after a day.
-            let own_drift = self.own_drifts.get(&node).copied().unwrap_or(0);
-            let error = ((i128::from(until.0 / 1_000_000) * i128::from(own_drift)) >> FRACTION_BITS) as i64;
+            let natural_drift = self.natural_drifts.get(&node).copied().unwrap_or(0);
+            let error = ((i128::from(until.0 / 1_000_000) * i128::from(natural_drift)) >> FRACTION_BITS) as i64;
             (gained, lost) = (gained.max(error - COVERED_DRIFT), lost.max(-error - COVERED_DRIFT));
 
             let periods = self.changes.get(&node).map_or(&[][..], Vec::as_slice);
@@ -127,7 +128,7 @@ mod tests {
     #[test]
     fn a_clock_is_off_by_its_own_drift_and_no_more() {
         let mut clocks = Clocks::default();
-        // About 30 ppm, or 2,636 ms a day.
+        // A drift of about 30 ppm, or 2,636 ms a day.
         for (node, drift) in [(1, 1 << (FRACTION_BITS - 15)), (2, -1 << (FRACTION_BITS - 15)), (3, 0)] {
             clocks.observe(NodeId(node), (1_u64 << FRACTION_BITS).strict_add_signed(drift));
         }

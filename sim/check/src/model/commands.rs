@@ -1,4 +1,4 @@
-//! What operators have asked for: resets of offsets, and unclean elections.
+//! Tracks operator requests: offset resets and unclean elections.
 //!
 //! A request excuses nothing by itself. It only identifies the commit or the election that it causes.
 
@@ -10,7 +10,7 @@ use sim_events::history::Link;
 use super::Model;
 
 impl Model {
-    /// Whether a node is Trial's administrator, which carries out the scenario's faults.
+    /// Whether a node is the simulated admin client, which carries out the scenario's faults.
     pub fn is_operator(&self, node: NodeId) -> bool {
         self.contract.operator == Some(node)
     }

@@ -1,8 +1,8 @@
-//! Damage: what a loss, a reset or a recreation has harmed, with its cause and its extent.
+//! Damage: the harm done by data loss, an offset reset or a topic recreation, with its cause and extent.
 //!
-//! The model records damage on the partition that it affects. A rule describes the damage that would explain its
-//! finding, as an [`Extent`], and asks [`Partition::excuse`] whether there is any. So a loss excuses nothing about
-//! another log, producer or group, about other offsets, or at another time.
+//! The model records damage on the affected partition. A rule describes the damage that would explain its finding as an
+//! [`Extent`], and calls [`Partition::excuse`] to see whether there is any. So a loss excuses nothing in another log,
+//! producer, group, offset range or period.
 
 use core::ops::Range;
 
@@ -11,63 +11,71 @@ use sim_events::history::SimTime;
 
 use super::Partition;
 use super::disturbances::slack;
-use crate::verdict::Ruling;
+use crate::verdict::Classification;
 
-/// The end of offsets that have no upper bound yet.
+/// The end of an offset range that has no upper bound yet.
 pub(crate) const NO_END: Offset = Offset(i64::MAX);
 const ONGOING: SimTime = SimTime(u64::MAX);
 
-/// What was damaged. Each variant says how far its damage extends.
+/// The kind of damage. Each variant documents what its [`Extent`] covers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Harm {
-    /// Committed records are gone: their offsets, at the time of the loss.
+    /// Committed records were lost. Extent: their offsets, at the time of the loss.
     LostRecords,
-    /// The same for the batches and markers of one producer, and so for what the leader knew of it.
+    /// One producer's batches and markers were lost, and with them the leader's state for it. Extent: the producer and
+    /// the offsets, at the time of the loss.
     LostBatches,
-    /// A transaction is open again because its marker is gone: its producer, and the offsets that are left of it.
+    /// A transaction is open again because its marker was lost. Extent: its producer and its remaining offsets.
     LostMarker,
-    /// A node has records of a transaction but not its marker: from the first record to the producer's next marker.
+    /// A node has a transaction's records but not its marker. Extent: from the first record to the producer's next
+    /// marker.
     MissedMarker,
-    /// In `__transaction_state`: the coordinator has lost track of who has the epochs of a producer id, until it
-    /// completes a transaction in a sound epoch.
+    /// In `__transaction_state`: the coordinator has lost track of who holds the epochs of a producer id. Extent: until
+    /// it completes a transaction in a sound epoch.
     LostTransactionState,
-    /// In `__transaction_state`: a deposed coordinator refused a request of a producer id, at that time.
+    /// In `__transaction_state`: a deposed coordinator rejected a request. Extent: the producer id, at that time.
     StaleRefusal,
-    /// In the offsets topic: records of a group are gone, at the time of the loss.
+    /// In the offsets topic: a group's records were lost. Extent: the group, at the time of the loss.
     LostGroupState,
-    /// A group's commits for this partition are gone: the offsets that only they covered, at the time of the loss.
+    /// A group's commits for this partition were lost. Extent: the offsets that only they covered, at the time of the
+    /// loss.
     LostCommits,
-    /// A reset, an expiry or a stray transactional commit moved a group over these offsets, at that time.
+    /// A reset, an expiry or a stray transactional commit moved a group's position. Extent: the offsets crossed, at
+    /// that time.
     Displaced,
-    /// A reset moved a group forward over these offsets, at that time. What it had done there in an aborted transaction
-    /// is not done again.
+    /// A reset moved a group forward, so work that it had done in an aborted transaction is not redone. Extent: the
+    /// skipped offsets, at that time.
     PassedOver,
-    /// A member of a group went back over these offsets with a seek, at that time.
-    Sought,
-    /// Nodes may confuse the partition with one of a deleted topic: from the deletion until they know the new topic.
+    /// A group member seeked backwards. Extent: the offsets crossed, at that time.
+    Rewound,
+    /// Nodes may confuse the partition with one of a deleted topic. Extent: from the deletion until they know the new
+    /// topic.
     Recreated,
-    /// A member owns the partition only because it had that of a deleted topic: that node, until it gives it up.
+    /// A member owns the partition only because it owned the same one of a deleted topic. Extent: that node, until it
+    /// gives the partition up.
     KeptByName,
-    /// A node was told that its sequence numbers are out of order, for a cause that Kafka has too, at that time.
+    /// A node got OUT_OF_ORDER_SEQUENCE_NUMBER, for a reason that also occurs in Kafka. Extent: that node, at that
+    /// time.
     RefusedSequence,
-    /// A batch was too large, and its producer may have split it, at that time.
+    /// A batch was too large, and its producer may have split it. Extent: that time.
     SplitBatch,
-    /// A replica stayed in the ELR when a reassignment dropped it: that node, until it catches up, leads or can no
-    /// longer be elected.
+    /// A replica stayed in the ELR when a reassignment dropped it. Extent: that node, until it catches up, leads or can
+    /// no longer be elected.
     DroppedEligible,
-    /// A restart recovered truncated records: that node and their offsets, until it truncates them again.
+    /// A restart recovered records that had been truncated. Extent: that node and their offsets, until it truncates
+    /// them again.
     StaleRecords,
-    /// A recovered epoch cache contradicts its log: that node and those that follow it, from the first such batch on,
-    /// until they truncate it.
+    /// A recovered epoch cache contradicts its log. Extent: that node and its followers, from the first affected batch
+    /// on, until they truncate it.
     StaleEpochs,
 }
 
-/// How far damage extends, or where a finding needs it. What is not set is not restricted.
+/// The scope of recorded damage, or of the damage that a finding needs. Unset fields match anything.
 #[derive(Clone, Debug)]
 pub(crate) struct Extent {
     harm: Harm,
     producer: Option<ProducerId>,
-    /// Its index in the model.
+    /// The group's index in the model.
     group: Option<usize>,
     node: Option<NodeId>,
     pub offsets: Range<Offset>,
@@ -77,8 +85,8 @@ pub(crate) struct Extent {
 
 #[derive(Debug)]
 pub(crate) struct Damage {
-    /// The ruling on what it explains: a violation if Kafka does not allow the damage itself.
-    cause: Ruling,
+    /// The classification of findings that this damage explains: a violation if Kafka does not allow the damage itself.
+    cause: Classification,
     pub extent: Extent,
 }
 
@@ -149,7 +157,8 @@ impl Extent {
             && self.from.max(other.from) <= self.until.min(other.until)
     }
 
-    /// Whether `next` is more of the same: it starts within these offsets or at their end, and within a tick.
+    /// Whether `next` can be merged into this extent: it has the same subject, and starts within or right after these
+    /// offsets and within a tick.
     fn is_continued_by(&self, next: &Extent) -> bool {
         (self.harm, self.producer, self.group, self.node) == (next.harm, next.producer, next.group, next.node)
             && (self.offsets.start..=self.offsets.end).contains(&next.offsets.start)
@@ -167,17 +176,17 @@ impl Partition {
             .filter(move |damage| damage.extent.overlaps(&extent))
     }
 
-    /// The ruling on a finding that only damage within `extent` explains.
-    pub fn excuse(&self, extent: Extent) -> Ruling {
-        Ruling::any(self.damage_in(extent).map(|damage| damage.cause.clone()))
+    /// Classifies a finding that only damage within `extent` can explain.
+    pub fn excuse(&self, extent: Extent) -> Classification {
+        Classification::any(self.damage_in(extent).map(|damage| damage.cause.clone()))
     }
 
-    /// For a rule that cannot judge what is damaged.
+    /// Whether any damage overlaps `extent`. For rules that must skip damaged data.
     pub fn is_damaged(&self, extent: Extent) -> bool {
         self.damage_in(extent).next().is_some()
     }
 
-    pub(super) fn record_damage(&mut self, cause: impl Into<Ruling>, extent: Extent) {
+    pub(super) fn record_damage(&mut self, cause: impl Into<Classification>, extent: Extent) {
         if extent.offsets.is_empty() {
             return;
         }

@@ -1,5 +1,6 @@
-//! What is on the nodes' disks when they start or lose power, read from the bytes. No node has a say in it, and no index is
-//! believed: it is a second count of what a restart must find (D2) and of who has lost a record ([`crate::model::blame`]).
+//! The contents of the nodes' disks when they start or lose power, parsed from the raw bytes without trusting any node
+//! or index. This is an independent source for what a restart must find (D2), and for which replicas lost a record
+//! ([`crate::model::blame`]).
 
 use broker_core::sorted::SortedMap;
 use broker_core::types::{NodeId, Offset, TopicPartition};
@@ -13,11 +14,11 @@ pub(crate) struct Disks(SortedMap<NodeId, SortedMap<TopicPartition, Vec<Segment>
 
 struct Segment {
     base: Offset,
-    /// The first and the last of the intact batches at its front that continue each other.
+    /// The first batch of the segment's intact, contiguous prefix. `last` is the prefix's last batch.
     first: Option<Intact>,
     last: Option<Intact>,
-    /// It has nothing else.
-    is_whole: bool,
+    /// Whether the intact prefix is the entire segment.
+    is_intact: bool,
 }
 
 impl Segment {
@@ -37,7 +38,7 @@ impl Segment {
             base,
             first,
             last,
-            is_whole: bytes.is_empty(),
+            is_intact: bytes.is_empty(),
         }
     }
 
@@ -47,7 +48,7 @@ impl Segment {
 }
 
 impl Disks {
-    /// The disk of a node has these segments now.
+    /// Replaces the known contents of a node's disk with these segments.
     pub fn read(&mut self, node: NodeId, segments: impl IntoIterator<Item = (TopicPartition, Offset, Bytes)>) {
         let logs = self.0.entry(node).or_default();
         logs.clear();
@@ -56,20 +57,21 @@ impl Disks {
         }
     }
 
-    /// How far a log is intact, from its segment at `first` on; none if the disk has not been seen.
+    /// The offset up to which a log is intact, starting from its segment at `first`. `None` if the disk has not been
+    /// read.
     pub fn intact_end(&self, node: NodeId, partition: TopicPartition, first: Offset) -> Option<Offset> {
         let segments = self.0.get(&node)?.get(&partition).into_iter().flatten();
         let (mut end, mut epoch) = (first, None);
         for segment in segments.filter(|segment| segment.base >= first) {
-            if segment.base < end && segment.is_whole && segment.end() <= end {
-                // The cleaner had put its records into the one before.
+            if segment.base < end && segment.is_intact && segment.end() <= end {
+                // The cleaner has already merged this segment's records into the previous one.
                 continue;
             }
             if segment.base != end || segment.first.is_some_and(|batch| Some(batch.epoch) < epoch) {
                 break;
             }
             (end, epoch) = (segment.end(), segment.last.map(|batch| batch.epoch).or(epoch));
-            if !segment.is_whole {
+            if !segment.is_intact {
                 break;
             }
         }

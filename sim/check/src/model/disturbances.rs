@@ -1,4 +1,4 @@
-//! Who was disturbed by what, and when. Only `deadline` decides what that excuses.
+//! Records which nodes were disturbed, by what and when. Only the `deadline` module decides what that excuses.
 
 use core::ops::RangeInclusive;
 
@@ -12,7 +12,7 @@ pub mod slack {
 
     /// How late a busy process may notice that a timer has expired. A longer delay is reported as congestion.
     pub const TIMER: Duration = Duration::from_millis(300);
-    /// The same, if the process also has to wait for its disk.
+    /// Like `TIMER`, for a process that also has to wait for its disk.
     pub const IO: Duration = Duration::from_millis(600);
     /// The interval between two periodic checks.
     pub const TICK: Duration = Duration::from_secs(1);
@@ -27,19 +27,20 @@ pub mod slack {
 #[derive(Clone, PartialEq, Debug)]
 pub enum Cause {
     Down,
-    /// It was shut down cleanly, or its program finished.
+    /// The node was shut down cleanly, or its program finished.
     Stopped,
     Paused,
-    /// A batch on its disk was damaged, which takes no time.
+    /// A batch on the node's disk was damaged. This disturbance has no duration.
     Damage,
-    /// It began to lead a partition that is or was being reassigned. Followers and clients have to catch up with that.
+    /// The node became the leader of a partition that is or was being reassigned. Followers and clients need time to
+    /// follow.
     Move,
     Fault(String, Effect),
 }
 
 pub struct Disturbance {
     pub cause: Cause,
-    /// The nodes that it affects; `None` for all of them.
+    /// The affected nodes. `None` means all nodes.
     pub nodes: Option<Vec<NodeId>>,
     pub began: At,
 }
@@ -50,13 +51,14 @@ pub(crate) struct Disturbances {
     /// The brokers, whose ids may be as high as those of clients.
     pub brokers: Vec<NodeId>,
     pub clients: SortedSet<NodeId>,
-    /// In the order in which they began.
+    /// The ongoing disturbances, in the order in which they began.
     open: Vec<Disturbance>,
-    /// In the order in which they ended.
+    /// The finished disturbances, in the order in which they ended.
     closed: Vec<(Disturbance, At)>,
-    /// When the hardware of each node had a backlog, in order. `None` stands for all nodes.
+    /// The intervals in which each node's hardware had a backlog, in order. `None` stands for all nodes.
     congestion: SortedMap<Option<NodeId>, Vec<RangeInclusive<SimTime>>>,
-    /// When each client had to pause for a quota, and each follower that a leader waits for was throttled, in order.
+    /// The intervals in which each node was throttled, in order: a client by a quota, or a follower that a leader is
+    /// waiting for.
     throttling: SortedMap<NodeId, Vec<RangeInclusive<SimTime>>>,
 }
 
@@ -101,7 +103,7 @@ impl Disturbances {
                 return self.end(at, |open| open.cause == Cause::Damage);
             }
             Environment::Started => return self.end(at, |open| of_node(open) && open.cause != Cause::Paused),
-            // From here on the cluster has to do without it.
+            // The node is gone for good, so from here on the cluster must cope without it.
             Environment::Left | Environment::ScaledAway { .. } => return self.end(at, of_node),
             Environment::Resumed => return self.end(at, |open| of_node(open) && open.cause == Cause::Paused),
             Environment::Paused => Cause::Paused,
@@ -136,7 +138,7 @@ impl Disturbances {
         }
     }
 
-    /// A network card, a processor or a disk has a backlog during an interval.
+    /// Records that a network card, CPU or disk had a backlog during an interval.
     pub fn congested(&mut self, node: Option<NodeId>, from: SimTime, until: SimTime) {
         let intervals = self.congestion.entry(node).or_default();
         match intervals.last_mut().filter(|last| from <= *last.end() + slack::TIMER) {
@@ -145,7 +147,7 @@ impl Disturbances {
         }
     }
 
-    /// A quota or a throttle holds a node back during an interval.
+    /// Records that a quota or a throttle held a node back during an interval.
     pub fn throttled(&mut self, node: NodeId, from: SimTime, until: SimTime) {
         let intervals = self.throttling.entry(node).or_default();
         match intervals.last_mut().filter(|last| from <= *last.end()) {
@@ -170,7 +172,7 @@ impl Disturbances {
         })
     }
 
-    /// The disturbances that lasted at some moment of an interval, each with its end if it has ended.
+    /// The disturbances that overlap an interval, each with its end time if it has ended.
     pub fn during(&self, from: SimTime, until: SimTime) -> impl Iterator<Item = (&Disturbance, Option<SimTime>)> {
         let closed = self
             .closed
@@ -182,8 +184,8 @@ impl Disturbances {
         all.filter(move |(disturbance, _)| disturbance.began.time <= until)
     }
 
-    /// The faults of the network, disks, clocks and programs that lasted at some moment of an interval, in no order: when
-    /// each began, its name and its effect.
+    /// The network, disk, clock and program faults that overlap an interval, in no particular order, as (start, name,
+    /// effect).
     pub fn faults(&self, from: SimTime, until: SimTime) -> impl Iterator<Item = (At, &str, &Effect)> {
         self.during(from, until).filter_map(|(fault, _)| match &fault.cause {
             Cause::Fault(name, effect) => Some((fault.began, name.as_str(), effect)),

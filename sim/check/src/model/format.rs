@@ -1,27 +1,27 @@
-//! D3: what a stored batch must look like, and which batches a restart must find in a log's files. Read from the bytes,
-//! apart from the core's own reader: a checksum in a header says nothing of the content until it is recomputed.
+//! D3: the format of a stored batch, and the batches that a restart must find in a log's files. This parses the bytes
+//! independently of the core's reader, and recomputes checksums instead of trusting headers.
 
 use broker_core::protocol::RecordBatch;
 use broker_core::trace::FoundSegment;
 use broker_core::types::{LeaderEpoch, Offset};
 use codecs::CODECS;
 
-/// The bytes before the first record.
+/// The size of the batch header in bytes.
 const HEADER: usize = 61;
-/// Where the length of the rest is counted from.
+/// The position from which the batch's length field counts.
 const REST: usize = 12;
-/// Where the CRC stands, and what it covers begins.
+/// The position of the CRC. `CONTENT` is the start of the bytes that it covers.
 const CRC: usize = 17;
 const CONTENT: usize = 21;
 
-/// The CRC-32C of everything that a batch's own checksum must cover.
-pub(crate) fn content(bytes: &[u8]) -> u32 {
+/// Computes the CRC-32C of the bytes that a batch's checksum covers.
+pub(crate) fn content_crc(bytes: &[u8]) -> u32 {
     crc32c::crc32c(&bytes[CONTENT..])
 }
 
 /// Whether the checksum of a batch does not match its content.
 pub(crate) fn is_corrupt(batch: &RecordBatch) -> bool {
-    batch.crc() != content(batch.bytes())
+    batch.crc() != content_crc(batch.bytes())
 }
 
 #[inline]
@@ -37,7 +37,7 @@ fn long(bytes: &[u8], at: usize) -> i64 {
     i64::from_be_bytes(field(bytes, at))
 }
 
-/// What is wrong with a stored batch, by its header; `crc` is that of its [`content`].
+/// Describes what is wrong with a stored batch's header, if anything. `crc` is the result of [`content_crc`].
 #[inline]
 pub(crate) fn flaw(batch: &RecordBatch, crc: u32) -> Option<&'static str> {
     let bytes = &batch.bytes()[..];
@@ -48,7 +48,7 @@ pub(crate) fn flaw(batch: &RecordBatch, crc: u32) -> Option<&'static str> {
         () if number(bytes, 8) as usize != bytes.len() - REST => "its length is not that of its bytes",
         () if bytes[16] != 2 => "it is of another format",
         () if number(bytes, CRC) as u32 != crc => "its checksum is wrong",
-        // Nothing is compacted here.
+        // Compacted batches are not checked here, so the offsets must be contiguous.
         () if count < 1 || delta != count - 1 => "its offsets are not as many as its records",
         () if producer >= 0 && epoch < 0 => "its producer has no epoch",
         () if producer >= 0 && attributes & 0x20 == 0 && number(bytes, 53) < 0 => "its producer does not number it",
@@ -56,7 +56,7 @@ pub(crate) fn flaw(batch: &RecordBatch, crc: u32) -> Option<&'static str> {
     })
 }
 
-/// What is wrong with the records of a stored batch.
+/// Describes what is wrong with a stored batch's records, if anything.
 pub(crate) fn flaw_of_records(batch: &RecordBatch) -> Option<&'static str> {
     let Ok(batch) = batch.decompressed(CODECS) else {
         return Some("its records cannot be decompressed");
@@ -89,7 +89,7 @@ pub(crate) fn flaw_of_records(batch: &RecordBatch) -> Option<&'static str> {
     (attributes & 0x08 == 0 && latest != max).then_some("its largest timestamp is none of its records'")
 }
 
-/// A zigzag number of seven bits a byte.
+/// Reads a zigzag-encoded varint.
 fn varint(bytes: &mut &[u8]) -> Option<i64> {
     let mut value = 0;
     for shift in (0..64).step_by(7) {
@@ -102,30 +102,29 @@ fn varint(bytes: &mut &[u8]) -> Option<i64> {
     None
 }
 
-/// A batch as a restart must find it.
+/// An intact batch, as a restart must find it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Intact {
-    /// The offset of its first record.
     pub base: Offset,
-    /// The offset after its last record.
+    /// The offset after the batch's last record.
     pub next: Offset,
-    /// The epoch of the leader that appended it.
+    /// The epoch of the leader that appended the batch.
     pub epoch: LeaderEpoch,
     crc: u32,
 }
 
 impl Intact {
-    /// What a node says that it found.
+    /// Summarises a batch that a node reports having recovered.
     pub fn stated(batch: &RecordBatch) -> Intact {
         Intact {
             base: batch.base_offset(),
             next: batch.next_offset(),
             epoch: batch.leader_epoch(),
-            crc: content(batch.bytes()),
+            crc: content_crc(batch.bytes()),
         }
     }
 
-    /// The batch at the front of `bytes` and its size, if it is whole and its content is what was written.
+    /// The batch at the front of `bytes` and its size, if it is complete and its checksum matches.
     pub fn read(bytes: &[u8]) -> Option<(Intact, usize)> {
         if bytes.len() < HEADER {
             return None;
@@ -134,7 +133,7 @@ impl Intact {
         let batch = bytes
             .get(..size)
             .filter(|batch| batch.len() >= HEADER && batch[16] == 2)?;
-        let crc = content(batch);
+        let crc = content_crc(batch);
         let base = Offset(long(batch, 0));
         let intact = Intact {
             base,
@@ -146,7 +145,7 @@ impl Intact {
     }
 }
 
-/// Whether a file has whole batches up to `end` at the most, and nothing else.
+/// Whether a file consists only of intact batches that end at or before `end`.
 fn ends_by(mut bytes: &[u8], end: Offset) -> bool {
     while let Some((batch, size)) = Intact::read(bytes) {
         if batch.next > end {
@@ -157,27 +156,27 @@ fn ends_by(mut bytes: &[u8], end: Offset) -> bool {
     bytes.is_empty()
 }
 
-/// The longest prefix of intact batches without a gap in the files of a log, behind what their indexes speak of, and how many
-/// bytes are left.
+/// The longest contiguous prefix of intact batches in a log's files, excluding the parts that their indexes cover, and
+/// the number of bytes that follow it.
 pub(crate) fn longest_prefix(files: &[FoundSegment]) -> (Vec<Intact>, u64) {
     let mut found: Vec<Intact> = Vec::new();
     let mut left = 0;
-    let mut is_whole = true;
+    let mut is_intact = true;
     let mut end = files.first().map_or(Offset::ZERO, |first| first.base_offset);
     let mut epoch = LeaderEpoch::NONE;
     for file in files {
-        if is_whole && file.base_offset < end && file.known_end <= end && ends_by(&file.bytes, end) {
-            // The cleaner had put its records into the file before.
+        if is_intact && file.base_offset < end && file.known_end <= end && ends_by(&file.bytes, end) {
+            // The cleaner has already merged this file's records into the previous one.
             continue;
         }
-        is_whole &= file.base_offset == end;
-        if is_whole {
+        is_intact &= file.base_offset == end;
+        if is_intact {
             end = file.known_end;
         } else {
             left += file.known_bytes;
         }
         let mut rest = &file.bytes[..];
-        while is_whole && let Some((batch, size)) = Intact::read(rest) {
+        while is_intact && let Some((batch, size)) = Intact::read(rest) {
             if batch.base != end || batch.epoch < epoch {
                 break;
             }
@@ -185,14 +184,14 @@ pub(crate) fn longest_prefix(files: &[FoundSegment]) -> (Vec<Intact>, u64) {
             found.push(batch);
             rest = &rest[size..];
         }
-        is_whole &= rest.is_empty();
+        is_intact &= rest.is_empty();
         left += rest.len() as u64;
     }
     (found, left)
 }
 
-/// The base offsets of the files that do not start within an earlier one. Recovery removes the others, which a power loss
-/// has left of a compaction or of an undone truncation.
+/// The base offsets of the files that do not start within an earlier file. Recovery removes the others, which are left
+/// over from a compaction or truncation that a power loss interrupted or undid.
 pub(crate) fn segment_bases(files: &[FoundSegment]) -> Vec<Offset> {
     let mut bases = Vec::new();
     let mut end = Offset::ZERO;
@@ -201,7 +200,7 @@ pub(crate) fn segment_bases(files: &[FoundSegment]) -> Vec<Offset> {
             continue;
         }
         bases.push(file.base_offset);
-        // Reading a file takes long, and the end of the last one does not matter.
+        // Reading a file is slow, and the last file's end is not needed.
         if index + 1 < files.len() {
             let (batches, _) = longest_prefix(core::slice::from_ref(file));
             end = batches.last().map_or(file.known_end, |last| last.next);
@@ -230,12 +229,12 @@ mod tests {
             .stamped(Offset(base), LeaderEpoch(epoch))
     }
 
-    /// The batch with other bytes at `at`, and the checksum that fits them if `sealed`.
+    /// The batch with its bytes at `at` replaced by `to`. If `sealed`, the checksum is updated to match.
     fn changed(batch: &RecordBatch, at: usize, to: &[u8], sealed: bool) -> Vec<u8> {
         let mut bytes = batch.bytes().to_vec();
         bytes[at..at + to.len()].copy_from_slice(to);
         if sealed {
-            let crc = content(&bytes);
+            let crc = content_crc(&bytes);
             bytes[CRC..CONTENT].copy_from_slice(&crc.to_be_bytes());
         }
         bytes
@@ -245,7 +244,7 @@ mod tests {
     fn what_the_builder_writes_has_no_flaw() {
         for records in [1, 2, 70] {
             let batch = batch(5, 1, records);
-            assert_eq!(flaw(&batch, content(batch.bytes())), None);
+            assert_eq!(flaw(&batch, content_crc(batch.bytes())), None);
             assert_eq!(flaw_of_records(&batch), None);
         }
     }
@@ -255,7 +254,7 @@ mod tests {
         let good = batch(5, 1, 3);
         let flaws = |at: usize, to: &[u8]| {
             let parsed = RecordBatch::parse(&changed(&good, at, to, true).into()).ok()?;
-            flaw(&parsed, content(parsed.bytes())).or_else(|| flaw_of_records(&parsed))
+            flaw(&parsed, content_crc(parsed.bytes())).or_else(|| flaw_of_records(&parsed))
         };
         assert_eq!(
             flaws(23, &9_i32.to_be_bytes()),
@@ -272,7 +271,7 @@ mod tests {
         );
         assert_eq!(flaws(HEADER, &[0x02]), Some("a record ends too early"));
         assert_eq!(flaws(HEADER + 4, &[0x02]), Some("the offsets of its records have gaps"));
-        assert_eq!(flaw(&good, !content(good.bytes())), Some("its checksum is wrong"));
+        assert_eq!(flaw(&good, !content_crc(good.bytes())), Some("its checksum is wrong"));
     }
 
     #[test]
@@ -321,7 +320,7 @@ mod tests {
             assert_eq!(found, stated, "{name}");
         }
 
-        // Of what an index speaks nothing is read, but it must continue the log.
+        // The part that an index covers is not read, but must continue the log.
         let first = FoundSegment {
             known_end: two.base_offset(),
             known_bytes: one.size(),

@@ -1,4 +1,4 @@
-//! A hole in Kafka's replication: an ISR expansion that is committed after its leader has dropped it.
+//! A weakness in Kafka's replication: an ISR expansion that is committed after its leader has dropped it.
 //!
 //! 1. A leader asks to add a replica. The request is delayed, and the leader sends it again.
 //! 2. The replica is fenced, so the retry gets INELIGIBLE_REPLICA. The leader stops waiting for the replica.
@@ -14,9 +14,10 @@ use super::replica_set::ReplicaSet;
 /// The expansions that the leaders of a partition dropped on INELIGIBLE_REPLICA.
 #[derive(Default)]
 pub(crate) struct DroppedExpansions {
-    /// Those based on the current partition epoch, which the controller may still accept.
+    /// The dropped expansions based on the current partition epoch, which the controller may still accept.
     pending: Vec<Dropped>,
-    /// Those that it accepted, each with the slot of a replica that joined and has been electable since.
+    /// The dropped expansions that the controller accepted, each with the slot of a replica that joined and has been
+    /// electable since.
     accepted: Vec<(usize, Dropped)>,
 }
 
@@ -33,13 +34,13 @@ impl DroppedExpansions {
         self.pending.push(dropped);
     }
 
-    /// The leader asks for this ISR again, so its members have caught up again.
+    /// Records that the leader proposed this ISR again, which means that its members have caught up again.
     pub(super) fn proposed(&mut self, isr: ReplicaSet) {
         self.pending.retain(|dropped| dropped.isr != isr);
     }
 
-    /// The controller committed a new partition epoch, in which the replicas `joined` entered the ISR. A reassignment
-    /// may have completed with it, and taken the replicas `removed` out of the proposal.
+    /// Records a new partition epoch, in which the replicas `joined` entered the ISR. The same change may have
+    /// completed a reassignment, and so dropped the replicas `removed` from the proposal.
     pub(super) fn committed(
         &mut self,
         (leader_epoch, removed): (LeaderEpoch, ReplicaSet),
@@ -52,7 +53,7 @@ impl DroppedExpansions {
             .pending
             .iter()
             .find(|dropped| (dropped.leader_epoch, dropped.isr.without(removed)) == (leader_epoch, isr));
-        // A replica that is elected from the ELR has not caught up.
+        // A replica that is elected from the ELR has not caught up, so keep its entry.
         self.accepted
             .retain(|(slot, _)| stayed.contains(*slot) || isr.len() == 1 && isr.contains(*slot));
         if let Some(&dropped) = late {

@@ -1,5 +1,5 @@
-//! Which quota or throttle applies, by Kafka's documentation. The core's own lookups are what the rules judge, so
-//! nothing here calls them.
+//! Determines which quota or throttle applies, following Kafka's documentation. It does not call the core's lookups,
+//! because those are what the rules check.
 
 use broker_core::config::{ByteRates, ClientIdentity, EntityName, QuotaEntity, QuotaKind, ThrottleSide};
 use broker_core::sorted::SortedMap;
@@ -12,14 +12,14 @@ pub(crate) struct Quotas(pub(super) SortedMap<QuotaEntity, ByteRates>);
 /// The quota of a client.
 pub(crate) struct Quota {
     pub rate: u64,
-    /// Whether the other client ids of its user count against the same measurement.
+    /// Whether all client ids of the user share the quota.
     pub is_per_user: bool,
-    /// Whether the other users of its client id do.
+    /// Whether all users with the client id share the quota.
     pub is_per_client_id: bool,
 }
 
 impl Quotas {
-    /// Tries the entities in Kafka's order of precedence (KIP-55).
+    /// Finds a client's quota by trying the entities in Kafka's order of precedence (KIP-55).
     pub fn of(&self, client: &ClientIdentity, kind: QuotaKind) -> Option<Quota> {
         for user in candidates(&client.user) {
             for client_id in candidates(&client.client_id) {
@@ -51,16 +51,16 @@ fn candidates(name: &str) -> impl Iterator<Item = Option<EntityName>> {
         .chain([None])
 }
 
-/// The partitions of a topic that one side of one broker throttles.
+/// The partitions of a topic that one broker throttles on one side (leader or follower).
 #[derive(Clone, PartialEq, Default)]
-pub(super) struct Listed {
+pub(super) struct ThrottledPartitions {
     has_all: bool,
     partitions: Vec<PartitionIndex>,
 }
 
-impl Listed {
-    pub fn parse(topic_configs: &[(String, String)], side: ThrottleSide, broker: NodeId) -> Listed {
-        let mut listed = Listed::default();
+impl ThrottledPartitions {
+    pub fn parse(topic_configs: &[(String, String)], side: ThrottleSide, broker: NodeId) -> ThrottledPartitions {
+        let mut listed = ThrottledPartitions::default();
         for item in setting(topic_configs, side, "replicas")
             .unwrap_or_default()
             .split(',')
@@ -81,7 +81,7 @@ impl Listed {
     }
 }
 
-/// The bytes per second that these broker configs give one side.
+/// The throttle rate in bytes per second that these broker configs set for one side.
 pub(super) fn configured_rate(configs: &[(String, String)], side: ThrottleSide) -> Option<u64> {
     setting(configs, side, "rate")?.parse().ok()
 }

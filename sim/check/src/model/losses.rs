@@ -8,17 +8,17 @@ use sim_events::history::{At, SimTime};
 
 use super::groups::offsets::OffsetCommit;
 use super::{Batch, Harm, Model, count_below};
-use crate::verdict::Ruling;
+use crate::verdict::Classification;
 
-/// Consecutive batches of a log that were lost for one reason.
+/// Consecutive batches of a log that were lost for the same reason.
 struct Lost {
-    /// The log's index in the model.
+    /// The partition's index in the model.
     log: usize,
     batches: Vec<Batch>,
-    cause: Ruling,
-    /// Where the log was cut, and when.
+    cause: Classification,
+    /// The offset and time at which the log was cut.
     cut: (Offset, SimTime),
-    /// Later than the cut if a deposed leader went on committing.
+    /// The end of the loss, which is later than the cut if a deposed leader kept committing.
     until: SimTime,
 }
 
@@ -34,8 +34,8 @@ impl Lost {
 }
 
 impl Model {
-    /// Records the damage of what was lost before `step`. Within a step, a coordinator may trace a record after its
-    /// commit.
+    /// Records the damage from losses before `step`. The current step is excluded because, within a step, a coordinator
+    /// may trace a record after its commit.
     #[inline]
     pub fn assess_losses(&mut self, step: u64) {
         if self.unassessed.first().is_some_and(|(at, _)| at.step < step) {
@@ -47,12 +47,12 @@ impl Model {
 
     #[cold]
     fn assess_log(&mut self, at: At, log: usize) {
-        let batches = take(&mut self.partitions[log].ledger.newly_lost);
-        for run in batches.chunk_by(|one, next| one.cut == next.cut && one.ruling == next.ruling) {
+        let batches = take(&mut self.partitions[log].committed_log.newly_lost);
+        for run in batches.chunk_by(|one, next| one.cut == next.cut && one.classification == next.classification) {
             let lost = Lost {
                 log,
                 batches: run.iter().map(|lost| lost.batch.clone()).collect(),
-                cause: self.partitions[log].after_loss(&run[0].ruling),
+                cause: self.partitions[log].after_loss(&run[0].classification),
                 cut: run[0].cut,
                 until: at.time,
             };
@@ -70,14 +70,14 @@ impl Model {
             lost.cause.clone(),
             Harm::LostRecords.during(since, lost.until).over(lost.offsets()),
         );
-        for numbered in lost.batches.iter().filter_map(|batch| batch.numbered) {
-            let producer = numbered.producer;
+        for producer_info in lost.batches.iter().filter_map(|batch| batch.producer_info) {
+            let producer = producer_info.producer;
             log.record_damage(
                 lost.cause.clone(),
                 Harm::LostBatches.during(since, lost.until).producer(producer),
             );
-            if numbered.is_marker()
-                && let Some(span) = log.ledger.transactions.span_at(producer, end.plus(-1))
+            if producer_info.is_marker()
+                && let Some(span) = log.committed_log.transactions.span_at(producer, end.plus(-1))
                 && span.end.is_none_or(|marker| marker.offset >= end)
             {
                 let reopened = Harm::LostMarker.over(span.first..end).producer(producer);
@@ -89,11 +89,11 @@ impl Model {
     fn damage_transactional_ids(&mut self, lost: &Lost) {
         let (log, transactions) = (&mut self.partitions[lost.log], &mut self.transactions);
         for id in transactions.ids.values().filter(|id| id.log == lost.log) {
-            let left = id
+            let surviving = id
                 .writes
                 .iter()
                 .rfind(|write| write.offset < lost.cut.0 && write.commit(log).is_some());
-            let left = left
+            let surviving = surviving
                 .and_then(|write| write.entry())
                 .map(|entry| (entry.producer_id, entry.producer_epoch));
             let writes = id
@@ -102,9 +102,9 @@ impl Model {
                 .filter(|write| lost.has(write.offset, write.coordinator_epoch));
             for entry in writes.filter_map(|write| write.entry()) {
                 let (producer, epoch) = (entry.producer_id, entry.producer_epoch);
-                // The coordinator gives out a lost epoch again.
+                // The coordinator will hand out a lost epoch again, so only later epochs are sound.
                 let sound = transactions.sound_epochs.entry(producer).or_default();
-                *sound = (i32::from(epoch.0) + i32::from(left != Some((producer, epoch)))).max(*sound);
+                *sound = (i32::from(epoch.0) + i32::from(surviving != Some((producer, epoch)))).max(*sound);
                 log.record_damage(
                     lost.cause.clone(),
                     Harm::LostTransactionState.since(lost.cut.1).producer(producer),
@@ -115,10 +115,10 @@ impl Model {
 
     fn damage_groups(&mut self, lost: &Lost) {
         let (log, (end, since)) = (&self.partitions[lost.log], lost.cut);
-        // A coordinator collects records before it appends them, so the lost ones are the changes since the last batch
-        // left.
-        let left = log.ledger.batches[..log.ledger.count_below(end)].last();
-        let (written, mut damage) = (left.map_or(SimTime(0), |batch| log.append_time(batch)), Vec::new());
+        // A coordinator accumulates records before it appends them, so every change since the last surviving batch may
+        // be lost.
+        let surviving = log.committed_log.batches[..log.committed_log.count_below(end)].last();
+        let (written, mut damage) = (surviving.map_or(SimTime(0), |batch| log.append_time(batch)), Vec::new());
         for index in self.groups.stored_in(log.id.partition) {
             let group = &self.groups.list()[index];
             if group.changed >= written {
@@ -136,14 +136,16 @@ impl Model {
                 else {
                     continue;
                 };
-                let left = group.offsets.of(partition).rfind(|commit| {
+                let surviving = group.offsets.of(partition).rfind(|commit| {
                     commit
                         .stored_at
-                        .is_none_or(|(_, at)| at < end && commit.is_among(&log.ledger.batches))
+                        .is_none_or(|(_, at)| at < end && commit.is_among(&log.committed_log.batches))
                 });
-                // Compaction may have removed the commit that is left, in favour of a lost one.
-                let left = left.filter(|_| log.cleaned_by <= end).and_then(|commit| commit.offset);
-                let offsets = left.unwrap_or_default()..highest;
+                // Compaction may have removed the surviving commit in favour of a lost one.
+                let surviving = surviving
+                    .filter(|_| log.cleaned_by <= end)
+                    .and_then(|commit| commit.offset);
+                let offsets = surviving.unwrap_or_default()..highest;
                 damage.push((
                     partition,
                     Harm::LostCommits.during(since, lost.until).group(index).over(offsets),

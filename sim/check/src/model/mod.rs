@@ -1,6 +1,6 @@
 //! What the rules know about the cluster: nodes, partitions, replicas, the metadata quorum, and what is committed.
 //!
-//! Only the `apply` modules change it, and they report no findings. Rules get it by shared reference.
+//! Only the `apply` modules change the model, and they report no findings. Rules get it by shared reference.
 
 pub(crate) mod activity;
 mod apply;
@@ -11,7 +11,9 @@ mod change;
 pub(crate) mod clients;
 pub(crate) mod clocks;
 mod commands;
+pub(crate) mod committed_log;
 mod configs;
+mod context;
 mod damage;
 pub(crate) mod disks;
 pub(crate) mod disturbances;
@@ -19,21 +21,20 @@ pub(crate) mod external;
 mod forgetting;
 pub(crate) mod format;
 pub(crate) mod groups;
+pub(crate) mod guarantee;
+pub(crate) mod indexes;
 pub(crate) mod keys;
 mod late_expansion;
-pub(crate) mod ledger;
 pub(crate) mod limit_settings;
 mod limits;
+pub(crate) mod locate;
 mod losses;
-pub(crate) mod mirror;
 pub(crate) mod names;
 mod namesakes;
 pub(crate) mod nodes;
+pub(crate) mod observations;
 mod partition;
-pub(crate) mod placement;
-pub(crate) mod places;
 mod positions;
-pub(crate) mod promise;
 pub(crate) mod quorum;
 mod quorum_archive;
 pub(crate) mod reads;
@@ -41,14 +42,13 @@ mod reassignments;
 pub(crate) mod records;
 mod recovery;
 mod replica;
+pub(crate) mod replica_log;
 pub(crate) mod replica_set;
-mod scene;
 pub(crate) mod send_counts;
 pub(crate) mod sends;
 pub(crate) mod sent_keys;
 mod sequences;
 pub(crate) mod share;
-pub(crate) mod sightings;
 pub(crate) mod sizes;
 mod stale_epochs;
 mod transaction_index;
@@ -69,75 +69,73 @@ use crate::contract::Contract;
 use activity::Activity;
 pub(crate) use change::*;
 use clients::Clients;
+pub(crate) use committed_log::{Commit, CommittedLog};
 use configs::Configs;
+pub(crate) use context::{CLOCK_SKEW_MS, Context};
 pub(crate) use damage::{Extent, Harm, NO_END};
 use external::External;
 use forgetting::Forgetting;
 use groups::Groups;
-pub(crate) use ledger::{Commit, Ledger};
+use guarantee::TopicGuarantee;
 use limits::Limits;
-pub(crate) use mirror::{Batch, Found, Mirror, bytes, chain, count_below, originals, span};
-pub(crate) use nodes::{DiskLoss, Named, Nodes};
+pub(crate) use nodes::{DiskLoss, NodeName, Nodes};
 pub(crate) use partition::*;
 use positions::Positions;
-use promise::Promise;
 pub(crate) use quorum::{Quorum, Voter};
 use reads::Reads;
 pub(crate) use records::uids_of;
 pub(crate) use recovery::Recovered;
 pub(crate) use replica::*;
+pub(crate) use replica_log::{Batch, RecoveredBatch, ReplicaLog, bytes, chain, count_below, originals, span};
 pub(crate) use replica_set::ReplicaSet;
-pub(crate) use scene::{CLOCKS, Scene};
 use sends::Sends;
 use share::Shares;
 use transactions::Transactions;
 use wire::Wire;
-pub(crate) use witness::{Evidence, Noted, Notes};
+pub(crate) use witness::{Evidence, NoteKind, Notes};
 
 /// A topic of the scenario.
 pub(crate) struct Topic {
-    /// Its name.
     pub name: String,
-    /// What it promises.
-    pub promise: Promise,
-    /// How many partitions the scenario gives it; none for another's topic.
+    /// The topic's settings and what they guarantee.
+    pub guarantee: TopicGuarantee,
+    /// The partition count that the scenario declares. `None` for an undeclared topic.
     pub partitions: Option<u32>,
-    /// The indexes in [`Model::partitions`] of all partitions that ever had its name, ascending.
+    /// The indexes in [`Model::partitions`] of all partitions that ever had this topic name, in ascending order.
     logs: Vec<usize>,
 }
 
-/// Partitions and topics.
+/// The state of the cluster and its clients, as derived from events.
 pub(crate) struct Model {
     /// The scenario's topics, then others as they are created.
     pub topics: Vec<Topic>,
     /// Indexes into `topics`, by name.
     topic_indexes: IndexedMap<String, usize>,
-    /// Every partition that was ever named, in the order of first naming.
+    /// Every partition that has appeared in an event, in order of first appearance.
     pub partitions: Activity<Partition>,
-    places: IndexedMap<TopicPartition, usize>,
+    indexes: IndexedMap<TopicPartition, usize>,
     pub ids: SortedMap<TopicId, usize>,
     configs: Configs,
     /// Client quotas and replication throttles.
     pub limits: Limits,
-    /// The places of the partitions that each node has ever led.
+    /// The indexes of the partitions that each node has ever led.
     ever_led: SortedMap<NodeId, SortedSet<usize>>,
     /// The indexes of the deleted partitions.
     deleted: Vec<usize>,
-    /// When each client first received metadata with a topic id, once any topic was deleted.
+    /// When each client first received metadata with each topic id. Tracked only once some topic has been deleted.
     learned: SortedMap<(NodeId, TopicId), SimTime>,
-    /// The indexes of the partitions that have lost batches whose damage is not recorded yet, and when.
+    /// The partitions that lost batches whose damage is not recorded yet, as (time of the loss, partition index).
     unassessed: Vec<(At, usize)>,
-    /// By producer and partition.
+    /// The sequence numbers that each producer has used in each partition.
     numberings: IndexedMap<(NodeId, TopicPartition), sequences::Numbering>,
     /// The newest registration of each broker.
     pub brokers: SortedMap<NodeId, Registration>,
-    /// The brokers that an administrator has taken out of those.
+    /// The brokers that an administrator has unregistered.
     pub unregistered: SortedSet<NodeId>,
-    /// The id of the offsets topic, once it is there.
+    /// The id of the offsets topic, once it exists.
     pub offsets_topic: Option<TopicId>,
-    /// The metadata quorum.
     pub quorum: Quorum,
-    /// What was sent over the network.
+    /// The network traffic.
     pub wire: Wire,
     pub sends: Sends,
     pub forgetting: Forgetting,
@@ -147,31 +145,29 @@ pub(crate) struct Model {
     pub positions: Positions,
     pub shares: Shares,
     pub transactions: Transactions,
-    /// Takes the place of `reads`, `clients` and `groups` in a trial that is judged from the wire.
+    /// Replaces `reads`, `clients` and `groups` in a trial that is judged from the wire.
     pub external: External,
-    /// What is configured.
     pub contract: Contract,
     /// The brokers' settings.
     pub config: BrokerConfig,
-    /// What a few requests and answers in a row take at most.
+    /// An upper bound for a few consecutive round trips.
     pub round_trips: Duration,
 }
 
 /// A broker as the controller knows it.
 #[derive(Clone, Copy)]
 pub(crate) struct Registration {
-    /// Which registration.
     pub epoch: BrokerEpoch,
-    /// When it was made.
+    /// When the broker registered.
     pub since: At,
-    /// When it was last fenced or unfenced.
+    /// When the broker was last fenced or unfenced.
     pub changed: At,
-    /// It may neither lead nor join ISRs.
+    /// A fenced broker may neither lead nor join ISRs.
     pub fenced: bool,
 }
 
 impl Model {
-    /// A partition as people call it.
+    /// The display name of a partition.
     pub fn label(&self, partition: TopicPartition) -> String {
         self.find(partition)
             .map_or_else(|| partition.to_string(), |partition| partition.label.clone())
@@ -182,11 +178,10 @@ impl Model {
         Some(&self.topics[*self.ids.get(&id)?].name)
     }
 
-    /// The model before anything has happened.
     pub fn new(contract: &Contract) -> Model {
         let topics = contract.topics.iter().map(|topic| Topic {
             name: topic.name.clone(),
-            promise: Promise::of(&topic.config, &contract.config),
+            guarantee: TopicGuarantee::of(&topic.config, &contract.config),
             partitions: Some(topic.partitions),
             logs: Vec::new(),
         });
@@ -199,7 +194,7 @@ impl Model {
                 .zip(0..)
                 .collect(),
             partitions: Activity::new(),
-            places: IndexedMap::new(),
+            indexes: IndexedMap::new(),
             deleted: Vec::new(),
             learned: SortedMap::new(),
             unassessed: Vec::new(),
@@ -228,17 +223,17 @@ impl Model {
         }
     }
 
-    /// The place of a partition in [`Model::partitions`].
+    /// The partition's index in [`Model::partitions`]. Adds the partition if it is new.
     #[inline]
-    pub fn place(&mut self, id: TopicPartition) -> usize {
-        self.place_of(id).unwrap_or_else(|| self.add_partition(id))
+    pub fn partition_index(&mut self, id: TopicPartition) -> usize {
+        self.index_of(id).unwrap_or_else(|| self.add_partition(id))
     }
 
     #[cold]
     fn add_partition(&mut self, id: TopicPartition) -> usize {
         let index = self.partitions.len();
         let partition = Partition::new(id, self);
-        self.places.insert(id, index);
+        self.indexes.insert(id, index);
         if let Some(topic) = partition.topic {
             self.topics[topic].logs.push(index);
         }
@@ -247,32 +242,32 @@ impl Model {
         index
     }
 
-    /// The partition of this id, if anything was ever said of it.
+    /// The partition with this id, if it has appeared in any event.
     pub fn find(&self, id: TopicPartition) -> Option<&Partition> {
-        Some(&self.partitions[self.place_of(id)?])
+        Some(&self.partitions[self.index_of(id)?])
     }
 
-    /// Its place in [`Model::partitions`].
-    pub fn place_of(&self, id: TopicPartition) -> Option<usize> {
-        self.places.get(&id).copied()
+    /// The partition's index in [`Model::partitions`], if it is known.
+    pub fn index_of(&self, id: TopicPartition) -> Option<usize> {
+        self.indexes.get(&id).copied()
     }
 
-    /// The partitions of the topic of this name, and of those that had it before.
+    /// The partitions of the topic with this name, including deleted topics of the same name.
     pub fn partitions_of<'a>(&'a self, topic: &'a str) -> impl Iterator<Item = &'a Partition> {
         self.partitions_at(self.topic_indexes.get(topic).copied())
     }
 
-    /// The same by the topic's index in [`Model::topics`].
+    /// Like [`Model::partitions_of`], given the topic's index in [`Model::topics`].
     fn partitions_at(&self, topic: Option<usize>) -> impl Iterator<Item = &Partition> {
         let logs = topic.map_or(&[][..], |topic| &self.topics[topic].logs);
         logs.iter().map(|index| &self.partitions[*index])
     }
 
-    /// The partition of this id.
+    /// The partition with this id, which is added if it is new.
     #[inline]
     pub fn partition(&mut self, id: TopicPartition) -> &mut Partition {
-        let place = self.place(id);
-        &mut self.partitions[place]
+        let partition_index = self.partition_index(id);
+        &mut self.partitions[partition_index]
     }
 
     pub fn is_fenced(&self, broker: NodeId) -> bool {
@@ -299,9 +294,9 @@ impl Model {
     }
 }
 
-/// The item at `index`, which is added with defaults before it if the list is shorter.
+/// The item at `index`. If the list is too short, it is first extended with default values.
 #[inline]
-pub(crate) fn grown<T: Default>(list: &mut Vec<T>, index: usize) -> &mut T {
+pub(crate) fn get_or_grow<T: Default>(list: &mut Vec<T>, index: usize) -> &mut T {
     if list.len() <= index {
         list.resize_with(index + 1, T::default);
     }

@@ -1,8 +1,8 @@
 //! How findings name records and errors.
 
 use broker_core::protocol::ErrorCode;
+use sim_events::describe::error_name;
 use sim_events::history::Uid;
-use sim_events::words::error_name;
 
 use crate::verdict::cause_of;
 

@@ -1,35 +1,36 @@
-//! Topics that are deleted and created again. Clients, committed offsets and transactions know partitions by name, so
-//! the partitions of the old and the new topic are *namesakes*.
+//! Topics that are deleted and recreated. Clients, committed offsets and transactions identify partitions by topic
+//! name, so they can confuse the old and the new topic. Partitions with the same topic name and index are called
+//! *namesakes*.
 
 use broker_core::sorted::SortedSet;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use sim_events::history::{At, SimTime};
 
 use super::disturbances::slack;
-use super::{Harm, Model, Nodes, Partition, Scene};
-use crate::client_libraries::Habit;
+use super::{Context, Harm, Model, Nodes, Partition};
+use crate::client_libraries::Behaviour;
 use crate::verdict::Clause;
 
 impl Model {
-    /// The partitions with the topic name and the index of this one, which comes first.
+    /// This partition, followed by all others with the same topic name and index.
     pub fn namesakes(&self, id: TopicPartition) -> impl Iterator<Item = TopicPartition> {
-        // Most callers stop at the first, so the topic is looked up only after it.
+        // Most callers need only the first item, so look up the topic lazily.
         let others = core::iter::once(id)
             .flat_map(|id| self.partitions_at(self.find(id).and_then(|partition| partition.topic)))
             .filter(move |other| other.id.partition == id.partition && other.id != id);
         core::iter::once(id).chain(others.map(|other| other.id))
     }
 
-    /// Whether the partition is deleted, or a node may have confused it with a deleted one at some time since then.
+    /// Whether the partition is deleted, or a node may have confused it with a deleted one at some time after `since`.
     pub fn may_be_confused(&self, id: TopicPartition, since: SimTime) -> bool {
         self.find(id)
             .is_some_and(|partition| partition.deleted.is_some() || partition.is_damaged(Harm::Recreated.since(since)))
     }
 
-    /// Whether this may have been a position in a namesake.
+    /// Whether `offset` may have been a position in another topic of the same name.
     pub fn may_be_inherited(&self, id: TopicPartition, offset: Offset) -> bool {
         let mut others = self.namesakes(id).skip(1).filter_map(|other| self.find(other));
-        others.any(|other| other.ledger.ever_end >= offset)
+        others.any(|other| other.committed_log.ever_end >= offset)
     }
 
     /// Whether the commit that moved the group past this offset may have been a position in the deleted topic.
@@ -46,20 +47,19 @@ impl Model {
         })
     }
 
-    /// Whether a commit of `offset` may be a position in the deleted topic. `requested` is when a client asked to commit
-    /// it for this partition, if any did.
+    /// Whether a commit of `offset` may be a position in the deleted topic. `requested` is when a client requested that
+    /// commit for this partition, if any did.
     pub fn may_be_old_position(&self, id: TopicPartition, offset: Offset, requested: Option<At>) -> bool {
         self.may_be_inherited(id, offset) && requested.is_none_or(|at| self.may_be_confused(id, at.time))
     }
 
-    /// Whether the partition is one of a present topic. A client that has known a deleted topic may name partitions
+    /// Whether the partition belongs to an existing topic. A client that knew a deleted topic may refer to partitions
     /// that the recreated one lacks.
     pub fn exists(&self, partition: &Partition) -> bool {
         partition.deleted.is_none() && (partition.state.is_some() || self.predecessors(partition).next().is_none())
     }
 
-    /// Whether a record that `node` sent at that time may be for a partition that only a deleted topic of this name
-    /// had.
+    /// Whether a record that `node` sent at `sent` may be for a partition that only a deleted topic of this name had.
     pub fn has_lost_partition(&self, topic: &str, node: NodeId, sent: SimTime) -> bool {
         let present = || self.partitions_of(topic).filter(|partition| self.exists(partition));
         let is_replaced = |old: &Partition| present().any(|new| new.id.partition == old.id.partition);
@@ -71,18 +71,18 @@ impl Model {
             && !present().any(was_known)
     }
 
-    /// Whether `node` keeps the id of a topic of this name that was deleted while it ran.
+    /// Whether `node` still uses the id of a topic of this name that was deleted while it ran.
     pub fn keeps_deleted_id(&self, nodes: &Nodes, node: NodeId, topic: &str) -> bool {
         let (client, started) = (self.wire.clients.get(node), nodes.started_at(node).time);
-        // A broker that is behind may still describe the deleted topic to a client that has just started.
+        // A lagging broker may still describe the deleted topic to a client that has just started.
         let may_have_known = |deleted: At| started < deleted.time + slack::PROGRESS;
-        client.is_some_and(|client| Habit::KeepsTopicIds.is_of(client.library()))
+        client.is_some_and(|client| Behaviour::KeepsTopicIds.applies_to(client.library()))
             && self
                 .partitions_of(topic)
                 .any(|old| old.deleted.is_some_and(may_have_known))
     }
 
-    /// Every number of partitions that a topic of this partition's name has had until then.
+    /// Every partition count that a topic with this partition's topic name has had up to `until`.
     pub fn partition_counts(&self, partition: &Partition, until: SimTime) -> SortedSet<u32> {
         let is_last = |other: &&Partition| {
             let next = self.find(TopicPartition::new(other.id.topic, other.id.partition.0 + 1));
@@ -103,23 +103,23 @@ impl Model {
         deleted.filter(|other| other.topic == partition.topic)
     }
 
-    /// Producers must reach the partitions that a topic is recreated with. A broker may give it fewer than the scenario
-    /// did.
-    pub(super) fn count_recreated(&mut self, scene: &Scene<'_>, id: TopicPartition) {
-        let index = self.place(id);
+    /// Updates the number of partitions that producers must reach after a topic is recreated. A broker may recreate it
+    /// with fewer partitions than the scenario declared.
+    pub(super) fn count_recreated(&mut self, context: &Context<'_>, id: TopicPartition) {
+        let index = self.partition_index(id);
         let (partition, first) = (&self.partitions[index], self.find(TopicPartition::new(id.topic, 0)));
         if let (None, Some(topic)) = (partition.created, partition.topic.map(|topic| &self.topics[topic]))
             && self.predecessors(partition).next().is_some()
             && first
                 .and_then(|first| first.created)
-                .is_none_or(|created| created == scene.at.time)
+                .is_none_or(|created| created == context.at.time)
         {
             let count = topic.partitions.unwrap_or(1).min(id.partition.0 as u32 + 1);
             self.sends.recreated(&topic.name.as_str().into(), count as usize);
         }
     }
 
-    /// Records the damage to a new partition, if its topic is a recreated one.
+    /// Records `Recreated` damage on a new partition, if its topic was recreated.
     pub(super) fn note_recreation(&mut self, index: usize) {
         if let Some(deleted) = self
             .predecessors(&self.partitions[index])
@@ -130,18 +130,18 @@ impl Model {
         }
     }
 
-    /// Ends that damage once no broker and no group member goes by the deleted topic. `is_delivered` says whether all
-    /// that was sent at a time has arrived.
-    pub fn end_recreations(&mut self, scene: &Scene<'_>, is_delivered: impl Fn(SimTime) -> bool) {
+    /// Ends `Recreated` damage once no broker or group member uses the deleted topic. `is_delivered` returns whether
+    /// everything sent at the given time has arrived.
+    pub fn end_recreations(&mut self, context: &Context<'_>, is_delivered: impl Fn(SimTime) -> bool) {
         if self.deleted.is_empty() {
             return;
         }
-        let lags = |broker: &NodeId| scene.nodes.is_up(*broker) && self.wire.applied.is_behind(scene, *broker);
+        let lags = |broker: &NodeId| context.nodes.is_up(*broker) && self.wire.applied.is_behind(context, *broker);
         let is_owned = |old: &Partition| {
             self.groups
                 .list()
                 .iter()
-                .any(|group| group.owners.owner(scene.nodes, old.id).is_some())
+                .any(|group| group.owners.owner(context.nodes, old.id).is_some())
         };
         let is_over = |new: &&Partition| {
             new.is_damaged(Harm::Recreated.ongoing())
@@ -153,7 +153,7 @@ impl Model {
         };
         let over: Vec<usize> = self.partitions.iter().filter(is_over).map(|new| new.index).collect();
         for index in over {
-            self.partitions[index].end_damage(Harm::Recreated.ongoing(), scene.at.time);
+            self.partitions[index].end_damage(Harm::Recreated.ongoing(), context.at.time);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The nodes by their names, and what the environment did to them.
+//! The nodes' names, and what the environment did to them.
 
 use core::fmt;
 use core::time::Duration;
@@ -11,46 +11,45 @@ use super::clocks::Clocks;
 use super::disturbances::Disturbances;
 use crate::model::disks::Disks;
 
-/// What is gone from the disk of a node whose process ended.
+/// What a node lost from its disk when its process ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum DiskLoss {
-    /// Nothing.
     Nothing,
-    /// So many bytes that were not flushed, or that a failing disk had not taken.
+    /// This many bytes that were not flushed, or that a failing disk did not accept.
     Unflushed(u64),
-    /// What lies behind damaged batches that the node had read.
+    /// The data after damaged batches that the node had read.
     Damaged,
-    /// Everything: the node has another disk.
+    /// The disk was replaced.
     Everything,
 }
 
-/// The nodes by their names, and what the environment did to them.
+/// The names, process state, clocks and disks of all nodes.
 #[derive(Default)]
 pub(crate) struct Nodes {
     /// See [`Contract::wall_clock`](crate::Contract::wall_clock).
     pub wall_clock: Option<u64>,
     names: SortedMap<NodeId, String>,
     affected: IndexedMap<NodeId, Node>,
-    /// Who was disturbed by what, and when.
     pub disturbances: Disturbances,
-    /// What faults did to their clocks.
+    /// The drift and faults of the nodes' clocks.
     pub clocks: Clocks,
-    /// The most that a few requests and responses in a row take.
+    /// An upper bound for a few consecutive round trips.
     pub round_trips: Duration,
     /// Whether a fault has ever damaged a batch on a disk.
     pub had_damage: bool,
-    /// What is on their disks.
+    /// The contents of the nodes' disks.
     pub disks: Disks,
 }
 
-/// A node as people call it: `broker 3`, `billing/1`. Most are never shown, so the name is only looked up then.
+/// A node's display name, such as `broker 3` or `billing/1`. Most are never shown, so the name is looked up only when
+/// it is formatted.
 #[derive(Clone, Copy)]
-pub(crate) struct Named<'a> {
+pub(crate) struct NodeName<'a> {
     node: NodeId,
     names: &'a SortedMap<NodeId, String>,
 }
 
-impl fmt::Display for Named<'_> {
+impl fmt::Display for NodeName<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.names.get(&self.node) {
             Some(name) => f.write_str(name),
@@ -62,19 +61,18 @@ impl fmt::Display for Named<'_> {
 #[derive(Default)]
 struct Node {
     crashes: Vec<DiskLoss>,
-    /// When each of them was.
+    /// The time of each entry in `crashes`.
     crashed_at: Vec<SimTime>,
     down: bool,
     ended_at: At,
     started_at: At,
-    /// Its program finished: nobody waits for it.
+    /// Whether the node's program finished, so that nobody waits for it.
     ended: bool,
-    /// It is paused.
     paused: bool,
 }
 
 impl Nodes {
-    /// Nodes with these names. The name of a client is that of its program and a number: `billing/1`.
+    /// Creates the nodes with these names. A client's name is its program's name and a number: `billing/1`.
     pub fn new(names: &SortedMap<NodeId, String>, round_trips: Duration) -> Nodes {
         let clients = names.iter().filter(|(_, name)| name.contains('/'));
         Nodes {
@@ -104,12 +102,12 @@ impl Nodes {
         self.affected.get(&node).map_or(At::default(), |node| node.ended_at)
     }
 
-    /// When this run of the node's process ended, if it has.
-    pub fn end_of_run(&self, node: NodeId, life: usize) -> Option<SimTime> {
-        self.affected.get(&node)?.crashed_at.get(life).copied()
+    /// When the given incarnation of the node's process ended, if it has.
+    pub fn end_of_incarnation(&self, node: NodeId, incarnation: usize) -> Option<SimTime> {
+        self.affected.get(&node)?.crashed_at.get(incarnation).copied()
     }
 
-    /// Whether a process of the node has ended at that time or later, or none has run since before it.
+    /// Whether the node's process ended at or after `since`, or has been down since before then.
     pub fn has_ended_since(&self, node: NodeId, since: SimTime) -> bool {
         let node = self.affected.get(&node).filter(|node| !node.crashes.is_empty());
         node.is_some_and(|node| node.down || node.started_at.time >= since)
@@ -120,27 +118,27 @@ impl Nodes {
         self.affected.get(&node).is_some_and(|node| node.ended)
     }
 
-    /// Since when the node is down, if it is.
+    /// When the node went down, if it is down.
     pub fn down_since(&self, node: NodeId) -> Option<At> {
         let node = self.affected.get(&node).filter(|node| node.down)?;
         Some(node.ended_at)
     }
 
-    /// A node as people call it.
-    pub fn named(&self, node: NodeId) -> Named<'_> {
+    /// The display name of a node.
+    pub fn named(&self, node: NodeId) -> NodeName<'_> {
         let names = &self.names;
-        Named { node, names }
+        NodeName { node, names }
     }
 
-    /// Whether a node is one of the programs that have this name together.
-    pub fn is_of(&self, node: NodeId, programs: &str) -> bool {
+    /// Whether a node is an instance of the program with this name.
+    pub fn is_instance_of(&self, node: NodeId, programs: &str) -> bool {
         self.names
             .get(&node)
             .and_then(|name| name.strip_prefix(programs))
             .is_some_and(|rest| rest.starts_with('/'))
     }
 
-    /// Applies an event of the environment. Returns how a process ended, if one did.
+    /// Applies an environment event. If it ended a process, returns what that lost from its disk.
     pub fn environment_changed(&mut self, at: At, node: NodeId, what: &Environment) -> Option<DiskLoss> {
         self.disturbances.apply(at, node, what);
         let loss = match what {
@@ -200,49 +198,49 @@ impl Nodes {
         Some(loss)
     }
 
-    /// Which run of the node's process this is.
+    /// The node's current process incarnation, which is the number of times that its process has ended.
     #[inline]
-    pub fn life(&self, node: NodeId) -> usize {
+    pub fn incarnation(&self, node: NodeId) -> usize {
         self.affected.get(&node).map_or(0, |node| node.crashes.len())
     }
 
-    /// Whether its process runs.
+    /// Whether the node's process is running.
     pub fn is_up(&self, node: NodeId) -> bool {
         self.affected.get(&node).is_none_or(|node| !node.down)
     }
 
-    /// Whether that run of its process lasts.
+    /// Whether the given incarnation of the node's process is still running.
     #[inline]
-    pub fn is_in_run(&self, node: NodeId, life: usize) -> bool {
+    pub fn is_incarnation_up(&self, node: NodeId, incarnation: usize) -> bool {
         self.affected
             .get(&node)
-            .map_or(life == 0, |node| !node.down && node.crashes.len() == life)
+            .map_or(incarnation == 0, |node| !node.down && node.crashes.len() == incarnation)
     }
 
-    /// Whether its process runs and is not paused.
+    /// Whether the node's process is running and not paused.
     pub fn is_awake(&self, node: NodeId) -> bool {
         self.is_up(node) && self.affected.get(&node).is_none_or(|node| !node.paused)
     }
 
-    /// How each of its runs since number `life` ended.
-    pub fn crashes_since(&self, node: NodeId, life: usize) -> &[DiskLoss] {
+    /// The disk loss at the end of each incarnation, from the given one on.
+    pub fn crashes_since(&self, node: NodeId, incarnation: usize) -> &[DiskLoss] {
         self.affected
             .get(&node)
-            .and_then(|node| node.crashes.get(life..))
+            .and_then(|node| node.crashes.get(incarnation..))
             .unwrap_or(&[])
     }
 
-    /// Whether the node has another disk than in that run.
-    pub fn has_new_disk_since(&self, node: NodeId, life: usize) -> bool {
-        self.crashes_since(node, life).contains(&DiskLoss::Everything)
+    /// Whether the node's disk was replaced since the given incarnation.
+    pub fn has_new_disk_since(&self, node: NodeId, incarnation: usize) -> bool {
+        self.crashes_since(node, incarnation).contains(&DiskLoss::Everything)
     }
 
-    /// Whether its partitions have another folder than in that run, on another disk or for damage.
-    pub fn has_new_folder_since(&self, node: NodeId, life: usize) -> bool {
-        self.has_new_disk_since(node, life) || self.crashes_since(node, life).contains(&DiskLoss::Damaged)
+    /// Whether the node got a new log directory since the given incarnation, because its disk was replaced or damaged.
+    pub fn has_new_log_dir_since(&self, node: NodeId, incarnation: usize) -> bool {
+        self.has_new_disk_since(node, incarnation) || self.crashes_since(node, incarnation).contains(&DiskLoss::Damaged)
     }
 
-    /// Every node that is down, and whose work is not done.
+    /// Every node that is down, except those whose program has finished.
     pub fn down(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.affected
             .iter()

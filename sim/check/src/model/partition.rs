@@ -1,4 +1,4 @@
-//! One partition: its replicas, the controller's committed state, and what is committed.
+//! One partition: its replicas, its state in the controller, and its committed log.
 
 use core::time::Duration;
 
@@ -17,35 +17,37 @@ use super::late_expansion::DroppedExpansions;
 use super::reassignments::Moves;
 use super::records::Identity;
 use super::{
-    Batch, Leading, Ledger, Model, Nodes, Notes, Promise, Replica, ReplicaRef, ReplicaSet, Scene, Topic, uids_of,
+    Batch, CommittedLog, Context, Leading, Model, Nodes, Notes, Replica, ReplicaRef, ReplicaSet, Topic, TopicGuarantee,
+    uids_of,
 };
 use crate::kafka;
 use crate::verdict::{Check, Clause};
 
 pub(crate) struct Partition {
     pub id: TopicPartition,
-    /// Its index in [`Model::partitions`].
+    /// The index in [`Model::partitions`].
     pub index: usize,
-    /// Its display name: `orders/0`.
+    /// The display name, such as `orders/0`.
     pub label: String,
-    /// The index of its topic in [`Model::topics`], once that is known.
+    /// The topic's index in [`Model::topics`], once it is known.
     pub topic: Option<usize>,
-    /// It belongs to a topic that only coordinators write to.
+    /// Whether only coordinators write to the topic.
     pub is_internal: bool,
-    /// It belongs to `__transaction_state`.
+    /// Whether the topic is `__transaction_state`.
     pub is_transaction_log: bool,
-    /// It belongs to `__share_group_state`.
+    /// Whether the topic is `__share_group_state`.
     pub is_share_log: bool,
-    pub promise: Promise,
-    /// Every replica that it ever had. An index into this list is called a slot.
+    pub guarantee: TopicGuarantee,
+    /// Every replica that the partition ever had. An index into this list is called a slot.
     pub replicas: Vec<Replica>,
-    /// The node of each slot. Replicas are large, so searching them would miss the cache for each.
+    /// The node of each slot. Kept separately because replicas are large, and searching them would cause a cache miss
+    /// for each.
     nodes: SmallVec<NodeId, 4>,
-    /// When the controller first committed a state for it.
+    /// When the controller first committed a state for the partition.
     pub created: Option<SimTime>,
     /// When the controller last replaced an ISR that was smaller than `min.insync.replicas`.
     pub left_small_isr: Option<At>,
-    /// When its topic was deleted. The ledger stays, and nothing more is expected of the partition.
+    /// When the topic was deleted. The committed log stays, but nothing more is expected of the partition.
     pub deleted: Option<At>,
     /// The newest state that the controller committed.
     pub state: Option<ControllerState>,
@@ -61,41 +63,41 @@ pub(crate) struct Partition {
     pub fetch_wait_max: Duration,
     /// The slot of each epoch's leader, as first reported.
     pub leaders: SortedMap<LeaderEpoch, usize>,
-    /// A replica outside the ISR was elected and has not started to lead.
+    /// Whether a replica outside the ISR was elected and has not started to lead yet.
     pub unclean_pending: bool,
-    /// What permits that election, if anything does: the topic's config or an operator.
+    /// The clause that would permit the pending unclean election: the topic's config or an operator's request.
     pub unclean_clause: Clause,
-    /// The requests for an unclean election that were neither granted nor refused, by connection and id.
+    /// The unclean election requests that were neither granted nor rejected, as (connection, request id).
     pub requested_elections: Vec<(usize, RequestId)>,
-    /// The last known leader was elected for want of an eligible replica, and has not started to lead.
+    /// Whether the last known leader was elected because no replica was eligible, and has not started to lead yet.
     pub last_known_pending: bool,
     /// Whether the cluster has eligible leader replicas.
     pub has_elr: bool,
-    pub ledger: Ledger,
-    /// What single replicas lost in crashes.
+    pub committed_log: CommittedLog,
+    /// The records that individual replicas lost in crashes.
     pub losses: Vec<Loss>,
-    /// The successful responses to `acks=1`.
+    /// The successful Produce responses with `acks=1`.
     pub leader_acks: Vec<LeaderAck>,
     /// Every append by a leader, oldest first.
     pub leader_appends: PackedVec<LeaderAppend>,
-    /// The records of the uncommitted batches that replicas had when they truncated or restarted, or at the end. By leader
-    /// epoch and base offset. They are decoded once, since every lost record is looked up.
+    /// The uids in the uncommitted batches that replicas had when they truncated or restarted, or at the end, keyed by
+    /// leader epoch and base offset. They are decoded once, since every lost record is looked up.
     pub uncommitted: SortedMap<(LeaderEpoch, Offset), Vec<Option<Uid>>>,
-    /// The ListOffsets responses of its leaders.
-    pub listed: Vec<Listed>,
+    /// The ListOffsets responses of the partition's leaders.
+    pub listed: Vec<ListedOffset>,
     /// The highest log start offset of any replica.
     pub deleted_below: Offset,
-    /// Each time that committed records were deleted, oldest first.
+    /// Every deletion of committed records, oldest first.
     pub deletions: Vec<Deletion>,
-    /// The resets of logs to their leader's log start offset: when, which slot, and to which offset.
-    pub begun_anew: Vec<(At, usize, Offset)>,
-    /// When a leader adopted an ISR below the minimum.
+    /// Every reset of a log to its leader's log start offset, as (time, slot, new offset).
+    pub log_resets: Vec<(At, usize, Offset)>,
+    /// The times at which a leader adopted an ISR below the minimum.
     pub fell_below_min_isr: Vec<At>,
-    /// Some replica has compacted a segment.
+    /// Whether any replica has compacted a segment.
     pub is_cleaned: bool,
-    /// The highest high watermark at which one has.
+    /// The highest high watermark at which any replica has compacted.
     pub cleaned_by: Offset,
-    /// Oldest first. See [`Partition::excuse`].
+    /// The recorded damage, oldest first. See [`Partition::excuse`].
     pub(super) damage: Vec<Damage>,
     /// Recent events, for witnesses.
     pub notes: Notes,
@@ -104,17 +106,17 @@ pub(crate) struct Partition {
 /// A partition's state in the metadata log.
 #[derive(Clone)]
 pub(crate) struct ControllerState {
-    /// When it was committed.
+    /// When the state was committed.
     pub since: At,
     pub replicas: ReplicaSet,
-    /// Those of them that a reassignment is adding, and removing.
+    /// The replicas that a reassignment is adding. `removing` are those that it is removing.
     pub adding: ReplicaSet,
     pub removing: ReplicaSet,
     pub isr: ReplicaSet,
     /// The eligible leader replicas.
     pub elr: ReplicaSet,
     pub leader: Option<usize>,
-    /// The last leader, while there is none.
+    /// The previous leader, while the partition has none.
     pub last_known_leader: Option<usize>,
     pub leader_epoch: LeaderEpoch,
     pub partition_epoch: PartitionEpoch,
@@ -129,9 +131,10 @@ impl ControllerState {
         eligible.within(self.replicas)
     }
 
-    /// The replicas that joined the ISR on the leader's proposal. One that completes a reassignment may end its epoch.
+    /// The replicas that joined the ISR in `next` on the leader's proposal. An expansion that completes a reassignment
+    /// may also bump the leader epoch.
     pub fn expansion_to(&self, next: &ControllerState) -> ReplicaSet {
-        // Kafka 4.4 needs only the added replicas.
+        // In Kafka 4.4, a reassignment completes once only the added replicas are in sync.
         let has_added = self.adding.without(self.isr).len() > 0 && self.adding.without(next.isr).len() == 0;
         let has_completed =
             self.leader.is_some() && self.is_completed_by(next) && (next.isr == next.replicas || has_added);
@@ -141,11 +144,11 @@ impl ControllerState {
         }
     }
 
-    /// How `leader` came to lead in `next`, the state after this one.
+    /// The kind of election by which `leader` came to lead in `next`, the state after this one.
     pub fn election_of(&self, leader: usize, next: &ControllerState) -> Election {
         match () {
             () if self.expansion_to(next).contains(leader) => Election::Clean,
-            // The change may remove the last member of the ISR, or of the ELR.
+            // The same change may remove the last member of the ISR or of the ELR.
             () if self.isr.contains(leader) || self.isr.len() <= 1 && self.elr.contains(leader) => Election::Clean,
             () if self.last_known_leader == Some(leader) && self.elr.len() <= 1 => Election::LastKnownLeader,
             () => Election::Unclean,
@@ -176,18 +179,18 @@ row!(struct LeaderAppend { at, slot, epoch, base, next }, plain_rows = 128);
 #[derive(Clone, Copy)]
 pub(crate) struct Loss {
     pub failed_at: SimTime,
-    /// When the restarted node found out.
+    /// When the restarted node discovered the loss.
     pub at: At,
     pub slot: usize,
     /// The first lost offset.
     pub from: Offset,
 }
 
-/// A replica was the first to delete the committed records below `start`.
+/// The first deletion, by any replica, of the committed records below `start`.
 pub(crate) struct Deletion {
     pub at: At,
     pub start: Offset,
-    /// A DeleteRecords request asked for it. Otherwise it was retention.
+    /// Whether a DeleteRecords request caused the deletion, rather than retention.
     pub was_requested: bool,
 }
 
@@ -202,7 +205,7 @@ pub(crate) struct LeaderAck {
 }
 
 /// A ListOffsets response.
-pub(crate) struct Listed {
+pub(crate) struct ListedOffset {
     pub at: At,
     pub spec: OffsetSpec,
     pub offset: Offset,
@@ -216,7 +219,7 @@ impl Partition {
             index: model.partitions.len(),
             label: id.to_string(),
             notes: Notes::about(&id.to_string()),
-            promise: Promise::least(config),
+            guarantee: TopicGuarantee::weakest(config),
             // A client may name a partition of a deleted topic that only the recreated topic has.
             deleted: model
                 .find(TopicPartition::new(id.topic, 0))
@@ -242,7 +245,7 @@ impl Partition {
             requested_elections: Vec::new(),
             last_known_pending: false,
             has_elr: config.eligible_leader_replicas_version > 0,
-            ledger: Ledger::default(),
+            committed_log: CommittedLog::default(),
             losses: Vec::new(),
             leader_acks: Vec::new(),
             leader_appends: PackedVec::new(),
@@ -250,7 +253,7 @@ impl Partition {
             listed: Vec::new(),
             deleted_below: Offset::ZERO,
             deletions: Vec::new(),
-            begun_anew: Vec::new(),
+            log_resets: Vec::new(),
             fell_below_min_isr: Vec::new(),
             is_cleaned: false,
             cleaned_by: Offset::ZERO,
@@ -265,19 +268,19 @@ impl Partition {
     pub(super) fn set_topic(&mut self, index: usize, topic: &Topic) {
         self.label = format!("{}/{}", topic.name, self.id.partition);
         self.notes.about.clone_from(&self.label);
-        (self.topic, self.promise) = (Some(index), topic.promise.clone());
+        (self.topic, self.guarantee) = (Some(index), topic.guarantee.clone());
         self.is_transaction_log = topic.name == TopicName::TRANSACTION_STATE;
         self.is_share_log = topic.name == TopicName::SHARE_GROUP_STATE;
         self.is_internal = self.is_transaction_log || self.is_share_log || topic.name == TopicName::CONSUMER_OFFSETS;
-        if self.ledger.batches.is_empty() {
-            self.ledger = Ledger::of(kafka::compacts(topic.promise.cleanup_policy));
+        if self.committed_log.batches.is_empty() {
+            self.committed_log = CommittedLog::of(kafka::compacts(topic.guarantee.cleanup_policy));
         }
-        if self.is_internal && self.ledger.batches.is_empty() {
-            self.ledger.identity = Identity::Short;
+        if self.is_internal && self.committed_log.batches.is_empty() {
+            self.committed_log.identity = Identity::Short;
         }
     }
 
-    /// Whether it belongs to the offsets topic.
+    /// Whether the partition belongs to the offsets topic.
     #[inline]
     pub fn is_offsets_log(&self) -> bool {
         self.is_internal && !self.is_transaction_log && !self.is_share_log
@@ -308,7 +311,7 @@ impl Partition {
         ReplicaRef::new(self, slot)
     }
 
-    /// The replica on a broker, if it has ever had one.
+    /// The replica on a broker, if the broker has ever had one.
     #[inline]
     pub fn replica_on(&self, node: NodeId) -> Option<ReplicaRef<'_>> {
         Some(self.replica(self.slot_of(node)?))
@@ -320,13 +323,13 @@ impl Partition {
         live.map(|slot| self.replica(slot))
     }
 
-    /// The broker ids of a set: `1, 3`.
+    /// Formats the broker ids of a set: `1, 3`.
     pub fn names(&self, set: ReplicaSet) -> String {
         let names: Vec<String> = set.iter().map(|slot| self.replicas[slot].node.to_string()).collect();
         names.join(", ")
     }
 
-    /// The ISR and any eligible leader replicas: `[1], ELR [3]`.
+    /// Formats the ISR and any eligible leader replicas: `[1], ELR [3]`.
     pub fn members(&self, state: &ControllerState) -> String {
         let isr = format!("[{}]", self.names(state.isr));
         match state.elr.len() {
@@ -337,16 +340,17 @@ impl Partition {
 
     /// Reports a violation whose text follows the partition's name.
     #[cold]
-    pub fn violation(&self, scene: &mut Scene<'_>, check: Check, shape: &str, text: impl FnOnce() -> String) {
-        scene.violation(check, shape, &self.notes, || format!("{}: {}", self.label, text()));
+    pub fn violation(&self, context: &mut Context<'_>, check: Check, category: &str, text: impl FnOnce() -> String) {
+        context.violation(check, category, &self.notes, || format!("{}: {}", self.label, text()));
     }
 
-    /// Whether `other` has taken its name since its topic was deleted.
+    /// Whether this partition was deleted and `other` has taken its name.
     pub fn is_replaced_by(&self, other: &Partition) -> bool {
         self.deleted.is_some() && self.id != other.id && self.label == other.label
     }
 
-    /// The appends by leaders at `offset` up to `until`, newest first. Each leader epoch may put another record there.
+    /// The appends by leaders at `offset` up to `until`, newest first. Each leader epoch may put a different record
+    /// there.
     pub fn appends_at(&self, offset: Offset, until: Option<At>) -> impl Iterator<Item = LeaderAppend> {
         let appends = &self.leader_appends;
         let count = appends.partition_point(|append| until.is_none_or(|until| append.at <= until));
@@ -376,7 +380,7 @@ impl Partition {
     /// The record that an append put at `offset`, whether or not it was committed.
     fn uid_in(&self, append: LeaderAppend, offset: Offset) -> Option<Uid> {
         if let Some((record, _)) = self
-            .ledger
+            .committed_log
             .ever_at(offset)
             .find(|(record, _)| record.epoch == append.epoch)
         {
@@ -387,15 +391,17 @@ impl Partition {
         if let Some(uids) = self.uncommitted.get(&key) {
             return *uids.get(index)?;
         }
-        let mut in_log = self.replicas[append.slot as usize].mirror.recent();
+        let mut in_log = self.replicas[append.slot as usize].replica_log.recent();
         let batch = in_log.find(|batch| (batch.leader_epoch(), batch.base_offset()) == key)?;
-        *uids_of(batch, self.ledger.uids.as_ref()).get(index)?
+        *uids_of(batch, self.committed_log.uids.as_ref()).get(index)?
     }
 
     /// Whether the replica's node is running, and has its log online.
     pub fn is_live(&self, slot: usize, nodes: &Nodes) -> bool {
         let replica = &self.replicas[slot];
-        nodes.is_in_run(replica.node, replica.mirror.life) && !replica.mirror.offline && !replica.is_removed
+        nodes.is_incarnation_up(replica.node, replica.replica_log.incarnation)
+            && !replica.replica_log.offline
+            && !replica.is_removed
     }
 
     /// Whether the replica is in the committed ISR.
@@ -405,28 +411,28 @@ impl Partition {
     }
 
     /// Whether the replica has a new log directory and has not been in sync since.
-    pub fn has_new_folder(&self, slot: usize, nodes: &Nodes) -> bool {
+    pub fn has_new_log_dir(&self, slot: usize, nodes: &Nodes) -> bool {
         let replica = &self.replicas[slot];
-        replica.has_new_folder || nodes.has_new_folder_since(replica.node, replica.mirror.life)
+        replica.has_new_log_dir || nodes.has_new_log_dir_since(replica.node, replica.replica_log.incarnation)
     }
 
     /// Whether the replica has every committed record.
     #[inline]
     pub fn holds_all(&self, slot: usize) -> bool {
-        let committed = &self.ledger.batches;
-        self.replicas[slot].mirror.shares(committed, committed.len())
+        let committed = &self.committed_log.batches;
+        self.replicas[slot].replica_log.shares(committed, committed.len())
     }
 
-    /// Whether a replica had by then reset its log to beyond `offset`, and so knows nothing of the record there.
-    pub fn began_behind(&self, slot: usize, offset: Offset, by: At) -> bool {
-        let mut resets = self.begun_anew.iter();
+    /// Whether a replica had reset its log past `offset` by the time `by`, and so knows nothing about the record there.
+    pub fn was_reset_past(&self, slot: usize, offset: Offset, by: At) -> bool {
+        let mut resets = self.log_resets.iter();
         resets.any(|(at, replica, start)| *replica == slot && *at <= by && *start > offset)
     }
 
-    /// Whether a permitted unclean election is under way: what the new leader lacks is given up.
+    /// Whether a permitted unclean election is in progress, so that records which the new leader lacks will be lost.
     #[inline]
-    pub fn is_giving_up(&self) -> bool {
-        self.unclean_pending && self.promise.may_elect_unclean || self.last_known_pending
+    pub fn is_electing_unclean(&self) -> bool {
+        self.unclean_pending && self.guarantee.may_elect_unclean || self.last_known_pending
     }
 
     /// The replica on `node`, if it has led in one epoch since before `since`.
@@ -436,21 +442,22 @@ impl Partition {
         (leading.since < since && self.is_live(slot, nodes)).then_some((&self.replicas[slot], leading))
     }
 
-    /// For how long it has had its leader and its ISR, if they are all awake and enough to commit.
-    pub fn is_led_for(&self, scene: &Scene<'_>) -> Option<Duration> {
+    /// How long the partition has had its current leader and ISR. `None` unless all are running, unpaused and enough to
+    /// commit.
+    pub fn led_for(&self, context: &Context<'_>) -> Option<Duration> {
         let leader = self
             .state
             .as_ref()?
             .leader
-            .filter(|leader| self.is_live(*leader, scene.nodes))?;
+            .filter(|leader| self.is_live(*leader, context.nodes))?;
         let leading = self.replicas[leader].leading.as_ref()?;
-        let is_awake = |member: usize| scene.nodes.is_awake(self.replicas[member].node);
+        let is_awake = |member: usize| context.nodes.is_awake(self.replicas[member].node);
         let works = leading.isr.len() >= self.sufficient_isr() && leading.maximal_isr.iter().all(is_awake);
-        works.then(|| scene.at.time.since(leading.isr_since.max(self.promise.since)))
+        works.then(|| context.at.time.since(leading.isr_since.max(self.guarantee.since)))
     }
 
-    /// Whether nothing is expected of its replicas, however much time passes: only its preferred leader leads, it has
-    /// committed everything and proposes no ISR, and all replicas are in sync, have everything and need no flush.
+    /// Whether nothing is expected of the replicas, however much time passes: only the current leader leads, it has
+    /// committed everything and has no pending ISR proposal, and all replicas are in sync and have every record.
     pub fn is_idle(&self) -> bool {
         if self.deleted.is_some() {
             return true;
@@ -460,9 +467,9 @@ impl Partition {
         };
         let leader = &self.replicas[slot];
         let Some(leading) = &leader.leading else { return false };
-        let end = leader.mirror.end();
+        let end = leader.replica_log.end();
         let has_fetched_all = |member| member == slot || leading.fetched_by(member).is_some_and(|of| of.end == end);
-        let is_in_sync = |member| state.isr.contains(member) && self.replicas[member].mirror.end() == end;
+        let is_in_sync = |member| state.isr.contains(member) && self.replicas[member].replica_log.end() == end;
         leader.high_watermark == end
             && leader.epoch == state.leader_epoch
             && self.replicas.iter().filter(|of| of.leading.is_some()).count() == 1
@@ -481,15 +488,16 @@ impl Partition {
 
     /// `min.insync.replicas`, but at most the replication factor.
     pub fn effective_min_isr(&self) -> u32 {
-        self.promise.min_insync_replicas.min(self.replica_counts().0)
+        self.guarantee.min_insync_replicas.min(self.replica_counts().0)
     }
 
-    /// The ISR size with which its leader must accept writes. It exceeds the minimum only while that is being changed.
+    /// The ISR size at which the leader must accept writes. It exceeds the minimum only while `min.insync.replicas` is
+    /// being changed.
     pub fn sufficient_isr(&self) -> u32 {
-        self.promise.highest_min_isr.min(self.replica_counts().1)
+        self.guarantee.highest_min_isr.min(self.replica_counts().1)
     }
 
-    /// Whether its ISR has been too small for writes with `acks=all` at some time since then.
+    /// Whether the ISR has been too small for `acks=all` writes at any time after `since`.
     pub fn had_small_isr_since(&self, since: SimTime) -> bool {
         let is_small = |state: &ControllerState| state.isr.len() < self.effective_min_isr();
         self.left_small_isr.is_some_and(|left| left.time >= since) || self.state.as_ref().is_some_and(is_small)

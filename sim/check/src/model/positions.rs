@@ -1,8 +1,9 @@
-//! The offset from which each group has yet to work, at every moment. Lag counts from there.
+//! The history of each group's position in each partition: the offset from which its lag is measured.
 //!
-//! It is the committed offset that a coordinator serves. A coordinator traces a commit when it appends it, but serves it
-//! only once it is in the ledger of the offsets topic. While that topic lacks replicas, lag therefore grows although the
-//! group keeps committing. A reset moves the position too, since the group then gives up or repeats the records between.
+//! The position is the committed offset that a coordinator serves. A coordinator traces a commit when it appends it,
+//! but serves it only once it is committed in the offsets topic. So while that topic lacks replicas, lag grows although
+//! the group keeps committing. A reset also moves the position, since the group then skips or repeats the records in
+//! between.
 
 use broker_core::config::millis;
 use broker_core::sorted::{IndexedMap, SortedMap};
@@ -11,17 +12,17 @@ use broker_core::types::{GroupId, LeaderEpoch, Offset, TopicPartition};
 use sim_events::history::SimTime;
 use sim_events::steps::Steps;
 
-use super::{Model, Partition, Scene};
+use super::{Context, Model, Partition};
 use crate::kafka::Change;
 
 #[derive(Default)]
 pub(crate) struct Positions {
     groups: IndexedMap<GroupId, IndexedMap<TopicPartition, Steps>>,
-    /// The commits that are not replicated yet, by the index of their partition of the offsets topic.
+    /// The commits that are not replicated yet, keyed by the index of their offsets-topic partition.
     unreplicated: IndexedMap<usize, Vec<Commit>>,
-    /// The commits that Kafka 3.9 ignores until their coordinator loads again, because they timed out.
+    /// The commits that timed out, which Kafka 3.9 ignores until their coordinator reloads.
     ignored: Vec<(usize, GroupId, TopicPartition, Offset)>,
-    /// The emptied list of the commit that was served last, for the next one.
+    /// The emptied buffer of the last served commit, kept for reuse.
     spare: Vec<(TopicPartition, Offset)>,
 }
 
@@ -30,9 +31,9 @@ struct Commit {
     group: GroupId,
     offsets: Vec<(TopicPartition, Offset)>,
     step: u64,
-    /// The leader epoch and the offset of its first record in the offsets topic.
+    /// The leader epoch and offset of the commit's first record in the offsets topic.
     stored: (LeaderEpoch, Offset),
-    /// When its request times out, if that makes the coordinator ignore it.
+    /// When the commit's request times out, if the coordinator would then ignore it.
     deadline: Option<SimTime>,
 }
 
@@ -41,13 +42,14 @@ impl Positions {
         self.groups.iter().map(|(group, partitions)| (group, &**partitions))
     }
 
-    /// Where a group stands now.
+    /// A group's current position.
     pub fn of(&self, group: &GroupId, partition: TopicPartition) -> Offset {
         let position = self.groups.get(group).and_then(|partitions| partitions.get(&partition));
         Offset(position.map_or(0, Steps::last))
     }
 
-    /// A member reads a partition. If it is the first to do so, the group has been at this offset from the start.
+    /// Starts tracking a partition that a member reads. If it is new, the group counts as having been at `offset` from
+    /// the start.
     pub(super) fn begin(&mut self, group: &GroupId, partition: TopicPartition, offset: Offset) -> &mut Steps {
         let partitions = self.groups.entry(group.clone()).or_default();
         partitions
@@ -57,8 +59,8 @@ impl Positions {
 }
 
 impl Model {
-    /// Applies a fact of a coordinator or a consumer.
-    pub(crate) fn track_position(&mut self, scene: &Scene<'_>, event: &Event) {
+    /// Applies an event of a coordinator or a consumer.
+    pub(crate) fn track_position(&mut self, context: &Context<'_>, event: &Event) {
         match event {
             Event::OffsetCommitted(OffsetCommitted {
                 group,
@@ -74,20 +76,20 @@ impl Model {
                 at,
                 ..
             }) => {
-                // The facts of real nodes have a commit only once it is served.
+                // Real nodes report a commit only once it is served.
                 if self.contract.has_real_brokers {
-                    return self.move_group(scene.at.time, group, &[(*partition, *offset)]);
+                    return self.move_group(context.at.time, group, &[(*partition, *offset)]);
                 }
-                let stored_at = (self.place(at.0), at.1);
+                let stored_at = (self.partition_index(at.0), at.1);
                 let may_time_out = matches!(event, Event::OffsetCommitted(_));
-                self.commit_appended(scene, group, (*partition, *offset), stored_at, may_time_out);
+                self.commit_appended(context, group, (*partition, *offset), stored_at, may_time_out);
             }
-            Event::PositionReset(fact) => self.position_reset(scene, fact),
-            Event::CoordinatorLoaded(fact) => {
-                let log = self.place(fact.partition);
+            Event::PositionReset(event) => self.position_reset(context, event),
+            Event::CoordinatorLoaded(event) => {
+                let log = self.partition_index(event.partition);
                 let ignored = self.positions.ignored.extract_if(.., |(of, ..)| *of == log);
                 for (_, group, partition, offset) in Vec::from_iter(ignored) {
-                    self.move_group(scene.at.time, &group, &[(partition, offset)]);
+                    self.move_group(context.at.time, &group, &[(partition, offset)]);
                 }
                 for commit in self.positions.unreplicated.get_mut(&log).into_iter().flatten() {
                     commit.deadline = None;
@@ -97,11 +99,11 @@ impl Model {
         }
     }
 
-    /// A coordinator has appended an offset to the partition of the offsets topic with this index.
+    /// Records that a coordinator appended an offset to the offsets-topic partition with this index.
     #[inline]
     pub(super) fn commit_appended(
         &mut self,
-        scene: &Scene<'_>,
+        context: &Context<'_>,
         group: &GroupId,
         (partition, offset): (TopicPartition, Offset),
         (index, log_offset): (usize, Offset),
@@ -109,40 +111,40 @@ impl Model {
     ) {
         let waiting = self.positions.unreplicated.entry(index).or_default();
         if let Some(commit) = waiting.last_mut()
-            && (commit.step, &commit.group) == (scene.at.step, group)
+            && (commit.step, &commit.group) == (context.at.step, group)
             && commit.stored.1.plus(commit.offsets.len() as i64) == log_offset
         {
             return commit.offsets.push((partition, offset));
         }
         let log = &self.partitions[index];
-        let Some(slot) = log.slot_of(scene.node) else { return };
+        let Some(slot) = log.slot_of(context.node) else { return };
         let may_be_ignored = may_time_out && !Change::TimedOutCommitsApplied.applies(&self.config);
         let mut offsets = core::mem::take(&mut self.positions.spare);
         offsets.push((partition, offset));
         let commit = Commit {
             group: group.clone(),
             offsets,
-            step: scene.at.step,
+            step: context.at.step,
             stored: (log.replicas[slot].epoch, log_offset),
-            deadline: may_be_ignored.then(|| scene.at.time + millis(self.config.offsets_commit_timeout_ms)),
+            deadline: may_be_ignored.then(|| context.at.time + millis(self.config.offsets_commit_timeout_ms)),
         };
         waiting.push(commit);
-        // A single replica advances its high watermark before the commit is traced.
-        self.serve_commits(scene.at.time, index);
+        // With a single replica, the high watermark advances before the commit is traced.
+        self.serve_commits(context.at.time, index);
     }
 
-    /// Serves the commits that the ledger of this partition of the offsets topic has reached.
+    /// Applies the offset commits that have become committed in this partition of the offsets topic.
     pub(super) fn serve_commits(&mut self, now: SimTime, index: usize) {
         let Some(waiting) = self.positions.unreplicated.get_mut(&index) else {
             return;
         };
-        let end = self.partitions[index].ledger.end();
+        let end = self.partitions[index].committed_log.end();
         let reached = Vec::from_iter(waiting.extract_if(.., |commit| commit.stored.1 < end));
         for mut commit in reached {
-            let ledger = &self.partitions[index].ledger;
+            let committed_log = &self.partitions[index].committed_log;
             let (epoch, log_offset) = commit.stored;
-            // A later leader has written something else at that offset.
-            if ledger.batches[ledger.count_below(log_offset)].epoch != epoch {
+            // Drop the commit if a later leader wrote something else at its offset.
+            if committed_log.batches[committed_log.count_below(log_offset)].epoch != epoch {
                 continue;
             }
             self.positions.ignored.retain(|(_, group, earlier, _)| {
@@ -162,33 +164,34 @@ impl Model {
         }
     }
 
-    fn position_reset(&mut self, scene: &Scene<'_>, fact: &PositionReset) {
-        let Some(group) = self.groups.of_member(scene.node) else {
+    fn position_reset(&mut self, context: &Context<'_>, event: &PositionReset) {
+        let Some(group) = self.groups.of_member(context.node) else {
             return;
         };
-        if !group.owns(scene.nodes, scene.node, fact.partition) {
+        if !group.owns(context.nodes, context.node, event.partition) {
             return;
         }
         let group = group.id.clone();
-        let is_from_deleted_topic = self
-            .find(fact.partition)
-            .is_some_and(|log| fact.from > Some(log.ledger.ever_end) && self.predecessors(log).next().is_some());
-        match fact.cause {
-            // The member has received nothing from this log, so it gives up all records below its new position.
+        let is_from_deleted_topic = self.find(event.partition).is_some_and(|log| {
+            event.from > Some(log.committed_log.ever_end) && self.predecessors(log).next().is_some()
+        });
+        match event.cause {
+            // The member has received nothing from this log, so it skips all records below its new position.
             ResetCause::Truncated if is_from_deleted_topic => {
-                self.move_group(scene.at.time, &group, &[(fact.partition, fact.to)]);
+                self.move_group(context.at.time, &group, &[(event.partition, event.to)]);
             }
-            // These may lie beyond records that the group has received and not finished.
-            ResetCause::Seek | ResetCause::Truncated => _ = self.positions.begin(&group, fact.partition, fact.to),
+            // These positions may lie beyond records that the group has received but not finished, so they do not move
+            // the group.
+            ResetCause::Seek | ResetCause::Truncated => _ = self.positions.begin(&group, event.partition, event.to),
             ResetCause::NoPosition | ResetCause::OutOfRange | ResetCause::Committed | ResetCause::Recreated => {
-                self.move_group(scene.at.time, &group, &[(fact.partition, fact.to)]);
+                self.move_group(context.at.time, &group, &[(event.partition, event.to)]);
             }
         }
     }
 
-    /// Whether a log was truncated, or has replaced that of a deleted topic.
+    /// Whether a log lost committed records, or replaced the log of a deleted topic.
     pub(crate) fn has_reused_offsets(&self, log: &Partition) -> bool {
-        !log.ledger.versions.is_empty() || self.predecessors(log).next().is_some()
+        !log.committed_log.lost_versions.is_empty() || self.predecessors(log).next().is_some()
     }
 
     fn move_group(&mut self, now: SimTime, group: &GroupId, offsets: &[(TopicPartition, Offset)]) {
@@ -204,10 +207,10 @@ impl Model {
             let Some(&(partition, offset)) = rest.find(is_moved) else {
                 return;
             };
-            // An offset of a truncated or deleted log says nothing about the records that have taken its place.
+            // An offset from a truncated or deleted log says nothing about the records that replaced it.
             let is_obsolete = self
                 .find(partition)
-                .is_some_and(|log| self.has_reused_offsets(log) && offset > log.ledger.end());
+                .is_some_and(|log| self.has_reused_offsets(log) && offset > log.committed_log.end());
             if is_obsolete {
                 self.positions.begin(group, partition, Offset::ZERO);
             } else {
@@ -216,7 +219,8 @@ impl Model {
         }
     }
 
-    /// A partition has lost its records from `end` on. Every group has yet to read those that replace them.
+    /// Moves all groups back to `end` after a partition lost its records from there on, since they have yet to read the
+    /// replacements.
     pub(super) fn rewind_groups(&mut self, now: SimTime, partition: TopicPartition, end: Offset) {
         for partitions in self.positions.groups.values_mut() {
             if let Some(position) = partitions.get_mut(&partition) {

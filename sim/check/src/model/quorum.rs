@@ -15,7 +15,7 @@ use sim_events::history::SimTime;
 
 use super::change::{Append, Change, QuorumRoleChange, QuorumUpdate, Truncation, Watermark};
 use super::quorum_archive::Archive;
-use super::{Batch, Log, Mirror, Nodes, Noted, Notes, Scene, count_below, recovery};
+use super::{Batch, Context, Log, Nodes, NoteKind, Notes, ReplicaLog, count_below, recovery};
 use crate::contract::Contract;
 use crate::verdict::Check;
 
@@ -26,26 +26,26 @@ const ARCHIVE_AT: usize = 4_096;
 pub(crate) struct Quorum {
     /// Voters and observers.
     pub nodes: SortedMap<NodeId, Voter>,
-    /// How many voters there are.
     pub voters: usize,
     /// A leader resigns after this long without a fetch from a majority.
     pub check_quorum: Duration,
     /// The leader of each epoch, as first reported.
     pub leaders: SortedMap<LeaderEpoch, NodeId>,
     pub committed: Vec<Batch>,
-    /// The epoch in which each record was committed, by offset.
+    /// The epoch in which each record was committed, indexed by offset.
     committed_in: PackedVec<LeaderEpoch>,
-    /// Unless it is empty, the first batch of `committed` and of each node's mirror stands for it.
+    /// The archived prefix of the log. If it is not empty, the first batch of `committed` and of each node's log is a
+    /// placeholder for it.
     archive: Archive,
     pub notes: Notes,
     /// The digest of each metadata record, as first applied.
     records: SortedMap<Offset, u64>,
 }
 
-/// Why there is no active controller, from the milder cause to the graver.
+/// Why there is no active controller, in increasing order of severity.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum QuorumOutage {
-    /// Enough voters run. They are electing a leader, or cannot reach each other.
+    /// Enough voters are running, but they are electing a leader or cannot reach each other.
     NoLeader,
     NoMajority {
         away: usize,
@@ -68,25 +68,25 @@ impl fmt::Display for QuorumOutage {
     }
 }
 
-/// One node's part in the quorum, voter or observer.
+/// The quorum state of one node, which may be a voter or an observer.
 pub(crate) struct Voter {
-    pub mirror: Mirror,
+    pub replica_log: ReplicaLog,
     pub role: QuorumRole,
     pub epoch: LeaderEpoch,
-    /// Since when it has had that role and epoch.
+    /// When the node took its current role and epoch.
     pub since: SimTime,
-    /// When it first got entries from the leader that it follows.
+    /// When the node first received entries from its current leader.
     pub hears_leader: Option<SimTime>,
     pub high_watermark: Offset,
     durable_epoch: LeaderEpoch,
-    /// Whether its last role, other than `Unattached`, was not that of an observer.
+    /// Whether the node's last role, ignoring `Unattached`, was a voter's role.
     has_voter_role: bool,
 }
 
 impl Voter {
-    fn new(life: usize) -> Voter {
+    fn new(incarnation: usize) -> Voter {
         Voter {
-            mirror: Mirror::outline(life),
+            replica_log: ReplicaLog::summary(incarnation),
             role: QuorumRole::Unattached,
             epoch: LeaderEpoch::NONE,
             since: SimTime::default(),
@@ -97,14 +97,14 @@ impl Voter {
         }
     }
 
-    /// Whether its log has entries that it does not know to be committed.
+    /// Whether the node's log has entries that it does not know to be committed.
     pub fn has_uncommitted(&self) -> bool {
-        self.high_watermark < self.mirror.end()
+        self.high_watermark < self.replica_log.end()
     }
 }
 
 impl Quorum {
-    /// A voter that has lost its disk, and with it the log by which it votes.
+    /// A voter that has lost its disk, and with it the log on which its votes are based.
     pub fn wiped_voter(&self, nodes: &Nodes) -> Option<NodeId> {
         let voters = self
             .nodes
@@ -128,21 +128,25 @@ impl Quorum {
         count > self.voters / 2
     }
 
-    /// The metadata log of a node that has traced a fact about it.
+    /// A node's metadata log. The node must have traced an event about it.
     pub fn log(&self, node: NodeId) -> Log<'_> {
-        let (mirror, notes) = (&self.nodes[&node].mirror, &self.notes);
-        Log { node, mirror, notes }
+        let (replica_log, notes) = (&self.nodes[&node].replica_log, &self.notes);
+        Log {
+            node,
+            replica_log,
+            notes,
+        }
     }
 
-    /// Reports a violation by the scene's node. `did` continues a sentence that starts with its name.
-    pub fn violation(&self, scene: &mut Scene<'_>, check: Check, shape: &str, did: impl FnOnce() -> String) {
-        scene.violation_by(scene.node, check, shape, &self.notes, did);
+    /// Reports a violation by the context's node. `did` continues a sentence that starts with the node's name.
+    pub fn violation(&self, context: &mut Context<'_>, check: Check, category: &str, did: impl FnOnce() -> String) {
+        context.violation_by(context.node, check, category, &self.notes, did);
     }
 
-    /// The running nodes whose state is of their current run.
+    /// The running nodes whose recorded state is from their current incarnation.
     pub fn running<'a>(&'a self, nodes: &'a Nodes) -> impl Iterator<Item = (NodeId, &'a Voter)> {
         let all = self.nodes.iter().map(|(node, voter)| (*node, voter));
-        all.filter(|(node, voter)| nodes.is_in_run(*node, voter.mirror.life))
+        all.filter(|(node, voter)| nodes.is_incarnation_up(*node, voter.replica_log.incarnation))
     }
 
     /// When the newest leader was elected.
@@ -176,7 +180,7 @@ impl Quorum {
         (!has_leader).then_some(QuorumOutage::NoLeader)
     }
 
-    /// Why there is not exactly one active controller, if there is not.
+    /// Describes the problem if there is not exactly one active controller.
     pub fn waits_for(&self, nodes: &Nodes) -> Option<String> {
         let leaders = self
             .running(nodes)
@@ -189,7 +193,8 @@ impl Quorum {
         }
     }
 
-    /// A node applied the metadata record at `offset`. Returns `None` if it is the first to do so.
+    /// Records that a node applied the metadata record at `offset`. Returns `None` if it is the first to do so, and
+    /// otherwise a change that says whether its record diverges.
     pub(super) fn repeated(&mut self, offset: Offset, record: &impl Hash) -> Option<Change<'static>> {
         let digest = digest_of(record);
         let Some(first) = self.records.get(&offset) else {
@@ -202,88 +207,93 @@ impl Quorum {
         })
     }
 
-    /// A new run of the node opened its metadata log; without a fact it has no files.
-    pub(super) fn restart<'a>(&mut self, scene: &Scene<'_>, fact: Option<&'a LogRecovered>) -> Change<'a> {
+    /// Applies the opening of a node's metadata log after a restart. There is no recovery event if the log has no
+    /// files.
+    pub(super) fn restart<'a>(&mut self, context: &Context<'_>, event: Option<&'a LogRecovered>) -> Change<'a> {
         self.restore_archive();
-        let voter = self.nodes.entry(scene.node).or_insert_with(|| Voter::new(0));
-        let log = recovery::recover(scene, &mut voter.mirror, &mut self.notes, fact);
+        let voter = self.nodes.entry(context.node).or_insert_with(|| Voter::new(0));
+        let log = recovery::recover(context, &mut voter.replica_log, &mut self.notes, event);
         if log.is_new_disk {
             voter.durable_epoch = LeaderEpoch::NONE;
         }
-        (voter.role, voter.epoch, voter.since) = (QuorumRole::Unattached, voter.durable_epoch, scene.at.time);
+        (voter.role, voter.epoch, voter.since) = (QuorumRole::Unattached, voter.durable_epoch, context.at.time);
         (voter.hears_leader, voter.high_watermark) = (None, Offset::ZERO);
         Change::Quorum(QuorumUpdate::Restarted(Box::new(log)))
     }
 
-    /// Applies any other fact about the node's metadata log or role.
-    pub(super) fn apply<'a>(&mut self, scene: &Scene<'_>, event: &'a Event) -> Change<'a> {
-        let life = scene.nodes.life(scene.node);
-        self.update_archive(scene.node, event);
-        let voter = self.nodes.entry(scene.node).or_insert_with(|| Voter::new(life));
-        if voter.mirror.life != life {
-            return self.restart(scene, None);
+    /// Applies any other event about the node's metadata log or role.
+    pub(super) fn apply<'a>(&mut self, context: &Context<'_>, event: &'a Event) -> Change<'a> {
+        let incarnation = context.nodes.incarnation(context.node);
+        self.update_archive(context.node, event);
+        let voter = self
+            .nodes
+            .entry(context.node)
+            .or_insert_with(|| Voter::new(incarnation));
+        if voter.replica_log.incarnation != incarnation {
+            return self.restart(context, None);
         }
-        let (end, mirror) = (voter.mirror.end(), &mut voter.mirror);
+        let (end, replica_log) = (voter.replica_log.end(), &mut voter.replica_log);
         Change::Quorum(match event {
-            Event::Appended(fact) => {
-                let last_epoch = mirror.batches().last().map(|last| last.epoch);
-                mirror.append(&fact.batch, None);
+            Event::Appended(event) => {
+                let last_epoch = replica_log.batches().last().map(|last| last.epoch);
+                replica_log.append(&event.batch, None);
                 if voter.role == QuorumRole::Follower {
-                    voter.hears_leader.get_or_insert(scene.at.time);
+                    voter.hears_leader.get_or_insert(context.at.time);
                 }
                 QuorumUpdate::Appended(Append {
-                    role: fact.role,
-                    batch: &fact.batch,
+                    role: event.role,
+                    batch: &event.batch,
                     end,
                     last_epoch,
                     segment: None,
                     compacted: None,
                 })
             }
-            Event::Truncated(fact) => {
-                let (from, to, epoch, cause) = (end, fact.to, fact.leader_epoch, fact.cause);
-                let held = mirror.common(&self.committed);
-                mirror.remember_uncut(to);
-                scene.note(&mut self.notes, Noted::Truncated { from, to, epoch, cause });
+            Event::Truncated(event) => {
+                let (from, to, epoch, cause) = (end, event.to, event.leader_epoch, event.cause);
+                let held = replica_log.common(&self.committed);
+                replica_log.save_prior_log(to);
+                context.note(&mut self.notes, NoteKind::Truncated { from, to, epoch, cause });
                 QuorumUpdate::Truncated(Truncation {
-                    fact,
+                    event,
                     from,
-                    removed_committed: mirror.truncate(to) < held,
+                    removed_committed: replica_log.truncate(to) < held,
                 })
             }
-            Event::Flushed(fact) => {
-                mirror.flushed = fact.end.min(end);
-                QuorumUpdate::Flushed(fact.end)
+            Event::Flushed(event) => {
+                replica_log.flushed = event.end.min(end);
+                QuorumUpdate::Flushed(event.end)
             }
-            Event::HighWatermarkChanged(fact) => {
-                let before = replace(&mut voter.high_watermark, fact.to).max(fact.from);
-                if fact.role == ReplicaRole::Leader && fact.to != before {
-                    commit(&mut self.committed, &mut self.committed_in, voter, fact.to);
+            Event::HighWatermarkChanged(event) => {
+                let before = replace(&mut voter.high_watermark, event.to).max(event.from);
+                if event.role == ReplicaRole::Leader && event.to != before {
+                    commit(&mut self.committed, &mut self.committed_in, voter, event.to);
                 }
                 QuorumUpdate::HighWatermark(Watermark {
-                    fact,
+                    event,
                     before,
                     committed: 0..0,
                 })
             }
-            Event::MetadataApplied(fact) => {
-                commit(&mut self.committed, &mut self.committed_in, voter, fact.end);
-                QuorumUpdate::Applied(fact)
+            Event::MetadataApplied(event) => {
+                commit(&mut self.committed, &mut self.committed_in, voter, event.end);
+                QuorumUpdate::Applied(event)
             }
-            Event::VoteStored(fact) => QuorumUpdate::VoteStored(fact, replace(&mut voter.durable_epoch, fact.epoch)),
-            Event::QuorumRoleChanged(fact) => QuorumUpdate::Role(self.set_role(scene, fact)),
+            Event::VoteStored(event) => QuorumUpdate::VoteStored(event, replace(&mut voter.durable_epoch, event.epoch)),
+            Event::QuorumRoleChanged(event) => QuorumUpdate::Role(self.set_role(context, event)),
             _ => return Change::None,
         })
     }
 
-    /// Restores the archived batches if the event may refer to one, and otherwise archives more when that is due.
+    /// Restores the archived batches if the event may refer to one. Otherwise archives more batches if enough have
+    /// accumulated.
     fn update_archive(&mut self, node: NodeId, event: &Event) {
         let lowest_offset = match event {
             _ if !self.nodes.contains_key(&node) => Offset::ZERO,
-            Event::Appended(fact) => fact.batch.base_offset(),
-            Event::Truncated(fact) => fact.to,
-            Event::HighWatermarkChanged(fact) => fact.to,
-            Event::MetadataApplied(fact) => fact.end,
+            Event::Appended(payload) => payload.batch.base_offset(),
+            Event::Truncated(payload) => payload.to,
+            Event::HighWatermarkChanged(payload) => payload.to,
+            Event::MetadataApplied(payload) => payload.end,
             _ => return,
         };
         if lowest_offset <= self.archive.end() {
@@ -298,7 +308,9 @@ impl Quorum {
         let mut count = count_below(&self.committed, limit);
         for voter in self.nodes.values_mut() {
             let applied = count_below(&self.committed, voter.high_watermark);
-            count = count.min(applied).min(voter.mirror.lasting_common(&self.committed));
+            count = count
+                .min(applied)
+                .min(voter.replica_log.durable_common(&self.committed));
         }
         let count = count.saturating_sub(ARCHIVE_AT / 4);
         if count >= ARCHIVE_AT / 2 && self.archive.extend(&self.committed[..count]) {
@@ -316,31 +328,32 @@ impl Quorum {
     fn replace_prefix(&mut self, count: usize, prefix: &[Batch]) {
         self.committed.splice(..count, prefix.iter().cloned());
         for voter in self.nodes.values_mut() {
-            voter.mirror.replace_prefix(count, prefix);
+            voter.replica_log.replace_prefix(count, prefix);
         }
     }
 
-    fn set_role<'a>(&mut self, scene: &Scene<'_>, fact: &'a QuorumRoleChanged) -> QuorumRoleChange<'a> {
-        let &QuorumRoleChanged { role, epoch, leader } = fact;
-        let voter = self.nodes.get_mut(&scene.node).expect("`apply` has added the node");
+    fn set_role<'a>(&mut self, context: &Context<'_>, event: &'a QuorumRoleChanged) -> QuorumRoleChange<'a> {
+        let &QuorumRoleChanged { role, epoch, leader } = event;
+        let voter = self.nodes.get_mut(&context.node).expect("`apply` has added the node");
         let epoch_before = replace(&mut voter.epoch, epoch);
         if (replace(&mut voter.role, role), epoch_before) != (role, epoch) {
-            (voter.since, voter.hears_leader) = (scene.at.time, None);
+            (voter.since, voter.hears_leader) = (context.at.time, None);
         }
         if role != QuorumRole::Unattached {
             voter.has_voter_role = role != QuorumRole::Observer;
         }
         let mut missing = None;
         if role == QuorumRole::Leader {
-            self.leaders.entry(epoch).or_insert(scene.node);
-            let noted = Noted::BecameLeader {
+            self.leaders.entry(epoch).or_insert(context.node);
+            let noted = NoteKind::BecameLeader {
                 epoch,
-                end: voter.mirror.end(),
+                end: voter.replica_log.end(),
                 high_watermark: voter.high_watermark,
             };
-            scene.note(&mut self.notes, noted);
-            // From now on its log decides what is committed, unless it counted its votes after a later epoch had committed.
-            let held = voter.mirror.common(&self.committed);
+            context.note(&mut self.notes, noted);
+            // From now on the new leader's log defines what is committed, unless it counted its votes after a later
+            // epoch had already committed.
+            let held = voter.replica_log.common(&self.committed);
             if let Some(first) = self.committed.get(held).map(|batch| batch.base)
                 && self.committed_in.at(first.0 as usize) <= epoch
             {
@@ -352,17 +365,17 @@ impl Quorum {
             self.leaders.entry(epoch).or_insert(leader);
         }
         QuorumRoleChange {
-            fact,
+            event,
             epoch_before,
             missing,
         }
     }
 }
 
-/// Extends what is committed with the voter's batches below `to`, if its log continues it.
+/// Extends the committed batches with the voter's batches below `to`, if its log continues them.
 fn commit(committed: &mut Vec<Batch>, committed_in: &mut PackedVec<LeaderEpoch>, voter: &Voter, to: Offset) {
-    let log = voter.mirror.batches();
-    if voter.mirror.shares(committed, committed.len()) {
+    let log = voter.replica_log.batches();
+    if voter.replica_log.shares(committed, committed.len()) {
         for batch in log.get(committed.len()..count_below(log, to)).unwrap_or(&[]) {
             committed.push(batch.clone());
             while committed_in.len() < batch.next.0 as usize {

@@ -1,19 +1,19 @@
-//! Packs the old part of the metadata log, which grows by two batches a second even in an idle cluster.
+//! Compresses the old part of the metadata log, which grows by two batches per second even in an idle cluster.
 //!
-//! Once every node has the same committed batches, one batch stands for them in each outline of the log. They are restored
-//! before anything can refer to one of them, so the rules judge as if nothing had been packed.
+//! Once every node has the same committed batches, one placeholder batch replaces them in each node's copy of the log.
+//! They are restored before anything can refer to them, so the rules are unaffected.
 
 use broker_core::packed_vec::PackedVec;
 use broker_core::row;
 use broker_core::types::{LeaderEpoch, Offset, Timestamp};
 
-use super::mirror::{Batch, Outline, chain};
+use super::replica_log::{Batch, BatchSummary, chain};
 
 /// The first batches of the metadata log.
 #[derive(Default)]
 pub(super) struct Archive(PackedVec<Archived>);
 
-/// The rest of an outline follows from the previous batch.
+/// An archived batch. The other fields of its summary follow from the previous batch.
 #[derive(Clone, Copy)]
 struct Archived {
     next: Offset,
@@ -26,18 +26,18 @@ struct Archived {
 row!(struct Archived { next, epoch, crc, timestamp, size });
 
 impl Archive {
-    /// The offset after its last record.
+    /// The offset after the last archived record.
     pub fn end(&self) -> Offset {
         self.0.last().map_or(Offset::ZERO, |last| last.next)
     }
 
-    /// Adds those batches at the start of a log that it does not have yet. Adds none and returns false if it could not
-    /// restore them.
+    /// Archives the batches of the prefix `log` that are not archived yet. Archives none and returns false if they
+    /// could not be restored later.
     pub fn extend(&mut self, log: &[Batch]) -> bool {
         let batches = &log[usize::from(!self.0.is_empty())..];
         let mut end = self.end();
         for batch in batches {
-            if batch.base != end || batch.numbered.is_some() {
+            if batch.base != end || batch.producer_info.is_some() {
                 return false;
             }
             end = batch.next;
@@ -54,21 +54,21 @@ impl Archive {
         true
     }
 
-    /// Removes and returns all its batches.
+    /// Removes and returns all archived batches.
     pub fn restore(&mut self) -> Vec<Batch> {
         let mut batches: Vec<Batch> = Vec::with_capacity(self.0.len());
         for archived in core::mem::take(&mut self.0).iter() {
-            let outline = Outline {
+            let summary = BatchSummary {
                 base: batches.last().map_or(Offset::ZERO, |last| last.next),
                 next: archived.next,
                 epoch: archived.epoch,
                 crc: archived.crc,
-                numbered: None,
+                producer_info: None,
                 timestamp: archived.timestamp,
                 size: archived.size,
                 chain: 0,
             };
-            batches.push(Batch::of(outline, chain(&batches)));
+            batches.push(Batch::of(summary, chain(&batches)));
         }
         batches
     }
@@ -89,7 +89,7 @@ mod tests {
             let batch = builder
                 .build()
                 .stamped(Offset(offset), LeaderEpoch(offset as i32 / 900));
-            log.push(Batch::behind(chain(&log), &batch));
+            log.push(Batch::after(chain(&log), &batch));
         }
         let continued_at = |start: usize| [&[log[2_999].as_prefix()], &log[start..]].concat();
         let mut archive = Archive::default();

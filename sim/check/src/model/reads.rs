@@ -9,11 +9,11 @@ use broker_core::trace::{PositionReset, ResetCause};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
 use sim_events::history::{At, Entry, PolledRecord};
 
-use crate::model::ledger::Ledger;
+use crate::model::committed_log::CommittedLog;
 use crate::model::records::Committed;
 use crate::model::transactions::Status;
-use crate::model::{Harm, Model, Partition, Scene};
-use crate::verdict::Ruling;
+use crate::model::{Context, Harm, Model, Partition};
+use crate::verdict::Classification;
 
 #[derive(Default)]
 pub(crate) struct Reads {
@@ -21,61 +21,62 @@ pub(crate) struct Reads {
     indexes: IndexedMap<(NodeId, usize), usize>,
     /// The nodes whose newest consumer is `read_committed`.
     read_committed: SortedSet<NodeId>,
-    /// How many records applications received.
+    /// The number of records that applications received.
     pub consumed: u64,
 }
 
-/// One consumer's reading of one partition.
+/// The state of one consumer in one partition.
 #[derive(Default)]
 pub(crate) struct Stream {
     pub node: NodeId,
     /// The partition's index in the model.
     pub partition: usize,
-    /// The run of the consumer's process.
-    pub life: usize,
+    /// The incarnation of the consumer's process.
+    pub process_incarnation: usize,
     pub isolation: IsolationLevel,
     pub is_paused: bool,
     pub cursor: Cursor,
     /// The offsets of the last poll. The application may process them even after it has lost the partition.
     pub last_poll: Range<Offset>,
     incarnation: Option<u32>,
-    /// Where the consumer has moved since its last record, oldest first. Records fetched before may still be returned.
+    /// The offsets to which the consumer has reset since its last record, oldest first. Records that it fetched earlier
+    /// may still be returned.
     resets: Vec<Offset>,
     /// The targets of the seeks that the consumer has not traced yet, oldest first.
-    sought: Vec<Offset>,
+    seek_targets: Vec<Offset>,
 }
 
-/// Where a stream is, since its last seek or assignment.
+/// A stream's read position since its last seek or assignment.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Cursor {
     /// The offset after the last record that the application received.
     pub position: Option<Offset>,
-    /// The leader epoch of that record.
+    /// The leader epoch of the last record received.
     pub epoch: Option<LeaderEpoch>,
     /// A seek to the beginning, the end or a timestamp that the consumer has not resolved yet, and its time.
     pub lookup: Option<(OffsetSpec, At)>,
-    /// The committed offset from which it resumed, with its leader epoch, until the first record arrives.
+    /// The committed offset from which the consumer resumed, with its leader epoch, until the first record arrives.
     pub resumed: Option<(Offset, LeaderEpoch)>,
     has_records: bool,
 }
 
-/// What the model made of a run of polled records from one partition.
+/// The result of applying a run of polled records from one partition to the model.
 pub(crate) struct Poll {
     /// The partition's index in the model.
     pub partition: usize,
     pub before: Cursor,
     pub isolation: IsolationLevel,
     pub is_paused: bool,
-    /// Whether a reset was pending before the run, and after it.
+    /// Whether a reset was pending before the run, and whether one is after it.
     pub pending_reset: (bool, bool),
-    /// Each offset that was due next, with the offset that came in its place.
+    /// The jumps in the run, as (expected offset, actual offset).
     pub jumps: Vec<(Offset, Offset)>,
     /// The records that were never committed at their offsets.
     pub uncommitted: Vec<PolledRecord>,
 }
 
 impl Stream {
-    /// The offset of the next record that it wants.
+    /// The offset of the next record that the consumer expects.
     pub fn next(&self) -> Option<Offset> {
         self.resets.last().copied().or(self.cursor.position)
     }
@@ -90,11 +91,11 @@ impl Stream {
         !self.cursor.has_records
     }
 
-    /// Whether records ahead of it were deleted. It may have fetched them in time, so only its next polls show which
-    /// of them it misses.
+    /// Whether records ahead of the consumer were deleted. It may have fetched them in time, so only its next polls
+    /// show which of them it misses.
     pub fn is_overtaken(&self, partition: &Partition) -> bool {
         self.next().is_some_and(|next| {
-            let mut deleted = partition.ledger.records.between(next, partition.deleted_below);
+            let mut deleted = partition.committed_log.records.between(next, partition.deleted_below);
             deleted.any(|record| record.is_for_programs(self.isolation))
         })
     }
@@ -103,10 +104,10 @@ impl Stream {
         self.cursor.lookup.is_some()
     }
 
-    /// Forgets the position: the partition was assigned or revoked.
+    /// Forgets the position, because the partition was assigned or revoked.
     pub fn restart(&mut self) {
         self.cursor = Cursor::default();
-        self.sought.clear();
+        self.seek_targets.clear();
         self.resets.clear();
     }
 
@@ -116,29 +117,34 @@ impl Stream {
             ..Cursor::default()
         };
         self.resets.clear();
-        self.sought.push(to);
+        self.seek_targets.push(to);
     }
 
-    pub fn reset(&mut self, fact: &PositionReset) {
-        if let Some(seek) = self.sought.iter().position(|sought| *sought == fact.to) {
-            self.sought.drain(..=seek);
+    pub fn reset(&mut self, event: &PositionReset) {
+        if let Some(seek) = self
+            .seek_targets
+            .iter()
+            .position(|seek_targets| *seek_targets == event.to)
+        {
+            self.seek_targets.drain(..=seek);
             return self.resets.clear();
         }
-        if fact.from.is_none() {
+        if event.from.is_none() {
             // A newly assigned partition is not paused.
             self.is_paused = false;
             self.restart();
-        } else if fact.cause == ResetCause::Truncated {
+        } else if event.cause == ResetCause::Truncated {
             self.cursor.epoch = None;
         }
         self.cursor.lookup = None;
-        self.cursor.resumed = fact.leader_epoch.map(|epoch| (fact.to, epoch));
-        self.resets.push(fact.to);
+        self.cursor.resumed = event.leader_epoch.map(|epoch| (event.to, epoch));
+        self.resets.push(event.to);
     }
 
-    /// Moves past the record at `offset`. Returns the offset that was due, if neither it nor a reset leads there.
+    /// Moves past the record at `offset`. Returns the expected offset if neither the position nor a reset leads to this
+    /// record.
     fn advance(&mut self, partition: &Partition, offset: Offset) -> Option<Offset> {
-        // A consumer that has not said where it starts has no reason to leave anything out.
+        // A consumer that has not reported a start position is expected to start at 0.
         let expected = self.cursor.position.replace(offset.next());
         let expected = expected.or(self.resets.is_empty().then_some(Offset::ZERO));
         let isolation = self.isolation;
@@ -156,7 +162,7 @@ impl Stream {
 }
 
 impl Reads {
-    /// A node has a new consumer.
+    /// Records that a node opened a new consumer.
     pub fn opened(&mut self, node: NodeId, isolation: IsolationLevel) {
         match isolation {
             IsolationLevel::ReadCommitted => self.read_committed.insert(node),
@@ -180,12 +186,12 @@ impl Reads {
         &self.streams
     }
 
-    fn stream(&mut self, scene: &Scene<'_>, partition: usize) -> &mut Stream {
-        let (node, life) = (scene.node, scene.nodes.life(scene.node));
+    fn stream(&mut self, context: &Context<'_>, partition: usize) -> &mut Stream {
+        let (node, process_incarnation) = (context.node, context.nodes.incarnation(context.node));
         let new = || Stream {
             node,
             partition,
-            life,
+            process_incarnation,
             ..Stream::default()
         };
         let index = *self.indexes.entry((node, partition)).or_insert_with(|| {
@@ -194,7 +200,7 @@ impl Reads {
         });
         let isolation = self.isolation(node);
         let stream = &mut self.streams[index];
-        if stream.life != life {
+        if stream.process_incarnation != process_incarnation {
             *stream = new();
         }
         stream.isolation = isolation;
@@ -203,27 +209,28 @@ impl Reads {
 }
 
 impl Model {
-    /// The stream of the scene's node, to update it.
-    pub(crate) fn stream(&mut self, scene: &Scene<'_>, partition: TopicPartition) -> &mut Stream {
-        let index = self.place(partition);
-        self.reads.stream(scene, index)
+    /// The stream of the context's node, for updating.
+    pub(crate) fn stream(&mut self, context: &Context<'_>, partition: TopicPartition) -> &mut Stream {
+        let index = self.partition_index(partition);
+        self.reads.stream(context, index)
     }
 
     /// The partition of a reset and the cursor that it is about to change, unless the reset only confirms a seek.
-    pub(crate) fn cursor_before(&self, scene: &Scene<'_>, fact: &PositionReset) -> Option<(&Partition, Cursor)> {
-        let stream = self.reads.find(scene.node, self.place_of(fact.partition)?)?;
-        let is_changed = stream.life == scene.nodes.life(scene.node) && !stream.sought.contains(&fact.to);
+    pub(crate) fn cursor_before(&self, context: &Context<'_>, event: &PositionReset) -> Option<(&Partition, Cursor)> {
+        let stream = self.reads.find(context.node, self.index_of(event.partition)?)?;
+        let is_changed = stream.process_incarnation == context.nodes.incarnation(context.node)
+            && !stream.seek_targets.contains(&event.to);
         is_changed.then(|| (&self.partitions[stream.partition], stream.cursor))
     }
 
-    /// A poll returned this run of records of one partition.
-    pub(crate) fn poll(&mut self, scene: &Scene<'_>, entry: &Entry, records: &[PolledRecord]) -> Poll {
-        let index = self.place(records[0].partition);
+    /// Applies a run of records of one partition that a poll returned.
+    pub(crate) fn poll(&mut self, context: &Context<'_>, entry: &Entry, records: &[PolledRecord]) -> Poll {
+        let index = self.partition_index(records[0].partition);
         let count = records.iter().filter(|record| !record.is_probe).count();
         self.reads.consumed += count as u64;
-        self.groups.polled(scene.node, scene.at.time, records);
-        self.clients.polled(scene.node, records, scene.at.time);
-        let (partition, stream) = (&mut self.partitions[index], self.reads.stream(scene, index));
+        self.groups.polled(context.node, context.at.time, records);
+        self.clients.polled(context.node, records, context.at.time);
+        let (partition, stream) = (&mut self.partitions[index], self.reads.stream(context, index));
         if stream
             .incarnation
             .replace(entry.incarnation)
@@ -237,17 +244,17 @@ impl Model {
             if let Some(due) = stream.advance(partition, record.offset) {
                 jumps.push((due, record.offset));
             }
-            if observe(&mut partition.ledger, record) {
+            if observe(&mut partition.committed_log, record) {
                 continue;
             }
-            if partition.ledger.has_forgotten(record.offset) {
+            if partition.committed_log.has_forgotten(record.offset) {
                 self.forgetting.miss(partition, record.offset);
             } else {
                 uncommitted.push(*record);
             }
         }
         stream.last_poll = records[0].offset..records[records.len() - 1].offset.next();
-        stream.sought.clear();
+        stream.seek_targets.clear();
         stream.cursor = Cursor {
             position: stream.cursor.position,
             epoch: records.last().map(|last| last.leader_epoch),
@@ -267,50 +274,53 @@ impl Model {
 }
 
 /// Marks a polled record as observed. Returns false if it was never committed at its offset.
-fn observe(ledger: &mut Ledger, record: &PolledRecord) -> bool {
-    let (uid, fingerprint) = ledger.identity.of(record.uid, record.fingerprint);
-    let mark = |committed: Option<&mut Committed>| {
+fn observe(committed_log: &mut CommittedLog, record: &PolledRecord) -> bool {
+    let (uid, fingerprint) = committed_log.identity.of(record.uid, record.fingerprint);
+    let mark_observed = |committed: Option<&mut Committed>| {
         let polled = (uid, fingerprint, record.leader_epoch);
         let same = committed.filter(|of| of.visible && (of.uid, of.fingerprint, of.epoch) == polled);
         same.map(|committed| committed.observed = true).is_some()
     };
     // A deposed leader may still serve what was committed and then lost.
-    mark(ledger.at_mut(record.offset))
-        || ledger
-            .versions
+    mark_observed(committed_log.at_mut(record.offset))
+        || committed_log
+            .lost_versions
             .iter_mut()
             .rev()
-            .any(|lost| mark(lost.at_mut(record.offset)))
+            .any(|lost| mark_observed(lost.at_mut(record.offset)))
 }
 
 impl Partition {
     /// The committed records between two offsets that a consumer must receive.
     pub fn due(&self, from: Offset, to: Offset, isolation: IsolationLevel) -> impl Iterator<Item = Committed> {
-        let ledger = &self.ledger;
+        let committed_log = &self.committed_log;
         let may_be_aborted = move |offset: Offset| {
             isolation == IsolationLevel::ReadCommitted
                 && (self.is_damaged(Harm::LostRecords.at(offset))
-                    || self.ruling_of_disagreement(offset, None) != Ruling::Violation)
+                    || self.classify_disagreement(offset, None) != Classification::Violation)
         };
-        (from.0..to.min(ledger.end()).0).map(Offset).filter_map(move |offset| {
-            // A deposed leader serves lost records as it has compacted them, and its markers may be at other offsets.
-            let may_be_absent = ledger
-                .versions
-                .iter()
-                .any(|lost| lost.at(offset).is_some_and(|of| of.is_removed || !of.visible));
-            let record = ledger
-                .at(offset)
-                .filter(|record| record.is_due(isolation) && !may_be_absent);
-            record.filter(|record| record.status == Status::Plain || !may_be_aborted(offset))
-        })
+        (from.0..to.min(committed_log.end()).0)
+            .map(Offset)
+            .filter_map(move |offset| {
+                // A deposed leader may serve its own version of lost offsets, with records compacted away or markers in
+                // other places.
+                let may_be_absent = committed_log
+                    .lost_versions
+                    .iter()
+                    .any(|lost| lost.at(offset).is_some_and(|of| of.is_removed || !of.visible));
+                let record = committed_log
+                    .at(offset)
+                    .filter(|record| record.is_due(isolation) && !may_be_absent);
+                record.filter(|record| record.status == Status::Plain || !may_be_aborted(offset))
+            })
     }
 
-    /// Whether a consumer at this position has got everything visible that is still there.
+    /// Whether a consumer at this position has received every visible record that is still in the log.
     pub fn is_drained(&self, position: Offset, isolation: IsolationLevel) -> bool {
         self.next_due(position, isolation).is_none()
     }
 
-    /// The offset of the next record that a consumer at this position gets.
+    /// The offset of the next record that a consumer at this position will receive.
     pub fn next_due(&self, position: Offset, isolation: IsolationLevel) -> Option<Offset> {
         let index = self
             .rest(position, isolation)
@@ -318,25 +328,25 @@ impl Partition {
         Some(position.max(self.deleted_below).plus(index as i64))
     }
 
-    /// Whether a program whose work ends at this position has got everything that is for programs.
-    pub fn is_worked_off(&self, position: Offset, isolation: IsolationLevel) -> bool {
+    /// Whether a program that has worked up to this position has no records left, ignoring probes.
+    pub fn is_fully_processed(&self, position: Offset, isolation: IsolationLevel) -> bool {
         !self
             .rest(position, isolation)
             .any(|record| record.is_for_programs(isolation))
     }
 
-    /// What a consumer at this position has still to get, and can get now.
+    /// The remaining records that a consumer at this position can fetch now.
     fn rest(&self, position: Offset, isolation: IsolationLevel) -> impl Iterator<Item = Committed> {
-        let (ledger, next) = (&self.ledger, position.max(self.deleted_below));
+        let (committed_log, next) = (&self.committed_log, position.max(self.deleted_below));
         let end = match isolation {
-            IsolationLevel::ReadUncommitted => ledger.end(),
+            IsolationLevel::ReadUncommitted => committed_log.end(),
             IsolationLevel::ReadCommitted => {
                 let leader = self.state.as_ref().and_then(|state| state.leader);
-                self.least_stable_offset(leader.map(|slot| self.replicas[slot].node), ledger.end())
+                self.min_stable_offset(leader.map(|slot| self.replicas[slot].node), committed_log.end())
             }
         };
-        ledger
+        committed_log
             .records
-            .between(next, if end <= ledger.end() { end } else { next })
+            .between(next, if end <= committed_log.end() { end } else { next })
     }
 }

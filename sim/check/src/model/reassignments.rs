@@ -1,26 +1,26 @@
-//! How a partition's replicas come and go.
+//! How reassignments add and remove a partition's replicas.
 
 use broker_core::trace::{BrokerUnregistered, PartitionReassigning};
 use broker_core::types::{LeaderEpoch, Offset, PartitionEpoch};
 
 use super::change::Change;
-use super::{Commit, ControllerState, Harm, Model, Noted, Partition, ReplicaSet, Scene};
-use crate::verdict::{Ruling, Weakness};
+use super::{Commit, Context, ControllerState, Harm, Model, NoteKind, Partition, ReplicaSet};
+use crate::verdict::{Classification, Weakness};
 
-/// What the model keeps of a partition's reassignments.
+/// The state of a partition's reassignments.
 #[derive(Default)]
 pub(crate) struct Moves {
     /// The adding and removing replicas of the state at this metadata offset, which is about to be committed.
     announced: Option<(Offset, ReplicaSet, ReplicaSet)>,
-    /// When replicas were last dropped, and the ISR that was left with the committed records.
+    /// When replicas were last dropped, and the ISR that remained to hold the committed records.
     handover: Option<Commit>,
-    /// The fewest and the most replicas of the earlier states that its leader may still go by.
+    /// The minimum and maximum replica count of the earlier states that the leader may still be acting on.
     earlier_counts: Option<(u32, u32)>,
-    /// Each partition epoch that brought other replicas, and how many there were before it.
+    /// Each partition epoch that changed the replicas, with the replica count before it.
     counts_before: Vec<(PartitionEpoch, u32)>,
     /// The replicas that were added in this leader epoch.
     added: (LeaderEpoch, ReplicaSet),
-    /// Its replicas have changed since it was created.
+    /// Whether the replicas have changed since the partition was created.
     pub has_moved: bool,
 }
 
@@ -46,47 +46,48 @@ impl ControllerState {
         self.adding.with(self.removing).len() > 0
     }
 
-    /// Whether `next` may be what a cancellation makes of this state.
+    /// Whether `next` may be the result of cancelling this state's reassignment.
     pub fn is_cancelled_by(&self, next: &ControllerState) -> bool {
         self.is_reassigning() && !next.is_reassigning() && next.replicas == self.replicas.without(self.adding)
     }
 
-    /// Whether `next` is what the completion of its reassignment makes of this state.
+    /// Whether `next` is the result of completing this state's reassignment.
     pub fn is_completed_by(&self, next: &ControllerState) -> bool {
         self.is_reassigning() && !next.is_reassigning() && next.replicas == self.replicas.without(self.removing)
     }
 }
 
 impl Partition {
-    pub(super) fn announce(&mut self, fact: &PartitionReassigning) {
-        let adding = self.set(&fact.reassignment.adding);
-        let removing = self.set(&fact.reassignment.removing);
-        self.moves.announced = Some((fact.offset, adding, removing));
+    pub(super) fn announce(&mut self, event: &PartitionReassigning) {
+        let adding = self.set(&event.reassignment.adding);
+        let removing = self.set(&event.reassignment.removing);
+        self.moves.announced = Some((event.offset, adding, removing));
     }
 
-    /// The controller committed a state with other replicas.
-    pub(super) fn change_replicas(&mut self, scene: &Scene<'_>, before: &ControllerState, state: &ControllerState) {
+    /// Applies a committed state with a different set of replicas.
+    pub(super) fn change_replicas(&mut self, context: &Context<'_>, before: &ControllerState, state: &ControllerState) {
         let count = before.replicas.len();
-        let (fewest, most) = self.moves.earlier_counts.unwrap_or((count, count));
-        self.moves.earlier_counts = Some((fewest.min(count), most.max(count)));
+        let (min, max) = self.moves.earlier_counts.unwrap_or((count, count));
+        self.moves.earlier_counts = Some((min.min(count), max.max(count)));
         self.moves.counts_before.push((state.partition_epoch, count));
         self.moves.has_moved = true;
         let added = state.replicas.without(before.replicas);
         self.moves.added = (state.leader_epoch, added.with(self.moves.added_in(state.leader_epoch)));
         let replicas = self.names(state.replicas);
-        scene.note(&mut self.notes, Noted::Reassigned { replicas });
+        context.note(&mut self.notes, NoteKind::Reassigned { replicas });
         let dropped = before.replicas.without(state.replicas);
         if dropped.len() > 0 {
-            let (at, isr) = (scene.at, state.isr);
+            let (at, isr) = (context.at, state.isr);
             self.moves.handover = Some(Commit { at, isr });
         }
         for slot in dropped.iter() {
-            self.replicas[slot].unassigned = Some(scene.at.time);
+            self.replicas[slot].unassigned = Some(context.at.time);
         }
         for slot in state.replicas.iter() {
             self.replicas[slot].unassigned = None;
         }
-        // A cancellation that finds none of the old replicas in sync puts the first of them into the ISR.
+        // If a cancellation finds none of the original replicas in sync, it puts the first of them into the ISR, which
+        // is unclean.
         self.unclean_pending |= before.is_cancelled_by(state) && before.isr.without(before.adding).len() == 0;
     }
 
@@ -107,8 +108,8 @@ impl Partition {
         }
     }
 
-    /// The ruling on a replica that can lead although it lacks committed records, as far as reassignments explain it.
-    pub fn excuse_dropped(&self, slot: usize) -> Ruling {
+    /// Classifies a replica that can lead although it lacks committed records, as far as reassignments explain that.
+    pub fn excuse_dropped(&self, slot: usize) -> Classification {
         self.excuse(Harm::DroppedEligible.ongoing().node(self.replicas[slot].node))
     }
 
@@ -123,42 +124,43 @@ impl Partition {
         state.is_some_and(|state| state.leader.is_none() && state.elr.len() > 0 && state.electable().len() == 0)
     }
 
-    /// The fewest and the most replicas that its leader may believe it to have.
+    /// The minimum and maximum replica count that the leader may believe the partition to have.
     pub(super) fn replica_counts(&self) -> (u32, u32) {
         let count = self.state.as_ref().map_or(u32::MAX, |state| state.replicas.len());
-        let (fewest, most) = self.moves.earlier_counts.unwrap_or((count, count));
-        (fewest.min(count), most.max(count))
+        let (min, max) = self.moves.earlier_counts.unwrap_or((count, count));
+        (min.min(count), max.max(count))
     }
 
-    /// A leader acts on the state with this epoch.
-    pub(super) fn adopt_replicas(&mut self, scene: &Scene<'_>, slot: usize, epoch: PartitionEpoch) {
+    /// Records that a leader adopted the state with this partition epoch.
+    pub(super) fn adopt_replicas(&mut self, context: &Context<'_>, slot: usize, epoch: PartitionEpoch) {
         let earlier = self.moves.counts_before.iter().find(|(changed, _)| epoch < *changed);
         let current = self.state.as_ref().map_or(u32::MAX, |state| state.replicas.len());
         let count = earlier.map_or(current, |(_, count)| *count);
-        self.replicas[slot].replica_counts.push((scene.at.step, count));
+        self.replicas[slot].replica_counts.push((context.at.step, count));
         if self.state.as_ref().is_some_and(|state| state.partition_epoch == epoch) {
             self.moves.earlier_counts = None;
         }
     }
 
-    /// A broker deleted its replica. Like a truncation, that is not durable at once.
-    pub(super) fn remove_replica(&mut self, scene: &Scene<'_>, slot: usize) {
+    /// Applies a broker's deletion of its replica. Like a truncation, the deletion is not immediately durable.
+    pub(super) fn remove_replica(&mut self, context: &Context<'_>, slot: usize) {
         self.keep_uncommitted(slot);
         let replica = &mut self.replicas[slot];
-        replica.mirror.delete(scene.nodes.life(scene.node));
+        replica.replica_log.delete(context.nodes.incarnation(context.node));
         replica.history.truncate(Offset::ZERO);
         (replica.high_watermark, replica.epoch, replica.leading) = (Offset::ZERO, LeaderEpoch::NONE, None);
-        (replica.active, replica.lowered, replica.cut) = (None, scene.at.time, scene.at.time);
-        (replica.is_removed, replica.removed_at) = (true, Some(scene.at.time));
-        scene.note(&mut self.notes, Noted::Removed);
-        self.note_shortened(scene, slot);
+        (replica.active, replica.end_lowered_at, replica.cut) = (None, context.at.time, context.at.time);
+        (replica.is_removed, replica.removed_at) = (true, Some(context.at.time));
+        context.note(&mut self.notes, NoteKind::Removed);
+        self.note_shortened(context, slot);
     }
 
-    /// Which replicas answer for a committed batch, and since when. Once some have been dropped, those that were left do.
+    /// The replicas that are responsible for a committed batch, and since when. After a reassignment has dropped
+    /// replicas, these are the remaining ones.
     pub fn keepers(&self, commit: Commit) -> Commit {
         match (self.moves.handover, &self.state) {
             (Some(handover), _) if commit.at < handover.at => handover,
-            // Its leader may not have known yet.
+            // The leader may not have known of the reassignment when it committed, so exclude dropped replicas.
             (Some(_), Some(state)) => Commit {
                 at: commit.at,
                 isr: commit.isr.within(state.replicas),
@@ -169,8 +171,8 @@ impl Partition {
 }
 
 impl Model {
-    /// The ruling on what waits for a [stranded](Partition::is_stranded) partition.
-    pub fn excuse_stranded(&self) -> Ruling {
+    /// Classifies a wait for a [stranded](Partition::is_stranded) partition.
+    pub fn excuse_stranded(&self) -> Classification {
         if self.partitions.iter().any(Partition::awaits_dropped_replica) {
             Weakness::DroppedReplicaEligible.into()
         } else {
@@ -183,9 +185,9 @@ impl Model {
         self.partitions_of(topic).any(Partition::is_stranded)
     }
 
-    pub(super) fn unregister(&mut self, fact: &BrokerUnregistered) -> Change<'static> {
-        self.brokers.remove(&fact.broker);
-        self.unregistered.insert(fact.broker);
+    pub(super) fn unregister(&mut self, event: &BrokerUnregistered) -> Change<'static> {
+        self.brokers.remove(&event.broker);
+        self.unregistered.insert(event.broker);
         Change::None
     }
 }

@@ -8,28 +8,28 @@ use broker_core::row;
 use broker_core::types::{LeaderEpoch, Offset};
 use codecs::CODECS;
 use sim_events::history::{Uid, fingerprint};
-use sim_events::mark;
+use sim_events::record_tags;
 use sim_events::sparse::SparseVec;
 
-use crate::model::mirror::Batch;
+use crate::model::replica_log::Batch;
 use crate::model::transaction_index::Status;
 use crate::verdict::Count;
 
-/// The records at a range of offsets. Each one that was [forgotten](super::forgetting) reads as [`FORGOTTEN`].
+/// The records in a range of offsets. A [forgotten](super::forgetting) record reads as [`FORGOTTEN`].
 #[derive(Default)]
 pub(crate) struct Records {
     start: Offset,
     kept: SparseVec<Committed>,
 }
 
-/// Only plain, visible records are forgotten, so this differs from them in nothing but their identity.
+/// The stand-in for a forgotten record. Only plain, visible records are forgotten, so it lacks only their identity.
 const FORGOTTEN: Committed = Committed {
     visible: true,
     stage: Stage::Forgotten,
     ..Committed::gap(LeaderEpoch::NONE)
 };
 
-/// By leader epoch and base offset.
+/// The uid of each batch's first record, keyed by leader epoch and base offset.
 pub(crate) type Uids = BTreeMap<(LeaderEpoch, Offset), Uid>;
 
 /// How the records of a partition are told apart.
@@ -38,8 +38,8 @@ pub(crate) enum Identity {
     /// By their uids and fingerprints.
     #[default]
     Full,
-    /// By one byte of their fingerprints. That suits internal topics, whose records have no uids, and of which the
-    /// offsets topic has one for each partition of each commit.
+    /// By one byte of their fingerprints. This saves memory in internal topics, whose records have no uids. The offsets
+    /// topic has a record for each partition of each commit.
     Short,
 }
 
@@ -57,19 +57,19 @@ impl Identity {
 /// A committed record.
 #[derive(Clone, Copy)]
 pub(crate) struct Committed {
-    /// The record's name, if its value has one.
+    /// The record's uid, if it carries one.
     pub uid: Option<Uid>,
     /// CRC-32C of key, value and headers.
     pub fingerprint: u32,
-    /// The epoch of its batch.
+    /// The leader epoch of the record's batch.
     pub epoch: LeaderEpoch,
-    /// Consumers may see it: it is no control record and no gap.
+    /// Whether consumers may see the record: it is neither a control record nor a gap.
     pub visible: bool,
-    /// Consumers get it and keep it from their programs.
+    /// Whether the record is a probe, which consumers receive but hide from their programs.
     pub is_probe: bool,
-    /// Compaction has removed it from some log: who has not got it need not.
+    /// Whether compaction has removed the record from some replica, so that consumers need not receive it.
     pub is_removed: bool,
-    /// It was reported at this offset: to a consumer that read it, or to a producer in its ack.
+    /// Whether the record was reported at this offset, to a consumer or in a producer's ack.
     pub observed: bool,
     pub status: Status,
     pub stage: Stage,
@@ -79,7 +79,7 @@ row!(struct Committed { uid, fingerprint, epoch, visible, is_probe, is_removed, 
 row!(
     enum Stage {
         Committed,
-        Placed,
+        Located,
         Forgotten,
     }
 );
@@ -88,8 +88,8 @@ row!(
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Stage {
     Committed,
-    /// It was matched with its send, and the rules have seen the result.
-    Placed,
+    /// The record was matched to its send, and the rules have seen the result.
+    Located,
     Forgotten,
 }
 
@@ -133,7 +133,7 @@ impl Records {
         self.kept.iter().map(|(offset, record)| (Offset(offset as i64), record))
     }
 
-    /// Adds a batch, whose records `read` appends to its argument. Offsets without a record become gaps.
+    /// Adds a batch. `read` appends the batch's records to its argument, and offsets without a record become gaps.
     pub(super) fn append(&mut self, batch: &Batch, read: impl FnOnce(&mut Vec<Committed>)) {
         self.resize(batch.base, batch.epoch);
         read(self.kept.tail_mut());
@@ -166,18 +166,18 @@ impl Records {
 }
 
 impl Committed {
-    /// Whether a consumer with this isolation level must get it before any later record.
+    /// Whether a consumer with this isolation level must receive this record before any later one.
     pub fn is_due(&self, isolation: IsolationLevel) -> bool {
         let is_hidden = self.status == Status::ABORTED && isolation == IsolationLevel::ReadCommitted;
         self.visible && !self.is_removed && !is_hidden
     }
 
-    /// Whether programs must get it.
+    /// Whether programs must receive this record: it is due and not a probe.
     pub fn is_for_programs(&self, isolation: IsolationLevel) -> bool {
         self.is_due(isolation) && !self.is_probe
     }
 
-    /// An offset that no record has.
+    /// A placeholder for an offset without a record.
     const fn gap(epoch: LeaderEpoch) -> Committed {
         Committed {
             uid: None,
@@ -193,9 +193,9 @@ impl Committed {
     }
 }
 
-/// The number of these records, without probes, and how a finding counts them. Forgotten records cannot be told apart,
-/// so they count again in each finding.
-pub(crate) fn tally(records: impl Iterator<Item = Committed>) -> (u64, Count) {
+/// The number of these records, excluding probes, and the `Count` for a finding about them. Forgotten records cannot be
+/// told apart, so they count again in each finding.
+pub(crate) fn count_records(records: impl Iterator<Item = Committed>) -> (u64, Count) {
     let mut uids = Vec::new();
     let mut forgotten = 0;
     for record in records.filter(|record| !record.is_probe) {
@@ -231,7 +231,7 @@ pub(super) fn decode(batch: &RecordBatch, uids: Option<&Uids>, identity: Identit
         let Ok(record) = record else { return };
         records.resize((record.offset.0 + before) as usize, Committed::gap(epoch));
         let uid = match first {
-            None => mark::uid_of(record.value, &record.headers),
+            None => record_tags::uid_of(record.value, &record.headers),
             Some(first) => first.map(|first| Uid(first.0 + (record.offset.0 - base.0) as u64)),
         };
         let (uid, fingerprint) = identity.of(uid, fingerprint(record.key, record.value, &record.headers));
@@ -240,7 +240,7 @@ pub(super) fn decode(batch: &RecordBatch, uids: Option<&Uids>, identity: Identit
             fingerprint,
             epoch,
             visible,
-            is_probe: first.is_none() && mark::is_probe(&record.headers),
+            is_probe: first.is_none() && record_tags::is_probe(&record.headers),
             is_removed: false,
             observed: false,
             status: Status::Plain,

@@ -7,40 +7,39 @@ use broker_core::packed_vec::PackedVec;
 use broker_core::types::{BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch, ProducerId, Timestamp};
 use sim_events::history::{At, SimTime};
 
-use super::{Harm, Mirror, Named, Notes, Partition, ReplicaSet, Scene, count_below, grown};
+use super::{Context, Harm, NodeName, Notes, Partition, ReplicaLog, ReplicaSet, count_below, get_or_grow};
 use crate::verdict::Check;
 
 #[derive(Default)]
 pub(crate) struct Replica {
     pub node: NodeId,
-    /// Its log.
-    pub mirror: Mirror,
+    pub replica_log: ReplicaLog,
     pub high_watermark: Offset,
     pub history: WatermarkHistory,
-    /// When its log was last truncated or opened.
-    pub lowered: SimTime,
-    /// When its log was last truncated.
+    /// When the log was last truncated or opened.
+    pub end_lowered_at: SimTime,
+    /// When the log was last truncated.
     pub cut: SimTime,
-    /// Where its log was truncated without a sync before a power loss, until it reports its recovered epochs.
+    /// The offset of an unsynced truncation before a power loss, until the replica reports its recovered epochs.
     pub(super) cut_before_power_loss: Option<Offset>,
-    /// The epoch in which it leads or follows.
+    /// The epoch in which the replica leads or follows.
     pub epoch: LeaderEpoch,
     pub leading: Option<Leading>,
-    /// The last epoch in which it led, and its last log start offset in that epoch.
+    /// The last epoch in which the replica led, and its last log start offset in that epoch.
     pub start_as_leader: Option<(LeaderEpoch, Offset)>,
-    /// Its log directory was replaced, for a new disk or for damage, since it was last in sync.
-    pub has_new_folder: bool,
-    /// Since when a reassignment has taken it from the partition's replicas.
+    /// Whether the log directory was replaced, because of a new disk or damage, since the replica was last in sync.
+    pub has_new_log_dir: bool,
+    /// When a reassignment removed the replica from the partition, if it is currently unassigned.
     pub unassigned: Option<SimTime>,
-    /// Its broker has deleted it, and has not created it again.
+    /// Whether the broker has deleted the replica and not recreated it.
     pub is_removed: bool,
-    /// When its broker last deleted it.
+    /// When the broker last deleted the replica.
     pub removed_at: Option<SimTime>,
-    /// Each step in which it adopted a state as the leader, and the number of replicas in that state.
+    /// Each step in which the replica adopted a partition state as the leader, with that state's replica count.
     pub(super) replica_counts: Vec<(u64, u32)>,
-    /// The offsets that it copied only after compaction had removed their producer's batches.
+    /// The offsets that the replica copied only after compaction had removed their producer's batches.
     pub(super) gaps: Vec<Range<Offset>>,
-    /// The size of its active segment and the timestamp of its first batch; unknown after a truncation or restart.
+    /// The size of the active segment and the timestamp of its first batch. `None` after a truncation or restart.
     pub active: Option<(u64, Option<Timestamp>)>,
 }
 
@@ -54,14 +53,15 @@ impl Replica {
         }
     }
 
-    /// How many replicas it knew of as the leader at that moment. That caps the `min.insync.replicas` that it enforces.
+    /// The replica count that this replica knew as the leader at `at`. It caps the `min.insync.replicas` that the
+    /// leader enforces.
     #[inline]
     pub fn known_replicas(&self, at: At) -> u32 {
         let adopted = self.replica_counts.iter().rfind(|(step, _)| *step <= at.step);
         adopted.map_or(u32::MAX, |(_, count)| *count)
     }
 
-    /// The fewest replicas that it has known of as the leader from that moment on.
+    /// The lowest replica count that this replica has known as the leader from `since` on.
     pub fn fewest_known_replicas(&self, since: At) -> u32 {
         let later = self
             .replica_counts
@@ -73,7 +73,7 @@ impl Replica {
             .fold(self.known_replicas(since), u32::min)
     }
 
-    /// A lower bound for its high watermark at that time; zero before its current run.
+    /// A lower bound for the high watermark at `time`. Zero before the last restart.
     pub fn high_watermark_at(&self, time: SimTime) -> Offset {
         self.history.at(time)
     }
@@ -83,7 +83,7 @@ impl Replica {
 #[derive(Default)]
 pub(crate) struct WatermarkHistory {
     past: Vec<(SimTime, Offset)>,
-    /// The time of the newest sample in `past`. Reading it there would miss the cache at each change.
+    /// The time of the newest sample in `past`, copied here to avoid a cache miss at each change.
     sampled: Option<SimTime>,
     last: (SimTime, Offset),
 }
@@ -124,16 +124,16 @@ pub(crate) struct Leading {
     pub since: SimTime,
     /// The offset at which the epoch starts.
     pub start: Offset,
-    /// The committed ISR that it acts on, and since when.
+    /// The committed ISR that the leader acts on, adopted at `isr_since`.
     pub isr: ReplicaSet,
     pub isr_since: SimTime,
-    /// That and a proposed ISR together.
+    /// The union of `isr` and any proposed ISR.
     pub maximal_isr: ReplicaSet,
-    /// Its pending AlterPartition proposal.
+    /// The pending AlterPartition proposal.
     pub proposal: Option<Proposal>,
     /// The last fetch of each follower, by slot.
     pub(super) fetched: Vec<Option<Fetched>>,
-    /// The base offset and the time of each of its appends.
+    /// The base offset and time of each append by this leader.
     pub(super) appends: PackedVec<(Offset, SimTime)>,
 }
 
@@ -149,7 +149,8 @@ impl Leading {
         }
     }
 
-    /// A leader that stays for the next epoch keeps its followers' offsets, but measures their lag anew.
+    /// Carries state over when a leader stays for the next epoch. It keeps its followers' offsets, but restarts
+    /// measuring their lag.
     pub(super) fn continue_from(&mut self, previous: Leading) {
         self.fetched = previous.fetched;
         for fetched in self.fetched.iter_mut().flatten() {
@@ -164,7 +165,7 @@ impl Leading {
         self.fetched.get(follower).copied().flatten()
     }
 
-    /// When it appended the first batch that starts at `from` or later.
+    /// When the leader appended the first batch that starts at `from` or later.
     pub fn append_at(&self, from: Offset) -> Option<SimTime> {
         let first = self.appends.partition_point(|(base, _)| *base < from);
         self.appends.get(first).map(|(_, at)| at)
@@ -174,27 +175,29 @@ impl Leading {
 /// A follower's last fetch.
 #[derive(Clone, Copy)]
 pub(crate) struct Fetched {
-    /// Its fetch offset.
+    /// The fetch offset.
     pub end: Offset,
-    /// Its highest fetch offset at this leader. It may have restarted with less.
-    pub most: Offset,
-    /// When it last fetched at the leader's log end offset.
+    /// The follower's highest fetch offset at this leader. After a restart it may fetch from a lower one.
+    pub max_end: Offset,
+    /// When the follower last fetched at the leader's log end offset.
     pub caught_up: Option<SimTime>,
     /// The leader's log end offset at this fetch.
     pub leader_end: Offset,
-    /// The latest `leader_end` that it had reached by the same fetch or the next. That is what Kafka counts as catching up
-    /// (`Replica.updateFetchStateOrThrow`); reaching the high watermark, which is enough to join the ISR, is not.
+    /// The latest `leader_end` that the follower had reached by the same fetch or the next. Kafka counts that as being
+    /// caught up (`Replica.updateFetchStateOrThrow`). Reaching the high watermark is enough to join the ISR, but does
+    /// not count.
     pub reached_end: Option<Offset>,
     pub broker_epoch: Option<BrokerEpoch>,
-    /// The high watermark when it first fetched from `most`. Any response that takes it further has at least this one.
+    /// The high watermark when the follower first fetched from `max_end`. Any response that advances it further carries
+    /// at least this value.
     pub high_watermark: Offset,
 }
 
-/// An ISR that a leader asked the controller for.
+/// An ISR that a leader proposed to the controller.
 #[derive(Clone, Copy)]
 pub(crate) struct Proposal {
     pub at: At,
-    /// The committed state that it is based on.
+    /// The epoch of the committed state that the proposal is based on.
     pub partition_epoch: PartitionEpoch,
     pub isr: ReplicaSet,
 }
@@ -203,14 +206,14 @@ pub(crate) struct Proposal {
 #[derive(Clone, Copy)]
 pub(crate) struct Log<'a> {
     pub node: NodeId,
-    pub mirror: &'a Mirror,
+    pub replica_log: &'a ReplicaLog,
     pub notes: &'a Notes,
 }
 
 impl Log<'_> {
-    /// Reports a violation by its node. `did` continues a sentence that starts with the node's name.
-    pub fn violation(self, scene: &mut Scene<'_>, check: Check, shape: &str, did: impl FnOnce() -> String) {
-        scene.violation_by(self.node, check, shape, self.notes, did);
+    /// Reports a violation by the log's node. `did` continues a sentence that starts with the node's name.
+    pub fn violation(self, context: &mut Context<'_>, check: Check, category: &str, did: impl FnOnce() -> String) {
+        context.violation_by(self.node, check, category, self.notes, did);
     }
 }
 
@@ -242,7 +245,7 @@ impl<'a> ReplicaRef<'a> {
         }
     }
 
-    /// Another replica of its partition.
+    /// Another replica of the same partition.
     #[inline]
     pub fn peer(self, slot: usize) -> ReplicaRef<'a> {
         self.partition.replica(slot)
@@ -250,17 +253,21 @@ impl<'a> ReplicaRef<'a> {
 
     #[inline]
     pub fn log(self) -> Log<'a> {
-        let (node, mirror, notes) = (self.node, &self.replica.mirror, &self.partition.notes);
-        Log { node, mirror, notes }
+        let (node, replica_log, notes) = (self.node, &self.replica.replica_log, &self.partition.notes);
+        Log {
+            node,
+            replica_log,
+            notes,
+        }
     }
 
-    pub fn name<'s>(self, scene: &Scene<'s>) -> Named<'s> {
-        scene.nodes.named(self.node)
+    pub fn name<'s>(self, context: &Context<'s>) -> NodeName<'s> {
+        context.nodes.named(self.node)
     }
 
     /// See [`Log::violation`].
-    pub fn violation(self, scene: &mut Scene<'_>, check: Check, shape: &str, did: impl FnOnce() -> String) {
-        self.log().violation(scene, check, shape, did);
+    pub fn violation(self, context: &mut Context<'_>, check: Check, category: &str, did: impl FnOnce() -> String) {
+        self.log().violation(context, check, category, did);
     }
 
     pub fn role(self) -> &'static str {
@@ -268,8 +275,8 @@ impl<'a> ReplicaRef<'a> {
     }
 
     #[inline]
-    pub fn is_live(self, scene: &Scene<'_>) -> bool {
-        self.partition.is_live(self.slot, scene.nodes)
+    pub fn is_live(self, context: &Context<'_>) -> bool {
+        self.partition.is_live(self.slot, context.nodes)
     }
 
     #[inline]
@@ -277,31 +284,32 @@ impl<'a> ReplicaRef<'a> {
         self.partition.is_in_sync(self.slot)
     }
 
-    /// The leader of the epoch that it is in, if that replica is still in the same epoch.
+    /// The leader of this replica's epoch, if that leader is still in the same epoch.
     #[inline]
     pub fn leader(self) -> Option<ReplicaRef<'a>> {
         let leader = self.peer(*self.partition.leaders.get(&self.epoch)?);
         (leader.epoch == self.epoch).then_some(leader)
     }
 
-    /// Its state as the leader of `epoch`.
+    /// The replica's leader state, if it leads `epoch`.
     #[inline]
     pub fn leading_in(self, epoch: LeaderEpoch) -> Option<&'a Leading> {
         self.replica.leading.as_ref().filter(|_| self.epoch == epoch)
     }
 
-    /// For how long a follower of this leader has lacked a record, going by its fetches; `None` if it has them all.
-    pub fn lag_of(self, scene: &Scene<'_>, follower: usize) -> Option<Duration> {
-        let (leading, now) = (self.leading.as_ref()?, scene.at.time);
+    /// How long a follower of this leader has lacked a record, judging by its fetches. `None` if it has every record.
+    pub fn lag_of(self, context: &Context<'_>, follower: usize) -> Option<Duration> {
+        let (leading, now) = (self.leading.as_ref()?, context.at.time);
         let since = match leading.fetched_by(follower) {
-            Some(fetched) if fetched.end == self.mirror.end() => return None,
-            Some(fetched) if fetched.most >= leading.start => leading.append_at(fetched.most).unwrap_or(now),
+            Some(fetched) if fetched.end == self.replica_log.end() => return None,
+            Some(fetched) if fetched.max_end >= leading.start => leading.append_at(fetched.max_end).unwrap_or(now),
             _ => leading.since,
         };
-        Some(scene.nodes.clocks.elapsed(self.node, since, now))
+        Some(context.nodes.clocks.elapsed(self.node, since, now))
     }
 
-    /// If it is a deposed leader of `epoch`: a replica that leads or may lead now, and lacks its log below `to`.
+    /// If this is a deposed leader of `epoch`: a replica that leads or may lead now, and lacks part of this log below
+    /// `to`.
     #[inline]
     pub fn successor_without(self, epoch: LeaderEpoch, to: Offset) -> Option<ReplicaRef<'a>> {
         let state = self
@@ -310,31 +318,33 @@ impl<'a> ReplicaRef<'a> {
             .as_ref()
             .filter(|state| epoch < state.leader_epoch)?;
         self.leading_in(epoch).filter(|_| !self.is_given_up(epoch))?;
-        let (log, count) = (self.mirror.batches(), count_below(self.mirror.batches(), to));
+        let (log, count) = (self.replica_log.batches(), count_below(self.replica_log.batches(), to));
         let successors = state
             .isr
             .iter()
             .filter(|slot| state.leader.is_none_or(|leader| leader == *slot));
         successors
             .map(|slot| self.peer(slot))
-            .find(|next| !next.mirror.shares(log, count))
+            .find(|next| !next.replica_log.shares(log, count))
     }
 
-    /// Whether what the leader of `epoch` commits may be lost to a later leader.
+    /// Whether records that the leader of `epoch` commits may be lost to a later leader.
     pub fn is_given_up(self, epoch: LeaderEpoch) -> bool {
-        self.partition.is_giving_up() || epoch < self.partition.ledger.floor
+        self.partition.is_electing_unclean() || epoch < self.partition.committed_log.floor
     }
 
-    /// Whether it has lost records below its high watermark, since it has not heard of the loss yet.
-    pub fn has_lost_records(self) -> bool {
-        let (ledger, log) = (&self.partition.ledger, &self.mirror);
-        !ledger.versions.is_empty() && !log.shares(&ledger.batches, count_below(log.batches(), self.high_watermark))
+    /// Whether the replica still holds records below its high watermark that the partition has lost, because it has not
+    /// learned of the loss yet.
+    pub fn holds_lost_records(self) -> bool {
+        let (committed_log, log) = (&self.partition.committed_log, &self.replica_log);
+        !committed_log.lost_versions.is_empty()
+            && !log.shares(&committed_log.batches, count_below(log.batches(), self.high_watermark))
     }
 
-    /// Whether compaction may have removed what was appended at that time, in favour of something that this log lacks:
-    /// a newer batch of the same producer, or without one, any newer record.
+    /// Whether compaction may have removed a batch from the time `appended`, in favour of something that this log
+    /// lacks: a newer batch of the same `producer`, or if that is `None`, any newer record.
     pub fn may_have_compacted(self, producer: Option<ProducerId>, appended: SimTime) -> bool {
-        let (partition, log) = (self.partition, &self.mirror);
+        let (partition, log) = (self.partition, &self.replica_log);
         let harm = producer.map_or(Harm::LostRecords, |_| Harm::LostBatches);
         log.is_cleaned
             && (log.end() < partition.cleaned_by || partition.is_damaged(harm.since(appended).producer(producer)))
@@ -348,6 +358,6 @@ pub(crate) struct PerReplica<T>(Vec<Vec<T>>);
 impl<T: Default> PerReplica<T> {
     #[inline]
     pub fn of(&mut self, replica: ReplicaRef<'_>) -> &mut T {
-        grown(grown(&mut self.0, replica.partition.index), replica.slot)
+        get_or_grow(get_or_grow(&mut self.0, replica.partition.index), replica.slot)
     }
 }

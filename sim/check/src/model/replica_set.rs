@@ -2,7 +2,8 @@
 
 use broker_core::row;
 
-/// Some replicas of one partition, by their place in [`Partition::replicas`](crate::model::Partition::replicas).
+/// A bit set of one partition's replicas, by their index (slot) in
+/// [`Partition::replicas`](crate::model::Partition::replicas).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct ReplicaSet(u64);
 
@@ -21,34 +22,32 @@ impl FromIterator<usize> for ReplicaSet {
 }
 
 impl ReplicaSet {
-    /// Whether it is among them.
     #[inline]
     pub fn contains(self, slot: usize) -> bool {
         slot < 64 && self.0 & 1 << slot != 0
     }
 
-    /// How many.
     #[inline]
     pub fn len(self) -> u32 {
         self.0.count_ones()
     }
 
-    /// These and `others`.
+    /// The union of the two sets.
     pub fn with(self, others: ReplicaSet) -> ReplicaSet {
         ReplicaSet(self.0 | others.0)
     }
 
-    /// Those that are not among `others`.
+    /// The replicas that are not in `others`.
     pub fn without(self, others: ReplicaSet) -> ReplicaSet {
         ReplicaSet(self.0 & !others.0)
     }
 
-    /// Those that are among `others`.
+    /// The intersection of the two sets.
     pub fn within(self, others: ReplicaSet) -> ReplicaSet {
         ReplicaSet(self.0 & others.0)
     }
 
-    /// All, in order of their places.
+    /// The slots in ascending order.
     #[inline]
     pub fn iter(self) -> impl Iterator<Item = usize> {
         let mut rest = self.0;

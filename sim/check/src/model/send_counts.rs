@@ -1,49 +1,50 @@
-//! How the sends of one client ended.
+//! Counts the outcomes of one client's sends.
 
 use broker_core::protocol::ErrorCode;
 use sim_events::history::At;
 
-/// The sends of one client, without those that close a trial.
+/// The send counts of one client, excluding the probes at the end of a trial.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct SendCounts {
     pub ok: u64,
     pub failed: u64,
-    /// Those of a process that died apart.
+    /// Sends with an unknown outcome, excluding those whose process died.
     pub unknown: u64,
-    pub bad: Option<Bad>,
+    pub failures: Option<SendFailures>,
 }
 
-/// The sends of one client that did not end well.
+/// A summary of one client's sends that failed or had an unknown outcome.
 #[derive(Clone, Copy)]
-pub(crate) struct Bad {
-    /// When the first of them ended.
+pub(crate) struct SendFailures {
+    /// When the first of these sends ended.
     pub first: At,
-    /// When the last did.
+    /// When the last of these sends ended.
     pub last: At,
-    /// When the oldest of those that ended at `first` was sent. A batch expires as a whole, by the age of its first record.
+    /// The send time of the oldest send that ended at `first`. A batch expires as a whole, by the age of its first
+    /// record.
     pub first_sent: At,
-    /// The same for `last`.
+    /// The send time of the oldest send that ended at `last`.
     pub last_sent: At,
-    /// How the last did.
+    /// The error of the last of these sends.
     pub error: ErrorCode,
-    /// The place of the topic that they went to; none if there are several.
+    /// The index of the topic that these sends went to. `None` if there are several.
     pub topic: Option<u32>,
 }
 
 impl SendCounts {
-    /// Adds those of another run of the same client.
+    /// Adds the counts from another run of the same client.
     pub fn add(&mut self, other: &SendCounts) {
         self.ok += other.ok;
         self.failed += other.failed;
         self.unknown += other.unknown;
-        self.bad = match (self.bad, other.bad) {
+        self.failures = match (self.failures, other.failures) {
             (Some(one), Some(other)) => Some(one.and(other)),
             (one, other) => one.or(other),
         };
     }
 
-    pub fn ended_badly(&mut self, sent: At, at: At, error: ErrorCode, topic: u32) {
-        let one = Bad {
+    pub fn add_failure(&mut self, sent: At, at: At, error: ErrorCode, topic: u32) {
+        let one = SendFailures {
             first: at,
             last: at,
             first_sent: sent,
@@ -51,15 +52,15 @@ impl SendCounts {
             error,
             topic: Some(topic),
         };
-        self.bad = Some(self.bad.map_or(one, |bad| bad.and(one)));
+        self.failures = Some(self.failures.map_or(one, |failures| failures.and(one)));
     }
 }
 
-impl Bad {
-    fn and(self, other: Bad) -> Bad {
+impl SendFailures {
+    fn and(self, other: SendFailures) -> SendFailures {
         let last = if other.last >= self.last { other } else { self };
         let (first, first_sent) = (self.first, self.first_sent).min((other.first, other.first_sent));
-        Bad {
+        SendFailures {
             first,
             first_sent,
             last_sent: match self.last == other.last {

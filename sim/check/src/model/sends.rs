@@ -1,4 +1,4 @@
-//! Every send and how it ended. Where it is in the logs is worked out later ([`super::placement`]).
+//! Every send and its outcome. Its location in the logs is determined later, by [`super::locate`].
 
 use core::num::NonZeroU32;
 use core::time::Duration;
@@ -11,107 +11,104 @@ use broker_core::row;
 use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
 use broker_core::types::{NodeId, Offset, TopicName};
 use reports::record::Totals;
+use sim_events::describe;
 use sim_events::history::{
-    At, Entry, SendFailed, SendPromise, SendUnknown, SendsOk, SentRecord, SimTime, TransactionNumber, Uid,
+    At, Entry, SendFailed, SendGuarantees, SendUnknown, SendsOk, SentRecord, SimTime, TransactionNumber, Uid,
 };
 use sim_events::sparse::SparseVec;
-use sim_events::words;
 use sim_scenario::scenario::ProducerGroup;
 
-use crate::client_libraries::Habit;
+use crate::client_libraries::Behaviour;
 use crate::contract::Contract;
 use crate::model::names::error_text;
-use crate::model::nodes::{Named, Nodes};
+use crate::model::nodes::{NodeName, Nodes};
 use crate::model::send_counts::SendCounts;
 use crate::model::sent_keys::SentKeys;
 use crate::model::witness::Line;
 
-/// Every send.
 #[derive(Default)]
 pub(crate) struct Sends {
-    /// By uid: one more than the place in [`Sends::sends`], or 0.
+    /// For each uid: the index in [`Sends::sends`] plus one, or 0 if there is no such send.
     by_uid: SparseVec<u32>,
-    /// In the order of invocation.
+    /// The sends, in the order in which they were invoked.
     pub sends: SparseVec<Send>,
     /// The highest uid that was forgotten.
     pub last_forgotten: Option<Uid>,
     /// An ack for each batch that took effect, with the offset of its first record.
     acks: SparseVec<Ack>,
-    /// The counts of records other than probes. `consumed` is not counted here.
+    /// The record counts, excluding probes. `consumed` is not counted here.
     pub totals: Totals,
-    /// How many of the acknowledgements came from a broker.
-    pub promised: u64,
-    /// Where sends were committed before a loss: the partition, the version, the offset.
+    /// The number of sends that a broker acknowledged, which excludes `acks=0`.
+    pub guaranteed: u64,
+    /// The former location of each send that was committed and then lost, as (partition index, lost version index,
+    /// offset).
     pub lost: BTreeMap<Uid, (usize, usize, Offset)>,
     /// The transaction of each send that has one.
     pub transactions: SortedMap<Uid, TransactionNumber>,
-    /// When each record was due that its program sent late, or made from an input.
+    /// The original due time of each record that its program sent late, or produced from an input.
     pub overdue: SortedMap<Uid, SimTime>,
-    /// Runs of producers' programs.
+    /// The [`Send::program`] index of each run of a producing program, keyed by node and incarnation.
     programs: IndexedMap<(NodeId, u32), u32>,
-    /// The node of each of them, by [`Send::program`].
+    /// The node of each program run, indexed by [`Send::program`].
     pub nodes: Vec<NodeId>,
-    /// What the newest producer of each node promises; a new one has a new node or a new run.
-    promises: IndexedMap<NodeId, SendPromise>,
+    /// The guarantees of each node's newest producer. A new producer has a new node or a new run.
+    guarantees: IndexedMap<NodeId, SendGuarantees>,
     /// The library of each node's producer.
     libraries: IndexedMap<NodeId, Library>,
-    /// Their keys.
+    /// The key of each send.
     pub keys: SentKeys,
-    /// How the payloads of applications begin, where that is text.
+    /// The first characters of each application payload that is text.
     texts: SortedMap<Uid, Box<str>>,
-    /// Values do not begin with a uid.
+    /// Whether the trial is judged from the wire, where values do not begin with a uid.
     is_from_wire: bool,
-    /// The scenario's topics, then others that something was sent to.
+    /// The scenario's topics, followed by any others that records were sent to.
     topics: Vec<Topic>,
     /// Indexes into `topics`, by name.
     topic_indexes: IndexedMap<String, u32>,
     healed: Option<At>,
     pending: u64,
-    /// For each run of a program its sends from the oldest pending one on.
+    /// For each program run: the indexes of its sends, from the oldest pending one on.
     open: Vec<VecDeque<u32>>,
-    /// How the sends of each run of a program ended, by [`Send::program`]: all, and those since the heal.
+    /// The outcome counts of each program run, indexed by [`Send::program`]: overall, and since the heal.
     counts: Vec<(SendCounts, SendCounts)>,
-    /// The nodes that send until every partition has taken a record after the heal: loads and the probe. With each, how far its
-    /// timestamps may be behind its clock.
+    /// The nodes that keep sending until every partition has accepted a record after the heal: load generators and the
+    /// probe. The value is how far the node's timestamps may lag behind its clock.
     loads: IndexedMap<NodeId, Duration>,
-    /// The partitions of each topic that each of them has reached since the heal.
+    /// By load node and topic: the partitions that the node has reached since the heal.
     reached: SortedMap<(NodeId, u32), SortedSet<usize>>,
-    /// A send since the heal that did not end well, if some partition of its topic was not reached since either.
+    /// By load node and topic: an unsuccessful send since the heal, as long as some partition of the topic has not been
+    /// reached.
     unreached: SortedMap<(NodeId, u32), usize>,
 }
 
 struct Topic {
     name: TopicName,
-    /// How many partitions it has at least.
+    /// A lower bound for the topic's partition count.
     partitions: usize,
-    /// Sends to its other partitions may fail, since those may be gone.
+    /// Whether the topic was recreated. Sends to its other partitions may then fail, since those may be gone.
     is_recreated: bool,
-    /// How many of its records were forgotten. All of them were acknowledged.
+    /// The number of the topic's records that were forgotten. All of them were acknowledged.
     forgotten: u64,
 }
 
-/// One send.
 #[derive(Clone, Copy)]
 pub(crate) struct Send {
-    /// Its record.
     pub uid: Uid,
-    /// The run of the program that sent it.
+    /// The index of the program run that sent the record.
     pub program: u32,
-    /// Where to, by its place in [`Sends::topics`].
+    /// The topic's index in [`Sends::topics`].
     pub topic: u32,
-    /// Of key, value and headers.
+    /// A digest of the key, value and headers.
     pub fingerprint: u32,
-    /// Of the value behind its uid.
+    /// A digest of the value after its uid prefix, which is equal for all copies of a record.
     pub payload: u32,
-    /// Whether it has a key, which [`Sends::keys`] holds.
+    /// Whether the record has a key, which [`Sends::keys`] holds.
     pub has_key: bool,
-    /// It only shows that its sender reaches the partition.
+    /// Whether the record is a probe, sent only to show that its sender can reach the partition.
     pub is_probe: bool,
-    /// When it began.
     pub invoked: At,
-    /// How it ended.
     pub outcome: Outcome,
-    /// One more than the index of the partition in which it is committed, and the offset.
+    /// Where the record is committed, as (partition index plus one, offset).
     location: Option<(NonZeroU32, u32)>,
 }
 
@@ -121,7 +118,7 @@ row!(struct Send {
 }, plain_rows = 1 << 16);
 
 impl Send {
-    /// The partition's index and the offset at which it is committed at the end.
+    /// The partition index and offset at which the record is finally committed.
     #[inline]
     pub fn location(&self) -> Option<(usize, Offset)> {
         let (partition, offset) = self.location?;
@@ -144,13 +141,13 @@ impl Send {
 /// How a send ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Outcome {
-    /// It has not.
     Pending,
-    /// It took effect: which ack says so ([`Sends::ack`]), and which of the records in that it is.
+    /// The send succeeded. Holds the index of its batch's ack (see [`Sends::ack`]) and the record's position in that
+    /// batch.
     Ok(u32, u32),
-    /// It never takes effect.
+    /// The send definitely failed, and never takes effect.
     Failed(ErrorCode),
-    /// It may have taken effect, or may still.
+    /// The send may have taken effect, or may still do so.
     Unknown,
 }
 
@@ -178,23 +175,22 @@ impl Row for Outcome {
     }
 }
 
-/// What a program got for a send that took effect.
+/// The acknowledgement that a program received for a successful send.
 #[derive(Clone, Copy)]
 pub(crate) struct Ack {
-    /// When it got the ack.
+    /// When the program received the ack.
     pub at: At,
-    /// The partition's place in the model.
+    /// The partition's index in the model.
     pub partition: usize,
-    /// The offset in the ack.
+    /// The acknowledged offset.
     pub offset: Option<Offset>,
-    /// Under which promise.
+    /// The `acks` setting under which the record was sent.
     pub acks: Acks,
 }
 
 row!(struct Ack { at, partition, offset, acks }, plain_rows = 1 << 14);
 
 impl Sends {
-    /// No sends yet.
     pub fn new(contract: &Contract) -> Sends {
         let topics = contract.topics.iter().map(|topic| Topic {
             name: topic.name.as_str().into(),
@@ -216,35 +212,35 @@ impl Sends {
         }
     }
 
-    /// A topic was recreated with at least this many partitions.
+    /// Records that a topic was recreated with at least this many partitions.
     pub fn recreated(&mut self, name: &TopicName, partitions: usize) {
         let index = self.add_topic(name) as usize;
         let topic = &mut self.topics[index];
         (topic.partitions, topic.is_recreated) = (partitions, true);
     }
 
-    /// A node has a new producer.
+    /// Records that a node opened a new producer.
     pub fn opened(&mut self, node: NodeId, config: &ProducerConfig) {
-        self.promises.insert(node, SendPromise::of(config));
+        self.guarantees.insert(node, SendGuarantees::of(config));
         self.libraries.insert(node, config.trial_client);
     }
 
-    /// The library of a node's producer, also after that has ended.
+    /// The library of a node's producer, even after the producer has closed.
     pub fn library_of(&self, node: NodeId) -> Library {
         self.libraries.get(&node).copied().unwrap_or_default()
     }
 
-    /// Whether the producer of a send takes the sequence numbers of failed attempts back.
-    pub fn returns_sequences(&self, send: Send) -> bool {
-        Habit::ReturnsSequences.is_of(self.library_of(self.nodes[send.program as usize]))
+    /// Whether the send's producer reuses the sequence numbers of failed attempts.
+    pub fn reuses_sequences(&self, send: Send) -> bool {
+        Behaviour::ReusesSequences.applies_to(self.library_of(self.nodes[send.program as usize]))
     }
 
-    /// What the producer of a node promises.
-    pub fn promise_of(&self, node: NodeId) -> Option<SendPromise> {
-        self.promises.get(&node).copied()
+    /// The guarantees of a node's producer.
+    pub fn guarantee_of(&self, node: NodeId) -> Option<SendGuarantees> {
+        self.guarantees.get(&node).copied()
     }
 
-    /// A program sent a record.
+    /// Records that a program sent a record.
     pub fn invoked(&mut self, entry: &Entry, record: &SentRecord) {
         let number = self.by_uid.get_or_fill(record.uid.0 as usize, 0);
         if *number != 0 {
@@ -276,12 +272,12 @@ impl Sends {
         });
     }
 
-    /// What findings show of a value. Every real record has text, so only that of the first ones is kept.
+    /// The text that findings show for a value. Every real record has text, so it is kept only for the first ones.
     fn shown(&self, value: &[u8]) -> Option<Box<str>> {
         const KEPT: usize = 100_000;
         match self.is_from_wire {
-            false => beginning(value.get(8..)?),
-            true if self.sends.end() < KEPT => beginning(value),
+            false => text_prefix(value.get(8..)?),
+            true if self.sends.end() < KEPT => text_prefix(value),
             true => None,
         }
     }
@@ -296,7 +292,7 @@ impl Sends {
         })
     }
 
-    /// The sends of a batch took effect.
+    /// Records that the sends of a batch succeeded.
     pub fn ok(&mut self, at: At, partition: usize, ok: &SendsOk) {
         let ack = self.acks.end() as u32;
         self.acks.push(Ack {
@@ -310,7 +306,7 @@ impl Sends {
         }
     }
 
-    /// What the program got for a send, if that took effect.
+    /// The acknowledgement of a send, if it succeeded.
     #[inline]
     pub fn ack(&self, send: Send) -> Option<Ack> {
         let Outcome::Ok(ack, nth) = send.outcome else {
@@ -321,26 +317,26 @@ impl Sends {
         Some(Ack { offset, ..ack })
     }
 
-    /// A send failed for certain.
+    /// Records that a send definitely failed.
     pub fn failed(&mut self, at: At, &SendFailed { uid, error, .. }: &SendFailed) {
         self.end(uid, Outcome::Failed(error), |counts, send| {
             counts.failed += 1;
-            counts.ended_badly(send.invoked, at, error, send.topic);
+            counts.add_failure(send.invoked, at, error, send.topic);
         });
     }
 
-    /// A send ended with an unknown outcome.
+    /// Records that a send ended with an unknown outcome.
     pub fn unknown(&mut self, at: At, &SendUnknown { uid, error, .. }: &SendUnknown) {
         self.end(uid, Outcome::Unknown, |counts, send| {
-            // The process died, which says nothing of its sends.
+            // This error means that the process died, which says nothing about its sends.
             if error != ErrorCode::UnknownServerError {
                 counts.unknown += 1;
-                counts.ended_badly(send.invoked, at, error, send.topic);
+                counts.add_failure(send.invoked, at, error, send.topic);
             }
         });
     }
 
-    /// Each client's sends, without those that close a trial: all, and those since the heal.
+    /// Each client's send counts, excluding probes: overall, and since the heal.
     pub fn counts(&self) -> SortedMap<NodeId, (SendCounts, SendCounts)> {
         let mut of_clients: SortedMap<NodeId, (SendCounts, SendCounts)> = SortedMap::new();
         for (node, (all, since_heal)) in self.nodes.iter().zip(&self.counts) {
@@ -351,11 +347,11 @@ impl Sends {
         of_clients
     }
 
-    /// A send ended; `add` counts it for its client.
+    /// Records a send's outcome. `add` updates its client's counts.
     #[inline]
     fn end(&mut self, uid: Uid, outcome: Outcome, add: impl Fn(&mut SendCounts, Send)) {
-        let Some(place) = self.place_of(uid) else { return };
-        let send = self.sends.at_mut(place);
+        let Some(index) = self.index_of(uid) else { return };
+        let send = self.sends.at_mut(index);
         if !matches!(send.outcome, Outcome::Pending) {
             return;
         }
@@ -367,7 +363,7 @@ impl Sends {
             match outcome {
                 Outcome::Ok(ack, _) => {
                     self.totals.acked += 1;
-                    self.promised += u64::from(self.acks.at(ack as usize).acks != Acks::None);
+                    self.guaranteed += u64::from(self.acks.at(ack as usize).acks != Acks::None);
                 }
                 Outcome::Failed(_) => self.totals.failed += 1,
                 Outcome::Unknown => self.totals.unknown += 1,
@@ -388,17 +384,17 @@ impl Sends {
             open.pop_front();
         }
         if is_healed {
-            self.ended_after_heal(place);
+            self.ended_after_heal(index);
         }
     }
 
-    /// A send ended that began after the heal.
+    /// Tracks which partitions a load has reached, given a completed send that began after the heal.
     #[cold]
-    fn ended_after_heal(&mut self, place: usize) {
-        let send = self.sends.at(place);
+    fn ended_after_heal(&mut self, index: usize) {
+        let send = self.sends.at(index);
         let node = self.nodes[send.program as usize];
         if self.loads.contains_key(&node) {
-            // Where a failed send went to is not known: each partition must be reached then.
+            // The partition of a failed send is unknown, so every partition must be reached afterwards.
             let (at, topic) = ((node, send.topic), &self.topics[send.topic as usize]);
             if let Outcome::Ok(ack, _) = send.outcome {
                 let reached = self.reached.entry(at).or_default();
@@ -412,31 +408,31 @@ impl Sends {
                     .get(&at)
                     .is_none_or(|reached| reached.len() < topic.partitions)
             {
-                self.unreached.insert(at, place);
+                self.unreached.insert(at, index);
             }
         }
     }
 
-    /// The place in [`Sends::sends`] of the send of this name.
-    pub fn place_of(&self, uid: Uid) -> Option<usize> {
-        let place = self.by_uid.get(usize::try_from(uid.0).ok()?)?;
-        (place as usize).checked_sub(1)
+    /// The index in [`Sends::sends`] of the send with this uid.
+    pub fn index_of(&self, uid: Uid) -> Option<usize> {
+        let index = self.by_uid.get(usize::try_from(uid.0).ok()?)?;
+        (index as usize).checked_sub(1)
     }
 
-    /// The send of this name.
+    /// The send with this uid.
     #[inline]
     pub fn find(&self, uid: Uid) -> Option<Send> {
-        Some(self.sends.at(self.place_of(uid)?))
+        Some(self.sends.at(self.index_of(uid)?))
     }
 
-    /// When the record of a send was offered.
+    /// When a send's record was offered to its producer, which is earlier than the send if that was late.
     pub fn offered(&self, send: Send) -> SimTime {
         self.overdue.get(&send.uid).copied().unwrap_or(send.invoked.time)
     }
 
     /// Forgets the sends with these indexes.
     pub(super) fn forget(&mut self, mut indexes: Vec<usize>) {
-        // A stable sort merges the runs of the partitions.
+        // The stable sort is fast here, because it merges the partitions' already sorted runs.
         indexes.sort();
         let Some(last) = indexes.last() else { return };
         let others = || {
@@ -469,12 +465,12 @@ impl Sends {
         self.acks.retain_below(end, |ack, _| used.contains(&ack));
     }
 
-    /// How many records of a topic were forgotten, by [`Send::topic`].
+    /// The number of forgotten records in the topic with this [`Send::topic`] index.
     pub fn forgotten_in(&self, topic: u32) -> u64 {
         self.topics[topic as usize].forgotten
     }
 
-    /// Every send has a lower uid.
+    /// A uid that is higher than that of every send so far.
     pub fn next_uid(&self) -> Uid {
         Uid(self.by_uid.end() as u64)
     }
@@ -483,7 +479,7 @@ impl Sends {
         self.by_uid.is_gap(uid.0 as usize)
     }
 
-    /// About how many bytes all this takes.
+    /// The approximate memory use in bytes.
     pub fn bytes(&self) -> usize {
         let maps = 80 * self.texts.len() + 32 * self.transactions.len() + 16 * self.overdue.len();
         self.sends.bytes() + self.by_uid.bytes() + self.keys.bytes() + self.acks.bytes() + maps
@@ -491,20 +487,20 @@ impl Sends {
 
     /// Every send to these topics.
     pub fn in_topics(&self, topics: &[&str]) -> impl Iterator<Item = Send> {
-        let wanted: Vec<u32> = topics.iter().filter_map(|topic| self.topic_index(topic)).collect();
-        let sends = (!wanted.is_empty()).then(|| self.sends.values());
+        let selected: Vec<u32> = topics.iter().filter_map(|topic| self.topic_index(topic)).collect();
+        let sends = (!selected.is_empty()).then(|| self.sends.values());
         sends
             .into_iter()
             .flatten()
-            .filter(move |send| wanted.contains(&send.topic))
+            .filter(move |send| selected.contains(&send.topic))
     }
 
-    /// The [`Send::topic`] of a topic.
+    /// The [`Send::topic`] index of a topic.
     pub fn topic_index(&self, name: &str) -> Option<u32> {
         self.topic_indexes.get(name).copied()
     }
 
-    /// The same for a topic that may be new.
+    /// The [`Send::topic`] index of a topic, which is added if it is new.
     fn add_topic(&mut self, name: &TopicName) -> u32 {
         self.topic_index(&name.0).unwrap_or_else(|| {
             let index = self.topics.len() as u32;
@@ -519,29 +515,29 @@ impl Sends {
         })
     }
 
-    /// The name of a topic that something was sent to.
+    /// The name of a send's topic.
     pub fn topic(&self, send: Send) -> &TopicName {
         self.topic_at(send.topic)
     }
 
-    /// How many topics there are, by [`Send::topic`].
+    /// The number of [`Send::topic`] indexes.
     pub fn topic_count(&self) -> usize {
         self.topics.len()
     }
 
-    /// The name of a topic, by [`Send::topic`].
-    pub fn topic_at(&self, place: u32) -> &TopicName {
-        &self.topics[place as usize].name
+    /// The name of the topic with this [`Send::topic`] index.
+    pub fn topic_at(&self, index: u32) -> &TopicName {
+        &self.topics[index as usize].name
     }
 
-    /// The record of a send, for people: its uid, its key if it has one, how its payload begins if that is text.
+    /// Describes a send's record: its uid, its key if it has one, and the start of its payload if that is text.
     pub fn record(&self, send: Send) -> String {
         let uid = send.uid.0;
         let key = self
-            .place_of(send.uid)
+            .index_of(send.uid)
             .filter(|_| send.has_key)
-            .map(|place| self.keys.get(place));
-        let key = key.map(|key| format!("key {}", words::key(key)));
+            .map(|index| self.keys.get(index));
+        let key = key.map(|key| format!("key {}", describe::key(key)));
         let text = self.texts.get(&send.uid).map(|text| format!("payload {text:?}"));
         let more: Vec<String> = key.into_iter().chain(text).collect();
         match &more[..] {
@@ -550,8 +546,8 @@ impl Sends {
         }
     }
 
-    /// Who made a send, for people.
-    pub fn sender<'a>(&self, send: Send, nodes: &'a Nodes) -> Named<'a> {
+    /// The display name of a send's sender.
+    pub fn sender<'a>(&self, send: Send, nodes: &'a Nodes) -> NodeName<'a> {
         nodes.named(self.nodes[send.program as usize])
     }
 
@@ -561,18 +557,18 @@ impl Sends {
         Line::new(send.invoked, format!("{sender} sent {record} to {topic}"))
     }
 
-    /// The place of the oldest send that has not ended.
+    /// The index of the oldest pending send.
     pub fn oldest_pending(&self) -> Option<usize> {
         self.oldest_of_each().map(|(_, send)| send).min()
     }
 
-    /// The same for each producer that has one.
+    /// The index of the oldest pending send of each producer that has one.
     pub fn oldest_of_each(&self) -> impl Iterator<Item = (NodeId, usize)> {
         let open = self.nodes.iter().zip(&self.open);
         open.filter_map(|(node, open)| Some((*node, *open.front()? as usize)))
     }
 
-    /// The sends that have not ended, of one node or of all.
+    /// The pending sends of `node`, or of all nodes if it is `None`.
     pub fn pending_sends(&self, node: Option<NodeId>) -> impl Iterator<Item = Send> {
         let programs = self.nodes.iter().zip(&self.open);
         let programs = programs.filter(move |(of, _)| node.is_none_or(|node| node == **of));
@@ -580,17 +576,18 @@ impl Sends {
         sends.filter(|send| send.outcome == Outcome::Pending)
     }
 
-    /// Whether its program does nothing but send, and leaves partitions to its producer.
+    /// Whether the send comes from a load generator, which only sends and leaves partitioning to its producer.
     pub fn is_of_load(&self, send: Send) -> bool {
         self.loads.contains_key(&self.nodes[send.program as usize])
     }
 
-    /// How far its timestamp may be behind its sender's clock, if that is a load.
-    pub fn behind(&self, send: Send) -> Option<Duration> {
+    /// How far a send's timestamp may lag behind its sender's clock. `None` unless the sender is a load generator.
+    pub fn timestamp_lag(&self, send: Send) -> Option<Duration> {
         self.loads.get(&self.nodes[send.program as usize]).copied()
     }
 
-    /// Whether a load still sends what was due before the heal: what has not ended was sent so long after it.
+    /// Whether a load generator is still sending records that were due before the heal: the oldest pending send began
+    /// more than `by` after it.
     pub fn is_behind(&self, by: Duration) -> bool {
         let Some((healed, oldest)) = self.healed.zip(self.oldest_pending()) else {
             return false;
@@ -600,30 +597,31 @@ impl Sends {
         since > by.as_nanos() as u64 && self.is_of_load(send)
     }
 
-    /// What the configuration of its producer promises of a send.
-    pub fn promise(&self, send: Send) -> Option<SendPromise> {
-        self.promise_of(self.nodes[send.program as usize])
+    /// The guarantees that a send has from its producer's config.
+    pub fn guarantee(&self, send: Send) -> Option<SendGuarantees> {
+        self.guarantee_of(self.nodes[send.program as usize])
     }
 
-    /// Everything is healed.
+    /// Records that all faults have healed.
     pub fn healed(&mut self, at: At) {
         self.healed = Some(at);
     }
 
-    /// Whether everything was healed.
+    /// Whether all faults have healed.
     pub fn are_healed(&self) -> bool {
         self.healed.is_some()
     }
 
-    /// How many sends have not ended.
+    /// The number of pending sends.
     pub fn pending(&self) -> u64 {
         self.pending
     }
 
-    /// The loads that cannot send although everything is healed, for people.
+    /// Describes each load generator that cannot send although all faults have healed, with the index of the failed
+    /// send.
     pub fn unreached<'a>(&'a self, nodes: &'a Nodes) -> impl Iterator<Item = (String, usize)> + 'a {
-        self.unreached.iter().map(move |((node, _), place)| {
-            let send = self.sends.at(*place);
+        self.unreached.iter().map(move |((node, _), index)| {
+            let send = self.sends.at(*index);
             let how = match send.outcome {
                 Outcome::Failed(error) => format!("failed with {}", error_text(error)),
                 _ => "ended with an unknown outcome".to_owned(),
@@ -631,14 +629,14 @@ impl Sends {
             let (node, record, topic) = (nodes.named(*node), self.record(send), self.topic(send));
             (
                 format!("{node} cannot send: {record}, sent to {topic} after the faults ended, {how}"),
-                *place,
+                *index,
             )
         })
     }
 }
 
-/// How the payload of a value begins, if that is text. Loads send one byte over and over, which says nothing.
-fn beginning(payload: &[u8]) -> Option<Box<str>> {
+/// The start of a payload, if it is text. A single repeated byte, as load generators send, is not shown.
+fn text_prefix(payload: &[u8]) -> Option<Box<str>> {
     const SHOWN: usize = 40;
     let (first, second, last) = (payload.first()?, payload.get(1), payload.last()?);
     if payload.len() > 2 && first == last && second == Some(first) {
@@ -647,7 +645,7 @@ fn beginning(payload: &[u8]) -> Option<Box<str>> {
     let head = &payload[..payload.len().min(SHOWN)];
     let text = match core::str::from_utf8(head) {
         Ok(text) => text,
-        // A character may be cut in two.
+        // The cut may fall inside a multi-byte character.
         Err(error) if error.error_len().is_none() => core::str::from_utf8(&head[..error.valid_up_to()]).ok()?,
         Err(_) => return None,
     };
@@ -656,9 +654,9 @@ fn beginning(payload: &[u8]) -> Option<Box<str>> {
     is_text.then(|| [text, more].concat().into())
 }
 
-/// The programs that do nothing but send.
+/// The load generators and the probe, each with how far its timestamps may lag behind its clock.
 fn loads(contract: &Contract, names: &SortedMap<NodeId, String>) -> SortedMap<NodeId, Duration> {
-    let behind = |name: &str| {
+    let timestamp_lag = |name: &str| {
         let group = name.split('/').next();
         let load = contract.producers.iter().find(|producer| group == Some(&producer.name));
         load.map(ProducerGroup::behind)
@@ -666,13 +664,13 @@ fn loads(contract: &Contract, names: &SortedMap<NodeId, String>) -> SortedMap<No
     };
     names
         .iter()
-        .filter_map(|(node, name)| Some((*node, behind(name)?)))
+        .filter_map(|(node, name)| Some((*node, timestamp_lag(name)?)))
         .collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use super::beginning;
+    use super::text_prefix;
 
     #[test]
     fn payloads_are_shown_where_they_are_text() {
@@ -686,9 +684,9 @@ mod tests {
             ("", None),
             ("two\nlines", None),
         ] {
-            assert_eq!(beginning(payload.as_bytes()).as_deref(), shown, "{payload}");
+            assert_eq!(text_prefix(payload.as_bytes()).as_deref(), shown, "{payload}");
         }
-        assert_eq!(beginning(&[0xff, 0xfe]), None);
-        assert_eq!(beginning(&[1, 2, 3]), None);
+        assert_eq!(text_prefix(&[0xff, 0xfe]), None);
+        assert_eq!(text_prefix(&[1, 2, 3]), None);
     }
 }

@@ -2,8 +2,8 @@
 
 use sim_events::sparse::SparseVec;
 
-/// Keys side by side, by the indexes of their sends; a send without one has no bytes. Equal keys are not shared: a
-/// table of them would have left the processor's cache between one send and the next.
+/// The concatenated keys, indexed by send. A send without a key has no bytes. Equal keys are not deduplicated, because
+/// a lookup table would fall out of the CPU cache between sends.
 #[derive(Default)]
 pub(crate) struct SentKeys {
     bytes: Vec<u8>,

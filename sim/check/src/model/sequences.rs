@@ -1,48 +1,49 @@
-//! Whether Kafka's producer could be stuck on OUT_OF_ORDER_SEQUENCE_NUMBER.
+//! Determines whether Kafka's producer could get stuck on OUT_OF_ORDER_SEQUENCE_NUMBER.
 //!
-//! It normally bumps its epoch and goes on. Only a refusal with one of the causes here is recorded as damage.
+//! The producer normally bumps its epoch and continues. A rejection is recorded as damage only if it has one of the
+//! causes in this module.
 
 use broker_core::protocol::{ErrorCode, ProduceRequest, ProduceResponse};
 use broker_core::trace::BatchCompleted;
 use broker_core::types::{NodeId, ProducerEpoch, ProducerId, Sequence};
 use sim_events::history::SimTime;
 
-use super::mirror::{Kind, Numbered};
+use super::replica_log::{Kind, ProducerInfo};
 use super::sends::Send;
-use super::{Harm, Model, Nodes, Partition, Scene};
-use crate::client_libraries::Habit;
+use super::{Context, Harm, Model, Nodes, Partition};
+use crate::client_libraries::Behaviour;
 use crate::kafka::is_retriable;
 use crate::verdict::Clause;
 
-/// A leader recognises the retry of this many of a producer's last batches.
+/// The number of recent batches per producer whose retries a leader recognises.
 const REMEMBERED: usize = 5;
-/// How many of a producer's last batches are searched for a gap.
+/// The number of recent batches per producer that are searched for a gap.
 const RECENT_BATCHES: usize = 2 * REMEMBERED;
 
-/// The epoch in which a producer numbers its batches for one partition.
+/// A producer's sequence numbering for one partition in its current epoch.
 #[derive(Clone, Copy)]
 pub(super) struct Numbering {
     identity: (ProducerId, ProducerEpoch),
     since: SimTime,
-    /// The base sequence of the newest batch, and of the last one that was sent after a newer one.
+    /// The base sequence of the newest batch. `resent` is that of the last batch that was sent after a newer one.
     newest: Sequence,
     resent: Option<Sequence>,
-    /// A batch of this epoch has failed, and the producer does not know that it may have left a gap.
+    /// Whether a batch of this epoch has failed without the producer knowing that it may have left a gap.
     has_unnoticed_gap: bool,
 }
 
-/// In all of these, the scene's node is the producer.
+/// In all of these methods, the context's node is the producer.
 impl Model {
-    pub fn note_numbering(&mut self, scene: &Scene<'_>, request: &ProduceRequest) {
+    pub fn note_numbering(&mut self, context: &Context<'_>, request: &ProduceRequest) {
         for (partition, batch) in &request.partitions {
             let new = Numbering {
                 identity: (batch.producer_id(), batch.producer_epoch()),
-                since: scene.at.time,
+                since: context.at.time,
                 newest: batch.base_sequence(),
                 resent: None,
                 has_unnoticed_gap: false,
             };
-            let numbering = self.numberings.entry((scene.node, *partition)).or_insert(new);
+            let numbering = self.numberings.entry((context.node, *partition)).or_insert(new);
             if numbering.identity != new.identity {
                 *numbering = new;
             } else if new.newest.0 < numbering.newest.0 {
@@ -53,26 +54,27 @@ impl Model {
         }
     }
 
-    /// The producer suspects a gap only after a batch that expired while it was being retried.
-    pub fn note_completed_batch(&mut self, scene: &Scene<'_>, batch: &BatchCompleted) {
+    /// Records a completed batch. The producer suspects a gap only after a batch that expired while it was being
+    /// retried.
+    pub fn note_completed_batch(&mut self, context: &Context<'_>, batch: &BatchCompleted) {
         if batch.attempts > 1
-            && let Some(numbering) = self.numberings.get_mut(&(scene.node, batch.partition))
+            && let Some(numbering) = self.numberings.get_mut(&(context.node, batch.partition))
         {
             numbering.resent = None;
         }
         if is_retriable(batch.error)
-            && let Some(numbering) = self.numberings.get_mut(&(scene.node, batch.partition))
+            && let Some(numbering) = self.numberings.get_mut(&(context.node, batch.partition))
         {
-            let config = self.wire.clients.producer(scene.node);
+            let config = self.wire.clients.producer(context.node);
             numbering.has_unnoticed_gap |=
                 batch.attempts == 1 || config.is_some_and(|config| batch.attempts > config.retries);
         }
     }
 
-    pub(super) fn note_refused_sequences(&mut self, scene: &Scene<'_>, leader: NodeId, response: &ProduceResponse) {
+    pub(super) fn note_refused_sequences(&mut self, context: &Context<'_>, leader: NodeId, response: &ProduceResponse) {
         for result in &response.partitions {
             if result.error == ErrorCode::OutOfOrderSequenceNumber
-                && let Some(numbering) = self.numberings.get(&(scene.node, result.partition)).copied()
+                && let Some(numbering) = self.numberings.get(&(context.node, result.partition)).copied()
             {
                 let partition = self.partition(result.partition);
                 let loss = Harm::LostBatches.since(numbering.since).producer(numbering.identity.0);
@@ -81,8 +83,8 @@ impl Model {
                     || numbering.was_overtaken(partition, leader)
                 {
                     let extent = Harm::RefusedSequence
-                        .during(scene.at.time, scene.at.time)
-                        .node(scene.node);
+                        .during(context.at.time, context.at.time)
+                        .node(context.node);
                     partition.record_damage(Clause::SequenceRefused, extent);
                 }
             }
@@ -102,7 +104,7 @@ impl Model {
         // librdkafka stops sending to its other topics too.
         let refused = || Harm::RefusedSequence.since(nodes.started_at(node).time).node(node);
         match error {
-            ErrorCode::OutOfOrderSequenceNumber => (Habit::StopsAtGap.is_of(self.sends.library_of(node))
+            ErrorCode::OutOfOrderSequenceNumber => (Behaviour::StopsAtGap.applies_to(self.sends.library_of(node))
                 && self.partitions.iter().any(|partition| partition.is_damaged(refused())))
             .then_some(Clause::PermanentGap),
             ErrorCode::UnknownTopicId => self.keeps_deleted_id(nodes, node, topic).then_some(Clause::KeptTopicId),
@@ -112,14 +114,14 @@ impl Model {
 
     /// Whether a send was acknowledged with the offset of another record of its producer, whose library reuses sequence
     /// numbers.
-    pub fn took_returned_sequence(&self, send: Send) -> bool {
-        let Some(ack) = self.sends.ack(send).filter(|_| self.sends.returns_sequences(send)) else {
+    pub fn took_reused_sequence(&self, send: Send) -> bool {
+        let Some(ack) = self.sends.ack(send).filter(|_| self.sends.reuses_sequences(send)) else {
             return false;
         };
-        let ledger = &self.partitions[ack.partition].ledger;
-        let offset = ack.offset.filter(|offset| ledger.producer_at(*offset).is_some());
-        let there = offset.and_then(|offset| self.sends.find(ledger.at(offset)?.uid?));
-        there.is_some_and(|there| there.uid != send.uid && there.program == send.program)
+        let committed_log = &self.partitions[ack.partition].committed_log;
+        let offset = ack.offset.filter(|offset| committed_log.producer_at(*offset).is_some());
+        let stored = offset.and_then(|offset| self.sends.find(committed_log.at(offset)?.uid?));
+        stored.is_some_and(|stored| stored.uid != send.uid && stored.program == send.program)
     }
 }
 
@@ -128,12 +130,12 @@ impl Numbering {
         let Some(slot) = partition.slot_of(leader) else {
             return false;
         };
-        let recent: Vec<Numbered> = partition.replicas[slot]
-            .mirror
+        let recent: Vec<ProducerInfo> = partition.replicas[slot]
+            .replica_log
             .batches()
             .iter()
             .rev()
-            .filter_map(|batch| batch.numbered)
+            .filter_map(|batch| batch.producer_info)
             .filter(|batch| (batch.producer, batch.epoch) == self.identity && !matches!(batch.kind, Kind::Marker(_)))
             .take(RECENT_BATCHES)
             .collect();
@@ -142,8 +144,8 @@ impl Numbering {
 }
 
 /// Whether one of a producer's `recent` batches, newest first, lacks its predecessor. A leader accepts any sequence
-/// number of a producer that it does not know (KAFKA-19880).
-fn has_gap(recent: &[Numbered]) -> bool {
+/// number from a producer that it does not know (KAFKA-19880).
+fn has_gap(recent: &[ProducerInfo]) -> bool {
     let starts_late = recent.len() < RECENT_BATCHES && recent.last().is_some_and(|oldest| oldest.first != Sequence(0));
     starts_late
         || recent
@@ -151,9 +153,9 @@ fn has_gap(recent: &[Numbered]) -> bool {
             .any(|pair| pair[1].first.plus(pair[1].records) != pair[0].first)
 }
 
-/// Whether a retry is older than all batches that its leader remembers. The limit on requests in flight is per
-/// connection, so a new leader can take many batches while an old one still owes a response.
-fn is_forgotten(recent: &[Numbered], resent: Sequence) -> bool {
+/// Whether a retry is older than all batches that its leader remembers. The in-flight limit is per connection, so a new
+/// leader can accept many batches while an old one has yet to respond.
+fn is_forgotten(recent: &[ProducerInfo], resent: Sequence) -> bool {
     recent
         .get(REMEMBERED - 1)
         .is_some_and(|oldest| resent.0 < oldest.first.0)
@@ -163,8 +165,8 @@ fn is_forgotten(recent: &[Numbered], resent: Sequence) -> bool {
 mod tests {
     use super::*;
 
-    fn batches(sequences: &[i32]) -> Vec<Numbered> {
-        let batch = |first: &i32| Numbered {
+    fn batches(sequences: &[i32]) -> Vec<ProducerInfo> {
+        let batch = |first: &i32| ProducerInfo {
             producer: ProducerId(1),
             epoch: ProducerEpoch(0),
             first: Sequence(*first),

@@ -1,15 +1,15 @@
 //! Kafka's weakness `undone-truncation`: a recovered leader epoch cache that contradicts the recovered batches.
 //!
-//! Replicas compare their logs only by those caches. So the replica can keep other records than its leader, and as the
-//! leader it tells its followers to truncate at the wrong offsets.
+//! Replicas compare their logs only by these caches. So the affected replica can keep different records than its
+//! leader, and as the leader it tells its followers to truncate at the wrong offsets.
 
 use broker_core::trace::LogState;
 use broker_core::types::Offset;
 
-use super::{Batch, Harm, NO_END, Partition, Scene};
-use crate::verdict::{Check, Ruling, Weakness};
+use super::{Batch, Context, Harm, NO_END, Partition};
+use crate::verdict::{Check, Classification, Weakness};
 
-/// The checks of a partition that rest on replicas and consumers finding where logs diverge.
+/// The partition checks that rely on replicas and consumers finding where logs diverge.
 const BROKEN_CHECKS: &[Check] = &[
     Check::S3,
     Check::R1,
@@ -28,24 +28,24 @@ const BROKEN_CHECKS: &[Check] = &[
 ];
 
 impl Partition {
-    /// A replica has become a leader or a follower, with this state.
-    pub(super) fn track_stale_epochs(&mut self, scene: &Scene<'_>, slot: usize, state: &LogState) {
+    /// Records stale-epoch damage when a replica becomes a leader or a follower with this log state.
+    pub(super) fn track_stale_epochs(&mut self, context: &Context<'_>, slot: usize, state: &LogState) {
         let replica = &mut self.replicas[slot];
-        let extent = Harm::StaleEpochs.since(scene.at.time);
+        let extent = Harm::StaleEpochs.since(context.at.time);
         if let Some(cut) = replica.cut_before_power_loss.take()
-            && let Some(batch) = replica.mirror.kept().iter().find(|batch| !agrees(state, batch))
+            && let Some(batch) = replica.replica_log.kept().iter().find(|batch| !agrees(state, batch))
             && batch.next > cut
         {
             let offsets = batch.base..NO_END;
             self.record_damage(
                 Weakness::UndoneTruncation,
-                extent.clone().over(offsets).node(scene.node),
+                extent.clone().over(offsets).node(context.node),
             );
             self.notes.explained = Some((Weakness::UndoneTruncation, BROKEN_CHECKS));
         }
         if self.replicas[slot].leading.is_some() {
-            let own = self.damage_in(Harm::StaleEpochs.ongoing().node(scene.node));
-            let Some(first) = own.map(|damage| damage.extent.offsets.start).min() else {
+            let leader_damage = self.damage_in(Harm::StaleEpochs.ongoing().node(context.node));
+            let Some(first) = leader_damage.map(|damage| damage.extent.offsets.start).min() else {
                 return;
             };
             for peer in 0..self.replicas.len() {
@@ -58,8 +58,8 @@ impl Partition {
         }
     }
 
-    /// A replica has truncated its log. That repairs it if no affected batch is left, and its leader has none either.
-    pub(super) fn repair_stale_epochs(&mut self, scene: &Scene<'_>, slot: usize, to: Offset) {
+    /// Ends a replica's stale-epoch damage after a truncation, if neither it nor its leader has an affected batch left.
+    pub(super) fn repair_stale_epochs(&mut self, context: &Context<'_>, slot: usize, to: Offset) {
         if self.notes.explained.is_none() {
             return;
         }
@@ -67,9 +67,9 @@ impl Partition {
         if leader.is_some_and(|leader| self.is_damaged(Harm::StaleEpochs.ongoing().node(self.replicas[*leader].node))) {
             return;
         }
-        for extent in self.damage_mut(Harm::StaleEpochs.ongoing().node(scene.node)) {
+        for extent in self.damage_mut(Harm::StaleEpochs.ongoing().node(context.node)) {
             if to <= extent.offsets.start {
-                extent.until = scene.at.time;
+                extent.until = context.at.time;
             }
         }
         if !self.is_damaged(Harm::StaleEpochs.ongoing()) {
@@ -77,15 +77,18 @@ impl Partition {
         }
     }
 
-    /// The ruling on a replica that lacks the committed record at `offset`, as far as stale epochs explain it.
-    pub fn excuse_stale_epochs(&self, slot: usize, offset: Offset) -> Ruling {
+    /// Classifies a replica that lacks the committed record at `offset`, as far as stale epochs explain that.
+    pub fn excuse_stale_epochs(&self, slot: usize, offset: Offset) -> Classification {
         self.excuse(Harm::StaleEpochs.ongoing().at(offset).node(self.replicas[slot].node))
     }
 
-    /// The ruling on a finding about the record at `offset`, if the leader's log mixes two histories there.
-    pub fn excuse_mixed_log(&self, offset: Offset) -> Ruling {
+    /// Classifies a finding about the record at `offset`, which is excused if the leader's log mixes two histories
+    /// there.
+    pub fn excuse_mixed_log(&self, offset: Offset) -> Classification {
         let leader = self.leaders.last_key_value();
-        Ruling::any(leader.map(|(_, slot)| self.excuse(Harm::StaleEpochs.at(offset).node(self.replicas[*slot].node))))
+        Classification::any(
+            leader.map(|(_, slot)| self.excuse(Harm::StaleEpochs.at(offset).node(self.replicas[*slot].node))),
+        )
     }
 
     /// Whether a replica with stale epochs, or one that has followed it, is out of sync.
@@ -100,7 +103,7 @@ impl Partition {
     }
 }
 
-/// Whether the epoch cache gives a batch the epoch that it has.
+/// Whether the epoch cache agrees with a batch's leader epoch.
 fn agrees(state: &LogState, batch: &Batch) -> bool {
     let entry = state.epochs.iter().rfind(|(_, start)| *start < batch.next);
     entry.is_some_and(|(epoch, _)| *epoch == batch.epoch)

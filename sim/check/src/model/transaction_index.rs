@@ -5,12 +5,12 @@ use broker_core::sorted::{SortedMap, partition_point_near_end};
 use broker_core::types::{Offset, ProducerEpoch, ProducerId};
 use sim_events::history::Decision;
 
-use crate::model::mirror::{Batch, Numbered};
+use crate::model::replica_log::{Batch, ProducerInfo};
 
-/// What has become of the transaction of a record.
+/// The transaction status of a record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Status {
-    /// It is not part of one.
+    /// The record is not transactional.
     Plain,
     /// No marker is committed yet.
     Open,
@@ -21,7 +21,7 @@ impl Status {
     pub const COMMITTED: Status = Status::Ended(Decision::Commit);
     pub const ABORTED: Status = Status::Ended(Decision::Abort);
 
-    /// Whether the record has taken effect.
+    /// Whether the record has taken effect: it is not transactional, or its transaction committed.
     pub fn is_effective(self) -> bool {
         matches!(self, Status::Plain | Status::COMMITTED)
     }
@@ -47,11 +47,11 @@ impl Row for Status {
 /// The transactional batches of a producer between two of its markers.
 pub(crate) struct Span {
     pub producer: ProducerId,
-    /// The epoch of its first batch.
+    /// The producer epoch of the first batch.
     pub epoch: ProducerEpoch,
-    /// The offset of its first record.
+    /// The offset of the first record.
     pub first: Offset,
-    /// The indexes of its batches in the ledger.
+    /// The indexes of the batches in the committed log.
     pub batches: Vec<usize>,
     pub end: Option<Marker>,
 }
@@ -65,10 +65,10 @@ pub(crate) struct Marker {
 
 #[derive(Default)]
 pub(crate) struct TransactionIndex {
-    /// By first offset. The other fields hold indexes into this list.
+    /// All spans, ordered by first offset. The other fields hold indexes into this list.
     spans: Vec<Span>,
     open: Vec<usize>,
-    /// With the offsets of their markers, in that order.
+    /// The ended spans with their marker offsets, in offset order.
     ended: Vec<(Offset, usize)>,
     producers: SortedMap<ProducerId, Producer>,
 }
@@ -76,7 +76,7 @@ pub(crate) struct TransactionIndex {
 #[derive(Default)]
 struct Producer {
     spans: Vec<usize>,
-    /// Also those that ended nothing.
+    /// All of the producer's markers, including those that ended no span.
     markers: Vec<Marker>,
 }
 
@@ -87,17 +87,17 @@ impl TransactionIndex {
         self.producers.is_empty()
     }
 
-    /// Adds the transactional batch that has this index in the ledger.
-    pub fn add(&mut self, index: usize, batch: &Batch, numbered: Numbered) {
-        let producer = self.producers.entry(numbered.producer).or_default();
+    /// Adds the transactional batch that has this index in the committed log.
+    pub fn add(&mut self, index: usize, batch: &Batch, producer_info: ProducerInfo) {
+        let producer = self.producers.entry(producer_info.producer).or_default();
         match producer.spans.last().map(|last| &mut self.spans[*last]) {
             Some(span) if span.end.is_none() => span.batches.push(index),
             _ => {
                 producer.spans.push(self.spans.len());
                 self.open.push(self.spans.len());
                 self.spans.push(Span {
-                    producer: numbered.producer,
-                    epoch: numbered.epoch,
+                    producer: producer_info.producer,
+                    epoch: producer_info.epoch,
                     first: batch.base,
                     batches: vec![index],
                     end: None,
@@ -117,7 +117,7 @@ impl TransactionIndex {
         Some(&self.spans[index])
     }
 
-    /// Every span, by its first offset.
+    /// Every span, ordered by first offset.
     pub fn spans(&self) -> &[Span] {
         &self.spans
     }
@@ -140,7 +140,7 @@ impl TransactionIndex {
         firsts.fold(high_watermark, Offset::min)
     }
 
-    /// The span of a producer that reaches from its first record to its marker over `offset`.
+    /// The producer's span that covers `offset`, counting from its first record to its marker.
     pub fn span_at(&self, producer: ProducerId, offset: Offset) -> Option<&Span> {
         let spans = &self.producers.get(&producer)?.spans;
         let count = partition_point_near_end(spans, |index| self.spans[*index].first <= offset);

@@ -1,15 +1,15 @@
-//! Sets of records. Uids are consecutive, so a set takes one bit for each.
+//! Bit sets of records. Uids are consecutive, so each needs only one bit.
 
 use broker_core::sorted::SortedMap;
-use reports::account::Cause;
+use reports::record_counts::Cause;
 use sim_events::history::Uid;
 
-use super::grown;
+use super::get_or_grow;
 
 #[derive(Default)]
 pub(crate) struct UidSet(Vec<u64>);
 
-/// Records, each with the first cause that was given for it.
+/// A set of records, each with the first cause that was given for it.
 #[derive(Default)]
 pub(crate) struct RecordsByCause {
     all: UidSet,
@@ -21,7 +21,7 @@ impl UidSet {
     #[inline]
     pub fn insert(&mut self, uid: Uid) -> bool {
         let is_new = !self.contains(uid);
-        *grown(&mut self.0, (uid.0 / 64) as usize) |= 1 << (uid.0 % 64);
+        *get_or_grow(&mut self.0, (uid.0 / 64) as usize) |= 1 << (uid.0 % 64);
         is_new
     }
 

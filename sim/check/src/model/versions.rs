@@ -14,7 +14,7 @@ impl<K: Ord, V> Default for Versions<K, V> {
 }
 
 impl<K: Ord, V> Versions<K, V> {
-    /// Adds the value of a record, unless another node has applied that record already.
+    /// Adds the value of a metadata record, unless another node has already applied that record.
     pub fn add(&mut self, key: K, offset: Offset, now: SimTime, value: V) {
         let versions = self.0.entry(key).or_default();
         if versions.last().is_none_or(|(last, ..)| *last < offset) {
@@ -22,7 +22,7 @@ impl<K: Ord, V> Versions<K, V> {
         }
     }
 
-    /// The value of `key` at `time`, which is `None` if it had none yet, and all later ones.
+    /// The value of `key` at `time` (`None` if it had none yet), followed by all later values.
     pub fn since(&self, key: &K, time: SimTime) -> impl Iterator<Item = Option<&V>> {
         let versions = self.0.get(key).map_or(&[][..], Vec::as_slice);
         let (earlier, later) = versions.split_at(versions.partition_point(|(_, at, _)| *at < time));

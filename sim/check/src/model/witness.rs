@@ -1,8 +1,8 @@
-//! The events that a person wants to see next to a finding: at most eight, oldest first, and each of them one without
-//! which the finding would not be what it is.
+//! Witnesses: the events shown next to a finding. A witness has at most eight events, oldest first, and only ones that
+//! contributed to the finding.
 //!
-//! What may matter later is noted as it happens ([`Notes`]). A check that knows its causes adds them by itself
-//! ([`Evidence::because`]); the rest is chosen from the notes by what each check asks about ([`bears_on`]).
+//! Events that may matter later are recorded as they happen ([`Notes`]). A rule that knows a finding's causes adds them
+//! itself ([`Evidence::because`]). The remaining lines are the notes that are relevant to the check ([`is_relevant`]).
 
 use core::mem::{Discriminant, discriminant};
 use core::ops::Range;
@@ -11,38 +11,36 @@ use std::collections::VecDeque;
 use broker_core::sorted::{SortedSet, sort_by_key};
 use broker_core::trace::{ReplicaRole, TruncationCause};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
+use sim_events::describe;
 use sim_events::history::{At, Uid};
-use sim_events::words;
 
 use crate::model::nodes::{DiskLoss, Nodes};
 use crate::verdict::{Check, Finding, Weakness};
 
-/// How many events a witness shows.
+/// The maximum number of events in a witness.
 pub(crate) const SHOWN: usize = 8;
 /// How many notes of one partition are kept; older ones are forgotten.
 const KEPT: usize = 256;
 
-/// One event, short of its words.
+/// An event that may appear in a witness. It is formatted only if it does.
 #[derive(Clone, Debug)]
 pub(crate) struct Note {
-    /// When.
     pub at: At,
-    /// Whose doing.
+    /// The node that acted.
     pub node: NodeId,
-    /// What.
-    pub what: Noted,
+    pub what: NoteKind,
 }
 
 /// What happened.
 #[derive(Clone, Debug)]
-pub(crate) enum Noted {
-    /// The node crashed; this is gone from its disk.
+pub(crate) enum NoteKind {
+    /// The node crashed, with this loss from its disk.
     Crashed(DiskLoss),
-    /// Its log was recovered.
+    /// The node recovered its log up to `end`. The log previously ended at `before`.
     Recovered { end: Offset, before: Offset },
-    /// A disk operation failed, and the log takes no part any more.
+    /// A disk operation failed, and the log went offline.
     WentOffline,
-    /// The controller committed other replicas.
+    /// The controller committed a different set of replicas.
     Reassigned { replicas: String },
     /// The node deleted its replica.
     Removed,
@@ -54,115 +52,115 @@ pub(crate) enum Noted {
     },
     /// The controller committed a new ISR.
     IsrCommitted { isr: String },
-    /// It leads.
+    /// The node became the leader.
     BecameLeader {
         epoch: LeaderEpoch,
         end: Offset,
         high_watermark: Offset,
     },
-    /// Its log was cut.
+    /// The node truncated its log.
     Truncated {
         from: Offset,
         to: Offset,
         epoch: LeaderEpoch,
         cause: TruncationCause,
     },
-    /// Retention deleted its oldest records.
+    /// Retention deleted the log's oldest records.
     StartRaised { from: Offset, to: Offset },
-    /// Its high watermark fell.
+    /// The node's high watermark decreased.
     HighWatermarkFell {
         role: ReplicaRole,
         from: Offset,
         to: Offset,
     },
-    /// Something about a group.
-    OfGroup {
-        what: OfGroup,
-        /// Which partitions it is about; none if it is about the group as a whole.
+    /// An event in a consumer group.
+    GroupEvent {
+        what: GroupEvent,
+        /// The affected partitions. Empty if the event concerns the whole group.
         partitions: Vec<TopicPartition>,
-        /// In words, without who did it.
-        words: String,
+        /// The event's description, without the node that acted.
+        text: String,
     },
 }
 
 /// What happened to a group.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) enum OfGroup {
-    /// Its state or epoch changed.
-    Became,
-    /// A member was given partitions.
-    Gave,
+pub(crate) enum GroupEvent {
+    /// The group's state or epoch changed.
+    StateChanged,
+    /// A member was assigned partitions.
+    Assigned,
     /// A member was removed.
     Removed,
-    /// A member took partitions.
-    Owns,
+    /// A member took ownership of partitions.
+    TookOwnership,
     /// A member gave partitions up.
     Released,
     /// A member learnt that it had lost partitions.
     Lost,
-    /// A commit did not end well.
-    Refused,
-    /// A member's program gave up a transaction.
+    /// A commit failed.
+    CommitFailed,
+    /// A member's program aborted a transaction.
     Aborted,
-    /// A position expired.
+    /// A committed offset expired.
     Expired,
-    /// A member took up the group's position, or found none.
-    Moved,
-    /// The log no longer reached to a member's position.
+    /// A member's position was set from the committed offset, for lack of one, or by a seek.
+    PositionSet,
+    /// A member's position was reset because it was out of range, truncated away or from a deleted topic.
     Reset,
-    /// A program moved its position by itself.
-    Sought,
+    /// A program seeked.
+    Seeked,
     /// A member's process ended.
     Died,
-    /// A coordinator loaded what the group's log says.
+    /// A coordinator loaded the group's state from the offsets topic.
     Loaded,
 }
 
-impl Noted {
-    /// Whether a power loss or a cut took the record at `offset` from a log.
-    pub fn takes(&self, offset: Offset) -> bool {
+impl NoteKind {
+    /// Whether this recovery or truncation removed the record at `offset` from a log.
+    pub fn removes(&self, offset: Offset) -> bool {
         match *self {
-            Noted::Recovered { end, before } => end <= offset && offset < before,
-            Noted::Truncated { from, to, .. } => to <= offset && offset < from,
+            NoteKind::Recovered { end, before } => end <= offset && offset < before,
+            NoteKind::Truncated { from, to, .. } => to <= offset && offset < from,
             _ => false,
         }
     }
 
-    /// Whether it says who is to lead.
     pub fn is_election(&self) -> bool {
-        matches!(self, Noted::Elected { .. })
+        matches!(self, NoteKind::Elected { .. })
     }
 
-    /// Whether a process ended.
     pub fn is_crash(&self) -> bool {
-        matches!(self, Noted::Crashed(_))
+        matches!(self, NoteKind::Crashed(_))
     }
 
-    /// Names the kind: of one kind and node the newest counts.
-    fn kind(&self) -> (Discriminant<Noted>, Option<OfGroup>) {
+    /// The kind of note. A witness shows only the newest note of each kind and node.
+    fn kind(&self) -> (Discriminant<NoteKind>, Option<GroupEvent>) {
         match self {
-            Noted::OfGroup { what, .. } => (discriminant(self), Some(*what)),
+            NoteKind::GroupEvent { what, .. } => (discriminant(self), Some(*what)),
             _ => (discriminant(self), None),
         }
     }
 
-    /// Whether it is about this partition, or about all of a group.
+    /// Whether the note concerns this partition, or a whole group.
     pub fn is_about(&self, partition: TopicPartition) -> bool {
         match self {
-            Noted::OfGroup { partitions, .. } => partitions.is_empty() || partitions.contains(&partition),
+            NoteKind::GroupEvent { partitions, .. } => partitions.is_empty() || partitions.contains(&partition),
             _ => true,
         }
     }
 }
 
-/// Whether a check's answer can depend on what happened.
-fn bears_on(check: Check, what: &Noted) -> bool {
-    use Noted::{BecameLeader, Crashed, Elected, HighWatermarkFell, IsrCommitted, Recovered, Truncated, WentOffline};
-    if let Noted::Reassigned { .. } | Noted::Removed = what {
+/// Whether an event of this kind can affect the result of a check.
+fn is_relevant(check: Check, what: &NoteKind) -> bool {
+    use NoteKind::{
+        BecameLeader, Crashed, Elected, HighWatermarkFell, IsrCommitted, Recovered, Truncated, WentOffline,
+    };
+    if let NoteKind::Reassigned { .. } | NoteKind::Removed = what {
         return true;
     }
-    if let Noted::OfGroup { what, .. } = what {
-        return group_bears_on(check, *what);
+    if let NoteKind::GroupEvent { what, .. } = what {
+        return is_relevant_to_group(check, *what);
     }
     match check {
         Check::R1
@@ -178,7 +176,7 @@ fn bears_on(check: Check, what: &Noted) -> bool {
             )
         }
         Check::R6 | Check::R13 | Check::D5 | Check::StalledHighWatermark => {
-            !matches!(what, WentOffline | Noted::StartRaised { .. })
+            !matches!(what, WentOffline | NoteKind::StartRaised { .. })
         }
         Check::R5 | Check::R7 | Check::R8 | Check::R9 | Check::L4 => {
             matches!(what, Elected { .. } | IsrCommitted { .. } | BecameLeader { .. })
@@ -191,7 +189,7 @@ fn bears_on(check: Check, what: &Noted) -> bool {
         | Check::L10
         | Check::DeletedUnread
         | Check::LogStartRegression => {
-            matches!(what, Noted::StartRaised { .. } | Recovered { .. })
+            matches!(what, NoteKind::StartRaised { .. } | Recovered { .. })
         }
         Check::D2 => matches!(what, Crashed(_) | Truncated { .. } | Recovered { .. }),
         Check::Q1 | Check::Q2 | Check::Q6 | Check::Q8 | Check::Q11 => {
@@ -204,39 +202,45 @@ fn bears_on(check: Check, what: &Noted) -> bool {
                 Crashed(_) | WentOffline | Elected { .. } | IsrCommitted { .. } | BecameLeader { .. }
             )
         }
-        _ => !matches!(what, HighWatermarkFell { .. } | Noted::StartRaised { .. }),
+        _ => !matches!(what, HighWatermarkFell { .. } | NoteKind::StartRaised { .. }),
     }
 }
 
-fn group_bears_on(check: Check, what: OfGroup) -> bool {
-    use OfGroup::{Became, Died, Expired, Gave, Loaded, Lost, Moved, Owns, Refused, Released, Removed, Reset, Sought};
+fn is_relevant_to_group(check: Check, what: GroupEvent) -> bool {
+    use GroupEvent::{
+        Assigned, CommitFailed, Died, Expired, Loaded, Lost, PositionSet, Released, Removed, Reset, Seeked,
+        StateChanged, TookOwnership,
+    };
     match check {
         Check::SkippedProcessing | Check::HopBeforeCommit => {
-            matches!(what, Owns | Released | Lost | Moved | Reset | Sought)
+            matches!(what, TookOwnership | Released | Lost | PositionSet | Reset | Seeked)
         }
         Check::LostCommittedOffset => matches!(what, Loaded | Expired),
-        Check::StaleOwnerCommit | Check::G3 => matches!(what, Gave | Removed | Became),
-        Check::OverlappingOwners => matches!(what, Gave | Removed | Owns | Released | Lost),
-        Check::UnexplainedReset | Check::PollSkip => matches!(what, Expired | Refused | Owns | Sought),
-        Check::G2 | Check::G4 | Check::L7 | Check::L11 => matches!(what, Became | Gave | Removed | Died),
-        Check::G5 => matches!(what, Owns | Released | Lost | Died),
-        Check::L8 | Check::L9 => matches!(what, Refused | Owns | Released | Lost | Expired | Removed | Died),
-        _ => !matches!(what, Became | Gave | Loaded),
+        Check::StaleOwnerCommit | Check::G3 => matches!(what, Assigned | Removed | StateChanged),
+        Check::OverlappingOwners => matches!(what, Assigned | Removed | TookOwnership | Released | Lost),
+        Check::UnexplainedReset | Check::PollSkip => matches!(what, Expired | CommitFailed | TookOwnership | Seeked),
+        Check::G2 | Check::G4 | Check::L7 | Check::L11 => matches!(what, StateChanged | Assigned | Removed | Died),
+        Check::G5 => matches!(what, TookOwnership | Released | Lost | Died),
+        Check::L8 | Check::L9 => matches!(
+            what,
+            CommitFailed | TookOwnership | Released | Lost | Expired | Removed | Died
+        ),
+        _ => !matches!(what, StateChanged | Assigned | Loaded),
     }
 }
 
 /// The notes of one partition or group, oldest first.
 #[derive(Clone, Default, Debug)]
 pub(crate) struct Notes {
-    /// What they are about, for people: `orders/0`.
+    /// The display name of the partition or group, such as `orders/0`.
     pub about: String,
-    /// A weakness of Kafka that currently breaks these checks for their subject.
+    /// A weakness of Kafka that currently breaks these checks for this partition or group.
     pub explained: Option<(Weakness, &'static [Check])>,
     list: VecDeque<Note>,
 }
 
 impl Notes {
-    /// None yet, about this.
+    /// Creates empty notes for the subject with this name.
     pub fn about(name: &str) -> Notes {
         Notes {
             about: name.to_owned(),
@@ -244,64 +248,62 @@ impl Notes {
         }
     }
 
-    /// Adds a note.
-    pub fn add(&mut self, at: At, node: NodeId, what: Noted) {
+    pub fn add(&mut self, at: At, node: NodeId, what: NoteKind) {
         if self.list.len() == KEPT {
             self.list.pop_front();
         }
         self.list.push_back(Note { at, node, what });
     }
 
-    /// From the newest to the oldest.
     pub fn newest_first(&self) -> impl Iterator<Item = &Note> {
         self.list.iter().rev()
     }
 
-    /// What happened from `begin` on, oldest first.
+    /// The notes from `begin` on, oldest first.
     pub fn since(&self, begin: At) -> impl Iterator<Item = &Note> {
         self.list.iter().filter(move |note| note.at >= begin)
     }
 
-    /// A note as a line.
+    /// Formats a note as a witness line.
     pub fn line(&self, note: &Note, nodes: &Nodes) -> Line {
         let (about, node) = (&self.about, nodes.named(note.node));
         let text = match &note.what {
-            Noted::Crashed(DiskLoss::Nothing) => format!("{node} stopped"),
-            Noted::Crashed(DiskLoss::Damaged) => format!("{node} halted after reading corrupt batches"),
-            Noted::Crashed(DiskLoss::Everything) => format!("the disk of {node} was replaced with an empty one"),
-            Noted::Crashed(DiskLoss::Unflushed(bytes)) => format!("{node} lost power and {bytes} unflushed bytes"),
-            Noted::Recovered { end, before } if end == before => {
+            NoteKind::Crashed(DiskLoss::Nothing) => format!("{node} stopped"),
+            NoteKind::Crashed(DiskLoss::Damaged) => format!("{node} halted after reading corrupt batches"),
+            NoteKind::Crashed(DiskLoss::Everything) => format!("the disk of {node} was replaced with an empty one"),
+            NoteKind::Crashed(DiskLoss::Unflushed(bytes)) => format!("{node} lost power and {bytes} unflushed bytes"),
+            NoteKind::Recovered { end, before } if end == before => {
                 format!("{node} recovered {about} completely (log end offset {end})")
             }
-            Noted::Recovered { end, before } => {
+            NoteKind::Recovered { end, before } => {
                 format!("{node} recovered {about} with log end offset {end} (was {before})")
             }
-            Noted::Reassigned { replicas } => format!("the replicas of {about} became [{replicas}]"),
-            Noted::Removed => format!("{node} deleted its replica of {about}"),
-            Noted::WentOffline => format!("{about} went offline on {node} after a disk error"),
-            Noted::Elected { leader, epoch, isr } => match leader.map(|leader| nodes.named(leader)) {
+            NoteKind::Reassigned { replicas } => format!("the replicas of {about} became [{replicas}]"),
+            NoteKind::Removed => format!("{node} deleted its replica of {about}"),
+            NoteKind::WentOffline => format!("{about} went offline on {node} after a disk error"),
+            NoteKind::Elected { leader, epoch, isr } => match leader.map(|leader| nodes.named(leader)) {
                 Some(leader) => format!("{leader} was elected leader of {about} (epoch {epoch}, ISR {isr})"),
                 None => format!("{about} became leaderless (epoch {epoch}, ISR {isr})"),
             },
-            Noted::IsrCommitted { isr } => format!("the ISR of {about} changed to {isr}"),
-            Noted::BecameLeader {
+            NoteKind::IsrCommitted { isr } => format!("the ISR of {about} changed to {isr}"),
+            NoteKind::BecameLeader {
                 epoch,
                 end,
                 high_watermark,
             } => format!(
                 "{node} became leader of {about} (epoch {epoch}, log end offset {end}, high watermark {high_watermark})"
             ),
-            Noted::Truncated { from, to, .. } if to > from => {
+            NoteKind::Truncated { from, to, .. } if to > from => {
                 format!("{node} reset {about} from offset {from} to its leader's log start offset {to}")
             }
-            Noted::Truncated { from, to, epoch, cause } => {
-                let why = words::truncation(*cause);
+            NoteKind::Truncated { from, to, epoch, cause } => {
+                let why = describe::truncation(*cause);
                 format!("{node} truncated {about} from offset {from} to {to} in epoch {epoch} {why}")
             }
-            Noted::StartRaised { from, to } => {
+            NoteKind::StartRaised { from, to } => {
                 format!("{node} moved the log start offset of {about} from {from} to {to}")
             }
-            Noted::HighWatermarkFell { role, from, to } => {
+            NoteKind::HighWatermarkFell { role, from, to } => {
                 let role = if *role == ReplicaRole::Leader {
                     "leader"
                 } else {
@@ -309,37 +311,35 @@ impl Notes {
                 };
                 format!("{node}, {role} of {about}, lowered its high watermark from {from} to {to}")
             }
-            Noted::OfGroup { words, .. } => words.clone(),
+            NoteKind::GroupEvent { text: token, .. } => token.clone(),
         };
         Line { at: note.at, text }
     }
 
-    /// The causes that a finding has by itself, and of the rest the newest that bear on its check: of each kind and
-    /// node the last one, since that is what was so when the finding came about.
+    /// Builds a witness from the finding's own causes, filled up with the newest notes that are relevant to its check.
+    /// Only the last note of each kind and node is used, since it reflects the state at the time of the finding.
     pub fn witness(&self, check: Check, until: At, evidence: &mut Evidence, nodes: &Nodes) -> Vec<String> {
         let mut lines = core::mem::take(&mut evidence.causes);
         if !evidence.is_complete {
             let mut seen = Vec::new();
             let mut is_new = |key| (!seen.contains(&key)).then(|| seen.push(key)).is_some();
-            let bearing = self.newest_first().filter(|note| {
+            let relevant = self.newest_first().filter(|note| {
                 note.at <= until
-                    && bears_on(check, &note.what)
+                    && is_relevant(check, &note.what)
                     && evidence.partition.is_none_or(|partition| note.what.is_about(partition))
                     && is_new((note.what.kind(), note.node))
             });
             let more = SHOWN.saturating_sub(lines.len());
-            lines.extend(bearing.take(more).map(|note| self.line(note, nodes)));
+            lines.extend(relevant.take(more).map(|note| self.line(note, nodes)));
         }
-        shown(lines)
+        format_witness(lines)
     }
 }
 
 /// One event of a witness.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Line {
-    /// When.
     pub at: At,
-    /// What, as a sentence with names.
     pub text: String,
 }
 
@@ -349,8 +349,8 @@ impl Line {
     }
 }
 
-/// At most eight lines, the first ones, in the order in which they happened, each once.
-pub(crate) fn shown(mut lines: Vec<Line>) -> Vec<String> {
+/// Takes the first eight lines, sorts them by time, removes duplicates and formats them.
+pub(crate) fn format_witness(mut lines: Vec<Line>) -> Vec<String> {
     lines.truncate(SHOWN);
     sort_by_key(&mut lines, |line| line.at);
     lines.dedup();
@@ -358,52 +358,52 @@ pub(crate) fn shown(mut lines: Vec<Line>) -> Vec<String> {
     lines.into_iter().map(text).collect()
 }
 
-/// What a finding says: one sentence, and the events that brought it about as far as its check knows them.
+/// The content of a finding: one sentence, and the events that caused it as far as the rule knows them.
 #[derive(Default, Debug)]
 pub struct Evidence {
-    /// The sentence.
     pub text: String,
     causes: Vec<Line>,
-    /// Of a group's notes only those about this partition count.
+    /// If set, only the group's notes about this partition are used.
     partition: Option<TopicPartition>,
-    /// Nothing else brought it about.
+    /// Whether `causes` is complete, so that no notes are added.
     is_complete: bool,
     subject: Option<Box<Subject>>,
 }
 
-/// What a finding about real programs concerns. With one, its witness is a [sequence](crate::Sequence).
+/// What a finding about real programs concerns. A finding with a subject gets a [sequence](crate::Sequence) as its
+/// witness.
 #[derive(Default, Debug)]
 pub struct Subject {
     pub period: Range<At>,
-    /// The instances, or none for all programs.
+    /// The affected instances. Empty means all programs.
     pub nodes: Vec<NodeId>,
-    /// The inputs.
+    /// The locations of the affected input records.
     pub records: Vec<(TopicPartition, Offset)>,
-    /// Without `records`: the partitions of the inputs, or none for all.
+    /// The partitions of the inputs, used if `records` is empty. Empty means all partitions.
     pub partitions: SortedSet<TopicPartition>,
-    /// How a program may name the inputs in its output.
+    /// The ids by which a program may refer to the inputs in its output.
     pub ids: Vec<String>,
     pub outputs: Vec<Uid>,
     /// The index of the pipeline, and the id that the first input has in it.
     pub traced: Option<(usize, Vec<u8>)>,
     /// When a share consumer accepted the input.
     pub accepted: Option<At>,
-    /// What went wrong, in a few words for the first sentence. A pipeline's results need none.
+    /// A few words on what went wrong, for the first sentence. Not needed for findings about a pipeline's results.
     pub summary: Option<String>,
-    /// How it came about, if the input never reached a program and so has no path.
+    /// The cause, if the input never reached a program and so has no path to trace.
     pub cause: Option<String>,
     /// A difference that only the rule can see, as a clause that follows the input's path and "whereas".
     pub contrast: Option<String>,
-    /// What an instance printed before it failed. These take the place of other lines.
+    /// The lines that an instance printed before it failed. They replace other output lines.
     pub last_lines: Vec<String>,
-    /// An output is missing, so what happened just after the period matters too.
+    /// Whether an output is missing, in which case events just after the period matter too.
     pub is_loss: bool,
-    /// Something did not happen, so what the instances did last matters.
+    /// Whether something failed to happen, in which case the instances' last actions matter.
     pub is_stall: bool,
 }
 
 impl Subject {
-    /// All programs in a period.
+    /// A subject that covers all programs during `period`.
     pub fn during(period: Range<At>) -> Subject {
         Subject {
             period,
@@ -412,8 +412,8 @@ impl Subject {
     }
 }
 
-/// The subject of a finding, and the events that its rule named.
-pub struct Draft {
+/// A witness that is built at the end of the trial, from a finding's subject and the events that its rule named.
+pub struct PendingWitness {
     check: Check,
     at: At,
     text: String,
@@ -421,7 +421,7 @@ pub struct Draft {
     pub causes: Vec<Line>,
 }
 
-impl Draft {
+impl PendingWitness {
     pub fn is_of(&self, finding: &Finding) -> bool {
         self.check == finding.check && self.at == finding.at && finding.evidence.starts_with(&self.text)
     }
@@ -437,35 +437,35 @@ impl From<String> for Evidence {
 }
 
 impl Evidence {
-    /// Adds an event that brought the finding about.
+    /// Adds an event that caused the finding.
     pub fn because(mut self, at: At, text: impl Into<String>) -> Evidence {
         let text = text.into();
         self.causes.push(Line { at, text });
         self
     }
 
-    /// Adds events that brought the finding about.
+    /// Adds events that caused the finding.
     pub fn and(mut self, lines: impl IntoIterator<Item = Line>) -> Evidence {
         self.causes.extend(lines);
         self
     }
 
-    /// Names what the finding concerns.
+    /// Sets the finding's subject.
     pub fn about(mut self, subject: Subject) -> Evidence {
         self.subject = Some(Box::new(subject));
         self
     }
 
-    /// The instances that it concerns, if it names any.
+    /// The instances that the subject names, if any.
     pub fn nodes(&self) -> &[NodeId] {
         self.subject.as_ref().map_or(&[], |subject| &subject.nodes)
     }
 
-    /// What the sequence of its finding is made from, if it has a subject.
-    pub(crate) fn take_draft(&mut self, check: Check, at: At) -> Option<Draft> {
+    /// Takes the data for building the finding's sequence later, if it has a subject.
+    pub(crate) fn take_pending_witness(&mut self, check: Check, at: At) -> Option<PendingWitness> {
         let subject = *self.subject.take()?;
         let causes = self.causes.iter().take(SHOWN).cloned().collect();
-        Some(Draft {
+        Some(PendingWitness {
             check,
             at,
             text: self.text.clone(),
@@ -474,18 +474,18 @@ impl Evidence {
         })
     }
 
-    /// When the last of its causes was.
+    /// The time of the latest cause.
     pub fn latest(&self) -> Option<At> {
         self.causes.iter().map(|line| line.at).max()
     }
 
-    /// It is about this partition of a group.
+    /// Restricts a group's notes to those about this partition.
     pub fn on(mut self, partition: TopicPartition) -> Evidence {
         self.partition = Some(partition);
         self
     }
 
-    /// Nothing but what was said brought it about.
+    /// Marks the causes as complete, so that no notes are added.
     pub fn alone(mut self) -> Evidence {
         self.is_complete = true;
         self

@@ -1,9 +1,9 @@
-//! Each input of a service has the outputs that its guarantee promises, for any kind of worker and of output.
+//! Checks that each input of a service has the outputs that its guarantee requires, for any kind of worker or output.
 //!
-//! A [`Service`] groups its inputs and outputs by id. It says of each input whether it is owed an output ([`Duty`]),
-//! and of each output what became of it ([`Fate`]). [`judge`] compares the two, and knows nothing else about them: they
-//! need not be records. [`workers`] are Trial's own programs, which name the input of each output, and a
-//! [`Judge`](crate::programs::Judge) matches those of pipelines by content.
+//! A [`Service`] groups its inputs and outputs by id. Each input has an [`Obligation`], which says whether it needs an
+//! output, and each output has an [`OutputOutcome`]. [`judge`] compares only these, so inputs and outputs need not be
+//! records. There are two kinds of service: [`workers`] covers Trial's built-in programs, which report the input of
+//! each output, and [`programs`](crate::programs) covers pipelines, which are matched by content.
 
 mod workers;
 
@@ -12,28 +12,28 @@ use sim_events::history::{At, Uid};
 use sim_scenario::scenario::Guarantee;
 
 use crate::Finish;
-use crate::durability::loss::ruling_of_lost;
-use crate::model::sightings::Deviation;
+use crate::durability::loss::classify_lost;
+use crate::model::observations::Deviation;
 use crate::model::transactions::Status;
 use crate::model::witness::{Line, Subject};
-use crate::model::{Evidence, Model, Notes, Scene};
-use crate::rule::{Rule, Tier};
-use crate::verdict::{Check, Clause, Count, Ruling};
+use crate::model::{Context, Evidence, Model, Notes};
+use crate::rule::{EvidenceLevel, Rule};
+use crate::verdict::{Check, Classification, Clause, Count};
 
-/// missing-output, duplicate-output, exactly-once-count, exactly-once-order, and aborted-read for an input, all for
-/// Trial's workers. Pipelines are judged under this rule's name too.
+/// Reports missing-output, duplicate-output, exactly-once-count, exactly-once-order, and aborted-read of an input, for
+/// Trial's workers. Pipeline findings are also reported under this rule's name.
 #[derive(Default)]
 pub(crate) struct Outputs;
 
 impl Rule for Outputs {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Finish<'_>) {
-        workers::check(scene, model);
+    fn finish(&mut self, context: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
+        workers::check(context, model);
     }
 }
 
-/// Something that turns inputs into outputs. These methods are only called for a finding.
+/// Something that turns inputs into outputs. Its methods are called only to report a finding.
 pub trait Service: Sized {
     type Input;
     type Output;
@@ -43,156 +43,163 @@ pub trait Service: Sized {
         check
     }
 
-    /// The ruling on a wrong number of outputs that neither the guarantee nor a lost output explains.
-    fn ruling(&self, input: &Self::Input, outputs: &[(Self::Output, Fate)]) -> Ruling;
+    /// Classifies a wrong number of outputs that neither the guarantee nor a lost output explains.
+    fn classification(&self, input: &Self::Input, outputs: &[(Self::Output, OutputOutcome)]) -> Classification;
 
-    /// The subject of a sentence about an input, and what happened to it.
+    /// Describes an input: a noun phrase for the finding's text, and witness lines for its history.
     fn describe_input(&self, input: &Self::Input) -> Evidence;
 
-    /// How it came about that an input has too few or too many outputs, in whole sentences.
+    /// Explains in full sentences why an input has too few or too many outputs.
     fn explain(&self, _input: &Self::Input, _matched: &Matched<Self>) -> Option<String> {
         None
     }
 
-    /// What the witness of a finding about an input shows, if the service is a real program.
+    /// The records, nodes and period that the witness of a finding should show, if the service is a real program.
     fn subject(&self, _input: &Self::Input, _matched: &Matched<Self>) -> Option<Subject> {
         None
     }
 
-    /// When an output was made, and a sentence that says so.
+    /// A witness line for the creation of an output.
     fn describe_output(&self, output: &Self::Output) -> Line;
 }
 
-/// The inputs and outputs that share an id, each in the order in which they were made.
+/// The inputs and outputs that share an id, each in creation order.
 pub struct Matched<S: Service> {
-    /// When the service was done with them, to date findings.
+    /// When the service finished with this id. Used as the time of findings.
     pub at: At,
-    pub inputs: Vec<(S::Input, Duty)>,
-    pub outputs: Vec<(S::Output, Fate)>,
+    pub inputs: Vec<(S::Input, Obligation)>,
+    pub outputs: Vec<(S::Output, OutputOutcome)>,
 }
 
-/// What a service owes for an input.
+/// Whether a service must produce an output for an input.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Duty {
-    /// An output: the service has moved past it for good.
+pub enum Obligation {
+    /// An output is required, because the service has moved past the input for good.
     Owed,
-    /// The same, but this clause lets it go without one.
+    /// The service has moved past the input, but this clause allows the output to be missing.
     Excused(Clause),
-    /// Nothing yet.
+    /// No output is required yet.
     Pending,
-    /// Nothing, though it may have an output: it was lost or compacted, for example.
+    /// An output is allowed but not required, for example because the input was lost or compacted.
     Optional,
-    /// It never took effect.
+    /// The input's transaction was aborted, so it must have no output.
     Aborted,
 }
 
-/// What became of an output.
+/// The final state of an output.
 #[derive(PartialEq, Eq)]
-pub enum Fate {
+pub enum OutputOutcome {
     Stored,
-    /// Its transaction has not ended.
+    /// The output's transaction has not ended.
     Open,
     Aborted,
-    /// The service was told that it was stored. With the ruling on its absence.
-    Lost(Ruling),
-    /// It is not stored, and nobody said that it was.
+    /// The output was acknowledged but is gone. Holds the classification of that loss.
+    Lost(Classification),
+    /// The output was neither stored nor acknowledged.
     Unwritten,
 }
 
-impl Fate {
-    /// The fate of a record, given its status if it is in a committed log.
-    pub(crate) fn of_record(model: &Model, uid: Uid, status: Option<Status>) -> Fate {
+impl OutputOutcome {
+    /// The outcome of a record, given its transaction status if it is in a committed log.
+    pub(crate) fn of_record(model: &Model, uid: Uid, status: Option<Status>) -> OutputOutcome {
         let lost = || {
             let send = model.sends.find(uid)?;
             let ack = model.sends.ack(send)?;
-            let was_wanted = (model.transaction_of(uid)).is_none_or(|transaction| transaction.commit_invoked.is_some());
-            was_wanted.then(|| model.partitions[ack.partition].after_loss(&ruling_of_lost(model, send, ack)))
+            let was_meant_to_commit =
+                (model.transaction_of(uid)).is_none_or(|transaction| transaction.commit_invoked.is_some());
+            was_meant_to_commit.then(|| model.partitions[ack.partition].after_loss(&classify_lost(model, send, ack)))
         };
         match status {
-            Some(Status::Open) => Fate::Open,
-            Some(status) if status.is_effective() => Fate::Stored,
-            Some(_) => Fate::Aborted,
-            None => lost().map_or(Fate::Unwritten, Fate::Lost),
+            Some(Status::Open) => OutputOutcome::Open,
+            Some(status) if status.is_effective() => OutputOutcome::Stored,
+            Some(_) => OutputOutcome::Aborted,
+            None => lost().map_or(OutputOutcome::Unwritten, OutputOutcome::Lost),
         }
     }
 
-    fn words(&self) -> &'static str {
+    fn suffix(&self) -> &'static str {
         match self {
-            Fate::Stored => "",
-            Fate::Open => ", and its transaction is still open",
-            Fate::Aborted => ", and its transaction was aborted",
-            Fate::Lost(_) => ", acknowledged, and lost",
-            Fate::Unwritten => ", but was neither acknowledged nor stored",
+            OutputOutcome::Stored => "",
+            OutputOutcome::Open => ", and its transaction is still open",
+            OutputOutcome::Aborted => ", and its transaction was aborted",
+            OutputOutcome::Lost(_) => ", acknowledged, and lost",
+            OutputOutcome::Unwritten => ", but was neither acknowledged nor stored",
         }
     }
 }
 
 impl<S: Service> Matched<S> {
-    pub fn with_duty(&self, wanted: Duty) -> impl Iterator<Item = &S::Input> {
-        let inputs = self.inputs.iter().filter(move |(_, duty)| *duty == wanted);
+    pub fn with_obligation(&self, expected: Obligation) -> impl Iterator<Item = &S::Input> {
+        let inputs = self
+            .inputs
+            .iter()
+            .filter(move |(_, obligation)| *obligation == expected);
         inputs.map(|(input, _)| input)
     }
 
-    pub fn count(&self, wanted: &Fate) -> usize {
-        self.outputs.iter().filter(|(_, fate)| fate == wanted).count()
+    pub fn count(&self, expected: &OutputOutcome) -> usize {
+        self.outputs.iter().filter(|(_, outcome)| outcome == expected).count()
     }
 
-    /// The rulings that allow the loss of an output, one for each.
-    pub fn allowed_losses(&self) -> impl Iterator<Item = &Ruling> {
-        self.outputs.iter().filter_map(|(_, fate)| match fate {
-            Fate::Lost(ruling) if *ruling != Ruling::Violation => Some(ruling),
+    /// The classification of each lost output whose loss is excused.
+    pub fn allowed_losses(&self) -> impl Iterator<Item = &Classification> {
+        self.outputs.iter().filter_map(|(_, outcome)| match outcome {
+            OutputOutcome::Lost(classification) if *classification != Classification::Violation => Some(classification),
             _ => None,
         })
     }
 
-    /// The inputs that the service has passed and that have no output, each with its own excuse if it has one.
-    pub fn unanswered(&self) -> impl Iterator<Item = (&S::Input, Option<Clause>)> {
-        let excused = self.inputs.iter().filter_map(|(input, duty)| match duty {
-            Duty::Excused(clause) => Some((input, Some(*clause))),
+    /// The inputs that the service has moved past without an output, each with the clause that excuses it, if any.
+    pub fn without_output(&self) -> impl Iterator<Item = (&S::Input, Option<Clause>)> {
+        let excused = self.inputs.iter().filter_map(|(input, obligation)| match obligation {
+            Obligation::Excused(clause) => Some((input, Some(*clause))),
             _ => None,
         });
-        let passed = self.with_duty(Duty::Owed).map(|input| (input, None)).chain(excused);
-        passed.skip(self.count(&Fate::Stored) + self.count(&Fate::Open))
+        let passed = self
+            .with_obligation(Obligation::Owed)
+            .map(|input| (input, None))
+            .chain(excused);
+        passed.skip(self.count(&OutputOutcome::Stored) + self.count(&OutputOutcome::Open))
     }
 }
 
-/// Compares the inputs and outputs of one id. With a `doubt`, an output that seems to be missing may exist for that
-/// reason. `trace` finds the step at which a real program failed an input.
+/// Compares the inputs and outputs of one id. `doubt` is a reason why an output that seems to be missing may still
+/// exist. `trace` finds the step at which a real program failed to handle an input.
 pub(crate) fn judge<S: Service>(
-    scene: &mut Scene<'_>,
+    context: &mut Context<'_>,
     service: &S,
     guarantee: Guarantee,
     matched: &Matched<S>,
     doubt: Option<&str>,
     trace: &dyn Fn(&S::Input) -> Option<Deviation>,
 ) {
-    let (Some((first, _)), stored) = (matched.inputs.first(), matched.count(&Fate::Stored)) else {
+    let (Some((first, _)), stored) = (matched.inputs.first(), matched.count(&OutputOutcome::Stored)) else {
         return;
     };
-    let mut report = |input: &S::Input, check, ruling, shape, count: usize| {
+    let mut report = |input: &S::Input, check, classification, category, count: usize| {
         let (check, count) = (service.reported_as(check), Count::Plus(count as u64));
-        let scene = &mut scene.earlier(matched.at);
-        if check != Check::AbortedRead && scene.sightings.concerns(check, &ruling) {
-            scene.sightings.deviation = trace(input);
+        let context = &mut context.earlier(matched.at);
+        if check != Check::AbortedRead && context.observations.concerns(check, &classification) {
+            context.observations.deviation = trace(input);
         }
-        scene.rule_counting(check, ruling, shape, &Notes::default(), count, || {
+        context.counted_finding(check, classification, category, &Notes::default(), count, || {
             evidence(service, input, matched)
         });
     };
-    let effective = matched.inputs.len() - matched.with_duty(Duty::Aborted).count();
+    let effective = matched.inputs.len() - matched.with_obligation(Obligation::Aborted).count();
     if stored > matched.inputs.len() {
-        let ruling = match guarantee {
+        let classification = match guarantee {
             Guarantee::AtLeastOnce => Clause::AtLeastOncePipeline.into(),
-            Guarantee::AtMostOnce | Guarantee::ExactlyOnce => service.ruling(first, &matched.outputs),
+            Guarantee::AtMostOnce | Guarantee::ExactlyOnce => service.classification(first, &matched.outputs),
         };
-        let (shape, surplus) = ("an input has more than one output", stored - matched.inputs.len());
-        report(first, Check::DuplicateOutput, ruling, shape, surplus);
+        let (category, surplus) = ("an input has more than one output", stored - matched.inputs.len());
+        report(first, Check::DuplicateOutput, classification, category, surplus);
     } else if stored > effective && guarantee == Guarantee::ExactlyOnce {
-        for input in matched.with_duty(Duty::Aborted).take(stored - effective) {
+        for input in matched.with_obligation(Obligation::Aborted).take(stored - effective) {
             report(
                 input,
                 Check::AbortedRead,
-                Ruling::Violation,
+                Classification::Violation,
                 "an aborted input has an output",
                 1,
             );
@@ -200,26 +207,26 @@ pub(crate) fn judge<S: Service>(
     }
 
     let mut losses = matched.allowed_losses();
-    for (input, excuse) in matched.unanswered() {
+    for (input, excuse) in matched.without_output() {
         let consumed = "an input was consumed without an output";
-        let (ruling, shape) = if let Some(clause) = excuse {
+        let (classification, category) = if let Some(clause) = excuse {
             (clause.into(), "an input was passed over")
         } else if let Some(loss) = losses.next() {
             (loss.clone(), "the output of an input was acknowledged and lost")
         } else if let Some(doubt) = doubt {
-            (Ruling::Unknown(doubt.to_owned()), consumed)
+            (Classification::Unknown(doubt.to_owned()), consumed)
         } else if guarantee == Guarantee::AtMostOnce {
             (Clause::AtMostOncePipeline.into(), consumed)
         } else {
-            (service.ruling(input, &matched.outputs), consumed)
+            (service.classification(input, &matched.outputs), consumed)
         };
-        report(input, Check::MissingOutput, ruling, shape, 1);
+        report(input, Check::MissingOutput, classification, category, 1);
     }
 }
 
 fn evidence<S: Service>(service: &S, input: &S::Input, matched: &Matched<S>) -> Evidence {
     let mut evidence = service.describe_input(input);
-    let outputs = match matched.count(&Fate::Stored) {
+    let outputs = match matched.count(&OutputOutcome::Stored) {
         0 => "no output".to_owned(),
         count => counted(count as u64, "output"),
     };
@@ -235,10 +242,10 @@ fn evidence<S: Service>(service: &S, input: &S::Input, matched: &Matched<S>) -> 
     if let Some(subject) = service.subject(input, matched) {
         evidence = evidence.about(subject);
     }
-    evidence.and(matched.outputs.iter().rev().take(4).map(|(output, fate)| {
+    evidence.and(matched.outputs.iter().rev().take(4).map(|(output, outcome)| {
         let mut line = service.describe_output(output);
-        line.text += fate.words();
-        if *fate == Fate::Stored && matched.unanswered().next().is_some() {
+        line.text += outcome.suffix();
+        if *outcome == OutputOutcome::Stored && matched.without_output().next().is_some() {
             line.text += ", probably for another input with that id";
         }
         line

@@ -1,5 +1,5 @@
-//! Trial's own programs, which name the input of each output. With transactions they promise exactly one output for
-//! each input, in the order of the inputs, and without them at least one.
+//! Checks the outputs of Trial's built-in workers, which report the input of each output. With transactions they
+//! guarantee exactly one output per input, in input order. Without, they guarantee at least one.
 
 use std::collections::BTreeMap;
 
@@ -8,15 +8,15 @@ use broker_core::types::{GroupId, Offset, TopicPartition};
 use sim_events::history::{At, Transformed};
 use sim_scenario::scenario::{Guarantee, WorkerProgram};
 
-use super::{Duty, Fate, Matched, Service, judge};
+use super::{Matched, Obligation, OutputOutcome, Service, judge};
 use crate::model::groups::Group;
 use crate::model::groups::work::Flags;
 use crate::model::names::record_name;
 use crate::model::share::{Action, Ending, SharePartition};
 use crate::model::transactions::calls::Transaction;
 use crate::model::witness::Line;
-use crate::model::{Evidence, Model, Nodes, Notes, Scene};
-use crate::verdict::{Check, Count, Ruling};
+use crate::model::{Context, Evidence, Model, Nodes, Notes};
+use crate::verdict::{Check, Classification, Count};
 
 /// A group's work on one input.
 struct Worker<'a> {
@@ -26,7 +26,7 @@ struct Worker<'a> {
     is_transactional: bool,
 }
 
-/// What tells whether a group is done with an input.
+/// The state that shows whether a group has finished an input.
 #[derive(Clone, Copy)]
 enum Progress<'a> {
     Offsets(&'a Group),
@@ -39,19 +39,19 @@ struct Attempt<'a> {
     at: At,
     step: &'a Transformed,
     transaction: Option<&'a Transaction>,
-    /// The index of the partition in whose ledger the output is, and its offset there.
+    /// The output's partition index and offset, if it is in a committed log.
     location: Option<(usize, Offset)>,
 }
 
-pub(super) fn check(scene: &mut Scene<'_>, model: &Model) {
-    let mut inputs: BTreeMap<_, Vec<(Attempt<'_>, Fate)>> = BTreeMap::new();
+pub(super) fn check(context: &mut Context<'_>, model: &Model) {
+    let mut inputs: BTreeMap<_, Vec<(Attempt<'_>, OutputOutcome)>> = BTreeMap::new();
     for (at, step) in &model.transactions.outputs {
         let Some(send) = model.sends.find(step.output) else {
             continue;
         };
         let (at, transaction, location) = (*at, model.transaction_of(send.uid), send.location());
-        let record = location.and_then(|(log, offset)| model.partitions[log].ledger.at(offset));
-        let fate = Fate::of_record(model, send.uid, record.map(|record| record.status));
+        let record = location.and_then(|(log, offset)| model.partitions[log].committed_log.at(offset));
+        let outcome = OutputOutcome::of_record(model, send.uid, record.map(|record| record.status));
         let attempts = inputs.entry((&step.group, step.partition, step.offset, step.input));
         attempts.or_default().push((
             Attempt {
@@ -60,10 +60,10 @@ pub(super) fn check(scene: &mut Scene<'_>, model: &Model) {
                 transaction,
                 location,
             },
-            fate,
+            outcome,
         ));
     }
-    // By group, input partition and output partition: the output of the latest input so far.
+    // The output of the latest input so far, by group, input partition and output partition.
     let mut latest: SortedMap<(&GroupId, TopicPartition, usize), Attempt<'_>> = SortedMap::new();
     for ((id, partition, ..), outputs) in inputs {
         let share = model.shares.find(id, partition).map(Progress::Share);
@@ -73,34 +73,36 @@ pub(super) fn check(scene: &mut Scene<'_>, model: &Model) {
         };
         let worker = Worker {
             model,
-            nodes: scene.nodes,
+            nodes: context.nodes,
             progress,
-            // No transaction includes an acknowledgement, or a send that its producer refuses.
+            // Share group acknowledgements are never transactional, and a send that the producer rejected has no
+            // transaction.
             is_transactional: share.is_none()
                 && outputs.iter().any(|(attempt, _)| attempt.transaction.is_some())
                 && outputs
                     .iter()
-                    .all(|(attempt, fate)| attempt.transaction.is_some() || *fate == Fate::Unwritten),
+                    .all(|(attempt, outcome)| attempt.transaction.is_some() || *outcome == OutputOutcome::Unwritten),
         };
-        let is_committed =
-            |(attempt, fate): &&(Attempt<'_>, Fate)| *fate == Fate::Stored && attempt.transaction.is_some();
+        let is_committed = |(attempt, outcome): &&(Attempt<'_>, OutputOutcome)| {
+            *outcome == OutputOutcome::Stored && attempt.transaction.is_some()
+        };
         if let Some(&(attempt, _)) = outputs.iter().find(is_committed)
             && share.is_none()
             && let Some((log, _)) = attempt.location
             && let Some(before) = latest.insert((id, partition, log), attempt)
             && before.location > attempt.location
         {
-            worker.report_order(scene, before, attempt);
+            worker.report_order(context, before, attempt);
         }
-        // Nearly every input has exactly one output, which is right whatever it is owed.
-        if !matches!(outputs[..], [(_, Fate::Stored)]) {
+        // Fast path: nearly every input has exactly one output, which is correct under any obligation.
+        if !matches!(outputs[..], [(_, OutputOutcome::Stored)]) {
             let guarantee = match worker.is_transactional {
                 true => Guarantee::ExactlyOnce,
                 false => Guarantee::AtLeastOnce,
             };
-            let (at, inputs) = (last.at, vec![(last, worker.duty(last.step))]);
+            let (at, inputs) = (last.at, vec![(last, worker.obligation(last.step))]);
             judge(
-                scene,
+                context,
                 &worker,
                 guarantee,
                 &Matched { at, inputs, outputs },
@@ -112,15 +114,16 @@ pub(super) fn check(scene: &mut Scene<'_>, model: &Model) {
 }
 
 impl<'a> Worker<'a> {
-    fn duty(&self, step: &Transformed) -> Duty {
+    fn obligation(&self, step: &Transformed) -> Obligation {
         match self.progress {
-            Progress::Offsets(group) => self.duty_by_offsets(group, step),
-            Progress::Share(share) => self.duty_by_share_state(share, step),
+            Progress::Offsets(group) => self.obligation_by_offsets(group, step),
+            Progress::Share(share) => self.obligation_by_share_state(share, step),
         }
     }
 
-    /// Other rules report a record that was accepted unprocessed, or was never accepted.
-    fn duty_by_share_state(&self, share: &SharePartition, step: &Transformed) -> Duty {
+    /// Only an input that was processed and accepted needs an output. Other rules report records that were accepted
+    /// unprocessed, or never accepted.
+    fn obligation_by_share_state(&self, share: &SharePartition, step: &Transformed) -> Obligation {
         // The group may also have plain workers, which process a record without an output.
         let is_plain = |node| {
             let workers = self.model.groups.workers.of(node);
@@ -134,42 +137,55 @@ impl<'a> Worker<'a> {
             usize::from(record.successes) > by_plain.count()
         });
         match share.ending(self.model, step.offset) {
-            Some((_, Ending::Accepted)) if is_processed && !share.is_reused(self.model, step.offset) => Duty::Owed,
-            Some(_) => Duty::Optional,
-            None => Duty::Pending,
+            Some((_, Ending::Accepted)) if is_processed && !share.is_reused(self.model, step.offset) => {
+                Obligation::Owed
+            }
+            Some(_) => Obligation::Optional,
+            None => Obligation::Pending,
         }
     }
 
-    fn duty_by_offsets(&self, group: &Group, step: &Transformed) -> Duty {
+    fn obligation_by_offsets(&self, group: &Group, step: &Transformed) -> Obligation {
         let (work, partition, offset) = (&group.work, step.partition, step.offset);
-        let record = self.model.find(partition).and_then(|log| log.ledger.at(offset));
+        let record = self.model.find(partition).and_then(|log| log.committed_log.at(offset));
         let is_due = record.is_some_and(|record| record.uid == step.input && record.is_due(work.isolation))
             && work.of(partition).is_none_or(|progress| !progress.was_jumped(offset));
-        // A commit past unfinished work is skipped-processing, and a program may dead-letter what it could not send.
-        let mark = work.mark(partition, offset, step.input);
-        let is_done = self.is_transactional || mark.is_some_and(|mark| mark.flags.has(Flags::PROCESSED));
+        // Only finished work needs an output: a commit past unfinished work is reported as skipped-processing, and a
+        // program may dead-letter an input whose output it could not send.
+        let state = work.state(partition, offset, step.input);
+        let is_done = self.is_transactional || state.is_some_and(|state| state.flags.has(Flags::PROCESSED));
         match (is_due && is_done, group.position(partition) > Some(offset)) {
-            (true, true) => Duty::Owed,
-            (true, false) => Duty::Pending,
-            (false, _) => Duty::Optional,
+            (true, true) => Obligation::Owed,
+            (true, false) => Obligation::Pending,
+            (false, _) => Obligation::Optional,
         }
     }
 
-    fn report_order(&self, scene: &mut Scene<'_>, before: Attempt<'a>, attempt: Attempt<'a>) {
-        let ruling = self.ruling(&attempt, &[(before, Fate::Stored), (attempt, Fate::Stored)]);
-        let shape = "outputs are not in the order of their inputs";
+    fn report_order(&self, context: &mut Context<'_>, before: Attempt<'a>, attempt: Attempt<'a>) {
+        let classification = self.classification(
+            &attempt,
+            &[(before, OutputOutcome::Stored), (attempt, OutputOutcome::Stored)],
+        );
+        let category = "outputs are not in the order of their inputs";
         let count = Count::record(attempt.step.input);
-        let scene = &mut scene.earlier(before.at.max(attempt.at));
-        scene.rule_counting(Check::ExactlyOnceOrder, ruling, shape, &Notes::default(), count, || {
-            let mut evidence = self.describe_input(&attempt);
-            evidence.text += &format!(" has its output before that of offset {}", before.step.offset);
-            evidence.and([self.describe_output(&before), self.describe_output(&attempt)])
-        });
+        let context = &mut context.earlier(before.at.max(attempt.at));
+        context.counted_finding(
+            Check::ExactlyOnceOrder,
+            classification,
+            category,
+            &Notes::default(),
+            count,
+            || {
+                let mut evidence = self.describe_input(&attempt);
+                evidence.text += &format!(" has its output before that of offset {}", before.step.offset);
+                evidence.and([self.describe_output(&before), self.describe_output(&attempt)])
+            },
+        );
     }
 }
 
 impl<'a> Service for Worker<'a> {
-    /// The last attempt at it.
+    /// An input is represented by the last attempt to process it.
     type Input = Attempt<'a>;
     type Output = Attempt<'a>;
 
@@ -181,14 +197,14 @@ impl<'a> Service for Worker<'a> {
         }
     }
 
-    fn ruling(&self, input: &Attempt<'a>, outputs: &[(Attempt<'a>, Fate)]) -> Ruling {
+    fn classification(&self, input: &Attempt<'a>, outputs: &[(Attempt<'a>, OutputOutcome)]) -> Classification {
         let Progress::Offsets(group) = self.progress else {
-            return Ruling::Violation;
+            return Classification::Violation;
         };
         let mut transactions: Vec<_> = outputs.iter().filter_map(|(attempt, _)| attempt.transaction).collect();
         sort_by_key(&mut transactions, |transaction| transaction.number);
         self.model
-            .ruling_of_input(group.index, input.step.partition, input.step.offset, &transactions)
+            .classify_input(group.index, input.step.partition, input.step.offset, &transactions)
     }
 
     fn describe_input(&self, &Attempt { at, step, .. }: &Attempt<'a>) -> Evidence {

@@ -1,4 +1,5 @@
-//! Names what a trial's pipelines and invariants have compared. The identities of findings have these names too.
+//! Builds the names of what a trial's pipelines and invariants compared. The same names are part of the identities of
+//! findings.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +19,7 @@ pub(crate) fn checked(contract: &Contract, counts: &[Counts], invariants: &BTree
         route.to = pipeline.outputs.iter().chain(&sink).cloned().collect();
         route.guarantee = pipeline.guarantee.to_string();
         let mut output = output(pipeline, sink);
-        // Two promises about one hop would otherwise be added up.
+        // Distinguish pipelines that differ only in their guarantee, or their counts would be added up.
         let is_twin = |other: &Pipeline| {
             (&other.input, &other.source) == (&pipeline.input, &pipeline.source)
                 && (&other.outputs, &other.sink) == (&pipeline.outputs, &pipeline.sink)
@@ -49,7 +50,7 @@ pub(crate) fn checked(contract: &Contract, counts: &[Counts], invariants: &BTree
     checked
 }
 
-/// Where a pipeline's results are looked for.
+/// Describes the topics and the sink in which a pipeline's results are expected.
 fn output(pipeline: &Pipeline, sink: Option<String>) -> String {
     let compared = pipeline
         .aggregate
@@ -60,9 +61,9 @@ fn output(pipeline: &Pipeline, sink: Option<String>) -> String {
         Match::Json(path) => format!("{topic}.{}", path.join(".")),
         part => format!("{topic} ({part})"),
     });
-    let places = Vec::from_iter(topics.chain(sink)).join(" or ");
+    let locations = Vec::from_iter(topics.chain(sink)).join(" or ");
     match &pipeline.only_outputs {
-        Some(filter) if !filter.keep.is_empty() => format!("{places} as {}", filter.keep.join(" or ")),
-        _ => places,
+        Some(filter) if !filter.keep.is_empty() => format!("{locations} as {}", filter.keep.join(" or ")),
+        _ => locations,
     }
 }

@@ -1,12 +1,12 @@
-//! Everything that a built-in database holds, and the sink that reads one place of it.
+//! Parses the dump of a built-in database, and builds sinks that query particular columns of it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use sim_scenario::scenario::{DatabaseQuery, Listed, Selection};
+use sim_scenario::scenario::{DatabaseQuery, RowSource, Selection};
 
-/// A table, a collection, or the Redis keys of one pattern. A listing of a server is one line with an array of these.
+/// A table, a collection, or the Redis keys of one pattern. A server's dump is one line with a JSON array of these.
 #[derive(Serialize, Deserialize)]
 pub struct Table {
     pub address: Address,
@@ -14,13 +14,13 @@ pub struct Table {
     pub is_cut: bool,
 }
 
-/// How a query names a table.
+/// The name and schema of a table, as needed to query it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Address {
     pub dialect: Dialect,
-    /// `None` for the one that a query reads by default.
+    /// `None` for the server's default database.
     pub database: Option<String>,
-    /// In SQL, it is quoted as needed.
+    /// The table's name, quoted as needed for SQL.
     pub name: String,
     /// The columns of a SQL table, by name.
     pub columns: BTreeMap<String, Column>,
@@ -43,7 +43,7 @@ pub struct Column {
 }
 
 impl Address {
-    /// Its name without quotes, after that of its database if it has one.
+    /// The unquoted table name, prefixed with the database name if there is one.
     pub fn title(&self) -> String {
         let name = self.name.replace(['"', '`'], "");
         match &self.database {
@@ -63,30 +63,30 @@ impl Address {
 
 /// A column of a table, a field of a collection, or a part of some Redis keys.
 #[derive(Clone, Debug)]
-pub struct Place {
-    /// The table's name for a reader: `payments`, `shop.orders`, `order:*`.
+pub struct DataLocation {
+    /// The table's display name, such as `payments`, `shop.orders` or `order:*`.
     pub table: String,
     /// The column, the dotted path in a document, or `key`, `field`, `value` or `score`.
     pub column: String,
-    /// Its values other than nulls, each with the index of its row.
+    /// The non-null values, each with the index of its row.
     pub values: Vec<(usize, String)>,
     /// How many rows of the table were read.
     pub rows: usize,
-    /// Whether the server numbers it.
+    /// Whether the server generates the column's values, as with an auto-increment id.
     pub is_generated: bool,
-    /// Whether its Redis keys have a time to live, as those of a cache do.
+    /// Whether the Redis keys have a TTL, as in a cache.
     pub expires: bool,
     address: Address,
 }
 
-impl Place {
-    /// The sink that reads whole rows of its table. `program` runs the server.
-    pub fn table_sink(&self, program: &str) -> Listed {
+impl DataLocation {
+    /// A sink that reads entire rows of this location's table. `program` runs the server.
+    pub fn table_sink(&self, program: &str) -> RowSource {
         self.query(program, self.address.selection(), None)
     }
 
-    fn query(&self, program: &str, selection: Selection, field: Option<String>) -> Listed {
-        Listed::Database(DatabaseQuery {
+    fn query(&self, program: &str, selection: Selection, field: Option<String>) -> RowSource {
+        RowSource::Database(DatabaseQuery {
             program: program.to_owned(),
             name: self.address.database.clone(),
             selection,
@@ -111,9 +111,9 @@ pub fn rows(listing: &str) -> Result<Vec<Value>, String> {
     Ok(tables.into_iter().flat_map(|table| table.rows).collect())
 }
 
-/// The places that have a value, in the last complete listing of a sink's log.
-pub fn places(log: &str) -> Vec<Place> {
-    let mut places = Vec::new();
+/// The locations that hold a value, in the last complete dump in a sink's log.
+pub fn locations(log: &str) -> Vec<DataLocation> {
+    let mut locations = Vec::new();
     for Table { address, rows, .. } in tables(log).unwrap_or_default() {
         let mut columns: BTreeMap<String, Vec<(usize, String)>> = BTreeMap::new();
         for (index, row) in rows.iter().enumerate() {
@@ -126,7 +126,7 @@ pub fn places(log: &str) -> Vec<Place> {
         {
             keys.dedup_by(|(_, key), (_, previous)| key == previous);
         }
-        places.extend(columns.into_iter().map(|(column, values)| Place {
+        locations.extend(columns.into_iter().map(|(column, values)| DataLocation {
             table: address.title(),
             is_generated: address.columns.get(&column).is_some_and(|column| column.is_generated),
             column,
@@ -136,7 +136,7 @@ pub fn places(log: &str) -> Vec<Place> {
             address: address.clone(),
         }));
     }
-    places
+    locations
 }
 
 fn cells(row: &Value, is_nested: bool) -> Vec<(String, String)> {
@@ -158,29 +158,30 @@ fn cells(row: &Value, is_nested: bool) -> Vec<(String, String)> {
     all
 }
 
-/// The sink with the values of all these places of the server that `program` runs, if one query can read them.
-pub fn sink(program: &str, places: &[&Place]) -> Option<Listed> {
-    let first = places.first()?;
-    if places
+/// A sink that reads all of `locations` from the server that `program` runs. `None` if no single query can read them
+/// all.
+pub fn sink(program: &str, locations: &[&DataLocation]) -> Option<RowSource> {
+    let first = locations.first()?;
+    if locations
         .iter()
-        .any(|place| place.address.database != first.address.database)
+        .any(|location| location.address.database != first.address.database)
     {
         return None;
     }
     let names = Vec::from_iter(BTreeSet::from_iter(
-        places.iter().map(|place| place.address.name.clone()),
+        locations.iter().map(|location| location.address.name.clone()),
     ));
     let selection = match first.address.dialect {
         dialect @ (Dialect::Postgresql | Dialect::Mysql) => {
-            // PostgreSQL has no union of a `uuid` and a `text`.
-            let cast = if dialect == Dialect::Postgresql && places.len() > 1 {
+            // PostgreSQL rejects a UNION of `uuid` and `text` columns without a cast.
+            let cast = if dialect == Dialect::Postgresql && locations.len() > 1 {
                 "::text"
             } else {
                 ""
             };
-            let selects = places.iter().map(|place| {
-                let column = &place.address.columns.get(&place.column)?.quoted;
-                Some(format!("SELECT {column}{cast} FROM {}", place.address.name))
+            let selects = locations.iter().map(|location| {
+                let column = &location.address.columns.get(&location.column)?.quoted;
+                Some(format!("SELECT {column}{cast} FROM {}", location.address.name))
             });
             let union = selects.collect::<Option<Vec<_>>>()?.join(" UNION ALL ");
             return Some(first.query(program, Selection::Sql(union), None));
@@ -189,7 +190,7 @@ pub fn sink(program: &str, places: &[&Place]) -> Option<Listed> {
         Dialect::Redis if first.column == "score" => return None,
         Dialect::Redis => Selection::Keys(names),
     };
-    let has_one_field = places.iter().all(|place| place.column == first.column);
+    let has_one_field = locations.iter().all(|location| location.column == first.column);
     has_one_field.then(|| first.query(program, selection, Some(first.column.clone())))
 }
 
@@ -199,13 +200,13 @@ mod tests {
 
     use super::*;
 
-    /// The places of two tables, `paid` and `declined`, that both have these rows.
-    fn places_of(dialect: Dialect, rows: &Value) -> Vec<Place> {
+    /// The locations in two tables, `paid` and `declined`, that both contain `rows`.
+    fn locations_of(dialect: Dialect, rows: &Value) -> Vec<DataLocation> {
         let tables = ["paid", "declined"].map(|name| {
             let columns = json!({"order": {"quoted": "\"order\"", "is_generated": false}});
             json!({"address": {"dialect": dialect, "name": name, "columns": columns}, "rows": rows, "is_cut": false})
         });
-        places(&format!("[]\n{}\n[{{\"addr", json!(tables)))
+        locations(&format!("[]\n{}\n[{{\"addr", json!(tables)))
     }
 
     #[test]
@@ -227,16 +228,16 @@ mod tests {
                 r#"keys = ["declined", "paid"], field = "key""#,
             ),
         ] {
-            let places = places_of(dialect, &rows);
-            assert_eq!(places[0].values, [(0, "7".to_owned())]);
-            let sink = sink("db", &Vec::from_iter(&places)).unwrap();
+            let locations = locations_of(dialect, &rows);
+            assert_eq!(locations[0].values, [(0, "7".to_owned())]);
+            let sink = sink("db", &Vec::from_iter(&locations)).unwrap();
             assert_eq!(sink.to_toml(), format!("{{ database = \"db\", {expected} }}"));
         }
     }
 
     #[test]
     fn different_fields_have_no_common_sink() {
-        let places = places_of(Dialect::Mongodb, &json!([{"a": 1, "b": 2}]));
-        assert_eq!(sink("db", &[&places[0], &places[3]]), None);
+        let locations = locations_of(Dialect::Mongodb, &json!([{"a": 1, "b": 2}]));
+        assert_eq!(sink("db", &[&locations[0], &locations[3]]), None);
     }
 }

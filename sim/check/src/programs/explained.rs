@@ -1,63 +1,61 @@
-//! Findings about real programs, as a [`Judge`](super::Judge) explains them.
+//! Findings about real programs, with their explanations.
 
 use broker_core::types::NodeId;
 use sim_events::history::{At, SimTime};
 
-use crate::model::sightings::FailedStep;
+use crate::model::observations::FailedStep;
 use crate::verdict::{Check, Finding};
 
-/// The earliest finding of one cause.
+/// The earliest finding with a given cause.
 #[derive(Clone, Debug)]
 pub struct Distinct {
-    /// With its first sentence and its witness.
+    /// The finding, with its summary sentence and witness.
     pub finding: Finding,
-    /// That witness as values.
+    /// The witness in structured form.
     pub sequence: Option<Sequence>,
-    /// The index of its pipeline.
+    /// The index of the finding's pipeline.
     pub pipeline: Option<usize>,
     /// The name of the program that is at fault.
     pub program: Option<String>,
-    /// `None` if the check itself says what went wrong.
+    /// The step at which the program failed. `None` if the check alone says what went wrong.
     pub step: Option<FailedStep>,
-    /// When that step failed, or else the time of the finding.
+    /// When `step` failed, or else the time of the finding.
     pub time: SimTime,
-    /// Whether any fault had taken effect by then.
+    /// Whether any fault had taken effect by `time`.
     pub follows_fault: bool,
-    /// What earlier releases had as `step` and `follows_fault`, if that step was wider.
+    /// The less specific `step` and `follows_fault` that earlier releases reported, if different. Used to match known
+    /// findings that those releases recorded.
     pub former: Option<(FailedStep, bool)>,
 }
 
-/// The steps of the finding of `check` at `at`, oldest first.
+/// The events that led to a finding, which `check` and `at` identify.
 #[derive(Clone, Debug)]
 pub struct Sequence {
-    /// The finding's check.
     pub check: Check,
-    /// The finding's time.
     pub at: At,
-    /// One for each line of its witness.
+    /// One step per witness line, oldest first.
     pub steps: Vec<Step>,
     /// The finding's first sentence, of at most 40 words.
     pub headline: String,
-    /// All that was put before the finding's evidence.
+    /// The full text that was prepended to the finding's evidence.
     pub lead: Option<String>,
 }
 
-/// One observation.
+/// One event in a [`Sequence`].
 #[derive(Clone, Debug)]
 pub struct Step {
-    /// When. A line of output has only a time.
+    /// The step's time. For a line of program output, only `at.time` is meaningful.
     pub at: At,
-    /// What it is.
     pub kind: StepKind,
-    /// Where it happened, or the sender of a message.
+    /// The node on which the step happened, or the sender of a message.
     pub node: Option<NodeId>,
-    /// The receiver of a message, and a few words for its arrow.
+    /// The receiver of a message, and a short label for its arrow in a diagram.
     pub arrow: Option<(NodeId, String)>,
-    /// A whole sentence.
+    /// A full sentence.
     pub text: String,
 }
 
-/// The kinds of steps, in the order that they have within one microsecond.
+/// The kind of a step. Steps within the same microsecond are sorted in this order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum StepKind {
     /// Records or a late response reached a program.
@@ -68,7 +66,7 @@ pub enum StepKind {
     Output,
     /// A program sent a request.
     Request,
-    /// A fault began or ended, or a process did.
+    /// A fault or a process began or ended.
     Fault,
     /// Anything else.
     Note,
@@ -86,7 +84,7 @@ impl Step {
         }
     }
 
-    /// The same as a message to `receiver`.
+    /// Turns this step into a message to `receiver`.
     pub fn to(mut self, receiver: NodeId, label: String) -> Step {
         self.arrow = Some((receiver, label));
         self

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 use sim_events::history::{At, Listing, SimTime};
-use sim_scenario::scenario::{Filter, Listed, Match, Pipeline, Selection};
+use sim_scenario::scenario::{Filter, Match, Pipeline, RowSource, Selection};
 
 use crate::programs::rows::{self, documents};
 use crate::programs::{Id, ListedRequest, Row, accepts, contents, field_id};
@@ -14,7 +14,8 @@ struct Columns<'a> {
     filter: Option<&'a Filter>,
 }
 
-/// The rows that count, or what is wrong as the end of a sentence about the source or the sink.
+/// Parses the rows of a listing that pass the pipeline's filter. An error is the rest of a sentence that starts with
+/// the source or sink.
 pub(crate) fn read(spec: &Pipeline, listing: &Listing) -> Result<Vec<Row>, String> {
     let output = listing.output.as_ref().map_err(|failure| {
         let mut lines = failure.lines();
@@ -34,13 +35,13 @@ pub(crate) fn read(spec: &Pipeline, listing: &Listing) -> Result<Vec<Row>, Strin
         filter: filter.as_ref(),
     };
     let mut rows = match listed {
-        Some(Listed::Requests { .. }) => return Ok(documents::lines(output).iter().map(request).collect()),
-        Some(Listed::Command(command) | Listed::InProgram { command, .. })
+        Some(RowSource::Requests { .. }) => return Ok(documents::lines(output).iter().map(request).collect()),
+        Some(RowSource::Command(command) | RowSource::InProgram { command, .. })
             if columns.all().all(|column| *column != Match::Contains(None)) =>
         {
             return columns.of_table(&command.argv().join(" "), output);
         }
-        Some(Listed::Database(query)) if query.selection == Selection::Everything => contents::rows(output)?,
+        Some(RowSource::Database(query)) if query.selection == Selection::Everything => contents::rows(output)?,
         _ => documents::lines(output),
     };
     rows.retain(|row| {
@@ -48,7 +49,7 @@ pub(crate) fn read(spec: &Pipeline, listing: &Listing) -> Result<Vec<Row>, Strin
             .filter
             .is_none_or(|filter| accepts(filter, &documents::parts(row, &filter.by).unwrap_or_default()))
     });
-    if matches!(listed, Some(Listed::Stub(_))) {
+    if matches!(listed, Some(RowSource::Stub(_))) {
         let is_unnamed = |row| {
             !matches!(id, Match::Json(_) | Match::Header(_) | Match::Contains(Some(_)))
                 || documents::parts(row, id).is_none()
@@ -77,7 +78,7 @@ fn request(row: &Value) -> Row {
     }
 }
 
-/// A call or a mail that is searched as a whole.
+/// The row for an HTTP call or an email, all of whose text is searched for ids.
 fn message(row: &Value) -> Row {
     Row {
         parts: documents::texts(row),
@@ -113,7 +114,8 @@ impl Columns<'_> {
         Ok(rows.collect())
     }
 
-    /// Even in a shared sink, a field that no row has is more likely misnamed than lost.
+    /// Extracts rows from JSON documents. If no row has the id field, that is an error even in a shared sink, since a
+    /// misnamed field is more likely than data loss.
     fn of_documents(&self, all: &[Value], is_shared: bool) -> Result<Vec<Row>, String> {
         let lacks = |column: &Match, row: &Value| {
             let row = row.to_string();

@@ -20,48 +20,53 @@ use reports::checked::Counts;
 use sim_events::history::Printed;
 
 pub use crate::model::disturbances::{Cause, Disturbance, slack};
-pub use crate::model::external::routine::{AFTERMATH, Routine};
+pub use crate::model::external::routine::{GRACE_PERIOD, RoutineErrors};
 pub use crate::model::external::wording::Wording;
 pub use crate::model::external::{
-    Assignment, Call, Calls, Claim, Claims, Cursor, Delivery, DiskDamage, Ending, Handling, Incident, ListedRequest,
-    Operation, Pipelined, Progress, Reads, Records, Reset, Row, Shortfall, Spell, Traced,
+    AppendedRecord, Assignment, Call, Calls, Claim, Claims, Cursor, Delivery, DiskDamage, Ending, Handling, Incident,
+    ListedRequest, Operation, PipelineState, Progress, Reads, Records, RequestPeriod, Reset, Row, Shortfall,
 };
+pub use crate::model::observations::{Deviation, FailedStep, Observations};
 pub use crate::model::share::Ending as ShareEnding;
-pub use crate::model::sightings::{Deviation, FailedStep, Sightings};
-pub use crate::model::witness::{Draft, Evidence, Line, Subject};
-pub use crate::outputs::{Duty, Fate, Matched, Service};
+pub use crate::model::witness::{Evidence, Line, PendingWitness, Subject};
+pub use crate::outputs::{Matched, Obligation, OutputOutcome, Service};
 pub use crate::readers::ids::{Id, field_id, id_with, is_text, json_of};
-pub use crate::readers::matcher::{DISTINCTIVE, accepts};
+pub use crate::readers::matcher::{MIN_RELIABLE_LEN, accepts};
+pub use crate::verdict::Classification;
 use crate::verdict::Findings;
-pub use crate::verdict::Ruling;
 pub use explained::{Distinct, Sequence, Step, StepKind};
 pub use observed::{Log, Observed, Sent, Share, Stored};
 pub use reporter::Reporter;
 
-/// What came of comparing the inputs and outputs of the pipelines.
+/// The result of comparing the pipelines' inputs and outputs.
 #[derive(Default)]
 pub struct Comparison {
-    /// For each pipeline.
+    /// The counts of each pipeline, in order.
     pub counts: Vec<Counts>,
-    /// What could not be checked.
+    /// Messages about what could not be checked.
     pub unchecked: Vec<String>,
-    /// What the verdict assumes.
+    /// The assumptions that the verdict relies on.
     pub warnings: Vec<String>,
-    /// Why what was checked does not amount to a pass.
+    /// The reason why the comparison is not enough for a pass, if it is not.
     pub undecided: Option<String>,
 }
 
-/// What the rules have reported, and what the programs have printed.
+/// The findings that the rules have reported, and the programs' output.
 pub struct Reported<'a> {
     pub findings: &'a mut Findings,
-    pub sightings: &'a Sightings,
-    pub drafts: &'a [Draft],
+    pub observations: &'a Observations,
+    pub pending_witnesses: &'a [PendingWitness],
     pub output: &'a [Printed],
 }
 
-/// Gives the findings their first sentences and witnesses, and lists those that have different causes.
+/// Adds a summary sentence and a witness to each finding, and lists one finding per distinct cause.
 pub(crate) fn explain(trial: &Observed<'_>, reported: Reported<'_>) -> (Vec<Distinct>, Vec<Sequence>) {
-    let distinct = distinct::list(trial, reported.sightings, reported.drafts, reported.output);
-    let sequences = sequence::explain(trial, reported.drafts, reported.output, reported.findings);
+    let distinct = distinct::list(
+        trial,
+        reported.observations,
+        reported.pending_witnesses,
+        reported.output,
+    );
+    let sequences = sequence::explain(trial, reported.pending_witnesses, reported.output, reported.findings);
     (distinct, sequences)
 }

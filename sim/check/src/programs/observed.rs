@@ -1,4 +1,4 @@
-//! The part of the model that shows what programs did.
+//! A read-only view of the model, limited to what programs did.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,16 +14,16 @@ use crate::external::backlog::{has_time, is_any_working};
 use crate::external::stalls::last_progress;
 use crate::model::disturbances::Disturbance;
 use crate::model::external::wording::Wording;
-use crate::model::external::{Claims, DiskDamage, Handling, Pipelined, Reads, Reset, Traced};
+use crate::model::external::{AppendedRecord, Claims, DiskDamage, Handling, PipelineState, Reads, Reset};
 use crate::model::groups::offsets::OperatorReset;
 use crate::model::share::{Ending, SharePartition};
 use crate::model::transactions::Status;
 use crate::model::transactions::calls::Transaction;
 use crate::model::{Harm, Model, Nodes, Partition};
-use crate::outputs::Fate;
-use crate::verdict::Ruling;
+use crate::outputs::OutputOutcome;
+use crate::verdict::Classification;
 
-/// A trial so far, as the wire and the logs show it.
+/// A trial so far, as seen in network traffic and the partition logs.
 pub struct Observed<'a> {
     pub contract: &'a Contract,
     /// The time of the last event.
@@ -33,14 +33,14 @@ pub struct Observed<'a> {
     pub handling: &'a Handling,
     pub reads: &'a Reads,
     pub claims: &'a Claims,
-    /// When members left their groups of their own accord.
+    /// When each node voluntarily left a group.
     pub departures: &'a BTreeSet<(NodeId, At)>,
     pub disk_damage: &'a [DiskDamage],
-    pub pipelines: &'a [Pipelined],
-    /// The listings of the built-in databases that were searched for missing outputs.
+    pub pipelines: &'a [PipelineState],
+    /// The dump of each built-in database that was searched for missing outputs, or the error from reading it.
     pub stores: &'a SortedMap<NodeId, Result<String, String>>,
     pub registry: &'a Registry,
-    /// The original of each record that a producer sent again.
+    /// Maps each record that a producer resent to its original.
     pub repeats: &'a BTreeMap<Uid, Uid>,
     model: &'a Model,
     nodes: &'a Nodes,
@@ -50,9 +50,9 @@ pub struct Observed<'a> {
 #[derive(Clone, Copy)]
 pub struct Log<'a> {
     pub id: TopicPartition,
-    /// What [`Traced::partition`] refers to.
+    /// The partition's index in the model, as in [`AppendedRecord::partition`].
     pub index: usize,
-    /// `orders/0`.
+    /// The display name, such as `orders/0`.
     pub label: &'a str,
     /// Empty for an internal topic.
     pub topic: &'a str,
@@ -63,12 +63,12 @@ pub struct Log<'a> {
 /// A record in a committed log.
 #[derive(Clone, Copy)]
 pub struct Stored {
-    /// Whether a `read_committed` consumer gets it, unless it is deleted first.
+    /// Whether the record is visible to a `read_committed` consumer, unless it is deleted first.
     pub is_effective: bool,
     pub is_aborted: bool,
-    /// Whether such a consumer has to get it.
+    /// Whether a `read_committed` consumer must receive the record.
     pub is_due: bool,
-    /// A digest of its key, value and headers.
+    /// A hash of the key, value and headers.
     pub fingerprint: u32,
 }
 
@@ -79,8 +79,8 @@ pub struct Sent {
     pub node: NodeId,
     pub invoked: At,
     pub is_acknowledged: bool,
-    /// Whether any committed log has it.
-    pub is_placed: bool,
+    /// Whether the record is in any committed log.
+    pub is_stored: bool,
 }
 
 /// A share group's state in one partition.
@@ -132,7 +132,7 @@ impl<'a> Observed<'a> {
         }
     }
 
-    /// The partitions of the topic with this name, and of those that had it before.
+    /// The partitions of the topic with this name, and of deleted topics with the same name.
     pub fn logs_of(&self, topic: &'a str) -> impl Iterator<Item = Log<'a>> {
         self.model.partitions_of(topic).map(|partition| self.log_of(partition))
     }
@@ -148,8 +148,10 @@ impl<'a> Observed<'a> {
     }
 
     /// `None` if the committed log does not have the record.
-    pub fn stored(&self, record: Traced) -> Option<Stored> {
-        let stored = self.model.partitions[record.partition].ledger.at(record.offset)?;
+    pub fn stored(&self, record: AppendedRecord) -> Option<Stored> {
+        let stored = self.model.partitions[record.partition]
+            .committed_log
+            .at(record.offset)?;
         let is_effective = stored.status.is_effective();
         (stored.uid == Some(record.uid)).then(|| Stored {
             is_effective,
@@ -159,15 +161,15 @@ impl<'a> Observed<'a> {
         })
     }
 
-    /// Whether a `read_committed` consumer gets a record.
-    pub fn is_committed(&self, record: &Traced) -> bool {
+    /// Whether a record is visible to a `read_committed` consumer.
+    pub fn is_committed(&self, record: &AppendedRecord) -> bool {
         record.is_committed(self.model)
     }
 
-    /// The batches that such a consumer can have received, in the order of their appends, each with its first record.
+    /// The batches visible to a `read_committed` consumer, in append order, each with the send of its first record.
     pub fn committed_batches(&self) -> impl Iterator<Item = (Log<'a>, &'a RecordBatch, Sent)> {
         self.model.committed_batches().filter_map(|(partition, batch)| {
-            let uid = partition.ledger.at(batch.base_offset())?.uid?;
+            let uid = partition.committed_log.at(batch.base_offset())?.uid?;
             Some((self.log_of(partition), batch, self.sent(uid)?))
         })
     }
@@ -180,7 +182,7 @@ impl<'a> Observed<'a> {
             node: sends.nodes[send.program as usize],
             invoked: send.invoked,
             is_acknowledged: sends.ack(send).is_some(),
-            is_placed: send.location().is_some(),
+            is_stored: send.location().is_some(),
         })
     }
 
@@ -188,33 +190,34 @@ impl<'a> Observed<'a> {
         self.model.external.sends.tombstones.contains(&uid)
     }
 
-    /// What became of a record that was sent, given its copy in a log if a leader appended one.
-    pub fn fate(&self, uid: Uid, appended: Option<Traced>) -> Fate {
-        Fate::of_record(self.model, uid, appended.and_then(|record| record.status(self.model)))
+    /// The outcome of a sent record, given its copy in a log if a leader appended one.
+    pub fn outcome(&self, uid: Uid, appended: Option<AppendedRecord>) -> OutputOutcome {
+        OutputOutcome::of_record(self.model, uid, appended.and_then(|record| record.status(self.model)))
     }
 }
 
-/// Groups, and what they owe.
+/// Consumer groups and share groups.
 impl<'a> Observed<'a> {
     /// The groups that read a pipeline's input.
-    pub fn groups_of(&self, pipeline: &Pipelined) -> SortedSet<&'a GroupId> {
+    pub fn groups_of(&self, pipeline: &PipelineState) -> SortedSet<&'a GroupId> {
         pipeline.groups(self.model)
     }
 
     /// The new input partitions that have records, and that the service has not found yet.
-    pub fn undiscovered(&self, pipeline: &'a Pipelined) -> impl Iterator<Item = Log<'a>> {
+    pub fn undiscovered(&self, pipeline: &'a PipelineState) -> impl Iterator<Item = Log<'a>> {
         pipeline
             .undiscovered(self.model)
             .map(|partition| self.log_of(partition))
     }
 
-    /// What a group has left to do in a topic through which a pipeline's inputs may pass.
-    pub fn busy_relay(&self, pipeline: &Pipelined) -> Option<String> {
+    /// Describes a group's lag in a topic through which a pipeline's inputs may pass, such as a retry topic.
+    pub fn busy_relay(&self, pipeline: &PipelineState) -> Option<String> {
         pipeline.busy_relay(self.model)
     }
 
-    /// Whether a correct service may not have got to a record: it came during the shutdown, or in a new partition.
-    pub fn may_be_unseen(&self, record: Traced) -> bool {
+    /// Whether a correct service may have missed a record, because it arrived during the shutdown or in a newly added
+    /// partition.
+    pub fn may_be_unseen(&self, record: AppendedRecord) -> bool {
         let partition = &self.model.partitions[record.partition];
         self.model.is_after_stop(partition, record.offset) || self.model.is_undiscovered(partition)
     }
@@ -238,24 +241,30 @@ impl<'a> Observed<'a> {
             .map_or(&[], |known| &known.offsets.resets)
     }
 
-    /// Whether the commit `at` that passed a record was an operator's.
-    pub fn is_skipped_by_operator(&self, group: &GroupId, record: Traced, at: At) -> bool {
+    /// Whether the commit at `at`, which moved the group past `record`, was an operator's reset.
+    pub fn is_skipped_by_operator(&self, group: &GroupId, record: AppendedRecord, at: At) -> bool {
         let partition = self.model.partitions[record.partition].id;
         let known = self.model.groups.named(&group.0);
         known.is_some_and(|known| known.offsets.is_skipped_by_operator(partition, record.offset, at))
     }
 
-    /// Whether Kafka is to blame for the wrong number of outputs of an input, given the outputs that were sent for it.
-    pub fn ruling_of_input(&self, groups: &SortedSet<&GroupId>, input: Traced, outputs: &[Uid]) -> Ruling {
+    /// Classifies a wrong number of outputs for an input, to decide whether Kafka is to blame. `outputs` are those that
+    /// were sent for it.
+    pub fn classify_input(
+        &self,
+        groups: &SortedSet<&GroupId>,
+        input: AppendedRecord,
+        outputs: &[Uid],
+    ) -> Classification {
         let model = self.model;
         let Some(group) = groups.iter().find_map(|group| model.groups.named(&group.0)) else {
-            return Ruling::Violation;
+            return Classification::Violation;
         };
         let mut transactions: Vec<&Transaction> = outputs.iter().filter_map(|uid| model.transaction_of(*uid)).collect();
         sort_by_key(&mut transactions, |transaction| transaction.number);
         transactions.dedup_by_key(|transaction| transaction.number);
         let partition = model.partitions[input.partition].id;
-        model.ruling_of_input(group.index, partition, input.offset, &transactions)
+        model.classify_input(group.index, partition, input.offset, &transactions)
     }
 
     pub fn is_share_group(&self, group: &GroupId) -> bool {
@@ -301,7 +310,7 @@ impl<'a> Observed<'a> {
         self.nodes.disturbances.clients.contains(&node)
     }
 
-    /// The faults and exits of a period, each with its end.
+    /// The faults and process exits within a period, each with its end time.
     pub fn disturbances(
         &self,
         from: SimTime,
@@ -312,10 +321,10 @@ impl<'a> Observed<'a> {
 
     /// When the processes of a node ended, in order.
     pub fn exits_of(&self, node: NodeId) -> impl Iterator<Item = SimTime> {
-        (0..).map_while(move |run| self.nodes.end_of_run(node, run))
+        (0..).map_while(move |run| self.nodes.end_of_incarnation(node, run))
     }
 
-    /// The first damage to a program's disk from then on, in words.
+    /// Describes the first damage to a program's disk from `since` on.
     pub fn describe_disk_damage(&self, since: At) -> Option<String> {
         self.model.disk_damage(since)
     }
@@ -325,7 +334,7 @@ impl<'a> Observed<'a> {
         last_progress(self.model)
     }
 
-    /// Whether some of `settle` is left.
+    /// Whether the scenario's `settle` period has time left.
     pub fn has_time(&self, now: At) -> bool {
         has_time(self.model, now)
     }
@@ -341,7 +350,7 @@ impl Share<'_> {
         self.state.ending(self.model, offset)
     }
 
-    /// That in words, which continue "it".
+    /// Describes `ending` as the rest of a sentence that starts with "it".
     pub fn describe(self, offset: Offset, ending: Ending) -> String {
         self.state.describe(offset, ending)
     }
@@ -355,8 +364,8 @@ impl Share<'_> {
         topic.map(|topic| topic.to_string())
     }
 
-    /// Whether the group may have finished a record that was lost at this offset.
-    pub fn excuse(self, offset: Offset, finished: At) -> Ruling {
+    /// The excuse that applies if the record which the group finished at `offset` may since have been lost.
+    pub fn excuse(self, offset: Offset, finished: At) -> Classification {
         let harm = Harm::LostRecords.since(finished.time).at(offset);
         self.state.log(self.model).excuse(harm)
     }

@@ -1,19 +1,19 @@
-//! Where the findings about pipelines go.
+//! The interface through which pipeline rules report findings.
 
 use sim_events::history::At;
 use sim_scenario::scenario::Guarantee;
 
-use crate::model::sightings::Deviation;
-use crate::model::{Evidence, Notes, Scene};
+use crate::model::observations::Deviation;
+use crate::model::{Context, Evidence, Notes};
 use crate::outputs::{Matched, Service, judge};
-use crate::verdict::{Check, Count, Ruling};
+use crate::verdict::{Check, Classification, Count};
 
-pub struct Reporter<'a>(pub(crate) Scene<'a>);
+pub struct Reporter<'a>(pub(crate) Context<'a>);
 
 impl Reporter<'_> {
-    /// The findings from now on are about the pipeline with this index.
+    /// Attributes subsequent findings to the pipeline with this index.
     pub fn set_pipeline(&mut self, index: Option<usize>) {
-        self.0.sightings.pipeline = index;
+        self.0.observations.pipeline = index;
     }
 
     /// Adds a finding about something that happened `at`. `evidence` runs only if the finding is kept.
@@ -21,14 +21,14 @@ impl Reporter<'_> {
         &mut self,
         at: At,
         check: Check,
-        ruling: Ruling,
-        shape: &str,
+        classification: Classification,
+        category: &str,
         count: Count,
         evidence: impl FnOnce() -> Evidence,
     ) {
         self.0
             .earlier(at)
-            .rule_counting(check, ruling, shape, &Notes::default(), count, evidence);
+            .counted_finding(check, classification, category, &Notes::default(), count, evidence);
     }
 
     /// Compares the inputs and outputs of one id, by the same rule as for Trial's own workers.

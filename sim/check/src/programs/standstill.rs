@@ -1,21 +1,23 @@
-//! What a stalled program is doing. That tells its bugs apart better than the fault that came before the stall.
+//! Classifies what a stalled program is doing. This distinguishes its bugs better than the fault that preceded the
+//! stall.
 
 use core::time::Duration;
 
 use broker_core::protocol::{ApiKey, ErrorCode};
 use broker_core::types::NodeId;
+use sim_events::describe::{Names, error_name};
 use sim_events::history::SimTime;
-use sim_events::words::{Names, error_name};
 
-use crate::programs::{Call, Cause, FailedStep, Observed, Spell};
+use crate::programs::{Call, Cause, FailedStep, Observed, RequestPeriod};
 
-/// So many requests in a row are a loop.
-const LOOP: u32 = 20;
-/// A request that failed longer before the last one has not caused the standstill.
-const RELATED: Duration = Duration::from_secs(10);
-/// A consumer that receives records longer after a failure has got over it.
+/// The number of consecutive requests that counts as a loop.
+const LOOP_REQUESTS: u32 = 20;
+/// The longest gap between a failed request and the last request for the failure to count as the cause of the stall.
+const RELATED_WINDOW: Duration = Duration::from_secs(10);
+/// How long after a failure records that were in flight may still arrive. A later delivery shows that the consumer has
+/// recovered.
 const IN_FLIGHT: Duration = Duration::from_secs(2);
-/// An idle client sends these too.
+/// The requests that an idle client also sends.
 const BACKGROUND: [ApiKey; 8] = [
     ApiKey::Fetch,
     ApiKey::ShareFetch,
@@ -28,30 +30,31 @@ const BACKGROUND: [ApiKey; 8] = [
 ];
 
 pub(crate) enum Standstill<'a> {
-    /// The last request of its producer failed.
+    /// The last request of the program's producer failed.
     FailedSend(&'a Call),
     Repeats(ApiKey),
-    /// With its last fetches.
-    StoppedFetching(Spell),
+    /// The program no longer fetches. Holds its last period of fetches.
+    StoppedFetching(RequestPeriod),
     OnlyFetches,
 }
 
 impl<'a> Standstill<'a> {
-    /// At `time`. `None` for a program that has no consumer, and whose requests all succeeded.
+    /// The state of `node` at `time`. `None` for a program that has no consumer and no failed requests.
     pub fn of(model: &Observed<'a>, node: NodeId, time: SimTime) -> Option<Standstill<'a>> {
         if let Some(call) = last_send(model, node, time).filter(|call| call.has_failed()) {
             return Some(Standstill::FailedSend(call));
         }
-        let spells = Vec::from_iter(model.handling.spells.before(node, time));
-        let is_loop =
-            |(api, spell): &&(ApiKey, Spell)| spell.count >= LOOP && spell.lasts_at(time) && !BACKGROUND.contains(api);
-        if let Some(&(api, _)) = spells.iter().filter(is_loop).max_by_key(|(_, spell)| spell.count) {
+        let periods = Vec::from_iter(model.handling.request_periods.before(node, time));
+        let is_loop = |(api, period): &&(ApiKey, RequestPeriod)| {
+            period.count >= LOOP_REQUESTS && period.is_active_at(time) && !BACKGROUND.contains(api)
+        };
+        if let Some(&(api, _)) = periods.iter().filter(is_loop).max_by_key(|(_, period)| period.count) {
             return Some(Standstill::Repeats(api));
         }
-        let (_, fetches) = spells
+        let (_, fetches) = periods
             .iter()
             .find(|(api, _)| matches!(api, ApiKey::Fetch | ApiKey::ShareFetch))?;
-        Some(if fetches.lasts_at(time) {
+        Some(if fetches.is_active_at(time) {
             Standstill::OnlyFetches
         } else {
             Standstill::StoppedFetching(*fetches)
@@ -67,7 +70,7 @@ impl<'a> Standstill<'a> {
         }
     }
 
-    /// A clause that begins with the instance's name.
+    /// Describes the stall in a clause that begins with the instance's name.
     pub fn describe(&self, model: &Observed<'_>, node: NodeId, time: SimTime) -> String {
         let wording = model.wording();
         let name = wording.node(node);
@@ -79,7 +82,7 @@ impl<'a> Standstill<'a> {
             );
             let mut calls = model.handling.calls.between(SimTime::default(), time).iter();
             if let Some(call) =
-                calls.rfind(|call| (call.client, call.server) == (node, broker) && call.is_of_producer())
+                calls.rfind(|call| (call.client, call.server) == (node, broker) && call.is_producer_call())
             {
                 text += &format!("; its last request there was {}", wording.operation(call));
             }
@@ -93,13 +96,13 @@ impl<'a> Standstill<'a> {
             ),
             Standstill::Repeats(api) => format!("{name} sends {api:?} over and over, and gets no further"),
             Standstill::StoppedFetching(fetches) => {
-                let spells = model.handling.spells.before(node, time);
-                let lost = spells.filter_map(|(api, spell)| Some((spell.lost?, api)));
+                let periods = model.handling.request_periods.before(node, time);
+                let lost = periods.filter_map(|(api, period)| Some((period.lost?, api)));
                 let deliveries = model.handling.deliveries.values().flatten();
                 let received = deliveries.filter(|one| one.node == node && one.at.time <= time);
                 let last_received = received.map(|one| one.at.time).max().unwrap_or_default();
                 let related = lost.filter(|(lost, _)| {
-                    *lost <= time && fetches.last <= *lost + RELATED && last_received <= *lost + IN_FLIGHT
+                    *lost <= time && fetches.last <= *lost + RELATED_WINDOW && last_received <= *lost + IN_FLIGHT
                 });
                 match related.min() {
                     Some((lost, api)) => format!(
@@ -129,37 +132,41 @@ impl<'a> Standstill<'a> {
     }
 }
 
-/// The last request of the producers of the process that ran at `time`.
+/// The last producer request of the process that was running on `node` at `time`.
 fn last_send<'a>(model: &Observed<'a>, node: NodeId, time: SimTime) -> Option<&'a Call> {
     let start = model.exits_of(node).take_while(|exit| *exit < time).last();
     let calls = model.handling.calls.between(start.unwrap_or_default(), time);
-    calls.iter().rfind(|call| call.client == node && call.is_of_producer())
+    calls
+        .iter()
+        .rfind(|call| call.client == node && call.is_producer_call())
 }
 
-/// The request that `last` repeats, if that failed shortly before it.
+/// The failed request that `last` retries, if it failed shortly before.
 fn retry_before<'a>(model: &Observed<'a>, last: &Call) -> Option<&'a Call> {
     let earlier = model.handling.calls.between(SimTime::default(), last.sent.time);
     let previous = earlier
         .iter()
         .rfind(|call| call.is_like(last) && call.sent < last.sent && call.ended <= last.sent)?;
-    (previous.has_failed() && last.sent.time <= previous.ended.time + RELATED).then_some(previous)
+    (previous.has_failed() && last.sent.time <= previous.ended.time + RELATED_WINDOW).then_some(previous)
 }
 
 /// The error with which a member's heartbeats have long been failing, if it has not tried to join since.
 fn refused_heartbeat(model: &Observed<'_>, node: NodeId, time: SimTime) -> Option<ErrorCode> {
-    let spell = |api| {
+    let period = |api| {
         Some(
             model
                 .handling
-                .spells
+                .request_periods
                 .before(node, time)
                 .find(|(other, _)| *other == api)?
                 .1,
         )
     };
-    let (error, since) = spell(ApiKey::Heartbeat).filter(|spell| spell.lasts_at(time))?.refused?;
-    let has_joined = spell(ApiKey::JoinGroup).is_some_and(|joins| joins.last > since);
-    (since + RELATED < time && !has_joined).then_some(error)
+    let (error, since) = period(ApiKey::Heartbeat)
+        .filter(|period| period.is_active_at(time))?
+        .refused?;
+    let has_joined = period(ApiKey::JoinGroup).is_some_and(|joins| joins.last > since);
+    (since + RELATED_WINDOW < time && !has_joined).then_some(error)
 }
 
 /// The broker that is down at `time`, if no other is.

@@ -6,33 +6,33 @@ use broker_core::types::{LeaderEpoch, Offset};
 use sim_events::sparse::SparseVec;
 
 use crate::model::{
-    Append, Model, Quorum, QuorumRoleChange, Scene, Truncation, Voter, Watermark, chain, count_below, span,
+    Append, Context, Model, Quorum, QuorumRoleChange, Truncation, Voter, Watermark, chain, count_below, span,
 };
-use crate::rule::{Rule, Tier, violation};
+use crate::rule::{EvidenceLevel, Rule, violation};
 use crate::verdict::Check;
 
-/// Q2, Q3, R11: only the leader of an epoch adds entries to it, logs that share an entry share all before it, and committed
-/// entries are never truncated.
+/// Q2, Q3, R11: only the leader of an epoch appends in that epoch, logs that share an entry share all earlier entries,
+/// and committed entries are never truncated.
 #[derive(Default)]
 pub(crate) struct LogMatching {
-    /// The chain up to each entry that any log ever had.
+    /// The hash of the log up to each entry that any log has ever held, by epoch and offset.
     chains: SortedMap<LeaderEpoch, SparseVec<Option<u64>>>,
 }
 
 impl Rule for LogMatching {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn metadata_appended(&mut self, scene: &mut Scene<'_>, quorum: &Quorum, append: &Append<'_>) {
-        let (voter, batch) = (&quorum.nodes[&scene.node], append.batch);
+    fn metadata_appended(&mut self, context: &mut Context<'_>, quorum: &Quorum, append: &Append<'_>) {
+        let (voter, batch) = (&quorum.nodes[&context.node], append.batch);
         let (role, epoch) = (voter.role, voter.epoch);
         let did = || format!("appended {} as {role:?} in epoch {epoch}", span(batch));
         match append.role {
             ReplicaRole::Leader if (role, epoch) != (QuorumRole::Leader, batch.leader_epoch()) => {
-                let shape = "a node wrote to the metadata log without leading the quorum";
-                quorum.violation(scene, Check::Q2, shape, did);
+                let category = "a node wrote to the metadata log without leading the quorum";
+                quorum.violation(context, Check::Q2, category, did);
             }
             ReplicaRole::Follower if role == QuorumRole::Leader => {
-                quorum.violation(scene, Check::Q2, "a quorum leader copied entries", did);
+                quorum.violation(context, Check::Q2, "a quorum leader copied entries", did);
             }
             _ => {}
         }
@@ -41,29 +41,29 @@ impl Rule for LogMatching {
         let first = chains
             .or_insert_with(|| SparseVec::starting_at(offset))
             .get_or_fill(offset, None);
-        let chain = chain(voter.mirror.batches());
+        let chain = chain(voter.replica_log.batches());
         if *first.get_or_insert(chain) != chain {
-            violation!(scene, quorum, Check::Q3 => "logs differ below an entry that they share",
+            violation!(context, quorum, Check::Q3 => "logs differ below an entry that they share",
                 "appended {}, but another node has a different log up to there", span(batch));
         }
     }
 
-    fn metadata_truncated(&mut self, scene: &mut Scene<'_>, quorum: &Quorum, truncation: &Truncation<'_>) {
-        let (voter, last, fact) = (&quorum.nodes[&scene.node], quorum.committed.last(), truncation.fact);
+    fn metadata_truncated(&mut self, context: &mut Context<'_>, quorum: &Quorum, truncation: &Truncation<'_>) {
+        let (voter, last, event) = (&quorum.nodes[&context.node], quorum.committed.last(), truncation.event);
         // No commit relies on an observer, or on a voter that still follows a deposed leader.
         let is_relied_on =
-            voter.role != QuorumRole::Observer && last.is_none_or(|last| last.epoch <= fact.leader_epoch);
-        let shape = if voter.role == QuorumRole::Leader {
+            voter.role != QuorumRole::Observer && last.is_none_or(|last| last.epoch <= event.leader_epoch);
+        let category = if voter.role == QuorumRole::Leader {
             "a quorum leader truncated its own log"
-        } else if truncation.removed_committed && is_relied_on || fact.to < voter.high_watermark {
+        } else if truncation.removed_committed && is_relied_on || event.to < voter.high_watermark {
             "committed metadata was truncated"
-        } else if voter.mirror.end() != fact.to {
+        } else if voter.replica_log.end() != event.to {
             "a log was truncated in the middle of a batch or beyond its end"
         } else {
             return;
         };
         let committed = last.map_or(Offset::ZERO, |last| last.next);
-        quorum.violation(scene, Check::R11, shape, || truncation.describe(committed));
+        quorum.violation(context, Check::R11, category, || truncation.describe(committed));
     }
 }
 
@@ -73,56 +73,63 @@ impl Rule for LogMatching {
 pub(crate) struct MetadataCommits;
 
 impl Rule for MetadataCommits {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn quorum_role_changed(&mut self, scene: &mut Scene<'_>, quorum: &Quorum, change: &QuorumRoleChange<'_>) {
+    fn quorum_role_changed(&mut self, context: &mut Context<'_>, quorum: &Quorum, change: &QuorumRoleChange<'_>) {
         if let Some(missing) = change.missing {
-            let nodes = scene.nodes;
+            let nodes = context.nodes;
             let cause = quorum.wiped_voter(nodes).map_or(String::new(), |node| {
                 let name = nodes.named(node);
                 format!("; {name} votes although it has lost its disk, which only kraft.version=1 prevents")
             });
-            violation!(scene, quorum, Check::Q4 => "a quorum leader lacks committed metadata",
-                "became leader in epoch {} without the committed offset {missing}{cause}", change.fact.epoch);
+            violation!(context, quorum, Check::Q4 => "a quorum leader lacks committed metadata",
+                "became leader in epoch {} without the committed offset {missing}{cause}", change.event.epoch);
         }
     }
 
-    fn metadata_high_watermark(&mut self, scene: &mut Scene<'_>, model: &Model, change: &Watermark<'_>) {
-        let (quorum, epoch, before, to) = (&model.quorum, change.fact.leader_epoch, change.before, change.fact.to);
-        if change.fact.role == ReplicaRole::Follower || to == before {
+    fn metadata_high_watermark(&mut self, context: &mut Context<'_>, model: &Model, change: &Watermark<'_>) {
+        let (quorum, epoch, before, to) = (&model.quorum, change.event.leader_epoch, change.before, change.event.to);
+        if change.event.role == ReplicaRole::Follower || to == before {
             return;
         }
-        let log = quorum.nodes[&scene.node].mirror.batches();
+        let log = quorum.nodes[&context.node].replica_log.batches();
         let count = count_below(log, to);
         let moved = || format!("moved the high watermark from {before} to {to} as the leader of epoch {epoch}");
         let has_flushed = |voter: &&Voter| {
-            voter.role != QuorumRole::Observer && voter.mirror.flushed >= to && voter.mirror.shares(log, count)
+            voter.role != QuorumRole::Observer
+                && voter.replica_log.flushed >= to
+                && voter.replica_log.shares(log, count)
         };
         let flushed = quorum.nodes.values().filter(has_flushed).count();
         if !quorum.is_majority(flushed) {
-            violation!(scene, quorum, Check::Q8 => "metadata was committed that no majority has flushed",
+            violation!(context, quorum, Check::Q8 => "metadata was committed that no majority has flushed",
                 "{}, but only {flushed} of {} voters had flushed up to there", moved(), quorum.voters);
         }
         if to < before {
-            quorum.violation(scene, Check::Q7, "the quorum leader's high watermark decreased", moved);
+            quorum.violation(
+                context,
+                Check::Q7,
+                "the quorum leader's high watermark decreased",
+                moved,
+            );
         } else if log[..count].last().is_none_or(|last| last.epoch != epoch) {
-            violation!(scene, quorum, Check::Q7 =>
+            violation!(context, quorum, Check::Q7 =>
                 "the quorum's high watermark moved without an entry of the leader's epoch",
                 "{}, over no entry of that epoch", moved());
         }
-        check_committed(scene, quorum, to);
+        check_committed(context, quorum, to);
     }
 
-    fn metadata_applied(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &MetadataApplied) {
-        check_committed(scene, &model.quorum, fact.end);
+    fn metadata_applied(&mut self, context: &mut Context<'_>, model: &Model, event: &MetadataApplied) {
+        check_committed(context, &model.quorum, event.end);
     }
 }
 
-/// What the scene's node treats as committed below `to` is what the quorum committed.
-fn check_committed(scene: &mut Scene<'_>, quorum: &Quorum, to: Offset) {
-    let (log, committed) = (&quorum.nodes[&scene.node].mirror, &quorum.committed);
+/// Checks that the current node's log below `to`, which it treats as committed, matches what the quorum committed.
+fn check_committed(context: &mut Context<'_>, quorum: &Quorum, to: Offset) {
+    let (log, committed) = (&quorum.nodes[&context.node].replica_log, &quorum.committed);
     if !log.shares(committed, count_below(committed, to)) {
-        violation!(scene, quorum, Check::Q3 => "an applied entry is not the committed one",
+        violation!(context, quorum, Check::Q3 => "an applied entry is not the committed one",
             "committed entries below offset {to} that differ from the quorum's");
     }
 }
@@ -135,21 +142,21 @@ pub(crate) struct StateMachines {
 }
 
 impl Rule for StateMachines {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn metadata_applied(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &MetadataApplied) {
-        let &MetadataApplied { end, digest } = fact;
+    fn metadata_applied(&mut self, context: &mut Context<'_>, model: &Model, event: &MetadataApplied) {
+        let &MetadataApplied { end, digest } = event;
         let first = *self.digests.entry(end).or_insert(digest);
         if first != digest {
-            let shape = "two nodes applied the same metadata to different states";
-            model.quorum.violation(scene, Check::Q5, shape, || {
+            let category = "two nodes applied the same metadata to different states";
+            model.quorum.violation(context, Check::Q5, category, || {
                 format!("has state digest {digest:016x} at offset {end}, but another node has {first:016x}")
             });
         }
     }
 
-    fn metadata_diverged(&mut self, scene: &mut Scene<'_>, quorum: &Quorum, offset: Offset) {
-        violation!(scene, quorum, Check::Q5 => "two nodes applied different metadata at one offset",
+    fn metadata_diverged(&mut self, context: &mut Context<'_>, quorum: &Quorum, offset: Offset) {
+        violation!(context, quorum, Check::Q5 => "two nodes applied different metadata at one offset",
             "applied a different record at offset {offset} than another node");
     }
 }

@@ -6,34 +6,35 @@ use broker_core::trace::{Event, QuorumRole};
 use broker_core::types::NodeId;
 use sim_events::history::{Entry, Environment, SimTime, What};
 
-use crate::deadline::{Deadline, Excuses, Who, slack};
+use crate::deadline::{Deadline, Excuses, Scope, slack};
 use crate::kafka::Change;
-use crate::model::{Model, Quorum, Scene, Watermark};
-use crate::rule::{Rule, Tier, violation};
+use crate::model::{Context, Model, Quorum, Watermark};
+use crate::rule::{EvidenceLevel, Rule, violation};
 use crate::verdict::Check;
 
 /// A broker waits a little longer than this for a controlled shutdown.
 const SHUTDOWN: Duration = Duration::from_secs(290);
 
-/// L11: a leader stays while a majority hears from it (KIP-996).
+/// L11: a leader keeps its leadership while a majority hears from it (KIP-996).
 #[derive(Default)]
 pub(crate) struct StableLeadership;
 
 impl Rule for StableLeadership {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn before_fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
-        if matches!(event, Event::QuorumRoleChanged(fact) if fact.role == QuorumRole::Candidate)
+    fn before_event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
+        if matches!(event, Event::QuorumRoleChanged(event) if event.role == QuorumRole::Candidate)
             && Change::PreVotes.applies(&model.config)
         {
-            check_pre_vote(scene, &model.quorum);
+            check_pre_vote(context, &model.quorum);
         }
     }
 }
 
-/// A voter that hears from the leader grants no pre-vote, so a node becomes a candidate only if the others are a majority.
-fn check_pre_vote(scene: &mut Scene<'_>, quorum: &Quorum) {
-    let Some(candidate) = quorum.nodes.get(&scene.node) else {
+/// A voter that hears from the leader grants no pre-vote, so a node may only become a candidate if the voters that do
+/// not hear from it form a majority.
+fn check_pre_vote(context: &mut Context<'_>, quorum: &Quorum) {
+    let Some(candidate) = quorum.nodes.get(&context.node) else {
         return;
     };
     let with_role = |role| {
@@ -47,8 +48,8 @@ fn check_pre_vote(scene: &mut Scene<'_>, quorum: &Quorum) {
     let leaders = with_role(QuorumRole::Leader).count();
     if leaders > 0 && !quorum.is_majority(quorum.voters.saturating_sub(leaders + followers)) {
         let epoch = candidate.epoch;
-        let shape = "an election began although a majority follows the quorum leader";
-        violation!(scene, quorum, Check::L11 => shape,
+        let category = "an election began although a majority follows the quorum leader";
+        violation!(context, quorum, Check::L11 => category,
             "became a candidate, although {followers} other voters fetch from the leader of epoch {epoch}");
     }
 }
@@ -64,10 +65,10 @@ pub(crate) struct ControllerProgress {
 }
 
 impl Rule for ControllerProgress {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn metadata_high_watermark(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Watermark<'_>) {
-        let (quorum, nodes, now, controller) = (&model.quorum, scene.nodes, scene.at.time, scene.node);
+    fn metadata_high_watermark(&mut self, context: &mut Context<'_>, model: &Model, _: &Watermark<'_>) {
+        let (quorum, nodes, now, controller) = (&model.quorum, context.nodes, context.at.time, context.node);
         if now < self.next_sample {
             return;
         }
@@ -77,7 +78,7 @@ impl Rule for ControllerProgress {
             return;
         }
         let has_expired = |node: NodeId, since: SimTime, timeout: Duration| {
-            scene.is_overdue(Deadline::timer(node, since.max(leader.since), timeout + slack::TICK).without_slack())
+            context.is_overdue(Deadline::timer(node, since.max(leader.since), timeout + slack::TICK).without_slack())
         };
         let deposed = quorum.running(nodes).find_map(|(node, voter)| {
             let is_deposed = voter.role == QuorumRole::Leader && voter.epoch < leader.epoch;
@@ -85,7 +86,7 @@ impl Rule for ControllerProgress {
         });
         self.streak = deposed.map_or(0, |_| self.streak + 1);
         if let Some(node) = deposed.filter(|_| self.streak == 3) {
-            violation!(scene, nodes.named(node), Check::L1 => "a replaced quorum leader does not resign",
+            violation!(context, nodes.named(node), Check::L1 => "a replaced quorum leader does not resign",
                 "still acts as the quorum's leader, although another controller has led epoch {} since {}",
                 leader.epoch, leader.since);
         }
@@ -97,26 +98,26 @@ impl Rule for ControllerProgress {
 pub(crate) struct CleanShutdown;
 
 impl Rule for CleanShutdown {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn before_entry(&mut self, scene: &mut Scene<'_>, model: &Model, entry: &Entry) {
+    fn before_entry(&mut self, context: &mut Context<'_>, model: &Model, entry: &Entry) {
         if matches!(entry.what, What::Environment(Environment::Ended)) {
-            check_shutdown(scene, model);
+            check_shutdown(context, model);
         }
     }
 }
 
-fn check_shutdown(scene: &mut Scene<'_>, model: &Model) {
-    let (quorum, nodes, node, now) = (&model.quorum, scene.nodes, scene.node, scene.at.time);
+fn check_shutdown(context: &mut Context<'_>, model: &Model) {
+    let (quorum, nodes, node, now) = (&model.quorum, context.nodes, context.node, context.at.time);
     if quorum
         .running(nodes)
         .any(|(id, voter)| id == node && voter.role == QuorumRole::Leader)
     {
-        violation!(scene, quorum, Check::L1 => "a quorum leader shut down cleanly without resigning",
+        violation!(context, quorum, Check::L1 => "a quorum leader shut down cleanly without resigning",
             "shut down without sending EndQuorumEpoch");
     }
-    let was_cut_off = |time| scene.is_excused(Who::Servers, Excuses::Impairment, time, time);
-    let gave_up = now > SimTime::after(SHUTDOWN) && was_cut_off(scene.ago(SHUTDOWN)) && was_cut_off(now);
+    let was_cut_off = |time| context.is_excused(Scope::Servers, Excuses::Impairment, time, time);
+    let gave_up = now > SimTime::after(SHUTDOWN) && was_cut_off(context.ago(SHUTDOWN)) && was_cut_off(now);
     let Some(broker) = model.brokers.get(&node).filter(|_| !gave_up) else {
         return;
     };
@@ -126,14 +127,14 @@ fn check_shutdown(scene: &mut Scene<'_>, model: &Model) {
     let overtaken = model.wire.heartbeats.overtaken.get(&broker.epoch);
     let is_unfenced_again = overtaken.is_some_and(|arrived| *arrived <= broker.changed.time);
     if is_active && !is_unfenced_again && model.config.controlled_shutdown_enable {
-        violation!(scene, scene.name(), Check::L3 => "a broker that shut down cleanly is not fenced",
+        violation!(context, context.name(), Check::L3 => "a broker that shut down cleanly is not fenced",
             "shut down cleanly, but the controller has not fenced it");
     }
     let partitions = model.partitions.iter().filter(|partition| partition.deleted.is_none());
     let mut replicas = partitions.flat_map(|partition| partition.live(nodes));
-    if let Some(replica) = replicas.find(|of| of.node == node && of.mirror.flushed < of.mirror.end()) {
-        let (flushed, end) = (replica.mirror.flushed, replica.mirror.end());
-        violation!(scene, replica, Check::D1 => "a broker shut down cleanly before its logs were flushed",
+    if let Some(replica) = replicas.find(|of| of.node == node && of.replica_log.flushed < of.replica_log.end()) {
+        let (flushed, end) = (replica.replica_log.flushed, replica.replica_log.end());
+        violation!(context, replica, Check::D1 => "a broker shut down cleanly before its logs were flushed",
             "shut down with log end offset {end}, but had flushed only up to {flushed}");
     }
 }

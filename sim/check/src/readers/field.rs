@@ -1,4 +1,4 @@
-//! A field of a JSON document as an id. Rows and records share this, so that their ids match.
+//! Extracts an id from a field of a JSON document. Rows and records both use this, so that their ids match.
 
 use serde_json::Value;
 

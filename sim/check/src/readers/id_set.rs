@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 
 use super::ids::Id;
 
-/// An id of this length, such as a UUID, is no part of another word by chance.
-const UNMISTAKABLE: usize = 32;
+/// An id at least this long, such as a UUID, does not occur inside another word by chance, so it needs no word
+/// boundaries.
+const UNAMBIGUOUS_LEN: usize = 32;
 
 /// The ids that `contains` searches for.
 ///
@@ -26,7 +27,7 @@ impl IdSet {
         }
     }
 
-    /// The ids that stand in `bytes` as a word, or after their length as in Protobuf and Avro. Each is returned once.
+    /// The distinct ids that occur in `bytes`, either as a whole word or after a length prefix as in Protobuf and Avro.
     pub fn find(&self, bytes: &[u8]) -> Vec<&[u8]> {
         let is_binary = bytes
             .iter()
@@ -46,10 +47,12 @@ impl IdSet {
         found.into_iter().collect()
     }
 
-    /// The tag of the next field may look like one more letter or digit.
+    /// The id at `start`, if the previous byte is its length. A word boundary would not work here, because the next
+    /// field's tag may look like a letter or digit.
     fn after_length(&self, bytes: &[u8], start: usize) -> Option<&[u8]> {
         let prefix = usize::from(*bytes[..start].last()?);
-        // Avro doubles a length. Half of a longer word is not taken for an id, so that needs a boundary.
+        // Avro's zigzag encoding doubles the length. Require a boundary, so that the first half of a longer word is not
+        // mistaken for an id.
         let avro = Some(prefix / 2).filter(|length| prefix.is_multiple_of(2) && is_boundary(bytes, start + length));
         let mut lengths = [prefix]
             .into_iter()
@@ -68,7 +71,7 @@ impl IdSet {
         };
         let fits = |length: &usize| {
             starts_word && is_boundary(bytes, start + length)
-                || *length >= UNMISTAKABLE && !splits_number(start + length)
+                || *length >= UNAMBIGUOUS_LEN && !splits_number(start + length)
         };
         let mut lengths = self.lengths.iter().rev().copied().filter(fits);
         lengths.find_map(|length| self.get(bytes, start, length))

@@ -1,4 +1,4 @@
-//! The id by which a pipeline matches a record, without what serializers wrap around it.
+//! Extracts the id by which a pipeline matches a record, stripping any serializer framing.
 
 use broker_core::protocol::Record;
 use serde_json::Value;
@@ -10,7 +10,7 @@ use sim_scenario::scenario::Match;
 
 use super::protobuf;
 
-/// The part of a record that `matches` names, as text where it is JSON.
+/// The part of a record that `matches` selects. A JSON value is converted to text.
 pub fn id_of(matches: &Match, record: &Record) -> Option<Id> {
     match matches {
         Match::Key => record.key.as_deref().map(key_id),
@@ -24,20 +24,21 @@ pub fn id_of(matches: &Match, record: &Record) -> Option<Id> {
     }
 }
 
-/// The same where a value may have one of these schemas.
+/// Like [`id_of`], but also decodes values that use a schema from `registry`.
 pub fn id_with(registry: &Registry, matches: &Match, record: &Record) -> Option<Id> {
     let decoded = || match matches {
         Match::Json(path) => field_id(&registry.decode(record.value.as_deref()?)?, path),
         _ => None,
     };
-    // JSON comes first, since its schema id may be that of another registry.
+    // Try plain JSON first, because the value's schema id may belong to another registry.
     id_of(matches, record).or_else(decoded)
 }
 
-/// The part of a record that is aggregated. A whole value may be a number from one of Kafka's binary serializers.
+/// The part of a record that is aggregated. If that is the entire value, it may be a number from one of Kafka's binary
+/// serializers.
 pub fn value_with(registry: &Registry, part: &Match, record: &Record) -> Option<Id> {
-    let whole = record.value.as_deref().filter(|_| *part == Match::Value);
-    let decoded = whole.and_then(|value| match registry.decode(value) {
+    let full_value = record.value.as_deref().filter(|_| *part == Match::Value);
+    let decoded = full_value.and_then(|value| match registry.decode(value) {
         Some(json) => field_id(&json, &[]),
         None => Some(binary_number(value)?.into_bytes().into()),
     });
@@ -58,7 +59,8 @@ pub fn is_text(bytes: &[u8]) -> bool {
     str::from_utf8(bytes).is_ok_and(|text| !text.contains(char::is_control))
 }
 
-/// What follows a schema registry's prefix: a version byte and a schema id (Confluent) or GUID (Confluent, AWS Glue).
+/// The payload after a schema registry's prefix, which is a version byte and a schema id (Confluent) or GUID
+/// (Confluent, AWS Glue).
 fn unframed(bytes: &[u8]) -> Option<&[u8]> {
     let payload = match bytes {
         // Apicurio's id has eight bytes.
@@ -71,7 +73,8 @@ fn unframed(bytes: &[u8]) -> Option<&[u8]> {
     payload.filter(|payload| !payload.is_empty())
 }
 
-/// What follows the message indexes of Confluent's Protobuf serializer: their zigzag count, and a byte for each.
+/// The payload after the message indexes of Confluent's Protobuf serializer, which are a zigzag count and one byte per
+/// index.
 fn after_indexes(payload: &[u8]) -> Option<&[u8]> {
     let (count, rest) = payload
         .split_first()
@@ -79,7 +82,7 @@ fn after_indexes(payload: &[u8]) -> Option<&[u8]> {
     rest.get(usize::from(count / 2)..)
 }
 
-/// A framed key that holds one short string matches that string.
+/// The id of a key. If the key has a registry prefix and holds one short string, the id is that string.
 fn key_id(key: &[u8]) -> Id {
     let Some(payload) = unframed(key) else {
         return unquoted(key);
@@ -103,7 +106,7 @@ fn unquoted(bytes: &[u8]) -> Id {
         .map_or_else(|| bytes.into(), |text| text.into_bytes().into())
 }
 
-/// A JSON string matches the number with the same text.
+/// The field at `path` in a JSON or Protobuf value, as text, so that the string `"7"` matches the number `7`.
 fn json_id(value: &[u8], path: &[String]) -> Option<Id> {
     if let Some(json) = json_of(value) {
         return field_id(&json, path);
@@ -116,7 +119,7 @@ fn json_id(value: &[u8], path: &[String]) -> Option<Id> {
     Some(id)
 }
 
-/// The fields of a Protobuf value, each with a path of field numbers such as `2.1`. Other values have none.
+/// The fields of a Protobuf value, each with a path of field numbers such as `2.1`. Empty if the value is not Protobuf.
 pub fn protobuf_fields(value: &[u8]) -> Vec<(String, Id)> {
     let message = unframed(value).and_then(after_indexes).unwrap_or(value);
     protobuf::fields(message).unwrap_or_default()

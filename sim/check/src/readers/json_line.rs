@@ -1,4 +1,4 @@
-//! A record as a line of JSON, which is how an invariant receives it.
+//! Formats a record as a line of JSON, the form in which an invariant receives it.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

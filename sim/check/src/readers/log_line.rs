@@ -34,14 +34,14 @@ fn structured(fields: &Map<String, Value>) -> Option<String> {
     let inner = fields.get("fields").and_then(Value::as_object).unwrap_or(fields);
     let message = text(field(inner, &MESSAGES)?)?;
     let level = field(fields, &LEVELS).and_then(|level| match level.as_u64() {
-        // The numbers of pino and Bunyan.
+        // The numeric levels of pino and Bunyan.
         Some(50..) => Some("error"),
         Some(40..) => Some("warn"),
         Some(_) => Some("info"),
         None => level.as_str(),
     });
     let error = field(inner, &ERRORS).and_then(text);
-    // A program may also print a record that has a field of such a name.
+    // A `message` field alone does not make a log line: the program may be printing a data record.
     if level.is_none() && error.is_none() && field(fields, &["msg", "@t"]).is_none() {
         return None;
     }
@@ -83,7 +83,7 @@ pub fn excerpt(line: &str) -> String {
     }
 }
 
-/// The words of a line that have no digits.
+/// The line without the words that contain digits, so that similar lines compare equal.
 pub fn pattern(line: &str) -> String {
     let message = log_message(line);
     let words = message.split(|letter: char| !letter.is_alphanumeric() && letter != '-');
@@ -91,7 +91,7 @@ pub fn pattern(line: &str) -> String {
 }
 
 pub fn is_error(line: &str) -> bool {
-    const MARKS: [&str; 16] = [
+    const KEYWORDS: [&str; 16] = [
         "error",
         "exception",
         "fail",
@@ -110,7 +110,7 @@ pub fn is_error(line: &str) -> bool {
         "giving up",
     ];
     let line = log_message(line).to_ascii_lowercase();
-    MARKS.iter().any(|mark| line.contains(mark))
+    KEYWORDS.iter().any(|keyword| line.contains(keyword))
 }
 
 pub fn is_stack_frame(line: &str) -> bool {
@@ -120,9 +120,10 @@ pub fn is_stack_frame(line: &str) -> bool {
         || !line.contains(char::is_alphanumeric)
 }
 
-/// These clients log every broken connection, which would crowd out the application's lines.
-pub fn is_of_kafka_client(line: &str) -> bool {
-    const MARKS: [&str; 7] = [
+/// Whether a Kafka client library logged the line. Clients log every broken connection, which would crowd out the
+/// application's lines.
+pub fn is_from_kafka_client(line: &str) -> bool {
+    const KEYWORDS: [&str; 7] = [
         "[thrd:",
         "ms in state ",
         " brokers are down",
@@ -131,7 +132,7 @@ pub fn is_of_kafka_client(line: &str) -> bool {
         "\"logger\":\"kafkajs\"",
         "[Sarama]",
     ];
-    MARKS.iter().any(|mark| line.contains(mark))
+    KEYWORDS.iter().any(|keyword| line.contains(keyword))
 }
 
 /// Whether `id` stands by itself in a line, and not within a word, a time or an address.
@@ -149,16 +150,16 @@ pub fn names(line: &str, id: &str) -> bool {
 
 /// The line of a program's output that most likely says why it failed. Stack frames and warnings often follow it.
 pub fn error_line<'a>(lines: impl DoubleEndedIterator<Item = &'a str> + Clone) -> Option<&'a str> {
-    const MARKS: [&str; 4] = ["Error:", "Exception:", "panic:", "fatal error:"];
+    const KEYWORDS: [&str; 4] = ["Error:", "Exception:", "panic:", "fatal error:"];
     const BACKTRACE_HINT: &str = "note: run with `RUST_BACKTRACE=";
     let mut newest_first = lines
         .rev()
         .map(str::trim)
         .filter(|line| !line.starts_with(BACKTRACE_HINT));
-    let marked = newest_first
+    let matching = newest_first
         .clone()
-        .find(|line| MARKS.iter().any(|mark| line.contains(mark)) || line.starts_with('{') && is_error(line));
-    marked.or_else(|| newest_first.next())
+        .find(|line| KEYWORDS.iter().any(|keyword| line.contains(keyword)) || line.starts_with('{') && is_error(line));
+    matching.or_else(|| newest_first.next())
 }
 
 #[cfg(test)]

@@ -1,21 +1,21 @@
-//! Gives the ids of a pipeline's records, by their place or by searching for those that are known.
+//! Finds the ids in a pipeline's records, either at a configured location or by searching for known ids.
 
 use broker_core::protocol::Record;
-use sim_events::words;
-use sim_scenario::scenario::{Filter, Listed, Match, Pipeline, origin_of_ids};
+use sim_events::describe;
+use sim_scenario::scenario::{Filter, Match, Pipeline, RowSource, origin_of_ids};
 use sim_schemas::Registry;
 
 use super::id_set::IdSet;
 use super::ids::{Id, id_with};
 
-/// A shorter id may equal an amount or a part of a date.
-pub const DISTINCTIVE: usize = 8;
+/// The minimum length of a reliable id. A shorter id may happen to equal an amount or part of a date.
+pub const MIN_RELIABLE_LEN: usize = 8;
 
-/// What the pipelines share to read ids.
+/// The state that all pipelines share for extracting ids.
 #[derive(Default)]
 pub struct Matcher {
     pub registry: Registry,
-    /// By pipeline, the ids of its inputs, if any pipeline searches for them.
+    /// The input ids of each pipeline, by pipeline index. `None` if no pipeline searches for them.
     known: Vec<Option<IdSet>>,
 }
 
@@ -23,7 +23,9 @@ impl Matcher {
     pub fn new(pipelines: &[Pipeline], registry: Registry) -> Matcher {
         let mut known = Vec::from_iter(pipelines.iter().map(|_| None));
         for (index, spec) in pipelines.iter().enumerate() {
-            if spec.matches.is_search() || spec.result_match().is_search() || matches!(spec.sink, Some(Listed::Stub(_)))
+            if spec.matches.is_search()
+                || spec.result_match().is_search()
+                || matches!(spec.sink, Some(RowSource::Stub(_)))
             {
                 known[origin_of_ids(pipelines, index).unwrap_or(index)] = Some(IdSet::default());
             }
@@ -37,7 +39,7 @@ impl Matcher {
         }
     }
 
-    /// The ids of the pipeline `origin` that are in any of `parts`, each once.
+    /// The distinct input ids of pipeline `origin` that occur in any of `parts`.
     pub fn search(&self, origin: usize, parts: &[Id]) -> Vec<Id> {
         let known = self.known[origin].iter();
         let found = known.flat_map(|known| parts.iter().flat_map(|part| known.find(part)));
@@ -74,7 +76,7 @@ impl Matcher {
     }
 }
 
-/// Whether a record or a row passes a filter, given its parts that `by` names.
+/// Whether a record or a row passes `filter`. `parts` are the parts of it that `filter.by` selects.
 pub fn accepts(filter: &Filter, parts: &[Id]) -> bool {
     if !filter.by.is_search() {
         return parts.iter().any(|part| filter.accepts(part));
@@ -89,14 +91,14 @@ pub fn accepts(filter: &Filter, parts: &[Id]) -> bool {
     (filter.keep.is_empty() || has_any(&filter.keep)) && !has_any(&filter.drop)
 }
 
-/// Why the ids that were found in one record or row cannot be trusted.
+/// Explains why the ids found in one record or row are unreliable, if they are.
 pub fn ambiguity(ids: &[Id]) -> Option<String> {
-    let short = ids.iter().find(|id| id.len() < DISTINCTIVE)?;
+    let short = ids.iter().find(|id| id.len() < MIN_RELIABLE_LEN)?;
     let other = ids.iter().find(|id| *id != short)?;
     Some(format!(
         "one record or row contains both {} and {}, and such a short id may be there by chance; use ids of at least \
-         {DISTINCTIVE} bytes, or name the part that has the id",
-        words::key(short),
-        words::key(other)
+         {MIN_RELIABLE_LEN} bytes, or name the part that has the id",
+        describe::key(short),
+        describe::key(other)
     ))
 }

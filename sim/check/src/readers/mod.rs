@@ -1,6 +1,6 @@
 //! Reads what real programs write: the ids in their records, their log lines and their race reports.
 //!
-//! These are pure functions of bytes and text. They know nothing of a trial's model, and give no verdict.
+//! The readers are pure functions of bytes and text. They know nothing of a trial's model, and give no verdict.
 
 mod field;
 pub mod id_set;

@@ -11,7 +11,8 @@ const FIXED_64: u64 = 1;
 const LENGTH_DELIMITED: u64 = 2;
 const FIXED_32: u64 = 5;
 
-/// Each field with a path such as `2.1`, in the order of the bytes, unless they are no message. Numbers become decimal.
+/// Every field with its path, such as `2.1`, in wire order. Numbers are converted to decimal text. `None` if `message`
+/// is not valid Protobuf.
 pub(super) fn fields(message: &[u8]) -> Option<Vec<(String, Id)>> {
     nested_fields(message, MAX_NESTING)
 }

@@ -1,4 +1,4 @@
-//! The reports of Go's race detector and of ThreadSanitizer, in the programs' output.
+//! Parses the reports of Go's race detector and of ThreadSanitizer from the programs' output.
 
 use sim_events::history::{Printed, SimTime};
 
@@ -8,16 +8,16 @@ const FRAMES: usize = 8;
 pub struct Report {
     pub program: String,
     pub time: SimTime,
-    /// ThreadSanitizer also finds other things than a `data race`.
+    /// The kind of problem, usually `data race`. ThreadSanitizer also reports other kinds.
     kind: String,
-    /// The first two, which are those of the accesses.
+    /// The report's first two stacks, which belong to the two accesses.
     stacks: Vec<Stack>,
 }
 
 struct Stack {
-    /// `Previous write at 0x00c000012345 by goroutine 7:`
+    /// The heading, such as `Previous write at 0x00c000012345 by goroutine 7:`.
     title: String,
-    /// Each is a function and its location, the innermost first.
+    /// The function and location of each frame, innermost first.
     frames: Vec<String>,
 }
 
@@ -28,12 +28,12 @@ pub fn reports(output: &[Printed]) -> Vec<Report> {
 }
 
 impl Report {
-    /// The report that begins with the first line, if one does.
+    /// Parses the report that starts at the first line of `output`, if there is one.
     fn read(output: &[Printed]) -> Option<Report> {
         let (first, rest) = output.split_first()?;
         let (margin, kind) = first.race_report()?;
-        let own = rest.iter().filter(|line| line.program == first.program);
-        let lines = own
+        let same_program = rest.iter().filter(|line| line.program == first.program);
+        let lines = same_program
             .take(Printed::RACE_REPORT_LINES)
             .filter_map(|line| line.text.get(margin..));
         let mut stacks: Vec<Stack> = Vec::new();
@@ -93,13 +93,13 @@ impl Stack {
         }
     }
 
-    /// `previous write in main.flush /src/main.go:57`
+    /// Describes the access, as in `previous write in main.flush /src/main.go:57`.
     fn access(&self) -> Option<String> {
         const RUNTIMES: [&str; 3] = ["runtime.", "internal/", "std::"];
-        let is_own = |frame: &&String| {
+        let is_user_code = |frame: &&String| {
             !RUNTIMES.iter().any(|runtime| frame.starts_with(runtime)) && !frame.contains("sanitizer")
         };
-        let frame = self.frames.iter().find(is_own).or(self.frames.first())?;
+        let frame = self.frames.iter().find(is_user_code).or(self.frames.first())?;
         let (action, _) = self.title.split_once(" of size ").or(self.title.split_once(" at "))?;
         Some(format!("{} in {frame}", action.to_lowercase()))
     }

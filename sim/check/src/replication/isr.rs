@@ -1,12 +1,13 @@
-//! Who may lead and be in sync, judged by the committed metadata and the logs, not by what a leader believes.
+//! Rules about which replicas may lead and be in the ISR. They use the committed metadata and the logs, not the
+//! leader's view.
 
 use broker_core::trace::{BrokerChanged, MetadataApplied};
 use broker_core::types::{NodeId, TopicPartition};
 
 use crate::model::{
-    ControllerState, Election, Model, Partition, Proposal, Registration, ReplicaRef, Scene, StateChange, count_below,
+    Context, ControllerState, Election, Model, Partition, Proposal, Registration, ReplicaRef, StateChange, count_below,
 };
-use crate::rule::{Rule, Tier, violation};
+use crate::rule::{EvidenceLevel, Rule, violation};
 use crate::verdict::{Check, Weakness};
 
 /// R8: the controller commits only valid partition states.
@@ -14,17 +15,17 @@ use crate::verdict::{Check, Weakness};
 pub(crate) struct PartitionStates;
 
 impl Rule for PartitionStates {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn partition_changed(&mut self, scene: &mut Scene<'_>, model: &Model, change: &StateChange<'_>) {
+    fn partition_changed(&mut self, context: &mut Context<'_>, model: &Model, change: &StateChange<'_>) {
         let &StateChange {
             partition,
-            fact,
+            event,
             state,
             before,
         } = change;
-        let (count, config) = (fact.replicas.len(), &model.config);
-        let (topic, key, wanted) = if partition.is_transaction_log {
+        let (count, config) = (event.replicas.len(), &model.config);
+        let (topic, key, configured) = if partition.is_transaction_log {
             (
                 "__transaction_state",
                 "transaction.state.log",
@@ -43,9 +44,9 @@ impl Rule for PartitionStates {
                 config.offsets_topic_replication_factor,
             )
         };
-        if before.is_none() && partition.is_internal && count < usize::from(wanted) {
-            violation!(scene, partition, Check::R8 => &format!("{topic} was created with too few replicas"),
-                "the replication factor is {count}, but {key}.replication.factor={wanted}");
+        if before.is_none() && partition.is_internal && count < usize::from(configured) {
+            violation!(context, partition, Check::R8 => &format!("{topic} was created with too few replicas"),
+                "the replication factor is {count}, but {key}.replication.factor={configured}");
         }
         let isr_before = before.map(|before| before.isr).unwrap_or_default();
         let is_fenced = |slot: usize| model.is_fenced(partition.replicas[slot].node);
@@ -55,17 +56,18 @@ impl Rule for PartitionStates {
         let is_unclean = elected
             .zip(before)
             .is_some_and(|(leader, before)| before.election_of(leader, state) == Election::Unclean);
-        // Cancelling a reassignment may leave nobody in sync, and then takes the first replica as it is.
+        // Cancelling a reassignment may leave no replica in sync. The controller then elects the first replica,
+        // whatever its state.
         let is_cancelled = before
             .is_some_and(|before| before.is_cancelled_by(state) && isr_before.without(before.adding).len() == 0)
-            && partition.promise.may_elect_unclean;
-        let shape = if state.isr.len() as usize != fact.isr.len() || state.isr.len() == 0 && !partition.has_elr {
+            && partition.guarantee.may_elect_unclean;
+        let category = if state.isr.len() as usize != event.isr.len() || state.isr.len() == 0 && !partition.has_elr {
             "an ISR is empty, or names a replica twice"
         } else if state.isr.without(state.replicas).len() > 0 {
             "an in-sync replica is not a replica of the partition"
         } else if state.leader.is_some_and(|leader| !state.isr.contains(leader)) {
             "the leader is not in sync"
-        } else if is_unclean && !partition.promise.may_elect_unclean {
+        } else if is_unclean && !partition.guarantee.may_elect_unclean {
             "a leader was elected from outside the ISR"
         } else if is_unclean && isr_before.len() > 1 && !is_cancelled {
             "a leader was elected from outside the ISR although another was in sync"
@@ -73,23 +75,24 @@ impl Rule for PartitionStates {
             "a fenced broker was elected"
         } else if state.isr.without(isr_before).iter().any(is_fenced) && !is_cancelled {
             "a fenced broker joined an ISR"
-        } else if let Some(shape) = before.and_then(|before| wrong_elr(scene, model, change, before)) {
-            shape
+        } else if let Some(category) = before.and_then(|before| wrong_elr(context, model, change, before)) {
+            category
         } else {
             return;
         };
-        let leader = fact.leader.map_or("none".to_owned(), |leader| leader.to_string());
+        let leader = event.leader.map_or("none".to_owned(), |leader| leader.to_string());
         let (replicas, isr) = (partition.names(state.replicas), partition.members(state));
         let before = before.map_or("[]".to_owned(), |before| partition.members(before));
-        let offset = fact.offset;
-        violation!(scene, partition, Check::R8 => shape,
+        let offset = event.offset;
+        violation!(context, partition, Check::R8 => category,
             "metadata offset {offset} set leader {leader}, replicas [{replicas}] and ISR {isr} (was {before})");
     }
 }
 
-/// The ELR holds exactly the replicas that have left an ISR below its minimum and have not restarted uncleanly (KIP-966).
+/// Describes what is wrong with the ELR, if anything. The ELR must hold exactly the replicas that left an ISR below its
+/// minimum and have not restarted uncleanly (KIP-966).
 fn wrong_elr(
-    scene: &Scene<'_>,
+    context: &Context<'_>,
     model: &Model,
     change: &StateChange<'_>,
     before: &ControllerState,
@@ -100,17 +103,17 @@ fn wrong_elr(
     let first = model
         .find(TopicPartition::new(partition.id.topic, 0))
         .unwrap_or(partition);
-    let minimum = first.effective_min_isr().min(partition.promise.min_insync_replicas);
+    let minimum = first.effective_min_isr().min(partition.guarantee.min_insync_replicas);
     let is_below_minimum = partition.has_elr && state.isr.len() < minimum;
-    // While the minimum changes, this is the lower of the two.
-    let is_changing = partition.promise.since > scene.at.time
-        || first.moves.has_moved && minimum < partition.promise.min_insync_replicas;
-    // A new leader may be the whole ISR although the minimum is 1.
+    // While the minimum is changing, `minimum` is the lower of the old and new values.
+    let is_changing = partition.guarantee.since > context.at.time
+        || first.moves.has_moved && minimum < partition.guarantee.min_insync_replicas;
+    // An election may leave replicas in the ELR even though the new leader alone meets a minimum of 1.
     let is_election = state.leader_epoch != before.leader_epoch;
-    let may_be_cleared = is_election && partition.promise.may_elect_unclean;
+    let may_be_cleared = is_election && partition.guarantee.may_elect_unclean;
     let has_registered = |slot: usize| {
         let registration = model.brokers.get(&partition.replicas[slot].node);
-        registration.is_some_and(|registration| registration.since.time == scene.at.time)
+        registration.is_some_and(|registration| registration.since.time == context.at.time)
     };
     if state.elr.without(left).len() > 0 {
         Some("a replica became eligible that was not in sync")
@@ -123,8 +126,8 @@ fn wrong_elr(
     }
 }
 
-/// R8, L2: the metadata batch that fences a broker removes it from leaderships and ISRs, and the one that unfences it elects
-/// it for the partitions that waited for it.
+/// R8, L2: the metadata batch that fences a broker removes it from leaderships and ISRs. The batch that unfences it
+/// makes it leader of the partitions that were waiting for it.
 #[derive(Default)]
 pub(crate) struct FencingEffects {
     /// The brokers whose registration changed in the batch that is being applied.
@@ -132,32 +135,32 @@ pub(crate) struct FencingEffects {
 }
 
 impl Rule for FencingEffects {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn broker_changed(&mut self, _: &mut Scene<'_>, _: &Model, fact: &BrokerChanged, _: Option<Registration>) {
-        self.changed.push(fact.broker);
+    fn broker_changed(&mut self, _: &mut Context<'_>, _: &Model, event: &BrokerChanged, _: Option<Registration>) {
+        self.changed.push(event.broker);
     }
 
-    fn metadata_applied(&mut self, scene: &mut Scene<'_>, model: &Model, _: &MetadataApplied) {
+    fn metadata_applied(&mut self, context: &mut Context<'_>, model: &Model, _: &MetadataApplied) {
         for broker in self.changed.drain(..) {
             for partition in model.partitions.iter().filter(|partition| partition.deleted.is_none()) {
-                check_broker(scene, partition, broker, model.is_fenced(broker));
+                check_broker(context, partition, broker, model.is_fenced(broker));
             }
         }
     }
 }
 
-fn check_broker(scene: &mut Scene<'_>, partition: &Partition, broker: NodeId, is_fenced: bool) {
+fn check_broker(context: &mut Context<'_>, partition: &Partition, broker: NodeId, is_fenced: bool) {
     let (Some(state), Some(slot)) = (&partition.state, partition.slot_of(broker)) else {
         return;
     };
-    let eligible = if partition.promise.unclean_leader_election_enable {
+    let eligible = if partition.guarantee.unclean_leader_election_enable {
         state.replicas
     } else {
         state.electable()
     };
-    let is_leaderless = state.leader.is_none() && state.since.step < scene.at.step;
-    let (check, shape) = match is_fenced {
+    let is_leaderless = state.leader.is_none() && state.since.step < context.at.step;
+    let (check, category) = match is_fenced {
         true if state.leader == Some(slot) => (Check::R8, "a fenced broker still leads"),
         true if state.isr.contains(slot) && (partition.has_elr || state.isr.len() > 1) => {
             (Check::R8, "a fenced broker was not removed from the ISR")
@@ -169,7 +172,7 @@ fn check_broker(scene: &mut Scene<'_>, partition: &Partition, broker: NodeId, is
     };
     partition
         .replica(slot)
-        .violation(scene, check, shape, || match is_fenced {
+        .violation(context, check, category, || match is_fenced {
             true => format!("was fenced, but is still in the ISR [{}]", partition.names(state.isr)),
             false => "was unfenced, but not elected leader".to_owned(),
         });
@@ -180,17 +183,17 @@ fn check_broker(scene: &mut Scene<'_>, partition: &Partition, broker: NodeId, is
 pub(crate) struct IsrExpansion;
 
 impl Rule for IsrExpansion {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     fn isr_proposed(
         &mut self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         leader: ReplicaRef<'_>,
         new: Proposal,
         pending: Option<Proposal>,
     ) {
         if pending.is_some_and(|pending| pending.partition_epoch == new.partition_epoch && pending.isr != new.isr) {
-            violation!(scene, leader, Check::R5 => "a leader proposed an ISR while another proposal was pending",
+            violation!(context, leader, Check::R5 => "a leader proposed an ISR while another proposal was pending",
                 "proposed two ISRs for partition epoch {}", new.partition_epoch);
         }
         // The followers of a deposed leader may have truncated since.
@@ -199,13 +202,13 @@ impl Rule for IsrExpansion {
             return;
         };
         let needed = leading.start.max(leader.high_watermark);
-        let count = count_below(leader.mirror.batches(), needed);
+        let count = count_below(leader.replica_log.batches(), needed);
         let is_behind = |follower: &ReplicaRef<'_>| {
-            let has_crashed = !follower.is_live(scene) || follower.mirror.lost.is_some();
+            let has_crashed = !follower.is_live(context) || follower.replica_log.lost.is_some();
             leading
                 .fetched_by(follower.slot)
                 .is_none_or(|fetched| fetched.end < needed)
-                || !has_crashed && !follower.mirror.shares(leader.mirror.batches(), count)
+                || !has_crashed && !follower.replica_log.shares(leader.replica_log.batches(), count)
         };
         if let Some(follower) = new
             .isr
@@ -214,13 +217,13 @@ impl Rule for IsrExpansion {
             .map(|slot| leader.peer(slot))
             .find(is_behind)
         {
-            let (name, end) = (follower.name(scene), follower.mirror.end());
-            violation!(scene, leader, Check::R7 => "a leader proposed to add a replica before it had caught up",
+            let (name, end) = (follower.name(context), follower.replica_log.end());
+            violation!(context, leader, Check::R7 => "a leader proposed to add a replica before it had caught up",
                 "proposed to add {name} to the ISR, whose log ends at {end} and must match up to {needed}");
         }
     }
 
-    fn partition_changed(&mut self, scene: &mut Scene<'_>, model: &Model, change: &StateChange<'_>) {
+    fn partition_changed(&mut self, context: &mut Context<'_>, model: &Model, change: &StateChange<'_>) {
         let (partition, state, joined) = (change.partition, change.state, change.expansion());
         // A leader that has restarted since has forgotten its proposal.
         let Some(before) = change.before else { return };
@@ -229,17 +232,17 @@ impl Rule for IsrExpansion {
             return;
         };
         let dropped = before.replicas.without(state.replicas);
-        let is_it = |proposal: &Proposal| {
+        let is_this_change = |proposal: &Proposal| {
             (proposal.partition_epoch, proposal.isr.without(dropped)) == (before.partition_epoch, state.isr)
         };
-        // The controller accepts what it has rejected before only if the replica was unfenced in between.
+        // The controller only accepts a previously rejected proposal if the replica was unfenced in between.
         let late = joined.iter().find_map(|slot| {
             let dropped = partition.dropped_expansions.of(slot)?;
             (model.brokers.get(&partition.replicas[slot].node)?.changed > dropped.proposed_at).then_some(dropped)
         });
         let proposed_at = leading
             .proposal
-            .filter(is_it)
+            .filter(is_this_change)
             .map(|proposal| proposal.at)
             .or(late.map(|late| late.proposed_at));
         let has_restarted = |slot: &usize| {
@@ -251,18 +254,18 @@ impl Rule for IsrExpansion {
             let loss = partition.losses.iter().rfind(|loss| loss.slot == *slot);
             loss.is_some_and(|loss| Some(loss.at) < proposed_at)
                 && !partition.holds_all(*slot)
-                && partition.is_live(*slot, scene.nodes)
+                && partition.is_live(*slot, context.nodes)
         };
-        let (slot, shape) = if let Some(slot) = joined.iter().find(|_| proposed_at.is_none()) {
+        let (slot, category) = if let Some(slot) = joined.iter().find(|_| proposed_at.is_none()) {
             (slot, "an ISR grew without a proposal based on its previous state")
         } else if let Some(slot) = joined.iter().find(has_restarted) {
             (slot, "a broker joined an ISR with a stale broker epoch")
         } else if let Some(late) = late {
-            let shape = "an ISR grew by a proposal that its leader had dropped";
-            return scene.rule(
+            let category = "an ISR grew by a proposal that its leader had dropped";
+            return context.finding(
                 Check::R7,
                 Weakness::LateIsrExpansion.into(),
-                shape,
+                category,
                 &partition.notes,
                 || {
                     let (label, isr, dropped) = (&partition.label, partition.names(state.isr), late.dropped_at.time);
@@ -277,6 +280,6 @@ impl Rule for IsrExpansion {
         let isr = partition.names(before.isr);
         partition
             .replica(slot)
-            .violation(scene, Check::R7, shape, || format!("joined the ISR [{isr}]"));
+            .violation(context, Check::R7, category, || format!("joined the ISR [{isr}]"));
     }
 }

@@ -1,90 +1,99 @@
-//! Whether a leader keeps up: its high watermark follows what the replicas have, and its ISR who is in sync. Both are
-//! computed here from the logs and the fetches, independently of the core.
+//! Checks that a leader keeps its high watermark and its ISR up to date with its followers' progress. Both are computed
+//! here from the logs and the fetches, independently of the core.
 
 use broker_core::types::{Offset, PartitionEpoch};
 
 use crate::model::{
-    Append, FollowerFetch, Model, PerReplica, Proposal, ReplicaRef, ReplicaSet, RoleChange, Scene, Watermark,
+    Append, Context, FollowerFetch, Model, PerReplica, Proposal, ReplicaRef, ReplicaSet, RoleChange, Watermark,
 };
-use crate::rule::{Rule, Tier, violation};
+use crate::rule::{EvidenceLevel, Rule, violation};
 use crate::verdict::Check;
 
-/// stalled-high-watermark: a leader advances its high watermark in the step in which it learns that it can.
+/// stalled-high-watermark: a leader advances its high watermark in the same step in which it learns that it can.
 #[derive(Default)]
 pub(crate) struct PromptCommits {
-    /// The step in which each leader's high watermark became due to rise, and the offset.
+    /// For each leader, the step in which its high watermark should have advanced, and the offset that it should reach.
     due: PerReplica<Option<(u64, Offset)>>,
 }
 
 impl Rule for PromptCommits {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn role_changed(&mut self, _: &mut Scene<'_>, replica: ReplicaRef<'_>, _: &RoleChange<'_>) {
+    fn role_changed(&mut self, _: &mut Context<'_>, replica: ReplicaRef<'_>, _: &RoleChange<'_>) {
         *self.due.of(replica) = None;
     }
 
     #[inline]
-    fn appended(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>, _: &Append<'_>) {
-        self.check(scene, replica);
+    fn appended(&mut self, context: &mut Context<'_>, replica: ReplicaRef<'_>, _: &Append<'_>) {
+        self.check(context, replica);
     }
 
     #[inline]
-    fn follower_fetched(&mut self, scene: &mut Scene<'_>, leader: ReplicaRef<'_>, fetch: &FollowerFetch<'_>) {
-        self.check(scene, leader);
+    fn follower_fetched(&mut self, context: &mut Context<'_>, leader: ReplicaRef<'_>, fetch: &FollowerFetch<'_>) {
+        self.check(context, leader);
         if fetch.is_current {
-            self.expect(scene, leader);
+            self.expect(context, leader);
         }
     }
 
-    fn flushed(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>) {
-        self.expect(scene, replica);
+    fn flushed(&mut self, context: &mut Context<'_>, replica: ReplicaRef<'_>) {
+        self.expect(context, replica);
     }
 
     /// A leader expands its ISR before it advances its high watermark, and then also waits for the new replica.
-    fn isr_proposed(&mut self, scene: &mut Scene<'_>, leader: ReplicaRef<'_>, _: Proposal, _: Option<Proposal>) {
-        self.due.of(leader).take_if(|(step, _)| *step == scene.at.step);
+    fn isr_proposed(&mut self, context: &mut Context<'_>, leader: ReplicaRef<'_>, _: Proposal, _: Option<Proposal>) {
+        self.due.of(leader).take_if(|(step, _)| *step == context.at.step);
     }
 
-    fn isr_settled(&mut self, scene: &mut Scene<'_>, leader: ReplicaRef<'_>, _: Option<(PartitionEpoch, ReplicaSet)>) {
-        self.expect(scene, leader);
+    fn isr_settled(
+        &mut self,
+        context: &mut Context<'_>,
+        leader: ReplicaRef<'_>,
+        _: Option<(PartitionEpoch, ReplicaSet)>,
+    ) {
+        self.expect(context, leader);
     }
 
-    fn metadata_high_watermark(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Watermark<'_>) {
-        for leader in model.active_leaders(scene.node, scene.nodes) {
-            self.check(scene, leader);
+    fn metadata_high_watermark(&mut self, context: &mut Context<'_>, model: &Model, _: &Watermark<'_>) {
+        for leader in model.active_leaders(context.node, context.nodes) {
+            self.check(context, leader);
         }
     }
 }
 
 impl PromptCommits {
-    fn expect(&mut self, scene: &Scene<'_>, leader: ReplicaRef<'_>) {
-        if let Some(reach) = reach(scene, leader).filter(|reach| *reach > leader.high_watermark) {
-            self.due.of(leader).get_or_insert((scene.at.step, reach)).1 = reach;
+    fn expect(&mut self, context: &Context<'_>, leader: ReplicaRef<'_>) {
+        if let Some(reach) = reach(context, leader).filter(|reach| *reach > leader.high_watermark) {
+            self.due.of(leader).get_or_insert((context.at.step, reach)).1 = reach;
         }
     }
 
-    /// The leader is active, so it has finished its earlier steps.
+    /// Reports an advance that is overdue. Called when the leader is active, which shows that it has finished its
+    /// earlier steps.
     #[inline]
-    fn check(&mut self, scene: &mut Scene<'_>, leader: ReplicaRef<'_>) {
+    fn check(&mut self, context: &mut Context<'_>, leader: ReplicaRef<'_>) {
         if leader.leading.is_some()
-            && let Some((_, due)) = self.due.of(leader).take_if(|(step, _)| *step < scene.at.step)
+            && let Some((_, due)) = self.due.of(leader).take_if(|(step, _)| *step < context.at.step)
             && leader.high_watermark < due
         {
-            report_stall(scene, leader, due);
+            report_stall(context, leader, due);
         }
     }
 }
 
-/// The offset below which the maximal ISR and the replicas about to join it have everything, going by their fetches.
-/// `None` while the high watermark must not move.
-fn reach(scene: &Scene<'_>, leader: ReplicaRef<'_>) -> Option<Offset> {
-    let (partition, log) = (leader.partition, &leader.mirror);
+/// The offset that the high watermark can advance to: the lowest log end in the maximal ISR and the replicas about to
+/// join it, according to their fetches. `None` while the high watermark must not move.
+fn reach(context: &Context<'_>, leader: ReplicaRef<'_>) -> Option<Offset> {
+    let (partition, log) = (leader.partition, &leader.replica_log);
     let leading = leader.leading.as_ref()?;
-    let sufficient = partition.promise.highest_min_isr.min(leader.known_replicas(scene.at));
+    let sufficient = partition
+        .guarantee
+        .highest_min_isr
+        .min(leader.known_replicas(context.at));
     if leading.isr.len() < sufficient || log.offline {
         return None;
     }
-    let mut all = if partition.promise.may_flush_each {
+    let mut lowest_end = if partition.guarantee.may_flush_each {
         log.flushed
     } else {
         log.end()
@@ -93,18 +102,18 @@ fn reach(scene: &Scene<'_>, leader: ReplicaRef<'_>) -> Option<Offset> {
     for slot in (0..partition.replicas.len()).filter(|slot| *slot != leader.slot) {
         let end = leading.fetched_by(slot).map(|fetched| fetched.end);
         if leading.maximal_isr.contains(slot) {
-            all = all.min(end?);
-        } else if let Some(end) = end.filter(|end| *end < all)
-            && leader.lag_of(scene, slot) <= Some(partition.lag_time_max)
+            lowest_end = lowest_end.min(end?);
+        } else if let Some(end) = end.filter(|end| *end < lowest_end)
+            && leader.lag_of(context, slot) <= Some(partition.lag_time_max)
         {
-            all = end;
+            lowest_end = end;
         }
     }
-    Some(all)
+    Some(lowest_end)
 }
 
-fn report_stall(scene: &mut Scene<'_>, leader: ReplicaRef<'_>, reached: Offset) {
-    violation!(scene, leader, Check::StalledHighWatermark => "a leader's high watermark lags behind its ISR",
+fn report_stall(context: &mut Context<'_>, leader: ReplicaRef<'_>, reached: Offset) {
+    violation!(context, leader, Check::StalledHighWatermark => "a leader's high watermark lags behind its ISR",
         "has high watermark {}, although its whole ISR has reached offset {reached}", leader.high_watermark);
 }
 
@@ -113,22 +122,22 @@ fn report_stall(scene: &mut Scene<'_>, leader: ReplicaRef<'_>, reached: Offset) 
 pub(crate) struct IsrShrinking;
 
 impl Rule for IsrShrinking {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn isr_proposed(&mut self, scene: &mut Scene<'_>, leader: ReplicaRef<'_>, new: Proposal, _: Option<Proposal>) {
+    fn isr_proposed(&mut self, context: &mut Context<'_>, leader: ReplicaRef<'_>, new: Proposal, _: Option<Proposal>) {
         let (Some(leading), max) = (&leader.leading, leader.partition.lag_time_max) else {
             return;
         };
         // A member of the epoch's first ISR counts as caught up when the epoch starts.
         let at_start = (leading.isr_since == leading.since).then_some(leading.since);
         for slot in leading.isr.without(new.isr).iter() {
-            let name = leader.peer(slot).name(scene);
+            let name = leader.peer(slot).name(context);
             let caught_up = leading
                 .fetched_by(slot)
                 .and_then(|fetched| fetched.caught_up)
                 .or(at_start);
-            if let Some(at) = caught_up.filter(|at| scene.is_early(leader.node, *at, max)) {
-                violation!(scene, leader, Check::L4 => "a leader proposed to remove a lagging replica too early",
+            if let Some(at) = caught_up.filter(|at| context.is_early(leader.node, *at, max)) {
+                violation!(context, leader, Check::L4 => "a leader proposed to remove a lagging replica too early",
                     "proposed to remove {name} from the ISR, which was caught up at {at}");
             }
         }

@@ -1,4 +1,4 @@
-//! Racks: which replica consumers are sent to (KIP-392).
+//! Rules about the preferred read replica that a consumer is redirected to (KIP-392).
 
 use broker_core::protocol::Response;
 use broker_core::sorted::SortedMap;
@@ -8,84 +8,92 @@ use sim_events::history::{At, Link, SimTime};
 
 use crate::contract::Contract;
 use crate::deadline::slack;
-use crate::model::wire::{Asked, Exchange};
-use crate::model::{FollowerFetch, Model, Registration, ReplicaRef, Scene};
-use crate::rule::{Calm, Rule, Tier, violation};
+use crate::model::wire::{Exchange, RequestSummary};
+use crate::model::{Context, FollowerFetch, Model, Registration, ReplicaRef};
+use crate::rule::{Calm, EvidenceLevel, Rule, violation};
 use crate::settings;
 use crate::verdict::Check;
 
-/// Only a leader sends a consumer to another replica, and only to a member of its ISR in the consumer's rack.
+/// Only a leader redirects a consumer, and only to a member of its ISR in the consumer's rack.
 #[derive(Default)]
 pub(crate) struct Redirects {
     racks: SortedMap<NodeId, RackId>,
 }
 
 impl Rule for Redirects {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
+    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
         match event {
-            Event::RackRegistered(fact) => _ = self.racks.insert(fact.broker, fact.rack.clone()),
-            Event::FetchRedirected(fact) => _ = self.check_choice(scene, model, fact),
+            Event::RackRegistered(event) => _ = self.racks.insert(event.broker, event.rack.clone()),
+            Event::FetchRedirected(event) => _ = self.check_choice(context, model, event),
             _ => {}
         }
     }
 
-    fn broker_changed(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &BrokerChanged, _: Option<Registration>) {
-        if let Some(rack) = model.contract.racks.get(&fact.broker).filter(|_| !fact.fenced) {
-            let registered = self.racks.get(&fact.broker).map_or("", |rack| rack.as_str());
-            scene.observe(settings::BROKER_RACK, registered, rack, fact.broker);
+    fn broker_changed(
+        &mut self,
+        context: &mut Context<'_>,
+        model: &Model,
+        event: &BrokerChanged,
+        _: Option<Registration>,
+    ) {
+        if let Some(rack) = model.contract.racks.get(&event.broker).filter(|_| !event.fenced) {
+            let registered = self.racks.get(&event.broker).map_or("", |rack| rack.as_str());
+            context.observe(settings::BROKER_RACK, registered, rack, event.broker);
         }
     }
 }
 
 impl Redirects {
-    fn check_choice(&self, scene: &mut Scene<'_>, model: &Model, fact: &FetchRedirected) -> Option<()> {
+    fn check_choice(&self, context: &mut Context<'_>, model: &Model, event: &FetchRedirected) -> Option<()> {
         // The leader of a deleted topic continues until it hears of the deletion.
         let partition = model
-            .find(fact.partition)
+            .find(event.partition)
             .filter(|partition| partition.deleted.is_none())?;
-        let replica = partition.replica_on(scene.node)?;
-        let is_near = |broker| self.racks.get(&broker) == Some(&fact.rack);
-        let shape = match &replica.leading {
+        let replica = partition.replica_on(context.node)?;
+        let is_near = |broker| self.racks.get(&broker) == Some(&event.rack);
+        let category = match &replica.leading {
             None => "a follower sent a consumer to another replica",
-            Some(leading) if !leading.isr.iter().any(|slot| partition.replicas[slot].node == fact.to) => {
+            Some(leading) if !leading.isr.iter().any(|slot| partition.replicas[slot].node == event.to) => {
                 "a leader sent a consumer to a replica outside the ISR"
             }
-            Some(_) if model.config.replica_selector_class.is_none() || !is_near(fact.to) || is_near(scene.node) => {
+            Some(_) if model.config.replica_selector_class.is_none() || !is_near(event.to) || is_near(context.node) => {
                 "a leader sent a consumer to a replica that replica.selector.class does not choose"
             }
             Some(_) => return None,
         };
-        let (consumer, to) = (scene.nodes.named(fact.reader), scene.nodes.named(fact.to));
-        violation!(scene, replica, Check::WrongAnswer => shape, "told {consumer} in rack {} to fetch from {to}", fact.rack);
+        let (consumer, to) = (context.nodes.named(event.reader), context.nodes.named(event.to));
+        violation!(context, replica, Check::WrongResponse => category, "told {consumer} in rack {} to fetch from {to}", event.rack);
         Some(())
     }
 }
 
-/// A leader names the preferred read replica at once.
+/// A leader returns the preferred read replica immediately, without parking the fetch.
 #[derive(Default)]
 pub(crate) struct RedirectDelays {
     has_selector: bool,
-    /// By partition and follower: when it first fetched from the latest leader. Until then the leader cannot choose it.
+    /// When each follower first fetched from the current leader, by partition and follower. The leader cannot choose it
+    /// before then.
     first_fetches: SortedMap<(TopicPartition, NodeId), SimTime>,
     /// The offset of each redirect since the last tick, by consumer, partition and time.
     offsets: SortedMap<(NodeId, TopicPartition, SimTime), Offset>,
-    /// They are checked at the next tick, since the checks may see a response before the facts that preceded it.
+    /// Redirects to check at the next tick. The check is deferred because a rule may see a response before the events
+    /// that preceded it.
     timed_out: Vec<TimedOut>,
 }
 
 /// A redirect in the response to a fetch that has waited for all of `fetch.max.wait.ms`.
 struct TimedOut {
     link: Link,
-    turn: SimTime,
+    ready_at: SimTime,
     sent: At,
     partition: TopicPartition,
     to: NodeId,
 }
 
 impl Rule for RedirectDelays {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     fn new(contract: &Contract) -> RedirectDelays {
         RedirectDelays {
@@ -95,66 +103,73 @@ impl Rule for RedirectDelays {
     }
 
     #[inline]
-    fn follower_fetched(&mut self, scene: &mut Scene<'_>, _: ReplicaRef<'_>, fetch: &FollowerFetch<'_>) {
+    fn follower_fetched(&mut self, context: &mut Context<'_>, _: ReplicaRef<'_>, fetch: &FollowerFetch<'_>) {
         if self.has_selector && fetch.before.is_none() {
             self.first_fetches
-                .insert((fetch.fact.partition, fetch.fact.follower), scene.at.time);
+                .insert((fetch.event.partition, fetch.event.follower), context.at.time);
         }
     }
 
-    fn fact(&mut self, scene: &mut Scene<'_>, _: &Model, event: &Event) {
-        if let Event::FetchRedirected(fact) = event {
-            self.offsets
-                .insert((fact.reader, fact.partition, scene.at.time), fact.fetch_offset);
+    fn event(&mut self, context: &mut Context<'_>, _: &Model, event: &Event) {
+        if let Event::FetchRedirected(payload) = event {
+            self.offsets.insert(
+                (payload.reader, payload.partition, context.at.time),
+                payload.fetch_offset,
+            );
         }
     }
 
     #[inline]
-    fn response_sent(&mut self, scene: &mut Scene<'_>, _: &Model, exchange: &Exchange, response: &Response) {
-        if let (true, Asked::Fetch(fetch), Response::Fetch(body)) = (self.has_selector, &exchange.asked, response)
-            && scene.at.time.since(exchange.turn) >= fetch.max_wait
-            // Records may have had to wait for the disk.
-            && body.partitions.iter().all(|answer| answer.records.is_empty())
+    fn response_sent(&mut self, context: &mut Context<'_>, _: &Model, exchange: &Exchange, response: &Response) {
+        if let (true, RequestSummary::Fetch(fetch), Response::Fetch(body)) = (self.has_selector, &exchange.requested, response)
+            && context.at.time.since(exchange.ready_at) >= fetch.max_wait
+            // A response with records may have been waiting for the disk instead.
+            && body.partitions.iter().all(|data| data.records.is_empty())
         {
-            self.timed_out.extend(body.partitions.iter().filter_map(|answer| {
+            self.timed_out.extend(body.partitions.iter().filter_map(|data| {
                 Some(TimedOut {
                     link: exchange.link,
-                    turn: exchange.turn,
-                    sent: scene.at,
-                    partition: answer.partition,
-                    to: answer.preferred_read_replica?,
+                    ready_at: exchange.ready_at,
+                    sent: context.at,
+                    partition: data.partition,
+                    to: data.preferred_read_replica?,
                 })
             }));
         }
     }
 
-    fn calm_tick(&mut self, scene: &mut Scene<'_>, model: &Model, calm: Calm) {
-        for redirect in self.timed_out.iter().filter(|redirect| redirect.turn >= calm.since) {
-            self.check_delay(&mut scene.earlier(redirect.sent), model, redirect);
+    fn calm_tick(&mut self, context: &mut Context<'_>, model: &Model, calm: Calm) {
+        for redirect in self.timed_out.iter().filter(|redirect| redirect.ready_at >= calm.since) {
+            self.check_delay(&mut context.earlier(redirect.sent), model, redirect);
         }
     }
 
-    fn tick(&mut self, _: &mut Scene<'_>, _: &Model, _: &[NodeId], _: &[NodeId]) {
+    fn tick(&mut self, _: &mut Context<'_>, _: &Model, _: &[NodeId], _: &[NodeId]) {
         self.timed_out.clear();
         self.offsets.clear();
     }
 }
 
 impl RedirectDelays {
-    /// A fetch may be parked while no follower can be chosen, and be redirected when it ends.
-    fn check_delay(&self, scene: &mut Scene<'_>, model: &Model, redirect: &TimedOut) -> Option<()> {
+    /// Reports a late redirect only if the leader could have chosen the follower from the start. A fetch may be parked
+    /// while no follower is eligible, and be redirected when its wait ends.
+    fn check_delay(&self, context: &mut Context<'_>, model: &Model, redirect: &TimedOut) -> Option<()> {
         let TimedOut {
-            link, turn, sent, to, ..
+            link,
+            ready_at,
+            sent,
+            to,
+            ..
         } = *redirect;
         let partition = model.find(redirect.partition)?;
-        let (leader, leading) = partition.led_by(link.server, turn, scene.nodes)?;
-        let could_choose = leading.isr_since < turn
-            && *self.first_fetches.get(&(partition.id, to))? < turn
-            && *self.offsets.get(&(link.client, partition.id, sent.time))? <= leader.high_watermark_at(turn);
-        if could_choose && sent.time.since(turn) >= slack::TIMER {
-            let [consumer, server, to] = [link.client, link.server, to].map(|node| scene.nodes.named(node));
-            violation!(scene, partition, Check::LateResponse => "a leader held back the name of the preferred read replica",
-                "{server} read a fetch of {consumer} at {turn}, and named {to} only after fetch.max.wait.ms");
+        let (leader, leading) = partition.led_by(link.server, ready_at, context.nodes)?;
+        let could_choose = leading.isr_since < ready_at
+            && *self.first_fetches.get(&(partition.id, to))? < ready_at
+            && *self.offsets.get(&(link.client, partition.id, sent.time))? <= leader.high_watermark_at(ready_at);
+        if could_choose && sent.time.since(ready_at) >= slack::TIMER {
+            let [consumer, server, to] = [link.client, link.server, to].map(|node| context.nodes.named(node));
+            violation!(context, partition, Check::LateResponse => "a leader held back the name of the preferred read replica",
+                "{server} read a fetch of {consumer} at {ready_at}, and named {to} only after fetch.max.wait.ms");
         }
         Some(())
     }

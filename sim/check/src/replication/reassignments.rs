@@ -1,36 +1,36 @@
-//! Partitions move between brokers without giving up a copy too early, and without leaving one behind (KIP-455).
+//! A reassignment neither drops a replica too early nor leaves a stray one behind (KIP-455).
 
 use broker_core::config::millis;
 use broker_core::trace::Event;
 
 use crate::Finish;
-use crate::deadline::{Deadline, Excuses, Who, slack};
+use crate::deadline::{Deadline, Excuses, Scope, slack};
 use crate::kafka::Change;
-use crate::model::{ControllerState, Model, ReplicaRef, ReplicaSet, Scene, StateChange};
-use crate::rule::{Rule, Tier, violation};
+use crate::model::{Context, ControllerState, Model, ReplicaRef, ReplicaSet, StateChange};
+use crate::rule::{EvidenceLevel, Rule, violation};
 use crate::verdict::Check;
 
-/// R16: replicas are dropped only when the target is in sync or by a cancellation, and as soon as that is so.
+/// R16: replicas are dropped only by a cancellation or once the target replicas are in sync, and then without delay.
 ///
-/// That the added replicas catch up and join the ISR is owed like that of any replica (L4).
+/// L4 checks that the added replicas catch up and join the ISR, as it does for any replica.
 #[derive(Default)]
 pub(crate) struct Reassignments;
 
 impl Rule for Reassignments {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
+    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
         // Kafka sorts both lists. Admin clients see that order, and removed replicas are elected in it.
-        if let Event::PartitionReassigning(fact) = event
-            && !(fact.reassignment.adding.is_sorted() && fact.reassignment.removing.is_sorted())
-            && let Some(partition) = model.find(fact.partition)
+        if let Event::PartitionReassigning(payload) = event
+            && !(payload.reassignment.adding.is_sorted() && payload.reassignment.removing.is_sorted())
+            && let Some(partition) = model.find(payload.partition)
         {
-            violation!(scene, partition, Check::R16 => "a reassignment lists its replicas out of order",
-                "metadata offset {} has added or removed replicas that are not sorted by id", fact.offset);
+            violation!(context, partition, Check::R16 => "a reassignment lists its replicas out of order",
+                "metadata offset {} has added or removed replicas that are not sorted by id", payload.offset);
         }
     }
 
-    fn partition_changed(&mut self, scene: &mut Scene<'_>, model: &Model, change: &StateChange<'_>) {
+    fn partition_changed(&mut self, context: &mut Context<'_>, model: &Model, change: &StateChange<'_>) {
         let (partition, state) = (change.partition, change.state);
         let Some(before) = change.before else { return };
         let has_dropped = before.replicas.without(state.replicas).len() > 0;
@@ -46,13 +46,14 @@ impl Rule for Reassignments {
         };
         let is_in_sync = completes(state.isr);
         let has_ended = has_dropped || before.is_reassigning() && !state.is_reassigning();
-        // Kafka looks at the ISR before it elects, so a leader from outside of it does not complete the move.
+        // Kafka checks the ISR before it elects, so electing a leader from outside the ISR does not complete the
+        // reassignment.
         let has_new_member = state.leader != before.leader && state.isr.without(before.isr).len() > 0;
-        // For the same reason, the ISR that an unclean election replaces can complete it.
+        // For the same reason, the ISR from before an unclean election can complete the reassignment.
         let was_in_sync = has_new_member && before.leader.is_none() && completes(before.isr);
         // Without an ELR, the last member stays in the recorded ISR when it is fenced, but does not count.
         let has_lost_last_member = before.leader.is_some() && state.leader.is_none();
-        let shape = if has_ended && !is_in_sync && !was_in_sync && !before.is_cancelled_by(state) {
+        let category = if has_ended && !is_in_sync && !was_in_sync && !before.is_cancelled_by(state) {
             "a reassignment completed before its target was in sync"
         } else if has_dropped && state.leader_epoch == before.leader_epoch {
             "a replica was dropped without a new leader epoch"
@@ -63,18 +64,19 @@ impl Rule for Reassignments {
         } else {
             return;
         };
-        let offset = change.fact.offset;
+        let offset = change.event.offset;
         let replicas = partition.names(state.replicas);
         let isr = partition.members(state);
-        violation!(scene, partition, Check::R16 => shape,
+        violation!(context, partition, Check::R16 => category,
             "metadata offset {offset} set replicas [{replicas}] and ISR {isr} (was [{}] and {})",
             partition.names(before.replicas), partition.members(before));
     }
 }
 
-/// The replicas that the move in `state`, or the one that ends there, has to wait for in Kafka 4.4.
+/// The replicas that Kafka 4.4 waits for before completing the reassignment that is in progress in `state`, or that
+/// ends with it.
 fn awaited_replicas(before: &ControllerState, state: &ControllerState) -> ReplicaSet {
-    // A move that replaces another keeps its list of added replicas, unless it adds one itself.
+    // A reassignment that replaces another inherits its list of added replicas, unless it adds a replica itself.
     let (adding, removing) = if state.is_reassigning() {
         (state.adding, state.removing)
     } else {
@@ -90,23 +92,24 @@ fn awaited_replicas(before: &ControllerState, state: &ControllerState) -> Replic
     }
 }
 
-/// stray-replica: a broker stops and deletes the replicas that were taken from it, and only those.
+/// stray-replica: a broker stops and deletes the replicas that were reassigned away from it, and no others.
 #[derive(Default)]
 pub(crate) struct RemovedReplicas;
 
 impl Rule for RemovedReplicas {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn replica_removed(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>) {
-        // A broker that lags may still act on a removal that a later reassignment has undone, but cannot be in sync again.
+    fn replica_removed(&mut self, context: &mut Context<'_>, replica: ReplicaRef<'_>) {
+        // A lagging broker may still apply a removal that a later reassignment has undone, but its replica cannot be
+        // back in the ISR yet.
         if replica.is_in_sync() {
-            violation!(scene, replica, Check::StrayReplica => "a broker deleted an in-sync replica",
+            violation!(context, replica, Check::StrayReplica => "a broker deleted an in-sync replica",
                 "deleted its log, although it is in the ISR");
         }
     }
 
-    fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, end: &Finish<'_>) {
-        // A follower hears of the change with its next fetch of the metadata.
+    fn finish(&mut self, context: &mut Context<'_>, model: &Model, end: &Finish<'_>) {
+        // A follower learns of the change with its next metadata fetch.
         let budget = millis(model.config.replica_fetch_wait_max_ms) + slack::PROGRESS;
         for partition in model.partitions.iter().filter(|partition| partition.deleted.is_none()) {
             for replica in (0..partition.replicas.len()).map(|slot| partition.replica(slot)) {
@@ -114,18 +117,18 @@ impl Rule for RemovedReplicas {
                     continue;
                 };
                 let registered = model.brokers.get(&node).map(|broker| broker.since);
-                let knows = registered.is_some_and(|registered| registered > scene.nodes.started_at(node))
-                    && scene.nodes.is_awake(node)
-                    && !model.wire.applied.is_behind(scene, node);
+                let knows = registered.is_some_and(|registered| registered > context.nodes.started_at(node))
+                    && context.nodes.is_awake(node)
+                    && !model.wire.applied.is_behind(context, node);
                 let since = since.max(registered.unwrap_or_default().time);
-                if !knows || !scene.is_overdue(Deadline::new(Who::Servers, Excuses::Impairment, since, budget)) {
+                if !knows || !context.is_overdue(Deadline::new(Scope::Servers, Excuses::Impairment, since, budget)) {
                     continue;
                 }
-                if replica.is_live(scene) && replica.epoch.0 >= 0 {
-                    violation!(scene, replica, Check::StrayReplica => "a removed replica keeps running",
+                if replica.is_live(context) && replica.epoch.0 >= 0 {
+                    violation!(context, replica, Check::StrayReplica => "a removed replica keeps running",
                         "still has its replica, although it has not been assigned since {since}");
                 } else if end.logs.contains(&(node, partition.id)) {
-                    violation!(scene, replica, Check::StrayReplica => "the log of a removed replica stays on a disk",
+                    violation!(context, replica, Check::StrayReplica => "the log of a removed replica stays on a disk",
                         "still has its files, although it has not been assigned since {since}");
                 }
             }

@@ -3,10 +3,10 @@
 use broker_core::protocol::{Acks, ErrorCode};
 use broker_core::trace::{ProduceAnswered, ReplicaRole};
 use broker_core::types::Offset;
-use sim_events::words;
+use sim_events::describe;
 
-use crate::model::{FollowerFetch, ReplicaRef, Scene, Watermark};
-use crate::rule::{Rule, Tier, violation};
+use crate::model::{Context, FollowerFetch, ReplicaRef, Watermark};
+use crate::rule::{EvidenceLevel, Rule, violation};
 use crate::verdict::Check;
 
 /// R12: a leader rejects fetches from another leader epoch or an older broker epoch.
@@ -14,22 +14,22 @@ use crate::verdict::Check;
 pub(crate) struct FetchFencing;
 
 impl Rule for FetchFencing {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn follower_fetched(&mut self, scene: &mut Scene<'_>, leader: ReplicaRef<'_>, fetch: &FollowerFetch<'_>) {
-        let (fact, epoch, nodes) = (fetch.fact, fetch.fact.leader_epoch, scene.nodes);
-        if let Some(other) = fact.fetched_in.filter(|other| *other != epoch) {
-            let follower = nodes.named(fact.follower);
-            violation!(scene, leader, Check::R12 => "a leader accepted a fetch of another epoch",
+    fn follower_fetched(&mut self, context: &mut Context<'_>, leader: ReplicaRef<'_>, fetch: &FollowerFetch<'_>) {
+        let (event, epoch, nodes) = (fetch.event, fetch.event.leader_epoch, context.nodes);
+        if let Some(other) = event.fetched_in.filter(|other| *other != epoch) {
+            let follower = nodes.named(event.follower);
+            violation!(context, leader, Check::R12 => "a leader accepted a fetch of another epoch",
                 "accepted a fetch of {follower} for leader epoch {other} as the leader of epoch {epoch}");
         }
         if fetch
             .before
-            .is_some_and(|before| fact.broker_epoch < before.broker_epoch)
+            .is_some_and(|before| event.broker_epoch < before.broker_epoch)
         {
-            violation!(scene, leader, Check::R12 => "a leader accepted a fetch with a stale broker epoch",
-                "accepted a fetch that {} had sent before it restarted", nodes.named(fact.follower));
+            violation!(context, leader, Check::R12 => "a leader accepted a fetch with a stale broker epoch",
+                "accepted a fetch that {} had sent before it restarted", nodes.named(event.follower));
         }
     }
 }
@@ -39,25 +39,28 @@ impl Rule for FetchFencing {
 pub(crate) struct AcksAll;
 
 impl Rule for AcksAll {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn produce_answered(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>, answer: &ProduceAnswered) {
-        let (Some((first, last)), Acks::All) = (answer.offsets, answer.acks) else {
+    fn produce_responded(&mut self, context: &mut Context<'_>, replica: ReplicaRef<'_>, response: &ProduceAnswered) {
+        let (Some((first, last)), Acks::All) = (response.offsets, response.acks) else {
             return;
         };
-        let (partition, isr) = (replica.partition, answer.isr_at_append);
+        let (partition, isr) = (replica.partition, response.isr_at_append);
         let committed = replica
             .high_watermark
-            .min(answer.high_watermark)
-            .min(partition.ledger.ever_end);
-        let min = partition.promise.min_insync_replicas;
-        // The setting and the replicas may have changed since the append, and this may be a later retry of its batch.
-        let was_too_small = || match partition.append_of(first, scene.at) {
-            Some(append) => append.at.time >= partition.promise.since && isr < replica.fewest_known_replicas(append.at),
-            None => isr < replica.known_replicas(scene.at),
+            .min(response.high_watermark)
+            .min(partition.committed_log.ever_end);
+        let min = partition.guarantee.min_insync_replicas;
+        // The setting and the replicas may have changed since the append, and this response may be for a later retry of
+        // the batch.
+        let was_too_small = || match partition.append_of(first, context.at) {
+            Some(append) => {
+                append.at.time >= partition.guarantee.since && isr < replica.fewest_known_replicas(append.at)
+            }
+            None => isr < replica.known_replicas(context.at),
         };
         let leads = replica.leading.is_some() || partition.deleted.is_some();
-        let shape = match answer.error {
+        let category = match response.error {
             ErrorCode::None if !leads => "acks=all was answered by a replica that does not lead",
             ErrorCode::None if last >= committed => "acks=all was answered before the record was committed",
             ErrorCode::RequestTimedOut if last < committed && leads => "a committed record was answered as timed out",
@@ -65,8 +68,8 @@ impl Rule for AcksAll {
             _ if isr < min && was_too_small() => "acks=all was accepted under min.insync.replicas",
             _ => return,
         };
-        let (error, offsets) = (words::error_name(answer.error), words::offsets(first, last));
-        violation!(scene, replica, Check::R13 => shape,
+        let (error, offsets) = (describe::error_name(response.error), describe::offsets(first, last));
+        violation!(context, replica, Check::R13 => category,
             "answered acks=all for {offsets} with error code {error}; the high watermark was {committed}, the ISR \
              size at the append {isr} and min.insync.replicas={min}");
     }
@@ -77,42 +80,44 @@ impl Rule for AcksAll {
 pub(crate) struct FlushBeforeAck;
 
 impl Rule for FlushBeforeAck {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn high_watermark_changed(&mut self, scene: &mut Scene<'_>, leader: ReplicaRef<'_>, change: &Watermark<'_>) {
-        let fact = change.fact;
-        if fact.role == ReplicaRole::Leader
-            && fact.to >= change.before
-            && leader.leading_in(fact.leader_epoch).is_some()
+    fn high_watermark_changed(&mut self, context: &mut Context<'_>, leader: ReplicaRef<'_>, change: &Watermark<'_>) {
+        let event = change.event;
+        if event.role == ReplicaRole::Leader
+            && event.to >= change.before
+            && leader.leading_in(event.leader_epoch).is_some()
         {
-            check_flushed(scene, leader, fact.to, "a leader committed what it had not flushed");
+            check_flushed(context, leader, event.to, "a leader committed what it had not flushed");
         }
     }
 
     #[inline]
-    fn follower_fetched(&mut self, scene: &mut Scene<'_>, leader: ReplicaRef<'_>, fetch: &FollowerFetch<'_>) {
+    fn follower_fetched(&mut self, context: &mut Context<'_>, leader: ReplicaRef<'_>, fetch: &FollowerFetch<'_>) {
         let follower = leader.peer(fetch.follower);
-        if leader.partition.promise.flushes_each && follower.epoch == fetch.fact.leader_epoch && follower.is_live(scene)
+        if leader.partition.guarantee.flushes_each
+            && follower.epoch == fetch.event.leader_epoch
+            && follower.is_live(context)
         {
-            let shape = "a follower fetched again before its log was flushed";
-            check_flushed(scene, follower, fetch.fact.fetch_offset, shape);
+            let category = "a follower fetched again before its log was flushed";
+            check_flushed(context, follower, fetch.event.fetch_offset, category);
         }
     }
 
-    fn produce_answered(&mut self, scene: &mut Scene<'_>, leader: ReplicaRef<'_>, answer: &ProduceAnswered) {
-        if let (Some((_, last)), Acks::Leader, ErrorCode::None) = (answer.offsets, answer.acks, answer.error) {
-            check_flushed(scene, leader, last.next(), "acks=1 was answered before a flush");
+    fn produce_responded(&mut self, context: &mut Context<'_>, leader: ReplicaRef<'_>, response: &ProduceAnswered) {
+        if let (Some((_, last)), Acks::Leader, ErrorCode::None) = (response.offsets, response.acks, response.error) {
+            check_flushed(context, leader, last.next(), "acks=1 was answered before a flush");
         }
     }
 }
 
 #[inline]
-fn check_flushed(scene: &mut Scene<'_>, replica: ReplicaRef<'_>, acknowledged: Offset, shape: &str) {
+fn check_flushed(context: &mut Context<'_>, replica: ReplicaRef<'_>, acknowledged: Offset, category: &str) {
     // A log that a power loss has left empty has nothing to flush.
-    let flushed = replica.mirror.flushed.max(replica.mirror.start);
-    if replica.partition.promise.flushes_each && acknowledged > flushed {
-        violation!(scene, replica, Check::D5 => shape,
+    let flushed = replica.replica_log.flushed.max(replica.replica_log.start);
+    if replica.partition.guarantee.flushes_each && acknowledged > flushed {
+        violation!(context, replica, Check::D5 => category,
             "acknowledged the offsets below {acknowledged}, but had flushed only those below {flushed}");
     }
 }

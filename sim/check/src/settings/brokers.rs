@@ -1,26 +1,27 @@
-//! The settings that brokers keep to in their Fetch responses.
+//! Checks that brokers' Fetch responses respect the settings.
 
 use broker_core::protocol::{FetchPartitionResponse, Response};
 
-use crate::model::wire::{Asked, Exchange, ROOMY_FETCH};
-use crate::model::{Model, Scene, sizes};
-use crate::rule::{Rule, Tier};
+use crate::model::wire::{Exchange, LARGE_FETCH_BYTES, RequestSummary};
+use crate::model::{Context, Model, sizes};
+use crate::rule::{EvidenceLevel, Rule};
 use crate::settings::*;
 
-/// A Fetch response keeps to the sizes and the wait of its request. The first batch may have any size (KIP-74).
+/// A Fetch response respects the size limits and the wait time of its request. The first batch may have any size
+/// (KIP-74).
 #[derive(Default)]
 pub(crate) struct FetchLimits;
 
 impl Rule for FetchLimits {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
+    fn response_sent(&mut self, context: &mut Context<'_>, model: &Model, exchange: &Exchange, response: &Response) {
         let link = exchange.link;
-        let (Asked::Fetch(fetch), Response::Fetch(response)) = (&exchange.asked, response) else {
+        let (RequestSummary::Fetch(fetch), Response::Fetch(response)) = (&exchange.requested, response) else {
             return;
         };
-        let (of_partition, of_response) = if fetch.is_of_consumer {
+        let (partition_setting, response_setting) = if fetch.is_from_consumer {
             (FETCH_PARTITION_BYTES, FETCH_BYTES)
         } else {
             (REPLICA_PARTITION_BYTES, REPLICA_BYTES)
@@ -31,11 +32,11 @@ impl Rule for FetchLimits {
             bytes += size;
             batches += partition.records.len() + usize::from(!partition.partial_batch.is_empty());
             if batches > 1 {
-                scene.observe(of_partition, size, fetch.partition_bytes.into(), link);
+                context.observe(partition_setting, size, fetch.partition_bytes.into(), link);
             }
         }
         if batches > 1 {
-            scene.observe(of_response, bytes, fetch.max_bytes.into(), link);
+            context.observe(response_setting, bytes, fetch.max_bytes.into(), link);
         }
         let is_complete = |partition: &FetchPartitionResponse| {
             partition
@@ -43,14 +44,14 @@ impl Rule for FetchLimits {
                 .last()
                 .is_some_and(|last| last.next_offset() == partition.high_watermark)
         };
-        if fetch.is_of_consumer
+        if fetch.is_from_consumer
             && (1..u64::from(fetch.min_bytes)).contains(&bytes)
-            && fetch.max_bytes.min(fetch.partition_bytes) >= ROOMY_FETCH.max(fetch.min_bytes.saturating_mul(2))
+            && fetch.max_bytes.min(fetch.partition_bytes) >= LARGE_FETCH_BYTES.max(fetch.min_bytes.saturating_mul(2))
             && response.partitions.iter().all(is_complete)
             && fetch.min_bytes <= model.config.fetch_max_bytes
-            && !model.may_cap_fetch(scene, link.server, fetch.min_bytes)
+            && !model.may_cap_fetch(context, link.server, fetch.min_bytes)
         {
-            scene.observe_timer(FETCH_MIN_BYTES, (link.server, exchange.turn), fetch.max_wait, link);
+            context.observe_timer(FETCH_MIN_BYTES, (link.server, exchange.ready_at), fetch.max_wait, link);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The settings of consumers.
+//! Checks that consumers respect their settings.
 
 use broker_core::protocol::Request;
 use broker_core::types::GroupEpoch;
@@ -6,8 +6,8 @@ use sim_events::history::{Entry, What};
 
 use crate::client_libraries::rebalance_timeout;
 use crate::model::wire::Connection;
-use crate::model::{Model, Scene};
-use crate::rule::{Rule, Tier};
+use crate::model::{Context, Model};
+use crate::rule::{EvidenceLevel, Rule};
 use crate::settings::*;
 
 /// Requests and polls match the consumer's settings.
@@ -15,15 +15,15 @@ use crate::settings::*;
 pub(crate) struct ConsumerLimits;
 
 impl Rule for ConsumerLimits {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
     #[inline]
-    fn request_sent(&mut self, scene: &mut Scene<'_>, model: &Model, connection: &Connection, request: &Request) {
+    fn request_sent(&mut self, context: &mut Context<'_>, model: &Model, connection: &Connection, request: &Request) {
         if matches!(request, Request::Produce(_)) || matches!(request, Request::Fetch(fetch) if fetch.replica.is_some())
         {
             return;
         }
-        let Some(consumer) = model.wire.clients.consumer(scene.node) else {
+        let Some(consumer) = model.wire.clients.consumer(context.node) else {
             return;
         };
         let (config, link) = (&consumer.config, connection.link);
@@ -31,15 +31,15 @@ impl Rule for ConsumerLimits {
             Request::Fetch(fetch) => {
                 let largest = fetch.partitions.iter().map(|partition| partition.max_bytes).max();
                 let max_wait = u32::try_from(config.fetch_max_wait_ms).unwrap_or(u32::MAX);
-                scene.observe(ASKED_WAIT, fetch.max_wait_ms, max_wait, link);
+                context.observe(ASKED_WAIT, fetch.max_wait_ms, max_wait, link);
                 // Comparing two empty strings is slow with AVX-512, since their pointers dangle.
                 if fetch.rack.is_some() || config.client_rack.is_some() {
                     let rack = fetch.rack.as_ref().map_or("", |rack| rack.as_str());
-                    scene.observe(CLIENT_RACK, rack, config.client_rack.as_deref().unwrap_or(""), link);
+                    context.observe(CLIENT_RACK, rack, config.client_rack.as_deref().unwrap_or(""), link);
                 }
-                scene.observe(ASKED_MIN_BYTES, fetch.min_bytes, config.fetch_min_bytes, link);
-                scene.observe(ASKED_BYTES, fetch.max_bytes, config.fetch_max_bytes, link);
-                scene.observe(
+                context.observe(ASKED_MIN_BYTES, fetch.min_bytes, config.fetch_min_bytes, link);
+                context.observe(ASKED_BYTES, fetch.max_bytes, config.fetch_max_bytes, link);
+                context.observe(
                     ASKED_PARTITION_BYTES,
                     largest.unwrap_or(0),
                     config.max_partition_fetch_bytes,
@@ -48,13 +48,13 @@ impl Rule for ConsumerLimits {
                 return;
             }
             Request::JoinGroup(join) => {
-                scene.observe(
+                context.observe(
                     SESSION_TIMEOUT,
                     join.session_timeout.as_millis(),
                     config.session_timeout_ms.into(),
                     link,
                 );
-                scene.observe(
+                context.observe(
                     REBALANCE_TIMEOUT,
                     join.rebalance_timeout.as_millis(),
                     rebalance_timeout(config).as_millis(),
@@ -64,14 +64,14 @@ impl Rule for ConsumerLimits {
             }
             Request::ConsumerGroupHeartbeat(heartbeat) => {
                 if let Some(timeout) = heartbeat.rebalance_timeout {
-                    scene.observe(
+                    context.observe(
                         REBALANCE_TIMEOUT,
                         timeout.as_millis(),
                         rebalance_timeout(config).as_millis(),
                         link,
                     );
                 }
-                // A static member leaves with another epoch than a dynamic one (KIP-848).
+                // A static member leaves with a different epoch than a dynamic member does (KIP-848).
                 if heartbeat.member_epoch == GroupEpoch::NONE {
                     &None
                 } else {
@@ -84,7 +84,7 @@ impl Rule for ConsumerLimits {
             _ => return,
         };
         let configured = config.group_instance_id.as_deref().unwrap_or("null");
-        scene.observe(
+        context.observe(
             INSTANCE,
             instance.as_ref().map_or("null", |id| &*id.0),
             configured,
@@ -92,15 +92,15 @@ impl Rule for ConsumerLimits {
         );
     }
 
-    fn entry(&mut self, scene: &mut Scene<'_>, model: &Model, entry: &Entry) {
+    fn entry(&mut self, context: &mut Context<'_>, model: &Model, entry: &Entry) {
         if let What::Polled(records) = &entry.what
-            && let Some(consumer) = model.wire.clients.consumer(scene.node)
+            && let Some(consumer) = model.wire.clients.consumer(context.node)
         {
-            scene.observe(
+            context.observe(
                 POLL_RECORDS,
                 records.len(),
                 consumer.config.max_poll_records as usize,
-                scene.node,
+                context.node,
             );
         }
     }

@@ -1,6 +1,6 @@
-//! `setting-not-kept`: a table of settings, each with what is observed and how the setting bounds that.
+//! `setting-not-kept`: a table of settings. Each row names an observed quantity and how the setting bounds it.
 //!
-//! A rule measures something and passes it to [`Scene::observe`] or [`Scene::observe_timer`] with the row and the configured
+//! A rule measures something and passes it to [`Context::observe`] or [`Context::observe_timer`] with the row and the configured
 //! limit. The signature of a finding is the key of its setting. Times are in milliseconds and sizes in bytes, as in the
 //! settings.
 
@@ -15,11 +15,11 @@ use core::time::Duration;
 use broker_core::types::NodeId;
 use sim_events::history::{Link, SimTime};
 
-use crate::model::Scene;
+use crate::model::Context;
 use crate::model::nodes::Nodes;
 use crate::verdict::Check;
 
-/// A row of the table.
+/// A row of the settings table.
 pub(crate) struct Setting {
     pub key: &'static str,
     bound: Bound,
@@ -93,8 +93,8 @@ settings! {
     DIRTY_RATIO = "min.cleanable.dirty.ratio", AtLeast, "the number of dirty bytes in a log that was cleaned";
 }
 
-impl Scene<'_> {
-    /// Compares a value with the limit that a setting gives it. `subject` says where it was observed.
+impl Context<'_> {
+    /// Compares a value with the limit from its setting. `subject` says where the value was observed.
     #[inline]
     pub fn observe<T: PartialOrd + Display>(&mut self, setting: &Setting, value: T, limit: T, subject: impl Subject) {
         let is_kept = match setting.bound {
@@ -132,14 +132,14 @@ impl Scene<'_> {
         subject: impl Subject,
     ) {
         let nodes = self.nodes;
-        self.finds(Check::SettingNotKept, setting.key, || {
+        self.bare_violation(Check::SettingNotKept, setting.key, || {
             format!("{} ({})", setting.breach(value, limit), subject.describe(nodes))
         });
     }
 }
 
 impl Setting {
-    /// Says that a value is out of bounds.
+    /// The message for a value that is out of bounds.
     pub fn breach(&self, value: &dyn Display, limit: &dyn Display) -> String {
         let bound = match self.bound {
             Bound::AtMost => "at most ",
@@ -153,7 +153,7 @@ impl Setting {
     }
 }
 
-/// Where something was observed: on a node, on a connection, or as a closure says.
+/// The location of an observation: a node, a connection, or a closure that describes it.
 pub(crate) trait Subject {
     fn describe(self, nodes: &Nodes) -> String;
 }

@@ -5,15 +5,15 @@ use broker_core::protocol::{ConfigResource, IncrementalAlterConfigsRequest, Requ
 use broker_core::trace::{Event, SegmentCleaned};
 use broker_core::types::{NodeId, Offset, TopicId};
 
-use crate::deadline::{Deadline, Excuses, Who, slack};
+use crate::deadline::{Deadline, Excuses, Scope, slack};
 use crate::model::versions::Versions;
 use crate::model::wire::Exchange;
-use crate::model::{Model, ReplicaRef, Scene};
-use crate::rule::{Rule, Tier, violation};
+use crate::model::{Context, Model, ReplicaRef};
+use crate::rule::{EvidenceLevel, Rule, violation};
 use crate::verdict::Check;
 
-/// wrong-answer: a confirmed change of configs or quotas is in the committed metadata. All other rules take them from
-/// there, so none of those would notice a change that the controller has dropped.
+/// wrong-answer: a confirmed change of configs or quotas is in the committed metadata. All other rules read their
+/// settings from that metadata, so they would not notice a change that the controller dropped.
 #[derive(Default)]
 pub(crate) struct AlteredConfigs {
     topics: Versions<TopicId, (TopicConfig, Properties)>,
@@ -22,29 +22,29 @@ pub(crate) struct AlteredConfigs {
 }
 
 impl Rule for AlteredConfigs {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn fact(&mut self, scene: &mut Scene<'_>, _: &Model, event: &Event) {
-        let now = scene.at.time;
+    fn event(&mut self, context: &mut Context<'_>, _: &Model, event: &Event) {
+        let now = context.at.time;
         match event {
-            Event::TopicCreated(fact) => {
-                let settings = ((*fact.config).clone(), Vec::new());
-                self.topics.add(fact.topic, fact.offset, now, settings);
+            Event::TopicCreated(event) => {
+                let settings = ((*event.config).clone(), Vec::new());
+                self.topics.add(event.topic, event.offset, now, settings);
             }
-            Event::TopicConfigured(fact) => {
-                let settings = ((*fact.config).clone(), fact.overrides.clone());
-                self.topics.add(fact.topic, fact.offset, now, settings);
+            Event::TopicConfigured(event) => {
+                let settings = ((*event.config).clone(), event.overrides.clone());
+                self.topics.add(event.topic, event.offset, now, settings);
             }
-            Event::BrokerConfigured(fact) => self.brokers.add(fact.broker, fact.offset, now, fact.configs.clone()),
-            Event::QuotaChanged(fact) => self.quotas.add((*fact.entity).clone(), fact.offset, now, fact.rates),
+            Event::BrokerConfigured(event) => self.brokers.add(event.broker, event.offset, now, event.configs.clone()),
+            Event::QuotaChanged(event) => self.quotas.add((*event.entity).clone(), event.offset, now, event.rates),
             _ => {}
         }
     }
 
     fn control_response_sent(
         &mut self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
         exchange: &Exchange,
         response: &Response,
@@ -53,7 +53,7 @@ impl Rule for AlteredConfigs {
             (Some(Request::IncrementalAlterConfigs(request)), Response::IncrementalAlterConfigs(response))
                 if response.error.is_ok() && !request.validate_only =>
             {
-                self.check_configs(scene, model, exchange, request)
+                self.check_configs(context, model, exchange, request)
             }
             (Some(Request::AlterClientQuotas(request)), Response::AlterClientQuotas(response))
                 if response.error.is_ok() && !request.validate_only =>
@@ -61,7 +61,7 @@ impl Rule for AlteredConfigs {
                 for (kind, rate) in &request.changes {
                     let mut versions = self.quotas.since(&request.entity, exchange.sent);
                     if !versions.any(|rates| rates.and_then(|rates| rates.get(*kind)) == *rate) {
-                        violation!(scene, exchange, Check::WrongAnswer => "a quota was reported as changed but is not",
+                        violation!(context, exchange, Check::WrongResponse => "a quota was reported as changed but is not",
                             "the new {} of {} is not in the committed metadata", kind.key(), request.entity);
                     }
                 }
@@ -74,7 +74,7 @@ impl Rule for AlteredConfigs {
 impl AlteredConfigs {
     fn check_configs(
         &self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
         exchange: &Exchange,
         request: &IncrementalAlterConfigsRequest,
@@ -96,7 +96,7 @@ impl AlteredConfigs {
                     None => has_text(Some(overrides)),
                 }
             };
-            let (is_committed, shape) = match request.resource {
+            let (is_committed, category) = match request.resource {
                 ConfigResource::Topic => {
                     let topics = model
                         .partitions_of(&request.topic.0)
@@ -117,7 +117,7 @@ impl AlteredConfigs {
                 ConfigResource::Group => return,
             };
             if !is_committed {
-                violation!(scene, exchange, Check::WrongAnswer => shape,
+                violation!(context, exchange, Check::WrongResponse => category,
                     "it confirmed {key}={}, which is not in the committed metadata", value.unwrap_or("null"));
             }
         }
@@ -129,21 +129,27 @@ impl AlteredConfigs {
 pub(crate) struct CleanupPolicies;
 
 impl Rule for CleanupPolicies {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn segment_cleaned(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>, _: &SegmentCleaned, _: &[Offset]) {
-        let promise = &replica.partition.promise;
-        if !promise.is_declared || promise.cleanup_policy != CleanupPolicy::Delete {
+    fn segment_cleaned(
+        &mut self,
+        context: &mut Context<'_>,
+        replica: ReplicaRef<'_>,
+        _: &SegmentCleaned,
+        _: &[Offset],
+    ) {
+        let guarantee = &replica.partition.guarantee;
+        if !guarantee.is_declared || guarantee.cleanup_policy != CleanupPolicy::Delete {
             return;
         }
-        // A pass that began under an earlier policy may finish.
-        if scene.is_overdue(Deadline::new(
-            Who::Node(replica.node),
+        // A cleaner pass that began under an earlier policy may finish.
+        if context.is_overdue(Deadline::new(
+            Scope::Node(replica.node),
             Excuses::Io,
-            promise.since,
+            guarantee.since,
             slack::PROGRESS,
         )) {
-            violation!(scene, replica, Check::C2 => "a topic was compacted against its cleanup.policy",
+            violation!(context, replica, Check::C2 => "a topic was compacted against its cleanup.policy",
                 "compacted a segment, although cleanup.policy is delete");
         }
     }

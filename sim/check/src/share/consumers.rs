@@ -1,4 +1,4 @@
-//! A simulated share consumer hands on exactly what it is given: records to its program, and acknowledgements to the
+//! A simulated share consumer passes on exactly what it is given: records to its program, and acknowledgements to the
 //! leader.
 
 use std::collections::VecDeque;
@@ -8,14 +8,14 @@ use broker_core::config::{AcquireMode, ConsumerConfig, IsolationLevel};
 use broker_core::protocol::{AcknowledgeType, ErrorCode, Request, Response};
 use broker_core::sorted::SortedMap;
 use broker_core::types::{GroupId, NodeId, Offset, TopicPartition};
+use sim_events::describe::error_name;
 use sim_events::history::{Acknowledgements, DeliveredRecord, ShareEvent, ShareStep, SimTime};
-use sim_events::words::error_name;
 
 use crate::model::share::{Action, SessionRequest, ShareExchange, SharePartition, offsets};
-use crate::model::{Model, Notes, Scene};
-use crate::rule::{Rule, Tier};
+use crate::model::{Context, Model, Notes};
+use crate::rule::{EvidenceLevel, Rule};
 use crate::settings;
-use crate::verdict::{Check, Ruling};
+use crate::verdict::{Check, Classification};
 
 #[derive(Default)]
 pub(crate) struct ShareConsumers {
@@ -26,39 +26,40 @@ pub(crate) struct ShareConsumers {
 struct Consumer {
     config: Arc<ConsumerConfig>,
     opened: SimTime,
-    /// The offsets that it has received and not returned yet, each with its delivery count.
+    /// The offsets received from brokers but not yet returned by a poll, each with its delivery count.
     buffered: SortedMap<TopicPartition, VecDeque<(Offset, u16)>>,
 }
 
 impl Rule for ShareConsumers {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn share_step(&mut self, scene: &mut Scene<'_>, model: &Model, event: &ShareEvent) {
-        let consumer = self.consumers.entry(scene.node).or_default();
+    fn share_step(&mut self, context: &mut Context<'_>, model: &Model, event: &ShareEvent) {
+        let consumer = self.consumers.entry(context.node).or_default();
         match &event.step {
             ShareStep::Opened(config) => {
                 consumer.config = Arc::clone(config);
-                consumer.opened = scene.at.time;
+                consumer.opened = context.at.time;
                 consumer.buffered.clear();
             }
             ShareStep::Polled(records) => {
                 for delivered in records {
-                    consumer.polled(scene, model, &event.group, delivered);
+                    consumer.polled(context, model, &event.group, delivered);
                 }
             }
             ShareStep::AcknowledgeEnded(acknowledgements, ErrorCode::None) => {
-                check_success(scene, model, &event.group, acknowledgements);
+                check_success(context, model, &event.group, acknowledgements);
             }
-            // Its program may start again. If it never gets the ACL, the group does not finish.
+            // The program may restart after a denial. If it never gets the ACL, that shows as a group that does not
+            // finish.
             ShareStep::Failed(error) if error.is_denial() && model.contract.authorizer.is_some() => {}
             ShareStep::Failed(error) => {
-                let ruling = match error {
+                let classification = match error {
                     ErrorCode::GroupIdNotFound => model.after_share_group_loss(&event.group, consumer.opened),
-                    _ => Ruling::Violation,
+                    _ => Classification::Violation,
                 };
-                let name = scene.name();
-                let shape = "a share group refused a member for good";
-                scene.rule(Check::DeadWorker, ruling, shape, &Notes::default(), || {
+                let name = context.name();
+                let category = "a share group refused a member for good";
+                context.finding(Check::DeadWorker, classification, category, &Notes::default(), || {
                     format!("{name} cannot join share group {}: {}", event.group, error_name(*error))
                 });
             }
@@ -66,8 +67,8 @@ impl Rule for ShareConsumers {
         }
     }
 
-    fn share_request_sent(&mut self, scene: &mut Scene<'_>, model: &Model, request: &Request) {
-        let node = scene.node;
+    fn share_request_sent(&mut self, context: &mut Context<'_>, model: &Model, request: &Request) {
+        let node = context.node;
         let (Some(consumer), Some(session)) = (self.consumers.get(&node), SessionRequest::of(request)) else {
             return;
         };
@@ -75,22 +76,22 @@ impl Rule for ShareConsumers {
             && fetch.max_records > 0
         {
             let config = &consumer.config;
-            let [asked, configured] =
+            let [requested, configured] =
                 [fetch.acquire_mode, config.share_acquire_mode].map(|mode| mode == AcquireMode::RecordLimit);
-            scene.observe(settings::ACQUIRE_MODE, asked, configured, node);
-            scene.observe(
+            context.observe(settings::ACQUIRE_MODE, requested, configured, node);
+            context.observe(
                 settings::ASKED_RECORDS,
                 fetch.max_records,
                 config.max_poll_records,
                 node,
             );
-            scene.observe(
+            context.observe(
                 settings::ASKED_WAIT,
                 fetch.max_wait_ms.into(),
                 config.fetch_max_wait_ms,
                 node,
             );
-            scene.observe(settings::ASKED_BYTES, fetch.max_bytes, config.fetch_max_bytes, node);
+            context.observe(settings::ASKED_BYTES, fetch.max_bytes, config.fetch_max_bytes, node);
         }
         for (partition, batches) in session.partitions {
             let Some(share) = model.shares.find(session.group, *partition) else {
@@ -104,20 +105,21 @@ impl Rule for ShareConsumers {
                     (_, None) => true,
                 });
             if let Some((offset, kind)) = unfounded {
-                let name = scene.name();
+                let name = context.name();
                 let flaw = (
                     Check::WrongRecordState,
                     "a consumer sent an acknowledgement that its program had not made",
                 );
-                share.violation(scene, model, offset, flaw, || {
+                share.violation(context, model, offset, flaw, || {
                     format!("{name} sent {kind:?} for offset {offset}")
                 });
             }
         }
     }
 
-    fn share_response_received(&mut self, scene: &mut Scene<'_>, _: &Model, exchange: ShareExchange<'_>) {
-        let (Some(consumer), Response::ShareFetch(response)) = (self.consumers.get_mut(&scene.node), exchange.response)
+    fn share_response_received(&mut self, context: &mut Context<'_>, _: &Model, exchange: ShareExchange<'_>) {
+        let (Some(consumer), Response::ShareFetch(response)) =
+            (self.consumers.get_mut(&context.node), exchange.response)
         else {
             return;
         };
@@ -133,15 +135,15 @@ impl Rule for ShareConsumers {
 }
 
 impl Consumer {
-    fn polled(&mut self, scene: &mut Scene<'_>, model: &Model, group: &GroupId, delivered: &DeliveredRecord) {
+    fn polled(&mut self, context: &mut Context<'_>, model: &Model, group: &GroupId, delivered: &DeliveredRecord) {
         let polled = delivered.record;
         let offset = polled.offset;
-        let name = scene.name();
+        let name = context.name();
         let Some(share) = model.shares.find(group, polled.partition) else {
             return;
         };
         let buffered = self.buffered.entry(polled.partition).or_default();
-        let mut versions = share.log(model).ledger.ever_at(offset);
+        let mut versions = share.log(model).committed_log.ever_at(offset);
         let flaw = if !versions
             .any(|(record, _)| record.visible && (record.uid, record.fingerprint) == (polled.uid, polled.fingerprint))
         {
@@ -153,7 +155,7 @@ impl Consumer {
             let renewal = Action::Decided(AcknowledgeType::Renew);
             if share
                 .record(offset)
-                .is_some_and(|record| record.last(scene.node, renewal).is_some())
+                .is_some_and(|record| record.last(context.node, renewal).is_some())
             {
                 return;
             }
@@ -179,7 +181,7 @@ impl Consumer {
                 "a share consumer returned a record that it had not acquired",
             )
         };
-        share.violation(scene, model, offset, flaw, || {
+        share.violation(context, model, offset, flaw, || {
             format!(
                 "a poll of {name} returned offset {offset} with delivery count {}",
                 delivered.delivery_count
@@ -188,7 +190,7 @@ impl Consumer {
     }
 }
 
-fn check_success(scene: &mut Scene<'_>, model: &Model, group: &GroupId, acknowledgements: &Acknowledgements) {
+fn check_success(context: &mut Context<'_>, model: &Model, group: &GroupId, acknowledgements: &Acknowledgements) {
     let Some(share) = model.shares.find(group, acknowledgements.partition) else {
         return;
     };
@@ -197,19 +199,19 @@ fn check_success(scene: &mut Scene<'_>, model: &Model, group: &GroupId, acknowle
             && share.record(*offset).is_none_or(|record| record.confirmed.is_none())
     });
     if let Some((offset, kind)) = unconfirmed {
-        let name = scene.name();
+        let name = context.name();
         let flaw = (
             Check::WrongShareState,
             "a consumer reported success for an acknowledgement that no leader had confirmed",
         );
-        share.violation(scene, model, *offset, flaw, || {
+        share.violation(context, model, *offset, flaw, || {
             format!("{name} reported that {kind:?} succeeded for offset {offset}")
         });
     }
 }
 
-/// Whether every replica has a record for programs at this offset.
+/// Whether all replicas agree that this offset holds a record that programs can read.
 fn has_record(model: &Model, share: &SharePartition, offset: Offset) -> bool {
-    let record = share.log(model).ledger.at(offset);
+    let record = share.log(model).committed_log.at(offset);
     record.is_some_and(|record| record.is_due(IsolationLevel::ReadUncommitted)) && !share.is_reused(model, offset)
 }

@@ -7,12 +7,12 @@ use std::collections::BTreeSet;
 use broker_core::protocol::{ErrorCode, Request, Response, ShareSessionEpoch};
 use broker_core::sorted::SortedMap;
 use broker_core::types::{GroupEpoch, NodeId, Offset, TopicPartition};
+use sim_events::describe::error_name;
 use sim_events::history::{Link, ShareEvent, ShareStep};
-use sim_events::words::error_name;
 
 use crate::model::share::{SessionRequest, ShareExchange};
-use crate::model::{Model, Scene, format};
-use crate::rule::{Rule, Tier, violation};
+use crate::model::{Context, Model, format};
+use crate::rule::{EvidenceLevel, Rule, violation};
 use crate::verdict::Check;
 
 #[derive(Default)]
@@ -23,40 +23,40 @@ pub(crate) struct ShareLifecycles {
 #[derive(Default)]
 struct Consumer {
     is_closing: bool,
-    /// Whether it has sent the heartbeat that leaves the group since it began to close.
+    /// Whether the consumer has sent the heartbeat that leaves the group since it began to close.
     has_left: bool,
     has_received_corruption: bool,
-    /// The connection of each broker on which the last request of a share session succeeded.
+    /// For each broker, the connection on which the last share session request succeeded.
     sessions: SortedMap<NodeId, Link>,
     /// The records whose acknowledgements have no result yet.
-    unanswered: BTreeSet<(TopicPartition, Offset)>,
+    pending_acks: BTreeSet<(TopicPartition, Offset)>,
 }
 
 impl Rule for ShareLifecycles {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn share_step(&mut self, scene: &mut Scene<'_>, model: &Model, event: &ShareEvent) {
-        let consumer = self.consumers.entry(scene.node).or_default();
+    fn share_step(&mut self, context: &mut Context<'_>, model: &Model, event: &ShareEvent) {
+        let consumer = self.consumers.entry(context.node).or_default();
         match &event.step {
             ShareStep::Opened(_) => *consumer = Consumer::default(),
             ShareStep::PollFailed(error) if !consumer.may_fail_poll(model, *error) => {
-                violation!(scene, scene.name(), Check::L5 => "a share consumer's poll failed without a cause",
+                violation!(context, context.name(), Check::L5 => "a share consumer's poll failed without a cause",
                     "polled and got {}", error_name(*error));
             }
             ShareStep::Acknowledged(sent) => {
                 consumer
-                    .unanswered
+                    .pending_acks
                     .extend(sent.offsets.iter().map(|(offset, _)| (sent.partition, *offset)));
             }
             ShareStep::AcknowledgeEnded(sent, _) => {
                 for (offset, _) in &sent.offsets {
-                    consumer.unanswered.remove(&(sent.partition, *offset));
+                    consumer.pending_acks.remove(&(sent.partition, *offset));
                 }
             }
             ShareStep::Closing => consumer.is_closing = true,
             ShareStep::Closed => {
-                if let Some((partition, offset)) = consumer.unanswered.first() {
-                    violation!(scene, scene.name(), Check::L5 => "an acknowledgement never got a result",
+                if let Some((partition, offset)) = consumer.pending_acks.first() {
+                    violation!(context, context.name(), Check::L5 => "an acknowledgement never got a result",
                         "closed without a result for offset {offset} of {}", model.label(*partition));
                 }
             }
@@ -64,19 +64,19 @@ impl Rule for ShareLifecycles {
         }
     }
 
-    fn share_request_sent(&mut self, scene: &mut Scene<'_>, _: &Model, request: &Request) {
+    fn share_request_sent(&mut self, context: &mut Context<'_>, _: &Model, request: &Request) {
         if let Request::ShareGroupHeartbeat(heartbeat) = request
-            && let Some(consumer) = self.consumers.get_mut(&scene.node)
+            && let Some(consumer) = self.consumers.get_mut(&context.node)
             && consumer.is_closing
             && replace(&mut consumer.has_left, heartbeat.member_epoch == GroupEpoch::NONE)
         {
-            violation!(scene, scene.name(), Check::L5 => "a share member does not finish leaving",
+            violation!(context, context.name(), Check::L5 => "a share member does not finish leaving",
                 "sent another heartbeat after it had left share group {}", heartbeat.group);
         }
     }
 
-    fn share_response_received(&mut self, scene: &mut Scene<'_>, _: &Model, exchange: ShareExchange<'_>) {
-        let consumer = self.consumers.get_mut(&scene.node);
+    fn share_response_received(&mut self, context: &mut Context<'_>, _: &Model, exchange: ShareExchange<'_>) {
+        let consumer = self.consumers.get_mut(&context.node);
         let Some((consumer, request)) = consumer.zip(SessionRequest::of(exchange.request)) else {
             return;
         };
@@ -85,8 +85,8 @@ impl Rule for ShareLifecycles {
         if request.epoch == ShareSessionEpoch::INITIAL && was_open
             || request.epoch == ShareSessionEpoch::FINAL && !consumer.is_closing
         {
-            let server = scene.nodes.named(link.server);
-            violation!(scene, scene.name(), Check::WrongLock => "a consumer gave up a share session that it still needs",
+            let server = context.nodes.named(link.server);
+            violation!(context, context.name(), Check::WrongLock => "a consumer gave up a share session that it still needs",
                 "sent session epoch {} to {server} at {}", request.epoch.0, exchange.sent);
         }
         let errors = exchange.response.errors();
@@ -96,7 +96,7 @@ impl Rule for ShareLifecycles {
         if let Response::ShareFetch(response) = exchange.response {
             let mut batches = response.partitions.iter().flat_map(|result| &result.records);
             consumer.has_received_corruption |= errors.contains(&ErrorCode::CorruptMessage)
-                || scene.nodes.had_damage && batches.any(format::is_corrupt);
+                || context.nodes.had_damage && batches.any(format::is_corrupt);
         }
     }
 }

@@ -9,8 +9,8 @@ use reports::units::show_seconds;
 use sim_events::history::At;
 
 use crate::model::share::{InFlight, SharePartition, offsets};
-use crate::model::{Model, Scene};
-use crate::rule::{Rule, Tier};
+use crate::model::{Context, Model};
+use crate::rule::{EvidenceLevel, Rule};
 use crate::settings;
 use crate::verdict::Check;
 
@@ -21,30 +21,30 @@ pub(crate) struct Locks {
 }
 
 impl Rule for Locks {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn fact(&mut self, scene: &mut Scene<'_>, _: &Model, event: &Event) {
+    fn event(&mut self, context: &mut Context<'_>, _: &Model, event: &Event) {
         if let Event::ShareSessionClosed(session) = event {
-            self.closed.push((scene.at, scene.node, session.clone()));
+            self.closed.push((context.at, context.node, session.clone()));
         }
     }
 
     fn share_changed(
         &mut self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
         share: &SharePartition,
         change: &SharePartitionChange,
     ) {
-        let node = scene.node;
-        let (SharePartitionChange::Records(change), Some(leader)) = (change, share.leader(scene.nodes, node)) else {
+        let node = context.node;
+        let (SharePartitionChange::Records(change), Some(leader)) = (change, share.leader(context.nodes, node)) else {
             return;
         };
         if let RecordCause::Acquired { lock } | RecordCause::Renewed { lock } = change.cause
             && let Some(settings) = model.share_settings_since(&share.group, node, leader.loaded.time)
         {
-            scene.observe(
+            context.observe(
                 settings::LOCK_DURATION,
                 lock.as_millis(),
                 settings.lock.as_millis(),
@@ -56,7 +56,7 @@ impl Rule for Locks {
             let (since, duration) = record.lock;
             let is_early = match change.cause {
                 RecordCause::LockExpired | RecordCause::RolledBack => {
-                    change.state != RecordState::Acquired && scene.is_early(node, since, duration)
+                    change.state != RecordState::Acquired && context.is_early(node, since, duration)
                 }
                 RecordCause::SessionClosed => self
                     .closed
@@ -65,13 +65,13 @@ impl Rule for Locks {
                 _ => false,
             };
             if is_early {
-                report(scene, model, (share, node), (offset, record), "a lock ended early");
+                report(context, model, (share, node), (offset, record), "a lock ended early");
             }
         }
     }
 
-    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
-        let nodes = scene.nodes;
+    fn tick(&mut self, context: &mut Context<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
+        let nodes = context.nodes;
         for (at, node, session) in take(&mut self.closed) {
             for share in session
                 .partitions
@@ -82,7 +82,7 @@ impl Rule for Locks {
                 let kept = records.find(|(_, record)| record.is_held_by(&session.member) && record.changed < at);
                 if let Some((offset, record)) = kept {
                     report(
-                        scene,
+                        context,
                         model,
                         (share, node),
                         (*offset, record),
@@ -95,16 +95,16 @@ impl Rule for Locks {
 }
 
 fn report(
-    scene: &mut Scene<'_>,
+    context: &mut Context<'_>,
     model: &Model,
     (share, leader): (&SharePartition, NodeId),
     (offset, record): (Offset, &InFlight),
-    shape: &str,
+    category: &str,
 ) {
     let (since, duration) = record.lock;
-    let age = show_seconds(scene.at.time.since(since));
-    let leader = scene.nodes.named(leader);
-    share.violation(scene, model, offset, (Check::WrongLock, shape), || {
+    let age = show_seconds(context.at.time.since(since));
+    let leader = context.nodes.named(leader);
+    share.violation(context, model, offset, (Check::WrongLock, category), || {
         format!(
             "{leader} locked offset {offset} at {since} for {}, and has kept that lock for {age}",
             show_seconds(duration)

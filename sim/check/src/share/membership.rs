@@ -4,57 +4,61 @@ use broker_core::protocol::{ErrorCode, Request, Response};
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, RemovalCause};
 use broker_core::types::{GroupId, MemberId, NodeId, TopicName, TopicPartition};
+use sim_events::describe::error_name;
 use sim_events::history::SimTime;
-use sim_events::words::error_name;
 
 use super::{RETRIES, was_calm};
-use crate::deadline::{Deadline, Excuses, Who, slack};
+use crate::deadline::{Deadline, Excuses, Scope, slack};
 use crate::model::share::{Member, ShareExchange, ShareGroup};
-use crate::model::{Model, Scene};
-use crate::rule::{Rule, Tier, violation};
+use crate::model::{Context, Model};
+use crate::rule::{EvidenceLevel, Rule, violation};
 use crate::settings;
 use crate::verdict::Check;
 
 #[derive(Default)]
 pub(crate) struct ShareMembers {
     /// The last successful heartbeat of each member that has not been removed.
-    heard: SortedMap<(GroupId, MemberId), Heard>,
+    heartbeats: SortedMap<(GroupId, MemberId), LastHeartbeat>,
 }
 
-struct Heard {
+struct LastHeartbeat {
     coordinator: NodeId,
     sent: SimTime,
 }
 
 impl Rule for ShareMembers {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn share_response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: ShareExchange<'_>) {
+    fn share_response_sent(&mut self, context: &mut Context<'_>, model: &Model, exchange: ShareExchange<'_>) {
         let (Request::ShareGroupHeartbeat(request), Response::ShareGroupHeartbeat(response)) =
             (exchange.request, exchange.response)
         else {
             return;
         };
         let ShareExchange { link, sent, .. } = exchange;
-        let [client, coordinator] = [link.client, link.server].map(|node| scene.nodes.named(node));
+        let [client, coordinator] = [link.client, link.server].map(|node| context.nodes.named(node));
         let group = &request.group;
         let key = (group.clone(), request.member.clone());
-        let is_known = self
-            .heard
-            .get(&key)
-            .is_some_and(|heard| was_calm(scene, Who::ServersAnd(link.client), heard.sent, slack::PROGRESS));
+        let is_known = self.heartbeats.get(&key).is_some_and(|heartbeats| {
+            was_calm(
+                context,
+                Scope::ServersAnd(link.client),
+                heartbeats.sent,
+                slack::PROGRESS,
+            )
+        });
         match response.error {
             ErrorCode::None if request.member_epoch.0 >= 0 => {
-                self.heard.insert(
+                self.heartbeats.insert(
                     key,
-                    Heard {
+                    LastHeartbeat {
                         coordinator: link.server,
                         sent,
                     },
                 );
                 if let Some(settings) = model.share_settings_since(group, link.server, sent) {
                     let interval = response.heartbeat_interval.as_millis();
-                    scene.observe(
+                    context.observe(
                         settings::SHARE_HEARTBEAT,
                         interval,
                         settings.heartbeat_interval.as_millis(),
@@ -62,60 +66,60 @@ impl Rule for ShareMembers {
                     );
                 }
                 if response.member_epoch < request.member_epoch {
-                    violation!(scene, coordinator, Check::G2 => "a share member's epoch decreased",
+                    violation!(context, coordinator, Check::G2 => "a share member's epoch decreased",
                         "gave {client} epoch {} after {} in share group {group}",
                         response.member_epoch, request.member_epoch);
                 }
             }
             ErrorCode::None if is_known => {
-                violation!(scene, coordinator, Check::G6 => "a member that left stays in its share group",
+                violation!(context, coordinator, Check::G6 => "a member that left stays in its share group",
                     "did not remove {client} from share group {group}");
             }
             error @ (ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch)
                 if is_known && !model.contract.is_from_wire =>
             {
-                violation!(scene, coordinator, Check::G3 => "the heartbeat of a share member was rejected",
+                violation!(context, coordinator, Check::G3 => "the heartbeat of a share member was rejected",
                     "answered {client} in share group {group} with {}", error_name(error));
             }
             _ => {}
         }
     }
 
-    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
+    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
         match event {
-            Event::ShareMemberChanged(fact) => {
-                if let Some(stray) = fact
+            Event::ShareMemberChanged(event) => {
+                if let Some(stray) = event
                     .assigned
                     .iter()
-                    .find(|id| !is_subscribed(model, &fact.topics, **id))
+                    .find(|id| !is_subscribed(model, &event.topics, **id))
                 {
-                    let shape = "a share member was assigned a topic that it does not subscribe to";
-                    violation!(scene, scene.name(), Check::G7 => shape,
-                        "assigned {} to member {} of share group {}", model.label(*stray), fact.member, fact.group);
+                    let category = "a share member was assigned a topic that it does not subscribe to";
+                    violation!(context, context.name(), Check::G7 => category,
+                        "assigned {} to member {} of share group {}", model.label(*stray), event.member, event.group);
                 }
             }
-            Event::ShareMemberRemoved(fact) => {
-                let heard = self.heard.remove(&(fact.group.clone(), fact.member.clone()));
-                if let Some(heard) = heard.filter(|heard| heard.coordinator == scene.node)
-                    && fact.cause == RemovalCause::SessionTimeout
-                    && let Some(settings) = model.share_settings_since(&fact.group, scene.node, heard.sent)
-                    && let Some(client) = model.shares.node_of(&fact.group, &fact.member)
-                    && (scene.is_early(scene.node, heard.sent, settings.session_timeout)
+            Event::ShareMemberRemoved(event) => {
+                let heartbeats = self.heartbeats.remove(&(event.group.clone(), event.member.clone()));
+                if let Some(heartbeats) = heartbeats.filter(|heartbeats| heartbeats.coordinator == context.node)
+                    && event.cause == RemovalCause::SessionTimeout
+                    && let Some(settings) = model.share_settings_since(&event.group, context.node, heartbeats.sent)
+                    && let Some(client) = model.shares.node_of(&event.group, &event.member)
+                    && (context.is_early(context.node, heartbeats.sent, settings.session_timeout)
                         || !model.contract.is_from_wire
-                            && was_calm(scene, Who::ServersAnd(client), heard.sent, slack::RECOVERY))
+                            && was_calm(context, Scope::ServersAnd(client), heartbeats.sent, slack::RECOVERY))
                 {
-                    let client = scene.nodes.named(client);
-                    violation!(scene, scene.name(), Check::G6 => "a live member was removed from its share group",
-                        "removed {client} from share group {}, after its heartbeat at {}", fact.group, heard.sent);
+                    let client = context.nodes.named(client);
+                    violation!(context, context.name(), Check::G6 => "a live member was removed from its share group",
+                        "removed {client} from share group {}, after its heartbeat at {}", event.group, heartbeats.sent);
                 }
             }
             _ => {}
         }
     }
 
-    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
+    fn tick(&mut self, context: &mut Context<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
         for (id, group) in model.shares.groups.iter().filter(|_| !model.contract.is_from_wire) {
-            check_assignment(scene, model, id, group);
+            check_assignment(context, model, id, group);
         }
     }
 }
@@ -125,9 +129,10 @@ fn is_subscribed(model: &Model, topics: &[TopicName], partition: TopicPartition)
     topics.iter().any(|topic| Some(&*topic.0) == name)
 }
 
-/// Once a group and its topics have not changed for a while, every member has work, and every partition a member.
-fn check_assignment(scene: &mut Scene<'_>, model: &Model, id: &GroupId, group: &ShareGroup) {
-    let nodes = scene.nodes;
+/// Checks that every member has a partition and every partition has a member, once the group and its topics have been
+/// stable for a while.
+fn check_assignment(context: &mut Context<'_>, model: &Model, id: &GroupId, group: &ShareGroup) {
+    let nodes = context.nodes;
     let settings = model.share_settings(id);
     let mut shares = Vec::new();
     let mut since = group
@@ -152,9 +157,9 @@ fn check_assignment(scene: &mut Scene<'_>, model: &Model, id: &GroupId, group: &
         .members
         .values()
         .any(|member| member.is_joined && !member.is_live(nodes))
-        || !scene
-            .is_overdue(Deadline::new(Who::Everyone, Excuses::AnyFault, since, budget).backing_off(slack::RECOVERY))
-        || !was_calm(scene, Who::Servers, SimTime(0), RETRIES)
+        || !context
+            .is_overdue(Deadline::new(Scope::Everyone, Excuses::AnyFault, since, budget).backing_off(slack::RECOVERY))
+        || !was_calm(context, Scope::Servers, SimTime(0), RETRIES)
     {
         return;
     }
@@ -166,11 +171,11 @@ fn check_assignment(scene: &mut Scene<'_>, model: &Model, id: &GroupId, group: &
                 .filter(|member| is_subscribed(model, &member.topics, log.id))
         };
         if let Some(idle) = readers().find(|member| member.assigned.is_empty()) {
-            return violation!(scene, nodes.named(idle.node), Check::G7 => "a share member has no partition",
+            return violation!(context, nodes.named(idle.node), Check::G7 => "a share member has no partition",
                 "has no assignment in share group {id}, unchanged since {since}");
         }
         if readers().next().is_some() && !readers().any(|member| member.assigned.contains(&log.id)) {
-            return scene.finds(Check::G7, "no share member has a subscribed partition", || {
+            return context.bare_violation(Check::G7, "no share member has a subscribed partition", || {
                 format!(
                     "{} is not assigned in share group {id}, unchanged since {since}",
                     log.label

@@ -1,9 +1,9 @@
 //! The rules of share groups (KIP-932).
 //!
-//! A leader's facts are judged against Kafka's state machine ([`records`], [`locks`], [`start`]), and tied to the state
-//! log ([`stored`], [`pruning`]) and to the traffic ([`responses`], [`sessions`]). The traffic is tied to what programs
-//! saw and did ([`consumers`], [`lifecycle`], [`processing`]). [`redelivery`] and [`outcomes`] need no facts of
-//! leaders, so they also judge real brokers.
+//! A leader's events are checked against Kafka's state machine ([`records`], [`locks`], [`start`]), against the state
+//! log ([`stored`], [`pruning`]) and against the network traffic ([`responses`], [`sessions`]). The traffic is checked
+//! against what programs saw and did ([`consumers`], [`lifecycle`], [`processing`]). [`redelivery`] and [`outcomes`]
+//! need no leader events, so they also run on real brokers.
 
 pub(crate) mod consumers;
 pub(crate) mod lifecycle;
@@ -23,16 +23,16 @@ use core::time::Duration;
 
 use sim_events::history::SimTime;
 
-use crate::deadline::{Deadline, Excuses, Who};
-use crate::model::Scene;
+use crate::deadline::{Deadline, Excuses, Scope};
+use crate::model::Context;
 
-/// How long after a fault a leader may still be retrying a write: its four back-offs double from one second.
+/// How long after a fault a leader may still be retrying a write: it backs off four times, doubling from one second.
 const RETRIES: Duration = Duration::from_secs(20);
 
-/// Whether these nodes have had no fault from `before` ahead of `since` until now. Something that failed meanwhile
-/// has no excuse.
-fn was_calm(scene: &Scene<'_>, who: Who, since: SimTime, before: Duration) -> bool {
-    let period = (scene.at.time.since(since) + before).min(scene.at.time.since(SimTime(0)));
-    scene.is_overdue(Deadline::recovery(who, Excuses::AnyFault, period))
-        && !scene.is_excused(who, Excuses::Downtime, scene.ago(period), scene.at.time)
+/// Whether the nodes in `who` have been free of faults from the time `since - before` until now. If so, no fault
+/// excuses a failure in that period.
+fn was_calm(context: &Context<'_>, who: Scope, since: SimTime, before: Duration) -> bool {
+    let period = (context.at.time.since(since) + before).min(context.at.time.since(SimTime(0)));
+    context.is_overdue(Deadline::recovery(who, Excuses::AnyFault, period))
+        && !context.is_excused(who, Excuses::Downtime, context.ago(period), context.at.time)
 }

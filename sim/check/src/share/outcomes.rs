@@ -1,20 +1,20 @@
-//! deliveries-exhausted, missing-dead-letter, deleted-unread, poll-skip: the records that a share group never
-//! accepted, each with its cause. Also the contents of dead letters.
+//! deliveries-exhausted, missing-dead-letter, deleted-unread, poll-skip: reports the records that a share group never
+//! accepted, each with its cause. Also checks the contents of dead letters.
 
 use broker_core::config::AutoOffsetReset;
 use broker_core::protocol::{AcknowledgeType, ErrorCode, RecordState};
 use broker_core::trace::{RecordCause, SharePartitionChange};
 use broker_core::types::{GroupId, Offset, TopicPartition};
+use sim_events::describe::error_name;
 use sim_events::history::SimTime;
-use sim_events::words::error_name;
 
 use super::{RETRIES, was_calm};
 use crate::Finish;
-use crate::deadline::Who;
+use crate::deadline::Scope;
 use crate::model::share::{Action, DeadLetter, Ending, ShareGroup, SharePartition, offsets};
-use crate::model::{Model, Scene};
-use crate::rule::{Rule, Tier};
-use crate::verdict::{Check, Clause, Ruling, Unit};
+use crate::model::{Context, Model};
+use crate::rule::{EvidenceLevel, Rule};
+use crate::verdict::{Check, Classification, Clause, Unit};
 
 const NO_LETTER: (Check, &str) = (
     Check::MissingDeadLetter,
@@ -23,17 +23,17 @@ const NO_LETTER: (Check, &str) = (
 
 #[derive(Default)]
 pub(crate) struct ShareOutcomes {
-    /// Why the trial is no pass, although nothing was held against the programs.
+    /// The reason why the trial cannot count as a pass, although there is no finding against the programs.
     pub undecided: Option<String>,
     pub unchecked: Vec<String>,
 }
 
 impl Rule for ShareOutcomes {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     fn share_changed(
         &mut self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
         share: &SharePartition,
         change: &SharePartitionChange,
@@ -41,18 +41,24 @@ impl Rule for ShareOutcomes {
         let SharePartitionChange::Records(change) = change else {
             return;
         };
-        let name = scene.name();
+        let name = context.name();
         if change.cause == RecordCause::DeadLettered
             && let Some(offset) =
                 offsets(change.first_offset, change.last_offset).find(|offset| !share.has_dead_letter(model, *offset))
         {
-            share.violation(scene, model, offset, NO_LETTER, || {
+            share.violation(context, model, offset, NO_LETTER, || {
                 format!("{name} archived offset {offset} before a dead letter for it was committed")
             });
         }
     }
 
-    fn dead_letter_appended(&mut self, scene: &mut Scene<'_>, model: &Model, log: TopicPartition, letter: &DeadLetter) {
+    fn dead_letter_appended(
+        &mut self,
+        context: &mut Context<'_>,
+        model: &Model,
+        log: TopicPartition,
+        letter: &DeadLetter,
+    ) {
         let offset = letter.offset;
         let share = model
             .shares
@@ -67,16 +73,16 @@ impl Rule for ShareOutcomes {
         let settings = archiving.and_then(|step| model.share_settings_since(&share.group, step.node, step.at.time));
         let source = share.log(model);
         let original = source
-            .ledger
+            .committed_log
             .at(offset)
             .filter(|_| !model.contract.is_from_wire && !share.is_reused(model, offset));
         let is_readable = |since| {
             original.is_some_and(|original| original.visible && !original.is_removed)
                 && offset >= source.deleted_below
                 && source.deleted.is_none()
-                && was_calm(scene, Who::Servers, since, RETRIES)
+                && was_calm(context, Scope::Servers, since, RETRIES)
         };
-        let shape = match (archiving, settings) {
+        let category = match (archiving, settings) {
             (None, _) => "a dead letter stands for no rejected or exhausted delivery",
             (_, Some(settings)) if letter.has_content && !settings.copies_records => {
                 "a dead letter has a copy that is not enabled"
@@ -91,15 +97,15 @@ impl Rule for ShareOutcomes {
             }
             _ => return,
         };
-        share.violation(scene, model, offset, (Check::Provenance, shape), || {
+        share.violation(context, model, offset, (Check::Provenance, category), || {
             format!("{} has a wrong dead letter for offset {offset}", model.label(log))
         });
     }
 
-    fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Finish<'_>) {
+    fn finish(&mut self, context: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
         for (id, group) in &model.shares.groups {
             for share in group.partitions.values() {
-                report_endings(scene, model, group, share);
+                report_endings(context, model, group, share);
             }
             self.note_idleness(model, id, group);
         }
@@ -107,7 +113,8 @@ impl Rule for ShareOutcomes {
 }
 
 impl ShareOutcomes {
-    /// A real consumer that receives nothing gets no error, so a trial would pass without having tested it.
+    /// Notes a group of real consumers that received nothing. They get no error, so the trial would otherwise pass
+    /// without having tested them.
     fn note_idleness(&mut self, model: &Model, id: &GroupId, group: &ShareGroup) {
         let is_under_test = group
             .members
@@ -119,7 +126,7 @@ impl ShareOutcomes {
         let settings = model.share_settings(id);
         let logs = group.topics().into_iter().flat_map(|topic| model.partitions_of(topic));
         let count = logs
-            .flat_map(|log| log.ledger.records.kept())
+            .flat_map(|log| log.committed_log.records.kept())
             .filter(|(_, record)| record.is_for_programs(settings.isolation))
             .count();
         if count == 0 {
@@ -139,20 +146,20 @@ impl ShareOutcomes {
     }
 }
 
-fn report_endings(scene: &mut Scene<'_>, model: &Model, group: &ShareGroup, share: &SharePartition) {
+fn report_endings(context: &mut Context<'_>, model: &Model, group: &ShareGroup, share: &SharePartition) {
     let settings = model.share_settings(&share.group);
     let log = share.log(model);
-    for (offset, _) in log.ledger.records.kept() {
+    for (offset, _) in log.committed_log.records.kept() {
         let ending = share.ending(model, offset).filter(|_| {
             let committed = share.committed(model, offset);
             committed.is_some_and(|record| record.is_for_programs(settings.isolation))
         });
         let Some((at, ending)) = ending else { continue };
-        let scene = &mut scene.earlier(at);
+        let context = &mut context.earlier(at);
         if matches!(ending, Ending::Rejected | Ending::Exhausted(_)) {
-            check_dead_letter(scene, model, share, offset);
+            check_dead_letter(context, model, share, offset);
         }
-        let (check, shape, clause) = match ending {
+        let (check, category, clause) = match ending {
             _ if share.record(offset).is_some_and(|record| record.successes > 0) => continue,
             Ending::Accepted | Ending::Rejected => continue,
             Ending::Exhausted(_) => (
@@ -176,14 +183,14 @@ fn report_endings(scene: &mut Scene<'_>, model: &Model, group: &ShareGroup, shar
             }
             Ending::BeforeStart(_) | Ending::ResetAgain(_) => continue,
         };
-        share.report(scene, model, offset, (check, shape), clause.into(), || {
+        share.report(context, model, offset, (check, category), clause.into(), || {
             format!("offset {offset} {}", share.describe(offset, ending))
         });
     }
 }
 
-/// The scene is at the time when the record was archived.
-fn check_dead_letter(scene: &mut Scene<'_>, model: &Model, share: &SharePartition, offset: Offset) {
+/// Checks that an archived record has its dead letter. `context` must be set to the time when the record was archived.
+fn check_dead_letter(context: &mut Context<'_>, model: &Model, share: &SharePartition, offset: Offset) {
     let (Some(topic), Some(record)) = (
         model.share_settings(&share.group).dead_letter_topic,
         share.record(offset),
@@ -201,7 +208,7 @@ fn check_dead_letter(scene: &mut Scene<'_>, model: &Model, share: &SharePartitio
     let prefix = &model.config.errors_deadletterqueue_topic_name_prefix;
     let log = model
         .partitions_of(topic)
-        .find(|log| log.created <= Some(since) && log.deleted.is_none_or(|at| at > scene.at));
+        .find(|log| log.created <= Some(since) && log.deleted.is_none_or(|at| at > context.at));
     let error = record.steps.iter().rev().find_map(|step| match step.action {
         Action::Changed {
             cause: RecordCause::DeadLetterFailed(error),
@@ -212,20 +219,20 @@ fn check_dead_letter(scene: &mut Scene<'_>, model: &Model, share: &SharePartitio
     let obstacle = match log {
         _ if !topic.starts_with(prefix) => Some(format!("the name {topic} does not start with `{prefix}`")),
         None => Some(format!("{topic} did not exist")),
-        Some(log) if !log.promise.errors_deadletterqueue_group_enable || log.promise.since > since => {
+        Some(log) if !log.guarantee.errors_deadletterqueue_group_enable || log.guarantee.since > since => {
             Some(format!("{topic} lacked errors.deadletterqueue.group.enable"))
         }
-        Some(_) if error == Some(ErrorCode::MessageTooLarge) || !was_calm(scene, Who::Servers, since, RETRIES) => {
+        Some(_) if error == Some(ErrorCode::MessageTooLarge) || !was_calm(context, Scope::Servers, since, RETRIES) => {
             Some(error.map_or("a fault hit the brokers".to_owned(), |error| {
                 format!("the write failed with {}", error_name(error))
             }))
         }
         Some(_) => None,
     };
-    let ruling = obstacle.as_ref().map_or(Ruling::Violation, |why| {
-        Ruling::allowed(Clause::DeadLetterUnwritable, why)
+    let classification = obstacle.as_ref().map_or(Classification::Violation, |why| {
+        Classification::allowed(Clause::DeadLetterUnwritable, why)
     });
-    share.report(scene, model, offset, NO_LETTER, ruling, || {
+    share.report(context, model, offset, NO_LETTER, classification, || {
         let why = obstacle.map(|why| format!(", because {why}")).unwrap_or_default();
         format!("offset {offset} was archived without a dead letter in {topic}{why}")
     });

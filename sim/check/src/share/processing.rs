@@ -2,32 +2,32 @@
 
 use broker_core::sorted::SortedMap;
 use broker_core::types::{GroupId, Offset};
-use reports::account::Cause;
+use reports::record_counts::Cause;
 use sim_events::history::{ProcessOutcome, Processing, ShareEvent, ShareStep};
 use sim_scenario::scenario::CommitMode;
 
 use crate::Finish;
-use crate::model::places::Places;
+use crate::model::indexes::Indexer;
 use crate::model::share::{Ending, SharePartition, offsets};
 use crate::model::uid_set::RecordsByCause;
-use crate::model::{Model, Scene, grown};
-use crate::rule::{Rule, Tier};
-use crate::verdict::{Check, Clause, Ruling};
+use crate::model::{Context, Model, get_or_grow};
+use crate::rule::{EvidenceLevel, Rule};
+use crate::verdict::{Check, Classification, Clause};
 
 #[derive(Default)]
 pub(crate) struct ShareProcessing {
-    /// Gives each group, partition and key an index into `latest`.
-    keys: Places,
-    /// The highest offset of each key that has been processed, and the index of its send.
+    /// Maps each (group, partition, key) to an index into `latest`.
+    keys: Indexer,
+    /// For each key, the highest offset processed and the index of that record's send.
     latest: Vec<(Offset, usize)>,
     /// The records that each group processed out of order.
     pub late: SortedMap<GroupId, RecordsByCause>,
 }
 
 impl Rule for ShareProcessing {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn share_step(&mut self, scene: &mut Scene<'_>, model: &Model, event: &ShareEvent) {
+    fn share_step(&mut self, context: &mut Context<'_>, model: &Model, event: &ShareEvent) {
         let ShareStep::ProcessEnded(ended) = &event.step else {
             return;
         };
@@ -40,9 +40,9 @@ impl Rule for ShareProcessing {
             return;
         };
         if record.successes == 0 {
-            return self.check_order(scene, model, share, &ended.processing);
+            return self.check_order(context, model, share, &ended.processing);
         }
-        let (flaw, ruling) = if record.successes < record.polls {
+        let (flaw, classification) = if record.successes < record.polls {
             (
                 (Check::Reprocessed, "a redelivered record was processed again"),
                 Clause::Redelivery.into(),
@@ -53,33 +53,33 @@ impl Rule for ShareProcessing {
                     Check::UnexplainedReprocess,
                     "one delivery of a record was processed twice",
                 ),
-                Ruling::Violation,
+                Classification::Violation,
             )
         };
-        let name = scene.name();
-        share.report(scene, model, offset, flaw, ruling, || {
+        let name = context.name();
+        share.report(context, model, offset, flaw, classification, || {
             format!("{name} processed offset {offset} again")
         });
     }
 
-    fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, end: &Finish<'_>) {
+    fn finish(&mut self, context: &mut Context<'_>, model: &Model, end: &Finish<'_>) {
         for share in model.shares.partitions().filter(|_| end.cut_off.is_none()) {
-            let ledger = &share.log(model).ledger;
-            for offset in offsets(Offset::ZERO, ledger.end().plus(-1)) {
+            let committed_log = &share.log(model).committed_log;
+            for offset in offsets(Offset::ZERO, committed_log.end().plus(-1)) {
                 if let Some(record) = share.record(offset).filter(|record| record.attempts == 0)
                     && let Some((at, Ending::Accepted)) = record.ending
-                    && ledger.at(offset).is_some_and(|committed| !committed.is_probe)
+                    && committed_log.at(offset).is_some_and(|committed| !committed.is_probe)
                     && let Some(client) = record.accepted_by()
                     && let Some(workers) = model.groups.workers.of(client)
                 {
-                    let ruling = if workers.commit == CommitMode::Before {
+                    let classification = if workers.commit == CommitMode::Before {
                         Clause::CommitBeforeProcessing.into()
                     } else {
-                        Ruling::Violation
+                        Classification::Violation
                     };
-                    let name = scene.nodes.named(client);
+                    let name = context.nodes.named(client);
                     let flaw = (Check::SkippedProcessing, "a record was accepted, but never processed");
-                    share.report(&mut scene.earlier(at), model, offset, flaw, ruling, || {
+                    share.report(&mut context.earlier(at), model, offset, flaw, classification, || {
                         format!("{name} accepted offset {offset}, and no member ever processed it")
                     });
                 }
@@ -89,21 +89,27 @@ impl Rule for ShareProcessing {
 }
 
 impl ShareProcessing {
-    fn check_order(&mut self, scene: &mut Scene<'_>, model: &Model, share: &SharePartition, processing: &Processing) {
+    fn check_order(
+        &mut self,
+        context: &mut Context<'_>,
+        model: &Model,
+        share: &SharePartition,
+        processing: &Processing,
+    ) {
         let sends = &model.sends;
         let Some(send) = processing
             .uid
-            .and_then(|uid| sends.place_of(uid))
+            .and_then(|uid| sends.index_of(uid))
             .filter(|send| sends.sends.at(*send).has_key)
         else {
             return;
         };
         let offset = processing.offset;
-        let (latest, latest_send) = grown(
+        let (latest, latest_send) = get_or_grow(
             &mut self.latest,
-            self.keys.place(&(&share.group, share.index, sends.keys.get(send))),
+            self.keys.index(&(&share.group, share.index, sends.keys.get(send))),
         );
-        // After a loss, later records take lower offsets.
+        // After data loss, offsets are reused, so a later record may have a lower offset.
         if offset >= *latest || send > *latest_send && share.is_reused(model, *latest) {
             *latest_send = send;
             *latest = offset;
@@ -111,9 +117,9 @@ impl ShareProcessing {
         }
         let late = self.late.entry(share.group.clone()).or_default();
         late.insert(sends.sends.at(send).uid, Cause::ShareGroup);
-        let name = scene.name();
+        let name = context.name();
         let flaw = (Check::RetryKeyOrder, "records of one key were processed out of order");
-        share.report(scene, model, offset, flaw, Clause::SharedPartition.into(), || {
+        share.report(context, model, offset, flaw, Clause::SharedPartition.into(), || {
             format!("{name} processed offset {offset} after offset {latest}, which has the same key")
         });
     }

@@ -8,27 +8,28 @@ use sim_events::history::SimTime;
 
 use crate::deadline::slack;
 use crate::model::share::SharePartition;
-use crate::model::{Harm, Model, NO_END, Scene};
-use crate::rule::{Calm, Rule, Tier, violation};
+use crate::model::{Context, Harm, Model, NO_END};
+use crate::rule::{Calm, EvidenceLevel, Rule, violation};
 use crate::verdict::Check;
 
-/// C1: the latest snapshot of each share partition stays.
+/// C1: the latest snapshot of each share partition is never pruned.
 #[derive(Default)]
 pub(crate) struct Pruning;
 
 impl Rule for Pruning {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
-        if let Event::LogStartRaised(fact) = event
-            && let Some((share, snapshot)) = snapshots(model, fact.partition).find(|(_, snapshot)| *snapshot < fact.to)
-            && let Some(log) = model.find(fact.partition)
+    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
+        if let Event::LogStartRaised(payload) = event
+            && let Some((share, snapshot)) =
+                snapshots(model, payload.partition).find(|(_, snapshot)| *snapshot < payload.to)
+            && let Some(log) = model.find(payload.partition)
             && !log.is_damaged(Harm::LostRecords.over(snapshot..NO_END))
         {
-            let name = scene.name();
-            violation!(scene, log, Check::C1 => "the latest snapshot of a share partition was deleted",
+            let name = context.name();
+            violation!(context, log, Check::C1 => "the latest snapshot of a share partition was deleted",
                 "{name} deleted the records below offset {}, but offset {snapshot} has the state of {} in share group {}",
-                fact.to, model.label(share.id), share.group);
+                payload.to, model.label(share.id), share.group);
         }
     }
 }
@@ -36,16 +37,16 @@ impl Rule for Pruning {
 /// L10: redundant records are gone within two prune intervals.
 #[derive(Default)]
 pub(crate) struct PruningProgress {
-    /// For each log, the offsets below which it has become redundant and is not pruned yet, and since when.
+    /// For each state log, the pruning that is still due: since when the records below each offset have been redundant.
     redundant: SortedMap<TopicPartition, Vec<(SimTime, Offset)>>,
 }
 
 impl Rule for PruningProgress {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     fn share_stored(
         &mut self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
         share: &SharePartition,
         write: &ShareStateWritten,
@@ -58,11 +59,11 @@ impl Rule for PruningProgress {
         let needed = others.map(|(_, snapshot)| snapshot).fold(offset, Offset::min);
         let redundant = self.redundant.entry(log).or_default();
         if redundant.last().is_none_or(|(_, last)| *last < needed) {
-            redundant.push((scene.at.time, needed));
+            redundant.push((context.at.time, needed));
         }
     }
 
-    fn calm_tick(&mut self, scene: &mut Scene<'_>, model: &Model, calm: Calm) {
+    fn calm_tick(&mut self, context: &mut Context<'_>, model: &Model, calm: Calm) {
         for (id, redundant) in self.redundant.iter_mut() {
             let Some(log) = model.find(*id) else { continue };
             let budget = millis(model.config.share_coordinator_state_topic_prune_interval_ms) * 2 + slack::PROGRESS;
@@ -70,9 +71,9 @@ impl Rule for PruningProgress {
                 *offset > log.deleted_below && !log.is_damaged(Harm::LostRecords.since(*since))
             });
             if let Some(&(since, offset)) = redundant.first()
-                && calm.is_late(scene, since, budget)
+                && calm.is_late(context, since, budget)
             {
-                violation!(scene, log, Check::L10 => "the share state log is not pruned",
+                violation!(context, log, Check::L10 => "the share state log is not pruned",
                     "it starts at offset {}, although the records below {offset} have been redundant since {since}",
                     log.deleted_below);
                 redundant.clear();

@@ -7,11 +7,11 @@ use broker_core::trace::{RecordCause, RecordsChanged, SharePartitionChange};
 use broker_core::types::{NodeId, Offset};
 
 use super::{RETRIES, was_calm};
-use crate::deadline::Who;
+use crate::deadline::Scope;
 use crate::model::share::{Action, InFlight, Leader, Settings, SharePartition, is_finished, offsets};
 use crate::model::transactions::Status;
-use crate::model::{Harm, Model, Scene};
-use crate::rule::{Rule, Tier};
+use crate::model::{Context, Harm, Model};
+use crate::rule::{EvidenceLevel, Rule};
 use crate::settings;
 use crate::verdict::Check;
 
@@ -21,11 +21,11 @@ type Flaw = (Check, &'static str);
 pub(crate) struct RecordStates;
 
 impl Rule for RecordStates {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     fn share_changed(
         &mut self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
         share: &SharePartition,
         change: &SharePartitionChange,
@@ -33,13 +33,13 @@ impl Rule for RecordStates {
         let SharePartitionChange::Records(change) = change else {
             return;
         };
-        let name = scene.name();
-        let Some(leader) = share.leader(scene.nodes, scene.node) else {
+        let name = context.name();
+        let Some(leader) = share.leader(context.nodes, context.node) else {
             let flaw = (
                 Check::WrongRecordState,
                 "a broker used a share partition that it had not loaded",
             );
-            return share.violation(scene, model, change.first_offset, flaw, || {
+            return share.violation(context, model, change.first_offset, flaw, || {
                 format!("{name} has not loaded it")
             });
         };
@@ -47,13 +47,13 @@ impl Rule for RecordStates {
             model,
             share,
             leader,
-            settings: model.share_settings_since(&share.group, scene.node, leader.loaded.time),
+            settings: model.share_settings_since(&share.group, context.node, leader.loaded.time),
             change,
         };
         for offset in offsets(change.first_offset, change.last_offset) {
             let before = leader.record(offset);
-            if let Some(flaw) = transition.flaw(scene, offset, before) {
-                share.violation(scene, model, offset, flaw, || {
+            if let Some(flaw) = transition.flaw(context, offset, before) {
+                share.violation(context, model, offset, flaw, || {
                     format!(
                         "{name} changed offset {offset} from {:?} with delivery count {} to {:?} with count {}, at start \
                          offset {}",
@@ -62,11 +62,11 @@ impl Rule for RecordStates {
                 });
             }
         }
-        transition.check_window(scene);
+        transition.check_window(context);
     }
 
-    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
-        let nodes = scene.nodes;
+    fn tick(&mut self, context: &mut Context<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
+        let nodes = context.nodes;
         for share in model.shares.partitions() {
             let log = share.log(model);
             for (node, leader) in share.leaders(nodes) {
@@ -75,7 +75,7 @@ impl Rule for RecordStates {
                     .any(|replica| replica.node == node && replica.leading.is_none() && replica.epoch > leader.epoch)
                 {
                     let flaw = (Check::WrongRecordState, "a follower keeps a share partition");
-                    share.violation(scene, model, leader.start, flaw, || {
+                    share.violation(context, model, leader.start, flaw, || {
                         format!(
                             "{} still has the state that it loaded in leader epoch {}",
                             nodes.named(node),
@@ -88,7 +88,7 @@ impl Rule for RecordStates {
     }
 }
 
-/// The acknowledgement that causes a change.
+/// The acknowledgement type that corresponds to `cause`, if there is one.
 pub(super) fn acknowledgement(cause: RecordCause) -> Option<AcknowledgeType> {
     match cause {
         RecordCause::Renewed { .. } => Some(AcknowledgeType::Renew),
@@ -100,7 +100,7 @@ pub(super) fn acknowledgement(cause: RecordCause) -> Option<AcknowledgeType> {
     }
 }
 
-/// Whether a change waits for its write, and is undone if that fails.
+/// Whether a change with this cause waits for its state write, and is rolled back if the write fails.
 pub(super) fn is_awaited(cause: RecordCause) -> bool {
     use RecordCause::{Accepted, Gap, Rejected, Released, SessionClosed};
     matches!(cause, Accepted | Released | Rejected | Gap | SessionClosed)
@@ -110,19 +110,19 @@ struct Transition<'a> {
     model: &'a Model,
     share: &'a SharePartition,
     leader: &'a Leader,
-    /// `None` if they have changed since the leader loaded the share partition.
+    /// The group's settings, or `None` if they have changed since the leader loaded the share partition.
     settings: Option<Settings<'a>>,
     change: &'a RecordsChanged,
 }
 
 impl Transition<'_> {
-    fn flaw(&self, scene: &Scene<'_>, offset: Offset, before: &InFlight) -> Option<Flaw> {
+    fn flaw(&self, context: &Context<'_>, offset: Offset, before: &InFlight) -> Option<Flaw> {
         let change = self.change;
         let is_acquisition = matches!(change.cause, RecordCause::Acquired { .. });
         if is_acquisition && before.state == Acquired {
             return Some((Check::OverlappingHolders, "a record was acquired while it was locked"));
         }
-        let shape = if offset < self.leader.start {
+        let category = if offset < self.leader.start {
             "a record below the start offset changed its state"
         } else if !self.may_follow(before) {
             "a record's state does not permit its change"
@@ -135,12 +135,12 @@ impl Transition<'_> {
             "a record got a state that its group's configs do not call for"
         } else if !self.is_requested(offset) {
             "a record was acknowledged in a way that its holder had not asked for"
-        } else if change.cause == RecordCause::RolledBack && self.could_write(scene, before) {
+        } else if change.cause == RecordCause::RolledBack && self.could_write(context, before) {
             "an acknowledgement was undone without a fault"
         } else {
-            return self.conflict_with_log(scene, offset);
+            return self.conflict_with_log(context, offset);
         };
-        Some((Check::WrongRecordState, shape))
+        Some((Check::WrongRecordState, category))
     }
 
     fn may_follow(&self, before: &InFlight) -> bool {
@@ -160,7 +160,7 @@ impl Transition<'_> {
         match self.change.cause {
             RecordCause::Acquired { .. } | RecordCause::Renewed { .. } => Acquired,
             RecordCause::Accepted => Acknowledged,
-            // The rule for locks judges whether the lock was still valid.
+            // The `Locks` rule checks whether the lock was still valid.
             RolledBack if self.change.state == Acquired => Acquired,
             Released | LockExpired | SessionClosed | RolledBack if has_deliveries_left => Available,
             Released | LockExpired | SessionClosed | Rejected if settings.dead_letter_topic.is_some() => Archiving,
@@ -179,20 +179,20 @@ impl Transition<'_> {
         acknowledgement(self.change.cause).is_none_or(|kind| request(kind).is_some())
     }
 
-    fn could_write(&self, scene: &Scene<'_>, before: &InFlight) -> bool {
-        was_calm(scene, Who::Servers, before.changed.time, RETRIES)
+    fn could_write(&self, context: &Context<'_>, before: &InFlight) -> bool {
+        was_calm(context, Scope::Servers, before.changed.time, RETRIES)
             && self.share.accepts_writes(self.model, self.leader)
     }
 
     /// Compares the change with the record that the log has at this offset.
-    fn conflict_with_log(&self, scene: &Scene<'_>, offset: Offset) -> Option<Flaw> {
+    fn conflict_with_log(&self, context: &Context<'_>, offset: Offset) -> Option<Flaw> {
         let log = self.share.log(self.model);
         let marker_harms = [Harm::LostMarker, Harm::MissedMarker];
         if self.share.is_reused(self.model, offset) || marker_harms.iter().any(|harm| log.is_damaged(harm.at(offset))) {
             return None;
         }
-        let replica = log.replica_on(scene.node)?;
-        let record = log.ledger.at(offset);
+        let replica = log.replica_on(context.node)?;
+        let record = log.committed_log.at(offset);
         let isolation = self.settings?.isolation;
         let is_unread = match self.change.cause {
             RecordCause::Acquired { .. } if offset >= replica.high_watermark => {
@@ -206,11 +206,11 @@ impl Transition<'_> {
                 if record.status == Status::ABORTED {
                     return Some((Check::AbortedRead, "a share group acquired an aborted record"));
                 }
-                let is_early = offset >= log.ledger.stable_end(replica.mirror.start);
+                let is_early = offset >= log.committed_log.stable_end(replica.replica_log.start);
                 return is_early.then_some((Check::EarlyRead, "a share group acquired a record that is not stable"));
             }
             RecordCause::Aborted | RecordCause::Compacted => record.is_none_or(|record| record.is_due(isolation)),
-            RecordCause::LogStart => offset >= replica.mirror.start,
+            RecordCause::LogStart => offset >= replica.replica_log.start,
             _ => false,
         };
         is_unread.then_some((
@@ -219,18 +219,18 @@ impl Transition<'_> {
         ))
     }
 
-    /// The limit of locks may be exceeded only to reach the end of a batch.
-    fn check_window(&self, scene: &mut Scene<'_>) {
+    /// Checks the limit on record locks, which may be exceeded only to reach the end of a batch.
+    fn check_window(&self, context: &mut Context<'_>) {
         let last = self.change.last_offset;
-        let ledger = &self.share.log(self.model).ledger;
+        let committed_log = &self.share.log(self.model).committed_log;
         if let RecordCause::Acquired { .. } = self.change.cause
             && let Some(limit) = self.settings.map(|settings| settings.max_locks)
             && last >= self.leader.end()
             && !self.share.is_reused(self.model, last)
-            && let Some(batch) = ledger.batches.get(ledger.count_below(last))
+            && let Some(batch) = committed_log.batches.get(committed_log.count_below(last))
         {
             let window = batch.base.0 - self.leader.start.0 + 1;
-            scene.observe(settings::RECORD_LOCKS, window, limit.into(), scene.node);
+            context.observe(settings::RECORD_LOCKS, window, limit.into(), context.node);
         }
     }
 }

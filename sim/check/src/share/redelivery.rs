@@ -1,4 +1,5 @@
-//! finished-redelivered: once a leader has confirmed an accept or a reject, no fetch gets that record.
+//! finished-redelivered: once a leader has confirmed that a record was accepted or rejected, no fetch acquires it
+//! again.
 
 use broker_core::protocol::{Request, Response};
 use broker_core::trace::{RecordCause, SharePartitionChange};
@@ -6,19 +7,19 @@ use broker_core::types::{NodeId, Offset};
 use sim_events::history::SimTime;
 
 use crate::model::share::{Action, ShareExchange, SharePartition, offsets};
-use crate::model::{Model, Scene};
-use crate::rule::{Rule, Tier};
+use crate::model::{Context, Model};
+use crate::rule::{EvidenceLevel, Rule};
 use crate::verdict::{Check, Clause};
 
 #[derive(Default)]
 pub(crate) struct Redeliveries;
 
 impl Rule for Redeliveries {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     fn share_changed(
         &mut self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
         share: &SharePartition,
         change: &SharePartitionChange,
@@ -27,13 +28,14 @@ impl Rule for Redeliveries {
             && let RecordCause::Acquired { .. } = change.cause
         {
             for offset in offsets(change.first_offset, change.last_offset) {
-                check(scene, model, share, offset, (scene.node, scene.at.time));
+                check(context, model, share, offset, (context.node, context.at.time));
             }
         }
     }
 
-    /// Without a fact, as from a real broker, it is only known that a record was acquired after the request was sent.
-    fn share_response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: ShareExchange<'_>) {
+    /// Covers acquisitions without an event, as on a real broker. All that is known then is that the record was
+    /// acquired after the request was sent.
+    fn share_response_sent(&mut self, context: &mut Context<'_>, model: &Model, exchange: ShareExchange<'_>) {
         let (Request::ShareFetch(request), Response::ShareFetch(response)) = (exchange.request, exchange.response)
         else {
             return;
@@ -49,7 +51,7 @@ impl Rule for Redeliveries {
             {
                 let mut steps = share.record(offset).into_iter().flat_map(|record| &record.steps);
                 if !steps.any(|step| step.at.time >= exchange.sent && matches!(step.action, Action::Changed { .. })) {
-                    check(scene, model, share, offset, (exchange.link.server, exchange.sent));
+                    check(context, model, share, offset, (exchange.link.server, exchange.sent));
                 }
             }
         }
@@ -57,7 +59,7 @@ impl Rule for Redeliveries {
 }
 
 fn check(
-    scene: &mut Scene<'_>,
+    context: &mut Context<'_>,
     model: &Model,
     share: &SharePartition,
     offset: Offset,
@@ -67,20 +69,21 @@ fn check(
     let Some(confirmed) = confirmed.filter(|confirmed| confirmed.at.time < acquired) else {
         return;
     };
-    // A leader confirms any acknowledgement below its start offset, and its successor may have deleted less.
+    // A leader confirms any acknowledgement below its start offset, and the next leader may have a lower log start
+    // offset.
     if offset < share.log(model).deleted_below {
         return;
     }
-    let nodes = scene.nodes;
-    let ruling = if share.epoch_of(model, nodes, leader) < confirmed.leader_epoch {
+    let nodes = context.nodes;
+    let classification = if share.epoch_of(model, nodes, leader) < confirmed.leader_epoch {
         Clause::DeposedShareLeader.into()
     } else {
         share
             .after_state_loss(model, confirmed.sent)
-            .or_else(|| share.after_erasure(confirmed.sent))
+            .or_else(|| share.after_reinitialization(confirmed.sent))
     };
     let flaw = (Check::FinishedRedelivered, "a finished record was delivered again");
-    share.report(scene, model, offset, flaw, ruling, || {
+    share.report(context, model, offset, flaw, classification, || {
         let [leader, confirmer, client] = [leader, confirmed.leader, confirmed.client].map(|node| nodes.named(node));
         format!(
             "{leader} delivered offset {offset}, whose acknowledgement {confirmer} had confirmed to {client} at {}",

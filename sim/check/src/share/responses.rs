@@ -1,4 +1,4 @@
-//! A leader's responses say what it has done: which records it acquired, and which acknowledgements it stored.
+//! A leader's responses match what it did: which records it acquired, and which acknowledgements it stored.
 
 use broker_core::config::{AcquireMode, IsolationLevel};
 use broker_core::protocol::{
@@ -7,37 +7,37 @@ use broker_core::protocol::{
 };
 use broker_core::trace::RecordCause;
 use broker_core::types::{MemberId, Offset};
-use sim_events::words::error_name;
+use sim_events::describe::error_name;
 
 use super::records::acknowledgement;
 use crate::model::share::{Action, SessionRequest, ShareExchange, SharePartition, acknowledge_result, offsets};
-use crate::model::{Model, Scene};
-use crate::rule::{Rule, Tier};
+use crate::model::{Context, Model};
+use crate::rule::{EvidenceLevel, Rule};
 use crate::settings;
-use crate::verdict::{Check, Ruling};
+use crate::verdict::{Check, Classification};
 
 #[derive(Default)]
 pub(crate) struct ShareResponses;
 
 impl Rule for ShareResponses {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn share_response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: ShareExchange<'_>) {
+    fn share_response_sent(&mut self, context: &mut Context<'_>, model: &Model, exchange: ShareExchange<'_>) {
         let Some(request) = SessionRequest::of(exchange.request) else {
             return;
         };
-        let answer = |partition| {
-            Some(Answer {
+        let reply = |partition| {
+            Some(PartitionResponse {
                 model,
                 share: model.shares.find(request.group, partition)?,
                 exchange,
             })
         };
         for (partition, batches) in request.partitions {
-            match (answer(*partition), acknowledge_result(exchange.response, *partition)) {
-                (Some(answer), Some(ErrorCode::None)) => answer.check_success(scene, batches),
-                (Some(answer), Some(error @ ErrorCode::InvalidRecordState)) => {
-                    answer.check_refusal(scene, request.member, batches, error)
+            match (reply(*partition), acknowledge_result(exchange.response, *partition)) {
+                (Some(reply), Some(ErrorCode::None)) => reply.check_success(context, batches),
+                (Some(reply), Some(error @ ErrorCode::InvalidRecordState)) => {
+                    reply.check_refusal(context, request.member, batches, error)
                 }
                 _ => {}
             }
@@ -46,14 +46,14 @@ impl Rule for ShareResponses {
             return;
         };
         for result in &response.partitions {
-            if let Some(answer) = answer(result.partition) {
-                answer.check_acquired(scene, result, response.acquisition_lock_timeout_ms);
+            if let Some(reply) = reply(result.partition) {
+                reply.check_acquired(context, result, response.acquisition_lock_timeout_ms);
             }
         }
         let ranges = response.partitions.iter().flat_map(|result| &result.acquired);
         let count: i64 = ranges.map(|range| range.last_offset.0 - range.first_offset.0 + 1).sum();
         if fetch.acquire_mode == AcquireMode::RecordLimit || fetch.max_records == 0 {
-            scene.observe(
+            context.observe(
                 settings::ACQUIRED_RECORDS,
                 count,
                 fetch.max_records.into(),
@@ -64,14 +64,15 @@ impl Rule for ShareResponses {
 }
 
 /// The part of a response that is about one partition.
-struct Answer<'a> {
+struct PartitionResponse<'a> {
     model: &'a Model,
     share: &'a SharePartition,
     exchange: ShareExchange<'a>,
 }
 
-impl Answer<'_> {
-    /// What the server has done to a record for the client since the request was sent, with the new count and state.
+impl PartitionResponse<'_> {
+    /// The changes that the broker made to a record for this client since the request was sent, each with the new
+    /// delivery count and state.
     fn changes(&self, offset: Offset) -> impl Iterator<Item = (RecordCause, (u16, RecordState))> {
         let link = self.exchange.link;
         let steps = self
@@ -92,8 +93,8 @@ impl Answer<'_> {
             })
     }
 
-    fn check_success(&self, scene: &mut Scene<'_>, batches: &[AcknowledgementBatch]) {
-        let Answer { model, share, exchange } = *self;
+    fn check_success(&self, context: &mut Context<'_>, batches: &[AcknowledgementBatch]) {
+        let PartitionResponse { model, share, exchange } = *self;
         let flaw = share.acknowledged(batches).find_map(|(offset, kind)| {
             let flaw = match self
                 .changes(offset)
@@ -101,11 +102,11 @@ impl Answer<'_> {
             {
                 // Kafka ignores an acknowledgement below the start offset.
                 None if offset < share.highest_start => return None,
-                None => (Check::WrongAnswer, "an acknowledgement succeeded, but had no effect"),
+                None => (Check::WrongResponse, "an acknowledgement succeeded, but had no effect"),
                 Some((_, state))
                     if kind != AcknowledgeType::Renew
                         && share.lacks(offset, state, exchange.sent)
-                        && share.after_state_loss(model, exchange.sent) == Ruling::Violation =>
+                        && share.after_state_loss(model, exchange.sent) == Classification::Violation =>
                 {
                     (
                         Check::WrongShareState,
@@ -117,18 +118,18 @@ impl Answer<'_> {
             Some((offset, kind, flaw))
         });
         if let Some((offset, kind, flaw)) = flaw {
-            self.report(scene, offset, flaw, &format!("confirmed {kind:?}"));
+            self.report(context, offset, flaw, &format!("confirmed {kind:?}"));
         }
     }
 
     fn check_refusal(
         &self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         member: &MemberId,
         batches: &[AcknowledgementBatch],
         error: ErrorCode,
     ) {
-        let Some(leader) = self.share.leader(scene.nodes, self.exchange.link.server) else {
+        let Some(leader) = self.share.leader(context.nodes, self.exchange.link.server) else {
             return;
         };
         let may_renew = self.model.share_settings(&self.share.group).may_renew;
@@ -144,11 +145,11 @@ impl Answer<'_> {
             && self.share.acknowledged(batches).all(is_valid)
         {
             let flaw = (
-                Check::WrongAnswer,
+                Check::WrongResponse,
                 "a leader refused the acknowledgements of a record's holder",
             );
             self.report(
-                scene,
+                context,
                 last.last_offset,
                 flaw,
                 &format!("returned {}", error_name(error)),
@@ -156,9 +157,9 @@ impl Answer<'_> {
         }
     }
 
-    fn check_acquired(&self, scene: &mut Scene<'_>, result: &ShareFetchPartitionResponse, lock_ms: u32) {
-        let Answer { model, share, exchange } = *self;
-        let ledger = &share.log(model).ledger;
+    fn check_acquired(&self, context: &mut Context<'_>, result: &ShareFetchPartitionResponse, lock_ms: u32) {
+        let PartitionResponse { model, share, exchange } = *self;
+        let committed_log = &share.log(model).committed_log;
         let mut next = Offset::ZERO;
         for range in &result.acquired {
             let flaw = offsets(range.first_offset, range.last_offset).find_map(|offset| {
@@ -169,7 +170,7 @@ impl Answer<'_> {
                     .records
                     .get(result.records.partition_point(|batch| batch.next_offset() <= offset));
                 let is_missing = batch.is_none_or(|batch| batch.base_offset() > offset)
-                    && ledger
+                    && committed_log
                         .at(offset)
                         .is_some_and(|record| record.is_due(IsolationLevel::ReadUncommitted));
                 if offset < next {
@@ -180,38 +181,38 @@ impl Answer<'_> {
                     is_missing.then_some((offset, "a response lacks a record that it acquired"))
                 }
             });
-            if let Some((offset, shape)) = flaw {
-                let did = format!("returned delivery count {}", range.delivery_count);
-                self.report(scene, offset, (Check::WrongAnswer, shape), &did);
+            if let Some((offset, category)) = flaw {
+                let action = format!("returned delivery count {}", range.delivery_count);
+                self.report(context, offset, (Check::WrongResponse, category), &action);
             }
             next = range.last_offset.next();
         }
-        if let Some(leader) = share.leader(scene.nodes, exchange.link.server)
+        if let Some(leader) = share.leader(context.nodes, exchange.link.server)
             && let Some(settings) = model.share_settings_since(&share.group, exchange.link.server, leader.loaded.time)
         {
-            scene.observe(
+            context.observe(
                 settings::LOCK_DURATION,
                 lock_ms.into(),
                 settings.lock.as_millis(),
                 exchange.link,
             );
-            self.check_last_delivery(scene, &result.acquired, settings.delivery_limit);
+            self.check_last_delivery(context, &result.acquired, settings.delivery_limit);
         }
     }
 
-    /// The last delivery of a record comes alone, so that a poison record cannot exhaust its neighbours. Kafka never
-    /// splits a second delivery.
-    fn check_last_delivery(&self, scene: &mut Scene<'_>, acquired: &[AcquiredRecords], limit: u16) {
+    /// Checks that a record's last delivery contains no other records, so that a poison record cannot use up its
+    /// neighbours' deliveries. Kafka never splits a second delivery, so this needs a limit above 2.
+    fn check_last_delivery(&self, context: &mut Context<'_>, acquired: &[AcquiredRecords], limit: u16) {
         if limit > 2
             && let Some(last) = acquired.iter().find(|range| range.delivery_count == limit)
             && (acquired.len() > 1 || last.first_offset < last.last_offset)
         {
             let flaw = (
-                Check::WrongAnswer,
+                Check::WrongResponse,
                 "the last delivery of a record came with other records",
             );
             self.report(
-                scene,
+                context,
                 last.first_offset,
                 flaw,
                 &format!("returned delivery count {limit}"),
@@ -219,11 +220,11 @@ impl Answer<'_> {
         }
     }
 
-    fn report(&self, scene: &mut Scene<'_>, offset: Offset, flaw: (Check, &str), did: &str) {
+    fn report(&self, context: &mut Context<'_>, offset: Offset, flaw: (Check, &str), action: &str) {
         let ShareExchange { link, sent, .. } = self.exchange;
-        let [client, server] = [link.client, link.server].map(|node| scene.nodes.named(node));
-        self.share.violation(scene, self.model, offset, flaw, || {
-            format!("{server} {did} for offset {offset}, to a request that {client} sent at {sent}")
+        let [client, server] = [link.client, link.server].map(|node| context.nodes.named(node));
+        self.share.violation(context, self.model, offset, flaw, || {
+            format!("{server} {action} for offset {offset}, to a request that {client} sent at {sent}")
         });
     }
 }

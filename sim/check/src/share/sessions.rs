@@ -1,4 +1,4 @@
-//! Share sessions: a broker follows their epochs and partitions.
+//! A broker tracks the epoch and the partitions of each share session correctly.
 
 use broker_core::protocol::{ErrorCode, Request, Response, ShareFetchResponse};
 use broker_core::sorted::{SortedMap, SortedSet};
@@ -7,10 +7,10 @@ use broker_core::types::{GroupId, MemberId, NodeId, TopicPartition};
 use sim_events::history::{Link, SimTime};
 
 use super::{RETRIES, was_calm};
-use crate::deadline::{Who, slack};
+use crate::deadline::{Scope, slack};
 use crate::model::share::{SessionRequest, ShareExchange};
-use crate::model::{Model, Scene};
-use crate::rule::{Rule, Tier, violation};
+use crate::model::{Context, Model};
+use crate::rule::{EvidenceLevel, Rule, violation};
 use crate::verdict::Check;
 
 #[derive(Default)]
@@ -22,27 +22,28 @@ struct Session {
     link: Link,
     next_epoch: i32,
     partitions: SortedSet<TopicPartition>,
-    /// When its last request was answered.
+    /// When the broker responded to the session's last request.
     used: SimTime,
 }
 
 impl Rule for ShareSessions {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn fact(&mut self, scene: &mut Scene<'_>, _: &Model, event: &Event) {
-        if let Event::ShareSessionClosed(fact) = event {
-            self.open.remove(&(scene.node, fact.group.clone(), fact.member.clone()));
+    fn event(&mut self, context: &mut Context<'_>, _: &Model, event: &Event) {
+        if let Event::ShareSessionClosed(payload) = event {
+            self.open
+                .remove(&(context.node, payload.group.clone(), payload.member.clone()));
         }
     }
 
-    fn share_response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: ShareExchange<'_>) {
+    fn share_response_sent(&mut self, context: &mut Context<'_>, model: &Model, exchange: ShareExchange<'_>) {
         let (request, error) = match (SessionRequest::of(exchange.request), exchange.response) {
             (Some(request), Response::ShareFetch(response)) => (request, response.error),
             (Some(request), Response::ShareAcknowledge(response)) => (request, response.error),
             _ => return,
         };
         let ShareExchange { link, sent, .. } = exchange;
-        let now = scene.at.time;
+        let now = context.at.time;
         let key = (link.server, request.group.clone(), request.member.clone());
         let epoch = request.epoch.0;
         if epoch == 0 && error.is_ok() {
@@ -54,7 +55,7 @@ impl Rule for ShareSessions {
             };
             self.open.insert(key.clone(), session);
         }
-        // A fault may delay a request of an earlier connection, which then changes the session without a response.
+        // A fault may delay a request from an earlier connection, which then changes the session without a response.
         let is_followed = |session: &&mut Session| session.link == link;
         let Some(session) = self.open.get_mut(&key).filter(is_followed) else {
             self.open.remove(&key);
@@ -64,18 +65,18 @@ impl Rule for ShareSessions {
             error,
             ErrorCode::InvalidShareSessionEpoch | ErrorCode::ShareSessionNotFound
         );
-        let shape = if error.is_ok() && epoch != session.next_epoch {
+        let category = if error.is_ok() && epoch != session.next_epoch {
             Some("a share session went on after its final request or a wrong epoch")
         } else if is_refused && (epoch == session.next_epoch || !model.contract.is_from_wire) {
             Some("a share session was lost without a cause")
         } else {
             None
         };
-        if let Some(shape) =
-            shape.filter(|_| was_calm(scene, Who::ServersAnd(link.client), session.used, slack::PROGRESS))
+        if let Some(category) =
+            category.filter(|_| was_calm(context, Scope::ServersAnd(link.client), session.used, slack::PROGRESS))
         {
-            let [client, server] = [link.client, link.server].map(|node| scene.nodes.named(node));
-            violation!(scene, client, Check::WrongAnswer => shape,
+            let [client, server] = [link.client, link.server].map(|node| context.nodes.named(node));
+            violation!(context, client, Check::WrongResponse => category,
                 "sent session epoch {epoch} to {server} at {sent}, and {} was next", session.next_epoch);
         }
         if !error.is_ok() {
@@ -91,7 +92,7 @@ impl Rule for ShareSessions {
             session
                 .partitions
                 .retain(|partition| epoch == 0 || !fetch.forgotten.contains(partition));
-            session.check_fetch(scene, model, exchange, response);
+            session.check_fetch(context, model, exchange, response);
         }
     }
 }
@@ -99,19 +100,19 @@ impl Rule for ShareSessions {
 impl Session {
     fn check_fetch(
         &self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
         exchange: ShareExchange<'_>,
         response: &ShareFetchResponse,
     ) {
         let ShareExchange { link, sent, .. } = exchange;
-        let [client, server] = [link.client, link.server].map(|node| scene.nodes.named(node));
-        let is_calm = |scene: &Scene<'_>| was_calm(scene, Who::ServersAnd(link.client), sent, RETRIES);
+        let [client, server] = [link.client, link.server].map(|node| context.nodes.named(node));
+        let is_calm = |context: &Context<'_>| was_calm(context, Scope::ServersAnd(link.client), sent, RETRIES);
         let mut delivering = response.partitions.iter().filter(|result| !result.acquired.is_empty());
         if let Some(stray) = delivering.find(|result| !self.partitions.contains(&result.partition))
-            && is_calm(scene)
+            && is_calm(context)
         {
-            violation!(scene, server, Check::WrongAnswer => "a fetch acquired records outside its share session",
+            violation!(context, server, Check::WrongResponse => "a fetch acquired records outside its share session",
                 "gave {client} records of {}", model.label(stray.partition));
         }
     }

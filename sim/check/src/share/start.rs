@@ -1,4 +1,5 @@
-//! wrong-start-offset: where a share partition begins, and what its start offset may pass.
+//! wrong-start-offset: checks a share partition's initial start offset, and which records the start offset may move
+//! past.
 
 use broker_core::config::AutoOffsetReset;
 use broker_core::trace::{SharePartitionChange, ShareRecordKind, ShareStateWritten};
@@ -7,24 +8,24 @@ use sim_events::history::SimTime;
 
 use super::records::is_awaited;
 use crate::model::share::{Leader, SharePartition, is_finished, offsets};
-use crate::model::{Harm, Model, Scene};
-use crate::rule::{Rule, Tier};
-use crate::verdict::{Check, Ruling};
+use crate::model::{Context, Harm, Model};
+use crate::rule::{EvidenceLevel, Rule};
+use crate::verdict::{Check, Classification};
 
 #[derive(Default)]
 pub(crate) struct StartOffsets;
 
 impl Rule for StartOffsets {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     fn share_changed(
         &mut self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
         share: &SharePartition,
         change: &SharePartitionChange,
     ) {
-        match (change, share.leader(scene.nodes, scene.node)) {
+        match (change, share.leader(context.nodes, context.node)) {
             (
                 SharePartitionChange::Loaded {
                     start_offset,
@@ -33,23 +34,23 @@ impl Rule for StartOffsets {
                 },
                 _,
             ) => {
-                check_reset(scene, model, share, *start_offset);
+                check_reset(context, model, share, *start_offset);
             }
-            (SharePartitionChange::StartMoved { to }, Some(leader)) => check_move(scene, model, share, leader, *to),
+            (SharePartitionChange::StartMoved { to }, Some(leader)) => check_move(context, model, share, leader, *to),
             _ => {}
         }
     }
 
     fn share_stored(
         &mut self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
         share: &SharePartition,
         write: &ShareStateWritten,
     ) {
         let start = write.state.start_offset;
         let before = share.stored_start();
-        let shape = match write.kind {
+        let category = match write.kind {
             ShareRecordKind::Deleted => return,
             ShareRecordKind::Initialized if model.shares.groups[&share.group].altered.is_some() => return,
             ShareRecordKind::Initialized if start > Some(Offset::ZERO) => {
@@ -66,10 +67,10 @@ impl Rule for StartOffsets {
         let [before, after] =
             [before, start].map(|offset| offset.map_or("none".to_owned(), |offset| offset.to_string()));
         share.violation(
-            scene,
+            context,
             model,
             start.unwrap_or_default(),
-            (Check::WrongStartOffset, shape),
+            (Check::WrongStartOffset, category),
             || {
                 let (log, offset) = write.at;
                 format!(
@@ -81,17 +82,17 @@ impl Rule for StartOffsets {
     }
 }
 
-fn check_move(scene: &mut Scene<'_>, model: &Model, share: &SharePartition, leader: &Leader, to: Offset) {
-    let name = scene.name();
+fn check_move(context: &mut Context<'_>, model: &Model, share: &SharePartition, leader: &Leader, to: Offset) {
+    let name = context.name();
     let from = leader.start;
     let mut passed = offsets(from.max(share.log(model).deleted_below), to.plus(-1));
     let is_unwritten = |offset: &Offset| {
         let record = leader.record(*offset);
         record.cause.is_some_and(is_awaited)
             && share.lacks(*offset, (record.count, record.state), leader.loaded.time)
-            && share.after_state_loss(model, leader.loaded.time) == Ruling::Violation
+            && share.after_state_loss(model, leader.loaded.time) == Classification::Violation
     };
-    let (offset, shape) = if to <= from {
+    let (offset, category) = if to <= from {
         (to, "a leader's start offset did not move forward")
     } else if let Some(offset) = passed.clone().find(|offset| !is_finished(leader.record(*offset).state)) {
         (offset, "the start offset passed a record that is not finished")
@@ -103,33 +104,33 @@ fn check_move(scene: &mut Scene<'_>, model: &Model, share: &SharePartition, lead
     } else {
         return;
     };
-    share.violation(scene, model, offset, (Check::WrongStartOffset, shape), || {
+    share.violation(context, model, offset, (Check::WrongStartOffset, category), || {
         let state = leader.record(offset).state;
         format!("{name} moved the start offset from {from} to {to}, and offset {offset} is {state:?}")
     });
 }
 
-fn check_reset(scene: &mut Scene<'_>, model: &Model, share: &SharePartition, start: Offset) {
+fn check_reset(context: &mut Context<'_>, model: &Model, share: &SharePartition, start: Offset) {
     let log = share.log(model);
-    let settings = model.share_settings_since(&share.group, scene.node, scene.at.time);
-    let (Some(settings), Some(replica)) = (settings, log.replica_on(scene.node)) else {
+    let settings = model.share_settings_since(&share.group, context.node, context.at.time);
+    let (Some(settings), Some(replica)) = (settings, log.replica_on(context.node)) else {
         return;
     };
     let expected = match settings.reset {
-        AutoOffsetReset::Earliest => replica.mirror.start..=replica.mirror.start,
+        AutoOffsetReset::Earliest => replica.replica_log.start..=replica.replica_log.start,
         AutoOffsetReset::Latest => replica.high_watermark..=replica.high_watermark,
         AutoOffsetReset::ByDuration(_) | AutoOffsetReset::None => Offset::ZERO..=replica.high_watermark,
     };
     if !expected.contains(&start) {
-        let name = scene.name();
+        let name = context.name();
         let flaw = (
             Check::WrongStartOffset,
             "a share partition does not begin where share.auto.offset.reset says",
         );
-        share.violation(scene, model, start, flaw, || {
+        share.violation(context, model, start, flaw, || {
             format!(
                 "{name} began at offset {start}, with log start offset {} and high watermark {}",
-                replica.mirror.start, replica.high_watermark
+                replica.replica_log.start, replica.high_watermark
             )
         });
     }

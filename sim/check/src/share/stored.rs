@@ -1,4 +1,4 @@
-//! wrong-share-state: the state log has what leaders wrote and nothing else, and leaders load what it has.
+//! wrong-share-state: the state log contains exactly what leaders wrote, and leaders load exactly what it contains.
 
 use broker_core::protocol::{RecordState, Request, Response, ShareState};
 use broker_core::sorted::SortedMap;
@@ -7,12 +7,12 @@ use broker_core::types::{GroupId, LeaderEpoch, NodeId, Offset, TopicPartition};
 use sim_events::history::SimTime;
 
 use crate::model::share::{Action, ShareExchange, SharePartition, states};
-use crate::model::{Model, Scene};
-use crate::rule::{Rule, Tier};
+use crate::model::{Context, Model};
+use crate::rule::{EvidenceLevel, Rule};
 use crate::settings;
-use crate::verdict::{Check, Ruling};
+use crate::verdict::{Check, Classification};
 
-/// The offset concerned, and the shape of the finding.
+/// The affected offset and the category of the finding.
 type Flaw = (Offset, &'static str);
 
 #[derive(Default)]
@@ -22,33 +22,33 @@ pub(crate) struct StoredState {
 }
 
 impl Rule for StoredState {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     fn share_stored(
         &mut self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
         share: &SharePartition,
         write: &ShareStateWritten,
     ) {
         let (log, offset) = write.at;
         let subject = || format!("the record at offset {offset} of {}", model.label(log));
-        report(scene, model, share, flaw_of_record(model, share, write), subject);
+        report(context, model, share, flaw_of_record(model, share, write), subject);
         if let (ShareRecordKind::Update, Some(stored)) = (write.kind, &share.stored) {
             let limit = model.config.share_coordinator_snapshot_update_records_per_snapshot;
-            scene.observe(settings::SHARE_UPDATES, stored.updates + 1, limit, subject);
+            context.observe(settings::SHARE_UPDATES, stored.updates + 1, limit, subject);
         }
     }
 
-    fn share_response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: ShareExchange<'_>) {
-        let [client, server] = [exchange.link.client, exchange.link.server].map(|node| scene.nodes.named(node));
+    fn share_response_sent(&mut self, context: &mut Context<'_>, model: &Model, exchange: ShareExchange<'_>) {
+        let [client, server] = [exchange.link.client, exchange.link.server].map(|node| context.nodes.named(node));
         let subject = || {
             format!(
                 "the response of {server} to a request of {client} from {}",
                 exchange.sent
             )
         };
-        // A deposed coordinator answers from the state that it has.
+        // Only check the current coordinator: a deposed one responds from its stale state.
         let current = |group, partition| {
             let share = model.shares.find(group, partition)?;
             let log = model.find(share.state_log?)?;
@@ -60,7 +60,7 @@ impl Rule for StoredState {
                 for ((partition, epoch), (_, result)) in request.partitions.iter().zip(&response.partitions) {
                     if let (Some(share), Ok(state)) = (current(&request.group, *partition), result) {
                         report(
-                            scene,
+                            context,
                             model,
                             share,
                             flaw_of_read(share, exchange.sent, *epoch, state),
@@ -72,7 +72,13 @@ impl Rule for StoredState {
             (Request::WriteShareGroupState(request), Response::WriteShareGroupState(response)) => {
                 for ((partition, state), (_, error)) in request.partitions.iter().zip(&response.partitions) {
                     if let Some(share) = current(&request.group, *partition).filter(|_| error.is_ok()) {
-                        report(scene, model, share, flaw_of_write(share, exchange.sent, state), subject);
+                        report(
+                            context,
+                            model,
+                            share,
+                            flaw_of_write(share, exchange.sent, state),
+                            subject,
+                        );
                     }
                 }
             }
@@ -80,14 +86,14 @@ impl Rule for StoredState {
         }
     }
 
-    fn share_response_received(&mut self, scene: &mut Scene<'_>, _: &Model, exchange: ShareExchange<'_>) {
+    fn share_response_received(&mut self, context: &mut Context<'_>, _: &Model, exchange: ShareExchange<'_>) {
         if let (Request::ReadShareGroupState(request), Response::ReadShareGroupState(response)) =
             (exchange.request, exchange.response)
         {
             for ((partition, epoch), (_, result)) in request.partitions.iter().zip(&response.partitions) {
                 let read = self
                     .read
-                    .entry((scene.node, request.group.clone(), *partition))
+                    .entry((context.node, request.group.clone(), *partition))
                     .or_default();
                 read.extend(result.iter().map(|state| (*epoch, state.clone())));
             }
@@ -96,7 +102,7 @@ impl Rule for StoredState {
 
     fn share_changed(
         &mut self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
         share: &SharePartition,
         change: &SharePartitionChange,
@@ -113,7 +119,7 @@ impl Rule for StoredState {
         };
         let read = self
             .read
-            .remove(&(scene.node, share.group.clone(), share.id))
+            .remove(&(context.node, share.group.clone(), share.id))
             .unwrap_or_default();
         let is_as_read = read.iter().any(|(epoch, state)| {
             epoch == leader_epoch
@@ -121,9 +127,9 @@ impl Rule for StoredState {
                 && state.start_offset == (!was_reset).then_some(*start_offset)
                 && state.batches == *batches
         });
-        let name = scene.name();
+        let name = context.name();
         let flaw = (!is_as_read).then_some((*start_offset, "a leader loaded another state than it had read"));
-        report(scene, model, share, flaw, || format!("the state that {name} loaded"));
+        report(context, model, share, flaw, || format!("the state that {name} loaded"));
     }
 }
 
@@ -132,8 +138,8 @@ fn flaw_of_record(model: &Model, share: &SharePartition, write: &ShareStateWritt
     let start = new.start_offset.unwrap_or_default();
     let stored = match (write.kind, &share.stored) {
         (ShareRecordKind::Deleted, _) => {
-            let is_wanted = share.log(model).deleted.is_some() || model.contract.is_from_wire;
-            return (!is_wanted).then_some((start, "the state of a partition that exists was deleted"));
+            let is_expected = share.log(model).deleted.is_some() || model.contract.is_from_wire;
+            return (!is_expected).then_some((start, "the state of a partition that exists was deleted"));
         }
         (ShareRecordKind::Initialized, stored) => {
             return (new.state_epoch < stored.as_ref()?.state_epoch).then_some((start, "a state epoch decreased"));
@@ -170,7 +176,7 @@ fn was_in_state(share: &SharePartition, offset: Offset, stored: (u16, RecordStat
     };
     record.is_summarized
         || record.steps.iter().any(|step| match step.action {
-            // A leader finishes its dead letters without facts once it has unloaded the share partition.
+            // After unloading the share partition, a leader finishes its dead letters without emitting events.
             Action::Changed {
                 count,
                 state: RecordState::Archiving,
@@ -211,19 +217,20 @@ fn flaw_of_write(share: &SharePartition, sent: SimTime, written: &ShareState) ->
 }
 
 fn report(
-    scene: &mut Scene<'_>,
+    context: &mut Context<'_>,
     model: &Model,
     share: &SharePartition,
     flaw: Option<Flaw>,
     subject: impl FnOnce() -> String,
 ) {
-    let Some((offset, shape)) = flaw else { return };
-    // After a loss, pruning may have removed what is left of the state. The next snapshot shows what the coordinator has.
+    let Some((offset, category)) = flaw else { return };
+    // After data loss, pruning may have removed the rest of the state. The coordinator's state is only known again from
+    // the next snapshot.
     let snapshot = share.stored.as_ref().map_or(SimTime(0), |stored| stored.snapshot_time);
-    if share.after_state_loss(model, snapshot) != Ruling::Violation {
+    if share.after_state_loss(model, snapshot) != Classification::Violation {
         return;
     }
-    share.violation(scene, model, offset, (Check::WrongShareState, shape), || {
+    share.violation(context, model, offset, (Check::WrongShareState, category), || {
         let stored = share.stored.as_ref().map_or("nothing".to_owned(), |stored| {
             let record = stored
                 .records

@@ -13,9 +13,9 @@ use sim_events::history::Link;
 use super::{Counted, ROUNDING, Usage, Windows, time_for};
 use crate::deadline::slack;
 use crate::model::limit_settings::Quota;
-use crate::model::wire::{Asked, Connection, Exchange};
-use crate::model::{Append, Model, ReplicaRef, Scene, sizes};
-use crate::rule::{Calm, Rule, Tier, violation};
+use crate::model::wire::{Connection, Exchange, RequestSummary};
+use crate::model::{Append, Context, Model, ReplicaRef, sizes};
+use crate::rule::{Calm, EvidenceLevel, Rule, violation};
 use crate::verdict::Check;
 
 /// A broker throttles a client only under a quota that it has applied.
@@ -23,20 +23,21 @@ use crate::verdict::Check;
 pub(crate) struct ThrottledClients;
 
 impl Rule for ThrottledClients {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
-        let Event::ClientThrottled(fact) = event else { return };
-        let applied = model.limits.of(scene, scene.node);
+    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
+        let Event::ClientThrottled(payload) = event else { return };
+        let applied = model.limits.of(context, context.node);
         if applied
-            .and_then(|applied| applied.quotas.of(&fact.identity, fact.kind))
+            .and_then(|applied| applied.quotas.of(&payload.identity, payload.kind))
             .is_none()
         {
-            let (client, ClientIdentity { user, client_id }) = (scene.nodes.named(fact.client), &*fact.identity);
-            violation!(scene, scene.name(), Check::UnjustifiedThrottle => "a client without a quota was throttled",
+            let (client, ClientIdentity { user, client_id }) =
+                (context.nodes.named(payload.client), &*payload.identity);
+            violation!(context, context.name(), Check::UnjustifiedThrottle => "a client without a quota was throttled",
                 "throttled {client} for {}, although no {} applies to user {user} with client id {client_id}",
-                show_seconds(fact.delay), fact.kind.key());
+                show_seconds(payload.delay), payload.kind.key());
         }
     }
 }
@@ -44,20 +45,24 @@ impl Rule for ThrottledClients {
 /// A throttle time is as long as it takes to bring the client's rate back to its quota.
 #[derive(Default)]
 pub(crate) struct ThrottleTimes {
-    /// The clients that have connected. Their requests may outlive their processes, whose settings the model forgets.
+    /// The clients that have connected. Kept here because a request may outlive its process, and the model then forgets
+    /// the client's settings.
     clients: SortedMap<NodeId, Client>,
-    /// By broker, kind and client id.
+    /// The bytes counted, by broker, quota kind and client identity.
     usage: SortedMap<(NodeId, QuotaKind, ClientIdentity), Usage>,
-    /// The last response of each since the last tick. They are checked then, since the checks may see a response before
-    /// the change of a quota that preceded it.
+    /// The last response for each key of `usage` since the last tick. The check waits for the tick, because a rule may
+    /// see a response before the quota change that preceded it.
     latest: SortedMap<(NodeId, QuotaKind, ClientIdentity), Sample>,
-    /// The brokers that got requests with acks=0. Nothing shows when they read those.
-    has_unanswered: SortedSet<NodeId>,
-    /// By number, the connections whose broker has read a request under a quota and not responded yet.
+    /// The brokers whose produced bytes are not fully known, for example because nothing shows when they read a request
+    /// with acks=0.
+    has_unknown_usage: SortedSet<NodeId>,
+    /// The connections whose broker has read a request under a quota and not responded yet, by connection number.
     serving: SortedMap<usize, Link>,
-    /// The sizes or byte limits of those requests whose connections have closed, while a measurement may have them.
+    /// The sizes or byte limits of requests whose connection closed before the response. Kept for as long as a
+    /// measurement may include them.
     abandoned: SortedMap<(NodeId, QuotaKind, ClientIdentity), Vec<u64>>,
-    /// A throttled fetch may have read any batch, even one that only a deposed leader has.
+    /// The size of the largest batch seen. A throttled fetch may have read any batch, even one that only a deposed
+    /// leader has.
     largest_batch: u64,
 }
 
@@ -65,11 +70,12 @@ struct Sample {
     client: NodeId,
     counted: Counted,
     delay: Duration,
-    /// The byte limits of the consumers' fetches that the broker was working on. It counts each before reading the disk.
+    /// The byte limits of the consumer fetches that the broker was working on. The broker counts each fetch against the
+    /// quota before it reads the disk.
     fetch_limits: Vec<u64>,
 }
 
-/// What a Fetch response may have for each partition besides its records, with a wide margin.
+/// A generous upper bound on the bytes per partition in a Fetch response, excluding records.
 const PARTITION_OVERHEAD: u64 = 256;
 
 struct Client {
@@ -103,73 +109,74 @@ impl Client {
 }
 
 /// The quota that a request counts against, with the size of a Produce request or the byte limit of a fetch.
-fn charge(asked: &Asked) -> Option<(QuotaKind, u64)> {
-    match asked {
-        Asked::Produce { size, .. } => Some((QuotaKind::Produce, *size)),
-        Asked::Fetch(fetch) if fetch.is_of_consumer => Some((QuotaKind::Fetch, fetch.max_bytes.into())),
+fn charge(request: &RequestSummary) -> Option<(QuotaKind, u64)> {
+    match request {
+        RequestSummary::Produce { size, .. } => Some((QuotaKind::Produce, *size)),
+        RequestSummary::Fetch(fetch) if fetch.is_from_consumer => Some((QuotaKind::Fetch, fetch.max_bytes.into())),
         _ => None,
     }
 }
 
 impl Rule for ThrottleTimes {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
     #[inline]
-    fn appended(&mut self, _: &mut Scene<'_>, _: ReplicaRef<'_>, append: &Append<'_>) {
+    fn appended(&mut self, _: &mut Context<'_>, _: ReplicaRef<'_>, append: &Append<'_>) {
         self.largest_batch = self.largest_batch.max(append.batch.size());
     }
 
-    fn connecting(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Connection) {
-        if let Some(client) = Client::of(model, scene.node) {
-            self.clients.insert(scene.node, client);
+    fn connecting(&mut self, context: &mut Context<'_>, model: &Model, _: &Connection) {
+        if let Some(client) = Client::of(model, context.node) {
+            self.clients.insert(context.node, client);
         }
     }
 
     #[inline]
-    fn request_sent(&mut self, _: &mut Scene<'_>, model: &Model, connection: &Connection, request: &Request) {
-        if model.limits.has_quotas && !request.is_answered() {
-            self.has_unanswered.insert(connection.link.server);
+    fn request_sent(&mut self, _: &mut Context<'_>, model: &Model, connection: &Connection, request: &Request) {
+        if model.limits.has_quotas && !request.expects_response() {
+            self.has_unknown_usage.insert(connection.link.server);
         }
     }
 
     #[inline]
-    fn request_read(&mut self, _: &mut Scene<'_>, _: &Model, exchange: &Exchange) {
-        if charge(&exchange.asked).is_some() {
+    fn request_read(&mut self, _: &mut Context<'_>, _: &Model, exchange: &Exchange) {
+        if charge(&exchange.requested).is_some() {
             self.serving.insert(exchange.link.number, exchange.link);
         }
     }
 
     #[inline]
-    fn response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
+    fn response_sent(&mut self, context: &mut Context<'_>, model: &Model, exchange: &Exchange, response: &Response) {
         if model.limits.has_quotas {
-            self.count(scene, model, exchange, response);
+            self.count(context, model, exchange, response);
         }
     }
 
-    fn fault_free_tick(&mut self, scene: &mut Scene<'_>, model: &Model, calm: Calm) {
+    fn fault_free_tick(&mut self, context: &mut Context<'_>, model: &Model, calm: Calm) {
         let windows = Windows::new(model.config.quota_window_num, model.config.quota_window_size_seconds);
-        self.count_abandoned(scene, model, calm);
+        self.count_abandoned(context, model, calm);
         for (key, sample) in self
             .latest
             .iter()
             .filter(|(_, sample)| sample.counted.from >= calm.since)
         {
-            self.check(scene, model, windows, key, sample);
+            self.check(context, model, windows, key, sample);
         }
     }
 
-    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
+    fn tick(&mut self, context: &mut Context<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
         let windows = Windows::new(model.config.quota_window_num, model.config.quota_window_size_seconds);
         self.latest.clear();
         for ((broker, ..), usage) in self.usage.iter_mut() {
-            usage.forget_old(scene, *broker, windows);
+            usage.forget_old(context, *broker, windows);
         }
     }
 }
 
 impl ThrottleTimes {
-    /// A request whose connection has closed counts when it completes or times out, which no response shows.
-    fn count_abandoned(&mut self, scene: &Scene<'_>, model: &Model, calm: Calm) {
+    /// Collects the requests whose connection has closed. The broker counts such a request when it completes or times
+    /// out, but no response shows when that was.
+    fn count_abandoned(&mut self, context: &Context<'_>, model: &Model, calm: Calm) {
         let windows = Windows::new(model.config.quota_window_num, model.config.quota_window_size_seconds);
         self.abandoned.clear();
         self.serving.retain(|_, link| {
@@ -180,7 +187,7 @@ impl ThrottleTimes {
             if connection.served.is_some() {
                 return true;
             }
-            let Some((kind, bytes)) = charge(&exchange.asked) else {
+            let Some((kind, bytes)) = charge(&exchange.requested) else {
                 return false;
             };
             self.abandoned
@@ -188,8 +195,8 @@ impl ThrottleTimes {
                 .or_default()
                 .push(bytes);
             let is_transactional = matches!(
-                exchange.asked,
-                Asked::Produce {
+                exchange.requested,
+                RequestSummary::Produce {
                     is_transactional: true,
                     ..
                 }
@@ -202,27 +209,27 @@ impl ThrottleTimes {
             let budget = windows
                 .longest()
                 .saturating_add(client.request_timeout + millis(verification));
-            scene.nodes.started_at(link.server).time <= exchange.turn
-                && !calm.is_late(scene, exchange.turn, budget.saturating_add(slack::PROGRESS))
+            context.nodes.started_at(link.server).time <= exchange.ready_at
+                && !calm.is_late(context, exchange.ready_at, budget.saturating_add(slack::PROGRESS))
         });
     }
 
     #[cold]
-    fn count(&mut self, scene: &Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
-        let (link, now, delay) = (exchange.link, scene.at.time, response.throttle_time());
-        let (kind, from, bytes) = match (&exchange.asked, response) {
-            // Only the batches that were allowed count, and their size is not known.
+    fn count(&mut self, context: &Context<'_>, model: &Model, exchange: &Exchange, response: &Response) {
+        let (link, now, delay) = (exchange.link, context.at.time, response.throttle_time());
+        let (kind, from, bytes) = match (&exchange.requested, response) {
+            // Only the authorized batches count, and their size is unknown.
             (_, Response::Produce(body)) if body.partitions.iter().any(|result| result.error.is_denial()) => {
-                self.has_unanswered.insert(link.server);
+                self.has_unknown_usage.insert(link.server);
                 return;
             }
-            (Asked::Produce { size, .. }, _) => (QuotaKind::Produce, exchange.turn, *size),
-            (Asked::Fetch(fetch), Response::Fetch(body)) if fetch.is_of_consumer && body.error.is_ok() => {
-                let batches = body.partitions.iter().flat_map(|answer| &answer.records);
+            (RequestSummary::Produce { size, .. }, _) => (QuotaKind::Produce, exchange.ready_at, *size),
+            (RequestSummary::Fetch(fetch), Response::Fetch(body)) if fetch.is_from_consumer && body.error.is_ok() => {
+                let batches = body.partitions.iter().flat_map(|data| &data.records);
                 self.largest_batch = batches.map(RecordBatch::size).fold(self.largest_batch, u64::max);
                 (
                     QuotaKind::Fetch,
-                    exchange.turn,
+                    exchange.ready_at,
                     if delay.is_zero() {
                         sizes::fetch_response(body)
                     } else {
@@ -245,8 +252,8 @@ impl ThrottleTimes {
                 .chain([exchange])
                 .filter(|other| other.link.server == link.server)
             {
-                if let Asked::Fetch(fetch) = &other.asked
-                    && fetch.is_of_consumer
+                if let RequestSummary::Fetch(fetch) = &other.requested
+                    && fetch.is_from_consumer
                 {
                     fetch_limits.push(fetch.max_bytes.into());
                 }
@@ -263,7 +270,7 @@ impl ThrottleTimes {
 
     fn check(
         &self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
         windows: Windows,
         key: &(NodeId, QuotaKind, ClientIdentity),
@@ -272,7 +279,7 @@ impl ThrottleTimes {
         let (&(broker, kind, ref identity), &Sample { counted, delay, .. }) = (key, sample);
         let applied = model
             .limits
-            .of(scene, broker)
+            .of(context, broker)
             .filter(|applied| applied.quotas_since < counted.from)?;
         let quota_of = |identity: &ClientIdentity| applied.quotas.of(identity, kind);
         let quota = quota_of(identity)?;
@@ -284,17 +291,17 @@ impl ThrottleTimes {
         let is_alike =
             |other: Quota| (other.is_per_user, other.is_per_client_id) == (quota.is_per_user, quota.is_per_client_id);
         // A Fetch response may have been charged by an estimate, before the disk was read.
-        let mut least = if kind == QuotaKind::Produce { counted.bytes } else { 0 };
-        let mut most = 0;
+        let mut min = if kind == QuotaKind::Produce { counted.bytes } else { 0 };
+        let mut max = 0;
         let mut span = windows.shortest();
         for ((.., other), usage) in self.usage.iter().filter(|(of, _)| (of.0, of.1) == (broker, kind)) {
             if may_share(other) && quota_of(other).is_some_and(is_alike) {
-                let certain = usage.at_least(scene, broker, windows, applied.quotas_since, counted);
-                least += certain.bytes;
+                let certain = usage.at_least(context, broker, windows, applied.quotas_since, counted);
+                min += certain.bytes;
                 span = span.max(certain.span);
             }
             if may_share(other) {
-                most += usage.at_most(scene, broker, windows, counted.until);
+                max += usage.at_most(context, broker, windows, counted.until);
             }
         }
         let abandoned = self
@@ -303,27 +310,27 @@ impl ThrottleTimes {
             .filter(|(key, _)| (key.0, key.1) == (broker, kind) && may_share(&key.2))
             .flat_map(|(_, sizes)| sizes);
         if kind == QuotaKind::Fetch {
-            // A fetch is limited to what the quota allows in the shortest span, but for its first batch.
+            // A fetch is capped at what the quota allows in the shortest span, except for its first batch.
             let capacity = quota.rate.saturating_mul(windows.shortest().as_secs());
             let overhead = PARTITION_OVERHEAD * model.partitions.len() as u64;
             for limit in sample.fetch_limits.iter().chain(abandoned) {
-                most += capacity.min(*limit).max(self.largest_batch) + overhead;
+                max += capacity.min(*limit).max(self.largest_batch) + overhead;
             }
         } else {
-            most += abandoned.sum::<u64>();
+            max += abandoned.sum::<u64>();
         }
-        let (server, client) = (scene.nodes.named(broker), scene.nodes.named(sample.client));
+        let (server, client) = (context.nodes.named(broker), context.nodes.named(sample.client));
         let (setting, rate, time) = (kind.key(), quota.rate, counted.until);
-        if time_for(least, rate) > windows.longest().saturating_add(delay) {
-            violation!(scene, server, Check::RateAboveLimit => "a client exceeded its quota without being throttled enough",
-                "throttled {client} for {} at {time}, although {least} bytes had counted against {setting}={rate} in {}",
+        if time_for(min, rate) > windows.longest().saturating_add(delay) {
+            violation!(context, server, Check::RateAboveLimit => "a client exceeded its quota without being throttled enough",
+                "throttled {client} for {} at {time}, although {min} bytes had counted against {setting}={rate} in {}",
                 show_seconds(delay), show_seconds(windows.remembered()));
         }
-        let may_lack_bytes = kind == QuotaKind::Produce && self.has_unanswered.contains(&broker);
-        let needed = time_for(most, rate).saturating_sub(span) + ROUNDING;
+        let may_lack_bytes = kind == QuotaKind::Produce && self.has_unknown_usage.contains(&broker);
+        let needed = time_for(max, rate).saturating_sub(span) + ROUNDING;
         if !may_lack_bytes && delay > needed {
-            violation!(scene, server, Check::UnjustifiedThrottle => "a client was throttled for longer than its quota needs",
-                "throttled {client} for {} at {time}, although at most {most} bytes can count against {setting}={rate}",
+            violation!(context, server, Check::UnjustifiedThrottle => "a client was throttled for longer than its quota needs",
+                "throttled {client} for {} at {time}, although at most {max} bytes can count against {setting}={rate}",
                 show_seconds(delay));
         }
         Some(())

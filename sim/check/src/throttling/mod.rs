@@ -1,7 +1,9 @@
-//! `rate-above-limit` and `unjustified-throttle`: brokers hold clients and followers to their limits, and no further.
+//! `rate-above-limit` and `unjustified-throttle`: brokers enforce the rate limits of clients and followers, and
+//! throttle no more than needed.
 //!
-//! The rules do not repeat Kafka's samples. They use what follows from them: a measurement has all bytes of the last N
-//! windows and none older than N + 1, and spans at most N + 1 windows, and at least the age of its oldest bytes.
+//! The rules do not reimplement Kafka's sampled rates. They rely on bounds that follow from them. With N windows, a
+//! measurement includes all bytes of the last N windows and none older than N + 1 windows. Its time span is at most N +
+//! 1 windows, and at least the age of its oldest bytes.
 
 pub(crate) mod clients;
 pub(crate) mod replicas;
@@ -12,9 +14,9 @@ use std::collections::VecDeque;
 use broker_core::types::NodeId;
 use sim_events::history::SimTime;
 
-use crate::model::Scene;
+use crate::model::Context;
 
-/// Kafka's clock counts whole milliseconds, at both ends of a span.
+/// The tolerance for Kafka's clock, which rounds both ends of a span to whole milliseconds.
 const ROUNDING: Duration = Duration::from_millis(2);
 
 /// The windows over which a broker measures a rate.
@@ -37,18 +39,18 @@ impl Windows {
         self.length.saturating_mul(self.count) - ROUNDING
     }
 
-    /// No measurement spans more, or has older bytes.
+    /// The upper bound on a measurement's span, and on the age of its bytes.
     fn longest(self) -> Duration {
         self.length.saturating_mul(self.count.saturating_add(1)) + ROUNDING
     }
 
-    /// The measurement of a client spans at least this.
+    /// The lower bound on the span of a client quota measurement.
     fn shortest(self) -> Duration {
         self.length.saturating_mul(self.count - 1)
     }
 }
 
-/// Bytes that a broker counted at some moment of an interval.
+/// Bytes that a broker counted at an unknown time between `from` and `until`.
 #[derive(Clone, Copy)]
 struct Counted {
     from: SimTime,
@@ -56,46 +58,46 @@ struct Counted {
     bytes: u64,
 }
 
-/// The two terms of a measured rate.
+/// A measured rate, as a byte count and a time span.
 #[derive(Default)]
 struct Measured {
     bytes: u64,
     span: Duration,
 }
 
-/// What counts against one limit of one broker, in the order of `until`.
+/// The bytes that count against one limit on one broker, sorted by `until`.
 #[derive(Default)]
 struct Usage(VecDeque<Counted>);
 
 impl Usage {
-    /// What a measurement at some moment of `decision` certainly had.
+    /// The bytes and span that a measurement must have included, whenever during `decision` it was taken.
     fn at_least(
         &self,
-        scene: &Scene<'_>,
+        context: &Context<'_>,
         broker: NodeId,
         windows: Windows,
         since: SimTime,
         decision: Counted,
     ) -> Measured {
-        let elapsed = |from, until| scene.nodes.clocks.elapsed(broker, from, until);
-        let mut least = Measured::default();
+        let elapsed = |from, until| context.nodes.clocks.elapsed(broker, from, until);
+        let mut min = Measured::default();
         for counted in &self.0 {
             if counted.from > since
                 && counted.until < decision.from
                 && elapsed(counted.from, decision.until) <= windows.remembered()
             {
-                least.bytes += counted.bytes;
-                least.span = least
+                min.bytes += counted.bytes;
+                min.span = min
                     .span
                     .max(elapsed(counted.until, decision.from).saturating_sub(ROUNDING));
             }
         }
-        least
+        min
     }
 
     /// The bytes that may have been part of a measurement at `time`.
-    fn at_most(&self, scene: &Scene<'_>, broker: NodeId, windows: Windows, time: SimTime) -> u64 {
-        let age = |counted: &Counted| scene.nodes.clocks.elapsed(broker, counted.until.min(time), time);
+    fn at_most(&self, context: &Context<'_>, broker: NodeId, windows: Windows, time: SimTime) -> u64 {
+        let age = |counted: &Counted| context.nodes.clocks.elapsed(broker, counted.until.min(time), time);
         let recent = self
             .0
             .iter()
@@ -103,10 +105,10 @@ impl Usage {
         recent.map(|counted| counted.bytes).sum()
     }
 
-    /// Drops what no measurement since the last tick can have had.
-    fn forget_old(&mut self, scene: &Scene<'_>, broker: NodeId, windows: Windows) {
+    /// Drops the entries that are too old for any measurement since the last tick.
+    fn forget_old(&mut self, context: &Context<'_>, broker: NodeId, windows: Windows) {
         let kept = windows.longest().saturating_add(crate::deadline::slack::RECOVERY);
-        let is_old = |counted: &Counted| scene.nodes.clocks.elapsed(broker, counted.until, scene.at.time) > kept;
+        let is_old = |counted: &Counted| context.nodes.clocks.elapsed(broker, counted.until, context.at.time) > kept;
         while self.0.front().is_some_and(is_old) {
             self.0.pop_front();
         }

@@ -6,7 +6,6 @@
 //! | [`coordinators`] | X2, X7 |
 //! | [`markers`] | X3, X4, X5, X7 |
 //! | [`responses`] | wrong-answer |
-//! | [`timers`] | setting-not-kept |
 //! | [`stability`] | X6, R2, R14 |
 //! | [`offsets`] | X8, unstable-offset |
 //! | [`progress`] | L6 |
@@ -16,8 +15,8 @@
 //! | [`reads`] | aborted-read, intermediate-read, precommitted-read, early-read |
 //! | [`timeouts`] | timed-out-txn |
 //!
-//! The rules of [`outcomes`] and [`order`] read only those steps of a producer that its requests and responses show, so
-//! they judge real clients too.
+//! The rules in [`outcomes`] and [`order`] only use the producer steps that are visible in requests and responses, so
+//! they also work for real clients.
 
 pub(crate) mod coordinators;
 pub(crate) mod failures;
@@ -35,44 +34,44 @@ pub(crate) mod timeouts;
 use broker_core::types::ProducerId;
 
 use crate::model::transactions::calls::Transaction;
-use crate::model::{Evidence, Model, Notes, Scene};
-use crate::verdict::{Check, Count, Ruling};
+use crate::model::{Context, Evidence, Model, Notes};
+use crate::verdict::{Check, Classification, Count};
 
-/// Reports a finding whose witness is what the coordinator of a producer id last wrote.
+/// Reports a finding whose witness is the coordinator's latest writes for this producer id.
 #[cold]
 fn report_producer<E: Into<Evidence>>(
-    scene: &mut Scene<'_>,
+    context: &mut Context<'_>,
     model: &Model,
     producer: ProducerId,
-    (check, ruling, shape): (Check, Ruling, &str),
+    (check, classification, category): (Check, Classification, &str),
     evidence: impl FnOnce() -> E,
 ) {
-    let (nodes, at, id) = (scene.nodes, scene.at, model.transactions.owner(producer));
-    scene.rule(check, ruling, shape, &Notes::default(), || {
+    let (nodes, at, id) = (context.nodes, context.at, model.transactions.owner(producer));
+    context.finding(check, classification, category, &Notes::default(), || {
         let lines = id.into_iter().flat_map(|id| id.lines(nodes, at));
         evidence().into().and(lines)
     });
 }
 
-/// Reports a finding about a transaction of an application. It dates from the last event of its witness.
+/// Reports a finding about an application's transaction. The finding's time is that of the last event in its witness.
 #[cold]
 fn report_transaction(
-    scene: &mut Scene<'_>,
+    context: &mut Context<'_>,
     model: &Model,
     transaction: &Transaction,
-    (check, ruling, shape): (Check, Ruling, &str),
+    (check, classification, category): (Check, Classification, &str),
     evidence: Evidence,
 ) {
-    let nodes = scene.nodes;
+    let nodes = context.nodes;
     let evidence = evidence.and(transaction.lines(nodes));
-    let at = evidence.latest().unwrap_or(scene.at);
+    let at = evidence.latest().unwrap_or(context.at);
     let writes = model.transactions.ids.get(&transaction.id).into_iter().flat_map(|id| {
         let writes = id.since(transaction.begun).iter().take_while(|write| write.at <= at);
         let decisions = writes.filter(|write| write.decision().is_some());
         decisions.map(|write| write.line(nodes, &id.name))
     });
     let (evidence, count) = (evidence.and(writes), Count::id(transaction.number.0.get().into()));
-    scene
+    context
         .earlier(at)
-        .rule_counting(check, ruling, shape, &Notes::default(), count, || evidence);
+        .counted_finding(check, classification, category, &Notes::default(), count, || evidence);
 }

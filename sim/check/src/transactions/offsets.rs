@@ -3,44 +3,45 @@
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, OffsetCommitted};
 use broker_core::types::{GroupId, LeaderEpoch, NodeId, Offset, TopicPartition};
+use sim_events::describe;
 use sim_events::history::{At, Decision};
-use sim_events::words;
 
 use super::report_producer;
 use crate::Finish;
 use crate::model::groups::Group;
 use crate::model::groups::commit::Commit;
-use crate::model::mirror::Kind;
+use crate::model::replica_log::Kind;
 use crate::model::transactions::OffsetWrite;
-use crate::model::{Batch, Evidence, Harm, Model, Partition, Scene, count_below};
-use crate::rule::{Rule, Tier};
-use crate::verdict::{Check, Ruling};
+use crate::model::{Batch, Context, Evidence, Harm, Model, Partition, count_below};
+use crate::rule::{EvidenceLevel, Rule};
+use crate::verdict::{Check, Classification};
 
-/// unstable-offset: a fetch of stable offsets gets none for a partition that has a pending one (KIP-447).
+/// unstable-offset: an OffsetFetch that requires stable offsets returns none for a partition with a pending offset
+/// (KIP-447).
 #[derive(Default)]
 pub(crate) struct StableOffsets;
 
 impl Rule for StableOffsets {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
-        let Event::OffsetsFetched(fact) = event else { return };
-        let Some(group) = model.groups.named(&fact.group.0) else {
+    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
+        let Event::OffsetsFetched(payload) = event else { return };
+        let Some(group) = model.groups.named(&payload.group.0) else {
             return;
         };
         let is_current = |log: &&Partition| {
-            log.slot_of(scene.node)
-                .is_some_and(|slot| log.replicas[slot].epoch >= log.ledger.floor)
+            log.slot_of(context.node)
+                .is_some_and(|slot| log.replicas[slot].epoch >= log.committed_log.floor)
         };
         let Some(log) = group.log(model).filter(is_current) else {
             return;
         };
-        let spans = log.ledger.transactions.unstable(fact.read_at);
+        let spans = log.committed_log.transactions.unstable(payload.read_at);
         let mut pending = spans.flat_map(|span| model.offset_writes_of(log, span));
         let Some(write) = pending.find(|write| {
-            (write.group, write.stored_at < fact.read_at) == (group.index, true)
-                && fact
+            (write.group, write.stored_at < payload.read_at) == (group.index, true)
+                && payload
                     .partitions
                     .iter()
                     .any(|(partition, _)| *partition == write.partition)
@@ -48,18 +49,21 @@ impl Rule for StableOffsets {
         }) else {
             return;
         };
-        let (node, client) = (scene.name(), scene.nodes.named(fact.client));
-        // Compaction may have removed the offset on account of a marker that is lost.
-        let is_removed = log.ledger.at(write.stored_at).is_some_and(|record| record.is_removed);
+        let (node, client) = (context.name(), context.nodes.named(payload.client));
+        // Compaction may have removed the offset because of a marker that was later lost.
+        let is_removed = log
+            .committed_log
+            .at(write.stored_at)
+            .is_some_and(|record| record.is_removed);
         let reopened = Harm::LostMarker.at(write.stored_at).producer(write.producer.0);
         let kind = (
             Check::UnstableOffset,
-            Ruling::any(is_removed.then(|| log.excuse(reopened))),
+            Classification::any(is_removed.then(|| log.excuse(reopened))),
             "a coordinator returned an offset while another was pending",
         );
-        report_producer(scene, model, write.producer.0, kind, || {
+        report_producer(context, model, write.producer.0, kind, || {
             let (id, offset, label) = (&group.id, write.offset, model.label(write.partition));
-            let producer = words::producer(write.producer.0, write.producer.1);
+            let producer = describe::producer(write.producer.0, write.producer.1);
             Evidence::from(format!(
                 "{node} returned the offset of group {id} for {label} to {client}, although offset {offset} was pending"
             ))
@@ -71,7 +75,7 @@ impl Rule for StableOffsets {
     }
 }
 
-/// Whether a pending offset may have been removed, with the committed one or with its topic.
+/// Whether a pending offset may have been deleted along with the committed offset or with its topic.
 fn was_deleted(model: &Model, write: &OffsetWrite) -> bool {
     let removed = model.groups.list()[write.group].offsets.removals.get(&write.partition);
     removed.is_some_and(|removed| *removed >= write.at) || model.may_be_confused(write.partition, write.at.time)
@@ -80,101 +84,109 @@ fn was_deleted(model: &Model, write: &OffsetWrite) -> bool {
 /// X8: a COMMIT marker commits the last pending offset of each partition, unless a later commit has replaced it.
 #[derive(Default)]
 pub(crate) struct AtomicOffsets {
-    /// What coordinators applied, by the partition, offset and leader epoch of the marker.
+    /// The offsets that coordinators applied, keyed by the marker's partition, offset and leader epoch.
     applied: SortedMap<(TopicPartition, Offset, LeaderEpoch), Vec<Applied>>,
-    /// The markers that were committed since the last tick. A marker may be committed before its offsets are traced.
+    /// The markers committed since the last tick. They are checked later, because a marker may be committed before the
+    /// events for its offsets arrive.
     markers: Vec<(At, usize, Batch)>,
     commits: Commits,
 }
 
-/// When an offset was committed, by the index of its group and its partition.
+/// The times of offset commits, by group index and partition.
 type Commits = SortedMap<(usize, TopicPartition), Vec<At>>;
 
-/// The index of a group, a partition and its offset.
+/// An applied offset: the group index, the partition and the offset.
 type Applied = (usize, TopicPartition, Offset);
 
 impl AtomicOffsets {
     #[inline]
-    fn note_commit(&mut self, scene: &Scene<'_>, model: &Model, group: &GroupId, partition: TopicPartition) {
+    fn note_commit(&mut self, context: &Context<'_>, model: &Model, group: &GroupId, partition: TopicPartition) {
         if !model.transactions.ids.is_empty()
             && let Some(group) = model.groups.find(group)
         {
-            self.commits.entry((group.index, partition)).or_default().push(scene.at);
+            self.commits
+                .entry((group.index, partition))
+                .or_default()
+                .push(context.at);
         }
     }
 }
 
 impl Rule for AtomicOffsets {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
     fn offset_committed(
         &mut self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
         _: &Group,
         _: &Commit,
-        fact: &OffsetCommitted,
+        event: &OffsetCommitted,
     ) {
-        self.note_commit(scene, model, &fact.group, fact.partition);
+        self.note_commit(context, model, &event.group, event.partition);
     }
 
     #[inline]
-    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
-        // Only in a trial that is judged from the wire.
-        if let Event::OffsetCommitted(fact) = event {
-            self.note_commit(scene, model, &fact.group, fact.partition);
+    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
+        // This event only arrives here in a trial that is judged from the wire.
+        if let Event::OffsetCommitted(payload) = event {
+            self.note_commit(context, model, &payload.group, payload.partition);
         }
-        let Event::TxnOffsetApplied(fact) = event else { return };
-        self.note_commit(scene, model, &fact.group, fact.partition);
-        let group = model.groups.named(&fact.group.0);
-        let (log, offset) = fact.at;
+        let Event::TxnOffsetApplied(payload) = event else {
+            return;
+        };
+        self.note_commit(context, model, &payload.group, payload.partition);
+        let group = model.groups.named(&payload.group.0);
+        let (log, offset) = payload.at;
         let batch = model.find(log).and_then(|log| {
-            let batches = log.replicas[log.slot_of(scene.node)?].mirror.batches();
+            let batches = log.replicas[log.slot_of(context.node)?].replica_log.batches();
             batches.get(count_below(batches, offset))
         });
-        let marker = (fact.producer_id, Kind::Marker(Decision::Commit));
+        let marker = (payload.producer_id, Kind::Marker(Decision::Commit));
         if let Some(group) = group
-            && let Some(batch) = batch.filter(|batch| batch.numbered.map(|of| (of.producer, of.kind)) == Some(marker))
+            && let Some(batch) =
+                batch.filter(|batch| batch.producer_info.map(|of| (of.producer, of.kind)) == Some(marker))
         {
             let applied = self.applied.entry((log, offset, batch.epoch)).or_default();
-            return applied.push((group.index, fact.partition, fact.offset));
+            return applied.push((group.index, payload.partition, payload.offset));
         }
-        let (node, shape) = (scene.name(), "a pending offset took effect without a COMMIT marker");
+        let (node, category) = (context.name(), "a pending offset took effect without a COMMIT marker");
         report_producer(
-            scene,
+            context,
             model,
-            fact.producer_id,
-            (Check::X8, Ruling::Violation, shape),
+            payload.producer_id,
+            (Check::X8, Classification::Violation, category),
             || {
-                let (id, label) = (&fact.group, model.label(fact.partition));
+                let (id, label) = (&payload.group, model.label(payload.partition));
                 format!(
                     "{node} committed offset {} of {label} for group {id} without a COMMIT marker of its producer",
-                    fact.offset
+                    payload.offset
                 )
             },
         );
     }
 
-    fn transaction_batch(&mut self, scene: &mut Scene<'_>, _: &Model, partition: &Partition, batch: &Batch) {
+    fn transaction_batch(&mut self, context: &mut Context<'_>, _: &Model, partition: &Partition, batch: &Batch) {
         if partition.is_offsets_log()
             && batch
-                .numbered
+                .producer_info
                 .is_some_and(|of| of.kind == Kind::Marker(Decision::Commit))
         {
-            self.markers.push((scene.at, partition.index, batch.clone()));
+            self.markers.push((context.at, partition.index, batch.clone()));
         }
     }
 
-    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
+    fn tick(&mut self, context: &mut Context<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
         for (at, log, marker) in self.markers.drain(..) {
             let log = &model.partitions[log];
             let applied = self.applied.remove(&(log.id, marker.base, marker.epoch));
-            // A marker that was lost has taken effect in another log than the ledger's.
-            let index = log.ledger.count_below(marker.base);
-            if log.ledger.batches.get(index) == Some(&marker) && !log.ledger.was_committed(index, &marker) {
+            // Skip markers that were lost: they took effect in a log other than the current committed log.
+            let index = log.committed_log.count_below(marker.base);
+            if log.committed_log.batches.get(index) == Some(&marker) && !log.committed_log.was_committed(index, &marker)
+            {
                 check_marker(
-                    &mut scene.earlier(at),
+                    &mut context.earlier(at),
                     model,
                     log,
                     &marker,
@@ -184,20 +196,20 @@ impl Rule for AtomicOffsets {
         }
     }
 
-    fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Finish<'_>) {
-        self.tick(scene, model, &[], &[]);
+    fn finish(&mut self, context: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
+        self.tick(context, model, &[], &[]);
     }
 }
 
 fn check_marker(
-    scene: &mut Scene<'_>,
+    context: &mut Context<'_>,
     model: &Model,
     log: &Partition,
     marker: &Batch,
     (applied, commits): (&[Applied], &Commits),
 ) {
     let Some(producer) = marker.producer() else { return };
-    let span = log.ledger.transactions.span_at(producer, marker.base);
+    let span = log.committed_log.transactions.span_at(producer, marker.base);
     let mut pending = SortedMap::new();
     for write in span.into_iter().flat_map(|span| model.offset_writes_of(log, span)) {
         pending.insert((write.group, write.partition), write);
@@ -231,11 +243,11 @@ fn check_marker(
             "committed",
         )
     });
-    for ((group, partition, offset), shape, did) in missing.chain(extra) {
-        let ruling = log
-            .ruling_of_disagreement(marker.base, None)
+    for ((group, partition, offset), category, did) in missing.chain(extra) {
+        let classification = log
+            .classify_disagreement(marker.base, None)
             .or_else(|| log.excuse_mixed_log(marker.base));
-        report_producer(scene, model, producer, (Check::X8, ruling, shape), || {
+        report_producer(context, model, producer, (Check::X8, classification, category), || {
             let (id, label) = (&model.groups.list()[group].id, model.label(partition));
             format!(
                 "the marker at offset {} of {} {did} offset {offset} of {label} for group {id}",

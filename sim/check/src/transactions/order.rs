@@ -1,5 +1,5 @@
-//! The order of committed transactions: txn-order and wr-cycle. Kafka lets the records of different producers interleave
-//! (G0), so that is no finding.
+//! The order of committed transactions: txn-order and wr-cycle. Kafka lets the records of different producers
+//! interleave (G0), so interleaving is not reported.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -9,27 +9,29 @@ use broker_core::types::{NodeId, Offset, TopicPartition, TransactionalId};
 use sim_events::history::TransactionNumber;
 
 use super::report_transaction;
-use crate::model::placement::PlacedBatch;
+use crate::model::locate::LocatedBatch;
 use crate::model::transactions::Status;
 use crate::model::transactions::calls::Transaction;
-use crate::model::{Evidence, Harm, Model, Scene};
-use crate::rule::{Rule, Tier};
+use crate::model::{Context, Evidence, Harm, Model};
+use crate::rule::{EvidenceLevel, Rule};
 use crate::verdict::Check;
 
-/// txn-order: the committed transactions of a transactional id are in every partition in the order in which they began.
+/// txn-order: in every partition, the committed transactions of a transactional id appear in the order in which they
+/// began.
 #[derive(Default)]
 pub(crate) struct TransactionOrder {
-    /// By the index of a partition and an id: the latest transaction so far, and an offset of it.
+    /// The latest transaction seen so far and one of its offsets, by partition index and transactional id.
     latest: SortedMap<(usize, TransactionalId), (TransactionNumber, Offset)>,
-    /// A transaction, its partition and offset, and the offset of the later one.
+    /// The out-of-order transactions: the transaction, its partition index and offset, and the offset of the later
+    /// transaction that precedes it.
     overtaken: Vec<(TransactionNumber, usize, Offset, Offset)>,
 }
 
 impl Rule for TransactionOrder {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn batch_placed(&mut self, _: &mut Scene<'_>, model: &Model, placed: &PlacedBatch) {
+    fn batch_located(&mut self, _: &mut Context<'_>, model: &Model, placed: &LocatedBatch) {
         let first = placed.records.first();
         let Some(first) = first.filter(|first| first.record.status == Status::COMMITTED) else {
             return;
@@ -48,44 +50,49 @@ impl Rule for TransactionOrder {
         }
     }
 
-    fn sends_placed(&mut self, scene: &mut Scene<'_>, model: &Model, _: bool) {
+    fn sends_located(&mut self, context: &mut Context<'_>, model: &Model, _: bool) {
         for &(number, partition, offset, later) in &self.overtaken {
             let (transaction, partition) = (&model.transactions.begun[&number], &model.partitions[partition]);
-            let (name, label) = (transaction.name(scene.nodes), &partition.label);
+            let (name, label) = (transaction.name(context.nodes), &partition.label);
             let text =
                 format!("{name} is committed at offset {offset} of {label}, after a later one at offset {later}");
             let evidence =
                 Evidence::from(text).because(partition.appended_at(offset), format!("offset {offset} was appended"));
-            let shape = "transactions are not in the order in which they began";
-            let kind = (Check::TransactionOrder, model.ruling_of(transaction), shape);
-            report_transaction(scene, model, transaction, kind, evidence);
+            let category = "transactions are not in the order in which they began";
+            let kind = (
+                Check::TransactionOrder,
+                model.classify_transaction(transaction),
+                category,
+            );
+            report_transaction(context, model, transaction, kind, evidence);
         }
     }
 }
 
-/// wr-cycle: no committed transaction depends on itself through what `read_committed` consumers read. A transaction has
-/// read the inputs of its outputs, and the last record below each offset that it commits.
+/// wr-cycle: no committed transaction depends on itself through what `read_committed` consumers read. A transaction
+/// counts as having read the inputs of its outputs, and the last record below each offset that it commits.
 #[derive(Default)]
 pub(crate) struct DependencyCycles {
     /// The real clients that have fetched with `read_uncommitted`.
     uncommitted_readers: SortedSet<NodeId>,
 }
 
-/// For each transaction, those that read its records.
+/// For each transaction, the transactions that read its records.
 type Readers = BTreeMap<TransactionNumber, BTreeSet<TransactionNumber>>;
 
 impl Rule for DependencyCycles {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn client_asked(&mut self, scene: &mut Scene<'_>, _: &Model, request: &Request) {
+    fn client_requested(&mut self, context: &mut Context<'_>, _: &Model, request: &Request) {
         if matches!(request, Request::Fetch(fetch) if fetch.isolation == IsolationLevel::ReadUncommitted) {
-            self.uncommitted_readers.insert(scene.node);
+            self.uncommitted_readers.insert(context.node);
         }
     }
 
-    fn sends_placed(&mut self, scene: &mut Scene<'_>, model: &Model, _: bool) {
+    fn sends_located(&mut self, context: &mut Context<'_>, model: &Model, _: bool) {
         let (readers, all) = (self.readers(model), &model.transactions.begun);
-        // Every cycle has a reader that did not ask to commit after its writer did.
+        // Every cycle contains an edge whose reader did not request its commit after the writer did, so search only
+        // from those edges.
         let edges = readers
             .iter()
             .flat_map(|(writer, of)| of.iter().map(move |reader| (&all[writer], &all[reader])));
@@ -101,10 +108,10 @@ impl Rule for DependencyCycles {
                 "each of transactions {} read a record of the one before it",
                 names.join(" → ")
             );
-            let evidence = Evidence::from(text).and(reader.lines(scene.nodes));
-            let shape = "committed transactions depend on each other";
-            let kind = (Check::WriteReadCycle, model.ruling_of(writer), shape);
-            report_transaction(scene, model, writer, kind, evidence);
+            let evidence = Evidence::from(text).and(reader.lines(context.nodes));
+            let category = "committed transactions depend on each other";
+            let kind = (Check::WriteReadCycle, model.classify_transaction(writer), category);
+            report_transaction(context, model, writer, kind, evidence);
         }
     }
 }
@@ -126,7 +133,7 @@ impl DependencyCycles {
         };
         for reader in model.transactions.begun.values() {
             for sent in &reader.offsets {
-                // The position may be where a reset has put it, past records that nobody has read.
+                // An offset reset may have moved the position past records that were never read.
                 let last = sent.offset.plus(-1);
                 let passed = Harm::PassedOver
                     .during(reader.begun.time, sent.at.time)

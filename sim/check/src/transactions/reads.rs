@@ -5,15 +5,15 @@ use broker_core::protocol::IsolationLevel;
 use broker_core::types::NodeId;
 use sim_events::history::{At, Decision, PolledRecord};
 
-use crate::client_libraries::Habit;
+use crate::client_libraries::Behaviour;
 use crate::model::names::record_name;
 use crate::model::reads::Poll;
 use crate::model::transactions::Status;
-use crate::model::{Evidence, Harm, Model, Scene};
-use crate::rule::{Rule, Tier};
-use crate::verdict::{Check, Clause, Count, Ruling};
+use crate::model::{Context, Evidence, Harm, Model};
+use crate::rule::{EvidenceLevel, Rule};
+use crate::verdict::{Check, Classification, Clause, Count};
 
-/// Collects the reads that came too early. What they amount to shows once their transactions have ended.
+/// Collects the reads that came too early. They are classified once their transactions have ended.
 #[derive(Default)]
 pub(crate) struct CommittedReads(Vec<Read>);
 
@@ -23,26 +23,27 @@ struct Read {
     /// The partition's index in the model.
     partition: usize,
     record: PolledRecord,
-    /// The brokers had committed the record's transaction, although its application had not asked for that.
+    /// Whether the brokers had committed the record's transaction, although its application had not requested a commit.
     was_stable: bool,
-    /// It was aborted and below the last stable offset, and its consumer's library does not drop such records.
+    /// Whether the record was aborted and below the last stable offset, and the consumer's library does not filter out
+    /// such records.
     is_kept: bool,
-    /// What allowed a leader to serve it otherwise.
-    excuse: Ruling,
+    /// Any other excuse for the leader having served the record.
+    excuse: Classification,
 }
 
 impl Rule for CommittedReads {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
     #[inline]
-    fn polled(&mut self, scene: &mut Scene<'_>, model: &Model, records: &[PolledRecord], poll: &Poll) {
+    fn polled(&mut self, context: &mut Context<'_>, model: &Model, records: &[PolledRecord], poll: &Poll) {
         let partition = &model.partitions[poll.partition];
-        if poll.isolation == IsolationLevel::ReadUncommitted || partition.ledger.transactions.is_empty() {
+        if poll.isolation == IsolationLevel::ReadUncommitted || partition.committed_log.transactions.is_empty() {
             return;
         }
-        let stable_end = partition.ledger.stable_end(partition.deleted_below);
+        let stable_end = partition.committed_log.stable_end(partition.deleted_below);
         for record in records {
-            let stored = partition.ledger.at(record.offset);
+            let stored = partition.committed_log.at(record.offset);
             let Some(stored) = stored.filter(|stored| stored.epoch == record.leader_epoch) else {
                 continue;
             };
@@ -56,19 +57,19 @@ impl Rule for CommittedReads {
                     })
             };
             let keeps_aborted = || {
-                let consumer = model.wire.clients.consumer(scene.node);
-                consumer.is_some_and(|consumer| Habit::KeepsAbortedRecords.is_of(consumer.config.trial_client))
+                let consumer = model.wire.clients.consumer(context.node);
+                consumer.is_some_and(|consumer| Behaviour::KeepsAbortedRecords.applies_to(consumer.config.trial_client))
             };
             if !was_stable || stored.status != Status::Plain && is_unwanted() {
                 self.0.push(Read {
-                    at: scene.at,
-                    node: scene.node,
+                    at: context.at,
+                    node: context.node,
                     partition: poll.partition,
                     record: *record,
                     was_stable,
                     is_kept: stored.status == Status::ABORTED && record.offset < stable_end && keeps_aborted(),
                     excuse: partition
-                        .ruling_of_disagreement(record.offset.min(stable_end), None)
+                        .classify_disagreement(record.offset.min(stable_end), None)
                         .or_else(|| {
                             partition.excuse(
                                 Harm::LostRecords
@@ -81,25 +82,25 @@ impl Rule for CommittedReads {
         }
     }
 
-    fn sends_placed(&mut self, scene: &mut Scene<'_>, model: &Model, _: bool) {
+    fn sends_located(&mut self, context: &mut Context<'_>, model: &Model, _: bool) {
         for read in &self.0 {
-            read.report(&mut scene.earlier(read.at), model);
+            read.report(&mut context.earlier(read.at), model);
         }
     }
 }
 
 impl Read {
-    fn report(&self, scene: &mut Scene<'_>, model: &Model) {
+    fn report(&self, context: &mut Context<'_>, model: &Model) {
         let (partition, PolledRecord { offset, uid, .. }) = (&model.partitions[self.partition], self.record);
         let transaction = uid.and_then(|uid| model.transaction_of(uid));
         let is_aborted = partition
-            .ledger
+            .committed_log
             .at(offset)
             .is_some_and(|record| record.status == Status::ABORTED);
         let last_send =
             transaction.and_then(|transaction| Some(model.sends.sends.at(*transaction.sends.last()?).invoked));
         let is_given_up = transaction.is_some_and(|of| of.ended.map(|(_, how)| how) == Some(Decision::Abort));
-        let (check, shape, why) = if is_aborted || is_given_up {
+        let (check, category, why) = if is_aborted || is_given_up {
             (
                 Check::AbortedRead,
                 "a consumer received a record of an aborted transaction",
@@ -124,19 +125,26 @@ impl Read {
                 "a transaction at or below that offset had no replicated marker",
             )
         };
-        let ruling = match transaction.filter(|_| self.was_stable) {
+        let classification = match transaction.filter(|_| self.was_stable) {
             _ if self.is_kept => Clause::AbortedRecordsKept.into(),
-            Some(transaction) => model.ruling_of(transaction),
+            Some(transaction) => model.classify_transaction(transaction),
             None => self.excuse.clone(),
         };
-        let nodes = scene.nodes;
-        scene.rule_counting(check, ruling, shape, &partition.notes, Count::record(uid), || {
-            let (node, name, label) = (nodes.named(self.node), record_name(uid), &partition.label);
-            let received = format!("{node} received {name} at offset {offset} of {label}");
-            let steps = transaction.into_iter().flat_map(|transaction| transaction.lines(nodes));
-            Evidence::from(format!("{received} with read_committed, but {why}"))
-                .because(self.at, received)
-                .and(steps.filter(|line| line.at <= self.at))
-        });
+        let nodes = context.nodes;
+        context.counted_finding(
+            check,
+            classification,
+            category,
+            &partition.notes,
+            Count::record(uid),
+            || {
+                let (node, name, label) = (nodes.named(self.node), record_name(uid), &partition.label);
+                let received = format!("{node} received {name} at offset {offset} of {label}");
+                let steps = transaction.into_iter().flat_map(|transaction| transaction.lines(nodes));
+                Evidence::from(format!("{received} with read_committed, but {why}"))
+                    .because(self.at, received)
+                    .and(steps.filter(|line| line.at <= self.at))
+            },
+        );
     }
 }

@@ -1,5 +1,5 @@
-//! wrong-answer: a transaction coordinator's responses follow from the state in its log. It serves the current producer
-//! and no other, and gives a retry the result of the request that it repeats (KIP-98, KIP-360, KIP-890).
+//! wrong-answer: a transaction coordinator's responses follow from the state in its log. It serves only the current
+//! producer, and gives a retry the same result as the original request (KIP-98, KIP-360, KIP-890).
 
 use broker_core::protocol::{
     EndTxnRequest, ErrorCode, InitProducerIdRequest, InitProducerIdResponse, Request, Response,
@@ -7,48 +7,48 @@ use broker_core::protocol::{
 use broker_core::sorted::SortedMap;
 use broker_core::trace::TransactionPhase as Phase;
 use broker_core::types::{ProducerEpoch, ProducerId, TransactionResult, TransactionVersion, TransactionalId};
+use sim_events::describe;
 use sim_events::history::At;
-use sim_events::words;
 
 use crate::model::groups::sessions::GroupExchange;
 use crate::model::transactions::settled::Settled;
-use crate::model::{Evidence, Model, Scene};
-use crate::rule::{Rule, Tier};
+use crate::model::{Context, Evidence, Model};
+use crate::rule::{EvidenceLevel, Rule};
 use crate::verdict::Check;
 
 type Producer = (ProducerId, ProducerEpoch);
-/// The shape of a finding, if there is one.
+/// The category of a finding, if there is one.
 type Flaw = Option<&'static str>;
 
 const RETRY_REFUSED: &str = "a transaction coordinator refused the retry of a request that had succeeded";
 
 #[derive(Default)]
 pub(crate) struct TransactionResponses {
-    /// For each id, the producer that last asked for its next epoch, and when that epoch was written.
+    /// For each transactional id, the producer that last requested an epoch bump, and when the new epoch was written.
     bumps: SortedMap<TransactionalId, (Producer, At)>,
 }
 
 impl Rule for TransactionResponses {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     fn group_response_sent(
         &mut self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
         exchange: GroupExchange<'_>,
         response: &Response,
     ) {
-        let (nodes, at, ids) = (scene.nodes, scene.at, &model.transactions.ids);
-        // Requests that change the state are judged by that change (X1).
+        let (nodes, at, ids) = (context.nodes, context.at, &model.transactions.ids);
+        // X1 checks the requests that change the state.
         let unchanged = |name: &TransactionalId| {
             let state = model.settled(nodes, ids.get(name)?)?;
             (state.coordinator.node == exchange.server && state.since < exchange.sent).then_some(state)
         };
         let mut report = |name: &TransactionalId, error: ErrorCode, flaw: Flaw| {
-            let Some(shape) = flaw else { return };
-            scene.finds(Check::WrongAnswer, shape, || {
+            let Some(category) = flaw else { return };
+            context.bare_violation(Check::WrongResponse, category, || {
                 let (server, api) = (nodes.named(exchange.server), exchange.request.api_key());
-                let (id, error) = (words::transactional_id(name), words::error_name(error));
+                let (id, error) = (describe::transactional_id(name), describe::error_name(error));
                 Evidence::from(format!("{server} answered {api:?} for {id} with error code {error}"))
                     .and(ids.get(name).into_iter().flat_map(|id| id.lines(nodes, at)))
             });
@@ -76,10 +76,10 @@ impl Rule for TransactionResponses {
                 report(name, response.error, flaw);
             }
             (Request::AddPartitionsToTxn(request), Response::AddPartitionsToTxn(response)) => {
-                for (asked, (name, results)) in request.transactions.iter().zip(&response.transactions) {
+                for (requested, (name, results)) in request.transactions.iter().zip(&response.transactions) {
                     let Some(state) = unchanged(name) else { continue };
-                    let producer = (asked.producer_id, asked.producer_epoch);
-                    // The log has topic names, so it does not tell a recreated topic from its predecessor.
+                    let producer = (requested.producer_id, requested.producer_epoch);
+                    // The log stores topic names, so it cannot distinguish a recreated topic from its predecessor.
                     for (partition, error) in results
                         .iter()
                         .filter(|(partition, _)| !model.may_be_confused(*partition, state.write.at.time))
@@ -103,11 +103,11 @@ impl TransactionResponses {
         response: &InitProducerIdResponse,
     ) -> Flaw {
         let (id, epoch) = (response.producer_id, response.producer_epoch);
-        let wanted = (Phase::Empty, id, epoch, request.transaction_timeout.as_millis() as u64);
+        let expected = (Phase::Empty, id, epoch, request.transaction_timeout.as_millis() as u64);
         let write = model.transactions.ids.get(name)?.writes.iter().rfind(|write| {
-            write
-                .entry()
-                .is_some_and(|entry| (entry.phase, entry.producer_id, entry.producer_epoch, entry.timeout_ms) == wanted)
+            write.entry().is_some_and(|entry| {
+                (entry.phase, entry.producer_id, entry.producer_epoch, entry.timeout_ms) == expected
+            })
         });
         let Some(write) = write else {
             return Some("a transaction coordinator did not store a new producer's epoch and timeout");

@@ -1,12 +1,12 @@
-//! X1: each state that a coordinator writes follows from the one that it had, by Kafka's state machine.
+//! X1: each state that a coordinator writes is a valid successor of its previous state in Kafka's state machine.
 
 use broker_core::trace::{Event, TransactionCause as Cause, TransactionEntry, TransactionPhase as Phase};
 use broker_core::types::TopicPartition;
 
 use crate::kafka::Change;
 use crate::model::transactions::ids::{Id, Write, is_unfinished};
-use crate::model::{CLOCKS, Evidence, Mirror, Model, Partition, Scene};
-use crate::rule::{Rule, Tier};
+use crate::model::{CLOCK_SKEW_MS, Context, Evidence, Model, Partition, ReplicaLog};
+use crate::rule::{EvidenceLevel, Rule};
 use crate::verdict::Check;
 
 /// From this epoch on, a transactional id may get a new producer id.
@@ -16,43 +16,45 @@ const EXHAUSTED: i16 = i16::MAX - 1;
 pub(crate) struct TransactionStates;
 
 impl Rule for TransactionStates {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
+    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
         let name = match event {
-            Event::TransactionChanged(fact) => &fact.entry.transactional_id,
-            Event::TransactionalIdExpired(fact) => &fact.transactional_id,
+            Event::TransactionChanged(event) => &event.entry.transactional_id,
+            Event::TransactionalIdExpired(event) => &event.transactional_id,
             _ => return,
         };
-        check(scene, model, &model.transactions.ids[name]);
+        check(context, model, &model.transactions.ids[name]);
     }
 }
 
-fn check(scene: &mut Scene<'_>, model: &Model, id: &Id) {
-    let (log, nodes) = (&model.partitions[id.log], scene.nodes);
-    let (Some((write, earlier)), Some(replica)) = (id.writes.split_last(), log.replica_on(scene.node)) else {
+fn check(context: &mut Context<'_>, model: &Model, id: &Id) {
+    let (log, nodes) = (&model.partitions[id.log], context.nodes);
+    let (Some((write, earlier)), Some(replica)) = (id.writes.split_last(), log.replica_on(context.node)) else {
         return;
     };
     // The states that the coordinator may have, newest first.
     let mut states = Vec::new();
-    for before in earlier.iter().rev().filter(|before| before.is_in(&replica.mirror)) {
+    for before in earlier.iter().rev().filter(|before| before.is_in(&replica.replica_log)) {
         states.push(Some(before));
         if before.coordinator_epoch != write.coordinator_epoch || !before.may_be_unconfirmed(log, nodes) {
             break;
         }
     }
-    let is_own = |before: &Write| before.coordinator_epoch == write.coordinator_epoch;
-    if (states.last().copied().flatten()).is_none_or(|oldest| is_own(oldest) && oldest.may_be_unconfirmed(log, nodes)) {
+    let is_same_epoch = |before: &Write| before.coordinator_epoch == write.coordinator_epoch;
+    if (states.last().copied().flatten())
+        .is_none_or(|oldest| is_same_epoch(oldest) && oldest.may_be_unconfirmed(log, nodes))
+    {
         states.push(None);
     }
     let flaws = states.iter().map(|before| {
         let step = Step {
-            scene,
+            context,
             model,
             id,
             log,
-            mirror: &replica.mirror,
+            replica_log: &replica.replica_log,
         };
         step.flaw(*before, write)
     });
@@ -63,24 +65,24 @@ fn check(scene: &mut Scene<'_>, model: &Model, id: &Id) {
     else {
         return;
     };
-    let ((check, shape), at) = (flaws[0], scene.at);
-    scene.finds(check, shape, || {
-        let text = format!("{}: {shape}", write.line(nodes, &id.name).text);
+    let ((check, category), at) = (flaws[0], context.at);
+    context.bare_violation(check, category, || {
+        let text = format!("{}: {category}", write.line(nodes, &id.name).text);
         Evidence::from(text).and(id.lines(nodes, at))
     });
 }
 
 struct Step<'a> {
-    scene: &'a Scene<'a>,
+    context: &'a Context<'a>,
     model: &'a Model,
     id: &'a Id,
     log: &'a Partition,
-    /// The coordinator's replica. A deposed one lacks what its successor has written.
-    mirror: &'a Mirror,
+    /// The coordinator's own replica. A deposed coordinator lacks what its successor has written.
+    replica_log: &'a ReplicaLog,
 }
 
 impl Step<'_> {
-    /// Why `write` cannot follow `before`.
+    /// The reason why `write` cannot follow `before`, if there is one.
     fn flaw(&self, before: Option<&Write>, write: &Write) -> Option<(Check, &'static str)> {
         let old = before.and_then(Write::entry);
         let Some((new, cause)) = &write.change else {
@@ -107,7 +109,7 @@ impl Step<'_> {
                 None => (Check::X1, "an EndTxn request was accepted with another epoch"),
             });
         }
-        let shape = if !self.is_epoch_right(old, new, *cause) {
+        let category = if !self.is_epoch_right(old, new, *cause) {
             "a transaction has the wrong producer id or epoch"
         } else if !self.are_partitions_right(old, new, before?) {
             "a transaction's partitions changed without a request"
@@ -116,7 +118,7 @@ impl Step<'_> {
         } else {
             return None;
         };
-        Some((Check::X1, shape))
+        Some((Check::X1, category))
     }
 
     fn is_epoch_right(&self, old: &TransactionEntry, new: &TransactionEntry, cause: Cause) -> bool {
@@ -140,8 +142,8 @@ impl Step<'_> {
         }
     }
 
-    /// Whether only a deleted topic had this partition, and its successor may have been unknown at the write `before`. A
-    /// fact lists no partition of an unknown topic.
+    /// Whether this partition existed only in a deleted topic, and the recreated topic may have been unknown at the
+    /// write `before`. Events omit the partitions of unknown topics.
     fn is_left_of_deleted_topic(&self, id: TopicPartition, before: &Write) -> bool {
         self.model.find(TopicPartition::new(id.topic, 0)).is_some_and(|first| {
             self.model.may_be_confused(first.id, before.at.time)
@@ -153,7 +155,7 @@ impl Step<'_> {
     }
 
     fn are_partitions_right(&self, old: &TransactionEntry, new: &TransactionEntry, before: &Write) -> bool {
-        // The log names partitions by their topics' names.
+        // The log identifies partitions by topic name, not by topic id.
         let topic_of = |id: &TopicPartition| self.model.find(TopicPartition::new(id.topic, 0))?.topic;
         let is_within = |some: &TransactionEntry, all: &TransactionEntry| {
             let mut missing = some.partitions.iter().filter(|of| !all.partitions.contains(of));
@@ -176,33 +178,40 @@ impl Step<'_> {
 
     /// The writes in the coordinator's log, newest first.
     fn known(&self) -> impl Iterator<Item = &Write> {
-        self.id.writes.iter().rev().filter(|write| write.is_in(self.mirror))
+        self.id
+            .writes
+            .iter()
+            .rev()
+            .filter(|write| write.is_in(self.replica_log))
     }
 
     /// The earliest write that can have started the current transaction.
     fn start(&self) -> Option<&Write> {
         let is_part = |write: &&Write| {
             write.entry().is_some_and(|entry| is_unfinished(entry.phase))
-                || write.may_be_unconfirmed(self.log, self.scene.nodes)
+                || write.may_be_unconfirmed(self.log, self.context.nodes)
         };
         self.known().take_while(is_part).last()
     }
 
-    /// Whether no coordinator's clock can say that this many milliseconds have passed since a write.
+    /// Whether less than `ms` milliseconds have passed since `write`, on the clock of every possible coordinator.
     fn is_within(&self, write: &Write, ms: u64) -> bool {
-        let (now, nodes) = (self.scene.at.time, self.log.replicas.iter().map(|replica| replica.node));
-        // A state is stamped when it is prepared, which for a complete one is before its markers are sent.
+        let (now, nodes) = (
+            self.context.at.time,
+            self.log.replicas.iter().map(|replica| replica.node),
+        );
+        // A state gets its timestamp when it is prepared. For a complete state, that is before the markers are sent.
         let stamped = match write.cause() {
             Some(Cause::MarkersWritten) => self.known().find(|of| of.at <= write.at && of.decision().is_some()),
             _ => None,
         };
         let since = stamped.unwrap_or(write).at.time;
-        let error = self.scene.nodes.clocks.error(nodes, since, now).spread() + CLOCKS / 10;
+        let error = self.context.nodes.clocks.error(nodes, since, now).spread() + CLOCK_SKEW_MS / 10;
         now.since(since).as_millis() + u128::from(error.unsigned_abs()) < u128::from(ms)
     }
 }
 
-/// Kafka's table of valid previous states, without those that are never written.
+/// Kafka's table of valid previous states, without the states that are never written.
 fn is_transition(from: Option<Phase>, to: Phase, cause: Cause) -> bool {
     let is_idle = matches!(from, Some(Phase::Empty | Phase::CompleteCommit | Phase::CompleteAbort));
     let is_ongoing = from == Some(Phase::Ongoing);

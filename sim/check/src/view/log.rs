@@ -1,6 +1,7 @@
-//! What one partition held at each moment, and so how far behind a position was.
+//! The contents of one partition over time, from which the lag of a position is computed.
 //!
-//! It is read from the ledger after the trial, because only then is it known which transactions were aborted.
+//! The history is built from the committed log after the trial, because only then is it known which transactions were
+//! aborted.
 
 use core::ops::Range;
 use std::borrow::Cow;
@@ -11,7 +12,7 @@ use sim_events::history::SimTime;
 use sim_events::steps::Steps;
 
 use crate::model::transactions::Status;
-use crate::model::{Ledger, Partition};
+use crate::model::{CommittedLog, Partition};
 
 /// The history of a partition's committed records.
 pub struct Log {
@@ -19,64 +20,65 @@ pub struct Log {
     end: Steps,
     /// The log start offset.
     start: Steps,
-    /// When its topic was deleted.
+    /// When the partition's topic was deleted.
     deleted: Option<SimTime>,
-    /// When compaction removed each offset, in that order.
+    /// The offsets that compaction removed, with the time of each removal, in time order.
     compacted: Vec<(SimTime, i64)>,
     probes: Offsets,
     markers: Offsets,
     aborted: Offsets,
-    /// The first offset of each transaction, with the highest marker of it and all earlier ones. An open one counts as
-    /// `i64::MAX`.
+    /// For each transaction, its first offset and the highest marker offset among it and all earlier transactions. An
+    /// open transaction's marker counts as `i64::MAX`.
     transactions: Vec<(i64, i64)>,
 }
 
-/// Whose lag is meant.
+/// The point of view from which lag is measured.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Reader {
     /// Every record below the high watermark counts.
     ReadUncommitted,
-    /// As the consumer's own metric has it: up to the last stable offset. Aborted records do not count.
+    /// Records up to the last stable offset count, except aborted ones. This matches the consumer's own metric.
     ReadCommitted,
-    /// A `read_committed` group, as Kafka's tools show it: up to the high watermark. Aborted records do not count.
+    /// A `read_committed` group as Kafka's tools show it: records up to the high watermark count, except aborted ones.
     Group,
-    /// Every offset below the high watermark counts, also markers and what retention or compaction has removed.
+    /// Every offset below the high watermark counts, including markers and records that retention or compaction has
+    /// removed.
     Exporter,
 }
 
-/// Ascending ranges of offsets, each with the number of offsets in those before it.
+/// Ascending ranges of offsets, each with the total length of the ranges before it.
 #[derive(Default)]
 struct Offsets(Vec<(Range<i64>, i64)>);
 
 impl Log {
     pub(super) fn of(partition: &Partition) -> Log {
-        let ledger = &partition.ledger;
+        let committed_log = &partition.committed_log;
         let mut log = Log {
-            end: high_watermark(ledger),
-            start: ledger.starts.clone(),
+            end: high_watermark(committed_log),
+            start: committed_log.starts.clone(),
             deleted: partition.deleted.map(|at| at.time),
-            compacted: Vec::from_iter(ledger.compacted.iter().map(|(time, offset)| (time, offset.0))),
+            compacted: Vec::from_iter(committed_log.compacted.iter().map(|(time, offset)| (time, offset.0))),
             probes: Offsets::default(),
             markers: Offsets::default(),
             aborted: Offsets::default(),
             transactions: Vec::new(),
         };
-        for (offset, record) in ledger.records.kept() {
+        for (offset, record) in committed_log.records.kept() {
             if record.is_probe {
                 log.probes.push(offset.0..offset.0 + 1);
             } else if record.status == Status::ABORTED {
                 log.aborted.push(offset.0..offset.0 + 1);
             }
         }
-        if !ledger.transactions.is_empty() {
-            for batch in &ledger.batches {
-                if batch.numbered.is_some_and(|numbered| numbered.is_marker()) {
+        if !committed_log.transactions.is_empty() {
+            for batch in &committed_log.batches {
+                if batch.producer_info.is_some_and(|numbered| numbered.is_marker()) {
                     log.markers.push(batch.base.0..batch.next.0);
                 }
             }
         }
         let mut highest_marker = 0;
-        for span in ledger.transactions.spans() {
+        for span in committed_log.transactions.spans() {
             highest_marker = highest_marker.max(span.end.map_or(i64::MAX, |marker| marker.offset.0));
             log.transactions.push((span.first.0, highest_marker));
         }
@@ -88,7 +90,7 @@ impl Log {
         &self.end
     }
 
-    /// Whether any producer has committed a transactional batch to it.
+    /// Whether the partition has any committed transactional batch.
     pub fn has_transactions(&self) -> bool {
         !self.transactions.is_empty()
     }
@@ -112,8 +114,8 @@ impl Log {
         total
     }
 
-    /// The records from `position` on that are still there to be read. A position holds from the start of the trial, so
-    /// a consumer that starts late is behind from its first record on.
+    /// The number of readable records from `position` on, over time. A position applies from the start of the trial, so
+    /// a consumer that starts late lags from the first record on.
     pub fn lag(&self, position: &Steps, reader: Reader) -> Steps {
         let first = self.first_unread(position, reader);
         let lag = first.combine(&self.readable_end(reader), |from, to| self.records(from, to, reader));
@@ -123,7 +125,7 @@ impl Log {
         lag.combine(&self.compacted_from(&first, reader), |all, gone| (all - gone).max(0))
     }
 
-    /// The age of the first of those records, which counts from when it became committed.
+    /// The age of the oldest unread record over time, measured from when it was committed.
     pub fn age(&self, position: &Steps, reader: Reader) -> Steps {
         const CAUGHT_UP: i64 = -1;
         let first = self.first_unread(position, reader);
@@ -136,7 +138,7 @@ impl Log {
         });
         let mut age = Steps::default();
         let mut ends = self.end.changes().peekable();
-        // The rises of the high watermark so far, without those that a loss has undone.
+        // The advances of the high watermark so far, excluding those that data loss has undone.
         let mut commits: Vec<(SimTime, i64)> = Vec::new();
         for (time, from) in behind_from.changes() {
             while let Some((committed, end)) = ends.next_if(|(committed, _)| *committed <= time) {
@@ -173,7 +175,7 @@ impl Log {
         Cow::Owned(before.chain([(deleted, 0)]).collect())
     }
 
-    /// How many records from the offset `first` on compaction has removed, at each moment.
+    /// The number of records at or after `first` that compaction has removed, over time.
     fn compacted_from(&self, first: &Steps, reader: Reader) -> Steps {
         let mut times = Vec::from_iter(first.changes().map(|(time, _)| time));
         times.extend(self.compacted.iter().map(|(time, _)| *time));
@@ -238,15 +240,20 @@ impl Offsets {
     }
 }
 
-/// Replays the commits and the losses of a ledger in their order.
-fn high_watermark(ledger: &Ledger) -> Steps {
-    let standing = ledger.commits.iter().zip(&ledger.batches);
-    if ledger.versions.is_empty() {
+/// The high watermark over time, computed by replaying the commits and losses of the committed log in order.
+fn high_watermark(committed_log: &CommittedLog) -> Steps {
+    let standing = committed_log.commits.iter().zip(&committed_log.batches);
+    if committed_log.lost_versions.is_empty() {
         return standing.map(|(commit, batch)| (commit.at.time, batch.next.0)).collect();
     }
-    // A new leader may commit in the step of its loss, so the flag sorts a loss before the commits of its step.
+    // A new leader may commit in the same step in which it loses records, so the flag sorts the loss before those
+    // commits.
     let mut changes = Vec::from_iter(standing.map(|(commit, batch)| (commit.at, true, batch.next)));
-    for lost in ledger.versions.iter().filter(|lost| !lost.commits.is_empty()) {
+    for lost in committed_log
+        .lost_versions
+        .iter()
+        .filter(|lost| !lost.commits.is_empty())
+    {
         let commits = lost.commits.iter().zip(&lost.batches);
         changes.extend(commits.map(|(commit, batch)| (commit.at, true, batch.next)));
         changes.push((lost.at, false, lost.base));

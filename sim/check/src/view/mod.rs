@@ -1,6 +1,6 @@
-//! A read-only view of the model, from which a trial's figures are computed.
+//! A read-only view of the model, from which a trial's metrics are computed.
 //!
-//! The counts of records read the same model, so lag, latency and throughput cannot disagree with them about what was
+//! The record counts come from the same model, so lag, latency and throughput always agree with them about what was
 //! sent, committed, deleted or processed.
 
 mod log;
@@ -14,67 +14,65 @@ use sim_events::history::{Decision, SimTime, Uid};
 use sim_events::steps::Steps;
 
 use crate::model::groups::owners::Owners;
-pub use crate::model::groups::owners::Tenure;
+pub use crate::model::groups::owners::OwnershipPeriod;
 use crate::model::sends::{Outcome, Send};
 use crate::model::transactions::Status;
 use crate::{Checks, Contract};
 pub use log::{Log, Reader};
 
-/// The model as it is now.
+/// A read-only view of the model's current state.
 #[derive(Clone, Copy)]
 pub struct View<'a>(&'a Checks);
 
 /// A send that has no result yet.
 pub struct OpenSend<'a> {
-    /// Where its record goes.
     pub topic: &'a TopicName,
-    /// When it began.
+    /// When the send was invoked.
     pub sent: SimTime,
 }
 
-/// Where the latencies of a record begin.
+/// The start times from which a record's latencies are measured.
 #[derive(Clone, Copy)]
-pub struct Life {
-    /// When it was handed to its producer.
+pub struct RecordTiming {
+    /// When the record was handed to its producer.
     pub sent: SimTime,
-    /// When it was due to be sent. For a retry or an output, that is when its original was.
+    /// When the record was due to be sent. A retry or an output inherits this time from its original.
     pub offered: SimTime,
-    /// The topic of the original, if it is a retry.
+    /// The topic of the original record, if this one is a retry.
     pub first_topic: Option<TopicId>,
 }
 
-/// What a consumer group did with its partitions during the whole trial.
+/// A consumer group's positions and partition ownership over the whole trial.
 #[derive(Default)]
 pub struct GroupHistory {
-    /// The offset from which it had yet to work, in each partition that it read or had to read.
+    /// The first unprocessed offset over time, in each partition that the group read or should have read.
     pub positions: SortedMap<TopicPartition, Steps>,
-    /// Who owned each partition, and when.
-    pub tenures: Vec<Tenure>,
+    /// The periods in which each member owned each partition.
+    pub tenures: Vec<OwnershipPeriod>,
     /// Every node that received an assignment.
     pub members: SortedSet<NodeId>,
-    /// The work that aborted transactions undid for good: when each record was first processed, and its topic.
+    /// The processing that aborted transactions undid permanently: when each record was first processed, and its topic.
     pub undone: Vec<(SimTime, TopicId)>,
     /// Whether any member is `read_committed`.
     pub reads_committed: bool,
 }
 
 impl Checks {
-    /// A model that judges nothing, for figures outside a trial.
+    /// A model without rules, for computing metrics outside a trial.
     pub fn without_rules() -> Checks {
         Checks::of(&Contract::default()).with_rules(|_| false)
     }
 
-    /// What is known so far.
     #[inline]
     pub fn view(&self) -> View<'_> {
         View(self)
     }
 }
 
-impl Life {
-    /// A record that was sent as soon as it was offered.
-    pub fn sent_at(time: SimTime) -> Life {
-        Life {
+impl RecordTiming {
+    /// The timing of a record that was sent as soon as it was offered.
+    pub fn sent_at(time: SimTime) -> RecordTiming {
+        RecordTiming {
             sent: time,
             offered: time,
             first_topic: None,
@@ -83,12 +81,13 @@ impl Life {
 }
 
 impl<'a> View<'a> {
-    /// Whether a program has sent a record with this uid. A user's value may only look as if it had one.
+    /// Whether a program has sent a record with this uid. A user's value may contain something that merely looks like a
+    /// uid.
     pub fn is_sent(self, uid: Uid) -> bool {
         uid < self.0.model.sends.next_uid()
     }
 
-    /// Whether a record only shows that its sender reaches a partition.
+    /// Whether a record is a probe, sent only to show that its producer can reach a partition.
     pub fn is_probe(self, uid: Uid) -> bool {
         self.0.model.sends.find(uid).is_some_and(|send| send.is_probe)
     }
@@ -116,7 +115,7 @@ impl<'a> View<'a> {
         })
     }
 
-    /// Whether the load has ended, and all that this producer can still be sending is probes.
+    /// Whether the load has ended, and this producer has nothing pending but probes.
     pub fn sends_only_probes(self, node: NodeId) -> bool {
         let model = &self.0.model;
         !model.contract.is_from_wire
@@ -124,23 +123,23 @@ impl<'a> View<'a> {
             && model.sends.pending_sends(Some(node)).all(|send| send.is_probe)
     }
 
-    /// Where the latencies of a record begin; `None` for a probe, and for a uid that nobody has sent.
-    pub fn life(self, uid: Uid) -> Option<Life> {
+    /// The start times for a record's latencies. `None` for a probe, and for a uid that was never sent.
+    pub fn timing(self, uid: Uid) -> Option<RecordTiming> {
         let model = &self.0.model;
         let send = model.sends.find(uid).filter(|send| !send.is_probe)?;
-        let mut life = Life::sent_at(send.invoked.time);
-        life.offered = model.due(send);
+        let mut timing = RecordTiming::sent_at(send.invoked.time);
+        timing.offered = model.due(send);
         let retry = model.groups.copies.get(uid).filter(|copy| !copy.hop.dead_letter);
-        life.first_topic = retry.map(|retry| retry.input_location.0.topic);
-        Some(life)
+        timing.first_topic = retry.map(|retry| retry.input_location.0.topic);
+        Some(timing)
     }
 
-    /// Whether a group has processed a record before, or the original of which it is a retry.
+    /// Whether a group has already processed this record or, if it is a retry, its original.
     pub fn has_processed(self, group: &GroupId, uid: Uid) -> bool {
         self.0.counter.readers.has_processed(&self.0.model, group, uid)
     }
 
-    /// The record that a group's own retry stands for, and where the group read it.
+    /// If `uid` is a retry that this group wrote, the original record and the location where the group read it.
     #[inline]
     pub fn original(self, group: &GroupId, uid: Uid) -> Option<(Uid, (TopicPartition, Offset))> {
         let groups = &self.0.model.groups;
@@ -161,7 +160,7 @@ impl<'a> View<'a> {
     /// Whether the record that was read at this offset was aborted.
     pub fn is_aborted(self, partition: TopicPartition, offset: Offset, uid: Option<Uid>) -> bool {
         let model = &self.0.model;
-        let stored = model.find(partition).and_then(|log| log.ledger.at(offset));
+        let stored = model.find(partition).and_then(|log| log.committed_log.at(offset));
         // After a loss, the offset may hold another record.
         if let Some(record) = stored.filter(|record| record.uid == uid) {
             return record.status == Status::ABORTED;
@@ -176,13 +175,13 @@ impl<'a> View<'a> {
     }
 
     fn status(self, partition: TopicPartition, offset: Offset) -> Option<Status> {
-        Some(self.0.model.find(partition)?.ledger.at(offset)?.status)
+        Some(self.0.model.find(partition)?.committed_log.at(offset)?.status)
     }
 
     /// How many of these offsets do not hold a probe.
     pub fn without_probes(self, partition: TopicPartition, offsets: Range<Offset>) -> u64 {
         let log = self.0.model.find(partition).into_iter();
-        let records = log.flat_map(|log| log.ledger.records.between(offsets.start, offsets.end));
+        let records = log.flat_map(|log| log.committed_log.records.between(offsets.start, offsets.end));
         let probes = records.filter(|record| record.is_probe).count() as i64;
         (offsets.end.0 - offsets.start.0 - probes).max(0) as u64
     }
@@ -192,21 +191,21 @@ impl<'a> View<'a> {
         self.0
             .model
             .find(partition)
-            .map_or(Offset::ZERO, |log| log.ledger.end())
+            .map_or(Offset::ZERO, |log| log.committed_log.end())
     }
 
     /// The history of each partition that programs have written to.
     pub fn logs(self) -> SortedMap<TopicPartition, Log> {
         let mut logs = SortedMap::new();
         for partition in self.0.model.partitions.iter() {
-            if !partition.is_internal && partition.ledger.ever_end > Offset::ZERO {
+            if !partition.is_internal && partition.committed_log.ever_end > Offset::ZERO {
                 logs.insert(partition.id, Log::of(partition));
             }
         }
         logs
     }
 
-    /// The history of each consumer group, in a trial that ended at `end`.
+    /// The history of each consumer group, for a trial that ended at `end`.
     pub fn groups(self, end: SimTime) -> SortedMap<GroupId, GroupHistory> {
         let model = &self.0.model;
         let mut groups: SortedMap<GroupId, GroupHistory> = SortedMap::new();
@@ -227,7 +226,7 @@ impl<'a> View<'a> {
             }
             let group = groups.entry(known.id.clone()).or_default();
             self.add_owners(group, &known.owners, end);
-            group.undone = self.0.counter.readers.undone(model, known);
+            group.undone = self.0.counter.readers.rolled_back(model, known);
             group.reads_committed = known.work.isolation == IsolationLevel::ReadCommitted;
             for partition in subscribed {
                 group.positions.entry(partition).or_default();
@@ -237,9 +236,9 @@ impl<'a> View<'a> {
     }
 
     fn add_owners(self, group: &mut GroupHistory, owners: &Owners, end: SimTime) {
-        group.tenures = owners.tenures(&self.0.nodes, end);
+        group.tenures = owners.periods(&self.0.nodes, end);
         group.members.extend(owners.members());
-        // A partition that is owned and never read is behind as well.
+        // A partition that is owned but never read also has lag.
         for tenure in &group.tenures {
             group.positions.entry(tenure.partition).or_default();
         }
@@ -270,7 +269,8 @@ impl<'a> View<'a> {
         }
     }
 
-    /// A client may name a partition that never existed, which the controller has no state for.
+    /// The partitions of a topic that really exist. The model also has partitions that a client merely named, which
+    /// have no controller state.
     fn partitions_of(self, topic: &'a str) -> impl Iterator<Item = TopicPartition> + 'a {
         let partitions = self.0.model.partitions_of(topic);
         partitions.filter(|log| log.state.is_some()).map(|log| log.id)

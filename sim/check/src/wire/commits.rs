@@ -1,4 +1,4 @@
-//! What a consumer tells its program about rebalances, and what it does before it closes.
+//! Rules about a consumer's rebalance callbacks, and about what it does before it closes.
 
 use core::time::Duration;
 
@@ -10,25 +10,25 @@ use broker_core::types::{NodeId, PartitionIndex};
 use reports::units::show_seconds;
 use sim_events::history::{Entry, SimTime, What};
 
-use crate::deadline::{Excuses, Who, slack};
-use crate::model::{Model, Scene};
-use crate::rule::{Rule, Tier, violation};
+use crate::deadline::{Excuses, Scope, slack};
+use crate::model::{Context, Model};
+use crate::rule::{EvidenceLevel, Rule, violation};
 use crate::verdict::Check;
 
-/// A program hears alternately that a partition was assigned and that it was taken away.
+/// The callbacks for a partition alternate between assigned and revoked (or lost).
 #[derive(Default)]
 pub(crate) struct RebalanceCallbacks {
-    /// By consumer, index of the topic's name, and partition. Kafka's callbacks name no topic id, so a partition may be
-    /// assigned before its topic is recreated, and taken away afterwards.
+    /// The owned partitions, as (consumer, topic name index, partition). Kafka's callbacks carry no topic id, so a
+    /// partition may be assigned before its topic is recreated, and revoked afterwards.
     owned: SortedSet<(NodeId, usize, PartitionIndex)>,
 }
 
 impl Rule for RebalanceCallbacks {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn before_entry(&mut self, scene: &mut Scene<'_>, model: &Model, entry: &Entry) {
+    fn before_entry(&mut self, context: &mut Context<'_>, model: &Model, entry: &Entry) {
         let rebalance = match &entry.what {
-            What::ConsumerOpened(_) => return self.owned.retain(|(node, ..)| *node != scene.node),
+            What::ConsumerOpened(_) => return self.owned.retain(|(node, ..)| *node != context.node),
             What::Notified(rebalance) => rebalance,
             _ => return,
         };
@@ -39,14 +39,17 @@ impl Rule for RebalanceCallbacks {
             }
         };
         let unexpected = partitions.iter().copied().filter(|id| {
-            let key = model.ids.get(&id.topic).map(|topic| (scene.node, *topic, id.partition));
+            let key = model
+                .ids
+                .get(&id.topic)
+                .map(|topic| (context.node, *topic, id.partition));
             key.is_some_and(|key| match was_owned {
                 true => !self.owned.remove(&key),
                 false => !self.owned.insert(key),
             })
         });
         if let Some(partition) = unexpected.min() {
-            violation!(scene, scene.name(), Check::OverlappingOwners => "rebalance callbacks contradict each other",
+            violation!(context, context.name(), Check::OverlappingOwners => "rebalance callbacks contradict each other",
                 "was told that {} was {what}", model.label(partition));
         }
     }
@@ -61,10 +64,10 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(29);
 pub(crate) struct CleanClose;
 
 impl Rule for CleanClose {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn before_entry(&mut self, scene: &mut Scene<'_>, model: &Model, entry: &Entry) {
-        let (&What::ConsumerClosed(took), node, now) = (&entry.what, scene.node, scene.at.time) else {
+    fn before_entry(&mut self, context: &mut Context<'_>, model: &Model, entry: &Entry) {
+        let (&What::ConsumerClosed(took), node, now) = (&entry.what, context.node, context.at.time) else {
             return;
         };
         let Some(consumer) = model.wire.clients.consumer(node) else {
@@ -75,24 +78,24 @@ impl Rule for CleanClose {
             .wire
             .connections
             .of(node)
-            .filter(|of| of.life == scene.nodes.life(node));
+            .filter(|of| of.incarnation == context.nodes.incarnation(node));
         let mut in_flight = connections.flat_map(|connection| &connection.exchanges);
         let began = SimTime(now.0.saturating_sub(took.as_nanos() as u64));
-        let shape = if scene.nodes.clocks.elapsed(node, began, now) >= CLOSE_TIMEOUT {
+        let category = if context.nodes.clocks.elapsed(node, began, now) >= CLOSE_TIMEOUT {
             return;
         } else if in_flight.any(|exchange| exchange.api() == ApiKey::OffsetCommit && exchange.sent >= since)
-            && scene.is_early(node, since, millis(config.default_api_timeout_ms))
+            && context.is_early(node, since, millis(config.default_api_timeout_ms))
         {
             "a consumer closed while a commit was in flight"
         } else if consumer.heartbeat_due.is_some()
             && config.group_instance_id.is_none()
             // A process that was paused finds all its timers expired at once, and has to look up its coordinator again.
-            && !scene.is_excused(Who::Node(node), Excuses::Downtime, scene.ago(slack::PROGRESS), now)
+            && !context.is_excused(Scope::Node(node), Excuses::Downtime, context.ago(slack::PROGRESS), now)
         {
             "a consumer closed without leaving its group"
         } else {
             return;
         };
-        violation!(scene, scene.name(), Check::L5 => shape, "finished closing after {}", show_seconds(took));
+        violation!(context, context.name(), Check::L5 => category, "finished closing after {}", show_seconds(took));
     }
 }

@@ -1,4 +1,4 @@
-//! What the controller makes of the heartbeats and ISR proposals of brokers (KIP-631, KIP-497).
+//! Rules about how the controller handles brokers' heartbeats and ISR proposals (KIP-631, KIP-497).
 
 use broker_core::config::millis;
 use broker_core::protocol::{AlterPartitionRequest, AlterPartitionResponse, Request, Response};
@@ -8,23 +8,23 @@ use broker_core::types::{BrokerEpoch, NodeId};
 use sim_events::history::SimTime;
 
 use crate::model::wire::Exchange;
-use crate::model::{Model, Registration, Scene};
-use crate::rule::{Rule, Tier, violation};
+use crate::model::{Context, Model, Registration};
+use crate::rule::{EvidenceLevel, Rule, violation};
 use crate::verdict::Check;
 
-/// A broker is unfenced only once it has caught up, and not fenced within its session.
+/// A broker is unfenced only once it has caught up, and is not fenced before its session expires.
 #[derive(Default)]
 pub(crate) struct BrokerSessions {
-    /// Each broker's last heartbeat that left it unfenced: the controller, the registration, and when it was sent.
+    /// Each broker's last heartbeat that left it unfenced: the controller, the broker epoch, and the send time.
     accepted: SortedMap<NodeId, (NodeId, BrokerEpoch, SimTime)>,
 }
 
 impl Rule for BrokerSessions {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     fn control_response_sent(
         &mut self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
         exchange: &Exchange,
         response: &Response,
@@ -34,7 +34,7 @@ impl Rule for BrokerSessions {
         else {
             return;
         };
-        // A heartbeat that was delayed may be answered together with its successor.
+        // The response to a delayed heartbeat may be sent together with the response to the next one.
         let is_stale = self
             .accepted
             .get(&request.broker)
@@ -50,48 +50,56 @@ impl Rule for BrokerSessions {
             && model
                 .brokers
                 .get(&request.broker)
-                .is_some_and(|registration| registration.changed == scene.at)
+                .is_some_and(|registration| registration.changed == context.at)
         {
-            violation!(scene, exchange, Check::WrongAnswer => "a broker was unfenced before it had replayed its own registration",
+            violation!(context, exchange, Check::WrongResponse => "a broker was unfenced before it had replayed its own registration",
                 "it unfenced the broker at metadata offset {}", request.current_metadata_offset);
         }
     }
 
-    fn fact(&mut self, _: &mut Scene<'_>, model: &Model, event: &Event) {
-        // The session ends with the registration. Nodes that replay the metadata report this again.
-        if let Event::BrokerUnregistered(fact) = event
-            && model.unregistered.contains(&fact.broker)
+    fn event(&mut self, _: &mut Context<'_>, model: &Model, event: &Event) {
+        // Unregistering ends the session. Nodes that replay the metadata emit this event again, so check that it still
+        // applies.
+        if let Event::BrokerUnregistered(payload) = event
+            && model.unregistered.contains(&payload.broker)
         {
-            self.accepted.remove(&fact.broker);
+            self.accepted.remove(&payload.broker);
         }
     }
 
-    fn broker_changed(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &BrokerChanged, _: Option<Registration>) {
-        if let Some((controller, epoch, sent)) = self.accepted.remove(&fact.broker)
-            && fact.fenced
-            && controller == scene.node
+    fn broker_changed(
+        &mut self,
+        context: &mut Context<'_>,
+        model: &Model,
+        event: &BrokerChanged,
+        _: Option<Registration>,
+    ) {
+        if let Some((controller, epoch, sent)) = self.accepted.remove(&event.broker)
+            && event.fenced
+            && controller == context.node
             && !model.wire.heartbeats.is_leaving(epoch)
-            && scene.is_early(controller, sent, millis(model.config.broker_session_timeout_ms))
+            && context.is_early(controller, sent, millis(model.config.broker_session_timeout_ms))
         {
-            violation!(scene, scene.name(), Check::L3 => "a broker was fenced before its session had expired",
-                "fenced broker {}, although it had accepted its heartbeat of {sent}", fact.broker);
+            violation!(context, context.name(), Check::L3 => "a broker was fenced before its session had expired",
+                "fenced broker {}, although it had accepted its heartbeat of {sent}", event.broker);
         }
     }
 }
 
-/// A broker that has handed over leaderships may shut down only when all others have reported that they know.
+/// A broker that has handed over its leaderships may shut down only once all other brokers have reported that they know
+/// the new leaders.
 #[derive(Default)]
 pub(crate) struct ControlledShutdown {
-    /// The registrations that could not shut down at once: which controller they asked, and when.
+    /// The brokers that could not shut down immediately, by broker epoch: the controller that they asked, and when.
     handing_over: SortedMap<BrokerEpoch, (NodeId, SimTime)>,
 }
 
 impl Rule for ControlledShutdown {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     fn control_response_sent(
         &mut self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
         exchange: &Exchange,
         response: &Response,
@@ -123,10 +131,10 @@ impl Rule for ControlledShutdown {
                 .nodes
                 .get(&controller)
                 .is_some_and(|voter| voter.since < since)
-            && scene.is_early(controller, since, millis(model.config.broker_session_timeout_ms))
+            && context.is_early(controller, since, millis(model.config.broker_session_timeout_ms))
             && let Some((other, _)) = model.brokers.iter().find(is_unaware)
         {
-            violation!(scene, scene.name(), Check::L3 => "a broker was allowed to shut down before the others knew the new leaders",
+            violation!(context, context.name(), Check::L3 => "a broker was allowed to shut down before the others knew the new leaders",
                 "handed over its partitions at {since}, and broker {other} has sent no heartbeat since");
         }
     }
@@ -138,11 +146,11 @@ impl Rule for ControlledShutdown {
 pub(crate) struct ControllerResponses;
 
 impl Rule for ControllerResponses {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     fn control_response_sent(
         &mut self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
         exchange: &Exchange,
         response: &Response,
@@ -158,14 +166,14 @@ impl Rule for ControllerResponses {
             Response::AllocateProducerIds(body) => Some(body.error),
             _ => None,
         };
-        let (check, shape) = match (request, response) {
-            // A response at the very moment of its request has waited for nothing.
+        let (check, category) = match (request, response) {
+            // A response sent at the instant when the request became ready cannot have waited for a commit.
             _ if decision.is_some_and(|error| error.is_ok())
-                && exchange.turn == scene.at.time
+                && exchange.ready_at == context.at.time
                 && voter.has_uncommitted() =>
             {
                 (
-                    Check::WrongAnswer,
+                    Check::WrongResponse,
                     "the controller responded before its decision was committed",
                 )
             }
@@ -173,7 +181,7 @@ impl Rule for ControllerResponses {
                 if accepts_stale(model, exchange.sent, request, response) =>
             {
                 (
-                    Check::WrongAnswer,
+                    Check::WrongResponse,
                     "the controller accepted an ISR proposal that is based on a stale state",
                 )
             }
@@ -184,7 +192,7 @@ impl Rule for ControllerResponses {
             }
             _ => return,
         };
-        violation!(scene, exchange, check => shape, "in epoch {}, {shape}", voter.epoch);
+        violation!(context, exchange, check => category, "in epoch {}, {category}", voter.epoch);
     }
 }
 
@@ -196,13 +204,13 @@ fn accepts_stale(
 ) -> bool {
     let pairs = request.partitions.iter().zip(&response.partitions);
     let mut accepted = pairs.filter(|(_, result)| response.error.is_ok() && result.error.is_ok());
-    accepted.any(|(asked, result)| {
-        let partition = model.find(asked.partition);
+    accepted.any(|(proposal, result)| {
+        let partition = model.find(proposal.partition);
         let state = partition.and_then(|partition| partition.state.as_ref());
         // A proposal that completes a reassignment may start the next leader epoch.
         let may_bump = partition.is_some_and(|partition| partition.moves.has_moved);
-        state.is_some_and(|state| state.partition_epoch > asked.partition_epoch && state.since.time < sent)
-            || !(0..=i32::from(may_bump)).contains(&(result.leader_epoch.0 - asked.leader_epoch.0))
-            || result.partition_epoch.0 > asked.partition_epoch.0 + 1
+        state.is_some_and(|state| state.partition_epoch > proposal.partition_epoch && state.since.time < sent)
+            || !(0..=i32::from(may_bump)).contains(&(result.leader_epoch.0 - proposal.leader_epoch.0))
+            || result.partition_epoch.0 > proposal.partition_epoch.0 + 1
     })
 }

@@ -5,56 +5,57 @@ use broker_core::sorted::SortedMap;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use sim_events::history::{Link, SimTime};
 
-use crate::model::wire::{Asked, Connection, Exchange, ROOMY_FETCH};
-use crate::model::{Model, Nodes, Partition, Scene, format};
-use crate::rule::{Rule, Tier, violation};
-use crate::verdict::{Check, Clause, Ruling};
+use crate::model::wire::{Connection, Exchange, LARGE_FETCH_BYTES, RequestSummary};
+use crate::model::{Context, Model, Nodes, Partition, format};
+use crate::rule::{EvidenceLevel, Rule, violation};
+use crate::verdict::{Check, Classification, Clause};
 
 /// The epochs of a fetch session are consecutive.
 #[derive(Default)]
 pub(crate) struct FetchSessions;
 
 impl Rule for FetchSessions {
-    const EVIDENCE: Tier = Tier::Requests;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Requests;
 
     #[inline]
-    fn request_sent(&mut self, scene: &mut Scene<'_>, _: &Model, connection: &Connection, request: &Request) {
+    fn request_sent(&mut self, context: &mut Context<'_>, _: &Model, connection: &Connection, request: &Request) {
         let [(last_session, last), (session, epoch)] = connection.fetch_epochs;
         if matches!(request, Request::Fetch(_)) && session == last_session && epoch > 0 && last > 0 && epoch - 1 != last
         {
-            violation!(scene, scene.name(), Check::WrongAnswer => "the epochs of a fetch session are not consecutive",
+            violation!(context, context.name(), Check::WrongResponse => "the epochs of a fetch session are not consecutive",
                 "sent a fetch with session epoch {epoch} after one with epoch {last}");
         }
     }
 }
 
-/// How many responses per tick are compared with the ledger.
+/// How many responses per tick are compared with the committed log.
 const SAMPLES: usize = 16;
 
 /// A Fetch response has intact batches and the leader's current high watermark.
 #[derive(Default)]
 pub(crate) struct FetchContents {
-    /// The fetch's turn and the high watermark in its response. They are checked at the next tick, since the checks may see
-    /// a response before the facts that preceded it.
+    /// The sampled fetches, each with the time when the broker could start on it and the high watermark in its
+    /// response. They are checked at the next tick, because a rule may see a response before the events that preceded
+    /// it.
     samples: Vec<(Link, SimTime, TopicPartition, Offset)>,
 }
 
 impl Rule for FetchContents {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
-        let (Asked::Fetch(fetch), Response::Fetch(response)) = (&exchange.asked, response) else {
+    fn response_sent(&mut self, context: &mut Context<'_>, model: &Model, exchange: &Exchange, response: &Response) {
+        let (RequestSummary::Fetch(fetch), Response::Fetch(response)) = (&exchange.requested, response) else {
             return;
         };
-        if scene.nodes.had_damage {
+        if context.nodes.had_damage {
             let batches = response.partitions.iter().flat_map(|partition| &partition.records);
             for batch in batches.filter(|batch| format::is_corrupt(batch)) {
-                let ruling = match model.config.trial_verify_reads {
-                    true => Ruling::Violation,
+                let classification = match model.config.trial_verify_reads {
+                    true => Classification::Violation,
                     false => Clause::UnverifiedRead.into(),
                 };
-                exchange.rule(scene, Check::D3, ruling, "a corrupt batch was served", || {
+                exchange.rule(context, Check::D3, classification, "a corrupt batch was served", || {
                     format!(
                         "the response has a batch with a wrong CRC at offset {}",
                         batch.base_offset()
@@ -62,31 +63,31 @@ impl Rule for FetchContents {
                 });
             }
         }
-        if fetch.is_of_consumer
+        if fetch.is_from_consumer
             && self.samples.len() < SAMPLES
             && let Some(first) = response.partitions.first().filter(|first| first.error.is_ok())
         {
             self.samples
-                .push((exchange.link, exchange.turn, first.partition, first.high_watermark));
+                .push((exchange.link, exchange.ready_at, first.partition, first.high_watermark));
         }
     }
 
-    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
-        for (link, turn, id, reported) in self.samples.drain(..) {
+    fn tick(&mut self, context: &mut Context<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
+        for (link, ready_at, id, reported) in self.samples.drain(..) {
             let Some(partition) = model
                 .find(id)
-                .filter(|of| of.led_by(link.server, turn, scene.nodes).is_some())
+                .filter(|of| of.led_by(link.server, ready_at, context.nodes).is_some())
             else {
                 continue;
             };
-            let (check, shape) = if reported > partition.ledger.ever_end {
+            let (check, category) = if reported > partition.committed_log.ever_end {
                 (
                     Check::UncommittedRead,
                     "a leader reported an end offset above the high watermark",
                 )
             } else if partition
-                .committed_by(link.server, reported, scene.nodes)
-                .is_some_and(|at| at < turn)
+                .committed_by(link.server, reported, context.nodes)
+                .is_some_and(|at| at < ready_at)
             {
                 (
                     Check::StaleTail,
@@ -95,10 +96,10 @@ impl Rule for FetchContents {
             } else {
                 continue;
             };
-            let (client, server) = (scene.nodes.named(link.client), scene.nodes.named(link.server));
-            scene.violation(check, shape, &partition.notes, || {
+            let (client, server) = (context.nodes.named(link.client), context.nodes.named(link.server));
+            context.violation(check, category, &partition.notes, || {
                 format!(
-                    "{server} reported high watermark {reported} of {} to {client} at {turn} or later",
+                    "{server} reported high watermark {reported} of {} to {client} at {ready_at} or later",
                     partition.label
                 )
             });
@@ -106,35 +107,35 @@ impl Rule for FetchContents {
     }
 }
 
-/// When a response has no room for all partitions, they take turns.
+/// When a response is too small for all partitions, they take turns.
 #[derive(Default)]
 pub(crate) struct FetchFairness {
-    /// What the small fetches of each connection ask for, by the number of the connection.
-    sessions: SortedMap<usize, SortedMap<TopicPartition, Wanted>>,
+    /// The partitions requested by fetches with a small byte limit, by connection number.
+    sessions: SortedMap<usize, SortedMap<TopicPartition, RequestedPartition>>,
 }
 
 #[derive(Default)]
-struct Wanted {
+struct RequestedPartition {
     from: Offset,
     /// The high watermark or the last stable offset, as the leader last reported it.
     end: Offset,
-    /// How many consecutive responses had none of its records although there were some.
+    /// The number of consecutive responses that omitted the partition's records although some were available.
     skipped: usize,
 }
 
 impl Rule for FetchFairness {
-    const EVIDENCE: Tier = Tier::Requests;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Requests;
 
     #[inline]
-    fn request_sent(&mut self, _: &mut Scene<'_>, _: &Model, connection: &Connection, request: &Request) {
+    fn request_sent(&mut self, _: &mut Context<'_>, _: &Model, connection: &Connection, request: &Request) {
         let Request::Fetch(fetch) = request else { return };
-        if fetch.max_bytes >= ROOMY_FETCH {
+        if fetch.max_bytes >= LARGE_FETCH_BYTES {
             return;
         }
         let session = self.sessions.entry(connection.link.number).or_default();
         session.retain(|id, _| match fetch.metadata.epoch {
             // These epochs mark a full fetch.
-            -1 | 0 => fetch.partitions.iter().any(|wanted| wanted.partition == *id),
+            -1 | 0 => fetch.partitions.iter().any(|requested| requested.partition == *id),
             _ => !fetch.forgotten.contains(id),
         });
         for of in &fetch.partitions {
@@ -143,22 +144,28 @@ impl Rule for FetchFairness {
     }
 
     #[inline]
-    fn response_received(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
-        let (Asked::Fetch(fetch), Response::Fetch(response)) = (&exchange.asked, response) else {
+    fn response_received(
+        &mut self,
+        context: &mut Context<'_>,
+        model: &Model,
+        exchange: &Exchange,
+        response: &Response,
+    ) {
+        let (RequestSummary::Fetch(fetch), Response::Fetch(response)) = (&exchange.requested, response) else {
             return;
         };
         let Some(session) = self
             .sessions
             .get_mut(&exchange.link.number)
-            .filter(|_| !fetch.is_of_metadata && response.throttle_time_ms == 0)
+            .filter(|_| !fetch.is_metadata_fetch && response.throttle_time_ms == 0)
         else {
             return;
         };
-        // By then each of the others could have had two turns.
+        // After this many responses, every other partition could have had two turns.
         let limit = 2 * session.len() + 1;
-        for (id, wanted) in session.iter_mut() {
+        for (id, requested) in session.iter_mut() {
             let got = response.partitions.iter().find(|of| of.partition == *id);
-            wanted.end = got.map_or(wanted.end, |got| match fetch.isolation {
+            requested.end = got.map_or(requested.end, |got| match fetch.isolation {
                 IsolationLevel::ReadUncommitted => got.high_watermark,
                 IsolationLevel::ReadCommitted => got.last_stable_offset,
             });
@@ -168,36 +175,37 @@ impl Rule for FetchFairness {
                     || got.diverging_epoch.is_some()
                     || got.preferred_read_replica.is_some()
             });
-            // `unjustified-throttle` judges what a leader withholds. Its response may come before that fact, or late.
+            // Throttled partitions are left to `unjustified-throttle`. The response may arrive before the throttle's
+            // event, or long after it.
             let may_be_withheld = || {
-                !fetch.is_of_consumer
+                !fetch.is_from_consumer
                     && model
                         .limits
-                        .may_have_listed(scene, exchange.link.server, *id, exchange.sent)
+                        .may_have_throttled(context, exchange.link.server, *id, exchange.sent)
             };
-            wanted.skipped = if is_served || wanted.from >= wanted.end || may_be_withheld() {
+            requested.skipped = if is_served || requested.from >= requested.end || may_be_withheld() {
                 0
             } else {
-                wanted.skipped + 1
+                requested.skipped + 1
             };
-            if wanted.skipped == limit {
-                violation!(scene, exchange, Check::StalledConsumer => "a partition does not get its turn in Fetch responses",
+            if requested.skipped == limit {
+                violation!(context, exchange, Check::StalledConsumer => "a partition does not get its turn in Fetch responses",
                     "the client waits for records of {}, which {limit} responses in a row have left out", model.label(*id));
             }
         }
     }
 
-    fn disconnected(&mut self, _: &mut Scene<'_>, _: &Model, connection: &Connection) {
+    fn disconnected(&mut self, _: &mut Context<'_>, _: &Model, connection: &Connection) {
         self.sessions.remove(&connection.link.number);
     }
 }
 
 impl Partition {
-    /// When `leader` committed the record at `offset`, if it appended it in the newest epoch. What earlier leaders
-    /// committed, it learns only from its followers.
+    /// When `leader` committed the record at `offset`, provided that it appended the record in the newest epoch. A
+    /// leader only learns from its followers what earlier leaders committed.
     fn committed_by(&self, leader: NodeId, offset: Offset, nodes: &Nodes) -> Option<SimTime> {
         let (replica, leading) = self.led_by(leader, SimTime(u64::MAX), nodes)?;
-        let commit = self.ledger.commits.get(self.ledger.count_below(offset))?;
+        let commit = self.committed_log.commits.get(self.committed_log.count_below(offset))?;
         (offset >= leading.start && replica.epoch == self.newest_epoch()).then_some(commit.at.time)
     }
 }

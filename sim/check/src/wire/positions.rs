@@ -6,92 +6,93 @@ use broker_core::protocol::{OffsetSpec, Request, Response};
 use broker_core::sorted::IndexedMap;
 use broker_core::trace::{Event, ResetCause};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
+use sim_events::describe;
 use sim_events::history::{ConsumerFailure, Entry, What};
-use sim_events::words;
 
 use crate::client_libraries::other_out_of_range_policy;
 use crate::model::wire::{Connection, Exchange};
-use crate::model::{Harm, Model, Scene};
-use crate::rule::{Rule, Tier, violation};
+use crate::model::{Context, Harm, Model};
+use crate::rule::{EvidenceLevel, Rule, violation};
 use crate::verdict::Check;
 
-/// How far a consumer's clock is from the right time at most, in milliseconds, besides its drift.
-const CLOCK: u64 = 100;
+/// The maximum error of a consumer's wall clock, in milliseconds, not counting drift.
+const CLOCK_ERROR_MS: u64 = 100;
 
-/// By consumer and partition.
+/// The position state of each consumer in each partition.
 #[derive(Default)]
 pub(crate) struct Positions(IndexedMap<(NodeId, TopicPartition), Position>);
 
 #[derive(Default)]
 struct Position {
-    stage: Stage,
+    phase: Phase,
     /// The step of the last seek.
-    sought_in: u64,
+    seek_step: u64,
     /// The offset after the last record read since the last reset, and the leader epoch of that record.
     read: Option<(Offset, LeaderEpoch)>,
-    /// The highest position that it was reset from.
+    /// The highest position that the consumer was reset from.
     reset_from: Option<Offset>,
 }
 
 #[derive(Clone, Copy, PartialEq, Default)]
-enum Stage {
+enum Phase {
     #[default]
     Reading,
-    /// Its program has named an offset, and it has read nothing there: it knows no leader epoch of it.
-    Sought,
-    /// Its program has asked for this.
+    /// The program has seeked to an offset and the consumer has read nothing since, so it knows no leader epoch for the
+    /// position.
+    AfterSeek,
+    /// The program has requested a seek that needs this offset lookup.
     Seeking(OffsetSpec),
-    /// It has asked where the epoch of its last record ends.
+    /// The consumer has asked the leader where the epoch of its last record ends.
     Validating,
-    /// The leader has said where.
+    /// The leader has responded with this end offset.
     Validated(Option<Offset>),
 }
 
 impl Rule for Positions {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
+    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
         match event {
-            Event::PartitionsAssigned(fact) => fact
+            Event::PartitionsAssigned(event) => event
                 .partitions
                 .iter()
-                .for_each(|of| self.advance(scene, *of, Stage::Reading)),
-            Event::PositionReset(fact) => {
-                if let (ResetCause::Truncated, Some(from)) = (fact.cause, fact.from) {
-                    self.check_truncation(scene, model, fact.partition, from);
+                .for_each(|of| self.advance(context, *of, Phase::Reading)),
+            Event::PositionReset(event) => {
+                if let (ResetCause::Truncated, Some(from)) = (event.cause, event.from) {
+                    self.check_truncation(context, model, event.partition, from);
                 }
-                let position = self.of(scene, fact.partition);
+                let position = self.of(context, event.partition);
                 position.read = None;
-                position.reset_from = position.reset_from.max(fact.from);
-                self.advance(scene, fact.partition, Stage::Reading);
+                position.reset_from = position.reset_from.max(event.from);
+                self.advance(context, event.partition, Phase::Reading);
             }
             _ => {}
         }
     }
 
-    fn entry(&mut self, scene: &mut Scene<'_>, model: &Model, entry: &Entry) {
+    fn entry(&mut self, context: &mut Context<'_>, model: &Model, entry: &Entry) {
         match &entry.what {
-            What::ConsumerOpened(_) => self.0.retain(|(node, _), _| *node != scene.node),
-            What::ConsumerFailed(ConsumerFailure::LogCut(partition, from)) => {
-                self.check_truncation(scene, model, *partition, *from)
+            What::ConsumerOpened(_) => self.0.retain(|(node, _), _| *node != context.node),
+            What::ConsumerFailed(ConsumerFailure::LogTruncated(partition, from)) => {
+                self.check_truncation(context, model, *partition, *from)
             }
-            What::Sought(sought) => self.sought(scene, sought.partition, Stage::Sought),
-            What::SoughtTo(sought) => self.sought(scene, sought.partition, Stage::Seeking(sought.spec)),
+            What::SeekInvoked(seek) => self.seek(context, seek.partition, Phase::AfterSeek),
+            What::SeekToInvoked(seek) => self.seek(context, seek.partition, Phase::Seeking(seek.spec)),
             What::Polled(records) => {
                 for records in records.chunk_by(|one, next| one.partition == next.partition) {
-                    let position = self.of(scene, records[0].partition);
+                    let position = self.of(context, records[0].partition);
                     position.read = records.last().map(|last| (last.offset.next(), last.leader_epoch));
-                    if core::mem::take(&mut position.stage) == Stage::Validating {
-                        violation!(scene, scene.name(), Check::UndetectedTruncation => "a consumer read on before a new leader had validated its position",
+                    if core::mem::take(&mut position.phase) == Phase::Validating {
+                        violation!(context, context.name(), Check::UndetectedTruncation => "a consumer read on before a new leader had validated its position",
                             "polled offset {} of {}", records[0].offset, model.label(records[0].partition));
                     }
                 }
             }
-            // Until a leader has said where a seek leads, the consumer has no position to commit.
-            What::CommitInvoked(commit) if commits_automatically(model, scene.node) => {
+            // Until a leader has resolved the seek, the consumer has no position to commit.
+            What::CommitInvoked(commit) if commits_automatically(model, context.node) => {
                 for (partition, offset) in commit.offsets.iter() {
-                    if matches!(self.stage(scene, *partition), Some(Stage::Seeking(_))) {
-                        violation!(scene, scene.name(), Check::UnexplainedReset => "a consumer committed its old position after a seek",
+                    if matches!(self.phase(context, *partition), Some(Phase::Seeking(_))) {
+                        violation!(context, context.name(), Check::UnexplainedReset => "a consumer committed its old position after a seek",
                             "committed offset {offset} of {}", model.label(*partition));
                     }
                 }
@@ -100,8 +101,8 @@ impl Rule for Positions {
         }
     }
 
-    fn control_request_sent(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Connection, request: &Request) {
-        let consumer = || model.wire.clients.consumer(scene.node);
+    fn control_request_sent(&mut self, context: &mut Context<'_>, model: &Model, _: &Connection, request: &Request) {
+        let consumer = || model.wire.clients.consumer(context.node);
         match request {
             Request::ListOffsets(request) => {
                 let Some(consumer) = consumer() else { return };
@@ -110,47 +111,48 @@ impl Rule for Positions {
                     other_out_of_range_policy(&consumer.config),
                 ];
                 let mut established = model.contract.established.iter();
-                let is_established = established.any(|name| scene.nodes.is_of(scene.node, name));
+                let is_established = established.any(|name| context.nodes.is_instance_of(context.node, name));
                 for (partition, _, spec) in &request.partitions {
-                    if is_established && *spec == OffsetSpec::Earliest && self.may_be_unread(scene, model, *partition) {
+                    if is_established && *spec == OffsetSpec::Earliest && self.may_be_unread(context, model, *partition)
+                    {
                         continue;
                     }
-                    // A seek outlasts the id of a recreated topic.
+                    // A pending seek survives the recreation of its topic under a new id.
                     let mut earlier = model.namesakes(*partition).skip(1);
-                    if self
-                        .stage(scene, *partition)
-                        .is_some_and(|stage| !policies.iter().any(|policy| is_wanted(scene, stage, *policy, *spec)))
-                        && !earlier.any(|other| {
-                            self.0
-                                .get(&(scene.node, other))
-                                .is_some_and(|position| position.stage == Stage::Seeking(*spec))
-                        })
-                    {
-                        violation!(scene, scene.name(), Check::UnexplainedReset => "a consumer asked for an offset that neither its program nor auto.offset.reset chose",
-                            "asked for {} of {}", words::edge(*spec), model.label(*partition));
+                    if self.phase(context, *partition).is_some_and(|phase| {
+                        !policies
+                            .iter()
+                            .any(|policy| is_expected(context, phase, *policy, *spec))
+                    }) && !earlier.any(|other| {
+                        self.0
+                            .get(&(context.node, other))
+                            .is_some_and(|position| position.phase == Phase::Seeking(*spec))
+                    }) {
+                        violation!(context, context.name(), Check::UnexplainedReset => "a consumer asked for an offset that neither its program nor auto.offset.reset chose",
+                            "asked for {} of {}", describe::seek_target(*spec), model.label(*partition));
                     }
                 }
             }
             Request::OffsetForLeaderEpoch(request) if consumer().is_some() => {
                 for (partition, _, epoch) in &request.partitions {
                     // Markers, aborted records and batches that the cleaner has emptied move a position without a poll.
-                    if self.stage(scene, *partition) == Some(Stage::Sought)
+                    if self.phase(context, *partition) == Some(Phase::AfterSeek)
                         && model
                             .find(*partition)
-                            .is_some_and(|of| !of.is_cleaned && of.ledger.transactions.is_empty())
+                            .is_some_and(|of| !of.is_cleaned && of.committed_log.transactions.is_empty())
                     {
-                        violation!(scene, scene.name(), Check::UnexplainedReset => "a consumer validated the position after a seek with the leader epoch of the old one",
+                        violation!(context, context.name(), Check::UnexplainedReset => "a consumer validated the position after a seek with the leader epoch of the old one",
                             "asked where epoch {epoch} of {} ends, and has read nothing since its seek", model.label(*partition));
                     }
-                    self.advance(scene, *partition, Stage::Validating);
+                    self.advance(context, *partition, Phase::Validating);
                 }
             }
             // The next owner needs the leader epoch of the last record read to detect a truncation.
-            Request::OffsetCommit(commit) if commits_automatically(model, scene.node) => {
+            Request::OffsetCommit(commit) if commits_automatically(model, context.node) => {
                 for (partition, stored) in &commit.partitions {
-                    let position = self.of(scene, *partition);
-                    // After a seek or a reset, a commit that has waited may be about an earlier read of the offset.
-                    if position.sought_in == 0
+                    let position = self.of(context, *partition);
+                    // After a seek or a reset, a delayed commit may refer to an earlier read of the same offset.
+                    if position.seek_step == 0
                         && position.reset_from < Some(stored.offset)
                         && position
                             .read
@@ -159,7 +161,7 @@ impl Rule for Positions {
                             .find(*partition)
                             .is_some_and(|of| !of.is_damaged(Harm::LostRecords.at(stored.offset.plus(-1))))
                     {
-                        violation!(scene, scene.name(), Check::UndetectedTruncation => "an offset was committed without the leader epoch of its record",
+                        violation!(context, context.name(), Check::UndetectedTruncation => "an offset was committed without the leader epoch of its record",
                             "committed offset {} of {} without that epoch", stored.offset, model.label(*partition));
                     }
                 }
@@ -168,63 +170,70 @@ impl Rule for Positions {
         }
     }
 
-    fn control_response_received(&mut self, scene: &mut Scene<'_>, _: &Model, _: &Exchange, response: &Response) {
+    fn control_response_received(&mut self, context: &mut Context<'_>, _: &Model, _: &Exchange, response: &Response) {
         let Response::OffsetForLeaderEpoch(response) = response else {
             return;
         };
         for (partition, error, end) in &response.partitions {
-            let stage = &mut self.of(scene, *partition).stage;
-            if error.is_ok() && matches!(stage, Stage::Validating | Stage::Validated(_)) {
-                *stage = Stage::Validated(end.map(|end| end.end_offset));
+            let phase = &mut self.of(context, *partition).phase;
+            if error.is_ok() && matches!(phase, Phase::Validating | Phase::Validated(_)) {
+                *phase = Phase::Validated(end.map(|end| end.end_offset));
             }
         }
     }
 }
 
 impl Positions {
-    /// Whether a consumer that does not seek has yet to read a partition, or its group to commit an offset in it.
-    fn may_be_unread(&self, scene: &Scene<'_>, model: &Model, partition: TopicPartition) -> bool {
-        let own = self.0.get(&(scene.node, partition));
-        let is_unread = match model.groups.of_member(scene.node) {
+    /// Whether a consumer has no pending seek and has not read the partition yet. For a group member, whether the group
+    /// has no committed offset there.
+    fn may_be_unread(&self, context: &Context<'_>, model: &Model, partition: TopicPartition) -> bool {
+        let position = self.0.get(&(context.node, partition));
+        let is_unread = match model.groups.of_member(context.node) {
             Some(group) => group.position(partition).is_none(),
-            None => own.is_none_or(|own| own.read.is_none()),
+            None => position.is_none_or(|position| position.read.is_none()),
         };
-        is_unread && !own.is_some_and(|own| matches!(own.stage, Stage::Seeking(_)))
+        is_unread && !position.is_some_and(|position| matches!(position.phase, Phase::Seeking(_)))
     }
 
-    fn of(&mut self, scene: &Scene<'_>, partition: TopicPartition) -> &mut Position {
-        self.0.entry((scene.node, partition)).or_default()
+    fn of(&mut self, context: &Context<'_>, partition: TopicPartition) -> &mut Position {
+        self.0.entry((context.node, partition)).or_default()
     }
 
-    /// The stage of a position; `None` in the step of a seek, whose requests may have been made before it.
-    fn stage(&mut self, scene: &Scene<'_>, partition: TopicPartition) -> Option<Stage> {
-        let position = self.of(scene, partition);
-        (position.sought_in != scene.at.step).then_some(position.stage)
+    /// The phase of a position. `None` during the step of a seek, because that step's requests may predate the seek.
+    fn phase(&mut self, context: &Context<'_>, partition: TopicPartition) -> Option<Phase> {
+        let position = self.of(context, partition);
+        (position.seek_step != context.at.step).then_some(position.phase)
     }
 
-    fn advance(&mut self, scene: &Scene<'_>, partition: TopicPartition, stage: Stage) {
-        if self.stage(scene, partition).is_some() {
-            self.of(scene, partition).stage = stage;
+    fn advance(&mut self, context: &Context<'_>, partition: TopicPartition, phase: Phase) {
+        if self.phase(context, partition).is_some() {
+            self.of(context, partition).phase = phase;
         }
     }
 
-    fn sought(&mut self, scene: &Scene<'_>, partition: TopicPartition, stage: Stage) {
-        let position = self.of(scene, partition);
-        (position.stage, position.sought_in) = (stage, scene.at.step);
+    fn seek(&mut self, context: &Context<'_>, partition: TopicPartition, phase: Phase) {
+        let position = self.of(context, partition);
+        (position.phase, position.seek_step) = (phase, context.at.step);
     }
 
-    /// The consumer reports that the log was truncated below `position`.
-    fn check_truncation(&mut self, scene: &mut Scene<'_>, model: &Model, partition: TopicPartition, position: Offset) {
-        if let Stage::Validated(Some(end)) = self.of(scene, partition).stage
+    /// Checks a consumer's report that the log was truncated below `position`.
+    fn check_truncation(
+        &mut self,
+        context: &mut Context<'_>,
+        model: &Model,
+        partition: TopicPartition,
+        position: Offset,
+    ) {
+        if let Phase::Validated(Some(end)) = self.of(context, partition).phase
             && end >= position
         {
-            violation!(scene, scene.name(), Check::UnexplainedReset => "a consumer reported a truncation that did not happen",
+            violation!(context, context.name(), Check::UnexplainedReset => "a consumer reported a truncation that did not happen",
                 "was at offset {position} of {}, in an epoch that ends at {end}", model.label(partition));
         }
     }
 }
 
-/// Whether all commits of a consumer are auto-commits. A user's program may commit what it likes besides.
+/// Whether all commits of a consumer are auto-commits. A user's program may also commit arbitrary offsets.
 fn commits_automatically(model: &Model, node: NodeId) -> bool {
     !model.contract.has_user_programs
         && model
@@ -234,19 +243,20 @@ fn commits_automatically(model: &Model, node: NodeId) -> bool {
             .is_some_and(|of| of.config.enable_auto_commit)
 }
 
-fn is_wanted(scene: &Scene<'_>, stage: Stage, policy: AutoOffsetReset, spec: OffsetSpec) -> bool {
-    match (stage, policy, spec) {
-        (Stage::Seeking(sought), ..) => spec == sought,
+fn is_expected(context: &Context<'_>, phase: Phase, policy: AutoOffsetReset, spec: OffsetSpec) -> bool {
+    match (phase, policy, spec) {
+        (Phase::Seeking(seek), ..) => spec == seek,
         (_, AutoOffsetReset::Earliest, OffsetSpec::Earliest) | (_, AutoOffsetReset::Latest, OffsetSpec::Latest) => true,
-        (_, AutoOffsetReset::ByDuration(ago), OffsetSpec::AtTimestamp(asked)) => {
-            let wanted = scene
+        (_, AutoOffsetReset::ByDuration(ago), OffsetSpec::AtTimestamp(requested)) => {
+            let expected = context
                 .nodes
-                .wall(scene.at.time)
+                .wall(context.at.time)
                 .0
                 .saturating_sub_unsigned(ago.as_millis() as u64)
                 .max(0);
-            let drift = scene.at.time.seconds() as u64 / 10;
-            asked.0.abs_diff(wanted) <= CLOCK + drift + scene.clock_error(scene.node).spread().cast_unsigned()
+            let drift = context.at.time.seconds() as u64 / 10;
+            requested.0.abs_diff(expected)
+                <= CLOCK_ERROR_MS + drift + context.clock_error(context.node).spread().cast_unsigned()
         }
         _ => false,
     }

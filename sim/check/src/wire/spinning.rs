@@ -1,4 +1,4 @@
-//! L11: a node backs off after a request or a connection that got it nowhere, and sleeps when it has nothing to do.
+//! L11: a node backs off after a request or a connection that made no progress, and sleeps when it has nothing to do.
 
 use broker_core::config::millis;
 use broker_core::protocol::{ApiKey, CoordinatorType, ErrorCode, Request, Response};
@@ -6,28 +6,29 @@ use broker_core::sorted::{IndexedMap, SortedSet};
 use broker_core::types::{GroupEpoch, NodeId};
 use sim_events::history::SimTime;
 
-use crate::deadline::{Excuses, Who, slack};
+use crate::deadline::{Excuses, Scope, slack};
 use crate::kafka::Change;
-use crate::model::wire::{Asked, Connection, Exchange};
-use crate::model::{Model, Notes, Scene};
-use crate::rule::{Rule, Tier, violation};
-use crate::verdict::{Check, Clause, Ruling};
+use crate::model::wire::{Connection, Exchange, RequestSummary};
+use crate::model::{Context, Model, Notes};
+use crate::rule::{EvidenceLevel, Rule, violation};
+use crate::verdict::{Check, Classification, Clause};
 
 /// Requests per second tolerated as a burst.
 const BURST: u128 = 20;
 
-/// Fruitless requests since the last tick, by client, server and API. Those without an API are connections.
+/// Counts the requests without progress since the last tick, by client, server and API. An API of `None` counts
+/// connection attempts.
 #[derive(Default)]
 pub(crate) struct Backoffs {
     counts: IndexedMap<(NodeId, NodeId, Option<ApiKey>), u32>,
-    /// The clients whose joins were fenced in that time.
+    /// The clients whose joins were fenced since the last tick.
     fenced_joins: SortedSet<NodeId>,
 }
 
 impl Rule for Backoffs {
-    const EVIDENCE: Tier = Tier::Requests;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Requests;
 
-    fn connecting(&mut self, _: &mut Scene<'_>, _: &Model, connection: &Connection) {
+    fn connecting(&mut self, _: &mut Context<'_>, _: &Model, connection: &Connection) {
         *self
             .counts
             .entry((connection.link.client, connection.link.server, None))
@@ -35,7 +36,7 @@ impl Rule for Backoffs {
     }
 
     #[inline]
-    fn response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
+    fn response_sent(&mut self, context: &mut Context<'_>, model: &Model, exchange: &Exchange, response: &Response) {
         if let (Some(Request::ConsumerGroupHeartbeat(request)), Response::ConsumerGroupHeartbeat(response)) =
             (exchange.request(), response)
             && (request.member_epoch, response.error) == (GroupEpoch(0), ErrorCode::FencedMemberEpoch)
@@ -43,7 +44,7 @@ impl Rule for Backoffs {
         {
             self.fenced_joins.insert(exchange.link.client);
         }
-        if is_fruitless(scene.at.time, exchange, response) && !was_queued(scene, exchange) {
+        if is_fruitless(context.at.time, exchange, response) && !was_queued(context, exchange) {
             *self
                 .counts
                 .entry((exchange.link.client, exchange.link.server, Some(exchange.api())))
@@ -51,7 +52,7 @@ impl Rule for Backoffs {
         }
     }
 
-    fn spins(&mut self, scene: &mut Scene<'_>, model: &Model, wakes: u32) {
+    fn spins(&mut self, context: &mut Context<'_>, model: &Model, wakes: u32) {
         let config = &model.config;
         let periods = [
             config.log_flush_scheduler_interval_ms,
@@ -63,11 +64,11 @@ impl Rule for Backoffs {
             config.replica_lag_time_max_ms / 2,
         ];
         if u64::from(wakes) > periods.iter().map(|period| 1400 / period.max(&1)).sum() {
-            violation!(scene, scene.name(), Check::L11 => "a node spins", "woke up {wakes} times within a second and did nothing");
+            violation!(context, context.name(), Check::L11 => "a node spins", "woke up {wakes} times within a second and did nothing");
         }
     }
 
-    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
+    fn tick(&mut self, context: &mut Context<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
         use ApiKey as A;
         let config = &model.config;
         let of_servers = (config
@@ -81,7 +82,7 @@ impl Rule for Backoffs {
                 Some(library) => (
                     library
                         .timing
-                        .least_backoff
+                        .min_backoff
                         .min(millis(config.group_consumer_heartbeat_interval_ms)),
                     2,
                 ),
@@ -99,14 +100,14 @@ impl Rule for Backoffs {
                 Some(_) => 1,
             };
             if u128::from(count).saturating_sub(BURST) * backoff.as_millis() > 2000 * in_parallel {
-                let server = scene.nodes.named(server);
+                let server = context.nodes.named(server);
                 let what = api.map_or_else(|| "connections".to_owned(), |api| format!("{api:?} requests"));
-                let ruling = match api == Some(A::ConsumerGroupHeartbeat) && fenced_joins.contains(&client) {
+                let classification = match api == Some(A::ConsumerGroupHeartbeat) && fenced_joins.contains(&client) {
                     true => Clause::FencedJoin.into(),
-                    false => Ruling::Violation,
+                    false => Classification::Violation,
                 };
-                let (client, shape) = (scene.nodes.named(client), "a node repeats requests without a backoff");
-                scene.rule(Check::L11, ruling, shape, &Notes::default(), || {
+                let (client, category) = (context.nodes.named(client), "a node repeats requests without a backoff");
+                context.finding(Check::L11, classification, category, &Notes::default(), || {
                     format!("{client} made no progress with {count} {what} to {server} within a second")
                 });
             }
@@ -114,38 +115,38 @@ impl Rule for Backoffs {
     }
 }
 
-/// Whether a request has waited for a paused server. That answers all such requests at once, however seldom they came.
-fn was_queued(scene: &Scene<'_>, exchange: &Exchange) -> bool {
-    let (server, sent) = (Who::Node(exchange.link.server), exchange.sent);
-    scene.at.time.since(sent) > slack::TICK && scene.is_excused(server, Excuses::Downtime, sent, sent)
+/// Whether a request waited for a paused server. On resuming, the server responds to all such requests at once, however
+/// far apart they were sent.
+fn was_queued(context: &Context<'_>, exchange: &Exchange) -> bool {
+    let (server, sent) = (Scope::Node(exchange.link.server), exchange.sent);
+    context.at.time.since(sent) > slack::TICK && context.is_excused(server, Excuses::Downtime, sent, sent)
 }
 
 fn looks_for_share_coordinator(exchange: &Exchange) -> bool {
     matches!(exchange.request(), Some(Request::FindCoordinator(lookup)) if lookup.key_type == CoordinatorType::Share)
 }
 
-/// Whether nothing but a timer is a reason to ask the same again.
+/// Whether a response made no progress, so that the client should wait for a timer before repeating the request.
 #[inline]
 fn is_fruitless(now: SimTime, exchange: &Exchange, response: &Response) -> bool {
-    match (&exchange.asked, response) {
-        (Asked::Fetch(fetch), Response::Fetch(answer)) => {
-            let is_news = fetch.is_of_metadata
-                && answer
+    match (&exchange.requested, response) {
+        (RequestSummary::Fetch(fetch), Response::Fetch(body)) => {
+            let is_news = fetch.is_metadata_fetch
+                && body
                     .partitions
                     .iter()
                     .all(|of| of.error.is_ok() && of.diverging_epoch.is_none());
-            answer
-                .partitions
+            body.partitions
                 .iter()
-                .all(|answer| answer.records.is_empty() && answer.preferred_read_replica.is_none())
+                .all(|body| body.records.is_empty() && body.preferred_read_replica.is_none())
                 && !is_news
-                && answer.throttle_time_ms == 0
+                && body.throttle_time_ms == 0
                 && fetch.min_bytes > 0
                 && now.since(exchange.sent) < fetch.max_wait
         }
-        // A broker that starts asks every 10 ms until it has caught up.
-        (_, Response::BrokerHeartbeat(answer)) if answer.error.is_ok() && answer.is_fenced => false,
-        // Programs decide how often these come, or a broker passes them on for others.
+        // A starting broker sends a heartbeat every 10 ms until it has caught up.
+        (_, Response::BrokerHeartbeat(body)) if body.error.is_ok() && body.is_fenced => false,
+        // Programs decide the rate of these requests, or a broker sends them on a client's behalf.
         (_, Response::Produce(_) | Response::OffsetCommit(_) | Response::CreateTopics(_)) => false,
         (_, Response::AddPartitionsToTxn(_) | Response::WriteTxnMarkers(_)) => false,
         // A broker has one call for each share partition or acknowledgement, and all of them may fail together.

@@ -1,10 +1,10 @@
-//! Histories that look bad and that the contract allows: the clause must be named, and nothing may be called a
-//! violation that follows from it.
+//! Histories that look wrong but that the contract allows. The finding must name the clause, and none of its
+//! consequences may count as a violation.
 
 use sim_events::checks::{Check, Clause};
 
 use super::script::{Contract, PLAIN, judge};
-use super::{BEGIN, LOOSE, ONE, Story, UNCLEAN, check_stories};
+use super::{BEGIN, Case, MIN_ISR_ONE, NON_IDEMPOTENT, UNCLEAN, check_cases};
 
 /// Broker 1 acks `b` alone and is replaced by broker 2.
 pub(super) const LEADER_CHANGE: &str = "
@@ -42,7 +42,7 @@ pub(super) const CORRELATED: &str = "
     reset 2 1 cut
     poll c@1";
 
-/// Broker 1 is cut off with an ISR of itself, and broker 2 is elected without it.
+/// Broker 1 is cut off while it is the only ISR member, and broker 2 is elected from outside the ISR.
 pub(super) const OUTSIDE: &str = "
     send a b c d
     commit a
@@ -65,8 +65,8 @@ pub(super) const OUTSIDE: &str = "
     1 follows
     1 cuts 1";
 
-const STORIES: &[Story<'_>] = &[
-    Story {
+const CASES: &[Case<'_>] = &[
+    Case {
         name: "acks=0",
         contract: PLAIN,
         script: "
@@ -74,13 +74,13 @@ const STORIES: &[Story<'_>] = &[
             ok acks=0 a@?",
         finds: "(lost-write)",
     },
-    Story {
+    Case {
         name: "acks=1 and a leader change",
         contract: PLAIN,
         script: LEADER_CHANGE,
         finds: "(lost-write)",
     },
-    Story {
+    Case {
         name: "acks=1 by a leader that was deposed already",
         contract: PLAIN,
         script: "
@@ -95,7 +95,7 @@ const STORIES: &[Story<'_>] = &[
             1 cuts 0",
         finds: "(lost-write)",
     },
-    Story {
+    Case {
         name: "acks=1 answered in the leader's next epoch",
         contract: PLAIN,
         script: "
@@ -110,7 +110,7 @@ const STORIES: &[Story<'_>] = &[
             2 leads",
         finds: "(lost-write)",
     },
-    Story {
+    Case {
         name: "the same loss with acks=all",
         contract: PLAIN,
         script: "
@@ -124,7 +124,7 @@ const STORIES: &[Story<'_>] = &[
             2 leads",
         finds: "lost-write",
     },
-    Story {
+    Case {
         name: "acks=1 and another record at the offset",
         contract: PLAIN,
         script: "
@@ -141,9 +141,9 @@ const STORIES: &[Story<'_>] = &[
             poll b@0",
         finds: "(lost-write) (inconsistent-offset) (false-ack-offset)",
     },
-    Story {
+    Case {
         name: "acks=1 and a power loss of the leader, which leads again",
-        contract: ONE,
+        contract: MIN_ISR_ONE,
         script: "
             send a b
             1 appends a
@@ -155,7 +155,7 @@ const STORIES: &[Story<'_>] = &[
             1 leads",
         finds: "(lost-write)",
     },
-    Story {
+    Case {
         name: "acks=1 when the trial is cut off",
         contract: PLAIN,
         script: "
@@ -166,7 +166,7 @@ const STORIES: &[Story<'_>] = &[
             cut off",
         finds: "(lost-write?)",
     },
-    Story {
+    Case {
         name: "every in-sync replica got a new disk, though all was flushed",
         contract: PLAIN,
         script: "
@@ -191,9 +191,9 @@ const STORIES: &[Story<'_>] = &[
             poll b@0",
         finds: "(lost-write) (inconsistent-offset) (R3)",
     },
-    Story {
+    Case {
         name: "the only replica in sync got a new disk, and leads again",
-        contract: ONE,
+        contract: MIN_ISR_ONE,
         script: "
             send a b
             commit a
@@ -210,7 +210,7 @@ const STORIES: &[Story<'_>] = &[
             1 leads",
         finds: "(lost-write) (R3)",
     },
-    Story {
+    Case {
         name: "the only replica in sync was damaged",
         contract: PLAIN,
         script: "
@@ -229,19 +229,19 @@ const STORIES: &[Story<'_>] = &[
             1 leads",
         finds: "(lost-write) (R3)",
     },
-    Story {
+    Case {
         name: "every in-sync replica lost it",
         contract: PLAIN,
         script: CORRELATED,
         finds: "(lost-write) (inconsistent-offset) (R3)",
     },
-    Story {
+    Case {
         name: "every in-sync replica lost it, min.insync.replicas=1",
-        contract: ONE,
+        contract: MIN_ISR_ONE,
         script: CORRELATED,
         finds: "(lost-write) (inconsistent-offset) (R3)",
     },
-    Story {
+    Case {
         name: "a loss takes what the leader knew of its producer, and what was in flight comes in another order",
         contract: PLAIN,
         script: "
@@ -265,9 +265,9 @@ const STORIES: &[Story<'_>] = &[
             ok d@1 c@2",
         finds: "(lost-write) (inconsistent-offset) (nonmonotonic-send) (R3)",
     },
-    Story {
+    Case {
         name: "the last replica standing",
-        contract: ONE,
+        contract: MIN_ISR_ONE,
         script: "
             send a b
             commit a
@@ -290,7 +290,7 @@ const STORIES: &[Story<'_>] = &[
             1 adopts 1,2",
         finds: "(lost-write) (R3)",
     },
-    Story {
+    Case {
         name: "min.insync.replicas=2 and two power losses",
         contract: PLAIN,
         script: "
@@ -309,15 +309,15 @@ const STORIES: &[Story<'_>] = &[
             3 cuts 1",
         finds: "(lost-write) (R3)",
     },
-    Story {
+    Case {
         name: "an election outside the ISR, while the old leader goes on committing",
         contract: UNCLEAN,
         script: OUTSIDE,
         finds: "(lost-write) (R3)",
     },
-    Story {
+    Case {
         name: "a record twice without idempotence",
-        contract: LOOSE,
+        contract: NON_IDEMPOTENT,
         script: "
             send a b
             commit a
@@ -326,9 +326,9 @@ const STORIES: &[Story<'_>] = &[
             ok a@0 b@1",
         finds: "(duplicate)",
     },
-    Story {
+    Case {
         name: "another order without idempotence",
-        contract: LOOSE,
+        contract: NON_IDEMPOTENT,
         script: "
             send a b
             commit b
@@ -336,9 +336,12 @@ const STORIES: &[Story<'_>] = &[
             ok b@0 a@1",
         finds: "(nonmonotonic-send)",
     },
-    Story {
+    Case {
         name: "a late attempt without idempotence",
-        contract: Contract { in_flight: 1, ..LOOSE },
+        contract: Contract {
+            in_flight: 1,
+            ..NON_IDEMPOTENT
+        },
         script: "
             send a b
             unknown a
@@ -347,9 +350,12 @@ const STORIES: &[Story<'_>] = &[
             ok b@0",
         finds: "(nonmonotonic-send)",
     },
-    Story {
+    Case {
         name: "a late attempt that nobody waited for",
-        contract: Contract { in_flight: 1, ..LOOSE },
+        contract: Contract {
+            in_flight: 1,
+            ..NON_IDEMPOTENT
+        },
         script: "
             send a b
             ok acks=0 a@?
@@ -358,7 +364,7 @@ const STORIES: &[Story<'_>] = &[
             ok acks=0 b@?",
         finds: "(nonmonotonic-send)",
     },
-    Story {
+    Case {
         name: "progress when the trial is cut off",
         contract: PLAIN,
         script: "
@@ -368,7 +374,8 @@ const STORIES: &[Story<'_>] = &[
     },
 ];
 
-/// Only `acks=1` allows that an acked record goes uncommitted, with its topic or otherwise.
+/// Only `acks=1` allows an acknowledged record to be lost before it is committed, whether by the deletion of its topic
+/// or otherwise.
 #[test]
 fn a_deletion_takes_what_was_not_committed() {
     const DELETED: &str = "
@@ -377,14 +384,14 @@ fn a_deletion_takes_what_was_not_committed() {
         1 answers 1 0-0
         ok acks=1 a@0
         delete";
-    check_stories(&[
-        Story {
+    check_cases(&[
+        Case {
             name: "acks=1",
             contract: PLAIN,
             script: DELETED,
             finds: "(lost-write)",
         },
-        Story {
+        Case {
             name: "acks=all",
             contract: PLAIN,
             script: &DELETED.replace("acks=1", "acks=all"),
@@ -395,7 +402,7 @@ fn a_deletion_takes_what_was_not_committed() {
 
 #[test]
 fn what_the_contract_allows_is_no_violation() {
-    check_stories(STORIES);
+    check_cases(CASES);
 }
 
 #[test]
@@ -432,7 +439,7 @@ fn a_power_loss_excuses_only_what_it_explains() {
     let later = CORRELATED.replace("power 1 2 3", "wait 60\n    power 1 2 3");
     let again = CORRELATED.replace("reset 2 1 cut\n    poll c@1", "reset 2 0 cut\n    poll a@0 c@1");
     let allowed = "(lost-write) (inconsistent-offset) (R3)";
-    let stories = [
+    let cases = [
         ("it comes before the next flush", flushed, CORRELATED, allowed),
         ("without flush.ms nothing is ever due", PLAIN, &later, allowed),
         (
@@ -448,7 +455,7 @@ fn a_power_loss_excuses_only_what_it_explains() {
             "(lost-write) (inconsistent-offset) unexplained-reset (R3)",
         ),
     ];
-    check_stories(&stories.map(|(name, contract, script, finds)| Story {
+    check_cases(&cases.map(|(name, contract, script, finds)| Case {
         name,
         contract,
         script,

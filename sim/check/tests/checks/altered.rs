@@ -1,5 +1,5 @@
-//! Checks of requests, answers and progress need whole conversations. These are those of a real trial, altered on their way to the
-//! checks.
+//! The checks of requests, responses and progress need complete conversations. These tests take them from a full trial,
+//! and alter them on their way to the checks.
 
 use std::sync::Arc;
 
@@ -42,7 +42,7 @@ topics = ["orders"]
 consumer = { "group.protocol" = "classic" }
 "#;
 
-/// The same with all that is asked only after a failure.
+/// Like `SCENARIO`, with a fault, to cover the requests that are only sent after a failure.
 const UNDER_FAULTS: &str = r#"
 duration = "30s"
 
@@ -76,39 +76,39 @@ for = "10s"
 kill = "the controller"
 "#;
 
-/// What the checks see in another way than it was.
+/// A way in which the checks' view of a trial differs from what really happened.
 #[derive(Clone, Copy)]
 pub(super) enum Altered {
     Nothing,
-    /// One word of the scenario is another.
+    /// The checks see the scenario with the first string replaced by the second.
     Scenario(&'static str, &'static str),
     Producer(fn(&mut ProducerConfig)),
     Consumer(fn(&mut ConsumerConfig)),
-    /// Such entries are missing after the first seconds.
+    /// The matching entries are dropped after the first few seconds.
     Missing(fn(&What) -> bool),
     Requests(fn(&mut Request)),
-    Facts(fn(&mut Event)),
+    Events(fn(&mut Event)),
     Entries(fn(&mut What)),
-    /// As their clients get them.
+    /// Alters responses as their clients receive them.
     Returned(fn(&mut Response)),
     Responses(fn(&mut Response)),
-    /// Each such answer is given a thousand times.
+    /// Each matching response is repeated a thousand times.
     Repeated(fn(&Response) -> bool),
     /// The last byte of each segment is missing.
     Disks,
 }
 
-/// What is altered, the check that finds it, and words of its finding.
+/// Each row has an alteration, the check that must catch it, and text that the finding must contain.
 pub(super) const BROKEN: &[(Altered, Check, &str)] = &[
     (
-        Altered::Facts(|seen| {
-            if let Event::HighWatermarkChanged(fact) = seen
-                && fact.partition == TopicPartition::CLUSTER_METADATA
+        Altered::Events(|seen| {
+            if let Event::HighWatermarkChanged(event) = seen
+                && event.partition == TopicPartition::CLUSTER_METADATA
             {
-                fact.to.0 -= 1;
+                event.to.0 -= 1;
             }
         }),
-        Check::WrongAnswer,
+        Check::WrongResponse,
         "before its decision was committed",
     ),
     (
@@ -117,7 +117,7 @@ pub(super) const BROKEN: &[(Altered, Check, &str)] = &[
                 body.leader = None;
             }
         }),
-        Check::WrongAnswer,
+        Check::WrongResponse,
         "list of members",
     ),
     (
@@ -206,7 +206,7 @@ pub(super) const BROKEN: &[(Altered, Check, &str)] = &[
                 produce.partitions[0].error = ErrorCode::NotLeaderOrFollower;
             }
         }),
-        Check::WrongAnswer,
+        Check::WrongResponse,
         "NOT_LEADER_OR_FOLLOWER",
     ),
     (
@@ -215,20 +215,20 @@ pub(super) const BROKEN: &[(Altered, Check, &str)] = &[
                 produce.partitions[0].error = ErrorCode::NotEnoughReplicas;
             }
         }),
-        Check::WrongAnswer,
+        Check::WrongResponse,
         "NOT_ENOUGH_REPLICAS",
     ),
 ];
 
-/// The same of the trial with faults.
+/// Like `BROKEN`, for the trial `UNDER_FAULTS`.
 const BROKEN_UNDER_FAULTS: &[(Altered, Check, &str)] = &[
     (Altered::Disks, Check::D2, "what its disk holds"),
     (
-        Altered::Facts(|seen| {
-            if let Event::GroupChanged(fact) = seen
-                && fact.state == GroupState::CompletingRebalance
+        Altered::Events(|seen| {
+            if let Event::GroupChanged(event) = seen
+                && event.state == GroupState::CompletingRebalance
             {
-                fact.epoch.0 += 1;
+                event.epoch.0 += 1;
             }
         }),
         Check::G2,
@@ -250,18 +250,18 @@ const BROKEN_UNDER_FAULTS: &[(Altered, Check, &str)] = &[
         "asked for an offset",
     ),
     (
-        Altered::Facts(|seen| {
-            if let Event::VoteRecovered(fact) = seen {
-                fact.voted_for = None;
+        Altered::Events(|seen| {
+            if let Event::VoteRecovered(event) = seen {
+                event.voted_for = None;
             }
         }),
         Check::Q1,
         "forgotten its vote",
     ),
     (
-        Altered::Facts(|seen| {
-            if let Event::LogRecovered(fact) = seen {
-                fact.log_start_offset = Offset(1);
+        Altered::Events(|seen| {
+            if let Event::LogRecovered(event) = seen {
+                event.log_start_offset = Offset(1);
             }
         }),
         Check::D2,
@@ -290,8 +290,8 @@ const BROKEN_UNDER_FAULTS: &[(Altered, Check, &str)] = &[
     ),
     (
         Altered::Responses(|seen| {
-            if let Response::JoinGroup(answer) = seen {
-                answer.members.clear();
+            if let Response::JoinGroup(response) = seen {
+                response.members.clear();
             }
         }),
         Check::G2,
@@ -299,8 +299,8 @@ const BROKEN_UNDER_FAULTS: &[(Altered, Check, &str)] = &[
     ),
     (
         Altered::Returned(|seen| {
-            if let Response::OffsetForLeaderEpoch(answer) = seen {
-                answer
+            if let Response::OffsetForLeaderEpoch(response) = seen {
+                response
                     .partitions
                     .iter_mut()
                     .for_each(|of| of.1 = ErrorCode::UnknownLeaderEpoch);
@@ -311,8 +311,8 @@ const BROKEN_UNDER_FAULTS: &[(Altered, Check, &str)] = &[
     ),
     (
         Altered::Returned(|seen| {
-            if let Response::Fetch(answer) = seen {
-                answer.partitions.iter_mut().for_each(|of| of.records.clear());
+            if let Response::Fetch(response) = seen {
+                response.partitions.iter_mut().for_each(|of| of.records.clear());
             }
         }),
         Check::StalledConsumer,
@@ -323,12 +323,12 @@ const BROKEN_UNDER_FAULTS: &[(Altered, Check, &str)] = &[
 pub(super) struct Between(pub Altered, pub Checks);
 
 impl Observer for Between {
-    fn fact(&mut self, at: At, node: NodeId, event: &Event) {
+    fn event(&mut self, at: At, node: NodeId, event: &Event) {
         let mut event = event.clone();
-        if let Altered::Facts(alter) = self.0 {
+        if let Altered::Events(alter) = self.0 {
             alter(&mut event);
         }
-        self.1.fact(at, node, &event);
+        self.1.event(at, node, &event);
     }
 
     fn entry(&mut self, entry: &Entry) {
@@ -345,22 +345,22 @@ impl Observer for Between {
 
     fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
         match (self.0, traffic) {
-            (Altered::Requests(alter), Traffic::Asked(id, request)) => {
+            (Altered::Requests(alter), Traffic::Requested(id, request)) => {
                 let mut request = request.clone();
                 alter(&mut request);
-                self.1.traffic(at, link, Traffic::Asked(id, &request));
+                self.1.traffic(at, link, Traffic::Requested(id, &request));
             }
-            (Altered::Responses(alter), Traffic::Answered(id, response)) => {
+            (Altered::Responses(alter), Traffic::Responded(id, response)) => {
                 let mut response = response.clone();
                 alter(&mut response);
-                self.1.traffic(at, link, Traffic::Answered(id, &response));
+                self.1.traffic(at, link, Traffic::Responded(id, &response));
             }
             (Altered::Returned(alter), Traffic::Returned(id, response)) => {
                 let mut response = response.clone();
                 alter(&mut response);
                 self.1.traffic(at, link, Traffic::Returned(id, &response));
             }
-            (Altered::Repeated(is_repeated), Traffic::Answered(_, response)) if is_repeated(response) => {
+            (Altered::Repeated(is_repeated), Traffic::Responded(_, response)) if is_repeated(response) => {
                 (0..1000).for_each(|_| self.1.traffic(at, link, traffic));
             }
             _ => self.1.traffic(at, link, traffic),
@@ -381,8 +381,8 @@ impl Observer for Between {
         self.1.node_congested(at, node, until);
     }
 
-    fn look(&mut self, at: At, awaited: &[NodeId], hindered: &[NodeId]) {
-        self.1.look(at, awaited, hindered);
+    fn tick(&mut self, at: At, awaited: &[NodeId], hindered: &[NodeId]) {
+        self.1.tick(at, awaited, hindered);
     }
 
     fn last_expiry(&self, now: At) -> Option<sim_events::history::SimTime> {
@@ -402,7 +402,7 @@ pub(super) fn findings_of_seed(text: &str, seed: u64, altered: Altered) -> Findi
     let read = |text: &str| parse("altered", "altered.toml", text).expect("it is valid").scenario;
     let scenario = read(text);
     let judged = match altered {
-        Altered::Scenario(word, other) => read(&text.replace(word, other)),
+        Altered::Scenario(original, other) => read(&text.replace(original, other)),
         _ => scenario.clone(),
     };
     let (report, Between(_, checks)) = run(
@@ -455,13 +455,13 @@ fn each_alteration_is_found_by_its_check() {
         .iter()
         .map(|row| (SCENARIO, row))
         .chain(BROKEN_UNDER_FAULTS.iter().map(|row| (UNDER_FAULTS, row)));
-    let missed = all.filter_map(|(text, (altered, check, words))| {
+    let missed = all.filter_map(|(text, (altered, check, expected))| {
         let findings = findings(text, *altered);
         let mut of_check = findings.kept().iter().filter(|finding| finding.check == *check);
         let is_found =
-            findings.violations(*check) > 0 && of_check.any(|finding| format!("{finding:?}").contains(words));
+            findings.violations(*check) > 0 && of_check.any(|finding| format!("{finding:?}").contains(expected));
         let instead: Vec<String> = findings.kept().iter().map(|finding| finding.signature()).collect();
-        (!is_found).then(|| format!("{words}: {instead:?}"))
+        (!is_found).then(|| format!("{expected}: {instead:?}"))
     });
     assert_eq!(missed.collect::<Vec<_>>(), [""; 0]);
 }
@@ -503,9 +503,9 @@ fn a_duplicate_needs_a_retry() {
         "\"linger.ms\" = 300",
         "\"enable.idempotence\" = false, \"request.timeout.ms\" = 1000",
     ) + "[[faults]]\nat = \"5s\"\nfor = \"3s\"\nhold = { from = \"all\", to = \"client checkout/1\", api = \"Produce\", response = true }";
-    let without_retries = Altered::Facts(|seen| {
-        if let Event::BatchSent(fact) = seen {
-            fact.attempt = 1;
+    let without_retries = Altered::Events(|seen| {
+        if let Event::BatchSent(event) = seen {
+            event.attempt = 1;
         }
     });
     assert!(findings(&text, Altered::Nothing).is_clean());

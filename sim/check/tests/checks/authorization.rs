@@ -1,4 +1,4 @@
-//! A trial whose authorizer is right, seen as if it had other ACLs or had decided otherwise.
+//! Runs a trial with a correct authorizer, but shows the checks different ACLs or different decisions.
 
 use broker_core::trace::Event;
 use broker_core::types::acl::{Acl, Operation, PatternType, Permission};
@@ -7,7 +7,7 @@ use sim_events::checks::Check;
 use super::altered::{Altered, findings};
 use super::omissions::assert_found;
 
-/// The checks that these tests see violated.
+/// The checks that these tests cause to be violated.
 pub(super) const BROKEN: [Check; 1] = [Check::WrongAuthorization];
 
 const SCENARIO: &str = r#"duration = "4s"
@@ -20,8 +20,8 @@ authorizer.super_users = ["audit"]
 authorizer.acls = [{ user = "shop", allow = ["Write"], topic = "ord", prefixed = true }]"#;
 
 fn change(event: &mut Event, alter: fn(&mut Acl)) {
-    if let Event::AclChanged(fact) = event {
-        alter(&mut fact.acl);
+    if let Event::AclChanged(payload) = event {
+        alter(&mut payload.acl);
     }
 }
 
@@ -40,8 +40,8 @@ fn each_decision_follows_from_the_acls_of_its_node() {
     ];
     let too_strict: [fn(&mut Event); 2] = [
         |event| {
-            if let Event::AclChanged(fact) = event {
-                fact.exists = true;
+            if let Event::AclChanged(payload) = event {
+                payload.exists = true;
             }
         },
         |event| {
@@ -50,8 +50,8 @@ fn each_decision_follows_from_the_acls_of_its_node() {
             }
         },
     ];
-    let mut rows = Vec::from(too_lax.map(|alter| (Altered::Facts(alter), "allowed against the ACLs")));
-    rows.extend(too_strict.map(|alter| (Altered::Facts(alter), "denied against the ACLs")));
+    let mut rows = Vec::from(too_lax.map(|alter| (Altered::Events(alter), "allowed against the ACLs")));
+    rows.extend(too_strict.map(|alter| (Altered::Events(alter), "denied against the ACLs")));
     assert_found(SCENARIO, &rows);
 }
 
@@ -60,9 +60,9 @@ fn all_sends_may_fail_while_their_permission_is_revoked() {
     let scenario = SCENARIO
         .replace("rate = 5", r#"rate = 20, start = "3s", stop = "3500ms""#)
         .replace(r#"for = "1s""#, r#"for = "1900ms""#);
-    let of_another_user = Altered::Facts(|event| change(event, |acl| acl.principal = "User:other".into()));
-    let of_another_topic = Altered::Facts(|event| change(event, |acl| acl.name = "payments".into()));
-    let for_reading = Altered::Facts(|event| change(event, |acl| acl.operation = Operation::Read));
+    let of_another_user = Altered::Events(|event| change(event, |acl| acl.principal = "User:other".into()));
+    let of_another_topic = Altered::Events(|event| change(event, |acl| acl.name = "payments".into()));
+    let for_reading = Altered::Events(|event| change(event, |acl| acl.operation = Operation::Read));
     assert_found(
         &scenario,
         &[of_another_user, of_another_topic, for_reading].map(|altered| (altered, "no send of a producer succeeds")),
@@ -83,29 +83,32 @@ authorizer.acls = [
     { user = "billing", allow = ["Read"], topic = "orders" },
     { user = "billing", allow = ["Read"], group = "billing" },
 ]"#;
-    /// Takes an ACL away, and makes each reported decision one that is right regardless.
+    /// Hides an ACL from the checks, and replaces each reported decision with one that is correct without it.
     fn omit(event: &mut Event, operation: Operation, name: &str) {
         match event {
-            Event::AclChanged(fact) if fact.acl.operation == operation && fact.acl.name == name => {
-                fact.acl.operation = Operation::Describe;
+            Event::AclChanged(event) if event.acl.operation == operation && event.acl.name == name => {
+                event.acl.operation = Operation::Describe;
             }
             Event::AccessDecided(decision) => (decision.user, decision.is_allowed) = ("root".into(), true),
             _ => {}
         }
     }
-    let permitted = findings(scenario, Altered::Facts(|event| omit(event, Operation::Write, "other")));
+    let permitted = findings(
+        scenario,
+        Altered::Events(|event| omit(event, Operation::Write, "other")),
+    );
     assert!(permitted.is_clean(), "{permitted:#?}");
     for (altered, api) in [
         (
-            Altered::Facts(|event| omit(event, Operation::Write, "orders")),
+            Altered::Events(|event| omit(event, Operation::Write, "orders")),
             "Produce",
         ),
-        (Altered::Facts(|event| omit(event, Operation::Read, "orders")), "Fetch"),
+        (Altered::Events(|event| omit(event, Operation::Read, "orders")), "Fetch"),
         (
-            Altered::Facts(|event| omit(event, Operation::Read, "billing")),
+            Altered::Events(|event| omit(event, Operation::Read, "billing")),
             "OffsetCommit",
         ),
-        (Altered::Facts(|event| omit(event, Operation::Write, "*")), "EndTxn"),
+        (Altered::Events(|event| omit(event, Operation::Write, "*")), "EndTxn"),
     ] {
         let found = findings(scenario, altered);
         let served = format!("served {api} to");

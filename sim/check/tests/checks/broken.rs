@@ -1,12 +1,12 @@
-//! Histories of a system that breaks its word: the right checks must answer, and no others.
+//! Histories of a system that breaks its guarantees: the expected checks must report them, and no others.
 
 use sim_events::checks::Check;
 
 use super::script::{Contract, PLAIN};
-use super::{LOOSE, ONE, Story, check_stories};
+use super::{Case, MIN_ISR_ONE, NON_IDEMPOTENT, check_cases};
 
-pub const STORIES: &[Story<'_>] = &[
-    Story {
+pub const CASES: &[Case<'_>] = &[
+    Case {
         name: "acks=all is answered at once, and the leader dies",
         contract: PLAIN,
         script: "
@@ -22,7 +22,7 @@ pub const STORIES: &[Story<'_>] = &[
             3 follows",
         finds: "lost-write R13",
     },
-    Story {
+    Case {
         name: "acks=all is answered at once, and nothing happens",
         contract: PLAIN,
         script: "
@@ -31,7 +31,7 @@ pub const STORIES: &[Story<'_>] = &[
             1 answers all 0-0",
         finds: "R13",
     },
-    Story {
+    Case {
         name: "acks=all is accepted with too small an ISR",
         contract: PLAIN,
         script: "
@@ -40,7 +40,7 @@ pub const STORIES: &[Story<'_>] = &[
             1 answers all 0-0 isr 1",
         finds: "R13",
     },
-    Story {
+    Case {
         name: "a producer takes an error for success",
         contract: PLAIN,
         script: "
@@ -49,7 +49,7 @@ pub const STORIES: &[Story<'_>] = &[
             takes 0 1",
         finds: "unfounded-ack",
     },
-    Story {
+    Case {
         name: "a refused record is appended",
         contract: PLAIN,
         script: "
@@ -58,9 +58,9 @@ pub const STORIES: &[Story<'_>] = &[
             1 answers all 0-0 error NotEnoughReplicas",
         finds: "R13",
     },
-    Story {
+    Case {
         name: "KIP-101 undone: a follower cuts to its own high watermark and is elected",
-        contract: ONE,
+        contract: MIN_ISR_ONE,
         script: "
             send a b c
             commit a
@@ -87,7 +87,7 @@ pub const STORIES: &[Story<'_>] = &[
             poll c@1",
         finds: "lost-write inconsistent-offset R3 R11",
     },
-    Story {
+    Case {
         name: "a consumer goes on behind records that every replica lost",
         contract: PLAIN,
         script: "
@@ -113,7 +113,7 @@ pub const STORIES: &[Story<'_>] = &[
             poll d@2",
         finds: "(lost-write) (inconsistent-offset) undetected-truncation (R3)",
     },
-    Story {
+    Case {
         name: "an ack names an offset where something else stands",
         contract: PLAIN,
         script: "
@@ -122,7 +122,7 @@ pub const STORIES: &[Story<'_>] = &[
             ok a@1 b@1",
         finds: "inconsistent-offset false-ack-offset",
     },
-    Story {
+    Case {
         name: "a record is stored with other content",
         contract: PLAIN,
         script: "
@@ -132,7 +132,7 @@ pub const STORIES: &[Story<'_>] = &[
             poll a!@0",
         finds: "corruption",
     },
-    Story {
+    Case {
         name: "a record is delivered with other content",
         contract: PLAIN,
         script: "
@@ -142,13 +142,13 @@ pub const STORIES: &[Story<'_>] = &[
             poll a!@0",
         finds: "corruption uncommitted-read",
     },
-    Story {
+    Case {
         name: "a record that nobody sent is committed",
         contract: PLAIN,
         script: "commit z",
         finds: "phantom",
     },
-    Story {
+    Case {
         name: "a record that nobody sent is delivered",
         contract: PLAIN,
         script: "
@@ -157,7 +157,7 @@ pub const STORIES: &[Story<'_>] = &[
             poll z@0",
         finds: "phantom uncommitted-read",
     },
-    Story {
+    Case {
         name: "a failed write is committed",
         contract: PLAIN,
         script: "
@@ -166,7 +166,7 @@ pub const STORIES: &[Story<'_>] = &[
             commit a",
         finds: "failed-write-visible failed-sends",
     },
-    Story {
+    Case {
         name: "a failed write is read but never committed",
         contract: PLAIN,
         script: "
@@ -176,7 +176,7 @@ pub const STORIES: &[Story<'_>] = &[
             poll a@0",
         finds: "failed-write-visible uncommitted-read failed-sends",
     },
-    Story {
+    Case {
         name: "a record is read above the high watermark",
         contract: PLAIN,
         script: "
@@ -187,7 +187,7 @@ pub const STORIES: &[Story<'_>] = &[
             poll a@0 b@1",
         finds: "uncommitted-read",
     },
-    Story {
+    Case {
         name: "a record is served above the high watermark",
         contract: PLAIN,
         script: "
@@ -196,7 +196,7 @@ pub const STORIES: &[Story<'_>] = &[
             1 serves 0-1",
         finds: "uncommitted-read",
     },
-    Story {
+    Case {
         name: "a consumer goes to the beginning although its program wants to go to the end",
         contract: PLAIN,
         script: "
@@ -209,7 +209,7 @@ pub const STORIES: &[Story<'_>] = &[
             reset 1 0",
         finds: "unexplained-reset",
     },
-    Story {
+    Case {
         name: "a consumer begins in the middle, and has not said why",
         contract: PLAIN,
         script: "
@@ -219,7 +219,7 @@ pub const STORIES: &[Story<'_>] = &[
             poll b@1",
         finds: "poll-skip",
     },
-    Story {
+    Case {
         name: "a producer takes a record for stored before it is committed",
         contract: PLAIN,
         script: "
@@ -228,7 +228,7 @@ pub const STORIES: &[Story<'_>] = &[
             commit a",
         finds: "R13",
     },
-    Story {
+    Case {
         name: "a new leader names an end below what is committed",
         contract: PLAIN,
         script: "
@@ -241,7 +241,7 @@ pub const STORIES: &[Story<'_>] = &[
             2 lists 1",
         finds: "end-offset-regression",
     },
-    Story {
+    Case {
         name: "a leader names an end above the high watermark",
         contract: PLAIN,
         script: "
@@ -253,7 +253,7 @@ pub const STORIES: &[Story<'_>] = &[
             unknown b",
         finds: "uncommitted-read",
     },
-    Story {
+    Case {
         name: "a follower has other records than the leader",
         contract: PLAIN,
         script: "
@@ -265,7 +265,7 @@ pub const STORIES: &[Story<'_>] = &[
             3 hw 1",
         finds: "replica-divergence R1 R10",
     },
-    Story {
+    Case {
         name: "an idempotent producer's record stands twice",
         contract: PLAIN,
         script: "
@@ -275,7 +275,7 @@ pub const STORIES: &[Story<'_>] = &[
             ok a@0",
         finds: "duplicate",
     },
-    Story {
+    Case {
         name: "records are not in the order in which they were sent",
         contract: PLAIN,
         script: "
@@ -285,9 +285,12 @@ pub const STORIES: &[Story<'_>] = &[
             ok b@0 a@1",
         finds: "nonmonotonic-send",
     },
-    Story {
+    Case {
         name: "records stand in another order although only one request is in flight",
-        contract: Contract { in_flight: 1, ..LOOSE },
+        contract: Contract {
+            in_flight: 1,
+            ..NON_IDEMPOTENT
+        },
         script: "
             send a b
             commit b
@@ -295,7 +298,7 @@ pub const STORIES: &[Story<'_>] = &[
             ok b@0 a@1",
         finds: "nonmonotonic-send",
     },
-    Story {
+    Case {
         name: "a consumer jumps over a record within a poll",
         contract: PLAIN,
         script: "
@@ -305,7 +308,7 @@ pub const STORIES: &[Story<'_>] = &[
             poll a@0 c@2",
         finds: "poll-skip",
     },
-    Story {
+    Case {
         name: "a consumer jumps over a record between polls",
         contract: PLAIN,
         script: "
@@ -315,7 +318,7 @@ pub const STORIES: &[Story<'_>] = &[
             poll c@2",
         finds: "poll-skip",
     },
-    Story {
+    Case {
         name: "a consumer begins behind its position",
         contract: PLAIN,
         script: "
@@ -325,7 +328,7 @@ pub const STORIES: &[Story<'_>] = &[
             poll b@1",
         finds: "poll-skip",
     },
-    Story {
+    Case {
         name: "a consumer gets a record twice",
         contract: PLAIN,
         script: "
@@ -335,7 +338,7 @@ pub const STORIES: &[Story<'_>] = &[
             poll b@1",
         finds: "nonmonotonic-poll",
     },
-    Story {
+    Case {
         name: "a high watermark passes the log's end",
         contract: PLAIN,
         script: "
@@ -344,7 +347,7 @@ pub const STORIES: &[Story<'_>] = &[
             2 hw 2",
         finds: "R2 R6",
     },
-    Story {
+    Case {
         name: "a leader's high watermark falls",
         contract: PLAIN,
         script: "
@@ -353,7 +356,7 @@ pub const STORIES: &[Story<'_>] = &[
             1 hw 0",
         finds: "R2",
     },
-    Story {
+    Case {
         name: "a committed ISR contains a replica that lacks committed records",
         contract: PLAIN,
         script: "
@@ -364,7 +367,7 @@ pub const STORIES: &[Story<'_>] = &[
             isr 1,2,3",
         finds: "R3 R7",
     },
-    Story {
+    Case {
         name: "a replica that lacks committed records is elected",
         contract: PLAIN,
         script: "
@@ -377,7 +380,7 @@ pub const STORIES: &[Story<'_>] = &[
             3 leads",
         finds: "lost-write R3 R8",
     },
-    Story {
+    Case {
         name: "a high watermark advances without an in-sync follower's fetch",
         contract: PLAIN,
         script: "
@@ -389,7 +392,7 @@ pub const STORIES: &[Story<'_>] = &[
             1 hw 1",
         finds: "R6",
     },
-    Story {
+    Case {
         name: "a high watermark advances by a fetch that claims too much",
         contract: PLAIN,
         script: "
@@ -401,7 +404,7 @@ pub const STORIES: &[Story<'_>] = &[
             1 hw 1",
         finds: "R3 R6",
     },
-    Story {
+    Case {
         name: "a high watermark ignores a proposed ISR",
         contract: PLAIN,
         script: "
@@ -415,7 +418,7 @@ pub const STORIES: &[Story<'_>] = &[
             commit b",
         finds: "R6",
     },
-    Story {
+    Case {
         name: "a high watermark advances with too small an ISR",
         contract: PLAIN,
         script: "
@@ -426,9 +429,9 @@ pub const STORIES: &[Story<'_>] = &[
             1 hw 1",
         finds: "R6",
     },
-    Story {
+    Case {
         name: "a restarted broker takes an old ISR of itself alone for true",
-        contract: ONE,
+        contract: MIN_ISR_ONE,
         script: "
             isr 1
             1 adopts 1
@@ -449,13 +452,13 @@ pub const STORIES: &[Story<'_>] = &[
             1 hw 2",
         finds: "R1 R5 R6",
     },
-    Story {
+    Case {
         name: "two leaders in one epoch",
         contract: PLAIN,
         script: "2 leads",
         finds: "R9",
     },
-    Story {
+    Case {
         name: "epochs decrease along a log",
         contract: PLAIN,
         script: "
@@ -466,7 +469,7 @@ pub const STORIES: &[Story<'_>] = &[
             1 appends b epoch 0",
         finds: "R9",
     },
-    Story {
+    Case {
         name: "a leader cuts its own log",
         contract: PLAIN,
         script: "
@@ -475,7 +478,7 @@ pub const STORIES: &[Story<'_>] = &[
             1 cuts 0",
         finds: "R11",
     },
-    Story {
+    Case {
         name: "an in-sync follower cuts what is committed",
         contract: PLAIN,
         script: "
@@ -486,7 +489,7 @@ pub const STORIES: &[Story<'_>] = &[
             2 cuts 1",
         finds: "R3 R11",
     },
-    Story {
+    Case {
         name: "a follower obeys the answer of an earlier epoch",
         contract: PLAIN,
         script: "
@@ -498,7 +501,7 @@ pub const STORIES: &[Story<'_>] = &[
             3 cuts 0 epoch 0",
         finds: "R10 R11",
     },
-    Story {
+    Case {
         name: "a kill takes records",
         contract: PLAIN,
         script: "
@@ -511,7 +514,7 @@ pub const STORIES: &[Story<'_>] = &[
             2 recovers 1",
         finds: "R3 D2",
     },
-    Story {
+    Case {
         name: "a power loss takes flushed records",
         contract: PLAIN,
         script: "
@@ -524,7 +527,7 @@ pub const STORIES: &[Story<'_>] = &[
             2 recovers 1",
         finds: "R3 D2",
     },
-    Story {
+    Case {
         name: "a log vanishes in a kill",
         contract: PLAIN,
         script: "
@@ -538,7 +541,7 @@ pub const STORIES: &[Story<'_>] = &[
             2 follows",
         finds: "D2",
     },
-    Story {
+    Case {
         name: "recovery invents records",
         contract: PLAIN,
         script: "
@@ -549,7 +552,7 @@ pub const STORIES: &[Story<'_>] = &[
             2 invents b",
         finds: "D2",
     },
-    Story {
+    Case {
         name: "all replicas lose power although everything was flushed",
         contract: PLAIN,
         script: "
@@ -568,7 +571,7 @@ pub const STORIES: &[Story<'_>] = &[
             1 leads",
         finds: "lost-write R3 D2",
     },
-    Story {
+    Case {
         name: "a broker with a new disk leads although others have everything",
         contract: PLAIN,
         script: "
@@ -581,7 +584,7 @@ pub const STORIES: &[Story<'_>] = &[
             1 leads",
         finds: "lost-write R3",
     },
-    Story {
+    Case {
         name: "a damaged replica leads although others have everything",
         contract: PLAIN,
         script: "
@@ -596,7 +599,7 @@ pub const STORIES: &[Story<'_>] = &[
             1 leads",
         finds: "lost-write R3",
     },
-    Story {
+    Case {
         name: "damage takes what comes before it",
         contract: PLAIN,
         script: "
@@ -612,7 +615,7 @@ pub const STORIES: &[Story<'_>] = &[
             2 follows",
         finds: "D2",
     },
-    Story {
+    Case {
         name: "min.insync.replicas=2 and one power loss",
         contract: PLAIN,
         script: "
@@ -631,9 +634,9 @@ pub const STORIES: &[Story<'_>] = &[
             3 cuts 1",
         finds: "lost-write R3",
     },
-    Story {
+    Case {
         name: "an election outside the ISR although the topic forbids it",
-        contract: ONE,
+        contract: MIN_ISR_ONE,
         script: "
             send a
             isr 1
@@ -645,7 +648,7 @@ pub const STORIES: &[Story<'_>] = &[
             2 leads",
         finds: "lost-write R3 R8",
     },
-    Story {
+    Case {
         name: "an acks=1 write is gone although nothing happened",
         contract: PLAIN,
         script: "
@@ -655,7 +658,7 @@ pub const STORIES: &[Story<'_>] = &[
             ok acks=1 a@0",
         finds: "lost-write",
     },
-    Story {
+    Case {
         name: "two leaders of the quorum in one epoch",
         contract: PLAIN,
         script: "
@@ -663,7 +666,7 @@ pub const STORIES: &[Story<'_>] = &[
             meta 2 leader 3",
         finds: "Q1",
     },
-    Story {
+    Case {
         name: "a voter votes twice, with a power loss between",
         contract: PLAIN,
         script: "
@@ -673,7 +676,7 @@ pub const STORIES: &[Story<'_>] = &[
             meta 1 votes 3 3",
         finds: "Q1",
     },
-    Story {
+    Case {
         name: "metadata logs part below an entry that they share",
         contract: PLAIN,
         script: "
@@ -683,7 +686,7 @@ pub const STORIES: &[Story<'_>] = &[
             meta 2 appends 2 y",
         finds: "Q1 Q3",
     },
-    Story {
+    Case {
         name: "a quorum leader lacks a committed entry",
         contract: PLAIN,
         script: "
@@ -694,7 +697,7 @@ pub const STORIES: &[Story<'_>] = &[
             meta 2 leader 2",
         finds: "Q4 Q11",
     },
-    Story {
+    Case {
         name: "equal metadata, different states",
         contract: PLAIN,
         script: "
@@ -704,7 +707,7 @@ pub const STORIES: &[Story<'_>] = &[
             meta 2 applied 1 78",
         finds: "Q5",
     },
-    Story {
+    Case {
         name: "a durable epoch falls",
         contract: PLAIN,
         script: "
@@ -714,7 +717,7 @@ pub const STORIES: &[Story<'_>] = &[
             meta 1 stores 2",
         finds: "Q6",
     },
-    Story {
+    Case {
         name: "a prior epoch's entry is committed by counting (Raft figure 8)",
         contract: PLAIN,
         script: "
@@ -725,7 +728,7 @@ pub const STORIES: &[Story<'_>] = &[
             meta 2 hw 2 1",
         finds: "Q7",
     },
-    Story {
+    Case {
         name: "the quorum leader's high watermark falls",
         contract: PLAIN,
         script: "
@@ -737,7 +740,7 @@ pub const STORIES: &[Story<'_>] = &[
             meta 1 hw 1 1 2",
         finds: "Q7",
     },
-    Story {
+    Case {
         name: "committed metadata is cut",
         contract: PLAIN,
         script: "
@@ -748,7 +751,7 @@ pub const STORIES: &[Story<'_>] = &[
             meta 2 cuts 0",
         finds: "R11",
     },
-    Story {
+    Case {
         name: "a broker fills its disk",
         contract: PLAIN,
         script: "
@@ -764,31 +767,31 @@ pub const STORIES: &[Story<'_>] = &[
 
 #[test]
 fn every_broken_word_is_caught() {
-    check_stories(STORIES);
+    check_cases(CASES);
 }
 
 #[test]
 fn every_check_has_a_story() {
     let of_groups = super::groups::BROKEN.iter().map(|(.., finds)| *finds);
-    let of_cluster = super::cluster::BROKEN.iter().map(|story| story.finds);
+    let of_cluster = super::cluster::BROKEN.iter().map(|case| case.finds);
     let of_others = super::liveness::BROKEN.iter().chain(super::readers::BROKEN);
     let of_others = of_others.chain(super::reassignments::BROKEN);
-    let of_others = of_others.map(|story| story.finds);
-    let stories = STORIES.iter().map(|story| story.finds).chain(of_cluster);
+    let of_others = of_others.map(|case| case.finds);
+    let cases = CASES.iter().map(|case| case.finds).chain(of_cluster);
     let of_retention = super::retention::BROKEN.iter().map(|(.., finds)| *finds);
-    let stories = stories.chain(of_others).chain(of_groups).chain(of_retention);
-    let stories = stories.chain(super::compaction::BROKEN.iter().map(|(.., finds)| *finds));
-    let stories = stories.chain(super::transactions::BROKEN.iter().map(|(.., finds)| *finds));
-    let stories = stories.chain(super::altered::BROKEN.iter().map(|(_, check, _)| check.id()));
-    let stories = stories.chain(super::authorization::BROKEN.iter().map(|check| check.id()));
-    let stories = stories.chain(super::throttling::BROKEN.iter().map(|check| check.id()));
-    let stories = stories.chain(super::racks::BROKEN.iter().map(|check| check.id()));
+    let cases = cases.chain(of_others).chain(of_groups).chain(of_retention);
+    let cases = cases.chain(super::compaction::BROKEN.iter().map(|(.., finds)| *finds));
+    let cases = cases.chain(super::transactions::BROKEN.iter().map(|(.., finds)| *finds));
+    let cases = cases.chain(super::altered::BROKEN.iter().map(|(_, check, _)| check.id()));
+    let cases = cases.chain(super::authorization::BROKEN.iter().map(|check| check.id()));
+    let cases = cases.chain(super::throttling::BROKEN.iter().map(|check| check.id()));
+    let cases = cases.chain(super::racks::BROKEN.iter().map(|check| check.id()));
     let of_shares = super::share::BROKEN.iter().flat_map(|(_, found)| *found);
-    let stories = stories.chain(of_shares.map(|(check, _)| check.id()));
-    let finds: Vec<&str> = stories.collect();
+    let cases = cases.chain(of_shares.map(|(check, _)| check.id()));
+    let finds: Vec<&str> = cases.collect();
     for check in Check::ALL {
         let name = check.id();
-        // Users' code and real clients take part in whole trials only: see the suites `own_trials` and `command::live`,
+        // Users' code and real clients only take part in full trials: see the suites `own_trials` and `command::live`,
         // and `test_search.py` for a rebalance storm.
         let is_of_user = matches!(
             check,
@@ -798,13 +801,13 @@ fn every_check_has_a_story() {
             check,
             Check::UndeliveredCommit | Check::OutputOrder | Check::RebalanceStorm | Check::WrongAggregate
         );
-        // The tests of their clauses cover these.
+        // These checks are covered by the tests of their clauses.
         let is_always_allowed = *check == Check::DeliveriesExhausted || Check::ADVISORY.contains(check);
         if is_of_user || is_from_wire || is_always_allowed || name.ends_with("-output") {
             continue;
         }
         let is_caught = match check {
-            // These break no word.
+            // These findings break no guarantee, so they appear as allowed.
             Check::Overload => super::groups::OVERLOAD.3 == "(overload)",
             Check::UnavailablePartition => !super::outages::OUTAGES.is_empty(),
             Check::DeletedUnread => super::retention::GONE.3 == "(deleted-unread)",

@@ -1,10 +1,9 @@
-//! Stories about those who lead, who is in sync, who votes, and who numbers records: each with what it looks like when all
-//! is well, and when it is not.
+//! Scripted histories about leadership, the ISR, voting and record numbering, each in a correct and a broken variant.
 
 use broker_core::config::TopicCompression;
 
 use super::script::{Contract, PLAIN};
-use super::{LOOSE, ONE, Story, UNCLEAN, check_stories};
+use super::{Case, MIN_ISR_ONE, NON_IDEMPOTENT, UNCLEAN, check_cases};
 
 /// With `flush.messages=1`.
 const DURABLE: Contract = Contract {
@@ -12,8 +11,8 @@ const DURABLE: Contract = Contract {
     ..PLAIN
 };
 
-const fn story(name: &'static str, contract: Contract, script: &'static str, finds: &'static str) -> Story<'static> {
-    Story {
+const fn case(name: &'static str, contract: Contract, script: &'static str, finds: &'static str) -> Case<'static> {
+    Case {
         name,
         contract,
         script,
@@ -21,8 +20,8 @@ const fn story(name: &'static str, contract: Contract, script: &'static str, fin
     }
 }
 
-const GOOD: &[Story<'_>] = &[
-    story(
+const GOOD: &[Case<'_>] = &[
+    case(
         "each tick finds a different proposal in flight",
         PLAIN,
         "
@@ -48,7 +47,7 @@ const GOOD: &[Story<'_>] = &[
             meta 1 hw 1 1 1",
         "",
     ),
-    story(
+    case(
         "a replica that rejoined at the high watermark is removed before it reaches the log end",
         PLAIN,
         "
@@ -69,7 +68,7 @@ const GOOD: &[Story<'_>] = &[
             unknown c",
         "",
     ),
-    story(
+    case(
         "every send times out while brokers crash in turn",
         PLAIN,
         "
@@ -84,7 +83,7 @@ const GOOD: &[Story<'_>] = &[
             unknown c d e",
         "",
     ),
-    story(
+    case(
         "everything is flushed before it is acknowledged",
         DURABLE,
         "
@@ -101,7 +100,7 @@ const GOOD: &[Story<'_>] = &[
             send a",
         "",
     ),
-    story(
+    case(
         "a fenced broker leaves the ISR, and joins it again once it is back",
         PLAIN,
         "
@@ -122,9 +121,9 @@ const GOOD: &[Story<'_>] = &[
             1 adopts 1,2,3",
         "",
     ),
-    story(
+    case(
         "the last in-sync replica stays in sync when it is fenced",
-        ONE,
+        MIN_ISR_ONE,
         "
             unfence 3
             elect 3 isr 3
@@ -133,7 +132,7 @@ const GOOD: &[Story<'_>] = &[
             applied",
         "",
     ),
-    story(
+    case(
         "a laggard leaves the ISR",
         PLAIN,
         "
@@ -150,7 +149,7 @@ const GOOD: &[Story<'_>] = &[
             1 hw 2",
         "",
     ),
-    story(
+    case(
         "a producer goes on in its next epoch",
         PLAIN,
         "
@@ -162,7 +161,7 @@ const GOOD: &[Story<'_>] = &[
             identity 101 9 0",
         "",
     ),
-    story(
+    case(
         "a vote is answered late, when the voter has heard of a later epoch",
         PLAIN,
         "
@@ -171,7 +170,7 @@ const GOOD: &[Story<'_>] = &[
             meta 1 votes 1 2",
         "",
     ),
-    story(
+    case(
         "who no longer hears the leader stands with the vote of another that does not",
         PLAIN,
         "
@@ -186,7 +185,7 @@ const GOOD: &[Story<'_>] = &[
             meta 3 leader 2",
         "",
     ),
-    story(
+    case(
         "a broker ends in good order",
         PLAIN,
         "
@@ -195,7 +194,7 @@ const GOOD: &[Story<'_>] = &[
             end 3",
         "",
     ),
-    story(
+    case(
         "a broker is fenced that takes long to start",
         PLAIN,
         "
@@ -206,7 +205,7 @@ const GOOD: &[Story<'_>] = &[
             fence 3",
         "",
     ),
-    story(
+    case(
         "a broker that is gone is fenced",
         PLAIN,
         "
@@ -221,7 +220,7 @@ const GOOD: &[Story<'_>] = &[
             meta 1 hw 1 1 1",
         "",
     ),
-    story(
+    case(
         "a broker is stopped when its log is flushed",
         PLAIN,
         "
@@ -239,35 +238,35 @@ const GOOD: &[Story<'_>] = &[
 
 #[test]
 fn who_leads_and_votes_as_it_should_passes() {
-    check_stories(GOOD);
+    check_cases(GOOD);
 }
 
-pub const BROKEN: &[Story<'_>] = &[
-    Story {
+pub const BROKEN: &[Case<'_>] = &[
+    Case {
         name: "a broker reads a later request first",
         contract: PLAIN,
         script: "1 overtakes 101",
         finds: "answer-order",
     },
-    Story {
+    Case {
         name: "a broker never answers a client",
         contract: PLAIN,
         script: "send a\ncommit a\nok a@0\nwait 60\n1 ignores 101 5",
         finds: "unanswered",
     },
-    Story {
+    Case {
         name: "a broker takes the time of a request for over",
         contract: PLAIN,
         script: "1 hurries 101 5 30",
         finds: "unanswered",
     },
-    story(
+    case(
         "a leader acts on an ISR that nobody committed",
         PLAIN,
         "1 adopts 1,2",
         "R5",
     ),
-    story(
+    case(
         "a leader does not commit what all have",
         PLAIN,
         "
@@ -281,7 +280,7 @@ pub const BROKEN: &[Story<'_>] = &[
             unknown a b",
         "stalled-high-watermark",
     ),
-    story(
+    case(
         "a follower forgets to take over the high watermark",
         PLAIN,
         "
@@ -299,7 +298,7 @@ pub const BROKEN: &[Story<'_>] = &[
             unknown c",
         "R3 R11",
     ),
-    story(
+    case(
         "a committed record is answered as timed out",
         PLAIN,
         "
@@ -309,7 +308,7 @@ pub const BROKEN: &[Story<'_>] = &[
             ok a@0",
         "R13",
     ),
-    story(
+    case(
         "a leader writes in the epoch of another",
         PLAIN,
         "
@@ -318,7 +317,7 @@ pub const BROKEN: &[Story<'_>] = &[
             unknown a",
         "R9",
     ),
-    story(
+    case(
         "a replica is to join the ISR without the leader's log",
         PLAIN,
         "
@@ -331,7 +330,7 @@ pub const BROKEN: &[Story<'_>] = &[
             ok a@0",
         "R7",
     ),
-    story(
+    case(
         "an ISR grows without its leader",
         PLAIN,
         "
@@ -341,7 +340,7 @@ pub const BROKEN: &[Story<'_>] = &[
             isr 1,2,3 unasked",
         "R7",
     ),
-    story(
+    case(
         "a broker joins the ISR that has started again since it fetched",
         PLAIN,
         "
@@ -353,7 +352,7 @@ pub const BROKEN: &[Story<'_>] = &[
             isr 1,2,3",
         "R7",
     ),
-    story(
+    case(
         "a leader comes from outside the ISR",
         PLAIN,
         "
@@ -361,7 +360,7 @@ pub const BROKEN: &[Story<'_>] = &[
             elect 3 isr 3",
         "R8",
     ),
-    story(
+    case(
         "a fenced broker keeps its place in the ISR",
         PLAIN,
         "
@@ -371,7 +370,7 @@ pub const BROKEN: &[Story<'_>] = &[
             applied",
         "R8",
     ),
-    story(
+    case(
         "a fenced broker is elected",
         UNCLEAN,
         "
@@ -379,13 +378,13 @@ pub const BROKEN: &[Story<'_>] = &[
             elect 2 isr 2,3",
         "R8",
     ),
-    story(
+    case(
         "a replica that the partition does not have is in sync",
         PLAIN,
         "isr 1,4",
         "R8 L4",
     ),
-    story(
+    case(
         "a follower goes on behind records that its leader does not have",
         PLAIN,
         "
@@ -402,7 +401,7 @@ pub const BROKEN: &[Story<'_>] = &[
             unknown b c",
         "R10",
     ),
-    story(
+    case(
         "a leader takes the fetch of an earlier epoch",
         PLAIN,
         "
@@ -412,7 +411,7 @@ pub const BROKEN: &[Story<'_>] = &[
             2 learns 1 0 in 0",
         "R12",
     ),
-    story(
+    case(
         "a producer's numbers have a gap",
         PLAIN,
         "
@@ -423,7 +422,7 @@ pub const BROKEN: &[Story<'_>] = &[
             ok a@0 b@1",
         "S1",
     ),
-    story(
+    case(
         "a producer's number comes twice",
         PLAIN,
         "
@@ -434,7 +433,7 @@ pub const BROKEN: &[Story<'_>] = &[
             ok a@0 b@1",
         "S2",
     ),
-    story(
+    case(
         "a new leader has forgotten what it knew of producers",
         PLAIN,
         "
@@ -447,7 +446,7 @@ pub const BROKEN: &[Story<'_>] = &[
             2 leads",
         "S3",
     ),
-    story(
+    case(
         "two producers have one id",
         PLAIN,
         "
@@ -455,7 +454,7 @@ pub const BROKEN: &[Story<'_>] = &[
             identity 102 7 0",
         "S4",
     ),
-    story(
+    case(
         "a producer has the id of its earlier run",
         PLAIN,
         "
@@ -465,13 +464,13 @@ pub const BROKEN: &[Story<'_>] = &[
             identity 101 7 0",
         "S4",
     ),
-    story(
+    case(
         "a voter votes before that is on its disk",
         PLAIN,
         "meta 1 votes 1 1",
         "Q1",
     ),
-    story(
+    case(
         "a quorum leader has too few votes",
         PLAIN,
         "
@@ -480,13 +479,13 @@ pub const BROKEN: &[Story<'_>] = &[
             meta 1 leader 1 unelected",
         "Q1",
     ),
-    story(
+    case(
         "a node writes metadata that does not lead",
         PLAIN,
         "meta 1 appends 1 x unelected",
         "Q2",
     ),
-    story(
+    case(
         "metadata is committed that is on no majority's disk",
         PLAIN,
         "
@@ -496,7 +495,7 @@ pub const BROKEN: &[Story<'_>] = &[
             meta 1 hw 1 1 unflushed",
         "Q8",
     ),
-    story(
+    case(
         "a vote for a shorter log",
         PLAIN,
         "
@@ -507,16 +506,16 @@ pub const BROKEN: &[Story<'_>] = &[
             meta 2 votes 2 3",
         "Q1 Q11",
     ),
-    story(
+    case(
         "a batch counts more records than it has",
-        LOOSE,
+        NON_IDEMPOTENT,
         "
             send a
             1 garbles a
             unknown a",
         "D3",
     ),
-    story(
+    case(
         "acks=1 is answered before the flush",
         DURABLE,
         "
@@ -526,7 +525,7 @@ pub const BROKEN: &[Story<'_>] = &[
             unknown a",
         "D5",
     ),
-    story(
+    case(
         "a follower fetches on before its flush",
         DURABLE,
         "
@@ -538,7 +537,7 @@ pub const BROKEN: &[Story<'_>] = &[
             unknown a",
         "D5",
     ),
-    story(
+    case(
         "a power loss takes what flush.messages=1 promised to keep",
         DURABLE,
         "
@@ -554,7 +553,7 @@ pub const BROKEN: &[Story<'_>] = &[
             1 leads",
         "lost-write R3 D5",
     ),
-    story(
+    case(
         "a replaced quorum leader does not resign",
         PLAIN,
         "
@@ -570,7 +569,7 @@ pub const BROKEN: &[Story<'_>] = &[
             meta 2 hw 2 1 1",
         "L1",
     ),
-    story(
+    case(
         "a broker that shut down cleanly is not fenced",
         PLAIN,
         "
@@ -578,7 +577,7 @@ pub const BROKEN: &[Story<'_>] = &[
             end 3",
         "L3",
     ),
-    story(
+    case(
         "a broker is stopped before its log is flushed",
         PLAIN,
         "
@@ -591,7 +590,7 @@ pub const BROKEN: &[Story<'_>] = &[
             end 3",
         "D1",
     ),
-    story(
+    case(
         "a broker that was stopped has forgotten its high watermark",
         PLAIN,
         "
@@ -612,7 +611,7 @@ pub const BROKEN: &[Story<'_>] = &[
             1 hw 1",
         "R2",
     ),
-    story(
+    case(
         "a voter stands though the others hear the leader",
         PLAIN,
         "
@@ -626,7 +625,7 @@ pub const BROKEN: &[Story<'_>] = &[
             meta 3 leader 2",
         "L11",
     ),
-    story(
+    case(
         "a partition begins with a fenced broker in sync",
         PLAIN,
         "
@@ -634,13 +633,13 @@ pub const BROKEN: &[Story<'_>] = &[
             1 coordinates",
         "R8",
     ),
-    story(
+    case(
         "the offsets topic has one replica, and should have three",
         PLAIN,
         "1 coordinates alone",
         "R8",
     ),
-    story(
+    case(
         "a log counts as flushed before its disk has synced it",
         PLAIN,
         "
@@ -652,7 +651,7 @@ pub const BROKEN: &[Story<'_>] = &[
             meta 1 flushes",
         "D1",
     ),
-    story(
+    case(
         "a topic's records are to be compressed",
         Contract {
             compression: TopicCompression::Zstd,
@@ -665,7 +664,7 @@ pub const BROKEN: &[Story<'_>] = &[
             poll a@0",
         "D3",
     ),
-    story(
+    case(
         "a proposal for the ISR stays undecided",
         PLAIN,
         "
@@ -688,7 +687,7 @@ pub const BROKEN: &[Story<'_>] = &[
             meta 1 hw 1 1 1",
         "L4",
     ),
-    story(
+    case(
         "sends still time out after the brokers are back",
         PLAIN,
         "
@@ -705,13 +704,13 @@ pub const BROKEN: &[Story<'_>] = &[
 
 #[test]
 fn who_does_not_is_caught() {
-    check_stories(BROKEN);
+    check_cases(BROKEN);
 }
 
 #[test]
 fn a_wipe_excuses_only_the_votes_given_before_it() {
-    check_stories(&[
-        story(
+    check_cases(&[
+        case(
             "a vote is lost with the disk",
             PLAIN,
             "
@@ -721,7 +720,7 @@ fn a_wipe_excuses_only_the_votes_given_before_it() {
             meta 3 forgets 1",
             "",
         ),
-        story(
+        case(
             "a vote on the new disk is forgotten",
             PLAIN,
             "

@@ -1,4 +1,4 @@
-//! Zones, quotas and throttles meet rules that are about something else.
+//! Tests how zones, quotas and throttles interact with unrelated rules.
 
 use broker_core::protocol::Response;
 use broker_core::trace::Event;
@@ -7,10 +7,10 @@ use broker_core::types::NodeId;
 use super::altered::Altered;
 use super::omissions::assert_found;
 
-/// A throttle holds back some other broker than the follower.
-const OTHER_BROKER: Altered = Altered::Facts(|event| {
-    if let Event::ReplicaThrottled(fact) = event {
-        fact.follower = NodeId(9);
+/// Makes a throttle appear to hold back a different broker than the follower.
+const OTHER_BROKER: Altered = Altered::Events(|event| {
+    if let Event::ReplicaThrottled(payload) = event {
+        payload.follower = NodeId(9);
     }
 });
 

@@ -3,14 +3,15 @@
 use broker_core::config::CleanupPolicy;
 
 use super::script::{Contract, PLAIN};
-use super::{Story, check_stories};
+use super::{Case, check_cases};
 
 const COMPACTED: Contract = Contract {
     cleanup: CleanupPolicy::Compact,
     ..PLAIN
 };
 
-/// Two values of one key, one of another, and the tombstone of a third, in a segment; another segment is written to.
+/// A closed segment with two values of one key, one value of a second key, and a tombstone for a third. A new segment
+/// is active.
 const FOUR: &str = "
     send a A b c-
     commit a
@@ -21,7 +22,7 @@ const FOUR: &str = "
     1 rolls
     2 rolls";
 
-/// Name, what happens after [`FOUR`], and what is found.
+/// The name, the script that follows [`FOUR`], and the expected findings.
 type Row = (&'static str, &'static str, &'static str);
 
 const GOOD: &[Row] = &[
@@ -97,13 +98,13 @@ pub const BROKEN: &[Row] = &[
 fn compaction_leaves_the_latest_of_each_key() {
     let rows: Vec<&Row> = GOOD.iter().chain(BROKEN).collect();
     let scripts: Vec<String> = rows.iter().map(|(_, then, _)| format!("{FOUR}\n{then}")).collect();
-    let stories = rows.iter().zip(&scripts).map(|((name, _, finds), script)| Story {
+    let cases = rows.iter().zip(&scripts).map(|((name, _, finds), script)| Case {
         name,
         contract: COMPACTED,
         script,
         finds,
     });
-    check_stories(&stories.collect::<Vec<_>>());
+    check_cases(&cases.collect::<Vec<_>>());
 }
 
 /// `min.compaction.lag.ms` keeps every record for a while.
@@ -114,7 +115,7 @@ fn records_stay_for_the_compaction_lag() {
         ..COMPACTED
     };
     for (wait, finds) in [(30, "C2"), (90, "")] {
-        check_stories(&[Story {
+        check_cases(&[Case {
             name: "an older value goes",
             contract,
             script: &format!("now\n{FOUR}\nwait {wait}\n1 cleans 4 1,2,3\npoll A@1 b@2 c-@3"),

@@ -1,4 +1,4 @@
-//! Harm that is only delay: something is held longer than its settings justify.
+//! Tests for delays without data loss: something is held up for longer than its settings justify.
 
 use sim_events::checks::Check;
 

@@ -1,4 +1,4 @@
-//! Eligible leader replicas (KIP-966): who may be elected, and which losses that leaves.
+//! Eligible leader replicas (KIP-966): which replicas may be elected, and which losses remain possible.
 
 use super::BEGIN;
 use super::script::{Contract, PLAIN, found, judge};

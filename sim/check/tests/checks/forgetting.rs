@@ -61,12 +61,14 @@ fn checks(scenario: &Scenario, forget_every: Option<usize>) -> Checks {
     Checks::of(&contract)
 }
 
-/// Runs a trial with and without forgetting, and returns the first with the number of records that it forgot.
+/// Runs a trial with and without forgetting, and compares the results. Returns the result with forgetting, and the
+/// number of records forgotten.
 fn compare(scenario: &Scenario, seed: u64) -> (Judged, usize) {
-    let (report, whole) = run(scenario, seed, checks(scenario, None));
+    let (report, full) = run(scenario, seed, checks(scenario, None));
     let (_, thinned) = run(scenario, seed, checks(scenario, Some(1)));
     let (forgotten, _) = thinned.forgotten();
-    // A record that was deleted before its log was lost is judged as stored, so only the violations must agree.
+    // With forgetting, a record that was deleted before its log was lost counts as stored, so only the violations must
+    // agree.
     let has_lost_deleted = thinned.has_lost_deleted_records();
     let summary = |judged: &Judged| {
         let findings = judged
@@ -88,15 +90,15 @@ fn compare(scenario: &Scenario, seed: u64) -> (Judged, usize) {
             (!has_lost_deleted).then(|| {
                 (
                     judged.totals,
-                    judged.account.topics.clone(),
-                    judged.account.groups.clone(),
+                    judged.counts.topics.clone(),
+                    judged.counts.groups.clone(),
                 )
             }),
             judged.undecided.clone(),
         )
     };
     let thinned = judge(thinned, &report);
-    assert_eq!(summary(&thinned), summary(&judge(whole, &report)), "seed {seed}");
+    assert_eq!(summary(&thinned), summary(&judge(full, &report)), "seed {seed}");
     (thinned, forgotten)
 }
 
@@ -167,7 +169,7 @@ fn compare_under_random_faults(seeds: core::ops::Range<u64>) {
             forgotten += compare(&scenario(producer, commit, is_unclean, nemesis), seed).1;
         }
     }
-    // Nothing is forgotten of the workers that commit first.
+    // No records are forgotten for the workers that commit before processing.
     assert!(forgotten > seeds.count() * 2 * 600, "{forgotten}");
 }
 
@@ -186,8 +188,8 @@ fn findings_under_many_random_faults_are_unchanged() {
 struct Changed<F>(Checks, F);
 
 impl<F: FnMut(&mut Entry)> Observer for Changed<F> {
-    fn fact(&mut self, at: At, node: NodeId, event: &Event) {
-        self.0.fact(at, node, event);
+    fn event(&mut self, at: At, node: NodeId, event: &Event) {
+        self.0.event(at, node, event);
     }
 
     fn entry(&mut self, entry: &Entry) {
@@ -196,8 +198,8 @@ impl<F: FnMut(&mut Entry)> Observer for Changed<F> {
         self.0.entry(&entry);
     }
 
-    fn look(&mut self, at: At, awaited: &[NodeId], hindered: &[NodeId]) {
-        self.0.look(at, awaited, hindered);
+    fn tick(&mut self, at: At, awaited: &[NodeId], hindered: &[NodeId]) {
+        self.0.tick(at, awaited, hindered);
     }
 }
 

@@ -1,6 +1,6 @@
-//! Whole trials in which workers read what other workers have forwarded, or lose the inputs of a transaction.
+//! Full trials in which workers read what other workers have forwarded, or lose the inputs of a transaction.
 
-use reports::account::Amount;
+use reports::record_counts::Amount;
 use sim_check::{Checks, Judged};
 use sim_events::checks::Check;
 use sim_events::history::{Uid, What};
@@ -41,7 +41,7 @@ fn a_reader_of_dead_letters_owes_the_order_of_their_topic() {
     let scenario = shop(BLOCKING, "topics = ['dead']");
     let judged = judge(&scenario);
     assert!(judged.findings.allowed(Check::DuplicateHop) > 0);
-    assert_eq!(judged.account.groups["alerts"].out_of_order, Amount::exact(0));
+    assert_eq!(judged.counts.groups["alerts"].out_of_order, Amount::exact(0));
 
     let backwards = Altered::Entries(|what| {
         if let What::ProcessEnded(ended) = what
@@ -56,8 +56,8 @@ fn a_reader_of_dead_letters_owes_the_order_of_their_topic() {
 #[test]
 fn a_dead_letter_is_a_new_input_also_for_the_group_that_made_it() {
     let judged = judge(&shop(RETRYING, "topics = ['dead'], group = 'billing'"));
-    let (account, billing) = (&judged.account, &judged.account.groups["billing"]);
-    let inputs = account.topics["orders"].acknowledged.records + account.topics["dead"].acknowledged.records;
+    let (counts, billing) = (&judged.counts, &judged.counts.groups["billing"]);
+    let inputs = counts.topics["orders"].acknowledged.records + counts.topics["dead"].acknowledged.records;
     assert!(billing.dead_lettered.records > 0);
     assert_eq!(billing.processed.records + billing.dead_lettered.records, inputs);
 }
@@ -67,13 +67,13 @@ fn a_reader_of_dead_letters_may_forward_them_in_turn() {
     let reader = "topics = ['dead'], program = 'retry-topic', retry_topic = 'later', dead_letter_topic = 'parked', \
                   attempts = 4, failure = 0.5, backoff = '100ms'";
     let scenario = shop(BLOCKING, reader);
-    let account = judge(&scenario).account;
-    let alerts = &account.groups["alerts"];
+    let counts = judge(&scenario).counts;
+    let alerts = &counts.groups["alerts"];
     assert!(alerts.dead_lettered.records > 0);
-    assert_eq!(alerts.dead_lettered, account.topics["parked"].acknowledged);
+    assert_eq!(alerts.dead_lettered, counts.topics["parked"].acknowledged);
     assert_eq!(
         alerts.processed.records + alerts.dead_lettered.records,
-        account.topics["dead"].acknowledged.records
+        counts.topics["dead"].acknowledged.records
     );
 
     let of_another_record = Altered::Entries(|what| {
@@ -89,7 +89,7 @@ fn a_reader_of_dead_letters_may_forward_them_in_turn() {
 #[test]
 fn only_workers_that_retry_wait_for_the_back_off() {
     let scenario = shop(RETRYING, "topics = ['retry']");
-    assert!(judge(&scenario).account.groups["alerts"].processed.records > 0);
+    assert!(judge(&scenario).counts.groups["alerts"].processed.records > 0);
 
     let as_retrying = Altered::Scenario(
         "topics = ['retry']",
@@ -101,18 +101,18 @@ fn only_workers_that_retry_wait_for_the_back_off() {
 #[test]
 fn an_input_counts_as_processed_only_if_its_transaction_commits() {
     let judged = judge(DELETED_INPUT);
-    let billing = &judged.account.groups["billing"];
+    let billing = &judged.counts.groups["billing"];
     let aborted = judged.findings.allowed(Check::ExactlyOnceCount);
     let never_read = judged.findings.allowed(Check::DeletedUnread);
     assert!(aborted > 0);
     assert_eq!(billing.skipped.records, aborted + never_read);
-    assert_eq!(billing.records(), judged.account.topics["orders"].acknowledged.records);
+    assert_eq!(billing.records(), judged.counts.topics["orders"].acknowledged.records);
 
     let kept = judge(&DELETED_INPUT.replace(
         "delete_records = { topic = \"orders\"",
         "delete_records = { topic = 'out'",
     ));
-    let billing = &kept.account.groups["billing"];
-    assert_eq!(billing.processed, kept.account.topics["orders"].acknowledged);
+    let billing = &kept.counts.groups["billing"];
+    assert_eq!(billing.processed, kept.counts.topics["orders"].acknowledged);
     assert!(billing.repeated.records > 0);
 }

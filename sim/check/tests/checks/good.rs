@@ -1,12 +1,12 @@
-//! Histories of a system that keeps its word: no check may say anything.
+//! Histories of a system that keeps its guarantees: no check may report anything.
 
 use super::script::{Contract, PLAIN, steps, watch};
-use super::{Story, check_stories};
+use super::{Case, check_cases};
 
 #[test]
 fn good_histories_pass() {
-    check_stories(&[
-        Story {
+    check_cases(&[
+        Case {
             name: "a quiet day",
             contract: PLAIN,
             script: "
@@ -20,7 +20,7 @@ fn good_histories_pass() {
                 poll c@2",
             finds: "",
         },
-        Story {
+        Case {
             name: "a follower's fetch waits in a full network card",
             contract: PLAIN,
             script: "
@@ -37,7 +37,7 @@ fn good_histories_pass() {
                 ok a@0",
             finds: "",
         },
-        Story {
+        Case {
             name: "a batch is given up in time, and the next epoch gives its number again",
             contract: PLAIN,
             script: "
@@ -50,7 +50,7 @@ fn good_histories_pass() {
                 tries 7 4",
             finds: "",
         },
-        Story {
+        Case {
             name: "a batch is given up while an in-sync replica is gone",
             contract: PLAIN,
             script: "
@@ -59,7 +59,7 @@ fn good_histories_pass() {
                 gives up 0",
             finds: "",
         },
-        Story {
+        Case {
             name: "a producer hears of the second attempt what the first one did",
             contract: PLAIN,
             script: "
@@ -69,7 +69,7 @@ fn good_histories_pass() {
                 takes 0 2",
             finds: "",
         },
-        Story {
+        Case {
             name: "a consumer goes to the end, as its program wants",
             contract: PLAIN,
             script: "
@@ -85,7 +85,7 @@ fn good_histories_pass() {
                 poll c@2",
             finds: "",
         },
-        Story {
+        Case {
             name: "one of many sends comes through",
             contract: PLAIN,
             script: "
@@ -95,7 +95,7 @@ fn good_histories_pass() {
                 ok f@0",
             finds: "",
         },
-        Story {
+        Case {
             name: "a topic is deleted with its records, and nothing more is expected of it",
             contract: PLAIN,
             script: "
@@ -109,7 +109,7 @@ fn good_histories_pass() {
                 heal",
             finds: "",
         },
-        Story {
+        Case {
             name: "a leader has not heard yet that its topic is deleted",
             contract: PLAIN,
             script: "
@@ -125,7 +125,7 @@ fn good_histories_pass() {
                 ok a@0",
             finds: "",
         },
-        Story {
+        Case {
             name: "some sends fail",
             contract: PLAIN,
             script: "
@@ -135,7 +135,7 @@ fn good_histories_pass() {
                 ok c@0",
             finds: "",
         },
-        Story {
+        Case {
             name: "a leader is killed and a follower cuts what was never committed",
             contract: PLAIN,
             script: "
@@ -164,7 +164,7 @@ fn good_histories_pass() {
                 poll a@0 c@1",
             finds: "",
         },
-        Story {
+        Case {
             name: "an unknown send appears later",
             contract: PLAIN,
             script: "
@@ -175,7 +175,7 @@ fn good_histories_pass() {
                 poll b@0",
             finds: "",
         },
-        Story {
+        Case {
             name: "a new leader's high watermark lags behind what is committed",
             contract: PLAIN,
             script: "
@@ -201,7 +201,7 @@ fn good_histories_pass() {
                 poll b@1",
             finds: "",
         },
-        Story {
+        Case {
             name: "a follower's high watermark falls with its log",
             contract: PLAIN,
             script: "
@@ -224,7 +224,7 @@ fn good_histories_pass() {
                 2 hw 2",
             finds: "",
         },
-        Story {
+        Case {
             name: "an in-sync replica that lost power catches up before anybody needs it",
             contract: PLAIN,
             script: "
@@ -241,7 +241,7 @@ fn good_histories_pass() {
                 2 hw 2",
             finds: "",
         },
-        Story {
+        Case {
             name: "a power loss keeps what was flushed and brings back what was cut",
             contract: PLAIN,
             script: "
@@ -261,7 +261,7 @@ fn good_histories_pass() {
                 unknown b",
             finds: "",
         },
-        Story {
+        Case {
             name: "a consumer starts late, seeks, and is reset",
             contract: PLAIN,
             script: "
@@ -277,7 +277,7 @@ fn good_histories_pass() {
                 poll b@1 c@2 d@3",
             finds: "",
         },
-        Story {
+        Case {
             name: "a deposed leader commits what its followers had fetched before they left it",
             contract: PLAIN,
             script: "
@@ -302,7 +302,7 @@ fn good_histories_pass() {
                 poll a@0 b@1",
             finds: "",
         },
-        Story {
+        Case {
             name: "a restarted broker lives through old epochs again",
             contract: PLAIN,
             script: "
@@ -324,7 +324,7 @@ fn good_histories_pass() {
                 1 hw 2",
             finds: "",
         },
-        Story {
+        Case {
             name: "a proposed ISR counts until the leader gives it up",
             contract: PLAIN,
             script: "
@@ -347,7 +347,7 @@ fn good_histories_pass() {
                 ok c@2",
             finds: "",
         },
-        Story {
+        Case {
             name: "a power loss brings back what was cut and not yet flushed",
             contract: PLAIN,
             script: "
@@ -376,7 +376,7 @@ fn good_histories_pass() {
                 unknown b",
             finds: "",
         },
-        Story {
+        Case {
             name: "a consumer is killed and restarts",
             contract: PLAIN,
             script: "
@@ -391,7 +391,7 @@ fn good_histories_pass() {
                 poll a@0 b@1",
             finds: "",
         },
-        Story {
+        Case {
             name: "a log that nobody ever wrote to leaves no file",
             contract: PLAIN,
             script: "
@@ -403,7 +403,7 @@ fn good_histories_pass() {
                 ok a@0",
             finds: "",
         },
-        Story {
+        Case {
             name: "votes and leaders of the quorum",
             contract: PLAIN,
             script: "
@@ -439,7 +439,7 @@ fn good_histories_pass() {
                 meta 2 applied 4 88",
             finds: "",
         },
-        Story {
+        Case {
             name: "a voter cuts what was never committed",
             contract: PLAIN,
             script: "
@@ -456,7 +456,7 @@ fn good_histories_pass() {
                 meta 2 hw 2 2",
             finds: "",
         },
-        Story {
+        Case {
             name: "a consumer need not read a partition that was added",
             contract: Contract { consumers: 1, ..PLAIN },
             script: "
@@ -472,7 +472,7 @@ fn good_histories_pass() {
                 unsettled",
             finds: "",
         },
-        Story {
+        Case {
             name: "the healed cluster drains",
             contract: Contract { consumers: 1, ..PLAIN },
             script: "
@@ -495,8 +495,8 @@ fn good_histories_pass() {
 #[test]
 fn the_cluster_has_settled_when_nothing_is_waited_for() {
     let contract = Contract { consumers: 1, ..PLAIN };
-    // Each line is what happens next, and what is waited for then.
-    let story = [
+    // Each row has the next script line, and what the checks are still waiting for after it.
+    let rows = [
         (
             "elect 1 isr 1,2",
             "no node leads the metadata quorum; orders/0 has no active leader; 0 of 1 consumers have read orders/0 up to 0",
@@ -541,7 +541,7 @@ fn the_cluster_has_settled_when_nothing_is_waited_for() {
         ("reset - 1", ""),
     ];
     let mut script = String::new();
-    for (next, waits) in story {
+    for (next, waits) in rows {
         script.push_str(next);
         script.push('\n');
         let settled = watch(&steps(&script, contract), contract).settled();

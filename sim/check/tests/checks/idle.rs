@@ -17,12 +17,12 @@ topics = [{ name = "quiet", partitions = 30, replication_factor = 3 }]
 faults = [{ at = "10s", for = "15s", kill = "broker 3" }]
 "#;
 
-/// The checks, and how many partitions were active at each look.
+/// Wraps the checks, and records how many partitions were active at each tick.
 struct Counting(Checks, Vec<usize>);
 
 impl Observer for Counting {
-    fn fact(&mut self, at: At, node: NodeId, event: &Event) {
-        self.0.fact(at, node, event);
+    fn event(&mut self, at: At, node: NodeId, event: &Event) {
+        self.0.event(at, node, event);
     }
 
     fn entry(&mut self, entry: &Entry) {
@@ -37,8 +37,8 @@ impl Observer for Counting {
         self.0.segments(node, segments);
     }
 
-    fn look(&mut self, at: At, awaited: &[NodeId], hindered: &[NodeId]) {
-        self.0.look(at, awaited, hindered);
+    fn tick(&mut self, at: At, awaited: &[NodeId], hindered: &[NodeId]) {
+        self.0.tick(at, awaited, hindered);
         let second = (at.time.0 / 1_000_000_000) as usize;
         self.1.resize(second + 1, self.0.active_partitions());
     }

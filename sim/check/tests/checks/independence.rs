@@ -1,4 +1,4 @@
-//! No rule takes its expected answer from the code that it judges.
+//! No rule takes its expected result from the code that it checks.
 
 use std::fs;
 use std::path::Path;
@@ -6,7 +6,8 @@ use std::path::Path;
 use broker_core::config::TOPIC_SYNONYMS;
 use sim_check::inspect::topic_key;
 
-/// The modules of the core that define what the checks observe, or hold data. The others are its behaviour.
+/// The modules of the core that only hold data or define what the checks observe. All other modules implement
+/// behaviour.
 const DATA_MODULES: [&str; 9] = [
     "config",
     "digest",
@@ -19,7 +20,7 @@ const DATA_MODULES: [&str; 9] = [
     "types",
 ];
 
-/// The parts of those modules that decide something for a broker or a client.
+/// The items in `DATA_MODULES` that nevertheless make decisions for a broker or a client.
 const DECISIONS: [&str; 15] = [
     "BrokerConfigs",
     "ShareGroupConfig",
@@ -48,7 +49,7 @@ fn uses_of_the_core(path: &Path) -> Vec<String> {
             .collect();
     }
     let text = fs::read_to_string(path).unwrap();
-    // The history has this enum in its entries.
+    // This enum is allowed, because history entries contain it.
     let text = text.replace("broker_core::client::consumer::Rebalance;", "");
     let modules = text
         .split("broker_core::")

@@ -1,4 +1,5 @@
-//! What a violation means depends on its rule's kind, and on whose trial it is.
+//! The effect of a violation depends on its rule's kind, and on whether the trial runs simulated clients or a user's
+//! programs.
 
 use broker_core::protocol::{ErrorCode, Response};
 use broker_core::trace::Event;
@@ -18,13 +19,13 @@ topics = [{ name = "orders", config = { "retention.ms" = 60001, "segment.ms" = 1
 producers = [{ name = "shop", topic = "orders", rate = 5 }]
 consumers = [{ name = "audit", topic = "orders" }]"#;
 
-/// Fails a self-check with R8.
-const INVALID_ISR: Altered = Altered::Facts(|event| {
-    if let Event::PartitionChanged(fact) = event {
-        fact.isr.push(NodeId(1));
+/// Violates R8, which is a self-check rule.
+const INVALID_ISR: Altered = Altered::Events(|event| {
+    if let Event::PartitionChanged(payload) = event {
+        payload.isr.push(NodeId(1));
     }
 });
-/// Fails a timer with L10.
+/// Violates L10, which is a timer rule.
 const LATE_RETENTION: Altered = Altered::Scenario("60001", "2000");
 const QUIRK: &str = "quirks = ['vote-not-persisted']";
 
@@ -36,7 +37,7 @@ fn judged(keys: &str, programs: fn(&mut Contract), altered: Altered) -> Judged {
     let text = format!("{keys}\n{SCENARIO}");
     let read = |text: &str| parse("kinds", "kinds.toml", text).unwrap().scenario;
     let seen = match altered {
-        Altered::Scenario(word, other) => read(&text.replace(word, other)),
+        Altered::Scenario(original, other) => read(&text.replace(original, other)),
         _ => read(&text),
     };
     let mut contract = Contract::of(&seen, &world::names(&seen, &[]));
@@ -144,6 +145,6 @@ fn only_a_real_administrators_arguments_may_be_invalid() {
         (SIMULATED, invalid, true),
     ] {
         let findings = judged(keys, programs, altered).findings;
-        assert_eq!(findings.violations(Check::WrongAnswer) > 0, is_found, "{findings:#?}");
+        assert_eq!(findings.violations(Check::WrongResponse) > 0, is_found, "{findings:#?}");
     }
 }

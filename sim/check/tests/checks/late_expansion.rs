@@ -1,13 +1,13 @@
-//! An ISR expansion that the controller accepts after its leader has dropped it.
+//! An ISR expansion that the controller accepts after the leader has abandoned it.
 
 use super::script::PLAIN;
-use super::{Story, check_stories};
+use super::{Case, check_cases};
 
-/// The leader asks to add broker 2, drops that when broker 2 is fenced, and commits `b` without it. `before` happens
-/// before it drops the proposal, and `after` at the end.
+/// The leader proposes to add broker 2, abandons the proposal when broker 2 is fenced, and commits `b` without it.
+/// `before` runs just before the proposal is abandoned, and `after` at the end.
 macro_rules! story {
     ($name:literal, $before:literal, $after:literal => $finds:literal) => {
-        Story {
+        Case {
             name: $name,
             contract: PLAIN,
             script: concat!(
@@ -22,7 +22,7 @@ macro_rules! story {
     };
 }
 
-pub(super) const ALLOWED: &[Story<'_>] = &[
+pub(super) const ALLOWED: &[Case<'_>] = &[
     story!("the replica joins without a committed record, and is elected", "fence 2",
         "unfence 2 \n isr 1,2,3 unasked \n elect 2 isr 2,3 \n 2 leads" => "(lost-write) (R3) (R7)"),
     story!("the leader commits before it learns of the expansion", "fence 2",
@@ -30,7 +30,7 @@ pub(super) const ALLOWED: &[Story<'_>] = &[
         => "(R3) (R6) (R7)"),
 ];
 
-pub(super) const NEAR_MISSES: &[Story<'_>] = &[
+pub(super) const NEAR_MISSES: &[Case<'_>] = &[
     story!("the partition epoch has changed since the proposal", "fence 2",
         "unfence 2 \n isr 1,3 \n isr 1,2,3 unasked \n elect 2 isr 2,3 \n 2 leads" => "lost-write R3 R7"),
     story!("the replica was never fenced", "", "isr 1,2,3 unasked" => "(R3) R7"),
@@ -41,10 +41,10 @@ pub(super) const NEAR_MISSES: &[Story<'_>] = &[
 
 #[test]
 fn a_late_expansion_excuses_only_what_was_committed_without_the_replica() {
-    check_stories(ALLOWED);
+    check_cases(ALLOWED);
 }
 
 #[test]
 fn any_other_expansion_of_an_incomplete_replica_is_a_violation() {
-    check_stories(NEAR_MISSES);
+    check_cases(NEAR_MISSES);
 }

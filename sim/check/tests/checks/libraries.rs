@@ -1,4 +1,4 @@
-//! What a client library does by design is accepted from that library, and from no other.
+//! A client library's intended behaviour is accepted from that library, and from no other.
 
 use broker_core::config::Library;
 use sim_events::checks::Check;
@@ -6,7 +6,7 @@ use sim_events::checks::Check;
 use super::altered::{Altered, findings};
 use super::ordinary::{assert_passes, assert_violates};
 
-/// A producer and workers with these keys.
+/// A scenario with a producer and workers, each with the given TOML keys.
 pub(super) fn shop(producer: &str, workers: &str, faults: &str) -> String {
     format!(
         r#"duration = "25s"

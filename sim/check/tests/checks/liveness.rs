@@ -1,10 +1,11 @@
-//! Histories in which something does not go on, after the heal or at all: elections, replication, reads, sends.
+//! Histories in which elections, replication, reads or sends stop making progress, either after the faults have healed
+//! or from the start.
 
 use super::script::{Contract, PLAIN};
-use super::{Story, check_stories};
+use super::{Case, check_cases};
 
-pub const BROKEN: &[Story<'_>] = &[
-    Story {
+pub const BROKEN: &[Case<'_>] = &[
+    Case {
         name: "nothing comes right after the heal",
         contract: Contract { consumers: 1, ..PLAIN },
         script: "
@@ -18,7 +19,7 @@ pub const BROKEN: &[Story<'_>] = &[
             unsettled",
         finds: "L1 L2 L5 L8",
     },
-    Story {
+    Case {
         name: "a producer does not give a batch up",
         contract: PLAIN,
         script: "
@@ -30,7 +31,7 @@ pub const BROKEN: &[Story<'_>] = &[
             tries 7 4",
         finds: "L5",
     },
-    Story {
+    Case {
         name: "a producer does not pause before it tries again",
         contract: PLAIN,
         script: "
@@ -41,7 +42,7 @@ pub const BROKEN: &[Story<'_>] = &[
             tries 7 6",
         finds: "L11",
     },
-    Story {
+    Case {
         name: "a producer pauses no longer each time",
         contract: PLAIN,
         script: "
@@ -58,7 +59,7 @@ pub const BROKEN: &[Story<'_>] = &[
             tries 7 7",
         finds: "L11",
     },
-    Story {
+    Case {
         name: "a producer gives a batch up in a whole cluster",
         contract: PLAIN,
         script: "
@@ -68,7 +69,7 @@ pub const BROKEN: &[Story<'_>] = &[
             gives up 2",
         finds: "L5",
     },
-    Story {
+    Case {
         name: "a producer keeps to a leader that is gone",
         contract: PLAIN,
         script: "
@@ -79,7 +80,7 @@ pub const BROKEN: &[Story<'_>] = &[
             gives up 0",
         finds: "L5",
     },
-    Story {
+    Case {
         name: "no leader after the heal",
         contract: PLAIN,
         script: "
@@ -89,7 +90,7 @@ pub const BROKEN: &[Story<'_>] = &[
             unsettled",
         finds: "L2",
     },
-    Story {
+    Case {
         name: "a record stays uncommitted after the heal",
         contract: PLAIN,
         script: "
@@ -102,7 +103,7 @@ pub const BROKEN: &[Story<'_>] = &[
             unsettled",
         finds: "L2 L5",
     },
-    Story {
+    Case {
         name: "a record was appended just before the end, and nothing else is left to do",
         contract: PLAIN,
         script: "
@@ -114,7 +115,7 @@ pub const BROKEN: &[Story<'_>] = &[
             unsettled",
         finds: "(L2?) (L5?)",
     },
-    Story {
+    Case {
         name: "a load is still behind its schedule",
         contract: PLAIN,
         script: "
@@ -127,7 +128,7 @@ pub const BROKEN: &[Story<'_>] = &[
             unsettled",
         finds: "(L5?)",
     },
-    Story {
+    Case {
         name: "a record was appended just before the end, and a replica stays out of sync",
         contract: PLAIN,
         script: "
@@ -140,7 +141,7 @@ pub const BROKEN: &[Story<'_>] = &[
             unsettled",
         finds: "L8",
     },
-    Story {
+    Case {
         name: "a replica stays out of sync after the heal",
         contract: PLAIN,
         script: "
@@ -151,7 +152,7 @@ pub const BROKEN: &[Story<'_>] = &[
             unsettled",
         finds: "L8",
     },
-    Story {
+    Case {
         name: "a consumer does not read the second of its partitions",
         contract: Contract {
             consumers: 1,
@@ -171,7 +172,7 @@ pub const BROKEN: &[Story<'_>] = &[
             unsettled",
         finds: "L8",
     },
-    Story {
+    Case {
         name: "a load cannot send to one of two partitions after the heal",
         contract: Contract { partitions: 2, ..PLAIN },
         script: "
@@ -183,7 +184,7 @@ pub const BROKEN: &[Story<'_>] = &[
             ok a@0",
         finds: "L5",
     },
-    Story {
+    Case {
         name: "no send of a producer comes through",
         contract: PLAIN,
         script: "
@@ -192,7 +193,7 @@ pub const BROKEN: &[Story<'_>] = &[
             unknown e",
         finds: "failed-sends",
     },
-    Story {
+    Case {
         name: "the only send of a producer fails",
         contract: PLAIN,
         script: "
@@ -200,7 +201,7 @@ pub const BROKEN: &[Story<'_>] = &[
             fail a",
         finds: "failed-sends",
     },
-    Story {
+    Case {
         name: "no send of a producer comes through since the heal",
         contract: PLAIN,
         script: "
@@ -213,7 +214,7 @@ pub const BROKEN: &[Story<'_>] = &[
             fail b c d e f",
         finds: "failed-sends L5",
     },
-    Story {
+    Case {
         name: "a load cannot send after the heal",
         contract: PLAIN,
         script: "
@@ -232,5 +233,5 @@ pub const BROKEN: &[Story<'_>] = &[
 
 #[test]
 fn what_does_not_go_on_is_caught() {
-    check_stories(BROKEN);
+    check_cases(BROKEN);
 }

@@ -8,8 +8,8 @@ use sim_events::history::What;
 
 use super::BEGIN;
 use super::groups::{AFTER, ONE};
+use super::interpreter::{CONSUMER, ORDERS};
 use super::script::{Contract, PLAIN, Step, found, judge, steps, watch};
-use super::stage::{CONSUMER, ORDERS};
 
 fn finds(contract: Contract, script: &str) -> String {
     found(&judge(&format!("{BEGIN}{script}"), contract))
@@ -93,7 +93,7 @@ fn callbacks_know_the_partitions_of_a_recreated_topic_by_name() {
         };
         let mut steps = steps(&format!("{BEGIN}delete"), PLAIN);
         steps.extend([
-            Step::Fact(NodeId(9), Event::TopicCreated(created)),
+            Step::Event(NodeId(9), Event::TopicCreated(created)),
             Step::Line(
                 CONSUMER,
                 What::Notified(Rebalance::Assigned(vec![TopicPartition::new(ORDERS.topic, 2)])),

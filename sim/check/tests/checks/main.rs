@@ -1,4 +1,4 @@
-//! Stories that the checks must pass, and for each check some that it must catch.
+//! Histories that the checks must accept, and for each check, some histories that it must catch.
 
 mod allowed;
 mod altered;
@@ -16,6 +16,13 @@ mod good;
 mod groups;
 mod idle;
 mod independence;
+mod interpreter;
+mod interpreter_disk;
+mod interpreter_groups;
+mod interpreter_quorum;
+mod interpreter_reader;
+mod interpreter_retention;
+mod interpreter_wire;
 mod kinds;
 mod large_batches;
 mod late_expansion;
@@ -38,13 +45,6 @@ mod rules;
 mod script;
 mod share;
 mod share_faults;
-mod stage;
-mod stage_disk;
-mod stage_groups;
-mod stage_quorum;
-mod stage_reader;
-mod stage_retention;
-mod stage_wire;
 mod throttling;
 mod transactions;
 mod versions;
@@ -64,30 +64,33 @@ elect 1 isr 1,2,3
 3 follows
 ";
 
-/// Producers without idempotence.
-const LOOSE: Contract = Contract {
+/// A contract whose producers are not idempotent.
+const NON_IDEMPOTENT: Contract = Contract {
     idempotent: false,
     ..PLAIN
 };
 /// `min.insync.replicas=1`.
-const ONE: Contract = Contract {
+const MIN_ISR_ONE: Contract = Contract {
     min_insync_replicas: 1,
     ..PLAIN
 };
 /// `unclean.leader.election.enable=true`.
-const UNCLEAN: Contract = Contract { unclean: true, ..ONE };
+const UNCLEAN: Contract = Contract {
+    unclean: true,
+    ..MIN_ISR_ONE
+};
 
-/// What happens, and which checks answer.
-struct Story<'a> {
+/// A scripted history, and the findings that it must produce.
+struct Case<'a> {
     name: &'static str,
     contract: Contract,
     script: &'a str,
-    /// Names alone are violations; in brackets stands what the contract allows, with a question mark what cannot be
+    /// The ids of the expected checks. `X` is a violation, `(X)` is allowed by the contract, and `(X?)` cannot be
     /// decided.
     finds: &'static str,
 }
 
-/// A witness is at most eight events in the order in which they happened, none of them after the finding.
+/// Lists the malformed witnesses. A witness must have at most eight events, in order, and none after the finding.
 fn unfit_witnesses(judged: &Judged) -> impl Iterator<Item = String> {
     let step = |line: &String| -> u64 {
         let (_, rest) = line.split_once(" step ").expect("a step");
@@ -104,7 +107,7 @@ fn unfit_witnesses(judged: &Judged) -> impl Iterator<Item = String> {
     })
 }
 
-/// Every allowed finding names a clause that lists its check.
+/// Lists the allowed findings whose clause is not one of their check's clauses.
 fn unlisted_clauses(judged: &Judged) -> impl Iterator<Item = String> {
     let allowed = judged
         .findings
@@ -116,18 +119,18 @@ fn unlisted_clauses(judged: &Judged) -> impl Iterator<Item = String> {
         .map(|finding| format!("{:?} is no clause of {}", finding.ruling, finding.check.id()))
 }
 
-/// Runs every story, then reports which of them came out wrong.
-fn check_stories(stories: &[Story<'_>]) {
+/// Runs every case, then reports all that failed.
+fn check_cases(cases: &[Case<'_>]) {
     let mut wrong = Vec::new();
-    for story in stories {
-        let judged = judge(&format!("{BEGIN}{}", story.script), story.contract);
+    for case in cases {
+        let judged = judge(&format!("{BEGIN}{}", case.script), case.contract);
         let found = found(&judged);
         wrong.extend(
             unfit_witnesses(&judged)
                 .chain(unlisted_clauses(&judged))
-                .map(|why| format!("{}: {why}", story.name)),
+                .map(|why| format!("{}: {why}", case.name)),
         );
-        if found != story.finds {
+        if found != case.finds {
             let evidence = judged
                 .findings
                 .kept()
@@ -136,8 +139,8 @@ fn check_stories(stories: &[Story<'_>]) {
             let evidence: Vec<String> = evidence.collect();
             wrong.push(format!(
                 "{}\n  expected: {}\n  found:    {found}\n{}",
-                story.name,
-                story.finds,
+                case.name,
+                case.finds,
                 evidence.join("\n")
             ));
         }

@@ -7,11 +7,12 @@ use broker_core::types::TransactionResult;
 
 use super::altered::{Altered, findings};
 
-/// Asserts that the trial is clean, and that each alteration gives a violation with these words in its signature.
+/// Asserts that the trial is clean, and that each alteration causes a violation whose signature contains the given
+/// text.
 pub(super) fn assert_found(scenario: &str, rows: &[(Altered, &str)]) {
     let unaltered = findings(scenario, Altered::Nothing);
     assert!(unaltered.is_clean(), "{unaltered:#?}");
-    for (altered, words) in rows {
+    for (altered, text) in rows {
         let found = findings(scenario, *altered);
         let violations = found
             .kept()
@@ -19,8 +20,8 @@ pub(super) fn assert_found(scenario: &str, rows: &[(Altered, &str)]) {
             .filter(|finding| found.violations(finding.check) > 0);
         let signatures: Vec<String> = violations.map(|finding| finding.signature()).collect();
         assert!(
-            signatures.iter().any(|signature| signature.contains(words)),
-            "{words}: {signatures:?}"
+            signatures.iter().any(|signature| signature.contains(text)),
+            "{text}: {signatures:?}"
         );
     }
 }
@@ -107,9 +108,9 @@ faults = [
                 .push(("retention.ms".into(), ConfigChange::Set("5".into())));
         }
     });
-    let unchanged = Altered::Facts(|event| {
-        if let Event::TopicConfigured(fact) = event {
-            (fact.config.cleanup_policy, fact.config.min_insync_replicas) = (CleanupPolicy::Delete, 3);
+    let unchanged = Altered::Events(|event| {
+        if let Event::TopicConfigured(payload) = event {
+            (payload.config.cleanup_policy, payload.config.min_insync_replicas) = (CleanupPolicy::Delete, 3);
         }
     });
     let rows = [
@@ -140,9 +141,9 @@ faults = [
 fn sends_may_expire_while_no_replica_is_eligible() {
     let scenario = include_str!("../../../../scenarios/durability/min-isr-changed-while-offline.toml");
     // Without the first change, the replicas would have stayed eligible.
-    let other_topic = Altered::Facts(|event| {
-        if let Event::TopicConfigured(fact) = event {
-            fact.topic.0 += 1;
+    let other_topic = Altered::Events(|event| {
+        if let Event::TopicConfigured(payload) = event {
+            payload.topic.0 += 1;
         }
     });
     assert_found(scenario, &[(other_topic, "gave up on a batch")]);
@@ -156,14 +157,14 @@ faults = [
     { at = "2s", for = "1s", quota = { client_id = "job", producer_byte_rate = "1MB/s" } },
     { at = "2s", for = "1s", throttle_replication = { topic = "orders", rate = "1MB/s" } },
 ]"#;
-    let dropped = Altered::Facts(|event| match event {
-        Event::QuotaChanged(fact) => fact.rates = ByteRates::default(),
-        Event::BrokerConfigured(fact) => fact.configs.clear(),
-        Event::TopicConfigured(fact) => fact.overrides.clear(),
+    let dropped = Altered::Events(|event| match event {
+        Event::QuotaChanged(event) => event.rates = ByteRates::default(),
+        Event::BrokerConfigured(event) => event.configs.clear(),
+        Event::TopicConfigured(event) => event.overrides.clear(),
         _ => {}
     });
     assert_found(
         scenario,
-        &["a quota was", "a broker setting was", "a topic setting was"].map(|words| (dropped, words)),
+        &["a quota was", "a broker setting was", "a topic setting was"].map(|text| (dropped, text)),
     );
 }

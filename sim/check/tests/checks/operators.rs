@@ -1,7 +1,7 @@
-//! Resets of offsets, forced elections and stalled appends, in whole trials.
+//! Offset resets, forced elections and stalled appends, in full trials.
 
 use broker_core::protocol::Request;
-use reports::account::Count;
+use reports::record_counts::Count;
 use sim_check::{Checks, Contract, Judged};
 use sim_events::checks::Check;
 use sim_scenario::scenario::parse::parse;
@@ -55,7 +55,7 @@ pub(super) fn reset_of_pipeline() -> String {
     format!("{}\n{pipelines}", RESET.replace(AFTER, FORWARDS))
 }
 
-/// The checks see the operator ask for another offset than the one that is stored.
+/// Makes the operator appear to request a different offset than the one that is stored.
 pub(super) const OTHER_OFFSET: Altered = Altered::Requests(|request| {
     if let Request::OffsetCommit(commit) = request
         && commit.member.is_none()
@@ -64,7 +64,7 @@ pub(super) const OTHER_OFFSET: Altered = Altered::Requests(|request| {
     }
 });
 
-/// The checks see the operator ask for an election in another partition.
+/// Makes the operator appear to request an election in a different partition.
 pub(super) const OTHER_PARTITION: Altered = Altered::Requests(|request| {
     if let Request::ElectLeaders(election) = request {
         for partition in election.partitions.iter_mut().flatten() {
@@ -92,7 +92,7 @@ fn run(text: &str) -> (Report, Judged) {
 
 #[track_caller]
 fn count(text: &str, count: Count) -> u64 {
-    run(text).1.account.sum(count).records
+    run(text).1.counts.sum(count).records
 }
 
 fn violates(text: &str, altered: Altered, check: Check) -> bool {
@@ -124,7 +124,7 @@ fn a_reset_repeats_or_skips_the_records_between_the_two_offsets() {
         ("by_duration = '1h'", old, 0),
     ] {
         let (_, judged) = run(&RESET.replace("shift_by = 5", target));
-        let counted = [Count::Repeated, Count::Skipped].map(|count| judged.account.sum(count).records);
+        let counted = [Count::Repeated, Count::Skipped].map(|count| judged.counts.sum(count).records);
         let found = [Check::Reprocessed, Check::SkippedProcessing].map(|check| judged.findings.allowed(check));
         assert_eq!([counted, found], [[repeated, skipped]; 2], "{target}");
     }
@@ -228,7 +228,7 @@ fn a_repeat_after_a_reset_is_not_needless_but_breaks_exactly_once_without_transa
 
 #[test]
 fn a_rewind_excuses_no_repeat_below_its_target() {
-    // After the reset, another group copies the old records again. They are too few to look like a fan-out.
+    // After the reset, another group copies the old records again. There are too few of them to look like a fan-out.
     let workers = format!(
         "workers = [{{ name = 'audit', start = '12s', stop = '15s', topics = ['orders'], consumer.auto.offset.reset = 'earliest', {FORWARDS} }},"
     );
@@ -243,14 +243,14 @@ fn a_rewind_excuses_no_repeat_below_its_target() {
 #[test]
 fn only_an_unclean_election_loses_records() {
     let (_, judged) = run(ELECTION);
-    let lost = judged.account.sum(Count::Lost).records;
+    let lost = judged.counts.sum(Count::Lost).records;
     assert!(lost > 0 && lost == judged.findings.allowed(Check::LostWrite));
     let preferred = ELECTION
         .replace("unclean", "preferred")
         .replace(r#"at = "6s","#, "at = '1s', for = '1s',");
     let (report, judged) = run(&preferred.replace(r#"at = "3s", for = "5s""#, "at = '14s'"));
     assert!(report.faults.iter().all(|fault| fault.fired));
-    assert_eq!(judged.account.sum(Count::Lost).records, 0);
+    assert_eq!(judged.counts.sum(Count::Lost).records, 0);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Whole trials under Kafka's default timers that must not fail, and near misses that must.
+//! Full trials with Kafka's default timers that must pass, and near misses that must fail.
 
 use broker_core::protocol::Response;
 use broker_core::trace::{Event, TransactionPhase};
@@ -7,7 +7,7 @@ use sim_events::history::{TransactionStep, What};
 
 use super::altered::{Altered, findings};
 
-/// A worker with these keys reads a light load.
+/// A scenario in which a worker with the given TOML keys reads a light load.
 fn shop(worker: &str, faults: &str) -> String {
     format!(
         r#"duration = "30s"
@@ -22,9 +22,9 @@ fn shop(worker: &str, faults: &str) -> String {
 #[track_caller]
 pub(super) fn assert_passes(scenario: &str) -> Findings {
     let findings = findings(scenario, Altered::Nothing);
-    let mut rulings = findings.kept().iter().map(|finding| &finding.ruling);
+    let mut classifications = findings.kept().iter().map(|finding| &finding.ruling);
     assert!(
-        rulings.all(|ruling| matches!(ruling, Ruling::Allowed(_))),
+        classifications.all(|classification| matches!(classification, Ruling::Allowed(_))),
         "{findings:#?}"
     );
     findings
@@ -36,7 +36,7 @@ pub(super) fn assert_violates(scenario: &str, altered: Altered, check: Check) {
     assert!(findings.violations(check) > 0, "{findings:#?}");
 }
 
-/// The trial passes without a `settle`, and names the timer with one that is too short.
+/// Asserts that the trial passes without a `settle`, and that a finding names `timer` when `settle` is too short.
 #[track_caller]
 fn assert_waits_for(scenario: &str, timer: &str) {
     assert_passes(scenario);
@@ -128,7 +128,7 @@ fn requests_that_waited_for_a_paused_broker_are_no_livelock() {
     assert_violates(scenario, repeated, Check::L11);
 }
 
-/// Sixty records a second arrive for 30 s.
+/// Like `shop`, with sixty records per second for 30 s.
 fn flood(worker: &str, faults: &str) -> String {
     shop(worker, faults).replace("rate = 2,", "rate = 60,")
 }
@@ -223,7 +223,7 @@ fn a_broker_restarts_if_it_learns_of_a_disk_error_after_the_fault() {
 
 #[test]
 fn the_auto_commit_of_a_deleted_partition_holds_up_a_rebalance_for_one_poll_interval() {
-    // The producer has the topic created again, with one partition. The second worker starts a rebalance.
+    // The producer causes the topic to be recreated with one partition. The second worker starts a rebalance.
     let scenario = shop(
         "commit = 'auto', count = 2, stagger = '25s'",
         "{ at = '15s', delete_topic = 'orders' }",
@@ -258,11 +258,11 @@ fn a_transaction_keeps_the_partitions_that_its_recreated_topic_lacks() {
         producers = [{ name = "shop", topic = "orders", rate = 10, keys = { distribution = "uniform", count = 50 }, transactions = { duration = "10s" }, config = { "transactional.id" = "shop", "request.timeout.ms" = 1000, "delivery.timeout.ms" = 2000 } }]
         faults = [{ at = "6s", delete_topic = "orders" }]"#;
     assert_passes(scenario);
-    let other_partitions = Altered::Facts(|event| {
-        if let Event::TransactionChanged(fact) = event
-            && fact.entry.phase != TransactionPhase::Ongoing
+    let other_partitions = Altered::Events(|event| {
+        if let Event::TransactionChanged(payload) = event
+            && payload.entry.phase != TransactionPhase::Ongoing
         {
-            for id in &mut fact.entry.partitions {
+            for id in &mut payload.entry.partitions {
                 id.partition.0 *= 5;
             }
         }
@@ -279,9 +279,9 @@ fn a_transaction_has_not_read_its_own_retries_that_were_deleted() {
         workers = [{ name = "billing", topics = ["orders"], program = "retry-topic", retry_topic = "retry", dead_letter_topic = "dead", failure = 0.5, attempts = 2, backoff = "10ms", commit = "transaction", transactions = { duration = "4s" }, consumer = { "auto.offset.reset" = "earliest", "isolation.level" = "read_committed" } }]
         faults = [{ at = "9s", delete_records = { topic = "retry" } }]"#;
     assert!(assert_passes(scenario).allowed(Check::DeletedUnread) > 0);
-    let without_a_jump = Altered::Facts(|event| {
-        if let Event::PositionReset(fact) = event {
-            fact.from = fact.from.map(|_| fact.to);
+    let without_a_jump = Altered::Events(|event| {
+        if let Event::PositionReset(payload) = event {
+            payload.from = payload.from.map(|_| payload.to);
         }
     });
     assert_violates(scenario, without_a_jump, Check::WriteReadCycle);
@@ -289,7 +289,7 @@ fn a_transaction_has_not_read_its_own_retries_that_were_deleted() {
 
 #[test]
 fn a_transaction_that_changes_while_its_topic_is_deleted_keeps_that_topics_partitions() {
-    // The late producer has the topic created again, with one partition.
+    // The late producer causes the topic to be recreated with one partition.
     let scenario = r#"duration = "16s"
         cluster.config = { "offsets.topic.num.partitions" = 1, "transaction.state.log.num.partitions" = 1 }
         topics = [{ name = "orders" }, { name = "out", partitions = 2 }]
@@ -303,11 +303,11 @@ fn a_transaction_that_changes_while_its_topic_is_deleted_keeps_that_topics_parti
             { at = "6s", for = "8s", hold = { from = "client billing/1", to = "all", api = "EndTxn" } },
         ]"#;
     assert_passes(scenario);
-    let other_partitions = Altered::Facts(|event| {
-        if let Event::TransactionChanged(fact) = event
-            && fact.entry.phase == TransactionPhase::PrepareCommit
+    let other_partitions = Altered::Events(|event| {
+        if let Event::TransactionChanged(payload) = event
+            && payload.entry.phase == TransactionPhase::PrepareCommit
         {
-            for id in &mut fact.entry.partitions {
+            for id in &mut payload.entry.partitions {
                 id.partition.0 *= 5;
             }
         }
@@ -324,9 +324,9 @@ fn a_dead_letter_counts_if_its_topic_is_deleted_before_the_commit_marker() {
         workers = [{ name = "billing", topics = ["orders"], program = "blocking-retry", poison = 1.0, attempts = 1, dead_letter_topic = "dead", commit = "transaction", transactions = { duration = "5s" } }]
         faults = [{ at = "6s", delete_topic = "dead" }]"#;
     assert_eq!(assert_passes(scenario).found(Check::TerminalOutcome), 0);
-    let another_topic = Altered::Facts(|event| {
-        if let Event::TopicDeleted(fact) = event {
-            fact.topic.0 += 1_000;
+    let another_topic = Altered::Events(|event| {
+        if let Event::TopicDeleted(payload) = event {
+            payload.topic.0 += 1_000;
         }
     });
     assert_violates(scenario, another_topic, Check::TerminalOutcome);
@@ -370,7 +370,7 @@ fn a_dead_letter_whose_commit_marker_is_an_abort_has_no_outcome() {
         dead_letter_topic = 'dead'
         commit = 'transaction'";
     assert_eq!(assert_passes(scenario).found(Check::TerminalOutcome), 0);
-    let aborted = Altered::Facts(|event| {
+    let aborted = Altered::Events(|event| {
         if let Event::Appended(appended) = event
             && appended.partition.partition.0 == 1
             && let Some(mut marker) = appended.batch.end_txn_marker()

@@ -1,4 +1,4 @@
-//! When clients stand still because a partition is out of service, a finding says which and why.
+//! When clients stall because a partition is unavailable, a finding names the partition and the reason.
 
 use sim_events::checks::{Check, Clause, Finding, Ruling};
 
@@ -23,7 +23,7 @@ fn outages(offsets_replicas: u32, topic: &str, fault: &str) -> Vec<Finding> {
     outages.cloned().collect()
 }
 
-/// The arguments of [`outages`], the reason in the finding, and words about the replicas.
+/// Each row has the arguments of [`outages`], the reason in the finding, and the expected text about the replicas.
 pub(super) const OUTAGES: &[((u32, &str, &str), &str, &str)] = &[
     (
         (

@@ -1,9 +1,9 @@
-//! Two owners of a partition, judged without any fact about groups.
+//! Detecting two owners of a partition from traffic alone, without any group events.
 
 use broker_core::protocol::Response;
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, TopicPartition};
-use sim_check::{Checks, Tier};
+use sim_check::{Checks, EvidenceLevel};
 use sim_events::checks::{Check, Findings, Weakness};
 use sim_events::history::{At, Entry, FIRST_CLIENT, Link, Observer, Traffic};
 use sim_scenario::scenario::parse::parse;
@@ -20,9 +20,9 @@ struct Requests {
 }
 
 impl Observer for Requests {
-    fn fact(&mut self, at: At, node: NodeId, event: &Event) {
+    fn event(&mut self, at: At, node: NodeId, event: &Event) {
         if matches!(event, Event::TopicCreated(_) | Event::PartitionChanged(_)) {
-            self.checks.fact(at, node, event);
+            self.checks.event(at, node, event);
         }
     }
 
@@ -50,13 +50,13 @@ impl Observer for Requests {
 fn findings(text: &str, alter: fn(&mut Response)) -> Findings {
     let text = format!("evidence = 'wire'\n{text}");
     let scenario = parse("owners", "owners.toml", &text).unwrap().scenario;
-    let checks =
-        Checks::new(&scenario, &world::names(&scenario, &[])).with_rules(|rule| rule.evidence == Tier::Requests);
+    let checks = Checks::new(&scenario, &world::names(&scenario, &[]))
+        .with_rules(|rule| rule.evidence == EvidenceLevel::Requests);
     let (_, observer) = run(&scenario, 0, Requests { checks, alter });
     observer.checks.findings().clone()
 }
 
-/// A member of the consumer protocol joins one of this protocol.
+/// A scenario in which a member of the consumer protocol joins a group whose existing member uses `protocol`.
 fn handover(protocol: &str, faults: &str) -> String {
     format!(
         r#"duration = "70s"

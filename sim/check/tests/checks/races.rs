@@ -26,24 +26,25 @@ faults = [
   { at = "13s", for = "1s", pause = "broker 1" },
   { at = "13100ms", for = "2s", stop = "broker 2 and broker 3" },
 ]"#;
-    let enough_replicas = Altered::Facts(|event| {
-        if let Event::IsrChanged(fact) = event
-            && fact.isr.len() == 1
+    let enough_replicas = Altered::Events(|event| {
+        if let Event::IsrChanged(payload) = event
+            && payload.isr.len() == 1
         {
-            fact.isr = [NodeId(1), NodeId(3)].into();
+            payload.isr = [NodeId(1), NodeId(3)].into();
         }
     });
     assert_found(scenario, &[(enough_replicas, "illegal state transition")]);
 }
 
-/// For an order of events that only some seeds have: all trials are clean, and the near miss shows in one at least.
-fn assert_found_in_some(seeds: u64, scenario: &str, near_miss: Altered, words: &str) {
+/// For an order of events that only some seeds produce: asserts that all trials are clean, and that the near miss is
+/// caught in at least one.
+fn assert_found_in_some(seeds: u64, scenario: &str, near_miss: Altered, text: &str) {
     for seed in 0..seeds {
         let found = findings_of_seed(scenario, seed, Altered::Nothing);
         assert!(found.is_clean(), "{found:#?}");
     }
     let mut altered = (0..seeds).map(|seed| findings_of_seed(scenario, seed, near_miss));
-    assert!(altered.any(|found| found.kept().iter().any(|finding| finding.signature().contains(words))));
+    assert!(altered.any(|found| found.kept().iter().any(|finding| finding.signature().contains(text))));
 }
 
 #[test]
@@ -55,9 +56,9 @@ producers = [{ name = "checkout", topics = ["orders", "offers"], rate = 2, recor
 consumers = [{ name = "audit", topic = "orders", config = { "auto.commit.interval.ms" = 1000, "group.id" = "audit" } }]
 workers = [{ name = "billing", topics = ["orders"] }]
 faults = [{ at = "800ms", for = "500ms", kill = "the coordinator of billing" }, { at = "1100ms", delete_topic = "orders" }]"#;
-    let without_earlier_position = Altered::Facts(|event| {
-        if let Event::PositionReset(fact) = event {
-            fact.from = None;
+    let without_earlier_position = Altered::Events(|event| {
+        if let Event::PositionReset(payload) = event {
+            payload.from = None;
         }
     });
     assert_found_in_some(40, scenario, without_earlier_position, "without the leader epoch");
@@ -74,11 +75,11 @@ faults = [
   { at = "4s", for = "5s", delete_topic = "orders" },
   { at = "6s", for = "500ms", kill = "a follower of __transaction_state/0" },
 ]"#;
-    let never_added = Altered::Facts(|event| {
-        if let Event::TransactionChanged(fact) = event
-            && fact.entry.producer_epoch.0 == 0
+    let never_added = Altered::Events(|event| {
+        if let Event::TransactionChanged(payload) = event
+            && payload.entry.producer_epoch.0 == 0
         {
-            fact.entry.partitions.clear();
+            payload.entry.partitions.clear();
         }
     });
     assert_found(scenario, &[(never_added, "without a replicated decision")]);
@@ -113,11 +114,11 @@ faults = [
   { at = "6s", for = "8s", stop = "broker 1" },
   { at = "11s", for = "6s", pause = "broker 2" },
 ]"#;
-    let never_in_sync = Altered::Facts(|event| {
-        if let Event::PartitionChanged(fact) = event
-            && fact.leader.is_none()
+    let never_in_sync = Altered::Events(|event| {
+        if let Event::PartitionChanged(payload) = event
+            && payload.leader.is_none()
         {
-            fact.isr = [NodeId(1)].into();
+            payload.isr = [NodeId(1)].into();
         }
     });
     assert_found(scenario, &[(never_in_sync, "completed before its target was in sync")]);
@@ -139,7 +140,7 @@ faults = [
   { at = "14s", delete_records = { topic = "orders" } },
   { at = "16s", for = "1s", stop = "broker 1" },
 ]"#;
-    let forgetful = Altered::Facts(|event| {
+    let forgetful = Altered::Events(|event| {
         if let Event::BecameLeader(BecameLeader { log, .. }) | Event::BecameFollower(BecameFollower { log, .. }) = event
             && log.epochs.iter().all(|(_, start)| start.0 > 0)
         {
@@ -163,12 +164,12 @@ faults = [
   { at = "7s", for = "6s", stop = "broker 1" },
   { at = "7s", for = "4s", stuck_disk = "broker 1" },
 ]"#;
-    let never_asked = Altered::Requests(|request| {
+    let never_requested = Altered::Requests(|request| {
         if let Request::BrokerHeartbeat(heartbeat) = request {
             heartbeat.want_shut_down = false;
         }
     });
-    assert_found(scenario, &[(never_asked, "shut down cleanly is not fenced")]);
+    assert_found(scenario, &[(never_requested, "shut down cleanly is not fenced")]);
 }
 
 #[test]
@@ -242,9 +243,9 @@ faults = [
   { at = "6s", for = "5s", partition = [["leader of __consumer_offsets/0"], ["controller 1"]] },
   { at = "7s", create_partitions = { topic = "orders", partitions = 4 } },
 ]"#;
-    let up_to_date = Altered::Facts(|event| {
-        if let Event::MetadataApplied(fact) = event {
-            fact.digest = 0;
+    let up_to_date = Altered::Events(|event| {
+        if let Event::MetadataApplied(payload) = event {
+            payload.digest = 0;
         }
     });
     assert_found(scenario, &[(up_to_date, "acknowledged before it was replicated")]);
@@ -283,11 +284,11 @@ faults = [
   { at = "2s", for = "4s", hold = { from = "all", to = "client billing/1", api = "ConsumerGroupHeartbeat", response = true } },
   { at = "4s", for = "2s", stop = "the coordinator of billing" },
 ]"#;
-    let without_the_resolution = Altered::Facts(|event| {
-        if let Event::CoordinatorLoaded(fact) = event
-            && fact.end == Offset(4)
+    let without_the_resolution = Altered::Events(|event| {
+        if let Event::CoordinatorLoaded(payload) = event
+            && payload.end == Offset(4)
         {
-            fact.end = Offset(2);
+            payload.end = Offset(2);
         }
     });
     assert_found(scenario, &[(without_the_resolution, "differs from its log")]);
@@ -323,7 +324,7 @@ fn a_leader_waits_for_a_replica_that_it_proposes_in_the_step_of_its_fetch() {
             "{BEGIN}send a b c; commit a; isr 1; 1 adopts 1; 1 appends b; wait 60
             2 fetches; {between}; 1 proposes 1,2; isr 1,2; 1 adopts 1,2; 1 appends c"
         );
-        let findings = judge(&script.replace(';', "\n"), super::ONE).findings;
+        let findings = judge(&script.replace(';', "\n"), super::MIN_ISR_ONE).findings;
         findings.violations(Check::StalledHighWatermark)
     };
     assert_eq!(violations("instantly"), 0);
@@ -370,7 +371,8 @@ fn the_first_transaction_in_a_recreated_topic_may_be_out_of_sequence() {
     );
 }
 
-/// Asserts that OUT_OF_ORDER_SEQUENCE_NUMBER is a finding if the topic is recreated early, and refuses sends from 7 s.
+/// Asserts that OUT_OF_ORDER_SEQUENCE_NUMBER is reported in a variant where the topic is recreated early and refuses
+/// sends from 7 s on.
 fn assert_out_of_sequence_is_found(scenario: &str) {
     let scenario = scenario.replace(
         r#"{ at = "7s","#,

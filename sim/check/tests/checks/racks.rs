@@ -1,4 +1,4 @@
-//! Fetching from followers, in real trials that are altered on their way to the checks.
+//! Fetching from followers, in full trials that are altered on their way to the checks.
 
 use broker_core::trace::Event;
 use broker_core::types::NodeId;
@@ -7,7 +7,7 @@ use sim_events::checks::{Check, Findings};
 use super::altered::{Altered, findings};
 use super::omissions::assert_found;
 
-/// The checks that only these tests see violated.
+/// The checks that only these tests cause to be violated.
 pub(super) const BROKEN: [Check; 1] = [Check::LateResponse];
 
 const SCENARIO: &str = r#"
@@ -32,9 +32,9 @@ topic = "orders"
 config = { "client.rack" = "a" }
 "#;
 
-fn has(findings: &Findings, check: Check, words: &str) -> bool {
+fn has(findings: &Findings, check: Check, text: &str) -> bool {
     let mut kept = findings.kept().iter();
-    findings.violations(check) > 0 && kept.any(|finding| finding.check == check && finding.signature().contains(words))
+    findings.violations(check) > 0 && kept.any(|finding| finding.check == check && finding.signature().contains(text))
 }
 
 #[test]
@@ -45,9 +45,9 @@ fn the_trial_as_it_was_is_clean() {
 
 #[test]
 fn a_follower_serves_nothing_above_its_high_watermark() {
-    let altered = Altered::Facts(|event| {
-        if let Event::FetchServed(fact) = event {
-            fact.high_watermark = fact.from;
+    let altered = Altered::Events(|event| {
+        if let Event::FetchServed(payload) = event {
+            payload.high_watermark = payload.from;
         }
     });
     assert!(has(
@@ -59,12 +59,16 @@ fn a_follower_serves_nothing_above_its_high_watermark() {
 
 #[test]
 fn a_redirect_stays_in_the_consumers_rack() {
-    let altered = Altered::Facts(|event| {
-        if let Event::FetchRedirected(fact) = event {
-            fact.to = NodeId(2);
+    let altered = Altered::Events(|event| {
+        if let Event::FetchRedirected(payload) = event {
+            payload.to = NodeId(2);
         }
     });
-    assert!(has(&findings(SCENARIO, altered), Check::WrongAnswer, "does not choose"));
+    assert!(has(
+        &findings(SCENARIO, altered),
+        Check::WrongResponse,
+        "does not choose"
+    ));
 }
 
 #[test]
@@ -76,11 +80,11 @@ fn brokers_and_consumers_are_held_to_their_racks() {
             "client.rack",
         ),
     ];
-    for (altered, words) in rows {
+    for (altered, text) in rows {
         let found = findings(SCENARIO, altered);
         assert!(
-            found.kept().iter().any(|finding| finding.evidence.contains(words)),
-            "{words}"
+            found.kept().iter().any(|finding| finding.evidence.contains(text)),
+            "{text}"
         );
     }
 }

@@ -1,9 +1,9 @@
-//! Histories in which a consumer does not do what its program, or its group, has said.
+//! Histories in which a consumer does not follow the instructions of its program or its group.
 
 use super::script::PLAIN;
-use super::{Story, check_stories};
+use super::{Case, check_cases};
 
-const GOOD: &[Story<'_>] = &[Story {
+const GOOD: &[Case<'_>] = &[Case {
     name: "a program goes on after a pause, in which it has moved its position",
     contract: PLAIN,
     script: "
@@ -18,8 +18,8 @@ const GOOD: &[Story<'_>] = &[Story {
     finds: "",
 }];
 
-pub const BROKEN: &[Story<'_>] = &[
-    Story {
+pub const BROKEN: &[Case<'_>] = &[
+    Case {
         name: "records of a paused partition come all the same",
         contract: PLAIN,
         script: "
@@ -32,7 +32,7 @@ pub const BROKEN: &[Story<'_>] = &[
             poll b@1 c@2",
         finds: "paused-poll",
     },
-    Story {
+    Case {
         name: "a consumer takes up a position above the place where the log was cut",
         contract: PLAIN,
         script: "
@@ -53,6 +53,6 @@ pub const BROKEN: &[Story<'_>] = &[
 
 #[test]
 fn consumers_do_what_they_are_asked() {
-    check_stories(GOOD);
-    check_stories(BROKEN);
+    check_cases(GOOD);
+    check_cases(BROKEN);
 }

@@ -1,4 +1,4 @@
-//! The checks of `trial confirm`, with the model in the place of Kafka.
+//! Tests the checks of `trial confirm`, with simulated brokers standing in for Kafka.
 
 use broker_core::protocol::{Request, Response};
 use broker_core::types::NodeId;
@@ -11,9 +11,9 @@ use super::clauses::wire::{judged_through, judged_with};
 const MISSED_HIGH_WATERMARK: &str = include_str!("../../../../scenarios/regressions/missed-high-watermark.toml");
 const WITH_RACK: &str = r#"config = { "auto.offset.reset" = "earliest", "client.rack" = "b" }"#;
 
-/// The regression scenario, with these keys for its consumer and these further lines.
+/// Runs the regression scenario with the given consumer keys and extra TOML lines.
 fn judged(consumer: &str, more: &str) -> Judged {
-    // The record that ends a trial on the model would bring the follower a new high watermark.
+    // Reject the final record that a simulated trial sends, because it would give the follower a new high watermark.
     let refusing =
         r#"faults = [{ at = "12s", alter_config = { topic = "orders", config = { "max.message.bytes" = 1 } } },"#;
     let scenario = MISSED_HIGH_WATERMARK.replace(WITH_RACK, consumer);
@@ -50,7 +50,8 @@ fn a_consumer_that_is_still_reading_is_not_stalled() {
     assert!(undecided.unwrap().contains("billing/1 is at offset"));
 }
 
-/// A producer keeps the id of a deleted topic, and its acks from the recreated one are off by `offset_error`.
+/// The findings when a producer keeps using the id of a deleted topic, and the offsets acknowledged by the recreated
+/// topic are off by `offset_error`.
 fn findings_with_stale_topic_id(offset_error: i64) -> Findings {
     let text = r#"duration = "6s"
 evidence = "wire"
@@ -60,11 +61,11 @@ faults = [{ at = "3s", for = "100ms", delete_topic = "orders" }]"#;
     let mut deleted = None;
     let mut stale_acks = 0;
     let judged = judged_through(text, on_kafka, &mut |traffic, show| match traffic {
-        Traffic::Asked(id, Request::Produce(body)) => {
+        Traffic::Requested(id, Request::Produce(body)) => {
             let mut body = body.clone();
             let (partition, _) = &mut body.partitions[0];
             *partition = *deleted.get_or_insert(*partition);
-            show(Traffic::Asked(id, &Request::Produce(body)));
+            show(Traffic::Requested(id, &Request::Produce(body)));
         }
         Traffic::Returned(id, Response::Produce(body)) if Some(body.partitions[0].partition) != deleted => {
             let mut body = body.clone();
@@ -105,23 +106,23 @@ faults = [
     // The producer seems to learn the new id only when it retries a batch that the recreated topic has stored.
     let mut deleted = None;
     let mut last_batch = None;
-    let mut is_answered = true;
+    let mut has_response = true;
     let mut has_retried = false;
     let judged = judged_through(text, on_kafka, &mut |traffic, show| match traffic {
-        Traffic::Asked(id, Request::Produce(body)) if !has_retried => {
+        Traffic::Requested(id, Request::Produce(body)) if !has_retried => {
             let mut body = body.clone();
             let (partition, batch) = &mut body.partitions[0];
-            has_retried = last_batch.replace(batch.crc()) == Some(batch.crc()) && !is_answered;
-            is_answered = false;
+            has_retried = last_batch.replace(batch.crc()) == Some(batch.crc()) && !has_response;
+            has_response = false;
             if !has_retried {
                 *partition = *deleted.get_or_insert(*partition);
             }
-            show(Traffic::Asked(id, &Request::Produce(body)));
+            show(Traffic::Requested(id, &Request::Produce(body)));
         }
         Traffic::Returned(id, Response::Produce(body)) if !has_retried => {
             let mut body = body.clone();
             body.partitions[0].partition = deleted.unwrap();
-            is_answered = true;
+            has_response = true;
             show(Traffic::Returned(id, &Response::Produce(body)));
         }
         _ => show(traffic),

@@ -1,4 +1,4 @@
-//! Partitions that move: when replicas may be dropped, and who answers for committed records afterwards.
+//! Reassignments: when replicas may be dropped, and which replicas must hold the committed records afterwards.
 
 use broker_core::protocol::{ErrorCode, Request, Response};
 use broker_core::trace::Event;
@@ -7,7 +7,7 @@ use broker_core::types::{NodeId, Offset};
 use super::altered::Altered;
 use super::omissions::assert_found;
 use super::script::{Contract, PLAIN};
-use super::{Story, check_stories};
+use super::{Case, check_cases};
 
 /// Record `a` is committed on brokers 1 to 3, and broker 4 is about to take the place of broker 3.
 macro_rules! moving {
@@ -26,7 +26,7 @@ macro_rules! moving {
     };
 }
 
-/// The same, and the move has completed.
+/// Like `moving!`, but the reassignment has completed.
 macro_rules! moved {
     ($rest:literal) => {
         concat!(
@@ -48,8 +48,8 @@ macro_rules! moved {
     };
 }
 
-const fn story(name: &'static str, script: &'static str, finds: &'static str) -> Story<'static> {
-    Story {
+const fn case(name: &'static str, script: &'static str, finds: &'static str) -> Case<'static> {
+    Case {
         name,
         contract: PLAIN,
         script,
@@ -57,43 +57,43 @@ const fn story(name: &'static str, script: &'static str, finds: &'static str) ->
     }
 }
 
-pub const BROKEN: &[Story<'_>] = &[
-    story(
+pub const BROKEN: &[Case<'_>] = &[
+    case(
         "a replica is dropped before its substitute is in sync",
         moving!("elect 1 isr 1,2 replicas 1,2,4"),
         "R16",
     ),
-    story(
+    case(
         "a move does not say what it adds",
         "isr 1,2,3 replicas 1,2,4,3 removing 3\nunsettled\ncut off",
         "R16",
     ),
-    story(
+    case(
         "a cancellation keeps the leader epoch",
         moving!("isr 1,2,3 replicas 1,2,3"),
         "R16",
     ),
-    story(
+    case(
         "a move goes on although its target is in sync",
         moving!("4 copies\n4 fetches\n1 proposes 1,2,3,4\nisr 1,2,3,4 adding 4 removing 3"),
         "R16",
     ),
-    story(
+    case(
         "a move completes with a replica that has copied nothing",
         moving!("elect 1 isr 1,2,4 replicas 1,2,4"),
         "R3 R7",
     ),
-    story(
+    case(
         "a broker deletes an in-sync replica",
         moving!("3 removes"),
         "stray-replica",
     ),
-    story(
+    case(
         "a removed replica keeps running",
         moved!("unfence 3\nwait 10\n1 flushes"),
         "stray-replica",
     ),
-    story(
+    case(
         "a removed replica keeps its files",
         moved!("unfence 3\n3 removes\nwait 10\n1 flushes\nleft 3"),
         "stray-replica",
@@ -102,14 +102,14 @@ pub const BROKEN: &[Story<'_>] = &[
 
 #[test]
 fn wrong_moves_are_caught() {
-    check_stories(BROKEN);
+    check_cases(BROKEN);
 }
 
 #[test]
 fn moves_complete_and_are_cancelled() {
-    check_stories(&[
-        story("completed", moved!("unfence 3\n3 removes\nwait 10\n1 flushes"), ""),
-        story(
+    check_cases(&[
+        case("completed", moved!("unfence 3\n3 removes\nwait 10\n1 flushes"), ""),
+        case(
             "cancelled",
             moving!("elect 1 isr 1,2,3 replicas 1,2,3\n1 leads\n4 removes"),
             "",
@@ -119,13 +119,13 @@ fn moves_complete_and_are_cancelled() {
 
 #[test]
 fn the_replicas_that_are_left_answer_for_committed_records() {
-    check_stories(&[
-        story(
+    check_cases(&[
+        case(
             "all of them lose power",
             moved!("3 removes\npower 1 2 4\nstart 1\n1 recovers 0\nelect 1 isr 1\n1 leads"),
             "(lost-write) (R3)",
         ),
-        story(
+        case(
             "the new one keeps the record",
             moved!("3 removes\n4 flushes\npower 1\nstart 1\n1 recovers 0\nelect 1 isr 1,4\n1 leads"),
             "lost-write R3",
@@ -225,7 +225,7 @@ fn an_append_is_held_to_the_replicas_that_its_leader_knew() {
             min_insync_replicas: 4,
             ..PLAIN
         };
-        check_stories(&[Story {
+        check_cases(&[Case {
             name,
             contract,
             script: &script,
@@ -238,7 +238,7 @@ fn an_append_is_held_to_the_replicas_that_its_leader_knew() {
 fn a_retry_is_held_to_the_replicas_that_are_left() {
     let retried = |name, state, finds| {
         let script = format!("send a\ncommit a\n{state}\n1 leads\n1 answers all 0-0 isr 1\nok a@0\nunsettled\ncut off");
-        check_stories(&[Story {
+        check_cases(&[Case {
             name,
             contract: PLAIN,
             script: &script,
@@ -249,7 +249,8 @@ fn a_retry_is_held_to_the_replicas_that_are_left() {
     retried("two replicas", "elect 1 isr 1,2 replicas 1,2", "R13");
 }
 
-/// Broker 1 hears of the move, which raises its minimum to two, but not that broker 2 has become the only replica.
+/// Broker 1 learns of the reassignment, which raises its minimum ISR to two, but not that broker 2 has become the only
+/// replica.
 const DEPOSED: &str = r#"duration = "8s"
 cluster = { brokers = 1, spare_brokers = 1, dedicated_controllers = 1 }
 topics = [{ name = "orders", replication_factor = 1, config = { "min.insync.replicas" = 2 } }]
@@ -284,9 +285,9 @@ faults = [
   { at = "2s", stop = "broker 1" },
   { at = "6s", reassign = { partitions = [{ topic = "orders", partition = 0, replicas = [1, 2] }] } },
 ]"#;
-    let always_assigned = Altered::Facts(|event| {
-        if let Event::PartitionChanged(fact) = event {
-            fact.replicas = vec![NodeId(1), NodeId(2)];
+    let always_assigned = Altered::Events(|event| {
+        if let Event::PartitionChanged(payload) = event {
+            payload.replicas = vec![NodeId(1), NodeId(2)];
         }
     });
     assert_found(scenario, &[(always_assigned, "although one could lead")]);
@@ -301,14 +302,14 @@ faults = [
   { at = "1s", add_brokers = 2 },
   { at = "3s", reassign = { partitions = [{ topic = "orders", partition = 0, replicas = [4, 3] }] } },
 ]"#;
-    let added = Altered::Facts(|event| {
-        if let Event::PartitionReassigning(fact) = event {
-            fact.reassignment.adding.reverse();
+    let added = Altered::Events(|event| {
+        if let Event::PartitionReassigning(payload) = event {
+            payload.reassignment.adding.reverse();
         }
     });
-    let removed = Altered::Facts(|event| {
-        if let Event::PartitionReassigning(fact) = event {
-            fact.reassignment.removing.reverse();
+    let removed = Altered::Events(|event| {
+        if let Event::PartitionReassigning(payload) = event {
+            payload.reassignment.removing.reverse();
         }
     });
     assert_found(scenario, &[(added, "out of order"), (removed, "out of order")]);

@@ -8,9 +8,9 @@ use sim_events::checks::{Check, Finding};
 use super::altered::{Altered, findings};
 use super::omissions::assert_found;
 use super::script::{Contract, PLAIN, Step, judge, steps, watch};
-use super::{BEGIN, Story, check_stories};
+use super::{BEGIN, Case, check_cases};
 
-/// Four records in segments of two each, all read but for the last two.
+/// Four records in two segments. The first two records have been read.
 const FOUR: &str = "
     send a b c d
     commit a
@@ -24,17 +24,17 @@ const FOUR: &str = "
 
 /// Records are kept for a minute.
 const MINUTE: Contract = Contract {
-    keeps_ms: Limit::at(60_000),
+    retention_ms: Limit::at(60_000),
     ..PLAIN
 };
 
-/// Room for two records of this stage, and no more.
+/// Size-based retention keeps only two of the script's records.
 const TWO: Contract = Contract {
-    keeps_bytes: Limit::at(150),
+    retention_bytes: Limit::at(150),
     ..PLAIN
 };
 
-/// Name, contract, what happens after [`FOUR`], and what is found.
+/// The name, the contract, the script that follows [`FOUR`], and the expected findings.
 type Row = (&'static str, Contract, &'static str, &'static str);
 
 const GOOD: &[Row] = &[
@@ -107,7 +107,7 @@ const GOOD: &[Row] = &[
     ("there is no room for it", TWO, "1 deletes 2 by size\npoll c@2 d@3", ""),
 ];
 
-/// Who is too late loses records; the contract allows it.
+/// A consumer that is too late misses the deleted records, which the contract allows.
 pub const GONE: Row = (
     "a consumer has not read it yet",
     MINUTE,
@@ -115,7 +115,7 @@ pub const GONE: Row = (
     "(deleted-unread)",
 );
 
-/// A leader that never had the first copy takes the second; the contract allows it.
+/// A leader that never had the first copy of a record accepts a duplicate, which the contract allows.
 const UNKNOWN: Row = (
     "a record is sent again to who began behind it",
     MINUTE,
@@ -257,7 +257,7 @@ fn a_consumer_that_starts_after_a_deletion_has_missed_what_it_had_not_read() {
     for (read, missed) in [("", 2), ("poll a@0", 1), ("poll a@0 b@1", 0)] {
         let findings = judge(&format!("{written}\n{read}\n{deleted}"), MINUTE).findings;
         assert_eq!(findings.allowed(Check::DeletedUnread), missed, "{read}");
-        // The records of this stage are stamped in 1970.
+        // Scripted records have timestamps in 1970.
         let names_cause = |finding: &Finding| finding.evidence.contains("their timestamps were already");
         assert_eq!(findings.kept().iter().any(names_cause), missed > 0, "{read}");
     }
@@ -270,32 +270,32 @@ fn retention_deletes_what_is_due_and_nothing_else() {
         .iter()
         .map(|(_, _, then, _)| with_ticks(&format!("{FOUR}\n{then}")))
         .collect();
-    let stories = rows
+    let cases = rows
         .iter()
         .zip(&scripts)
-        .map(|((name, contract, _, finds), script)| Story {
+        .map(|((name, contract, _, finds), script)| Case {
             name,
             contract: *contract,
             script,
             finds,
         });
-    check_stories(&stories.collect::<Vec<_>>());
+    check_cases(&cases.collect::<Vec<_>>());
 }
 
 #[test]
 fn a_follower_may_diverge_only_in_records_that_it_has_deleted() {
     let scenario = include_str!("../../../../scenarios/regressions/divergence-in-deleted-records.toml");
-    let still_kept = Altered::Facts(|event| match event {
-        Event::LogStartRaised(fact) => fact.to = Offset(1),
-        Event::LogRecovered(fact) => fact.log_start_offset = fact.log_start_offset.min(Offset(1)),
+    let still_kept = Altered::Events(|event| match event {
+        Event::LogStartRaised(payload) => payload.to = Offset(1),
+        Event::LogRecovered(payload) => payload.log_start_offset = payload.log_start_offset.min(Offset(1)),
         _ => {}
     });
     assert_found(scenario, &[(still_kept, "differs from its leader's")]);
 
     // A real broker keeps the segment with the deleted records, so its files show a truncation instead of a reset.
-    let as_on_kafka = Altered::Facts(|event| {
-        if let Event::Truncated(fact) = event {
-            fact.cause = TruncationCause::DivergingEpoch;
+    let as_on_kafka = Altered::Events(|event| {
+        if let Event::Truncated(payload) = event {
+            payload.cause = TruncationCause::DivergingEpoch;
         }
     });
     let found = findings(scenario, as_on_kafka);
@@ -338,7 +338,7 @@ fn a_follower_may_take_the_log_start_offset_of_a_leader_that_has_since_deleted_i
 #[test]
 fn a_file_that_recovery_discards_does_not_end_an_expired_segment() {
     let contract = Contract {
-        keeps_ms: Limit::at(3_600_000),
+        retention_ms: Limit::at(3_600_000),
         ..PLAIN
     };
     let script = "send a; commit a; now; send b; commit b; ok a@0 b@1; poll a@0 b@1
@@ -348,15 +348,15 @@ fn a_file_that_recovery_discards_does_not_end_an_expired_segment() {
     for is_undone in [true, false] {
         let mut steps = steps(&script, contract);
         for step in &mut steps {
-            if let Step::Fact(_, Event::LogRecovered(fact)) = step {
-                let first = &mut fact.files[0].bytes;
+            if let Step::Event(_, Event::LogRecovered(event)) = step {
+                let first = &mut event.files[0].bytes;
                 let kept = if is_undone {
                     first.len()
                 } else {
-                    fact.batches[0].bytes().len()
+                    event.batches[0].bytes().len()
                 };
                 let bytes = first.split_off(kept);
-                fact.files.push(FoundSegment {
+                event.files.push(FoundSegment {
                     base_offset: Offset(1),
                     known_end: Offset(1),
                     known_bytes: 0,
@@ -369,7 +369,7 @@ fn a_file_that_recovery_discards_does_not_end_an_expired_segment() {
     }
 }
 
-/// Lets a calm period begin before each wait, and the timer of retention judge at the end.
+/// Adds ticks to a script, so that a calm period begins before each wait and the retention timer is checked at the end.
 fn with_ticks(script: &str) -> String {
     format!(
         "meta 1 leader 1\n{}\ntick",

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::script::{PLAIN, found, judge_with};
-use super::{BEGIN, Story};
-use sim_check::{RULES, RuleInfo, Tier};
+use super::{BEGIN, Case};
+use sim_check::{EvidenceLevel, RULES, RuleInfo};
 
 /// A broker serves a fetch of another epoch (R12), a high watermark passes what the ISR has (R6), and two producers get one id (S4).
 const THREE_DEFECTS: &str = "
@@ -51,28 +51,28 @@ fn switching_off_a_rule_removes_only_its_findings() {
 
 #[test]
 fn a_tier_leaves_out_the_rules_that_need_more() {
-    let checks = |tier| {
-        let found = found_with(|rule| rule.evidence <= tier);
+    let checks = |evidence_level| {
+        let found = found_with(|rule| rule.evidence <= evidence_level);
         OWNERS.map(|(_, check)| found.iter().any(|other| other == check))
     };
-    assert_eq!(checks(Tier::Clients), [true, true, true]);
-    assert_eq!(checks(Tier::Brokers), [true, true, false]);
-    assert_eq!(checks(Tier::Requests), [false, false, false]);
+    assert_eq!(checks(EvidenceLevel::Clients), [true, true, true]);
+    assert_eq!(checks(EvidenceLevel::Brokers), [true, true, false]);
+    assert_eq!(checks(EvidenceLevel::Requests), [false, false, false]);
 }
 
 /// No rule depends on another having run.
 #[test]
 #[ignore = "long"]
 fn the_rules_together_find_what_each_finds_alone() {
-    for &Story {
+    for &Case {
         name, contract, script, ..
-    } in super::broken::STORIES
+    } in super::broken::CASES
     {
-        let words = |keep: &dyn Fn(RuleInfo) -> bool| -> BTreeSet<String> {
+        let findings_with = |keep: &dyn Fn(RuleInfo) -> bool| -> BTreeSet<String> {
             let judged = judge_with(&format!("{BEGIN}{script}"), contract, keep);
             found(&judged).split_whitespace().map(str::to_owned).collect()
         };
-        let alone = RULES.iter().flat_map(|only| words(&|rule| rule == *only));
-        assert_eq!(alone.collect::<BTreeSet<_>>(), words(&|_| true), "{name}");
+        let alone = RULES.iter().flat_map(|only| findings_with(&|rule| rule == *only));
+        assert_eq!(alone.collect::<BTreeSet<_>>(), findings_with(&|_| true), "{name}");
     }
 }

@@ -1,7 +1,8 @@
-//! A small language for what happens in a trial, so that a test reads like a story.
+//! A small language for writing the history of a trial by hand.
 //!
-//! One line is one or more facts. Records are single letters: `a` is the record with uid `a`; `a!` has the same uid and
-//! other content. `a@3` is `a` at offset 3, `a@?` without an offset. Brokers are 1, 2, 3; partition `orders/0` is theirs.
+//! Each line produces one or more events. Records are single letters: `a` is the record with uid `a`, and `a!` has the
+//! same uid but different content. `a@3` is `a` at offset 3, and `a@?` has no offset. Brokers 1, 2 and 3 are the
+//! replicas of partition `orders/0`.
 //!
 //! ```text
 //! elect 1 isr 1,2,3       the controller commits leader 1 with this ISR, in the next leader epoch (`elect -`: nobody)
@@ -73,8 +74,8 @@
 //! wait 60                 seconds pass
 //! ```
 //!
-//! Group `g` has the coordinator on one of the brokers, partition 0 of the offsets topic; workers are `w1`, `w2`, their
-//! member ids the same.
+//! Group `g` is coordinated by the broker that leads partition 0 of the offsets topic. Its workers are `w1` and `w2`,
+//! which are also their member ids.
 //!
 //! ```text
 //! 1 coordinates           broker 1 leads the offsets topic in the next epoch, loads it, and answers (`alone`: no other
@@ -124,15 +125,15 @@ use broker_core::sorted::SortedMap;
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use sim_check::{Checks, Finish, Judged};
-use sim_events::history::{At, Entry, Link, Neglect, Observer, SimTime, Traffic, What};
+use sim_events::history::{At, Entry, Link, Observer, ResponseAnomaly, SimTime, Traffic, What};
 use sim_scenario::scenario::{
     Bounds, Cluster, CommitMode, ConsumerGroup, Expectation, Hardware, Keys, Limits, Network, ProducerGroup, Scenario,
     Topic, WorkerGroup, WorkerProgram,
 };
 
-use super::stage::{ORDERS, Stage, node, number};
+use super::interpreter::{Interpreter, ORDERS, node, number};
 
-/// What a script promises besides what happens.
+/// The configuration under which a script is checked.
 #[derive(Clone, Copy)]
 pub struct Contract {
     pub min_insync_replicas: u32,
@@ -146,10 +147,8 @@ pub struct Contract {
     pub flush_ms: u64,
     /// `log.cleaner.enable`.
     pub cleaner: bool,
-    /// `retention.ms`.
-    pub keeps_ms: Limit,
-    /// `retention.bytes`.
-    pub keeps_bytes: Limit,
+    pub retention_ms: Limit,
+    pub retention_bytes: Limit,
     /// `cleanup.policy`.
     pub cleanup: CleanupPolicy,
     /// `min.compaction.lag.ms`.
@@ -159,14 +158,14 @@ pub struct Contract {
     pub idempotent: bool,
     pub in_flight: u32,
     pub consumers: u32,
-    /// How many partitions `orders` has by the scenario.
+    /// The number of partitions that the scenario declares for `orders`.
     pub partitions: u32,
     pub work: Option<Work>,
-    /// A group `h` with one worker `v1` does the same beside group `g`.
-    pub rival: bool,
+    /// Whether a second group `h`, with one worker `v1`, runs the same program alongside group `g`.
+    pub has_second_group: bool,
 }
 
-/// What two worker programs of group `g` promise, `w1` and `w2`, that read `orders`.
+/// The configuration of `w1` and `w2`, the workers of group `g` that read `orders`.
 #[derive(Clone, Copy)]
 pub struct Work {
     pub commit: CommitMode,
@@ -175,15 +174,15 @@ pub struct Work {
     pub resets: AutoOffsetReset,
 }
 
-/// What they do with records.
+/// How the workers handle records that fail.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Program {
     Plain,
-    /// With topics `retry` and `dead` and three attempts.
+    /// Retries through the topic `retry`, and dead-letters to `dead` after three attempts.
     Retry {
         copy_first: bool,
     },
-    /// With topic `dead` and three attempts.
+    /// Retries in place, and dead-letters to `dead` after three attempts.
     Blocking,
 }
 
@@ -195,8 +194,8 @@ pub const PLAIN: Contract = Contract {
     flushes_each: false,
     flush_ms: NEVER,
     cleaner: true,
-    keeps_ms: Limit::NONE,
-    keeps_bytes: Limit::NONE,
+    retention_ms: Limit::NONE,
+    retention_bytes: Limit::NONE,
     cleanup: CleanupPolicy::Delete,
     compaction_lag_ms: 0,
     compression: TopicCompression::Producer,
@@ -205,7 +204,7 @@ pub const PLAIN: Contract = Contract {
     consumers: 0,
     partitions: 1,
     work: None,
-    rival: false,
+    has_second_group: false,
 };
 
 /// Workers that process at least once.
@@ -216,7 +215,7 @@ pub const WORK: Work = Work {
     resets: AutoOffsetReset::Latest,
 };
 
-/// What the nodes of clients are called.
+/// The display names of brokers and clients.
 pub fn names() -> SortedMap<NodeId, String> {
     let names = [
         (1, "broker 1"),
@@ -238,23 +237,23 @@ pub fn names() -> SortedMap<NodeId, String> {
         .collect()
 }
 
-/// One thing that happened.
+/// One input to the checks.
 #[derive(Clone, Debug)]
 pub enum Step {
-    Fact(NodeId, Event),
+    Event(NodeId, Event),
     Line(NodeId, What),
-    /// The disk has not synced these offsets, of which the node has just said that they are durable.
+    /// The node has just reported these offsets as durable, but the disk has not synced them.
     NotDurable(NodeId, TopicPartition, Range<Offset>),
-    /// A node treats a request of another as clients do not expect.
-    Neglected(NodeId, NodeId, Neglect),
+    /// The first node mishandles a request from the second.
+    Neglected(NodeId, NodeId, ResponseAnomaly),
     /// A network card is full.
     Congested,
-    /// So many seconds pass.
+    /// This many seconds pass.
     Wait(u64),
     /// The periodic checks run.
     Tick,
-    /// The next one happens in the same step as the previous one.
-    AtOnce,
+    /// The next input happens in the same simulation step as the previous one.
+    SameStep,
     /// A request is sent on a new connection, read, or responded to.
     Sent(Link, Box<Request>),
     Read(Link),
@@ -262,25 +261,27 @@ pub enum Step {
 }
 
 impl Step {
-    /// `overtakes 101`, `ignores 101 5` or `hurries 101 5 30`.
+    /// Parses `overtakes 101`, `ignores 101 5` or `hurries 101 5 30`.
     pub fn neglect(node: NodeId, words: &[&str]) -> Step {
         let seconds = |words: &str| Duration::from_secs(number(words) as u64);
         let how = match words[1..] {
-            [waited, timeout] => Neglect::GivenUpEarly(ApiKey::DeleteRecords, seconds(waited), seconds(timeout)),
-            [waited] => Neglect::Unanswered(ApiKey::Metadata, seconds(waited)),
-            _ => Neglect::Overtaken,
+            [waited, timeout] => {
+                ResponseAnomaly::TimedOutEarly(ApiKey::DeleteRecords, seconds(waited), seconds(timeout))
+            }
+            [waited] => ResponseAnomaly::Unanswered(ApiKey::Metadata, seconds(waited)),
+            _ => ResponseAnomaly::Overtaken,
         };
         Step::Neglected(node, NodeId(number(words[0]) as u32), how)
     }
 }
 
-/// A script as the steps it says.
+/// Translates a script into steps.
 pub fn steps(script: &str, contract: Contract) -> Vec<Step> {
-    let mut stage = Stage::new(contract);
+    let mut interpreter = Interpreter::new(contract);
     for line in script.lines() {
-        stage.line(line.split('#').next().unwrap_or_default().trim());
+        interpreter.line(line.split('#').next().unwrap_or_default().trim());
     }
-    stage.steps
+    interpreter.steps
 }
 
 /// Runs steps through the checks.
@@ -298,7 +299,7 @@ fn feed(mut checks: Checks, steps: &[Step], contract: Contract) -> Checks {
     feed_steps(checks, steps)
 }
 
-/// Shows the checks one step each millisecond.
+/// Feeds the steps to the checks, one per millisecond.
 pub fn feed_steps(mut checks: Checks, steps: &[Step]) -> Checks {
     let (mut waited, mut number) = (0, 0);
     for step in steps {
@@ -308,7 +309,7 @@ pub fn feed_steps(mut checks: Checks, steps: &[Step]) -> Checks {
             time: SimTime(number * 1_000_000 + waited),
         };
         match step {
-            Step::Fact(node, event) => checks.fact(at, *node, event),
+            Step::Event(node, event) => checks.event(at, *node, event),
             Step::Line(process, what) => {
                 checks.entry(&Entry {
                     at,
@@ -318,31 +319,31 @@ pub fn feed_steps(mut checks: Checks, steps: &[Step]) -> Checks {
                 });
             }
             Step::NotDurable(node, partition, offsets) => checks.not_durable(at, *node, *partition, offsets.clone()),
-            Step::Neglected(node, client, how) => checks.neglected(at, *node, *client, *how),
+            Step::Neglected(node, client, how) => checks.response_anomaly(at, *node, *client, *how),
             Step::Congested => checks.congested(at),
             Step::Wait(nanos) => waited += nanos,
-            Step::AtOnce => number -= 2,
+            Step::SameStep => number -= 2,
             Step::Sent(link, request) => {
                 checks.traffic(at, *link, Traffic::Opened);
-                checks.traffic(at, *link, Traffic::Asked(RequestId(0), request));
+                checks.traffic(at, *link, Traffic::Requested(RequestId(0), request));
             }
             Step::Read(link) => checks.traffic(at, *link, Traffic::Received(RequestId(0))),
             Step::Replied(link, response) => {
-                checks.traffic(at, *link, Traffic::Answered(RequestId(0), response));
+                checks.traffic(at, *link, Traffic::Responded(RequestId(0), response));
                 checks.traffic(at, *link, Traffic::Returned(RequestId(0), response));
             }
-            Step::Tick => checks.look(at, &[], &[]),
+            Step::Tick => checks.tick(at, &[], &[]),
         }
     }
     checks
 }
 
-/// What the checks say of a script.
+/// Runs a script through all rules.
 pub fn judge(script: &str, contract: Contract) -> Judged {
     judge_with(script, contract, |_| true)
 }
 
-/// What some of the rules say of a script.
+/// Runs a script through the rules that `keep` selects.
 pub fn judge_with(script: &str, contract: Contract, keep: impl Fn(sim_check::RuleInfo) -> bool) -> Judged {
     let checks = Checks::new(&scenario(contract), &names()).with_rules(keep);
     let ends = |how: &str| script.lines().any(|line| line.trim() == how);
@@ -355,7 +356,8 @@ pub fn judge_with(script: &str, contract: Contract, keep: impl Fn(sim_check::Rul
     })
 }
 
-/// The findings in one line: the names of violated checks, and those with something allowed or unknown in brackets.
+/// Summarises the findings in one line: `X` for a violated check, `(X)` for an allowed finding, and `(X?)` for an
+/// undecided one.
 pub fn found(judged: &Judged) -> String {
     let mut words = Vec::new();
     for check in sim_events::checks::Check::ALL {
@@ -373,7 +375,7 @@ pub fn found(judged: &Judged) -> String {
     words.join(" ")
 }
 
-/// The scenario of a script.
+/// The scenario that corresponds to a contract.
 pub fn scenario(contract: Contract) -> Scenario {
     let ms = Duration::from_millis(1);
     let copies = contract.work.is_some_and(|work| work.program != Program::Plain);
@@ -428,7 +430,7 @@ pub fn scenario(contract: Contract) -> Scenario {
             config: BrokerConfig {
                 offsets_topic_num_partitions: 1,
                 offsets_retention_minutes: 1,
-                // Producers expire by their records' timestamps, and most of those are of 1970.
+                // Producers expire by their records' timestamps, and most scripted records are from 1970.
                 producer_id_expiration_ms: 2_000_000_000_000,
                 log_flush_scheduler_interval_ms: 1_000,
                 log_cleaner_enable: contract.cleaner,
@@ -475,7 +477,7 @@ pub fn scenario(contract: Contract) -> Scenario {
             count: 1,
             topics: vec!["orders".to_owned()],
             headers: 0,
-            // The records of stories are of 1970.
+            // Scripted records have timestamps in 1970.
             timestamps: Some(sim_scenario::scenario::Timestamps {
                 behind: Duration::from_secs(2_000_000_000),
             }),
@@ -518,7 +520,7 @@ pub fn scenario(contract: Contract) -> Scenario {
             .work
             .into_iter()
             .flat_map(|work| [("w", "g"), ("v", "h")].map(|(name, group)| workers(work, name, group)))
-            .take(1 + usize::from(contract.rival))
+            .take(1 + usize::from(contract.has_second_group))
             .collect(),
         services: Vec::new(),
         faults: Vec::new(),
@@ -556,8 +558,8 @@ fn topic(name: &str, contract: Contract) -> Topic {
         config: TopicConfig {
             min_insync_replicas: contract.min_insync_replicas,
             unclean_leader_election_enable: contract.unclean,
-            retention_ms: contract.keeps_ms,
-            retention_bytes: contract.keeps_bytes,
+            retention_ms: contract.retention_ms,
+            retention_bytes: contract.retention_bytes,
             cleanup_policy: contract.cleanup,
             min_compaction_lag_ms: contract.compaction_lag_ms,
             compression_type: contract.compression,

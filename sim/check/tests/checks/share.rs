@@ -1,4 +1,4 @@
-//! The rules of share groups, on real trials whose events are altered on their way to the checks.
+//! Tests the rules of share groups on full trials whose events are altered on their way to the checks.
 
 use std::sync::Arc;
 
@@ -13,7 +13,8 @@ use sim_events::history::{ShareStep, What};
 use super::altered::{Altered, findings};
 use super::clauses::wire;
 
-/// Records are accepted, released, exhausted and dead-lettered. One member outlasts its locks, and is killed.
+/// Records are accepted, released, exhausted and dead-lettered. One member holds records past their lock duration, and
+/// is killed.
 pub(super) const QUEUE: &str = r#"duration = "12s"
     settle = "10s"
     topics = [
@@ -51,14 +52,14 @@ pub(super) const QUEUE: &str = r#"duration = "12s"
     "group.share.record.lock.duration.ms" = 1001
     "group.share.delivery.count.limit" = 3"#;
 
-/// Takes the place of a fact that the checks are not to see.
-const NOTHING: Event = Event::Branch(Branch::DeletionPutOff);
+/// A harmless event that replaces an event to be hidden from the checks.
+const PLACEHOLDER: Event = Event::Branch(Branch::DeletionPutOff);
 
 pub(super) fn change(event: &mut Event) -> Option<&mut SharePartitionChange> {
-    let Event::SharePartitionChanged(fact) = event else {
+    let Event::SharePartitionChanged(payload) = event else {
         return None;
     };
-    Some(&mut fact.change)
+    Some(&mut payload.change)
 }
 
 fn records(event: &mut Event, cause: RecordCause) -> Option<&mut RecordsChanged> {
@@ -70,7 +71,7 @@ fn records(event: &mut Event, cause: RecordCause) -> Option<&mut RecordsChanged>
 
 fn hide(event: &mut Event, cause: RecordCause) {
     if records(event, cause).is_some() {
-        *event = NOTHING;
+        *event = PLACEHOLDER;
     }
 }
 
@@ -94,7 +95,7 @@ pub(super) fn accept_all(request: &mut Request) {
     }
 }
 
-/// What is altered, and the violations that follow: each check with words of its shape.
+/// Each alteration with the violations that it must cause: a check, and text from the finding's category.
 pub(super) const BROKEN: &[(Altered, &[(Check, &str)])] = &[
     (
         Altered::Responses(|response| {
@@ -105,19 +106,19 @@ pub(super) const BROKEN: &[(Altered, &[(Check, &str)])] = &[
         }),
         &[
             (Check::FinishedRedelivered, "delivered again"),
-            (Check::WrongAnswer, "came with other records"),
+            (Check::WrongResponse, "came with other records"),
         ],
     ),
     (
-        Altered::Facts(|event| hide(event, RecordCause::Released)),
+        Altered::Events(|event| hide(event, RecordCause::Released)),
         &[
             (Check::OverlappingHolders, "while it was locked"),
-            (Check::WrongAnswer, "had no effect"),
+            (Check::WrongResponse, "had no effect"),
             (Check::WrongShareState, "no leader gave it"),
         ],
     ),
     (
-        Altered::Facts(|event| hide(event, RecordCause::Accepted)),
+        Altered::Events(|event| hide(event, RecordCause::Accepted)),
         &[(Check::WrongStartOffset, "not finished")],
     ),
     (
@@ -129,7 +130,7 @@ pub(super) const BROKEN: &[(Altered, &[(Check, &str)])] = &[
         ],
     ),
     (
-        Altered::Facts(|event| {
+        Altered::Events(|event| {
             if let Some(records) = records(event, RecordCause::Released) {
                 records.cause = RecordCause::LockExpired;
             }
@@ -137,7 +138,7 @@ pub(super) const BROKEN: &[(Altered, &[(Check, &str)])] = &[
         &[(Check::WrongLock, "ended early")],
     ),
     (
-        Altered::Facts(|event| {
+        Altered::Events(|event| {
             if let Some(records) = records(event, RecordCause::Released) {
                 records.delivery_count -= 1;
             }
@@ -145,16 +146,16 @@ pub(super) const BROKEN: &[(Altered, &[(Check, &str)])] = &[
         &[(Check::WrongRecordState, "count the acquisitions")],
     ),
     (
-        Altered::Facts(|event| {
+        Altered::Events(|event| {
             if let Some(SharePartitionChange::StartMoved { .. }) = change(event) {
-                *event = NOTHING;
+                *event = PLACEHOLDER;
             }
             hide(event, RecordCause::Accepted);
         }),
         &[(Check::WrongStartOffset, "ahead of every leader")],
     ),
     (
-        Altered::Facts(|event| {
+        Altered::Events(|event| {
             if let Some(SharePartitionChange::Loaded {
                 start_offset,
                 state_epoch,
@@ -171,7 +172,7 @@ pub(super) const BROKEN: &[(Altered, &[(Check, &str)])] = &[
         ],
     ),
     (
-        Altered::Facts(|event| alter_write(event, ShareRecordKind::Update, |write| write.state.batches.clear())),
+        Altered::Events(|event| alter_write(event, ShareRecordKind::Update, |write| write.state.batches.clear())),
         &[
             (Check::WrongShareState, "does not have it"),
             (Check::WrongShareState, "before it was stored"),
@@ -179,7 +180,7 @@ pub(super) const BROKEN: &[(Altered, &[(Check, &str)])] = &[
         ],
     ),
     (
-        Altered::Facts(|event| {
+        Altered::Events(|event| {
             alter_write(event, ShareRecordKind::Snapshot, |write| {
                 write.state.start_offset = Some(Offset::ZERO)
             })
@@ -190,7 +191,7 @@ pub(super) const BROKEN: &[(Altered, &[(Check, &str)])] = &[
         ],
     ),
     (
-        Altered::Facts(|event| {
+        Altered::Events(|event| {
             alter_write(event, ShareRecordKind::Snapshot, |write| {
                 write.kind = ShareRecordKind::Update
             })
@@ -198,7 +199,7 @@ pub(super) const BROKEN: &[(Altered, &[(Check, &str)])] = &[
         &[(Check::C1, "latest snapshot"), (Check::SettingNotKept, "per.snapshot")],
     ),
     (
-        Altered::Facts(|event| {
+        Altered::Events(|event| {
             if let Some(records) = records(event, RecordCause::Released)
                 && records.state == RecordState::Archiving
             {
@@ -213,9 +214,9 @@ pub(super) const BROKEN: &[(Altered, &[(Check, &str)])] = &[
         ],
     ),
     (
-        Altered::Facts(|event| {
-            if let Event::ShareMemberChanged(fact) = event {
-                fact.topics.clear();
+        Altered::Events(|event| {
+            if let Event::ShareMemberChanged(payload) = event {
+                payload.topics.clear();
             }
         }),
         &[(Check::G7, "does not subscribe")],
@@ -226,7 +227,7 @@ pub(super) const BROKEN: &[(Altered, &[(Check, &str)])] = &[
                 response.partitions.iter_mut().for_each(|result| result.records.clear());
             }
         }),
-        &[(Check::WrongAnswer, "lacks a record")],
+        &[(Check::WrongResponse, "lacks a record")],
     ),
     (
         Altered::Responses(|response| {
@@ -235,7 +236,7 @@ pub(super) const BROKEN: &[(Altered, &[(Check, &str)])] = &[
             }
         }),
         &[
-            (Check::WrongAnswer, "lost without a cause"),
+            (Check::WrongResponse, "lost without a cause"),
             (Check::WrongShareState, "no leader had confirmed"),
         ],
     ),
@@ -250,12 +251,12 @@ pub(super) const BROKEN: &[(Altered, &[(Check, &str)])] = &[
         &[(Check::WrongShareState, "a read returned another state")],
     ),
     (
-        Altered::Facts(|event| {
+        Altered::Events(|event| {
             if let Some(SharePartitionChange::Records(_) | SharePartitionChange::StartMoved { .. }) = change(event) {
-                *event = NOTHING;
+                *event = PLACEHOLDER;
             }
         }),
-        &[(Check::WrongAnswer, "not acquired for it")],
+        &[(Check::WrongResponse, "not acquired for it")],
     ),
     (
         Altered::Entries(|what| match step(what) {
@@ -300,8 +301,8 @@ fn violations(findings: &Findings) -> impl Iterator<Item = String> {
     violations.map(|finding| format!("{}: {}", finding.signature(), finding.evidence))
 }
 
-fn has_violation(findings: &Findings, check: Check, words: &str) -> bool {
-    violations(findings).any(|text| text.starts_with(check.id()) && text.contains(words))
+fn has_violation(findings: &Findings, check: Check, token: &str) -> bool {
+    violations(findings).any(|text| text.starts_with(check.id()) && text.contains(token))
 }
 
 #[test]
@@ -324,7 +325,7 @@ fn each_alteration_is_found_by_its_checks() {
         missed.extend(
             expected
                 .iter()
-                .filter(|(check, words)| !has_violation(&findings, *check, words)),
+                .filter(|(check, text)| !has_violation(&findings, *check, text)),
         );
     }
     assert_eq!(missed, []);
@@ -335,9 +336,10 @@ fn read_committed_hides_open_and_aborted_transactions() {
     let transactional =
         r#"config = { "transactional.id" = "web" }, transactions = { size = 4, abort_rate = 0.5 }, stop"#;
     let text = QUEUE.replace("stop", transactional);
-    let as_read_committed = Altered::Facts(|event| {
-        if let Event::GroupOverridesChanged(fact) = event {
-            fact.overrides
+    let as_read_committed = Altered::Events(|event| {
+        if let Event::GroupOverridesChanged(payload) = event {
+            payload
+                .overrides
                 .push(("share.isolation.level".into(), "read_committed".into()));
         }
     });
@@ -379,15 +381,17 @@ fn an_archived_offset_is_judged_by_the_record_that_it_held_then() {
 
 #[test]
 fn a_later_loss_of_the_log_excuses_no_missing_dead_letter() {
-    // The brokers write no dead letters, but seem to have been told to.
+    // The brokers write no dead letters, but the checks see a config that requires them.
     let text = REUSED
         .replace("poison = 0", "poison = 0.3")
         .replace(r#"name" = "dlq.jobs""#, r#"name" = """#);
-    let with_topic = Altered::Facts(|event| {
-        if let Event::GroupOverridesChanged(fact) = event {
-            fact.overrides
+    let with_topic = Altered::Events(|event| {
+        if let Event::GroupOverridesChanged(payload) = event {
+            payload
+                .overrides
                 .retain(|(key, _)| key != "errors.deadletterqueue.topic.name");
-            fact.overrides
+            payload
+                .overrides
                 .push(("errors.deadletterqueue.topic.name".into(), "dlq.jobs".into()));
         }
     });
@@ -407,7 +411,7 @@ fn a_later_loss_of_the_log_excuses_no_missing_dead_letter() {
     );
 }
 
-/// The members that write outputs, judged from the wire as a pipeline.
+/// A scenario with only the members that write outputs, judged from the wire as a pipeline.
 fn pipeline() -> String {
     let lines = QUEUE.lines().filter(|line| !line.contains("slow"));
     lines
@@ -449,11 +453,11 @@ fn a_finished_input_needs_an_output_or_a_dead_letter() {
 
 #[test]
 fn a_worker_owes_an_output_for_an_accepted_input() {
-    let unwritten = Altered::Facts(|event| {
+    let unwritten = Altered::Events(|event| {
         // The logs seem to end early, so the later outputs are not stored.
-        if matches!(event, Event::Appended(fact) if fact.batch.producer_id().0 >= 0 && fact.batch.base_offset() > Offset(20))
+        if matches!(event, Event::Appended(payload) if payload.batch.producer_id().0 >= 0 && payload.batch.base_offset() > Offset(20))
         {
-            *event = NOTHING;
+            *event = PLACEHOLDER;
         }
     });
     assert!(has_violation(
@@ -477,9 +481,9 @@ fn a_group_that_receives_nothing_is_no_pass() {
 
 #[test]
 fn the_state_log_is_pruned_in_a_calm_period() {
-    let unpruned = Altered::Facts(|event| {
+    let unpruned = Altered::Events(|event| {
         if let Event::LogStartRaised(_) = event {
-            *event = NOTHING;
+            *event = PLACEHOLDER;
         }
     });
     super::omissions::assert_found(&QUEUE.replace("12s", "16s"), &[(unpruned, "not pruned")]);

@@ -1,4 +1,4 @@
-//! Correct share groups under faults that resemble a defect, each with a near miss that is one.
+//! Correct share groups whose behaviour under faults resembles a bug, each with a near miss that is a real bug.
 
 use broker_core::protocol::{ErrorCode, Request, ShareSessionEpoch};
 use broker_core::trace::Event;
@@ -52,7 +52,7 @@ faults = [
     { at = "8s", reassign = { partitions = [{ topic = "jobs", partition = 0, replicas = [2] }] } },
     { at = "7s", for = "5s", pause = "client crew/1" },
 ]"#;
-    let beyond_its_records = Altered::Facts(|event| {
+    let beyond_its_records = Altered::Events(|event| {
         if let Event::ShareStateWritten(write) = event
             && let Some(start) = write.state.start_offset.as_mut().filter(|start| start.0 > 0)
         {
@@ -144,17 +144,17 @@ faults = [
 "broker.session.timeout.ms" = 3000
 "share.coordinator.state.topic.replication.factor" = 1"#;
     let scenario = [scenario, CLUSTER, one_replica].concat();
-    let never_pruned = Altered::Facts(|event| match event {
-        Event::LogStartRaised(fact) => fact.to = Offset::ZERO,
-        Event::LogRecovered(fact) => fact.log_start_offset = Offset::ZERO,
+    let never_pruned = Altered::Events(|event| match event {
+        Event::LogStartRaised(event) => event.to = Offset::ZERO,
+        Event::LogRecovered(event) => event.log_start_offset = Offset::ZERO,
         _ => {}
     });
-    // The seed decides how much the power loss takes.
+    // The seed decides how much data the power loss destroys.
     let mut refusals = 0;
     for seed in 0..4 {
         let found = findings_of_seed(&scenario, seed, Altered::Nothing);
         assert!(found.is_clean(), "{found:#?}");
-        refusals += findings_of_seed(&scenario, seed, never_pruned).violations(Check::WrongAnswer);
+        refusals += findings_of_seed(&scenario, seed, never_pruned).violations(Check::WrongResponse);
     }
     assert!(refusals > 0);
 }

@@ -1,4 +1,5 @@
-//! Quotas, replication throttles and dynamic broker configs: trials that keep to them, seen as if they had other ones.
+//! Quotas, replication throttles and dynamic broker configs. The trials respect their limits, but the checks are shown
+//! different limits.
 
 use core::time::Duration;
 
@@ -10,7 +11,7 @@ use sim_events::checks::Check;
 use super::altered::{Altered, findings};
 use super::omissions::assert_found;
 
-/// The checks that these tests see violated.
+/// The checks that these tests cause to be violated.
 pub(super) const BROKEN: [Check; 2] = [Check::RateAboveLimit, Check::UnjustifiedThrottle];
 
 const QUOTAS: &str = r#"duration = "12s"
@@ -21,31 +22,31 @@ producers = [{ name = "shop", topic = "orders", rate = 10, record_size = 500, co
 consumers = [{ name = "audit", topic = "orders" }]"#;
 
 fn change_quota(event: &mut Event, kind: QuotaKind, rate: u64) {
-    if let Event::QuotaChanged(fact) = event {
-        fact.rates = fact.rates.with(kind, Some(rate));
+    if let Event::QuotaChanged(payload) = event {
+        payload.rates = payload.rates.with(kind, Some(rate));
     }
 }
 
 #[test]
 fn clients_are_held_to_their_quotas_and_no_further() {
-    let none = Altered::Facts(|event| {
-        if let Event::QuotaChanged(fact) = event {
-            fact.rates = ByteRates::default();
+    let none = Altered::Events(|event| {
+        if let Event::QuotaChanged(payload) = event {
+            payload.rates = ByteRates::default();
         }
     });
     let (too_fast, too_long) = ("exceeded its quota", "longer than its quota needs");
     let rows = [
         (none, "without a quota"),
         (
-            Altered::Facts(|event| change_quota(event, QuotaKind::Produce, 1_000)),
+            Altered::Events(|event| change_quota(event, QuotaKind::Produce, 1_000)),
             too_fast,
         ),
         (
-            Altered::Facts(|event| change_quota(event, QuotaKind::Fetch, 1_000)),
+            Altered::Events(|event| change_quota(event, QuotaKind::Fetch, 1_000)),
             too_fast,
         ),
         (
-            Altered::Facts(|event| change_quota(event, QuotaKind::Produce, 20_000)),
+            Altered::Events(|event| change_quota(event, QuotaKind::Produce, 20_000)),
             too_long,
         ),
     ];
@@ -61,14 +62,14 @@ producers = [{ name = "shop", topic = "orders", rate = 1, record_size = 30000, s
 
 #[test]
 fn a_throttle_time_excuses_only_its_client_and_only_while_it_lasts() {
-    let shorter = Altered::Facts(|event| {
-        if let Event::ClientThrottled(fact) = event {
-            fact.delay = Duration::from_millis(1);
+    let shorter = Altered::Events(|event| {
+        if let Event::ClientThrottled(payload) = event {
+            payload.delay = Duration::from_millis(1);
         }
     });
-    let of_another = Altered::Facts(|event| {
-        if let Event::ClientThrottled(fact) = event {
-            fact.client.0 += 1;
+    let of_another = Altered::Events(|event| {
+        if let Event::ClientThrottled(payload) = event {
+            payload.client.0 += 1;
         }
     });
     assert_found(
@@ -96,14 +97,14 @@ faults = [
 
 #[test]
 fn a_throttle_holds_back_only_its_replicas() {
-    let unlisted = Altered::Facts(|event| {
-        if let Event::TopicConfigured(fact) = event {
-            fact.overrides.clear();
+    let unlisted = Altered::Events(|event| {
+        if let Event::TopicConfigured(payload) = event {
+            payload.overrides.clear();
         }
     });
-    let of_another = Altered::Facts(|event| {
-        if let Event::ReplicaThrottled(fact) = event {
-            fact.follower.0 += 10;
+    let of_another = Altered::Events(|event| {
+        if let Event::ReplicaThrottled(payload) = event {
+            payload.follower.0 += 10;
         }
     });
     let rows = [(unlisted, "without a throttle"), (of_another, "does not replicate")];
@@ -114,9 +115,9 @@ fn a_throttle_holds_back_only_its_replicas() {
 
 #[test]
 fn only_a_listed_partition_may_be_left_out_of_every_response() {
-    let unlisted = Altered::Facts(|event| match event {
-        Event::TopicConfigured(fact) => fact.overrides.clear(),
-        Event::BrokerConfigured(fact) => fact.configs.clear(),
+    let unlisted = Altered::Events(|event| match event {
+        Event::TopicConfigured(event) => event.overrides.clear(),
+        Event::BrokerConfigured(event) => event.configs.clear(),
         _ => {}
     });
     let scenario = throttled("leader") + "\n'replica.fetch.response.max.bytes' = 500";
@@ -133,9 +134,9 @@ faults = [
     { at = "2s", stop = "a follower of prices/0" },
     { at = "5s", alter_config = { broker_config = { "min.insync.replicas" = 2 } } },
 ]"#;
-    let unchanged = Altered::Facts(|event| {
-        if let Event::BrokerConfigured(fact) = event {
-            fact.configs.clear();
+    let unchanged = Altered::Events(|event| {
+        if let Event::BrokerConfigured(payload) = event {
+            payload.configs.clear();
         }
     });
     assert_found(scenario, &[(unchanged, "under min.insync.replicas")]);
@@ -183,7 +184,7 @@ record_size = 30000
 start = "3s"
 stop = "5s"
 config = { "request.timeout.ms" = 1000 }"#;
-    let higher = Altered::Facts(|event| change_quota(event, QuotaKind::Produce, 8_000));
+    let higher = Altered::Events(|event| change_quota(event, QuotaKind::Produce, 8_000));
     assert_found(scenario, &[(higher, "longer than its quota needs")]);
 }
 
@@ -193,7 +194,7 @@ fn a_consumer_that_gets_half_of_its_quota_is_found() {
         "name = \"audit\",",
         "name = 'audit', config = { 'fetch.max.bytes' = 1100 },",
     );
-    let doubled = Altered::Facts(|event| change_quota(event, QuotaKind::Fetch, 6_000));
+    let doubled = Altered::Events(|event| change_quota(event, QuotaKind::Fetch, 6_000));
     assert_found(&scenario, &[(doubled, "longer than its quota needs")]);
 }
 
@@ -220,6 +221,6 @@ producers = [
     { name = "shop", topic = "orders", rate = 5, start = "7s" },
 ]
 faults = [{ at = "2s", for = "4s", pause = "a follower of orders/0" }, { at = "5s", kill = "client bulk/1" }]"#;
-    let higher = Altered::Facts(|event| change_quota(event, QuotaKind::Produce, 5_000));
+    let higher = Altered::Events(|event| change_quota(event, QuotaKind::Produce, 5_000));
     assert_found(scenario, &[(higher, "longer than its quota needs")]);
 }

@@ -1,4 +1,4 @@
-//! What the rules expect of only some versions of Kafka.
+//! Expectations of the rules that depend on the Kafka version.
 
 use broker_core::config::KafkaVersion;
 use sim_events::checks::Check;
@@ -82,7 +82,7 @@ fn a_move_waits_for_a_lagging_replica_only_if_the_replication_factor_falls() {
         ("isr 1,3,4 adding 4 removing 3", [false, true]),
         ("elect 1 isr 1,2 replicas 1,2,4", [true, true]),
         ("elect 4 isr 4 replicas 2,4", [true, true]),
-        // Another move replaces it, and keeps its list of added replicas.
+        // Another reassignment replaces the first, and inherits its list of added replicas.
         ("elect 3 isr 3,4 replicas 2,3,4", [true, false]),
     ] {
         assert_eq!(

@@ -22,13 +22,14 @@ const MOVE_BACK: &str = r#"
 "#;
 
 /// The checks do not see that the dropped replica is in the ELR.
-const NOT_ELIGIBLE: Altered = Altered::Facts(|event| {
-    if let Event::PartitionChanged(fact) = event {
-        fact.elr = fact.elr.iter().copied().filter(|node| *node != NodeId(2)).collect();
+const NOT_ELIGIBLE: Altered = Altered::Events(|event| {
+    if let Event::PartitionChanged(payload) = event {
+        payload.elr = payload.elr.iter().copied().filter(|node| *node != NodeId(2)).collect();
     }
 });
 
-/// The scenario violates `check` by name, is clean if it allows the weakness, and even then fails on the near miss.
+/// Asserts that the scenario violates `check` with a finding that names the weakness, that it is clean once the
+/// weakness is allowed, and that the near miss still fails.
 #[track_caller]
 fn assert_explains(weakness: Weakness, check: Check, scenario: &str, near_miss: Altered) {
     let found = findings(scenario, Altered::Nothing);
@@ -65,9 +66,9 @@ fn only_a_request_from_before_the_first_fetch_is_a_late_initialization() {
     let scenario = scenario
         .replace("allow =", "# allow =")
         .replace("at_least =", "# at_least =");
-    let assigned_earlier = Altered::Facts(|event| {
-        if let Event::ShareMemberChanged(fact) = event {
-            fact.epoch = GroupEpoch(1);
+    let assigned_earlier = Altered::Events(|event| {
+        if let Event::ShareMemberChanged(payload) = event {
+            payload.epoch = GroupEpoch(1);
         }
     });
     // With frequent heartbeats, the assignment is the first event of the group after its initialization.
@@ -103,7 +104,7 @@ fn a_dropped_replica_explains_a_refused_move() {
     let scenario = format!("{DROPPED}{MOVE_BACK}");
     assert_explains(
         Weakness::DroppedReplicaEligible,
-        Check::WrongAnswer,
+        Check::WrongResponse,
         &scenario,
         NOT_ELIGIBLE,
     );
@@ -150,9 +151,9 @@ fn stale_records_are_explained_only_if_a_truncation_deleted_their_segment() {
         assert!(found.is_clean(), "{found:#?}");
         recovered += found.allowed(Check::D2);
         // The stale records seem to follow the new ones within one file.
-        let in_one_file = Altered::Facts(|event| {
-            if let Event::LogRecovered(fact) = event {
-                fact.files.truncate(1);
+        let in_one_file = Altered::Events(|event| {
+            if let Event::LogRecovered(payload) = event {
+                payload.files.truncate(1);
             }
         });
         if found.allowed(Check::D2) > 0 {
@@ -163,7 +164,8 @@ fn stale_records_are_explained_only_if_a_truncation_deleted_their_segment() {
     assert!(recovered > 0);
 }
 
-/// `w1` has yet to revoke partition 0 when the group is downgraded. After `between`, an upgrade gives it to `w2`.
+/// `w1` has yet to revoke partition 0 when the group is downgraded. After the script `between`, an upgrade assigns that
+/// partition to `w2`.
 fn upgrade(between: &str) -> Findings {
     let script = format!(
         "{BEGIN}{ONE}
@@ -190,9 +192,9 @@ fn an_upgrade_after_a_downgrade_needs_two_live_owners() {
 #[test]
 fn only_aborted_records_explain_a_stalled_share_partition() {
     let scenario = include_str!("../../../../scenarios/regressions/aborted-records-stall.toml");
-    let with_room = Altered::Scenario("locks\" = 100", "locks\" = 2000");
+    let with_more_locks = Altered::Scenario("locks\" = 100", "locks\" = 2000");
     let scenario = scenario.replace("allow =", "# allow =");
-    assert_explains(Weakness::AbortedRecordsStall, Check::L8, &scenario, with_room);
+    assert_explains(Weakness::AbortedRecordsStall, Check::L8, &scenario, with_more_locks);
 }
 
 #[test]
@@ -252,7 +254,7 @@ fn a_missed_high_watermark_explains_only_the_stall_of_a_consumer_with_a_rack() {
 fn a_missed_high_watermark_does_not_explain_the_lag_of_another_consumer() {
     let audit = r#"consumers = [{ name = "audit", topic = "orders", config = { "client.rack" = "b", "max.poll.records" = 7 } }, "#;
     let scenario = include_str!("../../../../scenarios/regressions/missed-high-watermark.toml");
-    // The record that ends a trial would bring the follower a new high watermark.
+    // Reject the final record that a trial sends, because it would give the follower a new high watermark.
     let refusing =
         r#"faults = [{ at = "12s", alter_config = { topic = "orders", config = { "max.message.bytes" = 1 } } },"#;
     let scenario = scenario.replace("consumers = [", audit).replace("faults = [", refusing);
@@ -274,11 +276,11 @@ fn a_missed_high_watermark_does_not_explain_the_lag_of_another_consumer() {
 fn a_late_heartbeat_explains_only_the_partitions_that_it_was_assigned() {
     let scenario = include_str!("../../../../scenarios/regressions/lost-share-assignment.toml");
     let scenario = scenario.replace("allow =", "# allow =");
-    let never_reassigned = Altered::Facts(|event| {
-        if let Event::ShareMemberChanged(fact) = event
-            && fact.assigned.len() == 2
+    let never_reassigned = Altered::Events(|event| {
+        if let Event::ShareMemberChanged(payload) = event
+            && payload.assigned.len() == 2
         {
-            fact.assigned.clear();
+            payload.assigned.clear();
         }
     });
     assert_explains(Weakness::LostShareAssignment, Check::L8, &scenario, never_reassigned);
@@ -312,10 +314,10 @@ const UNDONE_TRUNCATION: &str = include_str!("../../../../scenarios/regressions/
 #[test]
 fn a_wrong_epoch_cache_is_explained_only_from_the_undone_truncation_on() {
     let scenario = UNDONE_TRUNCATION.replace("allow =", "# allow =");
-    let wrong_from_the_start = Altered::Facts(|event| {
+    let wrong_from_the_start = Altered::Events(|event| {
         let state = match event {
-            Event::BecameLeader(fact) => &mut fact.log,
-            Event::BecameFollower(fact) => &mut fact.log,
+            Event::BecameLeader(event) => &mut event.log,
+            Event::BecameFollower(event) => &mut event.log,
             _ => return,
         };
         state.epochs.retain(|(_, start)| start.0 > 0);
@@ -351,9 +353,9 @@ fn a_stale_buffer_explains_a_missed_truncation_only_of_the_first_records() {
     assert_eq!(found.weaknesses(), [Weakness::StaleFetchBuffer].into());
 
     // This consumer has polled before the election, so it has a position that it must validate.
-    let mut stories = super::broken::STORIES.iter();
-    let story = stories.find(|story| story.finds.contains(check.name())).unwrap();
-    let missed = judge(&format!("{BEGIN}{}", story.script), PLAIN).findings;
+    let mut cases = super::broken::CASES.iter();
+    let case = cases.find(|case| case.finds.contains(check.name())).unwrap();
+    let missed = judge(&format!("{BEGIN}{}", case.script), PLAIN).findings;
     assert!(
         missed.violations(check) > 0 && missed.weaknesses().is_empty(),
         "{missed:#?}"

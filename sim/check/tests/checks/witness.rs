@@ -1,4 +1,4 @@
-//! What a person reads next to a finding: the events that brought it about, chosen by each check.
+//! Tests the witness shown with a finding: the events that led to it, as selected by each check.
 
 use core::fmt::Write as _;
 
@@ -7,11 +7,11 @@ use broker_core::types::Offset;
 use sim_events::checks::Check;
 use sim_scenario::scenario::CommitMode;
 
+use super::interpreter::{ORDERS, uid};
 use super::script::{Contract, PLAIN, WORK, Work, judge, steps, watch};
-use super::stage::{ORDERS, uid};
-use super::{BEGIN, ONE, UNCLEAN};
+use super::{BEGIN, MIN_ISR_ONE, UNCLEAN};
 
-/// The first finding of the check: when, evidence, witness.
+/// Formats the check's first finding: its time, evidence and witness.
 fn first(script: &str, contract: Contract, check: Check) -> String {
     let judged = judge(&format!("{BEGIN}{script}"), contract);
     let kept = judged.findings.kept();
@@ -31,7 +31,7 @@ const AT_LEAST_ONCE: Contract = Contract {
     ..PLAIN
 };
 
-/// `w1` has processed `a` and `b` of four records, and committed the position behind `a`.
+/// `w1` has processed `a` and `b` out of four records, and committed the offset after `a`.
 const WORKED: &str = "
     1 coordinates
     send a b c d
@@ -85,7 +85,7 @@ fn an_uncommitted_write_is_lost_with_the_next_leader() {
         1 recovers
         1 follows
         1 cuts 1";
-    insta::assert_snapshot!(first(script, ONE, Check::LostWrite));
+    insta::assert_snapshot!(first(script, MIN_ISR_ONE, Check::LostWrite));
 }
 
 /// `b`, `c` and `d` are all appended at offset 1: one is committed and lost, one is never committed, and one stays.
@@ -136,7 +136,8 @@ fn an_expired_position_is_why_a_record_is_processed_again() {
         ..PLAIN
     };
     insta::assert_snapshot!(first(&script, contract, Check::Reprocessed));
-    // It is no broken word of who commits before it processes either: the position was there, and was kept its time.
+    // This is no violation for a worker that commits before processing either: the offset was committed, and was kept
+    // for its full retention time.
     let before = Contract {
         work: Some(Work {
             commit: CommitMode::Before,

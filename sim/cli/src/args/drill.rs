@@ -31,7 +31,7 @@ pub struct DrillArgs {
     /// Fail each broker and zone, even if others have the same roles
     #[arg(long)]
     pub every_broker: bool,
-    /// Run every topic and group, not only representatives of those that fail alike
+    /// Run every topic and group, instead of only representatives of those that fail in the same way
     #[arg(long)]
     pub all_topics: bool,
     /// Try each single failure under the scenario's own load too [default: if it has bounds]

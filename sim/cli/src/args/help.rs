@@ -1,8 +1,8 @@
-//! The layout of `--help`: the commands in groups, for which clap has no headings, and the flags under their headings.
+//! The layout of `--help`: groups the subcommands, for which clap has no headings, and sorts the flags under headings.
 
 use clap::{Command, Subcommand};
 
-use super::Verb;
+use super::TrialCommand;
 use crate::exit::Exit;
 
 const GROUPS: [(&str, &[&str]); 6] = [
@@ -67,14 +67,14 @@ Examples:
   trial help hunt                             print the flags of a command";
 
 pub(super) fn template() -> String {
-    let verbs = Verb::augment_subcommands(Command::new("trial"));
-    let header = verbs.get_styles().get_header();
-    let literal = verbs.get_styles().get_literal();
+    let subcommands = TrialCommand::augment_subcommands(Command::new("trial"));
+    let header = subcommands.get_styles().get_header();
+    let literal = subcommands.get_styles().get_literal();
     let mut text = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
     for (title, names) in GROUPS {
         text += &format!("\n{header}{title}:{header:#}\n");
         for name in names {
-            let about = verbs.find_subcommand(name).and_then(Command::get_about);
+            let about = subcommands.find_subcommand(name).and_then(Command::get_about);
             text += &format!(
                 "  {literal}{name:<12}{literal:#} {}\n",
                 about.expect("each verb is documented")
@@ -88,28 +88,28 @@ pub(super) fn epilogue() -> String {
     format!("{EXAMPLES}\n\n{}", Exit::MEANINGS)
 }
 
-/// Whether the command `verb` has the flag with this long name.
-pub(super) fn has_flag(verb: &str, flag: &str) -> bool {
-    let verbs = Verb::augment_subcommands(Command::new("trial"));
-    let verb = verbs.find_subcommand(verb);
-    verb.is_some_and(|verb| verb.get_arguments().any(|arg| arg.get_long() == Some(flag)))
+/// Whether `subcommand` has the flag with this long name.
+pub(super) fn has_flag(subcommand: &str, flag: &str) -> bool {
+    let subcommands = TrialCommand::augment_subcommands(Command::new("trial"));
+    let subcommand = subcommands.find_subcommand(subcommand);
+    subcommand.is_some_and(|subcommand| subcommand.get_arguments().any(|arg| arg.get_long() == Some(flag)))
 }
 
 /// Sorts the flags of a command under their headings. A flag has the same heading in every command.
-pub(super) fn group_flags(mut verb: Command) -> Command {
-    if !GROUPED.contains(&verb.get_name()) {
-        return verb;
+pub(super) fn group_flags(mut subcommand: Command) -> Command {
+    if !GROUPED.contains(&subcommand.get_name()) {
+        return subcommand;
     }
     for (heading, flags) in HEADINGS {
         for (order, flag) in flags.split_whitespace().enumerate() {
-            let arg = verb.get_arguments().find(|arg| arg.get_long() == Some(flag));
+            let arg = subcommand.get_arguments().find(|arg| arg.get_long() == Some(flag));
             if let Some(id) = arg.map(|arg| arg.get_id().clone()) {
-                // This also moves the flag to the end, and clap prints headings in the order of their first flags.
-                verb = verb.mut_arg(id, |arg| arg.help_heading(heading).display_order(order));
+                // `mut_arg` also moves the flag to the end, and clap prints headings in the order of their first flags.
+                subcommand = subcommand.mut_arg(id, |arg| arg.help_heading(heading).display_order(order));
             }
         }
     }
-    verb
+    subcommand
 }
 
 #[cfg(test)]
@@ -123,8 +123,8 @@ mod tests {
     fn every_flag_of_a_grouped_command_has_a_heading() {
         let line = CommandLine::command();
         for name in GROUPED {
-            let verb = line.find_subcommand(name).expect("a command");
-            for arg in verb.get_arguments().filter(|arg| !arg.is_positional()) {
+            let subcommand = line.find_subcommand(name).expect("a command");
+            for arg in subcommand.get_arguments().filter(|arg| !arg.is_positional()) {
                 assert!(arg.get_help_heading().is_some(), "{name} {:?}", arg.get_long());
             }
         }
@@ -133,7 +133,7 @@ mod tests {
     #[test]
     fn every_flag_under_a_heading_exists() {
         for flag in HEADINGS.iter().flat_map(|(_, flags)| flags.split_whitespace()) {
-            assert!(GROUPED.iter().any(|verb| has_flag(verb, flag)), "{flag}");
+            assert!(GROUPED.iter().any(|subcommand| has_flag(subcommand, flag)), "{flag}");
         }
     }
 }

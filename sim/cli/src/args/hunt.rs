@@ -74,7 +74,8 @@ pub struct HuntArgs {
     /// Continue from the earlier hunt in DIR without changing that folder: rerun its failures, then try new cases
     #[arg(long, value_name = "DIR")]
     pub corpus: Option<PathBuf>,
-    /// First replay the committed findings in DIR. One that fails again fails the hunt, and is in its reports
+    /// First replay the committed findings in DIR. A finding that fails again fails the hunt, and appears in its
+    /// reports
     #[arg(long, value_name = "DIR", requires = "exec")]
     pub regressions: Option<PathBuf>,
     /// The file of accepted findings, which do not fail the hunt [default: known-findings.toml beside each scenario]
@@ -107,7 +108,7 @@ pub struct HuntArgs {
     pub quiet: bool,
 }
 
-/// The names of the kinds of derived faults that one word of a flag stands for.
+/// The kinds of derived faults that one value of `--only-faults` or `--skip-faults` matches.
 type FaultKinds = BTreeSet<&'static str>;
 
 impl HuntArgs {

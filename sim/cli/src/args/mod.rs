@@ -47,21 +47,25 @@ pub const SCENARIO_FILE: &str = "scenario.toml";
 pub struct CommandLine {
     /// What to do.
     #[command(subcommand)]
-    pub verb: Verb,
+    pub verb: TrialCommand,
 }
 
 impl CommandLine {
-    /// Also returns the command that follows `--exec` and `--`. Without that flag, `--` may come before a file.
+    /// Parses the arguments, and also returns the user's command that follows `--exec` and `--`. Without `--exec`, `--`
+    /// may come before a file instead.
     pub fn parse_with_command(arguments: &[OsString]) -> Result<(CommandLine, Vec<OsString>), clap::Error> {
         let dashes = arguments.iter().position(|argument| argument == "--");
-        if let Some((own, command)) = dashes.map(|index| arguments.split_at(index))
-            && own.iter().any(|argument| argument == "--exec")
-            && let Ok(line) = CommandLine::try_parse_from(own)
+        if let Some((trial_args, command)) = dashes.map(|index| arguments.split_at(index))
+            && trial_args.iter().any(|argument| argument == "--exec")
+            && let Ok(line) = CommandLine::try_parse_from(trial_args)
         {
             return Ok((line, command[1..].to_vec()));
         }
-        let verb = arguments.get(1).and_then(|verb| verb.to_str()).unwrap_or_default();
-        let line = CommandLine::try_parse_from(arguments).map_err(|error| hints::with_tip(error, verb))?;
+        let subcommand = arguments
+            .get(1)
+            .and_then(|subcommand| subcommand.to_str())
+            .unwrap_or_default();
+        let line = CommandLine::try_parse_from(arguments).map_err(|error| hints::with_tip(error, subcommand))?;
         Ok((line, Vec::new()))
     }
 }
@@ -72,10 +76,10 @@ pub struct InitArgs {
     /// The file to write, or a folder for `scenario.toml`
     #[arg(default_value = SCENARIO_FILE)]
     pub path: PathBuf,
-    /// Take the settings from Kafka's properties, a Compose or .env file, Spring Boot's YAML or properties,
-    /// Strimzi's or KEDA's resources, or the `--describe` output of Kafka's tools, or a folder of them; may be repeated.
-    /// KIND is `broker`, `topic`, `producer` or `consumer`, for a file whose settings do not tell.
-    /// With `--exec`: take the services of a Compose file, which run from their images unless you give a command
+    /// Take the settings from Kafka's properties, a Compose or .env file, Spring Boot's YAML or properties, Strimzi's
+    /// or KEDA's resources, or the `--describe` output of Kafka's tools, or a folder of them; may be repeated. KIND is
+    /// `broker`, `topic`, `producer` or `consumer`, for a file whose kind is not clear from its settings. With
+    /// `--exec`: take the services of a Compose file, which run from their images unless you give a command
     #[arg(long, value_name = "[KIND=]FILE")]
     pub from: Vec<PathBuf>,
     /// The active profiles of Spring and Compose [default: those that the files activate]
@@ -90,10 +94,10 @@ pub struct InitArgs {
     #[arg(long)]
     pub exec: bool,
     /// Send this request: a `curl` command, which is parsed and never run, or an .http file. May be repeated: the last
-    /// is the load, and earlier ones log in or create what it needs
+    /// request is the load, and earlier ones log in or create what it needs
     #[arg(long, requires = "exec", value_name = "CURL|FILE")]
     pub request: Vec<String>,
-    /// Send it the records of this file, in JSON Lines or a JSON array [default: records with guessed fields]
+    /// Send the service the records of this file, in JSON Lines or a JSON array [default: records with guessed fields]
     #[arg(long, requires = "exec", value_name = "FILE")]
     pub records: Option<PathBuf>,
     /// Run the service in real time instead of virtual time, for example because it uses an external database
@@ -140,7 +144,7 @@ pub struct PlayArgs {
 
 /// What to do.
 #[derive(Subcommand, Debug)]
-pub enum Verb {
+pub enum TrialCommand {
     /// Write a scenario: a commented example, or one from your settings or your service
     Init(InitArgs),
     /// Run scenario files or folders; with `--exec`, run their real programs too
@@ -169,7 +173,7 @@ pub enum Verb {
     Merge(MergeArgs),
     /// Regenerate the HTML reports of a stored run, and export its metrics and events
     Report(ReportArgs),
-    /// Print the least ACLs that the programs of a stored run needed
+    /// Print the minimal ACLs that the programs of a stored run needed
     Acls {
         /// The folder of a run whose scenario has an `authorizer`
         #[arg(default_value = "trial-runs/latest")]
@@ -333,7 +337,7 @@ pub struct RunArgs {
     pub verify_every: u64,
 }
 
-/// What `run` and `exec` share.
+/// The arguments that `run` and `exec` share.
 #[derive(Args, Debug, Default)]
 pub struct SweepArgs {
     /// Run only part m of n, such as `2/8`, to split a run over machines; `trial merge` combines the results
@@ -367,7 +371,7 @@ pub struct SweepArgs {
     pub quiet: bool,
 }
 
-/// Where results go besides the terminal.
+/// The destinations of results, besides the terminal.
 #[derive(Args, Clone, PartialEq, Eq, Debug, Default)]
 pub struct PublishArgs {
     /// Write JUnit XML: a test suite per folder, a test case per scenario
@@ -417,8 +421,8 @@ fn time(text: &str) -> Result<Duration, String> {
     }
 }
 
-/// Where to look for the scenarios of PATHS: with `--shipped`, among the built-in ones.
-pub fn places(paths: &[PathBuf], shipped: bool) -> Vec<PathBuf> {
+/// The paths in which to look for scenarios. With `--shipped`, `paths` select among the built-in ones.
+pub fn scenario_paths(paths: &[PathBuf], shipped: bool) -> Vec<PathBuf> {
     match paths {
         paths if !shipped => paths.to_vec(),
         [] => vec![shipped::path("")],
@@ -486,7 +490,7 @@ pub struct ReplayArgs {
     /// wrote into the file]
     #[arg(long, value_name = "SEED")]
     pub seed: Option<Seed>,
-    /// The digest of the trial to reproduce. The replay says if it has run another
+    /// The digest of the trial to reproduce. The replay reports if its digest differs
     #[arg(long, value_name = "HEX", value_parser = sim_runner::sweep::seed::digest)]
     pub digest: Option<u64>,
     /// Run the scenario's real programs, or the command after `--`, in virtual time. Without this flag, commands in the
@@ -518,8 +522,8 @@ pub struct ReplayArgs {
     /// (`uid:3025`)
     #[arg(long, value_name = "WHAT")]
     pub follow: Option<String>,
-    /// Write a CSV file with one row for each record and group: its times, its fate and the cause. The trial may have
-    /// up to 1,000,000 records
+    /// Write a CSV file with one row for each record and group: its times, its outcome and the cause. The trial may
+    /// have up to 1,000,000 records
     #[arg(long, value_name = "FILE", conflicts_with = "until")]
     pub records: Option<PathBuf>,
     /// Abort the trial as inconclusive after this much real time, such as `10m` [default: no limit]

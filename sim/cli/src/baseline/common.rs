@@ -1,9 +1,9 @@
-//! Selects the figures that two runs of a scenario have in common, and says which it leaves out.
+//! Selects the figures that two runs of a scenario have in common, and explains why others are left out.
 
-use reports::account::{Amount, Count};
 use reports::demands::TOO_OLD;
 use reports::figures::Figure;
 use reports::latency::Span;
+use reports::record_counts::{Amount, Count};
 use reports::summary::SummaryRow;
 
 use super::parts::{Part, Side};
@@ -12,31 +12,31 @@ use super::records::{self, Format};
 use super::samples::Samples;
 
 /// A figure that can be compared.
-pub(super) struct Common {
+pub(super) struct CommonFigure {
     pub quantity: Quantity,
     pub samples: Samples,
-    /// For a count of records: its sum over the seeds of the baseline, and of this run.
+    /// If the figure is a record count: its total over all seeds, as (baseline, this run).
     pub totals: Option<(Amount, Amount)>,
 }
 
-/// The same scenario in both runs.
+/// A scenario's summary rows in the baseline and in this run.
 struct Rows<'a> {
     baseline: &'a SummaryRow,
     run: &'a SummaryRow,
-    /// The older of their formats, and the side that has it.
+    /// The older of the two rows' formats, and the run that has that format.
     oldest: (Format, Side),
     is_same_format: bool,
 }
 
-/// What two runs of a scenario can be compared by.
+/// The comparable figures of two runs of a scenario, and the caveats of comparing them.
 #[derive(Default)]
 pub(super) struct Selection {
-    pub figures: Vec<Common>,
-    /// What is left out although it may have got worse.
+    pub figures: Vec<CommonFigure>,
+    /// One message for each figure or aspect that cannot be compared although it may have got worse.
     pub doubts: Vec<String>,
     /// The ways in which this run's test is weaker.
     pub weakenings: Vec<String>,
-    /// Whether it has more faults or load.
+    /// Whether this run has more faults or load than the baseline.
     pub is_harder: bool,
 }
 
@@ -139,7 +139,7 @@ impl<'a> Rows<'a> {
                 let [before, after] = self
                     .sides()
                     .map(|(row, side)| records::total(row, count, part.names(side)));
-                // A better design leaves its retry and dead-letter topics empty.
+                // An improved design may leave its retry and dead-letter topics empty, which does not weaken the test.
                 let diverted = self.baseline.groups.retried + self.baseline.groups.dead_lettered;
                 if before.records > diverted && after.records == 0 {
                     let count = count.name();
@@ -152,8 +152,9 @@ impl<'a> Rows<'a> {
         notes
     }
 
-    /// `None` if the figure cannot have got worse. The error says why it cannot be compared although it may have.
-    fn common(&self, quantity: &Quantity, tolerance: f64) -> Result<Option<Common>, String> {
+    /// Pairs up a figure's values in both runs. Returns `None` if the figure cannot have got worse, and an error with
+    /// the reason if it may have but cannot be compared.
+    fn common(&self, quantity: &Quantity, tolerance: f64) -> Result<Option<CommonFigure>, String> {
         let mut totals = None;
         if let (Kind::Records(count), Some(part)) = (&quantity.kind, &quantity.part) {
             let [before, after] = self
@@ -163,11 +164,12 @@ impl<'a> Rows<'a> {
             totals = Some((before, after));
         }
         let [before, after] = self.sides().map(|(row, side)| quantity.values(row, side));
-        // The demands and the counts show whether it has gone because the test is weaker.
+        // Skip a figure that one run lacks. If a weaker test is the cause, comparing the demands and record counts
+        // reveals that.
         if before.is_empty() || after.is_empty() {
             return Ok(None);
         }
-        if !self.is_same_format && self.was_corrected(&quantity.kind) {
+        if !self.is_same_format && self.was_redefined(&quantity.kind) {
             let (format, side) = self.oldest;
             return Err(format!(
                 "{} is from {}, which measured it differently",
@@ -176,7 +178,7 @@ impl<'a> Rows<'a> {
             ));
         }
         let scale = quantity.kind.scale(self.run.details.figures.trials(), tolerance);
-        Ok(scale.map(|scale| Common {
+        Ok(scale.map(|scale| CommonFigure {
             quantity: quantity.clone(),
             samples: Samples { before, after, scale },
             totals,
@@ -187,7 +189,8 @@ impl<'a> Rows<'a> {
         let [before, after] = totals;
         let needed = Format::first_with(count);
         for ((row, side), total) in self.sides().into_iter().zip(totals) {
-            // A total of zero gives the count of every seed.
+            // An old format has no per-seed counts, which is fine only if the total is zero: then every seed's count is
+            // zero too.
             if Format::of(row) < needed && total != Amount::exact(0) {
                 return Err(format!(
                     "{} is from before {}, and has no count for each seed; this run has {after} in all",
@@ -196,7 +199,8 @@ impl<'a> Rows<'a> {
                 ));
             }
         }
-        // A lower bound above the baseline's count can still show that it is worse.
+        // An inexact count is a lower bound. It proves a regression if it exceeds the baseline's count, and nothing
+        // otherwise.
         if before.is_exact && !after.is_exact && after.records <= before.records {
             return Err(format!(
                 "it is {after} in this run; let the trials run to their end, with the baseline's `evidence`"
@@ -205,8 +209,9 @@ impl<'a> Rows<'a> {
         Ok(())
     }
 
-    /// Whether the same trial can have another value in the older format.
-    fn was_corrected(&self, kind: &Kind) -> bool {
+    /// Whether the figure's definition has changed since the older format, so that the same trial could give another
+    /// value.
+    fn was_redefined(&self, kind: &Kind) -> bool {
         let (oldest, _) = self.oldest;
         let has_retries = self.baseline.groups.retried + self.run.groups.retried > 0;
         let trials = || {
@@ -214,14 +219,14 @@ impl<'a> Rows<'a> {
                 .into_iter()
                 .flat_map(|(row, _)| row.details.figures.trials())
         };
-        // The figures of a single topic cannot involve a pipeline.
+        // A trial with a single topic cannot have a multi-stage pipeline.
         let may_have_stages = trials().any(|trial| trial.topics.len() > 1);
         let has = |count| {
             self.sides()
                 .iter()
                 .any(|(row, _)| row.details.account.sum(count).records > 0)
         };
-        // Lag was corrected in 0.10.0 and 0.11.0, and latency runs across retry topics since 0.11.0.
+        // The definition of lag changed in 0.10.0 and 0.11.0. Latency includes the time in retry topics since 0.11.0.
         let is_before_0_11 = oldest < Format::V0_11;
         let is_other_latency = may_have_stages || is_before_0_11 && has_retries;
         match kind {

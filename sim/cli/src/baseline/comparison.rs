@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use reports::account::Amount;
-use reports::demands::WAY_OUT;
+use reports::demands::WEAKENING_HINT;
+use reports::record_counts::Amount;
 use reports::run::{RunSummary, ScenarioSummary};
 
-use super::common::{self, Common, Selection};
+use super::common::{self, CommonFigure, Selection};
 use super::difference::Difference;
 use super::parts::Part;
 use super::quantity::{Kind, Quantity};
@@ -16,28 +16,29 @@ use crate::exit::Exit;
 
 const MORE_SEEDS: &str = "use `--seeds 0..20` for both runs";
 
-/// A run against its baseline.
+/// The result of comparing a run with its baseline.
 #[derive(Default)]
 pub struct Comparison {
     pub(super) rows: Vec<Row>,
-    /// The doubts, and what else the reader must know, with the scenario if it concerns only one.
+    /// Doubts and other notes for the user, as (scenario name, text). The name is `None` for a note about the whole
+    /// run.
     pub(super) notes: Vec<(Option<String>, String)>,
-    /// The scenarios that have a doubt.
+    /// The scenarios that could only be compared in part, because of a doubt.
     pub(super) partial: BTreeSet<String>,
-    /// The reason with which each scenario accepts its doubts.
+    /// The scenarios whose `allow` accepts the doubts of the comparison, each with the reason that it gives.
     pub(super) accepted: BTreeMap<String, String>,
     /// The scenarios that only this run has.
     pub(super) added: BTreeSet<String>,
-    /// Those that only the baseline has.
+    /// The scenarios that only the baseline has.
     pub(super) removed: Vec<String>,
-    /// As a share of the baseline's mean.
+    /// The tolerated worsening, as a fraction of the baseline's mean.
     pub(super) tolerance: f64,
 }
 
 /// A scenario that both runs have.
 struct Matched<'a> {
     run: &'a ScenarioSummary,
-    figures: Vec<Common>,
+    figures: Vec<CommonFigure>,
     edit: Edit,
     is_harder: bool,
     keeps_design: bool,
@@ -49,7 +50,7 @@ pub(super) struct Row {
     pub quantity: Quantity,
     pub difference: Difference,
     pub verdict: Verdict,
-    /// For a count of records: its sum over the seeds of the baseline, and of this run.
+    /// If the figure is a record count: its total over all seeds, as (baseline, this run).
     pub totals: Option<(Amount, Amount)>,
 }
 
@@ -86,7 +87,7 @@ impl Comparison {
             comparison.judge(scenario, confidence);
         }
         comparison.rows.sort_by_key(|row| !row.verdict.is_worse());
-        // A removed scenario has no row in this run, so the rows of the others carry the note.
+        // A removed scenario has no row in this run, so attach the note to the whole run.
         if !comparison.removed.is_empty() {
             let names = comparison.removed.join(", ");
             let note = format!("{names}: removed: only in the baseline");
@@ -116,7 +117,7 @@ impl Comparison {
         self.notes.push((Some(scenario.to_owned()), text.to_owned()));
     }
 
-    /// `text` names the edit that settles it.
+    /// Marks a scenario as only partly compared. `text` should tell the user how to resolve the doubt.
     fn doubt(&mut self, scenario: &str, text: &str) {
         self.partial.insert(scenario.to_owned());
         self.note(scenario, text);
@@ -136,7 +137,10 @@ impl Comparison {
             doubts.push(format!("seed {seed} failed in the baseline; include it in `--seeds`"));
         }
         if !weakenings.is_empty() {
-            doubts.push(format!("the test is weaker: {}; {WAY_OUT}", weakenings.join("; ")));
+            doubts.push(format!(
+                "the test is weaker: {}; {WEAKENING_HINT}",
+                weakenings.join("; ")
+            ));
         }
         if figures.is_empty() && doubts.is_empty() {
             doubts.push("neither run has a figure, since no records were written; add a producer".to_owned());
@@ -165,7 +169,8 @@ impl Comparison {
         let Matched { run, figures, edit, .. } = matched;
         let scenario = &run.row.scenario;
         let is_only_harder = matched.is_harder && matched.keeps_design;
-        // A lower bound hides how much longer a recovery has become, but the records that wait for it show that it has.
+        // If a trial never recovered, its recovery time is only a lower bound and can hide a regression. Suspect one if
+        // some figure of the same seed got worse.
         let mut trials = run.row.details.figures.trials().iter();
         let may_hide = trials.any(|trial| {
             let mut samples = figures.iter().map(|figure| &figure.samples);
@@ -190,9 +195,10 @@ impl Comparison {
             let name = figure.quantity.name();
             let is_new = figure.totals.is_some_and(|(before, _)| before.records == 0);
             let (difference, mut verdict) = figure.samples.judge(&edit, is_new, confidence);
-            // A new producer is more load, but it has its own settings, which may harm its records.
+            // A new producer counts as more load, but it has its own settings, so lost records and the like may still
+            // be a real regression.
             let is_of_new_producer = matched.has_new_producer
-                && matches!(figure.quantity.kind, Kind::Records(count) if records::is_of_topics(count));
+                && matches!(figure.quantity.kind, Kind::Records(count) if records::is_topic_count(count));
             let is_red = verdict.is_worse() || !verdict.is_judged();
             match verdict {
                 _ if is_red && is_only_harder && !is_of_new_producer => verdict = Verdict::HarderTest,
@@ -225,7 +231,7 @@ impl Comparison {
 }
 
 impl Row {
-    /// Whether fewer records came to harm.
+    /// Whether a count of harmed records (lost, duplicated and so on) has improved.
     pub fn is_gain(&self) -> bool {
         let is_gone = |(before, after): (Amount, Amount)| before.records > 0 && after == Amount::exact(0);
         self.totals

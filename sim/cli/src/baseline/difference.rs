@@ -2,7 +2,7 @@
 
 use distrs::StudentsT;
 
-/// With fewer seeds on either side, their spread says too little about the noise.
+/// The minimum number of seeds on each side for estimating the noise.
 pub const MIN_SEEDS: usize = 3;
 
 #[derive(Clone, Copy, Debug)]
@@ -11,12 +11,12 @@ pub struct Difference {
     pub before: f64,
     /// The mean of this run.
     pub after: f64,
-    /// Half the width of the interval around the change; absent with too few seeds.
+    /// Half the width of the confidence interval around the change. `None` if there are too few seeds.
     pub noise: Option<f64>,
 }
 
 impl Difference {
-    /// Neither sample may be empty.
+    /// Compares two independent samples with Welch's t-test. Neither may be empty.
     pub fn independent(before: &[f64], after: &[f64], confidence: f64) -> Difference {
         let has_enough = before.len().min(after.len()) >= MIN_SEEDS;
         Difference {
@@ -26,7 +26,7 @@ impl Difference {
         }
     }
 
-    /// Values with the same index are of the same seed.
+    /// Compares paired samples: values at the same index belong to the same seed.
     pub fn paired(before: &[f64], after: &[f64], confidence: f64) -> Difference {
         let changes = Vec::from_iter(before.iter().zip(after).map(|(before, after)| after - before));
         Difference {
@@ -45,18 +45,19 @@ pub fn mean(values: &[f64]) -> f64 {
     values.iter().sum::<f64>() / values.len() as f64
 }
 
-/// The noise in the mean of the changes in single seeds.
+/// The half-width of the confidence interval for the mean of the per-seed changes.
 pub fn paired_noise(changes: &[f64], confidence: f64) -> Option<f64> {
     (changes.len() >= MIN_SEEDS).then(|| half_width(variance_of_mean(changes), (changes.len() - 1) as f64, confidence))
 }
 
-/// The noise in the difference between two samples of equal spread. With few seeds, it is well below Welch's.
+/// The half-width of the confidence interval, assuming equal variances. With few seeds, it is much narrower than
+/// Welch's.
 pub fn pooled_noise(before: &[f64], after: &[f64], confidence: f64) -> Option<f64> {
     let degrees_of_freedom = (before.len() + after.len() - 2) as f64;
     if degrees_of_freedom < 2.0 {
         return None;
     }
-    let pooled = (squares(before) + squares(after)) / degrees_of_freedom;
+    let pooled = (sum_of_squares(before) + sum_of_squares(after)) / degrees_of_freedom;
     let variance = pooled / before.len() as f64 + pooled / after.len() as f64;
     Some(half_width(variance, degrees_of_freedom, confidence))
 }
@@ -78,11 +79,11 @@ fn half_width(variance: f64, degrees_of_freedom: f64, confidence: f64) -> f64 {
 }
 
 fn variance_of_mean(values: &[f64]) -> f64 {
-    squares(values) / (values.len() * (values.len() - 1)) as f64
+    sum_of_squares(values) / (values.len() * (values.len() - 1)) as f64
 }
 
 /// The sum of the squared distances from the mean.
-fn squares(values: &[f64]) -> f64 {
+fn sum_of_squares(values: &[f64]) -> f64 {
     let mean = mean(values);
     values.iter().map(|value| (value - mean) * (value - mean)).sum()
 }
@@ -98,7 +99,7 @@ mod tests {
         // The standard error is 1, with 8 degrees of freedom.
         assert!((welch_noise(&SAMPLE, &SAMPLE, 0.99) - 3.355).abs() < 1e-3);
         assert!((pooled_noise(&SAMPLE, &SAMPLE, 0.99).unwrap() - 3.355).abs() < 1e-3);
-        // A constant sample leaves the other's 4 degrees, which is what five pairs have.
+        // Against a constant sample, Welch's test has 4 degrees of freedom, as does a paired test with five pairs.
         assert!((welch_noise(&SAMPLE, &[1.0; 20], 0.99) / 0.5_f64.sqrt() - 4.604).abs() < 1e-3);
         assert!((paired_noise(&SAMPLE, 0.99).unwrap() / 0.5_f64.sqrt() - 4.604).abs() < 1e-3);
     }

@@ -16,7 +16,7 @@ use clap::builder::{PathBufValueParser, TypedValueParser as _};
 use reports::escape::{relative_path, terminal};
 use reports::requirements::{Kind, Requirement};
 use reports::run::{self, RunSummary, ScenarioSummary};
-use reports::{plot, whole};
+use reports::{atomic_file, plot};
 
 use crate::bands::{Bands, BandsError};
 use crate::folder::stored_baseline;
@@ -77,7 +77,7 @@ impl BaselineArgs {
             return Ok(());
         };
         let path = folder.join("baseline.md");
-        whole::write(&path, comparison.markdown().as_bytes())
+        atomic_file::write(&path, comparison.markdown().as_bytes())
             .map_err(|cause| BandsError::Write(path.display().to_string(), cause))?;
         for scenario in &summary.scenarios {
             let name = &scenario.row.scenario;
@@ -127,7 +127,7 @@ fn has_valid_figures(scenario: &ScenarioSummary) -> bool {
     trials.is_sorted_by(|one, next| one.seed < next.seed) && values.all(|value| (0.0..1e20).contains(&value))
 }
 
-/// `10%` as 0.1. The sign is required, because a bare `0.1` could mean either.
+/// Parses `10%` as 0.1. The percent sign is required, because a bare `0.1` could mean 10% or 0.1%.
 fn percentage(text: &str) -> Result<f64, &'static str> {
     match text.strip_suffix('%').map(|number| number.trim_end().parse::<f64>()) {
         Some(Ok(percent)) if percent.is_finite() && percent >= 0.0 => Ok(percent / 100.0),

@@ -11,12 +11,12 @@ pub(super) enum Side {
     Run,
 }
 
-/// A topic, a group or a producer, by its name in each run. Several that were renamed at once form one part.
+/// A topic, group or producer, with its name in each run. If several were renamed at once, they form a single part.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Part {
     after: Vec<String>,
     before: Vec<String>,
-    /// Whether only this run has it.
+    /// Whether the part is new in this run.
     pub is_added: bool,
 }
 
@@ -30,8 +30,9 @@ impl Side {
 }
 
 impl Part {
-    /// The topics and the groups. If some names went and others came, they are taken as renamed, so that a known loss does
-    /// not count as a new one. A renamed group must read the same topics as before.
+    /// Matches the topics and the groups of two runs. If some names disappeared and others appeared, they are treated
+    /// as renamed, so that a known loss does not count as a new one. A renamed group must read the same topics as
+    /// before.
     pub fn all(baseline: &SummaryRow, run: &SummaryRow) -> (Vec<Part>, Vec<Part>) {
         let (before, after) = (&baseline.details.account, &run.details.account);
         let topics = Part::matched(&before.topics, &after.topics, |_, _| ());
@@ -39,14 +40,14 @@ impl Part {
         let inputs = [baseline, run].map(|row| inputs(row).unwrap_or_default());
         let are_inputs_known = inputs.iter().all(|inputs| !inputs.is_empty());
         let groups = Part::matched(&before.groups, &after.groups, |side, group| {
-            let own = inputs[side as usize].get(group).filter(|_| are_inputs_known)?;
-            let is_read = |topic: &&Part| topic.names(side).iter().any(|name| own.contains(name));
+            let read_topics = inputs[side as usize].get(group).filter(|_| are_inputs_known)?;
+            let is_read = |topic: &&Part| topic.names(side).iter().any(|name| read_topics.contains(name));
             Some(BTreeSet::from_iter(topics.iter().filter(is_read)))
         });
         (topics, groups)
     }
 
-    /// The clients that write. A run that does not name them has none.
+    /// Matches the producers of two runs. A run that did not record their names counts as having none.
     pub fn producers(baseline: &SummaryRow, run: &SummaryRow) -> Vec<Part> {
         let [before, after] = [baseline, run].map(|row| {
             let trials = row.details.figures.trials().iter();
@@ -55,7 +56,7 @@ impl Part {
         Part::matched(&before, &after, |_, _| ())
     }
 
-    /// Only names of the same `role` can stand for each other.
+    /// Matches names across two runs. An old and a new name count as a rename only if they have the same `role`.
     fn matched<T, R: Ord>(
         before: &BTreeMap<String, T>,
         after: &BTreeMap<String, T>,
@@ -95,12 +96,12 @@ impl Part {
         parts
     }
 
-    /// Whether it stands for several, of which the worst hides the others.
+    /// Whether the part combines several names, so that the worst of them hides changes in the others.
     pub fn is_ambiguous(&self) -> bool {
         self.before.len() > 1 || self.after.len() > 1
     }
 
-    /// Its old name and its new one, if it stands for one.
+    /// The part's old and new name, or `None` if it combines several.
     pub fn renaming(&self) -> Option<(&str, &str)> {
         (!self.is_ambiguous()).then(|| (self.before[0].as_str(), self.after[0].as_str()))
     }

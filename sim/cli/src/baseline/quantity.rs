@@ -1,16 +1,16 @@
-//! What is compared with a baseline.
+//! The quantities that are compared with a baseline.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use reports::account::{Amount, Count};
 use reports::figures::{Figure, Figures, Percentiles, Recovery};
 use reports::latency::Span;
 use reports::numbers::{decimal, time};
+use reports::record_counts::{Amount, Count};
 use reports::summary::SummaryRow;
 
 use super::parts::{Part, Side};
 use super::records;
-use super::samples::{Outlier, Scale};
+use super::samples::{OutlierPolicy, Scale};
 
 /// A figure of a scenario, or of one of its topics or groups.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,19 +26,21 @@ pub(super) enum Kind {
     /// The records committed per second in all topics, which was the throughput before 0.10.0.
     Writes,
     Figure(Figure),
-    /// The recovery from one entry of `[[faults]]`, which a longer one would hide.
+    /// The recovery time from one entry of `[[faults]]`. In the scenario's overall recovery, a slower fault would hide
+    /// it.
     FaultRecovery(String),
     /// The longest time without writes.
     Outage,
-    /// The share of seeds that never recovered. Their recovery times end with the trial, and so can look harmless.
+    /// The share of seeds that never recovered. Their recovery times are cut off at the end of the trial, and so can
+    /// look harmless.
     NotRecovered,
-    /// The 99th percentile.
+    /// The 99th percentile of a latency.
     Latency(Span),
-    /// Of a group.
+    /// A group's delay, from when a record is due until it is processed.
     Delay(Percentile),
-    /// Of a topic.
+    /// A topic's publish latency.
     Publish(Percentile),
-    /// The same of a producer, which the other producers of its topic would hide.
+    /// One producer's publish latency, which the topic's figure would hide among the other producers.
     Producer(Percentile),
     Measure {
         name: String,
@@ -77,15 +79,15 @@ impl Quantity {
                 is_time: range.is_time,
             }));
         }
-        // The recovery from a single fault is that of the scenario.
+        // With a single fault, its recovery equals the scenario's and needs no figure of its own.
         let faults = entries.iter().copied().flatten().filter(|_| entries.len() > 1);
         let faults = Vec::from_iter(faults.cloned().map(Kind::FaultRecovery));
         kinds.extend(faults.clone());
         let (mut topics, mut groups) = Part::all(baseline, run);
         let has_several = topics.len() > 1 || groups.len() > 1;
         let has_several_groups = groups.len() > 1;
-        // A new topic or group has nothing to be compared with, and would count in the scenario's totals. A summary from
-        // before 0.10.0 names none.
+        // A new topic or group has no counterpart in the baseline and would distort the scenario's totals, so those are
+        // dropped. Summaries from before 0.10.0 list no topics or groups, so nothing counts as new against them.
         let has_added = !baseline.details.account.is_empty() && topics.iter().chain(&groups).any(|part| part.is_added);
         if has_added {
             kinds.retain(|kind| matches!(kind, Kind::Measure { name, .. } if !name.contains("()")));
@@ -100,7 +102,7 @@ impl Quantity {
                 part: Some(part.clone()),
             }))
         };
-        // The figures of a single topic and group are those of the scenario.
+        // With a single topic and group, their figures would only repeat the scenario's.
         if has_several || has_added {
             all.extend(of_each(Kind::Outage, &topics));
             all.extend(of_each(Kind::Figure(Figure::PeakLag), &groups));
@@ -121,7 +123,11 @@ impl Quantity {
             all.extend(of_each(Kind::Producer(Percentile::P99), &producers));
         }
         for &count in Count::ANOMALIES.iter().chain(Count::UNPROCESSED) {
-            let parts = if records::is_of_topics(count) { &topics } else { &groups };
+            let parts = if records::is_topic_count(count) {
+                &topics
+            } else {
+                &groups
+            };
             all.extend(of_each(Kind::Records(count), parts));
         }
         all.retain(|quantity| {
@@ -132,7 +138,7 @@ impl Quantity {
         all
     }
 
-    /// Whether it is a count that the baseline knows, and this run does not.
+    /// Whether this is a record count that is exact in the baseline but unknown in this run.
     pub fn has_become_unknown(&self, baseline: &SummaryRow, run: &SummaryRow) -> bool {
         let (Kind::Records(count), Some(part)) = (&self.kind, &self.part) else {
             return false;
@@ -181,7 +187,7 @@ impl Quantity {
         }
     }
 
-    /// Its value in each seed that has one.
+    /// The quantity's values, keyed by seed. Seeds without a value are omitted.
     pub fn values(&self, row: &SummaryRow, side: Side) -> BTreeMap<u64, f64> {
         let mut values = BTreeMap::new();
         for trial in row.details.figures.trials() {
@@ -205,13 +211,13 @@ impl Quantity {
     }
 }
 
-/// An entry with `every` has several.
+/// The longest recovery from one entry of `[[faults]]`. An entry with `every` repeats, and so has several recoveries.
 fn longest_recovery(trial: &Figures, entry: &str, seconds: impl Fn(&Recovery) -> f64) -> Option<f64> {
-    let own = trial
+    let recoveries = trial
         .recoveries
         .iter()
         .filter(|recovery| recovery.entry.as_deref() == Some(entry));
-    own.map(seconds).reduce(f64::max)
+    recoveries.map(seconds).reduce(f64::max)
 }
 
 impl Kind {
@@ -230,7 +236,7 @@ impl Kind {
         }
     }
 
-    /// `name` is that of a topic, a group or a producer.
+    /// The value for the topic, group or producer called `name`.
     fn of_part(&self, trial: &Figures, name: &str) -> Option<f64> {
         match self {
             Kind::Records(count) => {
@@ -254,7 +260,7 @@ impl Kind {
         }
     }
 
-    /// None if neither direction is better.
+    /// The thresholds for judging this kind of figure, or `None` if neither direction is better.
     pub fn scale(&self, trials: &[Figures], tolerance: f64) -> Option<Scale> {
         let is_higher_better = match self {
             Kind::Figure(figure) => figure.is_higher_better(),
@@ -266,25 +272,26 @@ impl Kind {
             _ => false,
         };
         let (resolution, slack, outlier) = match self {
-            // Any edit that shifts the timing changes which transactions `abort_rate` draws, and each has many records.
+            // Any edit that shifts the timing changes which transactions `abort_rate` aborts, and each of them has many
+            // records.
             Kind::Records(Count::Aborted) if trials.iter().any(|trial| trial.aborts_at_random) => {
-                (1e-6, 5.0, Outlier::Ignored)
+                (1e-6, 5.0, OutlierPolicy::Ignored)
             }
             // Whether a few records are in flight when a process dies, or when the trial ends, is a matter of timing.
             Kind::Records(Count::Failed | Count::Repeated | Count::Remaining | Count::Aborted) => {
-                (1e-6, 5.0, Outlier::IfPaired)
+                (1e-6, 5.0, OutlierPolicy::IfPaired)
             }
-            Kind::Records(_) => (1e-6, 5.0, Outlier::Fails),
-            Kind::Figure(Figure::PeakLag) => (1.0, 10.0, Outlier::IfPaired),
-            Kind::Figure(Figure::Recovery) | Kind::FaultRecovery(_) => (0.25, 2.0, Outlier::IfPaired),
-            Kind::Outage => (0.25, 1.0, Outlier::IfPaired),
+            Kind::Records(_) => (1e-6, 5.0, OutlierPolicy::Fails),
+            Kind::Figure(Figure::PeakLag) => (1.0, 10.0, OutlierPolicy::IfPaired),
+            Kind::Figure(Figure::Recovery) | Kind::FaultRecovery(_) => (0.25, 2.0, OutlierPolicy::IfPaired),
+            Kind::Outage => (0.25, 1.0, OutlierPolicy::IfPaired),
             Kind::Latency(_)
             | Kind::Delay(_)
             | Kind::Publish(_)
             | Kind::Producer(_)
-            | Kind::Measure { is_time: true, .. } => (1.0, 5.0, Outlier::Ignored),
-            Kind::Measure { .. } => (1e-6, 5.0, Outlier::Ignored),
-            Kind::NotRecovered | Kind::Writes | Kind::Figure(_) => (1e-6, 0.5, Outlier::Ignored),
+            | Kind::Measure { is_time: true, .. } => (1.0, 5.0, OutlierPolicy::Ignored),
+            Kind::Measure { .. } => (1e-6, 5.0, OutlierPolicy::Ignored),
+            Kind::NotRecovered | Kind::Writes | Kind::Figure(_) => (1e-6, 0.5, OutlierPolicy::Ignored),
         };
         Some(Scale {
             is_higher_better,

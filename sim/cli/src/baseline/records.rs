@@ -1,20 +1,20 @@
-//! What a stored run says of its records, which depends on the version that stored it.
+//! Reads record counts from a stored run. The available counts depend on the version of Trial that stored it.
 
-use reports::account::{Amount, Count, Topic};
 use reports::figures::Figures;
+use reports::record_counts::{Amount, Count, Topic};
 use reports::summary::SummaryRow;
 
-/// What a run has stored for each seed, by the first version that did so.
+/// The set of per-seed figures in a stored run, named after the version that introduced it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Format {
-    /// The figures of the whole trial.
+    /// Only the figures of the trial as a whole.
     V0_9,
-    /// Also useful throughput, the longest outage, and the counts of [`COUNTS_OF_0_10`].
+    /// Adds useful throughput, the longest outage, and the counts in [`COUNTS_OF_0_10`].
     V0_10,
-    /// Also the other counts, and the figures of each topic and group.
+    /// Adds the other counts, and the figures of each topic and group.
     V0_11,
-    /// The same, with recovery and throughput taken from each record's delay and fate. Also the recovery from each
-    /// fault, and the latencies of each topic and group.
+    /// Derives recovery and throughput from each record's delay and outcome. Adds the recovery from each fault, and the
+    /// latencies of each topic and group.
     V0_12,
 }
 
@@ -61,27 +61,28 @@ impl Format {
     }
 }
 
-pub(super) fn is_of_topics(count: Count) -> bool {
+pub(super) fn is_topic_count(count: Count) -> bool {
     Topic::default().get(count).is_some()
 }
 
-/// A count of these topics or groups, over all seeds.
+/// The sum of a count over the named topics or groups, and over all seeds.
 pub(super) fn total(row: &SummaryRow, count: Count, names: &[String]) -> Amount {
-    let account = &row.details.account;
-    if !account.is_empty() {
+    let counts = &row.details.account;
+    if !counts.is_empty() {
         let mut total = Amount::exact(0);
         for name in names {
-            let of_topic = account.topics.get(name).and_then(|topic| topic.get(count));
-            let of_group = account.groups.get(name).and_then(|group| group.get(count));
+            let of_topic = counts.topics.get(name).and_then(|topic| topic.get(count));
+            let of_group = counts.groups.get(name).and_then(|group| group.get(count));
             total += of_topic.or(of_group).unwrap_or(Amount::exact(0));
         }
         return total;
     }
-    // An older summary has no counts, but its findings show where they were zero.
+    // An older summary has no counts, but the absence of a finding can show that a count was zero.
     let has_finding = |checks: &[&str]| row.allowed.iter().any(|finding| checks.contains(&&*finding.check));
     let may_be_hidden = match count {
         Count::Failed => row.failed + row.unknown > 0,
-        // No finding reports a seek, a deleted topic, or a consumer without a group that starts over.
+        // A seek, a deleted topic or a restarted group-less consumer can skip or repeat records without causing a
+        // finding.
         Count::Skipped | Count::Repeated => row.consumed != Some(row.records) || row.groups.skipped > 0,
         Count::DeadLettered => row.groups.dead_lettered > 0,
         _ => !COUNTS_OF_0_10.contains(&count),

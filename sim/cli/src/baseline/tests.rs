@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::*;
 
-/// The figures of a trial in which a long outage and a slow group stand beside a short outage and a fast group.
+/// The figures of a trial with a long and a short outage, and with a slow and a fast group.
 fn usual() -> Value {
     let group = |recovery: f64, p50_ms: f64| json!({ "recovery": recovery, "is_recovered": true, "delay": { "p50_ms": p50_ms, "p99_ms": 60_000.0 } });
     let recovery = |entry: &str, billing: f64, archive: f64| {
@@ -47,7 +47,7 @@ fn edited(pointer: &str, value: Value) -> Value {
     figures
 }
 
-/// The run, with its comparison.
+/// Compares `run` with `baseline`, and returns it with the verdicts added.
 fn judged(baseline: RunSummary, mut run: RunSummary) -> RunSummary {
     let bands = Bands::default();
     let baseline = Some(Box::new(Baseline {

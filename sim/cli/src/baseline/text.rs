@@ -36,7 +36,7 @@ impl Comparison {
         text
     }
 
-    /// A line of GitHub's workflow commands for each figure that is worse.
+    /// One GitHub Actions `::error` line for each figure that is worse.
     pub fn annotations(&self) -> impl Iterator<Item = String> {
         self.rows.iter().filter(|row| row.verdict.is_worse()).map(|row| {
             let scenario = escape::github_property(&row.scenario);
@@ -45,14 +45,14 @@ impl Comparison {
         })
     }
 
-    /// The verdict on the scenarios that `is_meant` selects by name.
-    pub(super) fn verdict(&self, is_meant: impl Fn(&str) -> bool) -> BaselineVerdict {
+    /// The combined verdict on the scenarios whose names match the predicate.
+    pub(super) fn verdict(&self, is_selected: impl Fn(&str) -> bool) -> BaselineVerdict {
         let mut verdict = BaselineVerdict::default();
-        verdict.is_partial = self.partial.iter().any(|name| is_meant(name));
-        verdict.is_added = self.added.iter().any(|name| is_meant(name));
-        let mut accepted = self.accepted.iter().filter(|(name, _)| is_meant(name));
+        verdict.is_partial = self.partial.iter().any(|name| is_selected(name));
+        verdict.is_added = self.added.iter().any(|name| is_selected(name));
+        let mut accepted = self.accepted.iter().filter(|(name, _)| is_selected(name));
         verdict.accepted = accepted.next().map(|(_, reason)| reason.clone());
-        for row in self.rows.iter().filter(|row| is_meant(&row.scenario)) {
+        for row in self.rows.iter().filter(|row| is_selected(&row.scenario)) {
             verdict.judged += u64::from(row.verdict.is_judged());
             verdict.gained.extend(row.is_gain().then(|| row.sentence()));
             verdict.worse.extend(row.verdict.is_worse().then(|| row.sentence()));
@@ -61,7 +61,7 @@ impl Comparison {
         let notes = self
             .notes
             .iter()
-            .filter(|(scenario, _)| scenario.as_deref().is_none_or(&is_meant));
+            .filter(|(scenario, _)| scenario.as_deref().is_none_or(&is_selected));
         verdict.notes = notes.map(|(_, text)| text.clone()).collect();
         verdict
     }
@@ -118,7 +118,7 @@ impl Row {
             change.after = after.to_string();
             change.change += " a seed";
         } else if shift.abs() < 10.0 * difference.before && quantity.kind != Kind::NotRecovered {
-            // A share of a baseline near zero would say nothing.
+            // Show a percentage only here: against a baseline near zero, it would be meaningless.
             change.change = format!("{:+.1} %", shift / difference.before * 100.0);
         }
         if let Verdict::WorseIn(pair) = self.verdict {
@@ -127,7 +127,7 @@ impl Row {
         let rests_on_interval = !matches!(self.verdict, Verdict::MuchWorse | Verdict::WorseIn(_));
         change.interval = match difference.noise {
             Some(noise) if rests_on_interval => {
-                // No figure falls below zero.
+                // Figures are never negative, so clamp the lower end of the interval.
                 let lowest = (shift - noise).max(-difference.before);
                 format!("{} to {}", self.signed(lowest), self.signed(shift + noise))
             }

@@ -1,9 +1,9 @@
 //! The last line and the exit code of every command that has a verdict.
 
 use clap::Args;
-use reports::account::Count;
 use reports::escape::terminal;
 use reports::numbers::{counted, thousands};
+use reports::record_counts::Count;
 use reports::requirements::{Kind, Listing, Requirement, Requirements, Status};
 use reports::run::RunSummary;
 use sim_drill::output;
@@ -11,7 +11,7 @@ use sim_drill::results::Results;
 use sim_events::checks::Word;
 
 use crate::exit::Exit;
-use crate::voice::Voice;
+use crate::printer::Printer;
 
 #[derive(Args, Clone, Copy, Debug, Default)]
 pub struct StrictArgs {
@@ -30,14 +30,15 @@ impl StrictArgs {
     }
 }
 
-/// What a command has found, before the requirements that were not checked are counted against it.
+/// A command's result, before unchecked requirements are taken into account.
 pub struct Conclusion {
     exit: Exit,
     pub requirements: Listing,
-    /// Says more than the counts of requirements, and stands in for them while `exit` is as it was.
+    /// A more specific text that replaces the requirement counts in the last line, as long as `exit` still equals the
+    /// stored code.
     statement: Option<(Exit, String)>,
-    /// What else the verdict rests on.
-    remarks: Vec<String>,
+    /// Extra notes to append to the last line.
+    notes: Vec<String>,
 }
 
 impl Conclusion {
@@ -46,31 +47,31 @@ impl Conclusion {
             exit,
             requirements,
             statement: None,
-            remarks: Vec::new(),
+            notes: Vec::new(),
         }
     }
 
-    /// Of a run or a hunt, be it live, merged or stored.
+    /// The conclusion of a run or hunt, whether it has just finished, was merged from shards, or was loaded from disk.
     pub fn of_run(summary: &RunSummary) -> Conclusion {
-        let exit = match summary.word() {
+        let exit = match summary.verdict() {
             Word::Error => Exit::Internal,
             _ if !summary.not_deterministic.is_empty() => Exit::NotDeterministic,
-            word => Exit::of(word),
+            label => Exit::of(label),
         };
         let mut conclusion = Conclusion::new(exit, summary.requirements());
         for verdict in summary.scenarios.iter().filter_map(|one| one.row.baseline.as_ref()) {
             if verdict.is_worse() {
                 conclusion.worsen(Exit::Violation);
             }
-            let gains = verdict.gains().filter(|_| conclusion.remarks.is_empty());
+            let gains = verdict.gains().filter(|_| conclusion.notes.is_empty());
             conclusion
-                .remarks
+                .notes
                 .extend(gains.map(|gains| format!("worse than the baseline, but {gains}")));
         }
-        conclusion.remarks.extend(harm(summary));
+        conclusion.notes.extend(harm(summary));
         if summary.is_single_shard() {
             conclusion
-                .remarks
+                .notes
                 .push("`trial merge` gives the verdict of all shards".to_owned());
         }
         let mut numbers = summary.build.split(['.', '+']).map(|number| number.parse::<u32>().ok());
@@ -80,7 +81,7 @@ impl Conclusion {
             let mut unlisted = Requirements::default();
             unlisted.set(Requirement::open(Kind::Scenario, "").unknown(reason));
             conclusion.requirements.add("", unlisted);
-            conclusion.remarks.push(reason.to_owned());
+            conclusion.notes.push(reason.to_owned());
         }
         conclusion
     }
@@ -91,12 +92,12 @@ impl Conclusion {
             (false, true) => Exit::Inconclusive,
             (false, false) => Exit::AsExpected,
         };
-        let mut conclusion = Conclusion::new(exit, results.listing()).stated(output::statement(results));
-        conclusion.remarks.extend(output::caveats(results));
+        let mut conclusion = Conclusion::new(exit, results.listing()).with_statement(output::statement(results));
+        conclusion.notes.extend(output::caveats(results));
         conclusion
     }
 
-    /// The folder of a single shard says nothing about the others.
+    /// For the folder of a single shard, adds an unchecked requirement, since the other shards' results are unknown.
     pub fn of_part(mut self, is_single_shard: bool) -> Conclusion {
         if is_single_shard {
             let mut others = Requirements::default();
@@ -106,31 +107,33 @@ impl Conclusion {
         self
     }
 
-    pub fn stated(mut self, statement: String) -> Conclusion {
+    pub fn with_statement(mut self, statement: String) -> Conclusion {
         self.statement = Some((self.exit, statement));
         self
     }
 
-    /// Adds something that the trials do not show, such as a file that could not be written.
+    /// Worsens the exit code for a problem outside the trials, such as a file that could not be written.
     pub fn worsen(&mut self, exit: Exit) {
         self.exit = self.exit.or_worse(exit);
     }
 
-    /// Whether it is a pass in which everything was checked.
+    /// Whether the command passed with every requirement checked.
     pub fn passes(self) -> bool {
         self.decide(true).0 == Exit::AsExpected
     }
 
-    /// Prints the last line, and returns the exit code. Only the commands that repeat a failure may follow.
-    pub fn finish(self, strict: StrictArgs, voice: &mut Voice) -> Exit {
+    /// Prints the last line, and returns the exit code. Afterwards, callers may only print the commands that repeat a
+    /// failure.
+    pub fn finish(self, strict: StrictArgs, printer: &mut Printer) -> Exit {
         let (exit, line) = self.decide(strict.is_strict());
         if let Some(line) = line {
-            voice.say(terminal(&line));
+            printer.say(terminal(&line));
         }
         exit
     }
 
-    /// A pass without any requirement or remark has no last line, since the table says it all.
+    /// Returns the exit code and the last line. A pass without requirements or notes has no last line, since the table
+    /// says it all.
     fn decide(mut self, is_strict: bool) -> (Exit, Option<String>) {
         let [missed, unchecked] = [Status::Missed, Status::NotChecked].map(|status| self.requirements.count(status));
         if is_strict && unchecked > 0 {
@@ -140,37 +143,37 @@ impl Conclusion {
             exit,
             requirements,
             statement,
-            remarks,
+            notes,
         } = self;
-        let word = match exit {
+        let label = match exit {
             Exit::AsExpected if missed > 0 => "passed with known failures",
             Exit::AsExpected => "passed",
             Exit::Inconclusive => "inconclusive",
             _ => "failed",
         };
         let verdict = match (statement, requirements.headline()) {
-            (Some((stated, statement)), _) if stated == exit => statement + &requirements.caveat(),
+            (Some((with_statement, statement)), _) if with_statement == exit => statement + &requirements.caveat(),
             _ if exit == Exit::Violation && missed == 0 => {
-                format!("{word}; a trial had a violation{}", requirements.caveat())
+                format!("{label}; a trial had a violation{}", requirements.caveat())
             }
-            (_, Some(headline)) if exit == Exit::AsExpected || missed + unchecked > 0 => format!("{word}; {headline}"),
+            (_, Some(headline)) if exit == Exit::AsExpected || missed + unchecked > 0 => format!("{label}; {headline}"),
             _ => match exit {
-                Exit::AsExpected if remarks.is_empty() => return (exit, None),
-                Exit::AsExpected => word.to_owned(),
-                Exit::Inconclusive => format!("{word}; not everything had a verdict"),
-                _ => format!("{word}; see the error above"),
+                Exit::AsExpected if notes.is_empty() => return (exit, None),
+                Exit::AsExpected => label.to_owned(),
+                Exit::Inconclusive => format!("{label}; not everything had a verdict"),
+                _ => format!("{label}; see the error above"),
             },
         };
-        (exit, Some([vec![verdict], remarks].concat().join("; ")))
+        (exit, Some([vec![verdict], notes].concat().join("; ")))
     }
 }
 
-/// `37 records lost, 3 skipped`, in all trials of a run, whether or not a scenario forbids that.
+/// Summarizes the harmed records in all trials of a run, forbidden or not. For example, `37 records lost, 3 skipped`.
 fn harm(summary: &RunSummary) -> Option<String> {
     let mut parts = Vec::new();
     for count in [Count::Lost, Count::Skipped, Count::Duplicated] {
-        let accounts = summary.scenarios.iter().map(|one| &one.row.details.account);
-        match accounts.map(|account| account.sum(count).records).sum() {
+        let all_counts = summary.scenarios.iter().map(|one| &one.row.details.account);
+        match all_counts.map(|counts| counts.sum(count).records).sum() {
             0 => {}
             records if parts.is_empty() => parts.push(format!("{} {}", counted(records, "record"), count.name())),
             records => parts.push(format!("{} {}", thousands(records), count.name())),
@@ -179,10 +182,10 @@ fn harm(summary: &RunSummary) -> Option<String> {
     (!parts.is_empty()).then(|| parts.join(", "))
 }
 
-/// Says why each of them was not checked.
-pub fn say_not_checked(requirements: &Listing, voice: &mut Voice) {
+/// Prints the reason for each requirement that was not checked.
+pub fn print_not_checked(requirements: &Listing, printer: &mut Printer) {
     for line in requirements.not_checked_text() {
-        voice.say(terminal(&line));
+        printer.say(terminal(&line));
     }
 }
 

@@ -64,7 +64,7 @@ fn the_last_line_and_the_exit_code_agree() {
 
 #[test]
 fn a_statement_gives_way_to_a_worse_exit_code() {
-    let stated = || Conclusion::new(Exit::AsExpected, Listing::default()).stated("passed: no loss".to_owned());
+    let stated = || Conclusion::new(Exit::AsExpected, Listing::default()).with_statement("passed: no loss".to_owned());
     assert_eq!(stated().decide(true).1.unwrap(), "passed: no loss");
     let mut unwritten = stated();
     unwritten.worsen(Exit::Internal);

@@ -1,7 +1,7 @@
 //! `trial confirm`: runs a scenario or a finding on real Apache Kafka, and counts the seeds that show its failure.
 
 mod overlay;
-mod sought;
+mod target;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -19,39 +19,39 @@ use sim_programs::executors::kafka::{OnKafka, case_on_kafka, drawing_seed, obsta
 use sim_programs::executors::virtual_time::VirtualTime;
 use sim_programs::kafka::Installation;
 use sim_runner::load::files::Loaded;
+use sim_runner::sweep::counters::Counters;
 use sim_runner::sweep::engine::{Engine, Execute, Job};
-use sim_runner::sweep::executor::{Finished, Trouble};
+use sim_runner::sweep::executor::{Finished, RunError};
 use sim_runner::sweep::keep::{Store, report_line};
-use sim_runner::sweep::tally::Tally;
-use sim_runner::sweep::{identity, story};
+use sim_runner::sweep::{describe, identity};
 use sim_runner::trial::Wanted;
 use sim_scenario::scenario::Scenario;
 
 use crate::args::SCENARIO_FILE;
 use crate::args::diagnose::ConfirmArgs;
-use crate::conclusion::{Conclusion, say_not_checked};
+use crate::conclusion::{Conclusion, print_not_checked};
 use crate::exit::Exit;
-use crate::line::TrialLine;
 use crate::plan::{self, PlanError, load_simulated, needs_exec, threads};
+use crate::printer::Printer;
 use crate::progress::Progress;
-use crate::voice::Voice;
+use crate::trial_line::TrialLine;
 use crate::watchdog::Watchdog;
-use crate::{Host, bands, signals, wall};
-use sought::Sought;
+use crate::{Host, bands, signals, wall_clock};
+use target::Target;
 
-/// A seed takes tens of CPU seconds, and keeps its files.
+/// The limit on seeds. Each takes tens of CPU seconds, and its files stay on disk.
 const MAX_SEEDS: usize = 1_000;
-/// The most trials that run at once by default, since each needs most of a gigabyte.
+/// The default limit on concurrent trials, since each needs almost a gigabyte.
 const MAX_DEFAULT_JOBS: usize = 4;
 
 pub fn confirm(args: &ConfirmArgs, host: &Host) -> Exit {
-    let mut voice = Voice::new(args.json, args.quiet);
-    let exit = Confirmation::prepare(args, host, &mut voice).and_then(|confirmation| confirmation.run(&mut voice));
+    let mut printer = Printer::new(args.json, args.quiet);
+    let exit = Confirmation::prepare(args, host, &mut printer).and_then(|confirmation| confirmation.run(&mut printer));
     let exit = exit.unwrap_or_else(|error| {
-        voice.report(error.render(voice.terminal));
+        printer.report(error.render(printer.terminal));
         error.exit()
     });
-    voice.end(exit)
+    printer.end(exit)
 }
 
 struct Confirmation<'a> {
@@ -59,18 +59,18 @@ struct Confirmation<'a> {
     host: &'a Host,
     loaded: Loaded,
     seeds: Vec<u64>,
-    sought: Sought,
-    /// The checks, bounds and measures that Kafka gives no evidence for.
+    target: Target,
+    /// The checks, bounds and measures that cannot be judged on real Kafka.
     unjudged: Requirements,
-    /// A line for each of them.
+    /// One line of output for each entry of `unjudged`.
     not_checked: Vec<String>,
     executor: OnKafka,
     store: Store,
-    /// Set by a signal alone. `--fail-fast` also sets the executor's flag.
+    /// Set only by a signal, unlike the executor's flag, which `--fail-fast` sets too.
     interrupted: Arc<AtomicBool>,
 }
 
-/// The line of `--json`.
+/// The line that `--json` prints for each trial.
 #[derive(serde::Serialize)]
 struct JsonLine<'a> {
     #[serde(flatten)]
@@ -86,10 +86,11 @@ struct Results {
     failed_differently: u64,
     /// The trials without a verdict, or in which no fault took effect or no record was consumed.
     undecided: u64,
-    /// The trial to show, with its rank: the first that confirms, or else the first that fails, or else the first.
+    /// The trial to show, with its rank. The first confirming trial is preferred, then the first failing one, then the
+    /// first of all.
     example: Option<((bool, bool), Finished)>,
     exit: Option<Exit>,
-    /// Empty without plots.
+    /// The trials' curves. Empty if plots are off.
     curves: Vec<Curves>,
 }
 
@@ -98,13 +99,13 @@ fn refusal(text: impl ToString) -> PlanError {
 }
 
 impl<'a> Confirmation<'a> {
-    /// Refuses what cannot be run before it looks for Kafka, which may take a download.
-    fn prepare(args: &'a ConfirmArgs, host: &'a Host, voice: &mut Voice) -> Result<Confirmation<'a>, PlanError> {
+    /// Rejects a scenario that cannot run on real Kafka before locating Kafka, since that may need a download.
+    fn prepare(args: &'a ConfirmArgs, host: &'a Host, printer: &mut Printer) -> Result<Confirmation<'a>, PlanError> {
         let loaded = load(args, host)?;
         let seeds = seeds(args)?;
         let cases = seeds.iter().map(|seed| case_on_kafka(&loaded.scenario, *seed));
         let obstacles: BTreeSet<String> = cases
-            .flat_map(|case| obstacles::obstacles(&case, &loaded.marks))
+            .flat_map(|case| obstacles::obstacles(&case, &loaded.spans))
             .collect();
         if !obstacles.is_empty() {
             let list: String = obstacles
@@ -117,8 +118,8 @@ impl<'a> Confirmation<'a> {
                 terminal(&loaded.scenario.name)
             )));
         }
-        let sought = Sought::of(&loaded.scenario);
-        let unjudged = unjudged_in(&loaded.scenario, &seeds, &sought);
+        let target = Target::of(&loaded.scenario);
+        let unjudged = unjudged_in(&loaded.scenario, &seeds, &target);
         let mut not_checked = Vec::from_iter(
             unjudged
                 .iter()
@@ -126,13 +127,13 @@ impl<'a> Confirmation<'a> {
         );
         not_checked.sort();
         for line in &not_checked {
-            voice.report(terminal(&format!("warning: {line}")));
+            printer.report(terminal(&format!("warning: {line}")));
         }
         let cache = sim_programs::databases::cache_folder("kafka")
             .map_err(|error| refusal(sim_programs::kafka::Error::Cache(error)))?;
         let mut announce = |text: String| {
-            voice.remark(text);
-            voice.flush();
+            printer.info(text);
+            printer.flush();
         };
         let fetching = |version: &str| announce(format!("fetching Kafka {version} with Maven"));
         let kafka = Installation::find(args.kafka.as_deref(), &cache, fetching).map_err(refusal)?;
@@ -150,7 +151,10 @@ impl<'a> Confirmation<'a> {
                 version.release()
             ));
         }
-        let store = args.out.as_deref().map_or_else(|| Store::by_time(wall::now), Store::at);
+        let store = args
+            .out
+            .as_deref()
+            .map_or_else(|| Store::by_time(wall_clock::now), Store::at);
         store.prepare()?;
         host.destinations.claim_chosen()?;
         let mut time = VirtualTime::new()?;
@@ -168,7 +172,7 @@ impl<'a> Confirmation<'a> {
             host,
             loaded,
             seeds,
-            sought,
+            target,
             unjudged,
             not_checked,
             executor,
@@ -177,16 +181,16 @@ impl<'a> Confirmation<'a> {
         })
     }
 
-    fn run(&self, voice: &mut Voice) -> Result<Exit, PlanError> {
+    fn run(&self, printer: &mut Printer) -> Result<Exit, PlanError> {
         let scenario = &self.loaded.scenario;
-        voice.remark(format!(
+        printer.info(format!(
             "trial {}: {} on Kafka {}, looking for {}",
             identity::build(),
             terminal(&scenario.name),
             self.executor.kafka.version(),
-            self.sought.title()
+            self.target.title()
         ));
-        voice.flush();
+        printer.flush();
         let watchdog = Watchdog::new(self.args.wall_limit);
         let around = |job: &Job, execute: Execute<'_>| {
             let watched = watchdog.watch(scenario, job.seed, false);
@@ -201,7 +205,7 @@ impl<'a> Confirmation<'a> {
             scenarios: vec![scenario],
             executor: &self.executor,
             around: &around,
-            evidence: story::evidence,
+            evidence: describe::evidence,
             threads: self.threads(),
             store: &self.store,
             per_signature: 0,
@@ -210,13 +214,13 @@ impl<'a> Confirmation<'a> {
             keeps_all: true,
             is_last: &|_, outcome| {
                 self.executor.time.interrupted.load(Ordering::Relaxed)
-                    || self.args.fail_fast && self.sought.shown_by(outcome).is_some()
+                    || self.args.fail_fast && self.target.shown_by(outcome).is_some()
             },
         };
         let progress = Mutex::new(Progress::new(
             Some(self.seeds.len() as u64),
-            voice.terminal,
-            voice.is_quiet(),
+            printer.terminal,
+            printer.is_quiet(),
         ));
         let jobs = self.seeds.iter().map(|&seed| Job {
             seed,
@@ -225,36 +229,37 @@ impl<'a> Confirmation<'a> {
             ..Job::default()
         });
         let mut results = Results::default();
-        let mut swept = watchdog.patrolled(&progress, || {
-            engine.sweep(vec![Tally::default()], jobs, |_, finished, _| {
+        let mut swept = watchdog.monitored(&progress, || {
+            engine.sweep(vec![Counters::default()], jobs, |_, finished, _| {
                 let mut progress = progress.lock().unwrap_or_else(PoisonError::into_inner);
                 progress.trial(&scenario.name, &finished.outcome, finished.wall);
-                progress.suspend(|| self.count(finished, &mut results, voice));
+                progress.suspend(|| self.count(finished, &mut results, printer));
             })
         });
         progress.into_inner().unwrap_or_else(PoisonError::into_inner).end();
         if let Some(error) = swept.error {
             return Err(PlanError::Host(error));
         }
-        if let Err(error) = self.write_pages(&swept, &results, voice) {
-            swept.troubles.push(Trouble::Internal(format!("failed to {error}")));
+        if let Err(error) = self.write_pages(&swept, &results, printer) {
+            swept.errors.push(RunError::Internal(format!("failed to {error}")));
         }
-        let mut exit = self.conclude(&results, &swept.tallies[0], voice);
-        for trouble in swept.troubles {
-            voice.report(format!("error: {trouble}\n"));
+        let mut exit = self.conclude(&results, &swept.scenario_counters[0], printer);
+        for error in swept.errors {
+            printer.report(format!("error: {error}\n"));
             exit = exit.or_worse(Exit::Internal);
         }
         Ok(exit)
     }
 
-    /// Makes a trial's report say where it ran, what was not checked, and how to repeat it there.
+    /// Adds to a trial's report the Kafka version, the unchecked requirements, and the command that repeats the trial
+    /// on Kafka.
     fn label(&self, finished: &mut Finished) {
         let version = self.executor.kafka.version();
         let outcome = &mut finished.outcome;
         outcome.untested.extend_from_slice(&self.not_checked);
         outcome.details.requirements.merge(self.unjudged.clone());
         if !self.args.exec {
-            // The scenario has no real program, and so no output.
+            // Without real programs, there is no program output to report as checked.
             outcome.details.checked = None;
         }
         if let Some(record) = &mut outcome.record {
@@ -278,7 +283,7 @@ impl<'a> Confirmation<'a> {
         ));
     }
 
-    fn count(&self, mut finished: Finished, results: &mut Results, voice: &mut Voice) {
+    fn count(&self, mut finished: Finished, results: &mut Results, printer: &mut Printer) {
         if let Some(record) = finished.outcome.record.take()
             && results.curves.len() < bands::SEEDS
         {
@@ -287,7 +292,7 @@ impl<'a> Confirmation<'a> {
             results.curves.push(curves);
         }
         let outcome = &finished.outcome;
-        let shown = self.sought.shown_by(outcome);
+        let shown = self.target.shown_by(outcome);
         let confirmed = shown.is_some();
         let scenario = &self.loaded.scenario;
         let trial = TrialLine::of(scenario, outcome, finished.wall);
@@ -315,7 +320,7 @@ impl<'a> Confirmation<'a> {
         results.failed_differently += u64::from(!confirmed && exit == Exit::Violation);
         results.undecided += u64::from(!matches!(exit, Exit::Violation | Exit::AsExpected));
         results.exit = Some(results.exit.map_or(exit, |worst| worst.or_worse(exit)));
-        voice.remark(format!(
+        printer.info(format!(
             "  seed {}: {}; {} of {} faults took effect, digest {:016x}",
             outcome.seed,
             terminal(&text),
@@ -323,45 +328,45 @@ impl<'a> Confirmation<'a> {
             outcome.plan.len(),
             outcome.digest
         ));
-        voice.json(&JsonLine {
+        printer.json(&JsonLine {
             trial,
             kafka: self.executor.kafka.version(),
             confirmed,
         });
-        voice.flush();
+        printer.flush();
         let rank = (confirmed, exit != Exit::AsExpected);
         if results.example.as_ref().is_none_or(|(best, _)| rank > *best) {
             results.example = Some((rank, finished));
         }
     }
 
-    fn conclude(&self, results: &Results, tally: &Tally, voice: &mut Voice) -> Exit {
+    fn conclude(&self, results: &Results, counters: &Counters, printer: &mut Printer) -> Exit {
         let (Some((_, example)), Some(exit)) = (&results.example, results.exit) else {
             return Exit::Inconclusive;
         };
-        voice.remark(format!(
+        printer.info(format!(
             "\nseed {}: {}",
             example.outcome.seed,
-            story::story(&example.outcome)
+            describe::describe(&example.outcome)
         ));
         if let Some(line) = example.folder.as_deref().and_then(report_line) {
-            voice.say(line);
+            printer.say(line);
         }
-        if let Some(line) = tally.details.checked_line() {
-            voice.say(terminal(&line));
+        if let Some(line) = counters.details.checked_line() {
+            printer.say(terminal(&line));
         }
-        let requirements = Listing::of(tally.details.requirements.clone());
-        say_not_checked(&requirements, voice);
-        // A failure that cannot be seen must not look like a pass.
-        let hidden = if self.sought.is_hidden {
+        let requirements = Listing::of(counters.details.requirements.clone());
+        print_not_checked(&requirements, printer);
+        // If the target failure cannot be observed on Kafka, the result must not look like a pass.
+        let hidden = if self.target.is_unobservable {
             Exit::Inconclusive
         } else {
             Exit::AsExpected
         };
-        let conclusion = Conclusion::new(exit.or_worse(hidden), requirements).stated(self.conclusion(results));
-        let concluded = conclusion.finish(self.args.strict, voice);
+        let conclusion = Conclusion::new(exit.or_worse(hidden), requirements).with_statement(self.conclusion(results));
+        let concluded = conclusion.finish(self.args.strict, printer);
         if exit != Exit::AsExpected {
-            voice.say(format!("  repeat: {}", self.repeat_command(example.outcome.seed)));
+            printer.say(format!("  repeat: {}", self.repeat_command(example.outcome.seed)));
         }
         concluded
     }
@@ -395,14 +400,14 @@ impl<'a> Confirmation<'a> {
     }
 
     fn repeat_command(&self, seed: u64) -> String {
-        let word = |path: &Path| shell_word(&path.to_string_lossy());
+        let quote = |path: &Path| shell_word(&path.to_string_lossy());
         let exec = if self.args.exec { " --exec" } else { "" };
-        let mut command = format!("trial confirm {}{exec} --seed {seed}", word(&self.args.file));
+        let mut command = format!("trial confirm {}{exec} --seed {seed}", quote(&self.args.file));
         command.extend(
             self.args
                 .kafka
                 .as_deref()
-                .map(|kafka| format!(" --kafka {}", word(kafka))),
+                .map(|kafka| format!(" --kafka {}", quote(kafka))),
         );
         let overrides = self.args.overrides.arguments();
         let overrides = overrides.into_iter().map(sim_scenario::secrets::masked_assignment);
@@ -412,15 +417,15 @@ impl<'a> Confirmation<'a> {
             self.host
                 .command
                 .iter()
-                .map(|argument| format!(" {}", word(argument.as_ref()))),
+                .map(|argument| format!(" {}", quote(argument.as_ref()))),
         );
         command
     }
 }
 
-fn unjudged_in(scenario: &Scenario, seeds: &[u64], sought: &Sought) -> Requirements {
+fn unjudged_in(scenario: &Scenario, seeds: &[u64], target: &Target) -> Requirements {
     let mut all = Requirements::default();
-    for check in &sought.unchecked {
+    for check in &target.unchecked {
         let reason = format!("{}, which {NEEDS_MODEL}", check.name());
         all.set(Requirement::open(Kind::Expect, check.title()).unknown(reason));
     }

@@ -1,4 +1,4 @@
-//! Runs the scenario on the model too, and writes the pages that show Kafka's curves over its band.
+//! Also runs the scenario on the model, and writes the pages that plot real Kafka's curves over the model's range.
 
 use std::error::Error;
 use std::sync::Mutex;
@@ -11,48 +11,48 @@ use reports::numbers::counted;
 use reports::run::{RunSummary, SCHEMA_VERSION, ScenarioSummary};
 use reports::verdict::Word;
 use sim_programs::executors::kafka::case_on_kafka;
-use sim_runner::sweep::engine::{Engine, Job, Swept};
+use sim_runner::sweep::counters::Counters;
+use sim_runner::sweep::engine::{Engine, Job, SweepResult};
 use sim_runner::sweep::executor::Executor;
 use sim_runner::sweep::keep::redraw;
 use sim_runner::sweep::summary::{Notes, summarize};
-use sim_runner::sweep::tally::Tally;
-use sim_runner::sweep::{identity, story};
+use sim_runner::sweep::{describe, identity};
 use sim_runner::trial::Wanted;
 use sim_scenario::scenario::Scenario;
 
 use super::{Confirmation, Results};
 use crate::bands::{Bands, KafkaCurves};
 use crate::folder::mark_unfinished;
+use crate::printer::Printer;
 use crate::progress::Progress;
-use crate::voice::Voice;
 use crate::watchdog::Watchdog;
 
 const MODEL_SEEDS: u64 = 20;
-/// A trial with real programs takes seconds on the model too.
+/// Fewer seeds, because a trial with real programs takes seconds even on the model.
 const MODEL_SEEDS_WITH_PROGRAMS: u64 = 5;
 
 impl Confirmation<'_> {
     /// Writes the summary, the index and, unless plots are off, the overlay.
     pub(super) fn write_pages(
         &self,
-        swept: &Swept,
+        swept: &SweepResult,
         results: &Results,
-        voice: &mut Voice,
+        printer: &mut Printer,
     ) -> Result<(), Box<dyn Error>> {
-        let on_kafka = &swept.tallies[0];
+        let on_kafka = &swept.scenario_counters[0];
         let summary = self.summary(on_kafka, results);
         let key = &summary.scenarios[0].key;
         let mut bands = Bands::default();
         if !results.curves.is_empty() && !self.is_interrupted() {
             let version = self.executor.kafka.version().to_owned();
-            let on_model = self.run_model(voice, |curves| bands.add(key, None, curves));
-            for (name, tally) in [("Kafka", on_kafka), ("model", &on_model)] {
-                let figures = tally
+            let on_model = self.run_model(printer, |curves| bands.add(key, None, curves));
+            for (name, counters) in [("Kafka", on_kafka), ("model", &on_model)] {
+                let figures = counters
                     .details
                     .figures
                     .headline()
                     .unwrap_or_else(|| "no figures".to_owned());
-                voice.remark(format!("  {name}, {}: {figures}", counted(tally.trials, "seed")));
+                printer.info(format!("  {name}, {}: {figures}", counted(counters.trials, "seed")));
             }
             bands.add_kafka(
                 key,
@@ -75,7 +75,7 @@ impl Confirmation<'_> {
         for trial in swept.folders.values() {
             redraw(trial)?;
         }
-        voice.remark(terminal(&format!("all results: {}", index.display())));
+        printer.info(terminal(&format!("all results: {}", index.display())));
         Ok(())
     }
 
@@ -83,8 +83,9 @@ impl Confirmation<'_> {
         self.interrupted.load(Ordering::Relaxed)
     }
 
-    /// Runs the cases that Kafka would get, so that both are measured from the wire. Their verdicts do not count.
-    fn run_model(&self, voice: &mut Voice, mut each: impl FnMut(Curves)) -> Tally {
+    /// Runs on the model the same cases as on Kafka, so that both are measured from the wire protocol. The model's
+    /// verdicts are ignored.
+    fn run_model(&self, printer: &mut Printer, mut each: impl FnMut(Curves)) -> Counters {
         let mut programs = self.executor.time.clone();
         programs.interrupted.clone_from(&self.interrupted);
         let (model, seeds): (&dyn Executor, _) = if self.args.exec {
@@ -92,25 +93,25 @@ impl Confirmation<'_> {
         } else {
             (&self.host.simulator, MODEL_SEEDS)
         };
-        voice.remark(format!(
+        printer.info(format!(
             "running {seeds} seeds on the model for comparison; `--no-plots` skips that"
         ));
-        voice.flush();
+        printer.flush();
         let scenario = &self.loaded.scenario;
         let watchdog = Watchdog::new(self.args.wall_limit);
         let engine = Engine {
             scenarios: vec![scenario],
-            executor: &|scenario: &Scenario, seed: u64, wanted: Wanted<'_>| {
-                model.outcome(&case_on_kafka(scenario, seed), seed, wanted)
+            executor: &|scenario: &Scenario, seed: u64, options: Wanted<'_>| {
+                model.outcome(&case_on_kafka(scenario, seed), seed, options)
             },
             around: &|job, execute| {
                 let watched = watchdog.watch(scenario, job.seed, false);
                 execute(Wanted {
                     gauge: Some(&watched.gauge),
-                    ..job.wanted()
+                    ..job.options()
                 })
             },
-            evidence: story::evidence,
+            evidence: describe::evidence,
             threads: self.threads(),
             store: &self.store,
             per_signature: 0,
@@ -125,33 +126,34 @@ impl Confirmation<'_> {
             ..Job::default()
         });
         let progress = Mutex::new(Progress::new(Some(seeds), false, true));
-        let mut swept = watchdog.patrolled(&progress, || {
-            engine.sweep(vec![Tally::default()], jobs, |_, finished, _| {
+        let mut swept = watchdog.monitored(&progress, || {
+            engine.sweep(vec![Counters::default()], jobs, |_, finished, _| {
                 if let Some(record) = &finished.outcome.record {
                     each(Curves::of(record));
                 }
             })
         });
-        swept.tallies.remove(0)
+        swept.scenario_counters.remove(0)
     }
 
-    fn summary(&self, tally: &Tally, results: &Results) -> RunSummary {
+    fn summary(&self, counters: &Counters, results: &Results) -> RunSummary {
         let notes = Notes {
             important: self.not_checked.clone(),
             ..Notes::default()
         };
         let first = self.seeds[0];
         let mut scenario = ScenarioSummary {
-            // `merge` must not add these trials to those of the model, or of another release.
+            // Include the Kafka version in the key, so that `merge` never adds these trials to those of the model or of
+            // another release.
             key: identity::hash([&*identity::scenario_key(&self.loaded), self.executor.kafka.version()]),
             file: self.loaded.path.display().to_string(),
-            seeds: vec![(first, first.saturating_add(tally.trials))],
-            ..summarize(&self.loaded.scenario, &notes, tally, false, |seed| {
+            seeds: vec![(first, first.saturating_add(counters.trials))],
+            ..summarize(&self.loaded.scenario, &notes, counters, false, |seed| {
                 self.repeat_command(seed)
             })
         };
         scenario.row.detail = self.conclusion(results);
-        if self.sought.is_hidden || results.undecided > 0 {
+        if self.target.is_unobservable || results.undecided > 0 {
             scenario.row.verdict = scenario.row.verdict.max(Word::Inconclusive);
         }
         RunSummary {

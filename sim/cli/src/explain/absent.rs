@@ -3,15 +3,15 @@
 use super::spelling::is_same;
 use crate::columns::columns;
 
-/// One such feature.
+/// A Kafka feature that Trial lacks.
 pub struct Absent {
-    /// The names that people ask for; the first is its title.
+    /// The names that users may search for. The first is the feature's title.
     pub names: &'static [&'static str],
-    /// What is missing, and what a trial does instead.
+    /// A description of what is missing, and of what a trial does instead.
     pub consequence: &'static str,
 }
 
-/// All of them. `docs/limits.md` is generated from this list.
+/// The absent features. `docs/limits.md` is generated from this list.
 pub const ABSENT: &[Absent] = &[
     Absent {
         names: &["two-phase commit", "2PC", "KIP-939"],
@@ -104,17 +104,16 @@ pub const ABSENT: &[Absent] = &[
     },
 ];
 
-/// Says that the feature of this name is absent. Case, punctuation and a plural `s` do not matter.
+/// Explains the absent feature called `name`, if any. Ignores case, punctuation and a plural `s`.
 pub fn named(name: &str) -> Option<String> {
-    let is_meant = |absent: &&Absent| absent.names.iter().any(|known| is_same(known, name));
-    let absent = ABSENT.iter().find(is_meant)?;
+    let is_match = |absent: &&Absent| absent.names.iter().any(|known| is_same(known, name));
+    let absent = ABSENT.iter().find(is_match)?;
     Some(format!(
         "{} (absent)\n  Trial does not have this Kafka feature: {}.\n  All absent features: trial explain absent\n",
         absent.names[0], absent.consequence
     ))
 }
 
-/// All names of absent features.
 pub fn names() -> impl Iterator<Item = &'static str> {
     ABSENT.iter().flat_map(|absent| absent.names.iter().copied())
 }

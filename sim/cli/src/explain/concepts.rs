@@ -2,11 +2,12 @@
 
 use super::spelling::is_same;
 
-/// Each concept is a heading with its names, its meaning, and a last line with related names for `trial explain`.
+/// Each entry has a `##` heading with the concept's names, then its meaning, then a `See:` line with related names for
+/// `trial explain`.
 const CONCEPTS: &str = include_str!("concepts.txt");
 
 pub struct Concept {
-    /// The first is its title.
+    /// The concept's names. The first is its title.
     pub names: Vec<&'static str>,
     meaning: &'static str,
     pub related: &'static str,
@@ -37,8 +38,8 @@ pub fn named(name: &str) -> Option<String> {
     ))
 }
 
-/// The concept that a longer phrase is about: the one with the most of its words, or else the last, as in `consumer
-/// rebalance`.
+/// Explains the concept that a longer phrase mentions. The longest match wins, and on a tie the last, as in
+/// `consumer rebalance`.
 pub fn within(phrase: &str) -> Option<String> {
     let words = Vec::from_iter(phrase.split_whitespace());
     let mut parts = (1..words.len()).rev().flat_map(|length| words.windows(length).rev());

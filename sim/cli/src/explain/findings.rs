@@ -1,16 +1,16 @@
-//! Counts of records, checks, and the planted defects that they find.
+//! Explains record counts, checks, and the planted defects (quirks) that the checks find.
 
 use core::fmt::Write as _;
 
 use broker_core::config::Quirks;
-use reports::account::{Cause, Count};
-use sim_events::checks::{CAUGHT, Check, Clause, Weakness};
+use reports::record_counts::{Cause, Count};
+use sim_events::checks::{Check, Clause, QUIRK_CHECKS, Weakness};
 use sim_scenario::scenario::keys::TOP;
 use sim_scenario::toml_file::keys::Default;
 
 use crate::columns::columns;
 
-/// Lists the counts of records.
+/// Lists all record counts.
 pub fn counts() -> String {
     let rows = Vec::from_iter(Count::ALL.iter().map(|count| (count.key(), count.meaning())));
     columns(
@@ -19,7 +19,7 @@ pub fn counts() -> String {
     )
 }
 
-/// What there is to say of a count of records.
+/// Explains a record count.
 pub fn count(count: Count) -> String {
     let key = count.key();
     let owners = if count.is_of_groups() { "groups" } else { "topics" };
@@ -44,7 +44,7 @@ pub fn count(count: Count) -> String {
     text + "  See docs/records.md.\n"
 }
 
-/// What there is to say of a check.
+/// Explains a check.
 pub fn check(check: Check) -> String {
     let mut text = format!("{} (check)\n  A violation means: {}.\n", check.title(), check.meaning());
     text += match check.clauses().next() {
@@ -81,7 +81,7 @@ pub fn check(check: Check) -> String {
         let _ = writeln!(text, "    {line:<widest$}  # {meaning}; default: {default}");
     }
     let _ = writeln!(text, "  Scenarios that name it: trial list -E check:{name}");
-    let quirks = CAUGHT
+    let quirks = QUIRK_CHECKS
         .iter()
         .filter(|caught| caught.by == check)
         .map(|caught| caught.quirk);
@@ -133,16 +133,16 @@ pub fn weakness(weakness: Weakness) -> String {
     text
 }
 
-/// What there is to say of a quirk of this name.
+/// Explains the quirk called `name`, if there is one.
 pub fn quirk(name: &str) -> Option<String> {
     let (quirk, mechanism) = Quirks::ALL.iter().find(|(quirk, _)| *quirk == name)?;
     let mut text = format!("{quirk} (quirk)\n  A planted defect: {mechanism}.\n");
-    if let Some(caught) = CAUGHT.iter().find(|caught| caught.quirk == *quirk) {
+    if let Some(caught) = QUIRK_CHECKS.iter().find(|caught| caught.quirk == *quirk) {
         let _ = writeln!(
             text,
             "  Found by: {}, as in `trial run --shipped {} --quirk {quirk}`; how soon: trial quirks {quirk}",
             caught.by.title(),
-            caught.story()
+            caught.scenario()
         );
     }
     text += "  Allowed when: never: the contract makes no exception for a defect.\n";
@@ -154,7 +154,7 @@ pub fn quirk(name: &str) -> Option<String> {
     Some(text)
 }
 
-/// The default of a key of the top level.
+/// The default of a top-level key of the scenario file.
 fn default_of(key: &str) -> &'static str {
     match TOP.key(key).map(|key| key.default) {
         Some(Default::Value(default) | Default::Words(default)) => default,
@@ -162,7 +162,8 @@ fn default_of(key: &str) -> &'static str {
     }
 }
 
-/// Properties that Jepsen's Kafka workload and the TLA+ models of Kafka have by name, and the checks that cover them here.
+/// Named properties from Jepsen's Kafka workload and from Kafka's TLA+ models, as (name, meaning, checks that cover
+/// it).
 const COVERED: [(&str, &str, &[Check]); 7] = [
     (
         "unseen",
@@ -197,7 +198,7 @@ const COVERED: [(&str, &str, &[Check]); 7] = [
     ("Q9", "no metadata log is cut below its high watermark", &[Check::R11]),
 ];
 
-/// A property that has no check of its own.
+/// Explains a property from `COVERED`, which has no check of its own.
 pub fn covered(name: &str) -> Option<String> {
     let (name, meaning, checks) = COVERED.iter().find(|(known, ..)| *known == name)?;
     let checks: Vec<String> = checks.iter().map(|check| check.title()).collect();
@@ -207,7 +208,7 @@ pub fn covered(name: &str) -> Option<String> {
     ))
 }
 
-/// The cause that a count's line names with this text.
+/// Explains a cause, given the text that is printed for it next to a record count.
 pub fn cause(text: &str) -> Option<String> {
     let (_, meaning) = Cause::ALL.iter().find(|(cause, _)| cause.text() == text)?;
     Some(format!(

@@ -1,4 +1,4 @@
-//! Faults, and the tables, keys and words of a scenario file.
+//! Explains faults, and the tables, keys and named values of a scenario file.
 
 use core::fmt::Write as _;
 
@@ -11,7 +11,7 @@ use sim_scenario::toml_file::keys::{Default, Key, Rule, Section, Type};
 
 use crate::columns::columns;
 
-/// What there is to say of faults, tables, keys, words and APIs of this name.
+/// Explains every fault, table, key, named value and API called `name`.
 pub fn named(name: &str) -> Vec<String> {
     let mut texts = Vec::new();
     let fault = REGISTRY
@@ -46,13 +46,13 @@ pub fn named(name: &str) -> Vec<String> {
     texts
 }
 
-/// All names of these, but for APIs.
+/// The names of all tables, keys and named values. APIs are not included.
 pub fn names() -> impl Iterator<Item = &'static str> {
     let of_section = |section: &'static Section| {
         let keys = section.keys.iter().map(|key| key.name);
         keys.chain(Some(section.name).filter(|name| !name.is_empty()))
     };
-    // Whatever is as short as `0` is near to.
+    // Leave out very short values such as `0`, which would be a spelling suggestion for any short input.
     let values = VALUES.iter().map(|value| value.word).filter(|word| word.len() > 2);
     sections().into_iter().flat_map(of_section).chain(values)
 }
@@ -62,7 +62,7 @@ pub fn path(section: &str, key: &str) -> String {
     format!("{section}.{key}").trim_start_matches('.').to_owned()
 }
 
-/// Whether `name` is the path or the end of it: `drop.api` for `faults.drop.api`.
+/// Whether `name` is the dotted path or a suffix of it, such as `drop.api` for `faults.drop.api`.
 pub fn is_called(path: &str, name: &str) -> bool {
     let before = path.strip_suffix(name).filter(|_| !name.is_empty());
     before.is_some_and(|before| before.is_empty() || before.ends_with('.'))
@@ -122,7 +122,7 @@ fn section_text(known_as: &str, section: &Section) -> String {
     text
 }
 
-/// The keys of a table with types and defaults, and what they demand of each other.
+/// Lists a table's keys with their types and defaults, followed by the constraints between them.
 fn keys_of(section: &Section) -> String {
     let row = |key: &Key| {
         let default = match key.default {
@@ -142,9 +142,9 @@ fn keys_of(section: &Section) -> String {
     for rule in section.rules {
         let _ = writeln!(text, "  rule: {rule}");
     }
-    let more: Vec<&str> = section.keys.iter().filter_map(|key| written_as(key.takes)).collect();
-    for (place, one) in more.iter().enumerate() {
-        if !more[..place].contains(one) {
+    let more: Vec<&str> = section.keys.iter().filter_map(|key| syntax_hint(key.takes)).collect();
+    for (position, one) in more.iter().enumerate() {
+        if !more[..position].contains(one) {
             let _ = writeln!(text, "  {one}");
         }
     }
@@ -152,12 +152,12 @@ fn keys_of(section: &Section) -> String {
 }
 
 fn key_text(section: &Section, key: &Key) -> String {
-    let place = if section.name.is_empty() {
+    let position = if section.name.is_empty() {
         "the top level of a scenario file".to_owned()
     } else {
         format!("`{}`", section.name)
     };
-    let mut text = format!("{} (key of {place})\n  {}\n", key.name, key.meaning);
+    let mut text = format!("{} (key of {position})\n  {}\n", key.name, key.meaning);
     let _ = writeln!(text, "  type: {}", type_text(key.takes));
     let _ = writeln!(text, "  default: {}", default_text(key.default));
     for rule in section.rules.iter().filter(|rule| rule.concerns(key.name)) {
@@ -165,7 +165,7 @@ fn key_text(section: &Section, key: &Key) -> String {
     }
     let path = path(section.name, key.name);
     for value in VALUES.iter().filter(|value| value.key == path) {
-        let _ = writeln!(text, "  {:?}: {}", value.word, said_of(value));
+        let _ = writeln!(text, "  {:?}: {}", value.word, describe_value(value));
     }
     if section.name == "nemesis.weights" {
         let _ = writeln!(text, "  unit: {}", section.meaning);
@@ -185,22 +185,30 @@ fn value_text(value: &NamedValue) -> String {
         || value.key.rfind('.').map_or(0, |dot| dot + 1),
         |dot| dot + ".config.".len(),
     ));
-    let mut text = format!("{} (value of `{}`)\n  {}\n", value.word, value.key, said_of(value));
+    let mut text = format!(
+        "{} (value of `{}`)\n  {}\n",
+        value.word,
+        value.key,
+        describe_value(value)
+    );
     let section = section.trim_end_matches('.');
     let table = sections().into_iter().find(|known| known.name == section);
     for rule in table.into_iter().flat_map(|table| table.rules) {
         if let Rule::Belongs {
-            key: own, to, words, ..
+            key: linked_key,
+            to,
+            words,
+            ..
         } = rule
             && *to == key
             && words.contains(&value.word)
-            && let Some(own) = table.and_then(|table| table.key(own))
+            && let Some(linked_key) = table.and_then(|table| table.key(linked_key))
         {
-            let default = default_text(own.default);
+            let default = default_text(linked_key.default);
             let _ = writeln!(
                 text,
                 "  its key `{}`: {} ({}; default: {default})",
-                own.name, own.meaning, own.takes
+                linked_key.name, linked_key.meaning, linked_key.takes
             );
         }
     }
@@ -226,13 +234,13 @@ fn value_text(value: &NamedValue) -> String {
     text
 }
 
-/// Meaning of a word, and what it allows.
-pub fn said_of(value: &NamedValue) -> String {
-    let mut said = value.meaning.to_owned();
+/// Describes a named value: its meaning, and the findings that it allows.
+pub fn describe_value(value: &NamedValue) -> String {
+    let mut text = value.meaning.to_owned();
     if !value.allows.is_empty() {
-        let _ = write!(said, "; allowed: {}", value.allows);
+        let _ = write!(text, "; allowed: {}", value.allows);
     }
-    said
+    text
 }
 
 fn apis() -> String {
@@ -247,7 +255,7 @@ fn apis() -> String {
     text
 }
 
-/// An example of several lines.
+/// Formats a multi-line example, indented under an `example:` heading.
 fn example_text(example: &str) -> String {
     let mut text = "  example:\n".to_owned();
     for line in example.lines() {
@@ -256,7 +264,7 @@ fn example_text(example: &str) -> String {
     text
 }
 
-/// The default of a key, as it is said.
+/// A key's default, as shown to the user.
 pub fn default_text(default: Default) -> &'static str {
     match default {
         Default::Required => "none, it must be given",
@@ -265,14 +273,14 @@ pub fn default_text(default: Default) -> &'static str {
 }
 
 fn type_text(takes: Type) -> String {
-    match written_as(takes) {
+    match syntax_hint(takes) {
         Some(more) => format!("{takes}; {more}"),
         None => takes.to_string(),
     }
 }
 
-/// How values of a type are written, and where there is more about them.
-fn written_as(takes: Type) -> Option<&'static str> {
+/// A hint on the syntax of a type's values, with the `trial explain` topic that has the details.
+fn syntax_hint(takes: Type) -> Option<&'static str> {
     const TIMES: &str = "a time needs a unit, such as \"250ms\" or \"1h 30m\": trial explain units";
     const SIZES: &str = "bytes are a number or a size such as \"64KiB\": trial explain units";
     Some(match takes {
@@ -291,8 +299,8 @@ fn written_as(takes: Type) -> Option<&'static str> {
             Kind::Producer => "Kafka's settings: trial explain producers.config",
             Kind::Consumer => "Kafka's settings: trial explain consumers.config",
         },
-        Type::List(item) | Type::NonEmpty(item) => return written_as(*item),
-        Type::Either(types) => return types.iter().find_map(|one| written_as(*one)),
+        Type::List(item) | Type::NonEmpty(item) => return syntax_hint(*item),
+        Type::Either(types) => return types.iter().find_map(|one| syntax_hint(*one)),
         _ => return None,
     })
 }

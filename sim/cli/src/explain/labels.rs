@@ -1,10 +1,10 @@
-//! The labels of Trial's tables and lines that are no count, check or key, and its commands.
+//! Explains Trial's subcommands, and those labels in its output that are not a count, check or key.
 
 use clap::CommandFactory;
 
 use crate::args::CommandLine;
 
-/// Each label with its meaning, and its page of the manual.
+/// Each entry is (label, meaning, page of the manual).
 const LABELS: &[(&str, &str, &str)] = &[
     (
         "longest outage",

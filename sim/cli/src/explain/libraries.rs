@@ -3,7 +3,7 @@
 use core::fmt::Write as _;
 
 use broker_core::config::{Behaviour, ErrorRow, Failure, Library};
-use sim_events::words::error_name;
+use sim_events::describe::error_name;
 use sim_scenario::scenario::CommitMode;
 use sim_scenario::toml_file::kafka_keys::Kind;
 use sim_scenario::toml_file::libraries::names::{Row, owners, rows};
@@ -16,7 +16,7 @@ const CLIENTS: [Kind; 2] = [Kind::Producer, Kind::Consumer];
 /// Kafka's largest INT, which stands for "never" and "no limit".
 const UNLIMITED: &str = "2147483647";
 
-/// What there is to say of libraries, and of their settings, of this name.
+/// Explains every client library and library setting called `name`.
 pub fn named(name: &str) -> Vec<String> {
     let mut texts = Vec::from_iter(Library::named(name).map(library_text));
     if matches!(name, "libraries" | "library") {
@@ -26,7 +26,7 @@ pub fn named(name: &str) -> Vec<String> {
         .into_iter()
         .filter(|kind| settings::section(*kind).setting(name).is_none())
     {
-        // `settings` explains librdkafka's names.
+        // Skip librdkafka, whose names the `settings` module explains.
         for library in owners(kind, name)
             .into_iter()
             .filter(|owner| *owner != Library::Librdkafka)
@@ -37,13 +37,13 @@ pub fn named(name: &str) -> Vec<String> {
     texts
 }
 
-/// Why the libraries' options of this name are not modelled.
+/// For each library that has an unmodelled option called `name`, explains why it is not modelled.
 pub fn unmodelled(name: &str) -> Vec<String> {
     let mut texts = Vec::new();
     for kind in CLIENTS {
         for library in Library::ALL {
             let mut options = libraries::other_options(kind, *library);
-            if let Some(option) = options.find(|option| option.name == name && option.word.is_none()) {
+            if let Some(option) = options.find(|option| option.name == name && option.value.is_none()) {
                 let heading = heading(kind, *library, name);
                 texts.push(format!("{heading}  It is not modelled: {}.\n", option.reason));
             }
@@ -134,7 +134,8 @@ fn list(title: &str, items: impl Iterator<Item = String>) -> String {
     }
 }
 
-/// The library's settings with their defaults, and then the values that it has for Java's other settings.
+/// Lists the library's settings with their defaults, followed by its fixed values for the Java settings that it does
+/// not expose.
 fn settings_text(kind: Kind, library: Library) -> String {
     let (mut settable, mut fixed): (Vec<(&str, String)>, Vec<_>) = Default::default();
     for row in rows(kind, library) {
@@ -169,7 +170,7 @@ fn settings_text(kind: Kind, library: Library) -> String {
     text
 }
 
-/// Of two rows with one name, the later one's default prevails.
+/// The default of a library's setting. If two rows have the same name, the later one wins.
 fn default_of(kind: Kind, library: Library, name: &str) -> String {
     let mut namesakes = rows(kind, library).iter().filter(|row| row.name == Some(name));
     let row = namesakes.rfind(|row| row.default.or(row.follows).is_some());
@@ -190,8 +191,8 @@ fn default_text(kind: Kind, library: Library, row: &Row) -> String {
 }
 
 fn heading(kind: Kind, library: Library, name: &str) -> String {
-    let place = settings::section(kind).place;
-    format!("\"{name}\" (key of `{place}`, with `\"{CLIENT_KEY}\" = \"{library}\"`)\n")
+    let location = settings::section(kind).path;
+    format!("\"{name}\" (key of `{location}`, with `\"{CLIENT_KEY}\" = \"{library}\"`)\n")
 }
 
 fn setting_text(kind: Kind, library: Library, name: &str) -> String {

@@ -1,8 +1,8 @@
 //! `trial explain`: what a name means, what its keys are with their defaults and units, how it is written, and what is
 //! allowed when.
 //!
-//! All of it comes from where the thing itself is defined: the checks, quirks, faults, keys, settings and scenarios.
-//! Only Kafka's terms and the labels of tables are defined here.
+//! The texts come from the definitions of the checks, quirks, faults, keys, settings and scenarios. Only Kafka's terms
+//! and the labels of tables are defined here.
 
 mod absent;
 mod concepts;
@@ -23,7 +23,7 @@ mod spelling;
 mod tests;
 
 use broker_core::config::{Library, Quirks};
-use reports::account::Count;
+use reports::record_counts::Count;
 use sim_events::checks::{Check, Clause, Weakness};
 use sim_runner::follow;
 use sim_runner::load::shipped;
@@ -32,10 +32,10 @@ use sim_scenario::scenario::keys::ALIASES;
 
 use super::columns::columns;
 use super::exit::Exit;
-use super::meanings;
-use super::voice::Voice;
+use super::explain_topics;
+use super::printer::Printer;
 
-/// What people look for when they need `[security]`.
+/// Search terms that lead to `[security]`.
 const SECURITY_TERMS: [&str; 8] = [
     "tls",
     "ssl",
@@ -49,20 +49,20 @@ const SECURITY_TERMS: [&str; 8] = [
 
 /// Explains what a name means. One name may mean several things.
 pub fn explain(name: &str) -> Exit {
-    let mut voice = Voice::new(false, false);
+    let mut printer = Printer::new(false, false);
     match explanation(name) {
         Ok(text) => {
-            voice.say(text);
-            voice.end(Exit::AsExpected)
+            printer.say(text);
+            printer.end(Exit::AsExpected)
         }
         Err(hint) => {
-            voice.report(format!("error: nothing is called `{name}`\n  hint: {hint}"));
-            voice.end(Exit::Usage)
+            printer.report(format!("error: nothing is called `{name}`\n  hint: {hint}"));
+            printer.end(Exit::Usage)
         }
     }
 }
 
-/// What `name` means, or the way out if it means nothing.
+/// The explanation of `name`, or a hint if the name is unknown.
 fn explanation(name: &str) -> Result<String, String> {
     let mut texts = meanings_of(name);
     texts.extend(labels::command(name));
@@ -70,7 +70,8 @@ fn explanation(name: &str) -> Result<String, String> {
         texts = meanings_of_printed(name);
     }
     texts.extend(findings::cause(name));
-    // Some library has a setting for nearly any everyday word.
+    // Nearly any everyday word is a setting of some client library, so also search for related names if nothing else
+    // matched.
     if texts.len() == libraries::named(name).len() && !Library::NAMES.contains(&name) {
         if texts.is_empty() {
             texts = libraries::unmodelled(name);
@@ -86,7 +87,7 @@ fn explanation(name: &str) -> Result<String, String> {
     }
 }
 
-/// The meanings of the names in a text that is not itself a name.
+/// Explains the names within a longer text, such as a phrase copied from Trial's output.
 fn meanings_of_printed(text: &str) -> Vec<String> {
     let phrases = printed::phrases(text);
     let signature = printed::signature(text);
@@ -96,7 +97,7 @@ fn meanings_of_printed(text: &str) -> Vec<String> {
         let mut spellings = [phrase.clone(), lower].into_iter().chain(joined);
         spellings.find_map(|name| meanings_of(&name).into_iter().next())
     };
-    // A signature's own text has explained the word before its colon, unless that is a check.
+    // A signature's explanation already covers the word before its colon, unless that word is a check.
     let is_explained = signature.is_some() && phrases.first().is_some_and(|first| Check::from_name(first).is_none());
     let meanings = phrases.iter().skip(is_explained.into()).filter_map(respelled);
     signature.into_iter().chain(meanings).collect()
@@ -106,7 +107,7 @@ fn meanings_of_printed(text: &str) -> Vec<String> {
 fn meanings_of(name: &str) -> Vec<String> {
     #[cfg(test)]
     shipped::install(sim::SHIPPED);
-    // One of them is looked for as well as all.
+    // Accept the singular too.
     let name = if name == "measure" { "measures" } else { name };
     let aliased = ALIASES.iter().find(|(alias, _)| *alias == name);
     let name = aliased.map_or(name, |(_, key)| *key);
@@ -114,12 +115,12 @@ fn meanings_of(name: &str) -> Vec<String> {
     texts.extend(glossary::named(name));
     texts.extend(concepts::named(name));
     texts.extend(absent::named(name));
-    texts.extend(meanings::verdict(name));
+    texts.extend(explain_topics::verdict(name));
     texts.extend(Count::from_name(name).map(findings::count));
     texts.extend((name == "counts").then(findings::counts));
     texts.extend(Check::from_name(name).map(findings::check));
-    let is_meant = |weakness: &Weakness| name == "weaknesses" || name == weakness.name();
-    texts.extend(Weakness::ALL.iter().copied().filter(is_meant).map(findings::weakness));
+    let is_match = |weakness: &Weakness| name == "weaknesses" || name == weakness.name();
+    texts.extend(Weakness::ALL.iter().copied().filter(is_match).map(findings::weakness));
     texts.extend(findings::clause(name));
     texts.extend(findings::quirk(name));
     texts.extend(findings::covered(name));
@@ -139,7 +140,7 @@ fn meanings_of(name: &str) -> Vec<String> {
         texts.extend(keys::named("groups"));
     }
     texts.extend(settings::named(name));
-    texts.extend(meanings::of(name));
+    texts.extend(explain_topics::of(name));
     if matches!(name, "absent" | "limits") {
         texts.push(absent::all());
     }
@@ -156,7 +157,7 @@ fn meanings_of(name: &str) -> Vec<String> {
 fn names() -> impl Iterator<Item = &'static str> {
     #[cfg(test)]
     shipped::install(sim::SHIPPED);
-    let topics = meanings::NAMES
+    let topics = explain_topics::NAMES
         .iter()
         .copied()
         .chain(["counts", "follow", "weaknesses"]);

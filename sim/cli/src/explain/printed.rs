@@ -17,7 +17,7 @@ pub fn signature(text: &str) -> Option<String> {
         }
         Signature::Count(Kind::Expect, _) => "A trial had such records, which the scenario's `expect` asks for.",
         Signature::Count(..) => "A trial had such records, and the scenario's `forbid` rules them out.",
-        Signature::Finding(_, shape) if shape.is_empty() => return None,
+        Signature::Finding(_, category) if category.is_empty() => return None,
         Signature::Finding(..) => "The check before the colon was violated, in the way that the rest describes.",
         Signature::Measure(_) => "A trial missed the bound of this entry in the scenario's `measures`.",
         Signature::Inconclusive(_) => "A trial could not be judged, for the reason after the colon.",
@@ -27,7 +27,7 @@ pub fn signature(text: &str) -> Option<String> {
     Some(format!("{text} (signature)\n  {meaning}\n"))
 }
 
-/// A printed signature has a check's id and name, where a stored one has only the id.
+/// Replaces check titles with ids: a printed signature has a check's id and name, but a stored one has only the id.
 fn with_ids(signature: &str) -> String {
     let parts = signature.split(": ").map(|part| {
         let check = Check::ALL.iter().find(|check| check.title() == part);
@@ -46,7 +46,7 @@ pub fn phrases(text: &str) -> Vec<String> {
         let kept = (0..words.len()).filter(|index| !is_number(*index) && !is_unit(*index));
         Vec::from_iter(kept.map(|index| words[index])).join(" ")
     };
-    // This prefix of an outcome is not the count `failed`.
+    // Strip the `FAILED: ` prefix of an outcome, so that it is not mistaken for the count `failed`.
     let text = with_ids(text.trim_start_matches("FAILED: "));
     let parts = text.split([':', ';']).flat_map(|part| part.split(", "));
     parts.map(phrase).filter(|phrase| !phrase.is_empty()).collect()

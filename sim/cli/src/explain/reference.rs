@@ -143,7 +143,8 @@ fn absent_features() -> String {
     table(["feature", "in Trial"], rows)
 }
 
-/// A table is described by the key that holds it, which its parent's list leaves out.
+/// The heading and description of a section. A table takes the description of the key that holds it, since the parent's
+/// list omits that key.
 fn heading(section: &Section) -> String {
     let name = section.name;
     if name.is_empty() {
@@ -160,7 +161,7 @@ fn heading(section: &Section) -> String {
     format!("\n### `{name}`\n{}\n\n", sentence(section.meaning))
 }
 
-/// The weights are named after faults, which have their own page.
+/// Summarizes the nemesis weights without describing each: they are named after faults, which have their own page.
 fn weights(section: &Section) -> String {
     let mut drawn = Vec::new();
     let mut others = Vec::new();
@@ -179,16 +180,16 @@ fn weights(section: &Section) -> String {
     )
 }
 
-/// A section's keys. What it shares with an earlier section is a link.
+/// Lists a section's keys. Keys shared with an earlier section are replaced by a link to that section.
 fn keys(section: &Section) -> String {
-    /// Fewer keys are quicker to read in place.
-    const MANY: usize = 3;
+    /// The minimum number of shared keys that is worth a link.
+    const MIN_SHARED: usize = 3;
     let mut lines = key_lines(section);
     let mut text = String::new();
     let earlier = sections().into_iter().take_while(|other| other.name != section.name);
     for other in earlier.filter(|other| !other.name.starts_with("faults")) {
         let shared = key_lines(other);
-        if shared.len() >= MANY && shared.iter().all(|line| lines.contains(line)) {
+        if shared.len() >= MIN_SHARED && shared.iter().all(|line| lines.contains(line)) {
             lines.retain(|line| !shared.contains(line));
             let anchor = other.name.replace('.', "").to_lowercase();
             let more = if lines.is_empty() { "." } else { ", and:\n" };
@@ -224,14 +225,14 @@ fn key_lines(section: &Section) -> Vec<String> {
     lines
 }
 
-/// What a key takes, unless its meaning or its default shows that.
+/// Describes the values that a key accepts, unless its meaning or its default makes that obvious.
 fn values(key: &Key) -> Option<String> {
     match key.takes {
         Type::String | Type::Boolean | Type::Probability | Type::Duration | Type::PositiveDuration => None,
         Type::Word(words) if words.iter().all(|word| key.meaning.contains(&format!("`{word}`"))) => None,
         Type::List(Type::String) | Type::NonEmpty(Type::String) => Some("list".to_owned()),
-        Type::Whole(least, most) if most <= u64::from(u32::MAX) => {
-            Some(format!("{} to {}", show_count(least), show_count(most)))
+        Type::Whole(min, max) if max <= u64::from(u32::MAX) => {
+            Some(format!("{} to {}", show_count(min), show_count(max)))
         }
         takes => Some(takes.to_string()),
     }

@@ -31,7 +31,8 @@ pub fn names() -> impl Iterator<Item = &'static str> {
     tables().flat_map(|table| table.rows).flat_map(|row| row[0].split(", "))
 }
 
-/// The tables that have this result. Results are defined by contrast with each other, so all of them are printed.
+/// Prints each table that contains the result `name`. The whole table is shown, because results are defined by contrast
+/// with each other.
 pub fn result(name: &str) -> impl Iterator<Item = String> {
     let has_name = move |table: &Table| table.noun == "result" && table.rows.iter().any(|row| row[0] == name);
     tables().filter(has_name).map(move |Table { command, rows, .. }| {
@@ -41,7 +42,7 @@ pub fn result(name: &str) -> impl Iterator<Item = String> {
     })
 }
 
-/// The failures and weakenings of this name.
+/// Explains every failure and weakening called `name`.
 pub fn case(name: &str) -> impl Iterator<Item = String> {
     let cases = tables().filter(|table| table.noun != "result");
     cases.filter_map(

@@ -1,50 +1,50 @@
-//! Scenarios: those under `scenarios`, and the built-in ones.
+//! Explains scenarios: the user's under `scenarios/`, and the built-in ones.
 
 use core::fmt::Write as _;
 use std::path::PathBuf;
 use std::sync::LazyLock;
 
 use sim_events::checks::Check;
-use sim_runner::load::files::{Found, Loaded, load, survey};
+use sim_runner::load::files::{Found, Loaded, load, scan};
 use sim_runner::load::shipped;
 use sim_scenario::scenario::Expectation;
 
 use crate::catalogue::SCENARIOS;
 use crate::columns::columns;
 
-/// What there is to say of scenarios, or a folder of them, of this name: the whole name, or its last part.
+/// Explains every scenario whose full name or last component is `name`, and lists the folder of that name.
 pub fn named(name: &str) -> Vec<String> {
-    let wanted = name
+    let requested = name
         .trim_start_matches("shipped:")
         .trim_end_matches(".toml")
         .trim_matches('/');
-    if wanted.is_empty() {
+    if requested.is_empty() {
         return Vec::new();
     }
     let mut names: Vec<String> = Vec::new();
     let mut texts = Vec::new();
     let mut folder: Vec<(String, String)> = Vec::new();
-    static BUILT_IN: LazyLock<Vec<Found>> = LazyLock::new(|| survey(&shipped::everything()).found);
+    static BUILT_IN: LazyLock<Vec<Found>> = LazyLock::new(|| scan(&shipped::everything()).found);
     // A user's file takes precedence over a shipped one of the same name.
-    for found in survey(&[PathBuf::from(SCENARIOS)]).found.iter().chain(&*BUILT_IN) {
+    for found in scan(&[PathBuf::from(SCENARIOS)]).found.iter().chain(&*BUILT_IN) {
         let is_in = found
             .name
-            .strip_prefix(wanted)
+            .strip_prefix(requested)
             .is_some_and(|rest| rest.starts_with('/'));
-        let is_meant = found.name == wanted || last_part(&found.name) == wanted;
-        if !is_in && !is_meant || names.contains(&found.name) {
+        let is_match = found.name == requested || last_part(&found.name) == requested;
+        if !is_in && !is_match || names.contains(&found.name) {
             continue;
         }
         let Ok(loaded) = load(found) else { continue };
         names.push(found.name.clone());
-        match is_meant {
+        match is_match {
             true => texts.push(text(&loaded)),
             false => folder.push((found.name.clone(), loaded.scenario.teaches)),
         }
     }
     if !folder.is_empty() {
         let rows: Vec<(&str, &str)> = folder.iter().map(|(name, teaches)| (&**name, &**teaches)).collect();
-        texts.push(columns(&format!("{wanted}: scenarios of this folder"), &rows));
+        texts.push(columns(&format!("{requested}: scenarios of this folder"), &rows));
     }
     texts
 }

@@ -1,7 +1,7 @@
-//! How a hunt divides its `--for`.
+//! Divides the time of a hunt's `--for` between its phases.
 //!
-//! One trial of real programs can take minutes. So for them, `--for` also covers the replays before the search and the
-//! shrinking after it.
+//! One trial of real programs can take minutes. With `--exec`, `--for` therefore also covers the replays before the
+//! search and the shrinking after it.
 
 use core::time::Duration;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,12 +10,12 @@ use sim_runner::sweep::wall::Stopwatch;
 
 use crate::args::hunt::HuntArgs;
 
-const MOST_SHRINKING: Duration = Duration::from_secs(120);
+const MAX_SHRINK_TIME: Duration = Duration::from_secs(120);
 
 pub struct Budget {
     total: Option<Duration>,
     started: Stopwatch,
-    /// Whether the total includes what follows the search.
+    /// Whether `total` also covers the reruns and shrinking after the search.
     is_inclusive: bool,
     shrinks: bool,
     shrink_for: Option<Duration>,
@@ -23,7 +23,8 @@ pub struct Budget {
 }
 
 impl Budget {
-    /// Starts after the `replays` of earlier findings. However many those are, they leave half of the time.
+    /// Starts the clock. `replays` is the time already spent on earlier findings, which is charged up to half of the
+    /// total.
     pub fn new(args: &HuntArgs, replays: Duration) -> Budget {
         let charged = if args.exec { replays } else { Duration::ZERO };
         Budget {
@@ -36,21 +37,21 @@ impl Budget {
         }
     }
 
-    /// Sets time aside for shrinking.
+    /// Records that there is a finding, so that time is set aside for shrinking.
     pub fn note_finding(&self) {
         self.has_finding.store(true, Ordering::Relaxed);
     }
 
-    /// What is left for the search; `None` without `--for`.
+    /// The time left for the search; `None` without `--for`.
     pub fn for_search(&self) -> Option<Duration> {
         let mut total = self.total?;
         if self.is_inclusive && self.shrinks && self.has_finding.load(Ordering::Relaxed) {
-            total -= (total / 4).min(MOST_SHRINKING);
+            total -= (total / 4).min(MAX_SHRINK_TIME);
         }
         Some(total.saturating_sub(self.started.elapsed()))
     }
 
-    /// What is left for rerunning and shrinking findings; `None` if `--for` does not limit that.
+    /// The time left for rerunning and shrinking findings; `None` if `--for` does not limit that.
     pub fn left(&self) -> Option<Duration> {
         let total = self.total?;
         self.is_inclusive.then(|| total.saturating_sub(self.started.elapsed()))
@@ -58,12 +59,12 @@ impl Budget {
 
     /// The time for shrinking all findings; `None` with `--no-shrink`.
     pub fn for_shrinking(&self) -> Option<Duration> {
-        let default = self.left().unwrap_or(Duration::MAX).min(MOST_SHRINKING);
+        let default = self.left().unwrap_or(Duration::MAX).min(MAX_SHRINK_TIME);
         self.shrinks.then(|| self.shrink_for.unwrap_or(default))
     }
 }
 
-/// An estimate as a value of `--for`: rounded up to tens of seconds, or to minutes.
+/// Rounds an estimate up to tens of seconds, or to minutes, for suggesting it as `--for`.
 pub fn suggestion(estimate: Duration) -> Duration {
     let seconds = estimate.as_secs().max(1);
     Duration::from_secs(seconds.next_multiple_of(if seconds < 60 { 10 } else { 60 }))

@@ -1,4 +1,5 @@
-//! Confirms the failures of real programs from a cold start, on the threads that found them.
+//! Confirms failures of real programs, on the threads that found them. A failure in a *warm* trial (restored from a
+//! snapshot) counts only if a *cold* trial (started from scratch) has it too.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -10,23 +11,25 @@ use sim_runner::sweep::executor::{Executor, Finished};
 use sim_runner::trial::Wanted;
 use sim_scenario::scenario::Scenario;
 
-/// A cold trial has another schedule than a warm one, so a race may need another seed.
-const MOST_SEEDS: u64 = 6;
-/// Further seeds are tried only while the hunt has time, and until the cold trials have had `MOST_EVENTS`.
-const LEAST_SEEDS: u64 = 2;
-const MOST_EVENTS: u64 = 60_000;
+/// The maximum number of cold seeds per failure. A cold trial is scheduled differently from a warm one, so a race may
+/// need another seed.
+const MAX_SEEDS: u64 = 6;
+/// The number of cold seeds that a failure always gets. More are tried only while the hunt has time, and until the cold
+/// trials total `MAX_EVENTS` events.
+const MIN_SEEDS: u64 = 2;
+const MAX_EVENTS: u64 = 60_000;
 
 /// A trial with a failure that was new when it ended.
 pub struct Suspect {
-    /// What `cold` ran.
+    /// The scenario that `cold` ran.
     pub scenario: Scenario,
-    /// The trial that counts. It may have passed.
+    /// The cold trial, whose result counts. It may have passed.
     pub cold: Finished,
-    /// The trial that failed first, if that was a warm one or had too little time.
+    /// The trial that originally failed, if it had to be rerun because it was warm or had too little time.
     pub warm: Option<Finished>,
 }
 
-/// How failures are run again.
+/// The executor and callbacks for rerunning failures.
 pub struct Reruns<'a> {
     pub cold: &'a dyn Executor,
     pub is_search_warm: bool,
@@ -35,26 +38,28 @@ pub struct Reruns<'a> {
     pub has_time: &'a (dyn Fn() -> bool + Sync),
 }
 
-/// The suspects of a round, until their turn comes.
+/// Holds the suspects of a round of trials until their results are processed, in order.
 pub struct Suspects<'a> {
     reruns: Reruns<'a>,
     state: Mutex<State>,
 }
 
 struct State {
-    /// By scenario and key, the first place in the round at which it needs no confirmation.
+    /// For each (scenario, failure key), the index of the first trial in the round that has the failure. Later trials
+    /// need not confirm it.
     known_from: BTreeMap<(String, String), usize>,
-    /// Held while a failure is confirmed, which spares the later trials that have it too.
-    turns: BTreeMap<(String, String), Arc<Mutex<()>>>,
+    /// One lock per (scenario, failure key), held while the failure is confirmed, so that other trials with the same
+    /// failure wait instead of confirming it again.
+    locks: BTreeMap<(String, String), Arc<Mutex<()>>>,
     waiting: BTreeMap<usize, Suspect>,
 }
 
 impl<'a> Suspects<'a> {
-    /// `known` has the scenario and the key of each finding so far.
+    /// `known` yields the (scenario, failure key) of each finding so far.
     pub fn new(reruns: Reruns<'a>, known: impl Iterator<Item = (String, String)>) -> Suspects<'a> {
         let state = State {
             known_from: known.map(|key| (key, 0)).collect(),
-            turns: BTreeMap::new(),
+            locks: BTreeMap::new(),
             waiting: BTreeMap::new(),
         };
         Suspects {
@@ -63,30 +68,30 @@ impl<'a> Suspects<'a> {
         }
     }
 
-    /// A failure of the trial at `place` that no earlier one has had.
-    pub fn first_new(&self, place: usize, scenario: &Scenario, trial: &Finished) -> Option<(String, String)> {
+    /// The first failure of the trial at `index` that no earlier trial has had.
+    pub fn first_new(&self, index: usize, scenario: &Scenario, trial: &Finished) -> Option<(String, String)> {
         let state = self.lock();
         let mut failures = keys(&trial.outcome).into_iter().map(|key| (scenario.name.clone(), key));
-        failures.find(|failure| state.known_from.get(failure).is_none_or(|from| *from > place))
+        failures.find(|failure| state.known_from.get(failure).is_none_or(|from| *from > index))
     }
 
-    /// Takes the trial at `place` in the round, and returns what counts for it. `prolonged` is to be run instead of a
-    /// trial that had too little time.
+    /// Confirms any new failure of the trial at `index` in the round, and returns the result that counts. If the trial
+    /// had too little time, `prolonged` is the longer scenario to run instead.
     pub fn examine(
         &self,
-        place: usize,
+        index: usize,
         scenario: &Scenario,
         prolonged: Option<Scenario>,
         finished: Finished,
     ) -> io::Result<Finished> {
-        let Some(failure) = self.first_new(place, scenario, &finished) else {
+        let Some(failure) = self.first_new(index, scenario, &finished) else {
             return Ok(finished);
         };
-        let turn = Arc::clone(self.lock().turns.entry(failure).or_default());
-        let _turn = prolonged
+        let lock = Arc::clone(self.lock().locks.entry(failure).or_default());
+        let _guard = prolonged
             .is_none()
-            .then(|| turn.lock().unwrap_or_else(PoisonError::into_inner));
-        if self.first_new(place, scenario, &finished).is_none() {
+            .then(|| lock.lock().unwrap_or_else(PoisonError::into_inner));
+        if self.first_new(index, scenario, &finished).is_none() {
             return Ok(finished);
         }
         (self.reruns.on_suspect)();
@@ -97,7 +102,7 @@ impl<'a> Suspects<'a> {
                 warm: Some(finished),
             },
             None if self.reruns.is_search_warm => self.reruns.confirm(scenario, finished, &|cold| {
-                self.first_new(place, scenario, cold).is_some()
+                self.first_new(index, scenario, cold).is_some()
             })?,
             None => Suspect {
                 scenario: scenario.clone(),
@@ -108,15 +113,15 @@ impl<'a> Suspects<'a> {
         let counted = Finished::new(suspect.cold.outcome.clone(), suspect.cold.wall);
         let mut state = self.lock();
         for key in keys(&suspect.cold.outcome) {
-            let from = state.known_from.entry((scenario.name.clone(), key)).or_insert(place);
-            *from = place.min(*from);
+            let from = state.known_from.entry((scenario.name.clone(), key)).or_insert(index);
+            *from = index.min(*from);
         }
-        state.waiting.insert(place, suspect);
+        state.waiting.insert(index, suspect);
         Ok(counted)
     }
 
-    pub fn take(&self, place: usize) -> Option<Suspect> {
-        self.lock().waiting.remove(&place)
+    pub fn take(&self, index: usize) -> Option<Suspect> {
+        self.lock().waiting.remove(&index)
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -125,7 +130,8 @@ impl<'a> Suspects<'a> {
 }
 
 impl Reruns<'_> {
-    /// Runs the faults of a warm failure cold, until the verdict is as grave and some failure is new.
+    /// Reruns the faults of a warm failure from a cold start, trying further seeds until the verdict is as severe and
+    /// some failure is new.
     fn confirm(&self, scenario: &Scenario, warm: Finished, is_new: &dyn Fn(&Finished) -> bool) -> io::Result<Suspect> {
         let seed = warm.outcome.seed;
         let scenario = if scenario.nemesis.is_some() {
@@ -133,14 +139,14 @@ impl Reruns<'_> {
         } else {
             scenario.case(seed).into_owned()
         };
-        let affordable = (MOST_EVENTS / warm.outcome.events.max(1)).min(MOST_SEEDS);
+        let affordable = (MAX_EVENTS / warm.outcome.events.max(1)).min(MAX_SEEDS);
         let mut cold = self.run(&scenario, seed)?;
         let mut seeds = 1;
-        let gravity = |trial: &Finished| (trial.outcome.judgement.word, is_new(trial));
-        while gravity(&cold) < gravity(&warm) && (seeds < LEAST_SEEDS || seeds < affordable && (self.has_time)()) {
+        let severity = |trial: &Finished| (trial.outcome.judgement.word, is_new(trial));
+        while severity(&cold) < severity(&warm) && (seeds < MIN_SEEDS || seeds < affordable && (self.has_time)()) {
             let next = self.run(&scenario, seed + seeds)?;
             seeds += 1;
-            if gravity(&next) > gravity(&cold) {
+            if severity(&next) > severity(&cold) {
                 cold = next;
             }
         }
@@ -152,11 +158,11 @@ impl Reruns<'_> {
     }
 
     fn run(&self, scenario: &Scenario, seed: u64) -> io::Result<Finished> {
-        let wanted = Wanted {
+        let options = Wanted {
             reached: true,
             ..Wanted::files()
         };
-        self.cold.execute(scenario, seed, wanted)
+        self.cold.execute(scenario, seed, options)
     }
 }
 
@@ -178,17 +184,17 @@ mod tests {
         for (cold_failure, has_time, expected_runs) in [
             (Some(0), true, 1),
             (Some(2), true, 3),
-            (None, true, 2 * MOST_SEEDS),
+            (None, true, 2 * MAX_SEEDS),
             (Some(1), false, 2),
-            (None, false, 2 * LEAST_SEEDS),
+            (None, false, 2 * MIN_SEEDS),
         ] {
             let runs = Mutex::new(0);
-            let cold = |_: &Scenario, seed: u64, wanted: Wanted<'_>| {
+            let cold = |_: &Scenario, seed: u64, options: Wanted<'_>| {
                 *runs.lock().unwrap() += 1;
                 run(
                     if cold_failure == Some(seed) { &failing } else { &passing },
                     seed,
-                    wanted,
+                    options,
                 )
             };
             let reruns = Reruns {
@@ -198,9 +204,9 @@ mod tests {
                 has_time: &|| has_time,
             };
             let suspects = Suspects::new(reruns, [].into_iter());
-            let [first, _] = [0, 1].map(|place| {
+            let [first, _] = [0, 1].map(|index| {
                 let warm = Finished::new(run(&failing, 0, Wanted::default()), Duration::ZERO);
-                suspects.examine(place, &passing, None, warm).unwrap().outcome
+                suspects.examine(index, &passing, None, warm).unwrap().outcome
             });
             assert_eq!(signature(&first).map(|_| first.seed), cold_failure);
             assert_eq!(*runs.lock().unwrap(), expected_runs);

@@ -1,16 +1,16 @@
-//! Runs the findings of earlier hunts again, before anything else.
+//! Reruns the findings of earlier hunts before the search starts.
 
 use std::collections::BTreeMap;
 
 use reports::escape::terminal;
 use reports::findings::Status;
 use sim_events::checks::{Word, readable};
-use sim_hunt::corpus::{Earlier, Finding, Hunted};
+use sim_hunt::corpus::{EarlierFinding, Finding, ScenarioState};
 use sim_hunt::{Corpus, keys};
+use sim_runner::sweep::counters::Counters;
+use sim_runner::sweep::describe;
 use sim_runner::sweep::executor::Finished;
 use sim_runner::sweep::keep::KeepError;
-use sim_runner::sweep::story;
-use sim_runner::sweep::tally::Tally;
 use sim_runner::trial::Wanted;
 use sim_scenario::scenario::Scenario;
 use sim_scenario::scenario::parse::parse;
@@ -18,10 +18,11 @@ use sim_scenario::scenario::parse::parse;
 use super::findings::{Findings, file, write};
 use super::search::Line;
 use crate::backend::Backend;
-use crate::line::TrialLine;
-use crate::voice::Voice;
+use crate::printer::Printer;
+use crate::trial_line::TrialLine;
 
-/// Any change to a program changes its schedule, so its finding gets this many seeds before it becomes dormant.
+/// The number of seeds to try before a real program's finding is marked dormant. Any change to the program changes its
+/// schedule.
 const PROGRAM_SEEDS: u64 = 4;
 
 /// An earlier finding that still fails.
@@ -33,13 +34,13 @@ struct Reproduced {
 }
 
 impl Findings<'_> {
-    /// Those that still fail become findings of this hunt. Each other gets a file of its own, and a warning. Returns
-    /// whether a violation came back.
+    /// Reruns the earlier findings. If one still fails, it becomes a finding of this hunt; otherwise it is saved to a
+    /// file, with a warning. Returns whether a violation came back.
     pub fn recheck_earlier(
         &mut self,
         corpus: &mut Corpus,
         backend: &Backend<'_>,
-        voice: &mut Voice,
+        printer: &mut Printer,
     ) -> Result<bool, KeepError> {
         let mut has_violation = false;
         for loaded in self.scenarios {
@@ -47,22 +48,23 @@ impl Findings<'_> {
                 .scenarios
                 .get_mut(&loaded.scenario.name)
                 .expect("the corpus was rebased");
-            has_violation |= self.recheck(&loaded.scenario, hunted, backend, voice)?;
+            has_violation |= self.recheck(&loaded.scenario, hunted, backend, printer)?;
         }
-        self.write_new(corpus, voice)?;
+        self.write_new(corpus, printer)?;
         Ok(has_violation)
     }
 
     fn recheck(
         &mut self,
         current: &Scenario,
-        hunted: &mut Hunted,
+        hunted: &mut ScenarioState,
         backend: &Backend<'_>,
-        voice: &mut Voice,
+        printer: &mut Printer,
     ) -> Result<bool, KeepError> {
         let name = &current.name;
         let mut counted = BTreeMap::new();
-        // The key of a resumed hunt does not cover its programs, which may have been fixed since.
+        // The scenario key of a resumed hunt does not cover its programs, which may have been fixed since, so recheck
+        // all findings.
         if backend.runs_programs() {
             hunted.retire_findings();
             counted = core::mem::take(&mut hunted.tally.failures);
@@ -88,11 +90,11 @@ impl Findings<'_> {
             if is_accepted || hunted.findings.contains_key(&earlier.key()) {
                 continue;
             }
-            voice.remark(terminal(&format!(
+            printer.info(terminal(&format!(
                 "{name}: checking an earlier finding: {}",
                 readable(&earlier.key())
             )));
-            voice.flush();
+            printer.flush();
             let Reproduced {
                 scenario,
                 finished,
@@ -107,7 +109,7 @@ impl Findings<'_> {
                 }
             };
             let outcome = &finished.outcome;
-            // An earlier release has filed it under its signature.
+            // Recompute the key, since an older release may have stored the finding under its signature.
             let key = keys(outcome).remove(0);
             if hunted.findings.contains_key(&key) {
                 continue;
@@ -122,8 +124,10 @@ impl Findings<'_> {
             {
                 hunted.tally.failures.insert(signature, group);
             } else if row.is_none() {
-                hunted.tally.merge(Tally::of(outcome, finished.wall, story::evidence));
-                voice.json(&Line {
+                hunted
+                    .tally
+                    .merge(Counters::of(outcome, finished.wall, describe::evidence));
+                printer.json(&Line {
                     trial: TrialLine::of(&scenario, outcome, finished.wall),
                     mutated: true,
                     derived: None,
@@ -150,13 +154,13 @@ impl Findings<'_> {
         Ok(has_violation)
     }
 
-    fn set_aside(&mut self, name: &str, earlier: &Earlier, reason: &str) -> Result<(), KeepError> {
+    fn set_aside(&mut self, name: &str, earlier: &EarlierFinding, reason: &str) -> Result<(), KeepError> {
         let finding = &earlier.finding;
         let key = earlier.key();
-        // Several may have one key, so the file is named after its text.
+        // Several earlier findings may share a key, so name the file after the scenario's text.
         let kept = write(self.folder, &format!("earlier/{name}"), &finding.scenario, finding)?;
-        // Only a resumed hunt has this file.
-        let _ = reports::whole::Output::at(&file(self.folder, name, &key)).remove();
+        // Remove the finding's regular file, which only exists in a resumed hunt.
+        let _ = reports::atomic_file::Output::at(&file(self.folder, name, &key)).remove();
         let title = readable(&key);
         self.warn(
             name,
@@ -170,9 +174,10 @@ impl Findings<'_> {
     }
 }
 
-/// Runs the smallest file of a finding, and then its original. `source` is that of the `current` scenario.
+/// Reruns the shrunk scenario of a finding, and its original if that fails to reproduce it. `source` identifies the
+/// source of the `current` scenario.
 fn reproduce(
-    earlier: &Earlier,
+    earlier: &EarlierFinding,
     current: &Scenario,
     source: &str,
     backend: &Backend<'_>,
@@ -186,7 +191,8 @@ fn reproduce(
         if scenario.quirks.iter().any(|quirk| !current.quirks.contains(quirk)) {
             return Err("it was found with other quirks");
         }
-        // A user who edits a scenario may have fixed it. Shipped ones also change with the release.
+        // An edit by the user may have fixed the scenario. Across releases a difference proves nothing, since shipped
+        // scenarios change too.
         if earlier.source != source && failure.version == env!("CARGO_PKG_VERSION") {
             return Err("the scenario has changed since");
         }

@@ -1,15 +1,15 @@
-//! The files of a hunt's findings, and the summary that names them.
+//! Writes the files of a hunt's findings, and builds the summary that refers to them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use reports::atomic_file;
 use reports::escape::{relative_path, terminal};
 use reports::findings::{FindingRow, Status};
 use reports::requirements::{self, Kind, NEMESIS, Requirement};
 use reports::run::{FailureSummary, RunSummary, SCHEMA_VERSION, ScenarioSummary};
-use reports::whole;
 use sim_events::checks::{Check, Word, readable};
-use sim_hunt::corpus::{Finding, Hunted};
+use sim_hunt::corpus::{Finding, ScenarioState};
 use sim_hunt::{Corpus, keys};
 use sim_runner::load::files::Loaded;
 use sim_runner::sweep::accepting::Known;
@@ -24,9 +24,9 @@ use sim_scenario::scenario::{Scenario, Time};
 
 use super::unconfirmed;
 use crate::plan;
+use crate::printer::Printer;
 use crate::shard::Shard;
 use crate::summary::command;
-use crate::voice::Voice;
 
 /// A scenario's name and the [key](keys) of a failure.
 type Key = (String, String);
@@ -36,21 +36,21 @@ pub struct Findings<'a> {
     pub scenarios: &'a [Loaded],
     pub accepted: &'a Known,
     pub store: &'a Store,
-    /// The hunt's folder.
+    /// The hunt's output folder.
     pub folder: &'a Path,
-    /// The cold trials of the findings.
-    pub trials: BTreeMap<Key, Kept>,
-    /// How the second run of a finding differed from the first.
+    /// The cold-start trial of each finding.
+    pub trials: BTreeMap<Key, KeptTrial>,
+    /// For each nondeterministic finding, how its second run differed from the first.
     pub differences: BTreeMap<Key, String>,
-    /// The keys whose files are written, each with its scenario.
+    /// The findings whose files have been written, as (failure key, scenario name).
     written: BTreeSet<(String, String)>,
     warnings: BTreeMap<String, Notes>,
 }
 
-pub struct Kept {
+pub struct KeptTrial {
     pub outcome: Outcome,
     pub folder: Option<PathBuf>,
-    /// Whether a second run has had the same digest.
+    /// Whether a second run produced the same digest.
     pub has_repeated: bool,
 }
 
@@ -68,12 +68,12 @@ impl<'a> Findings<'a> {
         }
     }
 
-    /// The findings so far, ordered by key.
+    /// The findings so far, as (scenario name, failure key), ordered by failure key.
     pub fn known(&self) -> impl Iterator<Item = Key> {
         self.written.iter().map(|(key, name)| (name.clone(), key.clone()))
     }
 
-    /// Whether a trial failed in a way that its scenario has no finding for.
+    /// Whether a trial has a failure that is not yet a finding of its scenario.
     pub fn is_new(&self, scenario: &str, outcome: &Outcome) -> bool {
         let mut keys = keys(outcome).into_iter();
         keys.any(|key| !self.written.contains(&(key, scenario.to_owned())))
@@ -87,8 +87,8 @@ impl<'a> Findings<'a> {
             .push(warning);
     }
 
-    /// Writes the findings that have no file yet, and prints those of new keys.
-    pub fn write_new(&mut self, corpus: &Corpus, voice: &mut Voice) -> Result<(), KeepError> {
+    /// Writes the findings that have no file yet, and prints each key the first time that any scenario has it.
+    pub fn write_new(&mut self, corpus: &Corpus, printer: &mut Printer) -> Result<(), KeepError> {
         for name in self.scenarios.iter().map(|loaded| &loaded.scenario.name) {
             for (key, finding) in &corpus.scenarios[name].findings {
                 let is_known = self.written.iter().any(|(known, _)| known == key);
@@ -97,19 +97,19 @@ impl<'a> Findings<'a> {
                 }
                 let file = write(self.folder, name, key, finding)?;
                 if !is_known {
-                    voice.remark(terminal(&format!("found {}: {}", readable(key), file.display())));
+                    printer.info(terminal(&format!("found {}: {}", readable(key), file.display())));
                     for line in finding.evidence.lines() {
-                        voice.remark(terminal(&format!("  {line}")));
+                        printer.info(terminal(&format!("  {line}")));
                     }
-                    voice.flush();
+                    printer.flush();
                 }
             }
         }
         Ok(())
     }
 
-    /// Keeps a trial of the search if its report is about a finding that it has added. The others get theirs from a
-    /// rerun, except in real time.
+    /// Stores a trial from the search if its report is about a finding that it was the first to show. Other findings
+    /// get their trial from a rerun, which is impossible in real time, so real-time trials are always stored.
     pub fn keep_confirmed(
         &mut self,
         scenario: &Scenario,
@@ -131,18 +131,19 @@ impl<'a> Findings<'a> {
         Ok(())
     }
 
-    /// Keeps the cold trial of the finding that its verdict is about, with its report.
+    /// Stores a cold trial, with its report, under the finding that its verdict is about.
     pub fn keep(&mut self, scenario: &Scenario, mut finished: Finished, has_repeated: bool) -> Result<(), KeepError> {
         let outcome = &finished.outcome;
         let Some(key) = keys(outcome).into_iter().next() else {
             return Ok(());
         };
-        // The findings of one trial share its seed, and so do mutations of one case. A panic leaves nothing to write.
-        let [own, usual] = self.folders(&scenario.name, &key, outcome.seed);
-        let is_taken = own.is_dir() || self.trials.values().any(|kept| kept.folder.as_ref() == Some(&usual));
+        // The folder named after the seed may be taken: findings of one trial share a seed, and so do mutations of one
+        // case. A trial that panicked has nothing to write.
+        let [per_finding, per_seed] = self.folders(&scenario.name, &key, outcome.seed);
+        let is_taken = per_finding.is_dir() || self.trials.values().any(|kept| kept.folder.as_ref() == Some(&per_seed));
         let folder = if is_taken && outcome.identities.headline().is_some() {
-            keep_finished_in(&own, scenario, &finished, self.store.has_plots())?;
-            Some(own)
+            keep_finished_in(&per_finding, scenario, &finished, self.store.has_plots())?;
+            Some(per_finding)
         } else if !is_taken && (outcome.judgement.word != Word::Error || finished.scratch.is_some()) {
             Some(self.store.keep_finished(scenario, &finished, true)?)
         } else {
@@ -152,7 +153,7 @@ impl<'a> Findings<'a> {
         let outcome = finished.outcome;
         self.trials.insert(
             (scenario.name.clone(), key),
-            Kept {
+            KeptTrial {
                 outcome,
                 folder,
                 has_repeated,
@@ -168,13 +169,13 @@ impl<'a> Findings<'a> {
             .find(|folder| folder.is_dir())
     }
 
-    /// The two that [`ScenarioSummary::trial_path`] chooses from.
+    /// The two possible folders of a finding's trial, `SEED-ID` and `SEED`, as in [`ScenarioSummary::trial_path`].
     fn folders(&self, scenario: &str, key: &str, seed: u64) -> [PathBuf; 2] {
         [format!("{seed}-{}", id(key)), seed.to_string()]
             .map(|name| self.folder.join(relative_path(scenario)).join(name))
     }
 
-    /// The summary of the corpus's trials, in which each failure is replayed from its finding's file.
+    /// Summarizes the corpus's trials. Each failure's replay command uses the file of its finding.
     pub fn summary(&self, corpus: &Corpus, shard: Option<Shard>) -> RunSummary {
         let of_scenario = |Loaded { scenario, path, .. }: &Loaded| {
             let name = &scenario.name;
@@ -189,10 +190,11 @@ impl<'a> Findings<'a> {
                 file: path.display().to_string(),
                 ..summarize(scenario, &notes, &hunted.tally, false, |_| String::new())
             };
-            // The trials of a hunt have different faults, and only the kept ones have figures.
+            // Drop the figures: a hunt's trials have different faults, and only the stored ones have figures.
             summary.row.details.figures = Default::default();
             if scenario.cases.is_none() {
-                // Drawn bounds have another name in each trial.
+                // Report the limits that no trial checked. Skip this if the scenario draws values from the seed, since
+                // a drawn bound has a different name in each trial.
                 for limit in Limit::all(scenario) {
                     let known = &mut summary.row.details.requirements;
                     if limit.result(known).is_none() {
@@ -201,13 +203,13 @@ impl<'a> Findings<'a> {
                 }
             }
             let requirements = &mut summary.row.details.requirements;
-            // The file did not ask for it, so only a loss matters.
+            // If lost writes are forbidden only by the hunt's default, list that requirement only when it was missed.
             requirements.retain(|one| {
                 let is_default = one.kind == Kind::Forbid && one.name == Check::LostWrite.title();
                 !(scenario.forbids_loss_by_default && is_default) || one.status == requirements::Status::Missed
             });
             let has_faults = !scenario.faults.is_empty() || scenario.nemesis.is_some() || hunted.derived.is_some();
-            // Some of Trial's own scenarios are calm on purpose.
+            // Some of Trial's self-tests have no faults on purpose.
             if !has_faults && !scenario.self_test && scenario.undrawn_faults.is_empty() {
                 let reason = "the hunt had no fault to try; add `[nemesis]` to draw faults from the seed";
                 requirements.set(Requirement::open(Kind::Fault, NEMESIS).idle(reason));
@@ -248,8 +250,8 @@ impl<'a> Findings<'a> {
         }
     }
 
-    /// Lists the findings about real programs, and makes each new one a failure in place of its signature.
-    fn list_findings(&self, summary: &mut ScenarioSummary, hunted: &Hunted) {
+    /// Lists the findings about real programs. Each new one is reported as a failure, instead of its trial's signature.
+    fn list_findings(&self, summary: &mut ScenarioSummary, hunted: &ScenarioState) {
         let Some(accepted) = self.accepted.get(&summary.row.scenario) else {
             return;
         };
@@ -273,7 +275,7 @@ impl<'a> Findings<'a> {
             summary.failures.push(FailureSummary {
                 signature: signature.to_string(),
                 title: Some(row.finding.identity.to_string()),
-                verdict: Some(signature.word()),
+                verdict: Some(signature.verdict()),
                 check: signature.check().map(|check| check.id().to_owned()),
                 count: row.trials,
                 seed: 0,
@@ -287,11 +289,12 @@ impl<'a> Findings<'a> {
     }
 }
 
-/// A known crash or stall excuses the work that it leaves undone, but a hunt that never judged some pipeline has not passed.
+/// Returns an inconclusive failure if some pipeline was never checked. A known crash or stall excuses unfinished work,
+/// but such a hunt must not pass.
 fn untested(summary: &ScenarioSummary) -> Option<FailureSummary> {
     let checked = summary.row.details.checked.as_ref()?;
-    let least = checked.comparisons().iter().map(|one| one.counts.total).min()?;
-    (least == 0).then(|| FailureSummary {
+    let fewest = checked.comparisons().iter().map(|one| one.counts.total).min()?;
+    (fewest == 0).then(|| FailureSummary {
         signature: Signature::Inconclusive("known findings left an output unchecked".to_owned()).to_string(),
         title: None,
         verdict: Some(Word::Inconclusive),
@@ -313,9 +316,10 @@ fn keyed_failures(summary: &mut ScenarioSummary) -> impl Iterator<Item = (String
     keys.into_iter().zip(&mut summary.failures)
 }
 
-/// Writes the findings of merged shards to `out`, and has the summary replay them from there if a seed can.
-pub fn write_merged(corpus: &Corpus, whole: &mut RunSummary, out: &Path) -> Result<(), KeepError> {
-    for summary in &mut whole.scenarios {
+/// Writes the findings of merged shards to `out`. If a seed reproduces a finding, its replay command is pointed at the
+/// new file.
+pub fn write_merged(corpus: &Corpus, run: &mut RunSummary, out: &Path) -> Result<(), KeepError> {
+    for summary in &mut run.scenarios {
         let name = &summary.row.scenario.clone();
         for (key, failure) in keyed_failures(summary) {
             let Some(finding) = corpus.scenarios.get(name).and_then(|hunted| hunted.findings.get(&key)) else {
@@ -324,7 +328,7 @@ pub fn write_merged(corpus: &Corpus, whole: &mut RunSummary, out: &Path) -> Resu
             let file = write(out, name, &key, finding)?;
             if let Ok(parsed) = parse(name, name, finding.text())
                 && parsed.scenario.time != Some(Time::Real)
-                && whole.not_deterministic.is_empty()
+                && run.not_deterministic.is_empty()
             {
                 failure.replay = command("replay", &file, plan::exec_flag(&parsed.scenario), &[]);
             }
@@ -333,12 +337,12 @@ pub fn write_merged(corpus: &Corpus, whole: &mut RunSummary, out: &Path) -> Resu
     Ok(())
 }
 
-/// For an identity, this is the `id` of its finding.
+/// A short hash of a failure key. If the key is a finding's identity, this equals the finding's `id`.
 fn id(key: &str) -> String {
     identity::hash([key])[..8].to_owned()
 }
 
-/// `findings/SCENARIO-ID.toml` in a hunt's folder.
+/// The path of a finding's file: `findings/SCENARIO-ID.toml` in the hunt's folder.
 pub fn file(folder: &Path, scenario: &str, key: &str) -> PathBuf {
     let mut name = relative_path(scenario).into_os_string();
     name.push(format!("-{}.toml", id(key)));
@@ -347,6 +351,6 @@ pub fn file(folder: &Path, scenario: &str, key: &str) -> PathBuf {
 
 pub fn write(folder: &Path, scenario: &str, key: &str, finding: &Finding) -> Result<PathBuf, KeepError> {
     let path = file(folder, scenario, key);
-    whole::write(&path, finding.text().as_bytes()).map_err(KeepError::at(&path))?;
+    atomic_file::write(&path, finding.text().as_bytes()).map_err(KeepError::at(&path))?;
     Ok(path)
 }

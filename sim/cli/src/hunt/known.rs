@@ -1,4 +1,4 @@
-//! Finds the files of accepted findings, and says what to add to them.
+//! Loads the files of accepted findings, and suggests entries to add to them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use sim_runner::load::known::{self, FILE, KnownError, VERSION};
 use sim_runner::load::shipped;
 use sim_runner::sweep::accepting::Known;
 
-use crate::voice::Voice;
+use crate::printer::Printer;
 
 /// The accepted findings of each scenario. `flag` is the value of `--known`.
 pub fn load(flag: Option<&Path>, scenarios: &[Loaded]) -> Result<Known, KnownError> {
@@ -34,16 +34,17 @@ fn file(flag: Option<&Path>, scenario: &Path) -> PathBuf {
     }
 }
 
-/// Warns of the entries that cover several mechanisms, and prints a narrower one for each that was seen.
-fn suggest_narrower(flag: Option<&Path>, whole: &RunSummary, voice: &mut Voice) {
+/// Warns about entries so broad that they cover several failure mechanisms, and prints a narrower entry for each
+/// mechanism that was seen.
+fn suggest_narrower(flag: Option<&Path>, summary: &RunSummary, printer: &mut Printer) {
     let mut seen = BTreeSet::new();
-    for scenario in &whole.scenarios {
+    for scenario in &summary.scenarios {
         let file = terminal(&file(flag, Path::new(&scenario.file)).to_string_lossy());
         for FindingRow { finding, .. } in &scenario.row.findings {
             if let Some(former) = finding.former().filter(|_| finding.is_known_by_former_step)
                 && seen.insert((file.clone(), &finding.identity))
             {
-                voice.report(format!(
+                printer.report(format!(
                     "\nwarning: the entry with the step `{}` in {file} can hide other bugs\n  \
                      hint: remove it, and add this narrower entry if that is the bug that you have accepted:\n\n{}",
                     terminal(&former.step),
@@ -55,12 +56,12 @@ fn suggest_narrower(flag: Option<&Path>, whole: &RunSummary, voice: &mut Voice) 
 }
 
 /// Prints the entries that would accept the new findings.
-pub fn suggest(flag: Option<&Path>, whole: &RunSummary, voice: &mut Voice) {
-    suggest_narrower(flag, whole, voice);
+pub fn suggest(flag: Option<&Path>, summary: &RunSummary, printer: &mut Printer) {
+    suggest_narrower(flag, summary, printer);
     let mut entries: BTreeMap<PathBuf, Vec<String>> = BTreeMap::new();
-    // A merge may run where the project is not checked out.
+    // Files that accepted a finding must exist, even if this merge runs where the project is not checked out.
     let mut in_use = BTreeSet::new();
-    for scenario in &whole.scenarios {
+    for scenario in &summary.scenarios {
         let file = file(flag, Path::new(&scenario.file));
         for row in &scenario.row.findings {
             if row.status != Status::New {
@@ -79,7 +80,7 @@ pub fn suggest(flag: Option<&Path>, whole: &RunSummary, voice: &mut Voice) {
             listed.insert(0, format!("version = {VERSION}"));
         }
         let file = terminal(&file.to_string_lossy());
-        voice.say(format!(
+        printer.say(format!(
             "\nto accept a finding, copy its entry to {file} and give a reason:\n\n{}",
             listed.join("\n\n")
         ));

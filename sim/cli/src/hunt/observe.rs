@@ -1,4 +1,4 @@
-//! The runs without faults from which `trial hunt --exec` derives its search.
+//! Runs a scenario without faults, so that `trial hunt --exec` can derive the faults to try.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,32 +19,32 @@ use sim_scenario::scenario::Scenario;
 
 use super::budget::{Budget, suggestion};
 use crate::args::hunt::HuntArgs;
-use crate::voice::Voice;
+use crate::printer::Printer;
 
-/// What the runs without faults have shown.
+/// The result of the fault-free runs.
 pub enum Observed {
     /// The scenario has faults of its own, or nothing to derive any from.
     Nothing,
-    /// It fails as it is, so faults would show nothing more.
+    /// The scenario already fails without faults, so faults would reveal nothing more.
     Failure(String),
-    /// The flags have ruled out every fault that applies to it.
+    /// The command-line flags exclude every fault that applies to the scenario.
     NoneSelected,
     Search {
         search: Box<Search>,
         /// The fingerprint of the programs.
         programs: Option<String>,
-        /// The databases that they have not used.
+        /// The databases that the programs did not use.
         unused: BTreeSet<String>,
-        /// How long a run without faults takes.
+        /// The wall-clock time of a run without faults.
         wall: Duration,
     },
 }
 
-/// What it takes to try every kind of fault once, in all scenarios.
+/// The estimated cost of trying every kind of fault once, in all scenarios.
 #[derive(Default)]
 pub struct FirstPass {
     trials: usize,
-    /// On one core.
+    /// The total wall-clock time on one core.
     time: Duration,
     pub longest_run: Duration,
 }
@@ -57,8 +57,8 @@ impl FirstPass {
         self.longest_run = self.longest_run.max(wall);
     }
 
-    /// `jobs` counts the trials that run at once in all shards.
-    pub fn announce(&self, jobs: u32, budget: &Budget, voice: &mut Voice) {
+    /// Prints the estimate. `jobs` is the number of concurrent trials, across all shards.
+    pub fn announce(&self, jobs: u32, budget: &Budget, printer: &mut Printer) {
         if self.trials == 0 {
             return;
         }
@@ -72,8 +72,8 @@ impl FirstPass {
         {
             text += &format!("\n  hint: this hunt will end before that; `--for {time}` covers it");
         }
-        voice.remark(text);
-        voice.flush();
+        printer.info(text);
+        printer.flush();
     }
 }
 
@@ -82,11 +82,11 @@ pub fn observe(
     executor: &dyn Executor,
     args: &HuntArgs,
     hunt_seed: u64,
-    voice: &mut Voice,
+    printer: &mut Printer,
 ) -> Observed {
-    let mut remark = |text: String| {
-        voice.remark(terminal(&format!("{}: {text}", scenario.name)));
-        voice.flush();
+    let mut note = |text: String| {
+        printer.info(terminal(&format!("{}: {text}", scenario.name)));
+        printer.flush();
     };
     let seed = scenario.seeds.start;
     let base = Scenario {
@@ -96,10 +96,10 @@ pub fn observe(
     };
     if !base.faults.is_empty() || base.nemesis.is_some() {
         if args.odd_inputs.is_some() {
-            remark("it has faults of its own, so `--odd-inputs` has no effect; give its producers `odd`".to_owned());
+            note("it has faults of its own, so `--odd-inputs` has no effect; give its producers `odd`".to_owned());
         }
         if !args.skipped_kinds().is_empty() {
-            remark("it has faults of its own, so `--only-faults` and `--skip-faults` have no effect".to_owned());
+            note("it has faults of its own, so `--only-faults` and `--skip-faults` have no effect".to_owned());
         }
         return Observed::Nothing;
     }
@@ -118,7 +118,7 @@ pub fn observe(
     };
     let first_run = stopwatch.elapsed();
     let single_instance = try_second_instances(&base, observation, executor);
-    // The first run also fills caches and takes snapshots.
+    // The first run is slower, since it also fills caches and takes snapshots, so prefer the time of the second.
     let wall = match single_instance {
         Some(_) => first_run.min(stopwatch.elapsed() - first_run),
         None => first_run,
@@ -135,13 +135,13 @@ pub fn observe(
     };
     match Search::new(&base, observation, &options) {
         Some(search) => {
-            remark(format!(
+            note(format!(
                 "derived {} from a run without any",
                 counted(search.single_faults() as u64, "fault")
             ));
             let unused = unused_databases(&base, observation);
             for name in &unused {
-                remark(format!(
+                note(format!(
                     "no program called {name}, so it gets no faults, and trials may do without it"
                 ));
             }
@@ -154,14 +154,14 @@ pub fn observe(
         }
         None if !options.skipped.is_empty() => Observed::NoneSelected,
         None => {
-            remark("no fault can be derived from what its programs do, so only the seeds differ".to_owned());
+            note("no fault can be derived from what its programs do, so only the seeds differ".to_owned());
             Observed::Nothing
         }
     }
 }
 
-/// Gives each consumer group's only member a second instance. Returns those that cannot have one, with the reasons,
-/// or `None` if there was nothing to try.
+/// Tries a second instance of each program that is the only member of its consumer group. Returns the programs that
+/// cannot have one, with the reasons, or `None` if there was nothing to try.
 fn try_second_instances(
     base: &Scenario,
     alone: &Observation,
@@ -181,7 +181,8 @@ fn try_second_instances(
     let outcome = executor.outcome(&doubled, base.seeds.start, Wanted::default());
     let mut reasons = single_instance_reasons(&doubled, &outcome.observation.unwrap_or_default());
     reasons.retain(|name, _| members.contains(&name.as_str()));
-    // An instance that gets no partition may never be ready, for example.
+    // If the trial was inconclusive, rule out all second instances. One that gets no partition may never become ready,
+    // for example.
     if reasons.is_empty() && outcome.judgement.word == Word::Inconclusive && !outcome.judgement.is_model_defect() {
         reasons.extend(
             members

@@ -11,55 +11,56 @@ use sim_events::checks::{Check, Word};
 use sim_programs::executors::virtual_time::VirtualTime;
 use sim_runner::load::files::{self, Found};
 use sim_runner::sweep::accepting::Accepting;
+use sim_runner::sweep::counters::Counters;
 use sim_runner::sweep::executor::Executor as _;
 use sim_runner::sweep::keep::Store;
 use sim_runner::sweep::summary::{Notes, summarize};
-use sim_runner::sweep::tally::Tally;
-use sim_runner::sweep::{identity, story};
+use sim_runner::sweep::{describe, identity};
 use sim_runner::trial::Wanted;
 use sim_runner::trial::outcome::{Accepted, Signature};
 use sim_scenario::toml_file::error::ScenarioError;
 
 use crate::backend::Backend;
 use crate::exit::Exit;
-use crate::line::TrialLine;
 use crate::nearby::Nearby;
 use crate::overrides::Overrides;
 use crate::plan::{self, PlanError};
+use crate::printer::Printer;
 use crate::recorded;
 use crate::summary::command;
-use crate::voice::Voice;
+use crate::trial_line::TrialLine;
 
 /// A committed finding that was replayed.
 pub struct Regression {
     pub summary: ScenarioSummary,
-    /// The exit code that `trial replay` has for it.
+    /// The exit code that `trial replay` would return for the finding.
     pub exit: Exit,
 }
 
-/// Replays the findings below `folder`. One that cannot be run fails, and does not stop the others.
+/// Replays the findings below `folder`. A finding that cannot be run counts as a failure, but does not stop the others.
 pub fn replay_all(
     folder: &Path,
     backend: &Backend<'_>,
     store: &Store,
-    voice: &mut Voice,
+    printer: &mut Printer,
 ) -> Result<Vec<Regression>, PlanError> {
-    let survey = files::survey(&[folder.to_owned()]);
-    for error in survey.errors {
+    let scan = files::scan(&[folder.to_owned()]);
+    for error in scan.errors {
         match error {
-            // Git keeps no empty folder, so there is none before the first finding.
-            ScenarioError::Missing { .. } | ScenarioError::NothingThere { .. } if survey.found.is_empty() => {
+            // Only warn about a missing folder: Git does not track empty folders, so there is none before the first
+            // finding.
+            ScenarioError::Missing { .. } | ScenarioError::NothingThere { .. } if scan.found.is_empty() => {
                 let warning = format!("warning: there are no committed findings in {}", folder.display());
-                voice.report(terminal(&warning));
+                printer.report(terminal(&warning));
             }
             error => return Err(error.into()),
         }
     }
     let mut regressions = Vec::new();
-    for mut finding in survey.found.into_iter().take_while(|_| !backend.is_stopped()) {
+    for mut finding in scan.found.into_iter().take_while(|_| !backend.is_stopped()) {
         finding.name.insert_str(0, "regressions/");
-        let regression = replay(&finding, backend, store, voice).unwrap_or_else(|error| {
-            voice.report(error.render(voice.terminal));
+        let regression = replay(&finding, backend, store, printer).unwrap_or_else(|error| {
+            printer.report(error.render(printer.terminal));
             let reason = "it could not be replayed; the command below says why";
             Regression {
                 summary: without_verdict(&finding, reason),
@@ -67,12 +68,17 @@ pub fn replay_all(
             }
         });
         regressions.push(regression);
-        voice.flush();
+        printer.flush();
     }
     Ok(regressions)
 }
 
-fn replay(finding: &Found, backend: &Backend<'_>, store: &Store, voice: &mut Voice) -> Result<Regression, PlanError> {
+fn replay(
+    finding: &Found,
+    backend: &Backend<'_>,
+    store: &Store,
+    printer: &mut Printer,
+) -> Result<Regression, PlanError> {
     let mut scenario = plan::load_to_exec(&finding.path, &[], &Overrides::default())?.scenario;
     scenario.name.clone_from(&finding.name);
     let failure = scenario.failure.as_ref().ok_or_else(|| {
@@ -83,12 +89,12 @@ fn replay(finding: &Found, backend: &Backend<'_>, store: &Store, voice: &mut Voi
     // Findings replay in virtual time, even if the hunt runs in real time.
     let mut executor = VirtualTime::new()?;
     executor.interrupted = Arc::clone(&backend.stop);
-    // Other findings of its trial may be accepted, but a regression test never accepts its own.
+    // Other findings of the same trial may be accepted, but never the one that this regression test is about.
     let mut accepted = Accepted::from_iter(backend.known.values().flat_map(Accepted::clone));
     let recorded = Signature::from(failure.signature.clone());
     accepted.retain(|identity, _| match &failure.finding {
         Some(title) => identity.to_string() != *title,
-        None => identity.check != recorded.check().map_or(recorded.word().as_str(), Check::name),
+        None => identity.check != recorded.check().map_or(recorded.verdict().as_str(), Check::name),
     });
     if !accepted.is_empty() {
         scenario.limits.after_violation = None;
@@ -105,40 +111,41 @@ fn replay(finding: &Found, backend: &Backend<'_>, store: &Store, voice: &mut Voi
         })
     });
     let (comparison, exit) = recorded::compare(failure, &finished.outcome, nearby.as_ref());
-    voice.say(format!("{}: {comparison}", terminal(&finding.name)));
+    printer.say(format!("{}: {comparison}", terminal(&finding.name)));
     if !finished.outcome.reproduces(failure)
         && let Some(nearby) = &nearby
         && let Some(seed) = nearby.reproduced.first().or(nearby.failed_differently.first())
     {
         finished = executor.finished(&scenario, *seed, Wanted::files());
     }
-    voice.json(&TrialLine::of(&scenario, &finished.outcome, finished.wall));
+    printer.json(&TrialLine::of(&scenario, &finished.outcome, finished.wall));
     if let Some(checked) = finished.outcome.details.checked_line() {
-        voice.say(format!("    {}", terminal(&checked)));
+        printer.say(format!("    {}", terminal(&checked)));
     }
     if exit != Exit::AsExpected {
         store.keep_finished(&scenario, &finished, true)?;
     }
 
-    let tally = Tally::of(&finished.outcome, finished.wall, story::evidence);
+    let counters = Counters::of(&finished.outcome, finished.wall, describe::evidence);
     let digest = crate::summary::digest_flag(finished.outcome.digest);
     let replay = |seed| command("replay", &finding.path, &format!(" --seed {seed} --exec{digest}"), &[]);
     let mut summary = without_verdict(finding, &comparison);
-    if exit == Exit::AsExpected || !tally.failures.is_empty() {
-        let judged = summarize(&scenario, &Notes::default(), &tally, false, replay);
+    if exit == Exit::AsExpected || !counters.failures.is_empty() {
+        let judged = summarize(&scenario, &Notes::default(), &counters, false, replay);
         summary.failures = judged.failures;
         summary.row = SummaryRow {
             detail: comparison,
             ..judged.row
         };
-        // All that a committed finding asks is not to fail again. After a fix, its faults may find nothing to hit.
+        // A committed finding only has to stop failing, so drop its requirements and coverage. After a fix, its faults
+        // may have nothing to hit.
         summary.row.details.requirements = Default::default();
         summary.row.coverage = Default::default();
     }
     Ok(Regression { summary, exit })
 }
 
-/// The row of a finding that is not known to be fixed, although no trial of it failed.
+/// The summary row for a finding whose replay gave no verdict, so that it is not known to be fixed.
 fn without_verdict(finding: &Found, reason: &str) -> ScenarioSummary {
     let mut summary = ScenarioSummary {
         key: identity::hash([finding.name.as_str()]),

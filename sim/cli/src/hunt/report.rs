@@ -1,4 +1,4 @@
-//! What a hunt prints besides its findings.
+//! A hunt's terminal output, apart from its findings.
 
 use reports::escape::terminal;
 use reports::findings::FindingRow;
@@ -8,72 +8,72 @@ use reports::summary::SummaryRow;
 use sim_events::checks::Check;
 use sim_hunt::Corpus;
 
-use crate::voice::Voice;
+use crate::printer::Printer;
 
-/// A line for each scenario, and for each weakness of Kafka. What the contract allowed is left to `summary.md`: a
-/// hunt provokes nearly all of it.
-pub fn scenarios(whole: &RunSummary, corpus: &Corpus, voice: &mut Voice) {
-    let names = whole.scenarios.iter().map(|summary| terminal(&summary.row.scenario));
+/// Prints a line for each scenario, and for each weakness of Kafka. Findings that the contract allows only go to
+/// `summary.md`, since a hunt provokes nearly all of them.
+pub fn scenarios(run: &RunSummary, corpus: &Corpus, printer: &mut Printer) {
+    let names = run.scenarios.iter().map(|summary| terminal(&summary.row.scenario));
     let width = names
         .map(|name| name.chars().count())
         .fold("scenario".len(), usize::max);
-    voice.say(format!("{:<width$}  verdict          trials   cases", "scenario"));
-    for ScenarioSummary { row, .. } in &whole.scenarios {
+    printer.say(format!("{:<width$}  verdict          trials   cases", "scenario"));
+    for ScenarioSummary { row, .. } in &run.scenarios {
         let (name, verdict, trials) = (terminal(&row.scenario), row.verdict.to_string(), thousands(row.trials));
         let cases = thousands(corpus.scenarios[&row.scenario].cases.len() as u64);
-        voice.say(format!("{name:<width$}  {verdict:<12} {trials:>10} {cases:>7}"));
+        printer.say(format!("{name:<width$}  {verdict:<12} {trials:>10} {cases:>7}"));
     }
-    for line in whole.weakness_lines() {
-        voice.say(terminal(&line));
+    for line in run.weakness_lines() {
+        printer.say(terminal(&line));
     }
 }
 
-/// What was compared in all trials of each scenario.
-pub fn checked(whole: &RunSummary, voice: &mut Voice) {
-    for ScenarioSummary { row, .. } in &whole.scenarios {
+/// Prints what each scenario's trials compared, in total.
+pub fn checked(run: &RunSummary, printer: &mut Printer) {
+    for ScenarioSummary { row, .. } in &run.scenarios {
         if let Some(checked) = row.details.checked_line() {
-            voice.say(terminal(&format!("{}: {checked}", row.scenario)));
+            printer.say(terminal(&format!("{}: {checked}", row.scenario)));
         }
     }
 }
 
-/// Earlier findings, and what may explain a result other than a pass.
-pub fn warnings(whole: &RunSummary, voice: &mut Voice) {
-    for ScenarioSummary { row, .. } in &whole.scenarios {
+/// Prints the notes on earlier findings, and the warnings that may explain a result other than a pass.
+pub fn warnings(run: &RunSummary, printer: &mut Printer) {
+    for ScenarioSummary { row, .. } in &run.scenarios {
         let pipelines = row.coverage.pipelines.keys().filter(|_| !row.has_passed());
         let label = if row.has_passed() { "note" } else { "warning" };
         for warning in row.important_notes.iter().chain(pipelines) {
-            voice.say(terminal(&format!("{label}: {}: {warning}", row.scenario)));
+            printer.say(terminal(&format!("{label}: {}: {warning}", row.scenario)));
         }
     }
 }
 
-/// Which parts of Trial's own cluster were reached. That matters only to a test of the cluster itself.
-pub fn coverage(corpus: &Corpus, voice: &mut Voice) {
+/// Prints which parts of the simulated cluster were reached. Only Trial's self-tests need this.
+pub fn coverage(corpus: &Corpus, printer: &mut Printer) {
     if !corpus.scenarios.values().any(|hunted| hunted.is_self_test) {
         return;
     }
     let cases = counted(corpus.cases(), "case");
-    voice.say(format!("\n{}\nthe corpus has {cases}", corpus.coverage));
+    printer.say(format!("\n{}\nthe corpus has {cases}", corpus.coverage));
     let never = corpus.coverage.never_reached();
     if !never.is_empty() {
-        voice.remark(format!("never reached:\n  {}", never.join("\n  ")));
+        printer.info(format!("never reached:\n  {}", never.join("\n  ")));
     }
 }
 
-/// How much was tried. Beside findings, a line stands for each table of derived faults.
-pub fn tried(whole: &RunSummary, corpus: &Corpus, voice: &mut Voice) {
-    let has_findings = whole.scenarios.iter().any(|scenario| !scenario.failures.is_empty());
-    for ScenarioSummary { row, .. } in &whole.scenarios {
+/// Prints how much was tried. If there are findings, each table of derived faults is reduced to its headline.
+pub fn tried(run: &RunSummary, corpus: &Corpus, printer: &mut Printer) {
+    let has_findings = run.scenarios.iter().any(|scenario| !scenario.failures.is_empty());
+    for ScenarioSummary { row, .. } in &run.scenarios {
         let name = terminal(&row.scenario);
         match &row.derived {
-            Some(table) if has_findings => voice.say(format!("\n{name}: {}", table.headline())),
-            Some(table) => voice.say(format!("\n{name}\n{}", table.text())),
+            Some(table) if has_findings => printer.say(format!("\n{name}: {}", table.headline())),
+            Some(table) => printer.say(format!("\n{name}\n{}", table.text())),
             None => {}
         }
     }
-    let rows = whole.scenarios.iter().map(|scenario| &scenario.row);
-    // Trial's own scenarios lose records on purpose.
+    let rows = run.scenarios.iter().map(|scenario| &scenario.row);
+    // Ignore losses in Trial's self-tests, which lose records on purpose.
     let is_self_test = |row: &SummaryRow| corpus.scenarios.get(&row.scenario).is_some_and(|one| one.is_self_test);
     let losses = Vec::from_iter(rows.clone().filter(|row| !is_self_test(row)).flat_map(excused_losses));
     if !has_findings {
@@ -85,43 +85,43 @@ pub fn tried(whole: &RunSummary, corpus: &Corpus, voice: &mut Voice) {
         } else {
             ", but records were lost"
         };
-        voice.say(format!("\n{result} in {trials}{caveat}"));
+        printer.say(format!("\n{result} in {trials}{caveat}"));
     }
     for loss in losses {
-        voice.say(terminal(&loss));
+        printer.say(terminal(&loss));
     }
 }
 
-/// A line for each kind of loss that has failed no trial, because a setting or the file allows it.
+/// A line for each kind of loss that did not fail a trial, because a setting or the scenario allows it.
 fn excused_losses(row: &SummaryRow) -> impl Iterator<Item = String> {
     row.allowed.iter().filter_map(|allowed| {
         let check = Check::from_name(&allowed.check)?;
-        let (noun, fate) = match check {
+        let (noun, outcome) = match check {
             Check::LostWrite => ("acknowledged record", "lost"),
             Check::MissingOutput => ("accepted input", "without an output"),
             Check::SkippedProcessing | Check::DeliveriesExhausted => ("record", "never processed"),
             _ => return None,
         };
-        // A setting's loss is a finding already if the scenario forbids it.
+        // If the scenario forbids a loss that a setting allows, the loss is already listed as a finding.
         let is_finding = |one: &FindingRow| one.trials > 0 && one.finding.identity.check == check.name();
         if check == Check::LostWrite && row.findings.iter().any(is_finding) {
             return None;
         }
         let reasons = Vec::from_iter(allowed.reasons.iter().map(String::as_str)).join("; ");
         Some(format!(
-            "{}: {} {fate} ({reasons})",
+            "{}: {} {outcome} ({reasons})",
             row.scenario,
             counted(allowed.count, noun)
         ))
     })
 }
 
-/// The table of the findings about real programs.
-pub fn ranking(whole: &RunSummary, voice: &mut Voice) {
-    let Some(findings) = whole.findings() else { return };
-    voice.say(format!("\n{}", findings.table().lines().join("\n")));
+/// Prints the table of findings about real programs.
+pub fn ranking(run: &RunSummary, printer: &mut Printer) {
+    let Some(findings) = run.findings() else { return };
+    printer.say(format!("\n{}", findings.table().lines().join("\n")));
     for note in findings.notes() {
-        voice.say(terminal(&note));
+        printer.say(terminal(&note));
     }
-    voice.say(format!("\nfindings: {}", findings.headline()));
+    printer.say(format!("\nfindings: {}", findings.headline()));
 }

@@ -7,10 +7,10 @@ use std::sync::{Arc, Mutex};
 use serde::Serialize;
 use sim_events::checks::Word;
 use sim_hunt::{Hunt, Planned, signature};
+use sim_runner::sweep::counters::Counters;
+use sim_runner::sweep::describe;
 use sim_runner::sweep::engine::{Engine, Execute, Job};
 use sim_runner::sweep::executor::Finished;
-use sim_runner::sweep::story;
-use sim_runner::sweep::tally::Tally;
 use sim_runner::sweep::wall::Stopwatch;
 use sim_runner::trial::{Outcome, Wanted};
 use sim_scenario::scenario::Scenario;
@@ -22,29 +22,30 @@ use super::findings::Findings;
 use super::unconfirmed::Pending;
 use crate::args::hunt::HuntArgs;
 use crate::backend::Backend;
-use crate::line::TrialLine;
+use crate::printer::Printer;
 use crate::progress::Progress;
 use crate::signals::set_by_signals;
-use crate::voice::Voice;
+use crate::trial_line::TrialLine;
 use crate::watchdog::Watchdog;
 
-/// How much work a killed hunt of simulated clients loses at most. One of real programs saves after every trial.
+/// The interval between saves, which bounds the work lost if a hunt is killed. A hunt of real programs saves after
+/// every trial instead.
 const SAVE_EVERY: Duration = Duration::from_secs(30);
 
-/// The line of `--json`.
+/// The line that `--json` prints for each trial.
 #[derive(Serialize)]
 pub struct Line<'a> {
     #[serde(flatten)]
     pub trial: TrialLine,
-    /// If true, the seed does not give this trial with the scenario's own file.
+    /// If true, running the scenario's file with this seed does not reproduce the trial.
     pub mutated: bool,
-    /// The names of its derived faults.
+    /// The names of the trial's derived faults.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub derived: Option<&'a [String]>,
-    /// Whether its programs could start from images. A replay then has another digest.
+    /// Whether the programs were allowed to start from snapshots. If so, a replay has a different digest.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub warm: bool,
-    /// Whether it is an earlier finding that still fails.
+    /// Whether the trial reruns an earlier finding that still fails.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub earlier: bool,
 }
@@ -56,11 +57,11 @@ pub struct Search<'a> {
     pub ends_at_failure: bool,
 }
 
-/// Takes the trials in their order.
+/// Processes the finished trials in their planned order.
 struct Collector<'a, 'h, 'f> {
     hunt: &'a mut Hunt<'h>,
     findings: &'a mut Findings<'f>,
-    voice: &'a mut Voice,
+    printer: &'a mut Printer,
     progress: &'a Mutex<Progress>,
     budget: &'a Budget,
     trials: u64,
@@ -69,30 +70,31 @@ struct Collector<'a, 'h, 'f> {
 }
 
 impl Search<'_> {
-    /// Returns why a trial could not be run, if that ended the search.
+    /// Runs the search. Returns `Ok(Some(error))` if it ended because a trial could not be run.
     pub fn run(
         &self,
         hunt: &mut Hunt<'_>,
         findings: &mut Findings<'_>,
-        voice: &mut Voice,
+        printer: &mut Printer,
     ) -> Result<Option<io::Error>, Error> {
-        let has_bar = voice.terminal && self.args.profile.is_none();
-        let progress = Mutex::new(Progress::new(self.args.trials, has_bar, voice.is_quiet()));
+        let has_bar = printer.terminal && self.args.profile.is_none();
+        let progress = Mutex::new(Progress::new(self.args.trials, has_bar, printer.is_quiet()));
         let mut watchdog = Watchdog::new(None);
         watchdog.interrupted = Arc::clone(&self.backend.stop);
-        // The engine cancels its executor at the last trial, which must not stop the shrinking.
+        // Give the search its own stop flag: the engine cancels its executor at the last trial, which must not stop the
+        // shrinking.
         let backend = self.backend.stopped_by(set_by_signals(Arc::default()));
         let mut collector = Collector {
             hunt,
             findings,
-            voice,
+            printer,
             progress: &progress,
             budget: self.budget,
             trials: 0,
             saved: Stopwatch::start(),
             has_ended: false,
         };
-        let searched = watchdog.patrolled(&progress, || {
+        let searched = watchdog.monitored(&progress, || {
             while !collector.has_ended && self.allows(collector.trials) {
                 if let Some(error) = self.round(&backend, &watchdog, &mut collector)? {
                     return Ok(Some(error));
@@ -108,13 +110,13 @@ impl Search<'_> {
         self.budget.for_search() != Some(Duration::ZERO)
     }
 
-    /// Whether the trial with this number may begin. However short the time, the first may.
+    /// Whether the trial with this number may start. The first one may, however short the time.
     fn allows(&self, number: u64) -> bool {
         let has_time = number == 0 || self.has_time();
         has_time && self.args.trials.is_none_or(|trials| number < trials) && !self.backend.is_stopped()
     }
 
-    /// Each planned trial is a scenario of the engine.
+    /// Runs one round. The engine sees each planned trial as a separate scenario.
     fn round(
         &self,
         backend: &Backend<'_>,
@@ -141,18 +143,19 @@ impl Search<'_> {
         let pending = Pending::new(collector.findings.folder);
         let first = collector.trials;
         let is_virtual_time = backend.runs_programs() && !backend.is_real_time();
-        // A cold trial of real programs is not run again for its files.
+        // Cold trials of real programs are not rerun to produce their files, so record them right away.
         let records = backend.runs_programs() && !backend.is_warm();
         let around = |job: &Job, execute: Execute<'_>| {
             let watched = watchdog.watch(cases[job.scenario], job.seed, false);
-            // The first trial always ends, so that a series of short hunts gets past a long one.
+            // Abandon a trial when time runs out, except the very first, so that a series of short hunts can get past a
+            // long trial.
             if is_virtual_time
                 && (first > 0 || job.scenario > 0)
                 && let Some(time) = self.budget.for_search()
             {
                 watched.abandon_after(time);
             }
-            let wanted = Wanted {
+            let options = Wanted {
                 record: records,
                 timeline: records,
                 reached: true,
@@ -160,15 +163,16 @@ impl Search<'_> {
             };
             let mut finished = execute(Wanted {
                 gauge: Some(&watched.gauge),
-                ..wanted
+                ..options
             })?;
             let is_cut_off = watched.gauge.reason().is_some();
             drop(watched);
-            // A new violation is worth a whole cold trial. A warm one gets it in `examine`.
-            let word = finished.outcome.judgement.word;
+            // If a trial with a new violation was cut off, it deserves a complete cold run. A warm trial gets that in
+            // `examine`.
+            let verdict = finished.outcome.judgement.word;
             let new = suspects.first_new(job.scenario, cases[job.scenario], &finished);
-            let is_suspect = backend.runs_programs() && word == Word::Violation && new.is_some();
-            if let Some((_, key)) = new.filter(|_| matches!(word, Word::Violation | Word::Missed))
+            let is_suspect = backend.runs_programs() && verdict == Word::Violation && new.is_some();
+            if let Some((_, key)) = new.filter(|_| matches!(verdict, Word::Violation | Word::Missed))
                 && (backend.runs_programs() || self.backend.is_stopped())
             {
                 pending
@@ -177,7 +181,7 @@ impl Search<'_> {
             }
             let is_abandoned = is_cut_off && !is_suspect;
             if is_cut_off && is_suspect && !backend.is_warm() && !backend.is_stopped() && !self.backend.is_stopped() {
-                finished = execute(wanted)?;
+                finished = execute(options)?;
             }
             let mut finished = if backend.runs_programs() && !backend.is_stopped() && !is_abandoned {
                 let derived = round[job.scenario].derived().filter(|_| is_virtual_time);
@@ -195,9 +199,10 @@ impl Search<'_> {
             Ok(finished)
         };
         let is_last = |job: &Job, outcome: &Outcome| {
-            // Under derived faults, a bug that makes one trial inconclusive often gives a later one a violation.
+            // With derived faults, keep going after an inconclusive trial: the same bug often causes a violation in a
+            // later one.
             let is_open = round[job.scenario].derived().is_some() && outcome.judgement.word == Word::Inconclusive;
-            // A trial that was abandoned must not cancel the confirmation of another.
+            // A trial abandoned for lack of time must not cancel the confirmation of another.
             let is_open = is_open || outcome.judgement.word == Word::Inconclusive && !self.has_time();
             self.ends_at_failure && signature(outcome).is_some() && !is_open && !outcome.judgement.is_model_defect()
         };
@@ -205,7 +210,7 @@ impl Search<'_> {
             scenarios: cases.clone(),
             executor: &*executor,
             around: &around,
-            evidence: story::evidence,
+            evidence: describe::evidence,
             threads: backend.threads,
             store: collector.findings.store,
             per_signature: 0,
@@ -217,7 +222,7 @@ impl Search<'_> {
         let jobs = round
             .iter()
             .enumerate()
-            .take_while(|(place, _)| self.allows(first + *place as u64) && !backend.is_stopped());
+            .take_while(|(index, _)| self.allows(first + *index as u64) && !backend.is_stopped());
         let jobs = jobs.map(|(scenario, planned)| Job {
             scenario,
             seed: planned.seed,
@@ -225,21 +230,22 @@ impl Search<'_> {
         });
         let mut collected = Ok(());
         let mut has_gap = false;
-        let swept = engine.sweep(vec![Tally::default(); round.len()], jobs, |job, finished, _| {
-            // A resumed hunt goes on after the last trial that counted, so only a new failure counts after a gap.
+        let swept = engine.sweep(vec![Counters::default(); round.len()], jobs, |job, finished, _| {
+            // A resumed hunt continues after the last counted trial. Once a trial has been cut off, later ones
+            // therefore count only if they have a new failure.
             has_gap |= finished.is_cut_off;
-            let place = job.scenario;
-            let suspect = suspects.take(place);
+            let index = job.scenario;
+            let suspect = suspects.take(index);
             if collector.has_ended || finished.is_cut_off || has_gap && suspect.is_none() {
                 return;
             }
             collector.has_ended = is_last(job, &finished.outcome);
-            if collector.findings.is_new(&cases[place].name, &finished.outcome)
+            if collector.findings.is_new(&cases[index].name, &finished.outcome)
                 && finished.outcome.judgement.word > Word::Inconclusive
             {
-                pending.remove(place);
+                pending.remove(index);
             }
-            collected = collector.take(&round[place], cases[place], finished, suspect, backend);
+            collected = collector.take(&round[index], cases[index], finished, suspect, backend);
             if collected.is_err() {
                 collector.has_ended = true;
                 executor.cancel();
@@ -262,7 +268,8 @@ impl Collector<'_, '_, '_> {
     ) -> Result<(), Error> {
         let name = &case.name;
         let was_suspect = suspect.is_some();
-        // A trial before it may have confirmed the signature meanwhile. The result must not depend on that race.
+        // An earlier trial may have confirmed the same failure in the meantime. Discard the confirmation then, so that
+        // the result does not depend on that race.
         let is_known = |suspect: &mut Suspect| {
             !self
                 .findings
@@ -279,8 +286,8 @@ impl Collector<'_, '_, '_> {
         let mut progress = self.progress.lock().expect("progress does not panic");
         progress.unconfirmed -= u64::from(was_suspect);
         progress.trial(name, outcome, *wall);
-        if self.voice.is_json() {
-            self.voice.json(&Line {
+        if self.printer.is_json() {
+            self.printer.json(&Line {
                 trial: TrialLine::of(scenario, outcome, *wall),
                 mutated: planned.case().is_some() || outcome.seed != planned.seed,
                 derived: planned.derived().map(|derived| &derived.names[..]),
@@ -295,7 +302,7 @@ impl Collector<'_, '_, '_> {
         }
         if is_new {
             self.budget.note_finding();
-            progress.suspend(|| self.findings.write_new(&self.hunt.corpus, self.voice))?;
+            progress.suspend(|| self.findings.write_new(&self.hunt.corpus, self.printer))?;
         }
         if let Some(Suspect { scenario, cold, warm }) = suspect.filter(|_| is_new) {
             let has_repeated = warm.is_some_and(|warm| warm.outcome.digest == cold.outcome.digest);

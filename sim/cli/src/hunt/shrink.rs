@@ -1,4 +1,4 @@
-//! What follows a search: each finding is run a second time, and shrunk.
+//! After the search, reruns and shrinks each finding.
 
 use core::ops::ControlFlow;
 use core::time::Duration;
@@ -10,9 +10,9 @@ use sim_hunt as search;
 use sim_hunt::Corpus;
 use sim_hunt::corpus::Finding;
 use sim_runner::diagnose::{Shrinking, files};
+use sim_runner::sweep::describe;
 use sim_runner::sweep::keep::KeepError;
 use sim_runner::sweep::pool::in_order;
-use sim_runner::sweep::story;
 use sim_runner::sweep::wall::Stopwatch;
 use sim_runner::trial::{Outcome, Wanted};
 use sim_scenario::scenario::Scenario;
@@ -20,23 +20,23 @@ use sim_scenario::scenario::parse::parse;
 
 use super::Error;
 use super::budget::Budget;
-use super::findings::{Findings, Kept, write};
+use super::findings::{Findings, KeptTrial, write};
 use crate::backend::Backend;
+use crate::printer::Printer;
 use crate::trial::with_trials;
-use crate::voice::Voice;
 
 const SHOWN_FAULTS: usize = 8;
 const REAL_TIME_RERUNS: u64 = 4;
 const RERUN_LINE: &str = "\nin real time, it came back in ";
 
 impl Findings<'_> {
-    /// Each finding gets an equal share of what is left for shrinking, while the `budget` lasts.
+    /// Reruns and shrinks the findings while the `budget` lasts. Each gets an equal share of the remaining time.
     pub fn shrink(
         &mut self,
         corpus: &mut Corpus,
         backend: &Backend<'_>,
         budget: &Budget,
-        voice: &mut Voice,
+        printer: &mut Printer,
     ) -> Result<(), Error> {
         let mut first: Vec<(String, String)> = self.known().collect();
         first.dedup_by(|(_, one), (_, other)| one == other);
@@ -51,14 +51,15 @@ impl Findings<'_> {
             let finding = finding.expect("it was written from the corpus");
             let time = total.map(|total| total.saturating_sub(stopwatch.elapsed()) / (first.len() - index) as u32);
             match parse(name, name, &finding.scenario).map(|parsed| parsed.scenario) {
-                Err(error) => warn(name, &error.render(false), voice),
+                Err(error) => warn(name, &error.render(false), printer),
                 Ok(scenario) if backend.is_real_time() => count_reruns(backend, &scenario, signature, finding),
                 Ok(_) if finding.shrunk.is_some() && self.kept(name, signature, finding.seed).is_some() => {}
                 Ok(_) if budget.left() == Some(Duration::ZERO) => unshrunk += u64::from(finding.shrunk.is_none()),
                 Ok(scenario) => {
                     let rerun = Stopwatch::start();
                     self.repeat(backend, &scenario, signature, finding)?;
-                    // Shrinking ends with a trial that is still running, and with the confirmation of its result.
+                    // Reserve time for two more trials: the one still running when shrinking ends, and the confirmation
+                    // of its result.
                     let spare = budget
                         .left()
                         .unwrap_or(Duration::MAX)
@@ -66,7 +67,7 @@ impl Findings<'_> {
                     match time {
                         _ if finding.shrunk.is_some() || backend.is_stopped() => {}
                         Some(time) if !spare.is_zero() => {
-                            self.shrink_one(backend, &scenario, (signature, finding), time.min(spare), voice)?;
+                            self.shrink_one(backend, &scenario, (signature, finding), time.min(spare), printer)?;
                         }
                         _ => unshrunk += 1,
                     }
@@ -77,14 +78,15 @@ impl Findings<'_> {
         }
         if unshrunk > 0 && total.is_some() {
             let findings = counted(unshrunk, "finding");
-            voice.remark(format!(
+            printer.info(format!(
                 "`--for` left no time to shrink {findings}; use `trial shrink FILE --exec`, or `--shrink-for`"
             ));
         }
         Ok(())
     }
 
-    /// Runs a finding from its text: a simulated one for its files, and one of real programs to see that it repeats.
+    /// Reruns a finding from its text: to write its files if it is simulated, or to check that it repeats if it has
+    /// real programs.
     fn repeat(
         &mut self,
         backend: &Backend<'_>,
@@ -98,12 +100,12 @@ impl Findings<'_> {
         if first.as_ref().is_some_and(|first| first.has_repeated) || backend.runs_programs() && backend.is_stopped() {
             return Ok(());
         }
-        let wanted = if first.is_some() {
+        let options = if first.is_some() {
             Wanted::default()
         } else {
             Wanted::files()
         };
-        let second = backend.cold().finished(scenario, seed, wanted);
+        let second = backend.cold().finished(scenario, seed, options);
         let recorded = scenario.failure.as_ref().map_or("", |failure| &failure.digest);
         let digest = first
             .as_ref()
@@ -115,7 +117,8 @@ impl Findings<'_> {
             }
             return Ok(());
         }
-        // Further runs tell a cache that the first has filled from something that escapes the seed.
+        // The digests differ. More runs show whether the first run merely filled a cache, or something is really
+        // nondeterministic.
         let checked = backend.checking().finished(scenario, seed, Wanted::files());
         let difference = match checked.difference() {
             _ if backend.is_stopped() => return Ok(()),
@@ -143,22 +146,22 @@ impl Findings<'_> {
         scenario: &Scenario,
         (signature, finding): (&str, &mut Finding),
         time: Duration,
-        voice: &mut Voice,
+        printer: &mut Printer,
     ) -> Result<(), KeepError> {
         let kept = self.trials.get(&(scenario.name.clone(), signature.to_owned()));
-        let Some(Kept { outcome, folder, .. }) = kept.filter(|kept| kept.has_repeated) else {
-            warn(&scenario.name, "its seed does not repeat it", voice);
+        let Some(KeptTrial { outcome, folder, .. }) = kept.filter(|kept| kept.has_repeated) else {
+            warn(&scenario.name, "its seed does not repeat it", printer);
             return Ok(());
         };
-        voice.remark(terminal(&format!(
+        printer.info(terminal(&format!(
             "shrinking {}; Ctrl-C keeps the smallest file so far",
             readable(signature)
         )));
-        voice.flush();
-        let shrinking = match backend.shrink(scenario, outcome, time, voice) {
+        printer.flush();
+        let shrinking = match backend.shrink(scenario, outcome, time, printer) {
             Ok(shrinking) => shrinking,
             Err(error) => {
-                warn(&scenario.name, &error.to_string(), voice);
+                warn(&scenario.name, &error.to_string(), printer);
                 return Ok(());
             }
         };
@@ -168,7 +171,7 @@ impl Findings<'_> {
             })?;
         }
         if !shrinking.shrunk.is_minimal {
-            voice.remark("the shrunk file may not be minimal; `trial shrink` can go on from it");
+            printer.info("the shrunk file may not be minimal; `trial shrink` can go on from it");
         }
         if backend.runs_programs() {
             finding.evidence = describe(&shrinking);
@@ -182,17 +185,17 @@ fn has_failure(outcome: &Outcome, key: &str) -> bool {
     search::keys(outcome).iter().any(|other| other == key)
 }
 
-fn warn(scenario: &str, reason: &str, voice: &mut Voice) {
-    voice.report(format!(
+fn warn(scenario: &str, reason: &str, printer: &mut Printer) {
+    printer.report(format!(
         "warning: a finding in {} is not shrunk: {reason}",
         terminal(scenario)
     ));
 }
 
-/// Runs a failure of real time again, and adds to its evidence how often it came back.
+/// Reruns a real-time failure, and adds to its evidence how often it recurred.
 fn count_reruns(backend: &Backend<'_>, scenario: &Scenario, signature: &str, finding: &mut Finding) {
     let executor = backend.cold();
-    // The files of a running trial are named after its seed, so each gets another.
+    // The files of a running trial are named after its seed, so each rerun needs a different seed.
     let run = |offset: &u64| executor.outcome(scenario, finding.seed + offset, Wanted::default());
     let mut count = 0;
     in_order(backend.threads, 1..=REAL_TIME_RERUNS, run, |_, outcome| {
@@ -205,10 +208,10 @@ fn count_reruns(backend: &Backend<'_>, scenario: &Scenario, signature: &str, fin
     }
 }
 
-/// The evidence of a shrunk trial and its faults, which is what the author of a program needs.
+/// Describes a shrunk trial for the program's author: its evidence and its faults.
 fn describe(shrinking: &Shrinking) -> String {
     let outcome = &shrinking.finished.outcome;
-    let mut lines = vec![story::evidence(outcome)];
+    let mut lines = vec![describe::evidence(outcome)];
     if outcome.plan.is_empty() {
         lines.push("it needs no fault".to_owned());
     } else {
@@ -226,7 +229,7 @@ fn describe(shrinking: &Shrinking) -> String {
             .iter()
             .map(|burst| terminal(&format!("input: {burst}"))),
     );
-    // The advice is about consumed records.
+    // The check's advice assumes that the input is consumed records, so omit it if a pipeline has another source.
     let has_source = shrinking
         .scenario
         .pipelines

@@ -1,4 +1,4 @@
-//! Keeps each new failure from the moment that it is seen, so that one which no rerun confirms is still reported.
+//! Stores each new failure as soon as it is seen, so that it is still reported if no rerun confirms it.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,10 +10,10 @@ use reports::requirements::{Requirement, Status};
 use reports::run::{FailureSummary, ScenarioSummary};
 use sim_events::checks::{Word, readable};
 use sim_hunt::Corpus;
-use sim_hunt::corpus::{Hunted, Unconfirmed};
+use sim_hunt::corpus::{ScenarioState, Unconfirmed};
 use sim_runner::sweep::executor::Finished;
 use sim_runner::sweep::keep::{KeepError, keep_finished_in};
-use sim_runner::sweep::{identity, story};
+use sim_runner::sweep::{describe, identity};
 use sim_runner::trial::outcome::Signature;
 use sim_scenario::scenario::Scenario;
 
@@ -22,12 +22,12 @@ use crate::summary::command;
 /// The failures of a round that are waiting for their confirmation.
 pub struct Pending {
     folder: PathBuf,
-    /// By the index of the trial in its round: the scenario's name, the key, and the failure.
+    /// (scenario name, failure key, failure), keyed by the trial's index in its round.
     failures: Mutex<BTreeMap<usize, (String, String, Unconfirmed)>>,
 }
 
 impl Pending {
-    /// `folder` is that of the hunt.
+    /// `folder` is the hunt's output folder.
     pub fn new(folder: &Path) -> Pending {
         Pending {
             folder: folder.join("unconfirmed"),
@@ -45,7 +45,7 @@ impl Pending {
         missed.retain(|one| one.status == Status::Missed);
         let failure = Unconfirmed {
             seed: outcome.seed,
-            evidence: story::evidence(outcome),
+            evidence: describe::evidence(outcome),
             replay: match trial.scratch {
                 Some(_) => command("replay", &folder, "", &[]),
                 None => command(
@@ -73,7 +73,8 @@ impl Pending {
         }
     }
 
-    /// Adds the rest to the corpus, once for each key. A hunt that has ended at a finding needs no others.
+    /// Adds the still unconfirmed failures to the corpus, one per key. They are discarded if the hunt stopped at a
+    /// finding.
     pub fn finish(self, corpus: &mut Corpus, has_ended_at_finding: bool) {
         for (name, key, failure) in core::mem::take(&mut *self.lock()).into_values() {
             let hunted = corpus.scenarios.entry(name).or_default();
@@ -84,7 +85,7 @@ impl Pending {
                 delete(&failure);
             }
         }
-        // Only folders that are empty go.
+        // Clean up. `remove_dir` only removes empty folders.
         for name in corpus.scenarios.keys() {
             let folder = self.folder.join(relative_path(name));
             for folder in folder.ancestors().take_while(|folder| folder.starts_with(&self.folder)) {
@@ -99,12 +100,12 @@ impl Pending {
 }
 
 fn delete(failure: &Unconfirmed) {
-    // A folder that stays behind is named nowhere.
-    let _ = reports::whole::remove_folder(&failure.folder);
+    // Ignore errors: nothing refers to a folder that is left behind.
+    let _ = reports::atomic_file::remove_folder(&failure.folder);
 }
 
-/// Makes each failure that no trial has confirmed an inconclusive one, and leaves what it missed not checked.
-pub fn report(hunted: &Hunted, summary: &mut ScenarioSummary) {
+/// Reports each unconfirmed failure as inconclusive, and marks the requirements that it missed as not checked.
+pub fn report(hunted: &ScenarioState, summary: &mut ScenarioSummary) {
     for (key, failure) in hunted
         .unconfirmed
         .iter()

@@ -1,12 +1,12 @@
-//! `trial init`: writes a scenario, and its schema. It is the starter, has the settings of a deployment, or
-//! describes a service that was watched.
+//! `trial init`: writes a scenario and the JSON Schema. The scenario is the starter template, an import of a
+//! deployment's settings, or is inferred from running a service.
 
 use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use broker_core::config::Library;
-use reports::{escape, whole};
+use reports::{atomic_file, escape};
 use sim_discover::{Console, Error, Inputs, infer, sources};
 use sim_import::{Options, import, normal};
 use sim_scenario::scenario::schema;
@@ -14,19 +14,19 @@ use sim_scenario::scenario::schema;
 use super::args::{InitArgs, SCENARIO_FILE};
 use super::exit::Exit;
 use super::plan::PlanError;
-use super::voice::Voice;
+use super::printer::Printer;
 
-/// The schema's file name, as the first line of [`STARTER`] has it.
+/// The schema's file name. It must match the first line of [`STARTER`].
 const SCHEMA_FILE: &str = "trial.schema.json";
 
 const STARTER: &str = include_str!("starter.toml");
 
 /// Writes a scenario to `path`, or into it unless it ends in `.toml`. No existing file is replaced.
 pub fn init(path: &Path, from: &[PathBuf], client: Option<&str>, profiles: &[String]) -> Exit {
-    let mut voice = Voice::new(false, false);
+    let mut printer = Printer::new(false, false);
     if from.is_empty() {
-        let exit = write(path, STARTER, ["run", ""], &mut voice);
-        return voice.end(exit);
+        let exit = write(path, STARTER, ["run", ""], &mut printer);
+        return printer.end(exit);
     }
     let options = Options {
         client: client.and_then(Library::named),
@@ -34,42 +34,48 @@ pub fn init(path: &Path, from: &[PathBuf], client: Option<&str>, profiles: &[Str
         read: &sources::read_file,
     };
     let imported = sources::read_all(from).map_err(|error| vec![error]);
-    let exit = match imported.and_then(|sources| import(&sources, &way_back(path), options)) {
+    let exit = match imported.and_then(|sources| import(&sources, &path_to_working_dir(path), options)) {
         Ok(import) => {
-            import.summary.iter().for_each(|line| voice.say(escape::terminal(line)));
+            import
+                .summary
+                .iter()
+                .for_each(|line| printer.say(escape::terminal(line)));
             import
                 .warnings
                 .iter()
-                .for_each(|warning| voice.report(format!("warning: {warning}")));
-            write(path, &import.scenario, ["drill", ""], &mut voice)
+                .for_each(|warning| printer.report(format!("warning: {warning}")));
+            write(path, &import.scenario, ["drill", ""], &mut printer)
         }
         Err(errors) => {
-            errors.iter().for_each(|error| voice.report(format!("error: {error}")));
+            errors
+                .iter()
+                .for_each(|error| printer.report(format!("error: {error}")));
             Exit::Usage
         }
     };
-    voice.end(exit)
+    printer.end(exit)
 }
 
-/// The path from the folder of the scenario at `path` to the working directory.
-fn way_back(path: &Path) -> String {
+/// The relative path from the scenario's folder to the working directory.
+fn path_to_working_dir(path: &Path) -> String {
     let current = std::env::current_dir().unwrap_or_default();
     let scenario = normal(&current.join(scenario_path(path)));
     let folder = scenario.parent().unwrap_or(&current);
-    let way = sim_programs::portable::relative(folder, &current).unwrap_or(current);
-    match way.to_string_lossy() {
+    let relative = sim_programs::portable::relative(folder, &current).unwrap_or(current);
+    match relative.to_string_lossy() {
         text if text.is_empty() => ".".to_owned(),
         text => text.into_owned(),
     }
 }
 
-/// Writes the scenario of the programs that `command` and `--program` start, or else of the services' images.
+/// Infers and writes a scenario for the programs that `command` and `--program` start, or else for the services'
+/// container images.
 pub fn init_service(args: &InitArgs, command: &[OsString]) -> Exit {
-    let mut voice = Voice::new(false, false);
+    let mut printer = Printer::new(false, false);
     let file = scenario_path(&args.path);
     if file.exists() {
-        let exit = refuse_existing(&file, &mut voice);
-        return voice.end(exit);
+        let exit = refuse_existing(&file, &mut printer);
+        return printer.end(exit);
     }
     let inputs = Inputs {
         from: args.from.clone(),
@@ -85,15 +91,15 @@ pub fn init_service(args: &InitArgs, command: &[OsString]) -> Exit {
         program: args.program.clone(),
         service: args.service.clone(),
     };
-    let exit = match infer(&file, &inputs, command, super::signals::interruption(), &mut voice) {
-        Ok(text) => write(&args.path, &text, ["hunt", " --exec --for 2m"], &mut voice),
+    let exit = match infer(&file, &inputs, command, super::signals::interruption(), &mut printer) {
+        Ok(text) => write(&args.path, &text, ["hunt", " --exec --for 2m"], &mut printer),
         Err(Error::Load(error)) => {
             let error = PlanError::from(error);
-            voice.report(error.render(voice.terminal));
+            printer.report(error.render(printer.terminal));
             error.exit()
         }
         Err(error) => {
-            voice.report(format!("error: {error}"));
+            printer.report(format!("error: {error}"));
             if matches!(error, Error::Interrupted) {
                 Exit::Inconclusive
             } else {
@@ -101,29 +107,30 @@ pub fn init_service(args: &InitArgs, command: &[OsString]) -> Exit {
             }
         }
     };
-    voice.end(exit)
+    printer.end(exit)
 }
 
-impl Console for Voice {
+impl Console for Printer {
     fn say(&mut self, text: String) {
-        Voice::say(self, text);
+        Printer::say(self, text);
     }
 
-    fn remark(&mut self, text: String) {
-        Voice::remark(self, text);
+    fn progress(&mut self, text: String) {
+        Printer::info(self, text);
     }
 
     fn report(&mut self, text: String) {
-        Voice::report(self, text);
+        Printer::report(self, text);
     }
 
     fn flush(&mut self) {
-        Voice::flush(self);
+        Printer::flush(self);
     }
 }
 
-/// `usage` is the command to suggest, before and after the file.
-fn write(path: &Path, scenario_text: &str, usage: [&str; 2], voice: &mut Voice) -> Exit {
+/// Writes the scenario and its schema, and suggests a command. `usage` holds that command's text before and after the
+/// file name.
+fn write(path: &Path, scenario_text: &str, usage: [&str; 2], printer: &mut Printer) -> Exit {
     let show = |path: &Path| escape::terminal(&path.to_string_lossy());
     let scenario = scenario_path(path);
     let schema = scenario.with_file_name(SCHEMA_FILE);
@@ -134,15 +141,15 @@ fn write(path: &Path, scenario_text: &str, usage: [&str; 2], voice: &mut Voice) 
         if fs::read(file).is_ok_and(|old| old == text.as_bytes()) {
             continue;
         }
-        match (!file.exists()).then(|| whole::create(file, text.as_bytes())) {
-            Some(Ok(())) => voice.say(format!("wrote {}", show(file))),
-            None if *file == scenario => return refuse_existing(file, voice),
-            None => voice.say(format!(
+        match (!file.exists()).then(|| atomic_file::create(file, text.as_bytes())) {
+            Some(Ok(())) => printer.say(format!("wrote {}", show(file))),
+            None if *file == scenario => return refuse_existing(file, printer),
+            None => printer.say(format!(
                 "kept {}, which differs from this version's schema; `trial schema` prints that",
                 show(file)
             )),
             Some(Err(error)) => {
-                voice.report(format!(
+                printer.report(format!(
                     "error: failed to write {}: {error}\n  hint: make room, or name a folder that you can write to",
                     show(file)
                 ));
@@ -150,19 +157,19 @@ fn write(path: &Path, scenario_text: &str, usage: [&str; 2], voice: &mut Voice) 
             }
         }
     }
-    let word = scenario.to_string_lossy();
-    voice.say(format!(
+    let file_name = scenario.to_string_lossy();
+    printer.say(format!(
         "run it with: trial {} {}{}",
         usage[0],
-        escape::shell_word(&word),
+        escape::shell_word(&file_name),
         usage[1]
     ));
     Exit::AsExpected
 }
 
-fn refuse_existing(file: &Path, voice: &mut Voice) -> Exit {
+fn refuse_existing(file: &Path, printer: &mut Printer) -> Exit {
     let file = escape::terminal(&file.to_string_lossy());
-    voice.report(format!(
+    printer.report(format!(
         "error: {file} already exists\n  hint: name another file, as in `trial init other.toml`"
     ));
     Exit::Usage

@@ -7,23 +7,23 @@ use sim_world::world::external::Control;
 use super::CONTROL_PORT;
 use crate::args::live::FaultArgs;
 use crate::exit::Exit;
-use crate::voice::Voice;
+use crate::printer::Printer;
 
 /// Injects or heals a fault in a running trial, or prints its state.
 pub fn fault(args: &FaultArgs) -> Exit {
-    let mut voice = Voice::new(false, false);
+    let mut printer = Printer::new(false, false);
     let exit = match call(args) {
         Ok(text) => {
-            voice.say(text);
+            printer.say(text);
             Exit::AsExpected
         }
         Err(error) => {
             let lines: Vec<_> = error.lines().map(terminal).collect();
-            voice.report(format!("error: {}", lines.join("\n")));
+            printer.report(format!("error: {}", lines.join("\n")));
             Exit::Usage
         }
     };
-    voice.end(exit)
+    printer.end(exit)
 }
 
 fn call(args: &FaultArgs) -> Result<String, String> {

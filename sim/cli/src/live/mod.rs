@@ -7,14 +7,14 @@ mod serving;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use sim_programs::executors::real_time::{Mode, RealTime, Serving};
+use sim_programs::executors::real_time::{Mode, RealTime, ServeOptions};
 use sim_programs::executors::virtual_time::{Rerun, VirtualTime};
 use sim_programs::gateway::Echo;
 use sim_programs::portable;
 use sim_runner::load::files::{self, Loaded};
 use sim_runner::sweep::keep::Store;
 use sim_runner::sweep::summary::Notes;
-use sim_runner::trial::outcome::{Guests, Unenforced};
+use sim_runner::trial::outcome::{ExtraClients, Unenforced};
 use sim_scenario::scenario::{Security, Time};
 
 use super::Host;
@@ -22,16 +22,16 @@ use super::args::live::ServeArgs;
 use super::args::{RunArgs, SweepArgs};
 use super::exit::Exit;
 use super::plan::{PlanError, RunPlan, plan_serve};
+use super::printer::Printer;
 use super::run::{Run, open};
 use super::signals::{interruption, set_by_signals};
-use super::voice::Voice;
 
 const BROKER_PORT: u16 = 9092;
 const CONTROL_PORT: u16 = 9091;
-/// A trial in real time mostly waits.
+/// A trial in real time mostly waits, so several can share a core.
 const REAL_TIME_JOBS_PER_CORE: usize = 4;
 
-/// The cluster of `trial serve` without a file: as fast as the host allows.
+/// The scenario of `trial serve` without a file: a cluster that is as fast as the host allows.
 const DEFAULT_SCENARIO: &str = r#"
 [cluster]
 brokers = 3
@@ -74,7 +74,7 @@ pub fn serve(args: &ServeArgs, host: &Host) -> Exit {
         .control_bind
         .map(|ip| serving::token().map(|token| (ip, token)))
         .transpose();
-    let mode = Mode::Serve(Serving {
+    let mode = Mode::Serve(ServeOptions {
         port: args.port,
         registry_port: args.registry_port,
         advertised_ports: args.advertise_ports.clone(),
@@ -103,7 +103,7 @@ pub fn serve(args: &ServeArgs, host: &Host) -> Exit {
     run(plan(), Some(mode), &options, &sweep, host)
 }
 
-/// Runs the plan in real time in the given mode, and in virtual time without one.
+/// Runs the plan in real time if `mode` is given, and otherwise in virtual time.
 fn run(
     plan: Result<RunPlan, PlanError>,
     mode: Option<Mode>,
@@ -111,7 +111,7 @@ fn run(
     sweep: &SweepArgs,
     host: &Host,
 ) -> Exit {
-    let mut voice = Voice::new(options.json, sweep.quiet);
+    let mut printer = Printer::new(options.json, sweep.quiet);
     let ran = plan.and_then(|plan| {
         let (no_verdict, is_managed) = match &mode {
             Some(Mode::Serve(serving)) => (serving.no_verdict, serving.is_managed),
@@ -123,7 +123,7 @@ fn run(
             .map_err(PlanError::Host)?;
         let store = match &temporary {
             Some(folder) => Store::at(folder.path()),
-            // A sweep does not resume, because its programs may have changed.
+            // Never resume an earlier sweep, because the programs may have changed since.
             None => open(&plan, false, host)?.0,
         };
         let interrupted = interruption();
@@ -131,27 +131,28 @@ fn run(
             serving::stop_on_input(Arc::clone(&interrupted));
         }
         for (loaded, _) in &plan.scenarios {
-            warn(loaded, mode.as_ref(), options.bind, &mut voice);
+            warn(loaded, mode.as_ref(), options.bind, &mut printer);
         }
         let echo = match mode {
             Some(Mode::Serve(_)) => Echo::No,
             _ if sweep.quiet || !plan.is_single_trial() => Echo::No,
             _ if options.json => Echo::Stderr,
-            _ => Echo::Alike,
+            _ => Echo::Inherit,
         };
         let Some(mode) = mode else {
             let mut cold = VirtualTime::new()?;
             let mut executor = cold.rerunning(Rerun::Failures);
             executor.echo = echo;
             executor.interrupted = Arc::clone(&interrupted);
-            // `--fail-fast` cancels the sweep's executor, and shrinking comes after that.
+            // Shrinking needs its own stop flag, because it runs after `--fail-fast` has cancelled the sweep's
+            // executor.
             cold.interrupted = set_by_signals(Arc::default());
             let warm = cold.warm();
             let mut run = Run::new(plan, &executor, &store, Some(&cold.interrupted));
             run.is_verbose = options.is_verbose;
             run.shrinker.executor = &cold;
             run.shrinker.quick = Some(&warm);
-            return Ok(run.complete(None, sweep, host, &mut voice));
+            return Ok(run.complete(None, sweep, host, &mut printer));
         };
         let executor = RealTime {
             bind: options.bind,
@@ -162,42 +163,42 @@ fn run(
             echo,
         };
         if no_verdict {
-            return Ok(serving::run_unjudged(&plan, &executor, &interrupted, &mut voice));
+            return Ok(serving::run_unjudged(&plan, &executor, &interrupted, &mut printer));
         }
         let mut run = Run::new(plan, &executor, &store, Some(&interrupted));
         run.is_verbose = options.is_verbose;
-        Ok(run.complete(None, sweep, host, &mut voice))
+        Ok(run.complete(None, sweep, host, &mut printer))
     });
     let exit = ran.unwrap_or_else(|error| {
-        voice.report(error.render(voice.terminal));
+        printer.report(error.render(printer.terminal));
         error.exit()
     });
-    voice.end(exit)
+    printer.end(exit)
 }
 
-/// Says what should be known before waiting for a trial.
-fn warn(loaded: &Loaded, mode: Option<&Mode>, bind: IpAddr, voice: &mut Voice) {
+/// Prints the warnings that the user should see before the trial starts.
+fn warn(loaded: &Loaded, mode: Option<&Mode>, bind: IpAddr, printer: &mut Printer) {
     if matches!(mode, Some(Mode::Serve(_))) && !loaded.scenario.programs.is_empty() {
-        voice.report("warning: the scenario's programs are not started; `trial run --exec` runs them");
+        printer.report("warning: the scenario's programs are not started; `trial run --exec` runs them");
     }
-    if !bind.is_loopback() && !loaded.scenario.security.as_ref().is_some_and(Security::demands_secret) {
-        voice.report(format!(
+    if !bind.is_loopback() && !loaded.scenario.security.as_ref().is_some_and(Security::requires_secret) {
+        printer.report(format!(
             "warning: listening on {} with no authentication: anyone who can reach it can read and write every topic",
             bind
         ));
     }
-    // A client that waits for a coordinator needs the reason now, not in the summary.
+    // Warn now rather than in the summary, since these notes may explain why a client hangs waiting for a coordinator.
     if matches!(mode, Some(Mode::Serve(_))) {
-        let notes = Notes::of(&loaded.scenario, &loaded.marks);
+        let notes = Notes::of(&loaded.scenario, &loaded.spans);
         for note in notes
             .important
             .into_iter()
             .chain(notes.doubts.not_checked().map(|one| one.reason.clone()))
         {
-            voice.report(format!("warning: {note}"));
+            printer.report(format!("warning: {note}"));
         }
     }
-    for unenforced in Unenforced::all(&loaded.scenario, Guests::RealClients) {
-        voice.report(format!("warning: {unenforced}"));
+    for unenforced in Unenforced::all(&loaded.scenario, ExtraClients::RealClients) {
+        printer.report(format!("warning: {unenforced}"));
     }
 }

@@ -1,4 +1,4 @@
-//! The scenarios of `trial run --exec`, and the clock that they run on.
+//! Selects the scenarios of `trial run --exec`, and decides between real and virtual time.
 
 use sim_programs::databases::commands as databases;
 use sim_programs::executors::virtual_time;
@@ -7,7 +7,7 @@ use sim_runner::load::files::{self, Loaded};
 use sim_scenario::scenario::Time;
 
 use super::REAL_TIME_JOBS_PER_CORE;
-use crate::args::{RunArgs, places};
+use crate::args::{RunArgs, scenario_paths};
 use crate::overrides::Overrides;
 use crate::plan::{PlanError, RunPlan, needs_exec, not_run, plan_programs, selected};
 use crate::{Host, grid};
@@ -43,7 +43,7 @@ pub(super) fn plan(args: &RunArgs, host: &Host) -> Result<(RunPlan, Time), PlanE
 /// Reads the files without setting up their databases, since a filter may yet exclude them.
 fn read_all(args: &RunArgs) -> Result<Vec<Loaded>, PlanError> {
     let mut all = Vec::new();
-    for found in files::find(&places(&args.paths, args.shipped))? {
+    for found in files::find(&scenario_paths(&args.paths, args.shipped))? {
         let time = if args.real_time || !virtual_time::IS_SUPPORTED {
             Time::Real
         } else {

@@ -1,4 +1,4 @@
-//! What only `trial serve` does: its ports, and a run without a verdict.
+//! The parts specific to `trial serve`: its ports, and running without a verdict.
 
 use std::io::{self, Read as _};
 use std::sync::Arc;
@@ -13,8 +13,8 @@ use sim_runner::trial::Wanted;
 use crate::args::live::ServeArgs;
 use crate::exit::Exit;
 use crate::plan::RunPlan;
+use crate::printer::Printer;
 use crate::run::report_error;
-use crate::voice::Voice;
 
 /// The token that `--control-bind` needs.
 pub(super) fn token() -> io::Result<Token> {
@@ -36,7 +36,7 @@ pub(super) fn check_ports(args: &ServeArgs, brokers: u32) -> io::Result<()> {
     }
 }
 
-/// Sets the flag when standard input has a byte or ends, as it does when the parent process dies.
+/// Sets the flag when standard input receives a byte or is closed, as happens when the parent process dies.
 #[expect(
     clippy::disallowed_methods,
     reason = "it is outside the trial, and its read may never return"
@@ -53,18 +53,18 @@ pub(super) fn run_unjudged(
     plan: &RunPlan,
     executor: &dyn Executor,
     interrupted: &AtomicBool,
-    voice: &mut Voice,
+    printer: &mut Printer,
 ) -> Exit {
     let (loaded, seeds) = &plan.scenarios[0];
     let judgement = match executor.execute(&loaded.scenario, seeds.start, Wanted::default()) {
         Ok(finished) => finished.outcome.judgement,
-        Err(error) => return report_error(&error, voice),
+        Err(error) => return report_error(&error, printer),
     };
     let exit = Exit::of(judgement.word);
     if interrupted.load(Ordering::Relaxed) && exit != Exit::Internal {
         return Exit::AsExpected;
     }
-    voice.report(terminal(&format!(
+    printer.report(terminal(&format!(
         "error: the cluster stopped early: {}",
         judgement.headline()
     )));

@@ -11,8 +11,8 @@ use crate::folder::is_marked_unfinished;
 
 /// The shards of a run that have finished.
 pub struct Parts {
-    /// Their summaries as one.
-    pub whole: RunSummary,
+    /// The merged summary of the shards.
+    pub merged: RunSummary,
     pub folders: Vec<PathBuf>,
 }
 
@@ -32,10 +32,10 @@ pub enum PartsError {
 }
 
 impl Parts {
-    /// Merges the summaries in `folders`. With a number of `shards`, each must be one of those, and folders without a
-    /// summary are skipped.
+    /// Merges the summaries in `folders`. If `shards` is given, each folder must be from a run with that many shards,
+    /// and folders without a summary are skipped.
     pub fn load(folders: &[PathBuf], shards: Option<u16>) -> Result<Parts, PartsError> {
-        let (mut whole, mut finished) = (None::<RunSummary>, Vec::new());
+        let (mut merged, mut finished) = (None::<RunSummary>, Vec::new());
         for folder in folders.iter().filter(|folder| !is_marked_unfinished(folder)) {
             let part = match RunSummary::load(folder) {
                 Err(RunError::Read { cause, .. }) if shards.is_some() && cause.kind() == ErrorKind::NotFound => {
@@ -47,36 +47,37 @@ impl Parts {
                 if part.shards.is_empty() || part.shards.iter().any(|(_, of)| *of != count) {
                     return Err(PartsError::OtherRun(folder.clone(), count));
                 }
-                let mut known = whole.iter().flat_map(|whole| &whole.shards);
+                let mut known = merged.iter().flat_map(|merged| &merged.shards);
                 if let Some((number, _)) = known.find(|shard| part.shards.contains(shard)) {
                     return Err(PartsError::Twice(folder.clone(), *number));
                 }
             }
-            match &mut whole {
-                Some(whole) => {
+            match &mut merged {
+                Some(merged) => {
                     let selection = part.selection.clone();
-                    whole.merge(part, folder)?;
-                    if selection.is_some() && whole.selection.is_some() && selection != whole.selection {
+                    merged.merge(part, folder)?;
+                    if selection.is_some() && merged.selection.is_some() && selection != merged.selection {
                         return Err(PartsError::OtherSelection(folder.clone()));
                     }
-                    whole.selection = whole.selection.take().or(selection);
+                    merged.selection = merged.selection.take().or(selection);
                 }
-                None => whole = Some(part),
+                None => merged = Some(part),
             }
             finished.push(folder.clone());
         }
-        let mut whole = whole.ok_or(PartsError::Nothing)?;
-        whole.scenarios.iter_mut().for_each(conclude);
-        whole.find_missing_shards();
+        let mut merged = merged.ok_or(PartsError::Nothing)?;
+        merged.scenarios.iter_mut().for_each(conclude);
+        merged.find_missing_shards();
         Ok(Parts {
-            whole,
+            merged,
             folders: finished,
         })
     }
 
     /// The folder of the shard that kept the first trial of a failure, if one did.
-    pub fn keeper(&self, scenario: &ScenarioSummary, failure: &FailureSummary) -> Option<&PathBuf> {
-        // A shard's folder may still have the trials of an earlier run. In real time, findings share their trial.
+    pub fn shard_with_trial(&self, scenario: &ScenarioSummary, failure: &FailureSummary) -> Option<&PathBuf> {
+        // Check the signature, since a shard's folder may still hold trials of an earlier run. Findings about real
+        // programs skip that check, because in real time several share one trial.
         self.folders.iter().find(|folder| {
             let record = record::load(&folder.join(scenario.trial_path(failure, folder)).join("record.json"));
             let signature = record.ok().and_then(|record| record.signature);
@@ -86,7 +87,7 @@ impl Parts {
 }
 
 impl PartsError {
-    /// The way out.
+    /// Advice on how to fix the error.
     pub fn hint(&self) -> &'static str {
         match self {
             PartsError::Summary(RunError::Read { .. }) => {

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use broker_core::config::{ConsumerConfig, Library, Limit, ProducerConfig};
-use reports::account::Count;
+use reports::record_counts::Count;
 use reports::units::show_duration;
 use serde::{Deserialize, Serialize};
 use sim_scenario::faults::kill::Kill;
@@ -14,10 +14,10 @@ use sim_scenario::scenario::{Autoscale, CommitMode, Scenario};
 use sim_scenario::toml_file::libraries::with_defaults;
 
 use super::panel::{Control, Panel, in_order};
-use super::producers::{self, Stated};
+use super::producers::{self, ExplicitSettings};
 
-/// Further topics and clients are changed in the text.
-const MOST_OF_A_KIND: usize = 12;
+/// The maximum number of topics, or of clients of one kind, that get controls. The rest can only be edited in the text.
+const MAX_PER_KIND: usize = 12;
 
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "kind")]
@@ -44,7 +44,7 @@ impl Change {
         matches!(self, Change::Set { owner, label, .. } if *owner == control.owner && *label == control.label)
     }
 
-    /// Whether both set the same control.
+    /// Whether both changes set the same control.
     pub fn has_control_of(&self, other: &Change) -> bool {
         fn control(change: &Change) -> Option<(&str, &str)> {
             match change {
@@ -66,9 +66,13 @@ pub(super) enum Action {
 
 pub(super) const NO_SUCH_SETTING: &str = "the scenario no longer has this setting";
 
-/// Makes a change, and returns the control that it set, as it was before. A control that is absent, or that has the
-/// value already, changes nothing.
-pub(super) fn apply(scenario: &mut Scenario, change: &Change, stated: &Stated) -> Result<Option<Control>, String> {
+/// Applies a change, and returns the affected control in its previous state. Does nothing if the control is missing or
+/// already has the value.
+pub(super) fn apply(
+    scenario: &mut Scenario,
+    change: &Change,
+    stated: &ExplicitSettings,
+) -> Result<Option<Control>, String> {
     match change {
         Change::Set { value, .. } => {
             let control = of(scenario, stated).into_iter().find(|control| change.sets(control));
@@ -115,7 +119,7 @@ fn fault(action: Action, targets: &[String]) -> Result<Fault, String> {
     })
 }
 
-pub(super) fn of(scenario: &Scenario, stated: &Stated) -> Vec<Control> {
+pub(super) fn of(scenario: &Scenario, stated: &ExplicitSettings) -> Vec<Control> {
     let mut panel = Panel::default();
     type Fill<'a> = &'a dyn Fn(&mut Panel, &Scenario, usize);
     let kinds: [(&str, Vec<&String>, Fill<'_>); 4] = [
@@ -137,7 +141,7 @@ pub(super) fn of(scenario: &Scenario, stated: &Stated) -> Vec<Control> {
         ),
     ];
     for (kind, names, fill) in kinds {
-        for (index, name) in names.into_iter().enumerate().take(MOST_OF_A_KIND) {
+        for (index, name) in names.into_iter().enumerate().take(MAX_PER_KIND) {
             panel.owner = format!("{kind} {name}");
             fill(&mut panel, scenario, index);
         }
@@ -149,7 +153,7 @@ pub(super) fn of(scenario: &Scenario, stated: &Stated) -> Vec<Control> {
         [1, 2, 3, 4, 5, 6, 9, 12, 20],
         |scenario, brokers| {
             let cluster = &mut scenario.cluster;
-            // By default, the first three brokers are controllers, or all of fewer.
+            // Keep the default, in which the first three brokers (or all, if there are fewer) are controllers.
             if cluster.combined_controllers == cluster.brokers.min(3) {
                 cluster.combined_controllers = 3;
             }
@@ -223,7 +227,8 @@ fn topic(panel: &mut Panel, scenario: &Scenario, index: usize) {
         move |scenario, retention| {
             let config = &mut scenario.topics[index].config;
             config.retention_ms = retention.map_or(Limit::NONE, Limit::at);
-            // By default, a trial would see no deletion: Kafka checks every five minutes, and only whole segments.
+            // With Kafka's defaults, a trial would see no deletion: retention is checked every five minutes, and
+            // removes only whole segments.
             if let Some(milliseconds) = retention.filter(|time| u128::from(*time) < scenario.duration.as_millis()) {
                 config.segment_ms = config.segment_ms.min(milliseconds / 5);
                 let cluster = &mut scenario.cluster.config;
@@ -234,7 +239,7 @@ fn topic(panel: &mut Panel, scenario: &Scenario, index: usize) {
     );
 }
 
-/// Another library's consumer, which starts where this one does.
+/// The default consumer config of `library`, with the `auto.offset.reset` of `config`.
 fn with_library(config: &ConsumerConfig, library: Library) -> ConsumerConfig {
     let mut defaults = with_defaults(&ConsumerConfig::default(), library);
     defaults.auto_offset_reset = config.auto_offset_reset;
@@ -325,13 +330,17 @@ mod tests {
     fn set(scenario: &Scenario, owner: &str, label: &str, value: &str) -> Result<Scenario, String> {
         let [owner, label, value] = [owner, label, value].map(String::from);
         let mut changed = scenario.clone();
-        apply(&mut changed, &Change::Set { owner, label, value }, &Stated::default())?;
+        apply(
+            &mut changed,
+            &Change::Set { owner, label, value },
+            &ExplicitSettings::default(),
+        )?;
         let text = changed.write().concise();
         read("shop", &text).map_err(|refusal| format!("{refusal:?}"))
     }
 
     fn value_of(scenario: &Scenario, owner: &str, label: &str) -> String {
-        let mut controls = of(scenario, &Stated::default()).into_iter();
+        let mut controls = of(scenario, &ExplicitSettings::default()).into_iter();
         controls
             .find(|control| control.owner == owner && control.label == label)
             .unwrap()
@@ -344,7 +353,7 @@ mod tests {
         let mut refused = Vec::new();
         for Control {
             owner, label, values, ..
-        } in of(&shop, &Stated::default())
+        } in of(&shop, &ExplicitSettings::default())
         {
             for value in values {
                 match set(&shop, &owner, &label, &value) {

@@ -1,24 +1,25 @@
-//! A scenario as its first text and the changes since. The page keeps this, and sends it with each change.
+//! A scenario's original text and the changes made since. The page stores this history, and sends it with each change.
 //!
-//! One setting may alter others: `acks=1` turns idempotence off, and a library brings its defaults. So a control that
-//! is set again replaces its earlier change, and all changes are made anew. Setting it back leaves no trace.
+//! One setting may alter others: `acks=1` turns idempotence off, and a library brings its defaults. Setting a control
+//! again therefore replaces its earlier change, and all changes are reapplied to the original. Setting it back leaves
+//! no trace.
 
 use serde::{Deserialize, Serialize};
 use sim_scenario::scenario::Scenario;
 
 use super::controls::{self, Change, NO_SUCH_SETTING};
 use super::panel::Control;
-use super::producers::Stated;
+use super::producers::ExplicitSettings;
 use super::text::{self, Refusal, read};
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct History {
     text: String,
-    stated: Stated,
+    stated: ExplicitSettings,
     changes: Vec<Change>,
 }
 
-/// What the page shows of a scenario, apart from its trials.
+/// The scenario being edited, as the page shows it, without its trials.
 #[derive(Serialize)]
 pub(super) struct Draft {
     pub text: String,
@@ -33,12 +34,12 @@ pub(super) struct Draft {
 /// A scenario after all changes.
 struct Replayed {
     case: Scenario,
-    /// For each change, the control that it set, as it was before.
+    /// For each change, the affected control in its previous state.
     controls: Vec<Option<Control>>,
 }
 
 impl History {
-    pub fn new(text: &str, stated: Stated) -> History {
+    pub fn new(text: &str, stated: ExplicitSettings) -> History {
         History {
             text: text.to_owned(),
             stated,
@@ -53,7 +54,8 @@ impl History {
         Ok(Replayed { case, controls })
     }
 
-    /// The change takes the place of the last one of its control, unless later changes would override it or fail.
+    /// Adds a change. It replaces the last change to the same control, unless later changes would then override it or
+    /// fail, in which case it is appended.
     fn with(&self, change: &Change, first: &Scenario) -> Result<(History, Replayed), String> {
         let attempt = |history: History| {
             let replayed = history.replay(first)?;
@@ -78,15 +80,17 @@ impl History {
         attempt(longer)
     }
 
-    /// The text of `case`. It keeps the comments and draws of the first text, unless more than `forbid` has changed.
+    /// The text of `case`. It keeps the original's comments and seed-drawn values, unless something other than `forbid`
+    /// has changed.
     fn text_of(&self, original: &Scenario, case: &Scenario, seed: u64) -> String {
         let first = original.case(seed);
         if first.write().to_string() == case.write().to_string() {
             return self.text.clone();
         }
-        // A new requirement must not take away the draws that would break it.
+        // Edit only `forbid` if possible, so that a new requirement does not remove the seed-drawn values that could
+        // violate it.
         let stricter = text::with_forbid(&self.text, &case.forbid);
-        if first.forbid != case.forbid && text::gives(&stricter, seed, case) {
+        if first.forbid != case.forbid && text::yields(&stricter, seed, case) {
             return stricter;
         }
         let rewritten = text::write(&Scenario {
@@ -101,7 +105,7 @@ impl History {
 }
 
 impl Draft {
-    /// Makes a change to `text`, which `history` has led to. Without one, the text is the first.
+    /// Applies `change` to `text`, which is the result of `history`. Without a history, `text` is the original.
     pub fn new(
         name: &str,
         text: &str,
@@ -111,12 +115,12 @@ impl Draft {
     ) -> Result<Draft, Refusal> {
         let shown = read(name, text)?;
         let history = history.cloned();
-        let history = history.unwrap_or_else(|| History::new(text, Stated::of(&shown, [text].into_iter())));
+        let history = history.unwrap_or_else(|| History::new(text, ExplicitSettings::of(&shown, [text].into_iter())));
         let original = match history.text == text {
             true => shown.clone(),
             false => read(name, &history.text).map_err(|refusal| refusal.error)?,
         };
-        // Values that one seed drew stay while other seeds are watched.
+        // Once values have been drawn from one seed, they stay fixed while the user watches other seeds.
         let drawing_seed = text::fixed_seed(text).unwrap_or(seed);
         let first = original.case(drawing_seed);
         let (history, replayed, text, differences, scenario) = match change {

@@ -1,7 +1,8 @@
-//! `trial play`: a page on which a scenario is watched and changed.
+//! `trial play`: a web page for watching and changing a scenario.
 //!
-//! The page holds the scenario's text and its history, and sends them with each change. The server applies the change,
-//! runs the trial from its seed, and returns the new ones with a report. The only state here is the last few reports.
+//! The page holds the scenario's text and history, and sends both with each change. The server applies the change, runs
+//! the trial from its seed, and returns the updated text and history with a report. The server's only state is the last
+//! few reports.
 
 mod controls;
 mod history;
@@ -27,10 +28,10 @@ use crate::args::{PlayArgs, Seed};
 use crate::exit::Exit;
 use crate::overrides::Overrides;
 use crate::plan::{PlanError, load_simulated};
+use crate::printer::Printer;
 use crate::signals::interruption;
-use crate::voice::Voice;
 use history::History;
-use producers::Stated;
+use producers::ExplicitSettings;
 
 #[derive(Debug, thiserror::Error)]
 enum Error {
@@ -48,35 +49,35 @@ enum Error {
 #[derive(Serialize)]
 struct Choice {
     name: String,
-    /// What it shows until it is changed.
+    /// What the scenario demonstrates. Shown until the user changes the scenario.
     lesson: String,
     text: String,
     history: History,
-    /// A string, because JavaScript's numbers have 53 bits.
+    /// The seed as a string, because JavaScript's numbers only have 53 bits.
     seed: String,
 }
 
 /// Serves the page until Ctrl-C.
 pub fn play(args: &PlayArgs, host: &Host) -> Exit {
-    let mut voice = Voice::new(false, false);
-    let exit = match serve(args, host, &mut voice) {
+    let mut printer = Printer::new(false, false);
+    let exit = match serve(args, host, &mut printer) {
         Ok(()) => Exit::AsExpected,
         Err(Error::Plan(error)) => {
-            voice.report(error.render(voice.terminal));
+            printer.report(error.render(printer.terminal));
             error.exit()
         }
         Err(error) => {
-            voice.report(format!("error: {error}"));
+            printer.report(format!("error: {error}"));
             match error {
                 Error::Io(_) => Exit::Internal,
                 _ => Exit::Usage,
             }
         }
     };
-    voice.end(exit)
+    printer.end(exit)
 }
 
-fn serve(args: &PlayArgs, host: &Host, voice: &mut Voice) -> Result<(), Error> {
+fn serve(args: &PlayArgs, host: &Host, printer: &mut Printer) -> Result<(), Error> {
     let mut choices = Vec::new();
     if let Some(file) = &args.file {
         choices.push(choice(file, args.seed)?);
@@ -96,11 +97,11 @@ fn serve(args: &PlayArgs, host: &Host, voice: &mut Voice) -> Result<(), Error> {
     };
     let address = format!("http://127.0.0.1:{}/{}/", site.port, site.token);
     let stop = interruption();
-    voice.say(format!("open {address}\nCtrl-C stops the server"));
-    voice.flush();
+    printer.say(format!("open {address}\nCtrl-C stops the server"));
+    printer.flush();
     if !args.no_open && io::stdout().is_terminal() {
         let opener = if cfg!(target_os = "macos") { "open" } else { "xdg-open" };
-        // Without a desktop, the printed address is enough.
+        // Ignore errors: without a desktop, the printed address is enough.
         let _ = Command::new(opener)
             .arg(&address)
             .stdin(Stdio::null())
@@ -119,10 +120,10 @@ fn choice(file: &Path, seed: Option<Seed>) -> Result<Choice, Error> {
     let case = scenario.case(seed);
     trials::check(&case).map_err(Error::Refused)?;
     let is_in_tour = shipped::filter(file).is_some_and(|name| name.starts_with("tour/"));
-    // The page's text must stand alone, so it gets what the file takes from other files.
+    // The page's text must be self-contained, so inline whatever the file takes from other files.
     let (text, lesson) = if is_in_tour {
         (text::write(&without_lesson(&case)), scenario.teaches.clone())
-    } else if text::gives(sources.text(), seed, &case) {
+    } else if text::yields(sources.text(), seed, &case) {
         (sources.text().to_owned(), String::new())
     } else if !text::has_draws(&scenario) {
         (text::write(&case), String::new())
@@ -138,13 +139,13 @@ fn choice(file: &Path, seed: Option<Seed>) -> Result<Choice, Error> {
     Ok(Choice {
         name: scenario.name.clone(),
         lesson,
-        history: History::new(text.trim_start(), Stated::of(&case, sources.texts())),
+        history: History::new(text.trim_start(), ExplicitSettings::of(&case, sources.texts())),
         text: text.trim_start().to_owned(),
         seed: seed.to_string(),
     })
 }
 
-/// A scenario of the tour without the assertions that prove its lesson, which any change would fail.
+/// Removes from a tour scenario the assertions that prove its lesson, since any change would make them fail.
 fn without_lesson(scenario: &Scenario) -> Scenario {
     Scenario {
         teaches: String::new(),

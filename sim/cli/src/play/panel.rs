@@ -1,4 +1,4 @@
-//! A control of the page, and the list that collects them.
+//! The page's controls, and the panel that collects them.
 
 use core::time::Duration;
 
@@ -8,7 +8,7 @@ use serde::Serialize;
 use sim_scenario::scenario::Scenario;
 use sim_scenario::toml_file::libraries::title;
 
-/// It is given the index of one of the `values`.
+/// Applies a control's value to a scenario, given the value's index in `Control::values`.
 type Edit = Box<dyn Fn(&mut Scenario, usize) -> Result<(), String>>;
 
 #[derive(Serialize)]
@@ -22,7 +22,7 @@ pub(super) struct Control {
 }
 
 impl Control {
-    /// Also offers the value that the control had `before`. The lists of both have the same order.
+    /// Makes sure that the control still offers the value that it had `before`, at the same position in the list.
     pub fn offer(&mut self, before: &Control) {
         let index = before.values.iter().position(|value| *value == before.value);
         if let Some(index) = index.filter(|_| !self.values.contains(&before.value)) {
@@ -31,7 +31,7 @@ impl Control {
     }
 }
 
-/// The controls so far, and the owner of those that are added next.
+/// Collects controls. `owner` labels the controls that are added next.
 #[derive(Default)]
 pub(super) struct Panel {
     pub owner: String,
@@ -39,7 +39,7 @@ pub(super) struct Panel {
 }
 
 impl Panel {
-    /// `current` is offered too, if `values` lacks it.
+    /// Adds a control whose edit can fail. `current` is offered too, if `values` lacks it.
     pub fn try_add<T: Clone + PartialEq + 'static>(
         &mut self,
         label: &str,
@@ -94,14 +94,15 @@ impl Panel {
         );
     }
 
-    /// Another library brings its own defaults, and the page lists the settings that this drops.
+    /// Adds the control for the client library. Switching libraries applies the new one's defaults, and the page lists
+    /// the settings that this drops.
     pub fn library(&mut self, current: Library, edit: impl Fn(&mut Scenario, Library) + 'static) {
         let show = |library: &Library| title(*library).to_owned();
         self.add("library", (current, Library::ALL.to_vec()), show, edit);
     }
 }
 
-/// The current value, and the values to offer with it among them.
+/// Returns `current`, and the sorted values to offer, which include it.
 pub(super) fn in_order<T: Ord + Copy>(current: T, usual: impl IntoIterator<Item = T>) -> (T, Vec<T>) {
     let mut values = Vec::from_iter(usual.into_iter().chain([current]));
     values.sort_unstable();

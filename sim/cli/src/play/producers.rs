@@ -1,4 +1,4 @@
-//! The controls of a producer, which changes only as its library's settings allow.
+//! The controls of a producer. They only make changes that its client library's settings allow.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ use super::panel::{Panel, in_order};
 type Setter<T> = fn(&mut ProducerConfig, T);
 type Copier = fn(&mut ProducerConfig, &ProducerConfig);
 
-/// The settings that outlive a change of library if the user chose them, by Java's keys.
+/// The settings that survive a change of library if the user chose them, by their Java key.
 const KEPT: [(&str, Copier); 6] = [
     ("acks", |to, from| set_acks(to, from.acks)),
     ("enable.idempotence", |to, from| {
@@ -30,13 +30,14 @@ const KEPT: [(&str, Copier); 6] = [
     }),
 ];
 
-/// The settings that files state, by producer and Java's key. A parsed scenario cannot tell them from defaults.
+/// The settings that the files set explicitly, as (producer, Java key). A parsed scenario cannot tell them from
+/// defaults.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(super) struct Stated(BTreeSet<(String, String)>);
+pub(super) struct ExplicitSettings(BTreeSet<(String, String)>);
 
-impl Stated {
-    /// `texts` are the files that gave `scenario`.
-    pub fn of<'a>(scenario: &Scenario, texts: impl Iterator<Item = &'a str>) -> Stated {
+impl ExplicitSettings {
+    /// `texts` are the contents of the files that `scenario` was parsed from.
+    pub fn of<'a>(scenario: &Scenario, texts: impl Iterator<Item = &'a str>) -> ExplicitSettings {
         let mut stated = BTreeSet::new();
         for file in texts.filter_map(|text| text.parse::<toml::Table>().ok()) {
             let tables = file.get("producers").and_then(toml::Value::as_array);
@@ -54,16 +55,16 @@ impl Stated {
                 }
             }
         }
-        Stated(stated)
+        ExplicitSettings(stated)
     }
 
     fn keys_of(&self, producer: &str) -> Vec<String> {
-        let own = self.0.iter().filter(|(name, _)| name == producer);
-        own.map(|(_, key)| key.clone()).collect()
+        let entries = self.0.iter().filter(|(name, _)| name == producer);
+        entries.map(|(_, key)| key.clone()).collect()
     }
 }
 
-/// The names and values below `name`. Without quotes, the dots of a setting's name make nested tables.
+/// Flattens the settings below `name` into (name, value) pairs. TOML turns an unquoted dotted name into nested tables.
 fn settings(name: &str, value: &toml::Value) -> Vec<(String, String)> {
     match value {
         toml::Value::Table(table) => {
@@ -75,7 +76,7 @@ fn settings(name: &str, value: &toml::Value) -> Vec<(String, String)> {
     }
 }
 
-pub(super) fn add(panel: &mut Panel, scenario: &Scenario, index: usize, stated: &Stated) {
+pub(super) fn add(panel: &mut Panel, scenario: &Scenario, index: usize, stated: &ExplicitSettings) {
     let group = &scenario.producers[index];
     let config = &group.config;
     let stated = stated.keys_of(&group.name);
@@ -86,17 +87,17 @@ pub(super) fn add(panel: &mut Panel, scenario: &Scenario, index: usize, stated: 
             with_defaults(&of_java, config.trial_client),
             with_defaults(&of_java, library),
         );
-        // What the user chose stays, if the other library allows it.
+        // Keep the settings that the user chose, if the new library allows them.
         for (key, copy) in KEPT {
-            let differs = libraries::spell(config, key) != libraries::spell(&usual, key);
+            let differs = libraries::to_native(config, key) != libraries::to_native(&usual, key);
             if differs || stated.iter().any(|stated| stated == key) {
-                let _ = reconfigure(&mut defaults, key, |wanted| copy(wanted, config));
+                let _ = reconfigure(&mut defaults, key, |requested| copy(requested, config));
             }
         }
         if let Some(id) = config.transactional_id.take() {
             set_idempotence(&mut defaults, true);
             defaults.transactional_id = Some(id);
-            // librdkafka refuses a send that could outlast its transaction.
+            // librdkafka rejects a delivery timeout that exceeds the transaction timeout.
             if library == Library::Librdkafka {
                 defaults.delivery_timeout_ms = defaults.delivery_timeout_ms.min(defaults.transaction_timeout_ms);
             }
@@ -251,11 +252,11 @@ fn keys(panel: &mut Panel, current: &RecordKeys, index: usize) {
     );
 }
 
-/// Changes a producer only as its library's settings can.
+/// Applies `set` to a producer's config. Fails if the library's own settings cannot express the result.
 fn reconfigure(config: &mut ProducerConfig, what: &str, set: impl FnOnce(&mut ProducerConfig)) -> Result<(), String> {
-    let mut wanted = config.clone();
-    set(&mut wanted);
-    let Some(change) = libraries::change(config, &wanted) else {
+    let mut requested = config.clone();
+    set(&mut requested);
+    let Some(change) = libraries::change(config, &requested) else {
         let library = config.trial_client;
         let (title, name) = (title(library), library.name());
         return Err(format!(
@@ -267,5 +268,9 @@ fn reconfigure(config: &mut ProducerConfig, what: &str, set: impl FnOnce(&mut Pr
 }
 
 fn producer_edit<T>(index: usize, what: &str, set: Setter<T>) -> impl Fn(&mut Scenario, T) -> Result<(), String> {
-    move |scenario, value| reconfigure(&mut scenario.producers[index].config, what, |wanted| set(wanted, value))
+    move |scenario, value| {
+        reconfigure(&mut scenario.producers[index].config, what, |requested| {
+            set(requested, value)
+        })
+    }
 }

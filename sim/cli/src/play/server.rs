@@ -1,10 +1,11 @@
-//! The routes of `trial play`, and who may call them.
+//! The HTTP routes of `trial play`, and their access control.
 //!
-//! | route, below `/TOKEN/` | gives |
+//! | route, below `/TOKEN/` | returns |
 //! | --- | --- |
 //! | `GET` | the page |
 //! | `POST edit` | the text and the controls after a change |
-//! | `POST run`, `POST seeds` | those and the result of one trial, or the results of up to twenty |
+//! | `POST run` | the text, the controls and the result of one trial |
+//! | `POST seeds` | the results of up to twenty trials |
 //! | `GET reports/N` | the report of a recent `run` |
 
 use core::time::Duration;
@@ -26,15 +27,15 @@ use sim_world::panics;
 use subtle::ConstantTimeEq as _;
 
 use super::text::Refusal;
-use super::trials::{self, Question, Reply};
+use super::trials::{self, PageRequest, Reply};
 use crate::trial::Simulator;
 
 const LISTENER: Token = Token(0);
 const WAKER: Token = Token(1);
-const MOST_CONNECTIONS: usize = 64;
-/// In bytes, with the scenario's text.
-const LARGEST_REQUEST: usize = 2 << 20;
-/// The page shows only the newest, but a browser may load it again.
+const MAX_CONNECTIONS: usize = 64;
+/// The maximum size of a request in bytes, including the scenario's text.
+const MAX_REQUEST_BYTES: usize = 2 << 20;
+/// How many reports stay in memory. The page shows only the newest, but a browser may reload one.
 const KEPT_REPORTS: usize = 4;
 const WALL_LIMIT: Duration = Duration::from_secs(60);
 const TICK: Duration = Duration::from_millis(200);
@@ -48,11 +49,11 @@ pub(super) struct Site {
 enum Route {
     Page,
     Report(usize),
-    Change(Question, trials::Work),
-    Seeds(Question),
+    Change(PageRequest, trials::Work),
+    Seeds(PageRequest),
 }
 
-/// The trials that are running. A newer change cancels them.
+/// The request whose trials are running. A newer change cancels it.
 struct Job {
     number: usize,
     connection: Token,
@@ -100,7 +101,7 @@ pub(super) fn serve(site: &Site, listener: &TcpListener, simulator: Simulator, s
             stream.set_nodelay(true)?;
             next_token += 1;
             let peer = Peer::new(stream.into(), poll.registry(), Token(next_token))?;
-            server.accept(Token(next_token), Connection::new(peer, LARGEST_REQUEST));
+            server.accept(Token(next_token), Connection::new(peer, MAX_REQUEST_BYTES));
         }
         for (number, reply) in finished.try_iter() {
             server.finish(number, reply);
@@ -112,7 +113,7 @@ pub(super) fn serve(site: &Site, listener: &TcpListener, simulator: Simulator, s
             );
         }
         for token in Vec::from_iter(server.connections.keys().copied()) {
-            server.converse(token);
+            server.handle_requests(token);
         }
         server.connections.retain(|_, connection| connection.is_open());
     }
@@ -121,9 +122,9 @@ pub(super) fn serve(site: &Site, listener: &TcpListener, simulator: Simulator, s
 }
 
 impl Server<'_> {
-    /// Idle connections cannot lock the page out, since the oldest makes room.
+    /// Adds a connection. At the limit, the oldest is dropped, so that idle connections cannot lock the page out.
     fn accept(&mut self, token: Token, connection: Connection) {
-        if self.connections.len() >= MOST_CONNECTIONS {
+        if self.connections.len() >= MAX_CONNECTIONS {
             let busy = self.job.as_ref().map(|job| job.connection);
             if let Some(oldest) = self.connections.keys().copied().find(|token| Some(*token) != busy) {
                 self.connections.remove(&oldest);
@@ -132,7 +133,7 @@ impl Server<'_> {
         self.connections.insert(token, connection);
     }
 
-    fn converse(&mut self, token: Token) {
+    fn handle_requests(&mut self, token: Token) {
         while let Some(request) = self.connections.get_mut(&token).and_then(Connection::receive) {
             match request.and_then(|request| self.site.route(&request)) {
                 Err((status, reason)) => self.respond(token, refused(status, &Refusal::from(reason))),
@@ -143,20 +144,21 @@ impl Server<'_> {
                     let response = report.map_or_else(gone, |(_, report)| page(report.clone()));
                     self.respond(token, response);
                 }
-                Ok(Route::Change(question, work)) => self.start(token, question, work),
-                // Pages ask for seeds by themselves, which must not cancel what a user is waiting for.
+                Ok(Route::Change(input, work)) => self.start(token, input, work),
+                // The page requests more seeds automatically, which must not cancel a trial that the user is waiting
+                // for.
                 Ok(Route::Seeds(_)) if self.job.is_some() => {
                     self.respond(
                         token,
                         refused(409, &Refusal::from("other trials are running".to_owned())),
                     );
                 }
-                Ok(Route::Seeds(question)) => self.start(token, question, trials::try_seeds),
+                Ok(Route::Seeds(input)) => self.start(token, input, trials::try_seeds),
             }
         }
     }
 
-    fn start(&mut self, connection: Token, question: Question, work: trials::Work) {
+    fn start(&mut self, connection: Token, input: PageRequest, work: trials::Work) {
         self.cancel(409, "a newer change has replaced this one");
         self.jobs += 1;
         let job = self.job.insert(Job {
@@ -169,9 +171,9 @@ impl Server<'_> {
         let (replies, waker) = (self.replies.clone(), Arc::clone(&self.waker));
         #[expect(clippy::disallowed_methods, reason = "the server answers while a trial runs")]
         thread::spawn(move || {
-            let reply = panics::catch(|| work(&question, simulator, &gauge));
+            let reply = panics::catch(|| work(&input, simulator, &gauge));
             let reply = reply.unwrap_or_else(|panic| Err(format!("Trial itself failed: {}", panic.message).into()));
-            // Both fail only once the server has stopped.
+            // Sending and waking fail only after the server has stopped.
             let _ = replies.send((number, reply));
             let _ = waker.wake();
         });
@@ -217,35 +219,36 @@ impl Server<'_> {
 
 impl Site {
     fn route(&self, request: &Request) -> Result<Route, (u16, String)> {
-        // Another site's name can resolve to this address, and its pages then count as the same origin.
+        // Check `Host` to prevent DNS rebinding: another site's name can resolve to this address, and its pages then
+        // count as same-origin.
         let hosts = ["127.0.0.1", "localhost"].map(|host| format!("{host}:{}", self.port));
         let host = request
             .header("host")
-            .filter(|host| hosts.iter().any(|own| own == host));
-        let is_own = |origin: &str| origin.strip_prefix("http://") == host;
+            .filter(|host| hosts.iter().any(|allowed| allowed == host));
+        let is_same_origin = |origin: &str| origin.strip_prefix("http://") == host;
         let site = request.header("sec-fetch-site");
         // A link on another site may open the page, but not use it.
         let is_foreign = request.method != "GET" && site.is_some_and(|site| site != "same-origin");
-        if host.is_none() || is_foreign || !request.header("origin").is_none_or(is_own) {
+        if host.is_none() || is_foreign || !request.header("origin").is_none_or(is_same_origin) {
             return Err((403, "only the page of `trial play` may call this server".to_owned()));
         }
         let target = request
             .target
             .strip_prefix('/')
             .and_then(|target| target.split_once('/'));
-        // Its time does not depend on where the two differ.
+        // Compare in constant time.
         let is_secret = |token: &str| bool::from(token.as_bytes().ct_eq(self.token.as_bytes()));
         let Some((_, path)) = target.filter(|(token, _)| is_secret(token)) else {
             return Err((403, "open the whole address that `trial play` printed".to_owned()));
         };
-        let question = || serde_json::from_slice(&request.body).map_err(|error| (400, error.to_string()));
+        let input = || serde_json::from_slice(&request.body).map_err(|error| (400, error.to_string()));
         let report = path.strip_prefix("reports/").and_then(|number| number.parse().ok());
         match (request.method.as_str(), path, report) {
             ("GET", "", _) => Ok(Route::Page),
             ("GET", _, Some(number)) => Ok(Route::Report(number)),
-            ("POST", "edit", _) => Ok(Route::Change(question()?, trials::edit)),
-            ("POST", "run", _) => Ok(Route::Change(question()?, trials::run)),
-            ("POST", "seeds", _) => question().map(Route::Seeds),
+            ("POST", "edit", _) => Ok(Route::Change(input()?, trials::edit)),
+            ("POST", "run", _) => Ok(Route::Change(input()?, trials::run)),
+            ("POST", "seeds", _) => input().map(Route::Seeds),
             _ => Err((404, "there is no such route".to_owned())),
         }
     }

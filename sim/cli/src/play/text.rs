@@ -1,4 +1,5 @@
-//! The scenario's text as the page holds it. It comes from a browser, so it is never loaded like a file.
+//! Reads and edits the scenario text that the page holds. The text comes from a browser, so it must never cause a file
+//! to be read.
 
 use core::ops::Range;
 use core::time::Duration;
@@ -13,13 +14,14 @@ use sim_scenario::toml_file::error::ScenarioError;
 use sim_scenario::toml_file::writer::texts;
 use toml::de::DeTable;
 
-/// Begins the comment that marks a text whose draws were replaced by their values. It stays in the download.
+/// The start of the comment that marks a text whose seed-drawn values were made literal. The comment stays in the
+/// downloaded file.
 const FIXED: &str = "# Other seeds do not vary the values below, which were drawn by seed ";
 
 #[derive(Debug, Serialize)]
 pub(super) struct Refusal {
     pub error: String,
-    /// The line of the page's text that is at fault, from 1.
+    /// The 1-based line of the page's text that has the error.
     line: Option<usize>,
 }
 
@@ -29,7 +31,7 @@ impl From<String> for Refusal {
     }
 }
 
-/// Reads a text that must stand alone.
+/// Parses a self-contained scenario text. `include` is rejected.
 pub(super) fn read(name: &str, text: &str) -> Result<Scenario, Refusal> {
     if let Some(included) = DeTable::parse_recoverable(text).0.get_ref().get(INCLUDE) {
         return Err(Refusal {
@@ -50,7 +52,7 @@ pub(super) fn read(name: &str, text: &str) -> Result<Scenario, Refusal> {
     }
 }
 
-/// The text of one seed's scenario. Default limits are left out, so that they follow a change of `duration`.
+/// Serializes one seed's scenario. Default limits are left out, so that they adapt when `duration` changes.
 pub(super) fn write(case: &Scenario) -> String {
     let text = case.write().concise().trim_start().to_owned();
     let limits = format!("\n[limits]\n{}", case.limits.write(Duration::ZERO, false).concise());
@@ -61,12 +63,12 @@ pub(super) fn write(case: &Scenario) -> String {
     }
 }
 
-/// Whether the text alone gives this scenario for the seed.
-pub(super) fn gives(text: &str, seed: u64, case: &Scenario) -> bool {
+/// Whether `text`, without any other file, yields `case` for this seed.
+pub(super) fn yields(text: &str, seed: u64, case: &Scenario) -> bool {
     read(&case.name, text).is_ok_and(|scenario| scenario.case(seed).write().to_string() == case.write().to_string())
 }
 
-/// Whether the scenario leaves values to the seed.
+/// Whether the scenario has values that are drawn from the seed.
 pub(super) fn has_draws(scenario: &Scenario) -> bool {
     matches!(scenario.case(0), Cow::Owned(_))
 }
@@ -84,12 +86,13 @@ pub(super) fn download_name(scenario: &str) -> String {
     format!("{}-what-if.toml", file_name(last.trim_end_matches("-what-if")))
 }
 
-/// The seeds of a download: those that were tried, and no fewer than the scenario had.
-pub(super) fn kept_seeds(own: &Range<u64>, tried: &Range<u64>) -> Range<u64> {
-    if own.start < tried.end && tried.start < own.end {
-        own.start.min(tried.start)..own.end.max(tried.end)
+/// The seed range for a downloaded scenario. It covers the seeds that were tried, and is at least as long as the
+/// scenario's own range.
+pub(super) fn kept_seeds(declared: &Range<u64>, tried: &Range<u64>) -> Range<u64> {
+    if declared.start < tried.end && tried.start < declared.end {
+        declared.start.min(tried.start)..declared.end.max(tried.end)
     } else {
-        tried.start..tried.end.max(tried.start.saturating_add(own.end - own.start))
+        tried.start..tried.end.max(tried.start.saturating_add(declared.end - declared.start))
     }
 }
 
@@ -108,7 +111,7 @@ fn with_key(text: &str, key: &str, value: &str) -> String {
     }
 }
 
-/// The lines that only `before` has, and then those that only `after` has, with `-` or `+` in front.
+/// A simple diff: the removed lines prefixed with `-`, then the added lines prefixed with `+`.
 pub(super) fn differences(before: &str, after: &str) -> Vec<String> {
     let mut added = Vec::from_iter(after.lines().filter(|line| !line.is_empty()));
     let mut lines = Vec::new();
@@ -136,8 +139,8 @@ mod tests {
 
     #[test]
     fn a_download_has_the_seeds_that_were_tried_and_no_fewer_than_before() {
-        for (own, tried, kept) in [(0..1, 0..20, 0..20), (5..105, 0..20, 0..105), (0..50, 60..80, 60..110)] {
-            assert_eq!(kept_seeds(&own, &tried), kept);
+        for (declared, tried, kept) in [(0..1, 0..20, 0..20), (5..105, 0..20, 0..105), (0..50, 60..80, 60..110)] {
+            assert_eq!(kept_seeds(&declared, &tried), kept);
         }
         assert_eq!(
             with_seeds("seeds = '0..1' # one\n", &(0..20)),

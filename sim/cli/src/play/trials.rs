@@ -1,14 +1,14 @@
-//! Answers the page's questions with trials.
+//! Handles the page's requests by running trials.
 
 use core::ops::ControlFlow;
 use core::time::Duration;
 use std::path::Path;
 
-use reports::account::{Account, Count};
 use reports::html::page::severity_class;
 use reports::latency::Span;
 use reports::numbers::thousands;
 use reports::record::RunRecord;
+use reports::record_counts::{Count, RecordCounts};
 use reports::units::show_duration;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -46,10 +46,10 @@ const COUNTS: [Count; 11] = [
     Count::DeadLettered,
 ];
 
-pub(super) type Work = fn(&Question, Simulator, &Gauge) -> Result<Reply, Refusal>;
+pub(super) type Work = fn(&PageRequest, Simulator, &Gauge) -> Result<Reply, Refusal>;
 
 #[derive(Deserialize)]
-pub(super) struct Question {
+pub(super) struct PageRequest {
     name: String,
     text: String,
     seed: String,
@@ -65,15 +65,15 @@ pub(super) struct Reply {
 }
 
 /// Applies the change, and runs no trial.
-pub(super) fn edit(question: &Question, _: Simulator, _: &Gauge) -> Result<Reply, Refusal> {
-    let json = json!(question.draft()?);
+pub(super) fn edit(request: &PageRequest, _: Simulator, _: &Gauge) -> Result<Reply, Refusal> {
+    let json = json!(request.draft()?);
     Ok(Reply { json, report: None })
 }
 
 /// Applies the change, and runs one trial.
-pub(super) fn run(question: &Question, simulator: Simulator, gauge: &Gauge) -> Result<Reply, Refusal> {
-    let seed = question.seed()?;
-    let draft = question.draft()?;
+pub(super) fn run(request: &PageRequest, simulator: Simulator, gauge: &Gauge) -> Result<Reply, Refusal> {
+    let seed = request.seed()?;
+    let draft = request.draft()?;
     let Draft { text, scenario, .. } = &draft;
     let mut notes = Vec::new();
     if let Some(seed) = text::fixed_seed(text) {
@@ -86,23 +86,23 @@ pub(super) fn run(question: &Question, simulator: Simulator, gauge: &Gauge) -> R
     }
     let case = scenario.case(seed);
     check(&case)?;
-    let wanted = Wanted {
+    let options = Wanted {
         gauge: Some(gauge),
         ..Wanted::files()
     };
-    let outcome = simulator.outcome(scenario, seed, wanted);
+    let outcome = simulator.outcome(scenario, seed, options);
     let Some(record) = outcome.record.as_ref().filter(|_| gauge.reason().is_none()) else {
         return Err(format!("the trial did not finish: {}", outcome.judgement.evidence).into());
     };
     notes.extend(outcome.warnings.iter().map(ToString::to_string));
     notes.extend(outcome.details.requirements.not_checked().map(ToString::to_string));
-    let file = download_name(&question.name);
+    let file = download_name(&request.name);
     let faults = case.faults.iter().map(|planned| {
         let mut text = planned.fault.text(&Target::to_string);
-        if planned.occasions.when.is_some() {
+        if planned.timing.when.is_some() {
             text += ", once its condition holds";
         }
-        if let Some(period) = planned.occasions.every {
+        if let Some(period) = planned.timing.every {
             text += &format!(", every {}", show_duration(period));
         }
         json!({ "text": text, "at": planned.at.as_secs_f64(), "until": planned.until.map(|end| end.as_secs_f64()) })
@@ -130,22 +130,22 @@ pub(super) fn run(question: &Question, simulator: Simulator, gauge: &Gauge) -> R
     })
 }
 
-/// Runs the trials of this seed and the next.
-pub(super) fn try_seeds(question: &Question, simulator: Simulator, gauge: &Gauge) -> Result<Reply, Refusal> {
-    let count = question.count.unwrap_or(SEEDS).min(SEEDS);
-    let first = question.seed()?.min(u64::MAX - count);
-    let scenario = read(&question.name, &question.text)?;
+/// Runs consecutive seeds, starting at the requested one.
+pub(super) fn try_seeds(request: &PageRequest, simulator: Simulator, gauge: &Gauge) -> Result<Reply, Refusal> {
+    let count = request.count.unwrap_or(SEEDS).min(SEEDS);
+    let first = request.seed()?.min(u64::MAX - count);
+    let scenario = read(&request.name, &request.text)?;
     let seeds = first..first + count;
     for seed in seeds.clone() {
         check(&scenario.case(seed))?;
     }
-    let wanted = Wanted {
+    let options = Wanted {
         figures: true,
         gauge: Some(gauge),
         ..Wanted::default()
     };
     let mut trials = Vec::new();
-    let trial = |seed: &u64| summary(&simulator.outcome(&scenario, *seed, wanted), Vec::new());
+    let trial = |seed: &u64| summary(&simulator.outcome(&scenario, *seed, options), Vec::new());
     in_order(threads(None), seeds, trial, |_, summary| {
         trials.push(summary);
         match gauge.reason() {
@@ -159,7 +159,7 @@ pub(super) fn try_seeds(question: &Question, simulator: Simulator, gauge: &Gauge
     })
 }
 
-impl Question {
+impl PageRequest {
     fn draft(&self) -> Result<Draft, Refusal> {
         Draft::new(
             &self.name,
@@ -176,7 +176,7 @@ impl Question {
     }
 }
 
-/// Refuses what needs a program or a file, or is too large to watch.
+/// Rejects a scenario that needs a program or a file, or is too large to watch.
 pub(super) fn check(scenario: &Scenario) -> Result<(), String> {
     if needs_exec(scenario) || !scenario.requests.is_empty() {
         return Err(
@@ -209,7 +209,7 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), String> {
         clients += f64::from(producers.count);
     }
     let consumers = scenario.consumers.iter().map(|group| group.count);
-    let workers = scenario.workers.iter().map(|group| scenario.most_workers(group));
+    let workers = scenario.workers.iter().map(|group| scenario.max_workers(group));
     clients += consumers.chain(workers).map(f64::from).sum::<f64>();
     let replicas = scenario.topics.iter().map(|topic| {
         let additions = scenario
@@ -222,7 +222,7 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), String> {
         f64::from(sizes.fold(topic.partitions, u32::max)) * f64::from(topic.replication_factor)
     });
     let cluster = &scenario.cluster;
-    for (what, asked, most) in [
+    for (what, requested, max) in [
         (
             "brokers",
             f64::from(cluster.brokers) + f64::from(cluster.spare_brokers),
@@ -239,18 +239,18 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), String> {
             3,
         ),
     ] {
-        if asked > most as f64 {
+        if requested > max as f64 {
             return Err(format!(
                 "the scenario has {} {what}, and `trial play` runs at most {}\n  hint: make it smaller, or use `trial run`",
-                thousands(asked.ceil() as u64),
-                thousands(most)
+                thousands(requested.ceil() as u64),
+                thousands(max)
             ));
         }
     }
     Ok(())
 }
 
-/// What batching and compression change, as further counts.
+/// The figures that batching and compression affect, formatted as additional counts.
 fn costs(outcome: &Outcome, record: &RunRecord, case: &Scenario) -> Vec<Value> {
     let is_producer = |node: &str| {
         let name = node.strip_prefix("client ").and_then(|client| client.rsplit_once('/'));
@@ -269,16 +269,16 @@ fn costs(outcome: &Outcome, record: &RunRecord, case: &Scenario) -> Vec<Value> {
 }
 
 fn summary(outcome: &Outcome, costs: Vec<Value>) -> Value {
-    let account: &Account = &outcome.details.account;
+    let record_counts: &RecordCounts = &outcome.details.account;
     let mut counts = Vec::new();
     for count in COUNTS
         .into_iter()
-        .filter(|count| account.amounts(*count).next().is_some())
+        .filter(|count| record_counts.amounts(*count).next().is_some())
     {
         counts.push(json!({
             "name": count.name(),
-            "records": account.total(count),
-            "is_exact": account.sum(count).is_exact,
+            "records": record_counts.total(count),
+            "is_exact": record_counts.sum(count).is_exact,
             "is_anomaly": Count::ANOMALIES.contains(&count),
         }));
     }

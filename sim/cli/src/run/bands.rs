@@ -1,30 +1,30 @@
-//! Which trials of a run keep their curves, and what is written of them.
+//! Selects the trials whose curves are kept for the plots over seeds, and writes those plots.
 
 use std::path::Path;
 
 use reports::run::RunSummary;
-use sim_runner::sweep::engine::Swept;
+use sim_runner::sweep::engine::SweepResult;
 
 use super::{Collected, Run};
 use crate::bands::{Bands, BandsError, SEEDS};
 use crate::baseline::BaselineArgs;
 use crate::plan::Mode;
 
-/// A scenario with fewer seeds of its own is shown by its first trial alone.
-const MIN_OWN_SEEDS: u64 = 5;
+/// A scenario that declares fewer seeds than this gets no plot over seeds, only that of its first trial.
+const MIN_DECLARED_SEEDS: u64 = 5;
 
 impl Run<'_> {
     pub(super) fn keeps_curves(&self, scenario: usize, seed: u64, baseline: &BaselineArgs) -> bool {
         let plan = &self.plan;
         let (loaded, seeds) = &plan.scenarios[scenario];
-        let own_seeds = &loaded.scenario.seeds;
+        let declared_seeds = &loaded.scenario.seeds;
         let is_compared = loaded.scenario.compare.is_some() && plan.scenarios.len() > 1 || !plan.cells.is_empty();
-        // Such a trial gathers its series anyway.
+        // A trial with measures collects its time series anyway, so keeping them is cheap.
         let has_measures = !loaded.scenario.measures.is_empty();
-        let is_wanted = match plan.mode {
+        let is_needed = match plan.mode {
             Mode::One => false,
-            Mode::Own => own_seeds.end - own_seeds.start >= MIN_OWN_SEEDS && !plan.no_keep,
-            // Any other sweep leaves no files if it passes.
+            Mode::PerScenario => declared_seeds.end - declared_seeds.start >= MIN_DECLARED_SEEDS && !plan.no_keep,
+            // Other sweeps leave no files if they pass, so they keep no curves.
             Mode::Sweep | Mode::For(_) => {
                 plan.out.is_some()
                     || plan.keep
@@ -32,13 +32,13 @@ impl Run<'_> {
                     || (is_compared || has_measures) && !plan.no_keep
             }
         };
-        plan.plots && (is_wanted || baseline.is_given()) && seed - seeds.start < SEEDS as u64
+        plan.plots && (is_needed || baseline.is_given()) && seed - seeds.start < SEEDS as u64
     }
 
     pub(super) fn write_bands(
         &self,
         summary: &RunSummary,
-        swept: &Swept,
+        swept: &SweepResult,
         collected: &Collected,
         baseline: &BaselineArgs,
         folder: &Path,
@@ -51,7 +51,7 @@ impl Run<'_> {
             bands.add(&self.keys[*index], compare, curves);
         }
         bands.save(summary, folder)?;
-        // `merge` draws those of shards.
+        // For shards, `trial merge` draws the plots.
         if self.plan.shard.is_none() {
             bands.draw(summary, folder)?;
         }

@@ -1,5 +1,5 @@
-//! `trial run`, and the part that `exec` and `serve` share with it: gives the planned trials to the sweep engine, and
-//! reports what came out.
+//! `trial run`, and the code that `exec` and `serve` share with it: passes the planned trials to the sweep engine, and
+//! reports the results.
 
 use core::ops::Range;
 use core::sync::atomic::{AtomicBool, Ordering};
@@ -13,30 +13,30 @@ use reports::numbers::counted;
 use reports::record::RunRecord;
 use reports::units::show_duration;
 use sim_runner::diagnose::Trials;
-use sim_runner::observers::reached::Reach;
-use sim_runner::sweep::engine::{Engine, Execute, Job, Swept};
-use sim_runner::sweep::executor::{Executor, Finished, Trouble};
+use sim_runner::observers::reached::Coverage;
+use sim_runner::sweep::counters::{Counters, Group};
+use sim_runner::sweep::engine::{Engine, Execute, Job, SweepResult};
+use sim_runner::sweep::executor::{Executor, Finished, RunError};
 use sim_runner::sweep::keep::{KeepError, Store};
 use sim_runner::sweep::summary::Notes;
-use sim_runner::sweep::tally::{Group, Tally};
 use sim_runner::sweep::wall::Stopwatch;
-use sim_runner::sweep::{identity, story};
+use sim_runner::sweep::{describe, identity};
 use sim_runner::trial::{Outcome, Wanted};
 
 use super::args::{RunArgs, SweepArgs};
 use super::baseline::BaselineArgs;
 use super::exit::Exit;
-use super::line::TrialLine;
 use super::lint::warn_of_limits;
 use super::plan::{Mode, PlanError, RunPlan, plan};
+use super::printer::Printer;
 use super::progress::Progress;
 use super::publish::Publish;
 use super::resume::SweepFile;
 use super::shard::Shard;
-use super::verify::Again;
-use super::voice::Voice;
+use super::trial_line::TrialLine;
+use super::verify::SecondRun;
 use super::watchdog::Watchdog;
-use super::{Host, folder, stale, wall};
+use super::{Host, folder, stale, wall_clock};
 
 mod bands;
 mod report;
@@ -44,25 +44,24 @@ mod shrink;
 
 pub(super) use report::report_error;
 
-/// Runs what the command line asks for.
 pub fn run(args: &RunArgs, host: &Host) -> Exit {
-    let mut voice = Voice::new(args.json, args.sweep.quiet);
+    let mut printer = Printer::new(args.json, args.sweep.quiet);
     let ran = plan(args, host.seed_variable.as_deref()).and_then(|plan| {
         let (store, sweep_file) = open(&plan, plan.mode == Mode::Sweep, host)?;
         let run = Run {
             is_verbose: args.verbose,
             ..Run::new(plan, &host.simulator, &store, None)
         };
-        Ok(run.complete(sweep_file, &args.sweep, host, &mut voice))
+        Ok(run.complete(sweep_file, &args.sweep, host, &mut printer))
     });
     let exit = ran.unwrap_or_else(|error| {
-        voice.report(error.render(voice.terminal));
+        printer.report(error.render(printer.terminal));
         error.exit()
     });
-    voice.end(exit)
+    printer.end(exit)
 }
 
-/// Tries the place for the results before the first trial, which would otherwise be run for nothing.
+/// Opens the output folder and the sweep's progress file. This checks that they are writable before any trial runs.
 pub fn open(plan: &RunPlan, is_resumable: bool, host: &Host) -> Result<(Store, Option<SweepFile>), PlanError> {
     let (store, progress_folder) = match (&plan.out, is_resumable) {
         (Some(out), _) => (Store::at(out), is_resumable.then(|| out.clone())),
@@ -75,14 +74,14 @@ pub fn open(plan: &RunPlan, is_resumable: bool, host: &Host) -> Result<(Store, O
                 .and_then(|()| host.destinations.check_folder(&folder))
                 .and_then(|()| check(plan, &store))
             {
-                // Nobody chose this folder, so the sweep gets another if this one is in use or has an edited file.
+                // The user did not choose this folder, so fall back to another if it is in use or has an edited file.
                 Err(KeepError::Io { cause, .. }) if Exit::of_write(&cause) == Exit::Usage => {
-                    (Store::by_time(wall::now), None)
+                    (Store::by_time(wall_clock::now), None)
                 }
                 checked => checked.map(|()| (store, Some(folder)))?,
             }
         }
-        (None, false) => (Store::by_time(wall::now), None),
+        (None, false) => (Store::by_time(wall_clock::now), None),
     };
     let store = store.indexed().with_plots(plan.plots);
     store.prepare()?;
@@ -128,33 +127,33 @@ pub struct Run<'a> {
     plan: RunPlan,
     executor: &'a dyn Executor,
     store: &'a Store,
-    /// Once it is set, no further trial starts. Without it, a signal ends the process.
+    /// Once this flag is set, no further trial starts. If it is `None`, a signal ends the process.
     interrupted: Option<&'a AtomicBool>,
     pub is_verbose: bool,
-    /// What runs the trials that shrink a failure.
+    /// Runs the trials for shrinking a failure.
     pub shrinker: Trials<'a>,
     /// The key of each scenario of the plan.
     keys: Vec<String>,
-    /// The notes on each.
+    /// The notes on each scenario of the plan.
     notes: Vec<Notes>,
 }
 
-/// What the command collects from trials besides their tallies.
+/// The data that the command collects from trials, besides their counters.
 #[derive(Default)]
 struct Collected {
     sweep_file: Option<SweepFile>,
-    /// Why the sweep's progress was not written.
+    /// The first error in writing the sweep's progress file.
     sweep_file_error: Option<io::Error>,
-    /// Whether some seeds of the plan are not finished.
+    /// Whether the run ended before all planned seeds had finished.
     ended_early: bool,
-    /// How many trials were compared with a second process.
+    /// How many trials were verified by rerunning them in a second process.
     verified: u64,
-    reach: Reach,
-    /// The first trial of each scenario, by its `compare` value.
+    reach: Coverage,
+    /// The first trial of each scenario, grouped by the scenario's `compare` value.
     compared: BTreeMap<String, Vec<RunRecord>>,
     /// The curves for the plots over seeds, each with the index of its scenario and the digest of its trial.
     curves: Vec<(usize, u64, Curves)>,
-    /// The trial of a run that [describes it](Run::describes_its_trial).
+    /// The outcome of the only trial, if the run [describes it in full](Run::describes_its_trial).
     single: Option<Outcome>,
 }
 
@@ -168,7 +167,7 @@ impl<'a> Run<'a> {
         let notes = plan
             .scenarios
             .iter()
-            .map(|(loaded, _)| Notes::of(&loaded.scenario, &loaded.marks));
+            .map(|(loaded, _)| Notes::of(&loaded.scenario, &loaded.spans));
         Run {
             notes: notes.collect(),
             keys: keys(&plan),
@@ -187,47 +186,54 @@ impl<'a> Run<'a> {
     }
 
     /// Runs the trials, and prints and publishes their results.
-    pub fn complete(&self, sweep_file: Option<SweepFile>, args: &SweepArgs, host: &Host, voice: &mut Voice) -> Exit {
+    pub fn complete(
+        &self,
+        sweep_file: Option<SweepFile>,
+        args: &SweepArgs,
+        host: &Host,
+        printer: &mut Printer,
+    ) -> Exit {
         let plan = &self.plan;
         if !self.describes_its_trial() {
             let part = plan.shard.map_or(String::new(), |shard| format!(", shard {shard}"));
             let trials = match plan.mode {
                 Mode::For(time) => format!("trials for {}", show_duration(time)),
-                Mode::Own | Mode::One | Mode::Sweep => counted(plan.trials(), "trial"),
+                Mode::PerScenario | Mode::One | Mode::Sweep => counted(plan.trials(), "trial"),
             };
             let scenarios = counted(plan.scenarios.len() as u64, "scenario");
-            voice.remark(format!("trial {}: {scenarios}, {trials}{part}", identity::build()));
-            voice.flush();
+            printer.info(format!("trial {}: {scenarios}, {trials}{part}", identity::build()));
+            printer.flush();
         }
         for (loaded, _) in &plan.scenarios {
-            warn_of_limits(loaded, voice);
+            warn_of_limits(loaded, printer);
         }
         let mut collected = Collected {
             sweep_file,
             ..Collected::default()
         };
-        let mut swept = self.sweep(&mut collected, &args.baseline, voice);
-        // Even `--no-keep` stores grids, curves and comparisons.
-        let has_summary = !plan.no_keep && swept.tallies.iter().any(|tally| tally.trials > 0);
+        let mut swept = self.sweep(&mut collected, &args.baseline, printer);
+        // Create the output folder if needed. Even `--no-keep` stores grids, curves and comparisons.
+        let has_summary = !plan.no_keep && swept.scenario_counters.iter().any(|counters| counters.trials > 0);
         if (has_summary || !plan.cells.is_empty() || !collected.curves.is_empty() || args.baseline.is_given())
             && let Err(error) = self.store.folder()
         {
-            swept.troubles.push(Trouble::Internal(format!("failed to {error}")));
+            swept.errors.push(RunError::Internal(format!("failed to {error}")));
         }
-        // A run that a failure or a limit has ended says so in its verdict.
-        let ran: u64 = swept.tallies.iter().map(|tally| tally.trials).sum();
+        // Mark an interrupted run as unfinished. If a failure or a limit ended it, its verdict already says so.
+        let ran: u64 = swept.scenario_counters.iter().map(|counters| counters.trials).sum();
         let was_stopped = swept.error.is_some() || self.is_interrupted() && !collected.ended_early;
         if was_stopped
             && (1..plan.trials()).contains(&ran)
             && let Some(Err(error)) = self.store.used_folder().as_deref().map(folder::mark_unfinished)
         {
-            swept.troubles.push(Trouble::Internal(format!("failed to {error}")));
+            swept.errors.push(RunError::Internal(format!("failed to {error}")));
         }
         let publish = Publish::new(&args.publish, self.store.used_folder().as_deref(), args.profile, host);
-        self.report(swept, &collected, publish, args, voice)
+        self.report(swept, &collected, publish, args, printer)
     }
 
-    /// A single trial with real clients shares the terminal with them, and is described in full instead of in a table.
+    /// Whether the run is a single trial with real clients. Such a trial shares the terminal with them, and is
+    /// described in full instead of in a table.
     fn describes_its_trial(&self) -> bool {
         self.plan.is_single_trial() && self.executor.runs_programs()
     }
@@ -236,9 +242,9 @@ impl<'a> Run<'a> {
         self.interrupted.is_some_and(|flag| flag.load(Ordering::Relaxed))
     }
 
-    fn sweep(&self, collected: &mut Collected, baseline: &BaselineArgs, voice: &mut Voice) -> Swept {
+    fn sweep(&self, collected: &mut Collected, baseline: &BaselineArgs, printer: &mut Printer) -> SweepResult {
         let plan = &self.plan;
-        let (tallies, todo) = self.resume(collected.sweep_file.as_ref(), voice);
+        let (counters, todo) = self.resume(collected.sweep_file.as_ref(), printer);
         let total = match plan.mode {
             Mode::For(_) => None,
             _ => Some(
@@ -246,20 +252,20 @@ impl<'a> Run<'a> {
                     .fold(0_u64, |sum, (_, seeds)| sum.saturating_add(seeds.end - seeds.start)),
             ),
         };
-        // Trials of real programs are few, so each gets a line instead.
+        // Trials of real programs are few, so each gets its own line instead of a progress bar.
         let has_lines = self.executor.runs_programs();
         let progress = Mutex::new(Progress::new(
             total,
-            voice.terminal && !plan.plain,
-            voice.is_quiet() || has_lines,
+            printer.terminal && !plan.plain,
+            printer.is_quiet() || has_lines,
         ));
-        let keeps_first = matches!(plan.mode, Mode::Own | Mode::One) && !plan.no_keep;
+        let keeps_first = matches!(plan.mode, Mode::PerScenario | Mode::One) && !plan.no_keep;
         let watchdog = Watchdog::new(plan.wall_limit);
         let engine = Engine {
             scenarios: plan.scenarios.iter().map(|(loaded, _)| &loaded.scenario).collect(),
             executor: self.executor,
             around: &|job, execute| self.run_job(job, execute, &watchdog),
-            evidence: story::evidence,
+            evidence: describe::evidence,
             threads: plan.jobs,
             store: self.store,
             per_signature: Group::SEEDS,
@@ -284,20 +290,21 @@ impl<'a> Run<'a> {
                 is_rerun: false,
             }
         });
-        let each = |job: &Job, finished: Finished, tally: &Tally| {
+        let each = |job: &Job, finished: Finished, totals: &Counters| {
             let scenario = engine.scenarios[job.scenario];
             let Finished { outcome, wall, .. } = &finished;
             progress
                 .lock()
                 .expect("progress does not panic")
                 .trial(&scenario.name, outcome, *wall);
-            let is_printed = !voice.is_json() || voice.json(&TrialLine::of(scenario, outcome, *wall));
-            // A noted trial is not run again: its line must be printed before it is noted, or nobody ever gets it.
+            let is_printed = !printer.is_json() || printer.json(&TrialLine::of(scenario, outcome, *wall));
+            // A trial that is recorded as finished is never rerun, so record it only after its JSON line has been
+            // printed.
             if let Some(file) = collected
                 .sweep_file
                 .as_mut()
                 .filter(|_| is_printed && !finished.is_cut_off)
-                && let Err(error) = file.note(&self.keys[job.scenario], job.seed, tally.clone())
+                && let Err(error) = file.note(&self.keys[job.scenario], job.seed, totals.clone())
             {
                 collected.sweep_file_error.get_or_insert(error);
             }
@@ -320,12 +327,12 @@ impl<'a> Run<'a> {
                 } else {
                     String::new()
                 };
-                voice.remark(terminal(&format!(
+                printer.info(terminal(&format!(
                     "{name}seed {}: {}",
                     job.seed,
                     outcome.judgement.headline()
                 )));
-                voice.flush();
+                printer.flush();
             } else if let (Some(name), Some(record)) = (&scenario.compare, finished.outcome.record)
                 && job.seed == plan.scenarios[job.scenario].1.start
                 && keeps_first
@@ -333,40 +340,41 @@ impl<'a> Run<'a> {
                 collected.compared.entry(name.clone()).or_default().push(record);
             }
         };
-        let mut swept = watchdog.patrolled(&progress, || engine.sweep(tallies, jobs, each));
+        let mut swept = watchdog.monitored(&progress, || engine.sweep(counters, jobs, each));
         progress.into_inner().expect("progress does not panic").end();
         if let Err(error) = collected.close_sweep_file() {
             let message = format!("the progress of the sweep cannot be written: {error}");
-            swept.troubles.push(Trouble::Internal(message));
+            swept.errors.push(RunError::Internal(message));
         }
         swept
     }
 
-    /// The tallies of what an interrupted sweep has finished, and the seeds that are left of each scenario.
-    fn resume(&self, file: Option<&SweepFile>, voice: &mut Voice) -> (Vec<Tally>, Vec<(usize, Range<u64>)>) {
+    /// Resumes an interrupted sweep. Returns the counters of the finished trials, and the remaining seeds of each
+    /// scenario.
+    fn resume(&self, file: Option<&SweepFile>, printer: &mut Printer) -> (Vec<Counters>, Vec<(usize, Range<u64>)>) {
         let seeds = self.plan.scenarios.iter().map(|(_, seeds)| seeds.clone()).enumerate();
         let Some(file) = file else {
-            return (vec![Tally::default(); self.keys.len()], seeds.collect());
+            return (vec![Counters::default(); self.keys.len()], seeds.collect());
         };
-        let (mut tallies, mut todo) = (Vec::new(), Vec::new());
+        let (mut counters, mut todo) = (Vec::new(), Vec::new());
         for (scenario, seeds) in seeds {
             let remaining = file.remaining(&self.keys[scenario], seeds);
-            tallies.push(remaining.finished);
+            counters.push(remaining.finished);
             todo.extend(remaining.seeds.into_iter().map(|seeds| (scenario, seeds)));
         }
-        let skipped: u64 = tallies.iter().map(|tally| tally.trials).sum();
+        let skipped: u64 = counters.iter().map(|totals| totals.trials).sum();
         if skipped > 0 {
             let skipped = counted(skipped, "trial");
-            voice.remark(format!("{skipped} skipped: an interrupted sweep had finished them"));
+            printer.info(format!("{skipped} skipped: an interrupted sweep had finished them"));
         }
         let foreign = file.trials_of_other_keys(&self.keys);
         if foreign > 0 {
-            voice.remark(format!(
+            printer.info(format!(
                 "note: sweep.jsonl has {} of another build or scenario, which this sweep does not count",
                 counted(foreign, "finished trial")
             ));
         }
-        (tallies, todo)
+        (counters, todo)
     }
 
     fn run_job(&self, job: &Job, execute: Execute<'_>, watchdog: &Watchdog) -> io::Result<Finished> {
@@ -375,7 +383,7 @@ impl<'a> Run<'a> {
         let mut finished = execute(Wanted {
             reached: self.plan.reached,
             gauge: Some(&watched.gauge),
-            ..job.wanted()
+            ..job.options()
         })?;
         finished.outcome = finished.outcome.with_notes(&self.notes[job.scenario].all);
         finished.is_cut_off = watched.gauge.reason().is_some();
@@ -386,10 +394,10 @@ impl<'a> Run<'a> {
         Ok(finished)
     }
 
-    /// Runs a trial in a second process too: the two must be the same.
+    /// Reruns a trial in a second process, and checks that both results are identical.
     fn verify(&self, job: &Job, finished: &mut Finished) {
         let loaded = &self.plan.scenarios[job.scenario].0;
-        let again = Again {
+        let again = SecondRun {
             file: &loaded.path,
             seed: job.seed,
             overrides: self.plan.overrides_of(loaded),
@@ -398,10 +406,10 @@ impl<'a> Run<'a> {
         let name = format!("{}, seed {}", terminal(&loaded.scenario.name), job.seed);
         let compared = again.compare(&here);
         finished.is_verified = compared.is_ok();
-        finished.troubles.push(match compared {
+        finished.errors.push(match compared {
             Ok(None) => return,
-            Ok(Some(difference)) => Trouble::NotDeterministic(format!("{name} is not deterministic: {difference}")),
-            Err(why) => Trouble::Internal(format!("{name} could not be verified in a second process: {why}")),
+            Ok(Some(difference)) => RunError::NotDeterministic(format!("{name} is not deterministic: {difference}")),
+            Err(why) => RunError::Internal(format!("{name} could not be verified in a second process: {why}")),
         });
     }
 }
@@ -417,7 +425,7 @@ impl Collected {
     }
 }
 
-/// Scenario and seed of each trial: one scenario after the other, or for a time one seed of each in turn.
+/// The (scenario, seed) of each trial, in execution order: scenario by scenario, or round-robin with `--for`.
 fn order(mode: Mode, todo: &[(usize, Range<u64>)]) -> Box<dyn Iterator<Item = (usize, u64)> + Send + '_> {
     let Mode::For(time) = mode else {
         let trials = todo.iter();
@@ -430,7 +438,7 @@ fn order(mode: Mode, todo: &[(usize, Range<u64>)]) -> Box<dyn Iterator<Item = (u
             .map(move |(scenario, seeds)| (*scenario, seeds, seeds.start.checked_add(round)));
         seeds.filter_map(|(scenario, seeds, seed)| Some((scenario, seed.filter(|seed| seeds.contains(seed))?)))
     });
-    // However short the time, a run without a trial must not pass.
+    // Always run the first trial, however short the time, so that a run cannot pass without any.
     let in_time = rounds
         .enumerate()
         .take_while(move |(index, _)| *index == 0 || stopwatch.elapsed() < time);

@@ -1,4 +1,4 @@
-//! What a run prints and publishes when its trials are done.
+//! Prints and publishes a run's results after its trials have finished.
 
 use std::io;
 
@@ -7,66 +7,65 @@ use reports::numbers::{counted, thousands};
 use reports::requirements::{Kind, Listing, Requirement};
 use reports::run::grid::Grid;
 use reports::run::{RunSummary, SCHEMA_VERSION, ScenarioSummary};
-use sim_runner::sweep::engine::Swept;
-use sim_runner::sweep::executor::Trouble;
+use sim_runner::sweep::counters::Group;
+use sim_runner::sweep::engine::SweepResult;
+use sim_runner::sweep::executor::RunError;
 use sim_runner::sweep::failures::Failures;
 use sim_runner::sweep::keep::report_line;
 use sim_runner::sweep::summary::summarize;
-use sim_runner::sweep::tally::Group;
-use sim_runner::sweep::{demands, identity, story};
+use sim_runner::sweep::{demands, describe, identity};
 use sim_runner::trial::Outcome;
 
 use super::{Collected, Run};
 use crate::args::SweepArgs;
-use crate::conclusion::{Conclusion, say_not_checked};
+use crate::conclusion::{Conclusion, print_not_checked};
 use crate::exit::Exit;
 use crate::plan::{Mode, not_run};
+use crate::printer::Printer;
 use crate::publish::Publish;
 use crate::shard::Shard;
 use crate::summary::{command, digest_flag, results};
-use crate::verdict::{Occasion, verdict_text};
-use crate::voice::Voice;
+use crate::verdict::{RunKind, verdict_text};
 
-/// The commands that a failure names, besides `replay`.
+/// The subcommands that are suggested for a failure, besides `replay`.
 const DIAGNOSES: [&str; 2] = ["why", "shrink"];
 
 impl Run<'_> {
-    /// Prints and publishes the results.
     pub(super) fn report(
         &self,
-        mut swept: Swept,
+        mut swept: SweepResult,
         collected: &Collected,
         mut publish: Publish,
         args: &SweepArgs,
-        voice: &mut Voice,
+        printer: &mut Printer,
     ) -> Exit {
         let baseline = &args.baseline;
-        self.draw_comparisons(collected, &mut swept.troubles);
+        self.draw_comparisons(collected, &mut swept.errors);
         let mut summary = self.summary(&swept);
         self.note_unrun(&mut summary, &swept);
         if let Some(folder) = publish.folder.as_ref().filter(|_| self.plan.plots)
             && let Err(error) = reports::plot::grids(&summary, folder)
         {
-            swept.troubles.push(Trouble::Internal(format!("failed to {error}")));
+            swept.errors.push(RunError::Internal(format!("failed to {error}")));
         }
         if let Some(folder) = &publish.folder
             && let Err(error) = self.write_bands(&summary, &swept, collected, baseline, folder)
         {
-            swept.troubles.push(Trouble::Internal(format!("failed to {error}")));
+            swept.errors.push(RunError::Internal(format!("failed to {error}")));
         }
         publish.comparison = baseline.judge(&mut summary);
         let mut conclusion = Conclusion::of_run(&summary);
         if let Some(comparison) = &publish.comparison {
             conclusion.worsen(comparison.exit());
         }
-        for trouble in &swept.troubles {
-            voice.report(format!("error: {trouble}"));
-            if let Trouble::Internal(_) = trouble {
+        for problem in &swept.errors {
+            printer.report(format!("error: {problem}"));
+            if let RunError::Internal(_) = problem {
                 conclusion.worsen(Exit::Internal);
             }
         }
         if let Some(error) = &swept.error {
-            let exit = report_error(error, voice);
+            let exit = report_error(error, printer);
             if summary.scenarios.is_empty() {
                 return exit;
             }
@@ -76,17 +75,17 @@ impl Run<'_> {
         let mut commands = Vec::new();
         match &collected.single {
             Some(outcome) => {
-                self.print_trial(outcome, &summary.scenarios[0], &swept, &publish, voice);
-                say_not_checked(&Listing::of(summary.not_run.clone()), voice);
-                self.shrink(&failures, &swept, voice);
+                self.print_trial(outcome, &summary.scenarios[0], &swept, &publish, printer);
+                print_not_checked(&Listing::of(summary.not_run.clone()), printer);
+                self.shrink(&failures, &swept, printer);
             }
             None => {
-                self.print_table(&summary, &swept, collected, &publish, voice);
+                self.print_table(&summary, &swept, collected, &publish, printer);
                 if let Some((name, first)) = failures.first() {
                     commands.extend(
                         DIAGNOSES
                             .iter()
-                            .filter_map(|verb| self.diagnosis_command(verb, &swept, name, first.seed)),
+                            .filter_map(|subcommand| self.diagnosis_command(subcommand, &swept, name, first.seed)),
                     );
                 }
                 commands.extend(match failures.first() {
@@ -95,12 +94,12 @@ impl Run<'_> {
                 });
             }
         }
-        if let Err(error) = publish.write(&summary, voice) {
-            voice.report(format!("error: {error}"));
+        if let Err(error) = publish.write(&summary, printer) {
+            printer.report(format!("error: {error}"));
             conclusion.worsen(Exit::Internal);
         }
-        let exit = conclusion.finish(args.strict, voice);
-        commands.iter().for_each(|command| voice.say(command));
+        let exit = conclusion.finish(args.strict, printer);
+        commands.iter().for_each(|command| printer.say(command));
         exit
     }
 
@@ -108,81 +107,81 @@ impl Run<'_> {
         &self,
         outcome: &Outcome,
         summary: &ScenarioSummary,
-        swept: &Swept,
+        swept: &SweepResult,
         publish: &Publish,
-        voice: &mut Voice,
+        printer: &mut Printer,
     ) {
-        voice.remark(story::results(outcome));
+        printer.info(describe::results(outcome));
         if self.is_verbose || !summary.row.has_passed() {
-            voice.remark(story::remarks(outcome));
+            printer.info(describe::notes(outcome));
             let notes = summary.row.important_notes.iter();
             for warning in notes.filter(|note| !outcome.details.notes.contains(note)) {
-                voice.say(terminal(&format!("warning: {warning}")));
+                printer.say(terminal(&format!("warning: {warning}")));
             }
         } else {
             outcome
                 .details
                 .assumptions()
-                .for_each(|note| voice.remark(terminal(note)));
+                .for_each(|note| printer.info(terminal(note)));
         }
-        // The trial's own doubts are among its results, and a baseline's in the comparison.
+        // Avoid printing twice: the trial's own doubts appear with its results, and the baseline's in the comparison.
         let mut others = summary.row.requirements();
         others.retain(|one| {
             one.kind != Kind::Baseline && outcome.details.requirements.get(one.kind, &one.name).is_none()
         });
-        say_not_checked(&Listing::of(others), voice);
+        print_not_checked(&Listing::of(others), printer);
         if let Some(comparison) = &publish.comparison {
-            voice.say(comparison.text());
+            printer.say(comparison.text());
         }
         let mut lines = Vec::from_iter(publish.index_line());
         if let Some(folder) = swept.folders.get(&(0, outcome.seed)) {
             lines.push(terminal(&format!("files: {}", folder.display())));
             lines.extend(report_line(folder));
-            for verb in DIAGNOSES.iter().filter(|_| outcome.judgement.failure().is_some()) {
-                let command = self.diagnosis_command(verb, swept, &summary.row.scenario, outcome.seed);
-                lines.extend(command.map(|command| format!("{verb}: {command}")));
+            for subcommand in DIAGNOSES.iter().filter(|_| outcome.judgement.failure().is_some()) {
+                let command = self.diagnosis_command(subcommand, swept, &summary.row.scenario, outcome.seed);
+                lines.extend(command.map(|command| format!("{subcommand}: {command}")));
             }
             lines.push(format!(
                 "replay: {}",
                 self.replay(swept, 0, outcome.seed, Some(outcome.digest))
             ));
         }
-        voice.remark(lines.join("\n"));
-        voice.say(verdict_text(
+        printer.info(lines.join("\n"));
+        printer.say(verdict_text(
             &self.plan.scenarios[0].0.scenario,
             outcome,
-            Occasion::First,
+            RunKind::First,
         ));
         let missing = summary.row.missing();
         if !missing.is_empty() {
-            voice.say(format!("expected, but found in no trial: {}", missing.join(", ")));
+            printer.say(format!("expected, but found in no trial: {}", missing.join(", ")));
         }
     }
 
     fn print_table(
         &self,
         summary: &RunSummary,
-        swept: &Swept,
+        swept: &SweepResult,
         collected: &Collected,
         publish: &Publish,
-        voice: &mut Voice,
+        printer: &mut Printer,
     ) {
-        voice.say(results(summary, self.is_verbose, voice));
+        printer.say(results(summary, self.is_verbose, printer));
         for line in self.footnotes(swept, collected) {
-            voice.say(line);
+            printer.say(line);
         }
         let failures = Failures::of(&summary.scenarios);
         let folder = |name: &str, seed| swept.folders.get(&(self.index_of(name)?, seed)).cloned();
         let text = failures.text(folder);
         if !text.is_empty() {
-            voice.say(format!("\n{text}"));
+            printer.say(format!("\n{text}"));
         }
-        self.shrink(&failures, swept, voice);
+        self.shrink(&failures, swept, printer);
         for grid in Grid::all(summary) {
-            voice.say(format!("\n{}", grid.text()));
+            printer.say(format!("\n{}", grid.text()));
         }
         if let Some(comparison) = &publish.comparison {
-            voice.say(format!("\n{}", comparison.text()));
+            printer.say(format!("\n{}", comparison.text()));
         }
         let failed = failures.first().and_then(|(name, first)| folder(name, first.seed));
         let only = match &summary.scenarios[..] {
@@ -197,14 +196,14 @@ impl Run<'_> {
         };
         let mut ending = Vec::from_iter(publish.index_line());
         ending.extend(failed.or(only).and_then(|folder| report_line(&folder)));
-        voice.say(format!("\n{}", ending.join("\n")));
+        printer.say(format!("\n{}", ending.join("\n")));
     }
 
     /// The command that runs a trial again: from its seed, or else from its recording.
-    pub(super) fn replay(&self, swept: &Swept, scenario: usize, seed: u64, digest: Option<u64>) -> String {
+    pub(super) fn replay(&self, swept: &SweepResult, scenario: usize, seed: u64, digest: Option<u64>) -> String {
         let digest = digest.map(digest_flag).unwrap_or_default();
         if self.executor.runs_programs() {
-            // The kept scenario has the command, and says what the programs were.
+            // Replay from the stored folder, whose scenario has the command and identifies the programs.
             let is_repeatable = self.executor.is_deterministic() && !swept.unrepeatable.contains(&(scenario, seed));
             let flags = if is_repeatable {
                 format!(" --seed {seed} --exec{digest}")
@@ -224,31 +223,36 @@ impl Run<'_> {
     }
 
     /// Plots the scenarios that share a `compare` value side by side, for the index.
-    fn draw_comparisons(&self, collected: &Collected, troubles: &mut Vec<Trouble>) {
+    fn draw_comparisons(&self, collected: &Collected, problems: &mut Vec<RunError>) {
         for (name, records) in collected.compared.iter().filter(|(_, records)| records.len() > 1) {
             if let Err(error) = self.store.compare(name, records) {
-                troubles.push(Trouble::Internal(format!("failed to {error}")));
+                problems.push(RunError::Internal(format!("failed to {error}")));
             }
         }
     }
 
-    fn summary(&self, swept: &Swept) -> RunSummary {
+    fn summary(&self, swept: &SweepResult) -> RunSummary {
         let plan = &self.plan;
-        let ran = swept.tallies.iter().enumerate().filter(|(_, tally)| tally.trials > 0);
-        let scenarios = ran.map(|(index, tally)| {
+        let ran = swept
+            .scenario_counters
+            .iter()
+            .enumerate()
+            .filter(|(_, counters)| counters.trials > 0);
+        let scenarios = ran.map(|(index, counters)| {
             let (loaded, seeds) = &plan.scenarios[index];
             let is_complete = match self.executor.runs_programs() {
-                false => plan.mode != Mode::One && tally.trials == seeds.end - seeds.start,
-                // No seed is known to show it, so the trials that ran must, unless one of them failed.
-                true => tally.failures.is_empty(),
+                false => plan.mode != Mode::One && counters.trials == seeds.end - seeds.start,
+                // With real programs, no seed is known to show an expected anomaly, so require it of the trials that
+                // ran, unless one of them failed.
+                true => counters.failures.is_empty(),
             };
-            let replay = |seed| self.replay(swept, index, seed, tally.digest(seed));
+            let replay = |seed| self.replay(swept, index, seed, counters.digest(seed));
             let mut summary = ScenarioSummary {
                 key: self.keys[index].clone(),
                 file: loaded.path.display().to_string(),
-                // Results are taken in the order of seeds, so a run that ended early has run the first ones.
-                seeds: vec![(seeds.start, seeds.start + tally.trials)],
-                ..summarize(&loaded.scenario, &self.notes[index], tally, is_complete, replay)
+                // Results are processed in seed order, so a run that ended early has run a prefix of its seeds.
+                seeds: vec![(seeds.start, seeds.start + counters.trials)],
+                ..summarize(&loaded.scenario, &self.notes[index], counters, is_complete, replay)
             };
             let demands = summary.row.demands.insert(demands::of(&loaded.scenario));
             if self.executor.runs_programs() {
@@ -261,9 +265,9 @@ impl Run<'_> {
             }
             summary
         });
-        let not_deterministic = swept.troubles.iter().filter_map(|trouble| match trouble {
-            Trouble::NotDeterministic(message) => Some(message.clone()),
-            Trouble::Internal(_) => None,
+        let not_deterministic = swept.errors.iter().filter_map(|problem| match problem {
+            RunError::NotDeterministic(message) => Some(message.clone()),
+            RunError::Internal(_) => None,
         });
         RunSummary {
             schema_version: SCHEMA_VERSION,
@@ -278,40 +282,40 @@ impl Run<'_> {
     }
 
     /// Notes the scenarios whose trials were left out by an interruption, or for lack of time.
-    fn note_unrun(&self, summary: &mut RunSummary, swept: &Swept) {
-        if self.plan.fail_fast && !summary.word().is_as_expected() {
+    fn note_unrun(&self, summary: &mut RunSummary, swept: &SweepResult) {
+        if self.plan.fail_fast && !summary.verdict().is_as_expected() {
             return;
         }
-        let planned = || self.plan.scenarios.iter().zip(&swept.tallies);
-        let unrun = planned().filter(|(_, tally)| tally.trials == 0);
+        let planned = || self.plan.scenarios.iter().zip(&swept.scenario_counters);
+        let unrun = planned().filter(|(_, counters)| counters.trials == 0);
         let unrun = not_run(
             unrun.map(|((loaded, _), _)| loaded),
             "the run ended before its first trial",
         );
         summary.not_run.merge(unrun);
-        let begun = planned().filter(|(_, tally)| tally.trials > 0);
-        for (((_, seeds), tally), ScenarioSummary { row, .. }) in begun.zip(&mut summary.scenarios) {
-            if tally.trials < seeds.end - seeds.start && !matches!(self.plan.mode, Mode::For(_)) {
+        let begun = planned().filter(|(_, counters)| counters.trials > 0);
+        for (((_, seeds), counters), ScenarioSummary { row, .. }) in begun.zip(&mut summary.scenarios) {
+            if counters.trials < seeds.end - seeds.start && !matches!(self.plan.mode, Mode::For(_)) {
                 let requirement = Requirement::open(Kind::Scenario, "").unknown("the run ended before its last seed");
                 row.details.requirements.set(requirement);
             }
         }
     }
 
-    /// What was run, verified and kept, where that differs from what was planned.
-    fn footnotes(&self, swept: &Swept, collected: &Collected) -> Vec<String> {
+    /// Footnotes on where the trials that were run, verified or kept differ from the plan.
+    fn footnotes(&self, swept: &SweepResult, collected: &Collected) -> Vec<String> {
         let plan = &self.plan;
         let mut lines = Vec::new();
-        let trials = || swept.tallies.iter().map(|tally| tally.trials);
+        let trials = || swept.scenario_counters.iter().map(|counters| counters.trials);
         let ran: u64 = trials().sum();
         if let Mode::For(_) = plan.mode {
-            let (least, most) = (trials().min().unwrap_or(0), trials().max().unwrap_or(0));
-            let from = if least < most {
-                format!("{} to ", thousands(least))
+            let (min, max) = (trials().min().unwrap_or(0), trials().max().unwrap_or(0));
+            let from = if min < max {
+                format!("{} to ", thousands(min))
             } else {
                 String::new()
             };
-            lines.push(format!("ran {from}{} per scenario", counted(most, "seed")));
+            lines.push(format!("ran {from}{} per scenario", counted(max, "seed")));
         } else if ran < plan.trials() {
             let left = counted(plan.trials() - ran, "trial");
             let why = match () {
@@ -348,7 +352,7 @@ impl Run<'_> {
         lines
     }
 
-    /// The command that runs the first scenario again whose expected anomaly was not found.
+    /// The command that reruns the first scenario whose expected anomaly was not found.
     fn repeat_missing(&self, summary: &RunSummary) -> Option<String> {
         let missed = summary
             .scenarios
@@ -357,7 +361,7 @@ impl Run<'_> {
         let (loaded, seeds) = &self.plan.scenarios[self.index_of(&missed.row.scenario)?];
         let flags = match self.plan.mode {
             Mode::Sweep => format!(" --seeds {}..{}", seeds.start, seeds.end),
-            Mode::Own | Mode::One | Mode::For(_) => String::new(),
+            Mode::PerScenario | Mode::One | Mode::For(_) => String::new(),
         };
         Some(command(
             "run",
@@ -375,8 +379,8 @@ impl Run<'_> {
     }
 }
 
-/// Says why the executor could not run a trial.
-pub(crate) fn report_error(error: &io::Error, voice: &mut Voice) -> Exit {
+/// Prints why the executor could not run a trial.
+pub(crate) fn report_error(error: &io::Error, printer: &mut Printer) -> Exit {
     let (hint, exit) = match error.kind() {
         io::ErrorKind::AddrInUse => (
             "\n  hint: choose other ports with --port and --control-port; 0 picks free ones",
@@ -387,6 +391,6 @@ pub(crate) fn report_error(error: &io::Error, voice: &mut Voice) -> Exit {
         io::ErrorKind::InvalidData => ("", Exit::Usage),
         _ => ("", Exit::Internal),
     };
-    voice.report(format!("error: {}{hint}", terminal(&error.to_string())));
+    printer.report(format!("error: {}{hint}", terminal(&error.to_string())));
     exit
 }

@@ -10,23 +10,24 @@ use reports::run::FailureSummary;
 use sim_events::checks::Word;
 use sim_runner::diagnose;
 use sim_runner::diagnose::files::{SCENARIO, keep_shrunk};
-use sim_runner::sweep::engine::Swept;
+use sim_runner::sweep::engine::SweepResult;
 use sim_runner::sweep::failures::Failures;
 use sim_runner::sweep::wall::Stopwatch;
 use sim_scenario::scenario::Scenario;
 
 use super::Run;
 use crate::plan::exec_flag;
+use crate::printer::Printer;
 use crate::summary::command;
-use crate::voice::Voice;
 
 impl Run<'_> {
-    /// Each kept failure gets an equal share of the time that is left. Trouble here does not change the run's result.
-    pub(super) fn shrink(&self, failures: &Failures<'_>, swept: &Swept, voice: &mut Voice) {
+    /// Shrinks the stored failures, giving each an equal share of the remaining time. Errors here do not affect the
+    /// run's result.
+    pub(super) fn shrink(&self, failures: &Failures<'_>, swept: &SweepResult, printer: &mut Printer) {
         if self.plan.shrink_for.is_zero() || self.is_interrupted() {
             return;
         }
-        // An inconclusive trial has run into a limit, and so would most candidates.
+        // Skip inconclusive trials: they hit a limit, and so would most of the smaller candidates.
         let firsts = failures
             .each_first()
             .filter(|(_, first)| first.verdict() != Word::Inconclusive);
@@ -36,7 +37,7 @@ impl Run<'_> {
         }));
         let stopwatch = Stopwatch::start();
         for (done, (index, first, folder)) in kept.iter().enumerate() {
-            voice.flush();
+            printer.flush();
             let time = self.plan.shrink_for.saturating_sub(stopwatch.elapsed()) / (kept.len() - done) as u32;
             let scenario = &self.plan.scenarios[*index].0.scenario;
             let lines = if self.executor.is_deterministic() && !swept.unrepeatable.contains(&(*index, first.seed)) {
@@ -47,12 +48,12 @@ impl Run<'_> {
             let lines = lines.unwrap_or_else(|error| vec![format!("not shrunk: {}", first.title()), error.to_string()]);
             let lines: Vec<String> = lines.iter().map(|line| terminal(line)).collect();
             if !lines.is_empty() {
-                voice.say(format!("\n{}", lines.join("\n  ")));
+                printer.say(format!("\n{}", lines.join("\n  ")));
             }
         }
     }
 
-    /// The lines about the shrunk trial. There are none if it is no smaller.
+    /// Shrinks one failure, and returns the lines to print. There are none if the trial did not get smaller.
     fn shrink_one(
         &self,
         scenario: &Scenario,
@@ -88,19 +89,25 @@ impl Run<'_> {
         ])
     }
 
-    /// The command `shrink` or `why` for a failure, if its seed repeats it.
-    pub(super) fn diagnosis_command(&self, verb: &str, swept: &Swept, scenario: &str, seed: u64) -> Option<String> {
+    /// The `shrink` or `why` command for a failure, or `None` if its seed does not reproduce it.
+    pub(super) fn diagnosis_command(
+        &self,
+        subcommand: &str,
+        swept: &SweepResult,
+        scenario: &str,
+        seed: u64,
+    ) -> Option<String> {
         let index = self.index_of(scenario).filter(|_| self.executor.is_deterministic())?;
         if self.executor.runs_programs() {
             let folder = swept
                 .folders
                 .get(&(index, seed))
                 .filter(|_| !swept.unrepeatable.contains(&(index, seed)))?;
-            return Some(command(verb, folder, &format!(" --seed {seed} --exec"), &[]));
+            return Some(command(subcommand, folder, &format!(" --seed {seed} --exec"), &[]));
         }
         let (loaded, _) = &self.plan.scenarios[index];
         Some(command(
-            verb,
+            subcommand,
             &loaded.path,
             &format!(" --seed {seed}"),
             &self.plan.overrides_of(loaded).arguments(),

@@ -1,4 +1,4 @@
-//! The server that a database's image has, or that stands in for it.
+//! Converts a database service, which runs from its image or is replaced by an installed server.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -6,14 +6,15 @@ use std::path::Path;
 use sim_import::Message;
 use sim_import::compose::{Found, Member, Mount, Project, UNRESOLVED};
 use sim_scenario::scenario::{Database, DatabaseKind};
-use sim_scenario::secrets::named::is_secret;
+use sim_scenario::secrets::detect::is_secret;
 
 use super::Program;
 use crate::group::GroupExt;
 
 const INIT_FOLDER: &str = "/docker-entrypoint-initdb.d";
-/// Options with these words would reach outside the trial, run a command, or change how Trial keeps the data.
-const NOT_TAKEN: [&str; 17] = [
+/// Server options that contain one of these strings are dropped: they would reach outside the trial, run a command, or
+/// change how Trial stores the data.
+const REJECTED_OPTIONS: [&str; 17] = [
     UNRESOLVED,
     "/",
     "--fork",
@@ -38,7 +39,7 @@ const RENAMED: [(&str, &str); 2] = [
     ("POSTGRESQL_DATABASE", "POSTGRES_DB"),
 ];
 
-/// Whether a server's setup may read a variable. It inherits none.
+/// Whether a database server's setup may read this variable. Servers inherit no variables from the shell.
 pub(super) fn reads(variable: &str) -> bool {
     ["POSTGRES", "PGPORT", "MYSQL_", "MARIADB_", "MONGO_INITDB_"]
         .iter()
@@ -75,13 +76,13 @@ pub(super) fn read(
     if DatabaseKind::of_product(member.product()).is_none() || dockerfile.has_run_steps || copies_more {
         found.left_out.push(Message::new(
             title,
-            format!("the installed `{}` stands in for its custom image", kind.word()),
+            format!("the installed `{}` stands in for its custom image", kind.name()),
             "add the image's tables and settings to the database's `init` and `args`, or use `--program`",
         ));
     } else {
         found
             .notes
-            .push(format!("{title}: the installed `{}` stands in for it", kind.word()));
+            .push(format!("{title}: the installed `{}` stands in for it", kind.name()));
     }
     if member.commands.len() > 1 {
         found.leave_out(
@@ -121,7 +122,10 @@ fn with_options(
             "--requirepass" => program.group.set_variable("REDIS_PASSWORD", value.trim()),
             "--appendonly" if value == "yes " => {}
             "timezone" | "log_timezone" | "log_line_prefix" => database.args.extend_from_slice(option),
-            _ if !text.starts_with('-') || is_secret(name, "") || NOT_TAKEN.iter().any(|word| text.contains(word)) => {
+            _ if !text.starts_with('-')
+                || is_secret(name, "")
+                || REJECTED_OPTIONS.iter().any(|word| text.contains(word)) =>
+            {
                 found.leave_out(
                     title,
                     &format!("`{name}`"),
@@ -167,7 +171,7 @@ fn scripts(member: &Member, project: &Project<'_>, found: &mut Found) -> Vec<Str
     for mount in Mount::all(&member.service, project).iter().rev() {
         let target = Path::new(&mount.target);
         let location = mount.node.location();
-        // The images do not look into subfolders.
+        // The database images ignore init scripts in subfolders.
         if target == folder || target.parent() == Some(folder) && target.extension().is_some() {
             by_target.retain(|hidden, _| !hidden.starts_with(target));
             match mount.source(project) {

@@ -1,4 +1,4 @@
-//! The variables of a program.
+//! Copies a service's environment variables to its program.
 
 use std::collections::BTreeMap;
 
@@ -9,13 +9,13 @@ use crate::group::GroupExt;
 
 const BOOTSTRAP: &str = "KAFKA_BOOTSTRAP_SERVERS";
 const REGISTRY: &str = "SCHEMA_REGISTRY_URL";
-/// Variables that name folders of the container.
+/// Variables that hold paths inside the container.
 const CONTAINER_PATHS: [&str; 6] = ["PATH", "HOME", "JAVA_HOME", "PYTHONPATH", "TMPDIR", "PGDATA"];
 
-/// What the values of variables may refer to.
+/// The context for resolving the values of variables.
 pub(super) struct Environment {
     shell: BTreeMap<String, String>,
-    /// How the URLs of schema registries start.
+    /// The URL prefixes of the schema registries.
     registries: Vec<String>,
 }
 
@@ -41,7 +41,8 @@ impl Environment {
                 self.shell.contains_key(name) || is_always_set(name)
             });
             let value = self.with_trials_registry(literal);
-            // The shell will have the value at run time too, so what may be a secret need not be written down.
+            // A value from the shell will be there at run time too, so do not write it into the scenario: it may be a
+            // secret.
             let is_inherited = project.from_shell.borrow().get(name) == Some(&variable.value) && !database::reads(name);
             if is_replaced(name, &value) {
                 found.notes.push(format!("{}: Trial sets {name} itself", variable.path));
@@ -60,7 +61,7 @@ impl Environment {
         }
     }
 
-    /// Replaces the host and port of each registry's URL, and keeps its path.
+    /// Points each schema registry URL at Trial's registry, keeping the URL's path.
     fn with_trials_registry(&self, mut value: String) -> String {
         for url in &self.registries {
             while let Some((before, after)) = value.split_once(url) {
@@ -72,7 +73,8 @@ impl Environment {
     }
 }
 
-/// Whether Trial sets a variable to a value of the same form. Brokers in a JSON list, for one, must stay so.
+/// Whether Trial's own value for this variable has the same format, and so can replace it. A JSON list of brokers, for
+/// example, must be kept.
 fn is_replaced(name: &str, value: &str) -> bool {
     match name {
         BOOTSTRAP => {
@@ -86,7 +88,7 @@ fn is_replaced(name: &str, value: &str) -> bool {
     }
 }
 
-/// Whether every program has a variable.
+/// Whether a trial sets this variable for every program.
 pub fn is_always_set(name: &str) -> bool {
     [
         BOOTSTRAP,
@@ -101,7 +103,8 @@ pub fn is_always_set(name: &str) -> bool {
     .contains(&name)
 }
 
-/// Keeps a trial from replacing `${NAME}`. It leaves unset names alone, and would not unescape them.
+/// Escapes `${NAME}` so that a trial does not substitute it. Unset names stay as they are, since a trial neither
+/// substitutes nor unescapes them.
 pub fn escape(text: &str, is_set: impl Fn(&str) -> bool) -> String {
     let mut parts = text.split("${");
     let mut escaped = parts.next().unwrap_or_default().to_owned();

@@ -1,4 +1,4 @@
-//! When a service's health check would call it ready.
+//! Derives a program's readiness condition from its service's health check.
 
 use sim_import::compose::{Member, Node, Project, Service};
 use sim_scenario::scenario::{Command, ProgramGroup, Ready};
@@ -6,7 +6,7 @@ use sim_scenario::scenario::{Command, ProgramGroup, Ready};
 use super::{Program, is_installed};
 use crate::group::GroupExt;
 
-/// Sets each program's `ready`. The `members` are their services, in the same order.
+/// Sets each program's `ready`. `members` are the programs' services, in the same order.
 pub(super) fn set_readiness(programs: &mut [Program], members: &[&Member], project: &Project<'_>) {
     let conditions = Vec::from_iter(members.iter().flat_map(|member| member.service.dependencies()));
     let ports = Vec::from_iter(programs.iter().zip(members).map(|(program, member)| {
@@ -45,7 +45,7 @@ pub(super) fn set_readiness(programs: &mut [Program], members: &[&Member], proje
     }
 }
 
-/// The text of a service's health check. It is written for the container, so it only runs in the image.
+/// The text of a service's health check. It is written for the container, so it can only run in the image.
 struct HealthCheck(String);
 
 impl HealthCheck {
@@ -75,7 +75,7 @@ impl HealthCheck {
         Some(Ready::Command(Command::Argv(argv)))
     }
 
-    /// The port that it probes, as in a URL, `nc -z localhost 80`, `/dev/tcp/localhost/80` or `-addr=:80`.
+    /// The port that the check probes, as in a URL, `nc -z localhost 80`, `/dev/tcp/localhost/80` or `-addr=:80`.
     fn port(&self, program: &ProgramGroup) -> Option<u16> {
         if let Some((port, _)) = self.url(program) {
             return Some(port);
@@ -87,16 +87,17 @@ impl HealthCheck {
         pairs.find_map(|pair| pair[1].parse().ok().filter(|port| *port > 0))
     }
 
-    /// What stands in for it on the host.
+    /// An equivalent readiness condition for a program that runs on the host.
     fn on_host(&self, program: &ProgramGroup, is_port_shared: bool) -> Option<Ready> {
         self.probe(program, is_port_shared)
             .or(self.port(program).map(Ready::Port))
     }
 
-    /// A request for its URL. If another program has the same port, `localhost` could reach that one.
+    /// A `curl` command for the check's URL. If another program has the same port, it connects by name, since
+    /// `localhost` could reach the wrong one.
     fn probe(&self, program: &ProgramGroup, is_port_shared: bool) -> Option<Ready> {
         let (port, path) = self.url(program)?;
-        // The probe would lack the check's credentials.
+        // Give up if the check logs in, since the probe would lack its credentials.
         let logs_in = self
             .0
             .split(' ')
@@ -122,7 +123,7 @@ impl HealthCheck {
         Some(Ready::Command(Command::Argv(argv)))
     }
 
-    /// The port and the path of a URL of the service itself.
+    /// The port and path of the check's URL, if that points at the service itself.
     fn url(&self, program: &ProgramGroup) -> Option<(u16, &str)> {
         let url = self
             .0

@@ -1,4 +1,4 @@
-//! How a service runs from its image.
+//! Configures a program to run from its service's container image.
 
 use sim_import::Message;
 use sim_import::compose::{Found, Project, Service};
@@ -6,10 +6,10 @@ use sim_scenario::scenario::{Command, ImageName};
 
 use super::{Program, volumes};
 
-/// The keys that only a program with an image follows.
+/// The Compose keys that are only supported for a program with an image.
 const KEYS: [&str; 4] = ["configs", "secrets", "user", "volumes"];
 
-/// Gives a program its service's image, and the settings that replace the image's own.
+/// Sets a program's image, and the service's settings that override the image's own.
 pub(super) fn read(
     program: &mut Program,
     service: &Service,
@@ -42,7 +42,7 @@ pub(super) fn read(
     if let Some(argv) = arguments("command").filter(|argv| !argv.is_empty()) {
         group.command = Command::Argv(argv);
     }
-    // `${UID}:${GID}` is common, and shells export neither.
+    // `${UID}:${GID}` is common, but shells export neither variable, which leaves a bare `:`.
     group.user = text("user").filter(|user| user != ":");
     group.working_dir = text("working_dir");
     group.volumes = volumes::read(service, project, found);

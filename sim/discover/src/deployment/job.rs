@@ -1,7 +1,8 @@
-//! The one-off jobs that can run on the host.
+//! Decides which one-off jobs can run on the host instead of in their container.
 //!
-//! A command that was written for a container may install packages or delete folders. So only calls of network clients
-//! are taken, such as the `curl` that registers a connector. This guards against accidents, and is no sandbox.
+//! A command that was written for a container may install packages or delete folders. Only calls of network clients are
+//! therefore accepted, such as the `curl` that registers a connector. This guards against accidents, and is not a
+//! sandbox.
 
 use std::path::Path;
 
@@ -14,7 +15,7 @@ use super::{is_in_host_name, is_installed};
 
 const TOOLS: &str = "cat curl grep jq mariadb mongosh mysql nc pg_isready psql redis-cli seq sleep";
 const BUILT_IN: &str = ": [ [[ } break done echo exit fi printf set test true";
-/// For each tool that can write a file, the letters and the names of the options that do.
+/// The options that write a file, as (tools, short option letters, long option names).
 const OUTPUT_OPTIONS: [(&str, &str, &str); 4] = [
     (
         "curl",
@@ -25,20 +26,20 @@ const OUTPUT_OPTIONS: [(&str, &str, &str); 4] = [
     ("nc", "o", "hex-dump output"),
     ("mariadb mysql redis-cli", "", "functions-rdb rdb tee"),
 ];
-/// In `-XPOST`, the letters after one of these are its value.
+/// Short options that take an attached value: in `-XPOST`, the letters after `X` are not options.
 const LETTERS_WITH_VALUE: [char; 6] = ['d', 'h', 'H', 'u', 'U', 'X'];
 const SHELLS: &str = "sh bash";
 
-/// The job's command, with the host's paths for its mounts. `None` if it needs its container.
+/// The job's command, with mounted paths replaced by their host paths. `None` if the job needs its container.
 pub(super) fn on_host(member: &Member, project: &Project<'_>) -> Option<Command> {
     let mut argv = member.argv.clone();
     let mut commands = member.commands.clone();
-    // This image has its tool as its entry point.
+    // The `curl` image has `curl` as its entry point, so the command only has the arguments.
     if member.product() == "curl" && argv.first()?.starts_with('-') {
         argv.insert(0, "curl".to_owned());
         commands = vec![argv.clone()];
     }
-    // A mounted script need not be executable.
+    // Run scripts through `bash`, since a mounted script need not be executable.
     if Path::new(argv.first()?)
         .extension()
         .is_some_and(|extension| extension == "sh")
@@ -53,7 +54,7 @@ pub(super) fn on_host(member: &Member, project: &Project<'_>) -> Option<Command>
     {
         return None;
     }
-    // The paths inside a mounted script cannot be replaced.
+    // Give up if a mounted script mentions other container paths, since only those on the command line can be replaced.
     let stated = Vec::from_iter(argv.iter().flat_map(|word| parts(word)).filter_map(path_in));
     let mut used = commands
         .iter()
@@ -68,7 +69,9 @@ pub(super) fn on_host(member: &Member, project: &Project<'_>) -> Option<Command>
         let Some(path) = path_in(part) else {
             return Some(part.to_owned());
         };
-        let (mount, rest) = mounts.iter().find_map(|mount| Some((mount, mount.rest_of(path)?)))?;
+        let (mount, rest) = mounts
+            .iter()
+            .find_map(|mount| Some((mount, mount.relative_path(path)?)))?;
         let mut source = mount.source(project)?;
         source.extend(rest);
         let source = source.to_str().filter(|source| source.chars().all(is_in_path))?;
@@ -83,7 +86,7 @@ pub(super) fn on_host(member: &Member, project: &Project<'_>) -> Option<Command>
     Some(Command::Argv(argv))
 }
 
-/// Whether a simple command, and each that it substitutes, only calls a known tool and writes no file.
+/// Whether a simple command and its command substitutions only call known tools and write no file.
 fn is_harmless(command: &[String]) -> bool {
     let line = command.join(" ").replace("$((", "").replace("> ", ">");
     let mut targets = line.split('>').skip(1);
@@ -138,7 +141,7 @@ fn parts(text: &str) -> impl Iterator<Item = &str> {
     text.split_inclusive([' ', '\n', '@', '<', '=', '"', '\''])
 }
 
-/// The path of the container with which a part starts.
+/// The absolute container path that `part` starts with, if any.
 fn path_in(part: &str) -> Option<&str> {
     let path = part.split(|letter| !is_in_path(letter)).next()?;
     (path.starts_with('/') && path != "/dev/null").then_some(path)

@@ -1,4 +1,4 @@
-//! The services of Compose files as programs, for `trial init --exec --from`.
+//! Converts the services of Compose files to programs, for `trial init --exec --from`.
 
 mod database;
 mod environment;
@@ -28,35 +28,37 @@ pub use program::Program;
 pub use replaced::Replaced;
 pub use topics::TopicSettings;
 
-/// Where the programs of a deployment come from.
+/// The source of a deployment's programs: commands on this machine, or container images.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Origin<'a> {
-    /// The user's commands, among them those of the named services, and the installed databases.
+    /// Programs run on this machine: the user's commands and the installed databases. Holds the names of the services
+    /// that were given a command.
     Host(&'a [&'a str]),
-    /// The services' images.
+    /// Programs run from the services' container images.
     Images,
 }
 
-/// What Compose files say about the surroundings of a service.
+/// The deployment that Compose files describe.
 #[derive(Debug, Default)]
 pub struct Deployment {
     /// The services that are not part of Kafka.
     pub programs: Vec<Program>,
-    /// The hosts and ports at which they find the brokers.
+    /// The hosts and ports at which the programs expect the brokers.
     pub brokers: BTreeSet<(String, u16)>,
-    /// Where they find the other parts of Kafka.
+    /// The addresses of the other parts of Kafka that Trial replaces, such as ZooKeeper and the schema registry.
     pub replaced: Replaced,
     /// The topics that the files create, or name in a variable.
     pub topics: BTreeSet<String>,
-    /// Their partitions and configs.
+    /// The partition counts and configs of the topics.
     pub topic_settings: TopicSettings,
-    /// Which other files were read, and which services were skipped.
+    /// Notes on which other files were read, and which services were skipped.
     pub notes: Vec<String>,
-    /// What was left out or replaced.
+    /// Warnings about the parts that were left out or replaced.
     pub warnings: Vec<Message>,
 }
 
-/// Reads Compose files. As in Compose, placeholders stand for this process's variables, or else those of `.env` files.
+/// Reads Compose files. As in Compose, placeholders are resolved from this process's environment, and then from `.env`
+/// files.
 pub fn deployment(sources: &[Source], options: Options<'_>, origin: Origin<'_>) -> Result<Deployment, Message> {
     read_with(shell_variables(), sources, options, origin)
 }
@@ -109,7 +111,7 @@ fn read_with(
     Ok(reader.finish())
 }
 
-/// What becomes of a service that is a part of Kafka.
+/// The note on how Trial replaces a service that is part of Kafka, or `None` for any other service.
 fn replacement(role: Role) -> Option<&'static str> {
     match role {
         Role::Broker => Some("three brokers stand in for its Kafka, with three replicas of each partition"),
@@ -121,14 +123,14 @@ fn replacement(role: Role) -> Option<&'static str> {
 }
 
 struct Reader<'a> {
-    /// The first file.
+    /// The path of the first Compose file.
     path: &'a str,
     origin: Origin<'a>,
     project: Project<'a>,
     found: Found,
     deployment: Deployment,
     environment: Environment,
-    /// The values that the Compose files themselves give to servers.
+    /// Server passwords that are written in the Compose files themselves, and so are not secret.
     public_passwords: BTreeSet<String>,
 }
 
@@ -156,8 +158,9 @@ impl Reader<'_> {
         }
         match (member.role, self.origin) {
             (Role::Database(kind), _) => database::read(&mut program, kind, member, project, found),
-            (Role::Dashboard, Origin::Images) => program.is_idle = true,
-            // In real time, the job would reach the servers of the user's network.
+            (Role::Dashboard, Origin::Images) => program.is_commented_out = true,
+            // Run jobs on the host only in virtual time. In real time, they would reach the servers on the user's
+            // network.
             (Role::Job, Origin::Host(named)) if virtual_time::IS_SUPPORTED && !named.contains(&&*member.name) => {
                 if let Some(command) = job::on_host(member, project) {
                     found
@@ -219,7 +222,7 @@ impl Reader<'_> {
     }
 }
 
-/// Listens on the usual ports, and on one that a variable such as `MP_SMTP_BIND_ADDR` names.
+/// A mail server stub that listens on the usual ports, and on any that a variable such as `MP_SMTP_BIND_ADDR` names.
 fn mail_server(program: &Program, variables: &Variables) -> Stub {
     let mut stub = Stub::new(StubKind::Smtp);
     let is_address = |name: &str| name.ends_with("SMTP_BIND_ADDR") || name.ends_with("SMTP_PORT");
@@ -240,7 +243,7 @@ fn is_installed(tool: &str) -> bool {
     which::which(tool).is_ok()
 }
 
-/// Gives programs their names in `links`, and starts them after the databases that they name.
+/// Adds the aliases from `links`, and makes programs start after the databases that they refer to.
 fn relate(programs: &mut [Program], members: &[Member], project: &Project<'_>) {
     for link in members
         .iter()

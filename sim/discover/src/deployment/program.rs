@@ -1,4 +1,4 @@
-//! The names, ports, dependencies and policies of a service.
+//! Converts a Compose service's names, ports, dependencies and restart policy to a program.
 
 use std::collections::BTreeSet;
 
@@ -8,28 +8,28 @@ use sim_scenario::scenario::{ImageName, ProgramGroup, Ready, Restart};
 use super::is_in_host_name;
 use crate::group::GroupExt;
 
-/// The keys that a program follows.
-const FOLLOWED: &str = "container_name depends_on deploy env_file environment expose extends healthcheck hostname \
+/// The Compose keys that carry over to a program.
+const SUPPORTED_KEYS: &str = "container_name depends_on deploy env_file environment expose extends healthcheck hostname \
                         links networks ports profiles restart scale";
-/// The keys that the user's command replaces, or that only concern Docker.
-const IRRELEVANT: &str = "annotations attach build command develop entrypoint image init labels logging platform \
+/// The Compose keys that the user's command replaces, or that only concern Docker.
+const IGNORED_KEYS: &str = "annotations attach build command develop entrypoint image init labels logging platform \
                           pull_policy working_dir";
 
-/// A program, and what else `init` must know of its service before the first run.
+/// A program, with the details of its Compose service that `init` needs before the first run.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Program {
     pub group: ProgramGroup,
-    /// The words of its entry point and command.
+    /// The service's entry point and command, as separate arguments.
     pub words: Vec<String>,
-    /// Whether its image is built from the project's sources.
+    /// Whether the image is built from the project's sources.
     pub is_built: bool,
-    /// Whether it is written as a comment.
-    pub is_idle: bool,
-    /// The name that podman-compose and Compose 1 give to its built image.
+    /// Whether the program does not run, and is written to the scenario as a comment.
+    pub is_commented_out: bool,
+    /// The name that podman-compose and Compose 1 give to the built image.
     pub other_image: Option<ImageName>,
-    /// Whether a service waits for its image's `HEALTHCHECK`.
+    /// Whether another service waits for the `HEALTHCHECK` of this one's image.
     pub needs_health_check: bool,
-    /// Its keys that a scenario has no counterpart for.
+    /// The service's Compose keys that a scenario cannot express.
     pub left_out: BTreeSet<String>,
 }
 
@@ -39,26 +39,26 @@ impl Program {
             group: ProgramGroup::named(name),
             words: Vec::new(),
             is_built: false,
-            is_idle: false,
+            is_commented_out: false,
             other_image: None,
             needs_health_check: false,
             left_out: BTreeSet::new(),
         }
     }
 
-    /// Whether it is an application that nothing starts yet.
+    /// Whether this is an application that has neither an image nor a command yet.
     pub fn lacks_command(&self) -> bool {
-        !self.group.is_server() && self.group.image.is_none() && self.group.own_command().is_none()
+        !self.group.is_server() && self.group.image.is_none() && self.group.explicit_command().is_none()
     }
 
-    /// Whether its variables or its command name the other's host.
+    /// Whether this program's variables or command mention the host name of `other`.
     pub(super) fn refers_to(&self, other: &Program) -> bool {
         let texts = self.group.env.iter().map(|(_, value)| value).chain(&self.words);
         let mut words = texts.flat_map(|text| text.split(|letter| !is_in_host_name(letter)));
         words.any(|word| other.group.is_named(word))
     }
 
-    /// Whether it depends on the other, or its command has a URL of the other.
+    /// Whether this program depends on `other`, or has a URL of `other` in its command.
     pub fn needs(&self, other: &Program) -> bool {
         let mut hosts = self
             .words
@@ -99,7 +99,7 @@ impl Program {
         }
         if member.role == Role::Job {
             program.group.ready = Some(Ready::Exit);
-            // It would never count as done.
+            // A job that always restarts would never count as done.
             if program
                 .group
                 .restart
@@ -128,9 +128,9 @@ fn left_out(service: &Service, project: &Project<'_>) -> BTreeSet<String> {
     let mut keys = service.keys();
     keys.retain(|key| {
         !key.starts_with("x-")
-            && !FOLLOWED
+            && !SUPPORTED_KEYS
                 .split(' ')
-                .chain(IRRELEVANT.split(' '))
+                .chain(IGNORED_KEYS.split(' '))
                 .any(|known| known == *key)
     });
     keys.retain(|key| service.get(key).and_then(Node::text) != Some("false"));

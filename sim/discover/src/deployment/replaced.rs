@@ -1,4 +1,5 @@
-//! The addresses of the schema registries and ZooKeeper servers that do not run. Programs still wait for them.
+//! The addresses of the schema registries and ZooKeeper servers that Trial does not run. Programs still wait for those
+//! addresses.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +9,7 @@ use crate::group::is_host_name;
 
 const REGISTRY_PORT: u16 = 8081;
 const ZOOKEEPER_PORT: u16 = 2181;
-/// The variables with which images choose other ports.
+/// The environment variables that set a registry image's port.
 const REGISTRY_VARIABLES: [&str; 2] = ["SCHEMA_REGISTRY_LISTENERS", "SCHEMA_REGISTRY_PORT"];
 const ZOOKEEPER_VARIABLES: [&str; 3] = ["ZOOKEEPER_CLIENT_PORT", "ZOO_PORT_NUMBER", "ZOO_PORT"];
 
@@ -20,7 +21,8 @@ pub struct Replaced {
 }
 
 impl Replaced {
-    /// Only programs that `run_on_host` get the published ports. In a container, `localhost:8081` is the program itself.
+    /// Collects the addresses. Published ports are included only with `run_on_host`: in a container, `localhost:8081`
+    /// is the program itself.
     pub(super) fn of(members: &[Member], run_on_host: bool) -> Replaced {
         let mut replaced = Replaced::default();
         for member in members {
@@ -58,7 +60,7 @@ impl Replaced {
     }
 }
 
-/// The ports in variables that hold a number or a list of URLs.
+/// The ports given in `variables`, each of which holds a number or a list of URLs, or else `default`.
 fn ports(member: &Member, variables: &[&str], default: u16) -> Vec<u16> {
     let given = variables.iter().filter_map(|name| member.variables.get(*name));
     let addresses = given.flat_map(|variable| variable.value.split(','));

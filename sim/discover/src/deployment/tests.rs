@@ -51,7 +51,7 @@ fn read(path: &str, text: &str) -> Result<Deployment, Message> {
     read_folder(&[(path, text), (".env", "CACHE_PASSWORD=hunter2")], &[])
 }
 
-/// Reads the first file of a folder.
+/// Reads the first of `files` as the Compose file. The others are in the same folder.
 fn read_folder(files: &[(&str, &str)], shell: &[(&str, &str)]) -> Result<Deployment, Message> {
     read_for(Origin::Host(&[]), files, shell)
 }
@@ -75,7 +75,7 @@ fn read_for(origin: Origin<'_>, files: &[(&str, &str)], shell: &[(&str, &str)]) 
     read_with(shell.collect(), &[source], options, origin)
 }
 
-/// The program of a file with one service, and the warnings.
+/// Reads a Compose file with one service that has these keys. Returns its program and the warnings.
 fn service(keys: &str) -> (Program, String) {
     let mut deployment = read("compose.yml", &format!("services:\n  a: {{ {keys} }}")).unwrap();
     (deployment.programs.remove(0), warnings(&deployment))
@@ -366,7 +366,7 @@ fn a_job_runs_on_the_host_only_if_it_just_calls_clients() {
               b: {{ depends_on: {{ a: {{ condition: service_completed_successfully }} }} }}"
         );
         let job = read("shop/compose.yml", &text).unwrap().programs.remove(0).group;
-        job.own_command().map(|command| command.argv().remove(2))
+        job.explicit_command().map(|command| command.argv().remove(2))
     };
     let expected = "until grep up shop/conf/a >/dev/null 2>&1; do sleep 1; done";
     assert_eq!(
@@ -514,7 +514,7 @@ fn dashboards_are_told_from_applications() {
             false,
         ),
     ] {
-        assert_eq!(image_of(keys).is_idle, expected, "{keys}");
+        assert_eq!(image_of(keys).is_commented_out, expected, "{keys}");
     }
 }
 

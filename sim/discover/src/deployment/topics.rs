@@ -8,11 +8,11 @@ use sim_scenario::scenario::{Cluster, Topic};
 
 const MIN_ISR: &str = "min.insync.replicas";
 
-/// What Compose files say about topics.
+/// The topic settings found in the Compose files.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct TopicSettings {
     stated: BTreeMap<String, StatedTopic>,
-    /// `None` without Compose files.
+    /// The brokers' Kafka version. `None` without Compose files.
     pub version: Option<KafkaVersion>,
     /// The brokers' settings, which include the defaults of topics.
     pub broker_config: toml::Table,
@@ -20,12 +20,12 @@ pub struct TopicSettings {
     pub forbids_auto_creation: bool,
     /// The topics that get Kafka's default of one partition, unless the files state a count.
     pub unpartitioned: BTreeSet<String>,
-    /// The topics in which Kafka Connect or a schema registry keeps its state. They create these themselves.
+    /// The topics in which Kafka Connect or a schema registry keeps its state, and which they create themselves.
     pub internal: BTreeSet<String>,
 }
 
 impl TopicSettings {
-    /// The partitions of a topic that the files say nothing about.
+    /// The partition count of a topic that the files say nothing about.
     pub const ASSUMED_PARTITIONS: u32 = 3;
 
     pub(super) fn of(kafka: Kafka) -> TopicSettings {
@@ -44,14 +44,14 @@ impl TopicSettings {
         self.stated.get(topic).is_some_and(|topic| topic.is_created)
     }
 
-    /// `None` if the files do not tell.
+    /// The topic's partition count, or `None` if the files do not determine it.
     pub fn partitions(&self, topic: &str) -> Option<u32> {
         let of_brokers = || self.broker_config.get("num.partitions")?.as_integer()?.try_into().ok();
         let stated = self.stated.get(topic).and_then(|topic| topic.partitions);
         stated.or_else(of_brokers).or(self.is_created(topic).then_some(1))
     }
 
-    /// The topic's partitions if the files do not tell.
+    /// The partition count to use if the files do not determine it.
     pub fn assumed_partitions(&self, topic: &str) -> u32 {
         if self.unpartitioned.contains(topic) {
             1

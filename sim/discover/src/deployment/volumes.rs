@@ -1,4 +1,4 @@
-//! A service's `volumes`, `configs` and `secrets` as the volumes of a program.
+//! Converts a service's `volumes`, `configs` and `secrets` to the volumes of a program.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -6,17 +6,17 @@ use std::path::{Path, PathBuf};
 use sim_import::compose::{Found, Node, Project, Service};
 use sim_scenario::scenario::Volume;
 
-/// These hold the host's devices and sockets, such as Docker's, which a trial cannot use.
-const OF_HOST: [&str; 5] = ["/dev", "/proc", "/run", "/sys", "/var/run"];
+/// Folders with the host's devices and sockets, such as Docker's, which a trial cannot use.
+const HOST_ONLY_FOLDERS: [&str; 5] = ["/dev", "/proc", "/run", "/sys", "/var/run"];
 
 struct Entry {
-    /// A path, a name, or nothing for an anonymous volume.
+    /// A host path, a volume name, or `None` for an anonymous volume.
     source: Option<String>,
     target: String,
     is_read_only: bool,
 }
 
-/// The mounts, with paths that start at the working directory.
+/// The service's mounts, with host paths relative to the working directory.
 pub(super) fn read(service: &Service, project: &Project<'_>, found: &mut Found) -> Vec<Volume> {
     // A later entry replaces one with the same target.
     let mut by_target = BTreeMap::new();
@@ -85,7 +85,7 @@ fn volume(node: &Node, project: &Project<'_>) -> Option<Entry> {
     Some(volume)
 }
 
-/// Reads `[SOURCE:]TARGET[:OPTIONS]`.
+/// Parses Compose's short syntax, `[SOURCE:]TARGET[:OPTIONS]`.
 fn short(text: &str) -> Entry {
     let (source, rest) = text
         .split_once(':')
@@ -99,7 +99,7 @@ fn short(text: &str) -> Entry {
     }
 }
 
-/// A config or a secret. A relative target starts at `folder`.
+/// The mount of a config or secret. A relative target is resolved against `folder`.
 fn file(node: &Node, declared: &BTreeMap<String, Node>, folder: &str, project: &Project<'_>) -> Option<Entry> {
     let name = project.text(node.get("source").unwrap_or(node))?;
     let path = project.path(declared.get(&name)?.get("file")?)?;
@@ -112,7 +112,7 @@ fn file(node: &Node, declared: &BTreeMap<String, Node>, folder: &str, project: &
 }
 
 fn bind_source(path: &Path) -> Option<String> {
-    if OF_HOST.iter().any(|folder| path.starts_with(folder)) {
+    if HOST_ONLY_FOLDERS.iter().any(|folder| path.starts_with(folder)) {
         return None;
     }
     let path = PathBuf::from_iter(Path::new(".").join(path).components());

@@ -1,4 +1,4 @@
-//! The scenario of a service, as far as it is known, and its text.
+//! The draft: the scenario inferred so far, and its rendering as text.
 
 pub(crate) mod proposal;
 
@@ -23,65 +23,66 @@ use super::load::{self, Load};
 use super::records::Records;
 use proposal::Proposal;
 
-/// Records per second into each input.
+/// Records per second into each input topic.
 pub(super) const DEFAULT_RATE: f64 = 10.0;
 /// How long a run waits for late outputs. Timers and batch jobs of 30 s are common.
-pub(super) const PATIENCE: Duration = Duration::from_secs(35);
+pub(super) const LATE_OUTPUT_WAIT: Duration = Duration::from_secs(35);
 
 #[derive(Clone, Default)]
 pub(super) struct Draft {
     pub hosts: Hosts,
-    /// Where the programs run, unless that is the file's folder.
+    /// The programs' working directory, or `None` for the folder of the scenario file.
     pub directory: Option<String>,
     pub is_real_time: bool,
-    /// When trials in virtual time start.
+    /// The wall-clock time at which trials in virtual time start.
     pub wall_clock: DateTime<Utc>,
-    /// The topics that it declares.
+    /// The topics that the scenario declares.
     pub topics: BTreeSet<String>,
     pub topic_settings: TopicSettings,
     pub share_groups: BTreeSet<String>,
-    /// The programs that are ready once they send this request.
+    /// The consuming programs, each with the API whose first request shows that it is ready.
     pub consumers: BTreeMap<String, ApiKey>,
-    /// The programs that do nothing but make up inputs.
+    /// The programs that do nothing but generate inputs.
     pub generators: BTreeSet<String>,
-    /// The topics that get `records`.
+    /// The topics that Trial produces `records` to.
     pub inputs: BTreeSet<String>,
     pub records: Records,
     pub load: Option<Load>,
     /// Inputs per second, if the programs are too slow for the default.
     pub rate: Option<f64>,
-    /// Whether inputs wait for a consumer that starts at the end of its topic, later than its program is ready.
+    /// Whether inputs are delayed for a consumer that starts at the end of its topic, some time after its program is
+    /// ready.
     pub starts_late: bool,
     pub pipelines: Vec<Proposal>,
     pub caveats: Caveats,
 }
 
-/// What the file says about its own limits.
+/// The limitations that the written scenario points out.
 #[derive(Clone, Default)]
 pub(super) struct Caveats {
-    /// No record was sent, so the file requires one.
+    /// No record was sent, so the scenario fails unless one is.
     pub lacks_records: bool,
-    /// No record reached a consumer, so the file requires that one does.
+    /// No record reached a consumer, so the scenario fails unless one does.
     pub starves_consumers: bool,
-    /// Why no output is checked, if none is.
+    /// The reason that no output is checked, or `None` if some is.
     pub gap: Option<String>,
 }
 
-/// What a draft's text is for.
+/// The purpose of rendering a draft.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// A run that lists every database. It is short unless it has pipelines to check.
-    Survey,
-    /// The same, with a wait for late outputs.
+    /// A run that lists the contents of every database. It is short unless it has pipelines to check.
+    Analysis,
+    /// Like `Analysis`, but also waits for late outputs.
     Wait,
-    /// A short run of which only the traffic matters.
+    /// A short run in which only the traffic matters.
     Measure,
     File,
 }
 
 impl Purpose {
-    pub fn is_surveyed(self) -> bool {
-        matches!(self, Purpose::Survey | Purpose::Wait)
+    pub fn is_analyzed(self) -> bool {
+        matches!(self, Purpose::Analysis | Purpose::Wait)
     }
 }
 
@@ -96,19 +97,20 @@ impl Draft {
         Duration::from_secs(if self.starts_late { 10 } else { 0 })
     }
 
-    /// How long the inputs last. A slow service gets as many inputs as another gets seconds.
+    /// How long inputs are sent. Below one input per second, the time is stretched to keep one input for each nominal
+    /// second.
     pub fn length(&self, purpose: Purpose) -> Duration {
         let seconds = match purpose {
             _ if self.is_full(purpose) => 20.0,
-            // Until the service reads a topic, nothing says when it is ready.
+            // Allow extra time: until the service is known to read a topic, there is no way to tell when it is ready.
             _ if self.load.is_none() && self.inputs.is_empty() => 15.0,
-            Purpose::Survey | Purpose::Wait if self.load.is_none() => 6.0,
+            Purpose::Analysis | Purpose::Wait if self.load.is_none() => 6.0,
             _ => 10.0,
         };
         Duration::from_secs_f64((seconds / self.rate().min(1.0)).round())
     }
 
-    /// Whether the text has the inputs and the checks of the file.
+    /// Whether the text has the same inputs and checks as the final scenario file.
     pub fn is_full(&self, purpose: Purpose) -> bool {
         !self.pipelines.is_empty() || purpose == Purpose::File
     }
@@ -131,7 +133,7 @@ impl Draft {
             .map_or_else(|| text.to_owned(), |load| load.redact(text))
     }
 
-    /// The text of a file in `folder`, with paths that are relative to it.
+    /// The text of the final scenario file, with paths relative to `folder`.
     pub fn file_in(&self, folder: &Path) -> Result<String, Error> {
         let folder = folder.canonicalize().map_err(failed("find", folder))?;
         let relative = |path: &str| {
@@ -151,7 +153,7 @@ impl Draft {
         let end = self.start() + self.length(purpose);
         let stop = (purpose == Purpose::Wait).then_some(end);
         let mut tables = vec![
-            self.head(if stop.is_some() { end + PATIENCE } else { end }, purpose),
+            self.head(if stop.is_some() { end + LATE_OUTPUT_WAIT } else { end }, purpose),
             cluster::table(&self.hosts, &self.topic_settings, !self.share_groups.is_empty()),
         ];
         tables.extend(self.topics.iter().map(|topic| self.topic_settings.table(topic)));
@@ -177,13 +179,13 @@ impl Draft {
             timing.start = self.start();
             timing.stop = stop;
             let mut requests = load.tables(&timing, purpose == Purpose::File);
-            if purpose == Purpose::Survey && self.pipelines.is_empty() {
+            if purpose == Purpose::Analysis && self.pipelines.is_empty() {
                 requests.extend(load.control(end));
             }
             tables.extend(requests.iter().map(Written::concise_item));
         }
         tables.extend(self.pipelines.iter().map(|proposal| proposal.table(purpose)));
-        if purpose.is_surveyed() {
+        if purpose.is_analyzed() {
             let listings = self
                 .hosts
                 .databases()
@@ -217,7 +219,7 @@ impl Draft {
             + &top.concise()
     }
 
-    /// Makes failures of what a trial would otherwise allow.
+    /// Adds requirements that fail a trial for problems that it would otherwise allow.
     fn add_requirements(&self, top: &mut Written) {
         if self.caveats.lacks_records || self.caveats.starves_consumers {
             let metric = if self.caveats.starves_consumers {

@@ -1,7 +1,7 @@
 //! The `[[pipelines]]` tables of a draft.
 
 use reports::escape::terminal;
-use sim_scenario::scenario::{self, Command, DatabaseQuery, Listed, Match, Pipeline};
+use sim_scenario::scenario::{self, Command, DatabaseQuery, Match, Pipeline, RowSource};
 use sim_scenario::toml_file::writer::{Written, commented};
 
 use super::{Draft, Purpose};
@@ -11,9 +11,9 @@ use crate::{fields, load};
 pub(crate) struct Proposal {
     pub title: String,
     pub pipeline: Pipeline,
-    /// The places in which it ends, as they are printed.
+    /// The display names of the datasets in which the pipeline ends.
     pub ends: Vec<String>,
-    /// Whether it did not hold without faults. Further runs then leave it out, but the file has it.
+    /// Whether the pipeline failed even without faults. Further runs then leave it out, but the final file includes it.
     pub has_failed: bool,
 }
 
@@ -40,7 +40,7 @@ impl Proposal {
     }
 }
 
-/// A pipeline without inputs, whose sink prints all of a database.
+/// A pipeline without inputs, whose only purpose is that its sink prints the whole database.
 pub(crate) fn listing(server: &str) -> Pipeline {
     let query = DatabaseQuery {
         program: server.to_owned(),
@@ -50,7 +50,7 @@ pub(crate) fn listing(server: &str) -> Pipeline {
     };
     Pipeline {
         source: Some(shell("true")),
-        sink: Some(Listed::Database(query)),
+        sink: Some(RowSource::Database(query)),
         matches: Match::Contains(None),
         ..Pipeline::blank()
     }
@@ -73,12 +73,12 @@ pub(crate) fn example(draft: &Draft) -> Written {
     table
 }
 
-fn shell(line: &str) -> Listed {
-    Listed::Command(Command::Shell(line.to_owned()))
+fn shell(line: &str) -> RowSource {
+    RowSource::Command(Command::Shell(line.to_owned()))
 }
 
-pub(crate) fn requests(id: Option<String>) -> Listed {
-    Listed::Requests {
+pub(crate) fn requests(id: Option<String>) -> RowSource {
+    RowSource::Requests {
         name: load::NAME.to_owned(),
         id,
     }
@@ -98,6 +98,6 @@ mod tests {
         };
         let is_active = |purpose| proposal.table(purpose).contains("\n[[pipelines]]");
         assert!(is_active(Purpose::File));
-        assert!(!is_active(Purpose::Survey));
+        assert!(!is_active(Purpose::Analysis));
     }
 }

@@ -1,22 +1,23 @@
-//! Connects each stage of a trace to the one that it follows from.
+//! Links each stage of a trace to the stage that it was derived from.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use sim_check::programs::names;
 
 use super::trace::{Stage, Trace};
-use super::{Carrier, End, Flow, Hop, Kind, Omitted, Place, Reason, roles};
+use super::{Dataset, End, Flow, Hop, Kind, Omitted, Reason, TracerField, roles};
 
 struct Connector<'a> {
     trace: &'a Trace<'a>,
     is_self_fed: bool,
     /// Whether a hop may lose inputs.
     allows_loss: bool,
-    /// The tracer of the first hop into each place. A pipeline can search a topic's bytes only for that one.
+    /// For each dataset index, the tracer of the first hop into it. A pipeline can search a topic's bytes only for that
+    /// tracer.
     tracer_into: BTreeMap<usize, usize>,
     /// The indices of the stages that a hop leads to.
     connected: BTreeSet<usize>,
-    /// The places that no chain of hops from the origin leads to, because an id changes on the way.
+    /// The datasets that no chain of hops from the origin leads to, because an id changes on the way.
     detached: BTreeSet<usize>,
 }
 
@@ -39,9 +40,9 @@ pub(super) fn connect(trace: &Trace<'_>, is_self_fed: bool, allows_loss: bool, f
                 flow.hops.push(hop);
                 flow.hops.extend(bridge);
             }
-            Err(_) if flow.omitted.last().is_some_and(|last| last.place == stage.place) => {}
+            Err(_) if flow.omitted.last().is_some_and(|last| last.dataset == stage.dataset) => {}
             Err(reason) => flow.omitted.push(Omitted {
-                place: stage.place,
+                dataset: stage.dataset,
                 reason,
                 reached: stage.inputs().len(),
                 inputs: trace.stages[0].rows.len(),
@@ -50,11 +51,11 @@ pub(super) fn connect(trace: &Trace<'_>, is_self_fed: bool, allows_loss: bool, f
     }
 }
 
-/// Where the inputs of a hop end.
+/// The destinations of a hop's inputs.
 struct Outcomes {
-    /// The indices of the stages that have their results.
+    /// The indices of the stages that hold the inputs' results.
     stages: Vec<usize>,
-    /// The indices of the topics that have the others.
+    /// The indices of the dead-letter topics that hold the remaining inputs.
     dead_letters: BTreeSet<usize>,
 }
 
@@ -68,8 +69,8 @@ impl Outcomes {
 }
 
 impl<'a> Connector<'a> {
-    fn place(&self, stage: &Stage<'_>) -> &'a Place {
-        &self.trace.places[stage.place]
+    fn dataset(&self, stage: &Stage<'_>) -> &'a Dataset {
+        &self.trace.datasets[stage.dataset]
     }
 
     fn hop_to(&mut self, index: usize) -> Result<Hop, Reason> {
@@ -78,8 +79,9 @@ impl<'a> Connector<'a> {
             return Err(reason);
         }
         let reached = stage.inputs();
-        let is_topic = self.place(stage).kind == Kind::Topic;
-        // In a saga, the replies to a stage have its inputs too, but they are not its cause.
+        let is_topic = self.dataset(stage).kind == Kind::Topic;
+        // The source must be written earlier. In a saga, the replies to a stage contain the same inputs, but are not
+        // its cause.
         let is_earlier = |from: &Stage<'_>| !is_topic || from.rows[0].1.time <= stage.rows[0].1.time;
         let mut reason = Reason::Partial;
         for from in self.predecessors(index) {
@@ -99,49 +101,53 @@ impl<'a> Connector<'a> {
             }
         }
         if reason == Reason::Unrelated {
-            self.detached.insert(stage.place);
+            self.detached.insert(stage.dataset);
         }
-        // A stored procedure inserts unseen, but only the load can have supplied a distinctive tracer.
+        // A table can look preloaded because a stored procedure inserts unseen. A distinctive tracer in it disproves
+        // that, since only the load can have supplied one.
         let mut distinctive = self.trace.tracers.iter().filter(|tracer| tracer.is_distinctive);
-        let is_traced =
-            distinctive.any(|tracer| !tracer.place.is_preloaded && !self.trace.carriers(stage, tracer).is_empty());
-        let is_untouched = self.place(stage).is_preloaded && self.place(stage).updated.is_empty() && !is_traced;
+        let is_traced = distinctive
+            .any(|tracer| !tracer.dataset.is_preloaded && !self.trace.tracer_fields(stage, tracer).is_empty());
+        let is_untouched = self.dataset(stage).is_preloaded && self.dataset(stage).updated.is_empty() && !is_traced;
         Err(if is_untouched { Reason::Preloaded } else { reason })
     }
 
-    /// A second hop to a stage, from the origin, if an input could be lost unnoticed before the start of `hop`.
+    /// An extra hop from the origin to this stage, if `hop` starts at a detached dataset, so that an input lost on the
+    /// way there would go unnoticed.
     fn bridge(&mut self, hop: &Hop, index: usize) -> Option<Hop> {
-        if !self.detached.contains(&hop.from.place) {
+        if !self.detached.contains(&hop.from.dataset) {
             return None;
         }
         let origin = &self.trace.stages[0];
-        // A pipeline from requests cannot tell that one became a dead letter.
+        // Allow no dead letters: a pipeline that starts at requests cannot tell that one became a dead letter.
         let outcomes = self.alternatives(origin, index).filter(|to| to.dead_letters.is_empty());
         let bridge = outcomes.and_then(|to| self.hop(origin, to));
         if bridge.is_none() {
-            self.detached.extend(hop.to.iter().map(|end| end.place));
+            self.detached.extend(hop.to.iter().map(|end| end.dataset));
         }
         bridge
     }
 
-    /// The stages that one may follow from, the likeliest first: what its writer has read last, and then the origin.
+    /// The possible sources of a stage, most likely first: what its writer read last, and finally the origin.
     fn predecessors(&self, index: usize) -> Vec<&'a Stage<'a>> {
         let stages = &self.trace.stages;
         let stage = &stages[index];
         let reached = stage.inputs();
         let is_input = |from: &&Stage<'_>| {
-            let place = self.place(from);
-            from.place != stage.place && !place.readers.is_empty() && from.inputs().is_superset(&reached)
+            let dataset = self.dataset(from);
+            from.dataset != stage.dataset && !dataset.readers.is_empty() && from.inputs().is_superset(&reached)
         };
         let (mut read, mut others): (Vec<_>, Vec<_>) = stages[..index]
             .iter()
             .filter(is_input)
-            .partition(|from| !self.place(from).readers.is_disjoint(&stage.writers));
-        // A row has no time. Its writer probably inserts it on its first input, and changes it on a later one.
-        if self.place(stage).kind == Kind::Topic || stage.only.is_some() {
+            .partition(|from| !self.dataset(from).readers.is_disjoint(&stage.writers));
+        // Prefer the writer's latest input for topics and updates. Table rows have no timestamp, but are probably
+        // inserted on the writer's first input and updated on a later one.
+        if self.dataset(stage).kind == Kind::Topic || stage.only.is_some() {
             read.reverse();
         }
-        // Another program's choice among the writer's inputs may agree with the writer's only without faults.
+        // Exclude sources that another program filtered more narrowly than the writer's inputs: the two may agree only
+        // without faults.
         if let Some(received) = read.iter().map(|from| from.inputs()).min_by_key(BTreeSet::len)
             && !self.is_compensated(stage, &(&received - &reached))
         {
@@ -153,10 +159,10 @@ impl<'a> Connector<'a> {
         read
     }
 
-    /// Whether the writer of a table made no choice of its own, but was told to undo exactly the `missing` inputs.
+    /// Whether the writer of a table did not filter inputs itself, but was told to undo exactly the `missing` ones.
     fn is_compensated(&self, stage: &Stage<'_>, missing: &BTreeSet<usize>) -> bool {
         let topics = || self.trace.stages.iter().filter(|other| self.trace.is_topic(other));
-        let mut read = topics().filter(|topic| !self.place(topic).readers.is_disjoint(&stage.writers));
+        let mut read = topics().filter(|topic| !self.dataset(topic).readers.is_disjoint(&stage.writers));
         let mut written = topics().filter(|topic| !topic.writers.is_disjoint(&stage.writers));
         let reached = stage.inputs();
         let has_chosen = written.any(|topic| {
@@ -166,39 +172,46 @@ impl<'a> Connector<'a> {
         !has_chosen && read.any(|topic| topic.inputs() == *missing)
     }
 
-    /// A stage, and those that have the other inputs of `from`.
+    /// The destinations of the inputs of `from`: the stage at `index`, plus the stages that hold the remaining inputs.
+    /// `None` if inputs are unaccounted for and loss is not allowed.
     fn alternatives(&self, from: &Stage<'_>, index: usize) -> Option<Outcomes> {
         let stages = &self.trace.stages;
         let stage = &stages[index];
         let reached = stage.inputs();
         let mut missing = &from.inputs() - &reached;
         if self.is_self_fed && reached.len() * 3 >= from.inputs().len() {
-            // Such a program writes before its readers have started, and after they have stopped.
+            // A program that generates its own inputs writes before its readers start and after they stop, so ignore
+            // inputs missing at either end.
             missing.retain(|input| (reached.first()..reached.last()).contains(&Some(input)));
         }
         let mut outcomes = Outcomes::single(index);
         for (other_index, other) in stages.iter().enumerate() {
-            let place = self.place(other);
+            let dataset = self.dataset(other);
             let inputs = other.inputs();
             if other.writers != stage.writers && other.writers.is_disjoint(&stage.writers)
                 || !inputs.is_subset(&missing)
             {
                 continue;
             }
-            let is_alike = place.kind == self.place(stage).kind && place.kind != Kind::Stub && other.only == stage.only;
-            // A failure that is stored, or that a program reacts to, is a part of the business.
-            let is_handled =
-                (place.kind != Kind::Topic || !place.readers.is_empty()) && !names::is_dead_letter_queue(&place.name);
+            let is_alike =
+                dataset.kind == self.dataset(stage).kind && dataset.kind != Kind::Stub && other.only == stage.only;
+            // A failure that is stored, or that a program reacts to, is a regular business outcome rather than a dead
+            // letter.
+            let is_handled = (dataset.kind != Kind::Topic || !dataset.readers.is_empty())
+                && !names::is_dead_letter_queue(&dataset.name);
             match roles::exemption(self.trace, other) {
                 None if is_alike => outcomes.stages.push(other_index),
                 Some(Reason::SomeFailed) if is_alike && is_handled => outcomes.stages.push(other_index),
-                Some(Reason::SomeFailed) if place.kind == Kind::Topic => outcomes.dead_letters.extend([other.place]),
+                Some(Reason::SomeFailed) if dataset.kind == Kind::Topic => {
+                    outcomes.dead_letters.extend([other.dataset])
+                }
                 _ => continue,
             }
             missing = &missing - &inputs;
         }
-        if self.place(from).has_unready_reader && missing.len() < reached.len() {
-            // The run that checks the hop waits for that reader, and requires the first inputs too.
+        if self.dataset(from).has_unready_reader && missing.len() < reached.len() {
+            // Ignore the first inputs, which the unready reader missed. The run that checks the hop waits for that
+            // reader, and requires them too.
             missing.retain(|input| Some(input) > reached.first());
         }
         (missing.is_empty() || self.allows_loss).then_some(outcomes)
@@ -209,17 +222,17 @@ impl<'a> Connector<'a> {
         let (tracer, input, outputs) = self.shared_id(from, &to)?;
         self.connected.extend(outcomes.stages);
         for stage in &to {
-            self.tracer_into.entry(stage.place).or_insert(tracer);
+            self.tracer_into.entry(stage.dataset).or_insert(tracer);
         }
         let end = |stage: &Stage<'_>, id| End {
-            place: stage.place,
+            dataset: stage.dataset,
             id,
             only: stage.only.clone(),
         };
         let is_once = |stage: &&Stage<'_>| {
-            stage.rows.len() == stage.inputs().len() && (stage.only.is_none() || self.place(stage).kind == Kind::Stub)
+            stage.rows.len() == stage.inputs().len() && (stage.only.is_none() || self.dataset(stage).kind == Kind::Stub)
         };
-        let mut programs = &to[0].writers & &self.place(from).readers;
+        let mut programs = &to[0].writers & &self.dataset(from).readers;
         if programs.is_empty() {
             programs.clone_from(&to[0].writers);
         }
@@ -228,7 +241,7 @@ impl<'a> Connector<'a> {
             to: to.iter().zip(outputs).map(|(stage, id)| end(stage, id)).collect(),
             programs,
             is_once: to.iter().all(is_once),
-            is_first: from.place == self.trace.stages[0].place,
+            is_first: from.dataset == self.trace.stages[0].dataset,
             is_shared: to.iter().any(|stage| self.trace.is_shared(stage)),
             dead_letters: outcomes.dead_letters,
             failure: match to[..] {
@@ -240,18 +253,19 @@ impl<'a> Connector<'a> {
         })
     }
 
-    /// The best tracer that both ends have, with its fields in them.
-    fn shared_id(&self, from: &Stage<'_>, to: &[&Stage<'_>]) -> Option<(usize, Carrier, Vec<Carrier>)> {
+    /// The best tracer that both ends of a hop contain, as (tracer index, its field in `from`, its field in each of
+    /// `to`).
+    fn shared_id(&self, from: &Stage<'_>, to: &[&Stage<'_>]) -> Option<(usize, TracerField, Vec<TracerField>)> {
         let mut candidates = Vec::new();
         for (index, tracer) in self.trace.tracers.iter().enumerate() {
-            let best = |stage: &&Stage<'_>| self.trace.carriers(stage, tracer).into_iter().next();
+            let best = |stage: &&Stage<'_>| self.trace.tracer_fields(stage, tracer).into_iter().next();
             let Some(outputs) = to.iter().map(best).collect::<Option<Vec<_>>>() else {
                 continue;
             };
-            let is_searchable = self.tracer_into.get(&from.place) == Some(&index);
-            let mut inputs = self.trace.carriers(from, tracer);
+            let is_searchable = self.tracer_into.get(&from.dataset) == Some(&index);
+            let mut inputs = self.trace.tracer_fields(from, tracer);
             inputs.retain(|input| input.is_exact || is_searchable);
-            // The fields of a guessed record all have one number.
+            // All fields of a guessed record hold the same number, so prefer the field whose name matches the output's.
             let Some(input) = inputs
                 .into_iter()
                 .min_by_key(|input| (!input.is_exact, input.field != outputs[0].field))
@@ -259,10 +273,10 @@ impl<'a> Connector<'a> {
                 continue;
             };
             let is_uniform = outputs.iter().all(|output| *output == outputs[0]);
-            if is_uniform || tracer.is_distinctive || self.place(to[0]).kind != Kind::Topic {
+            if is_uniform || tracer.is_distinctive || self.dataset(to[0]).kind != Kind::Topic {
                 let is_id = names::is_id(tracer.field);
                 let rank = (!outputs[0].is_exact, !tracer.is_distinctive, !is_id);
-                // Only what nothing else matches is matched by its whole value.
+                // Matching on the whole record value is the last resort.
                 candidates.push(((tracer.field == "value", rank), (index, input, outputs)));
             }
         }
@@ -271,7 +285,7 @@ impl<'a> Connector<'a> {
     }
 }
 
-/// The part of a stage that has just these inputs, if the values of one field describe it.
+/// The subset of a stage that has exactly these inputs, if a filter on one field can express it.
 fn selection<'a>(stage: &Stage<'a>, inputs: &BTreeSet<usize>) -> Option<Stage<'a>> {
     let may_select = |field: &&str| field.starts_with("json:") || names::is_kind(field);
     let mut fields = Vec::from_iter(stage.fields().filter(may_select));

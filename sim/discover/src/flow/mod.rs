@@ -1,7 +1,8 @@
-//! Follows inputs through a deployment. [`follow`] is a pure function of what a run has left in each place.
+//! Follows inputs through a deployment. [`follow`] is a pure function of the rows that a run left in each dataset.
 //!
-//! A *tracer* is a value that is unique to an input. [`trace`] finds the rows that hold one, and [`hops`] connects each
-//! place that they reach to the one from which its writer got them. [`roles`] says what each place is for.
+//! A *tracer* is a value that is unique to one input. [`trace`] finds the rows that contain one. [`hops`] links each
+//! dataset that the inputs reach to the dataset from which its writer got them; each link is a *hop*. [`roles`]
+//! classifies each dataset.
 
 mod hops;
 mod roles;
@@ -17,40 +18,42 @@ use sim_check::programs::{contents, names};
 pub(super) use roles::Reason;
 use trace::Trace;
 
-/// The load, a topic, a table, a collection, a pattern of Redis keys, or what a stub has received.
+/// Anything that holds rows: the load's requests, a topic, a table, a collection, a pattern of Redis keys, or the calls
+/// that a stub received.
 #[derive(Default)]
-pub(super) struct Place {
+pub(super) struct Dataset {
     pub name: String,
     pub kind: Kind,
-    /// Oldest first, as far as that is known.
+    /// The rows, oldest first as far as that is known.
     pub rows: Vec<Row>,
-    /// The programs that take their input from it.
+    /// The programs that take their input from this dataset.
     pub readers: BTreeSet<String>,
     /// If Trial wrote the rows, the fields that it made unique.
     pub ids: Option<Vec<String>>,
-    /// The fields that a database numbers itself.
+    /// The fields that the database generates, such as auto-increment columns.
     pub generated: BTreeSet<String>,
-    /// The fields that were changed in existing rows, and the programs that did so.
+    /// The fields that were changed in existing rows. `updaters` are the programs that changed them.
     pub updated: BTreeSet<String>,
     pub updaters: BTreeSet<String>,
-    /// Whether the inputs did not wait for one of its readers, as they will in the file.
+    /// Whether this run sent inputs without waiting for one of the readers to be ready, as the final scenario will.
     pub has_unready_reader: bool,
-    /// Whether its Redis keys have a time to live.
+    /// Whether the rows are Redis keys with a time to live.
     pub expires: bool,
-    /// Whether no program was seen to add a row during the load.
+    /// Whether the rows predate the load: no program was seen to add one during it.
     pub is_preloaded: bool,
-    /// Whether a framework keeps its state there.
+    /// Whether the dataset holds a framework's internal state.
     pub is_internal: bool,
-    /// Whether a stub takes calls that it cannot tell from their retries.
+    /// Whether this is a stub that cannot tell a retry from a new call.
     pub counts_retries: bool,
-    /// How many unchanged samples were accepted beside a load's rows. They leave rows without a tracer.
+    /// For the load: how many unchanged sample requests were accepted besides its rows. They cause rows without a
+    /// tracer.
     pub controls: usize,
-    /// Those of a table.
-    pub columns: Vec<contents::Place>,
+    /// The columns, if the dataset is a table.
+    pub columns: Vec<contents::DataLocation>,
 }
 
-impl Place {
-    /// Whether its rows are Trial's own inputs.
+impl Dataset {
+    /// Whether the rows are inputs that Trial sent.
     pub fn is_fed(&self) -> bool {
         self.kind == Kind::Load || self.ids.is_some()
     }
@@ -60,7 +63,7 @@ impl Place {
     }
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for Dataset {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.kind {
             Kind::Load | Kind::Stub => f.write_str(&self.name),
@@ -72,22 +75,22 @@ impl fmt::Display for Place {
 
 #[derive(Clone, PartialEq, Eq, Default)]
 pub(super) enum Kind {
-    /// Its rows are the accepted requests.
+    /// The HTTP load, whose rows are the accepted requests.
     Load,
     #[default]
     Topic,
-    /// With the name of its database's program.
+    /// A table, with the name of its database program.
     Table(String),
     Stub,
 }
 
 #[derive(Clone, Default)]
 pub(super) struct Row {
-    /// Each is named as `match` would name it.
+    /// (name, value) pairs, named as in a pipeline's `match`.
     pub fields: Vec<(String, Vec<u8>)>,
-    /// The programs that may have written it.
+    /// The programs that may have written the row.
     pub writers: BTreeSet<String>,
-    /// Orders the records of all topics.
+    /// The send time in nanoseconds, which orders records across topics.
     pub time: u64,
 }
 
@@ -100,55 +103,55 @@ impl Row {
 
 #[derive(Default)]
 pub(super) struct Flow {
-    /// Each follows the hop that leads to its start.
+    /// The hops, each listed after the hop that leads to its start.
     pub hops: Vec<Hop>,
-    /// The places that inputs have reached, but that promise nothing.
+    /// The datasets that inputs reached, but that get no hop and so no guarantee.
     pub omitted: Vec<Omitted>,
-    /// One for each place.
+    /// The reason for each dataset's role, indexed like the datasets.
     pub reasons: Vec<Reason>,
 }
 
-/// Every input at `from` has reached one of `to`.
+/// One step of the data flow: every input at `from` has reached one of `to`.
 pub(super) struct Hop {
     pub from: End,
     pub to: Vec<End>,
-    /// The programs that took them there, if they are known.
+    /// The programs that moved the inputs, if known.
     pub programs: BTreeSet<String>,
-    /// Whether each input left one row, and one that is no step of a history.
+    /// Whether each input left exactly one row, rather than one of several states in a history.
     pub is_once: bool,
     /// Whether the inputs entered the deployment at `from`.
     pub is_first: bool,
-    /// Whether `to` also has rows of no input.
+    /// Whether `to` also has rows that belong to no input.
     pub is_shared: bool,
-    /// The indices of the topics that may get an input instead.
+    /// The indices of the dead-letter topics that may get an input instead of `to`.
     pub dead_letters: BTreeSet<usize>,
-    /// A status such as `declined`, if no input had a better one.
+    /// The failure status, such as `declined`, if all inputs ended with one.
     pub failure: Option<String>,
 }
 
 impl Hop {
-    pub fn ends_in(&self, place: usize) -> bool {
-        self.to.iter().any(|end| end.place == place)
+    pub fn ends_in(&self, dataset: usize) -> bool {
+        self.to.iter().any(|end| end.dataset == dataset)
     }
 }
 
 #[derive(Clone)]
 pub(super) struct End {
-    /// An index of the places.
-    pub place: usize,
-    pub id: Carrier,
+    /// The index of the dataset.
+    pub dataset: usize,
+    pub id: TracerField,
     pub only: Option<Selection>,
 }
 
-/// The field in which rows have a tracer.
+/// A field in which rows hold a tracer.
 #[derive(Clone, PartialEq, Eq)]
-pub(super) struct Carrier {
+pub(super) struct TracerField {
     pub field: String,
-    /// Whether the field holds nothing else.
+    /// Whether the field holds only the tracer.
     pub is_exact: bool,
 }
 
-/// The rows in which a field has one of some values, or has none of them.
+/// A filter for the rows whose `field` has one of `values`, or none of them if `is_negated`.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Selection {
     pub field: String,
@@ -169,49 +172,49 @@ impl fmt::Display for Selection {
 }
 
 pub(super) struct Omitted {
-    pub place: usize,
+    pub dataset: usize,
     pub reason: Reason,
     pub reached: usize,
     pub inputs: usize,
 }
 
-/// The hops of Trial's inputs. Unless those are records, also the hops of the records that the programs make
-/// up themselves.
-pub(super) fn follow(places: &[Place]) -> Flow {
-    let has_records = places.iter().any(|place| place.ids.is_some());
-    let is_self_fed = |place: &Place| {
-        let is_byway = place.is_internal || place.is_preloaded || names::is_dead_letter_queue(&place.name);
-        !has_records && place.kind == Kind::Topic && !place.readers.is_empty() && !is_byway
+/// Finds the hops of Trial's inputs. Unless Trial produces records itself, also finds the hops of records that the
+/// programs generate.
+pub(super) fn follow(datasets: &[Dataset]) -> Flow {
+    let has_records = datasets.iter().any(|dataset| dataset.ids.is_some());
+    let is_self_fed = |dataset: &Dataset| {
+        let is_auxiliary = dataset.is_internal || dataset.is_preloaded || names::is_dead_letter_queue(&dataset.name);
+        !has_records && dataset.kind == Kind::Topic && !dataset.readers.is_empty() && !is_auxiliary
     };
-    let mut origins = Vec::from_iter(0..places.len());
-    origins.retain(|index| places[*index].is_fed() || is_self_fed(&places[*index]));
-    origins.sort_by_key(|index| places[*index].rows.first().map(|row| row.time));
+    let mut origins = Vec::from_iter(0..datasets.len());
+    origins.retain(|index| datasets[*index].is_fed() || is_self_fed(&datasets[*index]));
+    origins.sort_by_key(|index| datasets[*index].rows.first().map(|row| row.time));
 
     let mut flow = Flow::default();
     let mut reached = BTreeSet::new();
     for origin in origins {
         if !reached.contains(&origin) {
-            let trace = Trace::new(places, origin, roles::is_detour);
-            reached.extend(trace.stages.iter().map(|stage| stage.place));
+            let trace = Trace::new(datasets, origin, roles::is_detour);
+            reached.extend(trace.stages.iter().map(|stage| stage.dataset));
             reached.extend(&trace.detours);
-            hops::connect(&trace, !places[origin].is_fed(), false, &mut flow);
+            hops::connect(&trace, !datasets[origin].is_fed(), false, &mut flow);
         }
     }
-    let reason = |(index, place)| roles::reason(place, index, &flow);
-    flow.reasons = places.iter().enumerate().map(reason).collect();
+    let reason = |(index, dataset)| roles::reason(dataset, index, &flow);
+    flow.reasons = datasets.iter().enumerate().map(reason).collect();
     flow.omitted
-        .retain(|omitted| flow.reasons[omitted.place] != Reason::Divided);
-    roles::assign_dead_letters(places, &mut flow);
+        .retain(|omitted| flow.reasons[omitted.dataset] != Reason::Divided);
+    roles::assign_dead_letters(datasets, &mut flow);
     flow
 }
 
-/// The hops from Trial's inputs to the places that `flow` has left out for getting only some of them.
-pub(super) fn lossy_hops(places: &[Place], flow: &Flow) -> Flow {
+/// The hops from Trial's inputs to the datasets that `flow` omitted because only some inputs reached them.
+pub(super) fn lossy_hops(datasets: &[Dataset], flow: &Flow) -> Flow {
     let mut lossy = Flow::default();
-    for origin in (0..places.len()).filter(|index| places[*index].is_fed()) {
-        hops::connect(&Trace::new(places, origin, roles::is_detour), false, true, &mut lossy);
+    for origin in (0..datasets.len()).filter(|index| datasets[*index].is_fed()) {
+        hops::connect(&Trace::new(datasets, origin, roles::is_detour), false, true, &mut lossy);
     }
-    let is_partial = |end: &End| matches!(flow.reasons[end.place], Reason::Partial | Reason::LateStart);
+    let is_partial = |end: &End| matches!(flow.reasons[end.dataset], Reason::Partial | Reason::LateStart);
     lossy.hops.retain(|hop| hop.is_first && hop.to.iter().all(is_partial));
     lossy
 }

@@ -1,11 +1,11 @@
-//! The role of each place, and the reason for it. A name decides only between roles that fit the run equally well.
+//! Assigns each dataset a role, with a reason. Names only decide between roles that fit the run equally well.
 
 use core::fmt;
 
 use sim_check::programs::names;
 
 use super::trace::{Stage, Trace};
-use super::{Flow, Hop, Kind, Place};
+use super::{Dataset, Flow, Hop, Kind};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Role {
@@ -32,7 +32,7 @@ impl fmt::Display for Role {
     }
 }
 
-/// Why a place has its role. [`Reason::meaning`] explains each, and reports list them in this order.
+/// The reason for a dataset's role. [`Reason::meaning`] explains each, and reports list them in this order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Reason {
     Fed,
@@ -94,35 +94,35 @@ impl Reason {
     }
 }
 
-/// The reason of the place with this index, once the flow has its hops.
-pub(super) fn reason(place: &Place, index: usize, flow: &Flow) -> Reason {
+/// Classifies the dataset at `index`, once the flow's hops are known.
+pub(super) fn reason(dataset: &Dataset, index: usize, flow: &Flow) -> Reason {
     let hop_in = flow.hops.iter().find(|hop| hop.ends_in(index));
-    let hop_out = flow.hops.iter().find(|hop| hop.from.place == index);
-    let omitted = flow.omitted.iter().find(|omitted| omitted.place == index);
+    let hop_out = flow.hops.iter().find(|hop| hop.from.dataset == index);
+    let omitted = flow.omitted.iter().find(|omitted| omitted.dataset == index);
     match (hop_in, hop_out, omitted) {
-        _ if place.is_fed() => Reason::Fed,
+        _ if dataset.is_fed() => Reason::Fed,
         (Some(hop), ..) if hop.to.len() > 1 => Reason::Divided,
-        (Some(_), ..) if !place.readers.is_empty() => Reason::PassedOn,
+        (Some(_), ..) if !dataset.readers.is_empty() => Reason::PassedOn,
         (Some(_), ..) => Reason::Reached,
         (None, _, Some(omitted)) => omitted.reason,
         (None, Some(_), None) => Reason::SelfFed,
-        (None, None, None) => untraced(place),
+        (None, None, None) => untraced(dataset),
     }
 }
 
-/// The reason of a place that is on no input's way.
-fn untraced(place: &Place) -> Reason {
-    let is_read = !place.readers.is_empty();
-    if place.is_internal {
+/// Classifies a dataset that no input reached.
+fn untraced(dataset: &Dataset) -> Reason {
+    let is_read = !dataset.readers.is_empty();
+    if dataset.is_internal {
         Reason::Internal
-    } else if is_read && names::is_detour(&place.name) {
+    } else if is_read && names::is_intermediate(&dataset.name) {
         Reason::Detour
-    } else if place.is_preloaded {
+    } else if dataset.is_preloaded {
         Reason::Preloaded
-    } else if names::is_failure(&place.name) {
+    } else if names::is_failure(&dataset.name) {
         Reason::NoneFailed
-    } else if !place.rows.is_empty() {
-        likely_bookkeeping(place).unwrap_or(Reason::Untraced)
+    } else if !dataset.rows.is_empty() {
+        likely_bookkeeping(dataset).unwrap_or(Reason::Untraced)
     } else if is_read {
         Reason::Silent
     } else {
@@ -130,31 +130,32 @@ fn untraced(place: &Place) -> Reason {
     }
 }
 
-/// Whether a stage is a part of its writer's hop: the writer has an earlier input, and this topic returns those
-/// records to the writer, or holds some of them back on their way to the writer's outputs.
+/// Whether a stage is a detour within its writer's hop, such as a retry topic. The writer must have an earlier input,
+/// and the topic either returns those records to the writer, or delays some of them on their way to the writer's
+/// outputs.
 pub(super) fn is_detour(trace: &Trace<'_>, stage: &Stage<'_>) -> bool {
-    let place = &trace.places[stage.place];
-    let is_returned = !place.readers.is_disjoint(&stage.writers);
-    let rejoins = |other: &Place| {
+    let dataset = &trace.datasets[stage.dataset];
+    let is_returned = !dataset.readers.is_disjoint(&stage.writers);
+    let rejoins = |other: &Dataset| {
         let is_writers = other.is_written_by(&stage.writers) || !other.readers.is_disjoint(&stage.writers);
         is_writers
-            && other.is_written_by(&place.readers)
-            && other.name != place.name
+            && other.is_written_by(&dataset.readers)
+            && other.name != dataset.name
             && likely_bookkeeping(other).is_none()
     };
-    let is_passage = is_returned || !trace.has_every_input(stage) && trace.places.iter().any(rejoins);
-    is_passage && is_written_by_consumer(trace, stage) && names::is_detour(&place.name)
+    let is_passage = is_returned || !trace.has_every_input(stage) && trace.datasets.iter().any(rejoins);
+    is_passage && is_written_by_consumer(trace, stage) && names::is_intermediate(&dataset.name)
 }
 
-/// Why a stage promises nothing although inputs have reached it, if it does not.
+/// The reason that a stage gets no hop although inputs reached it, or `None` if it should get one.
 pub(super) fn exemption(trace: &Trace<'_>, stage: &Stage<'_>) -> Option<Reason> {
-    let place = &trace.places[stage.place];
+    let dataset = &trace.datasets[stage.dataset];
     let others = other_results(trace, stage);
-    if let Some(reason) = likely_bookkeeping(place) {
-        // Another program may publish the rows of an outbox.
+    if let Some(reason) = likely_bookkeeping(dataset) {
+        // An outbox is only bookkeeping if its rows are published, which another program may do.
         let is_published =
-            names::has_word(&place.name, "outbox") && trace.stages[1..].iter().any(|later| trace.is_topic(later));
-        return (place.expires || is_published || !others.is_empty()).then_some(reason);
+            names::has_word(&dataset.name, "outbox") && trace.stages[1..].iter().any(|later| trace.is_topic(later));
+        return (dataset.expires || is_published || !others.is_empty()).then_some(reason);
     }
     if !suggests_failure(trace, stage) || !is_written_by_consumer(trace, stage) {
         return None;
@@ -162,8 +163,9 @@ pub(super) fn exemption(trace: &Trace<'_>, stage: &Stage<'_>) -> Option<Reason> 
     let has_every_input = trace.has_every_input(stage);
     let mut failed = stage.inputs();
     for other in others {
-        // An input may get its row, and go to a dead-letter queue after that.
-        let is_conclusive = !names::is_dead_letter_queue(&place.name) || has_every_input && trace.is_topic(other);
+        // A row elsewhere does not prove success: an input may get its row, and still go to a dead-letter queue
+        // afterwards.
+        let is_conclusive = !names::is_dead_letter_queue(&dataset.name) || has_every_input && trace.is_topic(other);
         if is_conclusive && !suggests_failure(trace, other) && !may_precede(trace, other) {
             failed = &failed - &other.inputs();
         }
@@ -175,46 +177,49 @@ pub(super) fn exemption(trace: &Trace<'_>, stage: &Stage<'_>) -> Option<Reason> 
     }
 }
 
-/// The stages that the same programs write elsewhere.
+/// The stages in other datasets that the same programs write.
 fn other_results<'a>(trace: &'a Trace<'_>, stage: &Stage<'_>) -> Vec<&'a Stage<'a>> {
     let is_result = |other: &&Stage<'_>| {
         // In real time, the writer of a table is unknown.
         let has_same_writer = stage.writers.is_empty() || !other.writers.is_disjoint(&stage.writers);
-        other.place != stage.place && has_same_writer && likely_bookkeeping(&trace.places[other.place]).is_none()
+        other.dataset != stage.dataset
+            && has_same_writer
+            && likely_bookkeeping(&trace.datasets[other.dataset]).is_none()
     };
     trace.stages[1..].iter().filter(is_result).collect()
 }
 
-/// Whether a program may have written a stage before it consumed the input, so that it shows no success.
+/// Whether a program may have written a stage before consuming the input, so that the stage is no evidence of success.
 fn may_precede(trace: &Trace<'_>, stage: &Stage<'_>) -> bool {
-    let place = &trace.places[stage.place];
-    !place.readers.is_disjoint(&stage.writers) || !trace.is_topic(stage) && trace.is_entry(place)
+    let dataset = &trace.datasets[stage.dataset];
+    !dataset.readers.is_disjoint(&stage.writers) || !trace.is_topic(stage) && trace.is_entry(dataset)
 }
 
 fn is_written_by_consumer(trace: &Trace<'_>, stage: &Stage<'_>) -> bool {
-    let is_consumed = |(index, place): (usize, &Place)| {
-        let has_records = index != stage.place && place.kind == Kind::Topic && !place.rows.is_empty();
-        has_records && !place.readers.is_disjoint(&stage.writers)
+    let is_consumed = |(index, dataset): (usize, &Dataset)| {
+        let has_records = index != stage.dataset && dataset.kind == Kind::Topic && !dataset.rows.is_empty();
+        has_records && !dataset.readers.is_disjoint(&stage.writers)
     };
-    stage.writers.is_empty() || trace.places.iter().enumerate().any(is_consumed)
+    stage.writers.is_empty() || trace.datasets.iter().enumerate().any(is_consumed)
 }
 
 pub(super) fn suggests_failure(trace: &Trace<'_>, stage: &Stage<'_>) -> bool {
-    names::is_failure(&trace.places[stage.place].name) || has_failed_status(trace, stage)
+    names::is_failure(&trace.datasets[stage.dataset].name) || has_failed_status(trace, stage)
 }
 
 /// Whether there is more evidence of failure than a name such as `stats.failed-logins`.
 fn confirms_failure(trace: &Trace<'_>, stage: &Stage<'_>) -> bool {
-    let name = &trace.places[stage.place].name;
-    // `orders.failed` is named after an input, and an empty `stock.held` is the success of `stock.failed`.
-    let is_counterpart = |other: &Place| {
+    let name = &trace.datasets[stage.dataset].name;
+    // A counterpart is evidence: the input `orders` for `orders.failed`, or an empty success topic `stock.held` for
+    // `stock.failed`.
+    let is_counterpart = |other: &Dataset| {
         if other.rows.is_empty() {
             names::share_word(name, &other.name)
         } else {
             !other.readers.is_empty() && name.starts_with(&other.name)
         }
     };
-    let mut others = trace.places.iter().filter(|other| !names::is_failure(&other.name));
+    let mut others = trace.datasets.iter().filter(|other| !names::is_failure(&other.name));
     names::is_dead_letter_queue(name)
         || has_failed_status(trace, stage)
         || others.any(is_counterpart)
@@ -230,37 +235,37 @@ fn has_failed_status(trace: &Trace<'_>, stage: &Stage<'_>) -> bool {
     has_failed(stage) && !has_failed(&trace.stages[0])
 }
 
-fn likely_bookkeeping(place: &Place) -> Option<Reason> {
-    let mut fields = place.rows.iter().take(1).flat_map(|row| &row.fields);
+fn likely_bookkeeping(dataset: &Dataset) -> Option<Reason> {
+    let mut fields = dataset.rows.iter().take(1).flat_map(|row| &row.fields);
     let has_data = fields.any(|(field, _)| !names::is_metadata(field));
-    match place.kind {
+    match dataset.kind {
         Kind::Load | Kind::Topic | Kind::Stub => None,
-        _ if place.expires => Some(Reason::Expires),
-        _ if names::has_word(&place.name, "outbox") => Some(Reason::Auxiliary),
-        _ if names::is_auxiliary(&place.name) && has_data => Some(Reason::NamedAuxiliary),
-        _ if names::is_auxiliary(&place.name) => Some(Reason::Auxiliary),
-        _ if names::is_for_processed_ids(&place.name) && !has_data => Some(Reason::ProcessedIds),
+        _ if dataset.expires => Some(Reason::Expires),
+        _ if names::has_word(&dataset.name, "outbox") => Some(Reason::Auxiliary),
+        _ if names::is_auxiliary(&dataset.name) && has_data => Some(Reason::NamedAuxiliary),
+        _ if names::is_auxiliary(&dataset.name) => Some(Reason::Auxiliary),
+        _ if names::is_for_processed_ids(&dataset.name) && !has_data => Some(Reason::ProcessedIds),
         Kind::Table(_) => None,
     }
 }
 
-/// Gives each hop its dead letters, and decides on the empty topics for failures that no hop claims.
-pub(super) fn assign_dead_letters(places: &[Place], flow: &mut Flow) {
+/// Assigns each hop its dead-letter topics, and classifies the empty failure topics that no hop claims.
+pub(super) fn assign_dead_letters(datasets: &[Dataset], flow: &mut Flow) {
     for hop in &mut flow.hops {
-        hop.dead_letters.extend(dead_letters(places, &flow.reasons, hop));
+        hop.dead_letters.extend(dead_letters(datasets, &flow.reasons, hop));
     }
-    for (index, place) in places.iter().enumerate() {
-        let is_empty_topic = place.kind == Kind::Topic && place.rows.is_empty();
+    for (index, dataset) in datasets.iter().enumerate() {
+        let is_empty_topic = dataset.kind == Kind::Topic && dataset.rows.is_empty();
         let is_claimed =
-            names::is_dead_letter_queue(&place.name) || flow.hops.iter().any(|hop| hop.dead_letters.contains(&index));
+            names::is_dead_letter_queue(&dataset.name) || flow.hops.iter().any(|hop| hop.dead_letters.contains(&index));
         if flow.reasons[index] != Reason::NoneFailed || !is_empty_topic || is_claimed {
             continue;
         }
-        if place.readers.is_empty() {
+        if dataset.readers.is_empty() {
             for hop in flow
                 .hops
                 .iter_mut()
-                .filter(|hop| places[hop.from.place].kind == Kind::Topic)
+                .filter(|hop| datasets[hop.from.dataset].kind == Kind::Topic)
             {
                 hop.dead_letters.insert(index);
             }
@@ -271,28 +276,29 @@ pub(super) fn assign_dead_letters(places: &[Place], flow: &mut Flow) {
 }
 
 /// The indices of the topics to which the programs of a hop may send the records that they give up on.
-fn dead_letters(places: &[Place], reasons: &[Reason], hop: &Hop) -> Vec<usize> {
-    let input = &places[hop.from.place];
-    let is_for_hop = |topic: &Place| {
+fn dead_letters(datasets: &[Dataset], reasons: &[Reason], hop: &Hop) -> Vec<usize> {
+    let input = &datasets[hop.from.dataset];
+    let is_for_hop = |topic: &Dataset| {
         if !topic.rows.is_empty() {
             return topic.is_written_by(&hop.programs);
         }
         if names::is_dead_letter_queue(&topic.name) {
-            // `paid.dlq` is for the readers of `paid`.
-            let is_owner = |other: &Place| {
+            // A queue such as `paid.dlq` belongs to the readers of `paid`.
+            let is_owner = |other: &Dataset| {
                 other.name != topic.name && !other.readers.is_empty() && topic.name.contains(&other.name)
             };
-            return is_owner(input) || !places.iter().any(is_owner);
+            return is_owner(input) || !datasets.iter().any(is_owner);
         }
         // The writer of `stock.reserved` may also write `stock.failed`, unless that is among its inputs.
-        let is_written = |place: &&Place| place.is_written_by(&hop.programs);
-        let mut neighbours = places.iter().filter(is_written).chain([input]);
-        topic.readers.is_disjoint(&hop.programs) && neighbours.any(|place| names::share_word(&place.name, &topic.name))
+        let is_written = |dataset: &&Dataset| dataset.is_written_by(&hop.programs);
+        let mut neighbours = datasets.iter().filter(is_written).chain([input]);
+        topic.readers.is_disjoint(&hop.programs)
+            && neighbours.any(|dataset| names::share_word(&dataset.name, &topic.name))
     };
     let is_listed = |index: &usize| {
         let has_role = matches!(reasons[*index], Reason::SomeFailed | Reason::NoneFailed);
-        let are_topics = input.kind == Kind::Topic && places[*index].kind == Kind::Topic;
-        has_role && are_topics && *index != hop.from.place && is_for_hop(&places[*index])
+        let are_topics = input.kind == Kind::Topic && datasets[*index].kind == Kind::Topic;
+        has_role && are_topics && *index != hop.from.dataset && is_for_hop(&datasets[*index])
     };
-    (0..places.len()).filter(is_listed).collect()
+    (0..datasets.len()).filter(is_listed).collect()
 }

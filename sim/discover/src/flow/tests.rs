@@ -1,13 +1,13 @@
 use super::*;
-use crate::survey::Survey;
+use crate::analysis::Analysis;
 
 const INPUTS: usize = 8;
 
-/// Builds places from lines of `KIND NAME WRITER>READER INPUTS FIELD=VALUE…`, each of which adds a row for each input.
+/// Builds datasets from lines of `KIND NAME WRITER>READER INPUTS FIELD=VALUE…`. Each line adds a row for each input.
 ///
 /// In a value, `#` is the input's number. A field is marked with `+` if it is generated, and `!` if it was updated.
-pub(crate) fn places(text: &str) -> Vec<Place> {
-    let mut places: Vec<Place> = Vec::new();
+pub(crate) fn datasets(text: &str) -> Vec<Dataset> {
+    let mut datasets: Vec<Dataset> = Vec::new();
     for (line, time) in text.lines().zip(0..) {
         let [kind, name, programs, inputs, ref cells @ ..] = Vec::from_iter(line.split_whitespace())[..] else {
             panic!("{line}");
@@ -16,14 +16,14 @@ pub(crate) fn places(text: &str) -> Vec<Place> {
         let set = |program: &str| BTreeSet::from_iter((!program.is_empty()).then(|| program.to_owned()));
         let cells = Vec::from_iter(cells.iter().map(|cell| cell.split_once('=').unwrap()));
         let field = |name: &str| format!("json:{}", name.trim_matches(['+', '!']));
-        let marked = |mark| {
+        let marked = |marker| {
             cells
                 .iter()
-                .filter(move |(name, _)| name.ends_with(mark))
+                .filter(move |(name, _)| name.ends_with(marker))
                 .map(|(name, _)| field(name))
         };
-        if places.iter().all(|place| place.name != name) {
-            places.push(Place {
+        if datasets.iter().all(|dataset| dataset.name != name) {
+            datasets.push(Dataset {
                 name: name.to_owned(),
                 kind: match kind {
                     "load" => Kind::Load,
@@ -39,7 +39,7 @@ pub(crate) fn places(text: &str) -> Vec<Place> {
                 updaters: set("worker"),
                 expires: kind == "cache",
                 is_preloaded: kind == "seeded",
-                ..Place::default()
+                ..Dataset::default()
             });
         }
         let numbers = (1..=INPUTS).map(|number| number.to_string());
@@ -53,26 +53,30 @@ pub(crate) fn places(text: &str) -> Vec<Place> {
                 writers: set(writer),
                 time,
             });
-        places
+        datasets
             .iter_mut()
-            .find(|place| place.name == name)
+            .find(|dataset| dataset.name == name)
             .unwrap()
             .rows
             .extend(rows);
     }
-    places
+    datasets
 }
 
-/// `~` marks a field that has more than the id.
+/// Checks pairs of (datasets, expected hops). In the hops, `~` marks a field that holds more than the id.
 #[track_caller]
 fn check(cases: &[(&str, &str)]) {
     for (text, expected) in cases {
-        let places = places(text);
+        let places = datasets(text);
         let flow = follow(&places);
         let end = |end: &End| {
             let only = end.only.as_ref().map(|only| format!("[{only}]")).unwrap_or_default();
-            let mark = if end.id.is_exact { '.' } else { '~' };
-            format!("{}{mark}{}{only}", places[end.place].name, names::leaf(&end.id.field))
+            let marker = if end.id.is_exact { '.' } else { '~' };
+            format!(
+                "{}{marker}{}{only}",
+                places[end.dataset].name,
+                names::leaf(&end.id.field)
+            )
         };
         let hops = flow.hops.iter().map(|hop| {
             let to = Vec::from_iter(hop.to.iter().map(end)).join("|");
@@ -81,7 +85,7 @@ fn check(cases: &[(&str, &str)]) {
         let omitted = flow
             .omitted
             .iter()
-            .map(|omitted| format!("{} {:?}", places[omitted.place].name, omitted.reason));
+            .map(|omitted| format!("{} {:?}", places[omitted.dataset].name, omitted.reason));
         assert_eq!(Vec::from_iter(hops.chain(omitted)).join(", "), *expected, "{text}");
     }
 }
@@ -98,14 +102,14 @@ fn a_request_is_followed_through_every_hop() {
              table parcels shipping> all order_id=# item=cup",
             "post.body > orders.id, orders.id > paid.id, orders.id > payments.order_id, paid.id >> parcels.order_id",
         ),
-        // The mail has only an id that the API made up.
+        // The mail only contains an id that the API generated.
         (
             "load post >api all name=ada-000#
              topic users api>mailer all name=ada-000# user_id=u-9999#
              stub mail mailer> all body=Hello,u-9999#!",
             "post.name > users.name, users.user_id > mail~body",
         ),
-        // Protobuf.
+        // The id is embedded in a Protobuf value.
         (
             "load post >api all id=product-#
              topic created api>reader all bytes=\x01product-#\x12
@@ -240,13 +244,14 @@ fn each_origin_is_followed() {
 
 #[test]
 fn places_that_get_only_some_inputs_end_a_lossy_hop_together() {
-    let places =
-        places("fed in >w all id=#\ntopic paid w> 1357 id=#\ntopic declined w> 246 id=#\nseeded countries w> 123 id=#");
+    let places = datasets(
+        "fed in >w all id=#\ntopic paid w> 1357 id=#\ntopic declined w> 246 id=#\nseeded countries w> 123 id=#",
+    );
     let lossy = lossy_hops(&places, &follow(&places));
     let ends = lossy
         .hops
         .iter()
-        .map(|hop| Vec::from_iter(hop.to.iter().map(|end| &*places[end.place].name)));
+        .map(|hop| Vec::from_iter(hop.to.iter().map(|end| &*places[end.dataset].name)));
     assert_eq!(Vec::from_iter(ends), [["paid", "declined"]]);
 }
 
@@ -265,7 +270,7 @@ fn a_reply_is_not_taken_for_the_cause_of_its_request() {
 fn a_name_only_breaks_ties_between_roles() {
     use Reason::*;
     let invoices = "topic invoices w> all id=#";
-    for (beside, place, expected) in [
+    for (beside, dataset, expected) in [
         (invoices, "topic billing.retry-schedule w> all id=#", Reached),
         (invoices, "topic billing.retry w> all id=#", Reached),
         (invoices, "topic billing.retry w>w 12 id=#", Detour),
@@ -300,8 +305,8 @@ fn a_name_only_breaks_ties_between_roles() {
         (invoices, "topic invoices.failed >x none", NoneFailed),
         (invoices, "topic refunds >x none", Silent),
     ] {
-        let flow = follow(&places(&format!("fed in >w all id=#\n{beside}\n{place}")));
-        assert_eq!(flow.reasons[2], expected, "{place}");
+        let flow = follow(&datasets(&format!("fed in >w all id=#\n{beside}\n{dataset}")));
+        assert_eq!(flow.reasons[2], expected, "{dataset}");
     }
 }
 
@@ -315,7 +320,7 @@ fn an_empty_topic_for_failures_belongs_to_the_hops_that_may_write_it() {
         ("logins.failed >audit none", [false, false]),
         ("orders.failed stock> all id=#", [false, false]),
     ] {
-        let flow = follow(&places(&format!(
+        let flow = follow(&datasets(&format!(
             "fed orders >stock all id=#
              topic stock.held stock>shipping all id=#
              topic shipped shipping> all id=#
@@ -339,14 +344,16 @@ fn both_outcomes_are_checked_when_stock_runs_out() {
          table t stock> 345678 id=order-# status!=closed",
         "in.id > held.id|failed.id, in.id > t.id, in.id >> t.id[status is closed or confirmed]",
     )]);
-    let flow = follow(&places("fed in >w all id=#\ntopic payments w> all id=# type=declined"));
+    let flow = follow(&datasets(
+        "fed in >w all id=#\ntopic payments w> all id=# type=declined",
+    ));
     assert_eq!(flow.hops[0].failure.as_deref(), Some("declined"));
 }
 
 #[test]
 fn a_reader_that_was_not_ready_may_miss_only_the_first_inputs() {
     for (inputs, expected) in [("345678", Reason::Reached), ("134567", Reason::Partial)] {
-        let mut places = places(&format!("fed in >w all id=#\ntopic paid w> {inputs} id=#"));
+        let mut places = datasets(&format!("fed in >w all id=#\ntopic paid w> {inputs} id=#"));
         places[0].has_unready_reader = true;
         assert_eq!(follow(&places).reasons[1], expected);
     }
@@ -354,7 +361,7 @@ fn a_reader_that_was_not_ready_may_miss_only_the_first_inputs() {
 
 #[test]
 fn a_header_can_select_the_inputs_of_a_hop() {
-    let mut places = places("fed in >w 1357 id=# a=held\nfed in >w 2468 id=# a=gone\ntopic paid w> 1357 id=#");
+    let mut places = datasets("fed in >w 1357 id=# a=held\nfed in >w 2468 id=# a=gone\ntopic paid w> 1357 id=#");
     for row in &mut places[0].rows {
         row.fields[1].0 = "header:event_type".to_owned();
     }
@@ -365,7 +372,7 @@ fn a_header_can_select_the_inputs_of_a_hop() {
 #[test]
 fn rows_with_a_distinctive_tracer_were_not_there_before_the_load() {
     for (id, expected) in [("order-#", Reason::Partial), ("other-#", Reason::Preloaded)] {
-        let flow = follow(&places(&format!(
+        let flow = follow(&datasets(&format!(
             "fed in >w all id=order-#\nseeded paid w> 1357 id={id}"
         )));
         assert_eq!(flow.reasons[1], expected);
@@ -388,20 +395,20 @@ fn consumers_starve_if_no_record_reaches_any_of_them() {
         ("topic orders api>w all id=#\ntopic refunds >x none", false),
         ("topic orders api> all id=#", false),
     ] {
-        let places = places(&format!("load post >api all id=#\n{topics}"));
-        let survey = Survey {
+        let places = datasets(&format!("load post >api all id=#\n{topics}"));
+        let analysis = Analysis {
             flow: follow(&places),
-            places,
-            ..Survey::default()
+            datasets: places,
+            ..Analysis::default()
         };
-        assert_eq!(survey.starves_consumers(), expected, "{topics}");
+        assert_eq!(analysis.starves_consumers(), expected, "{topics}");
     }
 }
 
 #[test]
 fn a_row_is_not_owed_for_a_topic_that_its_writer_neither_reads_nor_writes() {
     for (writer, expected) in [("saga", Reason::Partial), ("stock", Reason::Reached)] {
-        let flow = follow(&places(&format!(
+        let flow = follow(&datasets(&format!(
             "fed in >stock all id=#
              topic replies stock>saga all id=#
              topic charge {writer}>payment 123 id=#
@@ -418,7 +425,7 @@ fn a_row_is_owed_for_another_programs_choice_if_its_writer_only_undoes_the_rest(
         ("78", "held", Reason::Partial),
         ("678", "gone", Reason::Partial),
     ] {
-        let flow = follow(&places(&format!(
+        let flow = follow(&datasets(&format!(
             "fed in >stock all id=#
              topic replies stock> 12345 id=# type=held
              topic replies stock> 678 id=# type={reply}

@@ -13,25 +13,25 @@ use crate::group::GroupExt;
 pub(crate) use script::Script;
 
 const LOCALHOST: &str = "localhost";
-/// The default of `[cluster] aliases`, which a list in the file replaces.
+/// The default of `[cluster] aliases`. A list in the scenario file replaces it, and so must repeat these.
 const USUAL_BROKERS: [&str; 2] = ["localhost:9092", "kafka:9092"];
 
 #[derive(Clone, PartialEq, Default)]
 pub(super) struct Hosts {
-    /// The applications that run come first.
+    /// All programs, starting with the applications that run.
     pub programs: Vec<ProgramGroup>,
     /// The programs that are written as comments: applications without a command, dashboards, and databases that are
     /// not installed.
-    pub idle: BTreeSet<String>,
+    pub commented_out: BTreeSet<String>,
     /// The programs that Compose's one-off jobs depend on.
     pub called_by_jobs: BTreeSet<String>,
     pub brokers: BTreeSet<(String, u16)>,
     pub replaced: Replaced,
     /// The user's scripts for SQL databases.
     pub scripts: Vec<Script>,
-    /// The addresses at which an HTTP stub stands in for an unknown server.
-    pub stand_ins: BTreeSet<String>,
-    /// The databases and mail servers that only a refused connection has suggested.
+    /// The addresses at which an HTTP stub replaces an unknown server.
+    pub stubbed_addresses: BTreeSet<String>,
+    /// The databases and mail servers that were only inferred from a refused connection.
     pub guessed: BTreeSet<String>,
 }
 
@@ -40,10 +40,10 @@ impl Hosts {
         let lacks_server = self
             .unused_scripts()
             .any(|script| script.step.as_ref() == Some(&program.name));
-        !self.idle.contains(&program.name) && !lacks_server
+        !self.commented_out.contains(&program.name) && !lacks_server
     }
 
-    /// The scripts for which no SQL database has turned up.
+    /// The scripts for which no SQL database has been found.
     pub fn unused_scripts(&self) -> impl Iterator<Item = &Script> {
         self.scripts
             .iter()
@@ -58,10 +58,10 @@ impl Hosts {
     /// The programs that run a command on the host.
     fn on_host(&self) -> impl Iterator<Item = &ProgramGroup> {
         let programs = self.programs.iter();
-        programs.filter(|program| program.image.is_none() && program.own_command().is_some())
+        programs.filter(|program| program.image.is_none() && program.explicit_command().is_some())
     }
 
-    /// The databases that run.
+    /// The databases that are not commented out.
     pub fn databases(&self) -> impl Iterator<Item = (&ProgramGroup, &Database)> {
         let running = self.programs.iter().filter(|program| self.runs(program));
         running.filter_map(|program| Some((program, program.database.as_ref()?)))
@@ -73,7 +73,7 @@ impl Hosts {
         running.filter_map(|program| {
             let name = &program.name;
             let title = match &program.database {
-                Some(database) => format!("{} at {name}:{}", database.kind.word(), database.port),
+                Some(database) => format!("{} at {name}:{}", database.kind.name(), database.port),
                 None if program.stub.as_ref()?.kind == StubKind::Smtp => format!("the mail server `{name}`"),
                 None => format!("the HTTP stub `{name}`"),
             };
@@ -88,7 +88,8 @@ impl Hosts {
         }
     }
 
-    /// Serves an address that `client` was refused at, if its name or its port says what belongs there.
+    /// Adds a broker alias or a server at an address where `client` was refused, if the host name or port shows what
+    /// belongs there.
     pub fn serve(&mut self, client: &str, host: &str, port: u16) {
         if !is_host_name(host) || port == 0 {
             return;
@@ -98,13 +99,13 @@ impl Hosts {
         }
         let is_machine = is_docker_host(host);
         let publishes = |program: &ProgramGroup| is_machine && target_of(program, port).is_some();
-        let is_meant = |program: &ProgramGroup| {
+        let is_match = |program: &ProgramGroup| {
             let has_port = program.database.as_ref().is_some_and(|database| database.port == port)
                 || program.stub.as_ref().is_some_and(|stub| stub.ports.contains(&port));
             program.is_named(host) || is_machine && has_port
         };
         let publisher = self.programs.iter().position(publishes);
-        let known = publisher.or_else(|| self.programs.iter().position(is_meant));
+        let known = publisher.or_else(|| self.programs.iter().position(is_match));
         let Some(index) = known.or_else(|| self.add_server(host, port)) else {
             return;
         };
@@ -117,7 +118,7 @@ impl Hosts {
             (None, Some(_)) => {}
             (None, None) => return,
         }
-        self.idle.remove(&server);
+        self.commented_out.remove(&server);
         if let Some(client) = self
             .programs
             .iter_mut()
@@ -133,7 +134,7 @@ impl Hosts {
         let product = if is_mail {
             "mail"
         } else {
-            database.as_ref()?.kind.word()
+            database.as_ref()?.kind.name()
         };
         let is_name = !is_docker_host(host) && !host.contains('.');
         let mut name = if is_name { host } else { product }.to_owned();
@@ -149,8 +150,9 @@ impl Hosts {
         Some(self.programs.len() - 1)
     }
 
-    /// Puts an HTTP stub at a refused address, if no running program has its host and its port is usual for HTTP.
-    pub fn stand_in(&mut self, host: &str, port: u16) {
+    /// Puts an HTTP stub at a refused address, if no running program has that host name and the port is a common HTTP
+    /// port.
+    pub fn add_http_stub(&mut self, host: &str, port: u16) {
         let is_name = is_host_name(host) && host.starts_with(char::is_alphabetic) && !is_docker_host(host);
         let name = host.replace('.', "-");
         let known = self
@@ -164,17 +166,18 @@ impl Hosts {
         let mut server = ProgramGroup::named(&name);
         if let Some(index) = known {
             let replaced = self.programs.remove(index);
-            self.idle.remove(&replaced.name);
+            self.commented_out.remove(&replaced.name);
             server.name = replaced.name;
             server.aliases = replaced.aliases;
         }
         server.add_alias(host);
         server.stub.insert(Stub::new(StubKind::Http)).ports = vec![port];
         self.programs.push(server);
-        self.stand_ins.insert(format!("{host}:{port}"));
+        self.stubbed_addresses.insert(format!("{host}:{port}"));
     }
 
-    /// Creates the users and databases that clients were turned away for. `output` gives what a program printed.
+    /// Creates the users and databases whose absence made a server reject its clients. `output` returns what a program
+    /// printed.
     pub fn admit_clients(&mut self, output: impl Fn(&str) -> String) {
         let service_output: String = self.on_host().map(|program| output(&program.name)).collect();
         for program in self.programs.iter_mut().filter(|program| program.image.is_none()) {
@@ -195,7 +198,8 @@ impl Hosts {
                 learn("POSTGRES_DB", &server_output, "FATAL:  database \"");
             } else if database.kind == DatabaseKind::Mysql {
                 learn("MYSQL_DATABASE", &service_output, "Unknown database '");
-                // The password is unknown. MariaDB can do without it, but MySQL then stops listening.
+                // The client's password is unknown, so disable authentication. This only works for MariaDB: MySQL would
+                // stop listening.
                 if server_output.contains("MariaDB") && server_output.contains("Access denied for user") {
                     database.args.push("--skip-grant-tables".to_owned());
                 }
@@ -204,14 +208,14 @@ impl Hosts {
         }
     }
 
-    /// The `aliases` of `[cluster]`, unless the default will do.
+    /// The `aliases` of `[cluster]`, or `None` if the default is enough.
     pub fn broker_aliases(&self) -> Option<Vec<String>> {
         let mut aliases = BTreeSet::from(USUAL_BROKERS.map(str::to_owned));
         aliases.extend(self.brokers.iter().map(|(host, port)| format!("{host}:{port}")));
         (aliases.len() > USUAL_BROKERS.len()).then(|| Vec::from_iter(aliases))
     }
 
-    /// The `[[programs]]` table of a program. A consumer is ready once it sends a `fetch` request.
+    /// Renders a program's `[[programs]]` table. If `fetch` is given, the program is ready once it sends that request.
     pub fn table(&self, program: &ProgramGroup, fetch: Option<ApiKey>) -> String {
         let mut group = program.clone();
         group.depends_on = Vec::from_iter(self.dependencies(program));
@@ -222,11 +226,12 @@ impl Hosts {
             let table = group.write().concise_item();
             return if self.runs(program) { table } else { commented(&table) };
         }
-        if group.image.is_none() && group.own_command().is_none() {
+        if group.image.is_none() && group.explicit_command().is_none() {
             group.command = Command::Shell("COMMAND".to_owned());
         }
         group.restart.get_or_insert(Restart::OnFailure);
-        // Others wait for more than a fetch: Kafka Connect, for one, fetches long before its API answers.
+        // Keep the original readiness check if others wait for it. Kafka Connect, for example, fetches long before its
+        // API responds.
         let has_probe = matches!(group.ready, Some(Ready::Command(_)));
         let is_called_by_job = group.ready.is_some() && self.called_by_jobs.contains(&group.name);
         let is_awaited = group.is_job() || is_called_by_job || has_probe && group.image.is_some();
@@ -264,12 +269,12 @@ impl Hosts {
     }
 }
 
-/// Whether a client of Trial's own, or one of the draft's producers, may have this name.
+/// Whether this name is reserved for Trial's own clients or for the draft's producers.
 pub(super) fn is_reserved(name: &str) -> bool {
     ["external", "admin", "probe", "requests"].contains(&name) || name.starts_with("input-")
 }
 
-/// The port of a program that a port of the host leads to.
+/// The program's port that a published host port maps to.
 fn target_of(program: &ProgramGroup, port: u16) -> Option<u16> {
     let (_, target) = program.ports.iter().find(|(published, _)| *published == port)?;
     Some(*target)
@@ -279,7 +284,8 @@ fn is_loopback(host: &str) -> bool {
     host == LOCALHOST || host.starts_with("127.")
 }
 
-/// The server that an address suggests. Beside 5432, people choose ports such as 5433, 15432 and 54320.
+/// Guesses the kind of database from its address. Variants of the default port count too, such as 5433, 15432 and 54320
+/// for 5432.
 fn kind_at(host: &str, port: u16) -> Option<DatabaseKind> {
     let by_port = DatabaseKind::ALL.iter().copied().find(|kind| {
         let near = kind.port()..kind.port() + 4;

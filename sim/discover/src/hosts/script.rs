@@ -1,4 +1,5 @@
-//! The user's SQL scripts. They are applied when a draft is written, because a run may yet reveal their database.
+//! The user's SQL scripts. They are assigned to servers only when a draft is rendered, because a later run may still
+//! reveal their database.
 
 use std::path::Path;
 
@@ -10,21 +11,21 @@ use crate::group::GroupExt;
 use crate::hosts::Hosts;
 
 const DATABASE_NAMES: [&str; 4] = ["POSTGRES_DB", "MARIADB_DATABASE", "MYSQL_DATABASE", "POSTGRES_USER"];
-/// Where a step that runs from an image sees its script.
+/// The path at which the script is mounted in a step that runs from an image.
 const MOUNTED: &str = "/trial-step.sql";
 
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct Script {
     pub path: String,
-    /// A server, or the default database of one. `None` means every SQL server.
+    /// The name of a server, or of a server's default database. `None` means every SQL server.
     target: Option<String>,
     pub(crate) database: Option<String>,
-    /// The program that runs it, unless it is an init script.
+    /// The program that runs the script, or `None` for an init script.
     pub step: Option<String>,
 }
 
 impl Script {
-    /// Takes `[SERVER[/DATABASE]=]FILE`.
+    /// Parses `[SERVER[/DATABASE]=]FILE`.
     pub fn parse(flag: &str, argument: &str, hosts: &Hosts) -> Result<Script, Message> {
         let mut script = Script {
             path: argument.to_owned(),
@@ -32,10 +33,10 @@ impl Script {
             database: None,
             step: None,
         };
-        if let Some((place, path)) = argument.split_once('=')
+        if let Some((target, path)) = argument.split_once('=')
             && !Path::new(argument).exists()
         {
-            let mut names = place.splitn(2, '/').map(str::to_owned);
+            let mut names = target.splitn(2, '/').map(str::to_owned);
             script.target = names.next();
             script.database = names.next();
             path.clone_into(&mut script.path);
@@ -54,7 +55,8 @@ impl Script {
         Ok(script)
     }
 
-    /// Without a Compose file, no server is known yet.
+    /// Fails unless the script matches exactly one server. Passes if no server is known yet, as happens without a
+    /// Compose file.
     pub(crate) fn require_one_server(&self, flag: &str, hosts: &Hosts) -> Result<(), Message> {
         let names = Vec::from_iter(sql_servers(hosts).map(|(server, _)| server.name.as_str()));
         if names.is_empty() || self.servers(hosts).count() == 1 {
@@ -71,7 +73,7 @@ impl Script {
         ))
     }
 
-    /// The servers that it runs in.
+    /// The servers that the script runs on.
     pub fn servers<'a>(&self, hosts: &'a Hosts) -> impl Iterator<Item = (&'a ProgramGroup, &'a Database)> {
         sql_servers(hosts).filter(|(server, _)| match self.target.as_deref() {
             None => true,
@@ -80,12 +82,13 @@ impl Script {
         })
     }
 
-    /// Completes `group`, if that is the script's server or its step. `index` is the script's position among all.
+    /// Adds the script to `group`, if that is the script's server or its step. `index` is the script's position among
+    /// all scripts.
     pub fn apply(&self, index: usize, group: &mut ProgramGroup, hosts: &Hosts) {
         for (server, database) in self.servers(hosts) {
             if self.step.as_ref() == Some(&group.name) {
-                // A server that was found at `localhost` has no other name in real time.
-                let is_local = hosts.guessed.contains(&server.name) && server.name == database.kind.word();
+                // A server that was discovered at `localhost` cannot be reached by name in real time.
+                let is_local = hosts.guessed.contains(&server.name) && server.name == database.kind.name();
                 let host = if is_local { "127.0.0.1" } else { &server.name };
                 return self.run_client(group, server, database, host);
             }
@@ -98,14 +101,15 @@ impl Script {
                     .volumes
                     .extend(self.mount(&format!("/docker-entrypoint-initdb.d/zz-{index:02}.sql"))),
             }
-            // The script needs a database to run in before the service has named its own.
+            // The script needs a database to run in, even if the name of the service's database is not known yet.
             if database.kind == DatabaseKind::Mysql && group.variable("MARIADB_DATABASE").is_none() {
                 group.default_variable("MYSQL_DATABASE", "test");
             }
         }
     }
 
-    /// The script is one transaction, so an attempt that fails leaves no rows behind.
+    /// Makes `step` run the script with the database's command-line client. It runs as one transaction, so a failed
+    /// attempt leaves no rows behind.
     fn run_client(&self, step: &mut ProgramGroup, server: &ProgramGroup, database: &Database, host: &str) {
         step.depend_on(&server.name);
         let mut file = self.path.as_str();
@@ -152,7 +156,7 @@ fn sql_servers(hosts: &Hosts) -> impl Iterator<Item = (&ProgramGroup, &Database)
     let running = hosts
         .programs
         .iter()
-        .filter(|program| !hosts.idle.contains(&program.name));
+        .filter(|program| !hosts.commented_out.contains(&program.name));
     let servers = running.filter_map(|program| Some((program, program.database.as_ref()?)));
     servers.filter(|(_, database)| matches!(database.kind, DatabaseKind::Postgresql | DatabaseKind::Mysql))
 }

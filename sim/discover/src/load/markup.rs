@@ -1,8 +1,8 @@
-//! Where a body that is neither JSON nor a URL-encoded form may have secrets.
+//! Finds the values that may be secrets in XML and multipart request bodies.
 
 use core::ops::Range;
 
-/// The names and places of XML elements' texts and of multipart fields. They may overlap.
+/// The names and byte ranges of XML element texts and multipart fields. Ranges may overlap.
 pub(super) fn named_values(body: &str) -> Vec<(String, Range<usize>)> {
     let after = |(start, found): (usize, &str)| start + found.len();
     let elements = body.match_indices('<').filter_map(|found| element(body, after(found)));
@@ -12,7 +12,7 @@ pub(super) fn named_values(body: &str) -> Vec<(String, Range<usize>)> {
     elements.chain(fields).collect()
 }
 
-/// The element whose name is at `start`, unless it has children.
+/// The name and text range of the XML element whose name begins at `start`. `None` if it has children.
 fn element(body: &str, start: usize) -> Option<(String, Range<usize>)> {
     let (tag, rest) = body[start..].split_once('>')?;
     let name = tag.split_whitespace().next()?;
@@ -27,7 +27,7 @@ fn element(body: &str, start: usize) -> Option<(String, Range<usize>)> {
     is_closed.then(|| (name.to_owned(), start..start + rest[..length].trim_end().len()))
 }
 
-/// The multipart field whose name is at `start`.
+/// The name and value range of the multipart field whose name begins at `start`.
 fn field(body: &str, start: usize) -> Option<(String, Range<usize>)> {
     let (headers, rest) = body[start..].split_once("\r\n\r\n")?;
     let name = headers.split([';', '\r']).next()?.trim_matches('"');

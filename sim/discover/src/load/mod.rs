@@ -1,4 +1,5 @@
-//! The `[[requests]]` of a draft: which values of the samples are made unique, captured or kept secret.
+//! The HTTP load of a draft (`[[requests]]`). Decides which values of the sample requests are made unique, captured
+//! from responses, or kept secret.
 
 mod markup;
 mod responses;
@@ -14,46 +15,47 @@ use sim_check::IdSet;
 use sim_check::programs::names;
 use sim_scenario::scenario::Capture;
 
-use super::flow::{Place, Row};
-use super::ids::Shape;
+use super::flow::{Dataset, Row};
+use super::ids::IdPattern;
 use crate::request::SampleRequest;
 use sample::{Sample, Slot, Syntax};
 
 /// Requests per second.
 pub(super) const RATE: f64 = 2.0;
-/// The name of the last request.
+/// The name of the last sample request, which is the one sent repeatedly.
 pub(super) const NAME: &str = "load";
-/// The name of the unchanged sample, which shows whether Trial's changes are the cause of a refusal.
+/// The name of the control request: the unchanged sample, which shows whether Trial's changes cause a rejection.
 pub(super) const CONTROL: &str = "load-control";
-/// A digit tells the values of one request apart.
-const MOST_VARIED: usize = 9;
+/// The maximum number of values to make unique in a request. Each is distinguished by one digit, from 1 to 9.
+const MAX_VARIED: usize = 9;
 
 #[derive(Clone, PartialEq)]
 pub(super) struct Load {
-    /// Never empty. The last is the load, and the others prepare for it.
+    /// The sample requests; never empty. The last is the load itself, and the others prepare for it.
     samples: Vec<Sample>,
-    /// The values of this risk or less are made unique.
+    /// Values with this risk or lower are made unique.
     risk: Risk,
-    /// The load's slots that are made unique whatever their risk, because some place has no other tracer.
+    /// The indices of the last sample's slots that are made unique whatever their risk, because some dataset has no
+    /// other tracer.
     needed: BTreeSet<usize>,
-    /// The load's slots whose change was refused.
+    /// The indices of the last sample's slots that must stay unchanged, because a new value did not work.
     fixed: BTreeSet<usize>,
-    /// By name, the sample whose response has a value, and where.
+    /// The values captured from responses, by name: (index of the sample, part of its response).
     captures: BTreeMap<String, (usize, Capture)>,
-    /// The status with which the API accepts a form.
+    /// The redirect status with which the API signals that it accepted a form.
     redirect: Option<u16>,
-    /// Whether it tries each change by itself, instead of sending a load.
+    /// Whether this is a probe, which tries each change separately instead of sending a load.
     is_probe: bool,
 }
 
-/// How likely it is that an application needs a value as it is.
+/// How likely the application is to reject a request if a value is changed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Risk {
     /// The request's own id, or free text.
     Low,
     /// A string that may refer to something that exists, such as a customer.
     Reference,
-    /// Any other string, and a number that refers to something.
+    /// Any other string, or a number that refers to something.
     High,
 }
 
@@ -73,7 +75,7 @@ impl Load {
         })
     }
 
-    /// How many samples it has.
+    /// The number of samples.
     pub fn len(&self) -> usize {
         self.samples.len()
     }
@@ -94,14 +96,14 @@ impl Load {
         }
     }
 
-    /// `POST /orders`, for the request of this name.
+    /// The method and path of the named request, such as `POST /orders`.
     pub fn title(&self, name: &str) -> String {
         let index = (0..self.last()).find(|index| self.name(*index) == name);
         let sample = &self.samples[index.unwrap_or(self.last())];
         self.redact(&format!("{} {}", sample.method, sample.path()))
     }
 
-    /// `POST /orders (new id, email)`.
+    /// The load's title with the values that are made unique, such as `POST /orders (new id, email)`.
     pub fn summary(&self) -> String {
         match &Vec::from_iter(self.varied().iter().map(|slot| self.slots()[*slot].name.as_str()))[..] {
             [] => self.title(NAME),
@@ -117,17 +119,17 @@ impl Load {
         }
         let is_request_id = names::is_id_of(name, "request event message correlation transaction external")
             || names::has_word(name, "idempotency");
-        // A `product_name` may have to be in a catalogue.
+        // Only a generic name is safe to change: a `product_name` may have to exist in a catalogue.
         let is_general = names::words(name).len() == 1 || names::has_word(name, "email data payload first last full");
         let is_text = names::ends_in(name, TEXTS) && slot.syntax != Syntax::JsonNumber;
-        let is_own = is_request_id
+        let is_request_specific = is_request_id
             || names::is_id_of(name, self.samples[self.last()].resource())
             || is_general && (is_text || names::is_id(name));
         let is_prepared = (0..self.last()).any(|sample| self.shares(sample, slot));
         match slot.syntax {
             Syntax::Header => is_request_id.then_some(Risk::Low),
             Syntax::Segment => Some(Risk::Reference),
-            _ if is_own && !is_prepared && !slot.is_nested => Some(Risk::Low),
+            _ if is_request_specific && !is_prepared && !slot.is_nested => Some(Risk::Low),
             Syntax::JsonNumber => names::is_id(name).then_some(Risk::High),
             _ if names::is_kind(name) || names::is_time(name) => None,
             _ if slot.is_nested || names::has_word(name, "product item sku") => Some(Risk::High),
@@ -140,7 +142,7 @@ impl Load {
         self.samples[sample].identities.contains(&slot.identity)
     }
 
-    /// The indices of the load's slots that are made unique.
+    /// The indices of the last sample's slots that are made unique.
     fn varied(&self) -> Vec<usize> {
         let slots = self.slots();
         let mut seen = BTreeSet::new();
@@ -151,16 +153,17 @@ impl Load {
         let allowed = risks
             .into_iter()
             .filter(|(risk, index)| *risk <= self.risk || self.needed.contains(index));
-        allowed.map(|(_, index)| index).take(MOST_VARIED).collect()
+        allowed.map(|(_, index)| index).take(MAX_VARIED).collect()
     }
 
-    /// Each varied slot, with the form of its unique values.
-    fn shapes(&self) -> Vec<(usize, Shape)> {
-        let shape = |(slot, digit): (usize, usize)| (slot, Shape::of(&self.slots()[slot].value).distinctive(digit));
-        self.varied().into_iter().zip(1..).map(shape).collect()
+    /// The index of each varied slot, with the pattern of its unique values.
+    fn patterns(&self) -> Vec<(usize, IdPattern)> {
+        let pattern =
+            |(slot, digit): (usize, usize)| (slot, IdPattern::of(&self.slots()[slot].value).distinctive(digit));
+        self.varied().into_iter().zip(1..).map(pattern).collect()
     }
 
-    /// The load with more unique values, if it has any more.
+    /// A copy that makes riskier values unique too, or `None` if there are none.
     pub fn widened(&self) -> Option<Load> {
         let risks = [Risk::Reference, Risk::High]
             .into_iter()
@@ -169,15 +172,16 @@ impl Load {
         loads.find(|load| load.varied() != self.varied() || load.first_step() != self.first_step())
     }
 
-    /// The load that sends the sample as it is, unless this one does.
+    /// A copy that sends the sample unchanged, or `None` if this load already does.
     pub fn unchanged(&self) -> Option<Load> {
         self.keeping(self.varied())
     }
 
-    /// The load that keeps the ids which a place had from the start, if this one changes any.
-    pub fn keeping_references_to(&self, place: &Place) -> Option<Load> {
+    /// A copy that leaves unchanged the ids of rows that `dataset` had from the start, or `None` if this load changes
+    /// none.
+    pub fn keeping_references_to(&self, dataset: &Dataset) -> Option<Load> {
         let mut slots = self.varied();
-        slots.retain(|index| refers_to(&self.slots()[*index], place));
+        slots.retain(|index| refers_to(&self.slots()[*index], dataset));
         self.keeping(slots)
     }
 
@@ -187,18 +191,19 @@ impl Load {
         (load.fixed != self.fixed).then_some(load)
     }
 
-    /// The load with one more unique value, if one is in every row of a place and refers to no `preloaded` row.
-    pub fn tracing(&self, place: &Place, preloaded: &[&Place]) -> Option<Load> {
+    /// A copy with one more unique value: one that occurs in every row of `dataset`, and does not refer to a
+    /// `preloaded` row. `None` if there is none.
+    pub fn tracing(&self, dataset: &Dataset, preloaded: &[&Dataset]) -> Option<Load> {
         let varied = self.varied();
         let mut search = IdSet::default();
         for slot in self.slots() {
             search.insert(slot.value.as_bytes());
         }
         let values_of = |row: &Row| BTreeSet::from_iter(row.fields.iter().flat_map(|(_, value)| search.find(value)));
-        let rows = Vec::from_iter(place.rows.iter().map(values_of));
+        let rows = Vec::from_iter(dataset.rows.iter().map(values_of));
         let candidates = self.slots().iter().enumerate().filter(|(index, slot)| {
             let is_in_every_row = rows.iter().all(|values| values.contains(slot.value.as_bytes()));
-            let is_reference = || preloaded.iter().any(|place| refers_to(slot, place));
+            let is_reference = || preloaded.iter().any(|dataset| refers_to(slot, dataset));
             is_in_every_row && !is_reference() && !self.fixed.contains(index) && !varied.contains(index)
         });
         let safest = candidates
@@ -209,7 +214,8 @@ impl Load {
         load.needed.insert(index).then_some(load)
     }
 
-    /// The first sample that is sent for each request of the load, because that uses up what it creates.
+    /// The index of the first sample that must be resent before each request of the load, because each request uses up
+    /// what that sample creates.
     fn first_step(&self) -> usize {
         let varied = self.varied();
         let is_step = |sample: &usize| {
@@ -220,7 +226,7 @@ impl Load {
         (0..self.last()).find(is_step).unwrap_or(self.last())
     }
 
-    /// The samples' secrets, each with the variable that stands for it in the file.
+    /// Maps each secret in the samples to the variable that replaces it in the scenario file.
     fn secrets(&self) -> BTreeMap<&str, String> {
         let mut secrets = BTreeMap::new();
         let mut variables = BTreeSet::new();
@@ -250,7 +256,7 @@ impl Load {
         Redactor::default().with(secrets).redact(text)
     }
 
-    /// What was decided about the samples, as a sentence each.
+    /// One sentence for each guess that was made about the samples.
     pub fn guesses(&self) -> Vec<String> {
         let name = |slot: &usize| format!("`{}`", self.slots()[*slot].name);
         let varied = Vec::from_iter(self.varied().iter().map(name)).join(", ");
@@ -287,15 +293,16 @@ impl Load {
     }
 }
 
-/// Whether a slot holds the id of a row in a place.
-fn refers_to(slot: &Slot, place: &Place) -> bool {
-    // A short id is in most tables by chance.
-    let is_meant =
-        |field: &str| slot.value.len() >= 6 || names::is_id_of(&slot.name, &place.name) && names::is_id(field);
-    let mut cells = place.rows.iter().flat_map(|row| &row.fields);
+/// Whether a slot holds the id of a row in `dataset`.
+fn refers_to(slot: &Slot, dataset: &Dataset) -> bool {
+    // A short id occurs in most tables by chance, so the names must match too.
+    let is_match =
+        |field: &str| slot.value.len() >= 6 || names::is_id_of(&slot.name, &dataset.name) && names::is_id(field);
+    let mut cells = dataset.rows.iter().flat_map(|row| &row.fields);
     names::is_id(&slot.name)
-        && cells
-            .any(|(field, value)| *value == slot.value.as_bytes() && is_meant(field) && !place.updated.contains(field))
+        && cells.any(|(field, value)| {
+            *value == slot.value.as_bytes() && is_match(field) && !dataset.updated.contains(field)
+        })
 }
 
 fn identifier(name: &str) -> String {

@@ -1,4 +1,4 @@
-//! What the responses to the samples say: their tokens and ids, and which changes the API refuses.
+//! Learns from the responses to the samples: their tokens and ids, and which changes the API rejects.
 
 use sim_check::programs::names;
 use sim_events::requests::{RequestOutcome, RequestResult};
@@ -7,13 +7,14 @@ use sim_scenario::scenario::Capture;
 use super::sample::{Slot, Syntax};
 use super::{Load, NAME, identifier};
 use crate::fields;
-use crate::flow::{Kind, Place, Row};
+use crate::flow::{Dataset, Kind, Row};
 
 const TOKEN: &str = "token";
-/// Precedes the index and the name of a slot in a field of the load's rows. Other fields are parts of the response.
+/// The prefix of the load's row fields that come from the request, followed by the slot's index and name. Fields
+/// without it come from the response.
 const REQUEST: &str = "request:";
-/// A longer body is no id.
-const LONGEST_ID: usize = 64;
+/// The maximum length of a response body that may be an id.
+const MAX_ID_BYTES: usize = 64;
 
 fn is_accepted(result: &RequestResult) -> bool {
     result.outcome == RequestOutcome::Accepted
@@ -23,7 +24,7 @@ fn is_accepted(result: &RequestResult) -> bool {
 fn values(result: &RequestResult) -> Vec<(String, Vec<u8>)> {
     let body = result.body.trim();
     let mut values = fields::of_json("json:", body.as_bytes());
-    if values.is_empty() && (1..=LONGEST_ID).contains(&body.len()) {
+    if values.is_empty() && (1..=MAX_ID_BYTES).contains(&body.len()) {
         values.push(("body".to_owned(), body.trim_matches('"').into()));
     }
     let segment = result
@@ -34,7 +35,7 @@ fn values(result: &RequestResult) -> Vec<(String, Vec<u8>)> {
     values
 }
 
-/// The capture of a part that [`values`] has named.
+/// Converts a name from [`values`] to a capture.
 fn capture(part: &str) -> Capture {
     match part.strip_prefix("json:") {
         Some(path) => Capture::Json(path.to_owned()),
@@ -44,7 +45,7 @@ fn capture(part: &str) -> Capture {
 }
 
 impl Load {
-    /// The earlier response's value that replaces a slot of a sample.
+    /// The name of the value captured from an earlier response that replaces this slot, if any.
     pub(super) fn capture_for(&self, sample: usize, slot: &Slot) -> Option<&String> {
         let fits = |name: &str| match name {
             TOKEN => slot.syntax == Syntax::Header && names::ends_in(&slot.name, "authorization token"),
@@ -63,7 +64,8 @@ impl Load {
         format!("{singular}_id").trim_start_matches('_').to_owned()
     }
 
-    /// Passes the tokens and ids that earlier requests got on to later ones. Those in the samples are of another run.
+    /// Passes the tokens and ids from earlier responses on to later requests. The values in the samples are stale,
+    /// since they come from another run.
     pub fn link(&mut self, results: &[RequestResult]) {
         if let Some(result) = results.iter().rfind(|result| result.name == NAME)
             && let (Some(302 | 303), Some(location)) = (result.status, &result.location)
@@ -94,18 +96,19 @@ impl Load {
         }
     }
 
-    /// The accepted requests, with the unique values that they had and got.
-    pub fn place(&self, results: &[RequestResult]) -> Place {
-        let shapes = self.shapes();
+    /// The accepted requests as a dataset. Each row has the unique values that a request sent and received.
+    pub fn dataset(&self, results: &[RequestResult]) -> Dataset {
+        let patterns = self.patterns();
         let row = |result: &RequestResult| {
-            let sent = shapes.iter().map(|(slot, shape)| {
+            let sent = patterns.iter().map(|(slot, pattern)| {
                 let field = format!("{REQUEST}{slot}:{}", self.slots()[*slot].name);
-                (field, shape.render(result.number))
+                (field, pattern.render(result.number))
             });
             let sent = Vec::from_iter(sent);
-            // An echo needs no capture. The request also has the value if its response is lost.
+            // Drop values that merely echo the request. They need no capture, and are known even if the response is
+            // lost.
             let mut received = values(result);
-            received.retain(|(_, value)| sent.iter().all(|(_, own)| own != value));
+            received.retain(|(_, value)| sent.iter().all(|(_, sent_value)| sent_value != value));
             Row {
                 fields: [sent, received].concat(),
                 ..Row::default()
@@ -114,21 +117,22 @@ impl Load {
         let accepted = results
             .iter()
             .filter(|result| result.name == NAME && is_accepted(result));
-        Place {
+        Dataset {
             name: self.title(NAME),
             kind: Kind::Load,
             rows: accepted.map(row).collect(),
-            ..Place::default()
+            ..Dataset::default()
         }
     }
 
-    /// The `source` of a pipeline whose ids are in this field of [`Load::place`]. It adds the capture that it needs.
+    /// The id template for a pipeline's `source`, if the ids are in this field of [`Load::dataset`]. Adds a capture if
+    /// one is needed.
     pub fn source_id(&mut self, field: &str) -> String {
         let slot = field
             .strip_prefix(REQUEST)
             .and_then(|rest| rest.split(':').next()?.parse().ok());
-        if let Some((_, shape)) = self.shapes().iter().find(|(index, _)| Some(*index) == slot) {
-            return shape.template();
+        if let Some((_, pattern)) = self.patterns().iter().find(|(index, _)| Some(*index) == slot) {
+            return pattern.template();
         }
         let capture = (self.last(), capture(field));
         let mut name = self.id_name(self.last());
@@ -139,7 +143,7 @@ impl Load {
         format!("${{{name}}}")
     }
 
-    /// The requests that show which change is refused, unless nothing is changed.
+    /// A probe that finds out which change the API rejects, or `None` if nothing is changed.
     pub fn probe(&self) -> Option<Load> {
         (!self.varied().is_empty()).then(|| Load {
             is_probe: true,
@@ -147,7 +151,8 @@ impl Load {
         })
     }
 
-    /// The slots that each request of a probe changes: none twice, and then for each slot only it, and all but it.
+    /// The slots that each request of a probe changes. The first two requests change nothing. Then, for each slot, one
+    /// changes only that slot, and one all the others.
     pub(super) fn variants(&self) -> Vec<Vec<usize>> {
         let varied = self.varied();
         let without = |slot: &usize| Vec::from_iter(varied.iter().copied().filter(|other| other != slot));
@@ -155,18 +160,19 @@ impl Load {
         [Vec::new(), Vec::new()].into_iter().chain(pairs).collect()
     }
 
-    /// Leaves alone the values that a probe's results blame. Returns whether they blame any.
+    /// Stops changing the values that a probe's results blame for the rejection. Returns whether there are any.
     pub fn fix_refused(&mut self, results: &[RequestResult]) -> bool {
         let result = |variant: usize| results.iter().find(|result| result.name == format!("{NAME}-{variant}"));
         let was_accepted = |variant: usize| result(variant).is_some_and(is_accepted);
-        let answer = |variant: usize| result(variant).map(|result| (result.status, &result.body));
+        let response = |variant: usize| result(variant).map(|result| (result.status, &result.body));
         let varied = Vec::from_iter(self.varied().into_iter().zip((2..).step_by(2)));
         if let Some((slot, _)) = varied.iter().find(|(_, alone)| was_accepted(alone + 1)) {
             self.fixed.insert(*slot);
             return true;
         }
-        // An API that refuses a repeated id also does so when something else has changed.
-        let is_blamed = |alone: usize| was_accepted(0) && !was_accepted(alone) && answer(alone) != answer(1);
+        // Do not blame a change that got the same response as the plain repeat: an API that rejects a duplicate id also
+        // does so when another value changes.
+        let is_blamed = |alone: usize| was_accepted(0) && !was_accepted(alone) && response(alone) != response(1);
         let blamed = Vec::from_iter(
             varied
                 .iter()

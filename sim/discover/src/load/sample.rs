@@ -1,4 +1,5 @@
-//! A sample request, and the values in it that can be replaced. All its other bytes stay as the user wrote them.
+//! A sample request, and its *slots*: the values in it that can be replaced. All other bytes stay as the user wrote
+//! them.
 
 use core::ops::Range;
 use std::collections::BTreeSet;
@@ -7,7 +8,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_perc
 use serde_json::{Deserializer, Value};
 use sim_check::programs::names;
 use sim_scenario::scenario::{Request, Role};
-use sim_scenario::secrets::named::{self, Named};
+use sim_scenario::secrets::detect::{self, NamedSecret};
 
 use super::markup;
 use crate::request::{BYTE_ORDER_MARK, SampleRequest};
@@ -22,21 +23,21 @@ pub(super) struct Sample {
     body: Option<String>,
     generated: Vec<(String, String)>,
     pub differences: BTreeSet<String>,
-    /// In the order of their positions within each part.
+    /// The replaceable values, ordered by position within each part of the request.
     pub slots: Vec<Slot>,
-    /// Those of its slots.
+    /// The identities of all slots.
     pub identities: BTreeSet<Identity>,
 }
 
-/// A field of the body or the query, a segment of the path, or a header.
+/// A replaceable value: a field of the body or the query, a path segment, or a header.
 #[derive(Clone, PartialEq)]
 pub(super) struct Slot {
-    /// A segment is named after the one before it: the 7 of `/carts/7` is `carts_id`.
+    /// The field or header name. A path segment is named after the previous one: the 7 in `/carts/7` is `carts_id`.
     pub name: String,
-    /// Decoded.
+    /// The value, with escapes decoded.
     pub value: String,
     pub syntax: Syntax,
-    /// Whether it is in an array, or deeper than an envelope would put it.
+    /// Whether the value is inside an array, or nested more deeply than in a single wrapper object.
     pub is_nested: bool,
     pub is_secret: bool,
     pub identity: Identity,
@@ -44,11 +45,11 @@ pub(super) struct Slot {
     range: Range<usize>,
 }
 
-/// Equal for slots that mean one thing.
+/// A key that is equal for slots that refer to the same thing.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Identity {
     value: String,
-    /// `None` for an id that is too long to equal another by chance.
+    /// The slot's name, or `None` for an id so long that its value alone identifies it.
     name: Option<String>,
 }
 
@@ -105,7 +106,8 @@ impl Sample {
     }
 
     fn add_header(&mut self, name: &str, value: &str) {
-        // A repeated header is spelled like `aUTHORIZATION`, which is still one word.
+        // A repeated header has odd capitalization such as `aUTHORIZATION`. Uppercase it, so that it is not split into
+        // several words.
         let is_repeated = self.headers.iter().any(|(known, _)| known.eq_ignore_ascii_case(name));
         let slot_name = if is_repeated { &name.to_ascii_uppercase() } else { name };
         let scheme = if names::ends_in(slot_name, "authorization") {
@@ -132,13 +134,13 @@ impl Sample {
         &self.url[path_range(&self.url)]
     }
 
-    /// The last word of its path that is no id.
+    /// The resource name: the last word of the path that is not an id.
     pub fn resource(&self) -> &str {
         let is_word = |word: &&str| !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_alphabetic());
         self.path().rsplit(['/', '-', '_']).find(is_word).unwrap_or("root")
     }
 
-    /// `fill` gives the template of each slot that does not stay as it is.
+    /// Builds the scenario's request. `fill` returns the template for a slot, or `None` to leave it unchanged.
     pub fn request(&self, fill: impl Fn(&Slot) -> Option<String>) -> Request {
         let template = |part: Part| {
             let original = self.text(part);
@@ -169,8 +171,8 @@ impl Sample {
 }
 
 impl Slot {
-    fn new(name: &str, whole: &str, range: Range<usize>, part: Part, syntax: Syntax) -> Slot {
-        let written = &whole[range.clone()];
+    fn new(name: &str, part_text: &str, range: Range<usize>, part: Part, syntax: Syntax) -> Slot {
+        let written = &part_text[range.clone()];
         let unescaped = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
         let value = match syntax {
             Syntax::JsonString => serde_json::from_str(&format!("\"{written}\"")).unwrap_or_default(),
@@ -194,20 +196,25 @@ impl Slot {
         }
     }
 
-    /// The secrets within its value, such as a URL's password. It stays whole if it has none, or if escapes hide them.
-    fn narrowed(&self, whole: &str) -> Vec<Slot> {
+    /// Splits out the secrets within the slot's value, such as a URL's password. Returns the slot itself if it has
+    /// none, or if escapes hide them.
+    fn narrowed(&self, part_text: &str) -> Vec<Slot> {
         let start = self.range.start;
-        let slot = |Named { name, range }| Slot {
+        let slot = |NamedSecret { name, range }| Slot {
             is_secret: true,
             ..Slot::new(
                 &name,
-                whole,
+                part_text,
                 start + range.start..start + range.end,
                 self.part,
                 self.syntax,
             )
         };
-        let inner = Vec::from_iter(secrets_in(&self.name, &whole[self.range.clone()]).into_iter().map(slot));
+        let inner = Vec::from_iter(
+            secrets_in(&self.name, &part_text[self.range.clone()])
+                .into_iter()
+                .map(slot),
+        );
         let expected = secrets_in(&self.name, &self.value)
             .into_iter()
             .map(|secret| &self.value[secret.range]);
@@ -219,7 +226,7 @@ impl Slot {
         }
     }
 
-    /// A text as it has to be written in this slot.
+    /// Escapes `text` for this slot's syntax.
     pub fn encode(&self, text: &str) -> String {
         match self.syntax {
             Syntax::JsonString => {
@@ -232,12 +239,12 @@ impl Slot {
     }
 }
 
-fn secrets_in(name: &str, value: &str) -> Vec<Named> {
+fn secrets_in(name: &str, value: &str) -> Vec<NamedSecret> {
     if names::has_word(name, "idempotency") {
         return Vec::new();
     }
-    let mut secrets = named::find(&Role::Variable(name.to_owned()), value);
-    // In GraphQL, `password: $password` names a variable.
+    let mut secrets = detect::find(&Role::Variable(name.to_owned()), value);
+    // In GraphQL, `password: $password` refers to a variable, and is not a secret.
     secrets.retain(|secret| {
         !(value[..secret.range.start].ends_with(": ") && value[secret.range.start..].starts_with('$'))
     });
@@ -276,12 +283,12 @@ fn url_slots(url: &str) -> Vec<Slot> {
     slots
 }
 
-fn form_slots(whole: &str, mut start: usize, part: Part) -> Vec<Slot> {
+fn form_slots(part_text: &str, mut start: usize, part: Part) -> Vec<Slot> {
     let mut slots = Vec::new();
-    for pair in whole[start..].split('&') {
+    for pair in part_text[start..].split('&') {
         if let Some((name, _)) = pair.split_once('=') {
             let range = start + name.len() + 1..start + pair.len();
-            slots.push(Slot::new(name, whole, range, part, Syntax::Form));
+            slots.push(Slot::new(name, part_text, range, part, Syntax::Form));
         }
         start += pair.len() + 1;
     }
@@ -314,7 +321,7 @@ fn secret_slots(body: &str) -> Vec<Slot> {
             .map(|(name, range)| slot(&name, range)),
     );
     slots.retain(|slot| slot.is_secret);
-    for Named { name, range } in secrets_in("body", body) {
+    for NamedSecret { name, range } in secrets_in("body", body) {
         slots.push(Slot {
             is_secret: true,
             ..slot(&name, range)
@@ -325,7 +332,7 @@ fn secret_slots(body: &str) -> Vec<Slot> {
     slots
 }
 
-/// The strings and numbers of valid JSON, which a parser would not locate.
+/// Finds the strings and numbers in valid JSON. It scans by hand, because the parser does not report positions.
 fn json_slots(body: &str) -> Vec<Slot> {
     let mut slots = Vec::new();
     // The current key of each open object, and `None` for each open array.

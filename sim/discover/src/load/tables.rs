@@ -12,7 +12,7 @@ use super::{Load, RATE};
 const PROBE_INTERVAL: Duration = Duration::from_millis(400);
 
 impl Load {
-    /// Its tables. The load takes its `rate`, `start` and `stop` from `timing`.
+    /// The load's `[[requests]]` tables. Its `rate`, `start` and `stop` are taken from `timing`.
     pub fn tables(&self, timing: &Request, hides_secrets: bool) -> Vec<Written> {
         let secrets = if hides_secrets { self.secrets() } else { BTreeMap::new() };
         let first_step = self.first_step();
@@ -48,9 +48,10 @@ impl Load {
     /// The tables that send the unchanged sample once, shortly before `end`. A load without changes needs none.
     pub fn control(&self, end: Duration) -> Vec<Written> {
         let requests = (end.as_secs_f64() * RATE) as u64;
-        // The load reaches an id such as `ORD-2024-001` by itself, and the sample would look like its duplicate.
-        let is_repeat = self.shapes().iter().any(|(slot, shape)| {
-            (0..=requests).any(|number| shape.render(number) == self.slots()[*slot].value.as_bytes())
+        // Skip the control request if the load will generate the sample's own id, such as `ORD-2024-001`: it would look
+        // like a duplicate.
+        let is_repeat = self.patterns().iter().any(|(slot, pattern)| {
+            (0..=requests).any(|number| pattern.render(number) == self.slots()[*slot].value.as_bytes())
         });
         if self.varied().is_empty() || is_repeat {
             return Vec::new();
@@ -69,10 +70,10 @@ impl Load {
         (self.first_step()..self.len()).map(control).collect()
     }
 
-    /// A sample with placeholders for what is captured, secret, or one of the load's `varied` slots.
+    /// A sample as a request, with placeholders for captured values, secrets and the `varied` slots.
     fn request(&self, sample: usize, varied: &[usize], secrets: &BTreeMap<&str, String>) -> Request {
-        let mut shapes = self.shapes();
-        shapes.retain(|(index, _)| varied.contains(index));
+        let mut patterns = self.patterns();
+        patterns.retain(|(index, _)| varied.contains(index));
         let mut request = self.samples[sample].request(|slot| {
             if let Some(name) = self.capture_for(sample, slot) {
                 return Some(format!("${{{name}}}"));
@@ -80,10 +81,10 @@ impl Load {
             if slot.is_secret {
                 return secrets.get(&*slot.value).map(|variable| format!("${{{variable}}}"));
             }
-            let (_, shape) = shapes
+            let (_, pattern) = patterns
                 .iter()
                 .find(|(index, _)| self.slots()[*index].identity == slot.identity)?;
-            Some(shape.encoded(|text| slot.encode(text)))
+            Some(pattern.encoded(|text| slot.encode(text)))
         });
         request.name = self.name(sample);
         if sample == self.last() {
@@ -100,7 +101,7 @@ impl Load {
 
 fn table(request: &Request) -> Written {
     let mut table = request.write();
-    // JSON is easier to edit without escaped quotes.
+    // Rewrite `body` so that its quotes need no escaping, which makes the JSON easier to edit.
     table.omit("body");
     table.put_some("body", request.body.as_deref().map(writer::text));
     table

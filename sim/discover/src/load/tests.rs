@@ -172,8 +172,8 @@ fn only_a_value_that_the_request_lacks_is_captured() {
     let mut load = load(&["curl api/orders -d name=Ada"]);
     let mut response = result(NAME, 201, r#"{"name": "Ada10000007", "id": "order-7"}"#);
     response.number = 7;
-    let place = load.place(&[response]);
-    let ids = Vec::from_iter(place.rows[0].fields.iter().map(|(field, _)| load.source_id(field)));
+    let dataset = load.dataset(&[response]);
+    let ids = Vec::from_iter(dataset.rows[0].fields.iter().map(|(field, _)| load.source_id(field)));
     assert_eq!(ids, ["Ada1${id:7}", "${order_id}"]);
 }
 

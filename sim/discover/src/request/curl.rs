@@ -1,4 +1,4 @@
-//! From the options of a `curl` command to the request that it would send.
+//! Converts a `curl` command to the request that it would send.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -11,13 +11,13 @@ use super::{BYTE_ORDER_MARK, FORM, Read, SampleRequest, basic, included};
 const BOUNDARY: &str = "trial-form-boundary";
 const JSON: &str = "application/json";
 
-/// What an option does to the request.
+/// The effect of a curl option on the request.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Effect {
-    /// None: it concerns the output or the transfer.
+    /// No effect: the option only concerns the output or the transfer.
     Ignored,
     IgnoredWithValue,
-    /// Trial cannot do the same, and says so.
+    /// Trial cannot imitate the option, and reports this difference.
     Differs(&'static str),
     Retry,
     NoGlobs,
@@ -28,7 +28,7 @@ enum Effect {
     Url,
     Query,
     Header,
-    /// Its value goes into this header, after this prefix, unless `-H` gives the header.
+    /// (header name, value prefix): the option's value goes into that header, unless `-H` sets it.
     HeaderValue(&'static str, &'static str),
     Cookie,
     User,
@@ -135,7 +135,8 @@ fn request(words: &[Word], read: Read<'_>) -> Result<SampleRequest, Message> {
     transfer.finish(&program.location)
 }
 
-/// The options that a word such as `-sXPOST` may hold, each with the rest of the word.
+/// Splits an argument such as `-sXPOST` into its possible options, each with the rest of the argument as its possible
+/// value.
 fn options(word: &str) -> Vec<(String, Option<&str>)> {
     if word.starts_with("--") {
         let (name, value) = word.split_once('=').unzip();
@@ -148,7 +149,7 @@ fn options(word: &str) -> Vec<(String, Option<&str>)> {
     letters.collect()
 }
 
-/// What the options have said so far.
+/// The request that the options have built so far.
 #[derive(Default)]
 struct Transfer {
     request: SampleRequest,
@@ -157,9 +158,9 @@ struct Transfer {
     data: Option<String>,
     form_parts: Vec<String>,
     cookies: Vec<String>,
-    /// The headers of options other than `-H`. The last such option wins.
+    /// The headers set by options other than `-H`. The last such option wins.
     default_headers: BTreeMap<&'static str, String>,
-    /// The names in `-H 'Name:'`, in lower case.
+    /// The lowercase names of the headers removed with `-H 'Name:'`.
     removed_headers: Vec<String>,
     effects: Vec<Effect>,
 }
@@ -202,7 +203,7 @@ impl Transfer {
             }
             Effect::Header => self.add_header(value, location)?,
             Effect::HeaderValue(name, prefix) => {
-                // `--referer` takes this suffix for redirects.
+                // Strip `;auto`, a suffix of `--referer` that only affects redirects.
                 self.default_headers
                     .insert(name, format!("{prefix}{}", value.trim_end_matches(";auto")));
             }
@@ -336,7 +337,8 @@ impl Transfer {
     }
 }
 
-/// A URL without the backslashes that escape its brackets. `None` if it has a list or a range.
+/// Removes the backslashes that escape a URL's brackets. `None` if the URL uses curl's globbing, with a list or a
+/// range.
 fn without_globs(url: &str) -> Option<String> {
     let mut plain = String::new();
     for (index, character) in url.char_indices() {
@@ -377,7 +379,7 @@ fn form_part(effect: Effect, field: &str, location: &str) -> Result<String, Mess
     ))
 }
 
-/// The value of `--data-urlencode`: `TEXT`, `NAME=TEXT` or `NAME@FILE`.
+/// Encodes the argument of `--data-urlencode`: `TEXT`, `NAME=TEXT` or `NAME@FILE`.
 fn encoded(value: &str, location: &str, read: Read<'_>) -> Result<String, Message> {
     let (name, text) = match (value.split_once('='), value.split_once('@')) {
         (Some((name, text)), _) => (name, text.to_owned()),
@@ -385,7 +387,7 @@ fn encoded(value: &str, location: &str, read: Read<'_>) -> Result<String, Messag
         (None, None) => ("", value.to_owned()),
     };
     let text: String = form_urlencoded::byte_serialize(text.as_bytes()).collect();
-    // curl differs from browsers in these two.
+    // curl encodes `*` and `~` differently from browsers.
     let text = text.replace('*', "%2A").replace("%7E", "~");
     Ok(if name.is_empty() {
         text

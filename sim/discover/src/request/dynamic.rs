@@ -4,16 +4,16 @@ use std::collections::BTreeSet;
 
 use super::SampleRequest;
 
-/// Each use gets a number from here on, by which it is found in the request again.
-const FIRST_MARK: usize = 73_910_400;
-/// Lower numbers begin the other values that a load makes unique.
+/// The first marker number. Each use of a variable gets the next one, so that it can be found in the request later.
+const FIRST_MARKER: usize = 73_910_400;
+/// The first prefix for generated values. Lower numbers prefix the other values that a load makes unique.
 const FIRST_PREFIX: usize = 10;
 
-/// Those that a file has used so far.
+/// The dynamic variables that a file has used so far.
 #[derive(Default)]
 pub(super) struct DynamicVariables {
     generated: Vec<(String, String)>,
-    /// The variables that no placeholder can imitate, each with its value.
+    /// The variables that no placeholder can imitate, each with the constant that replaces it.
     constant: BTreeSet<(String, String)>,
 }
 
@@ -27,7 +27,7 @@ impl DynamicVariables {
             }
             ("$random.email", _) => return Some(self.generate("ada#@example.org", 0, "ada#${id}@example.org")),
             ("$randomInt" | "$random.integer", None) => return Some(self.generate("#", 0, "#${id}")),
-            ("$randomInt" | "$random.integer", Some(least)) => least,
+            ("$randomInt" | "$random.integer", Some(min)) => min,
             ("$timestamp", None) => "1767225600",
             ("$isoTimestamp", None) | ("$datetime", Some("iso8601")) => "2026-01-01T00:00:00Z",
             _ => return None,
@@ -36,10 +36,11 @@ impl DynamicVariables {
         Some(constant.to_owned())
     }
 
-    /// Puts this use's mark in place of the sample's `#`, and its prefix of `width` digits in place of the template's.
+    /// Generates the sample value for one use. `#` becomes a unique marker in `sample`, and a prefix of `width` digits
+    /// in `template`.
     fn generate(&mut self, sample: &str, width: usize, template: &str) -> String {
         let count = self.generated.len();
-        let sample = sample.replace('#', &(FIRST_MARK + count).to_string());
+        let sample = sample.replace('#', &(FIRST_MARKER + count).to_string());
         let template = template.replace('#', &format!("{:0width$}", FIRST_PREFIX + count));
         self.generated.push((sample.clone(), template));
         sample

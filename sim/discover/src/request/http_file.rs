@@ -9,11 +9,11 @@ use sim_import::folder;
 use super::dynamic::DynamicVariables;
 use super::{BYTE_ORDER_MARK, FORM, Read, SampleRequest, basic, curl, included};
 
-/// Those of `http-client.env.json` that are taken if it has several, the first by preference.
+/// The environments to use if `http-client.env.json` has several, in order of preference.
 const ENVIRONMENTS: [&str; 4] = ["local", "localhost", "dev", "development"];
-/// This header is for the REST Client itself.
+/// A header that instructs the REST Client extension, and is not meant for the server.
 const REQUEST_TYPE: &str = "X-Request-Type";
-/// These two end variables that refer to themselves.
+/// This limit and `MAX_EXPANDED` stop the expansion of variables that refer to themselves.
 const MAX_REPLACEMENTS: usize = 1_000;
 const MAX_EXPANDED: usize = 1 << 20;
 
@@ -47,8 +47,8 @@ pub(super) fn parse(path: &str, text: &str, read: Read<'_>) -> Result<Vec<Sample
     Ok(requests)
 }
 
-/// The variables of the nearest environment files in the folders that `path` names. If one cannot be read, its
-/// variables are reported where they are used.
+/// Loads the variables of the nearest environment files, searching upwards from `path`. If a file cannot be read, its
+/// variables are reported as missing where they are used.
 fn environment(path: &str, read: Read<'_>) -> BTreeMap<String, String> {
     let mut environments: BTreeMap<String, BTreeMap<String, Value>> = BTreeMap::new();
     for name in ["http-client.env.json", "http-client.private.env.json"] {
@@ -85,7 +85,7 @@ struct File<'a> {
 }
 
 impl File<'_> {
-    /// Reads what stands between two `###` lines.
+    /// Parses the block between two `###` lines.
     fn block(&mut self, lines: &[Line<'_>]) -> Result<Vec<SampleRequest>, Message> {
         for (index, &(number, line)) in lines.iter().enumerate() {
             let line = line.trim();
@@ -93,7 +93,8 @@ impl File<'_> {
                 continue;
             }
             if let Some((variable, value)) = line.strip_prefix('@').and_then(|rest| rest.split_once('=')) {
-                // All uses of a variable share its dynamic value. Other variables in it may be defined later.
+                // Expand a dynamic value now, so that all uses of the variable share it. Failure is fine, since the
+                // value may refer to variables that are defined later.
                 let mut value = value.to_owned();
                 if value.contains("{{$") {
                     value = self.expand((number, &value)).unwrap_or(value);
@@ -104,7 +105,7 @@ impl File<'_> {
                 let hint = "remove it, and set its variables with `@name = value`";
                 return Err(Message::new(self.location(number), "scripts are not run", hint));
             } else if curl::is_command(line) {
-                // Blank lines keep the line numbers of messages right.
+                // Pad with blank lines, so that error messages have the right line numbers.
                 let mut text = "\n".repeat(number - 1);
                 for line in &lines[index..] {
                     text += &(self.expand(*line)? + "\n");
@@ -136,7 +137,7 @@ impl File<'_> {
             .filter(|(_, line)| !is_comment(line))
         {
             let line = match self.expand((number, line.trim())) {
-                // The editor takes this token from a login's response, and so does `init`.
+                // Use a dummy token. The editor takes the real one from a login's response, and so will `init`.
                 Err(_)
                     if self.has_earlier_request && line.to_ascii_lowercase().starts_with("authorization: bearer ") =>
                 {
@@ -176,7 +177,7 @@ impl File<'_> {
                     hint,
                 ));
             }
-            // The editors encode a login that is given in clear.
+            // Like the editors, Base64-encode a login that is given in plain text.
             if let Some((user, password)) = value
                 .strip_prefix("Basic ")
                 .and_then(|login| login.trim().split_once([' ', ':']))
@@ -222,7 +223,7 @@ impl File<'_> {
         Ok(Some(body).filter(|body| !body.is_empty()))
     }
 
-    /// Replaces each `{{name}}`.
+    /// Replaces each `{{name}}` with the variable's value.
     fn expand(&mut self, (number, line): Line<'_>) -> Result<String, Message> {
         let mut text = line.to_owned();
         for _ in 0..MAX_REPLACEMENTS {

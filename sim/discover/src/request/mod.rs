@@ -21,7 +21,7 @@ use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use reports::encoding::{NotText, decode};
 use sim_import::Message;
 
-/// These headers describe one transfer, so the client sets them again for each request.
+/// Headers that describe a single transfer, and that the client therefore sets anew for each request.
 const TRANSFER_HEADERS: [&str; 6] = [
     "accept-encoding",
     "connection",
@@ -36,25 +36,26 @@ pub const BYTE_ORDER_MARK: char = '\u{feff}';
 
 type Read<'a> = &'a dyn Fn(&Path) -> io::Result<Vec<u8>>;
 
-/// An HTTP request. All of it is literal text.
+/// An HTTP request. All fields are literal text, not templates.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct SampleRequest {
-    /// In upper case.
+    /// The method, in upper case.
     pub method: String,
     /// Starts with `http://` or `https://`, and has no login or fragment.
     pub url: String,
-    /// Without those of the transfer, such as `Content-Length`. No two names are spelled alike.
+    /// The headers, except transfer headers such as `Content-Length`. Repeated names differ in case, so all spellings
+    /// are unique.
     pub headers: Vec<(String, String)>,
-    /// The body, if it has one.
     pub body: Option<String>,
-    /// The texts that stand for an editor's dynamic variables, each with the template of its new values.
+    /// The sample values substituted for an editor's dynamic variables, each with the template that generates new
+    /// values.
     pub generated: Vec<(String, String)>,
-    /// How Trial's request differs from the one that curl or the editor sends, as a clause each.
+    /// One phrase for each way in which Trial's request differs from what curl or the editor would send.
     pub differences: BTreeSet<String>,
 }
 
-/// The requests of `argument`, which is a `curl` command, or the path of an `.http` file or of saved commands. There
-/// is at least one.
+/// Parses `argument`, which is a `curl` command, or the path of an `.http` file or of a file of commands. Returns at
+/// least one request.
 pub fn requests(argument: &str, read: &dyn Fn(&Path) -> io::Result<Vec<u8>>) -> Result<Vec<SampleRequest>, Message> {
     const FLAG: &str = "--request";
     if curl::is_command(argument) {
@@ -62,7 +63,7 @@ pub fn requests(argument: &str, read: &dyn Fn(&Path) -> io::Result<Vec<u8>>) -> 
     }
     let hint = "give a command that starts with `curl`, in quotes, or the path of an `.http` file";
     let bytes = read(Path::new(argument)).map_err(|error| {
-        // Some other command may hold a token.
+        // Quote the argument only if it looks like a path, since a command may contain a token.
         let is_path = !argument.contains([' ', ':', '\n']);
         let text = format!("this is neither a curl command nor a readable file: {error}");
         Message::new(if is_path { argument } else { FLAG }, text, hint)
@@ -110,7 +111,7 @@ impl SampleRequest {
         }
     }
 
-    /// Establishes what the fields promise.
+    /// Normalizes the request so that the invariants documented on its fields hold.
     fn normalized(mut self, location: &str) -> Result<SampleRequest, Message> {
         if !is_token(&self.method) {
             return Err(Message::new(
@@ -156,7 +157,8 @@ impl SampleRequest {
         Ok(self)
     }
 
-    /// A scenario's headers are a sorted table. HTTP ignores case, so `X-ROLE` and `x-ROLE` keep two lines in order.
+    /// Gives repeated headers distinct spellings, such as `X-ROLE` and `x-ROLE`. A scenario's headers are a sorted
+    /// table, and HTTP ignores case, so this keeps both lines in order.
     fn respell_repeated_headers(&mut self, location: &str) -> Result<(), Message> {
         let names = BTreeSet::from_iter(self.headers.iter().map(|(name, _)| name.to_ascii_uppercase()));
         for mut spelling in names {
@@ -205,7 +207,7 @@ fn basic(login: &str) -> String {
     format!("Basic {}", STANDARD.encode(format!("{user}:{password}")))
 }
 
-/// A file that the request at `location` takes its body or its headers from.
+/// Reads a file from which the request at `location` takes its body or headers.
 fn included(path: &Path, location: &str, read: Read<'_>) -> Result<String, Message> {
     if path == Path::new("-") {
         let hint = "save the text in a file, and write `@FILE`";
@@ -216,7 +218,7 @@ fn included(path: &Path, location: &str, read: Read<'_>) -> Result<String, Messa
         let hint = "curl's paths start at the current folder, and those of an `.http` file at its own";
         Message::new(location, format!("failed to read {name}: {error}"), hint)
     })?;
-    // Another encoding would be sent as other bytes than the file has.
+    // Accept only UTF-8: transcoding would send different bytes than the file has.
     String::from_utf8(bytes)
         .ok()
         .filter(|text| !text.contains('\0'))

@@ -2,7 +2,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// The requests, or the error without its hint. `saved` is the content of `api/a.http`.
+/// The parsed requests as text, or the error without its hint. `saved` is the content of `api/a.http`.
 fn parsed(argument: &str, saved: &str) -> String {
     let read = |path: &Path| match path.to_str().unwrap() {
         "api/a.http" | "api/orders/a.http" => Ok(saved.into()),

@@ -1,4 +1,5 @@
-//! Splits commands into words, as a POSIX shell or Windows' `cmd` does. Whatever the shell would compute is refused.
+//! Splits commands into words, as a POSIX shell or Windows' `cmd` does. Anything that the shell would expand or
+//! evaluate is rejected.
 
 use sim_import::Message;
 
@@ -6,7 +7,7 @@ const VALUE_HINT: &str = "write the value in its place; Trial parses the command
 
 pub(super) struct Word {
     pub text: String,
-    /// `origin:line:column`.
+    /// The word's position, as `origin:line:column`.
     pub location: String,
 }
 
@@ -30,7 +31,8 @@ pub(super) fn commands(origin: &str, text: &str) -> Result<Vec<Vec<Word>>, Messa
     scanner.commands(is_cmd)
 }
 
-/// Whether a caret or a doubled quote comes before the first single quote, which `cmd` does not have.
+/// Whether the text is written for `cmd`: a caret or a doubled quote comes before the first single quote, which `cmd`
+/// does not use.
 fn is_for_cmd(text: &str) -> bool {
     let mut is_quoted = false;
     let lines = text.split_inclusive('\n').filter(|line| !line.starts_with('#'));
@@ -53,7 +55,7 @@ fn is_for_cmd(text: &str) -> bool {
 
 struct Scanner<'a> {
     origin: &'a str,
-    /// Each with its line and column.
+    /// The characters, each with its (line, column).
     characters: Vec<(char, (u32, u32))>,
     index: usize,
 }
@@ -75,9 +77,10 @@ impl Scanner<'_> {
                     self.index += if next == Some('&') { 2 } else { 1 };
                 }
                 ('#', _) => drop(self.take_while(usize::MAX, |character| character != '\n')),
-                // A prompt.
+                // Skip a shell prompt.
                 ('$' | '%', Some(' ')) if words.is_empty() => self.index += 1,
-                // A continued line, also in PowerShell, with trailing blanks, or joined to the next by pasting.
+                // A line continuation: also PowerShell's, or one with trailing blanks, or one whose line break was lost
+                // in pasting.
                 ('\\', Some(' ' | '\t' | '\n')) | ('`', Some('\n')) => {
                     self.index += 1;
                     self.take_while(usize::MAX, char::is_whitespace);
@@ -156,7 +159,7 @@ impl Scanner<'_> {
         }
     }
 
-    /// `$'…'`, which browsers use for a value with a quote or a line break.
+    /// Parses a `$'…'` string, which browsers use for a value with a quote or a line break.
     fn dollar_quoted(&mut self, start: usize) -> Result<String, Message> {
         let mut bytes = Vec::new();
         loop {
@@ -176,7 +179,7 @@ impl Scanner<'_> {
             };
             bytes.extend(character.encode_utf8(&mut [0; 4]).bytes());
         }
-        // Firefox writes `é` as `\xe9`.
+        // Read invalid UTF-8 as Latin-1, since Firefox writes `é` as `\xe9`.
         Ok(String::from_utf8(bytes).unwrap_or_else(|error| {
             let chunks = error.as_bytes().utf8_chunks();
             chunks
@@ -226,7 +229,8 @@ impl Scanner<'_> {
         Err(self.error(self.index, text, VALUE_HINT))
     }
 
-    /// What `cmd` does before a program splits its arguments. Older browsers also write carets inside quotes.
+    /// Removes escaping carets, as `cmd` does before a program splits its arguments. Older browsers also write carets
+    /// inside quotes.
     fn remove_carets(&mut self, also_in_quotes: bool) {
         let mut characters = std::mem::take(&mut self.characters).into_iter().peekable();
         let mut is_quoted = false;
@@ -241,7 +245,7 @@ impl Scanner<'_> {
         }
     }
 
-    /// An argument by the rules of Microsoft's C runtime.
+    /// Parses an argument by the rules of Microsoft's C runtime.
     fn cmd_word(&mut self) -> Result<String, Message> {
         let start = self.index;
         let mut word = String::new();
@@ -282,21 +286,21 @@ impl Scanner<'_> {
         self.peek(0).inspect(|_| self.index += 1)
     }
 
-    fn take_if(&mut self, wanted: char) -> bool {
-        self.peek(0) == Some(wanted) && self.take().is_some()
+    fn take_if(&mut self, expected: char) -> bool {
+        self.peek(0) == Some(expected) && self.take().is_some()
     }
 
-    fn take_while(&mut self, max_count: usize, is_wanted: impl Fn(char) -> bool) -> String {
+    fn take_while(&mut self, max_count: usize, predicate: impl Fn(char) -> bool) -> String {
         let rest = self.characters[self.index..].iter().map(|(character, _)| *character);
         let text: String = rest
             .take(max_count)
-            .take_while(|character| is_wanted(*character))
+            .take_while(|character| predicate(*character))
             .collect();
         self.index += text.chars().count();
         text
     }
 
-    /// The next character of the quotation that begins at `start`.
+    /// Takes the next character of the quoted string that begins at `start`, failing if the input ends.
     fn take_quoted(&mut self, start: usize) -> Result<char, Message> {
         let hint = "close it; if your shell has removed some quotes, save the command in a file and give its path";
         self.take()

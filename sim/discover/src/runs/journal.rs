@@ -1,14 +1,14 @@
-//! The folder that has the latest draft and the programs' logs, however `init` ends.
+//! The journal: a folder that holds the latest draft and the programs' logs, however `init` ends.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use reports::secrets::Redactor;
 use sim_scenario::scenario::Role;
-use sim_scenario::secrets::named;
+use sim_scenario::secrets::detect;
 
 use super::Run;
-use reports::whole::{self, Output};
+use reports::atomic_file::{self, Output};
 
 use crate::draft::Draft;
 use crate::error::{Error, failed};
@@ -21,7 +21,7 @@ pub(crate) struct Journal {
 }
 
 impl Journal {
-    /// Creates `scenario.init` beside `scenario.toml`. If that exists, it takes `scenario.init-2`, and so on.
+    /// Creates the folder `scenario.init` next to `scenario.toml`. If that exists, tries `scenario.init-2`, and so on.
     pub fn beside(file: &Path) -> Result<Journal, Error> {
         let mut folder = file.with_extension("init");
         for number in 2_u32.. {
@@ -36,14 +36,15 @@ impl Journal {
         Ok(Journal { folder })
     }
 
-    /// Replaces the draft in one step, so that a kill leaves a whole one.
+    /// Replaces the draft atomically, so that a killed `init` leaves a complete one.
     pub fn keep_draft(&self, draft: &Draft) -> Result<(), Error> {
         let file = self.folder.join(DRAFT);
         let text = UNCHECKED.to_owned() + &draft.file_in(&self.folder)?;
-        whole::write(&file, text.as_bytes()).map_err(failed("write", &file))
+        atomic_file::write(&file, text.as_bytes()).map_err(failed("write", &file))
     }
 
-    /// Keeps only what programs have printed. Captures and listings may hold secrets that Trial does not know.
+    /// Saves only the programs' own output. Traffic captures and database listings may hold secrets that Trial does not
+    /// know of.
     pub fn keep_logs(&self, number: usize, draft: &Draft, run: &Run) -> Result<(), Error> {
         let folder = self.folder.join(format!("run-{number}"));
         fs::create_dir(&folder).map_err(failed("create", &folder))?;
@@ -51,14 +52,14 @@ impl Journal {
             let file = folder.join(&name);
             let responses = run.observation.requests.iter().map(|result| result.body.as_str());
             let log = without_issued_secrets(&draft.redact(&run.log(&name)), responses);
-            whole::create(&file, log.as_bytes()).map_err(failed("write", &file))?;
+            atomic_file::create(&file, log.as_bytes()).map_err(failed("write", &file))?;
         }
         Ok(())
     }
 
     /// Removes the draft, which the scenario supersedes, and the logs unless they are needed.
     pub fn close(&self, keeps_logs: bool) {
-        // What cannot be removed does no harm.
+        // Ignore errors, since leftover files are harmless.
         let _ = if keeps_logs {
             Output::at(&self.folder.join(DRAFT)).remove()
         } else {
@@ -67,15 +68,16 @@ impl Journal {
     }
 }
 
-/// Redacts the tokens and cookies that programs made up during a run, wherever a response or the log names them.
+/// Redacts the tokens and cookies that programs issued during a run, wherever a response or the log labels them as
+/// such.
 fn without_issued_secrets<'a>(log: &'a str, responses: impl Iterator<Item = &'a str>) -> String {
-    /// Shorter values are more often the words of a message, as in "token: expired".
-    const SHORTEST: usize = 12;
+    /// The minimum length of a secret. Shorter values are more often words of a message, as in "token: expired".
+    const MIN_LENGTH: usize = 12;
     let issued = |text: &'a str| {
-        let secrets = named::find(&Role::Script, text).into_iter();
+        let secrets = detect::find(&Role::Script, text).into_iter();
         secrets
             .map(|secret| &text[secret.range])
-            .filter(|secret| secret.len() >= SHORTEST)
+            .filter(|secret| secret.len() >= MIN_LENGTH)
     };
     let redactor = Redactor::default().with(responses.flat_map(issued));
     let log_lines = log.split_inclusive('\n');

@@ -1,4 +1,4 @@
-//! Short runs of a draft.
+//! Runs a draft scenario briefly, and gives access to the run's observations and logs.
 
 mod journal;
 
@@ -38,11 +38,11 @@ pub(super) struct Runner<'a> {
 pub(super) struct Run {
     pub finished: Finished,
     pub observation: Observation,
-    /// From the first input to the end of the scenario's duration.
+    /// The time from the first input to the end of the scenario's `duration`.
     pub duration: Duration,
     /// The programs whose restart policy was suspended.
     pub unrestarted: BTreeSet<String>,
-    /// The executor's warnings that have not been printed, since the next run may remove their cause.
+    /// The executor's warnings. They are held back, since the next run may remove their cause.
     pub warnings: BTreeSet<String>,
 }
 
@@ -62,16 +62,18 @@ impl<'a> Runner<'a> {
         })
     }
 
-    /// Prints `summary`, and runs a draft. The journal gets the draft before the run, and the logs after it.
+    /// Prints `summary`, and runs a draft. The draft is saved to the journal before the run, and the logs after it.
     pub fn run(&mut self, draft: &Draft, purpose: Purpose, summary: &str) -> Result<Run, Error> {
         if purpose != Purpose::Measure {
             self.journal.keep_draft(draft)?;
         }
         self.runs += 1;
-        self.console.remark(format!("run {}: {}", self.runs, terminal(summary)));
+        self.console
+            .progress(format!("run {}: {}", self.runs, terminal(summary)));
         self.console.flush();
         let mut scenario = self.load(draft, purpose)?;
-        // On an empty cluster a program may crash once for each missing topic, and each life costs a cold start.
+        // Disable restarts in the first run: on an empty cluster, a program may crash once for each missing topic, and
+        // each restart costs a cold start.
         let mut unrestarted = BTreeSet::new();
         if self.runs == 1 && draft.topics.is_empty() {
             for program in &mut scenario.programs {
@@ -106,7 +108,8 @@ impl<'a> Runner<'a> {
             duration: scenario.duration.saturating_sub(draft.start()),
             warnings: withheld.lock().expect("no holder panics").drain(..).collect(),
         };
-        // A job that is restarted may fail until its tables exist. The load begins only after it has succeeded.
+        // Ignore the failures of a retried job, which may fail until its tables exist. The load only begins once it has
+        // succeeded.
         for (name, client) in &mut run.observation.clients {
             let name = program_of(name);
             let is_retried = scenario
@@ -130,26 +133,26 @@ impl<'a> Runner<'a> {
         fs::write(&file, draft.text(purpose)).map_err(failed("write", &file))?;
         let time = if draft.is_real_time { Time::Real } else { Time::Virtual };
         let mut scenario = programs::load_in(time, &file, &[], &[])?.scenario;
-        // The text has the samples' secrets, which a kill must not leave behind.
+        // Delete the file at once: it contains the samples' secrets, which must not stay behind if `init` is killed.
         fs::remove_file(&file).map_err(failed("remove", &file))?;
-        // The first failure of a single service ends the run. Several may rely on restarts to get going.
+        // With a single service, let its first failure end the run. Several services may rely on restarts to come up.
         if draft.hosts.has_one_command() && draft.pipelines.is_empty() {
             scenario.programs[0].restart = None;
         }
         for program in &mut scenario.programs {
-            program.capture = program.database.is_some() && purpose.is_surveyed() && !draft.is_real_time;
+            program.capture = program.database.is_some() && purpose.is_analyzed() && !draft.is_real_time;
         }
         Ok(scenario)
     }
 }
 
-/// The `billing` of `billing/1`.
+/// The program name of an instance: `billing` for `billing/1`.
 pub(super) fn program_of(instance: &str) -> &str {
     instance.rsplit_once('/').map_or(instance, |(program, _)| program)
 }
 
 impl Run {
-    /// Each instance, with the name of its program.
+    /// The observations of each instance, with the name of its program.
     pub fn clients(&self) -> impl Iterator<Item = (&str, &Client)> {
         self.observation
             .clients
@@ -173,18 +176,18 @@ impl Run {
             .is_some_and(|client| !client.steps.is_empty())
     }
 
-    /// When the first input was due.
+    /// The time at which the first input was due.
     pub fn start(&self) -> Duration {
         Duration::from_nanos(self.observation.healed.map_or(0, |time| time.0)).saturating_sub(self.duration)
     }
 
-    /// The addresses at which the user's programs were refused.
+    /// The connections of the user's programs that were refused.
     pub fn refusals(&self) -> impl Iterator<Item = &Refused> {
         let all = self.observation.refused.iter();
         all.filter(|refused| program_of(&refused.program) != Request::HOST)
     }
 
-    /// How one of the user's programs has failed, fit for a terminal.
+    /// Describes the failure of one of the user's programs, if any, escaped for a terminal.
     pub fn failure(&self) -> Option<String> {
         self.failure_of(|program| program != Request::HOST)
     }
@@ -200,7 +203,7 @@ impl Run {
         Some(terminal(&format!("{name} {how}{}", printed.unwrap_or_default())))
     }
 
-    /// The load's requests that were accepted, and its others.
+    /// The results of the load's requests, as (accepted, not accepted).
     pub fn load_results(&self) -> (Vec<&RequestResult>, Vec<&RequestResult>) {
         let results = self
             .observation
@@ -220,13 +223,13 @@ impl Run {
         refusals.max_by_key(|result| result.name == load::CONTROL)
     }
 
-    /// The error that a program has printed most often, if more than `least` times. It is fit for a terminal.
-    pub fn repeated_error(&self, least: usize) -> Option<String> {
+    /// The error that a program printed most often, if more than `threshold` times, escaped for a terminal.
+    pub fn repeated_error(&self, threshold: usize) -> Option<String> {
         let mut errors = BTreeMap::new();
         for (program, name) in self.log_names() {
             for line in self.log(&name).lines().map(sim_check::log_message) {
                 if sim_check::programs::names::has_word(&line, "error exception failed cannot unable could") {
-                    // Times and ids differ from line to line.
+                    // Strip hex digits and spaces, since times and ids differ from line to line.
                     let pattern = line.replace(|letter: char| letter.is_ascii_hexdigit() || letter == ' ', "");
                     let (count, _) = errors.entry((program, pattern)).or_insert((0, line.trim().to_owned()));
                     *count += 1;
@@ -234,16 +237,16 @@ impl Run {
             }
         }
         let ((program, _), (count, line)) = errors.into_iter().max_by_key(|(_, (count, _))| *count)?;
-        (count > least.max(1)).then(|| terminal(&format!("{program} printed {count} times: {line}")))
+        (count > threshold.max(1)).then(|| terminal(&format!("{program} printed {count} times: {line}")))
     }
 
-    /// The program and the log file of each instance.
+    /// The program name and log file name of each instance.
     pub fn log_names(&self) -> impl Iterator<Item = (&str, String)> {
         let instances = self.observation.clients.keys().filter_map(|name| name.rsplit_once('/'));
         instances.map(|(program, number)| (program, format!("{}-{number}.log", file_name(program))))
     }
 
-    /// What a program printed.
+    /// The output of a program's first instance.
     pub fn output(&self, program: &str) -> String {
         self.log(&format!("{}-1.log", file_name(program)))
     }
@@ -256,7 +259,7 @@ impl Run {
         self.log(&format!("state/stubs/{stub}.jsonl"))
     }
 
-    /// The contents of each of the draft's databases. Their sinks follow its pipelines.
+    /// The contents of each of the draft's databases. Their sinks are numbered after the draft's pipelines.
     pub fn listings(&self, draft: &Draft) -> impl Iterator<Item = String> {
         let numbers = (draft.held().count() + 1..).take(draft.hosts.databases().count());
         numbers.map(|number| self.log(&format!("sink.{number}.log")))

@@ -1,7 +1,7 @@
-//! Runs a draft until its pipelines hold, or nothing is left to try.
+//! Runs and refines a draft until its pipelines hold, or nothing is left to try.
 //!
-//! Each run gives a [`Survey`], from which the [`Knowledge`] learns. [`choice::next`] then picks an experiment, and this
-//! module carries it out.
+//! Each run yields an [`Analysis`], which updates the [`Knowledge`]. [`choice::next`] then picks an experiment, and
+//! this module carries it out.
 
 mod choice;
 mod summary;
@@ -12,41 +12,41 @@ use std::rc::Rc;
 
 use reports::escape::terminal;
 use sim_runner::observers::observation::Refused;
-use sim_runner::sweep::story;
+use sim_runner::sweep::describe;
 
+use super::analysis::Analysis;
 use super::draft::{Draft, Purpose};
 use super::error::Error;
 use super::knowledge::Knowledge;
 use super::load::Load;
 use super::runs::{Run, Runner};
-use super::survey::Survey;
 use super::{flow, pipelines, rate};
 use choice::Experiment;
 use summary::summary;
 
-const MOST_RUNS: usize = 24;
+const MAX_RUNS: usize = 24;
 
 pub(super) struct Search<'a> {
     pub runner: Runner<'a>,
     pub knowledge: Knowledge,
-    /// The latest run of the draft, and what it has shown.
+    /// The latest run of the draft. `analysis` belongs to it.
     pub run: Run,
-    pub survey: Rc<Survey>,
+    pub analysis: Rc<Analysis>,
 }
 
 impl<'a> Search<'a> {
-    /// Searches to the end.
+    /// Runs the whole search.
     pub fn run(mut knowledge: Knowledge, mut runner: Runner<'a>) -> Result<Search<'a>, Error> {
-        let run = runner.run(&knowledge.draft, Purpose::Survey, &summary(&knowledge.draft, None))?;
-        let survey = knowledge.learn(&run);
+        let run = runner.run(&knowledge.draft, Purpose::Analysis, &summary(&knowledge.draft, None))?;
+        let analysis = knowledge.learn(&run);
         let mut search = Search {
             runner,
             knowledge,
             run,
-            survey,
+            analysis,
         };
-        while let Some(experiment) = choice::next(&search.knowledge, &search.survey) {
-            if search.runner.runs == MOST_RUNS {
+        while let Some(experiment) = choice::next(&search.knowledge, &search.analysis) {
+            if search.runner.runs == MAX_RUNS {
                 let warning = "warning: each run asked for another change, so the search was cut short";
                 search.runner.console.report(warning.to_owned());
                 break;
@@ -55,7 +55,7 @@ impl<'a> Search<'a> {
         }
         search.try_lossy_hops()?;
         // A search that was cut short must still report a refuted pipeline.
-        while search.runner.runs >= MOST_RUNS && !search.survey.refuted.is_empty() {
+        while search.runner.runs >= MAX_RUNS && !search.analysis.refuted.is_empty() {
             search.perform(Experiment::Withdraw)?;
         }
         search.runner.journal.keep_draft(&search.knowledge.draft)?;
@@ -73,40 +73,40 @@ impl<'a> Search<'a> {
             Experiment::Wait => {}
             Experiment::KeepReferences(load) => knowledge.replace_load(load),
             Experiment::VaryLoad(load) => {
-                knowledge.keep_fallback(&self.survey);
+                knowledge.keep_fallback(&self.analysis);
                 knowledge.replace_load(load);
             }
             Experiment::VaryRecords(records) => knowledge.replace_records(records),
             Experiment::Revert => knowledge.revert(),
             Experiment::StartLater => knowledge.draft.starts_late = true,
-            Experiment::Check { .. } => knowledge.adopt(&self.survey),
+            Experiment::Check { .. } => knowledge.adopt(&self.analysis),
             Experiment::Withdraw => self.withdraw(),
         }
         self.knowledge.tried.wait |= waits;
         let draft = &self.knowledge.draft;
-        let mut summary = summary(draft, Some(&self.survey.draft));
-        let mut purpose = Purpose::Survey;
+        let mut summary = summary(draft, Some(&self.analysis.draft));
+        let mut purpose = Purpose::Analysis;
         if waits {
             summary += "; waiting for late outputs";
             purpose = Purpose::Wait;
         }
         self.run = self.runner.run(draft, purpose, &summary)?;
-        self.survey = self.knowledge.learn(&self.run);
+        self.analysis = self.knowledge.learn(&self.run);
         Ok(())
     }
 
-    /// A file without a pipeline would pass whatever the service loses. So if no place got every input, those that got
-    /// some are required to get all.
+    /// If no dataset received every input, proposes pipelines to those that received some, and requires them to get
+    /// all. Without any pipeline, the scenario would pass whatever the service loses.
     fn try_lossy_hops(&mut self) -> Result<(), Error> {
         let draft = &mut self.knowledge.draft;
         if !draft.pipelines.is_empty() {
             return Ok(());
         }
-        let flow = flow::lossy_hops(&self.survey.places, &self.survey.flow);
-        draft.pipelines = pipelines::propose(&self.survey.places, &flow, &self.run, draft.load.as_mut());
+        let flow = flow::lossy_hops(&self.analysis.datasets, &self.analysis.flow);
+        draft.pipelines = pipelines::propose(&self.analysis.datasets, &flow, &self.run, draft.load.as_mut());
         if !draft.pipelines.is_empty() {
             self.perform(Experiment::Wait)?;
-            if !self.survey.refuted.is_empty() {
+            if !self.analysis.refuted.is_empty() {
                 self.perform(Experiment::Withdraw)?;
             }
         }
@@ -116,11 +116,12 @@ impl<'a> Search<'a> {
     fn print_refusals(&mut self) {
         for refused in self.run.refusals() {
             let line = format!("  {} was refused at {}:{}", refused.program, refused.host, refused.port);
-            self.runner.console.remark(terminal(&line));
+            self.runner.console.progress(terminal(&line));
         }
     }
 
-    /// Keeps the address, and the run, if the program then reaches the cluster.
+    /// Tries a broker at a refused address. The address and the run are kept only if the program then reaches the
+    /// cluster.
     fn try_broker(&mut self, refused: &Refused) -> Result<(), Error> {
         self.knowledge
             .tried
@@ -130,10 +131,10 @@ impl<'a> Search<'a> {
         draft.hosts.add_broker(&refused.host, refused.port);
         let run = self
             .runner
-            .run(&draft, Purpose::Survey, &summary(&draft, Some(&self.survey.draft)))?;
+            .run(&draft, Purpose::Analysis, &summary(&draft, Some(&self.analysis.draft)))?;
         if run.has_reached_cluster(&refused.program) {
             self.knowledge.draft = draft;
-            self.survey = self.knowledge.learn(&run);
+            self.analysis = self.knowledge.learn(&run);
             self.run = run;
         }
         Ok(())
@@ -166,7 +167,8 @@ impl<'a> Search<'a> {
             ..self.knowledge.draft.clone()
         };
         let run = self.runner.run(&draft, Purpose::Measure, "to measure its throughput")?;
-        // A service that commits once a poll may not finish a large one in time.
+        // Fall back to the previous run: under overload, a service that commits once per poll may not finish a large
+        // batch in time.
         let throughput = rate::throughput(&draft, &run).or_else(|| rate::throughput(&draft, &self.run));
         self.knowledge.draft.rate = throughput.and_then(rate::sustainable);
         self.knowledge.tried.overload = true;
@@ -175,7 +177,7 @@ impl<'a> Search<'a> {
 
     fn withdraw(&mut self) {
         let mut titles = Vec::new();
-        for index in &self.survey.refuted {
+        for index in &self.analysis.refuted {
             let pipeline = &mut self.knowledge.draft.pipelines[*index];
             pipeline.has_failed = true;
             titles.push(terminal(&pipeline.title));
@@ -184,7 +186,7 @@ impl<'a> Search<'a> {
             "warning: this may be your first bug: these pipelines did not hold without faults:\n  {}\n  {}\n  \
              hint: the file has them, and so fails; if the service does not promise one, correct or remove it",
             titles.join("\n  "),
-            story::evidence(&self.run.finished.outcome)
+            describe::evidence(&self.run.finished.outcome)
         ));
     }
 }

@@ -4,7 +4,7 @@ use crate::draft::Draft;
 use crate::load::Load;
 use crate::report::joined;
 
-/// What the first run has, or what is new in a later one.
+/// Describes the setup of the first run, or what has changed since the `previous` one.
 pub(super) fn summary(draft: &Draft, previous: Option<&Draft>) -> String {
     let Some(previous) = previous else {
         return format!("with {}", main_parts(draft).join("; "));

@@ -1,48 +1,48 @@
 use super::choice::{Experiment, next};
 use super::*;
-use crate::flow::{self, tests::places};
+use crate::analysis::Reception;
+use crate::flow::{self, tests::datasets};
 use crate::pipelines::{self, Proposal};
-use crate::survey::Reception;
 
 const LOAD: &str = "load post >api all id=order-#";
 const PUBLISHED: &str = "topic orders api>worker all id=order-#";
 
-type Change = fn(&mut Knowledge, &mut Survey);
+type Change = fn(&mut Knowledge, &mut Analysis);
 
-/// A first run that lacked nothing, and whose requests have reached these places.
-fn first_run(outputs: &[&str]) -> (Knowledge, Survey) {
+/// A first run in which nothing was missing, and whose requests reached these datasets.
+fn first_run(outputs: &[&str]) -> (Knowledge, Analysis) {
     let sample = "curl api/orders -d 'event_id=concert-1&customer=ada-lovelace'";
     let draft = Draft {
         load: Some(crate::load::tests::load(&[sample])),
         ..Draft::default()
     };
-    let places = places(&[&[LOAD], outputs].concat().join("\n"));
+    let places = datasets(&[&[LOAD], outputs].concat().join("\n"));
     let flow = flow::follow(&places);
     let proposal = |hop: &flow::Hop| Proposal {
-        title: places[hop.to[0].place].to_string(),
+        title: places[hop.to[0].dataset].to_string(),
         pipeline: pipelines::listing("db"),
-        ends: hop.to.iter().map(|end| places[end.place].to_string()).collect(),
+        ends: hop.to.iter().map(|end| places[end.dataset].to_string()).collect(),
         has_failed: false,
     };
-    let survey = Survey {
+    let analysis = Analysis {
         draft: draft.clone(),
         has_reached_cluster: true,
         proposals: flow.hops.iter().map(proposal).collect(),
-        places,
+        datasets: places,
         flow,
-        ..Survey::default()
+        ..Analysis::default()
     };
     (
         Knowledge {
             draft,
             ..Knowledge::default()
         },
-        survey,
+        analysis,
     )
 }
 
-fn choice(knowledge: &Knowledge, survey: &Survey) -> String {
-    let name = match next(knowledge, survey) {
+fn choice(knowledge: &Knowledge, analysis: &Analysis) -> String {
+    let name = match next(knowledge, analysis) {
         Some(Experiment::KeepReferences(load) | Experiment::VaryLoad(load)) => return load.summary(),
         Some(Experiment::Broker(refused)) => return refused.host,
         Some(Experiment::Repeat) => "repeat",
@@ -60,13 +60,13 @@ fn choice(knowledge: &Knowledge, survey: &Survey) -> String {
     name.to_owned()
 }
 
-/// Makes each change on top of those before it.
+/// Applies the changes cumulatively, and checks the chosen experiment after each.
 #[track_caller]
 fn check_steps(outputs: &[&str], steps: &[(Change, &str)]) {
-    let (mut knowledge, mut survey) = first_run(outputs);
+    let (mut knowledge, mut analysis) = first_run(outputs);
     for (index, (change, expected)) in steps.iter().enumerate() {
-        change(&mut knowledge, &mut survey);
-        assert_eq!(choice(&knowledge, &survey), *expected, "step {index}");
+        change(&mut knowledge, &mut analysis);
+        assert_eq!(choice(&knowledge, &analysis), *expected, "step {index}");
     }
 }
 
@@ -84,8 +84,8 @@ fn the_places_decide_what_follows_the_first_run() {
             "POST /orders (new event_id, customer)",
         ),
     ] {
-        let (knowledge, survey) = first_run(&[PUBLISHED, output]);
-        assert_eq!(choice(&knowledge, &survey), expected, "{output}");
+        let (knowledge, analysis) = first_run(&[PUBLISHED, output]);
+        assert_eq!(choice(&knowledge, &analysis), expected, "{output}");
     }
 }
 
@@ -110,9 +110,9 @@ fn a_run_is_repeated_only_for_what_it_lacked() {
 
 #[test]
 fn a_missing_topic_does_not_delay_the_check_of_a_working_consumer() {
-    let (mut knowledge, survey) = first_run(&[PUBLISHED, "table paid worker> all id=order-#"]);
+    let (mut knowledge, analysis) = first_run(&[PUBLISHED, "table paid worker> all id=order-#"]);
     knowledge.draft.topics.insert("refunds".to_owned());
-    assert_eq!(choice(&knowledge, &survey), "check");
+    assert_eq!(choice(&knowledge, &analysis), "check");
 }
 
 #[test]
@@ -120,13 +120,13 @@ fn an_invalid_sample_ends_the_search() {
     for (is_invalid, blames_changes, expected) in
         [(true, false, "stop"), (true, true, "probe"), (false, false, "repeat")]
     {
-        let (mut knowledge, mut survey) = first_run(&[]);
+        let (mut knowledge, mut analysis) = first_run(&[]);
         knowledge.draft.topics.insert("orders".to_owned());
-        survey.reception = Reception::Refused {
+        analysis.reception = Reception::Refused {
             is_invalid,
             blames_changes,
         };
-        assert_eq!(choice(&knowledge, &survey), expected);
+        assert_eq!(choice(&knowledge, &analysis), expected);
     }
 }
 
@@ -177,8 +177,8 @@ fn an_outcome_that_only_the_longer_run_reaches_is_checked_too() {
 
 #[test]
 fn other_unique_values_are_taken_back_unless_they_show_more() {
-    let (mut knowledge, survey) = first_run(&[PUBLISHED]);
-    knowledge.keep_fallback(&Rc::new(survey));
+    let (mut knowledge, analysis) = first_run(&[PUBLISHED]);
+    knowledge.keep_fallback(&Rc::new(analysis));
     for (outputs, expected) in [
         (&[PUBLISHED][..], "revert"),
         (&[PUBLISHED, "stub mail worker> all to=order-#"], "check"),
@@ -192,9 +192,9 @@ fn no_run_is_spent_on_changing_a_reference_to_seed_data() {
     let sample = r#"curl api/orders --json '{"clientId": 1, "street": "Broadway"}'"#;
     for (table, expected) in [("clients", "street"), ("countries", "clientId")] {
         let seeded = format!("seeded {table} > 1 id=#");
-        let (mut knowledge, mut survey) = first_run(&[&seeded, "table t api> all client_id=1 street=Broadway"]);
+        let (mut knowledge, mut analysis) = first_run(&[&seeded, "table t api> all client_id=1 street=Broadway"]);
         knowledge.draft.load = Some(crate::load::tests::load(&[sample]));
-        survey.draft = knowledge.draft.clone();
-        assert_eq!(choice(&knowledge, &survey), format!("POST /orders (new {expected})"));
+        analysis.draft = knowledge.draft.clone();
+        assert_eq!(choice(&knowledge, &analysis), format!("POST /orders (new {expected})"));
     }
 }

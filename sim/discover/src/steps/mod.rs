@@ -16,12 +16,12 @@ use crate::group::GroupExt;
 use crate::hosts::Hosts;
 use crate::hosts::Script;
 
-/// Adds what `--sql`, `--migrate`, `--seed-sql` and `--seed-command` ask for, in that order.
+/// Adds the steps for `--sql`, `--migrate`, `--seed-sql` and `--seed-command`, in that order.
 pub(crate) fn add(hosts: &mut Hosts, args: &Inputs) -> Result<(), Message> {
     let mut earlier = Vec::new();
     for argument in &args.sql {
         let mut script = Script::parse("--sql", argument, hosts)?;
-        // Init scripts run in the server's default database.
+        // An init script can only run in the server's default database, so another database needs its own step.
         if script.database.is_some() {
             let step = step(hosts, "schema");
             script.step = Some(step.name.clone());
@@ -51,7 +51,7 @@ pub(crate) fn add(hosts: &mut Hosts, args: &Inputs) -> Result<(), Message> {
 fn step(hosts: &Hosts, purpose: &str) -> ProgramGroup {
     let mut step = ProgramGroup::named(purpose);
     let mut number = 1;
-    // `seed-1` is the host name of an instance.
+    // Number steps without a hyphen, since `seed-1` is the host name of an instance of `seed`.
     while hosts.programs.iter().any(|program| program.is_named(&step.name)) {
         number += 1;
         step.name = format!("{purpose}{number}");
@@ -60,7 +60,8 @@ fn step(hosts: &Hosts, purpose: &str) -> ProgramGroup {
     step
 }
 
-/// Takes `[SERVICE=]COMMAND`. The step gets the variables and the image of that service, or of the only application.
+/// Sets the step's command from `[SERVICE=]COMMAND`. The step gets the variables and the image of that service, or of
+/// the only application.
 fn with_command(mut step: ProgramGroup, flag: &str, argument: &str, hosts: &Hosts) -> Result<ProgramGroup, Message> {
     let find = |name: &str| hosts.programs.iter().find(|program| program.name == name);
     let is_application = |program: &&ProgramGroup| hosts.runs(program) && !program.is_server() && !program.is_job();
@@ -75,7 +76,7 @@ fn with_command(mut step: ProgramGroup, flag: &str, argument: &str, hosts: &Host
     };
     let (service, line) = match argument.split_once('=') {
         Some((name, line)) if find(name).is_some() => (find(name), line),
-        // A name in capitals is a variable, as in `ENV=test make migrate`.
+        // A lowercase name must be a service. An uppercase one is a variable, as in `ENV=test make migrate`.
         Some((name, _)) if is_host_name(name) && name.contains(char::is_lowercase) => {
             return Err(error(&format!("there is no service `{name}`")));
         }
@@ -97,7 +98,7 @@ fn with_command(mut step: ProgramGroup, flag: &str, argument: &str, hosts: &Host
     };
     if service.image.is_some() {
         step.entrypoint = Some(Vec::new());
-        // The image may have no shell.
+        // Run a plain command without a shell, since the image may have none.
         let is_plain = |letter: char| letter.is_alphanumeric() || " ._-/:@".contains(letter);
         if line.chars().all(is_plain) {
             step.command = Command::Argv(line.split_whitespace().map(str::to_owned).collect());
@@ -118,7 +119,8 @@ fn with_command(mut step: ProgramGroup, flag: &str, argument: &str, hosts: &Host
     })
 }
 
-/// The step waits for the servers and the `earlier` steps, and all that it does not wait for waits for it.
+/// Adds a step that waits for the servers and the `earlier` steps. Every program that it does not wait for is made to
+/// wait for it.
 fn add_before_applications(hosts: &mut Hosts, mut step: ProgramGroup, earlier: &mut Vec<String>) {
     step.restart = Some(Restart::Never);
     let servers = hosts.programs.iter().filter(|program| program.is_server());
@@ -146,7 +148,7 @@ fn add_before_applications(hosts: &mut Hosts, mut step: ProgramGroup, earlier: &
 }
 
 fn add_last(hosts: &mut Hosts, mut step: ProgramGroup) {
-    // A program whose `ready` is not known yet may still be creating its tables.
+    // Retry on failure: a program without a known `ready` condition may still be creating its tables.
     step.restart = Some(Restart::OnFailure);
     for program in &hosts.programs {
         step.depend_on(&program.name);

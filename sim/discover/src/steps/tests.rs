@@ -23,11 +23,11 @@ fn shop(databases: &[&str]) -> Hosts {
 }
 
 fn add_flags(hosts: &mut Hosts, flags: &[(&str, &str)]) -> Result<(), Message> {
-    let values = |wanted| {
+    let values = |requested| {
         Vec::from_iter(
             flags
                 .iter()
-                .filter(|(flag, _)| *flag == wanted)
+                .filter(|(flag, _)| *flag == requested)
                 .map(|(_, value)| value.replace("FILE", FILE)),
         )
     };
@@ -41,7 +41,7 @@ fn add_flags(hosts: &mut Hosts, flags: &[(&str, &str)]) -> Result<(), Message> {
     add(hosts, &args)
 }
 
-/// The programs as a trial reads them from the file.
+/// The programs after writing them to a scenario file and parsing it.
 fn written<const N: usize>(hosts: &Hosts) -> [ProgramGroup; N] {
     let tables = String::from_iter(hosts.programs.iter().map(|program| hosts.table(program, None)));
     let scenario = parse("s", "s.toml", &format!("time = 'virtual'\n{tables}"))

@@ -1,8 +1,8 @@
-//! Tells the weaknesses that an earlier drill had from new ones.
+//! Compares a drill with an earlier one, the baseline, to separate known weaknesses from new ones.
 //!
-//! Which brokers are tried, and which failures hit a narrow window, depends on the seed. A weakness is therefore
-//! identified by its subject, its harm, the setting at fault and that setting's owner, and by the kind of failure only
-//! where no setting is known. No sentence or rerun is part of it.
+//! The seed determines which brokers are tried and which failures hit a narrow window. A weakness is therefore
+//! identified by its subject, its harm, the setting at fault and that setting's owner. The kind of failure is used only
+//! if no setting is known. Descriptions and rerun results are not part of the identity.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
@@ -17,16 +17,16 @@ use crate::results::{Cause, Cell, Harm, Results, Subject, Suspect};
 /// A setting, and the client that has it.
 type OwnedSetting<'a> = (&'a str, Option<&'a str>);
 
-/// What a baseline knows of one subject.
+/// The weaknesses that the baseline recorded for one subject (a topic, a group or the cluster).
 #[derive(Default)]
-struct Known<'a> {
-    /// By setting and owner: the harms that it caused, and its worst grade.
+struct KnownWeaknesses<'a> {
+    /// The harms that each setting caused and its worst grade, keyed by setting and owner.
     settings: BTreeMap<OwnedSetting<'a>, (BTreeSet<Harm>, u64)>,
     /// The harms of each kind of failure, and whether all of them had a cause.
     kinds: BTreeMap<Kind, (BTreeSet<Harm>, bool)>,
-    /// By bound and kind of failure: the highest amount.
+    /// The highest amount recorded for each missed bound, keyed by bound and kind of failure.
     missed: BTreeMap<(String, Kind), u64>,
-    /// The most records that it lost in any failure.
+    /// The largest number of records lost in any one failure.
     lost: u64,
 }
 
@@ -43,9 +43,9 @@ const GROWN: Change =
     Change::Unknown("a known loss or miss now affects far more records; cure it, or store the baseline again");
 
 struct Baseline<'a> {
-    subjects: BTreeMap<&'a Subject, Known<'a>>,
+    subjects: BTreeMap<&'a Subject, KnownWeaknesses<'a>>,
     clients: &'a BTreeSet<String>,
-    /// Those of its clients that the scenario no longer has. A new name may stand for one of them.
+    /// The baseline's clients that the scenario no longer has. A new client may be one of them, renamed.
     gone: BTreeSet<&'a str>,
 }
 
@@ -64,7 +64,7 @@ impl Results {
         };
         let mut doubts = BTreeSet::new();
         let mut weakenings = BTreeSet::new();
-        // A single topic or group that takes the place of a single other one is taken as renamed.
+        // If exactly one topic (or group) was removed and exactly one was added, treat that as a rename.
         let mut new_names = BTreeMap::new();
         for subject in baseline.subjects.difference(&self.subjects) {
             let is_alike = |other: &&Subject| discriminant(*other) == discriminant(subject);
@@ -116,7 +116,7 @@ impl Results {
         }
         if !weakenings.is_empty() {
             let weakenings = Vec::from_iter(weakenings).join("; ");
-            doubts.insert(format!("the test is weaker: {weakenings}; {}", demands::WAY_OUT));
+            doubts.insert(format!("the test is weaker: {weakenings}; {}", demands::WEAKENING_HINT));
         }
         if baseline.missing_rows() > 0
             || baseline
@@ -137,8 +137,8 @@ impl Results {
     }
 }
 
-impl<'a> Known<'a> {
-    /// `subject` is the cell's, under its present name.
+impl<'a> KnownWeaknesses<'a> {
+    /// Records a baseline cell. `subject` is the cell's subject under its current name, in case it was renamed.
     fn add(&mut self, kind: Kind, cell: &'a Cell, subject: &Subject) {
         self.lost = self.lost.max(cell.figures.lost.records);
         let [old_name, new_name] = [&cell.subject, subject].map(|subject| format!("({})", subject.name()));
@@ -171,11 +171,11 @@ impl<'a> Known<'a> {
 
 impl Baseline<'_> {
     fn change(&self, kind: Kind, cell: &Cell) -> Change {
-        let nothing = Known::default();
+        let nothing = KnownWeaknesses::default();
         let of = |subject: &Subject| self.subjects.get(subject).unwrap_or(&nothing);
         let known = of(&cell.subject);
-        let is_released = self.clients.is_empty();
-        // One seed is noisy, so only a count of another magnitude raises a doubt.
+        let is_legacy = self.clients.is_empty();
+        // Counts from a single seed are noisy, so only a more than tenfold increase raises a doubt.
         let has_grown = |before: u64, now: u64| before > 0 && now > before.saturating_mul(10);
         let mut change = if has_grown(known.lost, cell.figures.lost.records) {
             GROWN
@@ -184,15 +184,15 @@ impl Baseline<'_> {
         };
         let mut harms = cell.harms.clone();
         for miss in &cell.missed {
-            let bound = miss.bound.as_ref().filter(|_| !is_released).unwrap_or(&miss.name);
+            let bound = miss.bound.as_ref().filter(|_| !is_legacy).unwrap_or(&miss.name);
             if let Some(highest) = known.missed.get(&(bound.clone(), kind)) {
                 if has_grown(*highest, miss.amount.unwrap_or(0)) {
                     change = GROWN;
                 }
                 continue;
             }
-            // Earlier releases filed most misses under the cluster.
-            if !is_released || !of(&Subject::Cluster).missed.contains_key(&(bound.clone(), kind)) {
+            // Baselines in the old format filed most missed bounds under the cluster.
+            if !is_legacy || !of(&Subject::Cluster).missed.contains_key(&(bound.clone(), kind)) {
                 return Change::Worse;
             }
             harms.remove(&Harm::MissedBound);
@@ -210,19 +210,19 @@ impl Baseline<'_> {
         }
         let mut matched = BTreeSet::new();
         for Suspect { owner, setting, grade } in &cell.weaknesses {
-            let owner = owner.as_deref().filter(|_| !is_released);
+            let owner = owner.as_deref().filter(|_| !is_legacy);
             let is_new_name = owner.is_some_and(|owner| !self.clients.contains(owner));
             let former_names = self.gone.iter().filter(|_| is_new_name).map(|name| Some(*name));
             let keys = former_names.chain([owner]).map(|owner| (setting.as_str(), owner));
             let candidates = keys.filter_map(|key| Some((key, known.settings.get(&key)?)));
-            let candidates = candidates.filter(|(key, _)| is_released || !matched.contains(key));
-            // The least grade that covers it leaves the worse ones for other renamed clients.
+            let candidates = candidates.filter(|(key, _)| is_legacy || !matched.contains(key));
+            // Match the lowest baseline grade that covers this one, leaving the worse grades for other renamed clients.
             let Some((key, (known_harms, worst))) = candidates.min_by_key(|(_, (_, worst))| (worst < grade, *worst))
             else {
                 change = change.max(if is_by_kind { Change::NoWorse } else { Change::Worse });
                 continue;
             };
-            let is_ungraded = is_released && *worst == 0;
+            let is_ungraded = is_legacy && *worst == 0;
             if grade > worst && !is_ungraded || !is_by_kind && !is_no_worse(&harms, known_harms) {
                 return Change::Worse;
             }
@@ -234,14 +234,14 @@ impl Baseline<'_> {
     }
 }
 
-/// Whether each harm is known, or has taken the place of a worse one.
+/// Whether every harm is either in `known` or replaces a worse harm that no longer occurs.
 fn is_no_worse(harms: &BTreeSet<Harm>, known: &BTreeSet<Harm>) -> bool {
     let worst_gone = known.difference(harms).max();
     harms.iter().all(|harm| known.contains(harm) || Some(harm) < worst_gone)
 }
 
 impl Cell {
-    /// Notes the settings that its first trial points to.
+    /// Records the settings suspected after the cell's first trial, each with its worst grade.
     pub(crate) fn set_weaknesses(&mut self, cures: &[Cure]) {
         let mut grades: BTreeMap<(&str, &Option<String>), u64> = BTreeMap::new();
         for cure in cures {
@@ -257,7 +257,8 @@ impl Cell {
     }
 }
 
-/// The setting without its owner, unless that is an internal topic, which has no cell of its own.
+/// The setting's name without its `owner: ` prefix. The prefix is kept for internal topics, which have no cell of their
+/// own.
 pub(crate) fn identity(cause: &Cause) -> &str {
     match cause.setting.rsplit_once(": ") {
         Some((owner, setting)) if !owner.starts_with("__") => setting,

@@ -34,7 +34,7 @@ fn a_shorter_timeout_passes_and_a_longer_one_fails_also_against_a_released_file(
         assert!(!is_worse(crash(&[Harm::SlowFailover], &[timeout(120)]), &baseline));
         assert!(is_worse(crash(&[Harm::SlowFailover], &[timeout(241)]), &baseline));
         baseline.rows[0].cells[0].suspects.clear();
-        baseline = released(baseline);
+        baseline = legacy(baseline);
     }
 }
 
@@ -81,7 +81,8 @@ fn a_kind_that_the_baseline_did_not_know_fails_nothing() {
     assert!(is_worse(drill(Kind::DiskFills, &[Harm::Outage], &[]), &baseline));
 }
 
-/// A crash that loses records of a topic with these producers, each with the grade of its `acks`: 0 is `all`.
+/// Results of a crash that loses records. Each producer is given with the grade of its `acks` setting, where 0 means
+/// `all`.
 fn with_producers(producers: &[(&str, u64)]) -> Results {
     let weak = producers.iter().filter(|(_, grade)| *grade > 0);
     let cures = weak.map(|(name, grade)| Cure::cause("acks", "").graded(*grade).owned_by(name));
@@ -92,7 +93,7 @@ fn with_producers(producers: &[(&str, u64)]) -> Results {
     results
 }
 
-/// `pass`, `not checked` or `worse`.
+/// Compares `results` with `baseline`, and returns `pass`, `not checked` or `worse`.
 fn compared(mut results: Results, baseline: &Results) -> &'static str {
     results.compare(baseline);
     match (results.has_failed(), results.requirements.not_checked().count()) {
@@ -102,8 +103,8 @@ fn compared(mut results: Results, baseline: &Results) -> &'static str {
     }
 }
 
-/// As a release before 0.12.0 stored it.
-fn released(mut results: Results) -> Results {
+/// Converts results to the format that releases before 0.12.0 stored.
+fn legacy(mut results: Results) -> Results {
     results.clients.clear();
     for cell in &mut results.rows[0].cells {
         cell.weaknesses.clear();
@@ -135,7 +136,7 @@ fn a_known_weakness_covers_only_its_own_client() {
     ] {
         assert_eq!(compared(with_producers(producers), &baseline), expected, "{change}");
     }
-    let baseline = released(baseline);
+    let baseline = legacy(baseline);
     assert_eq!(compared(with_producers(&[("import", 1)]), &baseline), "pass");
     assert_eq!(
         compared(with_producers(&[("backfill", 1), ("checkout", 1)]), &baseline),
@@ -150,7 +151,7 @@ fn a_setting_that_got_worse_fails_under_any_kind_of_failure() {
             let mut results = drill(
                 kind,
                 &[Harm::FailedSends],
-                &[Cure::cause("limit", "").graded_by_lack(value)],
+                &[Cure::cause("limit", "").graded_inversely(value)],
             );
             results.clients.insert("shop".to_owned());
             results
@@ -158,7 +159,7 @@ fn a_setting_that_got_worse_fails_under_any_kind_of_failure() {
         for (value, expected) in [(7_000, "pass"), (9_000, "pass"), (600, "worse")] {
             assert_eq!(compared(with(value), &with(7_000)), expected, "{kind:?}, {value}");
         }
-        let ungraded = released(drill(kind, &[Harm::FailedSends], &[Cure::cause("limit", "")]));
+        let ungraded = legacy(drill(kind, &[Harm::FailedSends], &[Cure::cause("limit", "")]));
         assert_eq!(compared(with(600), &ungraded), "not checked");
     }
 }
@@ -250,7 +251,7 @@ fn a_known_miss_covers_only_its_own_subject() {
     assert_eq!(compared(with(&["group billing", "group audit"]), &baseline), "worse");
     assert_eq!(compared(with(&["billing"]), &baseline), "worse");
 
-    let mut baseline = released(baseline);
+    let mut baseline = legacy(baseline);
     baseline.rows[0].cells[0].subject = Subject::Cluster;
     assert_eq!(compared(with(&["group billing"]), &baseline), "not checked");
 }

@@ -1,11 +1,11 @@
-//! Causes in how much the brokers can do, and how fast.
+//! Causes related to the brokers' capacity and speed.
 
 use super::CauseSearch;
 use crate::cure::Cure;
 use crate::kind::Kind;
 
 impl CauseSearch<'_> {
-    /// The causes in the brokers' speed, if they come before all others.
+    /// Returns the causes if a slow or saturated broker explains the harm. These take precedence over other causes.
     pub(super) fn speed_causes(self) -> Option<Vec<Cure>> {
         if self.failure.kind == Kind::SlowBroker {
             let text = "a broker with a stalled disk still sends heartbeats, so it stays leader";
@@ -22,10 +22,10 @@ impl CauseSearch<'_> {
             format!("the brokers cannot carry the load: their {resource} is saturated")
         };
         let brokers = self.scenario.cluster.brokers;
-        let wanted = brokers + brokers.div_ceil(2);
+        let needed = brokers + brokers.div_ceil(2);
         Some(vec![self.more_brokers(
-            Cure::cause("brokers", text).graded_by_lack(brokers.into()),
-            wanted,
+            Cure::cause("brokers", text).graded_inversely(brokers.into()),
+            needed,
         )])
     }
 }

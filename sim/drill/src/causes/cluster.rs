@@ -1,4 +1,4 @@
-//! Causes in the replicas, the quorum and the brokers' settings.
+//! Causes related to replicas, the controller quorum and broker settings.
 
 use broker_core::config::BrokerConfig;
 use reports::numbers::counted;
@@ -49,7 +49,7 @@ impl CauseSearch<'_> {
         cures
     }
 
-    /// A cure may have moved brokers to other zones.
+    /// The failed nodes. A zone's nodes are looked up again, because a cure may have moved brokers to other zones.
     fn domain(self) -> Domain {
         match &self.failure.domain.zone {
             Some(zone) => Domain::zone(&self.scenario.cluster, zone),
@@ -72,8 +72,8 @@ impl CauseSearch<'_> {
         if !has_quorum(cluster, 1) {
             let voters = u64::from(cluster.dedicated_controllers + cluster.combined_controllers);
             let text = format!("the metadata quorum has only {}", counted(voters, "voter"));
-            let cause = Cure::cause("controllers", text).graded_by_lack(voters);
-            return Some(cause.by("three controllers", |scenario| {
+            let cause = Cure::cause("controllers", text).graded_inversely(voters);
+            return Some(cause.by_provisioning("three controllers", |scenario| {
                 if scenario.cluster.dedicated_controllers > 0 {
                     scenario.cluster.dedicated_controllers = 3;
                 } else {
@@ -85,7 +85,7 @@ impl CauseSearch<'_> {
         Some(match self.failure.domain.zone {
             None => Cure::cause("quorum", "the metadata quorum has no majority without two voters"),
             Some(_) if cluster.distinct_zones().len() < 3 => self.third_zone(None),
-            Some(_) => Cure::cause("controllers", "one zone has half of the controllers or more").by(
+            Some(_) => Cure::cause("controllers", "one zone has half of the controllers or more").by_provisioning(
                 "a dedicated controller in each of three zones",
                 |scenario| {
                     scenario.cluster.combined_controllers = 0;
@@ -96,7 +96,7 @@ impl CauseSearch<'_> {
     }
 
     fn replica_causes(self, partitions: &Replicated<'_>) -> Vec<Cure> {
-        let in_domain = partitions.most_on(&self.domain().brokers);
+        let in_domain = partitions.max_on(&self.domain().brokers);
         let down = match self.failure.kind {
             kind if kind.hits_controller() => u32::from(self.scenario.cluster.dedicated_controllers == 0),
             Kind::RollingRestart => in_domain.min(1),
@@ -149,7 +149,7 @@ impl CauseSearch<'_> {
             let cause = Cure::cause("brokers", format!("only {}", counted(brokers.into(), "broker")));
             cures.push(
                 cause
-                    .graded_by_lack(brokers.into())
+                    .graded_inversely(brokers.into())
                     .with(brokers_text(3), [add_brokers(3)]),
             );
         }
@@ -180,12 +180,12 @@ impl CauseSearch<'_> {
     fn third_zone(self, partitions: Option<&Replicated<'_>>) -> Cure {
         let mut cluster = self.scenario.cluster.clone();
         add_zone(&mut cluster);
-        let places = racks(&cluster)
+        let placements = racks(&cluster)
             .into_iter()
             .map(|(broker, zone)| format!("broker {broker} in {zone}"));
         let change = format!(
             "nodes in three zones, each with its broker.rack: {}",
-            Vec::from_iter(places).join(", ")
+            Vec::from_iter(placements).join(", ")
         );
         let mut steps = vec![Step::provision(&change, |scenario| add_zone(&mut scenario.cluster))];
         steps.extend(partitions.map(|partitions| Step::reassign(partitions.topic, partitions.factor, false)));
@@ -217,7 +217,8 @@ impl CauseSearch<'_> {
             });
             return Some(cause.with("controlled.shutdown.enable=true", [step]));
         }
-        // The import has put ZooKeeper's timeout in the place of KRaft's, which such a cluster ignores.
+        // For a ZooKeeper cluster, the import stored the ZooKeeper session timeout in the KRaft setting, so name the
+        // setting that the real cluster uses.
         let has_zookeeper = self.scenario.described.zookeeper;
         let (setting, default) = if has_zookeeper {
             ("zookeeper.session.timeout.ms", 18_000)

@@ -1,4 +1,4 @@
-//! Causes in the brokers' disks: too little room, and storage that goes with its pod.
+//! Causes related to broker disks: too little space, and ephemeral storage that is lost with its pod.
 
 use reports::numbers::{size, time};
 use sim_scenario::scenario::Scenario;
@@ -12,7 +12,8 @@ use crate::prerequisites::{PERSISTENT, PERSISTENT_PRICE, persistent_volumes, vol
 use crate::results::{Harm, Subject};
 
 impl CauseSearch<'_> {
-    /// The causes in disks, if they come before all others. Other cures assume that a disk survives, and has room.
+    /// Returns the causes if disks explain the harm. These take precedence, since other cures assume that disks survive
+    /// and have space.
     pub(super) fn disk_causes(self) -> Option<Vec<Cure>> {
         let scenario = self.scenario;
         let has_ephemeral = scenario.described.disks.iter().any(|disk| disk.ephemeral);
@@ -23,7 +24,8 @@ impl CauseSearch<'_> {
             (Kind::PowerLoss, Subject::Topic(topic)) if is_only_on_ephemeral(scenario, topic) => {
                 Some(vec![ephemeral_cause()])
             }
-            // Without unclean elections, a partition would wait for a leader that may return empty.
+            // Disabling unclean elections would not help: the partition would wait for a leader that may return with an
+            // empty disk.
             (Kind::LagAndCrash, _) if self.cell.has(Harm::Loss) && self.fails_ephemeral() => {
                 Some(vec![ephemeral_cause()])
             }
@@ -60,11 +62,11 @@ fn filling_cause(scenario: &Scenario, topic: &str) -> Option<Cure> {
         bytes(disk.size)
     );
     let cause = Cure::cause("disk", text).graded(forecast.speed(disk));
-    let Some(room) = forecast.room_per_replica() else {
+    let Some(budget) = forecast.budget_per_replica() else {
         return Some(by_larger_volumes(cause, &forecast));
     };
     let logs = forecast.logs.iter().find(|logs| logs.topic == topic)?;
-    let (retention, segment) = logs.limits_within(room)?;
+    let (retention, segment) = logs.limits_within(budget)?;
     let mut values = Vec::new();
     if logs.config.retention_bytes.get() != Some(retention) {
         values.push(("retention.bytes", retention));
@@ -112,7 +114,7 @@ fn by_larger_volumes(cause: Cure, forecast: &Forecast) -> Cure {
     cause.with(change, [step]).price("disk space")
 }
 
-/// What endangers the disks, although no trial has shown them to fill.
+/// The risks to the disks when no trial has shown them filling up.
 fn risks(scenario: &Scenario) -> Vec<Cure> {
     let mut risks = Vec::new();
     for disk in scenario.described.disks.iter().filter(|disk| disk.offline) {
@@ -129,7 +131,7 @@ fn risks(scenario: &Scenario) -> Vec<Cure> {
         if disk.usage() >= NEARLY_FULL {
             let (broker, percent) = (disk.broker, disk.usage() * 100.0);
             let text = format!("the disk of broker {broker} is {percent:.0} % full");
-            // Usage varies from day to day, so a baseline sees it in steps of 5 %.
+            // Usage varies from day to day, so grade it in steps of 5 % to keep baseline comparisons stable.
             let cause = Cure::cause(&format!("broker {broker}: usage"), text).graded(percent as u64 / 5);
             risks.push(Cure::advise(
                 cause,

@@ -1,8 +1,8 @@
-//! Causes in a group's members, their programs and their topics.
+//! Causes related to a group's members, their programs and their topics.
 
 use broker_core::config::{AutoOffsetReset, Limit, TopicConfig};
-use reports::account::{Cause, Count};
 use reports::numbers::counted;
+use reports::record_counts::{Cause, Count};
 use sim_scenario::scenario::{CommitMode, KeyStrategy, Keys, Topic, WorkerGroup, WorkerProgram};
 
 use super::CauseSearch;
@@ -10,12 +10,13 @@ use crate::clients::{Reconfiguration, keyed_producers, stated};
 use crate::cure::{Cure, Step};
 use crate::kind::Kind;
 use crate::layout::{OFFSETS, Replicated, SHARE_STATE, TRANSACTIONS};
-use crate::load::{BUSY, busy_readers, linger_per_record, most_partitions};
+use crate::load::{BUSY, busy_readers, linger_per_record, max_partitions};
 use crate::operation::Operation;
 use crate::results::{Cell, Harm, Load, Subject};
 use crate::timing::has_short_retention;
 
-/// A missed limit on a count only repeats a harm.
+/// Whether the cell has a harm other than `known`. A missed limit on a count is ignored, since it only restates another
+/// harm.
 fn has_harm_besides(cell: &Cell, known: Harm) -> bool {
     cell.has_missed_time() || cell.harms.iter().any(|harm| ![known, Harm::MissedBound].contains(harm))
 }
@@ -46,7 +47,8 @@ impl CauseSearch<'_> {
         );
 
         let mut cures = self.failover_causes(&needed);
-        // Disorder in a topic neither stalls a group nor makes it skip, but can make it miss a limit on a count.
+        // Duplicated or reordered input does not stall a group or make it skip records, but can make it miss a limit on
+        // a count.
         let has_missed_count = self.cell.has(Harm::MissedBound) && !self.cell.has_missed_time();
         let is_input = |cell: &Cell| {
             matches!(&cell.subject, Subject::Topic(topic) if topics.contains(&topic.as_str()))
@@ -118,7 +120,8 @@ impl CauseSearch<'_> {
         let change = format!("as many members in zone {zone}");
         let step = Step::deploy(&workers.name, &change, move |scenario| {
             if scenario.workers.iter().all(|workers| workers.name != added.name) {
-                // An autoscaler needs its group to itself, so the group keeps the size that was tested.
+                // An autoscaler cannot share its group with another entry, so fix the group at the size that was
+                // tested.
                 for workers in scenario
                     .workers
                     .iter_mut()
@@ -162,7 +165,7 @@ impl CauseSearch<'_> {
             if has_short_retention(topic) && may_blame(&[Cause::Retention]) {
                 let kept = topic.config.retention_bytes.get().or(topic.config.retention_ms.get());
                 let cause = Cure::cause("retention", "retention deletes records before they are read");
-                let cause = cause.graded_by_lack(kept.unwrap_or(u64::MAX));
+                let cause = cause.graded_inversely(kept.unwrap_or(u64::MAX));
                 let kafka = |limit: Limit| limit.get().map_or("-1".to_owned(), |limit| limit.to_string());
                 let default = TopicConfig::default().retention_ms;
                 let mut values = Vec::new();
@@ -230,7 +233,7 @@ impl CauseSearch<'_> {
             let cause = Cure::cause(setting, format!("a full poll takes longer than {interval}"));
             return Some(cause.graded(config.max_poll_records.into()).by_consumers(&name, change));
         }
-        let partitions = most_partitions(self.scenario, &workers.topics);
+        let partitions = max_partitions(self.scenario, &workers.topics);
         if self.failure.kind == Kind::HotKey
             && let Some(cure) = self.hot_key_cause(&workers.topics, partitions)
         {
@@ -249,7 +252,7 @@ impl CauseSearch<'_> {
             "members",
             format!("too little headroom with {}", counted(workers.count.into(), "member")),
         )
-        .graded_by_lack(workers.count.into());
+        .graded_inversely(workers.count.into());
         let topics = self.topics_named(&workers.topics);
         let is_compacted = topics.iter().any(|topic| topic.config.cleanup_policy.compacts());
         if is_compacted && workers.count >= partitions {

@@ -1,4 +1,4 @@
-//! Causes in when a group's members commit, and in their timeouts.
+//! Causes related to the commit timing and timeouts of a group's members.
 
 use broker_core::config::{Behaviour, BrokerConfig, ConsumerConfig, GroupProtocol, Library};
 use sim_scenario::scenario::{CommitMode, WorkerGroup};
@@ -32,7 +32,8 @@ impl CauseSearch<'_> {
 
     pub(super) fn member_timeout_cause(self, workers: &WorkerGroup) -> Option<Cure> {
         let config = &workers.consumer;
-        // That is how librdkafka's interval of 0 is stored. KafkaJS needs no interval, since it commits after each batch.
+        // librdkafka's interval of 0 (no auto-commit) is stored as `i32::MAX`. KafkaJS needs no interval, since it
+        // commits after each batch.
         let lacks_interval =
             config.auto_commit_interval_ms >= i32::MAX as u64 && config.trial_client != Library::KafkaJs;
         if workers.commit == CommitMode::Auto && lacks_interval {
@@ -40,7 +41,9 @@ impl CauseSearch<'_> {
         }
         let is_classic = config.group_protocol == GroupProtocol::Classic && !workers.is_share();
         let (cause, change) = match self.failure.kind {
-            Kind::ConsumerHang if never_leaves(config) => return self.has_waited().then(|| lasting_hang_cause(config)),
+            Kind::ConsumerHang if never_leaves(config) => {
+                return self.has_waited().then(|| permanent_hang_cause(config));
+            }
             Kind::ConsumerHang => self.poll_timeout(workers),
             Kind::ConsumerCrash if is_classic => self.session_timeout(config),
             Kind::ConsumerCrash if !workers.is_share() => return self.coordinator_timeout_cause(),
@@ -58,7 +61,8 @@ impl CauseSearch<'_> {
             |config| config.max_poll_interval_ms,
             10_000,
         )?;
-        // A backlog fills every poll, and a member that needs the whole interval for one never leaves the backlog.
+        // With a backlog every poll is full, and a member that needs the whole interval for one poll never catches up.
+        // Allow twice the processing time per record.
         let per_record = (workers.processing.as_millis() as u64).saturating_mul(2).max(1);
         let timeout = timeout.max(per_record);
         if timeout >= config.max_poll_interval_ms {
@@ -83,9 +87,9 @@ impl CauseSearch<'_> {
     fn session_timeout(self, config: &ConsumerConfig) -> Option<(Cure, Reconfiguration<ConsumerConfig>)> {
         let shorter =
             |short| self.shorter_of_client(config, "session.timeout.ms", |config| config.session_timeout_ms, short);
-        // If 10 s still miss a bound, the least that the brokers accept is next.
-        let least = self.scenario.cluster.config.group_min_session_timeout_ms.max(6_000);
-        let (cause, timeout) = shorter(least.max(10_000)).or_else(|| shorter(least))?;
+        // Try 10 s first. If that still misses a bound, try the minimum that the brokers accept.
+        let min = self.scenario.cluster.config.group_min_session_timeout_ms.max(6_000);
+        let (cause, timeout) = shorter(min.max(10_000)).or_else(|| shorter(min))?;
         Some((
             cause,
             Reconfiguration::of(config, move |config| shorten_session(config, timeout))?,
@@ -99,10 +103,10 @@ impl CauseSearch<'_> {
         let value = config.group_consumer_session_timeout_ms;
         let default = BrokerConfig::default().group_consumer_session_timeout_ms;
         let timeout = self.shorter(value, default, config.group_consumer_heartbeat_interval_ms * 2)?;
-        let least = config.group_consumer_min_session_timeout_ms;
+        let min = config.group_consumer_min_session_timeout_ms;
         let mut settings = vec![Setting::new(SETTING, value, timeout)];
-        if least > timeout {
-            settings.push(Setting::new("group.consumer.min.session.timeout.ms", least, timeout));
+        if min > timeout {
+            settings.push(Setting::new("group.consumer.min.session.timeout.ms", min, timeout));
         }
         let change = settings
             .iter()
@@ -110,7 +114,7 @@ impl CauseSearch<'_> {
         let change = Vec::from_iter(change).join(", ");
         let step = Step::new(Operation::ConfigureNodes { settings }, move |scenario| {
             scenario.cluster.config.group_consumer_session_timeout_ms = timeout;
-            scenario.cluster.config.group_consumer_min_session_timeout_ms = least.min(timeout);
+            scenario.cluster.config.group_consumer_min_session_timeout_ms = min.min(timeout);
         });
         let cause = timeout_cause(SETTING, &format!("{SETTING}={value}")).graded(value);
         let price = "a shorter pause counts as a failure, in every group with the consumer protocol";
@@ -144,7 +148,7 @@ fn disabled_commits_cause(workers: &WorkerGroup) -> Option<Cure> {
     Some(cause.by_consumers(&workers.name, change))
 }
 
-fn lasting_hang_cause(config: &ConsumerConfig) -> Cure {
+fn permanent_hang_cause(config: &ConsumerConfig) -> Cure {
     let library = title(config.trial_client);
     let reason = if config.trial_client.has(Behaviour::HeartbeatsFromIdleFetchers) {
         "goes on sending heartbeats"

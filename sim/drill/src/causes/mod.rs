@@ -1,5 +1,5 @@
-//! The settings that explain a cell's harms, starting from the causes that its counts have found. They are hypotheses:
-//! only a rerun shows whether a cure works.
+//! Finds the settings that may explain a cell's harms, starting from the causes identified while counting records.
+//! These are only hypotheses: a rerun shows whether a cure works.
 
 mod capacity;
 mod cluster;
@@ -16,7 +16,7 @@ use crate::cure::Cure;
 use crate::failure::Failure;
 use crate::results::{Cell, Harm, Row, Subject};
 
-/// A harmed cell, in the scenario and the trial that gave it.
+/// The search for the causes of one harmed cell, with the scenario and trial that produced the cell.
 #[derive(Clone, Copy)]
 pub(crate) struct CauseSearch<'a> {
     pub scenario: &'a Scenario,
@@ -36,18 +36,19 @@ impl CauseSearch<'_> {
             _ if self.failure.kind.hits_controller() && !self.cell.has(Harm::MissedBound) => {
                 Vec::from_iter(self.quorum_cause())
             }
-            // A forbidden check has the causes of the cells that show its harm.
+            // A finding of a forbidden check is filed under the cluster, so take its causes from the harmed topics and
+            // groups.
             _ => self.causes_of(|cell| cell.subject != Subject::Cluster),
         }
     }
 
-    /// The causes of some other harmed cells.
-    fn causes_of(self, is_meant: impl Fn(&Cell) -> bool) -> Vec<Cure> {
+    /// The causes of the harmed cells in this row that `is_selected` accepts.
+    fn causes_of(self, is_selected: impl Fn(&Cell) -> bool) -> Vec<Cure> {
         let cells = self
             .row
             .cells
             .iter()
-            .filter(|cell| cell.harm().is_some() && is_meant(cell));
+            .filter(|cell| cell.harm().is_some() && is_selected(cell));
         cells.flat_map(|cell| CauseSearch { cell, ..self }.find()).collect()
     }
 
@@ -55,13 +56,15 @@ impl CauseSearch<'_> {
         self.cell.has(Harm::Outage) || self.cell.has(Harm::SlowFailover) || self.cell.has_missed_time()
     }
 
-    /// A shorter value for a timeout: its default if it is longer, or else `short` if a bound of the file asks for it.
+    /// Proposes a shorter timeout: `short` if the cell missed a time bound, otherwise `default`. Returns `None` if
+    /// `value` is no longer than that, or if the cell's harm was not a delay.
     fn shorter(self, value: u64, default: u64, short: u64) -> Option<u64> {
         let shorter = if self.cell.has_missed_time() { short } else { default };
         (value > shorter && self.has_waited()).then_some(shorter)
     }
 
-    /// The same for a client's timeout, with its cause. Java's default is next where the library's own is too slow.
+    /// Like `shorter`, for a client's timeout, and also returns the cause. Falls back to the Java client's default if
+    /// the library's default is too slow.
     fn shorter_of_client<T: ClientConfig>(
         self,
         config: &T,
@@ -71,7 +74,8 @@ impl CauseSearch<'_> {
     ) -> Option<(Cure, u64)> {
         let value = get(config);
         let mut default = get(&clients::defaults(config));
-        // A topic's outage has other causes, but a group's own settings are suspected only after those.
+        // A topic's outage has other causes. For a group, those have already been ruled out, so its timeout is a
+        // suspect.
         let is_stalled_group = self.cell.has(Harm::Outage) && matches!(self.cell.subject, Subject::Group(_));
         if value <= default && (self.cell.has(Harm::SlowFailover) || is_stalled_group) {
             default = get(&T::default());

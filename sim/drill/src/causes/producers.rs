@@ -1,7 +1,7 @@
-//! Causes in the settings of a topic's producers.
+//! Causes related to the settings of a topic's producers.
 
 use broker_core::config::{AcksSetting, Behaviour, Library, Limit, Partitioner, ProducerConfig};
-use reports::account::{Cause, Count};
+use reports::record_counts::{Cause, Count};
 use sim_scenario::toml_file::libraries::edits::set_idempotence;
 use sim_scenario::toml_file::libraries::title;
 
@@ -59,7 +59,8 @@ impl CauseSearch<'_> {
             let (setting, text) = stated(config, "acks")?;
             let acks_alone = || Reconfiguration::of(config, |config| config.acks = AcksSetting::All);
             let mut change = idempotence(config).or_else(acks_alone)?;
-            // Idempotence implies it in some libraries, but they refuse a program that states the old value.
+            // In some libraries idempotence implies `acks=all`, but they reject a config that still sets the old value,
+            // so list the `acks` change too.
             let acks = acks_alone()?;
             if !change.text.contains(&acks.text) {
                 change.text = format!("{}, {}", acks.text, change.text);
@@ -99,7 +100,7 @@ impl CauseSearch<'_> {
             }
         }
         if self.cell.has(Harm::FailedSends) {
-            // One at a time, so that a limit is named only if raising the earlier ones was not enough.
+            // Propose one limit at a time, so that a limit is blamed only if raising the earlier ones was not enough.
             let cure = self.full_queue_cause(writer).or_else(|| self.leaderless_cause(writer));
             let cure = cure.or_else(|| writer.retries_cause());
             cures.extend(cure.or_else(|| writer.limit_cause()));
@@ -111,7 +112,8 @@ impl CauseSearch<'_> {
         let (cause, timeout) =
             self.shorter_of_client(config, "request.timeout.ms", |config| config.request_timeout_ms, 5_000)?;
         let change = Reconfiguration::of(config, move |config| config.request_timeout_ms = timeout);
-        // franz-go waits for the timeout that it gives the broker, and then some more.
+        // franz-go's request timeout is the produce timeout sent to the broker plus an overhead, so both must be
+        // lowered.
         let with_brokers = || {
             Reconfiguration::of(config, move |config| {
                 config.request_timeout_ms = timeout;
@@ -136,7 +138,8 @@ impl CauseSearch<'_> {
         )
     }
 
-    /// A queue that cannot hold what is sent during a failover, of a client that does not wait for room.
+    /// Blames a send queue too small for the records sent during a failover, if the client does not block long enough
+    /// for space.
     fn full_queue_cause(self, Writer { name, config }: Writer<'_>) -> Option<Cure> {
         let failover = Timeouts::of(self.scenario).failover(self.failure.kind);
         if u128::from(config.max_block_ms) >= failover.as_millis()
@@ -156,7 +159,7 @@ impl CauseSearch<'_> {
         let cause = Cure::cause(setting, format!("sends fail once the queue is full, at {text}"));
         Some(
             cause
-                .graded_by_lack(config.trial_queue_records.get()?)
+                .graded_inversely(config.trial_queue_records.get()?)
                 .by_producers(name, change)
                 .price("memory, and more records that a crash of the producer loses"),
         )
@@ -221,7 +224,8 @@ impl Writer<'_> {
         Some(cause.by_producers(self.name, change).price("more Metadata requests"))
     }
 
-    /// Some libraries use up their retries while a partition has no leader. The cure lasts as long as Java's client tries.
+    /// Some libraries use up their retries while a partition has no leader. The cure adds enough retries to cover the
+    /// Java client's default delivery timeout.
     fn retries_cause(self) -> Option<Cure> {
         let config = self.config;
         if !config.trial_client.has(Behaviour::CountsFailedConnections) {
@@ -234,11 +238,12 @@ impl Writer<'_> {
         let (setting, text) = stated(config, "retries")?;
         let change = Reconfiguration::of(config, move |config| config.retries = config.retries.max(retries))?;
         let cause = Cure::cause(setting, format!("{text} is used up before the failover ends"))
-            .graded_by_lack(config.retries.into());
+            .graded_inversely(config.retries.into());
         Some(cause.by_producers(self.name, change).price(LATER_ERRORS))
     }
 
-    /// The first limit that is below its library's default, or else below Java's.
+    /// Blames the first timeout or retry limit that is below its library's default, or failing that, below the Java
+    /// client's.
     fn limit_cause(self) -> Option<Cure> {
         type Access = (&'static str, fn(&ProducerConfig) -> u64, fn(&mut ProducerConfig, u64));
         let library = self.config.trial_client;
@@ -277,12 +282,12 @@ impl Writer<'_> {
                 |config, value| config.request_timeout_ms = value,
             ));
         }
-        let mut own_defaults = clients::defaults(self.config);
+        let mut library_defaults = clients::defaults(self.config);
         if library == Library::Librdkafka && self.config.transactional_id.is_some() {
-            // No record may outlive its transaction.
-            own_defaults.delivery_timeout_ms = self.config.transaction_timeout_ms;
+            // librdkafka limits the delivery timeout to the transaction timeout.
+            library_defaults.delivery_timeout_ms = self.config.transaction_timeout_ms;
         }
-        for defaults in [own_defaults, ProducerConfig::default()] {
+        for defaults in [library_defaults, ProducerConfig::default()] {
             for &(key, get, set) in &limits {
                 let default = get(&defaults);
                 if get(self.config) < default
@@ -290,7 +295,7 @@ impl Writer<'_> {
                     && let Some(change) = Reconfiguration::of(self.config, move |config| set(config, default))
                 {
                     let cause = Cure::cause(setting, format!("{text} gives up before the failover"))
-                        .graded_by_lack(get(self.config));
+                        .graded_inversely(get(self.config));
                     return Some(cause.by_producers(self.name, change).price(LATER_ERRORS));
                 }
             }
@@ -312,7 +317,8 @@ impl Writer<'_> {
     }
 }
 
-/// Idempotence with what the library needs for it: `acks=all`, retries, and a limit on the requests in flight.
+/// The change that enables idempotence, with what the library requires for it: `acks=all`, retries, and a limit on
+/// in-flight requests.
 fn idempotence(config: &ProducerConfig) -> Option<Reconfiguration<ProducerConfig>> {
     if !has_idempotence(config.trial_client) {
         return None;

@@ -1,4 +1,4 @@
-//! Causes in a topic's settings and in the quotas of its clients.
+//! Causes related to a topic's settings and its clients' quotas.
 
 use broker_core::config::{Difference, TopicConfig};
 
@@ -40,11 +40,11 @@ impl CauseSearch<'_> {
             cures.extend(self.durability_causes(&Replicated::of(topic), &topic.config));
         }
         for writer in &writers {
-            let own = self
+            let writer_cures = self
                 .delivery_cause(*writer)
                 .into_iter()
                 .chain(self.timeout_causes(*writer));
-            cures.extend(own.map(|cure| cure.owned_by(writer.name)));
+            cures.extend(writer_cures.map(|cure| cure.owned_by(writer.name)));
         }
         for mut cure in self.key_causes(name) {
             if topic.config.cleanup_policy.compacts() {
@@ -154,7 +154,7 @@ impl CauseSearch<'_> {
                 scenario.quotas[index] = raised.clone()
             }));
         }
-        let cause = Cure::cause("quotas", "the quotas leave no headroom").graded_by_lack(highest?);
+        let cause = Cure::cause("quotas", "the quotas leave no headroom").graded_inversely(highest?);
         let highest = reports::numbers::size(highest?);
         Some(cause.with(
             format!("raise all quotas in proportion, the highest to {highest}/s"),

@@ -1,10 +1,10 @@
-//! Which harms the counts and waits of a topic or group amount to.
+//! Derives the harms of a topic or group from its record counts and wait times.
 
 use std::collections::BTreeMap;
 
-use reports::account::{Amount, Group, Topic};
 use reports::latency::Distribution;
 use reports::record::{Indicator, IndicatorSeries, NodeUsage, RunRecord};
+use reports::record_counts::{Amount, Group, Topic};
 use sim_scenario::scenario::{CommitMode, Scenario, WorkerGroup};
 
 use super::latencies;
@@ -14,7 +14,7 @@ use crate::load::busy_readers;
 use crate::results::{Cell, Harm, Subject};
 use crate::timing::{Timeouts, usual_delay};
 
-/// Producers fall behind if a send takes this many seconds although nothing has failed.
+/// Producers count as falling behind if a send takes this many seconds although nothing has failed.
 const SLOW_SEND: f64 = 5.0;
 /// A resource is saturated if it was busy for this share of a trial, which includes the time before the failure.
 const SATURATED: f64 = 0.8;
@@ -30,7 +30,7 @@ pub(super) struct Trial<'a> {
     slow_send: f64,
     /// The longest outage that the scenario's timeouts explain, in seconds.
     failover: f64,
-    /// The same for Kafka's default timeouts.
+    /// The longest outage that Kafka's default timeouts explain, in seconds.
     default_failover: f64,
 }
 
@@ -75,7 +75,7 @@ impl<'a> Trial<'a> {
         cell.figures.failed = topic.failed;
         cell.figures.unavailable = Some(unavailable);
         cell.harms.extend(self.harm_of_waiting(unavailable));
-        // A killed worker takes its open sends with it, and its successor repeats them.
+        // A killed worker's in-flight sends fail, but its successor repeats them, so they do not count.
         let has_failed_sends = topic.failed.records > 0 && !self.kind.hits_consumers();
         for (harm, is_present) in [
             (Harm::Loss, topic.lost.records > 0),
@@ -106,7 +106,8 @@ impl<'a> Trial<'a> {
         if group.skipped.records > 0 {
             cell.harms.insert(Harm::Loss);
         }
-        // A member that wakes up polls records that others have long finished. So does a group whose commits were lost.
+        // A member that resumes after a hang polls records that others finished long ago, as does a group whose commits
+        // were lost.
         let polls_old_records =
             self.kind.hits_consumers() || self.kind == Kind::PowerLoss && group.repeated.records > 0;
         let wait = self.longest_wait(&cell.subject, &members, polls_old_records);
@@ -116,12 +117,13 @@ impl<'a> Trial<'a> {
         }
         cell.figures.unavailable = Some(wait);
         let is_alone = members.iter().map(|workers| workers.count).sum::<u32>() == 1;
-        // A second member would not take over from one that never leaves.
+        // If the hung member never leaves the group, a standby member would not help.
         let stays = self.kind == Kind::ConsumerHang && members.iter().any(|workers| never_leaves(&workers.consumer));
         let harm = match self.harm_of_waiting(wait) {
             _ if group.processed.records + group.dead_lettered.records == 0 => Some(Harm::Outage),
             Some(Harm::Outage) if self.has_unavailable_input(name, topics) => Some(Harm::Outage),
-            // Its wait includes the work on a backlog. The same failure under a probing load shows any outage.
+            // A busy group's wait includes working off a backlog. The same failure under the light probing load shows
+            // any real outage.
             _ if self.busy.contains_key(name) => (group.remaining.records > 0).then_some(Harm::FallsBehind),
             Some(Harm::Outage) if is_alone && self.kind.hits_consumers() && !stays => Some(Harm::NoStandby),
             harm => harm,
@@ -152,7 +154,8 @@ impl<'a> Trial<'a> {
             let (wait, has_other_cause) = match &cell.subject {
                 Subject::Group(name) => {
                     let wait = cell.figures.unavailable.unwrap_or(0.0);
-                    // Busy readers wait for themselves too, so only a long wait while brokers are down says more.
+                    // A busy group is delayed by its own processing too, so only a long wait while brokers are down
+                    // points to the brokers.
                     let waits_for_itself =
                         self.busy.contains_key(name) && (self.kind != Kind::SurvivorLoad || wait <= self.failover);
                     (wait, waits_for_itself || self.has_unavailable_input(name, cells))
@@ -174,7 +177,7 @@ impl<'a> Trial<'a> {
         }
     }
 
-    /// For how long a record waited to be polled or committed, beyond what is usual in its group.
+    /// The longest time that a record waited to be polled or committed, minus the group's usual delay, in seconds.
     fn longest_wait(&self, group: &Subject, members: &[&WorkerGroup], polls_old_records: bool) -> f64 {
         let mut wait = self.longest_latency(group);
         if members.iter().all(|workers| workers.commit != CommitMode::None) {
@@ -215,7 +218,7 @@ impl<'a> Trial<'a> {
     }
 }
 
-/// What a broker used to the full for most of a trial, if anything.
+/// The resource that some broker saturated for most of the trial, if any.
 pub(crate) fn saturated(usage: &[NodeUsage]) -> Option<&'static str> {
     let brokers = usage.iter().filter(|usage| usage.node.starts_with("broker "));
     let shares = brokers.flat_map(|usage| {
@@ -234,7 +237,7 @@ mod tests {
     use super::*;
     use crate::testing::scenario;
 
-    /// A topic and its group, after a failure in which the group's oldest record got `waited` seconds old.
+    /// The cells of a topic and its group after a failure in which the group's oldest record waited `waited` seconds.
     fn cells(kind: Kind, processing: &str, outage: f64, waited: u64, network: f64) -> [Cell; 2] {
         let scenario = scenario(&format!(
             "topics = [{{ name = 'orders' }}]

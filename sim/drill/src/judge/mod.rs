@@ -1,12 +1,12 @@
-//! From a trial's outcome to a cell for each topic and group.
+//! Turns a trial's outcome into a row of results, with one cell for each topic and group.
 
 pub(crate) mod cells;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use reports::account::Group;
 use reports::latency::{Distribution, Span};
 use reports::record::{Measured, RunRecord};
+use reports::record_counts::Group;
 use reports::requirements::Requirements;
 use sim_events::checks::{Check, Finding, Ruling};
 use sim_runner::trial::outcome::{Limit, Limited};
@@ -24,7 +24,7 @@ use crate::kind::Kind;
 use crate::layout::{has_quorum, is_only_on_ephemeral};
 use crate::results::{Cell, Harm, Load, Miss, Row, Subject};
 
-/// The row of a case, without causes or cures.
+/// Builds the result row for a case. Causes and cures are added later.
 pub(crate) fn judge(case: &Case, outcome: &Outcome) -> Row {
     let kind = case.failure.kind;
     let folder = format!("{}/{}", case.scenario.name, outcome.seed);
@@ -37,15 +37,15 @@ pub(crate) fn judge(case: &Case, outcome: &Outcome) -> Row {
         return row;
     }
     let trial = Trial::new(&case.scenario, kind, record);
-    let account = &outcome.details.account;
-    for (name, topic) in &account.topics {
+    let counts = &outcome.details.account;
+    for (name, topic) in &counts.topics {
         row.cells.push(trial.topic_cell(name, topic));
     }
-    let mut groups = account.groups.clone();
+    let mut groups = counts.groups.clone();
     groups.retain(|_, group| group.records() > 0);
-    // A group that never formed has no counts.
+    // A group that never formed has no counts, so add an empty entry if its input had records.
     for workers in &case.scenario.workers {
-        let mut inputs = workers.topics.iter().filter_map(|topic| account.topics.get(topic));
+        let mut inputs = workers.topics.iter().filter_map(|topic| counts.topics.get(topic));
         if inputs.any(|topic| topic.acknowledged.records > topic.aborted.records) {
             groups.entry(workers.group.clone()).or_default();
         }
@@ -56,7 +56,8 @@ pub(crate) fn judge(case: &Case, outcome: &Outcome) -> Row {
     if case.load == Load::Full {
         trial.blame_brokers(&mut row.cells);
     }
-    // Without priming, a first batch can block a partition until it expires. The primed trial shows any real outage.
+    // If producers have not yet written to every partition (priming), a reordered first batch can block one until it
+    // expires. Downgrade that outage: the primed trial shows any real one.
     if !case.is_primed && kind.hits_servers() && outcome.findings.allowed(Check::L5) > 0 {
         for cell in &mut row.cells {
             if cell.harms.remove(&Harm::Outage) {
@@ -64,12 +65,13 @@ pub(crate) fn judge(case: &Case, outcome: &Outcome) -> Row {
             }
         }
     }
-    // Split keys would show under every failure, and hide what that one does.
+    // Report keys that are split across partitions only in the no-failure row. Otherwise they would appear under every
+    // failure and hide its effects.
     if kind == Kind::NoFailure && outcome.findings.found(Check::KeyMoved) > 0 {
         add_split_keys(&case.scenario, &groups, &mut row.cells);
     }
     for cell in &mut row.cells {
-        cell.counted_causes = account.causes_of(&cell.subject);
+        cell.counted_causes = counts.causes_of(&cell.subject);
     }
     add_misses(
         &case.limits,
@@ -87,7 +89,7 @@ pub(crate) fn judge(case: &Case, outcome: &Outcome) -> Row {
     row
 }
 
-/// The latencies of each topic's sends, and from the sends to each group's polls.
+/// The publish latency of each topic, and the end-to-end latency (send to poll) of each group.
 pub(crate) fn latencies(scenario: &Scenario, record: &RunRecord) -> BTreeMap<Subject, Distribution> {
     let groups = BTreeMap::from_iter(scenario.workers.iter().map(|workers| (&workers.name, &workers.group)));
     let mut latencies: BTreeMap<Subject, Distribution> = BTreeMap::new();
@@ -104,7 +106,8 @@ pub(crate) fn latencies(scenario: &Scenario, record: &RunRecord) -> BTreeMap<Sub
     latencies
 }
 
-/// Adds what a trial cannot show, since it never takes the disks of a majority of the voters.
+/// Adds the harms of ephemeral storage. A trial cannot show them, since it never wipes the disks of a majority of the
+/// voters.
 fn add_ephemeral_storage(scenario: &Scenario, kind: Kind, cells: &mut Vec<Cell>) {
     if kind == Kind::EphemeralStorage && scenario.described.disks.iter().any(|disk| disk.ephemeral) {
         cell_of(cells, &Subject::Cluster).harms.insert(Harm::AtRisk);
@@ -119,7 +122,8 @@ fn add_ephemeral_storage(scenario: &Scenario, kind: Kind, cells: &mut Vec<Cell>)
     }
 }
 
-/// Without a quorum, leaders go on serving their clients. But none can be replaced, and no topic can be created.
+/// Marks the cluster as harmed if the failure takes down the controller quorum. Leaders keep serving clients, but none
+/// can be replaced and no topic can be created.
 fn add_lost_quorum(scenario: &Scenario, kind: Kind, cells: &mut Vec<Cell>) {
     let cluster = &scenario.cluster;
     if kind.hits_controller() && !has_quorum(cluster, 1) && cluster.brokers + cluster.dedicated_controllers > 1 {
@@ -130,7 +134,8 @@ fn add_lost_quorum(scenario: &Scenario, kind: Kind, cells: &mut Vec<Cell>) {
     }
 }
 
-/// Each partition is in order then, so only the topic's readers can count the records that are not.
+/// Marks topics whose keys are split across partitions. Each partition is still in order, so the out-of-order count
+/// comes from the topic's consumers.
 fn add_split_keys(scenario: &Scenario, groups: &BTreeMap<String, Group>, cells: &mut [Cell]) {
     for cell in cells {
         if let Subject::Topic(topic) = &cell.subject
@@ -146,7 +151,7 @@ fn add_split_keys(scenario: &Scenario, groups: &BTreeMap<String, Group>, cells: 
     }
 }
 
-/// Files each missed limit on a count or a measure under its subjects.
+/// Adds each missed limit on a count or a measure to the cells of the subjects that missed it.
 fn add_misses(limits: &[Limit], results: &Requirements, measured: &[Measured], cells: &mut Vec<Cell>) {
     for (limit, result) in limits.iter().filter_map(|limit| Some((limit, limit.result(results)?))) {
         let (name, bound) = match limit.on {
@@ -161,7 +166,7 @@ fn add_misses(limits: &[Limit], results: &Requirements, measured: &[Measured], c
     }
 }
 
-/// Files missed limits on checks, and violations of Kafka's guarantees, under the cluster.
+/// Adds missed limits on checks, and violations of Kafka's guarantees, to the cluster's cell.
 fn add_findings(limits: &[Limit], outcome: &Outcome, cells: &mut Vec<Cell>) {
     let mut named = BTreeSet::new();
     for Finding {
@@ -207,7 +212,7 @@ fn inconclusive(case: &Case, outcome: &Outcome) -> Option<String> {
         return Some(reason.clone());
     }
     if !case.failure.kind.hits_consumers() {
-        // The window before a crash may have had no traffic to cut.
+        // The fault that cuts off replication just before a crash has no effect if there was no traffic in that window.
         let is_window = |planned: &PlannedFault| planned.until == Some(planned.at + UNREPLICATED * 2);
         // After a cure's restarts, the preferred replicas may lead already.
         let may_be_idle =
@@ -221,7 +226,7 @@ fn inconclusive(case: &Case, outcome: &Outcome) -> Option<String> {
     }
     let mut hit = BTreeSet::new();
     for (planned, fired) in outcome.plan.iter().zip(&outcome.fired) {
-        // Slow work only prepares a kill.
+        // Slowing a program only prepares for a kill, so it does not count as a failure.
         let is_failure = *fired && planned.fault.of_kind::<SlowProgram>().is_none();
         if is_failure && let Some(Target::Client(member)) = planned.fault.target() {
             hit.insert((member.as_str(), planned.at.as_secs_f64() as u64));

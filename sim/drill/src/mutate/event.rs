@@ -16,13 +16,14 @@ use crate::kind::Kind;
 use crate::layout::Domain;
 use crate::timing::{OUTLAST, Timeouts};
 
-/// A consumer notices added partitions this much later than a producer.
+/// How much later than a producer a consumer notices added partitions.
 pub(super) const STALE_METADATA: Duration = Duration::from_secs(30);
 
-/// It covers the minute for which a segment is open, a retention of one minute, and a check of the broker.
+/// How long consumers stay down: enough for a segment to roll (1 min), expire (1 min) and be deleted by the broker's
+/// next retention check.
 const DOWNTIME: Duration = Duration::from_secs(150);
 
-/// What can expose a weakening.
+/// A failure or operation that can expose a weakening.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Event {
     Failure(Kind),
@@ -47,48 +48,49 @@ impl Event {
         }
     }
 
-    /// Whether it strikes one member of each group.
+    /// Whether the event hits one member of each group.
     pub fn hits_a_member(self) -> bool {
         matches!(self, Event::Failure(kind) if kind.hits_consumers())
     }
 
-    /// Whether it strikes particular brokers.
-    pub fn is_aimed(self) -> bool {
+    /// Whether the event hits particular brokers.
+    pub fn is_targeted(self) -> bool {
         matches!(self, Event::StaleReplicaLeft | Event::TwoStopped)
             || matches!(self, Event::Failure(kind) if !matches!(kind, Kind::LostResponses | Kind::PowerLoss) && !kind.hits_consumers())
     }
 
-    /// Its faults, and a clause that describes them.
-    pub fn script(self, scenario: &Scenario, aim: &Target, start: Duration) -> (Script, String) {
+    /// The event's faults, and a phrase that describes them.
+    pub fn script(self, scenario: &Scenario, target: &Target, start: Duration) -> (Script, String) {
         let kind = match self {
             Event::Failure(kind) => kind,
             Event::AddedPartitions => return (add_partitions(scenario, start), "partitions are added".to_owned()),
             Event::ReadersDown => return (stop_readers(scenario, start), "consumers are down".to_owned()),
             Event::TwoStopped => {
-                let title = format!("the {aim} is stopped while a follower is down");
-                return (stop_two_replicas(aim, start), title);
+                let title = format!("the {target} is stopped while a follower is down");
+                return (stop_two_replicas(target, start), title);
             }
             Event::StaleReplicaLeft => {
-                let title = format!("the {aim} crashes, and only a stale replica is left");
-                return (leave_stale_replica(scenario, aim, start), title);
+                let title = format!("the {target} crashes, and only a stale replica is left");
+                return (leave_stale_replica(scenario, target, start), title);
             }
         };
         let mut failure = Failure::of(kind);
-        if let Target::Zone(zone) = aim {
+        if let Target::Zone(zone) = target {
             failure.domain = Domain::zone(&scenario.cluster, zone);
         }
-        let who = match aim {
-            _ if !self.is_aimed() => failure.target(),
-            Target::LeaderOf(..) if kind.has_lagging_followers() => format!("followers lag, and the {aim}"),
-            Target::LeaderOf(..) => format!("the {aim}"),
-            _ => aim.to_string(),
+        let who = match target {
+            _ if !self.is_targeted() => failure.target(),
+            Target::LeaderOf(..) if kind.has_lagging_followers() => format!("followers lag, and the {target}"),
+            Target::LeaderOf(..) => format!("the {target}"),
+            _ => target.to_string(),
         };
-        let script = Script::aimed(&failure, aim.clone(), scenario, start, &BTreeSet::new());
+        let script = Script::aimed(&failure, target.clone(), scenario, start, &BTreeSet::new());
         (script, format!("{who} {}", kind.verb()))
     }
 }
 
-/// A graceful stop hands the partitions over while the metadata quorum still has its majority.
+/// Stops a follower and then the leader. A graceful stop hands over the partitions while the metadata quorum still has
+/// a majority.
 fn stop_two_replicas(leader: &Target, start: Duration) -> Script {
     let mut script = Script {
         faults: Vec::new(),
@@ -106,7 +108,7 @@ fn leave_stale_replica(scenario: &Scenario, leader: &Target, start: Duration) ->
         faults: Vec::new(),
         end: start,
     };
-    // Three brokers that are also the controllers can elect nobody while two of them are down.
+    // If the three brokers are also the controllers, no leader can be elected while two are down.
     let keeps_quorum = scenario.cluster.dedicated_controllers > 0 || scenario.cluster.brokers > 3;
     if let Target::LeaderOf(topic, partition) = leader
         && keeps_quorum
@@ -142,10 +144,10 @@ fn add_partitions(scenario: &Scenario, start: Duration) -> Script {
     }
 }
 
-/// A stage of a pipeline is down in its own turn, so that the stages before it go on writing.
+/// Stops all consumers. Pipeline stages are stopped one at a time, so that the upstream stages keep writing.
 fn stop_readers(scenario: &Scenario, start: Duration) -> Script {
     let (stages, last): (Vec<_>, Vec<_>) = scenario.workers.iter().partition(|one| one.outputs().next().is_some());
-    // The fault must still stop a whole group after the included file has given it more members.
+    // Use a wildcard, so that the fault still stops the whole group if the included file later adds members.
     let all = |name: &String| Target::Client(format!("{name}/*"));
     let workers = Vec::from_iter(last.iter().map(|one| all(&one.name)));
     let consumers = Vec::from_iter(scenario.consumers.iter().map(|one| all(&one.name)));
@@ -156,7 +158,7 @@ fn stop_readers(scenario: &Scenario, start: Duration) -> Script {
     if !workers.is_empty() {
         script.add(start, DOWNTIME, Stop(Target::Several(workers)));
     }
-    // A consumer without a group keeps its position only in memory.
+    // Pause standalone consumers instead of stopping them, since they keep their position only in memory.
     if !consumers.is_empty() {
         script.add(start, DOWNTIME, Pause(Target::Several(consumers)));
     }

@@ -1,25 +1,25 @@
-//! What a weakening does to records although no requirement fails.
+//! Detects harm that a weakening does to records without failing any requirement.
 
 use core::mem::discriminant;
 use std::collections::{BTreeMap, BTreeSet};
 
-use reports::account::Count;
 use reports::details::Details;
+use reports::record_counts::Count;
 use serde::Serialize;
 use sim_runner::load::files::Loaded;
 use sim_scenario::toml_file::writer::{text, texts};
 
 use crate::results::Subject;
 
-/// Of two findings on one weakening, the later one stands.
+/// The result for a weakening. If it has several, the variant declared last wins.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Finding {
     Harmless,
     NotChecked,
-    /// It does a harm that no requirement forbids.
+    /// The weakening causes a harm that no requirement forbids.
     NotForbidden,
-    /// That harm is a loss.
+    /// The weakening loses records, and no requirement forbids that.
     #[serde(rename = "not_forbidden")]
     LossNotForbidden,
     Missed,
@@ -27,8 +27,8 @@ pub enum Finding {
     Caught,
 }
 
-/// The counts that no sound system has under a single failure, the gravest first. For a group, `Aborted` stands for
-/// aborted records that it processed.
+/// The counts that should stay at zero under a single failure, most serious first. For a group, `Aborted` means that it
+/// processed aborted records.
 const COUNTS: [Count; 8] = [
     Count::Lost,
     Count::Skipped,
@@ -50,7 +50,7 @@ pub(super) struct Harms {
 
 impl Harms {
     pub fn of(details: &Details) -> Harms {
-        let account = &details.account;
+        let counts = &details.account;
         let mut harms = Harms::default();
         for count in COUNTS.into_iter().filter(|count| *count != Count::Aborted) {
             let subject = if count.is_of_groups() {
@@ -58,12 +58,12 @@ impl Harms {
             } else {
                 Subject::Topic
             };
-            let harmed = account.amounts(count).filter(|(_, amount)| amount.records > 0);
+            let harmed = counts.amounts(count).filter(|(_, amount)| amount.records > 0);
             harms
                 .counts
                 .extend(harmed.map(|(name, _)| (subject(name.to_owned()), count)));
         }
-        for (name, topic) in &account.topics {
+        for (name, topic) in &counts.topics {
             harms
                 .waits
                 .insert(Subject::Topic(name.clone()), topic.longest_outage.unwrap_or(0.0));
@@ -74,14 +74,14 @@ impl Harms {
                 harms.waits.insert(Subject::Group(name.clone()), delay);
             }
             for (name, inputs) in &figures.inputs {
-                let topics = Vec::from_iter(inputs.iter().filter_map(|topic| account.topics.get(topic)));
+                let topics = Vec::from_iter(inputs.iter().filter_map(|topic| counts.topics.get(topic)));
                 let aborted: u64 = topics.iter().map(|topic| topic.aborted.records).sum();
                 let sent: u64 = topics
                     .iter()
                     .map(|topic| topic.acknowledged.records + topic.failed.records)
                     .sum();
                 let group = Subject::Group(name.clone());
-                if aborted > 0 && account.records_of(&group) + aborted > sent {
+                if aborted > 0 && counts.records_of(&group) + aborted > sent {
                     harms.counts.insert((group, Count::Aborted));
                 }
             }
@@ -94,21 +94,21 @@ impl Harms {
     }
 }
 
-/// The trials of a mutant, beside those of the file that it weakens.
+/// Compares a mutant's trials with those of the unweakened file.
 pub(super) struct Comparison<'a> {
     pub file: &'a Loaded,
     pub subjects: &'a [Subject],
     pub weakened: &'a [Harms],
-    /// The same seeds in the same failure.
+    /// The unweakened trials, with the same seeds and the same failure.
     pub original: &'a [Harms],
-    /// The file's own trials, which must keep any requirement that is suggested.
-    pub own: &'a [Harms],
-    /// ` when the leader of orders/0 crashes`, or empty for the file's own faults.
+    /// The file's trials without the added failure. Any suggested requirement must hold in these too.
+    pub base: &'a [Harms],
+    /// A suffix for messages, such as ` when the leader of orders/0 crashes`. Empty if no failure was added.
     pub when: &'a str,
 }
 
 impl Comparison<'_> {
-    /// The gravest harm that only the mutant does, with the requirement that would forbid it.
+    /// The most serious harm that only the mutant causes, with the requirement that would forbid it.
     pub fn new_harm(&self) -> Option<(Finding, String)> {
         let Loaded { scenario, path, .. } = self.file;
         let is_tolerated = |count: &Count| !self.is_forbidden(*count);
@@ -140,7 +140,8 @@ impl Comparison<'_> {
         ))
     }
 
-    /// A forbidden count that the mutant has. Since it passed, the original has that too, and it was waived.
+    /// Describes a forbidden count that is nonzero for the mutant. Since the mutant passed, the unweakened file has
+    /// that harm too and the requirement was waived.
     pub fn waived_harm(&self) -> Option<String> {
         let is_shown = |count: &Count| {
             let mut subjects = self.subjects.iter();
@@ -165,18 +166,18 @@ impl Comparison<'_> {
     fn is_new(&self, count: Count) -> bool {
         self.subjects.iter().any(|subject| {
             let has = |trial: &Harms| trial.counts.contains(&(subject.clone(), count));
-            // Under at-least-once delivery, it is chance whether a failure repeats records.
+            // Under at-least-once delivery, a failure may repeat records by chance, so require repeats in every trial.
             let is_shown = if count == Count::Repeated {
                 self.weakened.iter().all(has)
             } else {
                 self.weakened.iter().any(has)
             };
-            is_shown && !self.original.iter().chain(self.own).any(has)
+            is_shown && !self.original.iter().chain(self.base).any(has)
         })
     }
 
     fn new_wait(&self, subject: &Subject) -> Option<String> {
-        // A failover varies by about half of its length from seed to seed.
+        // Failover time varies by about 50 % from seed to seed.
         let with_margin = |seconds: f64| (seconds * 1.5 + 5.0).ceil();
         let longest = |trials: &[Harms]| trials.iter().map(|trial| trial.wait(subject)).fold(0.0, f64::max);
         let pairs = self.weakened.iter().zip(self.original);
@@ -185,8 +186,9 @@ impl Comparison<'_> {
             .filter(|(seconds, usual)| *seconds > with_margin(*usual))
             .max_by(|one, other| one.0.total_cmp(&other.0))?;
         let harm = format!("a wait of {seconds:.0} s instead of {usual:.0} s{}", self.when);
-        // The next failure may hit this subject as this one hit another.
-        let all = self.original.iter().chain(self.own).flat_map(|trial| &trial.waits);
+        // Base the bound on all subjects of this kind, since another failure may hit this subject as hard as this
+        // failure hit the others.
+        let all = self.original.iter().chain(self.base).flat_map(|trial| &trial.waits);
         let alike = all.filter(|(other, _)| discriminant(*other) == discriminant(subject));
         let bound = with_margin(alike.map(|(_, seconds)| *seconds).fold(0.0, f64::max));
         let measure = match subject {

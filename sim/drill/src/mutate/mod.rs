@@ -1,4 +1,5 @@
-//! `trial mutate`: weakens one setting at a time, and looks for a failure that shows what a suite does not.
+//! `trial mutate`: weakens one setting at a time. If the suite still passes, searches for a failure that exposes the
+//! weakening.
 //!
 //! ```text
 //! suite ─▶ weakenings ─▶ its own trials ─▶ caught
@@ -38,12 +39,12 @@ use self::variant::Variant;
 use self::weakenings::Weakening;
 use crate::kind::Kind;
 
-/// A failure is tried with this many of a file's seeds.
+/// The number of a file's seeds with which each failure is tried.
 const SEARCH_SEEDS: u64 = 3;
-/// A scenario is written only if it passes this many seeds, or all of its own if it has more.
-const SOUND_SEEDS: u64 = 10;
+/// A new scenario is written only if it passes this many seeds without a weakening, or all of its seeds if it has more.
+const CONFIRMATION_SEEDS: u64 = 10;
 
-/// `acks:metrics=these records may be lost`
+/// A weakening that the user accepts, written as `acks:metrics=these records may be lost`.
 #[derive(Clone, Debug)]
 pub struct Acceptance {
     weakening: String,
@@ -52,8 +53,8 @@ pub struct Acceptance {
 }
 
 impl Acceptance {
-    /// Of an entry of `allow` whose requirement is `weakening acks:metrics`, or `weakening acks` for all owners.
-    fn of_entry((title, reason): (&String, &String)) -> Option<Acceptance> {
+    /// Parses an `allow` entry whose requirement is `weakening acks:metrics`, or `weakening acks` for all owners.
+    fn from_entry((title, reason): (&String, &String)) -> Option<Acceptance> {
         let what = title.strip_prefix(&format!("{} ", RequirementKind::Weakening))?;
         format!("{what}={reason}").parse().ok()
     }
@@ -83,24 +84,24 @@ impl FromStr for Acceptance {
 
 #[derive(Clone, Debug, Default)]
 pub struct Options {
-    /// They replace each file's own.
+    /// Overrides the seeds of every file.
     pub seeds: Option<Range<u64>>,
     /// `(m, n)` for `--shard m/n`.
     pub shard: Option<(u16, u16)>,
     pub accepted: Vec<Acceptance>,
-    /// Whether the new scenarios are only named.
+    /// Whether to only report the new scenarios instead of writing them.
     pub is_dry_run: bool,
 }
 
 #[derive(Debug, thiserror::Error)]
 pub enum MutateError {
     #[error("{0} fails as it is, by {1}\n  hint: make `trial run` pass first, or leave the file out with `-E`")]
-    Red(String, String),
+    SuiteFails(String, String),
     #[error("failed to write {}: {}\n  hint: `--no-write` only reports", .0.display(), .1)]
     Write(PathBuf, io::Error),
 }
 
-/// A variant of one of the suite's files, which passes as it is.
+/// A variant of one of the suite's files that passes when no setting is weakened.
 struct Candidate {
     base: usize,
     variant: Variant,
@@ -112,9 +113,9 @@ struct Candidate {
 struct NewScenario {
     candidate: usize,
     path: PathBuf,
-    /// Each with the name of its weakening.
+    /// The mutants that fail this scenario, each with the name of its weakening.
     exposed: Vec<(&'static str, Mutant)>,
-    /// Whether it is a measure that one of them breaks.
+    /// Whether any exposed mutant fails because of a measure.
     needs_measures: bool,
 }
 
@@ -122,12 +123,12 @@ struct Search<'a, 'b> {
     suite: &'a [Loaded],
     options: &'a Options,
     trials: Trials<'b>,
-    /// The runs of the suite's files as they are.
+    /// The runs of the suite's unmodified files.
     originals: Vec<Run>,
-    /// Candidates are read from files, since only those can include others.
+    /// A temporary directory for the candidates, since only a scenario on disk can include another.
     scratch: &'a Path,
     candidates: Vec<Candidate>,
-    /// The index of each variant's candidate, or why it has none.
+    /// The index in `candidates`, or the reason why the variant is unusable, keyed by file index and variant.
     tried: BTreeMap<(usize, Variant), Result<usize, String>>,
     new_scenarios: Vec<NewScenario>,
 }
@@ -142,7 +143,7 @@ pub fn mutate(suite: &[Loaded], options: &Options, trials: Trials<'_>) -> Result
     };
     let mut options = options.clone();
     let entries = suite.iter().flat_map(|file| &file.scenario.accepted);
-    options.accepted.extend(entries.filter_map(Acceptance::of_entry));
+    options.accepted.extend(entries.filter_map(Acceptance::from_entry));
     let options = &options;
     let mut search = Search {
         suite,
@@ -166,9 +167,9 @@ pub fn mutate(suite: &[Loaded], options: &Options, trials: Trials<'_>) -> Result
             }
         };
         if let Some(failure) = run.failure {
-            return Err(MutateError::Red(name.clone(), failure));
+            return Err(MutateError::SuiteFails(name.clone(), failure));
         }
-        // What a file does not check as it is, it cannot check with a weakening.
+        // A requirement that the unmodified file leaves unchecked cannot catch a weakening either.
         let doubts = run.requirements.not_checked();
         let doubts = Vec::from_iter(doubts.map(|one| format!("{}: {}", one.title(), one.reason)));
         if !doubts.is_empty() {
@@ -183,7 +184,7 @@ pub fn mutate(suite: &[Loaded], options: &Options, trials: Trials<'_>) -> Result
         .step_by(shards.into())
     {
         let mut rows = search.rows(weakening);
-        // The rest of the search might have found a worse harm.
+        // The time budget ran out, and the rest of the search might have found a worse harm.
         for row in rows
             .iter_mut()
             .filter(|row| is_spent.get() && row.result == Finding::NotForbidden)
@@ -193,7 +194,8 @@ pub fn mutate(suite: &[Loaded], options: &Options, trials: Trials<'_>) -> Result
         report.rows.extend(rows);
     }
     search.prune(&mut report.rows);
-    // One shard may have only harmless weakenings, and the scenarios for missed ones will catch those.
+    // Missed weakenings count, since their new scenarios will catch them. Shards are exempt, since one may have only
+    // harmless weakenings.
     let has_catch = report
         .rows
         .iter()
@@ -236,7 +238,7 @@ pub fn mutate(suite: &[Loaded], options: &Options, trials: Trials<'_>) -> Result
 struct Rows(BTreeMap<String, Row>);
 
 impl Rows {
-    /// Keeps the finding that says more.
+    /// Records a finding in the mutant's row, unless the row already has one that ranks at least as high.
     fn note(&mut self, mutant: &Mutant, finding: Finding, detail: String) {
         let row = self.0.get_mut(&mutant.owner).expect("each mutant has a row");
         if finding > row.result {
@@ -268,7 +270,7 @@ impl Search<'_, '_> {
         let mut rows = Rows(BTreeMap::new());
         let mut mutants = Vec::new();
         for file in self.suite {
-            let mut own = Vec::new();
+            let mut file_mutants = Vec::new();
             for edit in (weakening.edits)(&file.scenario) {
                 let mutant = Mutant::new(file, &edit);
                 let row = rows.0.entry(edit.owner.clone());
@@ -276,16 +278,17 @@ impl Search<'_, '_> {
                 if mutant.is_none() && row.result < Finding::NotChecked {
                     (row.result, row.detail) = (Finding::NotChecked, format!("{} refuses it", file.scenario.name));
                 }
-                own.extend(mutant);
+                file_mutants.extend(mutant);
             }
-            mutants.push(own);
+            mutants.push(file_mutants);
         }
-        // A variant is longer than the file that it includes, which is where a missing requirement belongs.
+        // Try the shortest files first. A variant is longer than the file it includes, and a missing requirement
+        // belongs in that file.
         let mut bases = Vec::from_iter(0..self.suite.len());
         bases.sort_by_key(|base| self.suite[*base].scenario.duration);
         for &base in &bases {
-            let (file, own) = (&self.suite[base], &mutants[base]);
-            for (mutant, run) in run_each(file, &rows.undecided(own), &self.seeds(file), self.trials) {
+            let (file, file_mutants) = (&self.suite[base], &mutants[base]);
+            for (mutant, run) in run_each(file, &rows.undecided(file_mutants), &self.seeds(file), self.trials) {
                 match run {
                     Ok(Run {
                         failure: Some(failure), ..
@@ -320,20 +323,21 @@ impl Search<'_, '_> {
                 }
             }
         }
-        // Files with the same limits would give the same answer, so the shortest stands for them.
+        // Files with the same limits and owners would give the same result, so search only the shortest.
         let mut searched = Vec::new();
         for base in bases {
             let owners = Vec::from_iter(mutants[base].iter().map(|mutant| &mutant.owner));
-            let question = (Limit::all(&self.suite[base].scenario), owners);
-            if !searched.contains(&question) {
+            let search_key = (Limit::all(&self.suite[base].scenario), owners);
+            if !searched.contains(&search_key) {
                 self.search(weakening, base, &mutants[base], &mut rows);
-                searched.push(question);
+                searched.push(search_key);
             }
         }
         rows.0.into_values().collect()
     }
 
-    /// Tries the scenarios that are to be written anyway, and then the weakening's own failures.
+    /// Searches for a failure that exposes the mutants: first in the scenarios already due to be written, then in the
+    /// failures listed for the weakening.
     fn search(&mut self, weakening: &Weakening, base: usize, mutants: &[Mutant], rows: &mut Rows) {
         let earlier = Vec::from_iter(self.new_scenarios.iter().map(|new| new.candidate));
         let mut harms_in_earlier = Vec::new();
@@ -342,37 +346,38 @@ impl Search<'_, '_> {
                 harms_in_earlier.extend(self.try_candidate(candidate, &rows.undecided(mutants), rows));
             }
         }
-        let mut aims: Vec<&Target> = Vec::new();
-        for aim in mutants.iter().flat_map(|mutant| &mutant.aims) {
-            if !aims.contains(&aim) {
-                aims.push(aim);
+        let mut targets: Vec<&Target> = Vec::new();
+        for target in mutants.iter().flat_map(|mutant| &mutant.targets) {
+            if !targets.contains(&target) {
+                targets.push(target);
             }
         }
         for &event in weakening.events {
-            let is_aimed = event.is_aimed();
-            for aim in aims.iter().take(if is_aimed { aims.len() } else { 1 }) {
-                // A failure hits one member of a group, so those with other settings may need one more.
+            let is_targeted = event.is_targeted();
+            for target in targets.iter().take(if is_targeted { targets.len() } else { 1 }) {
+                // A failure hits only one member of a group, so members with other settings may need another round.
                 let mut tried = None;
                 loop {
                     let mut undecided = rows.undecided(mutants);
-                    undecided.retain(|mutant| !is_aimed || mutant.aims.contains(aim));
-                    if tried.is_some_and(|count| is_aimed || count == undecided.len()) {
+                    undecided.retain(|mutant| !is_targeted || mutant.targets.contains(target));
+                    if tried.is_some_and(|count| is_targeted || count == undecided.len()) {
                         break;
                     }
                     tried = Some(undecided.len());
-                    self.try_event(base, event, aim, &undecided, rows);
+                    self.try_event(base, event, target, &undecided, rows);
                 }
             }
         }
-        // The weakening's own failures describe its harm best, so these come last.
+        // The failures listed for the weakening describe its harm best, so harms seen in earlier scenarios are recorded
+        // last.
         harms_in_earlier.retain(|(_, finding, _)| *finding >= Finding::NotForbidden);
         for (mutant, finding, harm) in harms_in_earlier {
             rows.note(mutant, finding, harm);
         }
     }
 
-    fn try_event(&mut self, base: usize, event: Event, aim: &Target, mutants: &[&Mutant], rows: &mut Rows) {
-        match self.candidate(base, event, aim, mutants) {
+    fn try_event(&mut self, base: usize, event: Event, target: &Target, mutants: &[&Mutant], rows: &mut Rows) {
+        match self.candidate(base, event, target, mutants) {
             Some(Ok(candidate)) => {
                 for (mutant, finding, harm) in self.try_candidate(candidate, mutants, rows) {
                     rows.note(mutant, finding, harm);
@@ -387,7 +392,7 @@ impl Search<'_, '_> {
         }
     }
 
-    /// Notes the mutants that fail a candidate, and returns the harms of those that pass.
+    /// Records the mutants that fail a candidate, and returns the harms of those that pass.
     fn try_candidate<'m>(
         &mut self,
         index: usize,
@@ -440,24 +445,24 @@ impl Search<'_, '_> {
             subjects: &mutant.subjects,
             weakened: &runs[0].harms,
             original: &runs[1].harms,
-            own: &self.originals[base].harms,
+            base: &self.originals[base].harms,
             when,
         }
     }
 
-    /// The candidate for a failure. It is `None` if there is nothing to try.
+    /// Finds or creates the candidate for a failure, and returns its index. Returns `None` if there is nothing to try.
     fn candidate(
         &mut self,
         base: usize,
         event: Event,
-        aim: &Target,
+        target: &Target,
         mutants: &[&Mutant],
     ) -> Option<Result<usize, String>> {
         let file = &self.suite[base];
         let weakened = weakened(file, mutants).ok().filter(|_| !mutants.is_empty())?;
-        let key = (base, Variant::new(&file.scenario, &weakened, event, aim)?);
+        let key = (base, Variant::new(&file.scenario, &weakened, event, target)?);
         if !self.tried.contains_key(&key) {
-            let index = self.sound_candidate(base, key.1.clone()).map(|candidate| {
+            let index = self.passing_candidate(base, key.1.clone()).map(|candidate| {
                 self.candidates.push(candidate);
                 self.candidates.len() - 1
             });
@@ -466,16 +471,17 @@ impl Search<'_, '_> {
         Some(self.tried[&key].clone())
     }
 
-    /// Waives the requirements that the file cannot keep in a failure, since the others may still tell it from a mutant.
-    fn sound_candidate(&mut self, base: usize, whole: Variant) -> Result<Candidate, String> {
+    /// Builds a candidate that passes unweakened, by waiving the requirements that the file cannot meet under this
+    /// failure. The remaining ones may still catch a mutant.
+    fn passing_candidate(&mut self, base: usize, full: Variant) -> Result<Candidate, String> {
         let mut forbid = self.suite[base].scenario.forbid.clone();
         let mut drops_measures = false;
-        let mut variant = whole.clone();
+        let mut variant = full.clone();
         loop {
             let file = self.load(base, &variant)?;
             let run = Run::of(&file.scenario, self.search_seeds(&file), self.trials)?;
             let Some(failure) = &run.failure else {
-                // The file's own faults come first, and need not be tested.
+                // The included file's faults are numbered first. Only the added faults must have taken effect.
                 let is_added = |name: &str| {
                     name.split(' ').next().and_then(|number| number.parse().ok())
                         > Some(self.suite[base].scenario.faults.len())
@@ -503,7 +509,7 @@ impl Search<'_, '_> {
             let waiving = Variant {
                 forbid: is_narrower.then(|| forbid.clone()),
                 drops_measures,
-                ..whole.clone()
+                ..full.clone()
             };
             if waiving == variant {
                 return Err(format!("the file itself breaks {failure} when {}", variant.title));
@@ -520,7 +526,7 @@ impl Search<'_, '_> {
         files::load_one(&path).map_err(|_| format!("the file cannot be extended so that {}", variant.title))
     }
 
-    /// Makes a candidate a new scenario, unless further seeds show that it fails by itself.
+    /// Promotes a candidate to a new scenario, unless it fails without any weakening on further seeds.
     fn adopt(&mut self, index: usize) -> Result<&mut NewScenario, String> {
         if let Some(known) = self.new_scenarios.iter().position(|new| new.candidate == index) {
             return Ok(&mut self.new_scenarios[known]);
@@ -529,7 +535,7 @@ impl Search<'_, '_> {
             base, variant, file, ..
         } = &self.candidates[index];
         let seeds = self.seeds(file);
-        let further = self.search_seeds(file).end..seeds.end.max(seeds.start.saturating_add(SOUND_SEEDS));
+        let further = self.search_seeds(file).end..seeds.end.max(seeds.start.saturating_add(CONFIRMATION_SEEDS));
         if let Some(failure) = Run::of(&file.scenario, further, self.trials)?.failure {
             return Err(format!(
                 "in some seeds, the file itself breaks {failure} when {}",
@@ -566,11 +572,12 @@ impl Search<'_, '_> {
         let comment = commented(&format!(
             "This fails with each of these settings, which the included file lets pass:\n{exposed}"
         ));
-        // A bound that is added to the included file later is for that file's faults.
+        // Drop the measures unless they are needed: a bound later added to the included file is meant for that file's
+        // faults.
         let variant = Variant {
             drops_measures: variant.drops_measures || !new.needs_measures,
             ..variant.clone()
         };
-        reports::whole::create(&new.path, (comment + &variant.text(&included)).as_bytes())
+        reports::atomic_file::create(&new.path, (comment + &variant.text(&included)).as_bytes())
     }
 }

@@ -22,32 +22,32 @@ pub struct Report {
     pub rows: Vec<Row>,
     /// The scenarios that were added to the suite.
     pub written: Vec<PathBuf>,
-    /// Why others could not be written.
+    /// The errors for scenarios that could not be written.
     #[serde(skip)]
     pub errors: Vec<String>,
-    /// The scenarios that were left out, and the requirements of the others that were not checked.
+    /// The scenarios that were skipped, and the unchecked requirements of those that ran.
     pub not_run: Requirements,
     /// Mistakes in `--accept`.
     pub warnings: Vec<String>,
 }
 
-/// One weakening of one topic or client.
+/// The result of one weakening of one topic or client.
 #[derive(Debug, Serialize)]
 pub struct Row {
     pub name: &'static str,
     pub owner: String,
-    /// `acks=1`, in the terms of the client's library.
+    /// The weakened setting under the client library's name for it, such as `acks=1`.
     pub setting: String,
-    /// The values of `--set` that apply it.
+    /// The `--set` arguments that apply the weakening.
     pub set: Vec<String>,
     pub result: Finding,
     pub detail: String,
-    /// The new scenario that catches it.
+    /// The new scenario that catches the weakening.
     pub scenario: Option<PathBuf>,
 }
 
 impl Finding {
-    fn words(self) -> &'static str {
+    fn label(self) -> &'static str {
         match self {
             Finding::Harmless => "harmless here",
             Finding::NotChecked => "not checked",
@@ -109,18 +109,18 @@ impl Report {
         requirements
     }
 
-    /// `3 of 9 weakenings missed, 2 caught, 2 not forbidden; 1 can lose records unnoticed`
+    /// The summary line, such as `3 of 9 weakenings missed, 2 caught, 2 not forbidden; 1 can lose records unnoticed`.
     pub fn headline(&self) -> String {
         let all = counted(self.rows.len() as u64, "weakening");
         let [missed, caught, losses] =
             [Finding::Missed, Finding::Caught, Finding::LossNotForbidden].map(|one| self.count(one));
         let mut text = format!("{missed} of {all} missed, {caught} caught");
-        for (count, words) in [
+        for (count, label) in [
             (self.count(Finding::NotForbidden) + losses, "not forbidden"),
             (self.count(Finding::Accepted), "accepted"),
         ] {
             if count > 0 {
-                text += &format!(", {count} {words}");
+                text += &format!(", {count} {label}");
             }
         }
         if losses > 0 {
@@ -129,7 +129,7 @@ impl Report {
         text
     }
 
-    /// The entry of `allow` that accepts the first weakening that is not met.
+    /// Suggests the `allow` entry that would accept the first weakening that is missed or not checked.
     pub fn hint(&self) -> Option<String> {
         let mut requirements = self.rows.iter().map(Row::requirement);
         let title = text(&requirements.find(|one| one.status >= Status::NotChecked)?.title());
@@ -138,9 +138,9 @@ impl Report {
         ))
     }
 
-    /// A line for all owners that have the same result, with what needs attention first.
+    /// The result table, most urgent first. Owners with the same result share a line.
     pub fn table(&self) -> Table {
-        const NAMED: usize = 3;
+        const MAX_NAMED: usize = 3;
         let mut lines: Vec<(&Row, Vec<&str>)> = Vec::new();
         for row in &self.rows {
             let key = |row: &Row| (row.name, row.setting.clone(), row.result, row.detail.clone());
@@ -160,11 +160,11 @@ impl Report {
         lines.sort_by_key(|(row, _)| order.iter().position(|one| *one == row.result).unwrap_or(order.len()));
         let mut table = Table::new(["weakening", "of", "result", "why"], 4);
         for (row, owners) in lines {
-            let mut names = owners[..owners.len().min(NAMED)].join(", ");
-            if owners.len() > NAMED {
-                names += &format!(" and {} more", owners.len() - NAMED);
+            let mut names = owners[..owners.len().min(MAX_NAMED)].join(", ");
+            if owners.len() > MAX_NAMED {
+                names += &format!(" and {} more", owners.len() - MAX_NAMED);
             }
-            let result = Cell::new(row.result.words()).bad_if(row.requirement().status == Status::Missed);
+            let result = Cell::new(row.result.label()).bad_if(row.requirement().status == Status::Missed);
             table.rows.push(vec![
                 Cell::new(&row.setting),
                 Cell::new(names),

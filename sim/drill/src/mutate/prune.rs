@@ -1,10 +1,10 @@
-//! Drops the new scenarios that others make needless.
+//! Drops new scenarios that others make redundant.
 
 use super::trials::{Mutant, Run, run_each};
 use super::{Candidate, Row, Search};
 
 impl Search<'_, '_> {
-    /// Drops each new scenario whose weakenings all fail later ones too.
+    /// Drops a new scenario if later ones expose all of its mutants too.
     pub(super) fn prune(&mut self, rows: &mut [Row]) {
         let mut index = 0;
         while index < self.new_scenarios.len() {
@@ -29,7 +29,8 @@ impl Search<'_, '_> {
         }
     }
 
-    /// For each mutant of a new scenario, the index of a later one that it fails too, and how. `None` if one has none.
+    /// For each mutant that the scenario at `index` exposes, the index of a later scenario that exposes it too, and the
+    /// failing run. Returns `None` if some mutant has no such scenario.
     fn successors(&mut self, index: usize) -> Option<Vec<(usize, Run, &'static str, Mutant)>> {
         let new = &self.new_scenarios[index];
         let mut successors = Vec::new();
@@ -40,7 +41,8 @@ impl Search<'_, '_> {
                 if *base != self.candidates[new.candidate].base {
                     continue;
                 }
-                // A failure in only some seeds is luck, which the next edit of the file may end.
+                // Require a failure in every seed. One that depends on the seed may disappear with the next edit of the
+                // file.
                 let mut failing = Vec::from_iter(left.iter().map(|mutant| (*mutant, Run::default())));
                 for seed in self.search_seeds(file) {
                     let mutants = Vec::from_iter(failing.iter().map(|(mutant, _)| *mutant));

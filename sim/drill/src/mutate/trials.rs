@@ -1,4 +1,4 @@
-//! Runs a file with some weakenings at once, and tells which of them makes it fail.
+//! Runs a file with several weakenings at once, and determines which of them make it fail.
 
 use core::ops::Range;
 
@@ -18,15 +18,15 @@ pub type Trials<'a> = &'a mut dyn FnMut(&Scenario, Range<u64>, &mut dyn FnMut(&O
 
 pub(super) const OUT_OF_TIME: &str = "the budget was spent; raise `--for`";
 
-/// An edit in a spelling that its file accepts.
+/// A weakening of one topic or client, written with keys that the scenario file accepts.
 #[derive(Clone)]
 pub(super) struct Mutant {
     pub owner: String,
-    /// All that it changes: `retention.ms=60000, segment.ms=60000`
+    /// All changed settings, such as `retention.ms=60000, segment.ms=60000`.
     pub text: String,
     pub assignments: Vec<Assignment>,
     pub subjects: Vec<Subject>,
-    pub aims: Vec<Target>,
+    pub targets: Vec<Target>,
 }
 
 impl Mutant {
@@ -44,23 +44,23 @@ impl Mutant {
                 text: Vec::from_iter(each).join(", "),
                 assignments,
                 subjects: edit.subjects.clone(),
-                aims: edit.aims.clone(),
+                targets: edit.targets.clone(),
             })
         })
     }
 }
 
-/// What the trials of one scenario came to.
+/// The combined result of one scenario's trials.
 #[derive(Clone, Default)]
 pub(super) struct Run {
-    /// Why it failed.
+    /// The reason for the failure, or `None` if all trials passed.
     pub failure: Option<String>,
     pub requirements: Requirements,
     pub harms: Vec<Harms>,
 }
 
 impl Run {
-    /// The error says why there is no verdict.
+    /// Runs the scenario with the given seeds. An error explains why there is no verdict.
     pub fn of(scenario: &Scenario, seeds: Range<u64>, trials: Trials<'_>) -> Result<Run, String> {
         let mut run = Run::default();
         let mut doubt = None;
@@ -90,7 +90,7 @@ impl Run {
         self.harms.push(Harms::of(details));
     }
 
-    /// Whether a measure is why it failed.
+    /// Whether the run failed because of a measure.
     pub fn needs_measures(&self) -> bool {
         let mut missed = self.requirements.iter().filter(|one| one.status == Status::Missed);
         missed.any(|one| one.kind == Kind::Measure && Some(one.title()) == self.failure)
@@ -115,7 +115,8 @@ pub(super) fn weakened(file: &Loaded, mutants: &[&Mutant]) -> Result<Scenario, S
         .scenario)
 }
 
-/// The run of each mutant. They share trials until one fails, so that many topics need not mean many trials.
+/// Returns the run of each mutant. Mutants are applied together and split up only after a failure, so that many topics
+/// do not need many trials.
 pub(super) fn run_each<'a>(
     file: &Loaded,
     mutants: &[&'a Mutant],
@@ -139,9 +140,13 @@ pub(super) fn run_each<'a>(
     let mut runs = Vec::new();
     let mut others = Vec::new();
     for mutant in mutants {
-        let is_own = |subject: &&Subject| mutants.iter().filter(|one| one.subjects.contains(subject)).count() == 1;
-        let mut own = mutant.subjects.iter().filter(is_own);
-        match own.find_map(|subject| failed.blames(subject)).filter(|_| !has_stages) {
+        let is_exclusive =
+            |subject: &&Subject| mutants.iter().filter(|one| one.subjects.contains(subject)).count() == 1;
+        let mut exclusive = mutant.subjects.iter().filter(is_exclusive);
+        match exclusive
+            .find_map(|subject| failed.blames(subject))
+            .filter(|_| !has_stages)
+        {
             Some(missed) => {
                 let failure = Some(missed);
                 runs.push((

@@ -11,48 +11,50 @@ use sim_scenario::toml_file::writer::{duration, text, texts};
 use super::event::{Event, STALE_METADATA};
 use crate::timing::has_short_retention;
 
-/// The cluster gets this long to recover from the file's own faults, and from the added ones.
-const CALM: Duration = Duration::from_secs(20);
-/// With this many, hardly any partition is left without a key.
+/// The time that the cluster gets to recover after the file's faults, and again after the added ones.
+const RECOVERY_TIME: Duration = Duration::from_secs(20);
+/// Enough keys that hardly any partition is left without one.
 const KEYS_PER_PARTITION: u32 = 10;
-/// In records per second.
-const LEAST_RATE: f64 = 1.0;
+/// The minimum producer rate during the failure, in records per second.
+const MIN_RATE: f64 = 1.0;
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Variant {
     pub event: Event,
-    /// `the leader of orders/0 crashes`
+    /// A phrase for the added failure, such as `the leader of orders/0 crashes`.
     pub title: String,
-    /// It replaces the file's, which the file itself does not keep in this failure.
+    /// Replaces the file's `forbid` list if even the unweakened file cannot satisfy it under this failure.
     pub forbid: Option<Vec<String>>,
     pub drops_measures: bool,
     pub body: String,
 }
 
 impl Variant {
-    /// `None` if the event does not apply. It is timed for `weakened`, whose timeouts and commits it must outlast.
-    pub fn new(original: &Scenario, weakened: &Scenario, event: Event, aim: &Target) -> Option<Variant> {
-        let own_end = original
+    /// Returns `None` if the event does not apply. The faults are timed to outlast the timeouts and commit intervals of
+    /// `weakened`.
+    pub fn new(original: &Scenario, weakened: &Scenario, event: Event, target: &Target) -> Option<Variant> {
+        let faults_end = original
             .faults
             .iter()
             .map(|fault| fault.until.unwrap_or(fault.at))
             .max();
-        let start = own_end.unwrap_or(original.warm_up) + CALM;
+        let start = faults_end.unwrap_or(original.warm_up) + RECOVERY_TIME;
         let start = Duration::from_secs(start.as_secs());
-        let (script, title) = event.script(weakened, aim, start);
+        let (script, title) = event.script(weakened, target, start);
         if script.faults.is_empty() {
             return None;
         }
-        let end = Duration::from_secs((script.end + CALM).as_secs()).max(original.duration);
+        let end = Duration::from_secs((script.end + RECOVERY_TIME).as_secs()).max(original.duration);
         let mut body = String::new();
         if end > original.duration {
             body += &format!("duration = {}\n", duration(end));
         }
-        // A real failure can come at any point between two of a broker's checks.
+        // Check retention often, since a real outage can begin at any point between two of the broker's checks.
         if event == Event::ReadersDown && weakened.topics.iter().any(has_short_retention) {
             body += "cluster.config.\"log.retention.check.interval.ms\" = 10000\n";
         }
-        // Clients that started together refresh their metadata together, which real ones do not.
+        // Simulated clients start together and so refresh their metadata together. Real ones do not, so give them
+        // different ages.
         let metadata_age = |table: &str, age: Duration| {
             let line = format!("{table} = {{ \"metadata.max.age.ms\" = {} }}\n", age.as_millis());
             if event == Event::AddedPartitions {
@@ -63,7 +65,7 @@ impl Variant {
         };
         let partitions_of = |topic: &Topic| {
             let needed = if event.hits_a_member() {
-                most_members(original, &topic.name)
+                max_members(original, &topic.name)
             } else {
                 0
             };
@@ -94,15 +96,15 @@ impl Variant {
                 _ => false,
             };
             // Without keys, a slow producer sticks to one partition for minutes.
-            if (event.is_aimed() || event.hits_a_member()) && partitions > 1 && has_few_keys {
+            if (event.is_targeted() || event.hits_a_member()) && partitions > 1 && has_few_keys {
                 keys += &format!(
                     "keys = {{ distribution = \"uniform\", count = {enough} }}    # so that every partition gets records\n"
                 );
             }
             let mut unstopped = producers.clone();
             unstopped.stop = None;
-            if unstopped.records(start, start + CALM) < LEAST_RATE * CALM.as_secs_f64() {
-                keys += &format!("rate = {LEAST_RATE}    # so that the failure meets records\n");
+            if unstopped.records(start, start + RECOVERY_TIME) < MIN_RATE * RECOVERY_TIME.as_secs_f64() {
+                keys += &format!("rate = {MIN_RATE}    # so that the failure meets records\n");
                 if !producers.schedule.is_empty() {
                     keys += "schedule = []\n";
                 }
@@ -156,7 +158,7 @@ impl Variant {
 }
 
 /// The size of the largest consumer group that reads a topic.
-fn most_members(scenario: &Scenario, topic: &str) -> u32 {
+fn max_members(scenario: &Scenario, topic: &str) -> u32 {
     let mut members: BTreeMap<&str, u32> = BTreeMap::new();
     for workers in scenario.workers.iter().filter(|workers| !workers.is_share()) {
         if workers.subscription().any(|name| name == topic) {
@@ -166,7 +168,7 @@ fn most_members(scenario: &Scenario, topic: &str) -> u32 {
     members.into_values().max().unwrap_or(0)
 }
 
-/// Changes some keys of an entry of the included file.
+/// TOML that overrides some keys of an entry in the included file.
 fn entry(list: &str, name: &str, keys: &str) -> String {
     if keys.is_empty() {
         return String::new();

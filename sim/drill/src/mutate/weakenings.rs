@@ -1,4 +1,4 @@
-//! The settings that pull requests weaken, each with the standard failures that can expose it.
+//! The settings that a pull request might weaken, each with the standard failures that can expose the change.
 
 use broker_core::config::{
     AcksSetting, AutoOffsetReset, ConsumerConfig, GroupProtocol, IsolationLevel, ProducerConfig,
@@ -15,28 +15,28 @@ use crate::results::Subject;
 
 /// One way to weaken a setting.
 pub(super) struct Weakening {
-    /// What `--accept` calls it.
+    /// The name used in `--accept`.
     pub name: &'static str,
     pub events: &'static [Event],
-    /// Its edit for each topic or client whose setting is stronger.
+    /// Returns an edit for each topic or client whose current setting is stronger.
     pub edits: fn(&Scenario) -> Vec<Edit>,
 }
 
 /// A weakening of one topic or client.
 pub(super) struct Edit {
     pub owner: String,
-    /// The path of the table that has its keys, as `--set` writes it.
+    /// The path of the TOML table that holds the keys, as written in `--set`.
     pub table: String,
-    /// Keys with their values in TOML. The first spelling that the file accepts is used.
+    /// Alternative ways to write the edit, each as keys with TOML values. The first that the file accepts is used.
     pub spellings: Vec<Vec<(String, String)>>,
-    /// The topics and groups that it can harm.
+    /// The topics and groups that the edit can harm.
     pub subjects: Vec<Subject>,
-    /// The brokers or zones whose failure can expose it.
-    pub aims: Vec<Target>,
+    /// The brokers or zones whose failure can expose the edit.
+    pub targets: Vec<Target>,
 }
 
-/// A scenario that is written for one of them is tried on all later ones, so those with broad failures come first,
-/// and the one with the longest failure comes last.
+/// All weakenings. A scenario written for one is also tried on all later ones, so weakenings with broad failures come
+/// first, and the one with the longest failure comes last.
 pub(super) const ALL: [Weakening; 19] = [
     Weakening {
         name: "idempotence",
@@ -179,13 +179,13 @@ pub(super) const ALL: [Weakening; 19] = [
         events: &[Failure(Kind::ConsumerCrash)],
         edits: |scenario| {
             let halved = |workers: &WorkerGroup| {
-                let (table, key, least) = match workers.autoscale {
+                let (table, key, min) = match workers.autoscale {
                     Some(_) => (".autoscale", "maxReplicaCount", workers.count),
                     None => ("", "count", 1),
                 };
-                let most = scenario.most_workers(workers);
-                let weak = settings([(key, &(most / 2).max(least).to_string())]);
-                (most > least).then(|| of_workers(scenario, workers, table, vec![weak]))
+                let max = scenario.max_workers(workers);
+                let weak = settings([(key, &(max / 2).max(min).to_string())]);
+                (max > min).then(|| workers_edit(scenario, workers, table, vec![weak]))
             };
             scenario.workers.iter().filter_map(halved).collect()
         },
@@ -223,7 +223,7 @@ fn settings<const N: usize>(pairs: [(&str, &str); N]) -> Settings {
     pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).into()
 }
 
-/// A name as part of a key in TOML.
+/// Quotes a name, if necessary, for use in a TOML key.
 fn key(name: &str) -> String {
     if name
         .chars()
@@ -235,7 +235,7 @@ fn key(name: &str) -> String {
     }
 }
 
-/// The edit of an owner whose records are in these topics.
+/// Builds the edit for a topic or client whose records are in `topics`.
 fn edit(scenario: &Scenario, owner: &str, table: String, spellings: Vec<Settings>, topics: &[&str]) -> Edit {
     let mut subjects = Vec::from_iter(topics.iter().map(|topic| Subject::Topic((*topic).to_owned())));
     for workers in &scenario.workers {
@@ -253,11 +253,11 @@ fn edit(scenario: &Scenario, owner: &str, table: String, spellings: Vec<Settings
         table,
         spellings,
         subjects,
-        aims: Vec::from_iter(topics.iter().map(|topic| leader(scenario, topic))),
+        targets: Vec::from_iter(topics.iter().map(|topic| leader(scenario, topic))),
     }
 }
 
-/// Topics that have a leader on every broker share one target, and so one trial.
+/// The leader to fail for a topic. Topics that have a leader on every broker share one target, and therefore one trial.
 fn leader(scenario: &Scenario, name: &str) -> Target {
     let is_everywhere = |topic: &&Topic| topic.replicas.is_empty() && topic.partitions >= scenario.cluster.brokers;
     let everywhere = Vec::from_iter(
@@ -271,7 +271,7 @@ fn leader(scenario: &Scenario, name: &str) -> Target {
         scenario
             .producers
             .iter()
-            .any(|one| one.topics.iter().any(|own| own == topic))
+            .any(|one| one.topics.iter().any(|written| written == topic))
     };
     let shared = everywhere
         .iter()
@@ -281,12 +281,12 @@ fn leader(scenario: &Scenario, name: &str) -> Target {
     Target::LeaderOf(shared.unwrap_or(name).to_owned(), 0)
 }
 
-/// The ways to write a change of a client's settings: the first key alone, all keys, and all under Java's names. There
-/// are none if nothing changes, or if the library lacks the first key.
+/// The ways to write a change to a client's settings: only the first key, all keys, or all keys under their Java names.
+/// Returns `None` if nothing changes or the library lacks the first key.
 fn spellings<T: ClientConfig + PartialEq>(config: &T, keys: &[&str], weaken: fn(&mut T)) -> Option<Vec<Settings>> {
     let mut weak = config.clone();
     weaken(&mut weak);
-    let spell = |key: &&str| libraries::spell(&weak, key).map(|(name, value)| (name.to_owned(), value.to_string()));
+    let spell = |key: &&str| libraries::to_native(&weak, key).map(|(name, value)| (name.to_owned(), value.to_string()));
     let first = spell(&keys[0]).filter(|_| weak != *config)?;
     let java = toml::Table::try_from(&weak).ok()?;
     let in_java = |key: &&str| Some(((*key).to_owned(), java.get(*key)?.to_string()));
@@ -297,7 +297,7 @@ fn spellings<T: ClientConfig + PartialEq>(config: &T, keys: &[&str], weaken: fn(
     ])
 }
 
-/// Transactions need the strong values, so a transactional producer would not start with the weak ones.
+/// The edits for all producers except transactional ones, which would not start with the weak values.
 fn writers(scenario: &Scenario, keys: &[&str], weaken: fn(&mut ProducerConfig)) -> Vec<Edit> {
     let mut edits = Vec::new();
     let mut add = |owner: &str, table: String, config: &ProducerConfig, topics: Vec<&str>| {
@@ -324,7 +324,7 @@ fn readers(scenario: &Scenario, java_key: &str, weaken: fn(&mut ConsumerConfig))
     let mut edits = Vec::new();
     for workers in scenario.workers.iter().filter(|workers| !workers.is_share()) {
         let spellings = spellings(&workers.consumer, &[java_key], weaken);
-        edits.extend(spellings.map(|spellings| of_workers(scenario, workers, ".consumer", spellings)));
+        edits.extend(spellings.map(|spellings| workers_edit(scenario, workers, ".consumer", spellings)));
     }
     for consumers in &scenario.consumers {
         if let Some(spellings) = spellings(&consumers.config, &[java_key], weaken) {
@@ -338,7 +338,7 @@ fn readers(scenario: &Scenario, java_key: &str, weaken: fn(&mut ConsumerConfig))
     edits
 }
 
-fn of_workers(scenario: &Scenario, workers: &WorkerGroup, subtable: &str, spellings: Vec<Settings>) -> Edit {
+fn workers_edit(scenario: &Scenario, workers: &WorkerGroup, subtable: &str, spellings: Vec<Settings>) -> Edit {
     let table = format!("workers.{}{subtable}", key(&workers.name));
     let inputs = Vec::from_iter(workers.subscription());
     let outputs = workers.outputs().map(|topic| Subject::Topic(topic.to_owned()));
@@ -349,7 +349,7 @@ fn of_workers(scenario: &Scenario, workers: &WorkerGroup, subtable: &str, spelli
 }
 
 fn workers(scenario: &Scenario, weak: fn(&WorkerGroup) -> Option<Settings>) -> Vec<Edit> {
-    let edit = |workers| Some(of_workers(scenario, workers, "", vec![weak(workers)?]));
+    let edit = |workers| Some(workers_edit(scenario, workers, "", vec![weak(workers)?]));
     scenario.workers.iter().filter_map(edit).collect()
 }
 
@@ -381,11 +381,11 @@ fn replicas(topic: &Topic, count: u16) -> Option<Settings> {
     (topic.replication_factor > count).then_some(weak)
 }
 
-/// The edit of a setting of the whole cluster.
-fn of_cluster(scenario: &Scenario, table: &str, weak: Settings, aims: Vec<Target>) -> Edit {
+/// Builds the edit of a cluster-wide setting.
+fn cluster_edit(scenario: &Scenario, table: &str, weak: Settings, targets: Vec<Target>) -> Edit {
     let topics = Vec::from_iter(scenario.topics.iter().map(|topic| topic.name.as_str()));
     Edit {
-        aims,
+        targets,
         ..edit(scenario, "cluster", table.to_owned(), vec![weak], &topics)
     }
 }
@@ -395,12 +395,12 @@ fn racks(scenario: &Scenario) -> Vec<Edit> {
     if zones.len() < 2 || !scenario.cluster.is_rack_aware {
         return Vec::new();
     }
-    let aims = Vec::from_iter(zones.iter().map(|zone| Target::Zone(zone.to_string())));
-    vec![of_cluster(
+    let targets = Vec::from_iter(zones.iter().map(|zone| Target::Zone(zone.to_string())));
+    vec![cluster_edit(
         scenario,
         "cluster",
         settings([("rack_aware", "false")]),
-        aims,
+        targets,
     )]
 }
 
@@ -408,7 +408,7 @@ fn offsets_topic(scenario: &Scenario) -> Vec<Edit> {
     let is_replicated = scenario.cluster.config.offsets_topic_replication_factor > 1;
     let edit = |workers: &WorkerGroup| {
         let weak = settings([("offsets.topic.replication.factor", "1")]);
-        of_cluster(
+        cluster_edit(
             scenario,
             "cluster.config",
             weak,

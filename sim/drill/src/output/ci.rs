@@ -7,18 +7,18 @@ use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 use reports::escape::{github_data, github_property, printable};
 use reports::run::junit_of_suites;
 
-use super::words;
+use super::phrases;
 use crate::results::{Load, Results, Row};
 
-/// A test case for each failure. `folder` has the drill's trials.
+/// JUnit XML with a test case for each failure. `folder` contains the drill's trials.
 pub fn junit(results: &Results, folder: &Path) -> io::Result<String> {
     let mut suite = TestSuite::new("drill");
     for row in &results.rows {
         let harmed = row.cells.iter().filter(|cell| cell.harm().is_some());
-        let mut lines = Vec::from_iter(harmed.map(|cell| printable(&words::cell(cell))));
+        let mut lines = Vec::from_iter(harmed.map(|cell| printable(&phrases::cell(cell))));
         let mut status = match failure(results, row) {
             Some(message) => unsuccessful(&message),
-            // A severe failure that does harm neither fails the drill nor counts as survived.
+            // Mark the case as skipped: a harmful severe failure does not fail the drill, but was not survived either.
             None if (row.kind.is_severe() || row.is_beyond_baseline) && !lines.is_empty()
                 || row.inconclusive.is_some() =>
             {
@@ -26,7 +26,10 @@ pub fn junit(results: &Results, folder: &Path) -> io::Result<String> {
             }
             None => TestCaseStatus::success(),
         };
-        lines.extend(row.has_trial().then(|| printable(&words::replay(results, row, folder))));
+        lines.extend(
+            row.has_trial()
+                .then(|| printable(&phrases::replay(results, row, folder))),
+        );
         status.set_description(lines.join("\n"));
         let load = if row.load == Load::Probe { " (probing load)" } else { "" };
         let mut case = TestCase::new(printable(&(row.title() + load)), status);
@@ -34,7 +37,7 @@ pub fn junit(results: &Results, folder: &Path) -> io::Result<String> {
             .set_system_out(lines.join("\n"));
         suite.add_test_case(case);
     }
-    for requirement in words::without_row(results) {
+    for requirement in phrases::without_row(results) {
         let mut status = TestCaseStatus::skipped();
         status.set_message(printable(&format!("{}: {}", requirement.status, requirement.reason)));
         let mut case = TestCase::new(printable(&requirement.title()), status);
@@ -70,11 +73,11 @@ fn failure(results: &Results, row: &Row) -> Option<String> {
     let failing = Vec::from_iter(row.cells.iter().filter(|cell| results.is_failing(row, cell)));
     match &failing[..] {
         [] => Some(format!("inconclusive: {}", results.doubt(row)?)),
-        [cell] => Some(words::cell(cell)),
+        [cell] => Some(phrases::cell(cell)),
         [cell, others @ ..] => Some(format!(
             "{}; also {}",
-            words::cell(cell),
-            words::names(others.iter().map(|cell| &cell.subject), 100)
+            phrases::cell(cell),
+            phrases::names(others.iter().map(|cell| &cell.subject), 100)
         )),
     }
 }

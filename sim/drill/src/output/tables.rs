@@ -1,13 +1,13 @@
-//! The tables of failures, in which alike cells share a line.
+//! The tables of failures. Similar cells are merged into one line.
 
 use std::collections::BTreeSet;
 
-use reports::account::Amount;
 use reports::numbers::thousands;
+use reports::record_counts::Amount;
 use reports::table::{self, Table};
 
+use super::phrases;
 use super::weaknesses::{Weakness, numbers, ranked, worst_of_severe};
-use super::words;
 use crate::kind::Kind;
 use crate::results::{Cell, Figures, Harm, Load, Results, Row, Subject};
 
@@ -26,9 +26,9 @@ const HEAD: [&str; 10] = [
 
 const OK: &str = "ok";
 
-/// What the cells of one line have in common.
+/// The key by which cells are merged into one line.
 #[derive(PartialEq, Eq)]
-struct Likeness {
+struct LineKey {
     harm: Option<Harm>,
     is_known: bool,
     is_beyond_baseline: bool,
@@ -40,10 +40,10 @@ struct Likeness {
 
 type Line<'a> = Vec<(&'a Row, &'a Cell)>;
 
-/// The single failures, worst first. With `is_verbose`, no line has more than one failure.
+/// The table of single failures, worst first. With `is_verbose`, each line covers only one failure.
 pub(super) fn single(results: &Results, all: &[Weakness<'_>], is_verbose: bool) -> Table {
     let unharmed = results.cells().filter(|(_, cell)| cell.harm().is_none());
-    let mut lines: Vec<(Likeness, Line<'_>)> = Vec::new();
+    let mut lines: Vec<(LineKey, Line<'_>)> = Vec::new();
     for (row, cell) in ranked(results)
         .into_iter()
         .chain(unharmed)
@@ -56,7 +56,7 @@ pub(super) fn single(results: &Results, all: &[Weakness<'_>], is_verbose: bool) 
         if is_repeated && cell.harm().is_none() && !is_verbose {
             continue;
         }
-        let likeness = Likeness {
+        let line_key = LineKey {
             harm: cell.harm(),
             is_known: cell.is_known,
             is_beyond_baseline: row.is_beyond_baseline,
@@ -65,9 +65,9 @@ pub(super) fn single(results: &Results, all: &[Weakness<'_>], is_verbose: bool) 
             load: is_repeated.then_some(row.load),
             row: (is_verbose || row.inconclusive.is_some()).then_some(row.number),
         };
-        match lines.iter_mut().find(|(known, _)| *known == likeness) {
+        match lines.iter_mut().find(|(known, _)| *known == line_key) {
             Some((_, line)) => line.push((row, cell)),
-            None => lines.push((likeness, vec![(row, cell)])),
+            None => lines.push((line_key, vec![(row, cell)])),
         }
     }
     table(results, all, lines.into_iter().map(|(_, line)| line), is_verbose)
@@ -78,13 +78,14 @@ pub(super) fn harmed_lines(table: &Table) -> usize {
     table.rows.iter().take_while(|row| row[2].text != OK).count()
 }
 
-/// The worst cells of each kind of failure that fails no drill, under their headings. No table is empty.
-pub(super) fn apart(results: &Results, all: &[Weakness<'_>], is_verbose: bool) -> Vec<(&'static str, Table)> {
+/// The tables of incurable and severe failures, which never fail a drill, with their headings. They show the worst
+/// cells of each kind. Empty tables are omitted.
+pub(super) fn severe(results: &Results, all: &[Weakness<'_>], is_verbose: bool) -> Vec<(&'static str, Table)> {
     let mut lines = worst_of_severe(results);
     lines.sort_by_key(|line| std::cmp::Reverse(line[0].1.harm()));
     let (incurable, severe): (Vec<_>, _) = lines.into_iter().partition(|line| line[0].0.kind.is_incurable());
     let mut tables = Vec::new();
-    for (heading, lines) in [(words::INCURABLE, incurable), (words::SEVERE, severe)] {
+    for (heading, lines) in [(phrases::INCURABLE, incurable), (phrases::SEVERE, severe)] {
         if !lines.is_empty() {
             tables.push((heading, table(results, all, lines.into_iter(), is_verbose)));
         }
@@ -92,7 +93,7 @@ pub(super) fn apart(results: &Results, all: &[Weakness<'_>], is_verbose: bool) -
     tables
 }
 
-/// The kind that stands for all whose failover waits for the same timeout.
+/// Maps all kinds of failure whose failover waits for the same timeout to one representative.
 fn family(kind: Kind) -> Kind {
     match kind {
         Kind::DiskLoss | Kind::ZoneCrash | Kind::ControllerCrash | Kind::ControllerDiskLoss => Kind::BrokerCrash,
@@ -109,7 +110,7 @@ fn table<'a>(
     lines: impl Iterator<Item = Line<'a>>,
     is_verbose: bool,
 ) -> Table {
-    // Few drills have failed sends, and the table is wide.
+    // Show the `failed` column only if needed, since the table is already wide.
     let has_failed_sends = results
         .cells()
         .any(|(row, cell)| !row.kind.is_severe() && cell.has(Harm::FailedSends));
@@ -126,18 +127,18 @@ fn table<'a>(
         };
         let subjects = BTreeSet::from_iter(line.iter().map(|(_, cell)| &cell.subject));
         let who = match cell.harm() {
-            Some(_) => words::names(subjects, if is_verbose { 60 } else { 16 }),
+            Some(_) => phrases::names(subjects, if is_verbose { 60 } else { 16 }),
             None if rows.iter().flat_map(|row| &row.cells).any(|cell| cell.harm().is_some()) => "all others".to_owned(),
             None => "all".to_owned(),
         };
         let mut result = match cell.harm() {
-            Some(harm) if row.is_beyond_baseline => format!("new {}", words::harm(harm)),
-            Some(harm) if cell.is_known && !row.kind.is_severe() => format!("known {}", words::harm(harm)),
-            Some(harm) => words::harm(harm).to_owned(),
+            Some(harm) if row.is_beyond_baseline => format!("new {}", phrases::harm(harm)),
+            Some(harm) if cell.is_known && !row.kind.is_severe() => format!("known {}", phrases::harm(harm)),
+            Some(harm) => phrases::harm(harm).to_owned(),
             None if row.inconclusive.is_some() => "untested".to_owned(),
             None => OK.to_owned(),
         };
-        // A severe failure also hits every weakness that a single one does.
+        // A severe failure also triggers the weaknesses of single failures, so prefer those that only it reveals.
         let mut causes = numbers(all, line.iter().map(|(_, cell)| *cell));
         if causes.iter().any(|number| all[number - 1].is_severe()) {
             causes.retain(|number| all[number - 1].is_severe());
@@ -146,7 +147,7 @@ fn table<'a>(
             result += &format!(" [{}]", Vec::from_iter(causes.iter().map(usize::to_string)).join(","));
         }
         let mut texts = vec![
-            table::Cell::new(words::failures(&rows, if is_verbose { 60 } else { 32 }) + probed),
+            table::Cell::new(phrases::failures(&rows, if is_verbose { 60 } else { 32 }) + probed),
             table::Cell::new(who),
             table::Cell::new(result).bad_if(results.is_failing(row, cell)),
         ];
@@ -164,7 +165,7 @@ fn figures(line: &Line<'_>) -> [Option<String>; 7] {
         return Default::default();
     };
     let count = |amount: Amount| Some(amount.to_string());
-    let is_lasting = line.iter().any(|(_, cell)| words::is_lasting(cell));
+    let is_lasting = line.iter().any(|(_, cell)| phrases::has_lasting_outage(cell));
     let at_least = if worst.is_unrecovered { ">" } else { "" };
     [
         count(worst.lost),
@@ -174,9 +175,11 @@ fn figures(line: &Line<'_>) -> [Option<String>; 7] {
         if is_lasting {
             Some("until back".to_owned())
         } else {
-            worst.unavailable.map(words::seconds)
+            worst.unavailable.map(phrases::seconds)
         },
         worst.peak_lag.map(thousands),
-        worst.recovery.map(|time| format!("{at_least}{}", words::seconds(time))),
+        worst
+            .recovery
+            .map(|time| format!("{at_least}{}", phrases::seconds(time))),
     ]
 }

@@ -7,35 +7,36 @@ use reports::escape;
 use reports::numbers::counted;
 
 use super::weaknesses::{Weakness, ranked, weaknesses};
-use super::{tables, words};
+use super::{phrases, tables};
 use crate::kind::Kind;
 use crate::results::Results;
 
 const COLUMNS: usize = 120;
-/// The characters of names in the title of a weakness.
-const NAMES: usize = 40;
-/// The most lines before those that name the files, so that a terminal gets at most 30.
-const SCREEN: usize = 20;
-/// The most lines with a harm in the table of a summary.
+/// The maximum width of the names in a weakness's title, in characters.
+const NAMES_WIDTH: usize = 40;
+/// The maximum number of lines before the closing list of files, which keeps the whole output within 30 lines.
+const SCREEN_LINES: usize = 20;
+/// The maximum number of harmed lines in a summary's table.
 const SUMMARY_ROWS: usize = 5;
 
-/// All but the last lines. What does not fit a screen is summarised, unless `is_verbose`.
+/// The terminal output without its closing lines. Output that does not fit on a screen is summarised, unless
+/// `is_verbose` is set.
 pub fn terminal(results: &Results, is_verbose: bool) -> String {
     let all = weaknesses(results);
     let lines = details(results, &all, is_verbose);
-    if is_verbose || lines.len() <= SCREEN {
+    if is_verbose || lines.len() <= SCREEN_LINES {
         return lines.join("\n");
     }
     summary(results, &all).join("\n")
 }
 
 fn details(results: &Results, all: &[Weakness<'_>], is_verbose: bool) -> Vec<String> {
-    // One table aligns both parts.
+    // Render single and severe failures as one table, so that their columns line up.
     let mut table = tables::single(results, all, is_verbose);
     let mut headings = Vec::new();
-    for (heading, apart) in tables::apart(results, all, is_verbose) {
+    for (heading, severe) in tables::severe(results, all, is_verbose) {
         headings.push((table.rows.len() + 1, heading));
-        table.rows.extend(apart.rows);
+        table.rows.extend(severe.rows);
     }
     let mut lines = table.lines();
     for (line, heading) in headings.into_iter().rev() {
@@ -45,7 +46,7 @@ fn details(results: &Results, all: &[Weakness<'_>], is_verbose: bool) -> Vec<Str
         lines.push("* under a probing load".to_owned());
     }
     lines.push(String::new());
-    let width = if is_verbose { usize::MAX } else { NAMES };
+    let width = if is_verbose { usize::MAX } else { NAMES_WIDTH };
     for (number, weakness) in (1..).zip(all) {
         let sentences = weakness.sentences(all, true).join(" ");
         lines.extend(wrapped(&format!("[{number}] {}. {sentences}", weakness.title(width))));
@@ -56,41 +57,41 @@ fn details(results: &Results, all: &[Weakness<'_>], is_verbose: bool) -> Vec<Str
     {
         lines.push("note: there is more; `--verbose` prints it all".to_owned());
     }
-    for (label, remark) in words::remarks(results) {
-        if is_verbose || !words::BACKGROUND.contains(&label) {
-            lines.extend(wrapped(&format!("{label}: {remark}")));
+    for (label, note) in phrases::notes(results) {
+        if is_verbose || !phrases::BACKGROUND.contains(&label) {
+            lines.extend(wrapped(&format!("{label}: {note}")));
         }
     }
     lines
 }
 
-/// A paragraph that a summary shows if it has room.
+/// A paragraph that the summary shows if there is space.
 struct Item {
-    /// The lowest is shown first.
+    /// The priority: items with the lowest rank are kept first.
     rank: u8,
-    /// What the last line counts it as, if it is left out.
+    /// The noun under which the last line counts the item if it is omitted.
     noun: &'static str,
     lines: Vec<String>,
 }
 
-/// The worst lines of the table, the most important paragraphs, and the way to the rest.
+/// The worst lines of the table, the most important paragraphs, and a pointer to the rest.
 fn summary(results: &Results, all: &[Weakness<'_>]) -> Vec<String> {
     let mut table = tables::single(results, all, false);
     let harmed = tables::harmed_lines(&table);
     if harmed > 0 {
         table.rows.truncate(harmed.min(SUMMARY_ROWS));
     } else {
-        table.rows.truncate(SCREEN / 2);
+        table.rows.truncate(SCREEN_LINES / 2);
     }
     let mut lines = table.lines();
     lines.push(String::new());
 
-    let room = SCREEN - lines.len() - 1;
+    let budget = SCREEN_LINES - lines.len() - 1;
     let mut items = items(results, all, true);
-    if items.iter().map(|item| item.lines.len()).sum::<usize>() > room {
+    if items.iter().map(|item| item.lines.len()).sum::<usize>() > budget {
         items = self::items(results, all, false);
     }
-    let mut left_out = fit(&mut items, room);
+    let mut left_out = fit(&mut items, budget);
     left_out.insert("harmful result", harmed.saturating_sub(table.rows.len()));
     left_out.retain(|noun, count| *count > 0 && !noun.is_empty());
     lines.extend(items.into_iter().flat_map(|item| item.lines));
@@ -105,15 +106,16 @@ fn summary(results: &Results, all: &[Weakness<'_>]) -> Vec<String> {
     lines
 }
 
-/// Empties the least important items until the others fit `room` lines, and counts them by their nouns.
-fn fit(items: &mut [Item], mut room: usize) -> BTreeMap<&'static str, usize> {
+/// Clears the least important items until the rest fit in `budget` lines. Returns the number of omitted items for each
+/// noun.
+fn fit(items: &mut [Item], mut budget: usize) -> BTreeMap<&'static str, usize> {
     let mut left_out = BTreeMap::new();
     let mut by_rank = Vec::from_iter(items);
     by_rank.sort_by_key(|item| item.rank);
     for item in by_rank {
-        // A later one of its kind must not take the place of an earlier one.
-        if item.lines.len() <= room && !left_out.contains_key(item.noun) {
-            room -= item.lines.len();
+        // Once an item is omitted, omit later ones of the same kind too, even if they would fit.
+        if item.lines.len() <= budget && !left_out.contains_key(item.noun) {
+            budget -= item.lines.len();
         } else {
             *left_out.entry(item.noun).or_default() += 1;
             item.lines.clear();
@@ -131,7 +133,7 @@ fn items(results: &Results, all: &[Weakness<'_>], has_figures: bool) -> Vec<Item
     for (number, weakness) in (1..).zip(all) {
         let text = format!(
             "{}. {}",
-            weakness.title(NAMES),
+            weakness.title(NAMES_WIDTH),
             weakness.sentences(all, has_figures).join(" ")
         );
         if !weakness.is_severe() {
@@ -153,17 +155,17 @@ fn items(results: &Results, all: &[Weakness<'_>], has_figures: bool) -> Vec<Item
             format!("as in every Kafka cluster, these do harm: {kinds}"),
         );
     }
-    for (label, remark) in words::remarks(results) {
+    for (label, note) in phrases::notes(results) {
         let (rank, noun) = match label {
             "incomplete" | "inconclusive" | "missed" | "new" => (1, "remark"),
-            // Without a failure, they are why the drill does not pass.
+            // If nothing failed, the unchecked items are the reason that the drill does not pass, so they rank first.
             "not checked" => (if results.has_failed() { 3 } else { 1 }, "unchecked item"),
             "risk" => (4, "risk"),
             "lag" => (5, "backlog"),
             "restart" | "hint" => (5, ""),
             _ => continue,
         };
-        add(rank, noun, format!("{label}: {remark}"));
+        add(rank, noun, format!("{label}: {note}"));
     }
     items
 }
@@ -172,7 +174,7 @@ fn items(results: &Results, all: &[Weakness<'_>], has_figures: bool) -> Vec<Item
 pub fn replay(results: &Results, folder: &Path) -> Option<String> {
     let mut ranked = ranked(results).into_iter();
     let (row, _) = ranked.find(|(row, cell)| row.has_trial() && results.is_failing(row, cell))?;
-    Some(escape::terminal(&words::replay(results, row, folder)))
+    Some(escape::terminal(&phrases::replay(results, row, folder)))
 }
 
 fn wrapped(text: &str) -> Vec<String> {
@@ -191,12 +193,12 @@ pub fn markdown(results: &Results) -> String {
     let all = weaknesses(results);
     let mut text = format!(
         "## trial drill {}\n\n{}, seed {}\n\n{}\n",
-        escape::markdown(&words::headline(results)),
+        escape::markdown(&phrases::headline(results)),
         escape::markdown_code(&results.file),
         results.seed,
         tables::single(results, &all, false).markdown()
     );
-    for (heading, table) in tables::apart(results, &all, false) {
+    for (heading, table) in tables::severe(results, &all, false) {
         text += &format!("{heading}:\n\n{}\n", table.markdown());
     }
     for (number, weakness) in (1..).zip(&all) {
@@ -206,12 +208,12 @@ pub fn markdown(results: &Results) -> String {
             escape::markdown(&weakness.sentences(&all, true).join(" "))
         );
         if weakness.title(200) != weakness.title(usize::MAX) {
-            let names = words::names(weakness.subjects(), usize::MAX);
+            let names = phrases::names(weakness.subjects(), usize::MAX);
             text += &format!("   It affects {}.\n", escape::markdown(&names));
         }
     }
-    for (label, remark) in words::remarks(results) {
-        text += &format!("\n**{label}:** {}\n", escape::markdown(&remark));
+    for (label, note) in phrases::notes(results) {
+        text += &format!("\n**{label}:** {}\n", escape::markdown(&note));
     }
     text
 }

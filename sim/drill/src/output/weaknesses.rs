@@ -1,23 +1,23 @@
-//! Gathers the cells that have the same cause.
+//! Groups harmed cells by cause.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::words;
+use super::phrases;
 use crate::kind::Kind;
 use crate::procedures::{companions, proofs};
 use crate::results::{Cause, Cell, Results, Row, Subject};
 
 pub(super) struct Weakness<'a> {
     pub text: &'a str,
-    /// The worst comes first.
+    /// The cells that have this cause, worst first.
     pub cells: Vec<Finding<'a>>,
 }
 
 type Finding<'a> = (&'a Row, &'a Cell, &'a Cause);
 
-/// The harmed cells: those of single failures first, and the worst first among them. Harms that rest on made-up
-/// clients or loads come after the others.
+/// The harmed cells, single failures first and then worst first. Harms that depend on assumed clients or loads rank
+/// below the others.
 pub(super) fn ranked(results: &Results) -> Vec<(&Row, &Cell)> {
     let mut cells = Vec::from_iter(results.cells().filter(|(row, _)| !row.kind.is_severe()));
     cells.extend(worst_of_severe(results).concat());
@@ -44,7 +44,7 @@ pub(super) fn worst_of_severe(results: &Results) -> Vec<Vec<(&Row, &Cell)>> {
     kinds.into_values().collect()
 }
 
-/// Tables refer to a weakness by its index plus one.
+/// All weaknesses. Tables refer to each by its index plus one.
 pub(super) fn weaknesses(results: &Results) -> Vec<Weakness<'_>> {
     let mut all: Vec<Weakness<'_>> = Vec::new();
     for (row, cell) in ranked(results) {
@@ -62,7 +62,7 @@ pub(super) fn weaknesses(results: &Results) -> Vec<Weakness<'_>> {
     all
 }
 
-/// The numbers of the weaknesses behind some cells.
+/// The numbers (from 1) of the weaknesses that explain `cells`.
 pub(super) fn numbers<'a>(all: &[Weakness<'_>], cells: impl IntoIterator<Item = &'a Cell>) -> BTreeSet<usize> {
     let causes = cells.into_iter().flat_map(|cell| &cell.causes);
     causes
@@ -71,17 +71,17 @@ pub(super) fn numbers<'a>(all: &[Weakness<'_>], cells: impl IntoIterator<Item = 
 }
 
 impl<'a> Weakness<'a> {
-    /// Whether only severe failures show it.
+    /// Whether only severe failures reveal this weakness.
     pub fn is_severe(&self) -> bool {
         self.cells[0].0.kind.is_severe()
     }
 
-    /// `audit: one replica`. Groups are left out if they only suffer from their topics.
+    /// A title such as `audit: one replica`. Groups that are affected only through their topics are omitted.
     pub fn title(&self, width: usize) -> String {
-        format!("{}: {}", words::names(self.subjects(), width), self.cause())
+        format!("{}: {}", phrases::names(self.subjects(), width), self.cause())
     }
 
-    /// Its text, and where the value came from.
+    /// The weakness's text, and where the setting's value came from.
     pub fn cause(&self) -> String {
         let mut origins = self.cells.iter().filter_map(|(_, _, cause)| cause.origin.as_ref());
         let Some(first) = origins.next() else {
@@ -106,12 +106,12 @@ impl<'a> Weakness<'a> {
         subjects
     }
 
-    /// One cell for each cure that worked, and for each set of other cures that it needed.
+    /// One representative cell for each distinct combination of a working cure and the other cures that it needed.
     pub fn cures(&self) -> Vec<Finding<'a>> {
         self.variants().into_iter().map(|(proof, _)| proof).collect()
     }
 
-    /// The same, each with all the subjects for which it holds.
+    /// Like `cures`, but also lists the subjects to which each combination applies.
     fn variants(&self) -> Vec<(Finding<'a>, Vec<&'a Subject>)> {
         let cells = self.cells.iter().map(|(row, cell, cause)| ((*row, *cause), *cell));
         let mut variants: Vec<(Finding<'a>, Vec<&Subject>)> = Vec::new();
@@ -127,7 +127,8 @@ impl<'a> Weakness<'a> {
         variants
     }
 
-    /// Its cures, each with its price, and where none worked. `has_figures` adds what their reruns measured.
+    /// Sentences on the cures, their costs, and the failures for which none worked. `has_figures` adds the measurements
+    /// from the reruns.
     pub fn sentences(&self, all: &[Weakness<'_>], has_figures: bool) -> Vec<String> {
         let variants = self.variants();
         let mut sentences = Vec::new();
@@ -156,11 +157,15 @@ impl<'a> Weakness<'a> {
                 1 => format!("Cure: {cure}{together}."),
                 _ => format!(
                     "Cure: {cure}{together}, for {}.",
-                    words::names(subjects.iter().copied(), 40)
+                    phrases::names(subjects.iter().copied(), 40)
                 ),
             });
             if cell.subject != Subject::Cluster {
-                sentences.push(format!("Rerun ({}): {}.", row.title(), words::figures(&cured.figures)));
+                sentences.push(format!(
+                    "Rerun ({}): {}.",
+                    row.title(),
+                    phrases::figures(&cured.figures)
+                ));
             }
             let latency = cured
                 .p50_ms
@@ -186,7 +191,7 @@ impl<'a> Weakness<'a> {
             ("No cure worked", uncured),
         ] {
             if !rows.is_empty() {
-                sentences.push(format!("{lead} ({}).", words::failures(&rows, 60)));
+                sentences.push(format!("{lead} ({}).", phrases::failures(&rows, 60)));
             }
         }
         if sentences.is_empty() {

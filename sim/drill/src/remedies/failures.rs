@@ -1,4 +1,4 @@
-//! From the faults of a user's trial to the drill's failures that resemble them.
+//! Maps the faults of a user's trial to the drill's failures that resemble them.
 
 use sim_runner::trial::Outcome;
 use sim_scenario::faults::disk_error::DiskError;
@@ -20,7 +20,8 @@ use crate::kind::Kind;
 use crate::layout::Domain;
 use crate::results::{Cell, Harm};
 
-/// The failures that may explain the harmed `cells`. The load comes last, since it can be at fault in any trial.
+/// The failures that may explain the harmed `cells`. Load is always included, last, since it can be at fault in any
+/// trial.
 pub(super) fn of(scenario: &Scenario, outcome: &Outcome, cells: &[Cell]) -> Vec<Failure> {
     let has_loss = cells.iter().any(|cell| cell.has(Harm::Loss));
     let mut failures = Vec::new();
@@ -76,7 +77,8 @@ fn kinds_for_clients(fault: &Fault) -> &'static [Kind] {
         // To its coordinator, a member that is cut off is dead.
         &[Kind::ConsumerCrash, Kind::BrokerCut]
     } else {
-        // So is one that is paused, and a static member that stops does not leave its group.
+        // A paused member also looks dead to its coordinator, as does a stopped static member, which does not leave its
+        // group.
         &[Kind::ConsumerCrash]
     }
 }
@@ -111,7 +113,7 @@ fn kinds_for_servers(fault: &Fault, domain: &Domain, has_loss: bool) -> Vec<Kind
     kinds
 }
 
-/// The brokers that a target may have meant. A role, such as a partition's leader, may have been any broker's.
+/// The sets of brokers that a target may have hit. A role, such as a partition's leader, could have been any broker.
 fn domains(scenario: &Scenario, target: &Target) -> Vec<Domain> {
     let cluster = &scenario.cluster;
     let mut domains = Vec::new();

@@ -1,8 +1,8 @@
-//! The cures for one failed trial of a user's scenario, which `trial why` prints.
+//! Finds cures for one failed trial of a user's scenario, for `trial why`.
 //!
-//! The drill's causes are only hypotheses, so the scenario's faults may be mapped generously to the drill's kinds of
-//! failure. A cure counts only if the user's own scenario and seed pass with it, and so do reruns with fresh randomness:
-//! any edit moves the timing, and so can hide a failure of one seed by chance.
+//! The drill's causes are only hypotheses, so the scenario's faults can be mapped loosely to the drill's kinds of
+//! failure. A cure counts only if it makes both the original seed and several reruns with fresh randomness pass,
+//! because any edit shifts the timing and can hide one seed's failure by chance.
 
 mod failures;
 mod symptom;
@@ -27,46 +27,47 @@ use crate::results::{Cause, Load, Row};
 use symptom::Symptom;
 pub use text::text;
 
-/// A cure can fall short, or uncover another cause. Further cures are then proposed, in up to this many rounds.
-const ROUNDS: usize = 4;
+/// The maximum number of search rounds. A cure can fall short or uncover another cause, so each round proposes further
+/// cures.
+const MAX_ROUNDS: usize = 4;
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize)]
 pub struct Remedies {
-    /// Each of these removes the failure by itself.
+    /// Alternative remedies, each of which removes the failure by itself.
     pub cures: Vec<Remedy>,
-    /// The changes that were tried alone and did not.
+    /// The changes that were tried alone and did not remove the failure.
     pub rejected: Vec<Remedy>,
-    /// The causes that no setting cures, if there is no cure. No rerun has tried their advice.
+    /// Causes that no setting cures, reported only if `cures` is empty. Their advice has not been tested by a rerun.
     pub incurable: Vec<Cause>,
 }
 
-/// Changes that were rerun together, and with nothing else.
+/// A set of changes that were tested together in a rerun, with no other changes.
 #[derive(Clone, PartialEq, Debug, Serialize)]
 pub struct Remedy {
     pub changes: Vec<Change>,
-    /// The figure that failed, and then those that got worse, in the trial of the same seed.
+    /// The figure that failed, followed by any that got worse, measured with the original seed.
     pub figures: Vec<Figure>,
-    /// The reruns with fresh randomness. They stop at the first that fails.
+    /// The number of reruns with fresh randomness, which stop at the first failure.
     pub reruns: u32,
-    /// Why it is no cure, although its first figure may suggest so.
+    /// Why the changes are not a cure, even if the first figure improved.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub objection: Option<String>,
-    /// Another failure of the original trial, which the changes leave.
+    /// Another failure of the original trial that the changes do not fix.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub remaining_failure: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Change {
-    /// The tables of the scenario that it edits: `workers.billing`.
+    /// The scenario tables that the change edits, such as `workers.billing`.
     pub tables: Vec<String>,
     pub cause: String,
-    /// Settings have the names of the client's library.
+    /// A description of the change, using the client library's names for settings.
     pub cure: String,
     pub price: Option<String>,
 }
 
-/// A figure of the original trial and of the rerun.
+/// A measurement in the original trial and in the rerun.
 #[derive(Clone, PartialEq, Debug, Serialize)]
 pub struct Figure {
     pub what: String,
@@ -75,8 +76,8 @@ pub struct Figure {
     pub after: Option<f64>,
 }
 
-/// Searches for cures of a failed trial, whose outcome has [`Wanted::files`]. A cure must also pass `reruns` trials with
-/// fresh randomness.
+/// Searches for cures for a failed trial, which must have been run with [`Wanted::files`]. A cure must also pass
+/// `reruns` trials with fresh randomness.
 pub fn find(trials: Trials<'_>, scenario: &Scenario, outcome: &Outcome, reruns: u32) -> Remedies {
     let scenario = &explicit(scenario, outcome.seed);
     // The settings of real programs are not in the scenario.
@@ -109,7 +110,7 @@ struct Search<'a> {
     outcome: &'a Outcome,
     symptom: Symptom,
     reruns: u32,
-    /// In the order in which they were proposed, which is also that in which they are applied.
+    /// The candidate cures, applied in the order in which they were proposed.
     candidates: Vec<Candidate>,
     remedies: Remedies,
 }
@@ -119,21 +120,21 @@ struct Candidate {
     change: Change,
 }
 
-/// The scenario with some of the candidates.
+/// The result of running the scenario with some of the candidates applied.
 struct Attempt {
     scenario: Scenario,
-    /// That of the same seed, or else of the rerun with fresh randomness that failed.
+    /// The outcome with the original seed, or that of the failed rerun with fresh randomness if there was one.
     outcome: Outcome,
     remedy: Remedy,
     is_cure: bool,
 }
 
 impl Search<'_> {
-    /// Tries each new candidate alone, and then all that are known together.
+    /// In each round, tries every new candidate alone, and then all candidates together.
     fn run(&mut self) {
         let (scenario, outcome) = (self.scenario, self.outcome);
         let mut latest: Option<Attempt> = None;
-        for _ in 0..ROUNDS {
+        for _ in 0..MAX_ROUNDS {
             let known = self.candidates.len();
             match &latest {
                 Some(attempt) => self.propose(&attempt.scenario, &attempt.outcome),
@@ -155,7 +156,8 @@ impl Search<'_> {
             if all.len() > 1 {
                 latest = self.attempt(&all);
             }
-            // A cure for another cause may do harm, which the next step removes together with that cure.
+            // Minimise even if the combination is not a cure: an unneeded candidate may be doing harm, and dropping it
+            // removes that harm.
             if let Some(attempt) = &latest
                 && self.symptom.0.is_kept_in(&attempt.outcome)
                 && let Some(remedy) = self.minimal(all, attempt)
@@ -167,7 +169,7 @@ impl Search<'_> {
 
     fn note(&mut self, attempt: &Attempt) {
         let Remedies { cures, rejected, .. } = &mut self.remedies;
-        // A further step of a setting replaces the one that fell short.
+        // A stronger change of the same setting replaces the earlier one that fell short.
         let change = &attempt.remedy.changes[0];
         rejected
             .retain(|remedy| (&remedy.changes[0].tables, &remedy.changes[0].cause) != (&change.tables, &change.cause));
@@ -178,7 +180,7 @@ impl Search<'_> {
         }
     }
 
-    /// Adds the drill's cures for what a trial shows.
+    /// Adds the cures that the drill proposes for the harms in `outcome` as candidates.
     fn propose(&mut self, scenario: &Scenario, outcome: &Outcome) {
         let mut placed = scenario.clone();
         if outcome.timeline.is_some() {
@@ -213,7 +215,7 @@ impl Search<'_> {
 
     fn add(&mut self, cure: Cure, tables: Vec<String>) {
         let Some(text) = cure.cause.cure.clone() else { return };
-        // The cause of a further step must quote the user's value, and not that of the first step.
+        // If this setting was changed before, keep the earlier cause, which quotes the user's original value.
         let mut earlier = self.candidates.iter();
         let earlier =
             earlier.find(|known| known.change.tables == tables && known.cure.cause.setting == cure.cause.setting);
@@ -228,12 +230,12 @@ impl Search<'_> {
         }
     }
 
-    /// Leaves out each candidate that the others do not need. `whole` is the attempt with all of them.
-    fn minimal(&self, mut chosen: Vec<usize>, whole: &Attempt) -> Option<Remedy> {
-        let mut best = whole.is_cure.then(|| whole.remedy.clone());
+    /// Drops each candidate that is not needed for the cure. `full` is the attempt with all of `chosen`.
+    fn minimal(&self, mut chosen: Vec<usize>, full: &Attempt) -> Option<Remedy> {
+        let mut best = full.is_cure.then(|| full.remedy.clone());
         for index in chosen.clone() {
             let others = Vec::from_iter(chosen.iter().copied().filter(|other| *other != index));
-            // Each has been tried alone.
+            // Single candidates have already been tried.
             if others.len() > 1
                 && let Some(attempt) = self.attempt(&others)
                 && attempt.is_cure
@@ -244,20 +246,21 @@ impl Search<'_> {
         best
     }
 
-    /// `None` if the candidates contradict each other, or the rest of the scenario.
+    /// Reruns the trial with the chosen candidates. Returns `None` if they contradict each other or the rest of the
+    /// scenario.
     fn attempt(&self, chosen: &[usize]) -> Option<Attempt> {
         let candidates = || chosen.iter().map(|index| &self.candidates[*index]);
         let edited = applied(self.scenario, candidates().map(|candidate| &candidate.cure));
         let scenario = parse(&edited.name, &edited.name, &edited.write().to_string())
             .ok()?
             .scenario;
-        let run = |scenario: &Scenario, wanted| self.trials.executor.outcome(scenario, self.outcome.seed, wanted);
+        let run = |scenario: &Scenario, options| self.trials.executor.outcome(scenario, self.outcome.seed, options);
         let mut outcome = run(&scenario, Wanted::files());
         let mut remedy = Remedy {
             changes: candidates().map(|candidate| candidate.change.clone()).collect(),
             figures: self.symptom.figures(&scenario, self.outcome, &outcome),
             reruns: 0,
-            objection: symptom::objection(self.outcome, &outcome),
+            objection: symptom::rejection_reason(self.outcome, &outcome),
             remaining_failure: None,
         };
         let mut is_cure = remedy.objection.is_none() && self.symptom.0.is_kept_in(&outcome);
@@ -265,11 +268,11 @@ impl Search<'_> {
             let judgement = &outcome.judgement;
             remedy.remaining_failure = judgement.failure().map(|failure| failure.readable());
             let failed = self.first_failing_rerun(&scenario);
-            remedy.reruns = failed.map_or(self.reruns, |turn| turn + 1);
-            if let Some(turn) = failed {
+            remedy.reruns = failed.map_or(self.reruns, |round| round + 1);
+            if let Some(round) = failed {
                 is_cure = false;
                 remedy.objection = Some("it fails again with fresh randomness".to_owned());
-                outcome = run(&forked(&scenario, Duration::ZERO, turn), Wanted::files());
+                outcome = run(&forked(&scenario, Duration::ZERO, round), Wanted::files());
             }
         }
         Some(Attempt {
@@ -282,8 +285,8 @@ impl Search<'_> {
 
     fn first_failing_rerun(&self, scenario: &Scenario) -> Option<u32> {
         let (executor, limit, seed) = (self.trials.executor, &self.symptom.0, self.outcome.seed);
-        let fails = |turn: &u32| {
-            let rerun = forked(scenario, Duration::ZERO, *turn);
+        let fails = |round: &u32| {
+            let rerun = forked(scenario, Duration::ZERO, *round);
             !limit.is_kept_in(&executor.outcome(&rerun, seed, Wanted::default()))
         };
         let mut first = None;
@@ -293,9 +296,9 @@ impl Search<'_> {
             0..self.reruns,
             fails,
             is_last,
-            |turn, has_failed| {
+            |round, has_failed| {
                 if has_failed {
-                    first = Some(turn);
+                    first = Some(round);
                     return ControlFlow::Break(());
                 }
                 ControlFlow::Continue(())
@@ -305,7 +308,7 @@ impl Search<'_> {
     }
 }
 
-/// The tables in which two scenarios differ, named as `why` names those of its settings.
+/// The tables in which two scenarios differ, named as in the rest of the output of `trial why`.
 fn edited_tables(before: &Scenario, after: &Scenario) -> Vec<String> {
     fn edited<T: PartialEq>(table: &str, before: &[T], after: &[T], name: fn(&T) -> &String) -> BTreeSet<String> {
         let entries = after.iter().filter(|entry| !before.contains(entry));

@@ -1,14 +1,14 @@
-//! What a user's trial failed on, as the drill's harms, and whether a rerun still has it.
+//! Expresses a trial's failure as the drill's harms, and checks whether a rerun still shows it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use reports::account::Count;
 use reports::record::Measured;
+use reports::record_counts::Count;
 use reports::requirements::{Kind, Requirement, Status};
 use sim_events::checks::Check;
 use sim_runner::trial::outcome::{Limit, Limited};
 use sim_runner::trial::{Outcome, Verdict};
-use sim_scenario::scenario::measures::{Quantity, Whose};
+use sim_scenario::scenario::measures::{Quantity, SubjectKind};
 use sim_scenario::scenario::{Measure, Scenario};
 
 use super::Figure;
@@ -16,17 +16,17 @@ use crate::judge::cells::saturated;
 use crate::judge::latencies;
 use crate::results::{Cell, Harm, Subject};
 
-/// A time that grows by less than this factor is not reported as a price, since reruns differ by chance.
+/// A figure must grow by more than this factor to be reported as worse, since reruns differ by chance.
 const NOTABLE_GROWTH: f64 = 1.25;
-/// Nor is an outage that grows by fewer seconds than this.
+/// An outage must also grow by at least this many seconds to be reported as worse.
 const NOTABLE_OUTAGE: f64 = 3.0;
 
-/// The limit that a trial exceeded. A signature names only the first failure of a trial, so a rerun with another
-/// signature may still exceed this one.
+/// The limit that a trial exceeded. Signatures cannot be compared instead: they name only a trial's first failure, so a
+/// rerun with another signature may still exceed this limit.
 pub(super) struct Symptom(pub Limit);
 
 impl Symptom {
-    /// The topics and groups that have the symptom, and those whose harms may have led to it.
+    /// The cells of the topics and groups that show the symptom, or whose harms may have caused it.
     pub fn cells(&self, scenario: &Scenario, outcome: &Outcome) -> Vec<Cell> {
         let mut harms: BTreeMap<Subject, BTreeSet<Harm>> = BTreeMap::new();
         let mut add = |subject, added: &[Harm]| harms.entry(subject).or_default().extend(added);
@@ -89,7 +89,7 @@ impl Symptom {
         cells
     }
 
-    /// The counts that show it or lead to it.
+    /// The record counts that show the symptom or can cause it.
     fn counts(&self) -> &'static [Count] {
         let count = match &self.0.on {
             Limited::Count(count) => Some(count),
@@ -111,7 +111,7 @@ impl Symptom {
         }
     }
 
-    /// Its own figure before and after a change, and then those that the change made worse.
+    /// The symptom's figure before and after a change, followed by the figures that the change made worse.
     pub fn figures(&self, scenario: &Scenario, before: &Outcome, after: &Outcome) -> Vec<Figure> {
         let figure = |what: &str, unit: &str, read: &dyn Fn(&Outcome) -> Option<f64>| Figure {
             what: what.to_owned(),
@@ -134,9 +134,9 @@ impl Symptom {
                 figure(what, unit, &|outcome| outcome.measures.get(index)?.value)
             }
         }];
-        let has_grown = |figure: &Figure, least: f64| {
+        let has_grown = |figure: &Figure, min_growth: f64| {
             let (before, after) = (figure.before.unwrap_or(0.0), figure.after.unwrap_or(0.0));
-            after > before * NOTABLE_GROWTH && after - before >= least
+            after > before * NOTABLE_GROWTH && after - before >= min_growth
         };
         for count in Count::ANOMALIES
             .iter()
@@ -167,12 +167,12 @@ impl Symptom {
     }
 }
 
-/// Why a rerun proves no cure, even if the symptom is gone.
-pub(super) fn objection(before: &Outcome, after: &Outcome) -> Option<String> {
+/// The reason to reject a rerun as a cure even though the symptom is gone, if any.
+pub(super) fn rejection_reason(before: &Outcome, after: &Outcome) -> Option<String> {
     if after.verdict != Verdict::Pass && after.verdict != before.verdict {
         return Some(after.judgement.headline());
     }
-    // What a scenario expects to go wrong is the very thing to cure.
+    // Ignore the scenario's expectations of failure, since those failures are what the cure should remove.
     let is_missed = |requirement: &&Requirement| {
         requirement.status == Status::Missed && matches!(requirement.kind, Kind::Forbid | Kind::AtMost | Kind::Measure)
     };
@@ -189,19 +189,19 @@ pub(super) fn objection(before: &Outcome, after: &Outcome) -> Option<String> {
         }
     }
     for ((planned, was_fired), is_fired) in before.plan.iter().zip(&before.fired).zip(&after.fired) {
-        if planned.occasions.when.is_some() && *was_fired && !is_fired {
+        if planned.timing.when.is_some() && *was_fired && !is_fired {
             return Some("the trigger of a fault no longer fires".to_owned());
         }
     }
     None
 }
 
-/// The topics and groups whose settings bear on a measure.
+/// The topics and groups whose settings affect a measure.
 fn measured_subjects(scenario: &Scenario, measure: &Measure) -> Vec<Subject> {
     let name = measure.of.as_deref();
-    match measure.quantity.whose() {
-        Whose::Broker => Vec::new(),
-        Whose::Readers | Whose::Group => groups(scenario, name).collect(),
+    match measure.quantity.subject_kind() {
+        SubjectKind::Broker => Vec::new(),
+        SubjectKind::Readers | SubjectKind::Group => groups(scenario, name).collect(),
         _ if matches!(measure.quantity, Quantity::EndToEndLatency | Quantity::ProcessedLatency) => {
             let topics = Vec::from_iter(topics(scenario, name));
             let mut readers = Vec::from_iter(groups(scenario, name));
@@ -216,27 +216,27 @@ fn measured_subjects(scenario: &Scenario, measure: &Measure) -> Vec<Subject> {
     }
 }
 
-/// The topic of this name, or those that the clients or the group of this name use. Without a name, all topics.
+/// The topic called `name`, or the topics used by the clients or group called `name`. All topics if `name` is `None`.
 fn topics<'a>(scenario: &'a Scenario, name: Option<&'a str>) -> impl Iterator<Item = Subject> + 'a {
-    let is_meant = move |other: &str| name.is_none_or(|name| name == other);
+    let is_match = move |other: &str| name.is_none_or(|name| name == other);
     let mut used = BTreeSet::new();
-    for producers in scenario.producers.iter().filter(|producers| is_meant(&producers.name)) {
+    for producers in scenario.producers.iter().filter(|producers| is_match(&producers.name)) {
         used.extend(producers.topics.iter().map(String::as_str));
     }
-    for consumers in scenario.consumers.iter().filter(|consumers| is_meant(&consumers.name)) {
+    for consumers in scenario.consumers.iter().filter(|consumers| is_match(&consumers.name)) {
         used.insert(consumers.topic.as_str());
     }
     for workers in &scenario.workers {
-        if is_meant(&workers.name) || is_meant(&workers.group) {
+        if is_match(&workers.name) || is_match(&workers.group) {
             used.extend(workers.subscription().chain(workers.outputs()));
         }
     }
     let topics = scenario.topics.iter();
-    let topics = topics.filter(move |topic| is_meant(&topic.name) || used.contains(topic.name.as_str()));
+    let topics = topics.filter(move |topic| is_match(&topic.name) || used.contains(topic.name.as_str()));
     topics.map(|topic| Subject::Topic(topic.name.clone()))
 }
 
-/// The group of this name, or that of the clients of this name. Without a name, all groups.
+/// The group called `name`, or the group of the clients called `name`. All groups if `name` is `None`.
 fn groups<'a>(scenario: &'a Scenario, name: Option<&'a str>) -> impl Iterator<Item = Subject> + 'a {
     let workers = scenario.workers.iter().map(|workers| (&workers.name, &workers.group));
     let consumers = scenario

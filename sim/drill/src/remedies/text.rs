@@ -1,11 +1,11 @@
-//! The cures of a failed trial, for a terminal.
+//! Formats the cures of a failed trial for the terminal.
 
 use reports::escape::terminal;
 use reports::numbers::{counted, decimal, time};
 
 use super::{Figure, Remedies, Remedy};
 
-/// The cures, or else what was tried in vain. It is empty if no cause was found.
+/// Describes the cures or, if there are none, the changes that were tried. Empty if no cause was found.
 pub fn text(remedies: &Remedies) -> String {
     let mut lines = Vec::new();
     for (index, remedy) in remedies.cures.iter().enumerate() {
@@ -37,12 +37,12 @@ pub fn text(remedies: &Remedies) -> String {
     if remedies.cures.is_empty() && !remedies.rejected.is_empty() {
         lines.push("not cured by any of these changes, alone or together:".to_owned());
         for remedy in &remedies.rejected {
-            // A change that did not work is no evidence for its cause.
+            // Omit the cause, since a change that did not work is no evidence for it.
             for change in &remedy.changes {
                 lines.push(line("tried", &format!("{}: {}", change.tables.join(", "), change.cure)));
             }
             lines.extend(figures(remedy).take(1));
-            lines.extend(remedy.objection.iter().map(|objection| line("but", objection)));
+            lines.extend(remedy.objection.iter().map(|reason| line("but", reason)));
         }
     }
     if !remedies.incurable.is_empty() {
@@ -66,7 +66,7 @@ fn line(label: &str, text: &str) -> String {
     format!("  {label:<8} {text}")
 }
 
-/// `time_lag(billing): 47 s → 12 s`, `lost: 19 → 0 records`
+/// Formats a figure as `time_lag(billing): 47 s → 12 s` or `lost: 19 → 0 records`.
 fn compared(figure: &Figure) -> String {
     let Figure { what, unit, .. } = figure;
     let is_time = unit == "ms";

@@ -1,4 +1,4 @@
-//! What the reader must know before the first step: the risks, what was not checked, and what was only assumed.
+//! The cautions that precede the first step: the risks, what was not checked, and what was only assumed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use crate::results::{Procedure, Results};
 const TOPICS: &str = "kafka-topics.sh --bootstrap-server \"$KAFKA\" --describe";
 const BROKERS: &str = "kafka-configs.sh --bootstrap-server \"$KAFKA\" --describe --entity-type brokers --all";
 
-/// `cured` has each procedure with the number of its weakness.
+/// The "Read this first" section. `cured` pairs each procedure with the number of its weakness.
 pub(super) fn cautions(results: &Results, cured: &[(usize, &Procedure)]) -> Vec<String> {
     let mut lines = Vec::from_iter(
         results
@@ -44,7 +44,7 @@ pub(super) fn cautions(results: &Results, cured: &[(usize, &Procedure)]) -> Vec<
     vec!["## Read this first".to_owned(), paragraph(lead), lines.join("\n")]
 }
 
-/// A line for each owner of assumed values that a cure would change, with the way to learn them.
+/// One line for each topic or client whose assumed values a cure would change, saying how to find the real values.
 fn withheld(cured: &[(usize, &Procedure)]) -> Vec<String> {
     let mut owners: BTreeMap<(String, String), (Cures, BTreeSet<String>)> = BTreeMap::new();
     for (number, procedure) in cured {
@@ -69,7 +69,7 @@ fn withheld(cured: &[(usize, &Procedure)]) -> Vec<String> {
             };
             let (cures, changes) = owners.entry((owner, source)).or_default();
             cures.insert(*number);
-            changes.extend(wishes(operation));
+            changes.extend(requested_changes(operation));
         }
     }
     let line = |((owner, source), (cures, changes)): ((String, String), (Cures, BTreeSet<String>))| {
@@ -83,7 +83,7 @@ fn withheld(cured: &[(usize, &Procedure)]) -> Vec<String> {
     owners.into_iter().map(line).collect()
 }
 
-fn wishes(operation: &Operation) -> Vec<String> {
+fn requested_changes(operation: &Operation) -> Vec<String> {
     match operation {
         Operation::Reassign { factor, .. } => vec![format!("{factor} replicas")],
         Operation::AddPartitions { to, .. } => vec![format!("{to} partitions")],

@@ -10,25 +10,25 @@ pub(super) use crate::origins::MIN_ISR;
 
 pub(super) const RACK: &str = "broker.rack";
 
-/// The numbers of weaknesses.
+/// The numbers of the weaknesses that a change cures.
 pub(super) type Cures = BTreeSet<usize>;
 
 #[derive(Default)]
 pub(super) struct Changes {
     pub provisions: BTreeMap<String, Cures>,
-    /// By topic.
+    /// Replica placements, keyed by topic.
     pub placements: BTreeMap<String, Placement>,
-    /// By owner, and then by name.
+    /// Setting changes, keyed by owner and then by setting name.
     pub settings: BTreeMap<Owner, BTreeMap<String, Change>>,
-    /// By service, and then by library and change.
+    /// Client changes, keyed by service and then by library and description.
     pub deployments: BTreeMap<String, BTreeMap<(String, String), Cures>>,
-    /// The deployments that take more than settings, each with its service.
+    /// The deployments that need more than a change of settings, as (service, change).
     pub programs: BTreeSet<(String, String)>,
-    /// A sentence for each value that a cure asks for, and does not get.
+    /// One sentence for each requested value that was overridden by another cure.
     pub conflicts: BTreeSet<String>,
 }
 
-/// What has settings. A number of partitions and the level of a feature count as settings too.
+/// The entity that a setting belongs to. Partition counts and feature levels are treated as settings too.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Owner {
     Topic(String),
@@ -40,14 +40,14 @@ pub(super) enum Owner {
     Nodes,
     Features,
     Partitions(String),
-    /// Only a patch reads these. Their step comes from `deployments`.
+    /// A client's settings are used only for the patch. The client's step is built from `deployments`.
     Client(String),
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Change {
     pub cures: Cures,
-    /// It is empty if there is no value yet.
+    /// The current value, or an empty string if the setting is unset.
     pub from: String,
     pub to: String,
 }
@@ -58,12 +58,12 @@ pub(super) struct Placement {
     pub factor: u32,
     /// The topic's `min.insync.replicas`, if that must be lowered for the move.
     pub excessive_minimum: Option<u32>,
-    /// By partition. It is empty if the scenario does not say where the replicas are.
+    /// The moves, keyed by partition. Empty if the scenario does not say where the replicas are.
     pub moves: BTreeMap<u32, Move>,
 }
 
 impl Changes {
-    /// Where cures disagree, the one that was added first prevails, so add the worst weakness first.
+    /// Merges in an operation. If cures conflict, the first one added wins, so add the worst weakness first.
     pub fn add(&mut self, weakness: usize, operation: &Operation) {
         match operation {
             Operation::Provision { change } => {
@@ -84,11 +84,11 @@ impl Changes {
                 });
                 placement.cures.insert(weakness);
                 placement.factor = placement.factor.max(*factor);
-                for wanted in moves {
-                    let planned = placement.moves.entry(wanted.partition).or_insert(wanted.clone());
-                    if wanted.to.len() > planned.to.len() {
-                        planned.clone_from(wanted);
-                    } else if wanted.to.len() == planned.to.len() && !has_same_brokers(wanted, planned) {
+                for requested in moves {
+                    let planned = placement.moves.entry(requested.partition).or_insert(requested.clone());
+                    if requested.to.len() > planned.to.len() {
+                        planned.clone_from(requested);
+                    } else if requested.to.len() == planned.to.len() && !has_same_brokers(requested, planned) {
                         self.conflicts.insert(format!(
                             "The cure of [{weakness}] was verified with other replicas of {} than the plans have.",
                             markdown_code(topic)
@@ -152,10 +152,10 @@ impl Changes {
             to: to.to_owned(),
         });
         if from == to {
-            // It only says what the value is.
+            // The operation only records the current value.
             return;
         } else if is_count {
-            // More partitions, or a higher quota, serve both cures.
+            // The larger partition count or quota satisfies both cures.
             if to.parse::<u64>().ok() > change.to.parse().ok() {
                 to.clone_into(&mut change.to);
             }
@@ -173,8 +173,8 @@ impl Changes {
         change.cures.insert(weakness);
     }
 
-    /// Makes these changes start from the state that `earlier` leaves, without what that has done already.
-    pub fn follow(&mut self, earlier: &Changes) {
+    /// Rebases these changes on the state after `earlier`, dropping whatever `earlier` already does.
+    pub fn rebase_on(&mut self, earlier: &Changes) {
         self.provisions
             .retain(|change, _| !earlier.provisions.contains_key(change));
         self.placements.retain(|topic, placement| {
@@ -208,7 +208,7 @@ impl Changes {
         self.programs.retain(|program| !earlier.programs.contains(program));
     }
 
-    /// Finds where `min.insync.replicas` must be lowered for a move, and drops what changes nothing.
+    /// Finds where `min.insync.replicas` must be lowered for a move, and drops changes that have no effect.
     pub fn complete(&mut self) {
         for (topic, placement) in &mut self.placements {
             let settings = self.settings.get_mut(&Owner::Topic(topic.clone()));
@@ -230,7 +230,7 @@ impl Changes {
 }
 
 impl Owner {
-    /// Its name in a sentence of Markdown.
+    /// The owner's name for use in a Markdown sentence.
     pub fn title(&self) -> String {
         match self {
             Owner::Topic(name) | Owner::Partitions(name) | Owner::Client(name) => markdown_code(name),

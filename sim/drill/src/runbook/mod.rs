@@ -4,12 +4,13 @@
 //! procedures ─▶ changes (merged by what they change) ─▶ steps (in a safe order) ─▶ page and plans
 //! ```
 //!
-//! It reads only `Results` and the files that were imported, so merged shards and stored drills have a runbook too. Every change is a plain command of
-//! Kafka's tools or of kubectl. The checks between them are the shell functions of `checks.sh`.
+//! The runbook depends only on `Results` and the imported files, so it can also be written for merged shards and stored
+//! drills. Every change is a plain command of Kafka's tools or kubectl. The checks between commands are shell functions
+//! from `checks.sh`.
 
+mod archive;
 mod cautions;
 mod changes;
-mod earlier;
 mod page;
 mod patch;
 mod replicas;
@@ -24,24 +25,24 @@ mod text;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use reports::whole::{self, Author, Output};
+use reports::atomic_file::{self, Author, Output};
 
 use crate::results::Results;
 
-/// The page. A drill that found no weakness has none.
+/// The runbook's page. It is not written if the drill found no weakness.
 pub const FILE: &str = "runbook.md";
-/// The scenario with the cures of single failures.
+/// The scenario with the cures for single failures applied.
 pub const CURED_FILE: &str = "cured.toml";
-/// It has the files that the commands read.
+/// The subfolder for the files that the runbook's commands read.
 const FOLDER: &str = "runbook";
-/// The patch of the user's files with the cures of single failures, in `FOLDER`.
+/// The patch that applies the cures for single failures to the user's files, in `FOLDER`.
 const PATCH_FILE: &str = "files.patch";
-/// The same with the other cures. It applies after the first.
+/// The patch with the remaining cures, to be applied after `PATCH_FILE`.
 const OPTIONAL_PATCH_FILE: &str = "optional.patch";
 const CHECKS_FILE: &str = "checks.sh";
 const CHECKS: &str = include_str!("checks.sh");
-/// By it, [`whole`] tells the page and the checks from a user's files of the same names.
-const MARK: &str = "Written by `trial drill`.";
+/// The marker that distinguishes the generated page and checks from user files with the same names.
+const MARKER: &str = "Written by `trial drill`.";
 
 struct Runbook {
     page: String,
@@ -49,12 +50,13 @@ struct Runbook {
     files: Vec<(String, String)>,
 }
 
-/// Writes the runbook into a drill's folder, and keeps one that differs. `weaknesses` has their texts, in the order of
-/// their numbers.
+/// Writes the runbook into a drill's folder, archiving an earlier one that differs. `weaknesses` holds the weaknesses'
+/// texts in numbered order.
 pub(crate) fn save(results: &Results, weaknesses: &[&str], folder: &Path) -> io::Result<()> {
     let mut files = Vec::new();
     if let Some(runbook) = page::runbook(results, weaknesses, folder) {
-        // The checks come first, since they mark the folder as Trial's. The page is last, so that it never lacks a plan.
+        // Write the checks first, since they mark the folder as Trial's. Write the page last, so that it never refers
+        // to a missing plan.
         files.push((Path::new(FOLDER).join(CHECKS_FILE), CHECKS.to_owned()));
         files.extend((runbook.files.into_iter()).map(|(name, text)| (Path::new(FOLDER).join(name), text)));
         files.push((FILE.into(), runbook.page));
@@ -64,8 +66,8 @@ pub(crate) fn save(results: &Results, weaknesses: &[&str], folder: &Path) -> io:
     if stored_files(folder).len() == files.len() && files.iter().all(is_there) {
         return Ok(());
     }
-    set_aside(folder)?;
-    (files.iter()).try_for_each(|(name, text)| whole::write(&folder.join(name), text.as_bytes()))
+    archive(folder)?;
+    (files.iter()).try_for_each(|(name, text)| atomic_file::write(&folder.join(name), text.as_bytes()))
 }
 
 /// The files by which a folder's runbook is recognised.
@@ -78,17 +80,17 @@ pub fn patch_in(folder: &Path) -> Option<PathBuf> {
     Some(folder.join(FOLDER).join(PATCH_FILE)).filter(|path| path.is_file())
 }
 
-/// Moves the runbook of an earlier drill to a dated subfolder, and returns that. An operator may still need its undo
-/// plans. The cured scenario is only copied, because the next drill may read it.
-pub fn set_aside(folder: &Path) -> io::Result<Option<PathBuf>> {
+/// Moves an earlier drill's runbook to a dated subfolder, since an operator may still need its undo plans, and returns
+/// that folder. The cured scenario is only copied, because the next drill may read it.
+pub fn archive(folder: &Path) -> io::Result<Option<PathBuf>> {
     let cured = is_generated(&folder.join(CURED_FILE)).then(|| PathBuf::from(CURED_FILE));
-    let kept = earlier::keep(folder, &stored_files(folder), cured.as_slice())?;
-    // It stays if the user has put files into it.
+    let kept = archive::keep(folder, &stored_files(folder), cured.as_slice())?;
+    // Removing the folder fails harmlessly if the user has put files into it.
     let _ = kept.as_ref().map(|_| fs::remove_dir(folder.join(FOLDER)));
     Ok(kept)
 }
 
-/// The files of a folder's runbook, edited or not, without what the user has put beside them. The checks are last.
+/// The files of the runbook in `folder`, including edited ones but not files that the user added. The checks come last.
 fn stored_files(folder: &Path) -> Vec<PathBuf> {
     let [page, checks] = marked_files();
     let mut files = Vec::from_iter(is_generated(&folder.join(&page)).then_some(page));

@@ -1,4 +1,4 @@
-//! Lays out the page: the weaknesses, what to do first, the steps, and what is left.
+//! Lays out the runbook's page: the weaknesses, the preparations, the steps, and the weaknesses that remain.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -10,14 +10,14 @@ use super::cautions::cautions;
 use super::changes::{Changes, Cures};
 use super::steps::{Step, Steps, throttle};
 use super::text::{abridged, fenced, listed, option, paragraph, references, tool};
-use super::{CHECKS_FILE, FOLDER, MARK, Runbook, patch};
+use super::{CHECKS_FILE, FOLDER, MARKER, Runbook, patch};
 use crate::kind::Kind;
 use crate::results::{Present, Procedure, Results, Subject};
 
 /// The verified cures, by the number of their weakness.
 type Cured<'a> = BTreeMap<usize, Vec<&'a Procedure>>;
 
-/// `None` if there is nothing to do or to know. `folder` is where the page will be.
+/// Builds the runbook, or returns `None` if there is nothing to report. `folder` is where the page will be written.
 pub(super) fn runbook<'a>(results: &'a Results, weaknesses: &[&'a str], folder: &Path) -> Option<Runbook> {
     let mut texts = weaknesses.to_vec();
     let mut cured = Cured::new();
@@ -39,12 +39,12 @@ pub(super) fn runbook<'a>(results: &'a Results, weaknesses: &[&'a str], folder: 
     let cautions = cautions(results, &Vec::from_iter(numbered));
     let (required, optional) = split(cured, &texts);
     let (mut changes, mut optional_changes) = (merged(&required, results), merged(&optional, results));
-    // A patch needs the values as they are, and not as the steps lower them for a move.
+    // The patches need the real values, not those that the steps temporarily lower for a move.
     let mut patched_later = merged(&optional, results);
-    patched_later.follow(&changes);
+    patched_later.rebase_on(&changes);
     let [patch, optional_patch] = patch::sections(results, [&changes, &patched_later], folder);
     changes.complete();
-    optional_changes.follow(&changes);
+    optional_changes.rebase_on(&changes);
     optional_changes.complete();
 
     let restarts = results.cells().filter(|(row, _)| row.kind == Kind::RollingRestart);
@@ -64,7 +64,7 @@ pub(super) fn runbook<'a>(results: &'a Results, weaknesses: &[&'a str], folder: 
     let (required_steps, optional_steps) = steps.list.split_at(required_count);
 
     let mut blocks = vec![format!(
-        "<!-- {MARK} -->\n# Runbook for {}",
+        "<!-- {MARKER} -->\n# Runbook for {}",
         markdown_code(&results.file)
     )];
     blocks.extend(introduction(results, !required.is_empty()));
@@ -117,7 +117,7 @@ fn number(texts: &[&str], weakness: &str) -> Option<usize> {
     Some(texts.iter().position(|text| *text == weakness)? + 1)
 }
 
-/// The cures of single failures with all that they need, and the others.
+/// Splits the cures into required ones (those for single failures, and their prerequisites) and optional ones.
 fn split<'a>(cured: Cured<'a>, texts: &[&str]) -> (Cured<'a>, Cured<'a>) {
     let (mut required, mut optional) = (Cured::new(), Cured::new());
     for (number, procedures) in cured {
@@ -155,7 +155,7 @@ fn merged(cured: &Cured<'_>, results: &Results) -> Changes {
         }
     }
     if results.present.is_placed {
-        // A cure that spreads all topics has no moves for those that are in the right place already.
+        // A cure that spreads all topics has no moves for topics that are already well placed.
         let placements = &mut changes.placements;
         placements.retain(|_, placement| !placement.moves.is_empty() || placement.factor != placement.from_factor);
     }
@@ -184,20 +184,20 @@ fn overview(cured: &Cured<'_>, texts: &[&str], steps: &[Step], changes: &Changes
     }
     let mut table = "| | weakness | affects | steps | price |\n|---|---|---|---|---|".to_owned();
     for (number, procedures) in cured {
-        let own = steps.iter().filter(|step| step.cures.contains(number));
-        let mut own = Vec::from_iter(own.map(|step| step.number.to_string())).join(", ");
-        if own.is_empty() && procedures.iter().all(|procedure| procedure.operations.is_empty()) {
-            own += "none: it rests on an assumption";
-        } else if own.is_empty() {
-            own += "none of its own";
+        let cure_steps = steps.iter().filter(|step| step.cures.contains(number));
+        let mut cure_steps = Vec::from_iter(cure_steps.map(|step| step.number.to_string())).join(", ");
+        if cure_steps.is_empty() && procedures.iter().all(|procedure| procedure.operations.is_empty()) {
+            cure_steps += "none: it rests on an assumption";
+        } else if cure_steps.is_empty() {
+            cure_steps += "none of its own";
         }
         let needed = needs(procedures, texts);
         if !needed.is_empty() {
-            own += &format!("; needs {}", references(&needed));
+            cure_steps += &format!("; needs {}", references(&needed));
         }
         let prices = BTreeSet::from_iter(procedures.iter().flat_map(|procedure| &procedure.prices));
         table += &format!(
-            "\n| [{number}] | {} | {} | {own} | {} |",
+            "\n| [{number}] | {} | {} | {cure_steps} | {} |",
             markdown(texts[number - 1]),
             subjects(procedures.iter().flat_map(|procedure| &procedure.subjects)),
             Vec::from_iter(prices.into_iter().map(|price| markdown(price))).join("; ")
@@ -314,7 +314,7 @@ fn without_steps(results: &Results, uncured: &[(usize, &str)]) -> Vec<String> {
     if uncured.is_empty() {
         return Vec::new();
     }
-    // Only results from before runbooks have cures, and no operations at all.
+    // Only results stored before runbooks existed can have cures but no procedures.
     let why_no_steps = if results.procedures.is_empty() {
         "These results have no steps for it; drill again."
     } else {

@@ -1,11 +1,12 @@
-//! The patch that gives the user's own files the cures, so that the next deployment does not bring the weaknesses back.
+//! Builds a patch that applies the cures to the user's files, so that the next deployment does not bring the weaknesses
+//! back.
 
 use std::path::{Component, Path, PathBuf};
 use std::{fs, io, path};
 
 use reports::escape::{markdown, markdown_code, shell_word};
 use sim_import::normal;
-use sim_import::patch::{self, Files, PARTITIONS, Patch, REPLICAS, Wanted};
+use sim_import::patch::{self, DesiredValue, Files, PARTITIONS, Patch, REPLICAS};
 use sim_scenario::toml_file::kafka_keys::Kind;
 
 use super::changes::{Changes, Owner};
@@ -15,10 +16,10 @@ use crate::layout::OFFSETS;
 use crate::origins::default_key;
 use crate::results::{Imported, Results};
 
-/// The most lines of a patch that the page shows.
+/// The maximum number of patch lines shown on the page.
 const INLINE_LINES: usize = 80;
 
-/// The blocks about one patch, and its file if it changes anything.
+/// The Markdown blocks that describe one patch, and the patch file unless it is empty.
 #[derive(Default)]
 pub(super) struct Section {
     pub blocks: Vec<String>,
@@ -46,10 +47,10 @@ pub(super) fn sections(results: &Results, changes: [&Changes; 2], out: &Path) ->
         }
     };
     [(changes[0], PATCH_FILE), (changes[1], OPTIONAL_PATCH_FILE)].map(|(changes, name)| {
-        let (wanted, mut lacking) = wanted(changes, imported);
+        let (wanted, mut lacking) = requested(changes, imported);
         let values = Vec::from_iter(wanted.iter().map(|(wanted, _)| wanted.clone()));
         let (patch, missing) = files.change(&values, results.present.brokers.len());
-        for (Wanted { name, value, .. }, owner) in missing.into_iter().map(|index| &wanted[index]) {
+        for (DesiredValue { name, value, .. }, owner) in missing.into_iter().map(|index| &wanted[index]) {
             lacking.push(format!("{} on {owner}", markdown_code(&format!("{name}={value}"))));
         }
         let mut section = section(&patch, name, &folder, &absolute(out), results);
@@ -64,7 +65,7 @@ pub(super) fn sections(results: &Results, changes: [&Changes; 2], out: &Path) ->
                  else in this list. Change it wherever you deploy it from.",
                 abridged(lacking)
             );
-            // It comes before the command.
+            // Insert the note before the last block, which is the command.
             section.blocks.insert(section.blocks.len().saturating_sub(1), paragraph(&text));
         }
         section
@@ -76,12 +77,12 @@ fn section(patch: &Patch, name: &str, folder: &Path, out: &Path, results: &Resul
     let Some(first) = paths.first() else {
         return Section::default();
     };
-    // Git applies no path that leaves its folder.
+    // `git apply` rejects paths outside its directory, so find one that contains them all.
     let mut bases = [folder].into_iter().chain(first.ancestors().skip(1));
     let base = bases
         .find(|base| paths.iter().all(|path| path.starts_with(base)))
         .unwrap_or(folder);
-    let within = |path: &Path| way(base, &normal(&folder.join(path)));
+    let within = |path: &Path| relative_path(base, &normal(&folder.join(path)));
     let text = patch.text(within);
     let changed = Vec::from_iter(patch.paths().map(within));
 
@@ -114,7 +115,7 @@ fn section(patch: &Patch, name: &str, folder: &Path, out: &Path, results: &Resul
     };
     let command = format!(
         "git -C {} apply{flag} \"$PWD/{FOLDER}/{name}\"",
-        shell_word(&way(out, base))
+        shell_word(&relative_path(out, base))
     );
     blocks.push(fenced("sh", &command));
     Section {
@@ -123,8 +124,9 @@ fn section(patch: &Patch, name: &str, folder: &Path, out: &Path, results: &Resul
     }
 }
 
-/// The values that the files should have, each with its owner in a sentence, and the changes that are no values.
-fn wanted(changes: &Changes, imported: &Imported) -> (Vec<(Wanted, String)>, Vec<String>) {
+/// Returns the values that the files should have, each with its owner's display name, and descriptions of the changes
+/// that a patch cannot express.
+fn requested(changes: &Changes, imported: &Imported) -> (Vec<(DesiredValue, String)>, Vec<String>) {
     let mut values = Vec::new();
     let mut others = Vec::from_iter(changes.provisions.keys().map(|change| markdown(change)));
     for (service, change) in &changes.programs {
@@ -147,13 +149,13 @@ fn wanted(changes: &Changes, imported: &Imported) -> (Vec<(Wanted, String)>, Vec
             .and_then(|settings| settings.get(key))
             .is_some_and(|change| change.to == value)
     };
-    let mut wanted = Vec::new();
+    let mut requested = Vec::new();
     for (owner, mut name, value) in values {
         let mut is_inherited = false;
         let target = match &owner {
             Owner::Nodes => Some(patch::Owner::Nodes),
             Owner::Topic(topic) => match default_key(topic, name) {
-                // No file creates an internal topic. The brokers' settings do.
+                // Internal topics are not declared in any file, so patch the broker settings that create them.
                 Some(key) if topic.starts_with("__") && (topic != OFFSETS || name == REPLICAS) => {
                     name = key;
                     Some(patch::Owner::Nodes)
@@ -172,7 +174,7 @@ fn wanted(changes: &Changes, imported: &Imported) -> (Vec<(Wanted, String)>, Vec
                 of(Kind::Producer, imported.producers.get(service))
                     .or(of(Kind::Consumer, imported.consumers.get(service)))
             }
-            // A feature's level is in the cluster's metadata, and in no file.
+            // Feature levels are stored in the cluster's metadata, not in a file.
             Owner::Features => continue,
             Owner::Quota { .. } | Owner::Broker(_) => None,
         };
@@ -184,15 +186,15 @@ fn wanted(changes: &Changes, imported: &Imported) -> (Vec<(Wanted, String)>, Vec
             ));
             continue;
         };
-        let one = Wanted {
+        let one = DesiredValue {
             owner: target,
             name: name.to_owned(),
             value,
             is_inherited,
         };
-        wanted.push((one, owner.title()));
+        requested.push((one, owner.title()));
     }
-    (wanted, others)
+    (requested, others)
 }
 
 fn absolute(path: &Path) -> PathBuf {
@@ -200,8 +202,8 @@ fn absolute(path: &Path) -> PathBuf {
     path.canonicalize().or_else(|_| path::absolute(&path)).unwrap_or(path)
 }
 
-/// The relative path between two absolute ones.
-fn way(from: &Path, to: &Path) -> String {
+/// The relative path from one absolute path to another.
+fn relative_path(from: &Path, to: &Path) -> String {
     let shared = from
         .components()
         .zip(to.components())
@@ -210,7 +212,7 @@ fn way(from: &Path, to: &Path) -> String {
     let up = from.components().skip(shared).map(|_| Component::ParentDir);
     let parts = up.chain(to.components().skip(shared));
     match Vec::from_iter(parts.map(|part| part.as_os_str().to_string_lossy())).join("/") {
-        way if way.is_empty() => ".".to_owned(),
-        way => way,
+        relative_path if relative_path.is_empty() => ".".to_owned(),
+        relative_path => relative_path,
     }
 }

@@ -13,8 +13,9 @@ use super::strimzi::Mover;
 use super::text::{for_each, names, option, tool};
 use crate::operation::Move;
 
-/// The most partitions that move at once. A batch bounds the extra disk space, and what a cancellation throws away.
-const BATCH: usize = 50;
+/// The maximum number of partitions moved at once. This limits the extra disk space, and the work lost by a
+/// cancellation.
+const BATCH_SIZE: usize = 50;
 
 impl Steps<'_> {
     pub(super) fn lower_minimums(&mut self, changes: &Changes) {
@@ -40,7 +41,7 @@ impl Steps<'_> {
     }
 
     pub(super) fn reassign(&mut self, changes: &Changes) {
-        // The key is: the cures, the factors after and before, who moves the replicas, and whether it has a plan.
+        // Group topics by cures, new and old replication factor, mover, and whether there is a plan.
         let mut groups: BTreeMap<_, Vec<(&str, &Placement)>> = BTreeMap::new();
         for (topic, placement) in &changes.placements {
             let factors = (placement.factor, placement.from_factor);
@@ -77,7 +78,8 @@ impl Steps<'_> {
         }
     }
 
-    /// The topics have the same factors.
+    /// Writes the reassignment plans and adds the commands that run them. All topics must have the same old and new
+    /// replication factors.
     fn execute_plans(&mut self, step: &mut Step, placements: &[(&str, &Placement)]) {
         let Placement {
             factor, from_factor, ..
@@ -86,11 +88,11 @@ impl Steps<'_> {
         for (topic, placement) in placements {
             moves.extend(placement.moves.values().map(|planned| (*topic, planned)));
         }
-        for (batch, moves) in (1..).zip(moves.chunks(BATCH)) {
+        for (batch, moves) in (1..).zip(moves.chunks(BATCH_SIZE)) {
             self.file(&format!("plan-{batch}.json"), plan(moves, |planned| &planned.to));
             self.file(&format!("undo-{batch}.json"), plan(moves, |planned| &planned.from));
         }
-        let batches = moves.len().div_ceil(BATCH);
+        let batches = moves.len().div_ceil(BATCH_SIZE);
         let number = step.number;
         let in_batches = |body: &[String]| {
             let batch = if batches == 1 { "1" } else { "$batch" };
@@ -140,7 +142,7 @@ impl Steps<'_> {
         }
         let while_paused = |commands: &[String]| [&pause, commands, &resume].concat();
         let topics = self.array("topics", &topics);
-        // This also finds partitions that were added since the description, which no plan has.
+        // This check also catches partitions that were added after the cluster was described, and so are in no plan.
         let check = format!("have_in_sync {factor} \"${{topics[@]}}\"");
         step.run_tools(&while_paused(&[in_batches(&execute("$plan", "$undo")), topics, check]));
 
@@ -180,7 +182,7 @@ impl Steps<'_> {
         }
     }
 
-    /// `count` is a number.
+    /// `count` is the new number of partitions, in decimal.
     fn add_partitions_to(&mut self, topic: &str, count: &str, cures: &Cures) {
         let mut step = self.begin(format!("Give {} {count} partitions", markdown_code(topic)), cures);
         step.say(
@@ -201,7 +203,7 @@ impl Steps<'_> {
     }
 }
 
-/// Carries out one plan. `plan` and `back` are shell variables.
+/// The commands that carry out one plan. `plan` and `back` are the shell variables for the plan and its undo plan.
 fn execute(plan: &str, back: &str) -> Vec<String> {
     vec![
         "wait_until all_in_sync".to_owned(),
@@ -219,7 +221,7 @@ fn reassign_tool(action: &str, plan: &str) -> String {
     )
 }
 
-/// The checks read it too, and need one partition on each line.
+/// A reassignment plan as JSON. `checks.sh` parses it too, and needs one partition per line.
 fn plan(moves: &[(&str, &Move)], replicas: impl Fn(&Move) -> &Vec<u32>) -> String {
     let lines = moves.iter().map(|(topic, planned)| {
         let (topic, replicas) = (serde_json::json!(topic), serde_json::json!(replicas(planned)));
@@ -234,7 +236,7 @@ fn plan(moves: &[(&str, &Move)], replicas: impl Fn(&Move) -> &Vec<u32>) -> Strin
     )
 }
 
-/// `kafka-topics.sh` takes a regular expression, so `a.b` would also alter `a-b`.
+/// Escapes a topic name. `kafka-topics.sh` takes a regular expression, so `a.b` would also alter `a-b`.
 fn pattern(topic: &str) -> String {
     let mut pattern = String::new();
     for c in topic.chars() {

@@ -13,11 +13,11 @@ use crate::operation::is_dynamic;
 const SESSION_TIMEOUT: &str = "broker.session.timeout.ms";
 const HEARTBEAT: &str = "broker.heartbeat.interval.ms";
 
-/// What one rolling restart changes.
+/// The changes applied by one rolling restart.
 #[derive(Default)]
 pub(super) struct Restart {
     pub settings: BTreeMap<String, Change>,
-    /// By broker.
+    /// The changes of `broker.rack`, keyed by broker id.
     pub racks: BTreeMap<u32, Change>,
 }
 
@@ -33,7 +33,8 @@ impl Steps<'_> {
         }
         let dynamic = restart.settings.extract_if(.., |name, _| is_dynamic(name));
         self.set_cluster_defaults(BTreeMap::from_iter(dynamic));
-        // A restarted controller would fence the brokers that still send their heartbeats at the old interval.
+        // Roll out the heartbeat interval first, or a restarted controller would fence brokers that still use the old
+        // interval.
         if restart.outpaces_heartbeats() {
             let mut first = Restart::default();
             first.settings.extend(restart.settings.remove_entry(HEARTBEAT));
@@ -118,7 +119,7 @@ impl Steps<'_> {
 
     fn roll_by_hand(&self, step: &mut Step, restart: &Restart) {
         let Restart { settings, racks } = restart;
-        // A cluster that reads ZooKeeper's settings has no metadata quorum.
+        // A cluster with ZooKeeper settings has no metadata quorum.
         let has_quorum = !settings.keys().any(|name| name.starts_with("zookeeper."));
         if !settings.is_empty() {
             let nodes = if has_quorum { "broker and controller" } else { "broker" };
@@ -156,11 +157,11 @@ impl Steps<'_> {
         step.run_tools(&self.restart_commands(restart, OLD, has_quorum));
     }
 
-    /// Restarts each node, and waits until it has the values of one side.
+    /// Commands that restart each node and wait until it reports the values selected by `side`.
     fn restart_commands(&self, restart: &Restart, side: Side, has_quorum: bool) -> Vec<String> {
         let Restart { settings, racks } = restart;
         let mut commands = vec!["no_throttle".to_owned()];
-        let mut turn = Vec::from(
+        let mut loop_body = Vec::from(
             [
                 "wait_until all_in_sync",
                 "wait_until voters_in_sync",
@@ -170,11 +171,11 @@ impl Steps<'_> {
             .map(String::from),
         );
         let applies = |command: &String| has_quorum || !command.contains("voters_in_sync");
-        turn.retain(applies);
-        turn.extend(running_with(settings, side));
+        loop_body.retain(applies);
+        loop_body.extend(running_with(settings, side));
         let mut brokers = self.present.brokers.clone();
         if racks.is_empty() {
-            commands.push(for_each(&self.each_broker(), &turn));
+            commands.push(for_each(&self.each_broker(), &loop_body));
         } else {
             let rack_of = |broker| racks.get(broker).map_or(String::new(), |rack| side(rack).to_owned());
             if settings.is_empty() {
@@ -182,17 +183,17 @@ impl Steps<'_> {
             }
             let pairs = Vec::from_iter(brokers.iter().map(|broker| format!("{broker}:{}", rack_of(broker))));
             commands.push(array("racks", &pairs));
-            turn.insert(0, "broker=${pair%%:*} rack=${pair#*:}".to_owned());
-            turn.push(format!(
+            loop_body.insert(0, "broker=${pair%%:*} rack=${pair#*:}".to_owned());
+            loop_body.push(format!(
                 "[[ -z $rack ]] || wait_until broker_has \"$broker\" {RACK} \"$rack\""
             ));
-            commands.push(for_each("pair in \"${racks[@]}\"", &turn));
+            commands.push(for_each("pair in \"${racks[@]}\"", &loop_body));
         }
         if !settings.is_empty() && has_quorum {
             commands.push(format!("controllers=$(dedicated_controllers {})", self.broker_ids()));
-            let turn = ["wait_until voters_in_sync", "restart \"$controller\""].map(String::from);
-            // Unlike a variable, a command's output is split into words in zsh too.
-            commands.push(for_each("controller in $(echo \"$controllers\")", &turn));
+            let loop_body = ["wait_until voters_in_sync", "restart \"$controller\""].map(String::from);
+            // Use `echo`, since zsh splits a command's output into words, but not a variable.
+            commands.push(for_each("controller in $(echo \"$controllers\")", &loop_body));
         }
         commands.extend(
             ["wait_until voters_in_sync", "wait_until all_in_sync"]
@@ -213,7 +214,7 @@ impl Steps<'_> {
 }
 
 impl Restart {
-    /// Whether a session of the new length has room for fewer than two heartbeats at the old interval.
+    /// Whether the new session timeout is shorter than two of the old heartbeat intervals.
     fn outpaces_heartbeats(&self) -> bool {
         let value = |name: &str, side: Side| side(self.settings.get(name)?).parse::<u64>().ok();
         let intervals = value(HEARTBEAT, OLD).zip(value(SESSION_TIMEOUT, NEW));
@@ -221,14 +222,15 @@ impl Restart {
     }
 }
 
-/// The check that a higher default of `min.insync.replicas` stops no topic, not even one that no file showed.
+/// The check that raising the default `min.insync.replicas` blocks no topic, including topics missing from the imported
+/// files.
 pub(super) fn check_of_default(settings: &BTreeMap<String, Change>) -> Option<String> {
     let change = settings.get(MIN_ISR)?;
     let minimum = change.to.parse::<u32>().ok()?;
     (Some(minimum) > change.from.parse().ok()).then(|| format!("default_fits {minimum}"))
 }
 
-/// Waits until `$broker` has the values of one side.
+/// Commands that wait until `$broker` reports the values selected by `side`.
 fn running_with(settings: &BTreeMap<String, Change>, side: Side) -> Vec<String> {
     Vec::from_iter(settings.iter().map(|(name, change)| {
         let (name, value) = (shell_word(name), shell_word(side(change)));

@@ -9,21 +9,21 @@ use super::steps::{Step, Steps};
 use super::text::{for_each, listed, names, option, tool};
 
 const TOPICS: &str = "\"${topics[@]}\"";
-/// The name in `[[quotas]]` for each user or client without a quota of its own.
+/// The name that `[[quotas]]` uses for the default quota of users or clients.
 pub(super) const DEFAULT_ENTITY: &str = "<default>";
 const ELIGIBLE_LEADERS: &str = "eligible.leader.replicas.version";
 
-/// What one step does to each of its topics.
+/// The config changes that one step applies to each of its topics.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Alteration {
     pub settings: BTreeMap<String, Change>,
-    /// The replicas that each partition must have in sync first.
+    /// The number of in-sync replicas that each partition must have before the change.
     pub in_sync: Option<u32>,
-    /// Whether it only lowers `min.insync.replicas` for a move.
+    /// Whether the change only lowers `min.insync.replicas` for the duration of a move.
     pub is_temporary: bool,
 }
 
-/// The values that a command sets: `to`, or `from` to undo it.
+/// Selects the value that a command sets: `to` to apply a change, or `from` to undo it.
 pub(super) type Side = fn(&Change) -> &str;
 pub(super) const OLD: Side = |change| &change.from;
 pub(super) const NEW: Side = |change| &change.to;
@@ -82,7 +82,7 @@ impl Steps<'_> {
             }
             let undo = if deletes { "Deleted records do not return." } else { "" };
             if is_managed {
-                // The operator applies the value whatever the state of the replicas is.
+                // The Topic Operator applies the value regardless of the replicas' state, so check that first.
                 if settings.contains_key(MIN_ISR) {
                     let mut checks = vec!["wait_until all_in_sync".to_owned()];
                     if let Some(count) = alteration.in_sync {
@@ -129,7 +129,7 @@ impl Steps<'_> {
         step.run_tools(&[start, alter(OLD)].concat());
     }
 
-    /// A replica that is out of sync copies no faster than a throttle allows, after a restart too.
+    /// Removes existing replication throttles, which would also slow down replicas that catch up after a restart.
     pub(super) fn remove_throttles(&mut self, changes: &Changes) {
         let mut owners = changes.settings.keys();
         let changes_nodes = owners.any(|owner| matches!(owner, Owner::Nodes | Owner::Broker(_)));
@@ -245,7 +245,7 @@ pub(super) fn cures_of(settings: &BTreeMap<String, Change>) -> Cures {
     Cures::from_iter(settings.values().flat_map(|change| &change.cures).copied())
 }
 
-/// The new values, in a sentence.
+/// Lists the new values, for use in a sentence.
 pub(super) fn assignments(settings: &BTreeMap<String, Change>) -> String {
     listed(
         settings
@@ -254,7 +254,8 @@ pub(super) fn assignments(settings: &BTreeMap<String, Change>) -> String {
     )
 }
 
-/// Sets the values of one side, and deletes the settings that have none there. `entity` is already quoted.
+/// Commands that set the values selected by `side`, and delete the settings whose value is empty. `entity` is already
+/// quoted.
 pub(super) fn alter_configs(entity: &str, settings: &BTreeMap<String, Change>, side: Side) -> Vec<String> {
     let (mut added, mut deleted) = (Vec::new(), Vec::new());
     for (name, change) in settings {
@@ -282,7 +283,7 @@ fn entity(kind: &str, name: Option<&str>) -> Option<String> {
 }
 
 pub(super) fn shortens_retention(name: &str, change: &Change) -> bool {
-    // Kafka's -1 is no limit.
+    // Kafka's -1 means unlimited.
     let limit = |value: &str| value.parse().unwrap_or(u64::MAX);
     matches!(name.trim_start_matches("log."), "retention.ms" | "retention.bytes")
         && limit(&change.to) < limit(&change.from)

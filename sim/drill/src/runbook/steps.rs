@@ -9,19 +9,19 @@ use super::changes::{Changes, Cures};
 use super::text::{array, listed, names, paragraph, references, script};
 use crate::results::{Present, Strimzi};
 
-/// The most names that a step lists on the page. More are in a file.
+/// The maximum number of names that a step lists on the page. Longer lists go into a file.
 const INLINE_NAMES: usize = 20;
-/// About a quarter of 1 Gbit/s, in bytes a second.
+/// About a quarter of 1 Gbit/s, in bytes per second.
 const DEFAULT_THROTTLE: u64 = 30_000_000;
 
-/// Collects the steps. The other modules add those of their kind.
+/// Collects the runbook's steps. Each sibling module adds one kind of step.
 pub(super) struct Steps<'a> {
     pub present: &'a Present,
-    /// The weaknesses through which a rolling restart did harm in the drill.
+    /// The weaknesses that made a rolling restart harmful in the drill.
     pub exposed_by_restarts: Cures,
-    /// Whether a replication throttle was described that no step so far has removed.
+    /// Whether the described cluster has a replication throttle that no step has removed yet.
     pub is_throttled: bool,
-    /// Whether a patch of the user's files has the changes of the next steps.
+    /// Whether the changes of the upcoming steps are also in a patch of the user's files.
     pub has_patch: bool,
     pub list: Vec<Step>,
     pub files: Vec<(String, String)>,
@@ -29,16 +29,16 @@ pub(super) struct Steps<'a> {
 
 pub(super) struct Step {
     pub number: usize,
-    /// Markdown, as are the blocks.
+    /// The title and the blocks are Markdown.
     pub title: String,
     pub cures: Cures,
     pub blocks: Vec<String>,
-    /// Whether it needs Kafka's tools, and with them a bootstrap server.
+    /// Whether the step runs Kafka's tools, and so needs a bootstrap server.
     pub uses_tools: bool,
 }
 
 impl Steps<'_> {
-    /// Replicas come before `min.insync.replicas`, that before restarts, and those before clients.
+    /// Adds the steps in a safe order: replicas, then `min.insync.replicas`, then restarts, then clients.
     pub fn add(&mut self, changes: &Changes) {
         self.remove_throttles(changes);
         self.provision(changes);
@@ -54,7 +54,7 @@ impl Steps<'_> {
         self.deploy(changes);
     }
 
-    /// The next step, which counts once it is pushed to `list`.
+    /// Creates the next step. The caller must push it to `list`.
     pub fn begin(&self, title: String, cures: &Cures) -> Step {
         Step {
             number: self.list.len() + 1,
@@ -65,7 +65,7 @@ impl Steps<'_> {
         }
     }
 
-    /// Adds a file of the next step, and returns its path for the commands.
+    /// Adds a file for the step being built, and returns the path that commands should use.
     pub fn file(&mut self, name: &str, content: String) -> String {
         let name = format!("step-{}-{name}", self.list.len() + 1);
         let path = format!("{FOLDER}/{name}");
@@ -73,7 +73,7 @@ impl Steps<'_> {
         path
     }
 
-    /// The command of the next step that assigns an array.
+    /// A shell command that assigns an array. Long arrays are sourced from a file of the step being built.
     pub fn array(&mut self, name: &str, items: &[String]) -> String {
         if items.len() <= INLINE_NAMES {
             return array(name, items);
@@ -155,13 +155,13 @@ impl Step {
         self.run(commands);
     }
 
-    /// Starts the last part of the step. Commands that follow undo it.
+    /// Starts the step's undo section. Commands added afterwards undo the step.
     pub fn undo(&mut self, text: &str) {
         self.say(format!("**Undo.** {text}").trim_end());
     }
 }
 
-/// The bytes a second that a broker may send, and receive, for moves.
+/// The replication throttle for moves, in bytes per second per broker and direction.
 pub(super) fn throttle(present: &Present) -> u64 {
     present.nic.map_or(DEFAULT_THROTTLE, |nic| (nic / 4).max(1))
 }

@@ -15,14 +15,14 @@ use crate::results::Strimzi;
 
 const KUBECTL: &str = "kubectl \"${namespace[@]}\"";
 const REBALANCE: &str = "trial-runbook";
-/// The most resources that a step shows on the page. More are in a file.
+/// The maximum number of resources that a step shows on the page. Longer lists go into a file.
 const INLINE_RESOURCES: usize = 3;
 
-/// What moves a topic's replicas.
+/// The mechanism that moves a topic's replicas.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Mover {
     Tools,
-    /// It has Cruise Control carry out a change of `spec.replicas`.
+    /// The Topic Operator, which has Cruise Control carry out a change of `spec.replicas`.
     TopicOperator,
     /// A `KafkaRebalance`, which covers all topics.
     Rebalance,
@@ -45,8 +45,8 @@ impl Steps<'_> {
         let Some(strimzi) = &self.present.strimzi else {
             return Mover::Tools;
         };
-        // Deploying Cruise Control restarts the brokers. That stops the very topics that need replicas, and on ephemeral
-        // storage it loses them.
+        // Do not ask the user to deploy Cruise Control. That restarts the brokers, which takes topics with too few
+        // replicas offline, or loses them on ephemeral storage.
         if !strimzi.cruise_control {
             Mover::Tools
         } else if placement.factor == placement.from_factor {
@@ -73,8 +73,8 @@ impl Steps<'_> {
         );
     }
 
-    /// The commands that pause the resources of these topics, and those that resume them, if there are any. Without
-    /// Cruise Control, the Topic Operator would delete a move's throttle from a topic within two minutes.
+    /// The commands that pause and resume reconciliation of these topics' resources, if needed. Without Cruise Control,
+    /// the Topic Operator would delete a move's throttle from a topic within two minutes.
     pub(super) fn pause_topics(&mut self, topics: &[String]) -> Option<[Vec<String>; 2]> {
         let strimzi = self
             .present
@@ -95,7 +95,7 @@ impl Steps<'_> {
         ])
     }
 
-    /// Makes the resources agree with what Kafka's tools have done.
+    /// Updates the `KafkaTopic` resources to match the replication factor set with Kafka's tools.
     pub(super) fn declare_replicas(&mut self, cures: &Cures, topics: &[&str], from_factor: u32, factor: u32) {
         let topics = Vec::from_iter(topics.iter().copied().filter(|topic| self.has_resource(topic)));
         if topics.is_empty() {
@@ -124,7 +124,7 @@ impl Steps<'_> {
         self.patch(step, &patch, Some(json!({ "config": values(settings, OLD) })), undo);
     }
 
-    /// `count` is a number.
+    /// `count` is the new number of partitions, in decimal.
     pub(super) fn change_partitions(&mut self, step: &mut Step, topic: &str, count: &str) {
         let patch = self.topics(&[topic], json!({ "partitions": value(count) }));
         self.patch(step, &patch, None, "");
@@ -153,7 +153,8 @@ impl Steps<'_> {
         let can_stop = for_each(&format!("broker in {brokers}"), &["can_stop \"$broker\"".to_owned()]);
         let mut checks = vec!["no_throttle".to_owned(), "wait_until all_in_sync".to_owned()];
         checks.extend(check_of_default(&restart.settings));
-        // Nothing can spare a broker until a minimum that is too high has been lowered, which takes no restart.
+        // Skip `can_stop` for dynamic settings. They need no restart, and the check would fail until an excessive
+        // `min.insync.replicas` is lowered.
         if !restart.racks.is_empty() || !restart.settings.keys().all(|name| is_dynamic(name)) {
             checks.push(can_stop);
         }
@@ -201,7 +202,7 @@ impl Steps<'_> {
             return;
         }
         let mut step = self.begin("Spread the replicas with Cruise Control".to_owned(), &cures);
-        // New brokers get replicas only under the default goals, which include the racks.
+        // New brokers get replicas only under Cruise Control's default goals, which include rack awareness.
         let spec = if changes.provisions.is_empty() {
             // Cruise Control refuses `RackAwareGoal` if any topic has more replicas than there are racks.
             json!({ "goals": ["RackAwareDistributionGoal"], "skipHardGoalCheck": true })
@@ -219,7 +220,7 @@ impl Steps<'_> {
         step.blocks.push(fenced("yaml", &text));
         let file = self.file("rebalance.yaml", text);
         let rebalance = format!("kafkarebalance/{REBALANCE}");
-        // kubectl takes a negative timeout for a week.
+        // kubectl treats a negative timeout as one week.
         let wait = |condition| format!("{KUBECTL} wait {rebalance} --for=condition={condition} --timeout=-1s");
         step.run(&[
             format!("{KUBECTL} create --filename {file}"),
@@ -250,7 +251,7 @@ impl Steps<'_> {
         }
     }
 
-    /// Each topic has a resource.
+    /// A patch of these topics' resources. Every topic must have a `KafkaTopic`.
     fn topics(&self, topics: &[&str], spec: Value) -> Patch<'static> {
         Patch {
             kind: "KafkaTopic",
@@ -259,7 +260,8 @@ impl Steps<'_> {
         }
     }
 
-    /// Shows the changed fields of the resources, and the commands that patch them. `old` is the `spec` that undoes it.
+    /// Shows the changed fields of the resources, and the commands that patch them. `old` is the `spec` that undoes the
+    /// patch.
     fn patch(&mut self, step: &mut Step, patch: &Patch<'_>, old: Option<Value>, undo: &str) {
         let spec = yaml(&json!({ "spec": patch.spec }), 0);
         let documents = Vec::from_iter(patch.names.iter().map(|name| self.header(patch.kind, name) + &spec));
@@ -278,12 +280,15 @@ impl Steps<'_> {
         let resources = self.array("resources", &resources);
         let commands = |spec: &Value| {
             let patch = shell_word(&json!({ "spec": spec }).to_string());
-            // One at a time, so that Cruise Control moves one topic at a time.
-            let turn = [
+            // Patch the resources one by one, so that Cruise Control moves one topic at a time.
+            let loop_body = [
                 format!("{KUBECTL} patch \"$resource\" --type merge --patch {patch}"),
                 "wait_until is_reconciled \"$resource\"".to_owned(),
             ];
-            [resources.clone(), for_each("resource in \"${resources[@]}\"", &turn)]
+            [
+                resources.clone(),
+                for_each("resource in \"${resources[@]}\"", &loop_body),
+            ]
         };
         step.run(&commands(&patch.spec));
         if let Some(old) = old {
@@ -292,7 +297,7 @@ impl Steps<'_> {
         }
     }
 
-    /// A resource up to the end of its `metadata`.
+    /// The YAML of a resource up to the end of its `metadata`.
     fn header(&self, kind: &str, name: &str) -> String {
         let strimzi = self.strimzi();
         let mut resource = json!({ "apiVersion": strimzi.api_version, "kind": kind, "metadata": { "name": name } });
@@ -311,12 +316,12 @@ fn values(settings: &BTreeMap<String, Change>, side: Side) -> Map<String, Value>
     )
 }
 
-/// In a merge patch, null removes a field.
+/// Converts a setting's value to JSON. An empty value becomes null, which removes the field in a merge patch.
 fn value(text: &str) -> Value {
     match (text, text.parse::<i64>()) {
         ("", _) => Value::Null,
         ("true" | "false", _) => (text == "true").into(),
-        // Tools that read numbers as floats would round a larger one.
+        // Keep larger numbers as strings, since tools that parse numbers as floats would round them.
         (_, Ok(number)) if number.unsigned_abs() < 1 << 53 => number.into(),
         _ => text.into(),
     }

@@ -1,7 +1,7 @@
-//! The search for cures of one failure's harms.
+//! Searches for cures for the harms of one failure.
 //!
-//! A cell is rerun with its own cures, and with no other that could change its result. Cells that agree on every topic
-//! and client that they depend on share a trial.
+//! Each cell is rerun with its own cures, and without any other cure that could change its result. Cells share a trial
+//! if they need the same changes to every topic and client that they depend on.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,13 +18,14 @@ use crate::results::{Cell, Cured, Harm, Procedure, Row, Subject};
 use crate::scope::{Flows, Scope};
 use crate::{defaults, origins};
 
-/// Alternates between [`Treatment::next_batches`] and [`Treatment::take_rerun`], and ends with [`Treatment::finish`].
+/// The cure search for one failure. Call [`Treatment::next_batches`] and [`Treatment::take_rerun`] alternately, then
+/// [`Treatment::finish`].
 pub(crate) struct Treatment<'a> {
     base: &'a Scenario,
     prerequisites: Prerequisites<'a>,
     failure: Failure,
     row: Row,
-    /// One for each cell of `row`.
+    /// The search for each cell of `row`, in the same order.
     searches: Vec<Search>,
     /// The folders of the reruns so far.
     reruns: Vec<String>,
@@ -33,14 +34,14 @@ pub(crate) struct Treatment<'a> {
 /// The search for one cell.
 #[derive(Default)]
 struct Search {
-    /// In the order in which they were proposed.
+    /// The cures, in the order in which they were proposed.
     cures: Vec<Cure>,
     has_untried: bool,
     was_rerun: bool,
     proof: Option<Proof>,
 }
 
-/// A rerun in which a cell's first cures worked.
+/// Evidence from a rerun that the first `cures` cures of a cell work.
 struct Proof {
     cures: usize,
     cured: Cured,
@@ -53,15 +54,15 @@ struct Proof {
 /// The cells that share a rerun.
 pub(crate) struct Batch {
     cells: Vec<usize>,
-    /// The scenario after their operations.
+    /// The scenario with the cells' cures applied.
     pub cured: Scenario,
-    /// Their subjects, and all others that the operations could harm.
+    /// The cells' subjects, and all other subjects that the cures could harm.
     pub subjects: BTreeSet<Subject>,
-    /// Whether an operation takes a restart of the brokers.
+    /// Whether any operation requires restarting the brokers.
     pub restarts: bool,
 }
 
-/// The operations that a rerun has on each scope. An empty set says that it must have none.
+/// The operations that a rerun must apply to each scope. An empty set means that the scope must stay unchanged.
 type Demands<'a> = BTreeMap<Scope, BTreeSet<&'a Operation>>;
 
 impl<'a> Treatment<'a> {
@@ -118,7 +119,7 @@ impl<'a> Treatment<'a> {
         self.batches(&untried)
     }
 
-    /// The same for the cures that have worked.
+    /// The reruns that apply only the cures that have already worked.
     pub fn verified_batches(&self) -> Vec<Batch> {
         let searches = self.searches.iter().enumerate();
         self.batches(&Vec::from_iter(
@@ -126,7 +127,7 @@ impl<'a> Treatment<'a> {
         ))
     }
 
-    /// `cells` has the index of each cell, and how many of its cures to apply.
+    /// Groups cells into shared reruns. `cells` holds the index of each cell and the number of its cures to apply.
     fn batches(&self, cells: &[(usize, usize)]) -> Vec<Batch> {
         if cells.is_empty() {
             return Vec::new();
@@ -167,7 +168,7 @@ impl<'a> Treatment<'a> {
         batches
     }
 
-    /// `file` is the user's scenario.
+    /// Records the result of a batch's rerun, and proposes further cures where needed. `file` is the user's scenario.
     pub fn take_rerun(&mut self, file: &Scenario, batch: &Batch, rerun: &Row) {
         self.reruns.push(rerun.folder.clone());
         let kind = self.failure.kind;
@@ -188,7 +189,8 @@ impl<'a> Treatment<'a> {
         };
         let flows = Flows::of(self.base);
         let mut casualties = Vec::new();
-        // Another broker may be the active controller in a rerun, and its topics are no casualties of a cure.
+        // If brokers are also controllers, the rerun may fail a different broker. Harm to that broker's topics is not a
+        // side effect of a cure.
         let has_same_target = !kind.hits_controller() || self.base.cluster.dedicated_controllers > 0;
         for original in self.row.cells.iter().filter(|_| has_same_target && !kind.is_severe()) {
             if let Some(cell) = after.get(&original.subject).filter(|cell| is_casualty(original, cell)) {
@@ -208,7 +210,7 @@ impl<'a> Treatment<'a> {
                 _ if rerun.inconclusive.is_some() => continue,
                 Some(cell) => *cell,
                 None if original.subject == Subject::Cluster => &unharmed_cluster,
-                // A failure of consumers has cells only for the topics that it harms.
+                // After a consumer failure, only harmed topics have cells, so a missing cell means no harm.
                 None if kind.hits_consumers() && matches!(original.subject, Subject::Topic(_)) => &unharmed_cluster,
                 None => continue,
             };
@@ -263,7 +265,7 @@ impl<'a> Treatment<'a> {
         }
     }
 
-    /// The row with its causes, and with only those cures that worked. `procedures` gets their operations.
+    /// Returns the row with its causes and only the cures that worked, and appends their operations to `procedures`.
     pub fn finish(mut self, procedures: &mut Vec<Procedure>) -> Row {
         let first = self
             .searches
@@ -285,20 +287,20 @@ impl<'a> Treatment<'a> {
             let (tried, untried) = search.cures.split_at(proof.cures);
             cell.causes.clear();
             for (cure, indexes) in by_setting(tried) {
-                // A later operation replaces one of its kind on the same topic or client, which was not enough.
+                // A later operation replaces an earlier, insufficient one of the same kind on the same topic or client.
                 let mut operations = BTreeMap::new();
                 for index in indexes {
-                    let mut own: BTreeMap<_, Vec<Operation>> = BTreeMap::new();
+                    let mut by_kind: BTreeMap<_, Vec<Operation>> = BTreeMap::new();
                     for (step, operation) in tried[index].steps.iter().zip(&proof.operations[index]) {
                         let kind = (
-                            operation.stage(),
+                            operation.phase(),
                             &step.scope,
                             quota_entity(operation),
                             node_setting(operation),
                         );
-                        own.entry(kind).or_default().push(operation.clone());
+                        by_kind.entry(kind).or_default().push(operation.clone());
                     }
-                    operations.extend(own);
+                    operations.extend(by_kind);
                 }
                 if !operations.is_empty() {
                     let mut procedure = Procedure {
@@ -334,7 +336,7 @@ impl<'a> Treatment<'a> {
 }
 
 impl Search {
-    /// Adds the cures for a harmed cell, apart from those that it has already.
+    /// Adds the proposed cures for a harmed cell, skipping those already known.
     fn add(&mut self, proposed: Vec<Cure>, kind: Kind, cell: &Cell) {
         // Most outages under a severe failure have no cure, and single failures show those that have one.
         let is_worth_a_trial = !kind.is_severe() || cell.has(Harm::Loss) || kind == Kind::ControllerAndBroker;
@@ -348,7 +350,8 @@ impl Search {
     }
 }
 
-/// The cure with the origin of what it changes, with the defaults behind that, and with what the disks need first.
+/// Completes a cure with the origin of the value it changes, changes to the defaults behind that value, and any disk
+/// changes it needs first.
 fn complete(base: &Scenario, prerequisites: &Prerequisites<'_>, mut cure: Cure) -> Cure {
     let changed = operations(&cure).find(|operation| !matches!(operation, Operation::Provision { .. }));
     cure.cause.origin = changed.and_then(|operation| origins::trace(base, operation, &cure.cause.text));
@@ -394,14 +397,15 @@ fn is_casualty(original: &Cell, rerun: &Cell) -> bool {
         .any(|harm| rerun.has(harm) && !original.has(harm))
 }
 
-/// Under a severe failure, a cure may trade a loss for an outage. Under any, it may leave a lesser harm that no setting
-/// of the library cures.
+/// Whether the rerun counts as cured. Under a severe failure, any lesser harm is acceptable, such as an outage instead
+/// of a loss. Otherwise, only lesser harms that no setting of the library cures may remain.
 fn is_cured(kind: Kind, original: &Cell, rerun: &Cell, cures: &[Cure]) -> bool {
     let is_incurable = |harm: &Harm| cures.iter().any(|cure| cure.remains == Some(*harm));
     rerun.harm() < original.harm() && (kind.is_severe() || rerun.harms.iter().all(is_incurable))
 }
 
-/// One cure for each setting, with the indexes of all that it stands for. It has the first cause and the last cure.
+/// Merges the cures for each setting into one, with the first cause and the last change. Also returns the indexes of
+/// the merged cures.
 fn by_setting(cures: &[Cure]) -> Vec<(Cure, Vec<usize>)> {
     let mut merged: Vec<(Cure, Vec<usize>)> = Vec::new();
     for (index, cure) in cures.iter().enumerate() {

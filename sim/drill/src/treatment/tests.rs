@@ -2,7 +2,7 @@ use super::*;
 use crate::layout::Domain;
 use crate::testing::{row, scenario};
 
-/// `pair` has no replica to spare, and shares its producer with `orders`.
+/// A scenario in which the topic `pair` has no replica to spare, and shares its producer with `orders`.
 fn weak() -> Scenario {
     scenario(
         "cluster.config = { 'min.insync.replicas' = 2 }

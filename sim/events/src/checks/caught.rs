@@ -1,25 +1,24 @@
-//! Which check finds which planted defect.
+//! Maps each quirk (a deliberately planted defect) to the check that detects it.
 
 use super::Check;
 
-/// A quirk, with the check that names its cause.
+/// A quirk, and the check that identifies its cause.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Caught {
-    /// The name of the quirk.
+pub struct QuirkCheck {
     pub quirk: &'static str,
     /// The check that is violated.
     pub by: Check,
 }
 
-impl Caught {
-    /// The name of the shipped scenario that brings the quirk up.
-    pub fn story(&self) -> String {
+impl QuirkCheck {
+    /// The name of the shipped scenario that triggers the quirk.
+    pub fn scenario(&self) -> String {
         format!("history/{}", self.quirk)
     }
 }
 
-/// Every quirk. `trial quirks` plants each in its story, and sees its check violated.
-pub const CAUGHT: [Caught; 74] = [
+/// Every quirk. `trial quirks` enables each in its scenario, and verifies that its check is violated.
+pub const QUIRK_CHECKS: [QuirkCheck; 74] = [
     caught("truncate-to-high-watermark", Check::R11),
     caught("epoch-end-next-larger", Check::R10),
     caught("fetch-epoch-unfenced", Check::R12),
@@ -37,9 +36,9 @@ pub const CAUGHT: [Caught; 74] = [
     caught("topic-recreate-confusion", Check::ReplicaDivergence),
     caught("oversize-batch-wedges-replication", Check::L8),
     caught("hot-partition-isr-flap", Check::L4),
-    caught("redirect-outside-isr", Check::WrongAnswer),
+    caught("redirect-outside-isr", Check::WrongResponse),
     caught("redirect-waits-for-records", Check::LateResponse),
-    caught("follower-redirects", Check::WrongAnswer),
+    caught("follower-redirects", Check::WrongResponse),
     caught("offline-read-replica-kept", Check::StalledConsumer),
     caught("vote-not-persisted", Check::Q1),
     caught("commit-prior-epoch-entry", Check::Q7),
@@ -84,7 +83,7 @@ pub const CAUGHT: [Caught; 74] = [
     caught("retention-synonym-forgotten", Check::L10),
     caught("reassignment-shrinks-isr", Check::R16),
     caught("cancel-keeps-log", Check::StrayReplica),
-    caught("reassignment-hides-epoch", Check::WrongAnswer),
+    caught("reassignment-hides-epoch", Check::WrongResponse),
     caught("added-partition-starts-at-end", Check::WrongStartOffset),
     caught("late-write-lowers-start", Check::WrongStartOffset),
     caught("deleted-topic-blocks-pruning", Check::L10),
@@ -96,8 +95,8 @@ pub const CAUGHT: [Caught; 74] = [
     caught("serves-before-acls", Check::WrongAuthorization),
 ];
 
-const fn caught(quirk: &'static str, by: Check) -> Caught {
-    Caught { quirk, by }
+const fn caught(quirk: &'static str, by: Check) -> QuirkCheck {
+    QuirkCheck { quirk, by }
 }
 
 #[cfg(test)]
@@ -109,6 +108,6 @@ mod tests {
     #[test]
     fn every_quirk_is_caught_by_a_check() {
         let quirks: Vec<&str> = Quirks::ALL.iter().map(|(quirk, _)| *quirk).collect();
-        assert_eq!(CAUGHT.map(|caught| caught.quirk).as_slice(), quirks);
+        assert_eq!(QUIRK_CHECKS.map(|caught| caught.quirk).as_slice(), quirks);
     }
 }

@@ -2,7 +2,8 @@
 
 use super::Unit;
 
-/// `Variant = "id" "name", unit: "meaning";`, where only a check with a short id has a name.
+/// Declares the checks, each as `Variant = "id" "name", unit: "meaning";`. Only checks whose id is a short code have a
+/// separate name.
 macro_rules! checks {
     ($($variant:ident = $id:literal $($name:literal)?, $unit:ident: $meaning:literal;)*) => {
         /// One of Trial's built-in checks. They are ordered by severity, the most severe first.
@@ -23,7 +24,7 @@ macro_rules! checks {
                 match self { $(Check::$variant => [$($name,)?].first().copied(),)* }
             }
 
-            /// The check of this id or name.
+            /// The check with this id or name.
             pub fn from_name(name: &str) -> Option<Check> {
                 match name {
                     $($id $(| $name)? => Some(Check::$variant),)*
@@ -36,7 +37,7 @@ macro_rules! checks {
                 match self { $(Check::$variant => $meaning,)* }
             }
 
-            /// What its findings are counted in, also for `at_most` and `at_least`.
+            /// The unit in which the check's findings are counted, including for `at_most` and `at_least`.
             pub fn unit(self) -> Unit {
                 match self { $(Check::$variant => Unit::$unit,)* }
             }
@@ -80,7 +81,7 @@ checks! {
     UndetectedTruncation = "undetected-truncation", Times: "a consumer continued although the log had been truncated below its position";
     DeletedUnread = "deleted-unread", Records: "records were deleted before a consumer read them";
     UnfoundedAck = "unfounded-ack", Batches: "a producer reported success for a batch that no leader had acknowledged";
-    AnswerOrder = "answer-order", Requests: "a node responded to a request before an earlier one on the same connection";
+    ResponseOrder = "answer-order", Requests: "a node responded to a request before an earlier one on the same connection";
     Unanswered = "unanswered", Times: "a healthy node never responded to a request, or timed it out early";
     SkippedProcessing = "skipped-processing", Records: "a group committed an offset past records that it had neither \
         processed nor forwarded. The count is of the records that were never processed or, if all were, of those committed early";
@@ -193,7 +194,7 @@ checks! {
         topic was deleted, a replica kept records after DeleteRecords, or the cleaner left work undone";
     L11 = "L11" "livelock", Times: "an election or a rebalance began without a cause, or a node keeps retrying \
         sooner than its back-off allows";
-    WrongAnswer = "wrong-answer", Times: "a node responded with an unjustified error, or with data that contradicts its log or the metadata";
+    WrongResponse = "wrong-answer", Times: "a node responded with an unjustified error, or with data that contradicts its log or the metadata";
     SettingNotKept = "setting-not-kept", Times: "a client or broker did not respect a configured size, count or time; the finding \
         names the setting";
     LateResponse = "late-response", Requests: "a leader held a Fetch response that names a preferred read replica";
@@ -248,7 +249,7 @@ checks! {
 }
 
 impl Check {
-    /// The checks of programs whose findings are warnings, unless a scenario names them.
+    /// The checks of programs whose findings are only warnings, unless a scenario names the check.
     #[doc(hidden)]
     pub const ADVISORY: [Check; 5] = [
         Check::NeedlessRepeat,
@@ -280,7 +281,8 @@ impl Check {
     }
 }
 
-/// A signature for a reader: an id of a check at its beginning, or behind a key such as `at_most`, has its name beside it.
+/// Makes a signature readable by adding the check's name after its id. The id is at the start, or follows a key such as
+/// `at_most`.
 pub fn readable(signature: &str) -> String {
     let (key, rest) = match signature.split_once(": ") {
         Some((key @ ("at_most" | "at_least"), rest)) => (format!("{key}: "), rest),
@@ -296,7 +298,7 @@ pub fn readable(signature: &str) -> String {
     }
 }
 
-/// [`readable`], if it says more than the signature.
+/// The [`readable`] form of a signature, or `None` if that adds nothing.
 pub fn title(signature: &str) -> Option<String> {
     Some(readable(signature)).filter(|title| title != signature)
 }

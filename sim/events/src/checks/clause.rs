@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use super::{Check, Ruling};
 
-/// `Variant = "name", [checks that it excuses]: "sentence";`
+/// Declares the clauses, each as `Variant = "name", [checks that it excuses]: "sentence";`.
 macro_rules! clauses {
     ($($variant:ident = $name:literal, [$($check:ident),*]: $sentence:literal;)*) => {
         /// A condition under which Kafka allows what a check found.
@@ -22,13 +22,13 @@ macro_rules! clauses {
                 match self { $(Clause::$variant => $name,)* }
             }
 
-            /// The checks whose findings it can allow.
+            /// The checks whose findings this clause can allow.
             pub fn excuses(self) -> &'static [Check] {
                 match self { $(Clause::$variant => &[$(Check::$check),*],)* }
             }
 
-            /// When it applies, as a sentence without a full stop. The text before the first colon is a label short
-            /// enough for a table.
+            /// When the clause applies, as a sentence without a full stop. The text before the first colon is a label
+            /// short enough for a table.
             pub fn sentence(self) -> &'static str {
                 match self { $(Clause::$variant => $sentence,)* }
             }
@@ -276,7 +276,8 @@ clauses! {
 }
 
 impl Clause {
-    /// Returns the ruling that this clause allows a finding. Its reason is `detail`, followed by the clause's sentence.
+    /// Returns a ruling that allows a finding under this clause. The reason is `detail`, followed by the clause's
+    /// sentence.
     #[must_use]
     pub fn with(self, detail: impl fmt::Display) -> Ruling {
         Ruling::Allowed(format!("{detail}: {self}"))
@@ -298,7 +299,7 @@ impl From<Clause> for Ruling {
 impl Ruling {
     /// The clause that allows the finding. `None` for other rulings, and for a user-defined reason.
     ///
-    /// It is recovered from the sentence, so prefer [`Finding::clause`](super::Finding::clause).
+    /// The clause is recovered from the reason's text, so prefer [`Finding::clause`](super::Finding::clause).
     #[must_use]
     pub fn clause(&self) -> Option<Clause> {
         let Ruling::Allowed(text) = self else { return None };
@@ -308,7 +309,8 @@ impl Ruling {
 }
 
 impl Check {
-    /// When the contract allows what this check finds: the sentences of its [clauses](Check::clauses). `None` if never.
+    /// The conditions under which this check's findings are allowed: the sentences of its [clauses](Check::clauses).
+    /// `None` if they never are.
     #[must_use]
     pub fn allowed_when(self) -> Option<&'static str> {
         static SENTENCES: LazyLock<Vec<String>> = LazyLock::new(|| {

@@ -7,21 +7,21 @@ use crate::history::{At, Uid};
 
 /// All findings of a trial.
 ///
-/// Counts are in the [unit](Check::unit) of each check, so one finding may count for many records, and a record that
-/// is found again counts once. Of each check and kind of ruling, the earliest [`Findings::KEPT`] are kept whole.
+/// Counts are in each check's [unit](Check::unit), so one finding may count as many records, and a record that is found
+/// twice counts once. For each check and kind of ruling, the earliest [`Findings::KEPT`] findings are kept in full.
 #[derive(Clone, Default, Debug)]
 pub struct Findings {
     /// Invariant: sorted by [`Finding::at`].
     kept: Vec<Finding>,
-    tallies: BTreeMap<(Check, Kind), Tally>,
+    counters: BTreeMap<(Check, Kind), Counters>,
 }
 
 /// What a finding adds to the count of its check.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Count {
-    /// This many, which no other finding counts.
+    /// Adds this amount, without deduplication.
     Plus(u64),
-    /// Those of these ids that no earlier finding of the check has counted.
+    /// Adds one for each id that no earlier finding of the check has counted.
     Distinct(Vec<u64>),
 }
 
@@ -33,15 +33,15 @@ enum Kind {
 }
 
 #[derive(Clone, Default, Debug)]
-struct Tally {
+struct Counters {
     count: u64,
     ids: BTreeSet<u64>,
     kept: u64,
-    /// When the last of those that are kept happened.
+    /// The time of the latest kept finding.
     latest: At,
-    /// The weaknesses of Kafka that explain some of them.
+    /// The Kafka weaknesses that explain some of these findings.
     weaknesses: BTreeSet<Weakness>,
-    /// The rules that reported them.
+    /// The rules that reported these findings.
     rules: BTreeSet<&'static str>,
 }
 
@@ -49,17 +49,18 @@ impl Count {
     /// One occurrence.
     pub const ONE: Count = Count::Plus(1);
 
-    /// The thing with this id.
+    /// Counts the item with this id once, however often it is found.
     pub fn id(id: u64) -> Count {
         Count::Distinct(vec![id])
     }
 
-    /// These records. They are told apart by uid, because after a loss another record may take the same offset.
+    /// Counts each of these records once. Records are identified by uid, because after a loss another record may take
+    /// the same offset.
     pub fn records(uids: impl IntoIterator<Item = Uid>) -> Count {
         Count::Distinct(uids.into_iter().map(|uid| uid.0).collect())
     }
 
-    /// This record. One without a uid cannot be told from others, and counts each time.
+    /// Counts one record. A record without a uid cannot be deduplicated, so it counts every time.
     pub fn record(uid: impl Into<Option<Uid>>) -> Count {
         uid.into().map_or(Count::ONE, |uid| Count::id(uid.0))
     }
@@ -76,8 +77,8 @@ impl Findings {
         });
     }
 
-    /// Adds a finding about something that happened at `at`, unless it counts nothing new. `describe` runs only if the
-    /// finding is kept: there may be thousands.
+    /// Adds a finding that happened at `at`, unless `count` contains nothing new. There may be thousands, so `describe`
+    /// runs only if the finding is kept.
     pub fn report(
         &mut self,
         check: Check,
@@ -91,15 +92,15 @@ impl Findings {
         }
     }
 
-    /// Counts a finding, and returns whether it is among the earliest.
+    /// Counts a finding, and returns whether it is early enough to be kept.
     fn count(&mut self, check: Check, kind: Kind, at: At, count: Count) -> bool {
-        let tally = self.tallies.entry((check, kind)).or_default();
+        let counters = self.counters.entry((check, kind)).or_default();
         let new = match count {
             Count::Plus(count) => count,
-            Count::Distinct(ids) => ids.into_iter().filter(|id| tally.ids.insert(*id)).count() as u64,
+            Count::Distinct(ids) => ids.into_iter().filter(|id| counters.ids.insert(*id)).count() as u64,
         };
-        tally.count += new;
-        new > 0 && (tally.kept < Findings::KEPT || at < tally.latest)
+        counters.count += new;
+        new > 0 && (counters.kept < Findings::KEPT || at < counters.latest)
     }
 
     fn keep(&mut self, finding: Finding) {
@@ -110,56 +111,56 @@ impl Findings {
             let is_alike = |kept: &Finding| (kept.check, Kind::of(&kept.ruling)) == key;
             kept.iter().rposition(is_alike).expect("one was just inserted")
         };
-        let tally = self.tallies.entry(key).or_default();
-        if tally.kept < Findings::KEPT {
-            tally.kept += 1;
+        let counters = self.counters.entry(key).or_default();
+        if counters.kept < Findings::KEPT {
+            counters.kept += 1;
         } else {
             self.kept.remove(last(&self.kept));
         }
-        tally.latest = self.kept[last(&self.kept)].at;
+        counters.latest = self.kept[last(&self.kept)].at;
     }
 
     /// Notes that a weakness of Kafka explains a finding of `check` with this ruling.
     #[doc(hidden)]
     pub fn attribute(&mut self, check: Check, ruling: &Ruling, weakness: Weakness) {
-        let tally = self.tallies.entry((check, Kind::of(ruling))).or_default();
-        tally.weaknesses.insert(weakness);
+        let counters = self.counters.entry((check, Kind::of(ruling))).or_default();
+        counters.weaknesses.insert(weakness);
     }
 
     /// Notes that `rule` reported a finding of `check` with this ruling.
     #[doc(hidden)]
     pub fn record_rule(&mut self, check: Check, ruling: &Ruling, rule: &'static str) {
-        let tally = self.tallies.entry((check, Kind::of(ruling))).or_default();
-        tally.rules.insert(rule);
+        let counters = self.counters.entry((check, Kind::of(ruling))).or_default();
+        counters.rules.insert(rule);
     }
 
     /// Each violated check, once for each rule that reported it.
     pub fn violated_rules(&self) -> impl Iterator<Item = (Check, &'static str)> {
-        let violated = self.tallies.iter().filter(|((_, kind), _)| *kind == Kind::Violation);
-        violated.flat_map(|((check, _), tally)| tally.rules.iter().map(|rule| (*check, *rule)))
+        let violated = self.counters.iter().filter(|((_, kind), _)| *kind == Kind::Violation);
+        violated.flat_map(|((check, _), counters)| counters.rules.iter().map(|rule| (*check, *rule)))
     }
 
     /// The weaknesses of Kafka that explain some of the findings, allowed or not.
     #[must_use]
     pub fn weaknesses(&self) -> BTreeSet<Weakness> {
-        self.tallies
+        self.counters
             .values()
-            .flat_map(|tally| &tally.weaknesses)
+            .flat_map(|counters| &counters.weaknesses)
             .copied()
             .collect()
     }
 
-    /// Allows the violations of `check` for a reason of the user's.
+    /// Turns the violations of `check` into allowed findings, with a user-defined reason.
     pub fn allow(&mut self, check: Check, reason: &str) {
-        let Some(violations) = self.tallies.remove(&(check, Kind::Violation)) else {
+        let Some(violations) = self.counters.remove(&(check, Kind::Violation)) else {
             return;
         };
-        let allowed = self.tallies.entry((check, Kind::Allowed)).or_default();
+        let allowed = self.counters.entry((check, Kind::Allowed)).or_default();
         let counted_twice = violations.ids.into_iter().filter(|id| !allowed.ids.insert(*id)).count();
         allowed.count += violations.count - counted_twice as u64;
         allowed.weaknesses.extend(violations.weaknesses);
-        let is_meant = |finding: &mut Finding| finding.check == check && finding.ruling == Ruling::Violation;
-        for finding in self.kept.extract_if(.., is_meant).collect::<Vec<_>>() {
+        let is_violation = |finding: &mut Finding| finding.check == check && finding.ruling == Ruling::Violation;
+        for finding in self.kept.extract_if(.., is_violation).collect::<Vec<_>>() {
             let ruling = Ruling::Allowed(reason.to_owned());
             self.keep(Finding { ruling, ..finding });
         }
@@ -175,7 +176,7 @@ impl Findings {
         }
     }
 
-    /// Begins the evidence of each kept finding with the text that `lead` returns for it, if any.
+    /// Prefixes the evidence of each kept finding with the text that `lead` returns for it, if any.
     #[doc(hidden)]
     pub fn lead_with(&mut self, mut lead: impl FnMut(&Finding) -> Option<String>) {
         for finding in &mut self.kept {
@@ -186,7 +187,7 @@ impl Findings {
     }
 
     fn total(&self, check: Check, kind: Kind) -> u64 {
-        self.tallies.get(&(check, kind)).map_or(0, |tally| tally.count)
+        self.counters.get(&(check, kind)).map_or(0, |counters| counters.count)
     }
 
     /// How many violations `check` found, in its [unit](Check::unit).

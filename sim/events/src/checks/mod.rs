@@ -1,23 +1,23 @@
-//! What the checkers found, and what follows from it.
+//! The catalogue of checks, their findings, and the contract that decides which findings are allowed.
 
 use crate::history::At;
 
+mod advice;
 mod caught;
 mod checks;
 mod clause;
 mod findings;
 mod unit;
-mod way_out;
 mod weakness;
 
-pub use caught::{CAUGHT, Caught};
+pub use advice::{advice_for_error, cause_of, with_advice};
+pub use caught::{QUIRK_CHECKS, QuirkCheck};
 pub use checks::title;
 pub use checks::{Check, readable};
 pub use clause::Clause;
 pub use findings::{Count, Findings};
 pub use reports::verdict::Word;
 pub use unit::Unit;
-pub use way_out::{cause_of, way_out_of, with_way_out};
 pub use weakness::Weakness;
 
 /// Whether a finding is a violation, is allowed, or could not be decided.
@@ -25,9 +25,9 @@ pub use weakness::Weakness;
 pub enum Ruling {
     /// A guarantee was broken.
     Violation,
-    /// The contract allows it, for this reason. [`Finding::clause`] names the clause.
+    /// The contract allows the finding, for the given reason. [`Finding::clause`] names the clause.
     Allowed(String),
-    /// It cannot be decided, for this reason.
+    /// The finding cannot be decided, for the given reason.
     Unknown(String),
 }
 
@@ -38,15 +38,16 @@ pub struct Finding {
     pub check: Check,
     /// Whether the finding is a violation.
     pub ruling: Ruling,
-    /// The clause that allows it. `None` for other rulings, and for a user-defined reason.
+    /// The clause that allows the finding. `None` if it is not allowed, or is allowed for a user-defined reason.
     pub clause: Option<Clause>,
     /// The kind of finding, without ids, offsets or times, so that similar findings can be grouped.
     pub shape: String,
     /// One sentence with the details, such as the record's id, partition and offset.
     pub evidence: String,
-    /// When it happened, even if it was judged only at the end of the trial.
+    /// When the problem happened, even if it was only detected at the end of the trial.
     pub at: At,
-    /// The events that show it, oldest first: at most eight, unless it is about real programs.
+    /// The events that demonstrate the finding, oldest first. There are at most eight, except in findings about real
+    /// programs.
     pub witness: Vec<String>,
 }
 

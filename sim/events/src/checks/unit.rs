@@ -1,4 +1,4 @@
-//! What the findings of a check are counted in.
+//! The units in which findings are counted.
 
 use reports::units::show_count;
 

@@ -2,14 +2,14 @@
 
 use super::{Check, Clause};
 
-/// `Variant = "name", "anchor in docs/kafka.md", "regression scenario": "cause", "extent", "way out";`, the last of
-/// which is optional.
+/// Declares the weaknesses, each as `Variant = "name", "anchor in docs/kafka.md", "regression scenario": "cause",
+/// "extent", "advice";`. The advice is optional.
 macro_rules! weaknesses {
     ($($variant:ident = $name:literal, $anchor:literal, $scenario:literal: $cause:literal, $extent:literal $(, $way_out:literal)?;)*) => {
         /// A known way in which Kafka breaks one of its guarantees.
         ///
-        /// A finding that it explains says so. The finding is still a violation, unless a [clause](Weakness::clause)
-        /// covers it or the scenario's `allow` names the weakness.
+        /// A finding that is explained by a weakness names it. The finding is still a violation, unless a
+        /// [clause](Weakness::clause) covers it or the scenario's `allow` lists the weakness.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
         #[non_exhaustive]
         pub enum Weakness { $(#[doc = $cause] $variant,)* }
@@ -17,7 +17,7 @@ macro_rules! weaknesses {
         impl Weakness {
             /// Every known weakness.
             pub const ALL: &'static [Weakness] = &[$(Weakness::$variant,)*];
-            /// Their names, in the same order.
+            /// The names of all weaknesses, in the order of [`Weakness::ALL`].
             pub const NAMES: &'static [&'static str] = &[$($name,)*];
 
             /// What Kafka does wrong, as a sentence without a full stop.
@@ -25,22 +25,22 @@ macro_rules! weaknesses {
                 match self { $(Weakness::$variant => $cause,)* }
             }
 
-            /// Which findings it explains: about whom, where and when.
+            /// Which findings the weakness explains: whom they affect, where and when.
             pub fn extent(self) -> &'static str {
                 match self { $(Weakness::$variant => $extent,)* }
             }
 
-            /// What a user can do about it, if that is known.
+            /// What a user can do about the weakness, if anything is known.
             pub fn way_out(self) -> Option<&'static str> {
                 match self { $(Weakness::$variant => None$(.or(Some($way_out)))?,)* }
             }
 
-            /// The section of the manual that explains it.
+            /// The section of the manual that explains the weakness.
             pub fn link(self) -> &'static str {
                 match self { $(Weakness::$variant => concat!("docs/kafka.md#", $anchor),)* }
             }
 
-            /// The shipped scenario that shows it.
+            /// The shipped scenario that reproduces the weakness.
             pub fn scenario(self) -> &'static str {
                 match self { $(Weakness::$variant => concat!("regressions/", $scenario),)* }
             }
@@ -129,7 +129,7 @@ impl Weakness {
         Weakness::ALL.iter().copied().find(|weakness| weakness.name() == name)
     }
 
-    /// The clause that allows its findings of `check` in every scenario, if there is one.
+    /// The clause that allows this weakness's findings of `check` in every scenario, if there is one.
     #[must_use]
     pub fn clause(self, check: Check) -> Option<Clause> {
         let clause = match self {

@@ -1,23 +1,21 @@
-//! What real programs say to each other, without its contents.
+//! The traffic between real programs, without its contents.
 
 use std::sync::Arc;
 
 use super::Link;
 
-/// A step on a connection between two programs.
+/// An event on a connection between two real programs.
 ///
-/// An exchange is what a client sends until the server next replies, and that reply.
+/// An exchange consists of everything that a client sends until the server's next reply, and that reply.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Exchange {
-    /// The connection and its ends.
     pub link: Link,
     /// The server's port.
     pub port: u16,
-    /// The kind of the request, such as `POST /charges` or `COMMIT`, if its protocol is known. It holds no values.
+    /// The kind of request, such as `POST /charges` or `COMMIT`, if the protocol is known. It contains no data values.
     pub label: Option<Arc<str>>,
-    /// The outcome that a reply states, such as `500` or `error`.
+    /// The status in the reply, such as `500` or `error`.
     pub status: Option<Arc<str>>,
-    /// What happened.
     pub step: ExchangeStep,
 }
 
@@ -33,7 +31,7 @@ impl Exchange {
         }
     }
 
-    /// Whether the status reports a failure. A 404 does not: it is the usual answer to a look-up.
+    /// Whether the status reports a failure. A 404 does not count, since it is a normal response to a lookup.
     pub fn is_error(&self) -> bool {
         let status = self.status.as_deref().unwrap_or_default();
         status
@@ -42,20 +40,20 @@ impl Exchange {
     }
 }
 
-/// What happens on a connection between two programs. The entry's process is the subject of each sentence.
+/// The events on a connection between two programs. Each is recorded for the end that performs or observes it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum ExchangeStep {
     /// The client learns that the connection is established.
     Connected,
-    /// The client learns that it was refused, or that the attempt timed out.
+    /// The client learns that the connection was refused, or that the attempt timed out.
     Refused,
     /// The client sends the first bytes of a request.
     Requested,
-    /// The server receives them.
+    /// The server receives the first bytes of the request.
     Received,
     /// The server sends the first bytes of its reply.
     Responded,
-    /// The client receives them.
+    /// The client receives the first bytes of the reply.
     Returned,
     /// Either end closes the connection.
     Closed,

@@ -1,6 +1,6 @@
-//! What happened, in the order in which it happened: the clients' operations and the environment's events.
+//! The history of a trial: the clients' operations and the environment's events, in the order in which they happened.
 //!
-//! Together with the machines' trace events ([`broker_core::trace`]) this is all that checkers and reports read.
+//! Checks and reports read only this history and the state machines' trace events ([`broker_core::trace`]).
 
 use core::hash::Hasher as _;
 use core::time::Duration;
@@ -33,10 +33,11 @@ pub use share::{Acknowledgements, DeliveredRecord, ShareEvent, ShareStep};
 pub use thread_stall::ThreadStall;
 pub use transaction::{Decision, TransactionNumber, TransactionStep, Transactional, Transformed};
 
-/// The node of the first client, unless a broker has this id or a higher one. Clients always come after the servers.
+/// The node id of the first client, unless a broker has this id or a higher one. Client ids are always above server
+/// ids.
 pub const FIRST_CLIENT: u32 = 1001;
 
-/// The node of an event that concerns no single node.
+/// The placeholder node id for events that concern no single node.
 pub const NOWHERE: NodeId = NodeId(u32::MAX);
 
 /// Simulated time, in nanoseconds since the trial began. Faults of the nodes' clocks do not affect it.
@@ -72,7 +73,7 @@ impl SimTime {
 impl ops::Add<Duration> for SimTime {
     type Output = SimTime;
 
-    /// Saturates at the end of time.
+    /// Saturates instead of overflowing.
     #[inline]
     fn add(self, later: Duration) -> SimTime {
         let nanos = u64::try_from(later.as_nanos()).unwrap_or(u64::MAX);
@@ -111,15 +112,15 @@ pub struct At {
     pub time: SimTime,
 }
 
-/// The id of a sent record, unique within a trial and counted from 1. It is the big-endian prefix of the record's
-/// value. A tombstone carries it in a header.
+/// The id of a sent record, unique within a trial and counted from 1. It is stored big-endian at the start of the
+/// record's value, or in a header for a tombstone.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub struct Uid(pub u64);
 
 broker_core::row!(newtype SimTime, Uid);
 broker_core::row!(struct At { step, time });
 
-/// One line of the history.
+/// One entry of the history.
 #[derive(Clone, Debug)]
 pub struct Entry {
     /// The step and simulated time of the entry.
@@ -133,7 +134,8 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// The entry that any other consumer would have recorded, if this is such a step of a share consumer.
+    /// Converts a share consumer's entry to the entry that an ordinary consumer would record, if there is an
+    /// equivalent.
     #[inline]
     pub fn as_consumer_entry(&self) -> Option<Entry> {
         let What::Share(event) = &self.what else { return None };
@@ -143,8 +145,8 @@ impl Entry {
         })
     }
 
-    /// The line by itself, or one line for each of the sends that it is about.
-    pub fn singly(&self) -> impl Iterator<Item = Cow<'_, Entry>> {
+    /// Splits an entry for a batch of acknowledged sends into one entry per send. Other entries are returned unchanged.
+    pub fn split_sends(&self) -> impl Iterator<Item = Cow<'_, Entry>> {
         let sends = match &self.what {
             What::SendsOk(ok) if ok.uids.len() > 1 => Some(ok),
             _ => None,
@@ -167,7 +169,7 @@ impl Entry {
     }
 }
 
-/// What happened.
+/// The kind of a history entry, with its details.
 #[derive(Clone, Debug)]
 pub enum What {
     /// A program handed a record to its producer.
@@ -178,66 +180,65 @@ pub enum What {
     SendFailed(SendFailed),
     /// The send may have taken effect, or may still.
     SendUnknown(SendUnknown),
-    /// All sends of a producer have ended, and it still counts so many bytes of `buffer.memory` as used.
+    /// All of a producer's sends have ended, but it still counts this many bytes of `buffer.memory` as used.
     BufferHeld(u64),
     /// A producer was opened with these settings.
     ProducerOpened(Arc<ProducerConfig>),
     /// A consumer was opened with these settings.
     ConsumerOpened(Arc<ConsumerConfig>),
-    /// A program has closed its consumer, which took so long.
+    /// A program closed its consumer, which took this long.
     ConsumerClosed(Duration),
-    /// A program's listener was notified of a rebalance.
+    /// A program's rebalance listener was called.
     Notified(Rebalance),
-    /// A consumer cannot go on by itself: its program's next poll ends with an error.
+    /// A consumer hit an error that it cannot recover from, so the program's next poll fails.
     ConsumerFailed(ConsumerFailure),
     /// A poll returned records, in this order.
     Polled(Vec<PolledRecord>),
-    /// A consumer's program moved a position by itself.
-    Sought(Sought),
-    /// A consumer's program moved a position to an offset that its consumer has to ask for.
-    SoughtTo(SoughtTo),
-    /// A consumer's program wants no records of a partition for now, or wants them again.
+    /// A program called `seek` with an explicit offset.
+    SeekInvoked(SeekInvoked),
+    /// A program called `seek` with a target that the consumer must look up, such as the end of the log.
+    SeekToInvoked(SeekToInvoked),
+    /// A program paused or resumed a partition.
     Paused(Paused),
-    /// A program began to work on a record.
+    /// A program began to process a record.
     ProcessBegun(Processing),
-    /// It ended that work.
+    /// A program finished an attempt to process a record.
     ProcessEnded(ProcessEnded),
-    /// A program asked its consumer to commit positions, or the consumer did so by itself.
+    /// An offset commit began, either requested by the program or automatic.
     CommitInvoked(CommitInvoked),
-    /// A commit ended.
+    /// An offset commit ended.
     CommitEnded(CommitEnded),
     /// A program called a service.
     ServiceCalled(ServiceCalled),
-    /// A fault began or ended.
+    /// A process started or ended, or a fault began or ended.
     Environment(Environment),
-    /// A transactional producer took a step.
+    /// A call of a transactional producer, or its result.
     Transaction(Transactional),
-    /// A program made an output of an input.
+    /// A program produced an output record from an input record.
     Transformed(Transformed),
     /// Something happened on a connection between two real programs.
     Exchange(Exchange),
-    /// A member of a share group took a step.
+    /// An operation of a share group member.
     Share(Box<ShareEvent>),
 }
 
-// Lines are moved by value.
+// Entries are moved by value, so keep them small.
 const _: () = assert!(size_of::<What>() <= 112);
 
 /// The sends of one batch took effect.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SendsOk {
-    /// Which records, in the order of the log.
+    /// The records' ids, in log order.
     pub uids: Vec<Uid>,
-    /// Where they went.
     pub partition: TopicPartition,
-    /// The offset of the first of them, if the ack has one.
+    /// The offset of the first record, if the acknowledgement includes one.
     pub base_offset: Option<Offset>,
-    /// Under which promise.
+    /// The `acks` setting with which the batch was sent.
     pub acks: Acks,
 }
 
 impl SendsOk {
-    /// The offset of the `nth` of them, from 0.
+    /// The offset of the batch's `nth` record, counted from 0.
     pub fn offset(&self, nth: usize) -> Option<Offset> {
         Some(self.base_offset?.plus(nth as i64))
     }
@@ -248,7 +249,7 @@ impl SendsOk {
 pub struct SendFailed {
     /// The id of the record that was not written.
     pub uid: Uid,
-    /// Where it was to go, if its producer had decided that.
+    /// The target partition, if the producer had chosen one.
     pub partition: Option<TopicPartition>,
     /// The error that the producer reported.
     pub error: ErrorCode,
@@ -259,74 +260,63 @@ pub struct SendFailed {
 pub struct SendUnknown {
     /// The id of the record whose outcome is unknown.
     pub uid: Uid,
-    /// Where it was to go, if its producer had decided that.
+    /// The target partition, if the producer had chosen one.
     pub partition: Option<TopicPartition>,
-    /// The error that the producer reported; its process may also have died ([`ErrorCode::UnknownServerError`]).
+    /// The error that the producer reported, or [`ErrorCode::UnknownServerError`] if its process died first.
     pub error: ErrorCode,
 }
 
-/// A consumer's program moved a position by itself.
+/// A program called `seek` with an explicit offset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Sought {
-    /// Of which partition.
+pub struct SeekInvoked {
     pub partition: TopicPartition,
-    /// Where to.
     pub to: Offset,
 }
 
-/// A consumer's program moved a position to an offset that its consumer has to ask for.
+/// A program called `seek` with a target that the consumer must look up, such as the end of the log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct SoughtTo {
-    /// Of which partition.
+pub struct SeekToInvoked {
     pub partition: TopicPartition,
-    /// Where to.
     pub spec: OffsetSpec,
 }
 
-/// A consumer's program paused a partition, or resumed it.
+/// A program paused or resumed a partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Paused {
-    /// Which partition.
     pub partition: TopicPartition,
-    /// Whether it is paused from now on.
+    /// `true` for a pause, `false` for a resume.
     pub is_paused: bool,
 }
 
-/// A program ended its work on a record.
+/// A program finished an attempt to process a record.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ProcessEnded {
-    /// Which.
     pub processing: Processing,
-    /// With what.
     pub outcome: ProcessOutcome,
 }
 
-/// A program asked its consumer to commit positions, or the consumer did so by itself.
+/// An offset commit began, either requested by the program or automatic.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CommitInvoked {
-    /// The group.
     pub group: GroupId,
-    /// The positions: the next offsets to read.
+    /// The offsets to commit: for each partition, the next offset to read.
     pub offsets: Vec<(TopicPartition, Offset)>,
 }
 
-/// A commit ended.
+/// An offset commit ended.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CommitEnded {
-    /// The group.
     pub group: GroupId,
-    /// The positions.
     pub offsets: Vec<(TopicPartition, Offset)>,
-    /// Success, or why not; anything retriable may have taken effect.
+    /// The result of the commit. After a retriable error, the commit may still have taken effect.
     pub error: ErrorCode,
 }
 
 /// A program called a service.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ServiceCalled {
-    /// Its name.
     pub service: Arc<str>,
-    /// For which record.
+    /// The record for which the call was made, if any.
     pub uid: Option<Uid>,
     /// Whether the call took effect.
     pub effect: bool,
@@ -334,79 +324,76 @@ pub struct ServiceCalled {
     pub ok: bool,
 }
 
-/// What the configuration of a producer promises of its sends.
+/// The delivery guarantees that follow from a producer's configuration.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct SendPromise {
-    /// When they are answered.
+pub struct SendGuarantees {
     pub acks: Acks,
-    /// A batch may be stored twice: it is sent again, and the broker does not know it.
-    pub may_double: bool,
-    /// A batch may be overtaken by a later one.
+    /// Whether a retried batch may be stored twice, because the broker cannot recognise it as a duplicate.
+    pub may_duplicate: bool,
+    /// Whether a batch may be overtaken by a later one.
     pub may_reorder: bool,
-    /// The parts of a batch that was too large may be overtaken, also without retries.
+    /// Whether the parts of an oversized batch that was split may be overtaken, which can happen even without retries.
     pub may_reorder_parts: bool,
-    /// A batch is given up after this time (`delivery.timeout.ms`).
-    pub within: Duration,
-    /// The pause before a batch is sent again to the same leader for the first time, and the longest there is
-    /// (`retry.backoff.ms`, `retry.backoff.max.ms`).
-    pub pauses: (Duration, Duration),
+    /// The time after which a batch fails (`delivery.timeout.ms`).
+    pub delivery_timeout: Duration,
+    /// The initial and the maximum backoff between attempts to the same leader (`retry.backoff.ms`,
+    /// `retry.backoff.max.ms`).
+    pub backoffs: (Duration, Duration),
 }
 
-impl SendPromise {
-    /// What these settings promise.
-    pub fn of(config: &ProducerConfig) -> SendPromise {
+impl SendGuarantees {
+    pub fn of(config: &ProducerConfig) -> SendGuarantees {
         let in_flight = config.max_in_flight_requests_per_connection;
         let idempotent = config.enable_idempotence && config.acks == AcksSetting::All && in_flight <= 5;
-        let may_double = !idempotent && config.retries > 0;
-        SendPromise {
+        let may_duplicate = !idempotent && config.retries > 0;
+        SendGuarantees {
             acks: match config.acks {
                 AcksSetting::None => Acks::None,
                 AcksSetting::Leader => Acks::Leader,
                 AcksSetting::All => Acks::All,
             },
-            may_double,
-            may_reorder: may_double && in_flight > 1,
+            may_duplicate,
+            may_reorder: may_duplicate && in_flight > 1,
             may_reorder_parts: !idempotent && in_flight > 1,
-            within: Duration::from_millis(config.delivery_timeout_ms),
-            pauses: (
+            delivery_timeout: Duration::from_millis(config.delivery_timeout_ms),
+            backoffs: (
                 Duration::from_millis(config.retry_backoff_ms),
                 Duration::from_millis(config.retry_backoff_max_ms),
             ),
         }
     }
 
-    /// The least time from an attempt to the next, if the leader is the same: twice as long after each, less a fifth by chance
-    /// (KIP-580).
-    pub fn least_pause(&self, attempt: u32) -> Duration {
-        let (first, longest) = self.pauses;
+    /// The minimum backoff after `attempt` if the leader is unchanged. It doubles with each attempt, less 20 % for
+    /// jitter (KIP-580).
+    pub fn min_backoff(&self, attempt: u32) -> Duration {
+        let (first, longest) = self.backoffs;
         let doubled = first.saturating_mul(1_u32.checked_shl(attempt.saturating_sub(1)).unwrap_or(u32::MAX));
         (doubled.min(longest.max(first)) * 4 / 5).min(longest)
     }
 }
 
-/// Why a consumer cannot go on by itself.
+/// An error that a consumer cannot recover from by itself.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ConsumerFailure {
-    /// It has no position in a partition, and `auto.offset.reset` is `none`.
+    /// The consumer has no position in a partition, and `auto.offset.reset` is `none`.
     NoPosition(TopicPartition),
-    /// The log was cut below its position, and `auto.offset.reset` is `none`.
-    LogCut(TopicPartition, Offset),
-    /// Its group has no place for it: FENCED_INSTANCE_ID, GROUP_MAX_SIZE_REACHED, INCONSISTENT_GROUP_PROTOCOL and the like.
-    NoPlace(GroupId, ErrorCode),
+    /// The log was truncated below the consumer's position, and `auto.offset.reset` is `none`.
+    LogTruncated(TopicPartition, Offset),
+    /// The group rejected the consumer, for example with FENCED_INSTANCE_ID, GROUP_MAX_SIZE_REACHED or
+    /// INCONSISTENT_GROUP_PROTOCOL.
+    JoinRejected(GroupId, ErrorCode),
 }
 
-/// A program's work on one record.
+/// A program's attempt to process one record.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Processing {
-    /// For which group; none without one.
+    /// The consumer's group, if it has one.
     pub group: Option<GroupId>,
-    /// Where the record was read.
     pub partition: TopicPartition,
-    /// Its offset.
     pub offset: Offset,
-    /// Its name, if its value has one.
+    /// The record's id, if it carries one.
     pub uid: Option<Uid>,
-    /// Counts the attempts at this record through all topics that it passes, from 1.
+    /// The number of this attempt, from 1, counted across all topics that the record has passed through.
     pub attempt: u32,
 }
 
@@ -415,68 +402,64 @@ pub struct Processing {
 pub enum ProcessOutcome {
     /// The record was processed successfully.
     Processed,
-    /// This attempt failed, and the same program will try again before it goes on.
+    /// This attempt failed, and the same program will try again before it moves on.
     WillRetry,
     /// This attempt failed; a copy was acknowledged by the retry topic.
     Retried(Uid),
     /// This attempt failed; a copy was acknowledged by the dead-letter topic.
     DeadLettered(Uid),
-    /// This attempt failed, and the program goes on without the record.
+    /// This attempt failed, and the program skipped the record.
     Skipped,
 }
 
-/// Where a record of a retry or dead-letter topic comes from; a program writes it into the record's headers.
+/// The origin of a record in a retry or dead-letter topic. The program stores it in the record's headers.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Hop {
-    /// The first record, as a producer sent it.
+    /// The id of the original record, as a producer sent it.
     pub origin: Uid,
-    /// Where the record was read that this one is a copy of.
+    /// The partition and offset of the record that this one was copied from.
     pub from: (TopicPartition, Offset),
     /// How many attempts were made before this copy.
     pub attempts: u32,
-    /// Before this time nobody may try again.
+    /// The earliest time at which the record may be retried.
     pub not_before: Option<SimTime>,
-    /// Whether it is a dead letter.
+    /// Whether the copy is for a dead-letter topic rather than a retry topic.
     pub dead_letter: bool,
 }
 
 /// A record as its program sent it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SentRecord {
-    /// Its name.
     pub uid: Uid,
-    /// Where to.
     pub topic: TopicName,
-    /// Its key.
     pub key: Option<Bytes>,
-    /// Its value: the uid, and then what it carries.
+    /// The record's value: the uid, followed by the payload.
     pub value: Option<Bytes>,
-    /// Of key, value and headers ([`fingerprint`]).
+    /// A hash of the key, value and headers ([`fingerprint`]).
     pub fingerprint: u32,
-    /// Of the value behind its uid ([`Digests::payload`]): equal for all copies of one record.
+    /// A hash of the value without its uid ([`Digests::payload`]), which is equal for all copies of a record.
     pub payload: u32,
-    /// Where it comes from, if it is a copy in a retry or dead-letter topic.
+    /// The record's origin, if it is a copy in a retry or dead-letter topic.
     pub hop: Option<Box<Hop>>,
-    /// Whether it only shows that its sender reaches the partition after the heal. No program gets it.
+    /// Whether the record is a probe, which only tests that the sender can reach the partition after all faults have
+    /// ended. Programs never receive probes.
     pub is_probe: bool,
-    /// The transaction that it is part of.
+    /// The transaction that the record belongs to, if any.
     pub transaction: Option<TransactionNumber>,
 }
 
-/// A record as a program's consumer got it; a probe it keeps from the program.
+/// A record as a consumer received it. Probes are included here, although the consumer hides them from the program.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct PolledRecord {
-    /// Where from.
     pub partition: TopicPartition,
-    /// Its offset.
     pub offset: Offset,
-    /// The epoch of the leader that appended it.
+    /// The epoch of the leader that appended the record.
     pub leader_epoch: LeaderEpoch,
-    /// Its name, if its value has one.
+    /// The record's id, if it carries one.
     pub uid: Option<Uid>,
-    /// Of key, value and headers ([`fingerprint`]).
+    /// A hash of the key, value and headers ([`fingerprint`]).
     pub fingerprint: u32,
-    /// Whether it is one of the records that close a trial.
+    /// Whether the record is a probe, written at the end of a trial.
     pub is_probe: bool,
 }
 
@@ -514,14 +497,14 @@ pub enum Environment {
     Halted,
     /// The node halted because its disk failed.
     DiskFailed {
-        /// The number of bytes that it wrote after the failure, which are lost.
+        /// The number of bytes that the node wrote after the failure, all of which are lost.
         lost_bytes: u64,
     },
     /// The node halted because its disk is full.
     DiskFull {
         /// The disk's capacity in bytes.
         disk_size: u64,
-        /// The number of bytes that it wrote after the disk had filled, which are lost.
+        /// The number of bytes that the node wrote after the disk had filled, all of which are lost.
         lost_bytes: u64,
     },
     /// The program returned, and its process ended.
@@ -539,19 +522,20 @@ pub enum Environment {
     FaultEnded(String),
     /// All faults have ended and all nodes are running. The cluster must now recover.
     Healed,
-    /// The fault that has just begun affects only these nodes. Without this line it may affect all of them.
+    /// The fault that has just begun affects only these nodes. Without this event, it may affect any node.
     FaultTargets(Vec<NodeId>),
     /// A fault changes a clock of the node.
     ClockChanged(ClockChange),
     /// A trial with real clients has fallen this far behind real time.
     HostLagged(Duration),
-    /// A real process has failed, as in "exited with code 1". Any further lines are the last that it printed.
+    /// A real process failed. The first line says how, such as "exited with code 1", and any further lines are the end
+    /// of its output.
     Failed(String),
     /// The source or the sink of a pipeline was read.
     Listed(Box<Listing>),
     /// A client has added a version to the schema registry.
     SchemaRegistered(Box<sim_schemas::Registration>),
-    /// A broker whose process has ended was taken out of the cluster. Nobody waits for it any more.
+    /// A stopped broker was removed from the cluster, so the trial no longer waits for it to return.
     Left,
     /// The trial is ending, and is about to ask the first real programs to stop for good.
     Stopping,
@@ -559,27 +543,28 @@ pub enum Environment {
     InvariantChecked {
         /// The invariant's index in the scenario.
         invariant: usize,
-        /// Its message if the invariant is violated, or how the command failed to run.
+        /// `Ok(None)` if the invariant holds, `Ok(Some(message))` if it is violated, and `Err` if the command failed to
+        /// run.
         violation: Result<Option<String>, String>,
     },
     /// One of the scenario's HTTP requests has ended.
     RequestEnded(Box<crate::requests::RequestResult>),
-    /// A fault holds one thread of a real program for a moment.
+    /// A fault briefly stalls one thread of a real program.
     ThreadStalled(Box<ThreadStall>),
     /// Something has happened on the disk of a real program.
     Disk(Box<crate::disks::DiskEvent>),
-    /// A built-in database was listed, to look for the inputs that have no output.
+    /// A built-in database was dumped, to look for inputs that have no output.
     StoreListed {
-        /// Its node.
+        /// The database's node.
         server: NodeId,
-        /// Its tables, or how the query failed.
+        /// The contents of the database's tables, or the query's error.
         output: Result<String, String>,
     },
-    /// An autoscaler has changed the number of workers that it wants.
+    /// An autoscaler has changed its desired number of workers.
     Scaled(Box<Scaling>),
-    /// The process of a worker that its autoscaler does not want has ended. Nobody waits for it any more.
+    /// A worker's process ended because its autoscaler scaled down, so the trial no longer waits for it to return.
     ScaledAway {
-        /// The pods that its deployment still has.
+        /// The number of pods left in the worker's deployment.
         pods: u32,
     },
 }
@@ -587,43 +572,45 @@ pub enum Environment {
 /// A line of a real program's standard output or standard error. It is not part of the history.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Printed {
-    /// When it was read.
+    /// When the line was read.
     pub time: SimTime,
-    /// The instance: `billing/1`.
+    /// The program instance, such as `billing/1`.
     pub program: String,
-    /// Without its line break.
+    /// The line, without its line break.
     pub text: String,
 }
 
 impl Printed {
-    /// The stacks of a race's two accesses end within this many lines.
+    /// A race report's two stack traces end within this many lines of its start.
     pub const RACE_REPORT_LINES: usize = 300;
 
-    /// If a race detector's report begins here: the length of what a wrapper has put before the line, and what was found.
+    /// If this line starts a race detector's report, returns the length of any prefix added by a wrapper, and the kind
+    /// of problem.
     pub fn race_report(&self) -> Option<(usize, &str)> {
         if let Some(prefix) = self.text.strip_suffix("WARNING: DATA RACE") {
             return Some((prefix.len(), "data race"));
         }
         let (prefix, rest) = self.text.split_once("WARNING: ThreadSanitizer: ")?;
         let (kind, _) = rest.split_once(" (pid=")?;
-        // A thread that nobody joins harms no record.
+        // Ignore thread leaks, which harm no record.
         (kind != "thread leak").then_some((prefix.len(), kind))
     }
 }
 
-/// What the source or the sink of a pipeline printed.
+/// The output of the command or query that lists the source or the sink of a pipeline.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub struct Listing {
     /// The pipeline's index in the scenario.
     pub pipeline: usize,
-    /// Otherwise it is the sink.
+    /// `true` for the pipeline's source, `false` for its sink.
     pub is_source: bool,
-    /// Its standard output, or how it failed.
+    /// The command's standard output, or its error.
     pub output: Result<String, String>,
 }
 
 impl Environment {
-    /// Whether it only gives the checks details. Traces and the histories of users leave it out.
+    /// Whether the event only supplies details for the checks. Such events are omitted from traces and from the history
+    /// that users see.
     #[must_use]
     pub fn is_detail(&self) -> bool {
         if let Environment::Disk(event) = self {
@@ -648,30 +635,30 @@ impl Environment {
 pub enum ClockChange {
     /// The wall clock jumps by this many nanoseconds.
     Jump(i64),
-    /// From now on the wall clock gains this many microseconds a second.
+    /// From now on, the wall clock gains this many microseconds per second.
     WallDrift(i64),
-    /// The same for the monotonic clock.
+    /// From now on, the monotonic clock gains this many microseconds per second.
     MonotonicDrift(i64),
 }
 
-/// How a clock runs from one change to the next.
+/// A period in which a clock runs at a constant rate.
 #[derive(Clone, Copy, Debug)]
 pub struct ClockPeriod {
     pub from: SimTime,
-    /// What it shows then, in nanoseconds since the Unix epoch.
+    /// The clock's reading at `from`, in nanoseconds since the Unix epoch.
     pub reading: u64,
-    /// Its nanoseconds per simulated nanosecond, with `FRACTION_BITS` fractional bits.
+    /// Clock nanoseconds per simulated nanosecond, in fixed point with `FRACTION_BITS` fractional bits.
     pub rate: u64,
 }
 
-/// What a fault does, as far as it matters for what is legal meanwhile.
+/// The category of a fault's effect, which determines what the checks allow while the fault is active.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub enum Effect {
     /// Messages or disks are slow, or connections break.
     Disturbance,
-    /// Nodes are cut off from others, both ways.
+    /// Nodes are cut off from others in both directions.
     Isolation,
-    /// A program does not poll. Its consumer goes on, and nobody else notices.
+    /// A program stops polling. Its consumer keeps running, so no other node notices.
     IdleProgram,
     /// Clocks are wrong.
     WrongClock,
@@ -679,32 +666,32 @@ pub enum Effect {
     WrongMetadata,
 }
 
-/// Digests of what a record holds, made in one pass.
+/// Hashes of a record's contents, computed in one pass.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Digests {
-    /// Of key, value and headers.
+    /// A hash of the key, value and headers.
     pub fingerprint: u32,
-    /// Of the value behind its first eight bytes, which are the uid.
+    /// A hash of the value without its first eight bytes, which hold the uid.
     pub payload: u32,
 }
 
 impl Digests {
-    /// Each part counts by its XXH3. This is not the checksum that the batch carries: what damages a record and keeps its
-    /// CRC shows here.
+    /// Hashes each part with XXH3. This is independent of the batch's CRC, so it also detects corruption that leaves
+    /// the CRC valid.
     #[inline(always)]
     pub fn of(key: Option<&[u8]>, value: Option<&[u8]>, headers: &[Header]) -> Digests {
         let (uid, payload) = match value.and_then(|value| value.split_first_chunk::<8>()) {
             Some((uid, payload)) => (u64::from_be_bytes(*uid), Some(payload)),
             None => (0, value),
         };
-        let payload = of_part(payload);
+        let payload = hash_part(payload);
         let mut digest = DigestHasher::new();
         digest.write_u64(payload);
         digest.write_u64(uid);
-        digest.write_u64(of_part(key));
+        digest.write_u64(hash_part(key));
         for header in headers {
-            digest.write_u64(of_part(Some(&header.key)));
-            digest.write_u64(of_part(header.value.as_deref()));
+            digest.write_u64(hash_part(Some(&header.key)));
+            digest.write_u64(hash_part(header.value.as_deref()));
         }
         Digests {
             fingerprint: digest.finish() as u32,
@@ -714,7 +701,7 @@ impl Digests {
 }
 
 #[inline(always)]
-fn of_part(part: Option<&[u8]>) -> u64 {
+fn hash_part(part: Option<&[u8]>) -> u64 {
     match part {
         Some(part) => xxh3_64(part),
         None => 0,
@@ -727,15 +714,17 @@ pub fn fingerprint(key: Option<&[u8]>, value: Option<&[u8]>, headers: &[Header])
     Digests::of(key, value, headers).fingerprint
 }
 
-/// What can be wrong with the answer to a request.
+/// A way in which a node mishandled the response to a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Neglect {
-    /// It came behind that to a later request of the same connection.
+pub enum ResponseAnomaly {
+    /// The response came after the response to a later request on the same connection.
     Overtaken,
-    /// There was none when the client gave the connection up: which API it was, and for how long the request had been there.
+    /// There was no response by the time the client gave up on the connection. Holds the request's API and how long it
+    /// had waited.
     Unanswered(ApiKey, Duration),
-    /// It said after the first time that its own timeout, the second, was over.
-    GivenUpEarly(ApiKey, Duration, Duration),
+    /// The node reported a timeout too early. Holds the request's API, the time that had actually passed, and the
+    /// request's timeout.
+    TimedOutEarly(ApiKey, Duration, Duration),
 }
 
 #[cfg(test)]
@@ -749,18 +738,18 @@ mod tests {
         assert_eq!(time.precise().to_string(), "35.065504s");
     }
 
-    /// `ExponentialBackoffTest`: each pause is twice the one before, up to the longest, and a fifth less or more by chance.
+    /// Ported from Kafka's `ExponentialBackoffTest`: each backoff doubles up to the maximum, with 20 % jitter.
     #[test]
     fn pauses_between_attempts_grow() {
-        let pauses = |config| {
-            let promise = SendPromise::of(&config);
-            [1, 2, 3, 4, 5, 40].map(|attempt| promise.least_pause(attempt).as_millis())
+        let backoffs = |config| {
+            let guarantees = SendGuarantees::of(&config);
+            [1, 2, 3, 4, 5, 40].map(|attempt| guarantees.min_backoff(attempt).as_millis())
         };
-        assert_eq!(pauses(ProducerConfig::default()), [80, 160, 320, 640, 800, 800]);
+        assert_eq!(backoffs(ProducerConfig::default()), [80, 160, 320, 640, 800, 800]);
         let none = ProducerConfig {
             retry_backoff_ms: 0,
             ..ProducerConfig::default()
         };
-        assert_eq!(pauses(none), [0; 6]);
+        assert_eq!(backoffs(none), [0; 6]);
     }
 }

@@ -1,4 +1,4 @@
-//! How checks and reports learn what happens in a trial while it runs.
+//! The callbacks through which checks and reports follow a running trial.
 
 use core::ops;
 
@@ -8,118 +8,124 @@ use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use bytes::Bytes;
 
-use super::{At, ClockPeriod, Entry, Neglect, OfferedLoad, SimTime, Uid};
+use super::{At, ClockPeriod, Entry, OfferedLoad, ResponseAnomaly, SimTime, Uid};
 
-/// A connection and its ends.
+/// A connection and its two ends.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Link {
-    /// Counts the connections of a trial from 0.
+    /// The connection's number within the trial, from 0.
     pub number: usize,
-    /// Who has opened it, and sends requests.
+    /// The node that opened the connection and sends requests.
     pub client: NodeId,
-    /// Who answers them.
+    /// The node that responds to the requests.
     pub server: NodeId,
 }
 
-/// What happens on a connection.
+/// An event on a connection.
 #[derive(Clone, Copy, Debug)]
 pub enum Traffic<'a> {
-    /// Its client begins to open it.
+    /// The client starts to open the connection.
     Opened,
-    /// Its client sends a request.
-    Asked(RequestId, &'a Request),
-    /// Its server reads the request.
+    /// The client sends a request.
+    Requested(RequestId, &'a Request),
+    /// The server reads the request.
     Received(RequestId),
-    /// Its server sends an answer.
-    Answered(RequestId, &'a Response),
-    /// Its client gets the answer.
+    /// The server sends a response.
+    Responded(RequestId, &'a Response),
+    /// The client receives the response.
     Returned(RequestId, &'a Response),
-    /// Its client closes it.
+    /// The client closes the connection.
     Closed,
-    /// Its client learns that it is broken.
+    /// The client learns that the connection is broken.
     Lost,
-    /// Its server closes it.
-    HungUp,
-    /// Its server learns that it is gone.
+    /// The server closes the connection.
+    ClosedByServer,
+    /// The server learns that the connection is gone.
     Abandoned,
 }
 
 impl Traffic<'_> {
-    /// Whether it has no content, or is about records that are written or read without an error: most of all traffic.
+    /// Whether the event has no content, or is error-free Produce or Fetch traffic. Most traffic is routine.
     #[inline]
     pub fn is_routine(self) -> bool {
         match self {
             Traffic::Received(_) | Traffic::Abandoned => true,
-            Traffic::Asked(_, request) => matches!(request, Request::Produce(_) | Request::Fetch(_)),
+            Traffic::Requested(_, request) => matches!(request, Request::Produce(_) | Request::Fetch(_)),
             Traffic::Returned(_, response) => matches!(response, Response::Produce(_) | Response::Fetch(_)),
-            Traffic::Answered(_, Response::Produce(body)) => {
+            Traffic::Responded(_, Response::Produce(body)) => {
                 body.partitions.iter().all(|partition| partition.error.is_ok())
             }
-            Traffic::Answered(_, Response::Fetch(body)) => {
+            Traffic::Responded(_, Response::Fetch(body)) => {
                 body.error.is_ok() && body.partitions.iter().all(|partition| partition.error.is_ok())
             }
-            Traffic::Answered(..) | Traffic::Opened | Traffic::Closed | Traffic::Lost | Traffic::HungUp => false,
+            Traffic::Responded(..) | Traffic::Opened | Traffic::Closed | Traffic::Lost | Traffic::ClosedByServer => {
+                false
+            }
         }
     }
 }
 
-/// Who wants to know what happens, as it happens.
+/// Receives the events of a trial as they happen.
 pub trait Observer {
-    /// A machine stated a fact.
-    fn fact(&mut self, at: At, node: NodeId, event: &Event);
-    /// A line was added to the history.
+    /// A node's state machine reported an event.
+    fn event(&mut self, at: At, node: NodeId, event: &Event);
+    /// An entry was added to the history.
     fn entry(&mut self, entry: &Entry);
 
-    /// A machine has just stated that these offsets of a log are durable, and its disk has not synced them.
+    /// A node has just reported these offsets of a log as durable, although its disk has not synced them.
     fn not_durable(&mut self, _at: At, _node: NodeId, _partition: TopicPartition, _offsets: ops::Range<Offset>) {}
 
-    /// These segments are on the disk of a node that starts, or has just lost power: each with its log and its base offset, in order.
+    /// The segments on the disk of a node that is starting or has just lost power, in order, each with its partition
+    /// and base offset.
     fn segments(&mut self, _node: NodeId, _segments: &[(TopicPartition, Offset, Bytes)]) {}
 
-    /// The same one by one, for an observer that need not have a whole disk in memory.
+    /// Like [`Observer::segments`], but streamed, so that the observer need not hold a whole disk in memory.
     fn scan_segments(&mut self, node: NodeId, segments: &mut dyn Iterator<Item = (TopicPartition, Offset, Bytes)>) {
         self.segments(node, &Vec::from_iter(segments));
     }
 
-    /// How the wall clock of a node runs. Called at the start, and whenever a fault changes its clocks.
+    /// Reports the reading and rate of a node's wall clock. Called at the start, and whenever a fault changes the
+    /// node's clocks.
     fn wall_clock(&mut self, _node: NodeId, _period: ClockPeriod) {}
 
-    /// A record was due at this time, but its producer's program could not hand it over until later.
+    /// A record was scheduled for `due`, but the program could not hand it to its producer until later.
     fn overdue(&mut self, _uid: Uid, _due: SimTime) {}
 
-    /// A machine was woken so often within a second, and did nothing.
+    /// A node's state machine is busy-looping: it was woken `wakes` times within a second, and did nothing.
     fn spins(&mut self, _at: At, _node: NodeId, _wakes: u32) {}
 
-    /// The trial has ended, and this was its load.
+    /// Reports the load that was offered, at the end of the trial.
     fn offered(&mut self, _load: &OfferedLoad) {}
 
-    /// A node treated a request of a client in a way that clients do not expect.
-    fn neglected(&mut self, _at: At, _node: NodeId, _client: NodeId, _how: Neglect) {}
+    /// A node mishandled a client's request: it responded out of order, timed it out early, or never responded.
+    fn response_anomaly(&mut self, _at: At, _node: NodeId, _client: NodeId, _anomaly: ResponseAnomaly) {}
 
-    /// Something happened on a connection. What [is routine](Traffic::is_routine) may be seen ahead of earlier facts, and
-    /// of offset commits on other connections.
+    /// Reports an event on a connection. [Routine](Traffic::is_routine) traffic may be delivered ahead of earlier node
+    /// events, and of offset commits on other connections.
     fn traffic(&mut self, _at: At, _link: Link, _traffic: Traffic<'_>) {}
 
-    /// About a second has passed, and no machine is in the middle of a step. These consumers are waited for by their programs, and
-    /// have nothing for them; and something is wrong with the links, disks or clocks of those nodes.
-    fn look(&mut self, _at: At, _awaited: &[NodeId], _hindered: &[NodeId]) {}
+    /// Called about once a second, between the state machines' steps. `awaited` lists the consumers whose programs are
+    /// waiting for records in vain. `hindered` lists the nodes with an active link, disk or clock fault.
+    fn tick(&mut self, _at: At, _awaited: &[NodeId], _hindered: &[NodeId]) {}
 
-    /// The files of a node take up this many bytes of its disk from now on; so many of them are segments.
+    /// A node's files now take up `bytes` bytes of its disk, of which `segments` bytes are log segments.
     fn stored(&mut self, _at: At, _node: NodeId, _bytes: u64, _segments: u64) {}
 
-    /// The network card of a broker or controller has carried so many bytes since the trial began. Called every half
+    /// The total bytes that a broker's or controller's network card has received and sent so far. Called every half
     /// second, and at the end.
     fn carried(&mut self, _at: At, _node: NodeId, _received: u64, _sent: u64) {}
 
-    /// Whether to call [`Observer::stored`], which is due at every write, and [`Observer::carried`]. Asked once, at the start.
+    /// Whether to call [`Observer::stored`], which happens on every write, and [`Observer::carried`]. Queried once, at
+    /// the start.
     fn wants_stored(&self) -> bool {
         true
     }
 
-    /// A network card, a processor or a disk has more to do than it can: what reaches it waits, until this time at least.
+    /// A network card, CPU or disk is overloaded, so new work queues until at least the time in `at`.
     fn congested(&mut self, _at: At) {}
 
-    /// The same with the node that has to wait, from `at` on. By default it calls [`Observer::congested`].
+    /// Reports that `node` must wait for an overloaded resource from `at` until `until`. By default this calls
+    /// [`Observer::congested`].
     fn node_congested(&mut self, at: At, _node: NodeId, until: SimTime) {
         self.congested(At { time: until, ..at });
     }
@@ -127,19 +133,20 @@ pub trait Observer {
     /// A fault has cut the link from one node to another, or the last such fault has ended.
     fn link_changed(&mut self, _at: At, _from: NodeId, _to: NodeId, _is_cut: bool) {}
 
-    /// Whether the healed cluster has settled; if not, what is still missing, line by line. Asked now and then
-    /// after the heal, once all sends have ended; the run ends with the first `Ok`. An observer that waits for
-    /// nothing is settled at once.
+    /// Returns `Ok` once the cluster has settled, and otherwise one line for each thing still outstanding. Polled after
+    /// all faults and sends have ended, and the trial ends at the first `Ok`. By default, an observer is settled at
+    /// once.
     fn settled(&self, _now: At) -> Result<(), Vec<String>> {
         Ok(())
     }
 
-    /// When the last of the timers expires that keep the trial from settling. The default `settle` counts from then.
+    /// The expiry of the last timer that keeps the trial from settling. The default `settle` period is counted from
+    /// then.
     fn last_expiry(&self, _now: At) -> Option<SimTime> {
         None
     }
 
-    /// The servers in which inputs without an output may have ended.
+    /// The servers to search for inputs that have no output, since they may have ended up there.
     fn stores_to_search(&self) -> Vec<NodeId> {
         Vec::new()
     }
@@ -154,7 +161,8 @@ pub trait Observer {
         false
     }
 
-    /// About how many bytes it keeps of the history. With `None`, the world assumes that it keeps everything.
+    /// The approximate number of bytes of history that the observer retains. With `None`, the world assumes that it
+    /// retains everything.
     fn memory(&self) -> Option<u64> {
         None
     }
@@ -164,8 +172,8 @@ pub trait Observer {
         Err("has no records to read".to_owned())
     }
 
-    /// [`Observer::settled`] without the reasons. This is asked ten times a simulated second, and for the reasons
-    /// only when time is up.
+    /// Like [`Observer::settled`], without building the reasons. This is polled ten times per simulated second, whereas
+    /// the reasons are needed only when time is up.
     fn is_settled(&self, now: At) -> bool {
         self.settled(now).is_ok()
     }

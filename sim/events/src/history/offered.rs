@@ -3,31 +3,29 @@
 use core::ops::Range;
 use core::time::Duration;
 
-use reports::account::Cause;
+use reports::record_counts::Cause;
 
 use super::SimTime;
 
 /// The load of one trial.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct OfferedLoad {
-    /// What the times in the producers' schedules count from.
+    /// The time from which the producers' schedules are counted.
     pub origin: Duration,
-    /// From when the topics existed and any warm start was over, until the load or the trial ended.
+    /// The period from when the topics existed and any warm start was over, until the load or the trial ended.
     pub period: Range<SimTime>,
-    /// What was never sent.
+    /// The records that were never sent.
     pub unsent: Vec<Unsent>,
 }
 
 /// Records that were due within one second, and were never sent.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Unsent {
-    /// The topic that they were for.
     pub topic: String,
-    /// Why they were not sent.
     pub cause: Cause,
-    /// When the first was due.
+    /// When the first of the records was due.
     pub at: SimTime,
-    /// How many there were, at least 1.
+    /// The number of records, at least 1.
     pub records: u64,
 }
 

@@ -2,23 +2,23 @@
 
 use core::fmt;
 
-/// An autoscaler has changed the number of workers that it wants. They are those with the lowest numbers.
+/// An autoscaler changed its desired number of workers. The workers that should run are always the lowest-numbered
+/// ones.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub struct Scaling {
     /// The workers' name in the scenario.
     pub workers: String,
-    /// How many it wanted before.
+    /// The previous desired number of workers.
     pub from: u32,
-    /// How many it wants now.
+    /// The new desired number of workers.
     pub to: u32,
-    /// Those, and the ones that are still stopping.
+    /// The number of pods: the desired workers plus those that are still stopping.
     pub pods: u32,
-    /// The lag that it has just read.
+    /// The lag that the autoscaler has just read.
     pub lag: u64,
 }
 
 impl Scaling {
-    /// A change from the first number of workers to the second.
     pub fn new(workers: String, (from, to): (u32, u32), pods: u32, lag: u64) -> Scaling {
         Scaling {
             workers,

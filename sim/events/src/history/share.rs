@@ -1,4 +1,4 @@
-//! What a share consumer and its application did.
+//! History entries for share consumers and their applications.
 
 use std::sync::Arc;
 
@@ -8,19 +8,18 @@ use broker_core::types::{GroupId, Offset, TopicPartition};
 
 use super::{ConsumerFailure, PolledRecord, ProcessEnded, Processing, What};
 
-/// A step of a simulated member of a share group, recorded for its consumer's node.
+/// An operation of a simulated share group member, recorded for its consumer's node.
 ///
-/// Such a member has no position and owns no partition, so it records none of the entries of other consumers.
+/// A share consumer has no position and owns no partitions, so it records these instead of the ordinary consumer
+/// entries.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ShareEvent {
-    /// The share group.
     pub group: GroupId,
-    /// What the member did.
     pub step: ShareStep,
 }
 
 impl ShareEvent {
-    /// The step as any other consumer records it, for observers that do not care about the kind of group.
+    /// The equivalent entry of an ordinary consumer, if any, for observers that do not care about the kind of group.
     pub(crate) fn as_consumer_step(&self) -> Option<What> {
         Some(match &self.step {
             ShareStep::Opened(config) => What::ConsumerOpened(Arc::clone(config)),
@@ -28,7 +27,7 @@ impl ShareEvent {
             ShareStep::Polled(records) => What::Polled(records.iter().map(|delivered| delivered.record).collect()),
             ShareStep::ProcessBegun(processing) => What::ProcessBegun(processing.clone()),
             ShareStep::ProcessEnded(ended) => What::ProcessEnded(ended.clone()),
-            ShareStep::Failed(error) => What::ConsumerFailed(ConsumerFailure::NoPlace(self.group.clone(), *error)),
+            ShareStep::Failed(error) => What::ConsumerFailed(ConsumerFailure::JoinRejected(self.group.clone(), *error)),
             ShareStep::Acknowledged(_)
             | ShareStep::AcknowledgeEnded(..)
             | ShareStep::PollFailed(_)
@@ -38,7 +37,7 @@ impl ShareEvent {
     }
 }
 
-/// See [`ShareEvent`].
+/// The kinds of [`ShareEvent`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ShareStep {
     /// The consumer was opened with these settings.
@@ -47,17 +46,17 @@ pub enum ShareStep {
     Polled(Vec<DeliveredRecord>),
     /// A poll failed with an error that the consumer attributes to a broker.
     PollFailed(ErrorCode),
-    /// The program began to work on a record. The attempt is the record's delivery count.
+    /// The program began to process a record. The attempt number is the record's delivery count.
     ProcessBegun(Processing),
-    /// The program ended that work. Workers report `WillRetry` for a failed record that they release, and `Skipped`
-    /// for one that they reject or accept.
+    /// The program finished processing a record. For a failed record, workers report `WillRetry` if they release it,
+    /// and `Skipped` if they reject or accept it.
     ProcessEnded(ProcessEnded),
-    /// A poll, a commit or a close made these acknowledgements final, implicit ones included. No request has them yet.
+    /// A poll, commit or close finalised these acknowledgements, including implicit ones. They have not been sent yet.
     Acknowledged(Acknowledgements),
-    /// The leader has answered these acknowledgements, or the consumer has given up. After an error they may still
-    /// have taken effect.
+    /// The leader responded to these acknowledgements, or the consumer gave up. After an error they may still have
+    /// taken effect.
     AcknowledgeEnded(Acknowledgements, ErrorCode),
-    /// The group has refused the member for good, as with GROUP_MAX_SIZE_REACHED.
+    /// The group rejected the member permanently, for example with GROUP_MAX_SIZE_REACHED.
     Failed(ErrorCode),
     /// The program began to close the consumer.
     Closing,
@@ -70,17 +69,16 @@ pub enum ShareStep {
 pub struct DeliveredRecord {
     /// The record. A probe is accepted without reaching the program.
     pub record: PolledRecord,
-    /// How often the leader has delivered it, from 1.
+    /// The number of times that the leader has delivered the record, from 1.
     pub delivery_count: u16,
-    /// Whether the poll returned it again because its lock was renewed, which is not a new delivery. A poll
-    /// returns either renewed records or new ones.
+    /// Whether the poll returned the record again because its lock was renewed, which is not a new delivery. A poll
+    /// never mixes renewed and new records.
     pub is_renewed: bool,
 }
 
 /// Acknowledgements of records of one partition.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Acknowledgements {
-    /// The partition.
     pub partition: TopicPartition,
     /// The offsets in ascending order, each with its type.
     pub offsets: Vec<(Offset, AcknowledgeType)>,

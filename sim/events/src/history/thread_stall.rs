@@ -1,4 +1,4 @@
-//! What the fault `stall` does to one thread of a real program.
+//! The history entry for the `stall` fault, which holds up one thread of a real program.
 
 use core::fmt;
 use core::time::Duration;
@@ -6,20 +6,20 @@ use core::time::Duration;
 use reports::units::show_seconds;
 use serde::{Deserialize, Serialize};
 
-/// A thread is held before a system call, while the others run.
+/// A thread was held before a system call, while the program's other threads kept running.
 #[derive(Clone, PartialEq, Eq, Debug, Hash, Default, Serialize, Deserialize)]
 pub struct ThreadStall {
-    /// Its number within the program, and its name: `5 (python3)`.
+    /// The thread's number within the program and its name, such as `5 (python3)`.
     pub thread: String,
-    /// The call, and what it acts on: "`write` on its output".
+    /// The system call and its target, such as "`write` on its output".
     pub call: String,
-    /// A signal may end the stall earlier.
+    /// The planned length of the stall. A signal may end it earlier.
     pub length: Duration,
     /// Whether the call only waits or wakes another thread, and moves no data.
     pub is_wait: bool,
 }
 
-/// Continues the program's name.
+/// Completes a sentence whose subject is the program.
 impl fmt::Display for ThreadStall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let length = show_seconds(self.length);

@@ -1,4 +1,4 @@
-//! What a transactional producer did, as its application sees it.
+//! History entries for transactional producers, from the application's point of view.
 
 use core::num::NonZeroU32;
 
@@ -32,13 +32,11 @@ impl Decision {
     }
 }
 
-/// A step of a transactional producer, recorded for the producer's node. The end of its process needs no step: a
-/// transaction may then still commit if a commit was invoked, and never otherwise.
+/// A step of a transactional producer, recorded for the producer's node. No step is recorded when its process ends: an
+/// open transaction may then still commit, but only if a commit was already invoked.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Transactional {
-    /// Its `transactional.id`.
     pub transactional_id: TransactionalId,
-    /// What it did.
     pub step: TransactionStep,
 }
 
@@ -47,31 +45,31 @@ pub struct Transactional {
 pub enum TransactionStep {
     /// Initialisation succeeded with this producer id and epoch, which fences all earlier producers of the id.
     Initialized(ProducerId, ProducerEpoch),
-    /// A transaction began, whose batches will have this producer id and epoch. Its sends name it
-    /// ([`SentRecord::transaction`](super::SentRecord::transaction)).
+    /// A transaction began, whose batches will have this producer id and epoch. Each of its sends carries its number.
     Begun(TransactionNumber, ProducerId, ProducerEpoch),
     /// The application asked to add these offsets of a group to the transaction. Recorded before any request is sent.
     OffsetsSent(TransactionNumber, GroupId, Vec<(TopicPartition, Offset)>),
     /// The application asked to commit or abort. An abort may follow a commit that failed.
     EndInvoked(TransactionNumber, Decision),
-    /// That call returned. After an error the outcome is unknown until a later call succeeds.
+    /// The commit or abort call returned. After an error, the outcome is unknown until a later call succeeds.
     Ended(TransactionNumber, Decision, ErrorCode),
     /// The producer has a fatal error, such as PRODUCER_FENCED, and can do nothing more.
     Failed(ErrorCode),
 }
 
-/// A program made an output of an input, with or without a transaction. Recorded in the step of the output's
-/// [`SendInvoked`](super::What::SendInvoked), after it. A program that records this makes one output of every input.
+/// A program produced an output record from an input record, with or without a transaction. Recorded right after the
+/// output's [`SendInvoked`](super::What::SendInvoked), in the same step. A program that records this produces exactly
+/// one output per input.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Transformed {
     /// The group that consumed the input.
     pub group: GroupId,
-    /// Where the input was read.
+    /// The input's partition.
     pub partition: TopicPartition,
-    /// Its offset.
+    /// The input's offset.
     pub offset: Offset,
-    /// Its name, if its value has one.
+    /// The input's id, if it carries one.
     pub input: Option<Uid>,
-    /// The output.
+    /// The output's id.
     pub output: Uid,
 }

@@ -1,4 +1,5 @@
-//! One derived fault, as people think of it. It may take several of a scenario's faults, and a burst of records.
+//! An attempt is one derived fault as the user sees it. It may consist of several scenario faults and a burst of
+//! records.
 
 use core::ops::Range;
 use core::time::Duration;
@@ -16,37 +17,37 @@ use super::{load, seconds};
 
 /// How long the programs work undisturbed between two attempts.
 const REST: Duration = seconds(2);
-/// A longer attempt is there for timeouts, whatever its kind.
+/// An attempt longer than this is only meant to trigger timeouts, so it gets no steady load, whatever its kind.
 const LONGEST_STEADY: Duration = seconds(60);
-/// How long a new partition has the trial to itself. Other attempts may use the wait for its discovery.
+/// How long after adding a partition the next attempt may start, while clients are still waiting to discover it.
 const NEW_PARTITION_LEAD: Duration = seconds(15);
-/// The same for other work on the cluster, if the next attempt lasts at least `LONG`.
+/// How long after a routine cluster fault the next attempt may start, if that attempt lasts at least `LONG`.
 const CLUSTER_LEAD: Duration = seconds(6);
 const LONG: Duration = seconds(30);
 
 pub(super) struct Attempt {
     pub kind: Kind,
-    /// What it is aimed at: a row of the printed table.
+    /// The attempt's target, which is a row of the printed table.
     pub target: String,
-    /// What tells it from the others of its kind and target, such as a length.
+    /// Distinguishes attempts of the same kind and target, for example by length.
     pub variant: String,
     pub importance: Importance,
-    /// Their times count from the attempt's start.
+    /// The faults, with times relative to the attempt's start.
     pub faults: Vec<PlannedFault>,
     pub burst: Option<Burst>,
     pub odd: Option<Odd>,
     pub transactional: Option<Transactional>,
-    /// Until its faults are over.
+    /// The time from the attempt's start until its faults are over.
     pub length: Duration,
-    /// From then until the programs work again.
+    /// The time from the end of the faults until the programs work again.
     pub recovery: Duration,
-    /// What it adds to the trial's `settle`.
+    /// The time that the attempt adds to the trial's `settle`.
     pub settle: Duration,
-    /// An estimate of the CPU time that it adds to a trial, in seconds of the usual load.
+    /// The estimated CPU time that the attempt adds to a trial, as seconds of the usual load.
     pub cost: f64,
-    /// The programs that need a second instance for it.
+    /// The name of the program that needs a second instance for this attempt.
     pub doubled: Option<String>,
-    /// The programs that see several cores in its trial.
+    /// The name of the program that sees several cores in this attempt's trial.
     pub multicore: Option<String>,
 }
 
@@ -57,11 +58,11 @@ pub(super) enum Importance {
     Incidental = 1,
     /// Group membership, and other steps that carry no data.
     Minor = 2,
-    /// Reads, and lengths that another attempt exceeds.
+    /// Reads, and shorter variants of another attempt.
     Secondary = 4,
     /// Steps that move records, rows and offsets.
     Primary = 8,
-    /// The program was seen to have what the kind is made for.
+    /// The program was seen doing exactly what this kind of fault targets.
     Essential = 24,
 }
 
@@ -79,16 +80,16 @@ pub(super) struct Burst {
     pub at: Duration,
     pub length: Duration,
     pub records: u32,
-    /// How long the load usually takes for as many. The programs are known to keep up with that.
+    /// How long the load usually takes to send this many records. The programs are known to keep up with that rate.
     pub usual_time: Duration,
-    /// The work of processing them, in seconds of the usual load.
+    /// The cost of processing the burst, as seconds of the usual load.
     pub cost: f64,
 }
 
 /// Producers that send in transactions throughout a trial.
 #[derive(Clone, Copy)]
 pub(super) struct Transactional {
-    /// Their index in the scenario.
+    /// The index of the `[[producers]]` entry.
     pub producers: usize,
     pub abort_rate: f64,
 }
@@ -118,7 +119,7 @@ impl Attempt {
         self
     }
 
-    /// Names it after the length of its main fault.
+    /// Names the variant after the length of the attempt's main fault.
     pub fn of_length(self, length: Duration) -> Attempt {
         self.variant(format!("{} s", length.as_secs()))
     }
@@ -128,7 +129,7 @@ impl Attempt {
         self
     }
 
-    /// Keeps the load going for longer, while a trigger waits or the faults have their effect.
+    /// Extends the attempt, so that the load continues while a trigger waits or the faults take effect.
     pub fn waiting(mut self, wait: Duration) -> Attempt {
         self.length += wait;
         self
@@ -155,7 +156,7 @@ impl Attempt {
         self
     }
 
-    /// Unique within a search, and independent of the seed and of the other attempts.
+    /// The attempt's name, which is unique within a search and independent of the seed and of other attempts.
     pub fn name(&self) -> String {
         let name = format!("{} at {}", self.kind.name(), self.target);
         if self.variant.is_empty() {
@@ -165,7 +166,7 @@ impl Attempt {
         }
     }
 
-    /// From its start to that of the next attempt.
+    /// The time from this attempt's start to the start of the next.
     pub fn span(&self) -> Duration {
         match self.kind {
             Kind::NewPartition => NEW_PARTITION_LEAD,
@@ -173,8 +174,8 @@ impl Attempt {
         }
     }
 
-    /// How soon after its start `next` may begin, if that need not wait for its end. Client libraries deal with the
-    /// cluster in the background, so they can do that while a long fault waits for a timeout.
+    /// If `next` may overlap this attempt, the delay between their starts. Client libraries handle cluster faults in
+    /// the background, so they can do that while a long fault waits for a timeout.
     pub fn lead_over(&self, next: &Attempt) -> Option<Duration> {
         let is_routine = self.kind.area() == Area::Cluster && self.is_unlikely() && !self.kind.is_combination();
         let leaves_connections = matches!(next.kind.area(), Area::Service | Area::Dependency)
@@ -183,7 +184,8 @@ impl Attempt {
         (is_routine && leaves_connections && next.length >= LONG).then_some(CLUSTER_LEAD)
     }
 
-    /// The periods in which it needs the usual load: around the start and the end of each fault, and as it recovers.
+    /// The periods in which the attempt needs the usual load: around the start and end of each fault, and during
+    /// recovery.
     pub fn busy_periods(&self) -> Vec<Range<Duration>> {
         let around = |moment: Duration, wait| moment.saturating_sub(load::BEFORE)..moment + wait + load::AFTER;
         let recovered = self.length + self.recovery;
@@ -192,17 +194,17 @@ impl Attempt {
         if self.kind.needs_steady_load() && !is_long {
             periods.push(around(Duration::ZERO, self.length));
         }
-        // A trigger delays its fault by up to the time that the attempt waits.
+        // A trigger can delay its fault by as much as the attempt's extra waiting time.
         let wait = self.length.saturating_sub(end_of(&self.faults));
         for fault in &self.faults {
             let moments = [fault.at].into_iter().chain(fault.until);
-            periods.extend(moments.map(|moment| around(moment + fault.occasions.delay, wait)));
+            periods.extend(moments.map(|moment| around(moment + fault.timing.delay, wait)));
         }
         periods.extend(self.burst.map(|burst| around(burst.at, burst.length)));
         periods
     }
 
-    /// Sets its cost, once it is complete.
+    /// Computes `cost`. Call this last, once the attempt is otherwise complete.
     pub fn priced(mut self, prices: &Prices) -> Attempt {
         let gaps = load::gaps(self.busy_periods()).into_iter();
         let thinned: f64 = gaps.map(|gap| (gap.end - gap.start).as_secs_f64()).sum();
@@ -215,7 +217,7 @@ impl Attempt {
         self
     }
 
-    /// How likely it is to find something that production would meet, relative to the others.
+    /// The relative likelihood that the attempt finds a bug that production would hit.
     pub fn chance(&self) -> f64 {
         let relevance = match self.kind.frequency() {
             Frequency::Routine => 2.0,
@@ -225,17 +227,17 @@ impl Attempt {
         relevance * f64::from(self.kind.weight() as u32 * self.importance as u32)
     }
 
-    /// Its chance, for what it costs.
-    pub fn promise(&self) -> f64 {
+    /// The attempt's `chance`, discounted by its cost.
+    pub fn score(&self) -> f64 {
         self.chance() / self.cost.sqrt()
     }
 
-    /// Whether its kind seldom finds anything.
+    /// Whether attempts of this kind seldom find anything.
     pub fn is_unlikely(&self) -> bool {
         self.kind.weight() <= Weight::Occasional
     }
 
-    /// The clients that it kills or stops.
+    /// The clients that the attempt kills or stops.
     pub fn restarted(&self) -> impl Iterator<Item = &str> {
         self.faults.iter().filter_map(|PlannedFault { fault, .. }| {
             let restarts = fault.of_kind::<Kill>().is_some()
@@ -249,13 +251,13 @@ impl Attempt {
         })
     }
 
-    /// Whether it begins with the trial, before anything is committed.
+    /// Whether the attempt must run at the start of the trial, before anything is committed.
     pub fn is_at_start(&self) -> bool {
         matches!(self.kind, Kind::KillAtFirstRecord | Kind::StopAtFirstRecord)
     }
 }
 
 fn end_of(faults: &[PlannedFault]) -> Duration {
-    let end = |fault: &PlannedFault| fault.until.unwrap_or(fault.at) + fault.occasions.delay;
+    let end = |fault: &PlannedFault| fault.until.unwrap_or(fault.at) + fault.timing.delay;
     faults.iter().map(end).max().unwrap_or_default()
 }

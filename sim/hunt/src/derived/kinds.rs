@@ -3,26 +3,26 @@
 /// How often a kind of fault shows a bug in an application, relative to the others.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Weight {
-    /// Client libraries handle it without the application's help.
+    /// Client libraries handle the fault without the application's help.
     Rare = 1,
-    /// It reaches the application, but the obvious code is correct.
+    /// The fault reaches the application, but straightforward code handles it correctly.
     Occasional = 3,
-    /// It runs an error path or a recovery that tests seldom do.
+    /// The fault exercises an error or recovery path that tests seldom cover.
     Frequent = 8,
-    /// It breaks the obvious code. The first pass aims it at several steps that move data.
+    /// The fault breaks straightforward code. The first pass aims it at several steps that move data.
     Classic = 20,
-    /// The user has asked for it.
+    /// The user explicitly asked for the fault.
     Requested = 200,
 }
 
 /// How often a deployment meets a kind of fault.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Frequency {
-    /// With every release or upgrade. A hunt opens with these kinds.
+    /// Happens with every release or upgrade. A hunt starts with these kinds.
     Routine,
-    /// In an ordinary incident.
+    /// Happens in ordinary incidents.
     Common,
-    /// Many deployments never do. These kinds come late in the first pass.
+    /// Never happens in many deployments. These kinds come late in the first pass.
     Seldom,
 }
 
@@ -38,7 +38,7 @@ pub(super) enum Action {
     Other,
 }
 
-/// Where a fault happens. Faults of the cluster never overlap, so that it keeps its promises.
+/// Where a fault happens. Cluster faults never overlap each other, so that Kafka's guarantees still hold.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Area {
     Service,
@@ -203,7 +203,7 @@ kinds! {
 }
 
 impl Kind {
-    /// Whether the first pass aims it at every program, since each has its own code for starting and stopping.
+    /// Whether the first pass aims this kind at every program, since each has its own start-up and shutdown code.
     pub fn is_for_each_program(self) -> bool {
         matches!(
             self,
@@ -211,7 +211,7 @@ impl Kind {
         )
     }
 
-    /// Whether it acts on each record while it lasts, or builds its backlog from the usual load.
+    /// Whether this kind needs the usual load throughout, because it affects each record or builds up a backlog.
     pub fn needs_steady_load(self) -> bool {
         matches!(
             self,
@@ -229,7 +229,7 @@ impl Kind {
         )
     }
 
-    /// Whether it has a second fault during the recovery from a first.
+    /// Whether this kind injects a second fault during the recovery from the first.
     pub fn is_combination(self) -> bool {
         matches!(
             self,

@@ -7,30 +7,30 @@ use sim_events::checks::Check;
 use sim_runner::trial::{Outcome, Word};
 use sim_scenario::faults::PlannedFault;
 use sim_scenario::faults::add_brokers::AddBrokers;
-use sim_scenario::faults::trigger::Counted;
+use sim_scenario::faults::trigger::TriggerCounter;
 use sim_scenario::scaled::scaled;
 use sim_scenario::scenario::{RateChange, Scenario, Time, Transactions};
 
+use super::acls::with_authorizer;
 use super::attempt::{Attempt, Sender};
 use super::catalog::disks::with_ext4;
-use super::rights::with_authorizer;
 use super::subjects::with_second_instances;
 use super::{Derived, Search, load, seconds, with_restarts, with_spare_broker};
 
-/// How many milliseconds after a response a program may be hit.
+/// The possible delays between a response and the fault that it triggers, in milliseconds.
 const DELAYS: [u64; 7] = [0, 1, 5, 20, 60, 200, 600];
 /// Clients back off for up to 30 s, and the checks wait for that on top of a session timeout.
 const SETTLE: Duration = seconds(90);
 const LONGEST_SETTLE: Duration = seconds(12 * 3_600);
-/// Time for a program to show what becomes of it after a violation, for the report.
+/// How long a trial continues after a violation, so that the report can show what the program does next.
 const AFTER_VIOLATION: Duration = seconds(15);
 /// How long the load goes on after the last fault.
 const TAIL: Duration = seconds(2);
-/// A pool with a worker for each core has no race on one.
+/// The cores that a multicore program sees. With only one, a pool with a worker per core would have no races.
 const CORES: u32 = 4;
 
 impl Search {
-    /// The attempts of a group overlap, and the groups follow each other.
+    /// Builds the trial's scenario. The attempts within a group overlap, and the groups run one after another.
     pub(super) fn lay_out(&self, groups: Vec<Vec<usize>>, random: &mut Random) -> Derived {
         let mut scenario = with_restarts(self.base.clone());
         if groups.iter().any(|group| group.len() > 1) && random.chance(0.5) {
@@ -45,7 +45,7 @@ impl Search {
         for group in &groups {
             let single = (group.len() == 1).then(|| &self.attempts[group[0]]);
             let early = previous.and_then(|(start, attempt)| Some(start + attempt.lead_over(single?)?));
-            let mut at = early.unwrap_or(next) + below(seconds(1).min(self.room.to_begin / 4), random);
+            let mut at = early.unwrap_or(next) + below(seconds(1).min(self.budget.to_begin / 4), random);
             previous = Some(at).zip(single);
             for &index in group {
                 let attempt = &self.attempts[index];
@@ -61,7 +61,7 @@ impl Search {
                 next = next.max(at + attempt.span());
                 end = end.max(at + attempt.length);
                 settle += attempt.settle;
-                at += below(attempt.length.min(self.room.to_begin), random);
+                at += below(attempt.length.min(self.budget.to_begin), random);
             }
         }
         let duration = self.fit(&mut scenario, end, settle);
@@ -86,7 +86,7 @@ impl Search {
         }
     }
 
-    /// Makes a scenario last beyond faults that are over at `end`, if its command allows that. Returns its duration.
+    /// Extends the scenario beyond faults that end at `end`, if its command allows that. Returns the new duration.
     pub(super) fn fit(&self, scenario: &mut Scenario, end: Duration, extra_settle: Duration) -> Duration {
         let duration = match (self.subjects.command, &mut scenario.command) {
             (Some(run), Some(command)) if run.is_load => {
@@ -97,11 +97,12 @@ impl Search {
             (None, _) => end + TAIL,
         };
         let catch_up = match self.subjects.slowness {
-            // At worst it has done nothing by the end of the faults, and does each record twice.
+            // In the worst case, a slow program has processed nothing by the end of the faults, and processes each
+            // record twice.
             Some(slowness) => seconds(scaled(duration + extra_settle, 2.0 * slowness).as_secs()).min(LONGEST_SETTLE),
             None => extra_settle,
         };
-        resize(scenario, duration, self.subjects.patience() + SETTLE + catch_up);
+        resize(scenario, duration, self.subjects.max_takeover() + SETTLE + catch_up);
         scenario.limits.after_violation.get_or_insert(AFTER_VIOLATION);
         forbid_late_failures(scenario);
         duration
@@ -109,7 +110,7 @@ impl Search {
 }
 
 impl Derived {
-    /// The same trial with more time to catch up, if `outcome` is inconclusive because its `settle` was used up.
+    /// A copy of this trial with more time to catch up, if `outcome` is inconclusive because `settle` ran out.
     pub fn prolonged(&self, outcome: &Outcome) -> Option<Scenario> {
         let Scenario { duration, settle, .. } = self.scenario;
         let planned = duration + settle;
@@ -126,14 +127,15 @@ impl Derived {
     }
 }
 
-/// These checks only warn unless a file forbids them, and a hunt would pass. A file that names one has its way.
+/// Forbids two checks that otherwise only warn, which would let a hunt pass. A scenario that mentions either keeps its
+/// own choice.
 fn forbid_late_failures(scenario: &mut Scenario) {
     for check in [Check::LateFailure, Check::StuckCommit] {
         scenario.forbid_unless_named(check);
     }
 }
 
-/// Whole milliseconds below `limit`, or none.
+/// A random whole number of milliseconds below `limit`, or zero if `limit` is under a millisecond.
 fn below(limit: Duration, random: &mut Random) -> Duration {
     Duration::from_millis(random.below(limit.as_millis().max(1) as u64))
 }
@@ -142,14 +144,14 @@ fn moved(fault: &PlannedFault, origin: Duration, random: &mut Random) -> Planned
     let mut moved = fault.clone();
     moved.at += origin;
     moved.until = fault.until.map(|until| until + origin);
-    // What a program does after a Kafka response may not show on the network, so only a delay can aim at it.
-    if let Some(Counted::ResponsesTo(..)) = fault.occasions.when.as_ref().map(|trigger| &trigger.counted) {
-        moved.occasions.delay = Duration::from_millis(DELAYS[random.below(DELAYS.len() as u64) as usize]);
+    // A program's actions after a Kafka response may not be visible on the network, so only a delay can target them.
+    if let Some(TriggerCounter::ResponsesTo(..)) = fault.timing.when.as_ref().map(|trigger| &trigger.counter) {
+        moved.timing.delay = Duration::from_millis(DELAYS[random.below(DELAYS.len() as u64) as usize]);
     }
     moved
 }
 
-/// The scenario with the input, instances and brokers for an attempt that begins at `origin`.
+/// Adds the input, instances and brokers needed by an attempt that begins at `origin`.
 fn prepared(mut scenario: Scenario, attempt: &Attempt, origin: Duration) -> Scenario {
     let change = |at, length, rate| RateChange {
         length: Some(length),
@@ -192,7 +194,8 @@ fn prepared(mut scenario: Scenario, attempt: &Attempt, origin: Duration) -> Scen
     with_second_instances(scenario, |name| attempt.doubled.as_deref() == Some(name))
 }
 
-/// Gives a scenario another duration, and at least this much `settle`. Its measures are made for its own.
+/// Sets the scenario's duration, and raises `settle` to at least the given value. Drops its measures, which apply only
+/// to the original duration.
 fn resize(scenario: &mut Scenario, duration: Duration, settle: Duration) {
     let has_default_limit = scenario.limits.sim_time == (scenario.duration + scenario.settle) * 2;
     scenario.duration = duration;

@@ -1,4 +1,5 @@
-//! Slows the load while a trial only waits for a timeout. Idle seconds are cheap, and records are not.
+//! Reduces the load while a trial is only waiting for a timeout. Idle seconds are cheap to simulate, but records are
+//! not.
 
 use core::ops::Range;
 use core::time::Duration;
@@ -9,17 +10,17 @@ use super::seconds;
 
 /// How long the usual load runs before a fault begins or ends, so that work is in progress then.
 pub(super) const BEFORE: Duration = seconds(2);
-/// The same afterwards.
+/// How long the usual load continues after a fault begins or ends.
 pub(super) const AFTER: Duration = seconds(3);
 /// A shorter gap would save little, and add an entry to the scenario.
 const SHORTEST_GAP: Duration = seconds(4);
 
-/// The rate of a load in a gap.
+/// The reduced rate of a load between busy periods.
 pub(super) fn thinned_rate(usual: f64) -> f64 {
     (usual / 10.0).max(1.0).min(usual)
 }
 
-/// The time between these periods, in order.
+/// The gaps between the `busy` periods, in order.
 pub(super) fn gaps(mut busy: Vec<Range<Duration>>) -> Vec<Range<Duration>> {
     busy.sort_by_key(|period| period.start);
     let mut gaps = Vec::new();
@@ -33,15 +34,16 @@ pub(super) fn gaps(mut busy: Vec<Range<Duration>>) -> Vec<Range<Duration>> {
     gaps
 }
 
-/// Slows the loads of `scenario` between the `busy` periods. Those with a schedule in `base` keep their rates.
+/// Slows the loads of `scenario` between the `busy` periods. A load is left alone while its schedule in `base` still
+/// applies.
 pub(super) fn thin(scenario: &mut Scenario, base: &Scenario, busy: Vec<Range<Duration>>) {
     let gaps = gaps(busy);
-    let slow_down = |rate: f64, own: &[RateChange], schedule: &mut Vec<RateChange>| {
+    let slow_down = |rate: f64, original: &[RateChange], schedule: &mut Vec<RateChange>| {
         for gap in &gaps {
             let is_over = |change: &RateChange| {
                 change.every.is_none() && change.length.is_some_and(|length| change.at + length <= gap.start)
             };
-            if rate > 1.0 && own.iter().all(is_over) {
+            if rate > 1.0 && original.iter().all(is_over) {
                 schedule.push(RateChange {
                     length: Some(gap.end - gap.start),
                     ..RateChange::step(gap.start, thinned_rate(rate))
@@ -49,11 +51,11 @@ pub(super) fn thin(scenario: &mut Scenario, base: &Scenario, busy: Vec<Range<Dur
             }
         }
     };
-    for (group, own) in scenario.producers.iter_mut().zip(&base.producers) {
-        slow_down(group.rate, &own.schedule, &mut group.schedule);
+    for (group, original) in scenario.producers.iter_mut().zip(&base.producers) {
+        slow_down(group.rate, &original.schedule, &mut group.schedule);
     }
-    for (load, own) in scenario.requests.iter_mut().zip(&base.requests) {
-        slow_down(load.rate.unwrap_or_default(), &own.schedule, &mut load.schedule);
+    for (load, original) in scenario.requests.iter_mut().zip(&base.requests) {
+        slow_down(load.rate.unwrap_or_default(), &original.schedule, &mut load.schedule);
     }
 }
 

@@ -1,13 +1,14 @@
 //! Faults that are derived from a program's own traffic.
 //!
-//! An application's bugs lie between two of its own steps, so random faults of the cluster rarely reach them. A
-//! [`Search`] starts from one good run and takes away what the programs relied on in it, as in lineage-driven fault
+//! An application's bugs lie in the gaps between its own steps, which random cluster faults rarely hit. A [`Search`]
+//! starts from one successful run, and takes away what the programs relied on in that run, as in lineage-driven fault
 //! injection.
 //!
-//! `subjects` says what that was, `catalog` lists an attempt for each of the `kinds` of fault at each target,
-//! `order` ranks them by their promise and their `prices`, `packing` shares them out among trials, and `layout` makes
-//! ordinary scenarios of those, with no more `load` than they need.
+//! `subjects` finds what the programs relied on. `catalog` lists an attempt for each target and each of the `kinds` of
+//! fault. `order` ranks the attempts by likely yield and cost (`prices`), and `packing` groups them into trials.
+//! `layout` turns each trial into an ordinary scenario, with no more `load` than it needs.
 
+mod acls;
 mod attempt;
 pub mod blame;
 mod catalog;
@@ -19,7 +20,6 @@ mod odd;
 mod order;
 mod packing;
 mod prices;
-mod rights;
 mod subjects;
 mod table;
 #[cfg(test)]
@@ -36,43 +36,44 @@ use sim_scenario::scenario::{Restart, Scenario};
 use attempt::Attempt;
 use kinds::{Area, Kind};
 pub use odd::Odd;
-use order::{Order, Turn};
-use packing::Room;
+use order::{Order, TrialSource};
+use packing::Budget;
 use subjects::Subjects;
 pub use subjects::{single_instance_reasons, unused_databases, with_second_instances};
 
-/// A trial of drawn faults takes no further group after this time.
+/// A trial of randomly drawn attempts gets no further group once its groups take longer than this.
 const DRAWN_SPAN: Duration = seconds(40);
-/// How much of a command's load is left for an attempt that begins after the scenario's duration.
-const LEAST_LOAD: Duration = seconds(5);
+/// The minimum of a command's load that must remain for an attempt that begins after the scenario's duration.
+const MIN_LOAD: Duration = seconds(5);
 
-/// What shapes a search besides the scenario.
+/// The options of a search.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
-    /// Orders all but the first few trials.
+    /// The seed that determines the order of all but the first few trials.
     pub seed: u64,
     /// The kinds of odd records to send.
     pub odd: Vec<Odd>,
-    /// Longer attempts are left out.
+    /// The maximum length of an attempt. Longer ones are left out.
     pub longest: Option<Duration>,
     /// The programs that cannot have a second instance, each with the reason.
     pub single_instance: BTreeMap<String, String>,
-    /// The names of the kinds that the user does not want.
+    /// The names of the kinds of fault that the user has excluded.
     pub skipped: BTreeSet<&'static str>,
 }
 
-/// The trials of a scenario that has no faults.
+/// The derived trials for a scenario that has no faults of its own.
 pub struct Search {
     base: Scenario,
     subjects: Subjects,
     attempts: Vec<Attempt>,
     order: Order,
-    room: Room,
+    budget: Budget,
     /// The programs that may get a second instance.
     scalable: BTreeSet<String>,
-    /// What is not tried, and why.
+    /// Descriptions of what is not tried, and why.
     left_out: Vec<String>,
-    /// The nemesis knows nothing of kinds, so it stays away if any are skipped.
+    /// Whether to include nemesis trials. The nemesis cannot skip kinds of fault, so it is disabled if the user has
+    /// excluded any.
     has_nemesis: bool,
 }
 
@@ -80,22 +81,23 @@ pub struct Search {
 pub struct Derived {
     /// An ordinary scenario with fixed faults.
     pub scenario: Scenario,
-    /// The stable name of each derived fault in it, or of each combination.
+    /// The stable name of each derived fault or combination in the trial.
     pub names: Vec<String>,
     /// The attempt that each of the scenario's faults belongs to.
     owners: Vec<usize>,
-    /// The attempts that overlap, in groups. A trial of the nemesis has none.
+    /// The trial's attempts, in groups that overlap in time. Empty for a nemesis trial.
     groups: Vec<Vec<usize>>,
-    /// How many of the single attempts combine two faults by themselves.
+    /// The number of ungrouped attempts that are themselves a combination of two faults.
     recoveries: u64,
 }
 
 impl Search {
-    /// `observation` is of a good run of `scenario`. `None` if no real client spoke to the cluster in it.
+    /// `observation` must come from a successful run of `scenario`. Returns `None` if no real client talked to the
+    /// cluster in that run.
     pub fn new(scenario: &Scenario, observation: &Observation, options: &Options) -> Option<Search> {
         let subjects = Subjects::of(scenario, observation)?;
         let (attempts, left_out) = catalog::list(scenario, &subjects, options);
-        let mut room = Room {
+        let mut budget = Budget {
             to_begin: Duration::MAX,
             to_end: options.longest.unwrap_or(Duration::MAX),
             trial_price: subjects.prices.trial,
@@ -103,16 +105,16 @@ impl Search {
         if let Some(command) = subjects.command {
             let running = command.end.saturating_sub(subjects.begin);
             if !command.is_load {
-                room.to_end = room.to_end.min(running);
+                budget.to_end = budget.to_end.min(running);
             } else if !subjects::has_load(scenario) {
-                room.to_begin = running.max(command.exit.saturating_sub(subjects.begin + LEAST_LOAD));
+                budget.to_begin = running.max(command.exit.saturating_sub(subjects.begin + MIN_LOAD));
             }
         }
         (!attempts.is_empty()).then(|| Search {
             base: scenario.clone(),
-            order: Order::new(&attempts, room, options.seed, &vec![0; attempts.len()], false),
+            order: Order::new(&attempts, budget, options.seed, &vec![0; attempts.len()], false),
             scalable: attempts.iter().filter_map(|attempt| attempt.doubled.clone()).collect(),
-            room,
+            budget,
             subjects,
             attempts,
             left_out,
@@ -120,17 +122,17 @@ impl Search {
         })
     }
 
-    /// How many single faults it has.
+    /// The number of attempts.
     pub fn single_faults(&self) -> usize {
         self.attempts.len()
     }
 
-    /// The name of the kind of each single fault.
+    /// The name of each attempt's kind.
     pub fn kinds(&self) -> impl Iterator<Item = &'static str> {
         self.attempts.iter().map(|attempt| attempt.kind.name())
     }
 
-    /// The number of trials that try every kind once, and their estimated cost in runs without faults.
+    /// The number of trials needed to try every kind once, and their estimated cost as a multiple of a fault-free run.
     pub fn first_pass(&self) -> (usize, f64) {
         let prices = &self.subjects.prices;
         let trials = &self.order.trials[..self.order.first_pass];
@@ -139,34 +141,35 @@ impl Search {
         (trials.len(), (trials.len() as f64 * prices.trial + faults) / plain_run)
     }
 
-    /// Puts first what the earlier hunts of `table` have tried least.
+    /// Reorders the attempts so that those tried least by the earlier hunts in `table` come first.
     pub fn continue_from(&mut self, table: &FaultTable, seed: u64, repeats_opening: bool) {
         let tried = Vec::from_iter(
             self.attempts
                 .iter()
                 .map(|attempt| table.faults[&attempt.name()].tried.earlier),
         );
-        self.order = Order::new(&self.attempts, self.room, seed, &tried, repeats_opening);
+        self.order = Order::new(&self.attempts, self.budget, seed, &tried, repeats_opening);
     }
 
-    /// The trial with this number. `random` draws the faults of some trials, and moves those of the others a little.
+    /// Builds the trial with this number. `random` draws the faults of unlisted trials, and adds jitter to those of
+    /// listed ones.
     pub fn trial(&self, number: u64, random: &mut Random) -> Derived {
-        let groups = match self.order.turn(number) {
-            Turn::Listed(attempts) => attempts.iter().map(|attempt| vec![*attempt]).collect(),
-            Turn::Nemesis if self.has_nemesis => match self.draw_nemesis(random) {
+        let groups = match self.order.source(number) {
+            TrialSource::Listed(attempts) => attempts.iter().map(|attempt| vec![*attempt]).collect(),
+            TrialSource::Nemesis if self.has_nemesis => match self.draw_nemesis(random) {
                 Some(derived) => return derived,
                 None => self.draw_groups(random),
             },
-            Turn::Overlaps | Turn::Nemesis => self.draw_groups(random),
+            TrialSource::Overlaps | TrialSource::Nemesis => self.draw_groups(random),
         };
         self.lay_out(groups, random)
     }
 
-    /// Pairs, and now and then three.
+    /// Draws groups of overlapping attempts: usually pairs, and sometimes triples.
     fn draw_groups(&self, random: &mut Random) -> Vec<Vec<usize>> {
         let mut groups = Vec::new();
         let mut span = Duration::ZERO;
-        while groups.len() < 2 && span <= DRAWN_SPAN.min(self.room.to_begin).min(self.room.to_end) {
+        while groups.len() < 2 && span <= DRAWN_SPAN.min(self.budget.to_begin).min(self.budget.to_end) {
             let mut group = Vec::new();
             for _ in 0..if random.chance(0.25) { 3 } else { 2 } {
                 group.extend(self.draw_beside(&group, random));
@@ -185,18 +188,18 @@ impl Search {
         groups
     }
 
-    /// An attempt that may overlap those of `group`. Cheap ones are the likeliest.
+    /// Draws an attempt that may overlap those in `group`, favouring cheap ones.
     fn draw_beside(&self, group: &[usize], random: &mut Random) -> Option<usize> {
         let is_of_cluster = |attempt: &Attempt| attempt.kind.area() == Area::Cluster;
         let has_cluster = group.iter().any(|index| is_of_cluster(&self.attempts[*index]));
         let weight = |attempt: &Attempt| {
-            // Another attempt may add or start an instance, which would run while its topic is recreated.
-            // A fault of the cluster may abort an input's transaction, which not every reader ignores.
+            // Some attempts must run alone. Another attempt could start an instance while its topic is being recreated,
+            // and a cluster fault could abort an input's transaction, which not every consumer ignores.
             let is_alone = attempt.is_at_start() || matches!(attempt.kind, Kind::TopicRecreated | Kind::OffsetGaps);
             if is_alone || has_cluster && is_of_cluster(attempt) {
                 0.0
             } else {
-                attempt.promise() / attempt.cost.sqrt()
+                attempt.score() / attempt.cost.sqrt()
             }
         };
         let mut ticket = random.unit() * self.attempts.iter().map(weight).sum::<f64>();
@@ -212,7 +215,7 @@ pub fn kind_names() -> impl Iterator<Item = (&'static str, &'static str)> {
     Kind::ALL.iter().map(|kind| (kind.name(), kind.area().name()))
 }
 
-/// The scenario in which programs without a restart policy are restarted when they fail, as in any deployment.
+/// Makes programs without a restart policy restart on failure, as they would in any deployment.
 pub fn with_restarts(mut scenario: Scenario) -> Scenario {
     for group in &mut scenario.programs {
         group.restart.get_or_insert(Restart::OnFailure);

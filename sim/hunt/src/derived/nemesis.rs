@@ -1,7 +1,7 @@
-//! The trials of a search whose faults the nemesis draws.
+//! The trials of a search whose faults are drawn at random by the nemesis.
 //!
-//! Derived faults meet a program at a step, and let it recover before the next. The nemesis also hits it between steps,
-//! and while it still works off the previous fault.
+//! Derived faults hit a program at one of its steps, and let it recover before the next fault. The nemesis also hits it
+//! between steps, and while it is still recovering.
 
 use core::time::Duration;
 
@@ -13,7 +13,8 @@ use sim_scenario::scenario::{NemesisSpec, Scenario};
 
 use super::{Derived, Search, with_restarts, with_second_instances};
 
-/// The nemesis has its default weights for programs. Faults of the cluster are left to the catalog, which aims them.
+/// A template with the nemesis's default weights for program faults. Cluster faults are left to the catalog, which
+/// targets them precisely.
 const NEMESIS: &str = r#"
 programs = [{ name = "service", command = "service" }]
 nemesis = { interval = "3s", duration = "4s" }
@@ -21,14 +22,14 @@ nemesis = { interval = "3s", duration = "4s" }
 const SPAN: Duration = Duration::from_secs(30);
 
 impl Search {
-    /// `None` if nothing was drawn for a program that may be killed.
+    /// Draws a nemesis trial. Returns `None` if no fault was drawn for a program that may be killed.
     pub(super) fn draw_nemesis(&self, random: &mut Random) -> Option<Derived> {
         let mut scenario = with_restarts(self.base.clone());
         if random.chance(0.5) {
             scenario = with_second_instances(scenario, |name| self.scalable.contains(name));
         }
         let start = self.subjects.begin;
-        let stop = start + SPAN.min(self.room.to_begin).min(self.room.to_end);
+        let stop = start + SPAN.min(self.budget.to_begin).min(self.budget.to_end);
         self.fit(&mut scenario, stop, Duration::ZERO);
 
         let template = parse("nemesis", "nemesis", NEMESIS)

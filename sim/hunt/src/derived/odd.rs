@@ -6,7 +6,7 @@ use sim_scenario::scenario::{Keys, OddRecords, ProducerGroup, Scenario};
 
 use super::seconds;
 
-/// How long odd records are sent, and about how many.
+/// How long odd records are sent for. `ODD_RECORDS` is their approximate number.
 pub(super) const ODD_SPAN: Duration = seconds(10);
 const ODD_RECORDS: f64 = 12.0;
 
@@ -26,7 +26,6 @@ pub enum Odd {
 }
 
 impl Odd {
-    /// Every kind.
     pub const ALL: [Odd; 5] = [
         Odd::Tombstones,
         Odd::MissingKeys,
@@ -35,7 +34,7 @@ impl Odd {
         Odd::Large,
     ];
 
-    pub(super) fn words(self) -> &'static str {
+    pub(super) fn label(self) -> &'static str {
         match self {
             Odd::Tombstones => "tombstones",
             Odd::MissingKeys => "records without a key",

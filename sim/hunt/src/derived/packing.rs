@@ -1,7 +1,7 @@
-//! Which attempts share a trial.
+//! Packs attempts into trials.
 //!
-//! Sharing saves the start and the shutdown of every program. But a long trial delays those that follow it, and costs
-//! more to confirm and to shrink, so the attempts that are likely to find something get short ones.
+//! Sharing a trial saves starting and stopping every program. But a long trial delays later ones, and costs more to
+//! confirm and shrink, so attempts that are likely to find something get short trials.
 
 use core::time::Duration;
 
@@ -9,33 +9,34 @@ use super::attempt::Attempt;
 use super::kinds::{Area, Kind};
 use super::seconds;
 
-/// How many attempts a trial takes.
-const MOST_ATTEMPTS: usize = 16;
-/// A program has snapshots for only a few lives, and each costs a start.
-const MOST_RESTARTS: usize = 3;
-/// The attempts of a trial may cost this many times as much as the rest of it.
+/// The maximum number of attempts in a trial.
+const MAX_ATTEMPTS: usize = 16;
+/// The maximum number of attempts that restart a program. Snapshots exist for only a few incarnations of a program, and
+/// each restart costs a start-up.
+const MAX_RESTARTS: usize = 3;
+/// A trial's attempts may cost this many times the trial's fixed cost.
 const BUDGET_FACTOR: f64 = 3.0;
-/// Likely attempts that are over within this time share a trial whatever they cost.
+/// Attempts that are likely to find something share a trial regardless of cost, if together they fit in this time.
 pub(super) const SHORT_TRIAL: Duration = seconds(40);
-/// Attempts that seldom find anything get this many times the budget.
+/// The budget multiplier for a trial whose attempts all seldom find anything.
 const UNLIKELY_FACTOR: f64 = 3.0;
 /// How many of the latest trials an attempt may join.
 const OPEN_TRIALS: usize = 32;
 
-/// The time that one trial has for attempts.
+/// The limits on the attempts of one trial.
 #[derive(Clone, Copy)]
-pub(super) struct Room {
-    /// By when the last must begin, to meet any load.
+pub(super) struct Budget {
+    /// The time by which the last attempt must begin, so that it still meets some load.
     pub to_begin: Duration,
     pub to_end: Duration,
-    /// What a trial costs without its attempts.
+    /// The fixed cost of a trial, without any attempts.
     pub trial_price: f64,
 }
 
-/// Shares attempts out among trials, keeping their order as far as that allows.
-pub(super) fn packed(attempts: &[Attempt], indexes: &[usize], room: Room) -> Vec<Vec<usize>> {
+/// Packs attempts into trials, preserving their order as far as possible.
+pub(super) fn packed(attempts: &[Attempt], indexes: &[usize], budget: Budget) -> Vec<Vec<usize>> {
     let mut trials: Vec<Vec<usize>> = Vec::new();
-    let fits = |trial: &Vec<usize>| room.holds(&Vec::from_iter(trial.iter().map(|index| &attempts[*index])));
+    let fits = |trial: &Vec<usize>| budget.fits(&Vec::from_iter(trial.iter().map(|index| &attempts[*index])));
     for &index in indexes {
         let open = trials.len().saturating_sub(OPEN_TRIALS)..trials.len();
         let waiting = open
@@ -55,25 +56,25 @@ pub(super) fn packed(attempts: &[Attempt], indexes: &[usize], room: Room) -> Vec
     trials
 }
 
-/// Like [`packed`], but the likely attempts choose first, and trials are sorted by what they promise for their cost.
-pub(super) fn packed_by_yield(attempts: &[Attempt], indexes: &[usize], room: Room) -> Vec<Vec<usize>> {
+/// Like [`packed`], but packs the likely attempts first, and sorts the trials by expected yield per cost.
+pub(super) fn packed_by_yield(attempts: &[Attempt], indexes: &[usize], budget: Budget) -> Vec<Vec<usize>> {
     let mut indexes = indexes.to_vec();
     indexes.sort_by_key(|index| attempts[*index].is_unlikely());
     let yield_of = |trial: &[usize]| {
         let chance: f64 = trial.iter().map(|index| attempts[*index].chance()).sum();
         let cost: f64 = trial.iter().map(|index| attempts[*index].cost).sum();
-        chance / (room.trial_price + cost)
+        chance / (budget.trial_price + cost)
     };
-    let mut trials = packed(attempts, &indexes, room);
+    let mut trials = packed(attempts, &indexes, budget);
     trials.sort_by(|one, other| yield_of(other).total_cmp(&yield_of(one)));
     trials
 }
 
-impl Room {
+impl Budget {
     /// Whether one trial can have these attempts in this order.
-    fn holds(&self, attempts: &[&Attempt]) -> bool {
+    fn fits(&self, attempts: &[&Attempt]) -> bool {
         let restarts = attempts.iter().filter(|attempt| attempt.restarted().next().is_some());
-        if attempts.len() > MOST_ATTEMPTS || !self.affords(attempts) || restarts.count() > MOST_RESTARTS {
+        if attempts.len() > MAX_ATTEMPTS || !self.affords(attempts) || restarts.count() > MAX_RESTARTS {
             return false;
         }
         let mut start = Duration::ZERO;
@@ -93,7 +94,8 @@ impl Room {
         if let [first, others @ ..] = attempts
             && first.kind == Kind::NewPartition
         {
-            // They are free while it waits. It excuses some reordering, so the likely ones stay away.
+            // Other attempts cost nothing while this one waits. But a new partition excuses some reordering, so admit
+            // only those unlikely to find anything.
             return span <= first.length && others.iter().all(is_unlikely);
         }
         let last_rest = attempts.last().map(|last| last.span().saturating_sub(last.length));
@@ -105,7 +107,7 @@ impl Room {
             && last.cost > budget
             && others.iter().all(is_unlikely)
         {
-            // The trial is long anyway.
+            // The last attempt makes the trial long anyway.
             budget += last.cost;
         } else if attempts.iter().all(is_unlikely) {
             budget *= UNLIKELY_FACTOR;
@@ -115,7 +117,7 @@ impl Room {
 }
 
 fn may_follow(earlier: &Attempt, later: &Attempt) -> bool {
-    // There is one spare broker, and a drained broker has no move left to cancel.
+    // There is only one spare broker, and a drained broker has no move left to cancel.
     let replaces_broker = |attempt: &Attempt| matches!(attempt.kind, Kind::BrokerReplaced | Kind::MoveCancelled);
     if replaces_broker(earlier) && replaces_broker(later) {
         return false;
@@ -128,15 +130,16 @@ fn may_follow(earlier: &Attempt, later: &Attempt) -> bool {
         );
         is_backlog || attempt.kind == Kind::OffsetGaps || attempt.odd.is_some() || attempt.is_at_start()
     };
-    // A restart would cure a program that the earlier attempt has left stuck.
+    // A restart would hide that the earlier attempt left the program stuck.
     let cures = later
         .restarted()
         .any(|instance| earlier.restarted().all(|other| other != instance));
-    // Nothing is owed for deleted records, so an earlier loss could go unnoticed.
+    // Deleted records need no output, so an earlier loss could go unnoticed.
     let erases = matches!(later.kind, Kind::TopicRecreated | Kind::RetentionOvertakes);
     // A new partition moves keys, which would hide an earlier reordering.
     let moves_keys = later.kind == Kind::NewPartition;
-    // A second instance may take the work that a fault is aimed at, but the cluster's faults reach both.
+    // Attempts must agree on second instances, since one could take over the work that a fault targets. Cluster faults
+    // are exempt, because they reach both instances.
     let suits_any = |attempt: &Attempt| {
         attempt.kind.area() == Area::Cluster && !attempt.kind.is_combination() && attempt.restarted().next().is_none()
     };

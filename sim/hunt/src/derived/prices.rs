@@ -1,7 +1,7 @@
-//! Estimates what the parts of a trial cost, from the requests of a run without faults.
+//! Estimates the cost of each part of a trial from the request counts of a fault-free run.
 //!
-//! CPU time would give each hunt another order, so only counts go into it. Prices are rounded to powers of two, so that
-//! shards on different machines agree although their runs differ a little.
+//! Only counts are used, since measured CPU time would give each hunt a different order. Prices are rounded to powers
+//! of two, so that shards on different machines agree even if their runs differ slightly.
 
 use core::time::Duration;
 
@@ -10,28 +10,29 @@ use sim_scenario::scenario::Scenario;
 
 use super::load::thinned_rate;
 
-/// As many requests cost as much as starting and stopping a program.
+/// The cost of starting and stopping a program, as a number of requests.
 const REQUESTS_PER_START: f64 = 200.0;
-/// The same for an idle second of a program, or of the cluster.
+/// The cost of one idle second of a program or of the cluster, as a number of requests.
 const REQUESTS_PER_IDLE_SECOND: f64 = 2.0;
-/// The inputs of a burst share fetches and batches.
+/// The relative cost of an input in a burst, which is lower because the inputs share fetches and batches.
 const BURST_DISCOUNT: f64 = 0.5;
 
-/// All are in seconds of the usual load.
+/// Estimated costs, all expressed as seconds of the usual load.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Prices {
-    /// What a trial costs however short its faults are.
+    /// The fixed cost of a trial, however short its faults are.
     pub trial: f64,
     pub restart: f64,
-    /// One more second of a trial.
+    /// The cost of one more second of a trial.
     pub second: f64,
     pub thinned_second: f64,
-    /// One more record or request in a burst.
+    /// The cost of one more record or request in a burst.
     pub input: f64,
 }
 
 impl Prices {
-    /// The scenario's loads sent `inputs` records and requests in a run of this `length`.
+    /// `inputs` is the number of records and requests that the scenario's loads sent in the observed run, which lasted
+    /// `length`.
     pub fn of(scenario: &Scenario, observation: &Observation, inputs: f64, length: Duration) -> Prices {
         let clients = observation.clients.values();
         let steps = clients.flat_map(|client| client.steps.values().chain(client.calls.values()));
@@ -45,7 +46,7 @@ impl Prices {
         let (fixed_load, load, thinned_load) = if rate > 0.0 {
             (0.0, busy, busy * thinned_rate(rate) / rate)
         } else if scenario.command.is_some() {
-            // A command sends as much in every trial.
+            // A command sends the same amount in every trial, so its load is a fixed cost.
             (busy * seconds, 0.0, 0.0)
         } else {
             (0.0, busy, busy)

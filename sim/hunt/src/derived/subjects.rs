@@ -10,7 +10,7 @@ use sim_runner::observers::observation::{Client, Observation, Step};
 use sim_scenario::faults::Target;
 use sim_scenario::faults::target::EXTERNAL;
 use sim_scenario::scenario::{
-    DatabaseKind, Listed, ProducerGroup, ProgramGroup, Ready, Request, Scenario, Time, VolumeSource,
+    DatabaseKind, ProducerGroup, ProgramGroup, Ready, Request, RowSource, Scenario, Time, VolumeSource,
 };
 
 use super::attempt::Importance;
@@ -19,14 +19,14 @@ use super::seconds;
 
 /// How long the programs work before the first fault.
 const WARM_UP: Duration = seconds(2);
-/// If the load is too brief for that, faults begin this long before the programs work.
+/// If the load is too brief for a warm-up, faults begin this long before the programs start working.
 const HEAD_START: Duration = Duration::from_millis(100);
-/// Programs that keep up with their load may take this long for their last commit.
+/// Programs count as keeping up if their last commit comes within this time after the load ends.
 const LAST_COMMIT: Duration = seconds(8);
 
 pub(super) struct Subjects {
     pub all: Vec<Subject>,
-    /// When faults begin, in the scenario's time.
+    /// When faults begin, on the scenario's timeline.
     pub begin: Duration,
     pub command: Option<CommandRun>,
     /// How many records and requests the scenario's loads sent.
@@ -39,47 +39,47 @@ pub(super) struct Subjects {
 /// What the scenario's command did without faults.
 #[derive(Clone, Copy)]
 pub(super) struct CommandRun {
-    /// When it exited, in the scenario's time, or else the scenario's duration.
+    /// When the command exited, on the scenario's timeline, capped at the scenario's duration.
     pub end: Duration,
-    /// When it exited, even if that was later.
+    /// When the command exited, without that cap.
     pub exit: Duration,
-    /// It only feeds the programs, so a trial can go on without it.
+    /// Whether the command only feeds the programs, so that a trial can continue without it.
     pub is_load: bool,
-    /// It exited before the programs had warmed up.
+    /// Whether the command exited before the programs had warmed up.
     pub is_brief: bool,
 }
 
-/// A group of programs, or the command.
+/// A target for derived faults: one `[[programs]]` entry, or the scenario's command.
 pub(super) struct Subject {
     pub name: String,
     pub instances: Vec<String>,
-    /// The instance that faults go to.
+    /// The instance that faults are injected into.
     pub instance: String,
     pub client: Client,
     /// The partitions that any instance reads or writes.
     pub partitions: BTreeSet<(String, i32)>,
-    /// How long its group waits for it once it is silent.
+    /// The subject's session timeout in its group, or zero if it is in none.
     pub session: Duration,
-    /// How long it may hold a record of a share group, or zero.
+    /// How long the subject may hold the lock on a share group's record, or zero.
     pub lock: Duration,
-    /// From its first request to its first records.
+    /// The time from the subject's first request to its first fetch or produce.
     pub startup: Duration,
-    /// Whether another program calls it.
+    /// Whether another program calls this one.
     pub is_server: bool,
-    /// Whether the scenario's requests go to it.
+    /// Whether the scenario's `[[requests]]` are sent to this program.
     pub takes_requests: bool,
-    /// The server that Trial has started, if it is one.
+    /// The kind of database, if this is a built-in one that Trial started.
     pub database: Option<DatabaseKind>,
-    /// Why it must not be killed or stopped, if it must not.
+    /// The reason why the subject must not be killed or stopped, if any.
     pub spared: Option<String>,
-    /// When it first read or wrote.
+    /// The time of the subject's first fetch or produce.
     working: SimTime,
-    /// Halfway from then to the end of the load.
+    /// The midpoint between `working` and the end of the load.
     middle: SimTime,
 }
 
 impl Subjects {
-    /// `None` if no real client spoke to the cluster.
+    /// Returns `None` if no real client talked to the cluster.
     pub fn of(scenario: &Scenario, observation: &Observation) -> Option<Subjects> {
         let healed = observation.healed?;
         let unused = unused_databases(scenario, observation);
@@ -87,7 +87,7 @@ impl Subjects {
             .programs
             .iter()
             .filter(|group| !group.is_load && !unused.contains(&group.name))
-            // A job has ended before the first fault, and a restart would repeat it.
+            // Skip one-off jobs: they end before the first fault, and a restart would run them again.
             .filter(|group| group.ready != Some(Ready::Exit))
             .map(Some)
             .chain([None]);
@@ -145,12 +145,12 @@ impl Subjects {
             .find(|subject| subject.instances.iter().any(|name| name == instance))
     }
 
-    /// The longest that the cluster waits for a program that is gone.
-    pub fn patience(&self) -> Duration {
+    /// The longest time that the cluster waits for any dead program before reassigning its work.
+    pub fn max_takeover(&self) -> Duration {
         self.all.iter().map(Subject::takeover).max().unwrap_or_default()
     }
 
-    /// The time between the requests of a step, unless it only belongs to the start or the shutdown.
+    /// The interval between a step's requests, or `None` if the step occurs only at start-up or shutdown.
     pub fn period(&self, subject: &Subject, step: &Step) -> Option<Duration> {
         if self.command.is_some_and(|command| command.is_brief) {
             return (step.first >= subject.working).then(|| step.first.since(subject.working));
@@ -164,8 +164,8 @@ impl Subject {
         self.client.reads.iter().any(|(topic, _)| group.topics.contains(topic))
     }
 
-    /// How promising a fault is that is aimed at restoring state. A program has some if it keeps files, or reads what
-    /// it writes, as with a changelog.
+    /// The importance of faults that target state restoration. A program counts as stateful if it keeps files, or reads
+    /// what it writes, as with a changelog.
     pub fn importance_of_state(&self) -> Importance {
         if self.client.state.is_some() || !self.client.reads.is_disjoint(&self.client.writes) {
             Importance::Essential
@@ -174,7 +174,8 @@ impl Subject {
         }
     }
 
-    /// Without a `group` it is the command. `None` for a job that has ended by itself, such as a migration.
+    /// Builds the subject for `group`, or for the command if `group` is `None`. Returns `None` for a job that ended by
+    /// itself, such as a migration.
     fn of(group: Option<&ProgramGroup>, scenario: &Scenario, observation: &Observation) -> Option<Subject> {
         let instances = group.map_or_else(|| vec![EXTERNAL.to_owned()], instances);
         let clients = || {
@@ -229,7 +230,8 @@ impl Subject {
         Some(subject)
     }
 
-    /// A store that forgets its data, or a load that starts over, would fail a correct service.
+    /// Why the subject must not be restarted. A store that forgets its data, or a load that starts over, would make a
+    /// correct service fail.
     fn reason_to_spare(&self, group: Option<&ProgramGroup>, healed: SimTime) -> Option<String> {
         let Some(group) = group else {
             return Some("the command cannot be restarted; one of the `[[programs]]` can".to_owned());
@@ -239,13 +241,14 @@ impl Subject {
             return (!is_killable).then(|| format!("{name} has `killable = false`"));
         }
         let is_caller = !self.client.calls.is_empty();
-        // Even a store without persistence may write files when it starts and when it stops.
+        // Count only writes in the second half of the load, since even a store without persistence may write files at
+        // start-up and shutdown.
         let writes_files = self
             .client
             .file_writes
             .iter()
             .any(|time| (self.middle..healed).contains(&(*time + seconds(1))));
-        // The arguments of Redis can turn its persistence off.
+        // Redis is not assumed to be durable, since its arguments can turn persistence off.
         let is_durable = group.stub.is_some() || self.database.is_some_and(|kind| kind != DatabaseKind::Redis);
         if self.uses_kafka() || is_durable || self.is_server && (is_caller || writes_files) {
             return None;
@@ -258,7 +261,7 @@ impl Subject {
         Some(format!("{name} {reason}; `killable = true` restarts it anyway"))
     }
 
-    /// How long it had been working at `time`, unless it was still warming up.
+    /// How long the subject had been working at `time`, or `None` if it was still warming up.
     pub fn time_until(&self, time: SimTime) -> Option<Duration> {
         Some(time.since(self.working)).filter(|elapsed| *elapsed > WARM_UP)
     }
@@ -271,7 +274,7 @@ impl Subject {
         !self.client.steps.is_empty()
     }
 
-    /// Whether its instances divide the work as a consumer group or a share group.
+    /// Whether the subject's instances share their work as a consumer group or a share group.
     pub fn is_member(&self) -> bool {
         !self.session.is_zero() && !self.is_command()
     }
@@ -284,18 +287,18 @@ impl Subject {
         self.instances.iter().cloned().map(Target::Client)
     }
 
-    /// Another instance than the one that faults go to. A trial may have to add it.
+    /// An instance other than the one that faults are injected into. The trial may have to add it.
     pub fn sibling(&self) -> Target {
         let other = self.instances.iter().rfind(|name| **name != self.instance);
         Target::Client(other.cloned().unwrap_or_else(|| format!("{}/2", self.name)))
     }
 
-    /// How long it may be silent before its work goes to other instances.
+    /// How long the subject may be unresponsive before its work goes to other instances.
     pub fn takeover(&self) -> Duration {
         self.session.max(self.lock)
     }
 
-    /// Long enough for its group to rebalance, and for the new owners to do some work.
+    /// Enough time for the subject's group to rebalance, and for the new owners to do some work.
     pub fn handover(&self) -> Duration {
         self.startup + seconds(7)
     }
@@ -317,10 +320,10 @@ pub(super) fn instances(group: &ProgramGroup) -> Vec<String> {
         .collect()
 }
 
-/// The scenario with a second instance of the programs that have one and are `meant`.
-pub fn with_second_instances(mut scenario: Scenario, is_meant: impl Fn(&str) -> bool) -> Scenario {
+/// Adds a second instance to each single-instance program that `is_selected` accepts.
+pub fn with_second_instances(mut scenario: Scenario, is_selected: impl Fn(&str) -> bool) -> Scenario {
     for group in &mut scenario.programs {
-        if group.count == 1 && is_meant(&group.name) {
+        if group.count == 1 && is_selected(&group.name) {
             group.count = 2;
         }
     }
@@ -334,8 +337,8 @@ pub fn unused_databases(scenario: &Scenario, observation: &Observation) -> BTree
         let mut listings = scenario.queries().filter_map(|(query, _)| scenario.listed_by(query));
         calls.any(|call| instances(group).contains(&call.server))
             || listings.any(|listed| match listed {
-                Listed::Database(query) => query.program == group.name,
-                Listed::InProgram { program, .. } => *program == group.name,
+                RowSource::Database(query) => query.program == group.name,
+                RowSource::InProgram { program, .. } => *program == group.name,
                 _ => false,
             })
     };
@@ -389,7 +392,7 @@ pub fn single_instance_reasons(doubled: &Scenario, observation: &Observation) ->
 fn has_queried_private_store(scenario: &Scenario, group: &ProgramGroup, observation: &Observation) -> bool {
     let mut listings = scenario.queries().filter_map(|(query, _)| scenario.listed_by(query));
     let may_read_private_files = listings.any(|listed| match listed {
-        Listed::InProgram { program, command } => {
+        RowSource::InProgram { program, command } => {
             *program == group.name && !reads_shared_volume(group, &command.argv())
         }
         _ => false,
@@ -401,11 +404,11 @@ fn has_queried_private_store(scenario: &Scenario, group: &ProgramGroup, observat
     may_read_private_files && group.image.is_some() && !stores_remotely
 }
 
-/// Whether a command has the path of a writable volume, and all instances share each such volume.
+/// Whether the command refers to at least one writable volume, and all such volumes are shared by all instances.
 fn reads_shared_volume(group: &ProgramGroup, argv: &[String]) -> bool {
     let mut is_shared = false;
     for volume in &group.volumes {
-        if volume.is_read_only || !argv.iter().any(|word| has_path_within(word, &volume.target)) {
+        if volume.is_read_only || !argv.iter().any(|argument| has_path_within(argument, &volume.target)) {
             continue;
         }
         if !matches!(volume.source, VolumeSource::Named(_)) {
@@ -416,7 +419,7 @@ fn reads_shared_volume(group: &ProgramGroup, argv: &[String]) -> bool {
     is_shared
 }
 
-/// Whether an argument, which may be a script or a URL, has this absolute path or a path below it.
+/// Whether an argument, which may be a script or a URL, contains the absolute path `folder` or a path below it.
 fn has_path_within(argument: &str, folder: &str) -> bool {
     let is_in_name = |character: char| character.is_alphanumeric() || "._-".contains(character);
     argument

@@ -1,4 +1,4 @@
-//! Enters a search's faults and trials in a [`FaultTable`].
+//! Records a search's faults and trials in a [`FaultTable`].
 
 use std::collections::BTreeSet;
 
@@ -20,7 +20,8 @@ const COLUMNS: [(Action, &str); 7] = [
 ];
 
 impl Search {
-    /// Makes `table` list the faults of this search, and keeps their counts. Returns whether it had the same faults.
+    /// Replaces the faults in `table` with those of this search, keeping existing counts. Returns whether the set of
+    /// faults is unchanged.
     pub fn list_in(&self, table: &mut FaultTable) -> bool {
         let known = core::mem::take(&mut table.faults);
         for attempt in &self.attempts {
@@ -38,7 +39,7 @@ impl Search {
 }
 
 impl Derived {
-    /// Counts this trial.
+    /// Adds this trial to the counts in `table`.
     pub fn count_in(&self, table: &mut FaultTable, outcome: &Outcome) {
         table.nemesis.now += u64::from(self.groups.is_empty());
         table.combinations.now += self.recoveries;
@@ -47,15 +48,16 @@ impl Derived {
                 table.combinations.now += 1;
                 continue;
             };
-            let mut own = self
+            let mut group_faults = self
                 .owners
                 .iter()
                 .zip(&outcome.fired)
                 .filter(|(owner, _)| group.contains(owner))
                 .peekable();
-            // Only unusual records have no fault. Other attempts without one came after the end of the command.
-            let has_begun = own.peek().is_some() || self.scenario.command.is_none();
-            fault.took_effect.now += u64::from(has_begun && own.all(|(_, fired)| *fired));
+            // Only odd-record attempts have no faults by design. Any other attempt without faults was scheduled after
+            // the command had ended.
+            let has_begun = group_faults.peek().is_some() || self.scenario.command.is_none();
+            fault.took_effect.now += u64::from(has_begun && group_faults.all(|(_, fired)| *fired));
             fault.tried.now += 1;
         }
         let allowed = outcome
@@ -63,7 +65,7 @@ impl Derived {
             .kept()
             .iter()
             .filter_map(|finding| match (finding.check, &finding.ruling) {
-                // The derived fault has deleted these inputs, whatever the settings.
+                // Ignore inputs that the derived fault itself deleted, since no setting could have saved them.
                 _ if finding.clause == Some(Clause::DeletionIgnoresConsumers) => None,
                 (Check::MissingOutput | Check::DuplicateOutput | Check::LostWrite, Ruling::Allowed(why)) => {
                     Some(format!("{} ({why})", finding.check.id()))

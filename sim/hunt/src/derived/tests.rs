@@ -37,7 +37,8 @@ fn updates(count: u32) -> Updates {
     updates
 }
 
-/// A transactional service that joins once, and then works until the end. It reads a row and inserts two for each record.
+/// An observation of a transactional service that joins once and then works until the end. For each record, it reads
+/// one row and inserts two.
 fn observation() -> Observation {
     let steady = [ApiKey::Fetch, ApiKey::Produce, ApiKey::EndTxn].map(|api| (api, step(20, 40)));
     let insert = Call {
@@ -421,8 +422,8 @@ fn a_rare_rewrite_is_aimed_at_by_its_file() {
 
 #[test]
 fn a_second_instance_runs_only_if_it_can() {
-    let most = |search: &Search| trials(search).map(|derived| derived.scenario.programs[0].count).max();
-    assert_eq!(most(&seeded(0)), Some(2));
+    let max = |search: &Search| trials(search).map(|derived| derived.scenario.programs[0].count).max();
+    assert_eq!(max(&seeded(0)), Some(2));
     let doubled = with_second_instances(scenario(SCENARIO), |name| name == "billing");
     let reasons = |second: Client| {
         let mut observation = observation();
@@ -449,7 +450,7 @@ fn a_second_instance_runs_only_if_it_can() {
             single_instance: reasons(second),
             ..Options::default()
         });
-        assert_eq!(most(&search), Some(1));
+        assert_eq!(max(&search), Some(1));
         assert!(is_left_out(&search, reason), "{:?}", search.left_out);
     }
 }
@@ -511,7 +512,7 @@ fn a_trial_that_replaces_a_broker_has_a_spare_one() {
     assert!(to_toml(&scenario).contains("drain = 2"));
 }
 
-/// Runs `count` trials of a hunt that continues `table`, and returns their single faults.
+/// Runs `count` trials of a hunt that continues from `table`, and returns the names of their faults.
 fn continued(table: &mut FaultTable, seed: u64, count: usize, repeats_opening: bool) -> Vec<String> {
     let mut search = seeded(seed);
     search.list_in(table);

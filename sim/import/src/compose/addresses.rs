@@ -8,14 +8,15 @@ use crate::file::File;
 
 const DEFAULT_PORT: u16 = 9092;
 
-/// What a broker advertises and publishes, and those of its other addresses that a service names.
+/// The addresses that a broker advertises or publishes on the host, plus any other address of the broker that a service
+/// refers to.
 pub(super) fn of_broker(broker: &Member, file: &File, members: &[Member]) -> Vec<(String, u16)> {
     let controllers = Vec::from_iter(
         file.text("controller.listener.names")
             .unwrap_or("CONTROLLER")
             .split(','),
     );
-    // Redpanda has flags where Kafka has settings.
+    // Redpanda takes these as command-line flags instead of settings.
     let listeners = |setting: &str, flag: &str| {
         let flags = broker.commands.iter().flat_map(|command| values(command, &[flag]));
         let all = flags.chain(file.text(setting)).flat_map(|list| list.split(','));

@@ -1,4 +1,4 @@
-//! What a Dockerfile adds to its base image. Only its last stage counts.
+//! Reads what a Dockerfile adds to its base image. Only the last build stage counts.
 
 use std::path::PathBuf;
 
@@ -9,12 +9,12 @@ use crate::properties;
 
 #[derive(Default)]
 pub struct Dockerfile {
-    /// The repository of the image that it starts from.
+    /// The repository of the base image, without the tag.
     pub base: String,
-    /// That image, with its tag.
+    /// The base image, including its tag.
     pub base_image: String,
     pub env: Vec<(String, String)>,
-    /// The files and folders that it copies, each with its target.
+    /// The copied files and folders, as (source, path in the image).
     pub copies: Vec<(PathBuf, String)>,
     /// The arguments of `ENTRYPOINT` and `CMD`.
     pub argv: Vec<String>,
@@ -22,7 +22,7 @@ pub struct Dockerfile {
 }
 
 impl Dockerfile {
-    /// The folder that a service is built from.
+    /// The service's build context directory.
     pub(super) fn context(service: &Service, project: &Project<'_>) -> Option<PathBuf> {
         let builds = service.all("build");
         let context = builds
@@ -32,7 +32,7 @@ impl Dockerfile {
         context.or_else(|| project.locate(service.get("build")?, "."))
     }
 
-    /// `None` if the service is not built, or its Dockerfile cannot be read.
+    /// Parses the service's Dockerfile. `None` if the service is not built, or the file cannot be read.
     pub(super) fn of(service: &Service, project: &Project<'_>) -> Option<Dockerfile> {
         let context = Dockerfile::context(service, project)?;
         let value = |key: &str| project.text(service.get(key)?);

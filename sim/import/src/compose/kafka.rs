@@ -1,4 +1,5 @@
-//! What a cluster of three brokers takes from the Kafka of a deployment that it stands in for.
+//! The Kafka settings and topics that carry over from a Compose deployment to the simulated three-broker cluster that
+//! replaces its Kafka.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,20 +8,21 @@ use sim_scenario::toml_file::kafka_keys::Kind;
 
 use super::{Found, Member, Role, addresses, topics};
 use crate::cluster::{Cluster, is_broker};
-use crate::file::{File, Kept, is_among};
+use crate::file::{File, KeptSetting, is_among};
 use crate::version;
 
-/// Settings that describe the nodes and how they are wired, or that follow from their number.
-const OF_NODES: &str = "*listeners listener.* *.listener.name *.id process.roles controller.quorum.voters \
+/// Patterns of the settings that do not carry over, because they describe the nodes and their wiring, or depend on the
+/// node count.
+const NODE_SETTINGS: &str = "*listeners listener.* *.listener.name *.id process.roles controller.quorum.voters \
     controller.quorum.bootstrap.servers controller.listener.names zookeeper.* log.dir* *replication.factor *.min.isr \
     metric*";
-/// A default that many files repeat.
+/// A setting that many files set to its default of `true`, which deserves no warning.
 const ON_BY_DEFAULT: &str = "delete.topic.enable";
 
 /// The brokers and topics of Compose files.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Kafka {
-    /// The version that comes closest to the brokers'. `None` without Compose files.
+    /// The supported Kafka version closest to that of the brokers. `None` without Compose files.
     pub version: Option<KafkaVersion>,
     /// The hosts and ports at which clients find the brokers.
     pub addresses: BTreeSet<(String, u16)>,
@@ -32,7 +34,7 @@ pub struct Kafka {
     pub internal_topics: BTreeSet<String>,
 }
 
-/// What the files say about a topic.
+/// A topic as the Compose files declare it.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct StatedTopic {
     pub is_created: bool,
@@ -41,7 +43,8 @@ pub struct StatedTopic {
 }
 
 impl Kafka {
-    /// Sorts the settings in `found` as an import does. Warnings name `path`, so that brokers which are alike share one.
+    /// Filters the settings in `found` as an import does. Warnings cite `path` instead of the service, so that
+    /// identical brokers share one warning.
     pub(crate) fn of(path: &str, members: &[Member], found: &mut Found) -> Kafka {
         let mut files = Vec::from_iter(
             found
@@ -91,7 +94,7 @@ impl Kafka {
                 .iter()
                 .any(|kept| kept.name == name && self.config.contains_key(kept.key));
             let is_setting = Kind::Broker.has(name) || name.starts_with("redpanda.");
-            if is_setting && !is_default && !is_kept && !is_among(OF_NODES, name) {
+            if is_setting && !is_default && !is_kept && !is_among(NODE_SETTINGS, name) {
                 lost.push(name);
             }
         }
@@ -102,7 +105,7 @@ impl Kafka {
     }
 }
 
-fn table(settings: &[Kept]) -> toml::Table {
-    let taken = settings.iter().filter(|kept| !is_among(OF_NODES, kept.key));
+fn table(settings: &[KeptSetting]) -> toml::Table {
+    let taken = settings.iter().filter(|kept| !is_among(NODE_SETTINGS, kept.key));
     taken.map(|kept| (kept.key.to_owned(), kept.value.clone())).collect()
 }

@@ -1,6 +1,7 @@
-//! The services of Compose files, each with its role, and what they say about Kafka.
+//! Reads Compose files: classifies each service by role, and extracts the Kafka settings.
 //!
-//! An import takes the nodes, the topics and the Spring applications. `sim-init` gets the same services as a `Stack`.
+//! An import uses the Kafka nodes, the topics and the Spring applications. [`Stack`](crate::Stack) exposes the same
+//! services to other crates.
 
 mod addresses;
 mod container;
@@ -47,21 +48,22 @@ pub fn shell_variables() -> BTreeMap<String, String> {
         .collect()
 }
 
-/// A service that is no node, and its variables.
+/// A service that is not a Kafka node, with its environment variables.
 pub(crate) struct Application {
     pub title: String,
     pub name: String,
     pub variables: Variables,
-    /// The folder that it is built from.
+    /// The build context directory, if the service is built.
     pub context: Option<PathBuf>,
-    /// The words of its commands.
+    /// The arguments of all the service's commands, concatenated.
     pub arguments: Vec<String>,
     pub home: Option<Home>,
-    /// Whether a program of the user reads the variables, and not a script whose commands the import has read.
+    /// True if the variables configure a user's program, rather than a script whose commands the import has already
+    /// parsed.
     pub is_program: bool,
 }
 
-/// Reads files for an import.
+/// Reads Compose files for an import. Adds the Kafka settings to `found`, and returns the services that may be clients.
 pub(crate) fn read(
     files: &[(&Source, Node)],
     given: &Variables,
@@ -104,7 +106,7 @@ pub(crate) fn read(
 
 /// Classifies the services, and adds the settings of their nodes and topics to `found`.
 ///
-/// Each file overrides those before it, and `given` overrides the `.env` beside the first.
+/// Later files override earlier ones, and `given` overrides the `.env` file next to the first file.
 pub(crate) fn load(
     files: &[(&Source, Node)],
     given: &Variables,
@@ -123,8 +125,8 @@ pub(crate) fn load(
         }
     }
     role::assign(&mut members, programs, project);
-    let is_wanted = |kind| files[0].0.kind.is_none_or(|wanted| wanted == kind);
-    if is_wanted(Kind::Broker) {
+    let is_requested = |kind| files[0].0.kind.is_none_or(|requested| requested == kind);
+    if is_requested(Kind::Broker) {
         for member in members.iter().filter(|member| member.role == Role::Broker) {
             let instances = project.replicas(&member.service)?;
             found.count_nodes(&member.title, instances)?;
@@ -148,7 +150,7 @@ pub(crate) fn load(
             found.note_release(&files[0].0.path, Release::of_image(repository, tag));
         }
     }
-    if is_wanted(Kind::Topic) {
+    if is_requested(Kind::Topic) {
         topics::read(&members, found);
     }
     Ok(members)

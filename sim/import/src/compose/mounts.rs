@@ -8,21 +8,21 @@ use crate::source::Source;
 use crate::yaml::Node;
 
 pub struct Mount<'a> {
-    /// Its entry in the Compose file.
+    /// The mount's entry in the Compose file.
     pub node: &'a Node,
     origin: Origin<'a>,
     pub target: String,
 }
 
 enum Origin<'a> {
-    /// A path or the name of a volume, as it is written.
+    /// A host path or a volume name, with placeholders not yet replaced.
     Volume(&'a str),
     /// An entry of the top-level `configs`.
     Config(Option<&'a Node>),
 }
 
 impl<'a> Mount<'a> {
-    /// The entries of `volumes` and `configs`. Each comes before the mounts that it hides a part of.
+    /// The entries of `volumes` and `configs`. A nested mount comes before the outer mounts that it shadows.
     pub fn all(service: &'a Service, project: &'a Project<'_>) -> Vec<Mount<'a>> {
         let volumes = service.items("volumes").into_iter().filter_map(|node| {
             let (source, target) = match node.text() {
@@ -57,10 +57,11 @@ impl<'a> Mount<'a> {
         }
     }
 
-    /// The rest of the container's `path` below this mount. It is empty if the mount is that very file.
+    /// The container's `path` relative to this mount. Empty if the mount is the file itself, and `None` if the path is
+    /// outside the mount.
     ///
     /// The working directory is unknown, so a relative path matches the end of the target.
-    pub fn rest_of<'p>(&self, path: &'p str) -> Option<&'p Path> {
+    pub fn relative_path<'p>(&self, path: &'p str) -> Option<&'p Path> {
         let path = Path::new(path.trim_start_matches("./"));
         let is_target = |start: &&Path| start.file_name().is_some() && Path::new(&self.target).ends_with(start);
         path.strip_prefix(path.ancestors().find(is_target)?).ok()
@@ -68,7 +69,7 @@ impl<'a> Mount<'a> {
 
     /// The file that the container has at `path`, if this mount supplies it and it can be read.
     pub fn open(&self, path: &str, project: &Project<'_>) -> Option<Source> {
-        let rest = self.rest_of(path)?;
+        let rest = self.relative_path(path)?;
         if let Origin::Config(config) = self.origin
             && let Some(content) = config?.get("content")
         {
@@ -81,7 +82,7 @@ impl<'a> Mount<'a> {
         }
         let mut name = self.source(project)?;
         name.extend(rest);
-        // A mounted data folder often belongs to the container's user, so a failure to read is no error.
+        // A mounted data folder often belongs to the container's user, so ignore read errors.
         project.options.open(&name).ok()?
     }
 }

@@ -7,15 +7,15 @@ use crate::placeholders::Syntax;
 
 /// The usual ports of the debuggers of Java, Python, Node and Go.
 pub(super) const DEBUGGERS: [u16; 5] = [5005, 5678, 9229, 2345, 40_000];
-/// The most ports that are taken from one range.
+/// The maximum number of ports taken from one port range.
 const MAX_RANGE: usize = 64;
 
 /// A TCP port of a container.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Port {
-    /// Where the service listens.
+    /// The port on which the service listens inside the container.
     pub target: u16,
-    /// The port of the host that leads there.
+    /// The host port that is mapped to `target`.
     pub published: Option<u16>,
 }
 

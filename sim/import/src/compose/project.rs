@@ -17,7 +17,7 @@ use crate::yaml::{self, Node};
 
 /// How deep `extends` and `include` may nest.
 const MAX_DEPTH: usize = 8;
-/// How often the files may name another.
+/// The maximum number of references to other files that are followed.
 const MAX_OPENED: usize = 256;
 /// The names of override files, in the order in which Compose looks for them.
 pub const OVERRIDES: [&str; 4] = [
@@ -26,12 +26,12 @@ pub const OVERRIDES: [&str; 4] = [
     "docker-compose.override.yml",
     "docker-compose.override.yaml",
 ];
-/// The scope of the files that the user gave.
+/// The index in `Project::scopes` for the files that the user gave.
 const MAIN: usize = 0;
 
 pub type Services = BTreeMap<String, Service>;
 
-/// What the paths and placeholders of a file refer to.
+/// The base folder for a file's relative paths, and the variables for its placeholders.
 struct Scope {
     folder: PathBuf,
     variables: Rc<Variables>,
@@ -48,7 +48,7 @@ pub struct Project<'a> {
     name: Option<Node>,
     /// The shell's variables, which override those of files.
     shell: BTreeMap<String, String>,
-    /// Those that a placeholder has named.
+    /// The shell variables that placeholders have actually used.
     pub from_shell: RefCell<BTreeMap<String, String>>,
     pub substitutes: RefCell<Substitutes>,
     pub(super) syntax: Syntax,
@@ -73,7 +73,8 @@ impl<'a> Project<'a> {
         }
     }
 
-    /// The active services of files of which each overrides those before it. `given` overrides the first one's `.env`.
+    /// Merges `files`, later ones overriding earlier ones, and returns the active services. `given` overrides the first
+    /// file's `.env`.
     pub(super) fn load(
         &mut self,
         files: &[(&Source, Node)],
@@ -118,7 +119,7 @@ impl<'a> Project<'a> {
         Ok(services)
     }
 
-    /// Compose looks for one only beside a file with a default name.
+    /// Finds the override file. Compose only looks for one next to a file that has a default name.
     fn override_file(&self, first: &str) -> Result<Option<Source>, Message> {
         if !matches!(stem(first), "compose" | "docker-compose") {
             return Ok(None);
@@ -164,7 +165,8 @@ impl<'a> Project<'a> {
         Ok(services)
     }
 
-    /// The documents of an entry of `include`. They have their own folder, and their own defaults for placeholders.
+    /// Loads the documents of an `include` entry. They get their own base folder and their own defaults for
+    /// placeholders.
     fn included(&mut self, entry: &Node, depth: usize, found: &mut Found) -> Result<Vec<Node>, Message> {
         if depth == MAX_DEPTH {
             let text = format!("`include` leads through more than {MAX_DEPTH} files");
@@ -195,7 +197,7 @@ impl<'a> Project<'a> {
         Ok(documents?.concat())
     }
 
-    /// A service of `file`, after those that it extends.
+    /// The definitions that `service` extends, base first, followed by `service` itself.
     fn layers(&mut self, file: &Node, service: &Node, depth: usize) -> Result<Vec<Node>, Message> {
         let Some(extends) = service.get("extends") else {
             return Ok(vec![service.clone()]);
@@ -232,7 +234,7 @@ impl<'a> Project<'a> {
         profiles.is_empty() || active.contains("*") || profiles.iter().any(|name| active.contains(name.as_str()))
     }
 
-    /// The name with which those of its built images start.
+    /// The project name, which prefixes the names of the images that Compose builds.
     pub fn name(&self) -> String {
         let Scope { folder, variables } = &self.scopes[MAIN];
         let of_folder = || {
@@ -277,7 +279,7 @@ impl<'a> Project<'a> {
         Some(self.interpolate(node, node.text()?))
     }
 
-    /// The scalars of a list that is merged.
+    /// The scalar items of the service's list `key`, merged across its definitions.
     pub fn texts(&self, service: &Service, key: &str) -> Vec<String> {
         service
             .items(key)
@@ -306,10 +308,10 @@ impl<'a> Project<'a> {
         self.locate(node, node.text()?)
     }
 
-    /// The file or folder that `name` means in `node`, unless a placeholder leaves that open.
+    /// Resolves the path `name`, which occurs in `node`. `None` if it is empty or has an unresolved placeholder.
     ///
-    /// Paths start at the first file. The user may also give the files of several projects, so a path that leads to
-    /// nothing from there starts at its own file.
+    /// Paths are relative to the first file. The user may also give the files of several projects, so a path that does
+    /// not exist there is tried relative to the file that contains it.
     pub fn locate(&self, node: &Node, name: &str) -> Option<PathBuf> {
         let name = self.interpolate(node, &name.replace("${PWD}", ".").replace("$PWD", "."));
         if name.is_empty() || name == UNRESOLVED {
@@ -411,7 +413,7 @@ impl<'a> Project<'a> {
                         variables.remove(&name);
                         continue;
                     }
-                    // A name alone passes the variable through.
+                    // A name without a value passes the outer variable through.
                     None => Some(self.interpolate(node, &format!("${{{name}}}"))).filter(|value| {
                         !value.is_empty() || self.lookup(&name, &self.scopes[node.scope].variables).is_some()
                     }),

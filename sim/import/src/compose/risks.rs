@@ -3,7 +3,8 @@
 use super::{Member, Project, Role};
 use crate::message::some_of;
 
-/// The ends of the variables with which servers such as Kafka Connect and ksqlDB replicate their topics.
+/// The suffixes of the variables that set the replication factor of the internal topics of servers such as Kafka
+/// Connect and ksqlDB.
 const FACTORS: [&str; 3] = ["REPLICATION_FACTOR", "TOPIC_REPLICATION", "_REPLICAS"];
 
 pub(super) fn of(members: &[Member], project: &Project<'_>) -> Vec<String> {

@@ -1,7 +1,7 @@
-//! The simple commands that a container would run. Scripts are read, and never run.
+//! Extracts the simple commands that a container would run. Scripts are parsed, never executed.
 //!
-//! This follows `sh -c`, mounted scripts, assignments and `for` loops. Conditions count as true, but a variable to which
-//! a branch gives another value is unknown.
+//! The parser follows `sh -c`, mounted scripts, assignments and `for` loops. Every condition is assumed true, but a
+//! variable that a branch changes is treated as unknown.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use crate::properties;
 const SHELLS: [&str; 4] = ["sh", "bash", "ash", "dash"];
 /// Words that may precede a command or an assignment.
 const PREFIXES: [&str; 8] = ["do", "then", "else", "!", "{", "exec", "export", "local"];
-/// These end scripts that call themselves, and nested loops.
+/// Limits that stop recursive scripts and nested loops from expanding forever.
 const MAX_DEPTH: usize = 6;
 const MAX_WORDS: usize = 20_000;
 
@@ -25,7 +25,8 @@ impl Project<'_> {
         words_with_hashes(&self.script(node))
     }
 
-    /// The arguments that Compose keeps of a string with an unquoted operator such as `&&`, at which it stops.
+    /// Compose cuts a command string off at an unquoted operator such as `&&`. Returns the arguments before the
+    /// operator, or `None` if there is no operator.
     pub fn arguments_before_operator(&self, node: &Node) -> Option<Vec<String>> {
         let line = self.script(node);
         let mut quote = None;
@@ -50,18 +51,19 @@ impl Project<'_> {
     }
 }
 
-/// Compose splits a string as a shell does, but knows no comments. No argument can contain a NUL.
+/// Splits a string as Compose does: like a shell, but `#` starts no comment. NUL can stand in for `#`, since no
+/// argument contains one.
 fn words_with_hashes(line: &str) -> Vec<String> {
     let words = words(&line.replace('#', "\0"));
     words.iter().map(|word| word.replace('\0', "#")).collect()
 }
 
-/// A placeholder without a value spoils only its own part of a text.
+/// Resolves `text`, part by part if necessary, so that an unresolved placeholder does not make the whole text unknown.
 fn resolve_parts(text: &str, resolve: impl Fn(&str) -> String) -> String {
     const SEPARATORS: [char; 7] = [' ', '\n', '=', '/', ';', '"', '\''];
-    let whole = resolve(text);
-    if whole != UNRESOLVED {
-        return whole;
+    let resolved = resolve(text);
+    if resolved != UNRESOLVED {
+        return resolved;
     }
     let parts = text.split_inclusive(SEPARATORS).map(|part| {
         let (content, separator) = part.split_at(part.trim_end_matches(SEPARATORS).len());
@@ -98,7 +100,7 @@ pub(super) fn commands(
     (reader.commands, reader.assigned)
 }
 
-/// The values of `--flag value` and `--flag=value`. Redpanda's image also takes the former as one argument.
+/// The values of `--flag value` and `--flag=value`. Redpanda's image also accepts `--flag value` as a single argument.
 pub(super) fn values<'a>(command: &'a [String], flags: &[&str]) -> Vec<&'a str> {
     let value = |(index, word): (usize, &'a String)| match word.split_once(['=', ' ']) {
         Some((flag, value)) => flags.contains(&flag).then_some(value),
@@ -124,7 +126,7 @@ struct Reader<'a> {
     variables: BTreeMap<String, String>,
     commands: Vec<Vec<String>>,
     assigned: Vec<String>,
-    /// How many it has read.
+    /// The number of words read so far, which `MAX_WORDS` limits.
     words: usize,
     /// How many `if` and `case` statements are open.
     branches: usize,
@@ -144,7 +146,7 @@ impl Reader<'_> {
         };
         match script {
             Some(script) if depth < MAX_DEPTH => {
-                // Long comments count too, since a script may be read many times.
+                // Charge for the script's length, including comments, since a script may be read many times.
                 self.words += script.len() / 100;
                 self.block(&statements(&script), depth + 1);
             }
@@ -197,7 +199,8 @@ impl Reader<'_> {
         }
     }
 
-    /// Counts the open branches, and returns a statement without the keyword or the pattern that begins one.
+    /// Updates the count of open branches, and returns the statement without its leading `if`, `case` header or `case`
+    /// pattern.
     fn enter<'a>(&mut self, statement: &'a [String]) -> &'a [String] {
         let mut rest = statement;
         match statement[0].as_str() {
@@ -221,9 +224,9 @@ impl Reader<'_> {
         }
     }
 
-    /// An array is kept as its items with spaces between them.
+    /// Expands the variables in `word`. An array is stored as its items, separated by spaces.
     fn expand(&self, word: &str) -> String {
-        // An import copies no secret.
+        // An import must not copy secrets, and `Syntax::Shell` would.
         let syntax = if self.project.syntax == Syntax::Compose {
             Syntax::Compose
         } else {
@@ -234,7 +237,7 @@ impl Reader<'_> {
     }
 }
 
-/// The number of statements before the `done` of a loop that has begun.
+/// The number of statements before the `done` that closes the current loop.
 fn loop_length(statements: &[Vec<String>]) -> usize {
     let mut open = 1;
     let end = statements.iter().position(|words| {
@@ -244,11 +247,11 @@ fn loop_length(statements: &[Vec<String>]) -> usize {
     end.unwrap_or(statements.len())
 }
 
-/// The words of each statement. None is empty.
+/// Splits a script into statements, each a non-empty list of words.
 fn statements(script: &str) -> Vec<Vec<String>> {
     let mut lines = Vec::new();
     let mut line = String::new();
-    // What ends the current quote or array.
+    // The character that closes the current quote or array.
     let mut closer = None;
     let mut characters = script.chars().peekable();
     while let Some(character) = characters.next() {

@@ -4,23 +4,23 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::yaml::Node;
 
-/// The definitions of a service, of which each overrides those before it.
+/// The definitions of a service. Later ones override earlier ones.
 #[derive(Default)]
 pub struct Service(pub(super) Vec<Node>);
 
 impl Service {
-    /// The files that define it.
+    /// The paths of the files that define the service.
     pub fn paths(&self) -> impl Iterator<Item = &str> {
         self.0.iter().map(Node::path)
     }
 
-    /// The last definition that has variables, or else the last of all.
+    /// The definition to which a patch adds variables: the last one with an `environment`, or else the last one.
     pub(crate) fn home(&self) -> Node {
         let with_variables = self.0.iter().rfind(|layer| layer.get("environment").is_some());
         with_variables.unwrap_or(&self.0[self.0.len() - 1]).clone()
     }
 
-    /// What messages call it.
+    /// The service's name in messages.
     pub fn title(&self, name: &str) -> String {
         format!("{}, service {name}", self.0[0].path())
     }
@@ -36,7 +36,8 @@ impl Service {
         self.all(path).pop().filter(|node| !node.is_null())
     }
 
-    /// The values of a key that is merged.
+    /// The values at `path` in all definitions, in merge order, starting from the last one that replaces earlier
+    /// values.
     pub fn all(&self, path: &str) -> Vec<&Node> {
         path.split('.').fold(Vec::from_iter(&self.0), |parents, key| {
             let mut nodes = Vec::from_iter(parents.into_iter().filter_map(|parent| parent.get(key)));
@@ -44,7 +45,7 @@ impl Service {
         })
     }
 
-    /// The items of a list that is merged.
+    /// The items of the list `key`, merged across the definitions.
     pub fn items(&self, key: &str) -> Vec<&Node> {
         self.all(key).into_iter().flat_map(Node::items).collect()
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use sim_scenario::faults::valid_topic_name;
-use sim_scenario::scenario::described::How;
+use sim_scenario::scenario::described::Provenance;
 use sim_scenario::toml_file::kafka_keys::Kind;
 
 use super::script::{file_name, values};
@@ -11,11 +11,11 @@ use super::{Member, Role};
 use crate::properties::Property;
 use crate::source::{ConfiguredBy, Found, Home, Settings, count};
 
-/// Kafka's tools that change a cluster in other ways.
+/// Kafka tools other than `kafka-topics` that change a cluster. The import reports them as left out.
 const OTHER_TOOLS: [&str; 3] = ["kafka-configs", "kafka-acls", "kafka-console-producer"];
 /// Variables with these words are about the topics of another system.
 const OTHER_SYSTEMS: [&str; 5] = ["SNS", "MQTT", "PUBSUB", "PULSAR", "NTFY"];
-/// The ends of the variables that name the topics of Kafka Connect, Debezium and the schema registry.
+/// The suffixes of the variables that name the internal topics of Kafka Connect, Debezium and the schema registry.
 const INTERNAL: [&str; 6] = [
     "CONFIG_STORAGE_TOPIC",
     "OFFSET_STORAGE_TOPIC",
@@ -28,11 +28,11 @@ const INTERNAL: [&str; 6] = [
 /// A topic, as a command or an entry of `KAFKA_CREATE_TOPICS` states it.
 struct Creation<'a> {
     name: &'a str,
-    /// Whether it alters an existing topic.
+    /// Whether the command alters an existing topic instead of creating one.
     is_change: bool,
     partitions: Option<&'a str>,
     replicas: Option<&'a str>,
-    /// The brokers of each partition, as in `1:2,2:3`. Kafka takes it instead of the two sizes.
+    /// The brokers of each partition, as in `1:2,2:3`. Kafka accepts this instead of `partitions` and `replicas`.
     assignment: Option<&'a str>,
     config: Vec<(&'a str, &'a str)>,
 }
@@ -52,7 +52,7 @@ pub(super) fn read(members: &[Member], found: &mut Found) {
                 .get(creation.name)
                 .filter(|topic: &&Settings| topic.home.is_some());
             if let Some(earlier) = earlier.filter(|_| !creation.is_change) {
-                // Kafka keeps the first, and the order of two services is unknown.
+                // The first creation wins in Kafka, but the order in which two services run is unknown.
                 let mut later = blank(creation.name);
                 creation.apply(&mut later, &mut Found::default());
                 let is_same =
@@ -82,7 +82,7 @@ pub(super) fn read(members: &[Member], found: &mut Found) {
     found.settings.extend(topics.into_values());
 }
 
-/// The topics in which servers keep their own state. Each creates them with the configs that it needs.
+/// The internal topics of servers such as Kafka Connect. Each server creates its own, with the configs that it needs.
 pub(super) fn internal(members: &[Member]) -> BTreeSet<String> {
     let variables = members.iter().flat_map(|member| member.variables.values());
     let naming = variables.filter(|variable| INTERNAL.iter().any(|end| variable.name.ends_with(end)));
@@ -110,7 +110,7 @@ impl Creation<'_> {
         }
         for (key, value) in &self.config {
             topic.properties.push(Property {
-                how: How::Stated,
+                how: Provenance::Stated,
                 ..Property::implied(topic.title.clone(), key, value)
             });
         }
@@ -141,10 +141,10 @@ fn creations<'a>(member: &'a Member, found: &mut Found) -> Vec<Creation<'a>> {
         }
     }
     for command in &member.commands {
-        let has = |wanted: &str| {
+        let has = |executable: &str| {
             command
                 .iter()
-                .any(|word| file_name(word).trim_end_matches(".sh") == wanted)
+                .any(|word| file_name(word).trim_end_matches(".sh") == executable)
         };
         let names = if has("--create") || has("--alter") && has("kafka-topics") {
             values(command, &["--topic"])
@@ -177,7 +177,7 @@ fn creations<'a>(member: &'a Member, found: &mut Found) -> Vec<Creation<'a>> {
     creations
 }
 
-/// The topics in `--topic orders` and `INPUT_TOPIC=orders`.
+/// The topics that a service mentions, as in `--topic orders` or `INPUT_TOPIC=orders`.
 fn named(member: &Member) -> Vec<&str> {
     let mut names = Vec::from_iter(member.commands.iter().flat_map(|command| values(command, &["--topic"])));
     if matches!(member.role, Role::Application | Role::Job | Role::KafkaTool) {

@@ -1,10 +1,10 @@
-//! The settings of the brokers that the outputs name, over those that other files give them.
+//! Builds the settings of the brokers named in the tools' output, layered over their settings from other files.
 
 use std::collections::BTreeMap;
 
 use broker_core::types::TopicName;
 use reports::numbers::counted;
-use sim_scenario::scenario::described::How;
+use sim_scenario::scenario::described::Provenance;
 use sim_scenario::toml_file::kafka_keys::Kind;
 
 use super::description::Description;
@@ -26,13 +26,13 @@ const INTERNAL_TOPICS: [(&str, &str); 3] = [
     (TopicName::SHARE_GROUP_STATE, "share.coordinator.state.topic"),
 ];
 
-/// The rack of each broker that has one.
+/// Racks by broker id.
 pub(super) type Racks = BTreeMap<u32, String>;
 
-/// The settings and the storage that other files give each broker.
+/// Each broker's settings and storage according to the other files, by broker id.
 type Deployed = BTreeMap<u32, (Vec<Property>, Storage)>;
 
-/// `path` stands for the origin of what no line states.
+/// Adds the brokers' settings to `found`. `path` is cited as the origin of values that come from no particular line.
 pub(super) fn add(description: &Description<'_>, path: &str, found: &mut Found) -> Result<Racks, Message> {
     if let Some(excess) = description.brokers.values().nth(MAX_BROKERS) {
         let text = format!("the outputs name more than {MAX_BROKERS} brokers, which is the limit of a trial");
@@ -49,7 +49,7 @@ pub(super) fn add(description: &Description<'_>, path: &str, found: &mut Found) 
         }
         overlay(config, &internal_sizes(description));
     }
-    // A file without a broker's id stands for all of them.
+    // A file without a broker id applies to all brokers.
     for node in found.settings.iter_mut().filter(|node| is_broker(node)) {
         for broker in description.brokers.values() {
             node.properties
@@ -69,7 +69,7 @@ pub(super) fn add(description: &Description<'_>, path: &str, found: &mut Found) 
         }
         fill_gaps(description, path, &mut brokers, found);
     } else if let [only] = &mut brokers[..] {
-        // Like a single properties file, this does not tell the size of the cluster.
+        // The config of a single broker, like a single properties file, does not reveal the size of the cluster.
         only.size.instances = None;
     }
     if brokers.is_empty() && description.defaults.properties().next().is_some() {
@@ -79,7 +79,7 @@ pub(super) fn add(description: &Description<'_>, path: &str, found: &mut Found) 
         .iter()
         .filter_map(|broker| Some((*broker.node_ids.first()?, broker.text(RACK)?.to_owned())));
     let racks = racks.collect();
-    // Where nodes disagree, the first one holds.
+    // Insert these first, because the first node wins when nodes disagree.
     found.settings.splice(..0, brokers);
     Ok(racks)
 }
@@ -103,7 +103,8 @@ fn is_broker(node: &Settings) -> bool {
     node.kinds == [Kind::Broker] && node.text(ROLES).is_none_or(|roles| roles.contains("broker"))
 }
 
-/// Each broker's settings from the other files. Deployed brokers without ids get the described ones in order.
+/// Removes the deployed brokers from `found`, and returns their settings. Those without ids get the described ids, in
+/// order.
 fn take_deployed(description: &Description<'_>, found: &mut Found) -> Result<Deployed, Message> {
     let mut configs = BTreeMap::new();
     if description.brokers.is_empty() {
@@ -148,7 +149,8 @@ fn take_deployed(description: &Description<'_>, found: &mut Found) -> Result<Dep
     Ok(configs)
 }
 
-/// An internal topic keeps the size that it was created with, whatever the brokers' settings say now.
+/// Broker settings derived from the internal topics' actual partition counts and replication factors, which a topic
+/// keeps even if the brokers' settings have changed since.
 fn internal_sizes(description: &Description<'_>) -> Vec<Property> {
     let mut sizes = Vec::new();
     for (name, prefix) in INTERNAL_TOPICS {
@@ -161,7 +163,7 @@ fn internal_sizes(description: &Description<'_>) -> Vec<Property> {
             ] {
                 sizes.push(Property {
                     written: name.to_owned(),
-                    how: How::Translated,
+                    how: Provenance::Translated,
                     ..topic.line.property(&format!("{prefix}.{key}"), &count.to_string())
                 });
             }
@@ -196,7 +198,7 @@ fn fill_gaps(description: &Description<'_>, path: &str, brokers: &mut [Settings]
         found.assumed.push("eligible leader replicas are on".to_owned());
     }
     let assumed = |key, value: &str| Property {
-        how: How::Assumed,
+        how: Provenance::Assumed,
         ..Property::implied(format!("assumed for {path}"), key, value)
     };
     for broker in brokers {

@@ -4,24 +4,24 @@ use sim_scenario::toml_file::kafka_keys::Kind;
 use sim_scenario::toml_file::kafka_keys::definitions::KAFKA;
 
 use super::description::{Config, Description};
-use super::line::{COPY_AGAIN, Line};
+use super::line::{Line, RECAPTURE_HINT};
 use crate::message::Message;
 use crate::release::Release;
 use crate::source::Found;
 
 const SENSITIVE: &str = " sensitive=";
 
-/// Settings that every broker lists, and that a drill's result rests on.
+/// Settings that every broker lists and that a drill's result depends on. If one is missing, the list is incomplete.
 const DECISIVE: [&str; 4] = [
     "unclean.leader.election.enable",
     "min.insync.replicas",
     "offsets.topic.replication.factor",
     "broker.rack",
 ];
-/// A list of no more settings than this may have been filtered on purpose.
+/// An incomplete list of at most this many settings may have been filtered on purpose, so it only gets a warning.
 const MAX_EXCERPT: usize = 50;
 
-/// Whose settings follow a heading.
+/// The entity to which the settings under a heading belong.
 #[derive(Clone, Copy)]
 enum Owner<'a> {
     Broker(u32),
@@ -57,7 +57,7 @@ pub(super) fn read<'a>(
             {
                 listings.push(Listing {
                     heading: line,
-                    is_of_broker: matches!(owner, Owner::Broker(_)),
+                    is_broker: matches!(owner, Owner::Broker(_)),
                     names: Vec::new(),
                 });
             }
@@ -66,7 +66,7 @@ pub(super) fn read<'a>(
             is_in_list = true;
         } else if line.text.contains(SENSITIVE) {
             let (owner, heading) =
-                current.ok_or_else(|| line.message("no heading says whose setting this is", COPY_AGAIN))?;
+                current.ok_or_else(|| line.message("no heading says whose setting this is", RECAPTURE_HINT))?;
             if let Some(config) = owner.config(description, line)? {
                 read_entry(line, owner, config)?;
             }
@@ -79,7 +79,8 @@ pub(super) fn read<'a>(
             {
                 listing.names.push(name);
             }
-            // Kafka 4 lists a leftover setting too, but as sensitive, because it does not know its type.
+            // Kafka 4 also lists removed settings that are still configured, but as sensitive, because it does not know
+            // their type. These say nothing about the release.
             if line.text.contains(" sensitive=false") {
                 found.note_release(&line.location(), Release::of_setting(name, value));
             }
@@ -101,36 +102,38 @@ pub(super) fn read<'a>(
 /// A list of all the configs of a broker or a topic.
 struct Listing<'a> {
     heading: Line<'a>,
-    is_of_broker: bool,
+    is_broker: bool,
     names: Vec<&'a str>,
 }
 
-/// A list has no end mark. But the tool prints each in the same order, and every broker has certain settings.
+/// Detects truncated lists, which have no end marker. The tool prints every list in the same order, and every broker
+/// has the `DECISIVE` settings.
 fn check_ends(listings: &[Listing<'_>], found: &mut Found) -> Result<(), Message> {
     let Some((last, others)) = listings.split_last() else {
         return Ok(());
     };
     let is_longer = |other: &Listing<'_>| other.names.len() > last.names.len() && other.names.starts_with(&last.names);
     if last.names.is_empty() || others.iter().any(is_longer) {
-        return Err(last.heading.message("this list is truncated", COPY_AGAIN));
+        return Err(last.heading.message("this list is truncated", RECAPTURE_HINT));
     }
-    for listing in listings.iter().filter(|listing| listing.is_of_broker) {
+    for listing in listings.iter().filter(|listing| listing.is_broker) {
         let Some(missing) = DECISIVE.iter().find(|name| !listing.names.contains(name)) else {
             continue;
         };
         if listing.names.len() > MAX_EXCERPT {
             let text = format!("this list is truncated: it lacks `{missing}`");
-            return Err(listing.heading.message(text, COPY_AGAIN));
+            return Err(listing.heading.message(text, RECAPTURE_HINT));
         }
         let text = format!("the list of a broker's settings lacks some, such as `{missing}`");
         if found.left_out.iter().all(|message| message.text != text) {
-            found.left_out.push(listing.heading.message(text, COPY_AGAIN));
+            found.left_out.push(listing.heading.message(text, RECAPTURE_HINT));
         }
     }
     Ok(())
 }
 
-/// The owner, and the settings that the tool puts on the same line if it has read them from ZooKeeper.
+/// Parses a heading into its owner and any inline settings. The tool prints settings inline if it read them from
+/// ZooKeeper.
 fn heading(line: Line<'_>) -> Option<(Owner<'_>, &str)> {
     let starts = [
         "All configs",
@@ -192,7 +195,7 @@ fn read_entry(line: Line<'_>, owner: Owner<'_>, config: &mut Config) -> Result<(
         ("", None) => return Ok(()),
         _ => synonyms.starts_with("DEFAULT_CONFIG:"),
     };
-    // A `min.insync.replicas` that is missing would be reported as an assumption.
+    // Keep `min.insync.replicas` even at its default, or it would be reported as an assumption.
     if value == "null" || is_default && name != "min.insync.replicas" {
         config.unset.insert(name.to_owned());
         return Ok(());
@@ -205,14 +208,14 @@ fn starts_with_setting(line: Line<'_>) -> bool {
     name.contains('.') && name.chars().all(|letter| letter.is_ascii_lowercase() || letter == '.')
 }
 
-/// A list of all configs has no end mark, but those of a cluster's brokers have about the same length.
+/// Detects a truncated list by its length, since all brokers of a cluster list about the same number of configs.
 fn check_listings(description: &Description<'_>) -> Result<(), Message> {
     let mut listings = description.brokers.values().filter_map(|broker| broker.listing);
-    let most = listings.clone().map(|(_, entries)| entries).max().unwrap_or(0);
-    match listings.find(|(_, entries)| *entries < most * 4 / 5) {
+    let longest = listings.clone().map(|(_, entries)| entries).max().unwrap_or(0);
+    match listings.find(|(_, entries)| *entries < longest * 4 / 5) {
         Some((heading, entries)) => {
-            let text = format!("this list is truncated: another broker has {most} settings, and this one {entries}");
-            Err(heading.message(text, COPY_AGAIN))
+            let text = format!("this list is truncated: another broker has {longest} settings, and this one {entries}");
+            Err(heading.message(text, RECAPTURE_HINT))
         }
         None => Ok(()),
     }

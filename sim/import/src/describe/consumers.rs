@@ -1,7 +1,7 @@
-//! The described groups as the settings of consumers, one for each library among a group's members.
+//! Converts the described groups to consumer settings: one consumer for each client library among a group's members.
 
 use broker_core::config::{ConsumerConfig, Library};
-use sim_scenario::scenario::described::How;
+use sim_scenario::scenario::described::Provenance;
 use sim_scenario::toml_file::kafka_keys::Kind;
 use sim_scenario::toml_file::libraries;
 
@@ -15,10 +15,11 @@ const STRATEGY: &str = "partition.assignment.strategy";
 const CLASSIC_ASSIGNORS: [&str; 4] = ["range", "roundrobin", "sticky", "cooperative-sticky"];
 
 pub(super) fn add(name: &str, mut group: Group<'_>, found: &mut Found) {
-    let parts = parts(name, &group, found);
+    let parts = members_by_library(name, &group, found);
     let is_assignor_shown = group.assignor.is_some();
     if parts.len() > 1 && group.assignor.is_none() && !group.has_epochs {
-        // The members of a running group have agreed on one, which their defaults may not.
+        // The members of a running group have agreed on an assignor, but their libraries' defaults may have none in
+        // common.
         let is_common = |assignor: &&str| {
             parts
                 .iter()
@@ -35,12 +36,13 @@ pub(super) fn add(name: &str, mut group: Group<'_>, found: &mut Found) {
     let shown = consumer_config(name, &group, is_assignor_shown, found);
     let mut added = Vec::new();
     for &(library, members) in &parts {
-        // A file of another library is left to its own members.
+        // Skip a settings file that matches the library of other members of the group.
         let is_for_others = |settings: &Settings| {
-            let own = settings.client.or_else(|| suggested(settings));
+            let configured = settings.client.or_else(|| suggested(settings));
             let fits = |shown: Option<Library>| {
-                own.zip(shown)
-                    .is_some_and(|(own, shown)| own == shown || refines(own, shown))
+                configured
+                    .zip(shown)
+                    .is_some_and(|(configured, shown)| configured == shown || refines(configured, shown))
             };
             !fits(library) && parts.iter().any(|(other, _)| fits(*other))
         };
@@ -56,7 +58,7 @@ pub(super) fn add(name: &str, mut group: Group<'_>, found: &mut Found) {
             _ => name.to_owned(),
         };
         settings.shown_client = library;
-        // The application's own file has the spelling of its client library.
+        // Prefer the values in the application's own file, which uses the spelling of its client library.
         let unstated = shown
             .iter()
             .filter(|property| stated(&settings, Kind::Consumer, &property.name).is_none());
@@ -74,15 +76,17 @@ pub(super) fn add(name: &str, mut group: Group<'_>, found: &mut Found) {
     found.settings.extend(added);
 }
 
-/// The number of members of each library, the most common first. Those of no known library are counted with it.
-fn parts(name: &str, group: &Group<'_>, found: &mut Found) -> Vec<(Option<Library>, u32)> {
+/// The number of members per library, most common first. Members with an unknown library count towards the most common
+/// one.
+fn members_by_library(name: &str, group: &Group<'_>, found: &mut Found) -> Vec<(Option<Library>, u32)> {
     let members = group.members.max(1);
-    let mut parts = Vec::from_iter(group.libraries.iter().map(|(library, count)| (Some(*library), *count)));
-    parts.sort_by_key(|(_, count)| core::cmp::Reverse(*count));
-    let Some(&(Some(common), _)) = parts.first() else {
+    let mut members_by_library =
+        Vec::from_iter(group.libraries.iter().map(|(library, count)| (Some(*library), *count)));
+    members_by_library.sort_by_key(|(_, count)| core::cmp::Reverse(*count));
+    let Some(&(Some(common), _)) = members_by_library.first() else {
         return vec![(None, members)];
     };
-    if parts.len() > 1 {
+    if members_by_library.len() > 1 {
         let counts = group
             .libraries
             .iter()
@@ -93,17 +97,17 @@ fn parts(name: &str, group: &Group<'_>, found: &mut Found) -> Vec<(Option<Librar
             Vec::from_iter(counts).join(", ")
         ));
     }
-    let identified: u32 = parts.iter().map(|(_, count)| count).sum();
+    let identified: u32 = members_by_library.iter().map(|(_, count)| count).sum();
     if identified < members {
         let library = libraries::title(common);
         found.assumed.push(format!(
             "the members of {name} whose client ids name no library run {library} too"
         ));
-        parts[0].1 += members - identified;
+        members_by_library[0].1 += members - identified;
     }
-    // A reduced group keeps a member of each library.
+    // If the group was reduced, shrink the largest counts, but keep at least one member of each library.
     for _ in members..identified {
-        if let Some((_, count)) = parts
+        if let Some((_, count)) = members_by_library
             .iter_mut()
             .max_by_key(|(_, count)| *count)
             .filter(|(_, count)| *count > 1)
@@ -111,16 +115,16 @@ fn parts(name: &str, group: &Group<'_>, found: &mut Found) -> Vec<(Option<Librar
             *count -= 1;
         }
     }
-    parts
+    members_by_library
 }
 
 fn has_assignor(library: Library, assignor: &str) -> bool {
     let defaults = libraries::with_defaults(&ConsumerConfig::default(), library);
-    let wanted = ConsumerConfig {
+    let requested = ConsumerConfig {
         partition_assignment_strategy: vec![assignor.to_owned()],
         ..defaults.clone()
     };
-    libraries::change(&defaults, &wanted).is_some()
+    libraries::change(&defaults, &requested).is_some()
 }
 
 fn consumer_config(name: &str, group: &Group<'_>, is_assignor_shown: bool, found: &mut Found) -> Vec<Property> {
@@ -132,7 +136,7 @@ fn consumer_config(name: &str, group: &Group<'_>, is_assignor_shown: bool, found
     match (group.assignor, is_consumer_protocol) {
         (Some(assignor @ ("uniform" | "range")), true) => config.push(("group.remote.assignor", assignor)),
         (Some(assignor), false) if CLASSIC_ASSIGNORS.contains(&assignor) => config.push((STRATEGY, assignor)),
-        // KafkaJS's name for it.
+        // KafkaJS's name for the round-robin assignor.
         (Some("RoundRobinAssigner"), false) => config.push((STRATEGY, "roundrobin")),
         (Some(_), _) => {
             let why = "Trial does not model it, and uses the default";
@@ -144,10 +148,10 @@ fn consumer_config(name: &str, group: &Group<'_>, is_assignor_shown: bool, found
         config.push(("group.instance.id", "member"));
     }
     let how = |key| match key {
-        STRATEGY if !is_assignor_shown => How::Assumed,
-        // The outputs show these only by their effects.
-        "group.protocol" | "group.instance.id" => How::Translated,
-        _ => How::Stated,
+        STRATEGY if !is_assignor_shown => Provenance::Assumed,
+        // These settings are inferred from the outputs, which do not state them.
+        "group.protocol" | "group.instance.id" => Provenance::Translated,
+        _ => Provenance::Stated,
     };
     let property = |(key, value)| Property {
         how: how(key),

@@ -1,11 +1,11 @@
-//! A cluster as the outputs describe it. Each part keeps the line that first named it.
+//! A cluster as the tools' output describes it. Each broker, topic and group records the line that first named it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::config::Library;
 use broker_core::types::TopicName;
 
-use super::line::{COPY_AGAIN, Line};
+use super::line::{Line, RECAPTURE_HINT};
 use crate::message::Message;
 use crate::properties::{Property, overlay};
 use crate::storage::Storage;
@@ -17,18 +17,19 @@ pub(super) struct Description<'a> {
     pub defaults: Config,
     pub topics: BTreeMap<&'a str, Topic<'a>>,
     pub groups: BTreeMap<&'a str, Group<'a>>,
-    /// Whether a partition's line has a list of eligible leader replicas. A cluster without them prints an empty one.
+    /// Whether partition lines have an `Elr:` column (eligible leader replicas). A cluster with ELR disabled prints it
+    /// empty.
     pub has_elr_column: bool,
-    /// Whether such a list names a broker.
+    /// Whether any `Elr:` column names a broker.
     pub shows_elr: bool,
-    /// Whether a topic's heading lacks `min.insync.replicas`. A cluster with such replicas sets it for all topics.
+    /// Whether some topic's heading lacks `min.insync.replicas`. A cluster with ELR enabled sets it for all topics.
     pub lacks_min_isr: bool,
 }
 
 pub(super) struct Broker<'a> {
     pub line: Line<'a>,
     pub config: Config,
-    /// The heading of its list of all configs, and the length of that list.
+    /// The heading of the broker's "All configs" list, and the number of entries in the list.
     pub listing: Option<(Line<'a>, usize)>,
     pub storage: Storage,
 }
@@ -36,22 +37,23 @@ pub(super) struct Broker<'a> {
 pub(super) struct Topic<'a> {
     pub line: Line<'a>,
     pub config: Config,
-    /// Each partition as it is now. Empty unless `kafka-topics` has described the topic.
+    /// The current state of each partition. Empty unless `kafka-topics` has described the topic.
     pub state: Vec<Partition<'a>>,
-    /// The brokers of each simulated partition: without observers, and after a reassignment.
+    /// The brokers of each simulated partition. Observers are excluded, and reassignments count as complete.
     pub replicas: Vec<Vec<u32>>,
-    /// Without `replicas`, only as many as the groups have shown.
+    /// The partition count. If `replicas` is empty, this is only a lower bound from the groups' output.
     pub partitions: u32,
-    /// The bytes of each partition's largest replica, as far as `kafka-log-dirs` has shown them.
+    /// The size in bytes of the largest replica, by partition. Only covers what `kafka-log-dirs` has shown.
     pub sizes: BTreeMap<usize, u64>,
 }
 
 pub(super) struct Partition<'a> {
     pub line: Line<'a>,
-    /// Those that should be in sync now. An observer, or one that is being added, counts only once it is.
+    /// The replicas that should currently be in sync. Observers and replicas being added count only once they are in
+    /// the ISR.
     pub replicas: Vec<u32>,
     pub isr: Vec<u32>,
-    /// Those of Confluent's observers that are outside the ISR.
+    /// The Confluent observers that are outside the ISR.
     pub observers: Vec<u32>,
     pub is_offline: bool,
     pub is_moving: bool,
@@ -71,11 +73,11 @@ pub(super) struct Group<'a> {
     pub line: Line<'a>,
     pub topics: BTreeSet<&'a str>,
     pub members: u32,
-    /// By topic and partition, its lag, which is 0 without a commit, and the member that reads it.
+    /// (lag, assigned member), by topic and partition. The lag is 0 if there is no committed offset.
     pub positions: BTreeMap<&'a str, BTreeMap<u32, (u64, Option<String>)>>,
     /// Whether the outputs show more members than `members`.
     pub is_reduced: bool,
-    /// How many members have a client id that names each library.
+    /// The number of members per client library, judging by their client ids.
     pub libraries: BTreeMap<Library, u32>,
     pub assignor: Option<&'a str>,
     /// Only groups of the consumer protocol (KIP-848) have epochs.
@@ -95,7 +97,7 @@ impl<'a> Description<'a> {
 
     pub fn topic(&mut self, name: &'a str, line: Line<'a>) -> Result<&mut Topic<'a>, Message> {
         if !TopicName::from(name).is_legal() {
-            return Err(line.message("the topic's name is not valid", COPY_AGAIN));
+            return Err(line.message("the topic's name is not valid", RECAPTURE_HINT));
         }
         Ok(self.topics.entry(name).or_insert_with(|| Topic {
             line,
@@ -126,7 +128,7 @@ impl<'a> Description<'a> {
         self.topics.values().any(|topic| !topic.replicas.is_empty())
     }
 
-    /// Removes the other topics, and the groups that read only those.
+    /// Removes the topics that fail `is_kept`, and the groups that read only such topics.
     pub fn retain_topics(&mut self, is_kept: impl Fn(&str) -> bool) {
         self.topics.retain(|name, _| is_kept(name));
         self.groups.retain(|_, group| {
@@ -137,13 +139,13 @@ impl<'a> Description<'a> {
     }
 }
 
-/// The settings of a broker or a topic. Several outputs may show one, but only with the same value.
+/// The settings of a broker or a topic. A setting may appear in several outputs, but must have the same value in each.
 #[derive(Default)]
 pub(super) struct Config {
     values: BTreeMap<String, Property>,
-    /// The settings that are shown to have their default.
+    /// The settings that the outputs show to be at their default.
     pub unset: BTreeSet<String>,
-    /// Whether all settings without a value here have their default.
+    /// Whether every setting that is missing from `values` is at its default.
     pub is_complete: bool,
 }
 
@@ -160,7 +162,7 @@ impl Config {
         self.values.remove(name)
     }
 
-    /// Replaces what another file says with what the outputs show.
+    /// Overrides `properties`, which come from another file, with the values from the outputs.
     pub fn apply_to(&self, properties: &mut Vec<Property>) {
         properties.retain(|property| !self.is_complete && !self.unset.contains(&property.name));
         overlay(properties, self.properties());

@@ -1,14 +1,14 @@
-//! Recognises what a failed command leaves in place of its output, and names the cause without quoting it.
+//! Recognises the error output of a failed command, and names the cause without quoting that output.
 
 use reports::escape::without_styles;
 
 use super::line::{Line, lines};
 use crate::message::Message;
 
-const REACH: &str = "check `--bootstrap-server`, and give TLS and SASL settings with `--command-config`";
-const RERUN: &str = "correct the command, and save its output again";
+const CONNECTION_HINT: &str = "check `--bootstrap-server`, and give TLS and SASL settings with `--command-config`";
+const RERUN_HINT: &str = "correct the command, and save its output again";
 
-/// Texts that reveal a cause, the cause, and the way out. The first that matches holds.
+/// (patterns to search for, cause, hint). The first entry that matches wins.
 const CAUSES: [(&[&str], &str, &str); 7] = [
     (
         &[
@@ -27,7 +27,7 @@ const CAUSES: [(&[&str], &str, &str); 7] = [
     (
         &["OutOfMemoryError"],
         "the tool ran out of memory, as it does if it speaks plaintext to a TLS listener",
-        REACH,
+        CONNECTION_HINT,
     ),
     (
         &[
@@ -37,12 +37,12 @@ const CAUSES: [(&[&str], &str, &str); 7] = [
             "No resolvable bootstrap",
         ],
         "the tool could not reach the cluster",
-        REACH,
+        CONNECTION_HINT,
     ),
     (
         &["does not exist"],
         "the tool did not find what it was to describe",
-        RERUN,
+        RERUN_HINT,
     ),
     (
         &[
@@ -52,7 +52,7 @@ const CAUSES: [(&[&str], &str, &str); 7] = [
             "must include",
         ],
         "the tool refused its options",
-        RERUN,
+        RERUN_HINT,
     ),
     (
         &[
@@ -63,11 +63,11 @@ const CAUSES: [(&[&str], &str, &str); 7] = [
             "not a TTY",
         ],
         "the tool did not start",
-        RERUN,
+        RERUN_HINT,
     ),
 ];
 
-/// The error for a text that has a failure in place of an output.
+/// The error to report if `text` holds a tool's error output instead of a description.
 pub(crate) fn failure(path: &str, text: &str) -> Option<Message> {
     let text = without_styles(text);
     let first = lines(path, &text).find(|line| line.is_failure() || is_diagnostic(*line))?;
@@ -78,12 +78,12 @@ pub(crate) fn failure(path: &str, text: &str) -> Option<Message> {
 pub(super) fn explain(line: Line<'_>, text: &str) -> Message {
     let known = CAUSES
         .iter()
-        .find(|(marks, ..)| marks.iter().any(|mark| text.contains(mark)));
-    let (cause, hint) = known.map_or(("the tool failed", RERUN), |(_, cause, hint)| (*cause, *hint));
+        .find(|(patterns, ..)| patterns.iter().any(|pattern| text.contains(pattern)));
+    let (cause, hint) = known.map_or(("the tool failed", RERUN_HINT), |(_, cause, hint)| (*cause, *hint));
     line.message(format!("this is an error message, not a description: {cause}"), hint)
 }
 
-/// A line of a log, a stack trace, a usage text, or a complaint of a shell or a container's runtime.
+/// Whether `line` is from a log, a stack trace or a usage text, or is an error from a shell or a container runtime.
 fn is_diagnostic(line: Line<'_>) -> bool {
     let text = line.text;
     let is_logged = text.starts_with('[') && ["] WARN ", "] ERROR "].iter().any(|level| text.contains(level));

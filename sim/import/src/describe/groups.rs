@@ -7,11 +7,11 @@ use broker_core::config::Library;
 use sim_scenario::toml_file::libraries::of_client_id;
 
 use super::description::Description;
-use super::line::{COPY_AGAIN, Line};
+use super::line::{Line, RECAPTURE_HINT};
 use crate::message::Message;
 use crate::source::Found;
 
-/// What the tool prints in an empty cell.
+/// The placeholder that the tool prints in an empty cell.
 const NONE: &str = "-";
 
 pub(super) fn is_header(line: Line<'_>) -> bool {
@@ -22,7 +22,7 @@ pub(super) fn is_header(line: Line<'_>) -> bool {
     (line.text.starts_with("GROUP") || line.text.starts_with("TOPIC")) && has_column() || is_start_of_header(line)
 }
 
-/// Whether a header ends before the columns that tell its view.
+/// Whether `line` is a header that was cut off before the columns that identify its `View`.
 fn is_start_of_header(line: Line<'_>) -> bool {
     let Some(rest) = line.text.strip_prefix("GROUP") else {
         return false;
@@ -45,14 +45,15 @@ pub(super) fn read<'a>(
     }));
     let mut lines = lines.into_iter().peekable();
     while let Some(line) = lines.next_if(|line| !is_header(*line)) {
-        // The partition, two offsets and the lag.
+        // Four numeric cells (the partition, two offsets and the lag) identify a table row.
         let cells = line.text.split_whitespace().skip(2).take(4);
         if cells.filter(|cell| is_number_or_none(cell)).count() == 4 {
-            return Err(line.message("the header of this table is missing", COPY_AGAIN));
+            return Err(line.message("the header of this table is missing", RECAPTURE_HINT));
         }
     }
     let mut table: Option<Table<'a>> = None;
-    // A line without spaces that follows a row. If another row follows it, it was the end of the first.
+    // A line without spaces that follows a row. If another row comes next, this line was the wrapped end of the
+    // previous row.
     let mut fragment = None;
     let mut first_header = None;
     let mut has_rows = false;
@@ -84,7 +85,7 @@ pub(super) fn read<'a>(
         }
     }
     if let Some(header) = first_header.filter(|_| !has_rows) {
-        return Err(header.message("this table has no rows", COPY_AGAIN));
+        return Err(header.message("this table has no rows", RECAPTURE_HINT));
     }
     if let Some(table) = table {
         found.left_out.extend(table.missing_rows(description, &rebalancing));
@@ -105,10 +106,11 @@ struct Table<'a> {
     columns: Vec<&'a str>,
     /// The width of the first column.
     group_width: usize,
-    /// The member ids so far, by group, each with the library that its client id names.
+    /// The member ids seen so far, by group, each with the library that its client id suggests.
     members: BTreeMap<&'a str, BTreeMap<String, Option<Library>>>,
     last_group: Option<&'a str>,
-    /// The last row so far, and for each topic of its group the partitions and whether a member has one.
+    /// The last row so far. `last_topics` maps each topic of that row's group to (partitions seen, whether any is
+    /// assigned).
     last_row: Line<'a>,
     last_topics: BTreeMap<&'a str, (BTreeSet<u32>, bool)>,
     is_interrupted: bool,
@@ -118,7 +120,7 @@ struct Table<'a> {
 struct Row<'a> {
     group: &'a str,
     partitions: Vec<(&'a str, u32)>,
-    /// Only the table of offsets has it.
+    /// Only present in the offsets table.
     lag: Option<u64>,
     member: Option<String>,
     library: Option<Library>,
@@ -130,7 +132,7 @@ struct Row<'a> {
 }
 
 impl<'a> Table<'a> {
-    /// None for the table of another tool, or of an older version.
+    /// Parses a table header. `None` for the table of another tool, or of an older Kafka version.
     fn new(header: Line<'a>) -> Result<Option<Table<'a>>, Message> {
         let Some(rest) = header.text.strip_prefix("GROUP").map(str::trim_start) else {
             return Ok(None);
@@ -138,7 +140,7 @@ impl<'a> Table<'a> {
         let columns = Vec::from_iter(rest.split_whitespace());
         let (view, ends): (View, &[&str]) = match columns[..] {
             _ if is_start_of_header(header) => return Err(header.truncated()),
-            // Share groups and streams groups.
+            // These columns belong to share groups and streams groups.
             _ if columns.contains(&"START-OFFSET") || columns.contains(&"OFFSET-LAG") => return Ok(None),
             ["TOPIC", "PARTITION", ..] => (View::Offsets, &["CLIENT-ID"]),
             ["CONSUMER-ID", ..] => (
@@ -163,7 +165,8 @@ impl<'a> Table<'a> {
         }))
     }
 
-    /// Kafka prints only the partitions that are assigned or have an offset. A file's last table may also have been cut.
+    /// Warns if the last group's table lacks a partition. Either it is unassigned and has no offset, in which case
+    /// Kafka omits it, or the file was cut off.
     fn missing_rows(&self, description: &Description<'_>, rebalancing: &BTreeSet<&str>) -> Option<Message> {
         let group = self.last_group.filter(|group| !rebalancing.contains(group))?;
         self.last_topics.iter().find_map(|(name, (partitions, is_assigned))| {
@@ -223,7 +226,7 @@ impl<'a> Table<'a> {
         Some(Row {
             library: host.and_then(|host| of_client_id(&owner[host + 1..].join(" "))),
             partitions: Vec::from_iter(position[1].parse().ok().map(|partition| (position[0], partition))),
-            // It is negative if the commit is beyond the end of the log.
+            // A negative lag, from a commit beyond the end of the log, counts as 0.
             lag: self
                 .index("LAG")
                 .map(|index| cells.get(index).and_then(|cell| cell.parse().ok()).unwrap_or(0)),
@@ -233,7 +236,8 @@ impl<'a> Table<'a> {
     }
 
     fn member(&self, cells: &[&'a str]) -> Option<Row<'a>> {
-        // A client id, and so a member id, may have spaces. The host and the number of partitions enclose it.
+        // Client ids, and hence member ids, may contain spaces. The client id lies between the host and the partition
+        // count.
         let host = host(cells)?;
         let count = host + cells[host..].iter().position(|cell| is_number(cell))?;
         let details = &cells[count + 1..];
@@ -281,7 +285,8 @@ impl<'a> Table<'a> {
                 return Err(line.contradicts(&topic.line.location(), &format!("the partitions of `{name}`")));
             }
         }
-        // The coordinators alone would understate the size of the cluster.
+        // Add a coordinator only if other brokers are known, since the coordinators alone would understate the
+        // cluster's size.
         if let Some(id) = row.coordinator
             && !description.brokers.is_empty()
         {
@@ -299,8 +304,8 @@ impl<'a> Table<'a> {
         group.members = group.members.max(row.member_count).max(members.len() as u32);
         if let Some(library) = row.library {
             let count = members.values().filter(|other| **other == row.library).count() as u32;
-            let most = group.libraries.entry(library).or_default();
-            *most = count.max(*most);
+            let max = group.libraries.entry(library).or_default();
+            *max = count.max(*max);
         }
         group.assignor = group.assignor.or(row.assignor);
         group.has_epochs |= row.has_epoch;
@@ -338,7 +343,7 @@ fn host(cells: &[&str]) -> Option<usize> {
     with_address.or_else(|| after_id().find(|index| cells[*index].starts_with('/')))
 }
 
-/// The topic and its highest partition in `orders(0,1),`, or since Kafka 4.0 in `orders:0,1`.
+/// Parses an assignment into (topic, highest partition). The format is `orders(0,1),`, or `orders:0,1` since Kafka 4.0.
 fn assigned(text: &str) -> Option<(&str, u32)> {
     let (topic, partitions) = text.split_once(['(', ':']).filter(|(topic, _)| !topic.is_empty())?;
     let highest = partitions

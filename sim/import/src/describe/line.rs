@@ -4,7 +4,7 @@ use crate::message::Message;
 use crate::properties::Property;
 use crate::syntax::without_log_prefix;
 
-pub(super) const COPY_AGAIN: &str = "redirect the tool's whole output to a file, and give that";
+pub(super) const RECAPTURE_HINT: &str = "redirect the tool's whole output to a file, and give that";
 /// How the output of `kafka-log-dirs` begins.
 pub(super) const QUERYING: &str = "Querying brokers for log directories";
 
@@ -12,7 +12,7 @@ pub(super) const QUERYING: &str = "Querying brokers for log directories";
 pub(super) struct Line<'a> {
     pub path: &'a str,
     number: usize,
-    /// Without indentation, and without the marks of a quotation or of code in Markdown.
+    /// The text without indentation, and without Markdown's `>` and backticks.
     pub text: &'a str,
 }
 
@@ -64,7 +64,7 @@ impl Line<'_> {
     }
 
     pub fn truncated(self) -> Message {
-        self.message("this line is truncated or wrapped", COPY_AGAIN)
+        self.message("this line is truncated or wrapped", RECAPTURE_HINT)
     }
 
     pub fn contradicts(self, earlier: &str, subject: &str) -> Message {
@@ -72,14 +72,14 @@ impl Line<'_> {
         self.message(format!("this line contradicts {earlier} about {subject}"), hint)
     }
 
-    /// One of Kafka's ids or counts.
+    /// Parses a Kafka id or count, which must be a non-negative `i32`.
     pub fn number(self, subject: &str, text: &str) -> Result<u32, Message> {
         let number = text
             .trim()
             .parse::<i32>()
             .ok()
             .and_then(|number| number.try_into().ok());
-        number.ok_or_else(|| self.message(format!("{subject} is not a valid number"), COPY_AGAIN))
+        number.ok_or_else(|| self.message(format!("{subject} is not a valid number"), RECAPTURE_HINT))
     }
 
     pub fn property(self, name: &str, value: &str) -> Property {

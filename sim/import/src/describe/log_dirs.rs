@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::description::Description;
-use super::line::{COPY_AGAIN, Line, QUERYING};
+use super::line::{Line, QUERYING, RECAPTURE_HINT};
 use crate::message::{Message, some_of};
 use crate::source::Found;
 
@@ -30,7 +30,7 @@ pub(super) fn read<'a>(
     if !lines.iter().any(|line| is_output(*line)) {
         return Ok(());
     }
-    // The line that announces JSON, until that has been read.
+    // The progress line whose JSON has not been read yet.
     let mut pending = None;
     let mut index = 0;
     while let Some(&line) = lines.get(index) {
@@ -39,7 +39,7 @@ pub(super) fn read<'a>(
             index += 1;
             continue;
         }
-        // A formatter may have spread it over many lines.
+        // A formatter may have spread the JSON over many lines.
         let rest = Vec::from_iter(lines[index..].iter().map(|line| line.text)).join("\n");
         let mut values = serde_json::Deserializer::from_str(&rest).into_iter::<Value>();
         let document = values.next().and_then(Result::ok).ok_or_else(|| line.truncated())?;
@@ -48,7 +48,7 @@ pub(super) fn read<'a>(
         pending = None;
     }
     match pending {
-        Some(line) => Err(line.message("the output of `kafka-log-dirs` lacks its JSON", COPY_AGAIN)),
+        Some(line) => Err(line.message("the output of `kafka-log-dirs` lacks its JSON", RECAPTURE_HINT)),
         None => Ok(()),
     }
 }
@@ -59,7 +59,7 @@ fn add<'a>(
     description: &mut Description<'a>,
     found: &mut Found,
 ) -> Result<(), Message> {
-    let invalid = || line.message("this is not the JSON of `kafka-log-dirs --describe`", COPY_AGAIN);
+    let invalid = || line.message("this is not the JSON of `kafka-log-dirs --describe`", RECAPTURE_HINT);
     let mut unknown = BTreeSet::new();
     let mut is_partial = false;
     for broker in document["brokers"].as_array().ok_or_else(invalid)? {

@@ -1,10 +1,11 @@
-//! Joins the outputs with the other files.
+//! Merges the tools' output with the settings from other files.
 
 use sim_scenario::toml_file::kafka_keys::Kind;
 
 use crate::source::{ConfiguredBy, Found, Settings};
 
-/// Takes the settings that another file has for the same topic or group, or else returns blank ones.
+/// Removes and returns the settings that another file has for the same topic or group. Returns empty settings if there
+/// are none.
 pub(super) fn take(found: &mut Found, kind: Kind, is_same: impl Fn(&Settings) -> bool) -> Settings {
     match found
         .settings

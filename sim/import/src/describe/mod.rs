@@ -1,12 +1,14 @@
-//! What `kafka-topics`, `kafka-consumer-groups`, `kafka-configs` and `kafka-log-dirs` print with `--describe`.
+//! Imports the `--describe` output of `kafka-topics`, `kafka-consumer-groups`, `kafka-configs` and `kafka-log-dirs`.
 //!
-//! A file may hold any of these outputs, between prompts and log lines. `topics`, `groups`, `configs` and `log_dirs`
-//! each pick their own lines from it, and add to one `description`. `present` keeps its state, `reduce` shrinks a large
-//! cluster, and `brokers`, `settings` and `consumers` turn it into the settings that the other formats give too.
+//! A file may hold any of these outputs, mixed with prompts and log lines. `topics`, `groups`, `configs` and `log_dirs`
+//! each parse their own lines into one shared `description`. `current_state` captures the cluster's current state,
+//! `reduce` shrinks a large cluster, and `brokers`, `settings` and `consumers` convert the description to the settings
+//! that the other formats also produce.
 
 mod brokers;
 mod configs;
 mod consumers;
+mod current_state;
 mod description;
 mod failure;
 mod groups;
@@ -14,7 +16,6 @@ mod line;
 mod log_dirs;
 mod merge;
 mod observers;
-mod present;
 mod reduce;
 mod settings;
 mod throttles;
@@ -29,7 +30,7 @@ use description::Description;
 pub(crate) use failure::failure;
 use line::{Line, lines};
 
-/// The text without a terminal's colours, if it has output of one of the tools.
+/// Strips terminal colour codes from `text`. `None` if it contains no output of these tools.
 pub(crate) fn output(text: &str) -> Option<String> {
     let text = without_styles(text);
     let is_output = lines("", &text).any(|line| {
@@ -61,18 +62,19 @@ pub(crate) fn read(outputs: &[(&Source, String)], found: &mut Found) -> Result<(
         counted(description.topics.len() as u64, "topic"),
         counted(description.groups.len() as u64, "group"),
     ));
-    found.degraded = present::warnings(&description);
+    found.degraded = current_state::warnings(&description);
     throttles::take(&mut description, found);
     observers::adapt(&mut description, found);
     settings::adapt(&mut description, found);
-    found.described.lags = present::lags(&description);
+    found.described.lags = current_state::lags(&description);
     let racks = brokers::add(&description, &first.path, found)?;
     reduce::reduce(&mut description, &racks, found);
     settings::add(description, found);
     Ok(())
 }
 
-/// `kafka-consumer-groups` goes on after it has failed to describe a group. The other tools stop.
+/// Fails on a tool's fatal error, and warns about other errors. `kafka-consumer-groups` continues after failing to
+/// describe a group, while the other tools stop.
 fn check_failures(path: &str, text: &str, found: &mut Found) -> Result<(), Message> {
     let is_fatal = |line: &Line<'_>| {
         let starts = [

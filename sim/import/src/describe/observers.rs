@@ -8,7 +8,7 @@ use crate::source::Found;
 
 const PLACEMENT: &str = "confluent.placement.constraints";
 
-/// Takes the placement out of the settings of topics whose replicas show its effect.
+/// Removes `confluent.placement.constraints` from the topics whose replica lists already show its effect.
 pub(super) fn adapt(description: &mut Description<'_>, found: &mut Found) {
     let (mut observed, mut promoting) = (Vec::new(), Vec::new());
     for (&name, topic) in &mut description.topics {
@@ -48,7 +48,8 @@ pub(super) fn adapt(description: &mut Description<'_>, found: &mut Found) {
     }
 }
 
-/// Since version 2 of a placement, observers join an ISR that has become too small, unless a policy says otherwise.
+/// Whether observers are promoted into an ISR that has become too small. This is the default since version 2 of the
+/// placement JSON.
 fn promotes(placement: &str) -> bool {
     let placement: Value = serde_json::from_str(placement).unwrap_or_default();
     placement["version"] != 1 && placement["observerPromotionPolicy"] != "leader-is-observer"

@@ -1,8 +1,8 @@
 //! Reduces a large cluster to representative topics, partitions and groups.
 //!
-//! Each is sorted into kinds that fail alike. One of every kind is kept, even beyond the limits, and the kinds take
-//! turns for the room that is left. A broker that would lose all of its partitions keeps one. What is left out
-//! gets an entry of `[described]`, which names a representative of its kind.
+//! Topics, partitions and groups are each sorted into kinds that fail alike. One of every kind is kept, even beyond the
+//! limits, and the remaining budget is filled round-robin from the kinds. A broker that would lose all of its
+//! partitions keeps one. Whatever is omitted gets a `[described]` entry, which names a representative of its kind.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,8 +12,8 @@ use sim_scenario::scenario::described::DescribedGroup;
 use sim_scenario::toml_file::kafka_keys::Kind;
 
 use super::brokers::Racks;
+use super::current_state;
 use super::description::{Description, Group, Topic};
-use super::present;
 use crate::library::stated;
 use crate::message::{Message, some_of};
 use crate::source::Found;
@@ -39,7 +39,7 @@ pub(super) fn reduce(description: &mut Description<'_>, racks: &Racks, found: &m
         found
             .described
             .topics
-            .extend(present::entry(name, topic, partitions, None));
+            .extend(current_state::entry(name, topic, partitions, None));
     }
     found.described.topics.sort_by(|left, right| left.name.cmp(&right.name));
 
@@ -53,13 +53,13 @@ pub(super) fn reduce(description: &mut Description<'_>, racks: &Racks, found: &m
         entry.topics = topics.into_iter().map(str::to_owned).collect();
         found.described.groups.push(entry);
     }
-    let most = cap(
+    let max = cap(
         &Vec::from_iter(description.groups.values().map(|group| group.members)),
         MAX_MEMBERS,
     );
     for group in description.groups.values_mut() {
-        group.is_reduced = group.members > most;
-        group.members = group.members.min(most);
+        group.is_reduced = group.members > max;
+        group.members = group.members.min(max);
     }
 
     let changed = before
@@ -94,7 +94,7 @@ fn sizes(description: &Description<'_>) -> [(&'static str, u64); 4] {
     ]
 }
 
-/// Internal topics stay whole, since their size decides which broker coordinates a group.
+/// Internal topics are never reduced, since their partition count decides which broker coordinates a group.
 fn is_internal(topic: &str) -> bool {
     topic.starts_with("__")
 }
@@ -112,9 +112,9 @@ fn reduce_topics<'a>(description: &mut Description<'a>, racks: &Racks, groups: &
     let files = BTreeSet::from_iter(files.map(|settings| settings.name.as_str()));
     let mut kinds = BTreeMap::new();
     for &(name, topic) in &topics {
-        // A topic whose settings come from a file of its own is like no other.
-        let own = (!topic.config.is_complete && files.contains(name)).then_some(name);
-        kinds.insert(name, (topic_kind(topic, racks), own));
+        // A topic whose settings come from its own file forms a kind by itself.
+        let unique_name = (!topic.config.is_complete && files.contains(name)).then_some(name);
+        kinds.insert(name, (topic_kind(topic, racks), unique_name));
     }
     let mut kept = representatives(topics.iter().map(|(name, _)| (*name, &kinds[name])), MAX_TOPICS);
     for name in representative_groups(description, groups, 0) {
@@ -133,7 +133,8 @@ fn reduce_topics<'a>(description: &mut Description<'a>, racks: &Racks, groups: &
     description.retain_topics(is_kept);
 }
 
-/// Gives each topic that is not `kept` an entry. It is like a kept one of its kind, with equal settings if there is one.
+/// Adds a `[described]` entry for each topic that is not `kept`. The entry names a kept topic of the same kind,
+/// preferably with equal settings.
 fn describe_others<K: Ord>(
     description: &Description<'_>,
     kinds: &BTreeMap<&str, K>,
@@ -157,7 +158,7 @@ fn describe_others<K: Ord>(
         found
             .described
             .topics
-            .extend(present::entry(name, topic, topic.partitions, Some(like)));
+            .extend(current_state::entry(name, topic, topic.partitions, Some(like)));
     }
     if let Some(names) = some_of(&inexact) {
         found.assumed.push(format!(
@@ -174,7 +175,7 @@ fn exact_settings<'t>(topic: &'t Topic<'_>) -> impl Iterator<Item = (&'t String,
 }
 
 fn reduce_partitions(description: &mut Description<'_>, racks: &Racks) {
-    let most = cap(
+    let max = cap(
         &Vec::from_iter(user_topics(description).map(|(_, topic)| topic.partitions)),
         MAX_PARTITIONS,
     );
@@ -186,7 +187,7 @@ fn reduce_partitions(description: &mut Description<'_>, racks: &Racks) {
             .iter()
             .map(|replicas| spread(replicas, racks))
             .enumerate();
-        for index in representatives(kinds, most as usize) {
+        for index in representatives(kinds, max as usize) {
             kept.insert((name, index));
         }
         for (index, replicas) in topic.replicas.iter().enumerate() {
@@ -197,11 +198,12 @@ fn reduce_partitions(description: &mut Description<'_>, racks: &Racks) {
     for (&name, topic) in description.topics.iter_mut().filter(|(name, _)| !is_internal(name)) {
         let partitions = kept.range((name, 0)..(name, usize::MAX));
         topic.replicas = partitions.map(|partition| brokers[partition].clone()).collect();
-        topic.partitions = topic.partitions.min(most).max(topic.replicas.len() as u32);
+        topic.partitions = topic.partitions.min(max).max(topic.replicas.len() as u32);
     }
 }
 
-/// Keeps one more item for each broker that has none, since its failure would look harmless.
+/// Adds an item to `kept` for each broker that no kept item uses, since that broker's failure would otherwise look
+/// harmless.
 fn cover_brokers<T: Ord + Copy>(kept: &mut BTreeSet<T>, brokers: &BTreeMap<T, Vec<u32>>) {
     let mut covered = BTreeSet::from_iter(kept.iter().filter_map(|item| brokers.get(item)).flatten());
     for (item, ids) in brokers {
@@ -212,22 +214,26 @@ fn cover_brokers<T: Ord + Copy>(kept: &mut BTreeSet<T>, brokers: &BTreeMap<T, Ve
     }
 }
 
-fn representative_groups<'a>(description: &Description<'a>, kinds: &GroupKinds<'a>, room: usize) -> BTreeSet<&'a str> {
-    representatives(description.groups.keys().map(|name| (*name, &kinds[name])), room)
+fn representative_groups<'a>(
+    description: &Description<'a>,
+    kinds: &GroupKinds<'a>,
+    budget: usize,
+) -> BTreeSet<&'a str> {
+    representatives(description.groups.keys().map(|name| (*name, &kinds[name])), budget)
 }
 
 type GroupKinds<'a> = BTreeMap<&'a str, GroupKind<'a>>;
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct GroupKind<'a> {
-    /// None, one, or two for several.
+    /// The member count, capped at 2.
     members: u32,
     assignor: Option<&'a str>,
     has_epochs: bool,
     has_static_members: bool,
     libraries: Vec<Library>,
-    /// Its name, if a file gives it settings of its own.
-    own: Option<&'a str>,
+    /// The group's name, if a file gives it its own settings. Such a group forms a kind by itself.
+    unique_name: Option<&'a str>,
 }
 
 fn group_kinds<'a>(description: &Description<'a>, found: &Found) -> GroupKinds<'a> {
@@ -243,7 +249,7 @@ fn group_kinds<'a>(description: &Description<'a>, found: &Found) -> GroupKinds<'
         has_epochs: group.has_epochs,
         has_static_members: group.has_static_members,
         libraries: group.libraries.keys().copied().collect(),
-        own: ids.contains(name).then_some(name),
+        unique_name: ids.contains(name).then_some(name),
     };
     description
         .groups
@@ -252,7 +258,8 @@ fn group_kinds<'a>(description: &Description<'a>, found: &Found) -> GroupKinds<'
         .collect()
 }
 
-/// The spreads of a topic's partitions, and its settings. Sizes and times count by their order of magnitude.
+/// The key that sorts topics into kinds: the rack spreads of the partitions, and the settings. Sizes and times are
+/// rounded to their order of magnitude.
 fn topic_kind(topic: &Topic<'_>, racks: &Racks) -> (BTreeSet<Vec<usize>>, Vec<String>) {
     let mut settings = Vec::new();
     for property in topic
@@ -283,8 +290,9 @@ fn spread(replicas: &[u32], racks: &Racks) -> Vec<usize> {
     counts
 }
 
-/// The first item of each kind, then the second of each, and so on while there is room.
-fn representatives<T: Ord, K: Ord>(items: impl Iterator<Item = (T, K)>, room: usize) -> BTreeSet<T> {
+/// Picks the first item of each kind, then the second of each, and so on up to `budget` items. Every kind gets at least
+/// one.
+fn representatives<T: Ord, K: Ord>(items: impl Iterator<Item = (T, K)>, budget: usize) -> BTreeSet<T> {
     let mut counts: BTreeMap<K, usize> = BTreeMap::new();
     let mut ranked = Vec::new();
     for (item, kind) in items {
@@ -295,12 +303,12 @@ fn representatives<T: Ord, K: Ord>(items: impl Iterator<Item = (T, K)>, room: us
     ranked.sort_by_key(|(rank, _)| *rank);
     ranked
         .into_iter()
-        .take(room.max(counts.len()))
+        .take(budget.max(counts.len()))
         .map(|(_, item)| item)
         .collect()
 }
 
-/// The highest limit for each of `sizes` that keeps their sum within `total`, but at least 2.
+/// The highest per-item cap that keeps the sum of `sizes` within `total`, but at least 2.
 fn cap(sizes: &[u32], total: u32) -> u32 {
     let fits = |cap: &u32| sizes.iter().map(|size| size.min(cap)).sum::<u32>() <= total;
     (2..=total).take_while(fits).last().unwrap_or(2)

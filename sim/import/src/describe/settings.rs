@@ -1,4 +1,4 @@
-//! Adapts a description to what a scenario can have, and turns its topics into settings.
+//! Adapts a description to what a scenario supports, and converts its topics to settings.
 
 use broker_core::types::TopicName;
 use sim_scenario::toml_file::kafka_keys::Kind;
@@ -9,10 +9,10 @@ use super::merge::take;
 use crate::message::some_of;
 use crate::source::{ConfiguredBy, Found};
 
-/// A topic with so many replicas survives any single failure.
+/// A topic with this many replicas survives any single failure.
 const SAFE_REPLICAS: usize = 3;
 
-/// Removes or changes what a scenario cannot have, and says so.
+/// Removes or changes what a scenario does not support, and reports each change.
 pub(super) fn adapt(description: &mut Description<'_>, found: &mut Found) {
     let is_reserved = |name: &str| name.starts_with("__") && !TopicName::from(name).is_internal();
     let has_replicas = description.has_replicas();
@@ -78,7 +78,8 @@ pub(super) fn add(description: Description<'_>, found: &mut Found) {
             let why = format!("a new deployment would be weaker, so write {running} there");
             found.leave_out(&settings.title, &what, &why);
         }
-        // The table of a group names a topic, but does not state its size.
+        // Keep another file as the origin if only a group's table names the topic, since that table does not state the
+        // topic's size.
         if !topic.replicas.is_empty() || settings.title.is_empty() {
             settings.title = topic.line.location();
         }
@@ -109,7 +110,8 @@ fn assume(description: &Description<'_>, found: &mut Found) {
             .assumed
             .push(format!("the reassignments of {names} have ended when a trial begins"));
     }
-    // `Configs:` lacks what the brokers set in hours or minutes.
+    // The `Configs:` field of `kafka-topics` omits broker settings that are given in hours or minutes, such as
+    // `log.retention.hours`.
     let is_listed = description.brokers.values().any(|broker| broker.listing.is_some());
     let has_file = found.settings.iter().any(|node| {
         node.kinds == [Kind::Broker]

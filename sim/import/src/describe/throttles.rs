@@ -1,4 +1,4 @@
-//! The replication throttles that a reassignment has set, and that nobody may have removed.
+//! Replication throttles, which a reassignment sets and which may never have been removed.
 
 use reports::numbers::thousands;
 use sim_scenario::scenario::described::Throttle;
@@ -13,7 +13,7 @@ const SETTINGS: [&str; 4] = [
     "leader.replication.throttled.replicas",
 ];
 
-/// Moves them from the description's settings to `described.throttles`.
+/// Moves the throttles from the description's settings to `described.throttles`.
 pub(super) fn take(description: &mut Description<'_>, found: &mut Found) {
     let mut owners = vec![(None, None, &mut description.defaults)];
     owners.extend(

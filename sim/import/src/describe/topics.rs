@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::description::{Description, Partition};
-use super::line::{COPY_AGAIN, Line};
+use super::line::{Line, RECAPTURE_HINT};
 use crate::message::Message;
 
 pub(super) fn is_output(line: Line<'_>) -> bool {
@@ -36,7 +36,7 @@ pub(super) fn read<'a>(
             };
             listing.add(line, description)?;
         } else {
-            // The rest of a wrapped heading would take settings with it.
+            // Reject a heading that was wrapped, since the settings on its second line would be lost.
             let follows_heading = open.as_ref().is_some_and(|listing| listing.replicas.is_empty());
             let is_rest = !line.text.contains(' ') || line.text.contains("Configs:");
             if line.text.starts_with("Topic:")
@@ -51,7 +51,7 @@ pub(super) fn read<'a>(
     open.map_or(Ok(()), |listing| listing.close(description))
 }
 
-/// Whether a line has only labels and brokers, as the rest of a wrapped partition does.
+/// Whether a line has only labels and broker ids, like the continuation of a wrapped partition line.
 fn has_only_cells(line: Line<'_>) -> bool {
     let is_ids = |word: &str| word.chars().all(|letter| letter.is_ascii_digit() || letter == ',');
     let is_label = |word: &str| {
@@ -99,19 +99,20 @@ impl<'a> Listing<'a> {
             "none" | "-1" => None,
             id => Some(line.number("`Leader`", id)?),
         };
-        // A line that was cut within its ISR would look degraded.
+        // Reject a line that lacks the `Elr:` column of earlier lines. If it was cut off inside its ISR, the partition
+        // would look degraded.
         let has_elr = |line: Line<'_>| line.text.contains("Elr:");
         if !has_elr(line) && self.state.values().next().is_some_and(|first| has_elr(first.line)) {
             return Err(line.truncated());
         }
         let distinct = BTreeSet::from_iter(&replicas);
         if distinct.len() < replicas.len() {
-            return Err(line.message("a broker is listed twice among the replicas", COPY_AGAIN));
+            return Err(line.message("a broker is listed twice among the replicas", RECAPTURE_HINT));
         }
         if let Some(id) = isr.iter().chain(&leader).find(|id| !distinct.contains(id)) {
             return Err(line.message(
                 format!("broker {id} leads or is in sync, but has no replica"),
-                COPY_AGAIN,
+                RECAPTURE_HINT,
             ));
         }
         if partition >= self.partitions {
@@ -146,7 +147,7 @@ impl<'a> Listing<'a> {
         }
         self.state.insert(partition, state);
         if self.replicas.insert(partition, replicas).is_some() {
-            return Err(line.message(format!("partition {partition} is listed twice"), COPY_AGAIN));
+            return Err(line.message(format!("partition {partition} is listed twice"), RECAPTURE_HINT));
         }
         Ok(())
     }
@@ -164,7 +165,7 @@ impl<'a> Listing<'a> {
                 "the output has only {} of the {partitions} partitions of `{name}`",
                 replicas.len()
             );
-            return Err(heading.message(text, COPY_AGAIN));
+            return Err(heading.message(text, RECAPTURE_HINT));
         }
         let topic = description.topic(name, heading)?;
         if !topic.replicas.is_empty() && topic.replicas != replicas {
@@ -172,7 +173,7 @@ impl<'a> Listing<'a> {
         }
         topic.partitions = partitions;
         topic.replicas = replicas;
-        // Of two outputs, one that shows trouble holds.
+        // If two outputs describe the topic, keep the state that shows a degraded partition.
         if !topic.state.iter().any(Partition::is_degraded) {
             topic.state = self.state.into_values().collect();
         }

@@ -1,6 +1,6 @@
-//! KEDA's `ScaledObject`, which becomes `autoscale` of the workers in its trigger's group.
+//! Imports KEDA's `ScaledObject` as the `autoscale` setting of the workers in its trigger's consumer group.
 
-mod refusals;
+mod validation;
 mod workload;
 
 use reports::numbers::counted;
@@ -19,10 +19,10 @@ use crate::yaml::Node;
 
 const BEHAVIOR: &str = "spec.advanced.horizontalPodAutoscalerConfig.behavior";
 
-/// The annotations that pause or force scaling begin with this.
-const OVERRIDING: &str = "autoscaling.keda.sh/";
+/// The prefix of the annotations that pause or force scaling.
+const OVERRIDE_PREFIX: &str = "autoscaling.keda.sh/";
 
-/// With `FLAGS` and `POLICY`, the keys of a trigger that are copied. No other is, since some hold secrets.
+/// Only the trigger keys in `THRESHOLDS`, `FLAGS` and `POLICY` are copied, since some others hold secrets.
 const THRESHOLDS: [&str; 2] = ["lagThreshold", "activationLagThreshold"];
 const POLICY: &str = "offsetResetPolicy";
 const FLAGS: [&str; 5] = [
@@ -34,7 +34,7 @@ const FLAGS: [&str; 5] = [
 ];
 const NEED_TOPIC: [&str; 2] = ["limitToPartitionsWithLag", "ensureEvenDistributionOfPartitions"];
 
-/// They change KEDA's decisions, and Trial does not model them.
+/// Fields that change KEDA's decisions, but that Trial does not model.
 const NOT_MODELLED: [&str; 4] = [
     "spec.idleReplicaCount",
     "spec.initialCooldownPeriod",
@@ -59,7 +59,7 @@ impl Autoscaler {
 /// The topics of a trigger.
 enum Topics<'a> {
     Named(&'a Node, Vec<&'a str>),
-    /// It names some, but the files do not show which.
+    /// The trigger names topics, but their names cannot be resolved from the files.
     Unknown,
     None,
 }
@@ -72,13 +72,14 @@ fn is_kafka(trigger: &Node) -> bool {
     matches!(trigger.text_at("type"), Some("kafka" | "apache-kafka"))
 }
 
-/// An entry of a trigger's metadata. KEDA trims it, and takes an empty one for none.
+/// An entry of a trigger's metadata. As in KEDA, it is trimmed, and an empty value counts as absent.
 fn parameter<'a>(trigger: &'a Node, key: &str) -> Option<(&'a Node, &'a str)> {
     let node = trigger.get("metadata")?.get(key)?;
     Some((node, node.text()?.trim())).filter(|(_, text)| !text.is_empty())
 }
 
-/// The same, or else the workload's variable that `KEYFromEnv` names. A placeholder is no value.
+/// The trigger's parameter `key`, or else the workload's variable that `<key>FromEnv` names. `None` if the value is an
+/// unresolved placeholder.
 fn resolved<'a>(
     trigger: &'a Node,
     key: &str,
@@ -93,7 +94,7 @@ fn resolved<'a>(
     value.filter(|(_, text)| !is_unresolved(text))
 }
 
-/// As Go's `strconv.ParseBool`.
+/// Parses a boolean like Go's `strconv.ParseBool`.
 fn boolean(text: &str) -> Option<bool> {
     match text {
         "1" | "t" | "T" | "true" | "True" | "TRUE" => Some(true),
@@ -102,7 +103,8 @@ fn boolean(text: &str) -> Option<bool> {
     }
 }
 
-/// Reads the `ScaledObject`s among Kubernetes resources. The consumers of all other files must have been found.
+/// Reads the `ScaledObject`s among Kubernetes resources. Must run after the consumers of all other files have been
+/// added to `found`.
 pub(crate) fn read(resources: &[Node], found: &mut Found) -> Result<(), Message> {
     for object in resources.iter().filter(|node| is_resource(node)) {
         let triggers = object.get("spec.triggers").map_or(&[][..], Node::items);
@@ -114,7 +116,7 @@ pub(crate) fn read(resources: &[Node], found: &mut Found) -> Result<(), Message>
             found.notes.push(note);
             continue;
         };
-        refusals::check(object, resources)?;
+        validation::check(object, resources)?;
         for (_, other) in triggers.iter().enumerate().filter(|(index, _)| *index != first) {
             let what = format!("this `{}` trigger", other.text_at("type").unwrap_or_default());
             found.leave_out(&other.location(), &what, "workers scale by one Kafka trigger");
@@ -168,7 +170,7 @@ fn topics<'a>(trigger: &'a Node, workload: &Workload<'a>, found: &mut Found) -> 
 fn autoscaler(object: &Node, trigger: &Node, topics: &Topics<'_>, found: &mut Found) -> Autoscaler {
     let mut autoscaler = Autoscaler::default();
     let is_topic_unknown = matches!(topics, Topics::Unknown);
-    // The two types differ only in how they take topics.
+    // The `kafka` and `apache-kafka` trigger types differ only in how they interpret `topic`.
     let kind = trigger
         .get("type")
         .filter(|node| node.text() != Some("kafka") && !is_topic_unknown);
@@ -222,7 +224,7 @@ fn autoscaler(object: &Node, trigger: &Node, topics: &Topics<'_>, found: &mut Fo
     let annotations = object.get("metadata.annotations").map_or(&[][..], Node::entries);
     let overrides = annotations
         .iter()
-        .filter(|(key, node)| key.starts_with(OVERRIDING) && is_stated(&node));
+        .filter(|(key, node)| key.starts_with(OVERRIDE_PREFIX) && is_stated(&node));
     let overrides = overrides.map(|(key, node)| (key.clone(), Some(node)));
     for (path, node) in of_object
         .into_iter()
@@ -237,7 +239,7 @@ fn autoscaler(object: &Node, trigger: &Node, topics: &Topics<'_>, found: &mut Fo
     autoscaler
 }
 
-/// A number or a word.
+/// Formats `text` as a TOML integer if possible, or else as a string.
 fn scalar(text: &str) -> String {
     text.parse::<u64>()
         .map_or_else(|_| quoted(text), |number| number.to_string())
@@ -255,8 +257,8 @@ fn table(node: &Node) -> String {
     inline(entries)
 }
 
-/// The index of the consumer of the trigger's group, unless it is ambiguous. Adds that consumer and its topics if no file
-/// has them.
+/// The index in `found.settings` of the consumer for the trigger's group, or `None` if that is ambiguous. Adds the
+/// consumer and its topics if no file has them.
 fn consumer<'a>(
     trigger: &'a Node,
     topics: &Topics<'_>,
@@ -304,7 +306,7 @@ fn consumer<'a>(
     let has_list = members.is_empty() || !found.settings[index].topics.is_empty();
     for &topic in topics {
         let read = &mut found.settings[index].topics;
-        if has_list && !read.iter().any(|own| own == topic) {
+        if has_list && !read.iter().any(|listed| listed == topic) {
             read.push(topic.to_owned());
         }
         let is_topic = |settings: &Settings| settings.kinds == [Kind::Topic] && settings.name == topic;
@@ -322,7 +324,8 @@ fn consumer<'a>(
     Ok(Some(index))
 }
 
-/// A scaled group starts with its described members, or else with its workload's replicas, as far as the bounds allow.
+/// Sets a scaled group's initial worker count: its described members, or else its workload's replicas, clamped to the
+/// autoscaler's bounds.
 fn set_count(index: usize, object: &Node, workload: &Workload<'_>, found: &mut Found) {
     let number = |node: &Node| node.text()?.parse::<u32>().ok();
     let bound = |path, default| object.get(path).and_then(number).unwrap_or(default);

@@ -11,7 +11,7 @@ pub(super) struct Workload<'a> {
     definitions: Vec<&'a Node>,
 }
 
-/// Whether a resource may be the workload of a `ScaledObject`, or its rival.
+/// Whether a resource may be the workload of a `ScaledObject`, or a competing autoscaler.
 pub(crate) fn may_be_related(resource: &Node) -> bool {
     let kind = resource.text_at("kind");
     matches!(kind, Some("Deployment" | "StatefulSet" | HPA))
@@ -63,10 +63,11 @@ impl<'a> Workload<'a> {
 
     /// The value of a variable of the container whose environment KEDA reads, unless a ConfigMap or a Secret holds it.
     pub fn variable(&self, name: &str, found: &mut Found) -> Option<&'a Node> {
-        let wanted = self.object.text_at("spec.scaleTargetRef.envSourceContainerName");
+        let requested = self.object.text_at("spec.scaleTargetRef.envSourceContainerName");
         let value = |definition: &&'a Node| {
             let mut containers = definition.get("spec.template.spec.containers")?.items().iter();
-            let container = containers.find(|container| wanted.is_none() || container.text_at("name") == wanted)?;
+            let container =
+                containers.find(|container| requested.is_none() || container.text_at("name") == requested)?;
             let mut variables = container.get("env")?.items().iter();
             variables
                 .rfind(|entry| entry.text_at("name") == Some(name))?

@@ -7,12 +7,13 @@ use sim_scenario::scenario::Role;
 use similar::{Algorithm, DiffTag, capture_diff_slices};
 
 use super::Texts;
-use sim_scenario::secrets::named;
+use sim_scenario::secrets::detect;
 
-/// The most unchanged lines on each side of a change.
+/// The maximum number of context lines on each side of a change.
 const CONTEXT: usize = 2;
-/// A line with one of these is never shown. That is stricter than [`named`], since context can be spared.
-const SUSPECT: [&str; 8] = [
+/// A line that contains one of these words is never shown. This is stricter than [`detect`], since context lines are
+/// dispensable.
+const SECRET_WORDS: [&str; 8] = [
     "passw",
     "secret",
     "token",
@@ -23,21 +24,22 @@ const SUSPECT: [&str; 8] = [
     "private",
 ];
 
-/// A line of context has a key with one of these, or a value that cannot be a secret. Other keys may have any name.
+/// A line may serve as context if its key contains one of these words, or if its value cannot be a secret. Any other
+/// key might name a secret.
 const HARMLESS: &str = "kafka topic group broker server listener log. replica partition acks serializer offset isolation \
                         compression cleanup process.roles controller zookeeper image restart hostname name kind version \
                         metadata spec labels roles storage type size class ports volumes networks depends_on operator";
 
-/// The changes of some files.
+/// The changes to a set of files.
 #[derive(Default)]
 pub struct Patch {
-    /// The path of each file, as the import had it, and its hunks.
+    /// Each file's path, as given to the import, and its hunks.
     files: Vec<(PathBuf, String)>,
     /// Whether a hunk must end without context, because a secret follows. `git apply` then needs `--unidiff-zero`.
     pub lacks_context: bool,
 }
 
-/// Lines of the old text, and those that replace them.
+/// A range of old lines, and the range of new lines that replaces it.
 type Change = (Range<usize>, Range<usize>);
 
 impl Patch {
@@ -50,12 +52,12 @@ impl Patch {
         patch
     }
 
-    /// The files that it changes.
+    /// The paths of the changed files.
     pub fn paths(&self) -> impl Iterator<Item = &Path> {
         self.files.iter().map(|(path, _)| path.as_path())
     }
 
-    /// The text for `git apply` or `patch -p1`. `name` gives the path of a file in it.
+    /// The text for `git apply` or `patch -p1`. `name` maps a file's path to its name in the patch.
     pub fn text(&self, name: impl Fn(&Path) -> String) -> String {
         let mut text = String::new();
         for (path, hunks) in &self.files {
@@ -90,18 +92,18 @@ impl Patch {
             self.lacks_context |= trailing == 0 && last.0.end < old.len();
             let (start, end) = (first.0.start - leading, last.0.end + trailing);
             let [from, to] = [start..end, first.1.start - leading..last.1.end + trailing].map(|lines| {
-                // An empty range is named by the line before it.
+                // In a hunk header, an empty range starts at the line before it.
                 format!("{},{}", lines.start + usize::from(!lines.is_empty()), lines.len())
             });
             text += &format!("@@ -{from} +{to} @@\n");
             let mut shown = start;
             for (removed, added) in &hunk {
-                text += &marked(' ', &old[shown..removed.start]);
-                text += &marked('-', &old[removed.clone()]);
-                text += &marked('+', &new[added.clone()]);
+                text += &prefixed(' ', &old[shown..removed.start]);
+                text += &prefixed('-', &old[removed.clone()]);
+                text += &prefixed('+', &new[added.clone()]);
                 shown = removed.end;
             }
-            text += &marked(' ', &old[shown..end]);
+            text += &prefixed(' ', &old[shown..end]);
         }
         text
     }
@@ -122,7 +124,7 @@ fn is_context(line: &str) -> bool {
                 || matches!(value, "" | "true" | "false" | "{}" | "[]" | "|" | ">")
                 || value.starts_with(['&', '*']) && !value.contains(' ')
         }
-        // Another line without a key may be the rest of a secret.
+        // Any other line without a key may be the continuation of a secret.
         None => line.trim().is_empty() || line.trim_start().starts_with('#') || line.contains("--"),
     };
     is_harmless && is_showable(line)
@@ -132,21 +134,21 @@ fn is_context(line: &str) -> bool {
 pub(super) fn is_showable(line: &str) -> bool {
     let lowercase = line.to_lowercase();
     let is_encoded = |word: &str| {
-        let has = |is_meant: fn(&u8) -> bool| word.bytes().any(|byte| is_meant(&byte));
+        let has = |matches_byte: fn(&u8) -> bool| word.bytes().any(|byte| matches_byte(&byte));
         word.len() >= 32 && has(u8::is_ascii_digit) && has(u8::is_ascii_alphabetic)
     };
     !line.contains('\u{fffd}')
-        && !SUSPECT.iter().any(|word| lowercase.contains(word))
+        && !SECRET_WORDS.iter().any(|word| lowercase.contains(word))
         && !line
             .split(|letter: char| !letter.is_ascii_alphanumeric() && !"+/".contains(letter))
             .any(is_encoded)
-        && named::find(&Role::Script, line).is_empty()
+        && detect::find(&Role::Script, line).is_empty()
 }
 
-fn marked(mark: char, lines: &[&str]) -> String {
+fn prefixed(prefix: char, lines: &[&str]) -> String {
     let mut text = String::new();
     for line in lines {
-        text.push(mark);
+        text.push(prefix);
         text += line;
         if !line.ends_with('\n') {
             text += "\n\\ No newline at end of file\n";

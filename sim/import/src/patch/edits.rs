@@ -1,4 +1,5 @@
-//! Proposes edits that may give a setting its value, the best first. Most of them are wrong.
+//! Proposes text edits that might give a setting its desired value, best first. Most are wrong, so the caller verifies
+//! each.
 
 use core::ops::Range;
 use std::path::{Path, PathBuf};
@@ -7,13 +8,13 @@ use sim_scenario::toml_file::kafka_keys::Kind;
 
 use super::diff::is_showable;
 use super::yaml::{self, Entry};
-use super::{Owner, PARTITIONS, REPLICAS, Texts, Wanted};
+use super::{DesiredValue, Owner, PARTITIONS, REPLICAS, Texts};
 use crate::source::{Home, Settings, normal, stem};
 use crate::yaml::Node;
 use crate::{spring, syntax, variables};
 
-/// The most places with a setting's name that are tried.
-const MOST_MATCHES: usize = 64;
+/// The maximum number of occurrences of a setting's name that are tried.
+const MAX_MATCHES: usize = 64;
 
 pub(super) struct Edit {
     pub path: PathBuf,
@@ -30,7 +31,7 @@ impl Edit {
         }
     }
 
-    /// The new text of its file. `None` if a patch would have to show a line that may hold a secret.
+    /// The file's text after this edit. `None` if a patch would have to show a line that may hold a secret.
     pub fn applied(&self, texts: &Texts) -> Option<String> {
         let old = texts.get(&self.path)?;
         let start = line_start(old, self.range.start);
@@ -45,14 +46,14 @@ impl Edit {
     }
 }
 
-pub(super) fn candidates(settings: &Settings, wanted: &Wanted, texts: &Texts) -> Vec<Edit> {
+pub(super) fn candidates(settings: &Settings, desired: &DesiredValue, texts: &Texts) -> Vec<Edit> {
     let mut edits = Vec::new();
-    let found = stated_values(settings, &wanted.name, texts);
+    let found = stated_values(settings, &desired.name, texts);
     // A value that comes from a variable is changed where the variable is set, unless something else uses it too.
     for (path, range) in &found {
         let token = &texts[*path][range.clone()];
         let Some(placeholder) = token.strip_prefix('$').map(|rest| rest.trim_start_matches(['$', '{'])) else {
-            edits.push(Edit::new(path, range.clone(), &wanted.value));
+            edits.push(Edit::new(path, range.clone(), &desired.value));
             continue;
         };
         let (name, default) = placeholder
@@ -64,23 +65,24 @@ pub(super) fn candidates(settings: &Settings, wanted: &Wanted, texts: &Texts) ->
             .map(|(path, range)| uses(name, &texts[*path][range.clone()]));
         if own_uses.sum::<usize>() >= texts.values().map(|text| uses(name, text)).sum() {
             let definitions = values_after(&key_endings(name), texts).into_iter();
-            // The default of `${NAME:1}` looks like a definition.
+            // Skip the default in `${NAME:1}`, which looks like a definition of `NAME`.
             let definitions = definitions.filter(|(other, value)| other != path || !range.contains(&value.start));
             let literals = definitions.filter(|(path, range)| !texts[*path][range.clone()].contains(['$', '-']));
-            edits.extend(literals.map(|(path, range)| Edit::new(path, range, &wanted.value)));
+            edits.extend(literals.map(|(path, range)| Edit::new(path, range, &desired.value)));
         }
-        // A client's settings must agree with each other, and its deployment may set the variable in a file that was not read.
-        if !default.is_empty() && token.ends_with('}') && !matches!(wanted.owner, Owner::Client(..)) {
+        // Do not edit a placeholder's default for a client: its settings must be consistent, and its deployment may set
+        // the variable in a file that was not read.
+        if !default.is_empty() && token.ends_with('}') && !matches!(desired.owner, Owner::Client(..)) {
             let length = default.trim_start_matches('-').len();
-            edits.push(Edit::new(path, range.end - 1 - length..range.end - 1, &wanted.value));
+            edits.push(Edit::new(path, range.end - 1 - length..range.end - 1, &desired.value));
         }
-        edits.push(Edit::new(path, range.clone(), &wanted.value));
+        edits.push(Edit::new(path, range.clone(), &desired.value));
     }
-    edits.extend(additions(settings, wanted, texts).unwrap_or_default());
+    edits.extend(additions(settings, desired, texts).unwrap_or_default());
     edits
 }
 
-/// How often a text has `$NAME` or `${NAME`.
+/// Counts the occurrences of `$NAME` and `${NAME` in `text`.
 fn uses(name: &str, text: &str) -> usize {
     let after_signs = text.split('$').skip(1);
     let rests = after_signs.filter_map(|rest| rest.trim_start_matches('{').strip_prefix(name));
@@ -89,7 +91,7 @@ fn uses(name: &str, text: &str) -> usize {
         .count()
 }
 
-/// Where the files may state the setting's present value, the nearest to its origin first.
+/// The text ranges that may hold the setting's current value, nearest to its origin first.
 fn stated_values<'a>(settings: &Settings, name: &str, texts: &'a Texts) -> Vec<(&'a Path, Range<usize>)> {
     let property = settings.properties.iter().rfind(|property| property.name == name);
     // An entry of `KAFKA_CREATE_TOPICS` is `NAME:PARTITIONS:REPLICAS`.
@@ -124,18 +126,18 @@ fn stated_values<'a>(settings: &Settings, name: &str, texts: &'a Texts) -> Vec<(
             (origin.is_some() && range.start < start, range.start.abs_diff(start))
         })
     });
-    found.truncate(MOST_MATCHES);
+    found.truncate(MAX_MATCHES);
     found
 }
 
-/// A name with dots, and what can be left of it on a line of nested YAML.
+/// A dotted name and each of its suffixes, since nested YAML may have only a suffix on the value's line.
 fn key_endings(name: &str) -> Vec<&str> {
     let mut endings = vec![name];
     endings.extend(name.match_indices('.').map(|(dot, _)| &name[dot + 1..]));
     endings
 }
 
-/// The value after each place with one of the keys, in any syntax.
+/// The range of the value after each occurrence of one of `keys`, in any syntax.
 fn values_after<'a>(keys: &[&str], texts: &'a Texts) -> Vec<(&'a Path, Range<usize>)> {
     let is_in_name = |letter: char| letter.is_alphanumeric() || "_.-".contains(letter);
     let mut found = Vec::new();
@@ -168,10 +170,10 @@ fn values_after<'a>(keys: &[&str], texts: &'a Texts) -> Vec<(&'a Path, Range<usi
     found
 }
 
-/// The edits that add the setting to its owner's home.
-fn additions(settings: &Settings, wanted: &Wanted, texts: &Texts) -> Option<Vec<Edit>> {
-    let Wanted { name, value, .. } = wanted;
-    let spring_keys = || match wanted.owner {
+/// The edits that add the setting at its owner's [`Home`].
+fn additions(settings: &Settings, desired: &DesiredValue, texts: &Texts) -> Option<Vec<Edit>> {
+    let DesiredValue { name, value, .. } = desired;
+    let spring_keys = || match desired.owner {
         Owner::Client(kind, _) => spring::keys_of(kind, name),
         _ => Vec::new(),
     };
@@ -204,10 +206,10 @@ fn additions(settings: &Settings, wanted: &Wanted, texts: &Texts) -> Option<Vec<
         Home::Resource(node, _) if name == REPLICAS => in_yaml(node, &["spec", "replicas"], false),
         Home::Resource(node, _) if name == PARTITIONS => in_yaml(node, &["spec", "partitions"], false),
         Home::Resource(node, keys) => in_yaml(node, &Vec::from_iter(keys.split('.').chain([&**name])), false),
-        Home::Command => return Some(flags(settings, wanted, texts)),
+        Home::Command => return Some(flags(settings, desired, texts)),
         _ if is_size => None,
         Home::File(path) => return in_file(path, &[name]),
-        // What is added for an active profile may not suit the others, so its own file comes first.
+        // A value added for an active profile may not suit other profiles, so try the profile's own file first.
         Home::SpringFile(path) => {
             let stating = settings.properties.iter().map(|property| &property.path);
             let files = stating
@@ -256,8 +258,8 @@ fn lines(path: &Path, text: &str, name: &str, value: &str) -> Vec<Edit> {
 }
 
 /// Adds a flag to each command that may start the broker, or create the topic.
-fn flags(settings: &Settings, wanted: &Wanted, texts: &Texts) -> Vec<Edit> {
-    let Wanted { name, value, .. } = wanted;
+fn flags(settings: &Settings, desired: &DesiredValue, texts: &Texts) -> Vec<Edit> {
+    let DesiredValue { name, value, .. } = desired;
     let (word, flag) = match name.as_str() {
         _ if settings.kinds == [Kind::Broker] => (".properties", format!(" --override {name}={value}")),
         REPLICAS => ("--create", format!(" --replication-factor {value}")),

@@ -1,10 +1,11 @@
-//! Changes the user's files so that they have a drill's cures, and renders that as a patch. It writes no file.
+//! Applies a drill's cures to the user's files in memory, and renders the result as a patch. No file is written.
 //!
-//! The formats have many ways to state one setting, so this does not rely on understanding each. `edits` proposes small
-//! changes of the text, and one is taken only if the files then read as wanted, with no other setting changed.
+//! The formats have many ways to state a setting, so this module does not try to understand each. `edits` proposes
+//! small text changes, and a change is accepted only if importing the files again yields the desired value, with no
+//! other setting changed.
 //!
-//! The patched files must start on their own. So a value is left out if it needs more brokers than they have, or relies on
-//! another that is left out.
+//! The patched deployment must still start. So a value is left out if it needs more brokers than the files have, or
+//! relies on another value that is left out.
 
 mod diff;
 mod edits;
@@ -27,44 +28,43 @@ use crate::source::{Home, Options, Settings, Source, normal};
 
 pub use self::diff::Patch;
 
-/// The name of a topic's replication factor in a [`Wanted`].
+/// The setting name for a topic's replication factor in a [`DesiredValue`].
 pub const REPLICAS: &str = "replication_factor";
-/// The same for its number of partitions.
+/// The setting name for a topic's partition count in a [`DesiredValue`].
 pub const PARTITIONS: &str = "partitions";
 
-/// Whose setting it is.
+/// The nodes, topic or client that a setting belongs to.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Owner {
     /// All brokers and controllers.
     Nodes,
-    /// By its name.
+    /// The topic with this name.
     Topic(String),
-    /// A producer or a consumer, by the `at` of its origin.
+    /// A producer or a consumer, identified by the `at` field of its origin.
     Client(Kind, String),
 }
 
 /// A value that the files should have.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Wanted {
-    /// Who should have it.
+pub struct DesiredValue {
     pub owner: Owner,
-    /// As Kafka or the client's library calls it.
+    /// The setting's name in Kafka or in the client's library.
     pub name: String,
-    /// As a properties file has it.
+    /// The value in the syntax of a properties file.
     pub value: String,
-    /// Whether the owner inherits this value, and so needs a change only if it states another.
+    /// Whether the owner inherits this value, and so needs a change only if it overrides it.
     pub is_inherited: bool,
 }
 
-impl Wanted {
-    /// Its value, if it is the replication factor of a topic, or the one that the brokers give to topics.
+impl DesiredValue {
+    /// The value as a number, if this is a topic's replication factor or a broker's default for one.
     fn factor(&self) -> Option<usize> {
         let is_factor = self.name == REPLICAS || self.name.ends_with(".replication.factor");
         self.value.parse().ok().filter(|_| is_factor)
     }
 
-    /// Whether a broker or a client may refuse to start or to write, if it gets this value without the other.
-    fn relies_on(&self, other: &Wanted) -> bool {
+    /// Whether a broker or a client may refuse to start or to write if it gets this value without `other`.
+    fn relies_on(&self, other: &DesiredValue) -> bool {
         let has_same_owner = self.owner == other.owner;
         let is_timer = |name: &str| name.ends_with("session.timeout.ms") || name.ends_with("heartbeat.interval.ms");
         if matches!(self.owner, Owner::Client(..)) {
@@ -77,9 +77,9 @@ impl Wanted {
     }
 }
 
-/// The text of each file, by its normal path.
+/// File contents by normalized path.
 type Texts = BTreeMap<PathBuf, String>;
-/// The value of each setting, by the index of its owner and its name.
+/// Setting values by (index of the owner, setting name).
 type Values = BTreeMap<(usize, String), String>;
 
 /// The files of an import, with the changes so far.
@@ -87,15 +87,15 @@ pub struct Files<'a> {
     arguments: &'a [String],
     profiles: &'a [String],
     read: &'a dyn Fn(&Path) -> io::Result<Vec<u8>>,
-    /// Those that a patch can change, which excludes UTF-16.
+    /// The contents of the files that a patch can change. UTF-16 files are excluded.
     texts: RefCell<Texts>,
     settings: Vec<Settings>,
-    /// The values that the files needed and did not get, in any patch so far.
-    lacking: Vec<Wanted>,
+    /// The values that could not be applied, in this patch or an earlier one.
+    unapplied: Vec<DesiredValue>,
 }
 
 impl<'a> Files<'a> {
-    /// `arguments` and `profiles` are those of `described.imported`.
+    /// Loads the files of an import. `arguments` and `profiles` come from the scenario's `described.imported`.
     pub fn open(
         arguments: &'a [String],
         profiles: &'a [String],
@@ -107,94 +107,100 @@ impl<'a> Files<'a> {
             read,
             texts: RefCell::default(),
             settings: Vec::new(),
-            lacking: Vec::new(),
+            unapplied: Vec::new(),
         };
         files.settings = files.load(None)?;
         Ok(files)
     }
 
-    /// Makes the changes in a deployment with so many `brokers`. Returns their patch, and the indexes of those that it
-    /// did not make.
-    pub fn change(&mut self, wanted: &[Wanted], brokers: usize) -> (Patch, Vec<usize>) {
-        let wanted = &Vec::from_iter(wanted.iter().map(|one| self.as_stated(one)));
+    /// Applies `desired` to a deployment with the given number of `brokers`. Returns the patch, and the indices of the
+    /// values that it could not apply.
+    pub fn change(&mut self, desired: &[DesiredValue], brokers: usize) -> (Patch, Vec<usize>) {
+        let desired = &Vec::from_iter(desired.iter().map(|one| self.as_stated(one)));
         let (before, settings) = (self.texts.borrow().clone(), self.settings.clone());
-        let oversized = wanted.iter().filter(|wanted| wanted.factor() > Some(brokers));
-        self.lacking.extend(oversized.cloned());
+        let oversized = desired.iter().filter(|desired| desired.factor() > Some(brokers));
+        self.unapplied.extend(oversized.cloned());
         loop {
-            let is_lacking = |one: &Wanted| self.lacking.iter().any(|other| one == other || one.relies_on(other));
-            let targets = wanted.iter().map(|one| self.targets(one).filter(|_| !is_lacking(one)));
+            let is_unapplied =
+                |one: &DesiredValue| self.unapplied.iter().any(|other| one == other || one.relies_on(other));
+            let targets = desired
+                .iter()
+                .map(|one| self.targets(one).filter(|_| !is_unapplied(one)));
             let targets = Vec::from_iter(targets);
-            let failed = self.set_all(wanted, &targets);
+            let failed = self.set_all(desired, &targets);
             if failed.is_empty() {
-                let missing = (0..wanted.len()).filter(|index| targets[*index].is_none());
+                let missing = (0..desired.len()).filter(|index| targets[*index].is_none());
                 return (Patch::between(&before, &self.texts.borrow()), missing.collect());
             }
-            // Some nodes may have a value that others did not get, and some values may rely on it.
-            self.lacking.extend(failed);
+            // Roll back and retry without the failed values: they may have reached only some nodes, and other values
+            // may rely on them.
+            self.unapplied.extend(failed);
             self.texts.replace(before.clone());
             self.settings.clone_from(&settings);
         }
     }
 
-    /// The value under the name that its client's file uses. With two of librdkafka's names, their order would decide.
-    fn as_stated(&self, wanted: &Wanted) -> Wanted {
-        let mut stated = wanted.clone();
-        if let Owner::Client(kind, _) = wanted.owner {
-            let owners = self.targets(wanted).into_iter().flatten();
+    /// Renames the setting to the synonym that the client's file uses. If the file had two of librdkafka's names for
+    /// it, their order would decide which wins.
+    fn as_stated(&self, desired: &DesiredValue) -> DesiredValue {
+        let mut stated = desired.clone();
+        if let Owner::Client(kind, _) = desired.owner {
+            let owners = self.targets(desired).into_iter().flatten();
             let mut properties = owners.flat_map(|owner| &self.settings[owner].properties);
-            if let Some(property) = properties.rfind(|property| are_synonyms(kind, &property.name, &wanted.name)) {
+            if let Some(property) = properties.rfind(|property| are_synonyms(kind, &property.name, &desired.name)) {
                 stated.name.clone_from(&property.name);
             }
         }
         stated
     }
 
-    /// Gives each value to its targets. Returns those that some target did not get.
-    fn set_all(&mut self, wanted: &[Wanted], targets: &[Option<Vec<usize>>]) -> Vec<Wanted> {
+    /// Applies each value to its targets. Returns the values that failed for at least one target.
+    fn set_all(&mut self, desired: &[DesiredValue], targets: &[Option<Vec<usize>>]) -> Vec<DesiredValue> {
         let mut goal = Values::new();
-        for (wanted, owners) in wanted.iter().zip(targets) {
+        for (desired, owners) in desired.iter().zip(targets) {
             for owner in owners.iter().flatten() {
-                goal.insert((*owner, wanted.name.clone()), wanted.value.clone());
+                goal.insert((*owner, desired.name.clone()), desired.value.clone());
             }
         }
         let mut failed = Vec::new();
-        for (wanted, owners) in wanted.iter().zip(targets) {
-            if !owners.iter().flatten().all(|owner| self.set(*owner, wanted, &goal)) {
-                failed.push(wanted.clone());
+        for (desired, owners) in desired.iter().zip(targets) {
+            if !owners.iter().flatten().all(|owner| self.set(*owner, desired, &goal)) {
+                failed.push(desired.clone());
             }
         }
         failed
     }
 
-    /// The indexes of the settings that must have the value. `None` if no file has its owner.
-    fn targets(&self, wanted: &Wanted) -> Option<Vec<usize>> {
+    /// The indices in `self.settings` that must get the value. `None` if no file describes the value's owner.
+    fn targets(&self, desired: &DesiredValue) -> Option<Vec<usize>> {
         let mut owners = Vec::from_iter(self.settings.iter().enumerate());
-        owners.retain(|(_, settings)| match &wanted.owner {
+        owners.retain(|(_, settings)| match &desired.owner {
             Owner::Nodes => settings.kinds == [Kind::Broker] && settings.home.is_some(),
             Owner::Topic(name) => settings.kinds == [Kind::Topic] && settings.name == *name,
             Owner::Client(kind, title) => settings.kinds.contains(kind) && settings.title == *title,
         });
-        if owners.is_empty() && !wanted.is_inherited {
+        if owners.is_empty() && !desired.is_inherited {
             return None;
         }
         owners.retain(|(_, settings)| {
-            // Spring's producer is idempotent unless a setting prevents it. If a file demands that, an inactive profile
-            // with such a setting no longer starts.
-            let is_default = matches!(settings.home, Some(Home::SpringFile(_))) && wanted.name == "enable.idempotence";
-            let is_needed = !wanted.is_inherited && !is_default && is_read_by(settings.text(ROLES), &wanted.name);
-            is_needed || value(settings, &wanted.name).is_some()
+            // Spring's producer is idempotent unless another setting prevents it. Do not add `enable.idempotence`
+            // explicitly, since a currently inactive profile with such a setting would then fail to start.
+            let is_default = matches!(settings.home, Some(Home::SpringFile(_))) && desired.name == "enable.idempotence";
+            let is_needed = !desired.is_inherited && !is_default && is_read_by(settings.text(ROLES), &desired.name);
+            is_needed || value(settings, &desired.name).is_some()
         });
         Some(owners.into_iter().map(|(index, _)| index).collect())
     }
 
-    /// Whether the owner has the value afterwards. An edit may also bring other settings to their `goal`.
-    fn set(&mut self, owner: usize, wanted: &Wanted, goal: &Values) -> bool {
-        let has_it = |all: &[Settings]| value(&all[owner], &wanted.name).as_ref() == Some(&wanted.value);
-        if has_it(&self.settings) {
+    /// Tries edits until `owner` has the value, and returns whether one worked. An edit may change other settings only
+    /// to their value in `goal`.
+    fn set(&mut self, owner: usize, desired: &DesiredValue, goal: &Values) -> bool {
+        let has_value = |all: &[Settings]| value(&all[owner], &desired.name).as_ref() == Some(&desired.value);
+        if has_value(&self.settings) {
             return true;
         }
         let before = values(&self.settings);
-        let candidates = edits::candidates(&self.settings[owner], wanted, &self.texts.borrow());
+        let candidates = edits::candidates(&self.settings[owner], desired, &self.texts.borrow());
         for edit in candidates {
             let Some(text) = edit.applied(&self.texts.borrow()) else {
                 continue;
@@ -203,12 +209,12 @@ impl<'a> Files<'a> {
                 continue;
             };
             let after = values(&settings);
-            let is_as_meant = |key| {
+            let is_as_intended = |key| {
                 before.get(key) == after.get(key) || after.get(key).is_some_and(|value| goal.get(key) == Some(value))
             };
             if settings.len() == self.settings.len()
-                && has_it(&settings)
-                && before.keys().chain(after.keys()).all(is_as_meant)
+                && has_value(&settings)
+                && before.keys().chain(after.keys()).all(is_as_intended)
             {
                 self.texts.borrow_mut().insert(edit.path, text);
                 self.settings = settings;
@@ -218,7 +224,7 @@ impl<'a> Files<'a> {
         false
     }
 
-    /// Reads the files as an import does. One of them may have another text.
+    /// Reads the files as an import does. `changed` substitutes a candidate text for one of them.
     fn load(&self, changed: Option<(&Path, &str)>) -> Result<Vec<Settings>, Message> {
         let read = &|path: &Path| {
             let key = normal(path);

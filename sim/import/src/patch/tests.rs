@@ -1,7 +1,7 @@
 use super::*;
 
-fn wanted(owner: &Owner, name: &str, value: &str) -> Wanted {
-    Wanted {
+fn desired(owner: &Owner, name: &str, value: &str) -> DesiredValue {
+    DesiredValue {
         owner: owner.clone(),
         name: name.to_owned(),
         value: value.to_owned(),
@@ -9,33 +9,34 @@ fn wanted(owner: &Owner, name: &str, value: &str) -> Wanted {
     }
 }
 
-/// Imports the first file. Returns the patch, and how many changes it lacks.
-fn patch(files: &[(&str, &str)], wanted: &[Wanted]) -> (Patch, usize) {
-    patch_for(3, files, wanted)
+/// Imports the first file and applies the values. Returns the patch, and the number of values that could not be
+/// applied.
+fn patch(files: &[(&str, &str)], desired: &[DesiredValue]) -> (Patch, usize) {
+    patch_for(3, files, desired)
 }
 
-fn patch_for(brokers: usize, files: &[(&str, &str)], wanted: &[Wanted]) -> (Patch, usize) {
+fn patch_for(brokers: usize, files: &[(&str, &str)], desired: &[DesiredValue]) -> (Patch, usize) {
     let read = &|path: &Path| match files.iter().find(|(name, _)| normal(path) == Path::new(name)) {
         Some((_, text)) => Ok(text.as_bytes().to_vec()),
         None => Err(io::ErrorKind::NotFound.into()),
     };
     let arguments = [files[0].0.to_owned()];
-    let (patch, missing) = Files::open(&arguments, &[], read).unwrap().change(wanted, brokers);
+    let (patch, missing) = Files::open(&arguments, &[], read).unwrap().change(desired, brokers);
     (patch, missing.len())
 }
 
 /// The removed and the added lines.
 #[track_caller]
-fn changes(files: &[(&str, &str)], wanted: &[Wanted]) -> Vec<String> {
-    let (patch, missing) = patch(files, wanted);
+fn changes(files: &[(&str, &str)], desired: &[DesiredValue]) -> Vec<String> {
+    let (patch, missing) = patch(files, desired);
     assert_eq!(missing, 0);
     let text = patch.text(|path| path.display().to_string());
     let is_change = |line: &&str| line.starts_with(['+', '-']) && !line.starts_with("---") && !line.starts_with("+++");
     text.lines().filter(is_change).map(str::to_owned).collect()
 }
 
-fn min_isr() -> [Wanted; 1] {
-    [wanted(&Owner::Nodes, "min.insync.replicas", "2")]
+fn min_isr() -> [DesiredValue; 1] {
+    [desired(&Owner::Nodes, "min.insync.replicas", "2")]
 }
 
 fn compose(service: &str) -> String {
@@ -116,7 +117,7 @@ fn a_command_gets_a_flag() {
 
 #[test]
 fn only_the_meant_topic_of_a_script_or_a_list_changes() {
-    let wanted = [wanted(&Owner::Topic("b".to_owned()), REPLICAS, "3")];
+    let wanted = [desired(&Owner::Topic("b".to_owned()), REPLICAS, "3")];
     let listed = compose("    environment:\n      KAFKA_CREATE_TOPICS: a:1:1,b:1:1:compact\n");
     assert!(changes(&[("compose.yml", &listed)], &wanted)[1].ends_with("a:1:1,b:1:3:compact"));
 
@@ -135,8 +136,8 @@ fn a_spring_producer_gets_springs_keys_and_leaves_the_consumer_alone() {
     let owner = Owner::Client(Kind::Producer, "application.yml".to_owned());
     let text = "spring:\n    kafka:\n        properties:\n            request.timeout.ms: 60000\nserver.port: 80\n";
     let both = [
-        wanted(&owner, "acks", "all"),
-        wanted(&owner, "request.timeout.ms", "30000"),
+        desired(&owner, "acks", "all"),
+        desired(&owner, "request.timeout.ms", "30000"),
     ];
     assert_eq!(
         changes(&[("application.yml", text)], &both),
@@ -172,9 +173,9 @@ fn no_line_with_a_secret_is_shown() {
 #[test]
 fn a_topic_that_inherits_the_cure_is_not_changed() {
     let topic = |config: &str| format!("kind: KafkaTopic\nmetadata: {{ name: t }}\nspec:\n  replicas: 3\n{config}");
-    let inherited = [Wanted {
+    let inherited = [DesiredValue {
         is_inherited: true,
-        ..wanted(&Owner::Topic("t".to_owned()), "min.insync.replicas", "2")
+        ..desired(&Owner::Topic("t".to_owned()), "min.insync.replicas", "2")
     }];
     assert_eq!(changes(&[("t.yaml", &topic(""))], &inherited), [""; 0]);
     let own = topic("  config:\n    min.insync.replicas: 3\n");
@@ -203,7 +204,7 @@ fn a_cure_for_an_active_profile_leaves_the_others_alone() {
         ("application-prod.properties", "spring.kafka.producer.acks=0\n"),
     ];
     let cures = [("acks", "all"), ("enable.idempotence", "true"), ("retries", "99")];
-    let (patch, missing) = patch(&files, &cures.map(|(name, value)| wanted(&owner, name, value)));
+    let (patch, missing) = patch(&files, &cures.map(|(name, value)| desired(&owner, name, value)));
     assert_eq!(
         (Vec::from_iter(patch.paths()), missing),
         (vec![Path::new(files[1].0)], 0)
@@ -236,7 +237,7 @@ fn a_poll_interval_goes_where_every_spring_boot_reads_it() {
         &format!("{raw}=600000\n"),
     ] {
         let text = format!("spring.kafka.consumer.group-id=billing\n{stated}");
-        let cure = [wanted(&owner, "max.poll.interval.ms", "10000")];
+        let cure = [desired(&owner, "max.poll.interval.ms", "10000")];
         let changed = changes(&[("application.properties", &text)], &cure);
         assert_eq!(changed.last(), Some(&format!("+{raw}=10000")), "{stated}");
     }
@@ -251,17 +252,17 @@ fn a_value_that_needs_more_brokers_is_left_out_with_those_that_rely_on_it() {
         ("transaction.state.log.min.isr", "2"),
         ("broker.session.timeout.ms", "9000"),
     ]
-    .map(|(name, value)| wanted(&Owner::Nodes, name, value));
-    for (brokers, lacking) in [(1, 3), (2, 3), (3, 0)] {
+    .map(|(name, value)| desired(&Owner::Nodes, name, value));
+    for (brokers, unapplied) in [(1, 3), (2, 3), (3, 0)] {
         let (patch, missing) = patch_for(brokers, &files, &cures);
         let text = patch.text(|_| String::new());
-        assert_eq!(missing, lacking, "{text}");
+        assert_eq!(missing, unapplied, "{text}");
         assert!(text.contains("+broker.session.timeout.ms=9000"), "{text}");
-        assert_eq!(text.contains("+min.insync.replicas=2"), lacking == 0, "{text}");
+        assert_eq!(text.contains("+min.insync.replicas=2"), unapplied == 0, "{text}");
     }
 }
 
-/// In each file, the line of the last value has a secret, and so cannot be changed.
+/// In each file, the last value shares its line with a secret, so it cannot be changed.
 #[test]
 fn a_value_is_left_out_with_one_that_it_relies_on() {
     let producer = Owner::Client(Kind::Producer, "application.yml".to_owned());
@@ -285,7 +286,7 @@ fn a_value_is_left_out_with_one_that_it_relies_on() {
             [("min.insync.replicas", "2"), (REPLICAS, "3")],
         ),
     ] {
-        let cures = values.map(|(name, value)| wanted(owner, name, value));
+        let cures = values.map(|(name, value)| desired(owner, name, value));
         assert_eq!(patch(&[file], &cures[..1]).1, 0, "{file:?}");
         let (patch, missing) = patch(&[file], &cures);
         assert_eq!((patch.paths().count(), missing), (0, 2), "{file:?}");
@@ -298,7 +299,7 @@ fn a_setting_of_librdkafka_is_changed_under_the_name_that_its_file_has() {
     let files = [("producer.properties", "request.required.acks=1\nmax.in.flight=100\n")];
     let cures = [("acks", "all"), ("max.in.flight.requests.per.connection", "5")];
     assert_eq!(
-        changes(&files, &cures.map(|(name, value)| wanted(&owner, name, value))),
+        changes(&files, &cures.map(|(name, value)| desired(&owner, name, value))),
         [
             "-request.required.acks=1",
             "-max.in.flight=100",
@@ -312,18 +313,22 @@ fn a_setting_of_librdkafka_is_changed_under_the_name_that_its_file_has() {
 fn a_clients_cure_does_not_depend_on_a_variable_that_no_file_sets() {
     let owner = Owner::Client(Kind::Producer, "application.yml".to_owned());
     let files = [("application.yml", "spring.kafka.producer:\n  acks: ${KAFKA_ACKS:1}\n")];
-    assert_eq!(changes(&files, &[wanted(&owner, "acks", "all")])[1], "+  acks: all");
+    assert_eq!(changes(&files, &[desired(&owner, "acks", "all")])[1], "+  acks: all");
 }
 
 #[test]
 fn a_topic_with_assigned_replicas_gets_neither_a_factor_nor_a_higher_minimum() {
     let cures = [
-        wanted(&Owner::Topic("audit".to_owned()), REPLICAS, "3"),
-        wanted(&Owner::Nodes, "min.insync.replicas", "2"),
+        desired(&Owner::Topic("audit".to_owned()), REPLICAS, "3"),
+        desired(&Owner::Nodes, "min.insync.replicas", "2"),
     ];
-    for (flags, lacking) in [("--replica-assignment 1,2,3", 2), ("--partitions 3", 0)] {
+    for (flags, unapplied) in [("--replica-assignment 1,2,3", 2), ("--partitions 3", 0)] {
         let init =
             format!("  init:\n    image: apache/kafka\n    command: kafka-topics.sh --create --topic audit {flags}\n");
-        assert_eq!(patch(&[("compose.yml", &compose(&init))], &cures).1, lacking, "{flags}");
+        assert_eq!(
+            patch(&[("compose.yml", &compose(&init))], &cures).1,
+            unapplied,
+            "{flags}"
+        );
     }
 }

@@ -4,21 +4,21 @@ use crate::yaml::Node;
 
 #[derive(Clone, Copy)]
 pub(super) struct Entry<'a> {
-    /// The keys that lead to the value. Some of them may exist.
+    /// The path of keys to the value. The first few may already exist.
     pub keys: &'a [&'a str],
     pub value: &'a str,
-    /// Whether it is a variable of Compose, whose value must be a string or a number.
+    /// Whether the entry is a Compose environment variable, whose value must be a string or a number.
     pub is_variable: bool,
 }
 
-/// The offset of a line, from 1, and a column.
+/// The byte offset of a position with a 1-based line and a 0-based column.
 pub(super) fn offset(text: &str, (line, column): (usize, usize)) -> Option<usize> {
     let start: usize = text.split_inclusive('\n').take(line - 1).map(str::len).sum();
     let start = start + if text[start..].starts_with('\u{feff}') { 3 } else { 0 };
     Some(start + text[start..].char_indices().nth(column)?.0)
 }
 
-/// Where to insert which text, so that `root` has the entry.
+/// The offset and the text to insert, so that `root` gets the entry.
 pub(super) fn addition(text: &str, root: &Node, entry: Entry<'_>) -> Option<(usize, String)> {
     let (mut node, mut keys, mut step) = (root, entry.keys, 2);
     while let Some((length, child)) = child(node, keys) {
@@ -64,11 +64,12 @@ pub(super) fn addition(text: &str, root: &Node, entry: Entry<'_>) -> Option<(usi
     ))
 }
 
-/// The entry of a mapping that the first keys lead to, and their number. A key of the text may have several, with dots.
+/// Finds the child of a mapping that a prefix of `keys` leads to. Returns the prefix's length too, since one dotted key
+/// in the text may cover several keys.
 fn child<'a>(node: &'a Node, keys: &[&str]) -> Option<(usize, &'a Node)> {
     (1..keys.len()).find_map(|length| {
-        let wanted = keys[..length].join(".");
-        let (_, child) = node.entries().iter().find(|(key, _)| *key == wanted)?;
+        let desired = keys[..length].join(".");
+        let (_, child) = node.entries().iter().find(|(key, _)| *key == desired)?;
         Some((length, child))
     })
 }
@@ -102,7 +103,7 @@ fn end_of_block(text: &str, start: usize, indent: usize, is_list: bool) -> usize
     end
 }
 
-/// The last line of a file may lack its newline.
+/// Prepares `lines` for insertion at `at`, allowing for a last line without a newline.
 fn insertion(text: &str, at: usize, lines: &str) -> (usize, String) {
     match text[..at].ends_with('\n') {
         true => (at, lines.to_owned()),

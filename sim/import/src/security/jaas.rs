@@ -20,7 +20,7 @@ pub(super) fn login_name(text: &str) -> Option<&str> {
 fn options(mut text: &str) -> Vec<(&str, &str)> {
     let mut options = Vec::new();
     while let Some((before, after)) = text.split_once('=') {
-        if let Some(start) = ["//", "/*"].iter().filter_map(|mark| before.find(mark)).min() {
+        if let Some(start) = ["//", "/*"].iter().filter_map(|opener| before.find(opener)).min() {
             let end = if text[start..].starts_with("//") { "\n" } else { "*/" };
             text = text[start..].split_once(end).map_or("", |(_, rest)| rest);
             continue;

@@ -8,7 +8,7 @@ use crate::placeholders::is_unresolved;
 /// Kafka's `security.protocol`. `None` is `PLAINTEXT`.
 pub(super) type Protocol = Option<SecurityProtocol>;
 
-/// From the protocol that demands the most of a client to the one that demands the least.
+/// The protocols, strictest first.
 const PROTOCOLS: [Protocol; 4] = [
     Some(SecurityProtocol::SaslSsl),
     Some(SecurityProtocol::SaslPlaintext),
@@ -47,7 +47,8 @@ impl<'a> Listener<'a> {
         let protocols = pairs("listener.security.protocol.map");
         let declared = match keys.into_iter().map(pairs).find(|list| !list.is_empty()) {
             Some(list) => list,
-            // A placeholder for a host hides the whole list, but the map has the same names.
+            // One unresolved placeholder for a host makes the whole list unknown, but the protocol map has the same
+            // listener names.
             None if keys.into_iter().filter_map(|key| broker.text(key)).any(is_unresolved) => protocols.clone(),
             None => Vec::new(),
         };
@@ -69,7 +70,7 @@ impl<'a> Listener<'a> {
 
     /// The values of `listener.name.NAME.KEY` and `listener.name.NAME.MECHANISM.KEY`, the last in the file first.
     pub fn prefixed(&self, key: &str) -> Vec<&'a str> {
-        // In the name of a variable, a `_` that is part of the listener's name looks like a dot.
+        // In an environment variable, a `_` in the listener's name cannot be told from a dot.
         let dotted = |name: &str| name.to_lowercase().replace(['_', '-'], ".");
         let names = ["", "plain.", "scram.sha.256.", "scram.sha.512.", "oauthbearer."]
             .map(|mechanism| format!("listener.name.{}.{mechanism}{key}", dotted(self.name)));

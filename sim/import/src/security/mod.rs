@@ -1,6 +1,6 @@
-//! `[security]`, from the brokers' listeners and the clients' settings.
+//! Builds `[security]` from the brokers' listeners and the clients' settings.
 //!
-//! A trial has one listener. It is the one that the clients use, or else the strictest. User names are the only free
+//! A trial has only one listener: the one that the clients use, or else the strictest. User names are the only free
 //! text that is copied; passwords, keys and certificates never are.
 
 pub(crate) mod jaas;
@@ -35,9 +35,9 @@ const MECHANISMS: [Mechanism; 4] = [
     Mechanism::ScramSha512,
     Mechanism::OAuthBearer,
 ];
-/// The default of brokers and of clients.
+/// The default SASL mechanism of both brokers and clients.
 const DEFAULT_MECHANISM: &str = "GSSAPI";
-/// Stands in when the files name no user.
+/// The user name to use if the files name none.
 const EXAMPLE_USER: &str = "app";
 
 /// ACLs are not imported, since they would lock out the example clients, which have other users, topics and groups.
@@ -55,7 +55,7 @@ pub(crate) fn warn_of_authorizer(files: &[File], found: &mut Found) {
     }
 }
 
-/// The `[security]` of the files, unless clients connect in plaintext or in a way that Trial lacks.
+/// Builds `[security]` from the files. `None` if clients connect in plaintext, or in a way that Trial does not support.
 pub(crate) fn read(files: &mut [File], found: &mut Found) -> Option<Security> {
     let brokers = files.iter().filter(|file| file.kind == Kind::Broker && is_broker(file));
     let listeners = brokers
@@ -157,7 +157,7 @@ fn accepts(listener: &Listener<'_>, client: &File) -> bool {
     enabled_mechanisms(listener).contains(&mechanism_of(client))
 }
 
-/// The listener's mechanisms, or else the clients'. There is no result if Trial has none of them.
+/// The listener's SASL mechanisms, or the clients' if there is no listener. `None` if Trial supports none of them.
 fn mechanisms(listener: Option<&Listener<'_>>, clients: &[&File], found: &mut Found) -> Option<Vec<Mechanism>> {
     let (names, location) = match listener {
         Some(listener) => (
@@ -211,7 +211,7 @@ fn client_auth(listener: &Listener<'_>) -> ClientAuth {
     match value.map(str::to_lowercase).as_deref() {
         None | Some("none" | "") => ClientAuth::None,
         Some("requested") => ClientAuth::Requested,
-        // A placeholder gets the strictest value too.
+        // An unresolved placeholder also maps to the strictest value.
         Some(_) => ClientAuth::Required,
     }
 }

@@ -1,10 +1,11 @@
-//! The properties that a service's command gives Spring. They override its variables.
+//! The Spring properties on a service's command line, which override its environment variables.
 
 use super::environment::{is_spring, relaxed};
 use crate::compose::Application;
 use crate::properties::Property;
 
-/// Adds a service's `-Dspring.*` options and then its `--spring.*` arguments to its variables, in place of equal ones.
+/// Adds a service's `-Dspring.*` options and then its `--spring.*` arguments to its variables, replacing any with the
+/// same relaxed name.
 pub(super) fn apply(service: &mut Application) {
     let all = &mut service.variables;
     let is_options = |name: &str| name.ends_with("_OPTS") || name.ends_with("_OPTIONS") || name.ends_with("_ARGS");

@@ -1,4 +1,4 @@
-//! From `spring.kafka` to the settings of a producer and a consumer, as Spring Boot builds them.
+//! Translates `spring.kafka` to producer and consumer settings, as Spring Boot does.
 
 use std::collections::BTreeMap;
 
@@ -11,10 +11,10 @@ use crate::placeholders::is_unresolved;
 use crate::properties::Property;
 use crate::source::{Found, Home, Settings, Size, count};
 
-/// Turns Spring's spelling of a value into Kafka's. Without a result the value stays.
+/// Converts a value from Spring's format to Kafka's. `None` leaves the value unchanged.
 type Convert = fn(&str) -> Option<String>;
 
-/// Spring's own keys, and the settings that they stand for.
+/// Spring's dedicated keys, as (key, Kafka setting, conversion).
 const KEYS: [(&str, &str, Convert); 22] = [
     ("client-id", "client.id", same),
     ("security.protocol", "security.protocol", same),
@@ -40,10 +40,10 @@ const KEYS: [(&str, &str, Convert); 22] = [
     ("consumer.security.protocol", "security.protocol", same),
 ];
 
-/// The setting whose own key came with Spring Boot 3.5. Earlier versions ignore that key without a warning.
+/// The setting that got a dedicated key only in Spring Boot 3.5. Earlier versions silently ignore that key.
 const WITH_NEW_KEY: &str = "max.poll.interval.ms";
 
-/// How the relaxed names start that change nothing in a trial.
+/// The prefixes of the relaxed names that have no effect on a trial.
 const WITHOUT_EFFECT: &str = "bootstrapservers ssl jaas admin template keyserializer valueserializer \
                               keydeserializer valuedeserializer propertiesspring listenerobservation listenermissingtopics";
 
@@ -66,10 +66,10 @@ const NOT_READ: [(&str, &str); 4] = [
     ),
 ];
 
-/// A setting, and the client that it is for unless it is for both.
-struct Bound {
+/// A Kafka setting, with the kind of client that it applies to. `kind` is `None` if it applies to both.
+struct BoundSetting {
     kind: Option<Kind>,
-    /// Whether it is below `properties`, which overrides Spring's own keys.
+    /// Whether the setting is under `properties`, which overrides Spring's dedicated keys.
     is_raw: bool,
     property: Property,
 }
@@ -78,7 +78,7 @@ pub(super) fn read(
     environment: &Environment,
     (title, name): (&str, &str),
     home: Option<Home>,
-    wanted: Option<Kind>,
+    requested: Option<Kind>,
     found: &mut Found,
 ) -> Result<(), Message> {
     for (prefix, why) in NOT_READ {
@@ -92,7 +92,7 @@ pub(super) fn read(
         return Ok(());
     }
     let configures = |part: &str| all.iter().any(|(key, _)| after(key, part).is_some());
-    if wanted.is_none() && configures("producer") && !configures("consumer") && !configures("listener") {
+    if requested.is_none() && configures("producer") && !configures("consumer") && !configures("listener") {
         let sentence = format!("{title} has a listener, although it configures only a producer");
         found.assumed.push(sentence);
     }
@@ -104,7 +104,7 @@ pub(super) fn read(
                 concurrency = count(&property.location(), "concurrency", &property.value)?;
             }
             "jaasoptionsusername" => found.users.push(property.value),
-            // Both commit after processing.
+            // Both of these modes commit after processing.
             "listenerackmode" if matches!(relaxed(&property.value).as_str(), "batch" | "record") => {}
             "templatetransactionidprefix"
                 if environment.get("spring.kafka.producer.transaction-id-prefix").is_none() =>
@@ -125,9 +125,9 @@ pub(super) fn read(
         }
     }
     bound.sort_by_key(|it| (it.kind.is_some(), it.is_raw));
-    let is_for_consumer = |it: &&Bound| it.kind != Some(Producer) && it.property.name == WITH_NEW_KEY;
-    if let Some(Bound { property, .. }) = bound.iter().rfind(is_for_consumer).filter(|it| !it.is_raw)
-        && wanted != Some(Producer)
+    let is_for_consumer = |it: &&BoundSetting| it.kind != Some(Producer) && it.property.name == WITH_NEW_KEY;
+    if let Some(BoundSetting { property, .. }) = bound.iter().rfind(is_for_consumer).filter(|it| !it.is_raw)
+        && requested != Some(Producer)
     {
         let text = "Spring Boot before 3.5 ignores `max-poll-interval`, which the scenario has";
         let hint = format!("write `{WITH_NEW_KEY}` below `consumer.properties`, which every version reads");
@@ -138,7 +138,7 @@ pub(super) fn read(
         .filter(|it| !is_unresolved(&it.value) && !it.is_continued);
     let name = named.as_ref().map_or(name, |it| &it.value);
     for (kind, other) in [(Producer, Consumer), (Consumer, Producer)] {
-        let applies = |it: &&Bound| {
+        let applies = |it: &&BoundSetting| {
             it.kind
                 .map_or(kind.has(&it.property.name) || !other.has(&it.property.name), |own| {
                     own == kind
@@ -169,7 +169,7 @@ pub(super) fn read(
             },
             ..Settings::default()
         };
-        found.add(wanted, settings);
+        found.add(requested, settings);
     }
     Ok(())
 }
@@ -179,7 +179,8 @@ pub(crate) fn has_new_key(property: &Property) -> bool {
     property.name == WITH_NEW_KEY && relaxed(&property.written).ends_with("maxpollinterval")
 }
 
-/// The keys that lead to one of Kafka's settings: Spring's own if every version has one, or else its name below `properties`.
+/// The key path for a Kafka setting: Spring's dedicated key if every version has one, or else the setting's name under
+/// `properties`.
 pub(crate) fn keys_of(kind: Kind, setting: &str) -> Vec<&str> {
     let mut own = KEYS
         .iter()
@@ -191,7 +192,7 @@ pub(crate) fn keys_of(kind: Kind, setting: &str) -> Vec<&str> {
 }
 
 /// The setting that a key below `spring.kafka` stands for.
-fn bind(key: &str, property: Property, found: &mut Found) -> Option<Bound> {
+fn bind(key: &str, property: Property, found: &mut Found) -> Option<BoundSetting> {
     let of_client = [Producer, Consumer]
         .into_iter()
         .find_map(|kind| Some((Some(kind), after(key, kind.name())?)));
@@ -201,7 +202,7 @@ fn bind(key: &str, property: Property, found: &mut Found) -> Option<Bound> {
         return None;
     }
     if let Some(name) = after(&rest, "properties") {
-        return Some(Bound {
+        return Some(BoundSetting {
             kind,
             is_raw: true,
             property: Property { name, ..property },
@@ -209,7 +210,7 @@ fn bind(key: &str, property: Property, found: &mut Found) -> Option<Bound> {
     }
     if let Some((_, name, convert)) = KEYS.iter().find(|(own, ..)| relaxed(own) == relaxed_key) {
         let (name, value) = ((*name).to_owned(), convert(&property.value).unwrap_or(property.value));
-        return Some(Bound {
+        return Some(BoundSetting {
             kind,
             is_raw: false,
             property: Property {

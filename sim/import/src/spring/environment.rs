@@ -1,4 +1,4 @@
-//! An application's properties under their relaxed names.
+//! A Spring application's properties, keyed by their relaxed-binding names.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +24,7 @@ impl Environment {
         self.0.get(&relaxed(name)).map(|it| self.resolved(it))
     }
 
-    /// The same for all at or below a prefix, each with the rest of its name.
+    /// All properties at or below `prefix`, with placeholders resolved, each with the rest of its name.
     pub fn below(&self, prefix: &str) -> Vec<(String, Property)> {
         let start = relaxed(prefix);
         let near = self
@@ -35,7 +35,7 @@ impl Environment {
             .collect()
     }
 
-    /// The items of a list, whether it has commas or indexes.
+    /// The items of a list, which may be comma-separated or indexed.
     pub fn list(&self, name: &str) -> Vec<String> {
         let mut parts = self.below(name);
         parts.retain(|(rest, _)| rest.bytes().all(|byte| byte.is_ascii_digit()));
@@ -60,7 +60,7 @@ pub(crate) fn is_spring(name: &str) -> bool {
         .is_some_and(|first| first.eq_ignore_ascii_case("spring"))
 }
 
-/// What `group-id`, `groupId` and `GROUP_ID` have in common.
+/// Normalizes a name for Spring's relaxed binding, so that `group-id`, `groupId` and `GROUP_ID` are equal.
 pub(super) fn relaxed(name: &str) -> String {
     name.chars()
         .filter(|c| c.is_alphanumeric())
@@ -68,13 +68,13 @@ pub(super) fn relaxed(name: &str) -> String {
         .collect()
 }
 
-/// The rest of a name that starts with the segments of `prefix`, without brackets.
+/// Strips the segments of `prefix` from `name`, and turns brackets into dots. `None` if the prefix does not match.
 pub(super) fn after(name: &str, prefix: &str) -> Option<String> {
     let mut segments = name.split(['.', '[', ']']).filter(|segment| !segment.is_empty());
-    let starts = prefix.split('.').all(|wanted| {
+    let starts = prefix.split('.').all(|expected| {
         segments
             .next()
-            .is_some_and(|segment| relaxed(segment) == relaxed(wanted))
+            .is_some_and(|segment| relaxed(segment) == relaxed(expected))
     });
     starts.then(|| Vec::from_iter(segments).join("."))
 }

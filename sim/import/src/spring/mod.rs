@@ -1,4 +1,5 @@
-//! Spring Boot's configuration. `profiles` decides which documents apply, and `clients` what they mean to Kafka.
+//! Reads Spring Boot configuration. `profiles` selects the documents that apply, and `clients` translates them to Kafka
+//! settings.
 
 mod arguments;
 mod clients;
@@ -40,10 +41,10 @@ pub(crate) fn read(
             .iter()
             .map(|service| application_of(service, &applications, &services)),
     );
-    for (service, own) in services.iter().zip(&runs).filter(|(service, _)| service.is_program) {
-        // Spring's placeholders lead from a variable to a setting that is read.
+    for (service, app) in services.iter().zip(&runs).filter(|(service, _)| service.is_program) {
+        // A variable is used if Spring reads it directly, or if a placeholder in the application's files refers to it.
         let is_used = |name: &str| {
-            let (placeholder, mut files) = (format!("${{{name}"), own.iter().flat_map(|index| &applications[*index]));
+            let (placeholder, mut files) = (format!("${{{name}"), app.iter().flat_map(|index| &applications[*index]));
             is_spring(name) || files.any(|file| String::from_utf8_lossy(&file.bytes).contains(&placeholder))
         };
         let variables = service.variables.values();
@@ -52,7 +53,7 @@ pub(crate) fn read(
     }
     for (index, files) in applications.iter().enumerate() {
         let path = &files[0].path;
-        let running = services.iter().zip(&runs).filter(|(_, own)| **own == Some(index));
+        let running = services.iter().zip(&runs).filter(|(_, app)| **app == Some(index));
         let mut running = Vec::from_iter(running.map(|(service, _)| Some(service)));
         let is_shared = running.len() > 1;
         if running.is_empty() {
@@ -75,8 +76,8 @@ pub(crate) fn read(
             clients::read(&environment, names, home, files[0].kind, found)?;
         }
     }
-    for (service, own) in services.into_iter().zip(runs) {
-        if own.is_none() && has_spring_variables(&service) {
+    for (service, app) in services.into_iter().zip(runs) {
+        if app.is_none() && has_spring_variables(&service) {
             let environment = Environment::of([], &service.variables);
             clients::read(&environment, (&service.title, &service.name), service.home, None, found)?;
         }
@@ -94,7 +95,7 @@ fn application_of(service: &Application, applications: &[Vec<&Source>], services
         let context = service.context.as_deref().map(normal);
         context.is_some_and(|context| normal(Path::new(&files[0].path)).starts_with(context))
     };
-    // Of two nested contexts, the inner one has the application.
+    // If build contexts are nested, the application belongs to the innermost one.
     let depth = |service: &Application| service.context.as_deref().map(|path| normal(path).components().count());
     let is_own = |files: &[&Source]| {
         is_built_by(service, files)
@@ -102,8 +103,8 @@ fn application_of(service: &Application, applications: &[Vec<&Source>], services
                 .iter()
                 .any(|other| is_built_by(other, files) && depth(other) > depth(service))
     };
-    let own = Vec::from_iter((0..applications.len()).filter(|index| is_own(&applications[*index])));
-    match (&own[..], applications) {
+    let app = Vec::from_iter((0..applications.len()).filter(|index| is_own(&applications[*index])));
+    match (&app[..], applications) {
         ([index], _) => Some(*index),
         ([], [files]) if !services.iter().any(|other| is_built_by(other, files)) => {
             let is_only = services.iter().filter(|other| has_spring_variables(other)).count() == 1;

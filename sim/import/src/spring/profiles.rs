@@ -11,17 +11,17 @@ use crate::variables::Variables;
 use crate::{syntax, unread, yaml};
 
 const BASE: &str = "application";
-/// From the lowest precedence to the highest.
+/// File extensions, from lowest to highest precedence.
 const EXTENSIONS: [&str; 3] = ["yaml", "yml", "properties"];
 const MAX_PROFILES: usize = 64;
 
 struct Document {
     properties: Vec<Property>,
-    /// Profile expressions, of which one must hold if there are any.
+    /// Profile expressions. The document applies if one of them holds, or if there are none.
     conditions: Vec<String>,
 }
 
-/// Whether Spring finds the file by its name, together with the others in its folder.
+/// Whether the file has a standard name, so that Spring loads it together with the other such files in its folder.
 pub(super) fn is_standard(file: &Source) -> bool {
     (stem(&file.path) == BASE || profile(file).is_some())
         && EXTENSIONS.iter().any(|it| file.path.ends_with(&format!(".{it}")))
@@ -111,9 +111,9 @@ pub(super) fn environment(
         let placeholder = format!("${{{name}");
         is_spring(name) || properties.iter().any(|it| it.value.contains(&placeholder))
     };
-    let mut own = properties.clone();
-    own.retain(|it| unread::is_setting(&it.name) && !is_used(&it.name));
-    unread::report(&own, found);
+    let mut local = properties.clone();
+    local.retain(|it| unread::is_setting(&it.name) && !is_used(&it.name));
+    unread::report(&local, found);
     Ok(Environment::of(properties, variables))
 }
 
@@ -136,7 +136,7 @@ fn documents(file: &Source) -> Result<Vec<Document>, Message> {
             .collect()
     };
     let document = |properties: Vec<Property>| {
-        let own = Environment::of(&properties, &Variables::new());
+        let local = Environment::of(&properties, &Variables::new());
         // A cloud platform is selected like a profile.
         let keys = [
             "spring.config.activate.on-profile",
@@ -145,7 +145,7 @@ fn documents(file: &Source) -> Result<Vec<Document>, Message> {
         ];
         let conditions = keys
             .iter()
-            .map(|key| own.list(key))
+            .map(|key| local.list(key))
             .find(|list| !list.is_empty())
             .unwrap_or_default();
         Document { properties, conditions }

@@ -21,7 +21,7 @@ use crate::{unread, zookeeper};
 /// The warning about racks, which the outputs of Kafka's tools can make obsolete.
 pub(crate) const RACKS_LEFT_OUT: &str = "left out `spec.kafka.rack`";
 
-/// What a drill does not need, or learns of elsewhere.
+/// Fields that are left out harmlessly, because a drill does not need them or gets them elsewhere, each with its hint.
 const HARMLESS: [(&str, &str); 3] = [
     ("spec.kafka.authorization", NO_AUTHORIZER),
     (
@@ -107,7 +107,7 @@ pub(crate) fn read(resources: &[(&Source, Node)], found: &mut Found) -> Result<(
                 warn(resource, found);
                 continue;
             }
-            // The topic operator used to list Kafka's own topics too.
+            // Older topic operators create resources for Kafka's internal topics too.
             "KafkaTopic" if name.starts_with("__") => {
                 found.notes.push(format!("{title}: skipped this internal topic"));
                 continue;
@@ -135,7 +135,7 @@ pub(crate) fn read(resources: &[(&Source, Node)], found: &mut Found) -> Result<(
                 size.instances = Some(replicas);
                 (Kind::Broker, vec![roles.property("process.roles")])
             }
-            // The pools have the nodes, and these settings are those of every role.
+            // With node pools, the `Kafka` resource has no nodes itself, and its config applies to every role.
             _ if pools > 0 => {
                 size.instances = Some(0);
                 let roles = Property::implied(title.clone(), "process.roles", "broker,controller");
@@ -157,7 +157,8 @@ pub(crate) fn read(resources: &[(&Source, Node)], found: &mut Found) -> Result<(
         properties.extend(listeners(resource, &title));
         let node_ids = match resource.get("status.nodeIds") {
             Some(ids) => ids.items().iter().filter_map(|id| id.text()?.parse().ok()).collect(),
-            // Strimzi counts from 0, but several pools share the ids in the order of their creation.
+            // Strimzi numbers nodes from 0. With several pools, the ids depend on the order in which the pools were
+            // created.
             None if pools <= 1 && !chooses_ids(resource) => (0..size.instances.unwrap_or(0)).collect(),
             None => Vec::new(),
         };
@@ -206,7 +207,7 @@ fn chooses_ids(pool: &Node) -> bool {
     annotations.any(|(name, _)| name == "strimzi.io/next-node-ids")
 }
 
-/// The broker settings that the operator makes of `spec.kafka.listeners`.
+/// The broker settings that the operator derives from `spec.kafka.listeners`.
 fn listeners(resource: &Node, title: &str) -> Vec<Property> {
     let mut settings = Vec::new();
     let mut set = |name: &str, value: &str| settings.push(Property::implied(title.to_owned(), name, value));
@@ -276,7 +277,8 @@ fn is_paused(resource: &Node) -> bool {
     has_annotation(resource, "strimzi.io/pause-reconciliation", "true")
 }
 
-/// Why no operator applies a topic's `spec`. One that runs outside the `Kafka` resource shows only in a `status`.
+/// Why no operator applies a topic's `spec`, or `None` if one does. A standalone operator, which is not in the `Kafka`
+/// resource, is only detectable by the topic's `status`.
 fn why_unmanaged(topic: &Node, resources: &[(&Source, Node)]) -> Option<&'static str> {
     let lacks_operator = |(_, resource): &(&Source, Node)| {
         resource.text_at("kind") == Some("Kafka") && resource.get("spec.entityOperator.topicOperator").is_none()
@@ -292,7 +294,7 @@ fn why_unmanaged(topic: &Node, resources: &[(&Source, Node)]) -> Option<&'static
     }
 }
 
-/// Why a topic may not be as its `spec` says.
+/// Why the real topic may differ from its `spec`, if there is any reason.
 fn doubt(topic: &Node, resources: &[(&Source, Node)]) -> Option<&'static str> {
     let conditions = topic.get("status.conditions").map(Node::items).unwrap_or_default();
     let is_pending = |condition: &Node| {
@@ -351,7 +353,8 @@ fn warn(resource: &Node, found: &mut Found) {
             "the scenario follows Kafka {}; `trial explain cluster.version` has the choices",
             KafkaVersion::LATEST
         );
-        // Later releases turn eligible leader replicas on, which survive failures that 4.0 does not.
+        // Ignoring 4.0 is not harmless: later releases enable eligible leader replicas, and so survive failures that
+        // 4.0 does not.
         if version.text().is_some_and(|text| text.starts_with("4.0")) {
             found.leave_out(&version.location(), "`spec.kafka.version`", &why);
         } else {

@@ -1,4 +1,4 @@
-//! The names of a cluster's resources, with which a drill's runbook addresses them.
+//! Collects the names of a cluster's Strimzi resources, for the commands in a drill's runbook.
 
 use sim_scenario::scenario::described::Strimzi;
 
@@ -6,10 +6,10 @@ use super::{cluster, has_brokers, is_resource, why_unmanaged};
 use crate::source::Source;
 use crate::yaml::Node;
 
-/// For a resource that does not state its own.
+/// The default for resources without an `apiVersion`.
 const API_VERSION: &str = "kafka.strimzi.io/v1beta2";
 
-/// None unless a resource names its cluster.
+/// Returns `None` if no resource names its cluster.
 pub(super) fn read(documents: &[(&Source, Node)]) -> Option<Strimzi> {
     let mut resources = Vec::from_iter(documents.iter().map(|(_, node)| node).filter(|node| is_resource(node)));
     resources.sort_by_key(|resource| resource.text_at("kind") != Some("Kafka"));

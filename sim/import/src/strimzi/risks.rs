@@ -15,8 +15,8 @@ pub(super) fn of(documents: &[(&Source, Node)]) -> Vec<String> {
     let kafka = of_kind("Kafka").next();
     let inherited = kafka.and_then(|kafka| kafka.get("spec.kafka.template"));
     let name_of = |resource: &Node| resource.text_at("metadata.name").unwrap_or("the cluster").to_owned();
-    // Each has its name, its `spec`, and the template of its pods. Since Strimzi 0.49, a pool's template replaces only
-    // the properties that it sets.
+    // Each node set is (name, `spec`, pod template). Since Strimzi 0.49, a pool's template replaces only the properties
+    // that it sets.
     let mut node_sets = Vec::new();
     for pool in of_kind("KafkaNodePool") {
         let own = pool.get("spec.template");
@@ -62,7 +62,7 @@ pub(super) fn of(documents: &[(&Source, Node)]) -> Vec<String> {
     risks
 }
 
-/// Whether Kubernetes leaves a pod pending rather than put it beside another.
+/// Whether Kubernetes leaves a pod pending rather than schedule it next to another pod of the same set.
 fn is_spread(pod: &Node) -> bool {
     let required = pod.get(&format!("{ANTI_AFFINITY}.{REQUIRED}"));
     let mut constraints = pod.get("topologySpreadConstraints").into_iter().flat_map(Node::items);
@@ -72,7 +72,8 @@ fn is_spread(pod: &Node) -> bool {
         })
 }
 
-/// Whether a term names only labels that Strimzi or the template gives to these pods. Without a selector it matches none.
+/// Whether an affinity term selects these pods, using only labels that Strimzi or the template gives them. A term
+/// without a selector matches no pods.
 fn selects_own_pods(term: &Node, pod: &Node) -> bool {
     let Some(selector) = term.get("labelSelector") else {
         return false;

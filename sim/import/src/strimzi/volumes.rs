@@ -18,7 +18,8 @@ const UNITS: [(&str, u64); 10] = [
     ("P", 1_000_000_000_000_000),
 ];
 
-/// The storage of the resource's brokers. That of controllers and ZooKeeper matters only if it is ephemeral.
+/// The storage of the resource's brokers. The storage of controllers and ZooKeeper only causes a warning if it is
+/// ephemeral.
 pub(super) fn read(resource: &Node, has_brokers: bool, found: &mut Found) -> Storage {
     let own = resource.get("spec.storage").or(resource.get("spec.kafka.storage"));
     let of_metadata = own.filter(|_| !has_brokers).or(resource.get("spec.zookeeper.storage"));
@@ -34,7 +35,7 @@ pub(super) fn read(resource: &Node, has_brokers: bool, found: &mut Found) -> Sto
         return Storage::default();
     };
     let mut medium = Medium::Persistent;
-    // Kafka spreads partitions over all volumes of a JBOD, so an ephemeral one is enough to lose some.
+    // Kafka spreads partitions over all volumes of a JBOD, so one ephemeral volume is enough to lose some partitions.
     if is_ephemeral(storage) {
         medium = Medium::Ephemeral;
         let why = "a trial's disks survive a restart, but `trial drill` empties these";

@@ -1,4 +1,4 @@
-//! What each image starts its broker with.
+//! Tests of the settings that each Kafka image starts its broker with.
 
 use super::*;
 

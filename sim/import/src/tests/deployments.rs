@@ -1,4 +1,4 @@
-//! Compose, `.env`, Spring and Strimzi.
+//! Tests of importing Compose, `.env`, Spring and Strimzi files.
 
 use proptest::sample::Index;
 
@@ -310,7 +310,8 @@ proptest! {
 
     #[test]
     fn a_damaged_file_keeps_its_secrets(file in 0..3_usize, at: Index, cut in 0..3_usize, new in "[-\n :&*$#'\"{}\\[\\]é0]{0,2}") {
-        // The name of a placeholder is all that marks its default as a secret.
+        // Remove the secret default: only its placeholder's name marks it as a secret, and the damage may hit that
+        // name.
         let mut text = [COMPOSE, SPRING, STRIMZI][file].replace(":hunter2}", "}");
         let at = at.index(text.len() - cut);
         text.replace_range(at..at + cut, &new);

@@ -1,8 +1,8 @@
-//! KEDA's `ScaledObject`.
+//! Tests of importing KEDA's `ScaledObject`.
 
 use core::time::Duration;
 
-use sim_scenario::scenario::described::How;
+use sim_scenario::scenario::described::Provenance;
 
 use super::*;
 
@@ -233,8 +233,8 @@ fn a_topic_from_a_variable_is_read_from_the_deployment_or_left_out() {
     assert!(autoscale.limit_to_partitions_with_lag);
 }
 
-/// The workers' count with its origin, and their grace period.
-fn pods(files: &[(&str, &str)], is_from_folder: bool) -> (u32, How, Option<String>, u32) {
+/// Imports `files`, and returns (worker count, how it was derived, where it came from, grace period in seconds).
+fn pods(files: &[(&str, &str)], is_from_folder: bool) -> (u32, Provenance, Option<String>, u32) {
     let source = |(path, text): &(&str, &str)| Source {
         path: (*path).to_owned(),
         kind: None,
@@ -257,18 +257,24 @@ fn the_deployment_may_be_in_any_file() {
     let listed = format!("kind: List\nitems:\n- {}", deployment(2).replace('\n', "\n  "));
     for is_from_folder in [false, true] {
         let with = |text: &str| pods(&[("app.yaml", text), ("keda.yaml", &object)], is_from_folder);
-        assert_eq!(with(&deployment(2)), (2, How::Stated, Some("app.yaml:5".into()), 5));
-        assert_eq!(with(&listed), (2, How::Stated, Some("app.yaml:7".into()), 5));
-        assert_eq!(with(&deployment(9)), (3, How::Assumed, None, 5));
-        assert_eq!(with(&deployment(0)), (1, How::Assumed, None, 5));
+        assert_eq!(
+            with(&deployment(2)),
+            (2, Provenance::Stated, Some("app.yaml:5".into()), 5)
+        );
+        assert_eq!(with(&listed), (2, Provenance::Stated, Some("app.yaml:7".into()), 5));
+        assert_eq!(with(&deployment(9)), (3, Provenance::Assumed, None, 5));
+        assert_eq!(with(&deployment(0)), (1, Provenance::Assumed, None, 5));
     }
-    assert_eq!(pods(&[("keda.yaml", &object)], false), (1, How::Assumed, None, 30));
+    assert_eq!(
+        pods(&[("keda.yaml", &object)], false),
+        (1, Provenance::Assumed, None, 30)
+    );
     let overlays = [
         ("a.yaml", &*deployment(2)),
         ("b.yaml", &deployment(3)),
         ("keda.yaml", &object),
     ];
-    assert_eq!(pods(&overlays, true), (1, How::Assumed, None, 5));
+    assert_eq!(pods(&overlays, true), (1, Provenance::Assumed, None, 5));
 }
 
 #[test]
@@ -280,7 +286,7 @@ fn another_workload_is_not_the_target() {
         ("Deployment", "StatefulSet"),
     ] {
         let files = [("app.yaml", &*deployment(2).replace(from, to)), ("keda.yaml", &object)];
-        assert_eq!(pods(&files, true), (1, How::Assumed, None, 30), "{to}");
+        assert_eq!(pods(&files, true), (1, Provenance::Assumed, None, 30), "{to}");
         assert_eq!(try_import(&files).unwrap_err()[0].location, "app.yaml");
     }
 }

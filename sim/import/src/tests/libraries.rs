@@ -1,4 +1,4 @@
-//! Which library each client gets.
+//! Tests of which library an import assigns to each client.
 
 use broker_core::config::Library;
 
@@ -6,7 +6,7 @@ use super::*;
 
 const KAFKA_GO: &str = "billing@host (github.com/segmentio/kafka-go)";
 
-/// The members of `billing` as the tool lists them with `--members`, and with their offsets.
+/// The `--members` table and the offsets table of the group `billing`, for members with these client ids.
 fn tables(ids: &[&str]) -> [String; 2] {
     let mut members = "GROUP CONSUMER-ID HOST CLIENT-ID #PARTITIONS ASSIGNMENT\n".to_owned();
     let mut offsets = "GROUP TOPIC PARTITION CURRENT-OFFSET LOG-END-OFFSET LAG CONSUMER-ID HOST CLIENT-ID\n".to_owned();

@@ -1,10 +1,10 @@
-//! Properties files in, scenarios and messages out.
+//! Tests that import properties files, and check the resulting scenarios and messages.
 
 mod containers;
 mod deployments;
 mod described;
+mod invariants;
 mod keda;
-mod laws;
 mod libraries;
 mod placement;
 mod risks;
@@ -211,7 +211,7 @@ fn transactional_clients_keep_their_settings() {
     assert_eq!(producers.config_of(1).transactional_id.as_deref(), Some("pay-1"));
     assert_eq!(producers.config.transaction_timeout_ms, 5_000);
     assert!(producers.transactions.is_some());
-    // It is librdkafka's default, unlike Java's.
+    // `read_committed` is librdkafka's default, but not Java's.
     assert_eq!(
         scenario.workers[0].consumer.isolation_level,
         broker_core::config::IsolationLevel::ReadCommitted

@@ -1,4 +1,4 @@
-//! Weaknesses that no trial can show. Each is named, and its cure takes the sentence away.
+//! Tests of weaknesses that no trial can show: each is reported, and the report disappears once it is cured.
 
 use super::*;
 

@@ -15,7 +15,7 @@ listener.name.login.plain.sasl.jaas.config=Module required user_alice="\\" user_
 "#,
 );
 
-/// Describes the `[security]` that the first `given` files lead to, followed by the warnings.
+/// Imports the first `given` files, and summarizes the resulting `[security]`, followed by the warnings.
 fn security(given: usize, files: &[(&str, &str)]) -> String {
     let import = import_first(given, files, &[]).unwrap();
     assert!(!format!("{import:?}").contains("hunter2"), "{import:#?}");

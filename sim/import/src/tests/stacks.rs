@@ -1,4 +1,4 @@
-//! The roles of Compose services, and what both modes of `trial init` take from them.
+//! Tests of the roles of Compose services, and of what both modes of `trial init` take from them.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;

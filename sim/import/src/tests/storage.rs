@@ -1,8 +1,8 @@
-//! The volumes of brokers, Strimzi's names, and which omissions a drill has to report.
+//! Tests of brokers' volumes, Strimzi resource names, and the omissions that a drill has to report.
 
 use super::*;
 
-/// The size of each disk, and whether it is ephemeral.
+/// Each disk as (broker, size, is ephemeral).
 fn disks(scenario: &Scenario) -> Vec<(u32, Option<u64>, bool)> {
     let disks = scenario.described.disks.iter();
     disks.map(|disk| (disk.broker, disk.size, disk.ephemeral)).collect()

@@ -1,4 +1,4 @@
-//! Which version of Kafka an import chooses.
+//! Tests of which Kafka version an import chooses.
 
 use broker_core::config::KafkaVersion::{V3_9, V4_4};
 

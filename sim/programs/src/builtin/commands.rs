@@ -1,53 +1,55 @@
-//! The programs that Trial supplies itself. Each is this executable again, with a plan on its standard input.
+//! The commands of Trial's built-in programs. Each runs this same executable, with a plan on standard input.
 
 use std::process::ExitCode;
 use std::{env, io};
 
 use serde::Serialize;
-use sim_scenario::scenario::{Listed, Query, Scenario, Selection, Time};
+use sim_scenario::scenario::{Query, RowSource, Scenario, Selection, Time};
 
 use crate::builtin::{requests as load, stub};
 use crate::databases::{commands as databases, query};
-use crate::gateway::{Command, SHORTEST_SECRET_IN_LISTING, Watch};
+use crate::gateway::{Command, MIN_SECRET_LEN_IN_LISTING, Watch};
 
-/// The first argument of such a process. Its kind follows.
+/// The first argument of a built-in program's process. The second is the program's kind.
 const ARGUMENT: &str = "__host";
 
-/// Runs the host that this process was started as, if any.
-pub fn run_if_host() -> Option<ExitCode> {
+/// Runs a built-in program if this process was started as one. Returns `None` otherwise.
+pub fn run_if_builtin() -> Option<ExitCode> {
     let mut arguments = env::args_os().skip(1);
     arguments.next().filter(|first| first == ARGUMENT)?;
     Some(crate::builtin::run(arguments.next()?.to_str()?))
 }
 
-/// Fills in the commands of Trial's own programs. The `scenario` has its secrets.
+/// Fills in the commands of Trial's built-in programs. The secrets in `scenario` must already be resolved.
 pub fn install(scenario: &Scenario, time: Time, commands: &mut [Option<Command>]) -> io::Result<()> {
     for ((group, _), command) in scenario.instances().zip(commands[1..].iter_mut().flatten()) {
         if group.is_load {
-            host(command, load::KIND, &load::Plan::new(scenario)?)?;
+            set_builtin(command, load::KIND, &load::Plan::new(scenario)?)?;
             command.watch = Watch::Requests;
         } else if let Some(stub) = group.stub.clone() {
             let name = group.name.clone();
-            host(command, stub::KIND, &stub::Plan { name, stub })?;
+            set_builtin(command, stub::KIND, &stub::Plan { name, stub })?;
         }
     }
     let queries = commands[1 + scenario.instances().count()..].iter_mut().flatten();
     for ((purpose, _), command) in scenario.queries().zip(queries) {
         match &scenario.read_by(purpose) {
-            Some(Listed::Database(wanted)) => {
-                match databases::query_plan(scenario, wanted, time) {
-                    // The user has not asked for this query. It lists nothing, and the checks say so if it is needed.
+            Some(RowSource::Database(requested)) => {
+                match databases::query_plan(scenario, requested, time) {
+                    // The user did not ask for this query, so do not fail. It then lists nothing, and the checks report
+                    // that if they need it.
                     Err(_) if matches!(purpose, Query::Store(_)) => continue,
-                    plan => host(command, query::KIND, &plan?)?,
+                    plan => set_builtin(command, query::KIND, &plan?)?,
                 }
-                if wanted.selection == Selection::Everything {
-                    // `init` reads this log as data, and a password such as `orders` may also name a table.
+                if requested.selection == Selection::Everything {
+                    // Do not redact short secrets: `init` reads this log as data, and a password such as `orders` may
+                    // also be a table's name.
                     command
                         .redacted
-                        .retain(|secret| secret.len() >= SHORTEST_SECRET_IN_LISTING);
+                        .retain(|secret| secret.len() >= MIN_SECRET_LEN_IN_LISTING);
                 }
             }
-            Some(Listed::Stub(name)) => {
+            Some(RowSource::Stub(name)) => {
                 command.argv = ["sh", "-c", r#"cat "$TRIAL_STATE/stubs/$0.jsonl""#, name]
                     .map(Into::into)
                     .into();
@@ -58,14 +60,14 @@ pub fn install(scenario: &Scenario, time: Time, commands: &mut [Option<Command>]
     Ok(())
 }
 
-/// Makes a command run one of Trial's own hosts.
-pub fn host(command: &mut Command, kind: &str, plan: &impl Serialize) -> io::Result<()> {
+/// Makes `command` run the built-in program `kind` with `plan`.
+pub fn set_builtin(command: &mut Command, kind: &str, plan: &impl Serialize) -> io::Result<()> {
     command.argv = vec![env::current_exe()?.into(), ARGUMENT.into(), kind.into()];
     command.plan = Some(serde_json::to_vec(plan)?);
-    // To delay a purge, the allocator reads the clock, which takes virtual time. When it does depends on the heap, and
-    // so on the length of this executable's path.
+    // To delay a purge, the allocator reads the clock, which advances virtual time. When that happens depends on the
+    // heap, and so on the length of this executable's path.
     command.env.push(("MIMALLOC_PURGE_DELAY".to_owned(), "0".to_owned()));
-    // It starts in less time than a snapshot takes to restore.
+    // A built-in program starts faster than a snapshot can be restored.
     command.wants_snapshot = false;
     Ok(())
 }

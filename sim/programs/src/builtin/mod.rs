@@ -1,7 +1,7 @@
 //! The programs that Trial adds to a deployment.
 //!
-//! Each is an ordinary process with ordinary sockets, so faults, both kinds of time and real brokers treat it like any
-//! of the user's programs.
+//! Each is an ordinary process with ordinary sockets, so it is treated like a user's program by faults, in virtual and
+//! real time, and by real brokers.
 #![expect(clippy::disallowed_types, reason = "a host reads its own process's clock")]
 
 pub mod commands;
@@ -13,7 +13,7 @@ use std::process::ExitCode;
 
 use crate::databases::query;
 
-/// Runs a host, whose plan is the JSON on standard input.
+/// Runs the built-in program `kind`, which reads its plan as JSON from standard input.
 pub fn run(kind: &str) -> ExitCode {
     let mut input = Vec::new();
     let result = io::stdin().read_to_end(&mut input).and_then(|_| match kind {

@@ -17,14 +17,14 @@ use crate::gateway::virtual_time::FirstStart;
 use crate::gateway::{Command, Watch, expand};
 use crate::images::Entry;
 
-/// The folder in an entry.
+/// The subfolder of a cache entry that holds the container's files.
 const FILES: &str = "files";
 const SHOWN_LINES: usize = 10;
 
-/// By recipe.
+/// The cache entries in use, keyed by recipe: the command, container, variables and clock of the first start.
 static ENTRIES: Mutex<BTreeMap<String, Entry>> = Mutex::new(BTreeMap::new());
 
-/// The folder with the files that the group's instance `number` begins with.
+/// The folder with the initial files for the group's instance `number`. Runs the first start unless it is cached.
 pub(super) fn files(
     instance: &Command,
     group: &ProgramGroup,
@@ -32,7 +32,7 @@ pub(super) fn files(
     directory: &Path,
     wall_clock: u64,
 ) -> io::Result<PathBuf> {
-    // Nothing may be dated in the trial's future.
+    // No file may get a timestamp later than the start of the trial.
     let wall_clock = group
         .first_start_clock
         .map_or(wall_clock, |millis| wall_clock.min(millis * 1_000_000));
@@ -43,7 +43,7 @@ pub(super) fn files(
     if let Some(entry) = entries.get(&recipe) {
         return Ok(entry.folder.join(FILES));
     }
-    // Entrypoints run an executable script, and source or skip any other.
+    // Include the file mode in the key: entrypoints run an executable script, but source or skip any other.
     let mode = |path: &Path| path.metadata().map(|file| file.mode()).ok();
     let hash = |path: PathBuf| {
         (
@@ -72,7 +72,8 @@ pub(super) fn files(
 fn plan(mut server: Command, group: &ProgramGroup, number: u32, wall_clock: u64) -> FirstStart {
     let mut probe = None;
     if let Some(database) = &group.database {
-        // The usual health checks also succeed against the temporary server that runs the init scripts.
+        // Wait for the port, because the usual health checks also succeed against the temporary server that runs the
+        // init scripts.
         server.watch = Watch::Port(database.port);
     } else if let Some(Ready::Command(ready)) = &group.ready {
         let probe = probe.insert(server.clone());
@@ -90,7 +91,8 @@ fn plan(mut server: Command, group: &ProgramGroup, number: u32, wall_clock: u64)
 
 fn explain(cause: &io::Error, log: &Path) -> io::Error {
     let mut text = cause.to_string();
-    // The log is deleted with the unfinished entry, and only an exit comes with its last lines.
+    // Quote the end of the log, which is deleted with the unfinished entry. The error for an exit already includes it,
+    // but that for a timeout does not.
     if cause.kind() == io::ErrorKind::TimedOut {
         let output = fs::read(log).unwrap_or_default();
         let output = String::from_utf8_lossy(&output);

@@ -1,4 +1,4 @@
-//! Combines an image's configuration with a program's keys, by Docker's rules.
+//! Combines an image's configuration with a program's settings, following Docker's rules.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, Metadata};
@@ -20,8 +20,8 @@ pub(super) fn configure(
     directory: &Path,
 ) -> io::Result<()> {
     let config = &image.config;
-    let arguments = group.own_command().map(|own| own.argv());
-    // Docker takes `[""]` for no entrypoint.
+    let arguments = group.explicit_command().map(|given| given.argv());
+    // In Docker, `[""]` means no entrypoint.
     let words = |entrypoint: &[String]| {
         if entrypoint == [""] {
             Vec::new()
@@ -57,7 +57,7 @@ pub(super) fn configure(
         groups: user.groups,
         mounts: mounts(&command.name, group, image, directory)?,
         variables: defaults.into_iter().chain(config.env.clone()).collect(),
-        words_of_image: of_image.len(),
+        image_arg_count: of_image.len(),
         stop_signal: config.stop_signal,
     });
     Ok(())
@@ -68,7 +68,7 @@ pub(super) fn join(command: &mut Command, instance: &Command) {
     command.env.clone_from(&instance.env);
     command.directory.clone_from(&instance.directory);
     command.container = instance.container.clone().map(|container| Container {
-        words_of_image: 0,
+        image_arg_count: 0,
         ..container
     });
 }
@@ -121,7 +121,7 @@ fn mounts(instance: &str, group: &ProgramGroup, image: &Image, directory: &Path)
     Ok(mounts)
 }
 
-/// `covered` is what the image has at the mount's target.
+/// Checks that `source` can be bind-mounted. `covered` is the image's own file or folder at the mount's target.
 fn check_bind_mount(source: &Path, covered: Option<&Metadata>) -> Result<(), String> {
     // A database that has run in Docker leaves a folder that belongs to another user.
     let unreadable = |cause| format!("{cause}\n  hint: make it readable, or give only the target for an empty volume");
@@ -148,7 +148,8 @@ fn check_bind_mount(source: &Path, covered: Option<&Metadata>) -> Result<(), Str
     }
 }
 
-/// That is usual for a folder of data, but the path may also be mistyped.
+/// Prints a one-time note that a bind mount's source is missing. That is normal for a data folder, but the path may
+/// also be mistyped.
 fn note_missing(source: &str) {
     static NOTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
     let mut noted = NOTED.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,9 +1,10 @@
-//! The programs that run from container images. Every `scenario` here has its secrets and its absolute folders.
+//! Programs that run from container images. Every `scenario` passed to this module has its secrets resolved and its
+//! folders made absolute.
 
 #[cfg(virtual_time)]
 mod first_start;
-mod guest;
 mod launch;
+mod sidecar;
 mod store;
 
 use std::collections::BTreeMap;
@@ -11,12 +12,12 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use reports::escape::terminal;
-use sim_scenario::scenario::{DatabaseKind, Listed, ProgramGroup, Query, Role, Scenario, Time, VolumeSource};
+use sim_scenario::scenario::{DatabaseKind, ProgramGroup, Query, Role, RowSource, Scenario, Time, VolumeSource};
 
 use crate::gateway::Command;
 pub use store::image;
 
-/// Refuses images where they cannot run.
+/// Fails if the scenario uses images and this host or kind of time does not support them.
 pub fn check_support(scenario: &Scenario, time: Time) -> io::Result<()> {
     let Some(group) = scenario.programs.iter().find(|group| group.image.is_some()) else {
         return Ok(());
@@ -31,7 +32,7 @@ pub fn check_support(scenario: &Scenario, time: Time) -> io::Result<()> {
     #[cfg(virtual_time)]
     {
         static REFUSAL: std::sync::LazyLock<Option<String>> = std::sync::LazyLock::new(|| {
-            let mut features = crate::gateway::virtual_time::survey().into_iter();
+            let mut features = crate::gateway::virtual_time::probe_host().into_iter();
             let (.., result) = features.find(|(name, ..)| *name == "user namespaces")?;
             Some(result.err()?.to_string())
         });
@@ -42,7 +43,8 @@ pub fn check_support(scenario: &Scenario, time: Time) -> io::Result<()> {
     Ok(())
 }
 
-/// Moves those programs into their containers. A query that belongs to an instance gets its `env` and its container.
+/// Makes the programs that have an image run in containers. A query that belongs to an instance gets that instance's
+/// `env` and container.
 #[cfg_attr(not(virtual_time), expect(unused_variables, reason = "no first start runs here"))]
 pub fn install(scenario: &Scenario, wall_clock: u64, commands: &mut [Option<Command>]) -> io::Result<()> {
     let directory = directory(scenario);
@@ -69,13 +71,13 @@ pub fn install(scenario: &Scenario, wall_clock: u64, commands: &mut [Option<Comm
     for ((query, _), command) in scenario.queries().zip(queries.iter_mut().flatten()) {
         match (query, &scenario.read_by(query)) {
             (Query::Ready(index), _) => launch::join(command, instances[index].as_ref().expect("it has a command")),
-            (_, Some(Listed::InProgram { program, .. })) => launch::join(command, first_instance(program).1),
-            (_, Some(Listed::Database(wanted))) if command.plan.is_some() => {
-                let (group, server) = first_instance(&wanted.program);
+            (_, Some(RowSource::InProgram { program, .. })) => launch::join(command, first_instance(program).1),
+            (_, Some(RowSource::Database(requested))) if command.plan.is_some() => {
+                let (group, server) = first_instance(&requested.program);
                 let kind = group.database.as_ref().map(|database| database.kind);
                 if let (Some(DatabaseKind::Postgresql | DatabaseKind::Mysql), Some(server)) = (kind, &server.container)
                 {
-                    guest::enter(command, server)?;
+                    sidecar::enter(command, server)?;
                 }
             }
             _ => {}
@@ -84,7 +86,8 @@ pub fn install(scenario: &Scenario, wall_clock: u64, commands: &mut [Option<Comm
     Ok(())
 }
 
-/// The variables and commands that are built into the images. [`install`] reports an image that cannot be read.
+/// The variables and commands that are built into the images. Unreadable images are skipped, since [`install`] reports
+/// them.
 pub fn image_texts(scenario: &Scenario) -> Vec<(Role, String)> {
     let mut texts = Vec::new();
     let names = scenario.programs.iter().filter_map(|group| group.image.as_ref());
@@ -101,7 +104,7 @@ pub fn image_texts(scenario: &Scenario) -> Vec<(Role, String)> {
     texts
 }
 
-/// The name of each such program, and the digest of its image.
+/// (program name, image digest) for each program that has an image.
 #[cfg(virtual_time)]
 pub fn digests(scenario: &Scenario) -> io::Result<Vec<(String, String)>> {
     let mut digests = Vec::new();
@@ -113,14 +116,16 @@ pub fn digests(scenario: &Scenario) -> io::Result<Vec<(String, String)>> {
     Ok(digests)
 }
 
-/// The user's files that cached first starts may have read. No trial reads them again.
+/// The user's files that a cached first start may have read. They are listed here because trials do not read them
+/// again.
 #[cfg(virtual_time)]
 pub fn init_scripts(scenario: &Scenario) -> impl Iterator<Item = PathBuf> {
     let groups = scenario.programs.iter().filter(|group| group.caches_first_start());
     groups.flat_map(|group| first_start::mounted_files(group, directory(scenario)))
 }
 
-/// Does what the entrypoints of databases do with a variable such as `POSTGRES_PASSWORD_FILE`, if its file is mounted.
+/// Resolves variables such as `POSTGRES_PASSWORD_FILE` from their mounted files, as the entrypoints of database images
+/// do.
 pub fn read_login_files(variables: &mut BTreeMap<String, String>, group: &ProgramGroup, directory: &Path) {
     let read = |path: &str| {
         let mounts = group.volumes.iter().filter_map(|volume| match &volume.source {

@@ -16,7 +16,7 @@ const LIMIT_VARIABLE: &str = "TRIAL_CONTAINER_CACHE_GIB";
 
 static IMAGES: Mutex<BTreeMap<(ImageName, PathBuf), Arc<Image>>> = Mutex::new(BTreeMap::new());
 
-/// Unpacks an image unless the cache has it. Its path is relative to `directory`.
+/// Opens an image, unpacking it unless it is cached. The path of an image file is relative to `directory`.
 pub fn image(name: &ImageName, directory: &Path) -> io::Result<Arc<Image>> {
     let mut images = IMAGES.lock().unwrap_or_else(PoisonError::into_inner);
     let key = (name.clone(), directory.to_owned());
@@ -34,7 +34,7 @@ pub fn image(name: &ImageName, directory: &Path) -> io::Result<Arc<Image>> {
     let image = opened.map_err(|cause| {
         let kind = if cause.is_missing() {
             io::ErrorKind::NotFound
-        } else if matches!(cause, Error::Unanswered(_)) {
+        } else if matches!(cause, Error::EnginesFailed(_)) {
             io::ErrorKind::NotConnected
         } else {
             io::ErrorKind::Other
@@ -64,7 +64,7 @@ pub(super) fn cache() -> io::Result<Cache> {
     Ok(Cache::new(folder, limits))
 }
 
-/// A bar on a terminal, which disappears when it is dropped, and one line elsewhere.
+/// Shows a progress bar until the result is dropped. Prints one line instead if stderr is not a terminal.
 pub(super) fn progress(message: String) -> ProgressBar {
     let style = ProgressStyle::with_template("{spinner} {msg} {wide_bar} {elapsed}");
     let bar = ProgressBar::no_length().with_style(style.expect("the template is right"));

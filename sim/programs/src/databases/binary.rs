@@ -1,4 +1,4 @@
-//! Binary values as the text in which ids are searched.
+//! Converts binary values to text, so that they can be searched for ids.
 
 use serde_json::Value;
 
@@ -11,7 +11,8 @@ pub(crate) fn is_uuid(bytes: &[u8]) -> bool {
     bytes.len() == 16 && (1..=8).contains(&(bytes[6] >> 4)) && bytes[8] >> 6 == 2
 }
 
-/// Binary data keeps the text within it. ORMs store a UUID as 16 bytes.
+/// Converts bytes to a string, keeping any text within them. 16 bytes that look like a UUID are formatted as one, since
+/// ORMs store UUIDs that way.
 pub(crate) fn text_of(bytes: &[u8]) -> Value {
     match str::from_utf8(bytes) {
         Ok(text) => text.into(),

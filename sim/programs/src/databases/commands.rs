@@ -14,9 +14,10 @@ use sim_scenario::scenario::{DatabaseQuery, ProgramGroup, Scenario, Time};
 use crate::databases::Prepared;
 use crate::databases::query::Plan;
 use crate::gateway::expand;
-use crate::{containers, portable, temporary};
+use crate::{containers, portable, temp_space};
 
-/// Each installed server with the name of its program. `base` is the folder of the scenario's file.
+/// Prepares the installed (not containerized) servers, and returns each with its program's name. `base` is the folder
+/// of the scenario file.
 ///
 /// The first call builds the servers' templates, and later ones find them in the cache.
 pub fn prepare<'a>(scenario: &'a Scenario, base: &Path) -> io::Result<Vec<(&'a str, Prepared)>> {
@@ -26,12 +27,12 @@ pub fn prepare<'a>(scenario: &'a Scenario, base: &Path) -> io::Result<Vec<(&'a s
     let mut servers = Vec::new();
     for (group, attached) in scenario.programs.iter().zip(&attached.programs) {
         if let Some(database) = attached.database.as_ref().filter(|_| group.image.is_none()) {
-            temporary::check_room()?;
+            temp_space::check_space()?;
             let prepared = crate::databases::prepare(database, &variables(attached)?, &directory, start);
             servers.push((
                 group.name.as_str(),
                 prepared.map_err(|cause| {
-                    // The cause quotes what the server has printed, which is redacted like any program's output.
+                    // The cause quotes the server's output, so redact it like any program's output.
                     let secrets = portable::secret_values(scenario, &[]);
                     let redactor = Redactor::default().with(secrets.iter().map(String::as_str));
                     failure(group, &redactor.redact(&cause.to_string()))
@@ -42,7 +43,7 @@ pub fn prepare<'a>(scenario: &'a Scenario, base: &Path) -> io::Result<Vec<(&'a s
     Ok(servers)
 }
 
-/// How a source or a sink reads its database. The `scenario` has its secrets.
+/// The plan by which a source or a sink reads its database. The secrets in `scenario` must already be resolved.
 pub fn query_plan(scenario: &Scenario, query: &DatabaseQuery, time: Time) -> io::Result<Plan> {
     let mut named = scenario.programs.iter().filter(|group| group.name == query.program);
     let (group, mut database) = named
@@ -85,20 +86,21 @@ pub fn wall_clock(scenario: &Scenario) -> u64 {
     scenario.wall_clock.map_or(EPOCH, |millis| millis * 1_000_000)
 }
 
-/// In real time the servers and the stubs listen on the host's ports, so their trials take turns by holding the guard.
+/// Checks that the ports of the servers and stubs are free, and returns a lock guard if there are any. In real time
+/// these are the host's ports, so such trials must run one at a time.
 pub fn reserve_ports(scenario: &Scenario) -> io::Result<Option<MutexGuard<'static, ()>>> {
-    static TURN: Mutex<()> = Mutex::new(());
+    static PORTS: Mutex<()> = Mutex::new(());
     let mut guard = None;
     for group in &scenario.programs {
-        let (ports, way_out) = match (&group.database, &group.stub) {
+        let (ports, advice) = match (&group.database, &group.stub) {
             (Some(database), _) => (vec![database.port], "give the database another `port`"),
             (_, Some(stub)) => (stub.ports.clone(), "give the stub other `ports`"),
             _ => continue,
         };
-        guard.get_or_insert_with(|| TURN.lock().unwrap_or_else(PoisonError::into_inner));
+        guard.get_or_insert_with(|| PORTS.lock().unwrap_or_else(PoisonError::into_inner));
         for port in ports {
             TcpListener::bind((Ipv4Addr::LOCALHOST, port)).map_err(|cause| {
-                let hint = format!("{way_out}, or use virtual time, where a trial has all ports to itself");
+                let hint = format!("{advice}, or use virtual time, where a trial has all ports to itself");
                 failure(group, &format!("port {port}: {cause}\n  hint: {hint}"))
             })?;
         }

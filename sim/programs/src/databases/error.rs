@@ -11,9 +11,8 @@ pub enum Error {
     /// An executable was not found.
     #[error("`{executable}` is not installed\n  hint: install {package}, or add its folder to PATH")]
     Missing {
-        /// Its name.
         executable: &'static str,
-        /// What provides it.
+        /// The package that provides the executable.
         package: &'static str,
     },
     /// An entry of `init` is unusable.
@@ -22,9 +21,7 @@ pub enum Error {
         shown(path)
     )]
     Script {
-        /// The file or folder.
         path: PathBuf,
-        /// What is wrong with it.
         cause: io::Error,
         /// The extension of this server's scripts.
         extension: &'static str,
@@ -35,12 +32,12 @@ pub enum Error {
          the tables that a service creates, use `trial init --exec --seed-sql`"
     )]
     Step {
-        /// The tool or the script.
+        /// The name of the tool or script that failed.
         step: String,
-        /// The last lines that it printed.
+        /// The last lines of the step's output.
         output: String,
     },
-    /// A script failed that may have been written for the other server of `mysql`.
+    /// A script failed on MariaDB, and may have been written for MySQL.
     #[error(
         "{step} failed:\n{output}\n  hint: MariaDB stands in for MySQL here. If the script needs MySQL, as the \
          `utf8mb4_0900` collations do, put MySQL's folder first on PATH"
@@ -54,7 +51,7 @@ pub enum Error {
     /// The template cannot be stored.
     #[error("cannot write to the cache: {0}\n  hint: set XDG_CACHE_HOME to a folder that you can write to")]
     Cache(io::Error),
-    /// The host refused a temporary file or a process.
+    /// Creating a temporary file or a process failed.
     #[error("{0}")]
     Io(#[from] io::Error),
 }

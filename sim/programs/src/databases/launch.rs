@@ -13,9 +13,9 @@ use sim_scenario::scenario::{Database, DatabaseKind};
 use crate::databases::installation::Installation;
 use crate::databases::{Error, scripts, servers, setup, template};
 
-/// Takes the template, a command that makes it durable, and the server's command. Only a complete folder gets its final
-/// name, so a crash while it is unpacked does no harm. A killed server leaves its process id behind, which another
-/// process may have by now.
+/// The shell script that starts a server. Its arguments are the template, a command that syncs the unpacked files, and
+/// the server's command. The data folder gets its final name only once it is complete, so a crash during unpacking does
+/// no harm. Stale `.pid` files of a killed server are removed, since another process may have that id by now.
 const LAUNCHER: &str = r#"set -e
 data=$TRIAL_STATE/databases/$TRIAL_PROGRAM
 if [ ! -d "$data" ]; then
@@ -32,7 +32,7 @@ exec "$@""#;
 
 /// A server that is ready to be started.
 pub struct Prepared {
-    /// The command of each instance.
+    /// The command that starts each instance.
     pub argv: Vec<OsString>,
     /// The archive that the command unpacks.
     pub template: PathBuf,
@@ -40,9 +40,9 @@ pub struct Prepared {
     pub scripts: Vec<PathBuf>,
 }
 
-/// Finds the server, and builds its template unless that is cached. `variables` is the program's `env`, and
-/// `directory` is where its `init` paths start. For virtual time, `start` is the wall clock at time 0 in nanoseconds,
-/// and the scripts run just before it.
+/// Finds the server, and builds its template unless that is cached. `variables` is the program's `env`, and `init`
+/// paths are relative to `directory`. In virtual time, `start` is the wall clock at time 0 in nanoseconds, and the
+/// scripts run just before it.
 pub fn prepare(
     database: &Database,
     variables: &BTreeMap<String, String>,
@@ -59,9 +59,9 @@ pub fn prepare(
         installation: Installation::find(server.executables, server.package)?,
     };
     let template = template::get(&recipe, server)?;
-    let mut argv = Vec::from(["sh", "-c", LAUNCHER, database.kind.word()].map(OsString::from));
+    let mut argv = Vec::from(["sh", "-c", LAUNCHER, database.kind.name()].map(OsString::from));
     argv.push(template.clone().into());
-    // Real time has no power losses, and there `sync` would flush the whole machine.
+    // Skip `sync` in real time, which has no power losses, and where it would flush the whole machine.
     argv.push(if start.is_some() { "sync" } else { ":" }.into());
     argv.extend((server.command)(&recipe)?);
     argv.extend(recipe.args());
@@ -77,13 +77,13 @@ pub fn prepare(
     })
 }
 
-/// Looks for a server without starting it.
+/// Checks that the server is installed, without starting it.
 pub fn check_installed(kind: DatabaseKind) -> Result<(), Error> {
     let server = servers::of(kind);
     Installation::find(server.executables, server.package).map(drop)
 }
 
-/// The entries of `init` for those scripts at `path` that can run, and the reason for each that cannot.
+/// Checks the scripts at `path`. Returns the `init` entries for the usable ones, and an error for each of the others.
 pub fn usable_scripts(kind: DatabaseKind, path: &str) -> (Vec<String>, Vec<Error>) {
     let extension = servers::of(kind).extension;
     let mut usable = Vec::new();
@@ -95,7 +95,7 @@ pub fn usable_scripts(kind: DatabaseKind, path: &str) -> (Vec<String>, Vec<Error
             Err(error) => errors.push(error),
         }
     }
-    // The folder itself also covers scripts that are added later.
+    // If all are usable, list the folder itself, which also covers scripts that are added later.
     (
         if errors.is_empty() {
             vec![path.to_owned()]

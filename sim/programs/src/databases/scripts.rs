@@ -5,18 +5,19 @@ use std::{fs, io};
 
 use crate::databases::Error;
 
-/// The official images also run these files of a folder, so skipping them would silently leave out part of a schema.
+/// Extensions that the official images run but Trial cannot. Such files are an error, since skipping them would
+/// silently leave out part of a schema.
 const UNSUPPORTED: [&str; 5] = ["sh", "gz", "xz", "zst", "bz2"];
-/// Every trial reads the scripts to see whether they have changed.
+/// The size limit of a script. It matters because every trial reads the scripts to detect changes.
 const MAX_BYTES: u64 = 16 << 20;
-/// How many files one script may include. This also ends a cycle.
+/// The maximum number of files that one script may include. This also stops include cycles.
 const MAX_INCLUDED: usize = 256;
-/// Where a script finds its neighbours in the official images.
+/// The folder that holds the init scripts in the official images. Scripts may include each other by this path.
 const INIT_FOLDER: &str = "/docker-entrypoint-initdb.d/";
 
 pub(crate) struct Script {
     pub path: PathBuf,
-    /// With the text of the files that it includes, so that a change to one of them rebuilds the template.
+    /// The script with its included files inlined, so that a change to one of them rebuilds the template.
     pub contents: Vec<u8>,
     pub included: Vec<PathBuf>,
 }
@@ -41,7 +42,8 @@ impl Script {
         Ok(())
     }
 
-    /// The file that a line of the file at `path` includes. The client reports one that is missing.
+    /// The file that `line`, from the file at `path`, includes. `None` also if that file is missing, which the database
+    /// client then reports.
     fn included_by(&self, line: &[u8], path: &Path, directory: &Path) -> Option<PathBuf> {
         let (command, name) = str::from_utf8(line).ok()?.trim().split_once([' ', '\t'])?;
         let base = match command {
@@ -83,7 +85,8 @@ fn has_extension(path: &Path, extensions: &[&str]) -> bool {
         .is_some_and(|found| extensions.iter().any(|extension| found == *extension))
 }
 
-/// The file itself, or a folder's scripts in the order of their names. Flyway's migrations have Flyway's order.
+/// `path` itself if it is a file, or else the folder's scripts sorted by name. Flyway migrations are sorted in Flyway's
+/// order.
 pub(crate) fn files(path: &Path, extension: &str) -> io::Result<Vec<PathBuf>> {
     if !path.is_dir() {
         return Ok(vec![path.to_owned()]);
@@ -100,7 +103,7 @@ pub(crate) fn files(path: &Path, extension: &str) -> io::Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-/// What Flyway makes of a file's name.
+/// The kind of a Flyway migration, according to its file name.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Migration {
     Versioned(Vec<u64>),
@@ -140,7 +143,7 @@ fn contents(path: &Path) -> io::Result<Vec<u8>> {
 mod tests {
     use super::*;
 
-    /// What the client gets for the folder `init`.
+    /// Creates `files` in an `init` folder, and returns the text that the database client would get.
     fn input(files: &[(&str, &str)]) -> Result<String, Error> {
         let folder = tempfile::tempdir().unwrap();
         fs::create_dir_all(folder.path().join("init/parts")).unwrap();

@@ -1,4 +1,4 @@
-//! The cache of templates.
+//! The cache of templates: archives of a database's initial data.
 
 use std::fs::{self, DirBuilder};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -12,15 +12,15 @@ use crate::databases::Error;
 use crate::databases::servers::Server;
 use crate::databases::setup::{Recipe, Setup, argv};
 
-/// How long before a trial in virtual time its setup starts, in nanoseconds.
+/// How long before the start of a virtual-time trial the database setup begins, in nanoseconds.
 const LEAD: u64 = 5_000_000_000;
-/// Raise this when the same recipe gives another template, so that cached ones are built again.
+/// Increment this whenever the same recipe produces a different template, so that cached templates are rebuilt.
 const FORMAT: u32 = 2;
 
 /// The path of the recipe's template, which is built if it is missing.
 pub(crate) fn get(recipe: &Recipe<'_>, server: &Server) -> Result<PathBuf, Error> {
     let folder = cache_folder("databases").map_err(Error::Cache)?;
-    let path = folder.join(format!("{}-{:016x}.tar", recipe.database.kind.word(), key(recipe)?));
+    let path = folder.join(format!("{}-{:016x}.tar", recipe.database.kind.name(), key(recipe)?));
     if path.exists() {
         return Ok(path);
     }
@@ -31,12 +31,13 @@ pub(crate) fn get(recipe: &Recipe<'_>, server: &Server) -> Result<PathBuf, Error
         Ok(setup)
     };
     let mut setup = build(LEAD)?;
-    // Scripts that sleep must not leave rows that are dated in the trial's future.
+    // If the scripts slept past the trial's start, rebuild earlier, so that no row is dated in the trial's future.
     if setup.elapsed.get() > LEAD {
         setup = build(LEAD + setup.elapsed.get())?;
     }
     setup.run("tar", &argv!["tar", "-c", "-f", archive.path(), "."], b"")?;
-    // Two builds differ in their random numbers, so a template that another process has stored and used must stay.
+    // Never replace a template that another process has stored and may have used, since two builds differ in their
+    // random values.
     match archive.persist_noclobber(&path) {
         Err(failure) if failure.error.kind() != io::ErrorKind::AlreadyExists => Err(Error::Cache(failure.error)),
         _ => Ok(path),

@@ -1,6 +1,7 @@
-//! What stands between a client's bytes and the world: TLS and SASL, if the trial has them.
+//! The TLS and SASL layer between a client's socket and the simulated world.
 //!
-//! Frames of a login stay here. The world only carries a stand-in for each to the broker, and learns the result.
+//! Login frames are handled here. The world only simulates the delivery of a placeholder for each to the broker, and is
+//! told the result.
 
 use std::time::Instant;
 
@@ -15,15 +16,15 @@ pub(crate) struct Channel {
     tls: Option<Box<Tls>>,
     sasl: Option<Sasl>,
     state: State,
-    /// The result of a login, until the world is told.
+    /// The result of a login that has not been reported to the world yet.
     result: Option<Result<Session, Failure>>,
 }
 
 enum State {
     Open,
-    /// This frame of a login is on its simulated way.
+    /// This login frame is waiting for its placeholder to reach the broker.
     Waiting(Bytes),
-    /// The world is going to close the connection, and the client then gets this response.
+    /// The login failed. When the world closes the connection, the client gets this response.
     Failed(Option<Bytes>),
 }
 
@@ -47,12 +48,12 @@ impl Channel {
         self.sasl.as_ref()?.frame_limit()
     }
 
-    /// Whether a frame has to wait until all earlier ones are finished.
+    /// Whether a frame has to wait until all earlier requests have finished.
     pub fn is_exclusive(&self, frame: &[u8]) -> bool {
         self.sasl.as_ref().is_some_and(|sasl| sasl.is_exclusive(frame))
     }
 
-    /// Takes bytes from the socket, and returns those to send back.
+    /// Appends bytes from the socket to `inbox`, decrypting them if necessary. Returns any TLS bytes to send back.
     pub fn receive(&mut self, input: &[u8], inbox: &mut BytesMut) -> Option<Bytes> {
         let Some(tls) = &mut self.tls else {
             inbox.extend_from_slice(input);
@@ -67,7 +68,7 @@ impl Channel {
         Some(tls.take_output())
     }
 
-    /// What the world is told of a frame, or why the connection closes.
+    /// Converts a frame to an arrival for the world. An error is the reason for closing the connection.
     pub fn admit(&mut self, frame: Bytes, now: Instant) -> Result<Arrival, String> {
         let (connection, age) = (self.connection, now - self.opened);
         match self.sasl.as_mut().map_or(Route::Broker, |sasl| sasl.route(&frame, age)) {
@@ -86,21 +87,22 @@ impl Channel {
         }
     }
 
-    /// The response to the waiting frame of a login, unless it fails.
-    pub fn answer(&mut self, wall_ms: i64) -> Option<Bytes> {
+    /// Processes the waiting login frame, and returns the response. If the login fails, the response is held back until
+    /// the connection closes.
+    pub fn reply(&mut self, wall_ms: i64) -> Option<Bytes> {
         let (State::Waiting(frame), Some(sasl)) = (&self.state, &mut self.sasl) else {
             return None;
         };
-        let mut answer = sasl.answer(frame, wall_ms);
-        self.state = match answer.result {
+        let mut reply = sasl.respond(frame, wall_ms);
+        self.state = match reply.result {
             Ok(_) => State::Open,
-            Err(_) => State::Failed(answer.response.take()),
+            Err(_) => State::Failed(reply.response.take()),
         };
-        self.result = answer.result.transpose();
-        answer.response
+        self.result = reply.result.transpose();
+        reply.response
     }
 
-    /// The result of a login for the world, with a warning if the client was at fault.
+    /// Takes the result of a login as an arrival for the world, with a warning if the client was at fault.
     pub fn take_result(&mut self) -> Option<(Arrival, Option<String>)> {
         let (login, warning) = match self.result.take()? {
             Ok(Session { user, lifetime }) => (Login::Succeeded { user, lifetime }, None),
@@ -114,7 +116,7 @@ impl Channel {
         Some((Arrival::Login { connection, login }, warning))
     }
 
-    /// The bytes that carry a response.
+    /// The bytes to write for a response, encrypted if the connection has TLS.
     pub fn seal(&mut self, response: Bytes) -> Bytes {
         if let Some(sasl) = &mut self.sasl {
             sasl.on_response(&response);
@@ -124,7 +126,7 @@ impl Channel {
         tls.take_output()
     }
 
-    /// The last bytes of the connection.
+    /// Returns the final bytes to write: any held-back response, and the TLS close.
     pub fn close(&mut self) -> Option<Bytes> {
         let response = match &mut self.state {
             State::Failed(response) => response.take(),

@@ -1,4 +1,4 @@
-//! The trial's time as the threads of the real world see it.
+//! The trial's time, for the threads outside the simulator.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -6,16 +6,16 @@ use std::time::Instant;
 
 use sim_events::history::SimTime;
 
-/// Converts the host's instants to the trial's time. The default shows 0, as the cluster is not ready yet.
+/// Converts the host's instants to the trial's time. Shows 0 until it is started, while the cluster is not ready.
 #[derive(Clone, Default)]
 pub(crate) struct Clock {
     origin: Option<(Instant, SimTime)>,
-    /// The time of the latest emission that was carried out. Clones share it.
+    /// The time of the latest emission (an output of the world) that was carried out. Shared between clones.
     emitted: Arc<AtomicU64>,
 }
 
 impl Clock {
-    /// From `now` on, the trial's time runs from `time`.
+    /// Starts the clock, so that it shows `time` at the instant `now`.
     pub fn start(&mut self, now: Instant, time: SimTime) {
         self.origin = Some((now, time));
     }
@@ -24,13 +24,13 @@ impl Clock {
         self.origin.map_or(SimTime(0), |(instant, time)| time + (now - instant))
     }
 
-    /// Must be called before a program can notice the emission.
+    /// Records the time of an emission. Must be called before a program can observe the emission.
     pub fn note_emission(&self, time: SimTime) {
         self.emitted.store(time.0, Ordering::SeqCst);
     }
 
-    /// The time of output that is read `now`. The world runs slightly ahead of the host's clock, so by that clock alone
-    /// a quick program would print a record before it has received it.
+    /// The timestamp for program output that is read at `now`. The world runs slightly ahead of the host's clock, so by
+    /// that clock alone a fast program would appear to print a record before receiving it.
     pub fn time_of_output(&self, now: Instant) -> SimTime {
         self.time(now).max(SimTime(self.emitted.load(Ordering::SeqCst)))
     }
@@ -52,7 +52,7 @@ mod tests {
         reactor.note_emission(SimTime(1_900));
         assert_eq!(reader.time_of_output(after(100)), SimTime(1_900));
         assert_eq!(reader.time_of_output(after(2_000)), SimTime(3_000));
-        // Pacing must not follow the world, or the lead would add up.
+        // The pacing time must ignore emissions, or the world's lead would accumulate.
         assert_eq!(reactor.time(after(100)), SimTime(1_100));
     }
 }

@@ -1,4 +1,5 @@
-//! What is run for a client, what it is told, and where its output goes, in either kind of time.
+//! The command that is run for a client, its environment, and the handling of its output. Used in both real and virtual
+//! time.
 
 use std::borrow::Cow;
 use std::ffi::OsString;
@@ -18,56 +19,56 @@ use crate::security::{Realm, Redactor};
 
 /// The variable in which a program gets its trial's seed.
 pub const SEED_VARIABLE: &str = "TRIAL_SEED";
-/// Output beyond this size of its file is not kept.
+/// The maximum size of a log file, in bytes. Further output is dropped.
 pub(crate) const MAX_LOG: u64 = 64 << 20;
-/// The most that a source or a sink may print.
+/// The maximum number of bytes that a source or a sink may print.
 const MAX_LISTING: usize = 16 << 20;
 
-/// A listing is data, in which a shorter secret might be an id, or a part of one.
-pub const SHORTEST_SECRET_IN_LISTING: usize = 12;
+/// Shorter secrets are not redacted in a listing (the output of a source or sink), where they might match an id or part
+/// of one.
+pub const MIN_SECRET_LEN_IN_LISTING: usize = 12;
 
-/// What to run for a client.
+/// The command to run for a client.
 #[derive(Clone)]
 pub struct Command {
-    /// The name of the client.
     pub name: String,
-    /// The program and its arguments. There are none for the clients of `trial serve`, which the user starts.
+    /// The program and its arguments. Empty for the clients of `trial serve`, which the user starts.
     pub argv: Vec<OsString>,
-    /// Its variables from the scenario, before `${NAME}` is replaced.
+    /// The variables from the scenario, before `${NAME}` is replaced.
     pub env: Vec<(String, String)>,
-    /// Its working directory, unless it is Trial's.
+    /// The working directory. `None` means Trial's own.
     pub directory: Option<PathBuf>,
-    /// Where it runs, unless on the host. `argv` and `directory` are then paths in the image.
+    /// The container to run in, or `None` for the host. With a container, `argv` and `directory` are paths in the
+    /// image.
     pub container: Option<Container>,
-    /// The file that its output is appended to.
+    /// The file that the output is appended to.
     pub log: PathBuf,
-    /// Where else its output goes.
+    /// Whether the output is also shown on Trial's own streams.
     pub echo: Echo,
-    /// What the world is told about its output.
     pub watch: Watch,
-    /// The values that are kept out of its output.
+    /// The secret values to redact in the output.
     pub redacted: Vec<String>,
-    /// Whether it starts from a snapshot in a trial that has snapshots.
+    /// Whether the command starts from a snapshot, in trials that use snapshots.
     pub wants_snapshot: bool,
-    /// Whether it is a database server, whose own code is not under test.
+    /// Whether this is a database server, whose own code is not under test.
     pub is_database: bool,
-    /// How many cores it sees in virtual time.
+    /// The number of cores that the command sees in virtual time.
     pub cores: u32,
-    /// For one of Trial's own hosts, the standard input of each run.
+    /// For a built-in program, the standard input of each run.
     pub plan: Option<Vec<u8>>,
-    /// What it needs to log in. The gateway fills it in.
+    /// The credentials for logging in to the brokers. Set by the gateway.
     pub secrets: Option<Secrets>,
 }
 
-/// How one run of a command is started.
+/// The expanded arguments, variables and input for one run of a command.
 pub(crate) struct Invocation {
     pub argv: Vec<OsString>,
-    /// What is added to Trial's own environment. Of two with one name, the later counts.
+    /// The variables to add to Trial's own environment. For duplicate names, the later one wins.
     pub variables: Vec<(OsString, OsString)>,
     pub input: Option<Vec<u8>>,
 }
 
-/// The variables that give a command its credentials, and what keeps those out of its output.
+/// The variables that give a command its credentials, and the redactor that hides them in its output.
 #[derive(Clone)]
 pub struct Secrets {
     variables: Vec<(OsString, OsString)>,
@@ -75,7 +76,7 @@ pub struct Secrets {
 }
 
 impl Secrets {
-    /// Hands them to commands that see the realm's files in `folder`.
+    /// Gives the realm's credentials to all `commands`, which see the realm's files in `folder`.
     pub(crate) fn share(realm: &Realm, folder: &Path, commands: &mut [Option<Command>]) {
         let (variables, redactor) = (realm.variables(folder), realm.redactor());
         let secrets = Secrets { variables, redactor };
@@ -85,49 +86,50 @@ impl Secrets {
     }
 }
 
-/// What the world is told about a command's output.
+/// What the gateway reports to the world about a command.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Watch {
-    /// Its last lines, if it fails.
+    /// Only the last lines of output, if the command fails.
     Failure,
-    /// Also that it has printed this text.
+    /// Like `Failure`, and the command is ready once it prints this text.
     Text(String),
-    /// Also that it listens on this port.
+    /// Like `Failure`, and the command is ready once it listens on this port.
     Port(u16),
-    /// Also all of its standard output.
+    /// Like `Failure`, plus the complete standard output.
     Listing,
-    /// The message with which an invariant reports a violation, which is empty if there is none.
+    /// An invariant's violation message, which is empty if the invariant holds.
     Violation,
-    /// As for `Failure`, of a real Kafka node. It starts before the cluster is ready, may take as long to stop as its
-    /// controlled shutdown does, and has its lines only in its log.
+    /// Like `Failure`, for a real Kafka node. A node starts before the cluster is ready, may take as long to stop as
+    /// its controlled shutdown needs, and its output only goes to its log.
     KafkaNode,
-    /// Also the reports of the HTTP load. They are its standard output, which is kept out of its log.
+    /// Like `Failure`, plus the HTTP load's reports. These come on standard output, which is kept out of the log.
     Requests,
 }
 
-/// Whether a command's output is shown as well as kept.
+/// Whether a command's output is shown to the user, in addition to being logged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Echo {
-    /// It is not, and it has no input.
+    /// The output is not shown, and the command gets no standard input.
     No,
-    /// On Trial's own streams.
-    Alike,
-    /// All on stderr.
+    /// Standard output and standard error go to Trial's corresponding streams.
+    Inherit,
+    /// Both streams go to Trial's standard error.
     Stderr,
 }
 
-/// Where a trial listens.
+/// The addresses on which a trial listens.
 #[derive(Clone, Debug)]
 pub struct Addresses {
     /// The URL of the schema registry.
     pub registry: String,
-    /// Whether the scenario has put schemas there.
+    /// Whether the scenario has registered schemas in the registry.
     pub has_schemas: bool,
     /// The advertised host.
     pub host: String,
-    /// For each client the port of each broker.
+    /// The broker ports, indexed by client and then by broker.
     pub ports: Vec<Vec<u16>>,
-    /// How many brokers, from the first, clients bootstrap from. The others may not have joined.
+    /// The number of brokers, counted from the first, that go into `bootstrap.servers`. The others may not have joined
+    /// the cluster yet.
     pub initial_brokers: usize,
     /// The URL of the control endpoint.
     pub control: String,
@@ -147,12 +149,13 @@ impl Addresses {
     }
 }
 
-/// Takes one stream of a command's output.
+/// The destination for one output stream of a command.
 pub(crate) struct Sink {
     log: Option<File>,
     echo: Box<dyn Write + Send>,
     redactor: Option<Redactor>,
-    /// Not redacted until the exit, because the text that announces readiness need not end a line.
+    /// The end of the stream, which is only redacted at exit. The redactor may hold back trailing bytes, and the text
+    /// that announces readiness need not be followed by a newline.
     pub tail: Tail,
 }
 
@@ -177,7 +180,7 @@ impl Command {
         }
     }
 
-    /// Whether the user starts the processes, as under `trial serve`.
+    /// Whether the user starts the processes instead of Trial, as under `trial serve`.
     pub(crate) fn is_external(&self) -> bool {
         self.argv.is_empty()
     }
@@ -191,7 +194,7 @@ impl Command {
     ) -> io::Result<Invocation> {
         let variables = expand::variables(&self.variables(client, addresses, seed, state), &self.env)?;
         let mut argv = expand::arguments(&self.argv, &variables)?;
-        let literal = self.container.as_ref().map_or(0, |container| container.words_of_image);
+        let literal = self.container.as_ref().map_or(0, |container| container.image_arg_count);
         argv[..literal].clone_from_slice(&self.argv[..literal]);
         Ok(Invocation {
             argv,
@@ -200,9 +203,9 @@ impl Command {
         })
     }
 
-    /// The variables of its container, and those that tell the client about its trial.
+    /// The container's variables, followed by those that tell the client about its trial.
     fn variables(&self, client: usize, addresses: &Addresses, seed: u64, state: &Path) -> Vec<(OsString, OsString)> {
-        // Programs keep a registry of the user's own, unless they need the scenario's schemas.
+        // Keep the user's own `SCHEMA_REGISTRY_URL`, unless the programs need the scenario's schemas.
         let inherited =
             std::env::var_os("SCHEMA_REGISTRY_URL").filter(|_| !addresses.has_schemas && self.container.is_none());
         let variables = [
@@ -225,7 +228,8 @@ impl Command {
             .collect()
     }
 
-    /// Leaves alone those of the [`redacted`](Self::redacted) values that are shorter than `shortest`.
+    /// A redactor for the command's secrets. It ignores [`redacted`](Self::redacted) values that are shorter than
+    /// `shortest`.
     fn redactor(&self, shortest: usize) -> Option<Redactor> {
         let of_realm = self.secrets.as_ref().map(|secrets| secrets.redactor.clone());
         if self.redacted.is_empty() {
@@ -239,12 +243,12 @@ impl Command {
         )
     }
 
-    /// For standard output and standard error.
+    /// Creates the sinks for standard output and standard error.
     pub(crate) fn sinks(&self) -> io::Result<[Sink; 2]> {
         let log = File::options().create(true).append(true).open(&self.log)?;
         let [stdout, stderr]: [Box<dyn Write + Send>; 2] = match self.echo {
             Echo::No => [Box::new(io::sink()), Box::new(io::sink())],
-            Echo::Alike => [Box::new(io::stdout()), Box::new(io::stderr())],
+            Echo::Inherit => [Box::new(io::stdout()), Box::new(io::stderr())],
             Echo::Stderr => [Box::new(io::stderr()), Box::new(io::stderr())],
         };
         let first = match self.watch {
@@ -261,7 +265,7 @@ impl Command {
         }))
     }
 
-    /// What the HTTP load has reported since the last call, if this is its command.
+    /// If this is the HTTP load's command, appends its reports since the last call to `arrivals`.
     pub(crate) fn take_reports(&self, client: usize, [stdout, _]: &[Tail; 2], arrivals: &mut Vec<Arrival>) {
         if self.watch != Watch::Requests {
             return;
@@ -293,7 +297,8 @@ impl Command {
         text
     }
 
-    /// What the world is told when a run has ended. `failure` is its first line.
+    /// The arrivals that tell the world that a run has ended. `failure` is the first line of the failure message, if
+    /// the run failed.
     pub(crate) fn exit(
         &self,
         client: usize,
@@ -303,7 +308,7 @@ impl Command {
         tails: &[Tail; 2],
     ) -> Vec<Arrival> {
         let is_listing = self.watch == Watch::Listing && failure.is_none();
-        let shortest = if is_listing { SHORTEST_SECRET_IN_LISTING } else { 0 };
+        let shortest = if is_listing { MIN_SECRET_LEN_IN_LISTING } else { 0 };
         let redacted = self.redactor(shortest).map(|redactor| {
             tails.each_ref().map(|tail| {
                 let mut redactor = redactor.clone();
@@ -337,25 +342,26 @@ impl Command {
 }
 
 impl Sink {
-    /// Returns what it has passed on, which has no secrets.
+    /// Redacts and forwards `output`. Returns the bytes that were forwarded.
     pub fn write<'a>(&mut self, output: &'a [u8]) -> Cow<'a, [u8]> {
         self.tail.push(output);
         let output: Cow<'_, [u8]> = self
             .redactor
             .as_mut()
             .map_or(output.into(), |redactor| redactor.push(output).into());
-        self.pass_on(&output);
+        self.forward(&output);
         output
     }
 
-    /// The same for what it has held back, at the end of the stream.
+    /// At the end of the stream, forwards and returns the bytes that the redactor held back.
     pub fn finish(&mut self) -> Vec<u8> {
         let rest = self.redactor.as_mut().map(Redactor::finish);
-        rest.inspect(|rest| self.pass_on(rest)).unwrap_or_default()
+        rest.inspect(|rest| self.forward(rest)).unwrap_or_default()
     }
 
-    /// Neither a full disk nor a closed terminal may block the command.
-    fn pass_on(&mut self, output: &[u8]) {
+    /// Writes to the log and the echo. Errors are ignored, since neither a full disk nor a closed terminal may block
+    /// the command.
+    fn forward(&mut self, output: &[u8]) {
         if let Some(log) = &mut self.log
             && log.metadata().is_ok_and(|file| file.len() < MAX_LOG)
         {
@@ -365,8 +371,8 @@ impl Sink {
     }
 }
 
-/// What an invariant reports, unless it failed to run. Interpreters also exit with 1 after an uncaught exception, which
-/// is a violation only if it comes from an assertion.
+/// An invariant's violation message: empty if it holds, and `None` if it failed to run. Interpreters also exit with 1
+/// after an uncaught exception, which counts as a violation only if it is a failed assertion.
 fn violation(code: Option<i32>, tails: &[Tail; 2]) -> Option<String> {
     let [_, stderr] = tails;
     let lines = last_lines(tails);
@@ -395,7 +401,7 @@ fn listing(output: Vec<u8>) -> Result<String, String> {
     })
 }
 
-/// How a process failed, if it did.
+/// Describes how a process failed. `None` if it succeeded.
 pub(crate) fn failure(status: ExitStatus) -> Option<String> {
     match (status.code(), status.signal()) {
         (Some(0), _) => None,

@@ -1,4 +1,4 @@
-//! A client's connection, as frames.
+//! A client's connection to a broker port, split into Kafka frames.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
@@ -14,9 +14,10 @@ use crate::gateway::channel::Channel;
 pub(crate) const MAX_FRAME: usize = 100 << 20;
 /// A frame has to be complete this long after its first byte.
 const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
-/// The broker closes idle connections that it knows of. It does not know one that has sent nothing.
+/// The timeout for a connection that has sent nothing. The broker closes idle connections, but only learns of one from
+/// its first frame.
 const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(600);
-/// A connection is not read while it has so many requests without a response, or so many bytes of responses unsent.
+/// Reading from a connection pauses at this many requests in flight, or at `MAX_UNSENT` bytes of unsent responses.
 const MAX_IN_FLIGHT: usize = 16;
 const MAX_UNSENT: usize = 4 << 20;
 
@@ -24,20 +25,20 @@ pub(crate) struct Connection {
     stream: Socket,
     pub client: usize,
     channel: Channel,
-    /// Why its login has failed, until that is reported.
+    /// The reason for a failed login, until it is reported.
     pub warning: Option<String>,
     inbox: BytesMut,
-    /// The sizes of the requests that are not finished.
+    /// The sizes of the unfinished requests, oldest first.
     in_flight: VecDeque<usize>,
     outbox: VecDeque<Bytes>,
     unsent: usize,
-    /// When it is closed unless a frame is complete by then.
+    /// When the connection is closed, unless a frame is complete by then.
     deadline: Option<Instant>,
-    /// The world has closed it. It only lives until its responses are written.
+    /// Whether the world has closed the connection. It then only lives until its responses are written.
     pub is_closing: bool,
 }
 
-/// Why a connection ends. There is a reason if the client was at fault.
+/// The end of a connection, with a reason if the client was at fault.
 pub(crate) struct Ended(pub Option<String>);
 
 impl Connection {
@@ -56,7 +57,7 @@ impl Connection {
         }
     }
 
-    /// The bytes that it holds on to.
+    /// The number of bytes that this connection has buffered.
     pub fn buffered(&self) -> usize {
         self.inbox.len() + self.in_flight.iter().sum::<usize>() + self.unsent
     }
@@ -74,11 +75,11 @@ impl Connection {
         self.outbox.is_empty()
     }
 
-    /// Reads the frames that are there, and at most about `room` bytes. Returns whether more may be waiting.
+    /// Reads the available frames, up to about `budget` bytes. Returns whether more may be waiting.
     pub fn read(
         &mut self,
         scratch: &mut [u8],
-        mut room: usize,
+        mut budget: usize,
         now: Instant,
         arrivals: &mut Vec<Arrival>,
     ) -> Result<bool, Ended> {
@@ -88,7 +89,7 @@ impl Connection {
                 self.warning = warning;
             }
             if self.is_muted() {
-                // It is not the client that keeps a frame waiting now.
+                // Suspend the frame timeout, since the delay is now the gateway's and not the client's.
                 self.deadline.take_if(|_| !self.is_closing);
                 return Ok(false);
             }
@@ -102,7 +103,7 @@ impl Connection {
                 let deadline = now + FRAME_TIMEOUT;
                 self.deadline = Some(self.deadline.map_or(deadline, |set| set.min(deadline)));
             }
-            if room == 0 {
+            if budget == 0 {
                 return Ok(true);
             }
             match self.stream.read(scratch) {
@@ -112,7 +113,7 @@ impl Connection {
                         self.enqueue(reply);
                         self.write();
                     }
-                    room = room.saturating_sub(count);
+                    budget = budget.saturating_sub(count);
                 }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(false),
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
@@ -155,7 +156,7 @@ impl Connection {
         Ok(Some(frame))
     }
 
-    /// The oldest request is finished.
+    /// Completes the oldest request, and queues its response if it has one.
     pub fn finish(&mut self, response: Option<Bytes>) {
         self.in_flight.pop_front();
         if let Some(response) = response {
@@ -164,9 +165,9 @@ impl Connection {
         }
     }
 
-    /// The frame of a login has reached its broker, whose clock shows `wall_ms`.
-    pub fn answer_login(&mut self, wall_ms: i64) {
-        let response = self.channel.answer(wall_ms);
+    /// Responds to the waiting login frame, which has now reached its broker. `wall_ms` is that broker's wall clock.
+    pub fn respond_to_login(&mut self, wall_ms: i64) {
+        let response = self.channel.reply(wall_ms);
         self.finish(response);
     }
 
@@ -185,7 +186,8 @@ impl Connection {
         self.deadline = Some(now + FRAME_TIMEOUT);
     }
 
-    /// Writes what the socket takes. If the client is gone, the responses are dropped: what it sent is still to be read.
+    /// Writes as much as the socket accepts. If the client is gone, the responses are dropped but the connection stays,
+    /// since the client's requests must still be read.
     pub fn write(&mut self) {
         while !self.outbox.is_empty() {
             let slices: Vec<IoSlice<'_>> = self.outbox.iter().map(|frame| IoSlice::new(frame)).collect();

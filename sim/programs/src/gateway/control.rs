@@ -1,4 +1,4 @@
-//! The control endpoint: JSON over HTTP, one request per connection. Without a [`Token`] it is on loopback.
+//! The control endpoint: JSON over HTTP, one request per connection. Without a [`Token`], it listens only on loopback.
 //!
 //! A web page must not be able to inject faults. Browsers mark their requests with `Origin` or `Sec-Fetch-Site`, cannot
 //! send `application/json` elsewhere without a preflight, and name a rebound domain in `Host`. Each of these is refused.
@@ -13,7 +13,7 @@ use subtle::ConstantTimeEq;
 
 use crate::http::message::{Rejection, Request, Response};
 
-/// The environment variable with the token. A flag would show it to every user of the machine.
+/// The environment variable that holds the token. A command-line flag would be visible to every user of the machine.
 pub const TOKEN_VARIABLE: &str = "TRIAL_CONTROL_TOKEN";
 
 /// A secret that each request must carry as `Authorization: Bearer TOKEN`.
@@ -35,7 +35,7 @@ impl Token {
     }
 }
 
-/// What a request asks of the world.
+/// Authorizes an HTTP request, and parses it into a command for the world.
 pub(crate) fn parse(request: &Request, token: Option<&Token>) -> Result<Control, Rejection> {
     if token.is_some_and(|token| !token.is_in(request)) {
         let why = "send the server's TRIAL_CONTROL_TOKEN as `Authorization: Bearer TOKEN`";
@@ -65,7 +65,7 @@ pub(crate) fn parse(request: &Request, token: Option<&Token>) -> Result<Control,
     }
 }
 
-/// A port that requires a `token` may be reached under any host name.
+/// Rejects requests from browsers, and those whose `Host` is not loopback. With a `token`, any host name is allowed.
 pub(crate) fn refuse_web_pages(request: &Request, token: Option<&Token>) -> Result<(), Rejection> {
     let is_host_allowed = token.is_some() || request.header("host").is_some_and(is_loopback);
     if request.header("origin").or(request.header("sec-fetch-site")).is_some() || !is_host_allowed {
@@ -87,7 +87,8 @@ fn is_loopback(host: &str) -> bool {
             .is_ok_and(|ip: IpAddr| ip.is_loopback())
 }
 
-/// The keys of a `[[faults]]` entry as TOML, or the text under `fault`.
+/// Converts a JSON body to the TOML text of a `[[faults]]` entry. If its only key is `fault`, that value is already the
+/// text.
 fn fault_text(body: &[u8]) -> Result<String, String> {
     let hint = r#"send an object such as {"kill": "leader of orders/0", "for": "5s"}"#;
     let keys: toml::Table = serde_json::from_slice(body).map_err(|error| format!("{error}; {hint}"))?;
@@ -135,7 +136,7 @@ fn describe(state: &State) -> Value {
     })
 }
 
-/// The address in the URL of a control endpoint, if it is one on loopback.
+/// The socket address in a control endpoint's URL. `None` unless it is a loopback address.
 pub fn address(url: &str) -> Option<SocketAddr> {
     let host = url.strip_prefix("http://").unwrap_or(url).trim_end_matches('/');
     let address: SocketAddr = host.replacen("localhost", "127.0.0.1", 1).parse().ok()?;

@@ -4,31 +4,32 @@ use std::ffi::OsString;
 use std::io;
 use std::path::Path;
 
-/// The most that may be inserted into one argument or variable, and into all of a command. Linux passes no more.
+/// The maximum number of bytes that may be inserted into one argument or variable, and into a whole command. These are
+/// Linux's limits.
 const MAX_IN_TEXT: usize = 128 << 10;
 const MAX_IN_COMMAND: usize = 2 << 20;
 
-/// Appends a program's `env` to `builtin`. Its values can refer to those and to Trial's own environment.
+/// Appends a program's `env` to `builtin`. Values in `env` can refer to the `builtin` variables and to Trial's own
+/// environment.
 pub fn variables(builtin: &[(OsString, OsString)], env: &[(String, String)]) -> io::Result<Vec<(OsString, OsString)>> {
     let lookup = |name: &str| find(builtin, name).or_else(|| std::env::var_os(name));
     let mut variables = builtin.to_vec();
-    let mut room = MAX_IN_COMMAND;
+    let mut budget = MAX_IN_COMMAND;
     for (name, value) in env {
-        let value = expand(value, lookup, &mut room).ok_or_else(|| too_long(&format!("the variable {name:?}")))?;
+        let value = expand(value, lookup, &mut budget).ok_or_else(|| too_long(&format!("the variable {name:?}")))?;
         variables.push((name.into(), value));
     }
     Ok(variables)
 }
 
-/// A command line with the values of `variables`.
+/// Expands `variables` in a command line.
 pub fn arguments(argv: &[OsString], variables: &[(OsString, OsString)]) -> io::Result<Vec<OsString>> {
-    // A shell expands its own script, and would take a value that is pasted into it for code.
+    // Do not expand inside a shell's script: the shell does that itself, and would execute a pasted value as code.
     let literal_from = argv.windows(2).position(starts_script).unwrap_or(usize::MAX);
-    let mut room = MAX_IN_COMMAND;
+    let mut budget = MAX_IN_COMMAND;
     let words = argv.iter().enumerate().map(|(index, word)| match word.to_str() {
-        Some(word) if index < literal_from => {
-            expand(word, |name| find(variables, name), &mut room).ok_or_else(|| too_long(&format!("argument {index}")))
-        }
+        Some(word) if index < literal_from => expand(word, |name| find(variables, name), &mut budget)
+            .ok_or_else(|| too_long(&format!("argument {index}"))),
         _ => Ok(word.clone()),
     });
     words.collect()
@@ -58,10 +59,10 @@ fn too_long(what: &str) -> io::Error {
 /// Replaces each `${NAME}` that `lookup` knows, and `$${NAME}` by `${NAME}`. `None` if the values exceed a limit.
 ///
 /// Other names stay as they are written, because frameworks such as Spring resolve their own placeholders.
-fn expand(text: &str, lookup: impl Fn(&str) -> Option<OsString>, room: &mut usize) -> Option<OsString> {
+fn expand(text: &str, lookup: impl Fn(&str) -> Option<OsString>, budget: &mut usize) -> Option<OsString> {
     let mut parts = text.split("${");
     let mut expanded = OsString::from(parts.next().unwrap_or_default());
-    let mut room_in_text = MAX_IN_TEXT;
+    let mut text_budget = MAX_IN_TEXT;
     for (before, part) in text.split("${").zip(parts) {
         match part
             .split_once('}')
@@ -69,8 +70,8 @@ fn expand(text: &str, lookup: impl Fn(&str) -> Option<OsString>, room: &mut usiz
         {
             Some(_) if before.ends_with('$') => expanded.push(format!("{{{part}")),
             Some((value, tail)) => {
-                room_in_text = room_in_text.checked_sub(value.len())?;
-                *room = room.checked_sub(value.len())?;
+                text_budget = text_budget.checked_sub(value.len())?;
+                *budget = budget.checked_sub(value.len())?;
                 expanded.push(value);
                 expanded.push(tail);
             }

@@ -7,12 +7,12 @@ use sim_events::history::{Printed, SimTime};
 
 use crate::gateway::command::{Command, Watch};
 
-/// Of more lines than twice this, this many of the first and of the last are kept.
+/// If there are too many lines, this many of the first and this many of the last are kept.
 const KEPT_LINES: usize = 25_000;
 /// A line is cut after this many bytes.
 const LINE_LENGTH: usize = 500;
 
-/// The lines of all programs. Clones share them.
+/// The output lines of all programs. Shared between clones.
 #[derive(Clone, Default)]
 pub(crate) struct Lines(Arc<Mutex<Kept>>);
 
@@ -32,7 +32,7 @@ pub(crate) struct Splitter {
 }
 
 impl Lines {
-    /// For the standard output and the standard error of a run.
+    /// Creates the splitters for a run's standard output and standard error.
     pub fn splitters(&self, command: &Command) -> [Splitter; 2] {
         let is_program = command.watch != Watch::KafkaNode;
         let prints_data = matches!(command.watch, Watch::Listing | Watch::Requests);
@@ -43,11 +43,11 @@ impl Lines {
         })
     }
 
-    /// In the order of their times.
+    /// Takes all lines, sorted by time.
     pub fn take(&self) -> Vec<Printed> {
         let Kept { first: mut lines, last } = std::mem::take(&mut *self.lock());
         lines.extend(last);
-        // In real time, each stream has a thread of its own.
+        // In real time, lines may be out of order, since each stream has its own thread.
         lines.sort_by_key(|line| line.time);
         lines
     }
@@ -59,7 +59,7 @@ impl Lines {
         }
         if kept.last.len() == KEPT_LINES {
             let Kept { first, last } = &mut *kept;
-            // A check reads these reports, so a talkative program must not push them out.
+            // Keep data race reports even if the program prints a lot, since a check reads them.
             if first.len() < 2 * KEPT_LINES && last[0].race_report().is_some() {
                 first.extend(last.drain(..Printed::RACE_REPORT_LINES));
             } else {
@@ -84,7 +84,7 @@ impl Splitter {
         }
     }
 
-    /// The stream ends with `output`, perhaps in the middle of a line.
+    /// Pushes the final `output` of the stream, which may end in the middle of a line.
     pub fn finish(&mut self, output: &[u8], time: SimTime) {
         self.push(output, time);
         self.end_line(time);

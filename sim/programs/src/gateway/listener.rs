@@ -1,4 +1,4 @@
-//! A port that is kept for a whole trial, and refuses connections while its broker is down.
+//! A port that is reserved for a whole trial, and refuses connections while its broker is down.
 
 use std::io;
 use std::net::{Shutdown, SocketAddr};
@@ -20,7 +20,7 @@ pub(crate) struct Listener {
 }
 
 enum State {
-    /// Bound, so that the system does not hand the port out.
+    /// Bound but not listening, so that the system does not give the port to another process.
     Refusing(Socket),
     Listening(Socket),
     /// Not bound, so another process may take the port.
@@ -29,14 +29,14 @@ enum State {
 
 fn bind(address: &SockAddr) -> io::Result<Socket> {
     let socket = Socket::new(address.domain(), Type::STREAM, None)?;
-    // Connections that were accepted on the port may linger.
+    // Connections that were accepted on the port may linger, and would block rebinding.
     socket.set_reuse_address(true)?;
     socket.set_nonblocking(true)?;
     socket.bind(address)?;
     Ok(socket)
 }
 
-/// Registers a connection.
+/// Registers a connection for read and write events.
 pub(crate) fn register(registry: &Registry, stream: &Socket, token: Token) -> io::Result<()> {
     registry.register(
         &mut SourceFd(&stream.as_raw_fd()),
@@ -46,14 +46,14 @@ pub(crate) fn register(registry: &Registry, stream: &Socket, token: Token) -> io
 }
 
 impl Listener {
-    /// Takes a TCP port, a free one for port 0. It refuses connections at first.
+    /// Binds a TCP port, or any free one for port 0. The listener initially refuses connections.
     pub fn bind(address: SocketAddr) -> io::Result<Listener> {
         let context =
             |error: io::Error| io::Error::new(error.kind(), format!("failed to listen on {address}: {error}"));
         Listener::bind_as(&address.into(), address.port()).map_err(context)
     }
 
-    /// The same for any address. Clients reach one that has no port as `port`.
+    /// Binds an address of any family. If it has no port, like a Unix socket, clients reach it as `port`.
     pub fn bind_as(address: &SockAddr, port: u16) -> io::Result<Listener> {
         let socket = bind(address)?;
         let address = socket.local_addr()?;
@@ -101,7 +101,7 @@ impl Listener {
         };
         let (stream, _) = socket.accept().ok()?;
         stream.set_nonblocking(true).ok()?;
-        // Without it the connection only gets slower.
+        // Ignore errors: without `TCP_NODELAY`, the connection is only slower.
         let _ = stream.set_tcp_nodelay(true);
         Some(stream)
     }

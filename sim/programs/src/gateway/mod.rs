@@ -1,8 +1,9 @@
-//! The real world of `trial serve` and `trial exec`: sockets, child processes and their clock.
+//! Connects the simulated world to real sockets, child processes and their clock, for `trial serve` and `trial exec`.
 //!
-//! In real time one thread, the [`reactor`], owns them all. The world runs on another, inside the simulator, and
-//! reaches it through a [`Paced`] gateway. In [`virtual_time`] the world's own thread runs the processes under a
-//! supervisor. A [`Recorder`] stores what arrives, and a [`Replayer`] hands that to a world again.
+//! In real time, one thread, the [`reactor`], owns all sockets and processes. The world runs on another thread, inside
+//! the simulator, and reaches the reactor through a [`Paced`] gateway. In [`virtual_time`], the world's own thread runs
+//! the processes under a supervisor. A [`Recorder`] stores all arrivals, and a [`Replayer`] feeds them to a world
+//! again.
 #![expect(clippy::disallowed_types, reason = "this crate is where real time enters a trial")]
 
 mod channel;
@@ -25,7 +26,7 @@ mod tail;
 pub mod virtual_time;
 
 pub use crate::security::{Entropy, Files, Realm};
-pub use command::{Addresses, Command, Echo, SEED_VARIABLE, SHORTEST_SECRET_IN_LISTING, Secrets, Watch};
+pub use command::{Addresses, Command, Echo, MIN_SECRET_LEN_IN_LISTING, SEED_VARIABLE, Secrets, Watch};
 pub use container::{Container, Mount, MountSource};
 pub use pacing::Paced;
 pub use reactor::{Options, Reactor, Stop};

@@ -1,4 +1,5 @@
-//! The world's end of the gateway. The simulator fakes every clock of its thread, so it only ever blocks on the reactor.
+//! The world's end of the real-time gateway. The simulator fakes every clock on the world's thread, so that thread can
+//! only wait by blocking on the reactor.
 
 use std::collections::VecDeque;
 use std::sync::mpsc::{Receiver, Sender};
@@ -9,24 +10,24 @@ use sim_world::world::external::{Arrival, Emission, Gateway};
 
 use crate::gateway::lines::Lines;
 
-/// The number of pending emissions at which they are flushed, even if the world is not idle.
+/// Pending emissions are flushed once there are this many, even if the world is not idle.
 const BATCH: usize = 8;
 
-/// From the world to the reactor.
+/// A message from the world to the reactor.
 pub(crate) enum Request {
     Emit(Vec<(SimTime, Emission)>),
-    /// Send a [`Tick`] when this time has come or anything has arrived.
+    /// Asks for a [`Tick`] once this time is reached or anything arrives.
     Wait(SimTime),
 }
 
-/// From the reactor to the world.
+/// A message from the reactor to the world.
 pub(crate) struct Tick {
-    /// The world may run up to here.
+    /// The time up to which the world may run.
     pub horizon: SimTime,
     pub arrivals: Vec<(SimTime, Arrival)>,
 }
 
-/// A gateway that holds the world to real time. Dropping it ends its reactor.
+/// A gateway that keeps the world in step with real time. Dropping it stops its reactor.
 pub struct Paced {
     requests: Option<Sender<Request>>,
     ticks: Receiver<Tick>,
@@ -50,7 +51,8 @@ impl Paced {
         }
     }
 
-    /// A reactor that is gone shows when the world next waits for it.
+    /// Sends the pending emissions and an optional wait request. Errors are ignored: a dead reactor is detected when
+    /// the world next waits for it.
     fn send(&mut self, wait: Option<SimTime>) {
         let emissions = Some(std::mem::take(&mut self.emissions)).filter(|emissions| !emissions.is_empty());
         let requests = emissions.map(Request::Emit).into_iter().chain(wait.map(Request::Wait));

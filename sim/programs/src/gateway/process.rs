@@ -1,7 +1,7 @@
 //! Child processes that cannot outlive Trial.
 //!
-//! Each command runs in a process group of its own, whose leader is a small shell: the keeper. It waits on a pipe that
-//! only Trial holds, and when that closes, for whatever reason, it kills everything that the command has started.
+//! Each command runs in its own process group, whose leader is a small shell, the keeper. The keeper waits on a pipe
+//! that only Trial holds. When the pipe closes, for whatever reason, it kills everything that the command has started.
 
 use std::fs;
 use std::io::{self, IsTerminal, Read, Write};
@@ -18,14 +18,15 @@ use crate::gateway::command::{Command, Echo, Invocation, Sink};
 use crate::gateway::lines::{Lines, Splitter};
 use crate::gateway::tail::Tail;
 
-/// The keeper. A daemon leaves the group, so where there is `/proc` it is found by the variable that it inherited.
+/// The script of the keeper shell. Daemons leave the process group, so it also searches `/proc`, if available, for
+/// processes that inherited the marker variable.
 const KEEPER: &str = r#"trap '' HUP INT TERM; echo; read _
 for file in $(grep -lszx "$1=1" /proc/[0-9]*/environ); do pid=${file#/proc/}; kill -9 "${pid%/*}"; done
 kill -9 0"#;
 
-/// One run of a command. Dropping it kills whatever is left of it.
+/// One run of a command. Dropping it kills any of the run's processes that remain.
 pub(crate) struct Process {
-    /// Of standard output and standard error.
+    /// The tails of standard output and standard error.
     pub tails: [Tail; 2],
     child: Child,
     keeper: Child,
@@ -49,7 +50,7 @@ impl Process {
             .stderr(Stdio::null())
             .process_group(0)
             .spawn()?;
-        // Its line says that it ignores the signals that the group will get.
+        // Wait for the keeper's first line, which means that it now ignores the signals sent to the group.
         keeper.stdout.take().map(|mut ready| ready.read(&mut [0])).transpose()?;
 
         let (program, arguments) = invocation.argv.split_first().ok_or(io::ErrorKind::InvalidInput)?;
@@ -58,7 +59,7 @@ impl Process {
         if let Some(directory) = &command.directory {
             spawner.current_dir(directory);
         }
-        // A background group that read from the terminal would be suspended.
+        // Do not inherit a terminal: a background process group that read from it would be suspended.
         let has_input = command.echo != Echo::No && !io::stdin().is_terminal();
         spawner.stdin(match invocation.input {
             Some(_) => Stdio::piped(),
@@ -100,14 +101,15 @@ impl Process {
         Ok(process)
     }
 
-    /// Signals the command and all that it has started. They may just have ended.
+    /// Signals the command's process group. Errors are ignored, since the processes may just have exited.
     pub fn signal(&self, signal: Signal) {
         let keeper = Pid::from_child(&self.keeper);
         let _ = kill_process_group(keeper, signal);
         let _ = kill_process(keeper, Signal::CONT);
     }
 
-    /// Sends SIGTERM. The run then lasts as long as any of its processes, since a shell dies before its service.
+    /// Sends SIGTERM. The run then lasts until all of its processes have exited, since a wrapper shell dies before the
+    /// service that it started.
     pub fn terminate(&mut self) {
         self.is_stopping = true;
         self.signal(Signal::TERM);
@@ -118,7 +120,8 @@ impl Process {
         status.filter(|_| !self.is_stopping || !self.has_survivors())
     }
 
-    /// Whether the group has a live process besides its keeper. Without `/proc`, open output pipes are the sign.
+    /// Whether the group has a live process besides the keeper shell. Without `/proc`, open output pipes count as
+    /// evidence of one.
     fn has_survivors(&self) -> bool {
         let Ok(processes) = fs::read_dir("/proc") else {
             return !self.copiers.iter().all(JoinHandle::is_finished);
@@ -133,13 +136,13 @@ impl Process {
         })
     }
 
-    /// Starts killing everything, without waiting for it.
+    /// Starts killing all of the run's processes, without waiting for them.
     pub fn kill(&mut self) {
         let _ = self.child.kill();
         self.keeper.stdin = None;
     }
 
-    /// Whether nothing of it is left, so that dropping it does not block.
+    /// Whether all processes and output threads have ended, so that dropping this does not block.
     pub fn is_gone(&mut self) -> bool {
         self.copiers.iter().all(JoinHandle::is_finished) && !matches!(self.keeper.try_wait(), Ok(None))
     }

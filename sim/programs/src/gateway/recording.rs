@@ -1,11 +1,12 @@
-//! The recording of a trial with real clients: everything that arrived, and when the world took it.
+//! The recording of a trial with real clients: every arrival, and when the world received it.
 //!
-//! Format 1 is a line of JSON, the [`Header`], followed by records. A record has the number of the world's call that
-//! took it, its time in nanoseconds and its connection (64 bits each), its length (32 bits), all little-endian, and its
-//! body. With a connection the body is a request frame, and with [`NO_CONNECTION`] any other arrival as JSON.
+//! Format 1 is a line of JSON, the [`Header`], followed by records. A record consists of the number of the
+//! `Gateway::next` call that returned the arrival, its time in nanoseconds and its connection (64 bits each), the
+//! body's length (32 bits), all little-endian, and the body. With a connection, the body is a request frame. With
+//! [`NO_CONNECTION`], it is any other arrival as JSON.
 //!
-//! The lines that programs printed come last, as frames of the call [`OUTPUT`]. No trial reaches that call, so a reader
-//! that does not know them ignores them. Each is a JSON array of the program's name and the line.
+//! The lines that programs printed come last, as frames with the call number [`OUTPUT`]. No trial reaches that number,
+//! so older readers ignore them. Each is a JSON array of the program's name and the line.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
@@ -13,7 +14,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use sim_events::history::{Printed, SimTime};
-use sim_world::world::external::{Arrival, Emission, Gateway, Site};
+use sim_world::world::external::{Arrival, Emission, Gateway, GatewayLocation};
 
 use crate::gateway::connection::MAX_FRAME;
 
@@ -21,29 +22,27 @@ const FORMAT: u32 = 1;
 const OUTPUT: u64 = u64::MAX;
 const NO_CONNECTION: u64 = u64::MAX;
 
-/// What a replay needs besides the scenario.
+/// The first line of a recording, with the data that a replay needs besides the scenario.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Header {
-    /// The version of Trial that recorded it. Only one with the same digests replays it.
+    /// The version of Trial that made the recording. Only a version that produces the same digests can replay it.
     pub version: String,
     /// The scenario's name.
     pub scenario: String,
-    /// The seed.
     pub seed: u64,
-    /// Where the clients connected.
-    pub site: Site,
+    /// The host and ports that the clients connected to.
+    pub site: GatewayLocation,
 }
 
-/// Records what another gateway hands to the world.
+/// A gateway that records the arrivals of an inner gateway.
 pub struct Recorder<G> {
     inner: G,
-    /// The first error ends the recording and the trial.
+    /// The output file, or the first write error, which ends the recording and the trial.
     file: io::Result<BufWriter<File>>,
     calls: u64,
 }
 
 impl<G> Recorder<G> {
-    /// Starts a recording.
     pub fn create(path: &Path, header: &Header, inner: G) -> io::Result<Recorder<G>> {
         let mut file = BufWriter::with_capacity(256 << 10, File::create(path)?);
         let mut header = serde_json::to_value(header)?;
@@ -56,7 +55,7 @@ impl<G> Recorder<G> {
         })
     }
 
-    /// Ends the recording, and returns the other gateway.
+    /// Ends the recording, and returns the inner gateway.
     pub fn finish(self) -> io::Result<G> {
         self.file?.flush().map(|()| self.inner)
     }
@@ -110,7 +109,7 @@ impl<G: Gateway> Gateway for Recorder<G> {
     }
 }
 
-/// Hands a world what a [`Recorder`] stored, without waiting.
+/// A gateway that replays the arrivals that a [`Recorder`] stored, without waiting.
 pub struct Replayer {
     file: BufReader<File>,
     calls: u64,
@@ -118,7 +117,6 @@ pub struct Replayer {
 }
 
 impl Replayer {
-    /// Opens a recording.
     pub fn open(path: &Path) -> io::Result<(Header, Replayer)> {
         let (mut file, mut line) = (BufReader::new(File::open(path)?), Vec::new());
         (&mut file).take(1 << 20).read_until(b'\n', &mut line)?;

@@ -1,4 +1,4 @@
-//! The end of what a process has printed.
+//! The last part of a process's output.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -7,7 +7,7 @@ const KEPT: usize = 32 << 10;
 const LINES: usize = 6;
 const COLUMNS: usize = 200;
 
-/// The end of one stream.
+/// The last bytes of one output stream.
 #[derive(Clone)]
 pub(crate) struct Tail {
     bytes: Arc<Mutex<Vec<u8>>>,
@@ -37,7 +37,7 @@ impl Tail {
         String::from_utf8_lossy(&self.lock()).contains(text)
     }
 
-    /// Whether it has a stack frame of Python, Java or JavaScript.
+    /// Whether the output contains a Python, Java or JavaScript stack frame.
     pub fn has_stack_trace(&self) -> bool {
         ["  File \"", "\n\tat ", "\n    at "]
             .iter()
@@ -48,7 +48,7 @@ impl Tail {
         std::mem::take(&mut self.lock())
     }
 
-    /// Leaves a last line that is not complete yet.
+    /// Takes the complete lines, and leaves an unfinished last line in the buffer.
     pub fn take_lines(&self) -> Vec<u8> {
         let mut bytes = self.lock();
         let length = bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |last| last + 1);
@@ -72,12 +72,13 @@ impl Tail {
             .collect();
     }
 
-    /// Whether nobody is going to add to it.
+    /// Whether all writers are gone, so that no more output will come.
     pub fn is_complete(&self) -> bool {
         Arc::strong_count(&self.bytes) == 1
     }
 
-    /// The newest first. The stack frames of Java and JavaScript would push out the message, which comes before them.
+    /// The last lines, newest first. Java and JavaScript stack frames are skipped, since they would push out the
+    /// message that precedes them.
     fn lines(&self) -> Vec<String> {
         let bytes = self.lock();
         let is_frame = |line: &str| {
@@ -95,7 +96,7 @@ impl Tail {
     }
 }
 
-/// The end of standard output, then that of standard error. Buffering hides their true order.
+/// The last lines of standard output, then those of standard error. Their true order is unknown because of buffering.
 pub(crate) fn last_lines([stdout, stderr]: &[Tail; 2]) -> Vec<String> {
     let (stdout, mut lines) = (stdout.lines(), stderr.lines());
     lines.truncate(LINES - stdout.len().min(2));

@@ -6,19 +6,19 @@ use super::Peer;
 
 const MAX_HEADERS: usize = 128;
 
-/// A status code and what is wrong.
+/// An error status code and its message.
 pub type Rejection = (u16, String);
 
-/// A whole request.
+/// A complete HTTP request.
 #[derive(Default)]
 pub struct Request {
-    /// As the client wrote it.
+    /// The method, in the case that the client used.
     pub method: String,
     /// The path and the query.
     pub target: String,
-    /// Their names are in lower case.
+    /// The headers, with names in lower case.
     pub headers: Vec<(String, String)>,
-    /// Without the framing of chunks.
+    /// The body, with any chunked encoding removed.
     pub body: Vec<u8>,
 }
 
@@ -29,13 +29,12 @@ impl Request {
     }
 }
 
-/// A whole response.
+/// A complete HTTP response.
 pub struct Response {
-    /// Its status code.
     pub status: u16,
-    /// All but `Content-Length`. With `Connection: close`, it is the last of its connection.
+    /// All headers except `Content-Length`. With `Connection: close`, the connection closes after this response.
     pub headers: Vec<(String, String)>,
-    /// Left out where HTTP allows none.
+    /// The body, which is omitted where HTTP allows none.
     pub body: String,
 }
 
@@ -49,7 +48,7 @@ impl Response {
         }
     }
 
-    /// Adds a header, unless it has one of that name.
+    /// Adds a header, unless the response already has one of that name.
     pub fn with(mut self, name: &str, value: &str) -> Response {
         if header(&self.headers, name).is_none() {
             self.headers.push((name.to_owned(), value.to_owned()));
@@ -58,15 +57,15 @@ impl Response {
     }
 }
 
-/// Whenever the socket is ready, call [`Connection::receive`] until it gives nothing, and [`Connection::respond`] once
-/// for each request. Drop the connection when it is no longer open.
+/// A server-side HTTP connection. Whenever the socket is ready, call [`Connection::receive`] until it returns `None`,
+/// and [`Connection::respond`] once for each request. Drop the connection when it is no longer open.
 pub struct Connection {
     peer: Peer,
     max_request: usize,
     current: Exchange,
 }
 
-/// What is known of the request that is being read or answered.
+/// The state of the request that is being read or responded to.
 #[derive(Default)]
 struct Exchange {
     awaits_response: bool,
@@ -76,7 +75,7 @@ struct Exchange {
 }
 
 impl Connection {
-    /// `max_request` is in bytes, with the headers.
+    /// `max_request` is the size limit of a request in bytes, including its headers.
     pub fn new(peer: Peer, max_request: usize) -> Connection {
         Connection {
             peer,
@@ -85,7 +84,7 @@ impl Connection {
         }
     }
 
-    /// The next request, once it is complete and the one before has its response.
+    /// The next request, once it is complete and the previous one has been responded to.
     pub fn receive(&mut self) -> Option<Result<Request, Rejection>> {
         while !self.current.awaits_response {
             if let Some(request) = self.parse().transpose() {
@@ -100,7 +99,7 @@ impl Connection {
         None
     }
 
-    /// Answers the request that was received last.
+    /// Responds to the request that was received last.
     pub fn respond(&mut self, mut response: Response) {
         let exchange = std::mem::take(&mut self.current);
         if exchange.is_last {
@@ -191,7 +190,7 @@ impl Connection {
     }
 }
 
-/// A chunked body and its size on the wire, once it is complete.
+/// Decodes a chunked body, and returns it with its size on the wire. `None` until it is complete.
 fn join_chunks(bytes: &[u8]) -> Result<Option<(Vec<u8>, usize)>, Rejection> {
     let malformed = || (400, "the body has a malformed chunk".to_owned());
     let mut chunks = Vec::new();
@@ -234,11 +233,11 @@ mod tests {
     use super::*;
     use crate::http::testing::{converse, pair};
 
-    /// What a server that echoes bodies replies, and whether the connection stays open.
-    fn echoed(requests: &str, piece: usize) -> (String, bool) {
+    /// Sends `requests` to a server that echoes bodies. Returns its replies, and whether the connection stays open.
+    fn echoed(requests: &str, chunk_size: usize) -> (String, bool) {
         let (peer, client) = pair();
         let mut connection = Connection::new(peer, 1024);
-        let replies = converse(&client, &requests.replace('|', "\r\n"), piece, || {
+        let replies = converse(&client, &requests.replace('|', "\r\n"), chunk_size, || {
             while let Some(request) = connection.receive() {
                 connection.respond(match request {
                     Ok(request) => Response::new(200, String::from_utf8(request.body).unwrap()),
@@ -257,8 +256,8 @@ mod tests {
         let requests = "POST / HTTP/1.1|Transfer-Encoding: chunked||1;x=y|a|2|bc|0|Sum: 1||\
                         HEAD / HTTP/1.1|Content-Length: 1||dPUT / HTTP/1.1|Content-Length: 1||e";
         let replies = "<200 OK|Content-Length: 3||abc<200 OK|Content-Length: 1||<200 OK|Content-Length: 1||e";
-        for piece in 1..=requests.len() * 2 {
-            assert_eq!(echoed(requests, piece), (replies.to_owned(), true));
+        for chunk_size in 1..=requests.len() * 2 {
+            assert_eq!(echoed(requests, chunk_size), (replies.to_owned(), true));
         }
     }
 

@@ -1,6 +1,6 @@
-//! The buffered, non-blocking connections of a server, and Trial's one [HTTP server](http) on them.
+//! Buffered, non-blocking server connections, and the HTTP server that Trial builds on them.
 //!
-//! The owner polls and accepts, and there is no thread or clock here. The same code therefore serves inside a trial in
+//! The caller polls and accepts, and this module has no thread or clock. So the same code serves inside a trial in
 //! virtual time, in the reactor, and in a stub's process.
 
 pub mod message;
@@ -12,12 +12,12 @@ use mio::unix::SourceFd;
 use mio::{Interest, Registry, Token};
 use socket2::Socket;
 
-/// A connection, with what has been read from it and what is left to write.
+/// A connection with its input and output buffers.
 pub struct Peer {
     stream: Socket,
     pub(crate) input: Vec<u8>,
     pub(crate) output: Vec<u8>,
-    /// Nothing more is read, and the connection ends once `output` is written.
+    /// If set, nothing more is read, and the connection ends once `output` is written.
     pub(crate) is_closing: bool,
 }
 
@@ -79,7 +79,7 @@ impl Peer {
 pub(crate) mod testing {
     use super::*;
 
-    /// A server's end of a connection, and the client's.
+    /// A connected pair: the server's end and the client's.
     pub fn pair() -> (Peer, Socket) {
         let (server, client) = std::os::unix::net::UnixStream::pair().unwrap();
         server.set_nonblocking(true).unwrap();
@@ -91,10 +91,10 @@ pub(crate) mod testing {
         )
     }
 
-    /// Sends `text` in pieces of `size`, lets the server act after each, and returns its replies.
+    /// Sends `text` in chunks of `size` bytes, calls `serve` after each, and returns the server's replies.
     pub fn converse(mut client: &Socket, text: &str, size: usize, mut serve: impl FnMut()) -> String {
-        for piece in text.as_bytes().chunks(size) {
-            client.write_all(piece).unwrap();
+        for chunk in text.as_bytes().chunks(size) {
+            client.write_all(chunk).unwrap();
             serve();
         }
         let mut replies = Vec::new();

@@ -1,10 +1,11 @@
-//! The bugs of client libraries in `docs/found.md` that the wire can tell.
+//! Recognises the client library bugs in `docs/found.md` that can be detected on the wire.
 
 use sim_check::{Distinct, FailedStep};
 use sim_events::checks::Check;
 use sim_runner::observers::observation::Observation;
 
-/// The library and the section of the manual, if the program has both the library and the symptom.
+/// The library's name and a link to the bug's section of the manual, if the program uses that library and shows the
+/// symptom.
 pub(super) fn known_bug(distinct: &Distinct, observation: &Observation) -> Option<String> {
     let program = distinct.program.as_deref()?;
     let instances = observation

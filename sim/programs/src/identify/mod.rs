@@ -1,7 +1,7 @@
-//! Gives the findings about real programs their identities.
+//! Assigns stable identities to the findings about real programs.
 //!
-//! Projects commit these words in `known-findings.toml`. A step that replaces another keeps that as its former
-//! step, so that an accepted finding does not become new again.
+//! Projects commit these identity strings in `known-findings.toml`. When a finding's step is renamed, the old name is
+//! kept as its former step, so that an accepted finding does not show up as new.
 
 mod libraries;
 mod pipelines;
@@ -17,12 +17,13 @@ use sim_runner::trial::outcome::{Judgement, Occurrence, Outcome, identified};
 use sim_scenario::scenario::{ProducerGroup, Scenario};
 use sim_world::world::Report;
 
-/// Lists what has failed a trial, and focuses on the finding that the scenario records.
+/// Records the identity of each finding that failed the trial. If the scenario records a failure, focuses the outcome
+/// on that finding.
 pub(super) fn identify(outcome: &mut Outcome, scenario: &Scenario, distinct: &[Distinct], report: &Report) {
     if outcome.judgement.word != Word::Violation {
         return;
     }
-    // A few rules about the cluster report past the list of distinct findings.
+    // A few cluster rules report findings that are not in `distinct`, so add those too.
     let is_listed = |kept: &Finding| distinct.iter().any(|one| one.finding.signature() == kept.signature());
     let unlisted = outcome.findings.kept().iter().filter(|kept| !is_listed(kept));
     let mut all = Vec::from_iter(distinct.iter().map(|one| (&one.finding, Some(one))));
@@ -50,7 +51,7 @@ pub(super) fn identify(outcome: &mut Outcome, scenario: &Scenario, distinct: &[D
         };
         about.fault = fault.map(|index| outcome.plan[index].fault.entry().key.name.to_owned());
         about.library_bug = distinct.and_then(|one| libraries::known_bug(one, outcome.observation.as_ref()?));
-        // Only a hunt knows the kinds of its derived faults.
+        // Prefer the recorded fault, since only the hunt that derived a fault knows its kind.
         if let Some(failure) = &scenario.failure
             && failure.finding.as_ref().is_some_and(|title| about.has_title(title))
         {
@@ -70,7 +71,7 @@ fn identity(scenario: &Scenario, finding: &Finding, distinct: Option<&Distinct>)
     identity.check = finding.check.name().to_owned();
     identity.step = match (distinct.and_then(|one| one.step.as_ref()), finding.clause) {
         (Some(step), _) => words(step),
-        // The setting that lost the write is what an engineer would change.
+        // Identify a lost write by the setting that allowed the loss, since that is what an engineer would change.
         (None, Some(clause)) if finding.check == Check::LostWrite && clause != Clause::AfterLoss => {
             AllowedCount::reason(clause.sentence()).to_owned()
         }
@@ -82,7 +83,8 @@ fn identity(scenario: &Scenario, finding: &Finding, distinct: Option<&Distinct>)
         .pipeline
         .map(|index| pipelines::name(&scenario.pipelines, index));
     identity.program = distinct.program.as_ref().map(|name| service(scenario, name).to_owned());
-    // These are the same bug with and without a fault, so shrinking may remove the last one.
+    // These findings are the same bug with or without a fault. Their identity ignores the difference, so that shrinking
+    // may remove the last fault.
     let is_self_explanatory = finding.check == Check::CommandFailed
         || distinct.step.is_none()
             && distinct.pipeline.is_none()
@@ -93,7 +95,7 @@ fn identity(scenario: &Scenario, finding: &Finding, distinct: Option<&Distinct>)
     identity
 }
 
-/// The step under which a finding may have been accepted with an earlier release.
+/// The finding's step as an earlier release named it, which `known-findings.toml` may still use.
 fn former_step(scenario: &Scenario, distinct: &Distinct) -> Option<String> {
     let (step, follows_fault) = distinct.former.as_ref()?;
     let mut step = words(step);
@@ -111,7 +113,8 @@ fn without_fault(scenario: &Scenario) -> String {
     text
 }
 
-/// Compose files often list a service's instances as `worker-1` and `worker-2`. With one command, both are `worker`.
+/// The service that a program belongs to. Compose files often list instances as `worker-1` and `worker-2`. If these
+/// have the same command, both map to `worker`.
 fn service<'a>(scenario: &Scenario, name: &'a str) -> &'a str {
     fn stem(name: &str) -> &str {
         name.trim_end_matches(|letter: char| letter.is_ascii_digit())
@@ -163,7 +166,7 @@ fn words(step: &FailedStep) -> String {
     words.to_owned()
 }
 
-/// The unusual records that the scenario sends. They take the place of a fault.
+/// The kinds of unusual records that the scenario sends. In an identity, they take the place of a fault.
 fn odd_inputs(scenario: &Scenario) -> impl Iterator<Item = &'static str> {
     let is_sent = |share: fn(&ProducerGroup) -> Option<f64>| {
         let mut shares = scenario.producers.iter().filter_map(share);
@@ -199,7 +202,7 @@ fn harm(check: Check) -> Harm {
     }
 }
 
-/// The newest fault that lasted at `time`, or else the last that had ended by then.
+/// The index of the newest fault that was active at `time`, or else of the last one that had ended by then.
 fn nearest_fault(report: &Report, time: SimTime) -> Option<usize> {
     let faults = report.faults.iter().enumerate();
     let begun = faults.filter(|(_, fault)| fault.fired && fault.from <= time);

@@ -1,10 +1,10 @@
-//! Names a pipeline by its ends, so that adding or moving others changes nothing.
+//! Names a pipeline by its input and outputs, so that adding or reordering other pipelines does not change the name.
 
 use sim_check::programs::names::{input_name, sink_name};
-use sim_scenario::scenario::{DatabaseQuery, Filter, Listed, Pipeline, Selection};
+use sim_scenario::scenario::{DatabaseQuery, Filter, Pipeline, RowSource, Selection};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Parts of the names of stores in which a service notes what it has done or has yet to do.
+/// Name fragments of stores in which a service tracks the work that it has done or has yet to do.
 const BOOKKEEPING: [&str; 8] = [
     "processedevent",
     "processedmessage",
@@ -16,7 +16,7 @@ const BOOKKEEPING: [&str; 8] = [
     "outbox",
 ];
 
-/// `orders -> invoices`. Pipelines with the same ends also get a hash of what they compare.
+/// A name such as `orders -> invoices`. Pipelines with the same input and outputs also get a hash of what they compare.
 pub(super) fn name(all: &[Pipeline], index: usize) -> String {
     let pipeline = &all[index];
     let name = ends(pipeline);
@@ -27,15 +27,15 @@ pub(super) fn name(all: &[Pipeline], index: usize) -> String {
     parts.extend(pipeline.group.clone());
     for listed in pipeline.source.iter().chain(&pipeline.sink) {
         match listed {
-            Listed::Command(command) | Listed::InProgram { command, .. } => {
+            RowSource::Command(command) | RowSource::InProgram { command, .. } => {
                 let line = command.argv().join(" ");
-                // Absolute paths differ between machines.
+                // Keep only the file name of absolute paths, which differ between machines.
                 parts.extend(line.split_whitespace().map(|word| match word.rsplit_once('/') {
                     Some((_, file)) if word.starts_with('/') => file.to_owned(),
                     _ => word.to_owned(),
                 }));
             }
-            Listed::Database(DatabaseQuery {
+            RowSource::Database(DatabaseQuery {
                 selection: Selection::Sql(sql),
                 ..
             }) => parts.push(sql.clone()),
@@ -50,10 +50,10 @@ fn ends(pipeline: &Pipeline) -> String {
         Some(filter) if !filter.keep.is_empty() => format!(" as {}", alternatives(filter.keep.clone())),
         _ => String::new(),
     };
-    let mut places = pipeline.outputs.clone();
-    places.extend(pipeline.sink.as_ref().map(|sink| sink_name(sink, None)));
+    let mut targets = pipeline.outputs.clone();
+    targets.extend(pipeline.sink.as_ref().map(|sink| sink_name(sink, None)));
     let from = input_name(pipeline) + &selection(&pipeline.only_inputs);
-    let to = alternatives(places) + &selection(&pipeline.only_outputs);
+    let to = alternatives(targets) + &selection(&pipeline.only_outputs);
     format!("{from} -> {to}")
 }
 
@@ -62,12 +62,13 @@ fn alternatives(mut names: Vec<String>) -> String {
     names.join(" or ")
 }
 
-/// Whether the sink is named like bookkeeping, and the same input has another result. It only affects the ranking.
+/// Whether the pipeline's sink is named like a bookkeeping store, and another pipeline has the real result of the same
+/// input. This only affects the ranking of findings.
 pub(super) fn is_bookkeeping(all: &[Pipeline], index: usize) -> bool {
     let is_named_so = |pipeline: &Pipeline| {
         pipeline.sink.as_ref().is_some_and(|sink| {
             let name = sink_name(sink, None).to_lowercase().replace(['_', '-', ':'], "");
-            // The column may be an idempotency key of any table.
+            // Ignore the column name, since any table may have a column such as `idempotency_key`.
             let store = name.rsplit_once('.').map_or(&*name, |(table, _)| table);
             BOOKKEEPING.iter().any(|part| store.contains(part))
         })

@@ -1,4 +1,4 @@
-//! The files of an OCI layout or of an archive. An archive is read in place.
+//! Reads the files of an OCI layout or of an archive. An archive is read in place, without unpacking it.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -10,18 +10,18 @@ use crate::images::error::Error;
 use crate::images::{digest, paths};
 
 pub(crate) const BUFFER: usize = 128 << 10;
-/// These three are read into memory.
-const LARGEST_DOCUMENT: u64 = 8 << 20;
-const LARGEST_LISTING: u64 = 16 << 20;
-pub(crate) const LARGEST_HEADER: u64 = 1 << 20;
+/// Size limits in bytes for data that is read into memory: a JSON document, an archive's listing, and a tar header.
+const MAX_DOCUMENT: u64 = 8 << 20;
+const MAX_LISTING: u64 = 16 << 20;
+pub(crate) const MAX_HEADER: u64 = 1 << 20;
 
 pub(crate) enum Blobs {
     Folder(PathBuf),
     Archive {
         file: File,
-        /// The offset and the length of each.
+        /// The (offset, length) of each file in the archive.
         members: BTreeMap<PathBuf, (u64, u64)>,
-        /// `docker save` writes a repeated layer as a link.
+        /// The target of each link. `docker save` writes a repeated layer as a link.
         links: BTreeMap<PathBuf, PathBuf>,
     },
 }
@@ -33,7 +33,7 @@ impl Blobs {
         let end = file.metadata()?.len();
         let mut members = BTreeMap::new();
         let mut links = BTreeMap::new();
-        let allowance = Cell::new(LARGEST_LISTING);
+        let allowance = Cell::new(MAX_LISTING);
         for entry in tar::Archive::new(Metered(&file, &allowance)).entries_with_seek()? {
             let entry = entry?;
             let name = paths::resolve_with(&entry.path()?, |_| None)?;
@@ -58,7 +58,8 @@ impl Blobs {
         !matches!(self.open(name), Err(Error::Damaged(_)))
     }
 
-    /// The members of an archive share one position, so only the one that was opened last can be read.
+    /// Opens a file. The members of an archive share one file position, so only the most recently opened one can be
+    /// read.
     pub fn open(&self, name: &str) -> Result<Take<File>, Error> {
         let missing = || Error::Damaged(format!("{name:?} is missing"));
         match self {
@@ -79,13 +80,13 @@ impl Blobs {
         }
     }
 
-    /// A JSON document and its digest, which is checked if the document is named after it.
+    /// Parses a JSON document, and returns it with its digest. The digest is verified if the file is named after it.
     pub fn document<T: serde::de::DeserializeOwned>(&self, name: &str) -> Result<(T, String), Error> {
         let mut blob = self.open(name)?;
-        if blob.limit() > LARGEST_DOCUMENT {
+        if blob.limit() > MAX_DOCUMENT {
             return Err(Error::Damaged(format!(
                 "{name:?} has more than {} MiB",
-                LARGEST_DOCUMENT >> 20
+                MAX_DOCUMENT >> 20
             )));
         }
         let mut bytes = Vec::new();
@@ -100,7 +101,8 @@ impl Blobs {
     }
 }
 
-/// Fails once more than an allowance has been read. The `tar` crate would keep a header of any size in memory.
+/// A reader that fails once it has exceeded an allowance of bytes. Without it, the `tar` crate would buffer a header of
+/// any size.
 pub(crate) struct Metered<'a, R>(pub R, pub &'a Cell<u64>);
 
 impl<R: Read> Read for Metered<'_, R> {

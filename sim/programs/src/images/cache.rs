@@ -1,6 +1,7 @@
 //! A cache of folders with a size limit, which several processes may share.
 //!
-//! An entry is built and deleted under the name [`PARTIAL`], so every other entry is whole, whenever a process is killed.
+//! Entries are built and deleted under the name [`PARTIAL`], so all other entries are complete, even if a process is
+//! killed.
 
 use std::fs::{self, File};
 use std::io;
@@ -13,22 +14,24 @@ use walkdir::WalkDir;
 use crate::images::digest;
 use crate::images::error::Error;
 
-/// Part of every entry's name. Raise it when their contents change; the old ones are then evicted in time.
+/// The format version in every entry's name. Increment it when the contents of entries change; old entries are then
+/// evicted eventually.
 const FORMAT: u32 = 1;
 /// This file is locked while an entry is built or evicted.
 const LOCK: &str = "lock";
 const PARTIAL: &str = "partial";
-/// A file in each entry. Its users hold a shared lock on it, and it was modified when the last one came.
+/// The file that holds an entry's size. Users of the entry hold a shared lock on it, and its mtime is the time of last
+/// use.
 const SIZE: &str = "size";
 
-/// The sizes beyond which an image is refused.
+/// The size limits of an image and of the cache.
 #[derive(Clone, Copy)]
 pub struct Limits {
-    /// Of the uncompressed files in all layers of an image.
+    /// The maximum total size of the uncompressed files in all layers of an image.
     pub image_bytes: u64,
-    /// How many those may be.
+    /// The maximum number of files in all layers of an image.
     pub image_files: u64,
-    /// Of all entries on disk.
+    /// The maximum total size of all entries on disk.
     pub cache_bytes: u64,
 }
 
@@ -42,7 +45,7 @@ impl Default for Limits {
     }
 }
 
-/// Where unpacked images are kept.
+/// The on-disk cache of unpacked images.
 pub struct Cache {
     pub(crate) folder: PathBuf,
     pub(crate) limits: Limits,
@@ -51,7 +54,6 @@ pub struct Cache {
 /// A folder in the cache, which is not evicted while this value lives.
 #[derive(Debug)]
 pub struct Entry {
-    /// Its path.
     pub folder: PathBuf,
     _lock: File,
 }
@@ -94,7 +96,7 @@ impl Cache {
         let size = size_of_tree(built)?;
         fs::write(built.join(SIZE), size.to_string())?;
         self.evict_for(size)?;
-        // What an interrupted `rm -r` has left.
+        // Remove anything that an interrupted `rm -r` has left.
         remove(&self.path(key))?;
         fs::rename(built, self.path(key))?;
         Ok(Entry::open(self.path(key))?)
@@ -103,7 +105,7 @@ impl Cache {
     /// Removes the least recently used entries that nobody holds, until `needed` bytes fit.
     fn evict_for(&self, needed: u64) -> Result<(), Error> {
         let full = || Error::CacheFull(HumanBytes(self.limits.cache_bytes).to_string());
-        let room = self.limits.cache_bytes.checked_sub(needed).ok_or_else(full)?;
+        let budget = self.limits.cache_bytes.checked_sub(needed).ok_or_else(full)?;
         let describe = |folder: PathBuf| {
             let file = folder.join(SIZE);
             let size: u64 = fs::read_to_string(&file).ok()?.parse().ok()?;
@@ -114,14 +116,14 @@ impl Cache {
         let mut total: u64 = entries.iter().map(|(_, size, _)| size).sum();
         for (_, size, folder) in entries {
             let lock = File::options().write(true).open(folder.join(SIZE))?;
-            if total > room && lock.try_lock().is_ok() {
+            if total > budget && lock.try_lock().is_ok() {
                 let evicted = self.folder.join(PARTIAL).join("old");
                 fs::rename(folder, &evicted)?;
                 remove(&evicted)?;
                 total -= size;
             }
         }
-        if total > room { Err(full()) } else { Ok(()) }
+        if total > budget { Err(full()) } else { Ok(()) }
     }
 }
 
@@ -130,11 +132,11 @@ impl Entry {
     fn open(folder: PathBuf) -> io::Result<Entry> {
         let lock = File::open(folder.join(SIZE))?;
         lock.lock_shared()?;
-        // It may have been evicted while we waited for the lock.
+        // The entry may have been evicted while we waited for the lock.
         if folder.join(SIZE).metadata()?.ino() != lock.metadata()?.ino() {
             return Err(io::ErrorKind::NotFound.into());
         }
-        // A read-only cache still serves what it has.
+        // Ignore errors, so that a read-only cache can still be used.
         let _ = lock.set_modified(std::time::SystemTime::now());
         Ok(Entry { folder, _lock: lock })
     }

@@ -1,4 +1,5 @@
-//! The compression of archives and layers. The first bytes tell, since the manifest of `docker save` has no media types.
+//! Decompresses archives and layers. The format is detected from the first bytes, since the manifest of `docker save`
+//! has no media types.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek};
@@ -12,7 +13,7 @@ use crate::images::blobs::BUFFER;
 enum Format {
     Gzip,
     Zstd,
-    /// A rare one, which is left to the installed program of this name.
+    /// A rare format, which is decompressed by the installed program of this name.
     External(&'static str),
 }
 
@@ -74,7 +75,7 @@ impl Read for Decompressor {
 
 impl Drop for Decompressor {
     fn drop(&mut self) {
-        // It has usually exited.
+        // Ignore errors, since the process has usually exited already.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }

@@ -1,33 +1,28 @@
-//! How an image says that it is run.
+//! An image's run configuration.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// What the instructions of an image's Dockerfile have set.
+/// The settings from an image's Dockerfile instructions.
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
 pub struct Config {
-    /// `ENTRYPOINT`.
     pub entrypoint: Vec<String>,
-    /// `CMD`.
     pub cmd: Vec<String>,
-    /// `ENV`.
     pub env: Vec<(String, String)>,
-    /// `USER`.
     pub user: Option<String>,
-    /// `WORKDIR`.
     pub working_dir: Option<String>,
-    /// `VOLUME`.
+    /// The paths of `VOLUME`.
     pub volumes: Vec<String>,
     /// The TCP ports of `EXPOSE`.
     pub ports: Vec<u16>,
     /// The executable and the arguments of `HEALTHCHECK`.
     pub health_check: Option<Vec<String>>,
-    /// The number of `STOPSIGNAL`.
+    /// The signal number of `STOPSIGNAL`.
     pub stop_signal: i32,
 }
 
 impl Config {
-    /// Its `PATH`, or Docker's default.
+    /// The image's `PATH`, or Docker's default.
     pub fn search_path(&self) -> &str {
         let given = self.env.iter().rfind(|(name, _)| name == "PATH");
         given.map_or(
@@ -36,7 +31,7 @@ impl Config {
         )
     }
 
-    /// Builders write an unset field as `null`, as an empty value, or not at all.
+    /// Parses an image's `config` object. Builders write an unset field as `null`, as an empty value, or not at all.
     pub(crate) fn read(config: &Value) -> Config {
         let text = |key: &str| config[key].as_str().filter(|text| !text.is_empty()).map(str::to_owned);
         let keys = |key: &str| config[key].as_object().into_iter().flat_map(|object| object.keys());
@@ -69,7 +64,7 @@ fn texts(list: &Value) -> Vec<String> {
     items.filter_map(|item| item.as_str().map(str::to_owned)).collect()
 }
 
-/// Linux's numbers. Any other name gives SIGTERM.
+/// The Linux number of a signal, given by name or number. Unknown names map to SIGTERM.
 fn signal(name: &str) -> i32 {
     match name.to_uppercase().trim_start_matches("SIG") {
         "HUP" => 1,

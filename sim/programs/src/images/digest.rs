@@ -1,4 +1,4 @@
-//! SHA-256, by which an image names its parts.
+//! The SHA-256 digests by which an image names its parts.
 
 use std::io::{self, Read};
 
@@ -6,18 +6,18 @@ use ring::digest::{Context, SHA256};
 
 pub(crate) const PREFIX: &str = "sha256:";
 
-/// In hexadecimal digits.
+/// The SHA-256 of `bytes`, in hexadecimal.
 pub(crate) fn of(bytes: &[u8]) -> String {
     hex::encode(ring::digest::digest(&SHA256, bytes))
 }
 
-/// The digits of a well-formed digest, which are safe in a path.
+/// The hex digits of a digest, or `None` if it is malformed. The result is safe to use in a path.
 pub(crate) fn digits(text: &str) -> Option<&str> {
     let digits = text.strip_prefix(PREFIX).unwrap_or(text);
     (digits.len() == 64 && digits.bytes().all(|digit| digit.is_ascii_hexdigit())).then_some(digits)
 }
 
-/// Hashes what is read through it.
+/// A reader that hashes the bytes that pass through it.
 pub(crate) struct Hashing<R> {
     reader: R,
     context: Context,

@@ -1,4 +1,4 @@
-//! Asks the user's docker or podman for an image that it already has.
+//! Exports an image that the user's docker or podman already has.
 
 use std::fs::File;
 use std::io;
@@ -8,7 +8,7 @@ use crate::images::digest;
 use crate::images::error::Error;
 
 const ENGINES: [&str; 2] = ["docker", "podman"];
-/// How they say that an image is missing.
+/// The phrases with which docker and podman report a missing image.
 const MISSING: [&str; 4] = [
     "no such image",
     "no such object",
@@ -30,7 +30,7 @@ pub(crate) fn find(name: &str) -> Result<(&'static str, String), Error> {
                 command: format!("{engine} image inspect {name}"),
                 message: format!("it printed no id, but: {output:.100}"),
             },
-            // A folder of the PATH that cannot be read gives the second kind.
+            // The engine is not installed. `PermissionDenied` comes from an unreadable folder on the PATH.
             Err(Error::Io(cause))
                 if matches!(cause.kind(), io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied) =>
             {
@@ -49,11 +49,11 @@ pub(crate) fn find(name: &str) -> Result<(&'static str, String), Error> {
     Err(match refusals.first() {
         None => Error::NoEngine(name.to_owned()),
         Some(Error::NotPulled { .. }) => refusals.remove(0),
-        Some(_) => Error::Unanswered(refusals),
+        Some(_) => Error::EnginesFailed(refusals),
     })
 }
 
-/// Takes an id, since a name may have moved to another image meanwhile.
+/// Writes an image to `archive`. Takes an id, since a name may meanwhile refer to another image.
 pub(crate) fn save(engine: &str, id: &str, archive: &File) -> Result<(), Error> {
     run(engine, &["image", "save", id], archive.try_clone()?.into()).map(drop)
 }

@@ -1,4 +1,4 @@
-//! Why an image cannot be used. Text from an image is printed with `{:?}`, which escapes control characters.
+//! Errors about container images. Text from an image is printed with `{:?}`, which escapes control characters.
 
 use std::io;
 use std::path::PathBuf;
@@ -24,9 +24,9 @@ pub enum Error {
         "`{command}` failed: {message:?}\n  hint: make that command work, or write `image = \"docker-archive:FILE\"`"
     )]
     Engine { command: String, message: String },
-    /// An engine that may have the image could not say. These are the answers of all.
+    /// An engine that may have the image failed to respond. Holds the errors of all engines.
     #[error("{}", Vec::from_iter(.0.iter().map(Error::to_string)).join("\n  "))]
-    Unanswered(Vec<Error>),
+    EnginesFailed(Vec<Error>),
     #[error(
         "it has neither `index.json` nor `manifest.json`\n  hint: write it with `docker save`, not `docker export`"
     )]
@@ -66,7 +66,8 @@ impl Error {
         )
     }
 
-    /// Errors without a code of the operating system come from a decoder.
+    /// Classifies a read error. Errors without an OS error code come from a decoder, and mean that the image is
+    /// damaged.
     pub(crate) fn of_reading(cause: io::Error) -> Error {
         if cause.raw_os_error().is_some() {
             Error::Io(cause)

@@ -1,4 +1,4 @@
-//! From the name of an image to its unpacked root.
+//! Resolves an image name to an unpacked root file system.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -15,29 +15,28 @@ use crate::images::layers::Tree;
 use crate::images::users::{self, User};
 use crate::images::{compression, digest, engine, manifest, paths};
 
-/// The files of an image's entry in the cache.
+/// The names of the files in an image's cache entry.
 const ROOT: &str = "root";
 const DESCRIPTION: &str = "image.json";
-/// The file of an entry that leads to an image's.
+/// The file in an alias entry that holds the digest of the image's own entry.
 const DIGEST: &str = "digest";
 
-/// Gives the bar for a step that takes long, such as `unpacking`. A cached image has no such step.
+/// Creates the progress bar for a slow step, such as `unpacking`. Not called for a cached image.
 type Progress<'a> = &'a dyn Fn(&str) -> ProgressBar;
 
 /// An unpacked image, which stays in the cache while this value lives.
 #[derive(Debug)]
 pub struct Image {
-    /// `sha256:` and the digest of its configuration.
+    /// `sha256:` followed by the digest of the image's configuration.
     pub digest: String,
-    /// Its files. They all belong to Trial's user, and must not be changed.
+    /// The folder with the image's files. They all belong to the user who runs Trial, and must not be changed.
     pub root: PathBuf,
-    /// How it is run.
     pub config: Config,
     _entry: Entry,
 }
 
 impl Image {
-    /// An image of an OCI layout or of an archive.
+    /// Opens an image from an OCI layout or an archive.
     pub fn from_file(path: &Path, tag: Option<&str>, cache: &Cache, progress: Progress<'_>) -> Result<Image, Error> {
         if !path.try_exists()? {
             return Err(Error::NoFile(path.to_owned()));
@@ -53,7 +52,7 @@ impl Image {
             return Image::from_archive(File::open(path)?, tag, cache, progress);
         }
         let version = (path, file.ino(), file.len(), file.ctime(), file.ctime_nsec(), tag);
-        Image::remembered(&format!("{version:?}"), cache, |mut archive| {
+        Image::via_alias(&format!("{version:?}"), cache, |mut archive| {
             let bar = progress("decompressing");
             bar.set_length(file.len());
             let limit = cache.limits.image_bytes;
@@ -66,11 +65,11 @@ impl Image {
         })
     }
 
-    /// An image of the user's docker or podman.
+    /// Opens an image from the user's docker or podman.
     pub fn from_engine(name: &str, cache: &Cache, progress: Progress<'_>) -> Result<Image, Error> {
         let (engine, id) = engine::find(name)?;
-        // With containerd's store, docker's id is not the digest of the configuration.
-        Image::remembered(&format!("{engine} {id}"), cache, |archive| {
+        // The id needs an alias, since with containerd's store it is not the digest of the configuration.
+        Image::via_alias(&format!("{engine} {id}"), cache, |archive| {
             let bar = progress("exporting");
             engine::save(engine, &id, &archive)?;
             bar.finish_and_clear();
@@ -79,16 +78,16 @@ impl Image {
     }
 
     /// Looks up `USER` or `USER:GROUP`.
-    pub fn user(&self, wanted: &str) -> Result<User, Error> {
-        users::find(&self.root, wanted)
+    pub fn user(&self, spec: &str) -> Result<User, Error> {
+        users::find(&self.root, spec)
     }
 
-    /// Follows the links in one of its paths. The result is relative to [`Image::root`], and need not exist.
+    /// Resolves the symlinks in a path inside the image. The result is relative to [`Image::root`], and need not exist.
     pub fn resolve(&self, path: &Path) -> io::Result<PathBuf> {
         paths::resolve(&self.root, path)
     }
 
-    /// Whether a folder of its `PATH` has this file.
+    /// Whether a folder on the image's `PATH` has a file of this name.
     pub fn has_executable(&self, name: &str) -> bool {
         let mut candidates = self
             .config
@@ -98,8 +97,9 @@ impl Image {
         candidates.any(|path| self.resolve(&path).is_ok_and(|path| self.root.join(path).is_file()))
     }
 
-    /// For a source whose digest is costly to learn. `fetch` gets a temporary file.
-    fn remembered(key: &str, cache: &Cache, fetch: impl FnOnce(File) -> Result<Image, Error>) -> Result<Image, Error> {
+    /// Opens an image through the alias `key`, for sources whose digest is costly to compute. If it is not cached,
+    /// calls `fetch` with a temporary file.
+    fn via_alias(key: &str, cache: &Cache, fetch: impl FnOnce(File) -> Result<Image, Error>) -> Result<Image, Error> {
         if let Some(alias) = cache.get(key)
             && let Ok(digest) = fs::read_to_string(alias.folder.join(DIGEST))
             && let Some(entry) = cache.get(&digest)

@@ -1,7 +1,8 @@
 //! Applies an image's layers to one folder.
 //!
-//! No write leaves that folder, because the kernel is never given a link to follow: [`paths::resolve`] follows those on
-//! the way to an entry, and whatever has the entry's own name is removed first. Nobody else writes there meanwhile.
+//! No write can escape that folder, because the kernel is never given a symlink to follow. [`paths::resolve`] resolves
+//! the links in an entry's parent path, and any existing file with the entry's name is removed first. No other process
+//! writes to the folder meanwhile.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +16,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, utimensat};
 use tar::EntryType;
 
-use crate::images::blobs::{BUFFER, LARGEST_HEADER, Metered};
+use crate::images::blobs::{BUFFER, MAX_HEADER, Metered};
 use crate::images::cache::Limits;
 use crate::images::digest::{self, Hashing};
 use crate::images::error::Error;
@@ -26,13 +27,14 @@ const OPAQUE: &str = ".wh..wh..opq";
 /// Enough zeros to complete a block, and to mark the end of an archive.
 const PADDING: u64 = 1_024;
 
-/// A root that is being built. Its paths are relative, and lead through no link.
+/// A root file system under construction. All its paths are relative, and pass through no symlink.
 pub(crate) struct Tree<'a> {
     root: &'a Path,
     limits: Limits,
-    /// These are applied last, since a folder's time changes with its contents.
+    /// The mode and mtime of each path. They are applied last, since a folder's mtime changes with its contents.
     attributes: BTreeMap<PathBuf, Attributes>,
-    /// What the current layer has written, with the folders above. Its whiteouts hide only the layers below it.
+    /// The paths that the current layer has written, and their ancestors. A layer's whiteouts hide only files of lower
+    /// layers.
     written: BTreeSet<PathBuf>,
     bytes: u64,
     files: u64,
@@ -40,13 +42,13 @@ pub(crate) struct Tree<'a> {
 
 #[derive(Clone, Copy)]
 struct Attributes {
-    /// A link has none.
+    /// `None` for a symlink.
     mode: Option<u32>,
-    /// Python compares this with the time in a module's bytecode.
+    /// The mtime in seconds. It must be preserved, since Python compares it with the time in a module's bytecode.
     modified: i64,
 }
 
-/// Of a folder that has no entry of its own.
+/// The attributes of a folder that has no tar entry of its own.
 const IMPLIED: Attributes = Attributes {
     mode: Some(0o755),
     modified: 0,
@@ -68,8 +70,8 @@ impl Tree<'_> {
     pub fn apply(&mut self, blob: impl Read, expected_digest: &str) -> Result<(), Error> {
         self.written.clear();
         let mut stream = BufReader::with_capacity(BUFFER, Hashing::new(compression::decompress(blob)?));
-        let allowance = Cell::new(LARGEST_HEADER);
-        // `umoci insert` ends a layer with the last byte of its last file.
+        let allowance = Cell::new(MAX_HEADER);
+        // Append zeros, since `umoci insert` ends a layer right after the last byte of its last file.
         let padding = Cell::new(PADDING);
         let padded = Metered(&mut stream, &allowance).chain(Metered(io::repeat(0).take(PADDING), &padding));
         for entry in tar::Archive::new(padded).entries()? {
@@ -81,9 +83,9 @@ impl Tree<'_> {
             if padding.get() < PADDING {
                 return Err(Error::Damaged(format!("the layer {expected_digest:?} is cut short")));
             }
-            allowance.set(LARGEST_HEADER);
+            allowance.set(MAX_HEADER);
         }
-        // The digest covers the padding too.
+        // Read to the end, since the digest also covers the archive's padding.
         io::copy(&mut Metered(&mut stream, &allowance), &mut io::sink()).map_err(Error::of_reading)?;
         if digest::digits(expected_digest) != Some(stream.into_inner().finish().as_str()) {
             return Err(Error::Damaged(format!(
@@ -125,7 +127,7 @@ impl Tree<'_> {
     }
 
     fn add(&mut self, entry: &mut tar::Entry<'_, impl Read>) -> Result<(), Error> {
-        let path = self.place(&entry.path()?)?;
+        let path = self.resolve_name(&entry.path()?)?;
         let Some((folder, name)) = path.parent().zip(path.file_name()) else {
             return Ok(());
         };
@@ -137,7 +139,7 @@ impl Tree<'_> {
             }
             self.hide(&folder.join(OsStr::from_bytes(hidden)))
         } else if entry.header().entry_type().is_hard_link() {
-            let original = self.place(&entry.link_name()?.unwrap_or_default())?;
+            let original = self.resolve_name(&entry.link_name()?.unwrap_or_default())?;
             self.link(&original, &path)
         } else {
             self.write(entry, &path)
@@ -148,8 +150,8 @@ impl Tree<'_> {
         })
     }
 
-    /// Follows the links in all of a name but its last part.
-    fn place(&self, name: &Path) -> Result<PathBuf, Error> {
+    /// Resolves the symlinks in an entry's name, except for its last component.
+    fn resolve_name(&self, name: &Path) -> Result<PathBuf, Error> {
         if name.iter().any(|part| part == "..") {
             return Err(Error::Escape(name.to_owned()));
         }
@@ -164,26 +166,27 @@ impl Tree<'_> {
         let header = entry.header().clone();
         let file = self.root.join(path);
         let kind = match header.entry_type() {
-            // The oldest format has no type for folders.
+            // The oldest tar format has no entry type for folders.
             EntryType::Regular if entry.path_bytes().ends_with(b"/") => EntryType::Directory,
             kind => kind,
         };
-        // Trial's user owns every file. It must be able to read and delete them, and none may run with its rights.
+        // The user who runs Trial owns every file and must be able to read and delete it. Setuid is cleared, so that no
+        // file runs with that user's rights.
         let mode = match kind {
             EntryType::Directory => {
                 if !self.is_folder(path) {
-                    self.make_room(path)?;
+                    self.clear_path(path)?;
                     fs::create_dir(file)?;
                 }
                 Some((header.mode()? & 0o3777) | 0o700)
             }
             EntryType::Regular | EntryType::Continuous | EntryType::GNUSparse => {
-                self.make_room(path)?;
+                self.clear_path(path)?;
                 io::copy(entry, &mut File::create_new(file)?)?;
                 Some((header.mode()? & 0o777) | 0o400)
             }
             EntryType::Symlink => {
-                self.make_room(path)?;
+                self.clear_path(path)?;
                 symlink(entry.link_name()?.unwrap_or_default(), file)?;
                 None
             }
@@ -199,7 +202,7 @@ impl Tree<'_> {
     }
 
     fn link(&mut self, original: &Path, path: &Path) -> io::Result<()> {
-        self.make_room(path)?;
+        self.clear_path(path)?;
         let attributes = self.attributes.get(original).copied();
         let attributes = attributes.ok_or_else(|| io::Error::other("a hard link leads to no file of the image"))?;
         fs::hard_link(self.root.join(original), self.root.join(path))?;
@@ -216,8 +219,8 @@ impl Tree<'_> {
         }
     }
 
-    /// Frees a name, and creates the folders above it.
-    fn make_room(&mut self, path: &Path) -> io::Result<()> {
+    /// Removes whatever is at `path`, and creates its parent folders.
+    fn clear_path(&mut self, path: &Path) -> io::Result<()> {
         self.remove(path)?;
         let missing = Vec::from_iter(path.ancestors().skip(1).take_while(|folder| !self.is_folder(folder)));
         for folder in missing.into_iter().rev() {
@@ -258,7 +261,7 @@ impl Tree<'_> {
         Ok(())
     }
 
-    /// A path, if it exists, and all below it. Folders come before their contents.
+    /// `top`, if it exists, and all paths below it. Folders come before their contents.
     fn subtree(&self, top: &Path) -> Vec<PathBuf> {
         let following = self.attributes.range(top.to_owned()..).map(|(path, _)| path);
         following.take_while(|path| path.starts_with(top)).cloned().collect()

@@ -18,13 +18,13 @@ const IMAGE_TYPES: [&str; 3] = [
     "application/vnd.oci.image.config.v1+json",
     "application/vnd.docker.container.image.v1+json",
 ];
-const MOST_DESCRIPTORS: usize = 128;
+const MAX_DESCRIPTORS: usize = 128;
 
 pub(crate) struct Manifest {
     /// The digest of the configuration. It covers the uncompressed layers, so it is the same in every format.
     pub id: String,
     pub config: Config,
-    /// From the lowest: the name of its blob, and its digest when uncompressed.
+    /// The layers, lowest first, as (blob name, digest of the uncompressed layer).
     pub layers: Vec<(String, String)>,
 }
 
@@ -37,10 +37,10 @@ struct Saved {
     layers: Option<Vec<String>>,
 }
 
-/// An OCI index, or with a `config` an OCI manifest.
+/// An OCI index, or an OCI manifest if it has a `config`.
 #[derive(Deserialize)]
 struct Node {
-    /// What it is, if it is no image: a signature, for example.
+    /// Set for artifacts that are not images, such as signatures.
     #[serde(rename = "artifactType")]
     artifact_type: Option<String>,
     manifests: Option<Vec<Descriptor>>,
@@ -78,7 +78,8 @@ struct RootFs {
 
 pub(crate) fn select(blobs: &Blobs, tag: Option<&str>) -> Result<Manifest, Error> {
     match (blobs.has(DOCKER_INDEX), blobs.has(OCI_INDEX)) {
-        // containerd lists only the exporting machine's platform in `manifest.json`, and not every name.
+        // Fall back to `index.json`: containerd's `manifest.json` lists only the exporting machine's platform, and not
+        // every name.
         (true, true) => select_saved(blobs, tag).or_else(|error| select_indexed(blobs, tag).or(Err(error))),
         (true, false) => select_saved(blobs, tag),
         (false, true) => select_indexed(blobs, tag),
@@ -111,7 +112,7 @@ fn choose<T>(
     if let Some(tag) = tag {
         images.retain(|image| names(image).iter().any(|name| short(name) == short(tag)));
     } else if !tags.is_empty() {
-        // A layout keeps an image whose tag has moved to a newer build.
+        // Ignore untagged images, since a layout keeps an image after its tag has moved to a newer build.
         images.retain(|image| !names(image).is_empty());
     }
     let mut chosen: Option<Manifest> = None;
@@ -127,7 +128,7 @@ fn choose<T>(
     chosen.ok_or(foreign.unwrap_or(Error::NoSuchTag(tags)))
 }
 
-/// A name without the parts that docker and podman add to it.
+/// An image name without the default prefixes and tag that docker and podman add.
 fn short(name: &str) -> &str {
     let prefixes = ["docker.io/", "library/", "localhost/"].into_iter();
     prefixes.fold(name.trim_end_matches(":latest"), |name, prefix| {
@@ -135,11 +136,12 @@ fn short(name: &str) -> &str {
     })
 }
 
-/// The first image for this machine below an entry of `index.json`. An index need not state the platforms of its images.
+/// Finds the first image for this machine's platform under an entry of `index.json`. An index need not state the
+/// platforms of its images.
 fn descend(blobs: &Blobs, top: Descriptor) -> Result<Manifest, Error> {
     let mut pending = vec![top];
     let mut others = Vec::new();
-    for _ in 0..MOST_DESCRIPTORS {
+    for _ in 0..MAX_DESCRIPTORS {
         let Some(choice) = pending.pop() else { break };
         if let Some(platform) = choice.platform.as_ref().filter(|platform| !platform.is_native()) {
             others.push(platform.name());
@@ -156,10 +158,10 @@ fn descend(blobs: &Blobs, top: Descriptor) -> Result<Manifest, Error> {
             }
         }
         let mut choices = node.manifests.unwrap_or_default();
-        choices.truncate(MOST_DESCRIPTORS);
+        choices.truncate(MAX_DESCRIPTORS);
         // An index also lists the platforms that were not pulled.
         choices.retain(|choice| choice.blob().is_ok_and(|blob| blobs.has(&blob)));
-        // Every machine can run the lowest variant, which `amd64/v3` is not.
+        // Prefer the lowest variant, which every machine can run, unlike `amd64/v3` for example.
         choices.sort_by_key(|choice| choice.platform.as_ref().and_then(|platform| platform.variant.clone()));
         pending.extend(choices.into_iter().rev());
     }

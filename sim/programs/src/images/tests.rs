@@ -1,4 +1,4 @@
-//! Layouts and archives that are made here, in a temporary folder.
+//! Tests on layouts and archives that are generated in a temporary folder.
 
 use std::cell::RefCell;
 use std::fs::{self, File};
@@ -16,7 +16,7 @@ use crate::images::{Cache, Error, Image, Limits, digest};
 
 const MODIFIED: u64 = 1_700_000_000;
 
-/// Each entry has a name, and then its contents or its link's target.
+/// Builds a tar layer. Each entry is (type, name, contents or link target).
 fn layer(entries: &[(EntryType, &str, &str)]) -> Vec<u8> {
     let mut builder = tar::Builder::new(Vec::new());
     for &(kind, name, text) in entries {
@@ -28,7 +28,7 @@ fn layer(entries: &[(EntryType, &str, &str)]) -> Vec<u8> {
             header.set_size(0);
             builder.append_link(&mut header, name, text).unwrap();
         } else {
-            // The crate's own setter refuses `..`.
+            // Set the name directly, since the `tar` crate's setter refuses `..`.
             header.as_old_mut().name[..name.len()].copy_from_slice(name.as_bytes());
             header.set_size(text.len() as u64);
             header.set_cksum();
@@ -69,20 +69,20 @@ fn files(folder: &Path) -> Vec<String> {
     found
 }
 
-struct Place {
+struct Fixture {
     folder: tempfile::TempDir,
     cache: Cache,
-    /// Those that had a progress bar.
+    /// The steps for which a progress bar was created.
     steps: RefCell<Vec<String>>,
 }
 
-impl Place {
-    fn new() -> Place {
+impl Fixture {
+    fn new() -> Fixture {
         let folder = tempfile::tempdir().unwrap();
         for name in ["cache", "outside", "layout/blobs/sha256"] {
             fs::create_dir_all(folder.path().join(name)).unwrap();
         }
-        Place {
+        Fixture {
             cache: Cache::new(folder.path().join("cache"), Limits::default()),
             folder,
             steps: RefCell::default(),
@@ -97,13 +97,13 @@ impl Place {
         self.path("layout/blobs/sha256").join(digest::of(bytes))
     }
 
-    /// Returns its descriptor.
+    /// Stores a blob, and returns its descriptor.
     fn blob(&self, bytes: impl AsRef<[u8]>) -> Value {
         fs::write(self.blob_path(bytes.as_ref()), &bytes).unwrap();
         json!({"digest": format!("sha256:{}", digest::of(bytes.as_ref()))})
     }
 
-    /// The second layer is compressed with gzip, and the third with zstd.
+    /// Stores an image's blobs and manifest. The second layer is compressed with gzip, and the third with zstd.
     fn manifest(&self, architecture: &str, layers: &[Vec<u8>]) -> Value {
         let blobs = Vec::from_iter(layers.iter().enumerate().map(|(index, layer)| match index {
             1 => self.blob(gzip(layer)),
@@ -168,8 +168,8 @@ fn whiteouts_hide_only_lower_layers() {
         (Link, "twin", "kept"),
         (Char, "null", ""),
     ];
-    let place = Place::new();
-    let image = place
+    let fixture = Fixture::new();
+    let image = fixture
         .unpack(&[layer(&lower), layer(&upper), file("/kept", "3")])
         .unwrap();
     assert_eq!(
@@ -186,8 +186,8 @@ fn whiteouts_hide_only_lower_layers() {
 
 #[test]
 fn no_layer_changes_a_file_outside_its_root() {
-    let place = Place::new();
-    let outside = place.path("outside");
+    let fixture = Fixture::new();
+    let outside = fixture.path("outside");
     fs::write(outside.join("mine"), "safe").unwrap();
     let mode = outside.join("mine").metadata().unwrap().mode();
     let from_root = "../../../../outside";
@@ -202,10 +202,10 @@ fn no_layer_changes_a_file_outside_its_root() {
             (Link, "twin", "alias"),
         ]);
         let writes = ["door/.wh.mine", "door/.wh..wh..opq", "door/new", "alias"].map(|name| (Regular, name, "x"));
-        let image = place.unpack(&[links.clone(), layer(&writes)]).unwrap();
+        let image = fixture.unpack(&[links.clone(), layer(&writes)]).unwrap();
         assert_eq!(files(&image.root.join(inside)), ["new=x"]);
         assert_refused(
-            place.unpack(&[links, layer(&[(Link, "hard", "door/mine")])]),
+            fixture.unpack(&[links, layer(&[(Link, "hard", "door/mine")])]),
             "hard link",
         );
     }
@@ -215,10 +215,10 @@ fn no_layer_changes_a_file_outside_its_root() {
         (Link, "hard", &mine),
         (Regular, ".wh...", ""),
     ] {
-        assert_refused(place.unpack(&[layer(&[entry])]), "could lead out of the image");
+        assert_refused(fixture.unpack(&[layer(&[entry])]), "could lead out of the image");
     }
     assert_refused(
-        place.unpack(&[layer(&[(Symlink, "a", "a"), (Regular, "a/b", "")])]),
+        fixture.unpack(&[layer(&[(Symlink, "a", "a"), (Regular, "a/b", "")])]),
         "failed to unpack",
     );
     assert_eq!(files(&outside), ["mine=safe"]);
@@ -228,15 +228,15 @@ fn no_layer_changes_a_file_outside_its_root() {
 #[test]
 fn every_format_gives_one_digest_that_is_unpacked_once() {
     let layers = [file("a", "1"), file("a", "1")];
-    let place = Place::new();
-    let digest = place.unpack(&layers).unwrap().digest;
-    fs::write(place.path("image.tgz"), gzip(&place.archive())).unwrap();
+    let fixture = Fixture::new();
+    let digest = fixture.unpack(&layers).unwrap().digest;
+    fs::write(fixture.path("image.tgz"), gzip(&fixture.archive())).unwrap();
     for name in ["layout", "image.tar", "image.tgz", "image.tgz"] {
-        assert_eq!(place.open(name, None).unwrap().digest, digest);
+        assert_eq!(fixture.open(name, None).unwrap().digest, digest);
     }
-    assert_eq!(*place.steps.borrow(), ["unpacking", "decompressing"]);
+    assert_eq!(*fixture.steps.borrow(), ["unpacking", "decompressing"]);
 
-    let saved = Place::new();
+    let saved = Fixture::new();
     let index =
         json!([{"Config": "c.json", "RepoTags": ["docker.io/library/app:latest"], "Layers": ["1.tar", "blobs/2.tar"]}]);
     fs::write(saved.path("layout/manifest.json"), index.to_string()).unwrap();
@@ -255,78 +255,81 @@ fn every_format_gives_one_digest_that_is_unpacked_once() {
 
 #[test]
 fn the_tag_and_the_platform_select_an_image() {
-    let place = Place::new();
+    let fixture = Fixture::new();
     let platforms = ["s390x", native_architecture()].map(|architecture| {
-        let mut manifest = place.manifest(architecture, &[file(architecture, "")]);
+        let mut manifest = fixture.manifest(architecture, &[file(architecture, "")]);
         manifest["platform"] = json!({"os": "linux", "architecture": architecture});
         manifest
     });
     let tagged = [
-        ("both", place.blob(json!({"manifests": platforms}).to_string())),
-        ("foreign", place.manifest("s390x", &[])),
-        ("native", place.manifest(native_architecture(), &[])),
+        ("both", fixture.blob(json!({"manifests": platforms}).to_string())),
+        ("foreign", fixture.manifest("s390x", &[])),
+        ("native", fixture.manifest(native_architecture(), &[])),
     ];
-    place.index(&tagged.map(|(tag, mut manifest)| {
+    fixture.index(&tagged.map(|(tag, mut manifest)| {
         manifest["annotations"] = json!({"org.opencontainers.image.ref.name": tag});
         manifest
     }));
     assert!(
-        place
+        fixture
             .open("layout", Some("both"))
             .unwrap()
             .root
             .join(native_architecture())
             .exists()
     );
-    assert_refused(place.open("layout", Some("foreign")), "built for \"linux/s390x\"");
-    assert_refused(place.open("layout", Some("other")), r#"["both", "foreign", "native"]"#);
-    assert_refused(place.open("layout", None), "several images");
-    assert_refused(place.open("outside", None), "neither `index.json`");
-    assert_refused(place.open("absent", None), "does not exist");
+    assert_refused(fixture.open("layout", Some("foreign")), "built for \"linux/s390x\"");
+    assert_refused(
+        fixture.open("layout", Some("other")),
+        r#"["both", "foreign", "native"]"#,
+    );
+    assert_refused(fixture.open("layout", None), "several images");
+    assert_refused(fixture.open("outside", None), "neither `index.json`");
+    assert_refused(fixture.open("absent", None), "does not exist");
 }
 
 #[test]
 fn an_archive_from_another_machine_is_searched_for_this_ones_image() {
-    let place = Place::new();
+    let fixture = Fixture::new();
     let config = configuration("s390x", &[]);
     let saved = json!([{"Config": format!("blobs/sha256/{}", digest::of(config.as_bytes()))}]);
-    fs::write(place.path("layout/manifest.json"), saved.to_string()).unwrap();
-    let foreign = place.manifest("s390x", &[]);
-    let signature = place.blob(json!({"artifactType": "signature", "config": place.blob("{}")}).to_string());
-    let mut tuned = place.manifest(native_architecture(), &[file("tuned", "")]);
+    fs::write(fixture.path("layout/manifest.json"), saved.to_string()).unwrap();
+    let foreign = fixture.manifest("s390x", &[]);
+    let signature = fixture.blob(json!({"artifactType": "signature", "config": fixture.blob("{}")}).to_string());
+    let mut tuned = fixture.manifest(native_architecture(), &[file("tuned", "")]);
     tuned["platform"] = json!({"os": "linux", "architecture": native_architecture(), "variant": "v9"});
-    let plain = place.manifest(std::env::consts::ARCH, &[file("plain", "")]);
-    let all = place.blob(json!({"manifests": [foreign, signature, tuned, plain]}).to_string());
-    place.index(&[signature.clone(), all]);
-    place.archive();
-    assert_eq!(files(&place.open("image.tar", None).unwrap().root), ["plain="]);
-    place.index(&[signature, foreign]);
-    assert_refused(place.open("layout", None), "built for \"linux/s390x\"");
+    let plain = fixture.manifest(std::env::consts::ARCH, &[file("plain", "")]);
+    let all = fixture.blob(json!({"manifests": [foreign, signature, tuned, plain]}).to_string());
+    fixture.index(&[signature.clone(), all]);
+    fixture.archive();
+    assert_eq!(files(&fixture.open("image.tar", None).unwrap().root), ["plain="]);
+    fixture.index(&[signature, foreign]);
+    assert_refused(fixture.open("layout", None), "built for \"linux/s390x\"");
 }
 
 #[test]
 fn a_layer_may_lack_its_padding_but_no_byte_of_a_file() {
-    let place = Place::new();
-    let whole = file("a", "123");
+    let fixture = Fixture::new();
+    let full = file("a", "123");
     for length in [515, 600, 1_024, 1_100, 1_536] {
-        let image = place.unpack(&[whole[..length].to_vec(), Vec::new()]).unwrap();
+        let image = fixture.unpack(&[full[..length].to_vec(), Vec::new()]).unwrap();
         assert_eq!(files(&image.root), ["a=123"]);
     }
     for length in [400, 512, 514] {
-        assert_refused(place.unpack(&[whole[..length].to_vec()]), "cut short");
+        assert_refused(fixture.unpack(&[full[..length].to_vec()]), "cut short");
     }
 }
 
 #[test]
 fn a_folder_of_the_oldest_format_keeps_its_files() {
-    let place = Place::new();
-    let image = place.unpack(&[file("etc/a", "1"), file("etc/", "")]).unwrap();
+    let fixture = Fixture::new();
+    let image = fixture.unpack(&[file("etc/a", "1"), file("etc/", "")]).unwrap();
     assert_eq!(files(&image.root), ["etc/a=1"]);
 }
 
 #[test]
 fn damage_is_refused_and_leaves_no_entry() {
-    let place = Place::new();
+    let fixture = Fixture::new();
     let layers = [file("a", "1"), file("b", "2")];
     let config = configuration(native_architecture(), &layers);
     let compressed = gzip(&layers[1]);
@@ -336,84 +339,84 @@ fn damage_is_refused_and_leaves_no_entry() {
         (&compressed[..], &compressed[..30]),
         (config.as_bytes(), config.replace("serve", "other").as_bytes()),
     ] {
-        place.index(&[place.manifest(native_architecture(), &layers)]);
-        fs::write(place.blob_path(blob), replacement).unwrap();
-        assert_refused(place.open("layout", None), "it is damaged");
-        fs::remove_file(place.blob_path(blob)).unwrap();
-        assert_refused(place.open("layout", None), "is missing");
+        fixture.index(&[fixture.manifest(native_architecture(), &layers)]);
+        fs::write(fixture.blob_path(blob), replacement).unwrap();
+        assert_refused(fixture.open("layout", None), "it is damaged");
+        fs::remove_file(fixture.blob_path(blob)).unwrap();
+        assert_refused(fixture.open("layout", None), "is missing");
     }
     let archive = file("index.json", "{}");
     for bytes in [&archive[..513], &gzip(&archive)[..30], &[b'x'; 2_000]] {
-        fs::write(place.path("image.tar"), bytes).unwrap();
-        assert_refused(place.open("image.tar", None), "it is damaged");
+        fs::write(fixture.path("image.tar"), bytes).unwrap();
+        assert_refused(fixture.open("image.tar", None), "it is damaged");
     }
-    place.index(&[json!({"digest": "sha256:../../../outside"})]);
-    assert_refused(place.open("layout", None), "not a SHA-256 digest");
-    assert_eq!(place.entries(), 0);
+    fixture.index(&[json!({"digest": "sha256:../../../outside"})]);
+    assert_refused(fixture.open("layout", None), "not a SHA-256 digest");
+    assert_eq!(fixture.entries(), 0);
 }
 
 #[test]
 fn sizes_have_limits() {
-    let mut place = Place::new();
-    place.cache.limits.image_bytes = 10;
-    place.cache.limits.image_files = 2;
-    place.unpack(&[file("a", "12345"), file("b", "12345")]).unwrap();
+    let mut fixture = Fixture::new();
+    fixture.cache.limits.image_bytes = 10;
+    fixture.cache.limits.image_files = 2;
+    fixture.unpack(&[file("a", "12345"), file("b", "12345")]).unwrap();
     assert_refused(
-        place.unpack(&[file("a", "12345"), file("b", "123456")]),
+        fixture.unpack(&[file("a", "12345"), file("b", "123456")]),
         "limit of 10 B",
     );
     assert_refused(
-        place.unpack(&["a", "b", "c"].map(|name| file(name, ""))),
+        fixture.unpack(&["a", "b", "c"].map(|name| file(name, ""))),
         "limit of 2 files",
     );
-    fs::write(place.path("image.tgz"), gzip(&[0; 11])).unwrap();
-    assert_refused(place.open("image.tgz", None), "limit of 10 B");
+    fs::write(fixture.path("image.tgz"), gzip(&[0; 11])).unwrap();
+    assert_refused(fixture.open("image.tgz", None), "limit of 10 B");
     let long_name = layer(&[(GNULongName, "name", &"a".repeat(2 << 20)), (Regular, "a", "")]);
-    assert_refused(place.unpack(&[long_name]), "headers are too long");
-    assert_eq!(place.entries(), 1);
+    assert_refused(fixture.unpack(&[long_name]), "headers are too long");
+    assert_eq!(fixture.entries(), 1);
 }
 
 #[test]
 fn an_interrupted_build_is_no_entry() {
-    let place = Place::new();
-    // Like a kill, the panic skips the removal of what was written.
+    let fixture = Fixture::new();
+    // Like a kill, the panic skips the cleanup of the partial entry.
     let interrupted = catch_unwind(AssertUnwindSafe(|| {
-        place.cache.get_or_build("key", |folder| {
+        fixture.cache.get_or_build("key", |folder| {
             fs::write(folder.join("half"), "")?;
             panic!("interrupted")
         })
     }));
-    assert!(interrupted.is_err() && place.entries() == 1);
-    assert!(place.cache.get("key").is_none());
-    let entry = place.cache.get_or_build("key", |_| Ok(())).unwrap();
+    assert!(interrupted.is_err() && fixture.entries() == 1);
+    assert!(fixture.cache.get("key").is_none());
+    let entry = fixture.cache.get_or_build("key", |_| Ok(())).unwrap();
     assert!(!entry.folder.join("half").exists());
-    assert_eq!(place.entries(), 1);
+    assert_eq!(fixture.entries(), 1);
 }
 
 #[test]
 fn the_least_recently_used_entry_is_evicted_unless_it_is_in_use() {
-    let mut place = Place::new();
-    place.cache.limits.cache_bytes = 2 * 4096;
+    let mut fixture = Fixture::new();
+    fixture.cache.limits.cache_bytes = 2 * 4096;
     let get = |key| {
-        place
+        fixture
             .cache
             .get_or_build(key, |folder| Ok(fs::write(folder.join("block"), "x")?))
     };
     for key in ["a", "b", "a", "c"] {
         get(key).unwrap();
     }
-    assert!(place.cache.get("b").is_none());
-    let _oldest = place.cache.get("a").unwrap();
+    assert!(fixture.cache.get("b").is_none());
+    let _oldest = fixture.cache.get("a").unwrap();
     get("c").unwrap();
     let _newest = get("d").unwrap();
-    assert!(place.cache.get("c").is_none());
+    assert!(fixture.cache.get("c").is_none());
     assert!(matches!(get("e"), Err(Error::CacheFull(_))));
-    assert_eq!(place.entries(), 2);
+    assert_eq!(fixture.entries(), 2);
 }
 
 #[test]
 fn users_are_those_of_the_image() {
-    let place = Place::new();
+    let fixture = Fixture::new();
     let tables = layer(&[
         (Symlink, "etc/passwd", "/users"),
         (
@@ -423,14 +426,14 @@ fn users_are_those_of_the_image() {
         ),
         (Regular, "etc/group", "app:x:8:\nstaff:x:50:other,app\n"),
     ]);
-    let image = place.unpack(&[tables]).unwrap();
-    for (wanted, expected) in [
+    let image = fixture.unpack(&[tables]).unwrap();
+    for (spec, expected) in [
         ("", "0 0 [] /root"),
         ("app", "7 8 [50] /home/app"),
         ("7:staff", "7 50 [] /home/app"),
         ("1000", "1000 0 [] /"),
     ] {
-        let user = image.user(wanted).unwrap();
+        let user = image.user(spec).unwrap();
         assert_eq!(
             format!("{} {} {:?} {}", user.uid, user.gid, user.groups, user.home),
             expected

@@ -9,24 +9,23 @@ use crate::images::paths;
 
 const USERS: &str = "/etc/passwd";
 const GROUPS: &str = "/etc/group";
-const LARGEST_TABLE: u64 = 8 << 20;
+const MAX_TABLE_BYTES: u64 = 8 << 20;
 
-/// Whom a program runs as.
+/// The user that a program runs as.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct User {
-    /// The user's id.
     pub uid: u32,
-    /// The id of the primary group.
     pub gid: u32,
-    /// The supplementary groups.
+    /// The supplementary group ids.
     pub groups: Vec<u32>,
     /// The default of `HOME`.
     pub home: String,
 }
 
-/// `wanted` is `USER` or `USER:GROUP`. As in Docker, a number needs no entry, and a `GROUP` replaces all others.
-pub(crate) fn find(root: &Path, wanted: &str) -> Result<User, Error> {
-    let (name, group) = wanted.split_once(':').unwrap_or((wanted, ""));
+/// Looks up `spec`, which is `USER` or `USER:GROUP`. As in Docker, a numeric id needs no entry, and a `GROUP` replaces
+/// all of the user's groups.
+pub(crate) fn find(root: &Path, spec: &str) -> Result<User, Error> {
+    let (name, group) = spec.split_once(':').unwrap_or((spec, ""));
     let name = if name.is_empty() { "0" } else { name };
     let users = table(root, USERS).unwrap_or_default();
     let groups = table(root, GROUPS).unwrap_or_default();
@@ -51,11 +50,12 @@ pub(crate) fn find(root: &Path, wanted: &str) -> Result<User, Error> {
     Ok(user)
 }
 
-/// Each row has at least four fields: a name first, and an id third.
+/// Reads `/etc/passwd` or `/etc/group`. Every returned row has at least four fields, with the name first and the id
+/// third.
 fn table(root: &Path, file: &str) -> io::Result<Vec<Vec<String>>> {
     let file = File::open(root.join(paths::resolve(root, Path::new(file))?))?;
     let mut bytes = Vec::new();
-    file.take(LARGEST_TABLE).read_to_end(&mut bytes)?;
+    file.take(MAX_TABLE_BYTES).read_to_end(&mut bytes)?;
     let text = String::from_utf8_lossy(&bytes);
     let rows = text
         .lines()

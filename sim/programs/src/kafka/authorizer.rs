@@ -1,4 +1,5 @@
-//! `[authorizer]` on real nodes. Kafka learns a client's user from a SASL/PLAIN login, which the gateway makes for it.
+//! Applies `[authorizer]` to real nodes. Kafka learns a client's user from a SASL/PLAIN login, which the gateway
+//! performs on the client's behalf.
 
 use std::collections::BTreeSet;
 
@@ -7,19 +8,20 @@ use broker_core::types::acl::INTERNAL_USER;
 use sim_scenario::scenario::Authorization;
 
 pub(crate) const MECHANISM: &str = "PLAIN";
-/// Of every user. It protects nothing, since the nodes exist only within the trial.
+/// The password of every user. It need not be secret, since the nodes exist only within the trial.
 pub(crate) const PASSWORD: &str = "trial";
 
-/// The settings that a node needs for this authorizer, in a world whose nodes have these names.
+/// The settings that a node needs for `authorizer`. `names` are the names of the world's nodes, from which the users
+/// are derived.
 pub(crate) fn settings<'a>(
     authorizer: &Authorization,
     names: impl Iterator<Item = &'a str>,
 ) -> [(&'static str, String); 6] {
     let mut users: BTreeSet<&str> = names.map(Authorization::user_of).collect();
-    // Nodes do not log in to each other, so this has to be a super user, which no client may become.
+    // Nodes do not log in to each other, so ANONYMOUS has to be a super user. No client may log in under that name.
     users.remove(ANONYMOUS);
     let accounts = Vec::from_iter(users.iter().map(|user| format!(r#""user_{user}"="{PASSWORD}""#)));
-    // Only users who can log in matter, and their names have no separator.
+    // Keep only the super users who can log in. Their names cannot contain the separator of `super.users`.
     let declared = authorizer.super_users.iter().map(String::as_str);
     let super_users = declared
         .filter(|user| users.contains(user))

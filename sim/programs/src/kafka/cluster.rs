@@ -1,4 +1,4 @@
-//! The settings, the files and the command of each node.
+//! The settings, files and command of each real Kafka node.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -17,13 +17,14 @@ use sim_world::world;
 use crate::kafka::installation::{CLUSTER_ID, Error, Installation};
 use crate::kafka::{authorizer, segment_sizes, settings};
 
-/// Where a node listens for the gateway. The ports are unusual, so that no program reaches a node directly.
+/// The port on which a node listens for the gateway. These ports are unusual, so that no program reaches a node
+/// directly.
 pub const CLIENT_PORT: u16 = 19_990;
 const INTER_BROKER_PORT: u16 = 19_991;
 const CONTROLLER_PORT: u16 = 19_992;
 pub(crate) const METADATA_FOLDER: &str = "__cluster_metadata-0";
 
-/// A scenario gives these as settings, but Kafka takes them when its storage is formatted.
+/// Feature flags, which a scenario gives as settings, but which Kafka takes when its storage is formatted.
 const FEATURES: [&str; 2] = ["eligible.leader.replicas.version", "transaction.version"];
 /// Defaults that save CPU time and memory. Work takes no virtual time, so more threads would only poll more often.
 const SMALL_NODE: [(&str, &str); 4] = [
@@ -32,10 +33,11 @@ const SMALL_NODE: [(&str, &str); 4] = [
     ("background.threads", "2"),
     ("log.cleaner.dedupe.buffer.size", "8388608"),
 ];
-/// For a distribution, which logs with Log4j. The jars that Maven fetches log with `slf4j-simple`.
+/// The logging config for a Kafka distribution, which uses Log4j 2. The jars that Maven fetches use `slf4j-simple`
+/// instead.
 const LOG4J: &str = "rootLogger=INFO,out\nappender.out.type=Console\nappender.out.name=out\n\
     appender.out.layout.type=PatternLayout\nappender.out.layout.pattern=%d{HH:mm:ss.SSS} %p %c{1} - %m%n\n";
-/// The same for Kafka 3.9, which has Log4j 1.
+/// The logging config for a Kafka 3.9 distribution, which uses Log4j 1.
 const LOG4J_1: &str = "log4j.rootLogger=INFO,out\nlog4j.appender.out=org.apache.log4j.ConsoleAppender\n\
     log4j.appender.out.layout=org.apache.log4j.PatternLayout\n\
     log4j.appender.out.layout.ConversionPattern=%d{HH:mm:ss.SSS} %p %c{1} - %m%n\n";
@@ -50,23 +52,23 @@ const FIRST_ADVERTISED_PORT: u16 = 19_801;
 
 pub(crate) type Placement = BTreeMap<TopicName, Vec<Vec<NodeId>>>;
 
-/// The choices that the model made at its start, which the nodes repeat.
+/// The choices that the model made while booting, which the real nodes are made to repeat.
 #[derive(Default)]
 pub struct Layout {
     /// The replicas of each partition, by topic.
     pub placement: Placement,
     /// The first active controller.
     pub controller: Option<NodeId>,
-    /// When the first broker was unfenced. No client is let in earlier, so that faults meet them at the same stage.
+    /// When the model's first broker was unfenced. Clients are not admitted earlier, so that faults hit them at the
+    /// same stage as on the model.
     pub opens_at: Option<Duration>,
 }
 
 /// The nodes of one trial.
 pub struct Cluster {
-    /// In the order of the world's servers.
+    /// The nodes, in the order of the world's servers.
     pub nodes: Vec<Node>,
     pub(crate) config: BrokerConfig,
-    /// How the model started.
     pub layout: Layout,
     jvm: Vec<OsString>,
     formatted: PathBuf,
@@ -74,13 +76,12 @@ pub struct Cluster {
 
 /// A broker or a controller.
 pub struct Node {
-    /// Its `node.id`.
     pub id: NodeId,
-    /// What a scenario calls it, such as `broker 1`.
+    /// The node's name in a scenario, such as `broker 1`.
     pub name: String,
-    /// Its `process.roles`.
     pub roles: Roles,
-    /// The port of 127.0.0.1 that it advertises as a broker. It leads each client to its own port of the gateway.
+    /// The port on 127.0.0.1 that the node advertises as a broker. Each client's connections to it are forwarded to
+    /// that client's own gateway port.
     pub advertised_port: u16,
     settings: BTreeMap<String, String>,
 }
@@ -140,7 +141,8 @@ impl Cluster {
         })
     }
 
-    /// The config that gives a new topic its small segments. The scenario's own topics are created with it.
+    /// The config change that a newly created topic needs to get segments below Kafka's minimum size. The scenario's
+    /// declared topics are already created with that config.
     pub fn missing_config(&self, topic: &TopicCreated) -> Option<(String, ConfigChange)> {
         let is_declared = self.layout.placement.contains_key(&topic.name);
         let inherited = (!is_declared).then_some(topic.config.segment_bytes);
@@ -174,8 +176,8 @@ impl Cluster {
         Ok(argv)
     }
 
-    /// Makes a newly formatted voter start as a candidate. Voters fetch from each other without a pause until their
-    /// first election, which would double the CPU time of the cluster's start.
+    /// Makes the model's first controller start as a candidate, after it has been formatted. Until their first
+    /// election, voters fetch from each other without pausing, which would double the CPU time of the cluster's start.
     pub fn nominate_controller(&self, folder: &Path) -> io::Result<()> {
         let Some(node) = self.nodes.iter().find(|node| Some(node.id) == self.layout.controller) else {
             return Ok(());
@@ -199,7 +201,7 @@ impl Cluster {
             fs::remove_dir_all(&directory)?;
         }
         copy_files(&self.formatted, &directory)?;
-        // The node draws its own `directory.id`.
+        // Omit `directory.id`, which the node generates itself.
         let identity = format!("version=1\ncluster.id={CLUSTER_ID}\nnode.id={}\n", node.id);
         fs::write(directory.join("meta.properties"), identity)?;
         Ok(directory)
@@ -207,7 +209,7 @@ impl Cluster {
 }
 
 impl Node {
-    /// The name under which the other nodes reach it.
+    /// The host name under which the other nodes reach this one.
     pub fn host_name(&self) -> String {
         host_name(self.id)
     }
@@ -221,7 +223,7 @@ fn host_name(node: NodeId) -> String {
     format!("trial-node-{node}")
 }
 
-/// The settings that say who a node is and where it listens.
+/// The settings for a node's id, roles and listeners.
 fn identity(id: NodeId, roles: Roles, advertised_port: u16) -> Vec<(&'static str, String)> {
     let host = host_name(id);
     let listeners = |client_port: u16| {

@@ -1,4 +1,4 @@
-//! Finds Java and Kafka's jars, and caches what is made of them outside of a trial.
+//! Finds Java and Kafka's jars, and caches what can be prepared from them ahead of a trial.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -50,18 +50,19 @@ pub enum Error {
 pub struct Installation {
     version: String,
     java: PathBuf,
-    /// Sorted, because the order of a folder differs between hosts.
+    /// Kafka's jars, sorted because directory order differs between hosts.
     jars: Vec<PathBuf>,
-    /// Holds what was made with exactly these jars and this Java.
+    /// The cache folder for exactly these jars and this Java.
     cache: PathBuf,
-    /// Where a node writes the class archive when it exits.
+    /// If set, a node writes a new JVM class archive to this path when it exits.
     new_archive: Option<PathBuf>,
 }
 
 impl Installation {
-    /// `wanted` is a folder or a version, and defaults to `KAFKA_HOME`. `fetching` is called before a download.
-    pub fn find(wanted: Option<&Path>, cache: &Path, fetching: impl FnOnce(&str)) -> Result<Installation, Error> {
-        let mut home = wanted
+    /// Finds Kafka, downloading it if necessary. `requested` is a folder or a version, and defaults to `KAFKA_HOME`.
+    /// `fetching` is called before a download.
+    pub fn find(requested: Option<&Path>, cache: &Path, fetching: impl FnOnce(&str)) -> Result<Installation, Error> {
+        let mut home = requested
             .map(Path::to_owned)
             .or_else(|| variable("KAFKA_HOME"))
             .ok_or(Error::NotNamed)?;
@@ -80,7 +81,7 @@ impl Installation {
         let version = version.ok_or_else(|| Error::NoJars(terminal(&home.to_string_lossy())))?;
         check_version(&version)?;
         let (java, java_version) = find_java()?;
-        // The JVM refuses a class archive once a jar has another size or time.
+        // Include the jars' sizes and mtimes in the key, since the JVM rejects a class archive once either has changed.
         let stamps = jars
             .iter()
             .map(|jar| fs::metadata(jar).ok().map(|file| (file.len(), file.modified().ok())));
@@ -96,18 +97,18 @@ impl Installation {
         })
     }
 
-    /// Whether it is at least the version that the model calls `version`.
+    /// Whether this release is at least the model's `version`.
     pub fn is_at_least(&self, version: KafkaVersion) -> bool {
         numbers(&self.version).ge(numbers(&version.to_string()))
     }
 
-    /// Such as `4.4.0`.
+    /// The release number, such as `4.4.0`.
     pub fn version(&self) -> &str {
         &self.version
     }
 
-    /// Makes the JVM's class archive, which halves the cost of starting a node, unless that has been done. `run` must
-    /// run one node of the installation that it gets, and shut it down.
+    /// Creates the JVM's class archive unless it exists. The archive halves the cost of starting a node. `run` must
+    /// start one node of the installation passed to it, and shut it down.
     pub fn archive_classes(&self, run: impl FnOnce(Installation) -> io::Result<()>) -> io::Result<()> {
         make_once(&self.cache.join("classes"), |folder| {
             run(Installation {
@@ -117,7 +118,7 @@ impl Installation {
         })
     }
 
-    /// The command line up to the main class.
+    /// The JVM's command line, up to but excluding the main class.
     pub(crate) fn jvm(&self) -> Vec<OsString> {
         let (flag, archive) = match &self.new_archive {
             Some(archive) => ("-XX:ArchiveClassesAtExit=", archive.clone()),
@@ -181,7 +182,7 @@ fn numbers(version: &str) -> impl Iterator<Item = u32> {
 }
 
 fn check_version(version: &str) -> Result<(), Error> {
-    // Simulated clients use the API versions of one of these two releases.
+    // Only 3.9 and 4.1 or later work, since simulated clients use the API versions of one of those two releases.
     if numbers(version).lt([4, 1]) && numbers(version).take(2).ne([3, 9]) {
         Err(Error::OldKafka(terminal(version)))
     } else {
@@ -203,7 +204,7 @@ fn version_of(jar: &Path) -> Option<String> {
     Some(version.to_owned())
 }
 
-/// Returns the executable, and what it says of its version.
+/// Returns the `java` executable and its `--version` output.
 fn find_java() -> Result<(PathBuf, String), Error> {
     let java = match variable("JAVA_HOME") {
         Some(home) => std::path::absolute(home)?.join("bin/java"),
@@ -215,11 +216,12 @@ fn find_java() -> Result<(PathBuf, String), Error> {
         .output();
     let output = output.map_err(|error| Error::Java(format!("`{name}` cannot be run: {error}")))?;
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    // Java 8 does not know the flag, and so prints no number.
+    // Java 8 does not know `--version`, and so prints no number.
     if text.split_whitespace().find_map(|word| numbers(word).next()) < Some(OLDEST_JAVA) {
         return Err(Error::Java(format!("`{name}` is older")));
     }
-    // `java` may be a version manager's script, which needs variables that a node does not get.
+    // Resolve the real executable: `java` may be a version manager's script, which needs variables that a node does not
+    // get.
     let settings = String::from_utf8_lossy(&output.stderr);
     let home = settings
         .lines()
@@ -258,7 +260,8 @@ fn check_output(step: &str, output: &std::process::Output) -> Result<(), Error> 
     })
 }
 
-/// Makes a folder unless it exists. It appears whole or not at all, also if several processes make it at once.
+/// Creates and fills a folder unless it exists. The folder appears atomically, even if several processes create it at
+/// once.
 fn make_once<E: From<io::Error>>(folder: &Path, fill: impl FnOnce(&Path) -> Result<(), E>) -> Result<(), E> {
     if folder.is_dir() {
         return Ok(());

@@ -4,21 +4,21 @@
 //! nodes and holds the sockets. It translates messages with a [`Codec`], so that faults, simulated clients and checks
 //! see the same types as with the model.
 //!
-//! Kafka reports no facts, so [`Facts`] derives them from the nodes' segment files and responses. It sends no request of
-//! its own, and so does not disturb the trial.
+//! Unlike the model, real Kafka reports no trace events, so [`Monitor`] derives them from the nodes' segment files and
+//! responses. It sends no requests of its own, and so does not disturb the trial.
 
 mod authorizer;
 mod cluster;
-#[cfg(target_os = "linux")]
-mod facts;
 mod installation;
+#[cfg(target_os = "linux")]
+mod monitor;
 mod protocol;
 mod segment_sizes;
 mod settings;
 
 pub use cluster::{CLIENT_PORT, Cluster, Layout, Node};
-#[cfg(target_os = "linux")]
-pub use facts::{Facts, UnsyncedFrom};
 pub use installation::{Error, Installation};
-pub use protocol::{Codec, Pending, api_of, is_refusal, login};
+#[cfg(target_os = "linux")]
+pub use monitor::{Monitor, UnsyncedFrom};
+pub use protocol::{Codec, Pending, api_of, is_error_response, login};
 pub use segment_sizes::raise_segment_sizes;

@@ -1,5 +1,5 @@
-//! Segments below Kafka's minimum size. Only the topic config `internal.segment.bytes`, which Kafka has for its own
-//! tests, allows them. It overrides `segment.bytes`, and has no default among the broker's settings.
+//! Gives real nodes segments below Kafka's minimum size. Only the topic config `internal.segment.bytes`, which Kafka
+//! has for its own tests, allows them. It overrides `segment.bytes`, and has no broker-level default.
 
 use broker_core::config::{BrokerConfig, ConfigChange, Difference, KafkaVersion};
 use broker_core::types::TopicName;
@@ -16,7 +16,8 @@ fn minimum(version: KafkaVersion) -> u64 {
     }
 }
 
-/// Raises each segment size to one that Kafka accepts. The nodes get the smaller ones in another way.
+/// Raises each segment size to the minimum that Kafka accepts. The nodes get smaller sizes through
+/// `internal.segment.bytes` instead.
 pub fn raise_segment_sizes(scenario: &mut Scenario) {
     scenario.cluster.config = raised(&scenario.cluster.config);
     for topic in &mut scenario.topics {
@@ -51,7 +52,8 @@ pub(crate) fn internal_value(version: KafkaVersion, bytes: u64) -> Option<String
     (bytes < minimum(version)).then(|| bytes.to_string())
 }
 
-/// The change of `internal.segment.bytes` without which a change of `segment.bytes` would have no effect.
+/// The change to `internal.segment.bytes` that must accompany a change to `segment.bytes`, which it would otherwise
+/// override.
 pub(crate) fn internal_change(
     version: KafkaVersion,
     changes: &[(String, ConfigChange)],

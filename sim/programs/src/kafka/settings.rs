@@ -1,4 +1,4 @@
-//! Settings as Kafka takes them: by key, as text.
+//! Converts settings to the key-value text that Kafka reads.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,8 @@ pub(crate) fn changed<T: Serialize>(config: &T, defaults: &T) -> BTreeMap<String
     changed.map(|(key, value)| (key.clone(), text(value))).collect()
 }
 
-/// The text of a Java properties file. Such a file is read as Latin-1, and a zone or a path may have any character.
+/// Formats `settings` as a Java properties file. Values are escaped, since the file is read as Latin-1, and a zone or a
+/// path may contain any character.
 pub(crate) fn properties(settings: &BTreeMap<String, String>) -> String {
     let mut text = String::new();
     for (key, value) in settings {

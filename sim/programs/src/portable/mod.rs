@@ -1,7 +1,7 @@
 //! Keeps this machine's paths and the user's secrets out of scenarios with real programs.
 //!
-//! [`detach`] takes them out when a file is loaded, and [`attach`] puts them back into a copy just before programs
-//! start. Whatever is written in between, be it a finding, a corpus or a report, can be uploaded and runs elsewhere.
+//! [`detach`] removes paths and secrets when a file is loaded, and [`attach`] restores them in a copy just before
+//! programs start. Any finding, corpus or report written in between is safe to upload and runs on other machines.
 
 mod origin;
 mod secrets;
@@ -17,20 +17,21 @@ use reports::escape::{printable, terminal};
 use sim_runner::load::files::{self, Loaded};
 use sim_scenario::scenario::write::to_toml;
 use sim_scenario::scenario::{MainCommand, Ready, Role, Scenario};
-use sim_scenario::secrets::named;
+use sim_scenario::secrets::detect;
 
 use crate::gateway::expand;
 pub use origin::relative;
 pub use secrets::{Values, inherited as inherited_secrets};
 
-/// What was taken out of the scenarios of one origin.
+/// The machine-specific folder and secrets that [`detach`] removed from the scenarios of one origin.
 #[derive(Clone)]
 struct Local {
     folder: PathBuf,
     secrets: Values,
 }
 
-/// By origin. This is kept beside the scenarios because hunts and shrinking pass those around as text.
+/// The detached values, keyed by origin. They are stored outside the scenarios because hunts and shrinking pass
+/// scenarios around as text.
 fn locals() -> MutexGuard<'static, BTreeMap<String, Local>> {
     static LOCALS: Mutex<BTreeMap<String, Local>> = Mutex::new(BTreeMap::new());
     LOCALS.lock().unwrap_or_else(PoisonError::into_inner)
@@ -40,8 +41,8 @@ fn warn(warning: &str) {
     let _ = writeln!(io::stderr(), "warning: {}", terminal(warning));
 }
 
-/// Gives a scenario an `origin`, folders that are relative to that, and placeholders for its secrets. `command`
-/// replaces its own.
+/// Sets a scenario's `origin`, makes its folders relative to the origin, and replaces its secrets with placeholders.
+/// `command`, if given, overrides the scenario's command.
 pub fn detach(loaded: &mut Loaded, command: Option<MainCommand>) -> io::Result<()> {
     let scenario = &mut loaded.scenario;
     let has_own_programs = !scenario.program_texts().is_empty();
@@ -59,7 +60,8 @@ pub fn detach(loaded: &mut Loaded, command: Option<MainCommand>) -> io::Result<(
         (name, folder)
     } else {
         if !has_own_programs && origin::repository(&current).is_some_and(|root| !file.starts_with(root)) {
-            // The command moves with its repository, and a cluster's file from elsewhere does not.
+            // Anchor the origin in the current repository: the command belongs to it, while the cluster's scenario file
+            // lies outside.
             file = current.join(file.file_name().unwrap_or_default());
         }
         let name = origin::of(&file, &current).to_string_lossy().into_owned();
@@ -74,7 +76,7 @@ pub fn detach(loaded: &mut Loaded, command: Option<MainCommand>) -> io::Result<(
     secrets.collect(&texts);
     secrets.check_size(&texts)?;
     scenario.rewrite_program_texts(|role, text| match role {
-        // Another path might need quotes.
+        // Leave paths in scripts alone, because a substituted path might need shell quoting.
         Role::Script => secrets.conceal(role, text),
         _ => origin::detach(&secrets.conceal(role, text), &folder),
     });
@@ -90,7 +92,7 @@ pub fn detach(loaded: &mut Loaded, command: Option<MainCommand>) -> io::Result<(
 
     let mut locals = locals();
     if locals.get(&name).is_some_and(|known| known.folder != folder) {
-        // Findings of two clones are loaded at once.
+        // Findings from two clones are loaded at once, so use the absolute path to tell their origins apart.
         name = folder
             .join(Path::new(&name).file_name().unwrap_or_default())
             .to_string_lossy()
@@ -106,7 +108,7 @@ pub fn detach(loaded: &mut Loaded, command: Option<MainCommand>) -> io::Result<(
     check_expansions(&attach(scenario))
 }
 
-/// Refuses a program that could not be started with the values of its `${NAME}`s.
+/// Fails if a program's `${NAME}` references cannot be expanded, which would keep it from starting.
 fn check_expansions(attached: &Scenario) -> io::Result<()> {
     for group in &attached.programs {
         let refusal = |cause| io::Error::other(format!("in the program `{}`, {cause}", printable(&group.name)));
@@ -151,7 +153,8 @@ fn open_origin(
     folder.canonicalize()
 }
 
-/// A placeholder that the origin does not define takes the variable of its name, or else a stand-in.
+/// Finds values for the placeholders that the origin does not define: the environment variable of the same name, or
+/// else a dummy value.
 fn fill_placeholders(texts: &[(Role, String)], secrets: &mut Values) -> io::Result<()> {
     let defined = secrets.clone();
     for (role, text) in texts {
@@ -181,14 +184,21 @@ fn fill_placeholders(texts: &[(Role, String)], secrets: &mut Values) -> io::Resu
     Ok(())
 }
 
-/// Adds the inherited secrets that a shell has pasted into a command, under the names of their variables.
+/// Adds secrets from the environment that a shell has expanded into a command, named after their variables.
 fn collect_inherited(scenario: &Scenario, texts: &[(Role, String)], secrets: &mut Values) {
     for (name, value) in secrets::inherited() {
-        // A user of `[security]` has a stricter rule: such a scenario is refused.
-        let is_candidate = !named::is_ordinary_word(&value) && !is_password_variable(scenario, &name);
+        // Passwords of `[security]` users follow a stricter rule: a scenario that contains one is rejected.
+        let is_candidate = !detect::is_ordinary_word(&value) && !is_password_variable(scenario, &name);
         if is_candidate && texts.iter().any(|(_, text)| text.contains(&value)) {
-            let is_whole = env::var(&name).is_ok_and(|whole| whole == value);
-            secrets.add(&if is_whole { name } else { format!("{name}_SECRET") }, &value);
+            let is_entire_value = env::var(&name).is_ok_and(|whole| whole == value);
+            secrets.add(
+                &if is_entire_value {
+                    name
+                } else {
+                    format!("{name}_SECRET")
+                },
+                &value,
+            );
         }
     }
 }
@@ -204,7 +214,8 @@ fn directories(scenario: &mut Scenario) -> impl Iterator<Item = &mut Option<Stri
     [&mut scenario.directory].into_iter().chain(command)
 }
 
-/// The scenario as its programs get it, with absolute folders and its secrets. It must not be written anywhere.
+/// Returns a copy of the scenario with absolute folders and real secrets, for starting its programs. The copy must not
+/// be written anywhere.
 pub fn attach(scenario: &Scenario) -> Scenario {
     let mut attached = scenario.clone();
     attached.cases = None;
@@ -225,7 +236,7 @@ fn local(scenario: &Scenario) -> Option<Local> {
     locals().get(scenario.origin.as_ref()?).cloned()
 }
 
-/// What to redact in the output of a scenario's programs, and of a command with these arguments.
+/// The values to redact from the output of a scenario's programs, and of a command with these arguments.
 pub fn secret_values(scenario: &Scenario, arguments: &[OsString]) -> Vec<String> {
     let arguments: Vec<String> = arguments
         .iter()
@@ -238,15 +249,15 @@ pub fn secret_values(scenario: &Scenario, arguments: &[OsString]) -> Vec<String>
             .flat_map(|local| local.secrets.0.into_values()),
     );
     let attached = attach(scenario);
-    // A server logs one cookie, and not the whole header.
+    // A server may log a single cookie rather than the whole header, so redact each cookie's value.
     let headers = attached.requests.iter().flat_map(|request| &request.headers);
     for (_, header) in headers.filter(|(name, _)| name.eq_ignore_ascii_case("cookie")) {
-        let header = named::referenced(header)
+        let header = detect::referenced(header)
             .and_then(|name| env::var(name).ok())
             .unwrap_or(header.clone());
         for (_, value) in header.split(';').filter_map(|cookie| cookie.split_once('=')) {
-            let value = named::referenced(value).map_or(Some(value.to_owned()), |name| env::var(name).ok());
-            values.extend(value.filter(|value| !named::is_ordinary_word(value)));
+            let value = detect::referenced(value).map_or(Some(value.to_owned()), |name| env::var(name).ok());
+            values.extend(value.filter(|value| !detect::is_ordinary_word(value)));
         }
     }
     let mut texts = attached.program_texts();
@@ -257,18 +268,18 @@ pub fn secret_values(scenario: &Scenario, arguments: &[OsString]) -> Vec<String>
             .map(|pair| (Role::ArgumentAfter(pair[0].clone()), pair[1].clone())),
     );
     for (role, text) in texts {
-        for secret in named::find(&role, &text) {
+        for secret in detect::find(&role, &text) {
             let value = &text[secret.range];
-            values.extend(named::referenced(value).map_or(Some(value.to_owned()), |name| env::var(name).ok()));
-            // The default in `${NAME:-VALUE}`.
+            values.extend(detect::referenced(value).map_or(Some(value.to_owned()), |name| env::var(name).ok()));
+            // Also redact the default value in `${NAME:-VALUE}`.
             values.extend(
-                named::find(&Role::Script, value)
+                detect::find(&Role::Script, value)
                     .into_iter()
                     .map(|inner| value[inner.range].to_owned()),
             );
         }
     }
-    // JSON's `"token": null,` is found with its punctuation.
+    // Ignore JSON literals such as `"token": null,`, whose match includes the trailing punctuation.
     values.retain(|value| !matches!(value.trim_end_matches([',', '}', ']']), "null" | "true" | "false"));
     // A password that is also the name of a topic or a user is public, and hiding it would garble the logs.
     let public = to_toml(scenario).replace("${secret:", " ");
@@ -277,6 +288,6 @@ pub fn secret_values(scenario: &Scenario, arguments: &[OsString]) -> Vec<String>
             .split(|character: char| !character.is_alphanumeric())
             .any(|word| word == value)
     };
-    values.retain(|value| !named::is_ordinary_word(value) || !is_public(value));
+    values.retain(|value| !detect::is_ordinary_word(value) || !is_public(value));
     values
 }

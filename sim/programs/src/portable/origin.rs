@@ -1,4 +1,4 @@
-//! The `origin` of a scenario: the path of its file within the project, by which any clone finds the programs.
+//! A scenario's `origin`: the path of its file within the project, which lets any clone locate the programs.
 //!
 //! All paths here are canonical, and `current` is the working directory.
 
@@ -19,16 +19,17 @@ pub(super) fn of<'a>(file: &'a Path, current: &Path) -> &'a Path {
     roots.find_map(|root| file.strip_prefix(root).ok()).unwrap_or(file)
 }
 
-/// Finds the origin around the file that names it, or else around `current`.
+/// Searches for the origin near `file`, which refers to it, and then near `current`.
 pub(super) fn find(origin: &Path, file: &Path, current: &Path) -> Option<PathBuf> {
-    // The root of this copy may lie deeper than that of the first.
-    let tails: Vec<PathBuf> = (0..origin.iter().count())
+    // This copy of the project may be rooted deeper than the original, so also try each suffix of the path.
+    let suffixes: Vec<PathBuf> = (0..origin.iter().count())
         .map(|skipped| origin.iter().skip(skipped).collect())
         .collect();
-    // A scenario may be hunted from a folder beside it, which has another of the same name.
-    let workplace = repository(current).unwrap_or(current);
-    let whole_path_from = |folder: &Path| {
-        let levels = if folder == workplace && tails.len() > 1 {
+    // A hunt may run in a sibling folder that has its own scenario of the same name, so first try the full path from
+    // each ancestor.
+    let workspace = repository(current).unwrap_or(current);
+    let full_path_from = |folder: &Path| {
+        let levels = if folder == workspace && suffixes.len() > 1 {
             usize::MAX
         } else {
             1
@@ -39,20 +40,20 @@ pub(super) fn find(origin: &Path, file: &Path, current: &Path) -> Option<PathBuf
     for start in [file, current] {
         if let Some(root) = repository(start) {
             let folders = || start.ancestors().take_while(|folder| folder.starts_with(root));
-            candidates.extend(whole_path_from(root));
+            candidates.extend(full_path_from(root));
             candidates.extend(
-                tails
+                suffixes
                     .iter()
-                    .flat_map(|tail| folders().map(move |folder| folder.join(tail))),
+                    .flat_map(|suffix| folders().map(move |folder| folder.join(suffix))),
             );
         } else {
-            // What lies in `/tmp` beside a download is not its project.
+            // Stop at shared folders such as `/tmp`: the files next to a download are not its project.
             let folders = start
                 .ancestors()
                 .take_while(|folder| *folder == current || !is_shared(folder));
             for folder in folders {
-                candidates.extend(whole_path_from(folder));
-                candidates.extend(tails.iter().map(|tail| folder.join(tail)));
+                candidates.extend(full_path_from(folder));
+                candidates.extend(suffixes.iter().map(|suffix| folder.join(suffix)));
             }
         }
     }
@@ -73,7 +74,8 @@ fn is_shared(folder: &Path) -> bool {
     fs::metadata(folder).is_ok_and(|metadata| metadata.permissions().mode() & STICKY != 0)
 }
 
-/// A kept trial has a `scenario.toml` too, and a finding may be given its origin's name.
+/// Whether `file` exists and has no `origin` of its own. The name is not enough: a kept trial also has a
+/// `scenario.toml`, and a finding may be named like its origin.
 fn is_original(file: &Path) -> bool {
     let has_origin = |text: String| {
         text.parse::<toml::Table>()
@@ -82,7 +84,8 @@ fn is_original(file: &Path) -> bool {
     file.is_file() && !fs::read_to_string(file).is_ok_and(has_origin)
 }
 
-/// The way from a folder to a path. `None` if they share only the root, and so do not move together.
+/// The relative path from the folder `from` to `to`. `None` if they share only the file system root, and so would not
+/// be moved together.
 pub fn relative(from: &Path, to: &Path) -> Option<PathBuf> {
     let shared = from
         .components()
@@ -93,7 +96,8 @@ pub fn relative(from: &Path, to: &Path) -> Option<PathBuf> {
     (shared >= 2).then(|| up.chain(to.components().skip(shared)).collect())
 }
 
-/// Rewrites the absolute paths into the project in a text such as `--config=/home/me/shop/a.yml`, or in a class path.
+/// Replaces absolute paths into the project with `${origin}` paths, in text such as `--config=/home/me/shop/a.yml` or a
+/// class path.
 pub(super) fn detach(text: &str, folder: &Path) -> String {
     let project = repository(folder).unwrap_or(folder);
     let Some(prefix) = project

@@ -5,23 +5,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::{env, io};
 
 use sim_scenario::scenario::Role;
-use sim_scenario::secrets::named::{self, is_literal, is_ordinary_word};
+use sim_scenario::secrets::detect::{self, is_literal, is_ordinary_word};
 
 const OPENING: &str = "${secret:";
-/// The most that the placeholders of one scenario may stand for.
+/// The maximum total size of the values of one scenario's placeholders, in bytes.
 const MAX_REVEALED: usize = 16 << 20;
 
 /// The values of placeholders, by name.
 #[derive(Clone, Default)]
 pub struct Values(pub BTreeMap<String, String>);
 
-/// The secrets in Trial's own environment, each with the variable that is or contains it.
+/// The secrets in Trial's own environment, as (variable name, secret). A secret may be only part of the variable's
+/// value.
 pub fn inherited() -> Vec<(String, String)> {
     let mut secrets = Vec::new();
     for (name, value) in env::vars_os() {
         let name = name.to_string_lossy().into_owned();
         let value = value.to_string_lossy();
-        for secret in named::find(&Role::Variable(name.clone()), &value) {
+        for secret in detect::find(&Role::Variable(name.clone()), &value) {
             secrets.push((name.clone(), value[secret.range].to_owned()));
         }
     }
@@ -38,10 +39,10 @@ pub(super) fn placeholders(text: &str) -> BTreeSet<&str> {
 }
 
 impl Values {
-    /// Adds the secrets of these texts. The same texts give the same names, wherever they are read.
+    /// Adds the secrets found in `texts`. The same texts yield the same names on every machine.
     pub fn collect(&mut self, texts: &[(Role, String)]) {
         for (role, text) in texts {
-            for secret in named::find(role, text) {
+            for secret in detect::find(role, text) {
                 if is_literal(&text[secret.range.clone()]) {
                     self.add(&secret.name, &text[secret.range]);
                 }
@@ -49,7 +50,8 @@ impl Values {
         }
     }
 
-    /// One value has one name, so that a client and its server still agree if it is replaced by a stand-in.
+    /// Adds a value unless it already has a name. With one name per value, a client and its server still agree if a
+    /// dummy value is substituted.
     pub fn add(&mut self, name: &str, value: &str) {
         if self.name_of(value).is_none() {
             let mut names = [name.to_owned()]
@@ -66,9 +68,13 @@ impl Values {
         self.0.iter().find(|(_, known)| *known == value).map(|(name, _)| name)
     }
 
-    /// Replaces each value where it is named as a secret, and also elsewhere unless it is an ordinary word.
+    /// Replaces each secret with its placeholder where the text labels it as a secret, and also elsewhere unless it is
+    /// an ordinary word.
     pub fn conceal(&self, role: &Role, text: &str) -> String {
-        let mut ranges: Vec<_> = named::find(role, text).into_iter().map(|secret| secret.range).collect();
+        let mut ranges: Vec<_> = detect::find(role, text)
+            .into_iter()
+            .map(|secret| secret.range)
+            .collect();
         for value in self.0.values().filter(|value| !is_ordinary_word(value)) {
             ranges.extend(text.match_indices(value).map(|(start, _)| start..start + value.len()));
         }

@@ -9,7 +9,7 @@ use rustls::pki_types::CertificateDer;
 
 use crate::security::entropy::{Entropy, Key};
 
-/// Its key is never written, and is dropped before the trial starts.
+/// The CA. Its private key is never written to disk, and is dropped before the trial starts.
 pub(crate) struct Authority<'a> {
     issuer: CertifiedIssuer<'static, Key>,
     entropy: &'a Entropy,
@@ -35,7 +35,8 @@ impl<'a> Authority<'a> {
         self.issuer.der()
     }
 
-    /// Clients verify the host that they bootstrap from, and then the advertised one.
+    /// Issues the brokers' certificate for `names` and localhost, because clients verify both the bootstrap host and
+    /// the advertised host.
     pub fn brokers(&self, names: &[&str]) -> Result<Identity, rcgen::Error> {
         let hosts = [names, &["localhost", "127.0.0.1", "::1"]].concat();
         self.issue("Trial broker", &hosts, ExtendedKeyUsagePurpose::ServerAuth)

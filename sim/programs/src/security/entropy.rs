@@ -1,8 +1,8 @@
 //! Random bytes, and the keys and key exchanges that need them.
 //!
-//! rustls and rcgen would take these from the system. A program's memory, and so its course in virtual time, depends on
-//! what it receives, down to the length of a signature. `ring` accepts no generator from its caller, so these
-//! operations use `p256` and `x25519-dalek`.
+//! By default, rustls and rcgen use the system's randomness. That would break determinism: a program's memory, and so
+//! its behaviour in virtual time, depends on what it receives, down to the length of a signature. `ring` does not
+//! accept a custom generator, so these operations use `p256` and `x25519-dalek`.
 
 use std::io;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use rustls::sign::{Signer, SigningKey};
 use rustls::{NamedGroup, PeerMisbehaved, SignatureAlgorithm, SignatureScheme};
 use x25519_dalek::{X25519_BASEPOINT_BYTES, x25519};
 
-/// A stream of random bytes: HMAC in counter mode. Clones share it.
+/// A stream of random bytes: HMAC in counter mode. Clones share one stream.
 #[derive(Clone, Debug)]
 pub struct Entropy(Arc<(hmac::Key, AtomicU64)>);
 
@@ -44,14 +44,14 @@ impl Entropy {
         tag.as_ref().try_into().expect("SHA-256 has 32 bytes")
     }
 
-    /// 128 bits as text.
-    pub(crate) fn word(&self) -> String {
+    /// 128 random bits as a hex string.
+    pub(crate) fn hex_string(&self) -> String {
         let half = *self.block().first_chunk().expect("a block is longer");
         format!("{:032x}", u128::from_le_bytes(half))
     }
 
     fn p256_key(&self) -> SecretKey {
-        // One block in 2^32 is no valid scalar.
+        // Retry, because one block in 2^32 is not a valid scalar.
         loop {
             if let Ok(secret) = SecretKey::from_slice(&self.block()) {
                 return secret;
@@ -59,7 +59,8 @@ impl Entropy {
         }
     }
 
-    /// `ring`'s cipher suites with this stream. rustls wants static references, so a few hundred bytes are leaked.
+    /// A crypto provider with `ring`'s cipher suites that draws from this stream. rustls requires static references, so
+    /// a few hundred bytes are leaked.
     #[expect(
         deprecated,
         reason = "it lacks post-quantum key exchange, which a test cluster does not need"
@@ -165,7 +166,8 @@ impl ActiveKeyExchange for P256Exchange {
     }
 }
 
-/// An ECDSA key on P-256, for rcgen and rustls. Its signatures need no randomness (RFC 6979). Java 11 lacks Ed25519.
+/// An ECDSA P-256 key for rcgen and rustls. Its signatures are deterministic (RFC 6979). Ed25519 is not used because
+/// Java 11 lacks it.
 #[derive(Clone, Debug)]
 pub(crate) struct Key {
     secret: ecdsa::SigningKey,

@@ -1,7 +1,7 @@
 //! TLS and SASL for real clients, as a Kafka broker does them.
 //!
-//! A [`Realm`] has a trial's secrets, and makes a [`Tls`] and a [`Sasl`] for each connection. Neither has a socket or a
-//! clock, and all their randomness comes from the realm's [`Entropy`], so that a seed can repeat every byte.
+//! A [`Realm`] holds a trial's secrets, and creates a [`Tls`] and a [`Sasl`] for each connection. Neither uses a socket
+//! or a clock, and all their randomness comes from the realm's [`Entropy`], so a seed reproduces every byte.
 
 mod certificates;
 mod entropy;

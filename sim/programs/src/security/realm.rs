@@ -1,4 +1,4 @@
-//! A trial's secrets, and the files and variables in which its clients find theirs.
+//! A trial's secrets, and the files and environment variables that pass them to clients.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -20,7 +20,7 @@ use crate::security::sasl::{Policy, Sasl};
 use crate::security::tls::{self, Tls};
 use crate::security::users::User;
 
-/// Shorter passwords occur in ordinary output, which redacting them would garble.
+/// The allowed password lengths, in bytes. Shorter passwords occur in ordinary output, which redaction would garble.
 const PASSWORD_LENGTHS: core::ops::RangeInclusive<usize> = 8..=1_024;
 
 /// The users and the certificate authority of one trial.
@@ -32,18 +32,18 @@ pub struct Realm {
     variables: Vec<(String, String)>,
 }
 
-/// Where clients find what they need to connect.
+/// The paths of the credential files that clients need to connect.
 #[derive(Clone, Debug)]
 pub struct Files {
-    /// Has `USER.password` and `USER.pem`.
+    /// The folder with `USER.password` and `USER.pem`.
     pub folder: PathBuf,
-    /// The certificate of the CA, with TLS.
+    /// The CA certificate. `None` without TLS.
     pub ca: Option<PathBuf>,
 }
 
 impl Realm {
-    /// Makes what `[security]` asks for, if the scenario has it. `host` is the advertised one, and `variable` reads the
-    /// environment.
+    /// Builds the realm from the scenario's `[security]` section, if any. `host` is the advertised host, and `variable`
+    /// reads an environment variable.
     pub fn of(
         scenario: &Scenario,
         host: &str,
@@ -63,7 +63,7 @@ impl Realm {
             ));
         }
         for user in &security.users {
-            let mut password = entropy.word();
+            let mut password = entropy.hex_string();
             if let Some(name) = &user.password_env {
                 if let Some((_, shared)) = variables.iter().find(|(known, _)| known == name) {
                     password.clone_from(shared);
@@ -99,7 +99,7 @@ impl Realm {
         &self.policy.security
     }
 
-    /// The encryption of a new connection, if it has any.
+    /// The TLS state for a new connection. `None` if the protocol has no TLS.
     pub fn tls(&self) -> Option<Tls> {
         self.security()
             .protocol
@@ -107,7 +107,7 @@ impl Realm {
             .then(|| Tls::new(&self.tls, &self.policy.users))
     }
 
-    /// The login of a new connection, if it needs one.
+    /// The SASL state for a new connection. `None` if the protocol has no SASL.
     pub fn sasl(&self) -> Option<Sasl> {
         self.security()
             .protocol
@@ -115,14 +115,14 @@ impl Realm {
             .then(|| Sasl::new(Arc::clone(&self.policy)))
     }
 
-    /// Decides whether the logins of a user fail from now on.
+    /// Revokes or restores a user's credentials. Logins fail while they are revoked.
     pub fn set_revoked(&self, name: &str, is_revoked: bool) {
         if let Some(user) = self.policy.user(name) {
             user.is_revoked.store(is_revoked, Ordering::Relaxed);
         }
     }
 
-    /// Creates `folder` with the clients' files. Only their owner can read the secret ones.
+    /// Creates `folder` with the clients' files. Secret files are readable only by their owner.
     pub fn write_files(&self, folder: &Path) -> io::Result<()> {
         fs::create_dir_all(folder)?;
         if let Some(path) = self.files(folder).ca {
@@ -174,10 +174,10 @@ impl Realm {
         variables
     }
 
-    /// Removes its secrets from one stream of output.
+    /// A redactor that removes the realm's passwords and private keys from one output stream.
     pub fn redactor(&self) -> Redactor {
         Redactor::new(self.policy.users.iter().flat_map(|user| {
-            // Line by line, because logs escape or indent line breaks.
+            // Match private keys line by line, because logs escape or indent line breaks.
             let key = user.identity.key_pem.lines().filter(|line| !line.starts_with('-'));
             key.chain([user.password.as_str()])
         }))

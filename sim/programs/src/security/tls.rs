@@ -1,4 +1,4 @@
-//! TLS 1.2 and 1.3, from bytes to bytes.
+//! TLS 1.2 and 1.3 on byte buffers, without I/O.
 
 use core::time::Duration;
 use std::io::{self, Read, Write};
@@ -21,7 +21,7 @@ use crate::security::certificates::Authority;
 use crate::security::entropy::Entropy;
 use crate::security::users::{Failure, Session, User};
 
-/// The broker's end of one connection. After each call, send what [`Tls::take_output`] has.
+/// The broker's end of one connection. After each call, send the bytes that [`Tls::take_output`] returns.
 pub struct Tls {
     connection: ServerConnection,
     users: Arc<[User]>,
@@ -30,7 +30,7 @@ pub struct Tls {
 impl Tls {
     pub(crate) fn new(config: &Arc<ServerConfig>, users: &Arc<[User]>) -> Tls {
         let mut connection = ServerConnection::new(Arc::clone(config)).expect("the fragment size is the default");
-        // The caller bounds what is unsent.
+        // The caller limits the amount of unsent data.
         connection.set_buffer_limit(None);
         Tls {
             connection,
@@ -38,8 +38,8 @@ impl Tls {
         }
     }
 
-    /// Takes the client's bytes, and appends what they decrypt to. Returns the session of the client's certificate if
-    /// they complete a handshake that has one.
+    /// Decrypts the client's bytes and appends them to `plaintext`. Returns a session if they complete a handshake with
+    /// a client certificate.
     pub fn receive(&mut self, mut input: &[u8], plaintext: &mut BytesMut) -> Result<Option<Session>, Failure> {
         let was_handshaking = self.connection.is_handshaking();
         let broken = |error: io::Error| Failure::Rejected(format!("TLS failed: {error}"));
@@ -112,7 +112,7 @@ fn owner<'a>(users: &'a [User], certificate: &CertificateDer<'_>) -> Option<&'a 
 pub(crate) fn config(
     authority: &Authority<'_>,
     hosts: &[&str],
-    demand: ClientAuth,
+    client_auth: ClientAuth,
     users: &Arc<[User]>,
     entropy: &Entropy,
 ) -> io::Result<ServerConfig> {
@@ -121,7 +121,7 @@ pub(crate) fn config(
     let chains = WebPkiClientVerifier::builder_with_provider(roots.into(), Arc::clone(&provider));
     let verifier = Verifier {
         chains: chains.build().map_err(io::Error::other)?,
-        demand,
+        client_auth,
         users: Arc::clone(users),
     };
     let brokers = authority.brokers(hosts).map_err(io::Error::other)?;
@@ -147,21 +147,21 @@ impl TimeProvider for FixedTime {
     }
 }
 
-/// The usual verification of client certificates, and that of revoked users.
+/// Verifies client certificates as usual, and also rejects revoked users.
 #[derive(Debug)]
 struct Verifier {
     chains: Arc<dyn ClientCertVerifier>,
-    demand: ClientAuth,
+    client_auth: ClientAuth,
     users: Arc<[User]>,
 }
 
 impl ClientCertVerifier for Verifier {
     fn offer_client_auth(&self) -> bool {
-        self.demand != ClientAuth::None
+        self.client_auth != ClientAuth::None
     }
 
     fn client_auth_mandatory(&self) -> bool {
-        self.demand == ClientAuth::Required
+        self.client_auth == ClientAuth::Required
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {

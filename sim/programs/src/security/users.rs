@@ -1,4 +1,4 @@
-//! Who can log in, and what comes of trying.
+//! Users, and the results of their login attempts.
 
 use core::fmt;
 use core::time::Duration;
@@ -26,7 +26,7 @@ impl User {
     }
 }
 
-/// It shows no secret.
+/// Prints only the name, so that no secret leaks.
 impl fmt::Debug for User {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.name.fmt(f)
@@ -38,7 +38,7 @@ impl fmt::Debug for User {
 pub struct Session {
     /// The name of the principal.
     pub user: String,
-    /// How long it lasts, if it expires.
+    /// The session's lifetime. `None` if it never expires.
     pub lifetime: Option<Duration>,
 }
 
@@ -47,7 +47,8 @@ pub struct Session {
 pub enum Failure {
     /// A fault has revoked this user's credentials.
     Revoked(String),
-    /// The client is at fault. The text quotes nothing that it sent: even a user name may be a misplaced password.
+    /// The client made a mistake. The message quotes nothing that the client sent: even a user name may be a misplaced
+    /// password.
     Rejected(String),
 }
 

@@ -20,12 +20,12 @@ use toml::{Table, Value};
 
 use super::DiagnoseError;
 
-/// Holds the index that a fault or a change of rate had at first. It is never written.
+/// An internal key that holds the original index of a fault or rate change. It is never written to a file.
 const ORIGIN: &str = "origin";
 /// The lists whose items have a `rate` and a `schedule`.
 const LOADS: [&str; 2] = ["producers", "requests"];
 
-/// The keys of the tables of Kafka's settings.
+/// The keys whose values are tables of Kafka settings.
 const SETTINGS: [&str; 3] = ["config", "consumer", "producer"];
 
 /// A step from a table or a list to a value in it.
@@ -35,7 +35,7 @@ enum Step {
     Index(usize),
 }
 
-/// The way from the top of a document to a value.
+/// The path from the root of a document to a value.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct Path(Vec<Step>);
 
@@ -44,7 +44,7 @@ impl Path {
         Path::default().key_of(key)
     }
 
-    /// The path of a key of the table at this path.
+    /// This path extended by `key`.
     pub fn key_of(&self, key: &str) -> Path {
         self.then(Step::Key(key.to_owned()))
     }
@@ -53,7 +53,7 @@ impl Path {
         Path(self.0.iter().cloned().chain([step]).collect())
     }
 
-    /// The key of the value, unless that is an item of a list.
+    /// The last key of the path. `None` if the path ends at a list item.
     pub fn key(&self) -> Option<&str> {
         match self.0.last()? {
             Step::Key(key) => Some(key),
@@ -65,7 +65,7 @@ impl Path {
         matches!(self.0.first(), Some(Step::Key(key)) if key == top)
     }
 
-    /// How many steps it leads into the schedule of a load: 1 to a change of its rate, 2 to a key of it.
+    /// How deep the path reaches into a load's `schedule`: 0 if outside, 1 for a rate change, 2 for one of its keys.
     pub fn depth_in_schedule(&self) -> usize {
         match &self.0[..] {
             [Step::Key(top), _, Step::Key(key), rest @ ..] if LOADS.contains(&top.as_str()) && key == "schedule" => {
@@ -75,25 +75,25 @@ impl Path {
         }
     }
 
-    /// Whether it leads to a table of Kafka's settings.
+    /// Whether the path leads to a table of Kafka settings.
     pub fn is_settings(&self) -> bool {
         self.key().is_some_and(|key| SETTINGS.contains(&key))
     }
 
-    /// Whether it leads to one of Kafka's settings.
+    /// Whether the path leads to a single Kafka setting.
     pub fn is_setting(&self) -> bool {
         let table = self.0.iter().rev().nth(1);
         matches!(table, Some(Step::Key(key)) if SETTINGS.contains(&key.as_str()))
     }
 }
 
-/// A fault, a setting or a quirk of a document.
+/// A fault, setting or quirk, with its location in a document.
 pub(super) struct Located {
     pub part: Part,
     pub path: Path,
-    /// Stays the same when the document is edited.
+    /// An identifier that is stable across edits of the document.
     pub id: String,
-    /// When it first has an effect.
+    /// The time at which the part first takes effect.
     pub start: Duration,
 }
 
@@ -101,17 +101,17 @@ pub(super) struct Located {
 pub(super) struct Document(Value);
 
 impl Document {
-    /// Every key of a scenario, except those about runs and reports.
+    /// Converts a scenario, leaving out the keys that only concern runs and reports.
     pub fn of(scenario: &Scenario) -> Result<Document, DiagnoseError> {
         let table = to_toml(scenario).parse::<Table>();
         let mut table = table.map_err(|error| DiagnoseError::NotWritable(error.message().to_owned()))?;
         for key in ["teaches", "compare", "seeds", "failure"] {
             table.remove(key);
         }
-        mark_origins(table.get_mut("faults"));
+        tag_origins(table.get_mut("faults"));
         for list in LOADS {
             for group in tables_in(table.get_mut(list)) {
-                mark_origins(group.get_mut("schedule"));
+                tag_origins(group.get_mut("schedule"));
             }
         }
         Ok(Document(Value::Table(table)))
@@ -121,7 +121,7 @@ impl Document {
         read(name, &self.text(), programs)
     }
 
-    /// The file, with its keys in the order of the reference.
+    /// The document as TOML text, with keys in the order of the reference manual.
     pub fn text(&self) -> String {
         let mut text = String::new();
         write_section(&mut text, &self.0, &TOP);
@@ -151,7 +151,8 @@ impl Document {
             (Some(Value::Array(items)), Step::Index(index)) if *index < items.len() => drop(items.remove(*index)),
             _ => {}
         }
-        // Java's client would refuse the other library's names, or they would select that library again.
+        // Without its library key, the client is Java's. Drop the settings that Java lacks: they would be rejected, or
+        // would select the other library again.
         if path.key() == Some(CLIENT_KEY)
             && let Some(Value::Table(settings)) = self.get_mut(&Path(parent.to_vec()))
         {
@@ -171,7 +172,7 @@ impl Document {
         }
     }
 
-    /// Every value, each before those in it.
+    /// Every value with its path, parents before their children.
     pub fn values(&self) -> Vec<(Path, &Value)> {
         fn visit<'a>(path: &Path, value: &'a Value, all: &mut Vec<(Path, &'a Value)>) {
             let entries = value.as_table().into_iter().flatten().filter(|(key, _)| *key != ORIGIN);
@@ -188,14 +189,14 @@ impl Document {
         all
     }
 
-    /// The items of a list at the top.
+    /// The items of a top-level list.
     pub fn items(&self, list: &str) -> impl Iterator<Item = (Path, &Value)> {
         let (items, list) = (self.0.get(list).and_then(Value::as_array), Path::top(list));
         let items = items.into_iter().flatten().enumerate();
         items.map(move |(index, item)| (list.then(Step::Index(index)), item))
     }
 
-    /// Removes the keys whose absence means the same, except those to `keep`.
+    /// Removes the keys that have their default value, except those that `keep` selects.
     pub fn remove_defaults(&mut self, programs: &[(String, u32)], keep: impl Fn(&Path) -> bool) {
         let Ok(scenario) = self.read("", programs) else { return };
         let paths = self.values().into_iter().map(|(path, _)| path);
@@ -203,7 +204,7 @@ impl Document {
         // A schedule has no defaults, and may have hundreds of entries.
         let paths = paths.filter(|path| path.depth_in_schedule() == 0);
         let mut paths: Vec<Path> = paths.collect();
-        // This key is tried last, since it has its default only once `settle` is gone.
+        // Try `wait_for_timers` last, because it matches its default only once `settle` has been removed.
         paths.sort_by_key(|path| *path != Path::top("wait_for_timers"));
         // A table is tried after its keys, when it may be empty.
         for path in paths.iter().rev() {
@@ -219,7 +220,7 @@ impl Document {
         }
     }
 
-    /// Its faults, settings and quirks.
+    /// The document's faults, settings and quirks.
     pub fn parts(&self) -> Vec<Located> {
         let located = |kind, text, path, id, start| Located {
             part: Part { kind, text },
@@ -275,7 +276,7 @@ impl Document {
         bursts
     }
 
-    /// Whose setting it is: `cluster`, `topics.orders`, `workers.billing.consumer`.
+    /// The name of a setting's owner, such as `cluster`, `topics.orders` or `workers.billing.consumer`.
     fn owner(&self, setting: &Path) -> String {
         let steps = &setting.0[..setting.0.len() - 1];
         let words = steps.iter().enumerate().filter_map(|(depth, step)| match step {
@@ -286,7 +287,7 @@ impl Document {
     }
 }
 
-fn mark_origins(list: Option<&mut Value>) {
+fn tag_origins(list: Option<&mut Value>) {
     for (index, item) in (0..).zip(tables_in(list)) {
         item.insert(ORIGIN.to_owned(), Value::Integer(index));
     }
@@ -308,13 +309,13 @@ pub(super) fn duration(value: &Value) -> Option<Duration> {
 }
 
 pub(super) fn number(value: &Value) -> Option<f64> {
-    value.as_float().or(value.as_integer().map(|whole| whole as f64))
+    value.as_float().or(value.as_integer().map(|integer| integer as f64))
 }
 
-/// `kill broker 2 at 5s for 2s`
+/// Describes a fault, such as `kill broker 2 at 5s for 2s`.
 fn describe_fault(fault: &Value) -> String {
     let plain = |value: &Value| match duration(value) {
-        // The nemesis draws its times to the nanosecond.
+        // Round the nemesis's times, which have nanosecond precision.
         Some(time) if time.as_millis() > 0 && time.subsec_nanos() % 1_000_000 != 0 => units::show_seconds(time),
         _ => value.as_str().map_or_else(|| value.to_string(), str::to_owned),
     };
@@ -325,7 +326,7 @@ fn describe_fault(fault: &Value) -> String {
     words.collect::<Vec<_>>().join(" ")
 }
 
-/// The values of a table, then the tables in it under their headers. Those in an item of a list stay on one line.
+/// Writes a table's values, and then its subtables under their headers. Subtables of a list item are written inline.
 fn write_section(text: &mut String, table: &Value, section: &Section) {
     let is_in_list = TOP
         .key(section.name)

@@ -1,4 +1,5 @@
-//! The ways to make a scenario smaller. Each pass proposes edits, the boldest first; none of them runs a trial.
+//! The edits that make a scenario smaller. Each pass proposes edits, the most aggressive first, without running any
+//! trial.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -8,10 +9,10 @@ use toml::Value;
 
 use super::document::{Document, Path, duration, number};
 
-/// The lists of named things, those that others refer to last.
+/// The lists of named items. Lists that others refer to come last.
 const NAMED: [&str; 5] = ["consumers", "workers", "producers", "services", "topics"];
 
-/// The keys that say how much there is of something.
+/// The keys that hold a quantity that shrinking can reduce.
 const AMOUNTS: [&str; 9] = [
     "brokers",
     "controllers",
@@ -24,11 +25,12 @@ const AMOUNTS: [&str; 9] = [
     "headers",
 ];
 
-/// The keys that hold a moment of the trial.
-const MOMENTS: [&str; 4] = ["at", "start", "stop", "warm_up"];
+/// The keys that hold a point in time.
+const TIME_KEYS: [&str; 4] = ["at", "start", "stop", "warm_up"];
 
-/// The keys that say what is tested, and what counts as a failure. Changing them would make one up.
-const JUDGING: [&str; 14] = [
+/// The keys that define what is tested and what counts as a failure. They are never edited, because that could create a
+/// new failure.
+const VERDICT_KEYS: [&str; 14] = [
     "settle",
     "wait_for_timers",
     "expect",
@@ -45,11 +47,11 @@ const JUDGING: [&str; 14] = [
     "authorizer",
 ];
 
-/// Shorter pauses between two moments are left as they are.
+/// The shortest gap between two points in time that is worth cutting.
 const SHORTEST_GAP: Duration = Duration::from_millis(400);
 
 pub(super) enum Edit {
-    /// Removes these values, which are in the order of the document.
+    /// Removes the values at these paths, which must be in document order.
     Remove(Vec<Path>),
     /// Removes an item of a list, and whatever mentions its name.
     RemoveNamed(Path, String),
@@ -58,7 +60,7 @@ pub(super) enum Edit {
     EndAt(Duration),
     /// Cuts a span out of the timeline, so that everything after it happens earlier.
     Cut(Duration, Duration),
-    /// Makes several edits, one after another.
+    /// Applies several edits in order.
     All(Vec<Edit>),
 }
 
@@ -88,8 +90,9 @@ impl Edit {
     }
 }
 
-/// Whether the value is an amount or a length that edits change, so that it must be written even if it is the default.
-pub(super) fn is_lowered(path: &Path) -> bool {
+/// Whether the value is an amount or a duration that edits reduce. Such a value must stay in the document even if it is
+/// the default.
+pub(super) fn is_reducible(path: &Path) -> bool {
     !path.is_setting() && path.key().is_some_and(|key| AMOUNTS.contains(&key)) || is_length(path)
 }
 
@@ -97,7 +100,7 @@ fn is_length(path: &Path) -> bool {
     *path == Path::top("duration") || *path == Path::top("settle")
 }
 
-/// Earlier ends: at the failure, and at shares of the time until then.
+/// Proposes earlier end times: around the failure, and at fractions of the time until then.
 pub(super) fn endings(document: &Document, failed_at: Duration) -> Vec<Edit> {
     let end = length(document, "duration");
     let until = failed_at.min(end);
@@ -125,38 +128,38 @@ pub(super) fn keep_total_time(before: &Document, edited: &mut Document) {
     );
 }
 
-/// All faults, then halves, quarters and so on down to each single one.
+/// Proposes removing all faults, then each half, each quarter and so on, down to single faults.
 pub(super) fn faults(document: &Document, _: Duration) -> Vec<Edit> {
     in_chunks(&document.items("faults").map(|(path, _)| path).collect::<Vec<_>>())
 }
 
-/// The changes of the producers' rates, in chunks.
+/// Proposes removing the producers' rate changes, in chunks.
 pub(super) fn rate_changes(document: &Document, _: Duration) -> Vec<Edit> {
     let paths = document.values().into_iter().map(|(path, _)| path);
     in_chunks(&paths.filter(|path| path.depth_in_schedule() == 1).collect::<Vec<_>>())
 }
 
-/// The bursts of records for real programs, in chunks.
+/// Proposes removing the bursts of input to real programs, in chunks.
 pub(super) fn bursts(document: &Document, _: Duration) -> Vec<Edit> {
     in_chunks(&Vec::from_iter(document.bursts().into_iter().map(|burst| burst.path)))
 }
 
-/// Each group of clients, service and topic, and the configs of each group.
+/// Proposes removing each set of clients, service and topic, and each group's configs.
 pub(super) fn named(document: &Document, _: Duration) -> Vec<Edit> {
     let items = NAMED.iter().flat_map(|list| document.items(list));
     let remove = |(path, item): (Path, &Value)| Some(Edit::RemoveNamed(path, item.get("name")?.as_str()?.to_owned()));
-    // A group and its faults exist without configs, so what mentions it stays.
+    // A group and its faults exist even without configs, so keep whatever mentions the group.
     let configs = document.items("groups").map(|(path, _)| Edit::Remove(vec![path]));
     items.filter_map(remove).chain(configs).collect()
 }
 
-/// Kafka's settings, in chunks.
+/// Proposes removing Kafka settings, in chunks.
 pub(super) fn settings(document: &Document, _: Duration) -> Vec<Edit> {
     let paths = document.values().into_iter().map(|(path, _)| path);
     in_chunks(&paths.filter(Path::is_setting).collect::<Vec<_>>())
 }
 
-/// Each other key, and each item of a list of values.
+/// Proposes removing each key that no other pass covers, and each item of a list of plain values.
 pub(super) fn keys(document: &Document, _: Duration) -> Vec<Edit> {
     let lists = || NAMED.iter().chain(&["faults", "cluster"]).map(|list| Path::top(list));
     let is_structure = |path: &Path, value: &Value| {
@@ -164,20 +167,20 @@ pub(super) fn keys(document: &Document, _: Duration) -> Vec<Edit> {
         is_item || path.is_settings() || lists().any(|list| list == *path)
     };
     let values = editable(document).filter(|(path, value)| {
-        !is_structure(path, value) && !path.is_setting() && !is_lowered(path) && path.key() != Some("name")
+        !is_structure(path, value) && !path.is_setting() && !is_reducible(path) && path.key() != Some("name")
     });
     let fault_items: Vec<Path> = document.items("faults").map(|(path, _)| path).collect();
     let paths = values.map(|(path, _)| path).filter(|path| !fault_items.contains(path));
     paths.map(|path| Edit::Remove(vec![path])).collect()
 }
 
-/// Fewer nodes, partitions, clients and records.
+/// Proposes fewer nodes, partitions, clients and records.
 pub(super) fn amounts(document: &Document, _: Duration) -> Vec<Edit> {
     let mut edits = Vec::new();
-    for (path, value) in editable(document).filter(|(path, _)| is_lowered(path)) {
+    for (path, value) in editable(document).filter(|(path, _)| is_reducible(path)) {
         let Some(now) = number(value) else { continue };
         let lower = BTreeSet::from([0, 1, 2, now as i64 / 4, now as i64 / 2, now.ceil() as i64 - 1]);
-        // One less is worth a trial only among a few.
+        // Reducing by one is worth a trial only for small amounts.
         let lower = lower.into_iter().filter(|lower| (0.0..now).contains(&(*lower as f64)));
         let lower = lower.filter(|lower| now <= 8.0 || *lower as f64 <= now / 2.0);
         edits.extend(lower.map(|lower| Edit::Set(path.clone(), Value::Integer(lower))));
@@ -185,7 +188,7 @@ pub(super) fn amounts(document: &Document, _: Duration) -> Vec<Edit> {
     edits
 }
 
-/// Most of each pause between two moments, then less of it.
+/// Proposes cutting most of each gap between two points in time, and then smaller parts of it.
 pub(super) fn gaps(document: &Document, _: Duration) -> Vec<Edit> {
     let mut moments = BTreeSet::from([Duration::ZERO]);
     retime(&mut document.clone(), |time| {
@@ -202,20 +205,20 @@ pub(super) fn gaps(document: &Document, _: Duration) -> Vec<Edit> {
     cuts.collect()
 }
 
-/// Those of the [`gaps`] that shorten the trial by a fifth and by a second, the longest first.
+/// The [`gaps`] edits that save at least a fifth of the trial and at least a second, longest first.
 pub(super) fn long_gaps(document: &Document, failed_at: Duration) -> Vec<Edit> {
-    let least = (length(document, "duration") / 5).max(Duration::from_secs(1));
+    let min_saving = (length(document, "duration") / 5).max(Duration::from_secs(1));
     let saving = |edit: &Edit| match edit {
         Edit::Cut(from, to) => *to - *from,
         _ => Duration::ZERO,
     };
     let mut cuts = gaps(document, failed_at);
-    cuts.retain(|cut| saving(cut) >= least);
+    cuts.retain(|cut| saving(cut) >= min_saving);
     cuts.sort_by_key(|cut| core::cmp::Reverse(saving(cut)));
     cuts
 }
 
-/// One edit that starts each fault soon after the one before, and keeps their order and lengths.
+/// Proposes one edit that starts each fault soon after the previous one, keeping their order and lengths.
 pub(super) fn faults_in_a_row(document: &Document, _: Duration) -> Vec<Edit> {
     const SPACING: Duration = Duration::from_millis(500);
     let mut starts = Vec::new();
@@ -236,7 +239,7 @@ pub(super) fn faults_in_a_row(document: &Document, _: Duration) -> Vec<Edit> {
     vec![Edit::All(edits)]
 }
 
-/// One edit that moves every moment to the next tenth of a second.
+/// Proposes one edit that rounds every point in time up to a tenth of a second.
 pub(super) fn round_moments(document: &Document, _: Duration) -> Vec<Edit> {
     let round = |time: Duration| Duration::from_millis((time.as_millis() as u64).next_multiple_of(100));
     let changes = retimed(document, round).into_iter();
@@ -245,18 +248,18 @@ pub(super) fn round_moments(document: &Document, _: Duration) -> Vec<Edit> {
     )]
 }
 
-/// Times and numbers with fewer significant digits.
+/// Proposes rounding times and numbers to fewer significant digits.
 pub(super) fn roundings(document: &Document, _: Duration) -> Vec<Edit> {
     let mut edits = Vec::new();
     for (path, value) in editable(document) {
         let rounded: Vec<Value> = match (value, duration(value)) {
-            (_, Some(time)) => rounder(time.as_nanos() as u64)
+            (_, Some(time)) => rounded_candidates(time.as_nanos() as u64)
                 .map(|nanos| show(Duration::from_nanos(nanos)))
                 .collect(),
-            (Value::Integer(number @ 1..), _) if !is_lowered(&path) => rounder(number.unsigned_abs())
+            (Value::Integer(number @ 1..), _) if !is_reducible(&path) => rounded_candidates(number.unsigned_abs())
                 .filter_map(|number| Some(Value::Integer(number.try_into().ok()?)))
                 .collect(),
-            (Value::Float(number), _) => rounder((number * 1e6).round() as u64)
+            (Value::Float(number), _) => rounded_candidates((number * 1e6).round() as u64)
                 .map(|millionths| Value::Float(millionths as f64 / 1e6))
                 .collect(),
             _ => continue,
@@ -267,7 +270,7 @@ pub(super) fn roundings(document: &Document, _: Duration) -> Vec<Edit> {
 }
 
 /// The nearest numbers with fewer significant digits, the roundest first.
-fn rounder(number: u64) -> impl Iterator<Item = u64> {
+fn rounded_candidates(number: u64) -> impl Iterator<Item = u64> {
     let digits = number.checked_ilog10().unwrap_or(0);
     let units = (digits.saturating_sub(2)..=digits).rev().map(|power| 10_u64.pow(power));
     let units = units.take_while(move |unit| !number.is_multiple_of(*unit));
@@ -283,7 +286,7 @@ fn rounder(number: u64) -> impl Iterator<Item = u64> {
 
 fn editable(document: &Document) -> impl Iterator<Item = (Path, &Value)> {
     let values = document.values().into_iter();
-    values.filter(|(path, _)| !JUDGING.iter().any(|key| path.is_below(key)))
+    values.filter(|(path, _)| !VERDICT_KEYS.iter().any(|key| path.is_below(key)))
 }
 
 fn in_chunks(paths: &[Path]) -> Vec<Edit> {
@@ -323,7 +326,8 @@ fn mentions(value: &Value, name: &str) -> bool {
     }
 }
 
-/// The name of clients may itself contain the characters that delimit it in targets and triggers.
+/// Whether `word` occurs in `text` between delimiters. Splitting would not work, because a client name may itself
+/// contain the delimiters of targets and triggers.
 fn has_word(text: &str, word: &str) -> bool {
     let is_boundary = |neighbour: Option<char>| neighbour.is_none_or(|c| " /(),".contains(c));
     text.match_indices(word).any(|(start, _)| {
@@ -331,7 +335,7 @@ fn has_word(text: &str, word: &str) -> bool {
     })
 }
 
-/// Maps every moment of the timeline, the ends of faults included.
+/// Applies `map` to every point in time in the document, including the ends of faults.
 fn retime(document: &mut Document, map: impl FnMut(Duration) -> Duration) {
     for (path, time) in retimed(document, map) {
         set(document, &path, show(time));
@@ -342,7 +346,7 @@ fn retime(document: &mut Document, map: impl FnMut(Duration) -> Duration) {
 fn retimed(document: &Document, mut map: impl FnMut(Duration) -> Duration) -> Vec<(Path, Duration)> {
     let mut changes = Vec::new();
     for (path, value) in editable(document) {
-        let is_moment = path == Path::top("duration") || path.key().is_some_and(|key| MOMENTS.contains(&key));
+        let is_moment = path == Path::top("duration") || path.key().is_some_and(|key| TIME_KEYS.contains(&key));
         let time = |key| value.get(key).and_then(duration);
         if let Some(moment) = duration(value).filter(|_| is_moment) {
             changes.push((path, map(moment)));
@@ -383,7 +387,7 @@ mod tests {
 
     #[test]
     fn numbers_are_rounded_to_the_nearer_side_first() {
-        let rounded = |number| rounder(number).collect::<Vec<_>>();
+        let rounded = |number| rounded_candidates(number).collect::<Vec<_>>();
         assert_eq!(rounded(3_675), [4_000, 3_000, 3_700, 3_600, 3_680, 3_670]);
         assert_eq!(rounded(1_200), [1_000, 2_000]);
         assert_eq!([0, 7, 5_000].map(|number| rounded(number).len()), [0; 3]);
@@ -412,9 +416,9 @@ mod tests {
                 Vec::from_iter(faults).join(", ")
             ))
         };
-        let whole = timeline(30, &[2, 10, 13, 20]);
-        let edits = crate::diagnose::episodes::alone(&whole, Duration::from_secs(18));
-        let texts = Vec::from_iter(edits.iter().map(|edit| edit.apply(&whole).text()));
+        let full = timeline(30, &[2, 10, 13, 20]);
+        let edits = crate::diagnose::episodes::isolate_each(&full, Duration::from_secs(18));
+        let texts = Vec::from_iter(edits.iter().map(|edit| edit.apply(&full).text()));
         assert_eq!(texts, [timeline(12, &[2, 5]).text(), timeline(10, &[2]).text()]);
     }
 

@@ -1,7 +1,7 @@
 //! Splits a trial into episodes: groups of faults and bursts with a pause between them.
 //!
-//! A derived trial tries several unrelated faults in a row, and usually fails because of one. Running each episode on
-//! its own finds that one for about the cost of the whole trial.
+//! A derived trial tries several unrelated faults in a row, and usually fails because of just one. Running each episode
+//! alone finds that fault for about the cost of one full trial.
 
 use core::time::Duration;
 
@@ -10,8 +10,9 @@ use super::edits::{Edit, length};
 
 const PAUSE: Duration = Duration::from_secs(2);
 
-/// For each episode, the edit that leaves only it, at the time of the first. The last before the failure comes first.
-pub(super) fn alone(document: &Document, failed_at: Duration) -> Vec<Edit> {
+/// For each episode, an edit that keeps only that episode and moves it to the start time of the first. The last episode
+/// before the failure comes first.
+pub(super) fn isolate_each(document: &Document, failed_at: Duration) -> Vec<Edit> {
     let faults = document.items("faults").map(|(path, _)| path);
     let paths: Vec<Path> = faults
         .chain(document.bursts().into_iter().map(|burst| burst.path))

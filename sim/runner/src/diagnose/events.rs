@@ -1,4 +1,4 @@
-//! Names the events at the jumps of a failure's chance: those of a kind that is rare in the trial.
+//! Picks the events that explain each jump in the failure probability, preferring kinds that are rare in the trial.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -8,8 +8,8 @@ use sim_world::traced::{self, Line};
 use tracing::{Event, Metadata, Subscriber};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
-/// How many events a jump names.
-const NAMED: usize = 4;
+/// The maximum number of events listed per jump.
+const EVENTS_PER_JUMP: usize = 4;
 
 /// Fills in the events of each jump, from the trace that `run` emits.
 pub(super) fn name(jumps: &mut [Jump], run: impl FnOnce()) {
@@ -24,7 +24,7 @@ pub(super) fn name(jumps: &mut [Jump], run: impl FnOnce()) {
         let first = seen.first.iter().filter(|((span, _), _)| *span == index);
         let mut lines: Vec<_> = first.map(|((_, kind), line)| (seen.counts[kind], line)).collect();
         lines.sort_by_key(|(count, (order, _))| (*count, *order));
-        lines.truncate(NAMED);
+        lines.truncate(EVENTS_PER_JUMP);
         lines.sort_by_key(|(_, (order, _))| *order);
         let sentence = |(_, (_, line)): (u64, &(u64, Line))| format!("{} {}: {}", line.time, line.node, line.text);
         jump.events = lines.into_iter().map(sentence).collect();
@@ -32,7 +32,7 @@ pub(super) fn name(jumps: &mut [Jump], run: impl FnOnce()) {
 }
 
 struct Collector {
-    /// In seconds.
+    /// The start and end of each jump, in seconds.
     spans: Vec<(f64, f64)>,
     seen: Arc<Mutex<Seen>>,
 }
@@ -48,12 +48,12 @@ struct Seen {
 
 impl<S: Subscriber> Layer<S> for Collector {
     fn enabled(&self, metadata: &Metadata<'_>, _: Context<'_, S>) -> bool {
-        traced::is_of_world(metadata)
+        traced::is_world_event(metadata)
     }
 
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         let line = Line::of(event);
-        // The line of the fault itself follows.
+        // Skip this announcement: the fault has its own line right after it.
         if line.text.starts_with("a planned fault") {
             return;
         }

@@ -1,27 +1,27 @@
-//! Adds a diagnosis to the folder of a kept trial, and draws its report again.
+//! Adds a diagnosis to a kept trial's folder, and regenerates its report.
 
 use std::path::{Path, PathBuf};
 
+use reports::atomic_file;
 use reports::diagnosis::{Diagnosis, FILE, FORMAT, SHRUNK_FOLDER, Why};
-use reports::whole;
 
 use super::{RERUNS, Shrinking, Trials, why};
 use crate::sweep::keep::{KeepError, keep_finished_in, redraw};
 
-/// A longer shrunk trial is not explained unasked, which takes about a thousand reruns.
-const MOST_EVENTS_TO_EXPLAIN: u64 = 20_000;
+/// The largest shrunk trial, in events, on which `why` runs automatically. It takes about a thousand reruns.
+const MAX_EVENTS_TO_EXPLAIN: u64 = 20_000;
 
-/// The shrunk file, in the folder of its trial.
+/// The file name of the shrunk scenario, in its trial's folder.
 pub const SCENARIO: &str = "scenario.toml";
 
 /// The files of a shrunk trial.
 pub struct ShrunkFiles {
     pub folder: PathBuf,
-    /// What it needs, if it is small enough.
+    /// The result of `why`, if the shrunk trial was small enough to run it.
     pub why: Option<Why>,
 }
 
-/// Keeps the shrunk trial, with what it needs, inside the folder of the original.
+/// Saves the shrunk trial inside the original's folder, with the result of `why` if the trial is small.
 pub fn keep_shrunk(
     trials: Trials<'_>,
     folder: &Path,
@@ -30,7 +30,7 @@ pub fn keep_shrunk(
 ) -> Result<ShrunkFiles, KeepError> {
     let inner = keep_shrunk_trial(folder, shrinking, with_plots)?;
     let shrunk = &shrinking.shrunk;
-    let is_small = shrunk.is_minimal && shrunk.after.events <= MOST_EVENTS_TO_EXPLAIN;
+    let is_small = shrunk.is_minimal && shrunk.after.events <= MAX_EVENTS_TO_EXPLAIN;
     let is_small = is_small && !trials.executor.runs_programs();
     let why = is_small.then(|| why(trials, &shrinking.scenario, shrunk.seed, RERUNS));
     let why = why.and_then(Result::ok).map(|(_, why)| why);
@@ -40,7 +40,7 @@ pub fn keep_shrunk(
     Ok(ShrunkFiles { folder: inner, why })
 }
 
-/// The same without finding what it needs. Returns its folder.
+/// Like [`keep_shrunk`], but without running `why`. Returns the shrunk trial's folder.
 pub fn keep_shrunk_trial(folder: &Path, shrinking: &Shrinking, with_plots: bool) -> Result<PathBuf, KeepError> {
     let inner = folder.join(SHRUNK_FOLDER);
     keep_finished_in(&inner, &shrinking.scenario, &shrinking.finished, with_plots)?;
@@ -53,12 +53,12 @@ pub fn keep_shrunk_trial(folder: &Path, shrinking: &Shrinking, with_plots: bool)
     Ok(inner)
 }
 
-/// Returns the report.
+/// Adds the result of `why` to the folder's diagnosis. Returns the report's path.
 pub fn keep_why(folder: &Path, signature: &str, why: &Why) -> Result<PathBuf, KeepError> {
     update(folder, signature, |diagnosis| diagnosis.why = Some(why.clone()))
 }
 
-/// Changes the folder's diagnosis, or a new one. Returns the report.
+/// Updates the folder's diagnosis, creating it if needed. Returns the report's path.
 fn update(folder: &Path, signature: &str, change: impl FnOnce(&mut Diagnosis)) -> Result<PathBuf, KeepError> {
     let path = folder.join(FILE);
     let stored = std::fs::read(&path).ok();
@@ -77,5 +77,5 @@ fn update(folder: &Path, signature: &str, change: impl FnOnce(&mut Diagnosis)) -
 }
 
 fn write(path: &Path, text: &str) -> Result<(), KeepError> {
-    whole::write(path, text.as_bytes()).map_err(KeepError::at(path))
+    atomic_file::write(path, text.as_bytes()).map_err(KeepError::at(path))
 }

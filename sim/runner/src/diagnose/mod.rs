@@ -1,5 +1,5 @@
-//! From a failed trial to its cause: `shrink` finds a smaller scenario that fails with the same signature, and `why`
-//! finds what the failure needs and when it became likely.
+//! Finds the cause of a failed trial. `shrink` finds a smaller scenario that fails with the same signature, and `why`
+//! finds which faults and settings the failure needs, and when it became likely.
 //!
 //! Both edit the scenario as a TOML `document`, so every candidate is an ordinary file that the parser has accepted.
 
@@ -29,21 +29,21 @@ pub use shrink::{Shrinking, shrink, shrink_outcome};
 pub use why::{forked, reruns_to_rule_out};
 pub use why::{why, why_outcome};
 
-/// The number of trials from which `why` estimates each chance, by default.
+/// The default number of reruns from which `why` estimates each failure probability.
 pub const RERUNS: u32 = 32;
-/// The same for real programs, whose trials take a second or more.
+/// Replaces [`RERUNS`] for real programs, whose trials take a second or more.
 pub const PROGRAM_RERUNS: u32 = 6;
 
-/// How trials are run.
+/// How a diagnosis runs its trials.
 #[derive(Clone, Copy)]
 pub struct Trials<'a> {
-    /// It must be deterministic.
+    /// Must be deterministic.
     pub executor: &'a dyn Executor,
-    /// A cheaper executor for the many trials of a search. A seed may give another trial with it.
+    /// A cheaper executor for the many trials of a search. The same seed may produce a different trial on it.
     pub quick: Option<&'a dyn Executor>,
     /// The user-defined programs that take part, by name and number of instances.
     pub programs: &'a [(String, u32)],
-    /// Results do not depend on it.
+    /// The number of parallel trials. Does not affect the results.
     pub threads: usize,
 }
 
@@ -58,7 +58,8 @@ pub enum DiagnoseError {
     NotDeterministic,
 }
 
-/// The scenario of one seed, with the faults that its nemesis draws as fixed ones. Its trial has the same digest.
+/// The scenario of one seed, with the nemesis replaced by the explicit faults that it would draw. The resulting trial
+/// has the same digest.
 pub fn explicit(scenario: &Scenario, seed: u64) -> Scenario {
     let case = scenario.case(seed).into_owned();
     Scenario {
@@ -69,23 +70,23 @@ pub fn explicit(scenario: &Scenario, seed: u64) -> Scenario {
     }
 }
 
-/// What makes two trials fail in the same way.
+/// Identifies a failure, to decide whether another trial fails in the same way.
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct Symptom {
-    word: Word,
+    verdict: Word,
     signature: String,
-    /// The identity of the finding, if one of several is meant. The signature does not matter then.
+    /// The identity of one specific finding among several. If set, the signature is ignored.
     finding: Option<String>,
 }
 
 impl Symptom {
     fn of(outcome: &Outcome) -> Result<Symptom, DiagnoseError> {
-        let word = outcome.judgement.word;
+        let verdict = outcome.judgement.word;
         let signature = outcome.judgement.signature.clone();
-        let signature = signature.ok_or(DiagnoseError::NoFailure(word))?;
+        let signature = signature.ok_or(DiagnoseError::NoFailure(verdict))?;
         let finding = outcome.failure(&signature).finding;
         Ok(Symptom {
-            word,
+            verdict,
             signature,
             finding,
         })
@@ -95,7 +96,7 @@ impl Symptom {
         let judgement = &outcome.judgement;
         match &self.finding {
             Some(title) => outcome.identities.find(title).is_some(),
-            None => judgement.word == self.word && judgement.signature.as_ref() == Some(&self.signature),
+            None => judgement.word == self.verdict && judgement.signature.as_ref() == Some(&self.signature),
         }
     }
 
@@ -107,7 +108,7 @@ impl Symptom {
             .filter(move |finding| identified.is_some() || finding.signature() == self.signature)
     }
 
-    /// When the trial first showed it, or else when it ended.
+    /// The time of the first matching finding, or the end of the trial if there is none.
     fn time(&self, outcome: &Outcome) -> Duration {
         let first = self
             .findings(outcome)

@@ -1,7 +1,7 @@
-//! What keeps an edit from creating the failure that it should preserve.
+//! Safeguards against edits that cause a failure instead of preserving the original one.
 //!
-//! A correct system loses no record in any scenario. But it fails to make progress in any scenario that gives it too
-//! little time or capacity, and the signature is then the same as with a bug.
+//! A correct system never loses a record, whatever the scenario. But it does fail to make progress if given too little
+//! time or capacity, and that failure has the same signature as a real bug.
 
 use broker_core::config::Quirks;
 use sim_events::checks::{Check, Finding, Ruling, Word};
@@ -14,18 +14,18 @@ use crate::trial::Outcome;
 /// How far a scenario may be edited.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Scope {
-    /// Something wrong happened, or a trial without the quirks shows that they are the cause.
+    /// Any edit is allowed: the failure is a safety violation, or a trial without the quirks shows that they cause it.
     Everything,
-    /// The trial did not settle. Its settings, its capacity and its total time stay.
+    /// The trial did not settle, so its settings, capacity and total time must not change.
     Timeline,
-    /// Too little happened in the time given. The timeline stays too.
+    /// The trial made too little progress in the given time, so the timeline must not change either.
     Removals,
 }
 
 impl Scope {
     pub fn of(symptom: &Symptom, scenario: &Scenario, outcome: &Outcome) -> Scope {
         match symptom.findings(outcome).next() {
-            _ if matches!(symptom.word, Word::Missed | Word::Inconclusive) => Scope::Removals,
+            _ if matches!(symptom.verdict, Word::Missed | Word::Inconclusive) => Scope::Removals,
             Some(finding) if is_unsettled(scenario, finding) => Scope::Timeline,
             Some(finding) if matches!(finding.check, Check::FailedSends | Check::IdleGroup | Check::Overload) => {
                 Scope::Removals
@@ -35,7 +35,8 @@ impl Scope {
     }
 }
 
-/// A change that makes the original pass. It must make each candidate pass too, or that fails for another reason.
+/// A control experiment: a change that makes the original pass. A candidate that still fails with this change fails for
+/// another reason.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Control {
     WithoutQuirks,
@@ -43,7 +44,7 @@ pub(super) enum Control {
 }
 
 impl Control {
-    /// The changed scenario; `None` if there is nothing to take away.
+    /// Returns the changed scenario, or `None` if there is nothing to remove.
     pub fn apply(self, scenario: &Scenario) -> Option<Scenario> {
         let mut changed = scenario.clone();
         match self {

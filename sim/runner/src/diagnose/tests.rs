@@ -109,7 +109,8 @@ fn a_trial_that_passes_is_not_diagnosed() {
     ));
 }
 
-/// A restarted broker can register once its session has expired. That takes longer than `settle`.
+/// A scenario in which a restarted broker can register only once its old session has expired, which takes longer than
+/// `settle`.
 const RESTART: &str = "duration = '16s'\nsettle = '3s'\n\
     cluster = { brokers = 2, controllers = 1, config = { 'broker.session.timeout.ms' = 6000 } }\n\
     topics = [{ name = 'orders', partitions = 1, replication_factor = 2 }]\n\
@@ -117,11 +118,11 @@ const RESTART: &str = "duration = '16s'\nsettle = '3s'\n\
 
 #[test]
 fn a_shrunk_failure_to_settle_passes_without_its_bug() {
-    // A bug that no quirk names: sessions never expire.
-    let with_bug = |scenario: &Scenario, seed, wanted: Wanted<'_>| {
+    // Simulate a bug that is not a quirk: sessions never expire.
+    let with_bug = |scenario: &Scenario, seed, options: Wanted<'_>| {
         let mut scenario = scenario.clone();
         scenario.cluster.config.broker_session_timeout_ms = 3_600_000;
-        run(&scenario, seed, wanted)
+        run(&scenario, seed, options)
     };
     let trials = Trials {
         executor: &with_bug,

@@ -1,13 +1,13 @@
-//! The results of shrinking and of `why`, for a terminal.
+//! Formats the results of shrinking and of `why` for a terminal.
 
-use reports::diagnosis::{Chance, Need, PartKind, Shrunk, Size, Why};
+use reports::diagnosis::{FailureRate, PartKind, PartRemoval, Shrunk, Size, Why};
 use reports::escape::terminal;
 use reports::numbers::{counted, thousands};
 
-/// The width of the plot's bars at a chance of 1.
+/// The width of a bar in the plot at probability 1, in characters.
 const BAR: f64 = 30.0;
 
-/// The sizes before and after, and the shrunk file.
+/// Formats the shrunk scenario, and its size before and after shrinking.
 pub fn shrunk(shrunk: &Shrunk) -> String {
     let row = |name: &str, size: Size| {
         let [faults, records, events] = [size.faults, size.records, size.events].map(thousands);
@@ -34,7 +34,7 @@ pub fn shrunk(shrunk: &Shrunk) -> String {
     join(&lines)
 }
 
-/// What shrinking has removed, for a reader who goes on to see what the rest needs.
+/// Lists what shrinking removed, as an introduction to the output of `why` on the shrunk trial.
 pub fn removed(shrunk: &Shrunk) -> String {
     let (before, after) = (shrunk.before, shrunk.after);
     let mut lines = vec![format!(
@@ -52,14 +52,15 @@ pub fn removed(shrunk: &Shrunk) -> String {
     join(&lines).trim_end().to_owned()
 }
 
-/// What is needed and what is not, the chance over time, and the events at its jumps.
+/// Formats which parts the failure needs, its probability over time, and the events at which that jumps.
 pub fn why(why: &Why) -> String {
     let mut lines = vec![format!("with fresh randomness, {} reruns fail", of(why.baseline))];
     if why.baseline.failed == 0 {
         lines.push("the failure depends on rare timing, so a part may only seem needed; raise the reruns".to_owned());
     }
-    let (needed, mut others): (Vec<&Need>, Vec<&Need>) = why.parts.iter().partition(|need| need.is_needed);
-    let is_fault = |need: &Need| need.part.kind == PartKind::Fault;
+    let (needed, mut others): (Vec<&PartRemoval>, Vec<&PartRemoval>) =
+        why.parts.iter().partition(|need| need.is_needed);
+    let is_fault = |need: &PartRemoval| need.part.kind == PartKind::Fault;
     lines.push(String::new());
     lines.push(match needed.first() {
         Some(need) => format!("needed (without it, {} trials fail):", of(need.without)),
@@ -70,7 +71,7 @@ pub fn why(why: &Why) -> String {
         lines.push("no single fault is needed, because the others can cause such a failure too:".to_owned());
         lines.extend(others.extract_if(.., |need| is_fault(need)).map(part));
     }
-    let (settings, others): (Vec<&Need>, Vec<&Need>) =
+    let (settings, others): (Vec<&PartRemoval>, Vec<&PartRemoval>) =
         others.into_iter().partition(|need| need.part.kind == PartKind::Setting);
     if !others.is_empty() || !settings.is_empty() {
         lines.push("not needed (it fails without it too):".to_owned());
@@ -97,7 +98,7 @@ pub fn why(why: &Why) -> String {
     join(&lines)
 }
 
-fn part(need: &Need) -> String {
+fn part(need: &PartRemoval) -> String {
     let kind = match need.part.kind {
         PartKind::Fault => "fault",
         PartKind::Setting => "setting",
@@ -106,7 +107,7 @@ fn part(need: &Need) -> String {
     format!("  {kind:<8} {}", need.part.text)
 }
 
-fn of(chance: Chance) -> String {
+fn of(chance: FailureRate) -> String {
     format!("{} of {}", chance.failed, chance.trials)
 }
 

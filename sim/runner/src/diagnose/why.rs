@@ -1,11 +1,11 @@
-//! What a failure needs, and from which moment it was likely.
+//! Finds which faults and settings a failure needs, and from which point in time it was likely.
 
 use core::ops::ControlFlow;
 use core::time::Duration;
 use std::collections::BTreeMap;
 
 use broker_core::random::Random;
-use reports::diagnosis::{Chance, Jump, Moment, Need, Why};
+use reports::diagnosis::{FailureRate, Jump, Moment, PartRemoval, Why};
 use sim_scenario::scenario::{Fork, Scenario};
 
 use super::document::{Document, Located};
@@ -13,22 +13,23 @@ use super::{DiagnoseError, Symptom, Trials, events, explicit};
 use crate::sweep::pool::in_order_until;
 use crate::trial::{Outcome, Wanted};
 
-/// The timeline starts with this many equal spans.
+/// The number of equal spans that the timeline is first divided into.
 const SPANS: u32 = 8;
-/// How often the span with the largest rise is halved.
+/// The maximum number of times that a span with a rise in probability is bisected.
 const HALVINGS: usize = 16;
-/// The same two for real programs.
+/// Replaces [`SPANS`] for real programs, as `PROGRAM_HALVINGS` replaces [`HALVINGS`].
 const PROGRAM_SPANS: u32 = 4;
 const PROGRAM_HALVINGS: usize = 4;
 /// A span is not halved below this length.
 const SHORTEST_SPAN: Duration = Duration::from_millis(20);
-/// A smaller rise of the chance is no jump.
-const LEAST_JUMP: f64 = 0.12;
-const MOST_JUMPS: usize = 4;
-/// A part gets enough reruns for this many to fail if it is not needed, so that chance rarely makes it seem needed.
+/// The smallest rise in failure probability that counts as a jump.
+const MIN_JUMP: f64 = 0.12;
+const MAX_JUMPS: usize = 4;
+/// Each part gets enough reruns to expect this many failures if the part is not needed, so that luck rarely makes it
+/// seem needed.
 const EXPECTED_FAILURES: u32 = 4;
 
-/// Explains the trial of `seed`, with `count` trials for each chance. Returns the signature too.
+/// Explains the trial of `seed`, estimating each probability from `count` reruns. Also returns the failure's signature.
 pub fn why(trials: Trials<'_>, scenario: &Scenario, seed: u64, count: u32) -> Result<(String, Why), DiagnoseError> {
     why_outcome(
         trials,
@@ -54,11 +55,12 @@ pub fn why_outcome(
         seed,
         symptom,
         count,
-        most_events: outcome.events.saturating_mul(4) + 100_000,
+        max_events: outcome.events.saturating_mul(4) + 100_000,
     };
     let document = Document::of(scenario)?;
-    let baseline = |reruns: &Reruns<'_>| reruns.chance(count, false, |turn| forked(scenario, Duration::ZERO, turn));
-    // The timeline is of this very trial, but any executor under which it fails can tell which parts it needs.
+    let baseline = |reruns: &Reruns<'_>| reruns.chance(count, false, |round| forked(scenario, Duration::ZERO, round));
+    // The timeline must use the original executor, but any executor that reproduces the failure can tell which parts
+    // are needed.
     let quick = trials.quick.map(|executor| Reruns {
         trials: Trials { executor, ..trials },
         ..reruns.clone()
@@ -68,9 +70,9 @@ pub fn why_outcome(
         .map(|quick| (baseline(quick), quick))
         .filter(|(chance, _)| chance.failed > 0)
         .unwrap_or_else(|| (baseline(&reruns), &reruns));
-    let most = reruns_to_rule_out(baseline);
+    let max = reruns_to_rule_out(baseline);
     let needs = document.parts().into_iter();
-    let parts = needs.filter_map(|part| sampler.without(&scenario.name, &document, part, most));
+    let parts = needs.filter_map(|part| sampler.without(&scenario.name, &document, part, max));
     let mut why = Why {
         baseline,
         parts: parts.collect(),
@@ -85,7 +87,7 @@ pub fn why_outcome(
         };
         drop(trials.executor.outcome(scenario, seed, trace));
     });
-    // The trace shows such a fault only when its trigger fires.
+    // The trace shows a triggered fault only when it fires, so add an event for when it starts waiting.
     for located in document.parts() {
         let start = located.start.as_secs_f64();
         let mut jumps = why.jumps.iter_mut();
@@ -101,10 +103,10 @@ pub fn why_outcome(
     Ok((reruns.symptom.signature, why))
 }
 
-/// How many reruns must pass to show that a change has removed a failure whose chance was `baseline`.
-pub fn reruns_to_rule_out(baseline: Chance) -> u32 {
-    let most = baseline.trials * EXPECTED_FAILURES;
-    (most / baseline.failed.max(1)).clamp(baseline.trials, most)
+/// How many reruns must pass to show that a change has removed a failure whose probability was `baseline`.
+pub fn reruns_to_rule_out(baseline: FailureRate) -> u32 {
+    let max = baseline.trials * EXPECTED_FAILURES;
+    (max / baseline.failed.max(1)).clamp(baseline.trials, max)
 }
 
 #[derive(Clone)]
@@ -113,20 +115,20 @@ struct Reruns<'a> {
     seed: u64,
     symptom: Symptom,
     count: u32,
-    /// A rerun is cut off here: without a setting, its default may cost much more.
-    most_events: u64,
+    /// The event limit of a rerun. Removing a setting restores its default, which may cost much more.
+    max_events: u64,
 }
 
 impl Reruns<'_> {
-    /// How many of the reruns fail. With `stops_at_failure`, only those up to the first that does are run.
-    fn chance(&self, count: u32, stops_at_failure: bool, scenario: impl Fn(u32) -> Scenario + Sync) -> Chance {
-        let fails = |turn: &u32| {
-            let mut scenario = scenario(*turn);
-            scenario.limits.events = scenario.limits.events.min(self.most_events);
+    /// Counts how many of `count` reruns fail. With `stops_at_failure`, stops at the first failure.
+    fn chance(&self, count: u32, stops_at_failure: bool, scenario: impl Fn(u32) -> Scenario + Sync) -> FailureRate {
+        let fails = |round: &u32| {
+            let mut scenario = scenario(*round);
+            scenario.limits.events = scenario.limits.events.min(self.max_events);
             let outcome = self.trials.executor.outcome(&scenario, self.seed, Wanted::default());
             self.symptom.is_shown_by(&outcome)
         };
-        let mut chance = Chance::default();
+        let mut chance = FailureRate::default();
         let is_last = |has_failed: &bool| *has_failed && stops_at_failure;
         in_order_until(self.trials.threads, 0..count, fails, is_last, |_, has_failed| {
             chance.trials += 1;
@@ -139,27 +141,32 @@ impl Reruns<'_> {
         chance
     }
 
-    /// Leaves a part out: first with the trial's randomness, then with fresh randomness from the part's start. Nothing if
-    /// the scenario is not valid without it.
-    fn without(&self, name: &str, document: &Document, located: Located, count: u32) -> Option<Need> {
+    /// Reruns the trial without one part: first with the original randomness, then with fresh randomness from the
+    /// part's start. `None` if the scenario is invalid without the part.
+    fn without(&self, name: &str, document: &Document, located: Located, count: u32) -> Option<PartRemoval> {
         let mut document = document.clone();
         document.remove(&located.path);
         let scenario = document.read(name, self.trials.programs).ok()?;
-        let without = self.chance(count, true, |turn| match turn {
+        let without = self.chance(count, true, |round| match round {
             0 => scenario.clone(),
-            _ => forked(&scenario, located.start, turn),
+            _ => forked(&scenario, located.start, round),
         });
-        Some(Need {
+        Some(PartRemoval {
             part: located.part,
             without,
             is_needed: without.failed == 0,
         })
     }
 
-    /// The chance at equal spans, and at more moments where it rises.
+    /// Estimates the failure probability at equal intervals, and at finer ones where it rises.
     fn timeline(&self, scenario: &Scenario, failed_at: Duration) -> Vec<Moment> {
-        let chance_from = |time: Duration| self.chance(self.count, false, |turn| departing(scenario, time, turn));
-        // A failure to recover is found long after the last fault.
+        let chance_from = |time: Duration| {
+            self.chance(self.count, false, |round| {
+                forked_with_random_faults(scenario, time, round)
+            })
+        };
+        // Spread the samples over the scenario's duration only, because a failure to recover is reported long after the
+        // last fault.
         let eventful = failed_at.min(scenario.duration);
         let end = failed_at + Duration::from_micros(1);
         let (spans, halvings) = match self.trials.executor.runs_programs() {
@@ -168,11 +175,11 @@ impl Reruns<'_> {
         };
         let times = (0..spans).map(|span| eventful * span / spans);
         let times = times.chain((eventful < failed_at).then_some(eventful)).chain([end]);
-        let mut chances: BTreeMap<Duration, Chance> = times.map(|time| (time, chance_from(time))).collect();
+        let mut chances: BTreeMap<Duration, FailureRate> = times.map(|time| (time, chance_from(time))).collect();
         for _ in 0..halvings {
             let spans = chances.iter().zip(chances.iter().skip(1));
             let spans = spans.map(|((from, before), (to, after))| (after.share() - before.share(), *from, *to));
-            let spans = spans.filter(|(rise, from, to)| *rise >= LEAST_JUMP && *to - *from > SHORTEST_SPAN);
+            let spans = spans.filter(|(rise, from, to)| *rise >= MIN_JUMP && *to - *from > SHORTEST_SPAN);
             // Long spans come first, so that every jump is narrowed down.
             let Some((_, from, to)) = spans.max_by_key(|(_, from, to)| *to - *from) else {
                 break;
@@ -188,20 +195,20 @@ impl Reruns<'_> {
     }
 }
 
-/// The same trial until `at`, and fresh randomness from then on.
-pub fn forked(scenario: &Scenario, at: Duration, turn: u32) -> Scenario {
-    let seed = Random::new(turn.into(), "rerun").next_u64();
+/// A scenario that repeats the trial until `at`, and uses fresh randomness from then on.
+pub fn forked(scenario: &Scenario, at: Duration, round: u32) -> Scenario {
+    let seed = Random::new(round.into(), "rerun").next_u64();
     Scenario {
         fork: Some(Fork { at, seed }),
         ..scenario.clone()
     }
 }
 
-/// Like [`forked`], and each fault that is planned for later occurs in half of the reruns. A rerun makes the same choices
-/// at every moment, which keeps noise out of the differences between moments.
-fn departing(scenario: &Scenario, at: Duration, turn: u32) -> Scenario {
-    let mut random = Random::new(turn.into(), "faults of a rerun");
-    let mut rerun = forked(scenario, at, turn);
+/// Like [`forked`], but each fault planned for after `at` occurs in only half of the reruns. A given rerun makes the
+/// same choices for every `at`, which keeps noise out of the differences between points in time.
+fn forked_with_random_faults(scenario: &Scenario, at: Duration, round: u32) -> Scenario {
+    let mut random = Random::new(round.into(), "faults of a rerun");
+    let mut rerun = forked(scenario, at, round);
     rerun.faults.retain(|fault| random.chance(0.5) || fault.at < at);
     rerun
 }
@@ -214,9 +221,9 @@ fn jumps(timeline: &[Moment]) -> Vec<Jump> {
         to,
         events: Vec::new(),
     });
-    let mut jumps: Vec<Jump> = spans.filter(|jump| rise(jump) >= LEAST_JUMP).collect();
+    let mut jumps: Vec<Jump> = spans.filter(|jump| rise(jump) >= MIN_JUMP).collect();
     jumps.sort_by(|a, b| rise(b).total_cmp(&rise(a)));
-    jumps.truncate(MOST_JUMPS);
+    jumps.truncate(MAX_JUMPS);
     jumps.sort_by(|a, b| a.from.seconds.total_cmp(&b.from.seconds));
     jumps
 }

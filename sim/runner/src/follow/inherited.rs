@@ -4,12 +4,12 @@ use tracing::dispatcher::{self, Dispatch};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Metadata, Subscriber};
 
-/// Forwards to the subscriber that was current at its creation, and keeps that one's span ids.
+/// Forwards to the subscriber that was current when this wrapper was created, and reuses that subscriber's span ids.
 pub(super) struct Inherited {
     subscriber: Dispatch,
-    /// What the added layer needs, whether or not the subscriber enables it.
+    /// Selects the spans and events that the added layer needs, even if the subscriber disables them.
     is_needed: fn(&Metadata<'_>) -> bool,
-    /// The id of all spans that the subscriber has disabled. It differs between nested instances.
+    /// The id given to every span that the subscriber has disabled. Nested wrappers use different ids.
     disabled_span: Id,
 }
 

@@ -11,12 +11,12 @@ use sim_scenario::scenario::Scenario;
 use sim_world::program::OwnProgram;
 use sim_world::traced::Line;
 
-use crate::observers::journey::{NoSuchRecord, RecordSelector, Station};
+use crate::observers::journey::{JourneyStep, NoSuchRecord, RecordSelector};
 pub use moment::{Moment, Window};
 pub use subject::{FORMS, Subject};
 pub use trace::{with_lines, with_logged, with_trace};
 
-/// What is followed through a trial.
+/// The target of `--follow`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Followed {
     /// The events of one subject, or all events.
@@ -25,16 +25,16 @@ pub enum Followed {
     Records(RecordSelector),
 }
 
-/// Why something cannot be followed.
+/// An invalid `--follow` target.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct FollowError {
     pub message: String,
-    /// What to type instead.
+    /// A suggestion for what to type instead.
     pub hint: Option<String>,
 }
 
 impl Followed {
-    /// Looks up `name` in the trial of `seed`, whose case `scenario` is. Without a name, all events are followed.
+    /// Resolves `name` in `scenario`, which must be the case for `seed`. Without a name, all events are followed.
     pub fn find(
         scenario: &Scenario,
         programs: &[OwnProgram],
@@ -59,7 +59,7 @@ impl Followed {
 }
 
 impl FollowError {
-    /// No record matched in a trial that was run up to `end`, or in all of it.
+    /// The error when no record matches. `end` is where the trial was stopped, or `None` if it ran in full.
     pub fn no_record(error: NoSuchRecord, end: Option<String>) -> FollowError {
         let scope = end.map(|end| format!("up to {end}, ")).unwrap_or_default();
         FollowError {
@@ -77,9 +77,9 @@ impl FollowError {
 }
 
 /// The steps of a journey that are in the window, as lines of a trace.
-pub fn journey_lines(stations: Vec<Station>, window: Window) -> impl Iterator<Item = Line> {
-    let stations = stations.into_iter().filter(move |station| window.contains(station.at));
-    stations.map(|Station { at, node, text }| Line {
+pub fn journey_lines(steps: Vec<JourneyStep>, window: Window) -> impl Iterator<Item = Line> {
+    let steps = steps.into_iter().filter(move |step| window.contains(step.at));
+    steps.map(|JourneyStep { at, node, text }| Line {
         step: at.step,
         time: at.time.precise().to_string(),
         node,

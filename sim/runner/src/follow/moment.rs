@@ -1,4 +1,4 @@
-//! A point in a trial as `--since` and `--until` take it: a step or a time.
+//! The arguments of `--since` and `--until`: a step or a time in a trial.
 
 use core::cmp::Ordering;
 use core::fmt;
@@ -12,13 +12,13 @@ use sim_scenario::scenario::Scenario;
 /// A point in a trial.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Moment {
-    /// The number of a delivered event.
+    /// The sequence number of a delivered event.
     Step(u64),
     /// Simulated time since the start.
     Time(Duration),
 }
 
-/// A text is neither a step nor a time.
+/// The error for text that is neither a step nor a time.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("expected a step (`5000`) or a simulated time with its unit (`12s`, `500ms`, `2m`)")]
 pub struct NotAMoment;
@@ -57,14 +57,11 @@ impl FromStr for Moment {
 /// The part of a trial that is printed; both ends are inclusive.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct Window {
-    /// Nothing earlier.
     pub since: Option<Moment>,
-    /// Nothing later.
     pub until: Option<Moment>,
 }
 
 impl Window {
-    /// Whether an event is in the window.
     pub fn contains(self, event: At) -> bool {
         self.since.is_none_or(|since| since.locate(event).is_ge())
             && self.until.is_none_or(|until| until.locate(event).is_le())

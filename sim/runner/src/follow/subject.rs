@@ -1,7 +1,7 @@
-//! What `--follow` names: a node, a topic, a partition, a group, or records.
+//! Resolves the argument of `--follow`: a node, a topic, a partition, a group, or records.
 
 use broker_core::types::TopicName;
-use sim_events::words::CLUSTER_METADATA;
+use sim_events::describe::CLUSTER_METADATA;
 use sim_scenario::faults::FaultPlan;
 use sim_scenario::faults::create_partitions::CreatePartitions;
 use sim_scenario::nearest::nearest;
@@ -13,7 +13,7 @@ use sim_world::world;
 use super::FollowError;
 use crate::observers::journey::RecordSelector;
 
-/// What can be followed, for `trial explain follow`.
+/// The forms that `--follow` accepts, each with its description for `trial explain follow`.
 pub const FORMS: &[(&str, &str)] = &[
     (
         "broker 2",
@@ -47,7 +47,7 @@ pub const FORMS: &[(&str, &str)] = &[
     ),
 ];
 
-/// The records that `text` names, if it names records: `key:customer-17`, `orders/0@3046`, `uid:3047`.
+/// Parses a record selector such as `key:customer-17`, `orders/0@3046` or `uid:3047`.
 pub fn records(text: &str) -> Option<RecordSelector> {
     if let Some(key) = text.strip_prefix("key:") {
         return Some(RecordSelector::Key(key.to_owned()));
@@ -64,26 +64,23 @@ pub fn records(text: &str) -> Option<RecordSelector> {
     })
 }
 
-/// Reads `orders/0`, and `orders-0` as Kafka writes it.
+/// Parses `orders/0`, or Kafka's spelling `orders-0`.
 fn split_partition(text: &str) -> Option<(&str, u32)> {
     let (topic, number) = text.rsplit_once(['/', '-'])?;
     Some((topic, number.parse().ok()?))
 }
 
-/// Whose trace lines are printed.
+/// The node, topic, partition or clients whose trace lines are printed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Subject {
-    /// A server, or a program with all of its clients; without the word `client`.
+    /// A server, or a program with all of its clients. The name has no `client ` prefix.
     Node(String),
-    /// A topic.
     Topic(String),
     /// A partition: `orders/0`.
     Partition(String),
     /// All clients with these names (`checkout` for `checkout/1` and `checkout/2`), and perhaps their group.
     Clients {
-        /// The group.
         group: Option<String>,
-        /// The names.
         names: Vec<String>,
     },
 }
@@ -106,8 +103,8 @@ impl Subject {
             return Ok(Subject::Node(without_client(name).to_owned()));
         }
 
-        let promised: Vec<_> = programs.iter().filter_map(OwnProgram::promise).collect();
-        let all_workers = || scenario.workers.iter().chain(&promised);
+        let declared_workers: Vec<_> = programs.iter().filter_map(OwnProgram::promise).collect();
+        let all_workers = || scenario.workers.iter().chain(&declared_workers);
         let workers = all_workers().filter(|workers| workers.group == name || workers.name == name);
         let others = scenario.producers.iter().map(|producers| &producers.name);
         let others = others.chain(scenario.consumers.iter().map(|consumers| &consumers.name));
@@ -119,7 +116,7 @@ impl Subject {
             .chain(others.filter(|other| *other == name));
         let names: Vec<String> = names.cloned().collect();
         if !names.is_empty() {
-            // A program that does not declare its group may have one of its own name.
+            // A program that does not declare its group may use a group named after itself.
             let may_be_group = !scenario.programs.is_empty() || undeclared.count() > 0;
             let is_group = may_be_group || all_workers().any(|workers| workers.group == name);
             let group = is_group.then(|| name.to_owned());
@@ -163,7 +160,7 @@ impl Subject {
     pub fn is_in(&self, line: &Line) -> bool {
         let (node, text) = (without_client(&line.node), line.text.as_str());
         match self {
-            // The further clients of a program have its name and one more word.
+            // A program's additional clients are named after it, followed by one more word.
             Subject::Node(name) => node
                 .strip_prefix(name)
                 .is_some_and(|rest| rest.is_empty() || rest.starts_with(' ')),
@@ -209,15 +206,15 @@ fn without_client(name: &str) -> &str {
     name.strip_prefix("client ").unwrap_or(name)
 }
 
-/// The text before and after each place where `name` stands as a whole. `orders/1` is not in `orders/12` or
-/// `my-orders/1`, and `client orders/1` and `key orders/1` are no partitions.
+/// The text before and after each occurrence of `name` as a whole name. `orders/1` does not match in `orders/12` or
+/// `my-orders/1`, nor in `client orders/1` or `key orders/1`, which are not partitions.
 fn mentions<'a>(text: &'a str, name: &'a str) -> impl Iterator<Item = (&'a str, &'a str)> {
     let is_part_of_name = |letter: char| letter.is_alphanumeric() || matches!(letter, '-' | '_' | '.');
-    let places = text.match_indices(name);
-    let places = places.map(move |(start, _)| (&text[..start], &text[start + name.len()..]));
-    places.filter(move |(before, after)| {
-        let is_whole = !before.ends_with(is_part_of_name) && !after.starts_with(is_part_of_name);
-        is_whole && !before.ends_with("client ") && !before.ends_with("key ")
+    let matches = text.match_indices(name);
+    let matches = matches.map(move |(start, _)| (&text[..start], &text[start + name.len()..]));
+    matches.filter(move |(before, after)| {
+        let is_full_name = !before.ends_with(is_part_of_name) && !after.starts_with(is_part_of_name);
+        is_full_name && !before.ends_with("client ") && !before.ends_with("key ")
     })
 }
 

@@ -14,7 +14,7 @@ use super::inherited::Inherited;
 use super::moment::Window;
 use super::subject::Subject;
 
-/// Runs `work`, and gives `out` each of its events as it happens. The current subscriber still gets them too.
+/// Runs `work`, and passes each of its events to `out` as it happens. The current subscriber still receives them too.
 pub fn with_lines<T>(out: impl FnMut(Line) + Send + 'static, work: impl FnOnce() -> T) -> T {
     tracing::subscriber::with_default(Inherited::new(is_written).with(Lines::new(out)), work)
 }
@@ -30,7 +30,7 @@ pub fn with_logged<T>(work: impl FnOnce() -> T) -> (T, Vec<Line>) {
     (with_lines(keep, work), lines.try_iter().collect())
 }
 
-/// Runs `work`, and gives `out` its events in the window: all of them, or those of one subject.
+/// Runs `work`, and passes the events in `window` to `out`: all of them, or only those about `subject`.
 pub fn with_trace<T>(
     window: Window,
     subject: Option<Subject>,
@@ -52,18 +52,18 @@ pub fn with_trace<T>(
     tracing::subscriber::with_default(subscriber, work)
 }
 
-/// Writes the events of the world, and those of programs at level `INFO` and above.
+/// A layer that writes the world's events, and programs' events at level `INFO` and above.
 struct Lines(Mutex<Written>);
 
 struct Written {
     out: Box<dyn FnMut(Line) + Send>,
     /// The step of the world's last event.
     step: u64,
-    /// The task of a program that runs now: its span, who it is of, and when.
+    /// The program task that is currently running: its span, and a line with its node and time.
     running: Option<(Id, Line)>,
 }
 
-/// Begins the text of a line that a program logged.
+/// The prefix of a line that a program logged.
 const SAYS: &str = "says";
 
 impl Lines {
@@ -99,7 +99,7 @@ impl<S: Subscriber> Layer<S> for Lines {
         }
         let mut line = Line::of(event);
         let mut written = self.written();
-        if traced::is_of_world(event.metadata()) {
+        if traced::is_world_event(event.metadata()) {
             written.step = line.step;
         } else if let Some((_, running)) = &written.running {
             line.step = written.step;
@@ -113,11 +113,11 @@ impl<S: Subscriber> Layer<S> for Lines {
     }
 }
 
-/// Whether it becomes a line. The executor has much to say about itself.
+/// Whether a span or event belongs in the trace. Excludes madsim's own verbose logging.
 fn is_written(metadata: &Metadata<'_>) -> bool {
     let is_of_user = *metadata.level() <= Level::INFO && !metadata.target().starts_with("madsim");
     match metadata.is_span() {
         true => metadata.target() == traced::PROGRAM,
-        false => traced::is_of_world(metadata) || is_of_user,
+        false => traced::is_world_event(metadata) || is_of_user,
     }
 }

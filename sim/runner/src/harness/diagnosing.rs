@@ -5,8 +5,8 @@ use std::error::Error;
 use sim_scenario::scenario::Scenario;
 use tracing::subscriber::{NoSubscriber, with_default};
 
+use super::builder::Trial;
 use super::following::{Following, variable};
-use super::own::Trial;
 use super::results::Run;
 use crate::diagnose::{self, RERUNS, Trials, files, text};
 use crate::sweep::keep::report_line;
@@ -15,21 +15,21 @@ use crate::trial::Wanted;
 pub(super) const SHRINK: &str = "TRIAL_SHRINK";
 pub(super) const WHY: &str = "TRIAL_WHY";
 
-/// The search stops after this many trials. A budget of time would make its result depend on the machine.
-const MOST_TRIALS: u64 = 5_000;
+/// The maximum number of trials for shrinking. A time budget would make the result depend on the machine.
+const MAX_TRIALS: u64 = 5_000;
 
 pub(super) fn is_set(name: &str) -> bool {
     variable(name).is_some_and(|value| value != "0")
 }
 
 impl Trial {
-    /// Prints and keeps what the variables ask for, if the trial has failed.
+    /// If the trial failed, runs the diagnoses that the variables request, and prints and saves their results.
     pub(super) fn diagnose(&self, scenario: &Scenario, run: &Run) -> Result<(), Box<dyn Error>> {
         if run.judgement.signature.is_none() {
             return Ok(());
         }
-        let run_trial = |scenario: &Scenario, seed, wanted: Wanted<'_>| {
-            let mut outcome = self.run_seed(scenario, seed, wanted);
+        let run_trial = |scenario: &Scenario, seed, options: Wanted<'_>| {
+            let mut outcome = self.run_seed(scenario, seed, options);
             if let Some(timeline) = &mut outcome.timeline {
                 timeline.commands = self.commands(run.seed, run.digest);
             }
@@ -41,7 +41,7 @@ impl Trial {
             programs: &self.program_counts(),
             threads: std::thread::available_parallelism().map_or(1, usize::from),
         };
-        // The test's subscriber gets the events of the judged run only.
+        // Hide the reruns from the test's subscriber, which should see only the judged run.
         with_default(NoSubscriber::new(), || {
             if is_set(WHY) {
                 explain(trials, scenario, run)?;
@@ -54,9 +54,9 @@ impl Trial {
     }
 
     fn shrink(&self, trials: Trials<'_>, scenario: &Scenario, run: &Run) -> Result<(), Box<dyn Error>> {
-        let shrinking = diagnose::shrink(trials, scenario, run.seed, &|count| count < MOST_TRIALS)?;
+        let shrinking = diagnose::shrink(trials, scenario, run.seed, &|count| count < MAX_TRIALS)?;
         println!("{}", text::shrunk(&shrinking.shrunk));
-        if let Some(following) = Following::asked() {
+        if let Some(following) = Following::from_env() {
             following.print(self, &shrinking.scenario, shrinking.shrunk.seed);
         }
         if let Some(folder) = &run.folder {

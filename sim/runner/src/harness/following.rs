@@ -6,7 +6,7 @@ use sim_world::panics;
 use sim_world::traced::Line;
 use tracing::subscriber::{NoSubscriber, with_default};
 
-use super::own::Trial;
+use super::builder::Trial;
 use crate::follow::{FollowError, Followed, Moment, Window, journey_lines, with_trace};
 use crate::trial::{Wanted, on_fresh_thread};
 
@@ -14,18 +14,18 @@ const FOLLOW: &str = "TRIAL_FOLLOW";
 const SINCE: &str = "TRIAL_SINCE";
 const UNTIL: &str = "TRIAL_UNTIL";
 
-/// What the variables ask for.
+/// The values of `TRIAL_FOLLOW`, `TRIAL_SINCE` and `TRIAL_UNTIL`.
 pub(super) struct Following {
     name: Option<String>,
     window: Window,
 }
 
 impl Following {
-    /// Reads the variables. None if none is set.
+    /// Reads the environment variables. Returns `None` if none is set.
     ///
     /// # Panics
     /// When a step or time is malformed.
-    pub(super) fn asked() -> Option<Following> {
+    pub(super) fn from_env() -> Option<Following> {
         let name = variable(FOLLOW);
         let window = Window {
             since: moment(SINCE),
@@ -39,7 +39,7 @@ impl Following {
     /// # Panics
     /// When the trial has nothing of that name.
     pub(super) fn print(&self, trial: &Trial, scenario: &Scenario, seed: u64) {
-        // The test's subscriber gets the events of the judged run only.
+        // Hide this run from the test's subscriber, which should see only the judged run.
         let printed = with_default(NoSubscriber::new(), || self.try_print(trial, scenario, seed));
         if let Err(error) = printed {
             panic!("{FOLLOW}: {}", error.render());
@@ -52,19 +52,19 @@ impl Following {
         let print = |line: Line| println!("{line}");
         match Followed::find(scenario, &trial.programs, seed, self.name.as_deref())? {
             Followed::Events(subject) => {
-                let wanted = Wanted {
+                let options = Wanted {
                     trace: true,
                     ..Wanted::default()
                 };
-                with_trace(self.window, subject, print, || trial.run_seed(scenario, seed, wanted));
+                with_trace(self.window, subject, print, || trial.run_seed(scenario, seed, options));
             }
             Followed::Records(selector) => {
                 let follow = || crate::trial::follow(scenario, &trial.programs, seed, selector, None);
-                // The judged run reports a panic.
-                if let Ok(stations) = on_fresh_thread(|| panics::catch(follow)) {
+                // Ignore a panic here, because the judged run reports it.
+                if let Ok(steps) = on_fresh_thread(|| panics::catch(follow)) {
                     let end = self.window.until.map(|until| until.to_string());
-                    let stations = stations.map_err(|error| FollowError::no_record(error, end))?;
-                    journey_lines(stations, self.window).for_each(print);
+                    let steps = steps.map_err(|error| FollowError::no_record(error, end))?;
+                    journey_lines(steps, self.window).for_each(print);
                 }
             }
         }

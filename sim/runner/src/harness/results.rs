@@ -1,4 +1,4 @@
-//! What a user's test gets back from one trial, and from many.
+//! [`Run`] and [`Sweep`]: the results that a user's test gets from one trial and from many.
 
 use core::fmt;
 use core::ops::Deref;
@@ -11,12 +11,12 @@ use reports::requirements::{Listing, Requirements};
 use reports::run::ScenarioSummary;
 use reports::units::show_count;
 
+use crate::sweep::describe::{describe, listed_evidence};
 use crate::sweep::failures::Failures;
 use crate::sweep::keep::report_line;
-use crate::sweep::story::{listed_evidence, story};
 use crate::trial::Outcome;
 
-/// The line of a failure's message that precedes the command that replays it.
+/// The line of a failure message that precedes the replay command.
 const HINT: &str = "hint: add TRIAL_SHRINK=1 for a minimal scenario, TRIAL_WHY=1 for what the failure needs, or \
     TRIAL_FOLLOW=NAME for the events of one client, group, partition or record (`uid:17`)";
 
@@ -27,9 +27,9 @@ pub struct Run {
     pub outcome: Outcome,
     /// The folder of the trial's files, if they were kept.
     pub folder: Option<PathBuf>,
-    /// What went wrong around it.
-    pub(super) troubles: Vec<String>,
-    /// The lines about requirements that were not checked, if the trial is strict.
+    /// Errors outside the trial itself, such as a failure to write its files.
+    pub(super) errors: Vec<String>,
+    /// One line per requirement that was not checked. Empty unless the trial is strict.
     pub(super) doubts: Vec<String>,
     pub(super) replay: String,
 }
@@ -38,10 +38,10 @@ pub struct Run {
 #[derive(Clone, Debug)]
 pub struct Sweep {
     pub(super) summary: ScenarioSummary,
-    /// The files of failed trials, by seed.
+    /// The folders of failed trials, by seed.
     pub(super) folders: BTreeMap<u64, PathBuf>,
-    pub(super) troubles: Vec<String>,
-    /// The lines about requirements that were not checked, if the trial is strict.
+    pub(super) errors: Vec<String>,
+    /// One line per requirement that was not checked. Empty unless the trial is strict.
     pub(super) doubts: Vec<String>,
 }
 
@@ -60,12 +60,12 @@ impl Run {
     /// If it did not. The message has the findings, the folder of the files, and the command that reproduces the
     /// failure.
     pub fn assert_pass(&self) -> &Run {
-        let is_good = self.judgement.word.is_as_expected() && self.troubles.is_empty() && self.doubts.is_empty();
+        let is_good = self.judgement.word.is_as_expected() && self.errors.is_empty() && self.doubts.is_empty();
         assert!(is_good, "{}", self.failure());
         self
     }
 
-    /// Returns a readable account of the trial: its faults, its findings with their witnesses, and its verdict.
+    /// Returns a readable summary of the trial: its faults, its findings with their witnesses, and its verdict.
     #[must_use]
     pub fn story(&self) -> String {
         let files = self
@@ -75,7 +75,7 @@ impl Run {
         format!(
             "seed {}\n{}{}\n{} events, {:.3} simulated s, {} records acknowledged, {} consumed, digest {:016x}\n{}",
             self.seed,
-            story(self),
+            describe(self),
             terminal(&self.judgement.headline()),
             show_count(self.events),
             self.sim_seconds,
@@ -92,7 +92,7 @@ impl Run {
         let details = evidence
             .lines()
             .map(str::to_owned)
-            .chain(self.troubles.clone())
+            .chain(self.errors.clone())
             .chain(self.doubts.clone())
             .chain(folder)
             .chain(self.folder.as_deref().and_then(report_line));
@@ -140,7 +140,7 @@ impl Sweep {
     /// If one did not. The message groups the failures by signature, each with its count, share, first seed and
     /// evidence. It ends with the command that reproduces the first one.
     pub fn assert_pass(&self) -> &Sweep {
-        let is_good = self.summary.row.verdict.is_as_expected() && self.troubles.is_empty() && self.doubts.is_empty();
+        let is_good = self.summary.row.verdict.is_as_expected() && self.errors.is_empty() && self.doubts.is_empty();
         assert!(is_good, "{self}");
         self
     }
@@ -160,8 +160,8 @@ impl fmt::Display for Sweep {
         f.write_str(&failures.text(|_, seed| self.folders.get(&seed).cloned()))?;
         let warnings = row.warnings().into_iter().map(|warning| format!("warning: {warning}"));
         let warnings = warnings.chain(Listing::of(row.requirements()).not_checked_text());
-        let troubles = self.troubles.iter().map(|trouble| format!("error: {trouble}"));
-        for line in row.details.lines().into_iter().chain(warnings).chain(troubles) {
+        let errors = self.errors.iter().map(|error| format!("error: {error}"));
+        for line in row.details.lines().into_iter().chain(warnings).chain(errors) {
             write!(f, "\n{}", terminal(&line))?;
         }
         let Some((_, first)) = failures.first() else {

@@ -3,46 +3,46 @@
 use core::ops::Range;
 use std::path::{Path, PathBuf};
 
+use reports::atomic_file::Output;
 use reports::escape::{relative_path, shell_word};
 use reports::html::timeline::{self, Command};
 use reports::requirements::Listing;
-use reports::whole::Output;
 use sim_events::checks::Word;
 use sim_scenario::nemesis;
 use sim_scenario::scenario::Scenario;
 use sim_world::panics;
 use tracing::dispatcher;
 
+use super::builder::{Keep, Trial};
 use super::diagnosing::{SHRINK, WHY, is_set};
 use super::following::Following;
-use super::own::{Keep, Trial};
 use super::results::{Run, Sweep};
 use super::trace_file::traced;
+use crate::sweep::counters::Counters;
+use crate::sweep::describe::{digest_mismatch, listed_evidence};
 use crate::sweep::engine::{Engine, Execute, Job};
 use crate::sweep::keep::Store;
 use crate::sweep::seed::{self, Seed};
-use crate::sweep::story::{another_trial, listed_evidence};
 use crate::sweep::summary::{Notes, summarize};
-use crate::sweep::tally::Tally;
-use crate::trial::{Outcome, Own, Wanted, on_fresh_thread, run_planned};
+use crate::trial::{Outcome, UserCode, Wanted, on_fresh_thread, run_planned};
 
-/// The environment variable that names the seed to look at.
+/// The environment variable that selects one seed to inspect.
 const SEED_VARIABLE: &str = "TRIAL_SEED";
 
-/// The environment variable with the digest that this seed is expected to give.
+/// The environment variable with the digest that the inspected seed is expected to produce.
 const DIGEST_VARIABLE: &str = "TRIAL_DIGEST";
 
-/// Of how many trials of one signature a sweep keeps files.
+/// The maximum number of trials per signature whose files a sweep keeps.
 const KEPT: usize = 3;
 
 /// Why trials are run.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Purpose {
-    /// To judge all of them together.
+    /// Judge all trials together.
     Sweep,
-    /// To return the outcome of one.
+    /// Return the outcome of one trial.
     Single,
-    /// To show everything about the one that `TRIAL_SEED` names.
+    /// Print and keep everything about the trial that `TRIAL_SEED` selects.
     Inspect,
 }
 
@@ -54,13 +54,13 @@ impl Trial {
     /// your code does not propagate: it becomes a finding.
     #[must_use]
     pub fn run(&self, seed: u64) -> Run {
-        let purpose = match asked_seed() == Some(seed) {
+        let purpose = match requested_seed() == Some(seed) {
             true => Purpose::Inspect,
             false => Purpose::Single,
         };
         let (_, run) = self.execute(seed..seed.saturating_add(1), purpose);
         let run = run.expect("a single trial returns its outcome");
-        assert_is_whole(&run.outcome);
+        assert_no_internal_error(&run.outcome);
         run
     }
 
@@ -80,23 +80,23 @@ impl Trial {
     #[must_use]
     pub fn sweep(&self, seeds: Range<u64>) -> Sweep {
         assert!(!seeds.is_empty(), "the range of seeds {seeds:?} is empty");
-        match asked_seed() {
+        match requested_seed() {
             Some(seed) => self.execute(seed..seed + 1, Purpose::Inspect).0,
             None => self.execute(seeds, Purpose::Sweep).0,
         }
     }
 
-    /// Runs the seeds, or only the first unless it is for a sweep; that one is returned whole.
+    /// Runs all the seeds for a sweep. For other purposes, runs only the first seed and also returns its [`Run`].
     fn execute(&self, seeds: Range<u64>, purpose: Purpose) -> (Sweep, Option<Run>) {
         let (scenario, notes) = self.read();
         let (first, out) = (seeds.start, self.out.clone().unwrap_or_else(default_folder));
         let (is_sweep, is_inspected) = (purpose == Purpose::Sweep, purpose == Purpose::Inspect);
-        let following = Following::asked();
+        let following = Following::from_env();
         assert!(
-            asked_seed().is_some() || following.is_none() && !is_set(SHRINK) && !is_set(WHY),
+            requested_seed().is_some() || following.is_none() && !is_set(SHRINK) && !is_set(WHY),
             "{SHRINK}, {WHY}, TRIAL_FOLLOW, TRIAL_SINCE and TRIAL_UNTIL need a seed\n  hint: set {SEED_VARIABLE} too"
         );
-        // If the trial is shrunk, the shrunk one is followed.
+        // With `TRIAL_SHRINK`, the shrunk trial is followed instead, later.
         if let Some(following) = following.filter(|_| is_inspected && !is_set(SHRINK)) {
             following.print(self, &scenario, first);
         }
@@ -106,13 +106,13 @@ impl Trial {
         });
         let subscriber = dispatcher::get_default(Clone::clone);
         let around = |job: &Job, execute: Execute<'_>| {
-            let wanted = Wanted {
+            let options = Wanted {
                 trace: trace.is_some(),
-                ..job.wanted()
+                ..job.options()
             };
             let mut finished = dispatcher::with_default(&subscriber, || match &trace {
-                Some(trace) => traced(trace, || execute(wanted)),
-                None => execute(wanted),
+                Some(trace) => traced(trace, || execute(options)),
+                None => execute(options),
             })?;
             if let Some(timeline) = &mut finished.outcome.timeline {
                 timeline.commands = self.commands(job.seed, finished.outcome.digest);
@@ -123,7 +123,7 @@ impl Trial {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let engine = Engine {
             scenarios: vec![&scenario],
-            executor: &|scenario: &Scenario, seed: u64, wanted: Wanted<'_>| self.run_seed(scenario, seed, wanted),
+            executor: &|scenario: &Scenario, seed: u64, options: Wanted<'_>| self.run_seed(scenario, seed, options),
             around: &around,
             evidence: listed_evidence,
             threads: if is_sweep { cores } else { 1 },
@@ -141,11 +141,11 @@ impl Trial {
             ..Job::default()
         });
         let mut single = None;
-        let swept = engine.sweep(vec![Tally::default()], jobs, |_, finished, _| {
+        let swept = engine.sweep(vec![Counters::default()], jobs, |_, finished, _| {
             single = (!is_sweep).then_some(finished);
         });
-        let summary = summarize(&scenario, &notes, &swept.tallies[0], is_sweep, |seed| {
-            self.replay(seed, swept.tallies[0].digest(seed))
+        let summary = summarize(&scenario, &notes, &swept.scenario_counters[0], is_sweep, |seed| {
+            self.replay(seed, swept.scenario_counters[0].digest(seed))
         });
         let doubts = Listing::of(summary.row.requirements()).not_checked_text();
         let mut sweep = Sweep {
@@ -156,20 +156,20 @@ impl Trial {
                 .into_iter()
                 .map(|((_, seed), folder)| (seed, folder))
                 .collect(),
-            troubles: swept.troubles.iter().map(ToString::to_string).collect(),
+            errors: swept.errors.iter().map(ToString::to_string).collect(),
         };
         let mut run = single.map(|finished| Run {
             folder: finished.folder.or_else(|| sweep.folders.get(&first).cloned()),
             replay: self.replay(first, Some(finished.outcome.digest)),
             outcome: finished.outcome,
-            troubles: sweep.troubles.clone(),
+            errors: sweep.errors.clone(),
             doubts: sweep.doubts.clone(),
         });
         if let Some(run) = run.as_mut().filter(|_| is_inspected) {
-            run.troubles.extend(inspect(run, trace.as_deref()));
+            run.errors.extend(inspect(run, trace.as_deref()));
             let diagnosed = self.diagnose(&scenario, run);
-            run.troubles.extend(diagnosed.err().map(|error| error.to_string()));
-            sweep.troubles.clone_from(&run.troubles);
+            run.errors.extend(diagnosed.err().map(|error| error.to_string()));
+            sweep.errors.clone_from(&run.errors);
         }
         (sweep, run)
     }
@@ -179,19 +179,19 @@ impl Trial {
             .unwrap_or_else(|error| panic!("{}", reports::secrets::redact(&error.render(false))))
     }
 
-    /// Runs one trial. A panic that no program's process could be ended for is its outcome.
-    pub(super) fn run_seed(&self, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> Outcome {
+    /// Runs one trial. A panic that cannot be attributed to a program's process becomes the trial's outcome.
+    pub(super) fn run_seed(&self, scenario: &Scenario, seed: u64, options: Wanted<'_>) -> Outcome {
         let scenario = &*scenario.case(seed);
         let plan = nemesis::plan(scenario, seed);
-        let own = Own {
+        let own = UserCode {
             programs: &self.programs,
             checks: Some(&self.checks),
         };
-        let ran = on_fresh_thread(|| panics::catch(|| run_planned(scenario, own, seed, plan.clone(), wanted)));
+        let ran = on_fresh_thread(|| panics::catch(|| run_planned(scenario, own, seed, plan.clone(), options)));
         ran.unwrap_or_else(|panic| Outcome::of_panic(scenario, seed, plan, &panic))
     }
 
-    /// The commands that a trial's report gives.
+    /// The replay and diagnosis commands that a trial's report lists.
     pub(super) fn commands(&self, seed: u64, digest: u64) -> Vec<Command> {
         let command = |purpose, label: &str, prefix: &str| Command {
             purpose,
@@ -205,7 +205,7 @@ impl Trial {
         ]
     }
 
-    /// The command that shows a trial again.
+    /// The command that replays a trial.
     fn replay(&self, seed: u64, digest: Option<u64>) -> String {
         let digest = digest
             .map(|digest| format!(" {DIGEST_VARIABLE}={digest:016x}"))
@@ -215,8 +215,8 @@ impl Trial {
     }
 }
 
-/// Panics if Trial itself did.
-pub(super) fn assert_is_whole(Outcome { seed, judgement, .. }: &Outcome) {
+/// Panics if Trial itself panicked during the trial.
+pub(super) fn assert_no_internal_error(Outcome { seed, judgement, .. }: &Outcome) {
     let signature = judgement.signature.as_deref().unwrap_or_default();
     assert!(
         judgement.word != Word::Error,
@@ -225,27 +225,28 @@ pub(super) fn assert_is_whole(Outcome { seed, judgement, .. }: &Outcome) {
     );
 }
 
-/// Prints the story of a trial, and puts it and the trace with the trial's other files. Returns what went wrong.
+/// Prints a trial's [`Run::story`], and saves it and the trace with the trial's other files. Returns an error message,
+/// if any.
 fn inspect(run: &Run, trace: Option<&Path>) -> Option<String> {
-    let story = run.story();
-    println!("{story}");
+    let narrative = run.story();
+    println!("{narrative}");
     if let Some(text) = std::env::var(DIGEST_VARIABLE).ok().filter(|text| !text.is_empty()) {
         let expected = match seed::digest(&text) {
             Ok(expected) => expected,
             Err(error) => return Some(format!("{DIGEST_VARIABLE} is `{text}`, but {error}")),
         };
-        let line = another_trial(run, expected);
+        let line = digest_mismatch(run, expected);
         println!("{}", line.as_deref().unwrap_or("reproduced: the same digest"));
     }
     let (folder, trace) = run.folder.as_ref().zip(trace)?;
-    let kept = (Output::at(&folder.join("trace.txt")).take(trace))
-        .and_then(|()| Output::at(&folder.join("story.txt")).write(story.as_bytes()));
+    let kept = (Output::at(&folder.join("trace.txt")).replace_with(trace))
+        .and_then(|()| Output::at(&folder.join("story.txt")).write(narrative.as_bytes()));
     kept.err()
         .map(|error| format!("failed to write to {}: {error}", folder.display()))
 }
 
-/// The seed of `TRIAL_SEED`.
-fn asked_seed() -> Option<u64> {
+/// The seed in `TRIAL_SEED`, if set.
+fn requested_seed() -> Option<u64> {
     let text = std::env::var(SEED_VARIABLE).ok().filter(|text| !text.is_empty())?;
     match text.parse() {
         Ok(Seed(seed)) => Some(seed),
@@ -253,7 +254,7 @@ fn asked_seed() -> Option<u64> {
     }
 }
 
-/// `target/trial`, where cargo put this test's program; else `trial-runs`.
+/// The default output folder: `trial` in the Cargo target folder that holds this test binary, or else `trial-runs`.
 fn default_folder() -> PathBuf {
     let program = std::env::current_exe().unwrap_or_default();
     // Cargo's path is TARGET/PROFILE/build/PACKAGE/HASH/out/PROGRAM.
@@ -270,11 +271,11 @@ mod tests {
 
     use super::*;
 
-    const STAGE: &str = "duration = \"5s\"\ntopics = [{ name = \"orders\" }]";
+    const SCENARIO: &str = "duration = \"5s\"\ntopics = [{ name = \"orders\" }]";
 
     #[test]
     fn a_replay_names_the_test_that_it_runs_in() {
-        let mut trial = Trial::from_toml(STAGE);
+        let mut trial = Trial::from_toml(SCENARIO);
         trial.test = Some("billing::survives".to_owned());
         assert_eq!(
             trial.replay(7, Some(0xab)),
@@ -286,7 +287,7 @@ mod tests {
 
     #[test]
     fn a_panic_in_a_task_that_trial_does_not_know_is_a_finding() {
-        let trial = Trial::from_toml(STAGE)
+        let trial = Trial::from_toml(SCENARIO)
             .keep(Keep::Nothing)
             .program("stray", |env| async move {
                 env.clock.sleep(Duration::from_secs(2)).await;
@@ -310,7 +311,7 @@ mod tests {
         let out = scratch.join("a/out");
         let absolute = scratch.join("absolute");
         for name in ["../up", "..", &absolute.to_string_lossy()] {
-            let trial = Trial::from_toml(STAGE).named(name).out(&out).keep(Keep::Everything);
+            let trial = Trial::from_toml(SCENARIO).named(name).out(&out).keep(Keep::Everything);
             let folder = trial
                 .run(0)
                 .folder

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use crate::follow::with_lines;
 
-/// Does `work`, whose events are written to a new file at `path`; they are lost if it takes none.
+/// Runs `work`, and writes its events to a new file at `path`. The events are dropped if the file cannot be written.
 pub(super) fn traced<T>(path: &Path, work: impl FnOnce() -> T) -> T {
     let folder_is_there = path
         .parent()

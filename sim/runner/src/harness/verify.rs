@@ -1,7 +1,7 @@
-//! One seed of a user's trial in two processes, event by event.
+//! Checks determinism by running one seed of a user's trial in two processes, and comparing their events.
 //!
-//! The second process is the same test binary, asked for the one test that is running. There the test reaches the same
-//! call of [`Trial::verify`], writes the events of its trial to a file, and ends.
+//! The second process is the same test binary, running only the current test. It reaches the same call of
+//! [`Trial::verify`], writes its trial's events to a file, and exits.
 
 use core::cell::Cell;
 use std::fs::File;
@@ -11,15 +11,16 @@ use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::Trial;
-use super::run::assert_is_whole;
+use super::run::assert_no_internal_error;
 use super::trace_file::traced;
 use crate::trial::{Outcome, Wanted};
 
-/// Set in the second process: which call of `verify` of its thread it is about, and the file for the events.
+/// The variable set in the second process, as `CALL:FILE`: which call of `verify` on the test's thread to run, and
+/// where to write the events.
 const SECOND: &str = "TRIAL_VERIFY_SECOND";
 
 thread_local! {
-    /// How many calls this thread has seen.
+    /// The number of calls of `verify` on this thread so far.
     static CALLS: Cell<u64> = const { Cell::new(0) };
 }
 
@@ -37,22 +38,22 @@ impl Trial {
     pub fn verify(&self, seed: u64) -> Outcome {
         let call = CALLS.replace(CALLS.get() + 1);
         match second() {
-            // The second process has reached the call that it is about.
+            // This is the second process, at the call that it was started for.
             Some((number, file)) if number == call => {
-                drop(self.write_story(seed, &file));
+                drop(self.write_trace(seed, &file));
                 std::process::exit(0);
             }
-            // An earlier call of the same test.
+            // This is the second process, at an earlier call in the same test.
             Some(_) => return self.run(seed).outcome,
             None => {}
         }
-        let (here, there) = (Story::new("here"), Story::new("there"));
-        let outcome = self.write_story(seed, &here.path);
+        let (here, there) = (TempTrace::new("here"), TempTrace::new("there"));
+        let outcome = self.write_trace(seed, &here.path);
         match &self.test {
             Some(test) => in_second_process(test, call, &there.path),
             None => {
                 eprintln!("trial: seed {seed} is verified in one process: no test by whose name to start a second one");
-                drop(self.write_story(seed, &there.path));
+                drop(self.write_trace(seed, &there.path));
             }
         }
         if let Some(difference) = first_difference(&here.path, &there.path) {
@@ -62,14 +63,14 @@ impl Trial {
     }
 
     /// Runs the trial and writes its events to a file.
-    fn write_story(&self, seed: u64, path: &Path) -> Outcome {
+    fn write_trace(&self, seed: u64, path: &Path) -> Outcome {
         let (scenario, notes) = self.read();
-        let wanted = Wanted {
+        let options = Wanted {
             trace: true,
             ..Wanted::default()
         };
-        let outcome = traced(path, || self.run_seed(&scenario, seed, wanted)).with_notes(&notes.all);
-        assert_is_whole(&outcome);
+        let outcome = traced(path, || self.run_seed(&scenario, seed, options)).with_notes(&notes.all);
+        assert_no_internal_error(&outcome);
         let end = format!("the end: {} events, digest {:016x}\n", outcome.events, outcome.digest);
         let file = File::options().append(true).open(path);
         file.and_then(|mut file| file.write_all(end.as_bytes()))
@@ -78,7 +79,7 @@ impl Trial {
     }
 }
 
-/// What the second process is about, if this is one.
+/// In the second process, the call number and file from [`SECOND`]. Otherwise `None`.
 fn second() -> Option<(u64, PathBuf)> {
     let text = std::env::var(SECOND).ok()?;
     let (call, file) = text.split_once(':')?;
@@ -102,7 +103,7 @@ fn in_second_process(test: &str, call: u64, file: &Path) {
     );
 }
 
-/// The first line in which two stories differ, in words. Stories are long: neither is read as a whole.
+/// Describes the first line at which two trace files differ. The files are large, so they are streamed.
 fn first_difference(here: &Path, there: &Path) -> Option<String> {
     let lines = |path: &Path| -> Lines<BufReader<File>> {
         let file = File::open(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
@@ -125,25 +126,25 @@ fn first_difference(here: &Path, there: &Path) -> Option<String> {
     None
 }
 
-/// A file that lasts as long as it is looked at.
-struct Story {
+/// A temporary trace file that is deleted on drop.
+struct TempTrace {
     path: PathBuf,
 }
 
-impl Story {
-    fn new(which: &str) -> Story {
+impl TempTrace {
+    fn new(which: &str) -> TempTrace {
         static COUNT: AtomicU64 = AtomicU64::new(0);
         let number = COUNT.fetch_add(1, Ordering::Relaxed);
         let name = format!("trial-verify-{}-{number}-{which}", std::process::id());
-        Story {
+        TempTrace {
             path: std::env::temp_dir().join(name),
         }
     }
 }
 
-impl Drop for Story {
+impl Drop for TempTrace {
     fn drop(&mut self) {
-        // It may never have been written.
+        // The file may never have been written.
         let _ = std::fs::remove_file(&self.path);
     }
 }

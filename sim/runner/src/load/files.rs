@@ -8,7 +8,7 @@ use sim_scenario::scenario::parse::{Parsed, parse_sources};
 use sim_scenario::scenario::{Scenario, Time};
 use sim_scenario::toml_file::assignment::Assignment;
 use sim_scenario::toml_file::error::ScenarioError;
-use sim_scenario::toml_file::reader::Marks;
+use sim_scenario::toml_file::reader::Spans;
 use sim_scenario::toml_file::sources::Sources;
 use walkdir::{DirEntry, WalkDir};
 
@@ -18,38 +18,37 @@ use super::schemas::with_schemas;
 use super::shipped;
 use super::source_file::{canonical, show, unreadable};
 
-/// A folder that has a file of this name is searched only if a path names the folder itself.
+/// A marker file. A folder that contains it is searched only if a path names that folder directly.
 const ON_REQUEST: &str = ".on-request";
 
-/// A scenario file that was found, not read yet.
+/// A scenario file that has been found but not yet read.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Found {
-    /// The scenario's name.
     pub name: String,
     /// The file as the user named it.
     pub path: PathBuf,
 }
 
-/// A scenario and the file that says it.
+/// A parsed scenario with its source file.
 #[derive(Clone, Debug)]
 pub struct Loaded {
     /// The file as the user named it.
     pub path: PathBuf,
-    /// What it says, with the files that it includes.
+    /// The text of the file, and of the files that it includes.
     pub sources: Sources,
-    /// What that means.
     pub scenario: Scenario,
-    /// Where what stands.
-    pub marks: Marks,
+    /// The source location of each key.
+    pub spans: Spans,
 }
 
 impl Loaded {
-    /// Reads it again with some keys changed. Of earlier changes to `scenario`, only the name is kept.
+    /// Parses the scenario again with `assignments` applied. Earlier changes to `scenario` are lost, except for its
+    /// name.
     pub fn assigned(self, assignments: &[Assignment]) -> Result<Loaded, ScenarioError> {
         self.reread(assignments, simulated)
     }
 
-    /// The same for one that was read for real clients, with this `time`.
+    /// Like [`Loaded::assigned`], for a scenario that was loaded for real clients with this `time`.
     pub fn assigned_for_real_clients(
         self,
         assignments: &[Assignment],
@@ -85,46 +84,44 @@ impl Loaded {
     }
 }
 
-/// All scenario files that `paths` name, folders with all that is below them, in the order of names within each path.
-/// A file that is named twice is found once.
+/// Finds the scenario files that `paths` name, searching folders recursively. Files are sorted by name within each
+/// path, and duplicates are dropped.
 pub fn find(paths: &[PathBuf]) -> Result<Vec<Found>, ScenarioError> {
-    let Survey { found, errors } = survey(paths);
+    let Scan { found, errors } = scan(paths);
     match errors.into_iter().next() {
         Some(error) => Err(error),
         None => Ok(found),
     }
 }
 
-/// What [`find`] finds, and every error on the way.
+/// The files that a scan found, and every error that it hit.
 #[derive(Debug, Default)]
-pub struct Survey {
-    /// The files.
+pub struct Scan {
     pub found: Vec<Found>,
-    /// Why there are not more.
     pub errors: Vec<ScenarioError>,
 }
 
-/// Looks through all of `paths`, whatever is wrong with some of them.
-pub fn survey(paths: &[PathBuf]) -> Survey {
-    let mut survey = Survey::default();
+/// Like [`find`], but continues after errors and returns them all.
+pub fn scan(paths: &[PathBuf]) -> Scan {
+    let mut scan = Scan::default();
     let mut seen = Seen::default();
     for path in paths {
         if let Some(filter) = shipped::filter(path) {
             match shipped::matching(filter) {
-                Ok(scenarios) => survey.take(&mut seen, scenarios.into_iter().map(embedded)),
-                Err(error) => survey.errors.push(error),
+                Ok(scenarios) => scan.take(&mut seen, scenarios.into_iter().map(embedded)),
+                Err(error) => scan.errors.push(error),
             }
             continue;
         }
         let is_folder = match fs::metadata(path) {
             Ok(kind) => kind.is_dir(),
             Err(error) => {
-                survey.errors.push(unreadable(path, &error));
+                scan.errors.push(unreadable(path, &error));
                 continue;
             }
         };
         let files = if is_folder {
-            survey.folder(path)
+            scan.folder(path)
         } else {
             vec![path.clone()]
         };
@@ -136,26 +133,26 @@ pub fn survey(paths: &[PathBuf]) -> Survey {
                 file,
             }
         });
-        survey.take(&mut seen, candidates);
+        scan.take(&mut seen, candidates);
     }
-    survey
+    scan
 }
 
-/// A file that may be a scenario's, and perhaps not for the first time.
+/// A possible scenario file, before duplicates are removed.
 struct Candidate {
     name: String,
     canonical: PathBuf,
     file: PathBuf,
 }
 
-/// What a survey has come across.
+/// The files and scenario names that a scan has already seen.
 #[derive(Default)]
 struct Seen {
     files: BTreeSet<PathBuf>,
     names: BTreeMap<String, PathBuf>,
 }
 
-/// A shipped scenario is its own file.
+/// The candidate for a built-in scenario, whose path is already canonical.
 fn embedded(name: &str) -> Candidate {
     let file = shipped::path(name);
     Candidate {
@@ -165,8 +162,8 @@ fn embedded(name: &str) -> Candidate {
     }
 }
 
-impl Survey {
-    /// Adds the files that are new, unless their names are taken.
+impl Scan {
+    /// Adds the files not seen before. A file whose scenario name is already taken is an error.
     fn take(&mut self, seen: &mut Seen, candidates: impl Iterator<Item = Candidate>) {
         for Candidate { name, canonical, file } in candidates {
             if !seen.files.insert(canonical) {
@@ -185,7 +182,7 @@ impl Survey {
         }
     }
 
-    /// The files below a folder.
+    /// Lists the scenario files under a folder, and records any error.
     fn folder(&mut self, path: &Path) -> Vec<PathBuf> {
         let mut files = Vec::new();
         match walk(path, &mut files) {
@@ -215,7 +212,7 @@ fn loaded(found: &Found, sources: Sources, parsed: Parsed) -> Result<Loaded, Sce
         path: found.path.clone(),
         sources,
         scenario: parsed.scenario,
-        marks: parsed.marks,
+        spans: parsed.marks,
     })
 }
 
@@ -234,13 +231,13 @@ fn find_one(path: &Path) -> Result<Found, ScenarioError> {
 }
 
 /// Reads one file for `serve` or `exec`. Its faults may name topics and groups that real clients create. `time`
-/// overrides the file's.
+/// overrides the file's `time` key.
 pub fn load_for_real_clients(path: &Path, time: Option<Time>) -> Result<Loaded, ScenarioError> {
     let found = find_one(path)?;
     for_real_clients(&found, with_included(&found.path)?, time)
 }
 
-/// The same for a built-in text.
+/// Like [`load_for_real_clients`], for a built-in scenario text.
 pub fn text_for_real_clients(name: &str, text: &str) -> Result<Loaded, ScenarioError> {
     let (sources, name, path) = (Sources::one(name, text), name.to_owned(), PathBuf::from(name));
     for_real_clients(&Found { name, path }, sources, None)
@@ -273,8 +270,8 @@ fn walk(folder: &Path, files: &mut Vec<PathBuf>) -> Result<(), ScenarioError> {
     Ok(())
 }
 
-/// The path below the last folder called `scenarios`, else below the folder that was given, else the file's own name;
-/// without the ending.
+/// A scenario's name: its path, without the extension, relative to the last folder called `scenarios`, or else to the
+/// `given` folder. Falls back to the file name.
 fn name_of(file: &Path, given: Option<&PathBuf>) -> String {
     let parts: Vec<Component<'_>> = file.components().collect();
     let root = parts.iter().rposition(|part| part.as_os_str() == "scenarios");

@@ -17,7 +17,7 @@ use super::source_file::{read, show};
 
 /// The name of the file that a hunt looks for beside each scenario.
 pub const FILE: &str = "known-findings.toml";
-/// The version of its format.
+/// The version of the file format.
 pub const VERSION: u32 = 1;
 
 const LAYOUT: &str = "the file has `version = 1`, and then a `[[findings]]` table for each finding, with `check`, `step` and \
@@ -29,9 +29,9 @@ pub enum KnownError {
         "failed to read the known findings: {0}\n  hint: `--known` takes a TOML file, which may be just `version = 1`"
     )]
     Unreadable(Box<ScenarioError>),
-    #[error("{place}: {problem}\n  hint: {hint}")]
+    #[error("{location}: {problem}\n  hint: {hint}")]
     Invalid {
-        place: String,
+        location: String,
         problem: String,
         hint: String,
     },
@@ -61,14 +61,14 @@ struct Entry {
     reason: Spanned<String>,
 }
 
-/// Each accepted finding with its reason.
+/// Reads the accepted findings, each with its reason.
 pub fn load(path: &Path) -> Result<BTreeMap<Identity, String>, KnownError> {
     let text = read(path).map_err(|error| KnownError::Unreadable(Box::new(error)))?;
-    // Entries are pasted from the page of a CI job, where spaces may not break.
+    // Entries are often pasted from a CI web page, which may contain non-breaking spaces.
     parse(&show(path), &text.replace('\u{a0}', " "))
 }
 
-/// The table that accepts a finding, once someone has filled in the reason.
+/// The `[[findings]]` entry that would accept a finding, with an empty reason for the user to fill in.
 pub fn entry(identity: &Identity) -> String {
     let keys = [
         ("check", Some(&identity.check)),
@@ -86,7 +86,7 @@ fn parse(file: &str, text: &str) -> Result<BTreeMap<Identity, String>, KnownErro
     let invalid = |span: Range<usize>, problem: &str, hint: &str| {
         let line = 1 + text.bytes().take(span.start).filter(|byte| *byte == b'\n').count();
         KnownError::Invalid {
-            place: terminal(&format!("{file}:{line}")),
+            location: terminal(&format!("{file}:{line}")),
             problem: terminal(problem),
             hint: hint.to_owned(),
         }

@@ -9,7 +9,8 @@ use sim_scenario::toml_file::sources::Sources;
 
 use super::source_file::{read, show};
 
-/// Replaces each `values_file` with its content, so that kept scenarios do not depend on it. `file` is the scenario's.
+/// Replaces each `values_file` with its content, so that kept scenarios do not depend on it. `file` is the scenario's
+/// path.
 pub(super) fn with_samples(file: &Path, sources: &Sources, mut parsed: Parsed) -> Result<Parsed, ScenarioError> {
     for (index, group) in parsed.scenario.producers.iter_mut().enumerate() {
         let Some(name) = &group.values_file else { continue };

@@ -1,4 +1,4 @@
-//! The files of `[[schemas]]`.
+//! Reads the schema files that `[[schemas]]` names.
 
 use std::path::Path;
 
@@ -8,7 +8,8 @@ use sim_scenario::toml_file::sources::Sources;
 
 use super::source_file::read;
 
-/// Replaces each schema's `file` with its text, so that kept scenarios do not depend on it. `file` is the scenario's.
+/// Replaces each schema's `file` key with that file's text, so that kept scenarios do not depend on it. The `file`
+/// argument is the scenario's path.
 pub(super) fn with_schemas(file: &Path, sources: &Sources, mut parsed: Parsed) -> Result<Parsed, ScenarioError> {
     let invalid = |problem| ScenarioError::Invalid {
         sources: sources.clone(),

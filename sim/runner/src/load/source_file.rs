@@ -1,27 +1,26 @@
-//! One scenario file as text: from the disk, or from the program.
+//! Reads the text of one scenario file, from the disk or from the binary.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use reports::encoding;
-use sim_scenario::toml_file::MOST_BYTES;
+use sim_scenario::toml_file::MAX_FILE_BYTES;
 use sim_scenario::toml_file::error::ScenarioError;
 
 use super::shipped;
 
-/// The text of a file.
 pub(super) fn read(path: &Path) -> Result<String, ScenarioError> {
     if let Some(text) = shipped::filter(path).and_then(shipped::text) {
         return Ok(text.to_owned());
     }
-    encoding::decode(&read_bytes(path, MOST_BYTES)?).map_err(|cause| ScenarioError::NotUtf8 {
+    encoding::decode(&read_bytes(path, MAX_FILE_BYTES)?).map_err(|cause| ScenarioError::NotUtf8 {
         path: show(path),
         cause: cause.to_string(),
     })
 }
 
-/// The content of a file. Its size is asked first, and no more than the limit is ever read.
+/// Reads a file of at most `limit` bytes. The size is checked first, and the read is capped too.
 pub(super) fn read_bytes(path: &Path, limit: u64) -> Result<Vec<u8>, ScenarioError> {
     let failed = |error: io::Error| unreadable(path, &error);
     let too_large = |bytes| ScenarioError::TooLarge {
@@ -51,14 +50,14 @@ pub(super) fn read_bytes(path: &Path, limit: u64) -> Result<Vec<u8>, ScenarioErr
     Ok(bytes)
 }
 
-/// The file without links on its path. One that leads nowhere stands for itself: its reading says what is wrong.
+/// The canonical path of `file`. A dangling path is returned unresolved, so that reading it reports the error.
 pub(super) fn canonical(file: &Path) -> PathBuf {
     let beside = |file: &Path| Some(fs::canonicalize(file.parent()?).ok()?.join(file.file_name()?));
     let followed = fs::canonicalize(file).ok();
     followed.or_else(|| beside(file)).unwrap_or_else(|| file.to_owned())
 }
 
-/// Why a path cannot be read.
+/// The error for a path that cannot be read.
 pub(super) fn unreadable(path: &Path, error: &io::Error) -> ScenarioError {
     match error.kind() {
         io::ErrorKind::NotFound if path.is_symlink() => ScenarioError::Unreadable {
@@ -76,7 +75,6 @@ pub(super) fn unreadable(path: &Path, error: &io::Error) -> ScenarioError {
     }
 }
 
-/// A path for people.
 pub(super) fn show(path: &Path) -> String {
     path.display().to_string()
 }

@@ -1,4 +1,4 @@
-//! What the load of a trial did, and where. A requirement is met only if that put it to the test.
+//! Tracks where and when a trial had load. A requirement counts as met only if the load actually tested it.
 
 use core::ops::RangeInclusive;
 use core::time::Duration;
@@ -10,23 +10,23 @@ use broker_core::types::{NodeId, TopicName, TopicPartition};
 use sim_events::history::SimTime;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-/// A fault can harm records for this long, however short it is, so shorter pauses in the load need not be known.
+/// How long even a brief fault can keep harming records. Shorter pauses in the load are therefore not tracked.
 pub(crate) const AFTER_EFFECT: Duration = Duration::from_secs(10);
-/// The last records of a load are still under way for this long after its end.
+/// How long the last records of a load remain in flight after it ends.
 pub(crate) const TAIL: Duration = Duration::from_millis(100);
 
 #[derive(Default)]
 pub(crate) struct Activity {
     /// The periods in which records were sent to each topic, or waited there for a reader.
     periods: IndexedMap<TopicName, Vec<RangeInclusive<SimTime>>>,
-    /// The partitions of each topic that got a record.
+    /// The indexes of the partitions that received a record, by topic.
     written: IndexedMap<TopicName, SortedSet<i32>>,
     /// Whether a quota has slowed any client down.
     pub has_throttled: bool,
     /// The brokers that stored a record, and the consumers that received one.
     pub busy: SortedSet<NodeId>,
     members: SortedMap<NodeId, Member>,
-    /// A hash of each topic and key that was sent, until one occurs twice.
+    /// A hash of each (topic, key) sent. Collected only until the first repeat.
     keys: BTreeSet<u64>,
     pub has_repeated_key: bool,
     /// Whether a send succeeded under `acks=0` or `acks=1`.
@@ -39,7 +39,7 @@ pub(crate) struct Activity {
     pub has_deleted_records: bool,
     /// How often each broker has truncated each log.
     truncations: SortedMap<(NodeId, TopicPartition), u32>,
-    /// Whether a power loss met one of the cases in which Trial recovers a log more cautiously than Kafka.
+    /// Whether a power loss hit a case in which Trial recovers a log more cautiously than Kafka.
     pub has_safer_recovery: bool,
 }
 
@@ -47,7 +47,7 @@ pub(crate) struct Activity {
 #[derive(Default)]
 struct Member {
     partitions: usize,
-    /// When each of its rebalances ended, and whether that left it without partitions.
+    /// When each rebalance ended, and whether it left the member without partitions.
     rebalances: Vec<(SimTime, bool)>,
 }
 
@@ -68,7 +68,7 @@ impl Activity {
         }
     }
 
-    /// A consumer begins without partitions, whatever its predecessor had.
+    /// Resets a node's member: a new consumer starts without partitions, whatever its predecessor had.
     pub fn opened(&mut self, node: NodeId) {
         self.members.entry(node).or_default().partitions = 0;
     }
@@ -86,7 +86,7 @@ impl Activity {
         }
     }
 
-    /// Whether a node never handled a record, or its latest rebalance had left it without partitions at this time.
+    /// Whether a node never handled a record, or its last rebalance before `time` left it without partitions.
     pub fn is_idle(&self, node: NodeId, time: SimTime) -> bool {
         let rebalances = self.members.get(&node).map_or(&[][..], |member| &member.rebalances);
         let latest = rebalances.iter().rfind(|(ended, _)| *ended <= time);
@@ -97,13 +97,14 @@ impl Activity {
         *self.truncations.entry((node, partition)).or_default() += 1;
     }
 
-    /// A second truncation syncs the first one in Trial, but not in Kafka.
+    /// Notes a power loss after repeated truncations: a second truncation syncs the first in Trial, but not in Kafka.
     pub fn lost_power(&mut self, node: NodeId) {
         let mut truncations = self.truncations.iter();
         self.has_safer_recovery |= truncations.any(|((broker, _), times)| *broker == node && *times > 1);
     }
 
-    /// A record that is read now has waited since the last send, or longer.
+    /// Extends the topic's last load period to `now`, because a record read now has waited at least since the last
+    /// send.
     pub fn read(&mut self, topic: &TopicName, now: SimTime) {
         if let Some(last) = self.periods.get_mut(topic).and_then(|periods| periods.last_mut()) {
             *last = *last.start()..=now.max(*last.end());
@@ -117,7 +118,7 @@ impl Activity {
         }
     }
 
-    /// Whether all records of a topic went to other partitions, as few records without keys may.
+    /// Whether all of a topic's records went to other partitions, which can happen with a few keyless records.
     pub fn is_left_empty(&self, topic: &str, partition: i32) -> bool {
         let mut written = self
             .written
@@ -126,7 +127,7 @@ impl Activity {
         written.any(|(_, partitions)| !partitions.contains(&partition))
     }
 
-    /// The topics that had load at some time of a period.
+    /// The topics that had load at any time in `period`.
     pub fn topics_during(&self, period: RangeInclusive<SimTime>) -> impl Iterator<Item = &str> {
         let overlaps =
             move |other: &RangeInclusive<SimTime>| other.start() <= period.end() && period.start() <= other.end();

@@ -1,4 +1,5 @@
-//! Collects what explains a verdict: the errors that clients saw, compression, and consumers that received nothing.
+//! Collects details that explain a verdict: the errors that clients saw, compression, and consumers that received
+//! nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,28 +9,28 @@ use broker_core::trace::{Branch, Event, ReplicaRole, StartCause};
 use broker_core::types::acl::Need;
 use broker_core::types::{Compression, NodeId, Offset, ProducerId, TopicId, TopicName, TopicPartition};
 use bytes::Bytes;
-use reports::account::{Account, Cause, Count};
 use reports::details::{Batches, Details, ErrorCount, Errors};
 use reports::permissions::Permissions;
+use reports::record_counts::{Cause, Count, RecordCounts};
 use sim_events::checks::cause_of;
+use sim_events::describe::error_name;
 use sim_events::history::{At, Entry, Environment, Observer, SendFailed, SendUnknown, TransactionStep, Uid, What};
-use sim_events::words::error_name;
 use sim_scenario::scenario::Scenario;
 
 use super::activity::{Activity, TAIL};
 
-/// Counts what programs did; the probe's records are left out.
+/// Counts what programs did, excluding the probe records sent at the end of a trial.
 #[derive(Default)]
 pub(crate) struct Causes {
     probes: SortedSet<Uid>,
     failed_sends: SortedMap<ErrorCode, u64>,
     unknown_sends: SortedMap<ErrorCode, u64>,
-    /// The sends that were open when their producer's process ended.
+    /// The number of sends still pending when their producer's process ended.
     abandoned_sends: u64,
     failed_commits: SortedMap<ErrorCode, u64>,
     permissions: Permissions,
     topics: SortedMap<TopicId, TopicName>,
-    /// With the offset of the metadata record that says so.
+    /// The replicas of each partition, with the offset of the metadata record that set them.
     replicas: IndexedMap<TopicPartition, (Offset, Vec<NodeId>)>,
     sent: IndexedMap<TopicName, Volume>,
     appended: IndexedMap<TopicId, Appended>,
@@ -48,22 +49,22 @@ struct Volume {
 struct Appended {
     batches: u64,
     volume: Volume,
-    /// One bit for each codec, by its number.
+    /// A bit set of the codecs used, indexed by codec number.
     codecs: u8,
 }
 
 impl Observer for Causes {
     #[inline]
-    fn fact(&mut self, _at: At, node: NodeId, event: &Event) {
+    fn event(&mut self, _at: At, node: NodeId, event: &Event) {
         match event {
             Event::TopicCreated(created) => drop(self.topics.insert(created.topic, created.name.clone())),
-            Event::PartitionChanged(fact) => {
-                if let (Some(topic), [_]) = (self.topics.get(&fact.partition.topic), &fact.replicas[..]) {
+            Event::PartitionChanged(event) => {
+                if let (Some(topic), [_]) = (self.topics.get(&event.partition.topic), &event.replicas[..]) {
                     self.activity.unreplicated_topics.insert(topic.clone());
                 }
-                let known = self.replicas.entry(fact.partition).or_default();
-                if known.0 < fact.offset {
-                    *known = (fact.offset, fact.replicas.clone());
+                let known = self.replicas.entry(event.partition).or_default();
+                if known.0 < event.offset {
+                    *known = (event.offset, event.replicas.clone());
                 }
             }
             Event::AccessDecided(decision) if decision.need != Need::Optional => {
@@ -76,7 +77,7 @@ impl Observer for Causes {
                 );
             }
             Event::ClientThrottled(_) => self.activity.has_throttled = true,
-            // The probe does not compress, and writes when the load is over.
+            // Skip probe batches, which are uncompressed and written after the load has ended.
             Event::Appended(appended) if !self.probes.is_empty() && appended.batch.compression() == 0 => {}
             Event::Appended(appended) => {
                 let topic = self.topics.get(&appended.partition.topic);
@@ -110,7 +111,7 @@ impl Observer for Causes {
             What::SendInvoked(record) => {
                 let size = |part: &Option<Bytes>| part.as_ref().map_or(0, Bytes::len) as u64;
                 self.activity.sent(&record.topic, entry.at.time);
-                // The copy in a retry topic has the key of its original.
+                // Skip copies in retry topics, which repeat their original's key.
                 if let (Some(key), None) = (&record.key, &record.hop) {
                     self.activity.keyed(&record.topic, key);
                 }
@@ -121,7 +122,7 @@ impl Observer for Causes {
                 }
             }
             What::SendFailed(SendFailed { uid, partition, error }) if !self.probes.contains(uid) => {
-                // A fault has met load if it fails a send, even if that ends the load at once.
+                // Count a failed send as load, so that a fault is seen to hit load even if it ends the load at once.
                 if let Some(topic) = partition.and_then(|partition| self.topics.get(&partition.topic)) {
                     self.activity.read(topic, entry.at.time + TAIL);
                 }
@@ -167,16 +168,17 @@ impl Causes {
         }
     }
 
-    /// A share consumer has acquired records. The history that is derived from the wire has no polls for it.
+    /// Notes that a share consumer acquired records. The history derived from the wire has no polls for share
+    /// consumers.
     pub(crate) fn acquired(&mut self, client: NodeId) {
         self.activity.busy.insert(client);
     }
 
-    /// Errors and compression.
-    pub(crate) fn details(&self, account: &Account) -> Details {
+    /// Summarises the clients' errors and compression.
+    pub(crate) fn details(&self, counts: &RecordCounts) -> Details {
         let mut failed_sends = errors(&self.failed_sends);
-        // A producer without room for a record reports a timeout, also if it has not waited.
-        let mut causes = account.causes(Count::Failed).into_iter();
+        // A producer with a full buffer reports a timeout, even if it did not wait.
+        let mut causes = counts.causes(Count::Failed).into_iter();
         if let Some((_, refused)) = causes.find(|(cause, _)| *cause == Cause::QueueFull)
             && let Some(error) = failed_sends.get_mut(&error_name(ErrorCode::RequestTimedOut))
         {
@@ -195,7 +197,8 @@ impl Causes {
             );
             unknown_sends.insert("producer stopped".to_owned(), ErrorCount { count, cause });
         }
-        // On the wire such sends have a partition, like those for which a broker returned this code.
+        // In a history derived from the wire, abandoned sends have a partition, so they look like sends for which a
+        // broker returned this code.
         if let Some(error) = unknown_sends.get_mut(&error_name(ErrorCode::UnknownServerError)) {
             error.cause = Some("usually the producer's process ended before the response arrived".to_owned());
         }
@@ -212,7 +215,7 @@ impl Causes {
     /// The brokers of each partition, by topic.
     pub(crate) fn replicas(&self) -> BTreeMap<String, Vec<Vec<u32>>> {
         let mut changes = Vec::from_iter(self.replicas.iter());
-        // The partitions of a recreated topic replace those of its namesake.
+        // Sort by metadata offset, so that a recreated topic's partitions replace those of the deleted topic.
         changes.sort_by_key(|(_, (offset, _))| *offset);
         let mut topics: BTreeMap<String, BTreeMap<_, Vec<u32>>> = BTreeMap::new();
         for (partition, (_, replicas)) in changes {

@@ -1,4 +1,4 @@
-//! What real clients do with the cluster and with each other. Derived faults and `trial init --exec` start from it.
+//! Records how real clients use the cluster and each other. Derived faults and `trial init --exec` build on this.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,34 +15,35 @@ use sim_events::disks::{ChangeKind, DiskEvent, FileChange};
 use sim_events::history::{At, Entry, Environment, Exchange, ExchangeStep, SimTime, What};
 use sim_events::requests::RequestResult;
 
-/// How many records are kept in all and of one topic, and the largest batch that they are taken from.
+/// The maximum number of sampled records in total. The next two limits are the records per topic, and the size in bytes
+/// of a batch to sample from.
 const SAMPLES: usize = 5_000;
 const TOPIC_SAMPLES: usize = 1_000;
 const LARGEST_SAMPLE: u64 = 256 << 10;
-const MOST_REQUESTS: usize = 1_000;
-/// Further calls of a client count as unlabelled.
-const MOST_LABELS: usize = 256;
-/// Further files of a client are not told apart.
-const MOST_FILES: usize = 256;
+const MAX_REQUESTS: usize = 1_000;
+/// The maximum number of call labels per client. Further calls count as unlabelled.
+const MAX_LABELS: usize = 256;
+/// The maximum number of files tracked individually per client.
+const MAX_FILES: usize = 256;
 /// Changes that follow each other within this time belong to one update.
 const UPDATE_GAP: Duration = Duration::from_millis(10);
 
 /// The traffic of a trial's real clients.
 #[derive(Clone, Debug, Default)]
 pub struct Observation {
-    /// Each real client by its name.
+    /// The real clients, by name.
     pub clients: BTreeMap<String, Client>,
     /// The first records that were sent to each topic, by any client.
     pub records: BTreeMap<String, Vec<Record>>,
-    /// For each of those records, when it was sent, and by which real client.
+    /// For each entry of `records`, the send time and the real client that sent it.
     pub senders: BTreeMap<String, Vec<(SimTime, Option<String>)>>,
-    /// What each of the scenario's pipelines has compared.
+    /// The comparison counts of each of the scenario's pipelines.
     pub compared: Vec<Counts>,
     /// The first HTTP requests of the scenario, in the order in which they ended.
     pub requests: Vec<RequestResult>,
     /// When load and faults ended.
     pub healed: Option<SimTime>,
-    /// The addresses at which nothing listened. Only virtual time shows them.
+    /// The addresses at which nothing listened. Only available in virtual time.
     pub refused: Vec<Refused>,
     names: BTreeMap<NodeId, String>,
     topics: BTreeMap<TopicId, String>,
@@ -62,7 +63,6 @@ pub struct Refused {
 }
 
 impl Refused {
-    /// The refusal that `program` met at `host` and `port`.
     pub fn new(program: &str, host: &str, port: u16) -> Refused {
         Refused {
             program: program.to_owned(),
@@ -72,65 +72,65 @@ impl Refused {
     }
 }
 
-/// What one real client did.
+/// The activity of one real client.
 #[derive(Clone, Debug, Default)]
 pub struct Client {
-    /// Its requests by API.
+    /// The client's requests, by API.
     pub steps: BTreeMap<ApiKey, Step>,
-    /// Its consumer groups and share groups.
+    /// The client's consumer groups and share groups.
     pub groups: BTreeSet<String>,
-    /// Those of them that are share groups.
+    /// The subset of `groups` that are share groups.
     pub share_groups: BTreeSet<String>,
-    /// How many records it has accepted or rejected, by the API that carried the acknowledgements.
+    /// The number of records accepted or rejected, by the API that carried the acknowledgements.
     pub acknowledged: BTreeMap<ApiKey, u64>,
-    /// The software names that it has stated, and the `client.id` in each of its member ids.
+    /// The client software names that were reported, and the `client.id` part of each member id.
     pub software: BTreeSet<String>,
-    /// Its transactional ids.
     pub transactional_ids: BTreeSet<String>,
-    /// The topics that it has asked about or subscribed to.
+    /// The topics that the client requested metadata for or subscribed to.
     pub named: BTreeSet<String>,
-    /// Whether it has asked for the list of all topics.
+    /// Whether the client requested the list of all topics.
     pub lists_topics: bool,
-    /// The highest offset that it has committed for each partition, outside of transactions.
+    /// The highest offset committed for each partition, outside of transactions.
     pub committed: BTreeMap<(String, i32), i64>,
-    /// When one of those offsets last rose, or it last accepted or rejected a record.
+    /// When an offset in `committed` last rose, or a record was last accepted or rejected.
     pub last_commit: Option<SimTime>,
-    /// When it last sent a Produce request.
+    /// When the last Produce request was sent.
     pub last_write: Option<SimTime>,
-    /// The topics that it has asked to create.
+    /// The topics that the client tried to create.
     pub created: BTreeSet<String>,
-    /// The partitions that it has fetched from.
+    /// The partitions fetched from.
     pub reads: BTreeSet<(String, i32)>,
-    /// Whether any of those fetches asked for uncommitted records too.
+    /// Whether any fetch used `read_uncommitted`.
     pub reads_uncommitted: bool,
-    /// The partitions that it has written to.
+    /// The partitions written to.
     pub writes: BTreeSet<(String, i32)>,
-    /// The longest session timeout that its JoinGroup requests state.
+    /// The longest session timeout in the client's JoinGroup requests.
     pub session_timeout: Option<Duration>,
-    /// The request, rebalance and transaction timeouts that its requests state.
+    /// The request, rebalance and transaction timeouts in the client's requests.
     pub timeouts: BTreeSet<Duration>,
-    /// Whether it exited before the end, and how it failed if it did: one line, followed by the last that it printed.
+    /// `Some` if the client exited before the end. The inner value describes its failure, if any: one line, followed by
+    /// its last output.
     pub early_exit: Option<Option<String>>,
-    /// When and how it last failed, before the final shutdown.
+    /// When and how the client last failed, before the final shutdown.
     pub last_failure: Option<(SimTime, String)>,
-    /// Its requests to other programs.
+    /// The client's requests to other programs.
     pub calls: BTreeMap<Call, Step>,
-    /// The starts of the seconds in which it wrote to a file. Only virtual time shows them.
+    /// The start of each second in which the client wrote to a file. Only available in virtual time.
     pub file_writes: BTreeSet<SimTime>,
-    /// Its changes below `TRIAL_STATE`, until load and faults ended. Only virtual time shows them.
+    /// The client's changes under `TRIAL_STATE`, until load and faults ended. Only available in virtual time.
     pub state: Option<Updates>,
-    /// Those of each file that it has truncated or removed, from then on.
+    /// The changes to each state file since it was first truncated or removed, by path.
     pub replaced_files: BTreeMap<String, Updates>,
-    /// Whether it has synced any of its state.
+    /// Whether the client synced any of its state files.
     pub syncs: bool,
 }
 
-/// Changes to files, in groups that are close in time.
+/// File changes, grouped into updates that are close in time.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Updates {
-    /// When the groups began.
+    /// The start times and number of the updates.
     pub step: Step,
-    /// How many changes the last group has.
+    /// The number of changes in the last update.
     pub changes: u32,
     /// When the last change was made.
     pub last_change: SimTime,
@@ -146,7 +146,7 @@ impl Updates {
     }
 
     fn add(&mut self, time: SimTime) {
-        // A busy program leaves no gaps.
+        // Split long updates, because a busy program leaves no gaps between its changes.
         let is_long = time.since(self.step.last) > UPDATE_GAP * 10;
         if self.step.count == 0 || time.since(self.last_change) > UPDATE_GAP || is_long {
             self.step.add(time);
@@ -165,7 +165,7 @@ impl Client {
             ChangeKind::Remove => true,
             _ => false,
         };
-        if discards_data && self.replaced_files.len() < MOST_FILES {
+        if discards_data && self.replaced_files.len() < MAX_FILES {
             self.replaced_files
                 .entry(change.path.clone())
                 .or_insert(Updates::new(time));
@@ -180,7 +180,7 @@ impl Client {
         for batch in partitions.iter().flat_map(|(_, batches)| batches) {
             let count = match (batch.types.iter().filter(is_final).count(), batch.types.len()) {
                 (0, _) => continue,
-                // A single type applies to all offsets.
+                // A batch with a single acknowledgement type applies it to all its offsets.
                 (_, 1) => batch.last_offset.0.abs_diff(batch.first_offset.0).saturating_add(1),
                 (count, _) => count as u64,
             };
@@ -194,20 +194,20 @@ impl Client {
 /// A kind of request to another program.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Call {
-    /// The instance that serves it.
+    /// The instance that serves the request.
     pub server: String,
-    /// Such as `POST /charges` or `COMMIT`, if the protocol is known.
+    /// A label such as `POST /charges` or `COMMIT`, if the protocol is known.
     pub label: Option<Arc<str>>,
 }
 
 /// The requests of one API, or of one [`Call`].
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Step {
-    /// When the first was sent.
+    /// When the first request was sent.
     pub first: SimTime,
-    /// The last one before load and faults ended, or else the first.
+    /// When the last request before the end of load and faults was sent, or else `first`.
     pub last: SimTime,
-    /// How many were sent from the first to that one.
+    /// The number of requests from `first` to `last`.
     pub count: u32,
 }
 
@@ -236,9 +236,9 @@ impl Observation {
         }
     }
 
-    pub(crate) fn fact(&mut self, event: &Event) {
-        if let Event::TopicCreated(fact) = event {
-            self.topics.insert(fact.topic, fact.name.to_string());
+    pub(crate) fn event(&mut self, event: &Event) {
+        if let Event::TopicCreated(payload) = event {
+            self.topics.insert(payload.topic, payload.name.to_string());
         }
     }
 
@@ -248,7 +248,7 @@ impl Observation {
             What::Environment(Environment::Ended) if self.healed.is_none() => None,
             What::Environment(Environment::Failed(how)) => Some(how.clone()),
             What::Environment(Environment::Stopping) => return self.is_stopping = true,
-            What::Environment(Environment::RequestEnded(result)) if self.requests.len() < MOST_REQUESTS => {
+            What::Environment(Environment::RequestEnded(result)) if self.requests.len() < MAX_REQUESTS => {
                 return self.requests.push((**result).clone());
             }
             What::Environment(Environment::Disk(event)) if self.healed.is_none() => {
@@ -296,7 +296,7 @@ impl Observation {
             server: server.clone(),
             label: exchange.label.clone(),
         };
-        if client.calls.len() >= MOST_LABELS && !client.calls.contains_key(&call) {
+        if client.calls.len() >= MAX_LABELS && !client.calls.contains_key(&call) {
             call.label = None;
         }
         let step = client.calls.entry(call).or_insert(Step::new(at.time));
@@ -305,7 +305,7 @@ impl Observation {
         }
     }
 
-    pub(crate) fn asked(&mut self, at: At, node: NodeId, request: &Request) {
+    pub(crate) fn on_request(&mut self, at: At, node: NodeId, request: &Request) {
         if let Request::Produce(body) = request {
             body.partitions
                 .iter()
@@ -330,9 +330,11 @@ impl Observation {
             }
             Request::Fetch(body) => {
                 client.reads_uncommitted |= body.isolation == IsolationLevel::ReadUncommitted;
-                client
-                    .reads
-                    .extend(body.partitions.iter().filter_map(|wanted| named(wanted.partition)));
+                client.reads.extend(
+                    body.partitions
+                        .iter()
+                        .filter_map(|requested| named(requested.partition)),
+                );
             }
             Request::OffsetCommit(body) => {
                 for (partition, position) in &body.partitions {
@@ -402,8 +404,8 @@ impl Observation {
         else {
             return;
         };
-        let room = TOPIC_SAMPLES - self.records.get(topic).map_or(0, Vec::len);
-        if room == 0 {
+        let capacity = TOPIC_SAMPLES - self.records.get(topic).map_or(0, Vec::len);
+        if capacity == 0 {
             return;
         }
         let plain = batch.decompressed(CODECS);
@@ -411,7 +413,7 @@ impl Observation {
             .iter()
             .flat_map(RecordBatch::records)
             .map_while(Result::ok)
-            .take(room.min(SAMPLES - self.samples))
+            .take(capacity.min(SAMPLES - self.samples))
         {
             self.samples += 1;
             self.records.entry(topic.clone()).or_default().push(record);

@@ -1,4 +1,4 @@
-//! Judges trials without the findings that a project has accepted, so that nothing is spent on those.
+//! Judges trials without the findings that a project has accepted, so that no effort is spent on them.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -27,8 +27,8 @@ impl Executor for Accepting<'_> {
         self.inner.runs_programs()
     }
 
-    fn execute(&self, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> io::Result<Finished> {
-        let mut finished = self.inner.execute(scenario, seed, wanted)?;
+    fn execute(&self, scenario: &Scenario, seed: u64, options: Wanted<'_>) -> io::Result<Finished> {
+        let mut finished = self.inner.execute(scenario, seed, options)?;
         if let Some(accepted) = self.known.get(&scenario.name) {
             finished.outcome.accept(scenario, accepted);
         }

@@ -1,10 +1,10 @@
 //! The sweep engine: runs trials in parallel, counts their outcomes, and keeps the files of failures.
 //!
-//! A trial does not record its series unless its files are wanted anyway. A failure that is chosen to have files is
-//! run a second time, which also tests that it is deterministic. The first failure of each signature is rerun at once,
-//! so that a long sweep has something to look at; the others follow at the end.
+//! A trial does not record its series unless its files are needed anyway. A failure that is chosen to have files is run
+//! a second time, which also tests that it is deterministic. The first failure of each signature is rerun at once, so
+//! that a long sweep has early results. The others are rerun at the end.
 //!
-//! If the executor runs real programs, the engine runs no trial twice.
+//! If the executor runs real programs, the engine never runs a trial twice.
 
 use core::iter;
 use core::ops::ControlFlow;
@@ -20,37 +20,38 @@ use reports::units::show_count;
 use sim_events::checks::Word;
 use sim_scenario::scenario::Scenario;
 
-use super::executor::{Executor, Finished, Trouble};
+use super::counters::Counters;
+use super::executor::{Executor, Finished, RunError};
 use super::keep::Store;
 use super::pool::in_order;
-use super::tally::Tally;
 use crate::trial::outcome::Signature;
 use crate::trial::{Outcome, Wanted};
 
 /// Runs the trials of the `trial` command and of a user's test.
 pub struct Engine<'a> {
-    /// What jobs refer to by index.
+    /// The scenarios, which jobs refer to by index.
     pub scenarios: Vec<&'a Scenario>,
     pub executor: &'a dyn Executor,
-    /// Is called around each trial, on its thread, for what the caller adds: a time limit, a trace, notes.
+    /// Wraps each trial on its thread, so that the caller can add a time limit, a trace or notes.
     pub around: &'a (dyn Fn(&Job, Execute<'_>) -> io::Result<Finished> + Sync),
-    /// Describes a failure for its [`Tally`].
+    /// Describes a failure for its [`Counters`].
     pub evidence: fn(&Outcome) -> String,
     pub threads: usize,
     pub store: &'a Store,
-    /// How many failures of one signature are rerun for their files, at most [`super::tally::Group::SEEDS`].
+    /// How many failures of one signature are rerun for their files, at most [`super::counters::Group::SEEDS`].
     pub per_signature: usize,
-    /// How many are in total.
+    /// The maximum total number of failures that are rerun for their files.
     pub at_most: usize,
-    /// Whether the first trial that shows each expected anomaly is rerun for its files too, or else the worst.
+    /// Whether to also keep the files of the first trial that shows each expected anomaly or, failing that, of the
+    /// worst trial.
     pub keeps_expected: bool,
     /// Whether every trial keeps its files.
     pub keeps_all: bool,
-    /// Whether a trial ends the sweep.
+    /// Decides whether a trial ends the sweep.
     pub is_last: &'a (dyn Fn(&Job, &Outcome) -> bool + Sync),
 }
 
-/// Has the executor run a job.
+/// A callback that runs a job on the executor.
 pub type Execute<'a> = &'a dyn Fn(Wanted<'_>) -> io::Result<Finished>;
 
 /// A scenario's index and a seed.
@@ -61,48 +62,48 @@ pub type TrialId = (usize, u64);
 pub struct Job {
     pub scenario: usize,
     pub seed: u64,
-    /// Whether to write its files whatever the verdict.
+    /// Whether to write the trial's files regardless of its verdict.
     pub keep: bool,
-    /// Whether the caller gets its record.
+    /// Whether to return the trial's run record to the caller.
     pub returns_record: bool,
-    /// Whether to compare it with the same trial in a second process.
+    /// Whether to compare the trial with a run in a second process.
     pub verify: bool,
     /// Set by the engine when it runs a failure again for its files.
     pub is_rerun: bool,
 }
 
-/// What came of a sweep.
+/// The result of a sweep.
 #[derive(Default)]
-pub struct Swept {
-    /// One for each scenario.
-    pub tallies: Vec<Tally>,
-    pub troubles: Vec<Trouble>,
-    /// Why the executor could not run a trial, which ended the sweep.
+pub struct SweepResult {
+    /// The counters of each scenario.
+    pub scenario_counters: Vec<Counters>,
+    pub errors: Vec<RunError>,
+    /// The executor's error, if it could not run a trial and so ended the sweep.
     pub error: Option<io::Error>,
-    /// The files of kept trials.
+    /// The folders of kept trials.
     pub folders: BTreeMap<TrialId, PathBuf>,
-    /// The trials that came out otherwise when they were run again.
+    /// The trials that gave a different result when rerun.
     pub unrepeatable: BTreeSet<TrialId>,
     /// How many failed trials have no files because of the limits.
     pub not_kept: u64,
 }
 
-/// Which failures get files.
+/// Tracks which failures are rerun to write their files.
 #[derive(Default)]
 struct Reruns {
     /// The signatures that have been seen.
     signatures: BTreeSet<Signature>,
-    /// The trials to rerun, and whether that is done.
+    /// The trials to rerun, each with whether its rerun has finished.
     chosen: BTreeMap<TrialId, bool>,
-    /// Digest and number of events of the failures that may yet be chosen.
+    /// The digest and event count of each failure that may still be chosen.
     digests: BTreeMap<TrialId, (u64, u64)>,
-    /// Failures that have their files already, or can have none.
+    /// The failures that already have their files, or cannot have any.
     settled: BTreeSet<TrialId>,
 }
 
 impl Job {
-    /// What the trial must record.
-    pub fn wanted(&self) -> Wanted<'static> {
+    /// The options that say what the trial must record.
+    pub fn options(&self) -> Wanted<'static> {
         Wanted {
             record: self.keep || self.returns_record,
             timeline: self.keep,
@@ -123,29 +124,30 @@ impl Job {
 }
 
 impl Engine<'_> {
-    /// Runs `jobs` and adds them to `tallies`, which has one entry for each scenario and may count earlier trials.
+    /// Runs `jobs` and adds them to `scenario_counters`, which has one entry per scenario and may already count earlier
+    /// trials.
     ///
-    /// `each` gets every trial with its own tally, in the order of the jobs and on the calling thread.
+    /// `each` receives every trial with that trial's own counters, in job order and on the calling thread.
     pub fn sweep(
         &self,
-        tallies: Vec<Tally>,
+        scenario_counters: Vec<Counters>,
         mut jobs: impl Iterator<Item = Job> + Send,
-        mut each: impl FnMut(&Job, Finished, &Tally),
-    ) -> Swept {
+        mut each: impl FnMut(&Job, Finished, &Counters),
+    ) -> SweepResult {
         let mut reruns = Reruns {
-            signatures: tallies
+            signatures: scenario_counters
                 .iter()
-                .flat_map(|tally| tally.failures.keys().cloned())
+                .flat_map(|counters| counters.failures.keys().cloned())
                 .collect(),
             ..Reruns::default()
         };
-        let mut swept = Swept {
-            tallies,
-            ..Swept::default()
+        let mut results = SweepResult {
+            scenario_counters,
+            ..SweepResult::default()
         };
         let urgent = Mutex::new(VecDeque::new());
         let urgent = || urgent.lock().unwrap_or_else(PoisonError::into_inner);
-        // Results wait for their turn, so a thread knows of a failure before `each` does.
+        // Results are delivered in order, so a worker thread knows of a failure before `each` does.
         let (is_ending, has_ended) = (AtomicBool::new(false), AtomicBool::new(false));
         let jobs = iter::from_fn(|| {
             let rerun = urgent().pop_front();
@@ -168,47 +170,47 @@ impl Engine<'_> {
             ControlFlow::Break(())
         };
         in_order(self.threads, jobs, work, |job, result| {
-            let Some(finished) = swept.take(&job, result) else {
+            let Some(finished) = results.take(&job, result) else {
                 return end();
             };
             if job.is_rerun {
-                self.compare(&job, &finished.outcome, &mut reruns, &mut swept);
+                self.compare(&job, &finished.outcome, &mut reruns, &mut results);
                 return ControlFlow::Continue(());
             }
-            let tally = Tally::of(&finished.outcome, finished.wall, self.evidence);
-            swept.tallies[job.scenario].merge(tally.clone());
-            let rerun = self.note_failure(&job, &finished, &mut reruns, &swept);
+            let counters = Counters::of(&finished.outcome, finished.wall, self.evidence);
+            results.scenario_counters[job.scenario].merge(counters.clone());
+            let rerun = self.note_failure(&job, &finished, &mut reruns, &results);
             urgent().extend(rerun);
             let flow = if is_last(&job, &finished) {
                 end()
             } else {
                 ControlFlow::Continue(())
             };
-            each(&job, finished, &tally);
+            each(&job, finished, &counters);
             flow
         });
         if self.executor.runs_programs() {
-            return swept;
+            return results;
         }
-        self.choose_the_rest(&swept.tallies, &mut reruns);
-        let failures = swept.tallies.iter().flat_map(|tally| &tally.failures);
+        self.choose_the_rest(&results.scenario_counters, &mut reruns);
+        let failures = results.scenario_counters.iter().flat_map(|counters| &counters.failures);
         let failures = failures.filter(|(signature, _)| can_have_files(signature));
         let failed: u64 = failures.map(|(_, group)| group.count).sum();
-        swept.not_kept = failed - (reruns.settled.len() + reruns.chosen.len()) as u64;
+        results.not_kept = failed - (reruns.settled.len() + reruns.chosen.len()) as u64;
         let pending = reruns.chosen.iter().filter(|(_, is_done)| !**is_done);
         let pending: BTreeSet<TrialId> = pending
             .map(|(id, _)| *id)
-            .chain(self.expected(&swept, &reruns))
-            .chain(self.worst(&swept))
+            .chain(self.expected(&results, &reruns))
+            .chain(self.worst(&results))
             .collect();
         let threads = self.threads.min(pending.len());
         in_order(threads, pending.into_iter().map(Job::rerun), work, |job, result| {
-            if let Some(finished) = swept.take(&job, result) {
-                self.compare(&job, &finished.outcome, &mut reruns, &mut swept);
+            if let Some(finished) = results.take(&job, result) {
+                self.compare(&job, &finished.outcome, &mut reruns, &mut results);
             }
             ControlFlow::Continue(())
         });
-        swept
+        results
     }
 
     fn keeps(&self, job: &Job) -> bool {
@@ -217,16 +219,17 @@ impl Engine<'_> {
 
     fn execute(&self, job: &Job) -> io::Result<Finished> {
         let (scenario, keep) = (self.scenarios[job.scenario], self.keeps(job));
-        (self.around)(&Job { keep, ..*job }, &|wanted| {
-            self.executor.execute(scenario, job.seed, wanted)
+        (self.around)(&Job { keep, ..*job }, &|options| {
+            self.executor.execute(scenario, job.seed, options)
         })
     }
 
-    /// Writes the files of a trial if they are wanted, and frees what was recorded for them.
+    /// Writes a trial's files if they are needed, and frees the data recorded for them.
     fn keep(&self, job: &Job, finished: &mut Finished) {
         let outcome = &finished.outcome;
         let has_files = self.keeps(job) && (finished.scratch.is_some() || outcome.judgement.word != Word::Error);
-        // Drawing takes longer than most trials in virtual time, and disturbs those in real time.
+        // Skip plots where possible: drawing takes longer than most trials in virtual time, and disturbs trials in real
+        // time.
         let with_plots = job.keep || !outcome.judgement.word.is_as_expected();
         let kept = has_files.then(|| {
             self.store
@@ -235,7 +238,7 @@ impl Engine<'_> {
         finished.scratch = None;
         match kept.transpose() {
             Ok(folder) => finished.folder = folder,
-            Err(error) => finished.troubles.push(Trouble::Internal(format!("failed to {error}"))),
+            Err(error) => finished.errors.push(RunError::Internal(format!("failed to {error}"))),
         }
         finished.outcome.timeline = None;
         if !job.returns_record {
@@ -244,23 +247,29 @@ impl Engine<'_> {
     }
 
     /// The first trial that showed each expected anomaly, if it should have files and has none.
-    fn expected(&self, swept: &Swept, reruns: &Reruns) -> impl Iterator<Item = TrialId> {
-        let tallies = swept.tallies.iter().enumerate().filter(|_| self.keeps_expected);
-        let first = tallies.flat_map(|(scenario, tally)| tally.first_found.values().map(move |seed| (scenario, *seed)));
-        first.filter(|id| !swept.folders.contains_key(id) && !reruns.settled.contains(id))
+    fn expected(&self, results: &SweepResult, reruns: &Reruns) -> impl Iterator<Item = TrialId> {
+        let scenario_counters = results
+            .scenario_counters
+            .iter()
+            .enumerate()
+            .filter(|_| self.keeps_expected);
+        let first = scenario_counters
+            .flat_map(|(scenario, counters)| counters.first_found.values().map(move |seed| (scenario, *seed)));
+        first.filter(|id| !results.folders.contains_key(id) && !reruns.settled.contains(id))
     }
 
-    /// The worst trial of each scenario that has nothing else to show, if no kept trial has as grave an anomaly.
-    fn worst(&self, swept: &Swept) -> Vec<TrialId> {
+    /// The worst trial of each scenario without failures or expected anomalies, unless a kept trial already shows an
+    /// equally severe anomaly.
+    fn worst(&self, results: &SweepResult) -> Vec<TrialId> {
         let mut chosen = Vec::new();
-        for (scenario, tally) in swept.tallies.iter().enumerate() {
-            if !self.keeps_expected || !tally.failures.is_empty() || !tally.first_found.is_empty() {
+        for (scenario, counters) in results.scenario_counters.iter().enumerate() {
+            if !self.keeps_expected || !counters.failures.is_empty() || !counters.first_found.is_empty() {
                 continue;
             }
-            let trials = tally.details.figures.trials().iter();
+            let trials = counters.details.figures.trials().iter();
             let kept = trials
                 .clone()
-                .filter(|trial| swept.folders.contains_key(&(scenario, trial.seed)));
+                .filter(|trial| results.folders.contains_key(&(scenario, trial.seed)));
             let shown = kept.filter_map(|trial| severity(trial).0).max();
             if let Some(worst) = trials.rev().max_by_key(|trial| severity(trial))
                 && severity(worst).0 > shown
@@ -271,8 +280,8 @@ impl Engine<'_> {
         chosen
     }
 
-    /// Notes a trial if it failed. Returns its rerun if it is the first of its signature.
-    fn note_failure(&self, job: &Job, finished: &Finished, reruns: &mut Reruns, swept: &Swept) -> Option<Job> {
+    /// Records a trial if it failed. Returns a rerun job if it is the first of its signature.
+    fn note_failure(&self, job: &Job, finished: &Finished, reruns: &mut Reruns, results: &SweepResult) -> Option<Job> {
         let (id, outcome) = ((job.scenario, job.seed), &finished.outcome);
         let signature = outcome.judgement.failure().cloned().filter(can_have_files)?;
         if self.keeps(job) || finished.is_cut_off {
@@ -280,7 +289,7 @@ impl Engine<'_> {
             reruns.signatures.insert(signature);
             return None;
         }
-        if swept.tallies[job.scenario].failures[&signature]
+        if results.scenario_counters[job.scenario].failures[&signature]
             .first
             .contains_key(&job.seed)
         {
@@ -293,11 +302,16 @@ impl Engine<'_> {
         })
     }
 
-    /// Chooses the lowest seeds of each signature, in turn, so that a frequent one does not crowd out the others.
-    fn choose_the_rest(&self, tallies: &[Tally], reruns: &mut Reruns) {
+    /// Chooses the lowest seeds of each signature, round-robin, so that a frequent signature does not crowd out the
+    /// others.
+    fn choose_the_rest(&self, scenario_counters: &[Counters], reruns: &mut Reruns) {
         let mut by_signature: BTreeMap<&Signature, Vec<TrialId>> = BTreeMap::new();
-        for (scenario, tally) in tallies.iter().enumerate() {
-            for (signature, group) in tally.failures.iter().filter(|(signature, _)| can_have_files(signature)) {
+        for (scenario, counters) in scenario_counters.iter().enumerate() {
+            for (signature, group) in counters
+                .failures
+                .iter()
+                .filter(|(signature, _)| can_have_files(signature))
+            {
                 let trials = group.first.keys().map(|seed| (scenario, *seed));
                 let trials = trials.filter(|id| !reruns.settled.contains(id));
                 by_signature.entry(signature).or_default().extend(trials);
@@ -306,16 +320,17 @@ impl Engine<'_> {
         for trials in by_signature.values_mut() {
             trials.sort_by_key(|id| !reruns.chosen.contains_key(id));
         }
-        let in_turn = (0..self.per_signature).flat_map(|nth| by_signature.values().filter_map(move |ids| ids.get(nth)));
-        for id in in_turn {
+        let round_robin =
+            (0..self.per_signature).flat_map(|nth| by_signature.values().filter_map(move |ids| ids.get(nth)));
+        for id in round_robin {
             if reruns.chosen.len() < self.at_most {
                 reruns.chosen.entry(*id).or_insert(false);
             }
         }
     }
 
-    /// Takes the result of a rerun, which must be the same as the first run.
-    fn compare(&self, job: &Job, again: &Outcome, reruns: &mut Reruns, swept: &mut Swept) {
+    /// Checks that a rerun gave the same result as the first run.
+    fn compare(&self, job: &Job, again: &Outcome, reruns: &mut Reruns, results: &mut SweepResult) {
         let id = (job.scenario, job.seed);
         reruns.chosen.insert(id, true);
         // An interrupted sweep does not store the digests of its trials.
@@ -327,7 +342,7 @@ impl Engine<'_> {
             _ if (again.digest, again.events) == (digest, events) => return,
             _ => format!("{:016x} after {}", again.digest, show_count(again.events)),
         };
-        swept.troubles.push(Trouble::NotDeterministic(format!(
+        results.errors.push(RunError::NotDeterministic(format!(
             "{}, seed {} is not deterministic: digest {digest:016x} after {} events, then {second}",
             terminal(&self.scenarios[job.scenario].name),
             job.seed,
@@ -336,14 +351,14 @@ impl Engine<'_> {
     }
 }
 
-impl Swept {
-    /// Takes over the folder and the troubles of a trial, or the reason why it could not be run.
+impl SweepResult {
+    /// Collects a trial's folder and errors, or the error that kept it from running.
     fn take(&mut self, job: &Job, result: io::Result<Finished>) -> Option<Finished> {
         let mut finished = result.map_err(|error| self.error = Some(error)).ok()?;
         if finished.difference().is_some() {
             self.unrepeatable.insert((job.scenario, job.seed));
         }
-        self.troubles.append(&mut finished.troubles);
+        self.errors.append(&mut finished.errors);
         if let Some(folder) = &finished.folder {
             self.folders.insert((job.scenario, job.seed), folder.clone());
         }
@@ -351,7 +366,7 @@ impl Swept {
     }
 }
 
-/// A trial in which Trial itself panicked leaves nothing to write.
+/// Whether a failure can have files. A trial in which Trial itself panicked leaves nothing to write.
 fn can_have_files(signature: &Signature) -> bool {
-    signature.word() != Word::Error
+    signature.verdict() != Word::Error
 }

@@ -1,4 +1,4 @@
-//! What runs one trial. Sweeps, hunts, shrinking, `why`, replays and users' tests all get their trials from one.
+//! The [`Executor`] trait, which runs one trial. Sweeps, hunts, shrinking, `why`, replays and users' tests all use it.
 
 use core::time::Duration;
 use std::io;
@@ -9,37 +9,38 @@ use sim_world::panics::Panic;
 
 use crate::trial::{Outcome, Wanted};
 
-/// Turns a scenario and a seed into an outcome. It is called on several threads at once.
+/// Turns a scenario and a seed into an outcome. Called from several threads at once.
 pub trait Executor: Sync {
     /// Whether a scenario and a seed always give the same trial. If not, a trial cannot be run again for its files.
     fn is_deterministic(&self) -> bool;
 
-    /// Whether it runs real programs. Their trials take seconds, and leave files that only a run of the programs gives.
+    /// Whether this executor runs real programs. Their trials take seconds, and leave files that only running the
+    /// programs can produce.
     fn runs_programs(&self) -> bool {
         false
     }
 
-    /// Runs a trial. A panic inside it is an outcome.
-    fn execute(&self, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> io::Result<Finished>;
+    /// Runs a trial. A panic inside the trial is returned as an outcome.
+    fn execute(&self, scenario: &Scenario, seed: u64, options: Wanted<'_>) -> io::Result<Finished>;
 
-    /// Ends the trials that are still running, if they would take long. Nobody needs their outcomes.
+    /// Ends slow trials that are still running, because their outcomes are no longer needed.
     fn cancel(&self) {}
 
-    /// Runs a trial. One that cannot be run is an internal error.
-    fn finished(&self, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> Finished {
-        self.execute(scenario, seed, wanted).unwrap_or_else(|error| {
+    /// Like [`Executor::execute`], but a failure to run the trial becomes an internal-error outcome.
+    fn finished(&self, scenario: &Scenario, seed: u64, options: Wanted<'_>) -> Finished {
+        self.execute(scenario, seed, options).unwrap_or_else(|error| {
             let panic = Panic {
-                place: "the start of a trial".to_owned(),
+                location: "the start of a trial".to_owned(),
                 message: error.to_string(),
-                during: None,
+                origin: None,
             };
             Finished::new(Outcome::of_internal_error(seed, &panic), Duration::ZERO)
         })
     }
 
-    /// The same for its outcome alone.
-    fn outcome(&self, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> Outcome {
-        self.finished(scenario, seed, wanted).outcome
+    /// Like [`Executor::finished`], but returns only the outcome.
+    fn outcome(&self, scenario: &Scenario, seed: u64, options: Wanted<'_>) -> Outcome {
+        self.finished(scenario, seed, options).outcome
     }
 }
 
@@ -49,8 +50,8 @@ impl<F: Fn(&Scenario, u64, Wanted<'_>) -> Outcome + Sync> Executor for F {
         true
     }
 
-    fn execute(&self, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> io::Result<Finished> {
-        Ok(Finished::new(self(scenario, seed, wanted), Duration::ZERO))
+    fn execute(&self, scenario: &Scenario, seed: u64, options: Wanted<'_>) -> io::Result<Finished> {
+        Ok(Finished::new(self(scenario, seed, options), Duration::ZERO))
     }
 }
 
@@ -58,14 +59,14 @@ impl<F: Fn(&Scenario, u64, Wanted<'_>) -> Outcome + Sync> Executor for F {
 pub struct Finished {
     pub outcome: Outcome,
     pub wall: Duration,
-    /// What the executor wrote while it ran.
+    /// The files that the executor wrote during the trial.
     pub scratch: Option<Scratch>,
-    /// Whether the wall-time limit ended it. Such a trial cannot be repeated.
+    /// Whether the wall-time limit ended the trial, which then cannot be repeated.
     pub is_cut_off: bool,
-    /// Whether it was compared with a second run.
+    /// Whether the trial was compared with a second run.
     pub is_verified: bool,
-    pub troubles: Vec<Trouble>,
-    /// Where the engine wrote its files.
+    pub errors: Vec<RunError>,
+    /// The folder to which the engine wrote the trial's files.
     pub folder: Option<PathBuf>,
 }
 
@@ -76,19 +77,19 @@ pub struct Scratch {
     pub scenario: Box<Scenario>,
 }
 
-/// Something that went wrong around a trial.
+/// An error in running a trial, as opposed to a finding within it.
 #[derive(Clone, Debug, thiserror::Error)]
-pub enum Trouble {
+pub enum RunError {
     /// One seed gave two different runs.
     #[error("{0}")]
     NotDeterministic(String),
-    /// A file was not written, or a process not started.
+    /// A file could not be written, or a process could not be started.
     #[error("{0}")]
     Internal(String),
 }
 
 impl Finished {
-    /// A trial that ran to its end without trouble.
+    /// A trial that ran to its end without errors.
     pub fn new(outcome: Outcome, wall: Duration) -> Finished {
         Finished {
             outcome,
@@ -96,16 +97,16 @@ impl Finished {
             scratch: None,
             is_cut_off: false,
             is_verified: false,
-            troubles: Vec::new(),
+            errors: Vec::new(),
             folder: None,
         }
     }
 
-    /// How a second run of it differed, if one did.
+    /// How a second run of the trial differed, if it did.
     pub fn difference(&self) -> Option<&str> {
-        self.troubles.iter().find_map(|trouble| match trouble {
-            Trouble::NotDeterministic(difference) => Some(&**difference),
-            Trouble::Internal(_) => None,
+        self.errors.iter().find_map(|error| match error {
+            RunError::NotDeterministic(difference) => Some(&**difference),
+            RunError::Internal(_) => None,
         })
     }
 }

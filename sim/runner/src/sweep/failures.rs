@@ -14,7 +14,7 @@ use sim_events::checks::{Check, Word};
 
 use crate::trial::outcome;
 
-/// The failures of all scenarios of a run, the gravest first.
+/// The failures of all scenarios of a run, most severe first.
 pub struct Failures<'a> {
     scenarios: &'a [ScenarioSummary],
     signatures: Vec<Signature<'a>>,
@@ -24,9 +24,9 @@ pub struct Failures<'a> {
 struct Signature<'a> {
     count: u64,
     scenarios: u64,
-    /// All the trials of those scenarios.
+    /// The total number of trials of the affected scenarios.
     trials: u64,
-    /// The first scenario that failed this way, and how.
+    /// The first scenario that failed this way. `first` is its failure.
     scenario: &'a ScenarioSummary,
     first: &'a FailureSummary,
 }
@@ -45,7 +45,7 @@ impl<'a> Failures<'a> {
                 });
                 group.count += failure.count;
                 group.scenarios += 1;
-                // An unconfirmed failure is of a trial that was not counted.
+                // An unconfirmed failure comes from a trial that was not counted.
                 group.trials += scenario.row.trials.max(failure.count);
             }
         }
@@ -75,14 +75,14 @@ impl<'a> Failures<'a> {
             .map(|group| (&*group.scenario.row.scenario, group.first))
     }
 
-    /// Each signature with its count, first seed, evidence and `folder`, then the expected anomalies that are missing.
-    /// The caller ends with the command that replays [`Failures::first`], so a single signature does not repeat it.
-    /// Empty without failures.
+    /// Lists each signature with its count, first seed, evidence and `folder`, and then the expected anomalies that are
+    /// missing. With a single signature, omits the replay command, because the caller ends with that of
+    /// [`Failures::first`]. Empty if there are no failures.
     pub fn text(&self, folder: impl Fn(&str, u64) -> Option<PathBuf>) -> String {
         self.text_with(|scenario, failure| folder(&scenario.row.scenario, failure.seed))
     }
 
-    /// The same where failures may share a seed, but not a folder.
+    /// Like [`Failures::text`], for failures that may share a seed but have different folders.
     pub fn text_with(&self, folder: impl Fn(&ScenarioSummary, &FailureSummary) -> Option<PathBuf>) -> String {
         let has_findings = self
             .signatures
@@ -129,7 +129,7 @@ impl<'a> Failures<'a> {
     }
 }
 
-/// Failures are listed by verdict, the gravest first, and violations in the order of the catalogue.
+/// The sort key of a failure: by verdict, most severe first, and then by the check's position in the catalogue.
 pub fn rank(failure: &FailureSummary) -> (Reverse<Word>, usize) {
     let check = match failure.verdict {
         Some(_) => failure.check.as_deref().and_then(Check::from_name),
@@ -142,7 +142,7 @@ pub fn rank(failure: &FailureSummary) -> (Reverse<Word>, usize) {
     )
 }
 
-/// A percentage that does not round some to none, or most to all.
+/// Formats a percentage without rounding a few down to 0, or nearly all up to 100.
 fn share(count: u64, total: u64) -> String {
     match count as f64 * 100.0 / total as f64 {
         ..0.1 => "under 0.1".to_owned(),

@@ -1,4 +1,4 @@
-//! What distinguishes one scenario, one sweep and one build of Trial from another.
+//! Hashes that identify a scenario, a sweep and a build of Trial.
 
 use std::fs::File;
 use std::io::{self, Read as _, Seek as _};
@@ -27,15 +27,15 @@ pub fn build() -> &'static str {
             .and_then(executable_fingerprint)
         {
             Ok(fingerprint) => format!("{version}+{:08x}", fingerprint >> 32),
-            // An executable that was removed while it runs still runs.
+            // Fall back to the version alone: the executable may have been deleted while it runs.
             Err(_) => version.to_owned(),
         }
     })
 }
 
-/// A hash that stands for an executable. If its first page has a build id, the linker has already hashed the rest.
+/// A hash that identifies an executable. If its first page has a build id, the linker has already hashed the rest.
 fn executable_fingerprint(mut file: File) -> io::Result<u64> {
-    /// The type and the name of that ELF note.
+    /// The type and name of the ELF note that holds the build id.
     const BUILD_ID: &[u8] = b"\x03\0\0\0GNU\0";
     let mut page = Vec::new();
     (&mut file).take(4096).read_to_end(&mut page)?;
@@ -57,7 +57,7 @@ pub fn fingerprint(mut file: File) -> io::Result<u64> {
     Ok(hash)
 }
 
-/// What the results of a scenario's trials depend on, besides the seed.
+/// A hash of everything that a scenario's results depend on, other than the seed.
 pub fn scenario_key(loaded: &Loaded) -> String {
     let Loaded { scenario, sources, .. } = loaded;
     let attachments = attachments(sources);
@@ -71,7 +71,7 @@ pub fn scenario_key(loaded: &Loaded) -> String {
     )
 }
 
-/// A hash of a scenario as it was understood. Unlike its key, this ignores the build, the seeds and the wording.
+/// A hash of a scenario as parsed. Unlike [`scenario_key`], this ignores the build, the seeds and the wording.
 pub fn scenario_fingerprint(loaded: &Loaded) -> String {
     let mut scenario = loaded.scenario.clone();
     scenario.seeds = 0..1;
@@ -86,7 +86,7 @@ pub fn source(sources: &Sources) -> String {
     hash(sources.texts().chain(attachments(sources).iter().map(String::as_str)))
 }
 
-/// A hash of each file of data.
+/// The hash of each attached data file.
 fn attachments(sources: &Sources) -> Vec<String> {
     let contents = sources
         .attachments()

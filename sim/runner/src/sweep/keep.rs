@@ -1,18 +1,18 @@
-//! What is kept of a trial: `<folder of the run>/<scenario>/<seed>/` with the scenario as it was
-//! understood (defaults and planted defects included), the record, the timeline, the report and, with the feature `plots`, its plots.
+//! Writes a kept trial's files to `<run folder>/<scenario>/<seed>/`: the scenario as parsed (including defaults and
+//! quirks), the record, the timeline, the report and, with the `plots` feature, the plots.
 
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
+use reports::atomic_file::{self, Output};
 use reports::escape;
 use reports::html::trial::{REPORT, Trial};
 use reports::html::{index, timeline};
 #[cfg(feature = "plots")]
 use reports::plot;
 use reports::record::{SaveError, save};
-use reports::whole::{self, Output};
 
 use super::executor::Finished;
 use crate::trial::outcome::Outcome;
@@ -20,47 +20,39 @@ use sim_events::checks::Check;
 use sim_scenario::scenario::Scenario;
 use sim_scenario::scenario::write::to_toml;
 
-/// The folder above all runs whose place nobody chose.
+/// The parent folder of all runs without an explicit output folder.
 const RUNS: &str = "trial-runs";
-/// The link to the folder of the last of those runs.
+/// The link to the latest run in [`RUNS`].
 pub const LATEST: &str = "trial-runs/latest";
-/// In virtual time, programs do not see a folder with this file in the listing of its parent.
+/// A marker file. In virtual time, a folder that contains it is hidden from programs that list its parent.
 const MARKER: &str = ".trial-output";
-/// The folder of `TRIAL_STATE`, in that of its trial.
+/// The name of the `TRIAL_STATE` folder, inside its trial's folder.
 pub const STATE: &str = "state";
 
 /// Why the files of a trial were not written.
 #[derive(Debug, thiserror::Error)]
 pub enum KeepError {
-    /// The file system refused.
     #[error("write to {}: {cause}", escape::printable(&path.to_string_lossy()))]
-    Io {
-        /// Where.
-        path: PathBuf,
-        /// Why.
-        cause: io::Error,
-    },
-    /// The record was not written.
+    Io { path: PathBuf, cause: io::Error },
     #[error(transparent)]
     Record(#[from] SaveError),
     /// The report or the index was not drawn.
     #[error(transparent)]
     Report(#[from] reports::html::Error),
-    /// The plots were not drawn.
     #[cfg(feature = "plots")]
     #[error(transparent)]
     Plots(#[from] plot::PlotError),
 }
 
 impl KeepError {
-    /// Adds the place to an error of the file system.
+    /// Returns a function that adds `path` to an I/O error.
     pub fn at(path: &Path) -> impl FnOnce(io::Error) -> KeepError + use<> {
         let path = path.to_owned();
         |cause| KeepError::Io { path, cause }
     }
 }
 
-/// Where the files of one run go. Its own folder is not made before the first trial is kept.
+/// The output folder of one run. It is not created until the first trial is kept.
 #[derive(Debug)]
 pub struct Store {
     folder: Mutex<Folder>,
@@ -71,24 +63,24 @@ pub struct Store {
 
 #[derive(Debug)]
 enum Folder {
-    /// It will be named by the time of its making, which this gives.
+    /// The folder will be named after its creation time, which the function returns.
     ByTime(fn() -> String),
-    /// It is known; `latest` is set once something is in it.
+    /// The path is known. `latest` says whether the [`LATEST`] link is to point to it.
     Known { path: PathBuf, latest: Latest },
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Latest {
-    /// The user chose the place.
+    /// Never update the link, because the user chose the folder.
     Never,
-    /// With the first trial that is kept.
-    Wanted,
-    /// It points here.
+    /// Update the link when the first trial is kept.
+    Pending,
+    /// The link already points to this folder.
     Set,
 }
 
 impl Store {
-    /// A new folder below `trial-runs`, called by the time that `now` gives when the folder is made.
+    /// A new folder in `trial-runs`, named after the time that `now` returns when the folder is created.
     pub fn by_time(now: fn() -> String) -> Store {
         Store::new(Folder::ByTime(now))
     }
@@ -105,7 +97,7 @@ impl Store {
     pub fn of_sweep(path: PathBuf) -> Store {
         Store::new(Folder::Known {
             path,
-            latest: Latest::Wanted,
+            latest: Latest::Pending,
         })
     }
 
@@ -117,7 +109,7 @@ impl Store {
         }
     }
 
-    /// The same for a run that will end with an index. Until then, its folder has one that says so.
+    /// Marks the run as one that will end with an index. Until then, its folder has a placeholder index.
     pub fn indexed(self) -> Store {
         Store {
             is_indexed: true,
@@ -125,12 +117,10 @@ impl Store {
         }
     }
 
-    /// The same, with or without plots.
     pub fn with_plots(self, has_plots: bool) -> Store {
         Store { has_plots, ..self }
     }
 
-    /// Whether plots are drawn.
     pub fn has_plots(&self) -> bool {
         self.has_plots
     }
@@ -138,7 +128,7 @@ impl Store {
     /// The folder of the run, if the user chose it or something is kept in it.
     pub fn used_folder(&self) -> Option<PathBuf> {
         match &*self.folder.lock().expect("no thread panics while it holds the folder") {
-            Folder::Known { path, latest } if *latest != Latest::Wanted => Some(path.clone()),
+            Folder::Known { path, latest } if *latest != Latest::Pending => Some(path.clone()),
             Folder::Known { .. } | Folder::ByTime(_) => None,
         }
     }
@@ -148,8 +138,8 @@ impl Store {
         Path::new(RUNS).join("sweeps").join(hash)
     }
 
-    /// Marks the folder as Trial's output, so that its appearance in a project changes no trial. A folder that the user
-    /// chose is marked only if it is new.
+    /// Marks the folder as Trial's output, so that its appearance in a project does not change any trial. A folder that
+    /// the user chose is marked only if it is new.
     pub fn mark(&self) {
         let folder = self.folder.lock().expect("no thread panics while it holds the folder");
         let path = match &*folder {
@@ -157,23 +147,23 @@ impl Store {
             _ => Path::new(RUNS),
         };
         if path == Path::new(RUNS) || !path.exists() {
-            // The first file that matters reports a folder that cannot be written.
+            // Ignore errors: an unwritable folder is reported when the first real file is written.
             let _ = fs::create_dir_all(path).and_then(|()| File::create_new(path.join(MARKER)));
         }
     }
 
-    /// Makes the folder above all that will be kept, and tries whether it takes files.
+    /// Creates the output's parent folder, and checks that it is writable.
     pub fn prepare(&self) -> Result<(), KeepError> {
         self.mark();
         let folder = self.folder.lock().expect("no thread panics while it holds the folder");
-        let place = match &*folder {
+        let dir = match &*folder {
             Folder::ByTime(_) => Path::new(RUNS),
             Folder::Known { path, .. } => path,
         };
-        (fs::create_dir_all(place).and_then(|()| whole::probe(place))).map_err(KeepError::at(place))
+        (fs::create_dir_all(dir).and_then(|()| atomic_file::probe(dir))).map_err(KeepError::at(dir))
     }
 
-    /// Refuses beforehand to keep a scenario's trials with some seeds, if that would replace a file of the user's.
+    /// Fails early if keeping a scenario's trials with the selected seeds would overwrite one of the user's files.
     pub fn check(&self, scenario: &str, has_seed: impl Fn(u64) -> bool) -> Result<(), KeepError> {
         let trials = match &*self.folder.lock().expect("no thread panics while it holds the folder") {
             Folder::Known { path, .. } => path.join(escape::relative_path(scenario)),
@@ -194,8 +184,8 @@ impl Store {
         Ok(())
     }
 
-    /// Writes the files of a trial, all or none, with its recording and its programs' output if it has any. Returns
-    /// their folder. Trial's earlier files there are replaced.
+    /// Atomically writes a trial's files, including any recording and program output. Returns their folder. Files that
+    /// Trial wrote there earlier are replaced.
     pub fn keep_finished(
         &self,
         scenario: &Scenario,
@@ -223,7 +213,7 @@ impl Store {
         self.keep_with(scenario, outcome, &unfinished, true)
     }
 
-    /// Makes the hidden folder in which a trial's files are gathered until they are complete.
+    /// Creates the hidden folder in which a trial's files are gathered until they are complete.
     pub fn scratch(&self, scenario: &Scenario, seed: u64) -> Result<PathBuf, KeepError> {
         let parent = self.folder()?.join(escape::relative_path(&scenario.name));
         let unfinished = parent.join(format!(".{seed}.{}.part", std::process::id()));
@@ -231,7 +221,7 @@ impl Store {
         Ok(unfinished)
     }
 
-    /// Adds the usual files to a scratch folder, and gives it its name.
+    /// Adds the standard files to a scratch folder, and renames it to its final name.
     fn keep_with(
         &self,
         scenario: &Scenario,
@@ -256,20 +246,20 @@ impl Store {
         Ok(plot::compare(name, records, &self.folder()?)?)
     }
 
-    /// The folder of the run, made now if it is not there, with `trial-runs/latest` pointing to it.
+    /// Returns the run's folder, creating it and updating `trial-runs/latest` if needed.
     pub fn folder(&self) -> Result<PathBuf, KeepError> {
         let mut folder = self.folder.lock().expect("no thread panics while it holds the folder");
         if let Folder::ByTime(now) = *folder {
             *folder = Folder::Known {
                 path: make_by_time(&now())?,
-                latest: Latest::Wanted,
+                latest: Latest::Pending,
             };
         }
         let Folder::Known { path, latest } = &mut *folder else {
             unreachable!("it was named above")
         };
         fs::create_dir_all(&*path).map_err(KeepError::at(path))?;
-        if *latest == Latest::Wanted {
+        if *latest == Latest::Pending {
             point_latest_to(path)?;
             *latest = Latest::Set;
         }
@@ -280,14 +270,14 @@ impl Store {
     }
 }
 
-/// Writes the files of a trial into exactly this folder, all or none. Trial's earlier files there are replaced.
+/// Atomically writes a trial's files into exactly `folder`. Files that Trial wrote there earlier are replaced.
 pub fn keep_in(folder: &Path, scenario: &Scenario, outcome: &Outcome, with_plots: bool) -> Result<(), KeepError> {
     let unfinished = scratch_beside(folder)?;
     let written = write(&unfinished, &scenario.case(outcome.seed), outcome, with_plots);
     commit(written, &unfinished, folder)
 }
 
-/// The same, with the recording and the programs' output if the trial has any.
+/// Like [`keep_in`], and also keeps the recording and the programs' output, if any.
 pub fn keep_finished_in(
     folder: &Path,
     scenario: &Scenario,
@@ -298,7 +288,7 @@ pub fn keep_finished_in(
     keep_in(folder, scenario, &finished.outcome, with_plots)
 }
 
-/// Brings the files that a trial's executor wrote to `unfinished`. Returns the scenario as it ran.
+/// Copies the files that a trial's executor wrote into `unfinished`. Returns the scenario as it ran.
 fn gather<'a>(scenario: &'a Scenario, finished: &'a Finished, unfinished: &Path) -> Result<&'a Scenario, KeepError> {
     let Some(scratch) = &finished.scratch else {
         return Ok(scenario);
@@ -306,12 +296,12 @@ fn gather<'a>(scenario: &'a Scenario, finished: &'a Finished, unfinished: &Path)
     if scratch.folder != unfinished {
         copy_files(&scratch.folder, unfinished).map_err(KeepError::at(unfinished))?;
     }
-    // It is removed only if the programs have left it empty.
+    // Remove the state folder only if the programs left it empty.
     let _ = fs::remove_dir(unfinished.join(STATE));
     Ok(&scratch.scenario)
 }
 
-/// Copies the files of a kept trial to `folder`, all or none. Trial's earlier files there are replaced.
+/// Atomically copies a kept trial's files to `folder`. Files that Trial wrote there earlier are replaced.
 pub fn copy_trial(kept: &Path, folder: &Path) -> Result<(), KeepError> {
     let unfinished = scratch_beside(folder)?;
     commit(
@@ -327,7 +317,7 @@ pub fn copy_files(from: &Path, to: &Path) -> io::Result<()> {
     for entry in fs::read_dir(from)? {
         let entry = entry?;
         let copy = to.join(entry.file_name());
-        // Programs may leave sockets and pipes in their state.
+        // Skip special files: programs may leave sockets and pipes in their state folder.
         match entry.file_type()? {
             kind if kind.is_dir() => copy_files(&entry.path(), &copy)?,
             kind if kind.is_file() => _ = fs::copy(entry.path(), copy)?,
@@ -345,7 +335,8 @@ fn scratch_beside(folder: &Path) -> Result<PathBuf, KeepError> {
     Ok(unfinished)
 }
 
-/// Draws the report in a trial's folder again from the files there, `diagnosis.json` among them, and returns its path.
+/// Regenerates the report in a trial's folder from the files there, including `diagnosis.json`. Returns the report's
+/// path.
 pub fn redraw(folder: &Path) -> Result<PathBuf, KeepError> {
     Ok(Trial::load(folder)?.draw(meaning)?)
 }
@@ -356,22 +347,23 @@ pub fn report_line(folder: &Path) -> Option<String> {
     Some(escape::terminal(&format!("report to open: {}", report.display())))
 }
 
-/// What a violation of the check with this id means.
+/// The explanation of a violation of the check with this id.
 pub fn meaning(check: &str) -> Option<&'static str> {
     Check::from_name(check).map(Check::meaning)
 }
 
-/// Gives a scratch folder its name if its files were `written`, and removes it otherwise.
+/// Renames a scratch folder to `folder` if its files were `written`, and removes it otherwise.
 fn commit(written: Result<(), KeepError>, unfinished: &Path, folder: &Path) -> Result<(), KeepError> {
-    let replaced = written.and_then(|()| whole::replace_folder(folder, unfinished).map_err(KeepError::at(folder)));
+    let replaced =
+        written.and_then(|()| atomic_file::replace_folder(folder, unfinished).map_err(KeepError::at(folder)));
     if replaced.is_err() {
-        // The first error is the one to report.
+        // Ignore a failed cleanup, so that the first error is reported.
         let _ = fs::remove_dir_all(unfinished);
     }
     replaced
 }
 
-/// Two runs of one second get different folders.
+/// Creates a run folder named after `time`, with a numeric suffix if several runs start in the same second.
 fn make_by_time(time: &str) -> Result<PathBuf, KeepError> {
     let runs = Path::new(RUNS);
     fs::create_dir_all(runs).map_err(KeepError::at(runs))?;
@@ -391,7 +383,7 @@ fn make_by_time(time: &str) -> Result<PathBuf, KeepError> {
     unreachable!("no second has four billion runs")
 }
 
-/// Takes the place of the old link in one step: there is a `latest` at every moment.
+/// Replaces the `latest` link atomically, so that it exists at every moment.
 fn point_latest_to(path: &Path) -> Result<(), KeepError> {
     let latest = PathBuf::from(LATEST);
     let target = path.strip_prefix(RUNS).unwrap_or(path);
@@ -406,7 +398,7 @@ fn link(target: &Path, link: &Path) -> io::Result<()> {
     std::os::unix::fs::symlink(target, link)
 }
 
-/// Elsewhere links need rights that few have: a file with the path in it does.
+/// Writes a file that contains the path, because symlinks need special privileges on non-Unix systems.
 #[cfg(not(unix))]
 fn link(target: &Path, link: &Path) -> io::Result<()> {
     fs::write(link, target.to_string_lossy().as_bytes())
@@ -414,7 +406,7 @@ fn link(target: &Path, link: &Path) -> io::Result<()> {
 
 fn write(folder: &Path, scenario: &Scenario, outcome: &Outcome, with_plots: bool) -> Result<(), KeepError> {
     let file = folder.join("scenario.toml");
-    whole::write(&file, to_toml(scenario).as_bytes()).map_err(KeepError::at(&file))?;
+    atomic_file::write(&file, to_toml(scenario).as_bytes()).map_err(KeepError::at(&file))?;
     if let Some(record) = &outcome.record {
         save(record, &folder.join("record.json"))?;
         if with_plots {

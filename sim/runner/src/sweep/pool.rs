@@ -7,11 +7,12 @@ use std::panic::resume_unwind;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError, mpsc};
 use std::thread;
 
-/// How far the fastest may run ahead of the slowest, in trials: it bounds the memory for results that wait their turn.
+/// How many jobs the fastest thread may run ahead of the slowest. This bounds the memory for results that wait to be
+/// delivered in order.
 const WINDOW: u64 = 1_024;
 
-/// Does `work` on every job with `threads` threads, and gives `each` the results in the order of the jobs, on the
-/// calling thread. `each` may end it: what was begun then ends without being looked at.
+/// Runs `work` on every job with `threads` threads, and passes the results to `each` in job order, on the calling
+/// thread. If `each` breaks, the running jobs finish and their results are discarded.
 ///
 /// # Panics
 /// When `work` panics.
@@ -21,8 +22,8 @@ pub fn in_order<J: Send, R: Send>(
     work: impl Fn(&J) -> R + Sync,
     mut each: impl FnMut(J, R) -> ControlFlow<()>,
 ) {
-    let desk = Desk {
-        line: Mutex::new(Line {
+    let queue = JobQueue {
+        state: Mutex::new(QueueState {
             jobs,
             given: 0,
             taken: 0,
@@ -34,10 +35,10 @@ pub fn in_order<J: Send, R: Send>(
     thread::scope(|scope| {
         let mut workers = Vec::new();
         for _ in 0..threads.max(1) {
-            let (sender, desk, work) = (sender.clone(), &desk, &work);
+            let (sender, queue, work) = (sender.clone(), &queue, &work);
             workers.push(scope.spawn(move || {
-                let _closing = Closing(desk);
-                while let Some((number, job)) = desk.next() {
+                let _closing = CloseOnPanic(queue);
+                while let Some((number, job)) = queue.next() {
                     let result = work(&job);
                     if sender.send((number, job, result)).is_err() {
                         break;
@@ -52,9 +53,9 @@ pub fn in_order<J: Send, R: Send>(
             waiting.insert(number, (job, result));
             while let Some((job, result)) = waiting.remove(&taken) {
                 taken += 1;
-                desk.advance(taken);
+                queue.advance(taken);
                 if each(job, result).is_break() {
-                    desk.close();
+                    queue.close();
                     break 'results;
                 }
             }
@@ -65,8 +66,8 @@ pub fn in_order<J: Send, R: Send>(
     });
 }
 
-/// Like [`in_order`], but begins no job once a result `is_last`. A thread would otherwise begin its next job before
-/// `each` has seen that result.
+/// Like [`in_order`], but starts no more jobs once a result satisfies `is_last`. Otherwise a thread would start its
+/// next job before `each` has seen that result.
 pub fn in_order_until<J: Send, R: Send>(
     threads: usize,
     jobs: impl Iterator<Item = J> + Send,
@@ -88,33 +89,33 @@ pub fn in_order_until<J: Send, R: Send>(
     );
 }
 
-/// Where the threads get their jobs.
-struct Desk<I> {
-    line: Mutex<Line<I>>,
+/// The queue from which the threads take their jobs.
+struct JobQueue<I> {
+    state: Mutex<QueueState<I>>,
     moved: Condvar,
 }
 
-struct Line<I> {
+struct QueueState<I> {
     jobs: I,
-    /// How many jobs were given out.
+    /// The number of jobs handed out.
     given: u64,
-    /// How many results were taken, in order. Invariant: `taken <= given <= taken + WINDOW`.
+    /// The number of results consumed, in order. Invariant: `taken <= given <= taken + WINDOW`.
     taken: u64,
     closed: bool,
 }
 
-impl<J, I: Iterator<Item = J>> Desk<I> {
+impl<J, I: Iterator<Item = J>> JobQueue<I> {
     fn next(&self) -> Option<(u64, J)> {
-        let mut line = self.lock();
-        while !line.closed && line.given >= line.taken + WINDOW {
-            line = self.moved.wait(line).unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.lock();
+        while !state.closed && state.given >= state.taken + WINDOW {
+            state = self.moved.wait(state).unwrap_or_else(PoisonError::into_inner);
         }
-        if line.closed {
+        if state.closed {
             return None;
         }
-        let job = line.jobs.next()?;
-        line.given += 1;
-        Some((line.given - 1, job))
+        let job = state.jobs.next()?;
+        state.given += 1;
+        Some((state.given - 1, job))
     }
 
     fn advance(&self, taken: u64) {
@@ -123,22 +124,22 @@ impl<J, I: Iterator<Item = J>> Desk<I> {
     }
 }
 
-impl<I> Desk<I> {
+impl<I> JobQueue<I> {
     fn close(&self) {
         self.lock().closed = true;
         self.moved.notify_all();
     }
 
-    fn lock(&self) -> MutexGuard<'_, Line<I>> {
-        // Jobs are handed out one at a time: a panic elsewhere leaves nothing half done here.
-        self.line.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, QueueState<I>> {
+        // Poisoning is harmless: jobs are handed out one at a time, so a panic leaves no partial update.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Closes the desk when a thread panics, so that no other waits for the result that will never come.
-struct Closing<'a, I>(&'a Desk<I>);
+/// Closes the queue when a thread panics, so that no other thread waits for a result that will never come.
+struct CloseOnPanic<'a, I>(&'a JobQueue<I>);
 
-impl<I> Drop for Closing<'_, I> {
+impl<I> Drop for CloseOnPanic<'_, I> {
     fn drop(&mut self) {
         if thread::panicking() {
             self.0.close();
@@ -158,7 +159,7 @@ mod tests {
         for threads in [1, 2, 7] {
             let mut seen = Vec::new();
             let work = |job: &u64| {
-                // The first of every ten is the last to end.
+                // Make the first of every ten jobs finish last.
                 std::thread::sleep(Duration::from_micros(if job.is_multiple_of(10) { 500 } else { 1 }));
                 job * 2
             };
@@ -196,19 +197,19 @@ mod tests {
     #[test]
     fn the_fast_do_not_run_away_from_the_slow() {
         let begun = AtomicU64::new(0);
-        let most = AtomicU64::new(0);
+        let max = AtomicU64::new(0);
         let work = |job: &u64| {
             begun.fetch_add(1, Ordering::SeqCst);
             if *job == 0 {
                 std::thread::sleep(Duration::from_millis(50));
-                most.store(begun.load(Ordering::SeqCst), Ordering::SeqCst);
+                max.store(begun.load(Ordering::SeqCst), Ordering::SeqCst);
             }
         };
         in_order(2, 0..10_000u64, work, |_, ()| ControlFlow::Continue(()));
         assert_eq!(begun.load(Ordering::SeqCst), 10_000);
         assert!(
-            most.load(Ordering::SeqCst) <= WINDOW + 2,
-            "{most:?} were begun while the first one lasted"
+            max.load(Ordering::SeqCst) <= WINDOW + 2,
+            "{max:?} were begun while the first one lasted"
         );
     }
 

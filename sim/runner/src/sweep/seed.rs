@@ -1,23 +1,20 @@
-//! Seeds as people write them.
+//! Parses seeds, seed ranges and digests as users write them.
 
 use core::fmt;
 use core::ops::Range;
 use core::str::FromStr;
 
-/// A seed as it is typed.
+/// A seed that can be parsed from text.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Seed(pub u64);
 
-/// Why a text is no seed, or no range of seeds.
+/// The error for text that is not a valid seed or range of seeds.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum SeedError {
-    /// It is neither of the three forms.
     #[error("a seed is a decimal number below 2^64 - 1, a hex number such as 0x1f, or a commit id of 40 hex digits")]
     NotASeed,
-    /// It has no `..`.
     #[error("a range of seeds is A..B: from A up to, but not including, B")]
     NotARange,
-    /// It ends before it begins.
     #[error("the range ends before it begins; A..B goes from A up to, but not including, B")]
     Backwards,
 }
@@ -25,10 +22,10 @@ pub enum SeedError {
 impl FromStr for Seed {
     type Err = SeedError;
 
-    /// A commit id counts by its first 16 digits.
+    /// A commit id is truncated to its first 16 hex digits.
     fn from_str(text: &str) -> Result<Seed, SeedError> {
         let number = parse_seed(text.trim())?;
-        // One past a seed must be a number too: ranges are half-open.
+        // Reject `u64::MAX`, because the end of a half-open range is one past the seed.
         if number == u64::MAX {
             Err(SeedError::NotASeed)
         } else {
@@ -43,7 +40,7 @@ impl fmt::Display for Seed {
     }
 }
 
-/// A half-open range of seeds as it is typed; it may be empty.
+/// A half-open range of seeds that can be parsed from text. It may be empty.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SeedRange(pub Range<u64>);
 

@@ -1,4 +1,4 @@
-//! From the tally of a scenario to its part of the report.
+//! Turns a scenario's counters into its part of the report.
 
 use reports::requirements::{Kind, Requirement, Requirements};
 use reports::run::{FailureSummary, ScenarioSummary};
@@ -6,10 +6,10 @@ use reports::summary::{Expected, SummaryRow};
 use sim_events::checks::Check;
 use sim_scenario::scenario::Scenario;
 use sim_scenario::scenario::notes::{Level, quick_notes};
-use sim_scenario::toml_file::reader::Marks;
+use sim_scenario::toml_file::reader::Spans;
 
+use super::counters::Counters;
 use super::failures::rank;
-use super::tally::Tally;
 
 /// A requirement for each thing that an import left out, and that could change a result.
 pub fn omissions(scenario: &Scenario) -> impl Iterator<Item = Requirement> {
@@ -20,23 +20,23 @@ pub fn omissions(scenario: &Scenario) -> impl Iterator<Item = Requirement> {
     })
 }
 
-/// The notes on how a scenario was read, a line each.
+/// The notes on how a scenario was interpreted, one line each.
 #[derive(Clone, Debug, Default)]
 pub struct Notes {
     pub all: Vec<String>,
-    /// Those that may explain a result other than a pass.
+    /// The notes that may explain a result other than a pass.
     pub important: Vec<String>,
     /// A requirement for each setting that Kafka refuses, that Trial does not model, or that an import left out.
     pub doubts: Requirements,
 }
 
 impl Notes {
-    pub fn of(scenario: &Scenario, marks: &Marks) -> Notes {
-        let notes = quick_notes(scenario, marks);
+    pub fn of(scenario: &Scenario, spans: &Spans) -> Notes {
+        let notes = quick_notes(scenario, spans);
         let important = notes.iter().filter(|note| note.level == Level::Important);
         let mut doubts = Requirements::default();
         for note in &notes {
-            // Each trial has a requirement for such an option of a library.
+            // Skip unmodelled library options, for which each trial already has a requirement.
             let is_known = |setting: &&str| scenario.unmodelled_options.iter().any(|option| option == setting);
             if let Some(setting) = note.doubtful_setting().filter(|setting| !is_known(setting)) {
                 let edit = match note.level {
@@ -58,27 +58,27 @@ impl Notes {
 
 /// The summary of a scenario's trials, without key, file and seeds.
 ///
-/// `is_complete` says that the anomalies which the scenario expects must be among them. `replay` gives the command that
-/// runs a seed again.
+/// If `is_complete`, the trials must have shown every anomaly that the scenario expects. `replay` returns the command
+/// that reruns a seed.
 pub fn summarize(
     scenario: &Scenario,
     notes: &Notes,
-    tally: &Tally,
+    counters: &Counters,
     is_complete: bool,
     replay: impl Fn(u64) -> String,
 ) -> ScenarioSummary {
     let expected = scenario.expect.names().iter().map(|check| Expected {
         check: Check::from_name(check).map_or_else(|| check.clone(), Check::title),
-        first_seed: tally.first_found.get(check).copied(),
-        trials: tally.found.get(check).copied().unwrap_or(0),
+        first_seed: counters.first_found.get(check).copied(),
+        trials: counters.found.get(check).copied().unwrap_or(0),
         required: is_complete,
     });
-    let failures = tally.failures.iter().filter_map(|(signature, group)| {
+    let failures = counters.failures.iter().filter_map(|(signature, group)| {
         let (&seed, evidence) = group.first.first_key_value()?;
         Some(FailureSummary {
             signature: signature.to_string(),
             title: signature.title(),
-            verdict: Some(signature.word()),
+            verdict: Some(signature.verdict()),
             check: signature.check().map(|check| check.id().to_owned()),
             count: group.count,
             seed,
@@ -93,21 +93,26 @@ pub fn summarize(
         failures: failures.collect(),
         row: SummaryRow {
             teaches: scenario.teaches.clone(),
-            trials: tally.trials,
-            allowed: tally.allowed.values().cloned().collect(),
-            sim_seconds: tally.sim_nanos as f64 / 1e9,
-            wall_seconds: tally.wall_nanos as f64 / 1e9,
-            records: tally.records_acked,
-            failed: tally.records_failed,
-            unknown: tally.records_unknown,
-            consumed: Some(tally.records_consumed),
-            groups: tally.groups,
-            measures: tally.measures.clone().into_iter().collect(),
-            latencies: tally.latencies.clone(),
+            trials: counters.trials,
+            allowed: counters.allowed.values().cloned().collect(),
+            sim_seconds: counters.sim_nanos as f64 / 1e9,
+            wall_seconds: counters.wall_nanos as f64 / 1e9,
+            records: counters.records_acked,
+            failed: counters.records_failed,
+            unknown: counters.records_unknown,
+            consumed: Some(counters.records_consumed),
+            groups: counters.groups,
+            measures: counters.measures.clone().into_iter().collect(),
+            latencies: counters.latencies.clone(),
             expected: expected.collect(),
-            important_notes: notes.important.iter().cloned().chain(advice(scenario, tally)).collect(),
-            coverage: tally.coverage.clone(),
-            details: tally.details.clone(),
+            important_notes: notes
+                .important
+                .iter()
+                .cloned()
+                .chain(advice(scenario, counters))
+                .collect(),
+            coverage: counters.coverage.clone(),
+            details: counters.details.clone(),
             ..SummaryRow::new(&scenario.name)
         },
     };
@@ -116,20 +121,20 @@ pub fn summarize(
     summary
 }
 
-/// A warning for each advisory check that has found something, unless the scenario says what to make of that.
-fn advice(scenario: &Scenario, tally: &Tally) -> impl Iterator<Item = String> {
+/// A warning for each advisory check that found something, unless the scenario says how to treat that check.
+fn advice(scenario: &Scenario, counters: &Counters) -> impl Iterator<Item = String> {
     Check::ADVISORY.into_iter().filter_map(|check| {
         let id = check.id();
         let is_listed = scenario.forbid.iter().chain(&scenario.allow).any(|name| name == id);
-        let is_named = is_listed || scenario.at_most.contains_key(&check) || tally.found.contains_key(id);
-        let evidence = &tally.allowed.get(id).filter(|_| !is_named)?.evidence;
+        let is_named = is_listed || scenario.at_most.contains_key(&check) || counters.found.contains_key(id);
+        let evidence = &counters.allowed.get(id).filter(|_| !is_named)?.evidence;
         Some(format!(
             "{id}: {evidence}; `forbid = [\"{id}\"]` makes this a failure, and `allow` accepts it"
         ))
     })
 }
 
-/// Puts a scenario's failures in the order in which they are listed, and derives its verdict.
+/// Sorts a scenario's failures for listing, and derives its verdict.
 pub fn conclude(summary: &mut ScenarioSummary) {
     summary
         .failures

@@ -9,17 +9,15 @@ use sim_world::panics;
 use super::executor::Finished;
 use crate::trial::{Outcome, on_fresh_thread};
 
-/// Measures from its making.
+/// Measures the wall time since its creation.
 #[derive(Clone, Copy, Debug)]
 pub struct Stopwatch(Instant);
 
 impl Stopwatch {
-    /// Starts now.
     pub fn start() -> Stopwatch {
         Stopwatch(Instant::now())
     }
 
-    /// Since the start.
     pub fn elapsed(&self) -> Duration {
         self.0.elapsed()
     }

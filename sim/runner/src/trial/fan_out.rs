@@ -1,4 +1,4 @@
-//! Hands every callback of the world to every observer of a trial.
+//! Forwards every callback of the world to every observer of a trial.
 
 use core::ops::Range;
 
@@ -7,9 +7,11 @@ use broker_core::types::{NodeId, Offset, TopicPartition};
 use bytes::Bytes;
 use sim_check::Checks;
 use sim_events::checks::{Check, Ruling};
-use sim_events::history::{At, ClockPeriod, Entry, Link, Neglect, Observer, OfferedLoad, SimTime, Traffic, Uid};
+use sim_events::history::{
+    At, ClockPeriod, Entry, Link, Observer, OfferedLoad, ResponseAnomaly, SimTime, Traffic, Uid,
+};
 
-use super::own_checks::OwnWatch;
+use super::user_checks::UserCheckRunner;
 use crate::observers::causes::Causes;
 use crate::observers::journey::Journey;
 use crate::observers::metrics::{Gatherer, SendTimes, Stopwatch};
@@ -22,10 +24,10 @@ pub(super) struct FanOut {
     /// The checks that the scenario allows or expects to fail.
     pub tolerated: Vec<Check>,
     pub timer: Stopwatch,
-    /// In a trial that is judged from the wire.
+    /// Only set in a trial that is judged from the wire.
     pub send_times: Option<SendTimes>,
     pub causes: Causes,
-    pub own: Option<OwnWatch>,
+    pub own: Option<UserCheckRunner>,
     pub reached: Option<Reached>,
     pub metrics: Option<Gatherer>,
     pub journey: Option<Journey>,
@@ -35,15 +37,15 @@ pub(super) struct FanOut {
 impl FanOut {
     #[cold]
     fn thin_timeline(&mut self) {
-        let own = self.own.iter().flat_map(OwnWatch::findings);
+        let own = self.own.iter().flat_map(UserCheckRunner::findings);
         if let Some(timeline) = &mut self.timeline {
             timeline.thin(self.checks.findings().kept().iter().chain(own));
         }
     }
 }
 
-/// Defines callbacks that call the same on each observer. Dispatch is static, so one that ignores a callback costs nothing.
-/// The timer and the metrics are left out, since they also need the checks' model.
+/// Defines callbacks that forward to each observer. Dispatch is static, so an observer that ignores a callback costs
+/// nothing. The timer and the metrics are left out, since they also need the checks' model.
 macro_rules! forward {
     ($(fn $callback:ident($($argument:ident: $type:ty),*);)*) => {$(
         fn $callback(&mut self, $($argument: $type),*) {
@@ -77,7 +79,8 @@ macro_rules! forward {
     reason = "a callback that is not forwarded is lost silently"
 )]
 impl Observer for FanOut {
-    /// Only the checks and the metrics tell the polls and the processing of a share consumer from those of others.
+    /// Only the checks and the metrics distinguish share consumers. The other observers get their entries converted to
+    /// ordinary consumer entries.
     fn entry(&mut self, entry: &Entry) {
         let FanOut {
             checks,
@@ -94,7 +97,7 @@ impl Observer for FanOut {
         let converted = entry.as_consumer_entry();
         let common = converted.as_ref().unwrap_or(entry);
         let model = checks.view();
-        timer.entry(common, &|uid| model.life(uid));
+        timer.entry(common, &|uid| model.timing(uid));
         causes.entry(common);
         forward!(@each entry (common): send_times, own, reached, journey, timeline);
         if let Some(metrics) = metrics {
@@ -106,7 +109,7 @@ impl Observer for FanOut {
         }
     }
 
-    /// Only the checks and a journey read segments, and a journey keeps them.
+    /// Only the checks and a journey read segments. A journey keeps them, so they must be collected for it.
     fn scan_segments(&mut self, node: NodeId, segments: &mut dyn Iterator<Item = (TopicPartition, Offset, Bytes)>) {
         if self.journey.is_some() {
             self.segments(node, &Vec::from_iter(segments));
@@ -115,7 +118,7 @@ impl Observer for FanOut {
         }
     }
 
-    /// This is the most frequent callback, and in most trials only the checks read it.
+    /// The most frequent callback. In most trials only the checks need it, so it has a fast path.
     fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
         if let Some(metrics) = &mut self.metrics {
             metrics.traffic(self.checks.view(), at, link, traffic);
@@ -127,12 +130,12 @@ impl Observer for FanOut {
         }
     }
 
-    fn fact(&mut self, at: At, node: NodeId, event: &Event) {
-        self.timer.fact(event);
+    fn event(&mut self, at: At, node: NodeId, event: &Event) {
+        self.timer.event(event);
         if let Some(metrics) = &mut self.metrics {
-            metrics.fact(self.checks.view(), at, node, event);
+            metrics.event(self.checks.view(), at, node, event);
         }
-        forward!(@all self fact (at, node, event));
+        forward!(@all self event (at, node, event));
     }
 
     fn stored(&mut self, at: At, node: NodeId, bytes: u64, segments: u64) {
@@ -154,10 +157,10 @@ impl Observer for FanOut {
     }
 
     forward! {
-        fn look(at: At, awaited: &[NodeId], hindered: &[NodeId]);
+        fn tick(at: At, awaited: &[NodeId], hindered: &[NodeId]);
         fn segments(node: NodeId, segments: &[(TopicPartition, Offset, Bytes)]);
         fn spins(at: At, node: NodeId, wakes: u32);
-        fn neglected(at: At, node: NodeId, client: NodeId, how: Neglect);
+        fn response_anomaly(at: At, node: NodeId, client: NodeId, how: ResponseAnomaly);
         fn overdue(uid: Uid, due: SimTime);
         fn congested(at: At);
         fn offered(load: &OfferedLoad);
@@ -204,19 +207,19 @@ impl Observer for FanOut {
     }
 }
 
-impl Observer for OwnWatch {
-    fn fact(&mut self, _at: At, _node: NodeId, event: &Event) {
-        OwnWatch::fact(self, event);
+impl Observer for UserCheckRunner {
+    fn event(&mut self, _at: At, _node: NodeId, event: &Event) {
+        UserCheckRunner::event(self, event);
     }
 
     fn entry(&mut self, entry: &Entry) {
-        OwnWatch::entry(self, entry);
+        UserCheckRunner::entry(self, entry);
     }
 }
 
 impl Observer for Reached {
-    fn fact(&mut self, at: At, node: NodeId, event: &Event) {
-        self.fact_at(at, node, event);
+    fn event(&mut self, at: At, node: NodeId, event: &Event) {
+        self.event_at(at, node, event);
     }
 
     fn entry(&mut self, entry: &Entry) {
@@ -225,7 +228,7 @@ impl Observer for Reached {
 
     fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
         if let Traffic::Returned(_, response) = traffic {
-            self.answer_at(at, link.client, response);
+            self.response_at(at, link.client, response);
         }
     }
 }

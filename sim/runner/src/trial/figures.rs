@@ -1,16 +1,16 @@
-//! Adds to an outcome what is compared between seeds and between runs.
+//! Adds the figures that are compared between seeds and between runs to an outcome.
 
-use reports::account::{Account, Count};
 use reports::figures::{Figures, MeasureValue};
+use reports::record_counts::{Count, RecordCounts};
 use reports::summary::MeasuredRange;
 use sim_scenario::scenario::Scenario;
-use sim_scenario::scenario::measures::{Measure, Quantity, Reading};
+use sim_scenario::scenario::measures::{Measure, MetricKind, Quantity};
 
 use super::outcome::Outcome;
-use super::outcome::faults::Injected;
+use super::outcome::faults::InjectedFault;
 use crate::observers::metrics::Series;
 
-pub(super) fn add_figures(outcome: &mut Outcome, series: &Series, scenario: &Scenario, faults: &[Injected<'_>]) {
+pub(super) fn add_figures(outcome: &mut Outcome, series: &Series, scenario: &Scenario, faults: &[InjectedFault<'_>]) {
     let mut figures = series.figures(outcome.seed);
     let mut faults = Vec::from_iter(faults);
     faults.sort_by_key(|fault| fault.fired.from);
@@ -34,8 +34,8 @@ pub(super) fn add_figures(outcome: &mut Outcome, series: &Series, scenario: &Sce
         .iter()
         .any(|service| service.failure * service.ambiguous > 0.0);
     outcome.details.steady_latencies = series.times.steady_latencies(figures.from);
-    for (span, whole) in &outcome.latencies {
-        let latency = outcome.details.steady_latencies.get(span).unwrap_or(whole);
+    for (span, overall) in &outcome.latencies {
+        let latency = outcome.details.steady_latencies.get(span).unwrap_or(overall);
         figures.p99_ms.insert(*span, latency.quantile(0.99));
     }
     for (measure, measured) in scenario.measures.iter().zip(&outcome.measures) {
@@ -57,31 +57,32 @@ pub(super) fn add_figures(outcome: &mut Outcome, series: &Series, scenario: &Sce
     outcome.details.figures = figures.into();
 }
 
-/// Copies the figures of topics and groups to the account. That is summed over seeds, so the figures keep what a baseline
-/// needs of each seed.
-fn join(figures: &mut Figures, account: &mut Account) {
+/// Copies the figures of topics and groups to `counts`. The counts are summed over seeds, so the figures keep the
+/// per-seed values that a baseline needs.
+fn join(figures: &mut Figures, counts: &mut RecordCounts) {
     for (name, measured) in &figures.topics {
-        if let Some(topic) = account.topics.get_mut(name) {
+        if let Some(topic) = counts.topics.get_mut(name) {
             topic.longest_outage = measured.longest_outage;
         }
     }
     for (name, measured) in &figures.groups {
-        let group = account.groups.entry(name.clone()).or_default();
+        let group = counts.groups.entry(name.clone()).or_default();
         group.peak_lag = measured.peak_lag;
         group.recovery = measured.recovery;
         group.unrecovered_trials = u64::from(measured.recovery.is_some() && !measured.is_recovered);
         group.overloaded_trials = u64::from(measured.is_overloaded);
     }
-    figures.anomalies = account.anomalies();
-    figures.other_counts = account.nonzero(Count::UNPROCESSED);
-    figures.longest_outage = account
+    figures.anomalies = counts.anomalies();
+    figures.other_counts = counts.nonzero(Count::UNPROCESSED);
+    figures.longest_outage = counts
         .topics
         .values()
         .filter_map(|topic| topic.longest_outage)
         .reduce(f64::max);
 }
 
-/// A single bound says which direction is wanted. Without one, more is better only for rates of records.
+/// Whether higher values of a measure are better. A single bound gives the direction. Without bounds, more is better
+/// only for record rates and `on_time`.
 fn is_higher_better(measure: &Measure) -> Option<bool> {
     match (measure.above, measure.below) {
         (Some(_), Some(_)) => None,
@@ -91,7 +92,7 @@ fn is_higher_better(measure: &Measure) -> Option<bool> {
             Quantity::BytesIn | Quantity::BytesOut | Quantity::InFlight => None,
             Quantity::CrossZone => Some(false),
             Quantity::OnTime => Some(true),
-            quantity => Some(quantity.reading() == Reading::Rate),
+            quantity => Some(quantity.metric_kind() == MetricKind::Rate),
         },
     }
 }

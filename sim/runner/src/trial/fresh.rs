@@ -1,8 +1,8 @@
-//! Every trial begins on a thread that has done nothing before.
+//! Runs every trial on a fresh thread.
 //!
-//! std seeds the maps of a thread once, `rand` its generator, and whatever a program keeps in a thread-local stays there:
-//! on a thread that had trials before, a trial would see what they left. A thread of its own costs some tens of
-//! microseconds. Sources of chance of the whole process cannot be renewed so; `ahash` lets itself be given another.
+//! A reused thread would leak state between trials: std seeds a thread's hash maps once, `rand` seeds its generator
+//! once, and programs' thread-locals persist. A new thread costs some tens of microseconds. Process-wide sources of
+//! randomness cannot be reset this way, but `ahash` allows its source to be replaced.
 
 use core::cell::Cell;
 use std::panic::resume_unwind;
@@ -12,21 +12,21 @@ use std::thread::{Builder, scope};
 use madsim::runtime::Runtime;
 use tracing::dispatcher;
 
-/// As much as the main thread of a process has.
+/// The stack size of a trial's thread, the same as a main thread's.
 const STACK: usize = 8 << 20;
 
 thread_local! {
-    /// Whether this thread was made for a trial that has not begun yet.
+    /// Whether this thread was created for a trial that has not begun yet.
     static IS_FRESH: Cell<bool> = const { Cell::new(false) };
     /// How many hashers `ahash` has seeded on this thread.
     static HASHERS: Cell<usize> = const { Cell::new(0) };
 }
 
-/// Does `work` on a thread that has done nothing before: on this one, if it was made for that, else on a new one, with
-/// the `tracing` subscriber of this one.
+/// Runs `work` on a fresh thread: the current one if it was just created for a trial, or else a new one that inherits
+/// the `tracing` subscriber.
 ///
 /// # Panics
-/// When `work` does, and when the system has no thread left.
+/// If `work` panics, or if no thread can be spawned.
 pub fn on_fresh_thread<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     if IS_FRESH.replace(false) {
         return work();
@@ -51,8 +51,8 @@ pub fn prepare<T>(work: impl FnOnce() -> T + Send) -> (Builder, impl FnOnce() ->
     (Builder::new().name("trial".to_owned()).stack_size(STACK), begin)
 }
 
-/// `ahash` mixes keys of the process with a count of all hashers and an address. Both are replaced, unless somebody in
-/// this process has made a hasher before its first trial: then they are fixed for good.
+/// Makes `ahash` deterministic. By default it mixes process-wide keys with a global hasher count and an address. Both
+/// are replaced, unless the process created a hasher before its first trial, which fixes them permanently.
 fn seed_ahash() {
     struct OfThread;
     impl ahash::random_state::RandomSource for OfThread {
@@ -65,7 +65,8 @@ fn seed_ahash() {
         if ahash::random_state::set_random_source(OfThread).is_err() {
             return;
         }
-        // The keys are drawn with the first hasher: from madsim, if that is made inside of a runtime.
+        // The keys are drawn when the first hasher is created. Creating it inside a runtime makes them come from
+        // madsim.
         let draw = || {
             Runtime::with_seed_and_config(0, madsim::Config::default()).block_on(async { ahash::RandomState::new() })
         };

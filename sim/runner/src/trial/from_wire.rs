@@ -1,4 +1,4 @@
-//! Shows the observers of a trial only what the wire and the servers show.
+//! Restricts a trial's observers to what the wire and the servers reveal.
 
 use core::ops::Range;
 
@@ -7,17 +7,19 @@ use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use bytes::Bytes;
 use sim_check::Derived;
-use sim_events::history::{At, ClockPeriod, Entry, Link, Neglect, Observer, OfferedLoad, SimTime, Traffic, Uid};
+use sim_events::history::{
+    At, ClockPeriod, Entry, Link, Observer, OfferedLoad, ResponseAnomaly, SimTime, Traffic, Uid,
+};
 
 use super::fan_out::FanOut;
 use crate::observers::observation::Observation;
 
-/// Replaces what clients report of themselves with the history that the checks derive from their traffic.
+/// Replaces clients' own reports with the history that the checks derive from their traffic.
 pub(super) struct FromWire {
     observers: FanOut,
-    /// The numbers of the connections between servers. Observers see only these, and expect no gaps in their numbers.
+    /// The link numbers of the connections between servers. Observers see only these links, renumbered without gaps.
     server_links: Vec<usize>,
-    /// In a trial with real clients.
+    /// Only set in a trial with real clients.
     pub observation: Option<Observation>,
     first_client: NodeId,
 }
@@ -51,7 +53,7 @@ impl FromWire {
                         send_times.stamp(partition, timestamp);
                     }
                 }
-                Derived::Fact(at, node, event) => self.observers.fact(at, node, &event),
+                Derived::Event(at, node, event) => self.observers.event(at, node, &event),
             }
         }
     }
@@ -62,18 +64,18 @@ impl FromWire {
     reason = "a callback that is not forwarded is lost silently"
 )]
 impl Observer for FromWire {
-    fn fact(&mut self, at: At, node: NodeId, event: &Event) {
+    fn event(&mut self, at: At, node: NodeId, event: &Event) {
         if self.is_server(node) {
             self.observation
                 .iter_mut()
-                .for_each(|observation| observation.fact(event));
-            self.observers.checks.server_fact(at, node, event);
-            self.observers.fact(at, node, event);
+                .for_each(|observation| observation.event(event));
+            self.observers.checks.server_event(at, node, event);
+            self.observers.event(at, node, event);
             self.pass_on_derived();
         }
     }
 
-    /// The world only writes the events of the environment in such a trial.
+    /// In a trial that is judged from the wire, the world writes only environment entries.
     fn entry(&mut self, entry: &Entry) {
         self.observation
             .iter_mut()
@@ -96,10 +98,10 @@ impl Observer for FromWire {
         if let Some(timeline) = &mut self.observers.timeline {
             timeline.traffic(at, link, traffic);
         }
-        if let (Some(observation), Traffic::Asked(_, request)) = (&mut self.observation, traffic) {
-            observation.asked(at, link.client, request);
+        if let (Some(observation), Traffic::Requested(_, request)) = (&mut self.observation, traffic) {
+            observation.on_request(at, link.client, request);
         }
-        if let Traffic::Asked(_, Request::ApiVersions(body)) = traffic
+        if let Traffic::Requested(_, Request::ApiVersions(body)) = traffic
             && let Some(send_times) = &mut self.observers.send_times
         {
             send_times.library(link, &body.client_software_name);
@@ -130,10 +132,10 @@ impl Observer for FromWire {
         }
     }
 
-    /// A real client may give a connection up at any time.
-    fn neglected(&mut self, at: At, node: NodeId, client: NodeId, how: Neglect) {
+    /// Forwarded only for connections from servers, because a real client may abandon a connection at any time.
+    fn response_anomaly(&mut self, at: At, node: NodeId, client: NodeId, how: ResponseAnomaly) {
         if self.is_server(client) {
-            self.observers.neglected(at, node, client, how);
+            self.observers.response_anomaly(at, node, client, how);
         }
     }
 
@@ -149,8 +151,8 @@ impl Observer for FromWire {
         self.observers.scan_segments(node, segments);
     }
 
-    fn look(&mut self, at: At, _awaited: &[NodeId], hindered: &[NodeId]) {
-        self.observers.look(at, &[], hindered);
+    fn tick(&mut self, at: At, _awaited: &[NodeId], hindered: &[NodeId]) {
+        self.observers.tick(at, &[], hindered);
     }
 
     fn stored(&mut self, at: At, node: NodeId, bytes: u64, segments: u64) {

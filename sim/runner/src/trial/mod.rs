@@ -18,12 +18,12 @@ use sim_scenario::nemesis;
 use sim_scenario::scenario::{Scenario, Time};
 use sim_world::gauge::Gauge;
 use sim_world::program::OwnProgram;
-use sim_world::world::external::{self, Gateway, Site};
+use sim_world::world::external::{self, Gateway, GatewayLocation};
 use sim_world::world::{self, End, Report, Setup};
 
 use crate::follow::with_logged;
 use crate::observers::causes::Causes;
-use crate::observers::journey::{Journey, NoSuchRecord, RecordSelector, Station};
+use crate::observers::journey::{Journey, JourneyStep, NoSuchRecord, RecordSelector};
 use crate::observers::metrics::{Conditions, Gatherer, Length, Metrics, SendTimes, Series, Stopwatch, objective};
 use crate::observers::observation::Observation;
 use crate::observers::reached::Reached;
@@ -34,11 +34,11 @@ mod figures;
 pub mod fresh;
 mod from_wire;
 pub mod outcome;
-pub(crate) mod own_checks;
 mod record;
 pub mod records;
 #[cfg(test)]
 mod tests;
+pub(crate) mod user_checks;
 
 pub use sim_events::checks::Word;
 
@@ -46,12 +46,12 @@ pub use crate::trace::{Event as HistoryEvent, Happened, History, Partition, Read
 use fan_out::FanOut;
 pub use fresh::on_fresh_thread;
 use from_wire::FromWire;
-use outcome::limits::Seen;
-use outcome::{Guests, IdleFault, Unenforced, Warning};
+use outcome::limits::LimitInputs;
+use outcome::{ExtraClients, IdleFault, Unenforced, Warning};
 pub use outcome::{Judgement, Outcome, Verdict};
-pub use own_checks::View;
-use own_checks::{OwnChecks, OwnWatch};
 use records::RecordTable;
+pub use user_checks::View;
+use user_checks::{UserCheckRunner, UserChecks};
 
 /// Selects what [`run`] collects in addition to the verdict.
 #[derive(Clone, Copy, Default, Debug)]
@@ -60,7 +60,7 @@ pub struct Wanted<'a> {
     pub record: bool,
     /// Add throughput, peak lag and recovery times to [`Outcome::details`]. `record` implies this.
     pub figures: bool,
-    /// Fill [`Outcome::timeline`] with the events that the report shows. It needs `record`.
+    /// Fill [`Outcome::timeline`] with the events that the report shows. Requires `record`.
     pub timeline: bool,
     /// Log every event through `tracing`.
     pub trace: bool,
@@ -68,7 +68,7 @@ pub struct Wanted<'a> {
     pub reached: bool,
     /// Fingerprint the trial's real programs even if it passes.
     pub fingerprint: bool,
-    /// Gets what became of each record.
+    /// If set, receives the outcome of each record.
     #[doc(hidden)]
     pub records: Option<&'a OnceLock<RecordTable>>,
     /// Reports the trial's progress, and lets another thread stop it.
@@ -76,7 +76,7 @@ pub struct Wanted<'a> {
 }
 
 impl Wanted<'_> {
-    /// What the files of a trial are made from.
+    /// The options that collect everything needed to write a trial's files.
     #[doc(hidden)]
     pub fn files() -> Wanted<'static> {
         Wanted {
@@ -89,9 +89,9 @@ impl Wanted<'_> {
 
 /// Runs one trial.
 #[must_use]
-pub fn run(scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> Outcome {
+pub fn run(scenario: &Scenario, seed: u64, options: Wanted<'_>) -> Outcome {
     let scenario = &*scenario.case(seed);
-    on_fresh_thread(|| run_planned(scenario, Own::NONE, seed, nemesis::plan(scenario, seed), wanted))
+    on_fresh_thread(|| run_planned(scenario, UserCode::NONE, seed, nemesis::plan(scenario, seed), options))
 }
 
 /// Runs one trial, and follows single records through it until `gauge` stops it.
@@ -101,49 +101,49 @@ pub fn follow(
     seed: u64,
     selector: RecordSelector,
     gauge: Option<&Gauge>,
-) -> Result<Vec<Station>, NoSuchRecord> {
+) -> Result<Vec<JourneyStep>, NoSuchRecord> {
     let scenario = &*scenario.case(seed);
-    let wanted = Wanted {
+    let options = Wanted {
         gauge,
         ..Wanted::default()
     };
-    let (own, names) = (Own { programs, checks: None }, world::names(scenario, programs));
+    let (user, names) = (UserCode { programs, checks: None }, world::names(scenario, programs));
     let observers = FanOut {
         journey: Some(Journey::new(selector, names.clone())),
-        ..observers(scenario, own, names, wanted)
+        ..observers(scenario, user, names, options)
     };
     let (_, observers) = simulate(
         scenario,
         programs,
         seed,
         &nemesis::plan(scenario, seed),
-        wanted,
+        options,
         observers,
     );
     observers.journey.expect("it was set above").finish()
 }
 
-/// Runs a trial that is not deterministic: `leak` gives something that the seed does not decide, such as the order of a
-/// randomly seeded map, and moves every fault by that, at most a microsecond. It proves that comparing digests finds
-/// such a leak.
+/// Runs a deliberately nondeterministic trial, to test that comparing digests detects this. `leak` returns a value that
+/// the seed does not control, such as the order of a randomly seeded map, and every fault is delayed by that value, at
+/// most a microsecond.
 pub fn run_with_leak(scenario: &Scenario, seed: u64, leak: fn() -> u64) -> Outcome {
     let mut plan = nemesis::plan(scenario, seed);
     for planned in &mut plan {
         planned.at += Duration::from_nanos(leak() % 1_000);
     }
-    on_fresh_thread(|| run_planned(scenario, Own::NONE, seed, plan, Wanted::default()))
+    on_fresh_thread(|| run_planned(scenario, UserCode::NONE, seed, plan, Wanted::default()))
 }
 
-/// The programs and checks of a user.
+/// A user's programs and checks.
 #[derive(Clone, Copy)]
-pub(crate) struct Own<'a> {
+pub(crate) struct UserCode<'a> {
     pub(crate) programs: &'a [OwnProgram],
-    /// None without code of a user.
-    pub(crate) checks: Option<&'a OwnChecks>,
+    /// `None` if the trial has no user code.
+    pub(crate) checks: Option<&'a UserChecks>,
 }
 
-impl Own<'_> {
-    const NONE: Own<'static> = Own {
+impl UserCode<'_> {
+    const NONE: UserCode<'static> = UserCode {
         programs: &[],
         checks: None,
     };
@@ -151,18 +151,19 @@ impl Own<'_> {
 
 pub(crate) fn run_planned(
     scenario: &Scenario,
-    own: Own<'_>,
+    user: UserCode<'_>,
     seed: u64,
     plan: FaultPlan,
-    wanted: Wanted<'_>,
+    options: Wanted<'_>,
 ) -> Outcome {
-    let (mut outcome, skips_events) = run_attending(scenario, own, seed, plan, wanted, &[]);
+    let (mut outcome, skips_events) = run_recording_around(scenario, user, seed, plan, options, &[]);
     if skips_events
         && let Some((record, timeline)) = outcome.record.as_ref().zip(outcome.timeline.as_ref())
         && let Some(moments) = timeline::missing_moments(record, timeline)
     {
-        // The seed repeats, so a second run can record what led to the findings. The gauge may cut it off earlier.
-        let again = || run_attending(scenario, own, seed, outcome.plan.clone(), wanted, &moments).0;
+        // The trial is deterministic, so a second run can record what led to the findings. The gauge may stop that run
+        // early, hence the digest check.
+        let again = || run_recording_around(scenario, user, seed, outcome.plan.clone(), options, &moments).0;
         let again = on_fresh_thread(again);
         if again.digest == outcome.digest {
             outcome.timeline = again.timeline;
@@ -171,23 +172,23 @@ pub(crate) fn run_planned(
     outcome
 }
 
-/// Runs a trial whose timeline has the routine events around `moments`. Also returns whether it skips others.
-fn run_attending(
+/// Runs a trial whose timeline records the routine events around `moments`. Also returns whether it skipped others.
+fn run_recording_around(
     scenario: &Scenario,
-    own: Own<'_>,
+    user: UserCode<'_>,
     seed: u64,
     plan: FaultPlan,
-    wanted: Wanted<'_>,
+    options: Wanted<'_>,
     moments: &[At],
 ) -> (Outcome, bool) {
-    let names = world::names(scenario, own.programs);
-    let mut observers = observers(scenario, own, names.clone(), wanted);
-    // A trace and a user's code would notice a second run.
-    let can_repeat = !wanted.trace && own.programs.is_empty() && own.checks.is_none();
+    let names = world::names(scenario, user.programs);
+    let mut observers = observers(scenario, user, names.clone(), options);
+    // A trace or a user's code would notice a second run.
+    let can_repeat = !options.trace && user.programs.is_empty() && user.checks.is_none();
     let timeline = observers.timeline.as_mut().filter(|_| can_repeat);
     let skips_events = timeline.is_some_and(|timeline| timeline.skip_quiet_spans(scenario, &plan, moments));
-    let is_logged = observers.timeline.is_some() && !own.programs.is_empty();
-    let run = || simulate(scenario, own.programs, seed, &plan, wanted, observers);
+    let is_logged = observers.timeline.is_some() && !user.programs.is_empty();
+    let run = || simulate(scenario, user.programs, seed, &plan, options, observers);
     let (mut ran, logged) = if is_logged {
         with_logged(run)
     } else {
@@ -196,31 +197,31 @@ fn run_attending(
     if let Some(timeline) = &mut ran.1.timeline {
         timeline.add_logged(logged);
     }
-    let guests = if own.checks.is_some() {
-        Guests::Rust
+    let client_kind = if user.checks.is_some() {
+        ExtraClients::Rust
     } else {
-        Guests::None
+        ExtraClients::None
     };
-    let outcome = conclude(scenario, guests, &names, (seed, plan), wanted, ran, None);
+    let outcome = conclude(scenario, client_kind, &names, (seed, plan), options, ran, None);
     (outcome, skips_events)
 }
 
-/// Gives the findings about real programs their identities.
+/// A function that assigns identities to the findings about real programs.
 pub type Identify = fn(&mut Outcome, &Scenario, &[Distinct], &Report);
 
-/// What a trial with real clients has besides.
+/// The additional state of a trial with real clients.
 struct RealClients {
     observation: Box<Observation>,
     identify: Identify,
 }
 
-/// Runs one trial with real clients, or its replay, on this thread. `scenario` is the case of the seed.
+/// Runs one trial with real clients, or its replay, on this thread. `scenario` must be the case for `seed`.
 pub fn run_real(
     scenario: &Scenario,
     seed: u64,
-    site: &Site,
+    location: &GatewayLocation,
     gateway: &mut dyn Gateway,
-    wanted: Wanted<'_>,
+    options: Wanted<'_>,
     identify: Identify,
 ) -> Outcome {
     let (mut plan, names) = (nemesis::plan(scenario, seed), external::names(scenario));
@@ -229,8 +230,8 @@ pub fn run_real(
     let mut contract = Contract::of(scenario, &names).with_real_clients(scenario, *command, instances);
     contract.has_real_brokers = gateway.has_real_brokers();
     let mut observers = FanOut {
-        checks: with_records(Checks::of(&contract), scenario, wanted),
-        ..observers(scenario, Own::NONE, names.clone(), wanted)
+        checks: with_records(Checks::of(&contract), scenario, options),
+        ..observers(scenario, UserCode::NONE, names.clone(), options)
     };
     if let Some(send_times) = &mut observers.send_times {
         let host_start = scenario.wall_clock.filter(|_| scenario.time != Some(Time::Virtual));
@@ -242,7 +243,7 @@ pub fn run_real(
         real.map(|(node, name)| (*node, name.clone())).collect(),
     ));
     let (report, injected, mut observers) =
-        external::run(setup(scenario, seed, &plan, wanted), site, gateway, observers);
+        external::run(setup(scenario, seed, &plan, options), location, gateway, observers);
     plan.extend(injected);
     let observation = Box::new(observers.observation.take().expect("it was set above"));
     let mut observers = observers.finish();
@@ -252,18 +253,18 @@ pub fn run_real(
     }
     observers.checks.set_output(output);
     let ran = (report, observers);
-    let guests = Guests::RealClients;
+    let client_kind = ExtraClients::RealClients;
     let real = RealClients { observation, identify };
-    conclude(scenario, guests, &names, (seed, plan), wanted, ran, Some(real))
+    conclude(scenario, client_kind, &names, (seed, plan), options, ran, Some(real))
 }
 
 /// Judges a trial that has run.
 fn conclude(
     scenario: &Scenario,
-    guests: Guests,
+    client_kind: ExtraClients,
     names: &SortedMap<NodeId, String>,
     (seed, plan): (u64, FaultPlan),
-    wanted: Wanted<'_>,
+    options: Wanted<'_>,
     (report, mut observers): (Report, FanOut),
     real: Option<RealClients>,
 ) -> Outcome {
@@ -296,15 +297,15 @@ fn conclude(
     if let Some(series) = &mut series {
         let mut records = core::mem::take(&mut judged.records);
         series.add_records(&mut records);
-        if let Some(table) = wanted.records {
+        if let Some(table) = options.records {
             table.get_or_init(|| RecordTable::new(records, &judged.load.unsent, series, names));
         }
     }
     if let Some(observation) = &mut observation {
         observation.compared.clone_from(&judged.compared);
     }
-    if let Some(own) = observers.own {
-        own.finish(&mut judged.findings);
+    if let Some(user) = observers.own {
+        user.finish(&mut judged.findings);
     }
     let undecided = apply_allowances(scenario, &report, &mut judged);
     let length = Length {
@@ -315,7 +316,8 @@ fn conclude(
     let measures = series
         .as_ref()
         .map_or_else(Vec::new, |series| measure(scenario, series, length));
-    // A measure with a value was judged as far as it can be. Its requirement says that it is not checked.
+    // Only a measure without a value makes the trial inconclusive. An undecided measure with a value is reported as a
+    // requirement that was not checked.
     let open_measure = measures
         .iter()
         .find(|measured| measured.is_met.is_none() && measured.value.is_none());
@@ -326,23 +328,23 @@ fn conclude(
 
     let mut warnings = warnings(scenario, &plan, &report, &judged, &observers.causes, names);
     warnings.extend(untimed.iter().map(|topic| Warning::NotChecked(topic.to_string())));
-    warnings.extend(Unenforced::all(scenario, guests).map(Warning::Unenforced));
+    warnings.extend(Unenforced::all(scenario, client_kind).map(Warning::Unenforced));
 
     let reached = observers
         .reached
         .map(|reached| reached.finish(judged.over_budget.is_some()));
-    let mut details = observers.causes.details(&judged.account);
+    let mut details = observers.causes.details(&judged.counts);
     details.checked = judged.checked.take();
-    details.account = judged.account;
+    details.account = judged.counts;
     details.slow_shutdown.clone_from(&report.slow_shutdown);
     note_findings(&mut details, &judged.findings);
-    let seen = Seen {
+    let seen = LimitInputs {
         findings: &judged.findings,
         measured: &measures,
-        account: &details.account,
+        counts: &details.account,
         is_cut_off: length.is_cut_off,
     };
-    let judgement = Judgement::without(scenario, seen, &verdict, |_| false);
+    let judgement = Judgement::ignoring_accepted(scenario, seen, &verdict, |_| false);
     let failed_check = judgement
         .cause
         .as_ref()
@@ -395,16 +397,16 @@ fn conclude(
     let trial = outcome::requirements::Trial {
         faults: &faults,
         activity,
-        pending: outcome::pending::Pending {
+        pending: outcome::pending::PendingHarm {
             scenario,
             plan: &outcome.plan,
             results: &report.faults,
             waits: &waits,
-            account: &outcome.details.account,
+            counts: &outcome.details.account,
         },
         scenario,
         outcome: &outcome,
-        guests,
+        extra_clients: client_kind,
         undecided: unjudged.as_deref(),
         distinct: &judged.distinct,
         compared: &judged.compared,
@@ -418,17 +420,17 @@ fn conclude(
         let distinct = judged.distinct.into_iter().find(|one| Some(&one.finding) == focused);
         judged.sequences.splice(..0, distinct.and_then(|one| one.sequence));
     }
-    if let Some(series) = series.as_ref().filter(|_| wanted.figures || wanted.record) {
+    if let Some(series) = series.as_ref().filter(|_| options.figures || options.record) {
         figures::add_figures(&mut outcome, series, scenario, &faults);
     }
-    if let Some(series) = series.filter(|_| wanted.record) {
+    if let Some(series) = series.filter(|_| options.record) {
         let record = record::record_of(scenario, &outcome, judged.totals, &judged.load, &report, series);
         outcome.timeline = observers
             .timeline
             .map(|recorder| Box::new(recorder.finish(&record, &judged.sequences, &judged.lost)));
         outcome.record = Some(record);
     }
-    if wanted.timeline {
+    if options.timeline {
         outcome.details.replicas = observers.causes.replicas();
     }
     outcome
@@ -440,12 +442,12 @@ fn apply_allowances(scenario: &Scenario, report: &Report, judged: &mut Judged) -
     for check in scenario.allow.iter().filter_map(|id| Check::from_name(id)) {
         judged.findings.allow(check, "`allow` names this check");
     }
-    // Where a stall is allowed, so is that the program never catches up.
+    // If a stall is allowed, it also explains why the program never catches up.
     let is_explained = judged.is_explained || has_stalled;
     match &report.end {
         End::Limit(limit) => Some(limit.clone()),
         _ if judged.undecided.is_some() => judged.undecided.take(),
-        // If it is explained, findings about clients say why it did not settle.
+        // If the failure to settle is explained, the findings about clients already say why.
         End::NotSettled(missing) if !is_explained => {
             Some(format!("it did not settle after the heal: {}", missing.join("; ")))
         }
@@ -464,7 +466,7 @@ fn measure(scenario: &Scenario, series: &Series, length: Length) -> Vec<Measured
     scenario.measures.iter().map(measured).collect()
 }
 
-/// What the trial left untested.
+/// Warnings about what the trial left untested.
 fn warnings(
     scenario: &Scenario,
     plan: &FaultPlan,
@@ -477,7 +479,7 @@ fn warnings(
     warnings.extend(report.absences.iter().cloned().map(Warning::Absent));
     warnings.extend(report.cold_start.clone().map(Warning::ColdStart));
     warnings.extend(report.failed_commands.iter().cloned().map(Warning::FailedCommand));
-    if judged.promised == 0 && judged.totals.consumed == 0 {
+    if judged.guaranteed == 0 && judged.totals.consumed == 0 {
         warnings.push(Warning::NoContract);
     }
     if !matches!(report.end, End::Limit(_)) {
@@ -505,7 +507,7 @@ fn conditions(scenario: &Scenario, plan: &FaultPlan, report: &Report) -> Conditi
     let bands = fired.map(|(fault, planned)| FaultBand {
         name: fault.name.clone(),
         from: fault.from.seconds(),
-        to: if planned.fault.is_over_at_once() {
+        to: if planned.fault.is_transient() {
             fault.from
         } else {
             fault.to
@@ -515,9 +517,9 @@ fn conditions(scenario: &Scenario, plan: &FaultPlan, report: &Report) -> Conditi
     Conditions::of(scenario, bands.collect())
 }
 
-fn observers(scenario: &Scenario, own: Own<'_>, names: SortedMap<NodeId, String>, wanted: Wanted<'_>) -> FanOut {
+fn observers(scenario: &Scenario, user: UserCode<'_>, names: SortedMap<NodeId, String>, options: Wanted<'_>) -> FanOut {
     let clients = clients(&names);
-    let has_series = wanted.record || !scenario.measures.is_empty();
+    let has_series = options.record || !scenario.measures.is_empty();
     let zones = names
         .iter()
         .filter_map(|(node, name)| Some((*node, scenario.zone_of(name)?.to_owned())));
@@ -526,52 +528,52 @@ fn observers(scenario: &Scenario, own: Own<'_>, names: SortedMap<NodeId, String>
     let is_from_wire = scenario.is_judged_from_wire();
     let tolerated = scenario.allow.iter().chain(scenario.expect.names());
     FanOut {
-        checks: with_records(standard_checks(scenario, own.programs, &names), scenario, wanted),
+        checks: with_records(standard_checks(scenario, user.programs, &names), scenario, options),
         tolerated: tolerated.filter_map(|name| Check::from_name(name)).collect(),
         timer: Stopwatch::new(warm_up, clients.clone(), has_series || is_from_wire)
             .until(SimTime::after(scenario.duration)),
         send_times: is_from_wire.then(|| SendTimes::new(warm_up, clients.clone())),
         causes: Causes::default(),
-        own: own.checks.map(|checks| OwnWatch::new(checks, &names)),
-        reached: wanted.reached.then(Reached::default),
-        timeline: (wanted.record && wanted.timeline).then(|| Recorder::new(names.clone(), scenario)),
-        metrics: has_figures(scenario, wanted).then(|| {
+        own: user.checks.map(|checks| UserCheckRunner::new(checks, &names)),
+        reached: options.reached.then(Reached::default),
+        timeline: (options.record && options.timeline).then(|| Recorder::new(names.clone(), scenario)),
+        metrics: has_figures(scenario, options).then(|| {
             Gatherer::new(Metrics::BUCKET, clients)
                 .with_names(names)
                 .with_zones(zones)
-                .with_details(wanted.record, &scenario.measures)
+                .with_details(options.record, &scenario.measures)
         }),
         journey: None,
     }
 }
 
-fn has_figures(scenario: &Scenario, wanted: Wanted<'_>) -> bool {
-    wanted.record || wanted.figures || wanted.records.is_some() || !scenario.measures.is_empty()
+fn has_figures(scenario: &Scenario, options: Wanted<'_>) -> bool {
+    options.record || options.figures || options.records.is_some() || !scenario.measures.is_empty()
 }
 
-/// Has the checks note what the figures and the export need to know of each record.
-fn with_records(checks: Checks, scenario: &Scenario, wanted: Wanted<'_>) -> Checks {
+/// Configures the checks to track the per-record data that the figures and the CSV export need.
+fn with_records(checks: Checks, scenario: &Scenario, options: Wanted<'_>) -> Checks {
     checks.with_records(|records| {
-        records.delays = has_figures(scenario, wanted);
+        records.delays = has_figures(scenario, options);
         let measures = scenario.measures.iter();
         records.objectives = measures
             .filter_map(|measure| objective(measure, SimTime::after(scenario.warm_up)))
             .collect();
-        records.sends = wanted.records.is_some();
-        records.readings = wanted.records.is_some();
+        records.sends = options.records.is_some();
+        records.readings = options.records.is_some();
     })
 }
 
-/// Runs the world, with programs cut off from the real one.
+/// Runs the simulated world, with a guard that isolates programs from the real system.
 fn simulate(
     scenario: &Scenario,
     programs: &[OwnProgram],
     seed: u64,
     plan: &FaultPlan,
-    wanted: Wanted<'_>,
+    options: Wanted<'_>,
     observers: FanOut,
 ) -> (Report, FanOut) {
-    let setup = setup(scenario, seed, plan, wanted);
+    let setup = setup(scenario, seed, plan, options);
     let readable: Vec<PathBuf> = programs.iter().flat_map(|program| program.readable.clone()).collect();
     let _guard = Guard::new(&readable);
     if !scenario.is_judged_from_wire() {
@@ -585,13 +587,13 @@ fn simulate(
     (report, observers.finish())
 }
 
-fn setup<'a>(scenario: &'a Scenario, seed: u64, plan: &'a FaultPlan, wanted: Wanted<'a>) -> Setup<'a> {
+fn setup<'a>(scenario: &'a Scenario, seed: u64, plan: &'a FaultPlan, options: Wanted<'a>) -> Setup<'a> {
     Setup {
         scenario,
         plan,
         seed,
-        trace: wanted.trace,
-        gauge: wanted.gauge,
+        trace: options.trace,
+        gauge: options.gauge,
     }
 }
 
@@ -610,14 +612,14 @@ fn idle_faults(plan: &FaultPlan, report: &Report) -> Vec<Warning> {
     idle.map(Warning::IdleFault).collect()
 }
 
-/// The checks, to which programs of a user are workers if they promise what workers do.
-fn standard_checks(scenario: &Scenario, own: &[OwnProgram], names: &SortedMap<NodeId, String>) -> Checks {
+/// The standard checks. A user's program is judged as a worker if it declares that it drains topics.
+fn standard_checks(scenario: &Scenario, user: &[OwnProgram], names: &SortedMap<NodeId, String>) -> Checks {
     let mut judged = scenario.clone();
-    judged.workers.extend(own.iter().filter_map(OwnProgram::promise));
-    Checks::new(&judged, names).with_own_programs(!own.is_empty())
+    judged.workers.extend(user.iter().filter_map(OwnProgram::promise));
+    Checks::new(&judged, names).with_user_programs(!user.is_empty())
 }
 
-/// The group of programs that each client node is of.
+/// Maps each client node to the name of its group of programs.
 fn clients(names: &SortedMap<NodeId, String>) -> SortedMap<NodeId, String> {
     // A program is called `<group>/<number>`, and so are its clients; servers belong to no group.
     let group = |name: &String| match name.split_once('/') {

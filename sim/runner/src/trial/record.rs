@@ -66,7 +66,7 @@ pub(super) fn record_of(
     }
 }
 
-/// The mean rate that the producers' schedules give in each bucket.
+/// The mean rate in each bucket according to the producers' schedules.
 fn offered_rates(scenario: &Scenario, load: &OfferedLoad, series: &Series) -> Vec<f64> {
     let bucket_start = |bucket: usize| {
         let time = SimTime::after(Duration::from_secs_f64(bucket as f64 * series.bucket_seconds));
@@ -85,13 +85,13 @@ fn offered_rates(scenario: &Scenario, load: &OfferedLoad, series: &Series) -> Ve
     rates
 }
 
-/// The faults that took effect, but at whose beginning the history shows no band.
+/// The faults that took effect, but for which the history has no band that starts at the same time.
 fn other_faults(outcome: &Outcome, report: &Report, bands: &[FaultBand]) -> Vec<FaultBand> {
     let mut others = Vec::new();
     for (fault, planned) in report.faults.iter().zip(&outcome.plan) {
         let from = fault.from.seconds();
         if fault.fired && bands.binary_search_by(|band| band.from.total_cmp(&from)).is_err() {
-            let is_instant = planned.fault.takes_no_time().is_some();
+            let is_instant = planned.fault.why_no_duration().is_some();
             others.push(FaultBand {
                 name: fault.name.clone(),
                 from,
@@ -102,7 +102,7 @@ fn other_faults(outcome: &Outcome, report: &Report, bands: &[FaultBand]) -> Vec<
     others
 }
 
-/// What the nodes' hardware did, as shares of the time from the first record until load and faults ended.
+/// The nodes' hardware utilisation, as fractions of the time from the first record until load and faults ended.
 fn usage(scenario: &Scenario, report: &Report, series: &Series) -> Vec<NodeUsage> {
     let produced = &series.throughput.produced;
     let first = produced.iter().position(|rate| *rate > 0.0).unwrap_or(0) as f64 * series.bucket_seconds;

@@ -5,27 +5,27 @@ use std::io::{self, Write};
 
 use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
-use reports::account::Cause;
 use reports::escape::csv_text;
-use sim_check::delays::Fate;
+use reports::record_counts::Cause;
+use sim_check::delays::RecordOutcome;
 use sim_check::records::{Reading, Records, SendOutcome, Sent};
+use sim_events::describe;
 use sim_events::history::{SimTime, Unsent};
-use sim_events::words;
 
 use crate::observers::metrics::Series;
 
 const HEADER: &str = "group,topic,record,input,key,producer,partition,offset,due,sent,acknowledged,committed,attempted,\
                       done,send,fate,cause,duplicated,reordered,repeated,out_of_order";
 
-/// What became of each record of a trial.
+/// The outcome of each record of a trial.
 #[derive(Clone, Debug)]
 pub struct RecordTable {
     records: Records,
     unsent: Vec<Unsent>,
     names: SortedMap<NodeId, String>,
-    /// By topic: its readers.
+    /// The readers of each topic.
     readers: BTreeMap<String, Vec<String>>,
-    /// By reader: the later stages of its pipeline, which miss whatever it does not finish.
+    /// For each reader, the later stages of its pipeline, which miss whatever it does not finish.
     later_stages: BTreeMap<String, Vec<String>>,
 }
 
@@ -63,7 +63,7 @@ impl RecordTable {
         }
     }
 
-    /// Returns the number of rows.
+    /// Writes the table as CSV, and returns the number of rows.
     pub fn write_csv(&self, out: &mut impl Write) -> io::Result<u64> {
         writeln!(out, "{HEADER}")?;
         let mut rows = 0;
@@ -71,10 +71,10 @@ impl RecordTable {
             let mut parts = Vec::new();
             for group in self.readers.get(&*send.topic.0).into_iter().flatten() {
                 if let Some(reading) = self.records.readers[group].readings.get(&send.uid) {
-                    self.add_parts(&mut parts, group, Some(reading), reading.fate);
+                    self.add_parts(&mut parts, group, Some(reading), reading.record_outcome);
                 }
             }
-            for part in or_without_group(parts, send.fate) {
+            for part in or_without_group(parts, send.record_outcome) {
                 self.write_send(out, send, part)?;
                 rows += 1;
             }
@@ -83,9 +83,9 @@ impl RecordTable {
         for unsent in &self.unsent {
             let mut parts = Vec::new();
             for group in self.readers.get(&unsent.topic).into_iter().flatten() {
-                self.add_parts(&mut parts, group, None, Fate::NotSent);
+                self.add_parts(&mut parts, group, None, RecordOutcome::NotSent);
             }
-            let parts = or_without_group(parts, Fate::NotSent);
+            let parts = or_without_group(parts, RecordOutcome::NotSent);
             let (topic, due, cause) = (
                 csv_text(&unsent.topic),
                 seconds(Some(unsent.at)),
@@ -106,13 +106,19 @@ impl RecordTable {
         Ok(rows)
     }
 
-    fn add_parts<'a>(&'a self, parts: &mut Vec<Part<'a>>, group: &'a str, reading: Option<&'a Reading>, fate: Fate) {
+    fn add_parts<'a>(
+        &'a self,
+        parts: &mut Vec<Part<'a>>,
+        group: &'a str,
+        reading: Option<&'a Reading>,
+        fate: RecordOutcome,
+    ) {
         parts.push(Part {
             group,
             reading,
             fate: fate.name(),
         });
-        if !matches!(fate, Fate::Processed | Fate::Withdrawn) {
+        if !matches!(fate, RecordOutcome::Processed | RecordOutcome::Withdrawn) {
             parts.extend(self.later_stages.get(group).into_iter().flatten().map(|group| Part {
                 group,
                 reading: None,
@@ -125,7 +131,7 @@ impl RecordTable {
         let mut causes = Vec::from_iter(send.cause);
         causes.extend(reading.iter().flat_map(|reading| &reading.causes));
         causes.dedup();
-        // A name such as `shop/1 producer` is that of one client of a program.
+        // Keep only the program's name from a client name such as `shop/1 producer`.
         let producer = self.names.get(&send.sender).and_then(|name| name.split(' ').next());
         let number = |number: Option<i64>| number.map(|number| number.to_string()).unwrap_or_default();
         let flag = |is_set: bool| u8::from(is_set).to_string();
@@ -136,7 +142,7 @@ impl RecordTable {
             number(send.input.map(|uid| uid.0 as i64)),
             send.key
                 .as_ref()
-                .map(|key| csv_text(&words::key(key)))
+                .map(|key| csv_text(&describe::key(key)))
                 .unwrap_or_default(),
             csv_text(producer.unwrap_or_default()),
             number(send.location.map(|(partition, _)| partition.partition.0.into())),
@@ -159,8 +165,8 @@ impl RecordTable {
     }
 }
 
-/// A record that is no reader's input still has a row.
-fn or_without_group(mut parts: Vec<Part<'_>>, fate: Fate) -> Vec<Part<'_>> {
+/// Adds a row without a group if `parts` is empty, so that a record without readers still has a row.
+fn or_without_group(mut parts: Vec<Part<'_>>, fate: RecordOutcome) -> Vec<Part<'_>> {
     if parts.is_empty() {
         parts.push(Part {
             group: "",

@@ -1,4 +1,4 @@
-//! How ACLs are written, in `[authorizer]` and in the fault that revokes them.
+//! The TOML form of ACLs, shared by `[authorizer]` and the `revoke_acl` fault.
 
 use broker_core::types::acl::{Acl, CLUSTER_NAME, Operation, PatternType, Permission, ResourceType, WILDCARD};
 
@@ -57,7 +57,7 @@ impl Field for Vec<Operation> {
 impl AclEntry {
     /// The entry that allows a user these operations on exactly one resource.
     pub fn allowing(user: &str, allow: Vec<Operation>, resource_type: ResourceType, name: &str) -> AclEntry {
-        let named = |wanted| (resource_type == wanted).then(|| name.to_owned());
+        let named = |expected| (resource_type == expected).then(|| name.to_owned());
         AclEntry {
             user: user.to_owned(),
             allow,
@@ -74,7 +74,7 @@ impl AclEntry {
         self.write().inline()
     }
 
-    /// One ACL for each of its operations.
+    /// Expands the entry into one ACL per operation.
     pub fn acls(&self) -> Vec<Acl> {
         let Some((resource_type, name)) = self.resource() else {
             return Vec::new();
@@ -97,7 +97,7 @@ impl AclEntry {
         allowed.chain(denied).map(acl).collect()
     }
 
-    /// `None` unless it names exactly one.
+    /// The entry's resource type and name. `None` unless it names exactly one resource.
     pub(super) fn resource(&self) -> Option<(ResourceType, &str)> {
         match (&self.topic, &self.group, &self.transactional_id, self.cluster) {
             (Some(topic), None, None, false) => Some((ResourceType::Topic, topic)),

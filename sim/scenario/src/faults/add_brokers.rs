@@ -3,10 +3,9 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims};
+use super::{Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims};
 use crate::toml_file::keys::Type;
 
-/// See [`AddBrokers`].
 pub const ENTRY: Entry = Entry {
     key: kind(
         "add_brokers",
@@ -17,7 +16,7 @@ pub const ENTRY: Entry = Entry {
     allows: "nothing",
     examples: &["1"],
     read: |value| Some(AddBrokers(value.count()?).into()),
-    drawn: &[Drawn {
+    drawn: &[RandomFault {
         weight: weight("add_brokers", "0", "start a spare broker"),
         of: Victims::Others,
         draw: |draw| (draw.scenario.spare_brokers > 0).then(|| AddBrokers(1).into()),
@@ -44,14 +43,14 @@ impl FaultKind for AddBrokers {
         }
     }
 
-    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
-        let (wanted, spare) = (self.0, scenario.spare_brokers);
-        let message = format!("`add_brokers` is {wanted}, but `spare_brokers` is {spare}");
-        let hint = format!("set `spare_brokers = {wanted}` in `[cluster]`");
-        Vec::from_iter((wanted > spare).then(|| Objection::new(ENTRY.key.name, message, hint)))
+    fn problems(&self, _: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
+        let (requested, spare) = (self.0, scenario.spare_brokers);
+        let message = format!("`add_brokers` is {requested}, but `spare_brokers` is {spare}");
+        let hint = format!("set `spare_brokers = {requested}` in `[cluster]`");
+        Vec::from_iter((requested > spare).then(|| ValidationError::new(ENTRY.key.name, message, hint)))
     }
 
-    fn takes_no_time(&self) -> Option<(&'static str, &'static str)> {
+    fn why_no_duration(&self) -> Option<(&'static str, &'static str)> {
         Some(("a broker stays", "remove `for`; `remove_broker` takes one out again"))
     }
 

@@ -7,15 +7,14 @@ use broker_core::types::NodeId;
 
 use super::kind_keys::{kind, weight};
 use super::{
-    Applied, BROKER_ID, Draw, Drawn, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target, Victims,
-    below,
+    Applied, BROKER_ID, Draw, Entry, Fault, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError,
+    Victims, below,
 };
 use crate::toml_file::kafka_keys::Kind;
 use crate::toml_file::keys::{Default::*, Rule, Section, Settings, Type, key, optional};
 use crate::toml_file::reader::{Table, Value};
 use crate::toml_file::writer::{inline, settings, text, texts};
 
-/// See [`AlterConfig`] and [`AlterBrokerConfig`].
 pub const ENTRY: Entry = Entry {
     key: kind("alter_config", Type::Table(&SECTION), SECTION.meaning),
     allows: "whatever the new settings allow, such as the deletion of unread records under a shorter retention \
@@ -26,7 +25,7 @@ pub const ENTRY: Entry = Entry {
         "{ broker = 2, broker_config = { \"log.retention.ms\" = 60000 }, delete = [\"message.max.bytes\"] }",
     ],
     read,
-    drawn: &[Drawn {
+    drawn: &[RandomFault {
         weight: weight(
             "alter_config",
             "0",
@@ -79,7 +78,7 @@ const TOPIC_SETTINGS: Settings = Settings::of(Kind::Topic);
 
 const BROKER_SETTINGS: Settings = Settings::of(Kind::Broker);
 
-const STAY: (&str, &str) = (
+const PERMANENT: (&str, &str) = (
     "settings stay",
     "remove `for`, and change them back with a second fault",
 );
@@ -102,24 +101,23 @@ fn assignments(config: &toml::Table) -> Vec<String> {
         .collect()
 }
 
-fn refused(path: &str, why: &str) -> Objection {
-    Objection::new(
+fn refused(path: &str, why: &str) -> ValidationError {
+    ValidationError::new(
         path,
         format!("Kafka refuses this change: {why}"),
         "give a value that Kafka accepts",
     )
 }
 
-/// Changes settings of a topic. Nothing undoes it.
+/// Changes a topic's config. The change is never undone.
 #[derive(Clone, PartialEq, Debug)]
 pub struct AlterConfig {
-    /// The topic.
     pub topic: String,
     config: toml::Table,
 }
 
 impl AlterConfig {
-    /// Makes its changes in the settings of its topic.
+    /// Applies the changes to the topic's config.
     pub fn apply_to(&self, config: &mut TopicConfig) {
         for (key, change) in changes(&self.config) {
             if let ConfigChange::Set(text) = change {
@@ -128,7 +126,6 @@ impl AlterConfig {
         }
     }
 
-    /// Sets these keys of a topic.
     pub fn new(topic: &str, config: toml::Table) -> AlterConfig {
         AlterConfig {
             topic: topic.to_owned(),
@@ -136,7 +133,7 @@ impl AlterConfig {
         }
     }
 
-    /// Has a compacted topic roll and clean its segments within seconds.
+    /// Makes a compacted topic roll and clean its segments within seconds.
     pub fn eager_compaction(topic: &str) -> AlterConfig {
         AlterConfig {
             topic: topic.to_owned(),
@@ -173,8 +170,8 @@ impl FaultKind for AlterConfig {
         format!("{} gets {}", self.topic, assignments(&self.config).join(", "))
     }
 
-    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
-        let mut found = Objection::of("alter_config.topic", scenario.partition_exists(&self.topic, 0));
+    fn problems(&self, _: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
+        let mut found = ValidationError::of("alter_config.topic", scenario.partition_exists(&self.topic, 0));
         let defaults = TopicConfig::default();
         let changes = changes(&self.config);
         let changed = TopicSettings::new(defaults.clone()).changed(scenario.version, &changes, &defaults);
@@ -184,12 +181,12 @@ impl FaultKind for AlterConfig {
         found
     }
 
-    fn never_fires(&self, _: &Surroundings) -> Option<String> {
+    fn never_fires(&self, _: &FaultContext) -> Option<String> {
         self.config.is_empty().then(|| CHANGES_NOTHING.to_owned())
     }
 
-    fn takes_no_time(&self) -> Option<(&'static str, &'static str)> {
-        Some(STAY)
+    fn why_no_duration(&self) -> Option<(&'static str, &'static str)> {
+        Some(PERMANENT)
     }
 
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
@@ -197,7 +194,7 @@ impl FaultKind for AlterConfig {
     }
 }
 
-/// Changes dynamic settings of one broker, or the cluster default. Nothing undoes it.
+/// Changes dynamic configs of one broker, or the cluster-wide defaults. The change is never undone.
 #[derive(Clone, PartialEq, Debug)]
 pub struct AlterBrokerConfig {
     broker: Option<u32>,
@@ -206,8 +203,8 @@ pub struct AlterBrokerConfig {
 }
 
 impl AlterBrokerConfig {
-    /// What is wrong with changing `key`, which stands at `path`.
-    fn objection(&self, path: &str, key: &str, scenario: &Surroundings) -> Option<Objection> {
+    /// Validates a change to the config `key`. `path` is its key path, for the error.
+    fn validation_error(&self, path: &str, key: &str, scenario: &FaultContext) -> Option<ValidationError> {
         let is_set = self.config.contains_key(key);
         let (message, hint) = match DynamicKey::of(key) {
             _ if is_set && self.deleted.iter().any(|deleted| deleted == key) => {
@@ -233,7 +230,7 @@ impl AlterBrokerConfig {
                 "set it in `[cluster.config]`; of a time with several units, change the one in `.ms`",
             ),
         };
-        Some(Objection::new(path, message, hint))
+        Some(ValidationError::new(path, message, hint))
     }
 }
 
@@ -260,18 +257,18 @@ impl FaultKind for AlterBrokerConfig {
         format!("{who} gets {}", changes.join(", "))
     }
 
-    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
+    fn problems(&self, _: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
         let exists = self
             .broker
             .map(|broker| scenario.target_exists(&Target::Broker(broker)));
-        let mut found = Objection::of("alter_config.broker", exists.unwrap_or(Ok(())));
+        let mut found = ValidationError::of("alter_config.broker", exists.unwrap_or(Ok(())));
         let set = self
             .config
             .keys()
             .map(|key| (format!("alter_config.broker_config.{key}"), key));
         let deleted = self.deleted.iter().filter(|key| !self.config.contains_key(*key));
         let keys = set.chain(deleted.map(|key| ("alter_config.delete".to_owned(), key)));
-        found.extend(keys.filter_map(|(path, key)| self.objection(&path, key, scenario)));
+        found.extend(keys.filter_map(|(path, key)| self.validation_error(&path, key, scenario)));
         if found.is_empty()
             && let Err(why) = change_broker_configs(
                 scenario.version,
@@ -285,12 +282,12 @@ impl FaultKind for AlterBrokerConfig {
         found
     }
 
-    fn never_fires(&self, _: &Surroundings) -> Option<String> {
+    fn never_fires(&self, _: &FaultContext) -> Option<String> {
         (self.config.is_empty() && self.deleted.is_empty()).then(|| CHANGES_NOTHING.to_owned())
     }
 
-    fn takes_no_time(&self) -> Option<(&'static str, &'static str)> {
-        Some(STAY)
+    fn why_no_duration(&self) -> Option<(&'static str, &'static str)> {
+        Some(PERMANENT)
     }
 
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
@@ -300,7 +297,7 @@ impl FaultKind for AlterBrokerConfig {
     }
 }
 
-/// The settings that a table gives, without the defaults of the others.
+/// Only the settings that a table states explicitly, without defaults.
 fn given<T>(value: &Value<'_>, keys: &'static [&'static str]) -> Option<toml::Table>
 where
     T: Default + serde::Serialize + serde::de::DeserializeOwned,
@@ -345,15 +342,15 @@ fn read_for_brokers(table: &Table<'_>) -> Option<Fault> {
     )
 }
 
-/// Only values that refuse no record of an ordinary load, and delete none early.
+/// Draws a broker config change, using only values that neither reject an ordinary record nor delete one early.
 fn draw(draw: &Draw<'_>) -> Option<Fault> {
-    let least_replicas = draw
+    let min_replicas = draw
         .scenario
         .topics
         .iter()
         .map(|topic| topic.replication_factor)
         .min()?;
-    let min_isr = 1 + i64::from(least_replicas > 2 && draw.degree < 0.5);
+    let min_isr = 1 + i64::from(min_replicas > 2 && draw.severity < 0.5);
     let (key, value): (&str, toml::Value) = draw.one_of(&[
         ("min.insync.replicas", min_isr.into()),
         ("compression.type", "lz4".into()),
@@ -365,8 +362,8 @@ fn draw(draw: &Draw<'_>) -> Option<Fault> {
     ])?;
     let is_for_all = key == "min.insync.replicas";
     let brokers = u64::from(draw.scenario.brokers);
-    let broker = Some(1 + below(draw.other, 2 * brokers)).filter(|broker| *broker <= brokers && !is_for_all);
-    let (config, deleted) = match draw.degree < 0.7 || is_for_all {
+    let broker = Some(1 + below(draw.other_bits, 2 * brokers)).filter(|broker| *broker <= brokers && !is_for_all);
+    let (config, deleted) = match draw.severity < 0.7 || is_for_all {
         true => (toml::Table::from_iter([(key.to_owned(), value)]), Vec::new()),
         false => (toml::Table::new(), vec![key.to_owned()]),
     };

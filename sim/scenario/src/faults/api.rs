@@ -1,4 +1,4 @@
-//! The APIs whose messages faults can choose, by Kafka's names.
+//! Parses the Kafka API names by which faults select messages.
 
 use broker_core::protocol::ApiKey;
 
@@ -8,7 +8,7 @@ use crate::toml_file::reader::Value;
 /// Every API that a message can belong to.
 pub const APIS: &[ApiKey] = ApiKey::ALL;
 
-/// The API of this name.
+/// Looks up an API by its Kafka name.
 pub(super) fn named(name: &str) -> Option<ApiKey> {
     APIS.iter().copied().find(|api| format!("{api:?}") == name)
 }

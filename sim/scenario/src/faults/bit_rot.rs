@@ -1,12 +1,13 @@
-//! `bit_rot`: bits change on a disk.
+//! `bit_rot`: corrupts data on a disk.
 
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims, target};
+use super::{
+    Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims, target,
+};
 use crate::toml_file::keys::Type;
 
-/// See [`BitRot`].
 pub const ENTRY: Entry = Entry {
     key: kind(
         "bit_rot",
@@ -19,14 +20,14 @@ pub const ENTRY: Entry = Entry {
      allows, once the damage is read. Acknowledged records are lost if every in-sync copy is damaged (`lost-write`)",
     examples: &["\"broker 2\""],
     read: |value| target::read(value).map(|target| BitRot(target).into()),
-    drawn: &[Drawn {
+    drawn: &[RandomFault {
         weight: weight("bit_rot", "0", "corrupt one batch in each log of a node"),
         of: Victims::Nodes,
         draw: |draw| draw.node().map(|node| BitRot(node).into()),
     }],
 };
 
-/// A bit changes in one batch of every partition's log.
+/// Flips a bit in one batch of every partition log on the target's disk.
 #[derive(Clone, PartialEq, Debug)]
 pub struct BitRot(pub Target);
 
@@ -43,11 +44,11 @@ impl FaultKind for BitRot {
         Some(&self.0)
     }
 
-    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
-        Objection::of(ENTRY.key.name, scenario.has_disk(&self.0))
+    fn problems(&self, _: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
+        ValidationError::of(ENTRY.key.name, scenario.has_disk(&self.0))
     }
 
-    fn takes_no_time(&self) -> Option<(&'static str, &'static str)> {
+    fn why_no_duration(&self) -> Option<(&'static str, &'static str)> {
         Some(("damage does not end by itself", "remove `for`"))
     }
 

@@ -1,14 +1,15 @@
-//! `cancel_reassignment`: an operator gives up the moves in progress.
+//! `cancel_reassignment`: an operator cancels the partition reassignments in progress.
 
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{Applied, Drawn, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target, Victims};
+use super::{
+    Applied, Entry, Fault, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims,
+};
 use crate::toml_file::keys::Type;
 use crate::toml_file::reader::Value;
 use crate::toml_file::writer::text;
 
-/// See [`CancelReassignment`].
 pub const ENTRY: Entry = Entry {
     key: kind(
         "cancel_reassignment",
@@ -20,17 +21,16 @@ pub const ENTRY: Entry = Entry {
              (`lost-write`)",
     examples: &["\"orders\"", "true"],
     read,
-    drawn: &[Drawn {
+    drawn: &[RandomFault {
         weight: weight("cancel_reassignment", "0", "cancel the moves in progress"),
         of: Victims::Others,
         draw: |_| Some(CancelReassignment { topic: None }.into()),
     }],
 };
 
-/// Cancels reassignments.
 #[derive(Clone, PartialEq, Debug)]
 pub struct CancelReassignment {
-    /// Whose; `None` for those of all topics.
+    /// The topic whose reassignments are cancelled, or `None` for all topics.
     pub topic: Option<String>,
 }
 
@@ -50,15 +50,15 @@ impl FaultKind for CancelReassignment {
         }
     }
 
-    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
+    fn problems(&self, _: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
         let exists = self
             .topic
             .iter()
             .try_for_each(|topic| scenario.partition_exists(topic, 0));
-        Objection::of(ENTRY.key.name, exists)
+        ValidationError::of(ENTRY.key.name, exists)
     }
 
-    fn takes_no_time(&self) -> Option<(&'static str, &'static str)> {
+    fn why_no_duration(&self) -> Option<(&'static str, &'static str)> {
         Some(("a cancelled move stays cancelled", "remove `for`"))
     }
 

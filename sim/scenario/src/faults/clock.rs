@@ -7,15 +7,14 @@ use sim_events::history::Effect;
 
 use super::kind_keys::{kind, weight};
 use super::{
-    Applied, Draw, Drawn, Drift, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target, Victims, below,
-    lasting, target,
+    Applied, Draw, Drift, Entry, Fault, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError,
+    Victims, active_fault, below, target,
 };
 use crate::toml_file::keys::Default::*;
 use crate::toml_file::keys::{Key, Rule, Section, Type, key};
 use crate::toml_file::reader;
 use crate::toml_file::writer::signed_duration;
 
-/// See [`Clock`].
 pub const ENTRY: Entry = Entry {
     key: kind("clock", Type::Table(&SECTION), SECTION.meaning),
     allows: "no anomaly by itself. A node whose timeouts fire early or late may be replaced, as with `pause`. \
@@ -23,7 +22,7 @@ pub const ENTRY: Entry = Entry {
              look old (`deleted-unread`)",
     examples: &["{ target = \"broker 2\", jump = \"-90s\", drift = 500, monotonic_drift = -200 }"],
     read,
-    drawn: &[Drawn {
+    drawn: &[RandomFault {
         weight: weight(
             "clock",
             "0",
@@ -62,14 +61,13 @@ const fn drift(name: &'static str, meaning: &'static str) -> Key {
     key(name, Type::Signed(-500_000, 1_000_000), Value("0"), meaning)
 }
 
-/// The clocks of a node are wrong.
+/// Skews a node's wall clock and monotonic clock.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Clock {
-    /// Whose.
     pub target: Target,
-    /// By how many nanoseconds the wall clock jumps when the fault begins; it jumps back when it ends.
+    /// The jump of the wall clock when the fault begins, in nanoseconds. The clock jumps back when the fault ends.
     pub jump: i64,
-    /// What the clocks gain as long as it lasts.
+    /// How fast the clocks drift while the fault is active.
     pub drift: Drift,
 }
 
@@ -107,16 +105,16 @@ impl FaultKind for Clock {
         vec![("clock.target".to_owned(), &self.target)]
     }
 
-    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
+    fn problems(&self, _: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
         if scenario.has_virtual_time {
             return Vec::new();
         }
         let why = "it reads the host's clocks";
         let instead = "set `time = \"virtual\"`, or change the clocks of brokers instead";
-        Objection::of("clock.target", scenario.is_simulated(&self.target, why, instead))
+        ValidationError::of("clock.target", scenario.is_simulated(&self.target, why, instead))
     }
 
-    fn never_fires(&self, scenario: &Surroundings) -> Option<String> {
+    fn never_fires(&self, scenario: &FaultContext) -> Option<String> {
         if self.jump == 0 && self.drift == Drift::default() {
             return Some("the clocks stay as they are".to_owned());
         }
@@ -138,7 +136,7 @@ impl FaultKind for Clock {
             world.drift_clocks(*node, self.drift);
         }
         let (jump, Drift { wall, monotonic }) = (self.jump, self.drift);
-        lasting::on_nodes(nodes, move |world, node| {
+        active_fault::on_nodes(nodes, move |world, node| {
             let back = Drift {
                 wall: -wall,
                 monotonic: -monotonic,
@@ -177,9 +175,9 @@ fn read(value: &reader::Value<'_>) -> Option<Fault> {
 fn draw(draw: &Draw<'_>) -> Option<Fault> {
     let clock = Clock {
         target: draw.node()?,
-        jump: below(draw.other, 120_001) as i64 * 1_000_000 - 60_000_000_000,
+        jump: below(draw.other_bits, 120_001) as i64 * 1_000_000 - 60_000_000_000,
         drift: Drift {
-            wall: (draw.degree * 2_000.0) as i64 - 1_000,
+            wall: (draw.severity * 2_000.0) as i64 - 1_000,
             monotonic: 0,
         },
     };

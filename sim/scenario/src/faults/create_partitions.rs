@@ -3,11 +3,12 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims, below};
+use super::{
+    Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims, below,
+};
 use crate::toml_file::keys::Type;
 use crate::toml_file::section::section;
 
-/// See [`CreatePartitions`].
 pub const ENTRY: Entry = Entry {
     key: kind("create_partitions", Type::Table(&SECTION), SECTION.meaning),
     allows: "keys map to other partitions (`key-moved`), so their records may be processed out of order \
@@ -15,13 +16,13 @@ pub const ENTRY: Entry = Entry {
              partition received before the group discovered it (`poll-skip`)",
     examples: &["{ topic = \"audit\", partitions = 8 }"],
     read: |value| Some(CreatePartitions::read(&value.table()?).into()),
-    drawn: &[Drawn {
+    drawn: &[RandomFault {
         weight: weight("create_partitions", "0", "give a topic up to four more partitions"),
         of: Victims::Others,
         draw: |draw| {
             let topic = draw.topic()?;
             let more = CreatePartitions {
-                partitions: topic.partitions + 1 + below(draw.other, 4) as u32,
+                partitions: topic.partitions + 1 + below(draw.other_bits, 4) as u32,
                 topic: topic.name,
             };
             Some(more.into())
@@ -57,11 +58,11 @@ impl FaultKind for CreatePartitions {
         format!("{} gets {} partitions", self.topic, self.partitions)
     }
 
-    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
-        let mut found = Objection::of("create_partitions.topic", scenario.topic_exists(&self.topic));
+    fn problems(&self, _: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
+        let mut found = ValidationError::of("create_partitions.topic", scenario.topic_exists(&self.topic));
         let known = scenario.topic(&self.topic);
         if let Some(known) = known.filter(|known| known.partitions >= self.partitions) {
-            found.push(Objection::new(
+            found.push(ValidationError::new(
                 "create_partitions.partitions",
                 format!("`{}` has {} partitions already", self.topic, known.partitions),
                 "more than that: partitions never become fewer",
@@ -70,7 +71,7 @@ impl FaultKind for CreatePartitions {
         found
     }
 
-    fn takes_no_time(&self) -> Option<(&'static str, &'static str)> {
+    fn why_no_duration(&self) -> Option<(&'static str, &'static str)> {
         Some(("partitions stay", "remove `for`"))
     }
 

@@ -1,19 +1,18 @@
-//! `delete_records`: the oldest records of a topic are deleted before their time.
+//! `delete_records`: deletes the oldest records of a topic before retention would.
 
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims};
+use super::{Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims};
 use crate::toml_file::keys::Type;
 use crate::toml_file::section::section;
 
-/// See [`DeleteRecords`].
 pub const ENTRY: Entry = Entry {
     key: kind("delete_records", Type::Table(&SECTION), SECTION.meaning),
     allows: "consumers skip the deleted records that they had not read yet (`deleted-unread`)",
     examples: &["{ topic = \"orders\" }", "{ topic = \"orders\", before = 500 }"],
     read: |value| Some(DeleteRecords::read(&value.table()?).into()),
-    drawn: &[Drawn {
+    drawn: &[RandomFault {
         weight: weight("delete_records", "0", "delete the committed records of a topic"),
         of: Victims::Others,
         draw: |draw| {
@@ -24,7 +23,7 @@ pub const ENTRY: Entry = Entry {
 };
 
 section! {
-    /// Has the oldest records of a topic deleted. Nothing undoes it.
+    /// Deletes the oldest records of a topic. Nothing undoes it.
     pub struct DeleteRecords is SECTION {
         name: "faults.delete_records",
         meaning: "deletes the oldest records of a topic for good, as kafka-delete-records.sh does (KIP-107)",
@@ -55,10 +54,10 @@ impl FaultKind for DeleteRecords {
         }
     }
 
-    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
-        let mut found = Objection::of("delete_records.topic", scenario.topic_exists(&self.topic));
+    fn problems(&self, _: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
+        let mut found = ValidationError::of("delete_records.topic", scenario.topic_exists(&self.topic));
         if scenario.topic(&self.topic).is_some_and(|topic| !topic.deletes) {
-            found.push(Objection::new(
+            found.push(ValidationError::new(
                 "delete_records.topic",
                 format!(
                     "brokers delete no records of `{}`: its `cleanup.policy` is `compact`",
@@ -70,11 +69,11 @@ impl FaultKind for DeleteRecords {
         found
     }
 
-    fn is_over_at_once(&self) -> bool {
+    fn is_transient(&self) -> bool {
         true
     }
 
-    fn takes_no_time(&self) -> Option<(&'static str, &'static str)> {
+    fn why_no_duration(&self) -> Option<(&'static str, &'static str)> {
         Some(("deleted records do not come back", "remove `for`"))
     }
 

@@ -1,14 +1,16 @@
-//! `delete_topic`: a topic is deleted, and recreated at the end.
+//! `delete_topic`: deletes a topic, and recreates it when the fault ends.
 
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{Applied, Drawn, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target, Victims, lasting};
+use super::{
+    Applied, Entry, Fault, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims,
+    active_fault,
+};
 use crate::toml_file::keys::Type;
 use crate::toml_file::reader::Value;
 use crate::toml_file::writer::text;
 
-/// See [`DeleteTopic`].
 pub const ENTRY: Entry = Entry {
     key: kind(
         "delete_topic",
@@ -24,7 +26,7 @@ pub const ENTRY: Entry = Entry {
              of the new topic (`poll-skip`)",
     examples: &["\"orders\""],
     read,
-    drawn: &[Drawn {
+    drawn: &[RandomFault {
         weight: weight("delete_topic", "0", "delete a topic, and recreate it after a while"),
         of: Victims::Others,
         draw: |draw| {
@@ -34,10 +36,9 @@ pub const ENTRY: Entry = Entry {
     }],
 };
 
-/// Deletes a topic. In the end there is a new one of the same name.
+/// Deletes a topic, and creates a new one with the same name when the fault ends.
 #[derive(Clone, PartialEq, Debug)]
 pub struct DeleteTopic {
-    /// The topic.
     pub topic: String,
 }
 
@@ -54,14 +55,14 @@ impl FaultKind for DeleteTopic {
         format!("topic {} is deleted", self.topic)
     }
 
-    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
-        Objection::of("delete_topic", scenario.topic_exists(&self.topic))
+    fn problems(&self, _: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
+        ValidationError::of("delete_topic", scenario.topic_exists(&self.topic))
     }
 
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
         let topic = self.topic.clone();
         match world.delete_topic(&topic) {
-            true => lasting::until(move |world| world.make_topic_anew(&topic)),
+            true => active_fault::until(move |world| world.recreate_topic(&topic)),
             false => Applied::Nothing,
         }
     }

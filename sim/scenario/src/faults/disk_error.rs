@@ -6,10 +6,11 @@ use broker_core::disk;
 
 use super::failing_disk;
 use super::kind_keys::{kind, weight};
-use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims, target};
+use super::{
+    Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims, target,
+};
 use crate::toml_file::keys::Type;
 
-/// See [`DiskError`].
 pub const ENTRY: Entry = Entry {
     key: kind(
         "disk_error",
@@ -20,14 +21,14 @@ pub const ENTRY: Entry = Entry {
     allows: "everything that `power_loss` allows: writes that did not reach the disk are lost with the process",
     examples: &["\"controller\""],
     read: |value| target::read(value).map(|target| DiskError(target).into()),
-    drawn: &[Drawn {
+    drawn: &[RandomFault {
         weight: weight("disk_error", "0", "make a node's disk fail for a while"),
         of: Victims::Nodes,
         draw: |draw| draw.node().map(|node| DiskError(node).into()),
     }],
 };
 
-/// The disk is broken. When the fault ends it works, and a process that has halted of it starts again.
+/// Fails all operations on a disk. When the fault ends, a process that halted because of it restarts.
 #[derive(Clone, PartialEq, Debug)]
 pub struct DiskError(pub Target);
 
@@ -44,8 +45,8 @@ impl FaultKind for DiskError {
         Some(&self.0)
     }
 
-    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
-        Objection::of("disk_error".to_owned(), scenario.has_disk_or_state(&self.0))
+    fn problems(&self, _: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
+        ValidationError::of("disk_error".to_owned(), scenario.has_disk_or_state(&self.0))
     }
 
     fn needs(&self) -> Option<&Target> {

@@ -1,4 +1,4 @@
-//! `disk_full`: a disk has no room left.
+//! `disk_full`: a disk runs out of space.
 
 use core::time::Duration;
 
@@ -6,10 +6,11 @@ use broker_core::disk::DiskError;
 
 use super::failing_disk;
 use super::kind_keys::{kind, weight};
-use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims, target};
+use super::{
+    Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims, target,
+};
 use crate::toml_file::keys::Type;
 
-/// See [`DiskFull`].
 pub const ENTRY: Entry = Entry {
     key: kind(
         "disk_full",
@@ -20,14 +21,14 @@ pub const ENTRY: Entry = Entry {
     allows: "everything that `power_loss` allows: writes that did not reach the disk are lost with the process",
     examples: &["\"broker 1\""],
     read: |value| target::read(value).map(|target| DiskFull(target).into()),
-    drawn: &[Drawn {
+    drawn: &[RandomFault {
         weight: weight("disk_full", "0", "fill the disk of a node for a while"),
         of: Victims::Nodes,
         draw: |draw| draw.node().map(|node| DiskFull(node).into()),
     }],
 };
 
-/// The disk has no room. When the fault ends it has, and a process that has halted of it starts again.
+/// Fails all writes to a disk for lack of space. When the fault ends, a process that halted because of it restarts.
 #[derive(Clone, PartialEq, Debug)]
 pub struct DiskFull(pub Target);
 
@@ -44,8 +45,8 @@ impl FaultKind for DiskFull {
         Some(&self.0)
     }
 
-    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
-        Objection::of("disk_full".to_owned(), scenario.has_disk_or_state(&self.0))
+    fn problems(&self, _: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
+        ValidationError::of("disk_full".to_owned(), scenario.has_disk_or_state(&self.0))
     }
 
     fn needs(&self) -> Option<&Target> {

@@ -1,15 +1,15 @@
 //! `drop`: messages of one API are lost.
 
+use super::active_fault::filtering;
 use super::exchanges::{self, EXCHANGE};
 use super::kind_keys::{kind, weight};
-use super::lasting::filtering;
-use super::messages::{API, Between};
+use super::messages::{API, MessageMatcher};
 use super::{
-    Applied, Drawn, Ends, Entry, Fate, Fault, FaultKind, Filter, Messages, Passing, Primitives, Target, Victims,
+    Applied, Disposition, Ends, Entry, Fault, FaultKind, Filter, Messages, PassingMessage, Primitives, RandomFault,
+    Target, Victims,
 };
 use crate::toml_file::keys::{Default::*, Rule, Section, Type, key};
 
-/// See [`Drop`].
 pub const ENTRY: Entry = Entry {
     key: kind("drop", Type::Table(&SECTION), SECTION.meaning),
     allows: "a producer retries a send whose request or response is lost; with `enable.idempotence` = false that can \
@@ -19,24 +19,24 @@ pub const ENTRY: Entry = Entry {
         "{ from = \"client billing/1\", to = \"the coordinator of billing-group\", api = \"ConsumerGroupHeartbeat\", response = true }",
         "{ from = \"client invoicing/1\", to = \"client mailer/1\", exchange = \"POST /mail\", response = false, one_connection = true }",
     ],
-    read: |value| exchanges::read(value, Fate::Lost, for_api),
+    read: |value| exchanges::read(value, Disposition::Lost, for_api),
     drawn: &[
-        Drawn {
+        RandomFault {
             weight: weight("drop", "0", "drop the messages of one API"),
             of: Victims::Nodes,
             draw: |draw| draw.messages().map(|messages| Drop(messages).into()),
         },
-        Drawn {
+        RandomFault {
             weight: weight("drop_any", "0", "like `drop`, but including rare APIs and all clients"),
             of: Victims::Nodes,
             draw: |draw| draw.any_messages().map(|messages| Drop(messages).into()),
         },
-        Drawn {
+        RandomFault {
             weight: weight("drop_transaction", "0", "like `drop`, for the requests of transactions"),
             of: Victims::Nodes,
             draw: |draw| draw.transaction_messages().map(|messages| Drop(messages).into()),
         },
-        Drawn {
+        RandomFault {
             weight: weight(
                 "drop_program",
                 "0",
@@ -81,13 +81,13 @@ fn for_api(messages: Messages, one_connection: bool) -> Fault {
     }
 }
 
-/// Messages of an API from one to the other are lost. TCP delivers nothing behind a gap, so their connections go silent in that
-/// direction; the other direction goes on, and so do other connections.
+/// Drops the messages of one API in one direction. TCP delivers nothing after a gap, so an affected connection goes
+/// silent in that direction. The opposite direction and other connections keep working.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Drop(pub Messages);
 
 impl Drop {
-    /// The same for the first connection that has such a message.
+    /// Restricts the fault to the first connection that carries a matching message.
     pub fn on_one_connection(self) -> Fault {
         DropFirst(self).into()
     }
@@ -113,18 +113,18 @@ impl FaultKind for Drop {
     }
 
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
-        let messages = self.0.between(world);
+        let messages = self.0.resolve(world);
         world.filter(Box::new(messages));
         filtering()
     }
 }
 
-/// All of them are lost.
-impl Filter for Between {
-    fn pass(&mut self, message: &mut Passing<'_>) -> Fate {
-        match self.has(message) {
-            true => Fate::Lost,
-            false => Fate::Sent,
+/// Drops every matching message.
+impl Filter for MessageMatcher {
+    fn pass(&mut self, message: &mut PassingMessage<'_>) -> Disposition {
+        match self.matches(message) {
+            true => Disposition::Lost,
+            false => Disposition::Sent,
         }
     }
 }
@@ -151,7 +151,7 @@ impl FaultKind for DropFirst {
 
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
         let DropFirst(Drop(messages)) = self;
-        let first = messages.between(world).first(Fate::Lost);
+        let first = messages.resolve(world).first(Disposition::Lost);
         world.filter(Box::new(first));
         filtering()
     }

@@ -4,12 +4,13 @@ use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
 use super::scope::{PARTITION, Scope};
-use super::{Applied, Drawn, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target, Victims};
+use super::{
+    Applied, Entry, Fault, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims,
+};
 use crate::toml_file::keys::{Default::*, Section, Type, key};
 use crate::toml_file::reader::Value;
 use crate::toml_file::writer::{Written, text};
 
-/// See [`ElectLeaders`].
 pub const ENTRY: Entry = Entry {
     key: kind("elect_leaders", Type::Table(&SECTION), SECTION.meaning),
     allows: "an unclean election loses the records that the new leader lacks (`lost-write`). A preferred election can \
@@ -19,7 +20,7 @@ pub const ENTRY: Entry = Entry {
         "{ type = \"unclean\", topic = \"orders\", partition = 0 }",
     ],
     read,
-    drawn: &[Drawn {
+    drawn: &[RandomFault {
         weight: weight(
             "elect_leaders",
             "0",
@@ -28,7 +29,7 @@ pub const ENTRY: Entry = Entry {
         of: Victims::Others,
         draw: |draw| {
             let scope = Scope::Topic(draw.topic()?.name);
-            let is_unclean = draw.degree > 0.5;
+            let is_unclean = draw.severity > 0.5;
             Some(ElectLeaders { scope, is_unclean }.into())
         },
     }],
@@ -56,10 +57,9 @@ const SECTION: Section = Section {
     ],
 };
 
-/// Asks the controller for an election in each of some partitions.
+/// Asks the controller to elect a leader for each partition in `scope`.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ElectLeaders {
-    /// The partitions.
     pub scope: Scope,
     /// Whether the election is unclean, rather than preferred.
     pub is_unclean: bool,
@@ -93,11 +93,11 @@ impl FaultKind for ElectLeaders {
         format!("{} election{}", self.election_type(), self.scope.suffix())
     }
 
-    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
+    fn problems(&self, _: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
         self.scope.problems(ENTRY.key.name, scenario)
     }
 
-    fn takes_no_time(&self) -> Option<(&'static str, &'static str)> {
+    fn why_no_duration(&self) -> Option<(&'static str, &'static str)> {
         Some(("an election is not undone", "remove `for`"))
     }
 

@@ -4,12 +4,10 @@ use super::{Target, target};
 use crate::toml_file::reader::Table;
 use crate::toml_file::section::{Binding, together};
 
-/// Where messages come from and where they go.
+/// The sender and the receiver of a link's messages.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Ends {
-    /// One end.
     pub from: Target,
-    /// The other end.
     pub to: Target,
 }
 
@@ -21,7 +19,7 @@ impl Ends {
         Some(Ends { from: from?, to: to? })
     }
 
-    /// For a field with the keys `from` and `to`.
+    /// Binds a `section!` field to the keys `from` and `to`.
     pub(super) fn binding<'a>() -> Binding<'a, Ends> {
         together(Ends::read, |ends: &Ends, written| {
             written.put("from", target::write(&ends.from));
@@ -29,18 +27,18 @@ impl Ends {
         })
     }
 
-    /// As they stand in a table.
+    /// The `from` and `to` keys as they appear in an inline table.
     pub(super) fn write(&self) -> String {
         format!("from = {}, to = {}", target::write(&self.from), target::write(&self.to))
     }
 
-    /// Both, with their paths below a fault of this name.
+    /// Both ends, with their key paths under the fault called `name`.
     pub(super) fn targets(&self, name: &str) -> [(String, &Target); 2] {
         [(format!("{name}.from"), &self.from), (format!("{name}.to"), &self.to)]
     }
 
-    /// Whether both are the same node, so that no message goes from one to the other.
-    pub(super) fn are_one(&self) -> bool {
+    /// Whether both ends are the same node, so that the link carries no messages.
+    pub(super) fn is_same_node(&self) -> bool {
         self.from == self.to && self.from != Target::All
     }
 }

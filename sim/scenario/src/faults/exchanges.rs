@@ -1,14 +1,14 @@
-//! Exchanges between two real programs, as `hold`, `drop` and triggers name them.
+//! Selects request-response exchanges between two real programs, for `hold`, `drop` and triggers.
 
 use core::fmt;
 use core::time::Duration;
 
-use super::lasting::filtering;
-use super::surroundings::Wrong;
+use super::active_fault::filtering;
+use super::fault_context::HintedError;
 use super::target::EXTERNAL;
 use super::{
-    Applied, Ends, Entry, Fate, Fault, FaultKind, Filter, Messages, Node, Objection, Passing, PassingBytes, Primitives,
-    Surroundings, Target, entry_for,
+    Applied, Disposition, Ends, Entry, Fault, FaultContext, FaultKind, Filter, Messages, Node, PassingBytes,
+    PassingMessage, Primitives, Target, ValidationError, entry_for,
 };
 use crate::nearest::did_you_mean;
 use crate::toml_file::keys::{Key, Type, optional};
@@ -31,39 +31,38 @@ pub struct ExchangeFault {
     pub ends: Ends,
     /// The label of the request; `None` for any.
     pub label: Option<String>,
-    /// Whether it affects the reply instead of the request.
+    /// Whether the fault affects the reply instead of the request.
     pub response: bool,
-    /// [`Fate::Held`] for `hold`, and [`Fate::Lost`] for `drop`.
-    pub fate: Fate,
-    /// Whether a `drop` spares all connections but the first that has such a message, as a `hold` always does.
+    /// [`Disposition::Held`] for `hold`, and [`Disposition::Lost`] for `drop`.
+    pub disposition: Disposition,
+    /// Whether a `drop` affects only the first connection that carries a matching message. A `hold` always does.
     pub one_connection: bool,
 }
 
 impl ExchangeFault {
-    /// See the fields.
-    pub fn new(ends: Ends, label: Option<String>, response: bool, fate: Fate) -> ExchangeFault {
+    pub fn new(ends: Ends, label: Option<String>, response: bool, disposition: Disposition) -> ExchangeFault {
         ExchangeFault {
             ends,
             label,
             response,
-            fate,
+            disposition,
             one_connection: false,
         }
     }
 
-    /// The same `drop` for one connection only.
+    /// Restricts a `drop` to one connection.
     pub fn on_one_connection(mut self) -> ExchangeFault {
         self.one_connection = true;
         self
     }
 }
 
-/// Reads the table of `hold` or `drop`. `for_api` makes the fault if the table names one of Kafka's APIs.
-/// It is also told whether the table has `one_connection`.
-pub(super) fn read(value: &Value<'_>, fate: Fate, for_api: fn(Messages, bool) -> Fault) -> Option<Fault> {
+/// Reads the table of `hold` or `drop`. If the table names a Kafka API, `for_api` builds the fault from the messages
+/// and the value of `one_connection`.
+pub(super) fn read(value: &Value<'_>, disposition: Disposition, for_api: fn(Messages, bool) -> Fault) -> Option<Fault> {
     let table = value.table()?;
-    let one_connection = match fate {
-        Fate::Lost => table.get("one_connection").map_or(Some(false), |value| value.boolean()),
+    let one_connection = match disposition {
+        Disposition::Lost => table.get("one_connection").map_or(Some(false), |value| value.boolean()),
         _ => Some(false),
     };
     let ends = Ends::read(&table);
@@ -79,7 +78,7 @@ pub(super) fn read(value: &Value<'_>, fate: Fate, for_api: fn(Messages, bool) ->
         }
         (None, Some(label)) => {
             let label = read_label(&label)?;
-            let mut fault = ExchangeFault::new(ends?, label, response?, fate);
+            let mut fault = ExchangeFault::new(ends?, label, response?, disposition);
             fault.one_connection = one_connection?;
             Some(fault.into())
         }
@@ -93,7 +92,7 @@ pub(super) fn read(value: &Value<'_>, fate: Fate, for_api: fn(Messages, bool) ->
 
 impl FaultKind for ExchangeFault {
     fn entry(&self) -> &'static Entry {
-        entry_for(self.fate)
+        entry_for(self.disposition)
     }
 
     fn write(&self) -> String {
@@ -114,7 +113,7 @@ impl FaultKind for ExchangeFault {
         let label = self.label.as_ref().map_or(String::new(), |label| format!("{label} "));
         let kind = if self.response { "response" } else { "request" };
         let route = format!("from {} to {}", name(&self.ends.from), name(&self.ends.to));
-        if self.fate == Fate::Held {
+        if self.disposition == Disposition::Held {
             format!("hold the next {label}{kind} {route}")
         } else if self.one_connection {
             format!("drop {label}{kind}s {route} on one connection")
@@ -127,7 +126,7 @@ impl FaultKind for ExchangeFault {
         Some(&self.ends)
     }
 
-    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
+    fn problems(&self, _: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
         between_programs(
             self,
             scenario,
@@ -151,10 +150,10 @@ pub(super) fn read_label(value: &Value<'_>) -> Option<Option<String>> {
     Some((label != ANY).then(|| label.to_owned()))
 }
 
-/// Why a fault cannot act on the exchanges between its ends. `hint` is for an end that is a node of the cluster.
-pub(super) fn between_programs(fault: &dyn FaultKind, scenario: &Surroundings, hint: &str) -> Vec<Objection> {
+/// Validates that a fault can act on the exchanges between its ends. `hint` is shown if an end is a cluster node.
+pub(super) fn between_programs(fault: &dyn FaultKind, scenario: &FaultContext, hint: &str) -> Vec<ValidationError> {
     let path = format!("{}.exchange", fault.entry().key.name);
-    let mut objections = Objection::of(path, needs_virtual_time(scenario));
+    let mut errors = ValidationError::of(path, needs_virtual_time(scenario));
     for (path, end) in fault.targets() {
         let result = end.each().iter().try_for_each(|target| match target {
             Target::Client(name) => is_program(scenario, name),
@@ -163,61 +162,60 @@ pub(super) fn between_programs(fault: &dyn FaultKind, scenario: &Surroundings, h
                 hint.to_owned(),
             )),
         });
-        objections.extend(Objection::of(path, result));
+        errors.extend(ValidationError::of(path, result));
     }
-    objections
+    errors
 }
 
 struct Matching {
     fault: ExchangeFault,
-    /// Senders and receivers. A fault for one connection clears them once it has caught a message.
+    /// The (sender, receiver) pairs to match. A fault for one connection clears the list after its first match.
     pairs: Vec<(Node, Node)>,
 }
 
 impl Filter for Matching {
-    fn pass(&mut self, _: &mut Passing<'_>) -> Fate {
-        Fate::Sent
+    fn pass(&mut self, _: &mut PassingMessage<'_>) -> Disposition {
+        Disposition::Sent
     }
 
-    fn pass_bytes(&mut self, bytes: &PassingBytes<'_>) -> Fate {
+    fn pass_bytes(&mut self, bytes: &PassingBytes<'_>) -> Disposition {
         let matches = bytes.is_first
             && bytes.is_response == self.fault.response
             && has_label(self.fault.label.as_deref(), bytes.label)
             && self.pairs.contains(&(bytes.from, bytes.to));
         if !matches {
-            return Fate::Sent;
+            return Disposition::Sent;
         }
-        if self.fault.fate == Fate::Held || self.fault.one_connection {
+        if self.fault.disposition == Disposition::Held || self.fault.one_connection {
             self.pairs.clear();
         }
-        self.fault.fate
+        self.fault.disposition
     }
 }
 
-pub(super) fn has_label(wanted: Option<&str>, label: Option<&str>) -> bool {
-    wanted.is_none_or(|wanted| label.is_some_and(|label| label.eq_ignore_ascii_case(wanted)))
+pub(super) fn has_label(expected: Option<&str>, label: Option<&str>) -> bool {
+    expected.is_none_or(|expected| label.is_some_and(|label| label.eq_ignore_ascii_case(expected)))
 }
 
 /// The exchanges that a trigger counts.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Calls {
-    /// The group or the instance that calls.
+    /// The calling program group or instance.
     pub client: String,
-    /// The group or the instance that is called.
+    /// The called program group or instance.
     pub server: String,
     /// The label of the request; `None` for any.
     pub label: Option<String>,
 }
 
 impl Calls {
-    /// See the fields.
     pub fn new(client: String, server: String, label: Option<String>) -> Calls {
         Calls { client, server, label }
     }
 
-    /// Whether an exchange between two instances is one of these.
-    pub fn include(&self, client: &str, server: &str, label: Option<&str>) -> bool {
-        let names = |wanted: &str, instance: &str| wanted == instance || wanted == group_of(instance);
+    /// Whether an exchange between two instances matches.
+    pub fn matches(&self, client: &str, server: &str, label: Option<&str>) -> bool {
+        let names = |expected: &str, instance: &str| expected == instance || expected == group_of(instance);
         names(&self.client, client) && names(&self.server, server) && has_label(self.label.as_deref(), label)
     }
 
@@ -230,7 +228,7 @@ impl Calls {
         (label != Some("")).then(|| Calls::new(client.to_owned(), server.to_owned(), label.map(str::to_owned)))
     }
 
-    pub(super) fn can_happen(&self, scenario: &Surroundings) -> Result<(), Wrong> {
+    pub(super) fn can_happen(&self, scenario: &FaultContext) -> Result<(), HintedError> {
         for name in [&self.client, &self.server] {
             is_program(scenario, name)?;
             if name != group_of(name) {
@@ -248,12 +246,12 @@ impl fmt::Display for Calls {
     }
 }
 
-/// Targets name an instance as `GROUP/NUMBER`.
+/// The group part of a target, which names an instance as `GROUP/NUMBER`.
 fn group_of(target: &str) -> &str {
     target.split_once('/').map_or(target, |(group, _)| group)
 }
 
-pub(super) fn is_program(scenario: &Surroundings, name: &str) -> Result<(), Wrong> {
+pub(super) fn is_program(scenario: &FaultContext, name: &str) -> Result<(), HintedError> {
     let groups = || scenario.programs.iter().map(|group| &*group.name).chain([EXTERNAL]);
     if groups().any(|group| group == group_of(name)) {
         return Ok(());
@@ -264,7 +262,7 @@ pub(super) fn is_program(scenario: &Surroundings, name: &str) -> Result<(), Wron
     ))
 }
 
-fn needs_virtual_time(scenario: &Surroundings) -> Result<(), Wrong> {
+fn needs_virtual_time(scenario: &FaultContext) -> Result<(), HintedError> {
     if scenario.has_virtual_time {
         return Ok(());
     }

@@ -1,13 +1,12 @@
 //! `hold`: delays one message, and all that follow it on its connection.
 
+use super::active_fault::filtering;
 use super::exchanges::{self, EXCHANGE};
 use super::kind_keys::{kind, weight};
-use super::lasting::filtering;
 use super::messages::API;
-use super::{Applied, Drawn, Ends, Entry, Fate, FaultKind, Messages, Primitives, Target, Victims};
+use super::{Applied, Disposition, Ends, Entry, FaultKind, Messages, Primitives, RandomFault, Target, Victims};
 use crate::toml_file::keys::{Default::*, Rule, Section, Type, key};
 
-/// See [`Hold`].
 pub const ENTRY: Entry = Entry {
     key: kind("hold", Type::Table(&SECTION), SECTION.meaning),
     allows: "a producer retries a send whose request or response is held for longer than `request.timeout.ms`; with \
@@ -17,24 +16,24 @@ pub const ENTRY: Entry = Entry {
         "{ from = \"broker 1\", to = \"broker 2\", api = \"AlterPartition\", response = true }",
         "{ from = \"client invoicing/1\", to = \"client mailer/1\", exchange = \"POST /mail\", response = false }",
     ],
-    read: |value| exchanges::read(value, Fate::Held, |messages, _| Hold(messages).into()),
+    read: |value| exchanges::read(value, Disposition::Held, |messages, _| Hold(messages).into()),
     drawn: &[
-        Drawn {
+        RandomFault {
             weight: weight("hold", "0", "delay a message of one API, and those queued after it"),
             of: Victims::Nodes,
             draw: |draw| draw.messages().map(|messages| Hold(messages).into()),
         },
-        Drawn {
+        RandomFault {
             weight: weight("hold_any", "0", "like `hold`, but including rare APIs and all clients"),
             of: Victims::Nodes,
             draw: |draw| draw.any_messages().map(|messages| Hold(messages).into()),
         },
-        Drawn {
+        RandomFault {
             weight: weight("hold_transaction", "0", "like `hold`, for the requests of transactions"),
             of: Victims::Nodes,
             draw: |draw| draw.transaction_messages().map(|messages| Hold(messages).into()),
         },
-        Drawn {
+        RandomFault {
             weight: weight(
                 "hold_program",
                 "0",
@@ -65,7 +64,7 @@ const SECTION: Section = Section {
     ],
 };
 
-/// Holds the first message of an API from one to the other, and all behind it, until the fault ends.
+/// Holds the first matching message, and all later messages on its connection, until the fault ends.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Hold(pub Messages);
 
@@ -89,7 +88,7 @@ impl FaultKind for Hold {
     }
 
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
-        let first = self.0.between(world).first(Fate::Held);
+        let first = self.0.resolve(world).first(Disposition::Held);
         world.filter(Box::new(first));
         filtering()
     }

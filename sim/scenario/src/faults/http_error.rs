@@ -2,18 +2,17 @@
 
 use core::time::Duration;
 
+use super::active_fault::filtering;
 use super::exchanges::{ANY, between_programs, has_label, read_label};
 use super::kind_keys::kind;
-use super::lasting::filtering;
 use super::{
-    Applied, Ends, Entry, Fate, FaultKind, Filter, Node, Objection, Passing, PassingBytes, Primitives, Surroundings,
-    Target,
+    Applied, Disposition, Ends, Entry, FaultContext, FaultKind, Filter, Node, PassingBytes, PassingMessage, Primitives,
+    Target, ValidationError,
 };
 use crate::toml_file::keys::Type;
 use crate::toml_file::section::{section, value};
 use crate::toml_file::writer::quoted;
 
-/// See [`HttpError`].
 pub const ENTRY: Entry = Entry {
     key: kind("http_error", Type::Table(&SECTION), SECTION.meaning),
     allows: "nothing: the caller must send the request again, or give its record to a dead-letter topic",
@@ -43,12 +42,11 @@ section! {
 }
 
 impl HttpError {
-    /// See the fields.
     pub fn new(ends: Ends, label: Option<String>, status: u16) -> HttpError {
         HttpError { ends, label, status }
     }
 
-    /// Whether a label is that of an HTTP request: a method and a path.
+    /// Whether a label denotes an HTTP request, which has a method and a path.
     pub fn applies_to(label: &str) -> bool {
         label.contains(" /")
     }
@@ -77,18 +75,18 @@ impl FaultKind for HttpError {
         Some(&self.ends)
     }
 
-    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
-        let mut objections = between_programs(self, scenario, "name an instance of the `[[programs]]`: `client api/1`");
+    fn problems(&self, _: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
+        let mut errors = between_programs(self, scenario, "name an instance of the `[[programs]]`: `client api/1`");
         if let Some(label) = &self.label
             && !HttpError::applies_to(label)
         {
-            objections.push(Objection::new(
+            errors.push(ValidationError::new(
                 "http_error.exchange",
                 format!("`{label}` is not the label of an HTTP request"),
                 "write a method and a path, such as `POST /charges`; `drop` fails the calls of other protocols",
             ));
         }
-        objections
+        errors
     }
 
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
@@ -103,13 +101,13 @@ impl FaultKind for HttpError {
 
 struct Rejecting {
     fault: HttpError,
-    /// Callers and servers.
+    /// The (caller, server) pairs to match.
     pairs: Vec<(Node, Node)>,
 }
 
 impl Filter for Rejecting {
-    fn pass(&mut self, _: &mut Passing<'_>) -> Fate {
-        Fate::Sent
+    fn pass(&mut self, _: &mut PassingMessage<'_>) -> Disposition {
+        Disposition::Sent
     }
 
     fn rejects(&self, bytes: &PassingBytes<'_>) -> Option<u16> {

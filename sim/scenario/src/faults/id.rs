@@ -1,16 +1,16 @@
-//! The id of a group or of a transactional producer within a phrase, such as `lag(billing)` or `the coordinator of billing`.
+//! Quoting of group ids and transactional ids inside phrases such as `lag(billing)` or `the coordinator of billing`.
 //!
-//! Kafka allows any characters in these ids. An id stands as it is wherever the phrase then reads back, and is otherwise
-//! written in double quotes, with JSON's escapes. Quotes around an id that needs none are part of the id.
+//! Kafka allows any characters in these ids. An id is written verbatim if the phrase still parses back correctly, and
+//! as a JSON string otherwise. Quotes around an id that needs none are treated as part of the id.
 
 use crate::toml_file::writer::quoted;
 
-/// Where an id stands.
+/// The kind of phrase that contains an id.
 #[derive(Clone, Copy)]
 pub(crate) enum Phrase {
-    /// In parentheses, whose content is trimmed.
+    /// The id is an argument in parentheses, and is trimmed.
     Call,
-    /// Among the words of a target.
+    /// The id is one of the words of a target.
     Target,
 }
 
@@ -42,7 +42,7 @@ impl Phrase {
     }
 }
 
-/// The length of the quoted string that `text` starts with, if that is a whole word.
+/// The length of the quoted string at the start of `text`, if whitespace or the end of the text follows it.
 pub(super) fn quoted_length(text: &str) -> Option<usize> {
     let mut strings = serde_json::Deserializer::from_str(text).into_iter::<String>();
     strings.next()?.ok()?;
@@ -55,7 +55,7 @@ pub(super) fn quoted_length(text: &str) -> Option<usize> {
 mod tests {
     use crate::faults::Target;
     use crate::faults::target::parse;
-    use crate::faults::trigger::{Counted, Trigger};
+    use crate::faults::trigger::{Trigger, TriggerCounter};
 
     #[test]
     fn any_id_reads_back_from_a_target_and_from_a_trigger() {
@@ -71,7 +71,7 @@ mod tests {
                     ]);
                     assert_eq!(parse(&target.to_string()), Some(target));
                     let trigger = Trigger {
-                        counted: Counted::Lag(id),
+                        counter: TriggerCounter::Lag(id),
                         bound: 2,
                     };
                     assert_eq!(Trigger::parse(&trigger.to_string()), Some(trigger));

@@ -1,11 +1,10 @@
-//! `kill`: a process ends.
+//! `kill`: kills a process.
 
+use super::active_fault::keep_down;
 use super::kind_keys::{kind, weight};
-use super::lasting::keep_down;
-use super::{Applied, Drawn, Entry, FaultKind, Primitives, Target, Victims, target};
+use super::{Applied, Entry, FaultKind, Primitives, RandomFault, Target, Victims, target};
 use crate::toml_file::keys::Type;
 
-/// See [`Kill`].
 pub const ENTRY: Entry = Entry {
     key: kind(
         "kill",
@@ -18,27 +17,27 @@ pub const ENTRY: Entry = Entry {
     examples: &["\"leader of orders/0\""],
     read: |value| target::read(value).map(|target| Kill(target).into()),
     drawn: &[
-        Drawn {
+        RandomFault {
             weight: weight("kill", "3", "kill a node for a while"),
             of: Victims::Nodes,
             draw: |draw| draw.node().map(|node| Kill(node).into()),
         },
-        Drawn {
+        RandomFault {
             weight: weight("kill_worker", "0", "kill a worker or a program for a while"),
             of: Victims::Workers,
             draw: |draw| draw.worker_or_program().map(|worker| Kill(worker).into()),
         },
-        Drawn {
+        RandomFault {
             weight: weight("kill_coordinator", "0", "kill a group's coordinator for a while"),
             of: Victims::Nodes,
             draw: |draw| Some(Kill(Target::CoordinatorOf(draw.one_of(&draw.scenario.groups)?)).into()),
         },
-        Drawn {
+        RandomFault {
             weight: weight("kill_client", "0", "kill a producer, consumer or worker for a while"),
             of: Victims::Others,
             draw: |draw| Some(Kill(draw.client()?).into()),
         },
-        Drawn {
+        RandomFault {
             weight: weight(
                 "kill_transaction_coordinator",
                 "0",
@@ -50,7 +49,7 @@ pub const ENTRY: Entry = Entry {
                 Some(Kill(Target::TransactionCoordinatorOf(id)).into())
             },
         },
-        Drawn {
+        RandomFault {
             weight: weight(
                 "kill_zone",
                 "0",
@@ -62,7 +61,7 @@ pub const ENTRY: Entry = Entry {
     ],
 };
 
-/// Ends the process; the page cache stays. When the fault ends, the process starts again.
+/// Kills the process, and restarts it when the fault ends. The page cache survives.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Kill(pub Target);
 

@@ -1,29 +1,28 @@
-//! Where replicas are, and plans for moving them. Unlike Kafka's `--generate`, a plan leaves a replica alone if it can.
+//! Replica placement and reassignment planning. Unlike Kafka's `--generate`, the planner avoids moving replicas where
+//! it can.
 
 use std::collections::BTreeMap;
 
 use crate::toml_file::keys::Type;
 
-/// A broker's id. Kafka's limit is a little higher, which leaves room for the ids of spare brokers.
+/// The value type of a broker id. The maximum is slightly below Kafka's, to leave room for the ids of spare brokers.
 pub(crate) const BROKER_ID: Type = Type::Whole(0, 2_147_483_000);
 
 /// A broker that belongs to the cluster, whether or not it runs.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Member {
-    /// Its `node.id`.
+    /// The broker's `node.id`.
     pub id: u32,
-    /// Its `broker.rack`.
+    /// The broker's `broker.rack`.
     pub rack: Option<String>,
-    /// The controller knows it, so it can be given replicas.
+    /// Whether the broker is registered with the controller, and so can be given replicas.
     pub is_registered: bool,
 }
 
 /// The replicas of a partition.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Assignment {
-    /// The name of its topic.
     pub topic: String,
-    /// Its number.
     pub partition: u32,
     /// The ids of the brokers, the preferred leader first.
     pub replicas: Vec<u32>,
@@ -32,21 +31,21 @@ pub struct Assignment {
 /// How an operator carries out a reassignment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Procedure {
-    /// The bytes per second that each broker may send, and receive, for the move.
+    /// The replication throttle for each broker, in bytes per second in each direction.
     pub throttle: Option<u64>,
-    /// Whether the preferred leaders are elected when the move has ended.
+    /// Whether to run a preferred leader election after the reassignment.
     pub elect_leaders: bool,
 }
 
-/// Changes assignments so that they use only some brokers.
+/// Rewrites assignments so that they use only the given brokers.
 pub(crate) struct Planner<'a> {
     brokers: &'a [Member],
-    /// How many replicas each of them has.
+    /// The number of replicas on each broker, keyed by broker id.
     load: BTreeMap<u32, usize>,
 }
 
 impl<'a> Planner<'a> {
-    /// A planner that evens out the replicas of `counted`.
+    /// Creates a planner that balances the replicas of the `counted` partitions.
     pub fn new(brokers: &'a [Member], counted: &[Assignment]) -> Planner<'a> {
         let mut load: BTreeMap<u32, usize> = brokers.iter().map(|broker| (broker.id, 0)).collect();
         for broker in counted.iter().flat_map(|assignment| &assignment.replicas) {
@@ -55,7 +54,8 @@ impl<'a> Planner<'a> {
         Planner { brokers, load }
     }
 
-    /// Gives a partition `count` replicas on the brokers. Returns false, and changes nothing, if there are too few.
+    /// Gives a partition `count` replicas on the planner's brokers. Returns false, and changes nothing, if there are
+    /// too few brokers.
     pub fn fit(&mut self, replicas: &mut Vec<u32>, count: usize) -> bool {
         if count > self.brokers.len() {
             return false;
@@ -68,7 +68,7 @@ impl<'a> Planner<'a> {
             let dropped = replicas.remove((1..=last).rfind(shares_rack).unwrap_or(last));
             self.load.entry(dropped).and_modify(|count| *count -= 1);
         }
-        // A substitute takes the position of the replica that it replaces, so that it inherits a leadership.
+        // A new replica takes the position of the one that it replaces, so that it inherits any preferred leadership.
         let vacant = (0..before.len()).filter(|slot| !self.load.contains_key(&before[*slot]));
         let mut vacant = Vec::from_iter(vacant).into_iter();
         while replicas.len() < count {
@@ -104,7 +104,7 @@ impl<'a> Planner<'a> {
                 replicas.swap(0, slot);
             }
         }
-        // Every move narrows the gap between two brokers, so this ends.
+        // Every move narrows the load gap between two brokers, so the loop terminates.
         while partitions
             .iter_mut()
             .map(|partition| self.move_followers(&mut partition.replicas))
@@ -113,7 +113,8 @@ impl<'a> Planner<'a> {
         {}
     }
 
-    /// Moves followers to brokers with fewer replicas, unless that crowds a rack. Returns how many have moved.
+    /// Moves followers to brokers with fewer replicas, unless that puts more of the partition's replicas in one rack.
+    /// Returns the number of moves.
     fn move_followers(&mut self, replicas: &mut [u32]) -> usize {
         let mut moved = 0;
         for slot in 1..replicas.len() {
@@ -139,8 +140,11 @@ impl<'a> Planner<'a> {
     /// How many of `replicas` are in the rack of `broker`.
     fn in_rack_of(&self, broker: u32, replicas: &[u32]) -> usize {
         let rack = |id: u32| self.brokers.iter().find(|broker| broker.id == id)?.rack.as_ref();
-        rack(broker).map_or(0, |own| {
-            replicas.iter().filter(|replica| rack(**replica) == Some(own)).count()
+        rack(broker).map_or(0, |broker_rack| {
+            replicas
+                .iter()
+                .filter(|replica| rack(**replica) == Some(broker_rack))
+                .count()
         })
     }
 }
@@ -151,7 +155,7 @@ mod tests {
 
     use super::*;
 
-    /// Brokers in `racks` racks, or in none.
+    /// Brokers spread over `racks` racks, or without racks if that is 0.
     fn members(ids: impl IntoIterator<Item = u32>, racks: u32) -> Vec<Member> {
         let member = |id| Member {
             id,
@@ -193,8 +197,8 @@ mod tests {
                         .filter(|one| one.replicas[..slots].contains(&broker))
                         .count()
                 };
-                let (least, most) = ((1..=brokers).map(has).min(), (1..=brokers).map(has).max());
-                assert!(most.unwrap() - least.unwrap() <= 1, "{after:?}");
+                let (min, max) = ((1..=brokers).map(has).min(), (1..=brokers).map(has).max());
+                assert!(max.unwrap() - min.unwrap() <= 1, "{after:?}");
             }
             for partition in &after {
                 let apart = if racks > 0 { racks } else { u32::MAX };

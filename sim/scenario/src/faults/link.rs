@@ -2,18 +2,17 @@
 
 use core::time::Duration;
 
+use super::active_fault::Links;
 use super::kind_keys::{kind, weight};
-use super::lasting::Links;
-use super::primitives::Trouble;
+use super::primitives::Degradation;
 use super::{
-    Applied, Draw, Drawn, Ends, Entry, Fate, Fault, FaultKind, Filter, Lasting, Node, Passing, PassingBytes,
-    Primitives, Surroundings, Target, Victims, below,
+    ActiveFault, Applied, Disposition, Draw, Ends, Entry, Fault, FaultContext, FaultKind, Filter, Node, PassingBytes,
+    PassingMessage, Primitives, RandomFault, Target, Victims, below,
 };
 use crate::toml_file::keys::{Default::*, Rule, Section, Type, key};
 use crate::toml_file::reader;
 use crate::toml_file::writer::{duration, float};
 
-/// See [`Link`].
 pub const ENTRY: Entry = Entry {
     key: kind(
         "link",
@@ -29,12 +28,12 @@ pub const ENTRY: Entry = Entry {
     ],
     read,
     drawn: &[
-        Drawn {
+        RandomFault {
             weight: weight("link", "1", "drop and delay messages between two nodes"),
             of: Victims::Nodes,
             draw: |draw| Some(between(draw, draw.two_nodes()?)),
         },
-        Drawn {
+        RandomFault {
             weight: weight(
                 "link_client",
                 "0",
@@ -82,17 +81,16 @@ const SECTION: Section = Section {
     ],
 };
 
-/// Messages between the two (both ways) suffer, as far as TCP allows it: in each direction of a connection they keep
-/// their order, and none arrives twice.
+/// Degrades the link between two nodes in both directions. As with TCP, the messages of a connection stay in order and
+/// are never duplicated.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Link {
-    /// The two.
     pub ends: Ends,
     /// Probability that a message is lost. A lost message breaks the connection (TCP).
     pub drop: f64,
     /// Added to the latency of each message.
     pub delay: Duration,
-    /// Nothing arrives until the fault ends.
+    /// Whether all messages are held until the fault ends.
     pub stall: bool,
 }
 
@@ -122,8 +120,8 @@ impl FaultKind for Link {
         Some(&self.ends)
     }
 
-    fn never_fires(&self, scenario: &Surroundings) -> Option<String> {
-        if self.ends.are_one() {
+    fn never_fires(&self, scenario: &FaultContext) -> Option<String> {
+        if self.ends.is_same_node() {
             return Some("both ends are the same node".to_owned());
         }
         if self.drop == 0.0 && self.delay.is_zero() && !self.stall {
@@ -136,54 +134,54 @@ impl FaultKind for Link {
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
         let mut pairs = world.pairs(&self.ends.from, &self.ends.to);
         pairs.extend(world.pairs(&self.ends.to, &self.ends.from));
-        // Where both ends mean many nodes, a link is named from either end.
+        // If both ends resolve to several nodes, the same link can appear twice.
         pairs.sort_unstable();
         pairs.dedup();
         if self.stall {
             world.filter(Box::new(Stalled(pairs.clone())));
         }
-        let trouble = Trouble {
+        let degradation = Degradation {
             drop: self.drop,
             delay: self.delay.as_nanos() as u64,
         };
         for (from, to) in &pairs {
-            world.trouble(*from, *to, trouble);
+            world.degrade(*from, *to, degradation);
         }
-        Applied::Lasting(Box::new(Troubled(Links::new(world, pairs))))
+        Applied::ActiveFault(Box::new(DegradedLinks(Links::new(world, pairs))))
     }
 }
 
-struct Troubled(Links);
+struct DegradedLinks(Links);
 
-impl Lasting for Troubled {
+impl ActiveFault for DegradedLinks {
     fn has_effect(&self, world: &dyn Primitives) -> bool {
-        self.0.have_met_traffic(world, 0)
+        self.0.affected_traffic(world, 0)
     }
 
     fn undo(self: Box<Self>, world: &mut dyn Primitives) {
         world.end_filters();
         for (from, to) in self.0.pairs {
-            world.relieve(from, to);
+            world.restore_link(from, to);
         }
     }
 }
 
-/// Holds every message between these.
+/// A filter that holds every message on these (from, to) links.
 struct Stalled(Vec<(Node, Node)>);
 
 impl Filter for Stalled {
-    fn pass(&mut self, message: &mut Passing<'_>) -> Fate {
+    fn pass(&mut self, message: &mut PassingMessage<'_>) -> Disposition {
         match !message.is_held && self.0.contains(&(message.from, message.to)) {
-            true => Fate::Held,
-            false => Fate::Sent,
+            true => Disposition::Held,
+            false => Disposition::Sent,
         }
     }
 
-    fn pass_bytes(&mut self, bytes: &PassingBytes<'_>) -> Fate {
+    fn pass_bytes(&mut self, bytes: &PassingBytes<'_>) -> Disposition {
         if self.0.contains(&(bytes.from, bytes.to)) {
-            Fate::Held
+            Disposition::Held
         } else {
-            Fate::Sent
+            Disposition::Sent
         }
     }
 }
@@ -215,8 +213,8 @@ fn read(value: &reader::Value<'_>) -> Option<Fault> {
 fn between(draw: &Draw<'_>, (from, to): (Target, Target)) -> Fault {
     let link = Link {
         ends: Ends { from, to },
-        drop: draw.degree * 0.2,
-        delay: Duration::from_micros(below(draw.other, 50_000)),
+        drop: draw.severity * 0.2,
+        delay: Duration::from_micros(below(draw.other_bits, 50_000)),
         stall: false,
     };
     link.into()

@@ -5,11 +5,13 @@ use core::time::Duration;
 use reports::units::show_duration;
 
 use super::kind_keys::{kind, weight};
-use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims, below, lasting};
+use super::{
+    Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims, active_fault,
+    below,
+};
 use crate::toml_file::keys::Type;
 use crate::toml_file::section::section;
 
-/// See [`LoadBalancer`].
 pub const ENTRY: Entry = Entry {
     key: kind(
         "load_balancer",
@@ -21,7 +23,7 @@ pub const ENTRY: Entry = Entry {
              `nonmonotonic-send`), and at acks=0 they are lost (`lost-write`)",
     examples: &["{ clients = \"client app/1\", idle_timeout = \"4m\" }"],
     read: |value| Some(LoadBalancer::read(&value.table()?).into()),
-    drawn: &[Drawn {
+    drawn: &[RandomFault {
         weight: weight(
             "load_balancer",
             "0",
@@ -31,7 +33,7 @@ pub const ENTRY: Entry = Entry {
         draw: |draw| {
             let (clients, idle_timeout) = (
                 draw.client_or_program()?,
-                Duration::from_millis(100 + below(draw.other, 1_900)),
+                Duration::from_millis(100 + below(draw.other_bits, 1_900)),
             );
             Some(LoadBalancer { clients, idle_timeout }.into())
         },
@@ -39,7 +41,8 @@ pub const ENTRY: Entry = Entry {
 };
 
 section! {
-    /// Drops all that is sent over a connection once that has been idle for too long, also its FIN, and sends no reset.
+    /// Once a connection has been idle for too long, drops everything sent over it, including its FIN, and sends no
+    /// reset.
     pub struct LoadBalancer is SECTION {
         name: "faults.load_balancer",
         meaning: "a load balancer that silently forgets idle connections; those are reset when the fault ends",
@@ -76,11 +79,11 @@ impl FaultKind for LoadBalancer {
         vec![("load_balancer.clients".to_owned(), &self.clients)]
     }
 
-    fn problems(&self, _: Duration, _: &Surroundings) -> Vec<Objection> {
+    fn problems(&self, _: Duration, _: &FaultContext) -> Vec<ValidationError> {
         let servers = self.clients.each().iter().filter(|target| !target.is_client());
         let hint = "name clients: `client app/1`, or `[\"client app/1\", \"client external\"]`";
-        let objection = |server| Objection::new("load_balancer.clients", format!("`{server}` is not a client"), hint);
-        servers.map(objection).collect()
+        let error = |server| ValidationError::new("load_balancer.clients", format!("`{server}` is not a client"), hint);
+        servers.map(error).collect()
     }
 
     fn affects(&self, _: u32) -> (u32, Vec<Target>) {
@@ -89,7 +92,7 @@ impl FaultKind for LoadBalancer {
 
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
         world.add_load_balancer(world.resolve(&self.clients), self.idle_timeout);
-        // It has an effect once it drops a message, which the world notes.
-        lasting::with_effect(|_| false, |world| world.remove_load_balancer())
+        // The world itself records the fault's effect when the load balancer drops a message.
+        active_fault::with_effect(|_| false, |world| world.remove_load_balancer())
     }
 }

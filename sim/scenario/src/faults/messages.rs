@@ -2,21 +2,20 @@
 
 use broker_core::protocol::ApiKey;
 
-use super::{Ends, Fate, Filter, Node, Passing, Primitives};
+use super::{Disposition, Ends, Filter, Node, PassingMessage, Primitives};
 use crate::toml_file::keys::{Key, Type, optional};
 
-/// Which messages.
+/// Selects the requests or the responses of one API between two targets.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Messages {
     /// Sender and receiver.
     pub ends: Ends,
-    /// Which API.
     pub api: ApiKey,
-    /// Its responses instead of its requests.
+    /// Whether to select responses instead of requests.
     pub response: bool,
 }
 
-/// The key of the API.
+/// The `api` key of `hold` and `drop`.
 pub(super) const API: Key = optional(
     "api",
     Type::Api,
@@ -24,15 +23,15 @@ pub(super) const API: Key = optional(
 );
 
 impl Messages {
-    /// The table of a fault.
+    /// The selection as an inline TOML table.
     pub(super) fn write(&self) -> String {
         let Messages { ends, api, response } = self;
         format!("{{ {}, api = \"{api:?}\", response = {response} }}", ends.write())
     }
 
-    /// Those that a world has now.
-    pub(super) fn between(&self, world: &dyn Primitives) -> Between {
-        Between {
+    /// Resolves the targets to the nodes that they currently denote.
+    pub(super) fn resolve(&self, world: &dyn Primitives) -> MessageMatcher {
+        MessageMatcher {
             pairs: world.pairs(&self.ends.from, &self.ends.to),
             api: self.api,
             response: self.response,
@@ -40,25 +39,25 @@ impl Messages {
     }
 }
 
-/// The same between nodes.
-pub(super) struct Between {
+/// [`Messages`] with its targets resolved to nodes.
+pub(super) struct MessageMatcher {
     /// Pairs of sender and receiver.
     pairs: Vec<(Node, Node)>,
     api: ApiKey,
     response: bool,
 }
 
-impl Between {
-    /// Catches only the first of them, and so one connection.
-    pub(super) fn first(self, fate: Fate) -> First {
-        First {
+impl MessageMatcher {
+    /// A filter that catches only the first matching message, and so affects one connection.
+    pub(super) fn first(self, disposition: Disposition) -> FirstMatch {
+        FirstMatch {
             messages: self,
-            fate: Some(fate),
+            disposition: Some(disposition),
         }
     }
 
-    /// Whether this message is one of them, and not held anyway.
-    pub(super) fn has(&self, message: &Passing<'_>) -> bool {
+    /// Whether a message matches and is not already held.
+    pub(super) fn matches(&self, message: &PassingMessage<'_>) -> bool {
         !message.is_held
             && self.api == message.api
             && self.response == message.response.is_some()
@@ -66,14 +65,16 @@ impl Between {
     }
 }
 
-pub(super) struct First {
-    messages: Between,
-    /// `None` once a message has met it.
-    fate: Option<Fate>,
+pub(super) struct FirstMatch {
+    messages: MessageMatcher,
+    /// The action for the first matching message. `None` once that message has passed.
+    disposition: Option<Disposition>,
 }
 
-impl Filter for First {
-    fn pass(&mut self, message: &mut Passing<'_>) -> Fate {
-        self.fate.take_if(|_| self.messages.has(message)).unwrap_or(Fate::Sent)
+impl Filter for FirstMatch {
+    fn pass(&mut self, message: &mut PassingMessage<'_>) -> Disposition {
+        self.disposition
+            .take_if(|_| self.messages.matches(message))
+            .unwrap_or(Disposition::Sent)
     }
 }

@@ -1,31 +1,31 @@
 //! Faults: what can be done to the cluster, to which nodes, and when.
 //!
-//! Each kind has a file of its own, with all that there is to say about it: its key in a scenario file, how it is read,
-//! written, judged, described and drawn by the nemesis, what it does and how that is undone. The [`registry`] has a line
-//! for each; parsing, `explain`, the JSON Schema, lint and the weights of the nemesis follow from it. Faults act through
-//! the [`Primitives`] of a world, and know of a scenario only its [`Surroundings`].
+//! Each kind of fault has its own file, which defines its key in a scenario file, how it is parsed, written, validated,
+//! described and drawn by the nemesis, and how it is applied and undone. The [`registry`] lists all kinds, and drives
+//! parsing, `explain`, the JSON Schema, lint and the nemesis weights. Faults act through a world's [`Primitives`], and
+//! see a scenario only through its [`FaultContext`].
 
 pub(crate) mod acl_keys;
-pub(crate) mod acl_objections;
+pub(crate) mod acl_validation;
+mod active_fault;
 pub(crate) mod api;
 mod draw;
 mod ends;
 mod exchanges;
 mod failing_disk;
+mod fault_context;
 pub(crate) mod id;
 mod kind_keys;
-mod lasting;
 mod layout;
 mod messages;
 mod new_offset;
-pub mod occasions;
 mod primitives;
 pub(crate) mod quota_keys;
 pub mod registry;
 mod scope;
-mod slowed;
-mod surroundings;
+mod slowdown;
 pub mod target;
+pub mod timing;
 pub mod trigger;
 mod zones;
 
@@ -86,90 +86,94 @@ pub use api::APIS;
 pub use draw::{Draw, below};
 pub use ends::Ends;
 pub use exchanges::{Calls, ExchangeFault};
+pub use fault_context::{FaultContext, InstanceGroup, TopicSummary, ValidationError, valid_topic_name};
 pub use layout::{Assignment, Member, Procedure};
 pub(crate) use layout::{BROKER_ID, Planner};
 pub use messages::Messages;
 pub use new_offset::NewOffset;
-pub use occasions::Occasions;
-pub use primitives::{Drift, Fate, Filter, Node, Passing, PassingBytes, Primitives, Trouble};
+pub use primitives::{Degradation, Disposition, Drift, Filter, Node, PassingBytes, PassingMessage, Primitives};
 pub use scope::Scope;
-pub use surroundings::{Objection, Programs, Surroundings, TopicShape, valid_topic_name};
 pub use target::Target;
+pub use timing::FaultTiming;
 pub use trigger::Trigger;
 pub(crate) use zones::distinct_zones;
 
-/// A kind of fault in the registry.
+/// The registry entry for one kind of fault.
 #[derive(Debug)]
 pub struct Entry {
-    /// The key that says what the fault does.
+    /// The key that selects this fault in a scenario file.
     pub key: Key,
-    /// What may come of it without being a violation, and when: the names of the checks that find it stand in backticks.
+    /// Help text on which anomalies the fault may cause without a violation, and when. Check names are in backticks.
     pub allows: &'static str,
-    /// How it stands in a scenario file; together they have every key of its table.
+    /// Example values for the key. Together they must use every key of the fault's table.
     pub examples: &'static [&'static str],
-    /// Reads what stands behind the key.
+    /// Parses the key's value.
     pub read: fn(&Value<'_>) -> Option<Fault>,
-    /// How the nemesis draws it.
-    pub drawn: &'static [Drawn],
+    /// The ways in which the nemesis can draw this fault.
+    pub drawn: &'static [RandomFault],
 }
 
-/// The kind of fault that holds messages, or that loses them.
-fn entry_for(fate: Fate) -> &'static Entry {
-    if fate == Fate::Held { &hold::ENTRY } else { &drop::ENTRY }
+/// The registry entry of `hold` for held messages, and otherwise that of `drop`.
+fn entry_for(disposition: Disposition) -> &'static Entry {
+    if disposition == Disposition::Held {
+        &hold::ENTRY
+    } else {
+        &drop::ENTRY
+    }
 }
 
-/// A weight of the nemesis, and what it draws.
+/// One way for the nemesis to draw a fault, with its weight.
 #[derive(Debug)]
-pub struct Drawn {
+pub struct RandomFault {
     /// The key of the weight, with its default.
     pub weight: Key,
-    /// Whose fault it is: of brokers and controllers, or of programs.
+    /// The kind of node that the fault affects.
     pub of: Victims,
-    /// The fault of these draws, if there is a node that it may affect.
+    /// Builds the fault from random values. `None` if there is no eligible target.
     pub draw: fn(&Draw<'_>) -> Option<Fault>,
 }
 
-/// Which nodes a drawn fault affects.
+/// The kind of node that a random fault affects.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Victims {
-    /// Brokers and controllers: `max_concurrent` limits how many are affected at once.
+    /// Brokers and controllers. `max_concurrent` limits how many are affected at once.
     Nodes,
-    /// Workers, which are no nodes of the cluster.
+    /// Workers, which do not count as cluster nodes.
     Workers,
     /// Clients of any kind, or topics.
     Others,
 }
 
-/// What a fault is and does.
-pub trait FaultKind: Same + Debug + Send + Sync {
-    /// Its kind.
+/// The behaviour of one kind of fault.
+pub trait FaultKind: DynEq + Debug + Send + Sync {
+    /// The fault's registry entry.
     fn entry(&self) -> &'static Entry;
 
-    /// The target that stands behind its key, if nothing else does.
+    /// The fault's target, if the value of its key is just a target.
     fn target(&self) -> Option<&Target> {
         None
     }
 
-    /// The link on which it acts, if it acts on one.
+    /// The two ends of the link that the fault acts on, if any.
     fn ends(&self) -> Option<&Ends> {
         None
     }
 
-    /// Whether it acts only on the network between its targets, and leaves their processes alone.
+    /// Whether the fault affects only the network between its targets, and not their processes.
     fn is_on_network(&self) -> bool {
         self.ends().is_some()
     }
 
-    /// What stands behind its key in a scenario file, in one line.
+    /// The value of the fault's key as one line of TOML.
     fn write(&self) -> String {
         let target = self.target().expect("whatever has more than a target writes it");
         target::write(target)
     }
 
-    /// What it does, in words; `name` says who a target is: `kill broker 2`.
+    /// Describes the fault, as in `kill broker 2`. `name` formats a target.
     fn text(&self, name: &dyn Fn(&Target) -> String) -> String;
 
-    /// Every target that it names, with the path of its key below the fault.
+    /// Every target of the fault, with its key path relative to the fault.
     fn targets(&self) -> Vec<(String, &Target)> {
         let name = self.entry().key.name;
         let one = self.target().map(|target| (name.to_owned(), target));
@@ -177,91 +181,92 @@ pub trait FaultKind: Same + Debug + Send + Sync {
         one.into_iter().chain(ends.into_iter().flatten()).collect()
     }
 
-    // ---- how it is judged
+    // ---- validation
 
-    /// What makes it impossible in this scenario, besides targets that do not exist. `at` is when it begins.
-    fn problems(&self, _at: Duration, _scenario: &Surroundings) -> Vec<Objection> {
+    /// Validates the fault for this scenario, except for the existence of its targets. `at` is the start time.
+    fn problems(&self, _at: Duration, _scenario: &FaultContext) -> Vec<ValidationError> {
         Vec::new()
     }
 
-    /// Why it can never have an effect.
-    fn never_fires(&self, scenario: &Surroundings) -> Option<String> {
-        if self.ends().is_some_and(Ends::are_one) {
+    /// Why the fault can never have an effect, or `None` if it can.
+    fn never_fires(&self, scenario: &FaultContext) -> Option<String> {
+        if self.ends().is_some_and(Ends::is_same_node) {
             return Some("both ends are the same node".to_owned());
         }
         let targets = self.targets();
         targets.iter().find_map(|(_, target)| scenario.too_few_replicas(target))
     }
 
-    /// Why nobody should say how long it lasts, with the way out.
-    fn takes_no_time(&self) -> Option<(&'static str, &'static str)> {
+    /// If the fault cannot be given a duration with `for`, the error message and hint.
+    fn why_no_duration(&self) -> Option<(&'static str, &'static str)> {
         None
     }
 
-    /// Whether it takes no time and changes nothing for good, so that it cannot harm clients much later.
-    fn is_over_at_once(&self) -> bool {
+    /// Whether the fault is instantaneous and changes nothing permanently, so that it cannot harm clients much later.
+    fn is_transient(&self) -> bool {
         false
     }
 
-    /// Who must run for it to change anything.
+    /// The target that must be running for the fault to have an effect.
     fn needs(&self) -> Option<&Target> {
         None
     }
 
-    /// Whose process it keeps from running as long as it lasts.
+    /// The target whose process stays down while the fault is active.
     fn keeps_down(&self) -> Option<&Target> {
         None
     }
 
-    /// How many nodes it affects, and which, as far as that is known before it begins. Of two ends of a link, the first
-    /// counts. `everybody` is how many nodes there are.
-    fn affects(&self, everybody: u32) -> (u32, Vec<Target>) {
+    /// The number of cluster nodes that the fault affects, and those targets that are known in advance. For a link,
+    /// only the first end counts. `node_count` is the number of nodes in the cluster.
+    fn affects(&self, node_count: u32) -> (u32, Vec<Target>) {
         match self.targets().first() {
-            // Programs are no nodes of the cluster.
+            // Programs do not count as cluster nodes.
             Some((_, Target::Client(_))) | None => (0, Vec::new()),
-            Some((_, first)) => target::affected([*first], everybody),
+            Some((_, first)) => target::affected([*first], node_count),
         }
     }
 
-    // ---- what it does
+    // ---- execution
 
-    /// The faults of which it consists, if it is a series of others.
-    fn series(&self, _at: Duration, _scenario: &Surroundings) -> Option<Vec<PlannedFault>> {
+    /// The individual faults, if this fault expands to a series of others.
+    fn series(&self, _at: Duration, _scenario: &FaultContext) -> Option<Vec<PlannedFault>> {
         None
     }
 
-    /// What must hold before it begins; until then it waits.
+    /// A precondition. The fault does not begin until it holds.
     fn condition(&self) -> Option<fn(&dyn Primitives) -> bool> {
         None
     }
 
-    /// Whether a fault that takes no time has to wait for the cluster.
+    /// Whether an instantaneous fault must wait until the cluster is ready for it.
     fn waits(&self, _world: &dyn Primitives) -> bool {
         false
     }
 
-    /// Whether the history has its beginning and its end, if it lasts. Otherwise what affects the processes says it.
+    /// Whether the history records the start and end of the fault itself. If not, the events of the affected processes
+    /// show it.
     fn is_in_history(&self) -> bool {
         true
     }
 
-    /// What checks are to know of it.
+    /// The fault's effect, as reported to the checks.
     fn effect(&self, _world: &dyn Primitives) -> Effect {
         Effect::Disturbance
     }
 
-    /// Does it.
+    /// Injects the fault.
     fn apply(&self, world: &mut dyn Primitives) -> Applied;
 }
 
-/// What came of doing it.
+/// The result of injecting a fault.
 pub enum Applied {
-    /// Nothing, or nothing yet: the world notes the effect of an operator's command when that ends.
+    /// No effect, or none yet: the world records the effect of an admin command when the command completes.
     Nothing,
-    /// It had its effect, and there is nothing to undo.
+    /// The fault took effect, and there is nothing to undo.
     AtOnce,
-    /// It lasts until it is undone.
-    Lasting(Box<dyn Lasting>),
+    /// The fault stays active until it is undone.
+    ActiveFault(Box<dyn ActiveFault>),
 }
 
 impl Applied {
@@ -271,14 +276,14 @@ impl Applied {
     }
 }
 
-/// A fault that lasts.
-pub trait Lasting {
-    /// Whether it changes anything now: to cut the links of a dead node changes nothing.
+/// A fault that is in effect and must be undone later.
+pub trait ActiveFault {
+    /// Whether the fault currently changes anything. Cutting the links of a dead node, for example, does not.
     fn has_effect(&self, _world: &dyn Primitives) -> bool {
         true
     }
 
-    /// Ends it.
+    /// Heals the fault.
     fn undo(self: Box<Self>, world: &mut dyn Primitives);
 }
 
@@ -287,7 +292,7 @@ pub trait Lasting {
 pub struct Fault(Arc<dyn FaultKind>);
 
 impl Fault {
-    /// The fault, if it is of this kind.
+    /// Downcasts the fault to the kind `K`.
     pub fn of_kind<K: FaultKind + 'static>(&self) -> Option<&K> {
         let kind: &dyn Any = self.0.as_any();
         kind.downcast_ref()
@@ -310,7 +315,7 @@ impl Deref for Fault {
 
 impl PartialEq for Fault {
     fn eq(&self, other: &Fault) -> bool {
-        self.0.is_same(other.0.as_any())
+        self.0.dyn_eq(other.0.as_any())
     }
 }
 
@@ -320,16 +325,15 @@ impl Debug for Fault {
     }
 }
 
-/// What can be compared with something of any type.
-pub trait Same {
-    /// Whether it is equal to the other.
-    fn is_same(&self, other: &dyn Any) -> bool;
-    /// Itself, as something of any type.
+/// Equality for trait objects.
+pub trait DynEq {
+    /// Whether `other` has the same type and an equal value.
+    fn dyn_eq(&self, other: &dyn Any) -> bool;
     fn as_any(&self) -> &dyn Any;
 }
 
-impl<T: PartialEq + Any> Same for T {
-    fn is_same(&self, other: &dyn Any) -> bool {
+impl<T: PartialEq + Any> DynEq for T {
+    fn dyn_eq(&self, other: &dyn Any) -> bool {
         other.downcast_ref::<T>().is_some_and(|other| self == other)
     }
 
@@ -341,35 +345,34 @@ impl<T: PartialEq + Any> Same for T {
 /// One fault of a plan.
 #[derive(Clone, PartialEq, Debug)]
 pub struct PlannedFault {
-    /// When it begins.
+    /// The start time.
     pub at: Duration,
-    /// When it ends; `None` lasts until the heal at the end of the safety phase.
+    /// The end time. With `None`, the fault lasts until all faults are healed at the end of the safety phase.
     pub until: Option<Duration>,
-    /// What it does.
     pub fault: Fault,
-    /// How often it comes, and what it waits for.
-    pub occasions: Occasions,
+    /// The fault's trigger and repetition.
+    pub timing: FaultTiming,
 }
 
 impl PlannedFault {
-    /// Everything that makes it impossible in these surroundings.
-    pub fn objections(&self, scenario: &Surroundings) -> Vec<Objection> {
+    /// Every reason why the fault is invalid in this scenario.
+    pub fn validation_errors(&self, scenario: &FaultContext) -> Vec<ValidationError> {
         let targets = self.fault.targets();
         let external = Target::Client(target::EXTERNAL.to_owned());
         let on_external = targets.iter().find(|(_, target)| target.each().contains(&external));
         if let Some((path, _)) = on_external.filter(|_| !self.fault.is_on_network()) {
             let name = self.fault.entry().key.name;
-            return vec![Objection::new(
+            return vec![ValidationError::new(
                 path,
                 format!("`{name}` cannot affect `{external}`: Trial controls only its connections"),
                 "use `partition`, `one_way`, `link`, `hold` or `drop`, or start the process under `[[programs]]`",
             )];
         }
         let mut found = self.fault.problems(self.at, scenario);
-        if let Some(trigger) = &self.occasions.when {
-            found.extend(Objection::of("when", trigger.can_happen(scenario)));
+        if let Some(trigger) = &self.timing.when {
+            found.extend(ValidationError::of("when", trigger.can_happen(scenario)));
             if self.fault.series(self.at, scenario).is_some() {
-                found.push(Objection::new(
+                found.push(ValidationError::new(
                     "when",
                     "a series of faults follows its own schedule and cannot wait for a trigger",
                     "write a `[[faults]]` with `when` for each of them",
@@ -377,11 +380,11 @@ impl PlannedFault {
             }
         }
         for (path, target) in targets {
-            found.extend(Objection::of(path, scenario.target_exists(target)));
+            found.extend(ValidationError::of(path, scenario.target_exists(target)));
         }
         found
     }
 }
 
-/// Everything that the environment will do, in order of time, decided before the run starts.
+/// All faults of a trial in order of time, decided before the run starts.
 pub type FaultPlan = Vec<PlannedFault>;

@@ -1,26 +1,26 @@
-//! `omit_topic`: the metadata of brokers lacks a topic.
+//! `omit_topic`: brokers omit a topic from their Metadata responses.
 
 use core::time::Duration;
 
 use broker_core::protocol::{ErrorCode, Response};
 use sim_events::history::Effect;
 
+use super::active_fault::filtering;
 use super::kind_keys::{kind, weight};
-use super::lasting::filtering;
 use super::{
-    Applied, Drawn, Entry, Fate, FaultKind, Filter, Node, Objection, Passing, Primitives, Surroundings, Target, Victims,
+    Applied, Disposition, Entry, FaultContext, FaultKind, Filter, Node, PassingMessage, Primitives, RandomFault,
+    Target, ValidationError, Victims,
 };
 use crate::toml_file::keys::Type;
 use crate::toml_file::section::section;
 
-/// See [`OmitTopic`].
 pub const ENTRY: Entry = Entry {
     key: kind("omit_topic", Type::Table(&SECTION), SECTION.meaning),
     allows: "clients forget the topic until it reappears: sends that wait too long fail, and a classic group rebalances \
              (`reprocessed`)",
     examples: &["{ topic = \"orders\", on = \"broker 1\" }"],
     read: |value| Some(OmitTopic::read(&value.table()?).into()),
-    drawn: &[Drawn {
+    drawn: &[RandomFault {
         weight: weight(
             "omit_topic",
             "0",
@@ -35,7 +35,7 @@ pub const ENTRY: Entry = Entry {
 };
 
 section! {
-    /// A broker's metadata answers do not know a topic.
+    /// Makes brokers report a topic as unknown in their Metadata responses.
     pub struct OmitTopic is SECTION {
         name: "faults.omit_topic",
         meaning: "brokers omit a topic from their Metadata responses",
@@ -66,8 +66,8 @@ impl FaultKind for OmitTopic {
         vec![("omit_topic.on".to_owned(), &self.on)]
     }
 
-    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
-        Objection::of("omit_topic.topic", scenario.topic_exists(&self.topic))
+    fn problems(&self, _: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
+        ValidationError::of("omit_topic.topic", scenario.topic_exists(&self.topic))
     }
 
     fn effect(&self, _: &dyn Primitives) -> Effect {
@@ -84,26 +84,26 @@ impl FaultKind for OmitTopic {
     }
 }
 
-/// Takes a topic out of answers.
+/// A filter that marks a topic as unknown in Metadata responses.
 struct Omission {
     topic: String,
-    /// Whose answers lack it.
+    /// The brokers that omit the topic.
     on: Vec<Node>,
 }
 
 impl Filter for Omission {
-    fn pass(&mut self, message: &mut Passing<'_>) -> Fate {
+    fn pass(&mut self, message: &mut PassingMessage<'_>) -> Disposition {
         let Some(Response::Metadata(metadata)) = &mut message.response else {
-            return Fate::Sent;
+            return Disposition::Sent;
         };
         let mut topics = metadata.topics.iter_mut();
         let topic = topics.find(|topic| *topic.name.0 == self.topic);
         let Some(topic) = topic.filter(|_| self.on.contains(&message.from)) else {
-            return Fate::Sent;
+            return Disposition::Sent;
         };
         topic.id = None;
         topic.error = ErrorCode::UnknownTopicOrPartition;
         topic.partitions.clear();
-        Fate::Changed
+        Disposition::Changed
     }
 }

@@ -1,11 +1,10 @@
 //! `one_way`: one direction between two nodes is cut.
 
+use super::active_fault::Cut;
 use super::kind_keys::{kind, weight};
-use super::lasting::Cut;
-use super::{Applied, Drawn, Ends, Entry, FaultKind, Primitives, Target, Victims};
+use super::{Applied, Ends, Entry, FaultKind, Primitives, RandomFault, Target, Victims};
 use crate::toml_file::keys::{Default::*, Section, Type, key};
 
-/// See [`OneWay`].
 pub const ENTRY: Entry = Entry {
     key: kind(
         "one_way",
@@ -15,7 +14,7 @@ pub const ENTRY: Entry = Entry {
     allows: "everything that `partition` allows",
     examples: &["{ from = \"broker 1\", to = \"a follower of orders/5\" }"],
     read: |value| Some(OneWay(Ends::read(&value.table()?)?).into()),
-    drawn: &[Drawn {
+    drawn: &[RandomFault {
         weight: weight("one_way", "1", "cut one direction between two nodes"),
         of: Victims::Nodes,
         draw: |draw| {
@@ -35,7 +34,7 @@ const SECTION: Section = Section {
     ],
 };
 
-/// Messages from the first to the second are lost; the other way is open.
+/// Drops all messages from `from` to `to`. The opposite direction keeps working.
 #[derive(Clone, PartialEq, Debug)]
 pub struct OneWay(pub Ends);
 

@@ -2,14 +2,15 @@
 
 use sim_events::history::Effect;
 
+use super::active_fault::Cut;
 use super::kind_keys::{kind, weight};
-use super::lasting::Cut;
-use super::{Applied, Draw, Drawn, Entry, Fault, FaultKind, Node, Primitives, Surroundings, Target, Victims, target};
+use super::{
+    Applied, Draw, Entry, Fault, FaultContext, FaultKind, Node, Primitives, RandomFault, Target, Victims, target,
+};
 use crate::toml_file::keys::Type::{self, NonEmpty};
 use crate::toml_file::reader::Value;
 use crate::toml_file::writer::list;
 
-/// See [`Partition`].
 pub const ENTRY: Entry = Entry {
     key: kind(
         "partition",
@@ -24,12 +25,12 @@ pub const ENTRY: Entry = Entry {
     examples: &["[[\"broker 1\", \"client app/1\"], [\"broker 2\", \"another follower of orders/5\"]]"],
     read: |value| read(value).map(|groups| Partition(groups).into()),
     drawn: &[
-        Drawn {
+        RandomFault {
             weight: weight("partition", "2", "isolate some nodes from the others"),
             of: Victims::Nodes,
             draw,
         },
-        Drawn {
+        RandomFault {
             weight: weight("partial_partition", "0", "cut only the link between two nodes"),
             of: Victims::Nodes,
             draw: |draw| {
@@ -37,7 +38,7 @@ pub const ENTRY: Entry = Entry {
                 Some(Partition(vec![vec![other], vec![free]]).into())
             },
         },
-        Drawn {
+        RandomFault {
             weight: weight(
                 "isolate_zone",
                 "0",
@@ -49,8 +50,8 @@ pub const ENTRY: Entry = Entry {
     ],
 };
 
-/// Nodes of different groups cannot reach each other; nodes in no group reach everybody. A single group is cut off
-/// from all other brokers and controllers, and clients still reach everybody.
+/// Nodes in different groups cannot reach each other, and nodes in no group can reach all nodes. A single group is cut
+/// off from all other brokers and controllers, but not from clients.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Partition(pub Vec<Vec<Target>>);
 
@@ -84,11 +85,11 @@ impl FaultKind for Partition {
         members.collect()
     }
 
-    fn never_fires(&self, scenario: &Surroundings) -> Option<String> {
+    fn never_fires(&self, scenario: &FaultContext) -> Option<String> {
         let mut members = self.0.iter().flatten();
         members
             .find_map(|target| scenario.too_few_replicas(target))
-            .or_else(|| nothing_between(&self.0, scenario.servers()))
+            .or_else(|| why_no_link_is_cut(&self.0, scenario.servers()))
     }
 
     fn needs(&self) -> Option<&Target> {
@@ -98,8 +99,8 @@ impl FaultKind for Partition {
         }
     }
 
-    /// All groups but the largest, or the one that is cut off from all others.
-    fn affects(&self, everybody: u32) -> (u32, Vec<Target>) {
+    /// The affected nodes are those of all groups but the largest, or those of the only group.
+    fn affects(&self, node_count: u32) -> (u32, Vec<Target>) {
         let groups = &self.0;
         let is_isolated = groups.len() == 1;
         let largest = (0..groups.len())
@@ -108,7 +109,7 @@ impl FaultKind for Partition {
             .unwrap_or(0);
         let numbered = groups.iter().enumerate();
         let outside = numbered.filter(|(index, _)| is_isolated || *index != largest);
-        target::affected(outside.flat_map(|(_, group)| group), everybody)
+        target::affected(outside.flat_map(|(_, group)| group), node_count)
     }
 
     fn effect(&self, _: &dyn Primitives) -> Effect {
@@ -161,8 +162,9 @@ fn read(value: &Value<'_>) -> Option<Vec<Vec<Target>>> {
     groups.iter().map(group).collect::<Vec<_>>().into_iter().collect()
 }
 
-/// Why no link crosses the borders of a partition. What a role falls on is known in a cluster of one node alone.
-fn nothing_between(groups: &[Vec<Target>], servers: u32) -> Option<String> {
+/// Why a network partition cuts no link, or `None` if it may cut one. A role such as "leader of" can be resolved in
+/// advance only in a single-node cluster.
+fn why_no_link_is_cut(groups: &[Vec<Target>], servers: u32) -> Option<String> {
     let mut members: Vec<&Target> = Vec::new();
     for member in groups.iter().flatten() {
         if !members.contains(&member) {
@@ -185,7 +187,8 @@ fn nothing_between(groups: &[Vec<Target>], servers: u32) -> Option<String> {
     same.then(|| "all sides are the same node".to_owned())
 }
 
-/// A partition that cuts as many free nodes off from all others as there is room for. The clients stay with both sides.
+/// Draws a partition that isolates some unaffected nodes, within the concurrency limit. Clients can still reach both
+/// sides.
 fn draw(draw: &Draw<'_>) -> Option<Fault> {
     // The smaller side is the one that counts as affected, so at most half of the nodes are cut off.
     let inside = draw.some_nodes(1, draw.nodes.len() / 2)?;

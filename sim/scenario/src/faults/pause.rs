@@ -1,10 +1,9 @@
 //! `pause`: a process freezes.
 
 use super::kind_keys::{kind, weight};
-use super::{Applied, Drawn, Entry, FaultKind, Primitives, Target, Victims, lasting, target};
+use super::{Applied, Entry, FaultKind, Primitives, RandomFault, Target, Victims, active_fault, target};
 use crate::toml_file::keys::Type;
 
-/// See [`Pause`].
 pub const ENTRY: Entry = Entry {
     key: kind(
         "pause",
@@ -18,12 +17,12 @@ pub const ENTRY: Entry = Entry {
     examples: &["\"client app/2\""],
     read: |value| target::read(value).map(|target| Pause(target).into()),
     drawn: &[
-        Drawn {
+        RandomFault {
             weight: weight("pause", "1", "freeze a node for a while"),
             of: Victims::Nodes,
             draw: |draw| draw.node().map(|node| Pause(node).into()),
         },
-        Drawn {
+        RandomFault {
             weight: weight(
                 "pause_worker",
                 "0",
@@ -32,7 +31,7 @@ pub const ENTRY: Entry = Entry {
             of: Victims::Workers,
             draw: |draw| draw.worker_or_program().map(|worker| Pause(worker).into()),
         },
-        Drawn {
+        RandomFault {
             weight: weight("pause_client", "0", "freeze a producer, consumer or worker for a while"),
             of: Victims::Others,
             draw: |draw| Some(Pause(draw.client()?).into()),
@@ -71,6 +70,6 @@ impl FaultKind for Pause {
             return Applied::Nothing;
         }
         let runs = Vec::from_iter(nodes.into_iter().map(|node| (node, world.pause(node))));
-        lasting::until(move |world| runs.into_iter().for_each(|(node, run)| world.resume(node, run)))
+        active_fault::until(move |world| runs.into_iter().for_each(|(node, run)| world.resume(node, run)))
     }
 }

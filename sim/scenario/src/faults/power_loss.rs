@@ -2,12 +2,13 @@
 
 use core::time::Duration;
 
+use super::active_fault::keep_down;
 use super::kind_keys::{kind, weight};
-use super::lasting::keep_down;
-use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims, target};
+use super::{
+    Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims, target,
+};
 use crate::toml_file::keys::Type;
 
-/// See [`PowerLoss`].
 pub const ENTRY: Entry = Entry {
     key: kind(
         "power_loss",
@@ -19,14 +20,14 @@ pub const ENTRY: Entry = Entry {
              loses power before flushing them (`lost-write`); with `flush.messages` = 1 that is a violation",
     examples: &["\"broker 2\""],
     read: |value| target::read(value).map(|target| PowerLoss(target).into()),
-    // What they take away, Kafka's lazy flush never promised.
+    // The weights default to 0, because Kafka flushes lazily and never guaranteed the data that a power loss destroys.
     drawn: &[
-        Drawn {
+        RandomFault {
             weight: weight("power_loss", "0", "cut a node's power for a while"),
             of: Victims::Nodes,
             draw: |draw| draw.node().map(|node| PowerLoss(node).into()),
         },
-        Drawn {
+        RandomFault {
             weight: weight(
                 "power_loss_of_some",
                 "0",
@@ -38,12 +39,12 @@ pub const ENTRY: Entry = Entry {
                 Some(PowerLoss(Target::Several(nodes)).into())
             },
         },
-        Drawn {
+        RandomFault {
             weight: weight("power_loss_of_all", "0", "cut the power of all nodes at once"),
             of: Victims::Nodes,
             draw: |_| Some(PowerLoss(Target::All).into()),
         },
-        Drawn {
+        RandomFault {
             weight: weight(
                 "power_loss_of_zone",
                 "0",
@@ -55,7 +56,7 @@ pub const ENTRY: Entry = Entry {
     ],
 };
 
-/// Cuts the power: what no sync covered may be lost or torn. When the fault ends, the process starts again.
+/// Cuts the power, so that unsynced writes may be lost or torn. The process restarts when the fault ends.
 #[derive(Clone, PartialEq, Debug)]
 pub struct PowerLoss(pub Target);
 
@@ -72,8 +73,8 @@ impl FaultKind for PowerLoss {
         Some(&self.0)
     }
 
-    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
-        Objection::of(ENTRY.key.name, scenario.has_disk_or_state(&self.0))
+    fn problems(&self, _: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
+        ValidationError::of(ENTRY.key.name, scenario.has_disk_or_state(&self.0))
     }
 
     fn keeps_down(&self) -> Option<&Target> {

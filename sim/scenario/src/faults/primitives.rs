@@ -1,4 +1,4 @@
-//! What a world can do for faults.
+//! The interface through which faults act on the simulated world.
 
 use core::time::Duration;
 
@@ -10,165 +10,167 @@ use broker_core::types::acl::Acl;
 
 use super::{Assignment, Member, NewOffset, Procedure, Scope, Target};
 
-/// The place of a node in the world.
+/// The index of a node in the world.
 pub type Node = usize;
 
-/// What a world can do, and what it can say, for the fault that acts on it.
+/// The operations and queries that the world offers to the fault that is acting on it.
 pub trait Primitives {
-    // ---- what there is
+    // ---- queries
 
-    /// The nodes that a target means now; none if nobody knows.
+    /// The nodes that a target currently denotes. Empty if that is unknown.
     fn resolve(&self, target: &Target) -> Vec<Node>;
-    /// The id of a node.
     fn id(&self, node: Node) -> NodeId;
-    /// How many brokers and controllers there are; they are the first nodes.
+    /// The number of brokers and controllers. They have the lowest node indexes.
     fn servers(&self) -> usize;
-    /// Whether a node's process is there, be it running or paused.
+    /// Whether a node's process exists, running or paused.
     fn is_alive(&self, node: Node) -> bool;
-    /// Whether a node has power.
     fn has_power(&self, node: Node) -> bool;
-    /// Whether a node's process is that of a program.
+    /// Whether a node runs a program.
     fn has_program(&self, node: Node) -> bool;
     /// Whether all servers run, no fault keeps one down, and every ISR is complete.
     fn is_in_sync(&self) -> bool;
 
     // ---- processes
 
-    /// Ends a process that is alive.
+    /// Kills a live process.
     fn kill(&mut self, node: Node);
     /// Cuts the power of a node, whether its process is alive or not.
     fn cut_power(&mut self, node: Node);
-    /// Starts a process.
     fn start(&mut self, node: Node);
     /// Asks a process to shut down gracefully.
-    fn ask_to_stop(&mut self, node: Node);
-    /// One more fault keeps the process down, or will once it has ended.
+    fn request_stop(&mut self, node: Node);
+    /// Adds a hold that keeps the process down, now or once it has exited. Holds are counted.
     fn keep_down(&mut self, node: Node);
-    /// One fault less does: without any, the process starts.
+    /// Releases one `keep_down`. The process restarts when none is left.
     fn end_keep_down(&mut self, node: Node);
-    /// One more fault pauses the process. Returns which run of it.
+    /// Pauses the process, and returns the number of its current run. Pauses are counted.
     fn pause(&mut self, node: Node) -> u32;
-    /// One fault less does, if that run is still alive.
+    /// Releases one `pause`, if that run of the process is still alive.
     fn resume(&mut self, node: Node, run: u32);
 
     // ---- hardware
 
-    /// Whether the metadata quorum can do without what a node has on its disk.
+    /// Whether the metadata quorum can survive the loss of a node's disk.
     fn is_dispensable(&self, node: Node) -> bool;
-    /// Ends a node's process, if there is one, and gives the node an empty disk.
+    /// Kills a node's process, if it is alive, and gives the node an empty disk.
     fn replace_disk(&mut self, node: Node);
-    /// Damages a batch in every partition's log on the disk. Whether there is any.
+    /// Corrupts one batch in every partition log on the disk. Returns false if there was nothing to corrupt.
     fn damage_disk(&mut self, node: Node) -> bool;
-    /// The disk takes `factor` times as long.
+    /// Makes disk operations take `factor` times as long.
     fn slow_disk(&mut self, node: Node, factor: f64);
-    /// It does no more.
+    /// Undoes `slow_disk`.
     fn end_slow_disk(&mut self, node: Node, factor: f64);
-    /// One more fault keeps the disk from answering.
+    /// Stops the disk from completing operations. Blocks are counted.
     fn block_disk(&mut self, node: Node);
-    /// One fault less does: without any, it answers everything.
+    /// Releases one `block_disk`. The waiting operations complete when none is left.
     fn end_block_disk(&mut self, node: Node);
-    /// One more fault makes a broker's appends wait.
+    /// Makes a broker's appends wait. Stalls are counted.
     fn stall_appends(&mut self, _node: Node) {}
-    /// One fault less does: without any, they go on.
+    /// Releases one `stall_appends`. The appends continue when none is left.
     fn end_stall_appends(&mut self, _node: Node) {}
     /// Whether an append or another operation has had to wait since the stall began.
     fn has_stalled(&self, _node: Node) -> bool {
         false
     }
-    /// What is asked of the disk fails, as far as this error has to do with it.
+    /// Makes the disk operations to which `error` applies fail with it.
     fn fail_disk(&mut self, node: Node, error: DiskError);
-    /// It does no more.
+    /// Undoes `fail_disk`.
     fn end_fail_disk(&mut self, node: Node, error: DiskError);
-    /// Lays one more cut on the link from one node to the other.
+    /// Cuts the directed link from `from` to `to`. Cuts are counted.
     fn cut(&mut self, from: Node, to: Node);
-    /// Takes one away.
+    /// Removes one cut from the link.
     fn mend(&mut self, from: Node, to: Node);
-    /// How many cuts lie on the link.
+    /// The number of cuts on the link.
     fn cuts(&self, from: Node, to: Node) -> u32;
-    /// How many messages have met a fault on the link. `None` if the link is known to be in use while its ends run.
+    /// The number of messages on the link that faults have affected. `None` if the link is always in use while both
+    /// ends run.
     fn affected_messages(&self, _from: Node, _to: Node) -> Option<u64> {
         None
     }
-    /// Messages on the link suffer this, until [`Primitives::relieve`].
-    fn trouble(&mut self, from: Node, to: Node, trouble: Trouble);
-    /// They do no more.
-    fn relieve(&mut self, from: Node, to: Node);
+    /// Degrades the link until [`Primitives::restore_link`] is called.
+    fn degrade(&mut self, from: Node, to: Node, degrade: Degradation);
+    /// Undoes `degrade`.
+    fn restore_link(&mut self, from: Node, to: Node);
 
     // ---- clocks
 
-    /// The wall clock jumps by so many nanoseconds, forward or back. All nodes of a program have the clocks of the first of
-    /// them, and those of the others do nothing by themselves.
+    /// Steps the wall clock by `nanos`, which may be negative. All nodes of a program share the clocks of its first
+    /// node, so this has no effect on the others.
     fn jump_wall_clock(&mut self, node: Node, nanos: i64);
-    /// The clocks gain so many parts per million more than they did.
+    /// Adds `drift` to the current drift of the node's clocks.
     fn drift_clocks(&mut self, node: Node, drift: Drift);
 
     // ---- messages
 
-    /// Has every message pass this, until [`Primitives::end_filters`].
+    /// Passes every message through `filter` until [`Primitives::end_filters`] is called.
     fn filter(&mut self, filter: Box<dyn Filter>);
-    /// Ends the filters of this fault: what they hold is sent.
+    /// Removes this fault's filters, and sends the messages that they hold.
     fn end_filters(&mut self);
 
-    /// The connections that these nodes open pass a load balancer, which forgets those that are idle for longer than this.
+    /// Routes the connections that `clients` open through a load balancer, which forgets connections idle for longer
+    /// than `idle_timeout`.
     fn add_load_balancer(&mut self, _clients: Vec<Node>, _idle_timeout: Duration) {}
     /// Removes the load balancer of this fault. The connections that it has forgotten are reset.
     fn remove_load_balancer(&mut self) {}
 
     // ---- programs and what they call
 
-    /// The work of a node's program takes `factor` times as long.
+    /// Makes the work of a node's program take `factor` times as long.
     fn slow_program(&mut self, node: Node, factor: f64);
-    /// It does no more.
+    /// Undoes `slow_program`.
     fn end_slow_program(&mut self, node: Node, factor: f64);
-    /// One more fault stalls the threads of a node's real process, in this run and later ones, or one less does.
+    /// Starts (`begins`) or ends one fault's stalling of the threads of a node's real process. Stalls also apply after
+    /// a restart.
     fn set_stalls(&mut self, _node: Node, _longest: Duration, _begins: bool) {}
-    /// A program is paused, and all else in its process goes on. Returns which run of the process.
+    /// Pauses a program while the rest of its process keeps running. Returns the number of the process's current run.
     fn hold_program(&mut self, node: Node) -> u32;
-    /// It goes on, if that run is still alive.
+    /// Undoes `hold_program`, if that run of the process is still alive.
     fn release_program(&mut self, node: Node, run: u32);
-    /// Closes a service. Returns how many calls it has refused so far; none if there is no such service.
+    /// Makes a service refuse calls. Returns how many calls it has refused so far, or `None` if there is no such
+    /// service.
     fn close_service(&mut self, name: &str) -> Option<u64>;
-    /// Opens it again.
+    /// Undoes `close_service`.
     fn open_service(&mut self, name: &str);
     /// How many calls a service has refused because of faults.
     fn refused(&self, service: &str) -> u64;
-    /// Has a topic given more partitions.
+    /// Raises a topic's partition count to `partitions`.
     fn create_partitions(&mut self, topic: &str, partitions: u32);
-    /// Has the records of a topic deleted that lie before an offset, or all that are committed. Whether there is one of this
-    /// name.
+    /// Deletes a topic's records before the offset `before`, or all committed records. Returns false if there is no
+    /// such topic.
     fn delete_records(&mut self, topic: &str, before: Option<u32>) -> bool;
-    /// Has a topic deleted. Whether there is one of this name.
+    /// Deletes a topic. Returns false if there is no such topic.
     fn delete_topic(&mut self, topic: &str) -> bool;
-    /// Has a deleted topic recreated, with the partitions and settings that it had.
-    fn make_topic_anew(&mut self, topic: &str);
-    /// Has settings of a topic changed. Returns false if there is no such topic, or no administrator to do it.
+    /// Recreates a deleted topic with its former partition count and config.
+    fn recreate_topic(&mut self, topic: &str);
+    /// Changes a topic's config. Returns false if there is no such topic or no admin client.
     fn alter_config(&mut self, _topic: &str, _changes: Vec<(String, ConfigChange)>) -> bool {
         false
     }
-    /// Has dynamic configs of a broker changed, or the cluster default. Returns false if there is no administrator.
+    /// Changes a broker's dynamic configs or, with `None`, the cluster-wide defaults. Returns false if there is no
+    /// admin client.
     fn alter_broker_config(&mut self, _broker: Option<NodeId>, _changes: Vec<(String, ConfigChange)>) -> bool {
         false
     }
-    /// Has client quotas set, or removed with `None`. Returns false if there is no administrator.
+    /// Sets client quotas, or removes those that are `None`. Returns false if there is no admin client.
     fn alter_quota(&mut self, _entity: QuotaEntity, _changes: Vec<(QuotaKind, Option<u64>)>) -> bool {
         false
     }
-    /// The quotas that the scenario gives an entity from the start.
+    /// The initial quotas that the scenario declares for an entity.
     fn declared_quota(&self, _entity: &QuotaEntity) -> ByteRates {
         ByteRates::default()
     }
 
-    // ---- brokers that join and leave, and partitions that move
+    // ---- cluster membership and reassignments
 
     /// The brokers that have joined and have not been removed.
     fn members(&self) -> Vec<Member> {
         Vec::new()
     }
-    /// The replicas that each partition has, or will have after its move.
+    /// The replicas of each partition, or its target replicas if it is being reassigned.
     fn assignments(&self) -> Vec<Assignment> {
         Vec::new()
     }
-    /// Whether the broker with this number has no replica, and can be spared for the topics that are still to be created.
+    /// Whether the broker with this id has no replicas, and is not needed for topics that have yet to be created.
     fn is_drained(&self, _broker: u32) -> bool {
         false
     }
@@ -176,56 +178,56 @@ pub trait Primitives {
     fn add_broker(&mut self) -> bool {
         false
     }
-    /// Shuts a broker down for good, and has it unregistered. Returns false if it is no member.
+    /// Shuts a broker down permanently and unregisters it. Returns false if it is not a member.
     fn remove_broker(&mut self, _broker: u32) -> bool {
         false
     }
-    /// Has partitions moved to these replicas. Returns false if none of them exists.
+    /// Reassigns partitions to these replicas. Returns false if none of the partitions exists.
     fn reassign(&mut self, _targets: Vec<Assignment>, _procedure: Procedure) -> bool {
         false
     }
-    /// Has the moves of a topic cancelled, or all. Returns false if there are none.
+    /// Cancels the reassignments of a topic, or of all topics. Returns false if there are none.
     fn cancel_reassignments(&mut self, _topic: Option<&str>) -> bool {
         false
     }
 
-    // ---- commands of an operator, which the cluster may refuse
+    // ---- admin commands, which the cluster may reject
 
-    /// Starts to reset the offsets of a group.
+    /// Starts resetting a group's offsets.
     fn reset_offsets(&mut self, _group: &str, _scope: Scope, _to: NewOffset) {}
-    /// Asks for preferred or unclean elections.
+    /// Requests preferred or unclean leader elections.
     fn elect_leaders(&mut self, _scope: Scope, _is_unclean: bool) {}
 
     // ---- ACLs
 
-    /// One more fault revokes these ACLs, or one less does.
+    /// Starts (`begins`) or ends one fault's revocation of these ACLs.
     fn set_acls_revoked(&mut self, _acls: Vec<Acl>, _begins: bool) {}
-    /// How often the authorizer has refused this user, or with `*` any.
+    /// The number of requests that the authorizer has denied to this user, or to all users for `*`.
     fn refused_requests(&self, _user: &str) -> u64 {
         0
     }
 
     // ---- credentials
 
-    /// One more fault revokes a user's credentials. Returns false if the trial has no real clients.
+    /// Revokes a user's credentials. Revocations are counted. Returns false if the trial has no real clients.
     fn revoke(&mut self, _user: &str) -> bool {
         false
     }
-    /// One fault less does.
+    /// Releases one `revoke`.
     fn end_revoke(&mut self, _user: &str) {}
-    /// How many logins of a user have failed because of such faults.
+    /// The number of a user's logins that failed because of `revoke`.
     fn refused_logins(&self, _user: &str) -> u64 {
         0
     }
 
-    /// The nodes that a target means now and whose process is alive.
+    /// The nodes that a target currently denotes and whose process is alive.
     fn alive(&self, target: &Target) -> Vec<Node> {
         let mut nodes = self.resolve(target);
         nodes.retain(|node| self.is_alive(*node));
         nodes
     }
 
-    /// Every pair of two different nodes that the targets mean.
+    /// All (from, to) pairs of distinct nodes that the two targets denote.
     fn pairs(&self, from: &Target, to: &Target) -> Vec<(Node, Node)> {
         let to = self.resolve(to);
         let from = self.resolve(from).into_iter();
@@ -235,83 +237,79 @@ pub trait Primitives {
     }
 }
 
-/// What the messages of a link suffer.
+/// The loss and delay on a degraded link.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub struct Trouble {
+pub struct Degradation {
     /// Probability that a message is lost.
     pub drop: f64,
     /// Added latency in nanoseconds.
     pub delay: u64,
 }
 
-/// What clocks gain, in parts per million.
+/// Clock drift, in parts per million.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct Drift {
-    /// The wall clock, which says what time it is.
+    /// The drift of the wall clock, which is used for timestamps.
     pub wall: i64,
-    /// The monotonic clock, by which timeouts go.
+    /// The drift of the monotonic clock, which is used for timeouts.
     pub monotonic: i64,
 }
 
-/// Looks at messages that are about to be sent.
+/// Intercepts messages that are about to be sent.
 pub trait Filter {
-    /// What becomes of a message.
-    fn pass(&mut self, message: &mut Passing<'_>) -> Fate;
+    /// Decides what happens to a Kafka message.
+    fn pass(&mut self, message: &mut PassingMessage<'_>) -> Disposition;
 
-    /// What becomes of bytes between two programs.
-    fn pass_bytes(&mut self, _bytes: &PassingBytes<'_>) -> Fate {
-        Fate::Sent
+    /// Decides what happens to bytes between two programs.
+    fn pass_bytes(&mut self, _bytes: &PassingBytes<'_>) -> Disposition {
+        Disposition::Sent
     }
 
-    /// Whether a request that it holds is released when another follows on its connection.
+    /// Whether a held request is released when another request follows on its connection.
     fn yields(&self) -> bool {
         false
     }
 
-    /// The status with which the HTTP request that begins with these bytes is answered, instead of by its server.
+    /// If these bytes begin an HTTP request that should be rejected before it reaches the server, the status to respond
+    /// with.
     fn rejects(&self, _bytes: &PassingBytes<'_>) -> Option<u16> {
         None
     }
 }
 
-/// Bytes that one program is about to send to another, or the end of their stream. No fault holds them yet.
+/// Bytes that one program is about to send to another, or the end of the stream. They are not yet held by any fault.
 #[derive(Default)]
 pub struct PassingBytes<'a> {
-    /// The sender.
     pub from: Node,
-    /// The receiver.
     pub to: Node,
-    /// Whether they go from the server to the client.
+    /// Whether the bytes go from the server to the client.
     pub is_response: bool,
-    /// Whether a request or a reply begins with them.
+    /// Whether the bytes begin a request or a reply.
     pub is_first: bool,
-    /// The label of their exchange.
+    /// The label of the exchange that the bytes belong to.
     pub label: Option<&'a str>,
 }
 
 /// A message that is about to be sent.
-pub struct Passing<'a> {
-    /// The sender.
+pub struct PassingMessage<'a> {
     pub from: Node,
-    /// The receiver.
     pub to: Node,
-    /// Whether it is held anyway, behind another message.
+    /// Whether the message is already held behind another message.
     pub is_held: bool,
-    /// Its API.
     pub api: ApiKey,
-    /// The response, if it is no request.
+    /// The response, or `None` if the message is a request.
     pub response: Option<&'a mut Response>,
 }
 
-/// What becomes of a message.
+/// A filter's decision about a message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Fate {
-    /// It is sent.
+pub enum Disposition {
+    /// The message is sent unchanged.
     Sent,
-    /// It is sent otherwise than it was.
+    /// The message is sent after being modified.
     Changed,
-    /// It never arrives, and nor does anything behind it on its connection, which is reset when the fault ends.
+    /// The message and all later ones on its connection are lost. The connection is reset when the fault ends.
     Lost,
-    /// It waits until the fault ends, and so does all behind it on its connection.
+    /// The message and all later ones on its connection wait until the fault ends.
     Held,
 }

@@ -7,13 +7,13 @@ use broker_core::config::{ANONYMOUS, QuotaEntity, QuotaKind};
 use super::kind_keys::{kind, weight};
 use super::quota_keys::{self, DEFAULT};
 use super::{
-    Applied, Draw, Drawn, Entry, Fault, FaultKind, Lasting, Objection, Primitives, Surroundings, Target, Victims, below,
+    ActiveFault, Applied, Draw, Entry, Fault, FaultContext, FaultKind, Primitives, RandomFault, Target,
+    ValidationError, Victims, below,
 };
 use crate::toml_file::keys::{Default::*, Rule, Section, Type, key, optional};
 use crate::toml_file::reader::Value;
 use crate::toml_file::writer::{inline, text, texts};
 
-/// See [`SetQuota`].
 pub const ENTRY: Entry = Entry {
     key: kind("quota", Type::Table(&SECTION), SECTION.meaning),
     allows: "clients above the quota are slowed down, so lag grows and sends may time out",
@@ -22,7 +22,7 @@ pub const ENTRY: Entry = Entry {
         "{ user = \"<default>\", remove = [\"producer_byte_rate\"] }",
     ],
     read,
-    drawn: &[Drawn {
+    drawn: &[RandomFault {
         weight: weight("quota", "0", "limit clients to between 2 and 200 kB/s"),
         of: Victims::Others,
         draw,
@@ -74,7 +74,7 @@ pub struct SetQuota {
 }
 
 impl SetQuota {
-    /// The default quota of every client id, in bytes per second.
+    /// Sets the default quota for all client ids, in bytes per second.
     pub fn for_each_client(kind: QuotaKind, rate: u64) -> SetQuota {
         SetQuota {
             user: None,
@@ -117,24 +117,24 @@ impl FaultKind for SetQuota {
         format!("{} gets {}", self.entity(), changes.collect::<Vec<_>>().join(", "))
     }
 
-    fn problems(&self, _: Duration, _: &Surroundings) -> Vec<Objection> {
-        quota_keys::objections(ENTRY.key.name, &self.entity(), !self.changes.is_empty())
+    fn problems(&self, _: Duration, _: &FaultContext) -> Vec<ValidationError> {
+        quota_keys::validation_errors(ENTRY.key.name, &self.entity(), !self.changes.is_empty())
     }
 
-    /// A quota is no excuse by itself: only the throttle times that brokers hand out are.
+    /// A quota change does not excuse delays by itself. Only the throttle times that brokers return do.
     fn is_in_history(&self) -> bool {
         false
     }
 
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
         match world.alter_quota(self.entity(), self.changes.clone()) {
-            true => Applied::Lasting(Box::new(self.clone())),
+            true => Applied::ActiveFault(Box::new(self.clone())),
             false => Applied::Nothing,
         }
     }
 }
 
-impl Lasting for SetQuota {
+impl ActiveFault for SetQuota {
     fn undo(self: Box<Self>, world: &mut dyn Primitives) {
         let declared = world.declared_quota(&self.entity());
         let changes = self.changes.iter().map(|(kind, _)| (*kind, declared.get(*kind)));
@@ -173,7 +173,7 @@ fn read(value: &Value<'_>) -> Option<Fault> {
 }
 
 fn draw(draw: &Draw<'_>) -> Option<Fault> {
-    let kind = QuotaKind::ALL[below(draw.other, 2) as usize];
+    let kind = QuotaKind::ALL[below(draw.other_bits, 2) as usize];
     let usual_id = match kind {
         QuotaKind::Produce => "producer",
         QuotaKind::Fetch => "consumer",
@@ -185,7 +185,7 @@ fn draw(draw: &Draw<'_>) -> Option<Fault> {
         (None, Some(DEFAULT)),
         (None, Some(usual_id)),
     ])?;
-    let rate = (2_000.0 * libm::pow(100.0, draw.degree)) as u64;
+    let rate = (2_000.0 * libm::pow(100.0, draw.severity)) as u64;
     let quota = SetQuota {
         user: user.map(str::to_owned),
         client_id: client_id.map(str::to_owned),

@@ -6,14 +6,13 @@ use std::collections::BTreeSet;
 use super::kind_keys::{kind, weight};
 use super::layout::{Assignment, Member, Planner, Procedure};
 use super::{
-    Applied, BROKER_ID, Draw, Drawn, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target, Victims,
-    below,
+    Applied, BROKER_ID, Draw, Entry, Fault, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError,
+    Victims, below,
 };
 use crate::toml_file::keys::{Default::*, Rule, Section, Type, key, optional};
 use crate::toml_file::reader::{self, Table};
 use crate::toml_file::writer::{inline, list, text};
 
-/// See [`Reassign`].
 pub const ENTRY: Entry = Entry {
     key: kind("reassign", Type::Table(&SECTION), SECTION.meaning),
     allows: "a leader that is removed or replaced may lose writes at acks=0 or acks=1 (`lost-write`), and its producers \
@@ -25,7 +24,7 @@ pub const ENTRY: Entry = Entry {
         "{ file = \"plan.json\" }",
     ],
     read,
-    drawn: &[Drawn {
+    drawn: &[RandomFault {
         weight: weight(
             "reassign",
             "0",
@@ -101,16 +100,14 @@ const PARTITION: Section = Section {
     ],
 };
 
-/// Moves replicas. It waits until the brokers that have joined are registered.
+/// Reassigns replicas, after waiting until all brokers that have joined are registered.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Reassign {
-    /// What moves where.
     pub plan: Plan,
-    /// How.
     pub procedure: Procedure,
 }
 
-/// What moves where. An empty list of `brokers` stands for all.
+/// Which replicas move to which brokers. An empty `brokers` list means all brokers.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Plan {
     Spread {
@@ -124,12 +121,13 @@ pub enum Plan {
         brokers: Vec<u32>,
     },
     Explicit(Vec<Assignment>),
-    /// Loading the scenario replaces it with its content.
+    /// The path of a plan file. Loading the scenario replaces this variant with the file's content.
     File(String),
 }
 
 impl Plan {
-    /// The partitions that get other replicas. Those for which there are too few brokers stay as they are.
+    /// The new assignments of the partitions that change. A partition stays as it is if there are too few brokers for
+    /// it.
     fn moves(&self, mut members: Vec<Member>, current: Vec<Assignment>) -> Vec<Assignment> {
         let allows = |brokers: &[u32], member: &Member| brokers.is_empty() || brokers.contains(&member.id);
         let mut target = current.clone();
@@ -231,7 +229,7 @@ impl FaultKind for Reassign {
         }
     }
 
-    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
+    fn problems(&self, _: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
         match &self.plan {
             Plan::Spread {
                 topic,
@@ -239,7 +237,7 @@ impl FaultKind for Reassign {
                 replication_factor,
             } => {
                 let declared = scenario.topic(topic).map(|topic| topic.replication_factor.into());
-                let mut found = Objection::of("reassign.topic", scenario.partition_exists(topic, 0));
+                let mut found = ValidationError::of("reassign.topic", scenario.partition_exists(topic, 0));
                 found.extend(unknown_brokers("reassign.brokers", brokers, scenario));
                 let (key, count) = match brokers.len() {
                     0 => ("reassign.replication_factor", scenario.brokers),
@@ -252,13 +250,16 @@ impl FaultKind for Reassign {
                 let mut found = unknown_brokers("reassign.drain", &[*broker], scenario);
                 found.extend(unknown_brokers("reassign.brokers", brokers, scenario));
                 if let Some(topic) = topic {
-                    found.extend(Objection::of("reassign.topic", scenario.partition_exists(topic, 0)));
+                    found.extend(ValidationError::of(
+                        "reassign.topic",
+                        scenario.partition_exists(topic, 0),
+                    ));
                 }
                 let others = scenario.broker_ids.iter().copied().filter(|id| id != broker);
                 let count = others.filter(|id| brokers.is_empty() || brokers.contains(id)).count();
                 let topics = scenario.topics.iter();
-                let drained = topics.filter(|shape| topic.as_ref().is_none_or(|topic| shape.name == *topic));
-                if let Some(widest) = drained.max_by_key(|shape| shape.replication_factor) {
+                let drained = topics.filter(|info| topic.as_ref().is_none_or(|topic| info.name == *topic));
+                if let Some(widest) = drained.max_by_key(|info| info.replication_factor) {
                     found.extend(too_few(
                         "reassign.drain",
                         &widest.name,
@@ -272,14 +273,14 @@ impl FaultKind for Reassign {
                 let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
                 for (index, one) in partitions.iter().enumerate() {
                     let path = format!("reassign.partitions.{index}");
-                    found.extend(Objection::of(
+                    found.extend(ValidationError::of(
                         &path,
                         scenario.partition_exists(&one.topic, one.partition as i32),
                     ));
                     found.extend(unknown_brokers(&format!("{path}.replicas"), &one.replicas, scenario));
                     if !seen.insert((&one.topic, one.partition)) {
                         let message = format!("the plan has {}/{} twice", one.topic, one.partition);
-                        found.push(Objection::new(path, message, "keep one of them"));
+                        found.push(ValidationError::new(path, message, "keep one of them"));
                     }
                 }
                 found
@@ -288,7 +289,7 @@ impl FaultKind for Reassign {
         }
     }
 
-    fn takes_no_time(&self) -> Option<(&'static str, &'static str)> {
+    fn why_no_duration(&self) -> Option<(&'static str, &'static str)> {
         Some((
             "a move takes as long as its copies do",
             "remove `for`; `cancel_reassignment` ends a move early",
@@ -305,7 +306,7 @@ impl FaultKind for Reassign {
     }
 }
 
-fn unknown_brokers(path: &str, brokers: &[u32], scenario: &Surroundings) -> Vec<Objection> {
+fn unknown_brokers(path: &str, brokers: &[u32], scenario: &FaultContext) -> Vec<ValidationError> {
     let mut seen = BTreeSet::new();
     let check = |broker: &u32| match seen.insert(*broker) {
         true => scenario.target_exists(&Target::Broker(*broker)),
@@ -314,20 +315,21 @@ fn unknown_brokers(path: &str, brokers: &[u32], scenario: &Surroundings) -> Vec<
             "list each broker once".to_owned(),
         )),
     };
-    Objection::of(path, brokers.iter().try_for_each(check))
+    ValidationError::of(path, brokers.iter().try_for_each(check))
 }
 
-fn too_few(path: &str, topic: &str, replicas: u32, brokers: u32) -> Option<Objection> {
+fn too_few(path: &str, topic: &str, replicas: u32, brokers: u32) -> Option<ValidationError> {
     let message = format!("`{topic}` needs {replicas} brokers for its replicas, but the plan leaves it {brokers}");
     let hint =
         "lower the replication factor, or declare `spare_brokers` in `[cluster]` and start them with `add_brokers`";
-    (replicas > brokers).then(|| Objection::new(path, message, hint))
+    (replicas > brokers).then(|| ValidationError::new(path, message, hint))
 }
 
-/// A replication factor only grows or returns to the declared one, which `min.insync.replicas` was chosen for.
+/// Draws a reassignment. The replication factor never drops below the declared one, for which `min.insync.replicas` was
+/// chosen.
 fn draw(draw: &Draw<'_>) -> Option<Fault> {
     let (topic, all) = (draw.topic()?, draw.scenario.brokers);
-    let mut bits = draw.other;
+    let mut bits = draw.other_bits;
     let mut next = |bound: u32| {
         bits = bits.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29);
         below(bits, bound.into()) as u32
@@ -359,7 +361,7 @@ fn draw(draw: &Draw<'_>) -> Option<Fault> {
         }
     };
     let procedure = Procedure {
-        throttle: (draw.degree < 0.5).then(|| 1_000 << (draw.degree * 20.0) as u32),
+        throttle: (draw.severity < 0.5).then(|| 1_000 << (draw.severity * 20.0) as u32),
         elect_leaders: next(2) == 0,
     };
     let fault = Reassign { plan, procedure };

@@ -1,9 +1,9 @@
-//! Every kind of fault, a line for each, and the tables that follow from them.
+//! The list of all kinds of fault, and the key tables derived from it.
 
-use super::{Drawn, Entry, Victims, occasions};
+use super::{Entry, RandomFault, Victims, timing};
 use crate::toml_file::keys::{Default, Key, Rule, Section, Type, key};
 
-/// Every kind.
+/// Every kind of fault.
 pub const REGISTRY: &[&Entry] = &[
     &super::kill::ENTRY,
     &super::power_loss::ENTRY,
@@ -49,13 +49,13 @@ pub const REGISTRY: &[&Entry] = &[
     &super::stall_fetches::ENTRY,
 ];
 
-/// The keys that say what a fault does.
+/// The names of the keys that select a kind of fault.
 pub const NAMES: [&str; REGISTRY.len()] = {
     let mut names = [""; REGISTRY.len()];
-    let mut place = 0;
-    while place < names.len() {
-        names[place] = REGISTRY[place].key.name;
-        place += 1;
+    let mut index = 0;
+    while index < names.len() {
+        names[index] = REGISTRY[index].key.name;
+        index += 1;
     }
     names
 };
@@ -67,7 +67,7 @@ pub const FAULT: Section = Section {
     rules: &[
         Rule::ExactlyOne(&NAMES),
         Rule::AtLeastOne(&["at", "when", "every"]),
-        occasions::RULE,
+        timing::RULE,
         Rule::Planned(&["reset"]),
     ],
     keys: &KEYS,
@@ -88,19 +88,19 @@ const FOR: Key = key(
 
 /// The keys that every fault may have.
 const COMMON: [Key; 7] = {
-    let [when, delay, every, times, recoverable] = occasions::KEYS;
+    let [when, delay, every, times, recoverable] = timing::KEYS;
     [AT, FOR, when, delay, every, times, recoverable]
 };
 
 const KEYS: [Key; COMMON.len() + REGISTRY.len()] = {
     let mut keys = [AT; COMMON.len() + REGISTRY.len()];
-    let mut place = 0;
-    while place < keys.len() {
-        keys[place] = match place < COMMON.len() {
-            true => COMMON[place],
-            false => REGISTRY[place - COMMON.len()].key,
+    let mut index = 0;
+    while index < keys.len() {
+        keys[index] = match index < COMMON.len() {
+            true => COMMON[index],
+            false => REGISTRY[index - COMMON.len()].key,
         };
-        place += 1;
+        index += 1;
     }
     keys
 };
@@ -108,35 +108,35 @@ const KEYS: [Key; COMMON.len() + REGISTRY.len()] = {
 /// How many weights the nemesis has.
 pub const WEIGHT_COUNT: usize = {
     let mut count = 0;
-    let mut place = 0;
-    while place < REGISTRY.len() {
-        count += REGISTRY[place].drawn.len();
-        place += 1;
+    let mut index = 0;
+    while index < REGISTRY.len() {
+        count += REGISTRY[index].drawn.len();
+        index += 1;
     }
     count
 };
 
-/// Everything that the nemesis can draw: faults of nodes in the order of the registry, then those of workers, then the others.
-pub const DRAWN: [&Drawn; WEIGHT_COUNT] = {
+/// Everything that the nemesis can draw: first faults of nodes, then of workers, then the rest, each in registry order.
+pub const RANDOM_FAULTS: [&RandomFault; WEIGHT_COUNT] = {
     let mut drawn = [&REGISTRY[0].drawn[0]; WEIGHT_COUNT];
     let mut count = 0;
     let victims = [Victims::Nodes, Victims::Workers, Victims::Others];
-    let mut turn = 0;
-    while turn < victims.len() {
-        let mut place = 0;
-        while place < REGISTRY.len() {
+    let mut round = 0;
+    while round < victims.len() {
+        let mut index = 0;
+        while index < REGISTRY.len() {
             let mut weight = 0;
-            while weight < REGISTRY[place].drawn.len() {
-                let one = &REGISTRY[place].drawn[weight];
-                if one.of as u8 == victims[turn] as u8 {
+            while weight < REGISTRY[index].drawn.len() {
+                let one = &REGISTRY[index].drawn[weight];
+                if one.of as u8 == victims[round] as u8 {
                     drawn[count] = one;
                     count += 1;
                 }
                 weight += 1;
             }
-            place += 1;
+            index += 1;
         }
-        turn += 1;
+        round += 1;
     }
     drawn
 };
@@ -151,10 +151,10 @@ pub const WEIGHTS: Section = Section {
 
 const WEIGHT_KEYS: [Key; WEIGHT_COUNT] = {
     let mut keys = [AT; WEIGHT_COUNT];
-    let mut place = 0;
-    while place < WEIGHT_COUNT {
-        keys[place] = DRAWN[place].weight;
-        place += 1;
+    let mut index = 0;
+    while index < WEIGHT_COUNT {
+        keys[index] = RANDOM_FAULTS[index].weight;
+        index += 1;
     }
     keys
 };

@@ -3,9 +3,11 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{Applied, BROKER_ID, Drawn, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target, Victims};
+use super::{
+    Applied, BROKER_ID, Entry, Fault, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError,
+    Victims,
+};
 
-/// See [`RemoveBroker`].
 pub const ENTRY: Entry = Entry {
     key: kind(
         "remove_broker",
@@ -15,7 +17,7 @@ pub const ENTRY: Entry = Entry {
     allows: "nothing",
     examples: &["4"],
     read: |value| Some(RemoveBroker(value.count()?).into()),
-    drawn: &[Drawn {
+    drawn: &[RandomFault {
         weight: weight("remove_broker", "0", "remove a broker once it has no replicas"),
         of: Victims::Others,
         draw: |draw| {
@@ -43,7 +45,7 @@ impl FaultKind for RemoveBroker {
         format!("remove broker {}", self.0)
     }
 
-    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
+    fn problems(&self, _: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
         let broker = self.0;
         let too_wide = scenario
             .topics
@@ -63,13 +65,13 @@ impl FaultKind for RemoveBroker {
             )),
             None => Ok(()),
         };
-        Objection::of(
+        ValidationError::of(
             ENTRY.key.name,
             scenario.target_exists(&Target::Broker(broker)).and(is_possible),
         )
     }
 
-    fn takes_no_time(&self) -> Option<(&'static str, &'static str)> {
+    fn why_no_duration(&self) -> Option<(&'static str, &'static str)> {
         Some(("a removed broker does not come back", "remove `for`, or use `stop`"))
     }
 

@@ -7,13 +7,14 @@ use reports::units::show_duration;
 use super::kind_keys::{kind, weight};
 use super::new_offset::NewOffset;
 use super::scope::{PARTITION, Scope};
-use super::{Applied, Drawn, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target, Victims};
+use super::{
+    Applied, Entry, Fault, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims,
+};
 use crate::toml_file::keys::Default::*;
 use crate::toml_file::keys::{Rule, Section, Type, key, optional};
 use crate::toml_file::reader::{Table, Value};
 use crate::toml_file::writer::{Written, duration, text};
 
-/// See [`ResetOffsets`].
 pub const ENTRY: Entry = Entry {
     key: kind("reset_offsets", Type::Table(&SECTION), SECTION.meaning),
     allows: "the group processes the records between the two offsets again (`reprocessed`), even with transactions, or \
@@ -24,7 +25,7 @@ pub const ENTRY: Entry = Entry {
         "{ group = \"billing\", topic = \"orders\", partition = 0, shift_by = 1 }",
     ],
     read,
-    drawn: &[Drawn {
+    drawn: &[RandomFault {
         weight: weight(
             "reset_offsets",
             "0",
@@ -37,7 +38,7 @@ pub const ENTRY: Entry = Entry {
             let reset = ResetOffsets {
                 group: draw.one_of(&groups)?,
                 scope: Scope::All,
-                to: if draw.degree > 0.5 {
+                to: if draw.severity > 0.5 {
                     NewOffset::Latest
                 } else {
                     NewOffset::Earliest
@@ -83,14 +84,13 @@ const SECTION: Section = Section {
     ],
 };
 
-/// Commits other offsets for a group that has no members.
+/// Resets the committed offsets of a group that has no members.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ResetOffsets {
-    /// The group.
     pub group: String,
     /// The partitions. [`Scope::All`] means those in which the group has a committed offset.
     pub scope: Scope,
-    /// The new offset of each.
+    /// The new offset in each partition.
     pub to: NewOffset,
 }
 
@@ -124,13 +124,13 @@ impl FaultKind for ResetOffsets {
         format!("reset offsets of {} {target}{}", self.group, self.scope.suffix())
     }
 
-    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
-        let mut found = Objection::of("reset_offsets.group", scenario.group_exists(&self.group));
+    fn problems(&self, _: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
+        let mut found = ValidationError::of("reset_offsets.group", scenario.group_exists(&self.group));
         found.extend(self.scope.problems(ENTRY.key.name, scenario));
         found
     }
 
-    fn takes_no_time(&self) -> Option<(&'static str, &'static str)> {
+    fn why_no_duration(&self) -> Option<(&'static str, &'static str)> {
         Some(("a reset is not undone", "remove `for`"))
     }
 

@@ -1,22 +1,21 @@
-//! `restart`: a process is killed and starts at once.
+//! `restart`: kills a process and restarts it immediately.
 
 use super::kind_keys::{kind, weight};
-use super::{Applied, Drawn, Entry, FaultKind, Primitives, Target, Victims, target};
+use super::{Applied, Entry, FaultKind, Primitives, RandomFault, Target, Victims, target};
 use crate::toml_file::keys::Type;
 
-/// See [`Restart`].
 pub const ENTRY: Entry = Entry {
     key: kind("restart", Type::Target, "kills the process and restarts it immediately"),
     allows: "everything that `kill` allows",
     examples: &["\"the controller\""],
     read: |value| target::read(value).map(|target| Restart(target).into()),
     drawn: &[
-        Drawn {
+        RandomFault {
             weight: weight("restart", "1", "kill a node and restart it immediately"),
             of: Victims::Nodes,
             draw: |draw| draw.node().map(|node| Restart(node).into()),
         },
-        Drawn {
+        RandomFault {
             weight: weight(
                 "restart_worker",
                 "0",
@@ -28,7 +27,6 @@ pub const ENTRY: Entry = Entry {
     ],
 };
 
-/// Kills the process and starts it at once.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Restart(pub Target);
 
@@ -45,11 +43,11 @@ impl FaultKind for Restart {
         Some(&self.0)
     }
 
-    fn is_over_at_once(&self) -> bool {
+    fn is_transient(&self) -> bool {
         true
     }
 
-    fn takes_no_time(&self) -> Option<(&'static str, &'static str)> {
+    fn why_no_duration(&self) -> Option<(&'static str, &'static str)> {
         Some(("a restart takes no time", "remove `for`, or use `kill`"))
     }
 

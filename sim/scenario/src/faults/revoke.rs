@@ -3,11 +3,10 @@
 use core::time::Duration;
 
 use super::kind_keys::kind;
-use super::{Applied, Entry, FaultKind, Objection, Primitives, Surroundings, Target, lasting};
+use super::{Applied, Entry, FaultContext, FaultKind, Primitives, Target, ValidationError, active_fault};
 use crate::toml_file::keys::Type;
 use crate::toml_file::writer::text;
 
-/// See [`Revoke`].
 pub const ENTRY: Entry = Entry {
     key: kind(
         "revoke",
@@ -21,7 +20,7 @@ pub const ENTRY: Entry = Entry {
     drawn: &[],
 };
 
-/// Every login of a user fails.
+/// Makes every login of the named user fail.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Revoke(pub String);
 
@@ -38,8 +37,8 @@ impl FaultKind for Revoke {
         format!("revoke the credentials of {}", self.0)
     }
 
-    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
-        Objection::of(ENTRY.key.name, scenario.user_exists(&self.0))
+    fn problems(&self, _: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
+        ValidationError::of(ENTRY.key.name, scenario.user_exists(&self.0))
     }
 
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
@@ -48,7 +47,7 @@ impl FaultKind for Revoke {
         }
         let refused_before = world.refused_logins(&self.0);
         let (user, revoked) = (self.0.clone(), self.0.clone());
-        lasting::with_effect(
+        active_fault::with_effect(
             move |world| world.refused_logins(&user) > refused_before,
             move |world| world.end_revoke(&revoked),
         )

@@ -7,11 +7,11 @@ use sim_events::history::Effect;
 use super::acl_keys::{ACL, AclEntry};
 use super::kind_keys::{kind, weight};
 use super::{
-    Applied, Draw, Drawn, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target, Victims, lasting,
+    Applied, Draw, Entry, Fault, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims,
+    active_fault,
 };
 use crate::toml_file::keys::{Section, Type};
 
-/// See [`RevokeAcl`].
 pub const ENTRY: Entry = Entry {
     key: kind("revoke_acl", Type::Table(&SECTION), SECTION.meaning),
     allows: "sends, polls and commits fail with authorization errors, which clients do not retry. Members lose their \
@@ -23,7 +23,7 @@ pub const ENTRY: Entry = Entry {
         "{ user = \"*\", deny = [\"Create\"], cluster = true }",
     ],
     read: |value| Some(RevokeAcl(AclEntry::read(&value.table()?)).into()),
-    drawn: &[Drawn {
+    drawn: &[RandomFault {
         weight: weight("revoke_acl", "0", "delete a permission of `[authorizer]` for a while"),
         of: Victims::Others,
         draw,
@@ -36,7 +36,7 @@ const SECTION: Section = Section {
     ..ACL
 };
 
-/// These ACLs do not exist while the fault lasts.
+/// Deletes these ACLs while the fault is active.
 #[derive(Clone, PartialEq, Debug)]
 pub struct RevokeAcl(pub AclEntry);
 
@@ -54,20 +54,20 @@ impl FaultKind for RevokeAcl {
         format!("no longer {}", acls.join(", nor "))
     }
 
-    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
+    fn problems(&self, _: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
         let declared: Vec<_> = scenario.acls.iter().flat_map(AclEntry::acls).collect();
         let unknown = self.0.acls().into_iter().find(|acl| !declared.contains(acl));
         let unknown = unknown.map(|acl| {
-            Objection::new(
+            ValidationError::new(
                 ENTRY.key.name,
                 format!("there is no ACL to {acl}"),
                 "repeat an entry of `acls` in `[authorizer]`",
             )
         });
-        Vec::from_iter(self.0.objection(ENTRY.key.name).or(unknown))
+        Vec::from_iter(self.0.validation_error(ENTRY.key.name).or(unknown))
     }
 
-    /// Clients are held up as they are by a hidden topic, while the network and the disks work.
+    /// Denied requests block clients just as a missing topic does, while the network and the disks keep working.
     fn effect(&self, _: &dyn Primitives) -> Effect {
         Effect::WrongMetadata
     }
@@ -76,7 +76,7 @@ impl FaultKind for RevokeAcl {
         world.set_acls_revoked(self.0.acls(), true);
         let refused_before = world.refused_requests(&self.0.user);
         let (entry, acls) = (self.0.clone(), self.0.acls());
-        lasting::with_effect(
+        active_fault::with_effect(
             move |world| !entry.deny.is_empty() || world.refused_requests(&entry.user) > refused_before,
             move |world| world.set_acls_revoked(acls, false),
         )

@@ -7,13 +7,12 @@ use reports::units::show_duration;
 use super::kind_keys::kind;
 use super::stop::Stop;
 use super::stop_in_sync::StopInSync;
-use super::{Applied, Entry, Fault, FaultKind, Objection, PlannedFault, Primitives, Surroundings, Target};
+use super::{Applied, Entry, Fault, FaultContext, FaultKind, PlannedFault, Primitives, Target, ValidationError};
 use crate::toml_file::keys::Default::*;
 use crate::toml_file::keys::{Rule, Section, Type, key};
 use crate::toml_file::reader::{self, Table};
 use crate::toml_file::writer::{duration, text};
 
-/// See [`RollingRestart`].
 pub const ENTRY: Entry = Entry {
     key: kind("rolling_restart", Type::Table(&SECTION), SECTION.meaning),
     allows: "everything that `stop` allows, for each process in turn",
@@ -66,34 +65,33 @@ const SECTION: Section = Section {
     ],
 };
 
-/// Stops the programs of a group, or the brokers, one after the other, each for a while.
+/// Stops and restarts a group's programs, or the brokers, one at a time.
 #[derive(Clone, PartialEq, Debug)]
 pub struct RollingRestart {
-    /// Whose.
-    pub of: Rolling,
-    /// The time between the stops of two of them.
+    pub of: RestartScope,
+    /// The interval between two consecutive stops.
     pub every: Duration,
-    /// How long each is down, counted from when it is asked to end.
+    /// How long each process is down, counted from its shutdown request.
     pub down: Duration,
 }
 
-/// Who is restarted one after the other.
+/// The processes that a rolling restart covers.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Rolling {
-    /// The programs of the group with this name in the scenario.
+pub enum RestartScope {
+    /// The instances of the named group of workers or programs.
     Workers(String),
     /// All brokers, in order of their numbers.
     Brokers {
-        /// Each waits until every ISR is complete.
+        /// Whether each stop waits until every ISR is complete.
         wait_for_isr: bool,
     },
 }
 
 impl RollingRestart {
-    /// How many are restarted.
-    fn count(&self, scenario: &Surroundings) -> u32 {
+    /// The number of processes to restart.
+    fn count(&self, scenario: &FaultContext) -> u32 {
         match &self.of {
-            Rolling::Workers(name) => {
+            RestartScope::Workers(name) => {
                 let group = scenario
                     .workers
                     .iter()
@@ -101,17 +99,17 @@ impl RollingRestart {
                     .find(|group| group.name == *name);
                 group.map_or(0, |group| group.count)
             }
-            Rolling::Brokers { .. } => scenario.brokers,
+            RestartScope::Brokers { .. } => scenario.brokers,
         }
     }
 
-    /// The stop of the one with this number.
-    fn stop(&self, number: u32, scenario: &Surroundings) -> Fault {
+    /// The fault that stops the process with this number, counted from 1.
+    fn stop(&self, number: u32, scenario: &FaultContext) -> Fault {
         let broker = || Target::Broker(scenario.broker_ids[number as usize - 1]);
         match &self.of {
-            Rolling::Workers(name) => Stop(Target::Client(format!("{name}/{number}"))).into(),
-            Rolling::Brokers { wait_for_isr: true } => StopInSync(broker()).into(),
-            Rolling::Brokers { wait_for_isr: false } => Stop(broker()).into(),
+            RestartScope::Workers(name) => Stop(Target::Client(format!("{name}/{number}"))).into(),
+            RestartScope::Brokers { wait_for_isr: true } => StopInSync(broker()).into(),
+            RestartScope::Brokers { wait_for_isr: false } => Stop(broker()).into(),
         }
     }
 }
@@ -123,8 +121,8 @@ impl FaultKind for RollingRestart {
 
     fn write(&self) -> String {
         let of = match &self.of {
-            Rolling::Workers(workers) => format!("workers = {}", text(workers)),
-            Rolling::Brokers { wait_for_isr } => format!("brokers = true, wait_for_isr = {wait_for_isr}"),
+            RestartScope::Workers(workers) => format!("workers = {}", text(workers)),
+            RestartScope::Brokers { wait_for_isr } => format!("brokers = true, wait_for_isr = {wait_for_isr}"),
         };
         format!(
             "{{ {of}, every = {}, down = {} }}",
@@ -135,15 +133,15 @@ impl FaultKind for RollingRestart {
 
     fn text(&self, _: &dyn Fn(&Target) -> String) -> String {
         match &self.of {
-            Rolling::Workers(workers) => format!("rolling restart of {workers}"),
-            Rolling::Brokers { .. } => "rolling restart of the brokers".to_owned(),
+            RestartScope::Workers(workers) => format!("rolling restart of {workers}"),
+            RestartScope::Brokers { .. } => "rolling restart of the brokers".to_owned(),
         }
     }
 
-    fn problems(&self, at: Duration, scenario: &Surroundings) -> Vec<Objection> {
+    fn problems(&self, at: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
         let mut found = match &self.of {
-            Rolling::Workers(name) => Objection::of("rolling_restart.workers", scenario.workers_exist(name)),
-            Rolling::Brokers { .. } => Vec::new(),
+            RestartScope::Workers(name) => ValidationError::of("rolling_restart.workers", scenario.workers_exist(name)),
+            RestartScope::Brokers { .. } => Vec::new(),
         };
         let rounds = self.count(scenario).saturating_sub(1);
         let end = at + self.every * rounds + self.down;
@@ -152,7 +150,7 @@ impl FaultKind for RollingRestart {
                 "the rolling restart ends at {}, after the end of the scenario",
                 show_duration(end)
             );
-            found.push(Objection::new(
+            found.push(ValidationError::new(
                 ENTRY.key.name,
                 message,
                 "begin earlier, or restart faster",
@@ -161,19 +159,19 @@ impl FaultKind for RollingRestart {
         found
     }
 
-    fn takes_no_time(&self) -> Option<(&'static str, &'static str)> {
+    fn why_no_duration(&self) -> Option<(&'static str, &'static str)> {
         Some(("a rolling restart has its own times", "remove `for`"))
     }
 
-    /// One broker after the other.
+    /// Only one broker is down at a time.
     fn affects(&self, _: u32) -> (u32, Vec<Target>) {
         match self.of {
-            Rolling::Brokers { .. } => (1, Vec::new()),
-            Rolling::Workers(_) => (0, Vec::new()),
+            RestartScope::Brokers { .. } => (1, Vec::new()),
+            RestartScope::Workers(_) => (0, Vec::new()),
         }
     }
 
-    fn series(&self, at: Duration, scenario: &Surroundings) -> Option<Vec<PlannedFault>> {
+    fn series(&self, at: Duration, scenario: &FaultContext) -> Option<Vec<PlannedFault>> {
         let stop = |number: u32| {
             let at = at.saturating_add(self.every.saturating_mul(number - 1));
             PlannedFault::once(at, Some(at.saturating_add(self.down)), self.stop(number, scenario))
@@ -188,7 +186,7 @@ impl FaultKind for RollingRestart {
 
 fn read(value: &reader::Value<'_>) -> Option<Fault> {
     let table = value.table()?;
-    let of = rolling(&table);
+    let of = read_scope(&table);
     let time = |name: &str, default| table.get(name).map_or(Some(default), |value| value.duration());
     let every = time("every", Duration::from_secs(10));
     let down = time("down", Duration::from_secs(2));
@@ -200,8 +198,8 @@ fn read(value: &reader::Value<'_>) -> Option<Fault> {
     Some(restart.into())
 }
 
-/// Who is restarted one after the other: workers or brokers.
-fn rolling(table: &Table<'_>) -> Option<Rolling> {
+/// Reads whether the restart covers workers or brokers.
+fn read_scope(table: &Table<'_>) -> Option<RestartScope> {
     let workers = table.get("workers").map(|value| value.text().map(str::to_owned));
     let brokers = table.get("brokers").map(|value| value.boolean());
     let wait_for_isr = table.get("wait_for_isr");
@@ -213,11 +211,11 @@ fn rolling(table: &Table<'_>) -> Option<Rolling> {
                     "remove `wait_for_isr`, or write `brokers = true`",
                 );
             }
-            name.map(Rolling::Workers)
+            name.map(RestartScope::Workers)
         }
         (None, Some(Some(true))) => {
             let wait_for_isr = wait_for_isr.map_or(Some(true), |value| value.boolean())?;
-            Some(Rolling::Brokers { wait_for_isr })
+            Some(RestartScope::Brokers { wait_for_isr })
         }
         (_, Some(None)) => None,
         (Some(_), Some(_)) => {

@@ -1,6 +1,6 @@
-//! The partitions that an operator's command is about.
+//! The partitions that an admin command applies to.
 
-use super::{Objection, Surroundings};
+use super::{FaultContext, ValidationError};
 use crate::toml_file::keys::{Default::Words, Key, Type, key};
 use crate::toml_file::reader::Table;
 use crate::toml_file::writer::{Written, text};
@@ -12,19 +12,18 @@ pub(super) const PARTITION: Key = key(
     "which partition of `topic`",
 );
 
-/// Some partitions of a cluster.
+/// A selection of partitions.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Scope {
-    /// Those of all topics.
+    /// All partitions of all topics.
     All,
-    /// Those of one topic.
+    /// All partitions of one topic.
     Topic(String),
     /// One partition of a topic.
     Partition(String, i32),
 }
 
 impl Scope {
-    /// Whether it has this partition.
     pub fn contains(&self, topic: &str, partition: i32) -> bool {
         match self {
             Scope::All => true,
@@ -61,13 +60,13 @@ impl Scope {
         }
     }
 
-    /// The objections to a scope in the table of `fault`.
-    pub(super) fn problems(&self, fault: &str, scenario: &Surroundings) -> Vec<Objection> {
+    /// Validates that the topic or partition exists. `fault` is the fault's key, for the error's path.
+    pub(super) fn problems(&self, fault: &str, scenario: &FaultContext) -> Vec<ValidationError> {
         let exists = match self {
             Scope::All => Ok(()),
             Scope::Topic(topic) => scenario.partition_exists(topic, 0),
             Scope::Partition(topic, partition) => scenario.partition_exists(topic, *partition),
         };
-        Objection::of(format!("{fault}.topic"), exists)
+        ValidationError::of(format!("{fault}.topic"), exists)
     }
 }

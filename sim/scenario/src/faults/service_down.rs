@@ -3,11 +3,12 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims, lasting};
+use super::{
+    Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims, active_fault,
+};
 use crate::toml_file::keys::Type;
 use crate::toml_file::writer::text;
 
-/// See [`ServiceDown`].
 pub const ENTRY: Entry = Entry {
     key: kind(
         "service_down",
@@ -18,14 +19,14 @@ pub const ENTRY: Entry = Entry {
              records with the same key (`retry-key-order`)",
     examples: &["\"ledger\""],
     read: |value| Some(ServiceDown(value.text()?.to_owned()).into()),
-    drawn: &[Drawn {
+    drawn: &[RandomFault {
         weight: weight("service_down", "0", "let a service refuse all calls for a while"),
         of: Victims::Workers,
         draw: |draw| Some(ServiceDown(draw.one_of(&draw.scenario.services)?).into()),
     }],
 };
 
-/// Every call of a service fails without effect.
+/// Makes every call to the named service fail without side effects.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ServiceDown(pub String);
 
@@ -42,8 +43,8 @@ impl FaultKind for ServiceDown {
         format!("service {} down", self.0)
     }
 
-    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
-        Objection::of(ENTRY.key.name, scenario.service_exists(&self.0))
+    fn problems(&self, _: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
+        ValidationError::of(ENTRY.key.name, scenario.service_exists(&self.0))
     }
 
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
@@ -51,7 +52,7 @@ impl FaultKind for ServiceDown {
             return Applied::Nothing;
         };
         let (service, closed) = (self.0.clone(), self.0.clone());
-        lasting::with_effect(
+        active_fault::with_effect(
             move |world| world.refused(&service) > refused_before,
             move |world| world.open_service(&closed),
         )

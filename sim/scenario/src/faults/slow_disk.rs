@@ -3,10 +3,12 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims, lasting, slowed};
+use super::{
+    Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims, active_fault,
+    slowdown,
+};
 use crate::toml_file::keys::{Section, Type};
 
-/// See [`SlowDisk`].
 pub const ENTRY: Entry = Entry {
     key: kind(
         "slow_disk",
@@ -16,12 +18,12 @@ pub const ENTRY: Entry = Entry {
     allows: "no anomaly by itself: a slow disk only causes delay. If the leader is replaced as a result, everything \
              that `pause` allows",
     examples: &["{ target = \"all\", factor = 20 }"],
-    read: |value| slowed::read(value).map(|(target, factor)| SlowDisk(target, factor).into()),
-    drawn: &[Drawn {
+    read: |value| slowdown::read(value).map(|(target, factor)| SlowDisk(target, factor).into()),
+    drawn: &[RandomFault {
         weight: weight("slow_disk", "1", "slow a disk down, 2 to 100 times"),
         of: Victims::Nodes,
         draw: |draw| {
-            let factor = libm::exp2(1.0 + draw.degree * 5.6);
+            let factor = libm::exp2(1.0 + draw.severity * 5.6);
             draw.node().map(|node| SlowDisk(node, factor).into())
         },
     }],
@@ -31,10 +33,10 @@ const SECTION: Section = Section {
     name: "faults.slow_disk",
     meaning: "slows the disk of a node or a real program down by a factor",
     rules: &[],
-    keys: &slowed::keys("the node"),
+    keys: &slowdown::keys("the node"),
 };
 
-/// The disk takes this many times as long, until the fault ends.
+/// Multiplies the latency of the target's disk by a factor until the fault ends.
 #[derive(Clone, PartialEq, Debug)]
 pub struct SlowDisk(pub Target, pub f64);
 
@@ -44,7 +46,7 @@ impl FaultKind for SlowDisk {
     }
 
     fn write(&self) -> String {
-        slowed::write(&self.0, self.1)
+        slowdown::write(&self.0, self.1)
     }
 
     fn text(&self, name: &dyn Fn(&Target) -> String) -> String {
@@ -52,15 +54,15 @@ impl FaultKind for SlowDisk {
     }
 
     fn targets(&self) -> Vec<(String, &Target)> {
-        vec![(slowed::path(&ENTRY), &self.0)]
+        vec![(slowdown::path(&ENTRY), &self.0)]
     }
 
-    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
-        Objection::of(slowed::path(&ENTRY), scenario.has_disk_or_state(&self.0))
+    fn problems(&self, _: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
+        ValidationError::of(slowdown::path(&ENTRY), scenario.has_disk_or_state(&self.0))
     }
 
-    fn never_fires(&self, scenario: &Surroundings) -> Option<String> {
-        slowed::never_fires(self.1).or_else(|| scenario.too_few_replicas(&self.0))
+    fn never_fires(&self, scenario: &FaultContext) -> Option<String> {
+        slowdown::never_fires(self.1).or_else(|| scenario.too_few_replicas(&self.0))
     }
 
     fn needs(&self) -> Option<&Target> {
@@ -73,6 +75,6 @@ impl FaultKind for SlowDisk {
             world.slow_disk(*node, self.1);
         }
         let factor = self.1;
-        lasting::on_nodes(nodes, move |world, node| world.end_slow_disk(node, factor))
+        active_fault::on_nodes(nodes, move |world, node| world.end_slow_disk(node, factor))
     }
 }

@@ -3,21 +3,23 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims, lasting, slowed};
+use super::{
+    Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims, active_fault,
+    slowdown,
+};
 use crate::toml_file::keys::{Section, Type};
 
-/// See [`SlowProgram`].
 pub const ENTRY: Entry = Entry {
     key: kind("slow_program", Type::Table(&SECTION), SECTION.meaning),
     allows: "a worker that takes longer than `max.poll.interval.ms` to process a poll loses its partitions, and \
              other members process its records again (`reprocessed`). A group that falls behind its input is \
              reported as `overload`",
     examples: &["{ target = \"client billing/1\", factor = 10 }"],
-    read: |value| slowed::read(value).map(|(target, factor)| SlowProgram(target, factor).into()),
-    drawn: &[Drawn {
+    read: |value| slowdown::read(value).map(|(target, factor)| SlowProgram(target, factor).into()),
+    drawn: &[RandomFault {
         weight: weight("slow_worker", "0", "make a worker up to 50 times slower"),
         of: Victims::Workers,
-        draw: |draw| Some(SlowProgram(draw.worker()?, libm::round(2.0 + 48.0 * draw.degree)).into()),
+        draw: |draw| Some(SlowProgram(draw.worker()?, libm::round(2.0 + 48.0 * draw.severity)).into()),
     }],
 };
 
@@ -26,10 +28,10 @@ const SECTION: Section = Section {
     meaning: "slows a worker's processing of each record down by a factor; of overlapping faults, the largest factor \
               applies",
     rules: &[],
-    keys: &slowed::keys("which worker"),
+    keys: &slowdown::keys("which worker"),
 };
 
-/// The work of a program takes this many times as long.
+/// Multiplies the target's processing time by a factor.
 #[derive(Clone, PartialEq, Debug)]
 pub struct SlowProgram(pub Target, pub f64);
 
@@ -39,7 +41,7 @@ impl FaultKind for SlowProgram {
     }
 
     fn write(&self) -> String {
-        slowed::write(&self.0, self.1)
+        slowdown::write(&self.0, self.1)
     }
 
     fn text(&self, name: &dyn Fn(&Target) -> String) -> String {
@@ -47,17 +49,17 @@ impl FaultKind for SlowProgram {
     }
 
     fn targets(&self) -> Vec<(String, &Target)> {
-        vec![(slowed::path(&ENTRY), &self.0)]
+        vec![(slowdown::path(&ENTRY), &self.0)]
     }
 
-    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
+    fn problems(&self, _: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
         let why = "Trial cannot slow down its code";
         let is_simulated = scenario.is_simulated(&self.0, why, "use `pause`, or `link` with a `delay`");
-        Objection::of(slowed::path(&ENTRY), is_simulated.and(scenario.is_worker(&self.0)))
+        ValidationError::of(slowdown::path(&ENTRY), is_simulated.and(scenario.is_worker(&self.0)))
     }
 
-    fn never_fires(&self, _: &Surroundings) -> Option<String> {
-        slowed::never_fires(self.1)
+    fn never_fires(&self, _: &FaultContext) -> Option<String> {
+        slowdown::never_fires(self.1)
     }
 
     fn needs(&self) -> Option<&Target> {
@@ -74,6 +76,6 @@ impl FaultKind for SlowProgram {
             world.slow_program(*node, self.1);
         }
         let factor = self.1;
-        lasting::on_nodes(nodes, move |world, node| world.end_slow_program(node, factor))
+        active_fault::on_nodes(nodes, move |world, node| world.end_slow_program(node, factor))
     }
 }

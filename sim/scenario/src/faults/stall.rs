@@ -1,14 +1,13 @@
-//! `stall`: the threads of a real program are held for a moment, each by itself.
+//! `stall`: briefly pauses individual threads of a real program.
 
 use core::time::Duration;
 
 use super::exchanges::is_program;
 use super::kind_keys::kind;
-use super::{Applied, Entry, FaultKind, Objection, Primitives, Surroundings, Target, lasting};
+use super::{Applied, Entry, FaultContext, FaultKind, Primitives, Target, ValidationError, active_fault};
 use crate::toml_file::keys::Type;
 use crate::toml_file::section::section;
 
-/// See [`Stall`].
 pub const ENTRY: Entry = Entry {
     key: kind("stall", Type::Table(&SECTION), SECTION.meaning),
     allows: "the program is slower. If stalls add up to its session timeout, it loses its partitions, as with `pause`",
@@ -34,10 +33,10 @@ section! {
 }
 
 impl Stall {
-    /// The default of `longest`: beyond the gap between two records of a light load, and far below a session timeout.
+    /// The default of `longest`. It exceeds the gap between two records under light load, and is far below a session
+    /// timeout.
     pub const LONGEST: Duration = Duration::from_millis(200);
 
-    /// See the fields.
     pub fn new(target: Target, longest: Duration) -> Stall {
         Stall { target, longest }
     }
@@ -60,17 +59,17 @@ impl FaultKind for Stall {
         vec![("stall.target".to_owned(), &self.target)]
     }
 
-    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
+    fn problems(&self, _: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
         let has_threads =
             |target: &Target| matches!(target, Target::Client(name) if is_program(scenario, name).is_ok());
         match self.target.each().iter().find(|target| !has_threads(target)) {
-            // A name that does not exist has its own error.
-            Some(other) if scenario.target_exists(other).is_ok() => vec![Objection::new(
+            // A target that does not exist is reported elsewhere.
+            Some(other) if scenario.target_exists(other).is_ok() => vec![ValidationError::new(
                 "stall.target",
                 format!("`{other}` is not one of the `[[programs]]`, so it has no threads to stall"),
                 "use `pause`, which freezes the whole process",
             )],
-            None if !scenario.has_virtual_time => vec![Objection::new(
+            None if !scenario.has_virtual_time => vec![ValidationError::new(
                 "stall",
                 "in real time, Trial does not schedule a program's threads",
                 "set `time = \"virtual\"`, or `pause` the program instead",
@@ -89,6 +88,6 @@ impl FaultKind for Stall {
             world.set_stalls(*node, self.longest, true);
         }
         let longest = self.longest;
-        lasting::on_nodes(nodes, move |world, node| world.set_stalls(node, longest, false))
+        active_fault::on_nodes(nodes, move |world, node| world.set_stalls(node, longest, false))
     }
 }

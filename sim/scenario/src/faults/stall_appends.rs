@@ -4,11 +4,11 @@ use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
 use super::{
-    Applied, Drawn, Entry, FaultKind, Lasting, Node, Objection, Primitives, Surroundings, Target, Victims, target,
+    ActiveFault, Applied, Entry, FaultContext, FaultKind, Node, Primitives, RandomFault, Target, ValidationError,
+    Victims, target,
 };
 use crate::toml_file::keys::Type;
 
-/// See [`StallAppends`].
 pub const ENTRY: Entry = Entry {
     key: kind(
         "stall_appends",
@@ -21,7 +21,7 @@ pub const ENTRY: Entry = Entry {
              idempotence is a `duplicate`",
     examples: &["\"broker 2\""],
     read: |value| target::read(value).map(|target| StallAppends(target).into()),
-    drawn: &[Drawn {
+    drawn: &[RandomFault {
         weight: weight("stall_appends", "0", "make a node's appends wait for a while"),
         of: Victims::Nodes,
         draw: |draw| draw.node().map(|node| StallAppends(node).into()),
@@ -33,7 +33,6 @@ pub const ENTRY: Entry = Entry {
 pub struct StallAppends(pub Target);
 
 impl StallAppends {
-    /// The fault for these nodes.
     pub fn new(target: Target) -> StallAppends {
         StallAppends(target)
     }
@@ -52,8 +51,8 @@ impl FaultKind for StallAppends {
         Some(&self.0)
     }
 
-    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
-        Objection::of(ENTRY.key.name, scenario.has_disk(&self.0))
+    fn problems(&self, _: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
+        ValidationError::of(ENTRY.key.name, scenario.has_disk(&self.0))
     }
 
     fn needs(&self) -> Option<&Target> {
@@ -62,7 +61,7 @@ impl FaultKind for StallAppends {
 
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
         let mut nodes = world.resolve(&self.0);
-        // A zone also has clients.
+        // A zone can resolve to clients too.
         nodes.retain(|node| *node < world.servers());
         if nodes.is_empty() {
             return Applied::Nothing;
@@ -71,13 +70,13 @@ impl FaultKind for StallAppends {
             world.block_disk(*node);
             world.stall_appends(*node);
         }
-        Applied::Lasting(Box::new(Stalled(nodes)))
+        Applied::ActiveFault(Box::new(Stalled(nodes)))
     }
 }
 
 struct Stalled(Vec<Node>);
 
-impl Lasting for Stalled {
+impl ActiveFault for Stalled {
     fn has_effect(&self, world: &dyn Primitives) -> bool {
         self.0.iter().any(|node| world.has_stalled(*node))
     }

@@ -4,14 +4,14 @@ use core::time::Duration;
 
 use broker_core::protocol::ApiKey;
 
+use super::active_fault::filtering;
 use super::kind_keys::kind;
-use super::lasting::filtering;
 use super::{
-    Applied, Entry, Fate, FaultKind, Filter, Node, Objection, Passing, Primitives, Surroundings, Target, target,
+    Applied, Disposition, Entry, FaultContext, FaultKind, Filter, Node, PassingMessage, Primitives, Target,
+    ValidationError, target,
 };
 use crate::toml_file::keys::Type;
 
-/// See [`StallFetches`].
 pub const ENTRY: Entry = Entry {
     key: kind(
         "stall_fetches",
@@ -25,12 +25,12 @@ pub const ENTRY: Entry = Entry {
     drawn: &[],
 };
 
-/// Unlike a `hold`, it does not block the lookups that precede a restore on the same connections.
+/// Holds a client's Fetch requests. Unlike `hold`, this does not block other requests on the same connections, such as
+/// the lookups before a state restore.
 #[derive(Clone, PartialEq, Debug)]
 pub struct StallFetches(pub Target);
 
 impl StallFetches {
-    /// Stalls the fetches of these clients.
     pub fn new(clients: Target) -> StallFetches {
         StallFetches(clients)
     }
@@ -53,11 +53,11 @@ impl FaultKind for StallFetches {
         format!("stall the fetches of {}", name(&self.0))
     }
 
-    fn problems(&self, _: Duration, _: &Surroundings) -> Vec<Objection> {
+    fn problems(&self, _: Duration, _: &FaultContext) -> Vec<ValidationError> {
         let servers = self.0.each().iter().filter(|target| !target.is_client());
         let hint = "name a client, or use `hold` for the fetches of a follower";
-        let objection = |server| Objection::new("stall_fetches", format!("`{server}` is not a client"), hint);
-        servers.map(objection).collect()
+        let error = |server| ValidationError::new("stall_fetches", format!("`{server}` is not a client"), hint);
+        servers.map(error).collect()
     }
 
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
@@ -72,11 +72,11 @@ struct Stalling {
 }
 
 impl Filter for Stalling {
-    fn pass(&mut self, message: &mut Passing<'_>) -> Fate {
+    fn pass(&mut self, message: &mut PassingMessage<'_>) -> Disposition {
         if !message.is_held && message.api == ApiKey::Fetch && self.clients.contains(&message.from) {
-            Fate::Held
+            Disposition::Held
         } else {
-            Fate::Sent
+            Disposition::Sent
         }
     }
 

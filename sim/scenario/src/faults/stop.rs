@@ -2,12 +2,13 @@
 
 use core::time::Duration;
 
+use super::active_fault::keep_down;
 use super::kind_keys::{kind, weight};
-use super::lasting::keep_down;
-use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims, target};
+use super::{
+    Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims, target,
+};
 use crate::toml_file::keys::Type;
 
-/// See [`Stop`].
 pub const ENTRY: Entry = Entry {
     key: kind(
         "stop",
@@ -21,7 +22,7 @@ pub const ENTRY: Entry = Entry {
     examples: &["\"client billing/2\""],
     read: |value| target::read(value).map(|target| Stop(target).into()),
     drawn: &[
-        Drawn {
+        RandomFault {
             weight: weight(
                 "stop",
                 "0",
@@ -30,7 +31,7 @@ pub const ENTRY: Entry = Entry {
             of: Victims::Nodes,
             draw: |draw| draw.node().map(|node| Stop(node).into()),
         },
-        Drawn {
+        RandomFault {
             weight: weight(
                 "stop_worker",
                 "0",
@@ -59,9 +60,9 @@ impl FaultKind for Stop {
         Some(&self.0)
     }
 
-    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
+    fn problems(&self, _: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
         match self.0 {
-            Target::Client(_) => Objection::of(ENTRY.key.name, scenario.is_worker(&self.0)),
+            Target::Client(_) => ValidationError::of(ENTRY.key.name, scenario.is_worker(&self.0)),
             _ => Vec::new(),
         }
     }
@@ -75,13 +76,13 @@ impl FaultKind for Stop {
     }
 }
 
-/// Asks those that are alive, and keeps them down once they have ended.
+/// Asks the target's live processes to shut down, and keeps them down once they have exited.
 pub(super) fn stop(world: &mut dyn Primitives, target: &Target) -> Applied {
     let nodes = world.alive(target);
-    let asked = nodes.clone();
+    let stopping = nodes.clone();
     let applied = keep_down(world, nodes);
-    for node in asked {
-        world.ask_to_stop(node);
+    for node in stopping {
+        world.request_stop(node);
     }
     applied
 }

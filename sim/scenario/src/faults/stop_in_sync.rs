@@ -1,13 +1,14 @@
-//! `stop_in_sync`: a server is asked to shut down gracefully once nothing else is wrong.
+//! `stop_in_sync`: shuts a server down gracefully once the cluster is healthy.
 
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
 use super::stop::stop;
-use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims, target};
+use super::{
+    Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims, target,
+};
 use crate::toml_file::keys::Type;
 
-/// See [`StopInSync`].
 pub const ENTRY: Entry = Entry {
     key: kind(
         "stop_in_sync",
@@ -17,15 +18,15 @@ pub const ENTRY: Entry = Entry {
     allows: "everything that `stop` allows",
     examples: &["\"leader of orders/0\""],
     read: |value| target::read(value).map(|target| StopInSync(target).into()),
-    drawn: &[Drawn {
+    drawn: &[RandomFault {
         weight: weight("stop_in_sync", "0", "stop a node once no partition is under-replicated"),
         of: Victims::Nodes,
         draw: |draw| Some(StopInSync(draw.node()?).into()),
     }],
 };
 
-/// Asks a broker or controller to shut down gracefully as soon as no server is down or about to be, and every ISR is
-/// complete. The fault lasts as long as it would have from its time on.
+/// Asks a broker or controller to shut down gracefully as soon as no server is down or stopping, and every ISR is
+/// complete. The wait does not shorten the fault.
 #[derive(Clone, PartialEq, Debug)]
 pub struct StopInSync(pub Target);
 
@@ -42,9 +43,9 @@ impl FaultKind for StopInSync {
         Some(&self.0)
     }
 
-    fn problems(&self, _: Duration, _: &Surroundings) -> Vec<Objection> {
+    fn problems(&self, _: Duration, _: &FaultContext) -> Vec<ValidationError> {
         match self.0 {
-            Target::Client(_) => vec![Objection::new(
+            Target::Client(_) => vec![ValidationError::new(
                 ENTRY.key.name,
                 format!("`{}` is no broker", self.0),
                 "a program waits for no ISR: use `stop`",

@@ -1,12 +1,14 @@
-//! `stuck_disk`: a disk does not answer.
+//! `stuck_disk`: a disk hangs.
 
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims, lasting, target};
+use super::{
+    Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims, active_fault,
+    target,
+};
 use crate::toml_file::keys::Type;
 
-/// See [`StuckDisk`].
 pub const ENTRY: Entry = Entry {
     key: kind(
         "stuck_disk",
@@ -18,14 +20,14 @@ pub const ENTRY: Entry = Entry {
     allows: "no anomaly by itself: requests that wait for the disk are not acknowledged",
     examples: &["\"broker 2\""],
     read: |value| target::read(value).map(|target| StuckDisk(target).into()),
-    drawn: &[Drawn {
+    drawn: &[RandomFault {
         weight: weight("stuck_disk", "0", "make a node's disk hang for a while"),
         of: Victims::Nodes,
         draw: |draw| draw.node().map(|node| StuckDisk(node).into()),
     }],
 };
 
-/// The disk answers nothing until the fault ends.
+/// Keeps the disk from completing any operation until the fault ends.
 #[derive(Clone, PartialEq, Debug)]
 pub struct StuckDisk(pub Target);
 
@@ -42,8 +44,8 @@ impl FaultKind for StuckDisk {
         Some(&self.0)
     }
 
-    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
-        Objection::of(ENTRY.key.name, scenario.has_disk_or_state(&self.0))
+    fn problems(&self, _: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
+        ValidationError::of(ENTRY.key.name, scenario.has_disk_or_state(&self.0))
     }
 
     fn needs(&self) -> Option<&Target> {
@@ -58,6 +60,6 @@ impl FaultKind for StuckDisk {
         for node in &nodes {
             world.block_disk(*node);
         }
-        lasting::on_nodes(nodes, |world, node| world.end_block_disk(node))
+        active_fault::on_nodes(nodes, |world, node| world.end_block_disk(node))
     }
 }

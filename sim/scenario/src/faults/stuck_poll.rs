@@ -5,10 +5,12 @@ use core::time::Duration;
 use sim_events::history::Effect;
 
 use super::kind_keys::{kind, weight};
-use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims, lasting, target};
+use super::{
+    Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims, active_fault,
+    target,
+};
 use crate::toml_file::keys::Type;
 
-/// See [`StuckPoll`].
 pub const ENTRY: Entry = Entry {
     key: kind(
         "stuck_poll",
@@ -19,14 +21,14 @@ pub const ENTRY: Entry = Entry {
              process its records again (`reprocessed`)",
     examples: &["\"client billing/1\""],
     read: |value| target::read(value).map(|target| StuckPoll(target).into()),
-    drawn: &[Drawn {
+    drawn: &[RandomFault {
         weight: weight("stuck_poll", "0", "keep a worker from polling for a while"),
         of: Victims::Workers,
         draw: |draw| Some(StuckPoll(draw.worker()?).into()),
     }],
 };
 
-/// A program is paused while its libraries live on: heartbeats go out, and nobody polls.
+/// Pauses a program but not its client library, so that heartbeats continue while nothing polls.
 #[derive(Clone, PartialEq, Debug)]
 pub struct StuckPoll(pub Target);
 
@@ -43,10 +45,10 @@ impl FaultKind for StuckPoll {
         Some(&self.0)
     }
 
-    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
+    fn problems(&self, _: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
         let why = "Trial cannot block its poll loop and leave its heartbeats running";
         let is_simulated = scenario.is_simulated(&self.0, why, "use `pause`, which freezes the whole process");
-        Objection::of(ENTRY.key.name, is_simulated.and(scenario.is_worker(&self.0)))
+        ValidationError::of(ENTRY.key.name, is_simulated.and(scenario.is_worker(&self.0)))
     }
 
     fn needs(&self) -> Option<&Target> {
@@ -64,7 +66,7 @@ impl FaultKind for StuckPoll {
             return Applied::Nothing;
         }
         let runs = Vec::from_iter(nodes.into_iter().map(|node| (node, world.hold_program(node))));
-        lasting::until(move |world| {
+        active_fault::until(move |world| {
             for (node, run) in runs {
                 world.release_program(node, run);
             }

@@ -1,4 +1,4 @@
-//! Which nodes a fault affects: how targets are written and read.
+//! The targets of faults, and their text form.
 
 use core::fmt;
 
@@ -8,41 +8,42 @@ use crate::toml_file::reader::Value;
 use crate::toml_file::section::Field;
 use crate::toml_file::writer::text;
 
-/// The metadata log, whose leader is the active controller and whose followers stand by.
+/// The metadata partition. Its leader is the active controller, and its followers are the standby controllers.
 const METADATA: &str = "__cluster_metadata/0";
 
-/// The client that stands for the command of `--exec`, and for all clients of `trial serve`. It has no number.
+/// The client name for the command of `--exec` and for all clients of `trial serve`. It takes no instance number.
 pub const EXTERNAL: &str = "external";
 
-/// Who is meant, decided when the fault begins.
+/// The nodes that a fault affects, resolved when the fault begins.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Hash)]
 pub enum Target {
-    /// A broker by number, from 1.
+    /// A broker by its id.
     Broker(u32),
     /// A dedicated controller by number, from 1.
     ControllerNode(u32),
     /// The leader of a partition.
     LeaderOf(String, i32),
-    /// Some follower of a partition, the one with the lowest number that runs.
+    /// The running follower of a partition that has the lowest id.
     FollowerOf(String, i32),
-    /// Another one: while one is down the running follower with the lowest number, else the one with the next number after
-    /// [`Target::FollowerOf`].
+    /// A second follower of a partition: the next after [`Target::FollowerOf`] or, while a follower is down, the
+    /// running one with the lowest id.
     AnotherFollowerOf(String, i32),
     /// The active controller.
     Controller,
-    /// A voter of the metadata quorum that is not the active controller, the one with the lowest number that runs.
+    /// The running voter of the metadata quorum that has the lowest id and is not the active controller.
     StandbyController,
     /// Every broker and controller.
     #[default]
     All,
     /// The coordinator of a consumer group.
     CoordinatorOf(String),
-    /// A client program by its name in the scenario (`<name>/<index>`, index from 1): all of its clients. Or
-    /// `<name>/*` for all programs of that name, or [`EXTERNAL`].
+    /// All clients of one program instance, written `<name>/<index>` with the index from 1. `<name>/*` means all
+    /// instances, and [`EXTERNAL`] the external clients.
     Client(String),
-    /// Some broker, drawn from the seed when the fault begins. Those with different numbers, from 0, are different brokers.
+    /// A random broker, drawn from the seed when the fault begins. Different numbers, counted from 0, denote different
+    /// brokers.
     AnyBroker(u32),
-    /// All of these; none is such a list itself.
+    /// A list of targets, which is never nested.
     Several(Vec<Target>),
     /// The coordinator of a transactional id.
     TransactionCoordinatorOf(String),
@@ -70,8 +71,8 @@ impl fmt::Display for Target {
             Target::AnyBroker(0) => f.write_str("any broker"),
             Target::AnyBroker(_) => f.write_str("another broker"),
             Target::Several(targets) => {
-                for (place, target) in targets.iter().enumerate() {
-                    let before = if place == 0 { "" } else { " and " };
+                for (part, target) in targets.iter().enumerate() {
+                    let before = if part == 0 { "" } else { " and " };
                     write!(f, "{before}{target}")?;
                 }
                 Ok(())
@@ -93,7 +94,7 @@ impl Target {
         matches!(self, Target::Client(_))
     }
 
-    /// Whether it is the program with this name and number, or all programs of its name.
+    /// Whether this target names the program instance, directly or with `<name>/*`.
     pub fn names_program(&self, instance: &str) -> bool {
         let Target::Client(name) = self else { return false };
         name == instance || name.strip_suffix('*').is_some_and(|group| instance.starts_with(group))
@@ -104,7 +105,7 @@ impl Target {
     }
 }
 
-/// How targets are written, and which nodes they mean when the fault begins.
+/// Help text: an example of each form of target, and its meaning.
 pub const TARGETS: [(&str, &str); 17] = [
     ("broker 2", "a broker by its id"),
     ("controller 1", "a dedicated controller by number, from 1"),
@@ -203,7 +204,7 @@ fn read_text(value: &Value<'_>) -> Option<Target> {
     target
 }
 
-/// Reads a target as [`Target`]'s `Display` writes it; articles may be left out.
+/// Parses the `Display` form of a [`Target`]. The articles "a" and "the" are optional.
 pub fn parse(text: &str) -> Option<Target> {
     let mut words: Vec<&str> = Vec::new();
     let mut rest = text.trim_start();
@@ -214,7 +215,7 @@ pub fn parse(text: &str) -> Option<Target> {
         }
         let word = &rest[..length];
         rest = rest[length..].trim_start();
-        // A zone may well be called `a`.
+        // Skip articles, except after `zone`, since a zone may be called `a`.
         if !matches!(word, "the" | "a") || matches!(words[..], ["zone"] | [.., "and", "zone"]) {
             words.push(word);
         }
@@ -223,7 +224,7 @@ pub fn parse(text: &str) -> Option<Target> {
     targets.collect::<Option<_>>().map(several)
 }
 
-/// All of these as one target, in which no random broker is named twice.
+/// Combines targets into one, renumbering random brokers so that they are distinct.
 fn several(mut targets: Vec<Target>) -> Target {
     let mut next = 0;
     for target in &mut targets {
@@ -239,8 +240,8 @@ fn several(mut targets: Vec<Target>) -> Target {
 }
 
 fn parse_one(words: &[&str]) -> Option<Target> {
-    let partition = |place: &str| {
-        let (topic, partition) = place.rsplit_once('/')?;
+    let partition = |part: &str| {
+        let (topic, partition) = part.rsplit_once('/')?;
         let partition: u16 = partition.parse().ok()?;
         Some((topic.to_owned(), i32::from(partition)))
     };
@@ -256,11 +257,11 @@ fn parse_one(words: &[&str]) -> Option<Target> {
             number.parse().ok().filter(|number| *number > 0)?,
         )),
         ["broker", id] => Some(Target::Broker(id.parse().ok()?)),
-        ["leader", "of", place] => partition(place).map(|(topic, partition)| Target::LeaderOf(topic, partition)),
-        ["another", "follower", "of", place] => {
-            partition(place).map(|(topic, partition)| Target::AnotherFollowerOf(topic, partition))
+        ["leader", "of", part] => partition(part).map(|(topic, partition)| Target::LeaderOf(topic, partition)),
+        ["another", "follower", "of", part] => {
+            partition(part).map(|(topic, partition)| Target::AnotherFollowerOf(topic, partition))
         }
-        ["follower", "of", place] => partition(place).map(|(topic, partition)| Target::FollowerOf(topic, partition)),
+        ["follower", "of", part] => partition(part).map(|(topic, partition)| Target::FollowerOf(topic, partition)),
         ["coordinator", "of", group @ ..] => id(group).map(Target::CoordinatorOf),
         ["transaction", "coordinator", "of", producer @ ..] => id(producer).map(Target::TransactionCoordinatorOf),
         ["client", EXTERNAL] => Some(Target::Client(EXTERNAL.to_owned())),
@@ -276,40 +277,40 @@ fn parse_one(words: &[&str]) -> Option<Target> {
     }
 }
 
-/// A regular expression (ECMA-262) of what [`parse`] reads.
+/// A regular expression (ECMA-262) for the texts that [`parse`] accepts.
 pub fn pattern() -> String {
     const NUMBER: &str = r"\+?0*[1-9][0-9]*";
-    const PLACE: &str = r"\S*/\+?[0-9]+";
+    const PARTITION: &str = r"\S*/\+?[0-9]+";
     const ID: &str = r#"("([^"\\]|\\.)*"|(?!(the|a)(\s|$))\S+( (?!(the|a|and)(\s|$))\S+)*)"#;
     let forms = [
         &["(all|(any|another) broker|random)"][..],
         &["(standby )?controller"],
         &["controller", NUMBER],
         &["broker", r"\+?[0-9]+"],
-        &["(leader|(another )?follower)", "of", PLACE],
+        &["(leader|(another )?follower)", "of", PARTITION],
         &["(transaction )?coordinator", "of", ID],
         &["client", &format!(r"(\S+/({NUMBER}|\*)|{EXTERNAL})")],
     ];
     let forms = forms.map(|words| words.join(" "));
-    // Articles may stand between any two words.
+    // Articles may appear between any two words.
     let spaced = format!("({})", forms.join("|")).replace(' ', r"\s+((the|a)\s+)*");
     let one = format!(r"((the|a)\s+)*({spaced}|zone\s+(?!and(\s|$))\S+)(\s+(the|a))*");
     format!(r"^\s*{one}(\s+and\s+{one})*\s*$")
 }
 
-/// A target as it stands in a file.
+/// A target as a TOML string.
 pub(super) fn write(target: &Target) -> String {
     text(&target.to_string())
 }
 
-/// How many nodes these targets are, and those that are known before a fault begins. `everybody` is how many nodes there
-/// are.
-pub(super) fn affected<'a>(targets: impl IntoIterator<Item = &'a Target>, everybody: u32) -> (u32, Vec<Target>) {
+/// The number of nodes that these targets denote, and those targets that are known before the fault begins.
+/// `node_count` is the number of nodes in the cluster.
+pub(super) fn affected<'a>(targets: impl IntoIterator<Item = &'a Target>, node_count: u32) -> (u32, Vec<Target>) {
     let mut nodes = 0;
     let mut known = Vec::new();
     let one_by_one = targets.into_iter().flat_map(Target::each);
     for target in one_by_one {
-        nodes += if *target == Target::All { everybody } else { 1 };
+        nodes += if *target == Target::All { node_count } else { 1 };
         if matches!(target, Target::Broker(_) | Target::ControllerNode(_) | Target::Zone(_)) {
             known.push(target.clone());
         }

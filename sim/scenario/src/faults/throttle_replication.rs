@@ -5,17 +5,19 @@ use core::time::Duration;
 use broker_core::config::{ConfigChange, ThrottleSide};
 
 use super::kind_keys::{kind, weight};
-use super::{Applied, Drawn, Entry, FaultKind, Lasting, Objection, Primitives, Surroundings, Target, Victims, below};
+use super::{
+    ActiveFault, Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims,
+    below,
+};
 use crate::toml_file::keys::Type;
 use crate::toml_file::section::section;
 
-/// See [`ThrottleReplication`].
 pub const ENTRY: Entry = Entry {
     key: kind("throttle_replication", Type::Table(&SECTION), SECTION.meaning),
     allows: "a replica that is out of sync catches up slowly, or never if the topic's own traffic uses up the rate",
     examples: &["{ topic = \"orders\", rate = \"1MB/s\", side = \"leader\" }"],
     read: |value| Some(ThrottleReplication::read(&value.table()?).into()),
-    drawn: &[Drawn {
+    drawn: &[RandomFault {
         weight: weight(
             "throttle_replication",
             "0",
@@ -25,8 +27,8 @@ pub const ENTRY: Entry = Entry {
         draw: |draw| {
             let throttle = ThrottleReplication {
                 topic: draw.topic()?.name,
-                rate: (2_000.0 * libm::pow(100.0, draw.degree)) as u64,
-                side: SIDES[below(draw.other, SIDES.len() as u64) as usize],
+                rate: (2_000.0 * libm::pow(100.0, draw.severity)) as u64,
+                side: SIDES[below(draw.other_bits, SIDES.len() as u64) as usize],
             };
             Some(throttle.into())
         },
@@ -55,7 +57,7 @@ section! {
 }
 
 impl ThrottleReplication {
-    /// The same change to one config of each side.
+    /// Applies `change` to the config `key` of each throttled side (leader, follower or both).
     fn changes(&self, key: fn(ThrottleSide) -> &'static str, change: &ConfigChange) -> Vec<(String, ConfigChange)> {
         let sides: &[ThrottleSide] = match self.side {
             "leader" => &[ThrottleSide::Leader],
@@ -86,11 +88,11 @@ impl FaultKind for ThrottleReplication {
         format!("throttle the replication of {} to {} B/s{side}", self.topic, self.rate)
     }
 
-    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
-        Objection::of("throttle_replication.topic", scenario.topic_exists(&self.topic))
+    fn problems(&self, _: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
+        ValidationError::of("throttle_replication.topic", scenario.topic_exists(&self.topic))
     }
 
-    /// A throttle is no excuse by itself: only the fetches that it holds back are.
+    /// A throttle does not excuse delays by itself. Only the fetches that it holds back do.
     fn is_in_history(&self) -> bool {
         false
     }
@@ -102,11 +104,11 @@ impl FaultKind for ThrottleReplication {
         }
         let rate = ConfigChange::Set(self.rate.min(i64::MAX as u64).to_string());
         world.alter_broker_config(None, self.changes(ThrottleSide::rate_key, &rate));
-        Applied::Lasting(Box::new(self.clone()))
+        Applied::ActiveFault(Box::new(self.clone()))
     }
 }
 
-impl Lasting for ThrottleReplication {
+impl ActiveFault for ThrottleReplication {
     fn undo(self: Box<Self>, world: &mut dyn Primitives) {
         world.alter_broker_config(None, self.changes(ThrottleSide::rate_key, &ConfigChange::Delete));
         world.alter_config(

@@ -1,50 +1,50 @@
-//! What a fault may wait for: something that is counted reaches a bound.
+//! Triggers, which make a fault wait until a counter reaches a bound.
 
 use core::fmt;
 
 use broker_core::protocol::ApiKey;
 use broker_core::trace::TransactionPhase;
 
+use super::fault_context::HintedError;
 use super::id::Phrase;
-use super::surroundings::Wrong;
-use super::{Calls, Surroundings, api};
+use super::{Calls, FaultContext, api};
 use crate::nearest::did_you_mean;
 use crate::toml_file::keys::Form;
 use crate::toml_file::reader::Value;
 
-/// A bound of something that is counted: `elections(orders/0) >= 1`.
+/// A condition on a counter, such as `elections(orders/0) >= 1`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Trigger {
-    /// What is counted.
-    pub counted: Counted,
-    /// How far it must have come, at least 1.
+    pub counter: TriggerCounter,
+    /// The value that the counter must reach, at least 1.
     pub bound: u64,
 }
 
-/// What can be counted. All but the high watermark and the lag is counted from the fault's time on.
+/// The counters that triggers can use. Except for the high watermark and the lag, they count from the fault's start
+/// time.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Counted {
+pub enum TriggerCounter {
     /// Records below the high watermark of a partition.
     HighWatermark(String, i32),
-    /// Leaders of a partition that have begun to lead.
+    /// Leader elections that have completed in a partition.
     Elections(String, i32),
-    /// Changes of the ISR that the leader of a partition has taken over.
+    /// ISR changes that a partition's leader has applied.
     IsrChanges(String, i32),
-    /// Segments that the leader of a partition has begun.
+    /// Segments that a partition's leader has rolled.
     Segments(String, i32),
-    /// Cuts of the logs of a partition, at any replica.
+    /// Log truncations on any replica of a partition.
     Truncations(String, i32),
     /// Segments of a partition that the cleaner has replaced, at any replica.
     Cleanings(String, i32),
     /// Rebalances of a group that have begun.
     Rebalances(String),
-    /// Records between the committed positions of a group and the high watermarks.
+    /// A group's lag: the records between its committed offsets and the high watermarks.
     Lag(String),
-    /// Votes that nodes of the quorum have given each other.
+    /// Votes granted in the metadata quorum.
     Votes,
-    /// Nodes that have begun to lead the quorum.
+    /// Elections of a new active controller.
     Controllers,
-    /// Requests of an API that anybody has sent, whether they arrive or not.
+    /// Requests of an API that any node has sent, whether or not they arrive.
     Requests(ApiKey),
     /// Times that a coordinator has written this state for any transactional id.
     Transactions(TransactionPhase),
@@ -56,9 +56,9 @@ pub enum Counted {
     ResponsesTo(ApiKey, String),
     /// Requests that one program has sent to another.
     Calls(Calls),
-    /// Replies that it has received.
+    /// Replies that one program has received from another.
     Replies(Calls),
-    /// Calls with which a program has changed its files, or the one with this path below `TRIAL_STATE`.
+    /// System calls by which a program has changed its files, or only the file at this path under `TRIAL_STATE`.
     FileChanges(String, Option<String>),
 }
 
@@ -71,7 +71,7 @@ const PHASES: [TransactionPhase; 6] = [
     TransactionPhase::CompleteAbort,
 ];
 
-/// Every trigger with an example.
+/// Help text: an example of each trigger, and its meaning.
 pub const TRIGGERS: [(&str, &str); 18] = [
     (
         "high_watermark(orders/0) >= 500",
@@ -152,7 +152,7 @@ pub const TRIGGERS: [(&str, &str); 18] = [
     ),
 ];
 
-/// How a trigger is written.
+/// The syntax of a trigger, for help and the JSON Schema.
 pub const FORM: Form = Form {
     words: "what happened before, such as `elections(orders/0) >= 1`",
     pattern: r"^\s*((high_watermark|elections|isr_changes|segments|truncations|cleanings|markers)\(\s*\S+/\+?[0-9]+\s*\)|file_changes\(\s*[^\s(),]+\s*(,\s*[^\s/$].*)?\)|(rebalances|lag)\(\s*\S.*\)|transactions\(\s*(Empty|Ongoing|(Prepare|Complete)(Commit|Abort))\s*\)|requests\(\s*[A-Za-z]+\s*\)|(requests|responses)\(\s*[A-Za-z]+\s*,\s*\S+\s*\)|(calls|replies)\(\s*[^\s(),]+\s*,\s*[^\s(),]+\s*(,\s*\S.*)?\)|(votes|controllers)\(\s*\))\s*>=\s*\+?0*[1-9][0-9]*\s*$",
@@ -160,33 +160,33 @@ pub const FORM: Form = Form {
 
 impl fmt::Display for Trigger {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.counted {
-            Counted::HighWatermark(topic, partition) => write!(f, "high_watermark({topic}/{partition})")?,
-            Counted::Elections(topic, partition) => write!(f, "elections({topic}/{partition})")?,
-            Counted::IsrChanges(topic, partition) => write!(f, "isr_changes({topic}/{partition})")?,
-            Counted::Segments(topic, partition) => write!(f, "segments({topic}/{partition})")?,
-            Counted::Truncations(topic, partition) => write!(f, "truncations({topic}/{partition})")?,
-            Counted::Cleanings(topic, partition) => write!(f, "cleanings({topic}/{partition})")?,
-            Counted::Rebalances(group) => write!(f, "rebalances({})", Phrase::Call.write(group))?,
-            Counted::Lag(group) => write!(f, "lag({})", Phrase::Call.write(group))?,
-            Counted::Controllers => f.write_str("controllers()")?,
-            Counted::Votes => f.write_str("votes()")?,
-            Counted::Requests(api) => write!(f, "requests({api:?})")?,
-            Counted::RequestsOf(api, client) => write!(f, "requests({api:?}, {client})")?,
-            Counted::ResponsesTo(api, client) => write!(f, "responses({api:?}, {client})")?,
-            Counted::Calls(calls) => write!(f, "calls({calls})")?,
-            Counted::Replies(calls) => write!(f, "replies({calls})")?,
-            Counted::FileChanges(program, None) => write!(f, "file_changes({program})")?,
-            Counted::FileChanges(program, Some(path)) => write!(f, "file_changes({program}, {path})")?,
-            Counted::Transactions(phase) => write!(f, "transactions({phase:?})")?,
-            Counted::Markers(topic, partition) => write!(f, "markers({topic}/{partition})")?,
+        match &self.counter {
+            TriggerCounter::HighWatermark(topic, partition) => write!(f, "high_watermark({topic}/{partition})")?,
+            TriggerCounter::Elections(topic, partition) => write!(f, "elections({topic}/{partition})")?,
+            TriggerCounter::IsrChanges(topic, partition) => write!(f, "isr_changes({topic}/{partition})")?,
+            TriggerCounter::Segments(topic, partition) => write!(f, "segments({topic}/{partition})")?,
+            TriggerCounter::Truncations(topic, partition) => write!(f, "truncations({topic}/{partition})")?,
+            TriggerCounter::Cleanings(topic, partition) => write!(f, "cleanings({topic}/{partition})")?,
+            TriggerCounter::Rebalances(group) => write!(f, "rebalances({})", Phrase::Call.write(group))?,
+            TriggerCounter::Lag(group) => write!(f, "lag({})", Phrase::Call.write(group))?,
+            TriggerCounter::Controllers => f.write_str("controllers()")?,
+            TriggerCounter::Votes => f.write_str("votes()")?,
+            TriggerCounter::Requests(api) => write!(f, "requests({api:?})")?,
+            TriggerCounter::RequestsOf(api, client) => write!(f, "requests({api:?}, {client})")?,
+            TriggerCounter::ResponsesTo(api, client) => write!(f, "responses({api:?}, {client})")?,
+            TriggerCounter::Calls(calls) => write!(f, "calls({calls})")?,
+            TriggerCounter::Replies(calls) => write!(f, "replies({calls})")?,
+            TriggerCounter::FileChanges(program, None) => write!(f, "file_changes({program})")?,
+            TriggerCounter::FileChanges(program, Some(path)) => write!(f, "file_changes({program}, {path})")?,
+            TriggerCounter::Transactions(phase) => write!(f, "transactions({phase:?})")?,
+            TriggerCounter::Markers(topic, partition) => write!(f, "markers({topic}/{partition})")?,
         }
         write!(f, " >= {}", self.bound)
     }
 }
 
 impl Trigger {
-    /// Reads a trigger as its `Display` writes it.
+    /// Parses the `Display` form of a trigger.
     pub fn parse(text: &str) -> Option<Trigger> {
         let (call, bound) = text.rsplit_once(">=")?;
         let (name, of) = call.trim().strip_suffix(')')?.split_once('(')?;
@@ -208,41 +208,41 @@ impl Trigger {
             let (program, path) = of.split_once(',').map(|(name, path)| (name.trim(), path.trim()))?;
             let is_name = !program.is_empty() && !program.contains(['(', ')', ' ', '\t']);
             let is_relative = !path.is_empty() && !path.starts_with(['/', '$']);
-            (is_name && is_relative).then(|| Counted::FileChanges(program.to_owned(), Some(path.to_owned())))
+            (is_name && is_relative).then(|| TriggerCounter::FileChanges(program.to_owned(), Some(path.to_owned())))
         };
-        let counted = match name {
-            "high_watermark" => partition().map(|(topic, partition)| Counted::HighWatermark(topic, partition)),
-            "elections" => partition().map(|(topic, partition)| Counted::Elections(topic, partition)),
-            "isr_changes" => partition().map(|(topic, partition)| Counted::IsrChanges(topic, partition)),
-            "segments" => partition().map(|(topic, partition)| Counted::Segments(topic, partition)),
-            "truncations" => partition().map(|(topic, partition)| Counted::Truncations(topic, partition)),
-            "cleanings" => partition().map(|(topic, partition)| Counted::Cleanings(topic, partition)),
-            "rebalances" => group().map(Counted::Rebalances),
-            "lag" => group().map(Counted::Lag),
-            "controllers" if of.is_empty() => Some(Counted::Controllers),
-            "votes" if of.is_empty() => Some(Counted::Votes),
-            "requests" if of.contains(',') => of_client().map(|(api, client)| Counted::RequestsOf(api, client)),
-            "responses" => of_client().map(|(api, client)| Counted::ResponsesTo(api, client)),
-            "requests" => api::named(of).map(Counted::Requests),
-            "calls" => Calls::parse(of).map(Counted::Calls),
-            "replies" => Calls::parse(of).map(Counted::Replies),
+        let counter = match name {
+            "high_watermark" => partition().map(|(topic, partition)| TriggerCounter::HighWatermark(topic, partition)),
+            "elections" => partition().map(|(topic, partition)| TriggerCounter::Elections(topic, partition)),
+            "isr_changes" => partition().map(|(topic, partition)| TriggerCounter::IsrChanges(topic, partition)),
+            "segments" => partition().map(|(topic, partition)| TriggerCounter::Segments(topic, partition)),
+            "truncations" => partition().map(|(topic, partition)| TriggerCounter::Truncations(topic, partition)),
+            "cleanings" => partition().map(|(topic, partition)| TriggerCounter::Cleanings(topic, partition)),
+            "rebalances" => group().map(TriggerCounter::Rebalances),
+            "lag" => group().map(TriggerCounter::Lag),
+            "controllers" if of.is_empty() => Some(TriggerCounter::Controllers),
+            "votes" if of.is_empty() => Some(TriggerCounter::Votes),
+            "requests" if of.contains(',') => of_client().map(|(api, client)| TriggerCounter::RequestsOf(api, client)),
+            "responses" => of_client().map(|(api, client)| TriggerCounter::ResponsesTo(api, client)),
+            "requests" => api::named(of).map(TriggerCounter::Requests),
+            "calls" => Calls::parse(of).map(TriggerCounter::Calls),
+            "replies" => Calls::parse(of).map(TriggerCounter::Replies),
             "file_changes" if of.contains(',') => of_file(),
-            "file_changes" => program().map(|program| Counted::FileChanges(program, None)),
+            "file_changes" => program().map(|program| TriggerCounter::FileChanges(program, None)),
             "transactions" => PHASES
                 .into_iter()
                 .find(|phase| format!("{phase:?}") == of)
-                .map(Counted::Transactions),
-            "markers" => partition().map(|(topic, partition)| Counted::Markers(topic, partition)),
+                .map(TriggerCounter::Transactions),
+            "markers" => partition().map(|(topic, partition)| TriggerCounter::Markers(topic, partition)),
             _ => None,
         };
         let bound = bound.trim().parse().ok().filter(|bound| *bound > 0)?;
         Some(Trigger {
-            counted: counted?,
+            counter: counter?,
             bound,
         })
     }
 
-    /// Reads a trigger.
+    /// Reads a trigger from TOML, and reports an error if it is invalid.
     pub(crate) fn read(value: &Value<'_>) -> Option<Trigger> {
         let text = value.text()?;
         let trigger = Trigger::parse(text);
@@ -254,30 +254,32 @@ impl Trigger {
         trigger
     }
 
-    /// Whether there is what is counted.
-    pub fn can_happen(&self, scenario: &Surroundings) -> Result<(), Wrong> {
-        match &self.counted {
-            Counted::HighWatermark(topic, partition)
-            | Counted::Elections(topic, partition)
-            | Counted::IsrChanges(topic, partition)
-            | Counted::Segments(topic, partition)
-            | Counted::Truncations(topic, partition)
-            | Counted::Cleanings(topic, partition) => scenario.partition_exists(topic, *partition),
-            Counted::Markers(topic, partition) => scenario
+    /// Checks that the partition, group or program that the trigger refers to exists.
+    pub fn can_happen(&self, scenario: &FaultContext) -> Result<(), HintedError> {
+        match &self.counter {
+            TriggerCounter::HighWatermark(topic, partition)
+            | TriggerCounter::Elections(topic, partition)
+            | TriggerCounter::IsrChanges(topic, partition)
+            | TriggerCounter::Segments(topic, partition)
+            | TriggerCounter::Truncations(topic, partition)
+            | TriggerCounter::Cleanings(topic, partition) => scenario.partition_exists(topic, *partition),
+            TriggerCounter::Markers(topic, partition) => scenario
                 .transactions_exist()
                 .and(scenario.partition_exists(topic, *partition)),
-            Counted::Transactions(_) => scenario.transactions_exist(),
-            Counted::Rebalances(group) | Counted::Lag(group) => scenario.group_exists(group),
-            Counted::RequestsOf(_, client) | Counted::ResponsesTo(_, client) => scenario.client_exists(client),
-            Counted::Calls(calls) | Counted::Replies(calls) => calls.can_happen(scenario),
-            Counted::FileChanges(program, _) => has_files(scenario, program),
-            Counted::Controllers | Counted::Votes | Counted::Requests(_) => Ok(()),
+            TriggerCounter::Transactions(_) => scenario.transactions_exist(),
+            TriggerCounter::Rebalances(group) | TriggerCounter::Lag(group) => scenario.group_exists(group),
+            TriggerCounter::RequestsOf(_, client) | TriggerCounter::ResponsesTo(_, client) => {
+                scenario.client_exists(client)
+            }
+            TriggerCounter::Calls(calls) | TriggerCounter::Replies(calls) => calls.can_happen(scenario),
+            TriggerCounter::FileChanges(program, _) => has_files(scenario, program),
+            TriggerCounter::Controllers | TriggerCounter::Votes | TriggerCounter::Requests(_) => Ok(()),
         }
     }
 }
 
-/// `name` is an instance or its group.
-fn has_files(scenario: &Surroundings, name: &str) -> Result<(), Wrong> {
+/// Checks that Trial can observe the files of `name`, which is a program instance or its group.
+fn has_files(scenario: &FaultContext, name: &str) -> Result<(), HintedError> {
     let group = name.split_once('/').map_or(name, |(group, _)| group);
     let groups = || scenario.programs.iter().map(|group| &*group.name);
     if !groups().any(|known| known == group) {

@@ -2,12 +2,13 @@
 
 use core::time::Duration;
 
+use super::active_fault::keep_down;
 use super::kind_keys::{kind, weight};
-use super::lasting::keep_down;
-use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims, target};
+use super::{
+    Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims, target,
+};
 use crate::toml_file::keys::Type;
 
-/// See [`Wipe`].
 pub const ENTRY: Entry = Entry {
     key: kind(
         "wipe",
@@ -23,14 +24,14 @@ pub const ENTRY: Entry = Entry {
              help",
     examples: &["\"broker 2\""],
     read: |value| target::read(value).map(|target| Wipe(target).into()),
-    drawn: &[Drawn {
+    drawn: &[RandomFault {
         weight: weight("wipe", "0", "kill a node for a while and replace its disk"),
         of: Victims::Nodes,
         draw: |draw| draw.node().map(|node| Wipe(node).into()),
     }],
 };
 
-/// Ends the process and replaces its disk by an empty one. When the fault ends, the process starts again.
+/// Kills the process and replaces its disk with an empty one. The process restarts when the fault ends.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Wipe(pub Target);
 
@@ -47,9 +48,12 @@ impl FaultKind for Wipe {
         Some(&self.0)
     }
 
-    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
+    fn problems(&self, _: Duration, scenario: &FaultContext) -> Vec<ValidationError> {
         let result = scenario.has_disk(&self.0);
-        Objection::of(ENTRY.key.name, result.and_then(|()| scenario.spares_votes_of(&self.0)))
+        ValidationError::of(
+            ENTRY.key.name,
+            result.and_then(|()| scenario.quorum_survives_without(&self.0)),
+        )
     }
 
     fn keeps_down(&self) -> Option<&Target> {

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::surroundings::Wrong;
-use super::{Draw, Fault, Surroundings, Target};
+use super::fault_context::HintedError;
+use super::{Draw, Fault, FaultContext, Target};
 use crate::nearest::did_you_mean;
 
 /// The zones in the order of their first mention.
@@ -12,9 +12,8 @@ pub(crate) fn distinct_zones(zones: &[String]) -> Vec<&String> {
     zones.iter().filter(|zone| seen.insert(*zone)).collect()
 }
 
-impl Surroundings {
-    /// Whether the cluster has such a zone.
-    pub fn zone_exists(&self, name: &str) -> Result<(), Wrong> {
+impl FaultContext {
+    pub fn zone_exists(&self, name: &str) -> Result<(), HintedError> {
         if self.zones.iter().any(|zone| zone == name) {
             return Ok(());
         }
@@ -41,7 +40,7 @@ impl Surroundings {
             .collect()
     }
 
-    /// The same targets with each zone replaced by its servers.
+    /// Replaces each zone in `targets` with its servers.
     pub(super) fn without_zones(&self, targets: &[Target]) -> Vec<Target> {
         let expanded = targets.iter().flat_map(|target| match target {
             Target::Zone(zone) => self.servers_in(zone),
@@ -51,19 +50,20 @@ impl Surroundings {
     }
 
     /// [`FaultKind::affects`](super::FaultKind::affects), with a zone counted as all of its servers.
-    pub fn affected_by(&self, fault: &Fault, everybody: u32) -> (u32, Vec<Target>) {
-        let (count, known) = fault.affects(everybody);
+    pub fn affected_by(&self, fault: &Fault, node_count: u32) -> (u32, Vec<Target>) {
+        let (count, known) = fault.affects(node_count);
         let servers = self.without_zones(&known);
         (count + servers.len() as u32 - known.len() as u32, servers)
     }
 }
 
 impl Draw<'_> {
-    /// A zone whose servers are all free, if there is room for them.
+    /// A random zone whose servers are all unaffected and fit within the concurrency limit.
     pub fn zone(&self) -> Option<Target> {
         let fits = |zone: &&String| {
             let servers = self.scenario.servers_in(zone);
-            (1..=self.room as usize).contains(&servers.len()) && servers.iter().all(|server| self.free.contains(server))
+            (1..=self.capacity as usize).contains(&servers.len())
+                && servers.iter().all(|server| self.free.contains(server))
         };
         let zones: Vec<&String> = distinct_zones(&self.scenario.zones).into_iter().filter(fits).collect();
         self.one_of(&zones).map(|zone| Target::Zone(zone.clone()))

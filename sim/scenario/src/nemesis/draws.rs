@@ -1,49 +1,49 @@
-//! One fault of the nemesis: of which kind, and for which nodes.
+//! Draws the kind and the targets of one nemesis fault.
 
 use core::time::Duration;
 
 use broker_core::random::Random;
 
-use crate::faults::{Draw, Drawn, Fault, PlannedFault, Surroundings, Target, Victims, below};
+use crate::faults::{Draw, Fault, FaultContext, PlannedFault, RandomFault, Target, Victims, below};
 use crate::scenario::{NemesisSpec, Weights};
 
-/// The random numbers of one fault, always as many.
+/// The random values for one fault. Every fault consumes the same number of them.
 pub struct Draws {
     gap: f64,
     length: f64,
     kind: u64,
-    who: u64,
-    other: u64,
-    degree: f64,
+    target_bits: u64,
+    other_bits: u64,
+    severity: f64,
 }
 
 impl Draws {
-    /// The next fault's.
+    /// Draws the values for the next fault.
     pub fn take(random: &mut Random) -> Draws {
         Draws {
             gap: random.unit(),
             length: random.unit(),
             kind: random.next_u64(),
-            who: random.next_u64(),
-            other: random.next_u64(),
-            degree: random.unit(),
+            target_bits: random.next_u64(),
+            other_bits: random.next_u64(),
+            severity: random.unit(),
         }
     }
 
-    /// Exponentially distributed with mean 1.
+    /// The factor for the gap before the fault, exponentially distributed with mean 1.
     pub fn exponential(&self) -> f64 {
         -libm::log1p(-self.gap)
     }
 
-    /// Even in 0 to 1.
+    /// The value that decides the fault's length, uniform between 0 and 1.
     pub fn length(&self) -> f64 {
         self.length
     }
 
-    /// The fault of these draws, if it may begin now; it then counts as occupying its nodes.
+    /// Builds the fault, unless it cannot begin now, and records its nodes in `occupied`.
     pub fn fault(
         &self,
-        scenario: &Surroundings,
+        scenario: &FaultContext,
         spec: &NemesisSpec,
         occupied: &mut Occupied,
         (from, until): (Duration, Duration),
@@ -56,21 +56,21 @@ impl Draws {
             .collect();
         let is_free = |node: &&Target| !occupied.has(node, from, until);
         let free: Vec<Target> = nodes.iter().filter(is_free).cloned().collect();
-        let busy = occupied.most(from, until);
-        let room = spec.max_concurrent.saturating_sub(busy);
+        let busy = occupied.max_affected(from, until);
+        let capacity = spec.max_concurrent.saturating_sub(busy);
         let draw = Draw {
             scenario,
             nodes: &nodes,
             free: &free,
             busy,
-            room,
-            who: self.who,
-            other: self.other,
-            degree: self.degree,
+            capacity,
+            target_bits: self.target_bits,
+            other_bits: self.other_bits,
+            severity: self.severity,
         };
         match drawn.of {
             Victims::Workers | Victims::Others => (drawn.draw)(&draw),
-            Victims::Nodes if room == 0 => None,
+            Victims::Nodes if capacity == 0 => None,
             Victims::Nodes => {
                 let fault = (drawn.draw)(&draw)?;
                 occupied.add(scenario.affected_by(&fault, 0), (from, until));
@@ -80,7 +80,8 @@ impl Draws {
     }
 }
 
-/// Which nodes faults affect, and when. A target that is decided only when its fault begins counts as any node.
+/// Tracks which nodes faults affect, and when. A target that is resolved only when its fault begins counts as one
+/// unknown node.
 pub struct Occupied(Vec<Occupation>);
 
 struct Occupation {
@@ -88,17 +89,17 @@ struct Occupation {
     until: Duration,
     /// How many nodes are affected.
     nodes: u32,
-    /// The nodes, where they are known beforehand.
+    /// The affected nodes that are known in advance.
     known: Vec<Target>,
 }
 
 impl Occupied {
-    /// What the fixed faults occupy.
-    pub fn by(faults: &[PlannedFault], scenario: &Surroundings) -> Occupied {
+    /// Starts with the nodes that the fixed faults affect.
+    pub fn by(faults: &[PlannedFault], scenario: &FaultContext) -> Occupied {
         let mut occupied = Occupied(Vec::new());
-        for planned in faults.iter().flat_map(|planned| planned.each(scenario.duration)) {
-            // Nobody knows when one begins that waits for something.
-            let until = planned.until.filter(|_| planned.occasions.when.is_none());
+        for planned in faults.iter().flat_map(|planned| planned.occurrences(scenario.duration)) {
+            // A triggered fault has an unknown start, so assume that it lasts until the end.
+            let until = planned.until.filter(|_| planned.timing.when.is_none());
             let until = until.unwrap_or(scenario.duration);
             occupied.add(
                 scenario.affected_by(&planned.fault, scenario.servers()),
@@ -117,15 +118,15 @@ impl Occupied {
         });
     }
 
-    /// Faults come in order of time: what is over by now will never count again.
+    /// Drops the faults that ended before `now`. Faults are drawn in order of time, so these no longer matter.
     fn forget_before(&mut self, now: Duration) {
         self.0.retain(|one| one.until >= now);
     }
 
-    /// How many nodes are affected at most at any one moment of the time from `from` to `until`.
-    fn most(&self, from: Duration, until: Duration) -> u32 {
+    /// The maximum number of nodes affected at once between `from` and `until`.
+    fn max_affected(&self, from: Duration, until: Duration) -> u32 {
         let overlapping = || self.0.iter().filter(move |one| one.from <= until && one.until >= from);
-        // The number rises only where one begins.
+        // The count rises only when a fault begins.
         let moments = overlapping().map(|one| one.from.max(from));
         let at = |moment: Duration| {
             overlapping()
@@ -136,14 +137,14 @@ impl Occupied {
         moments.map(at).max().unwrap_or(0)
     }
 
-    /// Whether a fault is known to affect this node in that time.
+    /// Whether a fault is known to affect this node between `from` and `until`.
     fn has(&self, node: &Target, from: Duration, until: Duration) -> bool {
         let mut overlapping = self.0.iter().filter(|one| one.from <= until && one.until >= from);
         overlapping.any(|one| one.known.contains(node))
     }
 }
 
-fn kind(weights: &Weights, bits: u64) -> Option<&'static Drawn> {
+fn kind(weights: &Weights, bits: u64) -> Option<&'static RandomFault> {
     let total = weights.total();
     if total == 0 {
         return None;

@@ -23,8 +23,8 @@ fn scenario(brokers: u32, dedicated: u32, nemesis: &str) -> Scenario {
         .scenario
 }
 
-/// The most nodes that are affected at any moment, counted without the nemesis' own bookkeeping.
-fn most_affected(plan: &FaultPlan) -> u32 {
+/// The maximum number of nodes affected at once, computed independently of the nemesis's bookkeeping.
+fn max_affected(plan: &FaultPlan) -> u32 {
     let holds = |moment: Duration| {
         plan.iter()
             .filter(move |planned| planned.at <= moment && planned.until.is_none_or(|until| until >= moment))
@@ -94,7 +94,7 @@ fn messages_of_every_api_are_drawn_between_those_who_speak_it() {
             senders.dedup();
             senders
         };
-        // The APIs after ApiVersions are for administrators and transactions. Drawing them here would change the plans of
+        // The APIs after ApiVersions are admin and transaction APIs. Drawing them here would change the plans of
         // existing scenarios.
         let is_drawn = |api: ApiKey| api <= ApiKey::ApiVersions && api != ApiKey::DeleteRecords;
         assert!(drawn.iter().all(|one| is_drawn(one.api)));
@@ -154,12 +154,12 @@ fn a_partial_partition_is_between_two_nodes() {
 #[test]
 fn some_that_lose_power_are_neither_one_nor_all() {
     let nemesis = "interval = \"100ms\"\nduration = \"1ms\"\nweights = { power_loss_of_some = 1 }";
-    for (room, most) in [(3, 3), (9, 4)] {
-        let plan = plan(&scenario(5, 0, &format!("{nemesis}\nmax_concurrent = {room}")), 7);
+    for (capacity, max) in [(3, 3), (9, 4)] {
+        let plan = plan(&scenario(5, 0, &format!("{nemesis}\nmax_concurrent = {capacity}")), 7);
         let drawn = plan.iter().filter_map(|planned| planned.fault.of_kind::<PowerLoss>());
         let counts = drawn.map(|loss| loss.0.each().len());
-        assert_eq!((counts.clone().min(), counts.max()), (Some(2), Some(most)));
-        assert!(most_affected(&plan) <= room);
+        assert_eq!((counts.clone().min(), counts.max()), (Some(2), Some(max)));
+        assert!(max_affected(&plan) <= capacity);
     }
 }
 
@@ -196,6 +196,6 @@ proptest! {
                 prop_assert!(planned.fault.of_kind::<PowerLoss>().is_none());
             }
         }
-        prop_assert!(most_affected(&first) <= max_concurrent, "{:?}", first);
+        prop_assert!(max_affected(&first) <= max_concurrent, "{:?}", first);
     }
 }

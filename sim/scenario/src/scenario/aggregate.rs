@@ -26,20 +26,20 @@ section! {
             "where a result has the aggregate. `json:NAME` also names a column of the sink");
 }
 
-/// What is computed from the inputs of a key.
+/// The function that is computed over the inputs of a key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Aggregation {
-    /// Their number.
+    /// The number of inputs.
     #[default]
     Count,
-    /// The sum of their operands.
+    /// The sum of the inputs' operands.
     Sum,
-    /// The operand of the last one.
+    /// The operand of the last input.
     Last,
 }
 
 impl Aggregation {
-    /// Its name in a scenario file.
+    /// The function's name in a scenario file.
     pub fn name(self) -> &'static str {
         match self {
             Aggregation::Count => "count",
@@ -59,7 +59,7 @@ impl Aggregation {
 
 fn read_operand(table: &Table<'_>, function: Aggregation) -> Option<Match> {
     if function == Aggregation::Count {
-        table.refuse_keys_of_others("function", function.name());
+        table.reject_inapplicable_keys("function", function.name());
         return None;
     }
     Match::read(&table.required("of")?)

@@ -11,7 +11,7 @@ use crate::toml_file::section::{section, tables, value};
 use crate::toml_file::writer::texts;
 
 section! {
-    /// Who may do what.
+    /// The authorizer's settings and initial ACLs.
     pub struct Authorization is AUTHORIZER {
         name: "authorizer",
         meaning: "Kafka's standard authorizer, which refuses every request that no ACL allows",
@@ -28,7 +28,7 @@ section! {
 }
 
 impl Authorization {
-    /// An authorizer that refuses nothing until it gets ACLs.
+    /// Settings that allow every request until ACLs are added.
     pub fn permissive(super_users: Vec<String>) -> Authorization {
         Authorization {
             super_users,
@@ -37,7 +37,8 @@ impl Authorization {
         }
     }
 
-    /// The user of a node that does not log in by itself. `node` is a name such as `billing/2 producer` or `broker 1`.
+    /// The user name for a node that does not authenticate itself. `node` is a name such as `billing/2 producer` or
+    /// `broker 1`.
     pub fn user_of(node: &str) -> &str {
         match node.split_once('/') {
             Some((program, _)) => program,
@@ -48,7 +49,7 @@ impl Authorization {
 }
 
 impl Scenario {
-    /// The authorizer of its brokers and controllers.
+    /// The authorizer that the scenario's brokers and controllers use, if any.
     pub fn node_authorizer(&self) -> Option<Authorizer> {
         let settings = self.authorizer.as_ref()?;
         let mut authorizer = Authorizer::default();

@@ -8,7 +8,7 @@ use crate::toml_file::keys::Section;
 use crate::toml_file::section::{Binding, flag, section, value};
 use crate::toml_file::writer::text;
 
-/// The trigger that is built on kafka-go. `kafka` is built on sarama.
+/// The KEDA trigger type that uses kafka-go. The `kafka` type uses sarama.
 const APACHE_KAFKA: &str = "apache-kafka";
 
 section! {
@@ -35,7 +35,7 @@ section! {
         key("cooldownPeriod", Duration, Value("\"5m\""), "the idle time before it scales to zero");
     topic: Option<String>,
         key("topic", String, Words("those with commits"), "the topic whose lag counts");
-    /// Whether the policy is `earliest`.
+    /// Whether `offsetResetPolicy` is `earliest`.
     resets_to_earliest: bool => value(
         |value| Some(value.word()? == "earliest"),
         |is_earliest| Some(text(if *is_earliest { "earliest" } else { "latest" })),
@@ -125,17 +125,18 @@ impl Autoscale {
 
     /// The topics that `topic` names. Only an `apache-kafka` trigger takes several, with commas between them.
     pub(super) fn topics(&self) -> impl Iterator<Item = &str> {
-        let most = if self.is_apache_kafka() { usize::MAX } else { 1 };
-        let names = self.topic.iter().flat_map(move |list| list.splitn(most, ','));
+        let max = if self.is_apache_kafka() { usize::MAX } else { 1 };
+        let names = self.topic.iter().flat_map(move |list| list.splitn(max, ','));
         names.map(str::trim)
     }
 
-    /// Whether it counts the lag of every topic in the cluster. Such a trigger fails while its group has no member.
+    /// Whether the trigger counts the lag of every topic in the cluster. Such a trigger fails while its group has no
+    /// member.
     pub fn reads_every_topic(&self) -> bool {
         self.is_apache_kafka() && self.topic.is_none()
     }
 
-    /// The time from the request to stop until the kill.
+    /// The time between asking a worker to stop and killing it.
     pub fn grace_period(&self) -> Duration {
         Duration::from_secs(self.grace_seconds.into())
     }

@@ -14,7 +14,6 @@ use crate::toml_file::reader::{Table, Value};
 use crate::toml_file::section::{Fields as _, section, settings, together, value};
 use crate::toml_file::writer::{Written, duration, list, text, texts};
 
-/// The settings of nodes.
 const BROKER_SETTINGS: Settings = Settings::of(Kind::Broker);
 
 section! {
@@ -35,7 +34,7 @@ section! {
     dedicated_controllers: u32,
         key("dedicated_controllers", Whole(0, 100), Value("0"),
             "how many dedicated controllers; with 0, brokers also act as controllers");
-    /// None if there are dedicated ones.
+    /// The number of brokers that are also controllers. 0 if there are dedicated controllers.
     combined_controllers: u32 => together(
         |table| voters(table, brokers, dedicated_controllers),
         |count, written| written.put_some("controllers", (*count > 0).then_some(count)),
@@ -93,7 +92,7 @@ impl Cluster {
             .filter_map(|alias| hosts::split_address(alias))
     }
 
-    /// Whether the file gives other aliases than the default.
+    /// Whether the scenario sets any non-default aliases.
     pub fn has_custom_aliases(&self) -> bool {
         self.aliases != DEFAULT_BROKER_ALIASES
             || !self.registry_aliases.is_empty()
@@ -106,7 +105,7 @@ impl Cluster {
         Some(&self.zones[index.checked_rem(self.zones.len())?])
     }
 
-    /// The `zones`, each once. Dedicated controllers take these in turn.
+    /// The `zones` without duplicates. Dedicated controllers are assigned to them round-robin.
     pub fn distinct_zones(&self) -> Vec<&String> {
         distinct_zones(&self.zones)
     }
@@ -126,7 +125,7 @@ impl Cluster {
     }
 }
 
-/// The settings, over the defaults of the version.
+/// Reads the broker config, starting from the defaults of the Kafka version.
 fn read_config(cluster: &Table<'_>) -> Option<BrokerConfig> {
     let version = cluster.or_default("version", |value| value.word()?.parse().ok());
     let config = settings(BrokerConfig::of(version)).read(cluster, &["config"]);
@@ -140,7 +139,7 @@ fn write_config(config: &BrokerConfig, written: &mut Written) {
     settings(BrokerConfig::of(config.version)).write(config, written, &["config"]);
 }
 
-/// A zone's name is one word of a fault's target.
+/// The syntax of a zone name, which must be a single word in a fault's target.
 const ZONE_NAME: Form = Form {
     words: "name of letters, digits, `.`, `_` and `-`",
     pattern: "^(?!and$)[A-Za-z0-9._-]+$",
@@ -184,7 +183,7 @@ pub(super) fn read_broker_ids(value: &Value<'_>) -> Option<Vec<u32>> {
 }
 
 impl Cluster {
-    /// How many brokers there can be. The spare ones come last.
+    /// The number of brokers including the spare ones, which come last.
     pub fn all_brokers(&self) -> u32 {
         self.brokers + self.spare_brokers
     }
@@ -199,12 +198,12 @@ fn voters(table: &Table<'_>, brokers: u32, dedicated: u32) -> Option<u32> {
             "`controllers` makes brokers voters of the quorum too, `dedicated_controllers` adds nodes for it",
         );
     }
-    // Even numbers of voters tolerate no more failures than one less.
+    // An even number of voters tolerates no more failures than the odd number below it.
     let default = if brokers >= 3 { 3 } else { 1 };
     (dedicated == 0).then(|| given.unwrap_or(default))
 }
 
-/// The profile that `hardware` is or names.
+/// The profile that `hardware` names, either directly or in its `profile` key.
 fn profile(hardware: &Value<'_>) -> Option<Profile> {
     let name = match hardware.is_table() {
         true => hardware.table()?.get("profile")?.word(),
@@ -213,7 +212,7 @@ fn profile(hardware: &Value<'_>) -> Option<Profile> {
     Profile::named(name?)
 }
 
-/// A profile by its name, or a table of costs with what a profile says of the others.
+/// Reads `hardware`: a profile name, or a table of costs whose omitted keys come from the profile.
 fn read_hardware(cluster: &Table<'_>) -> Option<Hardware> {
     let value = cluster.get("hardware")?;
     let base = profile(&value).unwrap_or_default().hardware;
@@ -232,7 +231,7 @@ fn read_network(cluster: &Table<'_>) -> Option<Network> {
     };
     let mut network = Network::read(&table).over(base, &table);
     if table.get("latency_mean").is_none() {
-        // A scenario that raises the minimum alone asks for a slower network, not for an impossible one.
+        // If only the minimum latency is set, raise the mean to match instead of rejecting the scenario.
         network.latency_mean = network.latency_mean.max(network.latency_min);
     }
     Some(network)

@@ -1,4 +1,4 @@
-//! `[[consumers]]`: plain readers.
+//! `[[consumers]]`: consumers that only read records.
 
 use core::time::Duration;
 
@@ -11,11 +11,10 @@ use crate::toml_file::kafka_keys::Kind;
 use crate::toml_file::keys::Settings;
 use crate::toml_file::section::{section, settings_stating, together, value};
 
-/// The settings of plain consumers.
 const CONSUMER_SETTINGS: Settings = Settings::of(Kind::Consumer);
 
 section! {
-    /// Equal consumers, each with assigned partitions.
+    /// A group of identical consumers, each with manually assigned partitions.
     pub struct ConsumerGroup is CONSUMER { name: "consumers", meaning: "a group of identical consumers", rules: &[] }
 
     name: String,
@@ -30,13 +29,13 @@ section! {
         key("processing", Duration, Value("\"0ms\""), "how long a program works on each record");
     start: Duration,
         key("start", Duration, Value("\"0s\""), "when they begin");
-    /// They are in the order of their times.
+    /// The scheduled steps, sorted by time.
     schedule: Vec<ScheduledStep> => value(
         |value| Some(schedule::read(value, &topic)),
         |steps| Some(schedule::write(steps, &topic)),
     ),
         key("schedule", Tables(&SCHEDULE), Value("[]"), "scheduled seeks, pauses and resumes");
-    /// Whether they have a `start`, and the file states their `auto.offset.reset`.
+    /// Whether the consumers have a `start` and the file states their `auto.offset.reset`.
     states_reset: bool => together(|table| starts::states_reset(table, "config", start), |_, _| ());
     config: ConsumerConfig => settings_stating(ConsumerConfig::default(), states_reset.then_some(RESET)),
         key("config", Settings(&CONSUMER_SETTINGS), Value("{}"), "their settings");

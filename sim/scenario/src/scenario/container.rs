@@ -4,10 +4,10 @@ use core::fmt;
 
 use crate::toml_file::reader::Value;
 
-/// Where a container image is. Paths are relative to the programs' folder.
+/// The location of a container image. Paths are relative to the programs' folder.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum ImageName {
-    /// An image of the user's docker or podman.
+    /// An image in the user's local docker or podman store.
     Engine(String),
     /// An OCI layout or an archive.
     File {
@@ -15,7 +15,7 @@ pub enum ImageName {
         transport: &'static str,
         /// The folder or the file.
         path: String,
-        /// Which of its images, if it has several.
+        /// Selects an image, if the layout or archive has several.
         tag: Option<String>,
     },
 }
@@ -39,7 +39,7 @@ impl ImageName {
                 });
             }
         }
-        // The name becomes an argument of docker, which must not take it for an option.
+        // The name is passed to docker as an argument, so it must not look like an option.
         let is_legal = |character: char| character.is_ascii_alphanumeric() || "._-/:@".contains(character);
         if !text.starts_with(|first: char| first.is_ascii_alphanumeric()) || !text.chars().all(is_legal) {
             return Err(format!("`{text}` is not the name of an image"));
@@ -63,20 +63,18 @@ impl fmt::Display for ImageName {
 /// A volume or a bind mount.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Volume {
-    /// What is mounted.
     pub source: VolumeSource,
-    /// The absolute path at which the program sees it.
+    /// The absolute path of the mount, as the program sees it.
     pub target: String,
-    /// Whether writes fail.
     pub is_read_only: bool,
 }
 
-/// What a [`Volume`] mounts.
+/// The source of a [`Volume`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum VolumeSource {
-    /// A volume that each instance has to itself.
+    /// A volume that is private to each instance.
     Anonymous,
-    /// A volume that is shared by all who name it.
+    /// A volume shared by all programs that use this name.
     Named(String),
     /// A file or a folder of the host, relative to the programs' folder.
     Bind(String),

@@ -1,8 +1,8 @@
-//! Estimates a trial's cost before it runs: within a factor of three for the shipped scenarios.
+//! Estimates a trial's cost before it runs. The estimate is within a factor of three for the shipped scenarios.
 //!
-//! Events are counted as the world counts them: each message that arrives, each timer and each answer of a disk. A broker
-//! at rest fetches from each other one twice a second and sends heartbeats; a batch is a request, an answer and the fetches of
-//! its replicas; a consumer fetches what comes, and a group commits after each poll, which is a batch of its own.
+//! An event is, as in the world, a message delivery, a timer or a disk completion. In the model, an idle broker fetches
+//! from every other broker twice a second and sends heartbeats. A batch costs a request, a response and the replicas'
+//! fetches. A consumer fetches each batch, and a group commits after each poll, which writes another batch.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -12,28 +12,28 @@ use broker_core::config::AcksSetting;
 use super::limits::partitions;
 use super::{CommitMode, Scenario, Transactions, WorkerProgram};
 
-/// Events that one core handles in a second, in the dev build on a 2 GHz Xeon.
-const EVENTS_A_SECOND: f64 = 200_000.0;
+/// Events that one core simulates per second, in the dev build on a 2 GHz Xeon.
+const EVENTS_PER_SECOND: f64 = 200_000.0;
 
-/// Offsets of commits that it handles in a second. A commit has one for each partition of its member.
-const OFFSETS_A_SECOND: f64 = 500_000.0;
+/// Committed offsets that one core simulates per second. A commit has one offset for each of the member's partitions.
+const OFFSETS_PER_SECOND: f64 = 500_000.0;
 
-/// The state of more partitions than this exceeds the processor's caches, so events take longer in proportion.
+/// Beyond this many partitions, the state exceeds the CPU caches and events slow down in proportion.
 const CACHED_PARTITIONS: f64 = 800.0;
 
-/// They take at most this many times as long.
+/// The maximum slowdown from exceeding the CPU caches.
 const MAX_SLOWDOWN: f64 = 2.5;
 
-/// Events of a request that writes to three replicas.
+/// Events for one request that writes to three replicas.
 const REPLICATED_WRITE: f64 = 7.0;
 
-/// The time for which a coordinator collects a commit's records.
+/// How long a coordinator batches the records of a commit.
 const COMMIT_SECONDS: f64 = 0.005;
 
-/// Events of each node while the cluster starts and settles, which is much of a short trial.
+/// Events per node for starting and settling the cluster, which is a large part of a short trial.
 const BOOT: f64 = 200.0;
 
-/// What one trial takes.
+/// The estimated cost of one trial.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct Cost {
     /// Delivered events.
@@ -42,44 +42,44 @@ pub struct Cost {
     pub wall: Duration,
 }
 
-/// The cost of one trial.
+/// Estimates the cost of one trial.
 pub fn estimate(scenario: &Scenario) -> Cost {
     let counts = counts(scenario);
     let slowdown = (partitions(&scenario.topics) as f64 / CACHED_PARTITIONS).clamp(1.0, MAX_SLOWDOWN);
-    let seconds = slowdown * counts.events / EVENTS_A_SECOND + counts.offsets / OFFSETS_A_SECOND;
+    let seconds = slowdown * counts.events / EVENTS_PER_SECOND + counts.offsets / OFFSETS_PER_SECOND;
     Cost {
         events: counts.events as u64,
         wall: Duration::from_secs_f64(seconds.min(1e12)),
     }
 }
 
-/// How to make fewer commits.
+/// The hint for a scenario that commits too many offsets.
 pub(super) const FEWER_COMMITS: &str =
     "workers commit all their partitions after each poll; set `commit = \"auto\"`, or use fewer partitions";
 
-/// Why a trial has probably exceeded `limits.memory`, if that is not the producers' records.
+/// A hint if commits, rather than produced records, are the likely reason why a trial exceeded `limits.memory`.
 pub fn memory_hint(scenario: &Scenario) -> Option<&'static str> {
     (2.0 * counts(scenario).bytes_of_commits() > scenario.limits.memory as f64).then_some(FEWER_COMMITS)
 }
 
-/// How much happens in one trial.
+/// The estimated amounts of work in one trial.
 pub(super) struct Counts {
     events: f64,
-    /// Those that the producers write.
+    /// The batches that producers write.
     pub batches: f64,
-    /// Those that workers make after or before each poll.
+    /// The commits that workers make before or after each poll.
     commits: f64,
-    /// The offsets in them.
+    /// The offsets in those commits.
     offsets: f64,
 }
 
 impl Counts {
-    /// Whether the offsets of commits take a large part of the time.
+    /// Whether committed offsets account for a large part of the run time.
     pub fn has_costly_commits(&self) -> bool {
-        3.0 * self.offsets / OFFSETS_A_SECOND > self.events / EVENTS_A_SECOND
+        3.0 * self.offsets / OFFSETS_PER_SECOND > self.events / EVENTS_PER_SECOND
     }
 
-    /// What the offsets topic and its history take.
+    /// The estimated memory for the offsets topic and its history.
     pub fn bytes_of_commits(&self) -> f64 {
         const OFFSET: f64 = 35.0;
         const COMMIT: f64 = 300.0;
@@ -89,7 +89,7 @@ impl Counts {
 
 pub(super) fn counts(scenario: &Scenario) -> Counts {
     let cluster = &scenario.cluster;
-    // Spare brokers are there to be added.
+    // Assume that the spare brokers will be added.
     let brokers = f64::from(cluster.brokers + cluster.spare_brokers);
     let nodes = brokers + f64::from(cluster.dedicated_controllers);
     let time = scenario.duration.as_secs_f64();
@@ -97,7 +97,7 @@ pub(super) fn counts(scenario: &Scenario) -> Counts {
     let workers: f64 = scenario
         .workers
         .iter()
-        .map(|group| f64::from(group.count + scenario.most_workers(group)) / 2.0)
+        .map(|group| f64::from(group.count + scenario.max_workers(group)) / 2.0)
         .sum();
     let outputs: BTreeSet<&str> = scenario.workers.iter().flat_map(|workers| workers.outputs()).collect();
 
@@ -131,15 +131,19 @@ pub(super) fn counts(scenario: &Scenario) -> Counts {
             let records = rate * f64::from(group.count) * span;
             let batches = leaders * of_leader / (1.0 + of_leader * linger) * f64::from(group.count) * span;
             let full = records * f64::from(group.record_size) / f64::from(group.config.batch_size.max(1));
-            // At acks=all a leader takes up a producer's next request once all replicas have the batch before.
-            let answered = match group.config.acks {
+            // With acks=all, a leader handles a producer's next request only once all replicas have the previous batch.
+            let max_requests = match group.config.acks {
                 AcksSetting::All => leaders * f64::from(group.count) * span / round,
                 AcksSetting::Leader | AcksSetting::None => records,
             };
             let transactions = group.transactions.as_ref().map_or(0.0, |spec| {
                 transaction_count(spec, records, f64::from(group.count) * span)
             });
-            let batches = batches.max(full).max(transactions * leaders).min(records).min(answered);
+            let batches = batches
+                .max(full)
+                .max(transactions * leaders)
+                .min(records)
+                .min(max_requests);
             events += transactions * transaction_events(leaders);
             let readers = scenario.workers.iter().zip(&mut batches_read);
             for (workers, read) in readers.filter(|(of, _)| of.topics.contains(&topic.name)) {
@@ -191,7 +195,8 @@ pub(super) fn counts(scenario: &Scenario) -> Counts {
     }
 }
 
-/// How many groups read a topic, or may get its records through the workers' `outputs`. Workers that write add a half.
+/// The number of groups that read a topic, or may get its records through the workers' `outputs`. Workers that also
+/// produce add 0.5.
 fn reading_groups(scenario: &Scenario, topic: &str, outputs: &BTreeSet<&str>) -> f64 {
     let mut groups = BTreeSet::new();
     let mut writers = 0.0;
@@ -210,13 +215,14 @@ fn reading_groups(scenario: &Scenario, topic: &str, outputs: &BTreeSet<&str>) ->
     groups.len() as f64 + writers
 }
 
-/// How many transactions these records take, if their programs run for this many seconds in all.
+/// The number of transactions for `records` records, given the total running time of their programs in `seconds`.
 fn transaction_count(spec: &Transactions, records: f64, seconds: f64) -> f64 {
     let by_size = spec.size.map_or(0.0, |size| records / f64::from(size));
     by_size.max(seconds / spec.duration.as_secs_f64()).min(records)
 }
 
-/// A transaction has three states in its coordinator's log, and a verification and a marker in each partition.
+/// The events of one transaction: three states in its coordinator's log, and a verification and a marker in each
+/// partition.
 fn transaction_events(partitions: f64) -> f64 {
     2.5 * REPLICATED_WRITE + partitions * (4.0 + REPLICATED_WRITE)
 }

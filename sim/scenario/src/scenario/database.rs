@@ -12,8 +12,8 @@ section! {
         rules: &[],
     }
 
-    kind: DatabaseKind => value(DatabaseKind::read, |kind| Some(text(kind.word()))),
-        key("kind", Word(&DatabaseKind::WORDS), Required, "which server; `mysql` is MySQL or MariaDB");
+    kind: DatabaseKind => value(DatabaseKind::read, |kind| Some(text(kind.name()))),
+        key("kind", Word(&DatabaseKind::NAMES), Required, "which server; `mysql` is MySQL or MariaDB");
     port: u16 => plain().or(kind.port()),
         key("port", Whole(1, 65_535), Words("5432, 3306, 6379 or 27017"), "the port that it listens on");
     init: Vec<String> => strings(),
@@ -45,7 +45,7 @@ impl Database {
     /// The value of the `database` key.
     pub fn to_toml(&self) -> String {
         if *self == Database::new(self.kind) {
-            text(self.kind.word())
+            text(self.kind.name())
         } else {
             self.write().inline()
         }
@@ -55,25 +55,25 @@ impl Database {
 /// The servers that Trial can start.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum DatabaseKind {
-    /// A server of `postgresql`.
+    /// PostgreSQL.
     #[default]
     Postgresql,
-    /// A server of `mysql` or `mariadb`.
+    /// MySQL or MariaDB.
     Mysql,
-    /// A server of `redis` or `valkey`.
+    /// Redis or Valkey.
     Redis,
-    /// A server of `mongodb`.
+    /// MongoDB.
     Mongodb,
 }
 
 impl DatabaseKind {
     /// Every kind, in the order of declaration.
     pub const ALL: &[DatabaseKind] = &[Self::Postgresql, Self::Mysql, Self::Redis, Self::Mongodb];
-    pub(super) const WORDS: [&str; 4] = ["postgresql", "mysql", "redis", "mongodb"];
+    pub(super) const NAMES: [&str; 4] = ["postgresql", "mysql", "redis", "mongodb"];
 
     /// The kind's name in a scenario file.
-    pub fn word(self) -> &'static str {
-        Self::WORDS[self as usize]
+    pub fn name(self) -> &'static str {
+        Self::NAMES[self as usize]
     }
 
     /// The server's usual port.
@@ -86,7 +86,7 @@ impl DatabaseKind {
         }
     }
 
-    /// The kind that a product's name stands for, as in an image, a host name or the scheme of a URL.
+    /// Recognizes a product name as it appears in an image name, a host name or a URL scheme.
     pub fn of_product(name: &str) -> Option<DatabaseKind> {
         match name {
             "postgres" | "postgresql" | "postgis" | "pgvector" | "timescaledb" => Some(Self::Postgresql),
@@ -97,7 +97,7 @@ impl DatabaseKind {
         }
     }
 
-    /// What the server prints once it accepts connections.
+    /// The text that the server prints once it accepts connections.
     pub fn ready_line(self) -> &'static str {
         match self {
             Self::Postgresql => "ready to accept connections",

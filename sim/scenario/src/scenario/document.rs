@@ -11,11 +11,11 @@ use crate::toml_file::hints::syntax_error;
 use crate::toml_file::overlay::overlay;
 use crate::toml_file::sources::Sources;
 
-/// A file laid over those that it includes, and changed by the assignments.
+/// Merges a file over the files that it includes, and then applies the assignments.
 pub(super) fn document(sources: &Sources) -> Result<DeTable<'_>, Vec<Problem>> {
-    let (mut whole, mut problems) = (DeTable::new(), Vec::new());
+    let (mut merged, mut problems) = (DeTable::new(), Vec::new());
     for (depth, text) in sources.texts().take(sources.file_count()).enumerate().rev() {
-        // A date or a number that no table of TOML holds is found by the parser as well as wrong brackets.
+        // The parser reports invalid dates and numbers as well as syntax errors such as mismatched brackets.
         let (document, errors) = DeTable::parse_recoverable(text);
         problems.extend(errors.iter().map(|error| syntax_error(error, text)));
         let mut document = document.into_inner();
@@ -28,16 +28,16 @@ pub(super) fn document(sources: &Sources) -> Result<DeTable<'_>, Vec<Problem>> {
                 problem.hint("in a scenario file, write `include = \"other.toml\"`; elsewhere, say all in one text"),
             );
         }
-        whole = overlay(whole, document, Some(&TOP));
+        merged = overlay(merged, document, Some(&TOP));
     }
     if problems.is_empty() {
         for line in sources.texts().skip(sources.file_count()) {
-            problems.extend(assign(&mut whole, Edit::of(line)).err());
-            join_keys(&mut whole, &TOP, &mut problems);
+            problems.extend(assign(&mut merged, Edit::of(line)).err());
+            join_keys(&mut merged, &TOP, &mut problems);
         }
     }
     problems.dedup();
-    if problems.is_empty() { Ok(whole) } else { Err(problems) }
+    if problems.is_empty() { Ok(merged) } else { Err(problems) }
 }
 
 fn assign<'i>(document: &mut DeTable<'i>, mut edit: Edit<'i>) -> Result<(), Problem> {

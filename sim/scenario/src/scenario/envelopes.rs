@@ -10,7 +10,7 @@ use crate::toml_file::section::{section, value};
 use crate::toml_file::writer::{list, named};
 
 section! {
-    /// What a record has besides its value.
+    /// The key and the headers of a record.
     pub struct Envelope is ENVELOPE {
         name: "producers.envelopes",
         meaning: "the key and the headers of a record",
@@ -23,12 +23,12 @@ section! {
         key("headers", Strings, Value("{}"), "its headers by name, each a template like `value`");
 }
 
-/// Where the keys and headers of a producer's records are.
+/// The source of the keys and headers of a producer's records.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Envelopes {
-    /// In `values_file`, until that is loaded.
+    /// The envelopes are in `values_file`, which has not been loaded yet.
     InFile,
-    /// These are used in turn.
+    /// Explicit envelopes, used round-robin.
     Given(Vec<Envelope>),
 }
 
@@ -52,13 +52,13 @@ impl Envelopes {
 /// A record as kcat, rpk, a REST proxy or a web console exports it.
 pub(super) struct Exported {
     pub key: Option<String>,
-    /// The last value of each.
+    /// The last value of each header, keyed by its name.
     pub headers: BTreeMap<String, String>,
     pub value: String,
 }
 
 impl Exported {
-    /// `None` if it has no value.
+    /// Parses an exported record. `None` if it has no value.
     pub fn read(json: &Json) -> Option<Exported> {
         let headers = field(json, "headers").unwrap_or(&Json::Null);
         let named = |name: &Json, value: &Json| Some((text(name)?, text(value).unwrap_or_default()));

@@ -3,13 +3,13 @@
 use crate::toml_file::reader::Value;
 use crate::toml_file::writer::text;
 
-/// What clients are judged by.
+/// The evidence by which clients are judged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Evidence {
-    /// What Trial's own clients report about themselves, and their traffic.
+    /// The events that Trial's simulated clients report about themselves, and their traffic.
     #[default]
     Clients,
-    /// Their requests and responses alone, as for real clients.
+    /// Only the clients' requests and responses, as for real clients.
     Wire,
 }
 
@@ -21,7 +21,7 @@ impl Evidence {
         })
     }
 
-    /// The default is left out, so that the fingerprints of older scenarios stay the same.
+    /// Omits the default, so that the fingerprints of existing scenarios do not change.
     pub(super) fn write(self) -> Option<String> {
         (self == Evidence::Wire).then(|| text("wire"))
     }

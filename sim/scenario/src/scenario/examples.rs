@@ -1,14 +1,14 @@
-//! An example of every key, for `trial explain`: as it stands in a scenario file that has all of them and that the tests read.
+//! Examples for `trial explain`. They are extracted from a scenario file that uses every key, and that the tests parse.
 
 use std::fmt::Write as _;
 use std::sync::LazyLock;
 
-use crate::faults::registry::{DRAWN, REGISTRY};
+use crate::faults::registry::{RANDOM_FAULTS, REGISTRY};
 
 /// A scenario file that has every key.
 pub static FULL: LazyLock<String> = LazyLock::new(|| {
     let weights = (1..)
-        .zip(DRAWN)
+        .zip(RANDOM_FAULTS)
         .map(|(weight, drawn)| format!("{} = {weight}", drawn.weight.name));
     let weights = weights.collect::<Vec<_>>().join(", ");
     let mut file = include_str!("full.toml").replace("weights = {}", &format!("weights = {{ {weights} }}"));
@@ -20,11 +20,11 @@ pub static FULL: LazyLock<String> = LazyLock::new(|| {
         let fault = format!("\n[[faults]]\nat = \"{second}s\"\nfor = \"10s\"\n{name} = {example}");
         writeln!(file, "{fault}").expect("a string takes all that is written");
     }
-    file + OCCASIONS
+    file + TIMING_EXAMPLES
 });
 
-/// Faults that wait for something, that come again, and that come only when all is well.
-const OCCASIONS: &str = "
+/// Example faults that use a trigger, repetition and `recoverable`.
+const TIMING_EXAMPLES: &str = "
 [[faults]]
 at = \"60s\"
 when = \"elections(orders/0) >= 1\"
@@ -44,8 +44,8 @@ recoverable = true
 wipe = \"broker 2\"
 ";
 
-/// The line, or the lines of a list, in which the key `key` of the table `section` stands; the top level is an empty name,
-/// and `producers.keys` the inline table behind `keys` of a producer.
+/// The example line for `key` in the table `section`, or all of its lines if it is a list. The top level is the section
+/// `""`, and `producers.keys` is the inline table under a producer's `keys`.
 pub fn of(section: &str, key: &str) -> Option<String> {
     let path = format!("{section}.{key}");
     let headers = [format!("[{}]", path.trim_start_matches('.')), format!("[[{key}]]")];
@@ -55,11 +55,11 @@ pub fn of(section: &str, key: &str) -> Option<String> {
     if let Some(header) = headers.find(|header| FULL.lines().any(|line| line == header)) {
         return Some(header);
     }
-    let own = |line: &str| {
+    let for_key = |line: &str| {
         line.strip_prefix(key)
             .is_some_and(|rest| rest.trim_start().starts_with('='))
     };
-    if let Some(line) = find(section, own) {
+    if let Some(line) = find(section, for_key) {
         return Some(line);
     }
     let (table, inline) = section
@@ -68,12 +68,12 @@ pub fn of(section: &str, key: &str) -> Option<String> {
     let has = |line: &str| line.contains(&format!("{key} = "));
     let behind = |line: &str| line.starts_with(inline) && has(line);
     let found = find(table, behind).or_else(|| find(table, |line| line.starts_with('{') && has(line)));
-    // A table inside an inline table stands on the line of the outer one.
+    // A table nested in an inline table is on the same line as the outer one.
     found.or_else(|| of(table, inline).filter(|line| has(line)))
 }
 
-/// The first table `section` with its header and its keys; of a table in one line, that line; of the table of a fault, a
-/// whole fault with it. The top level is an empty name, of which this is a small file.
+/// An example of the table `section`: its header and keys, or its line if it is inline, or a complete fault if it
+/// belongs to one. For the top level, `""`, this is a small scenario file.
 pub fn table(section: &str) -> Option<String> {
     if section.is_empty() {
         return Some(SMALL.to_owned());
@@ -91,10 +91,10 @@ pub fn table(section: &str) -> Option<String> {
     block.or_else(|| of("", section))
 }
 
-/// The first fault of this kind, whole.
+/// The first complete `[[faults]]` table of this kind.
 pub fn fault(kind: &str) -> Option<String> {
-    let own = format!("{kind} = ");
-    blocks().find(|block| block.starts_with("[[faults]]") && block.lines().any(|line| line.starts_with(&own)))
+    let for_key = format!("{kind} = ");
+    blocks().find(|block| block.starts_with("[[faults]]") && block.lines().any(|line| line.starts_with(&for_key)))
 }
 
 /// The tables of the full file, each with its header.
@@ -130,15 +130,15 @@ at = \"10s\"
 for = \"5s\"
 kill = \"leader of orders/0\"";
 
-/// The first line of a table for which `is_it` says yes; with the rest of a list that begins there.
-fn find(section: &str, is_it: impl Fn(&str) -> bool) -> Option<String> {
+/// The first line in the table `section` that satisfies `predicate`, with the rest of any list that begins there.
+fn find(section: &str, predicate: impl Fn(&str) -> bool) -> Option<String> {
     let mut table = "";
-    // What excludes another key stands there as a comment.
+    // A key that conflicts with another is commented out in the file.
     let mut lines = FULL.lines().map(|line| line.trim().trim_start_matches("# "));
     while let Some(line) = lines.next() {
         if let Some(name) = line.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
             table = name.trim_matches(['[', ']']);
-        } else if table == section && is_it(line) {
+        } else if table == section && predicate(line) {
             let mut text = line.trim_end_matches(',').to_owned();
             if line.ends_with('[') {
                 for line in lines.by_ref() {

@@ -1,39 +1,39 @@
-//! What must come out of the trials, as a scenario file says it: `expect`, `forbid`, `allow`, `at_most`, `at_least`.
+//! The keys that state a scenario's expected results: `expect`, `forbid`, `allow`, `at_most` and `at_least`.
 //!
-//! All but `allow` take the names of counts of records as well as those of checks. Lists hold a count by its key, and a
+//! All but `allow` accept the names of record counts as well as of checks. The lists store a count by its key, and a
 //! check by its id.
 
 use std::collections::BTreeMap;
 
-use reports::account::Count;
+use reports::record_counts::Count;
 use sim_events::checks::{Check, Weakness};
 
 use super::Scenario;
 use crate::nearest::{did_you_mean, nearest};
 use crate::toml_file::keys::Default::Required;
 use crate::toml_file::keys::{Section, Type, key};
-use crate::toml_file::reader::{Named, Table, Value};
+use crate::toml_file::reader::{NamedValue, Table, Value};
 use crate::toml_file::writer::{inline, list, text, texts};
 
-/// What must come out of every trial of the scenario.
+/// The result that a scenario expects of its trials.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub enum Expectation {
-    /// No violation; anomalies that the contract allows are counted.
+    /// No violations. Anomalies that the contract allows are only counted.
     #[default]
     Pass,
-    /// The named counts and checks must each show (as a violation or as allowed) in at least one of the scenario's
-    /// trials, and no other check may be violated in any.
+    /// Each named count and check must occur, as a violation or as allowed, in at least one trial. No other check may
+    /// be violated in any trial.
     Finds(Vec<String>),
 }
 
-/// Numbers of findings of one trial, by check: violations, and what the contract allows.
+/// Per-check bounds on the number of findings in one trial, counting both violations and allowed findings.
 pub type Bounds = BTreeMap<Check, u64>;
 
-/// Numbers of records of one trial, summed over its topics or groups.
+/// Bounds on the record counts of one trial, summed over its topics or groups.
 pub type CountBounds = BTreeMap<Count, u64>;
 
 impl Expectation {
-    /// The keys of the counts and the ids of the checks that must show.
+    /// The keys of the counts and the ids of the checks that must occur.
     pub fn names(&self) -> &[String] {
         match self {
             Expectation::Pass => &[],
@@ -41,7 +41,7 @@ impl Expectation {
         }
     }
 
-    /// As it stands behind `expect`.
+    /// The TOML value of `expect`.
     pub(super) fn write(&self) -> String {
         match self {
             Expectation::Pass => text("pass"),
@@ -51,7 +51,8 @@ impl Expectation {
 }
 
 impl Scenario {
-    /// Adds a check to `forbid`, unless the file says what to make of it or of its count. Returns whether it did.
+    /// Adds a check to `forbid`, unless the scenario already mentions the check or its count. Returns whether it was
+    /// added.
     pub fn forbid_unless_named(&mut self, check: Check) -> bool {
         let bounded = self.at_most.keys().chain(self.at_least.keys()).map(|check| check.id());
         let counts = self
@@ -76,13 +77,13 @@ pub(super) fn at_most(value: &Value<'_>, forbid: &[String]) -> Bounds {
     counts(bounds(value, "repeated = 20", forbid))
 }
 
-/// Reads `at_least`, which must be possible together with `at_most`.
+/// Reads `at_least`, and checks that it is consistent with `at_most`.
 pub(super) fn at_least(value: &Value<'_>, forbid: &[String], at_most: &Bounds) -> Bounds {
     let at_least = bounds(value, "lost-write = 1", forbid);
-    for (bound, check, least) in &at_least {
-        if let Some(most) = at_most.get(check).filter(|most| least > most) {
+    for (bound, check, min) in &at_least {
+        if let Some(max) = at_most.get(check).filter(|max| min > max) {
             let message = format!(
-                "`{}` cannot be found at least {least} and at most {most} times",
+                "`{}` cannot be found at least {min} and at most {max} times",
                 bound.name
             );
             bound.problem(message, "lower `at_least`, or raise `at_most`");
@@ -94,25 +95,26 @@ pub(super) fn at_least(value: &Value<'_>, forbid: &[String], at_most: &Bounds) -
 /// Reads the counts in `at_most`.
 pub(super) fn counts_at_most(top: &Table<'_>, forbid: &[String]) -> Option<CountBounds> {
     let bounds = count_bounds(top, "at_most", forbid)?.into_iter();
-    Some(bounds.map(|(_, count, most)| (count, most)).collect())
+    Some(bounds.map(|(_, count, max)| (count, max)).collect())
 }
 
-/// Reads the counts in `at_least`, which must be possible together with `at_most`.
+/// Reads the counts in `at_least`, and checks that they are consistent with `at_most`.
 pub(super) fn counts_at_least(top: &Table<'_>, forbid: &[String], at_most: &CountBounds) -> Option<CountBounds> {
     let mut at_least = CountBounds::new();
-    for (entry, count, least) in count_bounds(top, "at_least", forbid)? {
-        if let Some(most) = at_most.get(&count).filter(|most| least > **most) {
-            let message = format!("`{}` cannot be at least {least} and at most {most}", entry.name);
+    for (entry, count, min) in count_bounds(top, "at_least", forbid)? {
+        if let Some(max) = at_most.get(&count).filter(|max| min > **max) {
+            let message = format!("`{}` cannot be at least {min} and at most {max}", entry.name);
             entry.problem(message, "lower `at_least`, or raise `at_most`");
         }
-        at_least.insert(count, least);
+        at_least.insert(count, min);
     }
     Some(at_least)
 }
 
-/// The entries of a key that name counts. [`bounds`] reads the others, and reports a value that is no table.
-fn count_bounds<'a>(top: &Table<'a>, key: &str, forbid: &[String]) -> Option<Vec<(Named<'a>, Count, u64)>> {
-    let mut bounds: Vec<(Named<'a>, Count, u64)> = Vec::new();
+/// Reads the entries under `key` that name counts. [`bounds`] reads the other entries, and reports a value that is not
+/// a table.
+fn count_bounds<'a>(top: &Table<'a>, key: &str, forbid: &[String]) -> Option<Vec<(NamedValue<'a>, Count, u64)>> {
+    let mut bounds: Vec<(NamedValue<'a>, Count, u64)> = Vec::new();
     for entry in top.get(key).filter(Value::is_table)?.named("")? {
         let Some(count) = Count::from_name(entry.name) else {
             continue;
@@ -170,7 +172,7 @@ pub(super) fn expected(value: &Value<'_>) -> Expectation {
     }
 }
 
-/// Reads `forbid`. What is expected cannot be forbidden as well.
+/// Reads `forbid`, and rejects names that are also expected.
 pub(super) fn forbidden(value: &Value<'_>, expect: &Expectation) -> Vec<String> {
     let values = value.list().unwrap_or_default();
     let mut names = Vec::new();
@@ -185,7 +187,7 @@ pub(super) fn forbidden(value: &Value<'_>, expect: &Expectation) -> Vec<String> 
     names
 }
 
-/// The keys of a table in `allow`.
+/// The keys of a table entry in `allow`.
 pub(super) const ACCEPTED: Section = Section {
     name: "allow",
     meaning: "a requirement that may stay not checked; a trial that misses it still fails",
@@ -201,7 +203,7 @@ pub(super) const ACCEPTED: Section = Section {
     ],
 };
 
-/// Reads the tables in `allow`. [`allowed`] reads its other entries, and reports a value that is no list.
+/// Reads the table entries of `allow`. [`allowed`] reads the other entries, and reports a value that is not a list.
 pub(super) fn accepted(top: &Table<'_>) -> Option<BTreeMap<String, String>> {
     let entries = top.get("allow").filter(Value::is_list)?.list()?;
     let read = |entry: &Value<'_>| {
@@ -233,7 +235,7 @@ pub(super) fn write_allowed(names: &[String], accepted: &BTreeMap<String, String
     (names.len() + accepted.len() > 0).then(|| list(entries))
 }
 
-/// Reads the names in `allow`. What is forbidden cannot be allowed as well.
+/// Reads the names in `allow`, and rejects names that are also forbidden.
 pub(super) fn allowed(value: &Value<'_>, forbid: &[String]) -> Vec<String> {
     let mut names = Vec::new();
     for value in value
@@ -256,13 +258,13 @@ pub(super) fn allowed(value: &Value<'_>, forbid: &[String]) -> Vec<String> {
     names
 }
 
-/// Where the bound stands, the check, and how often.
-type Bound<'a> = (Named<'a>, Check, u64);
+/// A bound's TOML entry, its check, and its value.
+type Bound<'a> = (NamedValue<'a>, Check, u64);
 
-/// The bounds of the checks in a table such as `{ reprocessed = 20 }`.
+/// Reads the bounds on checks from a table such as `{ reprocessed = 20 }`.
 fn bounds<'a>(value: &Value<'a>, example: &str, forbid: &[String]) -> Vec<Bound<'a>> {
     let entries = value.named(example).unwrap_or_default();
-    let bound = |entry: Named<'a>| {
+    let bound = |entry: NamedValue<'a>| {
         let Some(check) = Check::from_name(entry.name) else {
             if Count::from_name(entry.name).is_none() {
                 entry.problem(
@@ -289,8 +291,8 @@ fn bounds<'a>(value: &Value<'a>, example: &str, forbid: &[String]) -> Vec<Bound<
         Some((entry, check, count))
     };
     let bounds: Vec<Bound<'_>> = entries.into_iter().filter_map(bound).collect();
-    for (place, (entry, check, _)) in bounds.iter().enumerate() {
-        if bounds[..place].iter().any(|(_, before, _)| before == check) {
+    for (index, (entry, check, _)) in bounds.iter().enumerate() {
+        if bounds[..index].iter().any(|(_, before, _)| before == check) {
             let message = format!("`{}` has a bound already", check.title());
             entry.problem(message, "its id and its name mean one check: remove one of them");
         }
@@ -308,13 +310,14 @@ fn stored_name(value: &Value<'_>) -> Option<String> {
     id.map(str::to_owned)
 }
 
-/// How `expect` and `forbid` store the name of a count or a check.
+/// The canonical id under which `expect` and `forbid` store a count or a check.
 fn required_id(name: &str) -> Option<&'static str> {
     let count = || Count::from_name(name).map(Count::key);
     Check::from_name(name).map(Check::id).or_else(count)
 }
 
-/// The way out when neither a count nor a check has this name. Of two that are equally near, it suggests the count.
+/// The hint for a name that is neither a count nor a check. If a count and a check are equally close, it suggests the
+/// count.
 fn required_hint(name: &str) -> String {
     let counts = || Count::ALL.iter().map(|count| count.key());
     if Weakness::from_name(name).is_some() {
@@ -323,13 +326,13 @@ fn required_hint(name: &str) -> String {
     let all = Vec::from_iter(counts()).join(", ");
     match nearest(name, counts().chain(Check::names())) {
         Some(near) if Count::from_name(near).is_some() => format!("did you mean `{near}`?"),
-        // A check with a similar name may be about something else: `txn-order` is near `disorder`.
+        // A check with a similar name may be unrelated, as `txn-order` is to `disorder`, so list the counts too.
         Some(near) => format!("did you mean `{near}`? If not, the counts are {all}"),
         None => format!("the counts are {all}; `trial list checks` lists the checks"),
     }
 }
 
-/// The way out when no check has this name.
+/// The hint for an unknown check name.
 pub fn check_hint(name: &str) -> String {
     if Weakness::from_name(name).is_some() {
         return "that is a weakness of Kafka, which only `allow` takes: name the check that reports it".to_owned();
@@ -337,13 +340,13 @@ pub fn check_hint(name: &str) -> String {
     did_you_mean(name, Check::names(), "`trial list` lists the checks")
 }
 
-/// How `allow` stores the name of a check, or of a weakness of Kafka.
+/// The canonical id under which `allow` stores a check or a weakness of Kafka.
 pub fn allowed_id(name: &str) -> Option<&'static str> {
     let weakness = || Weakness::from_name(name).map(Weakness::name);
     Check::from_name(name).map(Check::id).or_else(weakness)
 }
 
-/// The way out when `allow` has a name of neither.
+/// The hint for a name in `allow` that is neither a check nor a weakness.
 pub fn allow_hint(name: &str) -> String {
     if Count::from_name(name).is_some() {
         return "that is a count, which fails a trial only if `forbid` or `at_most` names it".to_owned();

@@ -1,13 +1,13 @@
-//! `[[faults]]`: when they begin, how long they last, and which of the registry they are.
+//! Reads and writes `[[faults]]`: each fault's start, duration and kind.
 
 use core::time::Duration;
 
 use crate::faults::registry::{FAULT, NAMES, REGISTRY};
-use crate::faults::{Occasions, PlannedFault};
+use crate::faults::{FaultTiming, PlannedFault};
 use crate::toml_file::reader::Table;
 use crate::toml_file::writer::{Written, duration};
 
-/// Reads one `[[faults]]`.
+/// Reads one `[[faults]]` table.
 pub fn read(table: &Table<'_>) -> Option<PlannedFault> {
     let at = match (table.get("at").or_else(|| table.get("every")), table.get("when")) {
         (Some(value), _) => value.duration(),
@@ -20,13 +20,13 @@ pub fn read(table: &Table<'_>) -> Option<PlannedFault> {
     read_at(table, at)
 }
 
-/// Reads all but the time at which it begins. `at` is `None` after a mistake.
+/// Reads everything but the start time. `at` is `None` if the start time was invalid.
 pub fn read_at(table: &Table<'_>, at: Option<Duration>) -> Option<PlannedFault> {
     let length = table.get("for").map(|value| value.duration());
     let given = table.given(&NAMES);
     let kind = match given.as_slice() {
         [(kind, _)] => *kind,
-        // A mistyped key of a fault is a problem already.
+        // A mistyped fault key has already been reported.
         [] if table.has_unknown_key => return None,
         [] => {
             let hint = format!("add one of {}", NAMES.join(", "));
@@ -43,7 +43,7 @@ pub fn read_at(table: &Table<'_>, at: Option<Duration>) -> Option<PlannedFault> 
     let value = table.get(kind)?;
     let fault = REGISTRY.iter().find(|entry| entry.key.name == kind)?;
     let fault = (fault.read)(&value);
-    let occasions = Occasions::read(table);
+    let timing = FaultTiming::read(table);
     let at = at?;
     let until = match length {
         Some(length) => Some(at.saturating_add(length?)),
@@ -53,17 +53,17 @@ pub fn read_at(table: &Table<'_>, at: Option<Duration>) -> Option<PlannedFault> 
         at,
         until,
         fault: fault?,
-        occasions: occasions?,
+        timing: timing?,
     })
 }
 
-/// Writes one.
+/// Writes one `[[faults]]` table.
 pub fn write(planned: &PlannedFault) -> Written {
     let mut written = Written::of(&FAULT);
     written.put("at", duration(planned.at));
     let length = planned.until.map(|until| until.saturating_sub(planned.at));
     written.put_some("for", length.map(duration));
-    planned.occasions.write(&mut written);
+    planned.timing.write(&mut written);
     written.put(planned.fault.entry().key.name, planned.fault.write());
     written
 }

@@ -1,4 +1,4 @@
-//! `filter`: the inputs of a pipeline that have a result.
+//! `filter`: selects the pipeline inputs that must produce a result.
 
 use super::matching::{MATCH, Match};
 use crate::toml_file::keys::Section;
@@ -6,7 +6,7 @@ use crate::toml_file::reader::Table;
 use crate::toml_file::section::{Binding, section, strings, value};
 
 section! {
-    /// Selects inputs by one part of them.
+    /// Selects inputs by the value of one of their parts, such as a field.
     pub struct Filter is FILTER {
         name: "pipelines.filter",
         meaning: "the conditions that an input must meet to have a result. An input that lacks the part named in `by` \
@@ -38,7 +38,7 @@ pub(super) const ONLY_OUTPUTS: Section = Section {
     ..FILTER
 };
 
-/// A filter under another key than `filter`.
+/// Binds a filter to a key other than `filter`.
 pub(super) fn selection<'a>() -> Binding<'a, Option<Filter>> {
     value(
         |value| Some(Some(Filter::read_checked(&value.table()?))),
@@ -58,7 +58,7 @@ impl Filter {
         filter
     }
 
-    /// Whether an input with this part has a result.
+    /// Whether an input passes the filter, given the part that `by` selects.
     pub fn accepts(&self, part: &[u8]) -> bool {
         let is_among = |values: &[String]| values.iter().any(|value| value.as_bytes() == part);
         let number = str::from_utf8(part).ok().and_then(|text| text.parse::<f64>().ok());
@@ -66,7 +66,7 @@ impl Filter {
             && !is_among(&self.drop)
             && self
                 .at_least
-                .is_none_or(|least| number.is_some_and(|number| number >= least))
+                .is_none_or(|min| number.is_some_and(|number| number >= min))
             && self
                 .below
                 .is_none_or(|bound| number.is_some_and(|number| number < bound))

@@ -49,8 +49,8 @@ impl GroupSettings {
 }
 
 impl Scenario {
-    /// The group configs that a trial sets. A share group that starts with the trial begins at the first record, as an
-    /// existing group would, unless the file says otherwise.
+    /// The group configs that a trial sets. Unless the file says otherwise, a share group that starts with the trial
+    /// reads from the first record, as an existing group would.
     pub fn group_configs(&self) -> Vec<GroupSettings> {
         let mut groups = self.groups.clone();
         let sharing = self.workers.iter().filter(|workers| workers.is_share());

@@ -4,14 +4,14 @@ use core::time::Duration;
 
 use crate::toml_file::section::section;
 
-/// The machines whose costs are known, as a scenario file calls them.
+/// The names of the built-in hardware profiles.
 pub(super) const PROFILES: &[&str] = &["linkedin-2014", "i3en.2xlarge", "m5.xlarge", "laptop"];
 
 section! {
     /// Costs of one node's hardware.
     ///
-    /// What is `None` or no time is left out of the simulation: without any of these a node works on one message after the
-    /// other, its network card passes one after the other, and a write waits for the disk.
+    /// A cost that is `None` or zero is not simulated. With no optional costs set, a node handles one message at a
+    /// time, its network card sends one at a time, and a write waits for the disk.
     pub struct Hardware is HARDWARE {
         name: "cluster.hardware",
         meaning: "costs of one node's hardware",
@@ -70,7 +70,7 @@ section! {
     fsync: Duration,
         key("fsync", Duration, Value("\"2ms\""),
             "time of one fsync, in addition to writing its bytes; the median, if `fsync_p99` is set");
-    /// The times are log-normally distributed.
+    /// Fsync times are log-normally distributed.
     fsync_p99: Option<Duration>,
         key("fsync_p99", PositiveDuration, Words("none: every fsync takes the same time"),
             "99th percentile of fsync time");
@@ -109,7 +109,7 @@ section! {
 }
 
 impl Default for Network {
-    /// One data centre.
+    /// A network within one data centre.
     fn default() -> Network {
         NETWORK.defaults(Network::read)
     }

@@ -7,21 +7,21 @@ use toml::de::{DeTable, DeValue};
 use super::{Scenario, faults};
 use crate::faults::reassign::{Plan, Reassign};
 use crate::faults::registry::{FAULT, NAMES, REGISTRY};
-use crate::faults::{FaultPlan, PlannedFault, Surroundings};
+use crate::faults::{FaultContext, FaultPlan, PlannedFault};
 use crate::nearest::nearest;
 use crate::toml_file::keys::Type;
-use crate::toml_file::reader::{LONGEST, Notes, Table};
+use crate::toml_file::reader::{MAX_DURATION, Notes, Table};
 use crate::toml_file::writer::quoted;
 
-/// The most faults that one text may plan.
+/// The maximum number of faults that one text may expand to.
 const MAX_FAULTS: usize = 1_000;
-/// The longest text, in bytes.
+/// The maximum length of the text, in bytes.
 const MAX_LENGTH: usize = 16 << 10;
 
 const FORMS: &str = "write `kill leader of orders/0 for 5s`, or the keys of a `[[faults]]` table: \
                      `kill = \"broker 1\", for = \"5s\"`";
 
-/// Reads a fault to inject now. The plan is in order of time, and its times count from now.
+/// Parses a fault to inject now. The returned plan is sorted by time, and its times are relative to now.
 ///
 /// `text` is either the keys of one `[[faults]]` table, on separate lines or separated by commas, or `KIND TARGET [for
 /// DURATION]`. It may name topics and groups that the scenario does not declare, since real clients create them.
@@ -30,13 +30,13 @@ pub fn parse_fault(scenario: &Scenario, text: &str) -> Result<FaultPlan, String>
         return Err(format!("a fault has at most {MAX_LENGTH} bytes; send one at a time"));
     }
     let planned = read(&long_form(text.trim())?)?;
-    let surroundings = Surroundings {
+    let fault_context = FaultContext {
         duration: Duration::MAX,
         has_real_clients: true,
         ..scenario.surroundings(&[])
     };
-    if let Some(objection) = planned.objections(&surroundings).first() {
-        return Err(format!("{}; {}", objection.message, objection.hint));
+    if let Some(error) = planned.validation_errors(&fault_context).first() {
+        return Err(format!("{}; {}", error.message, error.hint));
     }
     if matches!(
         planned.fault.of_kind(),
@@ -47,18 +47,18 @@ pub fn parse_fault(scenario: &Scenario, text: &str) -> Result<FaultPlan, String>
     ) {
         return Err("a running trial reads no files; write the plan as `partitions`, or use Kafka's tool".to_owned());
     }
-    if planned.occasions.every.is_some() && planned.occasions.times.is_none() {
+    if planned.timing.every.is_some() && planned.timing.times.is_none() {
         return Err("the fault would repeat for ever; add `times = 10`".to_owned());
     }
-    let occurrences = planned.each(Duration::MAX).into_iter();
+    let occurrences = planned.occurrences(Duration::MAX).into_iter();
     let mut plan: FaultPlan = occurrences
-        .flat_map(|one| one.fault.series(one.at, &surroundings).unwrap_or_else(|| vec![one]))
+        .flat_map(|one| one.fault.series(one.at, &fault_context).unwrap_or_else(|| vec![one]))
         .take(MAX_FAULTS + 1)
         .collect();
     if plan.len() > MAX_FAULTS {
         return Err("this is more than 1,000 faults; lower `times`".to_owned());
     }
-    if plan.iter().any(|one| one.until.unwrap_or(one.at) > LONGEST) {
+    if plan.iter().any(|one| one.until.unwrap_or(one.at) > MAX_DURATION) {
         return Err("the fault would end more than 365 days from now; use shorter times".to_owned());
     }
     plan.sort_by_key(|one| one.at);
@@ -106,7 +106,8 @@ fn read(text: &str) -> Result<PlannedFault, String> {
         Ok(document) => document.into_inner(),
         Err(error) => match DeValue::parse(&inline).map(toml::Spanned::into_inner) {
             Ok(DeValue::Table(entries)) => entries,
-            // One line is read as an inline table, so a complaint about its first comma would mislead.
+            // A single line is meant as an inline table, so report that parser's error. The other would blame the first
+            // comma.
             Err(error) if !text.contains('\n') => return Err(not_toml(&error)),
             _ => return Err(not_toml(&error)),
         },

@@ -23,7 +23,7 @@ section! {
 }
 
 impl Invariant {
-    /// Whether it gets the records of a topic.
+    /// Whether the command receives the records of this topic.
     pub fn reads(&self, topic: &str) -> bool {
         self.topics.is_empty() || self.topics.iter().any(|name| name == topic)
     }

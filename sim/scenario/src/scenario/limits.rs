@@ -1,4 +1,4 @@
-//! `[limits]`: where a trial is cut off.
+//! `[limits]`: the resource limits at which a trial is stopped.
 
 use core::time::Duration;
 
@@ -11,31 +11,32 @@ use crate::toml_file::section::{plain, section};
 
 const GIB: u64 = 1 << 30;
 const MIN_EVENTS: u64 = 50_000_000;
-/// An idle cluster takes about 70 events a second, and each idle consumer a few more.
+/// The default event budget per simulated second. An idle cluster needs about 70, and each idle consumer a few more.
 const EVENTS_PER_SECOND: u64 = 2_000;
 
-/// Beyond this many partitions, a trial gets more memory, and each log less of it.
+/// Beyond this many partitions, a trial gets a higher memory limit, and each log a smaller tail cache.
 const MANY_PARTITIONS: u64 = 1_000;
-const TAIL_CACHE_OF_MANY: u64 = 64 << 10;
+const SMALL_TAIL_CACHE: u64 = 64 << 10;
 
 pub(super) fn partitions(topics: &[Topic]) -> u64 {
     topics.iter().map(|topic| u64::from(topic.partitions)).sum()
 }
 
 impl Scenario {
-    /// `log.tail.cache.bytes` as the brokers get it. With the default, thousands of logs would never drop a batch.
+    /// The effective `log.tail.cache.bytes`. With thousands of logs, the default would keep every batch in memory.
     pub fn tail_cache_bytes(&self) -> u64 {
         let configured = self.cluster.config.log_tail_cache_bytes;
         let is_default = configured == BrokerConfig::default().log_tail_cache_bytes;
         if is_default && partitions(&self.topics) > MANY_PARTITIONS {
-            TAIL_CACHE_OF_MANY
+            SMALL_TAIL_CACHE
         } else {
             configured
         }
     }
 }
 
-/// Whether a trial needs more memory than most: for the producers' values at their highest rates, or for its partitions.
+/// Whether a trial needs more memory than usual, because of the bytes produced at peak rate or the number of
+/// partitions.
 pub(super) fn is_large(topics: &[Topic], producers: &[ProducerGroup], duration: Duration) -> bool {
     let bytes = |group: &ProducerGroup| group.highest_rate() * f64::from(group.count) * f64::from(group.record_size);
     let sent_bytes = producers.iter().map(bytes).sum::<f64>() * duration.as_secs_f64();
@@ -43,7 +44,8 @@ pub(super) fn is_large(topics: &[Topic], producers: &[ProducerGroup], duration: 
 }
 
 section! {
-    /// Where a trial is cut off: beyond any of these it is inconclusive. By default they are generous, but a stalled run ends.
+    /// A trial that exceeds any of these limits is stopped as inconclusive. The defaults are generous, but end a
+    /// stalled run.
     pub struct Limits(planned: Duration, is_large: bool) is LIMITS {
         name: "limits",
         meaning: "limits at which a trial is stopped as inconclusive",
@@ -69,7 +71,7 @@ section! {
 }
 
 impl Limits {
-    /// The default of `events`, given the duration and the settle time together.
+    /// The default of `events`. `planned` is the duration plus the settle time.
     pub fn default_events(planned: Duration) -> u64 {
         MIN_EVENTS.max(planned.as_secs().saturating_mul(EVENTS_PER_SECOND))
     }

@@ -11,10 +11,9 @@ pub(super) const MATCH: Form = Form {
     pattern: r"^(contains|(contains:)?(key|value|header:[\s\S]+|json:[^.]+(\.[^.]+)*))$",
 };
 
-/// What an input record and its result have in common.
+/// The part of a record that links an input to its result.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub enum Match {
-    /// The key.
     #[default]
     Key,
     /// The value of the header with this name.
@@ -23,17 +22,17 @@ pub enum Match {
     Json(Vec<String>),
     /// The whole value.
     Value,
-    /// A known id anywhere in this part, or else in the key, the value and the headers.
+    /// Searches for a known id anywhere in the given part or, with `None`, in the key, the value and the headers.
     Contains(Option<Box<Match>>),
 }
 
 impl Match {
-    /// Whether ids are searched for, rather than read from their place.
+    /// Whether ids are searched for, rather than read from a fixed location.
     pub fn is_search(&self) -> bool {
         matches!(self, Match::Contains(_))
     }
 
-    /// The same without `contains`. That alone gives the value.
+    /// The matched part without its `contains` wrapper. A bare `contains` gives [`Match::Value`].
     pub fn part(&self) -> &Match {
         match self {
             Match::Contains(part) => part.as_deref().unwrap_or(&Match::Value),

@@ -1,4 +1,5 @@
-//! Measures: figures of a trial that must keep within bounds. `that = "lag(billing)", below = 100, from = "90s"`.
+//! Measures: metrics of a trial that must stay within bounds, such as
+//! `that = "lag(billing)", below = 100, from = "90s"`.
 
 use core::fmt::{self, Write as _};
 use core::time::Duration;
@@ -81,28 +82,28 @@ pub const MEASURE: Section = Section {
     ],
 };
 
-/// A figure and its bounds.
+/// A metric and its bounds.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Measure {
-    /// What is measured.
     pub quantity: Quantity,
-    /// Of what: a consumer group, programs, a topic or a broker; none: of all.
+    /// The consumer group, programs, topic or broker to measure. `None` means all of them.
     pub of: Option<String>,
-    /// It must be less than this.
+    /// The upper bound, exclusive.
     pub below: Option<f64>,
-    /// It must be more than this.
+    /// The lower bound, which the value must exceed.
     pub above: Option<f64>,
-    /// From when on, in simulated time.
+    /// The start of the measured period, in simulated time.
     pub from: Duration,
-    /// Until when; none: what [`Measure::end`] says.
+    /// The end of the measured period. [`Measure::end`] gives the default.
     pub until: Option<Duration>,
-    /// Which figure is made of all values in that time; none: each of them must keep within the bounds. A count has none.
+    /// How the period's values are combined. With `None`, every value must stay within the bounds. Counts have no
+    /// aggregate.
     pub aggregate: Option<Aggregate>,
     /// The key `for`: how long values must stay beyond a bound to miss it. For [`Quantity::OnTime`], the key `within`.
     pub sustained: Option<Duration>,
 }
 
-/// What can be measured.
+/// The metrics that can be measured.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Quantity {
     Lag,
@@ -143,37 +144,35 @@ pub enum Quantity {
     MemberSeconds,
 }
 
-/// How a quantity is read.
+/// How a quantity's values arise over time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Reading {
-    /// At every moment.
+pub enum MetricKind {
+    /// A gauge, which has a value at every moment.
     Level,
-    /// Per second, over each half second.
+    /// A rate per second, sampled every half second.
     Rate,
-    /// So many in the whole time.
+    /// A total over the whole period.
     Count,
-    /// How long it took, each time, in milliseconds.
+    /// One duration per occurrence, in milliseconds.
     Time,
 }
 
-/// Whose a quantity is.
+/// The kind of subject that a quantity is measured for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Whose {
-    /// Of a consumer group, or of plain consumers; never of all.
+pub enum SubjectKind {
+    /// A consumer group or plain consumers, which must be named.
     Readers,
-    /// Of programs, by their name.
+    /// A named group of programs.
     Programs,
-    /// Of programs or of a topic.
+    /// A group of programs, or a topic.
     ProgramsOrTopic,
-    /// Of a topic.
     Topic,
-    /// Of a consumer group.
+    /// A consumer group.
     Group,
-    /// Of a broker.
     Broker,
 }
 
-/// A figure that is made of many.
+/// A statistic that combines a period's values.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Aggregate {
     Max,
@@ -187,13 +186,20 @@ pub enum Aggregate {
 }
 
 impl Quantity {
-    /// Every quantity: its name, whose it is, how it is read, its unit and what it is.
-    pub const ALL: &'static [(Quantity, &'static str, Whose, Reading, &'static str, &'static str)] = &[
+    /// Every quantity, with its name, subject kind, metric kind, unit and description.
+    pub const ALL: &'static [(
+        Quantity,
+        &'static str,
+        SubjectKind,
+        MetricKind,
+        &'static str,
+        &'static str,
+    )] = &[
         (
             Quantity::Lag,
             "lag",
-            Whose::Readers,
-            Reading::Level,
+            SubjectKind::Readers,
+            MetricKind::Level,
             "records",
             "records between a group's committed offsets and the high watermarks, those that a share group has not \
              finished, or committed records that plain consumers have not received",
@@ -201,264 +207,264 @@ impl Quantity {
         (
             Quantity::Sent,
             "sent",
-            Whose::Programs,
-            Reading::Rate,
+            SubjectKind::Programs,
+            MetricKind::Rate,
             "records/s",
             "records that programs hand to their producers",
         ),
         (
             Quantity::Acked,
             "acked",
-            Whose::Programs,
-            Reading::Rate,
+            SubjectKind::Programs,
+            MetricKind::Rate,
             "records/s",
             "sends that are acknowledged",
         ),
         (
             Quantity::Committed,
             "committed",
-            Whose::Topic,
-            Reading::Rate,
+            SubjectKind::Topic,
+            MetricKind::Rate,
             "records/s",
             "records that become committed as the high watermarks advance",
         ),
         (
             Quantity::Consumed,
             "consumed",
-            Whose::Programs,
-            Reading::Rate,
+            SubjectKind::Programs,
+            MetricKind::Rate,
             "records/s",
             "records that polls return",
         ),
         (
             Quantity::Processed,
             "processed",
-            Whose::Group,
-            Reading::Rate,
+            SubjectKind::Group,
+            MetricKind::Rate,
             "records/s",
             "records that the programs of a consumer group process",
         ),
         (
             Quantity::Failed,
             "failed",
-            Whose::Programs,
-            Reading::Count,
+            SubjectKind::Programs,
+            MetricKind::Count,
             "sends",
             "sends that failed for certain",
         ),
         (
             Quantity::Unknown,
             "unknown",
-            Whose::Programs,
-            Reading::Count,
+            SubjectKind::Programs,
+            MetricKind::Count,
             "sends",
             "sends that ended with an unknown outcome",
         ),
         (
             Quantity::Retried,
             "retried",
-            Whose::Group,
-            Reading::Count,
+            SubjectKind::Group,
+            MetricKind::Count,
             "records",
             "records handed to a retry topic",
         ),
         (
             Quantity::DeadLettered,
             "dead_lettered",
-            Whose::Group,
-            Reading::Count,
+            SubjectKind::Group,
+            MetricKind::Count,
             "records",
             "records handed to a dead-letter topic, or skipped over",
         ),
         (
             Quantity::Rebalances,
             "rebalances",
-            Whose::Group,
-            Reading::Count,
+            SubjectKind::Group,
+            MetricKind::Count,
             "rebalances",
             "new generations or epochs of a consumer group",
         ),
         (
             Quantity::Stored,
             "stored",
-            Whose::Broker,
-            Reading::Level,
+            SubjectKind::Broker,
+            MetricKind::Level,
             "MB",
             "millions of bytes that a broker has on its disk",
         ),
         (
             Quantity::PublishLatency,
             "publish_latency",
-            Whose::ProgramsOrTopic,
-            Reading::Time,
+            SubjectKind::ProgramsOrTopic,
+            MetricKind::Time,
             "ms",
             "from the send of a record to its acknowledgement",
         ),
         (
             Quantity::EndToEndLatency,
             "end_to_end_latency",
-            Whose::ProgramsOrTopic,
-            Reading::Time,
+            SubjectKind::ProgramsOrTopic,
+            MetricKind::Time,
             "ms",
             "from when a record was due to be sent to each poll that returns it or one of its retries",
         ),
         (
             Quantity::ProcessedLatency,
             "processed_latency",
-            Whose::ProgramsOrTopic,
-            Reading::Time,
+            SubjectKind::ProgramsOrTopic,
+            MetricKind::Time,
             "ms",
             "from when a record was due to be sent to the end of its processing, across retries",
         ),
         (
             Quantity::Gap,
             "gap",
-            Whose::Topic,
-            Reading::Time,
+            SubjectKind::Topic,
+            MetricKind::Time,
             "ms",
             "the longest time in which a partition acknowledged or committed no record though one was waiting",
         ),
         (
             Quantity::Pause,
             "pause",
-            Whose::ProgramsOrTopic,
-            Reading::Time,
+            SubjectKind::ProgramsOrTopic,
+            MetricKind::Time,
             "ms",
             "the longest time in which workers finished no record of a partition though one was waiting",
         ),
         (
             Quantity::Unowned,
             "unowned",
-            Whose::Group,
-            Reading::Time,
+            SubjectKind::Group,
+            MetricKind::Time,
             "ms",
             "the longest time in which a partition had no owner in a consumer group that had owned it",
         ),
         (
             Quantity::BytesIn,
             "bytes_in",
-            Whose::Broker,
-            Reading::Rate,
+            SubjectKind::Broker,
+            MetricKind::Rate,
             "MB/s",
             "millions of bytes that a broker receives, from clients and by replication",
         ),
         (
             Quantity::BytesOut,
             "bytes_out",
-            Whose::Broker,
-            Reading::Rate,
+            SubjectKind::Broker,
+            MetricKind::Rate,
             "MB/s",
             "millions of bytes that a broker sends, to clients and by replication",
         ),
         (
             Quantity::ThrottleTime,
             "throttle_time",
-            Whose::Programs,
-            Reading::Level,
+            SubjectKind::Programs,
+            MetricKind::Level,
             "ms",
             "the longest time for which a quota makes programs wait, in milliseconds; 0 while none does",
         ),
         (
             Quantity::Reassigning,
             "reassigning",
-            Whose::Topic,
-            Reading::Level,
+            SubjectKind::Topic,
+            MetricKind::Level,
             "partitions",
             "partitions with a reassignment in progress",
         ),
         (
             Quantity::LeftToCopy,
             "left_to_copy",
-            Whose::Topic,
-            Reading::Level,
+            SubjectKind::Topic,
+            MetricKind::Level,
             "records",
             "committed records that the new replicas of a reassignment have yet to copy",
         ),
         (
             Quantity::CrossZone,
             "cross_zone",
-            Whose::Programs,
-            Reading::Rate,
+            SubjectKind::Programs,
+            MetricKind::Rate,
             "MB/s",
             "millions of bytes that these programs send to and receive from other zones; that of all includes replication",
         ),
         (
             Quantity::InFlight,
             "in_flight",
-            Whose::Group,
-            Reading::Level,
+            SubjectKind::Group,
+            MetricKind::Level,
             "records",
             "records between a share group's start offsets and the last ones that it was delivered",
         ),
         (
             Quantity::Redelivered,
             "redelivered",
-            Whose::Group,
-            Reading::Count,
+            SubjectKind::Group,
+            MetricKind::Count,
             "records",
             "deliveries of records that a share group had been delivered before",
         ),
         (
             Quantity::TimeLag,
             "time_lag",
-            Whose::Readers,
-            Reading::Level,
+            SubjectKind::Readers,
+            MetricKind::Level,
             "ms",
             "how long ago the oldest record that counts as lag became committed",
         ),
         (
             Quantity::Recovery,
             "recovery",
-            Whose::Readers,
-            Reading::Time,
+            SubjectKind::Readers,
+            MetricKind::Time,
             "ms",
             "from the start of a fault until this group's records are on time again",
         ),
         (
             Quantity::UnderReplicated,
             "under_replicated",
-            Whose::Topic,
-            Reading::Level,
+            SubjectKind::Topic,
+            MetricKind::Level,
             "partitions",
             "partitions with a replica that is not in the ISR",
         ),
         (
             Quantity::Offline,
             "offline",
-            Whose::Topic,
-            Reading::Level,
+            SubjectKind::Topic,
+            MetricKind::Level,
             "partitions",
             "partitions without a leader",
         ),
         (
             Quantity::ProduceErrors,
             "produce_errors",
-            Whose::Programs,
-            Reading::Count,
+            SubjectKind::Programs,
+            MetricKind::Count,
             "batches",
             "batches that brokers answered with an error, retriable or not",
         ),
         (
             Quantity::ProduceRetries,
             "produce_retries",
-            Whose::Programs,
-            Reading::Count,
+            SubjectKind::Programs,
+            MetricKind::Count,
             "records",
             "records that producers sent again, once for each retry",
         ),
         (
             Quantity::OffsetLag,
             "offset_lag",
-            Whose::Readers,
-            Reading::Level,
+            SubjectKind::Readers,
+            MetricKind::Level,
             "offsets",
             "`lag` with transaction markers and aborted records, as Kafka's tools count it",
         ),
         (
             Quantity::OnTime,
             "on_time",
-            Whose::Readers,
-            Reading::Count,
+            SubjectKind::Readers,
+            MetricKind::Count,
             "%",
             "the share of offered records that a group finished `within` some time of when they were due; a record that \
              was given up is late",
@@ -466,42 +472,49 @@ impl Quantity {
         (
             Quantity::Members,
             "members",
-            Whose::Group,
-            Reading::Level,
+            SubjectKind::Group,
+            MetricKind::Level,
             "members",
             "a group's simulated workers, also while they start, stop or are down",
         ),
         (
             Quantity::MemberSeconds,
             "member_seconds",
-            Whose::Group,
-            Reading::Count,
+            SubjectKind::Group,
+            MetricKind::Count,
             "member-seconds",
             "`members` times seconds, until `duration`",
         ),
     ];
 
-    fn row(self) -> &'static (Quantity, &'static str, Whose, Reading, &'static str, &'static str) {
+    fn row(
+        self,
+    ) -> &'static (
+        Quantity,
+        &'static str,
+        SubjectKind,
+        MetricKind,
+        &'static str,
+        &'static str,
+    ) {
         let row = Quantity::ALL.iter().find(|(quantity, ..)| *quantity == self);
         row.expect("`ALL` has every quantity")
     }
 
-    /// Its name in a scenario file.
+    /// The quantity's name in a scenario file.
     pub fn name(self) -> &'static str {
         self.row().1
     }
 
-    /// Whose it is.
-    pub fn whose(self) -> Whose {
+    pub fn subject_kind(self) -> SubjectKind {
         self.row().2
     }
 
-    /// How it is read.
-    pub fn reading(self) -> Reading {
+    pub fn metric_kind(self) -> MetricKind {
         self.row().3
     }
 
-    /// Whether it is the longest of several times that counts, and 0 if there is none.
+    /// Whether the quantity is the longest of several waits, or 0 if there was none.
     pub fn is_wait(self) -> bool {
         matches!(
             self,
@@ -509,12 +522,11 @@ impl Quantity {
         )
     }
 
-    /// Whether its bounds are written as durations.
+    /// Whether the quantity's bounds are written as durations.
     pub fn is_duration(self) -> bool {
-        self.reading() == Reading::Time || self == Quantity::TimeLag
+        self.metric_kind() == MetricKind::Time || self == Quantity::TimeLag
     }
 
-    /// Its unit.
     pub fn unit(self) -> &'static str {
         self.row().4
     }
@@ -535,7 +547,7 @@ impl Aggregate {
         Aggregate::P999,
     ];
 
-    /// Its name in a scenario file.
+    /// The aggregate's name in a scenario file.
     pub fn name(self) -> &'static str {
         AGGREGATES[self as usize]
     }
@@ -546,30 +558,30 @@ impl Aggregate {
 }
 
 impl Measure {
-    /// Until when it is measured in a scenario of this duration: while load and faults last, and what is counted or timed
-    /// to the end of the trial.
+    /// The end of the measured period. By default, levels and rates are measured until the scenario's `duration`, and
+    /// counts and times until the trial ends.
     pub fn end(&self, duration: Duration) -> Duration {
-        let end = match self.quantity.reading() {
-            // How long a trial takes to settle must not change what its workers cost.
+        let end = match self.quantity.metric_kind() {
+            // The cost of the workers must not depend on how long the trial takes to settle.
             _ if self.quantity == Quantity::MemberSeconds => duration,
-            // What waits until the heal is done after it.
-            Reading::Count | Reading::Time => Duration::MAX,
-            Reading::Level | Reading::Rate => duration,
+            // Work that faults hold up completes only after they are healed.
+            MetricKind::Count | MetricKind::Time => Duration::MAX,
+            MetricKind::Level | MetricKind::Rate => duration,
         };
         self.until.unwrap_or(end)
     }
 
-    /// The key `within`, if it measures [`Quantity::OnTime`].
+    /// The value of `within`, if the quantity is [`Quantity::OnTime`].
     pub fn within(&self) -> Option<Duration> {
         self.sustained.filter(|_| self.quantity == Quantity::OnTime)
     }
 
-    /// Whether it has a bound. One without is only reported.
+    /// Whether the measure has a bound. Without one, it is only reported.
     pub fn is_bounded(&self) -> bool {
         self.below.is_some() || self.above.is_some()
     }
 
-    /// `below 100`, `below 20 ms`
+    /// The bounds as text, such as `below 100` or `below 20 ms`.
     pub fn bounds(&self) -> String {
         let shown = if self.quantity.is_duration() {
             reports::numbers::time_in_largest_unit
@@ -586,7 +598,7 @@ impl Measure {
         bounds.into_iter().flatten().collect::<Vec<_>>().join(" and ")
     }
 
-    /// `from 90s until 2m`; empty for all the time.
+    /// The period as text, such as `from 90s until 2m`. Empty for the whole trial.
     pub fn window(&self) -> String {
         let mut text = String::new();
         if self.until == Some(self.from) {
@@ -606,7 +618,7 @@ impl Measure {
         text
     }
 
-    /// `lag(billing)`
+    /// The metric and its subject as text, such as `lag(billing)`.
     pub fn that(&self) -> String {
         format!("{}({})", self.quantity.name(), self.of.as_deref().unwrap_or_default())
     }
@@ -667,7 +679,7 @@ pub(super) fn read(table: &Table<'_>) -> Option<Measure> {
     if let Some(value) = get("for") {
         if table.given(&["below", "above"]).is_empty() {
             value.problem("`for` needs a bound", "add `below` or `above`, or remove `for`");
-        } else if matches!(quantity.reading(), Reading::Count | Reading::Time) {
+        } else if matches!(quantity.metric_kind(), MetricKind::Count | MetricKind::Time) {
             let message = format!("`for` needs a level or a rate, and `{}` is neither", quantity.name());
             value.problem(message, "remove `for`, or measure a level such as `time_lag`");
         } else if at.is_some() || aggregate.or(figure).is_some() {
@@ -677,7 +689,7 @@ pub(super) fn read(table: &Table<'_>) -> Option<Measure> {
             );
         }
     }
-    if let (Some(value), Reading::Count) = (get("aggregate"), quantity.reading()) {
+    if let (Some(value), MetricKind::Count) = (get("aggregate"), quantity.metric_kind()) {
         let message = format!("`{}` is one count of the whole time", quantity.name());
         value.problem(message, "remove `aggregate`");
     }
@@ -697,7 +709,7 @@ pub(super) fn read(table: &Table<'_>) -> Option<Measure> {
     })
 }
 
-/// Only `on_time` has `within`, and its bound is in per cent.
+/// Checks the keys of `on_time`: only it takes `within`, and its bound is a percentage.
 fn check_objective(table: &Table<'_>, quantity: Quantity, above: Option<f64>) {
     let example = "write `{ that = \"on_time(billing)\", within = \"5s\", above = 99.9 }` for 99.9 % within 5 s";
     let problem = |key: &str, message: &str| {
@@ -712,7 +724,7 @@ fn check_objective(table: &Table<'_>, quantity: Quantity, above: Option<f64>) {
         problem("that", "`on_time` needs `within`");
     }
     problem("at", "`on_time` needs a period, and `at` is one moment");
-    // A share such as 0.999 would be met by almost any trial.
+    // Reject a fraction such as 0.999, which almost any trial would meet as a percentage.
     if above.is_some_and(|above| above <= 1.0 || above > 100.0) {
         problem(
             "above",
@@ -721,7 +733,7 @@ fn check_objective(table: &Table<'_>, quantity: Quantity, above: Option<f64>) {
     }
 }
 
-/// What is measured, of what, and which figure of it: `publish_latency(orders).p99`.
+/// Parses the quantity, subject and aggregate from a text such as `publish_latency(orders).p99`.
 fn quantity(value: &Value<'_>) -> Option<(Quantity, Option<String>, Option<Aggregate>)> {
     let text = value.text_such_as("what is measured, and of what: `\"lag(billing)\"`")?;
     let known = || Quantity::ALL.iter().map(|(_, name, ..)| *name);
@@ -742,7 +754,7 @@ fn quantity(value: &Value<'_>) -> Option<(Quantity, Option<String>, Option<Aggre
         );
     };
     let row = Quantity::ALL.iter().find(|(_, known, ..)| *known == name);
-    let Some((quantity, _, whose, ..)) = row else {
+    let Some((quantity, _, subject_kind, ..)) = row else {
         let hint = match nearest(name, known()) {
             Some(near) => format!("did you mean `{near}`?"),
             None => format!(
@@ -752,16 +764,16 @@ fn quantity(value: &Value<'_>) -> Option<(Quantity, Option<String>, Option<Aggre
         };
         return value.reject(format!("nothing to measure is called `{name}`"), hint);
     };
-    if of.is_empty() && *whose == Whose::Readers {
+    if of.is_empty() && *subject_kind == SubjectKind::Readers {
         return value.reject(
             format!("`{name}` of what?"),
             format!("name a consumer group, or plain consumers: `{name}(billing)`"),
         );
     }
     let aggregate = figure.strip_prefix('.').and_then(Aggregate::from_name);
-    if !figure.is_empty() && (aggregate.is_none() || quantity.reading() == Reading::Count) {
-        let hint = match quantity.reading() {
-            Reading::Count => format!("`{name}` is one count of the whole time"),
+    if !figure.is_empty() && (aggregate.is_none() || quantity.metric_kind() == MetricKind::Count) {
+        let hint = match quantity.metric_kind() {
+            MetricKind::Count => format!("`{name}` is one count of the whole time"),
             _ => format!("one of .{}", AGGREGATES.join(", .")),
         };
         return value.reject(format!("`{name}` has no figure `{figure}`"), hint);
@@ -773,11 +785,11 @@ fn quantity(value: &Value<'_>) -> Option<(Quantity, Option<String>, Option<Aggre
     ))
 }
 
-/// A regular expression (ECMA-262) of what [`quantity`] reads.
+/// A regular expression (ECMA-262) for the texts that [`quantity`] accepts.
 pub(super) fn that_pattern() -> String {
     let of = |readers: bool| {
         let rows = Quantity::ALL.iter();
-        let names = rows.filter(|(_, _, whose, ..)| (*whose == Whose::Readers) == readers);
+        let names = rows.filter(|(_, _, subject_kind, ..)| (*subject_kind == SubjectKind::Readers) == readers);
         names.map(|(_, name, ..)| *name).collect::<Vec<_>>().join("|")
     };
     let figures = AGGREGATES.join("|").replace('.', r"\.");
@@ -788,7 +800,7 @@ pub(super) fn that_pattern() -> String {
     )
 }
 
-/// The tables of a scenario file for these measures, each key with its value as text.
+/// Writes one entry of `measures`.
 pub(super) fn write(measure: &Measure) -> Written {
     let time = |name, time: Duration| (name, quoted(&show_duration(time)));
     let number = |name, bound: Option<f64>| {

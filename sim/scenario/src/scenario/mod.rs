@@ -1,9 +1,9 @@
-//! A scenario: a cluster, a load, faults, and what is expected of them. All that a trial needs besides its seed.
+//! A scenario: a cluster, a load, faults, and the expected result. Together with a seed, it determines a trial.
 //!
-//! Each table of a scenario file has a file here, which declares its keys together with the struct that they fill
-//! ([`crate::toml_file::section`]); the top level is below. [`parse`] turns the text of a file into a
-//! [`Scenario`], [`validate`] refuses what is impossible, [`lint`] doubts what is probably not meant, and [`mod@write`] makes a
-//! file of a scenario.
+//! Each table of a scenario file has a module here, which declares its keys together with the struct that they fill
+//! ([`crate::toml_file::section`]). The top-level keys are in this file. [`parse`] turns a file's text into a
+//! [`Scenario`], [`validate`] rejects impossible scenarios, [`lint`] warns of likely mistakes, and [`mod@write`]
+//! serializes a scenario.
 
 mod aggregate;
 mod authorizer;
@@ -21,6 +21,7 @@ mod evidence;
 pub mod examples;
 mod expectation;
 mod failure;
+mod fault_context;
 mod faults;
 mod filter;
 mod groups;
@@ -31,15 +32,14 @@ mod invariants;
 pub mod keys;
 mod limits;
 pub mod lint;
-mod listed;
 mod matching;
 pub mod measures;
 mod nemesis;
 mod node_ids;
 pub mod notes;
 pub mod parse;
+pub mod pipeline_names;
 mod pipelines;
-pub mod places;
 pub mod plan_file;
 mod producers;
 mod profiles;
@@ -55,6 +55,7 @@ mod replicas;
 pub mod request_text;
 mod requests;
 mod rewrite;
+mod row_source;
 mod sample;
 pub mod samples;
 mod schedule;
@@ -67,7 +68,6 @@ mod service;
 mod share;
 mod starts;
 mod stub;
-mod surroundings;
 mod template;
 mod time;
 mod topic;
@@ -96,7 +96,7 @@ use crate::toml_file::section::{derived, flag, optional, section, strings, table
 use crate::toml_file::writer::{list, text, texts};
 
 pub use crate::faults::acl_keys::AclEntry;
-pub use crate::secrets::named::Role;
+pub use crate::secrets::detect::Role;
 pub use aggregate::{Aggregate, Aggregation};
 pub use authorizer::Authorization;
 pub use autoscale::{Autoscale, ScalingPolicy, ScalingRules};
@@ -116,7 +116,6 @@ pub use hardware::{Hardware, Network};
 pub use injected::parse_fault;
 pub use invariants::Invariant;
 pub use limits::Limits;
-pub use listed::{DatabaseQuery, Listed, Selection};
 pub use matching::Match;
 pub use measures::Measure;
 pub use nemesis::{NemesisSpec, Weights};
@@ -130,6 +129,7 @@ pub use quotas::ClientQuota;
 pub use rate::{RateChange, RateCurve};
 pub use record_keys::{KeyStrategy, Keys, RecordKeys};
 pub use requests::{Capture, Request};
+pub use row_source::{DatabaseQuery, RowSource, Selection};
 pub use schedule::{ConsumerStep, ScheduledStep, SeekTarget};
 pub use schemas::RecordSchema;
 pub use security::{ClientAuth, Mechanism, Security, SecurityProtocol, User};
@@ -144,7 +144,7 @@ pub use transactions::{OnFenced, TransactionalIds, Transactions};
 pub use worker_program::{CommitMode, WorkerProgram};
 pub use workers::WorkerGroup;
 
-/// The latest `wall_clock`. It leaves room for a trial before nanoseconds since the epoch overflow an `i64`, in 2262.
+/// The maximum `wall_clock`. It leaves room for a trial before nanoseconds since the epoch overflow an `i64`, in 2262.
 const YEAR_2200_MS: u64 = 7_258_118_400_000;
 
 section! {
@@ -159,7 +159,7 @@ section! {
              `faults = []` removes all inherited faults. A chain has at most 32 includes and 16 MiB"),
     }
 
-    /// The file's path below the scenario root, without the ending: `durability/leader-killed-acks-all`.
+    /// The file's path under the scenario root, without the extension: `durability/leader-killed-acks-all`.
     name: String => derived(String::new());
     teaches: String,
         key("teaches", String, Value("\"\""), "one sentence: what the scenario teaches");
@@ -197,7 +197,7 @@ section! {
         key("forbid", List(&Either(&[Count, Check])), Value("[]"),
             "counts that must be 0, and checks that must find nothing, whatever Kafka allows: \
              `forbid = [\"lost\", \"out-of-order\"]`");
-    /// The tables in `allow`: by the title of a requirement, why it need not be checked.
+    /// The table entries of `allow`: the reason why a requirement need not be checked, keyed by its title.
     accepted: BTreeMap<String, String> => together(expectation::accepted, |_, _| ());
     allow: Vec<String> => value(
         |value| Some(expectation::allowed(value, &forbid)),
@@ -209,9 +209,9 @@ section! {
              `allow = [\"undelivered-commit\"]`. A table accepts that a requirement is not checked");
     /// Whether a hunt has added `lost-write` to `forbid`.
     forbids_loss_by_default: bool => derived(false);
-    /// The entries of `at_most` that name counts of records.
+    /// The entries of `at_most` that name record counts.
     counts_at_most: CountBounds => together(|table| expectation::counts_at_most(table, &forbid), |_, _| ());
-    /// The same for `at_least`.
+    /// The entries of `at_least` that name record counts.
     counts_at_least: CountBounds =>
         together(|table| expectation::counts_at_least(table, &forbid, &counts_at_most), |_, _| ());
     at_most: Bounds => value(
@@ -230,7 +230,7 @@ section! {
              trial with less is `missed`");
     quirks: Vec<String> => value(quirks::read, |names| Some(texts(names))),
         key("quirks", List(&Quirk), Value("[]"), "deliberate defects to plant, by name");
-    /// The same, as the core wants them.
+    /// `quirks`, in the form that the core takes.
     quirk_set: Quirks => derived(quirks::quirk_set(&quirks));
     self_test: bool => flag(),
         key("self_test", Boolean, Value("false"),
@@ -284,7 +284,7 @@ section! {
     schemas: Vec<RecordSchema> => tables(|table| Some(RecordSchema::read(table)), RecordSchema::write),
         key("schemas", Tables(&schemas::SCHEMA), Value("[]"),
             "the Avro, Protobuf and JSON schemas that the schema registry holds at the start; at most 256 KiB");
-    /// The same, once they are registered.
+    /// The schema registry with `schemas` registered.
     registry: Registry => derived(Registry::default());
     producers: Vec<ProducerGroup> => tables(
         |table| Some(ProducerGroup::read(table, &topics, cluster.config.version)),
@@ -347,33 +347,33 @@ section! {
     ),
         key("described", Table(&described::DESCRIBED), Words("none"),
             "what `trial init --from` saw of the running cluster, for `trial drill`");
-    /// The faults that this seed left out: the index in `[[faults]]` and the kind of each, or the nemesis.
+    /// The faults that this seed left out, each as its index in `[[faults]]` (`None` for the nemesis) and its kind.
     undrawn_faults: Vec<(Option<usize>, &'static str)> => derived(Vec::new());
-    /// The options of client libraries with which the real library would not behave as its model does.
+    /// The client library options under which the real library behaves differently from its model.
     unmodelled_options: Vec<String> => derived(Vec::new());
-    /// Where a rerun departs from the trial of its seed. No file has it.
+    /// The point at which a rerun diverges from the trial of its seed. Cannot be set in a file.
     fork: Option<Fork> => derived(None);
-    /// What each seed draws its own scenario from, if the file leaves something to it.
+    /// The template from which each seed draws its own scenario, if the file has random values.
     cases: Option<Arc<Cases>> => derived(None);
 }
 
-/// From this moment on, the environment draws from another seed: network delays, what a power loss takes, and the
-/// randomness of processes that start later.
+/// Switches the environment to another seed from a given time on. That changes network delays, the data lost in a power
+/// loss, and the randomness of processes that start later.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Fork {
-    /// The moment.
+    /// The time of the switch.
     pub at: Duration,
-    /// The other seed.
+    /// The seed to use from then on.
     pub seed: u64,
 }
 
 impl Scenario {
-    /// The counts of records that `forbid` or `at_most` limits.
-    pub fn limited_counts(&self) -> impl Iterator<Item = reports::account::Count> {
+    /// The record counts that `forbid` or `at_most` limits.
+    pub fn limited_counts(&self) -> impl Iterator<Item = reports::record_counts::Count> {
         let forbidden = self
             .forbid
             .iter()
-            .filter_map(|name| reports::account::Count::from_name(name));
+            .filter_map(|name| reports::record_counts::Count::from_name(name));
         forbidden.chain(self.counts_at_most.keys().copied())
     }
 

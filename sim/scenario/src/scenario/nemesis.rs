@@ -3,8 +3,8 @@
 use core::fmt;
 use core::time::Duration;
 
-use crate::faults::registry::{DRAWN, WEIGHT_COUNT, WEIGHTS};
-use crate::faults::{Drawn, Victims};
+use crate::faults::registry::{RANDOM_FAULTS, WEIGHT_COUNT, WEIGHTS};
+use crate::faults::{RandomFault, Victims};
 use crate::toml_file::keys::Default::{Required, Value, Words};
 use crate::toml_file::reader;
 use crate::toml_file::section::{plain, section, value};
@@ -24,7 +24,7 @@ section! {
     stop: Duration => plain().or(if is_self_test { whole } else { default_stop(start, whole) }),
         key("stop", Duration, Words("25 s before the end of `duration`, but no earlier than halfway from `start`; with `self_test`, at the end"),
             "when it stops starting faults, and ends active ones");
-    /// The gaps are exponentially distributed.
+    /// The intervals are exponentially distributed.
     interval: Duration,
         key("interval", PositiveDuration, Value("\"10s\""), "the mean time between the beginnings of two faults");
     duration: Duration,
@@ -43,14 +43,15 @@ section! {
             "how often each kind of fault is drawn. Without it, two thirds of the faults go to the `programs`, if there are any");
 }
 
-/// A short scenario would be over before its first fault.
-fn default_start(whole: Duration) -> Duration {
-    NEMESIS.default_of("start", |value| value.duration()).min(whole / 10)
+/// The default `start`, capped so that a short scenario does not end before its first fault.
+fn default_start(total: Duration) -> Duration {
+    NEMESIS.default_of("start", |value| value.duration()).min(total / 10)
 }
 
-/// A recovery can be measured only while the load lasts. This leaves time to fence a broker and to drain the backlog.
-fn default_stop(start: Duration, whole: Duration) -> Duration {
-    whole - (whole.saturating_sub(start) / 2).min(Duration::from_secs(25))
+/// The default `stop`. Recovery can be measured only under load, so this leaves time to fence a broker and drain the
+/// backlog.
+fn default_stop(start: Duration, total: Duration) -> Duration {
+    total - (total.saturating_sub(start) / 2).min(Duration::from_secs(25))
 }
 
 /// How often each kind of fault is drawn, relative to the others.
@@ -59,7 +60,7 @@ pub struct Weights([u32; WEIGHT_COUNT]);
 
 impl Default for Weights {
     fn default() -> Weights {
-        Weights(DRAWN.map(|drawn| match drawn.weight.default {
+        Weights(RANDOM_FAULTS.map(|drawn| match drawn.weight.default {
             Value(weight) => weight.parse().expect("weights are whole numbers"),
             Required | Words(_) => 0,
         }))
@@ -69,7 +70,7 @@ impl Default for Weights {
 impl Weights {
     fn by_default(has_programs: bool) -> Weights {
         let mut weights = Weights::default();
-        for (weight, drawn) in weights.0.iter_mut().zip(DRAWN).filter(|_| has_programs) {
+        for (weight, drawn) in weights.0.iter_mut().zip(RANDOM_FAULTS).filter(|_| has_programs) {
             *weight += match drawn.weight.name {
                 "kill_worker" | "restart_worker" | "drop_program" => 4,
                 "stop_worker" | "pause_worker" => 3,
@@ -80,18 +81,18 @@ impl Weights {
         weights
     }
 
-    /// All together.
+    /// The sum of all weights.
     pub fn total(&self) -> u64 {
         self.0.iter().map(|weight| u64::from(*weight)).sum()
     }
 
     /// Everything that can be drawn, with its weight.
-    pub fn iter(&self) -> impl Iterator<Item = (&'static Drawn, u32)> {
-        DRAWN.into_iter().zip(self.0)
+    pub fn iter(&self) -> impl Iterator<Item = (&'static RandomFault, u32)> {
+        RANDOM_FAULTS.into_iter().zip(self.0)
     }
 
-    /// Whether faults of these are drawn.
-    pub fn concern(&self, victims: Victims) -> bool {
+    /// Whether any fault with a positive weight affects this kind of node.
+    pub fn can_affect(&self, victims: Victims) -> bool {
         self.iter().any(|(drawn, weight)| drawn.of == victims && weight > 0)
     }
 
@@ -101,7 +102,7 @@ impl Weights {
             return Some(Weights::default());
         }
         let mut weights = Weights([0; WEIGHT_COUNT]);
-        for (weight, drawn) in weights.0.iter_mut().zip(DRAWN) {
+        for (weight, drawn) in weights.0.iter_mut().zip(RANDOM_FAULTS) {
             if let Some(value) = table.get(drawn.weight.name) {
                 *weight = value.count()?;
             }

@@ -5,7 +5,7 @@ use sim_events::history::FIRST_CLIENT;
 
 use super::cluster::Cluster;
 
-/// Dedicated controllers take the ids from here on that no broker has.
+/// Dedicated controllers get consecutive ids from this one on, skipping those of brokers.
 const FIRST_CONTROLLER: u32 = 101;
 
 impl Cluster {
@@ -15,7 +15,7 @@ impl Cluster {
         ids.take(self.all_brokers() as usize).collect()
     }
 
-    /// The position of a broker among them.
+    /// The index of a broker in [`Cluster::ids`].
     pub(super) fn index_of(&self, broker: u32) -> Option<usize> {
         match broker.checked_sub(self.first_unlisted()) {
             Some(offset) => Some(self.node_ids.len() + offset as usize),
@@ -27,7 +27,7 @@ impl Cluster {
         self.node_ids.iter().max().map_or(1, |highest| highest + 1)
     }
 
-    /// The nodes of all brokers.
+    /// The node ids of all brokers.
     pub fn broker_nodes(&self) -> Vec<NodeId> {
         self.ids().into_iter().map(NodeId).collect()
     }
@@ -56,7 +56,7 @@ impl Cluster {
         }
     }
 
-    /// The node of the first client. All servers have lower ids.
+    /// The node id of the first client. All servers have lower ids.
     pub fn first_client(&self) -> NodeId {
         NodeId(self.ids().into_iter().map(|id| id + 1).fold(FIRST_CLIENT, u32::max))
     }

@@ -1,5 +1,5 @@
-//! From the text of a file to a [`Scenario`], or to one for each seed: a file may leave values to it
-//! ([`crate::toml_file::draws`]).
+//! Parses a file into a [`Scenario`]. If the file has random values ([`crate::toml_file::draws`]), each seed gets its
+//! own scenario, called a case.
 
 use core::fmt;
 use std::borrow::Cow;
@@ -10,52 +10,57 @@ use self_cell::self_cell;
 use toml::de::DeTable;
 
 use super::document::document;
-use super::reading::{Case, Imposed, read_case};
+use super::reading::{Case, Overrides, read_case};
 use super::{Evidence, Scenario, Time};
 use crate::toml_file::error::{Problem, ScenarioError};
-use crate::toml_file::reader::Marks;
+use crate::toml_file::reader::Spans;
 use crate::toml_file::sources::Sources;
 
 pub use super::expectation::{allow_hint, allowed_id, check_hint};
 pub use super::quirks::{quirk_hint, quirk_set};
 pub use super::reading::Parsed;
 
-/// How many seeds `lint` tries, and loading at most.
-const TRIED: u64 = 40;
-/// Loading stops once this many of them were possible. A file with fewer is refused.
-pub(super) const POSSIBLE: u64 = 5;
-/// How often a seed draws until the values are possible together.
-const MOST_DRAWS: u64 = 1_000;
+/// The number of seeds that `lint` tries, and the maximum that loading tries.
+const SEEDS_TRIED: u64 = 40;
+/// Loading stops after this many seeds have given consistent cases. A file with fewer is rejected.
+pub(super) const MIN_VALID_CASES: u64 = 5;
+/// The maximum number of times that a seed redraws to get consistent values.
+const MAX_DRAWS: u64 = 1_000;
 
-/// Reads the text of a scenario file. `path` is for messages.
+/// Parses the text of a scenario file. `path` is used in error messages.
 pub fn parse(name: &str, path: &str, text: &str) -> Result<Parsed, ScenarioError> {
     parse_sources(name, Sources::one(path, text), &[])
 }
 
-/// The same for a file with those that it includes, and for a stage on which programs of a user play too, by name and number
-/// of instances: faults may affect them.
-pub fn parse_sources(name: &str, sources: Sources, own: &[(String, u32)]) -> Result<Parsed, ScenarioError> {
-    parse_cases(name, sources, own, Imposed::default())
+/// Parses a file together with its includes. `user_programs` has the name and instance count of each of the user's Rust
+/// programs, which faults may target.
+pub fn parse_sources(name: &str, sources: Sources, user_programs: &[(String, u32)]) -> Result<Parsed, ScenarioError> {
+    parse_cases(name, sources, user_programs, Overrides::default())
 }
 
-/// Reads a file for `trial serve` or `trial exec`: as if it said `evidence = "wire"`, so that its faults may name topics and
-/// groups that it does not declare. `time` overrides the file's.
+/// Parses a file for `trial serve` or `trial exec`, as if it had `evidence = "wire"`, so that its faults may name
+/// undeclared topics and groups. `time` overrides the file's setting.
 pub fn parse_with_time(name: &str, sources: Sources, time: Option<Time>) -> Result<Parsed, ScenarioError> {
     let evidence = Some(Evidence::Wire);
-    parse_cases(name, sources, &[], Imposed { evidence, time })
+    parse_cases(name, sources, &[], Overrides { evidence, time })
 }
 
-fn parse_cases(name: &str, sources: Sources, own: &[(String, u32)], imposed: Imposed) -> Result<Parsed, ScenarioError> {
+fn parse_cases(
+    name: &str,
+    sources: Sources,
+    user_programs: &[(String, u32)],
+    imposed: Overrides,
+) -> Result<Parsed, ScenarioError> {
     let document =
         Document::try_new(sources.clone(), document).map_err(|problems| ScenarioError::invalid(&sources, problems))?;
     let cases = Cases {
         name: name.to_owned(),
         sources: sources.clone(),
-        own: own.to_vec(),
+        user_programs: user_programs.to_vec(),
         imposed,
         cache: Cache {
             document: Arc::new(document),
-            tried: (0..TRIED).map(|_| OnceLock::new()).collect(),
+            tried: (0..SEEDS_TRIED).map(|_| OnceLock::new()).collect(),
         },
         rewrites: BTreeMap::new(),
     };
@@ -64,27 +69,27 @@ fn parse_cases(name: &str, sources: Sources, own: &[(String, u32)], imposed: Imp
         .map_err(|problems| ScenarioError::invalid(&sources, problems))
 }
 
-/// A text of which each seed makes a scenario.
+/// A scenario file with random values, from which each seed draws its own scenario.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Cases {
     /// The scenario's name.
     name: String,
-    /// The file, with those that it includes.
+    /// The file and its includes.
     sources: Sources,
-    /// The programs of a user, by name and number of instances.
-    own: Vec<(String, u32)>,
-    imposed: Imposed,
+    /// The name and instance count of each of the user's Rust programs.
+    user_programs: Vec<(String, u32)>,
+    imposed: Overrides,
     cache: Cache,
-    /// What replaces the programs' commands and variables in each case.
+    /// Replacements for the programs' commands and variables, applied to every case.
     pub(super) rewrites: BTreeMap<(super::Role, String), String>,
 }
 
-/// What follows from the other fields of [`Cases`], and so takes no part in comparisons.
+/// Data derived from the other fields of [`Cases`]. Comparisons ignore it.
 #[derive(Clone)]
 struct Cache {
     document: Arc<Document>,
-    /// The cases of the first seeds, each read when it is first needed.
-    tried: Arc<[OnceLock<Box<Reading>>]>,
+    /// The cases of the first seeds, each parsed on first use.
+    tried: Arc<[OnceLock<Box<CaseResult>>]>,
 }
 
 self_cell! {
@@ -96,7 +101,7 @@ self_cell! {
     }
 }
 
-type Reading = Result<Case, Vec<Problem>>;
+type CaseResult = Result<Case, Vec<Problem>>;
 
 impl PartialEq for Cache {
     fn eq(&self, _: &Cache) -> bool {
@@ -113,20 +118,20 @@ impl fmt::Debug for Cache {
 }
 
 impl Cases {
-    /// The first possible case, which stands for all of them in lists.
+    /// Returns the first consistent case, which represents the file in listings.
     fn parse(self) -> Result<Parsed, Vec<Problem>> {
         let mut possible = Vec::new();
         let mut conflicts = None;
-        for seed in 0..TRIED {
+        for seed in 0..SEEDS_TRIED {
             let case = self.read(seed)?;
             if !case.conflicts.is_empty() {
                 conflicts.get_or_insert(case.conflicts);
-            } else if case.draws.places.is_empty() {
+            } else if case.draws.locations.is_empty() {
                 return Ok(case.parsed);
             } else {
                 possible.push(case.parsed);
             }
-            if possible.len() as u64 == POSSIBLE {
+            if possible.len() as u64 == MIN_VALID_CASES {
                 let mut parsed = possible.swap_remove(0);
                 parsed.scenario.cases = Some(Arc::new(self.clone()));
                 return Ok(parsed);
@@ -135,9 +140,9 @@ impl Cases {
         Err(conflicts.expect("most seeds were impossible"))
     }
 
-    /// Reads more seeds than loading does, for `lint`.
+    /// Validates more seeds than loading does, for `lint`.
     pub fn validate(&self) -> Result<(), ScenarioError> {
-        self.invalid_draws(0..TRIED).map_or(Ok(()), |problems| {
+        self.invalid_draws(0..SEEDS_TRIED).map_or(Ok(()), |problems| {
             let sources = self.sources.clone();
             Err(ScenarioError::Invalid { sources, problems })
         })
@@ -145,15 +150,15 @@ impl Cases {
 
     /// The problems of the first of `seeds` that draws an invalid value.
     pub(super) fn invalid_draws(&self, seeds: impl Iterator<Item = u64>) -> Option<Vec<Problem>> {
-        self.readings(seeds).find_map(Result::err)
+        self.read_all(seeds).find_map(Result::err)
     }
 
-    /// The choices that no trial will have, since they go with nothing else in the file.
+    /// Finds choices that no trial can have, because they conflict with every combination of the other values.
     pub(super) fn impossible_choices(&self) -> Vec<Problem> {
         const DRAWS: u64 = 200;
-        /// A choice that was drawn less often may have had bad luck.
+        /// The minimum number of draws of a choice. With fewer, its conflicts may be bad luck.
         const ENOUGH: usize = 20;
-        let cases: Vec<Case> = self.readings(0..DRAWS).flatten().collect();
+        let cases: Vec<Case> = self.read_all(0..DRAWS).flatten().collect();
         let mut by_choice: BTreeMap<(usize, usize), Vec<&Case>> = BTreeMap::new();
         for case in &cases {
             for choice in &case.draws.chosen {
@@ -168,23 +173,32 @@ impl Cases {
         by_choice.into_iter().map(warning).collect()
     }
 
-    fn read(&self, seed: u64) -> Reading {
+    fn read(&self, seed: u64) -> CaseResult {
         let document = self.cache.document.borrow_dependent();
-        let read = || read_case(&self.name, &self.sources, document, &self.own, self.imposed, seed);
+        let read = || {
+            read_case(
+                &self.name,
+                &self.sources,
+                document,
+                &self.user_programs,
+                self.imposed,
+                seed,
+            )
+        };
         match usize::try_from(seed).ok().and_then(|index| self.cache.tried.get(index)) {
-            Some(tried) => Reading::clone(tried.get_or_init(|| Box::new(read()))),
+            Some(tried) => CaseResult::clone(tried.get_or_init(|| Box::new(read()))),
             None => read(),
         }
     }
 
-    /// The cases of `seeds`, possible or not.
-    fn readings(&self, seeds: impl Iterator<Item = u64>) -> impl Iterator<Item = Reading> {
+    /// The cases of `seeds`, including inconsistent ones.
+    fn read_all(&self, seeds: impl Iterator<Item = u64>) -> impl Iterator<Item = CaseResult> {
         seeds.map(|seed| self.read(seed))
     }
 
-    /// The scenarios of the first seeds, as the file has them.
+    /// The scenarios of the first seeds, without rewrites.
     pub(super) fn scenarios(&self) -> impl Iterator<Item = Scenario> {
-        self.readings(0..TRIED).flatten().map(|case| case.parsed.scenario)
+        self.read_all(0..SEEDS_TRIED).flatten().map(|case| case.parsed.scenario)
     }
 
     fn rewritten(&self, seed: u64) -> Scenario {
@@ -198,15 +212,15 @@ impl Cases {
     }
 
     pub(super) fn of(&self, seed: u64) -> Case {
-        // What is not possible together, as more replicas than brokers, is drawn again.
-        let seeds = (0..MOST_DRAWS).map(|turn| seed.wrapping_add(turn.wrapping_mul(0x9e37_79b9_7f4a_7c15)));
-        let case = self.readings(seeds).flatten().find(|case| case.conflicts.is_empty());
+        // Redraw if the values conflict, as with more replicas than brokers.
+        let seeds = (0..MAX_DRAWS).map(|attempt| seed.wrapping_add(attempt.wrapping_mul(0x9e37_79b9_7f4a_7c15)));
+        let case = self.read_all(seeds).flatten().find(|case| case.conflicts.is_empty());
         case.expect("some draws were possible when the file was read")
     }
 }
 
 impl Scenario {
-    /// The scenario of one seed: this one, unless the file leaves something to the seed.
+    /// The scenario for one seed. This is `self` unless the file has random values.
     pub fn case(&self, seed: u64) -> Cow<'_, Scenario> {
         match &self.cases {
             None => Cow::Borrowed(self),
@@ -227,7 +241,8 @@ impl Scenario {
         }
     }
 
-    /// A case is read from the text alone, without the files of `values_file` and `schemas`, and without a hunt's defaults.
+    /// Adds what a case lacks because it was parsed from the text alone: the contents of `values_file` and schema
+    /// files, and a hunt's defaults.
     fn completed(&self, mut case: Scenario) -> Scenario {
         if self.forbids_loss_by_default {
             case.forbid_unless_named(sim_events::checks::Check::LostWrite);
@@ -240,8 +255,8 @@ impl Scenario {
         }
         if case.schemas.iter().any(|schema| schema.file.is_some()) {
             case.schemas.clone_from(&self.schemas);
-            // A producer that is left without its serializer ends the trial at its first record.
-            let _ = case.register_schemas(&Marks::default());
+            // If this fails, the producer without a serializer ends the trial at its first record.
+            let _ = case.register_schemas(&Spans::default());
         }
         case
     }

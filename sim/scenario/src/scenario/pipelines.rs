@@ -1,11 +1,11 @@
-//! `[[pipelines]]`: what a consume-transform-produce service promises.
+//! `[[pipelines]]`: the guarantees of a consume-transform-produce service.
 
 use core::fmt;
 
 use super::aggregate::{AGGREGATE, Aggregate};
 use super::filter::{FILTER, Filter, ONLY_INPUTS, ONLY_OUTPUTS, selection};
-use super::listed::{Listed, SINK, SOURCE};
 use super::matching::{MATCH, Match};
+use super::row_source::{RowSource, SINK, SOURCE};
 use crate::toml_file::keys::{Rule, Section};
 use crate::toml_file::reader::{Table, Value};
 use crate::toml_file::section::{Binding, optional, section, together, value};
@@ -24,12 +24,12 @@ section! {
         ],
     }
 
-    /// Empty with a `source`.
+    /// The input topic. Empty if the pipeline has a `source`.
     input: String => together(read_input, |input: &String, written| {
         written.put_some("input", (!input.is_empty()).then(|| text(input)));
     }),
         key("input", String, Words("none: it or `source` must be given"), "the topic that it reads");
-    source: Option<Listed> => listed(&SOURCE),
+    source: Option<RowSource> => row_source(&SOURCE),
         key("source", Either(&[String, NonEmpty(&String), Table(&SOURCE)]), Words("none"),
             "instead of `input`, the ids that the service has accepted: a load, a query of a built-in database, or a \
              command that prints JSON, CSV, a table or one id a line. Each is owed a result");
@@ -38,7 +38,7 @@ section! {
     }),
         key("outputs", NonEmpty(&String), Words("none: it or `sink` must be given"),
             "the topics that it writes; a result in any of them counts");
-    sink: Option<Listed> => listed(&SINK),
+    sink: Option<RowSource> => row_source(&SINK),
         key("sink", Either(&[String, NonEmpty(&String), Table(&SINK)]), Words("none"),
             "what the service has stored or sent: a query of a built-in database, a stub, or a command that prints \
              JSON, CSV, a table or one id a line. Each row is a result");
@@ -90,7 +90,7 @@ section! {
 }
 
 impl Pipeline {
-    /// Where a result has the id of its input.
+    /// The part of a result that holds the id of its input.
     pub fn result_match(&self) -> &Match {
         self.output_match.as_ref().unwrap_or(&self.matches)
     }
@@ -100,18 +100,18 @@ impl Pipeline {
         self.shared == Some(true) || self.result_match().is_search()
     }
 
-    /// Its input in a sentence: the topic, the load, or `its source`.
+    /// Names the pipeline's input for messages: the topic, the load, or `its source`.
     pub fn origin(&self) -> &str {
         match &self.source {
-            Some(Listed::Requests { name, .. }) => name,
+            Some(RowSource::Requests { name, .. }) => name,
             Some(_) => "its source",
             None => &self.input,
         }
     }
 }
 
-/// The pipeline whose inputs give the ids of this one. That is itself, unless it searches its input topic for the ids
-/// of an earlier pipeline. `None` if no earlier one writes that topic.
+/// The index of the pipeline whose inputs define the ids for this one. That is the pipeline itself, unless it searches
+/// its input topic for an earlier pipeline's ids. `None` if no earlier pipeline writes that topic.
 pub fn origin_of_ids(pipelines: &[Pipeline], mut index: usize) -> Option<usize> {
     while pipelines[index].source.is_none() && pipelines[index].matches.is_search() {
         let input = &pipelines[index].input;
@@ -140,10 +140,10 @@ fn read_outputs(table: &Table<'_>) -> Option<Vec<String>> {
     }
 }
 
-fn listed<'a>(section: &'static Section) -> Binding<'a, Option<Listed>> {
+fn row_source<'a>(section: &'static Section) -> Binding<'a, Option<RowSource>> {
     value(
-        move |value| Listed::read(value, section).map(Some),
-        |listed: &Option<Listed>| listed.as_ref().map(Listed::to_toml),
+        move |value| RowSource::read(value, section).map(Some),
+        |row_source: &Option<RowSource>| row_source.as_ref().map(RowSource::to_toml),
     )
 }
 
@@ -152,23 +152,23 @@ pub(super) fn write_topics(topics: &[String]) -> Option<String> {
 }
 
 pub(super) fn read_topics(value: &Value<'_>) -> Option<Vec<String>> {
-    let listed = value.list()?;
-    if listed.is_empty() {
+    let row_source = value.list()?;
+    if row_source.is_empty() {
         let key = value.name();
         return value.reject(
             format!("`{key}` names no topic"),
             format!("write at least one: `{key} = [\"invoices\"]`"),
         );
     }
-    listed.iter().map(|topic| Some(topic.text()?.to_owned())).collect()
+    row_source.iter().map(|topic| Some(topic.text()?.to_owned())).collect()
 }
 
-/// Which inputs must have their results in order.
+/// The scope within which results must keep the order of their inputs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum OutputOrder {
-    /// Those with the same key in one partition.
+    /// Inputs with the same key in one partition.
     Key,
-    /// All of one partition.
+    /// All inputs in one partition.
     Partition,
 }
 
@@ -191,12 +191,9 @@ impl OutputOrder {
 /// How many results each input record must have.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Guarantee {
-    /// One or more.
     #[default]
     AtLeastOnce,
-    /// One or none.
     AtMostOnce,
-    /// One.
     ExactlyOnce,
 }
 

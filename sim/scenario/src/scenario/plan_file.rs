@@ -1,7 +1,7 @@
 //! `reassign.file`: a plan in the JSON of `kafka-reassign-partitions.sh`.
 //!
-//! The loader attaches the files that [`named_in`] lists. Each seed's scenario then gets their content, with the ids of
-//! the user's cluster translated to a trial's broker numbers, so that kept scenarios do not depend on the files.
+//! The loader attaches the files that [`named_in`] lists. Each seed's scenario then inlines their content, with the
+//! broker ids of the user's cluster translated to the trial's, so that saved scenarios do not depend on the files.
 
 use core::ops::Range;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,15 +18,15 @@ use crate::faults::{Assignment, FaultKind as _};
 use crate::toml_file::error::Problem;
 use crate::toml_file::sources::{Attachment, Sources};
 
-/// Kept scenarios contain the plan, and have a limit themselves.
+/// The maximum size of a plan. Saved scenarios inline the plan, and their size is limited.
 const MAX_PARTITIONS: usize = 10_000;
 
-/// Where the ids of a cluster usually start, besides 1. ZooKeeper generates them from 1001.
+/// The usual first broker ids, besides 1. ZooKeeper generates ids from 1001.
 const FIRST_IDS: [u32; 2] = [0, 1001];
 
 const FORM: &str = r#"write {"version": 1, "partitions": [{"topic": "orders", "partition": 0, "replicas": [2, 3]}]}; of what `--generate` prints, keep only the last line"#;
 
-/// Other fields, such as `log_dirs`, mean nothing to a broker with one log directory.
+/// A plan file. Other fields, such as `log_dirs`, are ignored, since a simulated broker has one log directory.
 #[derive(Deserialize)]
 struct File {
     version: Option<u32>,
@@ -40,21 +40,21 @@ struct Entry {
     replicas: Vec<u32>,
 }
 
-/// A plan with the ids of the user's cluster.
+/// A plan with the broker ids of the user's cluster.
 struct PlanFile<'a> {
     path: &'a str,
-    /// Where the scenario names the file.
+    /// The span of the file's name in the scenario text.
     span: Range<usize>,
     entries: Vec<Entry>,
 }
 
-/// The plan files that any seed may use, each with the place of its name.
+/// The plan files that any seed may use, each with the span of its name.
 pub fn named_in(sources: &Sources) -> BTreeMap<String, Range<usize>> {
     document(sources).map(|document| names(&document)).unwrap_or_default()
 }
 
 fn names(document: &DeTable<'_>) -> BTreeMap<String, Range<usize>> {
-    /// Finds the strings below the nested `keys`. Lists and draws may stand between them.
+    /// Collects the strings under the nested `keys`, looking through any lists and random choices between them.
     fn visit(value: &Spanned<DeValue<'_>>, keys: &[&str], names: &mut BTreeMap<String, Range<usize>>) {
         match value.get_ref() {
             DeValue::String(name) if keys.is_empty() => {
@@ -77,11 +77,12 @@ fn names(document: &DeTable<'_>) -> BTreeMap<String, Range<usize>> {
     names
 }
 
-/// The attached plans of a scenario, by the names that it gives them.
+/// The attached plans of a scenario, keyed by their names in the scenario.
 pub(super) struct Plans<'a>(BTreeMap<String, PlanFile<'a>>);
 
 impl<'a> Plans<'a> {
-    /// `document` is the scenario before any draw, so that all seeds read the ids in the same way.
+    /// Parses the plans. `document` is the scenario before any random draw, so that all seeds interpret the ids in the
+    /// same way.
     pub fn read(document: &DeTable<'_>, sources: &'a Sources) -> Result<Plans<'a>, Problem> {
         let mut plans = BTreeMap::new();
         for (name, span) in names(document) {
@@ -113,7 +114,7 @@ impl<'a> Plans<'a> {
             let named = entries.flat_map(|entry| entry.replicas.iter().copied()).collect();
             scenario.cluster.broker_ids = infer_ids(&named, brokers).unwrap_or_default();
         }
-        let surroundings = scenario.surroundings(&[]);
+        let fault_context = scenario.surroundings(&[]);
         for planned in &mut scenario.faults {
             let Some(Reassign {
                 plan: Plan::File(name),
@@ -127,8 +128,8 @@ impl<'a> Plans<'a> {
                 plan: Plan::Explicit(file.assignments(&scenario.cluster)?),
                 procedure: *procedure,
             };
-            if let Some(objection) = fault.problems(planned.at, &surroundings).first() {
-                return Err(file.problem(&objection.message, &objection.hint));
+            if let Some(error) = fault.problems(planned.at, &fault_context).first() {
+                return Err(file.problem(&error.message, &error.hint));
             }
             planned.fault = fault.into();
         }
@@ -153,7 +154,7 @@ impl PlanFile<'_> {
         self.entries.iter().map(assignment).collect()
     }
 
-    /// The broker of a trial that a plan's id stands for.
+    /// Translates a broker id in a plan to the trial's broker id.
     fn broker(&self, id: u32, cluster: &Cluster) -> Result<u32, Problem> {
         if !cluster.node_ids.is_empty() {
             return Ok(id);
@@ -174,9 +175,11 @@ impl PlanFile<'_> {
     }
 }
 
-/// The ids of a cluster whose plans name these, if the ids are not a trial's numbers and have one likely reading.
+/// Infers all broker ids of the user's cluster from those that its plans name. `None` if the ids already count from 1,
+/// or are ambiguous.
 fn infer_ids(named: &BTreeSet<u32>, brokers: u32) -> Option<Vec<u32>> {
-    // Such a plan counts from 1, even if it names a broker that the scenario forgot to declare.
+    // A plan whose lowest id is in this range counts from 1, even if it names a broker that the scenario forgot to
+    // declare.
     if (1..=brokers + 1).contains(named.first()?) {
         return None;
     }

@@ -1,4 +1,4 @@
-//! `[[producers]]`: a load.
+//! `[[producers]]`: simulated producers, which generate the load.
 
 use core::time::Duration;
 
@@ -7,7 +7,7 @@ use sim_schemas::Serializer;
 
 use super::clients::{CLIENTS_NAME, PRODUCER_SETTINGS};
 use super::envelopes::{ENVELOPE, Envelope, Envelopes};
-use super::rate::{self, MOST_RATE, RATE_CHANGE, RateChange, RateCurve, nanos};
+use super::rate::{self, MAX_RATE, RATE_CHANGE, RateChange, RateCurve, nanos};
 use super::rate_file::{RATE_FILE, RateFile};
 use super::record_keys::{KEYS, Keys, RecordKeys};
 use super::template::{self, Template};
@@ -19,7 +19,7 @@ use crate::toml_file::section::{Field as _, derived, flag, optional, section, se
 use crate::toml_file::writer::{Written, float, list, named, quoted, text, texts};
 
 section! {
-    /// Equal producers.
+    /// A group of identical producers.
     pub struct ProducerGroup(all: &[Topic], version: KafkaVersion) is PRODUCER {
         name: "producers",
         meaning: "a group of identical producers",
@@ -40,11 +40,11 @@ section! {
         key("topics", NonEmpty(&String), Words("`topic` alone"),
             "several topics to send to in turn, instead of `topic`");
     rate: f64 => together(read_rate, |rate: &f64, written| written.put("rate", float(*rate))),
-        key("rate", Number(0.0, MOST_RATE), Words("none: it or `rate_file` must be given"),
+        key("rate", Number(0.0, MAX_RATE), Words("none: it or `rate_file` must be given"),
             "records per second, per producer");
     schedule: Vec<RateChange> => binding(rate::read, |changes| rate::write(changes)),
         key("schedule", Tables(&RATE_CHANGE), Value("[]"), "how the rate changes: steps, ramps and bursts");
-    /// Reading a scenario replaces it with `rate` and `schedule`.
+    /// Parsing a scenario replaces this field with `rate` and `schedule`.
     rate_file: Option<RateFile> => optional(RateFile::read, RateFile::write),
         key("rate_file", Table(&RATE_FILE), Words("none"), "a CSV file that gives the rate over time, instead of `rate`");
     zone: Option<String>,
@@ -66,7 +66,7 @@ section! {
         written.put_some("values", (!values.is_empty()).then(|| list(quoted)));
     }),
         key("values", NonEmpty(&String), Words("none"), "several templates like `value`, which are used in turn");
-    /// Loading a scenario replaces it with `values`.
+    /// Loading a scenario replaces this field with `values`.
     values_file: Option<String>,
         key("values_file", String, Words("none"),
             "a file of values to send in turn, relative to this file: JSON Lines or a JSON array, at most 256 KiB");
@@ -87,14 +87,14 @@ section! {
         key("value_schema", String, Words("none: values are sent as text"),
             "the name of a schema in `[[schemas]]`. Values are given as JSON, and sent in that schema's format with \
              the Schema Registry's framing");
-    /// Present once that schema is registered.
+    /// The serializer for `value_schema`, set once the schema is registered.
     value_serializer: Option<Serializer> => derived(None);
     key_schema: Option<String>,
         key("key_schema", String, Words("none: keys are sent as text"), "like `value_schema`, for the keys");
     key_template: Option<Template>,
         key("key_template", String, Words("the drawn key as a JSON string"),
             "the JSON that `key_schema` is given, as a template like `value`");
-    /// Present once that schema is registered, with the template in effect.
+    /// The key template and the serializer for `key_schema`, set once the schema is registered.
     key_serializer: Option<(Template, Serializer)> => derived(None);
     keys: RecordKeys => binding(RecordKeys::read_value, |keys| Some(keys.write_value())).or(default_keys(&topics, all)),
         key("keys", Either(&[Word(&["none"]), Table(&KEYS)]), Value("\"none\""),
@@ -129,24 +129,24 @@ section! {
         key("stop", Duration, Words("the end of the scenario's duration"), "when they stop");
     config: ProducerConfig => settings(ProducerConfig::of(version)),
         key("config", Settings(&PRODUCER_SETTINGS), Value("{}"), "their settings");
-    /// Present exactly if they have a `transactional.id`.
+    /// Set if and only if the producers have a `transactional.id`.
     transactions: Option<Transactions> => transactions::binding(false, config.transactional_id.is_some()),
         key("transactions", Table(&transactions::OF_PRODUCERS), Words("with a `transactional.id`, one every 100 ms"),
             "size, duration and abort rate of their transactions");
 }
 
 impl ProducerGroup {
-    /// The settings of program `number`, from 1, with its own transactional id.
+    /// The config of instance `number`, counted from 1, with its own transactional id.
     pub fn config_of(&self, number: u32) -> ProducerConfig {
         transactions::numbered(&self.config, number)
     }
 
-    /// The rate of each of them over time, whatever their `start` and `stop`.
+    /// The rate of each producer over time, ignoring `start` and `stop`.
     pub fn rate_curve(&self) -> RateCurve {
         RateCurve::new(self.rate, &self.schedule)
     }
 
-    /// How many records all of them are to send between two times, on average.
+    /// The expected number of records that the whole group sends between two times.
     pub fn records(&self, from: Duration, until: Duration) -> f64 {
         let (from, until) = (self.start.max(from), self.stop.map_or(until, |stop| stop.min(until)));
         match self.schedule.is_empty() {
@@ -155,7 +155,7 @@ impl ProducerGroup {
         }
     }
 
-    /// The highest rate of each of them in a scenario of this duration.
+    /// The highest rate that each producer reaches in a scenario of this duration.
     pub fn peak_rate(&self, duration: Duration) -> f64 {
         let until = self.stop.map_or(duration, |stop| stop.min(duration));
         match self.schedule.is_empty() {
@@ -164,12 +164,12 @@ impl ProducerGroup {
         }
     }
 
-    /// The highest rate that its keys name, whenever that applies.
+    /// The highest rate in `rate` and `schedule`, whether or not the trial reaches it.
     pub fn highest_rate(&self) -> f64 {
         self.schedule.iter().map(|change| change.rate).fold(self.rate, f64::max)
     }
 
-    /// The templates of its values, which are used in turn. Without any, values have Trial's marker.
+    /// The value templates, used round-robin. Without any, values carry Trial's own record marker.
     pub fn templates(&self) -> &[Template] {
         if self.values.is_empty() {
             self.value.as_slice()
@@ -178,7 +178,7 @@ impl ProducerGroup {
         }
     }
 
-    /// Whether its values are made for real programs.
+    /// Whether values come from templates, as real programs need, instead of carrying Trial's record marker.
     pub fn has_templates(&self) -> bool {
         !self.templates().is_empty() || self.values_file.is_some()
     }
@@ -190,7 +190,7 @@ impl ProducerGroup {
         self.other_ids.clear();
     }
 
-    /// The keys and headers that it uses in turn.
+    /// The explicit keys and headers, used round-robin.
     pub fn given_envelopes(&self) -> &[Envelope] {
         match &self.envelopes {
             Some(Envelopes::Given(envelopes)) => envelopes,
@@ -198,7 +198,7 @@ impl ProducerGroup {
         }
     }
 
-    /// How long before its send the timestamp of a record may be.
+    /// The maximum time by which a record's timestamp precedes its send.
     pub fn behind(&self) -> Duration {
         self.timestamps
             .as_ref()
@@ -207,7 +207,7 @@ impl ProducerGroup {
 }
 
 section! {
-    /// The shares of unusual records.
+    /// The fraction of each kind of unusual record.
     pub struct OddRecords is ODD {
         name: "producers.odd",
         meaning: "the share of each kind of unusual record, 0 to 1",
@@ -225,7 +225,7 @@ section! {
 }
 
 section! {
-    /// Records that have the times of their events.
+    /// Gives records event-time timestamps.
     pub struct Timestamps is TIMESTAMPS {
         name: "producers.timestamps",
         meaning: "what the records' timestamps are",
@@ -237,7 +237,7 @@ section! {
 }
 
 section! {
-    /// A producer that looks at the lag of its readers and sends less while they are behind.
+    /// Makes producers watch a consumer group's lag, and send less while it is behind.
     pub struct Backpressure is BACKPRESSURE {
         name: "producers.backpressure",
         meaning: "slows the producers down while a consumer group lags",
@@ -251,7 +251,7 @@ section! {
             "the lag allowed per partition; at n times this lag the rate drops to 1/n");
 }
 
-/// A compacted topic takes no record without a key.
+/// The default `keys`: uniform keys for a compacted topic, which rejects records without one, and otherwise none.
 fn default_keys(topics: &[String], all: &[Topic]) -> RecordKeys {
     let mut written = all.iter().filter(|topic| topics.contains(&topic.name));
     match written.any(|topic| topic.config.cleanup_policy.compacts()) {
@@ -260,7 +260,7 @@ fn default_keys(topics: &[String], all: &[Topic]) -> RecordKeys {
     }
 }
 
-/// `rate`, unless a file gives it.
+/// Reads `rate`, unless `rate_file` is given.
 fn read_rate(table: &Table<'_>) -> Option<f64> {
     if table.get("rate_file").is_none() {
         return table.required("rate")?.number();
@@ -272,7 +272,7 @@ fn read_rate(table: &Table<'_>) -> Option<f64> {
     None
 }
 
-/// `values`, and the conflicts among the keys that give values.
+/// Reads `values`, and reports conflicts among the keys that supply values.
 fn read_values(table: &Table<'_>) -> Option<Vec<Template>> {
     let given = table.given(&["value", "values", "values_file"]);
     if let [(first, _), (second, _), ..] = given[..] {
@@ -320,7 +320,7 @@ fn read_values(table: &Table<'_>) -> Option<Vec<Template>> {
     listed.iter().map(Template::read).collect()
 }
 
-/// `topic`, or `topics`.
+/// Reads `topic` or `topics`.
 fn read_topics(table: &Table<'_>) -> Option<Vec<String>> {
     let Some(several) = table.get("topics") else {
         let topic = table.required("topic")?.text()?;

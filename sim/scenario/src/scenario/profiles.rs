@@ -1,8 +1,8 @@
-//! Machines whose figures are known, and the networks between them.
+//! Built-in hardware and network profiles.
 //!
-//! What a device does has its source beside it. The CPU time of Produce and Fetch was measured on Kafka
-//! (`tests/kafka/costs`), and is used unscaled. The rest is *fitted*, once for each machine, to the figures that
-//! `scenarios/benchmarks/published.csv` marks so.
+//! Each device figure has its source next to it. The CPU time of Produce and Fetch was measured on Kafka
+//! (`tests/kafka/costs`), and is used unscaled. The other values are *fitted*, once per machine, to the results that
+//! `scenarios/benchmarks/published.csv` marks as fitted.
 
 use core::time::Duration;
 
@@ -11,17 +11,15 @@ use super::hardware::{Hardware, Network, PROFILES};
 /// A machine, and the network between machines of its kind.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Profile {
-    /// What its work costs.
     pub hardware: Hardware,
-    /// What messages between two of them suffer.
+    /// The latencies between two such machines.
     pub network: Network,
 }
 
 impl Profile {
-    /// What they are called in a scenario file.
+    /// The profiles' names in a scenario file.
     pub const NAMES: &[&str] = PROFILES;
 
-    /// The profile of this name.
     pub fn named(name: &str) -> Option<Profile> {
         match name {
             "linkedin-2014" => Some(linkedin_2014()),
@@ -40,18 +38,19 @@ fn linkedin_2014() -> Profile {
         hardware: Hardware {
             cores: Some(6),
             cpu_per_request: micros(30),
-            // Fitted: 1 producer with acks=all. Kafka 0.8 checksummed and copied each message on its own.
+            // Fitted to the result for 1 producer with acks=all. Kafka 0.8 checksummed and copied each message
+            // separately.
             cpu_per_byte_ns: 12.0,
             kafka_cpu_factor: Some(1.0),
-            // Fitted: 1 producer with acks=1.
+            // Fitted to the result for 1 producer with acks=1.
             cpu_per_sent_record: nanos(1_240),
             // The consumer was limited by its network card.
             cpu_per_read_record: Duration::ZERO,
-            // 1 Gbit/s, of which TCP has 1448 of 1538 bytes.
+            // 1 Gbit/s, with a TCP payload of 1448 in every 1538 bytes.
             nic_bytes_per_sec: 117_500_000,
             nic_is_shared: true,
             disks: 6,
-            // Published: linear writes on all six take 822 MB/s.
+            // Published: sequential writes to all six disks reach 822 MB/s.
             disk_bytes_per_sec: 137_000_000,
             // Benchmarks do not fill their disks.
             disk_size: None,
@@ -59,14 +58,14 @@ fn linkedin_2014() -> Profile {
             // Linux: `vm.dirty_ratio` is 20 % of the memory.
             dirty_limit: Some(6_400_000_000),
             page_cache: Some(32_000_000_000),
-            // Half a turn and a mean seek: 4.2 ms and 8.5 ms.
+            // Half a rotation (4.2 ms) plus a mean seek (8.5 ms).
             fsync: micros(12_700),
             fsync_p99: None,
-            // Fitted: the p99.9 of the end-to-end latency.
+            // Fitted to the p99.9 of the end-to-end latency.
             stall_every: Some(micros(2_400_000)),
             stall: micros(4_200),
         },
-        // Fitted: p50 and p99 of the end-to-end latency. It includes the way through kernels and clients' threads.
+        // Fitted to the p50 and p99 of the end-to-end latency. Includes time in the kernels and the clients' threads.
         network: Network {
             latency_min: micros(175),
             latency_mean: micros(310),
@@ -80,14 +79,14 @@ fn i3en_2xlarge() -> Profile {
     Profile {
         hardware: Hardware {
             cores: Some(8),
-            // Assumed. It applies to clients, and to other requests than Produce and Fetch.
+            // Assumed. Applies to clients, and to requests other than Produce and Fetch.
             cpu_per_request: micros(30),
             cpu_per_byte_ns: 0.0,
             kafka_cpu_factor: Some(1.0),
             // Assumed: upper bounds, from the rates that the clients reached.
             cpu_per_sent_record: nanos(1_000),
             cpu_per_read_record: nanos(2_000),
-            // 25 Gbit/s, of which TCP has 1448 of 1538 bytes.
+            // 25 Gbit/s, with a TCP payload of 1448 in every 1538 bytes.
             nic_bytes_per_sec: 2_940_000_000,
             nic_is_shared: true,
             disks: 2,
@@ -99,16 +98,16 @@ fn i3en_2xlarge() -> Profile {
             // Linux: `vm.dirty_ratio` is 20 % of the memory.
             dirty_limit: Some(12_800_000_000),
             page_cache: Some(64_000_000_000),
-            // Fitted: the publish latency with an fsync for each batch. Such disks are said to take 10 to 100 µs, and StreamNative
-            // measured 1 to 6 ms for one of a hundred.
+            // Fitted to the publish latency with an fsync per batch. Such disks reportedly take 10 to 100 µs, and
+            // StreamNative measured a p99 of 1 to 6 ms.
             fsync: micros(40),
             fsync_p99: Some(micros(1_600)),
-            // Fitted: the p99.9 and p99.99 of the publish latency. Kafka's documentation (`ops.html`) has the same for a large
-            // cluster: less than one collection a second, 21 ms at the ninetieth percentile.
+            // Fitted to the p99.9 and p99.99 of the publish latency. Kafka's documentation (`ops.html`) reports similar
+            // pauses for a large cluster: less than one garbage collection per second, and 21 ms at p90.
             stall_every: Some(micros(10_000_000)),
             stall: micros(6_000),
         },
-        // Fitted: the publish latency at 200,000 records a second.
+        // Fitted to the publish latency at 200,000 records per second.
         network: Network {
             latency_min: micros(45),
             latency_mean: micros(145),
@@ -116,21 +115,21 @@ fn i3en_2xlarge() -> Profile {
     }
 }
 
-/// A common node of a cloud (AWS m5.xlarge) with a network disk (gp3) as it comes: 4 virtual cores, 16 GB. Kafka's own work is
-/// taken to cost what it does on an i3en.2xlarge.
+/// A typical cloud node (AWS m5.xlarge) with a default gp3 network disk: 4 virtual cores, 16 GB. Kafka's CPU costs are
+/// assumed to equal those on an i3en.2xlarge.
 fn m5_xlarge() -> Profile {
     let Profile { hardware, network } = i3en_2xlarge();
     Profile {
         hardware: Hardware {
             cores: Some(4),
-            // What AWS grants for long: 1.25 Gbit/s.
+            // AWS's baseline bandwidth: 1.25 Gbit/s.
             nic_bytes_per_sec: 147_000_000,
             disks: 1,
-            // What AWS grants without a surcharge.
+            // The gp3 throughput that AWS includes at no extra cost.
             disk_bytes_per_sec: 125_000_000,
             dirty_limit: Some(3_200_000_000),
             page_cache: Some(16_000_000_000),
-            // Measured by klite: 2.6 ms. AWS promises milliseconds of one digit.
+            // Measured by klite: 2.6 ms. AWS promises single-digit milliseconds.
             fsync: micros(2_600),
             fsync_p99: Some(micros(9_000)),
             ..hardware
@@ -139,8 +138,8 @@ fn m5_xlarge() -> Profile {
     }
 }
 
-/// All nodes on one laptop of 8 cores and 16 GB, each as if it had the laptop to itself. Class figures but for the fsync; Kafka's
-/// own work is taken to cost what it does on an i3en.2xlarge.
+/// All nodes on one laptop with 8 cores and 16 GB, each as if it had the laptop to itself. Except for fsync, the
+/// figures are typical for such a machine. Kafka's CPU costs are assumed to equal those on an i3en.2xlarge.
 fn laptop() -> Profile {
     Profile {
         hardware: Hardware {
@@ -149,7 +148,7 @@ fn laptop() -> Profile {
             disk_bytes_per_sec: 2_000_000_000,
             dirty_limit: Some(3_200_000_000),
             page_cache: Some(16_000_000_000),
-            // Flash disks without a capacitor were seen to take about 200 synced writes a second.
+            // SSDs without power-loss protection have been measured at about 200 synced writes per second.
             fsync: micros(5_000),
             fsync_p99: Some(micros(20_000)),
             ..i3en_2xlarge().hardware

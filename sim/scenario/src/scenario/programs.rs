@@ -38,13 +38,13 @@ section! {
              `oci:FOLDER[:TAG]`, `oci-archive:FILE[:TAG]` or `docker-archive:FILE[:NAME]`");
     database: Option<Database>
         => value(|value| Database::from_value(value).map(Some), |database| database.as_ref().map(Database::to_toml)),
-        key("database", Either(&[Word(&DatabaseKind::WORDS), Table(&DATABASE)]), Words("none"),
+        key("database", Either(&[Word(&DatabaseKind::NAMES), Table(&DATABASE)]), Words("none"),
             "instead of a `command`: an installed server, which starts each trial on fresh state. With an `image`: \
              the server that the image runs");
     stub: Option<Stub> => value(|value| Stub::from_value(value).map(Some), |stub| stub.as_ref().map(Stub::to_toml)),
-        key("stub", Either(&[Word(&StubKind::WORDS), Table(&STUB)]), Words("none"),
+        key("stub", Either(&[Word(&StubKind::NAMES), Table(&STUB)]), Words("none"),
             "instead of a `command`: a built-in HTTP or mail server, which records what it receives");
-    /// Empty for an installed database, a stub, or an image that runs its own.
+    /// Empty for an installed database, a stub, or an image that runs its default command.
     command: Command => together(read_command, |command, written| {
         let is_built_in = image.is_none() && (database.is_some() || stub.is_some());
         let is_given = !is_built_in && *command != Command::default();
@@ -113,13 +113,14 @@ section! {
     capture: bool => flag(),
         key("capture", Boolean, Value("false"),
             "in virtual time, keep the bytes that they exchange with other programs, passwords included, beside their logs");
-    /// It is not in the file, and sends the scenario's `requests`.
+    /// Whether this is the load generator that Trial adds to send the scenario's `requests`.
     is_load: bool => derived(false);
 }
 
 fn default_ready(image: Option<&ImageName>, database: Option<&Database>, stub: Option<&Stub>) -> Option<Ready> {
     if image.is_some() {
-        // The temporary server that runs an image's init scripts prints the same line as the real one.
+        // Wait for the port, because the temporary server that runs an image's init scripts prints the same ready line
+        // as the real one.
         return database.map(|database| Ready::Port(database.port));
     }
     let line = database.map(|database| database.kind.ready_line());
@@ -182,14 +183,14 @@ const READY: Section = Section {
     ],
 };
 
-/// Whether a program that exits by itself is started again.
+/// The restart policy for a program that exits by itself.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Restart {
-    /// It is not, and a failure is a finding.
+    /// Never restart. A failed exit is a finding.
     Never,
-    /// Unless it exits with code 0.
+    /// Restart unless the exit code is 0.
     OnFailure,
-    /// Whatever its exit code.
+    /// Restart whatever the exit code.
     Always,
 }
 
@@ -211,18 +212,18 @@ impl Restart {
     }
 }
 
-/// When a program is ready.
+/// The condition under which a program counts as ready.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Ready {
     /// This command succeeds.
     Command(Command),
     /// The program has printed this text.
     Output(String),
-    /// It has sent a request of this API.
+    /// The program has sent a request of this API.
     Request(ApiKey),
-    /// It listens on this port.
+    /// The program listens on this port.
     Port(u16),
-    /// It has done its job and exited.
+    /// The program has finished its job and exited.
     Exit,
 }
 
@@ -260,7 +261,7 @@ impl Ready {
 }
 
 section! {
-    /// The process whose end is the trial's.
+    /// The process whose exit ends the trial.
     pub struct MainCommand is COMMAND {
         name: "command",
         meaning: "a real process that ends the trial when it exits; faults call it `client external`",
@@ -279,7 +280,7 @@ section! {
 }
 
 impl ProgramGroup {
-    /// The most instances in one scenario.
+    /// The maximum number of instances in one scenario.
     pub const MAX_INSTANCES: u32 = 64;
 
     /// The executable and its arguments; never empty.
@@ -287,23 +288,23 @@ impl ProgramGroup {
         self.command.argv()
     }
 
-    /// The host name of the whole group: its name, with `-` for each character that a host name cannot have.
+    /// The host name of the whole group: its name, with `-` replacing each character that is illegal in a host name.
     pub fn host_name(&self) -> String {
         self.name.replace(|character| !hosts::is_legal(character), "-")
     }
 
     /// The host name of one instance.
     pub fn instance_host_name(&self, number: u32) -> String {
-        // Linux allows 64 bytes.
+        // Linux limits host names to 64 bytes.
         format!("{:.60}-{number}", self.host_name())
     }
 
-    /// Its `command`, if the file has one.
-    pub fn own_command(&self) -> Option<&Command> {
+    /// The group's `command`, if the file gives one.
+    pub fn explicit_command(&self) -> Option<&Command> {
         (self.command != Command::default()).then_some(&self.command)
     }
 
-    /// Its `database`, with the arguments that the server of an image gets through `command`.
+    /// The group's `database`, with `entrypoint` and `command` appended to the server's arguments.
     pub fn server(&self) -> Option<Database> {
         let mut database = self.database.clone()?;
         database.args.extend(self.entrypoint.iter().flatten().cloned());

@@ -1,20 +1,20 @@
-//! The commands with which Trial asks about a scenario's programs: readiness probes, sources, sinks and invariants.
+//! The commands that Trial runs to inspect a scenario's programs: readiness probes, sources, sinks and invariants.
 
-use super::listed::BUILT_IN;
-use super::{Command, DatabaseQuery, Listed, ProgramGroup, Ready, Scenario, Selection, Time};
+use super::row_source::BUILT_IN;
+use super::{Command, DatabaseQuery, ProgramGroup, Ready, RowSource, Scenario, Selection, Time};
 
-/// What a command is run for.
+/// The purpose of a command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Query {
-    /// Whether the instance with this index in [`Scenario::instances`] is ready.
+    /// Checks whether the instance at this index in [`Scenario::instances`] is ready.
     Ready(usize),
-    /// What the service of the pipeline with this index has accepted.
+    /// Lists the inputs that the pipeline at this index has accepted.
     Source(usize),
-    /// What it has stored.
+    /// Lists the results that the pipeline at this index has stored.
     Sink(usize),
-    /// Whether the invariant with this index holds.
+    /// Checks whether the invariant at this index holds.
     Invariant(usize),
-    /// Everything in the built-in database with this index in [`Scenario::instances`].
+    /// Lists the whole built-in database at this index in [`Scenario::instances`].
     Store(usize),
 }
 
@@ -26,7 +26,7 @@ impl Scenario {
     }
 
     /// The source or the sink that a query reads.
-    pub fn listed_by(&self, query: Query) -> Option<&Listed> {
+    pub fn listed_by(&self, query: Query) -> Option<&RowSource> {
         match query {
             Query::Source(pipeline) => self.pipelines[pipeline].source.as_ref(),
             Query::Sink(pipeline) => self.pipelines[pipeline].sink.as_ref(),
@@ -34,12 +34,12 @@ impl Scenario {
         }
     }
 
-    /// The same, or the whole database that it lists.
-    pub fn read_by(&self, query: Query) -> Option<Listed> {
+    /// Like [`Scenario::listed_by`], but also covers a query that lists a whole database.
+    pub fn read_by(&self, query: Query) -> Option<RowSource> {
         let Query::Store(instance) = query else {
             return self.listed_by(query).cloned();
         };
-        Some(Listed::Database(DatabaseQuery {
+        Some(RowSource::Database(DatabaseQuery {
             program: self.instances().nth(instance)?.0.name.clone(),
             name: None,
             selection: Selection::Everything,

@@ -5,16 +5,16 @@ use broker_core::config::Quirks;
 use crate::nearest::did_you_mean;
 use crate::toml_file::reader::Value;
 
-/// Reads the list.
+/// Reads the `quirks` list.
 pub(super) fn read(value: &Value<'_>) -> Option<Vec<String>> {
     Some(value.list()?.iter().filter_map(quirk).collect())
 }
 
-/// The core's switches for these quirks; unknown names were refused before.
+/// The core's flags for the named quirks.
 pub fn quirk_set(names: &[String]) -> Quirks {
     let mut set = Quirks::default();
     for name in names {
-        // An unknown name is a problem of its own that was kept where it stands.
+        // An unknown name was already reported, with its location, when the list was read.
         let _ = set.enable(name);
     }
     set

@@ -32,12 +32,11 @@ section! {
 }
 
 impl ClientQuota {
-    /// Whom it is for.
+    /// The user and client id that the quota applies to.
     pub fn entity(&self) -> QuotaEntity {
         quota_keys::entity(self.user.as_deref(), self.client_id.as_deref())
     }
 
-    /// Its limits.
     pub fn rates(&self) -> ByteRates {
         let producing = ByteRates::default().with(QuotaKind::Produce, self.producer_byte_rate);
         producing.with(QuotaKind::Fetch, self.consumer_byte_rate)

@@ -7,8 +7,8 @@ use crate::toml_file::reader::{Table, Value};
 use crate::toml_file::section::section;
 use crate::toml_file::writer::list;
 
-/// The highest rate of a producer, in records per second.
-pub(super) const MOST_RATE: f64 = 1e9;
+/// The maximum rate of a producer, in records per second.
+pub(super) const MAX_RATE: f64 = 1e9;
 
 section! {
     /// A change of the rate of producers.
@@ -22,7 +22,7 @@ section! {
     at: Duration,
         key("at", Duration, Required, "when it begins");
     rate: f64,
-        key("rate", Number(0.0, MOST_RATE), Required, "the new rate: records per second and producer, or requests per second");
+        key("rate", Number(0.0, MAX_RATE), Required, "the new rate: records per second and producer, or requests per second");
     over: Option<Duration>,
         key("over", PositiveDuration, Words("none: at once"),
             "the length of a linear ramp to the new rate; a later step or ramp interrupts it");
@@ -34,7 +34,7 @@ section! {
 }
 
 impl RateChange {
-    /// The rate is `rate` from `at` on.
+    /// A step change to `rate` at time `at`.
     pub fn step(at: Duration, rate: f64) -> RateChange {
         RateChange {
             at,
@@ -70,9 +70,10 @@ pub(super) fn write(changes: &[RateChange]) -> Option<String> {
 /// The rate of one producer over the time of a scenario. Times are nanoseconds, and rates records per second.
 #[derive(Clone, Debug)]
 pub struct RateCurve {
-    /// The corners of the line that steps and ramps draw, in the order of time. The first is at 0.
+    /// The (time, rate) points of the piecewise linear curve that steps and ramps define, sorted by time. The first is
+    /// at time 0.
     corners: Vec<(u64, f64)>,
-    /// Of bursts that overlap, the last one applies.
+    /// The bursts, which override the curve. Where they overlap, the last one applies.
     bursts: Vec<Burst>,
 }
 
@@ -84,17 +85,17 @@ struct Burst {
     rate: f64,
 }
 
-/// A stretch in which the rate is a straight line.
+/// An interval over which the rate is linear.
 struct Stretch {
     end: u64,
-    /// At its start.
+    /// The rate at the start of the interval.
     rate: f64,
     /// Change of the rate per second.
     slope: f64,
 }
 
 impl RateCurve {
-    /// Starts at `rate`. The changes may be in any order.
+    /// Builds a curve with the initial rate `rate`. The changes may be in any order.
     pub fn new(rate: f64, changes: &[RateChange]) -> RateCurve {
         let mut changes: Vec<&RateChange> = changes.iter().collect();
         changes.sort_by_key(|change| change.at);
@@ -123,7 +124,7 @@ impl RateCurve {
         curve
     }
 
-    /// How many records are due between two times, on average.
+    /// The expected number of records between two times.
     pub fn records(&self, from: u64, until: u64) -> f64 {
         self.stretches(from, until)
             .map(|(start, stretch)| stretch.records(start))
@@ -137,7 +138,7 @@ impl RateCurve {
         self.stretches(from, until).map(highest).fold(0.0, f64::max)
     }
 
-    /// The time after `from` by which so many records are due, unless that is `until` or later.
+    /// The time after `from` by which `records` records are due. `None` if that is `until` or later.
     pub fn time_of(&self, mut records: f64, from: u64, until: u64) -> Option<u64> {
         for (start, stretch) in self.stretches(from, until) {
             let within = stretch.records(start);
@@ -153,7 +154,7 @@ impl RateCurve {
         None
     }
 
-    /// The stretches between two times, each with its start.
+    /// The linear intervals between two times, each with its start time.
     fn stretches(&self, mut from: u64, until: u64) -> impl Iterator<Item = (u64, Stretch)> {
         core::iter::from_fn(move || {
             let start = Some(from).filter(|from| *from < until)?;
@@ -185,7 +186,7 @@ impl RateCurve {
 }
 
 impl Burst {
-    /// Whether it is on at this time, and when that changes.
+    /// Whether the burst is active at `time`, and when that next changes.
     fn state(&self, time: u64) -> (bool, u64) {
         let Some(since) = time.checked_sub(self.at) else {
             return (false, self.at);

@@ -1,5 +1,5 @@
-//! What the text of a file says for one seed, as a [`Scenario`]: syntax, keys, types, defaults. What the names mean together
-//! is judged in [`super::validate`].
+//! Reads a file's text into the [`Scenario`] of one seed: syntax, keys, types and defaults. [`super::validate`] checks
+//! that the parts are consistent.
 
 use toml::de::DeTable;
 
@@ -7,54 +7,54 @@ use super::plan_file::Plans;
 use super::{Evidence, Scenario, TOP, Time, keys, rate_file, validate};
 use crate::toml_file::draws::{Draws, Numbers, draw};
 use crate::toml_file::error::Problem;
-use crate::toml_file::reader::{Marks, Notes, Table};
-use crate::toml_file::remark::Remark;
+use crate::toml_file::reader::{Notes, Spans, Table};
+use crate::toml_file::setting_note::SettingNote;
 use crate::toml_file::sources::{Attachment, Sources};
 
-/// Among the marks of a scenario in which user-defined programs take part.
+/// The key in `Parsed::marks` that flags a scenario in which the user's Rust programs take part.
 pub(super) const USER_PROGRAMS: &str = "#programs";
 
-/// A scenario and where its file says what.
+/// A scenario with the source locations of its keys.
 #[derive(Clone, Debug)]
 pub struct Parsed {
-    /// The scenario.
     pub scenario: Scenario,
-    /// Where each key stands.
-    pub marks: Marks,
+    /// The span of each key in the file.
+    pub marks: Spans,
 }
 
-/// What a file says once a seed has drawn its values.
+/// The result of reading a file with one seed's random values.
 #[derive(Clone)]
 pub(super) struct Case {
     pub parsed: Parsed,
     pub draws: Draws,
-    /// What is possible by itself, and not together: with any of this it is no scenario.
+    /// Conflicts between values that are each valid alone. A case with any conflict cannot run.
     pub conflicts: Vec<Problem>,
 }
 
 /// The keys that a command overrides. They are set before validation, because they decide which faults are possible.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
-pub(super) struct Imposed {
+pub(super) struct Overrides {
     pub evidence: Option<Evidence>,
     pub time: Option<Time>,
 }
 
-/// Reads the case of `seed` from a `document`. `own` are the programs of a user, by name and number of instances.
+/// Reads the case of `seed` from `document`. `user_programs` has the name and instance count of each of the user's Rust
+/// programs.
 pub(super) fn read_case(
     name: &str,
     sources: &Sources,
     document: &DeTable<'_>,
-    own: &[(String, u32)],
-    imposed: Imposed,
+    user_programs: &[(String, u32)],
+    overrides: Overrides,
     seed: u64,
 ) -> Result<Case, Vec<Problem>> {
     let shared = keys::OF_ALL_SEEDS.map(|key| (key, document.get(key).map(|value| value.span()).unwrap_or_default()));
     let plans = Plans::read(document, sources);
-    let numbers = Numbers::places_for(document);
+    let numbers = Numbers::slots_for(document);
     let mut document = document.clone();
     let (draws, mut problems) = draw(&mut document, &TOP, seed, &numbers);
     for (key, span) in shared {
-        if draws.places.iter().any(|place| span.contains(&place.start)) {
+        if draws.locations.iter().any(|location| span.contains(&location.start)) {
             let problem = Problem::new(span, format!("`{key}` is the same for all seeds, and cannot be drawn"));
             problems.push(problem.hint("write one value; for another, write a file that includes this one"));
         }
@@ -64,22 +64,22 @@ pub(super) fn read_case(
     }
     let notes = Notes::default();
     let read = Scenario::read(&Table::top(&notes, &document, &TOP));
-    // In real time programs read the host's clock, which the brokers must share.
-    let leaves_virtual_time = read.time == Some(Time::Virtual) && imposed.time == Some(Time::Real);
+    // In real time, programs read the host's clock. The brokers must use it too, so `wall_clock` is dropped.
+    let leaves_virtual_time = read.time == Some(Time::Virtual) && overrides.time == Some(Time::Real);
     let mut scenario = Scenario {
         name: name.to_owned(),
         wall_clock: read.wall_clock.filter(|_| !leaves_virtual_time),
-        evidence: imposed.evidence.unwrap_or(read.evidence),
-        time: imposed.time.or(read.time),
+        evidence: overrides.evidence.unwrap_or(read.evidence),
+        time: overrides.time.or(read.time),
         undrawn_faults: draws.absent.iter().filter_map(undrawn_fault).collect(),
         ..read
     };
     let (problems, mut marks) = notes.finish();
-    scenario.unmodelled_options = Remark::UnlikeModel
+    scenario.unmodelled_options = SettingNote::UnlikeModel
         .all(&marks)
         .map(|option| option.name.to_owned())
         .collect();
-    if !own.is_empty() {
+    if !user_programs.is_empty() {
         marks.insert(USER_PROGRAMS.to_owned(), 0..0);
     }
     if !problems.is_empty() {
@@ -88,7 +88,7 @@ pub(super) fn read_case(
     read_rate_files(&mut scenario, sources, &marks).map_err(|problem| vec![problem])?;
     scenario.register_schemas(&marks).map_err(|problem| vec![problem])?;
     let plans = plans.map_err(|problem| vec![problem])?;
-    let mut conflicts = validate::problems(&scenario, &marks, own);
+    let mut conflicts = validate::problems(&scenario, &marks, user_programs);
     if conflicts.is_empty() {
         conflicts.extend(plans.insert_into(&mut scenario).err());
     }
@@ -108,11 +108,11 @@ fn undrawn_fault((path, keys): &(String, Vec<String>)) -> Option<(Option<usize>,
     Some((Some(index), kinds.find(|kind| keys.iter().any(|key| key == kind))?))
 }
 
-/// Replaces each `rate_file` with the steps that it gives. Those of a `schedule` come on top.
-fn read_rate_files(scenario: &mut Scenario, sources: &Sources, marks: &Marks) -> Result<(), Problem> {
+/// Replaces each `rate_file` with the rate steps that it contains. Any `schedule` still applies in addition.
+fn read_rate_files(scenario: &mut Scenario, sources: &Sources, marks: &Spans) -> Result<(), Problem> {
     for (index, group) in scenario.producers.iter_mut().enumerate() {
         let Some(file) = group.rate_file.take() else { continue };
-        let span = validate::place(marks, &format!("producers.{index}.rate_file.path"));
+        let span = validate::position(marks, &format!("producers.{index}.rate_file.path"));
         let problem = |message: String, hint: &str| Problem::new(span.clone(), message).hint(hint);
         let Some(Attachment { path, content }) = sources.attachment(span.start) else {
             let hint = "load the scenario from a file, or give the rates in `schedule`";
@@ -121,7 +121,7 @@ fn read_rate_files(scenario: &mut Scenario, sources: &Sources, marks: &Marks) ->
         let content = content.as_ref().map_err(|why| {
             let hint = format!(
                 "give a CSV file of at most {} MiB, relative to the file that names it",
-                rate_file::MOST_BYTES >> 20
+                rate_file::MAX_BYTES >> 20
             );
             problem(why.clone(), &hint)
         })?;

@@ -42,7 +42,7 @@ section! {
 }
 
 impl RecordKeys {
-    /// Whether a hot key is hot at this time of the scenario.
+    /// Whether the `hot` distribution's key is hot at this time in the scenario.
     pub fn is_hot_at(&self, time: Duration) -> bool {
         self.start.is_none_or(|start| start <= time) && self.stop.is_none_or(|stop| time < stop)
     }
@@ -62,7 +62,7 @@ impl RecordKeys {
         Some(RecordKeys::default())
     }
 
-    /// Writes the same.
+    /// Writes `"none"`, or a table.
     pub(super) fn write_value(&self) -> String {
         match self.distribution {
             Keys::None => text("none"),
@@ -83,26 +83,17 @@ impl From<Keys> for RecordKeys {
 /// How keys are drawn.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub enum Keys {
-    /// No keys: the sticky partitioner.
+    /// No keys, so the sticky partitioner chooses the partition.
     #[default]
     None,
-    /// Each of `count` keys equally often.
-    Uniform {
-        /// How many keys.
-        count: u64,
-    },
+    /// All `count` keys are equally likely.
+    Uniform { count: u64 },
     /// Key number k with weight 1/k^exponent.
-    Zipf {
-        /// How many keys.
-        count: u64,
-        /// The exponent.
-        exponent: f64,
-    },
-    /// One key with a share of all records, the rest even.
+    Zipf { count: u64, exponent: f64 },
+    /// One hot key gets a share of all records, and the other keys are equally likely.
     Hot {
-        /// How many keys.
         count: u64,
-        /// The share of the hot one, 0 to 1.
+        /// The hot key's share of all records, from 0 to 1.
         share: f64,
     },
 }
@@ -111,7 +102,7 @@ impl Keys {
     fn read(table: &Table<'_>) -> Option<Keys> {
         let count = table.required("count").and_then(|value| value.count());
         let distribution = table.required("distribution")?.word()?;
-        table.refuse_keys_of_others("distribution", distribution);
+        table.reject_inapplicable_keys("distribution", distribution);
         let number = |name: &str| table.read(name, |value| value.number());
         Some(match distribution {
             "uniform" => Keys::Uniform { count: count? },
@@ -141,16 +132,16 @@ impl Keys {
     }
 }
 
-/// What a producer makes of a drawn key: how it spreads, or does not spread, what belongs together.
+/// How a producer turns a drawn key into the record's key, which determines how its records spread over partitions.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum KeyStrategy {
-    /// The key as it is: all records of a key go to one partition, in order.
+    /// The key is unchanged, so all of its records go to one partition, in order.
     #[default]
     Plain,
-    /// The key and a random number below this: a hot key spreads, and loses its order.
+    /// The key plus a random salt below this number. A hot key spreads over partitions and loses its order.
     Salted(u32),
-    /// The key and a second field of the record that has so many values: a hot key spreads, and each pair keeps its
-    /// order.
+    /// The key plus a second field with this many distinct values. A hot key spreads over partitions, and each pair
+    /// keeps its order.
     Compound(u32),
 }
 

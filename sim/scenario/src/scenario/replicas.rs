@@ -48,7 +48,8 @@ fn read(value: &Value<'_>, cluster: &Cluster) -> Option<Vec<Vec<u32>>> {
     Some(partitions)
 }
 
-/// Puts a topic on `replicas`, if there are any. They are fitted to its size, so that the size can be varied alone.
+/// Assigns `replicas`, if any, to a topic. They are adapted to its partition count and replication factor, so that
+/// those can be varied independently.
 pub(super) fn assign(mut topic: NewTopic, replicas: &[Vec<u32>], cluster: &Cluster) -> NewTopic {
     if replicas.is_empty() {
         return topic;

@@ -3,12 +3,12 @@
 use super::hosts;
 use super::template::{Template, TemplateError};
 
-/// A part of such a text.
+/// A segment of a URL, header or body template.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Piece {
-    /// Sent as it is written.
+pub enum Segment {
+    /// Literal text.
     Text(String),
-    /// One of the producers' placeholders. Its values need no escaping anywhere.
+    /// A placeholder that producers also have, such as `${id}`. Its values never need escaping.
     Generated(Template),
     /// `${lower_case}`: a value from a response.
     Captured(String),
@@ -16,43 +16,43 @@ pub enum Piece {
     Variable(String),
 }
 
-/// Splits a text at its placeholders. A lone `$` is text, since GraphQL and OData are full of them.
-pub fn pieces(mut rest: &str) -> Result<Vec<Piece>, TemplateError> {
-    let mut pieces = Vec::new();
+/// Splits a text at its placeholders. A lone `$` is literal, since it is common in GraphQL and OData.
+pub fn segments(mut rest: &str) -> Result<Vec<Segment>, TemplateError> {
+    let mut segments = Vec::new();
     while let Some((before, after)) = rest.split_once('$') {
         if let Some(opened) = after.strip_prefix('{') {
             let (name, after) = opened.split_once('}').ok_or(TemplateError::Unclosed)?;
-            pieces.extend([Piece::Text(before.to_owned()), placeholder(name)?]);
+            segments.extend([Segment::Text(before.to_owned()), placeholder(name)?]);
             rest = after;
         } else {
-            pieces.push(Piece::Text(format!("{before}$")));
+            segments.push(Segment::Text(format!("{before}$")));
             rest = after.strip_prefix('$').unwrap_or(after);
         }
     }
-    pieces.push(Piece::Text(rest.to_owned()));
-    Ok(pieces)
+    segments.push(Segment::Text(rest.to_owned()));
+    Ok(segments)
 }
 
-pub(super) fn placeholder(name: &str) -> Result<Piece, TemplateError> {
+pub(super) fn placeholder(name: &str) -> Result<Segment, TemplateError> {
     let written = format!("${{{name}}}");
-    // Trial puts these into the files that it derives, and replaces them before a run.
+    // Trial puts these placeholders into the files that it derives, and replaces them before a run.
     if name.starts_with("secret:") || name == "origin" {
-        return Ok(Piece::Text(written));
+        return Ok(Segment::Text(written));
     }
     let is_name = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
     match (written.parse(), name.bytes().next()) {
-        (Ok(template), _) if name != "key" => Ok(Piece::Generated(template)),
-        (_, Some(b'a'..=b'z')) if is_name => Ok(Piece::Captured(name.to_owned())),
-        (_, Some(b'A'..=b'Z')) if is_name => Ok(Piece::Variable(name.to_owned())),
+        (Ok(template), _) if name != "key" => Ok(Segment::Generated(template)),
+        (_, Some(b'a'..=b'z')) if is_name => Ok(Segment::Captured(name.to_owned())),
+        (_, Some(b'A'..=b'Z')) if is_name => Ok(Segment::Variable(name.to_owned())),
         _ => Err(TemplateError::Unknown(name.to_owned())),
     }
 }
 
-/// The first word of a text that is unique to each request, such as `ORD-${id:6}`.
+/// The first word of `text` that differs in every request, such as `ORD-${id:6}`.
 pub(super) fn unique_word(text: &str) -> Option<String> {
     let is_boundary = |character: char| !character.is_alphanumeric() && !"-_.@".contains(character);
-    pieces(text).ok()?.windows(3).find_map(|window| match window {
-        [Piece::Text(before), Piece::Generated(id), Piece::Text(after)] if id.has_id() => {
+    segments(text).ok()?.windows(3).find_map(|window| match window {
+        [Segment::Text(before), Segment::Generated(id), Segment::Text(after)] if id.has_id() => {
             let prefix = before.rsplit(is_boundary).next()?;
             let suffix = after.split(is_boundary).next()?;
             Some(format!("{prefix}{id}{suffix}"))
@@ -61,21 +61,21 @@ pub(super) fn unique_word(text: &str) -> Option<String> {
     })
 }
 
-/// The parts of a URL. Only its target can have placeholders, so no value decides where a request goes.
+/// The parts of a URL. Only `target` can have placeholders, so no substituted value can change where a request goes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Url<'a> {
-    /// The host and the port as they are written.
+    /// The host and the port, as written.
     pub authority: &'a str,
     /// A name or an IP address.
     pub host: &'a str,
-    /// 80 unless it is written.
+    /// The port, 80 by default.
     pub port: u16,
-    /// All that follows them.
+    /// The rest of the URL after the host and the port.
     pub target: &'a str,
 }
 
 impl<'a> Url<'a> {
-    /// Splits a URL.
+    /// Parses a URL. The error is a message and a hint.
     pub fn parse(url: &'a str) -> Result<Url<'a>, (&'static str, &'static str)> {
         let rest = url.strip_prefix("http://").ok_or((
             "the URL must start with `http://`",

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::clients::CLIENTS_NAME;
 use super::programs::{PROGRAM, ProgramGroup, Ready, Restart};
 use super::rate::{self, RATE_CHANGE, RateChange, RateCurve, nanos};
-use super::request_text::{self, Piece, Url};
+use super::request_text::{self, Segment, Url};
 use crate::toml_file::keys::Section;
 use crate::toml_file::reader::Value;
 use crate::toml_file::section::{Binding, flag, section, tables, value};
@@ -73,31 +73,31 @@ impl Request {
     /// The name of the program that sends all of a scenario's requests.
     pub const HOST: &str = "requests";
 
-    /// Whether it is sent once, before any load.
+    /// Whether the request is sent once, before any load.
     pub fn is_one_off(&self) -> bool {
         self.rate.is_none() && !self.before_each
     }
 
-    /// About how many requests its load sends in a scenario of this duration.
+    /// The approximate number of requests that this load sends in a scenario of this duration.
     pub fn count(&self, duration: Duration) -> f64 {
         self.count_between(Duration::ZERO, duration)
     }
 
-    /// About how many requests its load sends in this part of a scenario.
+    /// The approximate number of requests that this load sends between two times.
     pub fn count_between(&self, from: Duration, until: Duration) -> f64 {
         let until = self.stop.map_or(until, |stop| stop.min(until));
         let from = from.max(self.start).min(until);
         RateCurve::new(self.rate.unwrap_or_default(), &self.schedule).records(nanos(from), nanos(until))
     }
 
-    /// Each of its templates, with the key that has it.
+    /// The request's templates, each with the name of its key.
     pub fn texts(&self) -> impl Iterator<Item = (&'static str, &String)> {
         let body = self.body.iter().map(|body| ("body", body));
         let headers = self.headers.iter().map(|(_, value)| ("headers", value));
         body.chain([("url", &self.url)]).chain(headers)
     }
 
-    /// The template of its ids, for a pipeline that names none.
+    /// The template for the request's id, used by a pipeline that does not give one.
     pub fn default_id(&self) -> Option<String> {
         match &self.capture[..] {
             [(name, _)] => Some(format!("${{{name}}}")),
@@ -106,7 +106,7 @@ impl Request {
     }
 }
 
-/// Where a response has a value.
+/// The part of a response from which a value is captured.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Capture {
     /// The whole body.
@@ -115,9 +115,9 @@ pub enum Capture {
     Json(String),
     /// The header of this name.
     Header(String),
-    /// The cookie of this name that it sets.
+    /// The cookie of this name that the response sets.
     Cookie(String),
-    /// The last segment of the path in its `Location` header.
+    /// The last path segment of the `Location` header.
     Location,
 }
 
@@ -151,19 +151,20 @@ impl fmt::Display for Capture {
     }
 }
 
-/// The key `programs`. The program that sends the `requests` follows those of the file, and is never written.
+/// Binds the `programs` key. The load generator for `requests` is appended when reading, and omitted when writing.
 pub(super) fn programs(requests: &[Request]) -> Binding<'static, Vec<ProgramGroup>> {
     let has_requests = !requests.is_empty();
     let add = move |mut programs: Vec<ProgramGroup>| {
-        programs.extend(has_requests.then(|| host(&programs)));
+        programs.extend(has_requests.then(|| load_generator(&programs)));
         programs
     };
     let remove = |programs: &Vec<ProgramGroup>| programs.iter().filter(|group| !group.is_load).cloned().collect();
     tables(|table| Some(ProgramGroup::read(table)), ProgramGroup::write).map(add, remove)
 }
 
-/// It is the last to become ready, so its load and the scenario's faults count time from the same moment.
-fn host(programs: &[ProgramGroup]) -> ProgramGroup {
+/// The program that sends the requests. It becomes ready last, so that its load and the scenario's faults start their
+/// clocks together.
+fn load_generator(programs: &[ProgramGroup]) -> ProgramGroup {
     ProgramGroup {
         name: Request::HOST.to_owned(),
         restart: Some(Restart::Never),
@@ -176,7 +177,7 @@ fn host(programs: &[ProgramGroup]) -> ProgramGroup {
 
 fn read_text(value: &Value<'_>) -> Option<String> {
     let text = value.text_such_as("put it in quotes; JSON goes in single quotes, as in `'{\"id\": ${id}}'`")?;
-    if let Err(error) = request_text::pieces(text) {
+    if let Err(error) = request_text::segments(text) {
         let hint =
             "write `${id}`, `${uuid}`, a captured `${name}` or a variable's `${NAME}`, and `$$` for a dollar sign";
         value.problem(error.to_string(), hint);
@@ -225,11 +226,11 @@ fn read_headers(value: &Value<'_>) -> Option<Vec<(String, String)>> {
     Some(headers)
 }
 
-/// In the order of their names, which a file keeps when it is rewritten.
+/// Reads the captures, sorted by name so that their order survives rewriting the file.
 fn read_captures(value: &Value<'_>) -> Option<Vec<(String, Capture)>> {
     let mut captures = Vec::new();
     for entry in value.named("order = \"json:id\"")? {
-        if !matches!(request_text::placeholder(entry.name), Ok(Piece::Captured(_))) {
+        if !matches!(request_text::placeholder(entry.name), Ok(Segment::Captured(_))) {
             let hint =
                 "choose a lower-case name such as `order_id`; `id`, `uuid`, `time`, `random` and `origin` are taken";
             entry.problem(format!("a captured value cannot be named `{}`", entry.name), hint);

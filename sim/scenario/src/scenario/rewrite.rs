@@ -1,14 +1,14 @@
-//! Edits the commands and variables of a scenario's programs, wherever they stand.
+//! Visits and rewrites the commands and variables of a scenario's programs.
 
 use std::sync::Arc;
 
 use super::request_text::Url;
-use super::{Command, Listed, Ready, Request, Scenario};
-use crate::secrets::named::Role;
+use super::{Command, Ready, Request, RowSource, Scenario};
+use crate::secrets::detect::Role;
 
 impl Scenario {
-    /// Every script, argument and variable of its programs and queries, then those of its command, and last
-    /// the responses of its stubs. Stored files depend on this order for the names of their secrets.
+    /// Every script, argument and variable of the programs and queries, then those of `[command]`, and last the stubs'
+    /// responses. The names of secrets in stored files depend on this order.
     pub fn program_texts(&self) -> Vec<(Role, String)> {
         let mut texts = Vec::new();
         let drawn = self.cases.iter().flat_map(|cases| cases.scenarios());
@@ -18,7 +18,7 @@ impl Scenario {
         texts
     }
 
-    /// Replaces each of those, also in the scenarios that seeds make of this one.
+    /// Rewrites each text of [`Scenario::program_texts`], including in the per-seed scenarios drawn from this one.
     pub fn rewrite_program_texts(&mut self, rewrite: impl Fn(&Role, &str) -> String) {
         if let Some(mut cases) = self.cases.clone() {
             for (role, text) in self.program_texts() {
@@ -52,7 +52,7 @@ impl Scenario {
         }
         for pipeline in &mut self.pipelines {
             for listed in pipeline.source.iter_mut().chain(&mut pipeline.sink) {
-                if let Listed::Command(command) | Listed::InProgram { command, .. } = listed {
+                if let RowSource::Command(command) | RowSource::InProgram { command, .. } = listed {
                     commands.push(command);
                 }
             }
@@ -92,7 +92,8 @@ fn visit_arguments(arguments: &mut [String], visit: &mut impl FnMut(Role, &mut S
     }
 }
 
-/// A URL and a body count as scripts, since they have a syntax that a pasted value could change.
+/// Visits a request's texts. The URL and the body count as scripts, since a substituted value could change their
+/// syntax.
 fn visit_request(request: &mut Request, visit: &mut impl FnMut(Role, &mut String)) {
     let mut visit_from = |start: usize, role: Role, text: &mut String| {
         let mut tail = text.split_off(start);
@@ -102,7 +103,7 @@ fn visit_request(request: &mut Request, visit: &mut impl FnMut(Role, &mut String
     let target_length = Url::parse(&request.url).map_or(0, |url| url.target.len());
     visit_from(request.url.len() - target_length, Role::Script, &mut request.url);
     for (name, value) in &mut request.headers {
-        // A server logs a token without the scheme before it.
+        // Skip the `Authorization` scheme, because a server logs the token without it.
         let scheme_end = value.find(' ').filter(|_| name.eq_ignore_ascii_case("authorization"));
         let is_cookie = name.eq_ignore_ascii_case("cookie");
         let role = Role::Variable(if is_cookie { "COOKIE_SECRET" } else { name }.to_owned());

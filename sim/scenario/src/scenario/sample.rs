@@ -1,38 +1,39 @@
 //! Applies a static check to a scenario whose values may be drawn per seed.
 
 use super::Scenario;
-use super::parse::POSSIBLE;
+use super::parse::MIN_VALID_CASES;
 use super::reading::Parsed;
 use crate::toml_file::draws::DrawnKey;
 use crate::toml_file::error::Problem;
-use crate::toml_file::reader::Marks;
+use crate::toml_file::reader::Spans;
 
-/// How many seeds are looked at.
+/// The number of seeds to sample.
 const SEEDS: u64 = 16;
-/// A file with more draws than this explores odd combinations on purpose.
+/// A file with more drawn keys than this is a swarm, which explores odd combinations on purpose.
 const FEW_DRAWS: usize = 4;
 
 /// The cases of a scenario's first seeds.
 #[derive(Default)]
 pub(super) struct Sample {
     cases: Vec<(u64, Parsed)>,
-    /// The keys that any of them draws, in file order.
+    /// The keys that any sampled case draws, in file order.
     pub drawn: Vec<DrawnKey>,
-    /// The invalid values that one of them drew before it drew again.
+    /// The errors of the first sampled seed that drew an invalid value and had to redraw.
     pub invalid: Vec<Problem>,
 }
 
 impl Sample {
-    pub fn of(scenario: &Scenario, marks: &Marks) -> Sample {
+    pub fn of(scenario: &Scenario, marks: &Spans) -> Sample {
         Sample::with_swarm_seeds(scenario, marks, SEEDS)
     }
 
-    /// The same for every run. A swarm is slow to read, so it gets only as many seeds as loading has read.
-    pub fn quick(scenario: &Scenario, marks: &Marks) -> Sample {
-        Sample::with_swarm_seeds(scenario, marks, POSSIBLE)
+    /// A sample that is cheap enough to take before every run. A swarm is slow to parse, so it gets only as many seeds
+    /// as loading has already read.
+    pub fn quick(scenario: &Scenario, marks: &Spans) -> Sample {
+        Sample::with_swarm_seeds(scenario, marks, MIN_VALID_CASES)
     }
 
-    fn with_swarm_seeds(scenario: &Scenario, marks: &Marks, swarm_seeds: u64) -> Sample {
+    fn with_swarm_seeds(scenario: &Scenario, marks: &Spans, swarm_seeds: u64) -> Sample {
         let first = scenario.seeds.start;
         let Some(cases) = &scenario.cases else {
             let (scenario, marks) = (scenario.clone(), marks.clone());
@@ -59,18 +60,18 @@ impl Sample {
         self.drawn.len() > FEW_DRAWS
     }
 
-    /// What `check` finds, in file order. A problem that not every seed has, in the same words, names a seed that has it.
-    /// A swarm gets only the problems of every seed.
-    pub fn problems(&self, check: impl Fn(&Scenario, &Marks) -> Vec<Problem>) -> Vec<Problem> {
+    /// Runs `check` on each case, and returns the problems in file order. A problem names its seed unless all seeds
+    /// report it identically. For a swarm, only problems that all seeds have are returned.
+    pub fn problems(&self, check: impl Fn(&Scenario, &Spans) -> Vec<Problem>) -> Vec<Problem> {
         self.find(check, self.is_swarm())
     }
 
-    /// The same, but a swarm also gets the problems that only some seeds have.
-    pub fn problems_of_any_seed(&self, check: impl Fn(&Scenario, &Marks) -> Vec<Problem>) -> Vec<Problem> {
+    /// Like [`Sample::problems`], but a swarm also gets the problems that only some seeds have.
+    pub fn problems_of_any_seed(&self, check: impl Fn(&Scenario, &Spans) -> Vec<Problem>) -> Vec<Problem> {
         self.find(check, false)
     }
 
-    fn find(&self, check: impl Fn(&Scenario, &Marks) -> Vec<Problem>, needs_all: bool) -> Vec<Problem> {
+    fn find(&self, check: impl Fn(&Scenario, &Spans) -> Vec<Problem>, needs_all: bool) -> Vec<Problem> {
         let of_case = |(seed, case): &(u64, Parsed)| (*seed, check(&case.scenario, &case.marks));
         let by_seed: Vec<(u64, Vec<Problem>)> = self.cases.iter().map(of_case).collect();
         let mut problems = Vec::new();
@@ -92,7 +93,7 @@ impl Sample {
     }
 }
 
-/// Whether two problems are about the same place and start with the same words, up to the first figure.
+/// Whether two problems have the same span, and the same message up to the first digit.
 fn is_similar(one: &Problem, other: &Problem) -> bool {
     let lead = |message: &str| message.split(|c: char| c.is_ascii_digit()).next().map(str::to_owned);
     one.span == other.span && lead(&one.message) == lead(&other.message)

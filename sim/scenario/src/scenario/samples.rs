@@ -1,4 +1,4 @@
-//! Sample records in a JSON file, as the templates of a producer.
+//! Turns the sample records in a JSON file into a producer's templates.
 
 use std::collections::BTreeMap;
 
@@ -7,19 +7,19 @@ use serde_json::{Deserializer, Value};
 use super::envelopes::Exported;
 use super::{Envelope, Envelopes, ProducerGroup, Template};
 
-/// The largest file. Kept scenarios contain its records, and have a limit themselves.
-pub const MOST_BYTES: usize = 256 << 10;
+/// The maximum file size. Saved scenarios inline the records, and their size is limited.
+pub const MAX_BYTES: usize = 256 << 10;
 
-/// A shorter id may be part of a key or a header by chance.
-const DISTINCTIVE: usize = 6;
+/// The minimum length of an id that is replaced inside a key or a header. A shorter one could match by chance.
+const MIN_DISTINCTIVE_LEN: usize = 6;
 
 /// A template for each of the [`records`]. The `id_field` of each becomes `${id}`, in quotes if it was a string.
 pub fn templates(text: &str, id_field: Option<&str>) -> Result<Vec<Template>, String> {
-    shaped_templates(text, id_field, None)
+    templates_with_id(text, id_field, None)
 }
 
 /// Like [`templates`], but an id that is a string becomes `id_template`.
-pub fn shaped_templates(
+pub fn templates_with_id(
     text: &str,
     id_field: Option<&str>,
     id_template: Option<&Template>,
@@ -44,7 +44,8 @@ pub fn load(group: &mut ProducerGroup, text: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Whether a file seems to have `envelopes`, and the value of each record. One that is not JSON is a string.
+/// Whether a file appears to have `envelopes`, and the value of each record. A value that is not JSON is returned as a
+/// string.
 pub fn contents(text: &str) -> Result<(bool, Vec<Value>), String> {
     let all = Vec::from_iter(records(text)?.into_iter().map(|sample| sample.json));
     if all.is_empty() || !all.iter().all(Exported::is_likely) {
@@ -59,14 +60,14 @@ pub fn contents(text: &str) -> Result<(bool, Vec<Value>), String> {
     ))
 }
 
-/// The path of a field to make unique, and its shape if it is a string.
+/// The path of a field to make unique, and the template to use if it is a string.
 type IdField<'a> = (&'a str, Option<&'a Template>);
-/// An id of a sample, and the text of the template that takes its place.
+/// An id in a sample record, and the template text that replaces it.
 type Replaced = (String, String);
 
 fn read(text: &str, ids: &[IdField<'_>], has_envelopes: bool) -> Result<(Vec<Template>, Vec<Envelope>), String> {
-    if text.len() > MOST_BYTES {
-        return Err(format!("it is larger than {} KiB", MOST_BYTES >> 10));
+    if text.len() > MAX_BYTES {
+        return Err(format!("it is larger than {} KiB", MAX_BYTES >> 10));
     }
     let mut values = Vec::new();
     let mut envelopes = Vec::new();
@@ -97,7 +98,7 @@ fn read(text: &str, ids: &[IdField<'_>], has_envelopes: bool) -> Result<(Vec<Tem
     Ok((values, envelopes))
 }
 
-/// The template of a value, or the path that it lacks.
+/// Turns a value into a template by replacing its `ids`. The error is the path of a missing field.
 fn with_ids<'a>(value: &str, ids: &[IdField<'a>]) -> Result<(Template, Vec<Replaced>), &'a str> {
     if ids.is_empty() {
         return Ok((parsed(&escaped(value)), Vec::new()));
@@ -110,7 +111,7 @@ fn with_ids<'a>(value: &str, ids: &[IdField<'a>]) -> Result<(Template, Vec<Repla
             Value::Array(items) => items.get_mut(step.parse::<usize>().ok()?),
             other => other.get_mut(step),
         });
-        // Serialising escapes every NUL, so this is not found by chance.
+        // The marker contains NUL characters, so that it does not match other text by chance.
         let marker = Value::from(format!("\0id{index}\0"));
         match core::mem::replace(field.ok_or(*path)?, marker.clone()) {
             Value::String(old) => {
@@ -131,10 +132,11 @@ fn with_ids<'a>(value: &str, ids: &[IdField<'a>]) -> Result<(Template, Vec<Repla
     Ok((parsed(&text), replaced))
 }
 
-/// The template of a key or a header, which may repeat an id of its value.
+/// Turns a key or a header into a template, replacing any id that it shares with the record's value.
 fn with_same_id(text: &str, replaced: &[Replaced]) -> Template {
-    let is_in_text =
-        |old: &str| !old.is_empty() && text.trim_matches('"') == old || old.len() >= DISTINCTIVE && text.contains(old);
+    let is_in_text = |old: &str| {
+        !old.is_empty() && text.trim_matches('"') == old || old.len() >= MIN_DISTINCTIVE_LEN && text.contains(old)
+    };
     let found = replaced.iter().filter(|(old, _)| is_in_text(old));
     parsed(&match found.min_by_key(|(old, _)| text.len() - old.len()) {
         Some((old, new)) => Vec::from_iter(text.split(old).map(escaped)).join(new),
@@ -150,14 +152,13 @@ fn parsed(text: &str) -> Template {
     text.parse().expect("its dollar signs are escaped")
 }
 
-/// A record of a file.
+/// One record of a sample file.
 #[derive(Debug)]
 pub struct Sample<'a> {
-    /// The line on which it starts, from 1.
+    /// The line on which the record starts, counted from 1.
     pub line: usize,
-    /// The record as it is written, which keeps the order of its fields and the digits of its numbers.
+    /// The record's source text, which preserves the order of its fields and the digits of its numbers.
     pub text: &'a str,
-    /// The parsed record.
     pub json: Value,
 }
 
@@ -183,7 +184,7 @@ pub fn records(text: &str) -> Result<Vec<Sample<'_>>, String> {
     Ok(records)
 }
 
-/// The values in valid JSON, up to the end of the text or of their array. The text starts on `line`.
+/// Splits valid JSON into its values, up to the end of the text or of the enclosing array. `text` starts on `line`.
 fn values(mut text: &str, mut line: usize) -> Vec<Sample<'_>> {
     let mut values = Vec::new();
     loop {

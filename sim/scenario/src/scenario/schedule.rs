@@ -16,7 +16,7 @@ const PARTITION: Form = Form {
     pattern: r"^.+/\+?[0-9]+$",
 };
 
-/// A step of `schedule = […]` of consumers
+/// The keys of one step in a consumer's `schedule`.
 pub const SCHEDULE: Section = Section {
     name: "consumers.schedule",
     meaning: "something that consumers do at a time: exactly one of `seek`, `pause`, `resume`",
@@ -60,38 +60,37 @@ pub const SCHEDULE: Section = Section {
     ],
 };
 
-/// Something that consumers do at a time.
+/// A consumer action and its time.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ScheduledStep {
-    /// When; a consumer that works on records then does it behind them.
+    /// The time of the action. A consumer first finishes the records that it is processing.
     pub at: Duration,
-    /// What.
     pub step: ConsumerStep,
-    /// With which partition of their topic; none: with all of them.
+    /// The partition to act on. `None` means all partitions of the topic.
     pub partition: Option<u32>,
 }
 
-/// Something that consumers do.
+/// An action of a consumer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ConsumerStep {
     /// Move the position.
     Seek(SeekTarget),
     /// Stop fetching.
     Pause,
-    /// Fetch again.
+    /// Resume fetching.
     Resume,
 }
 
-/// Where a position moves to.
+/// The target of a seek.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SeekTarget {
-    /// The first record that there is.
+    /// The log start offset.
     Beginning,
-    /// The next record that comes.
+    /// The end of the log.
     End,
-    /// This offset.
+    /// An absolute offset.
     Offset(u32),
-    /// So many offsets back, at most to the first.
+    /// This many offsets back, but not before the log start offset.
     Back(u32),
 }
 
@@ -178,7 +177,7 @@ fn partition_of(value: &reader::Value<'_>, topic: &str) -> Option<u32> {
     index
 }
 
-/// A schedule as it stands in a file.
+/// The TOML value of `schedule`.
 pub(super) fn write(steps: &[ScheduledStep], topic: &str) -> String {
     list(steps.iter().map(|step| write_step(step, topic).inline()))
 }
@@ -204,14 +203,14 @@ fn write_step(step: &ScheduledStep, topic: &str) -> Written {
     written
 }
 
-/// The first pause that nothing ends: its partition is never read to the end.
+/// The index of the first pause that is never resumed, so that its partition is never read to the end.
 pub(super) fn endless_pause(steps: &[ScheduledStep]) -> Option<usize> {
     let ends = |pause: &ScheduledStep, later: &ScheduledStep| {
         later.step == ConsumerStep::Resume && (later.partition.is_none() || later.partition == pause.partition)
     };
-    let is_endless = |(place, pause): (usize, &ScheduledStep)| {
-        let mut later = steps[place + 1..].iter();
-        (pause.step == ConsumerStep::Pause && !later.any(|later| ends(pause, later))).then_some(place)
+    let is_endless = |(index, pause): (usize, &ScheduledStep)| {
+        let mut later = steps[index + 1..].iter();
+        (pause.step == ConsumerStep::Pause && !later.any(|later| ends(pause, later))).then_some(index)
     };
     steps.iter().enumerate().find_map(is_endless)
 }

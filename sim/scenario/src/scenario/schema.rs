@@ -1,7 +1,7 @@
-//! The JSON Schema (draft 2020-12) of scenario files, from the tables that the reader and `explain` have.
+//! Generates the JSON Schema (draft 2020-12) of scenario files from the key tables that the parser and `explain` use.
 //!
-//! It takes every file that the program takes. What names mean together, and numbers that text hides, it cannot see.
-//! Nothing is referred to by `$ref`: editors would lose the description that stands beside one.
+//! The schema accepts every file that Trial accepts. It cannot check consistency between keys, or numbers inside
+//! strings. It avoids `$ref`, because editors would lose the description next to one.
 
 use broker_core::config::{GroupConfig, Quirks, Setting, SettingType};
 use reports::units::{bytes_pattern, duration_pattern, nanoseconds_pattern, signed_duration_pattern};
@@ -26,19 +26,19 @@ pub fn schema() -> Value {
         json!("https://json-schema.org/draft/2020-12/schema"),
     );
     top.insert("title".to_owned(), json!("Scenario of Trial"));
-    // Of a file that includes another, only both together are a whole.
+    // A file with an `include` may inherit its required keys.
     top.insert("if".to_owned(), json!({ "required": [INCLUDE] }));
-    top.insert("else".to_owned(), demands(&TOP).expect("a scenario needs topics"));
+    top.insert("else".to_owned(), constraints(&TOP).expect("a scenario needs topics"));
     for &(alias, name) in ALIASES {
         schema["properties"][alias] = schema["properties"][name].clone();
-        if let Some(demands) = schema["else"]["properties"].get(name).cloned() {
-            schema["else"]["properties"][alias] = demands;
+        if let Some(constraints) = schema["else"]["properties"].get(name).cloned() {
+            schema["else"]["properties"][alias] = constraints;
         }
     }
     schema
 }
 
-/// A table.
+/// The schema of a TOML table.
 fn object(section: &Section) -> Value {
     let properties = section.keys.iter().map(|key| (key.name.to_owned(), property(key)));
     let sometimes = json!({ "type": "number", "minimum": 0, "maximum": 1, "description": SOMETIMES_MEANS });
@@ -52,35 +52,35 @@ fn object(section: &Section) -> Value {
     })
 }
 
-/// Which keys a table needs, by itself and beside others, and the same of the tables in it; `None` if nothing.
-fn demands(section: &Section) -> Option<Value> {
-    let mut demands = json!({});
+/// The schema of the required keys and the rules of a table and its nested tables. `None` if there are none.
+fn constraints(section: &Section) -> Option<Value> {
+    let mut constraints = json!({});
     let required = section.keys.iter().filter(|key| key.default == Default::Required);
     let required: Vec<&str> = required.map(|key| key.name).collect();
     if !required.is_empty() {
-        demands["required"] = json!(required);
+        constraints["required"] = json!(required);
     }
     for rule in section.rules {
-        add_rule(&mut demands, section, *rule);
+        add_rule(&mut constraints, section, *rule);
     }
     for key in section.keys {
-        let Some(inner) = key.takes.section().and_then(self::demands) else {
+        let Some(inner) = key.takes.section().and_then(self::constraints) else {
             continue;
         };
-        // What is chosen from several tables is not looked into.
+        // A random choice between tables is not checked.
         let inner = json!({ "if": { "required": ["choose"] }, "else": inner });
-        demands["properties"][key.name] = match key.takes.items() {
+        constraints["properties"][key.name] = match key.takes.items() {
             Some(_) => json!({ "items": inner }),
             None => inner,
         };
     }
-    demands
+    constraints
         .as_object()
-        .is_some_and(|demands| !demands.is_empty())
-        .then_some(demands)
+        .is_some_and(|constraints| !constraints.is_empty())
+        .then_some(constraints)
 }
 
-/// What is behind a key, with its meaning and its default.
+/// The schema of a key's value, with its description and default.
 fn property(key: &Key) -> Value {
     let mut schema = or_drawn(of_type(key.takes), key.takes);
     let (description, default) = match key.default {
@@ -95,23 +95,23 @@ fn property(key: &Key) -> Value {
     schema
 }
 
-/// A value as it would stand in a scenario file.
+/// Converts a TOML value to JSON.
 fn from_toml(text: &str) -> Value {
     let mut table: toml::Table = format!("value = {text}").parse().expect("defaults are TOML");
     let value = table.remove("value").expect("it was just written");
     serde_json::to_value(value).expect("TOML without dates is JSON")
 }
 
-/// A value, or what each seed draws one from.
+/// Extends a value's schema to also accept the forms from which each seed draws a value.
 fn or_drawn(value: Value, takes: Type) -> Value {
     if matches!(takes, Type::Strings) {
         return value;
     }
-    if !takes.is_plain() {
-        // Tables that are chosen are not looked into: the schema would grow with every level.
+    if !takes.is_scalar() {
+        // The tables in a `choose` are not checked, because the schema would grow with every level.
         return json!({ "anyOf": [value, chosen(&json!(true))] });
     }
-    let has_order = takes.whole().is_some()
+    let has_order = takes.unsigned().is_some()
         || takes.signed().is_some()
         || takes.number().is_some()
         || takes.shortest().is_some()
@@ -161,11 +161,11 @@ fn of_type(takes: Type) -> Value {
         }
         Type::Measured => json!({ "type": "string", "pattern": that_pattern() }),
         Type::Boolean => json!({ "type": "boolean" }),
-        Type::Whole(least, u64::MAX) => json!({ "type": "integer", "minimum": least }),
-        Type::Whole(least, most) => json!({ "type": "integer", "minimum": least, "maximum": most }),
-        Type::Signed(least, most) => json!({ "type": "integer", "minimum": least, "maximum": most }),
-        Type::Number(least, f64::MAX) => json!({ "type": "number", "minimum": least }),
-        Type::Number(least, most) => json!({ "type": "number", "minimum": least, "maximum": most }),
+        Type::Whole(min, u64::MAX) => json!({ "type": "integer", "minimum": min }),
+        Type::Whole(min, max) => json!({ "type": "integer", "minimum": min, "maximum": max }),
+        Type::Signed(min, max) => json!({ "type": "integer", "minimum": min, "maximum": max }),
+        Type::Number(min, f64::MAX) => json!({ "type": "number", "minimum": min }),
+        Type::Number(min, max) => json!({ "type": "number", "minimum": min, "maximum": max }),
         Type::Probability => json!({ "type": "number", "minimum": 0, "maximum": 1 }),
         Type::Duration => json!({ "type": "string", "pattern": duration_pattern() }),
         Type::SignedDuration => json!({ "type": "string", "pattern": signed_duration_pattern() }),
@@ -175,11 +175,11 @@ fn of_type(takes: Type) -> Value {
             json!({ "type": "string", "pattern": format!("^(?=.*[1-9]){pattern}") })
         }
         Type::Nanoseconds => json!({ "type": "string", "pattern": nanoseconds_pattern() }),
-        Type::Bytes(least, u64::MAX) => {
-            json!({ "type": ["integer", "string"], "minimum": least, "pattern": bytes_pattern() })
+        Type::Bytes(min, u64::MAX) => {
+            json!({ "type": ["integer", "string"], "minimum": min, "pattern": bytes_pattern() })
         }
-        Type::Bytes(least, most) => {
-            json!({ "type": ["integer", "string"], "minimum": least, "maximum": most, "pattern": bytes_pattern() })
+        Type::Bytes(min, max) => {
+            json!({ "type": ["integer", "string"], "minimum": min, "maximum": max, "pattern": bytes_pattern() })
         }
         Type::Bandwidth => of_type(Type::Bytes(1, u64::MAX)),
         Type::List(item) => json!({ "type": "array", "items": or_drawn(of_type(*item), *item) }),
@@ -204,7 +204,7 @@ fn of_type(takes: Type) -> Value {
             let drawn = json!({ "anyOf": [value, chosen(&value), range(&value)] });
             let properties: Map<String, Value> =
                 GroupConfig::keys().map(|key| (key.to_owned(), drawn.clone())).collect();
-            // Any other table is the first part of a key without quotes.
+            // An unquoted dotted key parses as a nested table, so allow any other table.
             json!({ "type": "object", "properties": properties, "additionalProperties": { "type": "object" } })
         }
         Type::Either(types) => {
@@ -215,7 +215,7 @@ fn of_type(takes: Type) -> Value {
 }
 
 fn counts() -> std::collections::BTreeSet<String> {
-    let all = reports::account::Count::ALL.iter();
+    let all = reports::record_counts::Count::ALL.iter();
     all.flat_map(|count| count.spellings()).collect()
 }
 
@@ -223,15 +223,19 @@ fn checks() -> Vec<&'static str> {
     Check::names().collect()
 }
 
-/// What keys of a table demand of each other.
+/// Adds a rule between a table's keys to its schema.
 fn add_rule(schema: &mut Value, section: &Section, rule: Rule) {
     let each = |keys: &[&str]| keys.iter().map(|key| json!({ "required": [key] })).collect::<Value>();
     match rule {
-        // They are among no properties, and so refused.
+        // These keys are not among the properties, so the schema already rejects them.
         Rule::Planned(_) | Rule::Refused(_) => {}
-        Rule::ExactlyOne(keys) if schema.get("oneOf").is_some() => add_demand(schema, json!({ "oneOf": each(keys) })),
+        Rule::ExactlyOne(keys) if schema.get("oneOf").is_some() => {
+            add_constraint(schema, json!({ "oneOf": each(keys) }))
+        }
         Rule::ExactlyOne(keys) => schema["oneOf"] = each(keys),
-        Rule::AtLeastOne(keys) if schema.get("anyOf").is_some() => add_demand(schema, json!({ "anyOf": each(keys) })),
+        Rule::AtLeastOne(keys) if schema.get("anyOf").is_some() => {
+            add_constraint(schema, json!({ "anyOf": each(keys) }))
+        }
         Rule::AtLeastOne(keys) => schema["anyOf"] = each(keys),
         Rule::Excludes(key, others) => {
             let others: Map<String, Value> = others.iter().map(|other| ((*other).to_owned(), json!(false))).collect();
@@ -253,21 +257,21 @@ fn add_rule(schema: &mut Value, section: &Section, rule: Rule) {
             };
             schema["dependentSchemas"][key] = has_words(words);
             if !required_by.is_empty() {
-                let demand = json!({ "if": has_words(required_by), "then": { "required": [key] } });
-                add_demand(schema, demand);
+                let constraint = json!({ "if": has_words(required_by), "then": { "required": [key] } });
+                add_constraint(schema, constraint);
             }
         }
     }
 }
 
-fn add_demand(schema: &mut Value, demand: Value) {
+fn add_constraint(schema: &mut Value, constraint: Value) {
     match schema["allOf"].as_array_mut() {
-        Some(demands) => demands.push(demand),
-        None => schema["allOf"] = json!([demand]),
+        Some(constraints) => constraints.push(constraint),
+        None => schema["allOf"] = json!([constraint]),
     }
 }
 
-/// A table of Kafka's settings: those that are modelled, and those whose value changes nothing.
+/// The schema of a table of Kafka settings: the modelled ones, and those that are accepted but have no effect.
 fn of_settings(table: &Settings) -> Value {
     let section = settings::section(table.kind);
     let is_derived = |key: &str| table.derived.iter().any(|(derived, _)| *derived == key);
@@ -275,7 +279,7 @@ fn of_settings(table: &Settings) -> Value {
     let modelled = modelled.map(|setting| {
         let value = of_setting(setting);
         let mut any = vec![value.clone(), chosen(&value)];
-        any.extend(matches!(setting.takes, SettingType::Whole(_) | SettingType::Limit).then(|| range(&value)));
+        any.extend(matches!(setting.takes, SettingType::Integer(_) | SettingType::Limit).then(|| range(&value)));
         let mut schema = json!({ "anyOf": any });
         schema["description"] = json!(setting.meaning);
         if let Some(default) = section.default_of(setting.key) {
@@ -294,7 +298,7 @@ fn of_settings(table: &Settings) -> Value {
         };
         Some((key.to_owned(), schema))
     });
-    let renamed = librdkafka::own_names(table.kind).map(|(name, setting)| {
+    let renamed = librdkafka::native_names(table.kind).map(|(name, setting)| {
         let description = format!("librdkafka's name for `{}`.", setting.key);
         (name.to_owned(), json!({ "description": description }))
     });
@@ -304,7 +308,7 @@ fn of_settings(table: &Settings) -> Value {
         .rev()
         .filter(|library| **library != Library::Librdkafka)
     {
-        for option in libraries::other_options(table.kind, *library).filter(|option| option.word.is_none()) {
+        for option in libraries::other_options(table.kind, *library).filter(|option| option.value.is_none()) {
             let description = format!("Not modelled: {}.", option.reason);
             properties
                 .entry(option.name)
@@ -328,18 +332,18 @@ fn of_settings(table: &Settings) -> Value {
         "type": "object",
         "properties": properties,
         "patternProperties": families.collect::<Map<String, Value>>(),
-        // The first part of a key without quotes.
+        // An unquoted dotted key parses as a nested table.
         "additionalProperties": { "type": "object" },
     })
 }
 
-/// Kafka's own files write everything as text, so numbers and truth values may be text, too.
+/// The schema of one setting. Kafka's properties files have only strings, so numbers and booleans may be strings too.
 fn of_setting(setting: &Setting) -> Value {
-    let own: Vec<&str> = librdkafka::own_words(setting.key).collect();
+    let librdkafka_values: Vec<&str> = librdkafka::native_words(setting.key).collect();
     let schema = match setting.takes {
-        SettingType::Whole(_) => {
-            let (least, most) = settings::bounds(setting);
-            json!({ "type": ["integer", "string"], "minimum": least, "maximum": most, "pattern": r"^ *\+?[0-9]+ *$" })
+        SettingType::Integer(_) => {
+            let (min, max) = settings::bounds(setting);
+            json!({ "type": ["integer", "string"], "minimum": min, "maximum": max, "pattern": r"^ *\+?[0-9]+ *$" })
         }
         SettingType::Limit => {
             json!({ "type": ["integer", "string"], "minimum": -1, "pattern": r"^ *(-1|\+?[0-9]+) *$" })
@@ -359,19 +363,19 @@ fn of_setting(setting: &Setting) -> Value {
     };
     match setting.key {
         "connections.max.idle.ms" => json!({ "anyOf": [schema, listed(&["-1", "0"])] }),
-        _ if own.is_empty() => schema,
-        _ => json!({ "anyOf": [schema, listed(&own)] }),
+        _ if librdkafka_values.is_empty() => schema,
+        _ => json!({ "anyOf": [schema, listed(&librdkafka_values)] }),
     }
 }
 
-/// These words, and the numbers among them also without quotes.
+/// A schema that accepts these words, and the numeric ones also without quotes.
 fn listed(words: &[&str]) -> Value {
     let texts = words.iter().map(|word| json!(word));
     let numbers = words.iter().filter_map(|word| word.parse::<i64>().ok());
     json!({ "enum": texts.chain(numbers.map(|number| json!(number))).collect::<Vec<_>>() })
 }
 
-/// These words in any letter case, and with spaces around commas.
+/// A schema that accepts these words in any letter case, with optional spaces around commas.
 fn any_case(words: &[&str]) -> Value {
     let character = |c: char| match c {
         ',' => " *, *".to_owned(),
@@ -382,12 +386,13 @@ fn any_case(words: &[&str]) -> Value {
     json!({ "type": "string", "pattern": format!("^ *({}) *$", words.join("|")) })
 }
 
-/// A value as text and as what it says.
+/// The accepted spellings of a value: as a string in its original, lower and upper case, and as the number or boolean
+/// that it denotes.
 fn spellings(value: &str) -> Vec<Value> {
     let mut spellings = vec![json!(value), json!(value.to_lowercase()), json!(value.to_uppercase())];
     spellings.dedup();
     match value.parse::<Value>() {
-        Ok(said) if !said.is_string() => spellings.push(said),
+        Ok(parsed) if !parsed.is_string() => spellings.push(parsed),
         _ => {}
     }
     spellings

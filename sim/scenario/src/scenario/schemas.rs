@@ -7,7 +7,7 @@ use crate::toml_file::reader::Table;
 use crate::toml_file::section::{plain, section, strings, together, value};
 use crate::toml_file::writer::{self};
 
-/// The word for each format, and the extension of its files.
+/// Each format with its name in a scenario file and its file extension.
 const FORMATS: [(Format, &str, &str); 3] = [
     (Format::Avro, "avro", ".avsc"),
     (Format::Protobuf, "protobuf", ".proto"),
@@ -27,7 +27,7 @@ section! {
     name: String => plain().or(subject.clone()),
         key("name", String, Words("its subject"),
             "what producers and `references` call it; of several with one name, they mean the last");
-    /// Loading a scenario replaces it with `text`.
+    /// Loading a scenario replaces this field with `text`.
     file: Option<String>,
         key("file", String, Words("none: it or `text` must be given"), "the schema's file, relative to this file");
     text: Option<String> => value(|value| Some(Some(value.text()?.to_owned())), |text| text.as_deref().map(writer::quoted)),

@@ -20,7 +20,7 @@ macro_rules! named {
         impl $enum {
             const NAMES: &[&str] = &[$($name),+];
 
-            /// Its name in Kafka's settings.
+            /// The name that Kafka's settings use.
             pub fn name(self) -> &'static str {
                 Self::NAMES[self as usize]
             }
@@ -95,18 +95,18 @@ fn read_mechanisms(value: &Value<'_>) -> Option<Vec<Mechanism>> {
 }
 
 impl Security {
-    /// The most `users`.
+    /// The maximum number of `users`.
     pub const MAX_USERS: usize = 100;
 
-    /// Whether nobody is served without a password or a private key.
-    pub fn demands_secret(&self) -> bool {
+    /// Whether every client needs a password or a private key to connect.
+    pub fn requires_secret(&self) -> bool {
         self.client_auth == ClientAuth::Required
             || self.protocol.has_sasl() && !self.mechanisms.contains(&Mechanism::OAuthBearer)
     }
 }
 
 section! {
-    /// Someone who can log in.
+    /// A user that real clients can log in as.
     pub struct User is USER {
         name: "security.users",
         meaning: "a user, whose password and certificate are in the folder `$TRIAL_CREDENTIALS`",
@@ -125,12 +125,12 @@ section! {
 }
 
 impl User {
-    /// The longest common name of a certificate.
-    pub(super) const LONGEST_NAME: usize = 64;
+    /// The maximum length of a certificate's common name.
+    pub(super) const MAX_NAME_LEN: usize = 64;
 
-    /// Whether a user can have this name, which also names its files and its certificate.
+    /// Whether this is a valid user name. The name is also used for the user's files and certificate.
     pub fn is_valid_name(name: &str) -> bool {
         let is_legal = |letter: char| letter.is_ascii_alphanumeric() || "._-@$".contains(letter);
-        (1..=User::LONGEST_NAME).contains(&name.len()) && name.chars().all(is_legal)
+        (1..=User::MAX_NAME_LEN).contains(&name.len()) && name.chars().all(is_legal)
     }
 }

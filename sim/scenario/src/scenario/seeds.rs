@@ -1,4 +1,4 @@
-//! `seeds`: those of a plain `trial run`.
+//! `seeds`: the seeds that `trial run` uses by default.
 
 use core::ops::Range;
 
@@ -6,13 +6,12 @@ use crate::toml_file::keys::Form;
 use crate::toml_file::reader::Value;
 use crate::toml_file::writer::text;
 
-/// What a range of them looks like.
+/// The syntax of a seed range.
 pub(super) const SEEDS: Form = Form {
     words: "first seed and one past the last: `0..3`",
     pattern: r"^\s*\+?[0-9]+\s*\.\.\s*\+?[0-9]+\s*$",
 };
 
-/// Reads a range.
 pub(super) fn read(value: &Value<'_>) -> Option<Range<u64>> {
     let text = value.text_such_as("first and one past the last seed, in quotes: `\"0..3\"`")?;
     let parsed = text
@@ -31,7 +30,6 @@ pub(super) fn read(value: &Value<'_>) -> Option<Range<u64>> {
     }
 }
 
-/// Writes it.
 pub(super) fn write(seeds: &Range<u64>) -> String {
     text(&format!("{}..{}", seeds.start, seeds.end))
 }

@@ -6,22 +6,22 @@ use sim_schemas::{Reference, Registration, Registry, Serializer};
 
 use super::{Keys, ProducerGroup, RecordSchema, Scenario, Template};
 use crate::toml_file::error::Problem;
-use crate::toml_file::reader::Marks;
+use crate::toml_file::reader::Spans;
 
-/// The most text of all schemas. Kept scenarios contain it, and have a limit themselves.
-const MOST_BYTES: usize = 256 << 10;
-/// What `${time}` is when a template is tried.
+/// The maximum total size of all schemas. Saved scenarios inline them, and their size is limited.
+const MAX_BYTES: usize = 256 << 10;
+/// The value of `${time}` when a template is test-rendered.
 const SAMPLE_TIME: i64 = 1_700_000_000_000;
 
 /// Each schema with its id and version, by name.
 type Registered<'a> = BTreeMap<&'a str, (&'a RecordSchema, u32, i32)>;
-/// The key at fault, what is wrong, and the way out.
-type Mistake = (&'static str, String, &'static str);
+/// The offending key, an error message, and a hint.
+type KeyError = (&'static str, String, &'static str);
 
 impl Scenario {
     /// Fills `registry` and the producers' serializers. Does nothing while the file of a schema has yet to be read.
-    pub fn register_schemas(&mut self, marks: &Marks) -> Result<(), Problem> {
-        let problem = |table: String, (key, message, hint): Mistake| {
+    pub fn register_schemas(&mut self, marks: &Spans) -> Result<(), Problem> {
+        let problem = |table: String, (key, message, hint): KeyError| {
             let span = [key, "file"]
                 .iter()
                 .find_map(|key| marks.get(&format!("{table}.{key}")));
@@ -32,9 +32,9 @@ impl Scenario {
             let Some(text) = &schema.text else { return Ok(()) };
             bytes += text.len();
             let result = match bytes {
-                ..=MOST_BYTES => register(&mut registry, &registered, schema, text),
+                ..=MAX_BYTES => register(&mut registry, &registered, schema, text),
                 _ => {
-                    let message = format!("the schemas are larger than {} KiB together", MOST_BYTES >> 10);
+                    let message = format!("the schemas are larger than {} KiB together", MAX_BYTES >> 10);
                     Err(("text", message, "leave out those that the programs register themselves"))
                 }
             };
@@ -42,7 +42,8 @@ impl Scenario {
             registered.insert(&schema.name, (schema, id, version));
         }
         for (index, group) in self.producers.iter_mut().enumerate() {
-            equip(group, &registry, &registered).map_err(|mistake| problem(format!("producers.{index}"), mistake))?;
+            set_serializers(group, &registry, &registered)
+                .map_err(|mistake| problem(format!("producers.{index}"), mistake))?;
         }
         self.registry = registry;
         Ok(())
@@ -54,7 +55,7 @@ fn register(
     earlier: &Registered<'_>,
     schema: &RecordSchema,
     text: &str,
-) -> Result<(u32, i32), Mistake> {
+) -> Result<(u32, i32), KeyError> {
     let reference = |name: &String| match earlier.get(name.as_str()) {
         Some((other, _, version)) => Ok(Reference {
             name: name.clone(),
@@ -79,8 +80,12 @@ fn register(
     })
 }
 
-fn equip(group: &mut ProducerGroup, registry: &Registry, registered: &Registered<'_>) -> Result<(), Mistake> {
-    let serializer = |key: &'static str, name: &str, templates: &[Template]| -> Result<Serializer, Mistake> {
+fn set_serializers(
+    group: &mut ProducerGroup,
+    registry: &Registry,
+    registered: &Registered<'_>,
+) -> Result<(), KeyError> {
+    let serializer = |key: &'static str, name: &str, templates: &[Template]| -> Result<Serializer, KeyError> {
         let Some((schema, id, _)) = registered.get(name) else {
             return Err((
                 key,

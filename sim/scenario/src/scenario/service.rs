@@ -1,4 +1,4 @@
-//! `[[services]]`: what workers call besides the cluster.
+//! `[[services]]`: simulated external services that workers call.
 
 use core::time::Duration;
 

@@ -25,10 +25,10 @@ section! {
 /// How a worker acknowledges a record that it has failed to process.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum OnFailure {
-    /// The record is delivered again, until the group's limit.
+    /// The record is redelivered, up to the group's delivery limit.
     #[default]
     Release,
-    /// The record is archived, with a dead letter if the group has a topic for them.
+    /// The record is archived, and sent to the group's dead-letter topic if it has one.
     Reject,
     /// The record counts as done.
     Accept,

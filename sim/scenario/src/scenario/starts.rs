@@ -1,7 +1,8 @@
-//! Where consumers and workers begin in the log.
+//! The initial log positions of consumers and workers.
 //!
-//! A trial is a window on a system that has been running. So readers that start with it begin at the start of the log,
-//! where an existing group would have its offsets. Late readers, and all later resets, follow `auto.offset.reset`.
+//! A trial models a period in the life of a running system. Consumers that start with the trial therefore begin at the
+//! start of the log, where an existing group would have its offsets. Consumers that start late, and all later resets,
+//! follow `auto.offset.reset`.
 
 use core::time::Duration;
 
@@ -14,31 +15,31 @@ use crate::toml_file::reader::Table;
 
 pub(super) const RESET: &str = "auto.offset.reset";
 
-/// How the consumers or workers of one table find a position.
+/// How the consumers or workers of one table find their initial position.
 pub struct Start<'a> {
     pub name: &'a str,
-    /// The consumer group or share group of workers.
+    /// The workers' consumer group or share group. `None` for plain consumers.
     pub group: Option<&'a str>,
     pub is_share: bool,
     pub topics: Vec<&'a str>,
     pub config: &'a ConsumerConfig,
-    /// Whether they, and the rest of their group, start after the first producer.
+    /// Whether these consumers, and the rest of their group, start after the first producer.
     pub is_late: bool,
-    /// Whether Kafka would move them to the end of the log when they have no position.
+    /// Whether Kafka would move these consumers to the end of the log when they have no position.
     pub resets_to_latest: bool,
-    /// Whether the file has chosen their reset policy, or a library that has its own. It is known only if they are late.
+    /// Whether the file sets their reset policy, or a client library with its own default. Known only if `is_late`.
     pub is_stated: bool,
 }
 
 impl Start<'_> {
-    /// Whether their first position is the start of the log, although their reset policy says otherwise.
+    /// Whether the consumers begin at the start of the log even though their reset policy is `latest`.
     pub fn overrides_policy(&self) -> bool {
         self.resets_to_latest && !self.is_late && !self.is_share
     }
 }
 
 impl Scenario {
-    /// One for each table of consumers and of workers.
+    /// One [`Start`] for each `[[consumers]]` and `[[workers]]` table.
     pub fn starts(&self) -> impl Iterator<Item = Start<'_>> {
         let is_latest = |config: &ConsumerConfig| config.auto_offset_reset == AutoOffsetReset::Latest;
         let consumers = self.consumers.iter().map(move |consumers| Start {
@@ -87,7 +88,8 @@ impl Scenario {
     }
 }
 
-/// Whether Java consumers that begin at `start` may be late, and their settings in `table` have `auto.offset.reset`.
+/// Whether the consumers use the Java client and their settings under `key` state `auto.offset.reset`. `None` if
+/// `start` is zero, since they cannot be late.
 pub(super) fn states_reset(table: &Table<'_>, key: &str, start: Duration) -> Option<bool> {
     let settings = table.get(key).filter(|_| !start.is_zero())?;
     let is_java = settings.library().is_none_or(|library| library == Library::Java);

@@ -17,8 +17,8 @@ section! {
         rules: &[],
     }
 
-    kind: StubKind => value(StubKind::read, |kind| Some(text(kind.word()))),
-        key("kind", Word(&StubKind::WORDS), Required, "its protocol");
+    kind: StubKind => value(StubKind::read, |kind| Some(text(kind.name()))),
+        key("kind", Word(&StubKind::NAMES), Required, "its protocol");
     ports: Vec<u16> => value(read_ports, |ports| Some(list(ports.iter().map(u16::to_string)))).or(kind.ports()),
         key("ports", NonEmpty(&Whole(1, 65_535)), Words("80 for `http`; 25, 587, 1025 and 2525 for `smtp`"),
             "the ports that it listens on");
@@ -53,7 +53,7 @@ section! {
 }
 
 impl Stub {
-    /// What a stub prints once it accepts connections.
+    /// The text that a stub prints once it accepts connections.
     pub const READY_LINE: &str = "the stub is listening";
 
     /// A stub on its usual ports that accepts everything.
@@ -86,7 +86,7 @@ impl Stub {
     /// The value of the `stub` key.
     pub fn to_toml(&self) -> String {
         if *self == Stub::new(self.kind) {
-            text(self.kind.word())
+            text(self.kind.name())
         } else {
             self.write().inline()
         }
@@ -167,19 +167,19 @@ pub enum StubKind {
     /// HTTP/1.1.
     #[default]
     Http,
-    /// Mail.
+    /// SMTP.
     Smtp,
 }
 
 impl StubKind {
-    pub(super) const WORDS: [&str; 2] = ["http", "smtp"];
+    pub(super) const NAMES: [&str; 2] = ["http", "smtp"];
 
     /// The kind's name in a scenario file.
-    pub fn word(self) -> &'static str {
-        Self::WORDS[self as usize]
+    pub fn name(self) -> &'static str {
+        Self::NAMES[self as usize]
     }
 
-    /// The kind that stands in for a product, as named in an image or a host name.
+    /// The kind of stub that can replace the product named in an image name or a host name.
     pub fn of_product(name: &str) -> Option<StubKind> {
         let servers = [
             "smtp",
@@ -193,7 +193,7 @@ impl StubKind {
         servers.contains(&name).then_some(Self::Smtp)
     }
 
-    /// The protocol that is usual on a port. The ports of TLS have none.
+    /// The usual protocol on a port. `None` for TLS ports.
     pub fn of_port(port: u16) -> Option<StubKind> {
         match port {
             80 | 3000 | 5000 | 8000 | 8080 => Some(Self::Http),

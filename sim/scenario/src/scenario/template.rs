@@ -1,4 +1,4 @@
-//! Record values and headers that real programs can parse.
+//! Templates for record values and headers that real programs can parse.
 
 use core::fmt;
 use core::str::FromStr;
@@ -63,7 +63,7 @@ impl Template {
         out
     }
 
-    /// Whether it contains the record's number in some form, so that no two records have the same text.
+    /// Whether the template contains the record's number in some form, so that no two records have the same text.
     pub fn has_id(&self) -> bool {
         self.0
             .iter()
@@ -138,7 +138,7 @@ impl Field for Template {
     }
 }
 
-/// Reads a table of templates by name, in the order of the file.
+/// Reads a table of named templates, in file order.
 pub(super) fn read_named(value: &Value<'_>) -> Option<Vec<(String, Template)>> {
     let mut entries = value.named("order-id = \"${id}\"")?;
     entries.sort_by_key(|entry| entry.value.span.start);

@@ -6,9 +6,9 @@ use crate::toml_file::writer::text;
 /// The clock that real programs run on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Time {
-    /// The host's. A trial repeats only from its recording.
+    /// The host's clock. A trial can be reproduced only from its recording.
     Real,
-    /// The trial's. A trial repeats from its seed.
+    /// The simulated clock. A trial can be reproduced from its seed.
     Virtual,
 }
 

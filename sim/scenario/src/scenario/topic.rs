@@ -18,7 +18,6 @@ const TOPIC_NAME: Form = Form {
     pattern: r"^(?!__)(?!\.{1,2}$)[A-Za-z0-9._-]{1,249}$",
 };
 
-/// The settings of topics.
 const TOPIC_SETTINGS: Settings = Settings::of(Kind::Topic);
 
 section! {
@@ -45,7 +44,7 @@ section! {
 }
 
 impl Topic {
-    /// The topic as an administrator creates it.
+    /// The topic's specification for a CreateTopics request.
     pub fn to_create(&self, cluster: &Cluster) -> NewTopic {
         let name = self.name.as_str().into();
         let topic = NewTopic::new(name, self.partitions, self.replication_factor, self.config.clone());
@@ -88,7 +87,7 @@ section! {
 }
 
 impl InternalTopic {
-    /// The topic as an administrator creates it.
+    /// The topic's specification for a CreateTopics request.
     pub fn to_create(&self, cluster: &Cluster) -> NewTopic {
         let topic = NewTopic {
             config: self.config.clone(),

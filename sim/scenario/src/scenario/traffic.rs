@@ -1,4 +1,4 @@
-//! Who writes and reads each topic, and how much, as far as the settings tell.
+//! Derives from the settings which clients write and read each topic, and at what rates.
 
 use core::time::Duration;
 
@@ -9,27 +9,27 @@ use super::groups::DEAD_LETTER_TOPIC;
 use super::{CommitMode, KeyStrategy, Keys, ProducerGroup, Scenario, Topic, Transactions};
 use crate::faults::create_partitions::CreatePartitions;
 
-/// The least that a record adds to its value.
-const LEAST_RECORD_OVERHEAD: u64 = 7;
-/// The same with the header of a record batch.
-const LEAST_OVERHEAD: u64 = 61 + LEAST_RECORD_OVERHEAD;
+/// The minimum size of a record besides its value, in bytes.
+const MIN_RECORD_OVERHEAD: u64 = 7;
+/// The minimum size of a one-record batch besides the value, in bytes.
+const MIN_BATCH_OVERHEAD: u64 = 61 + MIN_RECORD_OVERHEAD;
 
 /// A `[[consumers]]` or a `[[workers]]` table.
 pub(super) struct Reader<'a> {
     /// The path of the table: `workers.0`.
     pub path: String,
-    /// The path of its consumer settings.
+    /// The path of the table's consumer settings.
     pub config_path: String,
     pub name: &'a str,
-    /// The consumer group that it is a member of.
+    /// The consumer group, if any.
     pub group: Option<&'a str>,
-    /// Whether that is a share group, in which several members read one partition.
+    /// Whether the group is a share group, in which several members read one partition.
     pub is_share: bool,
     pub count: u32,
     pub topics: Vec<&'a Topic>,
     pub start: Duration,
     pub config: &'a ConsumerConfig,
-    /// The mean time that it spends on a record, in seconds.
+    /// The mean processing time per record, in seconds.
     pub seconds_per_record: f64,
     /// How many records each instance processes at once.
     pub tasks: u32,
@@ -39,18 +39,18 @@ pub(super) struct Reader<'a> {
 pub(super) struct TransactionalGroup<'a> {
     /// The path of the table: `workers.0`.
     pub path: String,
-    /// The path of its producer settings.
+    /// The path of the table's producer settings.
     pub config_path: String,
     pub name: &'a str,
     pub count: u32,
-    /// The topics that it writes.
+    /// The topics that the producers write to.
     pub topics: Vec<&'a str>,
     pub config: &'a ProducerConfig,
     pub transactions: &'a Transactions,
 }
 
 impl Scenario {
-    /// Whether any of its producers or workers is transactional.
+    /// Whether any producer or worker is transactional.
     pub fn has_transactions(&self) -> bool {
         self.transactional_groups().next().is_some()
     }
@@ -73,7 +73,7 @@ impl Scenario {
                 path: format!("workers.{index}"),
                 config_path: format!("workers.{index}.producer"),
                 name: &group.name,
-                count: self.most_workers(group),
+                count: self.max_workers(group),
                 topics: group.outputs().collect(),
                 config: &group.producer,
             })
@@ -109,7 +109,7 @@ impl Scenario {
         });
         let workers = self.workers.iter().enumerate().map(|(index, group)| {
             let service = self.services.iter().find(|it| group.service.as_ref() == Some(&it.name));
-            // An attempt that fails does so before it calls the service.
+            // A failing attempt fails before it calls the service.
             let calls = (1.0 - group.failure) * (1.0 - group.poison);
             let waiting = service.map_or(0.0, |service| calls * service.latency.as_secs_f64());
             Reader {
@@ -118,7 +118,7 @@ impl Scenario {
                 name: &group.name,
                 group: Some(&group.group),
                 is_share: group.is_share(),
-                count: self.most_workers(group),
+                count: self.max_workers(group),
                 topics: group.subscription().filter_map(|name| self.topic(name)).collect(),
                 start: group.start,
                 config: &group.consumer,
@@ -154,7 +154,8 @@ impl Scenario {
         producers.filter(|group| group.highest_rate() > 0.0 && group.topics.contains(&topic.name))
     }
 
-    /// About how many records in a row a producer sends to one partition of a topic, if most of them have no key.
+    /// The approximate number of consecutive records that a producer sends to one partition of a topic. `None` unless
+    /// most of the topic's records use the sticky partitioner.
     pub fn sticky_run(&self, topic: &Topic) -> Option<u64> {
         let sticky = self.writers(topic).filter(|group| group.sticky_run().is_some());
         let sticky_rate: f64 = sticky.clone().map(ProducerGroup::rate_per_topic).sum();
@@ -163,16 +164,16 @@ impl Scenario {
         run.filter(|_| sticky_rate > rate / 2.0)
     }
 
-    /// Whether workers or dead letters write to a topic, at a rate that the settings do not tell.
+    /// Whether workers or dead letters write to a topic, so that its rate cannot be derived from the settings.
     pub(super) fn is_output(&self, topic: &Topic) -> bool {
         let mut outputs = self.workers.iter().flat_map(|group| group.outputs());
         let mut dead_letters = self.groups.iter().filter_map(|group| group.get(DEAD_LETTER_TOPIC));
         outputs.any(|name| name == topic.name) || dead_letters.any(|name| name == topic.name)
     }
 
-    /// The most partitions that a topic can have during a trial.
-    pub(super) fn most_partitions(&self, topic: &Topic) -> u32 {
-        /// The nemesis adds up to this many.
+    /// The maximum number of partitions that a topic can have during a trial.
+    pub(super) fn max_partitions(&self, topic: &Topic) -> u32 {
+        /// The maximum number of partitions that the nemesis adds.
         const DRAWN: u32 = 4;
         let faults = self
             .faults
@@ -185,8 +186,8 @@ impl Scenario {
         planned.fold(topic.partitions + drawn, u32::max)
     }
 
-    /// How many of these workers can run at once.
-    pub fn most_workers(&self, workers: &super::WorkerGroup) -> u32 {
+    /// The maximum number of these workers that can run at once.
+    pub fn max_workers(&self, workers: &super::WorkerGroup) -> u32 {
         let Some(autoscale) = &workers.autoscale else {
             return workers.count;
         };
@@ -194,12 +195,12 @@ impl Scenario {
             return autoscale.max_replica_count.max(workers.count);
         }
         let topics = workers.scaled_topics().filter_map(|name| self.topic(name));
-        let partitions: u32 = topics.map(|topic| self.most_partitions(topic)).sum();
+        let partitions: u32 = topics.map(|topic| self.max_partitions(topic)).sum();
         // KEDA rounds down before it applies its cap, and Kubernetes rounds up, so one worker may be idle.
         autoscale.max_replica_count.min(partitions + 1).max(workers.count)
     }
 
-    /// Whether the nemesis has a weight of this name.
+    /// Whether the nemesis has a positive weight with this name.
     pub(super) fn may_draw(&self, name: &str) -> bool {
         let mut weights = self.nemesis.iter().flat_map(|nemesis| nemesis.weights.iter());
         weights.any(|(drawn, weight)| weight > 0 && drawn.weight.name == name)
@@ -207,34 +208,34 @@ impl Scenario {
 }
 
 impl ProducerGroup {
-    /// Records per second to each of its topics, from all instances together, at their highest rate.
+    /// Records per second to each of the group's topics, summed over all instances at their highest rate.
     pub(super) fn rate_per_topic(&self) -> f64 {
         self.highest_rate() * f64::from(self.count) / self.topics.len() as f64
     }
 
-    /// Bytes of values per second to each of its topics, before compression.
+    /// Value bytes per second to each of the group's topics, before compression.
     pub(super) fn bytes_per_topic(&self) -> f64 {
         self.rate_per_topic() * f64::from(self.record_size) * (1.0 - self.tombstones)
     }
 
-    /// When it stops sending, in a scenario of this duration.
+    /// When the group stops sending, in a scenario of this duration.
     pub(super) fn end(&self, duration: Duration) -> Duration {
         self.stop.map_or(duration, |stop| stop.min(duration))
     }
 
-    /// A lower bound of the size of an uncompressed batch with one value.
-    pub(super) fn least_batch_size(&self) -> u64 {
+    /// A lower bound on the size of an uncompressed batch with one record.
+    pub(super) fn min_batch_size(&self) -> u64 {
         let value = if self.tombstones < 1.0 { self.record_size } else { 0 };
-        LEAST_OVERHEAD + u64::from(value)
+        MIN_BATCH_OVERHEAD + u64::from(value)
     }
 
-    /// Whether a topic stores its batches compressed. Their size is then unknown.
+    /// Whether `topic` stores this group's batches compressed, which makes their size unknown.
     pub(super) fn is_compressed(&self, topic: &Topic) -> bool {
         let codec = topic.config.compression_type.codec();
         codec.unwrap_or(self.config.compression_type) != Compression::None
     }
 
-    /// How many different keys decide the partition of its records, if keys do.
+    /// The number of distinct keys, if keys alone decide the partition of the group's records.
     pub(super) fn partitioning_keys(&self) -> Option<u64> {
         if self.config.partitioner_ignore_keys || self.keys.strategy != KeyStrategy::Plain {
             return None;
@@ -245,14 +246,15 @@ impl ProducerGroup {
         }
     }
 
-    /// About how many of its records fill a batch, if they go to one partition until then (KIP-794).
+    /// The approximate number of records that fill a batch, if the sticky partitioner (KIP-794) keeps them on one
+    /// partition until then.
     pub(super) fn sticky_run(&self) -> Option<u64> {
         let is_sticky = self.config.partitioner_ignore_keys || matches!(self.keys.distribution, Keys::None);
-        let run = u64::from(self.config.batch_size) / (u64::from(self.record_size) + LEAST_RECORD_OVERHEAD);
+        let run = u64::from(self.config.batch_size) / (u64::from(self.record_size) + MIN_RECORD_OVERHEAD);
         (is_sticky && run > 1 && !self.config.trial_client.has(Behaviour::SpreadsRecords)).then_some(run)
     }
 
-    /// The share of its records that certainly go to one partition, because they have the same key.
+    /// The fraction of the group's records that must go to one partition because they share a key.
     pub(super) fn hottest_share(&self) -> f64 {
         let Some(count) = self.partitioning_keys() else {
             return 0.0;

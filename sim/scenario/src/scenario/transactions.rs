@@ -43,14 +43,14 @@ section! {
             "offsets are sent with the member id and generation, so that the group fences zombies (KIP-447)");
 }
 
-/// The keys of producers, which commit no offsets.
+/// The `transactions` keys for producers, which lack `group_metadata` because they commit no offsets.
 pub(super) const OF_PRODUCERS: Section = Section {
     name: "producers.transactions",
     keys: OF_WORKERS.keys.split_last().expect("the last is `group_metadata`").1,
     ..OF_WORKERS
 };
 
-/// The key `transactions`, which transactional programs may leave out.
+/// Binds the `transactions` key. Transactional programs that omit it get the defaults.
 pub(super) fn binding(of_workers: bool, is_transactional: bool) -> Binding<'static, Option<Transactions>> {
     value(
         move |value| Some(Some(Transactions::read(&value.table()?, of_workers))),
@@ -75,24 +75,24 @@ impl Default for Transactions {
 /// Whether a program keeps its transactional id over restarts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum TransactionalIds {
-    /// It does, so each start fences the previous one.
+    /// The id is kept, so each start fences the previous instance.
     #[default]
     Stable,
-    /// Each start appends another random suffix.
+    /// Each start appends a new random suffix to the id.
     Random,
 }
 
-/// What a program does when its producer has failed for good.
+/// What a program does after its producer has failed fatally.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum OnFenced {
-    /// It carries on with a new producer.
+    /// The program continues with a new producer.
     #[default]
     Reinitialize,
-    /// It ends.
+    /// The program exits.
     Stop,
 }
 
-/// The settings of program `number`, which has its number appended to the transactional id.
+/// The config of instance `number`, with that number appended to the transactional id.
 pub(super) fn numbered(config: &ProducerConfig, number: u32) -> ProducerConfig {
     ProducerConfig {
         transactional_id: config.transactional_id.as_ref().map(|id| format!("{id}-{number}")),

@@ -1,4 +1,4 @@
-//! `program` and `commit` of workers: what they do with a record, and when they commit its position.
+//! `program` and `commit` of workers: how they handle a record, and when they commit its offset.
 
 use core::time::Duration;
 
@@ -7,54 +7,48 @@ use broker_core::config::Library;
 use crate::toml_file::reader::Table;
 use crate::toml_file::writer::{Written, duration, text};
 
-/// What a program does with a record, besides processing it.
+/// How a worker handles records and their failures.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub enum WorkerProgram {
-    /// Processes it; a failure is logged and skipped over.
+    /// Processes each record. A record that fails is logged and skipped.
     #[default]
     Plain,
-    /// Hands a failed record to a retry topic, to be tried again not before its time, and to a dead-letter topic when
-    /// its attempts are used up.
+    /// Sends a failed record to a retry topic for a delayed retry, and to a dead-letter topic once its attempts are
+    /// used up.
     RetryTopic {
-        /// How many attempts altogether, at least 1.
+        /// The total number of attempts, at least 1.
         attempts: u32,
-        /// How long after a failure the next attempt may begin.
+        /// The minimum delay between a failure and the next attempt.
         backoff: Duration,
-        /// Where failed records wait.
+        /// The topic in which failed records wait.
         retry_topic: String,
-        /// Where they end.
+        /// The topic for records whose attempts are used up.
         dead_letter_topic: String,
-        /// Whether the copy is acknowledged before the position is committed; the other order may lose records.
+        /// Whether the retry copy is acknowledged before the offset is committed. The opposite order may lose records.
         copy_first: bool,
     },
-    /// Tries a failed record again and again before it goes on, which keeps the order of keys.
+    /// Retries a failed record before moving on, which preserves per-key order.
     BlockingRetry {
-        /// How many attempts altogether; 0 tries for ever, which a poison pill never survives.
+        /// The total number of attempts. 0 retries forever, so a poison pill blocks its partition.
         attempts: u32,
         /// The pause before each further attempt.
         backoff: Duration,
-        /// Where a record ends whose attempts are used up; without it the record is skipped over.
+        /// The topic for records whose attempts are used up. With `None`, they are skipped.
         dead_letter_topic: Option<String>,
     },
-    /// Processes whole batches: a failure fails all of them, and they are tried again.
+    /// Processes records in batches. One failure fails the whole batch, which is then retried.
     Batch {
-        /// The most records of a batch.
+        /// The maximum number of records in a batch.
         size: u32,
     },
     /// Counts records by key and sends each new count to an output topic.
-    Aggregator {
-        /// Where to.
-        output_topic: String,
-    },
+    Aggregator { output_topic: String },
     /// Sends one record with the same key to an output topic for each record that it reads. A failed attempt is repeated.
-    Transform {
-        /// Where to.
-        output_topic: String,
-    },
+    Transform { output_topic: String },
 }
 
 impl WorkerProgram {
-    /// The topics that it sends to.
+    /// The topics that the program sends to.
     pub fn output_topics(&self) -> Vec<&str> {
         match self {
             WorkerProgram::Plain | WorkerProgram::Batch { .. } => Vec::new(),
@@ -74,10 +68,10 @@ impl WorkerProgram {
 
     pub(super) fn read(table: &Table<'_>) -> Option<WorkerProgram> {
         let name = table.read("program", |value| value.word())?;
-        table.refuse_keys_of_others("program", name);
+        table.reject_inapplicable_keys("program", name);
         let text = |name: &str| table.required(name).and_then(|value| value.text()).map(str::to_owned);
         let backoff = || table.or_default("backoff", |value| value.duration());
-        let attempts = |least| table.read("attempts", |value| value.count_from(least));
+        let attempts = |min| table.read("attempts", |value| value.count_from(min));
         let program = match name {
             "plain" => WorkerProgram::Plain,
             "retry-topic" => {
@@ -154,33 +148,33 @@ impl WorkerProgram {
     }
 }
 
-/// When a program commits the position behind a record.
+/// When a worker commits the offset after a record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum CommitMode {
-    /// Before it processes what it polled: at most once.
+    /// Before processing the polled records: at most once.
     Before,
-    /// After it: at least once.
+    /// After processing: at least once.
     #[default]
     After,
-    /// After it, without waiting for the answer: at least once.
+    /// After processing, without waiting for the response: at least once.
     Async,
-    /// The consumer does, automatically (`enable.auto.commit`).
+    /// The consumer commits automatically (`enable.auto.commit`).
     Auto,
-    /// A pool of tasks processes records side by side, and the highest position that was polled is committed on a timer.
+    /// A pool of tasks processes records concurrently, and a timer commits the highest polled offset.
     AsyncPool {
-        /// How many tasks.
+        /// The size of the pool.
         tasks: u32,
     },
-    /// Never.
+    /// Offsets are never committed.
     None,
-    /// In one transaction with the records that it has sent: exactly once.
+    /// In one transaction with the worker's output records: exactly once.
     Transaction,
 }
 
 impl CommitMode {
     pub(super) fn read(table: &Table<'_>) -> Option<CommitMode> {
         let name = table.read("commit", |value| value.word())?;
-        table.refuse_keys_of_others("commit", name);
+        table.reject_inapplicable_keys("commit", name);
         let mode = match name {
             "before" => CommitMode::Before,
             "after" => CommitMode::After,
@@ -213,7 +207,7 @@ impl CommitMode {
 }
 
 impl CommitMode {
-    /// How the library's workers commit unless they say otherwise.
+    /// The default commit mode for workers that use this library.
     pub fn default_of(library: Library) -> CommitMode {
         match library {
             // `ReadMessage` commits a record before it returns it.

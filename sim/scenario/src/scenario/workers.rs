@@ -19,14 +19,14 @@ use crate::toml_file::reader::{Table, Value};
 use crate::toml_file::section::{flag, plain, section, settings, settings_stating, together, value};
 use crate::toml_file::writer::texts;
 
-/// The settings of the consumers of workers.
+/// The consumer settings that workers accept. `group.id` comes from the `group` key instead.
 const WORKER_CONSUMER_SETTINGS: Settings = Settings {
     kind: Kind::Consumer,
     derived: &[("group.id", "name the group with `group`")],
 };
 
 section! {
-    /// Equal application programs that share the partitions of some topics as one consumer group.
+    /// A group of identical application programs that share the partitions of some topics as one consumer group.
     pub struct WorkerGroup(existing: &[Topic], version: KafkaVersion) is WORKER {
         name: "workers",
         meaning: "a group of identical simulated applications that share the partitions of some topics",
@@ -77,7 +77,7 @@ section! {
         key("pattern", String, Words("none: it or `topics` must be given"),
             "a regular expression (RE2) over whole names of topics that they subscribe to, instead of `topics`: \
              `orders-.*`");
-    /// With a pattern these are the scenario's topics that match it.
+    /// The subscribed topics. With a `pattern`, the scenario's topics that match it.
     topics: Vec<String> => together(
         |table| read_topics(table, existing),
         |topics, written| written.put_some("topics", pattern.is_none().then(|| texts(topics))),
@@ -116,7 +116,7 @@ section! {
         key("commit_last_record", Boolean, Value("false"),
             "for `before`, `after` and `async`: whether they commit the last record's offset + 1 instead of the \
              consumer's position, which is also past transaction markers and aborted records");
-    /// Present exactly with [`CommitMode::Transaction`].
+    /// Set if and only if `commit` is [`CommitMode::Transaction`].
     transactions: Option<Transactions> => transactions::binding(true, commit == CommitMode::Transaction),
         key("transactions", Table(&transactions::OF_WORKERS), Words("one every 100 ms"),
             "for `transaction`: size, duration and abort rate of their transactions");
@@ -134,9 +134,9 @@ section! {
         key("stagger", Duration, Value("\"0s\""), "the time from one worker's start to the next one's");
     stop: Option<Duration>,
         key("stop", Duration, Words("never"), "when they leave their group and end");
-    /// Whether they have a `start`, and the file states their `auto.offset.reset`.
+    /// Whether the workers have a `start` and the file states their `auto.offset.reset`.
     states_reset: bool => together(|table| starts::states_reset(table, "consumer", start), |_, _| ());
-    /// [`WorkerGroup::consumer_of`] adds to them.
+    /// The shared consumer settings. [`WorkerGroup::consumer_of`] adds those of each instance.
     consumer: ConsumerConfig => settings_stating(default_consumer(share.is_some()), states_reset.then_some(RESET))
         .map(without_commit_switch, Clone::clone)
         .keeping(&["program", "commit"], |config| config.trial_client != Library::Java),
@@ -148,8 +148,8 @@ section! {
 }
 
 impl WorkerGroup {
-    /// With `commit` as kafka-go's `CommitInterval` makes it: a commit waits for the coordinator without an interval, and is
-    /// left to a timer with one.
+    /// Adjusts `commit` for kafka-go's `CommitInterval`. Without an interval, a commit waits for the coordinator. With
+    /// one, a timer commits.
     pub(super) fn with_commit_interval(mut self) -> WorkerGroup {
         if self.consumer.trial_client != Library::KafkaGo {
             return self;
@@ -166,13 +166,13 @@ impl WorkerGroup {
         self
     }
 
-    /// Whether their group is a share group.
+    /// Whether the workers are in a share group.
     pub fn is_share(&self) -> bool {
         self.share.is_some()
     }
 
-    /// The settings of the consumer of program `number`, from 1: with the group, an instance id of its own if they are
-    /// static members, and auto-commit if that is how they commit.
+    /// The consumer config of instance `number`, counted from 1. Adds the group id, a distinct instance id for static
+    /// members, and auto-commit if `commit` is `auto`.
     pub fn consumer_of(&self, number: u32) -> ConsumerConfig {
         let instance = self.consumer.group_instance_id.as_ref();
         ConsumerConfig {
@@ -183,12 +183,12 @@ impl WorkerGroup {
         }
     }
 
-    /// The settings of the producer of program `number`, from 1, with its own transactional id.
+    /// The producer config of instance `number`, counted from 1, with its own transactional id.
     pub fn producer_of(&self, number: u32) -> ProducerConfig {
         transactions::numbered(&self.producer, number)
     }
 
-    /// The topics that they subscribe to: theirs, and a retry topic.
+    /// The topics that the workers subscribe to, including any retry topic.
     pub fn subscription(&self) -> impl Iterator<Item = &str> {
         let retry = match &self.program {
             WorkerProgram::RetryTopic { retry_topic, .. } => Some(retry_topic),
@@ -197,19 +197,19 @@ impl WorkerGroup {
         self.topics.iter().chain(retry).map(String::as_str)
     }
 
-    /// Those of their topics whose lag their autoscaler can read.
+    /// The subscribed topics whose lag the autoscaler can read.
     pub fn scaled_topics(&self) -> impl Iterator<Item = &str> {
         let only = self.autoscale.as_ref().filter(|autoscale| autoscale.topic.is_some());
         self.subscription()
             .filter(move |name| only.is_none_or(|autoscale| autoscale.topics().any(|topic| topic == *name)))
     }
 
-    /// The topics that they send to.
+    /// The topics that the workers send to.
     pub fn outputs(&self) -> impl Iterator<Item = &str> {
         self.program.output_topics().into_iter()
     }
 
-    /// When program `number`, from 1, begins.
+    /// The start time of instance `number`, counted from 1.
     pub fn start_of(&self, number: u32) -> Duration {
         self.start + self.stagger * (number - 1)
     }
@@ -229,7 +229,7 @@ fn read_program(table: &Table<'_>) -> Option<WorkerProgram> {
     let (attempts, backoff) = match library_of(table).filter(|_| table.given(&["program"]).is_empty() && !has_pool) {
         // Spring's `DefaultErrorHandler`.
         Some(Library::Spring) => (10, Duration::ZERO),
-        // When its retries run out, the consumer restarts at the same record.
+        // When KafkaJS runs out of retries, it restarts the consumer at the same record.
         Some(Library::KafkaJs) => (0, Duration::from_secs(1)),
         _ => return Some(program),
     };
@@ -253,7 +253,7 @@ fn read_commit(table: &Table<'_>) -> Option<CommitMode> {
         return Some(commit);
     }
     let library = library_of(table).unwrap_or_default();
-    // The interval has no other use in Java's client.
+    // In the Java client, setting the interval makes sense only with auto-commit.
     let has_interval = library == Library::Java && stated("auto.commit.interval.ms").is_some();
     Some(match is_auto {
         Some(true) => CommitMode::Auto,
@@ -263,7 +263,8 @@ fn read_commit(table: &Table<'_>) -> Option<CommitMode> {
     })
 }
 
-/// `commit` has taken over a stated `enable.auto.commit`, and a later change of `commit` must not contradict it.
+/// Resets `enable.auto.commit` to its default. `commit` already reflects the stated value, which must not conflict with
+/// a later change of `commit`.
 fn without_commit_switch(config: ConsumerConfig) -> ConsumerConfig {
     ConsumerConfig {
         enable_auto_commit: with_defaults(&ConsumerConfig::default(), config.trial_client).enable_auto_commit,
@@ -273,7 +274,7 @@ fn without_commit_switch(config: ConsumerConfig) -> ConsumerConfig {
 
 fn default_consumer(is_share: bool) -> ConsumerConfig {
     let mut config = ConsumerConfig::default();
-    // Kafka refuses the acknowledgements that `share` describes in any other mode.
+    // Kafka accepts the acknowledgements that `share` describes only in explicit mode.
     if is_share {
         config.share_acknowledgement_mode = AcknowledgementMode::Explicit;
     }
@@ -288,7 +289,7 @@ fn default_producer(commit: CommitMode, name: &str, version: KafkaVersion, libra
     }
 }
 
-/// `topics`, or those that `pattern` matches.
+/// Reads `topics`, or finds the topics that `pattern` matches.
 fn read_topics(table: &Table<'_>, existing: &[Topic]) -> Option<Vec<String>> {
     if let Some(pattern) = table.get("pattern") {
         return matching(table, &pattern, existing);

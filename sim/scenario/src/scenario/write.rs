@@ -3,13 +3,13 @@
 use super::{Profile, Scenario, TOP};
 use crate::toml_file::writer::Written;
 
-/// The text of a scenario file with every key of the scenario, also where it has its default; of Kafka's settings only
-/// those that differ from Kafka's defaults. The name is the file's own matter.
+/// Serializes a scenario with every key, including defaults. Kafka settings are written only if they differ from
+/// Kafka's defaults. The name is omitted, since it comes from the file's path.
 pub fn to_toml(scenario: &Scenario) -> String {
     scenario.write().to_string()
 }
 
-/// The figures of a machine, as the tables that a file would have for them.
+/// A hardware profile as the TOML tables that a scenario file would have for it.
 pub fn profile(profile: &Profile) -> String {
     let mut file = Written::of(&TOP);
     file.table(profile.hardware.write());

@@ -1,4 +1,4 @@
-//! Which zone each node of a scenario is in.
+//! Maps the nodes of a scenario to their zones.
 
 use super::Scenario;
 
@@ -22,7 +22,7 @@ impl Scenario {
         }
     }
 
-    /// Each group of clients: its table and its index there, its name, and its zone.
+    /// Each group of clients, as its (table name, index), its name and its zone.
     pub(super) fn client_zones(&self) -> impl Iterator<Item = ((&'static str, usize), &str, Option<&str>)> {
         macro_rules! of {
             ($table:ident) => {

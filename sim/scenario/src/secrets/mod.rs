@@ -1,10 +1,10 @@
 //! Finds the secrets in scenario files and on the command line.
 //!
-//! Their values go to [`reports::secrets::hide`]. Where the user's text is quoted whole, it is [`masked`] by position
-//! too, which also covers passwords that are too ordinary to be replaced everywhere. Files are only split into tokens,
-//! since an invalid one must not show its secrets either.
+//! The values found are registered with [`reports::secrets::hide`]. When the user's text is quoted verbatim, it is also
+//! [`masked`] by position, which covers passwords too ordinary to be replaced everywhere. Files are only tokenized, not
+//! parsed, because an invalid file must not leak its secrets either.
 
-pub mod named;
+pub mod detect;
 
 use core::ops::Range;
 
@@ -12,12 +12,12 @@ use reports::secrets::{MASK, hide};
 use toml_parser::Source;
 use toml_parser::lexer::TokenKind;
 
-use self::named::Role;
+use self::detect::Role;
 
 const QUOTES: [char; 2] = ['"', '\''];
 /// The tables whose keys are the names of settings, variables or headers.
 const TABLES: [&str; 5] = ["config", "consumer", "producer", "env", "headers"];
-/// The lists whose entries go by their names in a dotted key.
+/// The arrays of tables whose entries a dotted key addresses by name, as in `workers.billing.count`.
 const LISTS: [&str; 11] = [
     "topics",
     "producers",
@@ -32,7 +32,7 @@ const LISTS: [&str; 11] = [
     "schemas",
 ];
 
-/// Hides the secrets of a scenario file in all output. One that is also a name in the file is public.
+/// Hides the secrets of a scenario file in all output, except those that the file also uses as a `name` or `group`.
 pub fn hide_in_file(text: &str) {
     for range in in_toml(text, false) {
         let value = &text[range];
@@ -62,12 +62,12 @@ pub fn hide_in_arguments(arguments: &[String]) {
     }
 }
 
-/// `KEY=VALUE`, as `--set` takes it, without its secrets.
+/// Masks the secrets in a `KEY=VALUE` argument of `--set`.
 pub fn masked_assignment(text: &str) -> String {
     masked(text, 0..text.len(), &in_assignment(text))
 }
 
-/// A `part` of a text, with a mask in the place of the `secrets`, which are sorted by their starts.
+/// Returns the range `part` of `text` with each secret replaced by a mask. `secrets` must be sorted by start.
 pub(crate) fn masked(text: &str, part: Range<usize>, secrets: &[Range<usize>]) -> String {
     let (mut shown, mut position) = (String::new(), part.start);
     for secret in secrets.iter().take_while(|secret| secret.start < part.end) {
@@ -79,7 +79,7 @@ pub(crate) fn masked(text: &str, part: Range<usize>, secrets: &[Range<usize>]) -
     shown + &text[position..part.end]
 }
 
-/// Where a text in TOML, valid or not, has secrets.
+/// The byte ranges of the secrets in a TOML text, which need not be valid.
 pub(crate) fn in_toml(text: &str, searches_comments: bool) -> Vec<Range<usize>> {
     let mut secrets = Vec::new();
     // A word is a run of tokens without separators: a dotted key, or a value, even with unbalanced quotes.
@@ -94,7 +94,7 @@ pub(crate) fn in_toml(text: &str, searches_comments: bool) -> Vec<Range<usize>> 
             let inner = unquoted(text, word.clone());
             let role = match separator {
                 TokenKind::Equals => Role::Variable(setting(previous)),
-                // The `=` was forgotten, or written as in YAML.
+                // The `=` is missing, or the line is written like YAML.
                 TokenKind::Whitespace if inner != word || previous.ends_with(':') => Role::Variable(setting(previous)),
                 TokenKind::Comma => Role::ArgumentAfter(previous.to_owned()),
                 _ => Role::Script,
@@ -132,19 +132,19 @@ fn in_assignment(text: &str) -> Vec<Range<usize>> {
     }
 }
 
-/// The secrets in one `value` of a text. A reference to a secret is none.
+/// The byte ranges of the secrets within the range `value` of `text`. References to secrets do not count.
 fn in_value(role: &Role, text: &str, value: Range<usize>) -> Vec<Range<usize>> {
     if text[value.clone()].contains("PRIVATE KEY-----") {
         return vec![value];
     }
-    let found = named::find(role, &text[value.clone()]).into_iter();
+    let found = detect::find(role, &text[value.clone()]).into_iter();
     let found = found.map(|secret| value.start + secret.range.start..value.start + secret.range.end);
     found
-        .filter(|secret| named::is_literal(&text[secret.clone()]))
+        .filter(|secret| detect::is_literal(&text[secret.clone()]))
         .collect()
 }
 
-/// Hides a value as it is written between TOML's quotes, and as it reads.
+/// Hides a TOML string both as written and with its escapes resolved.
 fn hide_literal(value: &str) {
     hide(value);
     if let Ok(toml::Value::String(unescaped)) = format!("\"{value}\"").parse() {
@@ -158,7 +158,8 @@ fn unquoted(text: &str, word: Range<usize>) -> Range<usize> {
     start..start + inner.trim_end_matches(QUOTES).len()
 }
 
-/// A dotted key without the names of its tables, since a producer may be called `password-resets`.
+/// Strips the table names from a dotted key, so that a producer called `password-resets` does not make its keys look
+/// secret.
 fn setting(key: &str) -> String {
     let key = key.replace(QUOTES, "");
     let parts = Vec::from_iter(key.split('.'));

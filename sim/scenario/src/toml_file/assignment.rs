@@ -1,4 +1,4 @@
-//! `workers.billing.count=6`: one key of a file, changed from the command line.
+//! Overrides one key of a file from the command line, as in `workers.billing.count=6`.
 //!
 //! An assignment becomes a line of TOML among the file's [sources](super::sources), so the reader checks its value like
 //! any other, and errors point at it.
@@ -17,7 +17,7 @@ pub struct Assignment {
 }
 
 impl Assignment {
-    /// `KEY=VALUE`
+    /// The full `KEY=VALUE` text.
     pub fn as_str(&self) -> &str {
         &self.text
     }
@@ -32,7 +32,7 @@ impl Assignment {
         self.text[self.equals + 1..].trim()
     }
 
-    /// The same in TOML. A value that is not TOML, such as `30s`, is a string.
+    /// The assignment as a line of TOML. A value that is not valid TOML, such as `30s`, becomes a string.
     pub(super) fn line(&self) -> String {
         let value = self.value();
         match value.parse::<toml::Value>() {

@@ -1,4 +1,4 @@
-//! Kafka's keys without quotes. To TOML, `min.insync.replicas = 2` is a table in a table in a table.
+//! Supports Kafka's keys without quotes. TOML parses `min.insync.replicas = 2` as nested tables.
 
 use toml::Spanned;
 use toml::de::{DeString, DeTable, DeValue};
@@ -7,7 +7,7 @@ use super::draws::{CHOOSE, is_draw};
 use super::error::Problem;
 use super::keys::{Section, Type};
 
-/// Joins the parts of the keys in every table of Kafka's settings, so that they are as if they had been quoted.
+/// Flattens the nested tables in every table of Kafka settings, as if the dotted keys had been quoted.
 pub(crate) fn join_keys(table: &mut DeTable<'_>, section: &'static Section, problems: &mut Vec<Problem>) {
     for (key, value) in table.iter_mut() {
         if let Some(key) = section.key(key.get_ref()) {
@@ -43,8 +43,8 @@ fn insert<'i>(
     match value.get_ref() {
         DeValue::Table(inner) if !inner.is_empty() && !is_draw(inner, None) => {
             for (part, value) in inner.clone() {
-                let whole = format!("{}.{}", key.get_ref(), part.get_ref());
-                insert(settings, Spanned::new(part.span(), whole.into()), value, problems);
+                let joined = format!("{}.{}", key.get_ref(), part.get_ref());
+                insert(settings, Spanned::new(part.span(), joined.into()), value, problems);
             }
         }
         _ if settings.contains_key(key.get_ref().as_ref()) => {

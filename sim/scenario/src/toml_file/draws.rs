@@ -1,7 +1,7 @@
-//! Values chosen per seed, where a file gives a choice or a range instead of a value.
+//! Draws a value per seed wherever a file gives a choice or a range instead of a fixed value.
 //!
-//! Draws are done before anything is read: what is read is a file in which every value is fixed. Each draw has a stream
-//! of its own, named by its place, so that a draw more or less changes no other.
+//! Drawing happens before the reader runs, so the reader only sees fixed values. Each draw has its own random stream,
+//! named after its key path, so adding or removing a draw does not change the others.
 
 use core::ops::Range;
 use core::time::Duration;
@@ -16,7 +16,7 @@ use super::error::Problem;
 use super::keys::{Section, Type};
 use super::writer;
 
-/// How draws are written, and what they give.
+/// Examples of the draw syntax, each with an explanation.
 pub const EXAMPLES: [(&str, &str); 5] = [
     (
         "rate = { from = 10, to = 500 }",
@@ -44,38 +44,38 @@ pub(super) const CHOOSE: &str = "choose";
 const FROM: &str = "from";
 const TO: &str = "to";
 const LOG: &str = "log";
-/// The key of a table that only some seeds have.
+/// The key that includes a table for only a fraction of the seeds.
 pub const SOMETIMES: &str = "sometimes";
-/// What its value is.
+/// The help text of [`SOMETIMES`].
 pub const SOMETIMES_MEANS: &str = "the share of seeds that have this table (default: all)";
 
-/// The numbers that were drawn, as text.
+/// Storage for the text of drawn numbers.
 ///
-/// A document borrows its text, and so those of drawn numbers, which need a place that outlives it.
+/// A parsed document borrows its text, so the text of drawn numbers must outlive the document.
 #[derive(Default)]
 pub struct Numbers(Vec<OnceLock<String>>);
 
 impl Numbers {
-    /// A place for each range in `document`, which [`draw`] fills.
-    pub(crate) fn places_for(document: &DeTable<'_>) -> Numbers {
+    /// Allocates an empty slot for each range in `document`, for [`draw`] to fill.
+    pub(crate) fn slots_for(document: &DeTable<'_>) -> Numbers {
         let ranges = document.values().map(count_ranges).sum();
         Numbers(vec![OnceLock::new(); ranges])
     }
 
     /// The numbers that `seed` draws in `document`.
     pub fn of(document: &DeTable<'_>, section: &'static Section, seed: u64) -> Numbers {
-        let numbers = Numbers::places_for(document);
+        let numbers = Numbers::slots_for(document);
         draw(&mut document.clone(), section, seed, &numbers);
         numbers
     }
 }
 
-/// What a seed has drawn in a file, in bytes of its text.
+/// The draws made for one seed. Spans are byte ranges of the file's text.
 #[derive(Clone, Default)]
 pub struct Draws {
-    /// Where each choice, range and probability stands.
-    pub places: Vec<Range<usize>>,
-    /// Where the values stand that were chosen.
+    /// The span of each choice, range and `sometimes` probability.
+    pub locations: Vec<Range<usize>>,
+    /// The spans of the values that were chosen.
     pub chosen: Vec<Range<usize>>,
     /// The keys whose values vary with the seed.
     pub keys: Vec<DrawnKey>,
@@ -86,40 +86,41 @@ pub struct Draws {
 /// A key whose value is drawn per seed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct DrawnKey {
-    /// Its path, with tables in a list by name or index: `producers.app.rate`.
+    /// The key's path, with list entries identified by name or index: `producers.app.rate`.
     pub path: String,
-    /// Where its choice, range or probability stands.
+    /// The span of the key's choice, range or probability.
     pub span: Range<usize>,
-    /// Whether it is written as a plain list, which can be mistaken for "all of these".
+    /// Whether the choice is written as a plain list, which can be mistaken for "all of these".
     pub is_bare_list: bool,
 }
 
-/// Puts what `seed` draws into the places of choices and ranges; returns where that was, and what is wrong with them.
+/// Replaces the choices and ranges in `document` with the values that `seed` draws. Returns the draws made, and a
+/// problem for each invalid one.
 pub fn draw<'i>(
     document: &mut DeTable<'i>,
     section: &'static Section,
     seed: u64,
     numbers: &'i Numbers,
 ) -> (Draws, Vec<Problem>) {
-    let mut drawing = Drawing {
+    let mut drawer = Drawer {
         seed,
-        places: numbers.0.iter(),
-        ..Drawing::default()
+        locations: numbers.0.iter(),
+        ..Drawer::default()
     };
-    drawing.table(document, Some(section), "");
-    (drawing.draws, drawing.problems)
+    drawer.table(document, Some(section), "");
+    (drawer.draws, drawer.problems)
 }
 
 #[derive(Default)]
-struct Drawing<'i> {
+struct Drawer<'i> {
     seed: u64,
     draws: Draws,
     problems: Vec<Problem>,
-    /// Where the next numbers are kept.
-    places: core::slice::Iter<'i, OnceLock<String>>,
+    /// The unused slots of [`Numbers`].
+    locations: core::slice::Iter<'i, OnceLock<String>>,
 }
 
-impl<'i> Drawing<'i> {
+impl<'i> Drawer<'i> {
     fn table(&mut self, entries: &mut DeTable<'i>, section: Option<&'static Section>, path: &str) {
         let mut left_out = Vec::new();
         for (key, value) in entries.iter_mut().filter(|(_, value)| may_draw(value.get_ref())) {
@@ -131,7 +132,7 @@ impl<'i> Drawing<'i> {
             }
             let path = format!("{path}.{}", key.get_ref());
             if let DeValue::Table(table) = value.get_mut()
-                && !self.is_there(table, &path)
+                && !self.is_included(table, &path)
             {
                 left_out.push(key.get_ref().to_string());
                 continue;
@@ -145,7 +146,7 @@ impl<'i> Drawing<'i> {
 
     fn value(&mut self, value: &mut Spanned<DeValue<'i>>, takes: Option<Type>, path: &str) {
         let span = value.span();
-        let is_plain = takes.is_some_and(Type::is_plain);
+        let is_plain = takes.is_some_and(Type::is_scalar);
         let (is_bare_list, varies) = match value.get_ref() {
             DeValue::Array(choices) => (true, is_plain && choices.len() > 1),
             DeValue::Table(table) => (false, is_draw(table, takes)),
@@ -159,13 +160,13 @@ impl<'i> Drawing<'i> {
             DeValue::Table(table) if varies => match table.get(CHOOSE) {
                 Some(choices) => match choices.get_ref() {
                     DeValue::Array(choices) => self.choose(choices, &span, path),
-                    _ => self.wrong(&span, "`choose` must be a list", "write `{ choose = [1, 2] }`"),
+                    _ => self.error(&span, "`choose` must be a list", "write `{ choose = [1, 2] }`"),
                 },
                 None => self.number(table, &span, path),
             },
             DeValue::Table(table) if is_plain && [CHOOSE, FROM, TO].iter().any(|key| table.contains_key(*key)) => {
                 let hint = "write a value, `{ choose = [1, 2] }` or `{ from = 10, to = 500 }`";
-                self.wrong(&span, "this table is no choice and no range", hint)
+                self.error(&span, "this table is no choice and no range", hint)
             }
             DeValue::Table(table) => {
                 return self.table(table, takes.and_then(Type::section), path);
@@ -175,14 +176,15 @@ impl<'i> Drawing<'i> {
         };
         if let Some(drawn) = drawn {
             *value = drawn;
-            // A table that was chosen may have draws of its own.
+            // A chosen table may contain further draws.
             if !is_plain {
                 self.value(value, takes, &format!("{path} "));
             }
         }
     }
 
-    /// The items of a list, of which tables go by their names: one more or less leaves the draws of the others.
+    /// Draws within the items of a list. Tables are identified by name, so adding or removing one does not change the
+    /// draws of the others.
     fn items(&mut self, items: &mut DeArray<'i>, takes: Option<Type>, path: &str) {
         let all = core::mem::replace(items, DeArray::new());
         for (index, mut item) in all.into_iter().enumerate() {
@@ -192,7 +194,7 @@ impl<'i> Drawing<'i> {
                 None => format!("{path}.{index}"),
             };
             if let DeValue::Table(table) = item.get_mut()
-                && !self.is_there(table, &path)
+                && !self.is_included(table, &path)
             {
                 continue;
             }
@@ -201,12 +203,12 @@ impl<'i> Drawing<'i> {
         }
     }
 
-    /// Whether this seed has a table, from which the key that says so is taken.
-    fn is_there(&mut self, table: &mut DeTable<'i>, path: &str) -> bool {
+    /// Removes the `sometimes` key from `table`, and returns whether this seed includes the table.
+    fn is_included(&mut self, table: &mut DeTable<'i>, path: &str) -> bool {
         let Some(probability) = table.remove(SOMETIMES) else {
             return true;
         };
-        self.draws.places.push(probability.span());
+        self.draws.locations.push(probability.span());
         self.note(path, probability.span(), false);
         match number_of(probability.get_ref()).filter(|probability| (0.0..=1.0).contains(probability)) {
             Some(probability) if self.random(path).chance(probability) => true,
@@ -217,16 +219,16 @@ impl<'i> Drawing<'i> {
             }
             None => {
                 let hint = "a number from 0 to 1: the share of seeds that have this table";
-                self.wrong::<()>(&probability.span(), "`sometimes` must be a probability", hint);
+                self.error::<()>(&probability.span(), "`sometimes` must be a probability", hint);
                 true
             }
         }
     }
 
     fn choose(&mut self, choices: &DeArray<'i>, span: &Range<usize>, path: &str) -> Option<Spanned<DeValue<'i>>> {
-        self.draws.places.push(span.clone());
+        self.draws.locations.push(span.clone());
         if choices.is_empty() {
-            return self.wrong(span, "there is nothing to choose from", "name at least one value");
+            return self.error(span, "there is nothing to choose from", "name at least one value");
         }
         let index = self.random(path).below(choices.len() as u64) as usize;
         self.draws.chosen.push(choices[index].span());
@@ -234,25 +236,25 @@ impl<'i> Drawing<'i> {
     }
 
     fn number(&mut self, table: &DeTable<'i>, span: &Range<usize>, path: &str) -> Option<Spanned<DeValue<'i>>> {
-        self.draws.places.push(span.clone());
+        self.draws.locations.push(span.clone());
         let mut random = self.random(path);
         let is_log = matches!(table.get(LOG).map(Spanned::get_ref), Some(DeValue::Boolean(true)));
-        let ends = [FROM, TO].map(|end| table.get(end).map(|value| Limit::of(value.get_ref())));
+        let ends = [FROM, TO].map(|end| table.get(end).map(|value| Bound::of(value.get_ref())));
         let [Some(Some(from)), Some(Some(to))] = ends else {
             let hint = "write `{ from = 10, to = 500 }`, with two numbers, lengths of time or sizes";
-            return self.wrong(span, "a range needs `from` and `to`", hint);
+            return self.error(span, "a range needs `from` and `to`", hint);
         };
         let Some(text) = from.draw(to, is_log, &mut random) else {
             let hint = "`from` is the smaller one, both are of one kind, and with `log` above zero";
-            return self.wrong(span, "this range has no values", hint);
+            return self.error(span, "this range has no values", hint);
         };
-        let text = self.places.next()?.get_or_init(|| text);
+        let text = self.locations.next()?.get_or_init(|| text);
         let parsed = DeValue::parse(text).expect("a number that was just written");
         Some(Spanned::new(span.clone(), parsed.into_inner()))
     }
 
     fn note(&mut self, path: &str, span: Range<usize>, is_bare_list: bool) {
-        // A space after a key marks the table that was chosen for it.
+        // Remove the spaces that `Self::value` appends to a key when it descends into a chosen table.
         let path = path.trim_start_matches('.').trim_end().replace(" .", ".");
         self.draws.keys.push(DrawnKey {
             path,
@@ -265,13 +267,13 @@ impl<'i> Drawing<'i> {
         Random::new(self.seed, &format!("draw {path}"))
     }
 
-    fn wrong<T>(&mut self, span: &Range<usize>, message: &str, hint: &str) -> Option<T> {
+    fn error<T>(&mut self, span: &Range<usize>, message: &str, hint: &str) -> Option<T> {
         self.problems.push(Problem::new(span.clone(), message).hint(hint));
         None
     }
 }
 
-/// At most how many ranges a value contains.
+/// An upper bound on the number of ranges in a value.
 fn count_ranges(value: &Spanned<DeValue<'_>>) -> usize {
     match value.get_ref() {
         DeValue::Table(table) => {
@@ -287,13 +289,13 @@ fn may_draw(value: &DeValue<'_>) -> bool {
     matches!(value, DeValue::Table(_) | DeValue::Array(_))
 }
 
-/// Whether a table stands in the place of a value.
+/// Whether an inline table is a choice or a range, rather than an ordinary table.
 pub(super) fn is_draw(table: &DeTable<'_>, takes: Option<Type>) -> bool {
     if matches!(takes, Some(Type::Strings)) {
         return false;
     }
     let has_only = |names: &[&str]| table.keys().all(|key| names.contains(&key.get_ref().as_ref()));
-    // Links go from one node to another, too.
+    // Network links also have `from` and `to` keys, but are not ranges.
     let has_ends = takes
         .and_then(Type::section)
         .is_some_and(|section| section.key(FROM).is_some());
@@ -301,35 +303,35 @@ pub(super) fn is_draw(table: &DeTable<'_>, takes: Option<Type>) -> bool {
         || !has_ends && (table.contains_key(FROM) || table.contains_key(TO)) && has_only(&[FROM, TO, LOG])
 }
 
-/// An end of a range.
+/// One end of a range.
 #[derive(Clone, Copy)]
-enum Limit {
-    Whole(i64),
+enum Bound {
+    Integer(i64),
     Number(f64),
     Time(Duration),
     Size(u64),
 }
 
-impl Limit {
-    fn of(value: &DeValue<'_>) -> Option<Limit> {
+impl Bound {
+    fn of(value: &DeValue<'_>) -> Option<Bound> {
         match value {
             DeValue::Integer(number) => i64::from_str_radix(number.as_str(), number.radix())
                 .ok()
-                .map(Limit::Whole),
-            DeValue::Float(_) => number_of(value).map(Limit::Number),
+                .map(Bound::Integer),
+            DeValue::Float(_) => number_of(value).map(Bound::Number),
             DeValue::String(text) => match (units::duration(text), units::bytes(text)) {
-                (Ok(time), _) => Some(Limit::Time(time)),
-                (_, Ok(size)) => Some(Limit::Size(size)),
+                (Ok(time), _) => Some(Bound::Time(time)),
+                (_, Ok(size)) => Some(Bound::Size(size)),
                 _ => None,
             },
             _ => None,
         }
     }
 
-    /// A value between the two, both included, as it stands in a file.
-    fn draw(self, to: Limit, is_log: bool, random: &mut Random) -> Option<String> {
+    /// Draws a value between `self` and `to`, inclusive, and formats it as TOML.
+    fn draw(self, to: Bound, is_log: bool, random: &mut Random) -> Option<String> {
         match (self, to) {
-            (Limit::Whole(from), Limit::Whole(to)) => {
+            (Bound::Integer(from), Bound::Integer(to)) => {
                 let width = to.checked_sub(from).and_then(|width| u64::try_from(width).ok())?;
                 let drawn = match is_log {
                     true => (logarithmic(from as f64, to as f64 + 1.0, random)? as i64).min(to),
@@ -337,18 +339,18 @@ impl Limit {
                 };
                 Some(drawn.to_string())
             }
-            (Limit::Time(from), Limit::Time(to)) => {
+            (Bound::Time(from), Bound::Time(to)) => {
                 let nanos = between(from.as_nanos() as u64, to.as_nanos() as u64, is_log, random)?;
                 Some(writer::duration(Duration::from_nanos(nanos)))
             }
-            (Limit::Size(from), Limit::Size(to)) => Some(between(from, to, is_log, random)?.to_string()),
-            (Limit::Whole(from), Limit::Number(to)) => {
-                Limit::Number(from as f64).draw(Limit::Number(to), is_log, random)
+            (Bound::Size(from), Bound::Size(to)) => Some(between(from, to, is_log, random)?.to_string()),
+            (Bound::Integer(from), Bound::Number(to)) => {
+                Bound::Number(from as f64).draw(Bound::Number(to), is_log, random)
             }
-            (Limit::Number(from), Limit::Whole(to)) => {
-                Limit::Number(from).draw(Limit::Number(to as f64), is_log, random)
+            (Bound::Number(from), Bound::Integer(to)) => {
+                Bound::Number(from).draw(Bound::Number(to as f64), is_log, random)
             }
-            (Limit::Number(from), Limit::Number(to)) if from <= to => {
+            (Bound::Number(from), Bound::Number(to)) if from <= to => {
                 let drawn = match is_log {
                     true => logarithmic(from, to, random)?,
                     false => from + (to - from) * random.unit(),
@@ -360,7 +362,8 @@ impl Limit {
     }
 }
 
-/// A number between the two, both included, of three digits where there is room for that: people read it.
+/// Draws a number between `from` and `to`, inclusive. For readability, it is rounded to three significant digits if the
+/// range allows.
 fn between(from: u64, to: u64, is_log: bool, random: &mut Random) -> Option<u64> {
     if from > to {
         return None;

@@ -12,7 +12,7 @@ use super::keys::{Section, Type};
 type Name<'i> = Spanned<DeString<'i>>;
 type Value<'i> = Spanned<DeValue<'i>>;
 
-/// An assignment whose parts have their spans.
+/// A parsed assignment, with source spans.
 pub(crate) struct Edit<'i> {
     pub path: Vec<Name<'i>>,
     value: Value<'i>,
@@ -20,7 +20,7 @@ pub(crate) struct Edit<'i> {
 }
 
 impl<'i> Edit<'i> {
-    /// Reads the line of an assignment that the sources hold.
+    /// Parses an assignment's line of TOML, borrowed from the sources.
     pub fn of(line: &'i str) -> Edit<'i> {
         let equals = line.find('=').expect("it is an assignment");
         let document = DeTable::parse(line).expect("it was parsed when it was given");
@@ -35,7 +35,7 @@ impl<'i> Edit<'i> {
         Edit { path, value, line }
     }
 
-    /// Replaces or adds the value. Unknown keys are left to the reader, which knows the nearest ones.
+    /// Replaces or adds the value. Unknown keys are left for the reader to report, since it can suggest similar ones.
     pub fn apply(&self, document: &mut DeTable<'i>, top: &'static Section) -> Result<(), Problem> {
         self.set_in_table(document, &self.path, Some(Type::Table(top)))
     }
@@ -54,7 +54,7 @@ impl<'i> Edit<'i> {
             _ => DeValue::Table(DeTable::new()),
         };
         if rest.is_empty() {
-            // The key gets the assignment's span too.
+            // Remove the old entry, so that the key also gets the assignment's span.
             table.remove(&name);
         }
         let empty = Spanned::new(name.span(), empty);
@@ -84,7 +84,7 @@ impl<'i> Edit<'i> {
         }
     }
 
-    /// Where only a string will do, `4.4` and `true` need no quotes either.
+    /// The value to assign. For a key that only takes strings, unquoted values such as `4.4` and `true` become strings.
     fn value_as(&self, takes: Option<Type>) -> Value<'i> {
         let span = self.value.span();
         match (takes, self.value.get_ref()) {
@@ -97,7 +97,8 @@ impl<'i> Edit<'i> {
     }
 }
 
-/// The index of the entry that `path` begins with, and how many parts of the path name it: a name may contain dots.
+/// Finds the list entry that `path` starts with. Returns its index and the number of path parts used, since a name may
+/// contain dots.
 fn find_entry(entries: &[Value<'_>], path: &[Name<'_>], list: &str) -> Result<(usize, usize), Problem> {
     let names = Vec::from_iter(
         entries
@@ -105,8 +106,8 @@ fn find_entry(entries: &[Value<'_>], path: &[Name<'_>], list: &str) -> Result<(u
             .map(|entry| entry.get_ref().get("name")?.get_ref().as_str()),
     );
     for length in (1..=path.len()).rev() {
-        let wanted = joined(&path[..length]);
-        if let Some(index) = names.iter().position(|name| *name == Some(wanted.as_str())) {
+        let requested = joined(&path[..length]);
+        if let Some(index) = names.iter().position(|name| *name == Some(requested.as_str())) {
             return Ok((index, length));
         }
     }

@@ -87,24 +87,24 @@ pub enum ScenarioError {
     Invalid {
         /// The file, with those that it includes.
         sources: Sources,
-        /// What is wrong, in the order of the file; never empty.
+        /// The problems, in file order. Never empty.
         problems: Vec<Problem>,
     },
 }
 
-/// One thing that is wrong, or doubtful, at one place of a file.
+/// An error, warning or note about one location in a file.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Problem {
-    /// What is wrong: a lowercase sentence without a full stop.
+    /// The description of the problem: a lowercase sentence without a full stop.
     pub message: String,
-    /// Where, in bytes.
+    /// The byte range that the problem refers to.
     pub span: Range<usize>,
-    /// The way out, if one is known.
+    /// How to fix the problem, if known.
     pub hint: Option<String>,
 }
 
 impl Problem {
-    /// A problem without a hint.
+    /// Creates a problem without a hint.
     pub fn new(span: Range<usize>, message: impl Into<String>) -> Problem {
         Problem {
             message: message.into(),
@@ -113,23 +113,23 @@ impl Problem {
         }
     }
 
-    /// With a way out.
+    /// Adds a hint on how to fix the problem.
     pub fn hint(mut self, hint: impl Into<String>) -> Problem {
         self.hint = Some(hint.into());
         self
     }
 }
 
-/// How many problems of one file are shown.
-const SHOWN: usize = 20;
+/// The maximum number of problems shown per file.
+const MAX_SHOWN: usize = 20;
 
 impl ScenarioError {
-    /// The error for these problems. One that is about a secret does not quote it.
+    /// Creates the error for these problems, masking any secrets in their messages and hints.
     pub(crate) fn invalid(sources: &Sources, mut problems: Vec<Problem>) -> ScenarioError {
         for Problem { message, span, hint } in &mut problems {
             for secret in sources.secrets_in(span).filter(|secret| secret.len() > 3) {
-                for words in hint.iter_mut().chain([&mut *message]) {
-                    *words = words.replace(secret, MASK);
+                for text in hint.iter_mut().chain([&mut *message]) {
+                    *text = text.replace(secret, MASK);
                 }
             }
         }
@@ -151,8 +151,8 @@ impl ScenarioError {
         format!("error: {}\n{hint}", terminal(&self.to_string()))
     }
 
-    /// The problem of a scenario that names, at `span`, the file that has this error. `hint` applies unless the file
-    /// only has the wrong encoding.
+    /// Converts this error into a problem at `span`, where a scenario refers to the file that failed to load. `hint` is
+    /// used unless the error is about the file's encoding.
     #[doc(hidden)]
     #[must_use]
     pub fn at(&self, span: Range<usize>, hint: &str) -> Problem {
@@ -184,20 +184,19 @@ impl ScenarioError {
     }
 }
 
-/// How bad a problem is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Severity {
-    /// The file says no scenario.
+    /// The file is not a valid scenario.
     Error,
-    /// It does, but perhaps not the one that was meant.
+    /// The scenario is valid, but may not do what the author intended.
     Warning,
-    /// Nothing is wrong, but the reader should know.
+    /// Nothing is wrong, but the user should know.
     Note,
 }
 
-/// Problems of one file for a person, at most [`SHOWN`] of them.
+/// Renders at most [`MAX_SHOWN`] problems of one file for the terminal.
 pub fn render_problems(sources: &Sources, problems: &[Problem], severity: Severity, fancy: bool) -> String {
-    let word = match (severity, fancy) {
+    let label = match (severity, fancy) {
         (Severity::Error, true) => "\x1b[1;31merror\x1b[0m",
         (Severity::Error, false) => "error",
         (Severity::Warning, true) => "\x1b[1;33mwarning\x1b[0m",
@@ -206,17 +205,17 @@ pub fn render_problems(sources: &Sources, problems: &[Problem], severity: Severi
         (Severity::Note, false) => "note",
     };
     let mut rendered = String::new();
-    for problem in problems.iter().take(SHOWN) {
-        rendered.push_str(&format!("{word}: {}\n", terminal(&problem.message)));
+    for problem in problems.iter().take(MAX_SHOWN) {
+        rendered.push_str(&format!("{label}: {}\n", terminal(&problem.message)));
         rendered.push_str(&sources.excerpt(&problem.span, fancy));
         if let Some(hint) = &problem.hint {
             rendered.push_str(&format!("  hint: {}\n", terminal(hint)));
         }
     }
-    if problems.len() > SHOWN {
+    if problems.len() > MAX_SHOWN {
         rendered.push_str(&format!(
             "… and {} more in {}\n",
-            problems.len() - SHOWN,
+            problems.len() - MAX_SHOWN,
             terminal(sources.path())
         ));
     }

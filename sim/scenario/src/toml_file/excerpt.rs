@@ -1,4 +1,4 @@
-//! The lines around a place of a file, with the place underlined.
+//! Renders the source lines around a span, with the span underlined.
 
 use core::ops::Range;
 
@@ -10,19 +10,19 @@ use crate::secrets::{in_toml, masked};
 /// Columns from one tab stop to the next.
 const TAB: usize = 4;
 
-/// How an excerpt is drawn: on terminals with lines and colours, elsewhere with what every font has.
+/// The characters and colours of an excerpt: box drawing and colours on a terminal, plain ASCII elsewhere.
 struct Style {
     top: &'static str,
     bottom: &'static str,
     bar: &'static str,
     gap: &'static str,
     underline: &'static str,
-    /// Around numbers of lines.
+    /// The start and end escape codes for line numbers.
     dim: [&'static str; 2],
-    /// Around the name of the file.
+    /// The start and end escape codes for the file name.
     link: [&'static str; 2],
-    /// Around what underlines.
-    mark: [&'static str; 2],
+    /// The start and end escape codes for the underline.
+    highlight: [&'static str; 2],
 }
 
 const PLAIN: Style = Style {
@@ -33,7 +33,7 @@ const PLAIN: Style = Style {
     underline: "^",
     dim: ["", ""],
     link: ["", ""],
-    mark: ["", ""],
+    highlight: ["", ""],
 };
 
 const FANCY: Style = Style {
@@ -44,17 +44,17 @@ const FANCY: Style = Style {
     underline: "─",
     dim: ["\x1b[2m", "\x1b[0m"],
     link: ["\x1b[36;1;4m", "\x1b[0m"],
-    mark: ["\x1b[35;1m", "\x1b[0m"],
+    highlight: ["\x1b[35;1m", "\x1b[0m"],
 };
 
-/// The first line of `span` (bytes of `text`) between its neighbours, without secrets, headed by `[path:line:column]`. What stands
-/// behind the end of the text is shown at its last character.
+/// Renders the first line of `span` (a byte range of `text`) and its neighbouring lines under a `[path:line:column]`
+/// heading, with secrets masked. A span past the end of the text points at the last character.
 pub fn excerpt(path: &str, text: &str, span: &Range<usize>, fancy: bool) -> String {
     let style = if fancy { FANCY } else { PLAIN };
     let path = escape::terminal(path);
     let lines: Vec<&str> = text.lines().collect();
     let secrets = in_toml(text, true);
-    let (at, column) = place(text, span.start);
+    let (at, column) = locate(text, span.start);
     let shown = at.saturating_sub(1)..lines.len().min(at + 2);
     let margin = shown.end.to_string().len().max(1);
     let blank = " ".repeat(margin + 2);
@@ -79,34 +79,34 @@ pub fn excerpt(path: &str, text: &str, span: &Range<usize>, fancy: bool) -> Stri
         let line = up_to(lines[number].len());
         drawn.push_str(&format!(" {on}{:>margin$}{off} {} {line}\n", number + 1, style.bar));
         if number == at {
-            let [on, off] = style.mark;
+            let [on, off] = style.highlight;
             let before = up_to(column.len()).width();
-            let marks = up_to(column.len() + span.len()).width().saturating_sub(before).max(1);
-            let (before, marks) = (" ".repeat(before), style.underline.repeat(marks));
-            drawn.push_str(&format!("{blank}{} {before}{on}{marks}{off}\n", style.gap));
+            let underline = up_to(column.len() + span.len()).width().saturating_sub(before).max(1);
+            let (before, underline) = (" ".repeat(before), style.underline.repeat(underline));
+            drawn.push_str(&format!("{blank}{} {before}{on}{underline}{off}\n", style.gap));
         }
     }
     drawn.push_str(&format!("{blank}{}\n", style.bottom));
     drawn
 }
 
-/// The number of the line (from 0) that a byte is in, and what of that line is before the byte.
-pub(super) fn place(text: &str, byte: usize) -> (usize, &str) {
+/// Returns the 0-based number of the line that contains `byte`, and the part of that line before it.
+pub(super) fn locate(text: &str, byte: usize) -> (usize, &str) {
     let last = text.char_indices().next_back().map_or(0, |(at, _)| at);
     let before = &text[..text.floor_char_boundary(byte.min(last))];
     let start = before.rfind('\n').map_or(0, |at| at + 1);
     (before.matches('\n').count(), &before[start..])
 }
 
-/// The beginning of a line, with tabs expanded and escaped for a terminal.
+/// Expands the tabs in `part`, which must start a line, and escapes it for a terminal.
 fn printable(part: &str) -> String {
     let mut column = 0;
     let mut printed = String::with_capacity(part.len());
-    for (index, piece) in part.split('\t').map(escape::terminal).enumerate() {
+    for (index, segment) in part.split('\t').map(escape::terminal).enumerate() {
         let spaces = if index > 0 { TAB - column % TAB } else { 0 };
         printed.push_str(&" ".repeat(spaces));
-        printed.push_str(&piece);
-        column += spaces + piece.width();
+        printed.push_str(&segment);
+        column += spaces + segment.width();
     }
     printed
 }

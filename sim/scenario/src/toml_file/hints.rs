@@ -1,4 +1,4 @@
-//! Hints for a key that its table does not have, and for text that is not TOML.
+//! Hints for unknown keys and TOML syntax errors.
 
 use core::ops::Range;
 
@@ -9,9 +9,9 @@ use super::keys::{Key, Rule, Section, one_of};
 use crate::nearest::nearest;
 
 /// A hint that would offer more alternatives than this is no better than the list of known keys.
-const MOST_ALTERNATIVES: usize = 3;
+const MAX_ALTERNATIVES: usize = 3;
 
-/// Words that Kafka or other tools use for something that a table spells differently: tables, words and the hint.
+/// Key names that users know from Kafka or other tools but that Trial spells differently, as (tables, key names, hint).
 const SYNONYMS: &[(&[&str], &[&str], &str)] = &[
     (
         &[""],
@@ -54,7 +54,7 @@ const SYNONYMS: &[(&[&str], &[&str], &str)] = &[
     ),
 ];
 
-/// The problem of a key that `section` does not list. `top` is the top level of the file.
+/// Builds the problem for a key that `section` does not declare. `top` is the file's top-level section.
 pub(super) fn unknown_key(
     name: &str,
     value: &DeValue<'_>,
@@ -62,7 +62,7 @@ pub(super) fn unknown_key(
     section: &'static Section,
     top: &'static Section,
 ) -> Problem {
-    let place = match section.name {
+    let location = match section.name {
         "" => "a scenario".to_owned(),
         name => format!("`{name}`"),
     };
@@ -75,7 +75,7 @@ pub(super) fn unknown_key(
                 }
             }
             Rule::Planned(keys) if keys.contains(&name) => {
-                let message = format!("`{name}` in {place} is planned, Trial does not model it yet");
+                let message = format!("`{name}` in {location} is planned, Trial does not model it yet");
                 return Problem::new(span, message).hint(format!("what there is: {}", known.join(", ")));
             }
             _ => {}
@@ -84,13 +84,14 @@ pub(super) fn unknown_key(
     let dotted = dotted_name(name, value);
     let is_meant = |setting: &str| setting == dotted.replace(['_', '-'], ".");
     if let Some((config, setting)) = settings(section).find(|(_, setting)| is_meant(setting)) {
-        let message = format!("`{setting}` is one of Kafka's settings, not a key of {place}");
+        let message = format!("`{setting}` is one of Kafka's settings, not a key of {location}");
         return Problem::new(span, message).hint(format!("write `{} = {{ \"{setting}\" = … }}`", config.name));
     }
 
     let typo = |near: &str| format!("did you mean `{near}`?");
     let near = nearest(name, known.iter().copied());
-    // `topic` for `topics` is a typo, although other tables have a `topic`. `brokers` for `workers` is not.
+    // A singular/plural mix-up (`topic` for `topics`) counts as a typo even if another table has that key. Other near
+    // matches (`brokers` for `workers`) are first checked for being misplaced.
     let plural = near.filter(|near| near.trim_end_matches('s') == name.trim_end_matches('s'));
     let hint = synonym(name, section)
         .or_else(|| plural.map(typo))
@@ -99,7 +100,7 @@ pub(super) fn unknown_key(
         .or_else(|| near.map(typo))
         .or_else(|| settings_about(name, section))
         .unwrap_or_else(|| format!("known keys: {}", known.join(", ")));
-    Problem::new(span, format!("unknown key `{name}` in {place}")).hint(hint)
+    Problem::new(span, format!("unknown key `{name}` in {location}")).hint(hint)
 }
 
 /// TOML reads an unquoted `min.insync.replicas = 2` as nested tables. This joins their names again.
@@ -111,7 +112,7 @@ fn dotted_name(name: &str, value: &DeValue<'_>) -> String {
     }
 }
 
-/// The Kafka settings that `section` takes, each with the key of its table.
+/// The Kafka settings that `section` accepts, each with the key of the table that holds it.
 fn settings(section: &'static Section) -> impl Iterator<Item = (&'static Key, &'static str)> {
     let tables = section.keys.iter();
     let tables = tables.filter_map(|key| Some((key, key.takes.settings()?.kind.modelled())));
@@ -128,9 +129,10 @@ fn synonym(name: &str, section: &Section) -> Option<String> {
     Some((*hint).to_owned())
 }
 
-/// Names the place that has this key: the top level, or else the tables inside `section`, or else the tables beside it.
+/// Builds a hint that says where the key belongs. Searches the top level, then the subsections of `section`, then its
+/// siblings.
 fn misplaced_key(name: &str, section: &'static Section, top: &'static Section) -> Option<String> {
-    // A deeper table has few keys, so their list is a better hint than a distant table.
+    // Only top-level tables get hints about other tables. A nested table has few keys, so listing them helps more.
     let is_main_table = subsections(top).any(|table| table.name == section.name);
     if is_main_table && top.name.is_empty() && top.key(name).is_some_and(|key| key.takes.section().is_none()) {
         return Some(format!(
@@ -142,7 +144,7 @@ fn misplaced_key(name: &str, section: &'static Section, top: &'static Section) -
     if owners.is_empty() && is_main_table {
         owners = owners_in(top);
     }
-    let first = owners.first().filter(|_| owners.len() <= MOST_ALTERNATIVES)?;
+    let first = owners.first().filter(|_| owners.len() <= MAX_ALTERNATIVES)?;
     let tables = one_of(owners.iter().map(|table| format!("`{}`", table.name)).collect());
     Some(format!(
         "`{name}` is a key of {tables}: move it there (`trial explain {}.{name}`)",
@@ -150,7 +152,7 @@ fn misplaced_key(name: &str, section: &'static Section, top: &'static Section) -
     ))
 }
 
-/// Names the table of a Kafka setting that belongs to another part of the scenario.
+/// Builds a hint for a Kafka setting that belongs in another table of the scenario.
 fn misplaced_setting(is_meant: impl Fn(&str) -> bool, top: &'static Section) -> Option<String> {
     subsections(top).find_map(|table| {
         let (config, setting) = settings(table).find(|(_, setting)| is_meant(setting))?;
@@ -161,7 +163,7 @@ fn misplaced_setting(is_meant: impl Fn(&str) -> bool, top: &'static Section) -> 
     })
 }
 
-/// Offers the settings that have `word` in their names, such as `retention.ms` for `retention`.
+/// Suggests the settings that have `word` in their names, such as `retention.ms` for `retention`.
 fn settings_about(word: &str, section: &'static Section) -> Option<String> {
     let mut found =
         Vec::from_iter(settings(section).filter(|(_, setting)| setting.split('.').any(|part| part == word)));
@@ -171,12 +173,12 @@ fn settings_about(word: &str, section: &'static Section) -> Option<String> {
     let forms = found
         .iter()
         .map(|(config, setting)| format!("`{} = {{ \"{setting}\" = … }}`", config.name));
-    (1..=MOST_ALTERNATIVES)
+    (1..=MAX_ALTERNATIVES)
         .contains(&found.len())
         .then(|| format!("did you mean Kafka's {}?", one_of(forms.collect())))
 }
 
-/// The problem for an error of the TOML parser in `text`.
+/// Converts a TOML parse error in `text` into a problem.
 pub(crate) fn syntax_error(error: &toml::de::Error, text: &str) -> Problem {
     let span = error.span().unwrap_or(0..0);
     let message = error.message().trim().replace('\n', ", ");

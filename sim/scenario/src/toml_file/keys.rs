@@ -1,5 +1,5 @@
-//! The type of a key's value: one [`Type`], from which the reader takes its bounds and tables, `explain` its text, and
-//! the JSON Schema its types.
+//! Declarations of keys and their value types. One [`Type`] gives the reader its bounds and subtables, `explain` its
+//! text, and the JSON Schema its types.
 
 use core::fmt::{self, Display};
 use core::time::Duration;
@@ -8,7 +8,7 @@ use reports::units::{show_count, show_signed};
 
 use crate::toml_file::kafka_keys::Kind;
 
-/// One key. Without a type it does not compile:
+/// The declaration of one key. A key without a type does not compile:
 ///
 /// ```
 /// use crate::toml_file::keys::{Default, Key, Type};
@@ -21,43 +21,40 @@ use crate::toml_file::kafka_keys::Kind;
 /// ```
 #[derive(Clone, Copy, Debug)]
 pub struct Key {
-    /// Its name.
     pub name: &'static str,
-    /// What may stand behind it.
+    /// The type of the key's value.
     pub takes: Type,
-    /// What it is if it is not given.
     pub default: Default,
-    /// What it means.
+    /// The help text.
     pub meaning: &'static str,
 }
 
 /// A table of a scenario file.
 #[derive(Debug)]
 pub struct Section {
-    /// Its path in the file: `cluster.hardware`; empty for the top level.
+    /// The table's path in the file, such as `cluster.hardware`. Empty for the top level.
     pub name: &'static str,
-    /// What it is.
+    /// The help text.
     pub meaning: &'static str,
-    /// What its keys demand of each other.
+    /// Constraints between the table's keys.
     pub rules: &'static [Rule],
-    /// Its keys.
     pub keys: &'static [Key],
 }
 
 impl Section {
-    /// The key of this name.
     pub fn key(&self, name: &str) -> Option<&'static Key> {
         self.keys.iter().find(|key| key.name == name)
     }
 
-    /// The same for a name that the code has given, which would be unknown to `explain` if it were not listed.
-    pub(super) fn listed(&self, name: &str) -> &'static Key {
+    /// Like [`Section::key`], but for a name hard-coded in Trial. Panics if the key is not declared, since `explain`
+    /// would not know it.
+    pub(super) fn declared_key(&self, name: &str) -> &'static Key {
         let unlisted = || panic!("`{name}` is not listed in section `{}`", self.name);
         self.key(name).unwrap_or_else(unlisted)
     }
 }
 
-/// A key, for tables of them.
+/// Shorthand constructor for key declarations.
 pub const fn key(name: &'static str, takes: Type, default: Default, meaning: &'static str) -> Key {
     Key {
         name,
@@ -72,134 +69,131 @@ pub(crate) const fn optional(name: &'static str, takes: Type, meaning: &'static 
     key(name, takes, Default::Words("none"), meaning)
 }
 
-/// What may stand behind a key.
+/// The type of a key's value.
 #[derive(Clone, Copy, Debug)]
 pub enum Type {
     /// Any string.
     String,
-    /// A string of a form.
+    /// A string that matches a pattern.
     Form(&'static Form),
-    /// One of some words.
+    /// One of these strings.
     Word(&'static [&'static str]),
     /// The name of a check.
     Check,
-    /// The name of a count of records: `lost`.
+    /// The name of a record counter, such as `lost`.
     Count,
     /// The name of a quirk.
     Quirk,
     /// Kafka's name of an API.
     Api,
-    /// What a fault is aimed at: `leader of orders/0`, or a list of several.
+    /// The target of a fault, such as `leader of orders/0`, or a list of targets.
     Target,
-    /// What is measured, and of what: `lag(billing)`.
+    /// A measured quantity and its subject, such as `lag(billing)`.
     Measured,
-    /// `true` or `false`.
     Boolean,
-    /// A whole number, at least the first and at most the second.
+    /// An unsigned integer within an inclusive (min, max).
     Whole(u64, u64),
-    /// A whole number that may be negative, at least the first and at most the second.
+    /// A signed integer within an inclusive (min, max).
     Signed(i64, i64),
-    /// A number, at least the first and at most the second.
+    /// A float within an inclusive (min, max).
     Number(f64, f64),
     /// A number from 0 to 1.
     Probability,
-    /// A length of time: `30s`.
+    /// A duration, such as `30s`.
     Duration,
-    /// A length of time above zero.
+    /// A duration greater than zero.
     PositiveDuration,
-    /// A length of time, forward or back: `-30s`.
+    /// A duration that may be negative, such as `-30s`.
     SignedDuration,
-    /// A length of time that may be a fraction of a nanosecond, at most a second.
+    /// A duration of at most one second, which may include fractions of a nanosecond.
     Nanoseconds,
-    /// A number of bytes, at least the first and at most the second, or a size with its unit: `64KiB`.
+    /// A size within an inclusive (min, max), written as a number of bytes or with a unit, such as `64KiB`.
     Bytes(u64, u64),
     /// A bandwidth: `125MB/s`.
     Bandwidth,
-    /// A list.
     List(&'static Type),
-    /// A list of at least one.
+    /// A non-empty list.
     NonEmpty(&'static Type),
-    /// A table.
     Table(&'static Section),
     /// A list of tables.
     Tables(&'static Section),
-    /// A list of at least one table.
+    /// A non-empty list of tables.
     NonEmptyTables(&'static Section),
-    /// A table whose keys are counts or checks, and whose values are whole numbers. That of a check is at least 1.
+    /// A table that maps the names of record counters or checks to integers. The value for a check is at least 1.
     Counts,
-    /// A table of strings under any names. Nothing in it is drawn, since a name may be `from` or `choose`.
+    /// A table of strings with arbitrary keys. Draws are disabled inside it, since a key may be called `from` or
+    /// `choose`.
     Strings,
     /// A table of Kafka's settings.
     Settings(&'static Settings),
-    /// One of several types, of which no two are numbers, tables or lists.
+    /// One of several types. At most one of them may be a number, at most one a table, and at most one a list.
     Either(&'static [Type]),
     /// A table of Kafka's group configs, which are kept as text for the cluster to parse.
     GroupConfigs,
 }
 
-/// A form that strings have.
+/// A pattern that a string must match.
 #[derive(Debug)]
 pub struct Form {
-    /// In words.
+    /// A description of the pattern for users.
     pub words: &'static str,
-    /// As a regular expression (ECMA-262) of the whole string.
+    /// A regular expression (ECMA-262) that matches the entire string.
     pub pattern: &'static str,
 }
 
 /// A table of Kafka's settings.
 #[derive(Debug)]
 pub struct Settings {
-    /// Whose they are.
+    /// Whether these are broker, topic, producer or consumer settings.
     pub kind: Kind,
-    /// Those that follow from other keys of the scenario file, each with what to write.
+    /// The settings that are derived from other keys of the scenario, each with a hint on what to write instead.
     pub derived: &'static [(&'static str, &'static str)],
 }
 
 impl Settings {
-    /// All settings of `kind`, of which none follows from other keys.
+    /// All settings of `kind`, with none derived from other keys.
     pub(crate) const fn of(kind: Kind) -> Settings {
         Settings { kind, derived: &[] }
     }
 }
 
-/// What a key is if the file does not give it.
+/// The default of a key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Default {
     /// The key must be given.
     Required,
-    /// This value, as it would stand in the file.
+    /// A fixed default, as TOML text.
     Value(&'static str),
-    /// What these words say.
+    /// No fixed default. The string describes what omitting the key means.
     Words(&'static str),
 }
 
-/// What keys of a table demand of each other.
+/// A constraint between the keys of a table.
 #[derive(Clone, Copy, Debug)]
 pub enum Rule {
-    /// Exactly one of these is given.
+    /// Exactly one of these keys must be given.
     ExactlyOne(&'static [&'static str]),
-    /// At least one of these is given.
+    /// At least one of these keys must be given.
     AtLeastOne(&'static [&'static str]),
-    /// With this key none of the others is given.
+    /// If the first key is given, none of the others may be.
     Excludes(&'static str, &'static [&'static str]),
-    /// None of these is modelled yet: they are known names, not typing errors.
+    /// Keys that are recognized but not modelled yet, so they are not reported as typos.
     Planned(&'static [&'static str]),
-    /// None of these is possible: key, why, and the way out.
+    /// Keys that are rejected, as (key, error message, hint).
     Refused(&'static [(&'static str, &'static str, &'static str)]),
-    /// A key that is only given with certain words of another.
+    /// `key` is only allowed when the key `to` has certain values.
     Belongs {
-        /// The key.
         key: &'static str,
-        /// The key that has the words.
+        /// The key whose value decides.
         to: &'static str,
-        /// With any of these words.
+        /// The values of `to` that allow `key`.
         words: &'static [&'static str],
-        /// The words with which it must be given.
+        /// The values of `to` that require `key`.
         required_by: &'static [&'static str],
     },
 }
 
-/// [`Rule::Belongs`], for tables of rules.
+/// Shorthand constructor for [`Rule::Belongs`].
 pub const fn belongs(
     key: &'static str,
     to: &'static str,
@@ -215,7 +209,7 @@ pub const fn belongs(
 }
 
 impl Rule {
-    /// Whether it says something about this key.
+    /// Whether the rule constrains the key `name`.
     pub fn concerns(&self, name: &str) -> bool {
         match self {
             Rule::ExactlyOne(keys) | Rule::AtLeastOne(keys) | Rule::Planned(keys) => keys.contains(&name),
@@ -227,7 +221,7 @@ impl Rule {
 }
 
 impl Display for Rule {
-    /// As a sentence without its full stop: `exactly one of `topic` or `topics``.
+    /// Formats the rule as a sentence without a full stop, such as "exactly one of `topic` or `topics`".
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let quoted = |words: &[&str]| one_of(words.iter().map(|word| format!("`{word}`")).collect());
         match self {
@@ -236,9 +230,9 @@ impl Display for Rule {
             Rule::Excludes(key, others) => write!(f, "`{key}` not together with {}", quoted(others)),
             Rule::Planned(keys) => write!(f, "not modelled yet: {}", quoted(keys)),
             Rule::Refused(keys) => {
-                for (place, (_, why, way_out)) in keys.iter().enumerate() {
-                    let before = if place == 0 { "" } else { "; " };
-                    write!(f, "{before}{why}; {way_out}")?;
+                for (index, (_, why, hint)) in keys.iter().enumerate() {
+                    let before = if index == 0 { "" } else { "; " };
+                    write!(f, "{before}{why}; {hint}")?;
                 }
                 Ok(())
             }
@@ -259,41 +253,41 @@ impl Display for Rule {
 }
 
 impl Type {
-    /// The one of [`Type::Either`] for which `is_it` says yes, or the type itself.
-    fn find<T>(self, is_it: impl Fn(Type) -> Option<T>) -> Option<T> {
+    /// Applies `extract` to this type, or to each alternative of a [`Type::Either`], and returns the first `Some`.
+    fn find<T>(self, extract: impl Fn(Type) -> Option<T>) -> Option<T> {
         match self {
-            Type::Either(types) => types.iter().find_map(|one| is_it(*one)),
-            one => is_it(one),
+            Type::Either(types) => types.iter().find_map(|one| extract(*one)),
+            one => extract(one),
         }
     }
 
-    /// The least and the most of a whole number or a number of bytes.
-    pub fn whole(self) -> Option<(u64, u64)> {
+    /// The (min, max) of an unsigned integer, size or bandwidth type.
+    pub fn unsigned(self) -> Option<(u64, u64)> {
         self.find(|one| match one {
-            Type::Whole(least, most) | Type::Bytes(least, most) => Some((least, most)),
+            Type::Whole(min, max) | Type::Bytes(min, max) => Some((min, max)),
             Type::Bandwidth => Some((1, u64::MAX)),
             _ => None,
         })
     }
 
-    /// The least and the most of a whole number that may be negative.
+    /// The (min, max) of a signed integer type.
     pub fn signed(self) -> Option<(i64, i64)> {
         self.find(|one| match one {
-            Type::Signed(least, most) => Some((least, most)),
+            Type::Signed(min, max) => Some((min, max)),
             _ => None,
         })
     }
 
-    /// The least and the most of a number.
+    /// The (min, max) of a float type.
     pub fn number(self) -> Option<(f64, f64)> {
         self.find(|one| match one {
-            Type::Number(least, most) => Some((least, most)),
+            Type::Number(min, max) => Some((min, max)),
             Type::Probability => Some((0.0, 1.0)),
             _ => None,
         })
     }
 
-    /// The shortest duration.
+    /// The minimum of a duration type.
     pub fn shortest(self) -> Option<Duration> {
         self.find(|one| match one {
             Type::Duration => Some(Duration::ZERO),
@@ -302,7 +296,7 @@ impl Type {
         })
     }
 
-    /// The words of which it is one.
+    /// The allowed strings of a [`Type::Word`].
     pub fn words(self) -> Option<&'static [&'static str]> {
         self.find(|one| match one {
             Type::Word(words) => Some(words),
@@ -310,7 +304,7 @@ impl Type {
         })
     }
 
-    /// What the items of a list are.
+    /// The item type of a list type.
     pub fn items(self) -> Option<Type> {
         self.find(|one| match one {
             Type::List(item) | Type::NonEmpty(item) => Some(*item),
@@ -320,7 +314,7 @@ impl Type {
         })
     }
 
-    /// The section of a table, or of the tables of a list.
+    /// The section that describes a table, or the tables of a list.
     pub fn section(self) -> Option<&'static Section> {
         self.find(|one| match one {
             Type::Table(section) | Type::Tables(section) | Type::NonEmptyTables(section) => Some(section),
@@ -329,15 +323,15 @@ impl Type {
         })
     }
 
-    /// Whether it is a single value: no list and no table.
-    pub fn is_plain(self) -> bool {
+    /// Whether this is a scalar type, rather than a list or a table.
+    pub fn is_scalar(self) -> bool {
         self.items().is_none()
             && self.section().is_none()
             && self.settings().is_none()
             && !matches!(self, Type::Strings | Type::GroupConfigs)
     }
 
-    /// The settings of a table of them.
+    /// The declaration of a [`Type::Settings`] table.
     pub fn settings(self) -> Option<&'static Settings> {
         self.find(|one| match one {
             Type::Settings(settings) => Some(settings),
@@ -345,7 +339,7 @@ impl Type {
         })
     }
 
-    /// Each that it may be, in words.
+    /// Describes each alternative of this type for users.
     pub fn choices(self) -> Vec<String> {
         match self {
             Type::Word(words) => words.iter().map(|word| format!("`{word}`")).collect(),
@@ -354,7 +348,7 @@ impl Type {
         }
     }
 
-    /// Several of them, in words: `strings`.
+    /// The plural description of this type, such as `strings`.
     fn plural(self) -> String {
         match self {
             Type::String => "strings".to_owned(),
@@ -369,7 +363,7 @@ impl Type {
 }
 
 impl Display for Type {
-    /// In words, as `explain` says it: `list of strings`, `whole number, 1 to 100`.
+    /// Describes the type as `explain` shows it: `list of strings`, `whole number, 1 to 100`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
             Type::String => f.write_str("string"),
@@ -382,24 +376,24 @@ impl Display for Type {
             Type::Target => f.write_str("target"),
             Type::Measured => f.write_str("string such as `lag(billing)`"),
             Type::Boolean => f.write_str("true or false"),
-            Type::Whole(least, u64::MAX) => write!(f, "whole number of at least {}", show_count(least)),
-            Type::Whole(least, most) => {
-                let (least, most) = (show_count(least), show_count(most));
-                write!(f, "whole number, {least} to {most}")
+            Type::Whole(min, u64::MAX) => write!(f, "whole number of at least {}", show_count(min)),
+            Type::Whole(min, max) => {
+                let (min, max) = (show_count(min), show_count(max));
+                write!(f, "whole number, {min} to {max}")
             }
-            Type::Signed(least, most) => {
-                let [least, most] = [least, most].map(show_signed);
-                write!(f, "whole number, {least} to {most}")
+            Type::Signed(min, max) => {
+                let [min, max] = [min, max].map(show_signed);
+                write!(f, "whole number, {min} to {max}")
             }
-            Type::Number(least, f64::MAX) => write!(f, "number of at least {least}"),
-            Type::Number(least, most) => write!(f, "number, {least} to {}", show_count(most as u64)),
+            Type::Number(min, f64::MAX) => write!(f, "number of at least {min}"),
+            Type::Number(min, max) => write!(f, "number, {min} to {}", show_count(max as u64)),
             Type::Probability => f.write_str("probability, 0 to 1"),
             Type::Duration => f.write_str("duration"),
             Type::PositiveDuration => f.write_str("duration above zero"),
             Type::SignedDuration => f.write_str("duration, with `-` before it if it goes back"),
             Type::Nanoseconds => f.write_str("duration of at most a second"),
-            Type::Bytes(least, u64::MAX) => write!(f, "bytes, at least {}", show_count(least)),
-            Type::Bytes(least, most) => write!(f, "bytes, {} to {}", show_count(least), show_count(most)),
+            Type::Bytes(min, u64::MAX) => write!(f, "bytes, at least {}", show_count(min)),
+            Type::Bytes(min, max) => write!(f, "bytes, {} to {}", show_count(min), show_count(max)),
             Type::Bandwidth => f.write_str("bytes a second"),
             Type::List(item) => write!(f, "list of {}", item.plural()),
             Type::NonEmpty(item) => write!(f, "list of {}, at least one", item.plural()),
@@ -414,7 +408,7 @@ impl Display for Type {
     }
 }
 
-/// `a, b or c`
+/// Joins alternatives as `a, b or c`.
 pub fn one_of(mut words: Vec<String>) -> String {
     let last = words.pop().unwrap_or_default();
     if words.is_empty() {

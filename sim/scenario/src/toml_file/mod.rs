@@ -1,6 +1,6 @@
-//! TOML files by tables of keys: [`keys`] says which keys there are and what they take, and [`section`] binds them to the
-//! fields of a struct. [`reader`] reads values with their places, [`sources`] and [`overlay`] put a file and those that it
-//! includes together, [`error`] shows what is wrong with them, and [`writer`] writes them.
+//! Reads and writes TOML files from declarations of their keys. [`keys`] declares the keys and their types, and
+//! [`section`] binds them to the fields of a struct. [`reader`] reads values with their source spans, [`sources`] and
+//! [`overlay`] merge a file with the files that it includes, [`error`] renders problems, and [`writer`] writes files.
 
 pub mod assignment;
 pub(crate) mod dotted;
@@ -15,13 +15,14 @@ pub mod keys;
 pub mod libraries;
 pub mod overlay;
 pub mod reader;
-pub mod remark;
 pub mod section;
+pub mod setting_note;
 mod setting_value;
 pub mod settings;
 pub mod sources;
 mod translation;
 pub mod writer;
 
-/// The size of the largest scenario file that is read. An import of a large cluster has a line for each topic and group.
-pub const MOST_BYTES: u64 = 8 << 20;
+/// The size limit of a scenario file. It is generous because an import of a large cluster has a line for each topic and
+/// group.
+pub const MAX_FILE_BYTES: u64 = 8 << 20;

@@ -1,4 +1,4 @@
-//! One document over another: a file that includes another says only what is different.
+//! Merges a document with one that it includes, so that the including file only needs to state the differences.
 
 use toml::Spanned;
 use toml::de::{DeArray, DeTable, DeValue};
@@ -6,8 +6,8 @@ use toml::de::{DeArray, DeTable, DeValue};
 use super::draws::is_draw;
 use super::keys::{Section, Type};
 
-/// Lays a document over one that it includes, key by key. Tables of a list are one if they have the same name, and stand
-/// one behind the other otherwise; an empty list takes away what the other has.
+/// Merges `above` over the included document `below`, key by key. In a list, tables with the same name are merged and
+/// the others are appended. An empty list in `above` clears the list in `below`.
 pub fn overlay<'i>(mut below: DeTable<'i>, above: DeTable<'i>, section: Option<&'static Section>) -> DeTable<'i> {
     for (key, value) in above {
         let takes = section
@@ -40,12 +40,12 @@ fn is_table(value: &Spanned<DeValue<'_>>) -> bool {
     value.get_ref().is_table()
 }
 
-/// The tables of both lists.
+/// Merges two lists of tables by name.
 fn join<'i>(mut below: DeArray<'i>, above: &DeArray<'i>, takes: Option<Type>) -> DeArray<'i> {
     let name = |table: &Spanned<DeValue<'i>>| Some(table.get_ref().get("name")?.get_ref().as_str()?.to_owned());
     for table in above.iter() {
-        let is_it = |old: &&mut Spanned<DeValue<'i>>| name(old).is_some() && name(old) == name(table);
-        match below.iter_mut().find(is_it) {
+        let has_same_name = |old: &&mut Spanned<DeValue<'i>>| name(old).is_some() && name(old) == name(table);
+        match below.iter_mut().find(has_same_name) {
             Some(old) => *old = over(old.clone(), table.clone(), takes),
             None => below.push(table.clone()),
         }

@@ -1,8 +1,8 @@
-//! A table of a file and the struct that it stands for, declared together: each key is written down once.
+//! Declares a TOML table and its Rust struct together, so that each key is written down only once.
 //!
-//! [`section!`] makes the struct, its [`Section`](super::keys::Section) (for `explain` and the JSON Schema), its reader and its
-//! writer. A field is read and written as its Rust type and its key's [`Type`] say ([`Field`]), unless it names another
-//! [`Binding`].
+//! [`section!`] generates the struct, its [`Section`](super::keys::Section) (for `explain` and the JSON Schema), its
+//! reader and its writer. By default, a field is read and written according to its Rust type ([`Field`]) and its key's
+//! [`Type`]. A field can name another [`Binding`] instead.
 
 use core::time::Duration;
 
@@ -26,9 +26,9 @@ use super::writer::{self, Written};
 /// }
 /// ```
 ///
-/// A field has any number of keys, whose meanings are its documentation. Its binding, behind `=>`, may use the fields before
-/// it and the arguments behind the struct's name, which `read` and `write` take. `also` lists keys that others read.
-/// `writer` gives `write` another name, for a struct that has a trait method of that name.
+/// A field has any number of keys, whose help texts become its documentation. Its binding, after `=>`, may use earlier
+/// fields and the arguments after the struct's name, which `read` and `write` take. `also` lists keys that other code
+/// reads. `writer` renames `write`, for a struct that has a trait method of that name.
 macro_rules! section {
     (
         $(#[$doc:meta])*
@@ -61,13 +61,13 @@ macro_rules! section {
         };
 
         impl $struct {
-            /// After a mistake, which the table keeps, a default stands in.
+            /// Reads the struct. An invalid value is recorded as a problem in `table` and replaced by a default.
             pub(crate) fn read(table: &$crate::toml_file::reader::Table<'_> $($(, $argument: $of)+)?) -> $struct {
                 $(let $field: $type = section!(@binding $($binding)?).read(table, &[$($key),*]);)+
                 $struct { $($field),+ }
             }
 
-            /// The value of an empty table. The caller sets the fields of required keys.
+            /// The result of reading an empty table. The caller must set the fields of required keys.
             pub fn blank($($($argument: $of),+)?) -> $struct {
                 let notes = $crate::toml_file::reader::Notes::default();
                 let empty = toml::de::DeTable::default();
@@ -99,9 +99,9 @@ macro_rules! section {
 }
 pub(crate) use section;
 
-/// The struct of a section.
+/// Implemented by the structs that `section!` generates.
 pub trait Fields {
-    /// What was read from `table`, with the fields of `base` in place of defaults.
+    /// Returns `self`, which was read from `table`, with the fields that the table omits taken from `base`.
     fn over(self, base: Self, table: &Table<'_>) -> Self;
 }
 
@@ -125,7 +125,7 @@ impl<'a, T: 'a> Binding<'a, T> {
         Binding { read, write }
     }
 
-    /// The same with a default that depends on other keys.
+    /// Adds a default that depends on other keys.
     pub fn or(self, default: T) -> Binding<'a, T> {
         let Binding { read, write } = self;
         let read = |table: &Table<'_>, names: Names| match table.given(names).is_empty() {
@@ -135,7 +135,7 @@ impl<'a, T: 'a> Binding<'a, T> {
         Binding::new(read, write)
     }
 
-    /// The same for a field that holds more than its keys say.
+    /// Transforms the field after reading and before writing, for a field that holds more than its keys specify.
     pub fn map(self, after_read: impl FnOnce(T) -> T + 'a, before_write: impl FnOnce(&T) -> T + 'a) -> Binding<'a, T> {
         let Binding { read, write } = self;
         Binding::new(
@@ -144,8 +144,8 @@ impl<'a, T: 'a> Binding<'a, T> {
         )
     }
 
-    /// The same for a field that changes the defaults of the earlier keys `others` whenever it `applies`. Concise text then keeps
-    /// them.
+    /// For a field that changes the defaults of the earlier keys `others`. Whenever `applies` is true, concise output
+    /// writes those keys even if they have their default values.
     pub(crate) fn keeping(self, others: Names, applies: impl FnOnce(&T) -> bool + 'a) -> Binding<'a, T> {
         let Binding { read, write } = self;
         Binding::new(read, move |field, written, names| {
@@ -156,18 +156,16 @@ impl<'a, T: 'a> Binding<'a, T> {
         })
     }
 
-    /// Reads the field whose keys have these names.
     pub fn read(self, table: &Table<'_>, names: Names) -> T {
         (self.read)(table, names)
     }
 
-    /// Writes it.
     pub fn write(self, field: &T, written: &mut Written, names: Names) {
         (self.write)(field, written, names);
     }
 }
 
-/// One key, read and written as its type says.
+/// Binds one key, read and written according to its type.
 pub fn plain<'a, T: Field + 'a>() -> Binding<'a, T> {
     Binding::new(
         |table, names| given_or_default(table, names[0], T::read).unwrap_or_default(),
@@ -175,7 +173,7 @@ pub fn plain<'a, T: Field + 'a>() -> Binding<'a, T> {
     )
 }
 
-/// One key with a reader and a writer of its own. It is left out where `write` gives nothing.
+/// Binds one key with a custom reader and writer. The key is omitted if `write` returns `None`.
 pub fn value<'a, T: Default + 'a>(
     read: impl Fn(&Value<'_>) -> Option<T> + 'a,
     write: impl FnOnce(&T) -> Option<String> + 'a,
@@ -186,7 +184,7 @@ pub fn value<'a, T: Default + 'a>(
     )
 }
 
-/// A list of strings, which is left out if it is empty.
+/// Binds a list of strings, which is omitted if empty.
 pub(crate) fn strings<'a>() -> Binding<'a, Vec<String>> {
     value(
         |value| value.texts(),
@@ -194,12 +192,12 @@ pub(crate) fn strings<'a>() -> Binding<'a, Vec<String>> {
     )
 }
 
-/// A truth value, which is left out if it is false.
+/// Binds a boolean, which is omitted if false.
 pub(crate) fn flag<'a>() -> Binding<'a, bool> {
     value(bool::read, |is_set| is_set.then(|| true.to_string()))
 }
 
-/// Keys that depend on each other: `read` and `write` have the whole table.
+/// Binds keys that depend on each other. `read` and `write` get the whole table.
 pub fn together<'a, T: Default + 'a>(
     read: impl FnOnce(&Table<'_>) -> Option<T> + 'a,
     write: impl FnOnce(&T, &mut Written) + 'a,
@@ -210,12 +208,12 @@ pub fn together<'a, T: Default + 'a>(
     )
 }
 
-/// No key: the field follows from others.
+/// Binds a field that has no key and is computed from other fields.
 pub fn derived<'a, T: 'a>(field: T) -> Binding<'a, T> {
     Binding::new(|_, _| field, |_, _, _| ())
 }
 
-/// A table that may be left out, and has its defaults then.
+/// Binds a subtable that takes its defaults if omitted.
 pub fn table<'a, T: 'a>(read: impl Fn(&Table<'_>) -> T + 'a, write: impl FnOnce(&T) -> Written + 'a) -> Binding<'a, T> {
     Binding::new(
         move |table, names| table.or_default(names[0], |value| Some(read(&value.table()?))),
@@ -223,7 +221,7 @@ pub fn table<'a, T: 'a>(read: impl Fn(&Table<'_>) -> T + 'a, write: impl FnOnce(
     )
 }
 
-/// A table that may be left out, and is none then.
+/// Binds a subtable that is `None` if omitted.
 pub fn optional<'a, T: 'a>(
     read: impl FnOnce(&Table<'_>) -> T + 'a,
     write: impl FnOnce(&T) -> Written + 'a,
@@ -238,7 +236,7 @@ pub fn optional<'a, T: 'a>(
     )
 }
 
-/// A list of tables. Those are left out for which `read` gives nothing, after a mistake.
+/// Binds a list of tables. Invalid tables, for which `read` returns `None`, are skipped.
 pub fn tables<'a, T: 'a>(
     read: impl Fn(&Table<'_>) -> Option<T> + 'a,
     write: impl Fn(&T) -> Written + 'a,
@@ -250,13 +248,13 @@ pub fn tables<'a, T: 'a>(
     )
 }
 
-/// A table of Kafka's settings. It is read over `base`, and only what differs from that is written. A client's table is read
-/// over its library's defaults, and written in that library's names.
+/// Binds a table of Kafka settings. It is read on top of `base`, and only the differences from `base` are written. A
+/// client's table is read on top of its library's defaults, and written with that library's setting names.
 pub fn settings<'a, T: KafkaSettings + 'a>(base: T) -> Binding<'a, T> {
     settings_stating(base, None)
 }
 
-/// The same, and Java's setting `stated` is written even if it has its default.
+/// Like [`settings`], but always writes the setting `stated` (a Java name), even if it has its default value.
 pub(crate) fn settings_stating<'a, T: KafkaSettings + 'a>(base: T, stated: Option<&'static str>) -> Binding<'a, T> {
     let unchanged = base.clone();
     let library_of = |config: &T| config.client().map_or(Library::Java, |(_, library)| library);
@@ -281,13 +279,14 @@ pub(crate) fn settings_stating<'a, T: KafkaSettings + 'a>(base: T, stated: Optio
         let mut changed = writer::changed(field, &field.clone().completed(&keys));
         changed.extend(writer::changed(field, &unchanged));
         if let Some(key) = stated {
-            changed.extend(libraries::spell(field, key).map(|(name, value)| (name.to_owned(), value)));
+            changed.extend(libraries::to_native(field, key).map(|(name, value)| (name.to_owned(), value)));
         }
         written.put(names[0], writer::settings(&changed));
     })
 }
 
-/// The value of a key, or its default. None if it has neither, which is a mistake of a required one.
+/// Reads a key's value, or its default. Returns `None` if there is neither, and records a problem if the key is
+/// required.
 fn given_or_default<T>(table: &Table<'_>, name: &str, read: impl Fn(&Value<'_>) -> Option<T>) -> Option<T> {
     let Key { default, .. } = table.key(name);
     match default {
@@ -297,12 +296,12 @@ fn given_or_default<T>(table: &Table<'_>, name: &str, read: impl Fn(&Value<'_>) 
     }
 }
 
-/// What a single key can hold.
+/// A type that can be read from and written to a single key.
 pub trait Field: Default {
-    /// None after a mistake.
+    /// Returns `None` if the value is invalid, after recording a problem.
     fn read(value: &Value<'_>) -> Option<Self>;
 
-    /// As it stands behind a key of this type; none if the key is left out.
+    /// Formats the value as TOML for a key of type `takes`. `None` omits the key.
     fn write(&self, takes: Type) -> Option<String>;
 }
 
@@ -326,7 +325,7 @@ impl Field for String {
     }
 }
 
-/// One of the words that its key lists.
+/// One of the strings that the key's [`Type::Word`] allows.
 impl Field for &'static str {
     fn read(value: &Value<'_>) -> Option<Self> {
         value.word()
@@ -415,8 +414,8 @@ mod tests {
             key("flow", Bandwidth, Words("none"), "how much passes");
     }
 
-    /// What is written of what is read, or the mistakes.
-    fn again(text: &str) -> String {
+    /// Reads `text` and writes it back, or returns the error messages.
+    fn round_trip(text: &str) -> String {
         let (notes, document) = (Notes::default(), DeTable::parse(text).expect("it is TOML"));
         let pump = Pump::read(&Table::top(&notes, document.get_ref(), &PUMP), 5);
         let problems: Vec<String> = notes.finish().0.into_iter().map(|problem| problem.message).collect();
@@ -454,7 +453,7 @@ mod tests {
             ),
             ("stages = 10", "`name` is missing; `stages` cannot be 10"),
         ] {
-            assert_eq!(again(text), expected, "{text}");
+            assert_eq!(round_trip(text), expected, "{text}");
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Kafka's settings as a scenario file knows them: where which may stand, and what Kafka itself derives or refuses.
+//! Kafka's settings in a scenario file: which table takes which settings, their bounds, and the values that Kafka
+//! derives or rejects.
 
 use broker_core::config::{
     AcksSetting, BrokerConfig, ConsumerConfig, Library, ProducerConfig, Setting, SettingType, TopicConfig,
@@ -15,15 +16,14 @@ use super::keys::{Type, one_of};
 /// A table of Kafka settings in a scenario file.
 #[derive(Debug)]
 pub struct SettingsSection {
-    /// Where it stands: `producers.config`.
-    pub place: &'static str,
-    /// The kind of its keys.
+    /// The table's path in the file, such as `producers.config`.
+    pub path: &'static str,
     pub kind: Kind,
-    /// Whose settings they are.
-    pub whose: &'static str,
-    /// Every key that is modelled.
+    /// What the settings configure, for messages: "a topic".
+    pub owner: &'static str,
+    /// All modelled settings.
     pub settings: &'static [Setting],
-    /// Key and default; without those that are unset by default.
+    /// The default of each setting. Settings that are unset by default are absent.
     pub defaults: toml::Table,
 }
 
@@ -33,18 +33,18 @@ impl SettingsSection {
         self.settings.iter().find(|setting| setting.key == key)
     }
 
-    /// Whether it is a setting of these, modelled or not.
+    /// Whether `key` is a setting of this kind, modelled or not.
     pub fn has(&self, key: &str) -> bool {
         self.kind.has(key)
     }
 
-    /// The default of a key as it would stand in a file; none if it is unset.
+    /// The default of `key` as TOML text, or `None` if it is unset by default.
     pub fn default_of(&self, key: &str) -> Option<String> {
         self.defaults.get(key).map(Value::to_string)
     }
 }
 
-/// What there is to say about a key besides its meaning.
+/// Extra help text for a setting, beyond its description.
 pub fn note_of(key: &str) -> Option<&'static str> {
     match key {
         "auto.offset.reset" => Some(
@@ -104,16 +104,16 @@ pub fn note_of(key: &str) -> Option<&'static str> {
     }
 }
 
-/// In what a whole number counts; none for other types.
+/// The unit of an integer setting. `None` for other types.
 pub fn unit_of(setting: &Setting) -> Option<&'static str> {
-    let (SettingType::Whole(_) | SettingType::Limit) = setting.takes else {
+    let (SettingType::Integer(_) | SettingType::Limit) = setting.takes else {
         return None;
     };
     let units = UNITS.iter().filter(|(end, _)| setting.key.ends_with(end));
     units.map(|(_, unit)| *unit).next()
 }
 
-/// The ends of keys, with what their numbers count.
+/// Key suffixes, each with the unit that it implies.
 const UNITS: [(&str, &str); 26] = [
     (".version", "feature level"),
     (".ms", "ms"),
@@ -143,13 +143,13 @@ const UNITS: [(&str, &str); 26] = [
     (".sessions", "sessions"),
 ];
 
-/// What a setting takes, in words.
-pub fn type_in_words(setting: &Setting) -> String {
+/// Describes the values that a setting accepts.
+pub fn describe_type(setting: &Setting) -> String {
     match setting.takes {
-        SettingType::Whole(_) => {
+        SettingType::Integer(_) => {
             let kind = Kind::ALL.into_iter().find(|kind| kind.modelled().contains(setting));
-            let (least, most) = kind.map_or_else(|| bounds(setting), |kind| deployable_bounds(kind, setting.key));
-            Type::Whole(least, most).to_string()
+            let (min, max) = kind.map_or_else(|| bounds(setting), |kind| deployable_bounds(kind, setting.key));
+            Type::Whole(min, max).to_string()
         }
         SettingType::Limit => "whole number, or -1 for no limit".to_owned(),
         SettingType::Ratio => "number from 0 to 1".to_owned(),
@@ -165,28 +165,28 @@ pub fn type_in_words(setting: &Setting) -> String {
     }
 }
 
-/// The least and the most of a whole number, as Kafka has them.
+/// The (min, max) of an integer setting, as in Kafka.
 pub fn bounds(setting: &Setting) -> (u64, u64) {
-    let least = AT_LEAST.iter().find(|(key, _)| *key == setting.key);
-    let most = match setting.takes {
-        SettingType::Whole(most) => most,
+    let min = MINIMUMS.iter().find(|(key, _)| *key == setting.key);
+    let max = match setting.takes {
+        SettingType::Integer(max) => max,
         _ => u64::MAX,
     };
-    let most = match INTS.contains(&setting.key) {
-        true => most.min(i32::MAX.unsigned_abs().into()),
-        false => most,
+    let max = match INTS.contains(&setting.key) {
+        true => max.min(i32::MAX.unsigned_abs().into()),
+        false => max,
     };
-    (least.map_or(0, |(_, least)| least.unsigned_abs()), most)
+    (min.map_or(0, |(_, min)| min.unsigned_abs()), max)
 }
 
-/// All of them.
+/// The section of each [`Kind`].
 pub fn settings_sections() -> [SettingsSection; 4] {
     Kind::ALL.map(section)
 }
 
-/// The settings of one kind, where they stand first.
+/// The section for `kind`. If several tables take these settings, it has the path of the first.
 pub fn section(kind: Kind) -> SettingsSection {
-    let (place, whose, defaults) = match kind {
+    let (path, owner, defaults) = match kind {
         Kind::Broker => (
             "cluster.config",
             "a node",
@@ -209,9 +209,9 @@ pub fn section(kind: Kind) -> SettingsSection {
         ),
     };
     SettingsSection {
-        place,
+        path,
         kind,
-        whose,
+        owner,
         settings: kind.modelled(),
         defaults: defaults.expect("settings are numbers, texts and truth values"),
     }
@@ -222,17 +222,17 @@ pub trait KafkaSettings: Clone + Serialize + DeserializeOwned {
     /// Every key that a file may set.
     const KEYS: &'static [&'static str];
 
-    /// With what Kafka derives from the settings that are `given`.
+    /// Fills in the settings that Kafka derives from others. `given` lists the keys that were set explicitly.
     fn completed(self, _given: &[String]) -> Self {
         self
     }
 
-    /// These settings, if they are a client's.
+    /// `Some` if these are the settings of a producer or consumer.
     fn as_client(&self) -> Option<Client<'_>> {
         None
     }
 
-    /// The kind and the library of that client.
+    /// The client's kind and library, if these are a client's settings.
     fn client(&self) -> Option<(Kind, Library)> {
         Some(match self.as_client()? {
             Client::Producer(config) => (Kind::Producer, config.trial_client),
@@ -244,9 +244,7 @@ pub trait KafkaSettings: Clone + Serialize + DeserializeOwned {
 /// The settings of a client.
 #[derive(Clone, Copy)]
 pub enum Client<'a> {
-    /// Those of a producer.
     Producer(&'a ProducerConfig),
-    /// Those of a consumer.
     Consumer(&'a ConsumerConfig),
 }
 
@@ -280,17 +278,17 @@ impl KafkaSettings for ProducerConfig {
         Some(Client::Producer(self))
     }
 
-    /// As Kafka's `ProducerConfig.postProcessParsedConfig` does: a producer that asks for less than `acks=all`, for no
-    /// retries, or for more than five requests in flight is not idempotent unless it says so (and then it is refused), and a
-    /// `delivery.timeout.ms` that nobody set is raised to `linger.ms + request.timeout.ms`.
+    /// Mirrors Kafka's `ProducerConfig.postProcessParsedConfig`. Idempotence is turned off by `acks` below `all`, by no
+    /// retries, or by more than five requests in flight, unless it was enabled explicitly, in which case the config is
+    /// rejected. An unset `delivery.timeout.ms` is raised to `linger.ms + request.timeout.ms`.
     fn completed(mut self, given: &[String]) -> ProducerConfig {
         let is_given = |key: &str| given.iter().any(|name| name == key);
         if !is_given("enable.idempotence") && idempotence_conflict(&self).is_some() {
             self.enable_idempotence = false;
         }
         if !is_given("delivery.timeout.ms") {
-            let least = self.linger_ms.saturating_add(self.request_timeout_ms);
-            self.delivery_timeout_ms = self.delivery_timeout_ms.max(least);
+            let min = self.linger_ms.saturating_add(self.request_timeout_ms);
+            self.delivery_timeout_ms = self.delivery_timeout_ms.max(min);
         }
         if has_fixed_backoff(given) {
             self.reconnect_backoff_max_ms = self.reconnect_backoff_ms;
@@ -299,18 +297,19 @@ impl KafkaSettings for ProducerConfig {
     }
 }
 
-/// Kafka's clients back off exponentially only if they set both of these or neither.
+/// Kafka's clients use a fixed backoff if `reconnect.backoff.ms` is set without `reconnect.backoff.max.ms`.
 fn has_fixed_backoff(given: &[String]) -> bool {
     let is_given = |key: &str| given.iter().any(|name| name == key);
     is_given("reconnect.backoff.ms") && !is_given("reconnect.backoff.max.ms")
 }
 
-/// Whether a setting is a list to Kafka. Trial has a word for each list of cleanup policies.
+/// Whether Kafka defines the setting as a list. This includes `cleanup.policy`, which Trial models as an enum of the
+/// possible lists.
 pub(crate) fn takes_list(setting: &Setting) -> bool {
     setting.takes == SettingType::List || setting.key.ends_with("cleanup.policy")
 }
 
-/// Key and reason why a producer of these settings cannot be idempotent.
+/// The key that prevents this producer from being idempotent, if any, and the reason.
 pub fn idempotence_conflict(config: &ProducerConfig) -> Option<(&'static str, &'static str)> {
     if config.acks != AcksSetting::All {
         return Some(("acks", "an idempotent producer needs `acks = \"all\"`"));
@@ -325,31 +324,31 @@ pub fn idempotence_conflict(config: &ProducerConfig) -> Option<(&'static str, &'
     None
 }
 
-/// The narrower of Kafka's and Trial's bounds, so that no message suggests a value that either refuses.
+/// The intersection of Kafka's and Trial's bounds, so that no message suggests a value that either rejects.
 fn deployable_bounds(kind: Kind, key: &str) -> (u64, u64) {
     let range = KAFKA.get(kind, key).and_then(|definition| definition.range.clone());
-    let (least, most) = range.map_or((0, i64::MAX), |range| range.into_inner());
-    let (own_least, own_most) = kind.setting(key).map_or((0, u64::MAX), bounds);
+    let (min, max) = range.map_or((0, i64::MAX), |range| range.into_inner());
+    let (trial_min, trial_max) = kind.setting(key).map_or((0, u64::MAX), bounds);
     (
-        own_least.max(least.max(0).unsigned_abs()),
-        own_most.min(most.unsigned_abs()),
+        trial_min.max(min.max(0).unsigned_abs()),
+        trial_max.min(max.unsigned_abs()),
     )
 }
 
-/// The bound that `value` violates, in words.
+/// Describes the bound that `value` violates.
 pub(crate) fn deployable(kind: Kind, key: &str, value: i64) -> String {
-    let (least, most) = deployable_bounds(kind, key);
+    let (min, max) = deployable_bounds(kind, key);
     match key.strip_prefix("group.consumer.") {
         Some(timer @ ("session.timeout.ms" | "heartbeat.interval.ms")) => {
             format!("a value from `group.consumer.min.{timer}` to `group.consumer.max.{timer}`")
         }
-        _ if value < least.cast_signed() => format!("at least {}", show_count(least)),
-        _ => format!("at most {}", show_count(most)),
+        _ if value < min.cast_signed() => format!("at least {}", show_count(min)),
+        _ => format!("at most {}", show_count(max)),
     }
 }
 
-/// The least value of settings that cannot be zero.
-const AT_LEAST: &[(&str, i64)] = &[
+/// The minimum of each setting that cannot be zero.
+const MINIMUMS: &[(&str, i64)] = &[
     ("replica.lag.time.max.ms", 1),
     ("replica.fetch.max.bytes", 1),
     ("replica.fetch.response.max.bytes", 1),
@@ -431,7 +430,7 @@ const AT_LEAST: &[(&str, i64)] = &[
     ("share.coordinator.state.topic.segment.bytes", 1_024),
 ];
 
-/// Kafka's settings of type INT, whose values end at 2,147,483,647.
+/// Kafka's settings of type INT, whose maximum is 2,147,483,647.
 const INTS: &[&str] = &[
     "add.partitions.to.txn.retry.backoff.max.ms",
     "add.partitions.to.txn.retry.backoff.ms",
@@ -501,17 +500,18 @@ const INTS: &[&str] = &[
     "transactional.id.expiration.ms",
 ];
 
-/// The settings that are above what Kafka's INT can be.
+/// The INT settings whose values exceed `i32::MAX`.
 pub fn too_large<T: serde::Serialize>(config: &T) -> Vec<&'static str> {
     OutOfBounds::of(config).too_large
 }
 
-/// The settings that are below the least value that they can have, with that value.
+/// The settings that are below their minimum, each with that minimum.
 pub fn too_small<T: serde::Serialize>(config: &T) -> Vec<(&'static str, i64)> {
     OutOfBounds::of(config).too_small
 }
 
-/// What [`too_small`] and [`too_large`] find, in one pass: this runs for every seed of a file with draws.
+/// The results of [`too_small`] and [`too_large`]. They are computed in one pass, because this runs for every seed of a
+/// file with draws.
 pub(crate) struct OutOfBounds {
     pub too_small: Vec<(&'static str, i64)>,
     pub too_large: Vec<&'static str>,
@@ -524,14 +524,14 @@ impl OutOfBounds {
             .iter()
             .filter_map(|(key, value)| Some((key.as_str(), value.as_integer()?)));
         // Few values are outside the range that every setting accepts, and only those need to be looked up.
-        let least = AT_LEAST.iter().map(|(_, least)| *least).max().unwrap_or(0);
+        let min = MINIMUMS.iter().map(|(_, min)| *min).max().unwrap_or(0);
         let (small, large): (Vec<_>, Vec<_>) = numbers
-            .filter(|(_, value)| !(least..=i64::from(i32::MAX)).contains(value))
-            .partition(|(_, value)| *value < least);
-        let is_below = |(key, least): &(&str, i64)| small.iter().any(|(name, value)| value < least && name == key);
+            .filter(|(_, value)| !(min..=i64::from(i32::MAX)).contains(value))
+            .partition(|(_, value)| *value < min);
+        let is_below = |(key, min): &(&str, i64)| small.iter().any(|(name, value)| value < min && name == key);
         let is_above = |key: &&str| large.iter().any(|(name, _)| name == key);
         OutOfBounds {
-            too_small: AT_LEAST.iter().copied().filter(is_below).collect(),
+            too_small: MINIMUMS.iter().copied().filter(is_below).collect(),
             too_large: INTS.iter().copied().filter(is_above).collect(),
         }
     }
@@ -578,9 +578,9 @@ mod tests {
     #[test]
     fn whole_numbers_have_a_unit() {
         for setting in settings_sections().iter().flat_map(|section| section.settings) {
-            let is_whole = matches!(setting.takes, SettingType::Whole(_));
+            let is_integer = matches!(setting.takes, SettingType::Integer(_));
             let has_unit = unit_of(setting).is_some() || setting.key == "retries";
-            assert!(has_unit || !is_whole, "{} counts what?", setting.key);
+            assert!(has_unit || !is_integer, "{} counts what?", setting.key);
         }
     }
 
@@ -588,11 +588,11 @@ mod tests {
     fn bounds_are_those_of_settings_that_there_are() {
         let sections = settings_sections();
         let known = |key: &&str| sections.iter().any(|section| section.setting(key).is_some());
-        assert!(AT_LEAST.iter().map(|(key, _)| key).all(known));
+        assert!(MINIMUMS.iter().map(|(key, _)| key).all(known));
         assert!(INTS.iter().all(known));
         for setting in sections.iter().flat_map(|section| section.settings) {
-            let (least, most) = bounds(setting);
-            assert!(least < most && !setting.meaning.is_empty(), "{setting:?}");
+            let (min, max) = bounds(setting);
+            assert!(min < max && !setting.meaning.is_empty(), "{setting:?}");
         }
     }
 }

@@ -5,37 +5,37 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::assignment::Assignment;
-use super::excerpt::{excerpt, place};
+use super::excerpt::{excerpt, locate};
 use crate::secrets::in_toml;
 
-/// The texts of a file and of those that it includes, each behind the one that names it.
+/// The texts of a scenario file and of the files that it includes, each after the file that includes it.
 ///
-/// They share one run of places, in bytes: those of an included file begin behind the end of the file before it. So a span
-/// says which file it is in.
+/// All texts share one range of byte offsets: an included file starts after the end of the previous file. A span
+/// therefore also identifies its file.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Sources {
     files: Vec<Source>,
-    /// How many of `files`, at their end, are assignments.
+    /// The number of entries at the end of `files` that are command-line assignments.
     assignments: usize,
-    /// By the place where their names begin.
+    /// Keyed by the offset at which the scenario names the file.
     attachments: BTreeMap<usize, Attachment>,
 }
 
-/// A file of data that one of the texts names.
+/// A data file that the scenario refers to.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Attachment {
-    /// For messages.
+    /// The file's path, for messages.
     pub path: String,
-    /// Its bytes, or why they could not be read.
+    /// The file's bytes, or why they could not be read.
     pub content: Result<Arc<[u8]>, String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct Source {
     path: String,
-    /// Where its places begin.
+    /// The offset of the file's first byte.
     start: usize,
-    /// Its text after `start` bytes of padding, so that the parser's spans need no shifting.
+    /// The file's text after `start` bytes of padding, so that the parser's spans need no shifting.
     text: Arc<str>,
 }
 
@@ -54,7 +54,7 @@ impl Sources {
     /// Adds the file that the last one includes.
     pub fn include(&mut self, path: &str, text: &str) {
         let start = self.files.last().map_or(0, |last| last.text.len() + 1);
-        // One long blank line is a single token for the parser.
+        // Pad with one long blank line, which is a single token for the parser.
         let padding = start
             .checked_sub(1)
             .map_or(String::new(), |blanks| " ".repeat(blanks) + "\n");
@@ -76,22 +76,22 @@ impl Sources {
         self.files.len() - self.assignments
     }
 
-    /// Adds the file whose name begins at this place.
-    pub fn attach(&mut self, place: usize, attachment: Attachment) {
-        self.attachments.insert(place, attachment);
+    /// Adds the data file whose name starts at `offset`.
+    pub fn attach(&mut self, offset: usize, attachment: Attachment) {
+        self.attachments.insert(offset, attachment);
     }
 
-    /// The file whose name begins at this place.
-    pub fn attachment(&self, place: usize) -> Option<&Attachment> {
-        self.attachments.get(&place)
+    /// The data file whose name starts at `offset`.
+    pub fn attachment(&self, offset: usize) -> Option<&Attachment> {
+        self.attachments.get(&offset)
     }
 
-    /// All files of data, in the order of their places.
+    /// All data files, in the order in which the scenario names them.
     pub fn attachments(&self) -> impl Iterator<Item = &Attachment> {
         self.attachments.values()
     }
 
-    /// The path of the file itself.
+    /// The path of the main file.
     pub fn path(&self) -> &str {
         &self.files[0].path
     }
@@ -101,22 +101,22 @@ impl Sources {
         self.files.iter().map(|file| &*file.path)
     }
 
-    /// What the file itself says.
+    /// The text of the main file.
     pub fn text(&self) -> &str {
         &self.files[0].text
     }
 
-    /// What the last of the files says, everything at its place.
+    /// The text of the last file, padded to its start offset.
     pub fn last(&self) -> &str {
         &self.files[self.files.len() - 1].text
     }
 
-    /// The text of each file, in which everything stands at its place.
+    /// The text of each file, padded to its start offset.
     pub fn texts(&self) -> impl DoubleEndedIterator<Item = &str> + ExactSizeIterator {
         self.files.iter().map(|file| &*file.text)
     }
 
-    /// The lines around a place, for people.
+    /// Renders the source lines around `span`.
     pub fn excerpt(&self, span: &Range<usize>, fancy: bool) -> String {
         let Source { path, start, text } = self.file_of(span);
         excerpt(path, &text[*start..], &(span.start - start..span.end - start), fancy)
@@ -136,7 +136,7 @@ impl Sources {
     /// The path, line and column at which a span begins. Lines and columns count from 1.
     pub fn position(&self, span: &Range<usize>) -> (&str, usize, usize) {
         let Source { path, start, text } = self.file_of(span);
-        let (line, before) = place(&text[*start..], span.start - start);
+        let (line, before) = locate(&text[*start..], span.start - start);
         (path, line + 1, before.chars().count() + 1)
     }
 

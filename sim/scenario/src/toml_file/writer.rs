@@ -1,4 +1,4 @@
-//! Writes values and tables as they stand in a TOML file.
+//! Formats values and tables as TOML.
 
 use core::fmt::{self, Display};
 use core::time::Duration;
@@ -7,15 +7,14 @@ use reports::units::{show_duration, show_signed_duration};
 
 use super::keys::{self, Key, Section, Type};
 
-/// A table that is being written. `Display` gives the lines of a file: its values, then each table in it under a header.
+/// A TOML table under construction. `Display` prints its values, then each subtable under a header.
 pub struct Written {
     section: &'static Section,
     values: Vec<Entry>,
-    /// Each with whether it is an item of a list.
+    /// The subtables. The flag is true for an item of an array of tables (`[[name]]`).
     tables: Vec<(Written, bool)>,
 }
 
-/// A key with its value.
 struct Entry {
     key: &'static Key,
     value: String,
@@ -30,7 +29,7 @@ impl Entry {
         }
     }
 
-    /// A table of more than two strings gets a line for each.
+    /// Formats the entry. A table of more than two strings gets one line per string.
     fn lines(&self) -> Vec<String> {
         let name = self.key.name;
         if matches!(self.key.takes, Type::Strings)
@@ -58,7 +57,6 @@ impl Display for Entry {
 }
 
 impl Written {
-    /// An empty table of this section.
     pub fn of(section: &'static Section) -> Written {
         Written {
             section,
@@ -67,9 +65,8 @@ impl Written {
         }
     }
 
-    /// The key of this name.
     pub(super) fn key(&self, name: &str) -> &'static Key {
-        self.section.listed(name)
+        self.section.declared_key(name)
     }
 
     /// Adds a value.
@@ -91,17 +88,17 @@ impl Written {
         }
     }
 
-    /// Adds a table.
+    /// Adds a subtable.
     pub fn table(&mut self, table: Written) {
         self.tables.push((table, false));
     }
 
-    /// Adds a table to a list of them.
+    /// Adds an item to an array of tables.
     pub fn item(&mut self, table: Written) {
         self.tables.push((table, true));
     }
 
-    /// Its values as one: `{ a = 1, b = 2 }`.
+    /// Formats the values as an inline table: `{ a = 1, b = 2 }`.
     pub fn inline(&self) -> String {
         inline(self.values.iter().map(Entry::to_string))
     }
@@ -121,7 +118,7 @@ impl Written {
         }
     }
 
-    /// The lines for a file that people edit: with comments, and without defaults or empty tables.
+    /// Formats the table for a file that people edit: with comments, and without defaults or empty tables.
     pub fn concise(&self) -> String {
         let mut text = String::new();
         for entry in &self.values {
@@ -144,7 +141,7 @@ impl Written {
         text
     }
 
-    /// [`Written::concise`] below the header of an item of a list.
+    /// Like [`Written::concise`], with a `[[name]]` header.
     pub fn concise_item(&self) -> String {
         format!("[[{}]]\n{}", self.section.name, self.concise())
     }
@@ -167,43 +164,41 @@ pub fn commented(lines: &str) -> String {
     lines.lines().flat_map(|line| ["# ", line, "\n"]).collect()
 }
 
-/// A string.
+/// Formats a TOML string.
 pub fn text(text: &str) -> String {
     toml::Value::String(text.to_owned()).to_string()
 }
 
-/// A string on one line, as keys and inline tables need it.
+/// Formats a single-line TOML string, as keys and inline tables require.
 pub fn quoted(text: &str) -> String {
     // JSON's escapes are a subset of TOML's, but JSON does not escape DEL.
     serde_json::Value::from(text).to_string().replace('\x7f', "\\u007f")
 }
 
-/// A length of time.
 pub fn duration(duration: Duration) -> String {
     format!("\"{}\"", show_duration(duration))
 }
 
-/// A length of time that may go back, in nanoseconds.
+/// Formats a duration that may be negative.
 pub fn signed_duration(nanos: i64) -> String {
     format!("\"{}\"", show_signed_duration(nanos))
 }
 
-/// A number, with a point or an exponent, so that it is a float for every reader of TOML.
+/// Formats a number with a decimal point or an exponent, so that every TOML parser reads it as a float.
 pub fn float(number: f64) -> String {
     format!("{number:?}")
 }
 
-/// A list.
 pub fn list(items: impl Iterator<Item = String>) -> String {
     format!("[{}]", items.collect::<Vec<_>>().join(", "))
 }
 
-/// A list of strings.
+/// Formats a list of strings.
 pub fn texts(texts: &[String]) -> String {
     list(texts.iter().map(|one| text(one)))
 }
 
-/// A table of entries such as `a = 1`.
+/// Formats an inline table from entries such as `a = 1`.
 pub fn inline(entries: impl Iterator<Item = String>) -> String {
     match &entries.collect::<Vec<_>>()[..] {
         [] => "{}".to_owned(),
@@ -211,7 +206,7 @@ pub fn inline(entries: impl Iterator<Item = String>) -> String {
     }
 }
 
-/// A table of strings by name, unless it is empty.
+/// Formats an inline table of strings. Returns `None` if it is empty.
 pub(crate) fn named(entries: &[(String, impl ToString)]) -> Option<String> {
     let written = entries
         .iter()
@@ -219,15 +214,15 @@ pub(crate) fn named(entries: &[(String, impl ToString)]) -> Option<String> {
     (!entries.is_empty()).then(|| inline(written))
 }
 
-/// A table of those of Kafka's settings that differ from `base`.
+/// Formats the Kafka settings that differ from `base` as an inline table.
 ///
 /// # Panics
-/// When they are not numbers, texts and truth values.
+/// If the settings do not serialize to a TOML table.
 pub fn differences<T: serde::Serialize>(settings: &T, base: &T) -> String {
     self::settings(&changed(settings, base))
 }
 
-/// Those of Kafka's settings that differ from `base`.
+/// The Kafka settings that differ from `base`.
 pub(super) fn changed<T: serde::Serialize>(settings: &T, base: &T) -> toml::Table {
     let table = |settings| toml::Table::try_from(settings).expect("settings are numbers, texts and truth values");
     let (mut settings, base) = (table(settings), table(base));

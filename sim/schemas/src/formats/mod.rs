@@ -1,4 +1,4 @@
-//! The three formats, each on its library.
+//! The Avro, Protobuf and JSON Schema formats.
 
 mod avro;
 mod json;

@@ -1,6 +1,6 @@
-//! Tells the comments and strings of a schema from the rest. They look alike in all three formats.
+//! A minimal tokenizer that finds the comments and strings in a schema. Their syntax is alike in all three formats.
 
-/// The text with blanks for its comments, so that errors keep their line and column.
+/// Replaces comments with spaces, so that errors keep their line and column.
 pub(crate) fn without_comments(text: &str) -> String {
     let mut plain = String::new();
     for token in tokens(text) {
@@ -13,7 +13,7 @@ pub(crate) fn without_comments(text: &str) -> String {
     plain
 }
 
-/// How deep the brackets nest.
+/// The maximum nesting depth of brackets.
 pub(super) fn nesting(text: &str) -> usize {
     let depths = tokens(text).scan(0_usize, |depth, token| {
         match token {
@@ -26,7 +26,7 @@ pub(super) fn nesting(text: &str) -> usize {
     depths.max().unwrap_or(0)
 }
 
-/// Comments, strings and single characters.
+/// Splits a text into comments, strings and single characters.
 fn tokens(mut text: &str) -> impl Iterator<Item = &str> {
     core::iter::from_fn(move || {
         let length = match text.chars().next()? {

@@ -1,6 +1,6 @@
-//! The folder in which a container's files are kept for later trials.
+//! The layout of the folder in which a container's files are saved for later trials.
 //!
-//! It holds plain files only. An overlay's own marks for removed files cannot be stored on another overlay.
+//! The folder holds only plain files, because overlayfs whiteouts cannot be stored on another overlay.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -9,10 +9,10 @@ use std::{fs, io};
 
 use super::tree;
 
-/// The paths that the container has removed from its image, each followed by a zero byte.
+/// The file that lists the paths that the container removed from its image, each followed by a zero byte.
 const REMOVED: &str = "removed";
 
-/// The files that it has added to its image, or changed.
+/// The subfolder with the files that the container added or changed.
 pub fn layer(kept: &Path) -> PathBuf {
     kept.join("layer")
 }
@@ -21,12 +21,13 @@ pub fn volume(kept: &Path, index: usize) -> PathBuf {
     kept.join(format!("volume-{index}"))
 }
 
-/// For a bind mount that is no volume: the file, or a folder with a [`layer`] and removals of its own.
+/// The saved state of a bind mount that is not a volume: a file, or a folder with its own [`layer`] and removals.
 pub fn bind_mount(kept: &Path, index: usize) -> PathBuf {
     kept.join(format!("bind-{index}"))
 }
 
-/// Notes what `image` has and the container's `root` lacks. The [`layer`] has every folder in which they differ.
+/// Records the paths that are in `image` but not in the container's `root`. Only folders in the [`layer`] need to be
+/// searched.
 pub fn save_removals(kept: &Path, image: &Path, root: &Path) -> io::Result<()> {
     let mut removed = Vec::new();
     let mut folders = vec![PathBuf::new()];

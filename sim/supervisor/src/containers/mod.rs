@@ -1,7 +1,8 @@
 //! Containers: programs with a root file system of their own.
 //!
-//! A container is created once in a trial, as an overlay of its image in the mount namespace of the launcher's parent.
-//! Each program that enters it gets a copy of that namespace, binds the mounts, and makes the overlay its root.
+//! A container is created once per trial, as an overlay of its image in the mount namespace of the launcher's parent
+//! process. Each program that enters it gets a copy of that namespace, binds the mounts, and makes the overlay its
+//! root.
 
 mod kept;
 mod storage;
@@ -19,7 +20,7 @@ use crate::kernel::launcher::MOUNT_POINT;
 use crate::kernel::setup::Setup;
 use crate::root::{Mount, Root, Source};
 pub use storage::{STATE, Storage};
-use storage::{inner, upper_layer};
+use storage::{launcher_path, upper_layer};
 
 /// The subfolder of the trial's folder for temporary files, which snapshots include. Each container has its own.
 pub const TEMPORARY: &str = "tmp";
@@ -33,20 +34,21 @@ const DEVICES: [&str; 6] = [
 ];
 /// The links in `/dev`, each with its target in `/proc/self`.
 pub const DEVICE_LINKS: [(&str, &str); 4] = [("fd", "fd"), ("stdin", "fd/0"), ("stdout", "fd/1"), ("stderr", "fd/2")];
-/// Docker adds these. The supervisor supplies their contents, but programs first check that they exist.
+/// Files that Docker adds to a container. The supervisor supplies their contents, but programs first check that they
+/// exist.
 const ADDED_FILES: [&str; 4] = ["/etc/hosts", "/etc/hostname", "/etc/resolv.conf", "/.dockerenv"];
 
-/// Its paths are relative to the trial's folder.
+/// A container's file system. Paths are relative to the trial's folder unless noted.
 pub struct Container {
     pub name: String,
     /// The kernel's id, in the programs' namespace, of the process that appears as process 1.
     pub first_process: Option<i32>,
     pub temporary: PathBuf,
-    /// A path of the host.
+    /// The image's path on the host.
     image: PathBuf,
     overlay: PathBuf,
     devices: PathBuf,
-    /// A mount comes before those below it.
+    /// Sorted so that each mount comes before the mounts below it.
     mounts: Vec<Mounted>,
 }
 
@@ -54,7 +56,8 @@ struct Mounted {
     given: Mount,
     /// The absolute target, without symbolic links.
     target: PathBuf,
-    /// It is absolute for a read-only file of the host, which needs no copy.
+    /// Where the mount's contents are stored. For a read-only host file, which needs no copy, this is its absolute
+    /// path.
     storage: PathBuf,
 }
 
@@ -63,7 +66,7 @@ impl Container {
         let overlay = storage
             .overlay(parent, &root.image, root.kept.as_deref())
             .map_err(failed_to("mount", &root.image))?;
-        let top = parent.outside(&inner(&overlay));
+        let top = parent.outside(&launcher_path(&overlay));
         for file in ADDED_FILES {
             tree::ensure_file(&top.join(tree::resolve(&top, file.as_ref())?))?;
         }
@@ -72,7 +75,7 @@ impl Container {
         for (name, target) in DEVICE_LINKS {
             symlink(
                 Path::new("/proc/self").join(target),
-                parent.outside(&inner(&devices)).join(name),
+                parent.outside(&launcher_path(&devices)).join(name),
             )?;
         }
 
@@ -81,7 +84,7 @@ impl Container {
             let target = tree::resolve(&top, &mount.target).map_err(failed_to("mount", &mount.target))?;
             targets.push((target, mount));
         }
-        // Deployments mount /dev/shm only to enlarge it, and programs need the trial's folder there.
+        // Skip a mount on /dev/shm. Deployments only use one to enlarge it, and programs need the trial's folder there.
         targets.retain(|(target, _)| Path::new("/").join(target) != Path::new(MOUNT_POINT));
         targets.sort_by(|(one, _), (other, _)| one.cmp(other));
         let mut mounts = Vec::new();
@@ -94,7 +97,7 @@ impl Container {
                 Source::Host(source) => {
                     let changes = root.kept.as_ref().map(|kept| kept::bind_mount(kept, index));
                     let changes = changes.filter(|changes| changes.exists());
-                    storage.stand_in(parent, source, kept.as_deref(), changes.as_deref())
+                    storage.substitute(parent, source, kept.as_deref(), changes.as_deref())
                 }
                 Source::Temporary => storage.new_folder(0o1777),
             };
@@ -126,17 +129,23 @@ impl Container {
 
     /// Moves a new process into the container, and creates its working directory.
     pub fn enter(&mut self, child: &mut Setup<'_>, directory: Option<&Path>) -> io::Result<()> {
-        let root = inner(&self.overlay);
+        let root = launcher_path(&self.overlay);
         child.unshare_mounts()?;
-        bind(child, &root, &inner(&self.devices), "/dev".as_ref(), 0)?;
-        let kernels = DEVICES.into_iter().chain(["/proc", "/sys"]).map(Path::new);
-        for path in kernels.filter(|path| path.exists()) {
+        bind(child, &root, &launcher_path(&self.devices), "/dev".as_ref(), 0)?;
+        let kernel_paths = DEVICES.into_iter().chain(["/proc", "/sys"]).map(Path::new);
+        for path in kernel_paths.filter(|path| path.exists()) {
             bind(child, &root, path, path, libc::MS_REC)?;
         }
         bind(child, &root, MOUNT_POINT.as_ref(), MOUNT_POINT.as_ref(), 0)?;
-        bind(child, &root, &inner(&self.temporary), &inner(TEMPORARY.as_ref()), 0)?;
+        bind(
+            child,
+            &root,
+            &launcher_path(&self.temporary),
+            &launcher_path(TEMPORARY.as_ref()),
+            0,
+        )?;
         for mount in &mut self.mounts {
-            mount.target = bind(child, &root, &inner(&mount.storage), &mount.given.target, 0)?;
+            mount.target = bind(child, &root, &launcher_path(&mount.storage), &mount.given.target, 0)?;
         }
         if let Some(directory) = directory {
             let top = child.outside(&root);
@@ -157,7 +166,8 @@ impl Container {
         self.mounts.iter().map(|mount| &mount.target)
     }
 
-    /// Copies its changes to the image and to its mounts. `folder` is the trial's, with the parent's mounts.
+    /// Saves the container's changes to its image and mounts in `to`. `folder` is the trial's folder as seen in the
+    /// mount namespace of the launcher's parent.
     pub fn keep(&self, folder: &Path, to: &Path, time: &dyn Fn(&Metadata) -> Timespec) -> io::Result<()> {
         let copy = |from: &Path, to: &Path| {
             let from = folder.join(tree::resolve(folder, from)?);
@@ -181,12 +191,12 @@ impl Container {
         Ok(())
     }
 
-    /// Whether its files can only be those of its image.
+    /// Whether the container can only hold its image's files: it has no mounts, and no process has run in it.
     pub fn is_pristine(&self) -> bool {
         self.first_process.is_none() && self.mounts.is_empty()
     }
 
-    /// Where one of its paths is in the trial's folder, if it is in a volume.
+    /// Maps a container path inside a volume to a path in the trial's folder.
     pub fn volume_path(&self, path: &Path) -> Option<PathBuf> {
         let (mount, rest) = self.mount_of(path)?;
         mount
@@ -195,7 +205,7 @@ impl Container {
             .then(|| mount.storage.iter().chain(rest).collect())
     }
 
-    /// The host's file that one of its paths shows, if it is in a bind mount.
+    /// Maps a container path inside a bind mount to the original path on the host.
     pub fn host_path(&self, path: &Path) -> Option<PathBuf> {
         let (mount, rest) = self.mount_of(path)?;
         match &mount.given.source {
@@ -204,7 +214,7 @@ impl Container {
         }
     }
 
-    /// Whether a restart loses the file at a path.
+    /// Whether `path` is on a temporary mount, which a restart empties.
     pub fn is_temporary(&self, path: &Path) -> bool {
         self.mount_of(path)
             .is_some_and(|(mount, _)| mount.given.source == Source::Temporary)
@@ -220,7 +230,7 @@ impl Container {
     }
 }
 
-/// Mounts `source` at a path below the future `root`, and returns where that path leads.
+/// Bind-mounts `source` at `target` below the future `root`, and returns `target` with symbolic links resolved.
 fn bind(child: &mut Setup<'_>, root: &Path, source: &Path, target: &Path, flags: u64) -> io::Result<PathBuf> {
     let top = child.outside(root);
     let mut mount = || {
@@ -236,6 +246,6 @@ fn bind(child: &mut Setup<'_>, root: &Path, source: &Path, target: &Path, flags:
     mount().map_err(failed_to("mount", target))
 }
 
-fn failed_to(verb: &str, path: &Path) -> impl FnOnce(io::Error) -> io::Error {
-    move |cause| io::Error::other(format!("failed to {verb} {}: {cause}", path.display()))
+fn failed_to(action: &str, path: &Path) -> impl FnOnce(io::Error) -> io::Error {
+    move |cause| io::Error::other(format!("failed to {action} {}: {cause}", path.display()))
 }

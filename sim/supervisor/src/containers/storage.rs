@@ -1,4 +1,4 @@
-//! Makes what containers mount: overlays, volumes and copies. They last for the trial.
+//! Creates the storage that containers mount: overlays, volumes and copies of files. It lasts until the trial ends.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::{MetadataExt, symlink};
@@ -9,29 +9,30 @@ use super::{kept, tree};
 use crate::kernel::launcher::MOUNT_POINT;
 use crate::kernel::setup::Setup;
 
-/// The subfolder of the trial's folder for lasting files. Volumes are in it.
+/// The subfolder of the trial's folder for persistent files, including volumes.
 pub const STATE: &str = "state";
-/// The subfolder for all else that containers mount.
+/// The subfolder for everything else that containers mount.
 const PRIVATE: &str = ".containers";
 /// `userxattr` needs no privileges, `volatile` never syncs, and `xino` keeps the inode numbers of folders stable.
 const OVERLAY_OPTIONS: &str = "userxattr,volatile,xino=on";
 
-/// The paths that it returns are relative to the trial's folder.
+/// Allocates container storage. The paths that it returns are relative to the trial's folder.
 pub struct Storage {
     folder: PathBuf,
     count: usize,
-    /// What stands for each file or folder of the host. Containers that mount the same one see each other's changes.
-    stand_ins: BTreeMap<PathBuf, PathBuf>,
-    /// The supervisor's paths of the trees that it has made, whose inodes may have been those of other files.
+    /// The writable substitute for each mounted host path. Containers that mount the same path see each other's
+    /// changes.
+    substitutes: BTreeMap<PathBuf, PathBuf>,
+    /// The trees created so far, as the supervisor's paths. Their files may reuse the inodes of deleted files.
     pub created: Vec<PathBuf>,
 }
 
-/// The path that the launcher has for one in the trial's folder.
-pub fn inner(path: &Path) -> PathBuf {
+/// Converts a path relative to the trial's folder to the launcher's absolute path.
+pub fn launcher_path(path: &Path) -> PathBuf {
     Path::new(MOUNT_POINT).join(path)
 }
 
-/// The layer that has the changes to an overlay.
+/// The overlay's upper layer, which holds its changes.
 pub fn upper_layer(overlay: &Path) -> PathBuf {
     overlay.with_file_name("upper")
 }
@@ -41,7 +42,7 @@ impl Storage {
         Storage {
             folder,
             count: 0,
-            stand_ins: BTreeMap::new(),
+            substitutes: BTreeMap::new(),
             created: Vec::new(),
         }
     }
@@ -54,17 +55,18 @@ impl Storage {
         Ok(path)
     }
 
-    /// A writable view of a folder of the host, with the changes that were `kept`.
+    /// Mounts a writable view of a host folder, with the saved changes in `kept` applied.
     pub fn overlay(&mut self, parent: &mut Setup<'_>, source: &Path, kept: Option<&Path>) -> io::Result<PathBuf> {
         let layers = kept.map(kept::layer).into_iter().chain([source.to_owned()]);
         let layers = layers.map(fs::canonicalize).collect::<io::Result<Vec<_>>>()?;
         let folder = self.new_folder(0o755)?;
         let overlay = folder.join("merged");
-        if mount_overlay(parent, &inner(&overlay), &layers).is_err() {
-            // An overlay, as in Docker, cannot hold an upper layer. tmpfs comes second, because before Linux 6.6 it
-            // lacks the attributes with which a folder of the image can be replaced.
-            parent.mount("tmpfs", &inner(&folder), "")?;
-            mount_overlay(parent, &inner(&overlay), &layers).map_err(|cause| {
+        if mount_overlay(parent, &launcher_path(&overlay), &layers).is_err() {
+            // The upper layer cannot itself be on an overlay, as it is inside Docker, so retry on tmpfs. tmpfs is only
+            // the fallback because before Linux 6.6 it lacks the extended attributes needed to replace a folder of the
+            // image.
+            parent.mount("tmpfs", &launcher_path(&folder), "")?;
+            mount_overlay(parent, &launcher_path(&overlay), &layers).map_err(|cause| {
                 io::Error::other(format!(
                     "this host refuses an overlay: {cause}\n  hint: use Linux 5.12 or newer, and a folder outside \
                      {MOUNT_POINT} that has no mounts below it"
@@ -72,7 +74,7 @@ impl Storage {
             })?;
         }
         if let Some(kept) = kept {
-            kept::repeat_removals(kept, &parent.outside(&inner(&overlay)))?;
+            kept::repeat_removals(kept, &parent.outside(&launcher_path(&overlay)))?;
         }
         Ok(overlay)
     }
@@ -94,8 +96,9 @@ impl Storage {
         Ok(path)
     }
 
-    /// `contents` is what it holds if it becomes a volume, and `kept` has the changes to any other.
-    pub fn stand_in(
+    /// Returns the writable substitute for the host path `source`. If that becomes a volume, `contents` initializes it.
+    /// Otherwise `kept` holds saved changes to apply.
+    pub fn substitute(
         &mut self,
         parent: &mut Setup<'_>,
         source: &Path,
@@ -103,12 +106,12 @@ impl Storage {
         kept: Option<&Path>,
     ) -> io::Result<PathBuf> {
         let source = source.canonicalize().unwrap_or_else(|_| source.to_owned());
-        if let Some(known) = self.stand_ins.get(&source) {
+        if let Some(known) = self.substitutes.get(&source) {
             return Ok(known.clone());
         }
         let path = if tree::is_vacant(&source) {
             let name = source.file_name().unwrap_or_default().display();
-            self.volume(&format!("{name}@{}", self.stand_ins.len() + 1), contents)?
+            self.volume(&format!("{name}@{}", self.substitutes.len() + 1), contents)?
         } else if fs::metadata(&source)?.is_dir() {
             self.overlay(parent, &source, kept)?
         } else if source.is_file() {
@@ -122,7 +125,7 @@ impl Storage {
                 source.display()
             )));
         };
-        self.stand_ins.insert(source, path.clone());
+        self.substitutes.insert(source, path.clone());
         Ok(path)
     }
 }
@@ -142,7 +145,8 @@ fn mount_overlay(parent: &mut Setup<'_>, overlay: &Path, layers: &[PathBuf]) -> 
     for folder in [overlay, &upper, &work] {
         tree::ensure_folder(&parent.outside(folder), mode)?;
     }
-    // Links keep the host's paths, with their commas and colons, out of the options.
+    // Refer to the layers through symbolic links, since host paths may contain commas and colons, which would break the
+    // mount options.
     let mut links = Vec::new();
     for (index, layer) in layers.iter().enumerate() {
         let link = overlay.with_file_name(format!("lower-{index}"));

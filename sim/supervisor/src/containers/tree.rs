@@ -1,4 +1,5 @@
-//! Folders whose symbolic links are meant for another root. Nothing here lets the kernel follow one.
+//! Operations on a container's file tree. Its symbolic links are relative to the container's root, so the kernel is
+//! never allowed to follow them.
 
 use std::fs::{self, File, Metadata, Permissions};
 use std::io;
@@ -8,10 +9,10 @@ use std::path::{Component, Path, PathBuf};
 use rustix::fs::{AtFlags, CWD, FileType, Mode, Timespec, Timestamps, mknodat, utimensat};
 use rustix::io::Errno;
 
-/// As in the kernel.
+/// The limit on symbolic links in one path, as in Linux.
 const MAX_LINKS: usize = 40;
 
-/// Where `path` leads for a program whose root is `root`, relative to that. It need not exist.
+/// Resolves `path` as a program whose root is `root` would. The result is relative to `root`, and need not exist.
 pub fn resolve(root: &Path, path: &Path) -> io::Result<PathBuf> {
     let mut resolved = PathBuf::new();
     follow(root, path, &mut resolved, &mut 0)?;
@@ -37,7 +38,7 @@ fn follow(root: &Path, path: &Path, resolved: &mut PathBuf, links: &mut usize) -
     Ok(())
 }
 
-/// Creates what is missing of a folder, whatever the umask is. The path has been resolved.
+/// Creates a folder and any missing parents, ignoring the umask. `path` must already be resolved.
 pub fn ensure_folder(path: &Path, mode: u32) -> io::Result<()> {
     if path.is_dir() {
         return Ok(());
@@ -59,7 +60,7 @@ pub fn ensure_file(path: &Path) -> io::Result<()> {
     File::create_new(path)?.set_permissions(Permissions::from_mode(0o644))
 }
 
-/// Whether it is an empty folder, or missing.
+/// Whether `path` is an empty folder or does not exist.
 pub fn is_vacant(path: &Path) -> bool {
     match fs::read_dir(path) {
         Ok(mut entries) => entries.next().is_none(),
@@ -74,7 +75,7 @@ pub fn modified(file: &Metadata) -> Timespec {
     }
 }
 
-/// Copies a file or folder, without sockets and devices. `time` says when each copy was modified.
+/// Copies a file or folder, skipping sockets and devices. `time` supplies each copy's modification time.
 pub fn copy(from: &Path, to: &Path, time: &dyn Fn(&Metadata) -> Timespec) -> io::Result<()> {
     let metadata = fs::symlink_metadata(from)?;
     let kind = metadata.file_type();
@@ -82,7 +83,7 @@ pub fn copy(from: &Path, to: &Path, time: &dyn Fn(&Metadata) -> Timespec) -> io:
         ensure_folder(to, 0o700)?;
         let names = fs::read_dir(from)?.map(|entry| Ok(entry?.file_name()));
         let mut names = names.collect::<io::Result<Vec<_>>>()?;
-        // Some file systems list entries in the order of their creation.
+        // Copy in a fixed order, since some file systems list entries in creation order.
         names.sort();
         for name in names {
             copy(&from.join(&name), &to.join(&name), time)?;
@@ -105,7 +106,7 @@ pub fn copy(from: &Path, to: &Path, time: &dyn Fn(&Metadata) -> Timespec) -> io:
     Ok(utimensat(CWD, to, &times, AtFlags::SYMLINK_NOFOLLOW)?)
 }
 
-/// Visits a folder before its entries are listed.
+/// Walks a tree, visiting each folder before listing its entries.
 pub fn walk(path: &Path, visit: &mut dyn FnMut(&Path, &Metadata)) {
     let Ok(metadata) = fs::symlink_metadata(path) else {
         return;
@@ -118,12 +119,13 @@ pub fn walk(path: &Path, visit: &mut dyn FnMut(&Path, &Metadata)) {
     }
 }
 
-/// Lets the supervisor read and remove what programs have written, who ignore permissions.
+/// Adds the permissions that the supervisor needs to read and remove a tree. Programs ignore permissions, so they may
+/// leave inaccessible files.
 pub fn unlock(folder: &Path) {
     walk(folder, &mut |path, metadata| {
         let needed = if metadata.is_dir() { 0o700 } else { 0o400 };
         if (metadata.is_dir() || metadata.is_file()) && metadata.mode() & needed != needed {
-            // What needs the permission reports its lack.
+            // On failure, the later operation that needs the permission reports the error.
             let _ = fs::set_permissions(path, Permissions::from_mode(metadata.mode() | needed));
         }
     });

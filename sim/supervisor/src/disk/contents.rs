@@ -16,32 +16,32 @@ use crate::network::HostId;
 
 /// A disk writes this many bytes atomically.
 const SECTOR: u64 = 512;
-/// A file with more overwritten bytes is written back early, as under memory pressure.
+/// Once a file's log holds more overwritten bytes than this, the file is written back early, as under memory pressure.
 const MAX_SAVED: u64 = 64 << 20;
-/// `close` is not trapped, so a truncated file is taken to be written and closed within this time.
+/// `close` is not trapped, so a truncated file is assumed to be rewritten and closed within this time.
 const REWRITE: Nanos = SECOND / 10;
 
 #[derive(Default)]
 pub(super) struct Contents {
-    log: Log<Before>,
+    log: Log<UndoData>,
     /// How many overwritten bytes the log holds.
     saved: u64,
     /// The host that made all the changes in the log.
     pub owner: Option<HostId>,
-    /// The hosts that have ever written or mapped it.
+    /// The hosts that have ever written or mapped the file.
     pub writers: BTreeSet<HostId>,
-    /// It has been mapped writable and shared, so it may have changes that the log lacks.
+    /// Whether the file has had a shared writable mapping, so that it may have changes that the log lacks.
     pub is_mapped: bool,
 }
 
-/// A file as it was before a change.
-pub(super) struct Before {
+/// The data needed to undo a change: the file's previous size and the bytes that were overwritten.
+pub(super) struct UndoData {
     pub size: u64,
-    /// From the start of the change's [`extent`]. An append has none.
+    /// The previous bytes from the start of the change's [`extent`]. Empty for an append.
     pub bytes: Vec<u8>,
 }
 
-/// What a file keeps of its log at a power loss.
+/// Which of a file's unsynced changes survive a power loss.
 #[derive(Clone, Copy)]
 pub(super) enum Kept {
     Nothing,
@@ -49,7 +49,7 @@ pub(super) enum Kept {
     PrefixPerSector,
 }
 
-/// The bytes that a change writes, adds or cuts off.
+/// The byte range that a change writes, adds or truncates.
 pub(super) fn extent(kind: &ChangeKind) -> Range<u64> {
     match *kind {
         ChangeKind::Write { offset, length } => offset..offset.saturating_add(length),
@@ -58,23 +58,23 @@ pub(super) fn extent(kind: &ChangeKind) -> Range<u64> {
     }
 }
 
-impl Before {
-    /// Saves what a change is about to destroy, unless that is unreadable or too much.
-    pub fn read(path: &Path, size: u64, kind: &ChangeKind) -> Option<Before> {
+impl UndoData {
+    /// Saves the bytes that a change is about to destroy. `None` if they cannot be read or exceed [`MAX_SAVED`].
+    pub fn read(path: &Path, size: u64, kind: &ChangeKind) -> Option<UndoData> {
         let extent = extent(kind);
         let length = extent.end.min(size).saturating_sub(extent.start);
         let mut bytes = (length <= MAX_SAVED).then(|| vec![0; length as usize])?;
         if length > 0 {
-            // The program's own descriptor may be write-only.
+            // Open the file again, since the program's descriptor may be write-only.
             File::open(path).ok()?.read_exact_at(&mut bytes, extent.start).ok()?;
         }
-        Some(Before { size, bytes })
+        Some(UndoData { size, bytes })
     }
 }
 
 impl Contents {
-    pub fn push(&mut self, host: HostId, entry: Entry<Before>) {
-        // Undoing another host's earlier changes would destroy this one.
+    pub fn push(&mut self, host: HostId, entry: Entry<UndoData>) {
+        // Commit another host's earlier changes first, because undoing them would destroy this one.
         if self.owner.replace(host) != Some(host) || self.saved > MAX_SAVED {
             self.commit(Durable::All);
         }
@@ -93,8 +93,8 @@ impl Contents {
         self.log.front().map(|entry| entry.sequence)
     }
 
-    /// If the log begins with a truncation to nothing, the last change that belongs to the new version.
-    pub fn end_of_rewrite(&self) -> Option<&Entry<Before>> {
+    /// If the log starts with a truncation to zero, the last change that is part of rewriting the file.
+    pub fn end_of_rewrite(&self) -> Option<&Entry<UndoData>> {
         let truncation = self
             .log
             .front()
@@ -110,13 +110,13 @@ impl Contents {
         self.log.iter().map(|entry| extent(&entry.change.kind).start).min()
     }
 
-    /// Undoes what is not `kept`, the latest change first.
+    /// Undoes the changes that `kept` does not preserve, newest first.
     pub fn undo(&self, file: &File, kept: Kept, random: &mut ChaCha8Rng) -> io::Result<Option<(Sequence, Undone)>> {
-        let is_resize = |entry: &Entry<Before>| matches!(entry.change.kind, ChangeKind::Resize { .. });
+        let is_resize = |entry: &Entry<UndoData>| matches!(entry.change.kind, ChangeKind::Resize { .. });
         let prefix = match kept {
             Kept::Nothing => 0,
             Kept::Prefix => draw(random, self.log.len()),
-            // A resize is not torn.
+            // A resize is atomic, so only the writes after the last one can be torn.
             Kept::PrefixPerSector => self.log.iter().rposition(is_resize).map_or(0, |last| last + 1),
         };
         let mut sector_prefixes = BTreeMap::new();
@@ -152,7 +152,7 @@ fn sectors(extent: Range<u64>) -> impl Iterator<Item = Range<u64>> {
 }
 
 /// Undoes a `part` of a change's extent, and returns how many bytes that replaces or removes.
-fn restore(file: &File, entry: &Entry<Before>, part: &Range<u64>) -> io::Result<u64> {
+fn restore(file: &File, entry: &Entry<UndoData>, part: &Range<u64>) -> io::Result<u64> {
     let before = &entry.undo;
     let start = extent(&entry.change.kind).start;
     let position = |offset: u64| ((offset - start) as usize).min(before.bytes.len());

@@ -1,38 +1,37 @@
-//! How a disk is set, and what it reports. Paths are relative to the disk's folder.
+//! A disk's settings and the events that it reports. Paths are relative to the disk's folder.
 
 use std::path::PathBuf;
 
 use crate::clock::Nanos;
 
-/// How a disk behaves.
 #[derive(Clone, Copy, Default, Debug)]
 pub struct DiskSettings {
-    /// How long a sync takes, unless it has nothing to do.
+    /// How long a sync takes if it has anything to write.
     pub sync_time: Nanos,
-    /// No such sync ends.
+    /// Syncs that have anything to write never complete.
     pub is_stuck: bool,
     /// Calls that grow a file fail with ENOSPC.
     pub is_full: bool,
     /// All changes and syncs fail with EIO.
     pub is_failing: bool,
-    /// Each change is reported before any thread runs on.
+    /// Each change is reported before any thread continues.
     pub is_watched: bool,
-    /// What undoes each change is kept. It must be set before the first.
+    /// Undo data is kept for each change. Must be set before the first change.
     pub may_lose_power: bool,
-    /// A power loss may also undo changes of names. It too must be set before the first.
+    /// A power loss may also undo creations, removals and renames. Must be set before the first change.
     pub loses_names: bool,
-    /// A power loss leaves a replaced file as the old or the new one, as ext4's option of this name does.
+    /// After a power loss, a replaced file has either its old or its new contents, as with the ext4 option of this
+    /// name.
     pub auto_da_alloc: bool,
 }
 
-/// What happens on a disk.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum DiskEvent {
-    /// A call has made this change.
+    /// A system call made this change.
     Changed(FileChange),
-    /// This change has failed with ENOSPC.
+    /// A change was rejected with ENOSPC.
     Full(FileChange),
-    /// This change has failed with EIO.
+    /// A change was rejected with EIO.
     Failed(FileChange),
     /// A sync has made changes durable. For the whole disk, the path is `.`.
     Synced(PathBuf),
@@ -40,50 +39,53 @@ pub enum DiskEvent {
     SyncFailed(PathBuf),
 }
 
-/// What one call does to a file or a folder.
+/// The effect of one system call on a file or folder.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct FileChange {
-    /// The name that it has at the call.
+    /// The file's path at the time of the call.
     pub path: PathBuf,
-    /// What the call does.
     pub kind: ChangeKind,
 }
 
-/// The kinds of [`FileChange`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ChangeKind {
-    /// It writes `length` bytes at an `offset`.
-    Write { offset: u64, length: u64 },
-    /// It changes the size `from` one number of bytes `to` another.
-    Resize { from: u64, to: u64 },
-    /// It creates the name.
+    Write {
+        offset: u64,
+        length: u64,
+    },
+    /// Changes the file's size, in bytes.
+    Resize {
+        from: u64,
+        to: u64,
+    },
     Create,
-    /// It removes the name.
     Remove,
-    /// It moves the file `to` another path.
-    Rename { to: PathBuf },
+    Rename {
+        to: PathBuf,
+    },
 }
 
-/// What a power loss has done.
+/// The effects of a power loss.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct Loss {
-    /// The earliest first.
+    /// The undone changes, earliest first.
     pub undone: Vec<Undone>,
-    /// The files that were spared: they are mapped, shared with a living host, or have a name outside the disk.
+    /// The files that were left intact because they are mapped, shared with a running host, or linked from outside the
+    /// disk.
     pub unchecked: Vec<PathBuf>,
-    /// The first of them that only another host's writes have saved.
+    /// The first `unchecked` file that was left intact only because another host also wrote to it.
     pub shared: Option<PathBuf>,
 }
 
-/// What one file has lost, or one change of names that was undone.
+/// The data that one file lost, or one name change that was undone.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Undone {
-    /// The earliest change that was undone, if only in part.
+    /// The earliest change that was fully or partly undone.
     pub first: FileChange,
-    /// When that was made.
+    /// When `first` was made.
     pub time: Nanos,
-    /// How many calls were undone.
+    /// The number of system calls that were undone.
     pub calls: u64,
-    /// How many of the bytes that they wrote are gone.
+    /// The number of written bytes that were lost.
     pub bytes: u64,
 }

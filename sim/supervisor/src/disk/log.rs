@@ -1,4 +1,4 @@
-//! Changes that are not durable yet, each with what undoes it.
+//! The log of changes that are not durable yet, each with its undo data.
 
 use std::collections::VecDeque;
 
@@ -8,10 +8,11 @@ use rand_core::Rng;
 use super::events::{FileChange, Undone};
 use crate::clock::{Nanos, SECOND};
 
-/// Linux writes a change back after this time, by its default `vm.dirty_expire_centisecs`.
+/// Linux writes a change back after this time, the default of `vm.dirty_expire_centisecs`.
 const WRITE_BACK: Nanos = 30 * SECOND;
 
-/// The position of a change among those of all disks. Draws follow it, because inodes differ between runs.
+/// The position of a change among the changes of all disks. Random draws are made in this order, because inode numbers
+/// differ between runs.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Sequence(pub(super) u64);
 
@@ -22,10 +23,10 @@ pub(super) struct Entry<U> {
     pub undo: U,
 }
 
-/// The oldest first.
+/// Ordered oldest first.
 pub(super) type Log<U> = VecDeque<Entry<U>>;
 
-/// The changes that have become durable.
+/// Selects the changes that have become durable.
 #[derive(Clone, Copy)]
 pub(super) enum Durable {
     UpTo(Sequence),
@@ -34,7 +35,7 @@ pub(super) enum Durable {
 }
 
 impl Durable {
-    /// Takes them out of a log.
+    /// Removes the selected changes from `log`.
     pub fn drain<U>(self, log: &mut Log<U>) -> impl Iterator<Item = Entry<U>> {
         let count = log.partition_point(|entry| match self {
             Durable::UpTo(sequence) => entry.sequence <= sequence,
@@ -46,7 +47,7 @@ impl Durable {
 }
 
 impl<U> Entry<U> {
-    /// It is the earliest of the `calls` that were undone.
+    /// Describes a loss of `calls` calls and `bytes` bytes, of which this entry is the earliest change.
     pub fn undone(&self, calls: u64, bytes: u64) -> (Sequence, Undone) {
         let undone = Undone {
             first: self.change.clone(),
@@ -58,7 +59,7 @@ impl<U> Entry<U> {
     }
 }
 
-/// A number from 0 to `most`.
-pub(super) fn draw(random: &mut ChaCha8Rng, most: usize) -> usize {
-    random.next_u32() as usize % (most + 1)
+/// A random number from 0 to `max`, inclusive.
+pub(super) fn draw(random: &mut ChaCha8Rng, max: usize) -> usize {
+    random.next_u32() as usize % (max + 1)
 }

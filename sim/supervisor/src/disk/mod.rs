@@ -1,7 +1,8 @@
-//! The disks of hosts. Files stay real, and a log says how to undo each change that no sync has covered.
+//! The simulated disks of hosts. Files stay real, and a log records how to undo each change that has not been synced.
 //!
-//! A change has two steps: `prepare_…` before the kernel makes it, which may refuse it, and `finish_…` if it was made.
-//! All paths here are the supervisor's. `supervisor::calls::places` finds them from what programs name.
+//! A change has two steps: `prepare_…` runs before the kernel makes it and may reject it, and `finish_…` runs if it
+//! succeeded. All paths here are as the supervisor sees them. `supervisor::calls::disk_paths` derives them from the
+//! paths and descriptors that programs use.
 
 mod contents;
 mod events;
@@ -17,11 +18,11 @@ use rustix::io::{Errno, Result};
 
 use crate::clock::Nanos;
 use crate::network::HostId;
-use contents::{Before, Contents, extent};
+use contents::{Contents, UndoData, extent};
 pub use events::{ChangeKind, DiskEvent, DiskSettings, FileChange, Loss, Undone};
 pub use log::Sequence;
 use log::{Durable, Entry, Log};
-use names::{Inverse, Removed};
+use names::{NameUndo, Removed};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Inode {
@@ -29,21 +30,22 @@ pub struct Inode {
     number: u64,
 }
 
-/// A name on a host's disk, or a staged file: one of the trial's that has no name there, but may be given one.
-pub struct Place {
+/// A path on a host's disk, or a staged file: a file of the trial that is not on the disk yet but may be linked or
+/// moved there.
+pub struct DiskPath {
     pub host: HostId,
     pub path: PathBuf,
-    /// The path below the disk's folder. It is empty for a staged file.
+    /// The path relative to the disk's folder. Empty for a staged file.
     pub name: PathBuf,
 }
 
 pub struct Disks {
     disks: BTreeMap<HostId, Disk>,
-    /// Hosts may share folders, and so files.
+    /// The unsynced contents of each file. Not per disk, because hosts may share folders and thus files.
     files: BTreeMap<Inode, Contents>,
     latest: Sequence,
     events: Vec<(HostId, DiskEvent)>,
-    /// The folder for removed files that a power loss may bring back.
+    /// The folder that holds removed files, so that a power loss can restore them.
     spares: PathBuf,
 }
 
@@ -52,38 +54,38 @@ struct Disk {
     folders: Vec<PathBuf>,
     is_reported: bool,
     settings: DiskSettings,
-    names: Log<Inverse>,
-    /// With `auto_da_alloc`, the entries of `names` that put an unsynced file in the place of another.
+    names: Log<NameUndo>,
+    /// With `auto_da_alloc`, the entries of `names` that replace a file with an unsynced one.
     replacements: Vec<Sequence>,
-    /// The latest change before a sync of any file, which commits the journal.
+    /// The last change covered by a sync of any file. Every sync commits the file system's journal.
     journaled: Sequence,
     has_had_fault: bool,
 }
 
 /// A write or a resize that is about to be made.
-pub struct Edit {
-    pub place: Place,
+pub struct PendingEdit {
+    pub location: DiskPath,
     pub inode: Inode,
     pub kind: ChangeKind,
-    before: Option<Before>,
+    before: Option<UndoData>,
 }
 
-/// A change of names.
-pub enum Naming {
-    Create(Place),
-    Remove(Place),
-    Rename(Place, Place),
+/// An operation that creates, removes or renames a directory entry.
+pub enum NameOp {
+    Create(DiskPath),
+    Remove(DiskPath),
+    Rename(DiskPath, DiskPath),
 }
 
-/// One that is about to be made.
-pub struct Relink {
+/// A [`NameOp`] that is about to be performed, with the means to undo it.
+pub struct NameChange {
     host: HostId,
     paths: Vec<PathBuf>,
     change: FileChange,
-    inverse: Inverse,
-    /// The file that ceases to exist.
+    inverse: NameUndo,
+    /// The file that the change deletes, if any.
     freed: Option<Inode>,
-    /// With `auto_da_alloc`, the name that another file takes over.
+    /// With `auto_da_alloc`, the path whose file is being replaced.
     replaced: Option<PathBuf>,
 }
 
@@ -96,8 +98,8 @@ impl Inode {
     }
 }
 
-impl Place {
-    /// The changes of a staged file are logged, but neither refused nor reported.
+impl DiskPath {
+    /// Changes to a staged file are logged, but never rejected or reported.
     pub fn is_staged(&self) -> bool {
         self.name.as_os_str().is_empty()
     }
@@ -122,7 +124,7 @@ impl Disk {
 }
 
 impl Disks {
-    /// `spares` is on the same file system as the disks.
+    /// `spares` must be on the same file system as the disks.
     pub fn new(spares: PathBuf) -> Disks {
         Disks {
             disks: BTreeMap::new(),
@@ -156,9 +158,9 @@ impl Disks {
         self.disks.get(&host).map(|disk| disk.settings).unwrap_or_default()
     }
 
-    pub fn place(&self, host: HostId, path: PathBuf) -> Option<Place> {
+    pub fn location(&self, host: HostId, path: PathBuf) -> Option<DiskPath> {
         let name = self.disks.get(&host)?.name_of(&path)?;
-        Some(Place { host, path, name })
+        Some(DiskPath { host, path, name })
     }
 
     pub fn report(&mut self, host: HostId, event: DiskEvent) {
@@ -177,52 +179,52 @@ impl Disks {
 
     // ---- changes
 
-    /// Fails as a fault has it.
-    pub fn admit(&mut self, place: &Place, kind: &ChangeKind, size: u64) -> Result<()> {
-        let settings = self.settings(place.host);
+    /// Fails with EIO or ENOSPC if an active disk fault rejects the change.
+    pub fn admit(&mut self, location: &DiskPath, kind: &ChangeKind, size: u64) -> Result<()> {
+        let settings = self.settings(location.host);
         if settings.is_failing {
-            self.report(place.host, DiskEvent::Failed(place.change(kind.clone())));
+            self.report(location.host, DiskEvent::Failed(location.change(kind.clone())));
             return Err(Errno::IO);
         }
         if settings.is_full && extent(kind).end > size {
-            self.report(place.host, DiskEvent::Full(place.change(kind.clone())));
+            self.report(location.host, DiskEvent::Full(location.change(kind.clone())));
             return Err(Errno::NOSPC);
         }
         Ok(())
     }
 
-    /// Returns `None` if it would change nothing.
-    pub fn prepare_edit(&mut self, place: Place, file: &Stat, kind: ChangeKind) -> Result<Option<Edit>> {
+    /// Returns `None` if the edit would change nothing.
+    pub fn prepare_edit(&mut self, location: DiskPath, file: &Stat, kind: ChangeKind) -> Result<Option<PendingEdit>> {
         if extent(&kind).is_empty() {
             return Ok(None);
         }
         let size = file.st_size as u64;
-        if !place.is_staged() {
-            self.admit(&place, &kind, size)?;
+        if !location.is_staged() {
+            self.admit(&location, &kind, size)?;
         }
-        let before = if self.settings(place.host).may_lose_power {
-            Before::read(&place.path, size, &kind)
+        let before = if self.settings(location.host).may_lose_power {
+            UndoData::read(&location.path, size, &kind)
         } else {
-            Some(Before {
+            Some(UndoData {
                 size,
                 bytes: Vec::new(),
             })
         };
         let inode = Inode::of(file);
-        Ok(Some(Edit {
-            place,
+        Ok(Some(PendingEdit {
+            location,
             inode,
             kind,
             before,
         }))
     }
 
-    pub fn finish_edit(&mut self, edit: Edit, now: Nanos) {
-        let host = edit.place.host;
-        let change = edit.place.change(edit.kind);
-        if !edit.place.is_staged() {
+    pub fn finish_edit(&mut self, edit: PendingEdit, now: Nanos) {
+        let host = edit.location.host;
+        let change = edit.location.change(edit.kind);
+        if !edit.location.is_staged() {
             self.report(host, DiskEvent::Changed(change.clone()));
-            self.keep_names_of_others(host, &edit.place.path);
+            self.commit_other_hosts_names(host, &edit.location.path);
         }
         if self.settings(host).auto_da_alloc && matches!(change.kind, ChangeKind::Resize { to: 0, .. }) {
             // ext4 wrote the previous version back when the file was closed.
@@ -237,61 +239,61 @@ impl Disks {
         }
     }
 
-    /// A change that `is_final` is never undone.
-    pub fn prepare_relink(&mut self, naming: &Naming, is_final: bool) -> Result<Relink> {
-        let (place, target, kind) = match naming {
-            Naming::Create(place) => (place, place, ChangeKind::Create),
-            Naming::Remove(place) => (place, place, ChangeKind::Remove),
-            Naming::Rename(from, to) => (from, to, ChangeKind::Rename { to: to.name.clone() }),
+    /// If `is_final` is set, a power loss never undoes the change.
+    pub fn prepare_name_change(&mut self, operation: &NameOp, is_final: bool) -> Result<NameChange> {
+        let (location, target, kind) = match operation {
+            NameOp::Create(location) => (location, location, ChangeKind::Create),
+            NameOp::Remove(location) => (location, location, ChangeKind::Remove),
+            NameOp::Rename(from, to) => (from, to, ChangeKind::Rename { to: to.name.clone() }),
         };
-        self.admit(place, &kind, 0)?;
-        let settings = self.settings(place.host);
-        // A move from outside the disk is a final creation.
-        let is_move = matches!(naming, Naming::Rename(..)) || is_final && kind == ChangeKind::Create;
+        self.admit(location, &kind, 0)?;
+        let settings = self.settings(location.host);
+        // A move from outside the disk arrives here as a final `Create`.
+        let is_move = matches!(operation, NameOp::Rename(..)) || is_final && kind == ChangeKind::Create;
         let replaces = settings.auto_da_alloc && is_move && lstat(&target.path).is_ok();
         let follows_replacement = self
             .disks
-            .get(&place.host)
+            .get(&location.host)
             .is_some_and(|disk| !disk.replacements.is_empty());
         let may_be_undone = settings.loses_names || replaces || follows_replacement;
         let is_kept = is_final || !settings.may_lose_power || !may_be_undone;
         let removed = lstat(&target.path).ok().filter(|_| kind != ChangeKind::Create);
         let keep = || Removed::keep(&target.path, self.spares.join(format!("removed-{}", self.latest.0)));
-        let path = place.path.clone();
-        let inverse = match naming {
-            _ if is_kept => Ok(Inverse::None),
-            Naming::Create(_) => Ok(Inverse::Remove(path)),
-            Naming::Remove(_) => keep().map(|removed| Inverse::Restore(path, removed)),
-            Naming::Rename(..) => removed.map(|_| keep()).transpose().map(|replaced| Inverse::MoveBack {
+        let path = location.path.clone();
+        let inverse = match operation {
+            _ if is_kept => Ok(NameUndo::None),
+            NameOp::Create(_) => Ok(NameUndo::Remove(path)),
+            NameOp::Remove(_) => keep().map(|removed| NameUndo::Restore(path, removed)),
+            NameOp::Rename(..) => removed.map(|_| keep()).transpose().map(|replaced| NameUndo::MoveBack {
                 from: path,
                 to: target.path.clone(),
                 replaced,
             }),
         };
         let freed = removed.filter(|file| is_kept && !is_final && file.st_nlink == 1);
-        Ok(Relink {
-            host: place.host,
-            paths: vec![place.path.clone(), target.path.clone()],
-            change: place.change(kind),
-            inverse: inverse.unwrap_or(Inverse::None),
+        Ok(NameChange {
+            host: location.host,
+            paths: vec![location.path.clone(), target.path.clone()],
+            change: location.change(kind),
+            inverse: inverse.unwrap_or(NameUndo::None),
             freed: freed.as_ref().map(Inode::of),
             replaced: replaces.then(|| target.path.clone()),
         })
     }
 
-    pub fn finish_relink(&mut self, relink: Relink, now: Nanos) {
-        self.report(relink.host, DiskEvent::Changed(relink.change.clone()));
-        for path in &relink.paths {
-            self.keep_names_of_others(relink.host, path);
+    pub fn finish_name_change(&mut self, name_change: NameChange, now: Nanos) {
+        self.report(name_change.host, DiskEvent::Changed(name_change.change.clone()));
+        for path in &name_change.paths {
+            self.commit_other_hosts_names(name_change.host, path);
         }
-        if let Some(inode) = relink.freed {
+        if let Some(inode) = name_change.freed {
             self.forget(inode);
         }
-        self.commit_names(relink.host, Durable::WrittenBackBy(now));
-        let entry = self.entry(relink.change, relink.inverse, now);
-        let disk = self.disks.entry(relink.host).or_default();
+        self.commit_names(name_change.host, Durable::WrittenBackBy(now));
+        let entry = self.entry(name_change.change, name_change.inverse, now);
+        let disk = self.disks.entry(name_change.host).or_default();
         // The data reaches the disk before the rename does, so only the rename can be lost.
-        if let Some(file) = relink.replaced.and_then(|path| lstat(path).ok())
+        if let Some(file) = name_change.replaced.and_then(|path| lstat(path).ok())
             && let Some(contents) = self.files.get_mut(&Inode::of(&file))
             && contents.oldest().is_some()
         {
@@ -311,8 +313,9 @@ impl Disks {
         }
     }
 
-    /// One host's power loss must not take away a name that another has built on.
-    fn keep_names_of_others(&mut self, host: HostId, path: &Path) {
+    /// Makes other hosts' name changes that involve `path` durable, so that their power loss cannot remove a name that
+    /// `host` relies on.
+    fn commit_other_hosts_names(&mut self, host: HostId, path: &Path) {
         for (other, disk) in &mut self.disks {
             if *other != host
                 && (disk.settings.loses_names || !disk.replacements.is_empty())
@@ -323,7 +326,7 @@ impl Disks {
         }
     }
 
-    /// The file is gone, or a new one has its inode.
+    /// Drops the log of a file that was deleted, or whose inode has been reused.
     pub fn forget(&mut self, inode: Inode) {
         self.files.remove(&inode);
     }
@@ -336,12 +339,12 @@ impl Disks {
 
     // ---- syncs
 
-    /// A sync that starts now covers the changes up to this.
+    /// The sequence number of the last change. A sync that starts now covers all changes up to it.
     pub fn latest(&self) -> Sequence {
         self.latest
     }
 
-    /// Whether a sync of a file, or else of the whole disk, has anything to do.
+    /// Whether a sync has anything to write. A `file` of `None` means the whole disk.
     pub fn is_dirty(&mut self, host: HostId, file: Option<Inode>, now: Nanos) -> bool {
         let Some(inode) = file else { return true };
         self.commit_names(host, Durable::WrittenBackBy(now));
@@ -350,7 +353,8 @@ impl Disks {
             || self.files.get(&inode).is_some_and(Contents::is_dirty)
     }
 
-    /// Any sync commits the host's names, as a file system's journal does.
+    /// Makes changes up to `covered` durable. Any sync also commits the host's name changes, as a file system's journal
+    /// does.
     pub fn sync(&mut self, host: HostId, file: Option<Inode>, covered: Sequence) {
         let durable = Durable::UpTo(covered);
         let Some(inode) = file else {
@@ -360,7 +364,7 @@ impl Disks {
         self.commit_file(inode, durable);
     }
 
-    /// A file is changed or synced in a way that the log does not follow, so its earlier changes have to stay.
+    /// Makes all of a file's changes durable. Used when it is changed or synced in a way that the log cannot track.
     pub fn write_back(&mut self, inode: Inode) {
         self.commit_file(inode, Durable::All);
     }

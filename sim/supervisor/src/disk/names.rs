@@ -1,4 +1,5 @@
-//! What undoes a change of names. A disk has one log of them, and loses a suffix, so no impossible tree arises.
+//! Undoes creations, removals and renames. A disk has a single log of them and only loses a suffix of it, so the
+//! resulting tree is always one that existed.
 
 use std::fs::{self, Metadata};
 use std::io;
@@ -7,8 +8,9 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{CWD, RenameFlags, Stat, lstat, renameat_with};
 
-/// The paths are the supervisor's, and had no symbolic link among their folders when the change was made.
-pub(super) enum Inverse {
+/// The operation that undoes a name change. Its paths are as the supervisor sees them, and had no symbolic links among
+/// their parent folders when the change was made.
+pub(super) enum NameUndo {
     Remove(PathBuf),
     Restore(PathBuf, Removed),
     MoveBack {
@@ -16,19 +18,20 @@ pub(super) enum Inverse {
         to: PathBuf,
         replaced: Option<Removed>,
     },
-    /// The change stays, and so do all before it.
+    /// The change cannot be undone, and so neither can any earlier one.
     None,
 }
 
-/// What a name stood for.
+/// A removed file or folder, kept so that it can be restored.
 pub(super) enum Removed {
-    /// Another link to it, which also keeps its inode from being reused.
+    /// A spare hard link to the file, which also keeps its inode from being reused.
     File(PathBuf),
     EmptyFolder(Box<Metadata>),
 }
 
 impl Removed {
-    /// Keeps what is about to be removed from `path`. `spare` is an unused path that programs do not see.
+    /// Preserves the file or folder that is about to be removed from `path`. `spare` is an unused path that programs
+    /// cannot see.
     pub fn keep(path: &Path, spare: PathBuf) -> io::Result<Removed> {
         let metadata = fs::symlink_metadata(path)?;
         if metadata.is_dir() {
@@ -53,40 +56,46 @@ impl Removed {
 impl Drop for Removed {
     fn drop(&mut self) {
         if let Removed::File(spare) = self {
-            // Otherwise it goes with the trial's folder.
+            // If this fails, the link is removed along with the trial's folder.
             let _ = fs::remove_file(spare);
         }
     }
 }
 
-impl Inverse {
-    /// Whether it would affect `path`, or a change of `path` would affect it.
+impl NameUndo {
+    /// Whether this operation would affect `path`, or be affected by a change to `path`.
     pub fn concerns(&self, path: &Path) -> bool {
-        let is_related = |own: &Path| own.starts_with(path) || path.starts_with(own);
+        let is_related = |undo_path: &Path| undo_path.starts_with(path) || path.starts_with(undo_path);
         match self {
-            Inverse::Remove(own) | Inverse::Restore(own, _) => is_related(own),
-            Inverse::MoveBack { from, to, .. } => is_related(from) || is_related(to),
-            Inverse::None => false,
+            NameUndo::Remove(undo_path) | NameUndo::Restore(undo_path, _) => is_related(undo_path),
+            NameUndo::MoveBack { from, to, .. } => is_related(from) || is_related(to),
+            NameUndo::None => false,
         }
     }
 
-    /// It never replaces a file. A folder that it has to make is added to `created`.
+    /// Performs the undo, never replacing an existing file. Folders that it recreates are added to `created`.
     pub fn apply(&self, created: &mut Vec<Stat>) -> io::Result<()> {
         match self {
-            Inverse::Remove(path) if fs::symlink_metadata(path)?.is_dir() => fs::remove_dir(direct(path)?),
-            Inverse::Remove(path) => fs::remove_file(direct(path)?),
-            Inverse::Restore(path, removed) => removed.restore(direct(path)?, created),
-            Inverse::MoveBack { from, to, replaced } => {
-                renameat_with(CWD, direct(to)?, CWD, direct(from)?, RenameFlags::NOREPLACE)?;
+            NameUndo::Remove(path) if fs::symlink_metadata(path)?.is_dir() => fs::remove_dir(without_symlinks(path)?),
+            NameUndo::Remove(path) => fs::remove_file(without_symlinks(path)?),
+            NameUndo::Restore(path, removed) => removed.restore(without_symlinks(path)?, created),
+            NameUndo::MoveBack { from, to, replaced } => {
+                renameat_with(
+                    CWD,
+                    without_symlinks(to)?,
+                    CWD,
+                    without_symlinks(from)?,
+                    RenameFlags::NOREPLACE,
+                )?;
                 replaced.iter().try_for_each(|replaced| replaced.restore(to, created))
             }
-            Inverse::None => Err(io::ErrorKind::Unsupported.into()),
+            NameUndo::None => Err(io::ErrorKind::Unsupported.into()),
         }
     }
 }
 
-/// Refuses a path with a symbolic link among its folders, because that may lead out of the trial.
-pub(super) fn direct(path: &Path) -> io::Result<&Path> {
+/// Rejects a path that has a symbolic link among its parent folders, because the link may lead out of the trial.
+pub(super) fn without_symlinks(path: &Path) -> io::Result<&Path> {
     match path.parent() {
         Some(folder) if folder.canonicalize()? == folder => Ok(path),
         _ => Err(io::ErrorKind::InvalidInput.into()),

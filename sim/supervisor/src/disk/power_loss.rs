@@ -1,7 +1,7 @@
-//! Undoes a seeded part of what a host has not synced.
+//! Simulates a power loss by undoing a random, seed-determined part of a host's unsynced changes.
 //!
-//! The logs hold no descriptor. Files are found by walking the disk's folders without following links, so one that has
-//! left them is out of reach. No program runs meanwhile.
+//! The logs hold no file descriptors. Files are found by walking the disk's folders without following links, so a file
+//! that has been moved out of them is not affected. No program runs in the meantime.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -13,7 +13,7 @@ use rustix::fs::{FileType, Stat, lstat};
 
 use super::contents::Kept;
 use super::log::{Durable, draw};
-use super::names::direct;
+use super::names::without_symlinks;
 use super::{Disks, Inode, Loss};
 use crate::clock::{Nanos, SECOND};
 use crate::network::HostId;
@@ -23,13 +23,14 @@ const JOURNAL_INTERVAL: Nanos = 5 * SECOND;
 
 /// A regular file in a disk's folders.
 struct Found {
-    /// The first of its names there, in alphabetical order.
+    /// The alphabetically first of the file's paths in those folders.
     path: PathBuf,
     links_elsewhere: usize,
 }
 
 impl Disks {
-    /// `living` are the other hosts that have a process. Also returns the folders that were made again.
+    /// `living` lists the other hosts that have a running process. Returns the loss, and the folders that were
+    /// recreated.
     pub fn lose_power(&mut self, host: HostId, seed: u64, now: Nanos, living: &[HostId]) -> (Loss, Vec<Stat>) {
         let mut loss = Loss::default();
         let mut created = Vec::new();
@@ -43,7 +44,7 @@ impl Disks {
         let replacement = disk.names.iter().position(|entry| {
             is_in_open_commit(entry.sequence, entry.time) && disk.replacements.contains(&entry.sequence)
         });
-        // A replacement is lost whole or not at all, so it gets the second chance that a torn write has.
+        // An ordinary write can also be lost by tearing. A replacement is atomic, so it gets a second draw instead.
         let loses_all = draw(random, 1) == 0 || replacement.is_some() && draw(random, 1) == 0;
 
         let kept_names = match (disk.settings.auto_da_alloc && !disk.settings.loses_names, loses_all) {
@@ -59,7 +60,7 @@ impl Disks {
             .collect();
 
         let mut found = BTreeMap::new();
-        for folder in disk.folders.iter().filter_map(|folder| direct(folder).ok()) {
+        for folder in disk.folders.iter().filter_map(|folder| without_symlinks(folder).ok()) {
             walk(folder, &mut found);
         }
         let mut files: Vec<_> = self.files.iter_mut().collect();
@@ -90,7 +91,7 @@ impl Disks {
             let opened = File::options().write(true).open(&file.path);
             match opened.and_then(|opened| contents.undo(&opened, kept, random)) {
                 Ok(Some((sequence, mut lost))) => {
-                    // A file that was staged had no name at the time.
+                    // A staged file had no name when it was changed, so report its current one.
                     if lost.first.path.as_os_str().is_empty() {
                         lost.first.path = disk.name_of(&file.path).unwrap_or_default();
                     }

@@ -1,4 +1,4 @@
-//! The core that a trial runs on.
+//! Pins a trial to one CPU core.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -7,12 +7,13 @@ use rustix::thread::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity}
 /// The core of each supervisor in this process.
 static TAKEN: Mutex<Vec<usize>> = Mutex::new(Vec::new());
 
-/// Keeps the calling thread, and the processes that it starts, on one core. They never run at the same time, and
-/// waking an idle core costs more than the rest of a stop.
+/// Pins the calling thread, and the processes that it starts, to one core. They never run concurrently, and waking an
+/// idle core would cost more than the rest of a ptrace stop.
 pub struct Pinned(usize);
 
 impl Pinned {
-    /// Takes the core that the fewest supervisors have. `None` if the host does not allow it, which only costs time.
+    /// Picks the core that the fewest supervisors use. Returns `None` if the host does not allow pinning, which only
+    /// makes the trial slower.
     pub fn new() -> Option<Pinned> {
         let (allowed, current) = (sched_getaffinity(None).ok()?, sched_getcpu());
         let mut taken = TAKEN.lock().unwrap_or_else(PoisonError::into_inner);

@@ -9,10 +9,10 @@ use libc::{Elf64_Ehdr, Elf64_Shdr, Elf64_Sym};
 use super::sys::{self, Plain};
 
 const SHT_DYNSYM: u32 = 11;
-/// No library that is searched has a larger table.
+/// The size limit for an ELF table. It is enough for every library that Trial searches.
 const MAX_TABLE_BYTES: usize = 16 << 20;
 
-/// Where the code of a function is in the file.
+/// The range of file offsets that holds the function's code.
 pub fn find_function(library: &File, name: &CStr) -> Option<Range<u64>> {
     let header: Elf64_Ehdr = read(library, 0, size_of::<Elf64_Ehdr>())?.pop()?;
     let sections: Vec<Elf64_Shdr> = read(

@@ -1,4 +1,4 @@
-//! The seccomp filter. It lists the calls that the kernel may make unseen; every other call stops its thread.
+//! The seccomp filter. It lists the system calls that go straight to the kernel. Every other call stops its thread.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use super::arch::FILTER_TARGET;
 use super::arch::nr::*;
 use super::sys::ADDRESS_REQUESTS;
 
-/// These never wait for a program, tell the time, or leave the trial.
+/// System calls that never wait for another program, read the time, or reach outside the trial.
 #[rustfmt::skip]
 const HARMLESS: &[c_long] = &[
     // Memory.
@@ -27,7 +27,7 @@ const HARMLESS: &[c_long] = &[
     SYS_pipe, SYS_pipe2, SYS_socketpair, SYS_shutdown, SYS_eventfd, SYS_eventfd2, SYS_epoll_create, SYS_epoll_create1,
     SYS_epoll_ctl, SYS_inotify_init, SYS_inotify_init1, SYS_inotify_add_watch, SYS_inotify_rm_watch, SYS_pidfd_open,
     SYS_signalfd, SYS_signalfd4,
-    // Processes. ptrace reports their creation and their end.
+    // Processes. ptrace reports their creation and exit.
     SYS_clone, SYS_fork, SYS_vfork, SYS_execve, SYS_execveat, SYS_exit_group, SYS_arch_prctl, SYS_set_robust_list,
     SYS_get_robust_list, SYS_getpid, SYS_getppid, SYS_gettid, SYS_getpgrp, SYS_getpgid, SYS_setpgid, SYS_getsid,
     SYS_setsid, SYS_getrlimit, SYS_setrlimit, SYS_prlimit64, SYS_getpriority, SYS_setpriority, SYS_ioprio_get,
@@ -41,7 +41,7 @@ const HARMLESS: &[c_long] = &[
     SYS_rt_sigaction, SYS_rt_sigprocmask, SYS_rt_sigpending, SYS_rt_sigreturn, SYS_sigaltstack,
 ];
 
-/// Those of them that take or return a process id, if only in a path below `/proc`.
+/// The [`HARMLESS`] calls that take or return a process id, even if only in a path under `/proc`.
 #[rustfmt::skip]
 const WITH_IDS: &[c_long] = &[
     SYS_getpid, SYS_getppid, SYS_gettid, SYS_getpgrp, SYS_getpgid, SYS_setpgid, SYS_getsid, SYS_setsid, SYS_prlimit64,
@@ -50,7 +50,8 @@ const WITH_IDS: &[c_long] = &[
     SYS_capset, SYS_readlink, SYS_readlinkat,
 ];
 
-/// Those of the rest that name or list files, or change what a snapshot does not hold.
+/// Further [`HARMLESS`] calls that are trapped while a snapshot is made. They name or list files, or change state that
+/// a snapshot does not hold.
 #[rustfmt::skip]
 pub const REHEARSED: &[c_long] = &[
     SYS_chdir, SYS_execve, SYS_execveat, SYS_getdents, SYS_getxattr, SYS_lgetxattr,
@@ -60,7 +61,7 @@ pub const REHEARSED: &[c_long] = &[
     SYS_setresgid, SYS_setgroups,
 ];
 
-/// Those that take or return a user or a group.
+/// The [`HARMLESS`] calls that take or return a user or group id.
 #[rustfmt::skip]
 const WITH_USERS: &[c_long] = &[
     SYS_getuid, SYS_geteuid, SYS_getgid, SYS_getegid, SYS_getresuid, SYS_getresgid, SYS_getgroups, SYS_setuid,
@@ -68,17 +69,17 @@ const WITH_USERS: &[c_long] = &[
     SYS_chown, SYS_fchown, SYS_lchown, SYS_fchownat,
 ];
 
-/// Which of the harmless calls stop their thread all the same. Each level includes those before it.
+/// Which [`HARMLESS`] calls are trapped anyway. Each level includes the previous ones.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Traps {
     None,
-    /// Process ids are translated.
+    /// Also trap [`WITH_IDS`], to translate process ids.
     Ids,
-    /// A program runs to make a snapshot.
-    Contacts,
+    /// Also trap [`REHEARSED`], for a program that runs in order to make a snapshot.
+    Rehearsal,
 }
 
-/// The filter, as the bytes of its instructions.
+/// The filter's BPF program, as bytes.
 pub fn program(traps: Traps) -> Vec<u8> {
     build(traps, false)
 }
@@ -96,13 +97,13 @@ fn build(traps: Traps, is_container: bool) -> Vec<u8> {
     if is_container {
         trapped_options.extend([PR_SET_KEEPCAPS, PR_SET_SECUREBITS, PR_CAPBSET_DROP, PR_CAP_AMBIENT]);
     }
-    // Only glibc's dynamic linker marks the code that it maps, and an image may have musl's.
+    // Only glibc's dynamic linker sets `MAP_DENYWRITE` when it maps a library, and an image may use musl's.
     let no_library = if is_container {
         without(2, PROT_EXEC)
     } else {
         without(3, MAP_DENYWRITE)
     };
-    // A call is harmless if all conditions of one of its rows hold: an argument, a comparison and a value each.
+    // A call is harmless if all conditions in one of its rows hold. A condition is (argument index, comparison, value).
     let conditional = [
         (SYS_epoll_wait, vec![(3, Eq, 0)]),
         (SYS_epoll_pwait, vec![(3, Eq, 0)]),
@@ -137,12 +138,12 @@ fn build(traps: Traps, is_container: bool) -> Vec<u8> {
     let compile = || {
         let mut rules: BTreeMap<_, _> = HARMLESS.iter().map(|number| (*number, Vec::new())).collect();
         rules.retain(|number, _| traps < Traps::Ids || !WITH_IDS.contains(number));
-        rules.retain(|number, _| traps < Traps::Contacts || !REHEARSED.contains(number));
+        rules.retain(|number, _| traps < Traps::Rehearsal || !REHEARSED.contains(number));
         rules.retain(|number, _| !is_container || !WITH_USERS.contains(number));
         for (number, conditions) in conditional {
             rules.entry(number).or_default().push(rule(conditions)?);
         }
-        // The other numbers stand for calls that this processor does not have.
+        // Drop the placeholder numbers of calls that this architecture does not have.
         rules.retain(|number, _| i32::try_from(*number).is_ok());
         let filter = SeccompFilter::new(rules, SeccompAction::Trace(0), SeccompAction::Allow, FILTER_TARGET);
         BpfProgram::try_from(filter?)

@@ -1,8 +1,8 @@
-//! Starts programs, in namespaces of their own where the host allows that.
+//! Starts programs, in their own namespaces if the host allows that.
 //!
-//! Every program is forked from one stopped process, the parent, which never runs an instruction of its own: the
-//! supervisor injects each of its system calls. Nothing has to be safe between `fork` and `execve` that way, and a call
-//! that the host forbids is known by name.
+//! Every program is forked from one stopped process, called the parent, which never runs any code of its own: the
+//! supervisor injects each of its system calls. That way no code has to be async-signal-safe between `fork` and
+//! `execve`, and an error can name the call that the host forbids.
 
 use core::cell::Cell;
 use std::collections::BTreeMap;
@@ -27,9 +27,11 @@ use super::tracee::{Injector, Tracee, Tracer};
 use crate::network::HostId;
 use crate::root::Root;
 
-/// Where programs in namespaces have their trial's folder. Their POSIX shared memory thus stays within the trial too.
+/// Where the trial's folder is mounted for programs in namespaces. This also keeps their POSIX shared memory within the
+/// trial.
 pub const MOUNT_POINT: &str = "/dev/shm";
-/// Room for the arguments of an injected call. `execve` takes less by default.
+/// The size of the scratch memory for the arguments of injected calls. It exceeds the default argument limit of
+/// `execve`.
 const SCRATCH_SIZE: u64 = 8 << 20;
 
 const IN_DOCKER: &str = "in Docker, add `--cap-add SYS_PTRACE --security-opt seccomp=unconfined`";
@@ -43,16 +45,16 @@ on Ubuntu 24.04, `sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0`; i
 
 type Restriction = fn(&Launcher, &mut Tracer) -> io::Result<()>;
 
-/// These give the parent the state that programs inherit. A host may refuse each.
+/// Steps that give the parent the state that programs inherit. The host may refuse any of them.
 const RESTRICTIONS: [(&str, Restriction); 3] = [
-    ("pidfd_getfd", Launcher::check_borrowing),
+    ("pidfd_getfd", Launcher::check_pidfd_getfd),
     ("fixed addresses (personality)", Launcher::fix_addresses),
     ("seccomp filters", Launcher::install_filter),
 ];
 
-/// Tries each feature that virtual time uses, and returns its name, whether it is required, and the host's refusal with
-/// the remedy.
-pub fn survey() -> Vec<(&'static str, bool, io::Result<()>)> {
+/// Probes each kernel feature that virtual time uses. Returns its name, whether it is required, and the result. An
+/// error includes the remedy.
+pub fn probe_host() -> Vec<(&'static str, bool, io::Result<()>)> {
     let isolation = on_isolated_thread(thread::Builder::new(), || Ok(()));
     let mut results = vec![("close_range", true, isolation)];
     let mut tracer = Tracer::default();
@@ -90,10 +92,10 @@ thread_local! {
     static IS_ISOLATED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Does `work` on a new thread, on which one supervisor can be started.
+/// Runs `work` on a new thread, on which one supervisor can be started.
 ///
-/// The thread has descriptors of its own, because a fork would otherwise hold the pipes and sockets of parallel trials
-/// open. So `work` must neither capture nor return a descriptor.
+/// The thread has its own descriptor table, because a fork would otherwise hold the pipes and sockets of parallel
+/// trials open. So `work` must neither capture nor return a descriptor.
 pub fn on_isolated_thread<T: Send>(
     builder: thread::Builder,
     work: impl FnOnce() -> io::Result<T> + Send,
@@ -105,29 +107,31 @@ pub fn on_isolated_thread<T: Send>(
     result.map_err(forbidden("close_range", "use Linux 5.9 or newer"))?
 }
 
-/// What to run.
+/// The description of a program to start.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Launch {
-    /// What messages call the program.
+    /// The program's name in messages.
     pub name: String,
     /// The executable, which is looked up in the environment's `PATH`, and its arguments.
     pub argv: Vec<OsString>,
-    /// Its working directory, unless that is the supervisor's.
+    /// The working directory. `None` uses the supervisor's.
     pub directory: Option<PathBuf>,
-    /// Its whole environment.
+    /// The program's complete environment.
     pub environment: BTreeMap<OsString, OsString>,
-    /// Its standard input, unless that is empty.
+    /// The contents of standard input. `None` means empty.
     pub input: Option<Vec<u8>>,
-    /// The host that it runs on.
+    /// The simulated host that the program runs on.
     pub host: HostId,
-    /// How many cores it sees, up to 64.
+    /// The number of cores that the program sees, up to 64.
     pub cores: u32,
-    /// Its root file system, unless that is the host's. `argv` and `directory` are in it; the latter defaults to `/`.
+    /// The container's root file system, or `None` for the host's. `argv` and `directory` are paths inside it, and
+    /// `directory` defaults to `/`.
     pub root: Option<Root>,
 }
 
 pub struct Launcher {
-    /// The parent comes last. In a PID namespace it is process 1, and the one that made the namespace precedes it.
+    /// The helper processes, with the parent last. In a PID namespace the parent is process 1, and is preceded by the
+    /// process that created the namespace.
     helpers: Vec<Tracee>,
     scratch: u64,
     /// The trial's folder as programs see it.
@@ -139,7 +143,7 @@ pub struct Launcher {
     mapped_owner: Option<(u32, u32)>,
 }
 
-/// An error that says what the host forbids, and the way out.
+/// Builds an error that says what the host forbids and how to fix that.
 fn forbidden(what: &str, remedy: &str) -> impl FnOnce(Errno) -> io::Error {
     move |cause| {
         let message = format!("virtual time needs {what}, which this host refuses: {cause}\n  hint: {remedy}");
@@ -148,7 +152,7 @@ fn forbidden(what: &str, remedy: &str) -> impl FnOnce(Errno) -> io::Error {
 }
 
 impl Launcher {
-    /// Starts the parent. This is also the probe of the host.
+    /// Starts the parent. Fails if the host lacks a required feature.
     pub fn start(tracer: &mut Tracer, folder: &Path, wants_namespaces: bool, traps: Traps) -> io::Result<Launcher> {
         assert!(
             IS_ISOLATED.replace(false),
@@ -224,7 +228,7 @@ impl Launcher {
             .is_none_or(|owner| owner == (file.st_uid, file.st_gid))
     }
 
-    /// Has the parent mount something, for all programs that start afterwards.
+    /// Runs `work` in the parent, to add mounts for all programs that start afterwards.
     pub fn mount<T>(&self, tracer: &mut Tracer, work: impl FnOnce(&mut Setup<'_>) -> io::Result<T>) -> io::Result<T> {
         if !self.has_namespaces {
             let message =
@@ -255,7 +259,7 @@ impl Launcher {
 
         let mut injector = Injector::new(tracer, init)?;
         let mut arguments = Arguments(init, self.scratch);
-        // The first keeps the other two from reaching the host.
+        // The first call stops the other two mounts from propagating to the host.
         for (source, target, kind, flags) in [
             (Path::new("none"), "/", "", libc::MS_REC | libc::MS_SLAVE),
             (
@@ -279,9 +283,9 @@ impl Launcher {
         Ok(())
     }
 
-    fn check_borrowing(&self, _: &mut Tracer) -> io::Result<()> {
+    fn check_pidfd_getfd(&self, _: &mut Tracer) -> io::Result<()> {
         let remedy = format!("{IN_DOCKER}; it needs Linux 5.6 or newer");
-        borrow(self.parent(), 0)
+        copy_descriptor(self.parent(), 0)
             .map(drop)
             .map_err(forbidden("pidfd_getfd", &remedy))
     }
@@ -307,7 +311,8 @@ impl Launcher {
         let parent = self.parent();
         let mut injector = Injector::new(tracer, parent)?;
         let mut arguments = Arguments(parent, self.scratch);
-        // What the user's shell ignores must not matter. Orphans come to the parent.
+        // Reset the signals that the user's shell ignores, so that they cannot affect the trial. Then make the parent
+        // adopt orphans.
         let (ignored, default) = (Status::of(parent).signals("SigIgn"), arguments.words(&[0; 4])?);
         for signal in (1..=64).filter(|signal| ignored >> (signal - 1) & 1 == 1) {
             injector.call(libc::SYS_rt_sigaction, &[signal, default, 0, 8])?;
@@ -320,7 +325,7 @@ impl Launcher {
         })
     }
 
-    /// Starts a program, which is left stopped after `execve`. Returns the pipes of its standard output and error too.
+    /// Starts a program and leaves it stopped after `execve`. Also returns the pipes of its standard output and error.
     pub fn launch(
         &self,
         tracer: &mut Tracer,
@@ -355,13 +360,13 @@ impl Launcher {
                 &[arguments.string("input")?, libc::MFD_CLOEXEC.into()],
             )?;
             injector.call(libc::SYS_dup3, &[fd, 0])?;
-            fs::File::from(borrow(child, 0)?).write_all_at(input, 0)?;
+            fs::File::from(copy_descriptor(child, 0)?).write_all_at(input, 0)?;
         }
         let mut pipe_for = |stream: u64| -> rustix::io::Result<OwnedFd> {
             let ends = arguments.words(&[0])?;
             injector.call(libc::SYS_pipe2, &[ends, libc::O_CLOEXEC as u64])?;
             injector.call(libc::SYS_dup3, &[child.read_u32(ends + 4)?.into(), stream])?;
-            borrow(child, child.read_u32(ends)? as i32)
+            copy_descriptor(child, child.read_u32(ends)? as i32)
         };
         let pipes = [pipe_for(1)?, pipe_for(2)?];
 
@@ -392,7 +397,7 @@ impl Launcher {
         Err(error.into())
     }
 
-    /// Has the parent wait for the programs and orphans that have ended. Their CPU time then counts as Trial's.
+    /// Makes the parent reap the programs and orphans that have exited, so that their CPU time counts as Trial's.
     pub fn collect_zombies(&self, tracer: &mut Tracer) {
         let Ok(mut injector) = Injector::new(tracer, self.parent()) else {
             return;
@@ -405,7 +410,7 @@ impl Launcher {
         let _ = injector.suspend();
     }
 
-    /// Ends the parent. In a PID namespace, every program must have been reaped.
+    /// Kills the parent. In a PID namespace, every program must have been reaped first.
     pub fn stop(&mut self, tracer: &mut Tracer) {
         while let Some(&helper) = self.helpers.last() {
             self.collect_zombies(tracer);
@@ -416,7 +421,7 @@ impl Launcher {
     }
 }
 
-/// The paths that the executable may have, as `execvp` tries them.
+/// The paths at which to look for the executable, in the order that `execvp` tries them.
 pub fn candidates(launch: &Launch) -> Vec<PathBuf> {
     let name = launch.argv.first().map_or(OsStr::new(""), OsString::as_os_str);
     if name.as_bytes().contains(&b'/') {
@@ -427,7 +432,7 @@ pub fn candidates(launch: &Launch) -> Vec<PathBuf> {
     folders.map(|folder| folder.join(name)).collect()
 }
 
-pub fn borrow(process: Tracee, fd: i32) -> rustix::io::Result<OwnedFd> {
+pub fn copy_descriptor(process: Tracee, fd: i32) -> rustix::io::Result<OwnedFd> {
     let pidfd = pidfd_open(Pid::from_raw(process.0).ok_or(Errno::SRCH)?, PidfdFlags::empty())?;
     pidfd_getfd(pidfd, fd, PidfdGetfdFlags::empty())
 }

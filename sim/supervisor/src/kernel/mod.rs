@@ -1,4 +1,4 @@
-//! The mechanisms of Linux that the supervisor is built on. Nothing here decides what a system call does.
+//! The Linux mechanisms that the supervisor is built on. No code here decides how a system call is handled.
 
 pub mod arch;
 pub mod cpu;

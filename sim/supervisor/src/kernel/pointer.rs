@@ -34,7 +34,7 @@ impl<T: Plain> Ptr<T> {
         Ptr::new(self.0)
     }
 
-    /// An element of the array that begins here.
+    /// A pointer to element `index` of the array that starts at this address.
     pub fn at(self, index: usize) -> Ptr<T> {
         Ptr::new(self.0.wrapping_add(index.wrapping_mul(size_of::<T>()) as u64))
     }
@@ -90,7 +90,7 @@ impl Tracee {
     }
 
     pub fn read_path(self, path: Ptr<u8>) -> Result<PathBuf> {
-        // Most paths are short, and the page after one may not be mapped.
+        // Try a short read first: most paths are short, and the following page may not be mapped.
         for length in [256, libc::PATH_MAX as usize] {
             let mut bytes = vec![0; length];
             let count = sys::read_memory(self.0, path.address(), &mut bytes)?;

@@ -1,4 +1,4 @@
-//! What `/proc` says about a traced thread.
+//! Reads information about a traced thread from `/proc`.
 
 use std::fs;
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -9,7 +9,7 @@ use rustix::io::{Errno, Result};
 
 use super::tracee::Tracee;
 
-/// `/proc/TID/status`. It is empty if the thread is gone.
+/// The text of `/proc/TID/status`. Empty if the thread is gone.
 pub struct Status(String);
 
 impl Status {
@@ -26,12 +26,12 @@ impl Status {
         values.next().unwrap_or_default().trim()
     }
 
-    /// A set of signals, such as `SigPnd`.
+    /// Parses a signal mask field, such as `SigPnd`.
     pub fn signals(&self, name: &str) -> u64 {
         u64::from_str_radix(self.field(name), 16).unwrap_or_default()
     }
 
-    /// An id, such as `NSpid`, as the thread itself sees it.
+    /// Parses an id field, such as `NSpid`, and returns the id in the thread's own namespace.
     pub fn inner_id(&self, name: &str) -> i32 {
         let innermost = self.field(name).split_whitespace().last();
         innermost.and_then(|id| id.parse().ok()).unwrap_or_default()
@@ -55,7 +55,7 @@ pub fn absolute(tracee: Tracee, directory: i32, path: &Path) -> Option<PathBuf> 
     Some(descriptor_path(tracee, directory)?.join(path))
 }
 
-/// How the supervisor reaches such a path.
+/// Converts a thread's path, relative to a directory descriptor or `AT_FDCWD`, to one that the supervisor can open.
 pub fn locate(tracee: Tracee, directory: i32, path: &Path) -> PathBuf {
     if path.is_absolute() {
         from_outside(tracee, path)
@@ -75,8 +75,8 @@ fn descriptor_link(tracee: Tracee, directory: i32) -> PathBuf {
     }
 }
 
-/// How the supervisor reaches an absolute path of a thread, which may have other mounts. An absolute symbolic link on
-/// the way leads to the supervisor's root; [`open_in`] avoids that.
+/// Converts a thread's absolute path to one that the supervisor can open, although their mounts may differ. An absolute
+/// symbolic link in the path resolves against the supervisor's root, which [`open_in`] avoids.
 pub fn from_outside(tracee: Tracee, path: &Path) -> PathBuf {
     Path::new(&format!("/proc/{}/root", tracee.0)).join(path.strip_prefix("/").unwrap_or(path))
 }
@@ -89,24 +89,25 @@ pub fn root(tracee: Tracee) -> Result<OwnedFd> {
     )
 }
 
-/// A descriptor that only names what a thread with this root would open. It does not follow the links in `/proc`.
+/// Opens `path` with `O_PATH`, resolved as a thread with this `root` would resolve it. Does not follow the magic links
+/// in `/proc`.
 pub fn open_in(root: &OwnedFd, path: &Path, flags: OFlags) -> Result<OwnedFd> {
     let flags = flags | OFlags::PATH | OFlags::CLOEXEC;
     loop {
         match openat2(root, path, flags, Mode::empty(), ResolveFlags::IN_ROOT) {
-            // The kernel gives up on `..` if anything on the host is renamed meanwhile.
+            // Retry: the kernel fails to resolve `..` if anything on the host is renamed at the same time.
             Err(Errno::AGAIN) => {}
             opened => return opened,
         }
     }
 }
 
-/// A path for one of the supervisor's own descriptors.
+/// The `/proc` path of one of the supervisor's own descriptors.
 pub fn link_to(copy: &OwnedFd) -> PathBuf {
     format!("/proc/thread-self/fd/{}", copy.as_raw_fd()).into()
 }
 
-pub fn is_kernels(path: &Path) -> bool {
+pub fn is_kernel_path(path: &Path) -> bool {
     ["/proc", "/sys", "/dev"].iter().any(|folder| path.starts_with(folder))
 }
 
@@ -139,7 +140,8 @@ pub fn executable(tracee: Tracee) -> Option<PathBuf> {
     fs::read_link(format!("/proc/{}/exe", tracee.0)).ok()
 }
 
-/// If an address is in a shared mapping: its distance from the start, and the fields that follow the permissions.
+/// If `address` is in a shared mapping, returns its offset within the mapping, and the fields after the permissions in
+/// its line of `maps`.
 fn shared_mapping(tracee: Tracee, address: u64) -> Option<(u64, String)> {
     let maps = fs::read(format!("/proc/{}/maps", tracee.0)).ok()?;
     String::from_utf8_lossy(&maps).lines().find_map(|line| {
@@ -155,7 +157,7 @@ fn hex(text: &str) -> Option<u64> {
     u64::from_str_radix(text, 16).ok()
 }
 
-/// If an address is in a shared mapping: the device and inode of that, and the offset there.
+/// If `address` is in a shared mapping, returns the mapped file's (device, inode) and the offset in that file.
 pub fn shared_location(tracee: Tracee, address: u64) -> Option<((u64, u64), u64)> {
     let (distance, fields) = shared_mapping(tracee, address)?;
     let mut fields = fields.split(' ');
@@ -163,13 +165,13 @@ pub fn shared_location(tracee: Tracee, address: u64) -> Option<((u64, u64), u64)
     Some(((device, fields.next()?.parse().ok()?), offset + distance))
 }
 
-/// The thread's path for the file of such a mapping.
+/// If `address` is in a shared mapping, returns the mapped file's path as the thread sees it.
 pub fn shared_file(tracee: Tracee, address: u64) -> Option<PathBuf> {
     let (_, fields) = shared_mapping(tracee, address)?;
     Some(fields[fields.find('/')?..].into())
 }
 
-/// The signals that make a descriptor readable: it is a signalfd, or an epoll instance with some.
+/// The mask of the signals that make `fd` readable, if it is a signalfd or an epoll instance that watches signalfds.
 pub fn awaited_signals(tracee: Tracee, fd: i32) -> u64 {
     let info = |fd: &str| fs::read_to_string(format!("/proc/{}/fdinfo/{fd}", tracee.0)).unwrap_or_default();
     let mask = |info: &str| {

@@ -39,7 +39,7 @@ impl Arguments {
     }
 }
 
-/// The launcher's parent, or a child of it. All paths are that process's.
+/// Injects setup calls into the launcher's parent, or into a child of it. All paths are as that process sees them.
 pub struct Setup<'a> {
     injector: Injector<'a>,
     arguments: Arguments,
@@ -65,7 +65,7 @@ impl Setup<'_> {
         self.arguments.0
     }
 
-    /// How the supervisor reaches a path that has no symbolic links.
+    /// Converts a path of the process, which must have no symbolic links, to one that the supervisor can open.
     pub fn outside(&self, path: &Path) -> PathBuf {
         procfs::from_outside(self.tracee(), path)
     }
@@ -111,7 +111,8 @@ impl Setup<'_> {
         self.call(libc::SYS_umask, &[mask])
     }
 
-    /// Leaves programs one capability, under any user: to ignore the permissions of files, as root expects.
+    /// Drops all capabilities except `CAP_DAC_OVERRIDE`, which programs keep under any user, since root expects to
+    /// bypass file permissions.
     pub fn limit_capabilities(&mut self) -> Result<()> {
         let bits = (libc::SECBIT_NOROOT | libc::SECBIT_NO_SETUID_FIXUP) as u64;
         self.call(libc::SYS_prctl, &[libc::PR_SET_SECUREBITS as u64, bits])?;

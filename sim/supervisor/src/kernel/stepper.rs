@@ -1,4 +1,4 @@
-//! Runs a thread one instruction at a time, in a way that it cannot notice.
+//! Single-steps a thread in a way that it cannot detect.
 
 use super::arch::{self, Instruction, Registers};
 use super::pointer::Ptr;
@@ -10,7 +10,7 @@ pub struct Stepper<'a> {
     tracee: Tracee,
     registers: Registers,
     signal_mask: u64,
-    /// Whether the thread has executed the hint of a spin-wait.
+    /// Whether the thread has executed a spin-wait hint, such as `pause`.
     pub has_paused: bool,
 }
 
@@ -21,7 +21,7 @@ pub struct State {
     registers: arch::Visible,
 }
 
-/// Where else a loop keeps its variables.
+/// The state outside the general registers in which a loop may keep its variables.
 #[derive(PartialEq, Eq)]
 pub struct Locals {
     float_registers: Vec<u8>,
@@ -29,12 +29,12 @@ pub struct Locals {
 }
 
 impl<'a> Stepper<'a> {
-    /// Returns `None` if the thread was stopped in a system call, which resuming it might restart.
+    /// Returns `None` if the thread was stopped inside a system call, since resuming it might restart the call.
     pub fn new(tracer: &'a mut Tracer, tracee: Tracee) -> Option<Stepper<'a>> {
         let registers = Registers::of(tracee.0)
             .ok()
             .filter(|registers| registers.number() < 0)?;
-        // If SIGTRAP were blocked, a step would reset its handler.
+        // Unblock SIGTRAP. If it were blocked, a step would reset its handler.
         let signal_mask = sys::signal_mask(tracee.0).ok()?;
         sys::set_signal_mask(tracee.0, signal_mask & !(1 << (libc::SIGTRAP - 1))).ok()?;
         Some(Stepper {
@@ -70,7 +70,7 @@ impl<'a> Stepper<'a> {
             Instruction::Pause => self.has_paused = true,
             Instruction::Other => {}
         }
-        let stop = self.tracer.resume(self.tracee, Request::Instruction);
+        let stop = self.tracer.resume(self.tracee, Request::SingleStep);
         if stop != Stop::Signal(libc::SIGTRAP) {
             self.tracer.put_back(self.tracee, stop);
             return None;

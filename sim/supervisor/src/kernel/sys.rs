@@ -1,4 +1,4 @@
-//! The calls that `rustix` does not offer.
+//! Wrappers for the system calls that `rustix` does not offer.
 #![allow(unsafe_code, reason = "these are raw calls")]
 
 use core::ops::{Deref, DerefMut};
@@ -50,7 +50,7 @@ pub fn interface_addresses() -> Vec<Ipv4Addr> {
     addresses
 }
 
-/// The `ioctl` requests for an interface's addresses. Unlike the others about interfaces, they need an IP socket.
+/// The `ioctl` requests for an interface's addresses. Unlike other interface requests, they need an IP socket.
 pub const ADDRESS_REQUESTS: [u64; 4] = [
     libc::SIOCGIFADDR,
     libc::SIOCGIFDSTADDR,
@@ -76,11 +76,11 @@ pub enum Request {
     /// Continue, and deliver this signal unless it is 0.
     Continue(c_int),
     /// Continue up to the next entry or exit of a system call.
-    Step,
+    Syscall,
     /// Execute one instruction, and stop with SIGTRAP.
-    Instruction,
+    SingleStep,
     SetOptions(c_int),
-    /// Write a word, also to read-only memory.
+    /// Write a word, even to read-only memory.
     Poke {
         address: u64,
         word: u64,
@@ -90,8 +90,8 @@ pub enum Request {
 pub fn ptrace(tid: pid_t, request: Request) -> Result<()> {
     let (request, address, data) = match request {
         Request::Continue(signal) => (libc::PTRACE_CONT, 0, signal as u64),
-        Request::Step => (libc::PTRACE_SYSCALL, 0, 0),
-        Request::Instruction => (libc::PTRACE_SINGLESTEP, 0, 0),
+        Request::Syscall => (libc::PTRACE_SYSCALL, 0, 0),
+        Request::SingleStep => (libc::PTRACE_SINGLESTEP, 0, 0),
         Request::SetOptions(options) => (libc::PTRACE_SETOPTIONS, 0, options as u64),
         Request::Poke { address, word } => (libc::PTRACE_POKETEXT, address, word),
     };
@@ -132,13 +132,13 @@ pub fn change_signal_info(tid: pid_t, change: impl FnOnce(&mut [i32; 32])) -> Re
     // SAFETY: the request writes the 128 bytes of a `siginfo_t`.
     check(unsafe { libc::ptrace(libc::PTRACE_GETSIGINFO, tid, 0_u64, &raw mut info) })?;
     change(&mut info);
-    // SAFETY: the request reads as many.
+    // SAFETY: the request reads the 128 bytes of a `siginfo_t`.
     check(unsafe { libc::ptrace(libc::PTRACE_SETSIGINFO, tid, 0_u64, &raw const info) }).map(drop)
 }
 
 /// Stops a running tracee with SIGSTOP, which it cannot block.
 pub fn interrupt(tid: pid_t) -> Result<()> {
-    // SAFETY: it takes no pointer.
+    // SAFETY: the call takes no pointer.
     check(unsafe { libc::syscall(libc::SYS_tkill, c_long::from(tid), c_long::from(libc::SIGSTOP)) }).map(drop)
 }
 
@@ -149,7 +149,7 @@ pub fn event_message(tid: pid_t) -> Result<u64> {
     Ok(message)
 }
 
-/// Has the command's process traced by the thread that spawns it, and stop after `execve`.
+/// Makes the command's process a tracee of the thread that spawns it. The process stops after `execve`.
 pub fn trace(command: &mut Command) {
     // SAFETY: the closure makes one system call and allocates nothing, as code between `fork` and `execve` must.
     unsafe {
@@ -157,10 +157,10 @@ pub fn trace(command: &mut Command) {
     }
 }
 
-/// Waits for any child or tracee of this thread. Those of other threads belong to other trials.
+/// Waits for any child or tracee of this thread. Other threads' children belong to other trials.
 pub fn wait_any() -> Result<(pid_t, c_int)> {
     let mut status = 0;
-    // SAFETY: it writes one integer.
+    // SAFETY: the call writes one integer.
     let tid = unsafe { libc::waitpid(-1, &raw mut status, libc::__WALL | libc::__WNOTHREAD) };
     check(tid.into()).map(|_| (tid, status))
 }
@@ -171,7 +171,7 @@ pub fn wait_any() -> Result<(pid_t, c_int)> {
 /// Any bytes must be a valid value of the type.
 pub unsafe trait Plain: Copy {
     fn zeroed() -> Self {
-        // SAFETY: the trait promises that zeros are valid.
+        // SAFETY: the trait guarantees that all-zero bytes are valid.
         unsafe { core::mem::zeroed() }
     }
 }
@@ -207,23 +207,23 @@ pub struct TimerSetting<T> {
     pub value: T,
 }
 
-// SAFETY: both fields are plain.
+// SAFETY: both fields are `Plain`.
 unsafe impl<T: Plain> Plain for TimerSetting<T> {}
 
 // SAFETY: an array consists of its elements.
 unsafe impl<T: Plain, const N: usize> Plain for [T; N] {}
 
-/// Returns how many bytes were read, which is less than asked for at the end of a mapping.
+/// Returns the number of bytes read, which is less than requested if the mapping ends first.
 pub fn read_memory<T: Plain>(tid: pid_t, address: u64, buffer: &mut [T]) -> Result<usize> {
     let (local, remote) = vectors(buffer.as_mut_ptr().cast(), address, size_of_val(buffer));
-    // SAFETY: `local` is the buffer, in which any bytes are valid.
+    // SAFETY: `local` points to `buffer`, in which any bytes are valid.
     let count = unsafe { libc::process_vm_readv(tid, &raw const local, 1, &raw const remote, 1, 0) };
     check(count as c_long).map(|count| count as usize)
 }
 
 pub fn write_memory<T: Plain>(tid: pid_t, address: u64, values: &[T]) -> Result<usize> {
     let (local, remote) = vectors(values.as_ptr().cast_mut().cast(), address, size_of_val(values));
-    // SAFETY: `local` is the values, which are only read.
+    // SAFETY: `local` points to `values`, which the call only reads.
     let count = unsafe { libc::process_vm_writev(tid, &raw const local, 1, &raw const remote, 1, 0) };
     check(count as c_long).map(|count| count as usize)
 }
@@ -248,10 +248,10 @@ fn vectors(local: *mut u8, remote: u64, iov_len: usize) -> (iovec, iovec) {
     (vector(local.cast()), vector(remote as *mut c_void))
 }
 
-/// Unlike `rustix`, this takes real-time signals.
+/// Unlike `rustix`'s `kill`, this accepts real-time signals.
 pub fn kill(pid: pid_t, signal: c_int) -> Result<()> {
     assert!(pid > 0, "{pid} is a group of processes");
-    // SAFETY: it takes no pointer.
+    // SAFETY: the call takes no pointer.
     check(unsafe { libc::kill(pid, signal) }.into()).map(drop)
 }
 
@@ -279,15 +279,15 @@ pub fn send_timer_signal(pid: pid_t, tid: Option<pid_t>, signal: c_int, timer: c
     check(result).map(drop)
 }
 
-/// Makes a timer descriptor report this many expirations.
+/// Makes a timerfd report `ticks` expirations.
 pub fn set_timer_ticks(timer: impl AsFd, ticks: u64) -> Result<()> {
     const TFD_IOC_SET_TICKS: u32 = 0x4008_5400;
-    // SAFETY: by its number, this request reads eight bytes from any descriptor that knows it.
+    // SAFETY: the request number encodes an eight-byte argument, so any descriptor that supports it reads only `ticks`.
     let result = unsafe { libc::ioctl(timer.as_fd().as_raw_fd(), TFD_IOC_SET_TICKS as _, &raw const ticks) };
     check(result.into()).map(drop)
 }
 
-/// Disarms a timer descriptor, and stores a number as its interval. Every copy of the descriptor has that number.
+/// Disarms a timerfd and stores `tag` as its interval, so that every duplicate of the descriptor can be identified.
 pub fn set_timer_tag(timer: impl AsFd, tag: u32) -> Result<()> {
     let mut setting = libc::itimerspec::zeroed();
     setting.it_interval.tv_sec = tag.into();
@@ -296,7 +296,7 @@ pub fn set_timer_tag(timer: impl AsFd, tag: u32) -> Result<()> {
         .map(drop)
 }
 
-/// Fails for any other kind of descriptor.
+/// Reads the tag that [`set_timer_tag`] stored. Fails if the descriptor is not a timerfd.
 pub fn timer_tag(timer: impl AsFd) -> Result<u32> {
     let mut setting = libc::itimerspec::zeroed();
     // SAFETY: the call fills the struct.
@@ -310,8 +310,8 @@ pub fn remove_segment(id: c_int) -> Result<()> {
     check(unsafe { libc::shmctl(id, libc::IPC_RMID, null_mut()) }.into()).map(drop)
 }
 
-/// Does `work` on a new thread whose descriptor table is its own, and has only the standard streams. The outer error is
-/// that of creating the thread.
+/// Runs `work` on a new thread with its own descriptor table, which holds only the standard streams. The outer error is
+/// from spawning the thread.
 pub fn with_own_descriptors<T: Send>(
     builder: thread::Builder,
     work: impl FnOnce() -> T + Send,
@@ -346,10 +346,11 @@ pub fn find(bytes: &[u8], pattern: &[u8]) -> Option<usize> {
     (!found.is_null()).then(|| found.addr() - bytes.as_ptr().addr())
 }
 
-/// Zeroed memory that is in no core dump and in no child. Each trial forks, which would copy its page tables.
+/// Zeroed memory that is excluded from core dumps and from forked children. Each trial forks, which would otherwise
+/// copy its page tables.
 pub struct PrivateBytes(*mut c_void, usize);
 
-// SAFETY: it owns its mapping, as a `Box<[u8]>` does.
+// SAFETY: the value owns its mapping, like a `Box<[u8]>`.
 unsafe impl Send for PrivateBytes {}
 // SAFETY: a shared reference can only read.
 unsafe impl Sync for PrivateBytes {}
@@ -381,7 +382,7 @@ impl Deref for PrivateBytes {
 
 impl DerefMut for PrivateBytes {
     fn deref_mut(&mut self) -> &mut [u8] {
-        // SAFETY: as above, and `self` is borrowed exclusively.
+        // SAFETY: the mapping has this length and lives as long as `self`, which is borrowed exclusively.
         unsafe { core::slice::from_raw_parts_mut(self.0.cast(), self.1) }
     }
 }
@@ -393,13 +394,13 @@ impl Drop for PrivateBytes {
     }
 }
 
-/// The beginning of a file, in memory that other processes map too.
+/// A shared mapping of the start of a file, which other processes map too.
 pub struct SharedWords(*mut c_void);
 
 impl SharedWords {
     pub const BYTES: usize = 4096;
 
-    /// The file has at least [`SharedWords::BYTES`] bytes.
+    /// The file must have at least [`SharedWords::BYTES`] bytes.
     pub fn map(file: impl AsFd) -> Result<SharedWords> {
         let protection = ProtFlags::READ | ProtFlags::WRITE;
         // SAFETY: the kernel chooses an address that is not in use.

@@ -1,4 +1,4 @@
-//! Traced threads: their stops, and system calls made in their name.
+//! Traced threads: waiting for their ptrace stops, and injecting system calls into them.
 
 use std::collections::BTreeMap;
 use std::os::unix::process::ExitStatusExt;
@@ -10,25 +10,26 @@ use rustix::io::{Errno, Result};
 use super::arch::{self, Registers};
 use super::sys::{self, Request};
 
-/// A traced thread, by the id that it has for the supervisor.
+/// A traced thread, identified by its id in the supervisor's PID namespace.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Tracee(pub pid_t);
 
-/// Why a thread no longer runs.
+/// Why a thread has stopped running.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Stop {
-    /// It is about to make a call that the filter traps.
+    /// The thread is about to make a system call that the filter traps.
     Trapped,
-    /// It was stepped to the entry or the exit of a call.
-    Stepped,
-    /// It has created a thread or a process. After `vfork` it cannot go on until the child executes or ends.
+    /// The thread has reached the entry or exit of a system call.
+    Syscall,
+    /// The thread has created a thread or process. After `vfork`, it cannot continue until the child executes a program
+    /// or exits.
     Created {
         child: Tracee,
         is_vfork: bool,
     },
-    /// It has executed a program. It is the only thread of its process now, and has the process's id.
+    /// The thread has executed a program. It is now the only thread of its process, and has taken the process's id.
     Executed(Tracee),
-    /// It is about to get this signal.
+    /// This signal is about to be delivered to the thread.
     Signal(i32),
     Ended(ExitStatus),
 }
@@ -36,7 +37,7 @@ pub enum Stop {
 /// Waits for the tracees of the calling thread.
 #[derive(Default)]
 pub struct Tracer {
-    /// Stops that were reported while another thread was waited for. An end stays until it is forgotten.
+    /// Stops that were reported while waiting for another thread. An exit stays here until [`Tracer::reap`] removes it.
     reported: BTreeMap<Tracee, Stop>,
 }
 
@@ -51,7 +52,8 @@ impl Tracer {
                 }
                 None => {}
             }
-            // Waiting for this thread alone would hang: a main thread is reported only after the others.
+            // Wait for any thread. Waiting for only this one could hang, since a main thread's exit is reported after
+            // the other threads'.
             let (reporter, stop) = match sys::wait_any() {
                 Ok((tid, status)) => decode(tid, status),
                 Err(Errno::INTR) => continue,
@@ -64,7 +66,7 @@ impl Tracer {
         }
     }
 
-    /// Resumes a thread. If it has been killed meanwhile, the result says so.
+    /// Resumes a thread and waits for its next stop, which is [`Stop::Ended`] if it was killed in the meantime.
     pub fn resume(&mut self, tracee: Tracee, request: Request) -> Stop {
         if !self.reported.contains_key(&tracee) {
             let _ = sys::ptrace(tracee.0, request);
@@ -72,12 +74,12 @@ impl Tracer {
         self.wait(tracee)
     }
 
-    /// Has the next [`Tracer::resume`] of a thread return this stop, instead of resuming it.
+    /// Makes the thread's next [`Tracer::resume`] return `stop` instead of resuming it.
     pub fn put_back(&mut self, tracee: Tracee, stop: Stop) {
         self.reported.insert(tracee, stop);
     }
 
-    /// Waits for a thread that is ending, and forgets it.
+    /// Waits for an exiting thread, and forgets it.
     pub fn reap(&mut self, tracee: Tracee) -> ExitStatus {
         let mut stop = self.wait(tracee);
         loop {
@@ -89,15 +91,15 @@ impl Tracer {
         }
     }
 
-    /// Has a trapped thread make a call, which must not block, and stops it afterwards.
+    /// Lets a trapped thread execute its system call, which must not block, and stops it at the call's exit.
     pub fn complete(&mut self, tracee: Tracee) -> Result<u64> {
-        match self.resume(tracee, Request::Step) {
-            Stop::Stepped => result(Registers::of(tracee.0)?.result()),
+        match self.resume(tracee, Request::Syscall) {
+            Stop::Syscall => result(Registers::of(tracee.0)?.result()),
             _ => Err(Errno::SRCH),
         }
     }
 
-    /// Takes a thread back to the trap of a call that it has completed. No signal with a handler may be pending.
+    /// Rewinds a thread to the trap of a call that it has completed. No signal with a handler may be pending.
     pub fn rewind(&mut self, tracee: Tracee, trapped: &Registers) -> Result<()> {
         trapped.before_call().store(tracee.0)?;
         loop {
@@ -111,14 +113,14 @@ impl Tracer {
     }
 }
 
-/// The thread that a status is about, and its stop.
+/// Decodes a `waitpid` status into the thread that it concerns and its stop.
 fn decode(tid: pid_t, status: i32) -> (Tracee, Stop) {
     let other = || Tracee(sys::event_message(tid).map_or(tid, |other| other as pid_t));
     let stop = match status >> 16 {
         _ if !libc::WIFSTOPPED(status) => Stop::Ended(ExitStatus::from_raw(status)),
         libc::PTRACE_EVENT_SECCOMP => Stop::Trapped,
         libc::PTRACE_EVENT_EXEC => return (other(), Stop::Executed(Tracee(tid))),
-        0 if libc::WSTOPSIG(status) == libc::SIGTRAP | 0x80 => Stop::Stepped,
+        0 if libc::WSTOPSIG(status) == libc::SIGTRAP | 0x80 => Stop::Syscall,
         0 => Stop::Signal(libc::WSTOPSIG(status)),
         event => Stop::Created {
             child: other(),
@@ -136,7 +138,7 @@ fn result(value: u64) -> Result<u64> {
 }
 
 impl Tracee {
-    /// Whether its stop is [`Stop::Created`], so that its call has yet to return.
+    /// Whether the thread is at a [`Stop::Created`], so that its call has not returned yet.
     pub fn is_creating(self) -> Result<bool> {
         let mut event = 0;
         sys::change_signal_info(self.0, |[_, _, code, ..]| event = *code >> 8)?;
@@ -148,18 +150,19 @@ impl Tracee {
         .contains(&event))
     }
 
-    /// Whether it is no longer stopped. While no thread has been resumed, that means that it was killed.
+    /// Whether the thread has left its ptrace stop. If no thread has been resumed, this means that it was killed.
     pub fn is_dying(self) -> bool {
         sys::event_message(self.0).is_err()
     }
 }
 
-/// Makes system calls in a thread that is stopped outside of one, while no other thread of its process runs.
+/// Injects system calls into a thread that is stopped outside a system call. No other thread of its process may run
+/// meanwhile.
 pub struct Injector<'a> {
     tracer: &'a mut Tracer,
     tracee: Tracee,
     saved: Registers,
-    /// The code that the call instruction has replaced.
+    /// The original code that was overwritten with the system call instruction.
     saved_code: u64,
     /// The process that the last call created.
     created: Option<Tracee>,
@@ -192,9 +195,9 @@ impl<'a> Injector<'a> {
         registers.store(self.tracee.0)?;
         let mut has_entered = false;
         loop {
-            match self.tracer.resume(self.tracee, Request::Step) {
-                Stop::Stepped if has_entered => return result(Registers::of(self.tracee.0)?.result()),
-                Stop::Stepped => has_entered = true,
+            match self.tracer.resume(self.tracee, Request::Syscall) {
+                Stop::Syscall if has_entered => return result(Registers::of(self.tracee.0)?.result()),
+                Stop::Syscall => has_entered = true,
                 Stop::Created { child, .. } => self.created = Some(child),
                 Stop::Trapped | Stop::Executed(_) | Stop::Signal(_) => {}
                 Stop::Ended(_) => return Err(Errno::SRCH),
@@ -207,7 +210,7 @@ impl<'a> Injector<'a> {
         self.create(libc::SIGCHLD)
     }
 
-    /// The same for any kind of process or thread.
+    /// Creates a process or thread with `clone`, and returns it stopped.
     pub fn create(&mut self, clone_flags: i32) -> Result<Tracee> {
         self.call(libc::SYS_clone, &[clone_flags as u64])?;
         let child = self.created.take().ok_or(Errno::CHILD)?;
@@ -216,14 +219,14 @@ impl<'a> Injector<'a> {
         Ok(child)
     }
 
-    /// Puts the code and the registers back.
+    /// Restores the original code and registers.
     pub fn finish(self) -> Result<()> {
         let (address, word) = (self.saved.instruction_pointer(), self.saved_code);
         sys::ptrace(self.tracee.0, Request::Poke { address, word })?;
         self.saved.store(self.tracee.0)
     }
 
-    /// Leaves the process where it can take further injected calls.
+    /// Restores only the registers, leaving the process ready for further injected calls.
     pub fn suspend(self) -> Result<()> {
         self.saved.store(self.tracee.0)
     }

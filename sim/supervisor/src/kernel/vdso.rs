@@ -1,6 +1,6 @@
-//! The substitute vDSO, through which programs read virtual clocks without a stop, and the page that it reads.
+//! The substitute vDSO, through which programs read virtual clocks without a ptrace stop, and its data page.
 //!
-//! It is installed through the auxiliary vector, so static executables get it too.
+//! The vDSO is installed through the auxiliary vector, so static executables get it too.
 
 use core::sync::atomic::Ordering::Relaxed;
 use std::fs::File;
@@ -17,32 +17,33 @@ use super::tracee::{Injector, Tracee, Tracer};
 use crate::clock::{CLOCK_READ_COST, Clock, Clocks, EVEN_READS, Nanos, UNEVEN_READ_COSTS};
 
 const IMAGE_ADDRESS: u64 = VDSO.address;
-/// Where its two mappings begin.
+/// The start addresses of the vDSO's two mappings.
 pub const ADDRESSES: [u64; 2] = [IMAGE_ADDRESS, PAGE_ADDRESS];
 /// Executable memory that no program uses.
 pub const SPARE_CODE_ADDRESS: u64 = IMAGE_ADDRESS + 0xf00;
 /// The functions of `vdso.s` are this many bytes apart.
 const FUNCTION_SIZE: u64 = 64;
 
-/// The words of the page: the time, how many clock reads are left before the reader yields, and three clocks.
+/// Word indexes in the data page: the virtual time, the number of clock reads left before the reader yields, and three
+/// clocks.
 const NOW: usize = 0;
 const READS_LEFT: usize = 1;
 const CLOCKS: usize = 2;
-/// The index of the next clock read's cost, and the table of those costs.
+/// Word indexes in the data page: the position of the next clock read's cost, and the table of those costs.
 const NEXT_COST: usize = 11;
 const COSTS: usize = 12;
-/// The rest of the page is free for arguments that the supervisor substitutes.
+/// The rest of the page is scratch space for system call arguments that the supervisor substitutes.
 pub const SCRATCH_ADDRESS: u64 = PAGE_ADDRESS + 384;
 
-/// The page that all programs share. Only one of their threads runs at a time.
+/// The data page, which all programs share. Only one of their threads runs at a time.
 pub struct Page(SharedWords);
 
 impl Page {
     pub fn create(path: &Path) -> io::Result<Page> {
         let mut file = File::create_new(path)?;
-        // On a full file system, the first store into a mapped hole would raise SIGBUS.
+        // Write the zeros out, because on a full file system the first store into a sparse mapping would raise SIGBUS.
         file.write_all(&[0; SharedWords::BYTES])?;
-        // A program may change its user. The folder above keeps others out.
+        // World-writable because a program may change its user. The parent folder keeps other users out.
         file.set_permissions(PermissionsExt::from_mode(0o666))?;
         let page = SharedWords::map(&file)?;
         let costs = [CLOCK_READ_COST; EVEN_READS].into_iter().chain(UNEVEN_READ_COSTS);
@@ -59,13 +60,14 @@ impl Page {
         }
     }
 
-    /// Sets the time, and how much of it clock reads may take before the reader yields.
+    /// Sets the virtual time, and how much time clock reads may use before the reader yields.
     pub fn set_time(&self, now: Nanos, allowance: Nanos) {
         self.0.words()[NOW].store(now, Relaxed);
         self.0.words()[READS_LEFT].store(allowance / CLOCK_READ_COST, Relaxed);
     }
 
-    /// How much of the `allowance` clock reads have used. Each counts the same, however long it took.
+    /// How much of `allowance` clock reads have used. Each read counts as [`CLOCK_READ_COST`], whatever it actually
+    /// cost.
     pub fn used_of(&self, allowance: Nanos) -> Nanos {
         let reads = (allowance / CLOCK_READ_COST).wrapping_sub(self.0.words()[READS_LEFT].load(Relaxed));
         reads.saturating_mul(CLOCK_READ_COST)
@@ -80,7 +82,8 @@ impl Page {
     }
 }
 
-/// Prepares a process that has just returned from `execve`. `random` replaces the bytes that the kernel drew for it.
+/// Installs the vDSO in a process that has just returned from `execve`. `random` replaces the kernel's `AT_RANDOM`
+/// bytes.
 pub fn install(tracer: &mut Tracer, tracee: Tracee, page: &Path, random: [u8; 16]) -> Result<()> {
     let mut injector = Injector::new(tracer, tracee)?;
     let stack = injector.registers().stack_pointer();
@@ -126,7 +129,7 @@ pub fn install(tracer: &mut Tracer, tracee: Tracee, page: &Path, random: [u8; 16
     Ok(())
 }
 
-/// A shared object of one page, with the least that the loaders of glibc, musl and Go accept.
+/// Builds a one-page shared object with the minimum that the loaders of glibc, musl and Go accept.
 fn image() -> Vec<u8> {
     const PROGRAM_HEADERS: u64 = 0x40;
     const DYNAMIC: u64 = 0x100;
@@ -145,7 +148,7 @@ fn image() -> Vec<u8> {
         strings.extend(text.bytes().chain([0]));
         index
     };
-    // Writes fields, each a size in bytes and a value.
+    // Writes fields at an offset, each given as (size in bytes, value).
     let mut put = |offset: u64, fields: &[(usize, u64)]| {
         let bytes = fields
             .iter()
@@ -156,7 +159,7 @@ fn image() -> Vec<u8> {
             .for_each(|(slot, byte)| *slot = byte);
     };
 
-    // 64 bits, little-endian, a shared object, two program headers and no sections.
+    // The ELF header: 64-bit, little-endian, a shared object, two program headers and no sections.
     put(
         0,
         &[
@@ -202,7 +205,7 @@ fn image() -> Vec<u8> {
     for (index, (tag, value)) in (0..).zip(tags.into_iter().zip(values)) {
         put(DYNAMIC + 16 * index, &[(8, tag), (8, value)]);
     }
-    // The file's own version, then that of the functions.
+    // Version definitions: first the file's own, then the functions'.
     put(
         VERSIONS,
         &[

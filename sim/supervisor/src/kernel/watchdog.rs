@@ -1,5 +1,5 @@
-//! Interrupts a thread that computes for long, and ends one that never gives control back. Virtual time cannot pass
-//! while it runs.
+//! Interrupts a thread that computes for a long time, and kills one that never gives control back. Virtual time cannot
+//! advance while a thread runs.
 
 use core::sync::atomic::Ordering::Relaxed;
 use core::sync::atomic::{AtomicI32, AtomicU64};
@@ -14,32 +14,32 @@ use super::sys;
 use super::tracee::Tracee;
 
 const INTERVAL: Duration = Duration::from_millis(20);
-/// A thread is interrupted only after this much CPU time without a stop. It has then left the call that it was
-/// resumed in, which a signal could disturb.
+/// A thread is only interrupted after this much CPU time without a stop. By then it has left the system call that it
+/// was resumed in, which a signal could disturb.
 const UNDISTURBED: Duration = Duration::from_millis(20);
-/// The CPU time beyond its limit in which a thread is interrupted a last time.
+/// Extra CPU time past the limit, during which a thread is interrupted one last time before it is killed.
 const GRACE: Duration = Duration::from_millis(250);
-/// A thread may sleep in the kernel, such as on a slow disk, this many times as long as it may compute.
+/// A thread may block in the kernel, for example on a slow disk, for this multiple of its CPU time limit.
 const BLOCKED_FACTOR: u32 = 6;
 
-/// A thread that was killed.
+/// A thread that the watchdog killed.
 #[derive(Clone)]
 pub struct Stuck {
-    /// The name that it gave itself.
+    /// The name that the thread gave itself.
     pub name: String,
-    /// Whether it was computing, rather than blocked.
+    /// Whether the thread was computing, rather than blocked.
     pub was_busy: bool,
 }
 
-/// Why a thread was sent SIGSTOP. That happens each time its CPU time without progress has doubled.
+/// An interruption of a thread with SIGSTOP. It happens each time the thread's CPU time without progress has doubled.
 #[derive(Clone, Copy)]
 pub struct Sample {
     pub computed: Duration,
-    /// It has reached the limit, and is about to be killed.
+    /// The thread has reached the limit, and is about to be killed.
     pub is_overdue: bool,
 }
 
-/// Watches until it is dropped.
+/// A handle to the watchdog thread, which runs until the handle is dropped.
 pub struct Watchdog {
     shared: Arc<Shared>,
     _alive: Sender<()>,
@@ -51,19 +51,19 @@ struct Shared {
     running: AtomicI32,
     progress: AtomicU64,
     stuck: OnceLock<Stuck>,
-    stretch: Mutex<Stretch>,
+    period: Mutex<RunPeriod>,
 }
 
-/// The time from resuming a thread to its next stop.
+/// The period from resuming a thread to its next stop.
 #[derive(Default)]
-struct Stretch {
+struct RunPeriod {
     is_running: bool,
-    /// The thread's CPU time when the watchdog first saw this stretch.
+    /// The thread's CPU time when the watchdog first saw this period.
     first_seen: Option<Duration>,
     sample: Option<Sample>,
 }
 
-/// The time since the last progress.
+/// Tracks the period since the supervisor last made progress.
 #[derive(Default)]
 struct Stall {
     progress: u64,
@@ -79,11 +79,11 @@ impl Watchdog {
         let watched = Arc::clone(&shared);
         let waits = move || dropped.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout);
         let thread = thread::Builder::new().name("watchdog".to_owned());
-        thread.spawn(move || watched.patrol(limit, waits))?;
+        thread.spawn(move || watched.monitor(limit, waits))?;
         Ok(Watchdog { shared, _alive: alive })
     }
 
-    /// Notes progress, and which thread runs from now on.
+    /// Records progress, and the thread that runs from now on.
     pub fn watch(&self, running: Option<Tracee>) {
         self.shared.running.store(running.map_or(0, |tracee| tracee.0), Relaxed);
         self.shared
@@ -91,11 +91,12 @@ impl Watchdog {
             .store(self.shared.progress.load(Relaxed) + 1, Relaxed);
     }
 
-    /// Lets the watched thread be interrupted during `resume`. If it was, its signal may still be pending.
+    /// Allows the watched thread to be interrupted during `resume`. If a sample is returned, its signal may still be
+    /// pending.
     pub fn interruptible<T>(&self, resume: impl FnOnce() -> T) -> (T, Option<Sample>) {
-        self.shared.stretch().is_running = true;
+        self.shared.period().is_running = true;
         let stop = resume();
-        (stop, std::mem::take(&mut *self.shared.stretch()).sample)
+        (stop, std::mem::take(&mut *self.shared.period()).sample)
     }
 
     pub fn stuck(&self) -> Option<&Stuck> {
@@ -104,15 +105,15 @@ impl Watchdog {
 }
 
 impl Shared {
-    fn stretch(&self) -> MutexGuard<'_, Stretch> {
-        self.stretch.lock().unwrap_or_else(PoisonError::into_inner)
+    fn period(&self) -> MutexGuard<'_, RunPeriod> {
+        self.period.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn patrol(&self, limit: Duration, waits: impl Fn() -> bool) {
+    fn monitor(&self, limit: Duration, waits: impl Fn() -> bool) {
         let mut stall = Stall::default();
         while waits() {
-            // While this is locked, no other thread can begin a stretch.
-            let mut stretch = self.stretch();
+            // Holding this lock prevents another thread from being resumed meanwhile.
+            let mut period = self.period();
             let tracee = Tracee(self.running.load(Relaxed));
             let progress = self.progress.load(Relaxed);
             if tracee.0 == 0 || progress != stall.progress {
@@ -126,18 +127,18 @@ impl Shared {
                 continue;
             };
             let computed = cpu_time.saturating_sub(*stall.first_seen.get_or_insert(cpu_time));
-            if stretch.is_running
-                && cpu_time >= *stretch.first_seen.get_or_insert(cpu_time) + UNDISTURBED
+            if period.is_running
+                && cpu_time >= *period.first_seen.get_or_insert(cpu_time) + UNDISTURBED
                 && computed >= stall.next_sample
             {
-                stretch.sample = Some(Sample {
+                period.sample = Some(Sample {
                     computed,
                     is_overdue: computed >= limit,
                 });
                 stall.next_sample = limit.min(2 * computed);
                 let _ = sys::interrupt(tracee.0);
             }
-            drop(stretch);
+            drop(period);
             // Time on a loaded machine's run queue counts as neither busy nor blocked.
             let status = Status::of(tracee);
             if status.field("State").starts_with(['S', 'D']) {

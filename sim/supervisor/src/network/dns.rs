@@ -1,9 +1,10 @@
-//! Answers DNS queries (RFC 1035). Names of the trial are in `/etc/hosts`, so it mostly hears of the others.
+//! Responds to DNS queries (RFC 1035). The trial's own names are in `/etc/hosts`, so queries are mostly for other
+//! names.
 
 use std::net::{Ipv4Addr, SocketAddr};
 
 pub const PORT: u16 = 53;
-/// The address in `/etc/resolv.conf`, and Docker's, which the settings of proxies name.
+/// The name server in `/etc/resolv.conf`, and Docker's name server, which proxy configurations often hard-code.
 const SERVERS: [Ipv4Addr; 2] = [Ipv4Addr::new(127, 0, 0, 53), Ipv4Addr::new(127, 0, 0, 11)];
 /// The text of `/etc/resolv.conf`. `use-vc` selects TCP, though not for musl. Without `ndots:0`, musl before 1.2.4
 /// appends the search domain to short names, and sends a malformed query.
@@ -17,8 +18,8 @@ pub fn is_server(address: SocketAddr) -> bool {
     address.port() == PORT && SERVERS.iter().any(|server| *server == address.ip())
 }
 
-/// The size of the first query in a TCP stream and its response, once the query is complete.
-pub fn answer(bytes: &[u8], resolve: impl FnOnce(&str) -> Option<Ipv4Addr>) -> Option<(usize, Vec<u8>)> {
+/// Handles the first query in a TCP stream, once it is complete. Returns the number of bytes consumed and the response.
+pub fn respond_over_tcp(bytes: &[u8], resolve: impl FnOnce(&str) -> Option<Ipv4Addr>) -> Option<(usize, Vec<u8>)> {
     let (size, rest) = bytes.split_first_chunk()?;
     let query = rest.get(..usize::from(u16::from_be_bytes(*size)))?;
     let response = respond(query, resolve)?;
@@ -26,7 +27,7 @@ pub fn answer(bytes: &[u8], resolve: impl FnOnce(&str) -> Option<Ipv4Addr>) -> O
     Some((2 + query.len(), [&size, &response[..]].concat()))
 }
 
-/// `None` if the query is malformed.
+/// Builds the response to a query. `None` if the query is malformed.
 pub fn respond(query: &[u8], resolve: impl FnOnce(&str) -> Option<Ipv4Addr>) -> Option<Vec<u8>> {
     let mut labels = Vec::new();
     let mut position = HEADER_SIZE;
@@ -59,7 +60,7 @@ pub fn respond(query: &[u8], resolve: impl FnOnce(&str) -> Option<Ipv4Addr>) -> 
     ];
     let mut response = [&header, question].concat();
     if let Some(ip) = found {
-        // A pointer to the question's name, type A, class IN, a lifetime of 60 s, and the length of the address.
+        // A pointer to the question's name, type A, class IN, a TTL of 60 s, and the length of the address.
         response.extend([0xc0, HEADER_SIZE as u8, 0, 1, 0, 1, 0, 0, 0, 60, 0, 4]);
         response.extend(ip.octets());
     }

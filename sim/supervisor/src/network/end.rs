@@ -1,4 +1,4 @@
-//! The supervisor's socket that faces one end of a TCP connection, and the bytes that wait for it.
+//! One end of a relayed TCP connection: the supervisor's socket that faces the program, and the bytes queued for it.
 
 use std::collections::VecDeque;
 use std::os::fd::OwnedFd;
@@ -9,26 +9,27 @@ use rustix::net::{SendFlags, Shutdown, send, shutdown};
 
 #[derive(Default)]
 pub struct End {
-    /// `None` before the program has the connection, and after it has reset it.
+    /// `None` before the program has the connection, and after the program has reset it.
     pub socket: Option<OwnedFd>,
     /// The inode of the program's own socket, once it has accepted the connection.
     pub inode: Option<u64>,
-    /// What the other end has sent, and this one has not taken yet.
+    /// The bytes that the other end has sent and this end has not taken yet.
     pub inbox: VecDeque<u8>,
     /// How many bytes of the inbox have crossed the network.
     pub arrived: usize,
-    /// Whether the other end's FIN has crossed it.
+    /// Whether the other end's FIN has crossed the network.
     pub has_fin_arrived: bool,
-    /// Whether the program has been told of that FIN.
+    /// Whether the other end's FIN has been passed on to the program.
     pub is_shut_down: bool,
     /// Whether the program has sent its own FIN.
     pub has_finished: bool,
-    /// Whether the supervisor has answered in the program's place, and drops the rest of the request.
+    /// Whether the supervisor has responded on the program's behalf, and discards the rest of the request.
     pub is_discarding: bool,
 }
 
 impl End {
-    /// Hands the program what has arrived. Fails if it has closed its socket, which TCP answers with a reset.
+    /// Passes the bytes that have arrived to the program. Fails if the program has closed its socket, in which case TCP
+    /// sends a reset.
     pub fn flush(&mut self) -> Result<()> {
         if self.is_discarding {
             self.inbox.drain(..std::mem::take(&mut self.arrived));
@@ -40,7 +41,7 @@ impl End {
             let bytes = &bytes[..bytes.len().min(self.arrived)];
             let count = match send(socket, bytes, SendFlags::DONTWAIT | SendFlags::NOSIGNAL) {
                 Err(Errno::AGAIN) => return Ok(()),
-                // The program has only shut down its reading side, of which a TCP peer learns nothing.
+                // The program has only shut down its reading side, which a TCP peer would not notice.
                 Err(Errno::PIPE) if !is_hung_up(socket) => bytes.len(),
                 result => result?,
             };
@@ -55,7 +56,7 @@ impl End {
     }
 }
 
-/// Whether nothing can pass a socket in either direction.
+/// Whether the socket is closed in both directions.
 pub fn is_hung_up(socket: &OwnedFd) -> bool {
     poll(
         &mut [PollFd::new(socket, PollFlags::empty())],

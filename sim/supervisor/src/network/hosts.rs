@@ -1,32 +1,32 @@
 //! The hosts of a trial, their names and their addresses.
 //!
-//! Every name has an address in 127.1.0.0/16, so a program that gets hold of one still cannot leave the machine.
+//! Every name resolves to an address in 127.1.0.0/16, so a program that uses such an address cannot leave the machine.
 
 use std::net::Ipv4Addr;
 
 const FIRST_ADDRESS: u32 = Ipv4Addr::new(127, 1, 0, 1).to_bits();
-/// Further names that no host has are not resolved.
+/// Once this many names have addresses, unknown names no longer resolve.
 const MAX_NAMES: usize = 60_000;
 
 /// An index into [`Topology::hosts`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct HostId(pub usize);
 
-/// A place where programs run. It has all ports to itself.
+/// A simulated machine that runs programs. Each host has its own ports.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Host {
-    /// What `gethostname` returns.
+    /// The name that `gethostname` returns.
     pub name: String,
-    /// Its other names, which several hosts may have.
+    /// The host's other names, which several hosts may share.
     pub aliases: Vec<String>,
-    /// The claimed ports that [`Topology::forwarded`] addresses lead to from here. Any that is open will do.
+    /// The ports claimed by the supervisor's caller that this host's connections to [`Topology::forwarded`] addresses
+    /// go to. Any open one may be used.
     pub forwards_to: Vec<u16>,
-    /// How it is connected to the others.
     pub attachment: Attachment,
 }
 
 impl Host {
-    /// A host from which no address is forwarded.
+    /// Creates a host without forwarded addresses.
     pub fn new(name: String, aliases: Vec<String>, attachment: Attachment) -> Host {
         Host {
             name,
@@ -40,28 +40,28 @@ impl Host {
 /// How a host is connected to the others.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Attachment {
-    /// The caller of the supervisor carries its connections to other linked hosts.
+    /// The supervisor's caller simulates the network between this host and other linked hosts.
     Linked,
-    /// Its connections have no delay, and cannot fail.
+    /// Connections have no delay, and cannot fail.
     Direct,
-    /// Like `Direct`, but its `localhost` is this host, and never another one with the same aliases.
+    /// Like `Direct`, but `localhost` means the given host, and never another one with the same aliases.
     Inside(HostId),
 }
 
 /// The network that programs see.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Topology {
-    /// The hosts.
     pub hosts: Vec<Host>,
-    /// The host names and ports that lead to [`Host::forwards_to`], unless a program has listened there.
+    /// The (host name, port) addresses that are forwarded to [`Host::forwards_to`], unless a program has listened
+    /// there.
     pub forwarded: Vec<(String, u16)>,
-    /// Like `forwarded`, but each leads to one claimed port from every host.
+    /// Like `forwarded`, but each address goes to one fixed claimed port, whichever host connects.
     pub services: Vec<((String, u16), u16)>,
-    /// Ports of `localhost`, each of which leads to the port at the same index of [`Host::forwards_to`].
+    /// Ports of `localhost` that are redirected, each to the port at the same index of [`Host::forwards_to`].
     pub redirected: Vec<u16>,
-    /// Ports of `localhost` and `host.docker.internal`, each with the host name and the port that it leads to.
+    /// Published ports of `localhost` and `host.docker.internal`, each with the (host name, port) that it maps to.
     pub published: Vec<(u16, (String, u16))>,
-    /// Whether names that no host has resolve too, so that a refusal can tell the port.
+    /// Whether unknown names resolve too, so that a refused connection can be reported with its port.
     pub resolves_any_name: bool,
 }
 
@@ -80,14 +80,14 @@ impl Default for Topology {
 }
 
 pub const LOCALHOST: &str = "localhost";
-/// What a container calls the machine that runs it.
+/// The name by which a Docker container reaches the machine that runs it.
 pub const DOCKER_HOST: &str = "host.docker.internal";
-/// Beyond the addresses of all other names.
+/// The address of [`DOCKER_HOST`], above those of all other names.
 const DOCKER_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 1, 255, 254);
 
 pub struct Hosts {
     topology: Topology,
-    /// In lower case, and in the order of their addresses.
+    /// The resolvable names, in lower case and in address order.
     names: Vec<String>,
 }
 
@@ -117,7 +117,7 @@ impl Hosts {
         &self.topology.hosts[host.0]
     }
 
-    /// The host whose ports and name a program on `host` has.
+    /// The host whose ports and name a program on `host` uses. Differs from `host` for [`Attachment::Inside`].
     pub fn home(&self, host: HostId) -> HostId {
         match self.get(host).attachment {
             Attachment::Inside(other) => other,
@@ -139,7 +139,7 @@ impl Hosts {
         self.names.iter().position(|known| *known == name).map(address)
     }
 
-    /// The name that an address stands for, or else the address as text.
+    /// The name that resolves to `ip`, or else the address as text.
     pub fn name_of(&self, ip: Ipv4Addr) -> String {
         let index = ip.to_bits().wrapping_sub(FIRST_ADDRESS) as usize;
         match self.names.get(index) {
@@ -150,12 +150,12 @@ impl Hosts {
         }
     }
 
-    /// The hosts that a name can mean to a program on `from`.
+    /// The hosts that `name` can refer to, for a program on `from`.
     pub fn named(&self, name: &str, from: HostId) -> Vec<HostId> {
         let home = self.home(from);
         let matches = |host: &HostId| {
             if name == LOCALHOST {
-                home == from || *host == home || !self.are_alike(*host, home)
+                home == from || *host == home || !self.are_same_service(*host, home)
             } else {
                 self.get(*host).names().any(|known| known.eq_ignore_ascii_case(name))
             }
@@ -164,7 +164,7 @@ impl Hosts {
     }
 
     /// Whether two hosts run instances of one service.
-    pub fn are_alike(&self, one: HostId, other: HostId) -> bool {
+    pub fn are_same_service(&self, one: HostId, other: HostId) -> bool {
         self.get(one).aliases == self.get(other).aliases
     }
 
@@ -186,7 +186,7 @@ impl Hosts {
         *known_port == port && host == name
     }
 
-    /// The text of `/etc/hosts`. It keeps the names that the `real` file has for loopback.
+    /// The text of `/etc/hosts`. Keeps the loopback names of the machine's `real` file.
     pub fn hosts_file(&self, real: &str) -> String {
         let mut text = format!("127.0.0.1 {LOCALHOST}\n");
         for (index, name) in self.names.iter().enumerate() {

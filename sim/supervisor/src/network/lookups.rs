@@ -1,4 +1,4 @@
-//! The name server's side of UDP. It is the only destination that datagrams have.
+//! The name server's UDP side. The name server is the only destination that programs can send datagrams to.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -14,14 +14,14 @@ pub const MAX_QUERY: usize = 512;
 
 #[derive(Default)]
 pub struct Lookups {
-    /// Created for the first client.
+    /// The name server's socket, created for the first client.
     server: Option<OwnedFd>,
     /// The host and the program of each client, by the name of its Unix socket.
     clients: BTreeMap<SocketAddrAny, (HostId, String)>,
 }
 
 impl Network {
-    /// Has what a UDP socket sends go to the name server, whose responses then come from `address`.
+    /// Connects a UDP socket to the name server, whose responses then appear to come from `address`.
     pub fn attach_to_name_server(
         &mut self,
         socket: &OwnedFd,
@@ -45,7 +45,7 @@ impl Network {
         Ok(())
     }
 
-    pub fn answer_datagrams(&mut self) {
+    pub fn respond_to_datagrams(&mut self) {
         let Some(server) = self.lookups.server.take() else {
             return;
         };
@@ -63,7 +63,7 @@ impl Network {
                 address
             });
             if let Some(response) = response {
-                // UDP drops a datagram for a socket that is full or closed.
+                // Ignore errors, since UDP drops a datagram for a socket that is full or closed.
                 let _ = net::sendto(&server, &response, SendFlags::NOSIGNAL, &sender);
             }
         }

@@ -1,7 +1,8 @@
-//! The trial's network: hosts with TCP, and with UDP only for name lookups. Their only IPv6 address is `::1`.
+//! The trial's network. Hosts have TCP, and UDP only for name lookups. Their only IPv6 address is `::1`.
 //!
-//! An IP socket is a Unix socket in disguise, because the kernel's TCP has real timers. A connection to a port that the
-//! supervisor's caller has claimed goes straight to the caller's socket. Every other one passes the `relay`.
+//! A program's IP socket is really a Unix socket, because the kernel's TCP uses real-time timers. The supervisor's
+//! caller can claim ports, and connections to those go straight to its sockets. All other connections go through the
+//! `relay`.
 
 pub mod dns;
 mod end;
@@ -31,23 +32,24 @@ use relay::Relay;
 pub use relay::{ConnectionId, Delivery, Side, Traffic};
 pub use routes::Refusal;
 
-/// A full queue would make `connect` wait, so every listener gets the longest.
+/// A full accept queue would make `connect` block, so every listener gets the maximum backlog.
 pub const BACKLOG: i32 = 4_096;
 
 pub struct Network {
-    /// What the abstract names of this trial's sockets begin with.
+    /// The prefix of the abstract Unix socket names of this trial.
     prefix: Vec<u8>,
     pub hosts: Hosts,
-    /// The addresses of the real machine. Programs can list them, and take them for their own.
+    /// The addresses of the real machine. Programs can list them, and may assume that they are their own.
     interfaces: Vec<Ipv4Addr>,
     /// The programs' TCP and UDP sockets, by inode.
     sockets: BTreeMap<u64, Socket>,
     ports: Ports,
     relay: Relay,
-    /// How often each host has connected to each name and port, so that the servers behind it take turns. IPv6 counts
-    /// apart, because a client may try both versions each time.
-    turns: BTreeMap<(HostId, String, u16, bool), usize>,
-    /// The names and ports at which nothing had ever listened, with the first program that tried each.
+    /// Connection counts for round robin over the servers behind a name, keyed by (client host, name, port, is IPv6).
+    /// IPv6 is counted separately, because a client may try both versions each time.
+    round_robin: BTreeMap<(HostId, String, u16, bool), usize>,
+    /// The (name, port) pairs on which nothing had ever listened when they were tried, each with the first host and
+    /// program that tried.
     refused: BTreeMap<(String, u16), (HostId, String)>,
     lookups: Lookups,
     /// The Unix sockets that programs have bound.
@@ -60,22 +62,22 @@ pub enum UnixName {
     File { device: u64, inode: u64 },
 }
 
-/// What the kernel would know of a TCP or UDP socket.
+/// The state that the kernel would keep for a real TCP or UDP socket.
 #[derive(Default)]
 pub struct Socket {
     pub is_udp: bool,
     pub is_ipv6: bool,
-    /// This and `peer` have IPv4 addresses in their plain form, even if the socket shows them mapped to IPv6.
+    /// `local` and `peer` hold IPv4 addresses in plain form, even if the program sees them mapped to IPv6.
     pub local: Option<SocketAddr>,
     pub peer: Option<SocketAddr>,
     pub state: State,
-    /// Why its connection attempt has failed, until the program has been told.
+    /// The error of a failed connection attempt, until it is reported to the program.
     pub error: Option<Errno>,
-    /// The values of the options that the Unix socket does not keep, by level and name.
+    /// The socket options that the Unix socket does not store, by level and name.
     pub options: BTreeMap<(i32, i32), Vec<u8>>,
-    /// `None` unless the relay has its connection.
+    /// `Some` if the connection goes through the relay.
     connection: Option<ConnectionId>,
-    /// The sockets that a listener's next calls of `accept` return.
+    /// For a listener, the sockets that the next `accept` calls return.
     backlog: VecDeque<Socket>,
 }
 
@@ -85,13 +87,13 @@ pub enum State {
     Closed,
     Listening,
     Connecting,
-    /// The handshake is complete, and no call of `connect` has said so.
+    /// The handshake is complete, but no `connect` call has reported that yet.
     Established,
     Connected,
 }
 
 impl Socket {
-    /// One of its addresses as the program sees it.
+    /// Converts one of the socket's addresses to the form that the program sees.
     pub fn shown(&self, address: Option<SocketAddr>) -> SocketAddr {
         match address {
             Some(SocketAddr::V4(address)) if self.is_ipv6 => (address.ip().to_ipv6_mapped(), address.port()).into(),
@@ -105,7 +107,7 @@ impl Socket {
         self.is_ipv6 && self.is_set(libc::IPPROTO_IPV6, libc::IPV6_V6ONLY)
     }
 
-    /// Whether it has its port for the version of IP that `ip` is of.
+    /// Whether the socket is bound for the IP version of `ip`.
     fn serves(&self, ip: IpAddr) -> bool {
         self.local.is_some_and(|local| {
             local.is_ipv6() == ip.is_ipv6() || local.ip() == Ipv6Addr::UNSPECIFIED && !self.is_ipv6_only()
@@ -137,7 +139,7 @@ impl Network {
             sockets: BTreeMap::new(),
             ports: Ports::default(),
             relay: Relay::default(),
-            turns: BTreeMap::new(),
+            round_robin: BTreeMap::new(),
             refused: BTreeMap::new(),
             lookups: Lookups::default(),
             unix_names: BTreeSet::new(),
@@ -148,8 +150,8 @@ impl Network {
         self.hosts = Hosts::new(topology);
     }
 
-    /// Makes a new Unix socket pass for a TCP or UDP socket.
-    pub fn disguise(&mut self, socket: &OwnedFd, is_udp: bool, is_ipv6: bool) -> Result<()> {
+    /// Registers a new Unix socket as an emulated TCP or UDP socket.
+    pub fn emulate_ip(&mut self, socket: &OwnedFd, is_udp: bool, is_ipv6: bool) -> Result<()> {
         self.sockets.insert(
             fstat(socket)?.st_ino,
             Socket {

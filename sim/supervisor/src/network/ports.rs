@@ -1,4 +1,4 @@
-//! Which socket has which port of each host.
+//! Tracks which sockets are bound to each port of each host.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -18,9 +18,10 @@ pub struct Ports {
     bound: BTreeMap<(HostId, u16), Vec<u64>>,
     /// The ports that have ever had a listener.
     pub served: BTreeSet<(HostId, u16)>,
-    /// The ports of the supervisor's caller, on every host.
+    /// The ports that the supervisor's caller has claimed, on every host.
     pub claimed: BTreeSet<u16>,
-    /// All hosts draw from one sequence, so a port that a program announces means it alone on `localhost`.
+    /// All hosts allocate ephemeral ports from one sequence, so a port that a program announces is unambiguous on
+    /// `localhost`.
     ephemeral_count: usize,
 }
 
@@ -33,13 +34,13 @@ impl Ports {
 }
 
 impl Network {
-    /// Returns the abstract name at which the caller has to listen.
+    /// Reserves `port` for the supervisor's caller. Returns the abstract socket name on which the caller must listen.
     pub fn claim(&mut self, port: u16) -> Vec<u8> {
         self.ports.claimed.insert(port);
         self.abstract_name(&port.to_string())
     }
 
-    /// Leaves out the next ephemeral ports.
+    /// Skips the next `count` ephemeral ports.
     pub fn skip_ports(&mut self, count: usize) {
         self.ports.ephemeral_count += count;
     }
@@ -57,7 +58,7 @@ impl Network {
             address.set_port(free.ok_or(Errno::ADDRINUSE)?);
         }
         self.socket(inode).local = Some(address);
-        // A UDP socket hears only from the name server, so it need not hold its port.
+        // A UDP socket only receives from the name server, so it need not reserve its port.
         if self.socket(inode).is_udp {
             return Ok(());
         }
@@ -71,7 +72,7 @@ impl Network {
         Ok(())
     }
 
-    /// Whether two sockets cannot have the same port.
+    /// Whether two sockets conflict if bound to the same port.
     fn collide(&self, one: u64, other: u64) -> bool {
         let one = &self.sockets[&one];
         let other = &self.sockets[&other];
@@ -100,14 +101,15 @@ impl Network {
         holders
     }
 
-    /// Those of them that a client reaches with the version of IP that `ip` is of.
+    /// The listeners on a port that accept the IP version of `ip`.
     pub(super) fn listeners_for(&mut self, host: HostId, port: u16, ip: IpAddr) -> Vec<u64> {
         let mut listeners = self.listeners(host, port);
         listeners.retain(|inode| self.sockets[inode].serves(ip));
         listeners
     }
 
-    /// `close` is not trapped, so a socket is known to be open only because its abstract name is still taken.
+    /// The open sockets that are bound to a port. `close` is not trapped, so a socket counts as open while its abstract
+    /// name is still taken.
     fn holders(&mut self, host: HostId, port: u16) -> Vec<u64> {
         let mut holders = self.ports.bound.remove(&(host, port)).unwrap_or_default();
         let take_name = |inode: u64| net::bind(unix_socket()?, &self.bound_address(inode)?);

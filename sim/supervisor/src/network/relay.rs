@@ -1,7 +1,7 @@
 //! Passes bytes between the two ends of each TCP connection.
 //!
-//! Between linked hosts, the relay reports what each end does as [`Traffic`], and passes it on when the supervisor's
-//! caller orders its [`Delivery`]. Other connections pass at once.
+//! Between linked hosts, the relay reports what each end does as [`Traffic`], and only passes it on when the
+//! supervisor's caller requests a [`Delivery`]. Other connections are relayed immediately.
 
 use std::collections::BTreeMap;
 use std::os::fd::OwnedFd;
@@ -17,13 +17,13 @@ use rustix::net::{self, SendFlags};
 use super::end::{End, is_hung_up};
 use super::{Attachment, BACKLOG, HostId, Network, SOCKET_FLAGS, Socket, State, dns, unix_socket};
 
-/// An end is not read while the other has not taken this many of its bytes.
+/// The relay stops reading from an end while this many of its bytes are waiting for the other end.
 const WINDOW: usize = 2 << 20;
 const CHUNK: usize = 64 << 10;
-/// A Unix socket is full after a few hundred writes, however small they are. It is emptied after this many.
+/// A Unix socket is full after a few hundred writes, however small, so the relay drains it after this many.
 const WRITES_PER_PUMP: u32 = 64;
 
-/// Names a connection within its trial.
+/// Identifies a connection within a trial.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct ConnectionId(pub u64);
 
@@ -36,13 +36,13 @@ pub enum Side {
     Server = 1,
 }
 
-/// What a program has done on a connection between linked hosts.
+/// An action of a program on a connection between linked hosts.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Traffic {
     /// A `client` begins to connect to a `port` of a `server`.
     Connecting { client: HostId, server: HostId, port: u16 },
-    /// Whether the server has accepted, in reply to [`Delivery::Syn`].
-    Answered { is_accepted: bool },
+    /// The server's reply to [`Delivery::Syn`].
+    SynReply { is_accepted: bool },
     /// An end has sent bytes.
     Sent(Side, Vec<u8>),
     /// An end will send nothing more.
@@ -51,29 +51,30 @@ pub enum Traffic {
     Reset(Side),
 }
 
-/// What has crossed the network.
+/// An event that has crossed the simulated network.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Delivery {
-    /// The attempt to connect reaches the server, perhaps not for the first time.
+    /// The connection attempt reaches the server, possibly as a retransmission.
     Syn,
     /// The client learns that it is connected.
     SynAck,
-    /// This many of the bytes that an end has sent reach the other.
+    /// This many of the bytes sent by the given side reach the other side.
     Bytes(Side, usize),
-    /// The end of the stream that an end has sent reaches the other.
+    /// The FIN sent by the given side reaches the other side.
     Fin(Side),
     /// The attempt to connect is refused, or both ends are reset.
     Reset,
     /// The attempt to connect times out, or both ends are reset.
     Timeout,
-    /// One end has died, and the other learns of it: by a reset if bytes were lost, and otherwise as the socket closed.
+    /// One end has died, and the other finds out: by a reset if bytes were lost, and otherwise as if the socket had
+    /// been closed.
     Death,
 }
 
 pub(super) enum Server {
     Host(HostId),
-    /// The name server, with the program that asks it.
-    Names {
+    /// The name server, with the name of the program that queries it.
+    NameServer {
         program: String,
     },
     Missing,
@@ -82,10 +83,10 @@ pub(super) enum Server {
 struct Connection {
     client: HostId,
     server: Server,
-    /// By [`Side`].
+    /// Indexed by [`Side`].
     ends: [End; 2],
     is_linked: bool,
-    /// Until the handshake ends, this many bytes of filler keep the client's socket from being writable.
+    /// `Some` during the handshake: the number of filler bytes that keep the client's socket from being writable.
     filler: Option<usize>,
     writes: u32,
 }
@@ -97,14 +98,15 @@ pub struct Relay {
     connections: BTreeMap<ConnectionId, Connection>,
     opened: u64,
     traffic: Vec<(ConnectionId, Traffic)>,
-    /// The peers of sockets whose attempt has failed, by inode. A Unix socket connects only once, but TCP can retry.
+    /// The supervisor's peer of each socket whose connection attempt failed, by inode. It is reused, since TCP can
+    /// retry but a Unix socket connects only once.
     spare: BTreeMap<u64, OwnedFd>,
     /// The inodes of the programs' sockets that are to be reset, each with its peer.
     resets: Vec<(u64, OwnedFd)>,
 }
 
 struct Switch {
-    /// Clients' sockets are connected to this.
+    /// The listener that clients' sockets are connected to.
     listener: OwnedFd,
     epoll: OwnedFd,
 }
@@ -174,7 +176,7 @@ impl Network {
         Ok(())
     }
 
-    /// Connects a program's socket to the supervisor, and returns its peer.
+    /// Connects a program's socket to the supervisor, and returns the supervisor's end.
     fn attach(&mut self, socket: &OwnedFd) -> Result<OwnedFd> {
         let address = self.unix_address("relay")?;
         let switch = match &mut self.relay.switch {
@@ -191,7 +193,7 @@ impl Network {
         net::accept_with(&switch.listener, SOCKET_FLAGS)
     }
 
-    /// Puts a connection into the queue of a listener, unless it is there.
+    /// Adds a connection to a listener's accept queue, unless it is already there.
     fn reach_server(&mut self, id: ConnectionId) -> Result<()> {
         let Connection {
             server,
@@ -200,7 +202,7 @@ impl Network {
         } = &self.relay.connections[&id];
         let host = match server {
             Server::Host(host) if server_end.socket.is_none() => *host,
-            Server::Host(_) | Server::Names { .. } => return Ok(()),
+            Server::Host(_) | Server::NameServer { .. } => return Ok(()),
             Server::Missing => return Err(Errno::CONNREFUSED),
         };
         let Socket { local, peer, .. } = self.sockets[&client_end.inode.expect("the client has a socket")];
@@ -224,7 +226,7 @@ impl Network {
         Ok(())
     }
 
-    /// Disguises the socket that a listener has accepted, and returns its inode.
+    /// Registers the socket that a listener has accepted as an emulated TCP socket, and returns its inode.
     pub fn accepted(&mut self, listener: u64, socket: &OwnedFd) -> Result<u64> {
         let inode = fstat(socket)?.st_ino;
         let accepted = self.socket(listener).backlog.pop_front().unwrap_or_default();
@@ -235,7 +237,7 @@ impl Network {
         Ok(inode)
     }
 
-    /// Makes the client's socket writable, which tells it to look for the result.
+    /// Ends the handshake by making the client's socket writable, which tells the client to check the result.
     fn end_handshake(&mut self, id: ConnectionId, error: Option<Errno>) {
         let filler = self.connection(id).filler.take().unwrap_or(0);
         let client = self.end(id, Side::Client);
@@ -259,7 +261,7 @@ impl Network {
 
     // ---- bytes
 
-    /// Does nothing to a connection that has ended.
+    /// Applies a delivery. Does nothing if the connection has ended.
     pub fn deliver(&mut self, id: ConnectionId, delivery: Delivery) {
         let Some(connection) = self.relay.connections.get_mut(&id) else {
             return;
@@ -272,7 +274,7 @@ impl Network {
         match delivery {
             Delivery::Syn => {
                 let is_accepted = self.reach_server(id).is_ok();
-                self.relay.traffic.push((id, Traffic::Answered { is_accepted }));
+                self.relay.traffic.push((id, Traffic::SynReply { is_accepted }));
             }
             Delivery::SynAck => self.end_handshake(id, None),
             Delivery::Bytes(from, count) => self.end(id, from.other()).arrived += count,
@@ -285,8 +287,8 @@ impl Network {
         self.pump(id);
     }
 
-    /// Takes the place of the server, unless that has closed the connection.
-    pub fn answer(&mut self, id: ConnectionId, response: Vec<u8>) {
+    /// Responds on the server's behalf and closes its end, unless the server has already closed the connection.
+    pub fn respond(&mut self, id: ConnectionId, response: Vec<u8>) {
         let Some(connection) = self.relay.connections.get_mut(&id) else {
             return;
         };
@@ -303,7 +305,7 @@ impl Network {
         self.relay.traffic.push((id, Traffic::Finished(Side::Server)));
     }
 
-    /// Serves the connections on which programs have read, written or closed.
+    /// Relays data on the connections on which programs have read, written or closed.
     pub fn pump_ready(&mut self) {
         let Some(switch) = self
             .relay
@@ -323,7 +325,7 @@ impl Network {
         }
     }
 
-    /// Fails if the socket with this inode, on which a program is about to transfer bytes, could not connect.
+    /// Called before a program reads or writes the socket with this inode. Fails if its connection attempt failed.
     pub fn before_transfer(&mut self, inode: u64, is_write: bool) -> Result<()> {
         let Some(Socket {
             connection: Some(id),
@@ -364,7 +366,7 @@ impl Network {
             return;
         }
         let is_linked = connection.is_linked;
-        // Both ends are read first, so that what one has sent before it closed comes ahead of its reset.
+        // Read both ends first, so that the bytes that an end sent before closing come ahead of its reset.
         for (side, received) in [Side::Client, Side::Server].map(|side| (side, self.receive(id, side))) {
             if received.and_then(|()| self.end(id, side).flush()).is_err() {
                 self.end(id, side).socket = None;
@@ -377,7 +379,7 @@ impl Network {
         if self.connection(id).ends.iter().all(|end| end.is_shut_down) {
             self.relay.connections.remove(&id);
         } else {
-            self.answer_queries(id);
+            self.respond_to_queries(id);
         }
     }
 
@@ -392,7 +394,7 @@ impl Network {
                 receiver.arrived = receiver.inbox.len();
                 receiver.has_fin_arrived = sender.has_finished;
             }
-            // This makes room in the window. A failure shows again in `pump`.
+            // Flush to free space in the window. An error here recurs in `pump`, which handles it.
             let _ = receiver.flush();
             if sender.has_finished || receiver.inbox.len() >= WINDOW {
                 return Ok(());
@@ -422,9 +424,9 @@ impl Network {
         }
     }
 
-    fn answer_queries(&mut self, id: ConnectionId) {
+    fn respond_to_queries(&mut self, id: ConnectionId) {
         let Some(Connection {
-            server: Server::Names { program },
+            server: Server::NameServer { program },
             client,
             ends: [client_end, server_end],
             ..
@@ -438,7 +440,7 @@ impl Network {
             unknown.extend(address.is_none().then(|| name.to_owned()));
             address
         };
-        while let Some((size, response)) = dns::answer(server_end.inbox.make_contiguous(), &mut resolve) {
+        while let Some((size, response)) = dns::respond_over_tcp(server_end.inbox.make_contiguous(), &mut resolve) {
             server_end.inbox.drain(..size);
             client_end.arrived += response.len();
             client_end.inbox.extend(response);
@@ -487,7 +489,7 @@ impl Network {
     }
 }
 
-/// Makes a Unix socket unwritable, which it is while a quarter of its buffer is in use. Returns the bytes written.
+/// Makes a Unix socket unwritable by filling a quarter of its send buffer. Returns the number of bytes written.
 fn fill(socket: &OwnedFd) -> Result<usize> {
     set_socket_send_buffer_size(socket, CHUNK)?;
     let filler = vec![0; socket_send_buffer_size(socket)? / 4];

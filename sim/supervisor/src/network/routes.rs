@@ -1,4 +1,4 @@
-//! Where a connection goes, and what programs have tried to reach in vain.
+//! Routes connections, and records the addresses that programs failed to reach.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4};
 use std::os::fd::OwnedFd;
@@ -10,13 +10,13 @@ use super::hosts::{DOCKER_HOST, LOCALHOST};
 use super::relay::Server;
 use super::{HostId, Network, Socket, State, dns, unix_socket};
 
-/// Further refusals are not reported.
+/// Refusals beyond this number are not reported.
 const MAX_REFUSALS: usize = 100;
 
-/// An address that a program has tried, and at which nothing in the trial ever listened.
+/// An address that a program tried to reach, and on which nothing in the trial ever listened.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Refusal {
-    /// The first program that tried it.
+    /// The first program that tried the address.
     pub program: String,
     /// A host name or an IP address. Loopback is `127.0.0.1`.
     pub host: String,
@@ -25,7 +25,7 @@ pub struct Refusal {
 }
 
 impl Network {
-    /// Begins to connect a non-blocking socket. Its state and its error say how far that has come.
+    /// Starts connecting a non-blocking socket. The socket's `state` and `error` show the progress.
     pub fn connect(&mut self, socket: &OwnedFd, inode: u64, from: HostId, program: &str, to: SocketAddr) -> Result<()> {
         let bound_port = self.socket(inode).local.map(|local| local.port());
         let local_port = bound_port.unwrap_or_else(|| self.ports.next_ephemeral());
@@ -40,7 +40,7 @@ impl Network {
                 socket,
                 inode,
                 from,
-                Server::Names {
+                Server::NameServer {
                     program: program.to_owned(),
                 },
             );
@@ -60,12 +60,12 @@ impl Network {
             return self.connect_to_caller(socket, inode, &[port]);
         }
         let (server, server_port) = self.destination(from, &name, port);
-        let turn = *self
-            .turns
+        let round = *self
+            .round_robin
             .entry((from, server.clone(), server_port, to.is_ipv6()))
-            .and_modify(|turn| *turn += 1)
+            .and_modify(|round| *round += 1)
             .or_default();
-        if let Some(host) = self.choose_server(from, &server, server_port, turn) {
+        if let Some(host) = self.choose_server(from, &server, server_port, round) {
             self.socket(inode).peer = Some(SocketAddr::new(to.ip(), server_port));
             return self.open(socket, inode, from, Server::Host(host));
         }
@@ -74,7 +74,7 @@ impl Network {
         }
         if self.hosts.is_forwarded(&server, server_port) {
             let mut ports = self.hosts.get(from).forwards_to.clone();
-            let first = turn.checked_rem(ports.len()).unwrap_or(0);
+            let first = round.checked_rem(ports.len()).unwrap_or(0);
             ports.rotate_left(first);
             return self.connect_to_caller(socket, inode, &ports);
         }
@@ -88,7 +88,7 @@ impl Network {
         self.open(socket, inode, from, named.map_or(Server::Missing, Server::Host))
     }
 
-    /// Connects a new socket of the supervisor's caller to a program that listens.
+    /// Opens a connection from the supervisor's caller to a listening program.
     pub fn dial(&mut self, host: HostId, port: u16) -> Result<OwnedFd> {
         let ip = Ipv4Addr::LOCALHOST.into();
         let listener = *self.listeners_for(host, port, ip).first().ok_or(Errno::CONNREFUSED)?;
@@ -107,7 +107,7 @@ impl Network {
         Ok(socket)
     }
 
-    /// The caller's sockets accept or refuse at once.
+    /// Connects to the first of the caller's `ports` that accepts. These sockets accept or refuse immediately.
     fn connect_to_caller(&mut self, socket: &OwnedFd, inode: u64, ports: &[u16]) -> Result<()> {
         for port in ports {
             match net::connect(socket, &self.unix_address(&port.to_string())?) {
@@ -118,7 +118,7 @@ impl Network {
         Err(Errno::CONNREFUSED)
     }
 
-    /// The name that an address stands for. A host reaches its own ports at the machine's addresses too, which is how
+    /// The host name for an address. A host also reaches its own ports at the real machine's addresses, which is how
     /// Tomcat wakes its acceptor when it stops.
     fn name_at(&self, from: HostId, to: SocketAddrV4) -> String {
         let name = self.hosts.name_of(*to.ip());
@@ -131,7 +131,7 @@ impl Network {
         }
     }
 
-    /// The name and the port that an address leads to. They differ from it only for a published port, or Docker's host.
+    /// Maps a name and port to their final destination. Only published ports and [`DOCKER_HOST`] are changed.
     fn destination(&self, from: HostId, name: &str, port: u16) -> (String, u16) {
         let is_served = |name: &str, port: u16| !self.servers(from, name, port).is_empty();
         let is_machine = match name {
@@ -149,15 +149,16 @@ impl Network {
         }
     }
 
-    /// The hosts behind a name that have ever listened on a port.
+    /// The hosts with this name that have ever listened on `port`.
     fn servers(&self, from: HostId, name: &str, port: u16) -> Vec<HostId> {
         let mut hosts = self.hosts.named(name, from);
         hosts.retain(|host| self.ports.served.contains(&(*host, port)));
         hosts
     }
 
-    /// A host that listens now, or else one that did and will refuse.
-    fn choose_server(&mut self, from: HostId, name: &str, port: u16, turn: usize) -> Option<HostId> {
+    /// Picks a host that is listening now, by round robin. Otherwise picks one that listened earlier and will refuse
+    /// the connection.
+    fn choose_server(&mut self, from: HostId, name: &str, port: u16, round: usize) -> Option<HostId> {
         let servers = self.servers(from, name, port);
         let mut listening = servers.clone();
         listening.retain(|host| !self.listeners(*host, port).is_empty());
@@ -169,9 +170,9 @@ impl Network {
             if listening.contains(&home) {
                 return Some(home);
             }
-            listening.retain(|host| self.hosts.are_alike(*host, first));
+            listening.retain(|host| self.hosts.are_same_service(*host, first));
         }
-        Some(listening[turn % listening.len()])
+        Some(listening[round % listening.len()])
     }
 
     pub(super) fn note_refusal(&mut self, from: HostId, program: &str, name: String, port: u16) {
@@ -182,7 +183,8 @@ impl Network {
         }
     }
 
-    /// The program behind a refused name or published port, and the port on which it has never listened.
+    /// For a refused name or published port, the program that it refers to and the port on which that program never
+    /// listened.
     pub fn intended_server(&self, Refusal { host, port, .. }: &Refusal) -> Option<(String, u16)> {
         let name = if host.parse() == Ok(Ipv4Addr::LOCALHOST) {
             LOCALHOST
@@ -200,7 +202,7 @@ impl Network {
         (is_program && self.servers(*from, server, *port).is_empty()).then(|| (server.clone(), *port))
     }
 
-    /// A server that only started late is no reason for a refusal.
+    /// The refusals to report. Omits addresses whose server merely started late.
     pub fn refusals(&self) -> Vec<Refusal> {
         let unserved = self.refused.iter().filter(|((name, port), (from, _))| {
             let (server, port) = self.destination(*from, name, *port);

@@ -6,7 +6,8 @@ use std::net::{IpAddr, SocketAddr};
 use super::{Network, State};
 
 impl Network {
-    /// The kernel's inodes differ between runs, so each row has its own number in their place.
+    /// Formats the table. The kernel's inode numbers differ between runs, so each row shows a number derived from its
+    /// position instead.
     pub fn tcp_table(&self, inodes: &BTreeSet<u64>, is_ipv6: bool) -> String {
         let mut rows = Vec::new();
         for socket in inodes.iter().filter_map(|inode| self.sockets.get(inode)) {

@@ -1,7 +1,7 @@
 //! The open files of a program, and the descriptors that its processes have for them.
 //!
-//! To restore them, the first process opens them all under spare numbers. The others inherit those, and then each
-//! process copies the ones that it needs to its own numbers.
+//! To restore them, the first process opens all files under spare descriptor numbers. The other processes inherit
+//! those, and then each process duplicates the ones that it needs to their original numbers.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -17,7 +17,7 @@ use super::folder::{Quota, Renaming};
 use super::remote::Remote;
 use super::sockets::{SocketOptions, drain, find_peer};
 use crate::kernel::arch;
-use crate::kernel::launcher::borrow;
+use crate::kernel::launcher::copy_descriptor;
 use crate::kernel::procfs;
 use crate::kernel::tracee::Tracee;
 use crate::kernel::vdso::SCRATCH_ADDRESS;
@@ -25,7 +25,7 @@ use crate::network::{Network, Socket};
 
 pub struct Descriptors {
     files: Vec<OpenFile>,
-    /// By process.
+    /// The descriptor table of each process.
     tables: Vec<Vec<Entry>>,
     /// The spare number of the first file.
     first_spare: u64,
@@ -39,11 +39,11 @@ struct OpenFile {
 }
 
 enum Kind {
-    /// The pipe that the launcher has put at this descriptor.
+    /// The launcher's pipe for standard output or error, by descriptor number.
     Output(u64),
     Named(PathBuf),
     Deleted(Vec<u8>),
-    /// An end of a pipe or of a pair of sockets. `peer` is the index of the file that gets what this one writes.
+    /// One end of a pipe or socket pair. `peer` is the index of the file that receives what this one writes.
     End {
         queued: Vec<u8>,
         peer: Option<usize>,
@@ -61,7 +61,7 @@ struct Entry {
     number: u64,
     file: usize,
     closes_on_exec: bool,
-    /// For the first descriptor of an epoll instance: each descriptor that it watches, its events and its data.
+    /// For the first descriptor of an epoll instance: the (descriptor, events, data) of each watch.
     watches: Vec<[u64; 3]>,
 }
 
@@ -71,7 +71,7 @@ struct Found {
     number: RawFd,
     copy: OwnedFd,
     link: PathBuf,
-    /// The text of its `fdinfo`.
+    /// The text of the descriptor's `fdinfo`.
     info: String,
 }
 
@@ -106,7 +106,7 @@ impl Descriptors {
         let files = distinct.iter().map(|found| found.save(outputs, network, quota));
         let mut files: Vec<OpenFile> = files.collect::<io::Result<_>>()?;
         pair_ends(&mut files, &distinct)?;
-        // A new file first gets one of the lowest free numbers, which must not be a spare one.
+        // Keep the spare numbers clear of the lowest free numbers, which a newly opened file gets first.
         let highest = tables.iter().flatten().map(|entry| entry.number).fold(8, u64::max);
         Ok(Descriptors {
             files,
@@ -115,14 +115,15 @@ impl Descriptors {
         })
     }
 
-    /// Opens all files in the first process. Returns a copy of each IP socket, with what the network knew of it.
+    /// Opens all files in the first process. Returns a copy of each IP socket's descriptor, with its saved network
+    /// state.
     pub fn open(&self, remote: &mut Remote<'_>, renaming: &Renaming<'_>) -> io::Result<Vec<(OwnedFd, &Socket)>> {
         let mut sockets = Vec::new();
         for (index, file) in self.files.iter().enumerate() {
             if let Some(fd) = self.create(remote, index, renaming)? {
                 self.keep(remote, fd, index)?;
             }
-            let copy = remote.borrow(self.spare(index))?;
+            let copy = remote.copy_descriptor(self.spare(index))?;
             if !file.flags.contains(OFlags::PATH) {
                 fcntl_setfl(&copy, file.flags)?;
             }
@@ -167,7 +168,8 @@ impl Descriptors {
         remote.call(libc::SYS_close, &[fd]).map(drop)
     }
 
-    /// Returns `None` for a file that was created with its peer.
+    /// Creates the file at `index` and returns its descriptor. Returns `None` if it was already created along with its
+    /// peer.
     fn create(&self, remote: &mut Remote<'_>, index: usize, renaming: &Renaming<'_>) -> io::Result<Option<u64>> {
         const UNIX_STREAM: [u64; 4] = [libc::AF_UNIX as u64, libc::SOCK_STREAM as u64, 0, SCRATCH_ADDRESS];
         let file = &self.files[index];
@@ -208,7 +210,7 @@ impl Descriptors {
                         fill(remote, own_fd, self.files[other].queued())?;
                         for (end, fd) in [(file, own_fd), (&self.files[other], other_fd)] {
                             if end.socket_options.is_some() && end.peer().is_none() {
-                                shutdown(remote.borrow(fd)?, Shutdown::Write)?;
+                                shutdown(remote.copy_descriptor(fd)?, Shutdown::Write)?;
                             }
                         }
                         self.keep(remote, other_fd, other)?;
@@ -244,9 +246,9 @@ impl OpenFile {
     }
 }
 
-/// Fails rather than waits if the bytes do not fit.
+/// Writes `bytes` to a remote descriptor. Fails instead of blocking if they do not fit.
 fn fill(remote: &Remote<'_>, fd: u64, bytes: &[u8]) -> io::Result<()> {
-    let copy = remote.borrow(fd)?;
+    let copy = remote.copy_descriptor(fd)?;
     ioctl_fionbio(&copy, true)?;
     File::from(copy).write_all(bytes)
 }
@@ -279,7 +281,7 @@ impl Found {
         Ok(Found {
             tracee,
             number,
-            copy: borrow(tracee, number)?,
+            copy: copy_descriptor(tracee, number)?,
             link: procfs::descriptor_path(tracee, number).unwrap_or_default(),
             info: fs::read_to_string(format!("/proc/{}/fdinfo/{number}", tracee.0))?,
         })
@@ -298,7 +300,8 @@ impl Found {
             .unwrap_or(0)
     }
 
-    /// Copies of a descriptor share their flags. `kcmp` would tell too, but not every host has it.
+    /// Detects duplicates by toggling a status flag, which duplicates share. `kcmp` would work too, but not every host
+    /// has it.
     fn is_same_file(&self, other: &Found) -> rustix::io::Result<bool> {
         if self.link != other.link {
             return Ok(false);
@@ -317,12 +320,13 @@ impl Found {
                 return None;
             };
             let fd: RawFd = fd.parse().ok()?;
-            let is_open = fstat(borrow(self.tracee, fd).ok()?).ok()?.st_ino == hex(inode.strip_prefix("ino:")?)?;
+            let is_open =
+                fstat(copy_descriptor(self.tracee, fd).ok()?).ok()?.st_ino == hex(inode.strip_prefix("ino:")?)?;
             is_open.then_some([fd as u64, hex(events)?, hex(data)?])
         };
         let watches: Option<Vec<_>> = self.fields("tfd:").map(parse).collect();
         let mut watches = watches.ok_or_else(|| io::Error::other("it polls a descriptor that it has closed"))?;
-        // The kernel lists them in the order of its own addresses.
+        // Sort, because the kernel lists watches in the order of its own memory addresses.
         watches.sort_unstable();
         Ok(watches)
     }

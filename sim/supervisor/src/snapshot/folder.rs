@@ -1,4 +1,4 @@
-//! The files that a program has written in its trial's folder, and the name of that folder.
+//! Saves the files that a program has written in its trial's folder, and rewrites that folder's name on restore.
 
 use std::ffi::OsString;
 use std::fs::{self, Permissions};
@@ -8,8 +8,9 @@ use std::path::{Path, PathBuf};
 
 use crate::kernel::sys;
 
-/// Without namespaces, programs see another path for the folder in each trial. Only one random name in it differs, and
-/// that always has the same length, so it can be replaced wherever a program has kept it.
+/// Replaces the old trial folder's name with the new one. Without namespaces, programs see a different path in each
+/// trial. The paths differ only in one random name of fixed length, so it can be replaced wherever a program has stored
+/// it.
 pub struct Renaming<'a> {
     pub old: &'a [u8],
     pub new: &'a [u8],
@@ -29,7 +30,7 @@ impl Renaming<'_> {
     }
 }
 
-/// The offsets of a pattern. An empty one has none.
+/// The offsets at which `pattern` occurs. An empty pattern never matches.
 pub fn occurrences(bytes: &[u8], pattern: &[u8]) -> Vec<usize> {
     let mut offsets = Vec::new();
     let mut start = 0;
@@ -52,7 +53,7 @@ struct Entry {
     contents: Option<Vec<u8>>,
 }
 
-/// Counts the bytes of a snapshot, before they are copied.
+/// Enforces a snapshot's size limit by counting bytes before they are copied.
 pub struct Quota {
     pub used: usize,
     pub limit: usize,
@@ -98,7 +99,7 @@ impl Tree {
         Ok(Tree(entries))
     }
 
-    /// Returns the paths that it has created.
+    /// Recreates the tree under `root`, and returns the created paths.
     pub fn restore(&self, root: &Path, renaming: &Renaming<'_>) -> io::Result<Vec<PathBuf>> {
         let paths: Vec<PathBuf> = self.0.iter().map(|entry| root.join(&entry.relative_path)).collect();
         for (entry, path) in self.0.iter().zip(&paths) {
@@ -113,7 +114,7 @@ impl Tree {
         Ok(paths)
     }
 
-    /// Undoes as much of [`Tree::restore`] as has been done.
+    /// Undoes a complete or partial [`Tree::restore`].
     pub fn remove(&self, root: &Path) {
         for entry in self.0.iter().rev() {
             let path = root.join(&entry.relative_path);

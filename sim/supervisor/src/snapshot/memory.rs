@@ -1,6 +1,7 @@
-//! The mappings of a process, and the pages in which they differ from their files or from zeros.
+//! Saves a process's mappings, and the pages that differ from their backing files or from zeros.
 //!
-//! Pages are copied into the new process. A mapped page would keep the snapshot's bytes after `MADV_DONTNEED`.
+//! Pages are copied into the new process rather than mapped, because a mapped page would keep the snapshot's bytes
+//! after `MADV_DONTNEED`.
 
 use core::ops::Range;
 use std::fs::{self, File};
@@ -17,12 +18,12 @@ use crate::kernel::vdso;
 /// The flags of `smaps` that `mmap` and `madvise` set.
 const MAP_FLAGS: [(&str, i32); 2] = [("gd", libc::MAP_GROWSDOWN), ("nr", libc::MAP_NORESERVE)];
 const ADVICE: [(&str, i32); 2] = [("dc", libc::MADV_DONTFORK), ("wf", libc::MADV_WIPEONFORK)];
-/// The bytes for a character that runtimes use in their strings.
+/// The bytes per character that language runtimes use in their strings.
 const CHARACTER_WIDTHS: [usize; 3] = [1, 2, 4];
 
 pub struct Memory {
     mappings: Vec<Mapping>,
-    /// The contents of all runs.
+    /// The contents of all [`Run`]s.
     bytes: PrivateBytes,
     /// The addresses in a `prctl_mm_map`: those of the code, the heap, the arguments and so on.
     layout: [u64; 11],
@@ -42,11 +43,11 @@ struct Mapping {
     runs: Vec<Run>,
 }
 
-/// Saved pages that follow each other.
+/// A run of consecutive saved pages.
 struct Run {
     address: u64,
     bytes: Range<usize>,
-    /// The offsets at which it has the name of the trial's folder, each with the width of its characters.
+    /// The offsets at which the name of the trial's folder occurs, each with its character width.
     folder_names: Vec<(usize, usize)>,
 }
 
@@ -55,7 +56,7 @@ impl Memory {
         let pid = remote.tracee.0;
         let mut mappings = mappings(remote.tracee)?;
         let page_map = File::open(format!("/proc/{pid}/pagemap"))?;
-        // Unlike `process_vm_readv`, this file also gives the pages that the process may not read.
+        // Unlike `process_vm_readv`, this file can also read pages that the process itself may not read.
         let memory = File::open(format!("/proc/{pid}/mem"))?;
         if mappings.iter().any(|mapping| mapping.is_shared) {
             return Err(io::Error::other("it has mapped shared memory"));
@@ -74,7 +75,7 @@ impl Memory {
                 length = range.end;
                 let contents = &mut bytes[range.clone()];
                 let read = memory.read_exact_at(contents, pages.start);
-                // A mapping may reach beyond the end of its file.
+                // Ignore read errors for a deleted file, since the mapping may extend beyond the file's end.
                 if !mapping.is_deleted() {
                     read?;
                 }
@@ -96,7 +97,7 @@ impl Memory {
         })
     }
 
-    /// The files that it maps.
+    /// The files that the process maps.
     pub fn files(&self) -> impl Iterator<Item = PathBuf> {
         self.mappings.iter().filter_map(Mapping::file).map(PathBuf::from)
     }
@@ -196,7 +197,7 @@ impl Mapping {
         })
     }
 
-    /// Java libraries unpack their native code, load it and delete it.
+    /// Whether the mapped file was deleted. Java libraries unpack their native code, load it and delete it.
     fn is_deleted(&self) -> bool {
         self.name.ends_with(" (deleted)")
     }
@@ -230,7 +231,7 @@ impl Mapping {
     }
 }
 
-/// All but the two vDSOs, which every process has at the same addresses.
+/// The process's mappings, except the real and the substitute vDSO, which every process has at the same addresses.
 fn mappings(tracee: Tracee) -> io::Result<Vec<Mapping>> {
     let mut mappings: Vec<Mapping> = Vec::new();
     for line in fs::read_to_string(format!("/proc/{}/smaps", tracee.0))?.lines() {
@@ -251,7 +252,8 @@ fn mappings(tracee: Tracee) -> io::Result<Vec<Mapping>> {
 }
 
 fn layout(remote: &mut Remote<'_>) -> io::Result<[u64; 11]> {
-    /// The numbers of the fields of `stat` in proc(5). It lacks the heap's end, which comes sixth.
+    /// The field numbers of `stat` in proc(5). The sixth entry is a placeholder for the end of the heap, which `stat`
+    /// lacks.
     const FIELDS: [usize; 11] = [26, 27, 45, 46, 47, 47, 28, 48, 49, 50, 51];
     let stat = fs::read_to_string(format!("/proc/{}/stat", remote.tracee.0))?;
     let from_third: Vec<&str> = stat.rsplit(')').take(1).flat_map(str::split_whitespace).collect();

@@ -1,7 +1,7 @@
-//! Saves what the kernel knows of stopped processes, and gives it to new ones.
+//! Saves the kernel state of stopped processes, and restores it into new processes.
 //!
-//! Saving ruins the processes: it empties their pipes and overwrites their registers. What is saved holds no
-//! descriptor, so any thread can restore it, any number of times. An error's text says what cannot be saved.
+//! Saving is destructive: it drains the processes' pipes and overwrites their registers. A snapshot holds no
+//! descriptors, so any thread can restore it, any number of times. An error's message says what could not be saved.
 
 pub mod descriptors;
 pub mod folder;

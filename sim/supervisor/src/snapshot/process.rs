@@ -20,15 +20,15 @@ pub struct ProcessState {
     pub executable: PathBuf,
     directory: PathBuf,
     umask: u64,
-    /// Whether it adopts orphans, as `tini -s` does.
+    /// Whether the process adopts orphans, as `tini -s` does.
     is_subreaper: bool,
-    /// The signal that it gets when its parent ends, or 0.
+    /// The signal that the process gets when its parent exits, or 0.
     death_signal: u32,
-    /// The kernel's `sigaction` for each signal that does not have the default.
+    /// The kernel's `sigaction` for each signal whose action is not the default.
     actions: Vec<(u64, [u64; 4])>,
     /// The soft and the hard limit of each resource.
     limits: Vec<[u64; 2]>,
-    /// The commands with which it has registered for memory barriers.
+    /// The `membarrier` registration commands that the process has issued.
     barriers: Vec<u64>,
 }
 
@@ -42,7 +42,8 @@ impl ProcessState {
         }
         let limits = (0..RESOURCES).map(|resource| remote.query(nr::SYS_getrlimit, &[resource, SCRATCH_ADDRESS]));
         let limits = limits.collect::<Result<_>>()?;
-        // A barrier fails unless the process has registered for it, with the command of the next bit.
+        // A barrier command fails unless the process has registered for it. The registration command is the next higher
+        // bit.
         let barriers = [
             libc::MEMBARRIER_CMD_PRIVATE_EXPEDITED,
             libc::MEMBARRIER_CMD_PRIVATE_EXPEDITED_SYNC_CORE,
@@ -93,22 +94,22 @@ impl ProcessState {
 
 pub struct ThreadState {
     pub registers: Registers,
-    /// Whether it is about to make the call in its registers.
+    /// Whether the thread is stopped at the trap of the system call in its registers.
     is_trapped: bool,
     extended_registers: ExtendedRegisters,
     blocked_signals: u64,
     /// A `stack_t`.
     signal_stack: [u64; 3],
-    /// The address and the size of the list's head.
+    /// The address and size of the head of the robust futex list.
     robust_futexes: [u64; 2],
     name: [u8; 16],
 }
 
 impl ThreadState {
-    /// `trapped` has the registers of the thread's unfinished call.
+    /// `trapped` holds the registers of the thread's unfinished system call, if any.
     pub fn save(tracer: &mut Tracer, tracee: Tracee, trapped: Option<Registers>) -> io::Result<ThreadState> {
         let status = Status::of(tracee);
-        // The watchdog's SIGSTOP is not for the program.
+        // Ignore a pending SIGSTOP, which comes from the watchdog.
         if (status.signals("SigPnd") | status.signals("ShdPnd")) & !(1 << (libc::SIGSTOP - 1)) != 0 {
             return Err(io::Error::other("it has a pending signal"));
         }
@@ -128,7 +129,7 @@ impl ThreadState {
         })
     }
 
-    /// Leaves a new thread where the saved one was stopped. The kernel clears the word at `clear_tid` when it exits.
+    /// Restores the saved state into a new thread. The kernel clears the word at `clear_tid` when the thread exits.
     pub fn restore(&self, tracer: &mut Tracer, tracee: Tracee, clear_tid: u64) -> Result<()> {
         let mut remote = Remote::seize(tracer, tracee, |new| *new = new.with_hidden_of(&self.registers))?;
         remote.call(libc::SYS_set_tid_address, &[clear_tid])?;

@@ -1,4 +1,4 @@
-//! System calls in a thread whose memory is being replaced. They use only the two pages of the substitute vDSO.
+//! Injects system calls into a thread whose memory is being replaced, using only the two pages of the substitute vDSO.
 
 use std::os::fd::{OwnedFd, RawFd};
 use std::os::unix::ffi::OsStrExt;
@@ -7,7 +7,7 @@ use std::path::Path;
 use rustix::io::{Errno, Result};
 
 use crate::kernel::arch::{self, Registers};
-use crate::kernel::launcher::borrow;
+use crate::kernel::launcher::copy_descriptor;
 use crate::kernel::pointer::Ptr;
 use crate::kernel::sys::Plain;
 use crate::kernel::tracee::{Injector, Tracee, Tracer};
@@ -19,19 +19,19 @@ pub struct Remote<'a> {
 }
 
 impl<'a> Remote<'a> {
-    /// Takes a thread that is stopped outside of a call.
+    /// Takes control of a thread that is stopped outside a system call.
     pub fn new(tracer: &'a mut Tracer, tracee: Tracee) -> Result<Remote<'a>> {
         let mut registers = Registers::of(tracee.0)?;
         registers.set_instruction_pointer(SPARE_CODE_ADDRESS);
-        // `sigaltstack` looks at which stack the thread is on.
+        // Clear the stack pointer, because `sigaltstack` checks which stack the thread is on.
         registers.set_stack_pointer(0);
         registers.store(tracee.0)?;
         let injector = Injector::new(tracer, tracee)?;
         Ok(Remote { tracee, injector })
     }
 
-    /// Takes a thread in any stop. The call that it is trapped in is not made. On the way, the thread passes a trap, where
-    /// ptrace hides no register, and `at_trap` is called.
+    /// Takes control of a thread in any kind of stop, cancelling the call that it is trapped in. The thread passes
+    /// through a seccomp trap, where ptrace hides no registers, and `at_trap` is called there.
     pub fn seize(tracer: &'a mut Tracer, tracee: Tracee, at_trap: impl FnOnce(&mut Registers)) -> Result<Remote<'a>> {
         let mut trapped = Remote::new(tracer, tracee)?.injector.registers().with_arguments([0; 6]);
         trapped.set_instruction_pointer(SPARE_CODE_ADDRESS + arch::CALL_LENGTH);
@@ -48,13 +48,13 @@ impl<'a> Remote<'a> {
         self.injector.call(number, arguments)
     }
 
-    /// Makes a call that writes its result to [`SCRATCH_ADDRESS`].
+    /// Makes a system call that writes its result to [`SCRATCH_ADDRESS`], and reads that result.
     pub fn query<T: Plain>(&mut self, number: i64, arguments: &[u64]) -> Result<T> {
         self.call(number, arguments)?;
         Ptr::new(SCRATCH_ADDRESS).read(self.tracee)
     }
 
-    /// The address of a copy of `values`, until the next copy replaces it.
+    /// Copies `values` into the scratch memory and returns their address. The next copy overwrites them.
     pub fn put<T: Plain>(&self, values: &[T]) -> Result<u64> {
         Ptr::new(SCRATCH_ADDRESS).write_many(self.tracee, values)?;
         Ok(SCRATCH_ADDRESS)
@@ -83,9 +83,9 @@ impl<'a> Remote<'a> {
         self.call(libc::SYS_close_range, &[first, u32::MAX.into()]).map(drop)
     }
 
-    /// The supervisor's copy of a descriptor. The thread must be a main thread.
-    pub fn borrow(&self, fd: u64) -> Result<OwnedFd> {
-        borrow(self.tracee, RawFd::try_from(fd).map_err(|_| Errno::BADF)?)
+    /// Duplicates one of the process's descriptors into the supervisor. The thread must be a main thread.
+    pub fn copy_descriptor(&self, fd: u64) -> Result<OwnedFd> {
+        copy_descriptor(self.tracee, RawFd::try_from(fd).map_err(|_| Errno::BADF)?)
     }
 
     /// Creates a stopped thread or process.

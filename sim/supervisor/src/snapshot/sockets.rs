@@ -1,4 +1,4 @@
-//! What the kernel knows of a socket, and of what is queued in one.
+//! Saves a socket's options and queued data.
 
 use core::time::Duration;
 use std::os::fd::OwnedFd;
@@ -7,7 +7,7 @@ use rustix::io::{Result, ioctl_fionread};
 use rustix::net::sockopt::{self, Timeout};
 use rustix::net::{RecvFlags, SendFlags, recv, send};
 
-/// The options of the socket level that have an effect on a Unix socket, or that programs read back.
+/// The `SOL_SOCKET` options that affect a Unix socket, or that programs read back.
 pub struct SocketOptions {
     send_buffer: usize,
     receive_buffer: usize,
@@ -40,7 +40,7 @@ impl SocketOptions {
     }
 }
 
-/// Takes what is queued in a stream socket, or in the reading end of a pipe.
+/// Reads all bytes that are queued in a stream socket or in the read end of a pipe.
 pub fn drain(end: &OwnedFd) -> Result<Vec<u8>> {
     let mut bytes = vec![0; ioctl_fionread(end)? as usize];
     let mut count = 0;
@@ -50,7 +50,7 @@ pub fn drain(end: &OwnedFd) -> Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Which of the drained sockets receives what `socket` sends.
+/// Finds the peer of `socket` among the `drained` sockets by sending it a byte, and returns its index.
 pub fn find_peer<'a>(socket: &OwnedFd, mut drained: impl Iterator<Item = (usize, &'a OwnedFd)>) -> Option<usize> {
     send(socket, &[0], SendFlags::DONTWAIT | SendFlags::NOSIGNAL).ok()?;
     let peer = drained.find(|(_, other)| matches!(recv(other, &mut [0; 1], RecvFlags::DONTWAIT), Ok((1, _))));

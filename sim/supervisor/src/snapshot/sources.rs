@@ -1,4 +1,4 @@
-//! The host's files that a program has looked at. Its snapshot is current while they would all look the same.
+//! Tracks the host files that a program has accessed. Its snapshot stays valid as long as none of them changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -9,14 +9,14 @@ use std::path::{Path, PathBuf};
 #[derive(Default)]
 pub struct Sources {
     versions: BTreeMap<OsString, Version>,
-    /// The names in the folders that it has listed.
+    /// The entry names of each folder that the program has listed.
     listings: BTreeMap<PathBuf, BTreeSet<OsString>>,
 }
 
 #[derive(PartialEq, Eq)]
 enum Version {
     Missing,
-    /// The times of a folder change with entries that the program may never look at.
+    /// A folder's timestamps are ignored, since they change with entries that the program may never access.
     Folder {
         inode: u64,
     },

@@ -1,4 +1,5 @@
-//! The files that a program has looked at in its container. Its snapshot fits a container in which they look the same.
+//! Tracks the files that a program has accessed in its container. Its snapshot can be restored in any container in
+//! which they are unchanged.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -13,22 +14,22 @@ use crate::kernel::procfs;
 #[derive(Default)]
 pub struct View {
     /// `None` for a missing file.
-    looks: BTreeMap<PathBuf, Option<Look>>,
+    fingerprints: BTreeMap<PathBuf, Option<Fingerprint>>,
     listings: BTreeMap<PathBuf, BTreeSet<OsString>>,
 }
 
-/// Unlike its inode, this is the same for a file in every container of an image.
+/// Identifies a version of a file. Unlike the inode number, it is the same in every container of an image.
 #[derive(PartialEq, Eq)]
-struct Look {
+struct Fingerprint {
     mode: u32,
-    /// The size and the time of modification of a regular file that is not empty.
+    /// The size and modification time (seconds, nanoseconds) of a non-empty regular file.
     contents: Option<[i64; 3]>,
 }
 
-fn look(root: &OwnedFd, path: &Path) -> Option<Look> {
+fn fingerprint(root: &OwnedFd, path: &Path) -> Option<Fingerprint> {
     let file = fstat(procfs::open_in(root, path, OFlags::empty()).ok()?).ok()?;
     let has_contents = FileType::from_raw_mode(file.st_mode) == FileType::RegularFile && file.st_size > 0;
-    Some(Look {
+    Some(Fingerprint {
         mode: file.st_mode,
         contents: has_contents.then_some([file.st_size, file.st_mtime, file.st_mtime_nsec as i64]),
     })
@@ -42,11 +43,11 @@ fn listing(root: &OwnedFd, path: &Path) -> BTreeSet<OsString> {
 }
 
 impl View {
-    /// Returns whether the file exists.
+    /// Records the file at `path`, and returns whether it exists.
     pub fn add(&mut self, root: &OwnedFd, path: &Path) -> bool {
-        self.looks
+        self.fingerprints
             .entry(path.to_owned())
-            .or_insert_with(|| look(root, path))
+            .or_insert_with(|| fingerprint(root, path))
             .is_some()
     }
 
@@ -58,14 +59,17 @@ impl View {
 
     /// The regular files that are not empty.
     pub fn files(&self) -> impl Iterator<Item = &PathBuf> {
-        self.looks
+        self.fingerprints
             .iter()
-            .filter_map(|(path, look)| look.as_ref()?.contents.map(|_| path))
+            .filter_map(|(path, fingerprint)| fingerprint.as_ref()?.contents.map(|_| path))
     }
 
-    /// A path that looks different below this root.
+    /// Finds a recorded file or folder that is different under `root`.
     pub fn difference(&self, root: &OwnedFd) -> Option<&PathBuf> {
-        let files = self.looks.iter().filter(|(path, seen)| look(root, path) != **seen);
+        let files = self
+            .fingerprints
+            .iter()
+            .filter(|(path, seen)| fingerprint(root, path) != **seen);
         let folders = self
             .listings
             .iter()

@@ -39,7 +39,7 @@ impl<T: Plain> Argument for Ptr<T> {
     }
 }
 
-/// An argument that remembers its position, so that a handler can have the call made with another value.
+/// An argument that remembers its position, so that a handler can replace its value before the call is made.
 #[derive(Clone, Copy)]
 pub(super) struct Slot<T> {
     pub value: T,
@@ -66,10 +66,10 @@ impl<T: Argument> Argument for Slot<T> {
     }
 }
 
-/// A struct of seconds and a fraction.
+/// A C time struct: `timespec` or `timeval`.
 pub(super) trait Time: Plain {
     fn from_nanos(time: Nanos) -> Self;
-    /// Fails with `EINVAL` where the kernel does.
+    /// Fails with `EINVAL` for the values that the kernel rejects.
     fn to_nanos(self) -> Result<Nanos>;
 }
 

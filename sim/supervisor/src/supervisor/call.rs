@@ -1,4 +1,4 @@
-//! A trapped system call, and what can become of it.
+//! A trapped system call, and the possible outcomes of handling it.
 
 use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
@@ -17,87 +17,89 @@ use crate::kernel::tracee::Tracee;
 use crate::kernel::vdso::SCRATCH_ADDRESS;
 use crate::scheduler::ThreadId;
 
-/// A thread, and what it belongs to.
+/// The thread that makes a system call, with its process and program.
 #[derive(Clone, Copy)]
 pub(super) struct Caller {
     pub thread: ThreadId,
     pub tracee: Tracee,
-    /// The id of its process's first thread.
+    /// The id of the process's main thread.
     pub process: ThreadId,
     pub program: ProgramId,
 }
 
-/// A call is handled again each time its thread is scheduled, until it is finished. A wake-up may thus be spurious.
+/// A trapped system call. It is handled again each time its thread is scheduled, until it is finished, so wake-ups may
+/// be spurious.
 pub(super) struct Call {
     pub caller: Caller,
     pub number: i64,
     pub args: [u64; 6],
-    /// As they were at the trap.
+    /// The registers at the time of the trap.
     pub registers: Registers,
-    /// What it waits for, once that is known.
+    /// What the call is waiting for, once that is known.
     pub wait: Option<Wait>,
     /// The bytes that have been transferred so far.
     pub transferred: usize,
     /// How often the call has been tried and would have blocked.
     pub attempts: usize,
-    /// It only touches files. Such calls take no time and never switch threads, so caches on disk do not change a run.
+    /// The call only touches files. Such calls take no time and never switch threads, so that caches on disk cannot
+    /// change a run.
     pub is_local: bool,
-    /// It has been counted and charged.
+    /// The call has been added to the journal and charged to its thread.
     pub is_counted: bool,
-    /// It could have gone ahead, but its thread was pre-empted.
+    /// The call could have proceeded, but its thread was preempted.
     pub was_deferred: bool,
-    /// It is a probe that has been refused.
+    /// The call probed for an optional feature, and was refused.
     pub is_refused: bool,
-    /// The sync that it waits for. All else about it is done.
-    pub sync: Option<Syncing>,
-    /// It has changed a watched disk, which the supervisor's caller must learn before any thread runs on.
+    /// The sync that the call is waiting for. The rest of the call is done.
+    pub sync: Option<PendingSync>,
+    /// The call has changed a watched disk, which must be reported before any thread continues.
     pub ends_slice: bool,
 }
 
-pub(super) struct Syncing {
-    /// Without one, the whole disk is synced.
+pub(super) struct PendingSync {
+    /// The file to sync. `None` syncs the whole disk.
     pub file: Option<Inode>,
     pub name: PathBuf,
     pub covered: Sequence,
     pub started: Nanos,
-    /// What the call returns if the sync succeeds.
+    /// The call's return value if the sync succeeds.
     pub result: u64,
 }
 
-/// What a handler decides. An error is returned to the program.
+/// A handler's decision on a system call. If the handler returns an error instead, the program gets it as `errno`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Step {
-    /// The kernel makes the call, which cannot block now. The handler has done nothing that it cannot do again.
+    /// Pass the call to the kernel, since it cannot block now. The handler must be safe to run again.
     Pass,
-    /// The call returns this.
+    /// Return this value to the program.
     Return(u64),
-    /// The kernel has made the call, and its result stands.
+    /// The kernel has already executed the call. Keep its result.
     Made,
     /// The thread waits for [`Call::wait`].
     Wait,
-    /// The thread has ended.
+    /// The thread has exited.
     Gone,
 }
 
-/// What ends a wait, besides a signal that the thread handles.
+/// The conditions that end a wait, besides a signal that the thread handles.
 #[derive(Default)]
 pub(super) struct Wait {
     pub deadline: Option<Deadline>,
     pub descriptors: Vec<Descriptor>,
     /// Whether a descriptor was ready at the last poll.
     pub was_ready: Option<bool>,
-    /// The signals that are blocked meanwhile, if the call has a mask of its own.
+    /// The signals blocked during the wait, if the call has its own mask.
     pub mask: Option<u64>,
-    /// The signals that it takes, although they are blocked.
+    /// The signals that the call accepts even though they are blocked.
     pub signals: u64,
-    /// A signal is pending that ends it.
+    /// A signal that ends the wait is pending.
     pub has_signal: bool,
-    /// The end of any process may end it.
+    /// The exit of any process may end the wait.
     pub ends_with_process: bool,
 }
 
 pub(super) struct Descriptor {
-    /// The program's number for it.
+    /// The descriptor's number in the program.
     pub number: i32,
     pub copy: OwnedFd,
     pub events: PollFlags,
@@ -131,7 +133,7 @@ impl Call {
         }
     }
 
-    /// Its arguments, with another path in `slot`.
+    /// The call's arguments, with the path in `slot` replaced by `path`.
     pub fn with_path(&self, slot: Slot<Ptr<u8>>, path: &Path) -> Result<[u64; 6]> {
         let scratch = Ptr::new(SCRATCH_ADDRESS);
         scratch.write_many(self.tracee(), &[path.as_os_str().as_bytes(), &[0]].concat())?;
@@ -142,7 +144,7 @@ impl Call {
         self.caller.tracee
     }
 
-    /// The time that an argument points to; `None` for a null pointer.
+    /// Reads the time that an argument points to. `None` for a null pointer.
     pub fn time(&self, time: Ptr<impl Time>) -> Result<Option<Nanos>> {
         time.read_optional(self.tracee())?.map(Time::to_nanos).transpose()
     }

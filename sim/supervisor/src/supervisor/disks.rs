@@ -1,4 +1,4 @@
-//! What the caller does to the disks of hosts.
+//! The API through which the supervisor's caller controls the hosts' disks.
 
 use std::path::{Path, PathBuf};
 
@@ -7,17 +7,20 @@ use crate::disk::{DiskEvent, DiskSettings, Inode, Loss};
 use crate::network::HostId;
 
 impl Supervisor {
-    /// Gives a host a disk, which outlives its programs. A second call forgets the unsynced changes.
+    /// Gives a host a disk, which outlives its programs. Calling it again discards the log of unsynced changes.
     ///
     /// # Panics
-    /// Unless the `folders` are below [`folder`](Self::folder).
+    /// If any of the `folders` is outside [`folder`](Self::folder).
     pub fn add_disk(&mut self, host: HostId, folders: &[PathBuf], is_reported: bool) {
-        let is_own = |folder: &PathBuf| folder.starts_with(&self.folder);
-        assert!(folders.iter().all(is_own), "{folders:?} are not all the trial's own");
+        let is_in_trial = |folder: &PathBuf| folder.starts_with(&self.folder);
+        assert!(
+            folders.iter().all(is_in_trial),
+            "{folders:?} are not all the trial's own"
+        );
         self.disks.add(host, folders.to_vec(), is_reported);
     }
 
-    /// Syncs that are under way follow the new settings.
+    /// Changes a disk's settings. They also apply to syncs in progress.
     pub fn set_disk(&mut self, host: HostId, settings: DiskSettings) {
         self.disks.set(host, settings);
         for (id, thread) in &self.threads {
@@ -28,12 +31,12 @@ impl Supervisor {
         }
     }
 
-    /// What has happened on the disks that are reported.
+    /// Takes the events of the disks that were added with `is_reported`.
     pub fn take_disk_events(&mut self) -> Vec<(HostId, DiskEvent)> {
         self.disks.take_events()
     }
 
-    /// Undoes a part of what a host has not synced, drawn from `seed`. Kill its programs first.
+    /// Undoes a random part of a host's unsynced changes, chosen by `seed`. Kill the host's programs first.
     pub fn lose_power(&mut self, host: HostId, seed: u64) -> Loss {
         if !self.disks.settings(host).may_lose_power {
             self.warn(
@@ -61,7 +64,7 @@ impl Supervisor {
         loss
     }
 
-    /// The lowest offset of a file that a host has changed and not synced. The path is the supervisor's.
+    /// The lowest offset in a file that `host` has changed and not synced. `path` is as the supervisor sees it.
     pub fn unsynced_from(&self, host: HostId, path: &Path) -> Option<u64> {
         self.disks.unsynced_from(host, Inode::of(&rustix::fs::stat(path).ok()?))
     }

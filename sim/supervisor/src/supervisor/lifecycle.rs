@@ -1,6 +1,6 @@
-//! Programs, processes and threads: how they come and go.
+//! The creation and exit of programs, processes and threads.
 //!
-//! A death is complete, with every descriptor closed, before anything else runs.
+//! An exit is completed, with every descriptor closed, before anything else runs.
 
 use std::os::fd::{OwnedFd, RawFd};
 use std::os::unix::process::ExitStatusExt;
@@ -33,26 +33,27 @@ pub(super) struct Program {
     pub host: HostId,
     /// An index into the containers.
     pub container: Option<usize>,
-    /// Who it starts as there.
+    /// The user that the program starts as in its container.
     pub user: Option<User>,
     pub stop_signal: i32,
     pub cores: u32,
     pub clocks: Clocks,
-    /// How far its monotonic clock is ahead of its host's. That of a snapshot goes on from where it was saved.
+    /// How far the program's monotonic clock is ahead of its host's, in nanoseconds. A restored program's clock
+    /// continues from its snapshot.
     pub monotonic_lead: i64,
-    /// What its wall clock showed when it started.
+    /// The program's wall clock reading when it started.
     pub started: Nanos,
-    /// Each program has its own stream, so that a change to one disturbs the others little.
+    /// Each program has its own random stream, so that a change to one program barely affects the others.
     pub entropy: ChaCha8Rng,
-    /// The process whose end is the program's.
+    /// The process whose exit ends the program.
     pub root: Option<ThreadId>,
     pub is_paused: bool,
-    /// It has been sent SIGTERM.
+    /// The program has been sent SIGTERM.
     pub is_stopping: bool,
-    /// Set once it is stopped, if it is a database.
+    /// Set once the program is told to stop, if it is a database.
     pub database_stop: Option<DatabaseStop>,
     pub last_refused: LastRefused,
-    /// Its `TMPDIR`.
+    /// The program's `TMPDIR`.
     pub temporary: Option<PathBuf>,
 }
 
@@ -60,38 +61,39 @@ pub(super) struct Process {
     pub program: ProgramId,
     /// The main thread. It stays a zombie if it exits before the others.
     pub leader: Tracee,
-    /// The kernel's id for it, in the programs' namespace.
+    /// The kernel's id of the process in the programs' PID namespace.
     pub inner_id: i32,
     pidfd: Option<OwnedFd>,
-    /// Another process has sent it SIGSTOP.
+    /// Another process has sent this one SIGSTOP.
     pub is_stopped: bool,
     pub next_timer: i32,
-    /// The virtual time during which a thread of it did not wait. It is current only while one runs.
+    /// The process's CPU clock: the virtual time during which one of its threads was not waiting. Only up to date while
+    /// one runs.
     pub cpu: Clock,
-    /// When its latest slice ended.
+    /// When the process's latest time slice ended.
     pub last_ran: Nanos,
 }
 
 /// Every thread is in a ptrace stop, except while [`Supervisor::run_slice`] has resumed it.
 pub(super) struct Thread {
     pub caller: Caller,
-    /// The kernel's id for it, in the programs' namespace.
+    /// The kernel's id of the thread in the programs' PID namespace.
     pub inner_id: i32,
-    /// The call that it is trapped in, if that is not finished.
+    /// The unfinished system call that the thread is trapped in.
     pub call: Option<Box<Call>>,
-    /// The futex that is woken when it exits.
+    /// The address of the futex that is woken when the thread exits.
     pub clear_tid: u64,
-    /// It has created a process, whose id has yet to be translated.
+    /// The thread has created a process, whose id in the call's result has yet to be translated.
     pub is_in_clone: bool,
-    /// The child of `vfork` that it waits for.
+    /// The `vfork` child that the thread is waiting for.
     pub vfork_child: Option<ThreadId>,
-    /// If this is false, no signal is pending for it, and `/proc` need not be read.
+    /// If false, no signal is pending for the thread, and `/proc` need not be read.
     pub may_have_signal: bool,
-    /// How many of its latest trapped calls were polls with a zero timeout that found nothing.
+    /// The number of consecutive trapped calls that were zero-timeout polls and found nothing.
     pub empty_polls: u32,
-    /// How many of them were calls of `epoll_wait` that timed out after a millisecond.
+    /// The number of consecutive trapped calls that were `epoll_wait`s and timed out after a millisecond.
     pub idle_ticks: u32,
-    /// Only a thread in a container has them.
+    /// Only set for a thread in a container.
     pub credentials: Option<Credentials>,
     pub spinning: Spinning,
     pub last_calls: LastCalls,
@@ -104,8 +106,8 @@ pub(super) struct DatabaseStop {
 }
 
 impl Supervisor {
-    /// Sends SIGTERM to every process of a program, which then ends with the last of them. In a container, only the
-    /// first process gets a signal, which is [`Root::stop_signal`](crate::Root::stop_signal).
+    /// Sends SIGTERM to every process of a program, which then ends when the last of them exits. In a container, only
+    /// the first process is signalled, with [`Root::stop_signal`](crate::Root::stop_signal).
     pub fn terminate(&mut self, program: ProgramId) {
         self.programs[program.0].is_stopping = true;
         let Program {
@@ -122,24 +124,24 @@ impl Supervisor {
         }
     }
 
-    /// Like [`Supervisor::terminate`], but a busy loop from now on ends only the program, as its grace period would.
-    /// That gets a warning, unless this stop `is_last`.
+    /// Like [`Supervisor::terminate`], but a busy loop during the shutdown only kills this program, as the end of its
+    /// grace period would. That produces a warning, unless `is_last` marks this as the trial's final stop.
     ///
-    /// While a MongoDB replica set shuts down, its oplog thread throws and catches exceptions until another thread sets
-    /// a flag. That loop makes no call, and is too long to be parked at a fixed point.
+    /// This is needed for MongoDB: while a replica set shuts down, its oplog thread throws and catches exceptions until
+    /// another thread sets a flag. That loop makes no system call, and is too long to be parked at a fixed point.
     pub fn terminate_database(&mut self, program: ProgramId, is_last: bool) {
         self.programs[program.0].database_stop = Some(DatabaseStop { at: self.now, is_last });
         self.terminate(program);
     }
 
-    /// Ends a program at once. Its exit is not reported.
+    /// Kills a program immediately. Its exit is not reported.
     pub fn kill(&mut self, program: ProgramId) {
         self.programs[program.0].root = None;
         self.starts.remove(&program);
         self.kill_where(|process| process.program == program);
     }
 
-    /// Freezes a program, or lets it go on. Its clocks keep running.
+    /// Pauses or resumes a program. Its clocks keep running.
     pub fn set_paused(&mut self, program: ProgramId, is_paused: bool) {
         self.programs[program.0].is_paused = is_paused;
         self.apply_pauses();
@@ -159,7 +161,7 @@ impl Supervisor {
         processes.map(|(id, _)| *id).collect()
     }
 
-    /// The oldest first, which is the main thread while it lives.
+    /// The threads of a process, oldest first. The first is the main thread while that is alive.
     pub(super) fn threads_of(&self, process: ThreadId) -> Vec<Caller> {
         let callers = self.threads.range(process..).map(|(_, thread)| thread.caller);
         callers.filter(|caller| caller.process == process).collect()
@@ -173,16 +175,16 @@ impl Supervisor {
         self.processes.get_mut(&id).expect("the process is alive")
     }
 
-    /// A copy of one of the caller's descriptors.
+    /// Duplicates a descriptor of the calling process into the supervisor.
     pub(super) fn descriptor(&self, call: &Call, fd: RawFd) -> Result<OwnedFd> {
-        self.borrow(call.caller.process, fd as u64)
+        self.copy_descriptor(call.caller.process, fd as u64)
     }
 
-    /// A copy of a process's descriptor.
-    pub(super) fn borrow(&self, process: ThreadId, fd: u64) -> Result<OwnedFd> {
+    /// Duplicates a descriptor of `process` into the supervisor.
+    pub(super) fn copy_descriptor(&self, process: ThreadId, fd: u64) -> Result<OwnedFd> {
         let pidfd = self.processes.get(&process).and_then(|process| process.pidfd.as_ref());
         match pidfd_getfd(pidfd.ok_or(Errno::SRCH)?, fd as i32, PidfdGetfdFlags::empty()) {
-            // The main thread has exited. Since Linux 6.9 another one can stand in.
+            // The main thread has exited. Since Linux 6.9, another thread's pidfd can be used instead.
             Err(Errno::SRCH) => {
                 let tracee = self.threads_of(process).first().ok_or(Errno::SRCH)?.tracee;
                 let flags = PidfdFlags::from_bits_retain(libc::PIDFD_THREAD);
@@ -193,7 +195,7 @@ impl Supervisor {
         }
     }
 
-    /// Adds a stopped thread to a process, or as a new one.
+    /// Registers a stopped thread as part of `process`, or as a new process if that is `None`.
     pub(super) fn adopt(&mut self, tracee: Tracee, program: ProgramId, process: Option<ThreadId>) -> ThreadId {
         let (id, inner_id) = (self.journal.add_thread(program.0), Status::of(tracee).inner_id("NSpid"));
         self.ids.add(inner_id);
@@ -247,7 +249,8 @@ impl Supervisor {
         );
         self.thread(id).clear_tid = with_flag(libc::CLONE_CHILD_CLEARTID)
             .map_or(0, |registers| registers.arguments()[arch::CHILD_TID_ARGUMENT]);
-        // C libraries keep the kernel's ids for threads, and programs get theirs from `gettid`.
+        // Only translate the id of a new process. C libraries need the kernel's ids for threads, and programs get the
+        // translated ones from `gettid`.
         self.thread(parent.thread).is_in_clone = with_flag(libc::CLONE_THREAD).is_none();
         if let Some(registers) = &clone {
             self.store_shown_id(id, registers);
@@ -259,7 +262,7 @@ impl Supervisor {
         }
     }
 
-    /// A thread has executed a program. The kernel has ended the others, and given it the id of the main thread.
+    /// Handles a thread's `execve`. The kernel has ended the other threads, and given this one the main thread's id.
     pub(super) fn executed(&mut self, caller: Caller, tracee: Tracee) {
         for other in self
             .threads_of(caller.process)
@@ -285,7 +288,7 @@ impl Supervisor {
         self.prepare_executable(caller.thread);
     }
 
-    /// A process that cannot be given virtual clocks must not run with real ones.
+    /// Installs the vDSO after `execve`. If that fails, the process is killed, since it must not run with real clocks.
     pub(super) fn prepare_executable(&mut self, id: ThreadId) {
         let Caller { tracee, program, .. } = self.thread(id).caller;
         let mut random = [0; 16];
@@ -303,14 +306,14 @@ impl Supervisor {
         self.note_input(program, executable);
     }
 
-    /// Lets a thread that is trapped in `exit` end.
+    /// Lets a thread that is trapped in `exit` finish exiting.
     pub(super) fn exit_thread(&mut self, caller: Caller) {
         let _ = sys::ptrace(caller.tracee.0, sys::Request::Continue(0));
         if self.threads_of(caller.process).len() == 1 {
             return self.reap(caller.process);
         }
         if caller.tracee == self.process(caller.process).leader {
-            // Its end is reported only after that of the others.
+            // A main thread's exit is only reported after the other threads', so poll until it is a zombie.
             while Status::of(caller.tracee)
                 .field("State")
                 .starts_with(|state| state != 'Z')
@@ -322,20 +325,20 @@ impl Supervisor {
         }
         let (process, address) = (caller.process, self.thread(caller.thread).clear_tid);
         self.forget(caller.thread);
-        // The kernel's own wake-up of a joining thread does not reach the table.
+        // Wake joining threads here, since the kernel's own wake-up does not reach the supervisor's futex table.
         self.wake_futex(Key::Private { process, address }, crate::futexes::ANY_BITS, usize::MAX);
         self.wake_shared_futexes();
     }
 
     pub(super) fn kill_where(&mut self, matches: impl Fn(&Process) -> bool) {
-        // The end of one process may take others along.
+        // Search again each time, since killing one process may end others.
         while let Some(&process) = self.processes_where(&matches).first() {
             let _ = sys::kill(self.processes[&process].leader.0, libc::SIGKILL);
             self.reap(process);
         }
     }
 
-    /// Waits for a process that is ending, and tells the others.
+    /// Waits for an exiting process, and notifies the other processes.
     pub(super) fn reap(&mut self, id: ThreadId) {
         let Process { program, leader, .. } = *self.process(id);
         for caller in self.threads_of(id) {
@@ -354,7 +357,8 @@ impl Supervisor {
         self.timers.remove_where(|(process, _)| process == id);
         self.unpolled += 1;
         if self.programs[program.0].root == Some(id) {
-            // A container ends with its process 1, but a real one would have ignored a signal that it does not handle.
+            // A container ends with its process 1. The exception is death by the stop signal, which a real process 1
+            // without a handler would have ignored.
             let Program {
                 container,
                 is_stopping,
@@ -363,7 +367,7 @@ impl Supervisor {
             } = self.programs[program.0];
             let goes_on = is_stopping && (container.is_none() || status.signal() == Some(stop_signal));
             match self.processes_where(|process| process.program == program).first() {
-                // A shell dies of SIGTERM at once, while the service that it has started still shuts down.
+                // A shell dies of SIGTERM immediately, while the service that it started is still shutting down.
                 Some(&oldest) if goes_on => self.programs[program.0].root = Some(oldest),
                 _ => {
                     self.kill(program);
@@ -379,15 +383,15 @@ impl Supervisor {
         }
     }
 
-    /// Reaps the processes that have got SIGKILL from a program or from the kernel.
+    /// Reaps the processes that a program or the kernel has killed with SIGKILL.
     pub(super) fn reap_killed(&mut self) {
         while let Some(thread) = self.threads.values().find(|thread| thread.caller.tracee.is_dying()) {
             self.reap(thread.caller.process);
         }
     }
 
-    /// The kernel marks the robust mutexes of a dead thread, but wakes only its own waiters. Spurious wake-ups are
-    /// legal.
+    /// Wakes all waiters on shared futexes, since spurious wake-ups are legal. The kernel marks a dead thread's robust
+    /// mutexes, but cannot wake the waiters that the supervisor holds.
     fn wake_shared_futexes(&mut self) {
         for thread in self.futexes.wake_shared() {
             self.scheduler.wake(thread);

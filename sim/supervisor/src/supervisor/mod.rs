@@ -1,4 +1,5 @@
-//! The supervisor and its loop: run the threads that are due, look at their descriptors, and jump to the next deadline.
+//! The supervisor and its main loop, which runs the threads that are due, polls their descriptors, and jumps to the
+//! next deadline.
 
 mod arguments;
 mod call;
@@ -51,81 +52,83 @@ use lifecycle::{Process, Program, Thread};
 pub use snapshots::Snapshots;
 pub use stalls::Stall;
 
-/// Descriptors are looked at when no thread is due, and after this many slices even if some are.
+/// Descriptors are polled when no thread is due, and otherwise after this many time slices.
 const SLICES_PER_POLL: u32 = 16;
-/// The file of the shared page, in the trial's folder.
+/// The file that backs the vDSO's data page, in the trial's folder.
 const PAGE: &str = ".clock";
 
-/// How programs are supervised.
+/// The options of a [`Supervisor`].
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Decides the order of threads.
+    /// The seed for the order in which threads run.
     pub seed: u64,
-    /// The CPU time that a thread may use without a call that lets time pass, and the virtual time that it may spin.
+    /// Limits both the CPU time that a thread may use without a call that advances virtual time, and the virtual time
+    /// that it may spin.
     pub busy_limit: Duration,
     /// Whether to use namespaces if the host allows them. Without them, process ids are translated.
     pub namespaces: bool,
 }
 
-/// One run of a command, with all its threads and children.
+/// Identifies one run of a command, including all its threads and child processes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct ProgramId(usize);
 
 /// Why [`Supervisor::run`] returned.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Event {
-    /// The time has come.
+    /// Virtual time has reached `until`.
     Time,
-    /// The caller's descriptor is readable.
+    /// The `watched` descriptor is readable.
     Readable,
-    /// [`Supervisor::take_traffic`] has something.
+    /// [`Supervisor::take_traffic`] has new traffic.
     Traffic,
-    /// [`Supervisor::take_disk_events`] has something.
+    /// [`Supervisor::take_disk_events`] has new events.
     Disk,
-    /// A program's first process has ended, and its others have been killed. After SIGTERM, its last one has ended.
+    /// A program's first process has exited, and its other processes have been killed. After SIGTERM, this is reported
+    /// when the last process exits.
     Exited(ProgramId, ExitStatus),
     /// A thread never gave control back, and its process was killed. The text names the thread.
     Stuck(String),
-    /// See [`Supervisor::begin_stalls`].
+    /// A thread was stalled. See [`Supervisor::begin_stalls`].
     Stalled(Stall),
 }
 
-/// What is left of a run.
-pub struct Account {
-    /// What the programs did.
+/// The information collected during a run, returned by [`Supervisor::finish`].
+pub struct RunReport {
     pub journal: Journal,
-    /// The files that they executed, or opened only for reading. Some may not exist.
+    /// The files that programs executed, or opened only for reading. Some may not exist.
     pub inputs: BTreeSet<PathBuf>,
-    /// The files outside the trial's folder that they opened for reading, the kernel's and those they wrote included.
+    /// The files outside the trial's folder that programs opened for reading, including kernel files and files that
+    /// they also wrote.
     pub read: BTreeSet<PathBuf>,
-    /// Those that they opened for writing, created, renamed or removed.
+    /// The files outside the trial's folder that programs opened for writing, created, renamed or removed.
     pub written: BTreeSet<PathBuf>,
-    /// Whether they ran in namespaces of their own.
+    /// Whether the programs ran in their own namespaces.
     pub has_namespaces: bool,
-    /// What each did with lasting files, by its name. One that wrote none may be missing.
+    /// Each program's use of persistent files, by program name. A program that wrote none may be absent.
     pub file_use: BTreeMap<String, FileUse>,
-    /// What they were refused, a sentence each.
+    /// One sentence for each thing that the supervisor refused a program.
     pub warnings: Vec<String>,
-    /// The addresses that they tried in vain.
+    /// The addresses that programs failed to reach.
     pub refused: Vec<Refusal>,
 }
 
 /// Runs programs in virtual time.
 ///
-/// [`spawn`](Self::spawn) programs, then call [`run`](Self::run) in a loop. Between two calls no program runs, so that
-/// the caller can serve their sockets and pipes. Dropping the supervisor kills them all, and so does the end of its
-/// thread, however that comes.
+/// [`spawn`](Self::spawn) programs, then call [`run`](Self::run) in a loop. No program runs between two calls, so the
+/// caller can serve their sockets and pipes. Dropping the supervisor kills all programs, as does the exit of its thread
+/// for any reason.
 pub struct Supervisor {
     now: Nanos,
     scheduler: Scheduler,
     stalls: stalls::Stalls,
     futexes: Futexes,
     timers: Timers,
-    /// By their tags.
+    /// Indexed by tag.
     timer_descriptors: Vec<calls::TimerDescriptor>,
     journal: Journal,
     programs: Vec<Program>,
-    /// By the id of their main thread.
+    /// Keyed by the id of the process's main thread.
     processes: BTreeMap<ThreadId, Process>,
     threads: BTreeMap<ThreadId, Thread>,
     ids: ProcessIds,
@@ -135,22 +138,23 @@ pub struct Supervisor {
     containers: Vec<Container>,
     storage: Storage,
     segments: calls::Segments,
-    /// Only a warm supervisor has them.
+    /// Only set by [`Supervisor::start_warm`].
     snapshots: Option<Arc<Snapshots>>,
-    /// The restored programs that do not run yet.
-    starts: BTreeMap<ProgramId, snapshots::Start>,
-    /// It is set if the only program runs to make a snapshot.
+    /// The programs that have been restored from a snapshot but are not running yet.
+    starts: BTreeMap<ProgramId, snapshots::Startup>,
+    /// Set if this supervisor only runs one program in order to make a snapshot.
     rehearsal: Option<snapshots::Rehearsal>,
     events: VecDeque<Event>,
     warnings: Vec<refusals::Warning>,
-    /// How many slices have run since descriptors were looked at. Whatever else may make one ready counts too.
+    /// The number of time slices since descriptors were last polled. Anything else that may make a descriptor ready
+    /// also increments it.
     unpolled: u32,
     tracer: Tracer,
     launcher: Launcher,
     page: Page,
     emulator: Emulator,
     watchdog: Watchdog,
-    /// The time at which the watchdog first interrupted the running thread, since its last progress.
+    /// The virtual time at which the watchdog first interrupted the running thread since its last progress.
     first_sample: Option<Nanos>,
     busy_limit: Nanos,
     _pinned: Option<Pinned>,
@@ -159,10 +163,10 @@ pub struct Supervisor {
 }
 
 impl Supervisor {
-    /// Takes over the calling thread, which stays on one core from now on.
+    /// Starts a supervisor on the calling thread, which is pinned to one core from now on.
     ///
     /// # Panics
-    /// Unless the thread comes from [`on_isolated_thread`](crate::on_isolated_thread).
+    /// If the thread was not started by [`on_isolated_thread`](crate::on_isolated_thread).
     pub fn start(options: &Options) -> io::Result<Supervisor> {
         Supervisor::start_trapping(options, Traps::None)
     }
@@ -224,17 +228,17 @@ impl Supervisor {
         })
     }
 
-    /// The virtual time. It may be a little later than what [`run`](Self::run) was asked for.
+    /// The virtual time. It may be slightly later than the `until` given to [`run`](Self::run).
     pub fn now(&self) -> Nanos {
         self.now
     }
 
-    /// An empty folder for the programs, which is removed with the supervisor.
+    /// The trial's folder, which starts empty and is removed when the supervisor is dropped.
     pub fn folder(&self) -> &Path {
         &self.folder
     }
 
-    /// The path that programs have for that folder. In namespaces, it is the same in every run.
+    /// The trial's folder as programs see it. With namespaces, this path is the same in every run.
     pub fn inner_folder(&self) -> &Path {
         &self.launcher.folder
     }
@@ -274,18 +278,18 @@ impl Supervisor {
         program
     }
 
-    /// Lets time pass without running anything.
+    /// Advances virtual time without running anything.
     pub fn skip_to(&mut self, time: Nanos) {
         self.now = self.now.max(time);
     }
 
-    /// Draws the order of threads from another seed from now on.
+    /// Reseeds the random choice of thread order and stalls.
     pub fn reseed(&mut self, seed: u64) {
         self.scheduler.reseed(seed);
         self.stalls.reseed(seed);
     }
 
-    /// Sets a program's clocks. Its timeouts follow them.
+    /// Sets a program's clocks, and adjusts its pending timeouts to them.
     pub fn set_clocks(&mut self, program: ProgramId, clocks: Clocks) {
         let clocks = clocks.with_monotonic_lead(self.programs[program.0].monotonic_lead, self.now);
         self.programs[program.0].clocks.change(clocks, self.now);
@@ -294,17 +298,18 @@ impl Supervisor {
         self.recheck_waits(|thread, _| thread.program == program);
     }
 
-    /// Adds data that came from a program to the journal, so that runs which differ only in that are told apart.
+    /// Adds a digest of data from a program to the journal, so that runs that differ only in that data can be told
+    /// apart.
     pub fn note(&mut self, what: &'static &'static str, digest: u64) {
         self.journal.data(self.now, what, digest);
     }
 
-    /// The caller has read, written or closed a descriptor that a program may wait for.
+    /// Tells the supervisor that its caller has read, written or closed a descriptor that a program may be waiting for.
     pub fn touch(&mut self) {
         self.unpolled += 1;
     }
 
-    /// Runs the programs until the time is `until`, or something happens that the caller has to act on.
+    /// Runs the programs until virtual time `until`, or until an event needs the caller's attention.
     pub fn run(&mut self, until: Nanos, watched: BorrowedFd<'_>) -> Event {
         loop {
             if self.disks.has_events() {
@@ -341,8 +346,8 @@ impl Supervisor {
         }
     }
 
-    /// Kills what is left of the programs.
-    pub fn finish(&mut self) -> Account {
+    /// Kills the remaining programs, and reports on the run.
+    pub fn finish(&mut self) -> RunReport {
         self.kill_where(|_| true);
         self.warn_of_files_outside_volumes();
         let refused = self.network.refusals();
@@ -350,7 +355,7 @@ impl Supervisor {
             calls::warn_of_refusal(self, refusal);
         }
         let [read, written] = self.files.used_outside(&self.launcher.folder);
-        Account {
+        RunReport {
             read,
             written,
             has_namespaces: self.launcher.has_namespaces,

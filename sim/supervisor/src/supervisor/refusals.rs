@@ -1,4 +1,5 @@
-//! Tells the user what programs were refused: in warnings, and beside a failure that a refusal may have caused.
+//! Tells the user which operations the supervisor refused: in warnings, and next to a failure that a refusal may have
+//! caused.
 
 use super::call::{Call, Caller, Step};
 use super::{ProgramId, Supervisor};
@@ -7,10 +8,10 @@ use crate::scheduler::ThreadId;
 
 /// Further warnings are dropped.
 const MAX_WARNINGS: usize = 20;
-/// A program that runs on for this long has coped with a refusal.
+/// A program that keeps running for this long after a refusal is assumed to have coped with it.
 const COPED_WITH_CALL: Nanos = 5 * SECOND;
 const COPED_WITH_PROBE: Nanos = 50 * MILLISECOND;
-/// The calls with which a thread reports an error and gives up.
+/// The system calls that a thread makes while it reports an error and exits.
 const GIVING_UP: [i64; 5] = [
     libc::SYS_write,
     libc::SYS_writev,
@@ -19,7 +20,7 @@ const GIVING_UP: [i64; 5] = [
     libc::SYS_exit,
 ];
 
-/// How glibc, musl, Go and Node.js word ENETUNREACH.
+/// The messages for ENETUNREACH in glibc, musl, Go and Node.js.
 pub(super) const UNREACHABLE: &[&str] = &[
     "Network is unreachable",
     "network is unreachable",
@@ -30,23 +31,24 @@ pub(super) const UNREACHABLE: &[&str] = &[
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Warning {
     text: String,
-    /// The program would get what it asks for in real time.
+    /// The operation would succeed if the trial ran in real time.
     suggests_real_time: bool,
 }
 
-/// What a program was last refused.
+/// The most recent refusals of a program's operations.
 #[derive(Default)]
 pub(super) struct LastRefused {
     call: Option<Refused>,
-    /// Something that most programs do without. It is forgotten once its thread waits or does other work.
+    /// A refused optional feature that most programs can do without. Cleared once its thread waits or does other work.
     probe: Option<Refused>,
-    /// The same, with what an error message about it has. Printing a traceback is other work, so this one stays.
+    /// A copy of `probe`, with the phrases that an error message about it would contain. Not cleared by other work,
+    /// since printing a traceback counts as such.
     quotable: Option<(Refused, Vec<String>)>,
 }
 
 #[derive(Clone)]
 struct Refused {
-    /// Completes "Trial had refused it".
+    /// The text that follows "Trial had refused it".
     what: String,
     caller: Caller,
     expires: Nanos,
@@ -59,28 +61,28 @@ impl Refused {
 }
 
 impl LastRefused {
-    /// A thread has made a call that takes time.
+    /// Called for each system call that takes time. Clears the refused probe if its thread has moved on.
     pub fn note_call(&mut self, call: &Call, step: Step) {
         if !call.is_refused && (step == Step::Wait || !GIVING_UP.contains(&call.number)) {
             self.probe.take_if(|probe| probe.caller.thread == call.caller.thread);
         }
     }
 
-    /// A process has exited with 0, so it has coped.
+    /// Clears the refusals of a process that has exited with 0, since it has coped with them.
     pub fn note_success(&mut self, process: ThreadId) {
         for refused in [&mut self.call, &mut self.probe] {
             refused.take_if(|refused| refused.caller.process == process);
         }
     }
 
-    /// A script goes on with its next command.
+    /// Clears the refused probe on `execve`, since a script is moving on to its next command.
     pub fn note_execution(&mut self) {
         self.probe = None;
     }
 }
 
 impl Supervisor {
-    /// For a program that has just failed: a clause that names what it was refused shortly before.
+    /// For a program that has just failed, describes the operation that was refused shortly before.
     pub fn last_refusal(&self, program: ProgramId) -> Option<String> {
         self.refusal_before(program, self.now)
     }
@@ -103,13 +105,14 @@ impl Supervisor {
         };
     }
 
-    /// The same for a refusal that seemed harmless, with the phrases by which the program's output may show otherwise.
+    /// Like [`Self::last_refusal`], for a refusal that seemed harmless. Also returns the phrases that would show
+    /// otherwise in the program's output.
     pub fn last_probe(&self, program: ProgramId) -> Option<(String, Vec<String>)> {
         let (refused, phrases) = self.programs[program.0].last_refused.quotable.as_ref()?;
         (self.now < refused.expires).then(|| (refused.clause(), phrases.clone()))
     }
 
-    /// An error message about it has one of the `phrases`.
+    /// Records a refused optional feature. An error message about it would contain one of the `phrases`.
     pub(super) fn note_refused_probe(&mut self, call: &mut Call, what: String, phrases: &[&str]) {
         call.is_refused = true;
         let refused = Refused {
@@ -133,7 +136,8 @@ impl Supervisor {
         });
     }
 
-    /// `text` ends with a way out, to which real time is an alternative.
+    /// Warns about a limitation of virtual time. `text` must end with a remedy, because real time may be appended as an
+    /// alternative.
     pub(super) fn warn_of_limit(&mut self, text: String) {
         self.add_warning(Warning {
             text,
@@ -154,7 +158,7 @@ impl Supervisor {
             suggests_real_time,
         } in self.warnings.drain(..)
         {
-            // Images run only in virtual time.
+            // Container images only run in virtual time.
             if suggests_real_time && self.containers.is_empty() {
                 text += ", or run the trial in real time";
             }

@@ -1,4 +1,4 @@
-//! Starts programs in their containers, and says what their paths mean outside.
+//! Starts programs in their containers, and maps container paths to paths outside.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -16,8 +16,8 @@ use crate::kernel::procfs::{self, Status};
 use crate::kernel::tracee::Tracee;
 
 impl Supervisor {
-    /// Copies what a container has written to its root and its volumes into a new folder, for
-    /// [`Root::kept`](crate::Root::kept). End its programs first. It must have started without `kept`.
+    /// Copies a container's changes to its root and volumes into a new folder, for use as
+    /// [`Root::kept`](crate::Root::kept). Its programs must have ended, and it must have started without `kept`.
     pub fn keep_root(&self, name: &str, to: &Path) -> io::Result<()> {
         let mut runs = self
             .programs
@@ -31,7 +31,7 @@ impl Supervisor {
             tv_nsec: 0,
         };
         let folder = procfs::from_outside(self.launcher.parent(), &self.launcher.folder);
-        // The real time of this run must not reach later trials.
+        // Replace the modification times from this run, so that real time cannot leak into later trials.
         container.keep(&folder, to, &|file| {
             let modified = tree::modified(file);
             if self.files.is_during_trial(modified) {
@@ -42,7 +42,7 @@ impl Supervisor {
         })
     }
 
-    /// The index of the container that a launch names, which is created if this is its first.
+    /// The index of the container that `launch` names. Creates the container on first use.
     pub(super) fn container_for(&mut self, launch: &Launch) -> io::Result<Option<usize>> {
         let Some(root) = &launch.root else { return Ok(None) };
         if let Some(index) = self.containers.iter().position(|container| container.name == root.name) {
@@ -61,7 +61,8 @@ impl Supervisor {
             return self.launcher.launch(&mut self.tracer, launch, |_| Ok(()));
         };
         let container = &mut self.containers[index];
-        // A health check or a query may also come while the container is down.
+        // Tell a start of the container from a health check or query, which may also be launched while the container is
+        // down.
         let first_program = self.programs.iter().find(|program| program.container == Some(index));
         let is_start = first_program.is_none_or(|program| program.name == launch.name)
             && !self
@@ -75,7 +76,7 @@ impl Supervisor {
             container.enter(child, launch.directory.as_deref())
         });
         let (tracee, pipes) = launched.map_err(|cause| explain(&cause, launch)).inspect_err(|cause| {
-            // A health check that cannot start would only seem to fail.
+            // Warn, since a health check that cannot start would otherwise look like a failed check.
             if !is_start {
                 self.warn(format!("{} could not start: {cause}", launch.name));
             }
@@ -89,7 +90,8 @@ impl Supervisor {
         Ok((tracee, pipes))
     }
 
-    /// The supervisor has created a file, whose inode may have been that of another.
+    /// Drops the state kept for the inode of a file that the supervisor has created, since the inode may have been
+    /// reused.
     pub(super) fn forget_inode(&mut self, path: &Path) {
         if let Ok(file) = lstat(path) {
             self.files.forget_times(&file);
@@ -101,7 +103,7 @@ impl Supervisor {
         Some(&self.containers[self.programs[program.0].container?])
     }
 
-    /// The supervisor's path for what programs have as [`TEMPORARY`].
+    /// The supervisor's path of the folder that programs see as [`TEMPORARY`].
     pub(super) fn temporary_folder(&self, container: Option<usize>) -> PathBuf {
         match container {
             Some(index) => self.folder.join(&self.containers[index].temporary),
@@ -109,10 +111,10 @@ impl Supervisor {
         }
     }
 
-    /// The host's path for a file that a program reads. Those of a container image have none.
+    /// The host path of a file that a program reads. `None` for a file of a container image.
     pub(super) fn host_path(&self, program: ProgramId, path: PathBuf) -> Option<PathBuf> {
         match self.container(program) {
-            Some(container) if !procfs::is_kernels(&path) => container.host_path(&procfs::without_dots(&path)),
+            Some(container) if !procfs::is_kernel_path(&path) => container.host_path(&procfs::without_dots(&path)),
             _ => Some(path),
         }
     }
@@ -123,7 +125,7 @@ impl Supervisor {
         }
     }
 
-    /// A container never writes a file of the host.
+    /// Records a written file, except in a container, which never writes host files.
     pub(super) fn note_output(&mut self, program: ProgramId, path: PathBuf) {
         if self.container(program).is_none() {
             self.files.note_output(path);
@@ -131,7 +133,7 @@ impl Supervisor {
     }
 }
 
-/// Says what an error of `execve` means in an image.
+/// Explains an `execve` error in terms of the container image.
 fn explain(cause: &io::Error, launch: &Launch) -> io::Error {
     let name = launch
         .argv
@@ -152,7 +154,7 @@ fn explain(cause: &io::Error, launch: &Launch) -> io::Error {
     io::Error::new(cause.kind(), message)
 }
 
-/// The further lines of a program's failure count as its output.
+/// Joins an error's lines, because further lines of a program's failure message are treated as its output.
 fn in_one_line(cause: &io::Error) -> io::Error {
     io::Error::new(cause.kind(), cause.to_string().replace("\n  hint: ", "; "))
 }

@@ -1,4 +1,4 @@
-//! Runs one thread until it waits or has to give way.
+//! Runs one thread for a time slice, until it waits or is preempted.
 
 use rustix::io::{Errno, Result};
 
@@ -49,14 +49,15 @@ impl Supervisor {
         }
     }
 
-    /// The thread begins a slice, or has made a call that takes time.
+    /// Called when a thread begins a time slice, or makes a system call that takes time.
     fn note_progress(&mut self, tracee: Tracee) {
         self.watchdog.watch(Some(tracee));
         self.page.restart_read_costs();
         self.first_sample = None;
     }
 
-    /// Skips the time since the process last ran, unless its thread was only held back and would have been computing.
+    /// Resumes the process's CPU clock. The time since the process last ran is skipped if the thread was waiting, but
+    /// counts if it was only delayed and would have been computing.
     fn start_cpu_clock(&mut self, process: ThreadId, has_waited: bool) -> Clock {
         let now = self.now;
         let process = self.process(process);
@@ -71,7 +72,7 @@ impl Supervisor {
         let mut allowance = self.scheduler.charge(caller.thread, 0);
         loop {
             let _ = self.return_from_clone(caller);
-            // From here on, the last poll says nothing about descriptors.
+            // Once the thread runs, the results of the last poll are stale.
             self.unpolled = self.unpolled.max(1);
             self.page.set_time(self.now, allowance);
             let stop = self.run_to_stop(caller, std::mem::take(&mut signal));
@@ -105,12 +106,12 @@ impl Supervisor {
                     self.note_progress(tracee);
                 }
                 Stop::Signal(libc::SIGSEGV) if self.emulate_instruction(caller) == Ok(true) => {
-                    // A loop that only reads the time stamp counter has to give way too.
+                    // A loop that only reads the time stamp counter must be preempted too.
                     if allowance == 0 && self.scheduler.preempts(caller.thread, self.now) {
                         return;
                     }
                 }
-                Stop::Stepped => {}
+                Stop::Syscall => {}
                 Stop::Signal(other) => {
                     let _ = self.show_sender(caller.tracee);
                     signal = other;
@@ -121,8 +122,8 @@ impl Supervisor {
         }
     }
 
-    /// Resumes a thread, and hides the watchdog's interruptions, whose times differ between runs. Returns `None` if the
-    /// thread has been held or parked.
+    /// Resumes a thread and hides the watchdog's interruptions, whose timing differs between runs. Returns `None` if
+    /// the thread was delayed as a calibration loop or parked as spinning.
     fn run_to_stop(&mut self, caller: Caller, mut signal: i32) -> Option<Stop> {
         let tracee = caller.tracee;
         loop {
@@ -136,7 +137,8 @@ impl Supervisor {
                 // There is no terminal, and so no job control.
                 (Stop::Signal(libc::SIGSTOP), _) => {}
                 (Stop::Trapped, Some(_)) => {
-                    // The signal is still pending and would interrupt the call, so the thread takes it first.
+                    // The watchdog's signal is still pending and would interrupt the call, so rewind the thread to take
+                    // the signal first.
                     let _ = Registers::of(tracee.0).and_then(|registers| self.tracer.rewind(tracee, &registers));
                     return Some(Stop::Trapped);
                 }
@@ -150,7 +152,7 @@ impl Supervisor {
         self.scheduler.charge(thread, time);
     }
 
-    /// Handles a call, and returns whether its thread runs on.
+    /// Handles a system call, and returns whether its thread keeps running.
     fn advance(&mut self, mut call: Box<Call>) -> bool {
         let Caller {
             thread,
@@ -209,15 +211,15 @@ impl Supervisor {
             return true;
         }
         if step == Step::Pass {
-            // Another thread may take what made it ready, so it is decided again.
+            // Handle the call again later, since another thread may consume what made it ready.
             call.was_deferred = true;
             self.thread(thread).call = Some(call);
         }
         false
     }
 
-    /// Has the kernel make a call with other arguments. It must not block, and its handler must then return
-    /// [`Step::Return`] or [`Supervisor::rewind`] it, either of which restores the arguments.
+    /// Has the kernel execute the call with `args`. The call must not block. The handler must then return
+    /// [`Step::Return`] or call [`Supervisor::rewind`], either of which restores the original arguments.
     pub(super) fn make(&mut self, call: &Call, args: [u64; 6]) -> Result<u64> {
         if args != call.args {
             call.registers.with_arguments(args).store(call.tracee().0)?;
@@ -225,12 +227,12 @@ impl Supervisor {
         self.tracer.complete(call.tracee())
     }
 
-    /// Undoes [`Supervisor::make`] for a call that had no effect, and waits.
+    /// Undoes [`Supervisor::make`] for a call that had no effect, so that the thread can wait.
     pub(super) fn rewind(&mut self, call: &Call) -> Result<Step> {
         self.tracer.rewind(call.tracee(), &call.registers).map(|()| Step::Wait)
     }
 
-    /// Executes an instruction that is made to fault in programs. Returns false for the program's own faults.
+    /// Emulates an instruction that the supervisor has made fault. Returns false if the fault is the program's own.
     fn emulate_instruction(&mut self, caller: Caller) -> Result<bool> {
         let mut registers = Registers::of(caller.tracee.0)?;
         let code = caller.tracee.read_u32(registers.instruction_pointer())?;

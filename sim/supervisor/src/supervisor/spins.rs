@@ -1,12 +1,12 @@
-//! Threads that spin, without a system call, until another has run.
+//! Handles threads that spin without a system call until another thread has run.
 //!
-//! The watchdog interrupts a thread that computes for long, and it is stepped through some instructions. If its state
-//! repeats, only another thread or a signal can end its loop, and it does not matter when it was interrupted. It is
-//! parked at a fixed point of the loop, so the seed still repeats the trial. From then on it gets one turn of the loop
-//! at a time, while virtual time passes. A thread that was merely computing goes on as if nothing had happened.
+//! The watchdog interrupts a thread that computes for a long time, and the thread is then single-stepped for a while.
+//! If its state repeats, only another thread or a signal can end the loop, and the moment of the interruption does not
+//! matter. The thread is parked at a fixed point of the loop, so the trial stays deterministic. From then on it runs
+//! one iteration at a time, while virtual time passes. A thread that was merely computing continues unaffected.
 //!
-//! A loop that counts its turns never repeats its state. It is parked if it keeps executing `pause`, or once it has
-//! reached the busy limit. Its count then differs between runs.
+//! A loop that counts its iterations never repeats its state. It is parked if it keeps executing `pause`, or once it
+//! reaches the busy limit. Its count then differs between runs.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -19,41 +19,45 @@ use crate::kernel::stepper::Stepper;
 use crate::kernel::watchdog::Sample;
 use crate::scheduler::ThreadId;
 
-/// The most instructions in a turn of a loop that is recognised.
+/// The maximum number of instructions per iteration for a loop to be recognised.
 const MAX_PERIOD: usize = 1_024;
-/// A cycle must hold for this many instructions. A counter in memory shows in the flags by then.
+/// A cycle must repeat for this many instructions to be confirmed. By then, a counter in memory would show in the
+/// flags.
 const CONFIRMING_STEPS: usize = 128;
-/// A loop that counts is a spin-wait if this many samples in a row meet `pause`. A bounded spin may meet one by chance.
+/// A counting loop is a spin-wait if this many consecutive samples find `pause`. A single sample may hit a bounded spin
+/// by chance.
 const PAUSING_SAMPLES: u32 = 3;
-/// A loop is taken for endless if its process ends after it has spun for this long.
+/// A loop is reported as endless if it has spun for this long when its process exits.
 const ENDLESS_AT_EXIT: Nanos = 500 * MILLISECOND;
-/// The busy limit of a database after the trial's last stop. Before that, a slow host must not cost it its data.
+/// The busy limit of a database during the trial's final stop. Earlier stops use the full limit, so that a slow machine
+/// does not make the database lose data.
 const LAST_STOP_LIMIT: Duration = Duration::from_millis(500);
-/// Calibration loops rarely want their work to take longer.
+/// Calibration loops rarely wait for their work to take longer than this.
 const CALIBRATION: Nanos = 2 * SECOND;
 
-/// What is known of a thread's spinning.
+/// The spin detection state of a thread.
 #[derive(Default)]
 pub(super) struct Spinning {
     parked: Option<Loop>,
     /// The name that the thread has given itself.
     name: String,
     pausing_samples: u32,
-    /// The time of its latest sample.
+    /// The virtual time of the thread's latest sample.
     sampled_at: Nanos,
-    /// It has reached the busy limit before, and gets no second chance.
+    /// The thread has reached the busy limit before, and gets no second chance.
     was_overdue: bool,
-    /// It has been taken for a calibration loop, which happens only once.
+    /// The thread has been delayed as a calibration loop, which happens only once.
     was_held: bool,
 }
 
 struct Loop {
     addresses: BTreeSet<u64>,
-    steps_per_turn: usize,
+    steps_per_iteration: usize,
 }
 
 impl Loop {
-    /// Finds a loop whose state repeats, and leaves the thread in the least of its states.
+    /// Detects a loop whose state repeats, and leaves the thread in the smallest of those states, so that the position
+    /// is deterministic.
     fn repeating(stepper: &mut Stepper<'_>, max_period: usize) -> Option<Loop> {
         let locals = stepper.locals()?;
         let mut cycle = vec![stepper.state()];
@@ -74,17 +78,17 @@ impl Loop {
         }
         Some(Loop {
             addresses: cycle.iter().map(|state| state.address).collect(),
-            steps_per_turn: cycle.len(),
+            steps_per_iteration: cycle.len(),
         })
     }
 
-    /// Finds a loop that keeps to the same instructions. If they come in the same order in every turn, it leaves the
-    /// thread at a fixed one, so that the moment of the interruption does not decide which locks the thread holds.
+    /// Detects a loop that stays within the same instructions. If their order is the same in every iteration, leaves
+    /// the thread at a fixed one, so that the moment of the interruption does not decide which locks it holds.
     fn counting(stepper: &mut Stepper<'_>) -> Option<Loop> {
         let trace = (0..2 * MAX_PERIOD).map(|_| Some(stepper.step()?.address));
         let trace = trace.collect::<Option<Vec<u64>>>()?;
         if let Some(period) = (1..=MAX_PERIOD).find(|period| trace.starts_with(&trace[*period..])) {
-            // An address may occur several times in a turn, so whole turns are compared.
+            // Compare whole iterations, since an address may occur several times in one.
             let start = (0..period).min_by_key(|index| &trace[*index..index + period])?;
             let position = (trace.len() - 1) % period;
             for _ in 0..(start + period - position) % period {
@@ -93,14 +97,14 @@ impl Loop {
         }
         let found = Loop {
             addresses: trace.into_iter().collect(),
-            steps_per_turn: MAX_PERIOD / 2,
+            steps_per_iteration: MAX_PERIOD / 2,
         };
-        found.turn(stepper).then_some(found)
+        found.run_iteration(stepper).then_some(found)
     }
 
-    /// Returns whether the thread is still in the loop afterwards.
-    fn turn(&self, stepper: &mut Stepper<'_>) -> bool {
-        (0..self.steps_per_turn).all(|_| {
+    /// Runs one iteration, and returns whether the thread is still in the loop.
+    fn run_iteration(&self, stepper: &mut Stepper<'_>) -> bool {
+        (0..self.steps_per_iteration).all(|_| {
             stepper
                 .step()
                 .is_some_and(|state| self.addresses.contains(&state.address))
@@ -109,8 +113,8 @@ impl Loop {
 }
 
 impl Supervisor {
-    /// Lets time pass for a thread that has reached the busy limit although it reads the clock, and returns whether it
-    /// does. That ends a calibration loop for which no step of the clock is long enough.
+    /// Delays a thread that has reached the busy limit while reading the clock, and returns whether it did so. The
+    /// delay ends a calibration loop for which no clock read costs enough.
     ///
     /// Only CPU time tells such a loop from ordinary work, and that differs between runs. So this is a last resort.
     pub(super) fn hold_if_calibrating(&mut self, caller: Caller, sample: Sample) -> bool {
@@ -138,17 +142,19 @@ impl Supervisor {
             .values()
             .filter(|thread| thread.caller.program == caller.program);
         if threads.count() == 1 && !self.timers.is_armed(caller.process) {
-            // Nothing could end its loop.
+            // No other thread or timer could end the loop.
             return false;
         }
         let Some(mut stepper) = Stepper::new(&mut self.tracer, caller.tracee) else {
             return false;
         };
         let spinning = &mut self.threads.get_mut(&caller.thread).expect("it is running").spinning;
-        // A step costs microseconds, so one for each millisecond adds little to a computation.
+        // Allow one step per millisecond computed. A step costs microseconds, so this adds little to a real
+        // computation.
         let max_period = MAX_PERIOD.min(sample.computed.as_millis() as usize);
         spinning.parked = Loop::repeating(&mut stepper, max_period);
-        // A thread that has read the clock since its last sample is not in the same spin. .NET times `pause` this way.
+        // A thread that has read the clock since its last sample is not in the same spin. .NET does this when it
+        // measures `pause`.
         if spinning.sampled_at != self.page.time() {
             spinning.sampled_at = self.page.time();
             spinning.pausing_samples = 0;
@@ -174,7 +180,7 @@ impl Supervisor {
         true
     }
 
-    /// Whether an interrupted thread is to be killed, because it keeps a database from stopping.
+    /// Whether to kill an interrupted thread because it keeps a database from stopping.
     pub(super) fn gives_up_on(&mut self, caller: Caller, sample: Sample) -> bool {
         let is_last = self.programs[caller.program.0]
             .database_stop
@@ -182,7 +188,8 @@ impl Supervisor {
         (sample.is_overdue || is_last && sample.computed >= LAST_STOP_LIMIT) && self.excuse_loop(caller, self.now)
     }
 
-    /// Returns whether a loop began while its database was stopping, and warns if the trial goes on after that.
+    /// Returns whether a busy loop began while its database was stopping. Warns about it unless this is the trial's
+    /// final stop.
     fn excuse_loop(&mut self, caller: Caller, since: Nanos) -> bool {
         let program = &self.programs[caller.program.0];
         let Some(stop) = program.database_stop.filter(|stop| stop.at <= since) else {
@@ -197,7 +204,7 @@ impl Supervisor {
         true
     }
 
-    /// Gives a parked thread one turn of its loop, and returns false if it has left the loop or was not parked.
+    /// Runs one iteration of a parked thread's loop. Returns false if the thread has left the loop or was not parked.
     pub(super) fn keeps_spinning(&mut self, caller: Caller) -> bool {
         let Some(parked) = self.thread(caller.thread).spinning.parked.take() else {
             return false;
@@ -207,7 +214,8 @@ impl Supervisor {
             self.kill(caller.program);
             return true;
         }
-        if !Stepper::new(&mut self.tracer, caller.tracee).is_some_and(|mut stepper| parked.turn(&mut stepper)) {
+        if !Stepper::new(&mut self.tracer, caller.tracee).is_some_and(|mut stepper| parked.run_iteration(&mut stepper))
+        {
             return false;
         }
         self.thread(caller.thread).spinning.parked = Some(parked);
@@ -215,7 +223,7 @@ impl Supervisor {
         true
     }
 
-    /// An endless loop must not go unnoticed because its program was stopped before the busy limit.
+    /// Reports an endless loop whose program is stopped before it reaches the busy limit.
     pub(super) fn report_if_still_spinning(&mut self, thread: ThreadId) {
         if self.thread(thread).spinning.parked.is_some() && self.scheduler.time_spun(thread) >= ENDLESS_AT_EXIT {
             self.report_endless_loop(thread);

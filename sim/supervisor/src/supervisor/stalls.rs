@@ -1,6 +1,6 @@
-//! Holds single threads before some of their calls.
+//! Stalls individual threads before some of their system calls.
 //!
-//! The window of a race lasts no virtual time, so nothing can arrive in it. A stall makes it last.
+//! A race window normally lasts no virtual time, so nothing can happen within it. A stall widens the window.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -19,47 +19,48 @@ use crate::kernel::procfs::{self, Status};
 use crate::network::HostId;
 use crate::scheduler::ThreadId;
 
-/// Each thread is stalled about this often for each kind of call, however often it makes it. A fixed chance for each
-/// call would spend the stalls on polling loops.
+/// Each thread is stalled about once per this interval for each kind of call, however often it makes that call. A fixed
+/// probability per call would spend most stalls on polling loops.
 const INTERVAL: Nanos = SECOND / 2;
 /// The longest stall is this many times the shortest. Lengths are uniform on a logarithmic scale.
 const SPREAD: f64 = 100.0;
 
-/// A thread is held before a call.
+/// A delay of one thread before a system call.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Stall {
-    /// Where its program runs.
+    /// The host that the thread's program runs on.
     pub host: HostId,
-    /// Its number within the program, and its name.
+    /// The thread's number within its program, and its name.
     pub thread: String,
-    /// The call, and what it acts on.
+    /// The system call and its target.
     pub call: String,
-    /// A signal, or another thread that spins, may end the stall earlier.
+    /// The planned length. A signal, or another thread that spins, may end the stall earlier.
     pub length: Duration,
     /// Whether the call only waits or wakes another thread.
     pub is_wait: bool,
 }
 
 pub(super) struct Stalls {
-    /// The host and the longest stall of each fault.
+    /// The host and the maximum stall length of each active fault.
     faults: Vec<(HostId, Duration)>,
-    /// The folder whose files may be stalled.
+    /// Calls on files in this folder may be stalled.
     state: PathBuf,
-    /// The scheduler's stream is left alone, so a trial is the same until its first stall.
+    /// A separate stream from the scheduler's, so that a trial is unchanged until its first stall.
     random: ChaCha8Rng,
 }
 
 /// When a thread last made each kind of call.
 #[derive(Default)]
 pub(super) struct LastCalls {
-    /// These leave out `stalled`, or each stall would make the next one likelier.
+    /// The time of the last call of each kind, excluding time spent `stalled`. Otherwise each stall would make the next
+    /// one more likely.
     times: BTreeMap<(&'static str, Object), Nanos>,
     stalled: Nanos,
-    /// When its latest stall ends.
+    /// When the thread's latest stall ends.
     stalled_until: Nanos,
 }
 
-/// What a call acts on.
+/// The kind of target that a system call acts on.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Object {
     /// Locks, timers, and the pipes with which threads wake each other.
@@ -87,7 +88,7 @@ impl Stalls {
         of_host.map(|(_, longest)| *longest).max()
     }
 
-    /// `elapsed` is the time since the thread's last call of this kind.
+    /// Draws whether to stall, and for how long. `elapsed` is the time since the thread's last call of this kind.
     fn draw(&mut self, elapsed: Nanos, longest: Duration) -> Option<Duration> {
         (self.random.next_u64() % INTERVAL < elapsed).then(|| {
             let unit = f64::from(self.random.next_u32()) / f64::from(u32::MAX);
@@ -95,7 +96,7 @@ impl Stalls {
         })
     }
 
-    /// What a call acts on, with its name. `None` if the call is never stalled.
+    /// The kind of a call's target, with a description. `None` if the call is never stalled.
     fn object(&self, call: &Call, name: &str, container: Option<&Container>) -> Option<(Object, String)> {
         let tracee = call.tracee();
         let fd = RawFd::decode(&call.args, 0);
@@ -137,21 +138,21 @@ fn stream(seed: u64) -> ChaCha8Rng {
 }
 
 impl Supervisor {
-    /// Stalls the threads of a host's programs from now on. Calls on files are stalled only below `state`, which is a
-    /// path as programs see it, and in volumes.
+    /// Starts stalling the threads of a host's programs. Calls on files are only stalled in volumes and under `state`,
+    /// which is a path as programs see it.
     pub fn begin_stalls(&mut self, host: HostId, longest: Duration, state: &Path) {
         self.stalls.faults.push((host, longest));
         state.clone_into(&mut self.stalls.state);
     }
 
-    /// Undoes one [`Supervisor::begin_stalls`]. The stalls that have begun take their time.
+    /// Undoes one [`Supervisor::begin_stalls`]. Stalls that have already begun run to their end.
     pub fn end_stalls(&mut self, host: HostId, longest: Duration) {
         if let Some(index) = self.stalls.faults.iter().position(|fault| *fault == (host, longest)) {
             self.stalls.faults.remove(index);
         }
     }
 
-    /// Gives back a call that has just been trapped, unless its thread has to wait before it is handled.
+    /// Returns a newly trapped call for handling, or `None` if its thread is stalled first.
     pub(super) fn unless_stalled(&mut self, call: Box<Call>) -> Option<Box<Call>> {
         let Some(stall) = self.draw_stall(&call) else {
             return Some(call);
@@ -168,8 +169,8 @@ impl Supervisor {
         None
     }
 
-    /// Ends the stalls in a process, one of whose threads spins. It probably waits for a stalled one, as Go's sweeper
-    /// does, and each turn of its loop can cost a second of CPU time.
+    /// Ends the stalls in a process that has a spinning thread. That thread probably waits for a stalled one, as Go's
+    /// sweeper does, and each iteration of its loop can cost a second of CPU time.
     pub(super) fn release_stalled(&mut self, process: ThreadId) {
         for (id, thread) in &mut self.threads {
             if thread.caller.process == process && thread.last_calls.stalled_until > self.now {
@@ -184,8 +185,8 @@ impl Supervisor {
         let host = self.programs[call.caller.program.0].host;
         let longest = self.stalls.longest(host)?;
         let name = *calls::name(call.number);
-        let (object, words) = self.stalls.object(call, name, self.container(call.caller.program))?;
-        // Runtimes stop their threads with signals, and spin until those have answered.
+        let (object, description) = self.stalls.object(call, name, self.container(call.caller.program))?;
+        // Never stall a signalled thread: runtimes stop their threads with signals, and spin until those respond.
         if self.scheduler.runs_urgently() || self.is_interrupted(call) {
             return None;
         }
@@ -200,7 +201,7 @@ impl Supervisor {
                 self.journal.number(id),
                 Status::of(call.tracee()).field("Name")
             ),
-            call: format!("`{name}`{words}"),
+            call: format!("`{name}`{description}"),
             length,
             is_wait: object == Object::Wait,
         })

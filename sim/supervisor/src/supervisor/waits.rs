@@ -1,7 +1,8 @@
-//! When a wait is over: a descriptor is ready, a signal is pending, or its deadline has passed.
+//! Decides when a wait is over: a descriptor is ready, a signal is pending, or the deadline has passed.
 //!
-//! Descriptors are polled through the supervisor's copies. Signals stay in the kernel, which delivers them when their
-//! thread is resumed; a waiting call is let through for that, and fails or restarts as it would without a supervisor.
+//! Descriptors are polled through the supervisor's duplicates of them. Signals stay in the kernel, which delivers them
+//! when their thread is resumed. For that, the waiting call is passed to the kernel, and fails or restarts as it would
+//! without a supervisor.
 
 use std::os::fd::BorrowedFd;
 
@@ -61,7 +62,7 @@ impl Supervisor {
         timeout.map(|timeout| self.clocks(call).after(self.now, timeout))
     }
 
-    /// The time that is left of a call's wait.
+    /// The time left until the deadline of a call's wait.
     pub(super) fn remaining(&self, call: &Call) -> Option<Nanos> {
         Some(self.clocks(call).remaining(call.wait.as_ref()?.deadline?, self.now))
     }
@@ -78,7 +79,7 @@ impl Supervisor {
         let is_ready = match wait.was_ready {
             _ if wait.descriptors.is_empty() => false,
             Some(was_ready) if self.unpolled == 0 => was_ready,
-            // A new wait is polled with all the others, before time passes.
+            // Skip the poll: a new wait is polled together with all the others before time advances.
             None if !is_over => false,
             _ => poll_now(&mut wait.poll_fds().collect::<Vec<_>>()) > 0,
         };
@@ -93,7 +94,8 @@ impl Supervisor {
             .threads
             .values()
             .filter_map(|thread| thread.call.as_ref()?.wait.as_ref());
-        // A poll from here would take a ready signalfd off its epoll instance's list.
+        // Skip waits with a pending signal: polling from here would remove a ready signalfd from its epoll instance's
+        // ready list.
         let is_polled = |wait: &Wait| !wait.descriptors.is_empty() && !wait.has_signal;
         fds.extend(waits.filter(|wait| is_polled(wait)).flat_map(Wait::poll_fds));
         poll_now(&mut fds);
@@ -115,7 +117,7 @@ impl Supervisor {
         ready[0]
     }
 
-    /// Has the threads look again whether their waits are over.
+    /// Wakes the threads with matching waits, so that they check again whether their wait is over.
     pub(super) fn recheck_waits(&mut self, matches: impl Fn(Caller, &Wait) -> bool) {
         for thread in self.threads.values() {
             let wait = thread.call.as_ref().and_then(|call| call.wait.as_ref());
@@ -137,7 +139,7 @@ impl Supervisor {
         accepted(call.caller, call.wait.as_ref(), &status, pending) != 0
     }
 
-    /// Wakes the threads that take the signals which were sent to a process. As on Linux, the main thread is preferred.
+    /// Wakes the threads that accept the signals sent to a process. As on Linux, the main thread is preferred.
     pub(super) fn notice_signals(&mut self, process: ThreadId) {
         let callers = self.threads_of(process);
         let mut unclaimed = callers
@@ -154,7 +156,7 @@ impl Supervisor {
         }
     }
 
-    /// Wakes a thread if it takes a signal that was sent to it alone.
+    /// Wakes a thread if it accepts a signal that was sent to it specifically.
     pub(super) fn notice_thread_signals(&mut self, id: ThreadId) {
         let thread = self.thread(id);
         thread.may_have_signal = true;
@@ -163,7 +165,8 @@ impl Supervisor {
         self.offer_signals(caller, &status, status.signals("SigPnd"));
     }
 
-    /// Returns the signals that the thread takes. Whichever thread is resumed first gets a signal, so it runs next.
+    /// Returns the `pending` signals that the thread accepts. If there are any, it runs next, since a signal goes to
+    /// whichever thread is resumed first.
     fn offer_signals(&mut self, caller: Caller, status: &Status, pending: u64) -> u64 {
         let thread = self.thread(caller.thread);
         let wait = thread.call.as_mut().and_then(|call| call.wait.as_mut());
@@ -179,19 +182,20 @@ impl Supervisor {
     }
 }
 
-/// Those of the pending signals that a thread handles, dies of, or waits for.
+/// The `pending` signals that the thread handles, is killed by, or waits for.
 fn accepted(caller: Caller, wait: Option<&Wait>, status: &Status, pending: u64) -> u64 {
     let blocked = wait
         .and_then(|wait| wait.mask)
         .unwrap_or_else(|| status.signals("SigBlk"));
     let ignored = status.signals("SigIgn") | (IGNORED_BY_DEFAULT & !status.signals("SigCgt"));
-    let mut wanted = !(blocked | ignored);
+    let mut acceptable = !(blocked | ignored);
     if let Some(wait) = wait {
-        wanted |= wait.signals;
-        // A signalfd is ready only for the thread that has the signal, so a poll of the copy does not show it.
+        acceptable |= wait.signals;
+        // A signalfd is only ready for the thread that has the signal, so polling the supervisor's duplicate would not
+        // show it.
         for descriptor in wait.descriptors.iter().filter(|_| pending & blocked != 0) {
-            wanted |= procfs::awaited_signals(caller.tracee, descriptor.number);
+            acceptable |= procfs::awaited_signals(caller.tracee, descriptor.number);
         }
     }
-    pending & wanted
+    pending & acceptable
 }

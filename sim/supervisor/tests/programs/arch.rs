@@ -1,4 +1,4 @@
-//! What the programs do in machine code.
+//! The architecture-specific parts of the test programs.
 
 pub use native::*;
 
@@ -11,7 +11,7 @@ mod native {
     }
 
     pub fn sees_random_instruction() -> bool {
-        // Without this feature of the processor, `cpuid` cannot be trapped.
+        // `cpuid` can only be trapped on processors that support CPUID faulting.
         let can_hide = unsafe { libc::syscall(libc::SYS_arch_prctl, 0x1011) } == 0;
         can_hide && is_x86_feature_detected!("rdrand")
     }
@@ -49,7 +49,7 @@ mod native {
         std::arch::is_aarch64_feature_detected!("rand")
     }
 
-    /// While it is stepped, the exclusive store fails and the state repeats.
+    /// Under single-stepping, the exclusive store always fails, so the thread's state repeats.
     pub fn count_down_in_memory(counter: &mut u64) {
         unsafe {
             asm!(

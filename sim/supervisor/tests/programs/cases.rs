@@ -1,4 +1,4 @@
-//! What the programs must print.
+//! The expected behaviour of the test programs.
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
@@ -101,7 +101,8 @@ pub fn all() -> Vec<Trial> {
     tests
 }
 
-/// With and without namespaces, with several seeds, and the same calls each time that a seed is run.
+/// Checks a program's output with and without namespaces and with several seeds, and that each seed repeats the same
+/// system calls.
 pub fn prints(name: &str, expected: &str) {
     let arguments = [name];
     for (seed, namespaces) in [(1, true), (2, false), (3, true)] {
@@ -112,8 +113,8 @@ pub fn prints(name: &str, expected: &str) {
         };
         let (first, second) = (setup.run(), setup.run());
         assert_eq!(first.printed(), expected, "seed {seed}");
-        assert_eq!(first.account.warnings, [""; 0]);
-        if let Some(difference) = first.account.journal.first_difference(&second.account.journal) {
+        assert_eq!(first.summary.warnings, [""; 0]);
+        if let Some(difference) = first.summary.journal.first_difference(&second.summary.journal) {
             panic!("seed {seed}:\n{difference}");
         }
     }
@@ -152,17 +153,17 @@ fn the_seed_decides_random_numbers() {
 }
 
 fn a_paused_program_misses_its_deadline() {
-    let ran = program(&["ticks"]).run_with(|session| {
+    let run = program(&["ticks"]).run_with(|session| {
         session.run_until(3 * SECOND);
         session.supervisor.set_paused(session.program, true);
         session.run_until(9 * SECOND);
         session.supervisor.set_paused(session.program, false);
     });
-    assert_eq!(ran.printed(), "2/1700000002 9/1700000009 11/1700000011");
+    assert_eq!(run.printed(), "2/1700000002 9/1700000009 11/1700000011");
 }
 
 fn clock_faults_move_deadlines() {
-    let ran = program(&["ticks"]).run_with(|session| {
+    let run = program(&["ticks"]).run_with(|session| {
         session.run_until(3 * SECOND);
         let mut clocks = CLOCKS;
         clocks.wall.reading -= 100 * SECOND;
@@ -171,13 +172,13 @@ fn clock_faults_move_deadlines() {
         clocks.monotonic.rate /= 4;
         session.supervisor.set_clocks(session.program, clocks);
     });
-    // The second of the remaining sleep takes four, and the next two take eight.
-    assert_eq!(ran.printed(), "2/1700000002 4/1699999907 6/1699999915");
+    // At a quarter of the rate, the remaining second of the sleep takes four seconds, and the next two take eight.
+    assert_eq!(run.printed(), "2/1700000002 4/1699999907 6/1699999915");
 }
 
 fn sigterm_reaches_the_main_thread() {
     for seed in 0..8 {
-        let ran = Setup {
+        let run = Setup {
             seed,
             ..program(&["handles_sigterm"])
         }
@@ -185,26 +186,26 @@ fn sigterm_reaches_the_main_thread() {
             session.run_until(5 * SECOND + SECOND / 10);
             session.supervisor.terminate(session.program);
         });
-        assert_eq!(ran.printed(), "interrupted at 5");
+        assert_eq!(run.printed(), "interrupted at 5");
     }
-    let ran = program(&["sleeps"]).run_with(|session| {
+    let run = program(&["sleeps"]).run_with(|session| {
         session.run_until(SECOND);
         session.supervisor.terminate(session.program);
     });
-    assert_eq!(ran.status().signal(), Some(libc::SIGTERM));
+    assert_eq!(run.status().signal(), Some(libc::SIGTERM));
 }
 
 fn a_store_is_told_from_a_cache() {
     let store = FileUse { seconds: [2, 3].into() };
-    assert_eq!(program(&["stores"]).run().account.file_use["job/1"], store);
+    assert_eq!(program(&["stores"]).run().summary.file_use["job/1"], store);
 
-    let ran = program(&["caches"]).run_with(|session| {
+    let run = program(&["caches"]).run_with(|session| {
         session.run_until(5 * SECOND);
         session.supervisor.terminate(session.program);
     });
     let cache = FileUse { seconds: [0].into() };
-    assert!(ran.status().success());
-    assert_eq!(ran.account.file_use["job/1"], cache);
+    assert!(run.status().success());
+    assert_eq!(run.summary.file_use["job/1"], cache);
 }
 
 fn shared_memory_neither_collides_nor_outlasts_a_run() {
@@ -215,11 +216,11 @@ fn shared_memory_neither_collides_nor_outlasts_a_run() {
             namespaces,
             ..program(&arguments)
         };
-        let ran = setup.run_with(|session| {
+        let run = setup.run_with(|session| {
             session.run_until(SECOND);
             assert_eq!(setup.run().printed(), "[true, true]");
         });
-        assert_eq!(ran.printed(), "[true, true]");
+        assert_eq!(run.printed(), "[true, true]");
         let segments = std::fs::read_to_string("/proc/sysvipc/shm").unwrap();
         assert!(!segments.split_whitespace().any(|field| field == tag), "{segments}");
         assert!(!std::fs::exists(format!("/dev/shm/trial-test-{tag}")).unwrap());
@@ -235,12 +236,12 @@ fn others_run_once_before_a_loop_is_given_up() {
 }
 
 fn a_computation_is_not_taken_for_a_spin() {
-    // On a slow processor, the computation would reach the limit of the other tests.
+    // On a slow processor, the computation would exceed the busy limit that the other tests use.
     let setup = Setup {
         busy_limit: Duration::from_secs(60),
         ..program(&["computes"])
     };
-    // That is the cost of reading the clock.
+    // 1 µs is the simulated cost of reading the clock.
     assert_eq!(setup.run().printed(), "1µs");
 }
 
@@ -267,13 +268,13 @@ fn a_busy_loop_is_named() {
 }
 
 fn an_unsupported_call_fails_and_is_reported() {
-    let ran = program(&["unsupported"]).run();
-    assert_eq!(ran.printed(), "Unsupported");
-    assert!(ran.account.warnings[0].ends_with(", or run the trial in real time"));
+    let run = program(&["unsupported"]).run();
+    assert_eq!(run.printed(), "Unsupported");
+    assert!(run.summary.warnings[0].ends_with(", or run the trial in real time"));
     assert!(
-        ran.account.warnings[0].starts_with("job/1 used msgget, which"),
+        run.summary.warnings[0].starts_with("job/1 used msgget, which"),
         "{:?}",
-        ran.account.warnings
+        run.summary.warnings
     );
 }
 
@@ -287,9 +288,9 @@ fn connections_to_the_host_are_refused_and_named() {
     let udp = UdpSocket::bind("127.0.0.1:0").unwrap();
     let [tcp_address, udp_address] = [tcp.local_addr(), udp.local_addr()].map(|address| address.unwrap().to_string());
     let destinations = [&*tcp_address, path.to_str().unwrap(), &udp_address];
-    let ran = program(&[&["connects"], &destinations[..]].concat()).run();
+    let run = program(&[&["connects"], &destinations[..]].concat()).run();
     assert_eq!(
-        ran.printed(),
+        run.printed(),
         "ConnectionRefused ConnectionRefused ConnectionRefused true"
     );
     for text in [
@@ -298,7 +299,7 @@ fn connections_to_the_host_are_refused_and_named() {
         format!("was refused UDP to {udp_address}"),
     ] {
         let is_named = |warning: &String| warning.contains(&text);
-        assert!(ran.account.warnings.iter().any(is_named), "{:?}", ran.account.warnings);
+        assert!(run.summary.warnings.iter().any(is_named), "{:?}", run.summary.warnings);
     }
     tcp.set_nonblocking(true).unwrap();
     unix.set_nonblocking(true).unwrap();
@@ -311,50 +312,50 @@ fn connections_to_the_host_are_refused_and_named() {
 }
 
 fn lookups_over_udp_are_answered_at_once() {
-    let ran = program(&["looks-up", "localhost", "nowhere"]).run();
-    assert_eq!(ran.printed(), "0 Some([127, 0, 0, 1]), 3 None, WouldBlock at 5");
-    assert_eq!(ran.account.warnings.len(), 1);
-    assert!(ran.account.warnings[0].contains("looked up the host name `nowhere`"));
+    let run = program(&["looks-up", "localhost", "nowhere"]).run();
+    assert_eq!(run.printed(), "0 Some([127, 0, 0, 1]), 3 None, WouldBlock at 5");
+    assert_eq!(run.summary.warnings.len(), 1);
+    assert!(run.summary.warnings[0].contains("looked up the host name `nowhere`"));
 }
 
 fn datagrams_to_the_host_are_refused_and_named() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("metrics");
     let socket = UnixDatagram::bind(&path).unwrap();
-    let ran = program(&["sends-datagrams", path.to_str().unwrap()]).run();
+    let run = program(&["sends-datagrams", path.to_str().unwrap()]).run();
     assert_eq!(
-        ran.printed(),
+        run.printed(),
         "[Some(ConnectionRefused), Some(ConnectionRefused), Some(ConnectionRefused), Some(WouldBlock)]"
     );
-    assert!(ran.account.warnings[0].contains("metrics, which is outside the trial"));
+    assert!(run.summary.warnings[0].contains("metrics, which is outside the trial"));
     socket.set_nonblocking(true).unwrap();
     assert_eq!(socket.recv(&mut [0]).unwrap_err().kind(), ErrorKind::WouldBlock);
 }
 
 fn parallel_runs_share_no_port() {
-    let ran = program(&["tcp"]).run_with(|session| {
-        // It has bound its port by now.
+    let run = program(&["tcp"]).run_with(|session| {
+        // The first program has bound its port by this time.
         session.run_until(SECOND);
         assert!(program(&["tcp"]).run().printed().contains("echoed"));
     });
-    assert!(ran.printed().contains("echoed"));
+    assert!(run.printed().contains("echoed"));
 }
 
 fn a_process_of_the_host_cannot_be_signalled() {
     let pid = std::process::id().to_string();
-    let ran = Setup {
+    let run = Setup {
         namespaces: false,
         ..program(&["probes", &pid])
     }
     .run();
-    assert_eq!(ran.printed(), format!("Some({})", libc::ESRCH));
+    assert_eq!(run.printed(), format!("Some({})", libc::ESRCH));
 }
 
 fn a_changed_input_shows_in_the_journal() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let run = |contents: &str| {
         std::fs::write(&file, contents).unwrap();
-        program(&["copies", file.path().to_str().unwrap()]).run().account
+        program(&["copies", file.path().to_str().unwrap()]).run().summary
     };
     let (first, second) = (run("one\n"), run("another\n"));
     assert!(first.inputs.contains(file.path()));

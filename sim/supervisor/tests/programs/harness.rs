@@ -1,4 +1,4 @@
-//! Runs one program to its end, or under a script of orders.
+//! Runs one program to completion, optionally controlled by a script.
 
 use std::fs::File;
 use std::io::Read;
@@ -6,7 +6,7 @@ use std::os::fd::AsFd;
 use std::process::ExitStatus;
 use std::time::Duration;
 
-use sim_supervisor::{Account, Clock, Clocks, Event, Launch, Nanos, Options, ProgramId, Supervisor};
+use sim_supervisor::{Clock, Clocks, Event, Launch, Nanos, Options, ProgramId, RunReport, Supervisor};
 
 pub const SECOND: Nanos = 1_000_000_000;
 pub const CLOCKS: Clocks = Clocks {
@@ -22,10 +22,10 @@ pub struct Session {
     output: String,
 }
 
-pub struct Ran {
+pub struct RunResult {
     pub output: String,
     pub end: Event,
-    pub account: Account,
+    pub summary: RunReport,
 }
 
 #[derive(Clone, Copy)]
@@ -46,12 +46,12 @@ pub fn program<'a>(arguments: &'a [&'a str]) -> Setup<'a> {
 }
 
 impl Setup<'_> {
-    pub fn run(self) -> Ran {
+    pub fn run(self) -> RunResult {
         self.run_with(|_| ())
     }
 
     /// Runs `script`, and then the program for at most a day.
-    pub fn run_with(self, script: impl FnOnce(&mut Session) + Send) -> Ran {
+    pub fn run_with(self, script: impl FnOnce(&mut Session) + Send) -> RunResult {
         let work = || {
             let options = Options {
                 seed: self.seed,
@@ -91,14 +91,14 @@ impl Setup<'_> {
             };
             script(&mut session);
             let end = session.run_until(86_400 * SECOND);
-            let account = session.supervisor.finish();
+            let summary = session.supervisor.finish();
             // The pipes do not block, so an error only means that they are empty.
             let _ = session.stdout.read_to_string(&mut session.output);
             let _ = session.stderr.read_to_string(&mut session.output);
-            Ran {
+            RunResult {
                 output: session.output,
                 end,
-                account,
+                summary,
             }
         };
         sim_supervisor::on_isolated_thread(std::thread::Builder::new(), || Ok(work())).unwrap()
@@ -108,7 +108,7 @@ impl Setup<'_> {
 impl Session {
     pub fn run_until(&mut self, time: Nanos) -> Event {
         let mut is_closed = false;
-        // A pipe at its end is always readable.
+        // A pipe at EOF is always readable, so watch an idle pipe once standard output is closed.
         let (idle, _writer) = std::io::pipe().unwrap();
         loop {
             let watched = if is_closed { idle.as_fd() } else { self.stdout.as_fd() };
@@ -121,7 +121,7 @@ impl Session {
     }
 }
 
-impl Ran {
+impl RunResult {
     #[track_caller]
     pub fn status(&self) -> ExitStatus {
         match &self.end {

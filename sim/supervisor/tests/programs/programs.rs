@@ -75,7 +75,7 @@ fn block(signal: i32) -> libc::sigset_t {
     }
 }
 
-/// Waits until a descriptor is readable, and returns what `epoll_wait` does.
+/// Waits until a descriptor is readable, and returns the result of `epoll_wait`.
 fn epoll(fd: i32, timeout_millis: i32) -> i32 {
     let mut event = libc::epoll_event {
         events: libc::EPOLLIN as u32,
@@ -190,7 +190,7 @@ fn race() {
     println!("{}", order.lock().unwrap());
 }
 
-/// One write that is far larger than the pipe.
+/// Makes a single write that is far larger than the pipe's buffer.
 fn pipe() {
     let (mut reader, mut writer) = io::pipe().unwrap();
     let sent: Vec<u8> = (0..3_000_000_u32).map(|index| (index % 251) as u8).collect();
@@ -214,10 +214,10 @@ fn spins_on_poll() {
     let mut is_empty = || unsafe { libc::poll(&raw mut entry, 1, 0) } == 0;
     let before = Instant::now();
     assert!(is_empty() && before.elapsed() < Duration::from_micros(50));
-    let turns = std::iter::repeat_with(is_empty)
+    let iterations = std::iter::repeat_with(is_empty)
         .take_while(|is_empty| *is_empty)
         .count();
-    assert!(turns < 3_000, "{turns}");
+    assert!(iterations < 3_000, "{iterations}");
     println!("ready at {}", now());
 }
 
@@ -528,7 +528,7 @@ fn random() {
     println!("{first} {second} {third} {:p}", Box::new(0));
 }
 
-/// Makes one change each second, and prints the times of modification and of change after it.
+/// Applies one change each second, and prints the file's mtime and ctime after each.
 fn print_times(path: &str, changes: &[&dyn Fn()]) {
     for change in changes {
         sleep(1);
@@ -655,8 +655,8 @@ fn status() {
     println!("{} threads, tracer {}", field("Threads:"), field("TracerPid:"));
 }
 
-/// A server is killed, and its successor replaces the memory that it left, as PostgreSQL does. `tag` is the key and the
-/// size of the segment, and part of the object's name.
+/// A server is killed, and its successor replaces the shared memory that it left behind, as PostgreSQL does. `tag` is
+/// both the key and the size of the System V segment, and part of the POSIX object's name.
 fn shares_memory(tag: i32) {
     let name = std::ffi::CString::new(format!("/trial-test-{tag}")).unwrap();
     let segment = |flags| unsafe { libc::shmget(tag, tag as usize, flags) };
@@ -682,7 +682,7 @@ fn shares_memory(tag: i32) {
 fn random_device() {
     type Method = unsafe extern "C" fn(*mut u64, *const usize) -> u32;
     let mut device = [0_u64; 1_024];
-    // A `std::string` has its address, its length and its capacity.
+    // The layout of a `std::string`: pointer, length and capacity.
     let token = [c"default".as_ptr() as usize, 7, 7, 0];
     let mut call = |name: &std::ffi::CStr| unsafe {
         let method = libc::dlsym(libc::dlopen(c"libstdc++.so.6".as_ptr(), libc::RTLD_NOW), name.as_ptr());
@@ -696,8 +696,8 @@ fn random_device() {
     println!("{}", call(c"_ZNSt13random_device9_M_getvalEv"));
 }
 
-/// Repeats `turn` until another thread, which sleeps first, has run.
-fn spin_until_set(mut turn: impl FnMut()) {
+/// Calls `step` in a loop until another thread, which sleeps first, has run.
+fn spin_until_set(mut step: impl FnMut()) {
     let is_set = AtomicBool::new(false);
     let before = Instant::now();
     thread::scope(|scope| {
@@ -706,7 +706,7 @@ fn spin_until_set(mut turn: impl FnMut()) {
             is_set.store(true, Ordering::Relaxed);
         });
         while !is_set.load(Ordering::Relaxed) {
-            turn();
+            step();
         }
     });
     print!("{} ", before.elapsed().as_millis() / 5 * 5);
@@ -724,14 +724,14 @@ fn spin_waits() {
 }
 
 fn counting_spin_wait() {
-    let mut turns = 0_u64;
+    let mut iterations = 0_u64;
     spin_until_set(|| {
-        turns = std::hint::black_box(turns + 1);
+        iterations = std::hint::black_box(iterations + 1);
         std::hint::spin_loop();
     });
 }
 
-/// Prints how many different places of its loop a counting thread was found in, over two spins.
+/// Prints at how many different points of its loop a spinning thread was preempted, over two runs of the loop.
 fn parked_phase() {
     static PHASE: AtomicU32 = AtomicU32::new(0);
     let mut phases = std::collections::BTreeSet::new();
@@ -744,9 +744,9 @@ fn parked_phase() {
                 is_done.store(true, Ordering::Relaxed);
                 phase
             });
-            let mut turns = 0_u64;
+            let mut iterations = 0_u64;
             while !is_done.load(Ordering::Relaxed) {
-                turns = std::hint::black_box(turns + 1);
+                iterations = std::hint::black_box(iterations + 1);
                 PHASE.store(1, Ordering::Relaxed);
                 std::hint::spin_loop();
                 PHASE.store(2, Ordering::Relaxed);
@@ -760,10 +760,10 @@ fn parked_phase() {
     println!("{}", phases.len());
 }
 
-/// Nothing tells this loop from a computation.
+/// A spin wait that the supervisor cannot distinguish from a computation.
 fn long_spin_wait() {
-    let mut turns = 0_u64;
-    spin_until_set(|| turns = std::hint::black_box(turns + 1));
+    let mut iterations = 0_u64;
+    spin_until_set(|| iterations = std::hint::black_box(iterations + 1));
 }
 
 /// Loops whose general registers never change, but which end by themselves.
@@ -865,7 +865,8 @@ fn connects(destinations: &[String]) {
     );
 }
 
-/// Prints how a datagram to `path` fails in each call that names a destination, and then a send to a full socket.
+/// Prints the error of sending a datagram to `path` with each call that takes a destination, and then that of sending
+/// to a full socket.
 fn sends_datagrams(path: &str) {
     use rustix::net::{MMsgHdr, SendFlags, SocketAddrAny, SocketAddrUnix, sendmmsg, sendmsg, sendmsg_addr, sendto};
     let socket = UnixDatagram::unbound().unwrap();
@@ -895,9 +896,9 @@ fn probes(pid: i32) {
 }
 
 fn uses_ids() {
-    let own = std::process::id() as i32;
+    let own_pid = std::process::id() as i32;
     let child = fork(|| {
-        assert_eq!(unsafe { libc::getppid() }, own);
+        assert_eq!(unsafe { libc::getppid() }, own_pid);
         sleep(100);
         0
     });
@@ -907,9 +908,9 @@ fn uses_ids() {
         fs::read_link(format!("/proc/{child}/exe")).ok(),
         std::env::current_exe().ok()
     );
-    File::open(format!("/proc/{own}/task/{own}/comm")).unwrap();
+    File::open(format!("/proc/{own_pid}/task/{own_pid}/comm")).unwrap();
     unsafe {
-        assert_eq!(rustix::thread::gettid().as_raw_pid(), own);
+        assert_eq!(rustix::thread::gettid().as_raw_pid(), own_pid);
         assert_eq!(libc::setpgid(child, child), 0);
         assert_eq!(libc::getpgid(child), child);
         assert_eq!(libc::kill(-child, libc::SIGTERM), 0);
@@ -923,5 +924,5 @@ fn uses_ids() {
         assert_eq!(libc::setuid(libc::getuid()), 0);
         rustix::thread::gettid().as_raw_pid()
     });
-    println!("process {own}, child {child}, thread {}", thread.join().unwrap());
+    println!("process {own_pid}, child {child}, thread {}", thread.join().unwrap());
 }

@@ -1,9 +1,9 @@
-//! The clock of programs: simulated time, the same for all of them and always right.
+//! The clock that programs see: true simulated time, the same for all of them.
 //!
-//! A program's node has clocks of its own, monotonic and wall, which may be wrong and which faults may change. Its
-//! libraries go by them: timeouts, sessions and back-offs by the monotonic clock, timestamps of records by the wall clock.
-//! The program itself sees the wall clock by [`super::Env::timestamp`]. Everything else that shows it the time does not follow
-//! its node's clocks: [`Clock`], `std::time` and the timers of tokio show simulated time and wait by it.
+//! A program's node also has its own monotonic and wall clocks, which may be skewed and which faults may change. The
+//! Kafka clients use those: the monotonic clock for timeouts, sessions and back-offs, and the wall clock for record
+//! timestamps. The program can read the node's wall clock with [`super::Env::timestamp`]. [`Clock`], `std::time` and
+//! tokio's timers always use simulated time instead.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use sim_events::history::SimTime;
 
-use super::station::{Shared, SleeperId};
+use super::shared_state::{Shared, SleeperId};
 
 /// Simulated time, for programs.
 #[derive(Clone)]
@@ -69,12 +69,12 @@ impl Future for Sleep {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         let this = &mut *self;
-        let mut station = this.shared.lock();
-        if this.id.is_none() && this.time <= station.at.time {
+        let mut shared = this.shared.lock();
+        if this.id.is_none() && this.time <= shared.at.time {
             return Poll::Ready(());
         }
-        let id = *this.id.get_or_insert_with(|| station.sleeper(this.time));
-        match station.has_rung(id, context.waker()) {
+        let id = *this.id.get_or_insert_with(|| shared.sleeper(this.time));
+        match shared.has_fired(id, context.waker()) {
             true => Poll::Ready(()),
             false => Poll::Pending,
         }
@@ -84,7 +84,7 @@ impl Future for Sleep {
 impl Drop for Sleep {
     fn drop(&mut self) {
         if let Some(id) = self.id {
-            self.shared.lock().forget(id);
+            self.shared.lock().cancel_sleep(id);
         }
     }
 }

@@ -10,13 +10,13 @@ use broker_core::machine::Now;
 use broker_core::protocol::{ErrorCode, OffsetAndMetadata};
 use broker_core::topic_pattern::InvalidPattern;
 use broker_core::types::{self, Offset, TopicName};
-use sim_events::mark;
+use sim_events::record_tags;
 
 use super::clock::Clock;
 use super::outcome::{CommitError, PollError};
 use super::partition::TopicPartition;
 use super::received::ConsumerRecord;
-use super::station::{Shared, Wish};
+use super::shared_state::{PartitionRequest, Shared};
 
 /// A Kafka consumer, like Java's `KafkaConsumer`.
 ///
@@ -71,17 +71,17 @@ pub trait RebalanceListener {
     }
 }
 
-/// Does nothing when partitions come and go.
+/// A listener that ignores rebalances.
 impl RebalanceListener for () {}
 
-/// Why a wait ended.
+/// The reason why the wait inside a poll ended.
 enum Woken {
     Failed(PollError),
     Records(Vec<ConsumerRecord>),
     Rebalance(Rebalance, Vec<TopicPartition>),
-    /// The poll begins again, to report to the consumer that the application is alive, or to go on with a rebalance.
+    /// The poll loop must run again, to reset `max.poll.interval.ms` or to continue a rebalance.
     Renewed,
-    /// The time is over, or a position has moved past markers and aborted records.
+    /// The timeout has expired, or a position has only moved past transaction markers and aborted records.
     Empty,
 }
 
@@ -90,12 +90,15 @@ impl ConsumerClient {
         ConsumerClient { shared, client }
     }
 
-    // ---- what it reads
+    // ---- subscription and assignment
 
     /// Subscribes to `topics`. The consumer's group divides their partitions among its members.
     pub fn subscribe(&mut self, topics: &[&str]) {
         let topics = topics.iter().map(|topic| TopicName::from(*topic)).collect();
-        self.shared.lock().clients[self.client].consuming.by_hand.clear();
+        self.shared.lock().clients[self.client]
+            .consuming
+            .manual_assignment
+            .clear();
         self.with(|consumer, now| consumer.subscribe(now, topics));
     }
 
@@ -106,7 +109,10 @@ impl ConsumerClient {
     /// # Errors
     /// If the pattern is invalid and the consumer uses the classic protocol.
     pub fn subscribe_pattern(&mut self, pattern: &str) -> Result<(), InvalidPattern> {
-        self.shared.lock().clients[self.client].consuming.by_hand.clear();
+        self.shared.lock().clients[self.client]
+            .consuming
+            .manual_assignment
+            .clear();
         self.with(|consumer, now| consumer.subscribe_pattern(now, pattern))
     }
 
@@ -119,13 +125,13 @@ impl ConsumerClient {
     /// The partitions that are assigned to the consumer, manually or by its group.
     #[must_use]
     pub fn assignment(&self) -> Vec<TopicPartition> {
-        let mut station = self.shared.lock();
-        let by_hand = &station.clients[self.client].consuming.by_hand;
-        if !by_hand.is_empty() {
-            return by_hand.clone();
+        let mut shared = self.shared.lock();
+        let manual = &shared.clients[self.client].consuming.manual_assignment;
+        if !manual.is_empty() {
+            return manual.clone();
         }
-        let owned = station.consumer(self.client).assignment();
-        station.partition_names(self.client, &owned)
+        let owned = shared.consumer(self.client).assignment();
+        shared.partition_names(self.client, &owned)
     }
 
     // ---- reading
@@ -134,8 +140,8 @@ impl ConsumerClient {
     /// except with `group.protocol=consumer` and without auto-commit: then partitions are revoked while the program
     /// works.
     ///
-    /// As in Kafka, it also returns at once and without records when a fetch has brought only transaction markers and aborted
-    /// records. An empty poll therefore does not mean that the consumer has caught up.
+    /// As in Kafka, a poll also returns immediately and without records when a fetch contained only transaction markers
+    /// and aborted records. An empty poll therefore does not mean that the consumer has caught up.
     ///
     /// # Errors
     /// Where Kafka's `poll` throws, for example if a partition has no position and `auto.offset.reset` is `none`, or if
@@ -165,8 +171,8 @@ impl ConsumerClient {
         self.set_listener(has_listener);
         let is_member = self.has_group();
         let clock = Clock::new(self.shared.clone());
-        let mut given_up = pin!(clock.sleep(timeout));
-        // Who waits in a poll is alive, however long that takes.
+        let mut timed_out = pin!(clock.sleep(timeout));
+        // A consumer that is blocked in `poll` counts as alive, so keep resetting its poll interval.
         let renewal = self.shared.lock().consumer(self.client).max_poll_interval() / 2;
         loop {
             if is_member {
@@ -176,11 +182,11 @@ impl ConsumerClient {
             let mut renewed = pin!(renews.then(|| clock.sleep(renewal)));
             let woken = poll_fn(|context| {
                 if is_member {
-                    let mut station = self.shared.lock();
-                    if let Some((rebalance, partitions)) = station.begin_rebalance_step(self.client) {
+                    let mut shared = self.shared.lock();
+                    if let Some((rebalance, partitions)) = shared.begin_rebalance_step(self.client) {
                         return Poll::Ready(Woken::Rebalance(rebalance, partitions));
                     }
-                    if station.consumer(self.client).needs_poll() {
+                    if shared.consumer(self.client).needs_poll() {
                         return Poll::Ready(Woken::Renewed);
                     }
                 }
@@ -193,7 +199,7 @@ impl ConsumerClient {
                     Some(records) => return Poll::Ready(Woken::Records(records)),
                     None => {}
                 }
-                if has_skipped || given_up.as_mut().poll(context).is_ready() {
+                if has_skipped || timed_out.as_mut().poll(context).is_ready() {
                     return Poll::Ready(Woken::Empty);
                 }
                 let renewed = renewed.as_mut().as_pin_mut();
@@ -217,34 +223,34 @@ impl ConsumerClient {
     /// Makes the next poll read `partition` from `offset`. Seeking, pausing and resuming have no effect on a partition
     /// that is not assigned.
     pub fn seek(&mut self, partition: &TopicPartition, offset: Offset) {
-        self.wish(partition, Wish::Seek(offset));
+        self.request(partition, PartitionRequest::Seek(offset));
     }
 
     /// Moves to the first available offset of each of `partitions`.
     pub fn seek_to_beginning(&mut self, partitions: &[TopicPartition]) {
         for partition in partitions {
-            self.wish(partition, Wish::BEGINNING);
+            self.request(partition, PartitionRequest::BEGINNING);
         }
     }
 
     /// Moves to the end of each of `partitions`, so that polls return only new records.
     pub fn seek_to_end(&mut self, partitions: &[TopicPartition]) {
         for partition in partitions {
-            self.wish(partition, Wish::END);
+            self.request(partition, PartitionRequest::END);
         }
     }
 
     /// Stops fetching from `partitions`, and keeps their positions.
     pub fn pause(&mut self, partitions: &[TopicPartition]) {
         for partition in partitions {
-            self.wish(partition, Wish::Pause);
+            self.request(partition, PartitionRequest::Pause);
         }
     }
 
     /// Resumes fetching from paused `partitions`.
     pub fn resume(&mut self, partitions: &[TopicPartition]) {
         for partition in partitions {
-            self.wish(partition, Wish::Resume);
+            self.request(partition, PartitionRequest::Resume);
         }
     }
 
@@ -254,17 +260,17 @@ impl ConsumerClient {
         self.shared.lock().position(self.client, partition)
     }
 
-    /// How far the position is behind the high watermark, or with `read_committed` the last stable offset, as of the last
-    /// fetch. Transaction markers count here, and so do the records that close a trial, because the cluster does not distinguish them.
+    /// How far the position is behind the high watermark (the last stable offset with `read_committed`), as of the last
+    /// fetch. The lag includes transaction markers, and the probe records that Trial sends at the end of a trial.
     #[must_use]
     pub fn lag(&self, partition: &TopicPartition) -> Option<u64> {
-        let mut station = self.shared.lock();
-        let id = station.partition_id(self.client, partition)?;
-        station.consumer(self.client).lag(id)
+        let mut shared = self.shared.lock();
+        let id = shared.partition_id(self.client, partition)?;
+        shared.consumer(self.client).lag(id)
     }
 
-    fn wish(&mut self, partition: &TopicPartition, wish: Wish) {
-        self.shared.lock().wish(self.client, partition, wish);
+    fn request(&mut self, partition: &TopicPartition, request: PartitionRequest) {
+        self.shared.lock().request(self.client, partition, request);
     }
 
     // ---- committing
@@ -309,9 +315,9 @@ impl ConsumerClient {
     }
 
     fn by_partition_id(&self, offsets: &[(TopicPartition, Offset)]) -> Vec<(types::TopicPartition, OffsetAndMetadata)> {
-        let mut station = self.shared.lock();
+        let mut shared = self.shared.lock();
         let of = |(partition, offset): &(TopicPartition, Offset)| {
-            let id = station.past_partition_id(self.client, partition)?;
+            let id = shared.past_partition_id(self.client, partition)?;
             Some((id, OffsetAndMetadata::at(*offset)))
         };
         offsets.iter().filter_map(of).collect()
@@ -327,19 +333,19 @@ impl ConsumerClient {
         offsets: Option<Vec<(types::TopicPartition, OffsetAndMetadata)>>,
     ) -> Result<(), CommitError> {
         let id = {
-            let mut station = self.shared.lock();
-            let now = station.local_time(self.client);
-            let id = station.consumer(self.client).commit(now, offsets);
-            station.watch_commit(self.client, id);
-            station.touch(self.client);
+            let mut shared = self.shared.lock();
+            let now = shared.local_time(self.client);
+            let id = shared.consumer(self.client).commit(now, offsets);
+            shared.watch_commit(self.client, id);
+            shared.touch(self.client);
             id
         };
         let error = poll_fn(|context| {
-            let mut station = self.shared.lock();
-            if let Some(end) = station.take_commit(self.client, id) {
+            let mut shared = self.shared.lock();
+            if let Some(end) = shared.take_commit(self.client, id) {
                 return Poll::Ready(end);
             }
-            station.await_consumer(self.client, context.waker());
+            shared.await_consumer(self.client, context.waker());
             Poll::Pending
         })
         .await;
@@ -349,7 +355,7 @@ impl ConsumerClient {
         }
     }
 
-    // ---- the rest
+    // ---- closing and helpers
 
     /// Commits if auto-commit is on, gives up all partitions gracefully, and leaves its group.
     pub async fn close(self) {
@@ -363,23 +369,23 @@ impl ConsumerClient {
         }
         self.set_listener(true);
         self.with(|consumer, now| consumer.close(now));
-        let asked = self.shared.lock().at.time;
+        let requested_at = self.shared.lock().at.time;
         loop {
             let rebalance = poll_fn(|context| {
-                let mut station = self.shared.lock();
-                if let Some(rebalance) = station.begin_rebalance_step(self.client) {
+                let mut shared = self.shared.lock();
+                if let Some(rebalance) = shared.begin_rebalance_step(self.client) {
                     return Poll::Ready(Some(rebalance));
                 }
-                if station.consumer(self.client).is_closed() {
+                if shared.consumer(self.client).is_closed() {
                     return Poll::Ready(None);
                 }
-                station.await_consumer(self.client, context.waker());
+                shared.await_consumer(self.client, context.waker());
                 Poll::Pending
             })
             .await;
             match rebalance {
                 Some((rebalance, partitions)) => self.notify(listener, &rebalance, &partitions).await,
-                None => return self.shared.lock().consumer_closed(self.client, asked),
+                None => return self.shared.lock().consumer_closed(self.client, requested_at),
             }
         }
     }
@@ -410,30 +416,30 @@ impl ConsumerClient {
     }
 
     fn set_listener(&self, has_listener: bool) {
-        let mut station = self.shared.lock();
-        let is_alone = !has_listener && station.consumer(self.client).rebalances_in_background();
-        station.clients[self.client].consuming.rebalances_alone = is_alone;
+        let mut shared = self.shared.lock();
+        let in_background = !has_listener && shared.consumer(self.client).rebalances_in_background();
+        shared.clients[self.client].consuming.rebalances_in_background = in_background;
     }
 
-    /// What the library has for the program, if anything.
+    /// Takes the fetched records, without probe records. `None` if nothing is ready.
     fn take_records(&mut self) -> Option<Vec<ConsumerRecord>> {
-        let mut station = self.shared.lock();
-        let (taken, count) = station.take_records(self.client)?;
+        let mut shared = self.shared.lock();
+        let (taken, count) = shared.take_records(self.client)?;
         let mut records = Vec::with_capacity(count);
-        for of_batch in taken {
-            let partition = station.partition_name(self.client, of_batch.partition);
-            let fetched = of_batch.into_records();
-            let for_program = fetched.filter(|fetched| !mark::is_probe(&fetched.record.headers));
+        for batch in taken {
+            let partition = shared.partition_name(self.client, batch.partition);
+            let fetched = batch.into_records();
+            let for_program = fetched.filter(|fetched| !record_tags::is_probe(&fetched.record.headers));
             records.extend(for_program.map(|fetched| ConsumerRecord::new(partition.clone(), fetched)));
         }
         Some(records)
     }
 
-    fn with<T>(&mut self, use_it: impl FnOnce(&mut Consumer, Now) -> T) -> T {
-        let mut station = self.shared.lock();
-        let now = station.local_time(self.client);
-        let result = use_it(station.consumer(self.client), now);
-        station.touch(self.client);
+    fn with<T>(&mut self, f: impl FnOnce(&mut Consumer, Now) -> T) -> T {
+        let mut shared = self.shared.lock();
+        let now = shared.local_time(self.client);
+        let result = f(shared.consumer(self.client), now);
+        shared.touch(self.client);
         result
     }
 }

@@ -21,7 +21,7 @@ use super::producer::ProducerClient;
 use super::received::ConsumerRecord;
 use super::service::ServiceClient;
 use super::share_consumer::ShareConsumerClient;
-use super::station::Shared;
+use super::shared_state::Shared;
 use super::work::Work;
 
 /// A program's access to the simulation: its clock, its random numbers, and its Kafka clients.
@@ -37,7 +37,7 @@ pub struct Env {
     pub random: Random,
     shared: Shared,
     program: usize,
-    /// Its clients, by their places at the station.
+    /// The program's clients, as indexes into the shared state's `clients`.
     endpoints: Range<usize>,
     incarnation: u32,
     seed: u64,
@@ -45,10 +45,10 @@ pub struct Env {
 
 impl Env {
     pub(super) fn new(shared: Shared, name: &str, program: usize, seed: u64, random: Random) -> Env {
-        let station = shared.lock();
-        let endpoints = station.programs[program].endpoints.clone();
-        let incarnation = station.clients[endpoints.start].incarnation;
-        drop(station);
+        let state = shared.lock();
+        let endpoints = state.programs[program].endpoints.clone();
+        let incarnation = state.clients[endpoints.start].incarnation;
+        drop(state);
         Env {
             name: name.into(),
             clock: Clock::new(shared.clone()),
@@ -81,15 +81,15 @@ impl Env {
     pub fn consumer(&self, config: ConsumerConfig) -> ConsumerClient {
         let group = config.group_id.as_deref().map(Into::into);
         let client = self.open(|new| new.consumer(config));
-        let mut station = self.shared.lock();
-        station.clients[client].consuming.group = group;
-        station.programs[self.program].has_consumed = true;
-        drop(station);
+        let mut state = self.shared.lock();
+        state.clients[client].consuming.group = group;
+        state.programs[self.program].has_consumed = true;
+        drop(state);
         ConsumerClient::new(self.shared.clone(), client)
     }
 
-    /// A new member of the share group of its `group.id`. The group's configs, such as `share.auto.offset.reset`, are
-    /// in the scenario's `[[groups]]`.
+    /// Creates a member of the share group `group.id`. The group's configs, such as `share.auto.offset.reset`, are in
+    /// the scenario's `[[groups]]`.
     ///
     /// # Panics
     /// When the cluster has no share groups, or the program has [`super::MOST_CLIENTS`] clients. As in Java, also when
@@ -116,9 +116,9 @@ impl Env {
         let group = GroupId::from(group.expect("a share consumer needs a group.id: set group_id in its config"));
         let max_poll_interval = Duration::from_millis(config.max_poll_interval_ms);
         let client = self.open(|new| new.share_consumer(group.clone(), config));
-        let mut station = self.shared.lock();
-        station.clients[client].consuming.group = Some(group);
-        station.programs[self.program].has_consumed = true;
+        let mut state = self.shared.lock();
+        state.clients[client].consuming.group = Some(group);
+        state.programs[self.program].has_consumed = true;
         ShareConsumerClient::new(self.shared.clone(), client, max_poll_interval)
     }
 
@@ -147,7 +147,7 @@ impl Env {
         self.process_again(record, 1)
     }
 
-    /// Like [`Env::process`], for a retry in place of a record that has failed. `attempt` counts from 1.
+    /// Like [`Env::process`], but for an in-place retry of a record that failed. `attempt` counts from 1.
     #[must_use = "say how the work ended"]
     pub fn process_again(&self, record: &ConsumerRecord, attempt: u32) -> Work {
         Work::begin(&self.shared, self.endpoints.clone(), record, attempt)
@@ -158,7 +158,7 @@ impl Env {
         if duration.is_zero() {
             return;
         }
-        let slowed = self.shared.lock().programs[self.program].slowed();
+        let slowed = self.shared.lock().programs[self.program].slowdown();
         let duration = match slowed {
             1.0 => duration,
             factor => scaled(duration, factor),
@@ -170,8 +170,8 @@ impl Env {
     /// generates load should stop too, because the trial ends only when everything sent has been consumed.
     #[must_use]
     pub fn is_past_duration(&self) -> bool {
-        let station = self.shared.lock();
-        station.at.time >= station.end_of_duration
+        let state = self.shared.lock();
+        state.at.time >= state.end_of_duration
     }
 
     /// Waits until the scenario's `duration` is over.
@@ -182,10 +182,10 @@ impl Env {
 
     /// Whether the program was asked to shut down gracefully, as by SIGTERM. It ends when its function returns.
     ///
-    /// A `stop` fault asks for this, and restarts the program when the fault ends. So does a trial that has not settled
-    /// halfway through its `settle` time, but it asks only programs that have opened a producer and never a consumer, and
-    /// does not restart them. That ends a load generator, and leaves an outbox relay time to catch up first. To stop at
-    /// the end of `duration`, use [`Env::is_past_duration`].
+    /// A `stop` fault requests a shutdown, and restarts the program when the fault ends. A trial that has not settled
+    /// halfway through its `settle` time also requests one, but only of programs that have opened a producer and never
+    /// a consumer, and it does not restart them. That ends a load generator, but first gives an outbox relay time to
+    /// catch up. To stop at the end of `duration`, use [`Env::is_past_duration`].
     #[must_use]
     pub fn is_stopping(&self) -> bool {
         self.shared.lock().should_stop(self.program)
@@ -201,7 +201,7 @@ impl Env {
                 return Poll::Ready(());
             }
             if !shared.lock().programs[program].has_consumed {
-                // Only to be woken: whether the deadline applies is decided then.
+                // Only registers the waker. Whether the deadline applies is decided on the next poll.
                 _ = deadline.as_mut().poll(context);
             }
             Poll::Pending
@@ -221,8 +221,8 @@ impl Env {
         async move { handle.await.expect("a task ends only with its process") }
     }
 
-    /// The surroundings of a task beside the program, with randomness of its own.
-    pub(super) fn of_task(&self, number: u32) -> Env {
+    /// The environment for one of the program's tasks, with its own random number stream.
+    pub(super) fn for_task(&self, number: u32) -> Env {
         let label = format!("program {} run {} task {number}", self.name, self.incarnation);
         Env {
             name: Arc::clone(&self.name),
@@ -245,10 +245,10 @@ impl Env {
         self.endpoints.start
     }
 
-    /// Starts a library on the next free endpoint.
+    /// Starts a client on the program's next free endpoint.
     fn open(&self, machine: impl FnOnce(NewClient) -> (ClientMachine, Option<What>)) -> usize {
-        let mut station = self.shared.lock();
-        let running = &mut station.programs[self.program];
+        let mut state = self.shared.lock();
+        let running = &mut state.programs[self.program];
         let client = running.endpoints.start + running.opened;
         assert!(
             client < running.endpoints.end,
@@ -257,9 +257,9 @@ impl Env {
             running.opened
         );
         running.opened += 1;
-        let label = format!("client {} run {}", station.clients[client].name, self.incarnation);
-        let (machine, opening) = machine(station.new_client(Random::new(self.seed, &label)));
-        station.open(client, machine, opening);
+        let label = format!("client {} run {}", state.clients[client].name, self.incarnation);
+        let (machine, opening) = machine(state.new_client(Random::new(self.seed, &label)));
+        state.open(client, machine, opening);
         client
     }
 }

@@ -1,4 +1,5 @@
-//! A panic in a program ends its process, not the trial; what it says through `tracing` carries its name and the time.
+//! Wraps a program's tasks, so that a panic ends only its process, and its `tracing` events carry its name and the
+//! time.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -8,15 +9,15 @@ use std::task::{Context, Poll};
 use tracing::Dispatch;
 use tracing::subscriber::NoSubscriber;
 
-use super::station::Shared;
+use super::shared_state::Shared;
 use crate::panics;
 use crate::traced::PROGRAM;
 
-/// While only one subscriber exists, `tracing` lets the first thread that reaches a span or an event decide for all threads
-/// whether it is wanted. A trial without a subscriber would then silence a traced one beside it. This is a second subscriber.
+/// A dummy second subscriber. While only one exists, `tracing` lets the first thread that reaches a callsite decide for
+/// all threads whether it is enabled. An untraced trial would then silence a traced one that runs in parallel.
 static SECOND_SUBSCRIBER: LazyLock<Dispatch> = LazyLock::new(|| Dispatch::new(NoSubscriber::new()));
 
-/// A task of a program. When it panics, the world is asked to end the process, and the task never ends.
+/// A task of a program. If the task panics, it asks the world to end the process, and then stays pending forever.
 pub(super) struct Guarded<F> {
     task: Pin<Box<F>>,
     has_panicked: bool,
@@ -26,7 +27,7 @@ pub(super) struct Guarded<F> {
 }
 
 impl<F: Future> Guarded<F> {
-    /// The task `task` of the program in this place of the cast, called so.
+    /// Wraps `task`, which belongs to the program with this index and name.
     pub(super) fn new(shared: Shared, (program, name): (usize, Arc<str>), task: F) -> Guarded<F> {
         LazyLock::force(&SECOND_SUBSCRIBER);
         Guarded {
@@ -46,7 +47,7 @@ impl<F: Future> Future for Guarded<F> {
         if self.has_panicked {
             return Poll::Pending;
         }
-        // The executor's spans are left out: they have task ids, which differ from run to run.
+        // Detach from the executor's spans, whose task ids differ from run to run.
         let span = tracing::info_span!(
             target: PROGRAM,
             parent: None,

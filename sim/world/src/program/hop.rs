@@ -1,11 +1,11 @@
-//! Where the record of a retry or dead-letter topic comes from, in its headers.
+//! The headers that record the origin of a record in a retry or dead-letter topic.
 //!
 //! | header | value |
 //! |---|---|
-//! | `trial.origin` | the uid of the first record, 8 bytes |
-//! | `trial.from` | topic id (8 bytes), partition (4) and offset (8) of the record that it is a copy of |
+//! | `trial.origin` | the uid of the original record, 8 bytes |
+//! | `trial.from` | the topic id (16 bytes), partition (4) and offset (8) of the record that was copied |
 //! | `trial.attempts` | how many attempts were made before the copy, 4 bytes |
-//! | `trial.not-before` | nanoseconds since the trial began before which nobody may try again, 8 bytes; absent if at once |
+//! | `trial.not-before` | the earliest time for a retry, in nanoseconds since the trial began, 8 bytes; absent if there is no delay |
 //! | `trial.dead-letter` | empty; present on a dead letter |
 //!
 //! All numbers are big-endian.
@@ -41,7 +41,7 @@ pub fn headers(hop: &Hop) -> Vec<Header> {
     headers
 }
 
-/// The hop that the headers describe; `None` if the record is no copy.
+/// Parses the hop from a record's headers. `None` if the record is not a retry or dead-letter copy.
 #[inline]
 pub fn read(headers: &[Header]) -> Option<Hop> {
     if headers.is_empty() {
@@ -71,8 +71,8 @@ pub fn read(headers: &[Header]) -> Option<Hop> {
 
 /// The headers that do not describe a hop.
 pub(super) fn without_hop(headers: &[Header]) -> impl Iterator<Item = &Header> {
-    let of_hop = [ORIGIN, FROM, ATTEMPTS, NOT_BEFORE, DEAD_LETTER];
-    headers.iter().filter(move |header| !of_hop.contains(&&*header.key))
+    let hop_keys = [ORIGIN, FROM, ATTEMPTS, NOT_BEFORE, DEAD_LETTER];
+    headers.iter().filter(move |header| !hop_keys.contains(&&*header.key))
 }
 
 fn header(key: &'static [u8], value: Bytes) -> Header {

@@ -10,12 +10,12 @@
 //! | what a program uses | what it gets |
 //! |---|---|
 //! | `std::time`, `tokio::time` of madsim-tokio (with `--cfg madsim`), `madsim::time` | simulated time: never early, at most some microseconds late; a sleep takes at least 1 ms |
-//! | `HashMap`, `HashSet`, `RandomState`, `rand::rng()`, `uuid` v4, `getrandom` 0.2 to 0.4, `ahash` | chance that the seed decides |
-//! | thread-locals | new ones in each trial |
-//! | sockets, names of hosts, processes, threads | refused: the call fails with `EPERM`, and the trial ends with a message that names the way out |
-//! | files and folders | refused likewise, except reading what `Trial::reads` allows |
-//! | `tokio::time` and `tokio::spawn` of the real tokio | panic: they need its runtime |
-//! | tasks (`tokio::spawn` of madsim-tokio, [`Env::spawn`]), `tokio::sync`, `futures`, `select!` | work, and die with the program's node |
+//! | `HashMap`, `HashSet`, `RandomState`, `rand::rng()`, `uuid` v4, `getrandom` 0.2 to 0.4, `ahash` | randomness derived from the seed |
+//! | thread-locals | fresh values in each trial |
+//! | sockets, host name lookups, processes, threads | refused: the call fails with `EPERM`, and the trial ends with a message that suggests an alternative |
+//! | files and folders | also refused, except for the reads that `Trial::reads` allows |
+//! | `tokio::time` and `tokio::spawn` of the real tokio | a panic, because they need tokio's runtime |
+//! | tasks (`tokio::spawn` of madsim-tokio, [`Env::spawn`]), `tokio::sync`, `futures`, `select!` | normal behaviour; tasks die with the program's node |
 //!
 //! `tracing` events of a program, and of its tasks from [`Env::spawn`], are in a span `program` with the fields `node`
 //! (`checkout/1`) and `time` (since the trial began).
@@ -28,9 +28,9 @@
 //! that already ran. `std::thread::sleep` and other blocking calls block the whole trial, and simulated time does not
 //! advance meanwhile.
 
-// In layers: `cast`, who plays → `workers`, `own`, `driver` → `env` and the handles that programs call → `station`, what they
-// share with the world → `client`, the libraries, and below these what programs name: partitions, records, outcomes.
-mod cast;
+// The layers, from the top: `roles` (which programs run) → `workers`, `user`, `driver` → `env` and the handles that
+// programs call → `shared_state` (shared with the world) → `client` (the client libraries) → plain types: partitions,
+// records, outcomes.
 pub(crate) mod client;
 mod clock;
 mod consumer;
@@ -39,14 +39,15 @@ mod env;
 mod guard;
 pub mod hop;
 mod outcome;
-mod own;
 mod partition;
 mod producer;
 mod received;
+mod roles;
 mod service;
 mod share_consumer;
-pub(crate) mod station;
+pub(crate) mod shared_state;
 mod transactions;
+mod user;
 mod work;
 mod workers;
 
@@ -61,18 +62,18 @@ pub use broker_core::random::Random;
 pub use broker_core::topic_pattern::InvalidPattern;
 pub use broker_core::types::{Offset, PartitionIndex, Timestamp, TimestampType, TopicName};
 
-pub use cast::MOST_CLIENTS;
-pub(crate) use cast::{Cast, Role, cast, play};
 pub use clock::Clock;
 pub use consumer::{ConsumerClient, GroupMetadata, RebalanceListener};
 pub use env::Env;
 pub use outcome::{AcknowledgeError, CommitError, PollError, RecordMetadata, SendError};
-pub use own::Instances;
-#[doc(hidden)]
-pub use own::OwnProgram;
 pub use partition::TopicPartition;
 pub use producer::{Delivery, ProducerClient, ProducerRecord};
 pub use received::ConsumerRecord;
+pub use roles::MOST_CLIENTS;
+pub(crate) use roles::{Programs, Role, programs, run_program};
 pub use service::{ServiceClient, ServiceError};
 pub use share_consumer::ShareConsumerClient;
+pub use user::Instances;
+#[doc(hidden)]
+pub use user::OwnProgram;
 pub use work::Work;

@@ -33,14 +33,14 @@ pub struct CommitError(pub ErrorCode);
 
 /// Acknowledgements of a share consumer that failed, so that their records may be delivered again.
 #[derive(Clone, PartialEq, Eq, Debug, Hash, thiserror::Error)]
-#[error("acknowledgements for {partition} failed with {}", sim_events::words::error_name(*error))]
+#[error("acknowledgements for {partition} failed with {}", sim_events::describe::error_name(*error))]
 #[non_exhaustive]
 pub struct AcknowledgeError {
     /// The partition of the records.
     pub partition: TopicPartition,
     /// The offsets of the records.
     pub offsets: Vec<Offset>,
-    /// Kafka's error: INVALID_RECORD_STATE says that a lock had expired.
+    /// Kafka's error code. INVALID_RECORD_STATE means that the record's lock had expired.
     pub error: ErrorCode,
 }
 
@@ -63,7 +63,7 @@ pub enum PollError {
         position: Offset,
     },
     /// A broker returned an error that the consumer does not hide, such as CORRUPT_MESSAGE. The next poll tries again.
-    #[error("a broker returned {}", sim_events::words::error_name(*.0))]
+    #[error("a broker returned {}", sim_events::describe::error_name(*.0))]
     Broker(ErrorCode),
     /// The log was truncated below the position, and `auto.offset.reset=none` (LogTruncationException).
     #[error("{partition} was truncated below position {position} and auto.offset.reset=none: seek to a position")]
@@ -77,6 +77,6 @@ pub enum PollError {
     },
     /// The group rejected the consumer with a fatal error, such as FENCED_INSTANCE_ID or GROUP_MAX_SIZE_REACHED. Every
     /// later poll fails in the same way.
-    #[error("the consumer cannot join its group: {}", sim_events::words::error_name(*.0))]
+    #[error("the consumer cannot join its group: {}", sim_events::describe::error_name(*.0))]
     Group(ErrorCode),
 }

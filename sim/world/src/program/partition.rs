@@ -1,4 +1,4 @@
-//! Partitions as programs name them.
+//! Partitions identified by topic name, as programs see them.
 
 use std::fmt;
 

@@ -11,12 +11,12 @@ use broker_core::protocol::Header;
 use broker_core::types::{PartitionIndex, Timestamp, TopicName};
 use bytes::Bytes;
 use sim_events::history::{Transformed, Uid, What};
-use sim_events::mark;
+use sim_events::record_tags;
 
 use super::clock::{Clock, Sleep};
 use super::outcome::{RecordMetadata, SendError};
 use super::received::ConsumerRecord;
-use super::station::{Shared, Station};
+use super::shared_state::{Shared, SharedState};
 use super::work::Work;
 
 /// A Kafka producer, like Java's `KafkaProducer`. Clones share the same producer.
@@ -38,11 +38,11 @@ pub struct ProducerRecord {
     topic: TopicName,
     partition: Option<PartitionIndex>,
     key: Option<Bytes>,
-    /// None in a tombstone.
+    /// `None` for a tombstone.
     payload: Option<Bytes>,
     headers: Vec<Header>,
     timestamp: Option<Timestamp>,
-    /// The input that it is the output of. The output's uid is set by the send.
+    /// The input record, if this record is its output. `send` fills in the output's uid.
     transformed: Option<Box<Transformed>>,
 }
 
@@ -61,7 +61,7 @@ impl ProducerRecord {
         }
     }
 
-    /// A record for this topic with the key and the payload of another.
+    /// Creates a record for `topic` with the key and the payload of `record`.
     pub(super) fn copy_of(record: &ConsumerRecord, topic: &str) -> ProducerRecord {
         ProducerRecord {
             key: record.key().map(Bytes::copy_from_slice),
@@ -102,7 +102,7 @@ impl ProducerRecord {
     pub fn header(mut self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> ProducerRecord {
         let key = key.as_ref();
         assert!(
-            !mark::is_reserved(key),
+            !record_tags::is_reserved(key),
             "the header `{}` is the trial's own: take another name",
             String::from_utf8_lossy(key)
         );
@@ -174,12 +174,12 @@ impl ProducerClient {
     /// Sends a record. If the buffer has room, this call enqueues it; otherwise the returned future does, once there is
     /// room. The future resolves when the send has succeeded or failed.
     pub fn send(&self, record: ProducerRecord) -> Delivery {
-        let mut station = self.shared.lock();
-        let uid = station.next_uid();
+        let mut shared = self.shared.lock();
+        let uid = shared.next_uid();
         let mut headers = record.headers;
-        let value = record.payload.map(|payload| station.value_of(uid, &payload));
+        let value = record.payload.map(|payload| shared.value_of(uid, &payload));
         if value.is_none() {
-            headers.insert(0, mark::of_tombstone(uid));
+            headers.insert(0, record_tags::tombstone_header(uid));
         }
         let prepared = Prepared {
             topic: record.topic,
@@ -196,7 +196,7 @@ impl ProducerClient {
             blocked: None,
             transformed: record.transformed,
         };
-        delivery.try_enqueue(&mut station);
+        delivery.try_enqueue(&mut shared);
         delivery
     }
 
@@ -204,15 +204,15 @@ impl ProducerClient {
     pub async fn flush(&self) {
         let mut began = false;
         std::future::poll_fn(|context| {
-            let mut station = self.shared.lock();
+            let mut shared = self.shared.lock();
             if !began {
                 began = true;
-                station.flush(self.client);
+                shared.flush(self.client);
             }
-            if station.clients[self.client].open_sends() == 0 {
+            if shared.clients[self.client].open_sends() == 0 {
                 return Poll::Ready(());
             }
-            station.await_any_end(self.client, context.waker());
+            shared.await_completion(self.client, context.waker());
             Poll::Pending
         })
         .await;
@@ -231,9 +231,9 @@ pub struct Delivery {
     producer: ProducerClient,
     uid: Uid,
     state: DeliveryState,
-    /// Ends the wait for room (`max.block.ms`).
+    /// The timer that ends the wait for buffer space (`max.block.ms`).
     blocked: Option<Sleep>,
-    /// For the history, once the record is enqueued.
+    /// The link to the record's input, which is written to the history once the record is enqueued or refused.
     transformed: Option<Box<Transformed>>,
 }
 
@@ -277,42 +277,43 @@ impl Delivery {
             self.refuse(&mut shared.lock(), SendRefused::BufferFull);
             return Poll::Ready(Err(SendRefused::BufferFull.into()));
         }
-        let mut station = producer.shared.lock();
-        station.await_any_end(producer.client, context.waker());
+        let mut shared = producer.shared.lock();
+        shared.await_completion(producer.client, context.waker());
         Poll::Pending
     }
 
-    fn try_enqueue(&mut self, station: &mut Station) {
+    fn try_enqueue(&mut self, shared: &mut SharedState) {
         let client = self.producer.client;
         self.state = match std::mem::replace(&mut self.state, DeliveryState::Taken) {
-            DeliveryState::Waiting(record) => match station.offer(client, &record) {
-                Ok(taken) => DeliveryState::Sent(station.sent(client, taken, record, true)),
+            DeliveryState::Waiting(record) => match shared.offer(client, &record) {
+                Ok(taken) => DeliveryState::Sent(shared.sent(client, taken, record, true)),
                 Err(SendRefused::BufferFull) => DeliveryState::Waiting(record),
                 Err(refused) => DeliveryState::Refused(refused),
             },
             other => other,
         };
         if !matches!(self.state, DeliveryState::Waiting(_)) {
-            self.name_input(station);
+            self.record_input(shared);
         }
     }
 
-    /// A refused output is recorded too: its input still needs one.
-    fn name_input(&mut self, station: &mut Station) {
+    /// Records which input this record is the output of. This also applies to a refused record, whose input still needs
+    /// an output.
+    fn record_input(&mut self, shared: &mut SharedState) {
         if let Some(transformed) = self.transformed.take() {
             let output = self.uid;
-            station.write(
+            shared.write(
                 self.producer.client,
                 What::Transformed(Transformed { output, ..*transformed }),
             );
         }
     }
 
-    fn refuse(&mut self, station: &mut Station, refused: SendRefused) {
+    fn refuse(&mut self, shared: &mut SharedState, refused: SendRefused) {
         let before = std::mem::replace(&mut self.state, DeliveryState::Refused(refused));
         if let DeliveryState::Waiting(record) = before {
-            station.refuse(self.producer.client, record, refused);
-            self.name_input(station);
+            shared.refuse(self.producer.client, record, refused);
+            self.record_input(shared);
         }
     }
 
@@ -320,7 +321,7 @@ impl Delivery {
         let DeliveryState::Sent(id) = self.state else {
             panic!("a delivery is not polled after its end");
         };
-        let end = self.producer.shared.lock().take_end(self.producer.client, id, waker);
+        let end = self.producer.shared.lock().poll_result(self.producer.client, id, waker);
         let Some(end) = end else { return Poll::Pending };
         self.state = DeliveryState::Taken;
         Poll::Ready(end)
@@ -340,8 +341,8 @@ impl Drop for Delivery {
     fn drop(&mut self) {
         if let DeliveryState::Sent(id) = self.state {
             let producer = &self.producer;
-            let mut station = producer.shared.lock();
-            station.stop_watching(producer.client, producer.incarnation, id);
+            let mut shared = producer.shared.lock();
+            shared.stop_watching(producer.client, producer.incarnation, id);
         }
     }
 }

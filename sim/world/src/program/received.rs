@@ -1,4 +1,4 @@
-//! A record as an application gets it.
+//! A consumed record, as an application sees it.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use broker_core::protocol::{Header, Record};
 use broker_core::types::{self, LeaderEpoch, Offset, Timestamp, TimestampType};
 use bytes::Bytes;
 use sim_events::history::{PolledRecord, Uid, fingerprint};
-use sim_events::mark;
+use sim_events::record_tags;
 
 use super::partition::TopicPartition;
 
@@ -16,12 +16,12 @@ use super::partition::TopicPartition;
 pub struct ConsumerRecord {
     /// The partition that the record was read from.
     pub partition: TopicPartition,
-    /// The epoch of the leader that appended it.
+    /// The epoch of the leader that appended the record.
     pub leader_epoch: LeaderEpoch,
     timestamp_type: TimestampType,
     id: types::TopicPartition,
     record: Record,
-    /// The share consumer that acquired it, by its index at the station, and the delivery count.
+    /// For a share group's record: the client index of the consumer that acquired it, and its delivery count.
     acquired: Option<(u32, u16)>,
 }
 
@@ -42,12 +42,12 @@ impl ConsumerRecord {
         self
     }
 
-    /// The index of the share consumer that acquired it.
+    /// The client index of the share consumer that acquired the record.
     pub(super) fn share_consumer(&self) -> Option<usize> {
         self.acquired.map(|(client, _)| client as usize)
     }
 
-    /// How often its share group has delivered it, from 1; `None` outside share groups.
+    /// How many times the share group has delivered the record, from 1. `None` outside share groups.
     #[must_use]
     pub fn delivery_count(&self) -> Option<u16> {
         self.acquired.map(|(_, count)| count)
@@ -65,7 +65,7 @@ impl ConsumerRecord {
         self.record.offset
     }
 
-    /// Its timestamp, in milliseconds since the Unix epoch.
+    /// The record's timestamp, in milliseconds since the Unix epoch.
     #[must_use]
     pub fn timestamp(&self) -> Timestamp {
         self.record.timestamp
@@ -91,16 +91,16 @@ impl ConsumerRecord {
         value.and_then(|value| value.get(8..)).unwrap_or(&[])
     }
 
-    /// Whether it has no value ([`super::ProducerRecord::tombstone`]).
+    /// Whether the record has no value ([`super::ProducerRecord::tombstone`]).
     #[must_use]
     pub fn is_tombstone(&self) -> bool {
         self.record.value.is_none()
     }
 
-    /// Its headers, as its sender gave them.
+    /// The headers that the sender set.
     #[must_use]
     pub fn headers(&self) -> &[Header] {
-        mark::without_marks(&self.record.headers)
+        record_tags::without_tags(&self.record.headers)
     }
 
     /// The value of the last header of this name (Kafka `Headers.lastHeader`), if there is one and it is not null.
@@ -113,10 +113,10 @@ impl ConsumerRecord {
     /// The record's id in the trial's history, if it has one.
     #[must_use]
     pub fn uid(&self) -> Option<Uid> {
-        mark::uid_of(self.record.value.as_deref(), &self.record.headers)
+        record_tags::uid_of(self.record.value.as_deref(), &self.record.headers)
     }
 
-    /// Its partition as the history names it.
+    /// The record's partition by topic id, as the history identifies it.
     #[inline]
     pub(super) fn partition_id(&self) -> types::TopicPartition {
         self.id
@@ -137,14 +137,14 @@ impl fmt::Debug for ConsumerRecord {
     }
 }
 
-/// Records as the history has them.
+/// Converts polled records to their form in the history.
 pub(super) fn polled_records(polled: &ConsumerRecords) -> impl Iterator<Item = PolledRecord> {
     polled.records.views().map(|record| PolledRecord {
         partition: polled.partition,
         offset: record.offset,
         leader_epoch: polled.leader_epoch,
-        uid: mark::uid_of(record.value, &record.headers),
+        uid: record_tags::uid_of(record.value, &record.headers),
         fingerprint: fingerprint(record.key, record.value, &record.headers),
-        is_probe: mark::is_probe(&record.headers),
+        is_probe: record_tags::is_probe(&record.headers),
     })
 }

@@ -1,4 +1,4 @@
-//! Services outside the cluster, as programs call them.
+//! Clients for simulated services outside the Kafka cluster.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,12 +9,12 @@ use sim_scenario::scaled::exponential;
 
 use super::clock::Clock;
 use super::received::ConsumerRecord;
-use super::station::Shared;
+use super::shared_state::Shared;
 
 /// A client of one of the scenario's simulated services.
 pub struct ServiceClient {
     shared: Shared,
-    /// The endpoint whose history has the calls.
+    /// The endpoint under which the calls are recorded in the history.
     client: usize,
     name: Arc<str>,
     random: Random,
@@ -68,23 +68,23 @@ impl ServiceClient {
         }
     }
 
-    /// What it is like.
+    /// The service's settings in the scenario.
     fn spec(&self) -> sim_scenario::scenario::Service {
-        let mut station = self.shared.lock();
-        let service = station.service(&self.name).expect("it was there when this was made");
+        let mut shared = self.shared.lock();
+        let service = shared.service(&self.name).expect("it was there when this was made");
         service.spec.clone()
     }
 
     fn enqueue(&self, now: SimTime) -> Duration {
-        let mut station = self.shared.lock();
-        let service = station.service(&self.name).expect("it was there when this was made");
+        let mut shared = self.shared.lock();
+        let service = shared.service(&self.name).expect("it was there when this was made");
         service.enqueue(now)
     }
 
-    /// Whether it is down and refuses this call.
+    /// Whether the service is down. If so, counts this call as refused.
     fn is_refused(&self) -> bool {
-        let mut station = self.shared.lock();
-        let service = station.service(&self.name).expect("it was there when this was made");
+        let mut shared = self.shared.lock();
+        let service = shared.service(&self.name).expect("it was there when this was made");
         let is_down = service.down > 0;
         service.refused += u64::from(is_down);
         is_down

@@ -15,7 +15,7 @@ use sim_events::history::ShareStep;
 use super::clock::Clock;
 use super::outcome::{AcknowledgeError, CommitError};
 use super::received::ConsumerRecord;
-use super::station::Shared;
+use super::shared_state::Shared;
 
 /// A handle on a member of a share group, like Java's `KafkaShareConsumer`.
 ///
@@ -37,21 +37,22 @@ impl ShareConsumerClient {
         }
     }
 
-    /// Shares the records of these topics with the other members of its group. Without topics it leaves the group.
+    /// Subscribes to `topics`, whose records the group's members share. An empty list leaves the group.
     pub fn subscribe(&mut self, topics: &[&str]) {
         let topics = topics.iter().map(|topic| TopicName::from(*topic)).collect();
         self.call(|consumer, now| consumer.subscribe(now, topics));
     }
 
-    /// Sends the acknowledgements of the last poll, and returns the next records; none if `timeout` passes without any.
-    /// They are whole batches, and so may exceed `max.poll.records`, unless `share.acquire.mode` is `record_limit`.
+    /// Sends the acknowledgements of the last poll, and returns the next records, or none if `timeout` passes first. A
+    /// poll returns whole batches, and so may exceed `max.poll.records`, unless `share.acquire.mode` is `record_limit`.
     ///
     /// # Errors
-    /// As Java's `poll` throws: a record of the last poll is not acknowledged, or a broker or the group refuses.
+    /// Where Java's `poll` throws: if a record of the last poll is unacknowledged, or a broker or the group returns an
+    /// error.
     pub async fn poll(&mut self, timeout: Duration) -> Result<Vec<ConsumerRecord>, ShareError> {
         let clock = Clock::new(self.shared.clone());
         let end = clock.now() + timeout;
-        // A long poll begins anew now and then, to show that the application is alive.
+        // Restart a long poll periodically, so that `max.poll.interval.ms` does not expire.
         let longest = (self.max_poll_interval / 2).max(Duration::from_millis(1));
         loop {
             let acquired = self.acquire(clock.sleep_until(end.min(clock.now() + longest))).await;
@@ -76,7 +77,7 @@ impl ShareConsumerClient {
         let mut timeout = pin!(timeout);
         let mut records = self.call(ShareConsumer::begin_poll)?;
         while records.is_empty() {
-            let has_news = poll_fn(|context| match self.wait(context, ShareConsumer::has_news) {
+            let has_news = poll_fn(|context| match self.wait(context, ShareConsumer::can_continue_poll) {
                 Poll::Ready(()) => Poll::Ready(true),
                 Poll::Pending => timeout.as_mut().poll(context).map(|_| false),
             });
@@ -88,7 +89,8 @@ impl ShareConsumerClient {
         Ok(records)
     }
 
-    /// Marks a record of the last poll as processed. Like the next three, this is sent by the next poll or commit.
+    /// Marks a record of the last poll as processed. Like all acknowledgements, this is sent by the next poll or
+    /// commit.
     ///
     /// # Errors
     /// In implicit mode, or if the consumer no longer holds the record.
@@ -112,8 +114,8 @@ impl ShareConsumerClient {
         self.acknowledge(record, AcknowledgeType::Reject)
     }
 
-    /// Restarts the lock of a record. Once that has succeeded, a poll returns the record again, with the same delivery
-    /// count, and only then can it be acknowledged anew.
+    /// Renews a record's lock. Once that has succeeded, a poll returns the record again with the same delivery count,
+    /// and only then can it be acknowledged again.
     ///
     /// # Errors
     /// As [`ShareConsumerClient::accept`].
@@ -122,8 +124,8 @@ impl ShareConsumerClient {
     }
 
     fn acknowledge(&mut self, record: &ConsumerRecord, kind: AcknowledgeType) -> Result<(), ShareError> {
-        let mut station = self.shared.lock();
-        station
+        let mut shared = self.shared.lock();
+        shared
             .share_consumer(self.client)
             .acknowledge(record.partition_id(), record.offset(), kind)
     }
@@ -131,7 +133,7 @@ impl ShareConsumerClient {
     /// Sends the pending acknowledgements, and waits for the result.
     ///
     /// # Errors
-    /// With the first error of any partition. [`ShareConsumerClient::take_failures`] has the records.
+    /// The first error of any partition. [`ShareConsumerClient::take_failures`] returns the affected records.
     pub async fn commit(&mut self) -> Result<(), CommitError> {
         self.call(ShareConsumer::commit_sync);
         poll_fn(|context| self.wait(context, |consumer| consumer.commit_result().is_some())).await;
@@ -165,20 +167,20 @@ impl ShareConsumerClient {
     }
 
     fn wait(&self, context: &Context<'_>, is_ready: fn(&ShareConsumer) -> bool) -> Poll<()> {
-        let mut station = self.shared.lock();
-        if is_ready(station.share_consumer(self.client)) {
+        let mut shared = self.shared.lock();
+        if is_ready(shared.share_consumer(self.client)) {
             return Poll::Ready(());
         }
-        station.clients[self.client].consuming.share_wait = Some((is_ready, context.waker().clone()));
+        shared.clients[self.client].consuming.share_wait = Some((is_ready, context.waker().clone()));
         Poll::Pending
     }
 
     fn call<T>(&mut self, call: impl FnOnce(&mut ShareConsumer, Now) -> T) -> T {
-        let mut station = self.shared.lock();
-        let now = station.local_time(self.client);
-        let result = call(station.share_consumer(self.client), now);
-        station.take_share_notices(self.client);
-        station.touch(self.client);
+        let mut shared = self.shared.lock();
+        let now = shared.local_time(self.client);
+        let result = call(shared.share_consumer(self.client), now);
+        shared.take_share_notices(self.client);
+        shared.touch(self.client);
         result
     }
 }

@@ -11,7 +11,7 @@ use sim_events::history::Decision;
 use super::consumer::GroupMetadata;
 use super::partition::TopicPartition;
 use super::producer::ProducerClient;
-use super::station::Call;
+use super::shared_state::Call;
 
 /// The calls of a producer with a `transactional.id`, as in the Java client. Each waits for at most `max.block.ms`, and
 /// [`TransactionError`] says what to do when it fails.
@@ -45,9 +45,9 @@ impl ProducerClient {
         group: &GroupMetadata,
     ) -> Result<(), TransactionError> {
         let identified: Option<Vec<_>> = {
-            let mut station = self.shared.lock();
+            let mut shared = self.shared.lock();
             let identify = |(partition, offset): &(TopicPartition, Offset)| {
-                Some((station.past_partition_id(group.consumer, partition)?, *offset))
+                Some((shared.past_partition_id(group.consumer, partition)?, *offset))
             };
             offsets.iter().map(identify).collect()
         };
@@ -76,11 +76,11 @@ impl ProducerClient {
     async fn call(&self, call: Call) -> Result<(), TransactionError> {
         let id = self.shared.lock().call(self.client, call)?;
         poll_fn(|context| {
-            let mut station = self.shared.lock();
-            if let Some(result) = station.call_result(self.client, id) {
+            let mut shared = self.shared.lock();
+            if let Some(result) = shared.call_result(self.client, id) {
                 return Poll::Ready(result);
             }
-            station.await_any_end(self.client, context.waker());
+            shared.await_completion(self.client, context.waker());
             Poll::Pending
         })
         .await

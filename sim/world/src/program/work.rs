@@ -1,4 +1,4 @@
-//! A program's work on one record, as the history has it.
+//! Records a program's processing of one record in the history.
 
 use core::ops::Range;
 
@@ -6,7 +6,7 @@ use sim_events::history::{ProcessEnded, ProcessOutcome, Processing, ShareEvent, 
 
 use super::hop;
 use super::received::ConsumerRecord;
-use super::station::Shared;
+use super::shared_state::Shared;
 
 /// One attempt to process a record. It begins with [`super::Env::process`], and ends with [`Work::done`] or
 /// [`Work::end`].
@@ -19,18 +19,18 @@ pub struct Work {
 }
 
 impl Work {
-    /// Work of the program with these endpoints. It is reported for the one on which the record was read.
+    /// Begins an attempt by the program that owns `endpoints`. It is attributed to the endpoint that read the record.
     pub(super) fn begin(shared: &Shared, endpoints: Range<usize>, record: &ConsumerRecord, attempt: u32) -> Work {
-        let mut station = shared.lock();
+        let mut state = shared.lock();
         let has_read = |client: &usize| {
-            station.clients[*client]
+            state.clients[*client]
                 .consuming
                 .read
                 .contains_key(&record.partition_id())
         };
         let share_consumer = record
             .share_consumer()
-            .filter(|client| station.clients[*client].consuming.group.is_some());
+            .filter(|client| state.clients[*client].consuming.group.is_some());
         let is_share = share_consumer.is_some();
         let client = share_consumer
             .or_else(|| endpoints.clone().find(has_read))
@@ -40,18 +40,18 @@ impl Work {
             None => hop::read(record.headers()).map_or(0, |hop| hop.attempts),
         };
         let processing = Processing {
-            group: station.clients[client].consuming.group.clone(),
+            group: state.clients[client].consuming.group.clone(),
             partition: record.partition_id(),
             offset: record.offset(),
             uid: record.uid(),
             attempt: before + attempt,
         };
         if is_share {
-            station.write_share(client, ShareStep::ProcessBegun(processing.clone()));
+            state.write_share(client, ShareStep::ProcessBegun(processing.clone()));
         } else {
-            station.write(client, What::ProcessBegun(processing.clone()));
+            state.write(client, What::ProcessBegun(processing.clone()));
         }
-        drop(station);
+        drop(state);
         Work {
             shared: shared.clone(),
             client,

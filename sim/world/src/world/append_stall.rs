@@ -1,7 +1,7 @@
-//! What waits at a broker whose file system blocks its writers.
+//! Models a broker whose file system blocks writes.
 //!
-//! Kafka's threads block in `write`. The core has no threads, so the world holds back the inputs that lead to an append,
-//! and all that follows them on their connections. Timers and heartbeats go on, as their threads do in Kafka.
+//! In Kafka, threads block in `write`. The core has no threads, so the world holds back the inputs that lead to an
+//! append, and all later inputs on the same connections. Timers and heartbeats continue, as their threads do in Kafka.
 
 use broker_core::config::{Difference, KafkaVersion};
 use broker_core::machine::{ConnectionId, Input};
@@ -11,20 +11,21 @@ use broker_core::types::{GroupEpoch, GroupId, TopicPartition};
 
 #[derive(Default)]
 pub(super) struct AppendStall {
-    /// How many faults cause it.
+    /// The number of active faults that cause the stall.
     pub(super) faults: u32,
-    /// Whether an input has had to wait, also in an earlier run of the process.
+    /// Whether any input has been held back, including in an earlier incarnation of the process.
     pub(super) has_held: bool,
-    /// The inputs that wait, oldest first, with their CPU times.
+    /// The held inputs with their CPU costs, oldest first.
     pub(super) held: Vec<(Input, u64)>,
     connections: SortedSet<ConnectionId>,
     blocked_io_threads: u32,
-    /// The groups whose locks those threads hold.
+    /// The groups whose locks the blocked I/O threads hold.
     locked_groups: SortedSet<GroupId>,
 }
 
 impl AppendStall {
-    /// Whether an input has to wait. `io_threads` is the size of the thread pool that it needs, if that is the broker's.
+    /// Whether `input` must be held back. `io_threads` is the size of the broker's I/O thread pool, if the input needs
+    /// that pool.
     pub(super) fn blocks(&self, input: &Input, io_threads: Option<u32>) -> bool {
         let group = request_of(input).and_then(group_of);
         appends(input)
@@ -80,7 +81,7 @@ fn request_of(input: &Input) -> Option<&Request> {
 fn appends(input: &Input) -> bool {
     match input {
         Input::Request { body, .. } => appends_on_io_thread(body) || appends_for_group(body),
-        // The metadata log waits in its syncs instead.
+        // Fetches of the metadata log are exempt: it stalls in its syncs instead.
         Input::Response {
             body: Response::Fetch(body),
             ..
@@ -103,10 +104,10 @@ fn appends_on_io_thread(request: &Request) -> bool {
     }
 }
 
-/// Whether a group coordinator or a share coordinator answers it only after an append.
+/// Whether a group or share coordinator must append to its log before it responds to `request`.
 fn appends_for_group(request: &Request) -> bool {
     match request {
-        // The other members wait for their leader's assignment.
+        // Only the leader's request causes an append. The other members wait for its assignment.
         Request::SyncGroup(body) => !body.assignments.is_empty(),
         Request::ConsumerGroupHeartbeat(body) => body.member_epoch <= GroupEpoch::ZERO,
         Request::ShareGroupHeartbeat(body) => body.member_epoch <= GroupEpoch::ZERO,

@@ -1,8 +1,7 @@
 //! Events buffered for the observer.
 //!
-//! An observer only looks: nothing that it does changes the trial. It is shown what happened in batches, so that the
-//! code of the checks is in the processor's cache when it is needed, and that of the world and the brokers stays there in
-//! between.
+//! An observer cannot affect the trial, so events can reach it in batches. That keeps the checks' code in the CPU cache
+//! while a batch is handled, and the code of the world and the brokers in between.
 
 use std::ops::Range;
 
@@ -11,39 +10,39 @@ use broker_core::protocol::{Request, Response};
 use broker_core::sorted::SortedSet;
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
-use sim_events::history::{At, Entry, Link, Neglect, Observer, SimTime, Traffic, Uid, What};
+use sim_events::history::{At, Entry, Link, Observer, ResponseAnomaly, SimTime, Traffic, Uid, What};
 
-/// A short trial fits in the processor's cache, and a large batch would evict it. The state of a long one evicts the code
-/// instead, which each batch has to load again. So the size doubles after this many full batches.
+/// The batch size doubles after this many full batches. A short trial fits in the CPU cache, and a large batch would
+/// evict it. In a long trial, the state evicts the code instead, which each batch then has to reload.
 const BATCHES_PER_SIZE: usize = 32;
 const FIRST_BATCH_SIZE: usize = 1_024;
 const MAX_BATCH_SIZE: usize = 16_384;
 
-/// An observer, and what it has yet to see, in order.
+/// An observer, and the ordered queue of calls that it has not received yet.
 pub(super) struct Backlog<'a> {
     /// A trait object, so that the world's code is generated once, in this crate, rather than in every crate that runs one.
     observer: &'a mut dyn Observer,
     /// The observer catches up when this many events are waiting.
     batch_size: usize,
     full_batches: usize,
-    unseen: Vec<Seen>,
-    /// The lines of the history among that. They come in runs, which are moved in one piece.
+    pending: Vec<ObserverCall>,
+    /// The buffered history entries. They arrive in runs, each of which is moved in at once.
     entries: Vec<Entry>,
-    /// The connections that have offset commits among that.
+    /// The connections that have offset commit traffic in the buffer.
     committing: SortedSet<usize>,
     pub(super) wants_stored: bool,
-    /// The history is derived from traffic, which therefore never overtakes a fact.
+    /// Whether the history is derived from wire traffic. If so, traffic must never overtake a buffered event.
     pub(super) is_from_wire: bool,
 }
 
-/// One call of an [`Observer`].
-enum Seen {
-    Fact(At, NodeId, Event),
-    /// The next so many of [`Backlog::entries`].
+/// One buffered call of an [`Observer`].
+enum ObserverCall {
+    Event(At, NodeId, Event),
+    /// This many consecutive items of [`Backlog::entries`].
     Entries(usize),
     Commit(At, Link, RequestId, Commit),
     NotDurable(At, NodeId, TopicPartition, Range<Offset>),
-    Neglected(At, NodeId, NodeId, Neglect),
+    ResponseAnomaly(At, NodeId, NodeId, ResponseAnomaly),
     Overdue(Uid, SimTime),
     Stored(At, NodeId, u64, u64),
     Congested(At, NodeId, SimTime),
@@ -51,18 +50,18 @@ enum Seen {
 
 /// The traffic of an offset commit, with a copy of its message.
 enum Commit {
-    Asked(Box<Request>),
+    Requested(Box<Request>),
     Received,
-    Answered(Box<Response>),
+    Responded(Box<Response>),
     Returned(Box<Response>),
 }
 
 impl Commit {
     fn traffic(&self, id: RequestId) -> Traffic<'_> {
         match self {
-            Commit::Asked(request) => Traffic::Asked(id, request),
+            Commit::Requested(request) => Traffic::Requested(id, request),
             Commit::Received => Traffic::Received(id),
-            Commit::Answered(response) => Traffic::Answered(id, response),
+            Commit::Responded(response) => Traffic::Responded(id, response),
             Commit::Returned(response) => Traffic::Returned(id, response),
         }
     }
@@ -76,119 +75,123 @@ impl<'a> Backlog<'a> {
             is_from_wire,
             wants_stored: observer.wants_stored(),
             observer,
-            unseen: Vec::with_capacity(FIRST_BATCH_SIZE),
+            pending: Vec::with_capacity(FIRST_BATCH_SIZE),
             entries: Vec::with_capacity(FIRST_BATCH_SIZE),
             committing: SortedSet::new(),
         }
     }
 
     #[inline(always)]
-    pub(super) fn fact(&mut self, at: At, node: NodeId, event: Event) {
-        self.add(Seen::Fact(at, node, event));
+    pub(super) fn event(&mut self, at: At, node: NodeId, event: Event) {
+        self.add(ObserverCall::Event(at, node, event));
     }
 
-    /// Takes all of these lines.
+    /// Moves all of `entries` into the buffer.
     #[inline]
     pub(super) fn entries(&mut self, entries: &mut Vec<Entry>) {
-        // Also routine traffic is judged by what is wrong at its time.
+        // Deliver fault entries at once: routine traffic bypasses the buffer, but is judged by the faults active at its
+        // time.
         let is_urgent = entries.iter().any(|entry| matches!(entry.what, What::Environment(_)));
-        self.unseen.push(Seen::Entries(entries.len()));
+        self.pending.push(ObserverCall::Entries(entries.len()));
         self.entries.append(entries);
-        if is_urgent || self.unseen.len() + self.entries.len() >= self.batch_size {
+        if is_urgent || self.pending.len() + self.entries.len() >= self.batch_size {
             self.catch_up();
         }
     }
 
     pub(super) fn not_durable(&mut self, at: At, node: NodeId, partition: TopicPartition, offsets: Range<Offset>) {
-        self.add(Seen::NotDurable(at, node, partition, offsets));
+        self.add(ObserverCall::NotDurable(at, node, partition, offsets));
     }
 
-    pub(super) fn neglected(&mut self, at: At, node: NodeId, client: NodeId, how: Neglect) {
-        self.add(Seen::Neglected(at, node, client, how));
+    pub(super) fn response_anomaly(&mut self, at: At, node: NodeId, client: NodeId, how: ResponseAnomaly) {
+        self.add(ObserverCall::ResponseAnomaly(at, node, client, how));
     }
 
     pub(super) fn overdue(&mut self, uid: Uid, due: SimTime) {
-        self.add(Seen::Overdue(uid, due));
+        self.add(ObserverCall::Overdue(uid, due));
     }
 
     pub(super) fn stored(&mut self, at: At, node: NodeId, bytes: u64, segments: u64) {
-        self.add(Seen::Stored(at, node, bytes, segments));
+        self.add(ObserverCall::Stored(at, node, bytes, segments));
     }
 
     pub(super) fn congested(&mut self, at: At, node: NodeId, until: SimTime) {
-        self.add(Seen::Congested(at, node, until));
+        self.add(ObserverCall::Congested(at, node, until));
     }
 
-    /// Messages go on to their receivers, and so they are seen at once. Offset commits are copied instead: they are not routine,
-    /// and so frequent that catching up for each would leave nothing to buffer. A connection's traffic stays in order.
+    /// Reports traffic immediately, because the message moves on to its receiver. Offset commits are copied and
+    /// buffered instead: they are not routine, and are so frequent that flushing for each would defeat the buffer. Each
+    /// connection's traffic stays in order.
     #[inline]
     pub(super) fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
         let is_committing = !self.committing.is_empty() && self.committing.contains(&link.number);
         let (id, commit) = match traffic {
             _ if self.is_from_wire => return self.caught_up().traffic(at, link, traffic),
-            Traffic::Asked(id, body @ Request::OffsetCommit(_)) => (id, Commit::Asked(body.clone().into())),
+            Traffic::Requested(id, body @ Request::OffsetCommit(_)) => (id, Commit::Requested(body.clone().into())),
             Traffic::Received(id) if is_committing => (id, Commit::Received),
-            Traffic::Answered(id, body @ Response::OffsetCommit(_)) => (id, Commit::Answered(body.clone().into())),
+            Traffic::Responded(id, body @ Response::OffsetCommit(_)) => (id, Commit::Responded(body.clone().into())),
             Traffic::Returned(id, body @ Response::OffsetCommit(_)) => (id, Commit::Returned(body.clone().into())),
             _ => {
-                if is_committing || !self.unseen.is_empty() && !traffic.is_routine() {
+                if is_committing || !self.pending.is_empty() && !traffic.is_routine() {
                     self.catch_up();
                 }
                 return self.observer.traffic(at, link, traffic);
             }
         };
         self.committing.insert(link.number);
-        self.add(Seen::Commit(at, link, id, commit));
+        self.add(ObserverCall::Commit(at, link, id, commit));
     }
 
-    /// The observer, once it has seen everything so far.
+    /// Flushes the buffer, and returns the observer.
     pub(super) fn caught_up(&mut self) -> &mut dyn Observer {
         self.catch_up();
         self.observer
     }
 
-    /// See [`Observer::memory`]. It can end the trial, so it must not depend on how far the observer lags.
+    /// See [`Observer::memory`]. The result can end the trial, so it must not depend on how much is buffered.
     pub(super) fn memory(&mut self) -> Option<u64> {
         self.caught_up().memory()
     }
 
-    /// Shows the observer what is left.
+    /// Flushes the remaining events to the observer.
     pub(super) fn finish(mut self) {
         self.catch_up();
     }
 
     #[inline(always)]
-    fn add(&mut self, seen: Seen) {
-        self.unseen.push(seen);
-        if self.unseen.len() >= self.batch_size {
+    fn add(&mut self, call: ObserverCall) {
+        self.pending.push(call);
+        if self.pending.len() >= self.batch_size {
             self.catch_up();
         }
     }
 
     #[inline(never)]
     fn catch_up(&mut self) {
-        if self.unseen.len() + self.entries.len() >= self.batch_size {
+        if self.pending.len() + self.entries.len() >= self.batch_size {
             self.full_batches += 1;
             if self.full_batches.is_multiple_of(BATCHES_PER_SIZE) {
                 self.batch_size = MAX_BATCH_SIZE.min(2 * self.batch_size);
             }
         }
         let (observer, mut entries) = (&mut *self.observer, self.entries.iter());
-        for seen in &self.unseen {
-            match *seen {
-                Seen::Fact(at, node, ref event) => observer.fact(at, node, event),
-                Seen::Entries(count) => entries.by_ref().take(count).for_each(|entry| observer.entry(entry)),
-                Seen::Commit(at, link, id, ref commit) => observer.traffic(at, link, commit.traffic(id)),
-                Seen::NotDurable(at, node, partition, ref offsets) => {
+        for call in &self.pending {
+            match *call {
+                ObserverCall::Event(at, node, ref event) => observer.event(at, node, event),
+                ObserverCall::Entries(count) => entries.by_ref().take(count).for_each(|entry| observer.entry(entry)),
+                ObserverCall::Commit(at, link, id, ref commit) => observer.traffic(at, link, commit.traffic(id)),
+                ObserverCall::NotDurable(at, node, partition, ref offsets) => {
                     observer.not_durable(at, node, partition, offsets.clone())
                 }
-                Seen::Neglected(at, node, client, how) => observer.neglected(at, node, client, how),
-                Seen::Overdue(uid, due) => observer.overdue(uid, due),
-                Seen::Stored(at, node, bytes, segments) => observer.stored(at, node, bytes, segments),
-                Seen::Congested(at, node, until) => observer.node_congested(at, node, until),
+                ObserverCall::ResponseAnomaly(at, node, client, how) => {
+                    observer.response_anomaly(at, node, client, how)
+                }
+                ObserverCall::Overdue(uid, due) => observer.overdue(uid, due),
+                ObserverCall::Stored(at, node, bytes, segments) => observer.stored(at, node, bytes, segments),
+                ObserverCall::Congested(at, node, until) => observer.node_congested(at, node, until),
             }
         }
-        self.unseen.clear();
+        self.pending.clear();
         self.entries.clear();
         self.committing.clear();
     }
@@ -201,19 +204,19 @@ mod tests {
 
     use super::*;
 
-    /// Notes the connection and the kind of all traffic.
+    /// Records the connection and the kind of all traffic.
     struct Kinds(Vec<(usize, &'static str)>);
 
     impl Observer for Kinds {
-        fn fact(&mut self, _: At, _: NodeId, _: &Event) {}
+        fn event(&mut self, _: At, _: NodeId, _: &Event) {}
 
         fn entry(&mut self, _: &Entry) {}
 
         fn traffic(&mut self, _: At, link: Link, traffic: Traffic<'_>) {
             let kind = match traffic {
-                Traffic::Asked(..) => "asked",
+                Traffic::Requested(..) => "asked",
                 Traffic::Received(_) => "received",
-                Traffic::Answered(..) => "answered",
+                Traffic::Responded(..) => "answered",
                 Traffic::Returned(..) => "returned",
                 _ => "ended",
             };
@@ -232,12 +235,12 @@ mod tests {
             is_classic_only: false,
         });
         let (id, response) = (RequestId(1), request.error_response(ErrorCode::NotCoordinator));
-        let mut seen = Kinds(Vec::new());
-        let mut backlog = Backlog::new(&mut seen, false);
+        let mut call = Kinds(Vec::new());
+        let mut backlog = Backlog::new(&mut call, false);
         for (number, traffic) in [
-            (0, Traffic::Asked(id, &request)),
+            (0, Traffic::Requested(id, &request)),
             (0, Traffic::Received(id)),
-            (0, Traffic::Answered(id, &response)),
+            (0, Traffic::Responded(id, &response)),
             (0, Traffic::Returned(id, &response)),
             (1, Traffic::Received(id)),
             (0, Traffic::Abandoned),
@@ -246,6 +249,6 @@ mod tests {
             backlog.traffic(At::default(), Link { number, client, server }, traffic);
         }
         let of_commit = ["asked", "received", "answered", "returned", "ended"].map(|kind| (0, kind));
-        assert_eq!(seen.0, [&[(1, "received")], &of_commit[..]].concat());
+        assert_eq!(call.0, [&[(1, "received")], &of_commit[..]].concat());
     }
 }

@@ -1,4 +1,4 @@
-//! What the nodes have stated about the cluster, as far as faults need it to find their targets.
+//! The cluster metadata that the nodes have reported, as far as faults need it to find their targets.
 
 use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
 use broker_core::trace::{self, Event, QuorumRole};
@@ -20,19 +20,19 @@ pub struct PartitionState {
 #[derive(Default)]
 pub(super) struct Cluster {
     topics: SortedMap<TopicName, TopicId>,
-    /// The names of all topics that there ever were.
+    /// The names of all topics, including deleted ones.
     names: IndexedMap<TopicId, TopicName>,
     deleted: SortedSet<TopicId>,
     partitions: IndexedMap<TopicPartition, Partition>,
     brokers: SortedMap<NodeId, Broker>,
-    /// The newest state of each partition in which it was being reassigned.
+    /// Each partition's latest state in which it was being reassigned.
     reassigning: SortedMap<TopicPartition, trace::PartitionReassigning>,
     controller: Option<(LeaderEpoch, NodeId)>,
-    /// Whose each member id of a group is.
+    /// The node of each group member, keyed by member id.
     members: SortedMap<MemberId, NodeId>,
-    /// The end of the metadata that any node has applied.
+    /// The highest metadata offset that any node has applied.
     applied: Offset,
-    /// The nodes that have lost their metadata log, with how far it must reach again.
+    /// The nodes that have lost their metadata log, each with the offset that it must catch up to.
     catching_up: SortedMap<NodeId, Offset>,
     /// How often the authorizer has refused each user.
     refusals: SortedMap<String, u64>,
@@ -47,7 +47,7 @@ struct Partition {
 
 struct Broker {
     offset: Offset,
-    /// Whether the controller knows its present run, and lets it lead.
+    /// Whether the controller knows the broker's current incarnation, and lets it lead.
     is_in_service: bool,
     is_registered: bool,
 }
@@ -57,7 +57,7 @@ impl Cluster {
         self.brokers.get(&broker).is_none_or(|broker| !broker.is_in_service)
     }
 
-    /// Every partition, by the name of its topic.
+    /// The state of every partition, ordered by topic name.
     pub(super) fn states(&self) -> impl Iterator<Item = PartitionState> {
         self.topics.iter().flat_map(|(name, id)| {
             self.partitions_of(*id).map(|id| {
@@ -73,10 +73,10 @@ impl Cluster {
         })
     }
 
-    /// Takes note of a fact.
+    /// Updates the state from an event that `node` reported.
     pub(super) fn observe(&mut self, node: NodeId, event: &Event) {
         match event {
-            // A node that starts states all of it again.
+            // A restarted node replays all metadata, so ignore topics that are known to be deleted.
             Event::TopicCreated(trace::TopicCreated { name, topic, .. }) if !self.deleted.contains(topic) => {
                 self.topics.insert(name.clone(), *topic);
                 self.names.insert(*topic, name.clone());
@@ -85,46 +85,46 @@ impl Cluster {
                 self.topics.retain(|_, id| id != topic);
                 self.partitions.retain(|partition, _| partition.topic != *topic);
             }
-            Event::PartitionChanged(fact) if !self.deleted.contains(&fact.partition.topic) => {
-                let known = self.partitions.get(&fact.partition);
-                if known.is_none_or(|known| known.offset < fact.offset) {
+            Event::PartitionChanged(event) if !self.deleted.contains(&event.partition.topic) => {
+                let known = self.partitions.get(&event.partition);
+                if known.is_none_or(|known| known.offset < event.offset) {
                     let state = Partition {
-                        offset: fact.offset,
-                        leader: fact.leader,
-                        replicas: fact.replicas.clone(),
-                        isr: fact.isr.clone(),
+                        offset: event.offset,
+                        leader: event.leader,
+                        replicas: event.replicas.clone(),
+                        isr: event.isr.clone(),
                     };
-                    self.partitions.insert(fact.partition, state);
+                    self.partitions.insert(event.partition, state);
                 }
             }
-            Event::BrokerChanged(fact) => {
-                let known = self.brokers.get(&fact.broker);
-                if known.is_none_or(|known| known.offset < fact.offset) {
+            Event::BrokerChanged(event) => {
+                let known = self.brokers.get(&event.broker);
+                if known.is_none_or(|known| known.offset < event.offset) {
                     let broker = Broker {
-                        offset: fact.offset,
-                        is_in_service: !fact.fenced,
+                        offset: event.offset,
+                        is_in_service: !event.fenced,
                         is_registered: true,
                     };
-                    self.brokers.insert(fact.broker, broker);
+                    self.brokers.insert(event.broker, broker);
                 }
             }
-            Event::BrokerUnregistered(fact) => {
-                if let Some(known) = self.brokers.get_mut(&fact.broker)
-                    && known.offset < fact.offset
+            Event::BrokerUnregistered(event) => {
+                if let Some(known) = self.brokers.get_mut(&event.broker)
+                    && known.offset < event.offset
                 {
-                    (known.offset, known.is_in_service, known.is_registered) = (fact.offset, false, false);
+                    (known.offset, known.is_in_service, known.is_registered) = (event.offset, false, false);
                 }
             }
-            Event::PartitionReassigning(fact) => {
-                let known = self.reassigning.get(&fact.partition);
-                if known.is_none_or(|known| known.offset < fact.offset) {
-                    self.reassigning.insert(fact.partition, fact.clone());
+            Event::PartitionReassigning(event) => {
+                let known = self.reassigning.get(&event.partition);
+                if known.is_none_or(|known| known.offset < event.offset) {
+                    self.reassigning.insert(event.partition, event.clone());
                 }
             }
-            Event::AccessDecided(fact) if fact.is_refusal() => self.count_refusal(fact.user.clone()),
-            Event::MetadataApplied(fact) => {
-                self.applied = self.applied.max(fact.end);
-                self.catching_up.retain(|id, end| *id != node || fact.end < *end);
+            Event::AccessDecided(event) if event.is_refusal() => self.count_refusal(event.user.clone()),
+            Event::MetadataApplied(event) => {
+                self.applied = self.applied.max(event.end);
+                self.catching_up.retain(|id, end| *id != node || event.end < *end);
             }
             Event::QuorumRoleChanged(trace::QuorumRoleChanged {
                 role: QuorumRole::Leader,
@@ -142,7 +142,7 @@ impl Cluster {
         }
     }
 
-    /// A process of a node begins: what the controller knows is of the last one.
+    /// Marks a starting broker as out of service, because the controller only knows its previous process.
     pub(super) fn node_starts(&mut self, node: NodeId) {
         if let Some(broker) = self.brokers.get_mut(&node) {
             broker.is_in_service = false;
@@ -170,28 +170,28 @@ impl Cluster {
         self.catching_up.contains_key(&node)
     }
 
-    /// The node of a member of a group, if it has said who it is.
+    /// The node of a group member, once the member has reported an assignment.
     pub(super) fn member(&self, member: &MemberId) -> Option<NodeId> {
         self.members.get(member).copied()
     }
 
-    /// The topic that has this name now.
+    /// The id of the topic that currently has this name.
     pub(super) fn topic(&self, name: &str) -> Option<TopicId> {
         self.topics.get(&TopicName::from(name)).copied()
     }
 
-    /// The names of all topics, with the internal ones.
+    /// The names of all topics, including the internal ones.
     pub(super) fn topic_names(&self) -> impl Iterator<Item = &str> {
         self.topics.keys().map(|name| &*name.0)
     }
 
-    /// The partitions of a topic that are known.
+    /// The known partitions of a topic.
     pub(super) fn partitions_of(&self, topic: TopicId) -> impl Iterator<Item = TopicPartition> {
         let all = self.partitions.keys().copied();
         all.filter(move |partition| partition.topic == topic)
     }
 
-    /// The name and the partition count of a topic, if it exists and another one had that name before.
+    /// The name and the partition count of a topic, if it exists and replaces a deleted topic of the same name.
     pub(super) fn recreated(&self, topic: TopicId) -> Option<(TopicName, usize)> {
         let name = self.name(topic).filter(|_| !self.deleted.contains(&topic))?;
         let was_deleted = self.deleted.iter().any(|old| self.name(*old) == Some(name));
@@ -208,7 +208,7 @@ impl Cluster {
         self.partition(topic, partition)?.leader
     }
 
-    /// The replicas of a partition without its leader, by number.
+    /// The replicas of a partition other than its leader, sorted by id.
     pub(super) fn followers(&self, topic: &str, partition: i32) -> Vec<NodeId> {
         let Some(partition) = self.partition(topic, partition) else {
             return Vec::new();
@@ -238,8 +238,8 @@ impl Cluster {
     }
 
     fn reassignment(&self, id: TopicPartition) -> Option<&Reassignment> {
-        let fact = self.reassigning.get(&id)?;
-        (fact.offset == self.partitions.get(&id)?.offset).then_some(&fact.reassignment)
+        let event = self.reassigning.get(&id)?;
+        (event.offset == self.partitions.get(&id)?.offset).then_some(&event.reassignment)
     }
 
     /// The partitions that are being reassigned.
@@ -248,7 +248,7 @@ impl Cluster {
         moved.filter(|id| self.reassignment(*id).is_some()).collect()
     }
 
-    /// The replicas of a partition, without those that a move is adding.
+    /// The replicas of a partition, without those that a reassignment is adding.
     pub(super) fn replicas(&self, id: TopicPartition) -> Option<Vec<NodeId>> {
         let mut replicas = self.partitions.get(&id)?.replicas.clone();
         replicas.retain(|replica| {
@@ -258,7 +258,7 @@ impl Cluster {
         Some(replicas)
     }
 
-    /// The replicas of every partition, without those that a move is removing.
+    /// The replicas of every partition, without those that a reassignment is removing.
     pub(super) fn assignments(&self) -> Vec<Assignment> {
         let assignment = |(id, state): (&TopicPartition, &Partition)| {
             let removing = self.reassignment(*id).map_or(&[][..], |moving| &moving.removing);
@@ -272,12 +272,12 @@ impl Cluster {
         self.partitions.iter().filter_map(assignment).collect()
     }
 
-    /// The active controller, if there ever was one.
+    /// The most recent active controller, if any.
     pub(super) fn controller(&self) -> Option<NodeId> {
         self.controller.map(|(_, node)| node)
     }
 
-    /// The partition of the topic that has this name now.
+    /// The id of a partition of the topic that currently has this name.
     pub(super) fn partition_id(&self, topic: &str, partition: i32) -> Option<TopicPartition> {
         let topic = self.topic(topic)?;
         Some(TopicPartition::new(topic, partition))

@@ -9,53 +9,53 @@ use broker_core::sorted::SortedMap;
 use super::network::Connection;
 use super::usage::Usage;
 
-/// More threads than these make no difference.
-const MOST_THREADS: u32 = 1_024;
+/// The cap on the size of a thread pool. More threads make no difference.
+const MAX_THREADS: u32 = 1_024;
 
-/// What a server with several cores works on.
+/// The cores and thread pools of a multi-core server.
 ///
-/// Of the requests of one connection it takes one after the other: the next one once the answer has left (Kafka's
-/// `SocketServer` mutes the channel meanwhile). A request that nobody answers is over when the CPU has done with it. A network
-/// thread reads a request, and then an I/O thread carries it out. Answers of others have threads of their own (Kafka's
-/// `ReplicaFetcherThread`), and need a core alone. All times in nanoseconds.
+/// The requests of one connection are handled one at a time: the next starts once the previous response has left
+/// (Kafka's `SocketServer` mutes the channel meanwhile). A request without a response ends when the CPU has processed
+/// it. A network thread reads a request, and then an I/O thread handles it. Responses from other nodes have dedicated
+/// threads (Kafka's `ReplicaFetcherThread`), and only need a core. All times are in nanoseconds.
 pub(super) struct Cores {
-    /// Until when each core but one is busy; the node itself has the one that is free first.
+    /// When each core becomes free, except for the earliest one, which is the node's own `busy_until`.
     others: Vec<u64>,
-    /// Until when each thread reads and writes. A connection belongs to one of them (Kafka `Processor`).
+    /// When each network thread becomes free. Each connection belongs to one of them (Kafka `Processor`).
     network_threads: Vec<u64>,
-    /// Until when each thread carries out a request (Kafka `KafkaRequestHandler`).
+    /// When each I/O thread becomes free (Kafka `KafkaRequestHandler`).
     io_threads: Vec<u64>,
-    /// The CPU time for carrying out a request; the rest of its CPU time is for reading it.
+    /// The CPU time that an I/O thread spends on a request. The rest of a request's cost is for reading it.
     per_request: u64,
-    /// The connections that have sent requests.
+    /// The request queue of each connection that has sent requests.
     in_progress: SortedMap<ConnectionId, Queue>,
 }
 
 /// When a core may take an input.
 pub(super) enum Admission {
-    /// As soon as one is free.
+    /// As soon as a core is free.
     Now(Input),
-    /// From this time on, for so much CPU time.
+    /// At the given time, with the given CPU cost.
     At(u64, Input, u64),
-    /// Once the requests before it are over.
+    /// Once the connection's earlier requests have completed.
     Later,
 }
 
 /// The requests of a connection.
 #[derive(Default)]
 struct Queue {
-    /// When the answer to the latest one has left; none while a request is in progress or called.
-    over_at: Option<u64>,
-    /// The next one, which is on its way to a thread.
-    called: Option<RequestId>,
-    /// Those behind it, with their CPU times.
+    /// When the latest response has been sent. `None` while a request is in progress or scheduled.
+    done_at: Option<u64>,
+    /// The next request, which is already scheduled for a thread.
+    scheduled: Option<RequestId>,
+    /// The requests queued behind the current one, with their CPU costs.
     waiting: VecDeque<(Input, u64)>,
 }
 
 impl Cores {
-    /// `per_request` is the CPU time of a request without its bytes.
+    /// `per_request` is the CPU cost of a request, excluding the cost of its bytes.
     pub(super) fn new(count: u32, config: &BrokerConfig, per_request: u64) -> Cores {
-        let threads = |count: u32| vec![0; count.clamp(1, MOST_THREADS) as usize];
+        let threads = |count: u32| vec![0; count.clamp(1, MAX_THREADS) as usize];
         Cores {
             others: vec![0; count as usize - 1],
             network_threads: threads(config.num_network_threads),
@@ -65,17 +65,16 @@ impl Cores {
         }
     }
 
-    /// How many there are.
     pub(super) fn count(&self) -> u64 {
         self.others.len() as u64 + 1
     }
 
-    /// How many threads read requests, and how many carry them out.
+    /// The number of network threads, and of I/O threads.
     pub(super) fn threads(&self) -> [u64; 2] {
         [&self.network_threads, &self.io_threads].map(|threads| threads.len() as u64)
     }
 
-    /// The process has ended.
+    /// Resets all cores, threads and queues when the process ends.
     pub(super) fn clear(&mut self, now: u64) {
         for free_at in [&mut self.others, &mut self.network_threads, &mut self.io_threads] {
             free_at.fill(now);
@@ -83,7 +82,7 @@ impl Cores {
         self.in_progress = SortedMap::new();
     }
 
-    /// An input has come: when may a core take it? `busy_until` is that of the node.
+    /// Decides when a core may take a new input. `busy_until` is the time at which the node's first core becomes free.
     pub(super) fn admit(
         &mut self,
         now: u64,
@@ -102,13 +101,13 @@ impl Cores {
         };
         let is_first = !self.in_progress.contains_key(&connection);
         let queue = self.in_progress.entry(connection).or_default();
-        let is_called = queue.called.take_if(|called| *called == id).is_some();
-        if !is_first && !is_called {
-            match queue.over_at.take() {
-                Some(over_at) if over_at <= now => {}
-                Some(over_at) => {
-                    queue.called = Some(id);
-                    return Admission::At(over_at, input, cost);
+        let is_scheduled = queue.scheduled.take_if(|scheduled| *scheduled == id).is_some();
+        if !is_first && !is_scheduled {
+            match queue.done_at.take() {
+                Some(done_at) if done_at <= now => {}
+                Some(done_at) => {
+                    queue.scheduled = Some(id);
+                    return Admission::At(done_at, input, cost);
                 }
                 None => {
                     queue.waiting.push_back((input, cost));
@@ -128,30 +127,32 @@ impl Cores {
             return Admission::Now(input);
         }
         if let Some(queue) = self.in_progress.get_mut(&connection) {
-            queue.called = Some(id);
+            queue.scheduled = Some(id);
         }
         Admission::At(at, input, cost)
     }
 
-    /// A network thread reads a request for `time`, once it and a core are free. Returns when it has done so.
+    /// Reads a request on its network thread, which takes `time` once that thread and a core are free. Returns the end
+    /// time.
     fn read(&mut self, now: u64, connection: ConnectionId, time: u64, busy_until: &mut u64) -> u64 {
         let (ConnectionId::Inbound(number) | ConnectionId::Outbound(number)) = connection;
         let begin = now.max(*busy_until);
-        // The core serves other threads while this one works off its queue.
+        // The core is only busy for `time`: it serves other threads while this one works through its queue.
         *busy_until = begin + time;
-        self.take_turns(busy_until);
+        self.swap_earliest(busy_until);
         self.queue_on_network_thread(number, begin, time)
     }
 
-    /// A network thread writes a response that is `ready` then, on another core than the one that builds it. Returns when it
-    /// has done so.
+    /// Writes a response on its network thread, using a different core from the one that builds it. The response is
+    /// complete at `ready`. Returns the end time.
     pub(super) fn write(&mut self, now: u64, connection: Connection, time: u64, ready: u64, usage: &mut Usage) -> u64 {
         usage.cpu += time;
         usage.network_threads += time;
         if let Some(core) = self.others.iter_mut().min() {
             *core = now.max(*core) + time;
         }
-        // Queued from now on, so that a response that waits for the page cache holds up no other connection.
+        // Queue the write from `now`, not `ready`, so that a response that waits for the page cache delays no other
+        // connection.
         self.queue_on_network_thread(connection.into(), now, time)
             .max(ready + time)
     }
@@ -163,7 +164,7 @@ impl Cores {
         *thread
     }
 
-    /// An I/O thread has a request from `now` until `end`. Returns how long.
+    /// Occupies an I/O thread from `now` until `end`, and returns that duration.
     pub(super) fn end_request(&mut self, now: u64, end: u64) -> u64 {
         if let Some(free) = self.io_threads.iter_mut().min() {
             *free = end.max(*free);
@@ -171,19 +172,19 @@ impl Cores {
         end.saturating_sub(now)
     }
 
-    /// The request in progress of a connection is over at `time`. The next one then, with its CPU time.
+    /// Completes a connection's current request at `time`. Returns the next queued request, with its CPU cost.
     pub(super) fn finish(&mut self, connection: ConnectionId, time: u64) -> Option<(Input, u64)> {
         let queue = self.in_progress.get_mut(&connection)?;
         let next = queue.waiting.pop_front();
         match &next {
-            Some((Input::Request { reply_to, .. }, _)) => queue.called = Some(reply_to.id),
-            _ => queue.over_at = Some(time),
+            Some((Input::Request { reply_to, .. }, _)) => queue.scheduled = Some(reply_to.id),
+            _ => queue.done_at = Some(time),
         }
         next
     }
 
-    /// A core is busy until then: the one that is free first takes its place.
-    pub(super) fn take_turns(&mut self, busy_until: &mut u64) {
+    /// Swaps `busy_until` with the core that becomes free first, so that it stays the earliest.
+    pub(super) fn swap_earliest(&mut self, busy_until: &mut u64) {
         if let Some(first) = self.others.iter_mut().min()
             && *first < *busy_until
         {
@@ -191,7 +192,7 @@ impl Cores {
         }
     }
 
-    /// No core goes on for `time`.
+    /// Stalls the other cores for `time`.
     pub(super) fn stall(&mut self, now: u64, time: u64) {
         for core in &mut self.others {
             *core = now.max(*core) + time;

@@ -11,11 +11,12 @@ pub(super) struct Deployment<'a> {
     pub workers: &'a WorkerGroup,
     pub spec: &'a Autoscale,
     pub scaler: Scaler,
-    /// One for each worker, in the order of their numbers.
+    /// The slot of each worker, in the order of their numbers.
     pub slots: Vec<Slot>,
 }
 
-/// A worker's old pod may still be stopping while its next one starts. The new process then waits for the old one.
+/// The state of one worker. Its old pod may still be stopping while its next one starts, and the new process then
+/// waits.
 #[derive(Clone)]
 pub(super) struct Slot {
     pub program: usize,
@@ -25,7 +26,7 @@ pub(super) struct Slot {
 }
 
 impl Deployment<'_> {
-    /// Those that are wanted, and those that are still stopping.
+    /// The number of pods: the desired replicas, plus those that are still stopping.
     pub fn pods(&self) -> u32 {
         let stopping = self.slots.iter().filter(|slot| slot.killed_at.is_some());
         self.scaler.replicas() + stopping.count() as u32

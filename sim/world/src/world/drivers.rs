@@ -1,25 +1,25 @@
-//! Which of Trial's own clients ([`crate::program::driver`]) are ready to take a step.
+//! Tracks which drivers of built-in clients ([`crate::program::driver`]) are ready to be stepped.
 
 use std::collections::VecDeque;
 
 use sim_events::history::SimTime;
 
-use crate::program::driver::{Pause, Step};
+use crate::program::driver::{Driver, WaitFor};
 
-/// The drivers of all clients that have one, and which of them have a reason for a step.
+/// The drivers of all built-in clients, and the queue of those that are ready.
 pub(super) struct Drivers {
-    /// By the places of their programs in the cast.
-    running: Vec<Option<Running>>,
+    /// Indexed by program.
+    running: Vec<Option<DriverState>>,
     ready: VecDeque<usize>,
 }
 
-pub(super) struct Running {
-    pub(super) driver: Box<dyn Step>,
-    pub(super) pause: Pause,
-    /// Whether it has a reason for a step.
+pub(super) struct DriverState {
+    pub(super) driver: Box<dyn Driver>,
+    pub(super) pause: WaitFor,
+    /// Whether the driver has been woken, and not stepped yet.
     pub(super) is_due: bool,
-    /// It takes no steps: the process is paused, or its program is stuck.
-    is_still: bool,
+    /// Whether the driver is suspended, because its process is paused or its program is stuck.
+    is_suspended: bool,
 }
 
 impl Drivers {
@@ -30,55 +30,58 @@ impl Drivers {
         }
     }
 
-    /// A program begins a new run. Its first step comes as soon as the event is handled.
-    pub(super) fn start(&mut self, program: usize, driver: Box<dyn Step>) {
-        self.running[program] = Some(Running {
+    /// Installs the driver of a new incarnation. Its first step follows as soon as the current event is handled.
+    pub(super) fn start(&mut self, program: usize, driver: Box<dyn Driver>) {
+        self.running[program] = Some(DriverState {
             driver,
-            pause: Pause::END,
+            pause: WaitFor::END,
             is_due: false,
-            is_still: false,
+            is_suspended: false,
         });
         self.make_due(program);
     }
 
-    /// The run of a program ends where it stands.
+    /// Drops a program's driver without any cleanup.
     pub(super) fn kill(&mut self, program: usize) {
         self.running[program] = None;
     }
 
-    /// A program takes no steps until [`Drivers::resume`].
+    /// Suspends a program's driver until [`Drivers::resume`].
     pub(super) fn pause(&mut self, program: usize) {
         if let Some(running) = &mut self.running[program] {
-            running.is_still = true;
+            running.is_suspended = true;
         }
     }
 
-    /// It goes on.
+    /// Resumes a suspended driver, and queues it if it was woken meanwhile.
     pub(super) fn resume(&mut self, program: usize) {
         if let Some(running) = &mut self.running[program] {
-            running.is_still = false;
+            running.is_suspended = false;
             if running.is_due {
                 self.ready.push_back(program);
             }
         }
     }
 
-    /// A client's machine has something for its program.
-    pub(super) fn news(&mut self, program: usize) {
-        if self.running[program].as_ref().is_some_and(|running| running.pause.news) {
+    /// Wakes a program's driver if it is waiting for an event from its client.
+    pub(super) fn notify(&mut self, program: usize) {
+        if self.running[program]
+            .as_ref()
+            .is_some_and(|running| running.pause.on_event)
+        {
             self.make_due(program);
         }
     }
 
-    /// What concerns all programs has happened.
-    pub(super) fn news_for_all(&mut self) {
+    /// Wakes all drivers that are waiting for an event.
+    pub(super) fn notify_all(&mut self) {
         for program in 0..self.running.len() {
-            self.news(program);
+            self.notify(program);
         }
     }
 
-    /// The time has come for which a program waits; false if it does not wait for it any more.
-    pub(super) fn ring(&mut self, program: usize, now: SimTime) -> bool {
+    /// Fires a driver's timer. Returns false if the driver is no longer waiting for this time.
+    pub(super) fn fire_timer(&mut self, program: usize, now: SimTime) -> bool {
         let Some(running) = &mut self.running[program] else {
             return false;
         };
@@ -90,29 +93,29 @@ impl Drivers {
         true
     }
 
-    /// A program takes a step, whatever it waits for.
+    /// Wakes a driver, whatever it is waiting for.
     pub(super) fn make_due(&mut self, program: usize) {
         if let Some(running) = &mut self.running[program]
             && !running.is_due
         {
             running.is_due = true;
-            if !running.is_still {
+            if !running.is_suspended {
                 self.ready.push_back(program);
             }
         }
     }
 
-    /// Whether some program may have a step to take.
+    /// Whether any driver may be ready.
     #[inline]
     pub(super) fn has_ready(&self) -> bool {
         !self.ready.is_empty()
     }
 
-    /// The next program that is to take a step.
+    /// The next driver to step, with its program's index.
     #[inline]
-    pub(super) fn next(&mut self) -> Option<(usize, &mut Running)> {
+    pub(super) fn next(&mut self) -> Option<(usize, &mut DriverState)> {
         while let Some(program) = self.ready.pop_front() {
-            let is_ready = |running: &Running| running.is_due && !running.is_still;
+            let is_ready = |running: &DriverState| running.is_due && !running.is_suspended;
             if self.running[program].as_ref().is_some_and(is_ready) {
                 return Some((program, self.running[program].as_mut()?));
             }
@@ -124,19 +127,19 @@ impl Drivers {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::program::station::Station;
+    use crate::program::shared_state::SharedState;
 
-    /// Waits for a time or for news, whatever it is given.
-    struct Waits(Pause);
+    /// A driver that always returns the given wait condition.
+    struct Waits(WaitFor);
 
-    impl Step for Waits {
-        fn step(&mut self, _: &mut Station) -> Pause {
+    impl Driver for Waits {
+        fn step(&mut self, _: &mut SharedState) -> WaitFor {
             self.0
         }
     }
 
-    /// One driver that has taken its first step, and waits for this.
-    fn one(pause: Pause) -> Drivers {
+    /// Creates one driver that has taken its first step, and is waiting for `pause`.
+    fn one(pause: WaitFor) -> Drivers {
         let mut drivers = Drivers::new(2);
         drivers.start(1, Box::new(Waits(pause)));
         let (program, running) = drivers.next().expect("it takes a first step");
@@ -150,50 +153,55 @@ mod tests {
     #[test]
     fn a_driver_is_ready_once_for_what_it_waits_for() {
         let later = SimTime(5);
-        let news = Pause::for_news();
-        let both = Pause {
+        let notify = WaitFor::event();
+        let both = WaitFor {
             until: Some(later),
-            news: true,
+            on_event: true,
         };
-        // What it waits for, what happens, and whether it takes a step then.
+        // Each row has the wait condition, what happens, and whether the driver is then ready.
         type Act = fn(&mut Drivers);
-        let rows: [(&str, Pause, Act, bool); 9] = [
+        let rows: [(&str, WaitFor, Act, bool); 9] = [
             (
                 "its time",
-                Pause::until(later),
-                |drivers| assert!(drivers.ring(1, SimTime(5))),
+                WaitFor::until(later),
+                |drivers| assert!(drivers.fire_timer(1, SimTime(5))),
                 true,
             ),
             (
                 "another time",
-                Pause::until(later),
-                |drivers| assert!(!drivers.ring(1, SimTime(4))),
+                WaitFor::until(later),
+                |drivers| assert!(!drivers.fire_timer(1, SimTime(4))),
                 false,
             ),
             (
                 "news, but it waits for a time",
-                Pause::until(later),
-                |drivers| drivers.news(1),
+                WaitFor::until(later),
+                |drivers| drivers.notify(1),
                 false,
             ),
-            ("news", news, |drivers| drivers.news(1), true),
-            ("news for all", both, Drivers::news_for_all, true),
-            ("news of another", news, |drivers| drivers.news(0), false),
-            ("news, but it has ended", Pause::END, |drivers| drivers.news(1), false),
+            ("news", notify, |drivers| drivers.notify(1), true),
+            ("news for all", both, Drivers::notify_all, true),
+            ("news of another", notify, |drivers| drivers.notify(0), false),
+            (
+                "news, but it has ended",
+                WaitFor::END,
+                |drivers| drivers.notify(1),
+                false,
+            ),
             (
                 "news, but it is still",
-                news,
+                notify,
                 |drivers| {
                     drivers.pause(1);
-                    drivers.news(1);
+                    drivers.notify(1);
                 },
                 false,
             ),
             (
                 "news, but it was killed",
-                news,
+                notify,
                 |drivers| {
-                    drivers.news(1);
+                    drivers.notify(1);
                     drivers.kill(1);
                 },
                 false,
@@ -206,7 +214,7 @@ mod tests {
         }
     }
 
-    /// It is ready once, or not at all.
+    /// Asserts that the driver is queued exactly once if `is_ready`, and otherwise not at all.
     fn check_ready(drivers: &mut Drivers, is_ready: bool, name: &str) {
         let next = drivers.next().map(|(_, running)| running.is_due = false);
         assert_eq!(next.is_some(), is_ready, "{name}");
@@ -215,9 +223,9 @@ mod tests {
 
     #[test]
     fn what_happens_while_it_is_still_is_not_lost() {
-        let mut drivers = one(Pause::until(SimTime(5)));
+        let mut drivers = one(WaitFor::until(SimTime(5)));
         drivers.pause(1);
-        assert!(drivers.ring(1, SimTime(5)));
+        assert!(drivers.fire_timer(1, SimTime(5)));
         assert!(drivers.next().is_none());
         drivers.resume(1);
         assert!(drivers.next().is_some());

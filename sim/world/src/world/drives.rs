@@ -7,50 +7,50 @@ use broker_core::types::TopicPartition;
 use super::disk::partition_of;
 use super::write_back::WriteBack;
 
-/// All disks of a node. What is on them is in [`super::disk::Disk`]. Times in nanoseconds.
+/// The timing of all disks of a node, in nanoseconds. Their contents are in [`super::disk::Disk`].
 pub(super) struct Drives {
     drives: Vec<Drive>,
-    /// On which one the files of a partition lie.
-    places: SortedMap<TopicPartition, usize>,
+    /// The index of the disk that holds each partition's files.
+    placement: SortedMap<TopicPartition, usize>,
 }
 
 #[derive(Default)]
 struct Drive {
-    /// When it has done everything so far.
-    free: u64,
-    /// Until when reads keep it from writing.
+    /// When the disk finishes all the work queued so far.
+    free_at: u64,
+    /// Until when reads block the disk's writes.
     reading_until: u64,
-    /// What the page cache has for it, if writes do not wait for it.
+    /// The page cache's dirty data for this disk. `None` if writes go straight to the disk.
     write_back: Option<WriteBack>,
 }
 
-/// The time of an operation.
+/// The duration of a disk operation.
 #[derive(Clone, Copy, Default)]
 pub(super) struct DiskTime {
-    /// One operation after the other.
-    pub(super) in_turn: u64,
-    /// While others go on.
-    pub(super) beside: u64,
+    /// The part during which the disk does nothing else.
+    pub(super) serial: u64,
+    /// The part that overlaps with other operations.
+    pub(super) parallel: u64,
 }
 
 impl DiskTime {
-    pub(super) fn in_turn(in_turn: u64) -> DiskTime {
-        DiskTime { in_turn, beside: 0 }
+    pub(super) fn serial(serial: u64) -> DiskTime {
+        DiskTime { serial, parallel: 0 }
     }
 }
 
 impl Drives {
-    /// `count` disks. With a `dirty_limit` the page cache takes what is written until they are together so far behind, in
-    /// nanoseconds of one disk's work.
+    /// Creates `count` disks. With a `dirty_limit`, the page cache absorbs writes until the disks' combined backlog
+    /// reaches that many nanoseconds of one disk's work.
     pub(super) fn new(count: u32, dirty_limit: Option<u64>) -> Drives {
         let drive = |_| Drive {
-            free: 0,
+            free_at: 0,
             reading_until: 0,
             write_back: dirty_limit.map(|limit| WriteBack::new(limit / u64::from(count))),
         };
         Drives {
             drives: (0..count).map(drive).collect(),
-            places: SortedMap::new(),
+            placement: SortedMap::new(),
         }
     }
 
@@ -58,24 +58,24 @@ impl Drives {
         self.drives.len() as u64
     }
 
-    /// Whether a page cache takes what is written.
+    /// Whether a page cache absorbs writes.
     #[inline]
     pub(super) fn has_cache(&self) -> bool {
         self.drives[0].write_back.is_some()
     }
 
-    /// They have nothing to do at `now`.
+    /// Makes all disks idle as of `now`.
     pub(super) fn clear(&mut self, now: u64) {
         for drive in &mut self.drives {
-            drive.free = now;
+            drive.free_at = now;
             drive.reading_until = now;
         }
     }
 
-    /// Moves the ends of all outstanding work.
+    /// Maps the completion times of all outstanding work through `new_time`.
     pub(super) fn reschedule(&mut self, new_time: impl Fn(u64) -> u64) {
         for drive in &mut self.drives {
-            drive.free = new_time(drive.free);
+            drive.free_at = new_time(drive.free_at);
             drive.reading_until = new_time(drive.reading_until);
             if let Some(write_back) = &mut drive.write_back {
                 write_back.reschedule(&new_time);
@@ -83,7 +83,7 @@ impl Drives {
         }
     }
 
-    /// Something is written to `file` at `now` that takes its disk `time`. Returns how long the writer waits.
+    /// Accounts for a write to `file` that takes its disk `time`. Returns how long the writer is blocked.
     #[inline]
     pub(super) fn write(&mut self, file: FileName, now: u64, time: u64) -> u64 {
         let drive = self.drive(Some(file));
@@ -97,7 +97,7 @@ impl Drives {
         }
     }
 
-    /// A read of `file` at `now` takes its disk `time`, in which the disk writes nothing.
+    /// Accounts for a read of `file` that takes its disk `time`, during which the disk writes nothing.
     pub(super) fn delay_writes(&mut self, file: FileName, now: u64, time: u64) {
         if time == 0 {
             return;
@@ -110,34 +110,34 @@ impl Drives {
         }
     }
 
-    /// Lets the disk of `file` work for `time` from `begin` on, after all that it has to do. Returns when it has done so.
+    /// Queues an operation on the disk of `file`, starting no earlier than `begin`. Returns its completion time.
     pub(super) fn work(&mut self, file: Option<FileName>, begin: u64, time: DiskTime) -> u64 {
         let drive = self.drive(file);
-        drive.free = drive.free.max(begin) + time.in_turn;
+        drive.free_at = drive.free_at.max(begin) + time.serial;
         match (&mut drive.write_back, file) {
-            (Some(write_back), Some(file)) => write_back.in_order(file, drive.free + time.beside),
-            _ => drive.free,
+            (Some(write_back), Some(file)) => write_back.in_order(file, drive.free_at + time.parallel),
+            _ => drive.free_at,
         }
     }
 
-    /// The disk that a file lies on. A new partition goes to the one that has got the fewest (Kafka
-    /// `LogManager.nextLogDirs`); what is not of a partition lies on the first.
+    /// The disk that holds `file`. A new partition goes to the disk with the fewest partitions (Kafka
+    /// `LogManager.nextLogDirs`). Files that belong to no partition are on the first disk.
     #[inline]
     fn drive(&mut self, file: Option<FileName>) -> &mut Drive {
         let partition = file.and_then(partition_of).filter(|_| self.drives.len() > 1);
         let Some(partition) = partition else {
             return &mut self.drives[0];
         };
-        let place = match self.places.get(&partition) {
-            Some(place) => *place,
+        let index = match self.placement.get(&partition) {
+            Some(index) => *index,
             None => {
-                let load = |place: &usize| self.places.values().filter(|other| *other == place).count();
-                let place = (0..self.drives.len()).min_by_key(load).unwrap_or(0);
-                self.places.insert(partition, place);
-                place
+                let load = |index: &usize| self.placement.values().filter(|other| *other == index).count();
+                let index = (0..self.drives.len()).min_by_key(load).unwrap_or(0);
+                self.placement.insert(partition, index);
+                index
             }
         };
-        &mut self.drives[place]
+        &mut self.drives[index]
     }
 }
 
@@ -172,7 +172,7 @@ mod tests {
             base_offset: Offset(0),
         };
         let mut drives = Drives::new(2, None);
-        let mut work = |partition| drives.work(Some(file(partition)), 0, DiskTime::in_turn(10));
+        let mut work = |partition| drives.work(Some(file(partition)), 0, DiskTime::serial(10));
         let ends: Vec<u64> = [0, 1, 2, 3, 0, 1].map(&mut work).to_vec();
         assert_eq!(ends, [10, 10, 20, 20, 30, 30]);
         assert_eq!(work(0), 40, "it stays where it is");

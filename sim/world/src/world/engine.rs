@@ -1,4 +1,4 @@
-//! The world and its loop.
+//! The world's state and its event loop.
 
 use std::hash::Hasher as _;
 use std::mem::MaybeUninit;
@@ -37,35 +37,35 @@ use super::{ColdStart, End, NodeFactory, Report, Setup, server_name, servers};
 use crate::address;
 use crate::gauge::{self, Gauge};
 use crate::panics::Panic;
-use crate::program::station::{Client, Running, Shared, SleeperId, Station};
-use crate::program::{Cast, Role};
-use crate::running::During;
+use crate::program::shared_state::{Client, ProgramState, Shared, SharedState, SleeperId};
+use crate::program::{Programs, Role};
+use crate::running::PanicOrigin;
 
 /// How often the observer is asked whether the healed cluster has settled.
 const SETTLE_INTERVAL: Duration = Duration::from_millis(100);
 /// How often the observer checks its deadlines.
 const TICK_INTERVAL: Duration = Duration::from_secs(1);
-/// How often the observer is shown what network cards have carried, in nanoseconds.
+/// How often the network cards' byte counters are reported to the observer, in nanoseconds.
 const SAMPLE_INTERVAL: u64 = 500_000_000;
-/// So many deadlines may fall on one instant, besides one for each node.
-const MOST_WAKES: usize = 10_000;
+/// The maximum number of wake-ups at one instant, plus one per node, before the trial ends as a busy loop.
+const MAX_WAKES: usize = 10_000;
 
-/// So many in a second, with no output between them, need a reason.
-const MOST_IDLE_WAKES: u32 = 300;
+/// A node that wakes this many times in a second without any output is reported as spinning.
+const MAX_IDLE_WAKES: u32 = 300;
 
-/// Runs a world with servers of any kind.
+/// Runs a trial whose servers come from `node_factory`.
 pub(super) fn run<'a>(
     setup: Setup<'a>,
-    cast: Cast,
+    programs: Programs,
     node_factory: NodeFactory,
     external: Option<Box<External<'a>>>,
     observer: &'a mut dyn Observer,
 ) -> Report {
     host::block_on(setup.seed, async move {
-        let mut world = World::new(&setup, cast, node_factory, observer);
+        let mut world = World::new(&setup, programs, node_factory, observer);
         world.external = external;
         let end = world.run().await;
-        world.host.end(&mut world.station).await;
+        world.host.end(&mut world.shared).await;
         world.finish(end)
     })
 }
@@ -76,25 +76,26 @@ pub(super) struct World<'a> {
     pub(super) seed: u64,
     pub(super) trace: bool,
     pub(super) now: u64,
-    /// Delivered events.
+    /// The number of events delivered so far.
     pub(super) step: u64,
     pub(super) digest: DigestHasher,
     pub(super) queue: Queue<WorldEvent>,
     /// Servers first, then the clients.
     pub(super) nodes: Vec<Node>,
     pub(super) roles: Vec<Roles>,
-    /// The place of each node in `nodes`.
-    pub(super) places: SortedMap<NodeId, usize>,
-    /// The node that listens at each endpoint, by its place, and for what.
+    /// The index of each node in `nodes`.
+    pub(super) node_indexes: SortedMap<NodeId, usize>,
+    /// The node index and the listener behind each endpoint.
     pub(super) addresses: SortedMap<Endpoint, (usize, Listener)>,
     pub(super) network: Network,
-    /// The boxes of messages that have arrived. The last one is still in the processor's cache, unlike a new one.
+    /// The allocations of delivered messages, for reuse. The most recent one is still in the CPU cache, unlike a new
+    /// one.
     #[expect(clippy::vec_box, reason = "the boxes are what is reused")]
     pub(super) spare_messages: Vec<Box<MaybeUninit<Message>>>,
     pub(super) load_balancers: Vec<LoadBalancer>,
     pub(super) costs: Costs,
     pub(super) kafka_cpu: Option<KafkaCpu>,
-    /// What passes the network cards, if connections share them.
+    /// The traffic through the network cards, if connections share their bandwidth.
     pub(super) flows: Option<Flows>,
     pub(super) stalls: Option<Stalls>,
     pub(super) cluster: Cluster,
@@ -104,31 +105,31 @@ pub(super) struct World<'a> {
     /// Real clients, if the trial has any.
     pub(super) external: Option<Box<External<'a>>>,
     pub(super) node_factory: NodeFactory,
-    pub(super) cast: Arc<Cast>,
-    /// What programs and the world share; programs have it while they run.
-    pub(super) station: Box<Station>,
+    pub(super) programs: Arc<Programs>,
+    /// The state shared with programs, which is lent to them while they run.
+    pub(super) shared: Box<SharedState>,
     pub(super) host: Host,
     pub(super) drivers: Drivers,
-    has_own_programs: bool,
+    has_user_programs: bool,
     pub(super) observer: Backlog<'a>,
-    /// How many programs' waits have ended since they last ran.
+    /// The number of program tasks woken since programs last ran.
     pub(super) woken: u32,
     /// Requests and responses delivered.
     pub(super) messages: u64,
-    /// What the nodes' hardware had done when load and faults ended.
+    /// Each node's hardware utilization, captured when the load and the faults ended.
     pub(super) usage: Option<Vec<(String, Usage)>>,
-    /// About how many bytes logs and history take.
+    /// An estimate of the bytes that the logs and the history occupy.
     pub(super) memory: u64,
     pub(super) records_sent: u64,
     pub(super) cold_start: Option<ColdStart>,
-    /// When each server that is shutting down was asked to.
+    /// When each shutting-down server was asked to stop, keyed by node index.
     pub(super) shutdowns: SortedMap<usize, SimTime>,
     pub(super) slow_shutdown: Option<SlowShutdown>,
-    /// When the healed cluster has to have settled.
+    /// The deadline for the cluster to settle after the faults have healed.
     pub(super) settle_by: SimTime,
-    /// The limit of simulated time.
-    last_moment: u64,
-    /// The first tick at which the trial had failed, if a limit counts from that.
+    /// The limit on simulated time, in nanoseconds.
+    time_limit: u64,
+    /// The first tick at which the trial had a violation, if a time limit counts from there.
     failed_at: Option<SimTime>,
     gauge: Option<&'a Gauge>,
     /// The step at which the gauge is updated next.
@@ -136,17 +137,22 @@ pub(super) struct World<'a> {
     /// The time of the observer's next tick.
     next_tick: u64,
     next_sample: u64,
-    /// The instant at which a machine was last woken, and how often any was then.
+    /// The time of the latest wake-up of any state machine, and the number of wake-ups at that time.
     wakes: (u64, usize),
     pub(super) end: Option<End>,
 }
 
 impl<'a> World<'a> {
-    fn new(setup: &Setup<'a>, cast: Cast, node_factory: NodeFactory, observer: &'a mut dyn Observer) -> World<'a> {
+    fn new(
+        setup: &Setup<'a>,
+        programs: Programs,
+        node_factory: NodeFactory,
+        observer: &'a mut dyn Observer,
+    ) -> World<'a> {
         let (scenario, seed) = (setup.scenario, setup.seed);
         let servers = servers(&scenario.cluster);
         let hardware = &scenario.cluster.hardware;
-        let cast = Arc::new(cast);
+        let programs = Arc::new(programs);
         let clocks = |id: NodeId| {
             let mut clocks = NodeClocks::draw(&mut Random::new(seed, &format!("clock {id}")));
             if let Some(millis) = scenario.wall_clock {
@@ -164,28 +170,31 @@ impl<'a> World<'a> {
             ));
         }
         let mut clients = Vec::new();
-        for (place, endpoint) in cast.endpoints.iter().enumerate() {
-            let clocks = clocks(cast.head_of(place).id);
+        for (index, endpoint) in programs.endpoints.iter().enumerate() {
+            let clocks = clocks(programs.head_of(index).id);
             clients.push(Client::new(endpoint.id, endpoint.name.clone(), clocks));
             let name = format!("client {}", endpoint.name);
-            nodes.push(Node::new(endpoint.id, name, Kind::Client(place), clocks));
+            nodes.push(Node::new(endpoint.id, name, Kind::Client(index), clocks));
         }
         for node in &mut nodes {
-            node.equip(hardware, &scenario.cluster.config, seed);
+            node.configure_hardware(hardware, &scenario.cluster.config, seed);
             observer.wall_clock(node.id, node.clocks.wall_from(SimTime(0)));
         }
         for spare in &mut nodes[scenario.cluster.brokers as usize..scenario.cluster.all_brokers() as usize] {
             spare.membership = Membership::Spare;
         }
-        let programs = cast.members.iter().map(|member| Running::new(member.endpoints.clone()));
-        let mut station = Box::new(Station::new(clients, programs.collect(), scenario));
-        station.unread = cast.unread(scenario);
-        let places = nodes.iter().enumerate().map(|(place, node)| (node.id, place));
-        let places = places.collect();
+        let states = programs
+            .members
+            .iter()
+            .map(|member| ProgramState::new(member.endpoints.clone()));
+        let mut shared = Box::new(SharedState::new(clients, states.collect(), scenario));
+        shared.unread = programs.unread(scenario);
+        let node_indexes = nodes.iter().enumerate().map(|(index, node)| (node.id, index));
+        let node_indexes = node_indexes.collect();
         let mut addresses = SortedMap::new();
-        for (place, (id, roles)) in servers.iter().enumerate() {
+        for (index, (id, roles)) in servers.iter().enumerate() {
             for (listener, endpoint) in address::listeners(*id, *roles).0 {
-                addresses.insert(endpoint, (place, listener));
+                addresses.insert(endpoint, (index, listener));
             }
         }
         let flows = hardware
@@ -195,8 +204,8 @@ impl<'a> World<'a> {
             .iter()
             .map(|node| node.name.strip_prefix("client ").unwrap_or(&node.name));
         let zone = |name| {
-            let own = scenario.zone_of(name)?;
-            scenario.cluster.zones.iter().position(|zone| zone == own)
+            let node_zone = scenario.zone_of(name)?;
+            scenario.cluster.zones.iter().position(|zone| zone == node_zone)
         };
         let zones = names.map(zone).collect();
         let chance_of = |node: &Node| Random::new(seed, &format!("stalls {}", node.id));
@@ -219,7 +228,7 @@ impl<'a> World<'a> {
             load_balancers: Vec::new(),
             nodes,
             roles: servers.iter().map(|(_, roles)| *roles).collect(),
-            places,
+            node_indexes,
             addresses,
             costs: Costs::new(hardware),
             kafka_cpu: KafkaCpu::new(hardware, seed),
@@ -231,14 +240,14 @@ impl<'a> World<'a> {
             deployments: Vec::new(),
             external: None,
             node_factory,
-            host: Host::new(Shared::new(), Arc::clone(&cast), seed),
-            drivers: Drivers::new(cast.members.len()),
-            has_own_programs: cast
+            host: Host::new(Shared::new(), Arc::clone(&programs), seed),
+            drivers: Drivers::new(programs.members.len()),
+            has_user_programs: programs
                 .members
                 .iter()
-                .any(|member| matches!(member.role, Role::Own { .. })),
-            cast,
-            station,
+                .any(|member| matches!(member.role, Role::User { .. })),
+            programs,
+            shared,
             observer: Backlog::new(observer, scenario.is_judged_from_wire()),
             woken: 0,
             messages: 0,
@@ -249,7 +258,7 @@ impl<'a> World<'a> {
             shutdowns: SortedMap::new(),
             slow_shutdown: None,
             settle_by: SimTime::default(),
-            last_moment: SimTime::after(scenario.limits.sim_time).0,
+            time_limit: SimTime::after(scenario.limits.sim_time).0,
             failed_at: None,
             gauge: setup.gauge,
             next_gauge_update: 0,
@@ -273,7 +282,7 @@ impl<'a> World<'a> {
             {
                 return end;
             }
-            if self.has_own_programs {
+            if self.has_user_programs {
                 self.run_timers().await;
             }
             if self.external.is_none() || !self.take_arrival() {
@@ -296,7 +305,7 @@ impl<'a> World<'a> {
         }
     }
 
-    /// The beginning: every process starts, and the course of the trial is laid down.
+    /// Starts the processes, and schedules the trial's initial events.
     fn set_up(&mut self) {
         self.deploy();
         let awaits_programs = self.await_programs();
@@ -305,7 +314,7 @@ impl<'a> World<'a> {
         }
         for index in 0..self.nodes.len() {
             match self.nodes[index].kind {
-                Kind::Client(place) if !self.cast.member_of(place).role.starts_at_once() => {}
+                Kind::Client(position) if !self.programs.member_of(position).role.starts_immediately() => {}
                 Kind::Client(_) if self.awaits_dependencies(index) => {}
                 Kind::Server if self.nodes[index].membership == Membership::Spare => {}
                 _ => self.start(index),
@@ -320,15 +329,15 @@ impl<'a> World<'a> {
         }
     }
 
-    /// The scenario's load, its `planned` faults and its duration count from now.
+    /// Starts the scenario's load, its first `planned` faults and its duration, all relative to now.
     pub(super) fn begin_plan(&mut self, planned: usize) {
         let origin = Duration::from_nanos(self.now);
-        self.station.load_origin = Some(origin);
+        self.shared.load_origin = Some(origin);
         self.faults.schedule(planned, origin, &mut self.queue);
         self.queue
             .push(SimTime::after(origin + self.scenario.duration).0, WorldEvent::Heal);
         if self.scenario.warm_start {
-            self.station.is_load_held = true;
+            self.shared.is_load_held = true;
             self.queue.push(self.now, WorldEvent::WarmStart);
         }
     }
@@ -337,24 +346,24 @@ impl<'a> World<'a> {
     fn dispatch(&mut self, event: WorldEvent) {
         match event {
             WorldEvent::Message(message) => self.arrive(message),
-            WorldEvent::Departure(flying) => self.leave(*flying),
-            WorldEvent::Passed => self.pass(),
-            WorldEvent::Input(due) => self.reach(due.node, due.incarnation, due.input, due.cost),
-            WorldEvent::Call { node, incarnation } => self.call(node, incarnation),
+            WorldEvent::Departure(flying) => self.enter_nics(*flying),
+            WorldEvent::Passed => self.leave_nics(),
+            WorldEvent::Input(due) => self.deliver_input(due.node, due.incarnation, due.input, due.cost),
+            WorldEvent::NextInput { node, incarnation } => self.handle_next_input(node, incarnation),
             WorldEvent::Alarm { node, incarnation } => self.alarm(node, incarnation),
             WorldEvent::Disk(done) => self.disk_done(*done),
             WorldEvent::Stall(node) => self.stall(node),
-            WorldEvent::Handshake(connection, step) => self.shake_hands(connection, step),
+            WorldEvent::Handshake(connection, step) => self.handshake_step(connection, step),
             WorldEvent::Closed(connection) => self.notify(connection),
-            WorldEvent::Ring(sleeper) => self.ring(sleeper),
-            WorldEvent::RingDriver(program) => self.ring_driver(program),
+            WorldEvent::SleepEnded(sleeper) => self.wake_sleeper(sleeper),
+            WorldEvent::DriverTimer(program) => self.fire_driver_timer(program),
             WorldEvent::Begin(fault) => self.begin_fault(fault),
             WorldEvent::End(fault) => self.time_is_up(fault),
             WorldEvent::WarmStart => self.try_warm_start(),
             WorldEvent::Heal if self.external.is_some() => self.end_plan(),
             WorldEvent::Heal => self.heal(),
-            WorldEvent::Settle => self.ask_whether_settled(),
-            WorldEvent::Program(timer) => self.ring_program_timer(timer),
+            WorldEvent::Settle => self.check_settled(),
+            WorldEvent::Program(timer) => self.fire_program_timer(timer),
             WorldEvent::LoginFailed(connection) => self.disconnect(connection),
             WorldEvent::Unmuted(connection) => self.unmute(connection),
             WorldEvent::Scaling(deployment, step) => self.run_scaler(deployment, step),
@@ -368,17 +377,17 @@ impl<'a> World<'a> {
 
     // ---- programs
 
-    /// Lets programs run until all of them wait, and does what they asked for meanwhile.
+    /// Runs programs until all are blocked, and carries out their requests.
     async fn run_programs(&mut self) {
         loop {
-            self.station.at = self.at();
-            self.woken += self.station.take_woken();
+            self.shared.at = self.at();
+            self.woken += self.shared.take_woken();
             let woken = std::mem::take(&mut self.woken);
             let now = SimTime(self.now);
-            if !self.host.run_programs(&mut self.station, now, woken).await {
-                self.never_waits();
+            if !self.host.run_programs(&mut self.shared, now, woken).await {
+                self.end_as_busy_loop();
             }
-            if self.has_own_programs {
+            if self.has_user_programs {
                 self.note_refusal();
             }
             self.after_programs();
@@ -389,50 +398,50 @@ impl<'a> World<'a> {
         }
     }
 
-    /// Lets programs run whose own timers ring before the next event. Trial's programs sleep on the world's clock; only
-    /// a user's can have others, and only their trials pay for this.
+    /// Runs the programs whose executor timers fire before the next event. Built-in programs sleep on the world's
+    /// clock, so only trials with users' programs pay for this.
     async fn run_timers(&mut self) {
         while let Some(next) = self.queue.next_time()
             && self.end.is_none()
-            && self.host.run_timers(&mut self.station, SimTime(next)).await
+            && self.host.run_timers(&mut self.shared, SimTime(next)).await
         {
-            self.now = self.station.at.time.0;
+            self.now = self.shared.at.time.0;
             self.count(event::Kind::Timer, NOWHERE, |_| {});
             self.run_programs().await;
         }
     }
 
-    /// A program that wanted something of the real world has failed, as by a panic; perhaps it has panicked of it too.
+    /// Treats a program's refused attempt to reach the real world as a panic, unless the program has already panicked.
     fn note_refusal(&mut self) {
         let Some(refusal) = guard::take_refusal() else {
             return;
         };
         let program = self
-            .cast
+            .programs
             .members
             .iter()
             .position(|member| member.name == refusal.program);
         let program = program.expect("only programs run under the guard");
-        let station = &mut self.station;
-        if station.panicked.iter().all(|(panicked, _)| *panicked != program) {
+        let shared = &mut self.shared;
+        if shared.panicked.iter().all(|(panicked, _)| *panicked != program) {
             let panic = Panic {
-                place: "the guard".to_owned(),
+                location: "the guard".to_owned(),
                 message: refusal.to_string(),
-                during: Some(During {
+                origin: Some(PanicOrigin {
                     program: refusal.program,
                     time: SimTime(self.now),
                 }),
             };
-            station.panicked.push((program, panic));
+            shared.panicked.push((program, panic));
         }
     }
 
-    /// Programs or drivers run on and on at one instant.
-    pub(super) fn never_waits(&mut self) {
+    /// Ends the trial because programs or drivers keep running without time advancing.
+    pub(super) fn end_as_busy_loop(&mut self) {
         self.end = Some(End::Limit("the programs never wait".to_owned()));
     }
 
-    /// A machine is woken for its deadline. If that never moves, time would never go on.
+    /// Counts a state machine's wake-up, to detect a deadline that never moves and so would stop time.
     pub(super) fn count_wake(&mut self, index: usize) {
         let (at, node) = (self.at(), self.nodes[index].id);
         let (idle, since) = &mut self.nodes[index].idle_wakes;
@@ -440,26 +449,26 @@ impl<'a> World<'a> {
             (*idle, *since) = (0, self.now);
         }
         *idle += 1;
-        if *idle == MOST_IDLE_WAKES {
-            self.observer.caught_up().spins(at, node, MOST_IDLE_WAKES);
+        if *idle == MAX_IDLE_WAKES {
+            self.observer.caught_up().spins(at, node, MAX_IDLE_WAKES);
         }
 
         let before = if self.wakes.0 == self.now { self.wakes.1 } else { 0 };
         self.wakes = (self.now, before + 1);
-        if before > MOST_WAKES + self.nodes.len() {
+        if before > MAX_WAKES + self.nodes.len() {
             self.observer.caught_up().spins(at, node, before as u32);
             self.end = Some(End::Limit("a node never waits".to_owned()));
         }
     }
 
-    /// Does what programs asked for.
+    /// Carries out the programs' requests, and handles their exits and panics.
     fn after_programs(&mut self) {
-        self.station.take_woken();
-        for (time, sleeper) in self.station.new_timers.drain(..) {
-            self.queue.push(time.0.max(self.now), WorldEvent::Ring(sleeper));
+        self.shared.take_woken();
+        for (time, sleeper) in self.shared.new_timers.drain(..) {
+            self.queue.push(time.0.max(self.now), WorldEvent::SleepEnded(sleeper));
         }
-        let ended = std::mem::take(&mut self.station.ended);
-        let panicked = std::mem::take(&mut self.station.panicked);
+        let ended = std::mem::take(&mut self.shared.ended);
+        let panicked = std::mem::take(&mut self.shared.panicked);
         self.serve_clients();
         for program in ended {
             self.program_ended(program);
@@ -469,35 +478,36 @@ impl<'a> World<'a> {
         }
     }
 
-    /// Passes on what clients have written, and carries out what their machines want.
+    /// Passes the clients' history entries to the observer, and carries out their state machines' outputs.
     pub(super) fn serve_clients(&mut self) {
-        self.records_sent = self.station.records;
-        self.pass_on_entries();
-        while let Some(place) = self.station.next_touched() {
-            self.drain_client(place);
+        self.records_sent = self.shared.records;
+        self.forward_entries();
+        while let Some(index) = self.shared.next_touched() {
+            self.drain_client(index);
         }
     }
 
-    fn ring(&mut self, sleeper: SleeperId) {
-        if self.station.ring(sleeper) {
-            self.woken += self.station.take_woken();
-            self.count(event::Kind::Ring, NOWHERE, |_| {});
+    fn wake_sleeper(&mut self, sleeper: SleeperId) {
+        if self.shared.fire(sleeper) {
+            self.woken += self.shared.take_woken();
+            self.count(event::Kind::SleepEnded, NOWHERE, |_| {});
         }
     }
 
     // ---- the end
 
-    /// Asks the observer, once all sends have ended, until it is content or time is up.
-    fn ask_whether_settled(&mut self) {
+    /// Once all sends have completed, asks the observer whether the cluster has settled. Repeats until it has, or time
+    /// is up.
+    fn check_settled(&mut self) {
         let (at, mut missing) = (self.at(), self.missing());
         if missing.is_empty() && self.observer.caught_up().is_settled(at) {
             match self.wind_down() {
-                // The gateway kills those that take too long.
+                // Programs are still shutting down. The gateway kills those that take too long.
                 true => self.queue.push((at.time + SETTLE_INTERVAL).0, WorldEvent::Settle),
                 false => self.end = Some(self.unaccepted_load().map_or(End::Settled, End::Limit)),
             }
         } else if at.time < self.settle_by || self.extend_settle() {
-            self.ask_later();
+            self.schedule_settle_check();
         } else {
             if missing.is_empty() {
                 missing = self.observer.caught_up().settled(at).err().unwrap_or_default();
@@ -506,7 +516,8 @@ impl<'a> World<'a> {
         }
     }
 
-    /// Starts `settle` again at the expiry of a timer that holds the trial up. Returns whether time is left.
+    /// Restarts the `settle` period from the expiry of a timer that the trial is waiting for. Returns whether time is
+    /// left.
     fn extend_settle(&mut self) -> bool {
         let scenario = self.scenario;
         if !scenario.wait_for_timers || self.external.is_some() {
@@ -519,26 +530,26 @@ impl<'a> World<'a> {
         let deadline = self.settle_by.max(expiry + scenario.settle);
         let has_default_limit = scenario.limits.sim_time == (scenario.duration + scenario.settle) * 2;
         if has_default_limit {
-            self.last_moment += deadline.0 - self.settle_by.0;
+            self.time_limit += deadline.0 - self.settle_by.0;
         }
         self.settle_by = deadline;
         at.time < deadline
     }
 
-    /// Schedules the next question, at the end of the settle time at the latest.
-    pub(super) fn ask_later(&mut self) {
+    /// Schedules the next settle check, no later than the settle deadline.
+    pub(super) fn schedule_settle_check(&mut self) {
         let until = self.settle_by.0;
         let next = self.now + SimTime::after(SETTLE_INTERVAL).0;
         self.queue.push(next.min(until.max(self.now)), WorldEvent::Settle);
     }
 
-    /// What the clients still have to do.
+    /// Describes what the clients still have to do before the trial can settle.
     fn missing(&self) -> Vec<String> {
-        let station = &self.station;
-        if !station.has_topics() {
+        let shared = &self.shared;
+        if !shared.has_topics() {
             return vec!["the topics were never created".to_owned()];
         }
-        let named = self.cast.endpoints.iter().zip(&station.clients);
+        let named = self.programs.endpoints.iter().zip(&shared.clients);
         named
             .filter_map(|(endpoint, client)| match client.open_sends() {
                 0 if client.is_probing => Some(format!("client {} cannot write to every partition", endpoint.name)),
@@ -556,11 +567,11 @@ impl<'a> World<'a> {
     #[inline]
     fn exceeded_limit(&mut self) -> Option<End> {
         let limits = &self.scenario.limits;
-        let words = if self.step > limits.events {
+        let message = if self.step > limits.events {
             format!("more than {} events", show_count(limits.events))
         } else if self.records_sent > limits.records {
             format!("more than {} records", show_count(limits.records))
-        } else if self.now > self.last_moment {
+        } else if self.now > self.time_limit {
             format!("more than {:?} of simulated time", limits.sim_time)
         } else if self.memory > limits.memory && self.recount_memory() > limits.memory {
             let hint = cost::memory_hint(self.scenario).map(|hint| format!(" ({hint})"));
@@ -570,22 +581,22 @@ impl<'a> World<'a> {
                 hint.unwrap_or_default()
             )
         } else {
-            self.station.cut_off.clone()?
+            self.shared.cut_off.clone()?
         };
-        Some(End::Limit(words))
+        Some(End::Limit(message))
     }
 
     #[cold]
     fn tick_observer(&mut self) {
         self.next_tick = (SimTime(self.now) + TICK_INTERVAL).0;
-        let awaited = self.station.awaited(SimTime(self.now));
-        let lasting = self.faults.courses.iter().filter(|course| course.lasting.is_some());
-        let hindered: Vec<NodeId> = lasting
-            .flat_map(|course| &course.hindered)
+        let awaited = self.shared.awaited(SimTime(self.now));
+        let active = self.faults.states.iter().filter(|state| state.active_fault.is_some());
+        let hindered: Vec<NodeId> = active
+            .flat_map(|state| &state.affected_nodes)
             .map(|node| self.nodes[*node].id)
             .collect();
         let at = self.at();
-        self.observer.caught_up().look(at, &awaited, &hindered);
+        self.observer.caught_up().tick(at, &awaited, &hindered);
         if let Some(limit) = self.scenario.limits.after_violation
             && self.observer.caught_up().has_failed()
             && at.time.since(*self.failed_at.get_or_insert(at.time)) >= limit
@@ -594,7 +605,7 @@ impl<'a> World<'a> {
         }
     }
 
-    /// Shows the observer the counters of the servers' network cards, which have not changed since `time`.
+    /// Reports the byte counters of the servers' network cards to the observer. They have not changed since `time`.
     #[cold]
     fn sample_network(&mut self, time: u64) {
         if !self.observer.wants_stored {
@@ -611,12 +622,12 @@ impl<'a> World<'a> {
     }
 
     fn update_gauge(&mut self) -> Option<End> {
-        self.next_gauge_update = self.step + gauge::EVENTS;
-        let reason = self.gauge?.note(self.step, self.now)?;
+        self.next_gauge_update = self.step + gauge::CHECK_INTERVAL;
+        let reason = self.gauge?.update(self.step, self.now)?;
         Some(End::Limit(reason.to_owned()))
     }
 
-    /// What the hardware of each node has done.
+    /// Each node's hardware utilization so far.
     pub(super) fn usage_now(&self) -> Vec<(String, Usage)> {
         self.nodes
             .iter()

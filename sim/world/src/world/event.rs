@@ -1,4 +1,4 @@
-//! What happens in the world: what its queue holds, and the kinds of delivered events.
+//! The events in the world's queue, and the kinds under which delivered events enter the digest.
 
 use std::hash::Hash;
 
@@ -7,71 +7,71 @@ use broker_core::disk::{DiskError, DiskReply, FileName, OpId};
 use broker_core::machine::Input;
 
 use super::disk::SyncPoint;
-use super::flows::Flying;
+use super::flows::InFlight;
 use super::network::{Connection, Handshake, Message};
 use super::rope::Rope;
-use crate::program::station::SleeperId;
+use crate::program::shared_state::SleeperId;
 
-/// What the queue holds.
+/// An event in the world's queue.
 pub(super) enum WorldEvent {
     /// A message reaches its receiver's NIC.
     Message(Box<Message>),
     /// A message leaves its sender for a network card that connections share.
-    Departure(Box<Flying>),
-    /// A message has passed the shared network cards.
+    Departure(Box<InFlight>),
+    /// A message has finished passing through the shared network cards.
     Passed,
     /// An input reaches a process.
     Input(Box<Delivery>),
-    /// The CPU is free for the next input of the inbox.
-    Call { node: usize, incarnation: u32 },
-    /// A machine's deadline may have come.
+    /// The CPU is free for the next input in the node's inbox.
+    NextInput { node: usize, incarnation: u32 },
+    /// A state machine's deadline may have been reached.
     Alarm { node: usize, incarnation: u32 },
     /// A disk operation is done.
     Disk(Box<DiskDone>),
-    /// A process is paused for a moment.
+    /// A node's process stalls briefly.
     Stall(usize),
-    /// A step on the way to a connection.
+    /// The next step of a TCP handshake.
     Handshake(Connection, Handshake),
-    /// The ends of a broken connection learn of it.
+    /// Both ends of a broken connection are notified.
     Closed(Connection),
-    /// A program has slept enough.
-    Ring(SleeperId),
-    /// A driver has waited long enough, perhaps.
-    RingDriver(usize),
+    /// A program's sleep ends.
+    SleepEnded(SleeperId),
+    /// A driver's timer fires. The driver may no longer be waiting for it.
+    DriverTimer(usize),
     /// A fault of the plan begins.
     Begin(usize),
-    /// It ends.
+    /// A fault of the plan ends.
     End(usize),
-    /// The consumers may be ready for the load.
+    /// Check whether the consumers are ready for the load to start.
     WarmStart,
-    /// The safety phase is over.
+    /// The scenario's `duration` is over, and all faults end.
     Heal,
-    /// Has the cluster settled?
+    /// Check whether the cluster has settled.
     Settle,
-    /// The environment continues with this seed.
+    /// The environment switches to this seed.
     Fork(u64),
-    /// Something is due for real programs.
+    /// A timer for real programs fires.
     Program(ProgramTimer),
-    /// A real client is told that its login has failed, and loses this connection.
+    /// A real client's login fails, and this connection is closed.
     LoginFailed(u64),
     /// The throttle time of a connection is over.
     Unmuted(Connection),
-    /// Something is due for the deployment with this index.
+    /// An autoscaling timer fires for the deployment with this index.
     Scaling(u32, ScalingStep),
 }
 
-/// What is due for workers that scale with their lag.
+/// The timers of workers that autoscale on their lag.
 #[derive(Clone, Copy, Hash)]
 pub(super) enum ScalingStep {
-    /// KEDA's loop.
+    /// KEDA's polling loop.
     Poll,
-    /// The loop of Kubernetes' autoscaler.
+    /// The sync loop of Kubernetes' horizontal pod autoscaler.
     Sync,
     /// A start-up delay or a grace period ends.
     Pods,
 }
 
-/// What is due for real programs.
+/// The timers of real programs.
 #[derive(Clone, Copy)]
 pub(super) enum ProgramTimer {
     /// The restart of a client that has exited.
@@ -80,11 +80,11 @@ pub(super) enum ProgramTimer {
     Probe(u32),
     /// A run of a query has taken too long.
     QueryTimeout { query: u32, run: u32 },
-    /// The programs should be ready by now.
+    /// The deadline for the programs to become ready.
     ReadyTimeout,
 }
 
-// The queue moves them by value.
+// Keep events small, because the queue moves them by value.
 const _: () = assert!(size_of::<WorldEvent>() <= 16);
 
 /// An input on its way to a process.
@@ -92,26 +92,26 @@ pub(super) struct Delivery {
     pub(super) node: usize,
     pub(super) incarnation: u32,
     pub(super) input: Input,
-    /// The CPU time that it takes.
+    /// The CPU time needed to handle the input, in nanoseconds.
     pub(super) cost: u64,
 }
 
-/// A disk operation that is done.
+/// A completed disk operation.
 pub(super) struct DiskDone {
     pub(super) node: usize,
     pub(super) incarnation: u32,
     pub(super) power_cycle: u32,
     pub(super) op: OpId,
     pub(super) file: Option<FileName>,
-    /// What becomes durable by it.
+    /// The point up to which the operation makes the file durable.
     pub(super) durable: Option<SyncPoint>,
     pub(super) result: Result<Reply, DiskError>,
 }
 
-/// What a disk will answer.
+/// The pending result of a disk operation.
 pub(super) enum Reply {
     Ready(DiskReply),
-    /// The bytes of a read. They are joined when it is done, since a starting broker asks for all files at once.
+    /// The bytes of a read. They are only joined on completion, because a starting broker reads all its files at once.
     Read(Rope),
 }
 
@@ -128,22 +128,22 @@ impl From<Reply> for DiskReply {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Kind {
     Input = 1,
-    Ring = 2,
+    SleepEnded = 2,
     FaultBegins = 3,
     FaultEnds = 4,
     Heal = 5,
-    /// A timer that a program has set, not the world.
+    /// One of the executor's timers, set by a program.
     Timer = 6,
-    /// Something from the real world.
+    /// An input from the real world.
     Arrival = 7,
     Scaling = 8,
 }
 
 impl Kind {
-    pub(super) fn words(self) -> &'static str {
+    pub(super) fn description(self) -> &'static str {
         match self {
             Kind::Input => "handled an input",
-            Kind::Ring => "a program woke from sleep",
+            Kind::SleepEnded => "a program woke from sleep",
             Kind::FaultBegins => "a planned fault is due",
             Kind::FaultEnds => "a planned fault is over",
             Kind::Heal => "started waiting for the cluster to settle",
@@ -154,7 +154,7 @@ impl Kind {
     }
 }
 
-/// Folds anything into a digest.
+/// Returns a closure that hashes `value` into a digest.
 pub(super) fn fold(value: impl Hash) -> impl FnOnce(&mut DigestHasher) {
     move |digest| value.hash(digest)
 }

@@ -1,7 +1,7 @@
-//! Filters that messages pass before they are sent, and the messages that faults hold.
+//! The fault filters that messages pass through before they are sent, and the messages that faults hold back.
 
 use broker_core::protocol::{ErrorCode, HeartbeatResponse, Response};
-use sim_scenario::faults::{Fate, Filter, Passing, PassingBytes};
+use sim_scenario::faults::{Disposition, Filter, PassingBytes, PassingMessage};
 
 use super::network::{Body, Connection, Direction, Message, Route};
 use super::segment::Segment;
@@ -9,32 +9,33 @@ use super::segment::Segment;
 /// The filters of all faults.
 #[derive(Default)]
 pub(super) struct Filters {
-    /// Each with its fault.
+    /// Each filter, with the index of its fault.
     filters: Vec<(usize, Box<dyn Filter>)>,
-    streams: Vec<Stream>,
+    streams: Vec<HeldStream>,
 }
 
-/// One direction of a connection that a fault holds.
-pub(super) struct Stream {
+/// One direction of a connection whose messages a fault holds back.
+pub(super) struct HeldStream {
     fault: usize,
     pub(super) connection: Connection,
     pub(super) direction: Direction,
     pub(super) messages: Vec<Message>,
-    /// Whether they never arrive.
+    /// Whether the messages are lost rather than delayed.
     pub(super) is_lost: bool,
-    /// Whether its sender has closed the connection behind them.
+    /// Whether the sender closed the connection after these messages.
     pub(super) is_closed: bool,
 }
 
-/// What becomes of a message, and by which fault.
+/// What happens to a message, and the fault that causes it.
 #[derive(Clone, Copy)]
 pub(super) struct Verdict {
-    pub(super) fate: Fate,
+    pub(super) outcome: Disposition,
     pub(super) fault: usize,
 }
 
 impl Filters {
-    /// Has a message pass all filters; `is_held` says whether it is held anyway. Of several fates the gravest comes true.
+    /// Passes a message through all filters. `is_held` means that it is already held back. The most severe outcome
+    /// wins.
     #[inline]
     pub(super) fn pass(&mut self, message: &mut Message, is_held: bool) -> Option<Verdict> {
         match self.filters.is_empty() {
@@ -48,19 +49,19 @@ impl Filters {
         let Message { route, size, body, .. } = message;
         let mut found: Option<Verdict> = None;
         for (fault, filter) in &mut self.filters {
-            // Filters tell a response from a request by its body, and the world does not have a real node's.
+            // Filters recognize a response by its body, which the world does not have for a real node, so pass a dummy.
             let mut opaque = Response::from(HeartbeatResponse { error: ErrorCode::None });
-            let passing = |api, response| Passing {
+            let passing = |api, response| PassingMessage {
                 from: route.from,
                 to: route.to,
                 is_held,
                 api,
                 response,
             };
-            let fate = match body {
+            let outcome = match body {
                 Body::Request(request) => filter.pass(&mut passing(request.api_key(), None)),
                 Body::Response(response) => filter.pass(&mut passing(response.api_key(), Some(response))),
-                Body::Segment(_) if is_held => Fate::Sent,
+                Body::Segment(_) if is_held => Disposition::Sent,
                 Body::Segment(segment) => match segment.api {
                     Some(api) => filter.pass(&mut passing(
                         api,
@@ -69,39 +70,39 @@ impl Filters {
                     None => match filter.rejects(&passing_bytes(route, segment)) {
                         Some(status) => {
                             segment.rejection = Some(status);
-                            Fate::Changed
+                            Disposition::Changed
                         }
                         None => filter.pass_bytes(&passing_bytes(route, segment)),
                     },
                 },
             };
-            // It may have been changed.
+            // The filter may have changed the body.
             *size = body.size();
-            if found.is_none_or(|found| rank(fate) > rank(found.fate)) {
-                found = Some(Verdict { fate, fault: *fault });
+            if found.is_none_or(|found| severity(outcome) > severity(found.outcome)) {
+                found = Some(Verdict { outcome, fault: *fault });
             }
         }
-        found.filter(|found| found.fate != Fate::Sent)
+        found.filter(|found| found.outcome != Disposition::Sent)
     }
 
     pub(super) fn add(&mut self, fault: usize, filter: Box<dyn Filter>) {
         self.filters.push((fault, filter));
     }
 
-    /// A fault holds a message, or loses it; all behind it follows with [`Filters::hold_behind`].
+    /// Holds back or loses a message. Later messages in the same direction must go to [`Filters::hold_behind`].
     #[cold]
-    pub(super) fn hold(&mut self, Verdict { fate, fault }: Verdict, message: Message) {
-        self.streams.push(Stream {
+    pub(super) fn hold(&mut self, Verdict { outcome, fault }: Verdict, message: Message) {
+        self.streams.push(HeldStream {
             fault,
             connection: message.route.connection,
             direction: message.route.direction,
             messages: vec![message],
-            is_lost: fate == Fate::Lost,
+            is_lost: outcome == Disposition::Lost,
             is_closed: false,
         });
     }
 
-    /// Holds a message behind one that is held. Returns the fault.
+    /// Queues a message behind those already held on its stream. Returns the index of the fault.
     #[cold]
     pub(super) fn hold_behind(&mut self, message: Message) -> usize {
         let stream = self.stream(message.route.connection, message.route.direction);
@@ -109,21 +110,23 @@ impl Filters {
         stream.fault
     }
 
-    /// The sender of a stream that is held closes its connection: the receiver learns of it behind the last message.
+    /// Records that the sender of a held stream closed the connection. The receiver learns of it after the last
+    /// message.
     pub(super) fn close_behind(&mut self, connection: Connection, direction: Direction) {
         self.stream(connection, direction).is_closed = true;
     }
 
-    fn stream(&mut self, connection: Connection, direction: Direction) -> &mut Stream {
+    fn stream(&mut self, connection: Connection, direction: Direction) -> &mut HeldStream {
         let mut streams = self.streams.iter_mut();
         let stream = streams.find(|stream| stream.connection == connection && stream.direction == direction);
         stream.expect("a fault holds the stream")
     }
 
-    /// Gives back the held requests of a connection, if their fault lets no other wait behind them.
+    /// Takes a connection's held requests, if their fault releases them as soon as another request follows.
     #[cold]
-    pub(super) fn take_yielding(&mut self, connection: Connection) -> Option<Stream> {
-        let has_requests = |stream: &Stream| stream.connection == connection && stream.direction == Direction::ToServer;
+    pub(super) fn take_yielding(&mut self, connection: Connection) -> Option<HeldStream> {
+        let has_requests =
+            |stream: &HeldStream| stream.connection == connection && stream.direction == Direction::ToServer;
         let index = self.streams.iter().position(has_requests)?;
         let (_, filter) = self
             .filters
@@ -132,8 +135,8 @@ impl Filters {
         filter.yields().then(|| self.streams.remove(index))
     }
 
-    /// Ends the filters of a fault, and gives back what it held.
-    pub(super) fn end(&mut self, fault: usize) -> Vec<Stream> {
+    /// Removes a fault's filters, and returns the streams that it held.
+    pub(super) fn end(&mut self, fault: usize) -> Vec<HeldStream> {
         self.filters.retain(|(of, _)| *of != fault);
         self.streams.extract_if(.., |stream| stream.fault == fault).collect()
     }
@@ -149,12 +152,12 @@ fn passing_bytes<'a>(route: &Route, segment: &'a Segment) -> PassingBytes<'a> {
     bytes
 }
 
-/// Of two fates of one message the one with the higher number comes true.
-fn rank(fate: Fate) -> u8 {
-    match fate {
-        Fate::Sent => 0,
-        Fate::Changed => 1,
-        Fate::Lost => 2,
-        Fate::Held => 3,
+/// The severity of an outcome. If filters disagree about a message, the highest wins.
+fn severity(outcome: Disposition) -> u8 {
+    match outcome {
+        Disposition::Sent => 0,
+        Disposition::Changed => 1,
+        Disposition::Lost => 2,
+        Disposition::Held => 3,
     }
 }

@@ -1,8 +1,8 @@
-//! Network cards that connections share.
+//! Models network cards whose bandwidth is shared between connections.
 //!
-//! Each direction of a connection is a stream, as with TCP. Streams send at the same time; each gets a share of its sender's
-//! and its receiver's card in the proportion of its window, and what others cannot use (weighted max-min fairness, as in
-//! the flow models of network simulators such as SimGrid). The messages of one stream follow each other.
+//! Each direction of a connection is a stream, as in TCP. Streams send concurrently. Each gets a share of its sender's
+//! and its receiver's card in proportion to its window, plus what other streams cannot use (weighted max-min fairness,
+//! as in the flow models of network simulators such as SimGrid). The messages of one stream are sent in order.
 
 use std::collections::VecDeque;
 
@@ -10,47 +10,47 @@ use super::network::{Connection, Direction, Message};
 
 /// All streams that have something to send.
 pub(super) struct Flows {
-    /// Bytes a nanosecond that a card passes, each way.
+    /// A card's bandwidth in each direction, in bytes per nanosecond.
     bandwidth: f64,
     streams: Vec<Stream>,
-    /// Up to when the streams have sent.
+    /// The time up to which the streams' progress has been computed.
     sent_until: u64,
-    /// What each card has left to share: sending and receiving, by nodes.
+    /// The bandwidth left to allocate on each card: two entries per node, for sending and for receiving.
     cards: Vec<Card>,
-    /// For when the end of the next message is scheduled.
+    /// The time for which the next message completion is scheduled.
     scheduled: Option<u64>,
 }
 
 struct Stream {
     connection: Connection,
     direction: Direction,
-    /// The cards that it passes.
+    /// The sender's and the receiver's card, as indexes into `Flows::cards`.
     cards: [usize; 2],
-    /// Bytes a nanosecond.
+    /// The current rate, in bytes per nanosecond.
     rate: f64,
-    /// Bytes of the first message that have not passed.
-    left: f64,
-    messages: VecDeque<Flying>,
+    /// The bytes of the first message that are still to be sent.
+    remaining: f64,
+    messages: VecDeque<InFlight>,
 }
 
 /// A message on its way through the cards.
-pub(super) struct Flying {
+pub(super) struct InFlight {
     pub(super) message: Box<Message>,
-    /// What a fault adds to its latency.
+    /// The extra latency that a fault adds, in nanoseconds.
     pub(super) delay: u64,
-    /// When the TCP window lets its last byte leave.
+    /// When the TCP window allows the message's last byte to leave.
     pub(super) window_opens: u64,
 }
 
 #[derive(Clone, Copy, Default)]
 struct Card {
-    left: f64,
-    /// The windows of the streams whose rate is not settled.
+    remaining: f64,
+    /// The sum of the windows of this card's streams that have no rate yet.
     windows: f64,
 }
 
-/// How much of a direction may be on its way, as a share: clients write with 128 KiB (`send.buffer.bytes`), and who fetches
-/// reads with 64 KiB (`receive.buffer.bytes`, `replica.socket.receive.buffer.bytes`).
+/// The relative window of a direction: clients write with 128 KiB (`send.buffer.bytes`), and fetchers read with 64 KiB
+/// (`receive.buffer.bytes`, `replica.socket.receive.buffer.bytes`).
 fn window(direction: Direction) -> f64 {
     match direction {
         Direction::ToServer => 2.0,
@@ -74,13 +74,13 @@ impl Flows {
         self.streams.iter().any(|stream| stream.connection == connection)
     }
 
-    /// A message leaves its sender.
-    pub(super) fn send(&mut self, now: u64, flying: Flying) {
-        let route = flying.message.route;
+    /// Queues a message on its stream.
+    pub(super) fn send(&mut self, now: u64, in_flight: InFlight) {
+        let route = in_flight.message.route;
         let (connection, direction) = (route.connection, route.direction);
         let mut streams = self.streams.iter_mut();
         if let Some(stream) = streams.find(|stream| (stream.connection, stream.direction) == (connection, direction)) {
-            stream.messages.push_back(flying);
+            stream.messages.push_back(in_flight);
             return;
         }
         self.advance(now);
@@ -89,24 +89,24 @@ impl Flows {
             direction,
             cards: [2 * route.from, 2 * route.to + 1],
             rate: 0.0,
-            left: flying.message.size as f64,
-            messages: VecDeque::from([flying]),
+            remaining: in_flight.message.size as f64,
+            messages: VecDeque::from([in_flight]),
         });
         self.share();
     }
 
-    /// The messages that have passed the cards by now.
-    pub(super) fn passed(&mut self, now: u64) -> Vec<Flying> {
+    /// Removes and returns the messages that have passed through the cards by `now`.
+    pub(super) fn passed(&mut self, now: u64) -> Vec<InFlight> {
         self.scheduled = None;
         self.advance(now);
         let mut passed = Vec::new();
         for stream in &mut self.streams {
-            // The end was rounded up to a whole nanosecond, so that a little of the next message has passed, too.
-            while stream.left <= 0.0
-                && let Some(flying) = stream.messages.pop_front()
+            // The completion time was rounded up to a nanosecond, so credit the excess to the next message.
+            while stream.remaining <= 0.0
+                && let Some(in_flight) = stream.messages.pop_front()
             {
-                passed.push(flying);
-                stream.left += stream.messages.front().map_or(0.0, |next| next.message.size as f64);
+                passed.push(in_flight);
+                stream.remaining += stream.messages.front().map_or(0.0, |next| next.message.size as f64);
             }
         }
         let before = self.streams.len();
@@ -117,12 +117,12 @@ impl Flows {
         passed
     }
 
-    /// When the next message has passed, if that is not scheduled yet.
+    /// The time of the next message completion, unless an event is already scheduled by then.
     pub(super) fn schedule(&mut self) -> Option<u64> {
         let ends = self
             .streams
             .iter()
-            .map(|stream| libm::ceil(stream.left / stream.rate).max(1.0) as u64);
+            .map(|stream| libm::ceil(stream.remaining / stream.rate).max(1.0) as u64);
         let next = self.sent_until + ends.min()?;
         if self.scheduled.is_some_and(|scheduled| scheduled <= next) {
             return None;
@@ -131,7 +131,7 @@ impl Flows {
         Some(next)
     }
 
-    /// Whether something was scheduled for now, and not for an earlier time since.
+    /// Whether `now` is the scheduled completion time. False for an event that an earlier one has superseded.
     pub(super) fn is_due(&self, now: u64) -> bool {
         self.scheduled == Some(now)
     }
@@ -140,14 +140,15 @@ impl Flows {
         let time = (now - self.sent_until) as f64;
         self.sent_until = now;
         for stream in &mut self.streams {
-            stream.left -= stream.rate * time;
+            stream.remaining -= stream.rate * time;
         }
     }
 
-    /// Gives every stream its rate: the most contested card settles those of its streams, then the next one does.
+    /// Allocates a rate to every stream. The most contended card fixes the rates of its streams, then the next, and so
+    /// on.
     fn share(&mut self) {
         self.cards.fill(Card {
-            left: self.bandwidth,
+            remaining: self.bandwidth,
             windows: 0.0,
         });
         for stream in &mut self.streams {
@@ -159,9 +160,13 @@ impl Flows {
         let mut unsettled = self.streams.len();
         while unsettled > 0 {
             let contested = |card: &&Card| card.windows > 0.5;
-            let shares = self.cards.iter().filter(contested).map(|card| card.left / card.windows);
+            let shares = self
+                .cards
+                .iter()
+                .filter(contested)
+                .map(|card| card.remaining / card.windows);
             let share = shares.fold(f64::INFINITY, f64::min);
-            let settles = |card: &Card| card.windows > 0.5 && card.left / card.windows <= share;
+            let settles = |card: &Card| card.windows > 0.5 && card.remaining / card.windows <= share;
             let settling: Vec<bool> = self.cards.iter().map(settles).collect();
             for stream in &mut self.streams {
                 if stream.rate > 0.0 || !stream.cards.iter().any(|card| settling[*card]) {
@@ -170,7 +175,7 @@ impl Flows {
                 stream.rate = share * window(stream.direction);
                 unsettled -= 1;
                 for card in stream.cards {
-                    self.cards[card].left -= stream.rate;
+                    self.cards[card].remaining -= stream.rate;
                     self.cards[card].windows -= window(stream.direction);
                 }
             }

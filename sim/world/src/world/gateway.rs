@@ -1,4 +1,5 @@
-//! What a trial exchanges with the real world, and what it keeps about real clients. `external` acts on it.
+//! The messages that a trial exchanges with the real world, and its state about real clients. The logic is in
+//! `external`.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -14,55 +15,55 @@ use sim_events::requests::RequestResult;
 use sim_scenario::faults::FaultPlan;
 use sim_scenario::scenario::Query;
 use sim_schemas::Registration;
-use wire::{Absences, Catalog, Session};
+use wire::{Catalog, MissingFeatures, Session};
 
 use super::cluster::PartitionState;
-use super::real_brokers::{BrokerEvent, BrokerOrder, RealBrokers};
-use super::segment::{Stream, StreamEvent, StreamOrder};
+use super::real_brokers::{BrokerCommand, BrokerEvent, RealBrokers};
+use super::segment::{Stream, StreamCommand, StreamEvent};
 use super::{FiredFault, network};
 
-/// The real world as a trial sees it.
+/// A trial's interface to the real world.
 pub trait Gateway {
-    /// Waits for the clients' time to reach `until`. Returns what arrives before that, with its time.
+    /// Waits until the clients' time reaches `until`. Returns early if something arrives, with its time.
     fn next(&mut self, until: SimTime) -> Option<(SimTime, Arrival)>;
 
-    /// Takes something to do in the real world.
+    /// Passes on an action to carry out in the real world.
     fn emit(&mut self, now: SimTime, emission: Emission);
 
-    /// Takes the lines that the programs have printed, when the trial is over.
+    /// Takes the lines that the programs printed, once the trial is over.
     fn take_output(&mut self) -> Vec<Printed> {
         Vec::new()
     }
 
-    /// Whether the gateway runs real Kafka nodes in the place of the model's.
+    /// Whether the gateway runs real Kafka nodes instead of simulated ones.
     fn has_real_brokers(&self) -> bool {
         false
     }
 
-    /// How many bytes the latest [`DiskOrder::LosePower`] has undone. It is asked only for real Kafka nodes.
+    /// How many bytes the latest [`DiskCommand::LosePower`] discarded. Only called for real Kafka nodes.
     fn lost_bytes(&self) -> u64 {
         0
     }
 }
 
-/// Where real clients connect.
+/// The addresses at which real clients connect.
 ///
 /// Clients are numbered: 0 is `external` (the command, or all clients of `serve`), and the programs' instances follow.
 /// After those come the scenario's queries, which have no node and cannot reach the brokers.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Site {
+pub struct GatewayLocation {
     /// The advertised host.
     pub host: String,
-    /// For each client the port of each broker.
+    /// The port of each broker, for each client.
     pub ports: Vec<Vec<u16>>,
-    /// The trial ends with the scenario's duration, rather than when client 0 exits.
+    /// Whether the trial ends with the scenario's duration, rather than when client 0 exits.
     pub ends_with_duration: bool,
-    /// Built-in databases are searched for missing outputs. Older recordings have no such queries.
+    /// Whether built-in databases are searched for missing outputs. Older recordings have no such queries.
     #[serde(default)]
     pub searches_stores: bool,
 }
 
-/// What happens in the real world.
+/// An input from the real world.
 #[derive(Clone, Debug, Hash, Serialize, Deserialize)]
 pub enum Arrival {
     /// A `client` opened a `connection` to a `broker`. No two connections have the same number.
@@ -71,12 +72,12 @@ pub enum Arrival {
         client: usize,
         broker: NodeId,
     },
-    /// A request without its size.
+    /// A request frame, without its size prefix.
     #[serde(skip)]
     Frame { connection: u64, frame: Bytes },
-    /// The client closed it, or the gateway did.
+    /// The client or the gateway closed the connection.
     Disconnected { connection: u64 },
-    /// A `run` of a process ended, and how if that is a `failure`: one line, followed by the last that it printed.
+    /// A `run` of a process ended. `failure` is a one-line description, followed by the process's last output.
     Exited {
         client: usize,
         run: u32,
@@ -86,11 +87,11 @@ pub enum Arrival {
     Control(Control),
     /// The trial has fallen this far behind real time.
     Lagged(Duration),
-    /// The trial ends undecided, for this reason.
+    /// The trial is aborted as inconclusive, for this reason.
     Abort(String),
-    /// A `client` has printed the text that says that it is ready.
+    /// A `client` has printed its readiness message.
     Announced { client: usize },
-    /// All the standard `output` of a `run` of a source or a sink, or an invariant's message. Its exit follows.
+    /// The whole standard `output` of a `run` of a source or a sink, or an invariant's message. `Exited` follows.
     Printed { client: usize, run: u32, output: String },
     /// The `login` of a `connection` has advanced.
     Login { connection: u64, login: Login },
@@ -98,7 +99,7 @@ pub enum Arrival {
     SchemaRegistered(Box<Registration>),
     /// An `event` on the connection between two programs with this `id`.
     Stream { id: u64, event: StreamEvent },
-    /// Only with real Kafka nodes. Such a trial is not recorded.
+    /// An event of a real Kafka node. Trials with such nodes are not recorded.
     #[serde(skip)]
     Broker(BrokerEvent),
     /// One of the scenario's HTTP requests has ended.
@@ -109,73 +110,78 @@ pub enum Arrival {
     Disk { client: usize, event: Box<DiskEvent> },
 }
 
-/// What the gateway reports of a client's authentication. It is recorded, so it has no secret.
+/// The progress of a client's authentication. This goes into recordings, so it contains no secrets.
 #[derive(Clone, Debug, Hash, Serialize, Deserialize)]
 pub enum Login {
     /// A SASL request with this `client_id` waits for [`Emission::LoginStep`]. All earlier requests are finished.
     Step { client_id: Option<String> },
-    /// The client is this `user`, for a session of this `lifetime`.
+    /// The client authenticated as `user`, for a session of this `lifetime`.
     Succeeded { user: String, lifetime: Option<Duration> },
-    /// The client waits for [`Emission::Close`]. `revoked` is its user, if a fault is the cause.
+    /// The login failed, and the client waits for [`Emission::Close`]. `revoked` names the user if a fault is the
+    /// cause.
     Failed { revoked: Option<String> },
 }
 
-/// What a user can ask of a running trial.
+/// A user's request to a running trial.
 #[derive(Clone, Debug, Hash, Serialize, Deserialize)]
 pub enum Control {
     /// Inject the fault that this text describes.
     Inject(String),
-    /// End the fault with this id, or all.
+    /// End the fault with this id, or all faults.
     Heal(Option<usize>),
-    /// Nothing but the state.
+    /// Only report the state.
     State,
 }
 
-/// What the real world has to do.
+/// An action for the gateway to carry out in the real world.
 #[derive(Debug)]
 pub enum Emission {
     /// The cluster has booted. Real time starts here.
     Ready,
     /// Whether a `broker` accepts connections from now on.
     Listening { broker: NodeId, is_open: bool },
-    /// The oldest request of a `connection` is finished, with this `response` unless it has none.
+    /// The oldest request of a `connection` is finished. `response` is `None` for a request that gets no response.
     Finished { connection: u64, response: Option<Bytes> },
-    /// Close a `connection` after its responses. There is a `reason` if a request was at fault.
+    /// Close a `connection` after its pending responses. `reason` is set if a bad request is the cause.
     Close { connection: u64, reason: Option<String> },
-    /// Do something to a `run` of the process of a `client`.
-    Process { client: usize, run: u32, order: Order },
-    /// What the `clocks` of a `client` show from now on. Only virtual time can follow them.
+    /// Start, stop, pause or resume a `run` of a `client`'s process.
+    Process {
+        client: usize,
+        run: u32,
+        command: ProcessCommand,
+    },
+    /// Set the `clocks` of a `client`. Only possible in virtual time.
     Clocks { client: usize, clocks: NodeClocks },
-    /// A fault `begins` or ends that stalls the threads of a `client`, each time for `longest` at most.
+    /// A fault that stalls a `client`'s threads, for at most `longest` each time, `begins` or ends.
     Stalls {
         client: usize,
         longest: Duration,
         begins: bool,
     },
-    /// The environment draws from this seed from now on.
+    /// The environment switches to this seed.
     Fork(u64),
     /// The state after the oldest control request, or why it was refused.
     Reply(Result<State, String>),
-    /// Answer the SASL request of a `connection`. Its broker's clock shows this `wall` time.
+    /// Respond to the SASL request of a `connection`. `wall` is the time on its broker's wall clock.
     LoginStep { connection: u64, wall: Timestamp },
     /// Whether the logins of a `user` fail from now on.
     Revoked { user: String, is_revoked: bool },
     /// The next run of a `client` gets these `bytes` on its standard input.
     Input { client: usize, bytes: Vec<u8> },
-    /// An `order` for the connection between two programs with this `id`.
-    Stream { id: u64, order: StreamOrder },
-    /// Only with real Kafka nodes.
-    Broker(BrokerOrder),
-    /// An `order` for the disk of a `client` or of a real Kafka node. Only virtual time can follow it.
-    Disk { client: usize, order: DiskOrder },
+    /// A `command` for the connection between two programs with this `id`.
+    Stream { id: u64, command: StreamCommand },
+    /// A command for a real Kafka node.
+    Broker(BrokerCommand),
+    /// A `command` for the disk of a `client` or of a real Kafka node. Only possible in virtual time.
+    Disk { client: usize, command: DiskCommand },
 }
 
-/// What to do to the disk of a real process.
+/// A command for the disk of a real process.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum DiskOrder {
-    /// It behaves like this from now on.
+pub enum DiskCommand {
+    /// Set the disk's behaviour from now on.
     Set(DiskState),
-    /// Undo a part of what is not synced, drawn from this `seed`. The process has ended.
+    /// Discard a random part of the unsynced changes, chosen by `seed`. The process has already ended.
     LosePower { seed: u64 },
 }
 
@@ -184,53 +190,50 @@ pub enum DiskOrder {
 pub struct DiskState {
     /// How long a sync takes.
     pub sync_time: Duration,
-    /// No sync ends.
+    /// Whether syncs hang.
     pub is_stuck: bool,
-    /// No file can grow.
+    /// Whether the disk is full, so that no file can grow.
     pub is_full: bool,
-    /// All changes and syncs fail.
+    /// Whether all changes and syncs fail.
     pub is_failing: bool,
-    /// A fault waits for a change, so the process must stop after each.
+    /// Whether a fault is waiting for a change on the disk, so that the process must stop after each one.
     pub is_watched: bool,
-    /// A power loss may come. It is the same throughout a trial.
+    /// Whether a power loss is possible. This is constant throughout a trial.
     pub may_lose_power: bool,
-    /// That may also undo the creation, renaming and removal of files.
+    /// Whether a power loss can also undo the creation, renaming and removal of files.
     pub loses_names: bool,
-    /// It leaves a replaced file as the old or the new one.
+    /// Whether a power loss leaves a replaced file with either its old or its new contents, as with ext4's option of
+    /// this name.
     pub auto_da_alloc: bool,
 }
 
-/// What to do to a process.
+/// A command for a real process.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Order {
-    /// Start it.
+pub enum ProcessCommand {
     Start,
-    /// Ask it to shut down.
+    /// Request a graceful shutdown.
     Stop,
-    /// The same, at the end of the trial.
+    /// Request a graceful shutdown at the end of the trial.
     LastStop,
-    /// End it at once. Its exit is not reported.
+    /// Kill the process immediately. Its exit is not reported.
     Kill,
-    /// Suspend it.
     Pause,
-    /// Let it go on.
     Resume,
 }
 
-/// The cluster at one moment.
+/// A snapshot of the cluster, for the reply to a control request.
 #[derive(Clone, Debug)]
 pub struct State {
-    /// The time of the trial.
+    /// The simulated time.
     pub time: SimTime,
-    /// The id that the next fault will get. A series of faults has those from `injected` up to it.
+    /// The id that the next fault will get. An injected series of faults has the ids `injected..next_fault`.
     pub next_fault: usize,
     /// Each broker, with `running`, `starting`, `fenced`, `paused` or `down`.
     pub brokers: Vec<(NodeId, &'static str)>,
     /// The active controller.
     pub controller: Option<NodeId>,
-    /// Every partition.
     pub partitions: Vec<PartitionState>,
-    /// The faults that have begun, each with its id and whether it still lasts.
+    /// The faults that have begun, each with its id and whether it is still active.
     pub faults: Vec<(usize, FiredFault, bool)>,
     /// The id of the fault that the request has injected.
     pub injected: Option<usize>,
@@ -239,66 +242,68 @@ pub struct State {
 /// The world's state about real clients.
 pub(super) struct External<'a> {
     pub gateway: &'a mut dyn Gateway,
-    pub site: &'a Site,
-    /// The brokers, in the order of their ports in `site`.
+    pub location: &'a GatewayLocation,
+    /// The brokers, in the order of their ports in `location`.
     pub broker_ids: Vec<NodeId>,
-    /// The index in the cast of client 0.
+    /// The program index of client 0.
     pub first_program: usize,
-    /// How many faults the scenario planned. Injected ones follow.
+    /// The number of faults that the scenario planned. Injected faults are numbered after them.
     pub planned: usize,
     pub injected: &'a mut FaultPlan,
     pub is_ready: bool,
-    /// Events wait for real time. They do not while the cluster boots, or once no process is left.
+    /// Whether events are paced by real time. They are not while the cluster boots, or once no process is left.
     pub is_paced: bool,
-    pub stage: Stage,
-    /// The clients that the plan waits for.
+    pub phase: Phase,
+    /// The clients that must become ready before the plan starts.
     pub unready: SortedSet<usize>,
-    /// When each of those sent its first heartbeat as a member of a group.
+    /// When each client in `unready` sent its first heartbeat as a group member.
     pub first_heartbeats: SortedMap<usize, SimTime>,
     /// The clients that wait for their dependencies before their first start.
     pub unstarted: SortedSet<usize>,
-    /// Each client that has connected to another, with that other.
+    /// The pairs (caller, callee) of clients that have connected to each other.
     pub callers: SortedSet<(usize, usize)>,
-    /// The clients that have been asked to stop for good.
+    /// The clients that have been asked to stop permanently.
     pub stopped: SortedSet<usize>,
-    /// By client.
+    /// The restart state, keyed by client.
     pub restarts: SortedMap<usize, Restarts>,
     pub queries: Vec<QueryRun>,
-    /// The HTTP requests that have ended, with the time, by their numbers. Of a sequence, the last one is kept.
+    /// The finished HTTP requests with their end times, keyed by request number. Only the last request of a sequence is
+    /// kept.
     pub requests: BTreeMap<u64, (At, RequestResult)>,
     pub catalog: Catalog,
-    pub absences: Absences,
+    pub absences: MissingFeatures,
     pub connections: SortedMap<u64, Connection>,
-    /// The same by their client's node and its number for them.
+    /// The ids of `connections`, keyed by the client's node index and that node's number for the connection.
     pub by_link: SortedMap<(usize, u64), u64>,
     /// The connections between programs.
     pub streams: SortedMap<network::Connection, Stream>,
-    /// Their keys by the gateway's ids.
+    /// The keys of `streams`, by the gateway's stream id.
     pub stream_ids: SortedMap<u64, network::Connection>,
-    /// By user.
+    /// The revocations of credentials, keyed by user.
     pub revocations: SortedMap<String, Revocation>,
     pub brokers: Option<RealBrokers>,
 }
 
-/// What faults do to a user's credentials.
+/// The effect of faults on one user's credentials.
 #[derive(Default)]
 pub(super) struct Revocation {
-    /// How many revoke them now.
+    /// The number of active faults that revoke the credentials.
     pub faults: u32,
-    /// How many logins have failed because of them.
+    /// The number of logins that failed because of those faults.
     pub refused: u64,
 }
 
-/// How far the end of a trial has come.
+/// The phase that a trial with real programs has reached.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Stage {
+pub(super) enum Phase {
     Working,
     ReadingSources,
-    /// The programs have until then to store what they have received.
+    /// The programs have until this time to store what they have received.
     Storing(SimTime),
     ReadingSinks,
     CheckingInvariants,
-    /// Some programs have been asked to stop for good. Their dependencies follow after the sinks have been read again.
+    /// Some programs have been asked to stop permanently. Their dependencies follow once the sinks have been read
+    /// again.
     Stopping,
     ReadingSinksAgain,
 }
@@ -307,9 +312,9 @@ pub(super) enum Stage {
 #[derive(Default)]
 pub(super) struct Restarts {
     pub is_pending: bool,
-    /// How many short runs it has had in a row.
+    /// The number of consecutive short runs.
     pub streak: u32,
-    /// When the last one was due.
+    /// When the last restart was due.
     pub last: SimTime,
 }
 
@@ -324,15 +329,15 @@ pub(super) struct QueryRun {
 /// A connection of a real client.
 pub(super) struct Connection {
     pub client: usize,
-    /// The index of its client's node, and that node's number for it.
+    /// The index of the client's node, and that node's number for the connection.
     pub link: (usize, u64),
     pub session: Session,
-    /// The client has closed it. What it sent before is still passed on.
+    /// Whether the client has closed the connection. Requests that it sent before are still forwarded.
     pub is_closing: bool,
-    /// The name of its principal, unless it is anonymous.
+    /// The name of the authenticated principal. `None` if anonymous.
     pub user: Option<String>,
-    /// When its SASL session ends.
+    /// When the SASL session expires.
     pub expires: Option<SimTime>,
-    /// Its only unfinished request stands for a step of a login.
+    /// Whether the connection's only unfinished request is a placeholder for a login step.
     pub is_logging_in: bool,
 }

@@ -1,46 +1,46 @@
-//! How connections are established: TCP's three-way handshake (RFC 9293), as the machines of the nodes do it, whatever
-//! their processes do.
+//! TCP's three-way handshake (RFC 9293), which the nodes' operating systems perform regardless of what their processes
+//! do.
 //!
-//! A SYN or its answer that is lost, or a machine without power, is silence: the SYN goes out again after 1 s, 2 s, 4 s and so
-//! on, as from Linux. A machine whose process is not there refuses. One whose process is paused accepts.
+//! If a SYN or its reply is lost, or the host has no power, the SYN is retransmitted after 1 s, 2 s, 4 s and so on, as
+//! on Linux. A host whose process is dead refuses the connection. A host whose process is paused accepts it.
 
 use broker_core::machine::{CloseReason, Input};
 use broker_core::types::Listener;
 
 use super::engine::World;
 use super::event::WorldEvent;
-use super::network::{Condition, Connection, Direction, Handshake, SetUp};
+use super::network::{Condition, Connection, Direction, Handshake, PendingConnection};
 use super::node::State;
-use super::segment::StreamOrder;
+use super::segment::StreamCommand;
 
-/// When a SYN without an answer goes out again for the first time; each time after that takes twice as long.
+/// The delay before the first retransmission of a SYN, in nanoseconds. It doubles with each further one.
 const RETRANSMISSION: u64 = 1_000_000_000;
-/// How often it goes out again (Linux `tcp_syn_retries`).
+/// The maximum number of retransmissions (Linux `tcp_syn_retries`).
 const RETRIES: u32 = 6;
 
 impl World<'_> {
-    /// A node's machine begins to establish a connection, once the CPU has done with the input that asked for it.
+    /// Starts a handshake, once the client's CPU has finished the input that requested the connection.
     pub(super) fn begin_handshake(&mut self, connection: Connection) {
-        self.network.set_ups.insert(connection, SetUp::default());
+        self.network.connecting.insert(connection, PendingConnection::default());
         let (client, _) = self.network.ends(connection, Direction::ToServer);
         let departs = self.nodes[client].busy_until.max(self.now);
         self.send_syn(connection, departs);
     }
 
-    /// A step of the handshake happens, unless one of the ends has given it up.
-    pub(super) fn shake_hands(&mut self, connection: Connection, step: Handshake) {
+    /// Performs one step of a handshake, unless either end has abandoned it.
+    pub(super) fn handshake_step(&mut self, connection: Connection, step: Handshake) {
         if self.network.connections[connection as usize].condition != Condition::Connecting {
             return;
         }
         match step {
-            Handshake::Again => self.send_syn(connection, self.now),
+            Handshake::Retransmit => self.send_syn(connection, self.now),
             Handshake::Syn => self.syn_arrives(connection),
             Handshake::SynAck => self.syn_ack_arrives(connection),
         }
     }
 
     fn send_syn(&mut self, connection: Connection, departs: u64) {
-        if let Some(set_up) = self.network.set_ups.get_mut(&connection) {
+        if let Some(set_up) = self.network.connecting.get_mut(&connection) {
             set_up.attempts += 1;
             set_up.sent_at = departs;
         }
@@ -49,7 +49,7 @@ impl World<'_> {
 
     fn send_segment(&mut self, connection: Connection, direction: Direction, departs: u64, step: Handshake) {
         let (from, to) = self.network.ends(connection, direction);
-        let harm = self.network.harm(from, to);
+        let harm = self.network.effect(from, to);
         if harm.lost {
             return self.retransmit(connection);
         }
@@ -57,9 +57,9 @@ impl World<'_> {
         self.queue.push(arrival, WorldEvent::Handshake(connection, step));
     }
 
-    /// The client's machine gets no answer to its SYN.
+    /// Schedules the retransmission of an unanswered SYN, or fails the connection after the last one.
     fn retransmit(&mut self, connection: Connection) {
-        let Some(SetUp { attempts, sent_at, .. }) = self.network.set_ups.get(&connection) else {
+        let Some(PendingConnection { attempts, sent_at, .. }) = self.network.connecting.get(&connection) else {
             return;
         };
         let next = (sent_at + (RETRANSMISSION << (attempts - 1).min(RETRIES))).max(self.now);
@@ -67,7 +67,7 @@ impl World<'_> {
             self.break_connection(connection, next, CloseReason::Lost);
         } else {
             self.queue
-                .push(next, WorldEvent::Handshake(connection, Handshake::Again));
+                .push(next, WorldEvent::Handshake(connection, Handshake::Retransmit));
         }
     }
 
@@ -82,13 +82,13 @@ impl World<'_> {
             State::PowerOff => self.retransmit(connection),
             State::Dead if self.network.meets_cut(server, client) => self.retransmit(connection),
             // Only the gateway knows whether a program listens on the port.
-            State::Running | State::Paused if is_stream => self.order_stream(connection, StreamOrder::Syn),
-            State::Running | State::Paused => self.answer_syn(connection, !is_closed),
-            State::Dead => self.answer_syn(connection, false),
+            State::Running | State::Paused if is_stream => self.command_stream(connection, StreamCommand::Syn),
+            State::Running | State::Paused => self.respond_to_syn(connection, !is_closed),
+            State::Dead => self.respond_to_syn(connection, false),
         }
     }
 
-    pub(super) fn answer_syn(&mut self, connection: Connection, is_accepted: bool) {
+    pub(super) fn respond_to_syn(&mut self, connection: Connection, is_accepted: bool) {
         let (client, server) = self.network.ends(connection, Direction::ToServer);
         if is_accepted {
             self.network.connections[connection as usize].server_incarnation = self.nodes[server].incarnation;
@@ -106,7 +106,7 @@ impl World<'_> {
         }
         let state = &mut self.network.connections[connection as usize];
         if !self.nodes[server].is_in_run(state.server_incarnation) {
-            // The process that had accepted it is gone already.
+            // The process that accepted the connection has died since.
             return self.break_connection(connection, self.now, CloseReason::Refused);
         }
         state.condition = Condition::Open;
@@ -116,12 +116,12 @@ impl World<'_> {
         let incarnation = state.client_incarnation;
         self.network.in_order(connection, Direction::ToClient, self.now);
         let connection = self.network.name(connection, Direction::ToClient);
-        self.reach(client, incarnation, Input::Connected { connection }, 0);
+        self.deliver_input(client, incarnation, Input::Connected { connection }, 0);
     }
 
-    /// The client's process has been notified that its connection is established: what it has sent over it leaves.
+    /// Sends the requests that were queued during the handshake, once the client's process has seen it complete.
     pub(super) fn send_waiting(&mut self, connection: Connection) {
-        if let Some(set_up) = self.network.set_ups.remove(&connection) {
+        if let Some(set_up) = self.network.connecting.remove(&connection) {
             for (id, body) in set_up.waiting {
                 self.depart(connection, id, body, self.now);
             }

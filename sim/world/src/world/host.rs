@@ -1,9 +1,9 @@
 //! The executor of programs: madsim.
 //!
-//! The world's loop is the main future of a madsim runtime, and every program is a task on a madsim node of its own.
-//! madsim supplies the shuffled order of tasks, the death of a task at whatever await it stands, and the guard that
-//! turns every clock and entropy call of this thread into simulated ones. Its network and files are not used. Its timers
-//! are not used by Trial itself; those that a user's program sets ([`Host::run_timers`]) ring at their own times.
+//! The world's loop is the main future of a madsim runtime, and every program is a task on its own madsim node. madsim
+//! provides the randomized task order, the killing of a task at any await point, and simulated clocks and entropy for
+//! this thread. Its network and file system are not used. Trial's own programs do not use its timers either, but those
+//! that a user's program sets ([`Host::run_timers`]) fire at their proper times.
 
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
@@ -18,28 +18,29 @@ use madsim::time::{Sleep, TimeHandle};
 use sim_events::history::SimTime;
 
 use super::idle::Idle;
-use crate::program::station::{Shared, Station};
-use crate::program::{Cast, play};
+use crate::program::shared_state::{Shared, SharedState};
+use crate::program::{Programs, run_program};
 use crate::running;
 
-/// How far ahead the timer is set that rings when every task has run, for each task that was woken.
+/// How far ahead the idle-detection timer is set, per woken task.
 const STEP: Duration = Duration::from_micros(1);
-/// What madsim adds to the time of a timer that it waits for: its clock is not to run ahead of the world's by that.
+/// madsim adds this to a timer's deadline. It is subtracted first, so that madsim's clock does not run ahead of the
+/// world's.
 const ROUNDING: Duration = Duration::from_nanos(50);
-/// Programs that do not all wait after this long by madsim's clock never will: one poll of a task takes 50 to 100 ns
-/// of it, so that this is more than a million polls at one instant.
-const PATIENCE: Duration = Duration::from_millis(100);
+/// Programs that are still running after this long on madsim's clock count as a busy loop. One poll of a task takes 50
+/// to 100 ns, so this is more than a million polls at one instant.
+const BUSY_LIMIT: Duration = Duration::from_millis(100);
 
-/// The programs and the executor under them.
+/// The madsim executor and the programs that run on it.
 pub(super) struct Host {
     runtime: Handle,
     time: TimeHandle,
     timer: Pin<Box<Sleep>>,
     idle: Idle,
-    /// For each program its madsim node, once it has been started.
-    programs: Vec<Option<HostId>>,
+    /// Each program's madsim node, once the program has been started.
+    nodes: Vec<Option<HostId>>,
     shared: Shared,
-    cast: Arc<Cast>,
+    programs: Arc<Programs>,
     seed: u64,
 }
 
@@ -47,103 +48,101 @@ pub(super) struct Host {
 pub(super) fn block_on<F: Future>(seed: u64, main: F) -> F::Output {
     let seed = Random::new(seed, "madsim").next_u64();
     let mut runtime = Runtime::with_seed_and_config(seed, madsim::Config::default());
-    // They are refused by the guard of the trial, which has better words for it.
+    // Leave threads to the trial's guard, which refuses them with a better error message.
     runtime.set_allow_system_thread(true);
     runtime.block_on(main)
 }
 
 impl Host {
-    /// Call it inside of [`block_on`].
-    pub(super) fn new(shared: Shared, cast: Arc<Cast>, seed: u64) -> Host {
-        running::forget();
+    /// Must be called inside [`block_on`].
+    pub(super) fn new(shared: Shared, programs: Arc<Programs>, seed: u64) -> Host {
+        running::reset();
         let time = TimeHandle::current();
         Host {
             runtime: Handle::current(),
             timer: Box::pin(time.sleep(STEP)),
             idle: Idle::new(time.clone()),
             time,
-            programs: vec![None; cast.members.len()],
+            nodes: vec![None; programs.members.len()],
             shared,
-            cast,
+            programs,
             seed,
         }
     }
 
-    /// Starts a program (again). It runs with the next [`Host::run_programs`].
+    /// Starts or restarts a program. It first runs in the next [`Host::run_programs`].
     pub(super) fn start(&mut self, program: usize) {
-        if let Some(node) = self.programs[program] {
+        if let Some(node) = self.nodes[program] {
             self.runtime.restart(node);
             return;
         }
-        let name = self.cast.members[program].name.clone();
-        let (shared, cast, seed) = (self.shared.clone(), Arc::clone(&self.cast), self.seed);
-        let main = move || play(shared.clone(), Arc::clone(&cast), program, seed);
+        let name = self.programs.members[program].name.clone();
+        let (shared, programs, seed) = (self.shared.clone(), Arc::clone(&self.programs), self.seed);
+        let main = move || run_program(shared.clone(), Arc::clone(&programs), program, seed);
         let node = self.runtime.create_node().name(&name).init(main).build();
-        running::call(node.id(), name);
-        self.programs[program] = Some(node.id());
+        running::set_name(node.id(), name);
+        self.nodes[program] = Some(node.id());
     }
 
-    /// Whether a program has ever been started here.
-    pub(super) fn has(&self, program: usize) -> bool {
-        self.programs[program].is_some()
+    /// Whether a program has ever been started on this executor.
+    pub(super) fn has_started(&self, program: usize) -> bool {
+        self.nodes[program].is_some()
     }
 
-    /// Ends a program where it stands. Its future is dropped with the next [`Host::run_programs`].
+    /// Kills a program at its current await point. Its future is dropped in the next [`Host::run_programs`].
     pub(super) fn kill(&self, program: usize) {
-        if let Some(node) = self.programs[program] {
+        if let Some(node) = self.nodes[program] {
             self.runtime.kill(node);
         }
     }
 
-    /// A program is paused.
     pub(super) fn pause(&self, program: usize) {
-        if let Some(node) = self.programs[program] {
+        if let Some(node) = self.nodes[program] {
             self.runtime.pause(node);
         }
     }
 
-    /// It goes on.
     pub(super) fn resume(&self, program: usize) {
-        if let Some(node) = self.programs[program] {
+        if let Some(node) = self.nodes[program] {
             self.runtime.resume(node);
         }
     }
 
-    /// Moves madsim's clock up to `now` and lets all programs run until each of them waits for the world. `woken` is
-    /// how many tasks are ready, about. False if they never all wait.
-    pub(super) async fn run_programs(&mut self, station: &mut Box<Station>, now: SimTime, woken: u32) -> bool {
+    /// Advances madsim's clock to `now`, and runs all programs until each is blocked. `woken` is roughly the number of
+    /// ready tasks. Returns false if the programs never block.
+    pub(super) async fn run_programs(&mut self, state: &mut Box<SharedState>, now: SimTime, woken: u32) -> bool {
         let behind = Duration::from_nanos(now.0).saturating_sub(self.time.elapsed());
         if !behind.is_zero() {
             self.time.advance(behind);
         }
-        running::since(Some(now));
-        self.shared.swap(station);
+        running::set_time(Some(now));
+        self.shared.swap(state);
         let mut ahead = STEP * (woken + 1);
         let mut all_wait = false;
-        while ahead < PATIENCE && !all_wait {
-            all_wait = self.idle.comes_within(ahead).await;
+        while ahead < BUSY_LIMIT && !all_wait {
+            all_wait = self.idle.is_idle_within(ahead).await;
             ahead *= 2;
         }
-        self.shared.swap(station);
-        running::since(None);
+        self.shared.swap(state);
+        running::set_time(None);
         all_wait
     }
 
-    /// Lets the timers that programs have set ring, each at its own time, until `until`. True if a program that was woken
-    /// so did something with the world: then it is that program's time, by the station's clock, and not yet `until`.
+    /// Fires the programs' executor timers, each at its own time, up to `until`. Returns true if a woken program
+    /// accessed the shared state. That state's clock then shows the program's time, which may be before `until`.
     ///
-    /// madsim goes from timer to timer while the main future waits for one of its own at `until`. A program that asks for the
-    /// station meanwhile wakes the main future, so that the world never learns of an operation after its time.
-    pub(super) async fn run_timers(&mut self, station: &mut Box<Station>, until: SimTime) -> bool {
+    /// madsim advances from timer to timer while the main future sleeps until `until`. A program that accesses the
+    /// shared state meanwhile wakes the main future, so that the world never learns of an operation late.
+    pub(super) async fn run_timers(&mut self, state: &mut Box<SharedState>, until: SimTime) -> bool {
         let ahead = Duration::from_nanos(until.0).saturating_sub(self.time.elapsed());
         if ahead <= STEP {
-            // The world is about to move madsim's clock by that little.
+            // Not worth a timer: the world is about to advance madsim's clock by this small amount anyway.
             return false;
         }
         self.timer.as_mut().reset(self.time.now_instant() + ahead - ROUNDING);
-        self.shared.swap(station);
-        self.shared.leave_to_timers(self.time.clone(), until);
-        running::since(Some(until));
+        self.shared.swap(state);
+        self.shared.enter_timer_mode(self.time.clone(), until);
+        running::set_time(Some(until));
         let timer = &mut self.timer;
         let shared = &self.shared;
         poll_fn(|context| match shared.was_entered(context.waker()) {
@@ -151,19 +150,20 @@ impl Host {
             false => timer.as_mut().poll(context),
         })
         .await;
-        running::since(None);
+        running::set_time(None);
         let was_entered = self.shared.take_back();
-        self.shared.swap(station);
+        self.shared.swap(state);
         was_entered
     }
 
-    /// Ends all programs and waits until their futures are dropped: a madsim runtime leaks the tasks that it still has.
-    pub(super) async fn end(&mut self, station: &mut Box<Station>) {
-        self.shared.swap(station);
-        for program in 0..self.programs.len() {
+    /// Kills all programs and waits until their futures are dropped, because a madsim runtime leaks any remaining
+    /// tasks.
+    pub(super) async fn end(&mut self, state: &mut Box<SharedState>) {
+        self.shared.swap(state);
+        for program in 0..self.nodes.len() {
             self.kill(program);
         }
         self.time.sleep(Duration::from_millis(1)).await;
-        self.shared.swap(station);
+        self.shared.swap(state);
     }
 }

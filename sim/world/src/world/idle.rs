@@ -1,7 +1,8 @@
-//! Waiting until no task is ready, which madsim cannot be asked.
+//! Detects that no task is ready to run, for which madsim has no API.
 //!
-//! Each poll of a task moves its clock a little, and a timer rings once the clock has passed it. Only with nothing left to run does
-//! madsim ring the next timer first, and move the clock there afterwards. So the time at which a timer rings says which it was.
+//! Each poll of a task advances madsim's clock a little, and a timer normally fires after the clock has passed its
+//! deadline. Only when nothing is left to run does madsim fire the next timer first, and advance the clock afterwards.
+//! So a timer that fires early means that the executor was idle.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -12,24 +13,24 @@ use std::time::Duration;
 
 use madsim::time::{Sleep, TimeHandle};
 
-/// Of one task, which always is the one that waits.
+/// The idle detector. It must always be awaited by the same task.
 pub(super) struct Idle {
     timer: Pin<Box<Sleep>>,
     alarm: Arc<Alarm>,
     waker: Waker,
 }
 
-/// Notes the time, and wakes the task.
+/// A waker that records the time at which it is called, and then wakes the task.
 struct Alarm {
     time: TimeHandle,
-    /// In nanoseconds since the runtime began.
-    rang_at: AtomicU64,
+    /// When the timer fired, in nanoseconds since the runtime started.
+    fired_at: AtomicU64,
     task: OnceLock<Waker>,
 }
 
 impl Wake for Alarm {
     fn wake(self: Arc<Self>) {
-        self.rang_at.store(self.time.elapsed().as_nanos() as u64, Relaxed);
+        self.fired_at.store(self.time.elapsed().as_nanos() as u64, Relaxed);
         if let Some(task) = self.task.get() {
             task.wake_by_ref();
         }
@@ -41,7 +42,7 @@ impl Idle {
         let timer = Box::pin(time.sleep(Duration::ZERO));
         let alarm = Arc::new(Alarm {
             time,
-            rang_at: AtomicU64::new(0),
+            fired_at: AtomicU64::new(0),
             task: OnceLock::new(),
         });
         Idle {
@@ -51,8 +52,9 @@ impl Idle {
         }
     }
 
-    /// Lets the other tasks run for so long by madsim's clock, which is more than zero. Whether all of them wait by then.
-    pub async fn comes_within(&mut self, ahead: Duration) -> bool {
+    /// Lets the other tasks run for `ahead` (more than zero) on madsim's clock. Returns whether all of them are blocked
+    /// by then.
+    pub async fn is_idle_within(&mut self, ahead: Duration) -> bool {
         let Idle { timer, alarm, waker } = self;
         let due = alarm.time.elapsed() + ahead;
         timer.as_mut().reset(alarm.time.now_instant() + ahead);
@@ -61,7 +63,7 @@ impl Idle {
             timer.as_mut().poll(&mut Context::from_waker(waker))
         })
         .await;
-        Duration::from_nanos(alarm.rang_at.load(Relaxed)) < due
+        Duration::from_nanos(alarm.fired_at.load(Relaxed)) < due
     }
 }
 
@@ -82,9 +84,9 @@ mod tests {
                 }
             });
             for _ in 0..1_000 {
-                assert!(!idle.comes_within(Duration::from_micros(1)).await);
+                assert!(!idle.is_idle_within(Duration::from_micros(1)).await);
             }
-            assert!(idle.comes_within(Duration::from_secs(1)).await);
+            assert!(idle.is_idle_within(Duration::from_secs(1)).await);
             assert!(busy.is_finished());
         });
     }

@@ -1,4 +1,4 @@
-//! Processes start, die, pause and resume.
+//! Starting, killing, pausing and resuming processes.
 
 use broker_core::broker::Roles;
 use broker_core::machine::{Input, Now};
@@ -8,18 +8,18 @@ use reports::details::SlowShutdown;
 use sim_events::history::{Environment, SimTime};
 
 use super::NewNode;
+use super::dispatch::OVERLOAD;
 use super::engine::World;
 use super::event::WorldEvent;
-use super::gateway::Order;
+use super::gateway::ProcessCommand;
 use super::node::{Kind, Membership, State};
-use super::real_brokers::BrokerOrder;
-use super::turn::OVERLOAD;
+use super::real_brokers::BrokerCommand;
 use crate::panics::Panic;
 use crate::program::Role;
 use crate::program::client::{Admin, ClientMachine};
 
 impl World<'_> {
-    /// A new run of a node's process begins, unless it is a worker that its autoscaler does not want.
+    /// Starts a new incarnation of a node's process, unless the node is a worker that its autoscaler has scaled away.
     pub(super) fn start(&mut self, index: usize) {
         if self.nodes[index].kind != Kind::Server && self.nodes[index].membership != Membership::Member {
             return;
@@ -46,34 +46,34 @@ impl World<'_> {
                 };
                 self.nodes[index].machine = Some((self.node_factory)(new));
             }
-            Kind::Client(place) => self.start_client(place, incarnation),
+            Kind::Client(position) => self.start_client(position, incarnation),
         }
         self.update_real_disk(index);
-        self.order_process(index, Order::Start);
+        self.command_process(index, ProcessCommand::Start);
         self.note(index, Environment::Started);
-        self.show_disk(index);
-        self.look_for_effects();
+        self.report_disk(index);
+        self.check_effects();
         if !had_power {
             self.end_silence();
         }
         self.drain(index);
     }
 
-    /// The endpoints of one program start together, and the program with the first of them.
-    fn start_client(&mut self, place: usize, incarnation: u32) {
-        let member = self.cast.member_of(place);
+    /// Starts one client endpoint. A program's endpoints start together, and the first one also starts the program.
+    fn start_client(&mut self, position: usize, incarnation: u32) {
+        let member = self.programs.member_of(position);
         let random = Random::new(self.seed, &format!("client {} run {incarnation}", member.name));
-        self.station.at = self.at();
-        self.station.start(place, incarnation);
-        let Some(program) = self.cast.headed_by(place) else {
+        self.shared.at = self.at();
+        self.shared.start(position, incarnation);
+        let Some(program) = self.programs.headed_by(position) else {
             return;
         };
-        self.station.programs[program].start();
-        if let Some((machine, opening)) = member.role.machine(self.station.new_client(random)) {
-            self.station.open(place, machine, opening);
+        self.shared.programs[program].start();
+        if let Some((machine, opening)) = member.role.machine(self.shared.new_client(random)) {
+            self.shared.open(position, machine, opening);
         }
         let random = member.random(self.seed, incarnation);
-        match member.role.driver(&mut self.station, place, random) {
+        match member.role.driver(&mut self.shared, position, random) {
             Some(driver) => self.drivers.start(program, driver),
             None if matches!(member.role, Role::Admin { .. } | Role::Real) => {}
             None => {
@@ -83,16 +83,16 @@ impl World<'_> {
         }
     }
 
-    /// A program ended by itself, and its process with it.
+    /// Ends the process of a program that has returned.
     pub(super) fn program_ended(&mut self, program: usize) {
-        let goes_on = {
-            let running = &self.station.programs[program];
+        let should_run = {
+            let running = &self.shared.programs[program];
             running.is_stopping || running.is_restarting
         };
         let nodes = self.end_process(program, Environment::Ended);
-        // The fault that asked for its end is over already, or it is to be tried again.
+        // Restart if the fault that stopped the program is already over, or the program asked for a restart.
         for index in nodes {
-            if goes_on && self.nodes[index].kept_down == 0 {
+            if should_run && self.nodes[index].kept_down == 0 {
                 self.start(index);
             }
         }
@@ -101,17 +101,27 @@ impl World<'_> {
         }
     }
 
-    /// A program panicked: its process is dead, and nothing but a fault's end starts it again.
+    /// Ends the process of a program that panicked. Only the end of a fault can restart it.
     pub(super) fn program_panicked(&mut self, program: usize, panic: Panic) {
-        let Panic { place, message, .. } = panic;
-        self.end_process(program, Environment::Panicked { place, message });
+        let Panic {
+            location: position,
+            message,
+            ..
+        } = panic;
+        self.end_process(
+            program,
+            Environment::Panicked {
+                place: position,
+                message,
+            },
+        );
     }
 
-    /// The process of a program ends, for a reason that is noted at its first node; returns its nodes.
+    /// Ends a program's process, and records `why` for its first node. Returns the indexes of its nodes.
     pub(super) fn end_process(&mut self, program: usize, why: Environment) -> Vec<usize> {
         let servers = self.roles.len();
-        let places = self.cast.members[program].endpoints.clone();
-        let nodes: Vec<usize> = places.map(|place| servers + place).collect();
+        let endpoints = self.programs.members[program].endpoints.clone();
+        let nodes: Vec<usize> = endpoints.map(|position| servers + position).collect();
         let mut why = Some(why);
         for index in &nodes {
             if self.nodes[*index].is_alive() {
@@ -131,7 +141,7 @@ impl World<'_> {
         self.accept(index, Input::Stop, 0);
     }
 
-    /// Notes how long a server has been shutting down, if it was.
+    /// Records how long a server's controlled shutdown took, if one was in progress.
     pub(super) fn end_shutdown(&mut self, index: usize, is_finished: bool) {
         if let Some(began) = self.shutdowns.remove(&index) {
             let shutdown = SlowShutdown::of(&self.nodes[index].name, SimTime(self.now).since(began), is_finished);
@@ -140,16 +150,16 @@ impl World<'_> {
     }
 
     /// Asks a program to shut down gracefully.
-    pub(super) fn ask_to_stop(&mut self, program: usize) {
-        self.order_process(
-            self.roles.len() + self.cast.members[program].endpoints.start,
-            Order::Stop,
+    pub(super) fn request_stop(&mut self, program: usize) {
+        self.command_process(
+            self.roles.len() + self.programs.members[program].endpoints.start,
+            ProcessCommand::Stop,
         );
-        self.station.ask_to_stop(program);
-        self.woken += self.station.take_woken();
+        self.shared.request_stop(program);
+        self.woken += self.shared.take_woken();
     }
 
-    /// The program of a process is paused, and all else in the process goes on.
+    /// Suspends a program's application code, while its Kafka clients keep running.
     pub(super) fn hold_program(&mut self, head: usize) {
         self.nodes[head].held_programs += 1;
         if let Some(program) = self.headed_by(head) {
@@ -157,7 +167,7 @@ impl World<'_> {
         }
     }
 
-    /// It goes on, if nothing else keeps it from that.
+    /// Undoes `hold_program`. The program resumes unless something else still suspends it.
     pub(super) fn release_program(&mut self, head: usize) {
         self.nodes[head].held_programs -= 1;
         self.resume_program(head);
@@ -170,51 +180,56 @@ impl World<'_> {
 
     fn resume_program(&mut self, head: usize) {
         let node = &self.nodes[head];
-        let goes_on = node.held_programs == 0 && node.state == State::Running;
-        if let Some(program) = self.headed_by(head).filter(|_| goes_on) {
+        let should_run = node.held_programs == 0 && node.state == State::Running;
+        if let Some(program) = self.headed_by(head).filter(|_| should_run) {
             self.drivers.resume(program);
             self.host.resume(program);
-            self.woken += u32::from(self.host.has(program));
+            self.woken += u32::from(self.host.has_started(program));
         }
     }
 
-    /// The program whose first endpoint a node is.
+    /// The index of the program whose first endpoint is node `index`, if any.
     pub(super) fn headed_by(&self, index: usize) -> Option<usize> {
         match self.nodes[index].kind {
-            Kind::Client(place) => self.cast.headed_by(place),
+            Kind::Client(position) => self.programs.headed_by(position),
             Kind::Server => None,
         }
     }
 
-    /// Has the admin do something about topics.
-    pub(super) fn order(&mut self, order: impl FnOnce(&mut Admin, Now)) {
-        let admin = self.cast.member("admin").expect("every cast has one").endpoints.start;
+    /// Runs a closure on the admin client, and carries out the resulting outputs.
+    pub(super) fn with_admin(&mut self, with_admin: impl FnOnce(&mut Admin, Now)) {
+        let admin = self
+            .programs
+            .member("admin")
+            .expect("every cast has one")
+            .endpoints
+            .start;
         let now = self.nodes[self.roles.len() + admin].clocks.at(SimTime(self.now));
-        if let Some(ClientMachine::Admin(machine)) = &mut self.station.clients[admin].machine {
-            order(machine, now);
+        if let Some(ClientMachine::Admin(machine)) = &mut self.shared.clients[admin].machine {
+            with_admin(machine, now);
         }
         self.drain_client(admin);
     }
 
-    /// A node's process ends; `state` says whether its machine lives on.
+    /// Ends a node's process. `state` says whether its host still has power.
     pub(super) fn die(&mut self, index: usize, state: State) {
         self.end_shutdown(index, false);
-        self.order_process(index, Order::Kill);
+        self.command_process(index, ProcessCommand::Kill);
         self.forget_connections(index);
-        // A machine without power does not refuse connections: it is silent.
-        self.show_listener(index, state == State::PowerOff);
+        // A host without power does not refuse connections, but never responds.
+        self.report_listener(index, state == State::PowerOff);
         self.nodes[index].die(state, self.now);
-        if let Kind::Client(place) = self.nodes[index].kind {
-            if let Some(program) = self.cast.headed_by(place) {
+        if let Kind::Client(position) = self.nodes[index].kind {
+            if let Some(program) = self.programs.headed_by(position) {
                 self.drivers.kill(program);
                 self.host.kill(program);
-                self.woken += u32::from(self.host.has(program));
+                self.woken += u32::from(self.host.has_started(program));
             }
-            self.station.at = self.at();
-            self.station.die(place);
-            self.pass_on_entries();
+            self.shared.at = self.at();
+            self.shared.die(position);
+            self.forward_entries();
         }
-        self.network.give_up_set_ups(index);
+        self.network.abandon_handshakes(index);
         self.forget_abandoned_streams();
         for connection in self.network.open_connections(index) {
             let (client, server) = self.network.ends(connection, super::network::Direction::ToServer);
@@ -245,15 +260,16 @@ impl World<'_> {
             None => self.nodes[index].disk.lose_power(&mut random),
         };
         if self.real_client(index).is_some() {
-            // The checks take it for a crash. What was undone follows as an arrival, so that a recording has it.
+            // The checks treat this as a crash. The discarded changes follow as an arrival, so that recordings include
+            // them.
             if was_alive {
                 self.note(index, Environment::Killed);
             }
             return;
         }
         self.note(index, Environment::PowerLost { lost_bytes });
-        self.show_disk(index);
-        self.state_size(index);
+        self.report_disk(index);
+        self.report_disk_size(index);
     }
 
     /// Ends a node's process, if there is one, and gives the node an empty disk.
@@ -269,13 +285,14 @@ impl World<'_> {
         node.directories.logs.0 += 1;
         self.cluster.disk_replaced(node.id);
         let lost_bytes = std::mem::take(&mut node.disk).size();
-        self.order_broker(BrokerOrder::Wipe(self.nodes[index].id));
+        self.command_broker(BrokerCommand::Wipe(self.nodes[index].id));
         self.note(index, Environment::DiskReplaced { lost_bytes });
-        self.state_size(index);
+        self.report_disk_size(index);
     }
 
-    /// Damages a batch in every partition's log on a node's disk. Whether there is any. If the cluster is to recover, only the
-    /// first node that this happens to may have any: who reads a damaged batch loses what stands behind it, too.
+    /// Corrupts one batch in every partition's log on a node's disk, and returns whether there was any. If
+    /// `is_recoverable`, only one node may ever be damaged, because a reader of a corrupt batch also loses everything
+    /// after it.
     pub(super) fn damage_disk(&mut self, index: usize, is_recoverable: bool) -> bool {
         if is_recoverable && *self.faults.damaged.get_or_insert(index) != index {
             return false;
@@ -290,8 +307,8 @@ impl World<'_> {
         !damaged.is_empty()
     }
 
-    /// Whether the metadata quorum can do without the disk of a node. A majority of the voters must be left with
-    /// their logs. One that has lost its disk counts again once it has caught up, but never with `kraft.version=1`.
+    /// Whether the metadata quorum can survive the loss of a node's disk, which requires a majority of voters to keep
+    /// their logs. A voter that lost its disk counts again once it has caught up, but never with `kraft.version=1`.
     pub(super) fn is_dispensable(&self, index: usize) -> bool {
         let is_voter = |index: &usize| self.roles[*index] != Roles::Broker;
         let has_lost_none = |index: &usize| match self.scenario.cluster.config.kraft_version {
@@ -303,14 +320,14 @@ impl World<'_> {
         !is_voter(&index) || !has_lost_none(&index) || left > voters().count() / 2
     }
 
-    /// Schedules the next stall of a node, if there are any.
+    /// Schedules a node's next stall, if stalls are enabled.
     pub(super) fn schedule_stall(&mut self, index: usize, from: u64) {
         if let Some(stalls) = &mut self.stalls {
             self.queue.push(from + stalls.gap(index), WorldEvent::Stall(index));
         }
     }
 
-    /// A process stalls: what it works on takes longer, and what comes waits.
+    /// Stalls a process: its current work is delayed, and new inputs wait.
     pub(super) fn stall(&mut self, index: usize) {
         let Some(stalls) = &mut self.stalls else { return };
         let time = stalls.length(index);
@@ -326,22 +343,20 @@ impl World<'_> {
         self.schedule_stall(index, self.now + time);
     }
 
-    /// A running process is paused.
     pub(super) fn pause(&mut self, index: usize) {
         self.nodes[index].state = State::Paused;
         if let Some(program) = self.headed_by(index) {
             self.pause_program(program);
         }
-        self.order_process(index, Order::Pause);
+        self.command_process(index, ProcessCommand::Pause);
         self.note(index, Environment::Paused);
     }
 
-    /// A paused process goes on.
     pub(super) fn resume(&mut self, index: usize) {
         self.nodes[index].state = State::Running;
         self.resume_program(index);
-        self.order_process(index, Order::Resume);
+        self.command_process(index, ProcessCommand::Resume);
         self.note(index, Environment::Resumed);
-        self.call_later(index);
+        self.schedule_next_input(index);
     }
 }

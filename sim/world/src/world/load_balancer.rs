@@ -1,6 +1,6 @@
-//! Load balancers that forget idle connections, and tell neither end.
+//! Load balancers that drop idle connections without notifying either end.
 //!
-//! No timer runs for that: a connection is found to be forgotten when one of its ends next sends or closes.
+//! There is no timer: a connection is only found to be dropped when one of its ends next sends or closes.
 
 use core::time::Duration;
 
@@ -18,14 +18,15 @@ impl World<'_> {
         });
     }
 
-    /// The ends of the connections that it has forgotten learn of that, once they can reach each other.
+    /// Removes a fault's load balancer. The ends of the connections that it dropped are notified once they can reach
+    /// each other.
     pub(super) fn remove_load_balancer(&mut self, fault: usize) {
         for balancer in self.load_balancers.extract_if(.., |balancer| balancer.fault == fault) {
             self.network.silent.extend(balancer.forgotten);
         }
     }
 
-    /// The fault whose load balancer has forgotten a connection, which passes nothing from then on.
+    /// The fault whose load balancer has dropped `connection`, if any. A dropped connection carries nothing more.
     #[cold]
     pub(super) fn forgotten_by(&mut self, connection: Connection) -> Option<usize> {
         let (state, now) = (&mut self.network.connections[connection as usize], self.now);
@@ -33,7 +34,7 @@ impl World<'_> {
         let balancers = self.load_balancers.iter_mut();
         for balancer in balancers.filter(|balancer| balancer.clients.contains(&client)) {
             let idle = Duration::from_nanos(now.saturating_sub(state.last_used().max(balancer.since)));
-            // Messages that another fault holds are on their way.
+            // A connection is not idle while another fault holds its messages.
             if state.condition == Condition::Open && state.held == [false; 2] && idle > balancer.idle_timeout {
                 state.condition = Condition::Broken;
                 balancer.forgotten.push(connection);

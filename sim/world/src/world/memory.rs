@@ -1,4 +1,4 @@
-//! What counts against `limits.memory`.
+//! Estimates the memory that counts against `limits.memory`.
 
 use broker_core::disk::FileName;
 use broker_core::sorted::SortedMap;
@@ -6,8 +6,8 @@ use broker_core::sorted::SortedMap;
 use super::engine::World;
 
 impl World<'_> {
-    /// Replaces the running total of all writes with what is still held. It reads every disk, so it runs only when that
-    /// total has passed the limit.
+    /// Replaces the running total of all writes with the bytes that are still held. This scans every disk, so it only
+    /// runs once that total exceeds the limit.
     #[cold]
     pub(super) fn recount_memory(&mut self) -> u64 {
         if let Some(history) = self.observer.memory() {
@@ -29,8 +29,8 @@ impl World<'_> {
                 }
             }
             for (partition, bytes) in logs {
-                let most = largest.entry(partition).or_insert(0);
-                *most = bytes.max(*most);
+                let max = largest.entry(partition).or_insert(0);
+                *max = bytes.max(*max);
             }
         }
         other_files + largest.values().sum::<u64>()

@@ -1,24 +1,34 @@
-//! The simulated world: one event queue, one loop, one clock, and everything that machines do not decide.
+//! The simulated world: one event queue, one clock, and everything around the nodes' state machines.
 //!
-//! [`run`] runs one trial. The world's loop takes the next event, gives it to the machine that it is for, carries out
-//! what the machine asks for, and when a program's wait has ended lets the programs run until all of them wait again.
-//! All times are whole nanoseconds, all chance comes from the seed, and every delivered event goes into the digest.
+//! [`run`] runs one trial. The world's loop takes the next event, passes it to the state machine that it is for, and
+//! carries out that machine's outputs. If that wakes a program, the programs run until all of them are blocked again.
+//! All times are integer nanoseconds, all randomness comes from the seed, and every delivered event goes into the
+//! digest.
 //!
-//! The modules: `engine` the loop · `event` what the queue holds · `turn` one input and its consequences · `traffic` messages
-//! on their way · `lifecycle` start, death, pause · `plan`, `faults`, `filters`, `load_balancer`, `target` the fault
-//! plan · `node`, `network`, `disk` the hardware, with `cores`, `kafka_cpu`, `drives`, `sockets`, `flows`,
-//! `page_cache`, `write_back`, `stalls` · `host` the executor of programs · `drivers`, `steps` Trial's own clients ·
-//! `scaler`, `scaling`, `deployment` autoscaling · `running_system` phases of timers and first positions · `external` real clients ·
-//! `record` digest, history and trace ·
-//! `queue`, `rope` the tools.
+//! The main modules:
+//! - `engine`, `event`, `queue`: the loop and its events
+//! - `dispatch`: handling one input and its outputs
+//! - `traffic`: messages in flight
+//! - `lifecycle`: starting, killing and pausing processes
+//! - `plan`, `faults`, `filters`, `load_balancer`, `target`: the fault plan
+//! - `node`, `network`, `disk`, `rope`: the hardware
+//! - `cores`, `kafka_cpu`, `drives`, `sockets`, `flows`, `page_cache`, `write_back`, `stalls`: its timing
+//! - `host`: the executor of programs
+//! - `drivers`, `steps`: Trial's built-in clients
+//! - `scaler`, `scaling`, `deployment`: autoscaling
+//! - `running_system`: the phases of timers, and consumers' initial positions
+//! - `external`: real clients
+//! - `record`: the digest, the history and the trace
 
 mod append_stall;
 mod backlog;
+mod chunk;
 mod cluster;
 mod cold_start;
 mod cores;
 mod deployment;
 mod disk;
+mod dispatch;
 mod drivers;
 mod drives;
 mod engine;
@@ -41,7 +51,6 @@ mod node;
 mod offered;
 mod operations;
 mod page_cache;
-mod piece;
 mod pingpong;
 mod plan;
 mod probes;
@@ -60,7 +69,6 @@ mod target;
 #[cfg(test)]
 mod tests;
 mod traffic;
-mod turn;
 mod usage;
 mod warm_start;
 mod watch;
@@ -79,32 +87,32 @@ pub use sim_events::clocks::EPOCH;
 use sim_events::history::{Observer, SimTime};
 use sim_scenario::faults::FaultPlan;
 use sim_scenario::scenario::{Cluster, Scenario};
-pub use wire::Absence;
+pub use wire::MissingFeatureWarning;
 
 use crate::address;
 use crate::codec_time::CODECS;
 use crate::gauge::Gauge;
-use crate::program::{OwnProgram, cast};
+use crate::program::{OwnProgram, programs};
 pub use cold_start::ColdStart;
 pub use disk::Disk;
 pub use pingpong::ping_pong;
 pub use usage::Usage;
 
-/// What is run.
+/// The inputs of a run.
 pub struct Setup<'a> {
     /// The cluster, its load, and where to stop.
     pub scenario: &'a Scenario,
-    /// The faults, those of the scenario and those that the nemesis drew.
+    /// The faults: those in the scenario, and those that the nemesis generated.
     pub plan: &'a FaultPlan,
-    /// Decides everything else.
+    /// The source of all other randomness.
     pub seed: u64,
-    /// Gives every delivered event and fact to `tracing`, target `trial`.
+    /// Whether to log every delivered event and trace event to `tracing`, with the target `trial`.
     pub trace: bool,
-    /// Shows how far the run is, and can cut it off.
+    /// Reports the run's progress, and can abort it.
     pub gauge: Option<&'a Gauge>,
 }
 
-/// What is known of a run besides what its observer saw.
+/// The results of a run, apart from what its observer collected.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Report {
     /// The rolling hash of every delivered event.
@@ -113,53 +121,53 @@ pub struct Report {
     pub events: u64,
     /// When the run ended.
     pub sim_time: SimTime,
-    /// Why it ended.
     pub end: End,
-    /// The fault plan, as it came out.
+    /// The outcome of each fault in the plan.
     pub faults: Vec<FiredFault>,
     /// How many records programs handed to their producers.
     pub records_sent: u64,
     /// How many requests and responses were delivered.
     pub messages: u64,
-    /// What the hardware of each node did while load and faults lasted.
+    /// Each node's hardware utilization during the load and the faults.
     pub usage: Vec<(String, Usage)>,
-    /// Whose logs lie on which disks at the end.
+    /// The partition logs on each node's disk at the end.
     pub logs: SortedSet<(NodeId, TopicPartition)>,
-    /// What real clients asked for that the cluster does not have.
-    pub absences: Vec<Absence>,
+    /// The things that real clients requested, but that the cluster does not have.
+    pub absences: Vec<MissingFeatureWarning>,
     /// Why `warm_start` did not wait for the consumers, if it did not.
     pub cold_start: Option<ColdStart>,
     /// The longest controlled shutdown of a server, if it was slow.
     pub slow_shutdown: Option<SlowShutdown>,
-    /// A sentence for each command of an operator that failed, wholly or in part.
+    /// A sentence for each operator command that failed, wholly or in part.
     pub failed_commands: Vec<String>,
 }
 
 /// Why a run ended.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum End {
-    /// The healed cluster settled, as the observer wanted it.
+    /// The cluster settled after the faults healed, according to the observer.
     Settled,
-    /// It did not within the scenario's `settle` time; what was still missing, line by line.
+    /// The cluster did not settle within the scenario's `settle` time. Each line names something that was still
+    /// pending.
     NotSettled(Vec<String>),
-    /// A limit of the scenario was exceeded; which, in words.
+    /// One of the scenario's limits was exceeded, as described by the text.
     Limit(String),
 }
 
-/// One fault of the plan, as it came out.
+/// The outcome of one fault in the plan.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct FiredFault {
     /// What was done, and to which nodes: `kill broker 2 (leader of orders/0)`.
     pub name: String,
-    /// When it began.
+    /// When the fault began.
     pub from: SimTime,
-    /// When it ended.
+    /// When the fault ended.
     pub to: SimTime,
-    /// Whether it had a target and took effect.
+    /// Whether the fault found a target and took effect.
     pub fired: bool,
-    /// Whether it is an operator's command that succeeded only in part.
+    /// Whether the fault is an operator command that succeeded only in part.
     pub is_partial: bool,
-    /// The nodes that it was aimed at. It is empty for a fault without a target.
+    /// The nodes that the fault targeted. Empty for a fault without a target.
     pub targets: Vec<NodeId>,
 }
 
@@ -167,41 +175,41 @@ pub struct FiredFault {
 ///
 /// # Panics
 /// If a state machine or a program panics.
-pub fn run<O: Observer>(setup: Setup<'_>, own: &[OwnProgram], mut observer: O) -> (Report, O) {
-    let cast = cast(setup.scenario, own);
+pub fn run<O: Observer>(setup: Setup<'_>, user_programs: &[OwnProgram], mut observer: O) -> (Report, O) {
+    let cast = programs(setup.scenario, user_programs);
     let node_factory = brokers(setup.scenario);
     (engine::run(setup, cast, node_factory, None, &mut observer), observer)
 }
 
 /// The display name of each node: `broker 1`, `controller 1` or `<group>/<number>`. Further clients of a program have
 /// its name with a suffix.
-pub fn names(scenario: &Scenario, own: &[OwnProgram]) -> SortedMap<NodeId, String> {
+pub fn names(scenario: &Scenario, user_programs: &[OwnProgram]) -> SortedMap<NodeId, String> {
     let servers = servers(&scenario.cluster)
         .into_iter()
         .map(|(id, _)| (id, server_name(&scenario.cluster, id)));
-    let endpoints = cast(scenario, own).endpoints.into_iter();
+    let endpoints = programs(scenario, user_programs).endpoints.into_iter();
     let clients = endpoints.map(|endpoint| (endpoint.id, endpoint.name));
     servers.chain(clients).collect()
 }
 
-/// A server's process begins.
+/// The arguments for starting a server's process.
 pub(crate) struct NewNode {
-    /// By the clocks of its node.
+    /// The current time by the node's clocks.
     pub(crate) now: Now,
     pub(crate) id: NodeId,
     pub(crate) roles: Roles,
-    /// Its data folders: each disk that it gets has others.
+    /// The ids of the server's log directories, which change when its disk is replaced.
     pub(crate) directories: Directories,
-    /// How long it has been running. Only a first process predates the trial.
+    /// How long the process has already been running. Only a node's first process can predate the trial.
     pub(crate) uptime: Duration,
-    /// For its machine.
+    /// The random number stream for the server's state machine.
     pub(crate) random: Random,
 }
 
-/// Makes the machines of servers.
+/// Creates the state machines of servers.
 pub(crate) type NodeFactory = Box<dyn Fn(NewNode) -> Box<dyn Machine>>;
 
-/// Makes the brokers and controllers of a scenario.
+/// The factory for a scenario's brokers and controllers.
 fn brokers(scenario: &Scenario) -> NodeFactory {
     let voter = |voter| (voter, address::endpoint(voter, Listener::Controller));
     let voters: Vec<_> = voters(&scenario.cluster).into_iter().map(voter).collect();
@@ -248,7 +256,7 @@ fn voters(cluster: &Cluster) -> Vec<NodeId> {
     cluster.voter_ids().into_iter().map(NodeId).collect()
 }
 
-/// All servers of a cluster, brokers first, and the parts they play.
+/// All servers of a cluster with their roles, brokers first.
 pub fn servers(cluster: &Cluster) -> Vec<(NodeId, Roles)> {
     let voters = voters(cluster);
     let brokers = cluster.broker_nodes().into_iter().map(|id| match voters.contains(&id) {

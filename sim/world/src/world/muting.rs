@@ -1,5 +1,5 @@
-//! A broker does not read the connection of a client that it throttles, so its socket fills. That is all that slows a
-//! producer with acks=0, which gets no response with a throttle time.
+//! A broker stops reading from a throttled client's connection, so the socket fills up. Nothing else slows a producer
+//! with acks=0, which gets no response that could carry a throttle time.
 
 use broker_core::machine::RequestId;
 use broker_core::trace::ClientThrottled;
@@ -8,19 +8,19 @@ use super::engine::World;
 use super::event::WorldEvent;
 use super::network::Connection;
 
-/// How long after a throttle time the broker has read the next request, in nanoseconds.
+/// The time after the end of a throttle by which the broker has read the next request, in nanoseconds.
 const READ_WITHIN: u64 = 500_000;
 
 impl World<'_> {
     #[cold]
-    pub(super) fn mute(&mut self, broker: usize, fact: &ClientThrottled) {
-        let connection = self.connection_of(broker, fact.connection);
-        let until = self.now + fact.delay.as_nanos() as u64;
+    pub(super) fn mute(&mut self, broker: usize, event: &ClientThrottled) {
+        let connection = self.connection_of(broker, event.connection);
+        let until = self.now + event.delay.as_nanos() as u64;
         self.network.connections[connection as usize].muting.until = until;
         self.queue.push(until + READ_WITHIN, WorldEvent::Unmuted(connection));
     }
 
-    /// Leaves a request without a response in the socket if the connection is muted. Returns whether it is.
+    /// If the connection is muted, leaves a request that expects no response in the socket. Returns whether it did.
     pub(super) fn leave_unread(&mut self, connection: Connection, id: RequestId) -> bool {
         let muting = &mut self.network.connections[connection as usize].muting;
         let is_muted = muting.until > self.now;
@@ -28,7 +28,7 @@ impl World<'_> {
         is_muted
     }
 
-    /// A throttle time is over. The broker has read all that waited, or at least the request that began the next one.
+    /// Ends a throttle. The broker has now read all waiting requests, or only the first if that started a new throttle.
     #[cold]
     pub(super) fn unmute(&mut self, connection: Connection) {
         let muting = &mut self.network.connections[connection as usize].muting;

@@ -1,8 +1,8 @@
-//! Links and connections: who can reach whom, how long it takes, and which messages belong together.
+//! Links and connections: reachability, latency and message order.
 //!
-//! A **link** is one direction between two nodes: latency, cuts, loss. A **connection** goes from a client to a server
-//! and carries requests one way and responses the other; in each direction messages keep their order. A message that
-//! is lost breaks its connection: nothing passes it any more, and both ends learn of it later, as with TCP.
+//! A **link** is one direction between two nodes, and has latency, cuts and loss. A **connection** goes from a client
+//! to a server, and carries requests one way and responses the other, in order. As with TCP, a lost message breaks its
+//! connection: nothing more gets through, and both ends are notified later.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -12,26 +12,26 @@ use broker_core::protocol::{ApiKey, ErrorCode, Request, Response};
 use broker_core::random::Random;
 use broker_core::sorted::SortedMap;
 use broker_core::types::{ClientId, Listener, NodeId};
-use sim_events::history::Neglect;
-use sim_scenario::faults::Trouble;
+use sim_events::history::ResponseAnomaly;
+use sim_scenario::faults::Degradation;
 use sim_scenario::scenario;
 use smallvec::SmallVec;
 
 pub(super) use super::segment::Direction;
 use super::segment::{Payload, Segment};
 use super::sockets::{Sockets, Window};
-use crate::program::station::SocketBuffers;
+use crate::program::shared_state::SocketBuffers;
 
-/// Names a connection among all of a trial; also its number at the server.
+/// The id of a connection, unique within the trial. The server also uses it as its own number for the connection.
 pub(super) type Connection = u32;
 
-/// No process yet.
-pub(super) const NOBODY: u32 = u32::MAX;
+/// The `server_incarnation` of a connection that no process has accepted yet.
+pub(super) const NO_INCARNATION: u32 = u32::MAX;
 
 /// The latency of a message from a node to itself, in nanoseconds.
 const LOOPBACK: u64 = 10_000;
 
-/// One direction of a connection, and the places of the nodes at its ends.
+/// One direction of a connection, with the indexes of its sending and receiving nodes.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Route {
     pub(super) connection: Connection,
@@ -40,13 +40,13 @@ pub(super) struct Route {
     pub(super) to: usize,
 }
 
-/// One request or response on its way.
+/// A request or response in flight.
 #[derive(Clone, Debug)]
 pub(super) struct Message {
     pub(super) route: Route,
-    /// Which run of the sender's process sent it.
+    /// The incarnation of the sender's process.
     pub(super) incarnation: u32,
-    /// When it left the sender; a sender that died earlier never sent it.
+    /// When the message leaves the sender. If the sender dies before that, it is never sent.
     pub(super) departs: u64,
     /// Bytes on the wire.
     pub(super) size: u64,
@@ -58,7 +58,7 @@ pub(super) struct Message {
 pub(super) enum Body {
     Request(Request),
     Response(Response),
-    /// Between two real programs.
+    /// A TCP segment between two real programs.
     Segment(Box<Segment>),
 }
 
@@ -85,7 +85,7 @@ impl Body {
     }
 }
 
-/// How long a request may wait for replicas, if it says so.
+/// How long a request may wait for replicas, if it has such a timeout.
 #[inline]
 fn timeout(request: &Request) -> Option<Duration> {
     match request {
@@ -95,7 +95,7 @@ fn timeout(request: &Request) -> Option<Duration> {
     }
 }
 
-/// Whether a response says that the time is over for which its request could wait.
+/// Whether a response reports that its request's timeout expired.
 fn has_timed_out(response: &Response) -> bool {
     let is_over = |error: &ErrorCode| *error == ErrorCode::RequestTimedOut;
     match response {
@@ -108,38 +108,38 @@ fn has_timed_out(response: &Response) -> bool {
     }
 }
 
-/// How a connection is doing.
+/// The lifecycle state of a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Condition {
-    /// The client waits for the answer to its SYN.
+    /// The client is waiting for the reply to its SYN.
     Connecting,
-    /// Messages pass.
     Open,
-    /// Something was lost, an end died or closed it: what is sent now is lost, and the ends will be notified.
+    /// A message was lost, or an end died or closed the connection. Further messages are lost, and the ends will be
+    /// notified.
     Broken,
     /// The ends were notified.
     Closed,
 }
 
-/// A connection that its client has not been notified of yet.
+/// The handshake state of a connection, until its client is notified that it is established.
 #[derive(Default)]
-pub(super) struct SetUp {
-    /// How often the SYN has gone out.
+pub(super) struct PendingConnection {
+    /// How many SYNs have been sent.
     pub(super) attempts: u32,
-    /// When it last did.
+    /// When the last SYN was sent.
     pub(super) sent_at: u64,
-    /// The requests that leave once the connection is established.
+    /// The requests to send once the connection is established.
     pub(super) waiting: Vec<(RequestId, Body)>,
 }
 
 /// A step of the handshake.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Handshake {
-    /// The client's machine sends a SYN again.
-    Again,
-    /// The SYN reaches the server's machine.
+    /// The client's host retransmits the SYN.
+    Retransmit,
+    /// The SYN reaches the server's host.
     Syn,
-    /// Its answer reaches the client's machine.
+    /// The SYN-ACK reaches the client's host.
     SynAck,
 }
 
@@ -148,7 +148,7 @@ pub(super) struct LoadBalancer {
     pub(super) fault: usize,
     pub(super) clients: Vec<usize>,
     pub(super) idle_timeout: Duration,
-    /// Idle time counts from here at the earliest.
+    /// When the load balancer was added. Earlier idle time does not count.
     pub(super) since: u64,
     pub(super) forgotten: Vec<Connection>,
 }
@@ -157,55 +157,57 @@ pub(super) struct LoadBalancer {
 #[derive(Clone, Default, Debug)]
 pub(super) struct Muting {
     pub(super) until: u64,
-    /// Requests without a response that the broker's machine keeps for later. They still take up room in the socket.
+    /// The requests that expect no response, and that the broker has not read yet. They still take up space in the
+    /// socket.
     pub(super) unread: VecDeque<RequestId>,
 }
 
-/// One connection.
 #[derive(Clone, Debug)]
 pub(super) struct ConnectionState {
     pub(super) client: usize,
     pub(super) server: usize,
-    /// The server's listener that it goes to.
+    /// The server's listener that the client connected to.
     pub(super) listener: Listener,
-    /// What the client calls itself.
+    /// The client's `client.id`.
     pub(super) client_id: Option<ClientId>,
-    /// The user that has logged in, until the server learns of it with the next request.
+    /// The user that has just logged in. The server is told with the next request.
     pub(super) login: Option<String>,
     pub(super) muting: Muting,
-    /// Whether it carries bytes between two real programs, instead of requests to a node of the cluster.
+    /// Whether the connection carries bytes between two real programs, rather than requests to a Kafka node.
     pub(super) is_stream: bool,
-    /// Whether the server's process has it: it is notified of it with the first message.
+    /// Whether the server's process knows of the connection. It is notified with the first message.
     pub(super) is_accepted: bool,
-    /// Which run of the client's process made it.
+    /// The incarnation of the client's process that opened the connection.
     pub(super) client_incarnation: u32,
-    /// Which run of the server's process accepted it; [`NOBODY`] before its machine has got the SYN.
+    /// The incarnation of the server's process that accepted the connection. [`NO_INCARNATION`] until the SYN has
+    /// arrived.
     pub(super) server_incarnation: u32,
     pub(super) condition: Condition,
-    /// Why it is not open.
+    /// Why the connection is broken or closed.
     pub(super) reason: CloseReason,
-    /// Its number at the client.
+    /// The client's number for the connection.
     pub(super) number: u64,
-    /// Whether an end has closed it, by the direction towards the other end: it is not notified, and gets nothing more.
+    /// Whether the sender of each direction has closed the connection. That end is not notified, and receives nothing
+    /// more.
     pub(super) closed_by: [bool; 2],
     /// When the latest message of each direction arrives.
-    last: [u64; 2],
-    /// When the latest message of each direction left, where connections share the network cards.
-    left: [u64; 2],
-    /// Whether a message of this direction was lost on the way, so that later ones cannot arrive.
+    last_arrival: [u64; 2],
+    /// When the latest message of each direction left. Only used if connections share the network cards.
+    last_departure: [u64; 2],
+    /// Whether a message was lost in each direction, so that later ones cannot arrive.
     pub(super) hole: [bool; 2],
-    /// Whether a fault holds messages of this direction: later ones queue behind them.
+    /// Whether a fault holds messages in each direction, so that later ones queue behind them.
     pub(super) held: [bool; 2],
-    /// The requests that have reached the server and wait for their answers, in their order. Mostly there is only one.
-    unanswered: SmallVec<Waiting, 1>,
-    /// The requests that have none.
+    /// The requests that have reached the server and await a response, in order. Usually there is at most one.
+    pending_requests: SmallVec<PendingRequest, 1>,
+    /// The socket buffer space taken by requests that expect no response.
     pub(super) sockets: Sockets,
     windows: [Window; 2],
 }
 
-/// A request that has reached its server.
+/// A request that has reached its server and awaits a response.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Waiting {
+pub(super) struct PendingRequest {
     id: RequestId,
     pub(super) api: ApiKey,
     pub(super) since: u64,
@@ -213,10 +215,10 @@ pub(super) struct Waiting {
 }
 
 impl ConnectionState {
-    /// A request has reached the server, which will answer it.
+    /// Records that a request that expects a response has reached the server.
     #[inline]
-    pub(super) fn asked(&mut self, id: RequestId, request: &Request, since: u64) {
-        self.unanswered.push(Waiting {
+    pub(super) fn on_request(&mut self, id: RequestId, request: &Request, since: u64) {
+        self.pending_requests.push(PendingRequest {
             id,
             api: request.api_key(),
             since,
@@ -224,57 +226,57 @@ impl ConnectionState {
         });
     }
 
-    /// When its latest message arrives, in either direction.
+    /// When the connection's latest message arrives, in either direction.
     pub(super) fn last_used(&self) -> u64 {
-        self.last[0].max(self.last[1])
+        self.last_arrival[0].max(self.last_arrival[1])
     }
 
-    /// The oldest request that waits for its answer.
-    pub(super) fn oldest_waiting(&self) -> Option<Waiting> {
-        self.unanswered.first().copied()
+    /// The oldest request that awaits a response.
+    pub(super) fn oldest_waiting(&self) -> Option<PendingRequest> {
+        self.pending_requests.first().copied()
     }
 
-    /// The server answers a request. What is wrong with that.
+    /// Records the response to a request. Returns an anomaly if it is out of order, or reports a timeout too early.
     #[inline]
-    pub(super) fn answered(&mut self, id: RequestId, response: &Response, now: u64) -> Option<Neglect> {
-        let index = self.unanswered.iter().position(|waiting| waiting.id == id)?;
-        let Waiting {
+    pub(super) fn on_response(&mut self, id: RequestId, response: &Response, now: u64) -> Option<ResponseAnomaly> {
+        let index = self.pending_requests.iter().position(|waiting| waiting.id == id)?;
+        let PendingRequest {
             api, since, timeout, ..
-        } = self.unanswered.remove(index);
+        } = self.pending_requests.remove(index);
         if index > 0 {
-            return Some(Neglect::Overtaken);
+            return Some(ResponseAnomaly::Overtaken);
         }
         let timeout = timeout.filter(|_| has_timed_out(response))?;
         let waited = Duration::from_nanos(now - since);
-        // Clocks may be fast, but not by that much.
-        (waited < timeout / 2).then_some(Neglect::GivenUpEarly(api, waited, timeout))
+        // A fast clock can shorten a timeout, but not to less than half.
+        (waited < timeout / 2).then_some(ResponseAnomaly::TimedOutEarly(api, waited, timeout))
     }
 }
 
-/// What troubles do to one message.
+/// The effect of a link's degradations on one message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(super) struct Harm {
+pub(super) struct LinkEffect {
     pub(super) lost: bool,
     pub(super) delay: u64,
 }
 
-/// A link draws this many latencies at a time.
+/// The number of latencies that a link draws at a time.
 const DRAWN: usize = 16;
 
 /// One direction between two nodes.
 struct Link {
     latency: Box<Random>,
-    /// The latencies that were drawn last. A logarithm takes long, and several together hardly longer.
+    /// Latencies drawn in advance, because computing several logarithms together is hardly slower than computing one.
     drawn: [u64; DRAWN],
-    /// How many of them are used.
+    /// How many entries of `drawn` have been used.
     used: usize,
-    /// Draws of troubles come from a stream of their own, so that a trouble changes no latency.
-    trouble: Box<Random>,
-    /// How many cuts lie on it.
+    /// A separate random stream for packet loss, so that a degradation does not change the latencies.
+    degradation: Box<Random>,
+    /// The number of active cuts of this link.
     cuts: u32,
-    /// What it suffers, with the number of the fault.
-    troubles: Vec<(usize, Trouble)>,
-    /// How many messages have met a cut or a trouble on it.
+    /// The link's active degradations, each with the number of its fault.
+    degradations: Vec<(usize, Degradation)>,
+    /// The number of messages that a cut or a degradation of this link has affected.
     affected: u64,
 }
 
@@ -284,10 +286,10 @@ impl Link {
             drawn: [0; DRAWN],
             used: DRAWN,
             latency: Box::new(Random::new(seed, &format!("link {from}-{to}"))),
-            trouble: Box::new(Random::new(seed, &format!("trouble {from}-{to}"))),
+            degradation: Box::new(Random::new(seed, &format!("trouble {from}-{to}"))),
             cuts: 0,
             affected: 0,
-            troubles: Vec::new(),
+            degradations: Vec::new(),
         }
     }
 
@@ -300,26 +302,26 @@ impl Link {
     }
 }
 
-/// All links and connections. Nodes are named by their place in the world.
+/// All links and connections. Nodes are identified by their index in the world.
 pub(super) struct Network {
     ids: Vec<NodeId>,
     seed: u64,
     pub(super) latency_min: u64,
     latency_excess: f64,
-    /// The mean round trip without faults.
+    /// The mean round-trip time without faults, in nanoseconds.
     round_trip: u64,
-    /// The zone of each node, by its index in the scenario; empty if there are no zones.
+    /// Each node's zone, as an index into the scenario's zones. Empty if there are no zones.
     zones: Vec<Option<usize>>,
     zone_latency: u64,
-    /// For each ordered pair of nodes the place of its link plus one; 0 before the first message.
-    places: Vec<u32>,
+    /// For each ordered pair of nodes, the index of its link plus one, or 0 if it has no link yet.
+    link_indexes: Vec<u32>,
     links: Vec<Link>,
-    /// How many cuts and troubles all links have. Without any, a message need not look at its link for them.
+    /// The total number of cuts and degradations on all links. While it is 0, messages skip the per-link check.
     faults: usize,
     pub(super) connections: Vec<ConnectionState>,
-    /// The connections that are not established, or of which the client does not know it yet.
-    pub(super) set_ups: SortedMap<Connection, SetUp>,
-    /// Broken connections whose ends cannot learn of it before they reach each other again.
+    /// The connections whose clients have not yet been notified that they are established.
+    pub(super) connecting: SortedMap<Connection, PendingConnection>,
+    /// Broken connections whose ends are only notified once they can reach each other again.
     pub(super) silent: Vec<Connection>,
 }
 
@@ -327,7 +329,7 @@ impl Network {
     pub(super) fn new(ids: Vec<NodeId>, spec: &scenario::Network, seed: u64) -> Network {
         let excess = spec.latency_mean.saturating_sub(spec.latency_min);
         Network {
-            places: vec![0; ids.len() * ids.len()],
+            link_indexes: vec![0; ids.len() * ids.len()],
             ids,
             seed,
             latency_min: spec.latency_min.as_nanos() as u64,
@@ -338,12 +340,12 @@ impl Network {
             links: Vec::new(),
             faults: 0,
             connections: Vec::new(),
-            set_ups: SortedMap::new(),
+            connecting: SortedMap::new(),
             silent: Vec::new(),
         }
     }
 
-    /// The same with the zone of each node, and what a message takes longer from one zone to another.
+    /// Sets each node's zone, and the extra latency between different zones.
     pub(super) fn with_zones(mut self, zones: Vec<Option<usize>>, latency: Duration) -> Network {
         if zones.iter().any(Option::is_some) {
             (self.zones, self.zone_latency) = (zones, latency.as_nanos() as u64);
@@ -353,7 +355,7 @@ impl Network {
 
     // ---- links
 
-    /// What the zones of two nodes add to the latency between them.
+    /// The extra latency between two nodes in different zones.
     #[inline(always)]
     fn zone_delay(&self, from: usize, to: usize) -> u64 {
         match (self.zones.get(from), self.zones.get(to)) {
@@ -362,7 +364,7 @@ impl Network {
         }
     }
 
-    /// Draws how long a message takes from one node to the other.
+    /// Draws the latency of a message between two nodes.
     #[inline(always)]
     pub(super) fn latency(&mut self, from: usize, to: usize) -> u64 {
         if from == to {
@@ -380,13 +382,13 @@ impl Network {
         link.drawn[link.used - 1]
     }
 
-    /// Whether messages from one to the other are lost.
+    /// Whether the link is cut, so that its messages are lost.
     #[inline]
     pub(super) fn is_cut(&self, from: usize, to: usize) -> bool {
         self.faults > 0 && self.cuts(from, to) > 0
     }
 
-    /// Whether a message that arrives now is lost to a cut, which has then met traffic.
+    /// Like `is_cut`, but also counts the message as affected by the cut.
     #[inline]
     pub(super) fn meets_cut(&mut self, from: usize, to: usize) -> bool {
         let is_cut = self.is_cut(from, to);
@@ -400,72 +402,79 @@ impl Network {
         self.known_link(from, to).map_or(0, |link| link.affected)
     }
 
-    /// How many cuts lie on the link.
+    /// The number of active cuts of the link.
     pub(super) fn cuts(&self, from: usize, to: usize) -> u32 {
         self.known_link(from, to).map_or(0, |link| link.cuts)
     }
 
-    /// Lays one more cut on the link.
+    /// Adds a cut to the link.
     pub(super) fn cut(&mut self, from: usize, to: usize) {
         self.link(from, to).cuts += 1;
         self.faults += 1;
     }
 
-    /// Takes one cut away.
-    pub(super) fn mend(&mut self, from: usize, to: usize) {
+    /// Removes one cut from the link.
+    pub(super) fn uncut(&mut self, from: usize, to: usize) {
         self.link(from, to).cuts -= 1;
         self.faults -= 1;
     }
 
-    /// Adds the trouble of a fault.
-    pub(super) fn trouble(&mut self, from: usize, to: usize, fault: usize, trouble: Trouble) {
-        self.link(from, to).troubles.push((fault, trouble));
+    /// Adds a fault's degradation to the link.
+    pub(super) fn degradation(&mut self, from: usize, to: usize, fault: usize, degradation: Degradation) {
+        self.link(from, to).degradations.push((fault, degradation));
         self.faults += 1;
     }
 
-    /// Ends the trouble of a fault.
-    pub(super) fn relieve(&mut self, from: usize, to: usize, fault: usize) {
-        let ended = self.link(from, to).troubles.extract_if(.., |(of, _)| *of == fault);
+    /// Removes a fault's degradation from the link.
+    pub(super) fn restore(&mut self, from: usize, to: usize, fault: usize) {
+        let ended = self.link(from, to).degradations.extract_if(.., |(of, _)| *of == fault);
         let count = ended.count();
         self.faults -= count;
     }
 
-    /// Draws what happens to a message.
+    /// Draws the loss and the delay that the link's degradations cause for one message.
     #[inline(always)]
-    pub(super) fn harm(&mut self, from: usize, to: usize) -> Harm {
-        let mut harm = Harm::default();
-        if self.faults == 0 || self.known_link(from, to).is_none_or(|link| link.troubles.is_empty()) {
-            return harm;
+    pub(super) fn effect(&mut self, from: usize, to: usize) -> LinkEffect {
+        let mut effect = LinkEffect::default();
+        if self.faults == 0
+            || self
+                .known_link(from, to)
+                .is_none_or(|link| link.degradations.is_empty())
+        {
+            return effect;
         }
         let link = self.link(from, to);
         link.affected += 1;
-        for (_, trouble) in &link.troubles {
-            harm.lost |= link.trouble.chance(trouble.drop);
-            harm.delay += trouble.delay;
+        for (_, degradation) in &link.degradations {
+            effect.lost |= link.degradation.chance(degradation.drop);
+            effect.delay += degradation.delay;
         }
-        harm
+        effect
     }
 
-    /// What faults add to the latency of a link.
+    /// The total latency that faults add to a link.
     fn delay(&self, from: usize, to: usize) -> u64 {
-        let troubles = self.known_link(from, to).into_iter().flat_map(|link| &link.troubles);
-        troubles.map(|(_, trouble)| trouble.delay).sum()
+        let degradations = self
+            .known_link(from, to)
+            .into_iter()
+            .flat_map(|link| &link.degradations);
+        degradations.map(|(_, degradation)| degradation.delay).sum()
     }
 
     fn known_link(&self, from: usize, to: usize) -> Option<&Link> {
-        match self.places[from * self.ids.len() + to] {
+        match self.link_indexes[from * self.ids.len() + to] {
             0 => None,
-            place => Some(&self.links[place as usize - 1]),
+            index => Some(&self.links[index as usize - 1]),
         }
     }
 
     #[inline(always)]
     fn link(&mut self, from: usize, to: usize) -> &mut Link {
         let pair = from * self.ids.len() + to;
-        if self.places[pair] == 0 {
-            self.places[pair] = self.add_link(self.ids[from], self.ids[to]);
+        if self.link_indexes[pair] == 0 {
+            self.link_indexes[pair] = self.add_link(self.ids[from], self.ids[to]);
         }
-        &mut self.links[self.places[pair] as usize - 1]
+        &mut self.links[self.link_indexes[pair] as usize - 1]
     }
 
     /// Draws all later delays and losses from this seed.
@@ -473,18 +482,18 @@ impl Network {
     pub(super) fn reseed(&mut self, seed: u64) {
         self.seed = seed;
         let count = self.ids.len();
-        for (pair, place) in self.places.iter().enumerate().filter(|(_, place)| **place > 0) {
-            let link = &mut self.links[*place as usize - 1];
+        for (pair, index) in self.link_indexes.iter().enumerate().filter(|(_, index)| **index > 0) {
+            let link = &mut self.links[*index as usize - 1];
             *link = Link {
                 cuts: link.cuts,
                 affected: link.affected,
-                troubles: std::mem::take(&mut link.troubles),
+                degradations: std::mem::take(&mut link.degradations),
                 ..Link::new(seed, self.ids[pair / count], self.ids[pair % count])
             };
         }
     }
 
-    /// Returns its place plus one.
+    /// Creates a link, and returns its index plus one.
     #[cold]
     fn add_link(&mut self, from: NodeId, to: NodeId) -> u32 {
         self.links.push(Link::new(self.seed, from, to));
@@ -493,14 +502,15 @@ impl Network {
 
     // ---- connections
 
-    /// A new connection of this run of `client`, which calls it `number`.
+    /// Creates a connection. `client` is a node index and an incarnation, and `number` is the client's number for the
+    /// connection.
     pub(super) fn open(
         &mut self,
         client: (usize, u32),
         number: u64,
         (server, listener): (usize, Listener),
         client_id: Option<ClientId>,
-        [of_client, of_server]: [SocketBuffers; 2],
+        [client_buffers, server_buffers]: [SocketBuffers; 2],
     ) -> Connection {
         let connection = self.connections.len() as Connection;
         self.connections.push(ConnectionState {
@@ -513,26 +523,26 @@ impl Network {
             is_stream: false,
             is_accepted: false,
             client_incarnation: client.1,
-            server_incarnation: NOBODY,
+            server_incarnation: NO_INCARNATION,
             condition: Condition::Connecting,
             reason: CloseReason::Lost,
             number,
             closed_by: [false; 2],
-            last: [0; 2],
-            left: [0; 2],
+            last_arrival: [0; 2],
+            last_departure: [0; 2],
             hole: [false; 2],
             held: [false; 2],
-            unanswered: SmallVec::new(),
-            sockets: Sockets::new(of_client.send, of_server.receive),
+            pending_requests: SmallVec::new(),
+            sockets: Sockets::new(client_buffers.send, server_buffers.receive),
             windows: [
-                Window::new(of_client.send, of_server.receive),
-                Window::new(of_server.send, of_client.receive),
+                Window::new(client_buffers.send, server_buffers.receive),
+                Window::new(server_buffers.send, client_buffers.receive),
             ],
         });
         connection
     }
 
-    /// What the receiver of a direction calls a connection.
+    /// The id by which the receiver of a direction knows the connection.
     #[inline]
     pub(super) fn name(&self, connection: Connection, receiver: Direction) -> ConnectionId {
         match receiver {
@@ -541,7 +551,7 @@ impl Network {
         }
     }
 
-    /// Sender and receiver of a direction.
+    /// The node indexes of a direction's sender and receiver.
     #[inline]
     pub(super) fn ends(&self, connection: Connection, direction: Direction) -> (usize, usize) {
         let ConnectionState { client, server, .. } = self.connections[connection as usize];
@@ -551,7 +561,6 @@ impl Network {
         }
     }
 
-    /// The same with what leads to them.
     #[inline]
     pub(super) fn route(&self, connection: Connection, direction: Direction) -> Route {
         let (from, to) = self.ends(connection, direction);
@@ -563,7 +572,7 @@ impl Network {
         }
     }
 
-    /// When the TCP window lets the last byte of a message leave that is ready at `departs`.
+    /// When the TCP window allows the last byte to leave, for a message that is ready at `departs`.
     #[inline(always)]
     pub(super) fn pass_window(&mut self, route: Route, departs: u64, size: u64) -> u64 {
         let mut round_trip = self.round_trip + 2 * self.zone_delay(route.from, route.to);
@@ -573,25 +582,25 @@ impl Network {
         self.connections[route.connection as usize].windows[route.direction as usize].send(departs, size, round_trip)
     }
 
-    /// When something that would arrive at `arrival` does so without overtaking.
+    /// Delays `arrival` as needed so that the message does not overtake earlier ones.
     #[inline]
     pub(super) fn in_order(&mut self, connection: Connection, direction: Direction, arrival: u64) -> u64 {
-        let last = &mut self.connections[connection as usize].last[direction as usize];
-        *last = arrival.max(*last);
-        *last
+        let last_arrival = &mut self.connections[connection as usize].last_arrival[direction as usize];
+        *last_arrival = arrival.max(*last_arrival);
+        *last_arrival
     }
 
-    /// When something that would leave at `departs` does so behind what left before.
+    /// Delays `departs` as needed so that the message leaves after earlier ones.
     pub(super) fn leave_in_order(&mut self, connection: Connection, direction: Direction, departs: u64) -> u64 {
-        let left = &mut self.connections[connection as usize].left[direction as usize];
-        *left = departs.max(*left);
-        *left
+        let last_departure = &mut self.connections[connection as usize].last_departure[direction as usize];
+        *last_departure = departs.max(*last_departure);
+        *last_departure
     }
 
-    /// The connections that a node was about to establish; it does not go on with them.
-    pub(super) fn give_up_set_ups(&mut self, client: usize) {
+    /// Abandons the handshakes that `client` has in progress.
+    pub(super) fn abandon_handshakes(&mut self, client: usize) {
         let connections = &mut self.connections;
-        self.set_ups.retain(|connection, _| {
+        self.connecting.retain(|connection, _| {
             let state = &mut connections[*connection as usize];
             let goes_on = state.client != client;
             if !goes_on && state.condition == Condition::Connecting {
@@ -601,7 +610,7 @@ impl Network {
         });
     }
 
-    /// All open connections that a node has an end of.
+    /// All open connections to or from `node`.
     pub(super) fn open_connections(&self, node: usize) -> Vec<Connection> {
         let numbered = self.connections.iter().zip(0..);
         let open = numbered.filter(|(connection, _)| {
@@ -668,18 +677,18 @@ mod tests {
     fn trouble_comes_with_its_probability_and_changes_no_latency() {
         let mut calm = network(0, 1000);
         let mut rough = network(0, 1000);
-        let trouble = Trouble { drop: 0.2, delay: 7 };
-        rough.trouble(0, 1, 0, trouble);
+        let degradation = Degradation { drop: 0.2, delay: 7 };
+        rough.degradation(0, 1, 0, degradation);
         let mut lost = 0;
         for _ in 0..10_000 {
-            let harm = rough.harm(0, 1);
-            assert_eq!(harm.delay, 7);
-            lost += u32::from(harm.lost);
+            let effect = rough.effect(0, 1);
+            assert_eq!(effect.delay, 7);
+            lost += u32::from(effect.lost);
             assert_eq!(calm.latency(0, 1), rough.latency(0, 1));
         }
         assert!(lost.abs_diff(2_000) < 200, "{lost}");
-        rough.relieve(0, 1, 0);
-        assert_eq!(rough.harm(0, 1), Harm::default());
-        assert_eq!(rough.harm(1, 0), Harm::default());
+        rough.restore(0, 1, 0);
+        assert_eq!(rough.effect(0, 1), LinkEffect::default());
+        assert_eq!(rough.effect(1, 0), LinkEffect::default());
     }
 }

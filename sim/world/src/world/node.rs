@@ -1,4 +1,4 @@
-//! One node: its process, its clocks, and what its hardware is busy with.
+//! The state of a node: its process, its clocks, and the load on its hardware.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -24,94 +24,94 @@ use super::page_cache::PageCache;
 use super::usage::Usage;
 use crate::program::client::ClientMachine;
 
-/// A node.
+/// A simulated host and the process that runs on it.
 pub(super) struct Node {
     pub(super) id: NodeId,
-    /// As a person would call it: `broker 2`, `controller 1`, `client load/1`.
+    /// The display name: `broker 2`, `controller 1`, `client load/1`.
     pub(super) name: String,
     pub(super) kind: Kind,
     pub(super) state: State,
-    /// Counts the runs of its process from 0.
+    /// The number of the process's current or latest run, from 0.
     pub(super) incarnation: u32,
-    /// When each run but a living one ended.
+    /// When each past incarnation ended, indexed by incarnation.
     deaths: Vec<u64>,
-    /// Whether its process ended by itself: nothing but a fault's end starts it again.
+    /// Whether the process exited by itself. Only the end of a fault then restarts it.
     pub(super) has_ended: bool,
     pub(super) membership: Membership,
-    /// Whether its broker refuses connections, as it does while it starts and while it stops.
+    /// Whether the broker refuses connections, as it does during startup and shutdown.
     pub(super) is_closed: bool,
-    /// Whether this run of its broker has opened its listener.
+    /// Whether the broker's current incarnation has opened its listener.
     pub(super) has_listened: bool,
-    /// How many faults keep its process from running.
+    /// The number of active faults that keep the process down.
     pub(super) kept_down: u32,
-    /// How many faults pause its process.
-    pub(super) kept_still: u32,
-    /// How many faults pause its program, but not its libraries.
+    /// The number of active faults that pause the process.
+    pub(super) kept_paused: u32,
+    /// The number of active faults that pause the application code, but not its Kafka clients.
     pub(super) held_programs: u32,
     pub(super) clocks: NodeClocks,
-    /// What faults have the clocks gain.
+    /// The clock drift that faults currently cause.
     pub(super) clock_drift: Drift,
-    /// The machine of a server; that of a client is with its program.
+    /// A server's state machine. A client's is in the shared state instead.
     pub(super) machine: Option<Box<dyn Machine>>,
 
-    /// Until when the CPU works on what it has begun.
+    /// When the CPU finishes the work that it has started.
     pub(super) busy_until: u64,
-    /// The other cores, and what goes with having several.
+    /// The other cores and the thread pools of a multi-core server.
     pub(super) cores: Option<Box<Cores>>,
-    /// Inputs that wait for the CPU, with the time that they will take it.
+    /// The inputs that wait for the CPU, each with its CPU cost.
     pub(super) inbox: VecDeque<(Input, u64)>,
-    /// Whether an event will take the next input from the inbox.
-    pub(super) called: bool,
-    /// When the NIC has sent, and received, everything so far.
+    /// Whether an event is scheduled to take the next input from the inbox.
+    pub(super) is_input_scheduled: bool,
+    /// When the NIC finishes sending, and receiving, everything queued so far.
     pub(super) egress_free: u64,
     pub(super) ingress_free: u64,
     pub(super) disk: Disk,
-    /// The data folders on it: others for each disk that the node has had.
+    /// The ids of the log directories, which change when the disk is replaced.
     pub(super) directories: Directories,
-    /// What the disks have to do.
+    /// The timing of the disks.
     pub(super) drives: Drives,
     pub(super) page_cache: PageCache,
-    /// Decides how long an fsync takes, if that is left to chance.
+    /// The random stream for fsync durations, if they vary.
     pub(super) fsyncs: Option<Random>,
-    /// How many times as long the disk takes, for each fault that slows it.
+    /// The slowdown factor of each active fault that slows the disk.
     pub(super) disk_slowness: Vec<f64>,
-    /// How many faults keep the disk from answering.
+    /// The number of active faults that make the disk hang.
     pub(super) stuck_disks: u32,
     pub(super) append_stall: Option<Box<AppendStall>>,
-    /// How often its disk has made a vote durable that this run has not said to be.
+    /// The number of votes that the disk has made durable, and that this incarnation has not yet reported as stored.
     pub(super) durable_votes: u32,
-    /// How often it was woken and did nothing, and since when.
+    /// The number of wake-ups without any output, and the time of the first.
     pub(super) idle_wakes: (u32, u64),
-    /// What it would have answered meanwhile.
-    pub(super) unanswered: Vec<DiskDone>,
-    /// Why the disk fails, for each fault that makes it.
+    /// The completed disk operations that are held back while the disk hangs.
+    pub(super) stuck_operations: Vec<DiskDone>,
+    /// The error of each active fault that makes the disk fail.
     pub(super) disk_errors: Vec<DiskError>,
-    /// Why nothing of a run succeeds on the disk any more.
+    /// The first disk failure of an incarnation, after which all of its disk operations fail.
     pub(super) disk_failure: Option<DiskFailure>,
-    /// How many bytes of files the disk has room for; none if there is always more.
+    /// The disk's capacity in bytes. `None` if unlimited.
     pub(super) disk_size: Option<u64>,
-    /// Counts power losses and disks, so that an operation of before has no effect after.
+    /// Counts power losses and disk replacements, so that an operation from before one has no effect after it.
     pub(super) power_cycle: u32,
 
-    /// What it has done; the times are those of all cores together.
+    /// The hardware's utilization so far. Times are summed over all cores.
     pub(super) usage: Usage,
 
     pub(super) alarms: Alarms,
-    /// The connections that this run of the process has opened, in the order of their numbers from 1.
+    /// The connections that this incarnation has opened, in the order of their numbers, which start at 1.
     pub(super) opened: Vec<Connection>,
 }
 
-/// Why nothing of a run of a process succeeds on its disk any more.
+/// A disk failure, after which all disk operations of that incarnation fail.
 #[derive(Clone, Copy)]
 pub(super) struct DiskFailure {
-    /// Which run.
+    /// The incarnation that saw the failure.
     run: u32,
     error: DiskError,
-    /// The size of the disk, if it is full of the node's own files.
+    /// The disk's capacity, if the node's own files filled it.
     filled: Option<u64>,
-    /// How many bytes the disk has not taken since.
+    /// The number of bytes that the disk has rejected since the failure.
     unwritten: u64,
-    /// The first batch among them.
+    /// The partition and the base offset of the first rejected batch.
     first: Option<(TopicPartition, Offset)>,
 }
 
@@ -120,7 +120,7 @@ pub(super) struct DiskFailure {
 pub(super) enum Kind {
     /// A broker or controller.
     Server,
-    /// A client, by its place in the cast.
+    /// A client, with its endpoint index.
     Client(usize),
 }
 
@@ -128,26 +128,26 @@ pub(super) enum Kind {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum State {
     Running,
-    /// It is paused: the machine answers pings, but nothing is processed.
+    /// The process is paused: the host still responds to pings, but nothing is processed.
     Paused,
-    /// It has ended; the machine refuses its connections.
+    /// The process has ended, and the host refuses connections.
     Dead,
-    /// The machine has no power: silence.
+    /// The host has no power, and never responds.
     PowerOff,
 }
 
-/// A machine that is out of its place while the world drives it.
-pub(super) enum Taken {
+/// A state machine that is temporarily moved out of its owner while the world drives it.
+pub(super) enum TakenMachine {
     Server(Box<dyn Machine>),
     Client(ClientMachine),
 }
 
-impl Taken {
+impl TakenMachine {
     #[inline]
     pub(super) fn as_machine(&mut self) -> &mut dyn Machine {
         match self {
-            Taken::Server(machine) => &mut **machine,
-            Taken::Client(machine) => machine.as_machine(),
+            TakenMachine::Server(machine) => &mut **machine,
+            TakenMachine::Client(machine) => machine.as_machine(),
         }
     }
 }
@@ -176,7 +176,7 @@ impl Node {
             is_closed: false,
             has_listened: false,
             kept_down: 0,
-            kept_still: 0,
+            kept_paused: 0,
             held_programs: 0,
             clocks,
             clock_drift: Drift::default(),
@@ -184,7 +184,7 @@ impl Node {
             busy_until: 0,
             cores: None,
             inbox: VecDeque::new(),
-            called: false,
+            is_input_scheduled: false,
             egress_free: 0,
             ingress_free: 0,
             disk: Disk::default(),
@@ -197,7 +197,7 @@ impl Node {
             append_stall: None,
             durable_votes: 0,
             idle_wakes: (0, 0),
-            unanswered: Vec::new(),
+            stuck_operations: Vec::new(),
             disk_errors: Vec::new(),
             disk_failure: None,
             disk_size: None,
@@ -208,8 +208,9 @@ impl Node {
         }
     }
 
-    /// Gives it what only some scenarios have.
-    pub(super) fn equip(&mut self, hardware: &Hardware, config: &BrokerConfig, seed: u64) {
+    /// Applies the scenario's optional hardware features: cores, disk size, drives, page cache and variable fsync
+    /// times.
+    pub(super) fn configure_hardware(&mut self, hardware: &Hardware, config: &BrokerConfig, seed: u64) {
         let has_cores = matches!(self.kind, Kind::Server);
         let cores = hardware.cores.filter(|_| has_cores);
         let per_request = hardware.cpu_per_request.as_nanos() as u64;
@@ -222,17 +223,17 @@ impl Node {
         self.fsyncs = hardware.fsync_p99.map(|_| chance());
     }
 
-    /// Why an operation of this run fails, if it does. After the first failure nothing of a run succeeds: its later writes
-    /// would leave a hole.
+    /// The error with which a disk operation fails, if any. After the first failure, all operations of that incarnation
+    /// fail, because later writes would leave a hole.
     #[inline]
-    pub(super) fn fails(&mut self, what: &DiskOp) -> Option<DiskError> {
+    pub(super) fn disk_error(&mut self, what: &DiskOp) -> Option<DiskError> {
         let written = match what {
             DiskOp::Write { bytes, .. } | DiskOp::Replace { bytes, .. } => Some(bytes.len() as u64),
             _ => None,
         };
         let run = self.incarnation;
         if self.disk_failure.is_none_or(|failure| failure.run != run) {
-            // A file is replaced by one that is written beside it.
+            // A replacement also needs its full size, because it is written next to the old file.
             let after = self.disk.size() + written.unwrap_or(0);
             let filled = self.disk_size.filter(|size| written.is_some() && after > *size);
             let mut errors = self.disk_errors.iter().copied();
@@ -263,7 +264,7 @@ impl Node {
         Some(failure.error)
     }
 
-    /// The first offset of a log below `end` that its disk has not synced, or never took.
+    /// The first offset of a log below `end` that the disk has not synced, or has rejected.
     pub(super) fn not_durable(&self, partition: TopicPartition, end: Offset) -> Option<Offset> {
         let refused = self
             .disk_failure
@@ -275,7 +276,7 @@ impl Node {
             .or(refused.map(|(_, offset)| offset))
     }
 
-    /// How its process ends that halts now: what the disk has to do with it.
+    /// The history event for a process that halts now, which names a disk failure if there was one.
     pub(super) fn halted(&self) -> Environment {
         match self.disk_failure.filter(|failure| failure.run == self.incarnation) {
             None => Environment::Halted,
@@ -289,7 +290,7 @@ impl Node {
         }
     }
 
-    /// What its hardware has done since the trial began.
+    /// The hardware's utilization since the trial began, averaged per core, thread and disk.
     pub(super) fn usage(&self) -> Usage {
         let (cores, [network_threads, io_threads]) = match &self.cores {
             Some(cores) => (cores.count(), cores.threads()),
@@ -305,36 +306,36 @@ impl Node {
         }
     }
 
-    /// Whether its process is there, be it running or paused.
+    /// Whether the process exists, either running or paused.
     #[inline]
     pub(super) fn is_alive(&self) -> bool {
         matches!(self.state, State::Running | State::Paused)
     }
 
-    /// Whether its process runs, and has nothing to do.
+    /// Whether the process is running and idle.
     #[inline]
     pub(super) fn is_free(&self, now: u64) -> bool {
         self.state == State::Running && self.busy_until <= now && self.inbox.is_empty()
     }
 
-    /// Whether its machine gets an input at once, with no core to wait for.
+    /// Whether an input can be handled immediately, without queueing for a core.
     #[inline]
     pub(super) fn takes_input(&self, now: u64) -> bool {
         self.cores.is_none() && self.is_free(now)
     }
 
-    /// Whether this run of its process is there.
+    /// Whether this incarnation of the process is alive.
     pub(super) fn is_in_run(&self, incarnation: u32) -> bool {
         self.incarnation == incarnation && self.is_alive()
     }
 
-    /// Whether this run of its process ended before `time`.
+    /// Whether this incarnation of the process ended before `time`.
     #[inline]
     pub(super) fn died_before(&self, incarnation: u32, time: u64) -> bool {
         self.deaths.get(incarnation as usize).is_some_and(|death| *death < time)
     }
 
-    /// Its process ended: what was in its memory is gone.
+    /// Ends the process, and drops everything that was in its memory.
     pub(super) fn die(&mut self, state: State, now: u64) {
         self.state = state;
         self.deaths.push(now);
@@ -343,18 +344,18 @@ impl Node {
         if let Some(stall) = &mut self.append_stall {
             stall.process_ended();
         }
-        self.called = false;
+        self.is_input_scheduled = false;
         self.busy_until = now;
         if let Some(cores) = &mut self.cores {
             cores.clear(now);
         }
-        self.kept_still = 0;
+        self.kept_paused = 0;
         self.held_programs = 0;
         self.alarms = Alarms::default();
         self.opened.clear();
     }
 
-    /// A new run of its process begins.
+    /// Starts a new incarnation of the process.
     pub(super) fn start(&mut self) {
         self.incarnation = self.deaths.len() as u32;
         self.state = State::Running;
@@ -363,29 +364,29 @@ impl Node {
     }
 }
 
-/// When a machine wants to be woken. Deadlines move all the time; the event queue gets an alarm only when one comes closer
-/// than every alarm that is set, and an alarm that rings too early is set again.
+/// The wake-up timers of a state machine. Its deadline moves constantly, so an alarm is only queued when the deadline
+/// is earlier than every alarm already set. An alarm that fires too early is set again.
 #[derive(Default)]
 pub(super) struct Alarms {
-    /// The times at which alarms will ring, the latest first.
+    /// The times of the queued alarms, latest first.
     set: Vec<u64>,
-    /// The machine's deadline after its last turn.
+    /// The state machine's deadline after its last input.
     pub(super) deadline: Option<Instant>,
-    /// Whether an alarm will ring by that deadline.
+    /// Whether an alarm will fire by `deadline`.
     is_covered: bool,
-    /// Whether a wake waits in the inbox.
-    pub(super) wake_waits: bool,
+    /// Whether a wake-up is already in the inbox.
+    pub(super) is_wake_queued: bool,
 }
 
 impl Alarms {
-    /// The time of a further alarm, if `deadline` needs one. Nothing rings before `now`.
+    /// Returns the time of a new alarm, if `deadline` needs one. That time is never before `now`.
     #[inline(always)]
     pub(super) fn set(&mut self, deadline: Option<Instant>, clocks: &NodeClocks, now: u64) -> Option<u64> {
         if deadline == self.deadline && self.is_covered {
             return None;
         }
-        (self.deadline, self.is_covered) = (deadline, !self.wake_waits);
-        if self.wake_waits {
+        (self.deadline, self.is_covered) = (deadline, !self.is_wake_queued);
+        if self.is_wake_queued {
             return None;
         }
         let time = clocks.when(deadline?).0.max(now);
@@ -396,32 +397,32 @@ impl Alarms {
         Some(time)
     }
 
-    /// The node's monotonic clock goes at another rate: the deadline has another time.
+    /// Forces the alarm to be recomputed, because the node's monotonic clock now runs at a different rate.
     pub(super) fn rate_changed(&mut self) {
         self.is_covered = false;
     }
 
-    /// The earliest alarm rang.
-    pub(super) fn rang(&mut self) {
+    /// Removes the earliest alarm, which has fired.
+    pub(super) fn fired(&mut self) {
         self.set.pop();
         self.is_covered = false;
     }
 }
 
-/// What work costs, in nanoseconds.
+/// The costs of the hardware's operations, in nanoseconds.
 pub(super) struct Costs {
-    /// Whether servers have several cores, and clients pay for records instead of bytes.
+    /// Whether servers have several cores. Clients then pay CPU time per record instead of per byte.
     pub(super) has_cores: bool,
     pub(super) cpu_per_request: u64,
     cpu_per_byte: PerByte,
     pub(super) nic: PerByte,
     pub(super) disk: PerByte,
     fsync: Duration,
-    /// How many times as long one fsync of a hundred takes.
+    /// The ratio of the 99th percentile of fsync times to `fsync`.
     fsync_tail: f64,
 }
 
-/// Nanoseconds a byte, as a fraction of 2^20.
+/// A cost in nanoseconds per byte, in fixed point with 20 fractional bits.
 #[derive(Clone, Copy)]
 pub(super) struct PerByte(u64);
 
@@ -461,7 +462,7 @@ impl Costs {
         }
     }
 
-    /// The time of an fsync besides the bytes that it writes.
+    /// The duration of an fsync, excluding the time to write its bytes.
     pub(super) fn fsync(&self, chance: &mut Option<Random>) -> u64 {
         match chance {
             None => self.fsync.as_nanos() as u64,
@@ -492,13 +493,13 @@ mod tests {
             );
         }
         assert!(alarms.set(second(5), &clocks, 0).is_some(), "closer than every alarm");
-        alarms.rang();
+        alarms.fired();
         assert_eq!(
             alarms.set(second(12), &clocks, 6_000_000_000),
             None,
             "the alarm of 10 s is still set"
         );
-        alarms.rang();
+        alarms.fired();
         assert!(alarms.set(second(12), &clocks, 11_000_000_000).is_some());
     }
 

@@ -1,10 +1,10 @@
-//! Counts the records that loads were offered and never sent.
+//! Counts the records that loads were scheduled to send, but never sent.
 //!
-//! Such records have no drawn times, so they are counted at the mean rate of the schedule.
+//! No send times were drawn for such records, so they are counted at the schedule's mean rate.
 
 use std::collections::BTreeMap;
 
-use reports::account::Cause;
+use reports::record_counts::Cause;
 use sim_events::history::{OfferedLoad, SimTime};
 
 use super::engine::World;
@@ -12,26 +12,26 @@ use crate::program::Role;
 
 const SECOND: u64 = 1_000_000_000;
 
-/// By second: when the first record was due, and how many there were on average.
+/// Keyed by second: when the first unsent record was due, and the expected number of unsent records.
 type Seconds = BTreeMap<u64, (u64, f64)>;
 
 impl World<'_> {
-    /// Call it when the trial ends.
+    /// Ends all loads, and totals their unsent records. Called when the trial ends.
     pub(super) fn offered_load(&mut self) -> OfferedLoad {
         let mut load = OfferedLoad::default();
-        let station = &mut self.station;
-        station.end_load(SimTime(self.now));
-        let (Some(origin), Some(end)) = (station.load_origin, station.load_end) else {
+        let shared = &mut self.shared;
+        shared.end_load(SimTime(self.now));
+        let (Some(origin), Some(end)) = (shared.load_origin, shared.load_end) else {
             return load;
         };
-        if !station.has_topics() || station.is_load_held {
+        if !shared.has_topics() || shared.is_load_held {
             return load;
         }
         load.origin = origin;
-        load.period = station.load_start..end.min(SimTime::after(origin + self.scenario.duration));
+        load.period = shared.load_start..end.min(SimTime::after(origin + self.scenario.duration));
 
         let mut unsent: BTreeMap<(&str, Cause), Seconds> = BTreeMap::new();
-        for member in &self.cast.members {
+        for member in &self.programs.members {
             let Role::Load { group, .. } = &member.role else {
                 continue;
             };
@@ -40,7 +40,7 @@ impl World<'_> {
             let stop = stop.min(load.period.end).0;
             let origin = SimTime::after(origin).0;
             let mut curve = None;
-            for (period, end) in station.clients[member.endpoints.start].shortfall.periods() {
+            for (period, end) in shared.clients[member.endpoints.start].shortfall.periods() {
                 let curve = curve.get_or_insert_with(|| group.rate_curve());
                 let (mut from, end) = (period.from.max(start), end.min(stop));
                 let mut known = f64::from(period.begins_with_record);
@@ -58,13 +58,13 @@ impl World<'_> {
             }
         }
         for ((topic, cause), seconds) in unsent {
-            // Rounding the running sum keeps the fractions of a slow load.
+            // Round the running sum, so that the fractional counts of a slow load are not lost.
             let (mut sum, mut counted) = (0.0, 0);
             for (first, records) in seconds.into_values() {
                 sum += records;
-                let whole = sum.round() as u64;
-                load.add_unsent(topic, cause, SimTime(first), whole - counted);
-                counted = whole;
+                let rounded = sum.round() as u64;
+                load.add_unsent(topic, cause, SimTime(first), rounded - counted);
+                counted = rounded;
             }
         }
         load

@@ -29,22 +29,23 @@ impl World<'_> {
         self.nodes[index].membership = Membership::Member;
         self.start(index);
         let broker = self.nodes[index].id;
-        self.order(|admin, _| admin.add_broker(broker));
+        self.with_admin(|admin, _| admin.add_broker(broker));
         true
     }
 
-    /// Whether a broker has no replica, is not about to get one, and the others are enough for every declared topic.
+    /// Whether a broker has no replica, is not about to get one, and the other brokers suffice for every declared
+    /// topic.
     pub(super) fn is_drained(&self, broker: NodeId) -> bool {
         let others = self.members().iter().filter(|member| member.id != broker.0).count();
         let mut topics = self.scenario.topics.iter();
         topics.all(|topic| usize::from(topic.replication_factor) <= others)
             && !self.cluster.has_replica_on(broker)
-            && !self.station.is_placing_replicas()
+            && !self.shared.is_placing_replicas()
     }
 
-    /// Shuts a broker down for good. Returns false if it is no member.
+    /// Shuts a broker down permanently. Returns false if it is not a member of the cluster.
     pub(super) fn remove_broker(&mut self, broker: NodeId) -> bool {
-        let index = self.place(broker);
+        let index = self.slot(broker);
         let node = &mut self.nodes[index];
         if node.membership != Membership::Member {
             return false;
@@ -58,14 +59,14 @@ impl World<'_> {
         true
     }
 
-    /// The process of a removed broker has ended.
+    /// Unregisters a removed broker, once its process has ended.
     pub(super) fn unregister(&mut self, index: usize) {
         self.note(index, Environment::Left);
         let broker = self.nodes[index].id;
-        self.order(|admin, now| admin.unregister(now, broker));
+        self.with_admin(|admin, now| admin.unregister(now, broker));
     }
 
-    /// Has the administrator move partitions. Returns false if none of them exists.
+    /// Makes the admin client reassign partitions. Returns false if none of them exists.
     pub(super) fn reassign(&mut self, targets: Vec<Assignment>, procedure: Procedure) -> bool {
         let moves = targets.into_iter().filter_map(|target| {
             let partition = self.cluster.partition_id(&target.topic, target.partition as i32)?;
@@ -79,18 +80,18 @@ impl World<'_> {
         let moves: Vec<Move> = moves.collect();
         let has_moves = !moves.is_empty();
         if has_moves {
-            self.order(|admin, now| admin.reassign(now, &moves, procedure));
+            self.with_admin(|admin, now| admin.reassign(now, &moves, procedure));
         }
         has_moves
     }
 
-    /// Has the administrator cancel the moves of a topic, or all. Returns false if there are none.
+    /// Makes the admin client cancel the reassignments of one topic, or of all. Returns false if there are none.
     pub(super) fn cancel_reassignments(&mut self, topic: Option<&str>) -> bool {
         let mut moving = self.cluster.moving();
         moving.retain(|partition| topic.is_none_or(|name| self.cluster.topic(name) == Some(partition.topic)));
         let has_moves = !moving.is_empty();
         if has_moves {
-            self.order(|admin, now| admin.cancel_reassignments(now, moving));
+            self.with_admin(|admin, now| admin.cancel_reassignments(now, moving));
         }
         has_moves
     }

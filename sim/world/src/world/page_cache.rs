@@ -1,4 +1,5 @@
-//! Which parts of a node's files are in memory. This decides only how long a read takes: the bytes are in `disk`.
+//! Tracks which parts of a node's files are in memory. This only affects how long a read takes: the bytes are in
+//! `disk`.
 
 use std::collections::BTreeMap;
 
@@ -17,14 +18,14 @@ pub(super) struct PageCache {
     /// Invariant: the sum of the blocks' lengths, and at most `capacity`.
     size: u64,
     blocks: BTreeMap<BlockId, Block>,
-    /// The same blocks, by `last_use`.
+    /// The ids of `blocks`, keyed by `last_use`.
     by_use: BTreeMap<u64, BlockId>,
     uses: u64,
 }
 
 #[derive(Default)]
 struct Block {
-    /// How many bytes from its start are cached, so that a small file takes little room.
+    /// How many bytes from the block's start are cached, so that a small file takes little space.
     len: u64,
     last_use: u64,
 }

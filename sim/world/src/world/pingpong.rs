@@ -1,4 +1,4 @@
-//! The bare speed of the loop: two machines that send each other a message, and nothing else.
+//! A benchmark of the bare event loop: two state machines that do nothing but exchange messages.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use sim_scenario::scenario::{Cluster, Hardware, Limits, Network, Scenario};
 
 use super::{End, NewNode, Setup, engine};
 use crate::address;
-use crate::program::cast;
+use crate::program::programs;
 
 /// Sends about `messages` requests and responses between two nodes, hashed into the digest like any others, and
 /// returns how many were delivered.
@@ -29,12 +29,18 @@ pub fn ping_pong(messages: u64) -> u64 {
         gauge: None,
     };
     let factory = |new: NewNode| -> Box<dyn Machine> { Box::new(Ping::new(new)) };
-    let report = engine::run(setup, cast(&scenario, &[]), Box::new(factory), None, &mut NobodyLooks);
+    let report = engine::run(
+        setup,
+        programs(&scenario, &[]),
+        Box::new(factory),
+        None,
+        &mut NullObserver,
+    );
     assert!(matches!(report.end, End::Limit(_)), "{:?}", report.end);
     report.messages
 }
 
-/// A cluster of so many brokers on hardware that costs nothing, without load, topics and faults.
+/// A scenario with `brokers` brokers on zero-cost hardware, without load, topics or faults.
 pub(crate) fn bare_scenario(brokers: u32) -> Scenario {
     Scenario {
         name: "bare".to_owned(),
@@ -74,10 +80,10 @@ pub(crate) fn bare_scenario(brokers: u32) -> Scenario {
     }
 }
 
-/// The node that serves nothing.
+/// The node that receives the first request.
 const PEER: NodeId = NodeId(2);
 
-/// Answers every request, and answers every answer with the next request. Node 1 serves.
+/// Responds to every request, and sends a new request after every response. Node 1 sends the first.
 struct Ping {
     rng: Random,
     out: Outbox,
@@ -91,12 +97,12 @@ impl Ping {
         let (rng, round) = (new.random, 0);
         let mut ping = Ping { rng, out, round };
         if new.id == NodeId(1) {
-            ping.serve(new.now);
+            ping.send_next(new.now);
         }
         ping
     }
 
-    fn serve(&mut self, now: Now) {
+    fn send_next(&mut self, now: Now) {
         self.round = self.round.wrapping_add(1);
         let body = EndQuorumEpochRequest {
             leader: NodeId(1),
@@ -117,12 +123,12 @@ impl Machine for Ping {
                     epoch: LeaderEpoch(0),
                 };
                 self.out.respond(reply_to, body.into());
-                self.out.next_answered();
+                self.out.next_responded();
             }
             Input::Connected { connection } => {
                 self.out.connected(connection);
             }
-            Input::Response { .. } => self.serve(now),
+            Input::Response { .. } => self.send_next(now),
             _ => {}
         }
     }
@@ -136,11 +142,11 @@ impl Machine for Ping {
     }
 }
 
-/// An observer that does not look.
-pub(super) struct NobodyLooks;
+/// An observer that ignores everything.
+pub(super) struct NullObserver;
 
-impl Observer for NobodyLooks {
-    fn fact(&mut self, _at: At, _node: NodeId, _event: &Event) {}
+impl Observer for NullObserver {
+    fn event(&mut self, _at: At, _node: NodeId, _event: &Event) {}
 
     fn entry(&mut self, _entry: &Entry) {}
 }

@@ -1,10 +1,10 @@
-//! The fault plan, and what has become of each fault.
+//! The fault plan, and the state of each fault.
 
 use core::time::Duration;
 
 use broker_core::types::NodeId;
 use sim_events::history::SimTime;
-use sim_scenario::faults::{FaultPlan, Lasting, PlannedFault, Target};
+use sim_scenario::faults::{ActiveFault, FaultPlan, PlannedFault, Target};
 
 use super::FiredFault;
 use super::event::WorldEvent;
@@ -12,11 +12,10 @@ use super::filters::Filters;
 use super::queue::Queue;
 use crate::program::client::commands::Outcome;
 
-/// The plan and what has become of it.
 #[derive(Default)]
 pub(super) struct Faults {
     pub(super) plan: FaultPlan,
-    pub(super) courses: Vec<Course>,
+    pub(super) states: Vec<FaultState>,
     pub(super) filters: Filters,
     /// The only node whose disk recoverable faults may damage.
     pub(super) damaged: Option<usize>,
@@ -25,34 +24,34 @@ pub(super) struct Faults {
     pub(super) due_at: Option<u64>,
 }
 
-/// What has become of one fault.
+/// The runtime state of one fault.
 #[derive(Default)]
-pub(super) struct Course {
+pub(super) struct FaultState {
     pub(super) name: String,
     pub(super) began: Option<SimTime>,
     pub(super) ended: Option<SimTime>,
-    /// What it waited for has happened.
+    /// Whether the fault's trigger condition has occurred.
     pub(super) is_due: bool,
-    /// When it ends, if it began later than planned.
+    /// When the fault ends, if it began later than planned.
     pub(super) ends_at: Option<u64>,
     pub(super) fired: bool,
-    /// Whether its command did only a part of what was asked.
+    /// Whether the fault's command succeeded only in part.
     pub(super) is_partial: bool,
-    /// The nodes that its targets stood for when it began.
+    /// The nodes that the fault's targets resolved to when it began.
     pub(super) targets: Vec<NodeId>,
-    /// What went wrong with its command.
+    /// The failure of the fault's command, if any.
     pub(super) failure: Option<String>,
-    /// It was healed before it began, and will not begin.
+    /// Whether the fault was healed before it began, so that it never will.
     pub(super) is_cancelled: bool,
-    /// The nodes whose links, disks or clocks it is about.
-    pub(super) hindered: Vec<usize>,
-    /// What its end has to undo.
-    pub(super) lasting: Option<Box<dyn Lasting>>,
+    /// The nodes whose links, disks or clocks the fault affects.
+    pub(super) affected_nodes: Vec<usize>,
+    /// The ongoing effect, which is undone when the fault ends.
+    pub(super) active_fault: Option<Box<dyn ActiveFault>>,
 }
 
-impl Course {
-    /// Whether it lasts now.
-    pub(super) fn is_on(&self) -> bool {
+impl FaultState {
+    /// Whether the fault has begun and not ended.
+    pub(super) fn is_active(&self) -> bool {
         self.began.is_some() && self.ended.is_none()
     }
 }
@@ -65,9 +64,9 @@ impl Faults {
     }
 
     pub(super) fn add(&mut self, planned: PlannedFault) {
-        self.courses.push(Course {
+        self.states.push(FaultState {
             name: planned.fault.text(&Target::to_string),
-            ..Course::default()
+            ..FaultState::default()
         });
         self.plan.push(planned);
     }
@@ -84,19 +83,19 @@ impl Faults {
         }
     }
 
-    /// A fault had an effect.
+    /// Records that a fault took effect.
     pub(super) fn had_effect(&mut self, number: usize) {
-        self.courses[number].fired = true;
+        self.states[number].fired = true;
     }
 
-    /// The command of a fault has ended.
+    /// Records the outcome of a fault's command.
     #[cold]
     pub(super) fn command_ended(&mut self, number: usize, outcome: Outcome) {
-        let course = &mut self.courses[number];
-        let name = &course.name;
-        course.fired = !matches!(outcome, Outcome::NoEffect(_));
-        course.is_partial = matches!(outcome, Outcome::Partial(_));
-        course.failure = match outcome {
+        let state = &mut self.states[number];
+        let name = &state.name;
+        state.fired = !matches!(outcome, Outcome::NoEffect(_));
+        state.is_partial = matches!(outcome, Outcome::Partial(_));
+        state.failure = match outcome {
             Outcome::Done => None,
             Outcome::Partial(reason) => Some(format!("{name} succeeded only in part: {reason}")),
             Outcome::NoEffect(reason) => Some(format!("{name} changed nothing: {reason}")),
@@ -105,25 +104,22 @@ impl Faults {
     }
 
     pub(super) fn failed_commands(&self) -> Vec<String> {
-        self.courses
-            .iter()
-            .filter_map(|course| course.failure.clone())
-            .collect()
+        self.states.iter().filter_map(|state| state.failure.clone()).collect()
     }
 
-    /// The plan as it came out by `now`.
+    /// The outcome of every fault as of `now`.
     pub(super) fn outcome(&self, now: SimTime) -> Vec<FiredFault> {
-        let came_out = |(course, planned): (&Course, &PlannedFault)| {
-            let from = course.began.unwrap_or(SimTime::after(planned.at));
+        let to_fired = |(state, planned): (&FaultState, &PlannedFault)| {
+            let from = state.began.unwrap_or(SimTime::after(planned.at));
             FiredFault {
-                name: course.name.clone(),
+                name: state.name.clone(),
                 from,
-                to: course.ended.unwrap_or(now.max(from)),
-                fired: course.fired,
-                is_partial: course.is_partial,
-                targets: course.targets.clone(),
+                to: state.ended.unwrap_or(now.max(from)),
+                fired: state.fired,
+                is_partial: state.is_partial,
+                targets: state.targets.clone(),
             }
         };
-        self.courses.iter().zip(&self.plan).map(came_out).collect()
+        self.states.iter().zip(&self.plan).map(to_fired).collect()
     }
 }

@@ -3,26 +3,26 @@
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 
-/// How many events may wait in front of the heap.
+/// The capacity of the `soon` list.
 const SOON: usize = 128;
-/// How far ahead they may be, in nanoseconds. Distant timers would fill their list for good.
+/// How far ahead an event in `soon` may be, in nanoseconds. Distant timers would otherwise fill the list permanently.
 const HORIZON: u64 = 10_000_000;
 
-/// Events to come. Most are messages, which arrive before any timer rings: in the heap each would rise to the top and sink
-/// again. So what is due soon waits in a short sorted list instead.
+/// The pending events. Most are messages that arrive before any timer fires, and each of those would have to sift all
+/// the way up and down a heap. So events that are due soon go into a short sorted list instead.
 pub(super) struct Queue<E> {
-    /// The latest first.
+    /// Sorted with the latest event first.
     soon: Vec<Scheduled<E>>,
     later: BinaryHeap<Scheduled<E>>,
     sequence: u64,
-    /// The time of the event that was taken last.
+    /// The time of the event that was popped last.
     now: u64,
 }
 
-/// Of two, the earlier is the greater.
+/// A queued event. The ordering is reversed, so that the earliest event is at the top of the max-heap.
 struct Scheduled<E> {
     time: u64,
-    /// How many events were scheduled before.
+    /// The number of events scheduled before this one, which breaks ties.
     sequence: u64,
     event: E,
 }
@@ -63,7 +63,7 @@ impl<E> Queue<E> {
         }
     }
 
-    /// Schedules `event`; events of one time come in the order in which they were scheduled.
+    /// Schedules `event`. Events with the same time are popped in the order in which they were pushed.
     pub(super) fn push(&mut self, time: u64, event: E) {
         let sequence = self.sequence;
         self.sequence += 1;
@@ -85,7 +85,7 @@ impl<E> Queue<E> {
         self.later = all.into();
     }
 
-    /// When the next event is.
+    /// The time of the next event.
     pub(super) fn next_time(&self) -> Option<u64> {
         self.soon.last().max(self.later.peek()).map(|first| first.time)
     }
@@ -121,7 +121,7 @@ mod tests {
     }
 
     proptest! {
-            /// Most steps push, so that the short list runs over.
+            /// Most steps are pushes, so that the `soon` list overflows.
             #[test]
             fn it_behaves_like_a_sorted_set(steps in prop::collection::vec(prop::option::weighted(0.7, 0..40_u64), 0..200)) {
                 let (mut queue, mut model) = (Queue::new(), BTreeSet::new());

@@ -1,4 +1,5 @@
-//! What the world exchanges with the gateway when its servers are real Kafka nodes. `external` acts on it.
+//! The messages that the world exchanges with the gateway when its servers are real Kafka nodes. The logic is in
+//! `external`.
 
 use std::sync::mpsc::{self, Receiver, Sender};
 
@@ -13,7 +14,7 @@ use sim_events::history::SimTime;
 
 use super::NodeFactory;
 
-/// What the gateway reports. A `link` is the world's number for a client's connection to a node.
+/// An event that the gateway reports. A `link` is the world's number for a client's connection to a node.
 #[derive(Clone, Debug, Hash)]
 pub enum BrokerEvent {
     /// A real client has sent a `request` on its `connection`. The gateway keeps the bytes under this `id`.
@@ -32,15 +33,15 @@ pub enum BrokerEvent {
     Closed { link: u64 },
     /// A broker has opened its port for clients.
     Listening(NodeId),
-    /// A node's files or responses have shown a fact.
-    Fact(NodeId, Event),
-    /// A new topic lacks a config that Kafka cannot give it by itself.
+    /// An event inferred from a node's files or responses.
+    Event(NodeId, Event),
+    /// A new topic needs a config that Kafka cannot set by itself.
     ConfigNeeded(TopicName, (String, ConfigChange)),
 }
 
-/// What the gateway has to do.
+/// A command to the gateway about a real Kafka node.
 #[derive(Debug)]
-pub enum BrokerOrder {
+pub enum BrokerCommand {
     /// Connect to a `broker`, for a client that `is_real` or else has this `client_id`.
     Connect {
         link: u64,
@@ -50,11 +51,11 @@ pub enum BrokerOrder {
     },
     /// Log in as this `user`, before the connection's first request.
     LogIn { link: u64, user: String },
-    /// Hand the node a `request` that has crossed the network.
+    /// Pass a `request` to the node, now that it has crossed the simulated network.
     Forward { link: u64, id: RequestId, request: Request },
     /// Tell the node that the client has closed the connection.
     Close { link: u64 },
-    /// The request with this `id` is finished. Hand the real client its response, if it has one.
+    /// The request with this `id` is finished. Pass its response, if any, to the real client.
     Finish { connection: u64, id: RequestId },
     /// Replace a node's disk with an empty one.
     Wipe(NodeId),
@@ -62,18 +63,18 @@ pub enum BrokerOrder {
 
 /// The world's state about real nodes.
 pub(super) struct RealBrokers {
-    /// What has reached the nodes' stand-ins.
+    /// The inputs that the nodes' stand-ins have received.
     pub inputs: Receiver<(NodeId, Input)>,
-    /// The number that the gateway has for the first node's process. It follows those of the queries.
+    /// The gateway's process number for the first node. It comes after the numbers of the queries.
     pub first_process: usize,
     /// When each node was last started.
     pub started: SortedMap<usize, SimTime>,
-    /// The last run of each node in which its disk failed, and how.
+    /// For each node, the last incarnation in which its disk failed, and the error.
     pub disk_errors: SortedMap<usize, (u32, DiskError)>,
 }
 
 impl RealBrokers {
-    /// Also returns what makes the nodes' machines.
+    /// Also returns the factory that creates the nodes' stand-in state machines.
     pub fn new(first_process: usize) -> (RealBrokers, NodeFactory) {
         let (sender, inputs) = mpsc::channel();
         let factory: NodeFactory = Box::new(move |new| {
@@ -95,7 +96,7 @@ impl RealBrokers {
     }
 }
 
-/// Takes the place of a broker's machine, so that links, pauses and faults treat a real node like a simulated one.
+/// Replaces a broker's state machine, so that links, pauses and faults treat a real node like a simulated one.
 struct StandIn {
     id: NodeId,
     inputs: Sender<(NodeId, Input)>,

@@ -1,4 +1,4 @@
-//! What a trial records: the digest, the history, and on replay a line for every event.
+//! Records a trial: the digest, the history, and in a replay a trace line for every event.
 
 use std::hash::Hasher;
 
@@ -7,8 +7,8 @@ use broker_core::machine::{ConnectionId, Input, RequestId};
 use broker_core::protocol::Request;
 use broker_core::trace::{self, Event};
 use broker_core::types::{MemberId, NodeId, TopicId, TopicName};
+use sim_events::describe::{Describer, Names};
 use sim_events::history::{At, Entry, Environment, NOWHERE, SimTime, What};
-use sim_events::words::{Names, Words};
 
 use super::engine::World;
 use super::event::Kind;
@@ -26,7 +26,7 @@ macro_rules! say {
     };
 }
 
-/// Keeps the code of `work` out of the function that calls it.
+/// Runs `work` out of line, so that its code does not bloat the caller.
 #[cold]
 #[inline(never)]
 fn rarely(work: impl FnOnce()) {
@@ -45,45 +45,45 @@ impl World<'_> {
     pub(super) fn count(&mut self, kind: Kind, node: NodeId, body: impl FnOnce(&mut DigestHasher)) {
         self.step += 1;
         self.digest.write_u64(self.now);
-        // Stored digests have 0 for an event without a node.
+        // An event without a node is hashed as 0, to keep stored digests valid.
         let id = if node == NOWHERE { 0 } else { node.0 };
         self.digest.write_u64(u64::from(id) << 8 | kind as u64);
         body(&mut self.digest);
         if !matches!(kind, Kind::Input) {
-            say!(self, trace, node, "{}", kind.words());
+            say!(self, trace, node, "{}", kind.description());
         }
     }
 
     /// Traces an input that is about to be handled.
-    pub(super) fn say_input(&self, node: NodeId, input: &Input) {
-        say!(self, trace, node, "{}", Words(self).input(node, input));
+    pub(super) fn trace_input(&self, node: NodeId, input: &Input) {
+        say!(self, trace, node, "{}", Describer(self).input(node, input));
     }
 
     /// Traces a request that a node sends.
     #[inline(always)]
-    pub(super) fn say_request(&self, from: usize, connection: ConnectionId, id: RequestId, body: &Request) {
+    pub(super) fn trace_request(&self, from: usize, connection: ConnectionId, id: RequestId, body: &Request) {
         let node = || self.nodes[from].id;
         say!(
             self,
             trace,
             node(),
             "{}",
-            Words(self).sent_request(node(), connection, id, body)
+            Describer(self).sent_request(node(), connection, id, body)
         );
     }
 
     /// Traces why a node halts.
-    pub(super) fn say_halt(&self, node: NodeId, reason: &broker_core::machine::HaltReason) {
-        say!(self, debug, node, "{}", Words(self).halt(reason));
+    pub(super) fn trace_halt(&self, node: NodeId, reason: &broker_core::machine::HaltReason) {
+        say!(self, debug, node, "{}", Describer(self).halt(reason));
     }
 
-    /// A machine states a fact.
+    /// Handles an event that a state machine reports about itself.
     #[inline(always)]
-    pub(super) fn state_fact(&mut self, index: usize, event: Event) {
-        if !self.station.unread.is_empty() {
+    pub(super) fn report_event(&mut self, index: usize, event: Event) {
+        if !self.shared.unread.is_empty() {
             self.follow_positions(index, &event);
         }
-        // These come with every batch or commit, and change nothing in the world.
+        // Fast path for the events that come with every batch or commit, and change nothing in the world.
         let is_routine = matches!(
             event,
             Event::Appended(_)
@@ -96,43 +96,44 @@ impl World<'_> {
                 | Event::OffsetCommitted(_)
         );
         if !is_routine || self.external.is_some() || self.watch.is_needed {
-            return self.act_on_fact(index, event);
+            return self.act_on_event(index, event);
         }
         let node = self.nodes[index].id;
-        say!(self, debug, node, "{}", Words(self).event(&event));
-        self.observer.fact(self.at(), node, event);
+        say!(self, debug, node, "{}", Describer(self).event(&event));
+        self.observer.event(self.at(), node, event);
     }
 
     #[inline(never)]
-    fn act_on_fact(&mut self, index: usize, event: Event) {
+    fn act_on_event(&mut self, index: usize, event: Event) {
         let node = self.nodes[index].id;
         self.cluster.observe(node, &event);
-        if let Event::PartitionChanged(fact) = &event
-            && let Some(recreated) = self.cluster.recreated(fact.partition.topic)
+        if let Event::PartitionChanged(payload) = &event
+            && let Some(recreated) = self.cluster.recreated(payload.partition.topic)
         {
-            self.station.recreate(fact.partition.topic, recreated);
+            self.shared.recreate(payload.partition.topic, recreated);
         }
         if self.external.is_some() {
-            self.show_external(&event);
+            self.observe_external(&event);
         }
         if self.watch.is_needed {
             for fault in self.watch.observe(&self.cluster, node, &event) {
                 self.trigger(fault);
             }
         }
-        say!(self, debug, node, "{}", Words(self).event(&event));
+        say!(self, debug, node, "{}", Describer(self).event(&event));
         let flushed = match event {
-            // It holds a whole log, so it does not wait for other facts.
+            // This event holds a whole log, so deliver it immediately instead of buffering it.
             Event::LogRecovered(_) => {
                 let at = self.at();
-                return self.observer.caught_up().fact(at, node, &event);
+                return self.observer.caught_up().event(at, node, &event);
             }
             Event::Flushed(trace::Flushed { partition, end }) => Some((partition, end)),
-            Event::ClientThrottled(ref fact) => {
-                self.mute(index, fact);
+            Event::ClientThrottled(ref payload) => {
+                self.mute(index, payload);
                 None
             }
-            // Unless its disk has done that, it is no fact: the vote counts as given before it was durable.
+            // Drop the event unless the disk really has synced the vote. The checks then see a vote that was cast
+            // before it was durable.
             Event::VoteStored(_) if self.nodes[index].durable_votes == 0 => return,
             Event::VoteStored(_) => {
                 self.nodes[index].durable_votes -= 1;
@@ -140,7 +141,7 @@ impl World<'_> {
             }
             _ => None,
         };
-        self.observer.fact(self.at(), node, event);
+        self.observer.event(self.at(), node, event);
         if let Some((partition, end)) = flushed
             && let Some(from) = self.nodes[index].not_durable(partition, end)
         {
@@ -148,29 +149,29 @@ impl World<'_> {
         }
     }
 
-    /// Shows the observer what is on the disk of a node.
-    pub(super) fn show_disk(&mut self, index: usize) {
+    /// Passes the segments on a node's disk to the observer.
+    pub(super) fn report_disk(&mut self, index: usize) {
         let node = &self.nodes[index];
         self.observer
             .caught_up()
             .scan_segments(node.id, &mut node.disk.read_segments());
     }
 
-    /// Adds to the history what the environment did to a node.
+    /// Records in the history what the environment did to a node.
     pub(super) fn note(&mut self, index: usize, what: Environment) {
         let node = &self.nodes[index];
         let (process, incarnation) = (node.id, node.incarnation);
         self.write(process, incarnation, What::Environment(what));
     }
 
-    /// Adds to the history what the environment did to no single node.
+    /// Records in the history a change of the environment that concerns no single node.
     pub(super) fn note_everywhere(&mut self, what: Environment) {
         self.write(NOWHERE, 0, What::Environment(what));
     }
 
     pub(super) fn write(&mut self, process: NodeId, incarnation: u32, what: What) {
         let at = self.at();
-        self.pass_on(&mut vec![Entry {
+        self.forward(&mut vec![Entry {
             at,
             process,
             incarnation,
@@ -178,42 +179,42 @@ impl World<'_> {
         }]);
     }
 
-    /// Hands the lines of the history that programs and their clients have written to the observer.
+    /// Passes the history entries that programs and their clients have written to the observer.
     #[inline]
-    pub(super) fn pass_on_entries(&mut self) {
-        if self.station.entries.is_empty() {
+    pub(super) fn forward_entries(&mut self) {
+        if self.shared.entries.is_empty() {
             return;
         }
         if self.observer.is_from_wire {
-            // What happens inside of clients is not evidence in such a trial.
-            self.station.overdue.clear();
-            return self.station.entries.clear();
+            // A trial that is judged from wire traffic ignores what happens inside clients.
+            self.shared.overdue.clear();
+            return self.shared.entries.clear();
         }
-        for (uid, due) in self.station.overdue.drain(..) {
+        for (uid, due) in self.shared.overdue.drain(..) {
             self.observer.overdue(uid, due);
         }
-        let mut entries = std::mem::take(&mut self.station.entries);
-        self.pass_on(&mut entries);
-        self.station.entries = entries;
+        let mut entries = std::mem::take(&mut self.shared.entries);
+        self.forward(&mut entries);
+        self.shared.entries = entries;
     }
 
-    /// Moves lines of the history to the observer.
-    fn pass_on(&mut self, entries: &mut Vec<Entry>) {
+    /// Moves history entries to the observer.
+    fn forward(&mut self, entries: &mut Vec<Entry>) {
         for entry in &*entries {
             self.memory += size_of_entry(entry);
             if !matches!(&entry.what, What::Environment(what) if what.is_detail()) {
-                say!(self, debug, entry.process, "{}", Words(self).what(&entry.what));
+                say!(self, debug, entry.process, "{}", Describer(self).what(&entry.what));
             }
         }
         self.observer.entries(entries);
     }
 
-    // ---- words
+    // ---- names
 
     fn name_of(&self, node: NodeId) -> String {
         match node {
             NOWHERE => "simulator".to_owned(),
-            _ => self.nodes[self.place(node)].name.clone(),
+            _ => self.nodes[self.slot(node)].name.clone(),
         }
     }
 }
@@ -232,11 +233,11 @@ impl Names for World<'_> {
     }
 
     fn peer(&self, node: NodeId, connection: ConnectionId) -> Option<NodeId> {
-        Some(self.peer_of(self.place(node), connection))
+        Some(self.peer_of(self.slot(node), connection))
     }
 }
 
-/// About how many bytes a line of history takes in memory.
+/// The approximate size of a history entry in memory, in bytes.
 #[inline]
 fn size_of_entry(entry: &Entry) -> u64 {
     let more = match &entry.what {

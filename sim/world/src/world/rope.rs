@@ -1,14 +1,14 @@
-//! The content of a file as shared pieces of bytes: a write copies nothing.
+//! A file's contents as shared chunks of bytes, so that a write copies nothing.
 
 use bytes::{Bytes, BytesMut};
 
-use super::piece::{self, Piece};
+use super::chunk::{self, Chunk};
 
-/// Bytes in pieces, without gaps.
+/// A contiguous sequence of bytes, stored in chunks.
 #[derive(Clone, Default)]
 pub(super) struct Rope {
-    /// Where each piece begins, and its bytes; none is empty.
-    pieces: Vec<(u64, Piece)>,
+    /// Each chunk with its start position. No chunk is empty.
+    chunks: Vec<(u64, Chunk)>,
     len: u64,
 }
 
@@ -18,37 +18,37 @@ impl Rope {
         self.len
     }
 
-    /// Puts `piece` at `at`, over what is there; a gap before it is filled with zeros.
+    /// Writes `chunk` at `at`, overwriting what is there. A gap before it is filled with zeros.
     #[inline]
-    pub(super) fn write(&mut self, at: u64, piece: Piece) {
-        if piece.len() == 0 {
+    pub(super) fn write(&mut self, at: u64, chunk: Chunk) {
+        if chunk.len() == 0 {
             return;
         }
         if at == self.len {
-            return self.append(piece);
+            return self.append(chunk);
         }
         if at > self.len {
             let gap = (at - self.len) as usize;
             self.append(BytesMut::zeroed(gap).freeze().into());
         }
-        let end = at + piece.len() as u64;
-        let behind = self.slice(end, u64::MAX);
+        let end = at + chunk.len() as u64;
+        let tail = self.slice(end, u64::MAX);
         self.truncate(at);
-        self.append(piece);
-        for (_, later) in behind.pieces {
+        self.append(chunk);
+        for (_, later) in tail.chunks {
             self.append(later);
         }
     }
 
-    /// Cuts everything from `len` on.
+    /// Shortens the rope to `len` bytes.
     #[inline]
     pub(super) fn truncate(&mut self, len: u64) {
         if len >= self.len {
             return;
         }
-        let keep = self.pieces.partition_point(|(start, _)| *start < len);
-        self.pieces.truncate(keep);
-        if let Some((start, last)) = self.pieces.last_mut() {
+        let keep = self.chunks.partition_point(|(start, _)| *start < len);
+        self.chunks.truncate(keep);
+        if let Some((start, last)) = self.chunks.last_mut() {
             *last = last.bytes().slice(..(len - *start) as usize).into();
         }
         self.len = len;
@@ -61,44 +61,44 @@ impl Rope {
         if at >= end {
             return slice;
         }
-        let first = self.pieces.partition_point(|(start, _)| *start <= at) - 1;
-        for (start, piece) in self.pieces[first..].iter().take_while(|(start, _)| *start < end) {
-            let range = at.saturating_sub(*start) as usize..piece.len().min((end - start) as usize);
-            if range.len() == piece.len() {
-                slice.append(piece.clone());
+        let first = self.chunks.partition_point(|(start, _)| *start <= at) - 1;
+        for (start, chunk) in self.chunks[first..].iter().take_while(|(start, _)| *start < end) {
+            let range = at.saturating_sub(*start) as usize..chunk.len().min((end - start) as usize);
+            if range.len() == chunk.len() {
+                slice.append(chunk.clone());
             } else {
-                slice.append(piece.bytes().slice(range).into());
+                slice.append(chunk.bytes().slice(range).into());
             }
         }
         slice
     }
 
-    /// All of its bytes; shared if they lie in one piece.
+    /// All the bytes in one buffer. They are not copied if they are in a single uncompressed chunk.
     pub(super) fn join(&self) -> Bytes {
-        if let [(_, only)] = &self.pieces[..] {
+        if let [(_, only)] = &self.chunks[..] {
             return only.bytes();
         }
         let mut joined = Vec::with_capacity(self.len as usize);
-        for (_, piece) in &self.pieces {
-            piece.append_to(&mut joined);
+        for (_, chunk) in &self.chunks {
+            chunk.append_to(&mut joined);
         }
         joined.into()
     }
 
-    /// The same bytes in less memory, or `None` if they do not compress well.
+    /// A copy that takes less memory, or `None` if the bytes do not compress well.
     pub(super) fn compressed(&self) -> Option<Rope> {
         let mut rope = Rope::default();
-        for piece in piece::compress(0, self.pieces.iter().map(|(_, piece)| piece))? {
-            rope.append(piece);
+        for chunk in chunk::compress(0, self.chunks.iter().map(|(_, chunk)| chunk))? {
+            rope.append(chunk);
         }
         Some(rope)
     }
 
     #[inline]
-    fn append(&mut self, piece: Piece) {
+    fn append(&mut self, chunk: Chunk) {
         let start = self.len;
-        self.len += piece.len() as u64;
-        self.pieces.push((start, piece));
+        self.len += chunk.len() as u64;
+        self.chunks.push((start, chunk));
     }
 }
 

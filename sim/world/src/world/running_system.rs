@@ -1,7 +1,8 @@
-//! Makes a trial a window on a system that has been running, although its processes have just started.
+//! Makes a trial behave like a window onto a long-running system, although its processes have just started.
 //!
-//! Slow timers get phases from random streams of their own, so a trial changes only where such a timer fires. Consumers
-//! that start with the trial begin at the start of the log, until their group has committed an offset.
+//! Slow timers start at random phases. These come from separate random streams, so they only change a trial in which
+//! such a timer fires. Consumers that start with the trial read from the beginning of the log, until their group has
+//! committed an offset.
 
 use core::time::Duration;
 
@@ -20,11 +21,11 @@ pub(super) fn uptime(seed: u64, node: NodeId) -> Duration {
 }
 
 impl World<'_> {
-    /// Gives the periodic metadata refresh of each client its phase. A refresh matters only after a change that no error
-    /// announces, such as new partitions. So it is left alone until then, and other trials pay nothing for it.
+    /// Randomizes the phase of each client's periodic metadata refresh. The refresh only matters after a change that no
+    /// error announces, such as new partitions, so this is only called then, and other trials pay nothing for it.
     pub(super) fn phase_metadata_refreshes(&mut self) {
-        for place in 0..self.station.clients.len() {
-            let client = &mut self.station.clients[place];
+        for endpoint in 0..self.shared.clients.len() {
+            let client = &mut self.shared.clients[endpoint];
             let now = client.clocks.at(SimTime(self.now)).monotonic;
             let uptime = uptime(self.seed, client.node) + Duration::from_nanos(self.now);
             match &mut client.machine {
@@ -32,28 +33,28 @@ impl World<'_> {
                 Some(ClientMachine::Consumer(consumer)) => consumer.set_uptime(now, uptime),
                 _ => continue,
             }
-            self.drain_client(place);
+            self.drain_client(endpoint);
         }
     }
 
-    /// Notes the partitions in which readers follow `auto.offset.reset` from now on.
+    /// Tracks the partitions in which readers have a position, and so follow `auto.offset.reset` from now on.
     #[inline(never)]
     pub(super) fn follow_positions(&mut self, index: usize, event: &Event) {
         match (event, self.nodes[index].kind) {
-            (Event::OffsetCommitted(fact), _) => self.committed(&fact.group, fact.partition),
-            (Event::TxnOffsetApplied(fact), _) => self.committed(&fact.group, fact.partition),
+            (Event::OffsetCommitted(event), _) => self.committed(&event.group, event.partition),
+            (Event::TxnOffsetApplied(event), _) => self.committed(&event.group, event.partition),
             // Readers that never commit have a position only while their process lives.
-            (Event::PositionReset(fact), Kind::Client(place)) => {
-                if let Some(topic) = self.cluster.name(fact.partition.topic) {
-                    let partition = (topic.clone(), fact.partition.partition);
-                    self.station.mark_read(&partition, |readers| {
-                        !readers.commits && readers.clients.contains(&place)
+            (Event::PositionReset(event), Kind::Client(endpoint)) => {
+                if let Some(topic) = self.cluster.name(event.partition.topic) {
+                    let partition = (topic.clone(), event.partition.partition);
+                    self.shared.mark_read(&partition, |readers| {
+                        !readers.commits && readers.clients.contains(&endpoint)
                     });
                 }
             }
-            (Event::TopicDeleted(fact), _) => {
-                if let Some(topic) = self.cluster.name(fact.topic) {
-                    self.station.mark_deleted(topic);
+            (Event::TopicDeleted(event), _) => {
+                if let Some(topic) = self.cluster.name(event.topic) {
+                    self.shared.mark_deleted(topic);
                 }
             }
             _ => {}
@@ -63,7 +64,7 @@ impl World<'_> {
     fn committed(&mut self, group: &GroupId, id: TopicPartition) {
         if let Some(topic) = self.cluster.name(id.topic) {
             let partition = (topic.clone(), id.partition);
-            self.station
+            self.shared
                 .mark_read(&partition, |readers| readers.group.as_ref() == Some(group));
         }
     }

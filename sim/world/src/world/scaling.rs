@@ -1,7 +1,7 @@
-//! Workers that scale with their lag: what their [`Scaler`] reads, and how their pods start and stop.
+//! Autoscaling of workers by lag: the offsets that their [`Scaler`] reads, and the starting and stopping of their pods.
 //!
-//! The cast has the most workers that can run, and those without a pod are spares. The highest numbers stop first, as
-//! Kubernetes removes the newest pods first.
+//! The trial has a program for each worker that could ever run, and those without a pod are spares. The highest numbers
+//! stop first, because Kubernetes removes the newest pods first.
 
 use broker_core::random::Random;
 use sim_events::history::{Environment, NOWHERE, Scaling, SimTime};
@@ -14,16 +14,16 @@ use super::node::{Membership, State};
 use super::scaler::{Offsets, SYNC_PERIOD, Scaler};
 
 impl World<'_> {
-    /// Makes spares of the workers beyond `count`, and starts the loops of their scalers.
+    /// Marks the workers beyond `count` as spares, and starts the loops of their scalers.
     pub(super) fn deploy(&mut self) {
         let scenario = self.scenario;
         for workers in &scenario.workers {
             let Some(spec) = &workers.autoscale else { continue };
             let name = format!("{}/1", workers.name);
-            let first = self.cast.members.iter().position(|member| member.name == name);
+            let first = self.programs.members.iter().position(|member| member.name == name);
             let programs = first.expect("the cast has all workers")..;
-            let slots = programs.take(scenario.most_workers(workers) as usize).map(|program| {
-                let endpoints = &self.cast.members[program].endpoints;
+            let slots = programs.take(scenario.max_workers(workers) as usize).map(|program| {
+                let endpoints = &self.programs.members[program].endpoints;
                 Slot {
                     program,
                     nodes: self.roles.len() + endpoints.start..self.roles.len() + endpoints.end,
@@ -39,7 +39,7 @@ impl World<'_> {
             let mut limited = spec.clone();
             limited.max_replica_count = slots.len() as u32;
             let scaler = Scaler::new(limited, workers.count, start);
-            // Neither loop is in step with the load, so each seed has other phases.
+            // Neither loop is synchronized with the load, so start each at a random phase.
             let mut random = Random::new(self.seed, &format!("autoscaler {}", workers.name));
             for (step, period, runs) in [
                 (ScalingStep::Poll, spec.polling_interval, scaler.polls()),
@@ -82,25 +82,25 @@ impl World<'_> {
         }
     }
 
-    /// KEDA's reading fails as a whole unless the group's coordinator and every leader answer.
+    /// Reads the offsets as KEDA does. The whole read fails unless the group's coordinator and every leader respond.
     fn read_offsets(&self, deployment: &Deployment<'_>) -> Option<Vec<Offsets>> {
-        let answers = |node: &usize| self.nodes[*node].state == State::Running;
+        let responds = |node: &usize| self.nodes[*node].state == State::Running;
         let group = &deployment.workers.group;
         self.resolve(&Target::CoordinatorOf(group.clone()))
             .into_iter()
-            .find(answers)?;
+            .find(responds)?;
         let mut offsets = Vec::new();
         for topic in self.watched_topics(deployment)? {
             for partition in self.cluster.partitions_of(self.cluster.topic(topic)?) {
                 let leader = self.cluster.leader(topic, partition.partition.0)?;
-                Some(self.place(leader)).filter(answers)?;
+                Some(self.slot(leader)).filter(responds)?;
                 offsets.push(self.watch.offsets(group, partition));
             }
         }
         Some(offsets)
     }
 
-    /// The topics whose lag a trigger counts now, unless it fails to find them.
+    /// The topics whose lag the trigger currently counts. `None` if it cannot determine them.
     fn watched_topics<'t>(&'t self, deployment: &'t Deployment<'_>) -> Option<Vec<&'t str>> {
         let Deployment { workers, spec, .. } = deployment;
         if spec.reads_every_topic() {
@@ -112,8 +112,8 @@ impl World<'_> {
             let mut partitions = id.flat_map(|id| self.cluster.partitions_of(id));
             partitions.any(|partition| self.watch.offsets(&workers.group, partition).committed.is_some())
         };
-        // Without a `topic`, KEDA asks for the topics that have commits. An empty list gets it all topics, for which the
-        // group's own stand in.
+        // Without a `topic`, KEDA requests the topics that have commits. If there are none, it gets all topics, which
+        // the group's own topics approximate here.
         let needs_commit = spec.topic.is_none() && workers.scaled_topics().any(|topic| has_commit(&topic));
         let topics = workers.scaled_topics();
         Some(topics.filter(|topic| !needs_commit || has_commit(topic)).collect())
@@ -144,7 +144,7 @@ impl World<'_> {
         for slot in stopping {
             self.set_membership(&slot, Membership::Removed);
             if self.nodes[slot.nodes.start].is_alive() {
-                self.ask_to_stop(slot.program);
+                self.request_stop(slot.program);
             }
         }
         self.queue

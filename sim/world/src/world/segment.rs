@@ -1,4 +1,4 @@
-//! What the world knows of a TCP connection between two real programs. The bytes stay in the gateway.
+//! The world's view of a TCP connection between two real programs. The bytes themselves stay in the gateway.
 
 use std::sync::Arc;
 
@@ -15,25 +15,27 @@ pub enum Direction {
     ToClient = 1,
 }
 
-/// What programs do on a connection.
+/// An action of a program on a connection.
 #[derive(Clone, Debug, Hash, Serialize, Deserialize)]
 pub enum StreamEvent {
     /// A `client` begins to connect to a `port` of another, the `server`.
     Connecting { client: usize, server: usize, port: u16 },
-    /// The reply to [`StreamOrder::Syn`].
+    /// The reply to [`StreamCommand::Syn`].
     Answered { is_accepted: bool },
-    /// The first `size` bytes of a request or a reply are sent, with the `label` or the status that they state.
+    /// The first `size` bytes of a request or a reply are sent. `label` is the request's label, or the reply's status.
     Began {
         direction: Direction,
         size: u32,
         label: Option<String>,
     },
-    /// Anything else is sent.
+    /// Any other payload is sent.
     Sent(Direction, Payload),
-    /// The first `size` bytes of a request between two real Kafka nodes are sent, with its `api` if the core has it.
+    /// The first `size` bytes of a request between two real Kafka nodes are sent. `api` is `None` if `broker-core` does
+    /// not know it.
     #[serde(skip)]
     KafkaRequest { api: Option<ApiKey>, size: u32 },
-    /// The first `size` bytes of a reply are sent where exchanges overlap, with its request's `label` and its `status`.
+    /// The first `size` bytes of a reply are sent on a connection with overlapping requests, with its request's `label`
+    /// and its `status`.
     Replied {
         size: u32,
         label: Option<String>,
@@ -46,46 +48,45 @@ pub enum StreamEvent {
 pub enum Payload {
     /// This many bytes.
     Bytes(u32),
-    /// The end of its stream.
+    /// The end of the sender's stream.
     Fin,
-    /// A reset.
     Reset,
 }
 
-/// What the gateway has to do to a connection.
+/// A command to the gateway about a connection.
 #[derive(Clone, Copy, Debug)]
-pub enum StreamOrder {
-    /// Offer it to the server.
+pub enum StreamCommand {
+    /// Offer the connection to the server.
     Syn,
-    /// Tell the client that it is established.
+    /// Tell the client that the connection is established.
     SynAck,
-    /// Hand the receiver what was sent.
+    /// Deliver the payload to the receiver.
     Deliver(Direction, Payload),
-    /// Tell both ends that it is gone.
+    /// Tell both ends that the connection is broken.
     Break(CloseReason),
-    /// Take it from the server, and answer the request that arrives next with this HTTP status.
+    /// Take the connection away from the server, and respond to the next request with this HTTP status.
     Reject(u16),
 }
 
-/// A payload on its way.
+/// A payload in flight.
 #[derive(Clone, Debug)]
 pub(super) struct Segment {
     pub direction: Direction,
     pub payload: Payload,
-    /// Whether a request or a reply begins with it.
+    /// Whether this segment starts a request or a reply.
     pub is_first: bool,
-    /// The API of the Kafka request or response that begins with it.
+    /// The API of the Kafka request or response that this segment starts.
     pub api: Option<ApiKey>,
-    /// The label of its exchange's request.
+    /// The label of the request that this segment belongs or replies to.
     pub label: Option<Arc<str>>,
     pub status: Option<Arc<str>>,
-    /// The status with which a fault answers the HTTP request that begins with it.
+    /// The status with which a fault rejects the HTTP request that this segment starts.
     pub rejection: Option<u16>,
 }
 
 /// A connection that one of its programs may still use.
 pub(super) struct Stream {
-    /// The gateway's number for it.
+    /// The gateway's id for the connection.
     pub id: u64,
     pub port: u16,
     pub is_established: bool,
@@ -93,7 +94,7 @@ pub(super) struct Stream {
     pub api: Option<ApiKey>,
     /// The label of the latest request.
     pub label: Option<Arc<str>>,
-    /// Whether the sender of each direction has closed it.
+    /// Whether the sender of each direction has closed its side.
     pub is_closed: [bool; 2],
     /// How many of the two ends have received a FIN.
     pub fins: u8,

@@ -8,7 +8,7 @@ use broker_core::machine::RequestId;
 
 /// The window to which Linux tunes a socket: half of the default maximum of `net.ipv4.tcp_rmem`.
 const AUTOTUNED: u64 = 3 << 20;
-/// A smaller buffer still takes one TCP segment.
+/// The size of one TCP segment, in bytes, which even a smaller buffer can hold.
 const SEGMENT: u64 = 1_448;
 
 /// The bytes that a buffer holds. Linux doubles the setting, and reserves about half for its bookkeeping.
@@ -18,8 +18,8 @@ fn capacity(buffer: Limit) -> u64 {
 
 /// The TCP window of one direction of a connection.
 ///
-/// A full window leaves at once, and acknowledgements reopen it evenly, at one window per round trip. Slow start and
-/// congestion control are left out.
+/// A full window can leave immediately, and acknowledgements reopen it at a steady rate of one window per round trip.
+/// Slow start and congestion control are not modelled.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Window {
     bytes: u64,
@@ -28,7 +28,7 @@ pub(super) struct Window {
 }
 
 impl Window {
-    /// The smaller of the sender's and the receiver's buffer.
+    /// Creates a window as large as the smaller of the sender's and the receiver's buffer.
     pub(super) fn new(send: Limit, receive: Limit) -> Window {
         Window {
             bytes: capacity(send).min(capacity(receive)),
@@ -44,19 +44,19 @@ impl Window {
     }
 }
 
-/// The requests on their way that are not answered.
+/// The socket buffers of a connection, tracking only the requests that expect no response.
 #[derive(Clone, Debug)]
 pub(super) struct Sockets {
-    /// The bytes that the two sockets take together.
+    /// The combined capacity of both sockets, in bytes.
     capacity: u64,
-    /// Those that the server has not read, oldest first, with their sizes.
+    /// The requests that the server has not read yet, with their sizes, oldest first.
     unread: VecDeque<(RequestId, u64)>,
-    /// The latest one, if the sockets have not taken all of it.
+    /// The latest request, if it does not fit into the buffers yet.
     waiting: Option<RequestId>,
 }
 
 impl Sockets {
-    /// With the client's send buffer and the server's receive buffer.
+    /// `send` is the client's send buffer, and `receive` the server's receive buffer.
     pub(super) fn new(send: Limit, receive: Limit) -> Sockets {
         Sockets {
             capacity: capacity(send) + capacity(receive),
@@ -65,20 +65,20 @@ impl Sockets {
         }
     }
 
-    /// A request is written. Returns whether the sockets take it at once.
+    /// Writes a request. Returns whether it fits into the buffers immediately.
     pub(super) fn write(&mut self, id: RequestId, size: u64) -> bool {
         self.unread.push_back((id, size));
         self.waiting = Some(id);
         self.take_written().is_some()
     }
 
-    /// The server has read a request. Returns one that the sockets have taken now.
+    /// Records that the server has read a request. Returns the blocked request, if that now fits.
     pub(super) fn read(&mut self, id: RequestId) -> Option<RequestId> {
         self.unread.retain(|(unread, _)| *unread != id);
         self.take_written()
     }
 
-    /// What is larger than the buffers is written once nothing is before it.
+    /// Takes the blocked request if it fits. A request larger than the buffers fits once nothing is ahead of it.
     fn take_written(&mut self) -> Option<RequestId> {
         let last = self.unread.back().map_or(0, |(_, size)| *size);
         let before: u64 = self.unread.iter().rev().skip(1).map(|(_, size)| size).sum();

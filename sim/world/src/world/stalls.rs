@@ -6,19 +6,19 @@ use broker_core::random::Random;
 use sim_scenario::scaled::{exponential, log_normal};
 use sim_scenario::scenario::Hardware;
 
-/// How much longer than the median one stall of a hundred is. The pauses of collectors have such a tail.
+/// The ratio of the 99th percentile of stall lengths to the median. Garbage collection pauses have such a tail.
 const TAIL: f64 = 10.0;
 
 /// When the processes of a trial are paused, and for how long. Times in nanoseconds.
 pub(super) struct Stalls {
     mean_gap: f64,
     median: Duration,
-    /// For each node its own.
+    /// One random stream per node.
     random: Vec<Random>,
 }
 
 impl Stalls {
-    /// `None` if there are none.
+    /// `None` if the hardware has no stalls.
     pub(super) fn new(hardware: &Hardware, nodes: impl Iterator<Item = Random>) -> Option<Stalls> {
         Some(Stalls {
             mean_gap: hardware.stall_every?.as_nanos() as f64,

@@ -1,23 +1,23 @@
-//! Trial's own clients ([`crate::program::driver`]) take their steps in the world's loop.
+//! Steps the drivers of built-in clients ([`crate::program::driver`]) from the world's loop.
 
 use sim_events::history::SimTime;
 
 use super::engine::World;
 use super::event::{Kind, WorldEvent};
 
-/// More steps than these at one instant are a loop without end.
-const MOST_STEPS: u32 = 1_000_000;
+/// More steps than this at one instant count as an infinite loop.
+const MAX_STEPS: u32 = 1_000_000;
 
 impl World<'_> {
-    /// A driver has waited long enough.
-    pub(super) fn ring_driver(&mut self, program: usize) {
-        if self.drivers.ring(program, SimTime(self.now)) {
-            let node = self.cast.endpoints[self.cast.members[program].endpoints.start].id;
-            self.count(Kind::Ring, node, |_| {});
+    /// Handles the expiry of a driver's timer.
+    pub(super) fn fire_driver_timer(&mut self, program: usize) {
+        if self.drivers.fire_timer(program, SimTime(self.now)) {
+            let node = self.programs.endpoints[self.programs.members[program].endpoints.start].id;
+            self.count(Kind::SleepEnded, node, |_| {});
         }
     }
 
-    /// Lets every driver that has a reason take a step, until none has.
+    /// Steps the ready drivers until none is left.
     #[inline(always)]
     pub(super) fn run_drivers(&mut self) {
         if self.drivers.has_ready() {
@@ -29,22 +29,22 @@ impl World<'_> {
         let now = self.at();
         let mut steps = 0;
         while let Some((program, running)) = self.drivers.next() {
-            self.station.at = now;
+            self.shared.at = now;
             running.is_due = false;
             let former = running.pause.until;
-            running.pause = running.driver.step(&mut self.station);
+            running.pause = running.driver.step(&mut self.shared);
             if let Some(until) = running.pause.until
                 && Some(until) != former
             {
-                self.queue.push(until.0.max(self.now), WorldEvent::RingDriver(program));
+                self.queue.push(until.0.max(self.now), WorldEvent::DriverTimer(program));
             }
             self.serve_clients();
-            while let Some(program) = self.station.ended.pop() {
+            while let Some(program) = self.shared.ended.pop() {
                 self.program_ended(program);
             }
             steps += 1;
-            if steps > MOST_STEPS {
-                return self.never_waits();
+            if steps > MAX_STEPS {
+                return self.end_as_busy_loop();
             }
         }
     }

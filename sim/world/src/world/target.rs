@@ -1,4 +1,4 @@
-//! Which nodes faults affect: targets become nodes when a fault begins, and faults get names that people read.
+//! Resolves a fault's targets to nodes when the fault begins, and builds its display name.
 
 use std::cell::{Cell, RefCell};
 
@@ -12,7 +12,7 @@ use super::engine::World;
 use super::node::Membership;
 
 impl World<'_> {
-    /// The nodes that a target means now; none if nobody knows.
+    /// The nodes that `target` currently refers to. Empty if they are unknown.
     pub(super) fn resolve(&self, target: &Target) -> Vec<usize> {
         let mut nodes = self.nodes_named(target);
         nodes.retain(|node| self.nodes[*node].membership == Membership::Member);
@@ -20,9 +20,9 @@ impl World<'_> {
     }
 
     fn nodes_named(&self, target: &Target) -> Vec<usize> {
-        let node = |id| vec![self.place(id)];
+        let node = |id| vec![self.slot(id)];
         let config = &self.scenario.cluster.config;
-        // Groups and transactional ids are hashed alike.
+        // Group ids and transactional ids use the same hash.
         let coordinator = |key: &str, topic, partitions| {
             let partition = partition_for(&key.into(), partitions);
             self.cluster.leader(topic, partition.0).map_or(Vec::new(), node)
@@ -37,16 +37,16 @@ impl World<'_> {
             Target::AnotherFollowerOf(topic, partition) => {
                 let is_one_down = self
                     .followers(topic, *partition)
-                    .any(|place| !self.nodes[place].is_alive());
+                    .any(|index| !self.nodes[index].is_alive());
                 let skipped = usize::from(!is_one_down);
                 let others = self.running_followers(topic, *partition).skip(skipped);
                 others.take(1).collect()
             }
             Target::Controller => self.cluster.controller().map_or(Vec::new(), node),
             Target::StandbyController => {
-                let active = self.cluster.controller().map(|id| self.place(id));
-                let voters = (0..self.roles.len()).filter(|place| self.roles[*place] != Roles::Broker);
-                let stands_by = |place: &usize| Some(*place) != active && self.nodes[*place].is_alive();
+                let active = self.cluster.controller().map(|id| self.slot(id));
+                let voters = (0..self.roles.len()).filter(|index| self.roles[*index] != Roles::Broker);
+                let stands_by = |index: &usize| Some(*index) != active && self.nodes[*index].is_alive();
                 voters.filter(stands_by).take(1).collect()
             }
             Target::CoordinatorOf(group) => {
@@ -59,10 +59,10 @@ impl World<'_> {
             ),
             Target::All => (0..self.roles.len()).collect(),
             Target::Zone(zone) => {
-                let is_in_zone = |place: &usize| self.scenario.zone_of(&self.nodes[*place].name) == Some(zone);
+                let is_in_zone = |index: &usize| self.scenario.zone_of(&self.nodes[*index].name) == Some(zone);
                 (0..self.roles.len()).filter(is_in_zone).collect()
             }
-            // The same ones as long as this moment lasts.
+            // Seeded by the time, so that all lookups at one instant pick the same brokers.
             Target::AnyBroker(number) => {
                 let mut random = Random::new(self.seed, &format!("any broker at {}", self.now));
                 let mut left: Vec<NodeId> = self.members().iter().map(|member| NodeId(member.id)).collect();
@@ -77,43 +77,43 @@ impl World<'_> {
             }
             Target::Client(_) => {
                 let named = self
-                    .cast
+                    .programs
                     .members
                     .iter()
                     .filter(|member| target.names_program(&member.name));
-                let places = named.flat_map(|member| member.endpoints.clone());
-                places.map(|endpoint| self.roles.len() + endpoint).collect()
+                let indexes = named.flat_map(|member| member.endpoints.clone());
+                indexes.map(|endpoint| self.roles.len() + endpoint).collect()
             }
         }
     }
 
     fn followers(&self, topic: &str, partition: i32) -> impl Iterator<Item = usize> {
         let followers = self.cluster.followers(topic, partition).into_iter();
-        followers.map(|id| self.place(id))
+        followers.map(|id| self.slot(id))
     }
 
     fn running_followers(&self, topic: &str, partition: i32) -> impl Iterator<Item = usize> {
         self.followers(topic, partition)
-            .filter(|place| self.nodes[*place].is_alive())
+            .filter(|index| self.nodes[*index].is_alive())
     }
 
-    /// What is done, and to the nodes that its targets mean now; `None` if some target means none, and if the one
-    /// follower that runs would have to be two.
+    /// Describes a fault with its targets resolved. `None` if a target matches no node, or if two different follower
+    /// targets resolve to the same node.
     pub(super) fn name(&self, fault: &Fault) -> Option<String> {
         let missing = Cell::new(false);
         let followers: RefCell<Option<(Target, Option<usize>)>> = RefCell::new(None);
         let name = fault.text(&|target: &Target| {
-            let places = self.resolve(target);
-            missing.set(missing.get() || places.is_empty());
+            let indexes = self.resolve(target);
+            missing.set(missing.get() || indexes.is_empty());
             if matches!(target, Target::FollowerOf(..) | Target::AnotherFollowerOf(..)) {
-                let this = (target.clone(), places.first().copied());
+                let this = (target.clone(), indexes.first().copied());
                 let before = followers.replace(Some(this.clone()));
                 let is_same = before.is_some_and(|before| before.0 != this.0 && before.1 == this.1);
                 missing.set(missing.get() || is_same);
             }
-            match (target, places.first()) {
+            match (target, indexes.first()) {
                 (Target::Several(_), Some(_)) => {
-                    let names = places.iter().map(|place| &*self.nodes[*place].name);
+                    let names = indexes.iter().map(|index| &*self.nodes[*index].name);
                     names.collect::<Vec<_>>().join(" and ")
                 }
                 (
@@ -121,10 +121,10 @@ impl World<'_> {
                     _,
                 )
                 | (_, None) => target.to_string(),
-                (_, Some(place)) => {
+                (_, Some(index)) => {
                     let plain = target.to_string();
                     let role = plain.trim_start_matches("a ").trim_start_matches("the ");
-                    format!("{} ({role})", self.nodes[*place].name)
+                    format!("{} ({role})", self.nodes[*index].name)
                 }
             }
         });

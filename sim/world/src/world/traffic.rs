@@ -1,4 +1,4 @@
-//! Messages on their way: departure, flight, arrival, and what becomes of connections.
+//! Moves messages through the network, and opens, closes and breaks connections.
 
 use core::time::Duration;
 
@@ -7,42 +7,42 @@ use broker_core::machine::{CloseReason, ConnectionId, Input, ReplyTo, RequestId}
 use broker_core::protocol::{Request, Response};
 use broker_core::types::acl::INTERNAL_USER;
 use broker_core::types::{ClientId, Endpoint, Listener, NodeId};
-use sim_events::history::{Link, Neglect, Traffic};
-use sim_scenario::faults::Fate;
+use sim_events::history::{Link, ResponseAnomaly, Traffic};
+use sim_scenario::faults::Disposition;
 use sim_scenario::scenario::Authorization;
 
 use super::engine::World;
 use super::event::{Delivery, WorldEvent};
-use super::filters::Stream;
-use super::flows::{Flows, Flying};
+use super::filters::HeldStream;
+use super::flows::{Flows, InFlight};
 use super::network::{Body, Condition, Connection, Direction, Message, Route};
 use super::node::{Kind, State};
 use crate::address;
 use crate::program::Role;
-use crate::program::station::SocketBuffers;
+use crate::program::shared_state::SocketBuffers;
 
-/// When the ends of a connection learn that a message was lost: TCP has then tried again a few times.
-const RETRANSMISSIONS: u64 = 1_000_000_000;
-/// A network card through which a message takes longer than this is full.
+/// The delay before both ends learn of a lost message, in nanoseconds. It stands for TCP's retransmissions.
+const LOSS_DETECTION_DELAY: u64 = 1_000_000_000;
+/// A message that waits longer than this many nanoseconds for a network card indicates congestion.
 const CONGESTION: u64 = 20_000_000;
-/// How often it is looked whether a stream that ends has sent everything.
-const FLUSH: u64 = 100_000;
+/// How often to check whether a closing stream has sent all its data, in nanoseconds.
+const FLUSH_CHECK_INTERVAL: u64 = 100_000;
 
 impl World<'_> {
-    /// The place of a node.
+    /// The index of a node in `nodes`.
     ///
     /// # Panics
     /// When there is no such node.
-    pub(super) fn place(&self, node: NodeId) -> usize {
-        match self.places.get(&node) {
-            Some(place) => *place,
+    pub(super) fn slot(&self, node: NodeId) -> usize {
+        match self.node_indexes.get(&node) {
+            Some(slot) => *slot,
             None => panic!("there is no node {node}"),
         }
     }
 
-    /// Shows the observer what happens on a connection.
+    /// Reports traffic on a connection to the observer.
     #[inline]
-    pub(super) fn show(&mut self, connection: Connection, traffic: Traffic<'_>) {
+    pub(super) fn report_traffic(&mut self, connection: Connection, traffic: Traffic<'_>) {
         let (client, server) = self.network.ends(connection, Direction::ToServer);
         let link = Link {
             number: connection as usize,
@@ -54,7 +54,7 @@ impl World<'_> {
 
     // ---- departure
 
-    /// A machine opens a connection. Where nobody listens, it is refused.
+    /// Opens a connection for a state machine. It is refused if nothing listens at `endpoint`.
     #[cold]
     pub(super) fn open_connection(
         &mut self,
@@ -79,7 +79,7 @@ impl World<'_> {
             .open((from, node.incarnation), number, (to, listener), client_id, buffers);
         node.opened.push(opened);
         self.network.connections[opened as usize].login = self.implicit_user(from);
-        self.show(opened, Traffic::Opened);
+        self.report_traffic(opened, Traffic::Opened);
         if found.is_some() {
             self.begin_handshake(opened);
         } else {
@@ -88,13 +88,14 @@ impl World<'_> {
         }
     }
 
-    /// Whom an authorizer takes a node for without a login. Under `[security]`, real clients have to log in.
+    /// The user that the authorizer assumes for a node without a login. Under `[security]`, real clients have to log
+    /// in.
     pub(super) fn implicit_user(&self, node: usize) -> Option<String> {
         self.scenario.authorizer.as_ref()?;
         let Kind::Client(index) = self.nodes[node].kind else {
             return Some(INTERNAL_USER.to_owned());
         };
-        let member = self.cast.member_of(index);
+        let member = self.programs.member_of(index);
         let logs_in = matches!(member.role, Role::Real) && self.scenario.security.is_some();
         (!logs_in).then(|| Authorization::user_of(&member.name).to_owned())
     }
@@ -102,21 +103,21 @@ impl World<'_> {
     /// The buffers of a connection that `client` opens: its own, and the server's.
     fn socket_buffers(&self, client: usize) -> [SocketBuffers; 2] {
         let config = &self.scenario.cluster.config;
-        let of_client = match self.nodes[client].kind {
-            Kind::Client(index) => self.station.clients[index].socket_buffers,
+        let client_buffers = match self.nodes[client].kind {
+            Kind::Client(index) => self.shared.clients[index].socket_buffers,
             Kind::Server => SocketBuffers {
                 send: Limit::NONE,
                 receive: config.replica_socket_receive_buffer_bytes,
             },
         };
-        let of_server = SocketBuffers {
+        let server_buffers = SocketBuffers {
             send: config.socket_send_buffer_bytes,
             receive: config.socket_receive_buffer_bytes,
         };
-        [of_client, of_server]
+        [client_buffers, server_buffers]
     }
 
-    /// Which connection a machine means.
+    /// Converts a node's own id for a connection to the world's.
     pub(super) fn connection_of(&self, index: usize, connection: ConnectionId) -> Connection {
         match connection {
             ConnectionId::Inbound(number) => number as Connection,
@@ -124,7 +125,7 @@ impl World<'_> {
         }
     }
 
-    /// Who is at the other end of a node's connection.
+    /// The node at the other end of a node's connection.
     pub(super) fn peer_of(&self, index: usize, connection: ConnectionId) -> NodeId {
         let state = &self.network.connections[self.connection_of(index, connection) as usize];
         let peer = match connection {
@@ -136,13 +137,13 @@ impl World<'_> {
 
     #[inline(always)]
     pub(super) fn send_request(&mut self, from: usize, connection: ConnectionId, id: RequestId, body: Request) {
-        self.say_request(from, connection, id, &body);
+        self.trace_request(from, connection, id, &body);
         let connection = self.connection_of(from, connection);
-        self.show(connection, Traffic::Asked(id, &body));
+        self.report_traffic(connection, Traffic::Requested(id, &body));
         self.depart(connection, id, Body::Request(body), self.now);
     }
 
-    /// A machine closes a connection: what is on its way arrives, and then the other end learns of it.
+    /// Closes a connection for a state machine. Messages in flight still arrive, and then the other end is notified.
     #[cold]
     pub(super) fn close_connection(&mut self, index: usize, connection: ConnectionId) {
         let towards = match connection {
@@ -153,40 +154,40 @@ impl World<'_> {
         let (_, peer) = self.network.ends(connection, towards);
         if towards == Direction::ToServer {
             self.note_unanswered(connection);
-            self.show(connection, Traffic::Closed);
+            self.report_traffic(connection, Traffic::Closed);
         } else {
-            self.show(connection, Traffic::HungUp);
+            self.report_traffic(connection, Traffic::ClosedByServer);
         }
         let state = &mut self.network.connections[connection as usize];
         state.closed_by[towards as usize] = true;
         match state.condition {
             Condition::Connecting => {
                 state.condition = Condition::Closed;
-                self.network.set_ups.remove(&connection);
+                self.network.connecting.remove(&connection);
             }
             Condition::Open => self.finish_connection(connection, towards, self.network.is_cut(index, peer)),
             Condition::Broken | Condition::Closed => {}
         }
     }
 
-    /// A client gives a connection up. If its server is there and has nothing to do, all that has reached it should have an
-    /// answer.
+    /// Called when a client closes a connection. Reports a request that is still unanswered although the server is
+    /// alive and idle.
     fn note_unanswered(&mut self, connection: Connection) {
         let state = &self.network.connections[connection as usize];
         let (server, client) = (&self.nodes[state.server], &self.nodes[state.client]);
-        let is_its_own = state.condition == Condition::Open && server.is_in_run(state.server_incarnation);
+        let is_current = state.condition == Condition::Open && server.is_in_run(state.server_incarnation);
         if let Some(waiting) = state
             .oldest_waiting()
-            .filter(|_| server.is_free(self.now) && is_its_own)
+            .filter(|_| server.is_free(self.now) && is_current)
         {
             let waited = Duration::from_nanos(self.now - waiting.since);
-            let (server, client, how) = (server.id, client.id, Neglect::Unanswered(waiting.api, waited));
-            self.observer.neglected(self.at(), server, client, how);
+            let (server, client, how) = (server.id, client.id, ResponseAnomaly::Unanswered(waiting.api, waited));
+            self.observer.response_anomaly(self.at(), server, client, how);
         }
     }
 
-    /// One end of an open connection closes it behind the last bytes that it sent; `silently` if
-    /// nothing reaches the other.
+    /// Closes one end of an open connection, after the bytes that it has already sent. `silently` means that the peer
+    /// is unreachable.
     pub(super) fn finish_connection(&mut self, connection: Connection, towards: Direction, silently: bool) {
         if self.forgotten_by(connection).is_some() {
             return;
@@ -206,13 +207,14 @@ impl World<'_> {
         self.break_connection(connection, arrival, CloseReason::Peer);
     }
 
-    /// The fault that held a stream has ended. Its messages go on, or if they are lost their connection is reset.
-    pub(super) fn release(&mut self, stream: Stream) {
+    /// Releases a held stream when its fault ends. The messages are sent on, or, if they are lost, the connection is
+    /// reset.
+    pub(super) fn release(&mut self, stream: HeldStream) {
         let (connection, towards) = (stream.connection, stream.direction);
         self.network.connections[connection as usize].held[towards as usize] = false;
         if !stream.is_lost {
             for message in stream.messages {
-                self.fly(Box::new(message), self.now, 0);
+                self.transmit(Box::new(message), self.now, 0);
             }
         }
         if stream.is_closed {
@@ -224,7 +226,7 @@ impl World<'_> {
         }
     }
 
-    /// When the end of a stream arrives that its sender closes now: behind all that was sent.
+    /// When the receiver sees the end of a stream that its sender closes now, which is after all earlier messages.
     fn end_of_stream(&mut self, connection: Connection, towards: Direction) -> u64 {
         let (from, to) = self.network.ends(connection, towards);
         let departs = self.nodes[from].busy_until.max(self.now);
@@ -244,27 +246,27 @@ impl World<'_> {
         if state.server_incarnation != self.nodes[from].incarnation {
             return;
         }
-        self.show(connection, Traffic::Answered(to.id, &body));
+        self.report_traffic(connection, Traffic::Responded(to.id, &body));
         let state = &mut self.network.connections[connection as usize];
-        if let Some(how) = state.answered(to.id, &body, self.now) {
+        if let Some(how) = state.on_response(to.id, &body, self.now) {
             let (server, at) = (self.nodes[from].id, self.at());
-            self.observer.neglected(at, server, to.node, how);
+            self.observer.response_anomaly(at, server, to.node, how);
         }
         let written = self.write_response(from, connection, &body);
         self.depart(connection, to.id, Body::Response(body), written);
-        self.request_is_over(from, to.connection, written);
+        self.complete_request(from, to.connection, written);
     }
 
-    /// A message leaves its sender once the CPU has done with the input that caused it, and the connection is established;
-    /// not before `earliest`.
+    /// Sends a message once the sender's CPU has finished the input that caused it and the connection is established,
+    /// but not before `earliest`.
     #[inline(always)]
     pub(super) fn depart(&mut self, connection: Connection, id: RequestId, body: Body, earliest: u64) {
         let route = self.network.route(connection, body.direction());
         let sender = &self.nodes[route.from];
-        // Its place is there first, so that it is written once.
-        let place = self.spare_messages.pop().unwrap_or_else(Box::new_uninit);
+        // Get the allocation first, so that the message is built in place rather than copied.
+        let slot = self.spare_messages.pop().unwrap_or_else(Box::new_uninit);
         self.send(Box::write(
-            place,
+            slot,
             Message {
                 route,
                 incarnation: sender.incarnation,
@@ -284,9 +286,9 @@ impl World<'_> {
             to,
         } = message.route;
         if direction == Direction::ToServer
-            && let Some(set_up) = self.network.set_ups.get_mut(&connection)
+            && let Some(pending) = self.network.connecting.get_mut(&connection)
         {
-            set_up.waiting.push((message.id, message.body));
+            pending.waiting.push((message.id, message.body));
             return;
         }
         if !self.load_balancers.is_empty()
@@ -306,7 +308,7 @@ impl World<'_> {
             self.release(stream);
             is_held = false;
         }
-        if matches!(&message.body, Body::Request(request) if !request.is_answered()) {
+        if matches!(&message.body, Body::Request(request) if !request.expects_response()) {
             self.write_to_socket(connection, message.id, message.size);
         }
         if self.watch.is_needed
@@ -323,21 +325,23 @@ impl World<'_> {
             self.faults.had_effect(fault);
             return;
         }
-        if let Some(verdict) = verdict.filter(|verdict| matches!(verdict.fate, Fate::Held | Fate::Lost)) {
+        if let Some(verdict) =
+            verdict.filter(|verdict| matches!(verdict.outcome, Disposition::Held | Disposition::Lost))
+        {
             self.network.connections[connection as usize].held[direction as usize] = true;
             self.faults.filters.hold(verdict, *message);
             return;
         }
-        let harm = self.network.harm(from, to);
-        if harm.lost {
-            self.break_connection(connection, self.now + RETRANSMISSIONS, CloseReason::Lost);
+        let effect = self.network.effect(from, to);
+        if effect.lost {
+            self.break_connection(connection, self.now + LOSS_DETECTION_DELAY, CloseReason::Lost);
             return;
         }
         let departs = message.departs;
-        self.fly(message, departs, harm.delay);
+        self.transmit(message, departs, effect.delay);
     }
 
-    /// A request that nobody answers is written to its connection. Its sender learns when the sockets have taken it.
+    /// Writes a request that expects no response to its socket. The sender is notified once it fits into the buffers.
     fn write_to_socket(&mut self, connection: Connection, id: RequestId, size: u64) {
         let state = &mut self.network.connections[connection as usize];
         if state.sockets.write(id, size) {
@@ -346,21 +350,21 @@ impl World<'_> {
         }
     }
 
-    /// A socket takes requests until its sender learns that the connection is broken, so under `acks=0` their records are
-    /// lost. The model of Java's client waits instead.
+    /// A socket accepts requests until the sender learns that the connection is broken, so with `acks=0` their records
+    /// are lost. The model of the Java client waits instead.
     #[cold]
     fn write_to_broken_socket(&mut self, message: &Message) {
         let Route { connection, from, .. } = message.route;
         if let (Kind::Client(index), Body::Request(request)) = (&self.nodes[from].kind, &message.body)
-            && !request.is_answered()
-            && self.station.clients[*index].library != Library::Java
+            && !request.expects_response()
+            && self.shared.clients[*index].library != Library::Java
             && self.network.connections[connection as usize].condition == Condition::Broken
         {
             self.write_to_socket(connection, message.id, message.size);
         }
     }
 
-    /// A server has read such a request, and there may be room for the next one.
+    /// Records that the server has read a request that expects no response, which may make room for the next.
     pub(super) fn read_from_socket(&mut self, connection: Connection, id: RequestId) {
         let next = self.network.connections[connection as usize].sockets.read(id);
         if let Some(next) = next {
@@ -386,7 +390,7 @@ impl World<'_> {
 
     /// Sends a message through its TCP window and the sender's NIC at `departs`, over the link, and to the receiver's NIC.
     #[inline(always)]
-    pub(super) fn fly(&mut self, message: Box<Message>, departs: u64, delay: u64) {
+    pub(super) fn transmit(&mut self, message: Box<Message>, departs: u64, delay: u64) {
         let route = message.route;
         if route.from == route.to {
             return self.cross_link(message, departs + delay);
@@ -394,14 +398,14 @@ impl World<'_> {
         let window_opens = self.network.pass_window(route, departs, message.size);
         self.note_congestion(route, departs, window_opens);
         if self.flows.is_some() {
-            // Two cores may send over one connection, which keeps their order.
+            // Keep a connection's messages in order, even if different cores send them.
             let departs = self.network.leave_in_order(route.connection, route.direction, departs);
-            let flying = Box::new(Flying {
+            let in_flight = Box::new(InFlight {
                 message,
                 delay,
                 window_opens,
             });
-            return self.queue.push(departs, WorldEvent::Departure(flying));
+            return self.queue.push(departs, WorldEvent::Departure(in_flight));
         }
         let sender = &mut self.nodes[route.from];
         let sent = departs.max(sender.egress_free) + self.costs.nic.bytes(message.size);
@@ -411,7 +415,7 @@ impl World<'_> {
         self.cross_link(message, sent.max(window_opens) + delay);
     }
 
-    /// A message arrives one latency after `time`, behind those before it on its connection.
+    /// Schedules a message to arrive one latency after `time`, but not before earlier messages on its connection.
     #[inline(always)]
     fn cross_link(&mut self, message: Box<Message>, time: u64) {
         let route = message.route;
@@ -420,22 +424,25 @@ impl World<'_> {
         self.queue.push(arrival, WorldEvent::Message(message));
     }
 
-    /// A message begins to pass the network cards that connections share.
-    pub(super) fn leave(&mut self, flying: Flying) {
+    /// Starts passing a message through the shared network cards.
+    pub(super) fn enter_nics(&mut self, in_flight: InFlight) {
         let Some(flows) = &mut self.flows else { return };
-        self.nodes[flying.message.route.from].usage.sent_bytes += flying.message.size;
-        flows.send(self.now, flying);
+        self.nodes[in_flight.message.route.from].usage.sent_bytes += in_flight.message.size;
+        flows.send(self.now, in_flight);
         self.schedule_passage();
     }
 
-    /// Messages may have passed the shared network cards.
-    pub(super) fn pass(&mut self) {
+    /// Forwards the messages that have finished passing through the shared network cards.
+    pub(super) fn leave_nics(&mut self) {
         let Some(flows) = self.flows.as_mut().filter(|flows| flows.is_due(self.now)) else {
             return;
         };
-        for flying in flows.passed(self.now) {
-            self.note_congestion(flying.message.route, flying.message.departs, self.now);
-            self.cross_link(flying.message, self.now.max(flying.window_opens) + flying.delay);
+        for in_flight in flows.passed(self.now) {
+            self.note_congestion(in_flight.message.route, in_flight.message.departs, self.now);
+            self.cross_link(
+                in_flight.message,
+                self.now.max(in_flight.window_opens) + in_flight.delay,
+            );
         }
         self.schedule_passage();
     }
@@ -446,7 +453,7 @@ impl World<'_> {
         }
     }
 
-    /// A message waits for a network card or a TCP window during an interval. A long wait holds up both ends.
+    /// Reports both ends as congested if a message waits long for a network card or a TCP window.
     #[inline(always)]
     fn note_congestion(&mut self, route: Route, from: u64, until: u64) {
         if until > from + CONGESTION {
@@ -457,7 +464,7 @@ impl World<'_> {
 
     // ---- arrival
 
-    /// A message reaches its receiver's NIC, or is found to be lost.
+    /// Handles a message that reaches its receiver's NIC, unless it turns out to be lost.
     pub(super) fn arrive(&mut self, message: Box<Message>) {
         let Route {
             connection,
@@ -491,8 +498,8 @@ impl World<'_> {
                 let is_expected =
                     state.server_incarnation == receiver.incarnation && !state.closed_by[Direction::ToClient as usize];
                 has_new_identity = !state.is_accepted || state.login.is_some();
-                if is_expected && request.is_answered() {
-                    state.asked(message.id, request, self.now);
+                if is_expected && request.expects_response() {
+                    state.on_request(message.id, request, self.now);
                 }
                 is_expected
             }
@@ -510,7 +517,7 @@ impl World<'_> {
             receiver.usage.received_bytes += message.size;
         }
         if from != to && self.flows.is_none() {
-            // The bytes come in while they are sent, so that an idle NIC adds nothing.
+            // Bytes are received while they are being sent, so an idle NIC adds no delay.
             received = received.max(receiver.ingress_free + self.costs.nic.bytes(message.size));
             receiver.ingress_free = received;
         }
@@ -524,7 +531,7 @@ impl World<'_> {
             self.introduce_client(connection, received);
         }
         let node = self.nodes[from].id;
-        let (Message { id, body, .. }, place) = Box::take(message);
+        let (Message { id, body, .. }, slot) = Box::take(message);
         let input = match body {
             Body::Segment(_) => unreachable!("a segment goes to the gateway"),
             Body::Request(body) => Input::Request {
@@ -541,15 +548,15 @@ impl World<'_> {
                 body,
             },
         };
-        self.spare_messages.push(place);
+        self.spare_messages.push(slot);
         if received == self.now && self.nodes[to].takes_input(self.now) {
-            self.turn(to, input, cost);
+            self.handle_input(to, input, cost);
         } else {
             self.receive(to, received, input, cost);
         }
     }
 
-    /// Tells a server of a new connection, or of a login on it, ahead of the request that it receives then.
+    /// Notifies a server of a new connection, or of a login on it, just before the request that arrives at `received`.
     #[cold]
     fn introduce_client(&mut self, connection: Connection, received: u64) {
         let name = self.network.name(connection, Direction::ToServer);
@@ -560,7 +567,7 @@ impl World<'_> {
                 connection: name,
                 listener: state.listener,
                 client_id: state.client_id.clone(),
-                peer: self.calls_from(client, connection),
+                peer: self.client_address(client, connection),
             };
             self.receive(server, received, opened, 0);
         }
@@ -569,7 +576,7 @@ impl World<'_> {
         }
     }
 
-    /// A process receives an input, now or once its bytes are in.
+    /// Passes an input to a process at the time `received`, when its last byte has arrived.
     fn receive(&mut self, node: usize, received: u64, input: Input, cost: u64) {
         match received == self.now {
             true => self.accept(node, input, cost),
@@ -577,8 +584,8 @@ impl World<'_> {
         }
     }
 
-    /// Where the end of a connection is that opened it: the port is one of those that a system hands out.
-    fn calls_from(&self, client: usize, connection: Connection) -> Endpoint {
+    /// The client's address for a connection, with a port from Linux's ephemeral range.
+    fn client_address(&self, client: usize, connection: Connection) -> Endpoint {
         let number = self.network.connections[connection as usize].number;
         Endpoint {
             host: address::host(self.nodes[client].id),
@@ -588,36 +595,36 @@ impl World<'_> {
 
     // ---- broken connections
 
-    /// Nothing more passes the connection; its ends learn of it at `when`.
+    /// Breaks a connection, and notifies both ends at `when`.
     #[cold]
     pub(super) fn break_connection(&mut self, connection: Connection, when: u64, reason: CloseReason) {
         let state = &mut self.network.connections[connection as usize];
         if matches!(state.condition, Condition::Connecting | Condition::Open) {
             state.condition = Condition::Broken;
             state.reason = reason;
-            self.network.set_ups.remove(&connection);
+            self.network.connecting.remove(&connection);
             self.queue.push(when, WorldEvent::Closed(connection));
         }
     }
 
-    /// Nothing passes the connection any more; its ends learn of it once they can reach each other.
+    /// Breaks a connection without notifying its ends, until they can reach each other again.
     pub(super) fn break_silently(&mut self, connection: Connection) {
         let state = &mut self.network.connections[connection as usize];
         if state.condition == Condition::Open {
             state.condition = Condition::Broken;
-            self.network.set_ups.remove(&connection);
+            self.network.connecting.remove(&connection);
             self.network.silent.push(connection);
         }
     }
 
-    /// A message was lost, and neither end can know.
+    /// Loses a message without either end noticing.
     #[cold]
     fn lose(&mut self, connection: Connection, direction: Direction) {
         self.network.connections[connection as usize].hole[direction as usize] = true;
         self.break_silently(connection);
     }
 
-    /// Some nodes can reach each other again: those with broken connections find out.
+    /// Notifies the ends of silently broken connections that can now reach each other again.
     pub(super) fn end_silence(&mut self) {
         for connection in std::mem::take(&mut self.network.silent) {
             let (client, server) = self.network.ends(connection, Direction::ToServer);
@@ -634,11 +641,12 @@ impl World<'_> {
         }
     }
 
-    /// The ends of a broken connection learn of it, but for one that has closed it.
+    /// Notifies the ends of a broken connection, except for an end that closed it.
     pub(super) fn notify(&mut self, connection: Connection) {
         if self.flows.as_ref().is_some_and(|flows| flows.carries(connection)) {
-            // The end of a stream comes behind its last byte.
-            self.queue.push(self.now + FLUSH, WorldEvent::Closed(connection));
+            // The end of a stream must arrive after its last byte.
+            self.queue
+                .push(self.now + FLUSH_CHECK_INTERVAL, WorldEvent::Closed(connection));
             return;
         }
         let state = &mut self.network.connections[connection as usize];
@@ -652,12 +660,12 @@ impl World<'_> {
             (Direction::ToServer, state.server, state.server_incarnation),
         ];
         let [to_server, to_client] = state.closed_by;
-        // A server that no message has reached does not know of it.
+        // A server that has received no message does not know of the connection.
         let to_client = to_client || !state.is_accepted;
         for ((end, node, incarnation), has_closed) in ends.into_iter().zip([to_server, to_client]) {
             if !has_closed {
                 let connection = self.network.name(connection, end);
-                self.reach(node, incarnation, Input::Closed { connection, reason }, 0);
+                self.deliver_input(node, incarnation, Input::Closed { connection, reason }, 0);
             }
         }
     }

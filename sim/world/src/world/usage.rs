@@ -1,23 +1,21 @@
-//! How busy the hardware of a node was.
+//! The utilization of a node's hardware.
 
-/// What the hardware of a node has done since the trial began. Times in nanoseconds.
+/// A node's hardware counters since the trial began. Times are in nanoseconds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Usage {
-    /// Requests and responses that it has received.
+    /// The number of requests and responses received.
     pub messages: u64,
-    /// Bytes that its network card has sent.
     pub sent_bytes: u64,
-    /// Bytes that its network card has received.
     pub received_bytes: u64,
-    /// The CPU has worked on messages; of several cores the mean.
+    /// The CPU time spent on messages, averaged over the cores.
     pub cpu: u64,
-    /// The process has waited for the page cache to take what it wrote.
+    /// The time for which the process was blocked writing to the page cache.
     pub writes: u64,
-    /// The threads that read requests have done so; of several the mean. Only where there are cores.
+    /// The busy time of the network threads, averaged over them. Only with `cores`.
     pub network_threads: u64,
-    /// The threads that carry out requests have done so, or waited for the page cache meanwhile; of several the mean. Only where
-    /// there are cores.
+    /// The time that I/O threads spent on requests, including waits for the page cache, averaged over them. Only with
+    /// `cores`.
     pub io_threads: u64,
-    /// The disks have read and synced, and written what the page cache had for them; of several the mean.
+    /// The time that the disks spent on reads, syncs and write-back, averaged over them.
     pub disk: u64,
 }

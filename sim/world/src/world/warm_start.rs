@@ -1,6 +1,6 @@
 //! `warm_start`: holds the load back until the simulated consumers are ready for it.
 //!
-//! Only the clients are asked, so the same rule holds when the brokers are real.
+//! Readiness is judged only from the clients, so the same rule works with real brokers.
 
 use core::time::Duration;
 
@@ -15,12 +15,12 @@ use super::node::Membership;
 use crate::program::Role;
 use crate::program::client::ClientMachine;
 
-/// The load begins at a multiple of this many nanoseconds, so that the first interval of its series is a whole one.
+/// The load begins at a multiple of this many nanoseconds, so that the first interval of its time series is complete.
 const INTERVAL: u64 = 500_000_000;
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
 
 impl World<'_> {
-    /// Starts the load if the consumers are ready or it cannot wait any longer, and otherwise asks again later.
+    /// Starts the load if the consumers are ready or it cannot wait any longer. Otherwise schedules another check.
     pub(super) fn try_warm_start(&mut self) {
         if let Some(awaited) = self.awaited_consumer() {
             let Some(cause) = self.cause_to_stop_waiting() else {
@@ -29,15 +29,15 @@ impl World<'_> {
             };
             self.cold_start = Some(ColdStart { awaited, cause });
         }
-        self.station.is_load_held = false;
-        self.station.load_start = SimTime(self.now);
-        self.drivers.news_for_all();
+        self.shared.is_load_held = false;
+        self.shared.load_start = SimTime(self.now);
+        self.drivers.notify_all();
     }
 
-    /// Waiting must not skip what the file is meant to test. Only faults that have begun count, so that an edit of
-    /// later faults leaves the beginning of a trial as it was.
+    /// Why the load cannot wait any longer, if waiting would skip what the scenario is meant to test. Only faults that
+    /// have begun count, so that editing later faults does not change the start of a trial.
     fn cause_to_stop_waiting(&self) -> Option<Cause> {
-        let waited = SimTime(self.now).since(SimTime::after(self.station.load_origin?));
+        let waited = SimTime(self.now).since(SimTime::after(self.shared.load_origin?));
         let next_attempt = waited + Duration::from_nanos(INTERVAL);
         let producers = &self.scenario.producers;
         let mut changes = producers.iter().flat_map(|group| &group.schedule);
@@ -45,7 +45,7 @@ impl World<'_> {
             let duration = self.scenario.duration;
             (group.start + group.stop.unwrap_or(duration).min(duration)) / 2
         };
-        if self.faults.courses.iter().any(|course| course.began.is_some()) {
+        if self.faults.states.iter().any(|course| course.began.is_some()) {
             Some(Cause::Fault)
         } else if changes.any(|change| !change.at.is_zero() && change.at < next_attempt) {
             Some(Cause::RateChange)
@@ -56,7 +56,8 @@ impl World<'_> {
         }
     }
 
-    /// The first group or client that is not ready. Those that start after the first producer are late on purpose.
+    /// The first group or client that is not ready. Consumers that start after the first producer are late on purpose,
+    /// and ignored.
     fn awaited_consumer(&self) -> Option<String> {
         let load_start = self.scenario.producers.iter().map(|group| group.start).min()?;
         for workers in &self.scenario.workers {
@@ -64,15 +65,15 @@ impl World<'_> {
                 return Some(format!("group {}", workers.group));
             }
         }
-        for member in &self.cast.members {
+        for member in &self.programs.members {
             let is_awaited = match &member.role {
                 Role::Reader { group, partitions, .. } => group.start <= load_start && !partitions.is_empty(),
-                Role::Own { start, .. } => *start <= load_start,
+                Role::User { start, .. } => *start <= load_start,
                 _ => false,
             };
-            let clients = &self.station.clients[member.endpoints.clone()];
+            let clients = &self.shared.clients[member.endpoints.clone()];
             let mut machines = clients.iter().filter_map(|client| client.machine.as_ref());
-            if is_awaited && !(self.station.has_topics() && machines.all(is_ready)) {
+            if is_awaited && !(self.shared.has_topics() && machines.all(is_ready)) {
                 return Some(format!("client {}", member.name));
             }
         }
@@ -84,7 +85,7 @@ impl World<'_> {
         let now = Duration::from_nanos(self.now);
         let mut members: Vec<(&WorkerGroup, &Consumer)> = Vec::new();
         let mut has_started = false;
-        for member in &self.cast.members {
+        for member in &self.programs.members {
             let Role::Worker { group, number } = &member.role else {
                 continue;
             };
@@ -92,12 +93,12 @@ impl World<'_> {
                 continue;
             }
             has_started = true;
-            // A group that is scaled to zero returns only for load, so the load cannot wait for it.
+            // A group that is scaled to zero only scales up under load, so the load cannot wait for it.
             let has_pod = self.nodes[self.roles.len() + member.endpoints.start].membership == Membership::Member;
             if !has_pod || group.stop.is_some_and(|stop| stop <= now) {
                 continue;
             }
-            let machine = self.station.clients[member.endpoints.start].machine.as_ref();
+            let machine = self.shared.clients[member.endpoints.start].machine.as_ref();
             if !machine.is_some_and(is_ready) {
                 return false;
             }
@@ -128,7 +129,7 @@ fn is_ready(machine: &ClientMachine) -> bool {
     }
 }
 
-/// Whether a topic's subscribers own all of its partitions, and none of them is idle while another has some to spare.
+/// Whether a topic's subscribers own all of its partitions, and none of them is idle while another has more than one.
 fn is_divided(topic: &str, partitions: usize, members: &[(&WorkerGroup, &Consumer)]) -> bool {
     let mut shares = Vec::new();
     let mut has_idle_member = false;

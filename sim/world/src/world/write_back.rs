@@ -1,14 +1,14 @@
-//! Page cache write-back: in the background, as long as the disk is not too far behind.
+//! Page cache write-back, which runs in the background as long as the disk is not too far behind.
 
 use std::collections::BTreeMap;
 
 use broker_core::disk::FileName;
 
-/// How far a disk is behind what processes have written.
+/// A disk's backlog of dirty data.
 pub(super) struct WriteBack {
-    /// When the disk will have written all that there is.
+    /// When the disk will have written all dirty data.
     clean_at: u64,
-    /// How far it may be behind before writers wait, in nanoseconds of its work.
+    /// The backlog above which writers block, in nanoseconds of disk time.
     limit: u64,
     /// When the latest operation on each file ends.
     ends: BTreeMap<FileName, u64>,
@@ -23,28 +23,27 @@ impl WriteBack {
         }
     }
 
-    /// When an operation on `file` that would end at `end` does so behind those before: files do not wait for each other, but
-    /// the operations on one end in their order.
+    /// Delays `end` as needed so that the operations on one file complete in order. Different files do not wait for
+    /// each other.
     pub(super) fn in_order(&mut self, file: FileName, end: u64) -> u64 {
         let last = self.ends.entry(file).or_default();
         *last = end.max(*last);
         *last
     }
 
-    /// Moves the ends of all outstanding work.
+    /// Maps the completion times of all outstanding work through `new_time`.
     pub(super) fn reschedule(&mut self, new_time: impl Fn(u64) -> u64) {
         for end in self.ends.values_mut().chain([&mut self.clean_at]) {
             *end = new_time(*end);
         }
     }
 
-    /// The disk does other work for `time` from `begin` on.
+    /// Delays the write-back while the disk does other work for `time`, starting at `begin`.
     pub(super) fn interrupt(&mut self, begin: u64, time: u64) {
         self.clean_at = self.clean_at.max(begin) + time;
     }
 
-    /// Something is written at `now` that takes the disk `time`. Returns how long the writer waits (Linux
-    /// `balance_dirty_pages`).
+    /// Adds a write that takes the disk `time`. Returns how long the writer is blocked (Linux `balance_dirty_pages`).
     pub(super) fn write(&mut self, now: u64, time: u64) -> u64 {
         self.clean_at = self.clean_at.max(now) + time;
         (self.clean_at - now).saturating_sub(self.limit)

@@ -64,7 +64,7 @@ const ERRORS: [ErrorCode; 59] = [
     InvalidRegularExpression,
 ];
 
-/// Kafka's name of an error: `NOT_COORDINATOR`.
+/// Kafka's name for an error, such as `NOT_COORDINATOR`.
 pub fn name(error: ErrorCode) -> String {
     let mut name = String::new();
     for letter in format!("{error:?}").chars() {
@@ -74,7 +74,7 @@ pub fn name(error: ErrorCode) -> String {
     name
 }
 
-pub fn parse(word: &str) -> ErrorCode {
-    let found = ERRORS.into_iter().find(|error| name(*error) == word);
-    found.unwrap_or_else(|| panic!("`{word}` is not among the errors in errors.rs"))
+pub fn parse(text: &str) -> ErrorCode {
+    let found = ERRORS.into_iter().find(|error| name(*error) == text);
+    found.unwrap_or_else(|| panic!("`{text}` is not among the errors in errors.rs"))
 }

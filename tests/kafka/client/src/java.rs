@@ -18,10 +18,10 @@ use crate::cluster::{BROKERS, Cluster, Reply, TOPIC};
 use crate::situation::{Situation, property};
 use crate::transcript::Transcript;
 
-/// How long a request takes to be answered, as for Trial's client.
+/// The delay before each response. Trial's client sees the same delay.
 const LATENCY: Duration = Duration::from_millis(1);
 
-/// The process of `Application.java`, which runs one client after another. It ends with its input.
+/// The JVM that runs `Application.java`, with one client after another. It exits when its stdin closes.
 pub struct Jvm {
     process: Child,
     output: Receiver<String>,
@@ -48,7 +48,7 @@ impl Jvm {
         })
     }
 
-    /// Each step lasts exactly as long as for Trial's client.
+    /// Runs a situation. Each step lasts exactly as long as it does for Trial's client.
     pub fn run(&mut self, situation: &Situation) -> io::Result<Transcript> {
         self.application += 1;
         let prefix = format!("{} ", self.application);
@@ -61,7 +61,7 @@ impl Jvm {
             let for_application = step.commands().filter(|command| !server.cluster.command(command));
             commands.extend(for_application.map(|words| words.join(" ")));
             server.update_catalog();
-            self.tell(&commands.join(";"))?;
+            self.send_command(&commands.join(";"))?;
             commands.clear();
             end += step.duration();
             server.serve_until(end)?;
@@ -72,11 +72,11 @@ impl Jvm {
             }
             transcript.push((step.0.clone(), server.cluster.lanes(end)));
         }
-        self.tell("dispose")?;
+        self.send_command("dispose")?;
         Ok(transcript)
     }
 
-    fn tell(&mut self, command: &str) -> io::Result<()> {
+    fn send_command(&mut self, command: &str) -> io::Result<()> {
         let input = self.process.stdin.as_mut().expect("the input is piped");
         input.write_all(format!("{} {command}\n", self.application).as_bytes())
     }
@@ -84,7 +84,7 @@ impl Jvm {
 
 impl Drop for Jvm {
     fn drop(&mut self) {
-        // `wait` closes the input first.
+        // `wait` closes stdin first, which makes the JVM exit.
         _ = self.process.wait();
     }
 }
@@ -101,7 +101,7 @@ fn opening_command(situation: &Situation, ports: &[u16]) -> String {
     command
 }
 
-/// The sockets of a [`Cluster`].
+/// Serves a [`Cluster`] over TCP.
 struct Server {
     cluster: Cluster,
     listeners: Vec<TcpListener>,
@@ -109,7 +109,7 @@ struct Server {
     catalog: Catalog,
     config: BrokerConfig,
     connections: BTreeMap<u64, Connection>,
-    /// Counts connections and frames.
+    /// The last id given to a connection or a frame.
     count: u64,
     started: Instant,
 }
@@ -118,7 +118,8 @@ struct Connection {
     broker: NodeId,
     stream: TcpStream,
     input: BytesMut,
-    /// One for each frame without a response, so that the cluster sees a request as soon as it is sent.
+    /// A session for each frame that has no response yet, by frame id. Separate sessions let the cluster see a
+    /// pipelined request as soon as it is sent.
     sessions: BTreeMap<u64, Session>,
 }
 
@@ -257,7 +258,7 @@ impl Server {
 }
 
 impl Connection {
-    /// Reads what has arrived; false if the client has closed the connection.
+    /// Reads the available bytes. Returns `false` if the client has closed the connection.
     fn read(&mut self) -> bool {
         let mut buffer = [0; 4096];
         loop {
@@ -282,7 +283,7 @@ impl Connection {
             match action {
                 Action::Request(_, request) => cluster.receive(connection, self.broker, frame, request, now),
                 Action::Finished(response) => {
-                    // The next read notices a connection that is gone.
+                    // If the connection is closed, the next read detects it.
                     _ = self.stream.write_all(&response.unwrap_or_default());
                     return;
                 }

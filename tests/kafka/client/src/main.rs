@@ -23,10 +23,10 @@ use situation::Situation;
 
 #[derive(Parser)]
 struct Flags {
-    /// The file that gets each difference as a line of JSON.
+    /// Write each difference to this file, as a line of JSON.
     #[arg(long)]
     differences: PathBuf,
-    /// Run only the situations of the short form.
+    /// Run only the short subset of the situations.
     #[arg(long)]
     short: bool,
     /// Store Java's transcripts.

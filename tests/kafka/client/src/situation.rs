@@ -1,4 +1,4 @@
-//! Situations, as the files in `situations` have them.
+//! Loads the situations (scripted test cases) from the files in `situations`.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -6,18 +6,18 @@ use std::time::Duration;
 use serde::Deserialize;
 use toml::{Table, Value};
 
-/// Short enough that everything that a step causes happens within it.
-const COMMON: [(&str, i64); 4] = [
+/// Backoffs for every client, short enough that all the effects of a step happen within that step.
+const COMMON_SETTINGS: [(&str, i64); 4] = [
     ("retry.backoff.ms", 20),
     ("retry.backoff.max.ms", 40),
     ("reconnect.backoff.ms", 10),
     ("reconnect.backoff.max.ms", 20),
 ];
 
-/// How long a step lasts, unless it waits for longer.
+/// The duration of a step that has no `wait` command.
 const STEP: Duration = Duration::from_millis(400);
 
-/// The situations of one file, which share their kind of client.
+/// The situations of one file, which all use the same kind of client.
 pub struct Suite {
     pub name: String,
     pub situations: Vec<Situation>,
@@ -35,19 +35,19 @@ pub struct Situation {
     pub client: Client,
     pub config: Table,
     pub steps: Vec<Step>,
-    pub known: Option<Known>,
+    pub known: Option<KnownDifference>,
     /// The cluster's `transaction.version`.
     pub version: u16,
-    /// Whether the short form has it. It has at most the first of each entry.
+    /// Whether `--short` runs this situation. Only the first situation of an entry can qualify.
     pub is_short: bool,
 }
 
 /// A difference that `docs/kafka.md` explains.
 #[derive(Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Known {
+pub struct KnownDifference {
     pub row: String,
-    /// The lanes that differ. All others must not.
+    /// The lanes that may differ. All other lanes must match.
     pub lanes: Vec<String>,
 }
 
@@ -60,7 +60,7 @@ struct File {
     client: Client,
     #[serde(default)]
     config: Table,
-    /// The names of the entries in the short form, if not all are.
+    /// The names of the entries that `--short` runs. `None` means all of them.
     short: Option<Vec<String>>,
     situations: Vec<Entry>,
 }
@@ -71,12 +71,13 @@ struct Entry {
     name: String,
     #[serde(default)]
     config: Table,
-    /// Words, each of which makes one situation by taking the place of `$` in the steps and the settings.
+    /// Whitespace-separated values. Each value yields one situation, in which it replaces `$` in the steps and the
+    /// settings.
     each: Option<String>,
-    /// Levels of `transaction.version`. Each word makes one situation for each of them.
+    /// Levels of `transaction.version`. Each situation is repeated for every level.
     versions: Option<Vec<u16>>,
     steps: Vec<String>,
-    known: Option<Known>,
+    known: Option<KnownDifference>,
 }
 
 impl Step {
@@ -93,12 +94,12 @@ impl Step {
     }
 }
 
-/// An argument of a command.
+/// Parses a command's numeric argument.
 pub fn number<T: std::str::FromStr>(word: &str) -> T {
     word.parse().unwrap_or_else(|_| panic!("`{word}` is not a number"))
 }
 
-/// Every file of `situations`.
+/// Loads every file in `situations`.
 pub fn suites() -> Vec<Suite> {
     let files = std::fs::read_dir("situations").expect("this runs in the folder of its crate");
     let mut paths: Vec<PathBuf> = files.map(|file| file.expect("it can be listed").path()).collect();
@@ -106,7 +107,7 @@ pub fn suites() -> Vec<Suite> {
     paths.iter().map(|path| read(path)).collect()
 }
 
-/// A setting with `word` for `$`, as a number or a boolean if it is one.
+/// Replaces `$` in a setting with `word`, parsed as a number or a boolean if possible.
 fn substitute(value: &Value, word: &str) -> Value {
     match value {
         Value::String(text) if text == "$" => word.parse().unwrap_or_else(|_| word.into()),
@@ -115,7 +116,7 @@ fn substitute(value: &Value, word: &str) -> Value {
     }
 }
 
-/// A setting as a properties file has it.
+/// Formats a setting's value for a Java properties file.
 pub fn property(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
@@ -140,7 +141,7 @@ fn read(path: &Path) -> Suite {
         for (index, (word, version)) in cases.enumerate() {
             let mut name = format!("{} {word}", entry.name).trim_end().to_owned();
             name.extend(entry.versions.is_some().then(|| format!(", version {version}")));
-            let mut config: Table = COMMON
+            let mut config: Table = COMMON_SETTINGS
                 .into_iter()
                 .map(|(key, value)| (key.to_owned(), value.into()))
                 .collect();

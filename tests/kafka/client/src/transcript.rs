@@ -1,4 +1,5 @@
-//! What a client did in each step of a situation, and the files in which Java's transcripts are stored.
+//! Transcripts of what a client did in each step of a situation, and the files that store the Java client's
+//! transcripts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -6,15 +7,17 @@ use std::path::PathBuf;
 
 use crate::situation::{Situation, Suite};
 
-/// The first line of a file.
+/// The first line of a transcript file.
 const HEADER: &str = "# format 1, kafka-clients 4.1.2";
 
-/// The lines of one step, by lane. Only the order within a lane is compared, since a client works on several at once.
+/// The transcript lines of one step, by lane, such as the application, the group or a partition. Only the order within
+/// a lane is compared, since a client works on several lanes concurrently.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct Lanes(BTreeMap<String, Vec<String>>);
 
 impl Lanes {
-    /// Adds a line unless the lane has it: how often a client repeats a futile request within a step is chance.
+    /// Adds a line unless the lane already has it, because the number of retries of a failing request within a step
+    /// depends on timing.
     pub fn add(&mut self, lane: &str, line: String) {
         let lines = self.0.entry(lane.to_owned()).or_default();
         if !lines.contains(&line) {
@@ -33,7 +36,7 @@ pub struct Difference {
     pub location: String,
     pub kafka: Vec<String>,
     pub trial: Vec<String>,
-    /// The row of `docs/kafka.md` that explains it.
+    /// The row of `docs/kafka.md` that explains the difference, if any.
     pub row: Option<String>,
 }
 
@@ -86,7 +89,7 @@ fn parse_step(text: &str) -> (String, Lanes) {
     (step, lanes)
 }
 
-/// Stores those of `transcripts` whose situations the suite has.
+/// Writes the suite's transcript file, leaving out transcripts of situations that the suite no longer has.
 pub fn store(suite: &Suite, transcripts: &BTreeMap<String, Transcript>) -> std::io::Result<()> {
     let mut text = format!("{HEADER}\n");
     for (name, transcript) in (suite.situations.iter()).filter_map(|of| transcripts.get_key_value(&of.name)) {

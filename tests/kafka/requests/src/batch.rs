@@ -15,7 +15,7 @@ const LZ4: i16 = 3;
 const ZSTD: i16 = 4;
 pub(crate) const DAY: i64 = 86_400_000;
 
-/// What is unusual about a batch. Kafka accepts some of these.
+/// A way in which a batch is malformed or unusual. Kafka accepts some of these flaws.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Flaw {
     BaseOffset,
@@ -202,7 +202,7 @@ fn compress(codec: i16, plain: &[u8]) -> Vec<u8> {
     compressed().expect("writing to memory succeeds")
 }
 
-/// The whole batches in `bytes`. Kafka may end a fetch with part of a batch, which clients ignore.
+/// Describes the complete batches in `bytes`. Kafka may end a fetch with a partial batch, which clients ignore.
 pub(crate) fn describe(mut bytes: &[u8]) -> Value {
     let mut batches = Vec::new();
     while let Some(mut length) = bytes.get(8..12)
@@ -232,7 +232,8 @@ pub(crate) fn describe(mut bytes: &[u8]) -> Value {
     batches.into()
 }
 
-/// Undoes the codecs that the topics here recompress with, because libraries differ in their output.
+/// Decompresses gzip and zstd, which the test topics recompress with, because compression libraries differ in their
+/// output.
 fn plain(codec: i16, records: &[u8]) -> Vec<u8> {
     let mut plain = Vec::new();
     let read = match codec {

@@ -18,8 +18,8 @@ use wire::OldVersion;
 
 use crate::tree::{self, int, items, string};
 
-/// How long anything may take. Nothing waits this long unless a cluster is broken.
-const PATIENCE: Duration = Duration::from_secs(90);
+/// The timeout for every wait. Only a broken cluster reaches it.
+const TIMEOUT: Duration = Duration::from_secs(90);
 pub(crate) const CLIENT_ID: &str = "requests";
 pub(crate) const BROKERS: [i32; 3] = [1, 2, 3];
 pub(crate) const TOPIC_RESOURCE: i8 = 2;
@@ -33,8 +33,8 @@ const SHARE_KEY: i8 = 2;
 /// The first and last version of each API, by its key.
 pub type Versions = BTreeMap<i16, (i16, i16)>;
 
-/// Whether these are the versions of Kafka 3.9.
-pub(crate) fn is_older(versions: &Versions) -> bool {
+/// Whether `versions` are the API versions of Kafka 3.9.
+pub(crate) fn is_kafka_3_9(versions: &Versions) -> bool {
     versions[&(kafka::ApiKey::CreateTopics as i16)].0 == 0
 }
 
@@ -49,12 +49,13 @@ pub(crate) fn wait_for<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) ->
         if let Some(result) = attempt() {
             return result;
         }
-        assert!(start.elapsed() < PATIENCE, "timed out waiting for {what}");
+        assert!(start.elapsed() < TIMEOUT, "timed out waiting for {what}");
         std::thread::sleep(Duration::from_millis(10) + (start.elapsed() / 2).min(Duration::from_millis(200)));
     }
 }
 
-/// A request without its size. A version that does not exist gets the body of the nearest one.
+/// Encodes a request without its size prefix. For a version that does not exist, the body is encoded in the nearest
+/// version that does.
 pub(crate) fn frame<R: Request>(version: i16, request: &R) -> Vec<u8> {
     let nearest = version.clamp(R::VERSIONS.min, R::VERSIONS.max);
     let header = RequestHeader::default()
@@ -79,19 +80,19 @@ impl Connection {
     fn open(address: &str) -> Connection {
         let open = TcpStream::connect(address).and_then(|stream| {
             stream.set_nodelay(true)?;
-            stream.set_read_timeout(Some(PATIENCE))?;
+            stream.set_read_timeout(Some(TIMEOUT))?;
             Ok(Connection(stream))
         });
         open.unwrap_or_else(|error| panic!("failed to connect to {address}: {error}"))
     }
 
-    /// Sends frames in one write. If the broker has closed the connection, the next read says so.
+    /// Sends frames in one write. If the broker has closed the connection, the next read detects it.
     pub fn send(&mut self, frames: &[Vec<u8>]) {
         let sized = |frame: &Vec<u8>| [&(frame.len() as u32).to_be_bytes(), &frame[..]].concat();
         let _ = self.0.write_all(&frames.iter().flat_map(sized).collect::<Vec<u8>>());
     }
 
-    /// The next response as it came, without its size.
+    /// Reads the next raw response, without its size prefix.
     pub fn receive_frame(&mut self) -> std::io::Result<Bytes> {
         let mut size = [0; 4];
         self.0.read_exact(&mut size)?;
@@ -136,12 +137,13 @@ impl Connection {
 /// Brokers 1 to 3 of Kafka or Trial, shared by the sequences that run on them.
 pub struct Cluster {
     pub(crate) addresses: BTreeMap<i32, String>,
-    /// Keeps names apart from those of earlier runs.
+    /// Keeps this run's names distinct from those of earlier runs.
     nonce: u64,
     prefixes: AtomicU64,
-    /// The last marker that [`Cluster::await_metadata`] began to write, and its connections.
+    /// The last marker value that [`Cluster::await_metadata`] began to write. It uses the connections in the next
+    /// field.
     marker: AtomicU64,
-    marking: Mutex<Vec<Connection>>,
+    marker_connections: Mutex<Vec<Connection>>,
     /// Held by the sequence that has changed the configs of brokers.
     pub(crate) broker_configs: Mutex<()>,
 }
@@ -160,7 +162,7 @@ impl Cluster {
             addresses.keys().eq(&BROKERS).then_some(addresses)
         });
         let cluster = Cluster {
-            marking: Mutex::new(addresses.values().map(|address| Connection::open(address)).collect()),
+            marker_connections: Mutex::new(addresses.values().map(|address| Connection::open(address)).collect()),
             addresses,
             nonce: now() as u64 % (1 << 32),
             prefixes: AtomicU64::new(0),
@@ -191,7 +193,7 @@ impl Cluster {
         cluster
     }
 
-    /// What the cluster advertises in ApiVersions.
+    /// The API versions that the cluster advertises.
     pub fn versions(&self) -> Versions {
         let response = self.open(1).call(0, &kafka::ApiVersionsRequest::default());
         let api = |of: &Value| {
@@ -216,7 +218,7 @@ impl Cluster {
         Connection::open(&self.addresses[&broker])
     }
 
-    /// A new prefix for names. All have the same length, so that sizes do not differ.
+    /// A new, unique prefix for names. All prefixes have the same length, so that they do not affect message sizes.
     pub(crate) fn prefix(&self) -> String {
         let number = self.prefixes.fetch_add(1, Ordering::Relaxed);
         format!("r{:08x}{number:06x}-", self.nonce)
@@ -228,12 +230,12 @@ impl Cluster {
 
     /// Waits until every broker has acted on every change of metadata so far.
     ///
-    /// It changes a config and waits until all brokers show it. A broker shows a change before it acts on it, so this is done
-    /// twice. Callers that wait at the same time share the markers.
+    /// Writes a marker value into a topic config and waits until all brokers report it. A broker reports a change
+    /// before it acts on it, so this is done twice. Concurrent callers share the markers.
     pub(crate) fn await_metadata(&self) {
-        let wanted = self.marker.load(Ordering::SeqCst) + 2;
-        let mut connections = self.marking.lock().expect("no other sequence has failed");
-        while self.marker.load(Ordering::SeqCst) < wanted {
+        let target = self.marker.load(Ordering::SeqCst) + 2;
+        let mut connections = self.marker_connections.lock().expect("no other sequence has failed");
+        while self.marker.load(Ordering::SeqCst) < target {
             let value = (self.marker.fetch_add(1, Ordering::SeqCst) + 1).to_string();
             let key: StrBytes = text("delete.retention.ms");
             let config = AlterableConfig::default().with_name(key.clone());
@@ -269,7 +271,7 @@ pub(crate) fn coordinator(connection: &mut Connection, key_type: i8, key: &str) 
     })
 }
 
-/// The state topic has one partition, so any key has the same coordinator.
+/// The share coordinator's broker id. The share state topic has one partition, so every key has the same coordinator.
 pub(crate) fn share_coordinator(connection: &mut Connection) -> i32 {
     let request = kafka::FindCoordinatorRequest::default()
         .with_key_type(SHARE_KEY)

@@ -7,13 +7,13 @@ use kafka_protocol::messages::ApiKey;
 use rayon::prelude::*;
 use serde_json::Value;
 
-use crate::cluster::is_older;
+use crate::cluster::is_kafka_3_9;
 use crate::normalize::walk;
 use crate::recording::{self, Observed};
 use crate::run::first_with_record_batches;
 use crate::{Exchange, Sequence, Versions};
 
-/// The table of what differs.
+/// The document whose table lists the accepted differences.
 const DOCUMENTED: &str = include_str!("../../../../docs/kafka.md");
 
 /// A field in which Trial's response differs from Kafka's.
@@ -23,9 +23,9 @@ pub struct Difference {
     pub exchange: usize,
     /// The API and the path of the field, without indexes.
     pub field: String,
-    /// Both values.
+    /// Kafka's value and Trial's value, formatted for display.
     pub values: String,
-    /// The row of `docs/kafka.md` that accepts it.
+    /// The row of `docs/kafka.md` that accepts the difference, if any.
     pub row: Option<&'static str>,
 }
 
@@ -95,7 +95,7 @@ fn compare(path: &str, kafka: Option<&Value>, trial: Option<&Value>, found: &mut
     }
 }
 
-/// Removes ever smaller runs of steps while `differs` holds, until no single step can go.
+/// Removes ever smaller runs of steps while `differs` holds, until no single step can be removed.
 pub fn shrink(mut sequence: Sequence, differs: impl Fn(&Sequence) -> bool + Sync) -> Sequence {
     let mut size = sequence.steps().div_ceil(2);
     while size > 0 {
@@ -111,7 +111,7 @@ pub fn shrink(mut sequence: Sequence, differs: impl Fn(&Sequence) -> bool + Sync
     sequence
 }
 
-/// Maps many items at once. Sequences mostly wait, so there are more threads than cores.
+/// Maps `work` over the items in parallel. Sequences mostly wait, so there are more threads than cores.
 ///
 /// # Panics
 /// If no threads can be started.
@@ -123,20 +123,19 @@ pub fn in_parallel<T: Sync, R: Send>(all: &[T], work: impl Fn(&T) -> R + Sync + 
     pool.install(|| all.par_iter().with_max_len(1).map(work).collect())
 }
 
-/// What a number of exchanges cover.
+/// Coverage statistics for a set of exchanges.
 #[derive(Default, Debug)]
-pub struct Tally {
-    /// How many there are.
+pub struct Counters {
     pub exchanges: usize,
-    /// Each API with its versions.
+    /// The pairs of API and version that were sent.
     pub versions: BTreeSet<(String, i16)>,
-    /// Each API with its error codes, and with words such as `closed`.
+    /// The pairs of API and error that were seen. An error is a code, or a word such as `closed`.
     pub errors: BTreeSet<(String, String)>,
-    /// How many exchanges differ by each row of `docs/kafka.md`.
+    /// The number of exchanges with an accepted difference, by row of `docs/kafka.md`.
     pub accepted: BTreeMap<&'static str, usize>,
 }
 
-impl Tally {
+impl Counters {
     /// Counts the exchanges of a sequence, and its accepted differences.
     pub fn add(&mut self, observed: &[Observed], differences: &[Difference]) {
         for exchange in observed {
@@ -155,12 +154,12 @@ impl Tally {
         }
     }
 
-    /// The advertised versions that were never sent. Those of SASL are left to `tests/kafka/logins`.
+    /// The advertised API versions that were never sent. The SASL APIs are left to `tests/kafka/logins`.
     pub fn missing(&self, advertised: &Versions) -> Vec<(String, i16)> {
         let all = advertised.iter().flat_map(|(key, (min, max))| {
             let api = ApiKey::try_from(*key).map_or_else(|_| key.to_string(), |api| format!("{api:?}"));
             let first = match ApiKey::try_from(*key) {
-                Ok(api) if is_older(advertised) => first_with_record_batches(api),
+                Ok(api) if is_kafka_3_9(advertised) => first_with_record_batches(api),
                 _ => 0,
             };
             (first.max(*min)..=*max).map(move |version| (api.clone(), version))
@@ -205,9 +204,9 @@ mod tests {
 
     #[test]
     fn shrinking_keeps_only_the_steps_that_matter() {
-        let whole = Sequence::new(1);
-        let needed = [whole.seeds()[2], whole.seeds()[11]];
-        let shrunk = shrink(whole, |of| needed.iter().all(|seed| of.seeds().contains(seed)));
+        let full = Sequence::new(1);
+        let needed = [full.seeds()[2], full.seeds()[11]];
+        let shrunk = shrink(full, |of| needed.iter().all(|seed| of.seeds().contains(seed)));
         assert_eq!(shrunk.seeds(), needed);
     }
 }

@@ -4,7 +4,7 @@ use std::cell::Cell;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Makes the same choices for the same seed, on any machine.
+/// A random generator that makes the same choices for the same seed on any machine.
 pub(crate) struct Dice {
     seed: u64,
     rolls: Cell<u64>,
@@ -33,12 +33,12 @@ impl Dice {
         choices[self.below(choices.len())].clone()
     }
 
-    /// `usual`, or with the given chance in percent one of `others`.
+    /// Returns one of `others` with a probability of `chance` percent, and otherwise `usual`.
     pub fn mostly<T: Clone>(&self, usual: T, chance: usize, others: &[T]) -> T {
         if self.percent(chance) { self.pick(others) } else { usual }
     }
 
-    /// Usually one item, and at most three.
+    /// Generates one to three items, most often one.
     pub fn few<T>(&self, item: impl FnMut() -> T) -> Vec<T> {
         let count = self.pick(&[1, 1, 1, 2, 2, 3]);
         std::iter::repeat_with(item).take(count).collect()

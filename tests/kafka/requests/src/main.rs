@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use requests::recording::{self, Observed};
-use requests::{Cluster, Difference, Exchange, Sequence, Tally, Versions, differences, in_parallel, shrink};
+use requests::{Cluster, Counters, Difference, Exchange, Sequence, Versions, differences, in_parallel, shrink};
 
 /// A run of at least this many sequences must send every advertised version.
 const COVERING_SEQUENCES: u64 = 200;
@@ -38,7 +38,7 @@ struct Arguments {
     /// Skip the seeds whose sequences are not about transactions.
     #[arg(long)]
     transactions: bool,
-    /// How many differing sequences to shrink. With 0, they are printed whole.
+    /// How many differing sequences to shrink. With 0, they are printed in full.
     #[arg(long, default_value_t = 5)]
     shrink: usize,
     /// Write Kafka's responses to a representative subset of the sequences to this file.
@@ -52,7 +52,7 @@ struct Pair {
     versions: Versions,
 }
 
-/// A sequence after it has run on both clusters.
+/// The result of running a sequence on both clusters.
 struct Outcome {
     kafka: Vec<Exchange>,
     observed: Vec<Observed>,
@@ -124,10 +124,10 @@ fn main() -> ExitCode {
     }
     outcomes.sort_by_key(|(seed, _)| *seed);
 
-    let mut tally = Tally::default();
+    let mut counters = Counters::default();
     let mut by_field: BTreeMap<&str, Vec<(u64, &Outcome, &Difference)>> = BTreeMap::new();
     for (seed, outcome) in &outcomes {
-        tally.add(&outcome.observed, &outcome.differences);
+        counters.add(&outcome.observed, &outcome.differences);
         if let Some(first) = outcome.unexpected() {
             by_field.entry(&first.field).or_default().push((*seed, outcome, first));
         }
@@ -135,28 +135,28 @@ fn main() -> ExitCode {
     for (index, (field, all)) in by_field.iter().enumerate() {
         let (seed, outcome, difference) = all[0];
         println!("sequence {seed} (and {} more) differs in {difference}", all.len() - 1);
-        // Each attempt to shrink it would wait for the response in vain.
+        // If Kafka never responded, every shrinking attempt would wait for the timeout.
         if outcome.kafka.iter().any(|exchange| exchange.response == "silent") || arguments.shrink == 0 {
             outcome.print();
         } else if index < arguments.shrink {
             pair.print_shrunk(seed, outcome, field);
         }
     }
-    let mut missing = tally.missing(&pair.versions);
+    let mut missing = counters.missing(&pair.versions);
     missing.retain(|_| arguments.sequences >= COVERING_SEQUENCES && !arguments.transactions);
     for (api, version) in &missing {
         println!("{api} v{version} is advertised, but was never sent");
     }
-    for (row, count) in &tally.accepted {
+    for (row, count) in &counters.accepted {
         println!("accepted by `{row}`: {count} responses");
     }
     println!(
         "{} sequences, {} requests, {} APIs in {} versions, {} pairs of API and error: {} sequences differ",
         seeds.len(),
-        tally.exchanges,
+        counters.exchanges,
         pair.versions.len(),
         pair.versions.values().map(|(min, max)| max - min + 1).sum::<i16>(),
-        tally.errors.len(),
+        counters.errors.len(),
         by_field.values().map(Vec::len).sum::<usize>(),
     );
     if let Some(path) = &arguments.record {

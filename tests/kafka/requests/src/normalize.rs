@@ -1,4 +1,5 @@
-//! Replaces what two correct clusters may choose differently. The README lists these rules.
+//! Normalizes the values in which two correct clusters may differ, such as ids, times and list order. The README lists
+//! these rules.
 
 use std::collections::BTreeMap;
 
@@ -7,25 +8,25 @@ use serde_json::{Map, Value};
 use crate::batch::DAY;
 use crate::tree::{int, items, string};
 
-/// Topics whose replicas the controller places. The last two names collide.
+/// Topics whose replicas the controller assigns. The last two names collide, because Kafka treats `.` and `_` as equal.
 pub(crate) const PLACED: [&str; 3] = ["placed", "placed.x", "placed_x"];
 
-/// Text for people.
-const PROSE: [&str; 4] = [
+/// Fields that hold human-readable text, which is not compared.
+const MESSAGE_FIELDS: [&str; 4] = [
     "error_message",
     "acknowledge_error_message",
     "batch_index_error_message",
     "documentation",
 ];
-/// Lists whose order has a meaning.
+/// Lists whose order matters. Other lists are sorted.
 const ORDERED: [&str; 3] = ["replica_nodes", "records", "synonyms"];
 const HOUR: i64 = DAY / 24;
 
-/// The names that stand for a cluster's ids and times.
+/// Maps the ids and times that a cluster chose to stable placeholder names.
 pub(crate) struct Symbols<'a> {
     addresses: &'a BTreeMap<i32, String>,
     pub prefix: String,
-    /// The time that the timestamps of records are relative to: an hour before the sequence began.
+    /// The time that record timestamps are relative to: one hour before the sequence began.
     pub origin: i64,
     /// The kind and value of each id, in the order in which they were learned.
     ids: Vec<(&'static str, Value)>,
@@ -41,7 +42,7 @@ impl<'a> Symbols<'a> {
         }
     }
 
-    /// Notes an id that the cluster chose. The kind of a number is part of the name of its field.
+    /// Remembers an id that the cluster chose. A numeric id is replaced only in fields whose name contains `kind`.
     pub fn learn(&mut self, kind: &'static str, id: &Value) {
         let entry = (kind, id.clone());
         if !id.is_null() && id != "" && !self.ids.contains(&entry) {
@@ -69,7 +70,7 @@ impl<'a> Symbols<'a> {
             self.rename(field, value);
             match value {
                 Value::Object(fields) => {
-                    fields.retain(|name, _| !PROSE.contains(&name.as_str()));
+                    fields.retain(|name, _| !MESSAGE_FIELDS.contains(&name.as_str()));
                     trim_aborted(fields);
                     self.name_roles(api, coordinator, fields);
                 }
@@ -140,7 +141,7 @@ impl<'a> Symbols<'a> {
     }
 }
 
-/// Visits each value after its parts, with the name of its field.
+/// Visits each value after its children, passing the name of the field that holds it.
 pub(crate) fn walk(field: &str, value: &mut Value, visit: &impl Fn(&str, &mut Value)) {
     match value {
         Value::Object(fields) => fields.iter_mut().for_each(|(name, part)| walk(name, part, visit)),
@@ -150,7 +151,8 @@ pub(crate) fn walk(field: &str, value: &mut Value, visit: &impl Fn(&str, &mut Va
     visit(field, value);
 }
 
-/// Keeps the aborted transactions that begin within the records, which are all that a client looks at. Kafka may list more.
+/// Keeps only the aborted transactions that begin by the last returned record, since a client ignores the others. Kafka
+/// may list more.
 fn trim_aborted(fields: &mut Map<String, Value>) {
     if let Some(Value::Array(mut aborted)) = fields.remove("aborted_transactions") {
         let number = |value: &Value| value.as_i64().unwrap_or(0);
@@ -161,7 +163,7 @@ fn trim_aborted(fields: &mut Map<String, Value>) {
     }
 }
 
-/// Omits the fields that have the zero of their type, which loses nothing. A null stays.
+/// Removes the fields that hold the zero value of their type, which loses no information. Nulls are kept.
 fn prune(value: &mut Value) {
     if let Value::Object(fields) = value {
         fields.retain(|_, value| match value {
@@ -205,7 +207,8 @@ fn name_replicas(partition: &mut Value) {
     });
 }
 
-/// A Fetch response may list a topic several times, with some of its partitions each.
+/// Merges the entries of each topic. A Fetch response may list a topic several times, each time with some of its
+/// partitions.
 fn merge_topics(topics: &mut Vec<Value>) {
     sort(topics);
     topics.dedup_by(|next, first| {
@@ -219,7 +222,7 @@ fn merge_topics(topics: &mut Vec<Value>) {
     });
 }
 
-/// Configs by their names, so that a difference names the config.
+/// Turns a list of configs into an object keyed by name, so that the path of a difference includes the config's name.
 fn by_name(configs: &mut [Value]) -> Value {
     let entry = |config: &mut Value| {
         let name = config.as_object_mut().and_then(|fields| fields.remove("name"));

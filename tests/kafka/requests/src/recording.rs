@@ -1,23 +1,22 @@
-//! Kafka's responses in a file, to hold Trial to them without Kafka.
+//! Recordings of Kafka's responses, which let tests check Trial without running Kafka.
 //!
-//! After a header line, a sequence is a line `sequence SEED STEPS`. Each of its exchanges follows as a line with the API, the
-//! version, a digest of the request and the normalized response. Requests are generated again from the seed.
+//! After a header line, each sequence starts with a line `sequence SEED STEPS`. Each of its exchanges follows as a line
+//! with the API, the version, a digest of the request and the normalized response. The requests are regenerated from
+//! the seed.
 
 use std::fmt::Write;
 
 use serde_json::Value;
 
-use crate::{Exchange, Sequence, Tally};
+use crate::{Counters, Exchange, Sequence};
 
-/// The end of the first line.
+/// The suffix of a recording's first line.
 const HEADER: &str = "format 1. Written by `tests/kafka/compare --record requests`.";
 
-/// What Kafka answered to a request.
+/// Kafka's response to one request, as a recording stores it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Observed {
-    /// The name of the API.
     pub api: String,
-    /// Its version.
     pub version: i16,
     /// A digest of the normalized request.
     pub request: u32,
@@ -26,7 +25,6 @@ pub struct Observed {
 }
 
 impl Observed {
-    /// What is recorded of an exchange.
     pub fn of(exchange: &Exchange) -> Observed {
         Observed {
             api: exchange.api.clone(),
@@ -44,7 +42,7 @@ pub(crate) fn digest(exchange: &Exchange) -> u32 {
     crc32c::crc32c(format!("{} {} {request}", exchange.api, exchange.version).as_bytes())
 }
 
-/// The text of a recording. Each sequence is given by its seed, and may end early.
+/// Formats a recording. Each sequence is given as its seed and its exchanges, which may stop before the last step.
 pub fn write(release: &str, sequences: &[(u64, &[Exchange])]) -> String {
     let mut text = format!("# Responses of Apache Kafka {release}, {HEADER}\n");
     for (seed, exchanges) in sequences {
@@ -89,19 +87,19 @@ pub fn read(text: &str) -> Result<Vec<(Sequence, Vec<Observed>)>, String> {
     Ok(sequences)
 }
 
-/// Few sequences that have every version and every error of all of them. A response that may differ as a whole holds Trial to
-/// nothing, and so does not count.
+/// Selects a few sequences that together cover every API version and error in `sequences`. A response that is allowed
+/// to differ entirely tests nothing, so it does not count.
 pub fn representatives<'a>(sequences: &[(u64, &'a [Exchange])]) -> Vec<(u64, &'a [Exchange])> {
     let covered_by = |exchange: &Exchange| {
-        let mut tally = Tally::default();
+        let mut counters = Counters::default();
         if exchange.accepted.iter().all(|(_, field)| !field.is_empty()) {
-            tally.add(&[Observed::of(exchange)], &[]);
+            counters.add(&[Observed::of(exchange)], &[]);
         }
-        let versions = tally
+        let versions = counters
             .versions
             .into_iter()
             .map(|(api, version)| (api, format!("v{version}")));
-        versions.chain(tally.errors).collect::<Vec<_>>()
+        versions.chain(counters.errors).collect::<Vec<_>>()
     };
     let mut left: Vec<Vec<_>> = sequences
         .iter()

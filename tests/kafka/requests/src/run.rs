@@ -1,4 +1,5 @@
-//! One sequence on one cluster: what it has learned, and what it has sent and received.
+//! The state of one sequence running on one cluster: the ids and topics it has learned, and the requests and responses
+//! so far.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -16,17 +17,18 @@ use crate::tree::{self, int, items, string};
 
 /// Topics whose replicas the sequence chooses, so that both clusters have the same leaders.
 pub(crate) const ASSIGNED: [&str; 2] = ["a", "b"];
-/// These have the same hash in Java, and so the same coordinator.
+/// Group ids with the same Java hash code, and so the same coordinator.
 pub(crate) const GROUPS: [&str; 2] = ["group-Aa", "group-BB"];
-/// A third group of that coordinator.
+/// A third group with the same coordinator as `GROUPS`.
 pub(crate) const NEIGHBOUR: &str = "group-C#";
-/// Transactional ids with one coordinator. The last is never initialized.
+/// Transactional ids that share a coordinator. The last is never initialized.
 pub(crate) const TRANSACTIONS: [&str; 3] = ["txn-Aa", "txn-BB", "txn-C#"];
 
-/// Topic configs of Kafka 4.4 that any response with a topic's configs lists.
+/// Tiered storage configs that Kafka 4.4 includes whenever a response lists a topic's configs.
 const TIERED_CONFIGS: [&str; 2] = ["remote.copy.lag.bytes", "remote.copy.lag.ms"];
 
-/// Trial refuses the versions before this one, although Kafka 3.9 serves them (`old-record-formats`).
+/// The first version of `api` that uses record batches. Trial rejects earlier versions, although Kafka 3.9 serves them
+/// (`old-record-formats` in `docs/kafka.md`).
 pub(crate) fn first_with_record_batches(api: ApiKey) -> i16 {
     match api {
         ApiKey::Produce => 3,
@@ -38,27 +40,28 @@ pub(crate) fn first_with_record_batches(api: ApiKey) -> i16 {
 /// A request and its response.
 #[derive(Clone, Debug)]
 pub struct Exchange {
-    /// The name of the API.
     pub api: String,
-    /// Its version.
     pub version: i16,
-    /// The index of the step that sent it.
+    /// The index of the step that sent the request.
     pub step: usize,
-    /// The broker that it went to, and its body.
+    /// The request's destination and body.
     pub request: Value,
-    /// An object, or a word such as `closed`.
+    /// The response as a JSON object, or a string such as `closed` if there was none.
     pub response: Value,
-    /// Rows of `docs/kafka.md`, each with the field that it lets differ. An empty name stands for the whole response.
+    /// The accepted differences: a row of `docs/kafka.md`, and the field that it allows to differ. An empty field name
+    /// means the whole response.
     pub accepted: Vec<(&'static str, String)>,
-    /// An accepted difference may leave the clusters in different states, so nothing after it is compared.
+    /// Whether the comparison stops after this exchange, because an accepted difference may have left the clusters in
+    /// different states.
     pub is_last: bool,
 }
 
-/// Where a request goes.
+/// The destination of a request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum To {
     Broker(i32),
-    /// A broker, over a connection that only fetch sessions use. In Trial they end with it.
+    /// A broker, over a connection reserved for fetch sessions, because in Trial a session ends when its connection
+    /// closes.
     Session(i32),
     Coordinator,
     NotCoordinator,
@@ -71,28 +74,28 @@ pub(crate) enum To {
 }
 
 pub(crate) struct Topic {
-    /// Of each partition. The first replica leads.
+    /// The replicas of each partition. The first replica is the leader.
     pub replicas: Vec<Vec<i32>>,
 }
 
-/// A member of the first group.
+/// A member of the group `GROUPS[0]`.
 #[derive(Default)]
 pub(crate) struct Member {
     pub id: String,
     pub instance: Option<StrBytes>,
-    /// Its generation or member epoch.
+    /// The generation (classic protocol) or member epoch (consumer protocol).
     pub epoch: i32,
     pub assigned: Value,
-    /// A JoinGroup that waits for other members, with the index of its exchange.
+    /// The connection and exchange index of a JoinGroup that is waiting for other members.
     pub joining: Option<(Connection, usize)>,
 }
 
 /// A member's share session.
 #[derive(Default)]
 pub(crate) struct ShareSession {
-    /// The epoch of its next request.
+    /// The epoch of the session's next request.
     pub epoch: i32,
-    /// The first and last offset of the ranges that it has yet to acknowledge.
+    /// The first and last offset of each acquired range that is not yet acknowledged.
     pub acquired: Vec<(i64, i64)>,
 }
 
@@ -101,7 +104,7 @@ pub(crate) struct ShareSession {
 pub(crate) struct Producer {
     pub id: Option<i64>,
     pub epoch: i16,
-    /// The first sequence number and the record count of each batch that a partition has acknowledged.
+    /// The base sequence and record count of each acknowledged batch, by partition.
     pub batches: BTreeMap<(&'static str, i32), Vec<(i32, i32)>>,
 }
 
@@ -109,16 +112,16 @@ pub(crate) struct Producer {
 #[derive(Default)]
 pub(crate) struct TransactionalProducer {
     pub session: Producer,
-    /// It mostly sends the versions of KIP-890.
+    /// Whether the producer mostly sends the request versions of KIP-890.
     pub is_v2: bool,
-    /// Its transaction cannot complete.
+    /// Whether the producer's transaction cannot complete.
     pub is_stalled: bool,
 }
 
 pub(crate) struct Run<'a> {
     pub cluster: &'a Cluster,
     pub versions: &'a Versions,
-    /// By broker, and by whether it is for fetch sessions.
+    /// Keyed by broker id and by whether the connection is reserved for fetch sessions.
     connections: BTreeMap<(i32, bool), Connection>,
     coordinator: i32,
     transaction_coordinator: i32,
@@ -126,7 +129,7 @@ pub(crate) struct Run<'a> {
     pub exchanges: Vec<Exchange>,
     pub step: usize,
     pub topics: BTreeMap<&'static str, Topic>,
-    /// The last id of each topic, also after it was deleted.
+    /// The latest id of each topic, kept after the topic is deleted.
     ids: BTreeMap<&'static str, Uuid>,
     pub producer: Producer,
     pub transactional: [TransactionalProducer; 2],
@@ -175,7 +178,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// The name of a topic or group in the cluster. Illegal names such as `..` are left as they are.
+    /// Adds this run's prefix to a topic or group name. Illegal names such as `..` are left unchanged.
     pub fn name<T: From<StrBytes>>(&self, name: &str) -> T {
         match name.contains(char::is_alphabetic) {
             true => text(format!("{}{name}", self.symbols.prefix)),
@@ -183,7 +186,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// The id that a topic has or had, or one that no topic has.
+    /// The topic's current or former id, or an unknown id if the topic never existed.
     pub fn id(&self, topic: &str) -> Uuid {
         let unknown = || Uuid::from_u128(0xdead_0000 + u128::from(crc32c::crc32c(topic.as_bytes()) >> 16));
         self.ids.get(topic).copied().unwrap_or_else(unknown)
@@ -197,10 +200,10 @@ impl<'a> Run<'a> {
         replicas.map_or(&[], Vec::as_slice)
     }
 
-    /// Any advertised version, with a bias towards the last.
+    /// Picks a random advertised version, with a bias towards the latest.
     pub fn version(&self, dice: &Dice, api: ApiKey) -> i16 {
         let (mut min, max) = self.versions[&(api as i16)];
-        if self.is_older() {
+        if self.is_kafka_3_9() {
             min = min.max(first_with_record_batches(api));
         }
         dice.mostly(max, 80, &Vec::from_iter(min..=max))
@@ -229,12 +232,12 @@ impl<'a> Run<'a> {
     /// Sends a request whose response is compared.
     pub fn call<R: Request<Response: Debug> + Debug>(&mut self, to: To, version: i16, request: &R) -> Value {
         let response = self.connection(to).call(version, request);
-        self.note(to, version, request, response.clone());
+        self.add_exchange(to, version, request, response.clone());
         response
     }
 
-    /// Adds an exchange. After anything but a response, the next request gets a new connection.
-    pub fn note<R: Request + Debug>(&mut self, to: To, version: i16, request: &R, response: Value) {
+    /// Records an exchange. If the broker sent no valid response, the next request gets a new connection.
+    pub fn add_exchange<R: Request + Debug>(&mut self, to: To, version: i16, request: &R, response: Value) {
         if response.is_string() {
             let broker = self.broker(to);
             self.connections.remove(&(broker, false));
@@ -252,7 +255,7 @@ impl<'a> Run<'a> {
             accepted: TIERED_CONFIGS.map(|key| ("tiered-configs", key.to_owned())).into(),
             is_last: false,
         });
-        if self.is_older() && has_empty_transaction {
+        if self.is_kafka_3_9() && has_empty_transaction {
             self.accept("empty-transaction", "transaction_start_time_ms");
         }
     }
@@ -261,30 +264,31 @@ impl<'a> Run<'a> {
         self.exchanges.last_mut().expect("a request was sent")
     }
 
-    /// Lets a field of the last response differ, for the reason in a row of `docs/kafka.md`.
+    /// Allows a field of the last response to differ, for the reason given in `row` of `docs/kafka.md`.
     pub fn accept(&mut self, row: &'static str, field: &str) {
         self.last().accepted.push((row, field.to_owned()));
     }
 
-    /// The same on Kafka 4.4 only, which is told by its share APIs.
+    /// Like `accept`, but only on Kafka 4.4, which is recognized by its share group APIs.
     pub fn accept_if_newer(&mut self, row: &'static str, field: &str) {
         if self.versions.contains_key(&(ApiKey::ShareFetch as i16)) {
             self.accept(row, field);
         }
     }
 
-    /// Whether the clusters follow Kafka 3.9.
-    pub fn is_older(&self) -> bool {
-        cluster::is_older(self.versions)
+    /// Whether the clusters have the API versions of Kafka 3.9.
+    pub fn is_kafka_3_9(&self) -> bool {
+        cluster::is_kafka_3_9(self.versions)
     }
 
-    /// When any topic is deleted, Kafka 3.9 forgets all empty groups without offsets (`old-coordinator`). So sequences
-    /// with groups delete none there, and run apart from the others.
+    /// When any topic is deleted, Kafka 3.9 forgets all empty groups without offsets (`old-coordinator` in
+    /// `docs/kafka.md`). So on 3.9, sequences with groups delete no topics, and run separately from the other
+    /// sequences.
     pub fn may_delete_topics(&self) -> bool {
-        !self.is_older() || self.classic.is_empty()
+        !self.is_kafka_3_9() || self.classic.is_empty()
     }
 
-    /// Lets the last response differ, and ends the sequence.
+    /// Allows the whole last response to differ, and ends the sequence.
     pub fn diverge(&mut self, row: &'static str) {
         self.accept(row, "");
         self.last().is_last = true;
@@ -298,7 +302,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Waits for changes of metadata to take effect, and learns the topics.
+    /// Waits for metadata changes to take effect, and reloads the topics' ids and replicas.
     pub fn refresh(&mut self) {
         self.cluster.await_metadata();
         let all = || ASSIGNED.into_iter().chain(PLACED);
@@ -324,7 +328,8 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Deletes the topics and closes the fetch sessions, of which a broker has few.
+    /// Deletes the topics, closes the fetch sessions (a broker has few session slots), and returns the normalized
+    /// exchanges.
     pub fn finish(mut self) -> Vec<Exchange> {
         for (broker, id, _) in std::mem::take(&mut self.sessions) {
             let close = kafka::FetchRequest::default().with_session_id(id);

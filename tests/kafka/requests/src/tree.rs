@@ -1,7 +1,7 @@
-//! Messages as JSON.
+//! Converts Kafka messages to JSON.
 //!
-//! `kafka-protocol` has no serde support, so this reads the derived `Debug` text. Unlike a conversion by hand, it cannot
-//! forget a field.
+//! `kafka-protocol` has no serde support, so this module parses the derived `Debug` output. Unlike a hand-written
+//! conversion, it cannot miss a field.
 
 use std::fmt::Debug;
 
@@ -13,7 +13,7 @@ pub(crate) fn of(message: &impl Debug) -> Value {
     Parser(&format!("{message:?}")).value("")
 }
 
-/// The items of an array, and nothing for any other value.
+/// The items of an array, or an empty slice for any other value.
 pub(crate) fn items(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
@@ -26,7 +26,7 @@ pub(crate) fn int(value: &Value) -> i32 {
     value.as_i64().unwrap_or(-1) as i32
 }
 
-/// The text that is left.
+/// A parser of `Debug` output. Holds the remaining input.
 struct Parser<'a>(&'a str);
 
 impl<'a> Parser<'a> {
@@ -86,7 +86,7 @@ impl<'a> Parser<'a> {
         word
     }
 
-    /// The rest of a literal, with its escapes as they are.
+    /// Consumes a string literal after its opening quote, and returns the contents still escaped.
     fn quoted(&mut self) -> &'a str {
         let mut end = 0;
         while self.0.as_bytes()[end] != b'"' {

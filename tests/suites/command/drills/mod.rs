@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::Test;
-use crate::place::{Place, Said};
+use crate::test_dir::{CommandOutput, TestDir};
 
 pub const TESTS: &[(&str, Test)] = tests![
     #[ignore = "long"]
@@ -37,9 +37,9 @@ pub const TESTS: &[(&str, Test)] = tests![
 const ACKS_1: &str = "--set producers.0.config.acks=1";
 const STORED: &str = include_str!("drill.v1.json");
 
-pub fn drill(place: &Place, arguments: &str) -> Said {
-    place.write("sound.toml", include_str!("sound.toml"));
-    place.real(&format!("drill sound.toml {arguments}"))
+pub fn drill(dir: &TestDir, arguments: &str) -> CommandOutput {
+    dir.write("sound.toml", include_str!("sound.toml"));
+    dir.real(&format!("drill sound.toml {arguments}"))
 }
 
 pub fn items(list: &Value) -> impl Iterator<Item = &Value> {
@@ -50,30 +50,31 @@ pub fn cells(results: &Value) -> impl Iterator<Item = &Value> {
     items(&results["rows"]).flat_map(|row| items(&row["cells"]))
 }
 
-fn find_planted(place: &Place, seed: u64) {
+fn find_planted(dir: &TestDir, seed: u64) {
     for line in include_str!("planted.txt").lines().skip(1) {
         let [kind, subject, harm, cause, exit, keys] = Vec::from_iter(line.split('|').map(str::trim))[..] else {
             panic!("{line}");
         };
         let sets: String = keys.split_whitespace().map(|key| format!(" --set {key}")).collect();
-        let said = drill(place, &format!("--json --out out --seed {seed} --only {kind}{sets}"));
+        let output = drill(dir, &format!("--json --out out --seed {seed} --only {kind}{sets}"));
         let is_cured = |named: &Value| named["text"].to_string().contains(cause) && named["cure"].is_string();
-        let is_found = cells(&said.json()[0]).any(|cell| {
+        let is_found = cells(&output.json()[0]).any(|cell| {
             (cell["subject"]["topic"] == subject || cell["subject"]["group"] == subject)
                 && items(&cell["harms"]).any(|found| found == harm)
                 && items(&cell["causes"]).any(is_cured)
                 && cell["cured"]["lost"] == 0
         });
         assert!(
-            is_found && said.exit.to_string() == exit,
+            is_found && output.exit.to_string() == exit,
             "seed {seed}: {line}\n{}",
-            said.err
+            output.err
         );
     }
 }
 
-/// Plants every `step`th pair of the weaknesses that the crash of a broker or a consumer shows, and applies all their cures.
-fn cure_pairs(place: &Place, step: usize) {
+/// Takes every `step`th pair of the weaknesses that a broker crash, consumer crash or disk loss reveals, plants both,
+/// and applies all their cures.
+fn cure_pairs(dir: &TestDir, step: usize) {
     let mut planted = Vec::new();
     for line in include_str!("planted.txt").lines() {
         if let [
@@ -93,7 +94,7 @@ fn cure_pairs(place: &Place, step: usize) {
     let owner = |key: &&str| key.split('.').next().map(str::to_owned);
     let mut pairs = Vec::new();
     for (index, one) in planted.iter().enumerate() {
-        // Two weaknesses of one table may set the same key, or contradict each other.
+        // Pair only weaknesses of different tables. Two in one table may set the same key, or contradict each other.
         let others = planted[..index].iter();
         pairs.extend(
             others
@@ -110,144 +111,135 @@ fn cure_pairs(place: &Place, step: usize) {
             .map(|key| format!(" --set {key}"))
             .collect();
         let only = format!("--only broker-crash,{},{}", one.0, other.0);
-        let said = drill(place, &format!("{only} --out out --verbose{sets}")).ended(1);
-        said.prints(one.1).prints(other.1);
-        place.real(&format!("drill out/cured.toml {only} --no-cures")).ended(0);
+        let output = drill(dir, &format!("{only} --out out --verbose{sets}")).ended(1);
+        output.prints(one.1).prints(other.1);
+        dir.real(&format!("drill out/cured.toml {only} --no-cures")).ended(0);
     }
 }
 
-fn planted_weaknesses_are_found_and_cured_in_pairs(place: &Place) {
-    cure_pairs(place, 7);
+fn planted_weaknesses_are_found_and_cured_in_pairs(dir: &TestDir) {
+    cure_pairs(dir, 7);
 }
 
-fn all_pairs_of_planted_weaknesses_are_found_and_cured(place: &Place) {
-    cure_pairs(place, 1);
+fn all_pairs_of_planted_weaknesses_are_found_and_cured(dir: &TestDir) {
+    cure_pairs(dir, 1);
 }
 
-fn pass_sound(place: &Place, seed: u64) {
-    let said = drill(place, &format!("--out out --no-cures --verbose --seed {seed}")).ended(0);
-    said.prints("passed: no loss and no lasting outage");
-    said.prints("replicas acknowledge before they sync. Kafka relies on replicas");
-    assert!(!said.out.contains("flush.messages"));
+fn pass_sound(dir: &TestDir, seed: u64) {
+    let output = drill(dir, &format!("--out out --no-cures --verbose --seed {seed}")).ended(0);
+    output.prints("passed: no loss and no lasting outage");
+    output.prints("replicas acknowledge before they sync. Kafka relies on replicas");
+    assert!(!output.out.contains("flush.messages"));
 }
 
-fn a_drill_verifies_a_cure_for_each_planted_weakness(place: &Place) {
-    find_planted(place, 0);
+fn a_drill_verifies_a_cure_for_each_planted_weakness(dir: &TestDir) {
+    find_planted(dir, 0);
 }
 
-fn a_sound_cluster_passes_its_drill(place: &Place) {
-    pass_sound(place, 0);
+fn a_sound_cluster_passes_its_drill(dir: &TestDir) {
+    pass_sound(dir, 0);
 }
 
-fn drills_give_the_same_answers_in_ten_seeds(place: &Place) {
+fn drills_give_the_same_answers_in_ten_seeds(dir: &TestDir) {
     for seed in 0..10 {
-        find_planted(place, seed);
-        pass_sound(place, seed);
+        find_planted(dir, seed);
+        pass_sound(dir, seed);
     }
 }
 
-fn a_drill_does_not_take_a_new_producer_for_a_weak_cluster(place: &Place) {
+fn a_drill_does_not_take_a_new_producer_for_a_weak_cluster(dir: &TestDir) {
     let sparse = "--only zone-cut --set cluster.brokers=6 --set topics.0.partitions=12 \
                   --set producers.0.count=20 --set producers.0.rate=0.6 --set producers.0.keys.count=90";
-    drill(place, sparse)
+    drill(dir, sparse)
         .ended(0)
         .prints("passed: no loss and no lasting outage");
-    // The file's own load leaves partitions unwritten until the failure.
+    // With the file's own sparse load, some partitions have not been written to when the failure comes.
     let full = format!("{sparse} --full-load");
-    drill(place, &full).ended(0).prints("(KAFKA-19880). Cure:");
-    drill(place, &format!("{full} --set topics.0.config.min.insync.replicas=3")).ended(1);
+    drill(dir, &full).ended(0).prints("(KAFKA-19880). Cure:");
+    drill(dir, &format!("{full} --set topics.0.config.min.insync.replicas=3")).ended(1);
 }
 
-fn a_drill_tells_a_usual_wait_from_an_outage(place: &Place) {
+fn a_drill_tells_a_usual_wait_from_an_outage(dir: &TestDir) {
     for (kind, keys) in [
         ("consumer-crash", "workers.0.processing=150ms"),
         ("consumer-hang", "cluster.version=4.4 --set workers.0.share={}"),
         ("rolling-restart", "producers.0.config.linger.ms=20000"),
     ] {
-        drill(place, &format!("--only no-failure,{kind} --set {keys}")).ended(0);
+        drill(dir, &format!("--only no-failure,{kind} --set {keys}")).ended(0);
         let fragile = "--set cluster.config.offsets.topic.replication.factor=1 --set cluster.config.share.coordinator.state.topic.replication.factor=1";
-        let said = drill(place, &format!("--only broker-crash --no-cures --set {keys} {fragile}")).ended(1);
-        said.prints("billing outage");
+        let output = drill(dir, &format!("--only broker-crash --no-cures --set {keys} {fragile}")).ended(1);
+        output.prints("billing outage");
     }
 }
 
-fn a_cell_of_a_drill_replays_and_its_cured_file_passes(place: &Place) {
-    let said = drill(
-        place,
-        &format!("{ACKS_1} --only broker-crash --seed 7 --out out --json"),
-    )
-    .ended(1);
-    let row = &said.json()[0]["rows"][0];
+fn a_cell_of_a_drill_replays_and_its_cured_file_passes(dir: &TestDir) {
+    let output = drill(dir, &format!("{ACKS_1} --only broker-crash --seed 7 --out out --json")).ended(1);
+    let row = &output.json()[0]["rows"][0];
     for (key, exit) in [("folder", 1), ("cured_folder", 0)] {
         let folder = row[key].as_str().unwrap();
-        let record: Value = serde_json::from_str(&place.text(&format!("out/{folder}/record.json"))).unwrap();
-        let replayed = place
+        let record: Value = serde_json::from_str(&dir.text(&format!("out/{folder}/record.json"))).unwrap();
+        let replayed = dir
             .real(&format!("replay out/{folder}/scenario.toml --seed 7"))
             .ended(exit);
         replayed.prints(record["digest"].as_str().unwrap());
         assert!(
-            place
-                .text("out/index.html")
+            dir.text("out/index.html")
                 .contains(&format!("href=\"{folder}/report.html#view=timeline\""))
         );
-        assert!(place.0.join(format!("out/{folder}/report.html")).is_file());
+        assert!(dir.0.join(format!("out/{folder}/report.html")).is_file());
     }
-    place.real("drill out/cured.toml --only broker-crash").ended(0);
+    dir.real("drill out/cured.toml --only broker-crash").ended(0);
 }
 
-fn a_drill_suggests_no_cure_that_does_not_work(place: &Place) {
+fn a_drill_suggests_no_cure_that_does_not_work(dir: &TestDir) {
     let bound = r#"--set measures=[{that="time_lag(billing)",below="2s"}]"#;
-    let said = drill(place, &format!("{bound} --only consumer-crash --out out")).ended(1);
-    said.prints("session.timeout.ms=45000. No cure worked (a consumer dies)");
-    assert!(!said.out.contains("Cure:"));
-    assert!(!place.0.join("out/cured.toml").exists());
+    let output = drill(dir, &format!("{bound} --only consumer-crash --out out")).ended(1);
+    output.prints("session.timeout.ms=45000. No cure worked (a consumer dies)");
+    assert!(!output.out.contains("Cure:"));
+    assert!(!dir.0.join("out/cured.toml").exists());
 }
 
-fn a_drill_does_not_pass_an_untested_failure(place: &Place) {
-    // The kill waits for a commit, which comes only after the trial.
+fn a_drill_does_not_pass_an_untested_failure(dir: &TestDir) {
+    // The kill waits for a commit, which never comes during the trial.
     let never = "--set workers.0.consumer.auto.commit.interval.ms=500000";
-    drill(place, &format!("--only consumer-crash {never}"))
+    drill(dir, &format!("--only consumer-crash {never}"))
         .ended(2)
         .prints("no member of billing failed");
     let allow = "allow = [{ requirement = 'failure a consumer dies', reason = 'it is being replaced' }]\n";
-    place.write("accepted.toml", &(allow.to_owned() + include_str!("sound.toml")));
-    let said = place.real(&format!("drill accepted.toml --only consumer-crash {never}"));
-    assert!(said.ended(0).last_line().ends_with("1 requirement accepted"));
-    drill(place, "--only consumer-hang --set limits.events=30000")
+    dir.write("accepted.toml", &(allow.to_owned() + include_str!("sound.toml")));
+    let output = dir.real(&format!("drill accepted.toml --only consumer-crash {never}"));
+    assert!(output.ended(0).last_line().ends_with("1 requirement accepted"));
+    drill(dir, "--only consumer-hang --set limits.events=30000")
         .ended(2)
         .prints("untested");
 }
 
-fn a_drill_fails_only_for_what_is_worse_than_its_baseline(place: &Place) {
+fn a_drill_fails_only_for_what_is_worse_than_its_baseline(dir: &TestDir) {
     let weak = format!("{ACKS_1} --only broker-crash,consumer-crash");
-    drill(place, &format!("{weak} --out main")).ended(1);
-    drill(place, &format!("{weak} --baseline main --seed 1 --junit same.xml"))
+    drill(dir, &format!("{weak} --out main")).ended(1);
+    drill(dir, &format!("{weak} --baseline main --seed 1 --junit same.xml"))
         .ended(0)
         .prints("known loss");
-    assert!(!place.text("same.xml").contains("<failure"));
+    assert!(!dir.text("same.xml").contains("<failure"));
     for (key, worse) in [
         ("workers.0.commit=before", "billing"),
         ("topics.0.replication_factor=1", "orders"),
         ("producers.0.config.acks=0", "orders"),
     ] {
-        let said = drill(
-            place,
+        let output = drill(
+            dir,
             &format!("{weak} --baseline main/drill.json --set {key} --junit worse.xml"),
         )
         .ended(1);
-        said.prints(&format!("worse than the baseline for {worse}"));
-        assert!(
-            place
-                .text("worse.xml")
-                .contains(&format!("<failure message=\"{worse} "))
-        );
+        output.prints(&format!("worse than the baseline for {worse}"));
+        assert!(dir.text("worse.xml").contains(&format!("<failure message=\"{worse} ")));
     }
 }
 
-fn a_weaker_drill_does_not_meet_its_baseline(place: &Place) {
+fn a_weaker_drill_does_not_meet_its_baseline(dir: &TestDir) {
     let [only, limit] = ["--only no-failure", "--set at_most={repeated=90}"];
-    drill(place, &format!("{only},redeploy {limit} --out main")).ended(0);
-    let compare = |flags: &str| drill(place, &format!("--baseline main {flags}"));
+    drill(dir, &format!("{only},redeploy {limit} --out main")).ended(0);
+    let compare = |flags: &str| drill(dir, &format!("--baseline main {flags}"));
     compare(&format!("{only},redeploy --set at_most={{repeated=80}}")).ended(0);
     for (flags, named) in [
         (format!("{only} {limit}"), "only the baseline tried redeploy"),
@@ -258,15 +250,15 @@ fn a_weaker_drill_does_not_meet_its_baseline(place: &Place) {
     }
 }
 
-fn a_drill_asks_nothing_of_what_it_leaves_to_a_run(place: &Place) {
+fn a_drill_asks_nothing_of_what_it_leaves_to_a_run(dir: &TestDir) {
     let sets = "--set workers.0.autoscale={minReplicaCount=2,maxReplicaCount=6} --set expect=['processed'] \
                 --set consumers=[{name='audit',topic='orders'}] --only broker-crash,consumer-crash";
-    let said = drill(place, sets).ended(0);
-    assert!(!said.out.contains("note:"), "{}", said.out);
-    drill(place, &format!("{sets} --verbose")).prints("tests its autoscaler");
+    let output = drill(dir, sets).ended(0);
+    assert!(!output.out.contains("note:"), "{}", output.out);
+    drill(dir, &format!("{sets} --verbose")).prints("tests its autoscaler");
 }
 
-fn a_bound_must_hold_at_the_peak_load(place: &Place) {
+fn a_bound_must_hold_at_the_peak_load(dir: &TestDir) {
     let with_peak = |rate: u32| {
         let file = format!(
             "duration = '5m'
@@ -275,80 +267,77 @@ fn a_bound_must_hold_at_the_peak_load(place: &Place) {
              workers = [{{ name = 'billing', topics = ['orders'], processing = '100ms' }}]
              measures = [{{ that = 'time_lag(billing)', below = '25s' }}]"
         );
-        place.write("peak.toml", &file);
-        place.real("drill peak.toml --only no-failure")
+        dir.write("peak.toml", &file);
+        dir.real("drill peak.toml --only no-failure")
     };
     with_peak(5).ended(0);
     with_peak(40).ended(2).prints("producers.0.rate=40");
     let at_peak = "--set producers.0.rate=40 --set producers.0.schedule=[]";
-    place
-        .real(&format!("drill peak.toml --only no-failure --no-cures {at_peak}"))
+    dir.real(&format!("drill peak.toml --only no-failure --no-cures {at_peak}"))
         .ended(1);
 }
 
-fn a_drill_counts_failed_sends_and_names_them_last(place: &Place) {
+fn a_drill_counts_failed_sends_and_names_them_last(dir: &TestDir) {
     let hasty = "--set producers.0.config.delivery.timeout.ms=3000 --set producers.0.config.request.timeout.ms=2000";
-    let said = drill(place, &format!("--only broker-crash --no-cures --out out {hasty}")).ended(0);
-    let results: Value = serde_json::from_str(&place.text("out/drill.json")).unwrap();
-    let most = cells(&results)
+    let output = drill(dir, &format!("--only broker-crash --no-cures --out out {hasty}")).ended(0);
+    let results: Value = serde_json::from_str(&dir.text("out/drill.json")).unwrap();
+    let max = cells(&results)
         .filter_map(|cell| cell["failed"].as_u64())
         .max()
         .unwrap();
     assert!(
-        said.last_line()
-            .ends_with(&format!("up to {most} sends failed in orders"))
+        output
+            .last_line()
+            .ends_with(&format!("up to {max} sends failed in orders"))
     );
-    said.prints("reordered failed unavailable");
+    output.prints("reordered failed unavailable");
 }
 
-fn a_long_linger_hides_no_weak_producer(place: &Place) {
+fn a_long_linger_hides_no_weak_producer(dir: &TestDir) {
     let linger = "--no-cures --set producers.0.config.linger.ms=5000 --set producers.0.config.batch.size=1000000";
     for seed in 0..2 {
         let restart = format!("{linger} --seed {seed} --only rolling-restart --set producers.0.config.retries=3");
-        drill(place, &restart)
+        drill(dir, &restart)
             .ended(0)
             .prints("sends fail")
             .prints("linger.ms=5000");
         let crash = format!("{linger} --seed {seed} --only broker-crash");
-        drill(place, &format!("{crash} {ACKS_1}")).ended(1).prints("loss");
+        drill(dir, &format!("{crash} {ACKS_1}")).ended(1).prints("loss");
     }
-    drill(place, &format!("{linger} --only broker-crash")).ended(0);
+    drill(dir, &format!("{linger} --only broker-crash")).ended(0);
 }
 
-fn the_shards_of_a_drill_merge_into_the_whole(place: &Place) {
+fn the_shards_of_a_drill_merge_into_the_whole(dir: &TestDir) {
     let flags = format!("{ACKS_1} --only no-failure,zone-crash");
-    drill(place, &format!("{flags} --out whole")).ended(1);
-    drill(place, &format!("{flags} --out 1 --shard 1/2"));
-    drill(place, &format!("{flags} --out 2 --shard 2/2")).ended(1);
-    place.real("merge 2 1 --out merged").ended(1);
-    place.real("report merged").ended(1);
+    drill(dir, &format!("{flags} --out whole")).ended(1);
+    drill(dir, &format!("{flags} --out 1 --shard 1/2"));
+    drill(dir, &format!("{flags} --out 2 --shard 2/2")).ended(1);
+    dir.real("merge 2 1 --out merged").ended(1);
+    dir.real("report merged").ended(1);
     for file in ["drill.json", "index.html", "no-failure/0/record.json"] {
         assert_eq!(
-            place.text(&format!("merged/{file}")),
-            place.text(&format!("whole/{file}")),
+            dir.text(&format!("merged/{file}")),
+            dir.text(&format!("whole/{file}")),
             "{file}"
         );
     }
-    place.real("merge 1 1").ended(64).prints("give each shard once");
-    drill(place, "--only no-failure,double-load --shard 1/2 --out half").ended(0);
-    place
-        .real("merge half")
+    dir.real("merge 1 1").ended(64).prints("give each shard once");
+    drill(dir, "--only no-failure,double-load --shard 1/2 --out half").ended(0);
+    dir.real("merge half")
         .ended(2)
         .prints("1 of 2 trials belong to shards that are missing");
-    place
-        .real("merge half 2")
+    dir.real("merge half 2")
         .ended(64)
         .prints("only the shards of one drill");
 }
 
-fn a_stored_drill_opens_and_a_damaged_one_is_refused(place: &Place) {
-    place.write("old/drill.json", STORED);
-    place
-        .real("merge old --out new")
+fn a_stored_drill_opens_and_a_damaged_one_is_refused(dir: &TestDir) {
+    dir.write("old/drill.json", STORED);
+    dir.real("merge old --out new")
         .ended(1)
         .prints("orders: acks=1. Cure: acks=all");
     let json = |text: &str| serde_json::from_str::<Value>(text).unwrap();
-    assert_eq!(json(&place.text("new/drill.json")), json(STORED));
+    assert_eq!(json(&dir.text("new/drill.json")), json(STORED));
     for (text, error) in [
         (STORED[..STORED.len() / 2].to_owned(), "is damaged"),
         (
@@ -360,32 +349,32 @@ fn a_stored_drill_opens_and_a_damaged_one_is_refused(place: &Place) {
             "is not a trial's folder",
         ),
     ] {
-        place.write("old/drill.json", &text);
-        drill(place, "--baseline old").ended(64).prints(error);
+        dir.write("old/drill.json", &text);
+        drill(dir, "--baseline old").ended(64).prints(error);
     }
 }
 
-fn names_stay_text_in_the_outputs_of_a_drill(place: &Place) {
+fn names_stay_text_in_the_outputs_of_a_drill(dir: &TestDir) {
     let group = "--set workers.0.group=<i>|x --set workers.0.commit=before --set assumed=[\"<i>\"]";
-    let said = drill(
-        place,
+    let output = drill(
+        dir,
         &format!("{group} --only consumer-crash --out out --profile ci --annotations --verbose"),
     )
     .ended(1);
-    said.prints("::error file=sound.toml").prints("assumed: <i>");
+    output.prints("::error file=sound.toml").prints("assumed: <i>");
     for file in ["index.html", "junit.xml", "drill.md"] {
-        let text = place.text(&format!("out/{file}"));
+        let text = dir.text(&format!("out/{file}"));
         assert!(text.contains("|x") && !text.contains("<i>"), "{text}");
     }
 }
 
-fn a_drill_refuses_what_it_cannot_judge(place: &Place) {
-    drill(place, "--set evidence=wire")
+fn a_drill_refuses_what_it_cannot_judge(dir: &TestDir) {
+    drill(dir, "--set evidence=wire")
         .ended(64)
         .prints("trial hunt FILE --exec");
-    drill(place, "--only zone-cut --set cluster.zones=[]")
+    drill(dir, "--only zone-cut --set cluster.zones=[]")
         .ended(64)
         .prints("no selected kind");
-    place.write("bare.toml", "duration = '1s'");
-    place.real("drill bare.toml").ended(64).prints("has no topic");
+    dir.write("bare.toml", "duration = '1s'");
+    dir.real("drill bare.toml").ended(64).prints("has no topic");
 }

@@ -1,4 +1,4 @@
-//! What administrators do, and that the checks follow it.
+//! Tests of admin requests, and that the checks take their effects into account.
 
 use kafka_protocol::messages::create_acls_request::{AclCreation, CreateAclsRequest};
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
@@ -13,7 +13,7 @@ use kafka_protocol::messages::{
 use super::client::{Client, batch, produce, text};
 use super::{CLUSTER, Server, eventually};
 use crate::Test;
-use crate::place::Place;
+use crate::test_dir::TestDir;
 
 pub const TESTS: &[(&str, Test)] = tests![
     a_topic_is_created_on_demand_and_named_in_its_turn,
@@ -37,8 +37,8 @@ fn set(client: &mut Client, key: &str, value: &str) -> i16 {
     client.call(1, &request).responses[0].error_code
 }
 
-fn a_topic_is_created_on_demand_and_named_in_its_turn(place: &Place) {
-    let server = Server::start(place, Some("[cluster]\nbrokers = 1"));
+fn a_topic_is_created_on_demand_and_named_in_its_turn(dir: &TestDir) {
+    let server = Server::start(dir, Some("[cluster]\nbrokers = 1"));
     let mut client = Client::connect(&server.brokers[0]);
     let mut partitions = |name: &str, may_create| {
         let topics = vec![MetadataRequestTopic::default().with_name(Some(text(name)))];
@@ -68,8 +68,8 @@ fn a_topic_is_created_on_demand_and_named_in_its_turn(place: &Place) {
     server.stop().ended(0);
 }
 
-fn the_checks_follow_a_changed_config(place: &Place) {
-    let server = Server::start(place, Some(&CLUSTER.replace("replicas\" = 2", "replicas\" = 3")));
+fn the_checks_follow_a_changed_config(dir: &TestDir) {
+    let server = Server::start(dir, Some(&CLUSTER.replace("replicas\" = 2", "replicas\" = 3")));
     let mut client = Client::connect(&server.brokers[server.leader("orders")]);
     server.post("/faults", r#"{"stop": "follower of orders/0"}"#);
     eventually("the ISR shrinks", || {
@@ -83,7 +83,7 @@ fn the_checks_follow_a_changed_config(place: &Place) {
     eventually("the controller accepts it", || {
         (set(&mut client, "min.insync.replicas", "2") == 0).then_some(())
     });
-    // Under the old config, this commit would violate R6.
+    // Under the old config, this commit would violate rule R6.
     eventually("the leader accepts", || {
         client.produce("orders", -1, &batch(&["b"])).ok()
     });
@@ -98,10 +98,10 @@ fn the_checks_follow_a_changed_config(place: &Place) {
     server.stop().ended(0);
 }
 
-fn an_unclean_election_on_request_is_allowed_to_lose_records(place: &Place) {
+fn an_unclean_election_on_request_is_allowed_to_lose_records(dir: &TestDir) {
     let cluster = CLUSTER.replace("brokers = 3", "brokers = 3\ndedicated_controllers = 1");
     let server = Server::start(
-        place,
+        dir,
         Some(
             &cluster
                 .replace("factor = 3", "factor = 2")
@@ -142,16 +142,16 @@ fn an_unclean_election_on_request_is_allowed_to_lose_records(place: &Place) {
         );
         server.partition("orders")["leader"].as_u64()
     });
-    let said = server.stop().ended(0);
+    let output = server.stop().ended(0);
     assert!(
-        said.err.contains("lost-write") && said.err.contains("unclean"),
+        output.err.contains("lost-write") && output.err.contains("unclean"),
         "{}",
-        said.err
+        output.err
     );
 }
 
-fn a_group_is_listed_and_deleted(place: &Place) {
-    let server = Server::start(place, Some(CLUSTER));
+fn a_group_is_listed_and_deleted(dir: &TestDir) {
+    let server = Server::start(dir, Some(CLUSTER));
     let mut coordinator = Client::connect(&server.brokers[0]).coordinator("audit");
     assert_eq!(coordinator.commit("audit", None, "orders", 7), 0);
     assert_eq!(
@@ -169,9 +169,9 @@ fn a_group_is_listed_and_deleted(place: &Place) {
     server.stop().ended(0);
 }
 
-fn an_invalid_acl_is_refused_without_a_finding(place: &Place) {
+fn an_invalid_acl_is_refused_without_a_finding(dir: &TestDir) {
     let scenario = "cluster = { brokers = 1, version = '4.4' }\nauthorizer.allow_everyone_if_no_acl_found = true";
-    let server = Server::start(place, Some(scenario));
+    let server = Server::start(dir, Some(scenario));
     let mut client = Client::connect(&server.brokers[0]);
     for (host, error) in [("::ffff:10.0.0.0/104", INVALID_REQUEST), ("10.0.0.0/8", 0)] {
         let may_read_topic = AclCreation::default()

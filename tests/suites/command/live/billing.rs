@@ -11,16 +11,16 @@ use super::client::{Client, batch};
 
 /// The address of a dependency, in virtual time.
 const STORE: &str = "127.0.0.1:7000";
-/// How many orders of one fetch the mode `overflows` keeps.
+/// The number of orders per fetch that the mode `overflows` keeps.
 const BUFFER: usize = 300;
-/// How long after its order the mode `delays` writes an invoice.
+/// The delay between an order and its invoice in the mode `delays`.
 const DELAY: Duration = Duration::from_secs(42);
 const METADATA_AGE: Duration = Duration::from_secs(30);
 const BACKOFF: Duration = Duration::from_millis(100);
 const OFFSET_OUT_OF_RANGE: i16 = 1;
 const NOT_LEADER_OR_FOLLOWER: i16 = 6;
 
-/// Turns orders into invoices on a cluster of one broker, until it is ended.
+/// Turns orders into invoices on a single-broker cluster, until the process is stopped.
 pub fn run(mode: &str) -> ! {
     if mode == "listens" {
         TcpListener::bind(STORE).unwrap().incoming().for_each(drop);
@@ -41,7 +41,8 @@ fn connect() -> Client {
     Client::connect(&std::env::var("KAFKA_BOOTSTRAP_SERVERS").unwrap())
 }
 
-/// A hunt of many trials adds a partition. Each gets a thread, and a panic in any of them ends the process.
+/// Bills each partition on its own thread, and watches for new partitions, since a long hunt adds one. A panic in any
+/// thread ends the process.
 #[expect(clippy::disallowed_methods, reason = "a real program has threads")]
 fn bill_all_partitions() -> ! {
     let mut started = 0;
@@ -59,7 +60,7 @@ fn bill_all_partitions() -> ! {
     }
 }
 
-/// A hunt may move the invoices to a broker that it has added.
+/// Writes an invoice, following the leader, since a hunt may move the topic to a broker that it has added.
 fn write_invoice(broker: &mut Client, order: &str) {
     let invoice = batch(&[order]);
     let mut result = broker.produce("invoices", -1, &invoice);

@@ -1,4 +1,4 @@
-//! A client that sends exactly the requests that a test wants.
+//! A minimal Kafka client that sends exactly the requests that a test specifies.
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -21,7 +21,7 @@ use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, Str
 
 use super::eventually;
 
-/// A connection, and the partition that it reads and commits.
+/// A connection, and the index of the partition that the client reads and commits.
 pub struct Client(pub TcpStream, i32);
 
 impl From<TcpStream> for Client {
@@ -34,7 +34,7 @@ pub fn text<T: From<StrBytes>>(text: &str) -> T {
     StrBytes::from_string(text.to_owned()).into()
 }
 
-/// A batch of one record for each value, which is its key too.
+/// A batch with one record per value. Each record's key equals its value.
 pub fn batch(values: &[&str]) -> RecordBatch {
     let mut batch = BatchBuilder::new();
     for value in values {
@@ -48,7 +48,7 @@ pub fn batch(values: &[&str]) -> RecordBatch {
     batch.build()
 }
 
-/// A request for partition 0.
+/// A Produce request for partition 0.
 pub fn produce(topic: &str, acks: i16, batch: &RecordBatch) -> ProduceRequest {
     let data = PartitionProduceData::default().with_records(Some(batch.bytes().clone()));
     let topic = TopicProduceData::default()
@@ -109,7 +109,7 @@ impl Client {
         )
     }
 
-    /// The base offset, or the error code.
+    /// Produces a batch, and returns its base offset or the error code.
     pub fn produce(&mut self, topic: &str, acks: i16, batch: &RecordBatch) -> Result<i64, i16> {
         let response = self.call(9, &produce(topic, acks, batch));
         let result = &response.responses[0].partition_responses[0];
@@ -120,12 +120,12 @@ impl Client {
         }
     }
 
-    /// The values of its partition from an offset on.
+    /// Fetches the values in the client's partition, starting at offset `from`. An error gives an empty list.
     pub fn fetch(&mut self, topic: &str, from: i64) -> Vec<String> {
         self.try_fetch(topic, from).unwrap_or_default()
     }
 
-    /// The same, or the error code.
+    /// Like `fetch`, but returns the error code on failure.
     pub fn try_fetch(&mut self, topic: &str, from: i64) -> Result<Vec<String>, i16> {
         let partition = FetchPartition::default()
             .with_partition(self.1)
@@ -163,7 +163,7 @@ impl Client {
         self.call(9, &MetadataRequest::default().with_topics(Some(vec![topic])))
     }
 
-    /// Reconnects to the leader of its partition, if that has one.
+    /// Reconnects to the leader of the client's partition, if there is one.
     pub fn follow_leader(&mut self, topic: &str) {
         let metadata = self.metadata(topic);
         let mut partitions = metadata.topics[0].partitions.iter();
@@ -174,7 +174,7 @@ impl Client {
         }
     }
 
-    /// The log start offset of its partition.
+    /// The log start offset of the client's partition.
     pub fn earliest(&mut self, topic: &str) -> i64 {
         const EARLIEST: i64 = -2;
         let topic = ListOffsetsTopic::default().with_name(text(topic)).with_partitions(vec![
@@ -188,7 +188,7 @@ impl Client {
         self.call(6, &request).topics[0].partitions[0].offset
     }
 
-    /// A connection to the group's coordinator, once that is ready.
+    /// Connects to the group's coordinator, and waits until it has loaded the group.
     pub fn coordinator(&mut self, group: &str) -> Client {
         let found = eventually("the group has a coordinator", || {
             Some(self.call(2, &FindCoordinatorRequest::default().with_key(text(group))))
@@ -201,7 +201,8 @@ impl Client {
         coordinator
     }
 
-    /// Commits an offset of its partition, as a member of a generation or as nobody. Returns the error code.
+    /// Commits an offset for the client's partition, and returns the error code. `member` is the member id and
+    /// generation, or `None` to commit from outside the group.
     pub fn commit(&mut self, group: &str, member: Option<(&str, i32)>, topic: &str, offset: i64) -> i16 {
         let partition = OffsetCommitRequestPartition::default()
             .with_partition_index(self.1)
@@ -219,7 +220,7 @@ impl Client {
         self.call(8, &request).topics[0].partitions[0].error_code
     }
 
-    /// The committed offset of its partition, or the error code.
+    /// The committed offset of the client's partition, or the error code.
     pub fn committed(&mut self, group: &str, topic: &str) -> Result<i64, i16> {
         let topic = OffsetFetchRequestTopic::default()
             .with_name(text(topic))

@@ -7,7 +7,7 @@ use rustix::process::{Pid, test_kill_process};
 
 use super::{eventually, real};
 use crate::Test;
-use crate::place::{Place, Said};
+use crate::test_dir::{CommandOutput, TestDir};
 
 pub const TESTS: &[(&str, Test)] = tests![
     the_run_ends_with_its_command_and_keeps_its_output,
@@ -23,7 +23,7 @@ pub const TESTS: &[(&str, Test)] = tests![
 ];
 
 /// Writes `billing.toml`, whose program is [`super::billing`].
-pub(super) fn billing(place: &Place, mode: &str, guarantee: &str, more: &str) {
+pub(super) fn billing(dir: &TestDir, mode: &str, guarantee: &str, more: &str) {
     let executable = serde_json::to_string(&std::env::current_exe().unwrap()).unwrap();
     let text = format!(
         r#"duration = "5s"
@@ -35,146 +35,148 @@ programs = [{{ name = "billing", command = [{executable}, "--billing", "{mode}"]
 pipelines = [{{ input = "orders", outputs = ["invoices"], match = "json:order.id", guarantee = "{guarantee}" }}]
 {more}"#
     );
-    place.write("billing.toml", &text);
+    dir.write("billing.toml", &text);
 }
 
-fn signature(said: &Said) -> String {
-    said.json()[0]["signature"].as_str().unwrap_or_default().to_owned()
+fn signature(output: &CommandOutput) -> String {
+    output.json()[0]["signature"].as_str().unwrap_or_default().to_owned()
 }
 
-fn the_run_ends_with_its_command_and_keeps_its_output(place: &Place) {
-    place.write("long.toml", "duration = \"1h\"");
+fn the_run_ends_with_its_command_and_keeps_its_output(dir: &TestDir) {
+    dir.write("long.toml", "duration = \"1h\"");
     let exec = |script: &str| {
-        Said::by(real(place, "run long.toml --exec --real-time --out out --verbose -- sh -c").arg(script))
+        CommandOutput::by(real(dir, "run long.toml --exec --real-time --out out --verbose -- sh -c").arg(script))
     };
-    let said = exec("echo to $KAFKA_BOOTSTRAP_SERVERS; echo oops >&2").ended(0);
+    let output = exec("echo to $KAFKA_BOOTSTRAP_SERVERS; echo oops >&2").ended(0);
     assert!(
-        said.out.starts_with("to 127.0.0.1:") && said.out.contains("not checked"),
+        output.out.starts_with("to 127.0.0.1:") && output.out.contains("not checked"),
         "{}",
-        said.out
+        output.out
     );
-    let log = fs::read_to_string(place.0.join("out/long/0/command.log")).unwrap();
+    let log = fs::read_to_string(dir.0.join("out/long/0/command.log")).unwrap();
     assert!(log.contains("to 127.0.0.1:") && log.contains("oops"), "{log}");
 
-    let said = exec("echo no such order >&2; exit 3").ended(1);
-    assert!(said.out.contains("the command printed: no such order"), "{}", said.out);
-    assert!(said.out.contains("the command exited with code 3"), "{}", said.out);
-    let said = place
+    let output = exec("echo no such order >&2; exit 3").ended(1);
+    assert!(
+        output.out.contains("the command printed: no such order"),
+        "{}",
+        output.out
+    );
+    assert!(output.out.contains("the command exited with code 3"), "{}", output.out);
+    let output = dir
         .real("run long.toml --exec --real-time --out out -- ./missing")
         .ended(1);
-    assert!(said.out.contains("could not start"), "{}", said.out);
-    place.real("run long.toml --exec --real-time --out out").ended(64);
+    assert!(output.out.contains("could not start"), "{}", output.out);
+    dir.real("run long.toml --exec --real-time --out out").ended(64);
 }
 
-fn a_correct_pipeline_passes_across_a_kill_and_a_pause(place: &Place) {
-    place.draw_plots();
+fn a_correct_pipeline_passes_across_a_kill_and_a_pause(dir: &TestDir) {
+    dir.draw_plots();
     let faults = r#"faults = [{ at = "3s", pause = "client billing/1", for = "300ms" }, { at = "4s", kill = "client billing/1", for = "300ms" }]"#;
-    billing(place, "correct", "at-least-once", faults);
-    let said = place
+    billing(dir, "correct", "at-least-once", faults);
+    let output = dir
         .real("run billing.toml --exec --real-time --out out --json")
         .ended(0);
-    assert!(said.err.contains("2 of 2 faults took effect"), "{}", said.err);
-    let log = fs::read_to_string(place.0.join("out/billing/0/billing-1.log")).unwrap();
+    assert!(output.err.contains("2 of 2 faults took effect"), "{}", output.err);
+    let log = fs::read_to_string(dir.0.join("out/billing/0/billing-1.log")).unwrap();
     assert!(
         log.lines()
             .any(|line| line.starts_with("billing/1 starts at") && !line.ends_with(" 0")),
         "{log}"
     );
-    assert!(place.0.join("out/billing/0/lag.svg").is_file());
+    assert!(dir.0.join("out/billing/0/lag.svg").is_file());
 
-    let replayed = place.real("replay out/billing/0 --json").ended(0);
-    assert_eq!(replayed.json()[0]["digest"], said.json()[0]["digest"]);
+    let replayed = dir.real("replay out/billing/0 --json").ended(0);
+    assert_eq!(replayed.json()[0]["digest"], output.json()[0]["digest"]);
 }
 
-fn a_pipeline_is_held_to_its_guarantee(place: &Place) {
+fn a_pipeline_is_held_to_its_guarantee(dir: &TestDir) {
     for (mode, guarantee, exit, check) in [
         ("drops", "at-least-once", 1, "missing-output"),
         ("drops", "at-most-once", 0, "missing-output"),
         ("repeats", "exactly-once", 1, "duplicate-output"),
         ("repeats", "at-least-once", 0, "duplicate-output"),
     ] {
-        billing(place, mode, guarantee, "");
-        let said = place
+        billing(dir, mode, guarantee, "");
+        let output = dir
             .real("run billing.toml --exec --real-time --out out --json")
             .ended(exit);
         assert!(
-            said.err.contains(check) && said.err.contains("offset 3 of orders/0"),
+            output.err.contains(check) && output.err.contains("offset 3 of orders/0"),
             "{mode}, {guarantee}: {}",
-            said.err
+            output.err
         );
         assert_eq!(
-            signature(&place.real("replay out/billing/0 --json").ended(exit)),
-            signature(&said)
+            signature(&dir.real("replay out/billing/0 --json").ended(exit)),
+            signature(&output)
         );
     }
 }
 
-fn a_program_that_hangs_is_a_stall(place: &Place) {
-    billing(place, "hangs", "at-least-once", "");
-    let said = place
+fn a_program_that_hangs_is_a_stall(dir: &TestDir) {
+    billing(dir, "hangs", "at-least-once", "");
+    let output = dir
         .real("run billing.toml --exec --real-time --out out --json")
         .ended(1);
-    assert!(signature(&said).starts_with("stalled-consumer"), "{}", said.err);
-    // Allowing the stall does not pass a pipeline whose inputs were never judged.
-    let said = place.real("replay out/billing/0 --allow stalled-consumer").ended(2);
-    said.prints("inconclusive: the pipeline from orders had work left");
+    assert!(signature(&output).starts_with("stalled-consumer"), "{}", output.err);
+    // Allowing the stall does not make the pipeline pass, because its inputs were never checked.
+    let output = dir.real("replay out/billing/0 --allow stalled-consumer").ended(2);
+    output.prints("inconclusive: the pipeline from orders had work left");
 }
 
-fn a_crash_shows_the_last_lines_and_the_record(place: &Place) {
-    billing(place, "crashes", "at-least-once", "");
+fn a_crash_shows_the_last_lines_and_the_record(dir: &TestDir) {
+    billing(dir, "crashes", "at-least-once", "");
     for line in [
         "run billing.toml --exec --real-time --out out --json",
         "replay out/billing/0 --json",
     ] {
-        let said = place.real(line).ended(1);
+        let output = dir.real(line).ended(1);
         for cause in ["after printing `cannot parse it`", "the record at offset 3 of orders/0"] {
-            assert!(said.out.contains(cause), "{}", said.out);
+            assert!(output.out.contains(cause), "{}", output.out);
         }
     }
 }
 
-fn a_pipeline_that_nobody_runs_does_not_pass(place: &Place) {
-    place.write(
+fn a_pipeline_that_nobody_runs_does_not_pass(dir: &TestDir) {
+    dir.write(
         "idle.toml",
         r#"pipelines = [{ input = "orders", outputs = ["invoices"], match = "key" }]"#,
     );
-    let said = place
-        .real("run idle.toml --exec --real-time --out out -- true")
-        .ended(2);
-    assert!(said.out.contains("was not tested"), "{}", said.out);
+    let output = dir.real("run idle.toml --exec --real-time --out out -- true").ended(2);
+    assert!(output.out.contains("was not tested"), "{}", output.out);
 }
 
-fn only_exec_runs_the_commands_of_a_file(place: &Place) {
+fn only_exec_runs_the_commands_of_a_file(dir: &TestDir) {
     let scenario = "duration = \"3s\"\nprograms = [{ name = \"job\", command = \"touch ran\" }]";
-    place.write("job.toml", scenario);
-    let said = place.real("run job.toml --out out").ended(4);
-    assert!(said.err.contains("trial run FILE --exec"), "{}", said.err);
-    place.real("lint job.toml").ended(0);
-    let mut server = real(place, "serve job.toml --port 0 --out out");
+    dir.write("job.toml", scenario);
+    let output = dir.real("run job.toml --out out").ended(4);
+    assert!(output.err.contains("trial run FILE --exec"), "{}", output.err);
+    dir.real("lint job.toml").ended(0);
+    let mut server = real(dir, "serve job.toml --port 0 --out out");
     let mut server = server.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
     assert!(super::line(server.stdout.as_mut().unwrap()).starts_with("bootstrap.servers="));
     rustix::process::kill_process(Pid::from_child(&server), rustix::process::Signal::INT).unwrap();
     assert!(server.wait_with_output().unwrap().status.success());
-    assert!(!place.0.join("ran").exists());
+    assert!(!dir.0.join("ran").exists());
 
-    place.real("run job.toml --exec --real-time --out out").ended(0);
-    assert!(place.0.join("ran").exists());
+    dir.real("run job.toml --exec --real-time --out out").ended(0);
+    assert!(dir.0.join("ran").exists());
 }
 
-fn no_child_outlives_a_kill_9(place: &Place) {
-    // Each process writes its id: a program that is paused, its child, and a daemon where `setsid` exists.
+fn no_child_outlives_a_kill_9(dir: &TestDir) {
+    // Three processes write their pids: a paused program, its child, and a daemon (if `setsid` exists).
     let script = "sleep 600 & echo $! >>pids; $(command -v setsid) sleep 600 & echo $! >>pids; echo $$ >>pids; wait";
     let faults = r#"faults = [{ at = "4s", pause = "client job/1" }]"#;
-    place.write(
+    dir.write(
         "job.toml",
         &format!("duration = \"10m\"\nprograms = [{{ name = \"job\", command = '{script}' }}]\n{faults}"),
     );
-    let mut trial = real(place, "run job.toml --exec --real-time --out out")
+    let mut trial = real(dir, "run job.toml --exec --real-time --out out")
         .stdout(Stdio::null())
         .spawn()
         .unwrap();
     let pids: Vec<i32> = eventually("all have started", || {
-        let pids = fs::read_to_string(place.0.join("pids")).ok()?;
+        let pids = fs::read_to_string(dir.0.join("pids")).ok()?;
         Some(pids.lines().map(|pid| pid.parse().unwrap()).collect()).filter(|pids: &Vec<i32>| pids.len() == 3)
     });
     let state = |pid: &i32| {
@@ -190,21 +192,21 @@ fn no_child_outlives_a_kill_9(place: &Place) {
     eventually("all are gone", || pids.iter().all(is_gone).then_some(()));
 }
 
-fn seeds_run_at_once_on_ports_of_their_own(place: &Place) {
-    place.write("empty.toml", "");
+fn seeds_run_at_once_on_ports_of_their_own(dir: &TestDir) {
+    dir.write("empty.toml", "");
     // Each command waits for the other two.
     let script = "echo $KAFKA_BOOTSTRAP_SERVERS >seen.$TRIAL_SEED; for _ in $(seq 600); do [ $(ls seen.* | wc -l) = 3 ] && exit; sleep 0.1; done; exit 1";
-    let said = Said::by(
+    let output = CommandOutput::by(
         real(
-            place,
+            dir,
             "run empty.toml --exec --real-time --seeds 4..7 --jobs 3 --out out --json -- sh -c",
         )
         .arg(script),
     )
     .ended(0);
-    assert_eq!(said.json().len(), 3);
+    assert_eq!(output.json().len(), 3);
     let seen: std::collections::BTreeSet<String> = (4..7)
-        .map(|seed| fs::read_to_string(place.0.join(format!("seen.{seed}"))).unwrap())
+        .map(|seed| fs::read_to_string(dir.0.join(format!("seen.{seed}"))).unwrap())
         .collect();
     assert_eq!(seen.len(), 3, "{seen:?}");
 }

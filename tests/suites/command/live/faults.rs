@@ -10,7 +10,7 @@ use kafka_protocol::messages::{InitProducerIdRequest, MetadataRequest, ProduceRe
 use super::client::{Client, batch, produce};
 use super::{CLUSTER, Server, eventually, real};
 use crate::Test;
-use crate::place::{Place, Said};
+use crate::test_dir::{CommandOutput, TestDir};
 
 pub const TESTS: &[(&str, Test)] = tests![
     a_dead_broker_refuses_and_returns_with_its_port_and_data,
@@ -22,20 +22,20 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_recording_of_format_1_opens,
 ];
 
-fn fault(place: &Place, server: &Server, arguments: &[&str]) -> Said {
-    Said::by(real(place, "fault --control").arg(&server.control).args(arguments))
+fn fault(dir: &TestDir, server: &Server, arguments: &[&str]) -> CommandOutput {
+    CommandOutput::by(real(dir, "fault --control").arg(&server.control).args(arguments))
 }
 
-fn a_dead_broker_refuses_and_returns_with_its_port_and_data(place: &Place) {
-    let server = Server::start(place, Some(CLUSTER));
+fn a_dead_broker_refuses_and_returns_with_its_port_and_data(dir: &TestDir) {
+    let server = Server::start(dir, Some(CLUSTER));
     let leader = server.leader("orders");
     let address = &server.brokers[leader];
     let mut client = Client::connect(address);
     assert_eq!(client.produce("orders", -1, &batch(&["a", "b"])), Ok(0));
 
-    let said = fault(place, &server, &["kill leader of orders/0"]).ended(0);
+    let output = fault(dir, &server, &["kill leader of orders/0"]).ended(0);
     assert_eq!(
-        said.out,
+        output.out,
         format!("fault 0: kill broker {} (leader of orders/0)\n", leader + 1)
     );
     assert!(client.is_closed());
@@ -48,7 +48,7 @@ fn a_dead_broker_refuses_and_returns_with_its_port_and_data(place: &Place) {
         Some(server.leader("orders")).filter(|next| *next != leader)
     });
 
-    fault(place, &server, &["--heal"]).ended(0);
+    fault(dir, &server, &["--heal"]).ended(0);
     let mut client = Client::from(eventually("the broker listens again", || {
         TcpStream::connect(address).ok()
     }));
@@ -56,16 +56,17 @@ fn a_dead_broker_refuses_and_returns_with_its_port_and_data(place: &Place) {
     assert_eq!(metadata.brokers.len(), 3, "it accepts clients only once it is unfenced");
     assert_eq!(Client::connect(&server.brokers[next]).fetch("orders", 0), ["a", "b"]);
 
-    let said = fault(place, &server, &["kill broker 9"]).ended(64);
-    assert!(said.err.contains("broker 9"), "{}", said.err);
-    fault(place, &server, &[r#"kill = "broker 1", at = "1h""#]).ended(0);
-    let said = server.stop().ended(2);
-    assert!(said.err.contains("1 of 2 faults took effect"), "{}", said.err);
+    let output = fault(dir, &server, &["kill broker 9"]).ended(64);
+    assert!(output.err.contains("broker 9"), "{}", output.err);
+    fault(dir, &server, &[r#"kill = "broker 1", at = "1h""#]).ended(0);
+    let output = server.stop().ended(2);
+    assert!(output.err.contains("1 of 2 faults took effect"), "{}", output.err);
 }
 
-/// Sends a batch, loses the response, and sends it again. Returns the log and the verdict.
-fn retried(place: &Place, is_idempotent: bool) -> (Vec<String>, Said) {
-    let server = Server::start(place, Some(CLUSTER));
+/// Sends a batch, drops the response, and sends the batch again. Returns the values in the log and the server's final
+/// output.
+fn retried(dir: &TestDir, is_idempotent: bool) -> (Vec<String>, CommandOutput) {
+    let server = Server::start(dir, Some(CLUSTER));
     let address = &server.brokers[server.leader("orders")];
     let (mut client, mut batch) = (Client::connect(address), batch(&["once"]));
     if is_idempotent {
@@ -80,22 +81,22 @@ fn retried(place: &Place, is_idempotent: bool) -> (Vec<String>, Said) {
     (client.fetch("orders", 0), server.stop().ended(0))
 }
 
-fn a_request_is_applied_and_its_response_lost(place: &Place) {
-    let (log, said) = retried(place, true);
+fn a_request_is_applied_and_its_response_lost(dir: &TestDir) {
+    let (log, output) = retried(dir, true);
     assert_eq!(log, ["once"]);
-    assert!(!said.err.contains("duplicate:"), "{}", said.err);
+    assert!(!output.err.contains("duplicate:"), "{}", output.err);
 
-    let (log, said) = retried(place, false);
+    let (log, output) = retried(dir, false);
     assert_eq!(log, ["once", "once"]);
     assert!(
-        said.err.contains("duplicate:") && said.err.contains("suspected"),
+        output.err.contains("duplicate:") && output.err.contains("suspected"),
         "{}",
-        said.err
+        output.err
     );
 }
 
-fn a_web_page_cannot_call_the_control_endpoint(place: &Place) {
-    let server = Server::start(place, None);
+fn a_web_page_cannot_call_the_control_endpoint(dir: &TestDir) {
+    let server = Server::start(dir, None);
     let json = "Content-Type: application/json\r\n";
     for (headers, status) in [
         (format!("Host: localhost\r\n{json}Origin: null\r\n"), 403),
@@ -118,8 +119,8 @@ fn a_web_page_cannot_call_the_control_endpoint(place: &Place) {
     server.stop().ended(0);
 }
 
-fn a_served_trial_replays_without_its_clients(place: &Place) {
-    let server = Server::start(place, Some(CLUSTER));
+fn a_served_trial_replays_without_its_clients(dir: &TestDir) {
+    let server = Server::start(dir, Some(CLUSTER));
     let leader = server.leader("orders");
     let others: Vec<String> = (0..3)
         .filter(|broker| *broker != leader)
@@ -141,31 +142,33 @@ fn a_served_trial_replays_without_its_clients(place: &Place) {
         served.err
     );
 
-    let replayed = place.real("replay out/cluster/0 --json").ended(0);
+    let replayed = dir.real("replay out/cluster/0 --json").ended(0);
     assert!(replayed.err.contains("lost-write"), "{}", replayed.err);
     for field in ["digest", "verdict", "events", "records_acked"] {
         assert_eq!(replayed.json()[0][field], served.json()[0][field], "{field}");
     }
 
-    let recording = place.0.join("out/cluster/0/traffic.bin");
+    let recording = dir.0.join("out/cluster/0/traffic.bin");
     let mut bytes = std::fs::read(&recording).unwrap();
-    let at = bytes.windows(6).position(|word| word == b"doomed").unwrap();
+    let at = bytes.windows(6).position(|window| window == b"doomed").unwrap();
     bytes[at] = b'z';
     std::fs::write(&recording, bytes).unwrap();
-    let said = place.real("replay out/cluster/0").ended(3);
-    assert!(said.out.contains("not replayed exactly"), "{}", said.out);
+    let output = dir.real("replay out/cluster/0").ended(3);
+    assert!(output.out.contains("not replayed exactly"), "{}", output.out);
 }
 
-/// The client created a topic and produced three records. Later versions may change the digest, but must read the file.
-fn a_recording_of_format_1_opens(place: &Place) {
+/// In this recording, the client created a topic and produced three records. Later versions may change the digest, but
+/// must still read the file.
+fn a_recording_of_format_1_opens(dir: &TestDir) {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/suites/command/live/recording-1");
-    let said = Said::by(real(place, "replay --json").arg(folder)).ended(0);
-    // All of its requests are read. Whether the response comes before the client exits depends on the version's timing.
-    let count = |field: &str| said.json()[0][field].as_u64().expect("a count");
-    assert_eq!(count("records_acked") + count("records_unknown"), 3, "{}", said.err);
+    let output = CommandOutput::by(real(dir, "replay --json").arg(folder)).ended(0);
+    // All recorded requests must be read. Whether a response arrives before the client exits depends on the version's
+    // timing.
+    let count = |field: &str| output.json()[0][field].as_u64().expect("a count");
+    assert_eq!(count("records_acked") + count("records_unknown"), 3, "{}", output.err);
 }
 
-/// The batch as the first of a new producer.
+/// Gets a new producer id, and stamps `batch` as that producer's first batch.
 fn idempotent(client: &mut Client, batch: &RecordBatch) -> RecordBatch {
     let request = InitProducerIdRequest::default().with_transactional_id(None);
     let id = eventually("it has an id", || {
@@ -176,23 +179,23 @@ fn idempotent(client: &mut Client, batch: &RecordBatch) -> RecordBatch {
         .with_producer(ProducerId(id.producer_id.0), ProducerEpoch(0), Sequence(0))
 }
 
-fn a_reused_sequence_is_blamed_on_its_client(place: &Place) {
-    let server = Server::start(place, Some(CLUSTER));
+fn a_reused_sequence_is_blamed_on_its_client(dir: &TestDir) {
+    let server = Server::start(dir, Some(CLUSTER));
     let mut client = Client::connect(&server.brokers[server.leader("orders")]);
     let first = idempotent(&mut client, &batch(&["a"]));
     let second = batch(&["b"]).with_producer(first.producer_id(), ProducerEpoch(0), Sequence(0));
     for batch in [first, second] {
         assert_eq!(client.produce("orders", -1, &batch), Ok(0));
     }
-    let said = server.stop().ended(1);
+    let output = server.stop().ended(1);
     assert_eq!(
-        said.json()[0]["signature"],
+        output.json()[0]["signature"],
         "lost-write: a client reused a sequence number"
     );
-    assert!(said.out.contains("external used sequence 0"), "{}", said.out);
+    assert!(output.out.contains("external used sequence 0"), "{}", output.out);
 }
 
-fn a_retry_at_the_offset_of_a_lost_append_is_one_input(place: &Place) {
+fn a_retry_at_the_offset_of_a_lost_append_is_one_input(dir: &TestDir) {
     let pipeline = r#"
 [[topics]]
 name = "invoices"
@@ -204,7 +207,7 @@ outputs = ["invoices"]
 match = "key"
 guarantee = "exactly-once"
 "#;
-    let server = Server::start(place, Some(&format!("{CLUSTER}{pipeline}")));
+    let server = Server::start(dir, Some(&format!("{CLUSTER}{pipeline}")));
     let deposed = server.leader("orders");
     let mut client = Client::connect(&server.brokers[deposed]);
     let order = idempotent(&mut client, &batch(&["1"]));
@@ -227,10 +230,10 @@ guarantee = "exactly-once"
         });
         assert_eq!(offset, 0);
     }
-    let said = server.stop().ended(0);
+    let output = server.stop().ended(0);
     assert!(
-        !said.err.contains("missing-output") && !said.err.contains("had not been consumed"),
+        !output.err.contains("missing-output") && !output.err.contains("had not been consumed"),
         "{}",
-        said.err
+        output.err
     );
 }

@@ -1,4 +1,4 @@
-//! What is found of a consumer that misbehaves.
+//! Tests of the findings about a misbehaving consumer.
 
 use broker_core::protocol::consumer_protocol::{Assignment, Subscription};
 use broker_core::types::{GroupEpoch, PartitionIndex};
@@ -9,7 +9,7 @@ use kafka_protocol::messages::{HeartbeatRequest, JoinGroupRequest, SyncGroupRequ
 use super::client::{Client, batch, text};
 use super::{CLUSTER, Server, eventually};
 use crate::Test;
-use crate::place::Place;
+use crate::test_dir::TestDir;
 
 pub const TESTS: &[(&str, Test)] = tests![
     a_member_may_commit_what_it_received_and_no_more,
@@ -21,7 +21,7 @@ pub const TESTS: &[(&str, Test)] = tests![
 const GROUP: &str = "billing";
 const REBALANCE_IN_PROGRESS: i16 = 27;
 
-/// A stable group of two in generation 2, over three records.
+/// A stable group of two members in generation 2, on a topic with three records.
 struct Pair {
     server: Server,
     members: [(Client, String); 2],
@@ -64,9 +64,9 @@ fn sync(client: &mut Client, member: &str, generation: i32, owners: &[&str]) {
 }
 
 impl Pair {
-    /// The members with these indexes are assigned the partition.
-    fn new(place: &Place, owners: &[usize]) -> Pair {
-        let server = Server::start(place, Some(CLUSTER));
+    /// Forms the group, and assigns the partition to the members whose indexes are in `owners`.
+    fn new(dir: &TestDir, owners: &[usize]) -> Pair {
+        let server = Server::start(dir, Some(CLUSTER));
         let mut leader = Client::connect(&server.brokers[server.leader("orders")]);
         for value in ["a", "b", "c"] {
             leader.produce("orders", -1, &batch(&[value])).unwrap();
@@ -123,33 +123,33 @@ impl Pair {
     }
 }
 
-fn a_member_may_commit_what_it_received_and_no_more(place: &Place) {
-    Pair::new(place, &[0]).commit(0, 3).server.stop().ended(0);
-    Pair::new(place, &[0]).commit(0, 4).violates("undelivered-commit");
-    let said = place
+fn a_member_may_commit_what_it_received_and_no_more(dir: &TestDir) {
+    Pair::new(dir, &[0]).commit(0, 3).server.stop().ended(0);
+    Pair::new(dir, &[0]).commit(0, 4).violates("undelivered-commit");
+    let output = dir
         .real("replay out/cluster/0 --allow undelivered-commit --json")
         .ended(0);
-    assert_eq!(said.prints("now judged differently").json()[0]["verdict"], "allowed");
+    assert_eq!(output.prints("now judged differently").json()[0]["verdict"], "allowed");
 }
 
-fn a_member_must_not_commit_for_another(place: &Place) {
-    Pair::new(place, &[0]).commit(1, 2).violates("stale-owner-commit");
+fn a_member_must_not_commit_for_another(dir: &TestDir) {
+    Pair::new(dir, &[0]).commit(1, 2).violates("stale-owner-commit");
 }
 
-fn a_leader_must_not_assign_a_partition_twice(place: &Place) {
-    Pair::new(place, &[0, 1]).violates("overlapping-owners");
+fn a_leader_must_not_assign_a_partition_twice(dir: &TestDir) {
+    Pair::new(dir, &[0, 1]).violates("overlapping-owners");
 }
 
-fn a_jump_ahead_is_only_suspected(place: &Place) {
-    let server = Server::start(place, Some(CLUSTER));
+fn a_jump_ahead_is_only_suspected(dir: &TestDir) {
+    let server = Server::start(dir, Some(CLUSTER));
     let mut leader = Client::connect(&server.brokers[server.leader("orders")]);
     assert!(leader.fetch("orders", 0).is_empty());
     leader.produce("orders", -1, &batch(&["a", "b", "c"])).unwrap();
     assert_eq!(leader.fetch("orders", 2), ["c"]);
-    let said = server.stop().ended(0);
+    let output = server.stop().ended(0);
     assert!(
-        said.err.contains("poll-skip") && said.err.contains("2 records") && said.err.contains("suspected"),
+        output.err.contains("poll-skip") && output.err.contains("2 records") && output.err.contains("suspected"),
         "{}",
-        said.err
+        output.err
     );
 }

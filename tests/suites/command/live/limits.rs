@@ -1,4 +1,4 @@
-//! Bad frames, too much of everything, and a host that falls behind.
+//! Tests of malformed frames, resource limits, and a host that cannot keep up with real time.
 
 use std::io::Write;
 use std::process::Command;
@@ -10,7 +10,7 @@ use rustix::process::Signal;
 use super::client::{Client, batch, produce};
 use super::{CLUSTER, Server, real};
 use crate::Test;
-use crate::place::{Place, Said};
+use crate::test_dir::{CommandOutput, TestDir};
 
 pub const TESTS: &[(&str, Test)] = tests![
     #[ignore = "long"]
@@ -24,14 +24,14 @@ fn framed(body: &[u8]) -> Vec<u8> {
     [&(body.len() as u32).to_be_bytes(), body].concat()
 }
 
-fn bad_frames_close_only_their_connections_under_a_memory_cap(place: &Place) {
-    // 1.5 GiB of address space, against frames that claim far more.
+fn bad_frames_close_only_their_connections_under_a_memory_cap(dir: &TestDir) {
+    // Cap the address space at 1.5 GiB, while the frames claim far more.
     let mut capped = Command::new("sh");
     capped
         .args(["-c", r#"ulimit -v 1572864; exec "$0" serve --port 0 --out out"#])
         .arg(std::env::current_exe().unwrap());
     capped
-        .current_dir(&place.0)
+        .current_dir(&dir.0)
         .env("TRIAL_STAND_IN", "real")
         .env("MALLOC_ARENA_MAX", "1");
     let server = Server::of(capped);
@@ -63,7 +63,7 @@ fn bad_frames_close_only_their_connections_under_a_memory_cap(place: &Place) {
         assert!(client.is_closed(), "{name}");
     }
 
-    // Twenty frames of 90 MiB that are never completed would not fit.
+    // Send 90 MiB of each of twenty incomplete frames, which together exceed the cap.
     let (chunk, mut hoarders) = (vec![0; 1 << 20], Vec::new());
     for _ in 0..20 {
         let mut client = connect();
@@ -74,11 +74,11 @@ fn bad_frames_close_only_their_connections_under_a_memory_cap(place: &Place) {
     assert!(hoarders[0].is_closed());
     assert_eq!(bystander.call(3, &versions()).error_code, 0);
     drop(hoarders);
-    let said = server.stop().ended(0);
+    let output = server.stop().ended(0);
     assert!(
-        said.err.contains("256 MiB") && said.err.contains("malformed"),
+        output.err.contains("256 MiB") && output.err.contains("malformed"),
         "{}",
-        said.err
+        output.err
     );
 }
 
@@ -88,34 +88,47 @@ fn versions() -> ApiVersionsRequest {
         .with_client_software_version("1".into())
 }
 
-fn a_server_stops_at_its_limit_and_says_so(place: &Place) {
-    let server = Server::start(place, Some(&format!("{CLUSTER}\n[limits]\nrecords = 2")));
+fn a_server_stops_at_its_limit_and_says_so(dir: &TestDir) {
+    let server = Server::start(dir, Some(&format!("{CLUSTER}\n[limits]\nrecords = 2")));
     let mut client = Client::connect(&server.brokers[server.leader("orders")]);
     client.send(9, &produce("orders", -1, &batch(&["a", "b", "c"])));
     assert!(client.receive::<ProduceRequest>(9).is_err());
-    let said = server.wait().ended(2);
-    assert!(said.err.contains("more than 2 records"), "{}", said.err);
+    let output = server.wait().ended(2);
+    assert!(output.err.contains("more than 2 records"), "{}", output.err);
 }
 
-fn a_host_that_falls_behind_is_named(place: &Place) {
-    let server = Server::of(super::real(place, "serve --port 0 --out out --json --verbose"));
+fn a_host_that_falls_behind_is_named(dir: &TestDir) {
+    let server = Server::of(super::real(dir, "serve --port 0 --out out --json --verbose"));
     server.signal(Signal::STOP);
     std::thread::sleep(Duration::from_secs(2));
     server.signal(Signal::CONT);
     assert_eq!(Client::connect(&server.brokers[0]).call(3, &versions()).error_code, 0);
-    let said = server.stop().ended(0);
-    assert!(said.err.contains("could not keep up with real time"), "{}", said.err);
+    let output = server.stop().ended(0);
+    assert!(
+        output.err.contains("could not keep up with real time"),
+        "{}",
+        output.err
+    );
 
-    // The command suspends Trial, and then fails as a client would whose requests have timed out.
-    place.write("empty.toml", "");
+    // The command suspends Trial, and then fails like a client whose requests have timed out.
+    dir.write("empty.toml", "");
     let command = "kill -STOP $PPID; sleep 2; kill -CONT $PPID; sleep 0.2; exit 1";
-    let said = Said::by(real(place, "run empty.toml --exec --real-time --out out -- sh -c").arg(command)).ended(2);
-    assert!(said.out.contains("could not keep up with real time"), "{}", said.out);
+    let output =
+        CommandOutput::by(real(dir, "run empty.toml --exec --real-time --out out -- sh -c").arg(command)).ended(2);
+    assert!(
+        output.out.contains("could not keep up with real time"),
+        "{}",
+        output.out
+    );
 }
 
-fn a_port_that_is_taken_is_a_usage_error(place: &Place) {
-    let server = Server::start(place, None);
+fn a_port_that_is_taken_is_a_usage_error(dir: &TestDir) {
+    let server = Server::start(dir, None);
     let (_, port) = server.brokers[0].split_once(':').unwrap();
-    let said = place.real(&format!("serve --port {port} --out second")).ended(64);
-    assert!(said.err.contains(port) && said.err.contains("--port"), "{}", said.err);
+    let output = dir.real(&format!("serve --port {port} --out second")).ended(64);
+    assert!(
+        output.err.contains(port) && output.err.contains("--port"),
+        "{}",
+        output.err
+    );
 }

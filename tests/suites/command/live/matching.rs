@@ -1,8 +1,9 @@
-//! Ids that are searched for, places that hold more than a pipeline's results, and records from envelopes.
+//! Tests of matching inputs to outputs: searching for ids, sinks that hold more than a pipeline's results, and records
+//! from envelopes.
 
 use super::services::{OUTPUTS, exec};
 use crate::Test;
-use crate::place::Place;
+use crate::test_dir::TestDir;
 
 pub const TESTS: &[(&str, Test)] = tests![
     ids_are_found_within_rows,
@@ -14,15 +15,16 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_query_must_fit_its_database,
 ];
 
-/// A sink that prints each stored id as `row`, in which `&` is the id. `edit` is a script for `sed`.
+/// A sink that prints each stored id in the format `row`, where `&` stands for the id. The rows then pass through the
+/// `sed` script `edit`.
 fn sink(row: &str, edit: &str) -> String {
     format!(r#"sink = '''grep -o '[0-9][0-9]*' $TRIAL_STATE/rows | sed 's/.*/{row}/' | sed '{edit}' '''"#)
 }
 
-fn ids_are_found_within_rows(place: &Place) {
+fn ids_are_found_within_rows(dir: &TestDir) {
     let run = |row, edit| {
         exec(
-            place,
+            dir,
             "stores",
             &[(OUTPUTS, &format!("{}, output_match = 'contains'", sink(row, edit)))],
         )
@@ -37,25 +39,25 @@ fn ids_are_found_within_rows(place: &Place) {
         .prints("may be there by chance");
 }
 
-fn a_later_hop_searches_for_the_ids_of_the_source(place: &Place) {
+fn a_later_hop_searches_for_the_ids_of_the_source(dir: &TestDir) {
     // The source lists more ids than the producer uses.
     let first =
         "pipelines = [{ source = 'seq 999', outputs = ['orders'], match = 'contains', guarantee = 'at-most-once' }, ";
     let search = ("json:order.id", "contains:value");
-    let run = |mode| exec(place, mode, &[("pipelines = [", first), search]);
+    let run = |mode| exec(dir, mode, &[("pipelines = [", first), search]);
     let correct = run("correct").ended(0);
     correct.prints("orders reached invoices (value)");
     assert!(!correct.out.contains("had no id"), "{}", correct.out);
     run("drops").ended(1).prints("of orders/0 (contains:value ");
-    exec(place, "correct", &[search])
+    exec(dir, "correct", &[search])
         .ended(64)
         .prints("which ids to search for");
 }
 
-fn a_shared_sink_has_other_rows_but_owes_its_own(place: &Place) {
+fn a_shared_sink_has_other_rows_but_owes_its_own(dir: &TestDir) {
     let run = |edit, shared| {
         exec(
-            place,
+            dir,
             "stores",
             &[(OUTPUTS, &format!("{}, shared = {shared}", sink("&", edit)))],
         )
@@ -65,22 +67,22 @@ fn a_shared_sink_has_other_rows_but_owes_its_own(place: &Place) {
     run("s/^/77777/", true).ended(1).prints("missing-output");
 }
 
-fn at_most_once_is_untested_if_every_row_is_ignored(place: &Place) {
+fn at_most_once_is_untested_if_every_row_is_ignored(dir: &TestDir) {
     for keys in ["shared = true", "output_match = 'contains'"] {
         let run = |edit| {
             let keys = format!("{}, {keys}", sink("&", edit));
-            exec(place, "stores", &[(OUTPUTS, &keys), ("exactly-once", "at-most-once")])
+            exec(dir, "stores", &[(OUTPUTS, &keys), ("exactly-once", "at-most-once")])
         };
         run("4d").ended(0);
         run("s/^/77777/").ended(2).prints("no output matches an input");
     }
 }
 
-fn only_selected_records_and_rows_count(place: &Place) {
+fn only_selected_records_and_rows_count(dir: &TestDir) {
     let rows = r#"{"id": &, "kind": "seen"}\n{"id": &, "kind": "paid"}"#;
     let run = |edit, keys: &str| {
         exec(
-            place,
+            dir,
             "stores",
             &[(
                 OUTPUTS,
@@ -98,31 +100,31 @@ fn only_selected_records_and_rows_count(place: &Place) {
             "{}, shared = true, only_inputs = {{ by = 'json:order.id', below = {bound} }}",
             sink("&", "/^9$/d")
         );
-        exec(place, "stores", &[(OUTPUTS, &keys)])
+        exec(dir, "stores", &[(OUTPUTS, &keys)])
     };
     below(9).ended(0);
     below(10).ended(1).prints("missing-output");
 }
 
-fn keys_and_headers_come_from_a_file(place: &Place) {
+fn keys_and_headers_come_from_a_file(dir: &TestDir) {
     let record =
         r#"{"key": "17", "headers": ["event", "e"], "payload": "{\"order\": {\"id\": 17}, \"event\": \"e\"}"}"#;
-    place.write("orders.jsonl", record);
+    dir.write("orders.jsonl", record);
     let file = "values_file = 'orders.jsonl', envelopes = true, id_field = 'order.id', other_ids = { event = '${id}' }";
     for part in ["key", "header:event"] {
         let matches = format!("match = '{part}', output_match =");
         exec(
-            place,
+            dir,
             "correct",
             &[(r#"value = '{"order": {"id": ${id}}}'"#, file), ("match =", &matches)],
         )
         .ended(0);
     }
-    place.write("orders.jsonl", "");
-    place.real("replay out/billing/0 --exec").ended(0);
+    dir.write("orders.jsonl", "");
+    dir.real("replay out/billing/0 --exec").ended(0);
 }
 
-fn a_query_must_fit_its_database(place: &Place) {
+fn a_query_must_fit_its_database(dir: &TestDir) {
     for (keys, message) in [
         (
             "database = 'billing', query = 'SELECT 1'",
@@ -141,7 +143,7 @@ fn a_query_must_fit_its_database(place: &Place) {
         ("keys = 'a'", "needs either `database` or `stub`"),
     ] {
         let cache = ("programs = [", "programs = [{ name = 'cache', database = 'redis' }, ");
-        exec(place, "correct", &[cache, (OUTPUTS, &format!("sink = {{ {keys} }}"))])
+        exec(dir, "correct", &[cache, (OUTPUTS, &format!("sink = {{ {keys} }}"))])
             .ended(64)
             .prints(message);
     }

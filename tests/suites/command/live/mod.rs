@@ -44,9 +44,9 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::place::{Place, Said};
+use crate::test_dir::{CommandOutput, TestDir};
 
-/// Three replicas, quick failovers and a small offsets topic.
+/// A cluster with three replicas, fast failovers and a small offsets topic.
 const CLUSTER: &str = r#"
 [cluster]
 brokers = 3
@@ -59,7 +59,7 @@ replication_factor = 3
 config = { "min.insync.replicas" = 2 }
 "#;
 
-/// A running `trial serve`. Dropping it kills it.
+/// A running `trial serve`, which is killed on drop.
 struct Server {
     child: Option<Child>,
     /// The address of each broker, from broker 1 on.
@@ -67,20 +67,20 @@ struct Server {
     control: String,
 }
 
-fn real(place: &Place, arguments: &str) -> Command {
-    let mut command = place.command(arguments);
+fn real(dir: &TestDir, arguments: &str) -> Command {
+    let mut command = dir.command(arguments);
     command.env("TRIAL_STAND_IN", "real").env_remove("TRIAL_CONTROL");
     command
 }
 
-/// Reads one line and nothing beyond it.
+/// Reads one line without consuming anything after it.
 pub fn line(pipe: impl Read) -> String {
     let mut line = String::new();
     BufReader::with_capacity(1, pipe).read_line(&mut line).unwrap();
     line.trim_end().to_owned()
 }
 
-/// Waits for a condition, for at least a minute.
+/// Polls `attempt` until it returns `Some`, and panics after a minute or more.
 #[track_caller]
 fn eventually<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
     for _ in 0..3_000 {
@@ -93,10 +93,10 @@ fn eventually<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
 }
 
 impl Server {
-    fn start(place: &Place, scenario: Option<&str>) -> Server {
-        place.write("cluster.toml", scenario.unwrap_or_default());
+    fn start(dir: &TestDir, scenario: Option<&str>) -> Server {
+        dir.write("cluster.toml", scenario.unwrap_or_default());
         let file = if scenario.is_some() { "cluster.toml" } else { "" };
-        Server::of(real(place, &format!("serve {file} --port 0 --out out --json")))
+        Server::of(real(dir, &format!("serve {file} --port 0 --out out --json")))
     }
 
     fn of(mut command: Command) -> Server {
@@ -125,14 +125,14 @@ impl Server {
         kill_process(Pid::from_child(self.child.as_ref().unwrap()), signal).unwrap();
     }
 
-    /// Presses Ctrl-C.
-    fn stop(self) -> Said {
+    /// Sends SIGINT, as Ctrl-C does, and waits for the server to exit.
+    fn stop(self) -> CommandOutput {
         self.signal(Signal::INT);
         self.wait()
     }
 
-    fn wait(mut self) -> Said {
-        Said::of(self.child.take().unwrap().wait_with_output().unwrap())
+    fn wait(mut self) -> CommandOutput {
+        CommandOutput::of(self.child.take().unwrap().wait_with_output().unwrap())
     }
 
     /// Sends a request to the control endpoint, and returns the status and the body.

@@ -1,8 +1,8 @@
-//! What excuses a program's stalls and crashes, and what it owes at the end.
+//! Tests of what excuses a program's stalls and crashes, and of the work that it must finish by the end.
 
 use super::services::{OUTPUTS, exec};
 use crate::Test;
-use crate::place::{Place, Said};
+use crate::test_dir::{CommandOutput, TestDir};
 
 pub const TESTS: &[(&str, Test)] = tests![
     a_dependency_that_is_down_excuses_crashes_for_a_while,
@@ -18,8 +18,8 @@ fn executable() -> String {
     serde_json::to_string(&std::env::current_exe().unwrap()).unwrap()
 }
 
-/// Runs billing with further `keys`, beside a store that is down from `at` until the heal at 14 s.
-fn with_outage(place: &Place, mode: &str, keys: &str, at: &str, settle: &str) -> Said {
+/// Runs the billing program with extra `keys`, next to a store that is down from `at` until faults are healed at 14 s.
+fn with_outage(dir: &TestDir, mode: &str, keys: &str, at: &str, settle: &str) -> CommandOutput {
     let store = format!(
         "name = 'store', command = [{}, '--billing', 'listens'], ready = {{ port = 7000 }}",
         executable()
@@ -27,7 +27,7 @@ fn with_outage(place: &Place, mode: &str, keys: &str, at: &str, settle: &str) ->
     let programs = format!("programs = [{{ {store} }}, {{ restart = 'on-failure', {keys}");
     let ending = format!("settle = '{settle}'\nfaults = [{{ at = '{at}', stop = 'client store/1' }}]");
     exec(
-        place,
+        dir,
         mode,
         &[
             (r#""5s""#, "'14s'"),
@@ -38,41 +38,40 @@ fn with_outage(place: &Place, mode: &str, keys: &str, at: &str, settle: &str) ->
     )
 }
 
-fn a_dependency_that_is_down_excuses_crashes_for_a_while(place: &Place) {
-    with_outage(place, "needs-store", "", "3s", "25s").ended(0);
+fn a_dependency_that_is_down_excuses_crashes_for_a_while(dir: &TestDir) {
+    with_outage(dir, "needs-store", "", "3s", "25s").ended(0);
     assert!(
-        place
-            .text("out/billing/0/billing-1.log")
+        dir.text("out/billing/0/billing-1.log")
             .matches("the store is down")
             .count()
             >= 3
     );
-    with_outage(place, "crashes", DECLARED, "100ms", "25s").ended(2);
-    with_outage(place, "crashes", DECLARED, "100ms", "90s")
+    with_outage(dir, "crashes", DECLARED, "100ms", "25s").ended(2);
+    with_outage(dir, "crashes", DECLARED, "100ms", "90s")
         .ended(1)
         .prints("crash-loop");
-    with_outage(place, "crashes", "", "100ms", "25s")
+    with_outage(dir, "crashes", "", "100ms", "25s")
         .ended(1)
         .prints("crash-loop");
 }
 
-fn a_dependency_that_is_down_excuses_a_stall_for_a_while(place: &Place) {
-    with_outage(place, "awaits-store", "", "10s", "15s")
+fn a_dependency_that_is_down_excuses_a_stall_for_a_while(dir: &TestDir) {
+    with_outage(dir, "awaits-store", "", "10s", "15s")
         .ended(2)
         .prints("`settle` ended");
-    with_outage(place, "awaits-store", "", "10s", "35s").ended(0);
-    with_outage(place, "hangs", DECLARED, "10s", "35s")
+    with_outage(dir, "awaits-store", "", "10s", "35s").ended(0);
+    with_outage(dir, "hangs", DECLARED, "10s", "35s")
         .ended(1)
         .prints("stalled-consumer");
-    with_outage(place, "hangs", "", "10s", "15s")
+    with_outage(dir, "hangs", "", "10s", "15s")
         .ended(1)
         .prints("stalled-consumer");
 }
 
-fn a_service_that_fetches_and_stores_nothing_is_stalled(place: &Place) {
+fn a_service_that_fetches_and_stores_nothing_is_stalled(dir: &TestDir) {
     let run = |settle| {
         exec(
-            place,
+            dir,
             "stores-three",
             &[(OUTPUTS, "sink = 'cat $TRIAL_STATE/rows'"), (r#""12s""#, settle)],
         )
@@ -85,11 +84,11 @@ fn a_service_that_fetches_and_stores_nothing_is_stalled(place: &Place) {
     run("'30s'").ended(2);
 }
 
-fn a_large_batch_gets_time_for_each_record(place: &Place) {
+fn a_large_batch_gets_time_for_each_record(dir: &TestDir) {
     let ending = "settle = '40s'\nfaults = [{ at = '2s', pause = 'client billing/1' }]";
     let run = |rate| {
         exec(
-            place,
+            dir,
             "prepares-batches",
             &[("rate = 20", rate), (r#"settle = "12s""#, ending)],
         )
@@ -98,17 +97,17 @@ fn a_large_batch_gets_time_for_each_record(place: &Place) {
     run("rate = 90").ended(1).prints("stalled-consumer");
 }
 
-fn records_of_the_shutdown_are_not_owed(place: &Place) {
+fn records_of_the_shutdown_are_not_owed(dir: &TestDir) {
     let run = |mode, script: &str| {
         let programs = format!(
             "programs = [{{ name = 'late', command = ['sh', '-c', {script:?}, {}] }}, ",
             executable()
         );
-        exec(place, mode, &[("programs = [", &programs)])
+        exec(dir, mode, &[("programs = [", &programs)])
     };
     let script = r#"trap 'sleep 1; "$0" --billing orders-once && echo ordered; exit' TERM; sleep 999 & wait"#;
     run("correct", script).ended(0);
-    assert!(place.text("out/billing/0/late-1.log").contains("ordered"));
+    assert!(dir.text("out/billing/0/late-1.log").contains("ordered"));
     run("stops-committing", script)
         .ended(2)
         .prints("a group still had work to commit");

@@ -1,9 +1,10 @@
-//! What makes the races of real programs show: stalls, cores, exact triggers, and the reports of race detectors.
+//! Tests of the features that expose races in real programs: stalls, cores, exact triggers, and the reports of race
+//! detectors.
 
 use std::process::Command;
 
 use crate::Test;
-use crate::place::{Place, Said};
+use crate::test_dir::{CommandOutput, TestDir};
 
 pub const TESTS: &[(&str, Test)] = tests![
     stalls_lose_an_update_unless_a_lock_is_held,
@@ -27,98 +28,96 @@ command = ["bash", "job.sh"]
 const ECHO: &str = "[[programs]]\nname = 'echo'\ncommand = ['./races', 'echo']\n";
 const STALL: &str = "[[faults]]\nat = '0s'\nstall = { target = 'client job/1' }";
 
-fn compile(place: &Place) {
-    place.write("races.c", include_str!("races.c"));
+fn compile(dir: &TestDir) {
+    dir.write("races.c", include_str!("races.c"));
     let arguments = ["-pthread", "-o", "races", "races.c"];
-    Said::by(Command::new("cc").args(arguments).current_dir(&place.0)).ended(0);
+    CommandOutput::by(Command::new("cc").args(arguments).current_dir(&dir.0)).ended(0);
 }
 
-/// `rest` continues the table of the program that runs `script`.
-fn run(place: &Place, script: &str, rest: &str) -> Said {
-    place.write("job.sh", script);
-    place.write("job.toml", &format!("{JOB}{rest}"));
-    // These jobs send no records, so their faults meet no load.
-    place.real("run job.toml --exec --seed 0 --out out --no-strict")
+/// Runs `script` as a program. `rest` is TOML that is appended to the program's table.
+fn run(dir: &TestDir, script: &str, rest: &str) -> CommandOutput {
+    dir.write("job.sh", script);
+    dir.write("job.toml", &format!("{JOB}{rest}"));
+    // `--no-strict` is needed because these jobs send no records, so their faults happen without load.
+    dir.real("run job.toml --exec --seed 0 --out out --no-strict")
 }
 
-fn last_line(place: &Place, script: &str, rest: &str) -> String {
-    run(place, script, rest).ended(0);
-    place.text("out/job/0/job-1.log").lines().last().unwrap().to_owned()
+fn last_line(dir: &TestDir, script: &str, rest: &str) -> String {
+    run(dir, script, rest).ended(0);
+    dir.text("out/job/0/job-1.log").lines().last().unwrap().to_owned()
 }
 
-fn lost(place: &Place, arguments: &str, faults: &str) -> u32 {
-    let line = last_line(place, &format!("exec ./races {arguments}"), faults);
+fn lost(dir: &TestDir, arguments: &str, faults: &str) -> u32 {
+    let line = last_line(dir, &format!("exec ./races {arguments}"), faults);
     line.strip_prefix("lost ").unwrap().parse().unwrap()
 }
 
-fn stalls_lose_an_update_unless_a_lock_is_held(place: &Place) {
-    compile(place);
-    assert_eq!(lost(place, "-", ""), 0);
-    assert_eq!(lost(place, "- locked", STALL), 0);
-    assert!(lost(place, "-", STALL) > 0);
+fn stalls_lose_an_update_unless_a_lock_is_held(dir: &TestDir) {
+    compile(dir);
+    assert_eq!(lost(dir, "-", ""), 0);
+    assert_eq!(lost(dir, "- locked", STALL), 0);
+    assert!(lost(dir, "-", STALL) > 0);
     assert!(
-        place
-            .text("out/job/0/timeline.json")
+        dir.text("out/job/0/timeline.json")
             .contains("before `write` on its output")
     );
-    let digest = |line: &str| place.real(line).ended(0).json()[0]["digest"].clone();
+    let digest = |line: &str| dir.real(line).ended(0).json()[0]["digest"].clone();
     assert_eq!(
         digest("replay out/job/0 --json"),
         digest("replay out/job/0 --exec --json")
     );
 
     let over = format!("{STALL}\nfor = '2s'");
-    assert_eq!(last_line(place, "sleep 3; exec ./races -", &over), "lost 0");
+    assert_eq!(last_line(dir, "sleep 3; exec ./races -", &over), "lost 0");
 }
 
-fn only_files_of_the_state_are_stalled(place: &Place) {
-    compile(place);
-    assert!(lost(place, "$TRIAL_STATE/counts", STALL) > 0);
-    assert_eq!(lost(place, "$TMPDIR/counts", STALL), 0);
+fn only_files_of_the_state_are_stalled(dir: &TestDir) {
+    compile(dir);
+    assert!(lost(dir, "$TRIAL_STATE/counts", STALL) > 0);
+    assert_eq!(lost(dir, "$TMPDIR/counts", STALL), 0);
 }
 
-fn a_stall_needs_a_real_program_in_virtual_time(place: &Place) {
+fn a_stall_needs_a_real_program_in_virtual_time(dir: &TestDir) {
     let on_broker = STALL.replace("client job/1", "broker 1");
-    run(place, "", &on_broker).ended(64).prints("has no threads to stall");
-    place.write("job.toml", &(JOB.replace("virtual", "real") + STALL));
-    place
-        .real("run job.toml --exec")
+    run(dir, "", &on_broker).ended(64).prints("has no threads to stall");
+    dir.write("job.toml", &(JOB.replace("virtual", "real") + STALL));
+    dir.real("run job.toml --exec")
         .ended(64)
         .prints("does not schedule a program's threads");
 }
 
-fn a_program_sees_its_cores(place: &Place) {
+fn a_program_sees_its_cores(dir: &TestDir) {
     let script = "unset OMP_NUM_THREADS OMP_THREAD_LIMIT
         echo $(nproc) $(getconf _NPROCESSORS_ONLN) $(grep -c ^processor /proc/cpuinfo) $(grep -c '^cpu[0-9]' /proc/stat)";
-    assert_eq!(last_line(place, script, ""), "1 1 1 1");
-    assert_eq!(last_line(place, script, "cores = 4"), "4 4 4 4");
-    assert_eq!(last_line(place, script, "cores = 64"), "64 64 64 64");
+    assert_eq!(last_line(dir, script, ""), "1 1 1 1");
+    assert_eq!(last_line(dir, script, "cores = 4"), "4 4 4 4");
+    assert_eq!(last_line(dir, script, "cores = 64"), "64 64 64 64");
 }
 
-fn a_pause_at_a_reply_begins_before_the_program_reads_it(place: &Place) {
-    compile(place);
+fn a_pause_at_a_reply_begins_before_the_program_reads_it(dir: &TestDir) {
+    compile(dir);
     let script = "sleep 1; exec 3<>/dev/tcp/echo/7000; SECONDS=0; echo >&3; read <&3; echo read after $SECONDS s";
     let pause = "[[faults]]\nwhen = 'replies(job/1, echo) >= 1'\nfor = '3s'\npause = 'client job/1'";
-    assert_eq!(last_line(place, script, &format!("{ECHO}{pause}")), "read after 3 s");
+    assert_eq!(last_line(dir, script, &format!("{ECHO}{pause}")), "read after 3 s");
     assert_eq!(
-        last_line(place, script, &format!("{ECHO}{pause}\ndelay = '5ms'")),
+        last_line(dir, script, &format!("{ECHO}{pause}\ndelay = '5ms'")),
         "read after 0 s"
     );
 }
 
-fn a_drop_on_one_connection_spares_the_others(place: &Place) {
-    compile(place);
+fn a_drop_on_one_connection_spares_the_others(dir: &TestDir) {
+    compile(dir);
     let script = "sleep 1; exec 3<>/dev/tcp/echo/7000 4<>/dev/tcp/echo/7000
         for fd in 3 4 3; do echo >&$fd; read -t 1 <&$fd && printf 'ok,' || printf 'lost,'; done";
     for (one_connection, expected) in [(true, "lost,ok,lost,"), (false, "lost,lost,lost,")] {
         let keys =
             format!("from = 'client job/1', to = 'client echo/1', exchange = '*', one_connection = {one_connection}");
         let rest = format!("{ECHO}[[faults]]\nat = '0s'\ndrop = {{ {keys} }}");
-        assert_eq!(last_line(place, script, &rest), expected);
+        assert_eq!(last_line(dir, script, &rest), expected);
     }
 }
 
-fn a_race_report_fails_the_trial_and_a_mention_does_not(place: &Place) {
+fn a_race_report_fails_the_trial_and_a_mention_does_not(dir: &TestDir) {
     let report = "cat >&2 <<END
 WARNING: DATA RACE
 Read at 0x10 by goroutine 7:
@@ -130,10 +129,10 @@ Previous write at 0x10 by main goroutine:
   main.add()
       main.go:68 +0x1
 END";
-    run(place, report, "")
+    run(dir, report, "")
         .ended(1)
         .prints("data-race")
         .prints("main.flush main.go:20")
         .prints("main.add main.go:68");
-    run(place, "echo 'found no WARNING: DATA RACE today'", "").ended(0);
+    run(dir, "echo 'found no WARNING: DATA RACE today'", "").ended(0);
 }

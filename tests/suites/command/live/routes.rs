@@ -1,16 +1,16 @@
-//! The routes of the control endpoint, with the fields that 0.6.0 gave.
+//! The routes of the control endpoint must keep the fields that release 0.6.0 returned.
 
 use serde_json::json;
 use tests::json::assert_keeps_fields;
 
 use super::{CLUSTER, Server};
 use crate::Test;
-use crate::place::Place;
+use crate::test_dir::TestDir;
 
 pub const TESTS: &[(&str, Test)] = tests![released_control_routes,];
 
-fn released_control_routes(place: &Place) {
-    let server = Server::start(place, Some(CLUSTER));
+fn released_control_routes(dir: &TestDir) {
+    let server = Server::start(dir, Some(CLUSTER));
     server.leader("orders");
     let mut released: serde_json::Value =
         serde_json::from_str(include_str!("../../stored/data/state-0.6.0.json")).unwrap();

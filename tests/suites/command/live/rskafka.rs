@@ -1,4 +1,4 @@
-//! A Kafka client that was not written here, against the default cluster.
+//! Runs rskafka, a third-party Kafka client, against the default cluster.
 
 use std::collections::BTreeMap;
 use std::time::UNIX_EPOCH;
@@ -11,7 +11,7 @@ use tests::report::Report;
 
 use super::Server;
 use crate::Test;
-use crate::place::Place;
+use crate::test_dir::TestDir;
 
 pub const TESTS: &[(&str, Test)] = tests![rskafka_keeps_its_records_across_a_leader_kill,];
 
@@ -24,15 +24,15 @@ fn record(number: i64, now: DateTime<Utc>) -> Record {
     }
 }
 
-fn rskafka_keeps_its_records_across_a_leader_kill(place: &Place) {
-    place.draw_plots();
-    let server = Server::start(place, None);
+fn rskafka_keeps_its_records_across_a_leader_kill(dir: &TestDir) {
+    dir.draw_plots();
+    let server = Server::start(dir, None);
     let runtime = real_tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .unwrap();
-    // A real timestamp, which a cluster with a simulated date would refuse.
-    let written = std::fs::metadata(place.0.join("cluster.toml"))
+    // Use a real timestamp, which a cluster with a simulated date would reject.
+    let written = std::fs::metadata(dir.0.join("cluster.toml"))
         .unwrap()
         .modified()
         .unwrap();
@@ -72,9 +72,9 @@ fn rskafka_keeps_its_records_across_a_leader_kill(place: &Place) {
         "{line}"
     );
     for file in ["record.json", "scenario.toml", "throughput.svg", "traffic.bin"] {
-        assert!(place.0.join("out/serve/0").join(file).is_file(), "{file}");
+        assert!(dir.0.join("out/serve/0").join(file).is_file(), "{file}");
     }
-    let report = Report::read(&place.0.join("out/serve/0"));
+    let report = Report::read(&dir.0.join("out/serve/0"));
     assert_eq!(report.0["commands"][0]["command"], "trial replay .");
     let is_produce = |event: &String| event.contains("received Produce request") && event.contains("from external");
     assert!(report.events().iter().any(is_produce));

@@ -1,12 +1,11 @@
-//! What services are for: sinks, sources, order and filters, with restarts and readiness; and the search for their
-//! bugs.
+//! Tests of real services: sinks, sources, ordering, filters, restarts and readiness, and hunts for their bugs.
 
 use std::fs;
 
 use super::exec::billing;
 use super::real;
 use crate::Test;
-use crate::place::{Place, Said};
+use crate::test_dir::{CommandOutput, TestDir};
 
 pub const TESTS: &[(&str, Test)] = tests![
     #[ignore = "long"]
@@ -40,94 +39,93 @@ pub const TESTS: &[(&str, Test)] = tests![
 
 pub(super) const OUTPUTS: &str = r#"outputs = ["invoices"]"#;
 
-/// Writes the billing scenario, with each old text replaced by the new one.
-pub(super) fn edited(place: &Place, mode: &str, edits: &[(&str, &str)]) {
-    billing(place, mode, "exactly-once", "");
-    let text = edits.iter().fold(place.text("billing.toml"), |text, (old, new)| {
+/// Writes the billing scenario, with the `(old, new)` text replacements in `edits` applied.
+pub(super) fn edited(dir: &TestDir, mode: &str, edits: &[(&str, &str)]) {
+    billing(dir, mode, "exactly-once", "");
+    let text = edits.iter().fold(dir.text("billing.toml"), |text, (old, new)| {
         assert!(text.contains(old), "{old}");
         text.replace(old, new)
     });
-    place.write("billing.toml", &text);
+    dir.write("billing.toml", &text);
 }
 
-pub(super) fn exec(place: &Place, mode: &str, edits: &[(&str, &str)]) -> Said {
-    edited(place, mode, edits);
-    place.real("run billing.toml --exec --out out")
+pub(super) fn exec(dir: &TestDir, mode: &str, edits: &[(&str, &str)]) -> CommandOutput {
+    edited(dir, mode, edits);
+    dir.real("run billing.toml --exec --out out")
 }
 
-fn with_sink(place: &Place, command: &str) -> Said {
+fn with_sink(dir: &TestDir, command: &str) -> CommandOutput {
     exec(
-        place,
+        dir,
         "stores",
         &[(OUTPUTS, &format!("sink = '{command} $TRIAL_STATE/rows'"))],
     )
 }
 
-fn a_sink_shows_lost_repeated_and_invented_rows(place: &Place) {
-    with_sink(place, "cat").ended(0);
-    let lost = with_sink(place, "sed 4d").ended(1);
+fn a_sink_shows_lost_repeated_and_invented_rows(dir: &TestDir) {
+    with_sink(dir, "cat").ended(0);
+    let lost = with_sink(dir, "sed 4d").ended(1);
     lost.prints("missing-output")
         .prints("offset 3 of orders/0")
         .prints("billing/1 received it at");
-    with_sink(place, "sed 4p").ended(1).prints("duplicate-output");
-    let invented = with_sink(place, r#"sed "4{p;s/[0-9][0-9]*/77777/}""#).ended(1);
+    with_sink(dir, "sed 4p").ended(1).prints("duplicate-output");
+    let invented = with_sink(dir, r#"sed "4{p;s/[0-9][0-9]*/77777/}""#).ended(1);
     invented
         .prints("invented-output")
         .prints("row 5 of the sink has id 77777");
 }
 
-fn a_sink_may_print_the_table_of_a_database_shell(place: &Place) {
+fn a_sink_may_print_the_table_of_a_database_shell(dir: &TestDir) {
     let table = r#"BEGIN { print " n \n---" } { print " " $3 } END { print "(" NR " rows)" }"#;
-    place.write("table.awk", table);
+    dir.write("table.awk", table);
     let run = |filter: &str| {
         let sink = format!(r#"sink = '{filter} $TRIAL_STATE/rows | awk -F"[:}}]" -f table.awk'"#);
-        exec(place, "stores", &[(OUTPUTS, &sink)])
+        exec(dir, "stores", &[(OUTPUTS, &sink)])
     };
     run("cat").ended(0);
     run("sed 1d").ended(1).prints("missing-output");
     run("sed 1p").ended(1).prints("duplicate-output");
 }
 
-fn a_sink_that_cannot_be_read_is_no_pass(place: &Place) {
-    with_sink(place, "echo locked >&2; false")
+fn a_sink_that_cannot_be_read_is_no_pass(dir: &TestDir) {
+    with_sink(dir, "echo locked >&2; false")
         .ended(2)
         .prints("its sink exited with code 1 after printing `locked`");
-    with_sink(place, "sed 4s/order/other/")
+    with_sink(dir, "sed 4s/order/other/")
         .ended(2)
         .prints("in line 4, which has no `order.id`");
-    with_sink(place, "sleep 100; cat")
+    with_sink(dir, "sleep 100; cat")
         .ended(2)
         .prints("its sink did not end within 60 s");
 }
 
-fn a_sink_is_read_in_real_time_and_from_the_recording(place: &Place) {
-    edited(place, "stores", &[(OUTPUTS, "sink = 'sed 4d $TRIAL_STATE/rows'")]);
-    place
-        .real("run billing.toml --exec --real-time --out out")
+fn a_sink_is_read_in_real_time_and_from_the_recording(dir: &TestDir) {
+    edited(dir, "stores", &[(OUTPUTS, "sink = 'sed 4d $TRIAL_STATE/rows'")]);
+    dir.real("run billing.toml --exec --real-time --out out")
         .ended(1)
         .prints("missing-output");
-    place.real("replay out/billing/0").ended(1).prints("missing-output");
+    dir.real("replay out/billing/0").ended(1).prints("missing-output");
 }
 
-fn late_outputs_are_awaited_within_settle(place: &Place) {
-    exec(place, "delays", &[("12s", "60s")]).ended(0);
-    exec(place, "delays-and-drops", &[("12s", "60s")])
+fn late_outputs_are_awaited_within_settle(dir: &TestDir) {
+    exec(dir, "delays", &[("12s", "60s")]).ended(0);
+    exec(dir, "delays-and-drops", &[("12s", "60s")])
         .ended(1)
         .prints("offset 3 of orders/0");
-    exec(place, "delays", &[("12s", "20s"), ("\"5s", "\"30s")])
+    exec(dir, "delays", &[("12s", "20s"), ("\"5s", "\"30s")])
         .ended(2)
         .prints("still writing");
-    exec(place, "delays", &[]).ended(1).prints("when `settle` was used up");
+    exec(dir, "delays", &[]).ended(1).prints("when `settle` was used up");
 }
 
-fn late_rows_are_awaited_before_an_invariant_runs(place: &Place) {
+fn late_rows_are_awaited_before_an_invariant_runs(dir: &TestDir) {
     let run = |copy: &str| {
         let copier = format!(
             "invariants = [{{ name = 'copied', command = 'test -s $TRIAL_STATE/late' }}]\n\
              programs = [{{ name = 'copier', command = 'cd $TRIAL_STATE; touch late; sleep 14; {copy} rows >late' }}, "
         );
         exec(
-            place,
+            dir,
             "stores",
             &[(OUTPUTS, "sink = 'cat $TRIAL_STATE/late'"), ("programs = [", &copier)],
         )
@@ -136,10 +134,10 @@ fn late_rows_are_awaited_before_an_invariant_runs(place: &Place) {
     run("sed 4d").ended(1).prints("offset 3 of orders/0");
 }
 
-fn each_id_of_a_source_is_owed_a_record(place: &Place) {
+fn each_id_of_a_source_is_owed_a_record(dir: &TestDir) {
     let run = |mode| {
         exec(
-            place,
+            dir,
             mode,
             &[(r#"input = "orders""#, "source = 'cat $TRIAL_STATE/rows'")],
         )
@@ -150,10 +148,10 @@ fn each_id_of_a_source_is_owed_a_record(place: &Place) {
         .prints("which the service accepted, has no output. The service never sent it");
 }
 
-fn outputs_keep_their_order_but_may_be_replayed(place: &Place) {
+fn outputs_keep_their_order_but_may_be_replayed(dir: &TestDir) {
     let run = |mode, order: &str| {
         exec(
-            place,
+            dir,
             mode,
             &[(r#"guarantee = "exactly-once""#, &format!("order = '{order}'"))],
         )
@@ -167,44 +165,44 @@ fn outputs_keep_their_order_but_may_be_replayed(place: &Place) {
     run("swaps", "key").ended(0);
 }
 
-fn a_filter_says_which_inputs_have_outputs(place: &Place) {
+fn a_filter_says_which_inputs_have_outputs(dir: &TestDir) {
     let kinds = ["paid", "paid", "paid", "draft"].into_iter().chain(["paid"; 200]);
     let values = Vec::from_iter(kinds.map(|kind| format!(r#"'{{"order": {{"id": ${{id}}}}, "kind": "{kind}"}}'"#)));
     let values = format!("values = [{}]", values.join(", "));
     let filter = format!("{OUTPUTS}, filter = {{ by = 'json:kind', keep = ['paid'] }}");
     let edits = [(r#"value = '{"order": {"id": ${id}}}'"#, &*values), (OUTPUTS, &filter)];
-    exec(place, "drops", &edits).ended(0);
-    exec(place, "drops", &edits[..1]).ended(1).prints("missing-output");
-    exec(place, "correct", &edits)
+    exec(dir, "drops", &edits).ended(0);
+    exec(dir, "drops", &edits[..1]).ended(1).prints("missing-output");
+    exec(dir, "correct", &edits)
         .ended(1)
         .prints("although `filter` drops it");
 }
 
-fn a_restart_is_fine_and_a_crash_loop_is_not(place: &Place) {
+fn a_restart_is_fine_and_a_crash_loop_is_not(dir: &TestDir) {
     let restarting = [(r#"name = "billing","#, r#"name = "billing", restart = "on-failure","#)];
-    exec(place, "crashes-once", &[]).ended(1).prints("command-failed");
-    exec(place, "crashes-once", &restarting).ended(0);
-    let looping = exec(place, "crashes", &restarting).ended(1);
+    exec(dir, "crashes-once", &[]).ended(1).prints("command-failed");
+    exec(dir, "crashes-once", &restarting).ended(0);
+    let looping = exec(dir, "crashes", &restarting).ended(1);
     looping
         .prints("crash-loop")
         .prints("cannot parse it")
         .prints("offset 3 of orders/0");
 }
 
-fn load_and_faults_wait_until_programs_are_ready(place: &Place) {
+fn load_and_faults_wait_until_programs_are_ready(dir: &TestDir) {
     let run = |ready: &str| {
         let job = format!(
             "programs = [{{ name = 'job', command = 'sleep 8; touch $TRIAL_STATE/up; echo Started; sleep 99', ready = {ready} }}, "
         );
         let faults = "faults = [{ at = '1s', for = '1s', pause = 'client billing/1' }]\nsettle";
-        exec(place, "correct", &[("programs = [", &job), ("settle", faults)])
+        exec(dir, "correct", &[("programs = [", &job), ("settle", faults)])
     };
     for ready in ["{ output = 'Started' }", "'test -e $TRIAL_STATE/up'"] {
         run(ready).ended(0);
-        let record: serde_json::Value = serde_json::from_str(&place.text("out/billing/0/record.json")).unwrap();
+        let record: serde_json::Value = serde_json::from_str(&dir.text("out/billing/0/record.json")).unwrap();
         let paused_at = record["faults"][0]["from"].as_f64().unwrap();
         assert!((9.0..12.0).contains(&paused_at), "{ready}: {paused_at}");
-        // Five seconds of load, at 20 records each.
+        // Five seconds of load at 20 orders a second, plus an invoice for each order.
         let acked = record["totals"]["acked"].as_u64().unwrap();
         assert!((140..270).contains(&acked), "{ready}: {acked}");
     }
@@ -213,55 +211,58 @@ fn load_and_faults_wait_until_programs_are_ready(place: &Place) {
         .prints("job/1 was not ready after 12s");
 }
 
-fn values_come_from_a_file(place: &Place) {
+fn values_come_from_a_file(dir: &TestDir) {
     let edits = [(
         r#"value = '{"order": {"id": ${id}}}'"#,
         "values_file = 'orders.jsonl', id_field = 'order.id'",
     )];
-    place.write(
+    dir.write(
         "orders.jsonl",
         "\u{feff}{\"order\": {\"id\": 1}, \"note\": \"5 $\"}\r\n\r\n{\"order\": {\"id\": \"b\"}}\r\n",
     );
-    exec(place, "drops", &edits).ended(1).prints("missing-output");
-    fs::remove_file(place.0.join("orders.jsonl")).unwrap();
-    place.real("replay out/billing/0 --exec").ended(1).prints("reproduced");
-    place.write("orders.jsonl", "{\"order\": {\"id\": 1}}\n{\"id\": 2}");
-    exec(place, "correct", &edits)
+    exec(dir, "drops", &edits).ended(1).prints("missing-output");
+    fs::remove_file(dir.0.join("orders.jsonl")).unwrap();
+    dir.real("replay out/billing/0 --exec").ended(1).prints("reproduced");
+    dir.write("orders.jsonl", "{\"order\": {\"id\": 1}}\n{\"id\": 2}");
+    exec(dir, "correct", &edits)
         .ended(64)
         .prints("line 2 has no field `order.id`");
 }
 
 const AT_LEAST_ONCE: (&str, &str) = ("exactly-once", "at-least-once");
 
-fn finding(place: &Place) -> String {
-    fs::read_to_string(place.finding("out")).unwrap()
+fn finding(dir: &TestDir) -> String {
+    fs::read_to_string(dir.finding("out")).unwrap()
 }
 
-fn a_hunt_derives_the_fault_that_shows_a_bug(place: &Place) {
-    edited(place, "commits-early", &[AT_LEAST_ONCE]);
-    let said = place
+fn a_hunt_derives_the_fault_that_shows_a_bug(dir: &TestDir) {
+    edited(dir, "commits-early", &[AT_LEAST_ONCE]);
+    let output = dir
         .real("hunt billing.toml --exec --trials 20 --fail-fast --shrink-for 1h --out out")
         .ended(1);
-    said.prints("missing-output")
+    output
+        .prints("missing-output")
         .prints("and the output was never written")
         .prints("faults and failures:");
     assert!(
-        (1..=2).contains(&finding(place).matches("[[faults]]").count()),
+        (1..=2).contains(&finding(dir).matches("[[faults]]").count()),
         "{}",
-        finding(place)
+        finding(dir)
     );
 }
 
-fn a_hunt_that_finds_nothing_says_what_it_tried(place: &Place) {
-    edited(place, "correct", &[AT_LEAST_ONCE]);
-    let said = place.real("hunt billing.toml --exec --trials 3 --out out").ended(0);
-    // The pipeline, and the two checks that a hunt forbids. At least once, the program may write a record twice.
-    assert_eq!(said.last_line(), "passed; 3 requirements met; 1 record duplicated");
-    said.prints("took effect/tried")
+fn a_hunt_that_finds_nothing_says_what_it_tried(dir: &TestDir) {
+    edited(dir, "correct", &[AT_LEAST_ONCE]);
+    let output = dir.real("hunt billing.toml --exec --trials 3 --out out").ended(0);
+    // The three requirements are the pipeline and the two checks that a hunt forbids. At-least-once allows the
+    // duplicate.
+    assert_eq!(output.last_line(), "passed; 3 requirements met; 1 record duplicated");
+    output
+        .prints("took effect/tried")
         .prints("left: ")
         .prints("kinds that the budget did not reach: ")
         .prints("`--odd-inputs` sends them");
-    let row = said
+    let row = output
         .out
         .lines()
         .find(|line| line.starts_with("billing: Produce request"))
@@ -269,39 +270,38 @@ fn a_hunt_that_finds_nothing_says_what_it_tried(place: &Place) {
     assert!(row.contains("1/1") && row.contains('-'), "{row}");
 }
 
-fn a_backlog_is_shrunk_and_explained_like_a_fault(place: &Place) {
+fn a_backlog_is_shrunk_and_explained_like_a_fault(dir: &TestDir) {
     let bursts =
         "rate = 20, schedule = [{ at = '1s', for = '100ms', rate = 100 }, { at = '3s', for = '200ms', rate = 2500 }],";
     let stop = "faults = [{ at = '2s', for = '2s', stop = 'client billing/1' }]\nsettle";
     edited(
-        place,
+        dir,
         "overflows",
         &[AT_LEAST_ONCE, ("rate = 20,", bursts), ("settle", stop)],
     );
-    let said = place
+    let output = dir
         .real("hunt billing.toml --exec --trials 1 --shrink-for 1h --out out")
         .ended(1);
-    said.prints("missing-output").prints("input: burst of");
-    let shrunk = finding(place);
+    output.prints("missing-output").prints("input: burst of");
+    let shrunk = finding(dir);
     assert!(
         shrunk.contains("schedule") && !shrunk.contains("rate = 100"),
         "{shrunk}"
     );
-    place.write("shrunk.toml", &shrunk);
-    place
-        .real("why shrunk.toml --exec --reruns 2 --out why")
+    dir.write("shrunk.toml", &shrunk);
+    dir.real("why shrunk.toml --exec --reruns 2 --out why")
         .prints("records/s from shop");
 }
 
-fn faults_can_outlast_the_command(place: &Place) {
+fn faults_can_outlast_the_command(dir: &TestDir) {
     let fired = |command: &str, code| {
         let more =
             format!("command = {{ {command} }}\nfaults = [{{ at = '4s', for = '1s', pause = 'client billing/1' }}]");
-        billing(place, "correct", "at-least-once", &more);
-        let said = place
+        billing(dir, "correct", "at-least-once", &more);
+        let output = dir
             .real("run billing.toml --exec --json --out out --no-strict")
             .ended(code);
-        said.json()[0]["faults_fired"].clone()
+        output.json()[0]["faults_fired"].clone()
     };
     assert_eq!(fired("run = 'sleep 2'", 0), 0);
     assert_eq!(fired("run = 'sleep 2', ends_trial = false", 0), 1);
@@ -309,15 +309,15 @@ fn faults_can_outlast_the_command(place: &Place) {
     assert_eq!(fired("run = 'sleep 2; false', ends_trial = false", 1), 0);
 }
 
-fn odd_inputs_are_sent_on_request(place: &Place) {
-    edited(place, "parses", &[AT_LEAST_ONCE]);
+fn odd_inputs_are_sent_on_request(dir: &TestDir) {
+    edited(dir, "parses", &[AT_LEAST_ONCE]);
     let hunt = |flag: &str| {
-        place.real(&format!(
+        dir.real(&format!(
             "hunt billing.toml --exec --trials 1 --no-shrink --odd-inputs={flag}"
         ))
     };
     hunt("duplicates").ended(0);
-    // Its invoice has the order as key and as value, which is more than a broker takes.
+    // The invoice has the order as both key and value, which exceeds the broker's size limit.
     hunt("large").ended(1).prints("crash-loop").prints("padding");
     hunt("unparsable")
         .ended(1)
@@ -325,42 +325,39 @@ fn odd_inputs_are_sent_on_request(place: &Place) {
         .prints("an unreadable record");
 }
 
-fn a_hunt_in_real_time_counts_reruns(place: &Place) {
-    edited(place, "drops", &[]);
-    let said = place
+fn a_hunt_in_real_time_counts_reruns(dir: &TestDir) {
+    edited(dir, "drops", &[]);
+    let output = dir
         .real("hunt billing.toml --exec --real-time --trials 1 --out out")
         .ended(1);
-    said.prints("it fails without faults")
+    output
+        .prints("it fails without faults")
         .prints("it came back in 4 of 4 reruns");
 }
 
-fn init_says_what_it_could_not_infer(place: &Place) {
-    let silent = Said::by(real(place, "init --exec -- sh -c").arg("echo no brokers >&2; exit 3")).ended(64);
+fn init_says_what_it_could_not_infer(dir: &TestDir) {
+    let silent = CommandOutput::by(real(dir, "init --exec -- sh -c").arg("echo no brokers >&2; exit 3")).ended(64);
     silent.prints("before the cluster served").prints("no brokers");
-    place.real("init --exec").ended(64).prints("no command is given");
+    dir.real("init --exec").ended(64).prints("no command is given");
     assert_eq!(
-        place.files(),
+        dir.files(),
         ["scenario.init/draft.toml", "scenario.init/run-1/sh-1.log"]
     );
 
-    place
-        .real("init --exec -- sleep 1000")
+    dir.real("init --exec -- sleep 1000")
         .ended(0)
         .prints("The service read no topic");
-    assert!(place.text("scenario.toml").contains("# source = "));
-    assert!(place.text("scenario.toml").contains("\nwall_clock = 1"));
-    place.real("lint scenario.toml").ended(0);
-    place
-        .real("init --exec -- sleep 1000")
-        .ended(64)
-        .prints("already exists");
+    assert!(dir.text("scenario.toml").contains("# source = "));
+    assert!(dir.text("scenario.toml").contains("\nwall_clock = 1"));
+    dir.real("lint scenario.toml").ended(0);
+    dir.real("init --exec -- sleep 1000").ended(64).prints("already exists");
 }
 
-fn a_trial_can_end_early_after_a_violation_unless_that_is_allowed(place: &Place) {
+fn a_trial_can_end_early_after_a_violation_unless_that_is_allowed(dir: &TestDir) {
     let seconds = |keys: &str, code| {
         let keys = format!("duration = '30s'\nprograms = [{{ name = 'job', command = 'false' }}]\n{keys}");
-        place.write("job.toml", &keys);
-        let trials = place.real("run job.toml --exec --json").ended(code).json();
+        dir.write("job.toml", &keys);
+        let trials = dir.real("run job.toml --exec --json").ended(code).json();
         trials[0]["sim_seconds"].as_f64().unwrap()
     };
     assert!(seconds("", 1) > 30.0);

@@ -1,4 +1,4 @@
-//! A service with an HTTP dependency, and that dependency: this executable, started with `--shipping MODE`.
+//! A test service and its HTTP dependency. Both are this executable, started with `--shipping MODE`.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Write};
@@ -11,9 +11,9 @@ use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 
 use super::client::{Client, batch, text};
 
-/// In virtual time, a trial has all ports to itself.
+/// A fixed port is safe, because in virtual time a trial has all ports to itself.
 const API: &str = "127.0.0.1:8080";
-/// How many orders of one fetch the mode `overflows` keeps.
+/// The number of orders per fetch that the mode `overflows` keeps.
 const BUFFER: usize = 220;
 
 pub fn run(mode: &str) -> ! {
@@ -23,7 +23,7 @@ pub fn run(mode: &str) -> ! {
     let mut broker = Client::connect(&std::env::var("KAFKA_BOOTSTRAP_SERVERS").unwrap());
     println!("warning: no cache is configured");
     let mut coordinator = broker.coordinator("billing");
-    // An error at the start that does no harm.
+    // Provoke a harmless error at startup.
     assert_ne!(coordinator.commit("billing", Some(("nobody", 1)), "orders", 0), 0);
     look_up(&mut broker, "optional");
     let mut next = coordinator.committed("billing", "orders").unwrap().max(0);

@@ -3,29 +3,28 @@
 use serde_json::{Value, json};
 
 use crate::Test;
-use crate::place::Place;
+use crate::test_dir::TestDir;
 
 pub const TESTS: &[(&str, Test)] = tests![a_described_cluster_gets_a_runbook_and_passes_once_that_was_followed,];
 
-fn import(place: &Place, state: &str) {
+fn import(dir: &TestDir, state: &str) {
     for tool in ["topics", "groups", "brokers", "log-dirs"] {
         let path = format!(
             "{}/suites/command/runbooks/{state}/{tool}.txt",
             env!("CARGO_MANIFEST_DIR")
         );
-        place.write(&format!("{state}/{tool}.txt"), &std::fs::read_to_string(path).unwrap());
+        dir.write(&format!("{state}/{tool}.txt"), &std::fs::read_to_string(path).unwrap());
     }
-    place
-        .real(&format!("init {state}.toml --from {state} --client java"))
+    dir.real(&format!("init {state}.toml --from {state} --client java"))
         .ended(0);
 }
 
-fn a_described_cluster_gets_a_runbook_and_passes_once_that_was_followed(place: &Place) {
+fn a_described_cluster_gets_a_runbook_and_passes_once_that_was_followed(dir: &TestDir) {
     const FLAGS: &str = "--only zone-crash --out drill";
-    import(place, "before");
-    let said = place.real(&format!("drill before.toml {FLAGS}")).ended(1);
-    said.prints("runbook: drill/runbook.md");
-    let page = place.text("drill/runbook.md");
+    import(dir, "before");
+    let output = dir.real(&format!("drill before.toml {FLAGS}")).ended(1);
+    output.prints("runbook: drill/runbook.md");
+    let page = dir.text("drill/runbook.md");
     let steps = [
         "Set `min.insync.replicas=1` on `__consumer_offsets` for the move",
         "Give `__consumer_offsets` 3 replicas",
@@ -37,8 +36,8 @@ fn a_described_cluster_gets_a_runbook_and_passes_once_that_was_followed(place: &
     // Brokers 1 and 4 share a rack.
     let racks = ["a", "b", "c", "a"];
     let mut planned = Vec::new();
-    for file in place.files().iter().filter(|file| file.contains("-plan-")) {
-        let plan: Value = serde_json::from_str(&place.text(file)).unwrap();
+    for file in dir.files().iter().filter(|file| file.contains("-plan-")) {
+        let plan: Value = serde_json::from_str(&dir.text(file)).unwrap();
         for partition in plan["partitions"].as_array().unwrap() {
             let replicas = partition["replicas"].as_array().unwrap().iter();
             let mut spread = Vec::from_iter(replicas.map(|broker| racks[broker.as_u64().unwrap() as usize - 1]));
@@ -57,10 +56,10 @@ fn a_described_cluster_gets_a_runbook_and_passes_once_that_was_followed(place: &
         assert_eq!(count, partitions, "{topic}");
     }
 
-    place.real("merge drill --out merged").ended(1);
-    assert_eq!(place.text("merged/runbook.md"), page);
+    dir.real("merge drill --out merged").ended(1);
+    assert_eq!(dir.text("merged/runbook.md"), page);
 
-    import(place, "after");
-    place.real(&format!("drill after.toml {FLAGS}")).ended(0);
-    assert!(!place.files().iter().any(|file| file.starts_with("drill/runbook")));
+    import(dir, "after");
+    dir.real(&format!("drill after.toml {FLAGS}")).ended(0);
+    assert!(!dir.files().iter().any(|file| file.starts_with("drill/runbook")));
 }

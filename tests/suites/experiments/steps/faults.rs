@@ -1,10 +1,11 @@
-//! Faults, and what can be seen of nodes without a request.
+//! Steps that inject faults, and steps that observe nodes without sending a request.
 
 use sim_world::world::external::Control;
 
 use crate::experiments::context::{Call, Outcome, listed, ok, yes_or_no};
 
-/// The id of the first dedicated controller in a trial. In scripts, controllers follow the brokers.
+/// The node id of the first dedicated controller in a trial. In scripts, controllers are numbered right after the
+/// brokers.
 const FIRST_CONTROLLER: u32 = 101;
 
 fn target(call: &Call, word: &str) -> String {

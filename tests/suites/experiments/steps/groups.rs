@@ -1,4 +1,4 @@
-//! Single requests to a group's coordinator.
+//! Steps that send a single request to a group's coordinator.
 
 use std::cell::RefMut;
 
@@ -28,7 +28,7 @@ fn member(call: &Call) -> RefMut<'_, Member> {
     })
 }
 
-/// Version 0 of a subscription or an assignment of the consumer protocol.
+/// Encodes a subscription or an assignment in version 0 of the embedded consumer protocol.
 pub fn embedded(message: &impl Encodable) -> Bytes {
     let mut bytes = vec![0, 0];
     message.encode(&mut bytes, 0).unwrap();
@@ -51,7 +51,7 @@ pub async fn join(call: &Call) -> Outcome<JoinGroupResponse> {
         .with_protocols(assignors.map(|name| protocol.clone().with_name(text(name))).collect());
     loop {
         request.member_id = member(call).id.clone();
-        let response = call.ask_coordinator(9, &request).await?;
+        let response = call.request_coordinator(9, &request).await?;
         member(call).id = response.member_id.clone();
         if response.error_code != ResponseError::MemberIdRequired.code() || call.option("once").is_some() {
             check(response.error_code)?;
@@ -61,7 +61,7 @@ pub async fn join(call: &Call) -> Outcome<JoinGroupResponse> {
     }
 }
 
-/// Returns the member's assignment.
+/// Sends a SyncGroup, and returns the member's assignment.
 pub async fn sync(call: &Call, assignments: Vec<SyncGroupRequestAssignment>) -> Outcome<Bytes> {
     let of = member(call).clone();
     let request = SyncGroupRequest::default()
@@ -70,7 +70,7 @@ pub async fn sync(call: &Call, assignments: Vec<SyncGroupRequestAssignment>) -> 
         .with_group_instance_id(of.instance)
         .with_generation_id(of.epoch)
         .with_assignments(assignments);
-    let response = call.ask_coordinator(4, &request).await?;
+    let response = call.request_coordinator(4, &request).await?;
     check(response.error_code).map(|_| response.assignment)
 }
 
@@ -81,7 +81,7 @@ pub async fn heartbeat(call: &Call) -> Outcome {
         .with_group_instance_id(of.instance)
         .with_group_id(call.group());
     check(
-        call.ask_coordinator(4, &request.with_member_id(of.id))
+        call.request_coordinator(4, &request.with_member_id(of.id))
             .await?
             .error_code,
     )
@@ -91,16 +91,16 @@ pub async fn leave(call: &Call) -> Outcome {
     let request = LeaveGroupRequest::default()
         .with_group_id(call.group())
         .with_member_id(member(call).id.clone());
-    check(call.ask_coordinator(2, &request).await?.error_code)
+    check(call.request_coordinator(2, &request).await?.error_code)
 }
 
 pub async fn state(call: &Call) -> Outcome {
     let request = DescribeGroupsRequest::default().with_groups(vec![call.group()]);
-    let group = &call.ask_coordinator(5, &request).await?.groups[0];
+    let group = &call.request_coordinator(5, &request).await?.groups[0];
     check(group.error_code).map(|_| format!("{}/{}", group.group_state, group.members.len()))
 }
 
-/// Returns the assigned partitions.
+/// Sends a ConsumerGroupHeartbeat, and returns the assigned partitions.
 pub async fn beat(call: &Call) -> Outcome<Vec<i32>> {
     let of = member(call).clone();
     let mut request = ConsumerGroupHeartbeatRequest::default()
@@ -114,7 +114,7 @@ pub async fn beat(call: &Call) -> Outcome<Vec<i32>> {
         request.rebalance_timeout_ms = call.number("rebalance", TIMEOUT_MS);
         request.server_assignor = call.option("assignor").map(text);
     }
-    let response = call.ask_coordinator(1, &request).await?;
+    let response = call.request_coordinator(1, &request).await?;
     check(response.error_code)?;
     let mut of = member(call);
     (of.id, of.epoch) = (request.member_id, response.member_epoch);
@@ -150,7 +150,7 @@ pub async fn commit(call: &Call) -> Outcome {
         let of = &call.context.members.borrow()[name];
         (request.member_id, request.generation_id_or_member_epoch) = (of.id.clone(), of.epoch);
     }
-    check(call.ask_coordinator(9, &request).await?.topics[0].partitions[0].error_code)
+    check(call.request_coordinator(9, &request).await?.topics[0].partitions[0].error_code)
 }
 
 pub async fn committed(call: &Call) -> Outcome {
@@ -161,7 +161,7 @@ pub async fn committed(call: &Call) -> Outcome {
         .with_require_stable(call.option("stable").is_some())
         .with_group_id(call.group())
         .with_topics(Some(vec![topic]));
-    let response = call.ask_coordinator(7, &request).await?;
+    let response = call.request_coordinator(7, &request).await?;
     check(response.error_code)?;
     let partition = &response.topics[0].partitions[0];
     check(partition.error_code).map(|_| listed(u64::try_from(partition.committed_offset)))

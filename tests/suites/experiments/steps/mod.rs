@@ -1,4 +1,5 @@
-//! The steps of scripts. `tests/kafka/experiments/steps` has the same ones for real time, and documents them.
+//! The steps that scripts can use. `tests/kafka/experiments/steps` implements and documents the same steps for real
+//! time.
 
 mod clients;
 mod faults;

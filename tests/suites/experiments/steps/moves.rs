@@ -1,4 +1,4 @@
-//! Single requests that move the first partition of a topic, and show where it is.
+//! Steps that reassign the first partition of a topic, or report its replicas.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ pub fn ids(brokers: &[BrokerId]) -> String {
     listed(brokers.iter().map(|broker| broker.0))
 }
 
-/// Without brokers it cancels.
+/// Starts a reassignment to the given brokers, or cancels the reassignment if none are given.
 pub async fn reassign(call: &Call) -> Outcome {
     let parse = |word: &String| word.split(',').map(|id| BrokerId(id.parse().unwrap())).collect();
     let partition = ReassignablePartition::default().with_replicas(call.words.first().map(parse));
@@ -26,7 +26,7 @@ pub async fn reassign(call: &Call) -> Outcome {
     let request = AlterPartitionReassignmentsRequest::default()
         .with_allow_replication_factor_change(call.option("keep_factor").is_none())
         .with_topics(vec![topic]);
-    let response = call.ask(1, &request).await?;
+    let response = call.request(1, &request).await?;
     check(response.error_code)?;
     check(response.responses[0].partitions[0].error_code)
 }
@@ -36,7 +36,7 @@ pub async fn moving(call: &Call) -> Outcome {
         .with_name(call.topic())
         .with_partition_indexes(vec![0]);
     let request = ListPartitionReassignmentsRequest::default().with_topics(Some(vec![topic]));
-    let response = call.ask(0, &request).await?;
+    let response = call.request(0, &request).await?;
     check(response.error_code)?;
     let moves = response.topics.iter().flat_map(|topic| &topic.partitions);
     Ok(listed(moves.map(|ongoing| {
@@ -51,19 +51,19 @@ pub async fn hosted(call: &Call) -> Outcome {
         .with_topic(call.topic())
         .with_partitions(vec![0]);
     let request = DescribeLogDirsRequest::default().with_topics(Some(vec![topic]));
-    let directories = call.ask(4, &request).await?.results;
+    let directories = call.request(4, &request).await?.results;
     let mut topics = directories.iter().flat_map(|directory| &directory.topics);
     Ok(yes_or_no(topics.any(|topic| !topic.partitions.is_empty())))
 }
 
 pub async fn unregister(call: &Call) -> Outcome {
     let request = UnregisterBrokerRequest::default().with_broker_id(BrokerId(call.words[0].parse().unwrap()));
-    check(call.ask(0, &request).await?.error_code)
+    check(call.request(0, &request).await?.error_code)
 }
 
 pub async fn racks(call: &Call) -> Outcome {
     let request = MetadataRequest::default().with_topics(Some(Vec::new()));
-    let brokers = call.ask(9, &request).await?.brokers;
+    let brokers = call.request(9, &request).await?.brokers;
     let sets = call.metadata().await?.partitions.into_iter().map(|partition| {
         let replicas = brokers
             .iter()

@@ -1,4 +1,4 @@
-//! Single requests about topics and their first partitions.
+//! Steps that send single requests about a topic and its first partition.
 
 use broker_core::protocol::{BatchBuilder, RecordBatch};
 use broker_core::types::{ProducerEpoch, ProducerId, Sequence, Timestamp};
@@ -49,14 +49,14 @@ pub async fn create(call: &Call) -> Outcome {
     let request = CreateTopicsRequest::default()
         .with_topics(vec![topic])
         .with_timeout_ms(TIMEOUT_MS);
-    check(call.ask(5, &request).await?.topics[0].error_code)?;
+    check(call.request(5, &request).await?.topics[0].error_code)?;
     call.retry(async || list_offset(call, LATEST).await).await;
     Ok(ok())
 }
 
 pub async fn delete(call: &Call) -> Outcome {
     let request = DeleteTopicsRequest::default().with_topic_names(vec![call.topic()]);
-    check(call.ask(4, &request.with_timeout_ms(TIMEOUT_MS)).await?.responses[0].error_code)
+    check(call.request(4, &request.with_timeout_ms(TIMEOUT_MS)).await?.responses[0].error_code)
 }
 
 pub async fn alter(call: &Call) -> Outcome {
@@ -66,12 +66,12 @@ pub async fn alter(call: &Call) -> Outcome {
         .with_resource_name(call.topic())
         .with_configs(call.settings().map(config).collect());
     let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-    check(call.ask(1, &request).await?.responses[0].error_code)
+    check(call.request(1, &request).await?.responses[0].error_code)
 }
 
 pub async fn brokers(call: &Call) -> Outcome {
     let response = call
-        .ask(9, &MetadataRequest::default().with_topics(Some(Vec::new())))
+        .request(9, &MetadataRequest::default().with_topics(Some(Vec::new())))
         .await?;
     Ok(sorted(response.brokers.iter().map(|broker| broker.node_id).collect()))
 }
@@ -84,7 +84,7 @@ pub async fn size(call: &Call) -> Outcome {
 pub async fn elr(call: &Call) -> Outcome {
     let topics = vec![TopicRequest::default().with_name(call.topic())];
     let request = DescribeTopicPartitionsRequest::default().with_topics(topics);
-    let mut topic = call.ask(0, &request).await?.topics.remove(0);
+    let mut topic = call.request(0, &request).await?.topics.remove(0);
     check(topic.error_code)?;
     Ok(sorted(
         topic.partitions.remove(0).eligible_leader_replicas.unwrap_or_default(),
@@ -93,7 +93,7 @@ pub async fn elr(call: &Call) -> Outcome {
 
 pub async fn init_producer_id(call: &Call) -> Outcome<i64> {
     let response = call
-        .ask(1, &InitProducerIdRequest::default().with_transactional_id(None))
+        .request(1, &InitProducerIdRequest::default().with_transactional_id(None))
         .await?;
     check(response.error_code).map(|_| response.producer_id.0)
 }
@@ -107,7 +107,7 @@ pub async fn produce(call: &Call) -> Outcome {
     append(call, &call.words[0], producer_id).await.map(|_| ok())
 }
 
-/// Sends a list of records as one batch.
+/// Sends the comma-separated `records` as one batch.
 pub async fn append(call: &Call, records: &str, producer_id: Option<i64>) -> Outcome<ProduceResponse> {
     let timestamp = WALL_CLOCK + call.context.host.now().as_millis() as i64 - i64::from(call.number("age", 0));
     let mut builder = BatchBuilder::new();
@@ -129,11 +129,11 @@ pub async fn append(call: &Call, records: &str, producer_id: Option<i64>) -> Out
                 .with_partition_data(partitions)
                 .with_name(call.topic()),
         ]);
-    let response = call.ask_leader(9, &request).await?;
+    let response = call.request_leader(9, &request).await?;
     check(response.responses[0].partition_responses[0].error_code).map(|_| response)
 }
 
-/// Fetches from an offset until nothing more comes.
+/// Fetches from `offset` until no more records arrive, and lists their values.
 pub async fn values(call: &Call, mut offset: i64) -> Outcome {
     let mut all = Vec::new();
     loop {
@@ -146,7 +146,7 @@ pub async fn values(call: &Call, mut offset: i64) -> Outcome {
     }
 }
 
-/// The values that one request returns, and the offset that follows them.
+/// Sends one Fetch, and returns its values and the next offset to fetch.
 pub async fn fetch(call: &Call, offset: i64) -> Outcome<(Vec<String>, i64)> {
     read_batches(fetch_response(call, offset).await?, offset)
 }
@@ -179,7 +179,7 @@ pub async fn fetch_response(call: &Call, offset: i64) -> Outcome<FetchResponse> 
         .with_min_bytes(call.number("min_bytes", 1))
         .with_max_bytes(call.number("response_bytes", i32::MAX))
         .with_rack_id(text(call.option("rack").unwrap_or_default()));
-    call.ask_leader(12, &request).await
+    call.request_leader(12, &request).await
 }
 
 pub fn read_batches(response: FetchResponse, mut offset: i64) -> Outcome<(Vec<String>, i64)> {
@@ -189,7 +189,7 @@ pub fn read_batches(response: FetchResponse, mut offset: i64) -> Outcome<(Vec<St
     };
     check(partition.error_code)?;
     let (mut bytes, mut values) = (partition.records.unwrap_or_default(), Vec::new());
-    while has_whole_batch(&bytes) {
+    while has_complete_batch(&bytes) {
         let batch = RecordBatch::parse(&bytes).map_err(|_| CORRUPT)?;
         for record in batch.records() {
             values.push(String::from_utf8_lossy(record.unwrap().value.as_deref().unwrap_or(b"null")).into_owned());
@@ -200,8 +200,9 @@ pub fn read_batches(response: FetchResponse, mut offset: i64) -> Outcome<(Vec<St
     Ok((values, offset))
 }
 
-/// A batch begins with its base offset and the length of the rest. The last one of a response may be cut off.
-fn has_whole_batch(bytes: &[u8]) -> bool {
+/// Whether `bytes` begins with a complete batch, going by the length field after the base offset. A response's last
+/// batch may be cut off.
+fn has_complete_batch(bytes: &[u8]) -> bool {
     let after_offset = bytes.get(size_of::<i64>()..).and_then(<[u8]>::split_first_chunk);
     after_offset.is_some_and(|(length, rest)| rest.len() >= u32::from_be_bytes(*length) as usize)
 }
@@ -214,7 +215,7 @@ pub async fn list_offset(call: &Call, timestamp: i64) -> Outcome<i64> {
     let request = ListOffsetsRequest::default()
         .with_replica_id(BrokerId(-1))
         .with_topics(vec![topic]);
-    let partition = &call.ask_leader(5, &request).await?.topics[0].partitions[0];
+    let partition = &call.request_leader(5, &request).await?.topics[0].partitions[0];
     check(partition.error_code).map(|_| partition.offset)
 }
 
@@ -227,7 +228,7 @@ pub async fn delete_records(call: &Call) -> Outcome {
                 .with_partitions(partitions),
         ])
         .with_timeout_ms(call.number("timeout", TIMEOUT_MS));
-    check(call.ask_leader(1, &request).await?.topics[0].partitions[0].error_code)
+    check(call.request_leader(1, &request).await?.topics[0].partitions[0].error_code)
 }
 
 pub async fn idle(call: &Call) -> Outcome {

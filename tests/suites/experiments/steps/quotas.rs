@@ -1,4 +1,4 @@
-//! Settings of brokers and groups, quotas of clients, and traffic that runs into them.
+//! Steps that set broker configs, group configs and client quotas, and send traffic that exceeds the quotas.
 
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -31,7 +31,7 @@ pub async fn configure(call: &Call) -> Outcome {
         .with_resource_name(name)
         .with_configs(call.settings().map(config).collect());
     let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-    check(call.ask(1, &request).await?.responses[0].error_code)
+    check(call.request(1, &request).await?.responses[0].error_code)
 }
 
 pub async fn setting(call: &Call) -> Outcome {
@@ -40,7 +40,7 @@ pub async fn setting(call: &Call) -> Outcome {
         .with_resource_name(text(&call.options["at"]))
         .with_configuration_keys(Some(vec![text(&call.words[0])]));
     let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
-    let result = call.ask(4, &request).await?.results.remove(0);
+    let result = call.request(4, &request).await?.results.remove(0);
     check(result.error_code)?;
     Ok(listed(result.configs.iter().map(|config| {
         format!("{}/{}", config.value.as_deref().unwrap_or("null"), config.config_source)
@@ -62,7 +62,7 @@ pub async fn quota(call: &Call) -> Outcome {
         .with_entity(entity.into_iter().flatten().collect())
         .with_ops(vec![operation]);
     let request = AlterClientQuotasRequest::default().with_entries(vec![entry]);
-    check(call.ask(1, &request).await?.entries[0].error_code)
+    check(call.request(1, &request).await?.entries[0].error_code)
 }
 
 pub async fn fill(call: &Call) -> Outcome {

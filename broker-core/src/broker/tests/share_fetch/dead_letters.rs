@@ -29,7 +29,7 @@ impl Queue {
     fn dead_letters(&mut self) -> Vec<String> {
         let (partition, leader) = self.locate(TOPIC);
         let batches = self.cluster.events.iter().filter_map(|(node, event)| match event {
-            Event::Appended(fact) if *node == leader && fact.partition == partition => Some(&fact.batch),
+            Event::Appended(event) if *node == leader && event.partition == partition => Some(&event.batch),
             _ => None,
         });
         let describe = |record: Record| {
@@ -54,7 +54,7 @@ fn rejected_and_exhausted_records_are_copied_in_batches_that_fit() {
     queue.acknowledge(1, 0, &[Accept, Reject, Reject, Release]);
     queue.cluster.pass(SECOND);
     assert_eq!(queue.fetch(1), [(3, 3, 2)]);
-    // The share partition is unloaded with its last session, and still finishes the record.
+    // Closing the last session unloads the share partition, which must still finish dead-lettering the record.
     queue.cluster.close(queue.leader, 1);
     queue.cluster.pass(SECOND);
     assert_eq!(queue.fetch(2), []);

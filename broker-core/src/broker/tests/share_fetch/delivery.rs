@@ -1,4 +1,4 @@
-//! What is delivered across resets, failed writes, changes of leader and changes of the log.
+//! Record delivery across offset resets, failed writes, leader changes and log changes.
 
 use super::*;
 use crate::types::{LeaderEpoch, ProducerEpoch, ProducerId, Sequence, TransactionResult, TransactionVersion};
@@ -32,7 +32,7 @@ fn a_reset_by_duration_needs_a_recent_record_and_reads_it_from_the_disk() {
     queue.produce(&["newer"]);
     queue.cluster.stuck.insert(queue.leader);
     assert_eq!(queue.fetch(1), []);
-    queue.cluster.free(queue.leader);
+    queue.cluster.release_disk(queue.leader);
     assert_eq!(queue.fetch(1), [(1, 2, 1)]);
 }
 
@@ -74,7 +74,7 @@ fn a_former_leader_unloads_the_partition_and_names_its_successor() {
         partitions: [(queue.jobs, Some([successor].into()))].into(),
         allow_replication_factor_change: true,
     };
-    queue.cluster.ask(1, reassign);
+    queue.cluster.request(1, reassign);
     queue.cluster.pass(2 * SECOND);
     assert_eq!(queue.changes().next_back(), Some(&SharePartitionChange::Unloaded));
     let response = queue.fetch_with(1, |request| request.partitions[0].1 = acknowledgements(0, &[Accept]));
@@ -108,7 +108,7 @@ fn deleted_records_are_skipped() {
         partitions: [(queue.jobs, Some(Offset(2)))].into(),
         timeout: 5 * SECOND,
     };
-    assert_eq!(queue.cluster.ask(queue.leader, delete).errors(), []);
+    assert_eq!(queue.cluster.request(queue.leader, delete).errors(), []);
     assert_eq!(queue.fetch(1), []);
     assert_eq!(queue.last_cause(), Some(RecordCause::LogStart));
     assert_eq!(queue.fetch(1), [(2, 2, 1)]);
@@ -141,7 +141,7 @@ fn read_committed_waits_for_the_marker_and_hides_aborted_records() {
             coordinator_epoch: LeaderEpoch(0),
             partitions: [queue.jobs].into(),
         };
-        queue.cluster.ask(
+        queue.cluster.request(
             queue.leader,
             WriteTxnMarkersRequest {
                 markers: [marker].into(),

@@ -21,7 +21,7 @@ struct Queue {
     cluster: Cluster,
     jobs: TopicPartition,
     leader: u32,
-    /// The next session epoch of each member. A member's number is also that of its connection.
+    /// The next session epoch, by member number. A member uses the connection with the same number.
     epochs: SortedMap<u64, ShareSessionEpoch>,
 }
 
@@ -47,7 +47,7 @@ impl Queue {
             group: alloc::format!("{GROUP}:{}:0", queue.jobs.topic).as_str().into(),
             key_type: CoordinatorType::Share,
         };
-        queue.cluster.ask(1, create_state_topic);
+        queue.cluster.request(1, create_state_topic);
         queue.cluster.pass(2 * SECOND);
         queue.initialize(StateEpoch(1), None);
         queue
@@ -59,7 +59,7 @@ impl Queue {
             partitions: [(self.jobs, epoch, start)].into(),
         };
         let (_, coordinator) = self.locate(TopicName::SHARE_GROUP_STATE);
-        assert_eq!(self.cluster.ask(coordinator, request).errors(), []);
+        assert_eq!(self.cluster.request(coordinator, request).errors(), []);
     }
 
     fn configure(&mut self, resource: ConfigResource, name: &str, configs: &[(&str, &str)]) {
@@ -71,7 +71,7 @@ impl Queue {
             changes: configs.iter().map(change).collect(),
             validate_only: false,
         };
-        assert_eq!(self.cluster.ask(self.leader, request).errors(), []);
+        assert_eq!(self.cluster.request(self.leader, request).errors(), []);
         self.cluster.pass(SECOND);
     }
 
@@ -81,7 +81,7 @@ impl Queue {
             topics: Some([topic.into()].into()),
             allow_auto_topic_creation: false,
         };
-        let response: MetadataResponse = self.ask(100, request);
+        let response: MetadataResponse = self.call(100, request);
         let topic = &response.topics[0];
         (
             TopicPartition::new(topic.id.unwrap(), 0),
@@ -89,7 +89,7 @@ impl Queue {
         )
     }
 
-    fn ask<T: TryFrom<Response, Error = ApiKey>>(&mut self, connection: u64, request: impl Into<Request>) -> T {
+    fn call<T: TryFrom<Response, Error = ApiKey>>(&mut self, connection: u64, request: impl Into<Request>) -> T {
         let id = self.cluster.send_over(connection, self.leader, request);
         self.cluster.wait(id, 60 * SECOND).unwrap().try_into().unwrap()
     }
@@ -114,10 +114,10 @@ impl Queue {
             partitions: [(self.jobs, batch)].into(),
             transaction,
         };
-        assert_eq!(self.cluster.ask(self.leader, request).errors(), []);
+        assert_eq!(self.cluster.request(self.leader, request).errors(), []);
     }
 
-    /// The member's next fetch.
+    /// Builds the member's next ShareFetch request.
     fn request(&mut self, member: u64) -> ShareFetchRequest {
         let epoch = self.epochs.entry(member).or_insert(ShareSessionEpoch::INITIAL);
         ShareFetchRequest {
@@ -139,7 +139,7 @@ impl Queue {
     fn fetch_with(&mut self, member: u64, change: impl FnOnce(&mut ShareFetchRequest)) -> ShareFetchResponse {
         let mut request = self.request(member);
         change(&mut request);
-        self.ask(member, request)
+        self.call(member, request)
     }
 
     fn fetch(&mut self, member: u64) -> Vec<(i64, i64, u16)> {
@@ -156,7 +156,7 @@ impl Queue {
             is_renew_ack: types.contains(&Renew),
             partitions: [(self.jobs, acknowledgements(first, types))].into(),
         };
-        Response::ShareAcknowledge(self.ask(member, request)).errors()
+        Response::ShareAcknowledge(self.call(member, request)).errors()
     }
 
     fn kill_leader(&mut self) {
@@ -167,7 +167,7 @@ impl Queue {
         self.epochs.clear();
     }
 
-    /// Answers the brokers' requests of one API with an error.
+    /// Forges an error response to every request of this API that a broker sends.
     fn refuse(&mut self, api: ApiKey, error: ErrorCode) {
         let forge = move |request: &Request| (request.api_key() == api).then(|| request.error_response(error));
         self.cluster.forger = Some(Box::new(forge));
@@ -175,7 +175,7 @@ impl Queue {
 
     fn changes(&self) -> impl DoubleEndedIterator<Item = &SharePartitionChange> {
         self.cluster.events.iter().filter_map(|(_, event)| match event {
-            Event::SharePartitionChanged(fact) => Some(&fact.change),
+            Event::SharePartitionChanged(event) => Some(&event.change),
             _ => None,
         })
     }

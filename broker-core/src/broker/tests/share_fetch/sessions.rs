@@ -1,4 +1,4 @@
-//! The beginning, the epochs and the end of share sessions.
+//! Opening and closing share sessions, and their epochs.
 
 use super::*;
 use crate::config::{EntityName, QuotaEntity, QuotaKind};
@@ -91,7 +91,7 @@ fn the_record_limit_spans_the_partitions_of_a_session() {
         assignments: [[0, 1, 2].map(|step| NodeId((queue.leader - 1 + step) % 3 + 1)).into()].into(),
         validate_only: false,
     };
-    assert_eq!(queue.cluster.ask(1, grow).errors(), []);
+    assert_eq!(queue.cluster.request(1, grow).errors(), []);
     queue.cluster.pass(SECOND);
     for partition in [first, second] {
         queue.jobs = partition;
@@ -128,7 +128,7 @@ fn a_throttled_fetch_locks_records_that_it_does_not_deliver() {
         changes: [(QuotaKind::Fetch, Some(100))].into(),
         validate_only: false,
     };
-    assert_eq!(queue.cluster.ask(1, quota).errors(), []);
+    assert_eq!(queue.cluster.request(1, quota).errors(), []);
     queue.cluster.pass(SECOND);
     queue.produce(&[&"a".repeat(2_000)]);
     let response = queue.fetch_with(1, |_| {});

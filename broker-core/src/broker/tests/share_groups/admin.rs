@@ -1,4 +1,4 @@
-//! What administrators do with share groups.
+//! Admin operations on share groups.
 
 use super::*;
 use crate::config::ConfigChange;
@@ -12,7 +12,7 @@ impl Bench {
             group: GROUP.into(),
             partitions: None,
         };
-        let response = self.ask(request);
+        let response = self.request(request);
         assert_eq!(response.errors(), []);
         let response: DescribeShareGroupOffsetsResponse = response.try_into().unwrap();
         response
@@ -23,7 +23,7 @@ impl Bench {
     }
 
     fn listed(&mut self) -> Vec<(&'static str, bool)> {
-        let response: ListGroupsResponse = self.ask(ListGroupsRequest).try_into().unwrap();
+        let response: ListGroupsResponse = self.request(ListGroupsRequest).try_into().unwrap();
         response
             .groups
             .iter()
@@ -45,9 +45,9 @@ fn offsets_are_described_with_their_lag_and_changed_only_in_an_empty_group() {
         partitions: [(bench.jobs, batch.build())].into(),
         transaction: None,
     };
-    // Only the leader accepts it.
+    // Produce to every broker; only the leader accepts the batch.
     for broker in BROKERS {
-        bench.cluster.ask(broker, produce.clone());
+        bench.cluster.request(broker, produce.clone());
     }
     assert_eq!(bench.offsets(), [(None, None)]);
     assert_eq!(bench.write(accepted(2, 4, 6)), []);
@@ -61,16 +61,16 @@ fn offsets_are_described_with_their_lag_and_changed_only_in_an_empty_group() {
         group: GROUP.into(),
         topics: [TOPIC.into()].into(),
     };
-    assert_eq!(bench.ask(alter.clone()).errors(), [ErrorCode::NonEmptyGroup]);
-    assert_eq!(bench.ask(delete.clone()).errors(), [ErrorCode::NonEmptyGroup]);
+    assert_eq!(bench.request(alter.clone()).errors(), [ErrorCode::NonEmptyGroup]);
+    assert_eq!(bench.request(delete.clone()).errors(), [ErrorCode::NonEmptyGroup]);
     bench.heartbeat("a", -1, None).unwrap();
-    assert_eq!(bench.ask(alter).errors(), []);
+    assert_eq!(bench.request(alter).errors(), []);
     assert_eq!(bench.offsets(), [(Some(Offset(1)), Some(9))]);
     assert_eq!(bench.write(accepted(2, 2, 3)), [ErrorCode::FencedStateEpoch]);
-    assert_eq!(bench.ask(delete.clone()).errors(), []);
+    assert_eq!(bench.request(delete.clone()).errors(), []);
     assert_eq!(bench.offsets(), []);
     assert_eq!(bench.read(bench.jobs, 0), Err(ErrorCode::InvalidRequest));
-    assert_eq!(bench.ask(delete).errors(), [ErrorCode::UnknownTopicOrPartition]);
+    assert_eq!(bench.request(delete).errors(), [ErrorCode::UnknownTopicOrPartition]);
 }
 
 #[test]
@@ -81,10 +81,10 @@ fn an_id_belongs_to_one_type_of_group_until_that_is_deleted() {
     let delete = DeleteGroupsRequest { group: GROUP.into() };
     let commit = commit_of(GROUP, bench.jobs, 1);
     assert_eq!(bench.listed(), [("Stable", true)]);
-    assert_eq!(bench.ask(delete.clone()).errors(), [ErrorCode::NonEmptyGroup]);
+    assert_eq!(bench.request(delete.clone()).errors(), [ErrorCode::NonEmptyGroup]);
     bench.heartbeat("a", -1, None).unwrap();
     assert_eq!(bench.listed(), [("Empty", true)]);
-    assert_eq!(bench.ask(commit.clone()).errors(), [ErrorCode::GroupIdNotFound]);
+    assert_eq!(bench.request(commit.clone()).errors(), [ErrorCode::GroupIdNotFound]);
     let join = JoinGroupRequest {
         group: GROUP.into(),
         session_timeout: SESSION,
@@ -94,19 +94,19 @@ fn an_id_belongs_to_one_type_of_group_until_that_is_deleted() {
         protocol_type: "consumer".into(),
         protocols: [("range".into(), bytes::Bytes::new())].into(),
     };
-    assert_eq!(bench.ask(join).errors(), [ErrorCode::InconsistentGroupProtocol]);
+    assert_eq!(bench.request(join).errors(), [ErrorCode::InconsistentGroupProtocol]);
 
     // A deletion that has failed halfway can be repeated.
     bench.cluster.forger = Some(Box::new(|request| {
         let fails = request.api_key() == ApiKey::DeleteShareGroupState;
         fails.then(|| request.error_response(ErrorCode::UnknownServerError))
     }));
-    assert_eq!(bench.ask(delete.clone()).errors(), [ErrorCode::UnknownServerError]);
+    assert_eq!(bench.request(delete.clone()).errors(), [ErrorCode::UnknownServerError]);
     bench.cluster.forger = None;
-    assert_eq!(bench.ask(delete).errors(), []);
+    assert_eq!(bench.request(delete).errors(), []);
     assert_eq!(bench.listed(), []);
     assert_eq!(bench.read(bench.jobs, 0), Err(ErrorCode::InvalidRequest));
-    assert_eq!(bench.ask(commit).errors(), []);
+    assert_eq!(bench.request(commit).errors(), []);
     assert_eq!(bench.heartbeat("a", 0, Some(&[TOPIC])), Err(ErrorCode::GroupIdNotFound));
 }
 
@@ -126,9 +126,9 @@ fn a_groups_configs_apply_from_its_next_heartbeat() {
             .into(),
         validate_only: false,
     };
-    assert_eq!(bench.ask(request).errors(), []);
+    assert_eq!(bench.request(request).errors(), []);
     bench.cluster.pass(SECOND);
-    let response: ShareGroupHeartbeatResponse = bench.ask(heartbeat("a", 3, None)).try_into().unwrap();
+    let response: ShareGroupHeartbeatResponse = bench.request(heartbeat("a", 3, None)).try_into().unwrap();
     assert_eq!(response.heartbeat_interval, 7 * SECOND);
     bench.cluster.pass(SESSION + SECOND);
     assert_eq!(bench.heartbeat("a", 3, None), Ok((3, None)));
@@ -167,14 +167,14 @@ fn a_partition_that_its_topic_lacks_gets_no_state() {
         group: GROUP.into(),
         partitions: [(unknown, Offset(1))].into(),
     };
-    assert_eq!(bench.ask(alter).errors(), [ErrorCode::UnknownTopicOrPartition]);
+    assert_eq!(bench.request(alter).errors(), [ErrorCode::UnknownTopicOrPartition]);
     let initialize = InitializeShareGroupStateRequest {
         group: GROUP.into(),
         partitions: [(unknown, STATE_EPOCH, None)].into(),
     };
     let coordinator = bench.share_coordinator();
     assert_eq!(
-        bench.cluster.ask(coordinator, initialize).errors(),
+        bench.cluster.request(coordinator, initialize).errors(),
         [ErrorCode::UnknownTopicOrPartition]
     );
 }

@@ -49,17 +49,17 @@ fn a_new_coordinator_loads_the_members_and_removes_the_silent_ones() {
 
     let events = &bench.cluster.events;
     let loaded = events.iter().rev().find_map(|(_, event)| match event {
-        Event::CoordinatorLoaded(fact) => Some(fact),
+        Event::CoordinatorLoaded(payload) => Some(payload),
         _ => None,
     });
     let loaded = loaded.unwrap();
     let mut log = Compacted::default();
     for (node, event) in events {
-        if let Event::Appended(fact) = event
+        if let Event::Appended(payload) = event
             && *node == first
-            && fact.partition == loaded.partition
+            && payload.partition == loaded.partition
         {
-            log.take_in(&fact.batch).unwrap();
+            log.apply(&payload.batch).unwrap();
         }
     }
     assert_eq!(loaded.digest, log.digest());
@@ -69,7 +69,9 @@ fn a_new_coordinator_loads_the_members_and_removes_the_silent_ones() {
     bench.cluster.pass(SESSION / 2);
     assert_eq!(bench.heartbeat("a", 4, None), Ok((5, None)));
     assert_eq!(bench.heartbeat("b", 4, None), Err(ErrorCode::UnknownMemberId));
-    let initializations = bench.written().filter(|fact| fact.kind == ShareRecordKind::Initialized);
+    let initializations = bench
+        .written()
+        .filter(|payload| payload.kind == ShareRecordKind::Initialized);
     assert_eq!(initializations.count(), 1);
 }
 
@@ -86,7 +88,7 @@ fn an_added_partition_starts_at_zero_and_a_new_topic_by_the_reset_policy() {
             assignments: Vec::new(),
             validate_only: false,
         };
-        assert_eq!(bench.ask(request).errors(), []);
+        assert_eq!(bench.request(request).errors(), []);
         let other = bench.subscribe_to("other");
         let added = TopicPartition::new(bench.jobs.topic, 1);
         assert_eq!(bench.read(added, 0).unwrap().start_offset, start_offset);
@@ -126,7 +128,7 @@ fn a_new_coordinator_repeats_an_unfinished_initialization_after_the_retry_interv
     let first = bench.group_coordinator();
     bench.fail_over(first);
     bench.cluster.forger = None;
-    // The group knows the topic by then, so Kafka starts it at 0.
+    // By the time of the retry the group already knows the topic, so Kafka initializes its start offset to 0.
     for expected in [Err(ErrorCode::InvalidRequest), Ok(Some(Offset::ZERO))] {
         bench.cluster.pass(15 * SECOND);
         bench.heartbeat("a", 0, Some(&[TOPIC, "other"])).unwrap();

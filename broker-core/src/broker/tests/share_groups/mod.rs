@@ -1,4 +1,4 @@
-//! The coordinators of share groups, with the test in the place of members and of leaders.
+//! Tests of share group coordination, in which the test acts as the members and the partition leaders.
 
 mod admin;
 mod membership;
@@ -55,7 +55,7 @@ impl Bench {
 
     fn coordinator(&mut self, lookup: FindCoordinatorRequest) -> u32 {
         let live = BROKERS.into_iter().find(|id| self.cluster.nodes[id].machine.is_some());
-        match self.cluster.ask(live.unwrap(), lookup) {
+        match self.cluster.request(live.unwrap(), lookup) {
             Response::FindCoordinator(body) => body.coordinator.unwrap().0.0,
             other => panic!("{other:?}"),
         }
@@ -75,19 +75,19 @@ impl Bench {
         self.cluster.pass(SECOND);
     }
 
-    fn ask(&mut self, request: impl Into<Request>) -> Response {
+    fn request(&mut self, request: impl Into<Request>) -> Response {
         let coordinator = self.group_coordinator();
-        self.cluster.ask(coordinator, request)
+        self.cluster.request(coordinator, request)
     }
 
-    /// The member's epoch, and how many partitions it has if the response says so.
+    /// Sends a heartbeat. Returns the member's epoch and, if the response has an assignment, its number of partitions.
     fn heartbeat(
         &mut self,
         member: &str,
         epoch: i32,
         topics: Option<&[&str]>,
     ) -> Result<(i32, Option<usize>), ErrorCode> {
-        let response: ShareGroupHeartbeatResponse = self.ask(heartbeat(member, epoch, topics)).try_into().unwrap();
+        let response: ShareGroupHeartbeatResponse = self.request(heartbeat(member, epoch, topics)).try_into().unwrap();
         match response.error {
             ErrorCode::None => Ok((response.member_epoch.0, response.assignment.as_ref().map(Vec::len))),
             error => Err(error),
@@ -100,7 +100,7 @@ impl Bench {
             partitions: [(partition, LeaderEpoch(leader_epoch))].into(),
         };
         let coordinator = self.share_coordinator();
-        let mut response: ReadShareGroupStateResponse = self.cluster.ask(coordinator, request).try_into().unwrap();
+        let mut response: ReadShareGroupStateResponse = self.cluster.request(coordinator, request).try_into().unwrap();
         response.partitions.remove(0).1
     }
 
@@ -110,7 +110,7 @@ impl Bench {
             partitions: [(self.jobs, change)].into(),
         };
         let coordinator = self.share_coordinator();
-        self.cluster.ask(coordinator, request).errors()
+        self.cluster.request(coordinator, request).errors()
     }
 
     /// Creates another topic, and has its state initialized.
@@ -123,13 +123,13 @@ impl Bench {
 
     fn delete_topic(&mut self, topic: &str) {
         let topics = [TopicReference::Name(topic.into())].into();
-        assert_eq!(self.ask(DeleteTopicsRequest { topics }).errors(), []);
+        assert_eq!(self.request(DeleteTopicsRequest { topics }).errors(), []);
         self.cluster.pass(SECOND);
     }
 
     fn written(&self) -> impl Iterator<Item = &ShareStateWritten> {
         self.cluster.events.iter().filter_map(|(_, event)| match event {
-            Event::ShareStateWritten(fact) => Some(&**fact),
+            Event::ShareStateWritten(event) => Some(&**event),
             _ => None,
         })
     }
@@ -145,7 +145,7 @@ fn heartbeat(member: &str, epoch: i32, topics: Option<&[&str]>) -> ShareGroupHea
     }
 }
 
-/// A write in leader epoch 0, with one accepted range after the start offset.
+/// Share state for leader epoch 0, in which the offsets `first..=last` are acknowledged.
 fn accepted(start_offset: i64, first: i64, last: i64) -> ShareState {
     let batch = StateBatch {
         first_offset: Offset(first),

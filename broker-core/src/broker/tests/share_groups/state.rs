@@ -4,10 +4,10 @@ use super::*;
 use crate::protocol::InitializeShareGroupStateRequest;
 
 impl Bench {
-    /// Where the state log begins.
+    /// The latest reported start offset of the state log.
     fn log_start(&self) -> Option<Offset> {
         self.cluster.events.iter().rev().find_map(|(_, event)| match event {
-            Event::LogStartRaised(fact) => Some(fact.to),
+            Event::LogStartRaised(event) => Some(event.to),
             _ => None,
         })
     }
@@ -30,10 +30,10 @@ fn reads_fence_earlier_leaders_and_initializations_earlier_state() {
             partitions: [(bench.jobs, StateEpoch(epoch), None)].into(),
         };
         assert_eq!(
-            bench.cluster.ask(first % 3 + 1, request.clone()).errors(),
+            bench.cluster.request(first % 3 + 1, request.clone()).errors(),
             [ErrorCode::NotCoordinator]
         );
-        assert_eq!(bench.cluster.ask(first, request).errors(), errors);
+        assert_eq!(bench.cluster.request(first, request).errors(), errors);
     }
     assert_eq!(bench.write(change), [ErrorCode::FencedStateEpoch]);
     assert_eq!(bench.read(bench.jobs, 0), Err(ErrorCode::FencedLeaderEpoch));
@@ -49,7 +49,7 @@ fn a_new_coordinator_loads_the_last_snapshot_and_its_updates_from_a_pruned_log()
         assert_eq!(bench.write(accepted(offset, 10 + offset, 10 + offset)), []);
     }
     bench.read(bench.jobs, 7).unwrap();
-    let kinds: Vec<_> = bench.written().map(|fact| fact.kind).collect();
+    let kinds: Vec<_> = bench.written().map(|event| event.kind).collect();
     assert_eq!(kinds, [Initialized, Update, Update, Update, Snapshot, Update, Update]);
     bench.cluster.pass(2 * SECOND);
     assert_eq!(bench.log_start(), Some(Offset(4)));
@@ -102,7 +102,7 @@ fn neither_an_idle_partition_nor_a_deleted_topic_keeps_the_log_from_being_pruned
         bench.delete_topic("other");
         assert_eq!(bench.log_start(), None);
         bench.cluster.pass(30 * SECOND);
-        let kinds: Vec<_> = bench.written().map(|fact| fact.kind).collect();
+        let kinds: Vec<_> = bench.written().map(|event| event.kind).collect();
         assert_eq!(
             kinds,
             [Initialized, Initialized, Deleted, Snapshot],

@@ -40,7 +40,7 @@ impl Producer {
             changes: [(key.into(), ConfigChange::Set(value.into()))].into(),
             validate_only: false,
         };
-        assert_eq!(self.ask(request).errors(), []);
+        assert_eq!(self.request(request).errors(), []);
         self.cluster.pass(SECOND);
     }
 }
@@ -86,10 +86,10 @@ fn bad_requests_are_refused() {
         (init_of(ID, 901 * SECOND), Some(E::InvalidTransactionTimeout)),
         (init_of("another", 900 * SECOND), None),
     ] {
-        assert_eq!(producer.ask(request).errors(), expected.as_slice());
+        assert_eq!(producer.request(request).errors(), expected.as_slice());
     }
     assert_eq!(
-        producer.cluster.ask(other, init_of(ID, TIMEOUT)).errors(),
+        producer.cluster.request(other, init_of(ID, TIMEOUT)).errors(),
         [E::NotCoordinator]
     );
 
@@ -135,7 +135,10 @@ fn a_new_instance_fences_the_old_one() {
         let mut producer = Producer::with(config, Quirks::NONE);
         producer.add(&[producer.orders]);
         assert_eq!(producer.produce(), E::None);
-        assert_eq!(producer.ask(init_of(ID, TIMEOUT)).errors(), [E::ConcurrentTransactions]);
+        assert_eq!(
+            producer.request(init_of(ID, TIMEOUT)).errors(),
+            [E::ConcurrentTransactions]
+        );
         producer.init();
         assert_eq!((producer.epoch.0, producer.results()), (2, [(1, false)].into()));
         producer.epoch = ProducerEpoch(0);
@@ -175,7 +178,7 @@ fn an_open_transaction_times_out_and_an_idle_id_expires() {
     assert_eq!(producer.state(), Ok(Ongoing));
     for (seconds, count) in [(18, 1), (20, 0)] {
         let duration_filter = Some(seconds * SECOND);
-        let Response::ListTransactions(body) = producer.ask(ListTransactionsRequest { duration_filter }) else {
+        let Response::ListTransactions(body) = producer.request(ListTransactionsRequest { duration_filter }) else {
             panic!("another response")
         };
         assert_eq!(body.transactions.len(), count, "older than {seconds} s");
@@ -214,7 +217,7 @@ fn a_failed_append_changes_nothing() {
 #[test]
 fn an_append_times_out_with_its_transaction() {
     let mut producer = Producer::new();
-    assert_eq!(producer.ask(init_of(ID, SECOND)).errors(), []);
+    assert_eq!(producer.request(init_of(ID, SECOND)).errors(), []);
     producer.epoch = ProducerEpoch(1);
     producer.cluster.isolate(producer.coordinator % 3 + 1);
     let start = producer.cluster.now;
@@ -247,7 +250,7 @@ fn markers_are_retried_unless_they_are_fenced() {
 fn a_deleted_topic_needs_no_marker() {
     let mut producer = Producer::new();
     producer.produce();
-    producer.ask(DeleteTopicsRequest {
+    producer.request(DeleteTopicsRequest {
         topics: [TopicReference::Name("orders".into())].into(),
     });
     producer.cluster.pass(SECOND);
@@ -270,8 +273,8 @@ fn the_next_coordinator_loads_and_sends_the_markers() {
     producer.cluster.pass(SECOND);
     assert_eq!(producer.state(), Err(E::CoordinatorLoadInProgress));
     let list = ListTransactionsRequest { duration_filter: None };
-    assert_eq!(producer.ask(list).errors(), [E::CoordinatorLoadInProgress]);
-    producer.cluster.free(producer.coordinator);
+    assert_eq!(producer.request(list).errors(), [E::CoordinatorLoadInProgress]);
+    producer.cluster.release_disk(producer.coordinator);
     producer.wait_for(CompleteCommit);
     let markers = producer.markers().into_iter();
     assert!(
@@ -297,7 +300,7 @@ fn a_coordinator_that_is_elected_again_completes_what_it_had_begun() {
         producer.find(other, Some(first));
         producer.cluster.cut.clear();
         producer.until(|producer| {
-            producer.ask(ElectLeadersRequest {
+            producer.request(ElectLeadersRequest {
                 is_unclean: false,
                 partitions: None,
             });
@@ -338,11 +341,11 @@ fn a_second_copy_of_a_marker_ends_the_next_transaction_unless_both_versions_are_
         producer.wait_for(TransactionState::CompleteAbort);
         let marker = copy.take().expect("a marker was sent");
         let leader = producer.leader();
-        assert_eq!(producer.cluster.ask(leader, marker.clone()).errors(), [], "a retry");
+        assert_eq!(producer.cluster.request(leader, marker.clone()).errors(), [], "a retry");
 
         producer.add(&[producer.orders]);
         assert_eq!(producer.produce(), ErrorCode::None);
-        let errors = producer.cluster.ask(leader, marker).errors();
+        let errors = producer.cluster.request(leader, marker).errors();
         assert_eq!(errors.first().copied(), expected, "{version}, {transaction_version}");
     }
 }

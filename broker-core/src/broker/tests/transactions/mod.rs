@@ -74,25 +74,25 @@ impl Producer {
         panic!("no result within a minute")
     }
 
-    /// Waits for a coordinator other than `but`.
-    fn find(&mut self, through: u32, but: Option<u32>) {
+    /// Waits for a coordinator other than `except`.
+    fn find(&mut self, through: u32, except: Option<u32>) {
         self.coordinator = self.until(|producer| {
             match producer
                 .cluster
-                .ask(through, FindCoordinatorRequest::of_transaction(ID.into()))
+                .request(through, FindCoordinatorRequest::of_transaction(ID.into()))
             {
-                Response::FindCoordinator(body) => Some(body.coordinator?.0.0).filter(|found| Some(*found) != but),
+                Response::FindCoordinator(body) => Some(body.coordinator?.0.0).filter(|found| Some(*found) != except),
                 other => panic!("{other:?}"),
             }
         });
     }
 
-    fn ask(&mut self, request: impl Into<Request>) -> Response {
-        self.cluster.ask(self.coordinator, request)
+    fn request(&mut self, request: impl Into<Request>) -> Response {
+        self.cluster.request(self.coordinator, request)
     }
 
     fn init(&mut self) {
-        (self.id, self.epoch) = self.until(|producer| match producer.ask(init_of(ID, TIMEOUT)) {
+        (self.id, self.epoch) = self.until(|producer| match producer.request(init_of(ID, TIMEOUT)) {
             Response::InitProducerId(body) => body.error.is_ok().then_some((body.producer_id, body.producer_epoch)),
             other => panic!("{other:?}"),
         });
@@ -118,7 +118,7 @@ impl Producer {
 
     /// The result for each partition of each transaction.
     fn add_all(&mut self, request: AddPartitionsToTxnRequest) -> Vec<ErrorCode> {
-        let Response::AddPartitionsToTxn(body) = self.ask(request) else {
+        let Response::AddPartitionsToTxn(body) = self.request(request) else {
             panic!("another response")
         };
         let results = body.transactions.into_iter().flat_map(|(_, results)| results);
@@ -130,7 +130,7 @@ impl Producer {
             topics: Some(["orders".into()].into()),
             allow_auto_topic_creation: false,
         };
-        match self.ask(request) {
+        match self.request(request) {
             Response::Metadata(body) => body.topics[0].partitions[0].leader.unwrap().0,
             other => panic!("{other:?}"),
         }
@@ -155,7 +155,7 @@ impl Producer {
     fn produce(&mut self) -> ErrorCode {
         let request = self.produce_request();
         let leader = self.leader();
-        match self.cluster.ask(leader, request) {
+        match self.cluster.request(leader, request) {
             Response::Produce(body) => body.partitions[0].error,
             other => panic!("{other:?}"),
         }
@@ -169,7 +169,7 @@ impl Producer {
             result,
             transaction_version: self.version,
         };
-        let Response::EndTxn(body) = self.ask(request) else {
+        let Response::EndTxn(body) = self.request(request) else {
             panic!("another response")
         };
         if body.producer_id != ProducerId::NONE {
@@ -180,7 +180,7 @@ impl Producer {
 
     fn state(&mut self) -> Result<TransactionState, ErrorCode> {
         let transactional_id = ID.into();
-        match self.ask(DescribeTransactionsRequest { transactional_id }) {
+        match self.request(DescribeTransactionsRequest { transactional_id }) {
             Response::DescribeTransactions(body) => body.transaction.map(|transaction| transaction.state),
             other => panic!("{other:?}"),
         }
@@ -208,7 +208,7 @@ impl Producer {
         markers.map(|(epoch, marker)| (epoch, marker.committed)).collect()
     }
 
-    /// Answers every WriteTxnMarkers with this error instead of its broker.
+    /// Forges this error as the response to every WriteTxnMarkers request.
     fn refuse_markers(&mut self, error: ErrorCode) {
         let forge = move |request: &Request| {
             matches!(request, Request::WriteTxnMarkers(_)).then(|| request.error_response(error))

@@ -21,7 +21,7 @@ impl Producer {
         self.until(|producer| {
             producer
                 .cluster
-                .ask(coordinator, request.clone())
+                .request(coordinator, request.clone())
                 .errors()
                 .is_empty()
                 .then_some(())
@@ -29,9 +29,9 @@ impl Producer {
         coordinator
     }
 
-    fn ask_group(&mut self, request: impl Into<Request>) -> Response {
+    fn group_request(&mut self, request: impl Into<Request>) -> Response {
         let coordinator = self.group_coordinator();
-        self.cluster.ask(coordinator, request)
+        self.cluster.request(coordinator, request)
     }
 
     fn offsets(&self, offset: i64) -> TxnOffsetCommitRequest {
@@ -49,7 +49,7 @@ impl Producer {
     }
 
     fn send_offset(&mut self, offset: i64) -> ErrorCode {
-        error_of(&self.ask_group(self.offsets(offset)))
+        error_of(&self.group_request(self.offsets(offset)))
     }
 
     fn position(&mut self, require_stable: bool) -> Result<Option<i64>, ErrorCode> {
@@ -57,14 +57,14 @@ impl Producer {
             require_stable,
             ..fetch_of(GROUP, self.orders)
         };
-        match self.ask_group(request) {
+        match self.group_request(request) {
             Response::OffsetFetch(body) if body.unstable == [self.orders] => Err(E::UnstableOffsetCommit),
             Response::OffsetFetch(body) => position_in(&body.partitions, body.error),
             other => panic!("{other:?}"),
         }
     }
 
-    /// Checks that the group coordinator that loaded last found what a reader of its log finds.
+    /// Asserts that the group coordinator that loaded last has the same state as an independent replay of its log.
     fn assert_loaded_its_log(&self) {
         let mut events = self.cluster.events.iter().rev();
         let loaded = events.find_map(|(node, event)| match event {
@@ -77,7 +77,7 @@ impl Producer {
             if let Event::Appended(trace::Appended { partition, batch, .. }) = event
                 && (node, *partition) == (coordinator, loaded.partition)
             {
-                log.take_in(batch).unwrap();
+                log.apply(batch).unwrap();
             }
         }
         assert_ne!(log, Compacted::default());
@@ -87,16 +87,16 @@ impl Producer {
     /// Runs the steps of a script.
     fn run(&mut self, script: &str) {
         for step in script.split(", ") {
-            let (verb, number) = step.split_once(' ').unwrap_or((step, "0"));
+            let (command, number) = step.split_once(' ').unwrap_or((step, "0"));
             let (group, number) = (GroupId::from(GROUP), number.parse().unwrap());
             let partitions = [self.orders].into();
-            let errors = match verb {
+            let errors = match command {
                 "pending" => [self.send_offset(number)].into(),
-                "plain" => self.ask_group(commit_of(GROUP, self.orders, number)).errors(),
+                "plain" => self.group_request(commit_of(GROUP, self.orders, number)).errors(),
                 "commit" => [self.end(Commit)].into(),
                 "abort" => [self.end(Abort)].into(),
-                "delete-group" => self.ask_group(DeleteGroupsRequest { group }).errors(),
-                "delete-offset" => self.ask_group(OffsetDeleteRequest { group, partitions }).errors(),
+                "delete-group" => self.group_request(DeleteGroupsRequest { group }).errors(),
+                "delete-offset" => self.group_request(OffsetDeleteRequest { group, partitions }).errors(),
                 "wait" => {
                     self.cluster.pass(number as u32 * SECOND);
                     continue;
@@ -187,13 +187,13 @@ fn the_offsets_partition_must_be_in_the_transaction() {
         producer_epoch: producer.epoch,
         group: GROUP.into(),
     };
-    assert_eq!(producer.ask(add).errors(), []);
+    assert_eq!(producer.request(add).errors(), []);
     producer.run("pending 5, commit");
     assert_eq!(producer.position(true), Ok(Some(5)));
 
     let zombie = producer.offsets(9);
     producer.init();
-    assert_eq!(producer.ask_group(zombie).errors(), [E::InvalidProducerEpoch]);
+    assert_eq!(producer.group_request(zombie).errors(), [E::InvalidProducerEpoch]);
 }
 
 #[test]
@@ -205,7 +205,7 @@ fn the_consumer_must_be_a_current_member_or_none() {
             generation: GroupEpoch(generation),
             ..producer.offsets(5)
         };
-        error_of(&producer.ask_group(request))
+        error_of(&producer.group_request(request))
     };
     for is_classic in [true, false] {
         let mut producer = Producer::new();
@@ -263,11 +263,12 @@ fn a_member_that_waits_for_its_assignment_may_commit_in_a_transaction() {
         generation,
         ..producer.offsets(5)
     };
-    assert_eq!(producer.ask_group(plain).errors(), [E::RebalanceInProgress]);
-    assert_eq!(producer.ask_group(transactional).errors(), []);
+    assert_eq!(producer.group_request(plain).errors(), [E::RebalanceInProgress]);
+    assert_eq!(producer.group_request(transactional).errors(), []);
 }
 
-/// The first commit's verification is in flight, and is lost. The others wait for it, and replace each other.
+/// The first commit's verification request is lost. Later commits queue behind it, and each replaces the one queued
+/// before.
 #[test]
 fn one_verification_per_id_waits_for_a_coordinator() {
     let mut producer = Producer::new();

@@ -7,12 +7,13 @@ use crate::protocol::{AbortedTransaction, RecordBatch};
 use crate::sorted::{SortedSet, sort_by_key};
 use crate::types::ProducerId;
 
-/// The aborted transactions that a broker listed for one partition. Every batch of that fetch passes it, in order.
+/// The aborted transactions that a broker listed for one partition. Every batch of that fetch must be passed to it, in
+/// order.
 #[derive(Default)]
 pub(super) struct AbortedTransactions {
-    /// Those that begin after the batches so far, the earliest last.
+    /// The transactions that begin after the batches seen so far, earliest last.
     ahead: Vec<AbortedTransaction>,
-    /// The producers of those that have begun, until their abort markers.
+    /// The producers whose aborted transaction has begun, until their abort marker is seen.
     open: SortedSet<ProducerId>,
 }
 
@@ -25,7 +26,7 @@ impl AbortedTransactions {
         }
     }
 
-    /// Takes the next batch; true if it belongs to an aborted transaction.
+    /// Processes the next batch. Returns true if it belongs to an aborted transaction.
     pub fn pass(&mut self, batch: &RecordBatch) -> bool {
         if !batch.is_transactional() {
             return false;

@@ -1,8 +1,8 @@
-//! The partitions that a consumer reads: by hand or as a member, each with its position and what was fetched of it
-//! (Kafka's `SubscriptionState` and `FetchBuffer`).
+//! A consumer's assigned partitions, each with its position and its buffered records (Kafka's `SubscriptionState` and
+//! `FetchBuffer`).
 //!
-//! Partitions are named by their places, which hold until one is added or removed. What depends on several of them is
-//! kept here alone: which id stands where, and in which order the application gets their records.
+//! Partitions are addressed by index, which is stable until one is added or removed. This module owns the state that
+//! spans partitions: the map from id to index, and the order in which their records are delivered.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -13,111 +13,115 @@ use crate::sorted::{IndexedMap, SortedMap, SortedSet, sort_by_key};
 use crate::types::{LeaderEpoch, NodeId, PartitionIndex, TopicName, TopicPartition};
 
 mod aborted;
+mod list;
 mod partition;
-mod places;
 mod positions;
 
-pub(super) use partition::{Assigned, Position, Stage, Tenure};
-use places::Places;
+use list::PartitionList;
+pub(super) use partition::{Assigned, Ownership, Position, Stage};
 pub(super) use positions::{Change, Outcome};
 
 /// The partitions that a consumer reads.
 #[derive(Default)]
 pub(super) struct Assignment {
-    partitions: Places,
-    /// The place of each partition whose id is known.
+    partitions: PartitionList,
+    /// The index of each partition whose id is known.
     by_id: IndexedMap<TopicPartition, usize>,
-    /// The places of those whose records the application gets, in the order in which these came.
+    /// The indexes of the partitions with deliverable records, in the order in which the records arrived.
     ready: VecDeque<usize>,
-    /// How many partitions were ever assigned.
+    /// The number of partitions ever assigned.
     assignments: u64,
-    /// How many answers had records: the latest turn of a partition.
-    answers: u64,
-    /// Partitions have left, or have other ids, since somebody asked.
-    some_left: bool,
-    /// A fetch has brought nothing but markers and aborted records since the application last asked.
+    /// The number of times that fetched records were buffered, for any partition.
+    buffered_count: u64,
+    /// Whether partitions were removed or changed their ids since the last [`Assignment::take_removed`].
+    has_removed: bool,
+    /// Whether a fetch has returned only markers and aborted records since the application last checked.
     pub has_skipped: bool,
-    /// No leader is asked whether its log agrees with a position.
+    /// Whether positions are never validated against the leader's log.
     pub skips_validation: bool,
-    /// How many polls the application has finished with.
+    /// The number of polls whose records the application has finished processing.
     polls: u64,
-    /// The application has taken the last fetched record of a partition since somebody asked.
+    /// Whether the application has taken a partition's last buffered record since the last
+    /// [`Assignment::take_batch_end`].
     has_batch_ended: bool,
 }
 
 impl Assignment {
-    // ---- which they are
+    // ---- adding and removing partitions
 
-    /// A partition that begins with `stage`. It is assigned with [`Assignment::set`] or [`Assignment::add`].
+    /// Creates a partition that starts in `stage`. Assign it with [`Assignment::set`] or [`Assignment::add_pending`].
     pub fn new_partition(&mut self, topic: TopicName, partition: PartitionIndex, stage: Stage) -> Assigned {
         self.assignments += 1;
         Assigned::new(topic, partition, stage, self.assignments)
     }
 
-    /// These and no others.
+    /// Replaces all assigned partitions.
     pub fn set(&mut self, partitions: Vec<Assigned>) {
         self.partitions = partitions.into();
         self.by_id.clear();
         self.ready.clear();
-        for (place, partition) in self.partitions.iter().enumerate() {
-            self.by_id.extend(partition.id().map(|id| (id, place)));
+        for (index, partition) in self.partitions.iter().enumerate() {
+            self.by_id.extend(partition.id().map(|id| (id, index)));
             if partition.is_readable() {
-                self.ready.push_back(place);
+                self.ready.push_back(index);
             }
         }
         let partitions = &self.partitions;
-        sort_by_key(self.ready.make_contiguous(), |place| partitions[*place].served);
+        sort_by_key(self.ready.make_contiguous(), |index| partitions[*index].buffered_at);
     }
 
-    /// None any more. What they were.
+    /// Removes and returns all partitions.
     pub fn take_all(&mut self) -> Vec<Assigned> {
         self.by_id.clear();
         self.ready.clear();
-        self.some_left = true;
+        self.has_removed = true;
         core::mem::take(&mut self.partitions).into_iter().collect()
     }
 
-    /// One more, of which the application has still to be notified.
-    pub fn add_coming(&mut self, mut partition: Assigned, id: TopicPartition, leader: Option<(NodeId, LeaderEpoch)>) {
-        partition.tenure = Tenure::Coming;
+    /// Adds a partition that the application has yet to be notified of.
+    pub fn add_pending(&mut self, mut partition: Assigned, id: TopicPartition, leader: Option<(NodeId, LeaderEpoch)>) {
+        partition.ownership = Ownership::Pending;
         partition.id = Some(id);
-        partition.follow(leader, self.skips_validation);
+        partition.set_leader(leader, self.skips_validation);
         self.by_id.insert(id, self.partitions.len());
         self.partitions.push(partition);
     }
 
-    /// The application has been notified of those that have come. Which they are.
-    pub fn take_over(&mut self) -> Vec<TopicPartition> {
-        let coming = self.held_as(Tenure::Coming);
-        for id in &coming {
-            self.partitions[self.by_id[id]].tenure = Tenure::Owned;
+    /// Marks the pending partitions as owned, now that the application has been notified, and returns them.
+    pub fn accept_pending(&mut self) -> Vec<TopicPartition> {
+        let pending = self.ids_with(Ownership::Pending);
+        for id in &pending {
+            self.partitions[self.by_id[id]].ownership = Ownership::Owned;
         }
-        coming
+        pending
     }
 
-    /// The ids of those that are held so.
-    pub fn held_as(&self, tenure: Tenure) -> Vec<TopicPartition> {
-        let held = self.partitions.iter().filter(|partition| partition.tenure == tenure);
+    /// The ids of the partitions in this ownership state.
+    pub fn ids_with(&self, ownership: Ownership) -> Vec<TopicPartition> {
+        let held = self
+            .partitions
+            .iter()
+            .filter(|partition| partition.ownership == ownership);
         held.filter_map(Assigned::id).collect()
     }
 
-    /// These are to go: from now on they are neither fetched nor returned.
+    /// Starts revoking these partitions: from now on they are neither fetched nor delivered.
     pub fn begin_release(&mut self, ids: &[TopicPartition]) {
         for id in ids {
-            if let Some(place) = self.place(*id) {
-                self.partitions[place].tenure = Tenure::Going;
-                self.ready.retain(|ready| *ready != place);
+            if let Some(index) = self.index(*id) {
+                self.partitions[index].ownership = Ownership::Revoking;
+                self.ready.retain(|ready| *ready != index);
             }
         }
     }
 
-    /// Removes these. Those that were there, in their order.
+    /// Removes these partitions. Returns those that were assigned, in index order.
     pub fn remove(&mut self, ids: &[TopicPartition]) -> Vec<TopicPartition> {
-        let is_meant = |partition: &Assigned| partition.id.is_some_and(|id| ids.contains(&id));
-        if !self.partitions.iter().any(is_meant) {
+        let is_selected = |partition: &Assigned| partition.id.is_some_and(|id| ids.contains(&id));
+        if !self.partitions.iter().any(is_selected) {
             return Vec::new();
         }
-        let (gone, kept): (Vec<Assigned>, Vec<Assigned>) = self.take_all().into_iter().partition(is_meant);
+        let (gone, kept): (Vec<Assigned>, Vec<Assigned>) = self.take_all().into_iter().partition(is_selected);
         self.set(kept);
         gone.iter().filter_map(Assigned::id).collect()
     }
@@ -126,173 +130,171 @@ impl Assignment {
         let partition = &mut self.partitions[index];
         if let Some(old) = partition.id.replace(id) {
             partition.fetched = None;
-            self.some_left = true;
+            self.has_removed = true;
             self.by_id.remove(&old);
         }
         self.by_id.insert(id, index);
     }
 
-    // ---- single ones
+    // ---- lookups
 
-    /// How many there are: places are below that.
     pub fn len(&self) -> usize {
         self.partitions.len()
     }
 
-    /// All, by their places.
+    /// The assigned partitions, in index order.
     pub fn iter(&self) -> impl Iterator<Item = &Assigned> {
         self.partitions.iter()
     }
 
-    /// The ids that are known.
+    /// The ids of the partitions whose topic id is known.
     pub fn ids(&self) -> impl Iterator<Item = TopicPartition> {
         self.partitions.iter().filter_map(Assigned::id)
     }
 
-    /// The ids of those that the application has.
+    /// The ids of the partitions that the application has been notified of.
     pub fn owned(&self) -> impl Iterator<Item = TopicPartition> {
         let owned = self.partitions.iter();
-        let owned = owned.filter(|partition| partition.tenure != Tenure::Coming);
+        let owned = owned.filter(|partition| partition.ownership != Ownership::Pending);
         owned.filter_map(Assigned::id)
     }
 
-    /// The place of a partition.
-    pub fn place(&self, id: TopicPartition) -> Option<usize> {
+    pub fn index(&self, id: TopicPartition) -> Option<usize> {
         self.by_id.get(&id).copied()
     }
 
-    /// The partition with this id.
     pub fn find(&self, id: TopicPartition) -> Option<&Assigned> {
-        Some(&self.partitions[self.place(id)?])
+        Some(&self.partitions[self.index(id)?])
     }
 
-    /// The place of a partition for which the answer of this broker to a fetch still counts.
-    pub fn awaiting(&self, answer: &FetchPartitionResponse, from: NodeId) -> Option<usize> {
-        self.place(answer.partition).filter(|place| {
-            let partition = &self.partitions[*place];
+    /// The index of a fetch response's partition, unless the response from this broker is stale.
+    pub fn awaiting(&self, response: &FetchPartitionResponse, from: NodeId) -> Option<usize> {
+        self.index(response.partition).filter(|index| {
+            let partition = &self.partitions[*index];
             partition.awaits_records(from)
-                || answer.error == ErrorCode::OffsetOutOfRange && partition.is_at_fetch_offset(from)
+                || response.error == ErrorCode::OffsetOutOfRange && partition.is_at_fetch_offset(from)
         })
     }
 
-    /// The partition in a place.
     #[inline]
-    pub fn at(&self, place: usize) -> &Assigned {
-        &self.partitions[place]
+    pub fn at(&self, index: usize) -> &Assigned {
+        &self.partitions[index]
     }
 
-    /// The same, to change what concerns it alone.
-    pub fn at_mut(&mut self, place: usize) -> &mut Assigned {
-        &mut self.partitions[place]
+    /// Mutable access to a partition, for changes that affect no other.
+    pub fn at_mut(&mut self, index: usize) -> &mut Assigned {
+        &mut self.partitions[index]
     }
 
-    // ---- what they wait for
+    // ---- stages and requests
 
-    /// Begins a stage; answers to earlier requests are void. Records are kept in [`Stage::Fetch`] alone.
-    pub fn enter(&mut self, place: usize, stage: Stage) {
-        self.partitions[place].enter(stage);
+    /// Moves a partition to a stage, which invalidates its earlier requests. Buffered records are kept only for
+    /// [`Stage::Fetch`].
+    pub fn enter(&mut self, index: usize, stage: Stage) {
+        self.partitions[index].enter(stage);
         if stage != Stage::Fetch {
-            self.drop_records(place);
+            self.drop_records(index);
         }
     }
 
-    /// Goes on at another position.
-    pub fn go_to(&mut self, place: usize, position: Position, stage: Stage) {
-        self.drop_records(place);
-        self.partitions[place].position = Some(position);
-        self.partitions[place].after_record = None;
-        self.partitions[place].enter(stage);
+    /// Sets a partition's position and stage, and drops its buffered records.
+    pub fn go_to(&mut self, index: usize, position: Position, stage: Stage) {
+        self.drop_records(index);
+        self.partitions[index].position = Some(position);
+        self.partitions[index].after_record = None;
+        self.partitions[index].enter(stage);
     }
 
-    /// Takes a leader over. A position whose epoch is known is first validated with a leader of another epoch.
-    pub fn follow(&mut self, place: usize, leader: Option<(NodeId, LeaderEpoch)>) {
-        if self.partitions[place].leader != leader && self.partitions[place].follow(leader, self.skips_validation) {
-            self.drop_records(place);
+    /// Sets a partition's leader. If the leader epoch changed, a position with a known epoch must be validated first.
+    pub fn set_leader(&mut self, index: usize, leader: Option<(NodeId, LeaderEpoch)>) {
+        if self.partitions[index].leader != leader && self.partitions[index].set_leader(leader, self.skips_validation) {
+            self.drop_records(index);
         }
     }
 
-    /// The places of those that have changed or wait for something, ascending: the others have nothing to do.
+    /// The indexes of the partitions that have changed or are waiting, ascending. The others need no work.
     #[inline]
     pub fn unsettled(&self) -> impl Iterator<Item = usize> {
         self.partitions.unsettled()
     }
 
-    /// Nothing is to be done about a partition until it changes.
-    pub fn settle(&mut self, place: usize) {
-        self.partitions.settle(place);
+    /// Marks a partition as needing no work until it changes.
+    pub fn settle(&mut self, index: usize) {
+        self.partitions.settle(index);
     }
 
-    /// From now on a partition is fetched from this broker, or from none.
-    pub fn set_fetched(&mut self, place: usize, from: Option<NodeId>) {
-        let partition = &mut self.partitions[place];
-        partition.fetched = from.map(|from| (from, partition.turn));
+    /// Records which broker a partition is now fetched from, if any.
+    pub fn set_fetched(&mut self, index: usize, from: Option<NodeId>) {
+        let partition = &mut self.partitions[index];
+        partition.fetched = from.map(|from| (from, partition.token));
         partition.fetch_offset = partition.position.map(|position| position.offset);
     }
 
-    /// Whether partitions have left, or have other ids, since this was last asked.
-    pub fn take_some_left(&mut self) -> bool {
-        core::mem::take(&mut self.some_left)
+    /// Whether partitions were removed or changed their ids since the last call.
+    pub fn take_removed(&mut self) -> bool {
+        core::mem::take(&mut self.has_removed)
     }
 
-    /// A request about these goes out: what its answer will be compared with.
-    pub fn begin_turns(&mut self, places: &[usize]) -> Vec<(TopicPartition, u64)> {
-        let mut turns = Vec::with_capacity(places.len());
-        for place in places {
-            let partition = &mut self.partitions[*place];
-            partition.is_asked = true;
-            turns.extend(partition.id.map(|id| (id, partition.turn)));
+    /// Marks these partitions as having a request in flight. Returns their request tokens, to be checked when the
+    /// response arrives.
+    pub fn begin_request(&mut self, indexes: &[usize]) -> Vec<(TopicPartition, u64)> {
+        let mut tokens = Vec::with_capacity(indexes.len());
+        for index in indexes {
+            let partition = &mut self.partitions[*index];
+            partition.is_in_flight = true;
+            tokens.extend(partition.id.map(|id| (id, partition.token)));
         }
-        turns
+        tokens
     }
 
-    /// A request has ended. The partitions for which its answer still counts, with their places.
-    pub fn end_turns(&mut self, turns: Vec<(TopicPartition, u64)>) -> SortedMap<TopicPartition, usize> {
+    /// Completes a request. Returns the partitions whose tokens are still current, with their indexes.
+    pub fn end_request(&mut self, tokens: Vec<(TopicPartition, u64)>) -> SortedMap<TopicPartition, usize> {
         let mut current = SortedMap::new();
-        for (id, turn) in turns {
-            if let Some(place) = self.place(id)
-                && self.partitions[place].turn == turn
+        for (id, token) in tokens {
+            if let Some(index) = self.index(id)
+                && self.partitions[index].token == token
             {
-                self.partitions[place].is_asked = false;
-                current.insert(id, place);
+                self.partitions[index].is_in_flight = false;
+                current.insert(id, index);
             }
         }
         current
     }
 
-    // ---- their records
+    // ---- buffered records
 
-    /// Whether the application wants no records of a partition for now.
+    /// Pauses or resumes a partition.
     pub fn set_paused(&mut self, id: TopicPartition, is_paused: bool) {
-        let Some(place) = self.place(id) else { return };
-        let partition = &mut self.partitions[place];
+        let Some(index) = self.index(id) else { return };
+        let partition = &mut self.partitions[index];
         if core::mem::replace(&mut partition.is_paused, is_paused) == is_paused {
             return;
         }
-        self.ready.retain(|ready| *ready != place);
-        if self.partitions[place].is_readable() {
-            self.ready.push_back(place);
+        self.ready.retain(|ready| *ready != index);
+        if self.partitions[index].is_readable() {
+            self.ready.push_back(index);
         }
     }
 
-    /// Keeps what was fetched, behind the records of other partitions.
-    pub fn buffer(&mut self, place: usize, batches: Vec<RecordBatch>, aborted: Vec<AbortedTransaction>) {
+    /// Buffers fetched batches, to be delivered after the records of other partitions.
+    pub fn buffer(&mut self, index: usize, batches: Vec<RecordBatch>, aborted: Vec<AbortedTransaction>) {
         if batches.is_empty() {
             return;
         }
-        self.answers += 1;
-        let partition = &mut self.partitions[place];
-        partition.served = self.answers;
+        self.buffered_count += 1;
+        let partition = &mut self.partitions[index];
+        partition.buffered_at = self.buffered_count;
         let is_transactional = batches.iter().any(RecordBatch::is_transactional);
         partition.buffer(batches, aborted);
         self.has_skipped |= is_transactional && !partition.has_records();
         if partition.is_readable() {
-            self.ready.push_back(place);
+            self.ready.push_back(index);
         }
     }
 
-    fn drop_records(&mut self, place: usize) {
-        self.partitions[place].drop_records();
-        self.ready.retain(|ready| *ready != place);
+    fn drop_records(&mut self, index: usize) {
+        self.partitions[index].drop_records();
+        self.ready.retain(|ready| *ready != index);
     }
 
     /// Whether the application can get records.
@@ -301,15 +303,16 @@ impl Assignment {
         !self.ready.is_empty()
     }
 
-    /// The next records, at most `limit`; moves the positions past them. Whether a partition has none left.
+    /// Takes up to `limit` records and advances the positions past them. Also returns whether that emptied some
+    /// partition's buffer.
     pub fn take(&mut self, limit: usize) -> (Vec<ConsumerRecords>, bool) {
         let mut records = Vec::new();
         let mut left = limit;
         let mut is_some_empty = false;
         while left > 0
-            && let Some(place) = self.ready.front()
+            && let Some(index) = self.ready.front()
         {
-            let partition = &mut self.partitions[*place];
+            let partition = &mut self.partitions[*index];
             if partition.before_poll.is_none_or(|(poll, _)| poll != self.polls) {
                 partition.before_poll = partition.position.map(|position| (self.polls, position));
             }
@@ -323,7 +326,7 @@ impl Assignment {
         (records, is_some_empty)
     }
 
-    /// The application is done with the records that it has taken.
+    /// Marks the records taken so far as processed.
     pub fn finish_poll(&mut self) {
         self.polls += 1;
     }
@@ -345,14 +348,14 @@ impl Assignment {
         })
     }
 
-    /// Whether the application has taken the last fetched record of a partition since this was last asked.
+    /// Whether the application has taken a partition's last buffered record since the last call.
     pub fn take_batch_end(&mut self) -> bool {
         core::mem::take(&mut self.has_batch_ended)
     }
 
-    /// The brokers to fetch those partitions from whose records the application can get.
+    /// The source brokers of the partitions that have deliverable records.
     pub fn ready_sources(&self) -> SortedSet<NodeId> {
-        let sources = self.ready.iter().filter_map(|place| self.partitions[*place].source());
+        let sources = self.ready.iter().filter_map(|index| self.partitions[*index].source());
         sources.map(|(node, _)| node).collect()
     }
 }

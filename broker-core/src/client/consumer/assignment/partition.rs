@@ -1,4 +1,4 @@
-//! One assigned partition: where it stands, what it waits for, and the records that were fetched for it.
+//! One assigned partition: its position, its fetch state and its buffered records.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -11,42 +11,42 @@ use crate::types::{LeaderEpoch, NodeId, Offset, PartitionIndex, TimestampType, T
 use super::super::ConsumerRecords;
 use super::aborted::AbortedTransactions;
 
-/// What a partition needs next (Kafka's `SubscriptionState.FetchStates`).
+/// A partition's fetch state (Kafka's `SubscriptionState.FetchStates`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(in super::super) enum Stage {
-    /// The position that its group has stored.
+    /// Waiting for the group's committed offset.
     Committed,
-    /// An offset to begin at, for this reason.
+    /// Waiting for an offset reset, for the given cause.
     Reset(ResetCause),
-    /// The new leader's word that its log agrees with what was read (KIP-320).
+    /// Waiting for the new leader to confirm that its log matches what was read (KIP-320).
     Validate,
-    /// Records.
+    /// Fetching records.
     Fetch,
-    /// A seek by the application.
+    /// Stalled until the application seeks.
     Halted,
 }
 
-/// A position and what it was derived from.
+/// A partition's position, with the leader epochs needed to validate it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(in super::super) struct Position {
-    /// Of the next record that the application gets.
+    /// The offset of the next record to deliver.
     pub offset: Offset,
-    /// The epoch of the record before it, as fetched or stored with it; unknown after a seek or a reset, and then no leader is
-    /// asked whether its log agrees.
+    /// The leader epoch of the preceding record, as fetched or committed. `None` after a seek or a reset, in which case
+    /// the position is not validated.
     pub offset_epoch: Option<LeaderEpoch>,
-    /// The leader epoch in which the position is known to be good.
+    /// The leader epoch in which the position is known to be valid.
     pub leader_epoch: LeaderEpoch,
 }
 
-/// How a partition is held. By hand it is owned at once.
+/// The consumer's ownership of a partition. A manually assigned partition is `Owned` at once.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in super::super) enum Tenure {
-    /// The application has still to be notified that it has come.
-    Coming,
-    /// It is fetched and its records are returned.
+pub(in super::super) enum Ownership {
+    /// Assigned, but the application has not been notified yet.
+    Pending,
+    /// Being fetched and delivered.
     Owned,
-    /// It is to be released: neither fetched nor returned any more.
-    Going,
+    /// Being revoked: no longer fetched or delivered.
+    Revoking,
 }
 
 /// An assigned partition. Records are buffered only while it is in [`Stage::Fetch`], and it is fetched only while
@@ -54,52 +54,51 @@ pub(in super::super) enum Tenure {
 pub(in super::super) struct Assigned {
     pub topic: TopicName,
     pub partition: PartitionIndex,
-    /// Known once the topic is.
+    /// `None` until the topic id is known.
     pub(super) id: Option<TopicPartition>,
     pub(super) leader: Option<(NodeId, LeaderEpoch)>,
-    /// The last leader that it had. That of a recreated topic may be another one in the same epoch.
+    /// The most recent known leader. A recreated topic may have a different leader in the same epoch.
     last_leader: Option<NodeId>,
-    /// The follower that it is fetched from instead (KIP-392), and when that expires.
+    /// The follower to fetch from instead of the leader (KIP-392), and when that preference expires.
     pub read_replica: Option<(NodeId, Instant)>,
-    /// The offset that its latest fetch asked for.
+    /// The offset requested by the latest fetch.
     pub(super) fetch_offset: Option<Offset>,
-    pub(super) tenure: Tenure,
-    /// The application wants no records of it for now.
+    pub(super) ownership: Ownership,
     pub(super) is_paused: bool,
     pub(super) stage: Stage,
-    /// Counts what the partition waited for: an answer to a request of an earlier turn means nothing any more.
-    pub(super) turn: u64,
-    /// A request of this turn is out, other than a fetch.
-    pub(super) is_asked: bool,
-    /// The broker that it is fetched from, and the turn in which that began.
+    /// Changes whenever a stage is entered. Responses to requests sent with an older token are ignored.
+    pub(super) token: u64,
+    /// Whether a request other than Fetch is in flight for the current token.
+    pub(super) is_in_flight: bool,
+    /// The broker that the partition is being fetched from, and the token when that began.
     pub(super) fetched: Option<(NodeId, u64)>,
     pub(super) position: Option<Position>,
-    /// The poll that last returned records of it, and its position before that.
+    /// The number of the poll that last returned this partition's records, and the position before that poll.
     pub(super) before_poll: Option<(u64, Position)>,
-    /// The position after the last record that the application got, unless it has moved elsewhere since.
+    /// The position after the last delivered record. Cleared by a seek or a reset.
     pub(super) after_record: Option<Position>,
-    /// Where the application wants to be, if it does not know the offset.
-    pub sought: Option<OffsetSpec>,
-    /// The leader's, as of the last fetch.
+    /// The target of a seek whose offset must be looked up.
+    pub seek_target: Option<OffsetSpec>,
+    /// The leader's high watermark, as of the last fetch.
     pub high_watermark: Option<Offset>,
-    /// Likewise.
+    /// The leader's last stable offset, as of the last fetch.
     pub last_stable_offset: Option<Offset>,
-    /// Nothing is asked before.
+    /// The earliest time for the next request.
     pub retry_at: Instant,
-    /// Errors in a row.
+    /// The number of consecutive errors.
     pub failures: u32,
-    /// The answer that last had records for it, counted over all partitions: it queues behind the others.
-    pub(super) served: u64,
-    /// What is left of the batch that is being taken; never empty while anything is buffered.
-    current: Option<Current>,
-    /// The batches behind it.
+    /// The assignment's `buffered_count` when this partition last received records. Determines the delivery order.
+    pub(super) buffered_at: u64,
+    /// The remainder of the batch being delivered. `Some` whenever anything is buffered.
+    current: Option<CurrentBatch>,
+    /// The buffered batches after `current`.
     batches: VecDeque<RecordBatch>,
-    /// Those of the same fetch. Brokers list them only for a `read_committed` consumer.
+    /// The aborted transactions of the buffered fetch. Brokers list them only for a `read_committed` consumer.
     aborted: AbortedTransactions,
 }
 
-struct Current {
-    /// Never none.
+struct CurrentBatch {
+    /// Never empty.
     records: Decoded,
     leader_epoch: LeaderEpoch,
     timestamp_type: TimestampType,
@@ -107,7 +106,8 @@ struct Current {
 }
 
 impl Assigned {
-    /// A partition that begins with `stage`. `assignment` tells it from earlier assignments of the same one.
+    /// Creates a partition that starts in `stage`. The number `assignment` distinguishes it from earlier assignments of
+    /// the same partition.
     pub(super) fn new(topic: TopicName, partition: PartitionIndex, stage: Stage, assignment: u64) -> Assigned {
         Assigned {
             topic,
@@ -117,51 +117,50 @@ impl Assigned {
             last_leader: None,
             read_replica: None,
             fetch_offset: None,
-            tenure: Tenure::Owned,
+            ownership: Ownership::Owned,
             is_paused: false,
             stage,
-            turn: assignment << 32,
-            is_asked: false,
+            token: assignment << 32,
+            is_in_flight: false,
             fetched: None,
             position: None,
             before_poll: None,
             after_record: None,
-            sought: None,
+            seek_target: None,
             high_watermark: None,
             last_stable_offset: None,
             retry_at: Instant(0),
             failures: 0,
-            served: 0,
+            buffered_at: 0,
             current: None,
             batches: VecDeque::new(),
             aborted: AbortedTransactions::default(),
         }
     }
 
-    /// Its id, once its topic is known.
+    /// `None` until the topic id is known.
     pub fn id(&self) -> Option<TopicPartition> {
         self.id
     }
 
-    /// Its leader and the leader's epoch, if known.
     pub fn leader(&self) -> Option<(NodeId, LeaderEpoch)> {
         self.leader
     }
 
-    /// The broker to fetch it from, and the leader's epoch. There is none without a leader.
+    /// The broker to fetch from, and the leader epoch. `None` if the leader is unknown.
     pub fn source(&self) -> Option<(NodeId, LeaderEpoch)> {
         let (leader, epoch) = self.leader?;
         Some((self.read_replica.map_or(leader, |(replica, _)| replica), epoch))
     }
 
-    /// The broker that it is fetched from.
+    /// The broker whose fetch session currently includes the partition.
     pub fn fetched_from(&self) -> Option<NodeId> {
         self.fetched.map(|(from, _)| from)
     }
 
-    /// Whether the answer of this broker to a fetch still counts.
+    /// Whether a fetch response from this broker is still current.
     pub fn awaits_records(&self, from: NodeId) -> bool {
-        self.fetched == Some((from, self.turn))
+        self.fetched == Some((from, self.token))
     }
 
     /// Whether the position is valid and is the one that this broker was asked for, perhaps in an earlier leader epoch.
@@ -171,13 +170,12 @@ impl Assigned {
             && self.fetch_offset == self.position.map(|position| position.offset)
     }
 
-    /// What it needs next.
     #[inline]
     pub fn stage(&self) -> Stage {
         self.stage
     }
 
-    /// Whether the application has had records of it.
+    /// Whether any of the partition's records have been delivered.
     pub fn was_read(&self) -> bool {
         self.before_poll.is_some()
     }
@@ -189,38 +187,37 @@ impl Assigned {
             .unwrap_or(position)
     }
 
-    /// How it is held.
-    pub fn tenure(&self) -> Tenure {
-        self.tenure
+    pub fn ownership(&self) -> Ownership {
+        self.ownership
     }
 
-    /// Its position, valid or to be validated or looked up again.
+    /// The position, even if it has yet to be validated or reset.
     pub fn position(&self) -> Option<Position> {
         self.position
     }
 
-    /// The epoch of its leader, for a position that is good there.
+    /// The current leader epoch, or `LeaderEpoch::NONE` without a leader.
     pub fn leader_epoch(&self) -> LeaderEpoch {
         self.leader.map_or(LeaderEpoch::NONE, |(_, epoch)| epoch)
     }
 
-    /// Begins a stage; answers to earlier requests are void.
+    /// Enters a stage, which invalidates earlier requests.
     pub(super) fn enter(&mut self, stage: Stage) {
         self.stage = stage;
-        self.turn += 1;
-        self.is_asked = false;
+        self.token += 1;
+        self.is_in_flight = false;
         self.retry_at = Instant(0);
         self.failures = 0;
     }
 
-    /// Takes a new leader over. A position whose epoch is known must be validated with a leader of another epoch; true
-    /// if that begins now.
-    pub(super) fn follow(&mut self, leader: Option<(NodeId, LeaderEpoch)>, skips_validation: bool) -> bool {
+    /// Sets the leader. If the leader or its epoch changed, a position with a known epoch must be validated. Returns
+    /// true if validation starts now.
+    pub(super) fn set_leader(&mut self, leader: Option<(NodeId, LeaderEpoch)>, skips_validation: bool) -> bool {
         if self.leader == leader {
             return false;
         }
         self.leader = leader;
-        // A new leader is asked without back-off.
+        // Contact a new leader without backoff.
         self.retry_at = Instant(0);
         let Some((node, epoch)) = leader else { return false };
         self.read_replica = None;
@@ -239,22 +236,22 @@ impl Assigned {
         }
     }
 
-    /// Whether a request of this turn is to be sent: it is not out, nothing is buffered, and the partition is owned.
+    /// Whether the partition needs a request: it is owned, has none in flight, and has no buffered records.
     pub fn wants_request(&self) -> bool {
         let is_done = match self.stage {
             Stage::Halted => true,
             Stage::Fetch => self.is_paused,
             Stage::Committed | Stage::Reset(_) | Stage::Validate => false,
         };
-        !is_done && !self.is_asked && self.current.is_none() && self.tenure == Tenure::Owned
+        !is_done && !self.is_in_flight && self.current.is_none() && self.ownership == Ownership::Owned
     }
 
-    /// Whether the application gets its records.
+    /// Whether the partition has records that may be delivered.
     pub fn is_readable(&self) -> bool {
-        self.has_records() && !self.is_paused && self.tenure == Tenure::Owned
+        self.has_records() && !self.is_paused && self.ownership == Ownership::Owned
     }
 
-    /// The offset of the next record that the application gets, unless that is to be looked up again.
+    /// The position, unless it is being looked up or the partition is halted.
     pub fn valid_position(&self) -> Option<Position> {
         match self.stage {
             Stage::Committed | Stage::Reset(_) | Stage::Halted => None,
@@ -275,14 +272,13 @@ impl Assigned {
         self.current.is_some()
     }
 
-    /// Buffers fetched batches.
     pub(super) fn buffer(&mut self, batches: Vec<RecordBatch>, aborted: Vec<AbortedTransaction>) {
         self.aborted = AbortedTransactions::new(aborted);
         self.batches.extend(batches);
         self.advance();
     }
 
-    /// Moves records to `into` until none is left to be taken.
+    /// Moves up to `left` buffered records to `into`, and decreases `left` accordingly.
     pub(super) fn take(&mut self, left: &mut usize, into: &mut Vec<ConsumerRecords>) {
         while *left > 0
             && let (Some(partition), Some(position), Some(current)) = (self.id, &mut self.position, &mut self.current)
@@ -311,8 +307,8 @@ impl Assigned {
         self.batches.clear();
     }
 
-    /// Opens the next batch with records for the application, and moves the position past what has none: control
-    /// batches, aborted transactions, and records that were read already or were compacted away.
+    /// Decodes the next batch with deliverable records. Moves the position past control batches, aborted transactions,
+    /// and records that were already read or compacted away.
     fn advance(&mut self) {
         while self.current.is_none()
             && let (Some(position), Some(batch)) = (&mut self.position, self.batches.pop_front())
@@ -322,7 +318,7 @@ impl Assigned {
                 continue;
             }
             let Ok(records) = batch.decoded(position.offset) else {
-                // The CRC says that the producer built it so: no retry makes it readable.
+                // The CRC is valid, so the producer wrote the batch this way and a retry cannot help.
                 self.batches.clear();
                 return self.enter(Stage::Halted);
             };
@@ -330,7 +326,7 @@ impl Assigned {
                 position.offset = batch.next_offset();
                 position.offset_epoch = Some(batch.leader_epoch());
             } else {
-                self.current = Some(Current {
+                self.current = Some(CurrentBatch {
                     records,
                     leader_epoch: batch.leader_epoch(),
                     timestamp_type: batch.timestamp_type(),

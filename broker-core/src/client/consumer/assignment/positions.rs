@@ -1,4 +1,4 @@
-//! How positions move other than by reading: seeks, stored positions, resets, and truncated logs.
+//! Position changes other than by reading: seeks, committed offsets, resets and log truncation.
 
 use crate::config::AutoOffsetReset;
 use crate::protocol::{ErrorCode, FetchPartitionResponse, ListOffsetsPartitionResponse, OffsetAndMetadata, OffsetSpec};
@@ -8,33 +8,33 @@ use crate::types::{EpochEndOffset, Offset, TopicPartition};
 use super::super::ConsumerNotice;
 use super::{Assignment, Position, Stage};
 
-/// What is to be made known of a position.
+/// A position change to be reported.
 #[derive(Debug)]
 pub(in super::super) enum Change {
-    /// It moved.
+    /// The position moved.
     Moved(PositionReset),
-    /// It is stalled until the application seeks.
+    /// The partition is stalled until the application seeks.
     Halted(ConsumerNotice),
 }
 
-/// What an answer about a partition calls for.
+/// The outcome of a response for one partition.
 #[derive(Debug)]
 pub(in super::super) enum Outcome {
-    /// It was taken over.
+    /// The response was applied.
     Done(Option<Change>),
-    /// It was an error: every one passes once the leader is known or ready.
+    /// A retriable error, which clears once the leader is known or ready.
     Failed,
-    /// The partition is missing in it, or the error says nothing about its leader.
-    Unanswered,
+    /// The response omits the partition, or has an error that says nothing about its leader.
+    Retry,
     /// The next poll fails with this error.
     Unexpected(ErrorCode),
-    /// No record is young enough for `by_duration`. Kafka's consumer asks again once its request would have timed out.
+    /// No record is recent enough for `by_duration`. Kafka's consumer retries once its request would have timed out.
     NoOffset,
 }
 
 impl Assignment {
-    /// The topic of a partition has this id, which is new. If the topic was recreated, the partition keeps its position or its seek.
-    /// Without either it begins with `first_stage`.
+    /// Gives a partition a new topic id. If the topic was recreated, the partition keeps its position or its pending
+    /// seek. With neither, it starts in `first_stage`.
     pub fn identify(
         &mut self,
         index: usize,
@@ -64,28 +64,27 @@ impl Assignment {
         None
     }
 
-    /// The application wants to go on there.
-    pub fn seek(&mut self, place: usize, offset: Offset) -> Option<Change> {
-        let to = self.unread(place, offset);
-        self.move_to(place, to, ResetCause::Seek)
+    pub fn seek(&mut self, index: usize, offset: Offset) -> Option<Change> {
+        let to = self.fresh_position(index, offset);
+        self.move_to(index, to, ResetCause::Seek)
     }
 
-    /// The application wants to go on at an offset that the leader is asked for.
-    pub fn seek_to(&mut self, place: usize, sought: OffsetSpec) {
-        self.at_mut(place).sought = Some(sought);
-        self.enter(place, Stage::Reset(ResetCause::Seek));
+    /// Starts a seek to an offset that must be looked up at the leader.
+    pub fn seek_to(&mut self, index: usize, target: OffsetSpec) {
+        self.at_mut(index).seek_target = Some(target);
+        self.enter(index, Stage::Reset(ResetCause::Seek));
     }
 
-    /// A partition needs an offset to begin at: `auto.offset.reset` names it, or the application must.
-    fn begin_reset(&mut self, place: usize, policy: AutoOffsetReset) -> Option<Change> {
+    /// Halts a partition that needs a reset if `auto.offset.reset` is `none`, so that the application must seek.
+    fn begin_reset(&mut self, index: usize, policy: AutoOffsetReset) -> Option<Change> {
         if policy != AutoOffsetReset::None {
             return None;
         }
-        let partition = self.at(place);
+        let partition = self.at(index);
         let is_out_of_range = partition.stage() == Stage::Reset(ResetCause::OutOfRange);
         let out_of_range = partition.position().filter(|_| is_out_of_range);
-        self.enter(place, Stage::Halted);
-        let id = self.at(place).id()?;
+        self.enter(index, Stage::Halted);
+        let id = self.at(index).id()?;
         Some(Change::Halted(match out_of_range {
             Some(Position { offset, .. }) => ConsumerNotice::OffsetOutOfRange {
                 partition: id,
@@ -95,32 +94,32 @@ impl Assignment {
         }))
     }
 
-    /// The position is of no use, and a new one is needed.
-    pub fn reset(&mut self, place: usize, cause: ResetCause, policy: AutoOffsetReset) -> Option<Change> {
-        self.enter(place, Stage::Reset(cause));
-        self.begin_reset(place, policy)
+    /// Starts a reset, because the partition has no usable position.
+    pub fn reset(&mut self, index: usize, cause: ResetCause, policy: AutoOffsetReset) -> Option<Change> {
+        self.enter(index, Stage::Reset(cause));
+        self.begin_reset(index, policy)
     }
 
-    /// The group has stored this position for a partition, or none. One that names the epoch before it is validated with
-    /// the leader first (KIP-320).
+    /// Starts a partition at the group's committed offset, or resets it if there is none. An offset with a leader epoch
+    /// is validated with the leader first (KIP-320).
     pub fn begin_at(
         &mut self,
-        place: usize,
+        index: usize,
         stored: Option<OffsetAndMetadata>,
         policy: AutoOffsetReset,
     ) -> Option<Change> {
-        let (Some(stored), Some(id)) = (stored, self.at(place).id()) else {
-            return self.reset(place, ResetCause::NoPosition, policy);
+        let (Some(stored), Some(id)) = (stored, self.at(index).id()) else {
+            return self.reset(index, ResetCause::NoPosition, policy);
         };
         let position = Position {
             offset_epoch: stored.leader_epoch,
-            ..self.unread(place, stored.offset)
+            ..self.fresh_position(index, stored.offset)
         };
         let stage = match stored.leader_epoch {
             Some(_) => Stage::Validate,
             None => Stage::Fetch,
         };
-        self.go_to(place, position, stage);
+        self.go_to(index, position, stage);
         Some(Change::Moved(PositionReset {
             partition: id,
             from: None,
@@ -131,17 +130,17 @@ impl Assignment {
     }
 
     /// The batch at the position has a wrong checksum. Kafka's consumer does not fetch it again: the application has to seek.
-    pub fn halt_at_corrupt_batch(&mut self, place: usize) -> Change {
-        self.enter(place, Stage::Halted);
+    pub fn halt_at_corrupt_batch(&mut self, index: usize) -> Change {
+        self.enter(index, Stage::Halted);
         Change::Halted(ConsumerNotice::Error(ErrorCode::CorruptMessage))
     }
 
-    /// What a fetch says of a partition.
-    pub fn fetched(&mut self, place: usize, answer: FetchPartitionResponse, policy: AutoOffsetReset) -> Outcome {
-        match answer.error {
+    /// Applies a partition's fetch response.
+    pub fn fetched(&mut self, index: usize, response: FetchPartitionResponse, policy: AutoOffsetReset) -> Outcome {
+        match response.error {
             ErrorCode::None => {}
             ErrorCode::OffsetOutOfRange => {
-                return Outcome::Done(self.reset(place, ResetCause::OutOfRange, policy));
+                return Outcome::Done(self.reset(index, ResetCause::OutOfRange, policy));
             }
             ErrorCode::NotLeaderOrFollower
             | ErrorCode::ReplicaNotAvailable
@@ -150,39 +149,40 @@ impl Assignment {
             | ErrorCode::OffsetNotAvailable
             | ErrorCode::UnknownTopicOrPartition
             | ErrorCode::UnknownTopicId => return Outcome::Failed,
-            ErrorCode::UnknownLeaderEpoch | ErrorCode::UnknownServerError => return Outcome::Unanswered,
+            ErrorCode::UnknownLeaderEpoch | ErrorCode::UnknownServerError => return Outcome::Retry,
             error => return Outcome::Unexpected(error),
         }
-        let partition = self.at_mut(place);
+        let partition = self.at_mut(index);
         partition.failures = 0;
-        partition.high_watermark = Some(answer.high_watermark);
-        partition.last_stable_offset = Some(answer.last_stable_offset);
-        self.buffer(place, answer.records, answer.aborted_transactions.into());
+        partition.high_watermark = Some(response.high_watermark);
+        partition.last_stable_offset = Some(response.last_stable_offset);
+        self.buffer(index, response.records, response.aborted_transactions.into());
         Outcome::Done(None)
     }
 
-    /// What the leader says of the offset that it was asked for.
-    pub fn offset_found(&mut self, place: usize, answer: &ListOffsetsPartitionResponse) -> Outcome {
-        if answer.error.is_denial() {
-            return Outcome::Unexpected(answer.error);
+    /// Applies a partition's ListOffsets response.
+    pub fn offset_found(&mut self, index: usize, response: &ListOffsetsPartitionResponse) -> Outcome {
+        if response.error.is_denial() {
+            return Outcome::Unexpected(response.error);
         }
-        if !answer.error.is_ok() {
+        if !response.error.is_ok() {
             return Outcome::Failed;
         }
-        let Some(offset) = answer.offset else {
+        let Some(offset) = response.offset else {
             return Outcome::NoOffset;
         };
-        let Stage::Reset(cause) = self.at(place).stage() else {
+        let Stage::Reset(cause) = self.at(index).stage() else {
             return Outcome::Done(None);
         };
-        let to = self.unread(place, offset);
-        Outcome::Done(self.move_to(place, to, cause))
+        let to = self.fresh_position(index, offset);
+        Outcome::Done(self.move_to(index, to, cause))
     }
 
-    /// Where the leader's log ends in the epoch before the position. Without an end it has no epoch as late as that one.
+    /// Applies an OffsetForLeaderEpoch response. `end` is where the position's epoch ends in the leader's log, or
+    /// `None` if the leader has no epoch that recent.
     pub fn epoch_end_found(
         &mut self,
-        place: usize,
+        index: usize,
         error: ErrorCode,
         end: Option<EpochEndOffset>,
         policy: AutoOffsetReset,
@@ -193,28 +193,28 @@ impl Assignment {
         if !error.is_ok() {
             return Outcome::Failed;
         }
-        let Some(position) = self.at(place).position() else {
+        let Some(position) = self.at(index).position() else {
             return Outcome::Done(None);
         };
         if end.is_some_and(|end| end.end_offset >= position.offset) {
-            self.enter(place, Stage::Fetch);
+            self.enter(index, Stage::Fetch);
             return Outcome::Done(None);
         }
-        Outcome::Done(self.truncated(place, position, end, policy))
+        Outcome::Done(self.truncated(index, position, end, policy))
     }
 
-    /// The leader's log was cut below the position: go on where the logs part, or by `auto.offset.reset` if nobody
-    /// knows where that is (Kafka `SubscriptionState.maybeCompleteValidation`).
+    /// Handles a log truncated below the position: continues at the divergence point, or applies `auto.offset.reset` if
+    /// that is unknown (Kafka `SubscriptionState.maybeCompleteValidation`).
     fn truncated(
         &mut self,
-        place: usize,
+        index: usize,
         position: Position,
         end: Option<EpochEndOffset>,
         policy: AutoOffsetReset,
     ) -> Option<Change> {
-        let id = self.at(place).id()?;
+        let id = self.at(index).id()?;
         if policy == AutoOffsetReset::None {
-            self.enter(place, Stage::Halted);
+            self.enter(index, Stage::Halted);
             return Some(Change::Halted(ConsumerNotice::LogTruncated {
                 partition: id,
                 position: position.offset,
@@ -222,31 +222,31 @@ impl Assignment {
             }));
         }
         let Some(end) = end else {
-            return self.reset(place, ResetCause::Truncated, policy);
+            return self.reset(index, ResetCause::Truncated, policy);
         };
         let to = Position {
             offset: end.end_offset,
             offset_epoch: Some(end.leader_epoch),
             leader_epoch: position.leader_epoch,
         };
-        self.move_to(place, to, ResetCause::Truncated)
+        self.move_to(index, to, ResetCause::Truncated)
     }
 
-    /// A position of which no record was read yet.
-    fn unread(&self, place: usize, offset: Offset) -> Position {
+    /// A position at `offset` for which the preceding record's epoch is unknown.
+    fn fresh_position(&self, index: usize, offset: Offset) -> Position {
         Position {
             offset,
             offset_epoch: None,
-            leader_epoch: self.at(place).leader_epoch(),
+            leader_epoch: self.at(index).leader_epoch(),
         }
     }
 
-    /// Fetches from there on.
-    fn move_to(&mut self, place: usize, to: Position, cause: ResetCause) -> Option<Change> {
-        let partition = self.at(place);
+    /// Moves the position, and resumes fetching from there.
+    fn move_to(&mut self, index: usize, to: Position, cause: ResetCause) -> Option<Change> {
+        let partition = self.at(index);
         let from = partition.position().map(|position| position.offset);
         let id = partition.id();
-        self.go_to(place, to, Stage::Fetch);
+        self.go_to(index, to, Stage::Fetch);
         Some(Change::Moved(PositionReset {
             partition: id?,
             from,

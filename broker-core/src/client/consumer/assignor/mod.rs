@@ -13,24 +13,23 @@ mod sticky;
 #[cfg(test)]
 mod tests;
 
-/// A partition by the name of its topic.
+/// A partition identified by topic name instead of topic id.
 pub type NamedPartition = (TopicName, PartitionIndex);
 
-/// What every member is to own; members without partitions are there too.
+/// The partitions assigned to each member. Every member has an entry, possibly empty.
 pub type Assignments = SortedMap<MemberId, Vec<NamedPartition>>;
 
 /// A member as an assignor sees it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AssignorMember {
-    /// Its id.
     pub id: MemberId,
-    /// Its instance id, if it is static.
+    /// The instance id of a static member.
     pub instance: Option<GroupInstanceId>,
-    /// The topics that it subscribes to; those that do not exist are left out of the assignment.
+    /// The subscribed topics. Topics that do not exist are ignored.
     pub topics: Vec<TopicName>,
-    /// What it owns by its own word. Only the sticky assignors look at it.
+    /// The partitions that the member claims to own. Only the sticky assignors use this.
     pub owned: Vec<NamedPartition>,
-    /// The generation in which it got that; [`GroupEpoch::NONE`] if it does not know.
+    /// The generation in which the member was assigned `owned`; [`GroupEpoch::NONE`] if unknown.
     pub generation: GroupEpoch,
 }
 
@@ -39,8 +38,8 @@ pub fn supported(name: &AssignorName) -> bool {
     matches!(&*name.0, "range" | "roundrobin" | "sticky" | "cooperative-sticky")
 }
 
-/// Whether members keep what they own during a rebalance, and hand over in two rounds (KIP-429). A member may keep
-/// only if all of its assignors allow that.
+/// Whether members keep their partitions during a rebalance, and hand them over in two rounds (KIP-429). A member does
+/// so only if all its assignors are cooperative.
 pub fn is_cooperative(name: &AssignorName) -> bool {
     &*name.0 == "cooperative-sticky"
 }
@@ -64,13 +63,13 @@ pub fn assign(
     }
 }
 
-/// Every member, with nothing.
-fn nothing(members: &[AssignorMember]) -> Assignments {
+/// An empty assignment for every member.
+fn empty_assignments(members: &[AssignorMember]) -> Assignments {
     members.iter().map(|member| (member.id.clone(), Vec::new())).collect()
 }
 
-/// The members in the order that `range` and `roundrobin` go by: static ones by instance id, then the others by
-/// member id, so that the restart of a static member moves nothing (KIP-345).
+/// The members in the order that `range` and `roundrobin` use: static members by instance id, then the others by member
+/// id, so that restarting a static member moves nothing (KIP-345).
 fn by_instance(members: &[AssignorMember]) -> Vec<&AssignorMember> {
     let mut sorted: Vec<_> = members.iter().collect();
     sort_by_key(&mut sorted, |member| {
@@ -81,12 +80,11 @@ fn by_instance(members: &[AssignorMember]) -> Vec<&AssignorMember> {
 
 /// The topics that exist and that somebody subscribes to, with their partition counts.
 fn subscribed<'a>(members: &[AssignorMember], topics: &'a SortedMap<TopicName, u32>) -> SortedMap<&'a TopicName, u32> {
-    let wanted: SortedSet<&TopicName> = members.iter().flat_map(|member| &member.topics).collect();
-    let known = topics.iter().filter(|(topic, _)| wanted.contains(topic));
+    let names: SortedSet<&TopicName> = members.iter().flat_map(|member| &member.topics).collect();
+    let known = topics.iter().filter(|(topic, _)| names.contains(topic));
     known.map(|(topic, &count)| (topic, count)).collect()
 }
 
-/// The partitions of a topic.
 fn partitions(topic: &TopicName, count: u32) -> impl Iterator<Item = NamedPartition> {
     (0..count).map(move |index| (topic.clone(), PartitionIndex(index as i32)))
 }

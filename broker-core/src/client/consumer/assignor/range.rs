@@ -1,14 +1,14 @@
-//! `range`: of each topic, every subscriber gets a run of neighbouring partitions. Topics with equal partition counts
-//! and subscribers are cut alike, so that partition n of all of them goes to one member.
+//! `range`: each subscriber gets a contiguous range of each topic's partitions. Topics with the same partition count
+//! and subscribers are split alike, so partition n of each goes to the same member.
 
 use alloc::vec::Vec;
 
-use super::{Assignments, AssignorMember, by_instance, nothing, partitions, subscribed};
+use super::{Assignments, AssignorMember, by_instance, empty_assignments, partitions, subscribed};
 use crate::sorted::SortedMap;
 use crate::types::TopicName;
 
 pub(super) fn assign(members: &[AssignorMember], topics: &SortedMap<TopicName, u32>) -> Assignments {
-    let mut assignments = nothing(members);
+    let mut assignments = empty_assignments(members);
     let sorted = by_instance(members);
     for (topic, count) in subscribed(members, topics) {
         let subscribers: Vec<_> = sorted.iter().filter(|member| member.topics.contains(topic)).collect();
@@ -16,8 +16,8 @@ pub(super) fn assign(members: &[AssignorMember], topics: &SortedMap<TopicName, u
         let one_more = count as usize % subscribers.len();
         let mut rest = partitions(topic, count);
         for (rank, member) in subscribers.iter().enumerate() {
-            let own = assignments.get_mut(&member.id).expect("every member has an entry");
-            own.extend(rest.by_ref().take(each + usize::from(rank < one_more)));
+            let owned = assignments.get_mut(&member.id).expect("every member has an entry");
+            owned.extend(rest.by_ref().take(each + usize::from(rank < one_more)));
         }
     }
     assignments

@@ -1,12 +1,12 @@
 //! `roundrobin`: all partitions of all topics are dealt out like cards, each to the next member that subscribes to its
 //! topic.
 
-use super::{Assignments, AssignorMember, by_instance, nothing, partitions, subscribed};
+use super::{Assignments, AssignorMember, by_instance, empty_assignments, partitions, subscribed};
 use crate::sorted::SortedMap;
 use crate::types::TopicName;
 
 pub(super) fn assign(members: &[AssignorMember], topics: &SortedMap<TopicName, u32>) -> Assignments {
-    let mut assignments = nothing(members);
+    let mut assignments = empty_assignments(members);
     let sorted = by_instance(members);
     let mut dealer = sorted.iter().cycle();
     for (topic, count) in subscribed(members, topics) {

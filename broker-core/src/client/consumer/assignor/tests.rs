@@ -12,7 +12,7 @@ fn partition(text: &str) -> NamedPartition {
     (TopicName::from(topic), PartitionIndex(index.parse().expect("an index")))
 }
 
-/// The words of `a,b,c`; none for nothing.
+/// Splits a comma-separated list, which may be empty.
 fn list(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').filter(|word| !word.is_empty())
 }
@@ -70,7 +70,7 @@ fn assignments_are_those_of_kafka() {
                     .collect();
                 let assignments = assign(&AssignorName::from(name), &members, &topics).expect("it exists");
                 assert_eq!(as_sets(&assignments), expected, "{case}: {name}");
-                // The order in which members come decides nothing.
+                // The order of the members must not matter.
                 members.reverse();
                 let again = assign(&AssignorName::from(name), &members, &topics);
                 assert_eq!(again, Some(assignments), "{case}: {name}, members in the other order");
@@ -93,8 +93,9 @@ fn names() {
     assert_eq!(assign(&unknown, &[], &SortedMap::new()), None);
 }
 
-/// A claim from an earlier generation is worth less than one of the newest, and two claims of one generation are
-/// worth nothing: then `cooperative-sticky` gives the partition to nobody, because either may still work on it.
+/// A claim from the newest generation beats one from an earlier generation, and two claims from the same generation
+/// cancel out. `cooperative-sticky` then assigns the partition to nobody, because either member may still be processing
+/// it.
 #[test]
 fn claims_that_contradict_each_other() {
     let topics = SortedMap::from([(TopicName::from("t"), 3)]);
@@ -139,8 +140,8 @@ fn claims_that_contradict_each_other() {
     }
 }
 
-/// Up to 5 topics of up to 8 partitions, up to 8 members; alike or not, with claims or without, which may contradict
-/// each other.
+/// Generates up to 5 topics of up to 8 partitions, and up to 8 members. Subscriptions may be equal or differ, and
+/// ownership claims may be absent or conflict.
 fn groups() -> impl Strategy<Value = (Vec<AssignorMember>, SortedMap<TopicName, u32>)> {
     let topic = |at: usize| TopicName::from(&*alloc::format!("t{at}"));
     let member = (
@@ -183,8 +184,8 @@ fn groups() -> impl Strategy<Value = (Vec<AssignorMember>, SortedMap<TopicName, 
         })
 }
 
-/// What a group looks like after everybody has taken over its assignment.
-fn taken_over(members: &[AssignorMember], assignments: &Assignments, generation: i32) -> Vec<AssignorMember> {
+/// The members after each has adopted its assignment.
+fn after_adopting(members: &[AssignorMember], assignments: &Assignments, generation: i32) -> Vec<AssignorMember> {
     let take = |member: &AssignorMember| AssignorMember {
         owned: assignments[&member.id].clone(),
         generation: GroupEpoch(generation),
@@ -193,8 +194,8 @@ fn taken_over(members: &[AssignorMember], assignments: &Assignments, generation:
     members.iter().map(take).collect()
 }
 
-/// The assignments of a group that joins again, each time with what it was given, until nothing changes: how often, and
-/// the result. No partition has two owners in between.
+/// Rebalances repeatedly, with each member claiming its last assignment, until nothing changes. Returns the number of
+/// rounds and the result, and asserts that no partition ever has two owners.
 fn settled(name: &AssignorName, members: &[AssignorMember], topics: &SortedMap<TopicName, u32>) -> (i32, Assignments) {
     let mut members = members.to_vec();
     let mut last = assign(name, &members, topics).expect("it exists");
@@ -202,7 +203,7 @@ fn settled(name: &AssignorName, members: &[AssignorMember], topics: &SortedMap<T
         let mut given: Vec<_> = last.values().flatten().collect();
         given.sort();
         assert!(given.is_sorted_by(|one, other| one < other), "no partition twice");
-        members = taken_over(&members, &last, 3 + round);
+        members = after_adopting(&members, &last, 3 + round);
         let next = assign(name, &members, topics).expect("it exists");
         if as_sets(&next) == as_sets(&last) {
             return (round, next);
@@ -213,7 +214,8 @@ fn settled(name: &AssignorName, members: &[AssignorMember], topics: &SortedMap<T
 }
 
 proptest! {
-    /// Every partition of a subscribed topic goes to one subscriber; with cooperative-sticky once the group has settled.
+    /// Every partition of a subscribed topic goes to exactly one subscriber. For `cooperative-sticky` this holds once
+    /// the group has settled.
     #[test]
     fn every_partition_once_to_a_subscriber((members, topics) in groups()) {
         let expected: Vec<NamedPartition> =
@@ -254,7 +256,7 @@ proptest! {
                 prop_assert!(spread(&mut run(name).values().map(Vec::len)) <= 1, "{}", name);
             }
         }
-        // When nobody owned anything, nobody can take over a partition from one who has two more.
+        // Starting without claims, no member has two more partitions than another member that could take one of them.
         let fresh: Vec<_> = members.iter().map(|member| AssignorMember { owned: vec![], ..member.clone() }).collect();
         let sticky = assign(&AssignorName::from("sticky"), &fresh, &topics).expect("it exists");
         for giver in &members {
@@ -266,14 +268,14 @@ proptest! {
         }
     }
 
-    /// What everybody has taken over stays where it is, at the latest after a few rounds when subscriptions differ and
-    /// partitions change hands one after the other; and when members leave, the others keep what they have.
+    /// Assignments are stable, after a few rounds if subscriptions differ and partitions move one by one. When members
+    /// leave, the others keep their partitions.
     #[test]
     fn stickiness((members, topics) in groups(), leaving in 0..8usize) {
         for name in ["sticky", "cooperative-sticky"] {
             let name = AssignorName::from(name);
             let (rounds, assignments) = settled(&name, &members, &topics);
-            let mut now = taken_over(&members, &assignments, 99);
+            let mut now = after_adopting(&members, &assignments, 99);
             let everyone: SortedSet<_> = members[0].topics.iter().collect();
             let alike = members.iter().all(|member| member.topics.iter().collect::<SortedSet<_>>() == everyone);
             prop_assert!(!alike || rounds <= 2, "{}: {} rounds", &name, rounds);

@@ -6,29 +6,27 @@ use crate::fetch_session::FetchSession;
 use crate::protocol::{FetchPartition, FetchRequest};
 use crate::types::{RackId, TopicPartition};
 
-/// A broker that partitions are fetched from.
+/// The fetch state for one broker.
 #[derive(Default)]
 pub(super) struct Source {
     session: FetchSession,
     state: State,
-    /// The session may name partitions that are not assigned any more.
-    has_strangers: bool,
+    /// Whether the session may include partitions that are no longer assigned.
+    may_have_unassigned: bool,
 }
 
 #[derive(Clone, Copy, Default)]
 enum State {
-    /// No fetch is out.
     #[default]
     Idle,
-    /// A fetch is out.
     Fetching,
 }
 
-/// A broker to which no fetch is out.
+/// A broker with no fetch in flight.
 pub(in super::super) struct Idle<'a>(&'a mut Source);
 
 impl Source {
-    /// The broker, to change what is fetched from it or to fetch; none while a fetch is out.
+    /// A handle for changing the session or starting a fetch. `None` while a fetch is in flight.
     #[inline]
     pub fn idle(&mut self) -> Option<Idle<'_>> {
         match self.state {
@@ -37,42 +35,41 @@ impl Source {
         }
     }
 
-    /// The fetch has ended. What its answer means is up to the session.
+    /// Marks the fetch as finished, and returns the session so that it can process the response.
     pub fn ended(&mut self) -> &mut FetchSession {
         self.state = State::Idle;
         &mut self.session
     }
 
-    /// Partitions have left the assignment, maybe some of this broker.
-    pub fn suspect_strangers(&mut self) {
-        self.has_strangers = true;
+    /// Records that partitions were unassigned, possibly including some of this broker's.
+    pub fn flag_unassigned(&mut self) {
+        self.may_have_unassigned = true;
     }
 }
 
 impl Idle<'_> {
-    /// The next fetch asks this for a partition.
+    /// Adds or updates a partition for the next fetch.
     pub(super) fn set(&mut self, partition: FetchPartition) {
         self.0.session.set(partition);
     }
 
-    /// The next fetch asks nothing for a partition.
+    /// Removes a partition from the next fetch.
     pub(super) fn forget(&mut self, partition: TopicPartition) {
         self.0.session.forget(partition);
     }
 
-    /// The next fetch asks nothing for partitions that have left the assignment, if any may have.
-    pub(super) fn drop_strangers(&mut self, is_fetched: impl FnMut(TopicPartition) -> bool) {
-        if core::mem::take(&mut self.0.has_strangers) {
+    /// Removes unassigned partitions from the session, if there may be any.
+    pub(super) fn drop_unassigned(&mut self, is_fetched: impl FnMut(TopicPartition) -> bool) {
+        if core::mem::take(&mut self.0.may_have_unassigned) {
             self.0.session.retain(is_fetched);
         }
     }
 
-    /// Whether nothing is fetched from it.
     pub(super) fn is_empty(&self) -> bool {
         self.0.session.is_empty()
     }
 
-    /// The next fetch, which is out from now on.
+    /// Builds the next fetch request, and marks it as in flight.
     pub fn fetch(self, config: &ConsumerConfig) -> FetchRequest {
         self.0.state = State::Fetching;
         let contents = self.0.session.next_fetch();

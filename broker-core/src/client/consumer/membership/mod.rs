@@ -1,8 +1,8 @@
-//! A consumer as a member of its group: what both protocols have in common.
+//! Group membership: the logic that the classic and consumer protocols share.
 //!
-//! A protocol says which partitions the member is to own (its target). [`Membership::reconcile`] leads from what it owns
-//! to the target in a [`Handover`]: what must go is revoked, then what has come is announced. Only when the application is
-//! done does the protocol go on.
+//! The protocol determines the member's target assignment. [`Membership::reconcile`] moves the current assignment to
+//! the target in a [`Handover`]: it revokes the surplus partitions, then announces the new ones. The protocol continues
+//! only when the application has handled these notifications.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -16,7 +16,7 @@ use crate::protocol::{ErrorCode, LeaveGroupRequest};
 use crate::types::{GroupEpoch, GroupId, MemberId, PartitionIndex, TopicName, TopicPartition};
 
 use super::assignment::Assigned;
-use super::step::{Action, Question, Step};
+use super::step::{Action, GroupRequestKind, Step};
 use super::{ConsumerNotice, Rebalance};
 
 mod classic;
@@ -29,31 +29,31 @@ use consumer::Heartbeating;
 pub(super) use next::Next;
 use reconcile::Handover;
 
-/// A consumer's part in its group.
+/// A consumer's membership in its group.
 pub(super) struct Membership {
     group: GroupId,
-    /// What it subscribes to, in order, each once; of a classic member with a pattern what matches.
+    /// The subscribed topics, sorted and without duplicates. For a classic member with a pattern, the matching topics.
     topics: Vec<TopicName>,
-    /// The pattern that it subscribes by.
     pattern: Option<String>,
     protocol: Protocol,
-    standing: Standing,
-    /// What the application must be notified of, oldest first. It may be at work on the first.
+    status: Status,
+    /// The pending rebalance notifications, oldest first. The application may be handling the first.
     notices: VecDeque<Rebalance>,
     handover: Handover,
-    /// It has an assignment that the application has not heard of.
+    /// Whether there is a new assignment that the application has not been notified of.
     has_new_target: bool,
-    /// The target or what is owned has changed: they may differ.
+    /// Whether the target or the owned partitions have changed, so that they may differ.
     is_dirty: bool,
-    /// As a leader, it assigns only once its metadata has had so many responses.
+    /// A group leader runs the assignor only once `Metadata::responses` reaches this count.
     assigns_after: u64,
-    /// When it next looks for added partitions, if it does that on a timer.
+    /// When to check next for added partitions, in libraries that do so on a timer.
     watches_at: Instant,
-    /// It looks once its metadata has had so many responses.
+    /// The `Metadata::responses` count that a pending partition check waits for.
     watches_after: Option<u64>,
-    /// The application must poll before.
+    /// The time by which the application must poll again.
     poll_deadline: Instant,
-    /// Of a classic member, the generation whose assignment it took up last. Of another, the membership that it lost last.
+    /// For a classic member, the generation whose assignment it last adopted. In the consumer protocol, the membership
+    /// that it last lost.
     former_member: Option<(MemberId, GroupEpoch)>,
 }
 
@@ -63,16 +63,17 @@ enum Protocol {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Standing {
-    /// It is a member, or on its way to be one.
+enum Status {
+    /// A member, or joining.
     Active,
-    /// The application did not poll for `max.poll.interval.ms`: it is no member until the next poll.
-    Silent,
-    /// It met an error that no retry cures.
+    /// The application did not poll within `max.poll.interval.ms`. The consumer stays out of the group until the next
+    /// poll.
+    PollTimedOut,
+    /// Stopped by a fatal error.
     Failed,
 }
 
-/// Which partitions a member is to own, by name or by id as its protocol names them.
+/// A member's target assignment, by topic name (classic protocol) or by topic id (consumer protocol).
 enum Target<'a> {
     Named(&'a [(TopicName, PartitionIndex)]),
     Ids(&'a [TopicPartition]),
@@ -90,25 +91,26 @@ impl Target<'_> {
     }
 }
 
-/// What a member attends to again and again.
+/// A member's recurring tasks.
 #[derive(Clone, Copy)]
-pub(super) enum Duty {
-    /// Classic: keeps its generation alive.
+pub(super) enum Task {
+    /// Classic: send heartbeats.
     Heartbeat,
-    /// Classic: takes up the response to its JoinGroup.
+    /// Classic: process the JoinGroup response.
     ReadJoinResponse,
-    /// Classic: assigns, if it leads.
+    /// Classic: run the assignor, if this member is the leader.
     Assign,
-    /// Classic: moves towards its target, or joins.
+    /// Classic: reconcile with the target, or rejoin.
     Rebalance,
-    /// Consumer protocol: moves towards its target.
+    /// Consumer protocol: reconcile with the target.
     Reconcile,
-    /// Consumer protocol: joins, or says what it owns.
+    /// Consumer protocol: join, or report the owned partitions.
     ConsumerHeartbeat,
 }
 
 impl Membership {
-    /// One that is yet to join. The application is still notified of what a `former` one has lost.
+    /// Creates a membership that has yet to join. It inherits the pending notifications of a `former` one, so that the
+    /// application still learns what was lost.
     pub fn new(
         step: &mut Step<'_>,
         group: GroupId,
@@ -124,7 +126,7 @@ impl Membership {
                 GroupProtocol::Classic => Protocol::Classic(Classic::new(step.config)),
                 GroupProtocol::Consumer => Protocol::Consumer(Heartbeating::new(step.rng)),
             },
-            standing: Standing::Active,
+            status: Status::Active,
             former_member: former.as_ref().and_then(Membership::last_member),
             notices: former.map(|former| former.notices).unwrap_or_default(),
             handover: Handover::None,
@@ -137,32 +139,32 @@ impl Membership {
         }
     }
 
-    /// Whether it is a member or wants to be one.
+    /// Whether the consumer is a member or is joining.
     #[inline]
     pub fn is_active(&self) -> bool {
-        self.standing == Standing::Active
+        self.status == Status::Active
     }
 
     pub fn has_failed(&self) -> bool {
-        self.standing == Standing::Failed
+        self.status == Status::Failed
     }
 
-    /// Nothing is under way between the consumer and its application.
+    /// Whether no notification is pending and no handover is in progress.
     pub fn is_idle(&self) -> bool {
         self.notices.is_empty() && matches!(self.handover, Handover::None)
     }
 
-    /// Whether it is a classic member that is about to join again.
+    /// Whether this is a classic member that is about to rejoin.
     pub fn is_rejoining(&self) -> bool {
         matches!(&self.protocol, Protocol::Classic(classic) if classic.must_rejoin() || self.has_new_target)
     }
 
-    /// Whether it is a classic member that is in a generation, and not joining the next.
+    /// Whether this is a classic member that is in a generation, and not joining the next.
     pub fn has_joined(&self) -> bool {
         matches!(&self.protocol, Protocol::Classic(classic) if classic.has_joined())
     }
 
-    /// When such a member's next heartbeat is due.
+    /// When a classic member's next heartbeat is due.
     pub fn heartbeat_at(&self) -> Option<Instant> {
         match &self.protocol {
             Protocol::Classic(classic) => classic.heartbeat_at(),
@@ -170,7 +172,7 @@ impl Membership {
         }
     }
 
-    /// Whether such a member waits for the response to a heartbeat.
+    /// Whether a classic member has a heartbeat in flight.
     pub fn awaits_heartbeat(&self) -> bool {
         matches!(&self.protocol, Protocol::Classic(classic) if classic.awaits_heartbeat())
     }
@@ -182,7 +184,7 @@ impl Membership {
         }
     }
 
-    /// Its id and epoch, while it is a member.
+    /// The member id and epoch, while the consumer is a member.
     pub fn member(&self) -> Option<(MemberId, GroupEpoch)> {
         match &self.protocol {
             Protocol::Classic(classic) => classic.member(),
@@ -190,8 +192,8 @@ impl Membership {
         }
     }
 
-    /// The membership in which the application got its records. A later one must not vouch for them before the application
-    /// knows what it has lost.
+    /// The membership under which the application received its records. A newer one must not be used to commit them
+    /// until the application has been told which partitions it lost.
     pub fn last_member(&self) -> Option<(MemberId, GroupEpoch)> {
         let is_lost = |notice: &Rebalance| matches!(notice, Rebalance::Lost(_));
         let is_current = matches!(self.protocol, Protocol::Consumer(_)) && !self.notices.iter().any(is_lost);
@@ -199,7 +201,7 @@ impl Membership {
         current.or_else(|| self.former_member.clone())
     }
 
-    /// As whom it may commit.
+    /// The member id and epoch to commit with, or the error that prevents commits.
     pub fn committer(&self) -> Result<(MemberId, GroupEpoch), ErrorCode> {
         match &self.protocol {
             Protocol::Classic(classic) => classic.committer(),
@@ -207,12 +209,12 @@ impl Membership {
         }
     }
 
-    /// As whom it asks for stored positions: only members of the consumer protocol have a name there.
+    /// The member id and epoch for OffsetFetch, which only the consumer protocol sends.
     pub fn offset_reader(&self) -> Option<(MemberId, GroupEpoch)> {
         self.member().filter(|_| matches!(self.protocol, Protocol::Consumer(_)))
     }
 
-    /// The topics whose metadata it needs.
+    /// The topics whose metadata the member needs.
     pub fn watched_topics(&self) -> impl Iterator<Item = &TopicName> {
         let of_group = match &self.protocol {
             Protocol::Classic(classic) => Some(classic.group_topics()),
@@ -221,25 +223,26 @@ impl Membership {
         self.topics.iter().chain(of_group.into_iter().flatten())
     }
 
-    /// Its duties, in order. One that closes only keeps alive what it has.
-    pub fn duties(&self, is_open: bool) -> &'static [Duty] {
+    /// The tasks to run, in order. A closing member only sends heartbeats.
+    pub fn tasks(&self, is_open: bool) -> &'static [Task] {
         match &self.protocol {
             _ if !self.is_active() => &[],
             Protocol::Classic(_) if is_open => {
-                &[Duty::Heartbeat, Duty::ReadJoinResponse, Duty::Assign, Duty::Rebalance]
+                &[Task::Heartbeat, Task::ReadJoinResponse, Task::Assign, Task::Rebalance]
             }
-            Protocol::Classic(_) => &[Duty::Heartbeat],
+            Protocol::Classic(_) => &[Task::Heartbeat],
             Protocol::Consumer(member) => match (member.has_joined(), is_open) {
-                (true, true) => &[Duty::Reconcile, Duty::ConsumerHeartbeat],
-                (true, false) | (false, true) => &[Duty::ConsumerHeartbeat],
+                (true, true) => &[Task::Reconcile, Task::ConsumerHeartbeat],
+                (true, false) | (false, true) => &[Task::ConsumerHeartbeat],
                 (false, false) => &[],
             },
         }
     }
 
-    // ---- the application
+    // ---- application calls
 
-    /// A classic member joins again; another says so in its next heartbeat.
+    /// Changes the subscription. A classic member rejoins; in the consumer protocol, the next heartbeat carries the
+    /// change.
     pub fn resubscribe(&mut self, topics: Vec<TopicName>, pattern: Option<String>) {
         if pattern == self.pattern && (pattern.is_some() || topics == self.topics) {
             return;
@@ -248,7 +251,7 @@ impl Membership {
         self.rejoin();
     }
 
-    /// A classic member joins again as soon as it may.
+    /// Makes a classic member rejoin as soon as possible.
     pub fn rejoin(&mut self) {
         if let Protocol::Classic(classic) = &mut self.protocol {
             classic.rejoin();
@@ -257,13 +260,13 @@ impl Membership {
 
     pub fn polled(&mut self, step: &Step<'_>) {
         self.poll_deadline = step.now + millis(step.config.max_poll_interval_ms);
-        if self.standing == Standing::Silent {
-            self.standing = Standing::Active;
+        if self.status == Status::PollTimedOut {
+            self.status = Status::Active;
         }
     }
 
-    pub fn mind_poll_interval(&mut self, step: &mut Step<'_>) {
-        // Kafka's heartbeat thread keeps this timer, and rests while the member joins.
+    pub fn check_poll_interval(&mut self, step: &mut Step<'_>) {
+        // In Kafka the heartbeat thread checks this timer, and that thread is paused while the member joins.
         if !self.is_active() || matches!(&self.protocol, Protocol::Classic(classic) if !classic.has_joined()) {
             return;
         }
@@ -279,28 +282,28 @@ impl Membership {
         if self.poll_deadline > step.now {
             return step.wake_at(self.poll_deadline);
         }
-        self.standing = Standing::Silent;
+        self.status = Status::PollTimedOut;
         self.leave(step);
         self.lose(step, false);
     }
 
-    /// What the application must be notified of next. The poll of a classic member that has failed returns the error first, and its
-    /// partitions are lost when it closes.
+    /// The next notification for the application. A failed classic member's poll returns the error first, so its
+    /// partitions are reported lost only when it closes.
     pub fn rebalance(&self, is_open: bool) -> Option<&Rebalance> {
         let is_deferred = is_open && self.has_failed() && matches!(self.protocol, Protocol::Classic(_));
         self.notices.front().filter(|_| !is_deferred)
     }
 
-    /// Leaves the group and gives everything up, without waiting for anybody.
+    /// Leaves the group and drops all partitions, without waiting for the application or the coordinator.
     pub fn end(self, step: &mut Step<'_>) {
         self.leave(step);
         self.trace_revoked(step, step.assigned.owned().collect());
         step.assigned.take_all();
     }
 
-    // ---- the cluster
+    // ---- coordinator interaction
 
-    /// Sends a leave request, if the protocol calls for one; false if the coordinator cannot know it.
+    /// Sends a leave request, if the protocol calls for one. Returns false if the coordinator cannot know this member.
     pub fn leave(&self, step: &mut Step<'_>) -> bool {
         let (group, instance) = (self.group.clone(), step.instance());
         let request = match &self.protocol {
@@ -316,39 +319,39 @@ impl Membership {
                     Some(request.into())
                 }
             },
-            Protocol::Consumer(heartbeating) => match heartbeating.farewell(group, instance) {
+            Protocol::Consumer(heartbeating) => match heartbeating.leave_request(group, instance) {
                 None => return false,
                 Some(request) => Some(request.into()),
             },
         };
-        step.ask(Question::Leave(request.map(Box::new)));
+        step.send(GroupRequestKind::Leave(request.map(Box::new)));
         true
     }
 
-    /// Does what an answer leads to.
-    pub fn go_on(&mut self, step: &mut Step<'_>, next: Next) {
+    /// Performs the follow-up to a coordinator's response.
+    pub fn apply_next(&mut self, step: &mut Step<'_>, next: Next) {
         match next {
-            Next::Wait | Next::GoOn(_) => {}
+            Next::Wait | Next::Continue(_) => {}
             Next::Lead => {
-                step.want(Action::WatchTopics);
+                step.push(Action::WatchTopics);
                 if step.config.trial_client.has(Behaviour::RefreshesBeforeAssigning) {
                     self.assigns_after = step.metadata.responses() + 1;
-                    step.want(Action::RefreshMetadata);
+                    step.push(Action::RefreshMetadata);
                 }
             }
-            Next::Sync => step.ask(Question::Sync(Vec::new())),
+            Next::Sync => step.send(GroupRequestKind::Sync(Vec::new())),
             Next::Assigned => (self.is_dirty, self.has_new_target) = (true, true),
             Next::JoinLater(_) | Next::HeartbeatLater(_) => self.retry_later(step),
             Next::Lost { keeps_id } => self.lose(step, keeps_id),
             Next::Denied(error) => {
-                step.want(Action::Notify(ConsumerNotice::Error(error)));
+                step.push(Action::Notify(ConsumerNotice::Error(error)));
                 self.retry_later(step);
             }
             Next::Failed(error) => self.fail(step, error),
         }
     }
 
-    /// It joins again, or sends its next heartbeat, after a pause.
+    /// Schedules the next join or heartbeat after a backoff.
     pub fn retry_later(&mut self, step: &mut Step<'_>) {
         match &mut self.protocol {
             Protocol::Classic(classic) => classic.join_after_failure(step.retry_at(classic.failures())),
@@ -356,8 +359,8 @@ impl Membership {
         }
     }
 
-    /// Metadata has changed: the target may be known by now, or be another. A classic member whose pattern matches other
-    /// topics now joins again for them.
+    /// Handles new metadata, which may resolve or change the target. A classic member rejoins if its pattern now
+    /// matches different topics.
     pub fn follow_metadata(&mut self, metadata: &Metadata) {
         self.is_dirty = true;
         if let (Protocol::Classic(classic), Some(_)) = (&mut self.protocol, &self.pattern)
@@ -369,8 +372,8 @@ impl Membership {
         }
     }
 
-    /// A commit that was sent in `epoch` has ended. Only a classic member draws conclusions from that.
-    pub fn commit_answered(&mut self, epoch: GroupEpoch, error: ErrorCode) -> Option<Next> {
+    /// Handles the result of a commit sent in `epoch`. Only a classic member reacts to it.
+    pub fn on_commit_result(&mut self, epoch: GroupEpoch, error: ErrorCode) -> Option<Next> {
         let Protocol::Classic(classic) = &mut self.protocol else {
             return None;
         };

@@ -1,27 +1,27 @@
-//! What to do after a coordinator's response: the protocol's state decides, the membership acts.
+//! The follow-up to a coordinator's response, which the protocol's state machine decides and the membership performs.
 
 use crate::protocol::ErrorCode;
 
-/// What an answer leads to.
+/// The follow-up to a coordinator's response.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(in super::super) enum Next {
-    /// To nothing by itself.
+    /// Nothing to do.
     Wait,
-    /// Classic: it leads its group, all of whose topics matter.
+    /// Classic: this member is the group leader, and needs metadata for all of the group's topics.
     Lead,
-    /// Classic: it follows, and asks for its assignment.
+    /// Classic: this member is a follower, and sends SyncGroup.
     Sync,
-    /// What it is to own has changed.
+    /// The target assignment has changed.
     Assigned,
-    /// Classic: it joins again after a pause; the error may say something of the coordinator.
+    /// Classic: rejoin after a backoff. The error may mean that the coordinator is lost.
     JoinLater(Option<ErrorCode>),
-    /// Consumer protocol: the next heartbeat goes out after a pause; the error may say something of the coordinator.
+    /// Consumer protocol: send the next heartbeat after a backoff. The error may mean that the coordinator is lost.
     HeartbeatLater(ErrorCode),
-    /// It goes on; the error may say something of the coordinator.
-    GoOn(ErrorCode),
-    /// It is no member any more, and may join again, with its id if it keeps that.
+    /// Remain a member. The error may mean that the coordinator is lost.
+    Continue(ErrorCode),
+    /// The membership is lost. The consumer may rejoin, with its old member id if `keeps_id`.
     Lost { keeps_id: bool },
-    /// It cannot stay in its group.
+    /// A fatal error: the consumer cannot stay in its group.
     Failed(ErrorCode),
     /// The next poll fails with this authorization error, and the member tries again after a pause.
     Denied(ErrorCode),

@@ -129,7 +129,7 @@ fn an_eager_member_gives_up_everything_before_it_joins_again() {
     bench.pass(ms(3_000));
     bench.settle();
     assert!(!bench.consumer.has_records());
-    // It stays a member while its application is busy.
+    // The consumer stays a member while its application is busy.
     bench.pass(ms(3_000));
     bench.settle();
     assert_eq!(bench.coordinator.kinds(), [ApiKey::Heartbeat, ApiKey::Heartbeat]);
@@ -146,7 +146,7 @@ fn an_eager_member_gives_up_everything_before_it_joins_again() {
         })
         .collect();
     assert_eq!(announced, [("revoked", 1), ("assigned", 2)]);
-    // The fetch of before is still out.
+    // The earlier fetch is still in flight, so drop its connection.
     bench.lose(1);
     bench.pass(ms(100));
     bench.settle();
@@ -163,12 +163,12 @@ fn a_cooperative_member_releases_only_what_goes_and_joins_again() {
     let body = bench.serve(&sent);
     bench.respond(&sent, body);
     let sent = bench.next(ApiKey::SyncGroup, ms(0));
-    let answer = SyncGroupResponse {
+    let response = SyncGroupResponse {
         error: ErrorCode::None,
         assignment: assignment([1]),
     };
-    bench.respond(&sent, answer.into());
-    bench.coordinator.asked.clear();
+    bench.respond(&sent, response.into());
+    bench.coordinator.requests.clear();
     assert_eq!(bench.consumer.rebalance(), Some(&revoked([0])));
     assert!(bench.requests().is_empty(), "nothing before the application has heard");
     bench.consumer.rebalance_done(bench.now());
@@ -188,7 +188,7 @@ fn a_cooperative_member_releases_only_what_goes_and_joins_again() {
 #[test]
 fn every_error_of_a_join() {
     use ErrorCode as E;
-    // (error, what it asks next, with its member id?, does it give up?)
+    // (error, next request or `None` if the member gives up, whether it keeps its member id)
     let rows = [
         (E::CoordinatorLoadInProgress, Some(ApiKey::JoinGroup), true),
         (E::CoordinatorNotAvailable, Some(ApiKey::FindCoordinator), true),
@@ -213,7 +213,7 @@ fn every_error_of_a_join() {
         assert_eq!(join(&sent).member, Some(me()));
         let body = bench.serve(&sent);
         bench.respond(&sent, body);
-        bench.coordinator.asked.clear();
+        bench.coordinator.requests.clear();
         let Some(kind) = next else {
             bench.pass(ms(10_000));
             bench.settle();
@@ -268,7 +268,7 @@ fn every_error_of_a_sync() {
 #[test]
 fn every_error_of_a_heartbeat() {
     use ErrorCode as E;
-    // (error, what it asks next, what its application hears at the next poll)
+    // (error, next request, rebalance notifications at the next poll)
     let rows = [
         (E::None, ApiKey::Heartbeat, vec![]),
         (E::CoordinatorLoadInProgress, ApiKey::Heartbeat, vec![]),
@@ -288,7 +288,7 @@ fn every_error_of_a_heartbeat() {
         bench.coordinator.fails = Some((ApiKey::Heartbeat, error));
         bench.pass(ms(3_000));
         bench.settle();
-        bench.coordinator.asked.remove(0);
+        bench.coordinator.requests.remove(0);
         assert_eq!(bench.poll(), heard, "{error:?}");
         if error == E::FencedInstanceId {
             assert_eq!(bench.notices(), [ConsumerNotice::GroupFailed(error)]);
@@ -347,7 +347,7 @@ fn no_fetch_stands_between_a_member_and_its_coordinator() {
     assert_ne!(heartbeat.connection, fetch.connection);
     bench.respond(&heartbeat, HeartbeatResponse { error: ErrorCode::None }.into());
 
-    // The loss of the one says nothing about the other.
+    // Losing the fetch connection does not affect the coordinator connection.
     bench.coordinator.kinds();
     bench.handle(Input::Closed {
         connection: fetch.connection,
@@ -397,7 +397,7 @@ fn an_application_that_does_not_poll_leaves_and_comes_back() {
     bench.pass(ms(9_000));
     bench.settle();
     bench.poll();
-    bench.coordinator.asked.clear();
+    bench.coordinator.requests.clear();
     bench.pass(ms(9_999));
     bench.settle();
     assert!(bench.coordinator.kinds().iter().all(|kind| *kind == ApiKey::Heartbeat));
@@ -425,7 +425,7 @@ fn a_leader_calls_for_another_assignment_when_a_topic_grows() {
     assert_eq!(bench.poll(), [revoked([0]), assigned([0, 1])]);
 }
 
-/// KIP-814: it takes what the group has, and looks after the topics from then on.
+/// KIP-814: a returning static leader accepts the existing assignment, and then watches the topics for changes.
 #[test]
 fn a_static_leader_that_comes_back_assigns_nothing_until_a_topic_grows() {
     let mut bench = Bench::with(config(), 1);
@@ -434,24 +434,24 @@ fn a_static_leader_that_comes_back_assigns_nothing_until_a_topic_grows() {
     let body = bench.serve(&sent);
     bench.respond(&sent, body);
     let sent = bench.next(ApiKey::JoinGroup, ms(0));
-    let Response::JoinGroup(answer) = bench.serve(&sent) else {
+    let Response::JoinGroup(response) = bench.serve(&sent) else {
         panic!("an answer to a join")
     };
-    let answer = JoinGroupResponse {
+    let response = JoinGroupResponse {
         skip_assignment: true,
-        ..answer
+        ..response
     };
-    bench.respond(&sent, answer.into());
+    bench.respond(&sent, response.into());
     let sent = bench.next(ApiKey::SyncGroup, ms(0));
     match &sent.body {
         Request::SyncGroup(request) => assert!(request.assignments.is_empty()),
         other => panic!("{other:?}"),
     }
-    let answer = SyncGroupResponse {
+    let response = SyncGroupResponse {
         error: ErrorCode::None,
         assignment: assignment([0]),
     };
-    bench.respond(&sent, answer.into());
+    bench.respond(&sent, response.into());
     let log = bench.logs[0].clone();
     bench.logs.push(log);
     for _ in 0..100 {
@@ -489,14 +489,14 @@ fn a_leader_waits_for_the_metadata_of_topics_that_others_subscribe_to() {
         other => panic!("{other:?}"),
     }
     assert!(bench.requests().is_empty());
-    let mut answer = bench.metadata(false);
-    answer.topics.push(MetadataTopic {
+    let mut response = bench.metadata(false);
+    response.topics.push(MetadataTopic {
         name: "u".into(),
         id: None,
         error: ErrorCode::UnknownTopicOrPartition,
         partitions: Vec::new(),
     });
-    bench.respond(&sent, answer.into());
+    bench.respond(&sent, response.into());
     bench.settle();
     assert_eq!(bench.poll(), [assigned(0..2)]);
     let other = bench.coordinator.assigned.iter().find(|(member, _)| *member != me());
@@ -514,7 +514,7 @@ fn a_follower_takes_what_it_is_given() {
     let body = bench.serve(&sent);
     bench.respond(&sent, body);
     let sent = bench.next(ApiKey::JoinGroup, ms(0));
-    let answer = JoinGroupResponse {
+    let response = JoinGroupResponse {
         error: ErrorCode::None,
         generation: GroupEpoch(7),
         protocol: Some("range".into()),
@@ -523,25 +523,25 @@ fn a_follower_takes_what_it_is_given() {
         members: Vec::new(),
         skip_assignment: false,
     };
-    bench.respond(&sent, answer.into());
+    bench.respond(&sent, response.into());
     let sent = bench.next(ApiKey::SyncGroup, ms(0));
     match &sent.body {
         Request::SyncGroup(request) => assert!(request.assignments.is_empty()),
         other => panic!("{other:?}"),
     }
-    let answer = SyncGroupResponse {
+    let response = SyncGroupResponse {
         error: ErrorCode::None,
         assignment: assignment([2]),
     };
-    bench.respond(&sent, answer.into());
+    bench.respond(&sent, response.into());
     assert_eq!(bench.poll(), [assigned([2])]);
     assert_eq!(bench.consumer.group_metadata(), Some((me(), GroupEpoch(7))));
 }
 
 #[test]
 fn closing_gives_up_and_leaves() {
-    // (static?, what the coordinator is asked)
-    for (instance, asked) in [(None, vec![ApiKey::LeaveGroup]), (Some("a".to_string()), vec![])] {
+    // (instance id, expected requests to the coordinator)
+    for (instance, requests) in [(None, vec![ApiKey::LeaveGroup]), (Some("a".to_string()), vec![])] {
         let config = ConsumerConfig {
             group_instance_id: instance,
             ..config()
@@ -554,7 +554,7 @@ fn closing_gives_up_and_leaves() {
         bench.consumer.rebalance_done(bench.now());
         bench.settle();
         assert!(bench.consumer.is_closed());
-        assert_eq!(bench.coordinator.kinds(), asked);
+        assert_eq!(bench.coordinator.kinds(), requests);
         assert_eq!(bench.consumer.deadline(), None);
     }
 }
@@ -611,8 +611,8 @@ fn a_pattern_is_matched_against_the_topics_that_there_are() {
     let mut bench = Bench::with(config, 1);
     bench.others = vec!["other".into(), TopicName::CONSUMER_OFFSETS.into()];
     let joined = |bench: &mut Bench| -> Vec<Vec<TopicName>> {
-        let asked = bench.coordinator.asked.drain(..);
-        let topics = asked.filter_map(|request| match request {
+        let requests = bench.coordinator.requests.drain(..);
+        let topics = requests.filter_map(|request| match request {
             Request::JoinGroup(request) => Some(Subscription::decode(&request.protocols[0].1).unwrap().topics),
             _ => None,
         });
@@ -629,7 +629,7 @@ fn a_pattern_is_matched_against_the_topics_that_there_are() {
     );
     assert_eq!(bench.poll(), [assigned(0..1)]);
 
-    // Another topic that matches comes with the next metadata.
+    // A new matching topic appears in the next metadata.
     bench.others.push("later-1".into());
     bench.pass(ms(1_000));
     bench.settle();
@@ -651,7 +651,7 @@ fn assigning_by_hand_ends_the_subscription() {
     assert_eq!(bench.coordinator.kinds(), [ApiKey::LeaveGroup, ApiKey::OffsetFetch]);
     assert_eq!(bench.consumer.assignment(), ids([1]));
     assert_eq!(bench.consumer.group_metadata(), None);
-    // And the other way round.
+    // Conversely, subscribing drops a manual assignment.
     bench.consumer.subscribe(bench.now(), vec!["t".into()]);
     assert_eq!(bench.consumer.assignment(), []);
 }

@@ -1,4 +1,4 @@
-//! Commits: by the application, automatic, before partitions go.
+//! Offset commits: explicit, automatic, and before a revocation.
 
 use super::groups::*;
 use super::*;
@@ -38,7 +38,7 @@ fn reader(config: ConsumerConfig, read: usize) -> Bench {
     }
     bench.settle();
     bench.notices();
-    bench.coordinator.asked.clear();
+    bench.coordinator.requests.clear();
     bench
 }
 
@@ -80,7 +80,7 @@ fn a_commit_carries_positions_epochs_and_the_generation() {
 #[test]
 fn every_error_of_a_commit() {
     use ErrorCode as E;
-    // (error, is it tried again?, what the application hears then)
+    // (error, whether the commit is retried, the resulting rebalance notifications)
     let rows = [
         (E::CoordinatorLoadInProgress, true, vec![]),
         (E::CoordinatorNotAvailable, true, vec![]),
@@ -137,7 +137,7 @@ fn a_commit_ends_with_its_time() {
     bench.next(ApiKey::OffsetCommit, ms(0));
     for _ in 0..60 {
         bench.pass(ms(1_000));
-        // Nobody answers any more.
+        // Discard the requests without responding.
         bench.requests();
     }
     assert_eq!(
@@ -230,7 +230,7 @@ fn commits_by_the_way_hold_what_earlier_polls_returned() {
     assert!(bench.coordinator.stored.is_empty(), "the application has not polled");
     bench.poll();
     assert_eq!(bench.coordinator.stored[&tp(0)].offset, Offset(2));
-    // An application that is at work on a record does not commit it, whatever happens meanwhile.
+    // A record that the application is still processing is not committed, even if a rebalance starts.
     assert_eq!(bench.take(), ["2@0"]);
     bench.coordinator.fails = Some((ApiKey::Heartbeat, ErrorCode::RebalanceInProgress));
     bench.pass(ms(3_000));
@@ -297,7 +297,7 @@ fn the_quirk_prefetch_autocommit_commits_what_nobody_got() {
 #[test]
 fn errors_of_stored_positions_are_waited_out() {
     use ErrorCode as E;
-    // (error, with the quirk?, where it begins)
+    // (error, whether the quirk is on, expected position)
     let rows = [
         (E::CoordinatorLoadInProgress, false, 2),
         (E::NotCoordinator, false, 2),

@@ -1,4 +1,4 @@
-//! The consumer protocol (KIP-848): what the member sends, when, and what it makes of the answers.
+//! The consumer protocol (KIP-848): which heartbeats a member sends, when, and how it handles the responses.
 
 use alloc::string::ToString;
 
@@ -19,7 +19,7 @@ fn heartbeat(sent: &Sent) -> &ConsumerGroupHeartbeatRequest {
     }
 }
 
-/// What the member owns, as its heartbeats say, with the epochs in them.
+/// The member epoch and the owned partitions in each heartbeat since the last call.
 fn sent(bench: &mut Bench) -> Vec<(i32, Option<Vec<i32>>)> {
     let owned = |owned: Vec<TopicPartition>| owned.iter().map(|id| id.partition.0).collect();
     let heartbeats = bench.coordinator.heartbeats().into_iter();
@@ -51,7 +51,7 @@ fn the_first_heartbeat_sends_everything_and_later_ones_only_what_is_new() {
         bench.consumer.group_metadata(),
         Some((first.member.clone(), GroupEpoch(1)))
     );
-    // What it has got it sends as soon as the application has heard.
+    // The member acknowledges its assignment as soon as the application has been notified.
     assert_eq!(bench.poll(), [assigned(0..2)]);
     let next = bench.coordinator.heartbeats().remove(0);
     assert_eq!((next.member_epoch, next.owned), (GroupEpoch(1), Some(ids(0..2))));
@@ -103,7 +103,7 @@ fn a_reconciliation_commits_revokes_assigns_and_then_acknowledges() {
     assert_eq!(sent(&mut bench), [], "not before the reconciliation has ended");
     assert_eq!(bench.poll(), [assigned([2])]);
     assert_eq!(sent(&mut bench), [(2, Some(vec![1, 2]))]);
-    let story: Vec<_> = bench
+    let sequence: Vec<_> = bench
         .events
         .iter()
         .filter_map(|event| match event {
@@ -117,7 +117,7 @@ fn a_reconciliation_commits_revokes_assigns_and_then_acknowledges() {
         })
         .collect();
     assert_eq!(
-        story,
+        sequence,
         [("assigned", ids(0..2)), ("revoked", ids([0])), ("assigned", ids([2]))]
     );
 }
@@ -125,7 +125,8 @@ fn a_reconciliation_commits_revokes_assigns_and_then_acknowledges() {
 #[test]
 fn an_assignment_that_was_never_taken_over_is_acknowledged_when_it_goes() {
     let mut bench = Bench::member(config(), 1);
-    // 1 comes and goes before the application has heard of it; the coordinator waits for the word that it is free.
+    // A partition is assigned and withdrawn before the application is notified. The coordinator still needs to hear
+    // that it is free.
     let log = bench.logs[0].clone();
     bench.logs.push(log);
     bench.coordinator.target = vec![tp(0), TopicPartition::new(TopicId(101), 0)];
@@ -151,13 +152,13 @@ fn a_topic_that_metadata_does_not_know_is_waited_for() {
     bench.settle();
     bench.pass(ms(1_000));
     let sent = bench.next(ApiKey::Metadata, ms(2_000));
-    let mut answer = bench.metadata(false);
-    let mut other = answer.topics[0].clone();
+    let mut response = bench.metadata(false);
+    let mut other = response.topics[0].clone();
     (other.name, other.id) = ("u".into(), Some(TopicId(101)));
-    answer.topics.push(other);
+    response.topics.push(other);
     assert_eq!(bench.consumer.rebalance(), None);
     bench.pass(ms(5_000));
-    bench.respond(&sent, answer.into());
+    bench.respond(&sent, response.into());
     bench.consumer.polled(bench.now());
     assert_eq!(bench.consumer.rebalance(), Some(&Rebalance::Assigned(vec![unknown])));
     assert_eq!(bench.consumer.assignment(), ids([0]));
@@ -166,7 +167,7 @@ fn a_topic_that_metadata_does_not_know_is_waited_for() {
 #[test]
 fn every_error_of_a_heartbeat() {
     use ErrorCode as E;
-    // (error, epoch of the next heartbeat if there is one, what the application hears)
+    // (error, epoch of the next heartbeat if there is one, rebalance notifications)
     let rows = [
         (E::CoordinatorLoadInProgress, Some(1), vec![]),
         (E::CoordinatorNotAvailable, Some(1), vec![]),
@@ -185,7 +186,7 @@ fn every_error_of_a_heartbeat() {
         bench.coordinator.fails = Some((ApiKey::ConsumerGroupHeartbeat, error));
         bench.pass(ms(5_000));
         bench.settle();
-        bench.coordinator.asked.clear();
+        bench.coordinator.requests.clear();
         if next == Some(0) {
             assert!(bench.requests().is_empty(), "{error:?}: first the application hears");
         }
@@ -197,7 +198,7 @@ fn every_error_of_a_heartbeat() {
         let heartbeats = bench.coordinator.heartbeats();
         let first = heartbeats.first();
         assert_eq!(first.map(|request| request.member_epoch.0), next, "{error:?}");
-        // After an error everything is sent again.
+        // The heartbeat after an error is a full one.
         assert_eq!(
             first.map(|request| request.subscribed_topics.is_some()),
             next.map(|_| true)
@@ -234,22 +235,24 @@ fn a_pattern_is_the_coordinators_to_match() {
     bench.consumer.subscribe_pattern(bench.now(), "t.*").unwrap();
     bench.settle();
     assert_eq!(bench.poll(), [assigned([0])], "it knows the topic by metadata of all");
-    let wanted = |bench: &mut Bench| {
+    let subscriptions = |bench: &mut Bench| {
         let heartbeats = bench.coordinator.heartbeats().into_iter();
-        let wanted = heartbeats.map(|sent| (sent.subscribed_topics, sent.subscribed_topic_regex));
-        wanted.filter(|wanted| *wanted != (None, None)).collect::<Vec<_>>()
+        let subscriptions = heartbeats.map(|sent| (sent.subscribed_topics, sent.subscribed_topic_regex));
+        subscriptions
+            .filter(|subscriptions| *subscriptions != (None, None))
+            .collect::<Vec<_>>()
     };
-    assert_eq!(wanted(&mut bench), [(Some(vec![]), Some("t.*".into()))]);
+    assert_eq!(subscriptions(&mut bench), [(Some(vec![]), Some("t.*".into()))]);
     bench.pass(ms(6_000));
     bench.settle();
-    assert_eq!(wanted(&mut bench), [], "nothing has changed");
+    assert_eq!(subscriptions(&mut bench), [], "nothing has changed");
 
     bench.consumer.subscribe(bench.now(), vec!["t".into()]);
     bench.pass(ms(5_000));
     bench.settle();
-    assert_eq!(wanted(&mut bench), [(Some(vec!["t".into()]), Some("".into()))]);
+    assert_eq!(subscriptions(&mut bench), [(Some(vec!["t".into()]), Some("".into()))]);
 
-    // What is no pattern only the coordinator can say.
+    // Only the coordinator can reject an invalid pattern.
     bench.coordinator.fails = Some((ApiKey::ConsumerGroupHeartbeat, ErrorCode::InvalidRegularExpression));
     bench.consumer.subscribe_pattern(bench.now(), "(").unwrap();
     bench.pass(ms(5_000));
@@ -270,20 +273,20 @@ fn an_answer_to_an_earlier_membership_means_nothing() {
     bench.pass(ms(10_000));
     bench.requests();
     assert_eq!(bench.consumer.group_metadata(), None);
-    let answer = ConsumerGroupHeartbeatResponse {
+    let response = ConsumerGroupHeartbeatResponse {
         error: ErrorCode::None,
         member_epoch: GroupEpoch(9),
         heartbeat_interval: ms(5_000),
         assignment: Some(ids([0])),
     };
-    bench.respond(&old, answer.into());
+    bench.respond(&old, response.into());
     assert_eq!(bench.consumer.group_metadata(), None);
 }
 
 #[test]
 fn leaving_says_whether_it_means_to_come_back() {
     for (instance, epoch) in [(None, -1), (Some("a".to_string()), -2)] {
-        // By not polling, and by closing.
+        // Leave in both ways: by not polling, and by closing.
         let config = ConsumerConfig {
             group_instance_id: instance,
             max_poll_interval_ms: 7_000,
@@ -292,7 +295,7 @@ fn leaving_says_whether_it_means_to_come_back() {
         let mut bench = Bench::member(config.clone(), 1);
         bench.pass(ms(5_000));
         bench.settle();
-        bench.coordinator.asked.clear();
+        bench.coordinator.requests.clear();
         bench.pass(ms(2_000));
         bench.settle();
         assert_eq!(sent(&mut bench), [(epoch, None)]);

@@ -46,7 +46,8 @@ fn one_fetch_per_broker_once_all_that_it_gave_is_taken() {
     held.sort_by_key(|sent| sent.to);
     let fetched: Vec<_> = held.iter().map(|sent| (sent.to, sent.fetched())).collect();
     assert_eq!(fetched, [(NodeId(1), vec![(0, 0), (1, 0)]), (NodeId(2), vec![(2, 0)])]);
-    // Partition 0 gets records: the idle 1 is not fetched alone, which would park at the broker, with 0 behind it.
+    // Partition 0 gets records. The idle partition 1 is not fetched alone, as that fetch would be parked at the broker
+    // and delay partition 0.
     bench.logs[0].append(1);
     let body = bench.serve(&held[0]);
     bench.respond(&held[0], body);
@@ -68,7 +69,7 @@ fn records_of_a_paused_partition_stop_no_fetch() {
     bench.consumer.pause(bench.now(), &[tp(0)]);
     let held = bench.settle();
     assert_eq!(held[0].fetched(), [(1, 0)]);
-    // They come back into line, and the broker waits for them again.
+    // After the resume, the buffered records are deliverable again and hold back the next fetch.
     bench.consumer.resume(bench.now(), &[tp(0)]);
     bench.logs[1].append(1);
     let body = bench.serve(&held[0]);
@@ -122,7 +123,7 @@ fn records_below_the_position_and_control_batches_are_skipped() {
 
 #[test]
 fn errors_of_a_fetch() {
-    // These mean: look again who leads, and come back. `tests/kafka/client` has the others.
+    // These errors cause a metadata refresh and a retry. `tests/kafka/client` covers the others.
     let errors = [
         ErrorCode::NotLeaderOrFollower,
         ErrorCode::FencedLeaderEpoch,
@@ -137,8 +138,8 @@ fn errors_of_a_fetch() {
         bench.assign();
         let held = bench.settle();
         bench.pass(ms(200));
-        let answer = FetchResponse::of_all(vec![FetchPartitionResponse::error(tp(0), error)]);
-        bench.respond(&held[0], answer.into());
+        let reply = FetchResponse::sessionless(vec![FetchPartitionResponse::error(tp(0), error)]);
+        bench.respond(&held[0], reply.into());
         let sent = bench.requests();
         assert_eq!(sent.len(), 1, "{error:?}");
         assert!(matches!(sent[0].body, Request::Metadata(_)), "{error:?}");
@@ -161,12 +162,12 @@ fn a_new_leader_in_the_answer_is_asked_at_once() {
     bench.take();
     let held = bench.settle();
     (bench.logs[0].leader, bench.logs[0].epoch) = (Some(2), 1);
-    let mut answer = FetchPartitionResponse::error(tp(0), ErrorCode::NotLeaderOrFollower);
-    answer.current_leader = Some(crate::types::LeaderIdAndEpoch {
+    let mut reply = FetchPartitionResponse::error(tp(0), ErrorCode::NotLeaderOrFollower);
+    reply.current_leader = Some(crate::types::LeaderIdAndEpoch {
         leader: Some(NodeId(2)),
         leader_epoch: LeaderEpoch(1),
     });
-    let body = FetchResponse::of_all(vec![answer]);
+    let body = FetchResponse::sessionless(vec![reply]);
     bench.respond(&held[0], body.into());
     let sent = bench.request();
     assert_eq!(sent.to, NodeId(2));
@@ -181,7 +182,7 @@ fn a_lost_connection_is_tried_again() {
     bench.settle();
     bench.take();
     bench.settle();
-    // A fetch without an answer takes the connection along.
+    // A fetch that times out closes its connection.
     bench.pass(ms(30_000));
     bench.settle();
     bench.pass(ms(70));
@@ -217,22 +218,22 @@ fn an_idle_consumer_waits_for_its_fetch() {
     assert_eq!(bench.consumer.lag(tp(0)), Some(0));
 }
 
-/// KIP-227: a broker with sessions is asked for what changed, also when a partition is paused or not assigned any more.
+/// KIP-227: an incremental fetch lists only what changed, including partitions that were paused or unassigned.
 #[test]
 fn within_a_session_a_fetch_names_what_changed() {
     let mut bench = Bench::new(AutoOffsetReset::Earliest, 2);
     bench.assign();
     let first = bench.settle().remove(0);
     assert_eq!(first.fetched(), [(0, 0), (1, 0)]);
-    let answer = |bench: &mut Bench, to: &Sent, of: &[i32]| {
-        let Response::Fetch(mut answer) = bench.serve(&first) else {
+    let reply = |bench: &mut Bench, to: &Sent, of: &[i32]| {
+        let Response::Fetch(mut reply) = bench.serve(&first) else {
             panic!("a fetch is answered")
         };
-        answer.session_id = 9;
-        answer
+        reply.session_id = 9;
+        reply
             .partitions
-            .retain(|answer| of.contains(&answer.partition.partition.0));
-        bench.respond(to, answer.into());
+            .retain(|reply| of.contains(&reply.partition.partition.0));
+        bench.respond(to, reply.into());
     };
     let next = |bench: &mut Bench, epoch: i32| {
         let sent = bench.request();
@@ -240,28 +241,28 @@ fn within_a_session_a_fetch_names_what_changed() {
         assert_eq!((metadata.session_id, metadata.epoch), (9, epoch));
         sent
     };
-    answer(&mut bench, &first, &[0, 1]);
+    reply(&mut bench, &first, &[0, 1]);
     let second = next(&mut bench, 1);
     assert_eq!(second.fetched(), []);
     bench.logs[1].append(1);
-    answer(&mut bench, &second, &[1]);
+    reply(&mut bench, &second, &[1]);
     assert_eq!(bench.take(), ["0@0"]);
     let third = next(&mut bench, 2);
     assert_eq!(third.fetched(), [(1, 1)]);
     bench.consumer.pause(bench.now(), &[tp(0)]);
-    answer(&mut bench, &third, &[]);
+    reply(&mut bench, &third, &[]);
     let fourth = next(&mut bench, 3);
     assert_eq!((fourth.fetched(), &*fourth.fetch().forgotten), (vec![], &[tp(0)][..]));
     bench.consumer.resume(bench.now(), &[tp(0)]);
     bench.consumer.seek(bench.now(), tp(1), Offset(0));
-    answer(&mut bench, &fourth, &[]);
+    reply(&mut bench, &fourth, &[]);
     let fifth = next(&mut bench, 4);
     assert_eq!(fifth.fetched(), [(0, 0), (1, 0)]);
-    // The broker has lost the session: all is named, at once.
+    // The broker has lost the session, so a full fetch follows at once.
     let lost = FetchResponse {
         throttle_time_ms: 0,
         error: ErrorCode::FetchSessionIdNotFound,
-        ..FetchResponse::of_all(vec![])
+        ..FetchResponse::sessionless(vec![])
     };
     bench.respond(&fifth, lost.into());
     let again = bench.request();
@@ -284,7 +285,7 @@ fn a_corrupt_batch_stops_its_partition() {
         };
         let last = body.partitions[0].records.last_mut().expect("there are records");
         let mut bytes = last.bytes().to_vec();
-        // The value's last byte, so that the record still decodes.
+        // Corrupt the value's last byte, so that the record still decodes.
         *bytes.iter_mut().nth_back(1).expect("it has a record") ^= 1;
         *last = RecordBatch::parse_unverified(&bytes.into()).expect("only the checksum is wrong");
         bench.respond(fetch, body.into());

@@ -1,4 +1,4 @@
-//! A coordinator with one member, which the test can make fail, and what a member of a group does in a test.
+//! A fake coordinator with injectable errors, and bench helpers for group members.
 
 use alloc::string::ToString;
 
@@ -17,16 +17,16 @@ use crate::types::{Endpoint, GroupEpoch, Listener, MemberId};
 pub(super) struct Coordinator {
     pub node: u32,
     pub generation: i32,
-    /// It answers the next request of this kind so.
+    /// Fails the next request of this API with this error.
     pub fails: Option<(ApiKey, ErrorCode)>,
     pub stored: SortedMap<TopicPartition, OffsetAndMetadata>,
-    /// What the member of the consumer protocol is to own.
+    /// The target assignment in the consumer protocol.
     pub target: Vec<TopicPartition>,
-    /// What it was asked, in order.
-    pub asked: Vec<Request>,
-    /// Members that join besides; the tested one leads.
+    /// The requests received, in order.
+    pub requests: Vec<Request>,
+    /// Additional members of the group. The member under test is the leader.
     pub others: Vec<JoinGroupMember>,
-    /// What its last leader assigned.
+    /// The assignments from the leader's last SyncGroup.
     pub assigned: Vec<(MemberId, Bytes)>,
 }
 
@@ -38,7 +38,7 @@ impl Default for Coordinator {
             fails: None,
             stored: SortedMap::new(),
             target: Vec::new(),
-            asked: Vec::new(),
+            requests: Vec::new(),
             others: Vec::new(),
             assigned: Vec::new(),
         }
@@ -50,22 +50,22 @@ pub(super) fn me() -> MemberId {
 }
 
 impl Coordinator {
-    /// The kinds of what it was asked since the last call.
+    /// The API keys of the requests received since the last call.
     pub fn kinds(&mut self) -> Vec<ApiKey> {
-        self.asked.drain(..).map(|request| request.api_key()).collect()
+        self.requests.drain(..).map(|request| request.api_key()).collect()
     }
 
-    /// The heartbeats of the consumer protocol that it got since the last call.
+    /// The consumer protocol heartbeats received since the last call.
     pub fn heartbeats(&mut self) -> Vec<ConsumerGroupHeartbeatRequest> {
         let heartbeat = |request| match request {
             Request::ConsumerGroupHeartbeat(request) => Some(*request),
             _ => None,
         };
-        self.asked.drain(..).filter_map(heartbeat).collect()
+        self.requests.drain(..).filter_map(heartbeat).collect()
     }
 
     pub fn serve(&mut self, sent: &Sent) -> Response {
-        self.asked.push(sent.body.clone());
+        self.requests.push(sent.body.clone());
         let error = self.fails.take_if(|(kind, _)| *kind == sent.body.api_key());
         let mut error = error.map_or(ErrorCode::None, |(_, error)| error);
         if sent.to != NodeId(self.node) && sent.body.api_key() != ApiKey::FindCoordinator {
@@ -81,7 +81,7 @@ impl Coordinator {
             }
             .into(),
             Request::JoinGroup(request) => {
-                let mut answer = JoinGroupResponse {
+                let mut response = JoinGroupResponse {
                     error,
                     generation: GroupEpoch::NONE,
                     protocol: None,
@@ -91,30 +91,30 @@ impl Coordinator {
                     skip_assignment: false,
                 };
                 if error.is_ok() && request.member.is_none() && request.instance.is_none() {
-                    answer.error = ErrorCode::MemberIdRequired;
-                    answer.member = Some(me());
+                    response.error = ErrorCode::MemberIdRequired;
+                    response.member = Some(me());
                 } else if error.is_ok() {
                     self.generation += 1;
                     let (protocol, metadata) = &request.protocols[0];
-                    answer.generation = GroupEpoch(self.generation);
-                    answer.protocol = Some(protocol.clone());
-                    answer.leader = Some(me());
-                    answer.member = Some(me());
-                    answer.members = self.others.clone();
-                    answer.members.push(JoinGroupMember {
+                    response.generation = GroupEpoch(self.generation);
+                    response.protocol = Some(protocol.clone());
+                    response.leader = Some(me());
+                    response.member = Some(me());
+                    response.members = self.others.clone();
+                    response.members.push(JoinGroupMember {
                         member: me(),
                         instance: request.instance.clone(),
                         metadata: metadata.clone(),
                     });
                 }
-                answer.into()
+                response.into()
             }
             Request::SyncGroup(request) => {
                 self.assigned = request.assignments.clone();
-                let own = self.assigned.iter().find(|(member, _)| *member == me());
+                let assignment = self.assigned.iter().find(|(member, _)| *member == me());
                 SyncGroupResponse {
                     error,
-                    assignment: own.map(|(_, bytes)| bytes.clone()).unwrap_or_default(),
+                    assignment: assignment.map(|(_, bytes)| bytes.clone()).unwrap_or_default(),
                 }
                 .into()
             }
@@ -130,10 +130,10 @@ impl Coordinator {
                 .into()
             }
             Request::OffsetFetch(request) => {
-                let asked = request.partitions.iter().flatten();
+                let requests = request.partitions.iter().flatten();
                 OffsetFetchResponse {
                     error,
-                    partitions: asked.map(|id| (*id, self.stored.get(id).cloned())).collect(),
+                    partitions: requests.map(|id| (*id, self.stored.get(id).cloned())).collect(),
                     unstable: Vec::new(),
                     denied: Vec::new(),
                 }
@@ -156,7 +156,7 @@ impl Coordinator {
     }
 }
 
-/// The settings of a member, before the test changes them.
+/// The default configuration of a member in these tests.
 pub(super) fn member_config(protocol: GroupProtocol) -> ConsumerConfig {
     ConsumerConfig {
         group_id: Some("g".to_string()),
@@ -168,7 +168,7 @@ pub(super) fn member_config(protocol: GroupProtocol) -> ConsumerConfig {
 }
 
 impl Bench {
-    /// A member of the classic protocol that owns `partitions` partitions.
+    /// A member that has joined and owns `partitions` partitions.
     pub fn member(config: ConsumerConfig, partitions: usize) -> Bench {
         let mut bench = Bench::with(config, partitions);
         bench.coordinator.target = (0..partitions).map(|index| tp(index as i32)).collect();
@@ -176,27 +176,27 @@ impl Bench {
         bench.settle();
         assert_eq!(bench.poll(), [assigned(0..partitions as i32)]);
         bench.settle();
-        bench.coordinator.asked.clear();
+        bench.coordinator.requests.clear();
         bench.events.clear();
         bench
     }
 
-    /// The application polls and hears what there is to hear.
+    /// Polls as an application would, and returns the rebalance notifications that it handled.
     pub fn poll(&mut self) -> Vec<Rebalance> {
         self.is_busy = false;
         self.consumer.polled(self.now());
         self.settle();
-        let mut heard = Vec::new();
+        let mut notifications = Vec::new();
         while let Some(rebalance) = self.consumer.rebalance() {
-            heard.push(rebalance.clone());
+            notifications.push(rebalance.clone());
             assert!(!self.consumer.has_records(), "first the rebalance, then records");
             self.consumer.rebalance_done(self.now());
             self.settle();
         }
-        heard
+        notifications
     }
 
-    /// The first request of this kind that it sends when everything else is answered, until `time` has passed.
+    /// Returns the consumer's first request of this API within `time`, responding to the others meanwhile.
     pub fn next(&mut self, kind: ApiKey, time: Duration) -> Sent {
         let until = self.now + time;
         loop {

@@ -1,4 +1,4 @@
-//! What a consumer sees of transactions, and what it tells a transactional producer.
+//! Isolation levels, and the group metadata that a consumer gives a transactional producer.
 
 use super::groups::*;
 use super::*;
@@ -18,8 +18,8 @@ fn reader(isolation_level: IsolationLevel) -> Bench {
     bench
 }
 
-/// One batch of one record for each word. The digit is its producer, and the letter says what it is: `t` transactional, `p`
-/// plain, `A` an abort marker, `C` a commit marker.
+/// Builds one single-record batch per word. The digit is the producer, and the letter the kind: `t` transactional, `p`
+/// plain, `A` abort marker, `C` commit marker.
 fn batches(log: &str) -> Vec<RecordBatch> {
     let batch = |(offset, word): (usize, &str)| {
         let (kind, producer) = word.split_at(1);
@@ -42,21 +42,22 @@ fn batches(log: &str) -> Vec<RecordBatch> {
 }
 
 impl Bench {
-    /// Answers the next fetch with the log from offset `from` on. All of it is stable, and five more records are not.
+    /// Responds to the next fetch with the log from offset `from`. The last stable offset is the log's end, and the
+    /// high watermark is five higher.
     fn fetch_from(&mut self, from: usize, log: &str, aborted: &[(i64, i64)]) {
-        let mut answer = FetchPartitionResponse::error(tp(0), ErrorCode::None);
+        let mut response = FetchPartitionResponse::error(tp(0), ErrorCode::None);
         let batches = batches(log);
-        answer.last_stable_offset = Offset(batches.len() as i64);
-        answer.high_watermark = answer.last_stable_offset.plus(5);
-        answer.records = batches[from..].to_vec();
+        response.last_stable_offset = Offset(batches.len() as i64);
+        response.high_watermark = response.last_stable_offset.plus(5);
+        response.records = batches[from..].to_vec();
         let transaction = |(producer, first): &(i64, i64)| AbortedTransaction {
             producer_id: ProducerId(*producer),
             first_offset: Offset(*first),
         };
-        answer.aborted_transactions = aborted.iter().map(transaction).collect();
+        response.aborted_transactions = aborted.iter().map(transaction).collect();
         let fetch = self.settle().remove(0);
         assert_eq!(fetch.fetch().isolation, self.consumer.config.isolation_level);
-        self.respond(&fetch, FetchResponse::of_all(vec![answer]).into());
+        self.respond(&fetch, FetchResponse::sessionless(vec![response]).into());
     }
 
     fn take_offsets(&mut self) -> Vec<i64> {
@@ -76,7 +77,7 @@ impl Bench {
 /// The cases of `FetcherTest` about aborted transactions.
 #[test]
 fn aborted_transactions_and_markers_are_skipped() {
-    // The log, the first offset that is fetched, the aborted transactions by producer and first offset, and what is read.
+    // (log, first fetched offset, aborted transactions as (producer, first offset), offsets delivered)
     type Row = (&'static str, usize, &'static [(i64, i64)], &'static [i64]);
     let rows: [Row; 8] = [
         ("t1 t1 C1", 0, &[], &[0, 1]),
@@ -85,7 +86,7 @@ fn aborted_transactions_and_markers_are_skipped() {
         // The same producer commits before and after.
         ("t1 C1 t1 A1 t1 C1", 0, &[(1, 2)], &[0, 4]),
         ("t1 A1 A1 t1 C1", 0, &[(1, 0)], &[3]),
-        // The list is in the order of the markers.
+        // The aborted transactions are listed in the order of their markers.
         ("t1 t2 A2 p3 t1 A1", 0, &[(2, 1), (1, 0)], &[3]),
         // The first record was compacted away, and the marker is in a later fetch.
         ("t1 t1 p1 t1", 1, &[(1, 0)], &[2]),
@@ -127,11 +128,11 @@ fn no_partition_begins_while_an_offset_is_unstable() {
     bench.assign();
     let sent = bench.next(ApiKey::OffsetFetch, ms(1_000));
     assert!(matches!(&sent.body, Request::OffsetFetch(request) if request.require_stable));
-    let answer = OffsetFetchResponse {
+    let response = OffsetFetchResponse {
         unstable: ids([1]),
         ..OffsetFetchResponse::of(ErrorCode::None, vec![(tp(0), Some(OffsetAndMetadata::at(Offset(1))))])
     };
-    bench.respond(&sent, answer.into());
+    bench.respond(&sent, response.into());
     assert!(bench.requests().is_empty(), "it backs off");
     let positions = |bench: &Bench| [0, 1].map(|index| bench.consumer.position(tp(index)));
     assert_eq!((positions(&bench), bench.notices()), ([None, None], Vec::new()));

@@ -1,4 +1,4 @@
-//! What consumers of other libraries do differently, each beside Java's with the same settings.
+//! How the consumers of other libraries differ from the Java consumer with the same settings.
 
 use super::groups::*;
 use super::*;
@@ -15,7 +15,7 @@ fn of(library: Library) -> ConsumerConfig {
     }
 }
 
-/// A member that is processing the `nth` of three records, from 1. Its second partition is empty.
+/// A member that is processing the `nth` of three records, counting from 1. Its second partition is empty.
 fn processing(config: ConsumerConfig, nth: usize) -> Bench {
     let mut bench = Bench::with(config, 2);
     bench.logs[0].append(3);
@@ -28,7 +28,7 @@ fn processing(config: ConsumerConfig, nth: usize) -> Bench {
     }
     bench.settle();
     bench.is_busy = true;
-    bench.coordinator.asked.clear();
+    bench.coordinator.requests.clear();
     bench
 }
 
@@ -234,7 +234,8 @@ fn some_libraries_do_not_commit_past_a_marker() {
     }
 }
 
-/// A member that has read three records, of which a new leader has none. That leader has appended `appended` others.
+/// A member that has read three records, all of which a new leader has lost. That leader has since appended `appended`
+/// others.
 fn truncated(library: Library, appended: i64) -> Bench {
     let mut bench = processing(of(library), 3);
     bench.is_busy = false;
@@ -265,7 +266,7 @@ fn beyond_the_end_kafka_go_waits_sarama_joins_again_and_aiokafka_resets() {
         (Library::Aiokafka, 0, false),
     ] {
         let mut bench = truncated(library, 1);
-        // The bench never answers a fetch that finds no records, so each step needs a new connection.
+        // The bench never responds to a fetch that finds no records, so each step needs a new connection.
         for _ in 0..2 {
             bench.lose(1);
             work_for(&mut bench, 1);

@@ -1,4 +1,4 @@
-//! A consumer, a clock in the call, and brokers that serve logs which the test writes.
+//! The consumer's test bench: a manual clock, and fake brokers that serve logs written by the test.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -17,10 +17,10 @@ use crate::trace::{self, Event};
 use crate::types::{EpochEndOffset, LeaderEpoch, Timestamp, TopicId};
 
 mod classic;
-mod cohort;
 mod commits;
 mod consumer_protocol;
 mod fetching;
+mod group_faults;
 mod groups;
 mod isolation;
 mod libraries;
@@ -55,7 +55,7 @@ impl Sent {
         }
     }
 
-    /// Its partitions and offsets.
+    /// The partitions and offsets of this fetch request.
     fn fetched(&self) -> Vec<(i32, i64)> {
         let partitions = self.fetch().partitions.iter();
         partitions
@@ -64,7 +64,7 @@ impl Sent {
     }
 }
 
-/// One partition as its leader has it.
+/// One partition's log on its leader.
 #[derive(Clone)]
 struct Log {
     leader: Option<u32>,
@@ -118,24 +118,27 @@ impl Log {
         }
     }
 
-    fn read(&self, node: NodeId, asked: &FetchPartition) -> FetchPartitionResponse {
-        let error = self.check(node, asked.current_leader_epoch);
-        let mut answer = FetchPartitionResponse::error(asked.partition, error);
+    fn read(&self, node: NodeId, requested: &FetchPartition) -> FetchPartitionResponse {
+        let error = self.check(node, requested.current_leader_epoch);
+        let mut response = FetchPartitionResponse::error(requested.partition, error);
         if !error.is_ok() {
-            return answer;
+            return response;
         }
-        if asked.fetch_offset.0 < self.start || asked.fetch_offset.0 > self.end() {
-            answer.error = ErrorCode::OffsetOutOfRange;
+        if requested.fetch_offset.0 < self.start || requested.fetch_offset.0 > self.end() {
+            response.error = ErrorCode::OffsetOutOfRange;
         }
-        assert_eq!(asked.last_fetched_epoch, None, "only followers compare logs by fetches");
-        answer.high_watermark = Offset(self.end());
-        answer.log_start_offset = Offset(self.start);
-        let wanted = self
+        assert_eq!(
+            requested.last_fetched_epoch, None,
+            "only followers compare logs by fetches"
+        );
+        response.high_watermark = Offset(self.end());
+        response.log_start_offset = Offset(self.start);
+        let selected = self
             .batches
             .iter()
-            .filter(|batch| batch.next_offset() > asked.fetch_offset);
-        answer.records = wanted.take(3).cloned().collect();
-        answer
+            .filter(|batch| batch.next_offset() > requested.fetch_offset);
+        response.records = selected.take(3).cloned().collect();
+        response
     }
 }
 
@@ -151,7 +154,7 @@ struct Bench {
     topic: TopicId,
     /// Topics besides `t`, of one partition each.
     others: Vec<TopicName>,
-    /// The application is at work on records, and not waiting in a poll.
+    /// Whether the application is processing records, as opposed to waiting in a poll.
     is_busy: bool,
 }
 
@@ -195,7 +198,7 @@ impl Bench {
         self.consumer.assign(self.now(), partitions.collect());
     }
 
-    /// The connection to this broker is gone, if there is one.
+    /// Drops the connections to this broker, if there are any.
     fn lose(&mut self, peer: u32) {
         for lost in self.peers.lost(NodeId(peer)) {
             self.handle(lost);
@@ -230,7 +233,7 @@ impl Bench {
         core::mem::take(&mut self.unseen)
     }
 
-    /// Takes what the consumer has put out. Its connections are established at once.
+    /// Collects the consumer's output. Its connections are established at once.
     fn drain(&mut self) {
         loop {
             if self.consumer.needs_poll() && !self.is_busy {
@@ -261,14 +264,14 @@ impl Bench {
         sent.remove(0)
     }
 
-    /// What the brokers answer; a fetch is always answered at once.
+    /// The brokers' response to a request. Fetches never wait.
     fn serve(&mut self, sent: &Sent) -> Response {
         let log = |partition: &TopicPartition| &self.logs[partition.partition.0 as usize];
         match &sent.body {
             Request::Metadata(request) => self.metadata(request.topics.is_none()).into(),
             Request::Fetch(request) => {
                 let partitions = request.partitions.iter().map(|p| log(&p.partition).read(sent.to, p));
-                FetchResponse::of_all(partitions.collect()).into()
+                FetchResponse::sessionless(partitions.collect()).into()
             }
             Request::ListOffsets(request) => {
                 let found = |(partition, believed, spec): &(TopicPartition, Option<LeaderEpoch>, OffsetSpec)| {
@@ -277,7 +280,7 @@ impl Bench {
                     let offset = match spec {
                         OffsetSpec::Earliest => Some(log.start),
                         OffsetSpec::Latest => Some(log.end()),
-                        // All records are of a second before the bench begins.
+                        // All records count as written one second before the test starts.
                         OffsetSpec::MaxTimestamp => Some(log.start),
                         OffsetSpec::AtTimestamp(at) => (*at <= Now::at(Instant(0)).wall).then_some(log.start),
                     };
@@ -317,7 +320,7 @@ impl Bench {
         });
     }
 
-    /// Answers everything until only fetches that find nothing are out, which are returned: brokers hold them.
+    /// Responds to all requests, except fetches that find no records. Those are returned, as a broker would hold them.
     fn settle(&mut self) -> Vec<Sent> {
         let mut held = Vec::new();
         loop {
@@ -327,9 +330,9 @@ impl Bench {
             }
             for sent in sent {
                 let body = self.serve(&sent);
-                let is_dull = |p: &FetchPartitionResponse| p.error.is_ok() && p.records.is_empty();
+                let is_empty = |p: &FetchPartitionResponse| p.error.is_ok() && p.records.is_empty();
                 match &body {
-                    Response::Fetch(answer) if answer.partitions.iter().all(is_dull) => held.push(sent),
+                    Response::Fetch(response) if response.partitions.iter().all(is_empty) => held.push(sent),
                     _ => self.respond(&sent, body),
                 }
             }
@@ -366,7 +369,7 @@ impl Bench {
         }
     }
 
-    /// The values that the application gets next.
+    /// Takes the next records, and returns their values.
     fn take(&mut self) -> Vec<alloc::string::String> {
         let had = self.consumer.has_records();
         let records = self.consumer.take_records(self.now());

@@ -1,4 +1,4 @@
-//! Resets, seeks, assignments, and logs that were cut below the position.
+//! Resets, seeks, assignments, and logs truncated below the position.
 
 use super::*;
 
@@ -31,7 +31,7 @@ fn a_partition_without_position_begins_where_the_setting_says() {
         (AutoOffsetReset::None, None),
         // KIP-1106: all records are a second old.
         (AutoOffsetReset::ByDuration(ms(3_600_000)), Some(2)),
-        // No record is that young: it asks again later.
+        // No record is that recent, so the consumer retries later.
         (AutoOffsetReset::ByDuration(ms(500)), None),
     ];
     for (reset, position) in rows {
@@ -65,8 +65,9 @@ fn a_position_out_of_range_is_reset() {
         bench.logs[0].batches.clear();
         bench.logs[0].start = 10;
         bench.logs[0].append(4);
-        let answer = FetchResponse::of_all(vec![FetchPartitionResponse::error(tp(0), ErrorCode::OffsetOutOfRange)]);
-        bench.respond(&held[0], answer.into());
+        let response =
+            FetchResponse::sessionless(vec![FetchPartitionResponse::error(tp(0), ErrorCode::OffsetOutOfRange)]);
+        bench.respond(&held[0], response.into());
         bench.settle();
         assert_eq!(bench.consumer.position(tp(0)), position.map(Offset), "{reset:?}");
         let expected: Vec<_> = position
@@ -97,19 +98,19 @@ fn a_new_leader_is_asked_whether_its_log_agrees() {
     (bench.logs[0].leader, bench.logs[0].epoch) = (Some(2), 1);
     bench.logs[0].append(1);
     bench.lose(1);
-    let asked = bench.request();
-    let body = bench.serve(&asked);
-    bench.respond(&asked, body);
-    let asked = bench.request();
-    match &asked.body {
+    let requested = bench.request();
+    let body = bench.serve(&requested);
+    bench.respond(&requested, body);
+    let requested = bench.request();
+    match &requested.body {
         Request::OffsetForLeaderEpoch(request) => {
             assert_eq!(request.partitions, [(tp(0), Some(LeaderEpoch(1)), LeaderEpoch(0))]);
         }
         other => panic!("{other:?}"),
     }
     assert_eq!(bench.consumer.position(tp(0)), Some(Offset(3)));
-    let body = bench.serve(&asked);
-    bench.respond(&asked, body);
+    let body = bench.serve(&requested);
+    bench.respond(&requested, body);
     bench.settle();
     assert_eq!(bench.take(), ["3@1"]);
     assert_eq!(bench.resets(), []);
@@ -117,7 +118,7 @@ fn a_new_leader_is_asked_whether_its_log_agrees() {
 
 #[test]
 fn a_cut_below_the_position_is_found_by_validation() {
-    // (the new leader's log, reset policy, position after, reset, notice)
+    // (reset policy, expected position, the notice's diverging offset)
     let rows = [
         (AutoOffsetReset::Latest, Some(1), None),
         (AutoOffsetReset::Earliest, Some(1), None),
@@ -151,7 +152,7 @@ fn a_cut_below_the_position_is_found_by_validation() {
 
 #[test]
 fn what_a_leader_says_about_the_epoch_of_a_position() {
-    // (what it has of the position's epoch 0 and before, reset policy, resets, the notice's diverging offset)
+    // (the leader's end offset for the position's epoch 0, reset policy, resets, the notice's diverging offset)
     let end = |leader_epoch, end_offset| {
         Some(EpochEndOffset {
             leader_epoch: LeaderEpoch(leader_epoch),
@@ -163,12 +164,12 @@ fn what_a_leader_says_about_the_epoch_of_a_position() {
     let rows = [
         (end(0, 3), R::None, vec![], None),
         (end(0, 9), R::None, vec![], None),
-        // Kafka compares offsets alone.
+        // Kafka compares only the offsets, not the epochs.
         (end(-1, 3), R::None, vec![], None),
         (end(0, 2), R::Latest, cut(2), None),
         (end(0, 2), R::None, vec![], Some(Some(Offset(2)))),
         (end(0, 0), R::Earliest, cut(0), None),
-        // It has no epoch as late as that: the setting decides.
+        // The leader has no epoch that recent, so `auto.offset.reset` decides.
         (None, R::Latest, cut(4), None),
         (None, R::Earliest, cut(0), None),
         (None, R::None, vec![], Some(None)),
@@ -178,16 +179,16 @@ fn what_a_leader_says_about_the_epoch_of_a_position() {
         (bench.logs[0].leader, bench.logs[0].epoch) = (Some(2), 1);
         bench.logs[0].append(1);
         bench.lose(1);
-        let asked = loop {
-            let asked = bench.request();
-            if matches!(asked.body, Request::OffsetForLeaderEpoch(_)) {
-                break asked;
+        let request = loop {
+            let request = bench.request();
+            if matches!(request.body, Request::OffsetForLeaderEpoch(_)) {
+                break request;
             }
-            let body = bench.serve(&asked);
-            bench.respond(&asked, body);
+            let body = bench.serve(&request);
+            bench.respond(&request, body);
         };
         let partitions = vec![(tp(0), ErrorCode::None, end)];
-        bench.respond(&asked, OffsetForLeaderEpochResponse { partitions }.into());
+        bench.respond(&request, OffsetForLeaderEpochResponse { partitions }.into());
         bench.settle();
         assert_eq!(bench.resets(), resets, "{end:?} {reset:?}");
         let notice = notice.map(|diverging| ConsumerNotice::LogTruncated {
@@ -212,7 +213,7 @@ fn a_position_without_an_epoch_is_not_validated() {
     assert_eq!(held[0].fetched(), [(0, 0)]);
     assert_eq!(bench.resets(), []);
 
-    // What was fetched from such a position stays, too.
+    // Records fetched from a position without an epoch also survive a leader change.
     let mut bench = Bench::new(AutoOffsetReset::Earliest, 1);
     bench.logs[0].append(2);
     bench.assign();
@@ -233,9 +234,9 @@ fn buffered_records_of_an_old_leader_are_dropped_when_it_changes() {
     assert!(bench.consumer.has_records());
     (bench.logs[0].leader, bench.logs[0].epoch) = (Some(2), 1);
     bench.lose(1);
-    let asked = bench.request();
-    let body = bench.serve(&asked);
-    bench.respond(&asked, body);
+    let request = bench.request();
+    let body = bench.serve(&request);
+    bench.respond(&request, body);
     assert_eq!(bench.take(), [""; 0]);
     bench.settle();
     assert_eq!(bench.take(), ["3@0", "4@0"]);
@@ -303,7 +304,7 @@ fn an_assignment_keeps_positions_and_buffered_records_of_what_stays() {
     assert_eq!(bench.take(), ["1@0"], "it stayed in the buffer");
     bench.settle();
     assert_eq!(bench.take(), ["0@0", "1@0"], "of partition 2");
-    // Back again: another assignment, another reset.
+    // A partition that is assigned again is reset again.
     bench.resets();
     bench.consumer.assign(bench.now(), partitions(&[0]));
     bench.settle();
@@ -320,12 +321,12 @@ fn a_topic_that_does_not_exist_yet_is_waited_for() {
     bench.logs[0].append(1);
     bench.assign();
     for _ in 0..5 {
-        let asked = bench.request();
-        let mut answer = bench.metadata(false);
-        answer.topics[0].id = None;
-        answer.topics[0].error = ErrorCode::UnknownTopicOrPartition;
-        answer.topics[0].partitions.clear();
-        bench.respond(&asked, answer.into());
+        let request = bench.request();
+        let mut response = bench.metadata(false);
+        response.topics[0].id = None;
+        response.topics[0].error = ErrorCode::UnknownTopicOrPartition;
+        response.topics[0].partitions.clear();
+        bench.respond(&request, response.into());
         bench.pass(bench.consumer.deadline().unwrap().since(bench.now));
     }
     bench.settle();
@@ -336,10 +337,10 @@ fn a_topic_that_does_not_exist_yet_is_waited_for() {
 fn a_position_is_kept_in_a_recreated_topic() {
     let (mut bench, _held) = reader(AutoOffsetReset::Earliest);
     bench.lose(1);
-    let asked = bench.request();
-    let mut answer = bench.metadata(false);
-    answer.topics[0].id = Some(TopicId(101));
-    bench.respond(&asked, answer.into());
+    let request = bench.request();
+    let mut response = bench.metadata(false);
+    response.topics[0].id = Some(TopicId(101));
+    bench.respond(&request, response.into());
     assert_eq!(bench.consumer.position(tp(0)), None);
     let again = TopicPartition::new(TopicId(101), 0);
     assert_eq!(bench.consumer.partition_id(&"t".into(), PartitionIndex(0)), Some(again));
@@ -356,11 +357,11 @@ fn the_quirk_reset_on_transient_error_moves_the_position() {
             reset_on_transient_error: quirk,
             ..Quirks::default()
         });
-        let answer = FetchResponse::of_all(vec![FetchPartitionResponse::error(
+        let response = FetchResponse::sessionless(vec![FetchPartitionResponse::error(
             tp(0),
             ErrorCode::NotLeaderOrFollower,
         )]);
-        bench.respond(&held[0], answer.into());
+        bench.respond(&held[0], response.into());
         bench.settle();
         bench.pass(ms(500));
         bench.settle();

@@ -1,5 +1,5 @@
-//! Random elections, cuts, losses, duplicates and delays of answers: the application reads every log in order without
-//! a gap, and hears of every record that was replaced after it had read it.
+//! Property test with random elections, truncations, and lost, duplicated or delayed responses. The application must
+//! read every log in order without gaps, and be told of every record that was replaced after it was read.
 
 use proptest::prelude::*;
 
@@ -8,11 +8,11 @@ use crate::client::consumer::assignment::Position;
 
 #[derive(Clone, Debug)]
 struct Faults {
-    /// Out of 100 steps.
+    /// All fields are percentages.
     lost: u64,
     duplicate: u64,
     election: u64,
-    /// Elections after which the log lacks its last batches.
+    /// The share of elections after which the log has lost its last batches.
     unclean: u64,
     append: u64,
 }
@@ -27,7 +27,7 @@ fn faults() -> impl Strategy<Value = Faults> {
     })
 }
 
-/// What the application has of one partition.
+/// The records that the application has read from one partition.
 #[derive(Default)]
 struct Reader {
     next: i64,
@@ -39,7 +39,7 @@ struct World {
     rng: Random,
     faults: Faults,
     out: Vec<Sent>,
-    answers: Vec<(Sent, Response)>,
+    responses: Vec<(Sent, Response)>,
     readers: Vec<Reader>,
 }
 
@@ -57,11 +57,11 @@ impl World {
                 let at = self.rng.below(self.out.len() as u64) as usize;
                 let sent = self.out.remove(at);
                 let body = self.bench.serve(&sent);
-                self.answers.push((sent, body));
+                self.responses.push((sent, body));
             }
-            2 if !self.answers.is_empty() => {
-                let at = self.rng.below(self.answers.len() as u64) as usize;
-                let (sent, body) = self.answers.swap_remove(at);
+            2 if !self.responses.is_empty() => {
+                let at = self.rng.below(self.responses.len() as u64) as usize;
+                let (sent, body) = self.responses.swap_remove(at);
                 if self.chance(self.faults.duplicate) {
                     self.bench.respond(&sent, body.clone());
                 }
@@ -69,20 +69,20 @@ impl World {
             }
             3 => self.read(),
             _ => {
-                let most = ms(self.rng.below(300));
+                let max = ms(self.rng.below(300));
                 let wait = self
                     .bench
                     .consumer
                     .deadline()
-                    .map_or(most, |at| at.since(self.bench.now));
-                self.bench.now = self.bench.now + wait.min(most);
+                    .map_or(max, |at| at.since(self.bench.now));
+                self.bench.now = self.bench.now + wait.min(max);
                 self.bench.handle(Input::Wake);
             }
         }
         if self.chance(self.faults.lost) {
             let peer = NodeId(1 + self.rng.below(2) as u32);
             self.out.retain(|sent| sent.to != peer);
-            self.answers.retain(|(sent, _)| sent.to != peer);
+            self.responses.retain(|(sent, _)| sent.to != peer);
             self.bench.lose(peer.0);
         }
         let at = self.rng.below(self.bench.logs.len() as u64) as usize;
@@ -93,8 +93,8 @@ impl World {
         if self.chance(self.faults.election) {
             let (is_unclean, leader) = (self.chance(self.faults.unclean), 1 + self.rng.below(2) as u32);
             let cut = self.rng.below(3) as usize;
-            // As in Kafka, no leader is asked about a position that a reset has found: what was read there before the next
-            // change of leaders may be replaced unnoticed.
+            // As in Kafka, a position found by a reset is not validated, so a truncation at the next leader change
+            // could go unnoticed. Keep such elections clean.
             let position = self.bench.consumer.assigned.at(at).position();
             let is_unclean = is_unclean && position.is_some_and(|position| position.offset_epoch.is_some());
             let log = &mut self.bench.logs[at];
@@ -121,7 +121,7 @@ impl World {
         }
     }
 
-    /// Whether the application has read all logs to their ends, as their present leaders have them.
+    /// Whether the application has read every partition to the end of its current leader's log.
     fn is_caught_up(&self) -> bool {
         let logs = self
             .bench
@@ -168,7 +168,7 @@ proptest! {
             rng: Random::new(seed, "world"),
             faults,
             out: Vec::new(),
-            answers: Vec::new(),
+            responses: Vec::new(),
             readers: (0..3).map(|_| Reader::default()).collect(),
         };
         world.bench.assign();

@@ -10,10 +10,10 @@ fn response(error: ErrorCode, preferred_read_replica: Option<NodeId>) -> Respons
         preferred_read_replica,
         ..FetchPartitionResponse::error(tp(0), error)
     };
-    FetchResponse::of_all(vec![partition]).into()
+    FetchResponse::sessionless(vec![partition]).into()
 }
 
-/// A consumer at offset 2 that the leader has sent to the follower, and its fetch from there.
+/// A consumer at offset 2 that the leader has redirected to the follower, with its first fetch to the follower.
 fn redirected() -> (Bench, Sent) {
     let config = ConsumerConfig {
         client_rack: Some("b".into()),
@@ -97,7 +97,7 @@ fn out_of_range_resets_a_position_that_was_validated_in_a_new_epoch() {
     // A position is validated only after a record has given it an epoch.
     bench.logs[0].append(1);
     let records = bench.logs[0].read(LEADER, &fetch.fetch().partitions[0]);
-    bench.respond(&fetch, FetchResponse::of_all(vec![records]).into());
+    bench.respond(&fetch, FetchResponse::sessionless(vec![records]).into());
     assert_eq!(bench.take().len(), 1);
     let fetch = bench.request();
     assert_eq!((fetch.to, fetch.fetched()), (FOLLOWER, vec![(0, 3)]));

@@ -1,10 +1,10 @@
-//! Members of a group whose topic is deleted, and recreated under its name.
+//! Group members whose topic is deleted and recreated with the same name.
 
 use super::groups::*;
 use super::*;
 use crate::config::GroupProtocol;
 
-/// The partition of the old topic goes with its position, and that of the new one comes without any.
+/// The member keeps its position from the old topic, and so misses the first records of the new one.
 #[test]
 fn a_classic_member_skips_what_is_below_its_old_position() {
     let mut bench = Bench::member(member_config(GroupProtocol::Classic), 1);

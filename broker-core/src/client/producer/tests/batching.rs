@@ -1,4 +1,4 @@
-//! When which records travel together.
+//! Which records are batched together, and when the batches are sent.
 
 use super::*;
 use crate::types::Timestamp;
@@ -37,11 +37,11 @@ fn records_are_stamped_by_the_wall_clock_though_it_jumps_back() {
         };
         bench.producer.send(now, &record("a")).unwrap();
     }
-    let own = ProducerRecord {
+    let stamped_record = ProducerRecord {
         timestamp: Some(Timestamp(7)),
         ..record("b")
     };
-    bench.producer.send(bench.now(), &own).unwrap();
+    bench.producer.send(bench.now(), &stamped_record).unwrap();
     bench.pass(ms(5));
     let sent = bench.request();
     let stamped = sent.produce().partitions[0].1.records();
@@ -51,7 +51,7 @@ fn records_are_stamped_by_the_wall_clock_though_it_jumps_back() {
 
 #[test]
 fn a_full_batch_is_sent_at_once() {
-    // A header of 61 bytes and 11 a record of 4; a record is expected to take up to 28.
+    // The batch header takes 61 bytes. A record with a 4-byte value takes 11, but is estimated at up to 28.
     for (batch_size, batches) in [
         (111, vec![3]),
         (110, vec![2]),
@@ -154,7 +154,7 @@ fn a_request_stays_within_its_size_and_the_next_begins_where_it_ended() {
     };
     let first = bench.request();
     assert_eq!(partitions(&first), [0, 1]);
-    bench.answer(&first, ErrorCode::None, Some(0));
+    bench.reply(&first, ErrorCode::None, Some(0));
     assert_eq!(partitions(&bench.request()), [2, 3]);
 }
 
@@ -174,7 +174,7 @@ fn in_flight_is_bounded_per_connection() {
         }
         let sent = bench.requests();
         assert_eq!(sent.len(), max as usize);
-        bench.answer(&sent[0], ErrorCode::None, Some(1));
+        bench.reply(&sent[0], ErrorCode::None, Some(1));
         assert_eq!(
             bench.request().values().len(),
             12 - max as usize,
@@ -203,11 +203,11 @@ fn the_buffer_is_bounded_and_freed() {
     };
     assert_eq!(refused, SendRefused::BufferFull);
     assert!(taken * 17 + 61 > 1000 - 100 && taken * 17 + 61 <= 1000, "{taken}");
-    // What waits does not linger any more (`exhausted` in Kafka's accumulator).
+    // Buffered records stop lingering (`exhausted` in Kafka's accumulator).
     bench.pass(ms(0));
     let sent = bench.request();
     assert_eq!(sent.values().len(), taken);
-    bench.answer(&sent, ErrorCode::None, Some(1));
+    bench.reply(&sent, ErrorCode::None, Some(1));
     assert_eq!(bench.results().len(), taken);
     assert_eq!(bench.producer.buffered, 0);
     bench.send("again");
@@ -279,14 +279,14 @@ fn records_wait_for_metadata_and_keep_their_order() {
         ..record("far")
     };
     bench.producer.send(bench.now(), &far).unwrap();
-    let asked = bench.requests();
-    assert_eq!(asked.len(), 2, "metadata and a producer id");
-    for sent in &asked {
-        let answer = bench.serve(sent).unwrap();
-        bench.respond(sent, answer);
+    let requests = bench.requests();
+    assert_eq!(requests.len(), 2, "metadata and a producer id");
+    for sent in &requests {
+        let response = bench.serve(sent).unwrap();
+        bench.respond(sent, response);
     }
     assert_eq!(bench.request().values(), [b"a", b"b"]);
-    // A partition that does not exist is waited for, too.
+    // A record for a nonexistent partition waits too.
     bench.pass(ms(59_999));
     bench.settle();
     bench.results();
@@ -307,11 +307,11 @@ fn an_unknown_topic_fails_after_max_block() {
         for sent in bench.requests() {
             let body = match sent.body {
                 Request::Metadata(_) => {
-                    let mut answer = bench.metadata();
-                    answer.topics[0].id = None;
-                    answer.topics[0].error = ErrorCode::UnknownTopicOrPartition;
-                    answer.topics[0].partitions.clear();
-                    answer.into()
+                    let mut response = bench.metadata();
+                    response.topics[0].id = None;
+                    response.topics[0].error = ErrorCode::UnknownTopicOrPartition;
+                    response.topics[0].partitions.clear();
+                    response.into()
                 }
                 _ => bench.serve(&sent).unwrap(),
             };
@@ -356,7 +356,7 @@ fn without_acks_a_send_ends_with_the_request() {
 
 #[test]
 fn keys_choose_partitions_by_murmur2() {
-    // Kafka's own vectors: key, partitions, partition.
+    // Kafka's own test vectors: (key, partition count, expected partition).
     let rows = [
         ("", 3, 0),
         ("ab", 10, 4),
@@ -377,7 +377,7 @@ fn keys_choose_partitions_by_murmur2() {
     ];
     for (key, partitions, expected) in rows {
         let mut bench = Bench::warm(config(), partitions);
-        // Partitions without a leader count, too: a key stays where it is.
+        // Partitions without a leader count too, so that a key always maps to the same partition.
         let record = ProducerRecord {
             partition: None,
             key: Some(Bytes::from_static(key.as_bytes())),
@@ -423,7 +423,7 @@ fn records_without_key_stick_to_a_partition_for_a_batch() {
                 runs += usize::from(last != Some(partition.partition));
                 last = Some(partition.partition);
             }
-            bench.answer(&sent, ErrorCode::None, Some(0));
+            bench.reply(&sent, ErrorCode::None, Some(0));
         }
     }
     assert_eq!(seen[3], 0, "a partition without a leader is left out");
@@ -454,7 +454,7 @@ fn keys_are_ignored_if_the_configuration_says_so() {
             bench.producer.send(bench.now(), &record).unwrap();
             for request in bench.requests() {
                 sent.extend(request.produce().partitions.iter().map(|(id, _)| id.partition));
-                bench.answer(&request, ErrorCode::None, Some(0));
+                bench.reply(&request, ErrorCode::None, Some(0));
             }
         }
         sent.sort();
@@ -465,7 +465,8 @@ fn keys_are_ignored_if_the_configuration_says_so() {
 
 #[test]
 fn records_without_key_leave_a_broker_out_that_takes_nothing_for_too_long() {
-    // With the timeout, and where the records of the last ten seconds went: to broker 1 (even partitions), to broker 2.
+    // (availability timeout, whether records of the last ten seconds went to broker 1 (even partitions), and to broker
+    // 2)
     let rows = [(0, true, true), (1_000, true, false)];
     for (timeout, to_first, to_second) in rows {
         let config = ProducerConfig {
@@ -480,7 +481,7 @@ fn records_without_key_leave_a_broker_out_that_takes_nothing_for_too_long() {
         bench.pass(ms(300_000));
         bench.settle();
         let mut unanswered = None;
-        let mut load = |bench: &mut Bench, rounds: u64, second_answers: bool| {
+        let mut load = |bench: &mut Bench, rounds: u64, second_responds: bool| {
             let queued = |bench: &Bench, partitions: [i32; 2]| {
                 let of = |index| bench.producer.queued(TopicPartition::new(TOPIC, index));
                 partitions.map(of).iter().sum::<u64>()
@@ -493,7 +494,7 @@ fn records_without_key_leave_a_broker_out_that_takes_nothing_for_too_long() {
                 };
                 bench.producer.send(bench.now(), &record).unwrap();
                 let mut requests = bench.requests();
-                if second_answers {
+                if second_responds {
                     requests.extend(unanswered.take());
                 }
                 for request in requests {
@@ -504,10 +505,10 @@ fn records_without_key_leave_a_broker_out_that_takes_nothing_for_too_long() {
                         .map(|(_, batch)| batch.count() as usize)
                         .sum();
                     match request.to {
-                        NodeId(2) if !second_answers => unanswered = Some(request),
+                        NodeId(2) if !second_responds => unanswered = Some(request),
                         to => {
                             first += if to == NodeId(1) { sent } else { 0 };
-                            bench.answer(&request, ErrorCode::None, Some(0));
+                            bench.reply(&request, ErrorCode::None, Some(0));
                         }
                     }
                 }
@@ -518,7 +519,7 @@ fn records_without_key_leave_a_broker_out_that_takes_nothing_for_too_long() {
         load(&mut bench, 400, true);
         load(&mut bench, 300, false);
         assert_eq!(load(&mut bench, 1000, false), (to_first, to_second), "{timeout} ms");
-        // It answers again, and is used again.
+        // Once broker 2 responds again, it is used again.
         load(&mut bench, 400, true);
         assert!(load(&mut bench, 100, false).1, "{timeout} ms");
     }
@@ -526,7 +527,7 @@ fn records_without_key_leave_a_broker_out_that_takes_nothing_for_too_long() {
 
 #[test]
 fn a_clock_that_is_set_back_only_prolongs_the_wait() {
-    // The retry comes due while another request is in flight, and the clock goes back before that is answered.
+    // The retry comes due while another request is in flight, and the clock is set back before that request's response.
     let config = ProducerConfig {
         max_in_flight_requests_per_connection: 1,
         ..config()
@@ -534,7 +535,7 @@ fn a_clock_that_is_set_back_only_prolongs_the_wait() {
     let mut bench = Bench::warm(config, 2);
     bench.send("a");
     let sent = bench.request();
-    bench.answer(&sent, ErrorCode::NotEnoughReplicas, None);
+    bench.reply(&sent, ErrorCode::NotEnoughReplicas, None);
     let other = ProducerRecord {
         partition: Some(PartitionIndex(1)),
         ..record("b")
@@ -545,7 +546,7 @@ fn a_clock_that_is_set_back_only_prolongs_the_wait() {
     bench.pass(ms(200));
     assert!(bench.requests().is_empty(), "one in flight");
     bench.now = start;
-    bench.answer(&other, ErrorCode::None, Some(0));
+    bench.reply(&other, ErrorCode::None, Some(0));
     assert!(
         bench.requests().is_empty(),
         "the back-off lasts until the clock has caught up"

@@ -1,4 +1,4 @@
-//! Sequence numbers and epochs under every order of answers.
+//! Sequence numbers and epochs, for every order of responses.
 
 use super::*;
 
@@ -9,7 +9,7 @@ fn sends(bench: &mut Bench, values: &[&str]) -> Vec<Sent> {
     bench.requests()
 }
 
-/// What the producer has sent since, without metadata requests.
+/// The Produce requests since the last call, after responding to any others.
 fn produced(bench: &mut Bench) -> Vec<Sent> {
     bench.settle();
     bench.requests()
@@ -21,14 +21,14 @@ fn numbers_are_consecutive_and_kept_in_retries() {
     let sent = sends(&mut bench, &["a", "b", "c"]);
     let numbers: Vec<_> = sent.iter().flat_map(Sent::sequences).collect();
     assert_eq!(numbers, [(1, 1), (2, 1), (3, 1)]);
-    bench.answer(&sent[1], ErrorCode::NotEnoughReplicasAfterAppend, None);
+    bench.reply(&sent[1], ErrorCode::NotEnoughReplicasAfterAppend, None);
     bench.pass(ms(200));
     assert!(produced(&mut bench).is_empty(), "b waits for a, which is older");
-    bench.answer(&sent[0], ErrorCode::None, Some(1));
+    bench.reply(&sent[0], ErrorCode::None, Some(1));
     let again = produced(&mut bench);
     assert_eq!(again[0].sequences(), [(2, 1)]);
-    bench.answer(&again[0], ErrorCode::DuplicateSequenceNumber, None);
-    bench.answer(&sent[2], ErrorCode::None, Some(3));
+    bench.reply(&again[0], ErrorCode::DuplicateSequenceNumber, None);
+    bench.reply(&sent[2], ErrorCode::None, Some(3));
     assert_eq!(bench.results(), [Ok(Some(1)), Ok(None), Ok(Some(3))]);
 }
 
@@ -46,30 +46,30 @@ fn the_second_batch_does_not_wait_for_the_first() {
 fn an_epoch_bump_renumbers_even_a_batch_that_may_be_in_the_log() {
     let mut bench = Bench::warm(config(), 1);
     let sent = sends(&mut bench, &["a", "b", "c"]);
-    // `a` may be in the log under its number; `b` never will be.
-    bench.answer(&sent[0], ErrorCode::NotEnoughReplicasAfterAppend, None);
-    bench.answer(&sent[1], ErrorCode::InvalidRecord, None);
-    bench.answer(&sent[2], ErrorCode::OutOfOrderSequenceNumber, None);
+    // `a` may be in the log under its sequence number; `b` never will be.
+    bench.reply(&sent[0], ErrorCode::NotEnoughReplicasAfterAppend, None);
+    bench.reply(&sent[1], ErrorCode::InvalidRecord, None);
+    bench.reply(&sent[2], ErrorCode::OutOfOrderSequenceNumber, None);
     bench.pass(ms(200));
     let a = produced(&mut bench);
     assert_eq!((a.len(), a[0].sequences()), (1, vec![(0, 1)]));
     assert_eq!(a[0].produce().partitions[0].1.producer_epoch().0, 1);
-    bench.answer(&a[0], ErrorCode::None, Some(2));
+    bench.reply(&a[0], ErrorCode::None, Some(2));
     let c = bench.request();
     assert_eq!((c.values(), c.sequences()), (vec![b"c".to_vec()], vec![(1, 1)]));
     assert_eq!(c.produce().partitions[0].1.producer_epoch().0, 1);
 }
 
-/// A log that has lost all that it knew of the producer takes any number.
+/// A log that has lost all state of the producer accepts any sequence number.
 #[test]
 fn a_batch_that_a_later_one_has_overtaken_is_sent_again() {
     let mut bench = Bench::warm(config(), 1);
     let sent = sends(&mut bench, &["a", "b"]);
-    bench.answer(&sent[0], ErrorCode::NotEnoughReplicas, None);
-    bench.answer(&sent[1], ErrorCode::None, Some(0));
+    bench.reply(&sent[0], ErrorCode::NotEnoughReplicas, None);
+    bench.reply(&sent[1], ErrorCode::None, Some(0));
     bench.pass(ms(200));
     let again = produced(&mut bench);
-    bench.answer(&again[0], ErrorCode::OutOfOrderSequenceNumber, None);
+    bench.reply(&again[0], ErrorCode::OutOfOrderSequenceNumber, None);
     assert_eq!(bench.results(), [Ok(Some(0))]);
     bench.pass(ms(1_000));
     assert_eq!(produced(&mut bench)[0].values(), [b"a"]);
@@ -79,11 +79,11 @@ fn a_batch_that_a_later_one_has_overtaken_is_sent_again() {
 fn nothing_later_overtakes_a_retry() {
     let mut bench = Bench::warm(config(), 1);
     let sent = sends(&mut bench, &["a", "b", "c"]);
-    bench.answer(&sent[0], ErrorCode::NotEnoughReplicas, None);
+    bench.reply(&sent[0], ErrorCode::NotEnoughReplicas, None);
     bench.send("d");
     assert!(produced(&mut bench).is_empty(), "d waits for the retry of a");
-    bench.answer(&sent[2], ErrorCode::OutOfOrderSequenceNumber, None);
-    bench.answer(&sent[1], ErrorCode::OutOfOrderSequenceNumber, None);
+    bench.reply(&sent[2], ErrorCode::OutOfOrderSequenceNumber, None);
+    bench.reply(&sent[1], ErrorCode::OutOfOrderSequenceNumber, None);
     let mut order = Vec::new();
     for together in [1, 1, 2] {
         bench.pass(ms(200));
@@ -95,7 +95,7 @@ fn nothing_later_overtakes_a_retry() {
         );
         for sent in again {
             order.extend(sent.values());
-            bench.answer(&sent, ErrorCode::None, Some(1));
+            bench.reply(&sent, ErrorCode::None, Some(1));
         }
     }
     assert_eq!(order, [b"a", b"b", b"c", b"d"]);
@@ -105,7 +105,8 @@ fn nothing_later_overtakes_a_retry() {
 
 #[test]
 fn without_idempotence_a_retry_is_overtaken() {
-    // The misuse: retries and more than one in flight. Both the answer order and the resending reorder.
+    // The misconfiguration: retries with several requests in flight. Records are reordered both by later batches
+    // succeeding and by the order of the retries.
     let plain = |max| ProducerConfig {
         enable_idempotence: false,
         max_in_flight_requests_per_connection: max,
@@ -113,8 +114,8 @@ fn without_idempotence_a_retry_is_overtaken() {
     };
     let mut bench = Bench::warm(plain(5), 1);
     let sent = sends(&mut bench, &["a", "b"]);
-    bench.answer(&sent[0], ErrorCode::NotEnoughReplicas, None);
-    bench.answer(&sent[1], ErrorCode::None, Some(1));
+    bench.reply(&sent[0], ErrorCode::NotEnoughReplicas, None);
+    bench.reply(&sent[1], ErrorCode::None, Some(1));
     bench.pass(ms(200));
     assert_eq!(produced(&mut bench)[0].values(), [b"a"], "a after b");
 
@@ -125,15 +126,15 @@ fn without_idempotence_a_retry_is_overtaken() {
     let again: Vec<_> = produced(&mut bench).iter().flat_map(Sent::values).collect();
     assert_eq!(again, [b"b", b"a"], "each goes to the front of the queue as it fails");
 
-    // One in flight: the partition waits.
+    // With one request in flight, the partition waits for the retry.
     let mut bench = Bench::warm(plain(1), 1);
     let sent = sends(&mut bench, &["a", "b"]);
     assert_eq!(sent.len(), 1);
-    bench.answer(&sent[0], ErrorCode::NotEnoughReplicas, None);
+    bench.reply(&sent[0], ErrorCode::NotEnoughReplicas, None);
     bench.pass(ms(200));
     let again = produced(&mut bench);
     assert_eq!(again[0].values(), [b"a"]);
-    bench.answer(&again[0], ErrorCode::None, Some(1));
+    bench.reply(&again[0], ErrorCode::None, Some(1));
     assert_eq!(produced(&mut bench)[0].values(), [b"b"]);
 }
 
@@ -141,18 +142,18 @@ fn without_idempotence_a_retry_is_overtaken() {
 fn a_definite_failure_leaves_a_gap_that_a_new_epoch_closes() {
     let mut bench = Bench::warm(config(), 1);
     let sent = sends(&mut bench, &["a", "b", "c"]);
-    bench.answer(&sent[0], ErrorCode::InvalidRecord, None);
+    bench.reply(&sent[0], ErrorCode::InvalidRecord, None);
     assert_eq!(bench.results(), [Err((ErrorCode::InvalidRecord, false))]);
     assert!(
         produced(&mut bench).is_empty(),
         "b and c are on the wire under the old epoch"
     );
     assert_eq!(bench.identity.1.0, 1);
-    bench.answer(&sent[1], ErrorCode::OutOfOrderSequenceNumber, None);
-    bench.answer(&sent[2], ErrorCode::OutOfOrderSequenceNumber, None);
+    bench.reply(&sent[1], ErrorCode::OutOfOrderSequenceNumber, None);
+    bench.reply(&sent[2], ErrorCode::OutOfOrderSequenceNumber, None);
     bench.pass(ms(200));
     let mut again = produced(&mut bench);
-    bench.answer(&again[0], ErrorCode::None, Some(1));
+    bench.reply(&again[0], ErrorCode::None, Some(1));
     again.extend(produced(&mut bench));
     let numbers: Vec<_> = again.iter().flat_map(Sent::sequences).collect();
     assert_eq!(numbers, [(0, 1), (1, 1)]);
@@ -182,7 +183,7 @@ fn other_partitions_take_the_new_epoch_once_their_own_batches_have_ended() {
     let x = bench.request();
     bench.send("a");
     let a = bench.request();
-    bench.answer(&a, ErrorCode::InvalidRecord, None);
+    bench.reply(&a, ErrorCode::InvalidRecord, None);
     bench.settle();
     assert_eq!(bench.identity.1.0, 1);
     to_second(&mut bench, "y");
@@ -190,12 +191,12 @@ fn other_partitions_take_the_new_epoch_once_their_own_batches_have_ended() {
         produced(&mut bench).is_empty(),
         "y of epoch 1 must not be written before x of epoch 0"
     );
-    bench.answer(&x, ErrorCode::NotEnoughReplicas, None);
+    bench.reply(&x, ErrorCode::NotEnoughReplicas, None);
     bench.pass(ms(200));
     let again = produced(&mut bench);
     assert_eq!((again.len(), again[0].values()), (1, vec![b"x".to_vec()]));
     assert_eq!(again[0].produce().partitions[0].1.producer_epoch().0, 0);
-    bench.answer(&again[0], ErrorCode::None, Some(0));
+    bench.reply(&again[0], ErrorCode::None, Some(0));
     let y = bench.request();
     assert_eq!(y.sequences(), [(0, 1)]);
     assert_eq!(y.produce().partitions[0].1.producer_epoch().0, 1);
@@ -203,8 +204,8 @@ fn other_partitions_take_the_new_epoch_once_their_own_batches_have_ended() {
 
 #[test]
 fn an_expired_retry_is_resolved_by_the_batches_behind_it() {
-    // What the broker has of `a`, which expired: (answer to b, new epoch?)
-    for (answer, bumps) in [(ErrorCode::None, false), (ErrorCode::OutOfOrderSequenceNumber, true)] {
+    // The response to `b` reveals whether the broker has the expired `a`: (error, whether the epoch is bumped).
+    for (error, bumps) in [(ErrorCode::None, false), (ErrorCode::OutOfOrderSequenceNumber, true)] {
         let mut bench = Bench::warm(
             ProducerConfig {
                 delivery_timeout_ms: 20_000,
@@ -214,7 +215,7 @@ fn an_expired_retry_is_resolved_by_the_batches_behind_it() {
         );
         bench.send("a");
         let first = bench.request();
-        bench.answer(&first, ErrorCode::NotEnoughReplicasAfterAppend, None);
+        bench.reply(&first, ErrorCode::NotEnoughReplicasAfterAppend, None);
         bench.pass(ms(10_000));
         let _unanswered = bench.request();
         bench.send("b");
@@ -226,7 +227,7 @@ fn an_expired_retry_is_resolved_by_the_batches_behind_it() {
             produced(&mut bench).is_empty(),
             "no new numbers while nobody knows about a"
         );
-        bench.answer(&b, answer, Some(2));
+        bench.reply(&b, error, Some(2));
         if !bumps {
             assert_eq!(bench.results(), [Ok(Some(2))]);
             assert_eq!(bench.request().sequences(), [(3, 1)], "a was there, too");
@@ -248,7 +249,7 @@ fn an_expired_retry_with_nothing_behind_it_needs_a_new_epoch() {
     );
     bench.send("a");
     let first = bench.request();
-    bench.answer(&first, ErrorCode::NotEnoughReplicasAfterAppend, None);
+    bench.reply(&first, ErrorCode::NotEnoughReplicasAfterAppend, None);
     bench.pass(ms(20_000));
     bench.request();
     bench.send("b");
@@ -261,8 +262,8 @@ fn an_expired_retry_with_nothing_behind_it_needs_a_new_epoch() {
 fn a_refused_epoch_fails_the_batch_and_is_bumped() {
     let mut bench = Bench::warm(config(), 1);
     let sent = sends(&mut bench, &["a", "b"]);
-    bench.answer(&sent[0], ErrorCode::InvalidProducerEpoch, None);
-    bench.answer(&sent[1], ErrorCode::InvalidProducerEpoch, None);
+    bench.reply(&sent[0], ErrorCode::InvalidProducerEpoch, None);
+    bench.reply(&sent[1], ErrorCode::InvalidProducerEpoch, None);
     bench.send("c");
     let c = bench.request();
     assert_eq!((c.values(), c.sequences()), (vec![b"c".to_vec()], vec![(0, 1)]));
@@ -294,8 +295,8 @@ fn sequence_numbers_wrap() {
     let sent = sends(&mut bench, &["a", "b"]);
     let numbers: Vec<_> = sent.iter().flat_map(Sent::sequences).collect();
     assert_eq!(numbers, [(i32::MAX, 1), (0, 1)]);
-    bench.answer(&sent[0], ErrorCode::None, Some(1));
-    bench.answer(&sent[1], ErrorCode::OutOfOrderSequenceNumber, None);
+    bench.reply(&sent[0], ErrorCode::None, Some(1));
+    bench.reply(&sent[1], ErrorCode::OutOfOrderSequenceNumber, None);
     bench.settle();
     assert_eq!(
         bench.identity.1.0, 1,

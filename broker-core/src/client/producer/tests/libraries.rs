@@ -1,4 +1,4 @@
-//! What producers of other libraries do differently, each beside Java's with the same settings.
+//! How the producers of other libraries differ from the Java producer with the same settings.
 
 use super::*;
 use crate::config::{Library, Limit};
@@ -13,7 +13,7 @@ fn of(library: Library) -> ProducerConfig {
     }
 }
 
-/// Lets time pass while brokers answer Metadata requests.
+/// Advances the clock while the brokers respond to Metadata requests.
 fn pass_with_metadata(bench: &mut Bench, millis: u64) {
     for _ in 0..millis / 10 {
         bench.settle();
@@ -158,7 +158,7 @@ fn a_full_queue_refuses_sends_until_one_ends() {
     );
     assert_eq!(bench.producer.buffered_bytes(), 2, "only the values count");
     let sent = bench.requests();
-    bench.answer(&sent[0], ErrorCode::None, Some(1));
+    bench.reply(&sent[0], ErrorCode::None, Some(1));
     bench.send("c");
 }
 
@@ -196,7 +196,7 @@ fn enough_records_for_one_broker_end_the_linger_without_limiting_a_batch() {
     for value in ["c", "d", "e"] {
         bench.send(value);
     }
-    bench.answer(&first, ErrorCode::None, Some(1));
+    bench.reply(&first, ErrorCode::None, Some(1));
     assert_eq!(bench.request().values(), [b"c", b"d", b"e"]);
 }
 
@@ -217,7 +217,7 @@ fn the_order_of_retries_depends_on_the_library() {
         bench.send("a");
         bench.send("b");
         for sent in bench.requests() {
-            bench.answer(&sent, ErrorCode::NotEnoughReplicas, None);
+            bench.reply(&sent, ErrorCode::NotEnoughReplicas, None);
             bench.pass(ms(30));
         }
         bench.send("c");
@@ -239,7 +239,7 @@ fn kafkajs_gives_a_failed_attempts_sequence_number_to_the_next_batch() {
         bench.send("a");
         bench.send("b");
         let failed = bench.request();
-        bench.answer(&failed, ErrorCode::NotEnoughReplicasAfterAppend, None);
+        bench.reply(&failed, ErrorCode::NotEnoughReplicasAfterAppend, None);
         bench.pass(ms(200));
         let next = bench.request();
         assert_eq!(next.sequences(), failed.sequences());
@@ -283,7 +283,8 @@ fn kafka_go_deals_keyed_records_out_in_turn() {
     assert_eq!(bench.requests().iter().map(partition).collect::<Vec<_>>(), [0, 1, 2, 0]);
 }
 
-/// The leader has lost an acknowledged batch. What becomes of the next send, and the sequence number of the one after it.
+/// The leader has lost an acknowledged batch. Checks the result of the next send, and the sequence number of the one
+/// after it.
 #[test]
 fn only_some_libraries_recover_from_a_gap_in_their_sequence_numbers() {
     let failure = Err((ErrorCode::OutOfOrderSequenceNumber, false));
@@ -303,7 +304,7 @@ fn only_some_libraries_recover_from_a_gap_in_their_sequence_numbers() {
         bench.send("a");
         let refused = bench.request();
         assert_eq!(refused.sequences(), [(1, 1)]);
-        bench.answer(&refused, ErrorCode::OutOfOrderSequenceNumber, None);
+        bench.reply(&refused, ErrorCode::OutOfOrderSequenceNumber, None);
         assert_eq!(bench.results(), expected, "{library}");
         bench.pass(ms(200));
         let is_taken = bench.producer.send(bench.now(), &record("b")).is_ok();
@@ -322,14 +323,14 @@ fn librdkafka_goes_on_if_the_gap_is_a_batch_that_it_still_has() {
     bench.send("a");
     bench.send("b");
     let sent = bench.requests();
-    bench.answer(&sent[0], ErrorCode::NotEnoughReplicas, None);
+    bench.reply(&sent[0], ErrorCode::NotEnoughReplicas, None);
     bench.pass(ms(200));
     assert!(bench.requests().is_empty(), "the retry waits for the second response");
-    bench.answer(&sent[1], ErrorCode::OutOfOrderSequenceNumber, None);
+    bench.reply(&sent[1], ErrorCode::OutOfOrderSequenceNumber, None);
     for offset in [1, 2] {
         bench.pass(ms(200));
         let retry = bench.request();
-        bench.answer(&retry, ErrorCode::None, Some(offset));
+        bench.reply(&retry, ErrorCode::None, Some(offset));
     }
     assert_eq!(bench.results(), [Ok(Some(1)), Ok(Some(2))]);
 }
@@ -348,7 +349,7 @@ fn franz_go_fails_the_records_that_grew_too_old_behind_an_unanswered_batch() {
     bench.send("b");
     bench.pass(ms(6_000));
     assert_eq!(bench.results(), []);
-    bench.answer(&first, ErrorCode::None, Some(1));
+    bench.reply(&first, ErrorCode::None, Some(1));
     assert_eq!(bench.results(), [Ok(Some(1)), Err((ErrorCode::RequestTimedOut, false))]);
     assert!(values(&bench.requests()).is_empty());
 }
@@ -366,7 +367,7 @@ fn franz_go_stays_with_a_silent_leader_if_it_has_nothing_to_retry() {
         bench.request();
         bench.pass(ms(21_000));
         let mut requests = bench.requests().into_iter();
-        let has_asked = requests.any(|sent| matches!(sent.body, Request::Metadata(_)));
-        assert_eq!(has_asked, refreshes, "with {delivery_timeout_ms} ms for a delivery");
+        let has_refreshed = requests.any(|sent| matches!(sent.body, Request::Metadata(_)));
+        assert_eq!(has_refreshed, refreshes, "with {delivery_timeout_ms} ms for a delivery");
     }
 }

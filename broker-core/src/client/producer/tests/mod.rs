@@ -1,4 +1,4 @@
-//! A producer, a clock in the call, and brokers that answer what the test says.
+//! The producer's test bench: a manual clock, and fake brokers whose responses the test controls.
 
 use alloc::format;
 use alloc::vec;
@@ -44,7 +44,7 @@ impl Sent {
         }
     }
 
-    /// The base sequences and the record counts of its batches.
+    /// The base sequence and record count of each batch in the request.
     pub fn sequences(&self) -> Vec<(i32, i32)> {
         let batches = self.produce().partitions.iter();
         batches
@@ -52,7 +52,7 @@ impl Sent {
             .collect()
     }
 
-    /// The values of its records.
+    /// The values of the request's records.
     pub fn values(&self) -> Vec<Vec<u8>> {
         let batches = self.produce().partitions.iter();
         let records = batches.flat_map(|(_, batch)| batch.records());
@@ -68,14 +68,14 @@ pub(super) struct Bench {
     /// The leader of each partition of the topic `t`.
     pub leaders: Vec<Option<u32>>,
     pub epoch: i32,
-    /// The id and epoch that the producer says it has.
+    /// The producer id and epoch that the producer last reported.
     pub identity: (ProducerId, ProducerEpoch),
     unseen: Vec<Sent>,
     /// Brokers that refuse connections.
     pub refusing: Vec<NodeId>,
-    /// Brokers that neither accept nor refuse them.
+    /// Brokers that neither accept nor refuse connections.
     pub silent: Vec<NodeId>,
-    /// What brokers say of `transaction.version`.
+    /// The `transaction.version` that brokers report.
     pub version: TransactionVersion,
 }
 
@@ -102,7 +102,7 @@ impl Bench {
         Now::at(self.now)
     }
 
-    /// A producer that knows nothing yet.
+    /// A producer without metadata or a producer id.
     pub fn fresh(config: ProducerConfig, partitions: usize) -> Bench {
         Bench {
             producer: Producer::new(config, crate::client::two_brokers(), Random::new(1, "producer")),
@@ -119,14 +119,14 @@ impl Bench {
         }
     }
 
-    /// A producer that has sent one record and knows all partitions and its id.
+    /// A producer that has sent one record, and so has its metadata and producer id.
     pub fn warm(config: ProducerConfig, partitions: usize) -> Bench {
         let mut bench = Bench::fresh(config, partitions);
         bench.send("warm");
         bench.producer.flush(bench.now());
         bench.settle();
         for sent in bench.requests() {
-            bench.answer(&sent, ErrorCode::None, Some(0));
+            bench.reply(&sent, ErrorCode::None, Some(0));
         }
         assert!(bench.requests().is_empty());
         assert_eq!(bench.results(), [Ok(Some(0))]);
@@ -148,7 +148,7 @@ impl Bench {
         self.drain();
     }
 
-    /// The connection to this broker is gone, if there is one.
+    /// Drops the connections to this broker, if there are any.
     pub fn lose(&mut self, peer: u32) {
         for lost in self.peers.lost(NodeId(peer)) {
             self.handle(lost);
@@ -161,7 +161,7 @@ impl Bench {
         self.drain();
     }
 
-    /// Lets time pass, waking the producer exactly when it asks for it. Every wake must be of use.
+    /// Advances the clock, waking the producer exactly at its deadlines. Asserts that no wake-up is wasted.
     pub fn pass(&mut self, time: Duration) {
         self.drain();
         let until = self.now + time;
@@ -177,17 +177,17 @@ impl Bench {
         self.now = until;
     }
 
-    /// All requests since the last call; what is traced goes to `events`.
+    /// All requests since the last call. Trace events go to `events`.
     pub fn requests(&mut self) -> Vec<Sent> {
         self.drain();
         core::mem::take(&mut self.unseen)
     }
 
-    /// Takes what the producer has put out. Its connections are established at once.
+    /// Collects the producer's output. Its connections are established at once.
     fn drain(&mut self) {
         while let Some(output) = self.producer.poll() {
             let is_ignored = matches!(&output, Output::Open { to, .. } if self.silent.contains(to));
-            let set_up = Peers::set_up_but(&output, &self.refusing).filter(|_| !is_ignored);
+            let set_up = Peers::set_up_except(&output, &self.refusing).filter(|_| !is_ignored);
             match self.peers.follow(output) {
                 None => {}
                 Some(Output::Request { connection, id, body }) => self.unseen.push(Sent {
@@ -228,7 +228,8 @@ impl Bench {
         sent.remove(0)
     }
 
-    /// Answers metadata and producer id requests until there are none; produce requests stay for [`Bench::requests`].
+    /// Responds to Metadata and InitProducerId requests until there are none. Produce requests are left for
+    /// [`Bench::requests`].
     pub fn settle(&mut self) {
         let mut produced = Vec::new();
         loop {
@@ -246,7 +247,7 @@ impl Bench {
         }
     }
 
-    /// The answer to a metadata or producer id request.
+    /// The response to a Metadata or InitProducerId request.
     pub fn serve(&mut self, sent: &Sent) -> Option<Response> {
         match &sent.body {
             Request::Metadata(_) => Some(self.metadata().into()),
@@ -270,7 +271,7 @@ impl Bench {
         });
     }
 
-    /// The connection has taken a request that is not answered.
+    /// Reports that a request which expects no response has been written.
     pub fn sent(&mut self, sent: &Sent) {
         self.handle(Input::Sent {
             connection: sent.connection,
@@ -278,12 +279,12 @@ impl Bench {
         });
     }
 
-    /// Answers every batch of a produce request alike.
-    pub fn answer(&mut self, sent: &Sent, error: ErrorCode, base_offset: Option<i64>) {
-        self.answer_with(sent, error, base_offset, None);
+    /// Responds to a Produce request, with the same result for every batch.
+    pub fn reply(&mut self, sent: &Sent, error: ErrorCode, base_offset: Option<i64>) {
+        self.reply_with(sent, error, base_offset, None);
     }
 
-    pub fn answer_with(&mut self, sent: &Sent, error: ErrorCode, base_offset: Option<i64>, leader: Option<(u32, i32)>) {
+    pub fn reply_with(&mut self, sent: &Sent, error: ErrorCode, base_offset: Option<i64>, leader: Option<(u32, i32)>) {
         let of = |(partition, _): &(TopicPartition, _)| ProducePartitionResponse {
             partition: *partition,
             error,
@@ -306,7 +307,7 @@ impl Bench {
         );
     }
 
-    /// How sends ended since the last call.
+    /// The results of the sends that completed since the last call.
     pub fn results(&mut self) -> Vec<Result<Option<i64>, (ErrorCode, bool)>> {
         let mut results = Vec::new();
         while let Some(completion) = self.producer.next_completion() {

@@ -27,8 +27,8 @@ fn an_unanswered_request_takes_its_connection_along() {
         [b"a"],
         "both are sent again, the older one first"
     );
-    // What the old connection still brings counts for nothing.
-    bench.answer(&sent[0], ErrorCode::None, Some(5));
+    // A late response on the old connection is ignored.
+    bench.reply(&sent[0], ErrorCode::None, Some(5));
     assert_eq!(bench.results(), []);
 }
 
@@ -45,7 +45,7 @@ fn a_lost_connection_is_tried_again_ever_more_slowly() {
     bench.refusing = [NodeId(1)].into();
     bench.send("a");
     bench.lose(1);
-    bench.lose(1); // Notified twice, counted once.
+    bench.lose(1); // The loss was reported twice, but counts as one failure.
     let before = Duration::from_nanos(1);
     for pause in [50, 100, 200, 400, 800, 1000, 1000] {
         bench.settle();
@@ -66,9 +66,9 @@ fn a_lost_connection_is_tried_again_ever_more_slowly() {
     bench.refusing.clear();
     bench.pass(ms(1_200));
     bench.settle();
-    // An answer resets the streak.
+    // A response resets the backoff.
     let sent = bench.request();
-    bench.answer(&sent, ErrorCode::None, Some(1));
+    bench.reply(&sent, ErrorCode::None, Some(1));
     bench.send("b");
     bench.request();
     bench.lose(1);
@@ -89,13 +89,13 @@ fn a_connection_that_timed_out_has_no_say_in_what_goes_over_the_next_one() {
     let second = bench.request();
     assert_eq!((second.to, second.values()), (first.to, first.values()));
     assert_ne!(second.connection, first.connection);
-    // The late answer to the first attempt, and then the end of its connection.
-    bench.answer(&first, ErrorCode::None, Some(7));
+    // The first attempt gets a late response, and then its connection closes.
+    bench.reply(&first, ErrorCode::None, Some(7));
     let (connection, reason) = (first.connection, CloseReason::Peer);
     bench.handle(Input::Closed { connection, reason });
     bench.settle();
     assert!(bench.results().is_empty() && bench.requests().is_empty());
-    bench.answer(&second, ErrorCode::None, Some(8));
+    bench.reply(&second, ErrorCode::None, Some(8));
     assert_eq!(bench.results(), [Ok(Some(8))]);
 }
 
@@ -121,7 +121,7 @@ fn metadata_is_asked_for_ever_more_slowly_while_it_brings_nothing() {
     assert_eq!(bench.request().to, NodeId(2));
 }
 
-/// A broker that lags behind may name a leader of whom a newer answer said that it is none any more.
+/// A lagging broker may name a leader that a newer response has already removed.
 #[test]
 fn metadata_is_asked_for_while_a_leader_is_missing() {
     let mut bench = Bench::warm(config(), 1);
@@ -150,7 +150,7 @@ fn older_metadata_does_not_undo_newer() {
         bench.send("a");
         let sent = bench.request();
         assert_eq!(sent.to, NodeId(used), "after epoch {epoch}");
-        bench.answer(&sent, ErrorCode::None, Some(0));
+        bench.reply(&sent, ErrorCode::None, Some(0));
     }
 }
 
@@ -158,16 +158,16 @@ fn older_metadata_does_not_undo_newer() {
 fn when_all_brokers_are_away_the_bootstrap_ones_are_asked() {
     let mut bench = Bench::warm(config(), 1);
     bench.send("a");
-    let mut asked = [0; 3];
+    let mut counts = [0; 3];
     for _ in 0..40 {
         let at = bench.producer.deadline().unwrap();
         bench.pass(at.since(bench.now));
         for sent in bench.requests() {
-            asked[sent.to.0 as usize] += usize::from(is_metadata(&sent));
+            counts[sent.to.0 as usize] += usize::from(is_metadata(&sent));
             bench.lose(sent.to.0);
         }
     }
-    assert!(asked[1] > 0 && asked[2] > 0, "{asked:?}");
+    assert!(counts[1] > 0 && counts[2] > 0, "{counts:?}");
     bench.settle();
 }
 
@@ -186,7 +186,7 @@ fn least_loaded_prefers_brokers_that_answer() {
         bench.pass(bench.producer.deadline().unwrap().since(bench.now));
         let sent = bench.request();
         assert_eq!(sent.to, NodeId(2), "broker 1 has failed and not answered since");
-        let answer = bench.serve(&sent).unwrap();
-        bench.respond(&sent, answer);
+        let response = bench.serve(&sent).unwrap();
+        bench.respond(&sent, response);
     }
 }

@@ -1,11 +1,11 @@
-//! Every error code as an answer to a produce request: what becomes of the batch, and may it be in the log?
+//! For every error code in a Produce response: the batch's outcome, and whether it may be in the log.
 
 use super::*;
 use crate::client::producer::outcome::{Outcome, excludes_append, outcome};
 use crate::config::{KafkaVersion, Library};
 
-/// The row of a code: without idempotence, with idempotence, and whether the answer excludes an append. The match is
-/// exhaustive, so that a new code needs a row.
+/// The expected outcome without idempotence and with it, and whether the error rules out an append. The match is
+/// exhaustive, so that a new error code needs a row.
 fn row(error: ErrorCode) -> (Outcome, Outcome, bool) {
     use ErrorCode as E;
     use Outcome as O;
@@ -50,12 +50,12 @@ fn row(error: ErrorCode) -> (Outcome, Outcome, bool) {
         E::ConcurrentTransactions => (O::Retry, O::Retry, true),
         E::InvalidProducerIdMapping | E::TransactionAbortable => (O::Fail, O::Fail, true),
         E::RecordListTooLarge => (O::Fail, O::Fail, true),
-        // Only coordinators and their peers get these.
+        // Only coordinators and their peers get these errors.
         E::InvalidTransactionTimeout
         | E::TransactionCoordinatorFenced
         | E::OperationNotAttempted
         | E::TransactionalIdNotFound => (O::Fail, O::Fail, false),
-        // Only real clients get these.
+        // Only real clients get these errors.
         E::TopicAuthorizationFailed | E::TransactionalIdAuthorizationFailed => (O::Fail, O::Fail, true),
         E::UnsupportedCompressionType => (O::Fail, O::Fail, false),
         E::UnstableOffsetCommit => (O::Retry, O::Retry, false),
@@ -64,7 +64,7 @@ fn row(error: ErrorCode) -> (Outcome, Outcome, bool) {
             (O::Retry, O::Retry, false)
         }
         E::InvalidRecordState | E::FencedStateEpoch => (O::Fail, O::Fail, false),
-        // Answers about groups, which no produce request gets.
+        // Group errors, which no Produce request gets.
         E::OffsetMetadataTooLarge
         | E::IllegalGeneration
         | E::InconsistentGroupProtocol
@@ -190,7 +190,8 @@ fn every_error_code_has_its_outcome() {
     }
 }
 
-/// The whole producer, one record, one answer: does it send again, and what does the application hear?
+/// Sends one record through the whole producer for each error code, and checks whether it is retried and what the
+/// application sees.
 #[test]
 fn every_error_code_as_an_answer() {
     for idempotent in [false, true] {
@@ -206,7 +207,7 @@ fn every_error_code_as_an_answer() {
             );
             bench.send("a");
             let sent = bench.request();
-            bench.answer(&sent, error, (error == ErrorCode::None).then_some(5));
+            bench.reply(&sent, error, (error == ErrorCode::None).then_some(5));
             let results = bench.results();
             bench.settle();
             bench.pass(ms(200));
@@ -224,7 +225,7 @@ fn every_error_code_as_an_answer() {
                     assert_eq!(again[0].values(), [b"a"], "{case}");
                     assert_eq!(again[0].sequences()[0].0, retry_sequence(idempotent, outcome), "{case}");
                     // A definite error later does not undo what this attempt may have done.
-                    bench.answer(&again[0], ErrorCode::InvalidRecord, None);
+                    bench.reply(&again[0], ErrorCode::InvalidRecord, None);
                     assert_eq!(bench.results(), [Err((ErrorCode::InvalidRecord, !excludes))], "{case}");
                 }
                 Outcome::RetryUncounted | Outcome::Halve | Outcome::FailInEpoch | Outcome::FailPartition => {
@@ -242,7 +243,8 @@ fn every_error_code_as_an_answer() {
     }
 }
 
-/// The warm-up had sequence 0. A retry keeps its number, unless the log has a gap.
+/// The expected sequence number of the retry. The warm-up record had 0, and a retry keeps its number unless the log has
+/// a gap.
 fn retry_sequence(idempotent: bool, outcome: Outcome) -> i32 {
     match (idempotent, outcome) {
         (false, _) => -1,
@@ -258,12 +260,12 @@ fn backoff_doubles_within_its_jitter_up_to_its_end() {
     let rows = [100, 200, 400, 800, 1000, 1000];
     for (attempt, pause) in rows.into_iter().enumerate() {
         let sent = bench.request();
-        bench.answer(&sent, ErrorCode::NotEnoughReplicas, None);
-        let least = ms(pause * 4 / 5);
-        let most = ms((pause * 6 / 5).min(1000));
-        bench.pass(least - Duration::from_nanos(1));
-        assert!(bench.requests().is_empty(), "retry {attempt} came before {least:?}");
-        bench.pass(most - least + Duration::from_nanos(1));
+        bench.reply(&sent, ErrorCode::NotEnoughReplicas, None);
+        let min = ms(pause * 4 / 5);
+        let max = ms((pause * 6 / 5).min(1000));
+        bench.pass(min - Duration::from_nanos(1));
+        assert!(bench.requests().is_empty(), "retry {attempt} came before {min:?}");
+        bench.pass(max - min + Duration::from_nanos(1));
     }
     assert_eq!(bench.request().values(), [b"a"]);
 }
@@ -283,7 +285,7 @@ fn retries_are_counted() {
         for _ in 0..attempts {
             assert_eq!(bench.results(), []);
             let sent = bench.request();
-            bench.answer(&sent, ErrorCode::NotEnoughReplicas, None);
+            bench.reply(&sent, ErrorCode::NotEnoughReplicas, None);
             bench.pass(ms(1000));
         }
         assert_eq!(bench.results(), [Err((ErrorCode::NotEnoughReplicas, false))]);
@@ -293,12 +295,12 @@ fn retries_are_counted() {
 
 #[test]
 fn a_new_leader_in_the_answer_is_tried_at_once() {
-    // (leader in the answer, its epoch, at once?): KIP-951
+    // KIP-951: (leader and epoch in the response, whether the retry is immediate)
     for (leader, at_once) in [(Some((2, 1)), true), (Some((2, 0)), false), (None, false)] {
         let mut bench = Bench::warm(config(), 1);
         bench.send("a");
         let sent = bench.request();
-        bench.answer_with(&sent, ErrorCode::NotLeaderOrFollower, None, leader);
+        bench.reply_with(&sent, ErrorCode::NotLeaderOrFollower, None, leader);
         let again: Vec<Sent> = bench.requests();
         let produce: Vec<&Sent> = again.iter().filter(|s| matches!(s.body, Request::Produce(_))).collect();
         assert_eq!(produce.len(), usize::from(at_once), "{leader:?}");
@@ -320,7 +322,7 @@ fn a_new_leader_in_the_metadata_ends_the_backoff() {
     bench.send("a");
     let sent = bench.request();
     (bench.leaders[0], bench.epoch) = (Some(2), 1);
-    bench.answer(&sent, ErrorCode::NotLeaderOrFollower, None);
+    bench.reply(&sent, ErrorCode::NotLeaderOrFollower, None);
     bench.settle();
     let again = bench.request();
     assert_eq!((again.to, again.values()), (NodeId(2), vec![b"a".to_vec()]));
@@ -333,7 +335,7 @@ fn the_delivery_timeout_bounds_a_send_wherever_it_is() {
         linger_ms: 100,
         ..config()
     };
-    // In flight: nobody knows.
+    // In flight: the record may have been appended.
     let mut bench = Bench::warm(config(), 1);
     bench.send("a");
     bench.pass(ms(100));
@@ -344,16 +346,16 @@ fn the_delivery_timeout_bounds_a_send_wherever_it_is() {
     assert_eq!(bench.results(), []);
     bench.pass(ms(1));
     assert_eq!(bench.results(), [Err((ErrorCode::RequestTimedOut, true))]);
-    bench.answer(&first, ErrorCode::None, Some(1));
+    bench.reply(&first, ErrorCode::None, Some(1));
     assert_eq!(bench.results(), [], "a late answer changes nothing");
 
-    // Waiting for a retry after a definite error: it is in no log.
+    // Waiting for a retry after a definite error: the record is in no log.
     let mut bench = Bench::warm(config(), 1);
     bench.send("a");
     for _ in 0..49_999 {
         bench.pass(ms(1));
         for sent in bench.requests() {
-            bench.answer(&sent, ErrorCode::NotEnoughReplicas, None);
+            bench.reply(&sent, ErrorCode::NotEnoughReplicas, None);
         }
     }
     assert_eq!(bench.results(), []);
@@ -391,9 +393,9 @@ fn the_halves_of_a_batch_have_all_of_its_retries() {
     bench.send("b");
     bench.pass(ms(10));
     let whole = bench.requests();
-    bench.answer(&whole[0], ErrorCode::MessageTooLarge, None);
+    bench.reply(&whole[0], ErrorCode::MessageTooLarge, None);
     let halves = bench.requests();
-    bench.answer(&halves[0], ErrorCode::NotEnoughReplicas, None);
+    bench.reply(&halves[0], ErrorCode::NotEnoughReplicas, None);
     assert_eq!(bench.results(), [], "it is sent once more");
 }
 
@@ -416,7 +418,7 @@ fn an_uncompressed_batch_that_is_too_large_is_split_into_itself() {
         for _ in 0..3 {
             let sent = bench.request();
             assert_eq!(sent.values().len(), 5);
-            bench.answer(&sent, ErrorCode::MessageTooLarge, None);
+            bench.reply(&sent, ErrorCode::MessageTooLarge, None);
         }
         assert_eq!(bench.results(), []);
     }
@@ -440,7 +442,7 @@ fn kafka_4_4_splits_a_batch_until_it_fits() {
     for _ in 0..2 {
         let sent = bench.request();
         assert_eq!(sent.values().len(), 3);
-        bench.answer(&sent, ErrorCode::MessageTooLarge, None);
+        bench.reply(&sent, ErrorCode::MessageTooLarge, None);
     }
     assert_eq!(bench.requests()[0].values().len(), 1);
 }

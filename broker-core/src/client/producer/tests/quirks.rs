@@ -1,4 +1,4 @@
-//! The planted defects, each beside the correct course of the same story.
+//! The producer's quirks. Each test runs one scenario with and without the injected bug.
 
 use super::*;
 use crate::config::Quirks;
@@ -28,10 +28,10 @@ fn sequence_reset_on_metadata_loss() {
         bench.connect(2);
         bench.lose(2);
         bench.pass(ms(200));
-        let asked = bench.request();
-        let mut answer = bench.metadata();
-        answer.topics.clear();
-        bench.respond(&asked, answer.into());
+        let request = bench.request();
+        let mut response = bench.metadata();
+        response.topics.clear();
+        bench.respond(&request, response.into());
         bench.send("a");
         bench.pass(ms(1_000));
         bench.settle();
@@ -41,7 +41,7 @@ fn sequence_reset_on_metadata_loss() {
 
 #[test]
 fn sequence_burned_for_unsent() {
-    // (quirk, the sequence of what is sent after a batch that expired unsent)
+    // (quirk, the next batch's sequence number after a batch expired unsent)
     for (quirk, sequence) in [(None, 1), (Some("sequence-burned-for-unsent"), 2)] {
         let config = ProducerConfig {
             delivery_timeout_ms: 1_000,
@@ -91,7 +91,7 @@ fn inflight_accounting() {
             for request in bench.requests() {
                 let value = alloc::string::String::from_utf8(request.values()[0].clone()).unwrap();
                 sent.push((value, request.sequences()[0].0));
-                bench.answer(&request, ErrorCode::None, Some(1));
+                bench.reply(&request, ErrorCode::None, Some(1));
             }
         }
         let sent: Vec<_> = sent
@@ -104,12 +104,12 @@ fn inflight_accounting() {
 
 #[test]
 fn buffer_reused_in_flight() {
-    // (quirk, partition and value of what is sent after a batch for partition 0 expired unanswered)
+    // (quirk, partition and value of each batch sent after a batch for partition 0 expired in flight)
     let rows = [
         (None, vec![(1, "b")]),
         (Some("buffer-reused-in-flight"), vec![(0, "b"), (1, "b")]),
     ];
-    for (quirk, places) in rows {
+    for (quirk, writes) in rows {
         let config = ProducerConfig {
             enable_idempotence: false,
             delivery_timeout_ms: 1_000,
@@ -126,7 +126,7 @@ fn buffer_reused_in_flight() {
             let (partition, _) = sent.produce().partitions[0];
             found.push((partition.partition.0, sent.values().remove(0)));
         }
-        let expected: Vec<_> = places
+        let expected: Vec<_> = writes
             .iter()
             .map(|(at, value)| (*at, value.as_bytes().to_vec()))
             .collect();
@@ -136,7 +136,7 @@ fn buffer_reused_in_flight() {
 
 #[test]
 fn flush_misses_split_batch() {
-    // (quirk, how many sends have not ended while the halves are unanswered)
+    // (quirk, the number of incomplete sends while the halves are in flight)
     for (quirk, pending) in [(None, 2), (Some("flush-misses-split-batch"), 0)] {
         let config = ProducerConfig {
             linger_ms: 100,
@@ -147,12 +147,12 @@ fn flush_misses_split_batch() {
         bench.send("b");
         bench.producer.flush(bench.now());
         let whole = bench.request();
-        bench.answer(&whole, ErrorCode::MessageTooLarge, None);
+        bench.reply(&whole, ErrorCode::MessageTooLarge, None);
         assert_eq!(bench.producer.pending(), pending, "{quirk:?}");
         assert_eq!(bench.results().len(), 2 - pending);
         let halves = bench.requests();
         for half in &halves {
-            bench.answer(half, ErrorCode::CorruptMessage, None);
+            bench.reply(half, ErrorCode::CorruptMessage, None);
         }
         assert!(bench.producer.pending() <= pending);
     }
@@ -170,7 +170,7 @@ fn what_waits_is_counted() {
     assert!(bench.producer.buffered_bytes() > 2 * 61);
     while bench.producer.pending() > 0 {
         for sent in bench.requests() {
-            bench.answer(&sent, ErrorCode::None, Some(0));
+            bench.reply(&sent, ErrorCode::None, Some(0));
         }
     }
     assert_eq!((bench.producer.buffered_bytes(), bench.producer.queued(id)), (0, 0));

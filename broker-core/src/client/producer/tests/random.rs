@@ -1,5 +1,5 @@
-//! Random loss, duplication and reordering of answers, elections and refusals, against brokers that keep a log with
-//! the producer state that real ones keep: no duplicate, no reordering, and every send ends exactly once.
+//! Property test with lost, duplicated and reordered responses, elections and errors, against brokers that keep real
+//! producer state. There must be no duplicates and no reordering, and every send must complete exactly once.
 
 use alloc::collections::VecDeque;
 
@@ -10,7 +10,7 @@ use crate::log::producer_state::{BATCHES_TO_RETAIN, ProducerBatch, ProducerState
 use crate::protocol::RecordBatch;
 use crate::sorted::{SortedMap, SortedSet};
 
-/// One partition: the log and the producer state that goes with it.
+/// One partition's log and producer state.
 #[derive(Default)]
 struct Log {
     values: Vec<u64>,
@@ -49,10 +49,9 @@ impl Log {
 
 #[derive(Clone, Debug)]
 struct Faults {
-    /// Out of 100: a request is lost with its connection, its answer is, it is refused, a leader changes, an answer
-    /// comes twice.
+    /// All fields are percentages. A lost request or response also closes its connection.
     lost_request: u64,
-    lost_answer: u64,
+    lost_response: u64,
     refused: u64,
     fatal: u64,
     election: u64,
@@ -65,10 +64,10 @@ struct World {
     rng: Random,
     logs: Vec<Log>,
     faults: Faults,
-    /// Requests on their way, in order per broker.
+    /// Requests in transit, in order for each broker.
     wires: SortedMap<NodeId, VecDeque<Sent>>,
-    /// Answers on their way, in any order.
-    answers: Vec<(Sent, Response)>,
+    /// Responses in transit, delivered in any order.
+    responses: Vec<(Sent, Response)>,
     ended: SortedMap<SendId, Result<Option<i64>, (ErrorCode, bool)>>,
     next_id: i64,
 }
@@ -100,13 +99,13 @@ impl World {
             0 | 1 => self.serve_one(),
             2 => self.deliver_one(),
             _ => {
-                let most = self.rng.below(400);
+                let max = self.rng.below(400);
                 let wait = self
                     .bench
                     .producer
                     .deadline()
                     .map_or(ms(5), |at| at.since(self.bench.now));
-                self.bench.now = self.bench.now + wait.min(ms(most));
+                self.bench.now = self.bench.now + wait.min(ms(max));
                 self.bench.handle(Input::Wake);
             }
         }
@@ -118,7 +117,7 @@ impl World {
         self.collect();
     }
 
-    /// A broker takes its next request.
+    /// Lets a random broker process its next request.
     fn serve_one(&mut self) {
         let busy: Vec<NodeId> = self
             .wires
@@ -166,10 +165,10 @@ impl World {
             }
             other => panic!("{other:?}"),
         };
-        if self.chance(self.faults.lost_answer) {
+        if self.chance(self.faults.lost_response) {
             self.lose(node);
         } else if !self.chance(self.faults.silent) {
-            self.answers.push((sent, body));
+            self.responses.push((sent, body));
         }
     }
 
@@ -198,11 +197,11 @@ impl World {
     }
 
     fn deliver_one(&mut self) {
-        if self.answers.is_empty() {
+        if self.responses.is_empty() {
             return;
         }
-        let at = self.rng.below(self.answers.len() as u64) as usize;
-        let (sent, body) = self.answers.swap_remove(at);
+        let at = self.rng.below(self.responses.len() as u64) as usize;
+        let (sent, body) = self.responses.swap_remove(at);
         if self.chance(self.faults.duplicate) {
             self.bench.respond(&sent, body.clone());
         }
@@ -211,14 +210,14 @@ impl World {
 
     fn lose(&mut self, node: NodeId) {
         self.wires.remove(&node);
-        self.answers.retain(|(sent, _)| sent.to != node);
+        self.responses.retain(|(sent, _)| sent.to != node);
         self.bench.lose(node.0);
     }
 
     fn heal(&mut self) {
         self.faults = Faults {
             lost_request: 0,
-            lost_answer: 0,
+            lost_response: 0,
             refused: 0,
             fatal: 0,
             election: 0,
@@ -236,7 +235,7 @@ fn run(seed: u64, faults: Faults, config: ProducerConfig) -> (World, Vec<(SendId
         logs: (0..partitions).map(|_| Log::default()).collect(),
         faults,
         wires: SortedMap::new(),
-        answers: Vec::new(),
+        responses: Vec::new(),
         ended: SortedMap::new(),
         next_id: 0,
     };
@@ -269,7 +268,7 @@ fn run(seed: u64, faults: Faults, config: ProducerConfig) -> (World, Vec<(SendId
     (world, sends)
 }
 
-/// Every result is true of the logs.
+/// Asserts that every reported result matches the logs.
 fn check_results(world: &World, sends: &[(SendId, usize)]) {
     let mut placed = vec![SortedMap::new(); world.logs.len()];
     for (partition, log) in world.logs.iter().enumerate() {
@@ -298,9 +297,9 @@ fn check_results(world: &World, sends: &[(SendId, usize)]) {
 
 fn faults() -> impl Strategy<Value = Faults> {
     (0..16u64, 0..30u64, 0..60u64, 0..9u64, 0..12u64, 0..50u64, 0..5u64).prop_map(
-        |(lost_request, lost_answer, refused, fatal, election, duplicate, silent)| Faults {
+        |(lost_request, lost_response, refused, fatal, election, duplicate, silent)| Faults {
             lost_request,
-            lost_answer,
+            lost_response,
             refused,
             fatal,
             election,
@@ -331,7 +330,7 @@ proptest! {
         };
         let (world, sends) = run(seed, faults, config);
         check_results(&world, &sends);
-        // An epoch bump renumbers batches, also those that are in the log.
+        // An epoch bump renumbers batches that may already be in the log, so duplicates are then expected.
         if world.bench.identity.1.0 > 0 {
             return Ok(());
         }
@@ -361,14 +360,14 @@ proptest! {
     }
 }
 
-/// The misuse must be able to show itself, or a scenario that demonstrates it would prove nothing.
+/// The misconfiguration must be able to cause harm, or a scenario that demonstrates it would prove nothing.
 #[test]
 fn without_idempotence_duplicates_and_reordering_happen() {
     let (mut duplicates, mut reordered) = (0, 0);
     for seed in 0..20 {
         let faults = Faults {
             lost_request: 2,
-            lost_answer: 10,
+            lost_response: 10,
             refused: 10,
             fatal: 0,
             election: 0,

@@ -1,9 +1,9 @@
-//! A topic that is deleted, and recreated under its name.
+//! Producing to a topic that is deleted and recreated with the same name.
 
 use super::*;
 use crate::config::Library;
 
-/// Metadata as brokers have it: no topic, or one with this id.
+/// A Metadata response in which the topic has this id, or does not exist.
 fn describe(bench: &Bench, id: Option<u128>) -> Response {
     let mut metadata = bench.metadata();
     let topic = &mut metadata.topics[0];
@@ -15,7 +15,7 @@ fn describe(bench: &Bench, id: Option<u128>) -> Response {
     metadata.into()
 }
 
-/// Answers the next request for metadata so. What else was sent.
+/// Responds to the next Metadata request with this topic id, and returns the other requests that were sent.
 fn learn(bench: &mut Bench, id: Option<u128>) -> Vec<Sent> {
     let is_metadata = |sent: &Sent| matches!(sent.body, Request::Metadata(_));
     let mut sent = bench.requests();
@@ -23,10 +23,10 @@ fn learn(bench: &mut Bench, id: Option<u128>) -> Vec<Sent> {
         bench.pass(ms(1_000));
         sent.extend(bench.requests());
     }
-    let (asked, others): (Vec<Sent>, Vec<Sent>) = sent.into_iter().partition(is_metadata);
-    let last = asked.last().expect("it asks for metadata");
-    let answer = describe(bench, id);
-    bench.respond(last, answer);
+    let (requests, others): (Vec<Sent>, Vec<Sent>) = sent.into_iter().partition(is_metadata);
+    let last = requests.last().expect("it asks for metadata");
+    let response = describe(bench, id);
+    bench.respond(last, response);
     others
 }
 
@@ -40,21 +40,21 @@ fn what_waits_goes_to_the_new_topic_under_its_numbers() {
     let sent = bench.requests();
     let numbers: Vec<_> = sent.iter().flat_map(Sent::sequences).collect();
     assert_eq!(numbers, [(1, 1), (2, 1)]);
-    bench.answer(&sent[0], ErrorCode::UnknownTopicId, None);
+    bench.reply(&sent[0], ErrorCode::UnknownTopicId, None);
 
-    // Nothing is sent to a topic that is no more; records wait for the next one.
+    // Nothing is sent to a deleted topic. Records wait for the new one.
     assert!(learn(&mut bench, None).is_empty());
     bench.send("c");
     assert!(learn(&mut bench, None).is_empty());
 
-    // The answer that is still out is about the old log: until it is here the order could be lost.
+    // A request for the old topic is still in flight. Sending before its response arrives could reorder records.
     assert!(learn(&mut bench, Some(200)).is_empty());
     bench.pass(ms(1_000));
     let waiting = bench.requests();
     assert!(waiting.iter().all(|sent| matches!(sent.body, Request::Metadata(_))));
-    bench.answer(&sent[1], ErrorCode::UnknownTopicId, None);
+    bench.reply(&sent[1], ErrorCode::UnknownTopicId, None);
     let mut arrived = Vec::new();
-    // The first goes alone: the new log does not know the producer.
+    // The first batch is sent alone, because the new log does not know the producer.
     for together in [1, 2] {
         // The second batch has just failed, and backs off.
         bench.pass(ms(200));
@@ -63,7 +63,7 @@ fn what_waits_goes_to_the_new_topic_under_its_numbers() {
         assert_eq!(sent.len(), together);
         for sent in sent {
             assert_eq!(sent.produce().partitions[0].0, TopicPartition::new(TopicId(200), 0));
-            bench.answer(&sent, ErrorCode::None, Some(arrived.len() as i64));
+            bench.reply(&sent, ErrorCode::None, Some(arrived.len() as i64));
             arrived.extend(sent.values().into_iter().zip(sent.sequences()));
         }
     }
@@ -79,19 +79,19 @@ fn an_ack_of_the_old_topic_stays_one() {
     let sent = bench.request();
     bench.producer.metadata.request_update();
     learn(&mut bench, Some(200));
-    bench.answer(&sent, ErrorCode::None, Some(1));
+    bench.reply(&sent, ErrorCode::None, Some(1));
     let ended = bench.producer.next_completion().expect("it has ended");
     assert_eq!(ended.partition, Some(TopicPartition::new(TOPIC, 0)));
 }
 
-/// A broker that is behind may still describe the old topic, or not know one that others do.
+/// A lagging broker may still describe the old topic, or not know the new one.
 #[test]
 fn the_topic_id_of_the_latest_metadata_counts() {
     let mut bench = Bench::warm(config(), 1);
     let goes_to = |bench: &mut Bench| {
         bench.send("x");
         let sent = bench.requests().pop().expect("it is sent at once");
-        bench.answer(&sent, ErrorCode::None, Some(0));
+        bench.reply(&sent, ErrorCode::None, Some(0));
         sent.produce().partitions[0].0.topic
     };
     for id in [200, 100] {
@@ -104,10 +104,10 @@ fn the_topic_id_of_the_latest_metadata_counts() {
 #[test]
 fn ids_that_were_learnt_the_wrong_way_round_are_put_right() {
     let mut bench = Bench::warm(config(), 1);
-    // The leader may have appended it.
+    // The leader may have appended this record.
     bench.send("a");
     let first = bench.request();
-    bench.answer(&first, ErrorCode::NotEnoughReplicasAfterAppend, None);
+    bench.reply(&first, ErrorCode::NotEnoughReplicasAfterAppend, None);
     bench.producer.metadata.request_update();
     let mut sent = learn(&mut bench, Some(50));
     sent.extend(bench.requests());
@@ -122,7 +122,7 @@ fn ids_that_were_learnt_the_wrong_way_round_are_put_right() {
                 );
                 return;
             }
-            bench.answer(sent, ErrorCode::UnknownTopicId, None);
+            bench.reply(sent, ErrorCode::UnknownTopicId, None);
         }
         bench.producer.metadata.request_update();
         sent = learn(&mut bench, Some(TOPIC.0));
@@ -141,7 +141,7 @@ fn a_new_topic_id_does_not_cut_a_back_off_short() {
     bench.pass(ms(20_000));
     bench.send("a");
     let sent = bench.request();
-    bench.answer(&sent, ErrorCode::UnknownTopicId, None);
+    bench.reply(&sent, ErrorCode::UnknownTopicId, None);
     let is_produce = |sent: &Sent| matches!(sent.body, Request::Produce(_));
     assert!(!learn(&mut bench, Some(200)).iter().any(is_produce));
     bench.pass(ms(5_000));
@@ -160,7 +160,7 @@ fn franz_go_fails_all_sends_to_the_new_topic() {
     bench.pass(ms(1_000));
     bench.send("a");
     let sent = bench.request();
-    bench.answer(&sent, ErrorCode::UnknownTopicId, None);
+    bench.reply(&sent, ErrorCode::UnknownTopicId, None);
     learn(&mut bench, Some(200));
     bench.send("b");
     assert_eq!(bench.results(), [Err((ErrorCode::UnknownTopicId, false)); 2]);

@@ -1,4 +1,5 @@
-//! The state machine of a transactional producer (Kafka's `TransactionManager`). It knows no connection and no batch.
+//! The state machine of a transactional producer (Kafka's `TransactionManager`), independent of connections and
+//! batches.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -12,12 +13,12 @@ use crate::protocol::{CoordinatorType, ErrorCode, OffsetAndMetadata};
 use crate::sorted::{SortedMap, SortedSet};
 use crate::types::{NodeId, TopicPartition, TransactionResult, TransactionVersion, TransactionalId};
 
-use super::requests::{Ask, InitReason, Offsets, Queued, Requester};
+use super::requests::{InitReason, Offsets, QueuedRequest, Requester, TxnRequest};
 use super::state::{State, TransactionCall, TransactionError};
 
-/// The application's calls queue requests. The sender takes them one at a time with [`TransactionManager::next_request`], and
-/// reports how each ended with [`TransactionManager::replied`]. Partitions are named by their index in the accumulator, which
-/// survives the recreation of a topic as a name does in Kafka.
+/// The application's calls queue requests. The sender takes them one at a time with
+/// [`TransactionManager::next_request`], and reports each result with [`TransactionManager::on_reply`]. Partitions are
+/// identified by their accumulator index, which survives the recreation of a topic, as a topic name does in Kafka.
 pub(in super::super) struct TransactionManager {
     pub(super) requester: Requester,
     /// The newest protocol that the client supports.
@@ -26,27 +27,28 @@ pub(in super::super) struct TransactionManager {
     pub(super) library: Library,
     pub(super) state: State,
     /// Sorted by priority, and then by age.
-    queue: VecDeque<Queued>,
+    queue: VecDeque<QueuedRequest>,
     pub(super) transaction_coordinator: Option<NodeId>,
     pub(super) group_coordinator: Option<NodeId>,
     /// The partitions that the transaction has sent to, including `new_partitions`.
     partitions: SortedSet<usize>,
-    /// Those for which no AddPartitionsToTxn is queued yet.
+    /// The partitions for which no AddPartitionsToTxn is queued yet.
     new_partitions: Vec<usize>,
-    /// The coordinator has confirmed a partition of this transaction.
+    /// Whether the coordinator has confirmed a partition of this transaction.
     pub(super) has_partitions: bool,
-    /// The coordinator may know the transaction, so it takes an EndTxn to end it.
+    /// Whether the coordinator may know the transaction, so that ending it takes an EndTxn.
     pub(super) is_started: bool,
-    /// The abort of this transaction is followed by an InitProducerId (KIP-360). Under KIP-890 every EndTxn bumps the epoch.
+    /// Whether the abort of this transaction must be followed by an InitProducerId (KIP-360). Not needed under KIP-890,
+    /// where every EndTxn bumps the epoch.
     needs_epoch_bump: bool,
-    /// The offsets that no response has confirmed or refused. Those of a request that was given up are sent with the next one,
-    /// even in a later transaction (`pendingTxnOffsetCommits`).
+    /// The offsets that no response has accepted or rejected yet. Offsets of an abandoned request are sent with the
+    /// next one, even in a later transaction (`pendingTxnOffsetCommits`).
     pub(super) pending_offsets: SortedMap<TopicPartition, OffsetAndMetadata>,
     call: Option<Call>,
     calls: u64,
 }
 
-/// The latest call that waits for the cluster, until the application has its result.
+/// The latest blocking call, kept until the application has taken its result.
 struct Call {
     number: u64,
     kind: TransactionCall,
@@ -54,14 +56,14 @@ struct Call {
     wait: Wait,
 }
 
-/// Whether the application waits for a call.
+/// Whether the application is still waiting for a call.
 #[derive(Clone, Copy)]
 enum Wait {
     Until(Instant),
-    /// It is about to learn that the call has timed out.
+    /// The call has timed out, but the application has not been told yet.
     Expired,
-    /// It has learnt that, and gets the result only by calling again.
-    Over,
+    /// The application has seen the timeout, and gets the result only by repeating the call.
+    Abandoned,
 }
 
 impl TransactionManager {
@@ -94,7 +96,7 @@ impl TransactionManager {
         }
     }
 
-    // ---- the application
+    // ---- application calls
 
     pub fn init(&mut self, expires: Instant) -> Result<(), TransactionError> {
         self.state.check()?;
@@ -103,7 +105,10 @@ impl TransactionManager {
         }
         self.enter(State::Initializing)?;
         let call = self.begin_call(TransactionCall::Init, expires);
-        self.enqueue(Queued::new(Ask::InitProducerId(InitReason::First), Some(call)));
+        self.enqueue(QueuedRequest::new(
+            TxnRequest::InitProducerId(InitReason::First),
+            Some(call),
+        ));
         Ok(())
     }
 
@@ -113,13 +118,14 @@ impl TransactionManager {
         self.enter(State::InTransaction)
     }
 
-    /// Whether a record may be sent. Unlike the other calls, a send reports a failure before a call that has timed out.
+    /// Checks that a record may be sent. Unlike the other calls, a send reports an error state in preference to an
+    /// earlier call's timeout.
     pub fn check_send(&self) -> Result<(), TransactionError> {
         self.state.check()?;
         self.check_in_transaction()
     }
 
-    /// Whether a transaction is open and has not failed.
+    /// Checks that a transaction is open and has not failed.
     pub fn check_in_transaction(&self) -> Result<(), TransactionError> {
         self.check_no_retry_owed()?;
         self.state.check()?;
@@ -143,26 +149,26 @@ impl TransactionManager {
         }
         self.check_in_transaction()?;
         let offsets = Offsets { group, offsets };
-        let ask = match self.requester.version {
-            TransactionVersion::V1 => Ask::AddOffsets(offsets),
+        let kind = match self.requester.version {
+            TransactionVersion::V1 => TxnRequest::AddOffsets(offsets),
             TransactionVersion::V2 => {
                 self.is_started = true;
                 self.commit_offsets(offsets)
             }
         };
         let call = self.begin_call(TransactionCall::SendOffsets, expires);
-        self.enqueue(Queued::new(ask, Some(call)));
+        self.enqueue(QueuedRequest::new(kind, Some(call)));
         Ok(())
     }
 
-    /// The TxnOffsetCommit request for these offsets and all that are pending. Its retries carry the same.
-    pub(super) fn commit_offsets(&mut self, Offsets { group, offsets }: Offsets) -> Ask {
+    /// The TxnOffsetCommit request for these offsets and all pending ones. Its retries carry the same offsets.
+    pub(super) fn commit_offsets(&mut self, Offsets { group, offsets }: Offsets) -> TxnRequest {
         self.pending_offsets.extend(offsets);
         let pending = self.pending_offsets.iter();
         let offsets = pending
             .map(|(partition, offset)| (*partition, offset.clone()))
             .collect();
-        Ask::CommitOffsets(Offsets { group, offsets })
+        TxnRequest::CommitOffsets(Offsets { group, offsets })
     }
 
     /// Commits or aborts.
@@ -174,7 +180,7 @@ impl TransactionManager {
         if self.resume(kind, expires)? {
             return Ok(());
         }
-        if !self.state.leads_to(state) {
+        if !self.state.can_transition_to(state) {
             self.state.check()?;
         }
         self.enter(state)?;
@@ -183,13 +189,16 @@ impl TransactionManager {
         }
         let mut call = Some(self.begin_call(kind, expires));
         if self.needs_epoch_bump {
-            self.enqueue(Queued::new(Ask::InitProducerId(InitReason::EpochBump), call.take()));
+            self.enqueue(QueuedRequest::new(
+                TxnRequest::InitProducerId(InitReason::EpochBump),
+                call.take(),
+            ));
         }
-        self.enqueue(Queued::new(Ask::EndTxn(result), call));
+        self.enqueue(QueuedRequest::new(TxnRequest::EndTxn(result), call));
         Ok(())
     }
 
-    /// How the call that the application waits for has ended, if it has.
+    /// Takes the result of the call that the application is waiting for, if it has finished or timed out.
     pub fn take_result(&mut self) -> Option<(TransactionCall, Result<(), TransactionError>)> {
         let call = self.call.as_mut()?;
         let kind = call.kind;
@@ -199,10 +208,10 @@ impl TransactionManager {
                 Some((kind, result))
             }
             (Wait::Expired, _) => {
-                call.wait = Wait::Over;
+                call.wait = Wait::Abandoned;
                 Some((kind, Err(TransactionError::TimedOut)))
             }
-            (Wait::Until(_), None) | (Wait::Over, _) => None,
+            (Wait::Until(_), None) | (Wait::Abandoned, _) => None,
         }
     }
 
@@ -210,7 +219,7 @@ impl TransactionManager {
     pub fn call_expires(&self) -> Option<Instant> {
         match self.call.as_ref().filter(|call| call.result.is_none())?.wait {
             Wait::Until(expires) => Some(expires),
-            Wait::Expired | Wait::Over => None,
+            Wait::Expired | Wait::Abandoned => None,
         }
     }
 
@@ -255,9 +264,9 @@ impl TransactionManager {
         }
     }
 
-    /// A transition that the application asks for.
+    /// Makes a state transition for an application call. An invalid one returns an error.
     fn enter(&mut self, next: State) -> Result<(), TransactionError> {
-        if !self.state.leads_to(next) {
+        if !self.state.can_transition_to(next) {
             return Err(TransactionError::IllegalState);
         }
         self.state = next;
@@ -266,7 +275,7 @@ impl TransactionManager {
 
     // ---- batches
 
-    /// A record for this partition was accepted. True if it is the transaction's first there.
+    /// Adds a record's partition to the transaction. Returns true if it was not in the transaction yet.
     pub fn add_partition(&mut self, index: usize) -> bool {
         let is_new = self.partitions.insert(index);
         match self.requester.version {
@@ -281,7 +290,7 @@ impl TransactionManager {
         self.partitions.contains(&index)
     }
 
-    /// A send has failed, and with it the transaction (`maybeTransitionToErrorState`).
+    /// Fails the transaction after a send has failed (`maybeTransitionToErrorState`).
     pub fn send_failed(&mut self, error: ErrorCode) {
         use ErrorCode as E;
         match error {
@@ -296,7 +305,7 @@ impl TransactionManager {
         }
     }
 
-    /// The error with which batches fail that were never sent, if they are not to be sent any more.
+    /// The error with which to fail unsent batches, if they must no longer be sent.
     pub fn unsent_error(&self) -> Option<ErrorCode> {
         match self.state {
             // A retriable error would invite the application to send the record again in this transaction.
@@ -306,11 +315,14 @@ impl TransactionManager {
         }
     }
 
-    /// `epoch-bump-mid-txn`: asks for a new epoch, which makes the coordinator abort the transaction so far.
+    /// `epoch-bump-mid-txn`: requests a new epoch, which makes the coordinator abort the transaction so far.
     pub fn bump_mid_transaction(&mut self) {
-        let is_queued = |queued: &Queued| matches!(queued.ask, Ask::InitProducerId(_));
+        let is_queued = |queued: &QueuedRequest| matches!(queued.kind, TxnRequest::InitProducerId(_));
         if matches!(self.state, State::InTransaction | State::Committing) && !self.queue.iter().any(is_queued) {
-            self.enqueue(Queued::new(Ask::InitProducerId(InitReason::MidTransaction), None));
+            self.enqueue(QueuedRequest::new(
+                TxnRequest::InitProducerId(InitReason::MidTransaction),
+                None,
+            ));
         }
     }
 
@@ -321,11 +333,11 @@ impl TransactionManager {
         }
     }
 
-    // ---- transitions that the cluster causes
+    // ---- transitions caused by responses
 
-    /// An invalid one is fatal, because nobody could handle its error.
+    /// Makes an internal state transition. An invalid one is fatal, because there is no caller to handle the error.
     pub(super) fn transition(&mut self, next: State) {
-        match self.state.leads_to(next) {
+        match self.state.can_transition_to(next) {
             true => self.state = next,
             false => self.fail(ErrorCode::InvalidTxnState),
         }
@@ -337,14 +349,14 @@ impl TransactionManager {
         }
     }
 
-    /// The same for an error that leaves sequence numbers in doubt. During an abort it is too late for the bump: the producer
-    /// then stays in [`State::Initializing`] for good, as Kafka's does.
+    /// Requires an abort and then an epoch bump, after an error that leaves sequence numbers in doubt. During an abort
+    /// it is too late for the bump: the producer then stays in [`State::Initializing`] forever, as Kafka's does.
     pub fn require_abort_and_bump(&mut self, error: ErrorCode) {
         self.needs_epoch_bump |= self.requester.version == TransactionVersion::V1;
         self.require_abort(error);
     }
 
-    /// The first fatal error stands.
+    /// Enters the fatal state. The first fatal error is kept.
     pub(super) fn fail(&mut self, error: ErrorCode) {
         if self.fatal_error().is_none() {
             self.state = State::Fatal(error);
@@ -359,7 +371,7 @@ impl TransactionManager {
         }
     }
 
-    /// The transaction is over (`resetTransactionState`).
+    /// Clears the state of a finished transaction (`resetTransactionState`).
     pub(super) fn reset(&mut self) {
         match mem::take(&mut self.needs_epoch_bump) {
             true => self.transition(State::Initializing),
@@ -372,28 +384,28 @@ impl TransactionManager {
 
     // ---- requests
 
-    pub(super) fn enqueue(&mut self, queued: Queued) {
-        let priority = queued.ask.priority();
-        let at = self.queue.partition_point(|other| other.ask.priority() <= priority);
+    pub(super) fn enqueue(&mut self, queued: QueuedRequest) {
+        let priority = queued.kind.priority();
+        let at = self.queue.partition_point(|other| other.kind.priority() <= priority);
         self.queue.insert(at, queued);
     }
 
     /// The next request to send. An EndTxn waits until no send is pending.
-    pub(super) fn next_request(&mut self, has_pending_sends: bool) -> Option<Queued> {
+    pub(super) fn next_request(&mut self, has_pending_sends: bool) -> Option<QueuedRequest> {
         if !self.new_partitions.is_empty() {
             let partitions = mem::take(&mut self.new_partitions);
-            self.enqueue(Queued::new(Ask::AddPartitions(partitions), None));
+            self.enqueue(QueuedRequest::new(TxnRequest::AddPartitions(partitions), None));
         }
         loop {
-            if matches!(self.queue.front()?.ask, Ask::EndTxn(_)) && has_pending_sends {
+            if matches!(self.queue.front()?.kind, TxnRequest::EndTxn(_)) && has_pending_sends {
                 return None;
             }
             let next = self.queue.pop_front()?;
-            match (&next.ask, self.state.check()) {
-                // The abort will need the coordinator.
-                (Ask::FindCoordinator(_), Err(TransactionError::Abortable(_))) => return Some(next),
+            match (&next.kind, self.state.check()) {
+                // Look up the coordinator even after an abortable error, since the abort will need it.
+                (TxnRequest::FindCoordinator(_), Err(TransactionError::Abortable(_))) => return Some(next),
                 (_, Err(error)) => self.end_call(next.call, Err(error)),
-                (Ask::EndTxn(_), Ok(())) if !self.is_started => {
+                (TxnRequest::EndTxn(_), Ok(())) if !self.is_started => {
                     self.end_call(next.call, Ok(()));
                     self.reset();
                 }
@@ -410,17 +422,17 @@ impl TransactionManager {
         }
     }
 
-    /// Sends a request again after the back-off.
-    pub(super) fn retry(&mut self, mut queued: Queued) {
+    /// Queues a request for a retry after the backoff.
+    pub(super) fn retry(&mut self, mut queued: QueuedRequest) {
         queued.backoff = Some(self.retry_backoff);
         self.enqueue(queued);
     }
 
-    /// The same, once its coordinator has been looked up anew.
-    pub(super) fn retry_after_lookup(&mut self, queued: Queued) {
-        if let Some(lookup) = queued.ask.lookup(&self.requester.id) {
+    /// Queues a request for a retry after its coordinator has been looked up again.
+    pub(super) fn retry_after_lookup(&mut self, queued: QueuedRequest) {
+        if let Some(lookup) = queued.kind.lookup(&self.requester.id) {
             *self.coordinator(lookup.key_type) = None;
-            self.enqueue(Queued::new(Ask::FindCoordinator(lookup), None));
+            self.enqueue(QueuedRequest::new(TxnRequest::FindCoordinator(lookup), None));
         }
         self.retry(queued);
     }

@@ -1,7 +1,8 @@
 //! Transactions (KIP-98, KIP-447, KIP-890): the application's calls, and the part of Kafka's `Sender` that serves them.
 //!
-//! One transactional request is under way at a time, over the connections that batches use. From when it leaves the queue
-//! until its response, no batch is sent or expires, because Kafka's sender thread does nothing else meanwhile.
+//! One transactional request is in progress at a time, over the same connections as batches. From when it leaves the
+//! queue until its response arrives, no batch is sent or expires, because Kafka's sender thread does nothing else
+//! meanwhile.
 
 use alloc::vec::Vec;
 
@@ -13,7 +14,7 @@ use crate::protocol::{ErrorCode, OffsetAndMetadata, ProduceTransaction, Response
 use crate::types::{Listener, NodeId, ProducerEpoch, ProducerId, TopicPartition, TransactionResult, TransactionalId};
 
 use super::Producer;
-use super::sender::Asked;
+use super::sender::PendingRequest;
 
 mod manager;
 mod replies;
@@ -21,22 +22,22 @@ mod requests;
 mod state;
 
 use manager::TransactionManager;
-use requests::Queued;
+use requests::QueuedRequest;
 pub use state::{TransactionCall, TransactionError};
 
-/// What a producer with a `transactional.id` has in addition.
+/// The additional state of a producer with a `transactional.id`.
 pub(super) struct Transactions {
     pub manager: TransactionManager,
-    /// The request that has left the queue.
-    active: Option<(Queued, Phase)>,
+    /// The request in progress, which has left the queue.
+    active: Option<(QueuedRequest, Phase)>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Phase {
-    /// It waits until this coordinator, or any broker, can take a request. A coordinator that cannot by then is looked
-    /// up again (`Sender.awaitNodeReady`).
+    /// Waiting until this coordinator (or any broker, if `None`) is ready. A coordinator that is not ready by the
+    /// deadline is looked up again (`Sender.awaitNodeReady`).
     Connecting(Option<NodeId>, Instant),
-    /// It is a retry, and waits until then although it could be sent.
+    /// A retry that could be sent, but is backing off until the given time.
     BackingOff(Option<NodeId>, Instant),
     InFlight,
 }
@@ -49,7 +50,7 @@ impl Transactions {
         }
     }
 
-    /// What Produce requests say of the transaction.
+    /// The transaction fields of a Produce request.
     pub fn of_produce(&self) -> ProduceTransaction {
         ProduceTransaction {
             transactional_id: self.manager.requester.id.clone(),
@@ -57,9 +58,9 @@ impl Transactions {
         }
     }
 
-    /// A coordinator whose connection is lost is looked up again.
+    /// Looks the coordinator up again if the active request was waiting for the lost connection.
     pub fn connection_lost(&mut self, (node, _): Peer) {
-        let waits = |(_, phase): &mut (Queued, Phase)| match *phase {
+        let waits = |(_, phase): &mut (QueuedRequest, Phase)| match *phase {
             Phase::Connecting(to, _) | Phase::BackingOff(to, _) => to == Some(node),
             Phase::InFlight => false,
         };
@@ -68,19 +69,19 @@ impl Transactions {
         }
     }
 
-    /// Ends the waits that have lasted too long: the application's, and that for a coordinator's connection.
-    fn keep_time(&mut self, now: Instant) {
+    /// Times out the application's call, and the wait for the coordinator's connection.
+    fn handle_timeouts(&mut self, now: Instant) {
         self.manager.expire_call(now);
-        let is_over =
-            |(_, phase): &mut (Queued, Phase)| matches!(*phase, Phase::Connecting(Some(_), until) if until <= now);
+        let is_over = |(_, phase): &mut (QueuedRequest, Phase)| matches!(*phase, Phase::Connecting(Some(_), until) if until <= now);
         if let Some((queued, _)) = self.active.take_if(is_over) {
             self.manager.retry_after_lookup(queued);
         }
     }
 }
 
-/// The calls of a transactional producer. Where Java's block, these return once the work has begun, and its result comes from
-/// [`Producer::next_transaction_result`] within `max.block.ms`. After each of them drain [`Machine::poll`](crate::machine::Machine::poll).
+/// The calls of a transactional producer. Where Java's block, these return once the work has begun, and the result
+/// comes from [`Producer::next_transaction_result`] within `max.block.ms`. Drain
+/// [`Machine::poll`](crate::machine::Machine::poll) after each call.
 impl Producer {
     /// Gets a producer id and epoch. That fences earlier producers with the same `transactional.id`, and ends their transaction.
     pub fn init_transactions(&mut self, now: Now) -> Result<(), TransactionError> {
@@ -103,7 +104,7 @@ impl Producer {
         self.call(now, |manager, expires| manager.send_offsets(expires, offsets, group))
     }
 
-    /// Sends what lingers, and commits the transaction once all its sends have succeeded.
+    /// Flushes lingering batches, and commits the transaction once all its sends have succeeded.
     pub fn commit_transaction(&mut self, now: Now) -> Result<(), TransactionError> {
         let transactions = self.transactions.as_ref();
         let is_first_call = transactions.is_some_and(|transactions| transactions.manager.check_send().is_ok());
@@ -114,12 +115,12 @@ impl Producer {
         Ok(())
     }
 
-    /// Fails the records that were never sent, and aborts the transaction once the others have ended.
+    /// Fails the records that were never sent, and aborts the transaction once the other sends have completed.
     pub fn abort_transaction(&mut self, now: Now) -> Result<(), TransactionError> {
         self.call(now, |manager, expires| manager.end(expires, TransactionResult::Abort))
     }
 
-    /// How the latest of these calls has ended, if it has. It is returned once.
+    /// Takes the result of the latest transactional call, if it has finished.
     pub fn next_transaction_result(&mut self) -> Option<(TransactionCall, Result<(), TransactionError>)> {
         self.transactions.as_mut()?.manager.take_result()
     }
@@ -130,13 +131,15 @@ impl Producer {
         Some((identity.id, identity.epoch))
     }
 
-    /// The application gives up a record that found no room for `max.block.ms`. That fails an open transaction.
+    /// Reports that the application gave up on a record after waiting `max.block.ms` for buffer space. This fails an
+    /// open transaction.
     pub fn give_up_send(&mut self, now: Now) {
-        let now = self.note(now);
+        let now = self.record_time(now);
         self.fail_open_transaction(now, ErrorCode::RequestTimedOut);
     }
 
-    /// A record was refused with an error that Java reports through the send's future.
+    /// Fails the open transaction, if any, after a record was refused with an error that Java reports through the
+    /// send's future.
     pub(super) fn fail_open_transaction(&mut self, now: Instant, error: ErrorCode) {
         if let Some(Transactions { manager, .. }) = self.transactions.as_deref_mut()
             && manager.check_in_transaction().is_ok()
@@ -146,7 +149,7 @@ impl Producer {
         }
     }
 
-    /// A send that was accepted has failed.
+    /// Fails the transaction after an accepted send has failed.
     pub(super) fn fail_transaction(&mut self, error: ErrorCode) {
         if let Some(transactions) = &mut self.transactions {
             transactions.manager.send_failed(error);
@@ -158,7 +161,7 @@ impl Producer {
         now: Now,
         begin: impl FnOnce(&mut TransactionManager, Instant) -> Result<(), TransactionError>,
     ) -> Result<(), TransactionError> {
-        let now = self.note(now);
+        let now = self.record_time(now);
         let transactions = self.transactions.as_mut().ok_or(TransactionError::NotTransactional)?;
         let timeout_ms = if self.config.trial_client.has(Behaviour::BlocksOnlyForRoom) {
             self.config.transaction_timeout_ms
@@ -178,10 +181,10 @@ impl Producer {
         transactions.is_some_and(|transactions| transactions.active.is_some())
     }
 
-    /// Does what is due about the transaction.
+    /// Performs all transaction work that is due.
     pub(super) fn pump_transaction(&mut self, now: Instant) {
         if let Some(transactions) = &mut self.transactions {
-            transactions.keep_time(now);
+            transactions.handle_timeouts(now);
         }
         while let Some(transactions) = self.transactions.as_deref_mut() {
             if self.accumulator.take_epoch_need() {
@@ -210,7 +213,7 @@ impl Producer {
         let Some(next) = manager.next_request(self.pending > 0) else {
             return false;
         };
-        let lookup = next.ask.lookup(&manager.requester.id);
+        let lookup = next.kind.lookup(&manager.requester.id);
         let until = now + millis(self.config.request_timeout_ms);
         match lookup.map(|lookup| *manager.coordinator(lookup.key_type)) {
             Some(None) => manager.retry_after_lookup(next),
@@ -248,26 +251,26 @@ impl Producer {
         }
         *phase = Phase::InFlight;
         let request = queued
-            .ask
+            .kind
             .request(&manager.requester, |index| self.accumulator.partition(index).id);
         self.network
-            .request(&mut cx, (node, Channel::Client), request, Asked::Transaction);
+            .request(&mut cx, (node, Channel::Client), request, PendingRequest::Transaction);
     }
 
-    /// The transactional request in flight was answered, or its connection was lost.
-    pub(super) fn transaction_replied(&mut self, now: Instant, reply: Reply) {
+    /// Handles the response to the transactional request in flight, or the loss of its connection.
+    pub(super) fn on_transaction_reply(&mut self, now: Instant, reply: Reply) {
         let Some(Transactions { manager, active }) = self.transactions.as_deref_mut() else {
             return;
         };
         let Some((queued, _)) = active.take() else { return };
         match &reply {
-            Reply::Answer(Response::FindCoordinator(found)) => {
+            Reply::Response(Response::FindCoordinator(found)) => {
                 if let Some((node, endpoint)) = found.coordinator {
                     self.out.learn(node, Listener::Broker, endpoint);
                 }
             }
             // The request names topics by their ids, which change when they are recreated.
-            Reply::Answer(Response::AddPartitionsToTxn(added)) => {
+            Reply::Response(Response::AddPartitionsToTxn(added)) => {
                 let mut results = added.transactions.iter().flat_map(|(_, partitions)| partitions);
                 if results.any(|(_, error)| error.is_stale_metadata()) {
                     self.metadata.request_update();
@@ -276,17 +279,17 @@ impl Producer {
             _ => {}
         }
         let before = manager.requester.identity;
-        manager.replied(queued, reply, self.network.transaction_version());
+        manager.on_reply(queued, reply, self.network.transaction_version());
         let identity = manager.requester.identity;
         if identity != before {
             if self.quirks.epoch_bump_mid_txn {
                 self.renumber_all();
             }
-            self.take_identity(now, identity);
+            self.set_identity(now, identity);
         }
     }
 
-    /// When something about the transaction happens without input.
+    /// The next deadline of the active request or the application's call.
     pub(super) fn transaction_deadline(&self) -> Option<Instant> {
         let transactions = self.transactions.as_ref()?;
         let sends_at = transactions.active.as_ref().and_then(|(_, phase)| match *phase {
@@ -298,7 +301,7 @@ impl Producer {
             Phase::Connecting(Some(node), until) => {
                 earliest([self.network.ready_at((node, Channel::Client)), Some(until)])
             }
-            Phase::Connecting(None, _) => self.metadata.asks_at(&self.network, Some(Instant(0)), None),
+            Phase::Connecting(None, _) => self.metadata.next_request_at(&self.network, Some(Instant(0)), None),
             Phase::BackingOff(_, until) => Some(until),
             Phase::InFlight => None,
         });

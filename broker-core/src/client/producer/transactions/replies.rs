@@ -1,4 +1,4 @@
-//! What the response to each request of a transactional producer leads to (the handlers of Kafka's `TransactionManager`).
+//! Handles the responses to a transactional producer's requests (the handlers of Kafka's `TransactionManager`).
 
 use core::time::Duration;
 
@@ -10,16 +10,16 @@ use crate::types::{ProducerId, TopicPartition, TransactionResult, TransactionVer
 
 use super::super::sequence::ProducerIdentity;
 use super::manager::TransactionManager;
-use super::requests::{Ask, InitReason, Queued};
+use super::requests::{InitReason, QueuedRequest, TxnRequest};
 use super::state::{State, TransactionError};
 
-/// The pause before the first AddPartitionsToTxn of a transaction is retried while the previous one completes.
+/// The backoff for a transaction's first AddPartitionsToTxn while the previous transaction is still completing.
 const ADD_PARTITIONS_BACKOFF: Duration = Duration::from_millis(20);
-/// How often the libraries that give up on an unknown partition retry it. This is sarama's default; the others have
-/// limits of their own, which matter only for how soon the transaction fails.
+/// The retry limit for an unknown partition, in libraries that give up on one. This is sarama's default; the other
+/// libraries' limits differ, which only changes how soon the transaction fails.
 const UNKNOWN_PARTITION_RETRIES: u32 = 50;
 
-/// What an error calls for.
+/// The producer's reaction to an error.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Reaction {
     Retry,
@@ -32,18 +32,18 @@ enum Reaction {
 }
 
 impl TransactionManager {
-    /// A request was answered, or its connection was lost. `version` is what the brokers say of `transaction.version`.
-    pub(super) fn replied(&mut self, mut queued: Queued, reply: Reply, version: TransactionVersion) {
-        let Reply::Answer(response) = reply else {
+    /// Handles a request's response, or the loss of its connection. `version` is the cluster's `transaction.version`.
+    pub(super) fn on_reply(&mut self, mut queued: QueuedRequest, reply: Reply, version: TransactionVersion) {
+        let Reply::Response(response) = reply else {
             return self.retry_after_lookup(queued);
         };
-        let error = error_of(&queued.ask, &response, &mut self.pending_offsets);
+        let error = error_of(&queued.kind, &response, &mut self.pending_offsets);
         if error.is_ok() {
             return self.succeeded(queued, &response, version);
         }
-        let mut reaction = reaction(&queued.ask, error);
+        let mut reaction = reaction(&queued.kind, error);
         if error == ErrorCode::UnknownTopicOrPartition
-            && matches!(queued.ask, Ask::AddPartitions(_))
+            && matches!(queued.kind, TxnRequest::AddPartitions(_))
             && self.library.has(Behaviour::GivesUpAddingPartitions)
         {
             queued.unknown_partitions += 1;
@@ -54,7 +54,7 @@ impl TransactionManager {
         match reaction {
             Reaction::Retry
                 if error == ErrorCode::ConcurrentTransactions
-                    && matches!(queued.ask, Ask::AddPartitions(_))
+                    && matches!(queued.kind, TxnRequest::AddPartitions(_))
                     && !self.has_partitions =>
             {
                 queued.backoff = Some(self.retry_backoff.min(ADD_PARTITIONS_BACKOFF));
@@ -79,12 +79,12 @@ impl TransactionManager {
         }
     }
 
-    fn succeeded(&mut self, queued: Queued, response: &Response, version: TransactionVersion) {
-        match (queued.ask, response) {
-            (Ask::FindCoordinator(request), Response::FindCoordinator(found)) => {
+    fn succeeded(&mut self, queued: QueuedRequest, response: &Response, version: TransactionVersion) {
+        match (queued.kind, response) {
+            (TxnRequest::FindCoordinator(request), Response::FindCoordinator(found)) => {
                 *self.coordinator(request.key_type) = found.coordinator.map(|(node, _)| node);
             }
-            (Ask::InitProducerId(reason), Response::InitProducerId(given)) => {
+            (TxnRequest::InitProducerId(reason), Response::InitProducerId(given)) => {
                 self.requester.identity = Some(ProducerIdentity {
                     id: given.producer_id,
                     epoch: given.producer_epoch,
@@ -95,13 +95,13 @@ impl TransactionManager {
                     InitReason::MidTransaction => self.add_partitions_again(),
                 }
             }
-            (Ask::AddPartitions(_), _) => (self.has_partitions, self.is_started) = (true, true),
-            (Ask::AddOffsets(offsets), _) => {
+            (TxnRequest::AddPartitions(_), _) => (self.has_partitions, self.is_started) = (true, true),
+            (TxnRequest::AddOffsets(offsets), _) => {
                 self.is_started = true;
-                let ask = self.commit_offsets(offsets);
-                return self.enqueue(Queued::new(ask, queued.call));
+                let kind = self.commit_offsets(offsets);
+                return self.enqueue(QueuedRequest::new(kind, queued.call));
             }
-            (Ask::EndTxn(_), Response::EndTxn(ended)) => {
+            (TxnRequest::EndTxn(_), Response::EndTxn(ended)) => {
                 if self.requester.version == TransactionVersion::V2 && ended.producer_id != ProducerId::NONE {
                     self.requester.identity = Some(ProducerIdentity {
                         id: ended.producer_id,
@@ -116,29 +116,34 @@ impl TransactionManager {
     }
 }
 
-/// The error that decides about a response.
-fn error_of(ask: &Ask, response: &Response, pending: &mut SortedMap<TopicPartition, OffsetAndMetadata>) -> ErrorCode {
-    match (ask, response) {
-        (Ask::FindCoordinator(_), Response::FindCoordinator(body)) => match (body.error, body.coordinator) {
+/// The error that determines how a response is handled.
+fn error_of(
+    kind: &TxnRequest,
+    response: &Response,
+    pending: &mut SortedMap<TopicPartition, OffsetAndMetadata>,
+) -> ErrorCode {
+    match (kind, response) {
+        (TxnRequest::FindCoordinator(_), Response::FindCoordinator(body)) => match (body.error, body.coordinator) {
             (ErrorCode::None, None) => ErrorCode::CoordinatorNotAvailable,
             (error, _) => error,
         },
-        (Ask::InitProducerId(_), Response::InitProducerId(body)) => body.error,
-        (ask @ Ask::AddPartitions(_), Response::AddPartitionsToTxn(body)) => {
+        (TxnRequest::InitProducerId(_), Response::InitProducerId(body)) => body.error,
+        (kind @ TxnRequest::AddPartitions(_), Response::AddPartitionsToTxn(body)) => {
             let partitions = body.transactions.iter().flat_map(|(_, partitions)| partitions);
             let errors = partitions.map(|(_, error)| *error).filter(|error| !error.is_ok());
-            // The other partitions of a request that fails have OPERATION_NOT_ATTEMPTED.
-            let decisive = errors.min_by_key(|error| reaction(ask, *error) == Reaction::Abort);
+            // Prefer an error that does more than abort, since the other partitions of a failed request have
+            // OPERATION_NOT_ATTEMPTED.
+            let decisive = errors.min_by_key(|error| reaction(kind, *error) == Reaction::Abort);
             decisive.unwrap_or(ErrorCode::None)
         }
-        (Ask::AddOffsets(_), Response::AddOffsetsToTxn(body)) => body.error,
-        (Ask::CommitOffsets(_), Response::TxnOffsetCommit(body)) => confirm(pending, &body.partitions),
-        (Ask::EndTxn(_), Response::EndTxn(body)) => body.error,
+        (TxnRequest::AddOffsets(_), Response::AddOffsetsToTxn(body)) => body.error,
+        (TxnRequest::CommitOffsets(_), Response::TxnOffsetCommit(body)) => confirm(pending, &body.partitions),
+        (TxnRequest::EndTxn(_), Response::EndTxn(body)) => body.error,
         _ => ErrorCode::UnknownServerError,
     }
 }
 
-/// Notes the offsets that were accepted, and returns the gravest error of the others.
+/// Removes the accepted offsets from `pending`, and returns the most severe error among the others.
 fn confirm(
     pending: &mut SortedMap<TopicPartition, OffsetAndMetadata>,
     results: &[(TopicPartition, ErrorCode)],
@@ -167,18 +172,24 @@ fn loses_group_coordinator(error: ErrorCode) -> bool {
     )
 }
 
-fn reaction(ask: &Ask, error: ErrorCode) -> Reaction {
+fn reaction(kind: &TxnRequest, error: ErrorCode) -> Reaction {
     use ErrorCode as E;
-    match (ask, error) {
-        (Ask::CommitOffsets(_), error) if loses_group_coordinator(error) => Reaction::FindCoordinator,
+    match (kind, error) {
+        (TxnRequest::CommitOffsets(_), error) if loses_group_coordinator(error) => Reaction::FindCoordinator,
         (_, E::CoordinatorNotAvailable | E::NotCoordinator) => Reaction::FindCoordinator,
         (_, error) if error.is_retriable() => Reaction::Retry,
-        (Ask::InitProducerId(InitReason::First), E::TransactionalIdAuthorizationFailed) => Reaction::Uninitialize,
-        // An application that answered this with another abort would never end.
-        (Ask::EndTxn(TransactionResult::Abort), E::TransactionAbortable) => Reaction::Fail,
+        (TxnRequest::InitProducerId(InitReason::First), E::TransactionalIdAuthorizationFailed) => {
+            Reaction::Uninitialize
+        }
+        // This is fatal, because an application that reacted with another abort would loop forever.
+        (TxnRequest::EndTxn(TransactionResult::Abort), E::TransactionAbortable) => Reaction::Fail,
         (_, E::TransactionAbortable | E::GroupAuthorizationFailed) => Reaction::Abort,
-        (Ask::AddPartitions(_) | Ask::AddOffsets(_) | Ask::EndTxn(_), E::UnknownProducerId) => Reaction::AbortAndBump,
-        (Ask::CommitOffsets(_), E::UnknownMemberId | E::IllegalGeneration | E::FencedInstanceId) => Reaction::Abort,
+        (TxnRequest::AddPartitions(_) | TxnRequest::AddOffsets(_) | TxnRequest::EndTxn(_), E::UnknownProducerId) => {
+            Reaction::AbortAndBump
+        }
+        (TxnRequest::CommitOffsets(_), E::UnknownMemberId | E::IllegalGeneration | E::FencedInstanceId) => {
+            Reaction::Abort
+        }
         (
             _,
             E::InvalidProducerEpoch
@@ -187,7 +198,7 @@ fn reaction(ask: &Ask, error: ErrorCode) -> Reaction {
             | E::InvalidProducerIdMapping
             | E::TransactionalIdAuthorizationFailed,
         ) => Reaction::Fail,
-        (Ask::AddPartitions(_), _) => Reaction::Abort,
+        (TxnRequest::AddPartitions(_), _) => Reaction::Abort,
         _ => Reaction::Fail,
     }
 }

@@ -12,27 +12,27 @@ use crate::types::{TopicPartition, TransactionResult, TransactionVersion, Transa
 
 use super::super::sequence::ProducerIdentity;
 
-/// What requests say of their producer.
+/// The fields that identify the producer in transactional requests.
 pub(super) struct Requester {
     pub id: TransactionalId,
     pub timeout: Duration,
-    /// The newest that both the cluster and the client support, once the producer is initialized.
+    /// The newest version that both the cluster and the client support, once the producer is initialized.
     pub version: TransactionVersion,
     pub identity: Option<ProducerIdentity>,
 }
 
-/// A request that has not ended (Kafka's `TxnRequestHandler`).
-pub(super) struct Queued {
-    pub ask: Ask,
-    /// The number of the call that ends with it.
+/// An unfinished transactional request (Kafka's `TxnRequestHandler`).
+pub(super) struct QueuedRequest {
+    pub kind: TxnRequest,
+    /// The number of the application call that this request completes.
     pub call: Option<u64>,
-    /// The pause before it is sent, if it is a retry.
+    /// The backoff before sending, if this is a retry.
     pub backoff: Option<Duration>,
-    /// How often it was answered with UNKNOWN_TOPIC_OR_PARTITION.
+    /// The number of UNKNOWN_TOPIC_OR_PARTITION responses so far.
     pub unknown_partitions: u32,
 }
 
-pub(super) enum Ask {
+pub(super) enum TxnRequest {
     FindCoordinator(FindCoordinatorRequest),
     InitProducerId(InitReason),
     AddPartitions(Vec<usize>),
@@ -57,10 +57,10 @@ pub(super) struct Offsets {
     pub offsets: Vec<(TopicPartition, OffsetAndMetadata)>,
 }
 
-impl Queued {
-    pub fn new(ask: Ask, call: Option<u64>) -> Queued {
-        Queued {
-            ask,
+impl QueuedRequest {
+    pub fn new(kind: TxnRequest, call: Option<u64>) -> QueuedRequest {
+        QueuedRequest {
+            kind,
             call,
             backoff: None,
             unknown_partitions: 0,
@@ -68,28 +68,28 @@ impl Queued {
     }
 }
 
-impl Ask {
-    /// Lower goes first.
+impl TxnRequest {
+    /// Requests with a lower number are sent first.
     pub fn priority(&self) -> u8 {
         match self {
-            Ask::FindCoordinator(_) => 0,
-            Ask::InitProducerId(InitReason::First | InitReason::MidTransaction) => 1,
-            Ask::AddPartitions(_) | Ask::AddOffsets(_) | Ask::CommitOffsets(_) => 2,
-            Ask::EndTxn(_) => 3,
-            Ask::InitProducerId(InitReason::EpochBump) => 4,
+            TxnRequest::FindCoordinator(_) => 0,
+            TxnRequest::InitProducerId(InitReason::First | InitReason::MidTransaction) => 1,
+            TxnRequest::AddPartitions(_) | TxnRequest::AddOffsets(_) | TxnRequest::CommitOffsets(_) => 2,
+            TxnRequest::EndTxn(_) => 3,
+            TxnRequest::InitProducerId(InitReason::EpochBump) => 4,
         }
     }
 
-    /// The request that finds its coordinator; `None` if any broker answers it.
+    /// The FindCoordinator request for this request's coordinator. `None` if any broker can serve it.
     pub fn lookup(&self, id: &TransactionalId) -> Option<FindCoordinatorRequest> {
         match self {
-            Ask::FindCoordinator(_) => None,
-            Ask::CommitOffsets(offsets) => Some(FindCoordinatorRequest::of_group(offsets.group.group.clone())),
+            TxnRequest::FindCoordinator(_) => None,
+            TxnRequest::CommitOffsets(offsets) => Some(FindCoordinatorRequest::of_group(offsets.group.group.clone())),
             _ => Some(FindCoordinatorRequest::of_transaction(id.clone())),
         }
     }
 
-    /// What is sent. `id_of` gives the current id of a partition.
+    /// Builds the wire request. `id_of` maps an accumulator index to the partition's current id.
     pub fn request(&self, requester: &Requester, id_of: impl Fn(usize) -> TopicPartition) -> Request {
         let transactional_id = requester.id.clone();
         let transaction_version = requester.version;
@@ -100,14 +100,14 @@ impl Ask {
             (identity.id, identity.epoch)
         };
         match self {
-            Ask::FindCoordinator(request) => request.clone().into(),
-            Ask::InitProducerId(reason) => InitProducerIdRequest {
+            TxnRequest::FindCoordinator(request) => request.clone().into(),
+            TxnRequest::InitProducerId(reason) => InitProducerIdRequest {
                 current: (*reason == InitReason::EpochBump).then(identity),
                 transactional_id: Some(transactional_id),
                 transaction_timeout: requester.timeout,
             }
             .into(),
-            Ask::AddPartitions(partitions) => {
+            TxnRequest::AddPartitions(partitions) => {
                 let (producer_id, producer_epoch) = identity();
                 let transaction = AddPartitionsToTxnTransaction {
                     transactional_id,
@@ -122,7 +122,7 @@ impl Ask {
                 }
                 .into()
             }
-            Ask::AddOffsets(offsets) => {
+            TxnRequest::AddOffsets(offsets) => {
                 let (producer_id, producer_epoch) = identity();
                 AddOffsetsToTxnRequest {
                     transactional_id,
@@ -132,7 +132,7 @@ impl Ask {
                 }
                 .into()
             }
-            Ask::CommitOffsets(Offsets { group, offsets }) => {
+            TxnRequest::CommitOffsets(Offsets { group, offsets }) => {
                 let (producer_id, producer_epoch) = identity();
                 TxnOffsetCommitRequest {
                     transactional_id,
@@ -147,7 +147,7 @@ impl Ask {
                 }
                 .into()
             }
-            Ask::EndTxn(result) => {
+            TxnRequest::EndTxn(result) => {
                 let (producer_id, producer_epoch) = identity();
                 EndTxnRequest {
                     transactional_id,

@@ -4,7 +4,7 @@ use core::fmt;
 
 use crate::protocol::ErrorCode;
 
-/// A call of the application that concerns transactions.
+/// A transactional call made by the application.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub enum TransactionCall {
     /// `init_transactions`.
@@ -42,8 +42,8 @@ pub enum TransactionError {
     /// An init that the coordinator refused for lack of an ACL may be called again.
     #[error("the producer failed with {0:?}: create a new one")]
     Fatal(ErrorCode),
-    /// The call did not end within `max.block.ms`, and may still take effect. An init, commit or abort must be called again
-    /// before anything else.
+    /// The call did not finish within `max.block.ms`, and may still take effect. An init, commit or abort must be
+    /// called again before anything else.
     #[error("the call did not end within max.block.ms: call it again")]
     TimedOut,
     /// This earlier call timed out, and has not been repeated.
@@ -75,7 +75,7 @@ pub(super) enum State {
 
 impl State {
     /// Whether the producer may go from this state to `next`.
-    pub fn leads_to(self, next: State) -> bool {
+    pub fn can_transition_to(self, next: State) -> bool {
         use State as S;
         matches!(
             (self, next),
@@ -93,7 +93,7 @@ impl State {
         )
     }
 
-    /// The error that calls fail with in this state.
+    /// Fails if the producer is in an error state.
     pub fn check(self) -> Result<(), TransactionError> {
         match self {
             State::Abortable(error) => Err(TransactionError::Abortable(error)),

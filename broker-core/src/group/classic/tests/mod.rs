@@ -1,6 +1,6 @@
-mod rows;
-mod stories;
+mod scenarios;
 mod sweep;
+mod tables;
 
 use alloc::string::String;
 
@@ -10,14 +10,14 @@ use crate::group::bench::{Bench, group};
 use crate::protocol::{HeartbeatRequest, LeaveGroupRequest, SyncGroupRequest};
 use crate::types::PartitionIndex;
 
-/// Members by the names that a test gives them, over a bench.
-struct Club {
+/// Drives a classic group on a [`Bench`], with members that tests refer to by name.
+struct Driver {
     bench: Bench,
     ids: SortedMap<&'static str, MemberId>,
     generation: i32,
 }
 
-/// Subscribes to the topic `t`; tells members apart by their user data.
+/// Encodes a subscription to `topics`. Tests tell members apart by `user_data`.
 fn subscription_to(topics: &[&str], user_data: &str) -> Bytes {
     let topics = topics.iter().map(|topic| TopicName::from(*topic)).collect();
     let user_data = Some(Bytes::copy_from_slice(user_data.as_bytes()));
@@ -38,25 +38,25 @@ fn assignment(partitions: &[i32]) -> Bytes {
     .encode()
 }
 
-impl Club {
-    fn new() -> Club {
-        Club::with(BrokerConfig::default(), Quirks::default())
+impl Driver {
+    fn new() -> Driver {
+        Driver::with(BrokerConfig::default(), Quirks::default())
     }
 
-    fn with(config: BrokerConfig, quirks: Quirks) -> Club {
-        Club {
+    fn with(config: BrokerConfig, quirks: Quirks) -> Driver {
+        Driver {
             bench: Bench::new(config, quirks),
             ids: SortedMap::new(),
             generation: 0,
         }
     }
 
-    /// The id of a member, or a name that no member has.
+    /// The member id of `name`, or `name` itself, as an unknown id, if it has not joined.
     fn id(&self, name: &str) -> MemberId {
         self.ids.get(name).cloned().unwrap_or_else(|| MemberId::from(name))
     }
 
-    /// A JoinGroup of `name`, which is static if it begins with `s`.
+    /// A JoinGroup for `name`. Members whose names begin with `s` are static.
     fn join_request(&self, name: &'static str) -> JoinGroupRequest {
         JoinGroupRequest {
             group: group(),
@@ -77,7 +77,7 @@ impl Club {
 
     fn join_with(&mut self, name: &'static str, mut request: JoinGroupRequest) -> u64 {
         if request.member.is_none() && request.instance.is_none() {
-            let response = join_response(self.bench.ask(Request::from(request.clone())));
+            let response = join_response(self.bench.call(Request::from(request.clone())));
             assert_eq!(response.error, ErrorCode::MemberIdRequired);
             request.member = response.member;
         }
@@ -87,9 +87,9 @@ impl Club {
         self.bench.send(Request::from(request))
     }
 
-    /// The answer to a join, which must have come with success.
+    /// Takes the response to a join, which must have arrived and succeeded.
     fn joined(&mut self, name: &'static str, id: u64) -> JoinGroupResponse {
-        let response = join_response(self.bench.answer(id));
+        let response = join_response(self.bench.response(id));
         assert_eq!(response.error, ErrorCode::None, "{name}");
         self.ids
             .insert(name, response.member.clone().expect("success names the member"));
@@ -112,9 +112,9 @@ impl Club {
         self.bench.send(Request::SyncGroup(request))
     }
 
-    /// The partitions of `t` that the answer to a sync brings.
+    /// The partitions of `t` in the response to a sync.
     fn synced(&mut self, id: u64) -> Result<Vec<i32>, ErrorCode> {
-        let Some(Response::SyncGroup(response)) = self.bench.answer(id) else {
+        let Some(Response::SyncGroup(response)) = self.bench.response(id) else {
             panic!("no answer to sync {id}")
         };
         if response.error != ErrorCode::None {
@@ -138,7 +138,7 @@ impl Club {
             member,
             instance: None,
         };
-        match self.bench.ask(Request::Heartbeat(request)) {
+        match self.bench.call(Request::Heartbeat(request)) {
             Some(Response::Heartbeat(response)) => response.error,
             other => panic!("{other:?} to a heartbeat"),
         }
@@ -150,13 +150,13 @@ impl Club {
             member: Some(self.id(name)),
             instance: None,
         };
-        match self.bench.ask(Request::LeaveGroup(request)) {
+        match self.bench.call(Request::LeaveGroup(request)) {
             Some(Response::LeaveGroup(response)) => response.error,
             other => panic!("{other:?} to a leave"),
         }
     }
 
-    /// Brings the group to a state, with the members `a`, which leads, `b`, and the static `s`.
+    /// Brings the group to `state`, with the leader `a`, the member `b`, and the static member `s`.
     fn bring_to(&mut self, state: GroupState) {
         if state == GroupState::Dead {
             return;

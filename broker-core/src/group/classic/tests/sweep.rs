@@ -1,5 +1,5 @@
-//! Members that come, go, and lose answers, with coordinators that fail: no two of them own a partition at once, and
-//! when it is quiet every partition is owned.
+//! Property test with members that join, leave and lose responses, and coordinators that fail. No partition ever has
+//! two owners, and once the group settles every partition has one.
 
 use proptest::prelude::*;
 
@@ -7,9 +7,9 @@ use super::*;
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// A process looks at its answer, or asks for the next thing.
+    /// A process handles its response, or sends its next request.
     Run(usize),
-    /// It gives up waiting, and asks again.
+    /// A process stops waiting for its response, and sends the request again.
     Retry(usize),
     Start(usize),
     Leave(usize),
@@ -34,9 +34,9 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     prop::collection::vec(step, 1..200)
 }
 
-/// What a process waits for.
+/// A process's progress in the protocol, with the id of its pending request.
 #[derive(Clone, Copy, Default, PartialEq, Debug)]
-enum Stage {
+enum Phase {
     #[default]
     Out,
     Joining(u64),
@@ -48,14 +48,14 @@ enum Stage {
 struct Process {
     id: Option<MemberId>,
     generation: i32,
-    stage: Stage,
+    phase: Phase,
     owned: Vec<i32>,
-    /// It has received an assignment under its id, so the id is in the log.
+    /// The process has received an assignment under its id, so the id is in the log.
     is_stored: bool,
 }
 
 struct Fleet {
-    club: Club,
+    driver: Driver,
     processes: [Option<Process>; 5],
 }
 
@@ -71,41 +71,41 @@ impl Fleet {
             rebalance_timeout: Duration::from_secs(1_000),
             member: process.id.clone(),
             instance: (who < 2).then(|| GroupInstanceId::from(["i0", "i1"][who])),
-            ..self.club.join_request("x")
+            ..self.driver.join_request("x")
         };
-        process.stage = Stage::Joining(self.club.bench.send(Request::from(request)));
+        process.phase = Phase::Joining(self.driver.bench.send(Request::from(request)));
     }
 
     fn run(&mut self, who: usize) {
-        let Some(stage) = self.processes[who].as_ref().map(|process| process.stage) else {
+        let Some(phase) = self.processes[who].as_ref().map(|process| process.phase) else {
             return;
         };
-        match stage {
-            Stage::Out => self.join(who),
-            Stage::Joining(id) => {
-                if let Some(answer) = self.club.bench.answer(id) {
-                    self.joined(who, join_response(Some(answer)));
+        match phase {
+            Phase::Out => self.join(who),
+            Phase::Joining(id) => {
+                if let Some(response) = self.driver.bench.response(id) {
+                    self.joined(who, join_response(Some(response)));
                 }
             }
-            Stage::Syncing(id) => {
-                if let Some(Response::SyncGroup(answer)) = self.club.bench.answer(id) {
-                    self.synced(who, &answer);
+            Phase::Syncing(id) => {
+                if let Some(Response::SyncGroup(response)) = self.driver.bench.response(id) {
+                    self.synced(who, &response);
                 }
             }
-            Stage::In => self.heartbeat(who),
+            Phase::In => self.heartbeat(who),
         }
     }
 
-    fn joined(&mut self, who: usize, answer: JoinGroupResponse) {
+    fn joined(&mut self, who: usize, response: JoinGroupResponse) {
         let Some(process) = &mut self.processes[who] else {
             return;
         };
-        match answer.error {
+        match response.error {
             ErrorCode::None => {
-                process.id.clone_from(&answer.member);
-                process.generation = answer.generation.0;
-                // Partitions are dealt out in turn.
-                let mut assignments: Vec<(MemberId, Vec<i32>)> = answer
+                process.id.clone_from(&response.member);
+                process.generation = response.generation.0;
+                // Assign the partitions round-robin.
+                let mut assignments: Vec<(MemberId, Vec<i32>)> = response
                     .members
                     .into_iter()
                     .map(|member| (member.member, Vec::new()))
@@ -118,33 +118,33 @@ impl Fleet {
                 }
                 let request = SyncGroupRequest {
                     group: group(),
-                    generation: answer.generation,
-                    member: answer.member.expect("success names the member"),
+                    generation: response.generation,
+                    member: response.member.expect("success names the member"),
                     instance: None,
                     protocol: None,
                     assignments: assignments
                         .into_iter()
-                        .map(|(id, own)| (id, assignment(&own)))
+                        .map(|(id, owned)| (id, assignment(&owned)))
                         .collect(),
                 };
-                process.stage = Stage::Syncing(self.club.bench.send(Request::SyncGroup(request)));
+                process.phase = Phase::Syncing(self.driver.bench.send(Request::SyncGroup(request)));
             }
             ErrorCode::MemberIdRequired => {
-                process.id = answer.member;
-                process.stage = Stage::Out;
+                process.id = response.member;
+                process.phase = Phase::Out;
             }
             error => self.thrown_out(who, error),
         }
     }
 
-    fn synced(&mut self, who: usize, answer: &SyncGroupResponse) {
-        if answer.error != ErrorCode::None {
-            return self.thrown_out(who, answer.error);
+    fn synced(&mut self, who: usize, response: &SyncGroupResponse) {
+        if response.error != ErrorCode::None {
+            return self.thrown_out(who, response.error);
         }
         let Some(process) = &mut self.processes[who] else {
             return;
         };
-        let partitions = Assignment::decode(&answer.assignment)
+        let partitions = Assignment::decode(&response.assignment)
             .expect("it was encoded")
             .partitions;
         process.owned = partitions
@@ -152,7 +152,7 @@ impl Fleet {
             .flat_map(|(_, indexes)| indexes)
             .map(|index| index.0)
             .collect();
-        process.stage = Stage::In;
+        process.phase = Phase::In;
         process.is_stored = true;
     }
 
@@ -166,11 +166,11 @@ impl Fleet {
             member: process.id.clone().expect("it has joined"),
             instance: None,
         };
-        let Some(Response::Heartbeat(answer)) = self.club.bench.ask(Request::Heartbeat(request)) else {
+        let Some(Response::Heartbeat(response)) = self.driver.bench.call(Request::Heartbeat(request)) else {
             return;
         };
-        if answer.error != ErrorCode::None {
-            self.thrown_out(who, answer.error);
+        if response.error != ErrorCode::None {
+            self.thrown_out(who, response.error);
         }
     }
 
@@ -178,7 +178,7 @@ impl Fleet {
         let Some(process) = &mut self.processes[who] else {
             return;
         };
-        process.stage = Stage::Out;
+        process.phase = Phase::Out;
         process.owned.clear();
         match error {
             ErrorCode::UnknownMemberId => *process = Process::default(),
@@ -193,7 +193,7 @@ impl Fleet {
         match *step {
             Step::Run(who) => self.run(who),
             Step::Retry(who) => {
-                let waits = |process: &Process| matches!(process.stage, Stage::Joining(_) | Stage::Syncing(_));
+                let waits = |process: &Process| matches!(process.phase, Phase::Joining(_) | Phase::Syncing(_));
                 if self.processes[who].as_ref().is_some_and(waits) {
                     self.join(who);
                 }
@@ -208,13 +208,13 @@ impl Fleet {
                         member: Some(id),
                         instance: None,
                     };
-                    self.club.bench.ask(Request::LeaveGroup(request));
+                    self.driver.bench.call(Request::LeaveGroup(request));
                 }
             }
             Step::Crash(who) => self.processes[who] = None,
-            Step::Failover => self.club.bench.failover(),
-            Step::LogFails => self.club.bench.log_fails = true,
-            Step::Pass(time) => self.club.bench.pass_ms(time),
+            Step::Failover => self.driver.bench.failover(),
+            Step::LogFails => self.driver.bench.log_fails = true,
+            Step::Pass(time) => self.driver.bench.pass_ms(time),
         }
     }
 
@@ -229,9 +229,10 @@ impl Fleet {
         owned
     }
 
-    /// Everybody who is there works on; who is not, is out when the rebalance or its session ends.
+    /// Lets the group settle: live processes keep running, and dead ones are removed by the rebalance or session
+    /// timeout.
     fn quiesce(&mut self) {
-        self.club.bench.log_fails = false;
+        self.driver.bench.log_fails = false;
         for round in 0..200 {
             for who in 0..5 {
                 self.run(who);
@@ -239,7 +240,7 @@ impl Fleet {
                     self.step(&Step::Retry(who));
                 }
             }
-            self.club.bench.pass_ms(30_000);
+            self.driver.bench.pass_ms(30_000);
         }
     }
 }
@@ -249,7 +250,7 @@ proptest! {
 
     #[test]
     fn one_owner_at_a_time(steps in steps()) {
-        let mut fleet = Fleet { club: Club::new(), processes: Default::default() };
+        let mut fleet = Fleet { driver: Driver::new(), processes: Default::default() };
         for (at, step) in steps.iter().enumerate() {
             fleet.step(step);
             prop_assert!(fleet.owned().is_sorted_by(|one, other| one < other), "after step {}", at);
@@ -257,8 +258,8 @@ proptest! {
         fleet.quiesce();
         let expected = if fleet.processes.iter().any(Option::is_some) { 0..4 } else { 0..0 };
         prop_assert_eq!(fleet.owned(), expected.collect::<Vec<_>>());
-        // Generations in the log never go back.
-        let generations = fleet.club.bench.log.iter().filter_map(|record| match record {
+        // Generations in the log never decrease.
+        let generations = fleet.driver.bench.log.iter().filter_map(|record| match record {
             GroupRecord::ClassicGroup { value, .. } => value.as_ref().map(|value| value.generation),
             _ => None,
         });

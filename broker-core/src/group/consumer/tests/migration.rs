@@ -1,4 +1,4 @@
-//! Members of both protocols in one group, and the ways from one to the other.
+//! Tests of groups with members of both protocols, and of upgrades and downgrades.
 
 use bytes::Bytes;
 
@@ -9,15 +9,15 @@ use crate::protocol::{HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, Lea
 use crate::types::PartitionIndex;
 
 /// A member of the classic protocol, with a cooperative assignor.
-struct Old {
+struct Classic {
     id: Option<MemberId>,
     generation: GroupEpoch,
     owned: Vec<i32>,
 }
 
-impl Old {
-    fn new() -> Old {
-        Old {
+impl Classic {
+    fn new() -> Classic {
+        Classic {
             id: None,
             generation: GroupEpoch::NONE,
             owned: Vec::new(),
@@ -34,7 +34,7 @@ fn of_t(partitions: &[i32]) -> Vec<(TopicName, Vec<PartitionIndex>)> {
     [(TopicName::from("t"), partitions)].into()
 }
 
-fn join_request(old: &Old) -> JoinGroupRequest {
+fn join_request(old: &Classic) -> JoinGroupRequest {
     let subscription = Subscription {
         topics: topics("t"),
         user_data: None,
@@ -52,21 +52,21 @@ fn join_request(old: &Old) -> JoinGroupRequest {
     }
 }
 
-impl Crew {
-    /// A crew with a coordinator of this policy.
-    fn policy(policy: MigrationPolicy) -> Crew {
+impl Driver {
+    /// A driver whose coordinator has this migration policy.
+    fn policy(policy: MigrationPolicy) -> Driver {
         let config = BrokerConfig {
             group_consumer_migration_policy: policy,
             ..BrokerConfig::default()
         };
-        Crew::with(config, Quirks::default())
+        Driver::with(config, Quirks::default())
     }
 
     /// Sends a join; a member without an id gets one first.
-    fn send_join(&mut self, old: &mut Old) -> u64 {
+    fn send_join(&mut self, old: &mut Classic) -> u64 {
         if old.id.is_none() {
             let request = Request::from(join_request(old));
-            let Some(Response::JoinGroup(response)) = self.bench.ask(request) else {
+            let Some(Response::JoinGroup(response)) = self.bench.call(request) else {
                 panic!("no answer to a join")
             };
             assert_eq!(response.error, ErrorCode::MemberIdRequired);
@@ -75,8 +75,8 @@ impl Crew {
         self.bench.send(Request::from(join_request(old)))
     }
 
-    fn take_join(&mut self, old: &mut Old, sent: u64) -> JoinGroupResponse {
-        let Some(Response::JoinGroup(response)) = self.bench.answer(sent) else {
+    fn take_join(&mut self, old: &mut Classic, sent: u64) -> JoinGroupResponse {
+        let Some(Response::JoinGroup(response)) = self.bench.response(sent) else {
             panic!("no answer to a join")
         };
         if response.error == ErrorCode::None {
@@ -85,7 +85,7 @@ impl Crew {
         response
     }
 
-    fn sync_with(&mut self, old: &mut Old, assignments: Vec<(MemberId, Bytes)>) -> ErrorCode {
+    fn sync_with(&mut self, old: &mut Classic, assignments: Vec<(MemberId, Bytes)>) -> ErrorCode {
         let request = SyncGroupRequest {
             group: group(),
             generation: old.generation,
@@ -94,7 +94,7 @@ impl Crew {
             protocol: None,
             assignments,
         };
-        let Some(Response::SyncGroup(response)) = self.bench.ask(Request::SyncGroup(request)) else {
+        let Some(Response::SyncGroup(response)) = self.bench.call(Request::SyncGroup(request)) else {
             panic!("no answer to a sync")
         };
         if response.error == ErrorCode::None {
@@ -103,15 +103,15 @@ impl Crew {
                 .partitions;
             old.owned = partitions
                 .into_iter()
-                .flat_map(|(_, own)| own)
+                .flat_map(|(_, owned)| owned)
                 .map(|index| index.0)
                 .collect();
         }
         response.error
     }
 
-    /// Joins a group of the consumer protocol, and takes what it is given.
-    fn rejoin(&mut self, old: &mut Old) {
+    /// Joins a consumer group, and syncs to receive the assignment.
+    fn rejoin(&mut self, old: &mut Classic) {
         let sent = self.send_join(old);
         let response = self.take_join(old, sent);
         assert_eq!(response.error, ErrorCode::None);
@@ -119,14 +119,14 @@ impl Crew {
         assert_eq!(self.sync_with(old, Vec::new()), ErrorCode::None);
     }
 
-    fn classic_beat(&mut self, old: &Old) -> ErrorCode {
+    fn classic_beat(&mut self, old: &Classic) -> ErrorCode {
         let request = HeartbeatRequest {
             group: group(),
             generation: old.generation,
             member: old.id(),
             instance: None,
         };
-        match self.bench.ask(Request::Heartbeat(request)) {
+        match self.bench.call(Request::Heartbeat(request)) {
             Some(Response::Heartbeat(response)) => response.error,
             other => panic!("{other:?} to a heartbeat"),
         }
@@ -138,36 +138,36 @@ impl Crew {
             member: Some(member),
             instance: None,
         };
-        match self.bench.ask(Request::LeaveGroup(request)) {
+        match self.bench.call(Request::LeaveGroup(request)) {
             Some(Response::LeaveGroup(response)) => response.error,
             other => panic!("{other:?} to a leave"),
         }
     }
 
     /// Two classic members with two partitions each, in a stable generation.
-    fn two_old(&mut self) -> [Old; 2] {
-        let mut both = [Old::new(), Old::new()];
+    fn two_old(&mut self) -> [Classic; 2] {
+        let mut both = [Classic::new(), Classic::new()];
         let sent = [self.send_join(&mut both[0]), self.send_join(&mut both[1])];
         self.bench.pass_ms(6_000);
-        let answers = [0, 1].map(|at| self.take_join(&mut both[at], sent[at]));
-        let leader = answers
+        let responses = [0, 1].map(|at| self.take_join(&mut both[at], sent[at]));
+        let leader = responses
             .iter()
-            .position(|answer| answer.leader == answer.member)
+            .position(|response| response.leader == response.member)
             .expect("one leads");
-        let own = |at: usize| {
+        let owned = |at: usize| {
             Assignment {
                 partitions: of_t([&[0, 1], &[2, 3]][at]),
             }
             .encode()
         };
-        let assignments = [0, 1].map(|at| (both[at].id(), own(at)));
+        let assignments = [0, 1].map(|at| (both[at].id(), owned(at)));
         assert_eq!(self.sync_with(&mut both[leader], assignments.into()), ErrorCode::None);
         assert_eq!(self.sync_with(&mut both[1 - leader], Vec::new()), ErrorCode::None);
         both
     }
 
-    /// Everybody takes the steps that there are to take.
-    fn settle_all(&mut self, olds: &mut [Old]) {
+    /// Has all members heartbeat and rejoin until the group is reconciled.
+    fn settle_all(&mut self, olds: &mut [Classic]) {
         for _ in 0..4 {
             for old in &mut *olds {
                 if self.classic_beat(old) == ErrorCode::RebalanceInProgress {
@@ -184,13 +184,13 @@ impl Crew {
         }
     }
 
-    /// How many partitions of `t` each member owns by its own knowledge; none is owned twice.
-    fn shares(&self, olds: &[Old]) -> Vec<usize> {
+    /// How many partitions of `t` each member believes it owns. Asserts that no partition has two owners.
+    fn shares(&self, olds: &[Classic]) -> Vec<usize> {
         let mut seen = SortedSet::new();
         let new = self
             .members
             .values()
-            .map(|known| known.owned.iter().map(|own| own.partition.0).collect());
+            .map(|known| known.owned.iter().map(|owned| owned.partition.0).collect());
         let shares: Vec<Vec<i32>> = olds.iter().map(|old| old.owned.clone()).chain(new).collect();
         for partition in shares.iter().flatten() {
             assert!(seen.insert(*partition), "t{partition} has two owners: {shares:?}");
@@ -202,72 +202,72 @@ impl Crew {
 
 #[test]
 fn a_classic_group_goes_over_with_its_first_member_of_the_consumer_protocol() {
-    let mut crew = Crew::new();
-    let mut olds = crew.two_old();
+    let mut driver = Driver::new();
+    let mut olds = driver.two_old();
     let generation = olds[0].generation;
-    let first = crew.join("n1", "t");
+    let first = driver.join("n1", "t");
     assert_eq!((first.error, first.member_epoch), (ErrorCode::None, generation.next()));
     assert_eq!(first.assignment, Some(Vec::new()), "all is owned by others still");
     for old in &olds {
-        assert_eq!(crew.classic_beat(old), ErrorCode::RebalanceInProgress);
+        assert_eq!(driver.classic_beat(old), ErrorCode::RebalanceInProgress);
     }
-    crew.settle_all(&mut olds);
-    let mut shares = crew.shares(&olds);
+    driver.settle_all(&mut olds);
+    let mut shares = driver.shares(&olds);
     shares.sort_unstable();
     assert_eq!(shares, [1, 1, 2]);
-    // The others follow, one by one.
+    // The other members switch protocol, one by one.
     for (name, index) in [("n2", 0), ("n3", 1)] {
-        assert_eq!(crew.join(name, "t").error, ErrorCode::None);
-        crew.settle_all(&mut olds[index..]);
-        assert_eq!(crew.classic_leave(olds[index].id()), ErrorCode::None);
-        crew.settle_all(&mut olds[index + 1..]);
-        crew.shares(&olds[index + 1..]);
+        assert_eq!(driver.join(name, "t").error, ErrorCode::None);
+        driver.settle_all(&mut olds[index..]);
+        assert_eq!(driver.classic_leave(olds[index].id()), ErrorCode::None);
+        driver.settle_all(&mut olds[index + 1..]);
+        driver.shares(&olds[index + 1..]);
     }
-    // What is left is a group like any other.
-    crew.bench.failover();
-    crew.settle();
-    crew.shares(&[]);
+    // The result is an ordinary consumer group.
+    driver.bench.failover();
+    driver.settle();
+    driver.shares(&[]);
 }
 
 #[test]
 fn the_way_back_begins_when_the_last_member_of_the_consumer_protocol_goes() {
     for how in ["leaves", "is silent", "leaves, and the coordinator fails"] {
-        let mut crew = Crew::new();
-        let mut olds = crew.two_old();
-        crew.join("n1", "t");
-        crew.settle_all(&mut olds);
+        let mut driver = Driver::new();
+        let mut olds = driver.two_old();
+        driver.join("n1", "t");
+        driver.settle_all(&mut olds);
         let epoch = olds[0].generation;
         if how == "is silent" {
             for _ in 0..10 {
-                crew.bench.pass_ms(5_000);
+                driver.bench.pass_ms(5_000);
                 for old in &olds {
-                    crew.classic_beat(old);
+                    driver.classic_beat(old);
                 }
             }
-            crew.members.clear();
+            driver.members.clear();
         } else {
-            assert_eq!(crew.leave("n1", GroupEpoch::NONE), ErrorCode::None);
+            assert_eq!(driver.leave("n1", GroupEpoch::NONE), ErrorCode::None);
         }
         if how == "leaves, and the coordinator fails" {
-            crew.bench.failover();
+            driver.bench.failover();
         }
-        crew.bench.pass_ms(1);
+        driver.bench.pass_ms(1);
         for old in &olds {
-            assert_eq!(crew.classic_beat(old), ErrorCode::RebalanceInProgress, "{how}");
+            assert_eq!(driver.classic_beat(old), ErrorCode::RebalanceInProgress, "{how}");
         }
-        let sent = [0, 1].map(|at| crew.send_join(&mut olds[at]));
-        let answers = [0, 1].map(|at| crew.take_join(&mut olds[at], sent[at]));
+        let sent = [0, 1].map(|at| driver.send_join(&mut olds[at]));
+        let responses = [0, 1].map(|at| driver.take_join(&mut olds[at], sent[at]));
         assert!(
-            answers.iter().all(|answer| answer.generation == epoch.next()),
-            "{how}: {answers:?}"
+            responses.iter().all(|response| response.generation == epoch.next()),
+            "{how}: {responses:?}"
         );
-        let leaders = answers.iter().filter(|answer| answer.leader == answer.member);
+        let leaders = responses.iter().filter(|response| response.leader == response.member);
         assert_eq!(
-            leaders.map(|answer| answer.members.len()).collect::<Vec<_>>(),
+            leaders.map(|response| response.members.len()).collect::<Vec<_>>(),
             [2],
             "{how}"
         );
-        assert_eq!(crew.join("n2", "t").error, ErrorCode::None, "and forth again");
+        assert_eq!(driver.join("n2", "t").error, ErrorCode::None, "and forth again");
     }
 }
 
@@ -280,131 +280,137 @@ fn the_policy_says_which_way_is_open() {
         (MigrationPolicy::Upgrade, Fine, Some(false)),
         (MigrationPolicy::Bidirectional, Fine, Some(true)),
     ] {
-        let mut crew = Crew::policy(policy);
-        let mut olds = crew.two_old();
-        assert_eq!(crew.join("n1", "t").error, up, "{policy:?}");
+        let mut driver = Driver::policy(policy);
+        let mut olds = driver.two_old();
+        assert_eq!(driver.join("n1", "t").error, up, "{policy:?}");
         let Some(back) = back else {
-            assert!(olds.iter().all(|old| crew.classic_beat(old) == Fine), "{policy:?}");
+            assert!(olds.iter().all(|old| driver.classic_beat(old) == Fine), "{policy:?}");
             continue;
         };
-        crew.settle_all(&mut olds);
-        crew.leave("n1", GroupEpoch::NONE);
-        crew.bench.pass_ms(1);
-        assert_eq!(crew.classic_beat(&olds[0]), RebalanceInProgress);
-        // A classic group waits for the other member; in one of the consumer protocol nobody waits.
-        let sent = crew.send_join(&mut olds[0]);
-        assert_eq!(crew.bench.parked() == 1, back, "{policy:?}");
-        assert_eq!(crew.bench.answer(sent).is_none(), back, "{policy:?}");
+        driver.settle_all(&mut olds);
+        driver.leave("n1", GroupEpoch::NONE);
+        driver.bench.pass_ms(1);
+        assert_eq!(driver.classic_beat(&olds[0]), RebalanceInProgress);
+        // A classic group waits for the other member to join. A consumer group does not.
+        let sent = driver.send_join(&mut olds[0]);
+        assert_eq!(driver.bench.parked() == 1, back, "{policy:?}");
+        assert_eq!(driver.bench.response(sent).is_none(), back, "{policy:?}");
     }
 }
 
 #[test]
 fn who_waits_in_a_classic_rebalance_is_asked_to_join_again() {
-    let mut crew = Crew::new();
-    let olds = crew.two_old();
-    let mut third = Old::new();
-    let sent = crew.send_join(&mut third);
-    assert_eq!(crew.bench.parked(), 1);
-    assert_eq!(crew.join("n1", "t").error, ErrorCode::None);
-    assert_eq!(crew.bench.parked(), 0);
-    assert_eq!(crew.take_join(&mut third, sent).error, ErrorCode::RebalanceInProgress);
-    crew.rejoin(&mut third);
-    let mut all: Vec<Old> = olds.into_iter().chain([third]).collect();
-    crew.settle_all(&mut all);
-    assert_eq!(crew.shares(&all), [1, 1, 1, 1]);
+    let mut driver = Driver::new();
+    let olds = driver.two_old();
+    let mut third = Classic::new();
+    let sent = driver.send_join(&mut third);
+    assert_eq!(driver.bench.parked(), 1);
+    assert_eq!(driver.join("n1", "t").error, ErrorCode::None);
+    assert_eq!(driver.bench.parked(), 0);
+    assert_eq!(driver.take_join(&mut third, sent).error, ErrorCode::RebalanceInProgress);
+    driver.rejoin(&mut third);
+    let mut all: Vec<Classic> = olds.into_iter().chain([third]).collect();
+    driver.settle_all(&mut all);
+    assert_eq!(driver.shares(&all), [1, 1, 1, 1]);
 }
 
 #[test]
 fn classic_members_of_a_consumer_group_are_refused_as_in_kafka() {
-    let mut crew = Crew::new();
-    let mut olds = crew.two_old();
-    crew.join("n1", "t");
-    crew.settle_all(&mut olds);
-    let stranger = || Old {
+    let mut driver = Driver::new();
+    let mut olds = driver.two_old();
+    driver.join("n1", "t");
+    driver.settle_all(&mut olds);
+    let stranger = || Classic {
         id: Some(MemberId::from("x")),
-        ..Old::new()
+        ..Classic::new()
     };
-    assert_eq!(crew.classic_beat(&stranger()), ErrorCode::UnknownMemberId);
-    assert_eq!(crew.sync_with(&mut stranger(), Vec::new()), ErrorCode::UnknownMemberId);
-    assert_eq!(crew.classic_leave(MemberId::from("x")), ErrorCode::UnknownMemberId);
-    // A member of the other protocol.
-    let new = || Old {
+    assert_eq!(driver.classic_beat(&stranger()), ErrorCode::UnknownMemberId);
+    assert_eq!(
+        driver.sync_with(&mut stranger(), Vec::new()),
+        ErrorCode::UnknownMemberId
+    );
+    assert_eq!(driver.classic_leave(MemberId::from("x")), ErrorCode::UnknownMemberId);
+    // A classic heartbeat for a member of the consumer protocol.
+    let new = || Classic {
         id: Some(MemberId::from("n1")),
         generation: olds[0].generation,
         owned: Vec::new(),
     };
-    assert_eq!(crew.classic_beat(&new()), ErrorCode::UnknownMemberId);
-    // Another generation.
+    assert_eq!(driver.classic_beat(&new()), ErrorCode::UnknownMemberId);
+    // The wrong generation.
     let (id, generation) = (olds[0].id(), olds[0].generation);
     olds[0].generation = generation.next();
-    assert_eq!(crew.classic_beat(&olds[0]), ErrorCode::IllegalGeneration);
-    assert_eq!(crew.sync_with(&mut olds[0], Vec::new()), ErrorCode::IllegalGeneration);
+    assert_eq!(driver.classic_beat(&olds[0]), ErrorCode::IllegalGeneration);
+    assert_eq!(driver.sync_with(&mut olds[0], Vec::new()), ErrorCode::IllegalGeneration);
     olds[0].generation = generation;
-    // No assignor in common, and not the consumers' protocol.
+    // No common assignor, then the wrong protocol type.
     let request = |kind: &str, name: &str| JoinGroupRequest {
         protocol_type: kind.into(),
         protocols: [(AssignorName::from(name), Bytes::new())].into(),
-        ..join_request(&Old::new())
+        ..join_request(&Classic::new())
     };
     for request in [request("consumer", "range"), request("connect", "cooperative-sticky")] {
-        let Some(Response::JoinGroup(response)) = crew.bench.ask(Request::from(request)) else {
+        let Some(Response::JoinGroup(response)) = driver.bench.call(Request::from(request)) else {
             panic!("no answer to a join")
         };
         assert_eq!(response.error, ErrorCode::InconsistentGroupProtocol);
     }
-    // A newer epoch.
-    crew.join("n2", "t");
-    assert_eq!(crew.classic_beat(&olds[0]), ErrorCode::RebalanceInProgress);
-    assert_eq!(crew.sync_with(&mut olds[0], Vec::new()), ErrorCode::RebalanceInProgress);
-    // Who does not follow the call in time is none any more.
+    // The group has moved to a newer epoch.
+    driver.join("n2", "t");
+    assert_eq!(driver.classic_beat(&olds[0]), ErrorCode::RebalanceInProgress);
+    assert_eq!(
+        driver.sync_with(&mut olds[0], Vec::new()),
+        ErrorCode::RebalanceInProgress
+    );
+    // A member that does not rejoin in time is removed.
     for _ in 0..13 {
-        crew.bench.pass_ms(5_000);
-        crew.classic_beat(&olds[0]);
-        crew.report("n1");
-        crew.report("n2");
+        driver.bench.pass_ms(5_000);
+        driver.classic_beat(&olds[0]);
+        driver.report("n1");
+        driver.report("n2");
     }
     assert_eq!(olds[0].id(), id);
-    assert_eq!(crew.classic_beat(&olds[0]), ErrorCode::UnknownMemberId);
+    assert_eq!(driver.classic_beat(&olds[0]), ErrorCode::UnknownMemberId);
 }
 
 #[test]
 fn the_next_coordinator_finds_both_kinds() {
-    let mut crew = Crew::new();
-    let mut olds = crew.two_old();
-    crew.join("n1", "t");
-    crew.bench.failover();
-    crew.settle_all(&mut olds);
-    crew.bench.failover();
-    crew.settle_all(&mut olds);
-    crew.shares(&olds);
-    // Classic members bring their own session timeout, ten seconds here.
-    crew.bench.pass_ms(10_001);
-    assert_eq!(crew.classic_beat(&olds[0]), ErrorCode::UnknownMemberId);
-    assert_eq!(crew.report("n1").error, ErrorCode::None);
+    let mut driver = Driver::new();
+    let mut olds = driver.two_old();
+    driver.join("n1", "t");
+    driver.bench.failover();
+    driver.settle_all(&mut olds);
+    driver.bench.failover();
+    driver.settle_all(&mut olds);
+    driver.shares(&olds);
+    // Classic members have their own session timeout, ten seconds here.
+    driver.bench.pass_ms(10_001);
+    assert_eq!(driver.classic_beat(&olds[0]), ErrorCode::UnknownMemberId);
+    assert_eq!(driver.report("n1").error, ErrorCode::None);
 }
 
 #[test]
 fn an_upgrade_that_does_not_get_into_the_log_changes_nothing() {
-    let mut crew = Crew::new();
-    let olds = crew.two_old();
-    crew.bench.log_fails = true;
-    crew.bench.send(Request::from(crew.join_request("n1", "t")));
+    let mut driver = Driver::new();
+    let olds = driver.two_old();
+    driver.bench.log_fails = true;
+    driver.bench.send(Request::from(driver.join_request("n1", "t")));
     for old in &olds {
-        assert_eq!(crew.classic_beat(old), ErrorCode::None);
+        assert_eq!(driver.classic_beat(old), ErrorCode::None);
     }
-    assert_eq!(crew.join("n1", "t").error, ErrorCode::None);
+    assert_eq!(driver.join("n1", "t").error, ErrorCode::None);
 }
 
 #[test]
 fn an_upgrade_frees_what_a_cooperative_member_has_yet_to_revoke() {
-    let mut crew = Crew::new();
-    let mut old = Old {
+    let mut driver = Driver::new();
+    let mut old = Classic {
         owned: [0, 1, 2, 3].into(),
-        ..Old::new()
+        ..Classic::new()
     };
-    let sent = crew.send_join(&mut old);
-    crew.bench.pass_ms(6_000);
-    crew.take_join(&mut old, sent);
+    let sent = driver.send_join(&mut old);
+    driver.bench.pass_ms(6_000);
+    driver.take_join(&mut old, sent);
     let kept = [(
         old.id(),
         Assignment {
@@ -412,20 +418,20 @@ fn an_upgrade_frees_what_a_cooperative_member_has_yet_to_revoke() {
         }
         .encode(),
     )];
-    assert_eq!(crew.sync_with(&mut old, kept.into()), ErrorCode::None);
-    assert_eq!(crew.join("n1", "t").assignment, Some(partitions("t2 t3")));
+    assert_eq!(driver.sync_with(&mut old, kept.into()), ErrorCode::None);
+    assert_eq!(driver.join("n1", "t").assignment, Some(partitions("t2 t3")));
 }
 
 #[test]
 fn a_classic_member_with_an_id_cannot_join_as_an_unknown_instance() {
-    let mut crew = Crew::new();
-    crew.join("a", "t");
+    let mut driver = Driver::new();
+    driver.join("a", "t");
     for (member, errors) in [(Some("old"), &[ErrorCode::UnknownMemberId][..]), (None, &[])] {
         let request = JoinGroupRequest {
             member: member.map(MemberId::from),
             instance: Some("unknown".into()),
-            ..join_request(&Old::new())
+            ..join_request(&Classic::new())
         };
-        assert_eq!(crew.bench.ask(Request::from(request)).unwrap().errors(), errors);
+        assert_eq!(driver.bench.call(Request::from(request)).unwrap().errors(), errors);
     }
 }

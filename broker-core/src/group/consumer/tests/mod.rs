@@ -1,7 +1,7 @@
 mod migration;
-mod rows;
-mod stories;
+mod scenarios;
 mod sweep;
+mod tables;
 mod versions;
 
 use alloc::string::String;
@@ -12,20 +12,20 @@ use crate::group::bench::{Bench, group};
 use crate::protocol::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, Request, Response};
 use crate::types::AssignorName;
 
-/// Members by the names that a test gives them, which are their ids too, over a bench.
-struct Crew {
+/// Drives a consumer group on a [`Bench`], with members whose names in the tests are also their member ids.
+struct Driver {
     bench: Bench,
-    members: SortedMap<&'static str, Known>,
+    members: SortedMap<&'static str, ClientState>,
 }
 
-/// What a member knows of itself.
+/// A member's client-side state.
 #[derive(Clone, Default, Debug)]
-struct Known {
+struct ClientState {
     epoch: i32,
     owned: Vec<TopicPartition>,
 }
 
-/// Partitions of the topics `t` and `u`: `t0 t1 u0`.
+/// Parses partitions of the topics `t` and `u`, as in `t0 t1 u0`.
 fn partitions(text: &str) -> Vec<TopicPartition> {
     let topic = |word: &str| if word.starts_with('t') { 100 } else { 101 };
     let of = |word: &str| TopicPartition::new(TopicId(topic(word)), word[1..].parse().expect("an index"));
@@ -43,20 +43,20 @@ fn heartbeat_response(response: Option<Response>) -> ConsumerGroupHeartbeatRespo
     }
 }
 
-impl Crew {
-    fn new() -> Crew {
-        Crew::with(BrokerConfig::default(), Quirks::default())
+impl Driver {
+    fn new() -> Driver {
+        Driver::with(BrokerConfig::default(), Quirks::default())
     }
 
-    fn with(config: BrokerConfig, quirks: Quirks) -> Crew {
-        Crew {
+    fn with(config: BrokerConfig, quirks: Quirks) -> Driver {
+        Driver {
             bench: Bench::new(config, quirks),
             members: SortedMap::new(),
         }
     }
 
-    /// A heartbeat that says nothing but the epoch. A member whose name begins with `s` is static: `s1a` and `s1b` are
-    /// two lives of the instance `s1`.
+    /// A heartbeat with only the epoch. Members whose names begin with `s` are static: `s1a` and `s1b` are two
+    /// incarnations of the instance `s1`.
     fn request(&self, name: &str) -> ConsumerGroupHeartbeatRequest {
         let epoch = self.members.get(name).map_or(0, |known| known.epoch);
         ConsumerGroupHeartbeatRequest {
@@ -82,9 +82,9 @@ impl Crew {
         }
     }
 
-    /// Sends a heartbeat, and takes over what the answer says, as a member does that releases at once.
+    /// Sends a heartbeat and applies the response, like a member that revokes partitions at once.
     fn send(&mut self, name: &'static str, request: ConsumerGroupHeartbeatRequest) -> ConsumerGroupHeartbeatResponse {
-        let response = heartbeat_response(self.bench.ask(Request::from(request)));
+        let response = heartbeat_response(self.bench.call(Request::from(request)));
         if response.error == ErrorCode::None {
             let known = self.members.entry(name).or_default();
             known.epoch = response.member_epoch.0;
@@ -100,13 +100,13 @@ impl Crew {
         self.send(name, request)
     }
 
-    /// A heartbeat with news of nothing.
+    /// Sends a heartbeat that reports no changes.
     fn beat(&mut self, name: &'static str) -> ConsumerGroupHeartbeatResponse {
         let request = self.request(name);
         self.send(name, request)
     }
 
-    /// A heartbeat that reports what the member owns.
+    /// Sends a heartbeat that reports the owned partitions.
     fn report(&mut self, name: &'static str) -> ConsumerGroupHeartbeatResponse {
         let owned = Some(self.members[name].owned.clone());
         let request = ConsumerGroupHeartbeatRequest {
@@ -121,12 +121,12 @@ impl Crew {
             member_epoch: epoch,
             ..self.request(name)
         };
-        let response = heartbeat_response(self.bench.ask(Request::from(request)));
+        let response = heartbeat_response(self.bench.call(Request::from(request)));
         self.members.remove(name);
         response.error
     }
 
-    /// Everybody reports until everybody has what it should.
+    /// Has all members report their partitions until the group is reconciled.
     fn settle(&mut self) {
         let names: Vec<&'static str> = self.members.keys().copied().collect();
         for _ in 0..4 {
@@ -136,7 +136,7 @@ impl Crew {
         }
     }
 
-    /// What a member owns by its own knowledge.
+    /// The partitions that a member believes it owns.
     fn owned(&self, name: &str) -> String {
         let words = self.members[name].owned.iter().map(|partition| {
             let topic = if partition.topic == TopicId(100) { 't' } else { 'u' };

@@ -1,5 +1,5 @@
-//! Members that come, go, take their time, lose answers and memories, with coordinators that fail: no two of them own
-//! a partition at once, and when it is quiet every partition is owned.
+//! Property test with members that join, leave, revoke slowly, lose responses and crash, and coordinators that fail. No
+//! partition ever has two owners, and once the group settles every partition has one.
 
 use proptest::prelude::*;
 
@@ -8,9 +8,9 @@ use super::*;
 #[derive(Clone, Debug)]
 enum Step {
     Join(usize, usize),
-    /// A heartbeat whose answer may be lost.
+    /// A heartbeat. The flag says whether its response is lost.
     Beat(usize, bool),
-    /// What it is to release it has released now.
+    /// The process completes its pending revocation.
     Release(usize),
     Leave(usize),
     /// The process dies; a static member comes back under another id.
@@ -47,18 +47,18 @@ struct Process {
     id: String,
     epoch: i32,
     subscription: usize,
-    /// What it works on.
+    /// The partitions that the process is consuming.
     owned: SortedSet<TopicPartition>,
-    /// What it was asked to own.
+    /// The partitions that the coordinator last assigned.
     assigned: SortedSet<TopicPartition>,
-    /// It has to say what it owns.
+    /// The next heartbeat must report the owned partitions.
     reports: bool,
-    /// The last answer was lost, so it sends a full request, as the Java client does.
-    has_lost_answer: bool,
+    /// The last response was lost, so the process sends a full request, as the Java client does.
+    has_lost_response: bool,
 }
 
 struct Fleet {
-    crew: Crew,
+    driver: Driver,
     processes: [Option<Process>; 5],
     lives: u32,
 }
@@ -66,7 +66,7 @@ struct Fleet {
 impl Fleet {
     fn new(quirks: Quirks) -> Fleet {
         Fleet {
-            crew: Crew::with(BrokerConfig::default(), quirks),
+            driver: Driver::with(BrokerConfig::default(), quirks),
             processes: Default::default(),
             lives: 0,
         }
@@ -74,13 +74,13 @@ impl Fleet {
 
     /// The first two members are static.
     fn request(&self, who: usize, process: &Process) -> ConsumerGroupHeartbeatRequest {
-        let mut request = self.crew.join_request("x", SUBSCRIPTIONS[process.subscription]);
+        let mut request = self.driver.join_request("x", SUBSCRIPTIONS[process.subscription]);
         request.member = MemberId::from(&*process.id);
         request.instance = (who < 2).then(|| GroupInstanceId::from(["i0", "i1"][who]));
         request.member_epoch = GroupEpoch(process.epoch);
         request.rebalance_timeout = Some(Duration::from_secs(1_000_000));
         if process.epoch > 0 {
-            request.rebalance_timeout.take_if(|_| !process.has_lost_answer);
+            request.rebalance_timeout.take_if(|_| !process.has_lost_response);
             request.owned = process.reports.then(|| process.owned.iter().copied().collect());
         }
         request
@@ -91,19 +91,19 @@ impl Fleet {
             return;
         };
         let request = self.request(who, &process);
-        let answer = self.crew.bench.ask(Request::from(request)).filter(|_| !lost);
-        let Some(answer) = answer else {
-            // It does not know what became of its words, so it says them again.
-            (process.reports, process.has_lost_answer) = (true, true);
+        let response = self.driver.bench.call(Request::from(request)).filter(|_| !lost);
+        let Some(response) = response else {
+            // The process cannot know whether its request arrived, so it repeats everything.
+            (process.reports, process.has_lost_response) = (true, true);
             self.processes[who] = Some(process);
             return;
         };
-        let answer = heartbeat_response(Some(answer));
-        match answer.error {
+        let response = heartbeat_response(Some(response));
+        match response.error {
             ErrorCode::None => {
-                process.epoch = answer.member_epoch.0;
-                (process.reports, process.has_lost_answer) = (false, false);
-                if let Some(assigned) = answer.assignment {
+                process.epoch = response.member_epoch.0;
+                (process.reports, process.has_lost_response) = (false, false);
+                if let Some(assigned) = response.assignment {
                     process.assigned = assigned.into_iter().collect();
                     self.processes[who] = Some(process);
                     self.take_over(who);
@@ -124,7 +124,7 @@ impl Fleet {
         self.processes[who] = Some(process);
     }
 
-    /// Takes what it was assigned, once nothing is left to be released.
+    /// Starts consuming the assigned partitions, once nothing is left to revoke.
     fn take_over(&mut self, who: usize) {
         let Some(process) = &mut self.processes[who] else {
             return;
@@ -166,7 +166,7 @@ impl Fleet {
                         member_epoch: leave,
                         ..self.request(who, &process)
                     };
-                    self.crew.bench.ask(Request::from(request));
+                    self.driver.bench.call(Request::from(request));
                 }
             }
             Step::Crash(who) => self.processes[who] = None,
@@ -176,17 +176,17 @@ impl Fleet {
                 }
             }
             Step::Grow => {
-                for (_, count) in self.crew.bench.topics.0.values_mut() {
+                for (_, count) in self.driver.bench.topics.0.values_mut() {
                     *count += 1;
                 }
             }
-            Step::Failover => self.crew.bench.failover(),
-            Step::LogFails => self.crew.bench.log_fails = true,
+            Step::Failover => self.driver.bench.failover(),
+            Step::LogFails => self.driver.bench.log_fails = true,
             Step::Pass(time) => {
                 for who in 0..5 {
                     self.beat(who, false);
                 }
-                self.crew.bench.pass_ms(time);
+                self.driver.bench.pass_ms(time);
             }
             Step::Join(..) => {}
         }
@@ -199,15 +199,15 @@ impl Fleet {
         owned.find(|partition| !seen.insert(**partition)).copied()
     }
 
-    /// Everybody who is there works on; who is not, is out when its session ends.
+    /// Lets the group settle: live processes keep running, and dead ones are removed by the session timeout.
     fn quiesce(&mut self) {
-        self.crew.bench.log_fails = false;
+        self.driver.bench.log_fails = false;
         for _ in 0..24 {
             for who in 0..5 {
                 self.beat(who, false);
                 self.step(&Step::Release(who));
             }
-            self.crew.bench.pass_ms(5_000);
+            self.driver.bench.pass_ms(5_000);
         }
     }
 
@@ -215,7 +215,7 @@ impl Fleet {
         let mut expected = SortedSet::new();
         for process in self.processes.iter().flatten() {
             for name in topics(SUBSCRIPTIONS[process.subscription]) {
-                let (id, count) = self.crew.bench.topics.0[&name];
+                let (id, count) = self.driver.bench.topics.0[&name];
                 expected.extend((0..count).map(|index| TopicPartition::new(id, index as i32)));
             }
         }
@@ -229,7 +229,7 @@ impl Fleet {
         assert_eq!(owned, expected);
         for process in self.processes.iter().flatten() {
             let names = topics(SUBSCRIPTIONS[process.subscription]);
-            let ids: Vec<TopicId> = names.iter().map(|name| self.crew.bench.topics.0[name].0).collect();
+            let ids: Vec<TopicId> = names.iter().map(|name| self.driver.bench.topics.0[name].0).collect();
             assert!(process.owned.iter().all(|partition| ids.contains(&partition.topic)));
         }
     }
@@ -251,7 +251,7 @@ proptest! {
     }
 }
 
-/// The sweep sees what it looks for.
+/// Checks that the property test can detect a partition with two owners.
 #[test]
 fn the_sweep_finds_two_owners() {
     let mut fleet = Fleet::new(Quirks {

@@ -5,17 +5,17 @@ use crate::config::KafkaVersion::{V4_1, V4_4};
 use crate::protocol::OffsetAndMetadata;
 use crate::types::Offset;
 
-fn crew(version: KafkaVersion, interval_ms: u64) -> Crew {
+fn driver(version: KafkaVersion, interval_ms: u64) -> Driver {
     let config = BrokerConfig {
         group_consumer_assignment_interval_ms: interval_ms,
         ..BrokerConfig::of(version)
     };
-    Crew::with(config, Quirks::NONE)
+    Driver::with(config, Quirks::NONE)
 }
 
 #[test]
 fn a_second_target_assignment_waits_for_the_interval() {
-    let mut crew = crew(V4_4, 1_000);
+    let mut crew = driver(V4_4, 1_000);
     crew.join("a", "t");
     crew.join("b", "u");
     crew.bench.pass(Duration::from_millis(999));
@@ -28,7 +28,7 @@ fn a_second_target_assignment_waits_for_the_interval() {
 
 #[test]
 fn an_emptied_group_assigns_at_once() {
-    let mut crew = crew(V4_4, 1_000);
+    let mut crew = driver(V4_4, 1_000);
     crew.join("a", "u");
     crew.leave("a", GroupEpoch(-1));
     crew.join("b", "u");
@@ -37,7 +37,7 @@ fn an_emptied_group_assigns_at_once() {
 
 #[test]
 fn an_unsubscribed_topic_is_revoked_within_the_interval() {
-    let mut crew = crew(V4_4, 1_000);
+    let mut crew = driver(V4_4, 1_000);
     crew.join("a", "t u");
     let request = ConsumerGroupHeartbeatRequest {
         subscribed_topics: Some(topics("u")),
@@ -51,7 +51,7 @@ fn an_unsubscribed_topic_is_revoked_within_the_interval() {
 #[test]
 fn a_known_member_can_start_over_only_in_4_4() {
     for (version, expected) in [(V4_1, ErrorCode::FencedMemberEpoch), (V4_4, ErrorCode::None)] {
-        let mut crew = crew(version, 0);
+        let mut crew = driver(version, 0);
         crew.join("a", "t");
         crew.join("b", "u");
         crew.settle();
@@ -66,18 +66,18 @@ fn a_static_member_returns_to_a_full_group_only_in_4_4() {
             group_consumer_max_size: 1,
             ..BrokerConfig::of(version)
         };
-        let mut crew = Crew::with(config, Quirks::NONE);
-        crew.join("s1a", "t");
-        crew.leave("s1a", GroupEpoch::LEAVE_STATIC);
-        assert_eq!(crew.join("s2a", "t").error, ErrorCode::GroupMaxSizeReached);
-        assert_eq!(crew.join("s1b", "t").error, expected, "{version}");
+        let mut driver = Driver::with(config, Quirks::NONE);
+        driver.join("s1a", "t");
+        driver.leave("s1a", GroupEpoch::LEAVE_STATIC);
+        assert_eq!(driver.join("s2a", "t").error, ErrorCode::GroupMaxSizeReached);
+        assert_eq!(driver.join("s1b", "t").error, expected, "{version}");
     }
 }
 
 #[test]
 fn an_older_epoch_commits_only_partitions_that_were_held_since() {
     for version in [V4_1, V4_4] {
-        let mut crew = crew(version, 0);
+        let mut crew = driver(version, 0);
         let older = crew.join("a", "u").member_epoch;
         crew.join("b", "u");
         crew.settle();

@@ -1,4 +1,4 @@
-//! Reading the log, whatever the disk does.
+//! Tests of loading the log, with slow and failing disk reads.
 
 use super::*;
 use crate::protocol::{BatchBuilder, Compacted, HeartbeatRequest, LeaveGroupRequest};
@@ -11,9 +11,9 @@ fn small_segments() -> TopicConfig {
     }
 }
 
-/// End and digest of each time that the coordinator had read its log.
-fn loads(desk: &Desk) -> Vec<(i64, u64)> {
-    let loads = desk.events.iter().filter_map(|event| match event {
+/// The end offset and the digest of each completed load.
+fn loads(bench: &Bench) -> Vec<(i64, u64)> {
+    let loads = bench.events.iter().filter_map(|event| match event {
         Event::CoordinatorLoaded(trace::CoordinatorLoaded { end, digest, .. }) => Some((end.0, *digest)),
         _ => None,
     });
@@ -22,62 +22,62 @@ fn loads(desk: &Desk) -> Vec<(i64, u64)> {
 
 #[test]
 fn a_log_is_read_piece_by_piece() {
-    let mut desk = Desk::idle(BrokerConfig::default(), Quirks::default(), small_segments());
-    desk.lead(&[1], &[1]);
+    let mut bench = Bench::idle(BrokerConfig::default(), Quirks::default(), small_segments());
+    bench.lead(&[1], &[1]);
     let mut compacted = Compacted::default();
     for offset in 0..40 {
-        assert_eq!(desk.commit(offset), ErrorCode::None);
-        compacted.take_in(desk.last_batch()).expect("well formed");
+        assert_eq!(bench.commit(offset), ErrorCode::None);
+        compacted.apply(bench.last_batch()).expect("well formed");
     }
-    desk.reads = None;
-    desk.lead(&[1], &[1]);
-    let mut pieces = 0;
-    while !desk.waiting.is_empty() {
-        assert_eq!(desk.fetch(GROUP), Err(ErrorCode::CoordinatorLoadInProgress));
-        // One answer, and then no more.
-        let rest = desk.waiting.split_off(1);
-        desk.reads = Some(Ok(()));
-        let (op, file, at, len) = desk.waiting.remove(0);
-        let content = Bytes::copy_from_slice(&desk.files[&file][at as usize..(at + len) as usize]);
-        desk.reads = None;
-        desk.with(|replicas, _, ctx| replicas.on_disk(ctx, op, file, &Ok(DiskReply::Data(content))));
-        desk.waiting.extend(rest);
-        pieces += 1;
+    bench.reads = None;
+    bench.lead(&[1], &[1]);
+    let mut chunks = 0;
+    while !bench.waiting.is_empty() {
+        assert_eq!(bench.fetch(GROUP), Err(ErrorCode::CoordinatorLoadInProgress));
+        // Complete one read, and leave the others pending.
+        let rest = bench.waiting.split_off(1);
+        bench.reads = Some(Ok(()));
+        let (op, file, at, len) = bench.waiting.remove(0);
+        let content = Bytes::copy_from_slice(&bench.files[&file][at as usize..(at + len) as usize]);
+        bench.reads = None;
+        bench.with(|replicas, _, ctx| replicas.on_disk(ctx, op, file, &Ok(DiskReply::Data(content))));
+        bench.waiting.extend(rest);
+        chunks += 1;
     }
-    assert!(pieces >= 5, "{pieces} pieces");
-    assert_eq!(desk.fetch(GROUP), Ok([(orders(0), 39)].into()));
+    assert!(chunks >= 5, "{chunks} pieces");
+    assert_eq!(bench.fetch(GROUP), Ok([(orders(0), 39)].into()));
     let empty = Compacted::default().digest();
-    assert_eq!(loads(&desk), [(0, empty), (40, compacted.digest())]);
+    assert_eq!(loads(&bench), [(0, empty), (40, compacted.digest())]);
 }
 
 #[test]
 fn a_failed_read_is_tried_again() {
-    let mut desk = Desk::new();
-    desk.commit(5);
-    desk.reads = Some(Err(DiskError::Io));
-    desk.lead(&[1], &[1]);
-    desk.pass(10 * SECOND);
-    assert_eq!(desk.fetch(GROUP), Err(ErrorCode::CoordinatorLoadInProgress));
-    desk.reads = Some(Ok(()));
-    desk.pass(SECOND);
-    assert_eq!(desk.fetch(GROUP), Ok([(orders(0), 5)].into()));
+    let mut bench = Bench::new();
+    bench.commit(5);
+    bench.reads = Some(Err(DiskError::Io));
+    bench.lead(&[1], &[1]);
+    bench.pass(10 * SECOND);
+    assert_eq!(bench.fetch(GROUP), Err(ErrorCode::CoordinatorLoadInProgress));
+    bench.reads = Some(Ok(()));
+    bench.pass(SECOND);
+    assert_eq!(bench.fetch(GROUP), Ok([(orders(0), 5)].into()));
 }
 
 #[test]
 fn a_leadership_that_ends_ends_the_reading() {
-    let mut desk = Desk::new();
-    desk.commit(5);
-    desk.reads = None;
-    desk.lead(&[1], &[1]);
-    desk.follow();
-    assert_eq!(desk.fetch(GROUP), Err(ErrorCode::NotCoordinator));
-    desk.lead(&[1], &[1]);
-    assert_eq!(desk.waiting.len(), 2, "one read of each epoch");
-    desk.reads = Some(Ok(()));
-    desk.with(|_, _, _| ());
-    assert_eq!(loads(&desk).len(), 2, "the first, and the last");
-    assert_eq!(desk.fetch(GROUP), Ok([(orders(0), 5)].into()));
-    let unloaded = desk.events.iter();
+    let mut bench = Bench::new();
+    bench.commit(5);
+    bench.reads = None;
+    bench.lead(&[1], &[1]);
+    bench.follow();
+    assert_eq!(bench.fetch(GROUP), Err(ErrorCode::NotCoordinator));
+    bench.lead(&[1], &[1]);
+    assert_eq!(bench.waiting.len(), 2, "one read of each epoch");
+    bench.reads = Some(Ok(()));
+    bench.with(|_, _, _| ());
+    assert_eq!(loads(&bench).len(), 2, "the first, and the last");
+    assert_eq!(bench.fetch(GROUP), Ok([(orders(0), 5)].into()));
+    let unloaded = bench.events.iter();
     let unloaded = unloaded.filter(|event| matches!(event, Event::CoordinatorUnloaded(_)));
     assert_eq!(unloaded.count(), 2);
 }
@@ -89,17 +89,17 @@ fn a_log_with_a_strange_record_halts_the_node() {
         ("a strange key", Some(&b"key"[..]), Some(&b"value"[..])),
         ("no such record", Some(&[99, 0][..]), None),
     ] {
-        let mut desk = Desk::new();
-        desk.commit(5);
+        let mut bench = Bench::new();
+        bench.commit(5);
         let mut builder = BatchBuilder::new();
         builder.push(Timestamp(0), key, value, &[]);
         let batch = builder.build();
-        let appended = desk.with(|replicas, _, ctx| replicas.append_for_coordinator(ctx, OFFSETS, &batch));
+        let appended = bench.with(|replicas, _, ctx| replicas.append_for_coordinator(ctx, OFFSETS, &batch));
         assert_eq!(appended, Ok(Offset(1)));
-        desk.reads = None;
-        desk.lead(&[1], &[1]);
-        desk.reads = Some(Ok(()));
-        let Err(HaltReason::CorruptState(why)) = desk.pump() else {
+        bench.reads = None;
+        bench.lead(&[1], &[1]);
+        bench.reads = Some(Ok(()));
+        let Err(HaltReason::CorruptState(why)) = bench.pump() else {
             panic!("{row}: it took the record");
         };
         assert!(why.starts_with("1 of AAAAAAAAAAAAAAAAAAAAZA-0: "), "{row}: {why}");
@@ -108,10 +108,10 @@ fn a_log_with_a_strange_record_halts_the_node() {
 
 #[test]
 fn what_is_said_while_loading() {
-    let mut desk = Desk::new();
-    desk.commit(5);
-    desk.reads = None;
-    desk.lead(&[1], &[1]);
+    let mut bench = Bench::new();
+    bench.commit(5);
+    bench.reads = None;
+    bench.lead(&[1], &[1]);
     let (group, member) = (GroupId::from(GROUP), MemberId::from("m"));
     let heartbeat = HeartbeatRequest {
         group: group.clone(),
@@ -119,8 +119,8 @@ fn what_is_said_while_loading() {
         member: member.clone(),
         instance: None,
     };
-    // As in Kafka: there is nothing better for the member to do than to go on.
-    let Response::Heartbeat(body) = desk.ask(heartbeat) else {
+    // As in Kafka, heartbeats succeed during loading, since the member can only carry on anyway.
+    let Response::Heartbeat(body) = bench.call(heartbeat) else {
         panic!("another answer")
     };
     assert_eq!(body.error, ErrorCode::None);
@@ -129,20 +129,20 @@ fn what_is_said_while_loading() {
         member: Some(member),
         instance: None,
     };
-    let Response::LeaveGroup(body) = desk.ask(leave) else {
+    let Response::LeaveGroup(body) = bench.call(leave) else {
         panic!("another answer")
     };
     assert_eq!(body.error, ErrorCode::CoordinatorLoadInProgress);
-    assert_eq!(desk.commit(6), ErrorCode::CoordinatorLoadInProgress);
+    assert_eq!(bench.commit(6), ErrorCode::CoordinatorLoadInProgress);
 }
 
 #[test]
 fn a_corrupt_log_has_no_coordinator() {
-    let mut desk = Desk::new();
-    desk.commit(5);
-    let segment = desk.files.values_mut().next().expect("the log's file");
+    let mut bench = Bench::new();
+    bench.commit(5);
+    let segment = bench.files.values_mut().next().expect("the log's file");
     *segment.last_mut().expect("it has a batch") ^= 1;
-    desk.lead(&[1], &[1]);
-    assert_eq!(desk.fetch(GROUP), Err(ErrorCode::NotCoordinator));
-    assert_eq!(desk.replicas.damaged(), None, "the broker keeps running");
+    bench.lead(&[1], &[1]);
+    assert_eq!(bench.fetch(GROUP), Err(ErrorCode::NotCoordinator));
+    assert_eq!(bench.replicas.damaged(), None, "the broker keeps running");
 }

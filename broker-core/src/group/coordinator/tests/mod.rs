@@ -1,4 +1,4 @@
-//! Coordinators over the replicas of one broker, with a disk in memory.
+//! Tests of the group coordinator on the replicas of one broker, with an in-memory disk.
 
 mod loading;
 mod offsets;
@@ -36,7 +36,7 @@ const LINGER: Duration = Duration::from_millis(5);
 const GROUP: &str = "workers";
 
 /// Broker 1 with the one partition of the offsets topic, and a client.
-struct Desk {
+struct Bench {
     now: Instant,
     replicas: Replicas,
     groups: GroupCoordinator,
@@ -46,15 +46,15 @@ struct Desk {
     out: Outbox,
     rng: Random,
     files: SortedMap<FileName, Vec<u8>>,
-    /// What reads get; while there is nothing, they wait.
+    /// The outcome of disk reads. While `None`, reads stay pending in `waiting`.
     reads: Option<Result<(), DiskError>>,
     waiting: Vec<(OpId, FileName, u64, u64)>,
-    answers: SortedMap<u64, Response>,
+    responses: SortedMap<u64, Response>,
     requests: u64,
     events: Vec<Event>,
 }
 
-/// The ids that the topic `orders` has had. The last one exists unless `is_deleted`, with 4 partitions.
+/// The ids that the topic `orders` has had. The last is the current topic, with 4 partitions, unless `is_deleted`.
 #[derive(Clone)]
 struct Orders {
     ids: Vec<TopicId>,
@@ -79,16 +79,16 @@ impl Topics for Orders {
     }
 }
 
-impl Desk {
-    /// A coordinator that leads alone and has loaded.
-    fn new() -> Desk {
-        let mut desk = Desk::idle(BrokerConfig::default(), Quirks::default(), TopicConfig::default());
-        desk.lead(&[1], &[1]);
-        desk
+impl Bench {
+    /// A loaded coordinator whose broker is the only replica.
+    fn new() -> Bench {
+        let mut bench = Bench::idle(BrokerConfig::default(), Quirks::default(), TopicConfig::default());
+        bench.lead(&[1], &[1]);
+        bench
     }
 
     /// A broker that does not lead yet.
-    fn idle(config: BrokerConfig, quirks: Quirks, topic_config: TopicConfig) -> Desk {
+    fn idle(config: BrokerConfig, quirks: Quirks, topic_config: TopicConfig) -> Bench {
         let found = SortedMap::new();
         let mut rng = Random::new(1, "desk");
         let (start, id) = (Instant(0), NodeId(1));
@@ -97,7 +97,7 @@ impl Desk {
         replicas.watch(OFFSETS.topic);
         let mut groups = GroupCoordinator::new(&config, quirks);
         groups.set_topic(OFFSETS.topic, 1);
-        Desk {
+        Bench {
             now: Instant(1_000_000_000),
             replicas,
             groups,
@@ -118,7 +118,7 @@ impl Desk {
             files: SortedMap::new(),
             reads: Some(Ok(())),
             waiting: Vec::new(),
-            answers: SortedMap::new(),
+            responses: SortedMap::new(),
             requests: 0,
             events: Vec::new(),
         }
@@ -152,7 +152,7 @@ impl Desk {
         result
     }
 
-    /// Delivers facts and answers the disk until nothing is left.
+    /// Delivers replica events and completes disk operations until none are left.
     fn pump(&mut self) -> Result<(), HaltReason> {
         loop {
             if let Some(output) = self.out.poll() {
@@ -160,9 +160,9 @@ impl Desk {
                 continue;
             }
             let mut ctx = Context::new(Now::at(self.now), &mut self.rng, &mut self.out);
-            if let Some(fact) = self.replicas.next_fact() {
+            if let Some(event) = self.replicas.next_event() {
                 self.groups
-                    .on_replica(&mut ctx, &mut self.replicas, &self.topics, fact)?;
+                    .on_replica(&mut ctx, &mut self.replicas, &self.topics, event)?;
             } else if let Some(result) = self.reads.filter(|_| !self.waiting.is_empty()) {
                 let (op, file, at, len) = self.waiting.remove(0);
                 let content = &self.files[&file][at as usize..(at + len) as usize];
@@ -176,7 +176,7 @@ impl Desk {
 
     fn carry_out(&mut self, output: Output) {
         match output {
-            Output::Response { to, body } => drop(self.answers.insert(to.id.0, body)),
+            Output::Response { to, body } => drop(self.responses.insert(to.id.0, body)),
             Output::Trace(event) => self.events.push(event),
             Output::Disk { op, what } => match what {
                 DiskOp::Read { file, at, len } => self.waiting.push((op, file, at, len)),
@@ -204,17 +204,17 @@ impl Desk {
         self.requests
     }
 
-    fn ask(&mut self, body: impl Into<Request>) -> Response {
+    fn call(&mut self, body: impl Into<Request>) -> Response {
         let id = self.send(body);
-        if !self.answers.contains_key(&id) {
+        if !self.responses.contains_key(&id) {
             self.pass(LINGER);
         }
-        self.answers.remove(&id).expect("an answer after the linger")
+        self.responses.remove(&id).expect("an answer after the linger")
     }
 
     fn commit(&mut self, offset: i64) -> ErrorCode {
         let position = OffsetAndMetadata::at(Offset(offset));
-        match self.ask(commit_of(GROUP, &[(orders(0), position)])) {
+        match self.call(commit_of(GROUP, &[(orders(0), position)])) {
             Response::OffsetCommit(body) => body.partitions[0].1,
             other => panic!("{other:?}"),
         }
@@ -222,7 +222,7 @@ impl Desk {
 
     /// Every stored position of a group.
     fn fetch(&mut self, group: &str) -> Result<Vec<(TopicPartition, i64)>, ErrorCode> {
-        let Response::OffsetFetch(body) = self.ask(fetch_of(group, None)) else {
+        let Response::OffsetFetch(body) = self.call(fetch_of(group, None)) else {
             panic!("another answer")
         };
         let found = body.partitions.into_iter();
@@ -233,7 +233,7 @@ impl Desk {
         }
     }
 
-    /// Time passes, and what is due happens.
+    /// Advances the clock, firing the timers that fall due.
     fn pass(&mut self, time: Duration) {
         let (end, topics) = (self.now + time, self.topics.clone());
         while let Some(at) = self.groups.deadline().filter(|at| *at <= end) {
@@ -243,7 +243,7 @@ impl Desk {
         self.now = end;
     }
 
-    /// The topic `orders` is deleted, or created again with another id.
+    /// Deletes the topic `orders` (`None`), or recreates it with a new id.
     fn set_orders(&mut self, id: Option<TopicId>) {
         self.topics.ids.extend(id);
         self.topics.is_deleted = id.is_none();
@@ -295,7 +295,7 @@ fn fetch_of(group: &str, partitions: Option<Vec<TopicPartition>>) -> OffsetFetch
     }
 }
 
-/// Vectors of Kafka's own `Utils.abs(groupId.hashCode()) % count`.
+/// The expected values come from Kafka's `Utils.abs(groupId.hashCode()) % count`.
 #[test]
 fn groups_belong_to_partitions_by_javas_hash() {
     for (group, of_50, of_12) in [
@@ -310,7 +310,7 @@ fn groups_belong_to_partitions_by_javas_hash() {
         ("my-txn", 45, 7),
         // The hash is the smallest integer, which has no absolute value.
         ("polygenelubricants", 0, 0),
-        // Two units of UTF-16.
+        // A character of two UTF-16 code units.
         ("\u{1f600}", 49, 7),
     ] {
         let id = GroupId::from(group);

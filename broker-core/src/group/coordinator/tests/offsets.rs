@@ -1,4 +1,4 @@
-//! Positions: stored, returned and expired.
+//! Tests of committing, fetching and expiring offsets.
 
 use alloc::string::String;
 
@@ -6,18 +6,18 @@ use super::*;
 use crate::config::KafkaVersion;
 use crate::protocol::ConsumerGroupHeartbeatResponse;
 
-fn word_of(bytes: usize) -> OffsetAndMetadata {
+fn with_metadata(bytes: usize) -> OffsetAndMetadata {
     OffsetAndMetadata {
         metadata: String::from_utf8(alloc::vec![b'x'; bytes]).expect("ASCII"),
         ..OffsetAndMetadata::at(Offset(3))
     }
 }
 
-/// Each position by itself: how it is answered, and whether it is stored.
+/// Each partition of a commit gets its own error code, and is stored independently.
 #[test]
 fn commits_are_stored_position_by_position() {
     let unknown = TopicPartition::new(TopicId(999), 0);
-    let (good, long) = (word_of(4096), word_of(4097));
+    let (good, long) = (with_metadata(4096), with_metadata(4097));
     for (row, positions, errors) in [
         ("nothing", alloc::vec![], alloc::vec![]),
         (
@@ -48,8 +48,8 @@ fn commits_are_stored_position_by_position() {
             ],
         ),
     ] {
-        let mut desk = Desk::new();
-        let Response::OffsetCommit(body) = desk.ask(commit_of(GROUP, &positions)) else {
+        let mut bench = Bench::new();
+        let Response::OffsetCommit(body) = bench.call(commit_of(GROUP, &positions)) else {
             panic!("another answer")
         };
         let partitions = positions.iter().map(|(partition, _)| *partition);
@@ -57,8 +57,8 @@ fn commits_are_stored_position_by_position() {
         assert_eq!(body.partitions, expected, "{row}");
         let stored: Vec<_> = expected.into_iter().filter(|(_, error)| error.is_ok()).collect();
         let stored: Vec<_> = stored.into_iter().map(|(partition, _)| (partition, 3)).collect();
-        assert_eq!(desk.fetch(GROUP), Ok(stored.clone()), "{row}");
-        let traced = desk.events.iter().filter_map(|event| match event {
+        assert_eq!(bench.fetch(GROUP), Ok(stored.clone()), "{row}");
+        let traced = bench.events.iter().filter_map(|event| match event {
             Event::OffsetCommitted(trace::OffsetCommitted {
                 partition, offset, at, ..
             }) => Some((*partition, offset.0, *at)),
@@ -73,11 +73,11 @@ fn commits_are_stored_position_by_position() {
 
 #[test]
 fn positions_are_returned_as_asked_for() {
-    let mut desk = Desk::new();
+    let mut bench = Bench::new();
     let at = |offset| OffsetAndMetadata::at(Offset(offset));
-    desk.ask(commit_of(GROUP, &[(orders(0), at(5)), (orders(1), at(7))]));
-    desk.ask(commit_of(GROUP, &[(orders(1), at(4))]));
-    for (row, group, asked, expected) in [
+    bench.call(commit_of(GROUP, &[(orders(0), at(5)), (orders(1), at(7))]));
+    bench.call(commit_of(GROUP, &[(orders(1), at(4))]));
+    for (row, group, requested, expected) in [
         ("all", GROUP, None, alloc::vec![(0, Some(5)), (1, Some(4))]),
         ("some", GROUP, Some(alloc::vec![1]), alloc::vec![(1, Some(4))]),
         (
@@ -95,8 +95,8 @@ fn positions_are_returned_as_asked_for() {
             alloc::vec![(0, None)],
         ),
     ] {
-        let asked = asked.map(|indexes| indexes.into_iter().map(orders).collect());
-        let Response::OffsetFetch(body) = desk.ask(fetch_of(group, asked)) else {
+        let requested = requested.map(|indexes| indexes.into_iter().map(orders).collect());
+        let Response::OffsetFetch(body) = bench.call(fetch_of(group, requested)) else {
             panic!("another answer")
         };
         let found = body.partitions.iter();
@@ -112,9 +112,9 @@ fn positions_are_returned_as_asked_for() {
             client,
             partitions,
             ..
-        })) = desk.events.last()
+        })) = bench.events.last()
         else {
-            panic!("{row}: {:?}", desk.events.last())
+            panic!("{row}: {:?}", bench.events.last())
         };
         assert_eq!((&*of.0, *client, partitions), (group, NodeId(9), &expected), "{row}");
     }
@@ -127,34 +127,34 @@ fn positions_of_an_empty_group_grow_old() {
         offsets_retention_check_interval_ms: 60_000,
         ..BrokerConfig::default()
     };
-    let mut desk = Desk::idle(config, Quirks::default(), TopicConfig::default());
-    desk.lead(&[1], &[1]);
+    let mut bench = Bench::idle(config, Quirks::default(), TopicConfig::default());
+    bench.lead(&[1], &[1]);
     let at = |offset| OffsetAndMetadata::at(Offset(offset));
     // Checks are at second 60, 120, and so on.
-    desk.ask(commit_of(GROUP, &[(orders(0), at(1)), (orders(1), at(1))]));
-    desk.pass(30 * SECOND);
-    desk.ask(commit_of(GROUP, &[(orders(1), at(2))]));
-    desk.pass(89 * SECOND);
+    bench.call(commit_of(GROUP, &[(orders(0), at(1)), (orders(1), at(1))]));
+    bench.pass(30 * SECOND);
+    bench.call(commit_of(GROUP, &[(orders(1), at(2))]));
+    bench.pass(89 * SECOND);
     let both = [(orders(0), 1), (orders(1), 2)];
-    assert_eq!(desk.fetch(GROUP), Ok(both.into()), "second 119");
-    desk.pass(2 * SECOND);
-    assert_eq!(desk.fetch(GROUP), Ok([(orders(1), 2)].into()), "second 121");
-    desk.pass(58 * SECOND);
-    assert_eq!(desk.fetch(GROUP), Ok([(orders(1), 2)].into()), "second 179");
-    desk.pass(2 * SECOND);
-    assert_eq!(desk.fetch(GROUP), Ok([].into()), "second 181");
-    assert_eq!(desk.log_end(), 5, "three commits and two tombstones");
-    let expired = desk.events.iter().filter_map(|event| match event {
+    assert_eq!(bench.fetch(GROUP), Ok(both.into()), "second 119");
+    bench.pass(2 * SECOND);
+    assert_eq!(bench.fetch(GROUP), Ok([(orders(1), 2)].into()), "second 121");
+    bench.pass(58 * SECOND);
+    assert_eq!(bench.fetch(GROUP), Ok([(orders(1), 2)].into()), "second 179");
+    bench.pass(2 * SECOND);
+    assert_eq!(bench.fetch(GROUP), Ok([].into()), "second 181");
+    assert_eq!(bench.log_end(), 5, "three commits and two tombstones");
+    let expired = bench.events.iter().filter_map(|event| match event {
         Event::OffsetExpired(trace::OffsetExpired { partition, .. }) => Some(*partition),
         _ => None,
     });
     assert_eq!(expired.collect::<Vec<_>>(), [orders(0), orders(1)]);
-    // The next coordinator does not know them any more either.
-    desk.lead(&[1], &[1]);
-    assert_eq!(desk.fetch(GROUP), Ok([].into()));
+    // The offsets are still gone after a failover.
+    bench.lead(&[1], &[1]);
+    assert_eq!(bench.fetch(GROUP), Ok([].into()));
 }
 
-/// A group without members and positions ends with the next check, and the next coordinator does not know it either.
+/// A group without members and offsets is deleted by the next expiry check, and stays deleted after a failover.
 #[test]
 fn groups_without_members_and_positions_end() {
     let config = BrokerConfig {
@@ -162,8 +162,8 @@ fn groups_without_members_and_positions_end() {
         offsets_retention_check_interval_ms: 60_000,
         ..BrokerConfig::default()
     };
-    let mut desk = Desk::idle(config, Quirks::default(), TopicConfig::default());
-    desk.lead(&[1], &[1]);
+    let mut bench = Bench::idle(config, Quirks::default(), TopicConfig::default());
+    bench.lead(&[1], &[1]);
     let heartbeat = |epoch| ConsumerGroupHeartbeatRequest {
         group: GROUP.into(),
         member: "m".into(),
@@ -175,49 +175,49 @@ fn groups_without_members_and_positions_end() {
         server_assignor: None,
         owned: Some([].into()),
     };
-    let ended = |desk: &Desk| {
-        let ended = desk.events.iter().filter(|event| {
+    let ended = |bench: &Bench| {
+        let ended = bench.events.iter().filter(|event| {
             matches!(event, Event::GroupChanged(trace::GroupChanged { state, .. }) if *state == trace::GroupState::Dead)
         });
         ended.count()
     };
-    desk.ask(heartbeat(0));
-    desk.pass(30 * SECOND);
-    desk.ask(heartbeat(-1));
-    assert_eq!(ended(&desk), 0, "it is empty since second 30");
-    desk.pass(31 * SECOND);
-    assert_eq!(ended(&desk), 1);
-    let end = desk.log_end();
-    desk.lead(&[1], &[1]);
-    desk.pass(60 * SECOND);
-    assert_eq!((ended(&desk), desk.log_end()), (1, end), "there is none to end");
+    bench.call(heartbeat(0));
+    bench.pass(30 * SECOND);
+    bench.call(heartbeat(-1));
+    assert_eq!(ended(&bench), 0, "it is empty since second 30");
+    bench.pass(31 * SECOND);
+    assert_eq!(ended(&bench), 1);
+    let end = bench.log_end();
+    bench.lead(&[1], &[1]);
+    bench.pass(60 * SECOND);
+    assert_eq!((ended(&bench), bench.log_end()), (1, end), "there is none to end");
 }
 
 #[test]
 fn a_recreated_topic_inherits_offsets_only_if_no_coordinator_saw_the_deletion() {
     let recreated = TopicPartition::new(TopicId(102), 0);
     for (is_loaded, expected) in [(true, alloc::vec![]), (false, alloc::vec![(recreated, 5)])] {
-        let mut desk = Desk::new();
-        desk.commit(5);
+        let mut bench = Bench::new();
+        bench.commit(5);
         if !is_loaded {
-            desk.follow();
+            bench.follow();
         }
-        desk.set_orders(None);
-        desk.lead(&[1], &[1]);
-        desk.set_orders(Some(recreated.topic));
-        assert_eq!(desk.fetch(GROUP), Ok(expected));
+        bench.set_orders(None);
+        bench.lead(&[1], &[1]);
+        bench.set_orders(Some(recreated.topic));
+        assert_eq!(bench.fetch(GROUP), Ok(expected));
     }
 }
 
 #[test]
 fn a_commit_goes_by_the_name_of_its_topic() {
-    let mut desk = Desk::new();
-    desk.set_orders(None);
-    assert_eq!(desk.commit(7), ErrorCode::UnknownTopicOrPartition);
-    desk.set_orders(Some(TopicId(102)));
-    assert_eq!(desk.commit(7), ErrorCode::None);
+    let mut bench = Bench::new();
+    bench.set_orders(None);
+    assert_eq!(bench.commit(7), ErrorCode::UnknownTopicOrPartition);
+    bench.set_orders(Some(TopicId(102)));
+    assert_eq!(bench.commit(7), ErrorCode::None);
     assert_eq!(
-        desk.fetch(GROUP),
+        bench.fetch(GROUP),
         Ok([(TopicPartition::new(TopicId(102), 0), 7)].into())
     );
 }
@@ -228,10 +228,10 @@ fn an_older_member_epoch_cannot_commit_for_a_recreated_topic() {
         group_consumer_assignment_interval_ms: 0,
         ..BrokerConfig::of(KafkaVersion::V4_4)
     };
-    let mut desk = Desk::idle(config, Quirks::NONE, TopicConfig::default());
-    desk.lead(&[1], &[1]);
+    let mut bench = Bench::idle(config, Quirks::NONE, TopicConfig::default());
+    bench.lead(&[1], &[1]);
     let mut subscribe = |member_epoch, topics: &[&str]| {
-        let response = desk.ask(ConsumerGroupHeartbeatRequest {
+        let response = bench.call(ConsumerGroupHeartbeatRequest {
             group: GROUP.into(),
             member: "a".into(),
             member_epoch,
@@ -251,33 +251,33 @@ fn an_older_member_epoch_cannot_commit_for_a_recreated_topic() {
         generation_id_or_member_epoch: older,
         ..commit_of(GROUP, &[(orders(0), OffsetAndMetadata::at(Offset(7)))])
     };
-    assert_eq!(desk.ask(commit.clone()).errors(), []);
+    assert_eq!(bench.call(commit.clone()).errors(), []);
 
-    desk.set_orders(None);
-    desk.set_orders(Some(TopicId(102)));
-    assert_eq!(desk.ask(commit).errors(), [ErrorCode::StaleMemberEpoch]);
+    bench.set_orders(None);
+    bench.set_orders(Some(TopicId(102)));
+    assert_eq!(bench.call(commit).errors(), [ErrorCode::StaleMemberEpoch]);
 }
 
 #[test]
 fn in_kafka_3_9_a_commit_that_timed_out_counts_only_after_the_next_load() {
-    let mut desk = Desk::idle(
+    let mut bench = Bench::idle(
         BrokerConfig::of(KafkaVersion::V3_9),
         Quirks::NONE,
         TopicConfig::default(),
     );
-    desk.lead(&[1, 2], &[1, 2]);
-    let commit = desk.send(commit_of(GROUP, &[(orders(0), OffsetAndMetadata::at(Offset(1)))]));
-    assert_eq!(desk.log_end(), 1, "it does not linger");
-    desk.pass(Duration::from_secs(6));
-    assert_eq!(desk.answers[&commit].errors(), [ErrorCode::RequestTimedOut]);
+    bench.lead(&[1, 2], &[1, 2]);
+    let commit = bench.send(commit_of(GROUP, &[(orders(0), OffsetAndMetadata::at(Offset(1)))]));
+    assert_eq!(bench.log_end(), 1, "it does not linger");
+    bench.pass(Duration::from_secs(6));
+    assert_eq!(bench.responses[&commit].errors(), [ErrorCode::RequestTimedOut]);
 
-    desk.state.isr.truncate(1);
-    desk.state.partition_epoch.0 += 1;
-    let state = desk.state.clone();
-    desk.with(|replicas, _, ctx| replicas.apply(ctx, OFFSETS, &TopicConfig::default(), state));
-    assert_eq!(desk.fetch(GROUP), Ok(Vec::new()));
+    bench.state.isr.truncate(1);
+    bench.state.partition_epoch.0 += 1;
+    let state = bench.state.clone();
+    bench.with(|replicas, _, ctx| replicas.apply(ctx, OFFSETS, &TopicConfig::default(), state));
+    assert_eq!(bench.fetch(GROUP), Ok(Vec::new()));
 
-    desk.follow();
-    desk.lead(&[1], &[1]);
-    assert_eq!(desk.fetch(GROUP), Ok(alloc::vec![(orders(0), 1)]));
+    bench.follow();
+    bench.lead(&[1], &[1]);
+    assert_eq!(bench.fetch(GROUP), Ok(alloc::vec![(orders(0), 1)]));
 }

@@ -1,4 +1,4 @@
-//! What is said when a coordinator cannot, or may not, do what it was asked.
+//! Tests of the errors that a coordinator returns.
 
 use super::*;
 use crate::protocol::{
@@ -7,92 +7,92 @@ use crate::protocol::{
 };
 use crate::types::{MemberId, Timestamp};
 
-/// Kafka's `CoordinatorOperationExceptionHelper`.
+/// The errors follow Kafka's `CoordinatorOperationExceptionHelper`.
 #[test]
 fn a_commit_that_cannot_be_appended_says_why() {
     let tiny = TopicConfig {
         max_message_bytes: 80,
         ..TopicConfig::default()
     };
-    type Deed = fn(&mut Desk);
-    let rows: [(&str, TopicConfig, Deed, ErrorCode); 4] = [
+    type Action = fn(&mut Bench);
+    let rows: [(&str, TopicConfig, Action, ErrorCode); 4] = [
         (
             "all is well",
             TopicConfig::default(),
-            |desk| desk.lead(&[1], &[1]),
+            |bench| bench.lead(&[1], &[1]),
             ErrorCode::None,
         ),
         (
             "another broker leads",
             TopicConfig::default(),
-            Desk::follow,
+            Bench::follow,
             ErrorCode::NotCoordinator,
         ),
         (
             "the batch is too large",
             tiny,
-            |desk| desk.lead(&[1], &[1]),
+            |bench| bench.lead(&[1], &[1]),
             ErrorCode::UnknownServerError,
         ),
         (
             "the disk failed",
             TopicConfig::default(),
-            |desk| {
-                desk.lead(&[1], &[1]);
-                desk.commit(1);
-                let file = *desk.files.keys().next().expect("the log's file");
-                desk.with(|replicas, _, ctx| replicas.on_disk(ctx, OpId(999), file, &Err(DiskError::Io)));
+            |bench| {
+                bench.lead(&[1], &[1]);
+                bench.commit(1);
+                let file = *bench.files.keys().next().expect("the log's file");
+                bench.with(|replicas, _, ctx| replicas.on_disk(ctx, OpId(999), file, &Err(DiskError::Io)));
             },
             ErrorCode::NotCoordinator,
         ),
     ];
-    for (row, config, deed, error) in rows {
-        let mut desk = Desk::idle(BrokerConfig::default(), Quirks::default(), config);
-        deed(&mut desk);
-        assert_eq!(desk.commit(7), error, "{row}");
+    for (row, config, action, error) in rows {
+        let mut bench = Bench::idle(BrokerConfig::default(), Quirks::default(), config);
+        action(&mut bench);
+        assert_eq!(bench.commit(7), error, "{row}");
     }
 }
 
 #[test]
 fn a_reply_waits_for_the_isr_but_not_for_ever() {
-    let mut desk = Desk::idle(BrokerConfig::default(), Quirks::default(), TopicConfig::default());
-    desk.lead(&[1, 2], &[1, 2]);
+    let mut bench = Bench::idle(BrokerConfig::default(), Quirks::default(), TopicConfig::default());
+    bench.lead(&[1, 2], &[1, 2]);
     let position = OffsetAndMetadata::at(Offset(1));
-    let commit = desk.send(commit_of(GROUP, &[(orders(0), position)]));
-    desk.pass(SECOND);
-    let fetch = desk.send(fetch_of(GROUP, None));
-    desk.pass(SECOND * 39 / 10);
-    assert!(desk.answers.is_empty(), "what it read may not be committed");
-    desk.pass(SECOND);
-    let Some(Response::OffsetCommit(body)) = desk.answers.remove(&commit) else {
+    let commit = bench.send(commit_of(GROUP, &[(orders(0), position)]));
+    bench.pass(SECOND);
+    let fetch = bench.send(fetch_of(GROUP, None));
+    bench.pass(SECOND * 39 / 10);
+    assert!(bench.responses.is_empty(), "what it read may not be committed");
+    bench.pass(SECOND);
+    let Some(Response::OffsetCommit(body)) = bench.responses.remove(&commit) else {
         panic!("no answer after five seconds")
     };
     assert_eq!(body.partitions, [(orders(0), ErrorCode::CoordinatorNotAvailable)]);
-    desk.pass(SECOND);
-    let Some(Response::OffsetFetch(body)) = desk.answers.remove(&fetch) else {
+    bench.pass(SECOND);
+    let Some(Response::OffsetFetch(body)) = bench.responses.remove(&fetch) else {
         panic!("no answer after five seconds")
     };
     assert_eq!(
         (body.error, body.partitions.len()),
         (ErrorCode::CoordinatorNotAvailable, 0)
     );
-    let answered = desk
+    let responded = bench
         .events
         .iter()
         .any(|event| matches!(event, Event::OffsetsFetched(_)));
-    assert!(!answered);
+    assert!(!responded);
 }
 
 #[test]
 fn nobody_is_answered_over_a_closed_connection() {
-    let mut desk = Desk::idle(BrokerConfig::default(), Quirks::default(), TopicConfig::default());
-    desk.lead(&[1, 2], &[1, 2]);
+    let mut bench = Bench::idle(BrokerConfig::default(), Quirks::default(), TopicConfig::default());
+    bench.lead(&[1, 2], &[1, 2]);
     let position = OffsetAndMetadata::at(Offset(1));
-    desk.send(commit_of(GROUP, &[(orders(0), position)]));
-    desk.with(|_, groups, _| groups.on_closed(ConnectionId::Inbound(100)));
-    desk.pass(10 * SECOND);
-    desk.follow();
-    assert!(desk.answers.is_empty());
+    bench.send(commit_of(GROUP, &[(orders(0), position)]));
+    bench.with(|_, groups, _| groups.on_closed(ConnectionId::Inbound(100)));
+    bench.pass(10 * SECOND);
+    bench.follow();
+    assert!(bench.responses.is_empty());
 }
 
 fn every_request(group: &str) -> [Request; 7] {
@@ -164,17 +164,17 @@ fn error_of(response: &Response) -> ErrorCode {
 
 #[test]
 fn every_request_is_refused_in_its_own_form() {
-    let mut desk = Desk::new();
-    desk.follow();
+    let mut bench = Bench::new();
+    bench.follow();
     for request in every_request(GROUP) {
         let api = request.api_key();
-        let response = desk.ask(request);
+        let response = bench.call(request);
         assert_eq!(
             (response.api_key(), error_of(&response)),
             (api, ErrorCode::NotCoordinator)
         );
-        // The same answer, had it waited for its commit when leadership was lost.
-        let failed = super::super::answers::failed(response, ErrorCode::CoordinatorNotAvailable);
+        // A response that fails while it waits for its commit is converted to an error of the same API.
+        let failed = super::super::responses::failed(response, ErrorCode::CoordinatorNotAvailable);
         assert_eq!(
             (failed.api_key(), error_of(&failed)),
             (api, ErrorCode::CoordinatorNotAvailable)
@@ -182,10 +182,10 @@ fn every_request_is_refused_in_its_own_form() {
     }
 }
 
-/// A group without a name has no members; in old clients it had positions.
+/// A group with an empty id cannot have members, but old clients stored offsets under that id.
 #[test]
 fn a_group_needs_a_name() {
-    let mut desk = Desk::new();
+    let mut bench = Bench::new();
     for request in every_request("") {
         let expected = match request {
             Request::OffsetCommit(_) | Request::OffsetFetch(_) => ErrorCode::None,
@@ -193,13 +193,13 @@ fn a_group_needs_a_name() {
             _ => ErrorCode::InvalidGroupId,
         };
         let api = request.api_key();
-        assert_eq!(error_of(&desk.ask(request)), expected, "{api:?}");
+        assert_eq!(error_of(&bench.call(request)), expected, "{api:?}");
     }
 }
 
 #[test]
 fn producers_may_not_write_where_coordinators_do() {
-    let mut desk = Desk::new();
+    let mut bench = Bench::new();
     let mut builder = BatchBuilder::new();
     builder.push(Timestamp(0), Some(b"key"), Some(b"value"), &[]);
     let request = ProduceRequest {
@@ -213,10 +213,10 @@ fn producers_may_not_write_where_coordinators_do() {
         connection: ConnectionId::Inbound(100),
         id: RequestId(1),
     };
-    desk.with(|replicas, _, ctx| replicas.on_produce(ctx, reply_to, request));
-    let Some(Response::Produce(body)) = desk.answers.remove(&1) else {
+    bench.with(|replicas, _, ctx| replicas.on_produce(ctx, reply_to, request));
+    let Some(Response::Produce(body)) = bench.responses.remove(&1) else {
         panic!("no answer")
     };
     assert_eq!(body.partitions[0].error, ErrorCode::InvalidTopic);
-    assert_eq!(desk.commit(1), ErrorCode::None);
+    assert_eq!(bench.commit(1), ErrorCode::None);
 }

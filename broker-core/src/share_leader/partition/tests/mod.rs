@@ -1,4 +1,4 @@
-//! One share partition over a log in memory.
+//! Tests of one share partition over an in-memory log.
 
 mod cases;
 mod random;
@@ -88,7 +88,7 @@ impl Bench {
             .collect()
     }
 
-    /// Acknowledges, and leaves the write to the caller.
+    /// Applies acknowledgements, and returns the write for the caller to complete.
     fn begin(&mut self, member: &str, batches: &[AcknowledgementBatch]) -> Result<Option<Write>, ErrorCode> {
         self.partition
             .acknowledge(self.now, &member.into(), batches, self.policy)

@@ -1,16 +1,17 @@
-//! Random fetches, acknowledgements, failed writes and reloads, judged by a model that keeps each offset separately.
+//! Random fetches, acknowledgements, failed writes and reloads, checked against a model that tracks each offset
+//! separately.
 
 use super::*;
 use crate::random::Random;
 
 const MEMBERS: [&str; 3] = ["a", "b", "c"];
 
-/// What the model knows of one offset. It learns from calls and their results, never from facts.
+/// The model's state of one offset. It is updated from calls and their results, never from the traced events.
 #[derive(Clone, Copy, Default)]
 struct Record {
     deliveries: u16,
     lock: Option<(&'static str, Instant)>,
-    /// The acknowledgement that is being written.
+    /// The acknowledgement whose write is in progress.
     awaited: Option<AcknowledgeType>,
     is_finished: bool,
 }
@@ -22,7 +23,7 @@ struct Model {
     writes: Vec<Write>,
 }
 
-/// What the share partition did wrong.
+/// An error describes what the share partition did wrong.
 type Verdict = Result<(), &'static str>;
 
 fn require(holds: bool, otherwise: &'static str) -> Verdict {
@@ -175,7 +176,7 @@ impl Model {
         }
     }
 
-    /// A new leader knows nothing of the deliveries in progress.
+    /// Simulates a leader change, which forgets the deliveries in progress.
     fn reload(&mut self) {
         self.writes.clear();
         let mut batches = Vec::new();

@@ -35,7 +35,8 @@ const SHARE_CURRENT_MEMBER_ASSIGNMENT: i16 = 14;
 const SHARE_STATE_PARTITION_METADATA: i16 = 15;
 const REGULAR_EXPRESSION: i16 = 16;
 
-/// Translates what was read from the offsets topic. Markers and damaged batches stay as they are.
+/// Translates batches fetched from the offsets topic to Kafka's format. Control batches and corrupt batches are left
+/// unchanged.
 pub(super) fn translate(cx: Context<'_>, partitions: &mut [FetchPartitionResponse]) {
     let topic = cx.catalog.id(TopicName::CONSUMER_OFFSETS);
     let reads = partitions.iter_mut().filter(|read| Some(read.partition.topic) == topic);
@@ -68,7 +69,7 @@ fn records(cx: Context<'_>, batch: &RecordBatch) -> Option<Vec<Record>> {
     Some(records)
 }
 
-/// The key and the value of a record.
+/// Encodes a record's key and value. The value is `None` for a tombstone.
 fn encode(cx: Context<'_>, record: GroupRecord) -> (Writer, Option<Writer>) {
     let key = |record_type, group: GroupId| Writer::fixed().int16(record_type).string(group);
     match record {
@@ -116,7 +117,7 @@ fn encode(cx: Context<'_>, record: GroupRecord) -> (Writer, Option<Writer>) {
 fn encode_share(cx: Context<'_>, group: &GroupId, record: ShareGroupRecord) -> (Writer, Option<Writer>) {
     let key = |record_type| Writer::fixed().int16(record_type).string(group);
     match record {
-        // The core stores the topics themselves where Kafka has a hash of their metadata.
+        // Write 0 for Kafka's hash of the topic metadata. The core stores the topics themselves instead.
         ShareGroupRecord::Epoch(value) => (
             key(SHARE_GROUP_METADATA),
             value.map(|(epoch, _)| flexible(0).int32(epoch.0).int64(0).untagged()),
@@ -206,7 +207,7 @@ fn classic_group(group: StoredClassicGroup) -> Writer {
 }
 
 fn consumer_member(member: StoredConsumerMember) -> Writer {
-    // A nullable struct begins with whether it is present.
+    // A nullable struct starts with a byte that says whether it is present.
     let mut classic = Writer::flexible().int8(member.classic.is_some().into());
     if let Some(stored) = member.classic {
         classic = classic
@@ -225,7 +226,7 @@ fn consumer_member(member: StoredConsumerMember) -> Writer {
         .tagged(0, &classic)
 }
 
-/// A member's client id and host, which the core does not store.
+/// Writes empty strings for a member's client id and host, which the core does not store.
 fn client(value: Writer) -> Writer {
     value.string("").string("")
 }

@@ -7,7 +7,7 @@ use bytes::{BufMut, Bytes};
 
 pub(super) struct Writer {
     bytes: Vec<u8>,
-    /// Lengths are varints, and structs end with tagged fields (KIP-482).
+    /// Whether lengths are varints and structs end with tagged fields (KIP-482).
     is_flexible: bool,
 }
 
@@ -55,7 +55,7 @@ impl Writer {
         self.int32(value.as_millis().try_into().unwrap_or(i32::MAX))
     }
 
-    /// A string that is too long for the protocol is cut. Kafka would not have accepted it.
+    /// Truncates a string that is too long for the protocol. Kafka would never have accepted such a string.
     pub fn string(self, value: impl ToString) -> Writer {
         let mut value = value.to_string();
         value.truncate(value.floor_char_boundary(i16::MAX as usize));

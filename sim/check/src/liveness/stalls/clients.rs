@@ -8,39 +8,41 @@ use broker_core::trace::{Event, FetchServed};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use sim_events::history::SimTime;
 
-use super::{Stall, Stalled, Survey, survey};
-use crate::deadline::{Obligations, Who, slack};
+use super::{Scan, Stall, StallDescription, scan};
+use crate::deadline::{Obligations, Scope, slack};
 use crate::liveness::outages::held_up_by;
 use crate::model::reads::Stream;
 use crate::model::sends::Outcome;
 use crate::model::transactions::calls::Transaction;
-use crate::model::{Harm, Model, Partition, Scene};
-use crate::rule::{Rule, Tier};
-use crate::verdict::{Check, Clause, Ruling};
+use crate::model::{Context, Harm, Model, Partition};
+use crate::rule::{EvidenceLevel, Rule};
+use crate::verdict::{Check, Classification, Clause};
 
 #[derive(Default)]
 pub(crate) struct ClientStalls {
-    owed: Obligations<Owed>,
-    /// How far each `read_committed` consumer has been served aborted records, which it gets through without a poll.
+    expected: Obligations<Expected>,
+    /// How far each `read_committed` consumer has been served aborted records, which it skips without returning them
+    /// from a poll.
     skipped: SortedMap<(NodeId, TopicPartition), Offset>,
-    /// The follower that each consumer was last sent to, and when.
+    /// The follower that each consumer was last redirected to, and when.
     redirects: SortedMap<(NodeId, TopicPartition), (NodeId, SimTime)>,
 }
 
-/// The numbers are indexes of sends and of partitions.
+/// A step that a client is waiting for. The `usize` is the index of a send or of a partition.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Owed {
+enum Expected {
     Ack(NodeId, usize),
-    /// The flag is set while futile auto-commits delay a join. The time for the records starts again when they end.
+    /// The consumer, the partition, its next offset, the end of its skipped aborted records, and whether failing
+    /// auto-commits are delaying a join. The deadline restarts when those end.
     Records(NodeId, usize, Option<Offset>, Option<Offset>, bool),
     EndTxn(NodeId, SimTime),
 }
 
-impl Stall for Owed {
-    fn describe<'a>(&self, model: &'a Model, scene: &Scene<'_>) -> Stalled<'a> {
+impl Stall for Expected {
+    fn describe<'a>(&self, model: &'a Model, context: &Context<'_>) -> StallDescription<'a> {
         let label = |index: usize| &model.partitions[index].label;
         let (kind, node, partition, awaited) = match *self {
-            Owed::Ack(node, send) => {
+            Expected::Ack(node, send) => {
                 let kind = (
                     Check::StalledProducer,
                     "a send waits although its topic has all of its leaders",
@@ -49,7 +51,7 @@ impl Stall for Owed {
                 let (record, topic) = (model.sends.record(send), model.sends.topic(send));
                 (kind, node, None, format!("the acknowledgement of {record} by {topic}"))
             }
-            Owed::Records(node, index, next, ..) => {
+            Expected::Records(node, index, next, ..) => {
                 let kind = (
                     Check::StalledConsumer,
                     "a consumer makes no progress although its leader is healthy",
@@ -59,7 +61,7 @@ impl Stall for Owed {
                 });
                 (kind, node, Some(index), format!("{what} {}", label(index)))
             }
-            Owed::EndTxn(node, invoked) => (
+            Expected::EndTxn(node, invoked) => (
                 (
                     Check::StalledProducer,
                     "a producer does not go on after its throttle time",
@@ -70,62 +72,62 @@ impl Stall for Owed {
             ),
         };
         let partition = partition.map(|index| &model.partitions[index]);
-        Stalled {
+        StallDescription {
             kind,
             client: Some(node),
-            waiter: scene.nodes.named(node).to_string(),
+            waiter: context.nodes.named(node).to_string(),
             awaited,
             notes: partition.map(|partition| &partition.notes),
-            reads: partition.filter(|_| matches!(self, Owed::Records(..))),
+            reads: partition.filter(|_| matches!(self, Expected::Records(..))),
         }
     }
 
-    fn ruling(&self, model: &Model, scene: &Scene<'_>) -> Ruling {
-        if let Owed::Records(node, partition, ..) = *self
+    fn classification(&self, model: &Model, context: &Context<'_>) -> Classification {
+        if let Expected::Records(node, partition, ..) = *self
             && let Some(topic) = model.partitions[partition].topic
-            && model.keeps_deleted_id(scene.nodes, node, &model.topics[topic].name)
+            && model.keeps_deleted_id(context.nodes, node, &model.topics[topic].name)
         {
             return Clause::KeptTopicId.into();
         }
-        if let Owed::Records(node, partition, ..) = *self
+        if let Expected::Records(node, partition, ..) = *self
             && let Some(stream) = model.reads.find(node, partition)
             && let Some(weakness) = held_up_by(model, stream)
         {
             return weakness.into();
         }
-        Ruling::Violation
+        Classification::Violation
     }
 }
 
 impl Rule for ClientStalls {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
     #[inline]
-    fn fetch_served(&mut self, _: &mut Scene<'_>, _: &Model, fact: &FetchServed) {
-        if fact.stable.as_ref().is_some_and(|read| !read.aborted.is_empty()) {
-            self.skipped.insert((fact.reader, fact.partition), fact.to);
+    fn fetch_served(&mut self, _: &mut Context<'_>, _: &Model, event: &FetchServed) {
+        if event.stable.as_ref().is_some_and(|read| !read.aborted.is_empty()) {
+            self.skipped.insert((event.reader, event.partition), event.to);
         }
     }
 
     #[inline]
-    fn fact(&mut self, scene: &mut Scene<'_>, _: &Model, event: &Event) {
-        if let Event::FetchRedirected(fact) = event {
+    fn event(&mut self, context: &mut Context<'_>, _: &Model, event: &Event) {
+        if let Event::FetchRedirected(payload) = event {
             self.redirects
-                .insert((fact.reader, fact.partition), (fact.to, scene.at.time));
+                .insert((payload.reader, payload.partition), (payload.to, context.at.time));
         }
     }
 
-    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, awaited: &[NodeId], _hindered: &[NodeId]) {
-        survey(&mut self.owed, (scene, model), |survey| {
-            // A client may ask any broker for metadata.
-            let (nodes, brokers) = (survey.scene.nodes, || model.brokers.keys().copied());
-            if brokers().any(|node| nodes.is_awake(node) && !survey.has_current_metadata(node))
-                || !brokers().any(|node| survey.serves(node))
+    fn tick(&mut self, context: &mut Context<'_>, model: &Model, awaited: &[NodeId], _hindered: &[NodeId]) {
+        scan(&mut self.expected, (context, model), |scan| {
+            // A client may request metadata from any broker, so all must be up to date.
+            let (nodes, brokers) = (scan.context.nodes, || model.brokers.keys().copied());
+            if brokers().any(|node| nodes.is_awake(node) && !scan.has_current_metadata(node))
+                || !brokers().any(|node| scan.serves(node))
             {
                 return;
             }
             for (node, oldest) in model.sends.oldest_of_each() {
-                survey.producer(node, oldest);
+                scan.producer(node, oldest);
             }
             // A user's program need not abort a transaction whose commit has failed.
             if model.limits.has_quotas && !model.contract.has_user_programs {
@@ -133,15 +135,15 @@ impl Rule for ClientStalls {
                     .transactions
                     .begun
                     .values()
-                    .for_each(|transaction| survey.commit(transaction));
+                    .for_each(|transaction| scan.commit(transaction));
             }
             for stream in model.reads.streams() {
                 if awaited.contains(&stream.node)
-                    && stream.life == nodes.life(stream.node)
-                    && survey.is_free(stream.node)
+                    && stream.process_incarnation == nodes.incarnation(stream.node)
+                    && scan.is_unhindered(stream.node)
                 {
                     let key = (stream.node, model.partitions[stream.partition].id);
-                    survey.consumer(
+                    scan.consumer(
                         stream,
                         self.skipped.get(&key).copied(),
                         self.redirects.get(&key).copied(),
@@ -152,13 +154,13 @@ impl Rule for ClientStalls {
     }
 }
 
-impl Survey<'_, '_, Owed> {
+impl Scan<'_, '_, Expected> {
     fn producer(&mut self, node: NodeId, oldest: usize) {
         let (model, send) = (self.model, self.model.sends.sends.at(oldest));
         let (Some(config), Some(client)) = (model.wire.clients.producer(node), model.wire.clients.get(node)) else {
             return;
         };
-        if self.scene.at.time.since(send.invoked.time) < millis(config.linger_ms) + slack::TICK {
+        if self.context.at.time.since(send.invoked.time) < millis(config.linger_ms) + slack::TICK {
             return;
         }
         // A batch for a partition that the recreated topic lacks waits until it expires.
@@ -181,53 +183,58 @@ impl Survey<'_, '_, Owed> {
             partition.is_damaged(Harm::SplitBatch.since(send.invoked.time))
                 || partition.is_damaged(
                     Harm::RefusedSequence
-                        .since(self.scene.ago(client.timing.backoffs))
+                        .since(self.context.ago(client.timing.backoffs))
                         .node(node),
                 )
         };
         let can_complete = partitions.peek().is_some() && partitions.all(|of| self.works(of) && !is_refused(of));
-        // A transaction also needs its coordinator, and the previous one all of its partitions.
+        // A transaction also needs its coordinator, and the previous transaction needs all of its partitions.
         let mut all = model.partitions.iter().filter(|of| model.exists(of));
         if config.transactional_id.is_some()
-            && (model.has_stuck_producer(self.scene.nodes) || !all.all(|of| self.works(of)))
+            && (model.has_stuck_producer(self.context.nodes) || !all.all(|of| self.works(of)))
         {
             return;
         }
-        // A producer keeps asking the broker that it is connected to, which has no ids until it is registered.
-        if can_complete && client.denied_id_by.is_none_or(|broker| self.serves(broker)) && self.is_free(node) {
-            self.owe(Owed::Ack(node, oldest), Who::ServersAnd(node), client.timing.backoffs);
+        // A producer keeps requesting a producer id from the same broker, which has none to give until it is
+        // registered.
+        if can_complete && client.denied_id_by.is_none_or(|broker| self.serves(broker)) && self.is_unhindered(node) {
+            self.expect_progress(
+                Expected::Ack(node, oldest),
+                Scope::ServersAnd(node),
+                client.timing.backoffs,
+            );
         }
     }
 
-    /// A commit that has waited only for a throttle time goes to the coordinator when that is over.
+    /// Expects a commit that was delayed only by throttling to reach the coordinator once the throttle time is over.
     fn commit(&mut self, transaction: &Transaction) {
-        let (node, nodes, wire) = (transaction.node, self.scene.nodes, &self.model.wire);
+        let (node, nodes, wire) = (transaction.node, self.context.nodes, &self.model.wire);
         if let Some(invoked) = transaction.commit_invoked.map(|at| at.time)
             && transaction.ended.is_none()
             && transaction.abort_invoked.is_none()
             && !nodes.has_ended_since(node, invoked)
             && let Some(client) = wire.clients.get(node).filter(|client| client.interrupted < invoked)
-            && nodes.was_throttled(node, invoked, self.scene.at.time)
+            && nodes.was_throttled(node, invoked, self.context.at.time)
             && wire.connections.of(node).all(|connection| connection.waits().is_none())
-            && self.is_free(node)
+            && self.is_unhindered(node)
         {
-            self.owe(
-                Owed::EndTxn(node, invoked),
-                Who::ServersAnd(node),
+            self.expect_progress(
+                Expected::EndTxn(node, invoked),
+                Scope::ServersAnd(node),
                 client.timing.backoffs,
             );
         }
     }
 
     fn consumer(&mut self, stream: &Stream, skipped: Option<Offset>, redirect: Option<(NodeId, SimTime)>) {
-        let (model, nodes, node, index) = (self.model, self.scene.nodes, stream.node, stream.partition);
+        let (model, nodes, node, index) = (self.model, self.context.nodes, stream.node, stream.partition);
         let (Some(client), Some(consumer)) = (model.wire.clients.get(node), model.wire.clients.consumer(node)) else {
             return;
         };
         let (config, next, partition) = (&consumer.config, stream.next(), &model.partitions[index]);
         let membership = model.groups.of_member(node);
         // Another member that starts or stops causes a rebalance, after which the consumer looks up its position again.
-        let who = membership.map_or(Who::ServersAnd(node), |_| Who::Everyone);
+        let scope = membership.map_or(Scope::ServersAnd(node), |_| Scope::Everyone);
         if let Some(group) = membership {
             if !group.owns(nodes, node, partition.id) || !self.has_coordinator(group) {
                 return;
@@ -235,10 +242,11 @@ impl Survey<'_, '_, Owed> {
             if model.sends.totals.failed > 0 && has_just_aborted(model, node) {
                 return;
             }
-            // It gets no committed offset, and may fetch nothing, while a transaction has a pending one.
+            // While a transaction has a pending offset for the group, the consumer gets no committed offset, and may
+            // fetch nothing.
             if model.pending_offsets(group.index).any(|write| {
                 let stream = model
-                    .place_of(write.partition)
+                    .index_of(write.partition)
                     .and_then(|of| model.reads.find(node, of));
                 group.owns(nodes, node, write.partition) && stream.is_none_or(Stream::is_unread)
             }) {
@@ -248,46 +256,46 @@ impl Survey<'_, '_, Owed> {
             .contract
             .consumers
             .iter()
-            .any(|reader| nodes.is_of(node, &reader.name))
+            .any(|reader| nodes.is_instance_of(node, &reader.name))
         {
             // A user's program may have moved on to other partitions.
             return;
         }
         // A consumer stays with its read replica until its lease expires, even if a throttle holds that replica back.
         if let Some((follower, since)) = redirect
-            && self.scene.at.time.since(since) < millis(config.metadata_max_age_ms)
-            && model.limits.last_held(partition.id, follower) > Some(self.scene.ago(model.throttle_gap()))
+            && self.context.at.time.since(since) < millis(config.metadata_max_age_ms)
+            && model.limits.last_held(partition.id, follower) > Some(self.context.ago(model.throttle_gap()))
         {
             return;
         }
         let wants_more = !stream.is_paused
             && (stream.is_seeking() || next.is_none_or(|next| !partition.is_drained(next, stream.isolation)));
         let awaits_lookup =
-            (client.found_no_offset).is_some_and(|at| self.scene.at.time.since(at) < client.timing.request_timeout);
+            (client.found_no_offset).is_some_and(|at| self.context.at.time.since(at) < client.timing.request_timeout);
         if wants_more && !awaits_lookup && config.auto_offset_reset != AutoOffsetReset::None && self.works(partition) {
-            // A follower learns the high watermark with the response to its next fetch.
+            // A follower learns the high watermark only from the response to its next fetch.
             let lag = match (&config.client_rack, model.config.replica_selector_class) {
                 (Some(rack), Some(_)) if !rack.is_empty() => millis(model.config.replica_fetch_wait_max_ms),
                 _ => Duration::ZERO,
             };
             // A member that is about to join fetches nothing while its auto-commit keeps failing.
             let delayed_join = match (membership, client.last_error) {
-                (Some(group), Some((failed, ..))) if failed.time > self.scene.ago(slack::RECOVERY) => {
+                (Some(group), Some((failed, ..))) if failed.time > self.context.ago(slack::RECOVERY) => {
                     group.futile_auto_commits(model, nodes).remove(&node)
                 }
                 _ => None,
             };
-            self.owe(
-                Owed::Records(node, index, next, skipped, delayed_join.is_some()),
-                who,
+            self.expect_progress(
+                Expected::Records(node, index, next, skipped, delayed_join.is_some()),
+                scope,
                 client.timing.backoffs + lag + delayed_join.unwrap_or_default(),
             );
         }
     }
 }
 
-/// Whether a worker's last transaction had a send that failed. It then returns to offsets that it has received, and L8
-/// reports it if that goes on.
+/// Whether a worker's last transaction had a failed send. The worker then seeks back to offsets that it has already
+/// received. L8 reports it if that keeps happening.
 fn has_just_aborted(model: &Model, consumer: NodeId) -> bool {
     let workers = &model.groups.workers;
     if workers

@@ -4,36 +4,36 @@ use broker_core::config::millis;
 use broker_core::types::{GroupEpoch, MemberId, NodeId};
 use sim_events::history::SimTime;
 
-use super::{Stall, Stalled, survey};
-use crate::deadline::{Obligations, Who};
+use super::{Stall, StallDescription, scan};
+use crate::deadline::{Obligations, Scope};
 use crate::kafka::Change;
-use crate::model::{Model, Scene};
-use crate::rule::{Rule, Tier};
-use crate::verdict::{Check, Ruling, Weakness};
+use crate::model::{Context, Model};
+use crate::rule::{EvidenceLevel, Rule};
+use crate::verdict::{Check, Classification, Weakness};
 
 #[derive(Default)]
-pub(crate) struct GroupStalls(Obligations<Owed>);
+pub(crate) struct GroupStalls(Obligations<Expected>);
 
-/// The first number is the index of a group.
+/// A step that a coordinator is expected to take. The first field is the index of the group.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Owed {
-    /// With the number of members: the group may wait in turn for each that is gone. And with its coordinator's term,
-    /// because a new coordinator starts every session again.
+enum Expected {
+    /// Includes the member count, because the group may wait for each dead member in turn, and the coordinator's term,
+    /// because a new coordinator restarts every session timeout.
     Rebalance(usize, GroupEpoch, Option<usize>, u32),
     Removal(usize, MemberId, SimTime),
 }
 
-impl Stall for Owed {
-    fn describe<'a>(&self, model: &'a Model, _: &Scene<'_>) -> Stalled<'a> {
+impl Stall for Expected {
+    fn describe<'a>(&self, model: &'a Model, _: &Context<'_>) -> StallDescription<'a> {
         let (kind, index, awaited) = match self {
-            Owed::Rebalance(index, epoch, ..) => {
+            Expected::Rebalance(index, epoch, ..) => {
                 let kind = (
                     Check::L7,
                     "a rebalance does not complete although no program holds it up",
                 );
                 (kind, index, format!("the rebalance of epoch {epoch} to complete"))
             }
-            Owed::Removal(index, member, heard) => {
+            Expected::Removal(index, member, heard) => {
                 let kind = (Check::G6, "a member that is silent stays in its group");
                 (
                     kind,
@@ -43,7 +43,7 @@ impl Stall for Owed {
             }
         };
         let group = &model.groups.list()[*index];
-        Stalled {
+        StallDescription {
             kind,
             client: None,
             waiter: format!("group {}", group.id),
@@ -53,57 +53,61 @@ impl Stall for Owed {
         }
     }
 
-    fn ruling(&self, model: &Model, scene: &Scene<'_>) -> Ruling {
+    fn classification(&self, model: &Model, context: &Context<'_>) -> Classification {
         match self {
-            Owed::Rebalance(index, ..)
-                if model.groups.list()[*index].is_left_to_classic_members(model, scene.nodes) =>
+            Expected::Rebalance(index, ..)
+                if model.groups.list()[*index].is_left_to_classic_members(model, context.nodes) =>
             {
                 Weakness::ClassicMembersStall.into()
             }
-            _ => Ruling::Violation,
+            _ => Classification::Violation,
         }
     }
 }
 
 impl Rule for GroupStalls {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, awaited: &[NodeId], _hindered: &[NodeId]) {
-        survey(&mut self.0, (scene, model), |survey| {
+    fn tick(&mut self, context: &mut Context<'_>, model: &Model, awaited: &[NodeId], _hindered: &[NodeId]) {
+        scan(&mut self.0, (context, model), |scan| {
             for (index, group) in model.groups.list().iter().enumerate() {
-                if !survey.has_coordinator(group) {
+                if !scan.has_coordinator(group) {
                     continue;
                 }
-                for (member, heard, session) in group.silent(survey.scene.at.time) {
-                    survey.owe(Owed::Removal(index, member.clone(), heard), Who::Everyone, session);
+                for (member, heard, session) in group.silent(scan.context.at.time) {
+                    scan.expect_progress(
+                        Expected::Removal(index, member.clone(), heard),
+                        Scope::Everyone,
+                        session,
+                    );
                 }
                 let Some(epoch) = group.rebalance() else { continue };
-                let members: Vec<_> = model.wire.clients.members(survey.scene.nodes, &group.id).collect();
+                let members: Vec<_> = model.wire.clients.members(scan.context.nodes, &group.id).collect();
                 if members
                     .iter()
-                    .all(|(node, _)| awaited.contains(node) && survey.is_free(*node))
+                    .all(|(node, _)| awaited.contains(node) && scan.is_unhindered(*node))
                 {
                     let backoffs = members
                         .iter()
                         .map(|(_, client)| client.timing.backoffs)
                         .max()
                         .unwrap_or_default();
-                    // The initial delay starts again for each member that joins.
+                    // The initial rebalance delay restarts for each member that joins.
                     let delay =
                         millis(model.config.group_initial_rebalance_delay_ms).saturating_mul(members.len() as u32 + 1);
                     let mut budget = group.longest_session() + delay + backoffs;
                     budget += group
-                        .futile_auto_commits(model, survey.scene.nodes)
+                        .futile_auto_commits(model, scan.context.nodes)
                         .into_values()
                         .max()
                         .unwrap_or_default();
                     if Change::AssignmentsSpaced.applies(&model.config) && !group.members.is_classic {
-                        // The group may have an interval of its own, up to the maximum.
+                        // The group may override the assignment interval, up to the maximum.
                         budget += millis(model.config.group_consumer_max_assignment_interval_ms);
                     }
-                    survey.owe(
-                        Owed::Rebalance(index, epoch, group.member_count(), group.members.term),
-                        Who::Everyone,
+                    scan.expect_progress(
+                        Expected::Rebalance(index, epoch, group.member_count(), group.members.term),
+                        Scope::Everyone,
                         budget,
                     );
                 }

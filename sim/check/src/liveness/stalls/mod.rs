@@ -1,8 +1,8 @@
-//! Progress while the trial runs, also during faults.
+//! Checks progress while the trial runs, including during faults.
 //!
-//! At each tick these rules list what could make progress and has not, each with the backoffs and timers that may explain
-//! the wait. What stays on the list for longer is stalled. A node that waits for one which is slow or gone is not listed:
-//! its timeouts deal with that. Nor is one whose own links, disk or clock are faulty.
+//! At each tick, these rules list everything that could make progress but has not, each with the backoffs and timers
+//! that may explain the wait. Anything that stays on the list for longer than those is stalled. A node is not listed if
+//! it is waiting for a slow or dead peer, which its timeouts handle, or if its own links, disk or clock are faulty.
 
 pub(crate) mod clients;
 pub(crate) mod groups;
@@ -13,108 +13,115 @@ use core::time::Duration;
 use broker_core::types::NodeId;
 
 use super::outages::corrupt_leader;
-use crate::deadline::{Deadline, Excuses, Obligations, Who};
+use crate::deadline::{Deadline, Excuses, Obligations, Scope};
 use crate::liveness::wait::last_error;
 use crate::model::groups::Group;
 use crate::model::witness::{Evidence, Notes};
-use crate::model::{Model, Partition, Scene};
-use crate::verdict::{Check, Ruling};
+use crate::model::{Context, Model, Partition};
+use crate::verdict::{Check, Classification};
 
-/// Something that is owed. It includes how far its owner is, so that any progress makes it another one.
+/// An expected step that has not happened yet. The value includes the waiter's current position, so any progress
+/// creates a different stall with a new deadline.
 trait Stall: Ord + Clone {
-    fn describe<'a>(&self, model: &'a Model, scene: &Scene<'_>) -> Stalled<'a>;
+    fn describe<'a>(&self, model: &'a Model, context: &Context<'_>) -> StallDescription<'a>;
 
-    /// The ruling if it is overdue.
-    fn ruling(&self, _: &Model, _: &Scene<'_>) -> Ruling {
-        Ruling::Violation
+    /// Classifies the stall once it is overdue.
+    fn classification(&self, _: &Model, _: &Context<'_>) -> Classification {
+        Classification::Violation
     }
 }
 
-/// A stall in words.
-struct Stalled<'a> {
-    /// The check and the shape of its finding.
+/// The description of a stall.
+struct StallDescription<'a> {
+    /// The check and the category of the finding.
     kind: (Check, &'static str),
     /// The waiter, if it is a client.
     client: Option<NodeId>,
     waiter: String,
-    /// The event that it waits for.
+    /// The event that the waiter needs.
     awaited: String,
     notes: Option<&'a Notes>,
     /// The partition, if the waiter reads it from its leader.
     reads: Option<&'a Partition>,
 }
 
-/// The health of the cluster at one tick, and the stalls listed so far.
-struct Survey<'a, 'b, S> {
+/// The cluster's health at one tick, and the potential stalls listed so far.
+struct Scan<'a, 'b, S> {
     model: &'a Model,
-    scene: &'a Scene<'b>,
-    owed: Vec<(S, Deadline)>,
+    context: &'a Context<'b>,
+    expected: Vec<(S, Deadline)>,
 }
 
-/// Lets `list` say what is owed now, and reports what has been for too long.
-fn survey<S: Stall>(
+/// Calls `list` to collect the currently expected steps, and reports those that are overdue.
+fn scan<S: Stall>(
     open: &mut Obligations<S>,
-    (scene, model): (&mut Scene<'_>, &Model),
-    list: impl FnOnce(&mut Survey<'_, '_, S>),
+    (context, model): (&mut Context<'_>, &Model),
+    list: impl FnOnce(&mut Scan<'_, '_, S>),
 ) {
-    let mut survey = Survey {
+    let mut scan = Scan {
         model,
-        scene,
-        owed: Vec::new(),
+        context,
+        expected: Vec::new(),
     };
-    if model.quorum.works(scene.nodes, scene.at.time) {
-        list(&mut survey);
+    if model.quorum.works(context.nodes, context.at.time) {
+        list(&mut scan);
     }
-    open.renew(survey.owed);
-    for (stall, Deadline { since, .. }) in open.overdue(scene) {
-        let Stalled {
-            kind: (check, shape),
+    open.renew(scan.expected);
+    for (stall, Deadline { since, .. }) in open.overdue(context) {
+        let StallDescription {
+            kind: (check, category),
             client,
             waiter,
             awaited,
             notes,
             reads,
-        } = stall.describe(model, scene);
+        } = stall.describe(model, context);
         let error = client
-            .and_then(|client| last_error(model, scene.nodes, client))
+            .and_then(|client| last_error(model, context.nodes, client))
             .filter(|error| error.at.time >= since);
-        let corrupt = reads.and_then(|partition| corrupt_leader(partition, scene.nodes));
+        let corrupt = reads.and_then(|partition| corrupt_leader(partition, context.nodes));
         let reason = corrupt.as_ref().or(error.as_ref().map(|error| &error.text));
         let reason = reason.map_or("no fault or timer explains it", String::as_str);
         let evidence = Evidence::from(format!("{waiter} has waited for {awaited} since {since}: {reason}"));
         let evidence = evidence
-            .because(scene.at, format!("{waiter} was still waiting for {awaited}"))
+            .because(context.at, format!("{waiter} was still waiting for {awaited}"))
             .and(error);
-        let ruling = stall.ruling(model, scene);
-        scene.rule(check, ruling, shape, notes.unwrap_or(&Notes::default()), || evidence);
+        let classification = stall.classification(model, context);
+        context.finding(
+            check,
+            classification,
+            category,
+            notes.unwrap_or(&Notes::default()),
+            || evidence,
+        );
     }
 }
 
-impl<S> Survey<'_, '_, S> {
-    /// Lists a stall. Whenever something changes for `who`, its budget starts again.
-    fn owe(&mut self, stall: S, who: Who, budget: Duration) {
-        self.owed.push((
+impl<S> Scan<'_, '_, S> {
+    /// Lists a potential stall. Its budget restarts whenever a disturbance of the given nodes begins or ends.
+    fn expect_progress(&mut self, stall: S, scope: Scope, budget: Duration) {
+        self.expected.push((
             stall,
-            Deadline::new(who, Excuses::OnlyChanges, self.scene.at.time, budget),
+            Deadline::new(scope, Excuses::OnlyChanges, self.context.at.time, budget),
         ));
     }
 
-    fn is_free(&self, node: NodeId) -> bool {
-        self.scene.is_free(self.model, node)
+    fn is_unhindered(&self, node: NodeId) -> bool {
+        self.context.is_unhindered(self.model, node)
     }
 
-    /// Whether a broker is free, registered and unfenced, and not shutting down.
+    /// Whether a broker is unhindered, registered, unfenced and not shutting down.
     fn serves(&self, node: NodeId) -> bool {
-        self.is_free(node)
+        self.is_unhindered(node)
             && self.model.brokers.get(&node).is_some_and(|of| {
                 !of.fenced
-                    && of.since > self.scene.nodes.started_at(node)
+                    && of.since > self.context.nodes.started_at(node)
                     && !self.model.wire.heartbeats.is_leaving(of.epoch)
             })
     }
 
     fn has_current_metadata(&self, node: NodeId) -> bool {
-        self.model.wire.applied.is_current(self.scene, node)
+        self.model.wire.applied.is_current(self.context, node)
     }
 
     /// Whether the group's partition of the offsets topic works.
@@ -125,9 +132,9 @@ impl<S> Survey<'_, '_, S> {
     /// Whether a partition can accept and serve records.
     fn works(&self, partition: &Partition) -> bool {
         let serves =
-            |slot: usize| partition.is_live(slot, self.scene.nodes) && self.serves(partition.replicas[slot].node);
+            |slot: usize| partition.is_live(slot, self.context.nodes) && self.serves(partition.replicas[slot].node);
         partition.deleted.is_none()
-            && partition.is_led_for(self.scene).is_some()
+            && partition.led_for(self.context).is_some()
             && partition
                 .state
                 .as_ref()

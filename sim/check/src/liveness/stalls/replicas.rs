@@ -5,28 +5,28 @@ use core::time::Duration;
 use broker_core::config::millis;
 use broker_core::types::{NodeId, Offset};
 
-use super::{Stall, Stalled, Survey, survey};
-use crate::deadline::{Obligations, Who};
-use crate::model::{ControllerState, Model, Partition, Scene};
-use crate::rule::{Rule, Tier};
+use super::{Scan, Stall, StallDescription, scan};
+use crate::deadline::{Obligations, Scope};
+use crate::model::{Context, ControllerState, Model, Partition};
+use crate::rule::{EvidenceLevel, Rule};
 use crate::verdict::Check;
 
 #[derive(Default)]
-pub(crate) struct ReplicaStalls(Obligations<Owed>);
+pub(crate) struct ReplicaStalls(Obligations<Expected>);
 
-/// The numbers are indexes of partitions.
+/// A step that brokers are expected to take. The first field is the index of the partition.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Owed {
+enum Expected {
     Leader(usize),
     Replication(usize, NodeId, Offset),
 }
 
-impl Stall for Owed {
-    fn describe<'a>(&self, model: &'a Model, scene: &Scene<'_>) -> Stalled<'a> {
-        let (Owed::Leader(index) | Owed::Replication(index, ..)) = *self;
+impl Stall for Expected {
+    fn describe<'a>(&self, model: &'a Model, context: &Context<'_>) -> StallDescription<'a> {
+        let (Expected::Leader(index) | Expected::Replication(index, ..)) = *self;
         let partition = &model.partitions[index];
         let (kind, waiter, awaited) = match *self {
-            Owed::Leader(_) => {
+            Expected::Leader(_) => {
                 let kind = (Check::L2, "a partition has no leader although one could lead");
                 (
                     kind,
@@ -34,40 +34,40 @@ impl Stall for Owed {
                     "a replica to become its leader".to_owned(),
                 )
             }
-            Owed::Replication(_, node, end) => {
+            Expected::Replication(_, node, end) => {
                 let kind = (Check::L4, "a follower does not replicate from its leader");
-                let waiter = format!("{} on {}", partition.label, scene.nodes.named(node));
+                let waiter = format!("{} on {}", partition.label, context.nodes.named(node));
                 let awaited = format!("a Fetch response that moves its log end from offset {end}");
                 (kind, waiter, awaited)
             }
         };
-        Stalled {
+        StallDescription {
             kind,
             client: None,
             waiter,
             awaited,
             notes: Some(&partition.notes),
-            reads: matches!(self, Owed::Replication(..)).then_some(partition),
+            reads: matches!(self, Expected::Replication(..)).then_some(partition),
         }
     }
 }
 
 impl Rule for ReplicaStalls {
-    const EVIDENCE: Tier = Tier::Brokers;
+    const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
-        survey(&mut self.0, (scene, model), |survey| {
+    fn tick(&mut self, context: &mut Context<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
+        scan(&mut self.0, (context, model), |scan| {
             for (index, partition) in model.partitions.active() {
                 if let Some(state) = partition.state.as_ref().filter(|_| partition.deleted.is_none()) {
-                    survey.leader(index, partition, state);
-                    survey.replicas(index, partition, state);
+                    scan.leader(index, partition, state);
+                    scan.replicas(index, partition, state);
                 }
             }
         });
     }
 }
 
-impl Survey<'_, '_, Owed> {
+impl Scan<'_, '_, Expected> {
     fn is_ready(&self, node: NodeId) -> bool {
         self.serves(node) && self.has_current_metadata(node)
     }
@@ -76,9 +76,13 @@ impl Survey<'_, '_, Owed> {
         let replicas = &partition.replicas;
         let could_lead = |slot: usize| self.is_ready(replicas[slot].node);
         let is_missing = match state.leader {
-            // A topic that has only come to allow unclean elections waits for the controller's periodic check.
-            None if partition.promise.unclean_leader_election_enable && partition.promise.since <= state.since.time => {
-                // So does a replica that was added since, because the start of a move holds no unclean election.
+            // If unclean elections were enabled only after the leader was lost, the election waits for the controller's
+            // periodic check.
+            None if partition.guarantee.unclean_leader_election_enable
+                && partition.guarantee.since <= state.since.time =>
+            {
+                // A replica that was added since then also waits for the periodic check, because starting a
+                // reassignment triggers no unclean election.
                 let added = partition.moves.added_in(state.leader_epoch);
                 state.replicas.without(added).iter().any(could_lead)
             }
@@ -88,7 +92,7 @@ impl Survey<'_, '_, Owed> {
             }
         };
         if is_missing {
-            self.owe(Owed::Leader(index), Who::Servers, Duration::ZERO);
+            self.expect_progress(Expected::Leader(index), Scope::Servers, Duration::ZERO);
         }
     }
 
@@ -99,13 +103,19 @@ impl Survey<'_, '_, Owed> {
         let config = &self.model.config;
         let two_fetches = (millis(config.replica_fetch_backoff_ms) + millis(config.replica_fetch_wait_max_ms)) * 2;
         for slot in state.replicas.iter() {
-            let (node, log) = (partition.replicas[slot].node, &partition.replicas[slot].mirror);
-            if log.end() == leader.mirror.end() {
+            let (node, log) = (partition.replicas[slot].node, &partition.replicas[slot].replica_log);
+            if log.end() == leader.replica_log.end() {
                 continue;
             }
-            let is_throttled = self.model.is_replica_throttled(partition.id, node, self.scene.at.time);
+            let is_throttled = self
+                .model
+                .is_replica_throttled(partition.id, node, self.context.at.time);
             if self.is_ready(node) && self.is_ready(leader.node) && !is_throttled {
-                self.owe(Owed::Replication(index, node, log.end()), Who::Servers, two_fetches);
+                self.expect_progress(
+                    Expected::Replication(index, node, log.end()),
+                    Scope::Servers,
+                    two_fetches,
+                );
             }
         }
     }

@@ -12,16 +12,17 @@ use sim_events::history::{At, Exchange, ExchangeStep, Link, SimTime};
 use crate::model::share::SessionRequest;
 
 /// A client that closes its connection this soon after a request expects no response, as with PostgreSQL's Terminate.
-const GOODBYE: Duration = Duration::from_millis(10);
+const ONE_WAY_CLOSE: Duration = Duration::from_millis(10);
 
-/// Leaves out what a Kafka client sends regardless of its application: fetches, heartbeats and metadata requests.
+/// The log of calls. Omits what a Kafka client sends regardless of its application: fetches, heartbeats and metadata
+/// requests.
 #[derive(Default)]
 pub struct Calls {
-    /// In the order in which they were sent.
+    /// All calls, in the order sent.
     list: Vec<Call>,
-    /// The unanswered Kafka requests, by connection.
+    /// The index in `list` of each in-flight Kafka request, by connection number and request id.
     open: BTreeMap<(usize, RequestId), usize>,
-    /// The last exchange of each connection between programs.
+    /// The index in `list` of the latest call on each connection between programs.
     latest: BTreeMap<usize, usize>,
     /// The connections that their server has closed.
     hung_up: BTreeSet<usize>,
@@ -29,7 +30,7 @@ pub struct Calls {
     text_ids: BTreeMap<Arc<str>, TextId>,
 }
 
-/// A label or a status, for [`Calls::text`].
+/// An interned label or status. [`Calls::text`] resolves it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TextId(u32);
 
@@ -45,7 +46,7 @@ pub struct Call {
     pub ending: Ending,
 }
 
-// A busy deployment makes millions.
+// Keep `Call` small: a busy deployment makes millions of calls.
 const _: () = assert!(size_of::<Call>() <= 64);
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -70,8 +71,8 @@ pub enum Ending {
     Open,
     /// The client did not wait for a response.
     OneWay,
-    Answered,
-    /// Another program answered with a status that is no failure.
+    Succeeded,
+    /// Another program responded with a non-error status.
     Status(TextId),
     ErrorStatus(TextId),
     Error(ErrorCode),
@@ -85,7 +86,7 @@ pub enum Ending {
 impl Call {
     /// Whether the client got an error, or no response.
     pub fn has_failed(&self) -> bool {
-        !matches!(self.ending, Ending::OneWay | Ending::Answered | Ending::Status(_))
+        !matches!(self.ending, Ending::OneWay | Ending::Succeeded | Ending::Status(_))
     }
 
     pub fn duration(&self) -> Duration {
@@ -96,11 +97,12 @@ impl Call {
         !matches!(self.operation, Operation::Kafka(_))
     }
 
-    pub fn is_of_producer(&self) -> bool {
+    pub fn is_producer_call(&self) -> bool {
         matches!(self.operation, Operation::Kafka(api) if is_producer_api(api))
     }
 
-    /// Whether both calls ask the same of the same program, or of any broker.
+    /// Whether both calls are the same operation by the same client, on the same server. All brokers count as one
+    /// server.
     pub fn is_like(&self, other: &Call) -> bool {
         self.client == other.client
             && self.operation == other.operation
@@ -138,7 +140,7 @@ impl Calls {
         &self.list[self.list.partition_point(|call| call.sent.time < since)..]
     }
 
-    /// The next call that [is like](Call::is_like) `call`, after that has ended.
+    /// The first call that [repeats](Call::is_like) `call` after `call` has ended.
     pub fn next_like(&self, call: &Call) -> Option<&Call> {
         let mut later = self.since(call.ended.time).iter();
         later.find(|next| next.sent > call.sent && next.is_like(call))
@@ -148,7 +150,7 @@ impl Calls {
         &self.texts[id.0 as usize]
     }
 
-    /// Such as `INSERT`, for a call to another program whose protocol is known.
+    /// The command of a call to another program, such as `INSERT`, if its protocol is known.
     pub fn label(&self, call: &Call) -> Option<&str> {
         match call.operation {
             Operation::Exchange(label) => Some(self.text(label?)),
@@ -156,20 +158,21 @@ impl Calls {
         }
     }
 
-    /// Whether a Redis client introduces itself. Older servers refuse that, and clients go on regardless.
-    pub fn is_greeting(&self, call: &Call) -> bool {
+    /// Whether the call is part of a Redis client's handshake. Older servers reject these commands, and clients carry
+    /// on regardless.
+    pub fn is_handshake(&self, call: &Call) -> bool {
         matches!(self.label(call), Some("CLIENT" | "HELLO"))
     }
 
-    /// Returns the call's index, if it is kept.
-    pub(super) fn asked(&mut self, at: At, link: Link, id: RequestId, request: &Request) -> Option<usize> {
+    /// Records a Kafka request. Returns the call's index, or `None` if this kind of request is not tracked.
+    pub(super) fn on_request(&mut self, at: At, link: Link, id: RequestId, request: &Request) -> Option<usize> {
         let api = request.api_key();
-        let is_of_group = matches!(
+        let is_group_api = matches!(
             api,
             ApiKey::OffsetCommit | ApiKey::JoinGroup | ApiKey::SyncGroup | ApiKey::LeaveGroup
         );
         let acknowledges = SessionRequest::of(request).is_some_and(|request| request.has_acknowledgements());
-        if !is_of_group && !acknowledges && !is_producer_api(api) {
+        if !is_group_api && !acknowledges && !is_producer_api(api) {
             return None;
         }
         if matches!(request, Request::Produce(body) if body.acks == Acks::None) {
@@ -188,11 +191,11 @@ impl Calls {
 
     pub(super) fn returned(&mut self, at: At, link: Link, id: RequestId, response: &Response) {
         if let Some(index) = self.open.remove(&(link.number, id)) {
-            self.list[index].end(at, first_error(response).map_or(Ending::Answered, Ending::Error));
+            self.list[index].end(at, first_error(response).map_or(Ending::Succeeded, Ending::Error));
         }
     }
 
-    /// A client's connection to a broker is gone.
+    /// Ends the in-flight calls of a closed connection to a broker.
     pub(crate) fn closed(&mut self, at: At, link: Link, ending: Ending) {
         let requests = (link.number, RequestId(0))..(link.number + 1, RequestId(0));
         for (_, index) in self.open.extract_if(requests, |_, _| true) {
@@ -200,7 +203,7 @@ impl Calls {
         }
     }
 
-    /// `node` took a step on a connection between programs.
+    /// Records one step by `node` on a connection between programs.
     pub(crate) fn exchanged(&mut self, at: At, node: NodeId, exchange: &Exchange) {
         let link = exchange.link;
         if exchange.step == ExchangeStep::Closed && node == link.server {
@@ -209,14 +212,15 @@ impl Calls {
         match (exchange.step, self.latest.get(&link.number).copied()) {
             (ExchangeStep::Refused, _) => _ = self.push(at, link, Operation::Connect, Ending::Refused),
             (ExchangeStep::Requested, previous) => {
-                // A client that pipelines sends on while the previous response is on its way.
+                // A pipelining client sends its next request without waiting for the previous response.
                 if let Some(previous) = previous {
                     self.list[previous].end(at, Ending::OneWay);
-                    // A Redis client sends a script only after the server has said that it lacks it.
+                    // A Redis client sends a script only after EVALSHA has failed to find it, so that error is not a
+                    // failure.
                     if matches!(exchange.label.as_deref(), Some("SCRIPT" | "EVAL"))
                         && self.label(&self.list[previous]) == Some("EVALSHA")
                     {
-                        self.list[previous].ending = Ending::Answered;
+                        self.list[previous].ending = Ending::Succeeded;
                     }
                 }
                 let label = exchange.label.as_ref().map(|label| self.intern(label));
@@ -232,10 +236,10 @@ impl Calls {
             (ExchangeStep::Responded, Some(index)) => self.list[index].progress = Progress::Responded,
             (ExchangeStep::Returned, Some(index)) => {
                 let ending = match &exchange.status {
-                    Some(_) if self.is_greeting(&self.list[index]) => Ending::Answered,
+                    Some(_) if self.is_handshake(&self.list[index]) => Ending::Succeeded,
                     Some(status) if exchange.is_error() => Ending::ErrorStatus(self.intern(status)),
                     Some(status) => Ending::Status(self.intern(status)),
-                    None => Ending::Answered,
+                    None => Ending::Succeeded,
                 };
                 if self.list[index].progress == Progress::Responded {
                     self.list[index].end(at, ending);
@@ -243,8 +247,8 @@ impl Calls {
             }
             (ExchangeStep::Closed, Some(index)) if node == link.client => {
                 let call = &mut self.list[index];
-                let is_goodbye = at.time.since(call.sent.time) < GOODBYE;
-                call.end(at, if is_goodbye { Ending::OneWay } else { Ending::Abandoned });
+                let is_one_way = at.time.since(call.sent.time) < ONE_WAY_CLOSE;
+                call.end(at, if is_one_way { Ending::OneWay } else { Ending::Abandoned });
             }
             // A response that the server sent before it closed the connection still arrives.
             (ExchangeStep::Closed, Some(index)) if self.list[index].progress == Progress::Responded => {}

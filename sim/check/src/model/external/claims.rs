@@ -1,4 +1,4 @@
-//! The partitions that each group has taken on, and what it has left to do in them.
+//! The partitions that each group consumes (its claims), and the work left in them.
 
 use broker_core::protocol::Request;
 use broker_core::sorted::{SortedMap, SortedSet};
@@ -8,12 +8,12 @@ use sim_events::history::At;
 
 use super::Reads;
 use crate::model::groups::owners::Owners;
-use crate::model::{Model, Partition, Scene};
+use crate::model::{Context, Model, Partition};
 
 #[derive(Default)]
 pub struct Claims {
     claims: SortedMap<(GroupId, TopicPartition), Claim>,
-    /// What the members of each group have been told to own.
+    /// The partitions assigned to the members of each group.
     pub(crate) owners: SortedMap<GroupId, Owners>,
     /// The nodes that have joined each group, or have committed for it.
     users: SortedMap<GroupId, SortedSet<NodeId>>,
@@ -47,8 +47,8 @@ impl Claims {
         self.users.get(group).into_iter().flatten().copied()
     }
 
-    /// The users of all groups that a node uses.
-    pub fn fellow_users(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
+    /// The nodes that share a group with `node`, including `node` itself.
+    pub fn group_peers(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
         self.users
             .values()
             .filter(move |users| users.contains(&node))
@@ -56,11 +56,11 @@ impl Claims {
             .copied()
     }
 
-    pub(super) fn asked(&mut self, scene: &Scene<'_>, reads: &Reads, request: &Request) {
+    pub(super) fn on_request(&mut self, context: &Context<'_>, reads: &Reads, request: &Request) {
         let (group, offsets) = match request {
             Request::Produce(body) => {
                 for (partition, _) in &body.partitions {
-                    self.writers.entry(partition.topic).or_default().insert(scene.node);
+                    self.writers.entry(partition.topic).or_default().insert(context.node);
                 }
                 return;
             }
@@ -71,34 +71,37 @@ impl Claims {
             Request::TxnOffsetCommit(body) => (&body.group, &body.partitions[..]),
             _ => return,
         };
-        self.users.entry(group.clone()).or_default().insert(scene.node);
+        self.users.entry(group.clone()).or_default().insert(context.node);
         for (partition, _) in offsets {
             self.committing.insert((group.clone(), partition.topic));
             let claim = self.claims.get(&(group.clone(), *partition));
-            if claim.is_none_or(|claim| claim.member.is_none() && claim.node != scene.node)
-                && reads.cursor(scene.node, *partition).position.is_some()
+            if claim.is_none_or(|claim| claim.member.is_none() && claim.node != context.node)
+                && reads.cursor(context.node, *partition).position.is_some()
             {
-                self.claim(scene, group, None, *partition);
+                self.claim(context, group, None, *partition);
             }
         }
     }
 
-    /// Applies a fact that was derived from the wire.
-    pub(crate) fn apply(&mut self, scene: &Scene<'_>, event: &Event) {
+    /// Applies an event derived from network traffic.
+    pub(crate) fn apply(&mut self, context: &Context<'_>, event: &Event) {
         match event {
-            Event::PartitionsAssigned(fact) => {
-                self.owners.entry(fact.group.clone()).or_default().assigned(scene, fact);
-                for partition in &fact.partitions {
-                    self.claim(scene, &fact.group, Some(fact.member.clone()), *partition);
+            Event::PartitionsAssigned(event) => {
+                self.owners
+                    .entry(event.group.clone())
+                    .or_default()
+                    .assigned(context, event);
+                for partition in &event.partitions {
+                    self.claim(context, &event.group, Some(event.member.clone()), *partition);
                 }
             }
-            Event::PartitionsRevoked(fact) => {
-                let owners = self.owners.entry(fact.group.clone()).or_default();
-                for partition in &fact.partitions {
-                    owners.released(scene.at, scene.node, *partition);
-                    let claim = self.claims.get_mut(&(fact.group.clone(), *partition));
-                    if let Some(claim) = claim.filter(|claim| claim.member.as_ref() == Some(&fact.member)) {
-                        claim.released = Some(scene.at);
+            Event::PartitionsRevoked(event) => {
+                let owners = self.owners.entry(event.group.clone()).or_default();
+                for partition in &event.partitions {
+                    owners.released(context.at, context.node, *partition);
+                    let claim = self.claims.get_mut(&(event.group.clone(), *partition));
+                    if let Some(claim) = claim.filter(|claim| claim.member.as_ref() == Some(&event.member)) {
+                        claim.released = Some(context.at);
                     }
                 }
             }
@@ -106,13 +109,13 @@ impl Claims {
         }
     }
 
-    fn claim(&mut self, scene: &Scene<'_>, group: &GroupId, member: Option<MemberId>, partition: TopicPartition) {
+    fn claim(&mut self, context: &Context<'_>, group: &GroupId, member: Option<MemberId>, partition: TopicPartition) {
         let claim = Claim {
             group: group.clone(),
             partition,
-            node: scene.node,
+            node: context.node,
             member,
-            since: scene.at,
+            since: context.at,
             released: None,
         };
         self.claims.insert((group.clone(), partition), claim);
@@ -120,19 +123,20 @@ impl Claims {
 }
 
 impl Model {
-    /// The wire shows no reset of a position, so a group begins where the owner of a partition first fetches.
-    pub(super) fn begin_groups(&mut self, scene: &Scene<'_>, partition: TopicPartition, offset: Offset) {
+    /// Sets a group's start offset to the first fetch offset of the partition's owner, since offset resets are not
+    /// visible on the wire.
+    pub(super) fn begin_groups(&mut self, context: &Context<'_>, partition: TopicPartition, offset: Offset) {
         for (group, owners) in &self.external.claims.owners {
-            if owners.owner(scene.nodes, partition) == Some(scene.node) {
+            if owners.owner(context.nodes, partition) == Some(context.node) {
                 self.positions.begin(group, partition, offset);
             }
         }
     }
 
-    /// The claims that groups have to work off, and those of the topics that they have paused on purpose.
+    /// Splits the claims into those that a group must work through and those in topics that it has paused on purpose.
     ///
-    /// The wire does not show a pause. A group is taken to have paused a topic if it works on another and not on this
-    /// one.
+    /// Pauses are not visible on the wire. A topic counts as paused if the group makes progress on another topic but
+    /// not on this one.
     pub fn active_and_paused_claims(&self) -> (Vec<&Claim>, Vec<&Claim>) {
         let claims = || {
             self.external
@@ -140,7 +144,7 @@ impl Model {
                 .all()
                 .filter(|claim| !self.is_deleted(claim.partition))
         };
-        // A program that gives a partition up and goes on with others is done with it, as after filling a cache.
+        // A program that releases a partition and keeps others is finished with it, for example after filling a cache.
         let is_kept = |claim: &Claim| {
             claim
                 .released
@@ -150,12 +154,12 @@ impl Model {
             .filter(|claim| is_kept(claim))
             .map(|claim| claim.node)
             .collect();
-        let standing = || claims().filter(|claim| is_kept(claim) || !busy.contains(&claim.node));
+        let current = || claims().filter(|claim| is_kept(claim) || !busy.contains(&claim.node));
         let mut topics: SortedMap<&GroupId, SortedSet<TopicId>> = SortedMap::new();
-        for claim in standing().filter(|claim| claim.is_worked_on(self)) {
+        for claim in current().filter(|claim| claim.is_worked_on(self)) {
             topics.entry(&claim.group).or_default().insert(claim.partition.topic);
         }
-        standing().partition(|claim| {
+        current().partition(|claim| {
             topics
                 .get(&claim.group)
                 .is_none_or(|topics| topics.contains(&claim.partition.topic))
@@ -164,16 +168,16 @@ impl Model {
 }
 
 impl Claim {
-    /// To read what a partition held when it was assigned is not yet work: that is how state is restored from a
-    /// changelog.
+    /// Whether the owner is processing the partition. Reading only the records that existed at assignment does not
+    /// count, because that is how state is restored from a changelog.
     fn is_worked_on(&self, model: &Model) -> bool {
         let (Some(partition), external) = (model.find(self.partition), &model.external) else {
             return false;
         };
         let cursor = external.reads.cursor(self.node, self.partition);
         self.is_pipeline_input(model)
-            || cursor.delivered.is_some() && cursor.fetched > partition.ledger.end_at(self.since.time)
-            || partition.ledger.keys.is_none() && self.committed(model) > Some(Offset::ZERO)
+            || cursor.delivered.is_some() && cursor.fetched > partition.committed_log.end_at(self.since.time)
+            || partition.committed_log.keys.is_none() && self.committed(model) > Some(Offset::ZERO)
     }
 
     fn is_pipeline_input(&self, model: &Model) -> bool {
@@ -192,7 +196,8 @@ impl Claim {
             .copied()
     }
 
-    /// Whether the group's own programs write the topic, as they do a retry topic. They may hold its records back.
+    /// Whether the group's own programs write to the topic, as with a retry topic. They may delay such records on
+    /// purpose.
     ///
     /// Unrelated programs may share a group, so for a pipeline's input only the owner's program counts.
     pub(crate) fn is_self_fed(&self, model: &Model) -> bool {
@@ -204,8 +209,8 @@ impl Claim {
         is_writer(self.node) || !self.is_pipeline_input(model) && claims.users(&self.group).any(is_writer)
     }
 
-    /// Whether a commit is to be expected. Some consumers never commit, and a retry topic may not have had its first
-    /// yet. With a pipeline, the outputs tell whether a retry is outstanding.
+    /// Whether the group is expected to commit in this partition. Some consumers never commit, and a retry topic may
+    /// not have had its first commit yet. With a pipeline, the outputs show whether a retry is outstanding.
     pub(crate) fn is_committing(&self, model: &Model) -> bool {
         let claims = &model.external.claims;
         let commits_elsewhere = || {
@@ -218,7 +223,7 @@ impl Claim {
             || model.external.pipelines.is_empty() && self.is_self_fed(model) && commits_elsewhere()
     }
 
-    /// The partition, if it has records that the group has neither committed nor started after.
+    /// The partition, if it has uncommitted records at or after the offset where the group started.
     pub(crate) fn uncommitted<'a>(&self, model: &'a Model) -> Option<&'a Partition> {
         let cursor = model.external.reads.cursor(self.node, self.partition);
         let committed = self.committed(model);
@@ -234,13 +239,13 @@ impl Claim {
             .filter(|partition| !model.is_caught_up(partition, done, cursor.isolation))
     }
 
-    /// The same as a sentence.
+    /// Describes the group's lag in a sentence, if the partition has uncommitted records.
     pub(crate) fn lag(&self, model: &Model) -> Option<String> {
         let partition = self.uncommitted(model)?;
         let committed = self
             .committed(model)
             .map_or("nothing".to_owned(), |offset| format!("offset {offset}"));
-        let (group, label, end) = (&self.group, &partition.label, partition.ledger.end());
+        let (group, label, end) = (&self.group, &partition.label, partition.committed_log.end());
         Some(format!(
             "group {group} has committed {committed} of {label}, which ends at offset {end}"
         ))

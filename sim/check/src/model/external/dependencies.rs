@@ -40,10 +40,10 @@ impl Model {
             self.groups.workers.is_one_program(node, *other)
                 || program.is_some() && self.contract.program_of(*other) == program
         });
-        same_program.chain(self.external.claims.fellow_users(node)).collect()
+        same_program.chain(self.external.claims.group_peers(node)).collect()
     }
 
-    /// The other programs that these have connected to or name in `depends_on`, directly or through another.
+    /// The other programs that `programs` connect to or name in `depends_on`, transitively.
     pub fn dependencies_of(&self, programs: &SortedSet<NodeId>) -> SortedSet<NodeId> {
         let mut dependencies = SortedSet::new();
         let mut unvisited = Vec::from_iter(programs.iter().copied());

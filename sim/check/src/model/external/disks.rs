@@ -1,4 +1,4 @@
-//! What faults have done to the files of programs.
+//! The damage that faults have done to the files of programs.
 
 use core::cmp::Reverse;
 use core::time::Duration;
@@ -11,10 +11,10 @@ use sim_events::history::{At, Environment, SimTime};
 
 use crate::model::Model;
 
-/// How many files of one power loss are named.
+/// The maximum number of files named in the description of a power loss.
 const NAMED_FILES: usize = 2;
-/// How long after damage to its files a program may still be failing to start on them.
-const AFTERMATH: Duration = Duration::from_secs(60);
+/// How long damage to a program's files may explain its failures to start.
+const DAMAGE_WINDOW: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
 pub(crate) struct Disks {
@@ -29,18 +29,18 @@ pub struct DiskDamage {
     pub at: At,
     /// When the last of several refusals in a row happened, or else `at`.
     pub until: At,
-    /// Continues the program's name.
+    /// The phrase that follows the program's name, such as "lost power".
     pub event: &'static str,
-    /// Continues `event`.
+    /// The rest of the sentence, after `event`.
     detail: String,
 }
 
 #[derive(Default)]
 struct Writer {
     last_change: Option<(SimTime, FileChange)>,
-    /// The length that the file of that change had before it was truncated, until it is as long again.
+    /// The length of the last changed file before it was truncated. Cleared once the file is that long again.
     truncated_from: Option<u64>,
-    /// The index of the damage that further refusals add to, until a fault ends.
+    /// The index of the `damage` entry that further refused writes extend. Cleared when a fault ends.
     refusals: Option<usize>,
 }
 
@@ -110,7 +110,7 @@ impl Writer {
         self.last_change = Some((time, change.clone()));
     }
 
-    /// The rewrite that a kill at `now` cuts short.
+    /// Describes the file rewrite that a kill at `now` interrupts, if any.
     fn interrupted(self, now: SimTime) -> Option<String> {
         let (time, change) = self.last_change?;
         let path = change.path.escape_debug();
@@ -128,7 +128,7 @@ impl Writer {
     }
 }
 
-/// Names the files that have lost the most.
+/// Describes the writes that a power loss undid, naming the files that lost the most bytes.
 fn describe(undone: &[Undone]) -> String {
     let mut files = Vec::from_iter(undone);
     sort_by_key(&mut files, |file| Reverse(file.bytes));
@@ -156,16 +156,16 @@ impl DiskDamage {
 }
 
 impl Model {
-    /// The first damage that can have hit what was stored from `since` on, as a sentence without its full stop.
+    /// Describes the first damage that may have affected data stored from `since` on, without a final period.
     pub fn disk_damage(&self, since: At) -> Option<String> {
         let damage = self.external.disks.damage.iter().find(|damage| damage.until >= since)?;
         self.timed_text(damage)
     }
 
-    /// The same for the last damage to one program's files, if it may explain a failure at `now`.
+    /// Describes the latest damage to a program's files, if it is recent enough to explain a failure at `now`.
     pub fn recent_disk_damage(&self, node: NodeId, now: At) -> Option<String> {
         let last = self.external.disks.damage.iter().rfind(|damage| damage.node == node);
-        self.timed_text(last.filter(|damage| now.time.since(damage.until.time) < AFTERMATH)?)
+        self.timed_text(last.filter(|damage| now.time.since(damage.until.time) < DAMAGE_WINDOW)?)
     }
 
     fn timed_text(&self, damage: &DiskDamage) -> Option<String> {

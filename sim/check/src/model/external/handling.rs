@@ -11,22 +11,22 @@ use broker_core::types::{NodeId, Offset, TopicPartition};
 use sim_events::history::{At, Environment, Link, SimTime, ThreadStall};
 
 use super::calls::{Call, Calls};
-use super::spells::Spells;
+use super::request_periods::RequestPeriods;
 
-/// Every list is in the order of time.
+/// The record of what the programs under test did. All lists are in chronological order.
 #[derive(Default)]
 pub struct Handling {
     pub calls: Calls,
-    pub spells: Spells,
+    pub request_periods: RequestPeriods,
     pub deliveries: SortedMap<TopicPartition, Vec<Delivery>>,
     /// The offsets that programs asked to commit, each with the index of its call.
     commits: SortedMap<TopicPartition, Vec<(Offset, usize)>>,
     pub assignments: Vec<Assignment>,
     pub incidents: Vec<Incident>,
     thread_stalls: Vec<(At, NodeId, ThreadStall)>,
-    /// The topics that Metadata responses have called unknown, with the first time for each client.
+    /// When each client was first told by a Metadata response that a topic is unknown.
     pub unknown_topics: SortedMap<(NodeId, String), At>,
-    /// When Trial began to stop the programs for good.
+    /// When Trial began the final shutdown of the programs.
     pub stopping: Option<At>,
 }
 
@@ -47,7 +47,7 @@ pub struct Assignment {
     pub is_gain: bool,
 }
 
-/// A fault, or a time in which a process did not run.
+/// A fault, or a period in which a process was not running.
 pub struct Incident {
     pub node: NodeId,
     pub began: (At, Environment),
@@ -55,7 +55,7 @@ pub struct Incident {
 }
 
 impl Delivery {
-    /// How many records were waiting for the consumer, if that is more than one that keeps up would find.
+    /// The consumer's lag at this delivery, if it is larger than normal for a consumer that keeps up.
     pub fn backlog(&self) -> Option<u64> {
         const USUAL: i64 = 200;
         let waiting = self.high_watermark.0 - self.offsets.start.0;
@@ -64,7 +64,6 @@ impl Delivery {
 }
 
 impl Handling {
-    /// The deliveries of a record.
     pub fn deliveries_of(&self, partition: TopicPartition, offset: Offset) -> impl Iterator<Item = &Delivery> {
         let all = self.deliveries.get(&partition).into_iter().flatten();
         all.filter(move |delivery| delivery.offsets.contains(&offset))
@@ -76,10 +75,16 @@ impl Handling {
         all.map(|(offset, index)| (*offset, &self.calls.all()[*index]))
     }
 
-    /// When the receiver of a delivery can have worked on the record at `offset`, up to `limit`. Clients fetch
-    /// ahead, so that begins with its last commit short of the record. It ends with its first commit past it, or with
-    /// its process.
-    pub fn work_on(&self, partition: TopicPartition, offset: Offset, delivery: &Delivery, limit: At) -> Range<At> {
+    /// The period in which the receiver of `delivery` may have processed the record at `offset`. Clients fetch ahead,
+    /// so the period starts at the last commit before the record. It ends at the first commit past the record, the
+    /// process's exit or `limit`.
+    pub fn processing_period(
+        &self,
+        partition: TopicPartition,
+        offset: Offset,
+        delivery: &Delivery,
+        limit: At,
+    ) -> Range<At> {
         let mut incidents = self.incidents_of(delivery.node, delivery.at);
         let exit = incidents.find(|incident| incident.began.1 != Environment::Paused);
         let mut work = delivery.at..exit.map_or(limit, |exit| limit.min(exit.began.0));
@@ -98,10 +103,11 @@ impl Handling {
         work
     }
 
-    /// The stalls of a node's threads while it handled what it received at `time`. Those in the middle of some work
-    /// come first, and among them the longest.
+    /// The stalls of a node's threads while it handled records received at `time`. Stalls in the middle of work sort
+    /// before waits, then longest first.
     pub fn stalls_at(&self, node: NodeId, time: SimTime) -> Vec<(At, &ThreadStall)> {
-        /// Other stalls delay a record on its way to the application.
+        /// The time allowed for a fetched record to reach the application. A stall that starts within it delays the
+        /// record.
         const HANDOVER: core::time::Duration = core::time::Duration::from_millis(100);
         let mut stalls = Vec::new();
         for (at, stalled, stall) in &self.thread_stalls {
@@ -113,15 +119,15 @@ impl Handling {
         stalls
     }
 
-    /// The exits and pauses of a node's process after a moment.
+    /// The exits and pauses of a node's process later than `after`.
     pub fn incidents_of(&self, node: NodeId, after: At) -> impl Iterator<Item = &Incident> {
         let all = self.incidents.iter();
         all.filter(move |incident| incident.node == node && incident.began.0 > after)
     }
 
-    pub(super) fn asked(&mut self, at: At, link: Link, id: RequestId, request: &Request) {
-        self.spells.asked(at.time, link.client, request.api_key());
-        let Some(call) = self.calls.asked(at, link, id, request) else {
+    pub(super) fn on_request(&mut self, at: At, link: Link, id: RequestId, request: &Request) {
+        self.request_periods.on_request(at.time, link.client, request.api_key());
+        let Some(call) = self.calls.on_request(at, link, id, request) else {
             return;
         };
         let offsets = match request {
@@ -141,7 +147,8 @@ impl Handling {
         self.calls.returned(at, link, id, response);
         if let Response::Heartbeat(body) = response {
             let error = Some(body.error).filter(|error| !error.is_ok());
-            self.spells.answered(at.time, link.client, ApiKey::Heartbeat, error);
+            self.request_periods
+                .on_response(at.time, link.client, ApiKey::Heartbeat, error);
         }
         let Response::Metadata(body) = response else { return };
         for topic in &body.topics {
@@ -153,11 +160,11 @@ impl Handling {
         }
     }
 
-    /// Applies a fact that was derived from the wire.
+    /// Applies an event derived from network traffic.
     pub(crate) fn apply(&mut self, at: At, node: NodeId, event: &Event) {
         let (partitions, is_gain) = match event {
-            Event::PartitionsAssigned(fact) => (fact.partitions.clone(), true),
-            Event::PartitionsRevoked(fact) => (fact.partitions.clone(), false),
+            Event::PartitionsAssigned(event) => (event.partitions.clone(), true),
+            Event::PartitionsRevoked(event) => (event.partitions.clone(), false),
             _ => return,
         };
         if self.stopping.is_none() {

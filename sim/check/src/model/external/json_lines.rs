@@ -10,7 +10,7 @@ use crate::readers::json_line::line;
 const MAX_SIZE: usize = 256 << 20;
 
 impl Model {
-    /// The batches that a `read_committed` consumer can have received, in the order of their appends.
+    /// The batches visible to a `read_committed` consumer, in append order.
     pub fn committed_batches(&self) -> impl Iterator<Item = (&Partition, &RecordBatch)> {
         let appended = self
             .external
@@ -18,12 +18,12 @@ impl Model {
             .iter()
             .map(|(index, batch)| (&self.partitions[*index], batch));
         appended.filter(|(partition, batch)| {
-            let first = partition.ledger.at(batch.base_offset());
+            let first = partition.committed_log.at(batch.base_offset());
             first.is_some_and(|first| first.epoch == batch.leader_epoch() && first.status.is_effective())
         })
     }
 
-    /// Their records in the invariant's topics.
+    /// Encodes the committed records of the invariant's topics as JSON lines.
     pub fn json_lines(&self, invariant: &Invariant) -> Result<Vec<u8>, String> {
         if let Some(topic) = invariant
             .topics

@@ -1,4 +1,4 @@
-//! The members of consumer groups, and what they have been told to own.
+//! The members of consumer groups and their assignments.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -11,19 +11,19 @@ use broker_core::types::{GroupEpoch, GroupId, MemberId, NodeId, PartitionIndex, 
 use sim_events::history::At;
 
 use super::{Derived, Output};
-use crate::model::Scene;
+use crate::model::Context;
 
 #[derive(Default)]
 pub(crate) struct Members {
     members: SortedMap<GroupId, SortedMap<MemberId, Member>>,
-    /// The members that a coordinator has removed: when, their node, and their partitions.
+    /// The members that a coordinator has removed, each with the time of removal, its node and its partitions.
     removed: SortedMap<(GroupId, MemberId), (At, NodeId, Vec<TopicPartition>)>,
-    /// The groups that each node has joined and not left, each with the run of its process that last joined.
+    /// The groups that each node has joined and not left, with the incarnation of the process that last joined.
     pub joined: SortedMap<(NodeId, GroupId), usize>,
     /// When each node asked to leave a group.
     pub departures: BTreeSet<(NodeId, At)>,
     /// The classic groups whose members are not consumers, and whose assignments cannot be read.
-    pub foreign: SortedSet<GroupId>,
+    pub non_consumer_groups: SortedSet<GroupId>,
     /// The groups whose members use the consumer protocol, in which the brokers set the session timeout.
     pub with_consumer_protocol: SortedSet<GroupId>,
     /// The longest session timeout of a classic member.
@@ -32,9 +32,9 @@ pub(crate) struct Members {
 
 pub(crate) struct Member {
     pub node: NodeId,
-    /// Its partitions, each with when it heard of it.
+    /// The assigned partitions, each with the time when the member learned of the assignment.
     pub assigned: SortedMap<TopicPartition, At>,
-    /// When it last received an assignment; `None` while it joins.
+    /// When the member last received an assignment. `None` while it is rejoining.
     pub synced: Option<At>,
 }
 
@@ -52,12 +52,14 @@ impl Members {
         self.members.get_mut(group)?.get_mut(member)
     }
 
-    pub(super) fn asked(&mut self, scene: &Scene<'_>, request: &Request, out: &mut Output) {
+    pub(super) fn on_request(&mut self, context: &Context<'_>, request: &Request, out: &mut Output) {
         match request {
-            Request::JoinGroup(join) if join.protocol_type != "consumer" => _ = self.foreign.insert(join.group.clone()),
+            Request::JoinGroup(join) if join.protocol_type != "consumer" => {
+                _ = self.non_consumer_groups.insert(join.group.clone())
+            }
             Request::JoinGroup(join) => {
                 self.longest_session = self.longest_session.max(join.session_timeout);
-                self.join(scene, &join.group);
+                self.join(context, &join.group);
                 let Some((id, member)) = join
                     .member
                     .as_ref()
@@ -68,42 +70,43 @@ impl Members {
                 // Only a cooperative member keeps its partitions while it joins.
                 let mut subscriptions = join.protocols.iter().map(|(_, bytes)| Subscription::decode(bytes));
                 if !subscriptions.any(|subscription| subscription.is_ok_and(|of| !of.owned.is_empty())) {
-                    member.assign(scene.at, (&join.group, id), &[], out);
+                    member.assign(context.at, (&join.group, id), &[], out);
                 }
                 member.synced = None;
             }
-            Request::LeaveGroup(leave) => self.leave(scene, &leave.group, leave.member.as_ref(), out),
+            Request::LeaveGroup(leave) => self.leave(context, &leave.group, leave.member.as_ref(), out),
             Request::ConsumerGroupHeartbeat(heartbeat) if heartbeat.member_epoch < GroupEpoch::ZERO => {
-                self.leave(scene, &heartbeat.group, Some(&heartbeat.member), out);
+                self.leave(context, &heartbeat.group, Some(&heartbeat.member), out);
             }
             Request::ConsumerGroupHeartbeat(heartbeat) => {
                 self.with_consumer_protocol.insert(heartbeat.group.clone());
-                self.join(scene, &heartbeat.group);
+                self.join(context, &heartbeat.group);
             }
             _ => {}
         }
     }
 
-    /// A restarted process is expected back in its groups, unless it makes up a new group id at each start.
-    fn join(&mut self, scene: &Scene<'_>, group: &GroupId) {
-        let run = scene.nodes.life(scene.node);
-        if self.joined.insert((scene.node, group.clone()), run).is_none() {
+    /// Records a join. A restarted process is expected to rejoin its groups, unless it joins a new group, which
+    /// suggests that it generates a group id at each start.
+    fn join(&mut self, context: &Context<'_>, group: &GroupId) {
+        let incarnation = context.nodes.incarnation(context.node);
+        if self.joined.insert((context.node, group.clone()), incarnation).is_none() {
             self.joined
-                .retain(|(node, _), joined_in| *node != scene.node || *joined_in == run);
+                .retain(|(node, _), joined_in| *node != context.node || *joined_in == incarnation);
         }
     }
 
-    fn leave(&mut self, scene: &Scene<'_>, group: &GroupId, member: Option<&MemberId>, out: &mut Output) {
-        self.joined.remove(&(scene.node, group.clone()));
-        self.departures.insert((scene.node, scene.at));
+    fn leave(&mut self, context: &Context<'_>, group: &GroupId, member: Option<&MemberId>, out: &mut Output) {
+        self.joined.remove(&(context.node, group.clone()));
+        self.departures.insert((context.node, context.at));
         if let Some(member) = member {
-            self.remove(scene.at, group, member, out);
+            self.remove(context.at, group, member, out);
         }
     }
 
     pub(super) fn returned(
         &mut self,
-        scene: &Scene<'_>,
+        context: &Context<'_>,
         (sent, request): (At, &Request),
         response: &Response,
         topic: impl Fn(&str) -> Option<TopicId>,
@@ -111,7 +114,7 @@ impl Members {
     ) {
         let (group, id, partitions) = match (request, response) {
             (Request::SyncGroup(sync), Response::SyncGroup(body))
-                if body.error.is_ok() && !self.foreign.contains(&sync.group) =>
+                if body.error.is_ok() && !self.non_consumer_groups.contains(&sync.group) =>
             {
                 let resolve = |(name, indexes): (TopicName, Vec<PartitionIndex>)| {
                     let id = topic(&name.0);
@@ -139,7 +142,7 @@ impl Members {
                     body.assignment.clone().or_else(kept),
                 )
             }
-            // The removal was never committed, or a deposed coordinator made it.
+            // The member is still in the group: its removal was never committed, or came from a deposed coordinator.
             (Request::Heartbeat(heartbeat), Response::Heartbeat(body)) if body.error.is_ok() => {
                 let kept = self.removed_before(sent, &heartbeat.group, &heartbeat.member);
                 (&heartbeat.group, &heartbeat.member, kept)
@@ -154,21 +157,21 @@ impl Members {
             .or_default()
             .entry(id.clone())
             .or_insert(Member {
-                node: scene.node,
+                node: context.node,
                 assigned: SortedMap::new(),
                 synced: None,
             });
-        member.synced = Some(scene.at);
-        member.assign(scene.at, (group, id), &partitions, out);
+        member.synced = Some(context.at);
+        member.assign(context.at, (group, id), &partitions, out);
     }
 
-    /// The partitions that a member had, if it was removed before this moment.
+    /// The partitions that a member owned, if it was removed before `at`.
     fn removed_before(&self, at: At, group: &GroupId, id: &MemberId) -> Option<Vec<TopicPartition>> {
         let (removed, _, partitions) = self.removed.get(&(group.clone(), id.clone()))?;
         (*removed < at).then(|| partitions.clone())
     }
 
-    /// A coordinator has removed a member.
+    /// Records that a coordinator removed a member.
     pub(super) fn expel(&mut self, at: At, group: &GroupId, id: &MemberId, out: &mut Output) {
         if let Some(member) = self.get_mut(group, id) {
             let had = (at, member.node, member.assigned.keys().copied().collect());
@@ -183,11 +186,11 @@ impl Members {
         }
     }
 
-    pub(super) fn process_ended(&mut self, scene: &Scene<'_>, out: &mut Output) {
-        self.removed.retain(|_, (_, node, _)| *node != scene.node);
+    pub(super) fn process_ended(&mut self, context: &Context<'_>, out: &mut Output) {
+        self.removed.retain(|_, (_, node, _)| *node != context.node);
         for (group, members) in self.members.iter_mut() {
-            for (id, mut member) in members.extract_if(|_, member| member.node == scene.node) {
-                member.assign(scene.at, (group, &id), &[], out);
+            for (id, mut member) in members.extract_if(|_, member| member.node == context.node) {
+                member.assign(context.at, (group, &id), &[], out);
             }
         }
     }
@@ -195,33 +198,34 @@ impl Members {
 
 impl Member {
     fn assign(&mut self, at: At, (group, id): (&GroupId, &MemberId), partitions: &[TopicPartition], out: &mut Output) {
-        let wanted: SortedSet<TopicPartition> = partitions.iter().copied().collect();
-        let revoked = self.assigned.extract_if(|partition, _| !wanted.contains(partition));
+        let target: SortedSet<TopicPartition> = partitions.iter().copied().collect();
+        let revoked = self.assigned.extract_if(|partition, _| !target.contains(partition));
         let revoked: Vec<TopicPartition> = revoked.map(|(partition, _)| partition).collect();
-        let added: Vec<TopicPartition> = wanted
+        let added: Vec<TopicPartition> = target
             .into_iter()
             .filter(|of| !self.assigned.contains_key(of))
             .collect();
         self.assigned.extend(added.iter().map(|partition| (*partition, at)));
         let epoch = GroupEpoch::NONE;
         if !revoked.is_empty() {
-            let fact = PartitionsRevoked {
+            let event = PartitionsRevoked {
                 group: group.clone(),
                 member: id.clone(),
                 epoch,
                 partitions: revoked,
             };
-            out.0.push(Derived::Fact(at, self.node, Event::PartitionsRevoked(fact)));
+            out.0
+                .push(Derived::Event(at, self.node, Event::PartitionsRevoked(event)));
         }
         if !added.is_empty() {
-            let fact = PartitionsAssigned {
+            let event = PartitionsAssigned {
                 group: group.clone(),
                 member: id.clone(),
                 epoch,
                 partitions: added,
             };
             out.0
-                .push(Derived::Fact(at, self.node, Event::PartitionsAssigned(fact)));
+                .push(Derived::Event(at, self.node, Event::PartitionsAssigned(event)));
         }
     }
 }

@@ -1,22 +1,23 @@
-//! Clients as the wire shows them: the model of a trial whose clients cannot be looked into.
+//! The model of external clients, which can only be observed through their requests and responses.
 //!
-//! It derives the history that Trial's own clients would write. A Produce request invokes sends, and only a response that
-//! reached the client acknowledges them. A fetched record is delivered, which is not to say processed.
+//! This module derives the history that Trial's built-in clients would have written. A Produce request starts a send
+//! for each record, and only a response that reached the client acknowledges them. A fetched record counts as
+//! delivered, but not necessarily as processed.
 
 mod calls;
 mod claims;
 mod dependencies;
 mod disks;
+mod exemptions;
 mod handling;
 mod json_lines;
 mod members;
-mod owed;
 mod pipelines;
 pub(crate) mod reads;
+mod request_periods;
 mod resets;
 pub(crate) mod routine;
 mod sends;
-mod spells;
 mod transactions;
 pub(crate) mod wording;
 
@@ -27,7 +28,7 @@ use broker_core::trace::{Event, ReplicaRole};
 use broker_core::types::{NodeId, Offset, Timestamp, TopicPartition};
 use sim_events::history::{At, Entry, Environment, Link, Listing, What};
 
-use super::{Model, Scene};
+use super::{Context, Model};
 use crate::contract::Contract;
 use crate::readers::matcher::Matcher;
 pub(crate) use calls::first_error;
@@ -38,23 +39,22 @@ pub use disks::DiskDamage;
 use disks::Disks;
 pub use handling::{Assignment, Delivery, Handling, Incident};
 pub(crate) use members::Members;
-pub use pipelines::{ListedRequest, Pipelined, Records, Row, Shortfall, Traced};
+pub use pipelines::{AppendedRecord, ListedRequest, PipelineState, Records, Row, Shortfall};
 pub use reads::{Cursor, Reads};
+pub use request_periods::RequestPeriod;
 pub use resets::Reset;
 use resets::Resets;
 pub(crate) use sends::Sends;
-pub use spells::Spell;
 use transactions::Transactions;
 
-/// What the wire implies, in the terms that every observer knows.
+/// A history entry or event inferred from network traffic, in the form that observers get from built-in clients.
 #[derive(Debug)]
 pub enum Derived {
-    /// A line of the history.
     Entry(Entry),
-    /// The partition and the timestamp of the record whose send is the next entry.
+    /// The partition and timestamp of the record that the next `Entry` sends.
     Stamp(TopicPartition, Timestamp),
-    /// What a consumer would trace about its assignment.
-    Fact(At, NodeId, Event),
+    /// An event that a built-in consumer would have traced about its assignment.
+    Event(At, NodeId, Event),
 }
 
 #[derive(Default)]
@@ -62,24 +62,24 @@ pub(crate) struct External {
     pub sends: Sends,
     pub reads: Reads,
     pub members: Members,
-    pub pipelines: Vec<Pipelined>,
+    pub pipelines: Vec<PipelineState>,
     pub claims: Claims,
     pub handling: Handling,
     pub healed: Option<At>,
-    /// Whether a loss has decided the trial, which then waits for its programs no longer.
+    /// Whether a loss has already decided the verdict, so that the trial stops waiting for its programs.
     pub is_decided: bool,
     pub dependencies: Dependencies,
     pub disks: Disks,
-    /// The listings of the built-in databases that were searched for missing outputs.
+    /// The dump of each built-in database that was searched for missing outputs, or the error from reading it.
     pub stores: SortedMap<NodeId, Result<String, String>>,
-    /// The last stable offset of each partition when the programs were asked to stop for good.
+    /// The last stable offset of each partition when the programs' final shutdown began.
     final_offsets: Option<SortedMap<TopicPartition, Offset>>,
-    /// What leaders have appended that invariants or pipelines may need, with the index of each partition.
+    /// The batches appended by leaders that invariants or pipelines may need, each with its partition's index.
     appended: Vec<(usize, RecordBatch)>,
     pub matcher: Matcher,
     resets: Resets,
     transactions: Transactions,
-    /// By their numbers.
+    /// Keyed by `Link::number`.
     connections: SortedMap<usize, Connection>,
     derived: Output,
 }
@@ -87,9 +87,9 @@ pub(crate) struct External {
 #[derive(Default)]
 struct Connection {
     client: Option<NodeId>,
-    /// The requests without a response, other than Produce.
+    /// The in-flight requests other than Produce, with their send times.
     open: SortedMap<RequestId, (At, Request)>,
-    /// The fetch offsets, which an incremental fetch leaves out.
+    /// The last fetch offset of each partition, remembered because incremental fetches omit unchanged partitions.
     positions: SortedMap<TopicPartition, Offset>,
 }
 
@@ -97,11 +97,11 @@ struct Connection {
 struct Output(Vec<Derived>);
 
 impl Output {
-    fn write(&mut self, scene: &Scene<'_>, what: What) {
+    fn write(&mut self, context: &Context<'_>, what: What) {
         self.0.push(Derived::Entry(Entry {
-            at: scene.at,
-            process: scene.node,
-            incarnation: scene.nodes.life(scene.node) as u32,
+            at: context.at,
+            process: context.node,
+            incarnation: context.nodes.incarnation(context.node) as u32,
             what,
         }));
     }
@@ -111,7 +111,7 @@ impl External {
     pub fn new(contract: &Contract) -> External {
         External {
             pipelines: (0..contract.pipelines.len())
-                .map(|index| Pipelined::new(&contract.pipelines, index))
+                .map(|index| PipelineState::new(&contract.pipelines, index))
                 .collect(),
             matcher: Matcher::new(&contract.pipelines, contract.registry.clone()),
             ..External::default()
@@ -128,13 +128,13 @@ impl External {
                     pipeline.last_before_stop = pipeline.last_output.max(pipeline.last_change);
                 }
             }
-            // The gateway's registry has accepted it in the same state.
+            // Cannot fail: the gateway's registry, which is in the same state, has already accepted the schema.
             Environment::SchemaRegistered(schema) => _ = self.matcher.registry.register(schema),
             _ => {}
         }
     }
 
-    /// Takes what a pipeline's source or sink has printed, and the rows that were read from it.
+    /// Records a reading of a pipeline's source or sink, given its output and the rows parsed from it.
     pub fn listed(&mut self, at: At, listing: &Listing, rows: Result<Vec<Row>, String>) {
         self.pipelines[listing.pipeline].listed(&mut self.matcher, at, listing, rows);
         for pipeline in self.pipelines.iter_mut().filter(|_| listing.is_source) {
@@ -142,60 +142,60 @@ impl External {
         }
     }
 
-    /// What has been derived since the last call.
+    /// Drains the items derived since the last call.
     pub fn take_derived(&mut self) -> Vec<Derived> {
         core::mem::take(&mut self.derived.0)
     }
 
-    /// When a client sent the requests that wait for their responses, other than Produce.
+    /// The send times of a client's in-flight requests, other than Produce.
     pub fn open_requests(&self, client: NodeId) -> impl Iterator<Item = At> {
-        let own = self
+        let of_client = self
             .connections
             .values()
             .filter(move |connection| connection.client == Some(client));
-        own.flat_map(|connection| connection.open.values().map(|(sent, _)| *sent))
+        of_client.flat_map(|connection| connection.open.values().map(|(sent, _)| *sent))
     }
 
-    /// A request that waits for its response, and when it was sent.
+    /// Looks up an in-flight request and its send time.
     pub fn request(&self, link: Link, id: RequestId) -> Option<&(At, Request)> {
         self.connections.get(&link.number)?.open.get(&id)
     }
 }
 
-/// In all of these but `wire_fact`, the scene's node is the client.
+/// Handlers for network traffic. `context.node` is the client, except in `wire_event`.
 impl Model {
-    pub fn wire_asked(&mut self, scene: &Scene<'_>, link: Link, id: RequestId, request: &Request) {
+    pub fn wire_requested(&mut self, context: &Context<'_>, link: Link, id: RequestId, request: &Request) {
         self.command_sent(link, id, request);
-        // The operator looks offsets up and commits them, but is no consumer.
-        if self.is_operator(scene.node) {
+        // The operator looks up and commits offsets, but is not a consumer.
+        if self.is_operator(context.node) {
             return;
         }
-        if self.contract.is_under_test(scene.node) {
-            self.external.handling.asked(scene.at, link, id, request);
+        if self.contract.is_under_test(context.node) {
+            self.external.handling.on_request(context.at, link, id, request);
         }
-        self.external.claims.asked(scene, &self.external.reads, request);
+        self.external.claims.on_request(context, &self.external.reads, request);
         if let Request::Produce(body) = request {
-            return self.produce_sent(scene, link, id, body);
+            return self.produce_sent(context, link, id, body);
         }
         let external = &mut self.external;
         let connection = external.connections.entry(link.number).or_default();
         connection.client = Some(link.client);
-        connection.open.insert(id, (scene.at, request.clone()));
-        external.transactions.asked(scene, request, &mut external.derived);
+        connection.open.insert(id, (context.at, request.clone()));
+        external.transactions.requested(context, request, &mut external.derived);
         match request {
             Request::Fetch(body) => {
-                for wanted in &body.partitions {
-                    connection.positions.insert(wanted.partition, wanted.fetch_offset);
+                for fetch in &body.partitions {
+                    connection.positions.insert(fetch.partition, fetch.fetch_offset);
                     external
                         .reads
-                        .fetches(scene.node, wanted.partition, wanted.fetch_offset, body.isolation);
+                        .fetches(context.node, fetch.partition, fetch.fetch_offset, body.isolation);
                 }
-                for wanted in &body.partitions {
-                    self.note_position(scene, wanted.partition, wanted.fetch_offset);
-                    self.begin_groups(scene, wanted.partition, wanted.fetch_offset);
+                for fetch in &body.partitions {
+                    self.note_position(context, fetch.partition, fetch.fetch_offset);
+                    self.begin_groups(context, fetch.partition, fetch.fetch_offset);
                 }
             }
-            _ => external.members.asked(scene, request, &mut external.derived),
+            _ => external.members.on_request(context, request, &mut external.derived),
         }
     }
 
@@ -205,28 +205,28 @@ impl Model {
         external.sends.received(link, id);
     }
 
-    pub fn wire_answered(&mut self, link: Link, id: RequestId) {
+    pub fn wire_responded(&mut self, link: Link, id: RequestId) {
         let external = &mut self.external;
         external.handling.calls.advanced(link, id, Progress::Responded);
-        external.sends.answered(link, id);
+        external.sends.responded(link, id);
     }
 
-    pub fn wire_returned(&mut self, scene: &Scene<'_>, link: Link, id: RequestId, response: &Response) {
+    pub fn wire_returned(&mut self, context: &Context<'_>, link: Link, id: RequestId, response: &Response) {
         self.command_returned(link, id, response);
         let external = &mut self.external;
-        external.handling.returned(scene.at, link, id, response);
+        external.handling.returned(context.at, link, id, response);
         if let Response::Produce(body) = response {
-            return external.sends.returned(scene, link, id, body, &mut external.derived);
+            return external.sends.returned(context, link, id, body, &mut external.derived);
         }
         let connection = external.connections.get_mut(&link.number);
         let Some((sent, request)) = connection.and_then(|connection| connection.open.remove(&id)) else {
             return;
         };
         let out = &mut external.derived;
-        external.transactions.returned(scene, (sent, &request), response, out);
-        external.resets.returned(scene, &external.reads, &request, response);
-        self.note_shared_epoch(scene, &request, response);
-        self.consumer_got(scene, link, &request, response);
+        external.transactions.returned(context, (sent, &request), response, out);
+        external.resets.returned(context, &external.reads, &request, response);
+        self.note_shared_epoch(context, &request, response);
+        self.consumer_received(context, link, &request, response);
         let (ids, topics, external) = (&self.ids, &self.topics, &mut self.external);
         let current = |name: &str| {
             let named = ids.iter().filter(|(_, index)| topics[**index].name == name);
@@ -234,66 +234,70 @@ impl Model {
         };
         external
             .members
-            .returned(scene, (sent, &request), response, current, &mut external.derived);
+            .returned(context, (sent, &request), response, current, &mut external.derived);
     }
 
-    /// The client has closed a connection, or lost it. The broker may still read what was sent.
-    pub fn wire_closed(&mut self, scene: &Scene<'_>, link: Link) {
+    /// Handles a connection that the client closed or lost. The broker may still read requests that were already sent.
+    pub fn wire_closed(&mut self, context: &Context<'_>, link: Link) {
         let connection = self.external.connections.remove(&link.number);
         for (_, request) in connection.iter().flat_map(|connection| connection.open.values()) {
             self.external
                 .handling
-                .spells
-                .lost(scene.at.time, link.client, request.api_key());
+                .request_periods
+                .lost(context.at.time, link.client, request.api_key());
         }
-        self.external.sends.closed(scene, link, &mut self.external.derived);
+        self.external.sends.closed(context, link, &mut self.external.derived);
     }
 
-    /// The broker reads nothing more of a connection.
+    /// Notes that the broker will read no more requests from a connection.
     pub fn wire_abandoned(&mut self, link: Link) {
         self.external.sends.abandoned(link);
     }
 
-    /// A server traced a fact, which the rest of the model does not reflect yet.
-    pub fn wire_fact(&mut self, scene: &Scene<'_>, event: &Event) {
-        if let Event::OffsetCommitted(fact) = event
-            && self.groups.is_reset(fact)
+    /// Handles an event traced by a server, before the rest of the model applies it.
+    pub fn wire_event(&mut self, context: &Context<'_>, event: &Event) {
+        if let Event::OffsetCommitted(payload) = event
+            && self.groups.is_reset(payload)
         {
-            let key = (fact.group.clone(), fact.partition);
+            let key = (payload.group.clone(), payload.partition);
             let previous = self.external.reads.committed.get(&key).map(|(offset, _)| *offset);
             self.external.reads.highest.remove(&key);
-            self.offset_reset(scene, fact, previous);
+            self.offset_reset(context, payload, previous);
         }
         let external = &mut self.external;
         match event {
-            Event::Appended(fact) if fact.role == ReplicaRole::Leader => self.identify(scene, fact),
-            Event::OffsetCommitted(fact) => external
-                .reads
-                .commits(scene.at, &fact.group, fact.partition, fact.offset),
-            Event::TxnOffsetApplied(fact) => external
-                .reads
-                .commits(scene.at, &fact.group, fact.partition, fact.offset),
-            Event::TopicDeleted(fact) => _ = external.reads.deleted.insert(fact.topic),
-            Event::MemberRemoved(fact) => {
+            Event::Appended(payload) if payload.role == ReplicaRole::Leader => self.identify(context, payload),
+            Event::OffsetCommitted(payload) => {
+                external
+                    .reads
+                    .commits(context.at, &payload.group, payload.partition, payload.offset)
+            }
+            Event::TxnOffsetApplied(payload) => {
+                external
+                    .reads
+                    .commits(context.at, &payload.group, payload.partition, payload.offset)
+            }
+            Event::TopicDeleted(payload) => _ = external.reads.deleted.insert(payload.topic),
+            Event::MemberRemoved(payload) => {
                 external
                     .members
-                    .expel(scene.at, &fact.group, &fact.member, &mut external.derived)
+                    .expel(context.at, &payload.group, &payload.member, &mut external.derived)
             }
             _ => {}
         }
     }
 
-    /// The process of the scene's node has ended.
-    pub fn wire_process_ended(&mut self, scene: &Scene<'_>) {
+    /// Handles the exit of the process on `context.node`.
+    pub fn wire_process_ended(&mut self, context: &Context<'_>) {
         let external = &mut self.external;
-        external.members.process_ended(scene, &mut external.derived);
-        external.resets.process_ended(scene.node);
-        external.reads.process_ended(scene.node);
-        external.sends.process_ended(scene, &mut external.derived);
+        external.members.process_ended(context, &mut external.derived);
+        external.resets.process_ended(context.node);
+        external.reads.process_ended(context.node);
+        external.sends.process_ended(context, &mut external.derived);
     }
 
-    /// The trial has ended: what has no acknowledgement by now is unknown.
-    pub fn wire_finish(&mut self, scene: &Scene<'_>) {
-        self.external.sends.finish(scene.at, &mut self.external.derived);
+    /// Ends the trial: sends that are still unacknowledged get an unknown outcome.
+    pub fn wire_finish(&mut self, context: &Context<'_>) {
+        self.external.sends.finish(context.at, &mut self.external.derived);
     }
 }

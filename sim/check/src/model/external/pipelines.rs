@@ -1,4 +1,4 @@
-//! The inputs and outputs of the scenario's pipelines, by the ids that match them.
+//! The inputs and outputs of the scenario's pipelines, indexed by the ids that match inputs to outputs.
 
 use core::ops::Range;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,46 +16,46 @@ use crate::model::{Model, Partition};
 use crate::readers::ids::{Id, value_with};
 use crate::readers::matcher::{Matcher, ambiguity};
 
-pub struct Pipelined {
+pub struct PipelineState {
     pub spec: Pipeline,
-    /// Everything that leaders appended, whether or not it was committed.
+    /// The records that leaders appended, committed or not, by id.
     pub by_id: BTreeMap<Id, Records>,
     pub without_id: Records,
     /// The ids that have fewer outputs than they need.
     pub open: BTreeSet<Id>,
     /// The ids in each open transaction, by partition and producer, each with its effect on [`Records::owed`].
     undecided: SortedMap<(usize, ProducerId), Vec<(Id, i64)>>,
-    /// With an aggregate, the operand of each input and dead letter, and the value of each result.
+    /// For an aggregate: the operand of each input and dead letter, and the value of each result.
     pub values: BTreeMap<Uid, Id>,
-    /// With an aggregate, the value in each row of the sink.
+    /// For an aggregate: the value in each row of the sink.
     pub row_values: Vec<Id>,
     pub last_output: Option<At>,
     /// When the sink last differed from its previous reading.
     pub last_change: Option<At>,
-    /// The later of those two when the programs were asked to stop.
+    /// The later of `last_output` and `last_change` when the programs were asked to stop.
     pub last_before_stop: Option<At>,
-    /// When the source was read, or why it could not be. `None` until it is tried.
+    /// When the source was read, or the error from reading it. `None` before the first attempt.
     pub source: Option<Result<At, String>>,
-    /// The same for the sink.
+    /// When the sink was read, or the error from reading it. `None` before the first attempt.
     pub sink: Option<Result<At, String>>,
-    /// The later readings of the sink that failed, or that lacked rows of an earlier one, each with the reason.
+    /// The time and reason of each later sink reading that was ignored, because it failed or lacked rows seen earlier.
     pub ignored_readings: Vec<(At, String)>,
-    /// What the latest usable reading lacked.
+    /// The rows that have disappeared from the sink, as of the latest usable reading.
     pub shortfall: Option<Shortfall>,
-    /// With a load as the source, the request of each row.
+    /// The request behind each source row, if the source is a load of `[[requests]]`.
     pub requests: Vec<ListedRequest>,
-    /// Why the ids that were searched for cannot be trusted.
+    /// The reason why the results of searching records for ids are unreliable, if they are.
     pub ambiguity: Option<String>,
-    /// The index of the pipeline whose inputs give its ids.
+    /// The index of the pipeline whose inputs define this pipeline's ids.
     origin: usize,
-    /// What has happened so far, while the ids to search for are in a source that has not been read.
+    /// Events queued until the source has been read, because the source defines the ids to search for.
     deferred: Option<Vec<Deferred>>,
 }
 
 /// A row of a source or a sink.
 #[derive(Default)]
 pub struct Row {
-    /// Its id, or the texts in which to search for ids.
+    /// The row's id or, if `is_searched`, the texts to search for ids.
     pub parts: Vec<Id>,
     pub is_searched: bool,
     /// The result of an aggregate.
@@ -63,27 +63,27 @@ pub struct Row {
     pub request: Option<ListedRequest>,
 }
 
-/// A request of the load that is a pipeline's source.
+/// A request sent by the load that serves as a pipeline's source.
 pub struct ListedRequest {
     pub is_accepted: bool,
-    /// What became of it, in words.
+    /// A description of the request's outcome.
     pub note: String,
-    /// From when it was due until it ended.
+    /// From the request's scheduled time to its end.
     pub period: Range<At>,
 }
 
-/// A reading of the sink has no row for some inputs that had one.
+/// A sink reading that lacks the rows of some inputs that had rows before.
 pub struct Shortfall {
     pub at: At,
-    /// The last complete reading.
+    /// The time of the last complete reading.
     pub since: At,
-    /// Never empty.
+    /// The ids whose rows are missing. Never empty.
     pub ids: Vec<Id>,
-    /// It has no row of any input.
+    /// Whether the reading has no row for any input.
     pub is_empty: bool,
 }
 
-/// The arguments of [`Pipelined::output_sent`], [`Pipelined::appended`] or [`Pipelined::ended`].
+/// A queued call to [`PipelineState::output_sent`], [`PipelineState::appended`] or [`PipelineState::ended`].
 enum Deferred {
     Sent(String, Uid, Record),
     Appended(At, String, (usize, Option<ProducerId>), Uid, Record),
@@ -92,15 +92,15 @@ enum Deferred {
 
 #[derive(Default)]
 pub struct Records {
-    pub inputs: Vec<Traced>,
-    pub outputs: Vec<Traced>,
+    pub inputs: Vec<AppendedRecord>,
+    pub outputs: Vec<AppendedRecord>,
     /// Every output that was sent, whether or not it was appended.
     pub sent: Vec<Uid>,
-    /// The numbers of its rows in the source, from 1.
+    /// The 1-based numbers of the source rows with this id.
     pub accepted: Vec<usize>,
-    /// The same in the sink.
+    /// The 1-based numbers of the sink rows with this id.
     pub rows: Vec<usize>,
-    /// Inputs minus outputs. Those of a transaction count from its COMMIT marker on.
+    /// The number of inputs minus outputs. Transactional records count only after their COMMIT marker.
     owed: i64,
 }
 
@@ -112,37 +112,37 @@ impl Records {
 
 /// An appended record.
 #[derive(Clone, Copy)]
-pub struct Traced {
+pub struct AppendedRecord {
     pub uid: Uid,
-    /// By its index in the model.
+    /// An index into `Model::partitions`.
     pub partition: usize,
     pub offset: Offset,
     pub at: At,
-    /// A digest of its key.
+    /// A hash of the record's key.
     pub key: Option<u64>,
-    /// An input that the pipeline's filter drops, or an output that is a dead letter.
+    /// Whether this is an input that the pipeline's filter drops, or an output that is a dead letter.
     pub is_discarded: bool,
 }
 
-impl Traced {
-    /// What became of its transaction, if it is in the committed log.
+impl AppendedRecord {
+    /// The record's transaction status, or `None` if it is not in the committed log.
     pub(crate) fn status(&self, model: &Model) -> Option<Status> {
-        let record = model.partitions[self.partition].ledger.at(self.offset)?;
+        let record = model.partitions[self.partition].committed_log.at(self.offset)?;
         (record.uid == Some(self.uid)).then_some(record.status)
     }
 
-    /// Whether a `read_committed` consumer gets it.
+    /// Whether the record is visible to a `read_committed` consumer.
     pub(crate) fn is_committed(&self, model: &Model) -> bool {
         self.status(model).is_some_and(Status::is_effective)
     }
 }
 
-impl Pipelined {
-    pub(super) fn new(all: &[Pipeline], index: usize) -> Pipelined {
+impl PipelineState {
+    pub(super) fn new(all: &[Pipeline], index: usize) -> PipelineState {
         let spec = &all[index];
         let origin = origin_of_ids(all, index).unwrap_or(index);
         let searches = spec.matches.is_search() || spec.result_match().is_search();
-        Pipelined {
+        PipelineState {
             spec: spec.clone(),
             by_id: BTreeMap::new(),
             without_id: Records::default(),
@@ -210,7 +210,7 @@ impl Pipelined {
         self.values.extend(value.map(|value| (uid, value)));
     }
 
-    /// Takes the rows that the source or the sink has printed.
+    /// Records the rows of one reading of the source or the sink.
     pub(crate) fn listed(&mut self, matcher: &mut Matcher, at: At, listing: &Listing, table: Result<Vec<Row>, String>) {
         let read = table.as_ref().map(|_| at).map_err(Clone::clone);
         let mut rows: BTreeMap<Id, Vec<usize>> = BTreeMap::new();
@@ -263,7 +263,8 @@ impl Pipelined {
         }
     }
 
-    /// Notes what a reading lacks, and takes the rows that are new in it. The earlier rows stay.
+    /// Handles a sink reading that lacks earlier rows: records the shortfall and adds any new rows, keeping the earlier
+    /// ones.
     fn sink_shrank(&mut self, since: At, at: At, rows: BTreeMap<Id, Vec<usize>>) {
         self.ignored_readings
             .push((at, "lacked rows of an earlier one".to_owned()));
@@ -284,7 +285,7 @@ impl Pipelined {
         for (id, records) in self.by_id.iter_mut().filter(|(_, records)| records.has_input()) {
             shortfall.is_empty &= !rows.contains_key(id);
             let numbers = rows.get(id).map_or(&[][..], Vec::as_slice);
-            // A duplicate may go, and a later input may delete the row.
+            // A duplicate row may be removed, and a later input may legitimately delete the row.
             let owed = if merges { 1 } else { records.inputs.len().max(1) };
             if numbers.len() < records.rows.len().min(owed)
                 && records.inputs.iter().skip(1).all(|input| input.at < since)
@@ -302,8 +303,8 @@ impl Pipelined {
         }
     }
 
-    /// Whether each of these rows of the source, which share an id, is owed an output. A command may list a request
-    /// twice that was retried and stored once, but a load never retries.
+    /// For each of the source rows `numbers`, which share an id, whether it needs an output. A command may list a
+    /// retried request twice although it was stored once, whereas a load never retries.
     pub fn owed_rows(&self, numbers: &[usize]) -> impl Iterator<Item = bool> {
         let owes_each = !self.requests.is_empty() && !self.merges();
         let mut is_first = true;
@@ -313,7 +314,7 @@ impl Pipelined {
         })
     }
 
-    /// Searches the records so far, if they were waiting for the source of the pipeline with this index.
+    /// Replays the deferred events, if they were waiting for the source of pipeline `index`.
     pub(super) fn source_was_read(&mut self, matcher: &mut Matcher, index: usize) {
         for event in self.deferred.take_if(|_| self.origin == index).into_iter().flatten() {
             match event {
@@ -342,7 +343,7 @@ impl Pipelined {
         }
     }
 
-    /// `producer` is that of the record's transaction.
+    /// Records an appended input or output. `producer` is set only for a transactional record.
     pub(crate) fn appended(
         &mut self,
         matcher: &mut Matcher,
@@ -373,7 +374,7 @@ impl Pipelined {
             self.last_output = Some(at);
             self.is_dead_letter(topic)
         };
-        let traced = Traced {
+        let traced = AppendedRecord {
             uid,
             partition,
             offset: record.offset,
@@ -392,7 +393,7 @@ impl Pipelined {
         }
     }
 
-    fn add(&mut self, id: Option<Id>, is_input: bool, record: Traced, producer: Option<ProducerId>) {
+    fn add(&mut self, id: Option<Id>, is_input: bool, record: AppendedRecord, producer: Option<ProducerId>) {
         let matched = match &id {
             Some(id) => self.by_id.entry(id.clone()).or_default(),
             None => &mut self.without_id,
@@ -416,7 +417,7 @@ impl Pipelined {
         }
     }
 
-    /// A leader appended the marker of a producer to a partition.
+    /// Handles a transaction marker that a leader appended. `span` is the partition's index and the producer.
     pub(super) fn ended(&mut self, span: (usize, ProducerId), is_committed: bool) {
         if let Some(deferred) = &mut self.deferred {
             return deferred.push(Deferred::Ended(span, is_committed));
@@ -451,11 +452,12 @@ impl Pipelined {
     /// The new input partitions that have records, and that the service has not found yet.
     pub(crate) fn undiscovered<'a>(&'a self, model: &'a Model) -> impl Iterator<Item = &'a Partition> {
         self.input_partitions(model)
-            .filter(|partition| partition.ledger.end() > Offset::ZERO && model.is_undiscovered(partition))
+            .filter(|partition| partition.committed_log.end() > Offset::ZERO && model.is_undiscovered(partition))
     }
 
-    /// The group that the scenario names, or else the groups of the programs that commit in the input topic or share it.
-    /// One that they only used for a while counts only if there is no other.
+    /// The groups that consume the input: the one that the scenario names, or else those of the programs that commit
+    /// offsets in the input topic or read it as a share group. Groups that are no longer active count only if there are
+    /// no others.
     pub(crate) fn groups<'a>(&self, model: &'a Model) -> SortedSet<&'a GroupId> {
         let is_input = |id| {
             model
@@ -490,8 +492,9 @@ impl Pipelined {
         if active.is_empty() { former } else { active }
     }
 
-    /// Whether a group only happens to read the input too. Its commits then say nothing about the outputs, because a
-    /// program without a group writes those, and reads nothing that the group's members write.
+    /// Whether a group reads the input but plays no part in the pipeline, so that its commits say nothing about the
+    /// outputs. That is the case if the outputs come from a program that has no group and reads nothing that the
+    /// group's members write.
     pub(crate) fn is_bystander(&self, model: &Model, group: &GroupId) -> bool {
         let (claims, reads) = (&model.external.claims, &model.external.reads);
         let is_output = |topic: &TopicId| model.topic_name(*topic).is_some_and(|name| self.writes(name));
@@ -508,12 +511,13 @@ impl Pipelined {
         };
         let outputs = claims.writers.iter().filter(|(topic, _)| is_output(topic));
         outputs.flat_map(|(_, writers)| writers.iter().copied()).any(|writer| {
-            let has_group = claims.fellow_users(writer).next().is_some();
+            let has_group = claims.group_peers(writer).next().is_some();
             !has_group && model.contract.is_under_test(writer) && reads_input(writer) && !feeds(writer)
         })
     }
 
-    /// The other topics that consuming programs write. An input may pass through them: retry and repartition topics.
+    /// The other topics that consuming programs write to and that an input may pass through, such as retry and
+    /// repartition topics.
     fn relays<'a>(&'a self, model: &'a Model) -> impl Iterator<Item = TopicId> {
         let consumes = |writer| {
             let mut readers = model.external.reads.cursors.keys();
@@ -530,7 +534,7 @@ impl Pipelined {
         topics.filter(|topic| model.topic_name(*topic).is_some_and(|name| !self.has(name)))
     }
 
-    /// What a group has left to do in one of those topics.
+    /// Describes a group's lag in one of the `relays`, if there is any.
     pub(crate) fn busy_relay(&self, model: &Model) -> Option<String> {
         let (relays, (claims, _)) = (Vec::from_iter(self.relays(model)), model.active_and_paused_claims());
         let mut claims = claims
@@ -539,7 +543,8 @@ impl Pipelined {
         claims.find_map(|claim| claim.lag(model).filter(|_| model.contract.is_under_test(claim.node)))
     }
 
-    /// Whether an input may still be in one of those topics: a group is at work there, or may yet begin.
+    /// Whether an input may still be in one of the `relays`: a group is lagging there, or none has started consuming it
+    /// yet.
     pub(crate) fn may_relay(&self, model: &Model) -> bool {
         let (claims, _) = model.active_and_paused_claims();
         let is_unclaimed = |topic| !claims.iter().any(|claim| claim.partition.topic == topic);

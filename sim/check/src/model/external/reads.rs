@@ -1,7 +1,7 @@
-//! What was delivered to each client, and what the groups have committed.
+//! The records delivered to each client, and the offsets that groups have committed.
 //!
-//! One process may have several consumers, which the wire does not tell apart. So a client's node is credited with the
-//! furthest of them.
+//! A process may have several consumers, which cannot be told apart on the wire, so each node is credited with its
+//! furthest position.
 
 use broker_core::config::IsolationLevel;
 use broker_core::protocol::{FetchPartitionResponse, RecordBatch, Request, Response, ShareFetchPartitionResponse};
@@ -12,34 +12,35 @@ use sim_events::history::{At, Link, PolledRecord, SimTime, Uid, What};
 
 use super::handling::Delivery;
 use crate::model::transactions::Status;
-use crate::model::{Model, Scene};
+use crate::model::{Context, Model};
 
 #[derive(Default)]
 pub struct Reads {
     pub cursors: SortedMap<(NodeId, TopicPartition), Cursor>,
     /// The last committed offset of each group and partition, and when it was committed.
     pub committed: SortedMap<(GroupId, TopicPartition), (Offset, At)>,
-    /// The commits that led up to each of them, in the order of their offsets.
-    rises: SortedMap<(GroupId, TopicPartition), Vec<(Offset, At)>>,
+    /// The commits that led up to each entry of `committed`, in increasing offset order.
+    advances: SortedMap<(GroupId, TopicPartition), Vec<(Offset, At)>>,
     /// The highest offset that each group has committed since an operator last reset it.
     pub highest: SortedMap<(GroupId, TopicPartition), Offset>,
     pub deleted: SortedSet<TopicId>,
 }
 
-/// A client in one partition.
+/// One client's progress in one partition.
 #[derive(Clone, Copy, Default)]
 pub struct Cursor {
-    /// The offset after the last record that it received, and when it did.
+    /// The offset after the last record received, and the time of that delivery.
     pub delivered: Option<(Offset, At)>,
-    /// The highest offset that it can have reached without skipping a record: by deliveries, or as a committed offset.
+    /// The highest offset that the client can have reached without skipping a record, through deliveries or a committed
+    /// offset.
     pub reached: Option<Offset>,
-    /// The highest offset that it has fetched from or looked up.
-    pub sought: Offset,
-    /// The highest offset that it has fetched from.
+    /// The highest offset that the client has fetched from or looked up.
+    pub max_requested: Offset,
+    /// The highest offset that the client has fetched from.
     pub fetched: Offset,
-    /// The highest fetch offset of its current process.
+    /// The highest fetch offset of the client's current process.
     pub position: Option<Offset>,
-    /// Of its last fetch.
+    /// The isolation level of the last fetch.
     pub isolation: IsolationLevel,
 }
 
@@ -68,7 +69,7 @@ impl Reads {
         let cursor = self.cursor_mut(node, partition);
         cursor.isolation = isolation;
         cursor.fetched = cursor.fetched.max(offset);
-        cursor.sought = cursor.sought.max(offset);
+        cursor.max_requested = cursor.max_requested.max(offset);
         cursor.position = cursor.position.max(Some(offset));
         cursor.reached = cursor.reached.max(Some(offset));
     }
@@ -80,37 +81,39 @@ impl Reads {
         }
         let highest = self.highest.entry((group.clone(), partition)).or_default();
         *highest = offset.max(*highest);
-        let rises = self.rises.entry((group.clone(), partition)).or_default();
-        rises.truncate(rises.partition_point(|(earlier, _)| *earlier <= offset));
-        if rises.last().is_none_or(|(last, _)| *last < offset) {
-            rises.push((offset, at));
+        let advances = self.advances.entry((group.clone(), partition)).or_default();
+        advances.truncate(advances.partition_point(|(earlier, _)| *earlier <= offset));
+        if advances.last().is_none_or(|(last, _)| *last < offset) {
+            advances.push((offset, at));
         }
     }
 
-    /// The offset that a group has committed last, and when.
+    /// A group's last committed offset, and the time of the commit.
     pub(crate) fn last_commit(&self, group: &GroupId, partition: TopicPartition) -> Option<(Offset, At)> {
         self.committed.get(&(group.clone(), partition)).copied()
     }
 
-    /// The commit with which a group moved past an offset for good.
+    /// The commit that moved a group past `offset` and was never rewound.
     pub fn commit_past(&self, group: &GroupId, partition: TopicPartition, offset: Offset) -> Option<(Offset, At)> {
         let key = (group.clone(), partition);
-        let rises = self.rises.get(&key).filter(|_| self.committed.contains_key(&key))?;
-        rises.get(rises.partition_point(|(next, _)| *next <= offset)).copied()
+        let advances = self.advances.get(&key).filter(|_| self.committed.contains_key(&key))?;
+        advances
+            .get(advances.partition_point(|(next, _)| *next <= offset))
+            .copied()
     }
 
-    /// How many commits since then have advanced a group in a partition.
+    /// The number of commits from `since` on that advanced a group's offset in a partition.
     pub fn advances_since(&self, group: &GroupId, partition: TopicPartition, since: SimTime) -> usize {
-        let rises = self.rises.get(&(group.clone(), partition)).into_iter().flatten();
-        rises.rev().take_while(|(_, at)| at.time >= since).count()
+        let advances = self.advances.get(&(group.clone(), partition)).into_iter().flatten();
+        advances.rev().take_while(|(_, at)| at.time >= since).count()
     }
 
     /// The median number of offsets by which a group's commits have advanced it in a partition.
     pub fn usual_advance(&self, group: &GroupId, partition: TopicPartition) -> Option<i64> {
-        let rises = self.rises.get(&(group.clone(), partition))?;
-        let mut advances = Vec::from_iter(rises.windows(2).map(|pair| pair[1].0.0 - pair[0].0.0));
-        advances.sort_unstable();
-        advances.get(advances.len() / 2).copied()
+        let advances = self.advances.get(&(group.clone(), partition))?;
+        let mut steps = Vec::from_iter(advances.windows(2).map(|pair| pair[1].0.0 - pair[0].0.0));
+        steps.sort_unstable();
+        steps.get(steps.len() / 2).copied()
     }
 
     pub(super) fn process_ended(&mut self, node: NodeId) {
@@ -120,42 +123,48 @@ impl Reads {
 }
 
 impl Model {
-    /// A response reached a client.
-    pub(super) fn consumer_got(&mut self, scene: &Scene<'_>, link: Link, request: &Request, response: &Response) {
+    /// Updates cursors and committed offsets from a response that reached a client.
+    pub(super) fn consumer_received(
+        &mut self,
+        context: &Context<'_>,
+        link: Link,
+        request: &Request,
+        response: &Response,
+    ) {
         let reads = &mut self.external.reads;
         match (request, response) {
-            (Request::Fetch(asked), Response::Fetch(body)) => body
+            (Request::Fetch(requested), Response::Fetch(body)) => body
                 .partitions
                 .iter()
-                .for_each(|read| self.delivered(scene, link, read, asked.isolation)),
+                .for_each(|read| self.delivered(context, link, read, requested.isolation)),
             (_, Response::ShareFetch(body)) => body
                 .partitions
                 .iter()
-                .for_each(|result| self.acquired(scene, link, result)),
+                .for_each(|result| self.acquired(context, link, result)),
             (_, Response::ListOffsets(body)) => {
                 for (partition, offset) in body.partitions.iter().filter_map(|of| Some((of.partition, of.offset?))) {
-                    let cursor = reads.cursor_mut(scene.node, partition);
-                    cursor.sought = cursor.sought.max(offset);
+                    let cursor = reads.cursor_mut(context.node, partition);
+                    cursor.max_requested = cursor.max_requested.max(offset);
                 }
             }
-            (Request::OffsetFetch(asked), Response::OffsetFetch(body)) => {
+            (Request::OffsetFetch(requested), Response::OffsetFetch(body)) => {
                 for (partition, stored) in &body.partitions {
                     let Some(offset) = stored.as_ref().map(|stored| stored.offset) else {
-                        // Its last commit may have been lost with a coordinator.
-                        reads.committed.remove(&(asked.group.clone(), *partition));
+                        // The group's last commit may have been lost in a coordinator failure.
+                        reads.committed.remove(&(requested.group.clone(), *partition));
                         continue;
                     };
-                    let cursor = reads.cursor_mut(scene.node, *partition);
+                    let cursor = reads.cursor_mut(context.node, *partition);
                     cursor.reached = cursor.reached.max(Some(offset));
-                    reads.commits(scene.at, &asked.group, *partition, offset);
+                    reads.commits(context.at, &requested.group, *partition, offset);
                 }
             }
             _ => {}
         }
     }
 
-    /// A share consumer has no position, so this leaves its cursor alone.
-    fn acquired(&mut self, scene: &Scene<'_>, link: Link, result: &ShareFetchPartitionResponse) {
+    /// Records the deliveries of a ShareFetch response. A share consumer has no position, so its cursor is unchanged.
+    fn acquired(&mut self, context: &Context<'_>, link: Link, result: &ShareFetchPartitionResponse) {
         let batches = result.records.iter().filter(|batch| !batch.is_control());
         let present: Vec<Offset> = batches.flat_map(offsets).collect();
         for range in &result.acquired {
@@ -169,8 +178,8 @@ impl Model {
                 .entry(result.partition)
                 .or_default()
                 .push(Delivery {
-                    at: scene.at,
-                    node: scene.node,
+                    at: context.at,
+                    node: context.node,
                     broker: link.server,
                     high_watermark: offsets.end,
                     offsets,
@@ -178,17 +187,23 @@ impl Model {
         }
     }
 
-    fn delivered(&mut self, scene: &Scene<'_>, link: Link, read: &FetchPartitionResponse, isolation: IsolationLevel) {
+    fn delivered(
+        &mut self,
+        context: &Context<'_>,
+        link: Link,
+        read: &FetchPartitionResponse,
+        isolation: IsolationLevel,
+    ) {
         let (Some(last), partition) = (read.records.last(), read.partition) else {
             return;
         };
         let connection = self.external.connections.get(&link.number);
         let from = connection.and_then(|connection| connection.positions.get(&partition).copied());
-        let ledger = self.find(partition).map(|known| &known.ledger);
-        let uids = ledger.and_then(|ledger| ledger.uids.as_ref());
-        // The client keeps these from its application.
+        let committed_log = self.find(partition).map(|known| &known.committed_log);
+        let uids = committed_log.and_then(|committed_log| committed_log.uids.as_ref());
+        // The client hides control batches and, under `read_committed`, aborted batches from its application.
         let is_hidden = |batch: &RecordBatch| {
-            let first = || ledger?.at(batch.base_offset());
+            let first = || committed_log?.at(batch.base_offset());
             batch.is_control()
                 || isolation == IsolationLevel::ReadCommitted && first().is_some_and(|of| of.status == Status::ABORTED)
         };
@@ -206,24 +221,24 @@ impl Model {
                 is_probe: false,
             }));
         }
-        let cursor = self.external.reads.cursor_mut(scene.node, partition);
+        let cursor = self.external.reads.cursor_mut(context.node, partition);
         let next = last.next_offset();
         if cursor.delivered.is_none_or(|(delivered, _)| delivered < next) {
-            cursor.delivered = Some((next, scene.at));
+            cursor.delivered = Some((next, context.at));
         }
         cursor.reached = cursor.reached.max(Some(next));
         cursor.position = cursor.position.max(Some(next));
         if let Some(first) = records.first() {
             let deliveries = self.external.handling.deliveries.entry(partition).or_default();
             deliveries.push(Delivery {
-                at: scene.at,
-                node: scene.node,
+                at: context.at,
+                node: context.node,
                 broker: link.server,
                 offsets: first.offset..next,
                 high_watermark: read.high_watermark,
             });
             self.reads.consumed += records.len() as u64;
-            self.external.derived.write(scene, What::Polled(records));
+            self.external.derived.write(context, What::Polled(records));
         }
     }
 }

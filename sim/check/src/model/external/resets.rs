@@ -1,7 +1,7 @@
-//! The records that consumers passed over because they had no valid position.
+//! The records that consumers skipped because they had no valid position.
 //!
-//! `auto.offset.reset` is not on the wire. It shows when such a consumer looks an offset up and then fetches from
-//! there.
+//! `auto.offset.reset` is not visible on the wire. A reset is inferred when such a consumer looks up an offset and then
+//! fetches from it.
 
 use core::ops::Range;
 use std::collections::VecDeque;
@@ -12,11 +12,11 @@ use broker_core::types::{GroupId, NodeId, Offset, TopicPartition};
 use sim_events::history::{At, SimTime};
 
 use super::Reads;
-use crate::model::{Model, Partition, Scene};
+use crate::model::{Context, Model, Partition};
 use crate::verdict::Clause;
 
-/// Lookups that are remembered before a first fetch. A client may make some only to report its lag.
-const LOOKUPS: usize = 8;
+/// The maximum number of offset lookups remembered before a first fetch. A client may make some only to report its lag.
+const MAX_LOOKUPS: usize = 8;
 
 #[derive(Default)]
 pub(crate) struct Resets(SortedMap<TopicPartition, SortedMap<NodeId, Consumer>>);
@@ -41,9 +41,9 @@ pub struct Reset {
     pub at: At,
     pub skipped: Range<Offset>,
     pub clause: Clause,
-    /// A leader had refused the position. Otherwise the consumer had none.
+    /// True if a leader rejected the consumer's position as out of range, false if the consumer had no position.
     pub was_out_of_range: bool,
-    /// The groups that had an offset to go on from. For them it was a seek.
+    /// The groups that had a committed offset to resume from. For these groups the jump was a seek, not a reset.
     positioned: Vec<GroupId>,
 }
 
@@ -52,13 +52,13 @@ impl Resets {
         self.0.entry(partition).or_default().entry(node).or_default()
     }
 
-    fn fetches(&mut self, scene: &Scene<'_>, partition: TopicPartition, offset: Offset) {
-        let consumer = self.consumer(scene.node, partition);
-        consumer.first_fetch.get_or_insert(scene.at.time);
+    fn fetches(&mut self, context: &Context<'_>, partition: TopicPartition, offset: Offset) {
+        let consumer = self.consumer(context.node, partition);
+        consumer.first_fetch.get_or_insert(context.at.time);
         consumer.position = Position::Valid(offset);
         let used = consumer.lookups.drain(..).find(|lookup| lookup.skipped.end == offset);
         consumer.resets.extend(used.filter(|reset| !reset.skipped.is_empty()));
-        // The process reads them after all, perhaps with another consumer.
+        // Records that the process fetches later, perhaps with another consumer, no longer count as skipped.
         for reset in consumer
             .resets
             .iter_mut()
@@ -68,10 +68,10 @@ impl Resets {
         }
     }
 
-    /// A consumer without a valid position is about to fetch, and the records before `end` are deleted. It passes over
-    /// those however it has found its offset: franz-go asks for a timestamp, and others use the log start offset.
-    fn passes_deleted(&mut self, scene: &Scene<'_>, partition: TopicPartition, end: Offset) {
-        let consumer = self.consumer(scene.node, partition);
+    /// Records that a consumer without a valid position skips the deleted records before `end`. This holds however it
+    /// found its offset: franz-go asks for a timestamp, and others use the log start offset.
+    fn skips_deleted(&mut self, context: &Context<'_>, partition: TopicPartition, end: Offset) {
+        let consumer = self.consumer(context.node, partition);
         let start = match consumer.position {
             Position::Valid(_) => return,
             Position::OutOfRange(offset) => offset,
@@ -79,7 +79,7 @@ impl Resets {
         };
         if start < end {
             consumer.resets.push(Reset {
-                at: scene.at,
+                at: context.at,
                 skipped: start..end,
                 clause: Clause::DeletionIgnoresConsumers,
                 was_out_of_range: matches!(consumer.position, Position::OutOfRange(_)),
@@ -88,11 +88,11 @@ impl Resets {
         }
     }
 
-    pub(super) fn returned(&mut self, scene: &Scene<'_>, reads: &Reads, request: &Request, response: &Response) {
+    pub(super) fn returned(&mut self, context: &Context<'_>, reads: &Reads, request: &Request, response: &Response) {
         match (request, response) {
             (_, Response::OffsetFetch(body)) => {
                 for (partition, _) in body.partitions.iter().filter(|(_, stored)| stored.is_none()) {
-                    self.consumer(scene.node, *partition).position = Position::None;
+                    self.consumer(context.node, *partition).position = Position::None;
                 }
             }
             (_, Response::Fetch(body)) => {
@@ -101,17 +101,17 @@ impl Resets {
                     .iter()
                     .filter(|read| read.error == ErrorCode::OffsetOutOfRange)
                 {
-                    let position = &mut self.consumer(scene.node, read.partition).position;
+                    let position = &mut self.consumer(context.node, read.partition).position;
                     if let Position::Valid(offset) = *position {
                         *position = Position::OutOfRange(offset);
                     }
                 }
             }
-            (Request::ListOffsets(asked), Response::ListOffsets(body)) => {
-                for (partition, _, spec) in &asked.partitions {
+            (Request::ListOffsets(requested), Response::ListOffsets(body)) => {
+                for (partition, _, spec) in &requested.partitions {
                     let found = body.partitions.iter().find(|found| found.partition == *partition);
                     if let Some(offset) = found.and_then(|found| found.offset) {
-                        self.looked_up(scene, reads, *partition, *spec, offset);
+                        self.looked_up(context, reads, *partition, *spec, offset);
                     }
                 }
             }
@@ -119,8 +119,15 @@ impl Resets {
         }
     }
 
-    fn looked_up(&mut self, scene: &Scene<'_>, reads: &Reads, partition: TopicPartition, spec: OffsetSpec, to: Offset) {
-        let consumer = self.consumer(scene.node, partition);
+    fn looked_up(
+        &mut self,
+        context: &Context<'_>,
+        reads: &Reads,
+        partition: TopicPartition,
+        spec: OffsetSpec,
+        to: Offset,
+    ) {
+        let consumer = self.consumer(context.node, partition);
         let clause = match spec {
             OffsetSpec::Latest => Clause::ResetToLatest,
             OffsetSpec::Earliest => Clause::DeletionIgnoresConsumers,
@@ -137,8 +144,8 @@ impl Resets {
                 (Offset::ZERO, committed.map(|(group, _)| group.clone()).collect())
             }
         };
-        let (at, skipped) = (scene.at, from..to);
-        consumer.lookups.truncate(LOOKUPS - 1);
+        let (at, skipped) = (context.at, from..to);
+        consumer.lookups.truncate(MAX_LOOKUPS - 1);
         consumer.lookups.push_front(Reset {
             at,
             skipped,
@@ -156,30 +163,30 @@ impl Resets {
 }
 
 impl Model {
-    /// The scene's client fetches a partition from `offset`.
-    pub(super) fn note_position(&mut self, scene: &Scene<'_>, partition: TopicPartition, offset: Offset) {
+    /// Records that the client `context.node` fetches a partition from `offset`.
+    pub(super) fn note_position(&mut self, context: &Context<'_>, partition: TopicPartition, offset: Offset) {
         let log_start = self.find(partition).map_or(Offset::ZERO, |known| known.deleted_below);
         let is_first = self
             .external
             .resets
-            .consumer(scene.node, partition)
+            .consumer(context.node, partition)
             .first_fetch
             .is_none();
         // Most clients know a partition by its name, and keep their position when its topic is recreated.
-        let was_reached = |deleted| self.external.reads.cursor(scene.node, deleted).position >= Some(offset);
+        let was_reached = |deleted| self.external.reads.cursor(context.node, deleted).position >= Some(offset);
         let is_inherited = is_first && self.namesakes(partition).skip(1).any(was_reached);
         let resets = &mut self.external.resets;
         if is_inherited {
-            resets.consumer(scene.node, partition).resets.push(Reset {
-                at: scene.at,
+            resets.consumer(context.node, partition).resets.push(Reset {
+                at: context.at,
                 skipped: Offset::ZERO..offset,
                 clause: Clause::RecreatedTopic,
                 was_out_of_range: false,
                 positioned: Vec::new(),
             });
         }
-        resets.passes_deleted(scene, partition, offset.min(log_start));
-        resets.fetches(scene, partition, offset);
+        resets.skips_deleted(context, partition, offset.min(log_start));
+        resets.fetches(context, partition, offset);
     }
 
     /// The resets in a partition by the consumers of these groups, or by any program if there are no groups.
@@ -194,8 +201,8 @@ impl Model {
         resets.filter(|reset| !reset.positioned.iter().any(|group| groups.contains(group)))
     }
 
-    /// Since when a partition's new records are the service's to process: its first fetch there, or the creation of a
-    /// partition that was added to a topic which it already read.
+    /// The time from which the service must process a partition's new records: its first fetch there, or the
+    /// partition's creation if it was added to a topic that the service was already reading.
     pub fn subscribed_since(&self, groups: &SortedSet<&GroupId>, partition: &Partition) -> Option<SimTime> {
         // A fetch does not name its group, and each group has its own start.
         if groups.len() > 1 {

@@ -1,4 +1,4 @@
-//! The errors that programs also get when all is well. No finding blames them.
+//! The errors that programs also get in healthy periods. Findings never name these as a cause.
 
 use core::ops::Range;
 use core::time::Duration;
@@ -10,28 +10,29 @@ use sim_events::history::{Environment, SimTime};
 use super::calls::{Call, Ending, Operation};
 use super::handling::{Handling, Incident};
 
-/// How long after a commit a program is taken to be still at work on its records.
-pub const AFTERMATH: Duration = Duration::from_secs(10);
+/// How long after a commit a program is assumed to be still processing the committed records.
+pub const GRACE_PERIOD: Duration = Duration::from_secs(10);
 
-pub struct Routine {
-    /// When all was well.
+pub struct RoutineErrors {
+    /// The healthy periods.
     periods: Vec<Range<SimTime>>,
-    /// The error replies of those periods, by server.
+    /// The error replies seen in healthy periods, by server.
     errors: SortedSet<(NodeId, Operation, Ending)>,
 }
 
-impl Routine {
-    /// Up to its first fault, a trial is a fault-free run. If the `failure` needed no fault, only the programs' start
-    /// is known to be harmless.
-    pub fn before(handling: &Handling, failure: SimTime) -> Routine {
-        Routine::around(handling, failure..failure, SimTime::default())
+impl RoutineErrors {
+    /// The routine errors up to the first fault. If no fault preceded `failure`, only the startup period, up to the
+    /// first delivery, counts as healthy.
+    pub fn before(handling: &Handling, failure: SimTime) -> RoutineErrors {
+        RoutineErrors::around(handling, failure..failure, SimTime::default())
     }
 
-    /// If a fault came just before or during the `failure`, this adds the times between faults, up to `last_success`.
-    pub fn around(handling: &Handling, failure: Range<SimTime>, last_success: SimTime) -> Routine {
+    /// Like `before`, but if a fault came just before or during `failure`, the periods between faults also count as
+    /// healthy, up to `last_success`.
+    pub fn around(handling: &Handling, failure: Range<SimTime>, last_success: SimTime) -> RoutineErrors {
         let is_fault = |incident: &&Incident| !matches!(incident.began.1, Environment::Ended | Environment::Failed(_));
         let mut disturbed = Vec::from_iter(handling.incidents.iter().filter(is_fault).map(|fault| {
-            let end = fault.ended.as_ref().map(|(at, _)| at.time + AFTERMATH);
+            let end = fault.ended.as_ref().map(|(at, _)| at.time + GRACE_PERIOD);
             fault.began.0.time..end.unwrap_or(SimTime(u64::MAX))
         }));
         let first_fault = disturbed
@@ -51,7 +52,10 @@ impl Routine {
             .iter()
             .any(|fault| fault.start <= failure.end && failure.start <= fault.end)
         {
-            disturbed.extend([failure.start..failure.end + AFTERMATH, last_success..SimTime(u64::MAX)]);
+            disturbed.extend([
+                failure.start..failure.end + GRACE_PERIOD,
+                last_success..SimTime(u64::MAX),
+            ]);
             sort_by_key(&mut disturbed, |period| period.start);
             let mut since = disturbed[0].end;
             for period in disturbed {
@@ -59,7 +63,7 @@ impl Routine {
                 since = since.max(period.end);
             }
         }
-        let mut routine = Routine {
+        let mut routine = RoutineErrors {
             periods,
             errors: SortedSet::new(),
         };

@@ -1,7 +1,8 @@
-//! The identity and outcome of records that carry no uid.
+//! Assigns uids to the records of external producers, which carry none, and tracks the outcome of each send.
 //!
-//! Every Produce request sends new records, unless it repeats an idempotent batch: same producer, epoch, sequence and
-//! content. A leader's append is matched with the request that it is serving, and the ledger keeps the uids by offset.
+//! Each batch in a Produce request counts as new records, unless it is a retry of an idempotent batch (same producer,
+//! epoch, sequence and content). A leader's append is matched to the request that it is serving, and the model's
+//! committed log stores the uids by offset.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -11,29 +12,30 @@ use broker_core::protocol::{Acks, ErrorCode, ProduceRequest, ProduceResponse, Re
 use broker_core::trace::Appended;
 use broker_core::types::{NodeId, Offset, ProducerEpoch, ProducerId, TopicName, TopicPartition};
 use codecs::CODECS;
+use sim_events::describe;
 use sim_events::history::{
     At, Entry, Link, SendFailed, SendUnknown, SendsOk, SentRecord, TransactionNumber, Uid, What, fingerprint,
 };
-use sim_events::words;
 
 use super::{Derived, Output};
 use crate::model::sends::{Ack, Send};
 use crate::model::witness::Line;
-use crate::model::{Model, Nodes, Scene};
+use crate::model::{Context, Model, Nodes};
 
 #[derive(Default)]
 pub(crate) struct Sends {
-    /// In the order of their uids.
+    /// All batches, in uid order.
     pub batches: Vec<SentBatch>,
-    /// Records that equal an earlier one whose request failed, timestamp included, each with the first of its kind.
+    /// Maps a resent record to the uid of its first send. A record counts as resent if it equals one whose request
+    /// failed, including the timestamp.
     pub repeats: BTreeMap<Uid, Uid>,
     pub tombstones: BTreeSet<Uid>,
     sequenced: BTreeMap<(TopicPartition, ProducerId, ProducerEpoch, i32, u64), usize>,
-    /// The records of failed requests, by their digests.
+    /// The records of failed requests, by partition and digest.
     in_doubt: BTreeMap<(TopicPartition, u64), Uid>,
-    /// The requests that a client still waits for, by connection.
+    /// The requests whose responses a client still awaits, by connection number.
     awaited: BTreeMap<usize, VecDeque<Attempt>>,
-    /// The requests that a broker may still append, by connection, with that broker.
+    /// The broker of each connection, and the requests that it may still append.
     unserved: BTreeMap<usize, (NodeId, VecDeque<Attempt>)>,
 }
 
@@ -41,18 +43,18 @@ pub(crate) struct Sends {
 pub(crate) struct SentBatch {
     pub first: Uid,
     pub count: u32,
-    /// The partition that it was sent to, or the recreated one in which a leader has appended it.
+    /// The partition that the batch was sent to or, if a leader appended it to a recreated topic, the new partition.
     pub partition: TopicPartition,
-    /// The connection of its first attempt.
+    /// The connection of the first attempt.
     pub link: Link,
     pub producer: Option<ProducerId>,
-    /// Its producer epoch and base sequence.
+    /// The producer epoch and base sequence.
     sequence: (ProducerEpoch, i32),
-    /// How many of its attempts no broker has refused.
+    /// The number of attempts that no broker has definitely rejected.
     unrefused: u32,
-    /// Of its records, without their timestamps, which the leader may set.
+    /// A hash of the records, excluding timestamps because the leader may overwrite them.
     content: u64,
-    /// `None` once it has an outcome; until then the last error.
+    /// The last error while the batch is unresolved. `None` once it has an outcome.
     open: Option<ErrorCode>,
 }
 
@@ -66,9 +68,9 @@ struct Attempt {
 
 #[derive(Clone)]
 struct AttemptedBatch {
-    /// Its index in [`Sends::batches`].
+    /// An index into [`Sends::batches`].
     index: usize,
-    /// The partition in the request, and so in the response.
+    /// The partition as named in the request and its response.
     partition: TopicPartition,
     records: RecordBatch,
 }
@@ -91,7 +93,8 @@ impl SentBatch {
     }
 }
 
-/// Whether a broker that responds with this error has not stored the batch. The others can follow an append.
+/// Whether this error guarantees that the broker did not store the batch. The listed errors can be returned after an
+/// append.
 fn is_refusal(error: ErrorCode) -> bool {
     use ErrorCode as E;
     !matches!(
@@ -130,7 +133,7 @@ fn digest(partition: TopicPartition, (record, fingerprint): &(Record, u32)) -> (
 }
 
 impl Model {
-    pub(super) fn produce_sent(&mut self, scene: &Scene<'_>, link: Link, id: RequestId, request: &ProduceRequest) {
+    pub(super) fn produce_sent(&mut self, context: &Context<'_>, link: Link, id: RequestId, request: &ProduceRequest) {
         let mut attempt = Attempt {
             id,
             acks: request.acks,
@@ -150,11 +153,11 @@ impl Model {
                     .as_ref()
                     .filter(|_| batch.is_transactional())?
                     .transactional_id;
-                Some(transactions.current(scene, id, (batch.producer_id(), batch.producer_epoch()), out))
+                Some(transactions.current(context, id, (batch.producer_id(), batch.producer_epoch()), out))
             };
             let to = (topic.unwrap_or_default().into(), *partition);
             let next = sends.batches.len();
-            let index = sends.invoke(scene, link, to, batch, transaction, out);
+            let index = sends.invoke(context, link, to, batch, transaction, out);
             sends.batches[index].unrefused += 1;
             let pipelines = self.external.pipelines.iter_mut();
             for pipeline in pipelines.filter(|pipeline| index == next && pipeline.writes(topic.unwrap_or_default())) {
@@ -168,7 +171,7 @@ impl Model {
                 records: batch.clone(),
             });
             if request.acks == Acks::None {
-                sends.acknowledge(scene, index, None, Acks::None, out);
+                sends.acknowledge(context, index, None, Acks::None, out);
             }
         }
         let (_, unserved) = sends
@@ -181,14 +184,15 @@ impl Model {
         }
     }
 
-    /// Says so if a send was acknowledged as the duplicate of another batch with the same sequence number.
+    /// A witness line for a send that was acknowledged as a duplicate of a different batch with the same sequence
+    /// number, if that happened.
     pub fn reused_sequence(&self, nodes: &Nodes, send: Send, ack: Ack) -> Option<Line> {
         let sends = Some(&self.external.sends).filter(|sends| !sends.batches.is_empty())?;
-        let stored = self.partitions[ack.partition].ledger.at(ack.offset?)?.uid?;
+        let stored = self.partitions[ack.partition].committed_log.at(ack.offset?)?.uid?;
         let (batch, other) = (sends.batch_of(send.uid), sends.batch_of(stored));
         let (producer, (epoch, sequence)) = (batch.producer?, batch.sequence);
         (batch.first != other.first && (batch.producer, batch.sequence) == (other.producer, other.sequence)).then(|| {
-            let (name, producer) = (nodes.named(batch.link.client), words::producer(producer, epoch));
+            let (name, producer) = (nodes.named(batch.link.client), describe::producer(producer, epoch));
             let text = format!(
                 "{name} used sequence {sequence} ({producer}) for both uid {} and uid {}, so the leader discarded the second as a retry",
                 stored.0, send.uid.0
@@ -197,27 +201,27 @@ impl Model {
         })
     }
 
-    /// Tells the ledger and the pipelines whose records a leader has appended.
-    pub(super) fn identify(&mut self, scene: &Scene<'_>, fact: &Appended) {
-        let batch = &fact.batch;
+    /// Matches a leader's append to the send behind it, and passes the uids to the committed log and the pipelines.
+    pub(super) fn identify(&mut self, context: &Context<'_>, event: &Appended) {
+        let batch = &event.batch;
         if let Some(marker) = batch.end_txn_marker() {
-            let span = (self.place(fact.partition), batch.producer_id());
+            let span = (self.partition_index(event.partition), batch.producer_id());
             let pipelines = self.external.pipelines.iter_mut();
             return pipelines.for_each(|pipeline| pipeline.ended(span, marker.committed));
         }
         let is_real = self.contract.has_real_brokers;
         // Before version 13, Produce has no topic ids. Kafka then appends a deleted topic's batch to the recreated one.
         let targets = if is_real {
-            self.namesakes(fact.partition).collect()
+            self.namesakes(event.partition).collect()
         } else {
-            vec![fact.partition]
+            vec![event.partition]
         };
-        let Some(first) = self.external.sends.appended(scene.node, fact, &targets, is_real) else {
+        let Some(first) = self.external.sends.appended(context.node, event, &targets, is_real) else {
             return;
         };
-        let index = self.place(fact.partition);
+        let index = self.partition_index(event.partition);
         let partition = &mut self.partitions[index];
-        let uids = partition.ledger.uids.get_or_insert_default();
+        let uids = partition.committed_log.uids.get_or_insert_default();
         uids.insert((batch.leader_epoch(), batch.base_offset()), first);
         let Some(topic) = partition.topic.map(|topic| &self.topics[topic].name) else {
             return;
@@ -237,7 +241,7 @@ impl Model {
             for ((record, _), uid) in records(batch).iter().zip((first.0..).map(Uid)) {
                 pipeline.appended(
                     &mut self.external.matcher,
-                    scene.at,
+                    context.at,
                     topic,
                     (index, producer),
                     uid,
@@ -249,15 +253,16 @@ impl Model {
 }
 
 impl Sends {
-    /// The batch that has a uid.
+    /// The batch that contains `uid`.
     pub fn batch_of(&self, uid: Uid) -> &SentBatch {
         &self.batches[self.batches.partition_point(|batch| batch.first <= uid) - 1]
     }
 
-    /// Returns the index of a batch, whose sends are invoked unless it is a retry that the broker can recognise.
+    /// Registers a batch and returns its index. Writes its sends to the history, unless it is a retry that the broker
+    /// can deduplicate.
     fn invoke(
         &mut self,
-        scene: &Scene<'_>,
+        context: &Context<'_>,
         link: Link,
         (topic, partition): (TopicName, TopicPartition),
         batch: &RecordBatch,
@@ -316,14 +321,14 @@ impl Sends {
                 is_probe: false,
                 transaction,
             };
-            out.write(scene, What::SendInvoked(sent));
+            out.write(context, What::SendInvoked(sent));
         }
         index
     }
 
     fn acknowledge(
         &mut self,
-        scene: &Scene<'_>,
+        context: &Context<'_>,
         index: usize,
         base_offset: Option<Offset>,
         acks: Acks,
@@ -333,7 +338,7 @@ impl Sends {
         if batch.open.take().is_some() {
             let (uids, partition) = (batch.uids().collect(), batch.partition);
             out.write(
-                scene,
+                context,
                 What::SendsOk(SendsOk {
                     uids,
                     partition,
@@ -344,8 +349,9 @@ impl Sends {
         }
     }
 
-    /// An attempt ended without an acknowledgement. An idempotent batch stays open, since a retry may still get one.
-    fn fail(&mut self, scene: &Scene<'_>, sent: &AttemptedBatch, error: ErrorCode, out: &mut Output) {
+    /// Handles an attempt that ended without an acknowledgement. An idempotent batch stays open, since a retry may
+    /// still succeed.
+    fn fail(&mut self, context: &Context<'_>, sent: &AttemptedBatch, error: ErrorCode, out: &mut Output) {
         let batch = &mut self.batches[sent.index];
         let Some(last_error) = &mut batch.open else { return };
         *last_error = error;
@@ -354,7 +360,7 @@ impl Sends {
             self.in_doubt.insert(digest(batch.partition, record), uid);
         }
         if batch.producer.is_none() {
-            batch.give_up(|what| out.write(scene, what));
+            batch.give_up(|what| out.write(context, what));
         }
     }
 
@@ -369,16 +375,17 @@ impl Sends {
         }
     }
 
-    pub(super) fn answered(&mut self, link: Link, id: RequestId) {
+    pub(super) fn responded(&mut self, link: Link, id: RequestId) {
         if let Some((_, attempts)) = self.unserved.get_mut(&link.number) {
             attempts.retain(|attempt| attempt.id > id);
         }
     }
 
-    /// The first uid of a batch that was sent to one of `targets`, and that `leader` has appended. A broker serves one
-    /// request of a connection at a time, but a real node's append may be seen before its response to the previous one.
-    fn appended(&mut self, leader: NodeId, fact: &Appended, targets: &[TopicPartition], is_real: bool) -> Option<Uid> {
-        let batch = &fact.batch;
+    /// Finds the batch that `leader` has appended among those sent to one of `targets`, and returns its first uid. A
+    /// broker serves one request per connection at a time, but a real broker's append may be observed before its
+    /// response to the previous request.
+    fn appended(&mut self, leader: NodeId, event: &Appended, targets: &[TopicPartition], is_real: bool) -> Option<Uid> {
+        let batch = &event.batch;
         let header = |batch: &RecordBatch| (batch.producer_id(), batch.base_sequence(), batch.count());
         let mut rewritten = None;
         for (_, attempts) in self.unserved.values_mut().filter(|(server, _)| *server == leader) {
@@ -394,7 +401,7 @@ impl Sends {
                 if let Some(found) = found {
                     let index = attempt.batches.swap_remove(found).index;
                     attempts.retain(|attempt| attempt.acks != Acks::None || !attempt.batches.is_empty());
-                    self.redirect(index, fact.partition);
+                    self.redirect(index, event.partition);
                     return Some(self.batches[index].first);
                 }
                 if attempt.acks != Acks::None && !is_real {
@@ -405,7 +412,7 @@ impl Sends {
         None
     }
 
-    /// Notes the partition in which a batch was appended, where a retry then counts as the same batch.
+    /// Records the partition that a batch was appended to, so that a retry to that partition counts as the same batch.
     fn redirect(&mut self, index: usize, partition: TopicPartition) {
         let batch = &mut self.batches[index];
         batch.partition = partition;
@@ -418,7 +425,7 @@ impl Sends {
 
     pub(super) fn returned(
         &mut self,
-        scene: &Scene<'_>,
+        context: &Context<'_>,
         link: Link,
         id: RequestId,
         body: &ProduceResponse,
@@ -434,10 +441,10 @@ impl Sends {
                 .find(|result| result.partition == batch.partition)
             {
                 Some(result) if result.error.is_ok() => {
-                    self.acknowledge(scene, batch.index, result.base_offset, attempt.acks, out)
+                    self.acknowledge(context, batch.index, result.base_offset, attempt.acks, out)
                 }
                 result => self.fail(
-                    scene,
+                    context,
                     batch,
                     result.map_or(ErrorCode::UnknownServerError, |of| of.error),
                     out,
@@ -446,17 +453,18 @@ impl Sends {
         }
     }
 
-    pub(super) fn closed(&mut self, scene: &Scene<'_>, link: Link, out: &mut Output) {
+    pub(super) fn closed(&mut self, context: &Context<'_>, link: Link, out: &mut Output) {
         for attempt in self.awaited.remove(&link.number).into_iter().flatten() {
             for batch in &attempt.batches {
-                self.fail(scene, batch, ErrorCode::NetworkException, out);
+                self.fail(context, batch, ErrorCode::NetworkException, out);
             }
         }
         self.unserved
             .retain(|number, (_, attempts)| *number != link.number || !attempts.is_empty());
     }
 
-    /// A broker still appends the batches that wait for the verification of their transaction.
+    /// Drops the unserved requests of a connection that the broker no longer reads, except one that may be awaiting
+    /// transaction verification and can still be appended.
     pub(super) fn abandoned(&mut self, link: Link) {
         let Some((server, mut attempts)) = self.unserved.remove(&link.number) else {
             return;
@@ -471,14 +479,18 @@ impl Sends {
         }
     }
 
-    pub(super) fn process_ended(&mut self, scene: &Scene<'_>, out: &mut Output) {
-        self.unserved.retain(|_, (server, _)| *server != scene.node);
-        for batch in self.batches.iter_mut().filter(|batch| batch.link.client == scene.node) {
-            // The history has this code for the open sends of a process that ends.
+    pub(super) fn process_ended(&mut self, context: &Context<'_>, out: &mut Output) {
+        self.unserved.retain(|_, (server, _)| *server != context.node);
+        for batch in self
+            .batches
+            .iter_mut()
+            .filter(|batch| batch.link.client == context.node)
+        {
+            // The history uses UNKNOWN_SERVER_ERROR for sends that are in flight when their process ends.
             if batch.unrefused > 0 {
                 batch.open = batch.open.map(|_| ErrorCode::UnknownServerError);
             }
-            batch.give_up(|what| out.write(scene, what));
+            batch.give_up(|what| out.write(context, what));
         }
     }
 

@@ -1,7 +1,7 @@
-//! The transactions of producers, as their requests show them.
+//! The transactions of external producers, inferred from their requests.
 //!
-//! Beginning a transaction sends nothing, so one begins with its first batch or offsets. A producer is known by its id and
-//! epoch, which tells a zombie from its successor.
+//! Beginning a transaction sends no request, so a transaction is taken to begin with its first batch or offset commit.
+//! A producer is identified by id and epoch, which distinguishes a zombie from its successor.
 
 use core::num::NonZeroU32;
 
@@ -12,19 +12,19 @@ use sim_events::history::{At, Decision, TransactionNumber, TransactionStep, Tran
 
 use super::Output;
 use crate::kafka::is_retriable;
-use crate::model::Scene;
+use crate::model::Context;
 
 type Producer = (ProducerId, ProducerEpoch);
 
 #[derive(Default)]
 pub(super) struct Transactions {
-    open: SortedMap<Producer, Open>,
+    open: SortedMap<Producer, OpenTransaction>,
     begun: u32,
 }
 
-struct Open {
+struct OpenTransaction {
     number: TransactionNumber,
-    /// What its producer last asked for, and when it first did.
+    /// The decision in the producer's latest EndTxn request, and when it first requested that decision.
     ending: Option<(Decision, At)>,
 }
 
@@ -36,9 +36,9 @@ fn decision(result: TransactionResult) -> Decision {
 }
 
 impl Output {
-    fn step(&mut self, scene: &Scene<'_>, id: &TransactionalId, step: TransactionStep) {
+    fn step(&mut self, context: &Context<'_>, id: &TransactionalId, step: TransactionStep) {
         let transactional_id = id.clone();
-        self.write(scene, What::Transaction(Transactional { transactional_id, step }));
+        self.write(context, What::Transaction(Transactional { transactional_id, step }));
     }
 }
 
@@ -46,38 +46,38 @@ impl Transactions {
     /// The transaction to which a producer adds new records or offsets. After an EndTxn request, that is the next one.
     pub fn current(
         &mut self,
-        scene: &Scene<'_>,
+        context: &Context<'_>,
         id: &TransactionalId,
         producer: Producer,
         out: &mut Output,
     ) -> TransactionNumber {
-        if let Some(Open { number, ending: None }) = self.open.get(&producer) {
+        if let Some(OpenTransaction { number, ending: None }) = self.open.get(&producer) {
             return *number;
         }
         let number = TransactionNumber(NonZeroU32::MIN.saturating_add(self.begun));
         self.begun += 1;
-        self.open.insert(producer, Open { number, ending: None });
-        out.step(scene, id, TransactionStep::Begun(number, producer.0, producer.1));
+        self.open.insert(producer, OpenTransaction { number, ending: None });
+        out.step(context, id, TransactionStep::Begun(number, producer.0, producer.1));
         number
     }
 
-    pub fn asked(&mut self, scene: &Scene<'_>, request: &Request, out: &mut Output) {
+    pub fn requested(&mut self, context: &Context<'_>, request: &Request, out: &mut Output) {
         match request {
             Request::TxnOffsetCommit(commit) => {
                 let id = &commit.transactional_id;
-                let number = self.current(scene, id, (commit.producer_id, commit.producer_epoch), out);
+                let number = self.current(context, id, (commit.producer_id, commit.producer_epoch), out);
                 let offsets = commit.partitions.iter().map(|(partition, at)| (*partition, at.offset));
                 let step = TransactionStep::OffsetsSent(number, commit.group.clone(), offsets.collect());
-                out.step(scene, id, step);
+                out.step(context, id, step);
             }
             Request::EndTxn(end) => {
                 let decision = decision(end.result);
                 if let Some(open) = self.open.get_mut(&(end.producer_id, end.producer_epoch))
-                    && open.ending.is_none_or(|(asked, _)| asked != decision)
+                    && open.ending.is_none_or(|(requested, _)| requested != decision)
                 {
-                    open.ending = Some((decision, scene.at));
+                    open.ending = Some((decision, context.at));
                     let step = TransactionStep::EndInvoked(open.number, decision);
-                    out.step(scene, &end.transactional_id, step);
+                    out.step(context, &end.transactional_id, step);
                 }
             }
             _ => {}
@@ -86,7 +86,7 @@ impl Transactions {
 
     pub fn returned(
         &mut self,
-        scene: &Scene<'_>,
+        context: &Context<'_>,
         (sent, request): (At, &Request),
         response: &Response,
         out: &mut Output,
@@ -95,18 +95,21 @@ impl Transactions {
             (Request::InitProducerId(init), Response::InitProducerId(body)) if body.error.is_ok() => {
                 if let Some(id) = &init.transactional_id {
                     let step = TransactionStep::Initialized(body.producer_id, body.producer_epoch);
-                    out.step(scene, id, step);
+                    out.step(context, id, step);
                 }
             }
-            // Clients retry the other errors without telling the application.
+            // Clients retry retriable errors without telling the application.
             (Request::EndTxn(end), Response::EndTxn(body)) if !is_retriable(body.error) => {
                 let (producer, decision) = ((end.producer_id, end.producer_epoch), decision(end.result));
-                let is_meant = |open: &&Open| open.ending.is_some_and(|(asked, at)| asked == decision && at <= sent);
-                let Some(open) = self.open.get(&producer).filter(is_meant) else {
+                let is_match = |open: &&OpenTransaction| {
+                    open.ending
+                        .is_some_and(|(requested, at)| requested == decision && at <= sent)
+                };
+                let Some(open) = self.open.get(&producer).filter(is_match) else {
                     return;
                 };
                 let step = TransactionStep::Ended(open.number, decision, body.error);
-                out.step(scene, &end.transactional_id, step);
+                out.step(context, &end.transactional_id, step);
                 if body.error.is_ok() {
                     self.open.remove(&producer);
                 }

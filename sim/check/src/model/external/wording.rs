@@ -1,9 +1,9 @@
-//! Puts calls and incidents into words.
+//! Formats calls and incidents as text.
 
 use broker_core::types::{MemberId, NodeId, TopicId, TopicName, TopicPartition};
 use reports::units::show_seconds;
+use sim_events::describe::{Describer, Names, error_name};
 use sim_events::history::{Environment, What};
-use sim_events::words::{Names, Words, error_name};
 
 use super::calls::{Call, Ending, Operation, Progress};
 use crate::model::Model;
@@ -12,7 +12,7 @@ use crate::model::Model;
 pub struct Wording<'a>(pub(crate) &'a Model);
 
 impl Wording<'_> {
-    /// `Produce`, `POST /charges`.
+    /// The name of a call's operation, such as `Produce` or `POST /charges`.
     pub fn operation(self, call: &Call) -> String {
         self.name_of(call.operation)
     }
@@ -26,11 +26,11 @@ impl Wording<'_> {
         }
     }
 
-    /// `ok`, `503`, `no response`.
+    /// A call's result, such as `ok`, `503` or `no response`.
     pub fn result(self, call: &Call) -> String {
         match call.ending {
-            Ending::Answered if call.is_to_dependency() => "answered".to_owned(),
-            Ending::Answered => "ok".to_owned(),
+            Ending::Succeeded if call.is_to_dependency() => "answered".to_owned(),
+            Ending::Succeeded => "ok".to_owned(),
             Ending::Status(status) | Ending::ErrorStatus(status) => {
                 self.0.external.handling.calls.text(status).to_owned()
             }
@@ -42,7 +42,7 @@ impl Wording<'_> {
         }
     }
 
-    /// The result, with what the server had done if the client never found out.
+    /// A call's result and, if the client got no response, how far the server got with the request.
     pub fn outcome(self, call: &Call) -> String {
         let waited = show_seconds(call.duration());
         let result = match call.ending {
@@ -58,7 +58,7 @@ impl Wording<'_> {
         }
     }
 
-    /// `INSERT to postgres/1 at 5.120 s (error)`.
+    /// Describes a call, as in `INSERT to postgres/1 at 5.120 s (error)`.
     pub fn call(self, call: &Call) -> String {
         let server = self.node(call.server);
         format!(
@@ -69,12 +69,12 @@ impl Wording<'_> {
         )
     }
 
-    /// `was killed`, `fault started: …`.
+    /// Describes an environment event, as in `was killed` or `fault started: …`.
     pub fn event(self, event: &Environment) -> String {
-        Words(&self).what(&What::Environment(event.clone()))
+        Describer(&self).what(&What::Environment(event.clone()))
     }
 
-    /// `billing/1 printed: …`.
+    /// Quotes a line of output, as in `billing/1 printed: …`.
     pub fn printed(self, node: NodeId, line: &str) -> String {
         if self.0.contract.is_service(node) {
             format!("{} printed: {line}", self.node(node))

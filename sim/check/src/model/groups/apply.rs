@@ -1,7 +1,7 @@
-//! How facts and history entries change the groups.
+//! Applies traced events and history entries to the groups.
 //!
-//! A fact takes two steps, [`Model::observe_group_fact`] and [`Model::apply_group_fact`]. Rules run between them, so they
-//! compare the fact with the state before it, and their witnesses can show it.
+//! An event is handled in two steps, [`Model::observe_group_event`] and [`Model::apply_group_event`]. Rules run between
+//! the two, so they compare the event with the previous state, and their witnesses can already include it.
 
 use broker_core::config::{AutoOffsetReset, ConsumerConfig, IsolationLevel};
 use broker_core::trace::{
@@ -9,7 +9,7 @@ use broker_core::trace::{
 };
 use broker_core::types::{GroupEpoch, GroupId, NodeId, Offset, TopicPartition};
 use sim_events::history::{
-    At, CommitEnded, Environment, PolledRecord, ProcessEnded, ProcessOutcome, Processing, SimTime, Sought,
+    At, CommitEnded, Environment, PolledRecord, ProcessEnded, ProcessOutcome, Processing, SeekInvoked, SimTime,
 };
 
 use super::Groups;
@@ -18,75 +18,77 @@ use super::offsets::{OffsetCommit, OperatorReset};
 use super::work::Flags;
 use crate::client_libraries::{poll_limit, reset_policy};
 use crate::model::names::error_text;
-use crate::model::witness::{Noted, OfGroup};
-use crate::model::{Harm, Model, Scene};
+use crate::model::witness::{GroupEvent, NoteKind};
+use crate::model::{Context, Harm, Model};
 use crate::verdict::Clause;
 
-/// The group that a fact names.
+/// The group that an event is about.
 pub(crate) fn group_of(event: &Event) -> Option<&GroupId> {
     Some(match event {
-        Event::GroupChanged(fact) => &fact.group,
-        Event::MemberChanged(fact) => &fact.group,
-        Event::MemberRemoved(fact) => &fact.group,
-        Event::HeartbeatTaken(fact) => &fact.group,
-        Event::HeartbeatRefused(fact) => &fact.group,
-        Event::OffsetCommitted(fact) => &fact.group,
-        Event::TxnOffsetCommitted(fact) => &fact.commit.group,
-        Event::TxnOffsetApplied(fact) => &fact.group,
-        Event::CommitRefused(fact) => &fact.group,
-        Event::OffsetsFetched(fact) => &fact.group,
-        Event::OffsetExpired(fact) => &fact.group,
-        Event::OffsetDeleted(fact) => &fact.group,
-        Event::PartitionsAssigned(fact) => &fact.group,
-        Event::PartitionsRevoked(fact) => &fact.group,
-        Event::PartitionsLost(fact) => &fact.group,
+        Event::GroupChanged(event) => &event.group,
+        Event::MemberChanged(event) => &event.group,
+        Event::MemberRemoved(event) => &event.group,
+        Event::HeartbeatTaken(event) => &event.group,
+        Event::HeartbeatRefused(event) => &event.group,
+        Event::OffsetCommitted(event) => &event.group,
+        Event::TxnOffsetCommitted(event) => &event.commit.group,
+        Event::TxnOffsetApplied(event) => &event.group,
+        Event::CommitRefused(event) => &event.group,
+        Event::OffsetsFetched(event) => &event.group,
+        Event::OffsetExpired(event) => &event.group,
+        Event::OffsetDeleted(event) => &event.group,
+        Event::PartitionsAssigned(event) => &event.group,
+        Event::PartitionsRevoked(event) => &event.group,
+        Event::PartitionsLost(event) => &event.group,
         _ => return None,
     })
 }
 
 impl Model {
-    /// Notes a fact about a group. Returns the term of the scene's node, if that is a coordinator of the group.
-    pub(crate) fn observe_group_fact(&mut self, scene: &Scene<'_>, index: usize, event: &Event) -> Option<Term> {
-        if let Some((what, partitions, words)) = self.describe(scene, &self.groups.list[index], event) {
-            self.note(scene, index, what, partitions, words);
+    /// Records a group event for witnesses. Returns the coordinator term of `context.node`, if that node coordinates
+    /// the group.
+    pub(crate) fn observe_group_event(&mut self, context: &Context<'_>, index: usize, event: &Event) -> Option<Term> {
+        if let Some((what, partitions, text)) = self.describe(context, &self.groups.list[index], event) {
+            self.note(context, index, what, partitions, text);
         }
-        self.note_group_damage(scene, index, event);
-        self.enter_term(scene, index)
+        self.note_group_damage(context, index, event);
+        self.enter_term(context, index)
     }
 
-    /// The term of the scene's node, if that is a coordinator of the group.
-    pub(super) fn enter_term(&mut self, scene: &Scene<'_>, index: usize) -> Option<Term> {
+    /// Returns the coordinator term of `context.node`, if that node coordinates the group, and makes it the group's
+    /// current term if it is the newest.
+    pub(super) fn enter_term(&mut self, context: &Context<'_>, index: usize) -> Option<Term> {
         let group = &mut self.groups.list[index];
-        let term = self.groups.coordinators.term(scene, group.log)?;
+        let term = self.groups.coordinators.term(context, group.log)?;
         let is_newest = group.members.enter(term);
         Some(Term { is_newest, ..term })
     }
 
-    fn note_group_damage(&mut self, scene: &Scene<'_>, index: usize, event: &Event) {
-        let (node, now) = (scene.node, scene.at.time);
-        if let Event::PositionReset(fact) = event {
-            self.move_forward(scene, index, fact);
+    fn note_group_damage(&mut self, context: &Context<'_>, index: usize, event: &Event) {
+        let (node, now) = (context.node, context.at.time);
+        if let Event::PositionReset(payload) = event {
+            self.move_forward(context, index, payload);
         }
         match event {
-            Event::PositionReset(fact)
+            Event::PositionReset(payload)
                 if matches!(
-                    fact.cause,
+                    payload.cause,
                     ResetCause::OutOfRange | ResetCause::Truncated | ResetCause::Recreated
                 ) =>
             {
                 self.move_back(
-                    scene,
+                    context,
                     index,
-                    (fact.partition, fact.to),
+                    (payload.partition, payload.to),
                     (Clause::PositionReset, Harm::Displaced),
                 );
             }
-            Event::PartitionsAssigned(fact) if !self.deleted.is_empty() => {
-                for &id in &fact.partitions {
+            Event::PartitionsAssigned(payload) if !self.deleted.is_empty() => {
+                for &id in &payload.partitions {
                     let group = &self.groups.list[index];
                     let is_kept = self.namesakes(id).skip(1).any(|other| {
-                        group.owners.has_owned(scene.nodes, node, other, scene.at)
-                            || group.members.was_assigned(&fact.member, fact.epoch, other)
+                        group.owners.has_owned(context.nodes, node, other, context.at)
+                            || group.members.was_assigned(&payload.member, payload.epoch, other)
                     });
                     let extent = Harm::KeptByName.since(now).node(node);
                     match is_kept {
@@ -114,21 +116,22 @@ impl Model {
     }
 
     /// A committed offset expired or was deleted, so the group may start over.
-    pub(crate) fn offset_removed(&mut self, scene: &Scene<'_>, group: &GroupId, partition: TopicPartition) {
+    pub(crate) fn offset_removed(&mut self, context: &Context<'_>, group: &GroupId, partition: TopicPartition) {
         let index = self.groups.index(group);
-        self.groups.list[index].offsets.removals.insert(partition, scene.at);
+        self.groups.list[index].offsets.removals.insert(partition, context.at);
         self.move_back(
-            scene,
+            context,
             index,
             (partition, Offset::ZERO),
             (Clause::OffsetExpired, Harm::Displaced),
         );
     }
 
-    /// Workers that have yet to read a partition owe all of its records, unless they would start at its end.
+    /// Before an operator's reset, fixes the starting point of workers that have not read the partition yet. They must
+    /// process all of its records, unless they would start at its end.
     #[cold]
     pub(super) fn start_before_reset(&mut self, index: usize, partition: TopicPartition) {
-        let Some(log) = self.place_of(partition).map(|log| &self.partitions[log]) else {
+        let Some(log) = self.index_of(partition).map(|log| &self.partitions[log]) else {
             return;
         };
         let topic = log.topic.map(|topic| self.topics[topic].name.as_str());
@@ -149,60 +152,61 @@ impl Model {
         }
     }
 
-    /// A coordinator has accepted the operator's commit.
+    /// Handles an offset reset by the operator that a coordinator has accepted.
     #[cold]
-    pub(crate) fn offset_reset(&mut self, scene: &Scene<'_>, fact: &OffsetCommitted, previous: Option<Offset>) {
+    pub(crate) fn offset_reset(&mut self, context: &Context<'_>, event: &OffsetCommitted, previous: Option<Offset>) {
         let OffsetCommitted {
             partition, offset: to, ..
-        } = *fact;
-        let index = self.groups.index(&fact.group);
-        let log = self.place_of(partition).map(|log| &self.partitions[log]);
+        } = *event;
+        let index = self.groups.index(&event.group);
+        let log = self.index_of(partition).map(|log| &self.partitions[log]);
         let group = &mut self.groups.list[index];
         let from = previous.unwrap_or(Offset::ZERO);
         group.offsets.resets.push(OperatorReset {
-            at: scene.at,
+            at: context.at,
             partition,
             from,
             to,
         });
         group.work.reset(log, partition, from, to);
         let extent = Harm::Displaced
-            .during(scene.at.time, scene.at.time)
+            .during(context.at.time, context.at.time)
             .group(index)
             .over(to..from);
         self.partition(partition).record_damage(Clause::PositionReset, extent);
     }
 
-    /// Records the offsets that a reset passes over, because they are deleted or by `auto.offset.reset`.
-    fn move_forward(&mut self, scene: &Scene<'_>, index: usize, fact: &PositionReset) {
-        let is_automatic = matches!(fact.cause, ResetCause::NoPosition | ResetCause::OutOfRange);
-        let Some(log) = self.place_of(fact.partition) else {
+    /// Records the offsets that a position reset skips, either because they were deleted or because of
+    /// `auto.offset.reset`.
+    fn move_forward(&mut self, context: &Context<'_>, index: usize, event: &PositionReset) {
+        let is_automatic = matches!(event.cause, ResetCause::NoPosition | ResetCause::OutOfRange);
+        let Some(log) = self.index_of(event.partition) else {
             return;
         };
-        if !is_automatic && fact.cause != ResetCause::Seek {
+        if !is_automatic && event.cause != ResetCause::Seek {
             return;
         }
-        let committed = self.groups.list[index].position(fact.partition);
-        let from = fact.from.or(committed).unwrap_or_default();
-        let consumer = self.wire.clients.consumer(scene.node);
+        let committed = self.groups.list[index].position(event.partition);
+        let from = event.from.or(committed).unwrap_or_default();
+        let consumer = self.wire.clients.consumer(context.node);
         let skips_ahead =
-            consumer.is_some_and(|consumer| reset_policy(&consumer.config, fact.cause) != AutoOffsetReset::Earliest);
-        let extent = Harm::PassedOver.during(scene.at.time, scene.at.time).group(index);
+            consumer.is_some_and(|consumer| reset_policy(&consumer.config, event.cause) != AutoOffsetReset::Earliest);
+        let extent = Harm::PassedOver.during(context.at.time, context.at.time).group(index);
         let log = &mut self.partitions[log];
         let start = log.deleted_below;
         log.record_damage(
             Clause::DeletionIgnoresConsumers,
-            extent.clone().over(from..fact.to.min(start)),
+            extent.clone().over(from..event.to.min(start)),
         );
         if is_automatic && skips_ahead {
-            log.record_damage(Clause::ResetToLatest, extent.over(from.max(start)..fact.to));
+            log.record_damage(Clause::ResetToLatest, extent.over(from.max(start)..event.to));
         }
     }
 
-    /// Records that a group may again get the records from `to` on that it has had.
+    /// Records that a group may receive again the records from `to` on that it has already consumed.
     fn move_back(
         &mut self,
-        scene: &Scene<'_>,
+        context: &Context<'_>,
         index: usize,
         (id, to): (TopicPartition, Offset),
         (clause, harm): (Clause, Harm),
@@ -212,77 +216,78 @@ impl Model {
             .of(id)
             .filter(|_| work.is_reported)
             .map(|progress| progress.reach());
-        let Some(partition) = self.place_of(id).map(|partition| &mut self.partitions[partition]) else {
+        let Some(partition) = self.index_of(id).map(|partition| &mut self.partitions[partition]) else {
             return;
         };
-        let (now, end) = (scene.at.time, reach.unwrap_or(partition.ledger.ever_end));
+        let (now, end) = (context.at.time, reach.unwrap_or(partition.committed_log.ever_end));
         partition.record_damage(clause, harm.during(now, now).group(index).over(to..end));
     }
 
-    pub(crate) fn apply_group_fact(&mut self, scene: &Scene<'_>, index: usize, term: Option<Term>, event: &Event) {
-        let (at, is_newest) = (scene.at, term.is_some_and(|term| term.is_newest));
-        if let Event::TxnOffsetApplied(fact) = event {
+    pub(crate) fn apply_group_event(&mut self, context: &Context<'_>, index: usize, term: Option<Term>, event: &Event) {
+        let (at, is_newest) = (context.at, term.is_some_and(|term| term.is_newest));
+        if let Event::TxnOffsetApplied(payload) = event {
             let commit = OffsetCommit {
-                stored_at: self.place_of(fact.at.0).map(|log| (log as u32, fact.at.1)),
-                ..OffsetCommit::new(at, term, Some(fact.offset))
+                stored_at: self.index_of(payload.at.0).map(|log| (log as u32, payload.at.1)),
+                ..OffsetCommit::new(at, term, Some(payload.offset))
             };
-            return self.store_offset(index, fact.partition, commit);
+            return self.store_offset(index, payload.partition, commit);
         }
-        // A member takes over a recreated partition by its name, also in a generation that has no assignment yet.
+        // A member keeps a recreated partition by name, even in a generation that has no assignment yet.
         let is_kept = |id: &TopicPartition| {
             self.find(*id)
-                .is_some_and(|partition| partition.is_damaged(Harm::KeptByName.ongoing().node(scene.node)))
+                .is_some_and(|partition| partition.is_damaged(Harm::KeptByName.ongoing().node(context.node)))
         };
-        let is_by_name = matches!(event, Event::PartitionsAssigned(fact) if fact.partitions.iter().all(is_kept));
+        let is_by_name = matches!(event, Event::PartitionsAssigned(payload) if payload.partitions.iter().all(is_kept));
         let group = &mut self.groups.list[index];
         let mut release = |partitions: &[TopicPartition]| {
             for partition in partitions {
                 group.work.owner_changed(*partition);
-                group.owners.released(at, scene.node, *partition);
+                group.owners.released(at, context.node, *partition);
             }
         };
         match event {
-            Event::PartitionsRevoked(fact) => release(&fact.partitions),
-            Event::PartitionsLost(fact) => release(&fact.partitions),
-            Event::PartitionsAssigned(fact) => {
-                release(&fact.partitions);
-                group.owners.assigned(scene, fact);
+            Event::PartitionsRevoked(payload) => release(&payload.partitions),
+            Event::PartitionsLost(payload) => release(&payload.partitions),
+            Event::PartitionsAssigned(payload) => {
+                release(&payload.partitions);
+                group.owners.assigned(context, payload);
                 if !is_by_name {
-                    group.members.received = group.members.received.max((fact.epoch, at));
+                    group.members.received = group.members.received.max((payload.epoch, at));
                 }
-                self.groups.of_node.insert(scene.node, index);
+                self.groups.of_node.insert(context.node, index);
             }
-            Event::PositionReset(fact) if group.owns(scene.nodes, scene.node, fact.partition) => {
+            Event::PositionReset(payload) if group.owns(context.nodes, context.node, payload.partition) => {
                 group
                     .work
-                    .moved(fact.partition, fact.to, fact.cause != ResetCause::Committed);
+                    .moved(payload.partition, payload.to, payload.cause != ResetCause::Committed);
             }
-            Event::GroupChanged(fact) => {
-                group.members.rebalances += u64::from(group.members.epoch.replace(fact.epoch) != Some(fact.epoch));
+            Event::GroupChanged(payload) => {
+                group.members.rebalances +=
+                    u64::from(group.members.epoch.replace(payload.epoch) != Some(payload.epoch));
                 if is_newest {
-                    group.members.group_changed(at, fact);
+                    group.members.group_changed(at, payload);
                 }
             }
-            Event::MemberChanged(fact) => {
+            Event::MemberChanged(payload) => {
                 if is_newest {
-                    group.members.member_changed(at.time, fact);
+                    group.members.member_changed(at.time, payload);
                 }
-                let assigned = group.members.assigned.entry((fact.member.clone(), fact.epoch));
-                assigned.or_default().extend(fact.assigned.iter().copied());
+                let assigned = group.members.assigned.entry((payload.member.clone(), payload.epoch));
+                assigned.or_default().extend(payload.assigned.iter().copied());
             }
-            Event::HeartbeatTaken(fact) if is_newest => group.members.member_confirmed(&fact.member),
-            Event::MemberRemoved(fact) => {
+            Event::HeartbeatTaken(payload) if is_newest => group.members.member_confirmed(&payload.member),
+            Event::MemberRemoved(payload) => {
                 if is_newest {
-                    group.members.member_removed(fact);
+                    group.members.member_removed(payload);
                 } else {
                     group
                         .members
-                        .member_removed_by_deposed(&fact.member, self.groups.coordinators.terms);
+                        .member_removed_by_deposed(&payload.member, self.groups.coordinators.terms);
                 }
                 if let Some(node) = group
                     .owners
-                    .node_of(&fact.member)
-                    .filter(|node| scene.nodes.is_up(*node))
+                    .node_of(&payload.member)
+                    .filter(|node| context.nodes.is_up(*node))
                     && let Some(workers) = self.groups.workers.of(node)
                 {
                     group.utilization.evicted(node, poll_limit(&workers.consumer).0, at);
@@ -305,14 +310,14 @@ impl Model {
         let group = &mut self.groups.list[index];
         group.offsets.push(partition, commit);
         if let Some(end) = commit.offset.filter(|end| group.work.is_ahead(partition, *end)) {
-            let log = self.place_of(partition).map(|log| &self.partitions[log]);
+            let log = self.index_of(partition).map(|log| &self.partitions[log]);
             self.groups.list[index].work.committed(log, partition, end);
         }
     }
 
-    pub(crate) fn process_ended(&mut self, scene: &Scene<'_>, index: usize, ended: &ProcessEnded) {
+    pub(crate) fn process_ended(&mut self, context: &Context<'_>, index: usize, ended: &ProcessEnded) {
         let ProcessEnded { processing, outcome } = ended;
-        let log = self.place_of(processing.partition).map(|log| &self.partitions[log]);
+        let log = self.index_of(processing.partition).map(|log| &self.partitions[log]);
         if let Some(log) = log.filter(|_| processing.uid.is_some_and(|uid| self.sends.has_forgotten(uid))) {
             self.forgetting.miss(log, processing.offset);
         }
@@ -324,10 +329,10 @@ impl Model {
             ProcessOutcome::DeadLettered(_) => totals.dead_lettered += 1,
             ProcessOutcome::Skipped => totals.skipped += 1,
         }
-        let flags = group.work.ended((scene.at, scene.node), log, processing, *outcome);
-        group.utilization.ended(scene.node, scene.at.time, flags.is_some());
+        let flags = group.work.ended((context.at, context.node), log, processing, *outcome);
+        group.utilization.ended(context.node, context.at.time, flags.is_some());
         if flags.is_some_and(|flags| !flags.has(Flags::REPROCESSED)) {
-            group.utilization.advanced = scene.at.time;
+            group.utilization.advanced = context.at.time;
         }
         if let Some((uid, flags)) = processing.uid.zip(flags) {
             self.groups.copies.finished(index, uid, flags);
@@ -346,7 +351,7 @@ impl Model {
             let group = &mut self.groups.list[index];
             group.offsets.requested(at, node, partition, offset);
             if group.work.is_ahead(partition, offset) {
-                let log = self.place_of(partition).map(|log| &self.partitions[log]);
+                let log = self.index_of(partition).map(|log| &self.partitions[log]);
                 if let Some(progress) = self.groups.list[index].work.partitions.get_mut(&partition) {
                     progress.advance(log);
                 }
@@ -354,42 +359,42 @@ impl Model {
         }
     }
 
-    pub(crate) fn commit_ended(&mut self, scene: &Scene<'_>, index: usize, commit: &CommitEnded) {
+    pub(crate) fn commit_ended(&mut self, context: &Context<'_>, index: usize, commit: &CommitEnded) {
         if commit.error.is_ok() {
             for &(partition, offset) in &commit.offsets {
                 let group = &mut self.groups.list[index];
                 if let Some(progress) = group.work.partitions.get_mut(&partition)
-                    && !group.offsets.was_reset_after(scene.node, partition, offset)
+                    && !group.offsets.was_reset_after(context.node, partition, offset)
                 {
                     progress.acked = (progress.acked.0.max(offset), offset);
                 }
             }
             return;
         }
-        self.groups.list[index].offsets.failed_in = Some(scene.at.step);
+        self.groups.list[index].offsets.failed_in = Some(context.at.step);
         let describe = |(partition, offset): &(_, _)| format!("offset {offset} of {}", self.label(*partition));
         let offsets = commit.offsets.iter().map(describe).collect::<Vec<_>>().join(", ");
-        let words = format!(
+        let text = format!(
             "{} failed to commit {offsets}: {}",
-            scene.name(),
+            context.name(),
             error_text(commit.error)
         );
         let partitions: Vec<TopicPartition> = commit.offsets.iter().map(|(partition, _)| *partition).collect();
-        self.note(scene, index, OfGroup::Refused, &partitions, words);
+        self.note(context, index, GroupEvent::CommitFailed, &partitions, text);
     }
 
-    pub(crate) fn member_sought(&mut self, scene: &Scene<'_>, &Sought { partition, to }: &Sought) {
-        let Some(&index) = self.groups.of_node.get(&scene.node) else {
+    pub(crate) fn member_seeked(&mut self, context: &Context<'_>, &SeekInvoked { partition, to }: &SeekInvoked) {
+        let Some(&index) = self.groups.of_node.get(&context.node) else {
             return;
         };
-        self.move_back(scene, index, (partition, to), (Clause::Seek, Harm::Sought));
+        self.move_back(context, index, (partition, to), (Clause::Seek, Harm::Rewound));
         self.groups.list[index].work.moved(partition, to, true);
-        let words = format!(
+        let text = format!(
             "{} called seek to offset {to} of {}",
-            scene.name(),
+            context.name(),
             self.label(partition)
         );
-        self.note(scene, index, OfGroup::Sought, &[partition], words);
+        self.note(context, index, GroupEvent::Seeked, &[partition], text);
     }
 
     pub(crate) fn consumer_opened(&mut self, node: NodeId, config: &ConsumerConfig) {
@@ -400,56 +405,58 @@ impl Model {
         }
     }
 
-    /// The scene's producer gives up a transaction, and with it the work of the consumers in its program.
-    pub(crate) fn member_aborted(&mut self, scene: &Scene<'_>) {
+    /// Notes that the producer on `context.node` aborted a transaction, which discards the work of the consumers in its
+    /// program.
+    pub(crate) fn member_aborted(&mut self, context: &Context<'_>) {
         let members = self.groups.of_node.iter().map(|(node, group)| (*node, *group));
-        let members = members.filter(|(node, _)| self.groups.workers.is_one_program(*node, scene.node));
+        let members = members.filter(|(node, _)| self.groups.workers.is_one_program(*node, context.node));
         for (node, index) in members.collect::<Vec<_>>() {
-            let noted = Noted::OfGroup {
-                what: OfGroup::Aborted,
+            let noted = NoteKind::GroupEvent {
+                what: GroupEvent::Aborted,
                 partitions: Vec::new(),
-                words: format!("{} gave up its transaction", scene.name()),
+                text: format!("{} gave up its transaction", context.name()),
             };
-            self.groups.list[index].notes.add(scene.at, node, noted);
+            self.groups.list[index].notes.add(context.at, node, noted);
         }
     }
 
-    /// The process of the scene's node ended.
-    pub(crate) fn member_stopped(&mut self, scene: &Scene<'_>, event: &Environment) {
-        let Some(&index) = self.groups.of_node.get(&scene.node) else {
+    /// Handles the end of the process on `context.node`.
+    pub(crate) fn member_stopped(&mut self, context: &Context<'_>, event: &Environment) {
+        let Some(&index) = self.groups.of_node.get(&context.node) else {
             return;
         };
-        self.groups.list[index].utilization.stopped(scene.node);
+        self.groups.list[index].utilization.stopped(context.node);
         self.note(
-            scene,
+            context,
             index,
-            OfGroup::Died,
+            GroupEvent::Died,
             &[],
             match event {
-                Environment::Killed => format!("{} was killed", scene.name()),
-                _ => format!("the process of {} ended", scene.name()),
+                Environment::Killed => format!("{} was killed", context.name()),
+                _ => format!("the process of {} ended", context.name()),
             },
         );
     }
 }
 
 impl Groups {
-    pub fn process_begun(&mut self, scene: &Scene<'_>, index: usize, processing: &Processing) {
+    pub fn process_begun(&mut self, context: &Context<'_>, index: usize, processing: &Processing) {
         let group = &mut self.list[index];
         group
             .utilization
-            .begun(scene.node, processing.partition, processing.attempt, scene.at.time);
-        group.work.begun(scene.node, processing);
+            .begun(context.node, processing.partition, processing.attempt, context.at.time);
+        group.work.begun(context.node, processing);
     }
 
-    /// A poll returned this run of records of one partition.
+    /// Records that a poll returned `records`, all from one partition.
     pub fn polled(&mut self, node: NodeId, now: SimTime, records: &[PolledRecord]) {
         let Some(&index) = self.of_node.get(&node) else { return };
         self.list[index].work.polled(node, records);
         self.list[index].utilization.polled(node, now);
     }
 
-    /// When a group became stable and in which epoch, once every fact of that step, which is before `step`, is known.
+    /// When and in which epoch a group became stable, if that happened before `step`, so that all events of that step
+    /// are known.
     pub fn take_settled(&mut self, index: usize, step: u64) -> Option<(At, GroupEpoch)> {
         self.list[index].members.take_settled(step)
     }

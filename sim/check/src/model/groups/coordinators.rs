@@ -4,7 +4,7 @@ use broker_core::config::BrokerConfig;
 use broker_core::sorted::IndexedMap;
 use broker_core::types::{GroupId, LeaderEpoch, NodeId, PartitionIndex};
 
-use crate::model::Scene;
+use crate::model::Context;
 
 pub(crate) struct Coordinators {
     partitions: u32,
@@ -14,14 +14,14 @@ pub(crate) struct Coordinators {
     pub(super) terms: u32,
 }
 
-/// A coordinator's time between loading a partition and losing it.
+/// The period from a coordinator's loading of an offsets partition until it loses that partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Term {
-    /// Counts all terms from 1.
+    /// A sequence number across all terms, starting at 1.
     pub number: u32,
     pub node: NodeId,
     pub leader_epoch: LeaderEpoch,
-    /// No other coordinator has replaced it.
+    /// Whether no other coordinator has taken over since.
     pub is_newest: bool,
 }
 
@@ -29,7 +29,7 @@ struct Running {
     number: u32,
     leader_epoch: LeaderEpoch,
     is_loaded: bool,
-    life: usize,
+    incarnation: usize,
 }
 
 impl Coordinators {
@@ -50,41 +50,48 @@ impl Coordinators {
         PartitionIndex((hash.checked_abs().unwrap_or(0).unsigned_abs() % self.partitions) as i32)
     }
 
-    /// The term of the scene's node, if it has loaded the partition.
-    pub fn term(&self, scene: &Scene<'_>, partition: PartitionIndex) -> Option<Term> {
-        let running = self.running(scene, partition).filter(|running| running.is_loaded)?;
+    /// The term of `context.node`, if it has loaded the partition.
+    pub fn term(&self, context: &Context<'_>, partition: PartitionIndex) -> Option<Term> {
+        let running = self.running(context, partition).filter(|running| running.is_loaded)?;
         Some(Term {
             number: running.number,
-            node: scene.node,
+            node: context.node,
             leader_epoch: running.leader_epoch,
             is_newest: self.newest.get(&partition) <= Some(&running.leader_epoch),
         })
     }
 
-    /// Whether the scene's node is loading the partition.
-    pub fn is_loading(&self, scene: &Scene<'_>, partition: PartitionIndex) -> bool {
-        self.running(scene, partition).is_some_and(|running| !running.is_loaded)
+    /// Whether `context.node` is loading the partition.
+    pub fn is_loading(&self, context: &Context<'_>, partition: PartitionIndex) -> bool {
+        self.running(context, partition)
+            .is_some_and(|running| !running.is_loaded)
     }
 
-    fn running(&self, scene: &Scene<'_>, partition: PartitionIndex) -> Option<&Running> {
-        let running = self.running.get(&(scene.node, partition))?;
-        (running.life == scene.nodes.life(scene.node)).then_some(running)
+    fn running(&self, context: &Context<'_>, partition: PartitionIndex) -> Option<&Running> {
+        let running = self.running.get(&(context.node, partition))?;
+        (running.incarnation == context.nodes.incarnation(context.node)).then_some(running)
     }
 
-    /// The scene's node started to load a partition, or finished.
-    pub fn load(&mut self, scene: &Scene<'_>, partition: PartitionIndex, leader_epoch: LeaderEpoch, is_loaded: bool) {
-        let started = self.running(scene, partition);
+    /// Records that `context.node` started loading a partition or, if `is_loaded`, finished.
+    pub fn load(
+        &mut self,
+        context: &Context<'_>,
+        partition: PartitionIndex,
+        leader_epoch: LeaderEpoch,
+        is_loaded: bool,
+    ) {
+        let started = self.running(context, partition);
         let started = started.filter(|running| is_loaded && running.leader_epoch == leader_epoch);
         let number = started.map_or(self.terms + 1, |running| running.number);
         self.terms = self.terms.max(number);
-        let life = scene.nodes.life(scene.node);
+        let incarnation = context.nodes.incarnation(context.node);
         self.running.insert(
-            (scene.node, partition),
+            (context.node, partition),
             Running {
                 number,
                 leader_epoch,
                 is_loaded,
-                life,
+                incarnation,
             },
         );
         if is_loaded {

@@ -1,7 +1,7 @@
 //! The copies of records that applications forward to retry and dead-letter topics.
 //!
-//! A copy belongs to the group whose member made it. For that group, a retry stands for the record that it first read.
-//! A dead letter, or another group's retry, is an input like any other record.
+//! A copy belongs to the group whose member made it. For that group, a retry copy stands for the original record. A
+//! dead letter, or another group's retry, is an ordinary input.
 
 use broker_core::sorted::SortedMap;
 use broker_core::types::{NodeId, Offset, TopicPartition};
@@ -15,34 +15,35 @@ use crate::model::witness::Line;
 
 #[derive(Default)]
 pub(crate) struct Copies {
-    all: SortedMap<Uid, Copied>,
-    /// What happened to each group's retries of each input.
+    all: SortedMap<Uid, RecordCopy>,
+    /// The processing flags of retries, by group index and original input.
     flags: SortedMap<(usize, Uid), Flags>,
 }
 
-pub(crate) struct Copied {
+pub(crate) struct RecordCopy {
     pub uid: Uid,
-    /// What its headers say.
+    /// The forwarding metadata in the copy's headers.
     pub hop: Hop,
-    /// The node and the run of the process that sent it.
+    /// The node and incarnation of the sending process.
     pub by: (NodeId, u32),
     pub at: At,
     pub group: Option<usize>,
-    /// The attempt that its sender was at.
+    /// The processing attempt in which the sender forwarded the record.
     pub attempt: Option<u32>,
-    /// The record that its group first read. That is the origin in the headers, unless it was a copy itself.
+    /// The record that the group originally read. Equal to the origin in the headers, unless that record was itself a
+    /// copy.
     pub input: Uid,
     /// Where the input was read.
     pub input_location: (TopicPartition, Offset),
 }
 
-impl Copied {
-    /// Whether it stands for its input when this group reads it.
+impl RecordCopy {
+    /// Whether this is a retry made by `group`, and so stands for the original input when that group reads it.
     pub fn is_retry_of(&self, group: usize) -> bool {
         self.group == Some(group) && !self.hop.dead_letter
     }
 
-    /// Its send, as a witness line.
+    /// A witness line for the send of this copy.
     pub fn line(&self, nodes: &Nodes) -> Line {
         let (sender, hop) = (nodes.named(self.by.0), &self.hop);
         let topic = if hop.dead_letter { "dead-letter" } else { "retry" };
@@ -53,7 +54,7 @@ impl Copied {
 }
 
 impl Copies {
-    pub fn all(&self) -> impl Iterator<Item = &Copied> {
+    pub fn all(&self) -> impl Iterator<Item = &RecordCopy> {
         self.all.values()
     }
 
@@ -63,7 +64,7 @@ impl Copies {
     }
 
     #[inline]
-    pub fn get(&self, uid: Uid) -> Option<&Copied> {
+    pub fn get(&self, uid: Uid) -> Option<&RecordCopy> {
         self.all.get(&uid)
     }
 
@@ -76,12 +77,12 @@ impl Copies {
         }
     }
 
-    /// What happened to a group's retries of an input.
+    /// The combined processing flags of a group's retries of an input.
     pub fn flags(&self, group: usize, input: Uid) -> Flags {
         self.flags.get(&(group, input)).copied().unwrap_or_default()
     }
 
-    /// A group finished a record, which counts if it is one of the group's retries.
+    /// Records that a group finished a record. Does nothing unless the record is one of the group's retries.
     pub(super) fn finished(&mut self, group: usize, uid: Uid, flags: Flags) {
         if let Some(copy) = self.all.get(&uid).filter(|copy| copy.is_retry_of(group)) {
             self.flags.entry((group, copy.input)).or_default().add(flags);
@@ -90,7 +91,7 @@ impl Copies {
 }
 
 impl Model {
-    /// When the record of a send was due. For a retry, that is when its original was.
+    /// When the record of a send was scheduled to be sent. A retry inherits the time of its original.
     #[inline]
     pub(crate) fn due(&self, send: Send) -> SimTime {
         let retry = self.groups.copies.get(send.uid).filter(|copy| !copy.hop.dead_letter);
@@ -101,20 +102,24 @@ impl Model {
     pub(crate) fn copy_sent(&mut self, entry: &Entry, uid: Uid, hop: &Hop) {
         let (groups, (from, offset)) = (&self.groups, hop.from);
         let attempt_in = |group: &super::Group| {
-            let mark = group.work.of(from)?.mark(offset)?;
+            let state = group.work.of(from)?.state(offset)?;
             groups
                 .workers
-                .is_one_program(mark.node, entry.process)
-                .then_some(mark.attempt)
+                .is_one_program(state.node, entry.process)
+                .then_some(state.attempt)
         };
         let group = match groups.workers.of(entry.process) {
             Some(workers) => groups.named(&workers.group),
-            // A user's program: the group in which it processes the record, or else the first that read the partition.
+            // For a user's program, take the group in which it is processing the record, or else the first group that
+            // read the partition.
             None => (groups.list.iter().find(|group| attempt_in(group).is_some()))
                 .or_else(|| groups.list.iter().find(|group| group.work.of(from).is_some())),
         };
-        // After a loss, the offset may hold another record than the one that was read.
-        let records = self.find(from).into_iter().flat_map(|log| log.ledger.ever_at(offset));
+        // After data loss, the offset may hold a different record from the one that was read.
+        let records = self
+            .find(from)
+            .into_iter()
+            .flat_map(|log| log.committed_log.ever_at(offset));
         let source = records
             .filter_map(|(record, _)| groups.copies.get(record.uid?))
             .find(|source| source.hop.origin == hop.origin);
@@ -122,7 +127,7 @@ impl Model {
             Some((source, group)) => groups.copies.input(group.index, source.uid, hop.from),
             None => (hop.origin, hop.from),
         };
-        let copy = Copied {
+        let copy = RecordCopy {
             uid,
             hop: hop.clone(),
             by: (entry.process, entry.incarnation),

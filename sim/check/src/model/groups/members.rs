@@ -1,7 +1,7 @@
 //! A group's state and members, as its coordinators trace them.
 //!
-//! After a failover the new coordinator traces only what changes. A member that it has not mentioned yet is not
-//! *certain*, and rules report only where both sides of a comparison are.
+//! After a failover the new coordinator traces only changes. A member is *certain* once that coordinator has traced it,
+//! and rules report a finding only if both sides of a comparison are certain.
 
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{GroupChanged, GroupState, MemberChanged, MemberRemoved, RemovalCause};
@@ -15,39 +15,41 @@ pub(crate) struct Members {
     /// The number of the newest coordinator's term.
     pub term: u32,
     pub coordinator: NodeId,
-    /// What the newest coordinator has traced, if anything.
+    /// The status traced by the newest coordinator, if any.
     pub status: Option<Status>,
-    /// The last state, also if an earlier coordinator traced it.
+    /// The last state traced by any coordinator.
     pub last_state: Option<GroupState>,
     /// The last epoch that any coordinator traced.
     pub epoch: Option<GroupEpoch>,
     pub is_classic: bool,
-    /// A member was removed and no state traced since, so the group may have gone back to the classic protocol.
+    /// Set from a member's removal until the next traced state, since the group may have been downgraded to the classic
+    /// protocol.
     pub may_be_downgraded: bool,
-    /// The epoch in which it was last downgraded to the classic protocol. The downgrade is known to be committed only once
-    /// a member has received a later generation.
+    /// The epoch of the group's last downgrade to the classic protocol. The downgrade is known to be committed only
+    /// once a member has received a later generation.
     pub downgraded_in: Option<GroupEpoch>,
-    /// When it was last upgraded to the consumer protocol with members in it.
+    /// When the group was last upgraded to the consumer protocol while it had members.
     pub upgraded_at: Option<At>,
-    /// The epoch in which it was, whose assignment is that of the classic protocol.
+    /// The epoch of that upgrade, in which the assignment still comes from the classic protocol.
     pub upgraded_in: Option<GroupEpoch>,
     /// The group has not been stable since its last downgrade, so members may own more than their stored assignments.
     is_downgrading: bool,
-    /// When it was last upgraded in that state.
+    /// When the group was last upgraded while `is_downgrading` was set.
     pub upgraded_early_at: Option<At>,
-    /// A static member of the classic protocol has returned since the last change of state, so without a rebalance.
+    /// Whether a classic static member has rejoined since the last state change, that is, without a rebalance.
     pub has_static_returned: bool,
     pub empty_since: Option<At>,
-    /// The highest epoch that a member has received, which is therefore committed, and when.
+    /// The highest epoch that a member has received, and when. That epoch is known to be committed.
     pub received: (GroupEpoch, At),
-    /// How often the epoch changed.
+    /// The number of epoch changes.
     pub rebalances: u64,
     all: SortedMap<MemberId, Member>,
-    /// The members that a deposed coordinator removed, with the newest term then. A later term may load the removal.
+    /// The members removed by a deposed coordinator, each with the newest term at the time. A later term may load the
+    /// removal from the log.
     deposed_removals: SortedMap<MemberId, u32>,
-    /// What any coordinator ever assigned to each member in each epoch.
+    /// The partitions that any coordinator assigned to each member in each epoch.
     pub(super) assigned: SortedMap<(MemberId, GroupEpoch), SortedSet<TopicPartition>>,
-    /// When it became stable, until [`Members::take_settled`].
+    /// When the group became stable. Cleared by [`Members::take_settled`].
     stable_at: Option<At>,
 }
 
@@ -61,24 +63,26 @@ pub(crate) struct Status {
 }
 
 pub(crate) struct Member {
-    /// The term in which it was last traced.
+    /// The term in which the member was last traced.
     term: u32,
     pub epoch: GroupEpoch,
-    /// Its epoch before its last change, unless only an earlier coordinator knew that.
+    /// The member's epoch before its last change. `None` if only an earlier coordinator knew it.
     pub previous: Option<GroupEpoch>,
     pub instance: Option<GroupInstanceId>,
     pub assigned: Vec<TopicPartition>,
     pub revoking: Vec<TopicPartition>,
     pub changed: SimTime,
-    /// Since when it has had partitions to revoke, if this coordinator was the first to ask for that.
+    /// When the member was first asked to revoke partitions. `None` if it has none to revoke, or if an earlier
+    /// coordinator asked.
     pub revoking_since: Option<SimTime>,
     pub removed: Option<RemovalCause>,
-    /// The epoch in which it last gained each partition. Those of its first fact in a term may be of any age.
+    /// The epoch in which the member last gained each partition. Omits the partitions in its first event of a term,
+    /// whose age is unknown.
     gained: SortedMap<TopicPartition, GroupEpoch>,
 }
 
 impl Member {
-    /// Whether it may have held a partition without a break from an earlier epoch until now.
+    /// Whether the member may have held `partition` continuously since the earlier `epoch`.
     pub fn has_held_since(&self, partition: TopicPartition, epoch: GroupEpoch) -> bool {
         epoch < self.epoch
             && (self.assigned.contains(&partition) || self.revoking.contains(&partition))
@@ -87,17 +91,18 @@ impl Member {
 }
 
 impl Members {
-    /// Whether any coordinator has traced this member. What a deposed one wrote counts if it is elected again.
+    /// Whether any coordinator has traced this member. Deposed coordinators count, because their writes take effect if
+    /// they are elected again.
     pub fn has_ever_had(&self, member: &MemberId) -> bool {
         self.all.contains_key(member) || self.assigned.keys().any(|(assignee, _)| assignee == member)
     }
 
-    /// A member, or a removed one, that the newest coordinator has traced.
+    /// Looks up a member that the newest coordinator has traced, including a removed one.
     pub fn traced(&self, member: &MemberId) -> Option<&Member> {
         self.all.get(member).filter(|member| member.term == self.term)
     }
 
-    /// The same, unless it was removed.
+    /// Like `traced`, but excludes removed members.
     pub fn get(&self, member: &MemberId) -> Option<&Member> {
         self.traced(member).filter(|member| member.removed.is_none())
     }
@@ -129,7 +134,7 @@ impl Members {
         }
     }
 
-    /// What any coordinator assigned to a member in an epoch.
+    /// Whether any coordinator assigned `partition` to `member` in `epoch`.
     pub fn was_assigned(&self, member: &MemberId, epoch: GroupEpoch, partition: TopicPartition) -> bool {
         let assigned = self.assigned.get(&(member.clone(), epoch));
         assigned.is_some_and(|assigned| assigned.contains(&partition))
@@ -164,7 +169,7 @@ impl Members {
         matches!(self.last_state, Some(PreparingRebalance | CompletingRebalance))
     }
 
-    /// The generation of a classic group, if `node` is its coordinator and has had that generation since before `since`.
+    /// The generation of a classic group, if `node` is its coordinator and the generation began before `since`.
     pub fn generation_since(&self, node: NodeId, since: SimTime) -> Option<GroupEpoch> {
         let status = self.status?;
         (self.is_classic && self.coordinator == node && status.epoch_since < since).then_some(status.epoch)
@@ -177,7 +182,7 @@ impl Members {
             .max(self.received.0)
     }
 
-    /// Believes this term from now on. Returns false if it has been replaced.
+    /// Switches to `term` if it is newer than the current one. Returns false if `term` has been superseded.
     pub(super) fn enter(&mut self, term: Term) -> bool {
         if term.is_newest && term.number > self.term {
             (self.term, self.coordinator) = (term.number, term.node);
@@ -186,9 +191,9 @@ impl Members {
         term.is_newest && term.number == self.term
     }
 
-    pub(super) fn group_changed(&mut self, at: At, fact: &GroupChanged) {
+    pub(super) fn group_changed(&mut self, at: At, event: &GroupChanged) {
         use GroupState as S;
-        let (state, epoch) = (fact.state, fact.epoch);
+        let (state, epoch) = (event.state, event.epoch);
         self.received.0 = match state {
             // The next member may use the other protocol and start a new group.
             S::Empty | S::Dead => GroupEpoch::NONE,
@@ -200,7 +205,7 @@ impl Members {
         self.status = Some(Status {
             state,
             epoch,
-            members: fact.members,
+            members: event.members,
             state_since: same_state.map_or(at.time, |status| status.state_since),
             epoch_since: same_epoch.map_or(at.time, |status| status.epoch_since),
         });
@@ -237,12 +242,12 @@ impl Members {
         self.has_static_returned = false;
     }
 
-    pub(super) fn member_changed(&mut self, now: SimTime, fact: &MemberChanged) {
-        self.member_confirmed(&fact.member);
-        let before = self.get(&fact.member);
+    pub(super) fn member_changed(&mut self, now: SimTime, event: &MemberChanged) {
+        self.member_confirmed(&event.member);
+        let before = self.get(&event.member);
         let previous = match before {
             Some(before) => Some(before.epoch),
-            None if self.has_ever_had(&fact.member) && self.traced(&fact.member).is_none() => None,
+            None if self.has_ever_had(&event.member) && self.traced(&event.member).is_none() => None,
             None => Some(GroupEpoch::NONE),
         };
         let revoking_since = match before {
@@ -251,29 +256,29 @@ impl Members {
         };
         let mut gained = SortedMap::new();
         if let Some(before) = before {
-            let added = fact
+            let added = event
                 .assigned
                 .iter()
                 .filter(|partition| !before.assigned.contains(partition));
             gained.clone_from(&before.gained);
-            gained.extend(added.map(|partition| (*partition, fact.epoch)));
+            gained.extend(added.map(|partition| (*partition, event.epoch)));
         }
         let member = Member {
             gained,
             term: self.term,
-            epoch: fact.epoch,
+            epoch: event.epoch,
             previous,
-            instance: fact.instance.clone(),
-            assigned: fact.assigned.clone(),
-            revoking: fact.revoking.clone(),
+            instance: event.instance.clone(),
+            assigned: event.assigned.clone(),
+            revoking: event.revoking.clone(),
             changed: now,
-            revoking_since: revoking_since.filter(|_| !fact.revoking.is_empty()),
+            revoking_since: revoking_since.filter(|_| !event.revoking.is_empty()),
             removed: None,
         };
-        self.all.insert(fact.member.clone(), member);
+        self.all.insert(event.member.clone(), member);
     }
 
-    /// The newest coordinator has the member.
+    /// Notes that the newest coordinator knows the member, so it did not load a deposed coordinator's removal.
     pub(super) fn member_confirmed(&mut self, member: &MemberId) {
         if self.may_have_loaded_removal(member) {
             self.deposed_removals.remove(member);
@@ -284,15 +289,16 @@ impl Members {
         self.deposed_removals.insert(member.clone(), newest_term);
     }
 
-    pub(super) fn member_removed(&mut self, fact: &MemberRemoved) {
+    pub(super) fn member_removed(&mut self, event: &MemberRemoved) {
         self.may_be_downgraded = !self.is_classic;
-        self.has_static_returned |= self.is_classic && fact.cause == RemovalCause::Replaced;
-        if let Some(member) = self.all.get_mut(&fact.member) {
-            (member.term, member.removed) = (self.term, Some(fact.cause));
+        self.has_static_returned |= self.is_classic && event.cause == RemovalCause::Replaced;
+        if let Some(member) = self.all.get_mut(&event.member) {
+            (member.term, member.removed) = (self.term, Some(event.cause));
         }
     }
 
-    /// When the group became stable, if that was before `step` and all of its members are certain. Returns it only once.
+    /// When and in which epoch the group became stable, if that was before `step` and all its members are certain.
+    /// Returns each result only once.
     pub(super) fn take_settled(&mut self, step: u64) -> Option<(At, GroupEpoch)> {
         let at = self.stable_at.take_if(|at| at.step < step)?;
         let status = self.in_state(GroupState::Stable)?;

@@ -1,7 +1,7 @@
 //! Consumer groups: their coordinators, members, committed offsets and owners, and what applications did with each record.
 //!
-//! A deposed coordinator may keep tracing facts until it learns that it was replaced. Only the newest coordinator of a
-//! group is believed; what an earlier one said is kept, but may never have been committed.
+//! A deposed coordinator may keep tracing events until it learns that it was replaced. Only a group's newest
+//! coordinator is trusted. Events from an earlier one are kept, but may never have been committed.
 
 mod apply;
 pub(crate) mod commit;
@@ -32,7 +32,7 @@ use crate::contract::Contract;
 use crate::kafka::Change;
 use crate::model::nodes::Nodes;
 use crate::model::witness::Notes;
-use crate::model::{Model, Partition, Scene};
+use crate::model::{Context, Model, Partition};
 use crate::verdict::{Check, Clause};
 pub(crate) use apply::group_of;
 use coordinators::Coordinators;
@@ -45,7 +45,6 @@ use utilization::Utilization;
 use work::Work;
 use workers::Workers;
 
-/// All consumer groups.
 pub(crate) struct Groups {
     pub workers: Workers,
     pub coordinators: Coordinators,
@@ -53,33 +52,32 @@ pub(crate) struct Groups {
     pub is_healed: bool,
     list: Vec<Group>,
     indexes: IndexedMap<GroupId, usize>,
-    /// The index that was looked up last.
+    /// The index of the last group looked up, as a cache.
     last: usize,
     /// The group in which each node was last assigned partitions.
     of_node: IndexedMap<NodeId, usize>,
-    /// When each node last sent a JoinGroup request without a member id, and whether an earlier one was handled after
-    /// that.
+    /// When each node last sent a JoinGroup request without a member id, and whether a server handled an older such
+    /// request after that.
     new_joins: SortedMap<NodeId, (SimTime, bool)>,
     /// The nodes that have joined under a new member id, and have not received an assignment since.
     unstored_ids: SortedSet<NodeId>,
     pub(super) totals: GroupTotals,
-    /// The operator's commits that have no response yet, by connection and id.
+    /// The operator's in-flight OffsetCommit requests, by connection number and request id.
     pub(super) requested_resets: SortedMap<(usize, RequestId), OffsetCommitRequest>,
 }
 
-/// One group.
 pub(crate) struct Group {
     pub id: GroupId,
-    /// Its index in [`Groups::list`].
+    /// The group's index in [`Groups::list`].
     pub index: usize,
-    /// Its partition of the offsets topic.
+    /// The partition of the offsets topic that stores the group.
     log: PartitionIndex,
-    /// When a coordinator last changed it or its offsets.
+    /// When a coordinator last changed the group or its offsets.
     pub changed: SimTime,
     pub members: Members,
     pub sessions: Sessions,
-    /// Every session timeout that it has had, if an administrator has changed its configs. A coordinator may use any of
-    /// them, since it learns of a change at a time of its own.
+    /// Every session timeout that the group has had, if an administrator changed its configs. A coordinator may use any
+    /// of them, since each learns of a change at a different time.
     pub session_timeouts: SortedSet<Duration>,
     pub offsets: Offsets,
     pub owners: Owners,
@@ -106,7 +104,7 @@ impl Groups {
         }
     }
 
-    /// Every group that was ever named.
+    /// Every group seen so far.
     #[inline]
     pub fn list(&self) -> &[Group] {
         &self.list
@@ -117,17 +115,15 @@ impl Groups {
         Some(&self.list[*self.of_node.get(&node)?])
     }
 
-    /// The group with this id, if any event has named it.
     pub fn find(&self, id: &GroupId) -> Option<&Group> {
         Some(&self.list[*self.indexes.get(id)?])
     }
 
-    /// The group of this name, if any event has named it.
     pub fn named(&self, name: &str) -> Option<&Group> {
         self.list.iter().find(|group| *group.id.0 == *name)
     }
 
-    /// The index of a group, which is added if it is new.
+    /// Returns the index of a group, adding the group if it is new.
     pub fn index(&mut self, id: &GroupId) -> usize {
         if self.list.get(self.last).is_some_and(|group| group.id == *id) {
             return self.last;
@@ -159,18 +155,18 @@ impl Groups {
         stored.map(|group| group.index).collect()
     }
 
-    /// Whether an accepted commit is one that the operator has asked for.
+    /// Whether an accepted commit is an offset reset by the operator.
     #[inline]
-    pub fn is_reset(&self, fact: &OffsetCommitted) -> bool {
-        if fact.member.is_some() {
+    pub fn is_reset(&self, event: &OffsetCommitted) -> bool {
+        if event.member.is_some() {
             return false;
         }
         let requests = self
             .requested_resets
             .values()
-            .filter(|request| request.group == fact.group);
+            .filter(|request| request.group == event.group);
         let mut offsets = requests.flat_map(|request| &request.partitions);
-        offsets.any(|(partition, new)| (*partition, new.offset) == (fact.partition, fact.offset))
+        offsets.any(|(partition, new)| (*partition, new.offset) == (event.partition, event.offset))
     }
 
     /// Why Kafka may fence this node as a static member although no other process has its instance id (KIP-345).
@@ -181,14 +177,14 @@ impl Groups {
         }
     }
 
-    /// Drops the marks of the records below `end` that the partition's ledger has forgotten.
+    /// Drops the processing state of the records below `end` that the committed log no longer tracks.
     pub(super) fn forget_work(&mut self, log: &Partition, end: Offset) {
         for progress in self
             .list
             .iter_mut()
             .filter_map(|group| group.work.partitions.get_mut(&log.id))
         {
-            progress.forget(&log.ledger, end);
+            progress.forget(&log.committed_log, end);
         }
     }
 
@@ -201,7 +197,7 @@ impl Groups {
 }
 
 impl Group {
-    /// Its partition of the offsets topic.
+    /// The partition of the offsets topic that stores the group.
     pub fn log<'a>(&self, model: &'a Model) -> Option<&'a Partition> {
         model.find(TopicPartition::new(model.offsets_topic?, self.log.0))
     }
@@ -211,25 +207,26 @@ impl Group {
         self.owners.live(nodes, partition).any(|owner| owner.node == node)
     }
 
-    /// The committed offset. A deposed coordinator may accept later commits, which never count.
+    /// The group's committed offset. Ignores later commits accepted by a deposed coordinator, which never take effect.
     pub fn position(&self, partition: TopicPartition) -> Option<Offset> {
         self.offsets.of(partition).max_by_key(|commit| commit.epoch)?.offset
     }
 
     /// When this commit was first made, if it carries an offset over from a deleted topic of the same name.
-    pub fn inherited(&self, model: &Model, fact: &OffsetCommitted) -> Option<At> {
-        if fact.member.is_some() {
+    pub fn inherited(&self, model: &Model, event: &OffsetCommitted) -> Option<At> {
+        if event.member.is_some() {
             return None;
         }
         let earlier = model
-            .namesakes(fact.partition)
+            .namesakes(event.partition)
             .skip(1)
             .flat_map(|of| self.offsets.of(of));
-        let same = earlier.filter(|commit| commit.offset == Some(fact.offset));
+        let same = earlier.filter(|commit| commit.offset == Some(event.offset));
         same.map(|commit| commit.inherited.unwrap_or(commit.at)).min()
     }
 
-    /// Whether it waits for a target assignment that none of its members will cause (`classic-members-stall`).
+    /// Whether the group is waiting for a target assignment that none of its members will trigger, because all use the
+    /// classic protocol (`classic-members-stall`).
     pub fn is_left_to_classic_members(&self, model: &Model, nodes: &Nodes) -> bool {
         let may_downgrade = matches!(
             model.config.group_consumer_migration_policy,
@@ -244,8 +241,8 @@ impl Group {
             && consumers.all(|consumer| consumer.config.group_protocol == GroupProtocol::Classic)
     }
 
-    /// Whether a static leader has returned to a partition that it takes for assigned, and that never was
-    /// (`static-leader-stall`).
+    /// Whether a static leader rejoined without a rebalance after `partition` was created, so that the partition was
+    /// never assigned (`static-leader-stall`).
     pub fn is_overlooked_by_static_leader(&self, model: &Model, nodes: &Nodes, partition: TopicPartition) -> bool {
         let members = model.wire.clients.members(nodes, &self.id);
         let returned = members
@@ -261,7 +258,7 @@ impl Group {
                 .any(|assigned| assigned.contains(&partition))
     }
 
-    /// How long members may put off joining. A classic consumer first auto-commits, and retries that for
+    /// How long each member may delay rejoining. A classic consumer auto-commits first, and retries that for
     /// `max.poll.interval.ms` if one of its partitions no longer exists (KAFKA-16235).
     pub fn futile_auto_commits(&self, model: &Model, nodes: &Nodes) -> SortedMap<NodeId, Duration> {
         let exists = |id| model.find(id).is_some_and(|partition| model.exists(partition));
@@ -273,7 +270,8 @@ impl Group {
         delays.collect()
     }
 
-    /// Whether a record was delivered to a member whose library then commits it, finished or not.
+    /// Whether a record was delivered to a member whose library commits on delivery, without waiting for processing to
+    /// finish.
     pub fn commits_on_delivery(&self, model: &Model, partition: TopicPartition, offset: Offset) -> bool {
         let workers = &model.groups.workers;
         if !workers.of_group(&self.id).any(commits_on_delivery) {
@@ -284,19 +282,19 @@ impl Group {
         receivers.any(|node| workers.of(node).is_some_and(commits_on_delivery))
     }
 
-    /// Its epoch, while it is rebalancing.
+    /// The group's epoch if it is rebalancing, otherwise `None`.
     pub fn rebalance(&self) -> Option<GroupEpoch> {
         self.members.epoch.filter(|_| !self.members.may_be_stable())
     }
 
-    /// How many members it has, if its newest coordinator has said so.
+    /// The number of members, if the newest coordinator has reported it.
     pub fn member_count(&self) -> Option<usize> {
         self.members.status.map(|status| status.members as usize)
     }
 
-    /// Reports a violation by the group. `did` continues a sentence that starts with its name.
+    /// Reports a violation by the group. `did` returns the rest of a sentence that starts with the group's name.
     #[cold]
-    pub fn violation(&self, scene: &mut Scene<'_>, check: Check, shape: &str, did: impl FnOnce() -> String) {
-        scene.violation(check, shape, &self.notes, || format!("group {} {}", self.id, did()));
+    pub fn violation(&self, context: &mut Context<'_>, check: Check, category: &str, did: impl FnOnce() -> String) {
+        context.violation(check, category, &self.notes, || format!("group {} {}", self.id, did()));
     }
 }

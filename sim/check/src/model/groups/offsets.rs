@@ -1,4 +1,4 @@
-//! A group's offset commits. A committed offset is a register: the last commit counts, even if it is lower.
+//! A group's offset commits. The last commit wins, even if its offset is lower.
 
 use core::ops::RangeBounds;
 use std::collections::{BTreeSet, VecDeque};
@@ -9,12 +9,12 @@ use sim_events::history::At;
 
 use super::coordinators::Term;
 use crate::model::Model;
-use crate::model::mirror::{Batch, count_below};
+use crate::model::replica_log::{Batch, count_below};
 use crate::model::witness::Line;
 
 /// At least this many commits and requests are kept for each partition.
 const KEPT: usize = 512;
-/// Older commits are dropped this many at a time.
+/// The number of old commits dropped at a time.
 const DROPPED: usize = 64;
 
 #[derive(Default)]
@@ -33,36 +33,37 @@ pub(crate) struct Offsets {
 #[derive(Clone, Copy)]
 pub(crate) struct OffsetCommit {
     pub at: At,
-    /// `None` if it expired or its topic was deleted.
+    /// `None` if the offset expired or its topic was deleted.
     pub offset: Option<Offset>,
-    /// The model's index of its partition of the offsets topic, and its offset there. It is unknown for a removal.
+    /// The commit's location in the offsets topic: the partition's index in the model, and the offset. `None` for a
+    /// removal.
     pub stored_at: Option<(u32, Offset)>,
-    /// The coordinator's term and leader epoch; 0 and none if it had not loaded the group.
+    /// The coordinator's term number. 0, with `epoch` set to `NONE`, if the coordinator had not loaded the group.
     pub term: u32,
     pub epoch: LeaderEpoch,
-    /// When it was first committed, if it was inherited from a deleted topic of the same name.
+    /// When the offset was first committed, if it was inherited from a deleted topic of the same name.
     pub inherited: Option<At>,
 }
 
-/// An operator has moved the committed offset of a partition.
+/// An operator's change to the committed offset of a partition.
 pub struct OperatorReset {
     pub at: At,
     pub partition: TopicPartition,
-    /// 0 if the group had no offset.
+    /// The previous offset, or 0 if the group had none.
     pub from: Offset,
     pub to: Offset,
 }
 
 /// The commits of one partition.
 ///
-/// A consumer commits its idle partitions too. What such a commit touches is kept inline, here and in [`Requests`], so
-/// that the partitions of one request lie next to each other in memory.
+/// A consumer also commits its idle partitions. The data that such a commit touches is stored inline, here and in
+/// [`Requests`], so that the partitions of one request are adjacent in memory.
 #[derive(Default)]
 struct Commits {
     older: Vec<OffsetCommit>,
-    /// The last two, oldest first.
+    /// The last two commits, oldest first.
     newest: [Option<OffsetCommit>; 2],
-    /// How many at the end repeat the one before.
+    /// The number of trailing commits that repeat their predecessor.
     repeats: u8,
 }
 
@@ -77,8 +78,8 @@ impl Commits {
         self.older.iter().chain(self.newest.iter().flatten())
     }
 
-    /// Of a run of equal commits, the first shows since when the offset stands, and the last two show when it was last
-    /// used, also while the newest is not replicated. The others are dropped, unless `keeps_repeats`.
+    /// Appends a commit. Unless `keeps_repeats`, a run of equal commits is reduced to three: the first shows when the
+    /// offset was set, and the last two show when it was last committed, even while the newest is not replicated.
     #[inline]
     fn push(&mut self, commit: OffsetCommit, keeps_repeats: bool) {
         let [second_last, last] = &mut self.newest;
@@ -97,22 +98,22 @@ impl Commits {
     }
 }
 
-/// An offset, a client that has requested it, and when it did so last.
+/// A commit request: the offset, the client, and when that client last requested that offset.
 type Request = ((Offset, NodeId), At);
 
-/// The requests for one partition, in the order of their offsets and clients.
+/// The commit requests for one partition, sorted by offset and client.
 #[derive(Default)]
 struct Requests {
     lower: VecDeque<Request>,
     highest: Option<Request>,
     /// Requests up to this offset may have been dropped.
     dropped: Option<Offset>,
-    /// The offsets that were requested in the step of a failure.
+    /// The offsets requested in the same simulation step as a failed commit.
     retried: BTreeSet<Offset>,
 }
 
 impl Requests {
-    /// The requests that are not below `key`.
+    /// The requests at or above `key`.
     fn starting_at(&self, key: (Offset, NodeId)) -> impl Iterator<Item = &Request> {
         let first = self.lower.partition_point(|(other, _)| *other < key);
         let highest = self.highest.iter().filter(move |(other, _)| *other >= key);
@@ -125,7 +126,7 @@ impl Requests {
             highest.1 = at;
             return;
         }
-        // One more would double the capacity.
+        // Reserve exactly, since the next push would otherwise double the capacity.
         if self.lower.len() == KEPT {
             self.lower.reserve_exact(1);
         }
@@ -144,7 +145,7 @@ impl Requests {
 }
 
 impl OffsetCommit {
-    /// A change by the coordinator with this term. Its place in the offsets topic is unknown.
+    /// A commit or removal by the coordinator of `term`, with an unknown location in the offsets topic.
     pub(super) fn new(at: At, term: Option<Term>, offset: Option<Offset>) -> OffsetCommit {
         OffsetCommit {
             at,
@@ -156,33 +157,39 @@ impl OffsetCommit {
         }
     }
 
-    /// Whether one coordinator has stored the same offset again.
+    /// Whether this commit stores the same offset as `earlier`, in the same coordinator term.
     fn repeats(&self, earlier: &OffsetCommit) -> bool {
         let identity = |commit: &OffsetCommit| (commit.offset, commit.term, commit.epoch, commit.inherited);
         self.offset.is_some() && identity(self) == identity(earlier)
     }
 
-    /// Whether the replica of the offsets topic on `node` has it.
+    /// Whether the offsets topic's replica on `node` contains this commit.
     pub fn is_on(&self, model: &Model, node: NodeId) -> bool {
         let log = self.stored_at.map(|(log, _)| &model.partitions[log as usize]);
         let replica = log.and_then(|log| log.replicas.iter().find(|replica| replica.node == node));
-        replica.is_some_and(|replica| self.is_among(replica.mirror.batches()))
+        replica.is_some_and(|replica| self.is_among(replica.replica_log.batches()))
     }
 
-    /// Whether it is below the high watermark of the offsets topic, or was before a loss.
+    /// Whether this commit is below the high watermark of the offsets topic, or was before data loss.
     pub fn is_replicated(&self, model: &Model) -> bool {
         let log = self.stored_at.map(|(log, _)| &model.partitions[log as usize]);
         log.is_some_and(|log| {
-            self.is_among(&log.ledger.batches) || log.ledger.versions.iter().any(|lost| self.is_among(&lost.batches))
+            self.is_among(&log.committed_log.batches)
+                || log
+                    .committed_log
+                    .lost_versions
+                    .iter()
+                    .any(|lost| self.is_among(&lost.batches))
         })
     }
 
-    /// When the high watermark of the offsets topic passed it, unless it has been lost since.
+    /// When the high watermark of the offsets topic passed this commit. `None` if it has not, or if the commit was
+    /// lost.
     pub fn replicated_at(&self, model: &Model) -> Option<At> {
         let (log, offset) = self.stored_at?;
-        let ledger = &model.partitions[log as usize].ledger;
-        let commit = ledger.commits.get(ledger.count_below(offset))?;
-        self.is_among(&ledger.batches).then_some(commit.at)
+        let committed_log = &model.partitions[log as usize].committed_log;
+        let commit = committed_log.commits.get(committed_log.count_below(offset))?;
+        self.is_among(&committed_log.batches).then_some(commit.at)
     }
 
     pub fn is_among(&self, batches: &[Batch]) -> bool {
@@ -204,7 +211,7 @@ impl Offsets {
         self.commits.keys().copied()
     }
 
-    /// Since when every commit of a partition has been beyond this offset.
+    /// The time since which all commits of a partition have been past `offset`.
     pub fn passed_since(&self, partition: TopicPartition, offset: Offset) -> Option<At> {
         let newest_first = self.of(partition).rev();
         Some(
@@ -225,7 +232,8 @@ impl Offsets {
             .any(|reset| self.requested_by(node, partition, offset) < Some(reset.at))
     }
 
-    /// Whether the commit at `at`, which covers a record, is the operator's, who has moved the group past that record.
+    /// Whether the commit at `at` is an operator's reset, and the operator has moved the group past the record at
+    /// `offset`.
     pub fn is_skipped_by_operator(&self, partition: TopicPartition, offset: Offset, at: At) -> bool {
         self.resets_of(partition).any(|reset| reset.at == at)
             && self
@@ -259,7 +267,7 @@ impl Offsets {
         (*key == (offset, node)).then_some(*at)
     }
 
-    /// Whether the commit of one of these offsets was requested at once after a failed one.
+    /// Whether a commit of one of `offsets` was requested immediately after a failed commit.
     pub fn was_retried(&self, partition: TopicPartition, offsets: impl RangeBounds<Offset>) -> bool {
         let requests = self.requests.get(&partition);
         requests.is_some_and(|requests| requests.retried.range(offsets).next().is_some())
@@ -291,7 +299,7 @@ impl Offsets {
         })
     }
 
-    /// The newest of these lines.
+    /// The witness line for the newest commit up to `until`.
     pub fn line(&self, model: &Model, partition: TopicPartition, until: At) -> Option<Line> {
         self.lines(model, partition, until).next()
     }
@@ -317,7 +325,7 @@ mod tests {
 
     use super::*;
 
-    /// The offsets of one partition, of which each is committed in the step of its index.
+    /// Commits each of `offsets` to one partition, using its index as the step.
     fn committed(offsets: &[i64]) -> (Offsets, TopicPartition) {
         let (mut all, partition) = (Offsets::default(), TopicPartition::new(TopicId(100), 0));
         for (step, offset) in (0..).zip(offsets) {

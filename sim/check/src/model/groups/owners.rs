@@ -1,4 +1,4 @@
-//! Who owns each partition of a group, as the consumers themselves trace it.
+//! The owners of a group's partitions, as traced by the consumers themselves.
 
 use broker_core::sorted::{IndexedMap, SortedMap, sort_by_key};
 use broker_core::trace::PartitionsAssigned;
@@ -6,20 +6,22 @@ use broker_core::types::{MemberId, NodeId, TopicPartition};
 use sim_events::history::{At, SimTime};
 use smallvec::SmallVec;
 
-use crate::model::Scene;
+use crate::model::Context;
 use crate::model::nodes::Nodes;
 
 #[derive(Default)]
 pub(crate) struct Owners {
-    /// Each commit reads the owners of all its partitions, so the usual single one is kept inline.
+    /// A partition usually has one owner, which is stored inline because every commit reads the owners of all its
+    /// partitions.
     owners: IndexedMap<TopicPartition, SmallVec<Owner, 1>>,
-    /// The node behind each member id, and the run of its process unless it has given up the id.
+    /// The node behind each member id, and the incarnation of its process. The incarnation is `None` once the consumer
+    /// has given up the id.
     nodes: SortedMap<MemberId, (NodeId, Option<usize>)>,
     /// The node that last took each partition.
     newest: SortedMap<TopicPartition, NodeId>,
     /// When each node last gave up each partition.
     released: SortedMap<(NodeId, TopicPartition), At>,
-    /// The owners that are no longer in `owners`, each with its partition and when it was removed from there.
+    /// The entries removed from `owners`, each with its partition and the time of removal.
     former: Vec<(TopicPartition, Owner, SimTime)>,
     /// When the first partition was assigned.
     pub began: Option<At>,
@@ -29,18 +31,16 @@ pub(crate) struct Owner {
     pub node: NodeId,
     pub member: MemberId,
     pub since: At,
-    life: usize,
+    incarnation: usize,
 }
 
-/// A time in which a node owned a partition.
-pub struct Tenure {
-    /// The partition.
+/// A period in which a node owned a partition.
+pub struct OwnershipPeriod {
     pub partition: TopicPartition,
-    /// Its owner.
     pub node: NodeId,
-    /// When it was assigned.
+    /// When the partition was assigned.
     pub from: SimTime,
-    /// When it was revoked or lost, or the process or the trial ended.
+    /// When the partition was revoked or lost, or the process or the trial ended.
     pub to: SimTime,
 }
 
@@ -50,8 +50,8 @@ impl Owners {
         self.nodes.values().map(|(node, _)| *node)
     }
 
-    /// Every tenure of a trial that ended at `end`.
-    pub fn tenures(&self, nodes: &Nodes, end: SimTime) -> Vec<Tenure> {
+    /// All ownership periods of a trial that ended at `end`.
+    pub fn periods(&self, nodes: &Nodes, end: SimTime) -> Vec<OwnershipPeriod> {
         let mut owners = Vec::from_iter(
             self.former
                 .iter()
@@ -63,17 +63,17 @@ impl Owners {
         sort_by_key(&mut owners, |(partition, owner, _)| {
             (*partition, owner.node, owner.since)
         });
-        let mut tenures: Vec<Tenure> = Vec::new();
+        let mut periods: Vec<OwnershipPeriod> = Vec::new();
         for (partition, owner, removed) in owners {
             let node = owner.node;
             let from = owner.since.time;
             let to = nodes
-                .end_of_run(node, owner.life)
+                .end_of_incarnation(node, owner.incarnation)
                 .map_or(removed, |ended| ended.min(removed));
-            match tenures.last_mut() {
-                // A member may be assigned what it already owns.
+            match periods.last_mut() {
+                // Merge adjacent periods: a member may be assigned a partition that it already owns.
                 Some(last) if (last.partition, last.node, last.to) == (partition, node, from) => last.to = to,
-                _ => tenures.push(Tenure {
+                _ => periods.push(OwnershipPeriod {
                     partition,
                     node,
                     from,
@@ -81,16 +81,16 @@ impl Owners {
                 }),
             }
         }
-        tenures
+        periods
     }
 
     /// The owners of a partition whose processes are running, oldest first.
     pub fn live<'a>(&'a self, nodes: &'a Nodes, partition: TopicPartition) -> impl Iterator<Item = &'a Owner> {
         let owners = self.owners.get(&partition).into_iter().flatten();
-        owners.filter(|owner| nodes.is_in_run(owner.node, owner.life))
+        owners.filter(|owner| nodes.is_incarnation_up(owner.node, owner.incarnation))
     }
 
-    /// The node of the newest of them.
+    /// The node of a partition's newest live owner.
     pub fn owner(&self, nodes: &Nodes, partition: TopicPartition) -> Option<NodeId> {
         self.live(nodes, partition).last().map(|owner| owner.node)
     }
@@ -101,7 +101,7 @@ impl Owners {
             .find(|owner| self.newest.get(&partition) == Some(&owner.node))
     }
 
-    /// Whether a node owns a partition, or has at some time since then.
+    /// Whether a node owns a partition, or has owned it at any time from `since` on.
     pub fn has_owned(&self, nodes: &Nodes, node: NodeId, partition: TopicPartition, since: At) -> bool {
         self.live(nodes, partition).any(|owner| owner.node == node)
             || self.released.get(&(node, partition)) >= Some(&since)
@@ -121,7 +121,7 @@ impl Owners {
     /// Whether the process that was this member is running and still uses the id.
     pub fn is_running(&self, nodes: &Nodes, member: &MemberId) -> bool {
         let run = self.nodes.get(member);
-        run.is_some_and(|(node, life)| nodes.is_awake(*node) && Some(nodes.life(*node)) == *life)
+        run.is_some_and(|(node, incarnation)| nodes.is_awake(*node) && Some(nodes.incarnation(*node)) == *incarnation)
     }
 
     /// A member's display name, such as `billing/1`, or the start of its id if its node is unknown.
@@ -132,23 +132,25 @@ impl Owners {
         }
     }
 
-    pub(in crate::model) fn assigned(&mut self, scene: &Scene<'_>, fact: &PartitionsAssigned) {
-        let (node, life) = (scene.node, scene.nodes.life(scene.node));
-        self.nodes.insert(fact.member.clone(), (node, Some(life)));
-        self.began.get_or_insert(scene.at);
-        for partition in &fact.partitions {
+    pub(in crate::model) fn assigned(&mut self, context: &Context<'_>, event: &PartitionsAssigned) {
+        let (node, incarnation) = (context.node, context.nodes.incarnation(context.node));
+        self.nodes.insert(event.member.clone(), (node, Some(incarnation)));
+        self.began.get_or_insert(context.at);
+        for partition in &event.partitions {
             self.newest.insert(*partition, node);
             let owners = self.owners.entry(*partition).or_default();
-            let is_gone = |owner: &mut Owner| owner.node == node || !scene.nodes.is_in_run(owner.node, owner.life);
+            let is_gone = |owner: &mut Owner| {
+                owner.node == node || !context.nodes.is_incarnation_up(owner.node, owner.incarnation)
+            };
             for owner in owners.extract_if(.., is_gone) {
-                self.former.push((*partition, owner, scene.at.time));
+                self.former.push((*partition, owner, context.at.time));
             }
-            let (member, since) = (fact.member.clone(), scene.at);
+            let (member, since) = (event.member.clone(), context.at);
             owners.push(Owner {
                 node,
                 member,
                 since,
-                life,
+                incarnation,
             });
         }
     }
@@ -162,10 +164,10 @@ impl Owners {
         }
     }
 
-    /// A consumer joins without a member id, so it is none of the members that it was.
+    /// Invalidates a node's earlier member ids, when its consumer joins without one.
     pub(super) fn forget_member_ids(&mut self, node: NodeId) {
-        for (_, life) in self.nodes.values_mut().filter(|(of, _)| *of == node) {
-            *life = None;
+        for (_, incarnation) in self.nodes.values_mut().filter(|(of, _)| *of == node) {
+            *incarnation = None;
         }
     }
 }

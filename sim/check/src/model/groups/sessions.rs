@@ -1,4 +1,4 @@
-//! What the members of a group have sent to their coordinator, and how it responded.
+//! The sessions of group members, tracked from their requests and the coordinator's responses.
 
 use core::time::Duration;
 
@@ -16,16 +16,16 @@ pub(crate) struct Session {
     pub timeout: Duration,
     /// When the member last sent a request that may renew the session.
     pub last_request: SimTime,
-    /// The coordinator that last renewed it for certain, and when that request was sent.
+    /// The coordinator that last definitely renewed the session, and the send time of that request.
     pub renewed: Option<(NodeId, SimTime)>,
-    /// Classic protocol: the generation in its last JoinGroup response.
+    /// Classic protocol: the generation in the member's last JoinGroup response.
     pub joined: Option<GroupEpoch>,
-    /// Classic protocol: it has its assignment and has not been asked to rejoin.
+    /// Classic protocol: whether the member has its assignment and has not been asked to rejoin.
     pub is_synced: bool,
-    /// Consumer protocol: the topics that it subscribes to by name, if it has never changed them.
+    /// Consumer protocol: the topics that the member subscribes to by name. `None` once it has changed them.
     pub topics: Option<Vec<TopicName>>,
     has_resubscribed: bool,
-    /// Consumer protocol: whether it ever sent a heartbeat to leave.
+    /// Consumer protocol: whether the member ever sent a heartbeat to leave the group.
     pub has_left: Option<bool>,
     pub rebalance_timeout: Duration,
     pub assignor: Option<AssignorName>,
@@ -36,12 +36,12 @@ pub(crate) struct Session {
 pub(crate) struct GroupExchange<'a> {
     pub server: NodeId,
     pub sent: SimTime,
-    /// When the server could start on it, after the earlier requests of its connection.
-    pub turn: SimTime,
+    /// When the server could start on the request, after the earlier ones on its connection.
+    pub ready_at: SimTime,
     pub request: &'a Request,
 }
 
-/// The group and the member that a request is from.
+/// The group and member id that a request carries.
 fn sender(request: &Request) -> Option<(&GroupId, Option<&MemberId>)> {
     Some(match request {
         Request::JoinGroup(body) => (&body.group, body.member.as_ref()),
@@ -54,13 +54,13 @@ fn sender(request: &Request) -> Option<(&GroupId, Option<&MemberId>)> {
 }
 
 impl Groups {
-    /// An administrator changed a group's configs, so its sessions may last for any of `timeouts`.
+    /// Records a change of a group's configs, after which its sessions may use any of `timeouts`.
     pub fn configure(&mut self, id: &GroupId, timeouts: [Duration; 2]) {
         let index = self.index(id);
         self.list[index].session_timeouts.extend(timeouts);
     }
 
-    /// A client sent a request. `timeout` is `group.consumer.session.timeout.ms`.
+    /// Records a request sent by a client. `timeout` is `group.consumer.session.timeout.ms`.
     pub fn request_sent(&mut self, now: SimTime, client: NodeId, request: &Request, timeout: Duration) {
         let Some((id, member)) = sender(request) else { return };
         let index = self.index(id);
@@ -91,7 +91,7 @@ impl Groups {
         }
     }
 
-    /// A server responded to a request.
+    /// Updates the member's session from a server's response.
     pub fn response_sent(&mut self, exchange: GroupExchange<'_>, response: &Response) {
         let (coordinator, sent, request) = (exchange.server, exchange.sent, exchange.request);
         let Some((id, member)) = sender(request) else { return };
@@ -116,7 +116,7 @@ impl Groups {
             _ => session.is_synced &= error.is_ok(),
         }
         let renews = match response {
-            // A response that is only repeated renews nothing.
+            // A JoinGroup response that only repeats the current generation does not renew the session.
             Response::JoinGroup(body) if error.is_ok() => {
                 session.joined.replace(body.generation) != Some(body.generation) && !is_same_generation
             }
@@ -128,7 +128,7 @@ impl Groups {
         }
     }
 
-    /// A client received the response to a request.
+    /// Tracks whether a client has joined under a new member id and is still waiting for its first assignment.
     pub fn response_received(&mut self, client: NodeId, request: &Request, response: &Response) {
         match (request, response) {
             (Request::JoinGroup(join), Response::JoinGroup(body)) if join.member.is_none() && body.error.is_ok() => {
@@ -141,7 +141,8 @@ impl Groups {
         }
     }
 
-    /// A server read a request, or responded to it.
+    /// Called when a server reads or responds to a request. Detects a JoinGroup that is handled after the client has
+    /// sent a newer one.
     pub fn request_handled(&mut self, client: NodeId, sent: SimTime, request: &Request) {
         if let Request::JoinGroup(join) = request
             && let Some((newest, is_overtaken)) = self.new_joins.get_mut(&client).filter(|_| join.member.is_none())
@@ -152,7 +153,8 @@ impl Groups {
 }
 
 impl Group {
-    /// The members that have sent nothing for a second: since when, and their session timeouts.
+    /// The members that have sent nothing for at least a second, each with the time of its last request and its session
+    /// timeout.
     pub fn silent(&self, now: SimTime) -> impl Iterator<Item = (&MemberId, SimTime, Duration)> {
         self.members.certain().filter_map(move |(id, _)| {
             let session = self.sessions.get(id)?;
@@ -170,7 +172,7 @@ impl Group {
             .unwrap_or_default()
     }
 
-    /// Whether it only stores offsets.
+    /// Whether the group is only used to store offsets.
     pub fn has_never_had_members(&self) -> bool {
         self.sessions.is_empty()
     }

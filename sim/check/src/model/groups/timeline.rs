@@ -2,32 +2,29 @@
 
 use broker_core::trace::{Event, ResetCause};
 use broker_core::types::TopicPartition;
-use sim_events::words;
+use sim_events::describe;
 
 use super::Group;
-use crate::model::witness::{Noted, OfGroup};
-use crate::model::{Model, Scene};
+use crate::model::witness::{GroupEvent, NoteKind};
+use crate::model::{Context, Model};
 
 impl Model {
-    /// Adds an event of the scene's node to a group's notes. Without `partitions` it is about the whole group.
+    /// Adds an event on `context.node` to a group's witness notes. If `partitions` is empty, it concerns the whole
+    /// group.
     pub(super) fn note(
         &mut self,
-        scene: &Scene<'_>,
+        context: &Context<'_>,
         group: usize,
-        what: OfGroup,
+        what: GroupEvent,
         partitions: &[TopicPartition],
-        words: String,
+        text: String,
     ) {
         let partitions = partitions.to_vec();
-        let noted = Noted::OfGroup {
-            what,
-            partitions,
-            words,
-        };
-        self.groups.list[group].notes.add(scene.at, scene.node, noted);
+        let noted = NoteKind::GroupEvent { what, partitions, text };
+        self.groups.list[group].notes.add(context.at, context.node, noted);
     }
 
-    /// `orders/0, orders/1`, with at most eight names.
+    /// Formats at most eight partition names, as in `orders/0, orders/1`.
     fn labels(&self, partitions: &[TopicPartition]) -> String {
         let labels: Vec<String> = partitions
             .iter()
@@ -41,90 +38,90 @@ impl Model {
         }
     }
 
-    /// What a fact means for a group, if witnesses show it.
+    /// The kind, partitions and text of the witness note for an event. `None` if witnesses omit the event.
     pub(super) fn describe<'a>(
         &self,
-        scene: &Scene<'_>,
+        context: &Context<'_>,
         group: &Group,
         event: &'a Event,
-    ) -> Option<(OfGroup, &'a [TopicPartition], String)> {
-        let (id, node, one) = (&group.id, scene.name(), core::slice::from_ref);
-        let name = |member| group.owners.name(scene.nodes, member);
+    ) -> Option<(GroupEvent, &'a [TopicPartition], String)> {
+        let (id, node, one) = (&group.id, context.name(), core::slice::from_ref);
+        let name = |member| group.owners.name(context.nodes, member);
         Some(match event {
-            Event::CoordinatorLoaded(fact) => {
-                let words = format!(
+            Event::CoordinatorLoaded(event) => {
+                let text = format!(
                     "{node} became the coordinator and loaded the log up to offset {}",
-                    fact.end
+                    event.end
                 );
-                (OfGroup::Loaded, &[], words)
+                (GroupEvent::Loaded, &[], text)
             }
-            Event::GroupChanged(fact) => {
-                let (state, epoch) = (words::group_state(fact.state), fact.epoch);
-                let members = reports::numbers::counted(fact.members.into(), "member");
+            Event::GroupChanged(event) => {
+                let (state, epoch) = (describe::group_state(event.state), event.epoch);
+                let members = reports::numbers::counted(event.members.into(), "member");
                 (
-                    OfGroup::Became,
+                    GroupEvent::StateChanged,
                     &[],
                     format!("group {id} entered state {state} (epoch {epoch}, {members})"),
                 )
             }
-            Event::MemberChanged(fact) => {
-                let (assigned, member, epoch) = (self.labels(&fact.assigned), name(&fact.member), fact.epoch);
-                let mut words = format!("coordinator {node} assigned {assigned} to {member} in epoch {epoch}");
-                if !fact.revoking.is_empty() {
-                    words += &format!(", which must first revoke {}", self.labels(&fact.revoking));
+            Event::MemberChanged(event) => {
+                let (assigned, member, epoch) = (self.labels(&event.assigned), name(&event.member), event.epoch);
+                let mut text = format!("coordinator {node} assigned {assigned} to {member} in epoch {epoch}");
+                if !event.revoking.is_empty() {
+                    text += &format!(", which must first revoke {}", self.labels(&event.revoking));
                 }
-                (OfGroup::Gave, &fact.assigned, words)
+                (GroupEvent::Assigned, &event.assigned, text)
             }
-            Event::MemberRemoved(fact) => {
-                let (member, cause) = (name(&fact.member), words::removal(fact.cause));
+            Event::MemberRemoved(event) => {
+                let (member, cause) = (name(&event.member), describe::removal(event.cause));
                 (
-                    OfGroup::Removed,
+                    GroupEvent::Removed,
                     &[],
                     format!("{node} removed {member} from group {id}: {cause}"),
                 )
             }
-            Event::OffsetExpired(fact) => {
-                let (label, minutes) = (self.label(fact.partition), self.config.offsets_retention_minutes);
-                let words = format!("the committed offset of {label} expired (offsets.retention.minutes={minutes})");
-                (OfGroup::Expired, one(&fact.partition), words)
+            Event::OffsetExpired(event) => {
+                let (label, minutes) = (self.label(event.partition), self.config.offsets_retention_minutes);
+                let text = format!("the committed offset of {label} expired (offsets.retention.minutes={minutes})");
+                (GroupEvent::Expired, one(&event.partition), text)
             }
-            Event::OffsetDeleted(fact) => {
-                let words = format!(
+            Event::OffsetDeleted(event) => {
+                let text = format!(
                     "the committed offset of {} was deleted with its topic",
-                    self.label(fact.partition)
+                    self.label(event.partition)
                 );
-                (OfGroup::Expired, one(&fact.partition), words)
+                (GroupEvent::Expired, one(&event.partition), text)
             }
-            Event::PartitionsAssigned(fact) => {
-                let (labels, epoch) = (self.labels(&fact.partitions), fact.epoch);
-                let words = format!("{node} took ownership of {labels} in epoch {epoch} of group {id}");
-                (OfGroup::Owns, &fact.partitions, words)
+            Event::PartitionsAssigned(event) => {
+                let (labels, epoch) = (self.labels(&event.partitions), event.epoch);
+                let text = format!("{node} took ownership of {labels} in epoch {epoch} of group {id}");
+                (GroupEvent::TookOwnership, &event.partitions, text)
             }
-            Event::PartitionsRevoked(fact) => (
-                OfGroup::Released,
-                &fact.partitions,
-                format!("{node} revoked {}", self.labels(&fact.partitions)),
+            Event::PartitionsRevoked(event) => (
+                GroupEvent::Released,
+                &event.partitions,
+                format!("{node} revoked {}", self.labels(&event.partitions)),
             ),
-            Event::PartitionsLost(fact) => (
-                OfGroup::Lost,
-                &fact.partitions,
-                format!("{node} lost {}", self.labels(&fact.partitions)),
+            Event::PartitionsLost(event) => (
+                GroupEvent::Lost,
+                &event.partitions,
+                format!("{node} lost {}", self.labels(&event.partitions)),
             ),
-            Event::PositionReset(fact) => {
-                let (what, why) = match fact.cause {
-                    ResetCause::NoPosition => (OfGroup::Moved, "it found no committed offset"),
-                    ResetCause::Committed => (OfGroup::Moved, "that is the committed offset"),
-                    ResetCause::Seek => (OfGroup::Moved, "the application called seek"),
-                    ResetCause::Recreated => (OfGroup::Reset, "that was its position in the deleted topic"),
-                    ResetCause::OutOfRange => (OfGroup::Reset, "its position was out of range"),
-                    ResetCause::Truncated => (OfGroup::Reset, "the log was truncated below its position"),
+            Event::PositionReset(event) => {
+                let (what, why) = match event.cause {
+                    ResetCause::NoPosition => (GroupEvent::PositionSet, "it found no committed offset"),
+                    ResetCause::Committed => (GroupEvent::PositionSet, "that is the committed offset"),
+                    ResetCause::Seek => (GroupEvent::PositionSet, "the application called seek"),
+                    ResetCause::Recreated => (GroupEvent::Reset, "that was its position in the deleted topic"),
+                    ResetCause::OutOfRange => (GroupEvent::Reset, "its position was out of range"),
+                    ResetCause::Truncated => (GroupEvent::Reset, "the log was truncated below its position"),
                 };
-                let words = format!(
+                let text = format!(
                     "{node} moved to offset {} of {}: {why}",
-                    fact.to,
-                    self.label(fact.partition)
+                    event.to,
+                    self.label(event.partition)
                 );
-                (what, one(&fact.partition), words)
+                (what, one(&event.partition), text)
             }
             _ => return None,
         })

@@ -27,27 +27,28 @@ pub(crate) struct Utilization {
 #[derive(Default)]
 struct Worker {
     in_progress: u32,
-    /// Since when it has had records in progress.
+    /// The start of the worker's current busy interval.
     since: SimTime,
     /// When an attempt last began.
     begun: SimTime,
     /// When an attempt last ended.
     ended: SimTime,
-    /// It waits to try a failed record again. That keeps it from other records, as work does.
+    /// Whether the worker is waiting to retry a failed record. This counts as busy, since it blocks other records.
     is_backing_off: bool,
     polled: SimTime,
-    /// The partition of its latest record, and how many of its records it has started in a row since the heal.
+    /// The partition of the latest record, and the number of consecutive records started there since the faults ended.
     run: Option<(TopicPartition, u64)>,
     period: Period,
 }
 
-/// A worker's work since the heal, or since a later long pause, such as the wait for a rebalance.
+/// A worker's activity since the faults ended, or since a later long pause such as a rebalance.
 #[derive(Default)]
 struct Period {
     start: SimTime,
-    /// Without the records in progress.
+    /// The total busy time, excluding the current interval.
     busy: Duration,
-    /// Starts show progress better than ends: a `transform` finishes the records of a poll together.
+    /// The number of records started. This measures progress better than completions, since a `transform` finishes all
+    /// records of a poll together.
     started: u64,
     last_started: SimTime,
 }
@@ -66,8 +67,8 @@ impl Worker {
         self.in_progress > 0 || self.is_backing_off
     }
 
-    /// The share of its period in which it was busy, from 0 to 1.
-    fn share(&self, now: SimTime) -> f64 {
+    /// The fraction of its period in which the worker was busy, from 0 to 1.
+    fn busy_fraction(&self, now: SimTime) -> f64 {
         let open = if self.is_occupied() {
             now.since(self.since)
         } else {
@@ -78,19 +79,19 @@ impl Worker {
 }
 
 impl Utilization {
-    /// How many records a worker processes per second, if it is busy nearly all the time and not stuck at one record.
-    /// `retrying` is how long it may back off for one record.
+    /// A worker's records per second, if it is busy nearly all the time and not stuck on one record. `retrying` is the
+    /// longest backoff allowed for one record.
     pub fn busy_rate(&self, node: NodeId, retrying: Duration, now: SimTime) -> Option<f64> {
         let worker = self.workers.get(&node)?;
         let period = &worker.period;
-        if period.started <= 5 || worker.share(now) < BUSY {
+        if period.started <= 5 || worker.busy_fraction(now) < BUSY {
             return None;
         }
         // The records of a batch start together.
         let pace = period.last_started.since(period.start).div_f64(period.started as f64);
-        let patience = (pace * (9 + worker.in_progress.max(1))).max(slack::TICK) + retrying;
+        let max_gap = (pace * (9 + worker.in_progress.max(1))).max(slack::TICK) + retrying;
         let rate = (period.started - 1) as f64 / now.since(period.start).as_secs_f64().max(1e-9);
-        (now.since(period.last_started) <= patience).then_some(rate)
+        (now.since(period.last_started) <= max_gap).then_some(rate)
     }
 
     /// The partition of a worker's latest record, and how many of its records the worker has started in a row.
@@ -160,8 +161,8 @@ impl Utilization {
         self.workers.remove(&node);
     }
 
-    /// A running member was removed. `max.poll.interval.ms` counts from the start of a poll, which may wait for records
-    /// for half of it.
+    /// Records the eviction of a running member, if it was slow. Half of `max.poll.interval.ms` is enough for that: the
+    /// interval counts from the start of a poll, which may spend the other half waiting for records.
     pub(super) fn evicted(&mut self, node: NodeId, poll_interval: Duration, at: At) {
         let is_slow = |worker: &Worker| worker.is_occupied() && at.time.since(worker.polled) >= poll_interval / 2;
         if self.healed.is_some() && self.workers.get(&node).is_some_and(is_slow) {
@@ -194,7 +195,8 @@ mod tests {
         SimTime(seconds * 1_000_000_000)
     }
 
-    /// A worker begins a record at each of these seconds, and takes one second for it. The heal is at 10 s.
+    /// The busy rate of a worker that starts a one-second record at each of `starts`, in seconds. The faults end at 10
+    /// s.
     fn rate(starts: &[u64], now: u64) -> Option<f64> {
         let mut utilization = Utilization::default();
         utilization.begun(NODE, ORDERS, 1, at(1));

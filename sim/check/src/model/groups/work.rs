@@ -1,4 +1,4 @@
-//! What a group's applications did with each record.
+//! The processing state of each record, as reported by a group's applications.
 
 use core::ops::Range;
 
@@ -10,65 +10,67 @@ use sim_events::history::{At, PolledRecord, ProcessOutcome, Processing, Uid};
 use sim_events::sparse::SparseVec;
 
 use crate::model::Partition;
-use crate::model::ledger::Ledger;
+use crate::model::committed_log::CommittedLog;
 use crate::model::records::Stage;
 
 pub(crate) struct Work {
     pub(super) partitions: IndexedMap<TopicPartition, Progress>,
     /// Whether the group's applications report what they process.
     pub is_reported: bool,
-    /// Whether a member ever received a record other than a probe.
+    /// Whether a member ever received a record other than the probes sent at the end of a trial.
     pub has_polled: bool,
-    /// `read_committed` if any member has it, since the group then does not owe aborted records.
+    /// `read_committed` if any member uses it, since the group then need not process aborted records.
     pub isolation: IsolationLevel,
 }
 
 /// A group's work on one partition.
 #[derive(Default)]
 pub(crate) struct Progress {
-    /// That of the group.
+    /// A copy of [`Work::isolation`].
     isolation: IsolationLevel,
-    /// The offset of the first mark.
+    /// The lowest offset in `states`.
     base: Offset,
-    /// By offset.
-    marks: SparseVec<Mark>,
-    /// Every record below is finished, committed, or not meant for this group.
+    /// The processing state of each record, indexed by offset.
+    states: SparseVec<ProcessingState>,
+    /// Every record below this offset is finished, committed, or not meant for this group.
     frontier: Offset,
-    /// Counts changes of owner and position. Between two of them a consumer receives each record once.
-    pub stint: u32,
-    /// The stint that each change of position began, and where.
+    /// Incremented at each change of owner or position. Within one position epoch, a consumer receives each record
+    /// once.
+    pub position_epoch: u32,
+    /// For each change of position, the position epoch that it began and the new offset.
     moves: Vec<(u32, Offset)>,
-    /// The runs of records that each consumer received within one stint.
+    /// The offset ranges that each consumer received, with the position epoch.
     polled: Vec<(NodeId, u32, Range<Offset>)>,
-    /// The probes among them. A deposed leader may have served some that no committed log has.
+    /// The offsets of the probe records received. A deposed leader may have served probes that were never committed.
     probes: SortedSet<Offset>,
-    /// The highest and the latest offset whose commit was acknowledged, since the offset last expired or was deleted.
+    /// The highest and the most recent offset whose commit was acknowledged. Cleared when the committed offset expires
+    /// or is deleted.
     pub acked: (Offset, Offset),
-    /// What the group legitimately jumped over: up to its first position, and by seeks and resets.
+    /// The ranges that the group legitimately skipped: below its first position, and through seeks and resets.
     jumps: Vec<Range<Offset>>,
 }
 
-/// What became of one record.
+/// The processing state of one record in one group.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Mark {
-    /// After a loss, another record may take the same offset.
+pub(crate) struct ProcessingState {
+    /// Identifies the record, since another may take the same offset after data loss.
     pub uid: Option<Uid>,
-    /// Who processed it last, in which stint and attempt.
+    /// The node that last processed the record. The next two fields describe the same attempt.
     pub node: NodeId,
-    pub stint: u32,
+    pub position_epoch: u32,
     pub attempt: u32,
     /// When processing last finished.
     pub ended: At,
     pub flags: Flags,
-    /// The last attempt failed, and its worker has said that it will try again.
+    /// Whether the last attempt failed and its worker announced a retry.
     awaits_retry: bool,
 }
 
-row!(struct Mark { uid, node, stint, attempt, ended, flags, awaits_retry }, plain_rows = 256);
+row!(struct ProcessingState { uid, node, position_epoch, attempt, ended, flags, awaits_retry }, plain_rows = 256);
 row!(newtype Flags);
 
-impl Mark {
-    /// Whether this attempt follows the failed one, so that the record need not have been delivered again.
+impl ProcessingState {
+    /// Whether `attempt` on `node` is a local retry of the failed attempt, which needs no new delivery.
     pub fn is_retried_by(&self, node: NodeId, attempt: u32) -> bool {
         self.awaits_retry && self.node == node && attempt > self.attempt
     }
@@ -85,9 +87,9 @@ impl Flags {
     pub const SKIPPED: Flags = Flags(8);
     /// Processing started again after it had finished.
     pub const REPROCESSED: Flags = Flags(16);
-    /// Its offset was committed before processing finished.
+    /// The record's offset was committed before processing finished.
     pub const COMMITTED_EARLY: Flags = Flags(32);
-    /// It was delivered again after processing had started, whether or not that had finished.
+    /// The record was delivered again after processing had started, whether or not it had finished.
     pub const REDELIVERED: Flags = Flags(64);
 
     #[inline]
@@ -117,67 +119,67 @@ impl Progress {
 
     /// The offset after the last record that the group has dealt with.
     pub fn reach(&self) -> Offset {
-        self.frontier.max(Offset(self.marks.end() as i64))
+        self.frontier.max(Offset(self.states.end() as i64))
     }
 
-    /// Whether the group legitimately jumped over an offset.
+    /// Whether the group legitimately skipped an offset.
     pub fn was_jumped(&self, offset: Offset) -> bool {
         self.jumps.iter().any(|jump| jump.contains(&offset))
     }
 
-    /// Where the last change of position led, if it was such a jump.
+    /// The target of the last change of position, if that change legitimately skipped records.
     pub fn last_jump(&self) -> Option<Offset> {
         let (_, position) = *self.moves.last()?;
         (self.jumps.last()?.end == position).then_some(position)
     }
 
-    pub fn marks(&self) -> impl Iterator<Item = Mark> {
-        self.marks.values()
+    pub fn states(&self) -> impl Iterator<Item = ProcessingState> {
+        self.states.values()
     }
 
     pub fn frontier(&self) -> Offset {
         self.frontier
     }
 
-    /// Whether the group has either left a record alone, or finished it before it committed its offset.
+    /// Whether the group either never touched a record, or finished it before committing its offset.
     pub fn is_settled(&self, offset: Offset) -> bool {
-        let mark = self.mark(offset).filter(|mark| mark.uid.is_some());
-        mark.is_none_or(|mark| mark.flags.is_finished() && !mark.flags.has(Flags::COMMITTED_EARLY))
+        let state = self.state(offset).filter(|state| state.uid.is_some());
+        state.is_none_or(|state| state.flags.is_finished() && !state.flags.has(Flags::COMMITTED_EARLY))
     }
 
-    pub(super) fn forget(&mut self, ledger: &Ledger, end: Offset) {
-        self.marks
-            .retain_below(end.min(self.frontier).0 as usize, |offset, mark| {
-                let record = ledger.at(Offset(offset as i64));
-                mark.flags.has(Flags::COMMITTED_EARLY) || record.is_none_or(|record| record.stage != Stage::Forgotten)
+    pub(super) fn forget(&mut self, committed_log: &CommittedLog, end: Offset) {
+        self.states
+            .retain_below(end.min(self.frontier).0 as usize, |offset, state| {
+                let record = committed_log.at(Offset(offset as i64));
+                state.flags.has(Flags::COMMITTED_EARLY) || record.is_none_or(|record| record.stage != Stage::Forgotten)
             });
     }
 
-    /// The mark at an offset, whichever record it is of.
-    pub fn mark(&self, offset: Offset) -> Option<Mark> {
-        self.marks.get(usize::try_from(offset.0).ok()?)
+    /// The state stored at an offset, regardless of which record it belongs to.
+    pub fn state(&self, offset: Offset) -> Option<ProcessingState> {
+        self.states.get(usize::try_from(offset.0).ok()?)
     }
 
-    /// Whether an owner has moved to `offset` or below it after that stint.
-    pub fn went_back(&self, stint: u32, offset: Offset) -> bool {
+    /// Whether an owner has moved to `offset` or below after the given position epoch.
+    pub fn went_back(&self, position_epoch: u32, offset: Offset) -> bool {
         self.moves
             .iter()
             .rev()
-            .take_while(|(began, _)| *began > stint)
+            .take_while(|(began, _)| *began > position_epoch)
             .any(|(_, to)| *to <= offset)
     }
 
-    /// Whether any consumer has received an offset after that stint.
-    pub fn was_polled_after(&self, stint: u32, offset: Offset) -> bool {
+    /// Whether any consumer has received `offset` after the given position epoch.
+    pub fn was_polled_after(&self, position_epoch: u32, offset: Offset) -> bool {
         let mut runs = self.polled.iter();
-        runs.any(|(_, later, offsets)| *later > stint && offsets.contains(&offset))
+        runs.any(|(_, later, offsets)| *later > position_epoch && offsets.contains(&offset))
     }
 
     /// Whether a consumer last received an offset before the partition's owner or position last changed.
-    pub fn is_from_earlier_stint(&self, node: NodeId, offset: Offset) -> bool {
+    pub fn is_stale_delivery(&self, node: NodeId, offset: Offset) -> bool {
         let mut runs = self.polled.iter();
         let last = runs.rfind(|(by, _, offsets)| *by == node && offsets.contains(&offset));
-        last.is_some_and(|(_, stint, _)| *stint < self.stint)
+        last.is_some_and(|(_, position_epoch, _)| *position_epoch < self.position_epoch)
     }
 
     /// The consumers that have received an offset, the latest first.
@@ -187,39 +189,41 @@ impl Progress {
             .map(|(node, ..)| *node)
     }
 
-    /// Whether a consumer received an offset in more than one stint.
+    /// Whether a consumer received an offset in more than one position epoch.
     pub fn was_polled_twice(&self, node: NodeId, offset: Offset) -> bool {
         let runs = self.polled.iter().rev();
         let mut runs = runs.filter(|(by, _, offsets)| *by == node && offsets.contains(&offset));
-        let newest = runs.next().map(|(_, stint, _)| stint);
-        runs.any(|(_, stint, _)| Some(stint) != newest)
+        let newest = runs.next().map(|(_, position_epoch, _)| position_epoch);
+        runs.any(|(_, position_epoch, _)| Some(position_epoch) != newest)
     }
 
-    /// The unfinished records that a commit of `end` would be the first to cover. All that is beyond the log counts as one.
+    /// The unfinished records that a commit of `end` would newly cover. Offsets beyond the log end yield a single
+    /// entry.
     pub fn unfinished(&self, log: Option<&Partition>, end: Offset) -> impl Iterator<Item = (Offset, Option<Uid>)> {
-        let log_end = log.map_or(Offset::ZERO, |log| log.ledger.ever_end);
+        let log_end = log.map_or(Offset::ZERO, |log| log.committed_log.ever_end);
         let offsets = (self.frontier.0..end.min(log_end.max(self.reach()).next()).0).map(Offset);
         offsets
             .filter(move |offset| !self.is_finished(log, *offset))
-            .map(move |offset| (offset, log.and_then(|log| log.ledger.at(offset)?.uid)))
+            .map(move |offset| (offset, log.and_then(|log| log.committed_log.at(offset)?.uid)))
     }
 
     #[inline]
     fn is_finished(&self, log: Option<&Partition>, offset: Offset) -> bool {
-        self.mark(offset).is_some_and(|mark| mark.flags.is_finished())
-            || log.is_some_and(|log| self.may_be_hidden(&log.ledger, offset))
+        self.state(offset).is_some_and(|state| state.flags.is_finished())
+            || log.is_some_and(|log| self.may_be_hidden(&log.committed_log, offset))
             || self.probes.contains(&offset)
     }
 
-    /// Whether a commit of this offset covers only what is finished or covered already.
+    /// Whether a commit of `end` covers only records that are already finished or committed.
     pub fn has_passed(&self, end: Offset) -> bool {
         end <= self.frontier
     }
 
-    /// Whether a member may have passed an offset without getting a record, perhaps at a deposed leader.
-    fn may_be_hidden(&self, ledger: &Ledger, offset: Offset) -> bool {
-        let may_be_aborted = self.isolation == IsolationLevel::ReadCommitted && !ledger.transactions.is_empty();
-        let mut records = ledger.ever_at(offset);
+    /// Whether a member may have passed `offset` without its application seeing a record, possibly while fetching from
+    /// a deposed leader.
+    fn may_be_hidden(&self, committed_log: &CommittedLog, offset: Offset) -> bool {
+        let may_be_aborted = self.isolation == IsolationLevel::ReadCommitted && !committed_log.transactions.is_empty();
+        let mut records = committed_log.ever_at(offset);
         records.any(|(record, lost)| !record.is_for_programs(self.isolation) || lost.is_some() && may_be_aborted)
     }
 
@@ -229,21 +233,24 @@ impl Progress {
         }
     }
 
-    fn mark_mut(&mut self, offset: Offset) -> &mut Mark {
-        if self.marks.end() == 0 {
+    fn state_mut(&mut self, offset: Offset) -> &mut ProcessingState {
+        if self.states.end() == 0 {
             self.base = offset;
-            self.marks = SparseVec::starting_at(offset.0 as usize);
+            self.states = SparseVec::starting_at(offset.0 as usize);
         }
         self.base = self.base.min(offset);
-        self.marks.get_or_fill(offset.0 as usize, Mark::default())
+        self.states.get_or_fill(offset.0 as usize, ProcessingState::default())
     }
 
-    fn mark_of_mut(&mut self, offset: Offset, uid: Option<Uid>) -> &mut Mark {
-        let mark = self.mark_mut(offset);
-        if mark.uid != uid {
-            *mark = Mark { uid, ..Mark::default() };
+    fn state_of_mut(&mut self, offset: Offset, uid: Option<Uid>) -> &mut ProcessingState {
+        let state = self.state_mut(offset);
+        if state.uid != uid {
+            *state = ProcessingState {
+                uid,
+                ..ProcessingState::default()
+            };
         }
-        mark
+        state
     }
 }
 
@@ -258,14 +265,14 @@ impl Work {
     }
 
     pub fn bytes(&self) -> usize {
-        self.partitions.values().map(|progress| progress.marks.bytes()).sum()
+        self.partitions.values().map(|progress| progress.states.bytes()).sum()
     }
 
     pub fn of(&self, partition: TopicPartition) -> Option<&Progress> {
         self.partitions.get(&partition)
     }
 
-    /// The progress in a partition, which starts at `frontier` if it is new.
+    /// Returns the progress in a partition, creating it at `frontier` if it is new.
     #[inline]
     fn progress(&mut self, partition: TopicPartition, frontier: Offset) -> &mut Progress {
         let progress = self.partitions.entry(partition).or_insert_with(|| Progress {
@@ -276,37 +283,39 @@ impl Work {
         progress
     }
 
-    /// The mark of this very record.
+    /// The state at `offset`, if it belongs to the record `uid`.
     #[inline]
-    pub fn mark(&self, partition: TopicPartition, offset: Offset, uid: Option<Uid>) -> Option<Mark> {
-        self.of(partition)?.mark(offset).filter(|mark| mark.uid == uid)
+    pub fn state(&self, partition: TopicPartition, offset: Offset, uid: Option<Uid>) -> Option<ProcessingState> {
+        self.of(partition)?.state(offset).filter(|state| state.uid == uid)
     }
 
-    /// Its flags; none without a mark.
+    /// A record's flags. Empty if the record has no state.
     pub fn flags(&self, partition: TopicPartition, offset: Offset, uid: Uid) -> Flags {
-        self.mark(partition, offset, Some(uid))
-            .map_or(Flags::default(), |mark| mark.flags)
+        self.state(partition, offset, Some(uid))
+            .map_or(Flags::default(), |state| state.flags)
     }
 
     pub(super) fn owner_changed(&mut self, partition: TopicPartition) {
         if let Some(progress) = self.partitions.get_mut(&partition) {
-            progress.stint += 1;
+            progress.position_epoch += 1;
         }
     }
 
-    /// An owner's position moved. After a seek or a reset (`is_jump`) the group no longer owes what lies below.
+    /// Records a change of the owner's position. After a seek or reset (`is_jump`), the group need not process the
+    /// records below `to`.
     pub(super) fn moved(&mut self, partition: TopicPartition, to: Offset, is_jump: bool) {
         let is_first = !self.partitions.contains_key(&partition);
         let progress = self.progress(partition, Offset::ZERO);
-        progress.stint += 1;
-        progress.moves.push((progress.stint, to));
+        progress.position_epoch += 1;
+        progress.moves.push((progress.position_epoch, to));
         if (is_first || is_jump) && to >= progress.frontier {
             progress.jumps.push(progress.frontier..to);
             progress.frontier = to;
         }
     }
 
-    /// An operator has reset the committed offset. The group's own commits beyond it are void, and it owes nothing below.
+    /// Handles an operator's offset reset. The group's own commits beyond `to` are void, and it need not process the
+    /// records below `to`.
     pub(super) fn reset(&mut self, log: Option<&Partition>, partition: TopicPartition, from: Offset, to: Offset) {
         let Some(progress) = self.partitions.get_mut(&partition) else {
             return;
@@ -320,7 +329,7 @@ impl Work {
         self.cover(log, partition, to, Flags::default());
     }
 
-    /// A poll returned this run of records of one partition.
+    /// Records that a poll returned `records`, all from one partition.
     pub(super) fn polled(&mut self, node: NodeId, records: &[PolledRecord]) {
         self.has_polled |= records.iter().any(|record| !record.is_probe);
         let Some(progress) = self.partitions.get_mut(&records[0].partition) else {
@@ -330,10 +339,12 @@ impl Work {
         progress.probes.extend(probes.map(|record| record.offset));
         let offsets = records[0].offset..records[records.len() - 1].offset.next();
         match progress.polled.last_mut() {
-            Some((by, stint, last)) if (*by, *stint) == (node, progress.stint) && last.end <= offsets.start => {
+            Some((by, position_epoch, last))
+                if (*by, *position_epoch) == (node, progress.position_epoch) && last.end <= offsets.start =>
+            {
                 last.end = offsets.end;
             }
-            _ => progress.polled.push((node, progress.stint, offsets)),
+            _ => progress.polled.push((node, progress.position_epoch, offsets)),
         }
     }
 
@@ -343,20 +354,22 @@ impl Work {
             return;
         }
         let progress = self.progress(processing.partition, processing.offset);
-        let stint = progress.stint;
-        let mark = progress.mark_of_mut(processing.offset, processing.uid);
-        if mark.attempt > 0 && (mark.node, mark.stint) != (node, stint) && !mark.is_retried_by(node, processing.attempt)
+        let position_epoch = progress.position_epoch;
+        let state = progress.state_of_mut(processing.offset, processing.uid);
+        if state.attempt > 0
+            && (state.node, state.position_epoch) != (node, position_epoch)
+            && !state.is_retried_by(node, processing.attempt)
         {
-            mark.flags.add(Flags::REDELIVERED);
+            state.flags.add(Flags::REDELIVERED);
         }
-        (mark.attempt, mark.node, mark.stint) = (processing.attempt, node, stint);
-        mark.awaits_retry = false;
-        if mark.flags.is_finished() {
-            mark.flags.add(Flags::REPROCESSED);
+        (state.attempt, state.node, state.position_epoch) = (processing.attempt, node, position_epoch);
+        state.awaits_retry = false;
+        if state.flags.is_finished() {
+            state.flags.add(Flags::REPROCESSED);
         }
     }
 
-    /// An attempt ended. Returns the record's flags, unless it will be tried again.
+    /// Records the end of a processing attempt. Returns the record's flags, or `None` if it will be retried.
     pub(super) fn ended(
         &mut self,
         (at, node): (At, NodeId),
@@ -368,8 +381,8 @@ impl Work {
             _ if processing.offset < Offset::ZERO => return None,
             ProcessOutcome::WillRetry => {
                 let progress = self.partitions.get_mut(&processing.partition)?;
-                let mark = progress.mark_of_mut(processing.offset, processing.uid);
-                mark.awaits_retry |= mark.node == node;
+                let state = progress.state_of_mut(processing.offset, processing.uid);
+                state.awaits_retry |= state.node == node;
                 return None;
             }
             ProcessOutcome::Processed => Flags::PROCESSED,
@@ -378,27 +391,27 @@ impl Work {
             ProcessOutcome::Skipped => Flags::SKIPPED,
         };
         let progress = self.progress(processing.partition, Offset::ZERO);
-        let mark = progress.mark_of_mut(processing.offset, processing.uid);
-        (mark.node, mark.ended) = (node, at);
-        mark.awaits_retry = false;
-        mark.flags.add(flag);
-        let flags = mark.flags;
+        let state = progress.state_of_mut(processing.offset, processing.uid);
+        (state.node, state.ended) = (node, at);
+        state.awaits_retry = false;
+        state.flags.add(flag);
+        let flags = state.flags;
         progress.advance(log);
         Some(flags)
     }
 
-    /// Whether a commit of `end` covers offsets that are not known to be finished or covered already.
+    /// Whether a commit of `end` covers records that are not known to be finished or already committed.
     #[inline]
     pub fn is_ahead(&self, partition: TopicPartition, end: Offset) -> bool {
         self.is_reported && self.of(partition).is_some_and(|progress| !progress.has_passed(end))
     }
 
-    /// A coordinator accepted a commit.
+    /// Handles an accepted commit: flags the unfinished records below `end` as committed early.
     pub(super) fn committed(&mut self, log: Option<&Partition>, partition: TopicPartition, end: Offset) {
         self.cover(log, partition, end, Flags::COMMITTED_EARLY);
     }
 
-    /// Moves the frontier to `end`, and marks the unfinished records that it passes.
+    /// Moves the frontier to `end`, adding `flags` to the unfinished records that it passes.
     fn cover(&mut self, log: Option<&Partition>, partition: TopicPartition, end: Offset, flags: Flags) {
         let Some(progress) = self.partitions.get_mut(&partition).filter(|_| self.is_reported) else {
             return;
@@ -408,7 +421,7 @@ impl Work {
         }
         let unfinished: Vec<_> = progress.unfinished(log, end).collect();
         for (offset, uid) in unfinished.into_iter().filter(|(offset, _)| *offset >= Offset::ZERO) {
-            progress.mark_of_mut(offset, uid).flags.add(flags);
+            progress.state_of_mut(offset, uid).flags.add(flags);
         }
         progress.frontier = progress.frontier.max(end);
     }

@@ -1,4 +1,4 @@
-//! What the contract says about Trial's own workers and producers, by node and by group.
+//! The configuration of Trial's built-in workers and producers, looked up by node or by group.
 
 use core::time::Duration;
 
@@ -15,39 +15,40 @@ pub(crate) struct Workers {
     /// How long load and faults last.
     duration: Duration,
     clients: IndexedMap<NodeId, Client>,
-    /// The names of producers and workers, each with the settings of its producer.
+    /// The name and producer config of each group of producers or workers.
     producers: Vec<(String, ProducerConfig)>,
-    /// By the index in `all`, for workers whose number has changed.
+    /// The autoscaling state, by index in `all`. Only has the workers whose count has changed.
     scaled: SortedMap<usize, Scaled>,
 }
 
-/// What an autoscaler has done.
+/// The state of an autoscaler.
 #[derive(Default)]
 pub(crate) struct Scaled {
-    /// How many workers it wants.
+    /// The desired number of workers.
     pub replicas: u32,
     pub changed: SimTime,
     /// When a pod was last removed.
     pub removed: SimTime,
-    /// How many workers it has added and removed in all.
+    /// The total number of workers added and removed.
     pub moves: u64,
 }
 
 struct Client {
-    /// The program that it is part of, such as `billing/1`.
+    /// The program that the client belongs to, such as `billing/1`.
     program: String,
-    /// The number in that name.
+    /// The instance number in the program's name.
     number: u32,
-    /// The index of its workers in [`Workers::all`].
+    /// An index into [`Workers::all`], if the client belongs to a worker.
     workers: Option<usize>,
-    /// It is the program's first client, which for a worker is the consumer.
+    /// Whether this is the program's first client. A worker's first client is its consumer.
     is_first: bool,
     /// An index into [`Workers::producers`].
     producer: Option<usize>,
 }
 
 impl Workers {
-    /// A node's name is `<workers>/<number>`, followed by a space and its role if it is not the program's first client.
+    /// Parses the node names, which are `<workers>/<number>`, followed by a space and a role for all but a program's
+    /// first client.
     pub(super) fn new(contract: &Contract) -> Workers {
         let mut producers = Vec::new();
         for group in &contract.producers {
@@ -84,17 +85,17 @@ impl Workers {
         }
     }
 
-    /// The workers that a node is part of.
+    /// The worker group that a node belongs to.
     pub fn of(&self, node: NodeId) -> Option<&WorkerGroup> {
         Some(&self.all[self.clients.get(&node)?.workers?])
     }
 
-    /// The workers that make up a group.
+    /// The worker groups that are members of a consumer group.
     pub fn of_group<'a>(&'a self, id: &'a GroupId) -> impl Iterator<Item = &'a WorkerGroup> {
         self.all.iter().filter(|workers| *workers.group == *id.0)
     }
 
-    /// The consumers of a group that run until the end or until they are scaled away, with their workers.
+    /// A group's consumers that run until the trial ends or they are scaled down, each with its worker group.
     pub fn members_of<'a>(&'a self, id: &'a GroupId) -> impl Iterator<Item = (NodeId, &'a WorkerGroup)> {
         self.clients.iter().filter_map(|(node, client)| {
             let workers = &self.all[client.workers?];
@@ -124,7 +125,8 @@ impl Workers {
         }
     }
 
-    /// The workers of a group, if an autoscaler has changed their number. They are its only ones then.
+    /// The workers of a consumer group, if an autoscaler has changed their number. An autoscaled group has no other
+    /// workers.
     pub fn scaled(&self, id: &GroupId) -> Option<(&WorkerGroup, &Scaled)> {
         let mut all = self.scaled.iter().map(|(index, scaled)| (&self.all[*index], scaled));
         all.find(|(workers, _)| *workers.group == *id.0)
@@ -136,7 +138,7 @@ impl Workers {
         (scaled.replicas == 0).then_some(workers)
     }
 
-    /// Whether these workers run until the end.
+    /// Whether these workers run until the end of the trial.
     pub fn stays(&self, workers: &WorkerGroup) -> bool {
         workers.count > 0 && workers.start < self.duration && workers.stop.is_none()
     }

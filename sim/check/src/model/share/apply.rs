@@ -1,4 +1,4 @@
-//! Applies the facts of leaders and coordinators, and the steps of simulated members.
+//! Applies the share group events of leaders, coordinators and simulated members.
 
 use core::mem::{replace, take};
 
@@ -14,13 +14,13 @@ use super::leader::{InFlight, Leader};
 use super::messages::offsets;
 use super::record::{Action, Record};
 use super::stored::{Stored, is_committed, states};
-use crate::model::{Harm, Model, Scene};
-use crate::verdict::{Ruling, Weakness};
+use crate::model::{Context, Harm, Model};
+use crate::verdict::{Classification, Weakness};
 
 impl Model {
-    pub fn apply_share_change(&mut self, scene: &Scene<'_>, fact: &SharePartitionChanged) {
-        let share = self.share_partition(&fact.group, fact.partition);
-        match &fact.change {
+    pub fn apply_share_change(&mut self, context: &Context<'_>, event: &SharePartitionChanged) {
+        let share = self.share_partition(&event.group, event.partition);
+        match &event.change {
             SharePartitionChange::Loaded {
                 leader_epoch,
                 start_offset,
@@ -34,51 +34,52 @@ impl Model {
                         InFlight {
                             state,
                             count,
-                            changed: scene.at,
+                            changed: context.at,
                             ..InFlight::UNDELIVERED
                         },
                     )
                 });
                 let leader = Leader {
-                    life: scene.nodes.life(scene.node),
-                    loaded: scene.at,
+                    incarnation: context.nodes.incarnation(context.node),
+                    loaded: context.at,
                     epoch: *leader_epoch,
                     start: *start_offset,
                     records: records.collect(),
                 };
-                share.leaders.insert(scene.node, leader);
-                share.first_fetched.get_or_insert(scene.at.time);
+                share.leaders.insert(context.node, leader);
+                share.first_fetched.get_or_insert(context.at.time);
                 share.highest_start = share.highest_start.max(*start_offset);
-                share.resets.extend(was_reset.then_some((scene.at, *start_offset)));
+                share.resets.extend(was_reset.then_some((context.at, *start_offset)));
             }
             SharePartitionChange::Unloaded => {
-                // Its writes and dead letters still complete, and move its start offset without a fact.
-                if let Some(leader) = share.leaders.remove(&scene.node) {
+                // The unloaded leader's pending writes and dead letters still complete, and advance its start offset
+                // without an event.
+                if let Some(leader) = share.leaders.remove(&context.node) {
                     share.highest_start = share.highest_start.max(leader.first_open());
                 }
             }
             SharePartitionChange::StartMoved { to } => {
                 share.highest_start = share.highest_start.max(*to);
-                let Some(leader) = share.leaders.get_mut(&scene.node) else {
+                let Some(leader) = share.leaders.get_mut(&context.node) else {
                     return;
                 };
-                // A record that is archived at its delivery limit stays so even if that write fails.
+                // A record that is archived at its delivery limit stays archived even if the state write fails.
                 for (offset, passed) in leader.records.range(..*to) {
                     if passed.state == RecordState::Archived
                         && passed.cause != Some(RecordCause::LogStart)
                         && let Some(record) = share.records.get_mut(offset.0 as usize)
                         && record.ending.is_none()
                     {
-                        record.settle(scene.at, passed.state, passed.count);
+                        record.settle(context.at, passed.state, passed.count);
                     }
                 }
                 leader.move_start(*to);
             }
-            SharePartitionChange::Records(change) => self.change_records(scene, fact, change),
+            SharePartitionChange::Records(change) => self.change_records(context, event, change),
         }
     }
 
-    fn change_records(&mut self, scene: &Scene<'_>, fact: &SharePartitionChanged, change: &RecordsChanged) {
+    fn change_records(&mut self, context: &Context<'_>, event: &SharePartitionChanged, change: &RecordsChanged) {
         let action = Action::Changed {
             cause: change.cause,
             state: change.state,
@@ -86,54 +87,54 @@ impl Model {
             holder: change
                 .member
                 .as_ref()
-                .and_then(|member| self.shares.node_of(&fact.group, member)),
+                .and_then(|member| self.shares.node_of(&event.group, member)),
         };
-        let share = self.share_partition(&fact.group, fact.partition);
-        if let Some(leader) = share.leaders.get_mut(&scene.node) {
-            leader.change(scene.at, change);
+        let share = self.share_partition(&event.group, event.partition);
+        if let Some(leader) = share.leaders.get_mut(&context.node) {
+            leader.change(context.at, change);
         }
         for offset in offsets(change.first_offset, change.last_offset) {
-            share.record_mut(offset).add(scene.at, scene.node, action);
+            share.record_mut(offset).add(context.at, context.node, action);
         }
     }
 
-    pub fn assign_share_member(&mut self, fact: &ShareMemberChanged) {
-        let Some(group) = self.shares.groups.get_mut(&fact.group) else {
+    pub fn assign_share_member(&mut self, event: &ShareMemberChanged) {
+        let Some(group) = self.shares.groups.get_mut(&event.group) else {
             return;
         };
         if let Some(member) = group
             .members
-            .get_mut(&fact.member)
+            .get_mut(&event.member)
             .filter(|member| member.is_heartbeat_late)
         {
-            member.lost_assignment.clone_from(&fact.assigned);
+            member.lost_assignment.clone_from(&event.assigned);
         }
         for share in group.partitions.values_mut() {
-            share.last_assignment = fact.epoch;
+            share.last_assignment = event.epoch;
             if share.first_fetched.is_none() {
-                share.first_assignment = share.first_assignment.max(fact.epoch);
+                share.first_assignment = share.first_assignment.max(event.epoch);
             }
         }
     }
 
-    pub fn remove_share_member(&mut self, at: At, fact: &ShareMemberRemoved) {
-        let group = self.shares.groups.get_mut(&fact.group);
-        if let Some(member) = group.and_then(|group| group.members.get_mut(&fact.member)) {
+    pub fn remove_share_member(&mut self, at: At, event: &ShareMemberRemoved) {
+        let group = self.shares.groups.get_mut(&event.group);
+        if let Some(member) = group.and_then(|group| group.members.get_mut(&event.member)) {
             member.is_joined = false;
             member.changed = at.time;
         }
     }
 
-    /// The next record of the state topic that has been committed. Pass it to [`Model::store_share_state`].
+    /// The next committed record of `__share_group_state`. Pass it to [`Model::store_share_state`].
     pub fn next_share_state(&mut self, at: At) -> Option<ShareStateWritten> {
         for (id, log) in self.shares.logs.iter_mut() {
-            let Some(index) = self.places.get(id) else { continue };
+            let Some(index) = self.indexes.get(id) else { continue };
             let partition = &self.partitions[*index];
-            let ledger = &partition.ledger;
-            if replace(&mut log.losses, ledger.versions.len()) < ledger.versions.len() {
+            let committed_log = &partition.committed_log;
+            if replace(&mut log.losses, committed_log.lost_versions.len()) < committed_log.lost_versions.len() {
                 let leader = partition.leaders.values().next_back();
-                let start = leader.map_or(Offset::ZERO, |slot| partition.replicas[*slot].mirror.start);
-                log.committed.retain(|write| is_committed(write, ledger));
+                let start = leader.map_or(Offset::ZERO, |slot| partition.replicas[*slot].replica_log.start);
+                log.committed.retain(|write| is_committed(write, committed_log));
                 let shares = self
                     .shares
                     .groups
@@ -146,7 +147,7 @@ impl Model {
                         .filter(|write| write.partition == share.id && write.group == share.group);
                     let replay = |stored, write| Stored::after(stored, at.time, write);
                     share.stored = match left.clone().fold(None, replay) {
-                        // The snapshot that is left was pruned in favour of one that is lost.
+                        // The surviving snapshot was already pruned in favour of a newer one, which is now lost.
                         Some(stored) if stored.snapshot < start => {
                             left.filter(|write| write.at.1 >= start).fold(None, replay)
                         }
@@ -157,36 +158,39 @@ impl Model {
                     }
                 }
             }
-            if let Some(write) = log.next_committed(ledger) {
+            if let Some(write) = log.next_committed(committed_log) {
                 return Some(write);
             }
         }
         None
     }
 
-    /// The ruling on a finding that a loss in the group's partition of the offsets topic would explain.
-    pub fn after_share_group_loss(&self, group: &GroupId, since: SimTime) -> Ruling {
+    /// Classifies a finding that data loss in the group's partition of the offsets topic would explain.
+    pub fn after_share_group_loss(&self, group: &GroupId, since: SimTime) -> Classification {
         let partition = self.groups.coordinators.partition_of(group);
         let log = self
             .offsets_topic
             .and_then(|topic| self.find(TopicPartition { topic, partition }));
-        log.map_or(Ruling::Violation, |log| log.excuse(Harm::LostRecords.since(since)))
+        log.map_or(Classification::Violation, |log| {
+            log.excuse(Harm::LostRecords.since(since))
+        })
     }
 
-    /// Notes an initialization that replaces stored state: the coordinator has forgotten the first, or repeated it.
-    fn note_erasure(&mut self, at: At, write: &ShareStateWritten) {
+    /// Records an initialization that overwrites stored state, because the coordinator forgot or repeated the first
+    /// one.
+    fn note_reinitialization(&mut self, at: At, write: &ShareStateWritten) {
         let share = self.share_partition(&write.group, write.partition);
         let Some(initialized) = share.stored.as_ref().map(|stored| stored.initialized) else {
             return;
         };
         let is_late = write.state.state_epoch.0 <= share.first_assignment.0;
-        let ruling = match self.after_share_group_loss(&write.group, initialized) {
-            Ruling::Violation if is_late => Weakness::LateShareInitialization.into(),
-            ruling => ruling,
+        let classification = match self.after_share_group_loss(&write.group, initialized) {
+            Classification::Violation if is_late => Weakness::LateShareInitialization.into(),
+            classification => classification,
         };
         self.share_partition(&write.group, write.partition)
-            .erasures
-            .push((at.time, ruling));
+            .reinitializations
+            .push((at.time, classification));
     }
 
     pub fn store_share_state(&mut self, at: At, write: ShareStateWritten) {
@@ -196,7 +200,7 @@ impl Model {
             .get(&write.group)
             .is_some_and(|group| group.altered.is_some());
         if write.kind == ShareRecordKind::Initialized && !is_altered {
-            self.note_erasure(at, &write);
+            self.note_reinitialization(at, &write);
         }
         let share = self.share_partition(&write.group, write.partition);
         let before = share.stored_start();
@@ -209,7 +213,7 @@ impl Model {
                 record.ending = None;
             }
         }
-        // Real leaders do not report their choice, so it is taken from their first write.
+        // Real leaders do not report the start offset that they chose, so take it from their first write.
         if share.resets.is_empty() || before.is_none() && start > Some(share.highest_start) {
             share.resets.extend(start.map(|start| (at, start)));
         }
@@ -230,8 +234,8 @@ impl Model {
         self.shares.logs.entry(write.at.0).or_default().committed.push(write);
     }
 
-    pub fn apply_share_step(&mut self, scene: &Scene<'_>, event: &ShareEvent) {
-        let Scene { at, node, .. } = *scene;
+    pub fn apply_share_step(&mut self, context: &Context<'_>, event: &ShareEvent) {
+        let Context { at, node, .. } = *context;
         let group = self.shares.groups.entry(event.group.clone()).or_default();
         match &event.step {
             ShareStep::Opened(_) => {

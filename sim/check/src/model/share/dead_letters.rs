@@ -5,36 +5,36 @@ use broker_core::trace::Appended;
 use broker_core::types::{GroupId, Offset, TopicPartition};
 use codecs::CODECS;
 use sim_events::history::Uid;
-use sim_events::mark;
+use sim_events::record_tags;
 
 use super::record::Action;
-use crate::model::{Model, Scene};
+use crate::model::{Context, Model};
 
 pub(crate) struct DeadLetter {
-    /// The record that it stands for.
+    /// With `partition` and `offset`, identifies the original record.
     pub group: GroupId,
     pub partition: TopicPartition,
     pub offset: Offset,
     pub delivery_count: Option<u16>,
     pub has_content: bool,
-    /// The uid in its value.
+    /// The uid encoded in the record's value.
     pub uid: Option<Uid>,
 }
 
 impl Model {
-    /// Applies a leader's append, and returns the dead letters in it. A batch that names no known record is left to the
-    /// rules for records that nobody sent.
-    pub fn apply_dead_letters(&mut self, scene: &Scene<'_>, fact: &Appended) -> Vec<DeadLetter> {
-        let index = self.place(fact.partition);
+    /// Applies a leader's append, and returns the dead letters in it. A batch that refers to no known record is left to
+    /// the rules that detect records which no producer sent.
+    pub fn apply_dead_letters(&mut self, context: &Context<'_>, event: &Appended) -> Vec<DeadLetter> {
+        let index = self.partition_index(event.partition);
         let topic = self.partitions[index].topic.map(|topic| &self.topics[topic].name);
         if !topic.is_some_and(|name| self.shares.dead_letter_topics.contains(name)) {
             return Vec::new();
         }
-        let Some(letters) = self.dead_letters_in(&fact.batch) else {
+        let Some(letters) = self.dead_letters_in(&event.batch) else {
             return Vec::new();
         };
-        let epoch = fact.batch.leader_epoch();
-        let base = fact.batch.base_offset();
+        let epoch = event.batch.leader_epoch();
+        let base = event.batch.base_offset();
         self.shares.dead_letter_batches.insert((index, epoch, base));
         for (letter, nth) in letters.iter().zip(0..) {
             let record = self
@@ -44,7 +44,11 @@ impl Model {
                 .steps
                 .iter()
                 .any(|step| matches!(step.action, Action::DeadLettered(..)));
-            record.add(scene.at, scene.node, Action::DeadLettered(index, epoch, base.plus(nth)));
+            record.add(
+                context.at,
+                context.node,
+                Action::DeadLettered(index, epoch, base.plus(nth)),
+            );
             self.groups.totals.dead_lettered += u64::from(is_first);
         }
         letters
@@ -59,7 +63,7 @@ impl Model {
             let offset = Offset(field("offset")?.parse().ok()?);
             let number: i32 = field("partition")?.parse().ok()?;
             let topic = field("topic")?;
-            // A deleted topic may have had the same name, and a broker names it by its id once it is gone.
+            // A deleted topic may have had the same name, and brokers identify a deleted topic by its id instead.
             let is_known = self.partitions_of(topic).next().is_some();
             let candidates = self.shares.groups.get(&group)?.partitions.values().filter(|share| {
                 let log = share.log(self);
@@ -73,7 +77,7 @@ impl Model {
                 offset,
                 delivery_count: field("delivery.count").and_then(|count| count.parse().ok()),
                 has_content: record.key.is_some() || record.value.is_some(),
-                uid: mark::uid_of(record.value, &[]),
+                uid: record_tags::uid_of(record.value, &[]),
             })
         });
         letters.collect()

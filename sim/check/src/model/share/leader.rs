@@ -1,4 +1,4 @@
-//! What one leader has in memory for a share partition.
+//! One leader's in-memory state for a share partition.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -11,13 +11,13 @@ use sim_events::history::{At, SimTime};
 use super::messages::offsets;
 
 pub(crate) struct Leader {
-    /// The run of its process.
-    pub life: usize,
+    /// The incarnation of the leader's process.
+    pub incarnation: usize,
     pub loaded: At,
-    /// The epoch in which it loaded the state.
+    /// The leader epoch in which the state was loaded.
     pub epoch: LeaderEpoch,
     pub start: Offset,
-    /// The records from `start` on. Those that are absent are available, and were never delivered.
+    /// The records from `start` on. Absent records are available and have never been delivered.
     pub records: BTreeMap<Offset, InFlight>,
 }
 
@@ -25,12 +25,12 @@ pub(crate) struct Leader {
 pub(crate) struct InFlight {
     pub state: RecordState,
     pub count: u16,
-    /// The member that holds it, or held it last.
+    /// The member that holds the record's lock, or held it last.
     pub holder: Option<MemberId>,
-    /// When that member's lock began, and its duration.
+    /// The start and duration of the holder's lock.
     pub lock: (SimTime, Duration),
     pub changed: At,
-    /// `None` if it is as it was loaded.
+    /// The cause of the last change. `None` if the record is unchanged since it was loaded.
     pub cause: Option<RecordCause>,
 }
 

@@ -1,4 +1,4 @@
-//! One view of ShareFetch and ShareAcknowledge, which both carry acknowledgements.
+//! A common view of ShareFetch and ShareAcknowledge, which both carry acknowledgements.
 
 use broker_core::protocol::{AcknowledgementBatch, ErrorCode, Request, Response, ShareSessionEpoch};
 use broker_core::types::{GroupId, MemberId, Offset, TopicPartition};
@@ -53,7 +53,7 @@ impl SessionRequest<'_> {
     }
 }
 
-/// Whether the rules of share groups read this request.
+/// Whether the share group rules inspect this request.
 #[inline]
 pub(crate) fn is_share_request(request: &Request) -> bool {
     matches!(
@@ -67,7 +67,7 @@ pub(crate) fn is_share_request(request: &Request) -> bool {
     )
 }
 
-/// What a response says about the acknowledgements for a partition.
+/// The error code that a response gives for a partition's acknowledgements.
 pub(crate) fn acknowledge_result(response: &Response, partition: TopicPartition) -> Option<ErrorCode> {
     match response {
         Response::ShareFetch(body) if body.error.is_ok() => Some(

@@ -1,7 +1,8 @@
-//! Share groups: their members, what leaders and the share coordinator keep for them, and the life of each record.
+//! Share groups: their members, their state on partition leaders and the share coordinator, and the lifecycle of each
+//! record.
 //!
-//! Members and records follow from the traffic, and the stored state from the state log, so real brokers show them too.
-//! Only the simulated brokers report what a leader has in memory.
+//! Members and records are derived from network traffic, and the stored state from `__share_group_state`, so both also
+//! work with real brokers. Only simulated brokers report a leader's in-memory state.
 
 mod apply;
 mod dead_letters;
@@ -39,9 +40,10 @@ pub(crate) struct Shares {
     /// The partitions of `__share_group_state` that have records.
     pub logs: SortedMap<TopicPartition, StateLog>,
     configured: SortedMap<GroupId, Configured>,
-    /// Every topic that some group has named for its dead letters.
+    /// Every topic that any group has configured as its dead-letter topic.
     pub dead_letter_topics: SortedSet<String>,
-    /// The batches of dead letters, by partition index, leader epoch and base offset. No producer has sent them.
+    /// The dead-letter batches, by partition index, leader epoch and base offset. Brokers write these, so no producer
+    /// has sent them.
     pub dead_letter_batches: BTreeSet<(usize, LeaderEpoch, Offset)>,
 }
 
@@ -49,38 +51,38 @@ pub(crate) struct Shares {
 pub(crate) struct ShareGroup {
     pub members: SortedMap<MemberId, Member>,
     pub partitions: SortedMap<TopicPartition, SharePartition>,
-    /// When an administrator last asked to set its start offsets.
+    /// When an administrator last asked to set the group's start offsets.
     pub altered: Option<At>,
     /// When a member last received or acknowledged a record.
     pub progress: Option<At>,
     /// How long each simulated member has worked since the faults ended.
     pub work: SortedMap<NodeId, Work>,
-    /// The simulated members that it has refused for good.
+    /// The simulated members that the group has permanently rejected.
     pub refused: SortedSet<NodeId>,
 }
 
 pub(crate) struct Member {
     pub node: NodeId,
-    /// The run of its process.
-    pub life: usize,
+    /// The incarnation of the member's process.
+    pub incarnation: usize,
     pub topics: Vec<TopicName>,
-    /// The last assignment that reached it.
+    /// The last assignment that the member received.
     pub assigned: Vec<TopicPartition>,
-    /// A later assignment, which was the response to a heartbeat that it had given up.
+    /// A later assignment that the member missed, because it had already abandoned that heartbeat.
     lost_assignment: Vec<TopicPartition>,
     heartbeat_sent: SimTime,
-    /// Whether it had already sent another heartbeat when a coordinator read the last one.
+    /// Whether the member had already sent a newer heartbeat when a coordinator read the last one.
     is_heartbeat_late: bool,
-    /// When it last joined, left, was removed or subscribed.
+    /// When the member last joined, left, was removed or subscribed.
     pub changed: SimTime,
-    /// It has joined, and has neither left nor been removed.
+    /// Whether the member has joined, and has neither left nor been removed.
     pub is_joined: bool,
 }
 
 #[derive(Default)]
 pub(crate) struct Work {
     pub busy: Duration,
-    /// When it began its current record.
+    /// When the member began its current record. `None` while it is idle.
     pub since: Option<SimTime>,
 }
 
@@ -112,7 +114,7 @@ impl ShareGroup {
                 .all(|member| !member.assigned.contains(&partition))
     }
 
-    /// The topics that any member has had in its last subscription.
+    /// The union of the members' latest subscriptions.
     pub fn topics(&self) -> SortedSet<&str> {
         let topics = self.members.values().flat_map(|member| &member.topics);
         topics.map(|topic| &*topic.0).collect()
@@ -121,12 +123,12 @@ impl ShareGroup {
 
 impl Member {
     pub fn is_live(&self, nodes: &Nodes) -> bool {
-        self.is_joined && nodes.is_in_run(self.node, self.life)
+        self.is_joined && nodes.is_incarnation_up(self.node, self.incarnation)
     }
 }
 
 impl Model {
-    /// Whether these workers form a share group. For a user-defined program, only its requests tell.
+    /// Whether these workers form a share group. For a user-defined program, this is known only from its requests.
     pub fn is_share(&self, workers: &WorkerGroup) -> bool {
         workers.is_share() || self.shares.groups.keys().any(|id| *id.0 == *workers.group)
     }
@@ -144,17 +146,17 @@ impl Model {
         Some(offset)
     }
 
-    /// The offset below which a group of any type is done with a partition, as the wire shows it.
+    /// The offset below which a consumer group or share group has finished a partition, according to network traffic.
     pub fn done_below(&self, group: &GroupId, log: &Partition) -> Option<Offset> {
         if self.shares.find(group, log.id).is_some() {
-            return Some(self.first_unfinished(group, log).unwrap_or(log.ledger.end()));
+            return Some(self.first_unfinished(group, log).unwrap_or(log.committed_log.end()));
         }
         Some(self.external.reads.last_commit(group, log.id)?.0)
     }
 
-    /// The share partition, which is added if it is new.
+    /// Returns the share partition, adding it if it is new.
     pub fn share_partition(&mut self, group: &GroupId, partition: TopicPartition) -> &mut SharePartition {
-        let index = self.place(partition);
+        let index = self.partition_index(partition);
         let partitions = &mut self.shares.groups.entry(group.clone()).or_default().partitions;
         partitions
             .entry(partition)

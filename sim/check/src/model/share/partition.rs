@@ -1,4 +1,4 @@
-//! One partition as one share group consumes it.
+//! The state of one share partition: a topic partition as consumed by one share group.
 
 use broker_core::protocol::{AcknowledgeType, AcknowledgementBatch, RecordState};
 use broker_core::sorted::SortedMap;
@@ -11,30 +11,33 @@ use super::messages::offsets;
 use super::record::{Action, Ending, Record, is_finished};
 use super::stored::Stored;
 use crate::model::records::Committed;
-use crate::model::{Evidence, Harm, Model, Nodes, Notes, Partition, Scene, grown};
-use crate::verdict::{Check, Count, Ruling, Unit, Weakness};
+use crate::model::{Context, Evidence, Harm, Model, Nodes, Notes, Partition, get_or_grow};
+use crate::verdict::{Check, Classification, Count, Unit, Weakness};
 
 pub(crate) struct SharePartition {
     pub group: GroupId,
     pub id: TopicPartition,
     /// The partition's index in the model.
     pub index: usize,
-    /// Its partition of the state topic.
+    /// The partition of `__share_group_state` that stores this share partition.
     pub state_log: Option<TopicPartition>,
     pub stored: Option<Stored>,
-    /// The start offsets that were chosen rather than reached, oldest first.
+    /// The start offsets that were set by a reset or an initialization, as opposed to reached by consuming. Oldest
+    /// first.
     pub resets: Vec<(At, Offset)>,
     /// The highest start offset that any leader has had.
     pub highest_start: Offset,
-    /// When a leader first loaded it, which takes a fetch.
+    /// When a leader first loaded the share partition, which happens at the first fetch.
     pub first_fetched: Option<SimTime>,
-    /// The group's latest assignment epoch before that. The coordinator asks for no initialization in a later one.
+    /// The group's latest assignment epoch before `first_fetched`. The coordinator requests no initialization in a
+    /// later epoch.
     pub(super) first_assignment: GroupEpoch,
     /// The epoch of the group's latest assignment.
     pub(super) last_assignment: GroupEpoch,
-    /// When its stored state was initialized again although no administrator had asked for it, and the ruling on that.
-    pub(super) erasures: Vec<(SimTime, Ruling)>,
-    /// The brokers that have loaded it. A deposed leader may still be among them.
+    /// Each time that the stored state was reinitialized without an administrator's request, with the classification of
+    /// that event.
+    pub(super) reinitializations: Vec<(SimTime, Classification)>,
+    /// The brokers that have loaded the share partition. May include a deposed leader.
     pub(super) leaders: SortedMap<NodeId, Leader>,
     /// Indexed by offset.
     pub(super) records: Vec<Record>,
@@ -53,7 +56,7 @@ impl SharePartition {
             first_fetched: None,
             first_assignment: GroupEpoch::ZERO,
             last_assignment: GroupEpoch::ZERO,
-            erasures: Vec::new(),
+            reinitializations: Vec::new(),
             leaders: SortedMap::new(),
             records: Vec::new(),
         }
@@ -68,13 +71,13 @@ impl SharePartition {
     }
 
     pub(super) fn record_mut(&mut self, offset: Offset) -> &mut Record {
-        grown(&mut self.records, offset.0 as usize)
+        get_or_grow(&mut self.records, offset.0 as usize)
     }
 
     pub fn leader(&self, nodes: &Nodes, node: NodeId) -> Option<&Leader> {
         self.leaders
             .get(&node)
-            .filter(|leader| nodes.is_in_run(node, leader.life))
+            .filter(|leader| nodes.is_incarnation_up(node, leader.incarnation))
     }
 
     pub fn leaders<'a>(&'a self, nodes: &'a Nodes) -> impl Iterator<Item = (NodeId, &'a Leader)> {
@@ -100,7 +103,8 @@ impl SharePartition {
         self.stored.as_ref()?.start
     }
 
-    /// Whether a write of this delivery count and state would change the stored state, which nobody has reset since then.
+    /// Whether writing `state` (delivery count and record state) would change the stored state. False if that state was
+    /// initialized at or after `since`.
     pub fn lacks(&self, offset: Offset, state: (u16, RecordState), since: SimTime) -> bool {
         self.stored.as_ref().is_some_and(|stored| {
             stored.initialized < since && stored.start <= Some(offset) && stored.records.get(&offset) < Some(&state)
@@ -117,7 +121,7 @@ impl SharePartition {
             && state_log.is_some_and(|log| !log.had_small_isr_since(leader.loaded.time))
     }
 
-    /// Whether aborted records have used up the limit of locks, and left nothing to acknowledge.
+    /// Whether aborted records have filled the limit of record locks, leaving nothing for consumers to acknowledge.
     pub fn is_stalled_by_aborts(&self, model: &Model, nodes: &Nodes) -> bool {
         self.leaders(nodes).any(|(_, leader)| {
             leader.record(leader.start).cause == Some(RecordCause::Aborted)
@@ -132,7 +136,7 @@ impl SharePartition {
         self.stored_start().max(chosen).unwrap_or_default()
     }
 
-    /// When and how the group was done with a record.
+    /// When and how the group finished a record.
     pub fn ending(&self, model: &Model, offset: Offset) -> Option<(At, Ending)> {
         if let Some(ending) = self.record(offset).and_then(|record| record.ending) {
             return Some(ending);
@@ -145,7 +149,7 @@ impl SharePartition {
         match reset {
             Some(0) => Some((self.resets[0].0, Ending::BeforeStart(self.resets[0].1))),
             _ if offset < log.deleted_below => Some((
-                log.ledger.commits.get(log.ledger.count_below(offset))?.at,
+                log.committed_log.commits.get(log.committed_log.count_below(offset))?.at,
                 Ending::Deleted,
             )),
             Some(index) => Some((self.resets[index].0, Ending::ResetAgain(self.resets[index].1))),
@@ -153,16 +157,17 @@ impl SharePartition {
         }
     }
 
-    /// The record that the group's state for an offset is about. After a loss, the log may have another one there.
+    /// The committed record that the group's state for `offset` refers to. After data loss, the log may now hold a
+    /// different record there.
     pub fn committed(&self, model: &Model, offset: Offset) -> Option<Committed> {
-        let ledger = &self.log(model).ledger;
+        let committed_log = &self.log(model).committed_log;
         let fetched = self.record(offset).and_then(Record::fetched);
         fetched
-            .and_then(|at| ledger.held_at(offset, at))
-            .or_else(|| ledger.at(offset))
+            .and_then(|at| committed_log.held_at(offset, at))
+            .or_else(|| committed_log.at(offset))
     }
 
-    /// Continues a sentence about a record with its ending.
+    /// Describes `ending` as the rest of a sentence about the record.
     pub fn describe(&self, offset: Offset, ending: Ending) -> String {
         match ending {
             Ending::Accepted => "was accepted".to_owned(),
@@ -187,9 +192,9 @@ impl SharePartition {
                     (RecordCause::SessionClosed, "a closed session"),
                 ];
                 let mut text = format!("was archived when it had used up its {count} deliveries");
-                for (wanted, words) in causes {
-                    let ended = (1..=count).filter(|delivery| end_of(*delivery) == Some(wanted)).count();
-                    text.extend((ended > 0).then(|| format!("; {ended} ended with {words}")));
+                for (cause, label) in causes {
+                    let ended = (1..=count).filter(|delivery| end_of(*delivery) == Some(cause)).count();
+                    text.extend((ended > 0).then(|| format!("; {ended} ended with {label}")));
                 }
                 text
             }
@@ -207,32 +212,35 @@ impl SharePartition {
         let mut steps = self.record(offset).into_iter().flat_map(|record| &record.steps);
         steps.any(|step| match step.action {
             Action::DeadLettered(log, epoch, offset) => model.partitions[log]
-                .ledger
+                .committed_log
                 .ever_at(offset)
                 .any(|(record, _)| record.epoch == epoch),
             _ => false,
         })
     }
 
-    /// Whether the log has lost a record at this offset, so that the group's state may be about another record.
+    /// Whether the log has lost a record at this offset, so that the group's state may refer to a different record.
     pub fn is_reused(&self, model: &Model, offset: Offset) -> bool {
         self.log(model).is_damaged(Harm::LostRecords.at(offset))
     }
 
-    /// The ruling on a finding that a loss in the state log since then would explain.
-    pub fn after_state_loss(&self, model: &Model, since: SimTime) -> Ruling {
+    /// Classifies a finding that data loss in `__share_group_state` from `since` on would explain.
+    pub fn after_state_loss(&self, model: &Model, since: SimTime) -> Classification {
         let log = self.state_log.and_then(|id| model.find(id));
-        log.map_or(Ruling::Violation, |log| log.excuse(Harm::LostRecords.since(since)))
+        log.map_or(Classification::Violation, |log| {
+            log.excuse(Harm::LostRecords.since(since))
+        })
     }
 
-    /// The ruling on a finding that a second initialization since then would explain.
-    pub fn after_erasure(&self, since: SimTime) -> Ruling {
-        let erasures = self.erasures.iter().filter(|(time, _)| *time >= since);
-        Ruling::any(erasures.map(|(_, ruling)| ruling.clone()))
+    /// Classifies a finding that a reinitialization from `since` on would explain.
+    pub fn after_reinitialization(&self, since: SimTime) -> Classification {
+        let reinitializations = self.reinitializations.iter().filter(|(time, _)| *time >= since);
+        Classification::any(reinitializations.map(|(_, classification)| classification.clone()))
     }
 
-    /// The ruling on the group's standstill in this partition, if a known cause keeps it from ever going on.
-    pub fn standstill(&self, model: &Model, nodes: &Nodes) -> Ruling {
+    /// Classifies the group's lack of progress in this partition: a violation, unless a known cause blocks the group
+    /// permanently.
+    pub fn classify_stall(&self, model: &Model, nodes: &Nodes) -> Classification {
         match &self.stored {
             _ if self.is_stalled_by_aborts(model, nodes) => Weakness::AbortedRecordsStall.into(),
             _ if model.shares.groups[&self.group].has_lost_assignment(nodes, self.id) => {
@@ -240,15 +248,16 @@ impl SharePartition {
             }
             // The group coordinator does not initialize a partition twice.
             None => self.after_state_loss(model, SimTime(0)),
-            // A group that has lost its epoch is fenced when it tries to.
+            // A group that has lost its epoch is fenced when it tries to initialize the partition again.
             Some(stored) if stored.state_epoch.0 > self.last_assignment.0 => {
                 model.after_share_group_loss(&self.group, stored.initialized)
             }
-            Some(_) => Ruling::Violation,
+            Some(_) => Classification::Violation,
         }
     }
 
-    /// Whether a broker, as the share coordinator, has had state for it ever since then.
+    /// Whether `broker` is the share coordinator, and this share partition has had stored state continuously from
+    /// `since` on.
     pub fn is_stored_at(&self, model: &Model, broker: NodeId, since: SimTime) -> bool {
         let log = self.state_log.and_then(|id| model.find(id));
         let coordinator = log.and_then(|log| Some(log.replicas[log.state.as_ref()?.leader?].node));
@@ -258,11 +267,13 @@ impl SharePartition {
     pub fn is_stored_since(&self, model: &Model, since: SimTime) -> bool {
         self.log(model).deleted.is_none()
             && self.stored.as_ref().is_some_and(|stored| {
-                stored.initialized < since && self.after_state_loss(model, stored.initialized) == Ruling::Violation
+                stored.initialized < since
+                    && self.after_state_loss(model, stored.initialized) == Classification::Violation
             })
     }
 
-    /// Each offset of these batches with its type. A client may name any range, so it ends with the known records.
+    /// Each offset in `batches` with its acknowledge type. A client may name any range, so ranges are cut off at the
+    /// last known record.
     pub fn acknowledged<'a>(
         &self,
         batches: &'a [AcknowledgementBatch],
@@ -277,31 +288,38 @@ impl SharePartition {
     #[cold]
     pub fn violation(
         &self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
         offset: Offset,
-        (check, shape): (Check, &str),
+        (check, category): (Check, &str),
         text: impl FnOnce() -> String,
     ) {
-        self.report(scene, model, offset, (check, shape), Ruling::Violation, text);
+        self.report(
+            context,
+            model,
+            offset,
+            (check, category),
+            Classification::Violation,
+            text,
+        );
     }
 
-    /// The same for any ruling.
+    /// Like `violation`, but with any classification.
     #[cold]
     pub fn report(
         &self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         model: &Model,
         offset: Offset,
-        (check, shape): (Check, &str),
-        ruling: Ruling,
+        (check, category): (Check, &str),
+        classification: Classification,
         text: impl FnOnce() -> String,
     ) {
         let log = self.log(model);
         let uid = self.committed(model, offset).and_then(|record| record.uid);
         let count = Count::record(uid.filter(|_| check.unit() == Unit::Records));
-        let Scene { at, nodes, .. } = *scene;
-        scene.rule_counting(check, ruling, shape, &Notes::default(), count, || {
+        let Context { at, nodes, .. } = *context;
+        context.counted_finding(check, classification, category, &Notes::default(), count, || {
             let lines = self.record(offset).map(|record| record.lines(nodes, offset, at));
             Evidence::from(format!("{} in share group {}: {}", log.label, self.group, text()))
                 .and(lines.unwrap_or_default())

@@ -1,4 +1,4 @@
-//! The life of one record in one share group.
+//! The lifecycle of one record in one share group.
 
 use broker_core::protocol::{AcknowledgeType, RecordState};
 use broker_core::trace::RecordCause;
@@ -12,15 +12,16 @@ use crate::model::witness::Line;
 pub(crate) struct Record {
     /// Oldest first.
     pub steps: Vec<Step>,
-    /// Its steps were dropped to save memory: its only delivery was accepted, and the stored start offset has passed it.
+    /// Whether `steps` was cleared to save memory. That happens once the record's only delivery was accepted and the
+    /// stored start offset has passed it.
     pub is_summarized: bool,
     /// The first response that confirmed an accept or a reject.
     pub confirmed: Option<Confirmation>,
-    /// How it was finished, unless it has become available again.
+    /// When and how the record was finished. Cleared if it becomes available again.
     pub ending: Option<(At, Ending)>,
-    /// How many polls have returned it, other than for a renewal.
+    /// The number of polls that returned the record, excluding lock renewals.
     pub polls: u16,
-    /// How often a program has ended its work on it, and how often that work succeeded.
+    /// The number of finished processing attempts. `successes` counts those that succeeded.
     pub attempts: u16,
     pub successes: u16,
 }
@@ -44,7 +45,7 @@ pub(crate) struct Step {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Action {
-    /// A leader changed its state. `holder` is the node of the member concerned.
+    /// A leader changed the record's state. `holder` is the node of the member concerned.
     Changed {
         cause: RecordCause,
         state: RecordState,
@@ -54,11 +55,11 @@ pub(crate) enum Action {
     /// A response reached a member, with this delivery count.
     Received(u16),
     Processed,
-    /// A simulated program acknowledged it to its consumer.
+    /// A simulated program acknowledged the record to its consumer.
     Decided(AcknowledgeType),
     /// A member sent an acknowledgement.
     Requested(AcknowledgeType),
-    /// A dead letter for it was appended: the partition's index, the leader epoch and the offset.
+    /// A dead letter for the record was appended. Holds the partition's index, the leader epoch and the offset.
     DeadLettered(usize, LeaderEpoch, Offset),
 }
 
@@ -67,9 +68,9 @@ pub(crate) enum Action {
 pub enum Ending {
     Accepted,
     Rejected,
-    /// It was archived after this many deliveries.
+    /// The record was archived after this many deliveries.
     Exhausted(u16),
-    /// The group began at this later offset, or an administrator moved it there.
+    /// The group started at this later offset, or an administrator moved it there.
     BeforeStart(Offset),
     /// A leader found no stored start offset, and applied `share.auto.offset.reset` once more.
     ResetAgain(Offset),
@@ -81,7 +82,7 @@ pub(crate) fn is_finished(state: RecordState) -> bool {
 }
 
 impl Record {
-    /// When a leader last acquired it for the member on `node`, up to that time.
+    /// When a leader last acquired the record for the member on `node`, up to `until`.
     pub fn last_acquired(&self, node: NodeId, until: SimTime) -> Option<At> {
         let is_acquisition = |step: &&Step| match step.action {
             Action::Changed { cause, holder, .. } => {
@@ -93,7 +94,8 @@ impl Record {
         acquisitions.rfind(|at| at.time <= until)
     }
 
-    /// When a leader last read it from the log, if it is finished. An aborted record is archived without being acquired.
+    /// When a leader last read the record from the log. `None` unless the record is finished. Also covers aborted
+    /// records, which are archived without being acquired.
     pub(super) fn fetched(&self) -> Option<At> {
         let (finished, _) = self.ending?;
         let is_fetch = |step: &&Step| {
@@ -113,7 +115,7 @@ impl Record {
         self.steps.push(Step { at, node, action });
     }
 
-    /// When `node` last did this.
+    /// When `node` last performed `action`.
     pub fn last(&self, node: NodeId, action: Action) -> Option<At> {
         Some(
             self.steps
@@ -123,7 +125,7 @@ impl Record {
         )
     }
 
-    /// A member that has accepted it.
+    /// The node of a member that accepted the record.
     pub fn accepted_by(&self) -> Option<NodeId> {
         let request = self
             .steps
@@ -145,7 +147,7 @@ impl Record {
         }
     }
 
-    /// Takes a state that is stored, or that a leader will not undo.
+    /// Updates `ending` from a state that is final: it is stored, or the leader will not roll it back.
     pub(super) fn settle(&mut self, at: At, state: RecordState, count: u16) {
         let is_rejected = || {
             self.steps
@@ -163,7 +165,7 @@ impl Record {
         }
     }
 
-    /// Its last steps, for a witness.
+    /// The record's last few steps, as witness lines.
     pub fn lines(&self, nodes: &Nodes, offset: Offset, until: At) -> Vec<Line> {
         let steps = self.steps.iter().rev().filter(|step| step.at <= until);
         let lines = steps.filter_map(|step| {

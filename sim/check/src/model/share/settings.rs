@@ -9,7 +9,7 @@ use broker_core::trace::GroupOverridesChanged;
 use broker_core::types::{GroupId, NodeId, Offset};
 use sim_events::history::SimTime;
 
-use crate::model::{Model, Scene};
+use crate::model::{Context, Model};
 
 #[derive(Clone, Copy)]
 pub(crate) struct Settings<'a> {
@@ -31,7 +31,7 @@ pub(crate) struct Settings<'a> {
 pub(super) struct Configured {
     offset: Offset,
     overrides: Properties,
-    /// When each node applied them.
+    /// When each node applied the overrides.
     applied: SortedMap<NodeId, SimTime>,
 }
 
@@ -77,7 +77,7 @@ impl Model {
         }
     }
 
-    /// The same, if `broker` has had no other settings since then.
+    /// A group's settings, if `broker` has used them unchanged from `since` on.
     pub fn share_settings_since(&self, group: &GroupId, broker: NodeId, since: SimTime) -> Option<Settings<'_>> {
         let is_applied = |configured: &Configured| configured.applied.get(&broker).is_some_and(|at| *at <= since);
         self.shares
@@ -97,18 +97,18 @@ impl Model {
         applied.copied().unwrap_or_default()
     }
 
-    pub fn configure_share_group(&mut self, scene: &Scene<'_>, fact: &GroupOverridesChanged) {
-        let configured = self.shares.configured.entry(fact.group.clone()).or_default();
-        if fact.offset < configured.offset {
+    pub fn configure_share_group(&mut self, context: &Context<'_>, event: &GroupOverridesChanged) {
+        let configured = self.shares.configured.entry(event.group.clone()).or_default();
+        if event.offset < configured.offset {
             return;
         }
-        if fact.overrides != configured.overrides {
-            configured.overrides.clone_from(&fact.overrides);
+        if event.overrides != configured.overrides {
+            configured.overrides.clone_from(&event.overrides);
             configured.applied.clear();
         }
-        configured.offset = fact.offset;
-        configured.applied.entry(scene.node).or_insert(scene.at.time);
-        let topic = self.share_settings(&fact.group).dead_letter_topic.map(str::to_owned);
+        configured.offset = event.offset;
+        configured.applied.entry(context.node).or_insert(context.at.time);
+        let topic = self.share_settings(&event.group).dead_letter_topic.map(str::to_owned);
         self.shares.dead_letter_topics.extend(topic);
     }
 }

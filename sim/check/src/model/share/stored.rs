@@ -8,14 +8,14 @@ use broker_core::types::{LeaderEpoch, Offset, StateEpoch};
 use sim_events::history::SimTime;
 
 use super::messages::offsets;
-use crate::model::Ledger;
+use crate::model::CommittedLog;
 
-/// One partition of the state topic.
+/// The writes to one partition of `__share_group_state`.
 #[derive(Default)]
 pub(crate) struct StateLog {
     pending: BTreeMap<(Offset, LeaderEpoch), ShareStateWritten>,
     pub(super) committed: Vec<ShareStateWritten>,
-    /// How many of the ledger's losses are reflected.
+    /// The number of the committed log's data losses that have been applied to `committed`.
     pub(super) losses: usize,
 }
 
@@ -27,12 +27,12 @@ pub(crate) struct Stored {
     /// When either epoch last changed.
     pub fenced: SimTime,
     pub start: Option<Offset>,
-    /// Delivery count and state. Of two writes for one offset, Kafka keeps the greater pair.
+    /// The delivery count and state of each record. If an offset is written twice, Kafka keeps the greater pair.
     pub records: BTreeMap<Offset, (u16, RecordState)>,
     /// When the start offset or a record may last have changed.
     pub changed: SimTime,
     pub initialized: SimTime,
-    /// The offset of its latest snapshot, when that was committed, and how many updates follow it.
+    /// The offset of the latest snapshot. The next two fields are its commit time and the number of updates after it.
     pub snapshot: Offset,
     pub snapshot_time: SimTime,
     pub updates: u32,
@@ -45,8 +45,8 @@ pub(crate) fn states(batches: &[StateBatch]) -> impl Iterator<Item = (Offset, (u
     })
 }
 
-pub(super) fn is_committed(write: &ShareStateWritten, ledger: &Ledger) -> bool {
-    ledger
+pub(super) fn is_committed(write: &ShareStateWritten, committed_log: &CommittedLog) -> bool {
+    committed_log
         .at(write.at.1)
         .is_some_and(|record| record.epoch == write.coordinator_epoch)
 }
@@ -61,14 +61,14 @@ impl StateLog {
         self.pending.insert(key, write.clone());
     }
 
-    pub(super) fn next_committed(&mut self, ledger: &Ledger) -> Option<ShareStateWritten> {
+    pub(super) fn next_committed(&mut self, committed_log: &CommittedLog) -> Option<ShareStateWritten> {
         loop {
             let write = self
                 .pending
                 .first_entry()
-                .filter(|first| first.key().0 < ledger.end())?
+                .filter(|first| first.key().0 < committed_log.end())?
                 .remove();
-            if is_committed(&write, ledger) {
+            if is_committed(&write, committed_log) {
                 return Some(write);
             }
         }
@@ -76,7 +76,7 @@ impl StateLog {
 }
 
 impl Stored {
-    /// The state after a record of the log.
+    /// The state after applying `write` to `before`. `None` if the write deletes the state.
     pub(super) fn after(before: Option<Stored>, now: SimTime, write: &ShareStateWritten) -> Option<Stored> {
         let state = &write.state;
         let mut stored = before.unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Applies the requests of members and their responses. The scene's node is the client.
+//! Applies the requests of share group members and their responses. `context.node` is the client.
 
 use broker_core::config::AutoOffsetReset;
 use broker_core::protocol::{
@@ -10,7 +10,7 @@ use sim_events::history::SimTime;
 use super::messages::{SessionRequest, ShareExchange, acknowledge_result, offsets};
 use super::record::{Action, Confirmation, Ending};
 use super::{Member, Shares};
-use crate::model::{Model, Scene};
+use crate::model::{Context, Model};
 
 impl Shares {
     pub fn heartbeat_read(&mut self, request: &ShareGroupHeartbeatRequest, sent: SimTime) {
@@ -22,28 +22,28 @@ impl Shares {
 }
 
 impl Model {
-    pub fn share_request_sent(&mut self, scene: &Scene<'_>, request: &Request) {
+    pub fn share_request_sent(&mut self, context: &Context<'_>, request: &Request) {
         match request {
             Request::ShareGroupHeartbeat(body) => {
-                let member = self.share_member(scene, &body.group, &body.member);
+                let member = self.share_member(context, &body.group, &body.member);
                 member.is_joined = body.member_epoch.0 >= 0;
-                member.heartbeat_sent = scene.at.time;
+                member.heartbeat_sent = context.at.time;
                 if body.member_epoch.0 <= 0 || body.subscribed_topics.is_some() {
-                    member.changed = scene.at.time;
+                    member.changed = context.at.time;
                 }
                 if let Some(topics) = body.subscribed_topics.as_ref().filter(|_| member.is_joined) {
                     member.topics.clone_from(topics);
                 }
             }
             Request::AlterShareGroupOffsets(body) => {
-                self.shares.groups.entry(body.group.clone()).or_default().altered = Some(scene.at);
+                self.shares.groups.entry(body.group.clone()).or_default().altered = Some(context.at);
             }
             _ => {}
         }
         let Some(request) = SessionRequest::of(request) else {
             return;
         };
-        self.share_member(scene, request.group, request.member);
+        self.share_member(context, request.group, request.member);
         let group = self.shares.groups.entry(request.group.clone()).or_default();
         for (partition, batches) in request.partitions {
             let Some(share) = group.partitions.get_mut(partition) else {
@@ -52,13 +52,13 @@ impl Model {
             for (offset, kind) in share.acknowledged(batches) {
                 share
                     .record_mut(offset)
-                    .add(scene.at, scene.node, Action::Requested(kind));
-                group.progress = Some(scene.at);
+                    .add(context.at, context.node, Action::Requested(kind));
+                group.progress = Some(context.at);
             }
         }
     }
 
-    pub fn share_response_sent(&mut self, scene: &Scene<'_>, exchange: ShareExchange<'_>) {
+    pub fn share_response_sent(&mut self, context: &Context<'_>, exchange: ShareExchange<'_>) {
         let Some(request) = SessionRequest::of(exchange.request) else {
             return;
         };
@@ -68,11 +68,11 @@ impl Model {
                 continue;
             };
             let confirmation = Confirmation {
-                at: scene.at,
+                at: context.at,
                 sent: exchange.sent,
-                client: scene.node,
+                client: context.node,
                 leader: exchange.link.server,
-                leader_epoch: share.epoch_of(self, scene.nodes, exchange.link.server),
+                leader_epoch: share.epoch_of(self, context.nodes, exchange.link.server),
             };
             let share = self.share_partition(request.group, *partition);
             for (offset, kind) in share.acknowledged(batches) {
@@ -82,16 +82,16 @@ impl Model {
                 }
                 // A rejected record may still wait for its dead letter.
                 if kind == AcknowledgeType::Accept {
-                    record.ending.get_or_insert((scene.at, Ending::Accepted));
+                    record.ending.get_or_insert((context.at, Ending::Accepted));
                 }
             }
         }
     }
 
-    pub fn share_response_received(&mut self, scene: &Scene<'_>, exchange: ShareExchange<'_>) {
+    pub fn share_response_received(&mut self, context: &Context<'_>, exchange: ShareExchange<'_>) {
         match (exchange.request, exchange.response) {
             (Request::ShareGroupHeartbeat(request), Response::ShareGroupHeartbeat(response)) => {
-                let member = self.share_member(scene, &request.group, &request.member);
+                let member = self.share_member(context, &request.group, &request.member);
                 if let Some(assignment) = &response.assignment {
                     member.assigned.clone_from(assignment);
                     member.lost_assignment.clear();
@@ -102,25 +102,25 @@ impl Model {
             }
             (Request::ShareFetch(request), Response::ShareFetch(response)) => {
                 for result in response.partitions.iter().filter(|result| result.error.is_ok()) {
-                    self.share_records_received(scene, &request.group, result);
+                    self.share_records_received(context, &request.group, result);
                 }
             }
             _ => {}
         }
     }
 
-    fn share_records_received(&mut self, scene: &Scene<'_>, group: &GroupId, result: &ShareFetchPartitionResponse) {
-        let Some(end) = self.find(result.partition).map(|log| log.ledger.end()) else {
+    fn share_records_received(&mut self, context: &Context<'_>, group: &GroupId, result: &ShareFetchPartitionResponse) {
+        let Some(end) = self.find(result.partition).map(|log| log.committed_log.end()) else {
             return;
         };
         let is_start_unknown =
             self.contract.has_real_brokers && self.share_settings(group).reset != AutoOffsetReset::Earliest;
         let share = self.share_partition(group, result.partition);
-        // Until a real leader delivers something, all that is known is that it has started at the end or before it.
+        // Until a real leader delivers a record, its start offset is only known to be at or before the log end.
         if is_start_unknown && share.stored_start().is_none() && share.records.is_empty() {
             match result.acquired.first() {
-                Some(first) => share.resets = vec![(scene.at, first.first_offset)],
-                None if share.resets.is_empty() => share.resets.push((scene.at, end)),
+                Some(first) => share.resets = vec![(context.at, first.first_offset)],
+                None if share.resets.is_empty() => share.resets.push((context.at, end)),
                 None => {}
             }
         }
@@ -128,25 +128,25 @@ impl Model {
             for offset in offsets(acquired.first_offset, acquired.last_offset) {
                 share
                     .record_mut(offset)
-                    .add(scene.at, scene.node, Action::Received(acquired.delivery_count));
+                    .add(context.at, context.node, Action::Received(acquired.delivery_count));
             }
         }
         if !result.acquired.is_empty() {
-            self.shares.groups.entry(group.clone()).or_default().progress = Some(scene.at);
+            self.shares.groups.entry(group.clone()).or_default().progress = Some(context.at);
         }
     }
 
-    fn share_member(&mut self, scene: &Scene<'_>, group: &GroupId, id: &MemberId) -> &mut Member {
+    fn share_member(&mut self, context: &Context<'_>, group: &GroupId, id: &MemberId) -> &mut Member {
         let members = &mut self.shares.groups.entry(group.clone()).or_default().members;
         members.entry(id.clone()).or_insert_with(|| Member {
-            node: scene.node,
-            life: scene.nodes.life(scene.node),
+            node: context.node,
+            incarnation: context.nodes.incarnation(context.node),
             topics: Vec::new(),
             assigned: Vec::new(),
             lost_assignment: Vec::new(),
-            heartbeat_sent: scene.at.time,
+            heartbeat_sent: context.at.time,
             is_heartbeat_late: false,
-            changed: scene.at.time,
+            changed: context.at.time,
             is_joined: false,
         })
     }

@@ -1,4 +1,4 @@
-//! How facts and history entries change the transactions.
+//! Applies traced events and history entries to the transactions.
 
 use broker_core::protocol::{Request, Response};
 use broker_core::trace::{
@@ -12,59 +12,68 @@ use sim_events::history::{Decision, SentRecord, SimTime, TransactionNumber, Tran
 use super::OffsetWrite;
 use super::calls::{SentOffset, Transaction};
 use super::ids::{Id, Write, is_fencing};
-use crate::model::{Harm, Model, Scene};
+use crate::model::{Context, Harm, Model};
 use crate::verdict::Clause;
 
 impl Model {
-    /// Applies a fact that is not about a single batch.
+    /// Applies a transaction event that is not about a single batch.
     #[inline]
-    pub(crate) fn apply_transaction_fact(&mut self, scene: &Scene<'_>, event: &Event) {
+    pub(crate) fn apply_transaction_event(&mut self, context: &Context<'_>, event: &Event) {
         match event {
-            Event::TransactionChanged(fact) => {
-                let (id, change) = (&fact.entry.transactional_id, (self.resolved(&fact.entry), fact.cause));
+            Event::TransactionChanged(event) => {
+                let (id, change) = (
+                    &event.entry.transactional_id,
+                    (self.resolved(&event.entry), event.cause),
+                );
                 self.transactions
                     .owners
-                    .entry(fact.entry.producer_id)
+                    .entry(event.entry.producer_id)
                     .or_insert_with(|| id.clone());
-                self.end_lost_state(scene, fact);
-                self.add_write(scene, id, (fact.coordinator_epoch, fact.at), Some(change));
+                self.end_lost_state(context, event);
+                self.add_write(context, id, (event.coordinator_epoch, event.at), Some(change));
             }
-            Event::TransactionalIdExpired(fact) => {
-                self.add_write(scene, &fact.transactional_id, (fact.coordinator_epoch, fact.at), None);
+            Event::TransactionalIdExpired(event) => {
+                self.add_write(
+                    context,
+                    &event.transactional_id,
+                    (event.coordinator_epoch, event.at),
+                    None,
+                );
             }
-            Event::TopicCreated(fact) if &*fact.name.0 == TopicName::CONSUMER_OFFSETS => {
+            Event::TopicCreated(event) if &*event.name.0 == TopicName::CONSUMER_OFFSETS => {
                 let writes = self.transactions.ids.values_mut().flat_map(|id| &mut id.writes);
                 let changes = writes.filter_map(|write| write.change.as_mut());
-                changes.for_each(|(entry, _)| resolve(entry, fact.topic));
+                changes.for_each(|(entry, _)| resolve(entry, event.topic));
             }
-            Event::TransactionsLoaded(fact) => self.load_transactions(scene, fact.partition),
-            Event::TxnOffsetCommitted(fact) => self.add_offset_write(scene, fact),
-            Event::TxnOffsetApplied(fact) => self.apply_offset(scene, fact),
+            Event::TransactionsLoaded(event) => self.load_transactions(context, event.partition),
+            Event::TxnOffsetCommitted(event) => self.add_offset_write(context, event),
+            Event::TxnOffsetApplied(event) => self.apply_offset(context, event),
             Event::OffsetExpired(OffsetExpired { group, partition })
             | Event::OffsetDeleted(OffsetDeleted { group, partition, .. }) => {
-                self.offset_removed(scene, group, *partition)
+                self.offset_removed(context, group, *partition)
             }
             _ => {}
         }
     }
 
-    /// Coordinator, producer and partitions agree again once a transaction is complete in an epoch that was not lost.
-    fn end_lost_state(&mut self, scene: &Scene<'_>, fact: &TransactionChanged) {
-        let (producer, epoch) = (fact.entry.producer_id, fact.entry.producer_epoch);
-        if fact.cause == TransactionCause::MarkersWritten
+    /// Ends the `LostTransactionState` damage once a transaction completes in an epoch that was not lost. Coordinator,
+    /// producer and partitions then agree again.
+    fn end_lost_state(&mut self, context: &Context<'_>, event: &TransactionChanged) {
+        let (producer, epoch) = (event.entry.producer_id, event.entry.producer_epoch);
+        if event.cause == TransactionCause::MarkersWritten
             && self
                 .transactions
                 .sound_epochs
                 .get(&producer)
                 .is_some_and(|sound| i32::from(epoch.0) >= *sound)
-            && let log = self.partition(fact.at.0)
-            && fact.coordinator_epoch >= log.newest_epoch()
+            && let log = self.partition(event.at.0)
+            && event.coordinator_epoch >= log.newest_epoch()
         {
-            log.end_damage(Harm::LostTransactionState.ongoing().producer(producer), scene.at.time);
+            log.end_damage(Harm::LostTransactionState.ongoing().producer(producer), context.at.time);
         }
     }
 
-    /// A server refused these producers, which is damage if it is their deposed coordinator.
+    /// Records damage for each of the `refused` producers whose deposed coordinator is `server`.
     pub(crate) fn note_refusals(&mut self, now: SimTime, server: NodeId, refused: Vec<ProducerId>) {
         for producer in refused {
             if let Some(id) = self.transactions.owner(producer)
@@ -81,7 +90,8 @@ impl Model {
         }
     }
 
-    /// An entry with all of its partitions that exist, whether or not its coordinator knew them.
+    /// A copy of `entry` that lists all its existing partitions, including offsets topic partitions that its
+    /// coordinator did not know yet.
     pub(crate) fn resolved(&self, entry: &TransactionEntry) -> TransactionEntry {
         let mut entry = entry.clone();
         if let Some(topic) = self.offsets_topic {
@@ -92,20 +102,20 @@ impl Model {
 
     fn add_write(
         &mut self,
-        scene: &Scene<'_>,
+        context: &Context<'_>,
         name: &TransactionalId,
         (coordinator_epoch, (log, offset)): (LeaderEpoch, (TopicPartition, Offset)),
         change: Option<(TransactionEntry, TransactionCause)>,
     ) {
-        let log = self.place(log);
+        let log = self.partition_index(log);
         let id = self.transactions.ids.entry(name.clone()).or_insert_with(|| Id {
             name: name.clone(),
             log,
             writes: Vec::new(),
         });
         id.writes.push(Write {
-            at: scene.at,
-            node: scene.node,
+            at: context.at,
+            node: context.node,
             coordinator_epoch,
             offset,
             change,
@@ -113,49 +123,49 @@ impl Model {
         });
     }
 
-    fn load_transactions(&mut self, scene: &Scene<'_>, log: TopicPartition) {
-        let log = self.place(log);
+    fn load_transactions(&mut self, context: &Context<'_>, log: TopicPartition) {
+        let log = self.partition_index(log);
         let log = &self.partitions[log];
-        let Some(slot) = log.slot_of(scene.node) else { return };
+        let Some(slot) = log.slot_of(context.node) else { return };
         for id in self.transactions.ids.values_mut().filter(|id| id.log == log.index) {
             if let Some(write) = id
                 .writes
                 .iter_mut()
-                .rfind(|write| write.is_in(&log.replicas[slot].mirror))
+                .rfind(|write| write.is_in(&log.replicas[slot].replica_log))
             {
                 write.was_loaded = true;
             }
         }
     }
 
-    fn add_offset_write(&mut self, scene: &Scene<'_>, fact: &TxnOffsetCommitted) {
-        let commit = &fact.commit;
+    fn add_offset_write(&mut self, context: &Context<'_>, event: &TxnOffsetCommitted) {
+        let commit = &event.commit;
         let (group, log) = (self.groups.index(&commit.group), self.partition(commit.at.0));
-        let replica = log.slot_of(scene.node).map(|slot| &log.replicas[slot]);
+        let replica = log.slot_of(context.node).map(|slot| &log.replicas[slot]);
         let write = OffsetWrite {
-            at: scene.at,
+            at: context.at,
             group,
             partition: commit.partition,
             offset: commit.offset,
-            producer: (fact.producer_id, fact.producer_epoch),
+            producer: (event.producer_id, event.producer_epoch),
             stray: None,
             log: log.index,
             stored_at: commit.at.1,
             leader_epoch: replica.map_or(LeaderEpoch::NONE, |replica| replica.epoch),
         };
-        let stray = self.stray(scene, &write, commit.member.is_some());
+        let stray = self.stray(context, &write, commit.member.is_some());
         self.transactions.offset_writes.push(OffsetWrite { stray, ..write });
     }
 
-    /// A record was sent in a transaction.
+    /// Adds a sent record to its transaction.
     pub(crate) fn sent_in(&mut self, number: TransactionNumber, record: &SentRecord) {
         if let Some(transaction) = self.transactions.begun.get_mut(&number) {
-            transaction.sends.extend(self.sends.place_of(record.uid));
+            transaction.sends.extend(self.sends.index_of(record.uid));
         }
     }
 
-    pub(crate) fn transaction_step(&mut self, scene: &Scene<'_>, call: &Transactional) {
-        let (at, node, all) = (scene.at, scene.node, &mut self.transactions);
+    pub(crate) fn transaction_step(&mut self, context: &Context<'_>, call: &Transactional) {
+        let (at, node, all) = (context.at, context.node, &mut self.transactions);
         match call.step {
             TransactionStep::Initialized(id, epoch) => _ = all.initialized.entry((id, epoch)).or_insert((at, node)),
             TransactionStep::Begun(number, id, epoch) => {
@@ -194,7 +204,7 @@ impl Model {
                     invoked.get_or_insert(at);
                 }
                 if decision == Decision::Abort {
-                    self.member_aborted(scene);
+                    self.member_aborted(context);
                 }
             }
             TransactionStep::Ended(number, decision, error) => {
@@ -207,13 +217,14 @@ impl Model {
             }
             TransactionStep::Failed(_) => {
                 all.fenced.insert(node);
-                self.member_aborted(scene);
+                self.member_aborted(context);
             }
         }
     }
 }
 
-/// A producer may add a group's offsets to its transaction before the offsets topic is created.
+/// Moves the offsets topic partitions into `entry.partitions`. They are kept apart at first, because a producer may add
+/// a group's offsets before that topic exists.
 fn resolve(entry: &mut TransactionEntry, offsets_topic: TopicId) {
     let indexes = entry.offsets_partitions.drain(..);
     entry
@@ -221,7 +232,8 @@ fn resolve(entry: &mut TransactionEntry, offsets_topic: TopicId) {
         .extend(indexes.map(|index| TopicPartition::new(offsets_topic, index.0)));
 }
 
-/// The producers that a response tells that they are fenced, also through a leader that verifies for them.
+/// The producers that a response reports as fenced, including through a leader that verifies transactions on their
+/// behalf.
 pub(crate) fn refused_producers(request: &Request, response: &Response) -> Vec<ProducerId> {
     match (request, response) {
         (Request::EndTxn(request), Response::EndTxn(body)) if is_fencing(body.error) => vec![request.producer_id],
@@ -236,13 +248,13 @@ pub(crate) fn refused_producers(request: &Request, response: &Response) -> Vec<P
                 .transactions
                 .iter()
                 .filter(|(_, errors)| errors.iter().any(|(_, error)| is_fencing(*error)));
-            let asked = fenced.flat_map(|(id, _)| {
+            let requested = fenced.flat_map(|(id, _)| {
                 request
                     .transactions
                     .iter()
-                    .filter(move |asked| asked.transactional_id == *id)
+                    .filter(move |requested| requested.transactional_id == *id)
             });
-            asked.map(|asked| asked.producer_id).collect()
+            requested.map(|requested| requested.producer_id).collect()
         }
         _ => Vec::new(),
     }

@@ -1,27 +1,27 @@
 //! The transactions of applications: what each sent, and what its producer was told.
 
 use broker_core::types::{NodeId, Offset, ProducerEpoch, ProducerId, TopicPartition, TransactionalId};
+use sim_events::describe;
 use sim_events::history::{At, Decision, TransactionNumber};
-use sim_events::words;
 
 use super::Status;
 use crate::model::witness::Line;
 use crate::model::{Model, Nodes};
 
-/// A transaction as its application began it.
+/// A transaction from its application's point of view.
 pub(crate) struct Transaction {
     pub number: TransactionNumber,
     pub id: TransactionalId,
     pub node: NodeId,
     pub producer: (ProducerId, ProducerEpoch),
     pub begun: At,
-    /// The indexes of its sends.
+    /// The indexes of the transaction's sends.
     pub sends: Vec<usize>,
     pub offsets: Vec<SentOffset>,
-    /// When the application first asked to commit it, and to abort it.
+    /// When the application first asked to commit. `abort_invoked` is the equivalent for an abort.
     pub commit_invoked: Option<At>,
     pub abort_invoked: Option<At>,
-    /// When one of those calls succeeded.
+    /// When a commit or abort call succeeded, and which.
     pub ended: Option<(At, Decision)>,
 }
 
@@ -37,12 +37,12 @@ pub(crate) struct SentOffset {
 /// A record or an offset of a transaction.
 pub(crate) struct Part<'a> {
     pub content: Content<'a>,
-    /// The index of the partition in whose ledger it is, its offset there, and what became of it.
+    /// The part's partition index, offset and transaction status, if it is in a committed log.
     pub stored: Option<(usize, Offset, Status)>,
 }
 
 pub(crate) enum Content<'a> {
-    /// The index of its send.
+    /// A record, by the index of its send.
     Record(usize),
     Offset(&'a SentOffset),
 }
@@ -52,7 +52,7 @@ impl Part<'_> {
         self.stored.map(|(.., status)| status)
     }
 
-    /// `uid 7 at offset 3 of orders/0`, `the commit of offset 5 of orders/0`.
+    /// Describes the part, as in `uid 7 at offset 3 of orders/0` or `the commit of offset 5 of orders/0`.
     pub fn describe(&self, model: &Model) -> String {
         match (&self.content, self.stored) {
             (Content::Record(send), stored) => {
@@ -80,16 +80,17 @@ impl Transaction {
         }
     }
 
-    /// Its records and offsets. The sends must have been matched with the logs.
+    /// The transaction's records and offsets. Requires the sends to have been located in the logs.
     pub fn parts<'a>(&'a self, model: &'a Model) -> impl Iterator<Item = Part<'a>> {
-        let stored =
-            |(log, offset): (usize, Offset)| Some((log, offset, model.partitions[log].ledger.at(offset)?.status));
+        let stored = |(log, offset): (usize, Offset)| {
+            Some((log, offset, model.partitions[log].committed_log.at(offset)?.status))
+        };
         let records = self.sends.iter().map(move |send| Part {
             content: Content::Record(*send),
             stored: model.sends.sends.at(*send).location().and_then(stored),
         });
         let offsets = self.offsets.iter().map(move |sent| {
-            // Under version 1 the next transaction may send the same offset with the same epoch.
+            // Under transaction version 1, the next transaction may send the same offset with the same epoch.
             let writes = model.transactions.offset_writes_since(sent.at).iter();
             let mut writes = writes.take_while(|write| self.ended.is_none_or(|(ended, _)| write.at <= ended));
             let write = writes.find(|write| write.is_of(self, sent) && write.is_committed(model));
@@ -101,31 +102,31 @@ impl Transaction {
         records.chain(offsets)
     }
 
-    /// Whether any of its parts has taken effect.
+    /// Whether any record or offset of the transaction has been committed.
     pub fn has_effect(&self, model: &Model) -> bool {
         self.parts(model).any(|part| part.status() == Some(Status::COMMITTED))
     }
 
-    /// Whether its commit has succeeded, or has taken effect without a response.
+    /// Whether the commit call succeeded, or took effect without a response.
     pub fn is_committed(&self, model: &Model) -> bool {
         matches!(self.ended, Some((_, Decision::Commit))) || self.has_effect(model)
     }
 
-    /// `transaction 7 of checkout/1`.
+    /// The display name, such as `transaction 7 of checkout/1`.
     pub fn name(&self, nodes: &Nodes) -> String {
         format!("transaction {} of {}", self.number.0, nodes.named(self.node))
     }
 
-    /// What its application did, as witness lines.
+    /// The application's begin, commit and abort calls, as witness lines.
     pub fn lines(&self, nodes: &Nodes) -> impl Iterator<Item = Line> + use<> {
         let (node, number) = (nodes.named(self.node), self.number.0);
-        let producer = words::producer(self.producer.0, self.producer.1);
+        let producer = describe::producer(self.producer.0, self.producer.1);
         let steps = [
             Some((self.begun, format!("began transaction {number} ({producer})"))),
             (self.commit_invoked).map(|at| (at, format!("asked to commit transaction {number}"))),
             (self.abort_invoked).map(|at| (at, format!("asked to abort transaction {number}"))),
             self.ended.map(|(at, decision)| {
-                let decision = words::decision(decision);
+                let decision = describe::decision(decision);
                 (at, format!("completed the {decision} of transaction {number}"))
             }),
         ];

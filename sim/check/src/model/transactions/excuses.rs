@@ -1,4 +1,5 @@
-//! When Kafka itself breaks a transaction. Each clause needs its witness in the logs and the history.
+//! The cases in which Kafka itself breaks a transaction's guarantees. Each excuse requires evidence in the logs and the
+//! history.
 
 use core::ops::RangeInclusive;
 
@@ -11,13 +12,14 @@ use super::ids::{Id, Write};
 use super::{OffsetWrite, Span};
 use crate::kafka::Change;
 use crate::model::{Extent, Harm, Model, Partition};
-use crate::verdict::{Clause, Ruling};
+use crate::verdict::{Classification, Clause};
 
 impl Partition {
-    /// The ruling on a node, or on a client of any, that disagrees with the ledger about the transaction at `offset`.
-    pub fn ruling_of_disagreement(&self, offset: Offset, node: Option<NodeId>) -> Ruling {
-        let producer = self.ledger.producer_at(offset);
-        let span = producer.and_then(|producer| self.ledger.transactions.span_at(producer, offset));
+    /// Classifies a disagreement with the committed log about the transaction at `offset`. `node` is the disagreeing
+    /// broker, or `None` for a client of any broker.
+    pub fn classify_disagreement(&self, offset: Offset, node: Option<NodeId>) -> Classification {
+        let producer = self.committed_log.producer_at(offset);
+        let span = producer.and_then(|producer| self.committed_log.transactions.span_at(producer, offset));
         let first = span.map_or(offset, |span| span.first);
         let missed = node.map_or(Harm::MissedMarker.at(offset), |node| {
             Harm::MissedMarker.ongoing().at(offset).node(node)
@@ -27,36 +29,40 @@ impl Partition {
     }
 
     /// The lowest last stable offset that a node may have at this high watermark.
-    pub fn least_stable_offset(&self, node: Option<NodeId>, high_watermark: Offset) -> Offset {
+    pub fn min_stable_offset(&self, node: Option<NodeId>, high_watermark: Offset) -> Offset {
         let missed = self.damage_in(Harm::MissedMarker.ongoing().at(high_watermark).node(node));
         let starts = missed.map(|damage| damage.extent.offsets.start);
-        starts.fold(self.ledger.transactions.last_stable_offset(high_watermark), Offset::min)
+        starts.fold(
+            self.committed_log.transactions.last_stable_offset(high_watermark),
+            Offset::min,
+        )
     }
 }
 
 impl Model {
-    /// The ruling on a finding that this damage to a producer id in its coordinator's log explains.
-    pub fn excuse_at_coordinator(&self, producer: ProducerId, extent: Extent) -> Ruling {
+    /// Classifies a finding that damage of `extent` to this producer id in its coordinator's log would explain.
+    pub fn excuse_at_coordinator(&self, producer: ProducerId, extent: Extent) -> Classification {
         let log = self.transactions.owner(producer).map(|id| &self.partitions[id.log]);
-        log.map_or(Ruling::Violation, |log| log.excuse(extent.producer(producer)))
+        log.map_or(Classification::Violation, |log| log.excuse(extent.producer(producer)))
     }
 
-    /// The ruling on a consequence of what a partition or the coordinator has lost of a producer id since then.
-    pub fn after_producer_loss(&self, producer: ProducerId, partition: &Partition, since: At) -> Ruling {
+    /// Classifies a finding that may result from the partition or the coordinator losing this producer's data from
+    /// `since` on.
+    pub fn after_producer_loss(&self, producer: ProducerId, partition: &Partition, since: At) -> Classification {
         let lost = partition.excuse(Harm::LostBatches.since(since.time).producer(producer));
         lost.or_else(|| self.excuse_at_coordinator(producer, Harm::LostTransactionState.since(since.time)))
     }
 
-    /// The ruling on a span that its coordinator does not know.
-    pub fn ruling_of_hanging(&self, partition: &Partition, span: &Span) -> Ruling {
+    /// Classifies a hanging transaction: a span that its coordinator does not know.
+    pub fn classify_hanging(&self, partition: &Partition, span: &Span) -> Classification {
         let is_unverified = self.has_old_protocol((span.producer, span.epoch))
             && !self.config.transaction_partition_verification_enable;
         let keeps_epoch = |decision: &Write| decision.entry().is_some_and(|entry| entry.producer_epoch == span.epoch);
         match is_unverified && self.decided_before(partition, span).is_some_and(keeps_epoch) {
             true => Clause::UnverifiedProduce.into(),
             false if self.rests_on_unreplicated_state(partition, span) => Clause::UnreplicatedState.into(),
-            // A leader does not verify a batch of a transaction that it takes for open.
-            false => partition.ruling_of_disagreement(span.first, None).or_else(|| {
+            // A leader skips verification for a transaction that it believes to be open.
+            false => partition.classify_disagreement(span.first, None).or_else(|| {
                 let admitted = self.admission(partition, span).map(|write| write.at);
                 self.after_producer_loss(
                     span.producer,
@@ -67,14 +73,14 @@ impl Model {
         }
     }
 
-    /// Whether a span was ended by the second copy of an earlier transaction's marker.
+    /// Whether a span was ended by a duplicate of an earlier transaction's marker.
     pub fn is_ended_by_late_marker(&self, partition: &Partition, span: &Span) -> bool {
         if Change::LateMarkersRefused.applies(&self.config) && !self.has_old_protocol((span.producer, span.epoch)) {
             return false;
         }
         self.stray_decision(partition, span).is_some_and(|stray| {
             let earlier = partition
-                .ledger
+                .committed_log
                 .transactions
                 .markers(span.producer, span.first)
                 .iter()
@@ -84,12 +90,12 @@ impl Model {
         })
     }
 
-    /// Whether a partition got the second copy of an earlier marker of this producer id in this interval. That invalidates a
-    /// verification which is under way.
+    /// Whether any partition received, within `during`, a duplicate of an earlier marker of this producer id. Such a
+    /// marker invalidates a verification in progress.
     pub fn has_late_marker(&self, producer: ProducerId, during: RangeInclusive<At>) -> bool {
         self.partitions.iter().any(|partition| {
             let decided = |marker| self.decision(partition, producer, marker).map(|decision| decision.at);
-            let markers = partition.ledger.markers_of(producer);
+            let markers = partition.committed_log.markers_of(producer);
             let mut pairs = markers
                 .windows(2)
                 .filter(|pair| during.contains(&partition.appended_at(pair[1].offset)));
@@ -97,14 +103,17 @@ impl Model {
         })
     }
 
-    /// The ruling on a transaction whose parts did not end as its application was told.
-    pub fn ruling_of(&self, transaction: &Transaction) -> Ruling {
+    /// Classifies a transaction whose records and offsets did not end as its application was told.
+    pub fn classify_transaction(&self, transaction: &Transaction) -> Classification {
         let parts: Vec<Part<'_>> = transaction.parts(self).collect();
         let stored = || parts.iter().filter_map(|part| part.stored);
         let spans = || {
             stored().filter_map(|(log, offset, _)| {
                 let partition = &self.partitions[log];
-                let span = partition.ledger.transactions.span_at(transaction.producer.0, offset)?;
+                let span = partition
+                    .committed_log
+                    .transactions
+                    .span_at(transaction.producer.0, offset)?;
                 Some((partition, span))
             })
         };
@@ -117,14 +126,15 @@ impl Model {
         } else if spans().any(|(partition, span)| self.rests_on_unreplicated_state(partition, span)) {
             Clause::UnreplicatedState.into()
         } else {
-            self.ruling_of_losses(transaction, &spans().collect::<Vec<_>>())
+            self.classify_losses(transaction, &spans().collect::<Vec<_>>())
         }
     }
 
-    /// The ruling on a transaction that has lost a part or a marker, or whose producer lost state while it lasted.
-    fn ruling_of_losses(&self, transaction: &Transaction, spans: &[(&Partition, &Span)]) -> Ruling {
+    /// Classifies a transaction by data loss: of a record, an offset or a marker, or of producer state while the
+    /// transaction was open.
+    fn classify_losses(&self, transaction: &Transaction, spans: &[(&Partition, &Span)]) -> Classification {
         let producer = transaction.producer.0;
-        // Its records may have joined a span that an earlier transaction left open.
+        // The transaction's records may have joined a span that an earlier transaction left open.
         let from = spans
             .iter()
             .map(|(log, span)| log.appended_at(span.first))
@@ -153,7 +163,7 @@ impl Model {
         let markers = spans
             .iter()
             .map(|(log, _)| log.excuse(Harm::LostBatches.during(from, until).producer(producer)));
-        Ruling::any(parts.chain(markers))
+        Classification::any(parts.chain(markers))
             .or_else(|| self.excuse_at_coordinator(producer, Harm::LostTransactionState.during(from, until)))
     }
 
@@ -164,8 +174,8 @@ impl Model {
         writes.filter(|write| transaction.offsets.iter().any(|sent| write.is_of(transaction, sent)))
     }
 
-    /// The decision for a transaction that cannot have come from its own EndTxn request, but from that of an earlier one
-    /// with the same producer id and epoch.
+    /// The coordinator's decision on a transaction, if it must have come from the delayed EndTxn request of an earlier
+    /// transaction with the same producer id and epoch.
     pub fn delayed_end(&self, transaction: &Transaction) -> Option<&Write> {
         let id = self
             .transactions
@@ -188,7 +198,8 @@ impl Model {
         })
     }
 
-    /// A producer requests a commit only after all of its sends have succeeded.
+    /// Whether the transaction's producer can have requested `decision` by the time `by`. A commit is requested only
+    /// after all sends have succeeded.
     fn may_have_requested(&self, transaction: &Transaction, decision: Decision, by: At) -> bool {
         let is_acked = |send: &usize| {
             self.sends
@@ -199,7 +210,7 @@ impl Model {
             && (decision == Decision::Abort || transaction.sends.iter().all(is_acked))
     }
 
-    /// Whether a part of an aborted transaction was appended after the marker of that abort, which had the same epoch.
+    /// Whether a record or offset of an aborted transaction was appended after its abort marker, with the same epoch.
     fn has_delayed_write(&self, transaction: &Transaction, parts: &[Part<'_>]) -> bool {
         let (producer, epoch) = transaction.producer;
         let Some(aborted) = transaction
@@ -210,8 +221,13 @@ impl Model {
         };
         parts.iter().filter_map(|part| part.stored).any(|(log, offset, _)| {
             let partition = &self.partitions[log];
-            // The newest marker may be a late copy of an earlier transaction's.
-            let markers = partition.ledger.transactions.markers(producer, offset).iter().rev();
+            // The newest marker may be a late duplicate from an earlier transaction.
+            let markers = partition
+                .committed_log
+                .transactions
+                .markers(producer, offset)
+                .iter()
+                .rev();
             markers
                 .take_while(|marker| marker.epoch == epoch)
                 .filter_map(|marker| self.decision(partition, producer, marker))
@@ -219,7 +235,7 @@ impl Model {
         })
     }
 
-    /// Whether a new coordinator has admitted or ended a span by a state that was not replicated, and did not last.
+    /// Whether a new coordinator admitted or ended a span based on unreplicated state that was later discarded.
     fn rests_on_unreplicated_state(&self, partition: &Partition, span: &Span) -> bool {
         let Some(id) = self.transactions.owner(span.producer) else {
             return false;
@@ -232,17 +248,17 @@ impl Model {
         writes.any(|write| write.was_dropped(log)) || decision.is_some_and(|decision| id.was_overruled(log, decision))
     }
 
-    /// The ruling on the input at `offset` if it does not have exactly one effect, which these transactions tried to
-    /// make.
-    pub fn ruling_of_input(
+    /// Classifies an input that did not take effect exactly once. `attempts` are the transactions that processed the
+    /// input at `offset`.
+    pub fn classify_input(
         &self,
         group: usize,
         partition: TopicPartition,
         offset: Offset,
         attempts: &[&Transaction],
-    ) -> Ruling {
+    ) -> Classification {
         let (Some(first), Some(log)) = (attempts.first(), self.find(partition)) else {
-            return Ruling::Violation;
+            return Classification::Violation;
         };
         let effective: Vec<_> = attempts.iter().filter(|attempt| attempt.has_effect(self)).collect();
         let mut writes = effective.iter().flat_map(|attempt| self.offset_writes_by(attempt));
@@ -255,7 +271,7 @@ impl Model {
         if effective.is_empty() && self.is_below_old_position(group, log, offset) {
             return Clause::RecreatedTopic.into();
         }
-        // What happens after a second effect cannot be its cause.
+        // Damage after the duplicate took effect cannot have caused it.
         let ended = effective
             .iter()
             .map(|attempt| attempt.ended.map_or(SimTime(u64::MAX), |(at, _)| at.time))
@@ -266,25 +282,29 @@ impl Model {
         // A coordinator that has forgotten a group gives its partitions to a second member.
         let has_two_owners = effective.iter().any(|attempt| attempt.node != effective[0].node);
         let offsets_log = self.groups.list()[group].log(self).filter(|_| has_two_owners);
-        // An offset that was committed before a loss covers the records that have taken the lost offsets.
+        // An offset committed before data loss also covers the new records that reuse the lost offsets.
         let mut commits = self.groups.list()[group].offsets.of(partition);
         let stale = commits
             .rfind(|commit| commit.at < first.begun)
             .filter(|commit| effective.is_empty() && commit.offset > Some(offset));
         damage(Harm::Displaced)
-            .or_else(|| Ruling::any(effective.is_empty().then(|| damage(Harm::PassedOver))))
+            .or_else(|| Classification::any(effective.is_empty().then(|| damage(Harm::PassedOver))))
             .or_else(|| {
-                Ruling::any(stale.map(|commit| log.excuse(Harm::LostRecords.during(commit.at.time, from).at(offset))))
+                Classification::any(
+                    stale.map(|commit| log.excuse(Harm::LostRecords.during(commit.at.time, from).at(offset))),
+                )
             })
-            .or_else(|| Ruling::any(attempts.iter().map(|attempt| self.ruling_of(attempt))))
-            .or_else(|| Ruling::any([Harm::LostCommits, Harm::LostRecords, Harm::LostMarker].map(damage)))
+            .or_else(|| Classification::any(attempts.iter().map(|attempt| self.classify_transaction(attempt))))
+            .or_else(|| Classification::any([Harm::LostCommits, Harm::LostRecords, Harm::LostMarker].map(damage)))
             .or_else(|| {
-                Ruling::any(offsets_log.map(|log| log.excuse(Harm::LostGroupState.during(from, until).group(group))))
+                Classification::any(
+                    offsets_log.map(|log| log.excuse(Harm::LostGroupState.during(from, until).group(group))),
+                )
             })
     }
 
-    /// Whether this epoch of a producer id may have ended for a reason other than its own producer's requests: a successor,
-    /// a timeout, the expiry of its id, or the last epoch.
+    /// Whether this producer epoch may have been ended by something other than the producer's own requests: a
+    /// successor, a timeout, the expiry of its transactional id, or epoch exhaustion.
     pub fn may_be_fenced(&self, id: &Id, (producer, epoch): (ProducerId, ProducerEpoch), since: At) -> bool {
         let is_later = |write: &Write| {
             let entry = write.entry();

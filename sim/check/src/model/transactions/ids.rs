@@ -1,22 +1,22 @@
-//! What coordinators wrote to `__transaction_state` for each transactional id.
+//! The records that coordinators wrote to `__transaction_state` for each transactional id.
 
 use broker_core::config::millis;
 use broker_core::protocol::ErrorCode;
 use broker_core::sorted::partition_point_near_end;
 use broker_core::trace::{TransactionCause, TransactionEntry, TransactionPhase};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId, TopicPartition, TransactionalId};
+use sim_events::describe;
 use sim_events::history::{At, Decision};
-use sim_events::words;
 
-use crate::model::witness::{Line, Note, Noted};
-use crate::model::{Commit, Mirror, Nodes, Partition, count_below};
+use crate::model::witness::{Line, Note, NoteKind};
+use crate::model::{Commit, Nodes, Partition, ReplicaLog, count_below};
 
-/// One transactional id.
+/// The log records of one transactional id.
 pub(crate) struct Id {
     pub name: TransactionalId,
-    /// The index of its partition of `__transaction_state` in the model.
+    /// The model's index of the `__transaction_state` partition that stores this id.
     pub log: usize,
-    /// In the order of their appends, also those that were never replicated.
+    /// All writes in append order, including those that were never replicated.
     pub writes: Vec<Write>,
 }
 
@@ -28,11 +28,12 @@ pub(crate) struct Write {
     pub offset: Offset,
     /// `None` for a tombstone.
     pub change: Option<(TransactionEntry, TransactionCause)>,
-    /// A later coordinator has loaded it as the state of its id. That one acts on it, replicated or not.
+    /// Whether a later coordinator loaded this write as the id's state. That coordinator acts on it even if it was
+    /// never replicated.
     pub was_loaded: bool,
 }
 
-/// What a state has decided, if it waits for markers.
+/// The decision in a PrepareCommit or PrepareAbort state.
 fn prepared(phase: TransactionPhase) -> Option<Decision> {
     match phase {
         TransactionPhase::PrepareCommit => Some(Decision::Commit),
@@ -41,7 +42,7 @@ fn prepared(phase: TransactionPhase) -> Option<Decision> {
     }
 }
 
-/// Whether a state has a transaction that is not complete.
+/// Whether a transaction in this phase is ongoing or waiting for its markers.
 pub(crate) fn is_unfinished(phase: TransactionPhase) -> bool {
     phase == TransactionPhase::Ongoing || prepared(phase).is_some()
 }
@@ -55,41 +56,42 @@ impl Write {
         self.change.as_ref().map(|(_, cause)| *cause)
     }
 
-    /// What it decides, if it is a prepare state.
+    /// The decision, if this write is a PrepareCommit or PrepareAbort.
     pub fn decision(&self) -> Option<Decision> {
         prepared(self.entry()?.phase)
     }
 
-    /// How it was committed, if it is in the ledger.
+    /// The commit of this write, if it is in the committed log.
     pub fn commit(&self, log: &Partition) -> Option<Commit> {
-        let ledger = &log.ledger;
-        let record = ledger.at(self.offset);
+        let committed_log = &log.committed_log;
+        let record = committed_log.at(self.offset);
         record.filter(|record| record.epoch == self.coordinator_epoch)?;
-        ledger.commits.get(ledger.count_below(self.offset))
+        committed_log.commits.get(committed_log.count_below(self.offset))
     }
 
-    /// Whether it is in the ledger, or was before a loss.
+    /// Whether this write is in the committed log, or was before data loss.
     pub fn was_committed(&self, log: &Partition) -> bool {
-        let mut records = log.ledger.ever_at(self.offset);
+        let mut records = log.committed_log.ever_at(self.offset);
         records.any(|(record, _)| record.epoch == self.coordinator_epoch)
     }
 
-    /// Whether a coordinator has loaded it, and another record has taken its offset or the newest leader lacks it.
+    /// Whether a coordinator loaded this write, but it was never committed: another record took its offset, or the
+    /// newest leader lacks it.
     pub fn was_dropped(&self, log: &Partition) -> bool {
         let is_missing = || {
             let mut replicas = log.replicas.iter();
-            replicas.any(|of| of.leading.is_some() && of.epoch == log.newest_epoch() && !self.is_in(&of.mirror))
+            replicas.any(|of| of.leading.is_some() && of.epoch == log.newest_epoch() && !self.is_in(&of.replica_log))
         };
-        self.was_loaded && (self.offset < log.ledger.end() || is_missing()) && !self.was_committed(log)
+        self.was_loaded && (self.offset < log.committed_log.end() || is_missing()) && !self.was_committed(log)
     }
 
-    pub fn is_in(&self, log: &Mirror) -> bool {
+    pub fn is_in(&self, log: &ReplicaLog) -> bool {
         let batch = log.batches().get(count_below(log.batches(), self.offset));
         batch.is_some_and(|batch| batch.base <= self.offset && batch.epoch == self.coordinator_epoch)
     }
 
-    /// Whether its coordinator may have given up on the append. It then keeps its old state, although the record may be
-    /// replicated and loaded by its successor.
+    /// Whether the coordinator may have treated this append as failed. It then keeps its old state, although the record
+    /// may be replicated and loaded by its successor.
     pub fn may_have_failed(&self, log: &Partition, nodes: &Nodes) -> bool {
         let (Some(commit), Some(entry)) = (self.commit(log), self.entry()) else {
             return true;
@@ -100,24 +102,25 @@ impl Write {
         took >= millis(entry.timeout_ms) * 9 / 10 || lacks_replicas
     }
 
-    /// The same, or it was committed only once a successor led: a deposed coordinator never learns of that.
+    /// Whether the append may have failed, or was committed only after a successor became leader, which the deposed
+    /// coordinator never learns.
     pub fn may_be_unconfirmed(&self, log: &Partition, nodes: &Nodes) -> bool {
         let is_successor =
-            |note: &Note| matches!(note.what, Noted::BecameLeader { epoch, .. } if epoch > self.coordinator_epoch);
+            |note: &Note| matches!(note.what, NoteKind::BecameLeader { epoch, .. } if epoch > self.coordinator_epoch);
         let succeeded = log.notes.since(self.at).find(|note| is_successor(note));
         self.may_have_failed(log, nodes)
             || succeeded.is_some_and(|note| self.commit(log).is_some_and(|commit| commit.at >= note.at))
     }
 
     pub fn line(&self, nodes: &Nodes, id: &TransactionalId) -> Line {
-        let (node, id) = (nodes.named(self.node), words::transactional_id(id));
+        let (node, id) = (nodes.named(self.node), describe::transactional_id(id));
         let text = match &self.change {
             None => format!("{node} expired {id}"),
             Some((entry, cause)) => format!(
                 "{node} moved {id} to {} {} ({})",
-                words::transaction_phase(entry.phase),
-                words::transaction_cause(*cause),
-                words::producer(entry.producer_id, entry.producer_epoch)
+                describe::transaction_phase(entry.phase),
+                describe::transaction_cause(*cause),
+                describe::producer(entry.producer_id, entry.producer_epoch)
             ),
         };
         Line { at: self.at, text }
@@ -125,18 +128,16 @@ impl Write {
 }
 
 impl Id {
-    /// Its writes up to `until`.
     pub fn until(&self, until: At) -> &[Write] {
         &self.writes[..partition_point_near_end(&self.writes, |write| write.at <= until)]
     }
 
-    /// Its writes from `since` on.
     pub fn since(&self, since: At) -> &[Write] {
         &self.writes[partition_point_near_end(&self.writes, |write| write.at < since)..]
     }
 
-    /// Whether a successor loaded a decision whose author gave up on it and then wrote the opposite one, before either was
-    /// committed.
+    /// Whether a successor loaded `decided`, although its original coordinator had given up on it and written the
+    /// opposite decision before either was committed.
     pub fn was_overruled(&self, log: &Partition, decided: &Write) -> bool {
         let producer = |write: &Write| write.entry().map(|entry| (entry.producer_id, entry.producer_epoch));
         let is_opposite = |write: &Write| {
@@ -149,18 +150,18 @@ impl Id {
         decided.was_loaded && self.since(decided.at).iter().any(is_opposite)
     }
 
-    /// Its newest write that is committed.
+    /// The newest committed write.
     pub fn current(&self, log: &Partition) -> Option<&Write> {
         self.writes.iter().rfind(|write| write.commit(log).is_some())
     }
 
-    /// Its newest write that is committed, or that a coordinator has loaded and may act on.
+    /// The newest write that is committed, or that a coordinator has loaded and may act on.
     pub fn acted_on(&self, log: &Partition) -> Option<&Write> {
         let mut writes = self.writes.iter();
         writes.rfind(|write| write.commit(log).is_some() || write.was_loaded && !write.was_dropped(log))
     }
 
-    /// The newest write up to `until` by which this producer may write to a partition.
+    /// The newest write up to `until` that allows this producer to write to `partition`.
     pub fn admission(
         &self,
         log: &Partition,
@@ -175,7 +176,7 @@ impl Id {
         })
     }
 
-    /// The writes up to `until` that call for this marker in a partition, newest first.
+    /// The prepare writes up to `until` that call for this producer's marker in `partition`, newest first.
     pub fn decisions(
         &self,
         (producer, decision): ((ProducerId, ProducerEpoch), Decision),
@@ -188,8 +189,8 @@ impl Id {
         })
     }
 
-    /// Such decisions of the transactions that had a partition of a deleted topic. They still have its name, but their
-    /// facts cannot list it.
+    /// Like `decisions`, for transactions that included a partition of a deleted topic. They still hold it by name, but
+    /// their events can no longer list it.
     pub fn decisions_after_deletion(
         &self,
         (producer, decision): ((ProducerId, ProducerEpoch), Decision),
@@ -206,7 +207,7 @@ impl Id {
         })
     }
 
-    /// Its last few writes up to `until`, as witness lines.
+    /// The last few writes up to `until`, as witness lines.
     pub fn lines(&self, nodes: &Nodes, until: At) -> impl Iterator<Item = Line> {
         let writes = self.until(until).iter().rev().take(4);
         writes.map(|write| write.line(nodes, &self.name))

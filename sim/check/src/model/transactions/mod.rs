@@ -1,5 +1,5 @@
-//! Transactions, from three sides: the coordinators' logs ([`ids`]), the partitions' logs ([`super::transaction_index`]), and the calls of
-//! applications ([`calls`]). The first two need nothing but the brokers' facts.
+//! Transactions, as seen from the coordinators' logs ([`ids`]), the partitions' logs ([`super::transaction_index`]) and
+//! the applications' calls ([`calls`]). The first two need only the events that brokers trace.
 
 mod apply;
 pub(crate) mod calls;
@@ -28,21 +28,21 @@ pub(crate) struct Transactions {
     owners: SortedMap<ProducerId, TransactionalId>,
     /// The producers that have sent a request of transaction version 1.
     old_protocol: SortedSet<(ProducerId, ProducerEpoch)>,
-    /// In the order of their appends.
+    /// The transactional offset commits, in append order.
     offset_writes: Vec<OffsetWrite>,
     pub begun: SortedMap<TransactionNumber, Transaction>,
-    /// When an application completed an initialisation, by the producer id and epoch that it got.
+    /// When and on which node an application completed `initTransactions`, by the producer id and epoch that it got.
     initialized: SortedMap<(ProducerId, ProducerEpoch), (At, NodeId)>,
     /// The nodes whose transactional producers have had a fatal error, and have committed nothing since.
     pub fenced: SortedSet<NodeId>,
     pub outputs: Vec<(At, Transformed)>,
-    /// The lowest epoch of each producer id that no loss has affected.
+    /// For each producer id, the lowest epoch that no data loss has affected.
     pub(super) sound_epochs: SortedMap<ProducerId, i32>,
-    /// The epochs that two producers have shared, each with the first node that went on from it to the next epoch.
+    /// The epochs that two producers have shared, each with the first node that advanced from it to the next epoch.
     shared_epochs: SortedMap<(ProducerId, ProducerEpoch), Option<NodeId>>,
 }
 
-/// A pending offset that a group coordinator appended.
+/// A transactional offset commit that a group coordinator appended. It is pending until its transaction ends.
 pub(crate) struct OffsetWrite {
     pub at: At,
     /// The group's index in the model.
@@ -50,18 +50,20 @@ pub(crate) struct OffsetWrite {
     pub partition: TopicPartition,
     pub offset: Offset,
     pub producer: (ProducerId, ProducerEpoch),
-    /// Why it may move the group's offset wrongly, and when the transaction began that sent it.
+    /// Set if this write may move the group's offset wrongly: the clause that allows it, and when the sending
+    /// transaction began.
     pub stray: Option<(Clause, At)>,
-    /// The index of the partition of the offsets topic, the offset of the record, and the coordinator's leader epoch.
+    /// The model's index of the offsets topic partition. The next two fields are the record's offset there and the
+    /// coordinator's leader epoch.
     pub log: usize,
     pub stored_at: Offset,
     pub leader_epoch: LeaderEpoch,
 }
 
 impl OffsetWrite {
-    /// Whether it is in the ledger of the offsets topic.
+    /// Whether this write is in the committed log of the offsets topic.
     pub fn is_committed(&self, model: &Model) -> bool {
-        let record = model.partitions[self.log].ledger.at(self.stored_at);
+        let record = model.partitions[self.log].committed_log.at(self.stored_at);
         record.is_some_and(|record| record.epoch == self.leader_epoch)
     }
 
@@ -81,7 +83,7 @@ impl Transactions {
         &self.offset_writes[partition_point_near_end(&self.offset_writes, |write| write.at < since)..]
     }
 
-    /// The first completed initialisation that fenced this producer: when, by which node, and with which epoch.
+    /// The first completed `initTransactions` that fenced this producer: its time, node and new epoch.
     pub fn successor(&self, (id, epoch): (ProducerId, ProducerEpoch)) -> Option<(At, NodeId, ProducerEpoch)> {
         let later = self.initialized.range((id, epoch)..=(id, ProducerEpoch(i16::MAX)));
         let later = later.filter(|((_, other), _)| *other > epoch);
@@ -92,8 +94,11 @@ impl Transactions {
 impl Partition {
     /// When a leader appended the committed record at `offset`.
     pub fn appended_at(&self, offset: Offset) -> At {
-        let index = self.ledger.count_below(offset);
-        let (epoch, committed) = (self.ledger.batches[index].epoch, self.ledger.commits.at(index).at);
+        let index = self.committed_log.count_below(offset);
+        let (epoch, committed) = (
+            self.committed_log.batches[index].epoch,
+            self.committed_log.commits.at(index).at,
+        );
         let append = self
             .appends_at(offset, Some(committed))
             .find(|append| append.epoch == epoch);
@@ -104,17 +109,18 @@ impl Partition {
 impl Model {
     /// The transaction that sent the committed record at `offset`.
     pub fn transaction_at(&self, partition: &Partition, offset: Offset) -> Option<&Transaction> {
-        self.transaction_of(partition.ledger.at(offset)?.uid?)
+        self.transaction_of(partition.committed_log.at(offset)?.uid?)
     }
 
-    /// Whether the send of this name is in a committed log, and has taken effect.
-    pub fn is_standing(&self, uid: Uid) -> bool {
+    /// Whether the record `uid` is in a committed log and has taken effect, so is not in an open or aborted
+    /// transaction.
+    pub fn has_taken_effect(&self, uid: Uid) -> bool {
         let Some((index, offset)) = self.sends.find(uid).and_then(|send| send.location()) else {
             return false;
         };
         let log = &self.partitions[index];
-        match log.ledger.at(offset).map(|record| record.status) {
-            // A transaction commits without the markers of a deleted topic.
+        match log.committed_log.at(offset).map(|record| record.status) {
+            // A transaction commits without writing markers to a deleted topic.
             Some(Status::Open) if log.deleted.is_some() => {
                 let transaction = self.transaction_of(uid);
                 transaction.is_some_and(|transaction| transaction.is_committed(self))
@@ -123,12 +129,12 @@ impl Model {
         }
     }
 
-    /// The transaction of the send of this name.
+    /// The transaction in which the record `uid` was sent.
     pub fn transaction_of(&self, uid: Uid) -> Option<&Transaction> {
         self.transactions.begun.get(self.sends.transactions.get(&uid)?)
     }
 
-    /// A program has made an output, which is due when its input was.
+    /// Records an output of a program. The output inherits the scheduled send time of its input.
     pub fn transformed(&mut self, at: At, step: &Transformed) {
         if let Some(input) = step.input.and_then(|uid| self.sends.find(uid)) {
             self.sends.overdue.insert(step.output, self.due(input));
@@ -136,7 +142,7 @@ impl Model {
         self.transactions.outputs.push((at, step.clone()));
     }
 
-    /// The record that a program made this one from: an output, a retry or a dead letter.
+    /// The record from which a program derived `uid`, if `uid` is an output, a retry or a dead letter.
     pub fn input_of(&self, uid: Uid) -> Option<Uid> {
         let outputs = &self.transactions.outputs;
         match outputs.binary_search_by_key(&uid, |(_, step)| step.output) {
@@ -145,7 +151,7 @@ impl Model {
         }
     }
 
-    /// The write by which the coordinator admitted the first batch of a span.
+    /// The coordinator's write that added the partition to the transaction, and so admitted the first batch of `span`.
     pub fn admission(&self, partition: &Partition, span: &Span) -> Option<&Write> {
         let id = self.transactions.owner(span.producer)?;
         let (log, appended) = (&self.partitions[id.log], partition.appended_at(span.first));
@@ -153,20 +159,22 @@ impl Model {
         admission(partition.id).or_else(|| self.namesakes(partition.id).skip(1).find_map(admission))
     }
 
-    /// The decision that a committed marker carries out.
+    /// The coordinator's PrepareCommit or PrepareAbort write that a committed marker carries out.
     pub fn decision(&self, partition: &Partition, producer: ProducerId, marker: &Marker) -> Option<&Write> {
         let (id, appended) = (self.transactions.owner(producer)?, partition.appended_at(marker.offset));
         let log = &self.partitions[id.log];
         // No coordinator sends the markers of a decision that was truncated before it was committed or loaded.
-        let is_void = |write: &Write| !write.was_loaded && write.offset < log.ledger.end() && !write.was_committed(log);
+        let is_void =
+            |write: &Write| !write.was_loaded && write.offset < log.committed_log.end() && !write.was_committed(log);
         let decisions = || id.decisions(((producer, marker.epoch), marker.decision), partition.id, appended);
         decisions().find(|write| !is_void(write)).or_else(|| decisions().next())
     }
 
-    /// The decision whose marker precedes a span, if that was about the very transaction that admitted the span.
+    /// The decision behind the marker just before `span`, if it ended the same transaction that admitted the span,
+    /// which means that the span's batches arrived late.
     pub fn decided_before(&self, partition: &Partition, span: &Span) -> Option<&Write> {
         let marker = partition
-            .ledger
+            .committed_log
             .transactions
             .markers(span.producer, span.first)
             .last()?;
@@ -175,14 +183,14 @@ impl Model {
             .filter(|decision| decision.at > admitted)
     }
 
-    /// The decision whose marker ended a span, if that was about an earlier transaction.
+    /// The decision behind the marker that ended `span`, if that decision belonged to an earlier transaction.
     pub fn stray_decision(&self, partition: &Partition, span: &Span) -> Option<&Write> {
         let admitted = self.admission(partition, span)?.at;
         self.decision(partition, span.producer, span.end.as_ref()?)
             .filter(|decision| decision.at < admitted)
     }
 
-    /// Whether no coordinator is going to end an open span.
+    /// Whether an open span is a hanging transaction, which no coordinator will ever end.
     pub fn is_hanging(&self, nodes: &Nodes, partition: &Partition, span: &Span) -> bool {
         let Some(id) = self.transactions.owner(span.producer) else {
             return true;
@@ -214,14 +222,14 @@ impl Model {
         })
     }
 
-    /// The offsets that committed transactions have written for a group, also those that a late request replaced.
+    /// The offsets that committed transactions have written for a group, including those that a late request overwrote.
     pub fn offsets_of_committed_transactions(
         &self,
         group: usize,
         partition: TopicPartition,
     ) -> impl Iterator<Item = Offset> {
         let is_committed = |write: &&OffsetWrite| {
-            let record = self.partitions[write.log].ledger.at(write.stored_at);
+            let record = self.partitions[write.log].committed_log.at(write.stored_at);
             write.is_committed(self) && record.is_some_and(|record| record.status == Status::COMMITTED)
         };
         let writes = self.transactions.offset_writes.iter();
@@ -229,10 +237,10 @@ impl Model {
         writes.filter(is_committed).map(|write| write.offset)
     }
 
-    /// The offsets of the group with this index that are pending in its log.
+    /// The offset writes of `group` whose transactions are still open in the offsets topic.
     pub fn pending_offsets(&self, group: usize) -> impl Iterator<Item = &OffsetWrite> {
         let log = self.groups.list()[group].log(self).into_iter();
-        let spans = log.flat_map(|log| log.ledger.transactions.open().map(move |span| (log, span)));
+        let spans = log.flat_map(|log| log.committed_log.transactions.open().map(move |span| (log, span)));
         let writes = spans.flat_map(|(log, span)| self.offset_writes_of(log, span));
         writes.filter(move |write| write.group == group)
     }

@@ -1,4 +1,4 @@
-//! When Kafka itself fails a transactional producer: at its last epochs, and when it reuses sequence numbers.
+//! The cases in which Kafka itself fails a transactional producer: epoch exhaustion and reused sequence numbers.
 
 use broker_core::protocol::ErrorCode;
 use broker_core::sorted::SortedSet;
@@ -10,16 +10,17 @@ use super::ids::{Id, Write};
 use crate::kafka::Change;
 use crate::model::sends::{Outcome, Send};
 use crate::model::{Extent, Harm, Model, Nodes};
-use crate::verdict::{Clause, Ruling};
+use crate::verdict::{Classification, Clause};
 
 impl Model {
-    /// Whether a transaction has sent records to a topic with a stranded partition.
+    /// Whether a transaction has sent records to a topic with a partition that a Kafka weakness keeps from recovering.
     pub fn sends_to_stranded(&self, transaction: &Transaction) -> bool {
         let mut sends = transaction.sends.iter().map(|send| self.sends.sends.at(*send));
         sends.any(|send| self.is_topic_stranded(&self.sends.topic(send).0))
     }
 
-    /// Whether an id has been in its last epochs since then, in which a request may fail with UNKNOWN_SERVER_ERROR.
+    /// Whether an id has been in one of its last two producer epochs from `since` on. Requests may then fail with
+    /// UNKNOWN_SERVER_ERROR.
     pub fn has_reached_last_epoch(&self, id: &Id, since: SimTime) -> bool {
         let before = id.writes.partition_point(|write| write.at.time < since);
         let mut writes = id.writes[before.saturating_sub(1)..].iter();
@@ -30,14 +31,14 @@ impl Model {
         })
     }
 
-    /// Whether the coordinator may have failed to abort the present transaction of an id. Under version 1 it raises the epoch
-    /// before it appends the abort, and keeps that epoch if the append fails.
+    /// Whether the coordinator may have failed to abort an id's current transaction. Under transaction version 1, it
+    /// bumps the epoch before appending the abort, and keeps that epoch if the append fails.
     pub fn may_have_failed_to_fence(&self, nodes: &Nodes, id: &Id) -> bool {
         let log = &self.partitions[id.log];
         let write = id.acted_on(log).filter(|_| self.config.transaction_version < 2);
         write.is_some_and(|write| match write.entry().map(|entry| entry.phase) {
             Some(TransactionPhase::Ongoing) => log.had_small_isr_since(write.at.time),
-            // The coordinator takes the transaction for ongoing if it has given up on the decision.
+            // A coordinator that gave up on appending the abort still considers the transaction ongoing.
             Some(TransactionPhase::PrepareAbort) if !matches!(write.cause(), Some(TransactionCause::EndTxn(_))) => {
                 write.may_have_failed(log, nodes)
             }
@@ -61,30 +62,31 @@ impl Model {
         })
     }
 
-    /// Java's producer gives the sequence numbers of a failed batch to later ones, even if that batch may be in the log.
+    /// Whether a send of this transaction has an unknown outcome. Java's producer then reuses the batch's sequence
+    /// numbers, even though the batch may be in the log.
     fn has_unknown_send(&self, transaction: &Transaction) -> bool {
         let mut sends = transaction.sends.iter();
         sends.any(|send| self.sends.sends.at(*send).outcome == Outcome::Unknown)
     }
 
-    /// Whether the producer of a transaction has kept its epoch after such a send. Under version 1 it does if the send fails
-    /// while its transaction is being ended.
+    /// Whether the transaction's producer kept its epoch after an earlier send with an unknown outcome. Under
+    /// transaction version 1, that happens if the send fails while its transaction is being ended.
     fn may_reuse_sequences(&self, transaction: &Transaction) -> bool {
         let mut earlier = self.transactions.begun.range(..transaction.number);
         self.has_old_protocol(transaction.producer)
             && earlier.any(|(_, of)| of.producer == transaction.producer && self.has_unknown_send(of))
     }
 
-    /// The ruling on a send that its leader took for a duplicate of an earlier batch with the same sequence numbers.
-    pub fn ruling_of_false_duplicate(&self, send: Send) -> Option<Ruling> {
-        if self.took_returned_sequence(send) {
+    /// Classifies a send that its leader mistook for a duplicate of an earlier batch with the same sequence numbers.
+    pub fn classify_false_duplicate(&self, send: Send) -> Option<Classification> {
+        if self.took_reused_sequence(send) {
             return Some(Clause::ReturnedSequence.into());
         }
         let (ack, transaction) = (self.sends.ack(send)?, self.transaction_of(send.uid)?);
-        let there = self.partitions[ack.partition].ledger.at(ack.offset?)?.uid;
-        let earlier = self.transaction_of(there?)?;
+        let stored = self.partitions[ack.partition].committed_log.at(ack.offset?)?.uid;
+        let earlier = self.transaction_of(stored?)?;
         // Only another producer can have appended a later record first.
-        if there >= Some(send.uid) && earlier.node == transaction.node {
+        if stored >= Some(send.uid) && earlier.node == transaction.node {
             return None;
         }
         (earlier.producer == transaction.producer).then(|| {
@@ -96,7 +98,7 @@ impl Model {
                 between.any(|(_, other)| other.producer == transaction.producer && self.has_unknown_send(other));
             match self.has_unknown_send(transaction) || has_failed && self.may_reuse_sequences(transaction) {
                 true => Clause::ReusedSequence.into(),
-                // A coordinator that has lost records gives out an epoch again.
+                // A coordinator that has lost records may hand out the same epoch twice.
                 false => self.excuse_at_coordinator(
                     transaction.producer.0,
                     Harm::LostTransactionState.during(earlier.begun.time, ack.at.time),
@@ -105,7 +107,7 @@ impl Model {
         })
     }
 
-    /// Of each id the last transaction that ended, if a leader has refused its reused sequence numbers.
+    /// The last ended transaction of each transactional id, if a leader rejected its reused sequence numbers.
     pub fn refused_transactions(&self) -> impl Iterator<Item = &Transaction> {
         let mut seen = SortedSet::new();
         let refused = Outcome::Failed(ErrorCode::OutOfOrderSequenceNumber);
@@ -133,9 +135,9 @@ impl Model {
         )
     }
 
-    /// The ruling on a send that has waited for the previous transaction of this id to complete.
-    pub fn ruling_of_refused_markers(&self, id: &Id) -> Ruling {
-        Ruling::any(
+    /// Classifies a send that was stuck waiting for this id's previous transaction to complete.
+    pub fn classify_refused_markers(&self, id: &Id) -> Classification {
+        Classification::any(
             self.lost_epochs(id)
                 .map(|extent| self.partitions[id.log].excuse(extent)),
         )

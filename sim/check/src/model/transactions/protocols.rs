@@ -1,4 +1,4 @@
-//! Which protocol each transactional producer uses. An older client keeps to version 1 on a cluster of version 2.
+//! The transaction version that each producer uses. An older client uses version 1 even on a version 2 cluster.
 
 use broker_core::protocol::Request;
 use broker_core::types::TransactionVersion::V1;
@@ -8,7 +8,8 @@ use super::Transactions;
 use crate::model::Model;
 
 impl Transactions {
-    /// Notes the producer of a request that only version 1 has. Each of its transactions begins and ends with one.
+    /// Records the producer of a request that exists only in transaction version 1. Every such transaction begins and
+    /// ends with one of these requests.
     #[inline]
     pub fn note_protocol(&mut self, request: &Request) {
         match request {
@@ -29,7 +30,7 @@ impl Transactions {
 }
 
 impl Model {
-    /// Whether this producer uses the protocol of transaction version 1. A successor, with its later epoch, need not.
+    /// Whether this producer uses transaction version 1. Its successor, with a later epoch, may use another version.
     pub fn has_old_protocol(&self, producer: (ProducerId, ProducerEpoch)) -> bool {
         self.config.transaction_version < 2 || self.transactions.old_protocol.contains(&producer)
     }

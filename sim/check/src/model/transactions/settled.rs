@@ -1,4 +1,4 @@
-//! When a coordinator's memory must equal its log.
+//! Determines when a transaction coordinator's in-memory state must equal its log.
 
 use broker_core::trace::TransactionEntry;
 use sim_events::history::SimTime;
@@ -11,17 +11,18 @@ pub(crate) struct Settled<'a> {
     pub coordinator: ReplicaRef<'a>,
     pub write: &'a Write,
     pub entry: &'a TransactionEntry,
-    /// Since when the write is committed and the coordinator leads.
+    /// The time since which the write has been committed and the coordinator has been leader.
     pub since: SimTime,
 }
 
 impl Model {
-    /// `None` if the id has expired, or if the log does not tell what its coordinator knows.
+    /// The settled state of an id. `None` if the id has expired, or if the coordinator's memory may differ from the
+    /// log.
     pub fn settled<'a>(&'a self, nodes: &Nodes, id: &'a Id) -> Option<Settled<'a>> {
         let log = &self.partitions[id.log];
         let coordinator = log.replica(log.state.as_ref()?.leader?);
         let leading = coordinator.leading_in(log.newest_epoch())?;
-        let write = id.writes.iter().rfind(|write| write.is_in(&coordinator.mirror))?;
+        let write = id.writes.iter().rfind(|write| write.is_in(&coordinator.replica_log))?;
         // An append that is refused for lack of replicas leaves no trace in the log.
         let is_certain = log.is_live(coordinator.slot, nodes)
             && !coordinator.may_have_compacted(None, write.at.time)

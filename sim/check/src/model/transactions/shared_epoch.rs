@@ -1,8 +1,9 @@
 //! A weakness of Kafka: a fenced producer gets the epoch of its successor.
 //!
-//! Under transaction version 2 an abort raises the epoch, so an abort with the previous epoch looks like a retry. But a
-//! successor that uses version 1 aborts without raising it, and then the previous epoch is that of the fenced producer.
-//! The two go on to share the next epoch if both ask for it, because the second request looks like a retry as well.
+//! Under transaction version 2, an abort bumps the epoch, so the coordinator treats an abort with the previous epoch as
+//! a retry. But a successor that uses version 1 aborts without a bump, and the previous epoch is then the fenced
+//! producer's. If both producers request the next epoch, they share that too, because the second request also looks
+//! like a retry.
 
 use broker_core::protocol::{Request, Response};
 use broker_core::trace::TransactionCause;
@@ -10,12 +11,12 @@ use broker_core::types::{ProducerEpoch, ProducerId, TransactionResult, Transacti
 use sim_events::history::Decision;
 
 use super::ids::Write;
-use crate::model::{Harm, Model, Scene};
+use crate::model::{Context, Harm, Model};
 use crate::verdict::Weakness;
 
 impl Model {
-    /// A client received a response, which is damage if it gives the client the epoch of another producer.
-    pub(crate) fn note_shared_epoch(&mut self, scene: &Scene<'_>, request: &Request, response: &Response) {
+    /// Records damage if a response gives the client another producer's epoch.
+    pub(crate) fn note_shared_epoch(&mut self, context: &Context<'_>, request: &Request, response: &Response) {
         let (previous, next) = match (request, response) {
             (Request::EndTxn(end), Response::EndTxn(body))
                 if body.error.is_ok() && end.transaction_version != TransactionVersion::V1 =>
@@ -37,12 +38,12 @@ impl Model {
             return;
         };
         let shared = self.transactions.shared_epochs.get_mut(&previous);
-        let follows_other = shared.is_some_and(|first| *first.get_or_insert(scene.node) != scene.node);
+        let follows_other = shared.is_some_and(|first| *first.get_or_insert(context.node) != context.node);
         let is_abort = matches!(request, Request::EndTxn(end) if end.result == TransactionResult::Abort);
         if (follows_other || is_abort && self.has_aborted_in(producer, epoch))
             && let Some(id) = self.transactions.owner(producer)
         {
-            let extent = Harm::LostTransactionState.since(scene.at.time).producer(producer);
+            let extent = Harm::LostTransactionState.since(context.at.time).producer(producer);
             self.partitions[id.log].record_damage(Weakness::SharedProducerEpoch, extent);
             self.transactions.shared_epochs.entry(next).or_default();
             let sound = self.transactions.sound_epochs.entry(producer).or_default();

@@ -1,17 +1,18 @@
-//! Transactional offsets that Kafka commits although they do not belong to the transaction, or its producer is a
-//! zombie.
+//! Stray offsets: transactional offsets that Kafka commits although they belong to another transaction or come from a
+//! zombie producer.
 
 use broker_core::trace::TxnOffsetApplied;
 use sim_events::history::{At, Decision};
 
 use super::OffsetWrite;
 use super::calls::{SentOffset, Transaction};
-use crate::model::{Harm, Model, Scene};
+use crate::model::{Context, Harm, Model};
 use crate::verdict::Clause;
 
 impl Model {
-    /// See [`OffsetWrite::stray`]. A request that `has_member` is fenced by the group (KIP-447).
-    pub(super) fn stray(&self, scene: &Scene<'_>, write: &OffsetWrite, has_member: bool) -> Option<(Clause, At)> {
+    /// Computes [`OffsetWrite::stray`]. If the request carries a member id (`has_member`), the group coordinator fences
+    /// zombies (KIP-447).
+    pub(super) fn stray(&self, context: &Context<'_>, write: &OffsetWrite, has_member: bool) -> Option<(Clause, At)> {
         let is_about = |sent: &SentOffset| (sent.group, sent.partition) == (write.group, write.partition);
         let has_sent = |transaction: &Transaction| {
             transaction
@@ -26,7 +27,7 @@ impl Model {
             let is_owner = || {
                 group
                     .owners
-                    .undisputed(scene.nodes, write.partition)
+                    .undisputed(context.nodes, write.partition)
                     .is_some_and(|owner| {
                         self.groups.workers.is_one_program(owner.node, current.node)
                             && !group.members.was_removed(&owner.member)
@@ -34,7 +35,7 @@ impl Model {
             };
             return (!has_member && !is_owner()).then_some((Clause::UnfencedZombie, current.begun));
         }
-        // TxnOffsetCommit names its topic, so a slow request reaches the topic that has the name by then.
+        // TxnOffsetCommit identifies topics by name, so a delayed request can reach a recreated topic.
         let is_for_predecessor = |sent: &SentOffset| {
             (sent.group, sent.offset) == (write.group, write.offset)
                 && self.namesakes(write.partition).skip(1).any(|old| old == sent.partition)
@@ -42,11 +43,11 @@ impl Model {
         if current.offsets.iter().any(is_for_predecessor) {
             return Some((Clause::RecreatedTopic, current.begun));
         }
-        let mut own = [current]
+        let mut of_node = [current]
             .into_iter()
             .chain(transactions)
             .filter(|transaction| transaction.node == current.node);
-        let origin = own.find(|transaction| has_sent(transaction))?;
+        let origin = of_node.find(|transaction| has_sent(transaction))?;
         if origin.ended?.1 == Decision::Abort && !current.offsets.iter().any(is_about) {
             return Some((Clause::CarriedOffset, origin.begun));
         }
@@ -54,30 +55,30 @@ impl Model {
         is_delayed.then_some((Clause::DelayedProduce, origin.begun))
     }
 
-    /// A pending offset takes effect. A stray one makes the group skip or repeat the inputs between it and the right
-    /// one.
-    pub(super) fn apply_offset(&mut self, scene: &Scene<'_>, fact: &TxnOffsetApplied) {
-        let group = self.groups.index(&fact.group);
-        let is_about = |write: &&OffsetWrite| (write.group, write.partition) == (group, fact.partition);
+    /// Handles a pending offset that takes effect. If it is stray, records that the group may skip or repeat the inputs
+    /// between it and the correct offset.
+    pub(super) fn apply_offset(&mut self, context: &Context<'_>, event: &TxnOffsetApplied) {
+        let group = self.groups.index(&event.group);
+        let is_about = |write: &&OffsetWrite| (write.group, write.partition) == (group, event.partition);
         let mut writes = self.transactions.offset_writes.iter().filter(is_about);
-        let write = writes.rfind(|write| (write.producer.0, write.offset) == (fact.producer_id, fact.offset));
+        let write = writes.rfind(|write| (write.producer.0, write.offset) == (event.producer_id, event.offset));
         let Some((clause, begun)) = write.and_then(|write| write.stray) else {
             return;
         };
-        let position = self.groups.list()[group].position(fact.partition).unwrap_or_default();
-        // It may also have replaced a pending offset.
+        let position = self.groups.list()[group].position(event.partition).unwrap_or_default();
+        // The stray offset may also have overwritten a pending one.
         let later = self.transactions.offset_writes_since(begun).iter().filter(is_about);
         let highest = later.map(|write| write.offset).fold(position, Ord::max);
-        // A zombie has made the outputs of what it commits.
+        // A zombie did write the outputs for the offsets that it commits, so none are skipped.
         let lowest = if clause == Clause::UnfencedZombie {
-            fact.offset
+            event.offset
         } else {
-            position.min(fact.offset)
+            position.min(event.offset)
         };
         let extent = Harm::Displaced
-            .during(begun.time, scene.at.time)
+            .during(begun.time, context.at.time)
             .group(group)
             .over(lowest..highest);
-        self.partition(fact.partition).record_damage(clause, extent);
+        self.partition(event.partition).record_damage(clause, extent);
     }
 }

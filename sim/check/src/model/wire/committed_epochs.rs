@@ -1,16 +1,18 @@
-//! The leader epochs that a consumer has from committed offsets. It ignores a partition's metadata from before them.
+//! The leader epochs that a consumer learned from committed offsets. It ignores a partition's metadata that has an
+//! older epoch.
 
 use broker_core::protocol::{MetadataResponse, OffsetForLeaderEpochRequest, Response};
 use broker_core::sorted::SortedMap;
 use broker_core::types::{LeaderEpoch, TopicPartition};
 
-/// The epochs that no Metadata response has reached since, for the partitions that the consumer has yet to validate.
+/// For each partition that the consumer has yet to validate, the committed epoch that no Metadata response has reached
+/// so far.
 #[derive(Default)]
 pub(crate) struct CommittedEpochs(SortedMap<TopicPartition, Awaited>);
 
 struct Awaited {
     epoch: LeaderEpoch,
-    /// The consumer has refreshed its metadata, and got an earlier epoch.
+    /// Whether the consumer has since refreshed its metadata and got an older epoch.
     is_refreshed: bool,
 }
 
@@ -20,7 +22,7 @@ impl CommittedEpochs {
         self.0.get(&partition).is_some_and(|awaited| awaited.is_refreshed)
     }
 
-    /// The consumer knows the leaders of the partitions in this request.
+    /// Forgets the partitions in an OffsetForLeaderEpoch request, which shows that the consumer knows their leaders.
     pub(super) fn validating(&mut self, request: &OffsetForLeaderEpochRequest) {
         for (partition, ..) in &request.partitions {
             self.0.remove(partition);

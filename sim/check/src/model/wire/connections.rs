@@ -11,36 +11,37 @@ use sim_events::history::{Link, SimTime};
 use smallvec::SmallVec;
 
 use crate::model::nodes::Nodes;
-use crate::model::{Notes, Scene, sizes};
-use crate::verdict::{Check, Ruling};
+use crate::model::{Context, Notes, sizes};
+use crate::verdict::{Check, Classification};
 
 /// Every connection, indexed by its link.
 #[derive(Default)]
 pub(crate) struct Connections {
     all: Vec<Connection>,
-    /// Those that were open at the last tick, or have been opened since.
+    /// The numbers of the connections that were open at the last tick, or have been opened since.
     open: Vec<usize>,
 }
 
 pub(crate) struct Connection {
     pub link: Link,
-    /// The run of the client's process.
-    pub life: usize,
-    /// As far as the client knows. The server may still respond when it is not.
+    /// The incarnation of the client's process.
+    pub incarnation: usize,
+    /// Whether the client considers the connection open. The server may still respond after this becomes false.
     pub is_open: bool,
     /// When the client last sent or received anything.
     pub used: SimTime,
-    /// The same for the server; `None` before the first request, and once it knows that the connection is gone.
+    /// When the server last read or responded. `None` before the first request, and once the server knows that the
+    /// connection is gone.
     pub served: Option<SimTime>,
-    /// When it was opened, until a request is sent over it.
+    /// When the connection was opened. Cleared when the first request is sent.
     pub opening: Option<SimTime>,
-    /// Oldest first. Most connections have one at a time, which is kept inline.
+    /// The in-flight requests, oldest first. Most connections have only one, which is stored inline.
     pub exchanges: SmallVec<Exchange, 1>,
     /// The session id and epoch of the last two fetches, oldest first.
     pub fetch_epochs: [(i32, i32); 2],
-    /// Until when the server does not read it, because it throttles the client.
+    /// The time until which the server does not read from the connection, to throttle the client.
     pub muted_until: SimTime,
-    /// The server has closed it or seen it closed, and responds to nothing that still arrives.
+    /// Whether the server has closed the connection or seen it closed, and so ignores anything that still arrives.
     is_hung_up: bool,
     /// The largest partition limit of any fetch so far. Incremental fetches do not repeat it.
     partition_bytes: u32,
@@ -51,15 +52,15 @@ pub(crate) struct Exchange {
     pub link: Link,
     id: RequestId,
     pub sent: SimTime,
-    /// When the server could start on it: it handles the requests of a connection one at a time.
-    pub turn: SimTime,
-    pub asked: Asked,
+    /// When the server could start on the request. It handles the requests of a connection one at a time.
+    pub ready_at: SimTime,
+    pub requested: RequestSummary,
     is_received: bool,
-    is_answered: bool,
+    has_responded: bool,
 }
 
-/// What is kept of a request.
-pub(crate) enum Asked {
+/// The parts of a request that the model keeps.
+pub(crate) enum RequestSummary {
     Produce {
         size: u64,
         largest_batch: u64,
@@ -70,8 +71,8 @@ pub(crate) enum Asked {
 }
 
 pub(crate) struct Fetch {
-    pub is_of_consumer: bool,
-    pub is_of_metadata: bool,
+    pub is_from_consumer: bool,
+    pub is_metadata_fetch: bool,
     pub isolation: IsolationLevel,
     pub max_wait: Duration,
     pub min_bytes: u32,
@@ -96,16 +97,16 @@ impl IndexMut<Link> for Connections {
 }
 
 impl Connections {
-    pub fn add(&mut self, scene: &Scene<'_>, link: Link) {
+    pub fn add(&mut self, context: &Context<'_>, link: Link) {
         assert_eq!(link.number, self.all.len(), "connections are numbered in order");
         self.open.push(link.number);
         self.all.push(Connection {
             link,
-            life: scene.nodes.life(link.client),
+            incarnation: context.nodes.incarnation(link.client),
             is_open: true,
-            used: scene.at.time,
+            used: context.at.time,
             served: None,
-            opening: Some(scene.at.time),
+            opening: Some(context.at.time),
             exchanges: SmallVec::new(),
             fetch_epochs: Default::default(),
             muted_until: SimTime(0),
@@ -121,7 +122,8 @@ impl Connections {
             .filter(|connection| connection.is_open)
     }
 
-    /// A server stops reading a connection. Without a response, as at acks=0, only its fact shows that.
+    /// Records that a server stops reading a connection until `until`. When there is no response, as with `acks=0`,
+    /// only the server's traced event shows this.
     pub fn mute(&mut self, number: usize, until: SimTime) {
         let Some(connection) = self.all.get_mut(number) else {
             return;
@@ -130,8 +132,8 @@ impl Connections {
         let waiting = connection
             .exchanges
             .iter_mut()
-            .filter(|exchange| !exchange.is_answered && exchange.request().is_some());
-        waiting.for_each(|exchange| exchange.turn = exchange.turn.max(until));
+            .filter(|exchange| !exchange.has_responded && exchange.request().is_some());
+        waiting.for_each(|exchange| exchange.ready_at = exchange.ready_at.max(until));
     }
 
     /// The open connections of a client.
@@ -139,27 +141,28 @@ impl Connections {
         self.open().filter(move |connection| connection.link.client == client)
     }
 
-    /// A connection also ends with the process of its client.
+    /// Drops closed connections from `open`, including those whose client process has ended.
     pub fn forget_closed(&mut self, nodes: &Nodes) {
-        let is_open =
-            |connection: &Connection| connection.is_open && connection.life == nodes.life(connection.link.client);
+        let is_open = |connection: &Connection| {
+            connection.is_open && connection.incarnation == nodes.incarnation(connection.link.client)
+        };
         self.open.retain(|number| is_open(&self.all[*number]));
     }
 }
 
 impl Connection {
     #[inline]
-    pub fn asked(&mut self, now: SimTime, id: RequestId, request: &Request) {
+    pub fn requested(&mut self, now: SimTime, id: RequestId, request: &Request) {
         (self.opening, self.used) = (None, now);
-        let asked = match request {
+        let requested = match request {
             Request::Fetch(fetch) => {
                 let limits = fetch.partitions.iter().map(|partition| partition.max_bytes);
                 self.partition_bytes = limits.fold(self.partition_bytes, u32::max);
                 self.fetch_epochs = [self.fetch_epochs[1], (fetch.metadata.session_id, fetch.metadata.epoch)];
                 let first = fetch.partitions.first().map(|first| first.partition);
-                Asked::Fetch(Fetch {
-                    is_of_consumer: fetch.replica.is_none(),
-                    is_of_metadata: first == Some(TopicPartition::CLUSTER_METADATA),
+                RequestSummary::Fetch(Fetch {
+                    is_from_consumer: fetch.replica.is_none(),
+                    is_metadata_fetch: first == Some(TopicPartition::CLUSTER_METADATA),
                     isolation: fetch.isolation,
                     max_wait: millis(fetch.max_wait_ms.into()),
                     min_bytes: fetch.min_bytes,
@@ -168,7 +171,7 @@ impl Connection {
                 })
             }
             Request::Produce(produce) if produce.acks == Acks::None => return,
-            Request::Produce(produce) => Asked::Produce {
+            Request::Produce(produce) => RequestSummary::Produce {
                 size: sizes::produce_request(produce),
                 largest_batch: produce
                     .partitions
@@ -178,16 +181,16 @@ impl Connection {
                     .unwrap_or(0),
                 is_transactional: produce.transaction.is_some(),
             },
-            _ => Asked::Other(Box::new(request.clone())),
+            _ => RequestSummary::Other(Box::new(request.clone())),
         };
         self.exchanges.push(Exchange {
             link: self.link,
             id,
             sent: now,
-            turn: now,
-            asked,
+            ready_at: now,
+            requested,
             is_received: false,
-            is_answered: false,
+            has_responded: false,
         });
     }
 
@@ -196,32 +199,32 @@ impl Connection {
         self.exchanges.iter().position(|exchange| exchange.id == id)
     }
 
-    /// The server reads a request. Returns the index of its exchange.
+    /// Records that the server read a request. Returns its index in `exchanges`.
     #[inline]
     pub fn received(&mut self, now: SimTime, id: RequestId) -> Option<usize> {
         self.served = (!self.is_hung_up).then_some(now);
         let index = self.index_of(id)?;
         let exchange = &mut self.exchanges[index];
-        (exchange.turn, exchange.is_received) = (now.max(self.muted_until), true);
+        (exchange.ready_at, exchange.is_received) = (now.max(self.muted_until), true);
         Some(index)
     }
 
-    /// The server sends a response. Returns the index of its exchange.
+    /// Records that the server sent a response. Returns the request's index in `exchanges`.
     #[inline]
-    pub fn answered(&mut self, now: SimTime, id: RequestId, throttle: Duration) -> Option<usize> {
+    pub fn responded(&mut self, now: SimTime, id: RequestId, throttle: Duration) -> Option<usize> {
         self.served = self.served.and(Some(now));
         let index = self.index_of(id)?;
         let exchange = &mut self.exchanges[index];
-        // The server measures a throttle time on its own clock.
-        (exchange.turn, exchange.is_answered) = (exchange.turn.min(now), true);
+        // The server measures throttle time on its own clock, so it may have started earlier than expected.
+        (exchange.ready_at, exchange.has_responded) = (exchange.ready_at.min(now), true);
         self.muted_until = if throttle.is_zero() { SimTime(0) } else { now + throttle };
         if let Some(next) = self.exchanges.get_mut(index + 1) {
-            next.turn = now.max(self.muted_until);
+            next.ready_at = now.max(self.muted_until);
         }
         Some(index)
     }
 
-    /// The client receives a response. Returns its exchange, if the client still waits for it.
+    /// Records that a response reached the client. Returns its exchange, if the client was still waiting for it.
     #[inline]
     pub fn returned(&mut self, now: SimTime, id: RequestId) -> Option<Exchange> {
         self.used = now;
@@ -242,17 +245,18 @@ impl Connection {
     pub fn pending(&self) -> Option<&Exchange> {
         self.exchanges
             .iter()
-            .find(|exchange| exchange.is_received && !exchange.is_answered)
+            .find(|exchange| exchange.is_received && !exchange.has_responded)
     }
 
-    /// Since when the client has waited for something, and how long its request allows the server to hold the response.
+    /// When the client began to wait for its oldest response or for the connection, and how long that request allows
+    /// the server to delay.
     pub fn waits(&self) -> Option<(SimTime, Duration)> {
         let Some(oldest) = self.exchanges.first() else {
             return self.opening.map(|since| (since, Duration::ZERO));
         };
-        let allowed = match (&oldest.asked, oldest.request()) {
-            (Asked::Fetch(fetch), _) => fetch.max_wait,
-            (_, Some(Request::JoinGroup(join))) if !oldest.is_answered => join.rebalance_timeout,
+        let allowed = match (&oldest.requested, oldest.request()) {
+            (RequestSummary::Fetch(fetch), _) => fetch.max_wait,
+            (_, Some(Request::JoinGroup(join))) if !oldest.has_responded => join.rebalance_timeout,
             _ => Duration::ZERO,
         };
         Some((oldest.sent, allowed))
@@ -262,41 +266,41 @@ impl Connection {
 impl Exchange {
     /// Reports a violation in the response, or in its absence.
     #[cold]
-    pub fn violation(&self, scene: &mut Scene<'_>, check: Check, shape: &str, text: impl FnOnce() -> String) {
-        self.rule(scene, check, Ruling::Violation, shape, text);
+    pub fn violation(&self, context: &mut Context<'_>, check: Check, category: &str, text: impl FnOnce() -> String) {
+        self.rule(context, check, Classification::Violation, category, text);
     }
 
-    /// The same for any ruling.
+    /// Like `violation`, but with any classification.
     #[cold]
     pub fn rule(
         &self,
-        scene: &mut Scene<'_>,
+        context: &mut Context<'_>,
         check: Check,
-        ruling: Ruling,
-        shape: &str,
+        classification: Classification,
+        category: &str,
         text: impl FnOnce() -> String,
     ) {
-        let [client, server] = [self.link.client, self.link.server].map(|node| scene.nodes.named(node));
+        let [client, server] = [self.link.client, self.link.server].map(|node| context.nodes.named(node));
         let (api, sent) = (self.api(), self.sent);
-        scene.rule(check, ruling, shape, &Notes::default(), || {
+        context.finding(check, classification, category, &Notes::default(), || {
             format!("{api:?} request from {client} to {server} at {sent}: {}", text())
         });
     }
 
     pub fn api(&self) -> ApiKey {
-        match &self.asked {
-            Asked::Produce { .. } => ApiKey::Produce,
-            Asked::Fetch(_) => ApiKey::Fetch,
-            Asked::Other(request) => request.api_key(),
+        match &self.requested {
+            RequestSummary::Produce { .. } => ApiKey::Produce,
+            RequestSummary::Fetch(_) => ApiKey::Fetch,
+            RequestSummary::Other(request) => request.api_key(),
         }
     }
 
     /// The whole request, unless it is a Produce or Fetch request.
     #[inline]
     pub fn request(&self) -> Option<&Request> {
-        match &self.asked {
-            Asked::Other(request) => Some(request),
-            Asked::Produce { .. } | Asked::Fetch(_) => None,
+        match &self.requested {
+            RequestSummary::Other(request) => Some(request),
+            RequestSummary::Produce { .. } | RequestSummary::Fetch(_) => None,
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What brokers have told the controller in their heartbeats, and what they have heard back.
+//! The state of brokers according to their heartbeats to the controller and its responses.
 
 use broker_core::protocol::{Request, Response};
 use broker_core::sorted::{SortedMap, SortedSet};
@@ -9,23 +9,24 @@ use super::Exchange;
 
 #[derive(Default)]
 pub(crate) struct Heartbeats {
-    /// When each broker last sent one.
+    /// When each broker last sent a heartbeat.
     pub sent: SortedMap<NodeId, SimTime>,
-    /// When each node's quorum role or leader last changed. It ignores responses to earlier requests.
-    pub turned: SortedMap<NodeId, SimTime>,
-    /// The registration that each broker uses, and whether it has heard that it is unfenced in that.
+    /// When each node's quorum role or leader last changed. The node ignores responses to requests sent before that.
+    pub role_changed: SortedMap<NodeId, SimTime>,
+    /// Each broker's current broker epoch, and whether the broker has learned that it is unfenced in that epoch.
     known: SortedMap<NodeId, (BrokerEpoch, bool)>,
-    /// The registrations that have sent another heartbeat after hearing that.
+    /// The broker epochs in which the broker sent another heartbeat after learning that it is unfenced.
     started: SortedSet<BrokerEpoch>,
-    /// The registrations that have asked to shut down.
+    /// The broker epochs in which the broker requested a controlled shutdown.
     leaving: SortedSet<BrokerEpoch>,
-    /// When an earlier heartbeat of such a registration, which does not ask that, first arrived afterwards.
+    /// For each `leaving` epoch, when a delayed heartbeat from before the shutdown request first reached the
+    /// controller.
     pub overtaken: SortedMap<BrokerEpoch, SimTime>,
 }
 
 impl Heartbeats {
     #[inline]
-    pub fn asked(&mut self, now: SimTime, request: &Request) {
+    pub fn on_request(&mut self, now: SimTime, request: &Request) {
         let Request::BrokerHeartbeat(heartbeat) = request else {
             return;
         };
@@ -54,21 +55,21 @@ impl Heartbeats {
     #[inline]
     pub fn returned(&mut self, broker: NodeId, sent: SimTime, response: &Response) {
         if let Response::BrokerHeartbeat(response) = response
-            && self.turned.get(&broker) <= Some(&sent)
+            && self.role_changed.get(&broker) <= Some(&sent)
             && let Some((_, is_unfenced)) = self.known.get_mut(&broker)
         {
             *is_unfenced |= response.error.is_ok() && !response.is_fenced;
         }
     }
 
-    /// Whether a broker has yet to hear that it is unfenced, or may have heard it only as it was shutting down.
+    /// Whether a broker has yet to learn that it is unfenced, or may have learned it only while shutting down.
     pub fn is_starting(&self, broker: NodeId) -> bool {
         self.known
             .get(&broker)
             .is_some_and(|(epoch, _)| !self.started.contains(epoch))
     }
 
-    /// Whether a registration has asked to shut down.
+    /// Whether the broker requested a controlled shutdown in this broker epoch.
     pub fn is_leaving(&self, epoch: BrokerEpoch) -> bool {
         self.leaving.contains(&epoch)
     }

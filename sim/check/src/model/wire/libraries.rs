@@ -1,4 +1,4 @@
-//! The producers and consumers that are open: their settings, and what they know.
+//! The configuration and state of the open producers and consumers.
 
 use core::time::Duration;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use sim_events::history::{At, SimTime, What};
 
 use super::committed_epochs::CommittedEpochs;
 use super::is_routine;
-use crate::model::Scene;
+use crate::model::Context;
 use crate::model::nodes::Nodes;
 
 #[derive(Default)]
@@ -21,15 +21,16 @@ pub(crate) struct Libraries(IndexedMap<NodeId, Library>);
 pub(crate) struct Library {
     kind: Kind,
     pub timing: Timing,
-    /// The broker that last denied it a producer id, while they are connected and it has none.
+    /// The broker that last refused the client a producer id. Cleared when they disconnect or the client gets an id.
     pub denied_id_by: Option<NodeId>,
-    /// When it last did anything but exchange records without an error.
+    /// When the client last did anything other than produce or fetch without an error.
     pub interrupted: SimTime,
-    /// When it last sent a request of a transaction, or began a connection that may be for one.
+    /// When the client last sent a transactional request, or began a connection that may be for one.
     transacted: SimTime,
-    /// When a leader last had no offset for its timestamp. It asks again after `request.timeout.ms`.
+    /// When a leader last found no offset for the client's timestamp lookup. The client asks again after
+    /// `request.timeout.ms`.
     pub found_no_offset: Option<SimTime>,
-    /// The last error that it received: when, from whom, and to which request.
+    /// The last error that the client received, with the time, the server and the API.
     pub last_error: Option<(At, NodeId, ApiKey, ErrorCode)>,
 }
 
@@ -41,26 +42,26 @@ enum Kind {
 #[derive(Default)]
 pub(crate) struct Consumer {
     pub config: Arc<ConsumerConfig>,
-    /// When its next heartbeat is due, if nothing has failed since the response to its last.
+    /// When the next heartbeat is due. `None` if anything has failed since the last heartbeat response.
     pub heartbeat_due: Option<SimTime>,
-    /// How many of its commits have not completed.
+    /// The number of commits in progress.
     pub open_commits: u32,
-    /// Since when there have been any.
+    /// When `open_commits` last rose above 0.
     pub committing_since: SimTime,
     pub committed_epochs: CommittedEpochs,
-    /// When it returned as its group's leader without a rebalance (KIP-814), if that was its last join.
+    /// When the consumer rejoined as its group's leader without a rebalance (KIP-814), if that was its last join.
     pub skipped_assignment: Option<SimTime>,
-    /// Its last request to the coordinator gave up its generation.
+    /// Whether the consumer's last request to the coordinator was to leave its generation.
     is_leaving: bool,
 }
 
-/// The times for which both producers and consumers have settings.
+/// The timeouts and backoffs that producers and consumers have in common.
 pub(crate) struct Timing {
     pub request_timeout: Duration,
     pub setup_timeout: Duration,
-    /// The shortest pause before anything is retried.
-    pub least_backoff: Duration,
-    /// How long it may pause in all to find a leader, connect to it and get its turn.
+    /// The shortest backoff before any retry.
+    pub min_backoff: Duration,
+    /// The longest total delay that finding a leader, connecting to it and waiting for the connection may add.
     pub backoffs: Duration,
 }
 
@@ -71,7 +72,7 @@ macro_rules! timing {
         Timing {
             request_timeout: millis(config.request_timeout_ms),
             setup_timeout: millis(setup.max(config.socket_connection_setup_timeout_max_ms)),
-            least_backoff: millis(retry.min(config.retry_backoff_max_ms).min(reconnect)),
+            min_backoff: millis(retry.min(config.retry_backoff_max_ms).min(reconnect)),
             backoffs: millis(retry.max(config.retry_backoff_max_ms)) * 2
                 + millis(reconnect.max(config.reconnect_backoff_max_ms)),
         }
@@ -99,13 +100,13 @@ impl Libraries {
             .is_some_and(|config| config.transactional_id.is_some())
     }
 
-    /// Whether a request to a coordinator may be keeping a transactional producer from expiring its batches. While one
-    /// does, the producer keeps sending it or connecting for it.
+    /// Whether a pending coordinator request may be keeping a transactional producer from expiring its batches. In that
+    /// state the producer keeps resending the request or reconnecting.
     pub fn may_be_held(&self, node: NodeId, now: SimTime) -> bool {
         self.get(node)
             .filter(|_| self.is_transactional(node))
             .is_some_and(|Library { timing, transacted, .. }| {
-                // The timeout of a connection has jitter.
+                // Doubled because the connection setup timeout has jitter.
                 now.since(*transacted) <= timing.request_timeout + timing.setup_timeout * 2 + timing.backoffs
             })
     }
@@ -126,42 +127,44 @@ impl Libraries {
             .filter(move |(node, library)| library.consumer().is_some_and(is_of_group) && nodes.is_awake(*node))
     }
 
-    /// Whether it is known that no other consumer has the instance id of this one.
-    pub fn has_own_instance(&self, node: NodeId) -> bool {
-        let Some(own) = self.consumer(node) else { return false };
+    /// Whether this consumer is known to be the only one with its `group.instance.id`.
+    pub fn has_unique_instance_id(&self, node: NodeId) -> bool {
+        let Some(consumer) = self.consumer(node) else {
+            return false;
+        };
         self.consumers()
-            .all(|(other, of)| other == node || of.config.group_instance_id != own.config.group_instance_id)
+            .all(|(other, of)| other == node || of.config.group_instance_id != consumer.config.group_instance_id)
     }
 
     fn consumer_mut(&mut self, node: NodeId) -> Option<&mut Consumer> {
         self.0.get_mut(&node)?.consumer_mut()
     }
 
-    /// The process of this node has ended.
+    /// Removes a client that was closed, or whose process has ended.
     pub fn forget(&mut self, node: NodeId) {
         self.0.remove(&node);
     }
 
     #[inline]
-    pub fn apply_entry(&mut self, scene: &Scene<'_>, what: &What) {
-        let (node, now) = (scene.node, scene.at.time);
+    pub fn apply_entry(&mut self, context: &Context<'_>, what: &What) {
+        let (node, now) = (context.node, context.at.time);
         match what {
             What::ProducerOpened(config) => {
                 let mut timing = timing!(config);
-                // Some libraries ask for metadata only so often, whatever has failed.
+                // Some libraries rate-limit their metadata requests, regardless of failures.
                 timing.backoffs += millis(config.trial_metadata_backoff_ms.unwrap_or(0));
-                self.open(scene, Kind::Producer(Arc::clone(config)), timing);
+                self.open(context, Kind::Producer(Arc::clone(config)), timing);
             }
             What::ConsumerOpened(config) => {
                 let mut timing = timing!(config);
-                timing.least_backoff = timing.least_backoff.min(millis(config.heartbeat_interval_ms));
-                // Each request about a position may wait for a fetch on the same connection.
+                timing.min_backoff = timing.min_backoff.min(millis(config.heartbeat_interval_ms));
+                // Each request that looks up or validates a position may queue behind a fetch on the same connection.
                 timing.backoffs += millis(config.fetch_max_wait_ms) * 4;
                 let consumer = Consumer {
                     config: Arc::clone(config),
                     ..Consumer::default()
                 };
-                self.open(scene, Kind::Consumer(consumer), timing);
+                self.open(context, Kind::Consumer(consumer), timing);
             }
             What::ConsumerClosed(_) => self.forget(node),
             What::Notified(_) | What::CommitInvoked(_) | What::CommitEnded(_) => {
@@ -173,17 +176,17 @@ impl Libraries {
         }
     }
 
-    fn open(&mut self, scene: &Scene<'_>, kind: Kind, timing: Timing) {
+    fn open(&mut self, context: &Context<'_>, kind: Kind, timing: Timing) {
         let library = Library {
             kind,
             timing,
             denied_id_by: None,
-            interrupted: scene.at.time,
-            transacted: scene.at.time,
+            interrupted: context.at.time,
+            transacted: context.at.time,
             found_no_offset: None,
             last_error: None,
         };
-        self.0.insert(scene.node, library);
+        self.0.insert(context.node, library);
     }
 
     pub fn lost_membership(&mut self, node: NodeId) {
@@ -192,28 +195,28 @@ impl Libraries {
         }
     }
 
-    pub fn interrupted(&mut self, scene: &Scene<'_>) -> Option<&mut Library> {
-        let library = self.0.get_mut(&scene.node)?;
-        library.interrupted = scene.at.time;
+    pub fn interrupted(&mut self, context: &Context<'_>) -> Option<&mut Library> {
+        let library = self.0.get_mut(&context.node)?;
+        library.interrupted = context.at.time;
         Some(library)
     }
 
-    pub fn connecting(&mut self, scene: &Scene<'_>) {
-        if let Some(library) = self.interrupted(scene) {
-            library.transacted = scene.at.time;
+    pub fn connecting(&mut self, context: &Context<'_>) {
+        if let Some(library) = self.interrupted(context) {
+            library.transacted = context.at.time;
         }
     }
 
     #[inline]
-    pub fn asked(&mut self, scene: &Scene<'_>, request: &Request) {
-        let node = scene.node;
+    pub fn on_request(&mut self, context: &Context<'_>, request: &Request) {
+        let node = context.node;
         let is_leaving = match request {
             Request::FindCoordinator(_)
             | Request::AddPartitionsToTxn(_)
             | Request::AddOffsetsToTxn(_)
             | Request::TxnOffsetCommit(_) => {
                 if let Some(library) = self.0.get_mut(&node) {
-                    library.transacted = scene.at.time;
+                    library.transacted = context.at.time;
                 }
                 return;
             }
@@ -234,34 +237,38 @@ impl Libraries {
     }
 
     #[inline]
-    pub fn returned(&mut self, scene: &Scene<'_>, server: NodeId, response: &Response) {
+    pub fn returned(&mut self, context: &Context<'_>, server: NodeId, response: &Response) {
         if is_routine(response) {
             return;
         }
-        let Some(library) = self.interrupted(scene) else { return };
+        let Some(library) = self.interrupted(context) else {
+            return;
+        };
         let errors = response.errors();
         if let Some(error) = errors.first() {
-            library.last_error = Some((scene.at, server, response.api_key(), *error));
+            library.last_error = Some((context.at, server, response.api_key(), *error));
         }
         if let Some(consumer) = library.consumer_mut() {
             consumer.committed_epochs.returned(response);
         }
         match response {
             Response::ListOffsets(body) if body.partitions.iter().any(|of| of.error.is_ok() && of.offset.is_none()) => {
-                library.found_no_offset = Some(scene.at.time);
+                library.found_no_offset = Some(context.at.time);
             }
             Response::Produce(_) | Response::Fetch(_) | Response::Metadata(_) => {}
             Response::InitProducerId(body) => library.denied_id_by = (!body.error.is_ok()).then_some(server),
             _ => {
                 if let Some(consumer) = library.consumer_mut() {
-                    consumer.returned(scene.at.time, response, &errors);
+                    consumer.returned(context.at.time, response, &errors);
                 }
             }
         }
     }
 
-    pub fn disconnected(&mut self, scene: &Scene<'_>, server: NodeId) {
-        let Some(library) = self.interrupted(scene) else { return };
+    pub fn disconnected(&mut self, context: &Context<'_>, server: NodeId) {
+        let Some(library) = self.interrupted(context) else {
+            return;
+        };
         library.denied_id_by.take_if(|broker| *broker == server);
         if let Some(consumer) = library.consumer_mut() {
             consumer.heartbeat_due = None;
@@ -270,7 +277,7 @@ impl Libraries {
 }
 
 impl Library {
-    /// Whose client it is.
+    /// The client library that this client models.
     pub fn library(&self) -> broker_core::config::Library {
         match &self.kind {
             Kind::Producer(config) => config.trial_client,

@@ -1,9 +1,10 @@
-//! Tells the findings of a trial with real programs apart by pipeline, program and failed step.
+//! Deduplicates the findings of a trial with real programs by pipeline, program and failed step.
 //!
-//! The output rule traces each missing and repeated output itself, since there may be thousands. Other findings are
-//! traced here, from their subjects. Both ask [`mishaps`] what went wrong for an instance in a period.
+//! The output rule finds the failed step of each missing or duplicate output itself, since there may be thousands.
+//! Other findings are traced here, from their subjects. Both use [`failures`] to find what went wrong for an instance
+//! in a period.
 
-pub(crate) mod mishaps;
+pub(crate) mod failures;
 
 use core::cell::LazyCell;
 
@@ -12,54 +13,66 @@ use sim_events::checks::{Check, Findings};
 use sim_events::history::Printed;
 
 use crate::programs::standstill::Standstill;
-use crate::programs::{Deviation, Distinct, Draft, FailedStep, Observed, Sightings, Subject, sequence};
+use crate::programs::{Deviation, Distinct, FailedStep, Observations, Observed, PendingWitness, Subject, sequence};
 use crate::readers::log_line::error_line;
-use mishaps::Mishaps;
+use failures::FailureIndex;
 
 fn are_alike(one: &Distinct, other: &Distinct) -> bool {
-    share_place(one, other)
+    have_same_origin(one, other)
         && (&one.step, one.follows_fault) == (&other.step, other.follows_fault)
         && (&one.finding.shape, one.finding.clause) == (&other.finding.shape, other.finding.clause)
 }
 
-fn share_place(one: &Distinct, other: &Distinct) -> bool {
+fn have_same_origin(one: &Distinct, other: &Distinct) -> bool {
     (one.finding.check, one.pipeline, &one.program) == (other.finding.check, other.pipeline, &other.program)
 }
 
 /// The findings that may fail the trial, one for each cause, earliest first.
-pub(crate) fn list(model: &Observed<'_>, sightings: &Sightings, drafts: &[Draft], output: &[Printed]) -> Vec<Distinct> {
-    let mishaps = LazyCell::new(|| Mishaps::of(model));
+pub(crate) fn list(
+    model: &Observed<'_>,
+    observations: &Observations,
+    pending_witnesses: &[PendingWitness],
+    output: &[Printed],
+) -> Vec<Distinct> {
+    let failures = LazyCell::new(|| FailureIndex::of(model));
     let mut all = Vec::new();
-    for (key, alike) in &sightings.all {
-        all.extend(alike.iter().map(|sighting| (key, sighting)));
+    for (key, alike) in &observations.all {
+        all.extend(alike.iter().map(|observation| (key, observation)));
     }
-    all.sort_by_key(|(_, sighting)| (sighting.finding.at, sighting.finding.check, sighting.draft));
+    all.sort_by_key(|(_, observation)| {
+        (
+            observation.finding.at,
+            observation.finding.check,
+            observation.pending_witness,
+        )
+    });
 
     let mut list: Vec<Distinct> = Vec::new();
-    for (key, sighting) in all {
-        let draft = sighting.draft.map(|index| &drafts[index]);
-        let subject = draft.map(|draft| &draft.subject);
-        let traced = || trace(model, &mishaps, sighting.finding.check, subject?);
-        let deviation = sighting.deviation.clone().or_else(traced);
+    for (key, observation) in all {
+        let pending = observation.pending_witness.map(|index| &pending_witnesses[index]);
+        let subject = pending.map(|pending| &pending.subject);
+        let traced = || trace(model, &failures, observation.finding.check, subject?);
+        let deviation = observation.deviation.clone().or_else(traced);
         let node = match &deviation {
             Some(deviation) => deviation.node,
             None => subject.and_then(|subject| suspects(model, subject).pop()).or(key.node),
         };
-        let time = deviation.as_ref().map_or(sighting.finding.at.time, |one| one.time);
+        let time = deviation.as_ref().map_or(observation.finding.at.time, |one| one.time);
         let former = deviation.as_ref().and_then(|one| one.former.clone());
         let mut distinct = Distinct {
-            finding: sighting.finding.clone(),
+            finding: observation.finding.clone(),
             sequence: None,
             pipeline: key.pipeline,
             program: node.and_then(|node| model.contract.program_of(node)).map(str::to_owned),
             step: deviation.map(|deviation| deviation.step),
             time,
-            follows_fault: sightings.follows_fault(time),
-            former: former.map(|(step, time)| (step, sightings.follows_fault(time))),
+            follows_fault: observations.follows_fault(time),
+            former: former.map(|(step, time)| (step, observations.follows_fault(time))),
         };
-        // A program that fails without any fault goes on doing so after one.
+        // If a program already failed for no visible reason before any fault, its later unexplained failures are the
+        // same finding.
         let explains = |earlier: &Distinct| {
-            share_place(earlier, &distinct) && earlier.step == Some(FailedStep::Unseen) && !earlier.follows_fault
+            have_same_origin(earlier, &distinct) && earlier.step == Some(FailedStep::Unseen) && !earlier.follows_fault
         };
         let is_unexplained = distinct.step == Some(FailedStep::Unseen);
         if is_unexplained && list.iter().any(explains) || list.iter().any(|earlier| are_alike(earlier, &distinct)) {
@@ -67,8 +80,8 @@ pub(crate) fn list(model: &Observed<'_>, sightings: &Sightings, drafts: &[Draft]
         }
         let mut alone = Findings::default();
         alone.add(distinct.finding);
-        let own_draft = draft.map(core::slice::from_ref).unwrap_or_default();
-        distinct.sequence = sequence::explain(model, own_draft, output, &mut alone).pop();
+        let witness = pending.map(core::slice::from_ref).unwrap_or_default();
+        distinct.sequence = sequence::explain(model, witness, output, &mut alone).pop();
         distinct.finding = alone.kept()[0].clone();
         list.push(distinct);
     }
@@ -88,15 +101,15 @@ fn suspects(model: &Observed<'_>, subject: &Subject) -> Vec<NodeId> {
     nodes
 }
 
-fn trace(model: &Observed<'_>, mishaps: &Mishaps<'_>, check: Check, subject: &Subject) -> Option<Deviation> {
+fn trace(model: &Observed<'_>, failures: &FailureIndex<'_>, check: Check, subject: &Subject) -> Option<Deviation> {
     let nodes = suspects(model, subject);
     let period = subject.period.start.time..=subject.period.end.time;
     let unseen = Deviation::unseen(nodes.first().copied(), *period.end());
-    let first_mishap = || {
-        let own = nodes.iter().filter_map(|node| mishaps.first(*node, &period));
-        // These reach every instance, and so say the least.
+    let first_failure = || {
+        let of_nodes = nodes.iter().filter_map(|node| failures.first(*node, &period));
+        // Rank these steps last: they affect every instance, so they say the least.
         let is_common = |step: &FailedStep| matches!(step, FailedStep::Consume | FailedStep::Rebalance);
-        own.min_by_key(|deviation| (is_common(&deviation.step), deviation.time))
+        of_nodes.min_by_key(|deviation| (is_common(&deviation.step), deviation.time))
     };
     let seen = match check {
         Check::CrashLoop | Check::CommandFailed | Check::LateFailure if !subject.is_stall => Some(Deviation {
@@ -106,29 +119,29 @@ fn trace(model: &Observed<'_>, mishaps: &Mishaps<'_>, check: Check, subject: &Su
         Check::WrongAggregate | Check::OutputOrder => {
             let redelivery = subject.records.first().and_then(|&(partition, offset)| {
                 let deliveries = model.handling.deliveries_of(partition, offset);
-                let own = deliveries.filter(|delivery| nodes.contains(&delivery.node));
-                mishaps.redelivery(&Vec::from_iter(own))
+                let of_nodes = deliveries.filter(|delivery| nodes.contains(&delivery.node));
+                failures.redelivery(&Vec::from_iter(of_nodes))
             });
-            redelivery.or_else(first_mishap)
+            redelivery.or_else(first_failure)
         }
         _ if subject.is_stall => {
             let hang = nodes
                 .iter()
-                .find_map(|node| mishaps.unsent_offsets(*node, *period.end()));
-            let mishap = first_mishap();
+                .find_map(|node| failures.unsent_offsets(*node, *period.end()));
+            let failure = first_failure();
             let standstill = nodes
                 .first()
                 .and_then(|node| Standstill::of(model, *node, *period.end()));
-            match (hang, mishap, standstill) {
+            match (hang, failure, standstill) {
                 (Some(hang), ..) => Some(hang),
-                // Only a dependency's protocol tells which of a program's calls it is stuck at.
-                (_, Some(mishap), _) if matches!(mishap.step, FailedStep::Call { .. }) => Some(mishap),
-                (_, mishap, Some(standstill)) => {
-                    let former = mishap.unwrap_or_else(|| unseen.clone());
+                // Prefer a failed call to a dependency, since only that shows which call the program is stuck at.
+                (_, Some(failure), _) if matches!(failure.step, FailedStep::Call { .. }) => Some(failure),
+                (_, failure, Some(standstill)) => {
+                    let former = failure.unwrap_or_else(|| unseen.clone());
                     let time = former.time;
                     Some(former.narrowed(standstill.step(), time))
                 }
-                (_, mishap, None) => mishap,
+                (_, failure, None) => failure,
             }
         }
         _ => return None,
@@ -136,7 +149,8 @@ fn trace(model: &Observed<'_>, mishaps: &Mishaps<'_>, check: Check, subject: &Su
     Some(seen.unwrap_or(unseen))
 }
 
-/// The type of the exception in a program's last lines. Its message may hold values that differ between trials.
+/// The exception type in a program's last lines of output. The message is ignored, since it may contain values that
+/// differ between trials.
 fn exception(lines: &[String]) -> Option<String> {
     let line = error_line(lines.iter().map(String::as_str))?;
     let mut words = line.split(|letter: char| !letter.is_ascii_alphabetic());

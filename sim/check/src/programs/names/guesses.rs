@@ -1,28 +1,30 @@
-//! What a pipeline without `transient` is assumed to mean. `init` writes the same guess into its files.
+//! Guesses whether a sink is transient when its pipeline does not set `transient`. `init` writes the same guess into
+//! its files.
 
-use sim_scenario::scenario::{Listed, Pipeline, Selection};
+use sim_scenario::scenario::{Pipeline, RowSource, Selection};
 
 use super::{has_word, is_auxiliary};
 
-/// Why rows may leave a pipeline's sink, to judge by its command or its query.
+/// A reason why rows may disappear from a pipeline's sink, guessed from its command or query.
 pub fn why_transient(pipeline: &Pipeline) -> Option<&'static str> {
     const CACHE: &str = "it may be a cache, a queue or an outbox";
     let query = match pipeline.sink.as_ref()? {
-        Listed::Command(command) | Listed::InProgram { command, .. } => {
+        RowSource::Command(command) | RowSource::InProgram { command, .. } => {
             let line = command.argv().join(" ");
             if has_word(&line, "http https curl wget") {
                 return Some("its command may need a running program");
             }
             line
         }
-        Listed::Database(query) => match &query.selection {
+        RowSource::Database(query) => match &query.selection {
             Selection::Sql(sql) => sql.clone(),
             Selection::Collections(collections) => collections.join(" "),
             Selection::Keys(_) | Selection::Everything => return Some(CACHE),
         },
-        Listed::Requests { .. } | Listed::Stub(_) => return None,
+        RowSource::Requests { .. } | RowSource::Stub(_) => return None,
     };
-    // Folders say nothing about a sink, and these two idioms leave out no row with an id.
+    // Ignore directory names, which say nothing about a sink. `tail -n +N` and `IS NOT NULL` are also ignored, since
+    // they omit no row with an id.
     let words = Vec::from_iter(query.split_whitespace().filter_map(|word| word.rsplit('/').next()));
     let query = words.join(" ").replace("tail -n +", "");
     let skips_only_nulls = query.to_lowercase().contains("is not null") && !has_word(&query, "and");
@@ -51,7 +53,7 @@ mod tests {
             ("sqlite3 db 'SELECT id FROM orders WHERE id IS NOT NULL'", false),
         ] {
             let pipeline = Pipeline {
-                sink: Some(Listed::Command(Command::Shell(command.to_owned()))),
+                sink: Some(RowSource::Command(Command::Shell(command.to_owned()))),
                 ..Pipeline::blank()
             };
             assert_eq!(why_transient(&pipeline).is_some(), is_transient, "{command}");

@@ -1,11 +1,11 @@
-//! What the names of topics, tables and fields suggest, and the names of sinks.
+//! Heuristics based on the names of topics, tables and fields, and the display names of sinks.
 
 mod guesses;
 
 pub use guesses::why_transient;
-pub use sim_scenario::scenario::places::{input_name, place, results, sink, sink_name};
+pub use sim_scenario::scenario::pipeline_names::{input_name, query_name, results, sink, sink_name};
 
-/// The lower-case words of `orderId`, `order_id` or `ORDER-ID`.
+/// Splits a name such as `orderId`, `order_id` or `ORDER-ID` into lower-case words.
 pub fn words(name: &str) -> Vec<String> {
     let mut spaced = String::new();
     let mut follows_lower_case = false;
@@ -19,7 +19,7 @@ pub fn words(name: &str) -> Vec<String> {
     spaced.split_whitespace().map(str::to_lowercase).collect()
 }
 
-/// Whether a name has one of the words in `listed`, which spaces separate.
+/// Whether a name contains one of the space-separated words in `listed`.
 pub fn has_word(name: &str, listed: &str) -> bool {
     words(name).iter().any(|word| is_listed(word, listed))
 }
@@ -32,7 +32,7 @@ pub fn is_listed(word: &str, listed: &str) -> bool {
     listed.split(' ').any(|entry| entry == word)
 }
 
-/// The `id` of `json:order.id`.
+/// The last component of a field path, such as `id` for `json:order.id`.
 pub fn leaf(field: &str) -> &str {
     field.rsplit([':', '.']).next().unwrap_or(field)
 }
@@ -41,7 +41,8 @@ pub fn is_id(field: &str) -> bool {
     ends_in(field, "id uuid guid uid oid ref reference number no") && !has_word(field, "type trace span")
 }
 
-/// Whether a field such as `order_id` or `order.id` names what `collection` holds, as `orders` or `/api/orders` does.
+/// Whether `field` is the id of the items in `collection`, as `order_id` or `order.id` is for `orders` or
+/// `/api/orders`.
 pub fn is_id_of(field: &str, collection: &str) -> bool {
     let [.., owner, _] = &words(field)[..] else {
         return false;
@@ -64,28 +65,28 @@ pub fn is_state(field: &str) -> bool {
     ends_in(field, "status state stage step phase")
 }
 
-/// Whether a field may tell several kinds of record in one place apart.
+/// Whether a field may distinguish several kinds of record in one topic or table.
 pub fn is_kind(field: &str) -> bool {
     is_state(field) || has_word(leaf(field), "type kind event action op path subject")
 }
 
-pub fn is_dead_letter_queue(place: &str) -> bool {
-    has_word(place, "dlq dlt dead deadletter deadletters poison quarantine")
+pub fn is_dead_letter_queue(location: &str) -> bool {
+    has_word(location, "dlq dlt dead deadletter deadletters poison quarantine")
 }
 
-/// Whether a place or a status may stand for inputs that have failed.
+/// Whether the name of a topic, table or status suggests failed inputs.
 pub fn is_failure(name: &str) -> bool {
     is_dead_letter_queue(name)
         || has_word(name, "failed")
         || ends_in(name, "error errors failure failures rejected rejects invalid")
 }
 
-/// Whether a status is not the one that a customer hopes for, although nothing need have gone wrong.
+/// Whether a status is a negative business outcome, which need not be an error.
 pub fn is_unsuccessful(status: &str) -> bool {
     is_failure(status) || has_word(status, "declined denied cancelled canceled compensated")
 }
 
-/// Whether a place or a status stands for inputs that a service has turned down or given up on, for good.
+/// Whether the name of a topic, table or status suggests inputs that a service has permanently rejected or given up on.
 pub fn is_refusal(name: &str) -> bool {
     let listed = "rejected rejections refused declines cancellations insufficient unavailable undeliverable unprocessable parked";
     let joined = words(name).concat();
@@ -96,28 +97,30 @@ pub fn is_refusal(name: &str) -> bool {
     (is_unsuccessful(name) || has_word(name, listed) || has_phrase) && !is_provisional
 }
 
-/// Whether a status suggests that another one is yet to come.
+/// Whether a status sounds intermediate, as opposed to final.
 pub fn is_unfinished(status: &str) -> bool {
     let listed = "pending new initial initiated created placed received submitted queued waiting awaiting started \
                   processing progress unpaid";
     has_word(status, listed) && !is_unsuccessful(status) && !has_word(status, "done complete completed finished")
 }
 
-/// As in `app-counts-changelog` or `repartition__app`.
+/// Whether a topic looks like a stream processor's internal topic, such as `app-counts-changelog` or
+/// `repartition__app`.
 pub fn is_stream_state(topic: &str) -> bool {
-    let is_marked = |word: &&str| topic.ends_with(&format!("-{word}")) || topic.starts_with(&format!("{word}__"));
-    ["changelog", "repartition"].iter().any(is_marked)
+    let has_affix = |word: &&str| topic.ends_with(&format!("-{word}")) || topic.starts_with(&format!("{word}__"));
+    ["changelog", "repartition"].iter().any(has_affix)
 }
 
-/// Whether records may only pass through a topic, as in `orders-retry-5s`, but not in `payment-retry-requests`.
-pub fn is_detour(topic: &str) -> bool {
+/// Whether a topic looks like an intermediate one that records only pass through. True for `orders-retry-5s`, false for
+/// `payment-retry-requests`.
+pub fn is_intermediate(topic: &str) -> bool {
     let mut words = words(topic);
     words.retain(|word| word != "topic" && !word.starts_with(char::is_numeric));
     let mut edges = words.first().into_iter().chain(words.last());
     edges.any(|word| word.starts_with("retry") || word == "retries") || is_stream_state(topic)
 }
 
-/// Whether an application may empty a table or delete a key when it likes.
+/// Whether the name suggests a table or key that an application may clear at any time.
 pub fn is_auxiliary(store: &str) -> bool {
     has_word(store, "outbox inbox cache lock locks")
 }
@@ -130,12 +133,12 @@ pub fn is_for_processed_ids(store: &str) -> bool {
             .any(|stem| name.contains(stem))
 }
 
-/// Whether a table may have a row for each delivery, rather than for each input.
+/// Whether the name suggests a table with one row per delivery, rather than per input.
 pub fn is_log(store: &str) -> bool {
     ends_in(store, "log logs attempts") || store.contains("consumer") && store.ends_with("log")
 }
 
-/// Whether a field describes a delivery, rather than what was delivered.
+/// Whether a field looks like message metadata, rather than payload.
 pub fn is_metadata(field: &str) -> bool {
     let owners = "event message msg record request payload aggregate kafka idempotency dedup dedupe processing is";
     let properties = "key value hash topic partition offset consumer group service handler source processed class v \

@@ -1,17 +1,18 @@
-//! What a pipeline is taken to mean where its file does not say.
+//! The assumptions made about a pipeline where the scenario file is silent.
 //!
-//! This is the only place in which a name bears on a verdict. What it excuses is ruled `assumed`, never a pass.
+//! This is the only module in which names affect a verdict. Anything excused here is classified as `assumed`, never as
+//! a pass.
 
-use sim_scenario::scenario::{Listed, Pipeline};
+use sim_scenario::scenario::{Pipeline, RowSource};
 
 use crate::programs::names;
 
-/// Where an input without a result may end for good.
+/// The topics, tables and statuses in which an input may legitimately end without an output.
 #[derive(Clone, Copy)]
 pub(super) enum Endings<'a> {
-    /// The pipeline's `declined`.
+    /// The names in the pipeline's `declined` key.
     Listed(&'a [String]),
-    /// Whatever sounds like a refusal.
+    /// Any name that sounds like a rejection.
     Assumed,
 }
 
@@ -32,45 +33,45 @@ impl Endings<'_> {
         }
     }
 
-    /// Whether an input may end in a topic or a table. `has_status` is whether its entry there passed
-    /// [`Endings::has_status`].
-    pub fn includes(self, place: &str, has_status: bool) -> bool {
+    /// Whether an input may legitimately end in this topic or table. `has_status` is the result of
+    /// [`Endings::has_status`] for its entry there.
+    pub fn includes(self, location: &str, has_status: bool) -> bool {
         match self {
-            Endings::Listed(listed) => has_status || listed.iter().any(|name| name == place),
+            Endings::Listed(listed) => has_status || listed.iter().any(|name| name == location),
             Endings::Assumed => {
-                let is_bookkeeping = names::is_auxiliary(place) || names::is_log(place);
-                (has_status || names::is_refusal(place)) && !is_bookkeeping
+                let is_bookkeeping = names::is_auxiliary(location) || names::is_log(location);
+                (has_status || names::is_refusal(location)) && !is_bookkeeping
             }
         }
     }
 
-    /// Whether an input is expected to come back from a place, although the traffic does not show that.
-    pub fn assumes_retries(self, place: &str, has_retry_time: bool) -> bool {
-        self.is_assumed() && (names::is_detour(place) || has_retry_time)
+    /// Whether an input in this topic or table is assumed to be retried later, although the traffic does not show it.
+    pub fn assumes_retries(self, location: &str, has_retry_time: bool) -> bool {
+        self.is_assumed() && (names::is_intermediate(location) || has_retry_time)
     }
 
-    /// Whether an ending counts even if more inputs that succeeded are there too.
-    pub fn is_certain(self, place: &str) -> bool {
-        !self.is_assumed() || names::is_dead_letter_queue(place)
+    /// Whether this topic or table counts as an ending even if most of the inputs in it succeeded.
+    pub fn is_certain(self, location: &str) -> bool {
+        !self.is_assumed() || names::is_dead_letter_queue(location)
     }
 
-    /// Whether a place or a status says that an input failed, rather than that it was turned down.
-    pub fn assumes_error(self, place: &str) -> bool {
-        self.is_assumed() && names::has_word(place, "failed error")
+    /// Whether the name of a topic, table or status suggests that an input failed, rather than being declined.
+    pub fn assumes_error(self, location: &str) -> bool {
+        self.is_assumed() && names::has_word(location, "failed error")
     }
 }
 
-/// Whether a field of a record or a row says when it will be tried again.
+/// Whether a field's name suggests the time of the next retry.
 pub(super) fn is_retry_time(field: &str) -> bool {
     names::has_word(field, "retry attempt try") && names::has_word(field, "next after")
 }
 
-/// Why a pipeline that lacks the key `transient` is assumed to have such a sink.
+/// Why the sink is assumed to be transient, if the pipeline does not set `transient`.
 pub(super) fn why_transient(spec: &Pipeline, is_empty_after_stop: bool) -> Option<&'static str> {
     if spec.transient.is_some() {
         return None;
     }
-    let is_command = matches!(spec.sink, Some(Listed::Command(_) | Listed::InProgram { .. }));
+    let is_command = matches!(spec.sink, Some(RowSource::Command(_) | RowSource::InProgram { .. }));
     if is_command && is_empty_after_stop {
         return Some("its command may need a running program");
     }

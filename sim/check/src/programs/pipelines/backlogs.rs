@@ -1,4 +1,4 @@
-//! How many records an instance had on hand. A client fetches ahead, so its fetches alone do not show a backlog.
+//! Estimates how many records an instance had buffered. Clients fetch ahead, so fetches alone do not show a backlog.
 
 use core::time::Duration;
 
@@ -7,18 +7,20 @@ use broker_core::types::NodeId;
 use sim_events::history::SimTime;
 
 use super::Pipeline;
-use crate::programs::{Delivery, Records, Traced};
+use crate::programs::{AppendedRecord, Delivery, Records};
 
-/// A record counts as on hand for this long after it was done, so that a burst shows while it is worked off.
+/// A record still counts as buffered for this long after it was processed, so that a burst remains visible while it
+/// drains.
 const RECENT: Duration = Duration::from_secs(1);
-/// A backlog has at least this many records, and this many times as many as usual.
-const LEAST: usize = 80;
+/// A backlog has at least this many records, and at least `FACTOR` times the usual number.
+const MIN_RECORDS: usize = 80;
 const FACTOR: usize = 3;
 
 pub(super) struct Backlogs {
-    /// For each instance, when it received its records, and when it was done with them. Both are sorted.
+    /// For each instance, the times at which it received records and the times at which it finished them. Both are
+    /// sorted.
     times: SortedMap<NodeId, (Vec<SimTime>, Vec<SimTime>)>,
-    /// What the instances had on hand when they received one of the pipeline's first inputs.
+    /// The usual number of buffered records, sampled at one of the pipeline's first inputs.
     usual: usize,
 }
 
@@ -43,17 +45,17 @@ impl Backlogs {
             .iter()
             .filter_map(|(node, (receipts, _))| Some((*node, *receipts.get(20)?)));
         backlogs.usual = samples
-            .map(|(node, time)| backlogs.on_hand(node, time))
+            .map(|(node, time)| backlogs.buffered(node, time))
             .min()
             .unwrap_or_default();
         backlogs
     }
 
     pub fn had_backlog(&self, node: NodeId, time: SimTime) -> bool {
-        self.on_hand(node, time) >= LEAST.max(FACTOR * self.usual)
+        self.buffered(node, time) >= MIN_RECORDS.max(FACTOR * self.usual)
     }
 
-    fn on_hand(&self, node: NodeId, time: SimTime) -> usize {
+    fn buffered(&self, node: NodeId, time: SimTime) -> usize {
         let Some((receipts, completions)) = self.times.get(&node) else {
             return 0;
         };
@@ -62,8 +64,9 @@ impl Backlogs {
     }
 }
 
-/// The delivery that led to an input's result, and when the output was sent. A row has no time, so the commit stands for it.
-fn work_on<'a>(service: &'a Pipeline<'_>, input: Traced, records: &Records) -> Option<(&'a Delivery, SimTime)> {
+/// The delivery that led to an input's output, and when the output was sent. Sink rows have no time, so the commit's
+/// time is used instead.
+fn work_on<'a>(service: &'a Pipeline<'_>, input: AppendedRecord, records: &Records) -> Option<(&'a Delivery, SimTime)> {
     let (node, done) = if service.pipeline.spec.sink.is_some() {
         (None, service.passed(input)?.0)
     } else {

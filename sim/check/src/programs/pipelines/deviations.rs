@@ -1,7 +1,8 @@
-//! The step at which the path of an input with too few or too many outputs left the usual one.
+//! Finds the step that went wrong for an input with too few or too many outputs.
 //!
-//! The wire does not say which record a call was for. So the work on an input is taken to last until the next input
-//! that succeeded was done, and the mishaps of that period are ranked by how directly they explain the result.
+//! Network traffic does not show which record a call was for. The work on an input is therefore assumed to last until
+//! the next successful input was finished, and the failures in that period are ranked by how directly they explain the
+//! result.
 
 use core::cell::RefCell;
 use core::time::Duration;
@@ -11,51 +12,53 @@ use broker_core::protocol::ApiKey;
 use broker_core::sorted::SortedSet;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use sim_events::history::{At, SimTime, Uid};
-use sim_scenario::scenario::Listed;
+use sim_scenario::scenario::RowSource;
 
 use super::backlogs::Backlogs;
 use super::{Input, Passed, Pipeline};
-use crate::programs::distinct::mishaps::{Mishaps, NEVER, Period};
-use crate::programs::{Delivery, Deviation, FailedStep, Fate, Matched, Observed, Operation, Records, Traced};
+use crate::programs::distinct::failures::{FailureIndex, NEVER, Period};
+use crate::programs::{
+    AppendedRecord, Delivery, Deviation, FailedStep, Matched, Observed, Operation, OutputOutcome, Records,
+};
 
 /// How long a record may still be in a buffer or a pool after later ones are done.
-const STRAGGLING: Duration = Duration::from_secs(2);
+const MAX_BUFFERING: Duration = Duration::from_secs(2);
 
 /// A service that has no result for this many of its last inputs has stopped writing.
-const DEAD_TAIL: usize = 10;
+const STOPPED_WRITING_INPUTS: usize = 10;
 
-/// Traces the inputs of one pipeline.
+/// Finds the failed step for the inputs of one pipeline.
 pub(super) struct Tracer<'a> {
     service: &'a Pipeline<'a>,
-    mishaps: Mishaps<'a>,
+    failures: FailureIndex<'a>,
     backlogs: Backlogs,
-    /// The inputs that have a result, by partition and offset.
+    /// The inputs that have an output, by partition index and offset.
     records: BTreeMap<(usize, Offset), Success>,
-    /// Remembers whether an instance was seen to commit in a partition before it had written an output.
+    /// Caches, by instance and partition index, whether the instance was seen to commit before writing an output.
     early_committers: RefCell<BTreeMap<(NodeId, usize), bool>>,
-    /// By their numbers, the rows of the source that have a result, each with when it was done.
+    /// The source rows that have an output, by row number, each with its completion time.
     rows: BTreeMap<usize, SimTime>,
-    /// The instances that keep nothing elsewhere, and respond to a request before they send its record.
+    /// The instances that use no other store, and that respond to a request before sending its record.
     early_repliers: SortedSet<NodeId>,
     /// The instances that write results.
     writers: SortedSet<NodeId>,
-    /// If the results end long before the inputs, the time from the last input with a result to the next one.
+    /// If outputs stop long before inputs do, the period from the last input with an output to the next input.
     stopped_writing: Option<Period>,
 }
 
-/// An input that has its result. A row has no times.
+/// An input that has its output. The times are `None` if the output is a sink row.
 struct Success {
-    input: Traced,
+    input: AppendedRecord,
     sent: Option<SimTime>,
     appended: Option<SimTime>,
 }
 
-/// When an instance can have worked on an input.
+/// A period in which an instance may have worked on an input.
 #[derive(Clone)]
 struct Work {
     node: NodeId,
     period: Period,
-    /// By when the input would have been done, had nothing gone wrong.
+    /// When the input would have been finished if nothing had gone wrong.
     due: SimTime,
     partition: Option<TopicPartition>,
     is_in_backlog: bool,
@@ -70,7 +73,7 @@ impl<'a> Tracer<'a> {
         let pipeline = service.pipeline;
         let mut tracer = Tracer {
             service,
-            mishaps: Mishaps::of(model),
+            failures: FailureIndex::of(model),
             backlogs: Backlogs::of(service),
             records: BTreeMap::new(),
             early_committers: RefCell::default(),
@@ -88,19 +91,19 @@ impl<'a> Tracer<'a> {
             let first = tail
                 .iter()
                 .min_by_key(|input| input.at)
-                .filter(|_| tail.len() >= DEAD_TAIL);
+                .filter(|_| tail.len() >= STOPPED_WRITING_INPUTS);
             tracer.stopped_writing = first.map(|first| {
                 let received = service.deliveries(**first).next().map_or(first.at, |one| one.at);
-                last.time..=received.time + STRAGGLING / 2
+                last.time..=received.time + MAX_BUFFERING / 2
             });
         }
         let store = match &pipeline.spec.sink {
-            Some(Listed::Database(query)) => Some(&query.program),
-            Some(Listed::Stub(program) | Listed::InProgram { program, .. }) => Some(program),
+            Some(RowSource::Database(query)) => Some(&query.program),
+            Some(RowSource::Stub(program) | RowSource::InProgram { program, .. }) => Some(program),
             _ => None,
         };
         if let Some(store) = store {
-            tracer.writers.extend(tracer.mishaps.callers_of(store));
+            tracer.writers.extend(tracer.failures.callers_of(store));
         }
         if tracer.writers.is_empty() && pipeline.spec.source.is_some() {
             let deliveries = model.handling.deliveries.values().flatten();
@@ -140,52 +143,52 @@ impl<'a> Tracer<'a> {
             self.records.insert((input.partition, input.offset), success);
         }
         if let Some(&row) = records.accepted.first() {
-            let answered = service
+            let responded = service
                 .pipeline
                 .requests
                 .get(row - 1)
                 .map(|request| request.period.end.time);
-            self.rows.extend(sent(0).or(answered).map(|done| (row, done)));
+            self.rows.extend(sent(0).or(responded).map(|done| (row, done)));
         }
     }
 
     pub fn trace(&self, input: &Input<'_>, matched: &Matched<Pipeline<'_>>) -> Deviation {
-        let is_repeat = matched.count(&Fate::Stored) > matched.inputs.len();
-        let mishap = self.mishap(input, matched, is_repeat);
+        let is_repeat = matched.count(&OutputOutcome::Stored) > matched.inputs.len();
+        let failure = self.failure(input, matched, is_repeat);
         if is_repeat {
-            return mishap;
+            return failure;
         }
-        // These mechanisms lose a record whatever else has happened to it.
+        // The following causes lose a record regardless of any other failure, so they take precedence.
         if let Some(wipe) = self.service.removal(input) {
-            return mishap.narrowed(FailedStep::Removed, wipe.sent.time);
+            return failure.narrowed(FailedStep::Removed, wipe.sent.time);
         }
         match input.passed {
             Some((at, Passed::SkippedToEnd(_) | Passed::ExpiredToEnd(_))) => {
-                mishap.narrowed(FailedStep::Reset, at.time)
+                failure.narrowed(FailedStep::Reset, at.time)
             }
-            Some((_, Passed::Commit(..))) if self.is_dropped_in_backlog(input, matched, &mishap) => {
-                let time = mishap.time;
-                mishap.narrowed(FailedStep::Backlog, time)
+            Some((_, Passed::Commit(..))) if self.is_dropped_in_backlog(input, matched, &failure) => {
+                let time = failure.time;
+                failure.narrowed(FailedStep::Backlog, time)
             }
-            Some((_, Passed::Commit(..))) if self.is_committed_early(input, &mishap) => {
-                let time = mishap.time;
-                mishap.narrowed(FailedStep::EarlyCommit, time)
+            Some((_, Passed::Commit(..))) if self.is_committed_early(input, &failure) => {
+                let time = failure.time;
+                failure.narrowed(FailedStep::EarlyCommit, time)
             }
-            Some((_, Passed::Commit(..))) if self.is_in_dead_tail(input, &mishap) => {
-                let time = mishap.time;
-                mishap.narrowed(FailedStep::StoppedWriting, time)
+            Some((_, Passed::Commit(..))) if self.is_after_writing_stopped(input, &failure) => {
+                let time = failure.time;
+                failure.narrowed(FailedStep::StoppedWriting, time)
             }
-            None if input.record.is_none() && self.is_accepted_early(&mishap) => {
-                let time = mishap.time;
-                mishap.narrowed(FailedStep::EarlyReply, time)
+            None if input.record.is_none() && self.is_accepted_early(&failure) => {
+                let time = failure.time;
+                failure.narrowed(FailedStep::EarlyReply, time)
             }
-            _ => mishap,
+            _ => failure,
         }
     }
 
-    /// Whether a process never sent the output of a record that came in a backlog, although it went on with later ones
-    /// and `mishap` cannot have cost it that record.
-    fn is_dropped_in_backlog(&self, input: &Input<'_>, matched: &Matched<Pipeline<'_>>, mishap: &Deviation) -> bool {
+    /// Whether a process dropped a record from a backlog: it never sent the output, went on with later records, and
+    /// `failure` cannot explain the loss.
+    fn is_dropped_in_backlog(&self, input: &Input<'_>, matched: &Matched<Pipeline<'_>>, failure: &Deviation) -> bool {
         let (Some(record), []) = (input.record, &matched.outputs[..]) else {
             return false;
         };
@@ -195,44 +198,47 @@ impl<'a> Tracer<'a> {
         let earlier = (record.partition, Offset::ZERO)..(record.partition, record.offset);
         let previous = self.records.range(earlier).next_back().map(|(_, success)| success);
         let next = self.next_success(record);
-        let is_spared = match mishap.step {
+        let is_spared = match failure.step {
             // A producer gives up on its oldest records first.
-            FailedStep::Produce => previous.and_then(|one| one.appended).is_some_and(|at| at > mishap.time),
+            FailedStep::Produce => previous
+                .and_then(|one| one.appended)
+                .is_some_and(|at| at > failure.time),
             FailedStep::Crash | FailedStep::Shutdown => next
                 .and_then(|one| self.done_by(one))
-                .is_some_and(|at| at + STRAGGLING < mishap.time),
+                .is_some_and(|at| at + MAX_BUFFERING < failure.time),
             FailedStep::Consume | FailedStep::Rebalance | FailedStep::Unseen => true,
             _ => false,
         };
-        let turn = previous
+        let started = previous
             .and_then(|one| one.sent)
             .unwrap_or_default()
             .max(delivery.at.time);
-        is_spared && (delivery.backlog().is_some() || self.backlogs.had_backlog(delivery.node, turn))
+        is_spared && (delivery.backlog().is_some() || self.backlogs.had_backlog(delivery.node, started))
     }
 
-    /// Whether nothing but the end of all results explains the loss of an input.
-    fn is_in_dead_tail(&self, input: &Input<'_>, mishap: &Deviation) -> bool {
-        mishap.step == FailedStep::Unseen && self.dead_tail_of(input.record).is_some()
+    /// Whether the only explanation for a lost input is that the service stopped writing outputs altogether.
+    fn is_after_writing_stopped(&self, input: &Input<'_>, failure: &Deviation) -> bool {
+        failure.step == FailedStep::Unseen && self.writing_stopped_before(input.record).is_some()
     }
 
-    /// When the results ended, if this input came after that.
-    fn dead_tail_of(&self, record: Option<Traced>) -> Option<&Period> {
+    /// The period in which the outputs stopped, if no later record of this input's partition has an output.
+    fn writing_stopped_before(&self, record: Option<AppendedRecord>) -> Option<&Period> {
         let is_in_tail = self.next_success(record?).is_none();
         self.stopped_writing.as_ref().filter(|_| is_in_tail)
     }
 
-    /// Whether the record was still on its way to its output when the same process committed past it.
-    fn is_committed_early(&self, input: &Input<'_>, mishap: &Deviation) -> bool {
-        let (Some(record), Some(node)) = (input.record, mishap.node) else {
+    /// Whether a process committed past the record while its output was still pending.
+    fn is_committed_early(&self, input: &Input<'_>, failure: &Deviation) -> bool {
+        let (Some(record), Some(node)) = (input.record, failure.node) else {
             return false;
         };
-        match mishap.step {
+        match failure.step {
             FailedStep::Crash => {
-                self.is_committed_by(input, mishap) && !self.service.may_be_removed(input, mishap.time)
+                self.is_committed_by(input, failure) && !self.service.may_be_removed(input, failure.time)
             }
-            // A service that waits for its outputs can lose these too, so only a record that succeeded tells.
-            FailedStep::Shutdown if self.was_blocked_at(node, input, mishap.time) => *self
+            // A service that waits for its outputs can also lose records at shutdown, so require proof from a record
+            // that succeeded.
+            FailedStep::Shutdown if self.was_blocked_at(node, input, failure.time) => *self
                 .early_committers
                 .borrow_mut()
                 .entry((node, record.partition))
@@ -246,43 +252,45 @@ impl<'a> Tracer<'a> {
             .record
             .into_iter()
             .flat_map(|record| self.service.deliveries(record));
-        let mut own = deliveries.filter(|delivery| delivery.node == node && delivery.at.time <= exit);
-        own.any(|delivery| self.mishaps.was_waiting_at_exit(node, &(delivery.at.time..=exit)))
+        let mut on_node = deliveries.filter(|delivery| delivery.node == node && delivery.at.time <= exit);
+        on_node.any(|delivery| self.failures.was_waiting_at_exit(node, &(delivery.at.time..=exit)))
     }
 
-    /// The exit that lost a record, if the process had got over the call that failed before, and stored no later record.
-    fn exit_after_retry(&self, work: &Work, record: Option<Traced>) -> Option<Deviation> {
+    /// The exit that lost a record, if the process had recovered from an earlier failed call and stored no later
+    /// record.
+    fn exit_after_retry(&self, work: &Work, record: Option<AppendedRecord>) -> Option<Deviation> {
         let exit = self.exit(work.node, &work.period)?;
         let next = self.next_success(record?);
         let is_overtaken = next.is_some_and(|next| self.done_by(next).is_some_and(|done| done < exit.time));
         let has_recovered = self
-            .mishaps
+            .failures
             .has_recovered(work.node, &(*work.period.start()..=exit.time));
         (has_recovered && !is_overtaken).then_some(exit)
     }
 
-    fn next_success(&self, record: Traced) -> Option<&Success> {
+    fn next_success(&self, record: AppendedRecord) -> Option<&Success> {
         let later = (record.partition, record.offset.next())..(record.partition + 1, Offset::ZERO);
         self.records.range(later).next().map(|(_, success)| success)
     }
 
-    /// When an input's output was appended. A row has no time, so the last delivery stands for it.
+    /// When an input's output was appended. Sink rows have no time, so the last delivery is used instead.
     fn done_by(&self, success: &Success) -> Option<SimTime> {
         success
             .appended
             .or_else(|| Some(self.service.deliveries(success.input).last()?.at.time))
     }
 
-    /// Whether an input of a source was lost in the buffer of a program that keeps nothing elsewhere.
-    fn is_accepted_early(&self, mishap: &Deviation) -> bool {
+    /// Whether a source input was lost in the producer buffer of a program that uses no other store.
+    fn is_accepted_early(&self, failure: &Deviation) -> bool {
         let is_in_buffer = matches!(
-            mishap.step,
+            failure.step,
             FailedStep::Crash | FailedStep::Shutdown | FailedStep::Produce
         );
-        is_in_buffer && mishap.node.is_some_and(|node| self.early_repliers.contains(&node))
+        is_in_buffer && failure.node.is_some_and(|node| self.early_repliers.contains(&node))
     }
 
-    /// Whether the process that crashed had itself sent a commit past the input. Its successor may skip it otherwise.
+    /// Whether the crashed process had itself sent a commit past the input. Otherwise its successor may have skipped
+    /// the input.
     fn is_committed_by(&self, input: &Input<'_>, crash: &Deviation) -> bool {
         let Some(record) = input.record else { return false };
         let mut commits = self.service.model.handling.commits(self.service.partition(record));
@@ -291,7 +299,7 @@ impl<'a> Tracer<'a> {
         })
     }
 
-    fn mishap(&self, input: &Input<'_>, matched: &Matched<Pipeline<'_>>, is_repeat: bool) -> Deviation {
+    fn failure(&self, input: &Input<'_>, matched: &Matched<Pipeline<'_>>, is_repeat: bool) -> Deviation {
         let deliveries = Vec::from_iter(
             input
                 .record
@@ -336,29 +344,32 @@ impl<'a> Tracer<'a> {
         }
     }
 
-    /// The work of the receiver, followed by that of the writers if they are other programs.
-    fn works_on_record(&self, record: Traced, delivery: &Delivery, passed: At) -> Vec<Work> {
+    /// The work periods for a record: first the receiver's, then those of the output writers if they are other
+    /// programs.
+    fn works_on_record(&self, record: AppendedRecord, delivery: &Delivery, passed: At) -> Vec<Work> {
         let model = self.service.model;
         let partition = self.service.partition(record);
-        let own = model.handling.work_on(partition, record.offset, delivery, passed);
+        let on_node = model
+            .handling
+            .processing_period(partition, record.offset, delivery, passed);
         let next_done = self.next_success(record).and_then(|next| {
             next.sent.or_else(|| {
                 let received = self.service.deliveries(next.input).last()?.at.time;
-                // Of a batch, only the commits tell when each record had its turn.
-                Some(received.max(own.end.time))
+                // Within a fetched batch, only the commits show when each record was processed.
+                Some(received.max(on_node.end.time))
             })
         });
         let end = match next_done {
-            Some(done) if self.service.groups.is_empty() => done.max(own.start.time),
-            Some(done) => done.max(own.end.time),
-            // A service that never succeeds needs no mishap.
-            None if self.records.is_empty() => own.end.time,
+            Some(done) if self.service.groups.is_empty() => done.max(on_node.start.time),
+            Some(done) => done.max(on_node.end.time),
+            // If the service never produces any output, there is no later failure to look for.
+            None if self.records.is_empty() => on_node.end.time,
             None => NEVER,
         };
         let work = Work {
             node: delivery.node,
-            period: own.start.time..=end,
-            due: own.end.time.min(next_done.unwrap_or(NEVER)),
+            period: on_node.start.time..=end,
+            due: on_node.end.time.min(next_done.unwrap_or(NEVER)),
             partition: Some(partition),
             is_in_backlog: delivery.backlog().is_some(),
         };
@@ -374,7 +385,8 @@ impl<'a> Tracer<'a> {
         works
     }
 
-    /// The work of the instance that served the request, if that is known, followed by that of the writers.
+    /// The work periods for a source row: first that of the instance that served the request, if known, then those of
+    /// the output writers.
     fn works_on_row(&self, input: &Input<'_>) -> Vec<Work> {
         let model = self.service.model;
         let row = self.service.pipeline.by_id[input.id].accepted[0];
@@ -387,7 +399,7 @@ impl<'a> Tracer<'a> {
         let end = next_done.unwrap_or(if self.rows.is_empty() { due } else { NEVER });
         let mut nodes = Vec::from_iter(self.writers.iter().copied());
         nodes.sort_by_key(|node| model.contract.program_of(*node));
-        if let Some(Listed::Requests { name, .. }) = &self.service.pipeline.spec.source {
+        if let Some(RowSource::Requests { name, .. }) = &self.service.pipeline.spec.source {
             let mut calls = model.handling.calls.between(start, due).iter();
             if let Some(call) = calls.rfind(|call| model.contract.program_of(call.client) == Some(name)) {
                 nodes.retain(|node| *node != call.server);
@@ -404,14 +416,17 @@ impl<'a> Tracer<'a> {
         nodes.into_iter().map(work).collect()
     }
 
-    /// What became of an output that was sent, and is not stored.
+    /// The failed step for an output that was sent but is not stored.
     fn failed_output(&self, works: &[Work], matched: &Matched<Pipeline<'_>>) -> Option<Deviation> {
-        let (output, fate) = matched.outputs.iter().rfind(|(_, fate)| *fate != Fate::Stored)?;
+        let (output, outcome) = matched
+            .outputs
+            .iter()
+            .rfind(|(_, outcome)| *outcome != OutputOutcome::Stored)?;
         let (node, sent) = self.send(output.uid?)?;
         let end = works.first().map_or(sent, |work| sent.max(*work.period.end()));
-        let step = match fate {
-            Fate::Lost(_) => FailedStep::AckedOutputLost,
-            Fate::Aborted => FailedStep::Abort,
+        let step = match outcome {
+            OutputOutcome::Lost(_) => FailedStep::AckedOutputLost,
+            OutputOutcome::Aborted => FailedStep::Abort,
             _ => {
                 if let Some(exit) = self.exit(node, &(sent..=end)) {
                     return Some(exit);
@@ -419,18 +434,18 @@ impl<'a> Tracer<'a> {
                 FailedStep::Produce
             }
         };
-        // The fault may begin while the output is on its way, or its transaction open.
-        let is_bounded = end != NEVER && *fate == Fate::Aborted;
+        // The fault may begin while the output is in flight or its transaction is open.
+        let is_bounded = end != NEVER && *outcome == OutputOutcome::Aborted;
         Some(Deviation::new(
             node,
             step,
-            if is_bounded { end } else { sent + STRAGGLING / 2 },
+            if is_bounded { end } else { sent + MAX_BUFFERING / 2 },
         ))
     }
 
     /// Why no output was sent.
-    fn loss(&self, works: &[Work], record: Option<Traced>) -> Option<Deviation> {
-        let mishaps = &self.mishaps;
+    fn loss(&self, works: &[Work], record: Option<AppendedRecord>) -> Option<Deviation> {
+        let failures = &self.failures;
         let spec = &self.service.pipeline.spec;
         let has_topic = !spec.outputs.is_empty() || spec.source.is_some();
         let has_store = spec.sink.is_some() || spec.source.is_some();
@@ -439,73 +454,73 @@ impl<'a> Tracer<'a> {
         } else {
             FailedStep::Consume
         };
-        // A fault that failed no request explains the end of all results only if it held at that moment.
-        let may_be_outage = self.dead_tail_of(record).is_none_or(|end| {
+        // A fault that failed no request explains the end of all outputs only if it was active at that moment.
+        let may_be_outage = self.writing_stopped_before(record).is_none_or(|end| {
             let mut faults = self.service.model.disturbances(*end.start(), *end.end());
             faults.next().is_some()
         });
         let explanations: [Explanation<'_>; 9] = [
-            &|work| mishaps.failed_call(work.node, &self.until_exit(work)),
-            &|work| mishaps.broken_connection(work.node, &self.until_exit(work)),
-            &|work| has_store.then(|| mishaps.file_write(work.node, *work.period.start()))?,
+            &|work| failures.failed_call(work.node, &self.until_exit(work)),
+            &|work| failures.broken_connection(work.node, &self.until_exit(work)),
+            &|work| has_store.then(|| failures.file_write(work.node, *work.period.start()))?,
             &|work| self.exit(work.node, &work.period),
-            &|work| has_topic.then(|| mishaps.failed_send(work.node, &work.period))?,
-            &|work| mishaps.thread_stall(work.node, *work.period.start()),
+            &|work| has_topic.then(|| failures.failed_send(work.node, &work.period))?,
+            &|work| failures.thread_stall(work.node, *work.period.start()),
             &|work| {
                 let backlog = Deviation::new(work.node, FailedStep::Backlog, *work.period.start());
                 work.is_in_backlog.then_some(backlog)
             },
             &|work| {
-                mishaps.revocation(
+                failures.revocation(
                     work.node,
                     work.partition,
-                    &(*work.period.start()..=work.due + STRAGGLING),
+                    &(*work.period.start()..=work.due + MAX_BUFFERING),
                 )
             },
-            &|work| may_be_outage.then(|| mishaps.outage(work.node, &work.period, kafka_step.clone()))?,
+            &|work| may_be_outage.then(|| failures.outage(work.node, &work.period, kafka_step.clone()))?,
         ];
         explanations.iter().find_map(|explain| works.iter().find_map(explain))
     }
 
     /// Why an input has several outputs.
     fn repeat(&self, works: &[Work], deliveries: &[&Delivery]) -> Option<Deviation> {
-        let mishaps = &self.mishaps;
+        let failures = &self.failures;
         let has_topic = !self.service.pipeline.spec.outputs.is_empty();
         let explanations: [Explanation<'_>; 5] = [
-            &|work| has_topic.then(|| mishaps.failed_send(work.node, &work.period))?,
-            &|work| mishaps.failed_call(work.node, &work.period),
+            &|work| has_topic.then(|| failures.failed_send(work.node, &work.period))?,
+            &|work| failures.failed_call(work.node, &work.period),
             &|work| self.exit(work.node, &work.period),
-            &|work| mishaps.thread_stall(work.node, *work.period.start()),
-            &|work| mishaps.outage(work.node, &work.period, FailedStep::Produce),
+            &|work| failures.thread_stall(work.node, *work.period.start()),
+            &|work| failures.outage(work.node, &work.period, FailedStep::Produce),
         ];
         let retry = || explanations.iter().find_map(|explain| works.iter().find_map(explain));
-        mishaps.redelivery(deliveries).or_else(retry)
+        failures.redelivery(deliveries).or_else(retry)
     }
 
-    /// The exit that cut some work short.
+    /// The process exit that interrupted the work in `period`, if any.
     fn exit(&self, node: NodeId, period: &Period) -> Option<Deviation> {
-        let exit = self.mishaps.exit(node, *period.start())?;
-        let is_near = exit.time.since(*period.end()) < STRAGGLING;
-        (is_near || self.mishaps.was_waiting_at_exit(node, period)).then_some(exit)
+        let exit = self.failures.exit(node, *period.start())?;
+        let is_near = exit.time.since(*period.end()) < MAX_BUFFERING;
+        (is_near || self.failures.was_waiting_at_exit(node, period)).then_some(exit)
     }
 
     fn until_exit(&self, work: &Work) -> Period {
         let (start, end) = work.period.clone().into_inner();
         start
             ..=self
-                .mishaps
+                .failures
                 .exit(work.node, start)
                 .map_or(end, |exit| end.min(exit.time))
     }
 
-    /// Who sent a record, and when.
+    /// The sender of a record, and the send time.
     fn send(&self, uid: Uid) -> Option<(NodeId, SimTime)> {
         let send = self.service.model.sent(uid)?;
         Some((send.node, send.invoked.time))
     }
 }
 
-/// Whether an instance calls no other program, and sends most of its batches after it has answered its last request.
+/// Whether an instance calls no other program, and sends most of its batches after responding to its latest request.
 fn replies_early(model: &Observed<'_>, node: NodeId) -> bool {
     let mut last_reply = None;
     let (mut batches, mut late_batches) = (0, 0);

@@ -1,16 +1,16 @@
-//! What the programs did with an input that has too few or too many outputs. These sentences claim only what the
-//! traffic shows: the wire does not tell when a row was stored, or which record a call was for.
+//! Explains what the programs did with an input that has too few or too many outputs. The text claims only what network
+//! traffic shows, which excludes when a row was stored and which record a call was for.
 
 use broker_core::protocol::ApiKey;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use reports::numbers::counted;
+use sim_events::describe::{self, Names};
 use sim_events::history::{At, Environment};
-use sim_events::words::{self, Names};
 
 use super::{Input, Passed, Pipeline};
 use crate::programs::{
-    AFTERMATH, Call, Delivery, Ending, FailedStep, Fate, Handling, Matched, Operation, Progress, Records, Routine,
-    Share, ShareEnding, Subject, Traced,
+    AppendedRecord, Call, Delivery, Ending, FailedStep, GRACE_PERIOD, Handling, Matched, Operation, OutputOutcome,
+    Progress, Records, RoutineErrors, Share, ShareEnding, Subject,
 };
 
 impl Pipeline<'_> {
@@ -18,12 +18,12 @@ impl Pipeline<'_> {
         self.model.handling
     }
 
-    pub(super) fn partition(&self, record: Traced) -> TopicPartition {
+    pub(super) fn partition(&self, record: AppendedRecord) -> TopicPartition {
         self.model.log(record.partition).id
     }
 
     /// Whether the service has received an input, and was not still fetching it over and over at the end.
-    pub(super) fn has_got_past(&self, input: Traced) -> bool {
+    pub(super) fn has_got_past(&self, input: AppendedRecord) -> bool {
         /// A process that receives a record this often is in a loop. A restart or one retry repeats it only once.
         const LOOP: usize = 3;
         let Some(last) = self.deliveries(input).last() else {
@@ -38,10 +38,10 @@ impl Pipeline<'_> {
         let of_last_process = self
             .deliveries(input)
             .filter(|delivery| delivery.node == last.node && Some(delivery.at.time) > started);
-        of_last_process.count() < LOOP || end.time.since(last.at.time) > AFTERMATH
+        of_last_process.count() < LOOP || end.time.since(last.at.time) > GRACE_PERIOD
     }
 
-    /// Other groups may read the input too.
+    /// Whether `node` belongs to the pipeline's service, as opposed to another group that reads the same input.
     pub(super) fn is_of_service(&self, node: NodeId) -> bool {
         let model = self.model;
         let mut users = self.groups.iter().flat_map(|group| model.claims.users(group));
@@ -49,32 +49,32 @@ impl Pipeline<'_> {
             || self.groups.is_empty() && model.contract.is_under_test(node)
     }
 
-    pub(super) fn deliveries(&self, input: Traced) -> impl Iterator<Item = &Delivery> {
+    pub(super) fn deliveries(&self, input: AppendedRecord) -> impl Iterator<Item = &Delivery> {
         let deliveries = self.handling().deliveries_of(self.partition(input), input.offset);
         deliveries.filter(|delivery| self.is_of_service(delivery.node))
     }
 
-    /// The subject of a finding about these inputs, each with its id, that was complete by `until`.
-    pub(super) fn subject_of(&self, inputs: &[(&[u8], Traced)], until: At) -> Subject {
+    /// The subject of a finding about `inputs` (id and record), covering the time up to `until`.
+    pub(super) fn subject_of(&self, inputs: &[(&[u8], AppendedRecord)], until: At) -> Subject {
         let mut subject = Subject::during(inputs.iter().map(|(_, input)| input.at).min().unwrap_or_default()..until);
         if !self.groups.is_empty() {
             let nodes = self.model.contract.real_clients.iter().copied();
             subject.nodes = nodes.filter(|node| self.is_of_service(*node)).collect();
         }
         subject.traced = inputs.first().and_then(|(id, _)| self.traced(id));
-        // A sink is read long after the service was done.
+        // A sink is read long after the service finished, so end the period when the work ended.
         let mut done = None;
         for &(id, input) in inputs {
             let partition = self.partition(input);
             let work = self
                 .deliveries(input)
                 .last()
-                .map(|last| self.handling().work_on(partition, input.offset, last, until));
+                .map(|last| self.handling().processing_period(partition, input.offset, last, until));
             done = done
                 .max(work.map(|work| work.end))
                 .max(self.passed(input).map(|(at, _)| at));
             subject.records.push((partition, input.offset));
-            subject.ids.push(words::key(id));
+            subject.ids.push(describe::key(id));
             subject.outputs.extend(
                 self.pipeline
                     .by_id
@@ -123,7 +123,8 @@ impl Pipeline<'_> {
         Some(format!("the service {what} {}: {how}", self.location(record)))
     }
 
-    /// How an input was lost, where its path would name a fault that only happened nearby.
+    /// Describes how an input was lost, for steps where the general explanation would blame a fault that only coincided
+    /// with the loss.
     fn mechanism(&self, input: &Input<'_>, matched: &Matched<Self>, step: FailedStep) -> Option<String> {
         let (record, (passed, _)) = input.record.zip(input.passed)?;
         let delivery = self
@@ -145,7 +146,7 @@ impl Pipeline<'_> {
                 let (at, exit) = incidents
                     .map(|incident| &incident.began)
                     .find(|(_, event)| !matches!(event, Environment::Paused | Environment::FaultBegan(..)))?;
-                let then = if at.time.since(passed.time) < AFTERMATH {
+                let then = if at.time.since(passed.time) < GRACE_PERIOD {
                     "then"
                 } else {
                     "later"
@@ -168,17 +169,17 @@ impl Pipeline<'_> {
                 let period = input.request.map(|request| &request.period);
                 let since = period.map(|period| period.start).or(before).unwrap_or_default();
                 // The rows of a sink have no times.
-                let is_missing = matched.count(&Fate::Stored) == 0;
+                let is_missing = matched.count(&OutputOutcome::Stored) == 0;
                 let after = after.or(period.filter(|_| is_missing).map(|period| period.end));
                 Subject {
-                    ids: vec![words::key(input.id)],
+                    ids: vec![describe::key(input.id)],
                     traced: self.traced(input.id),
                     outputs: self.pipeline.by_id[input.id].sent.clone(),
                     ..Subject::during(since..after.max(last_output).unwrap_or(matched.at).max(since))
                 }
             }
         };
-        subject.is_loss = matched.count(&Fate::Stored) < matched.inputs.len();
+        subject.is_loss = matched.count(&OutputOutcome::Stored) < matched.inputs.len();
         let step = self.last_step.take();
         subject.cause = self
             .bypass(input)
@@ -192,10 +193,13 @@ impl Pipeline<'_> {
         }
         if let Some((passed, _)) = input
             .passed
-            .filter(|_| subject.is_loss && matched.count(&Fate::Stored) > 0)
+            .filter(|_| subject.is_loss && matched.count(&OutputOutcome::Stored) > 0)
         {
-            // The stored outputs are those of the other inputs with its id.
-            let unstored = matched.outputs.iter().filter(|(_, fate)| *fate != Fate::Stored);
+            // The stored outputs belong to other inputs with the same id.
+            let unstored = matched
+                .outputs
+                .iter()
+                .filter(|(_, outcome)| *outcome != OutputOutcome::Stored);
             subject.outputs = unstored.filter_map(|(output, _)| output.uid).collect();
             subject.period.end = passed.max(subject.period.start);
         }
@@ -204,7 +208,7 @@ impl Pipeline<'_> {
 
     pub(super) fn explain_loss(
         &self,
-        input: Traced,
+        input: AppendedRecord,
         (at, passed): (At, Passed<'_>),
         matched: &Matched<Self>,
     ) -> Option<String> {
@@ -249,13 +253,16 @@ impl Pipeline<'_> {
         };
         let early_commit = self.early_commit(input, commit.client);
         let first_output = matched.outputs.first();
-        let is_sent_late = !commit.is_of_producer() && first_output.is_some_and(|(output, _)| output.at > commit.sent);
+        let is_sent_late =
+            !commit.is_producer_call() && first_output.is_some_and(|(output, _)| output.at > commit.sent);
         let shortfall = match matched.outputs.last() {
             None if self.pipeline.spec.sink.is_some() => self.uncalled_dependency(delivery, commit).unwrap_or_default(),
             None if early_commit.is_some() => " before it had sent the output".to_owned(),
             None => ", but never sent an output".to_owned(),
-            Some((_, Fate::Aborted)) => " although the output's transaction was aborted".to_owned(),
-            Some((_, Fate::Lost(_))) => ". The output was acknowledged, but the cluster does not have it".to_owned(),
+            Some((_, OutputOutcome::Aborted)) => " although the output's transaction was aborted".to_owned(),
+            Some((_, OutputOutcome::Lost(_))) => {
+                ". The output was acknowledged, but the cluster does not have it".to_owned()
+            }
             Some(_) if is_sent_late => " before it sent the output, which was never acknowledged".to_owned(),
             Some(_) => " although the output that it sent was never acknowledged".to_owned(),
         };
@@ -270,7 +277,7 @@ impl Pipeline<'_> {
             let what = format!("It {} at {}", wording.event(event), at.time);
             if early_commit.is_some() || is_sent_late {
                 sentences.push(format!("{what}, and the output was never written"));
-            } else if at.time.since(commit.sent.time) < AFTERMATH {
+            } else if at.time.since(commit.sent.time) < GRACE_PERIOD {
                 sentences.push(what);
             }
         }
@@ -284,7 +291,7 @@ impl Pipeline<'_> {
         Some(sentences.join(". "))
     }
 
-    fn explain_finish(&self, input: Traced, share: Share<'_>, (at, ending): (At, ShareEnding)) -> String {
+    fn explain_finish(&self, input: AppendedRecord, share: Share<'_>, (at, ending): (At, ShareEnding)) -> String {
         let wording = self.model.wording();
         let mut text = format!("At {}, it {}", at.time, share.describe(input.offset, ending));
         if matches!(ending, ShareEnding::Rejected | ShareEnding::Exhausted(_)) {
@@ -303,16 +310,17 @@ impl Pipeline<'_> {
         );
         let incident = self.handling().incidents_of(delivery.node, delivery.at).next();
         if let Some((began, event)) = incident.map(|incident| &incident.began)
-            && began.time.since(at.time) < AFTERMATH
+            && began.time.since(at.time) < GRACE_PERIOD
         {
             text += &format!(", and {} at {}", wording.event(event), began.time);
         }
         text
     }
 
-    /// Proof that `node` commits early: an input of the same partition whose output was appended after its commit.
-    /// Within a transaction the order does not matter, and an output that passes through another topic may come later.
-    pub(super) fn early_commit(&self, lost: Traced, node: NodeId) -> Option<String> {
+    /// Evidence that `node` commits early: an input of the same partition whose output was appended after its offset
+    /// was committed. Ignores transactions, in which the order does not matter, and outputs that may be delayed by an
+    /// intermediate topic.
+    pub(super) fn early_commit(&self, lost: AppendedRecord, node: NodeId) -> Option<String> {
         let model = self.model;
         let mut written = model
             .claims
@@ -330,7 +338,7 @@ impl Pipeline<'_> {
         }
         let mut rises: Vec<(Offset, At)> = Vec::new();
         for (offset, call) in self.handling().commits(self.partition(lost)) {
-            if call.client == node && !call.is_of_producer() && rises.last().is_none_or(|(last, _)| *last < offset) {
+            if call.client == node && !call.is_producer_call() && rises.last().is_none_or(|(last, _)| *last < offset) {
                 rises.push((offset, call.sent));
             }
         }
@@ -357,15 +365,16 @@ impl Pipeline<'_> {
         })
     }
 
-    /// Says so if the service calls a dependency at other times, but not between this delivery and this commit.
+    /// A phrase noting that the service made no call to a dependency between this delivery and this commit, if it calls
+    /// one at other times.
     fn uncalled_dependency(&self, delivery: &Delivery, commit: &Call) -> Option<String> {
         let calls = &self.handling().calls;
-        let is_own = |call: &&Call| call.client == commit.client && call.is_to_dependency();
-        let next = calls.since(delivery.at.time).iter().find(is_own);
+        let is_dependency_call = |call: &&Call| call.client == commit.client && call.is_to_dependency();
+        let next = calls.since(delivery.at.time).iter().find(is_dependency_call);
         if next.is_some_and(|next| next.sent < commit.sent) {
             return None;
         }
-        let server = next.or_else(|| calls.all().iter().rfind(is_own))?.server;
+        let server = next.or_else(|| calls.all().iter().rfind(is_dependency_call))?.server;
         Some(format!(
             " before it had sent anything more to {}",
             self.model.wording().node(server)
@@ -386,7 +395,7 @@ impl Pipeline<'_> {
         ))
     }
 
-    fn overtaken(&self, input: Traced, committed: Offset, commit: &Call) -> Option<String> {
+    fn overtaken(&self, input: AppendedRecord, committed: Offset, commit: &Call) -> Option<String> {
         let is_written = |records: &&Records| records.outputs.iter().any(|output| output.at < commit.sent);
         let inputs = self
             .pipeline
@@ -403,7 +412,7 @@ impl Pipeline<'_> {
         Some(format!("The later offset {later} had its output by then"))
     }
 
-    pub(super) fn explain_repeat(&self, input: Traced, matched: &Matched<Self>) -> Option<String> {
+    pub(super) fn explain_repeat(&self, input: AppendedRecord, matched: &Matched<Self>) -> Option<String> {
         let wording = self.model.wording();
         let mut deliveries = self.deliveries(input);
         let first = deliveries.next()?;
@@ -449,14 +458,14 @@ impl Pipeline<'_> {
         ))
     }
 
-    /// A write during the work on a delivery that reached its server but failed, and the next one like it.
-    fn resent(&self, input: Traced, delivery: &Delivery, until: At) -> Option<String> {
+    /// Describes a write for this delivery that reached its server but failed, and the retry of that write.
+    fn resent(&self, input: AppendedRecord, delivery: &Delivery, until: At) -> Option<String> {
         let wording = self.model.wording();
         let calls = &self.handling().calls;
         let work = self
             .handling()
-            .work_on(self.partition(input), input.offset, delivery, until);
-        let routine = Routine::before(self.model.handling, until.time);
+            .processing_period(self.partition(input), input.offset, delivery, until);
+        let routine = RoutineErrors::before(self.model.handling, until.time);
         let failed = calls.between(work.start.time, work.end.time).iter().find(|call| {
             let is_write = match self.pipeline.spec.sink {
                 Some(_) => call.is_to_dependency(),
@@ -477,8 +486,8 @@ impl Pipeline<'_> {
         ))
     }
 
-    /// When the nearest rows before and after an id of the source had their outputs. A source does not say when it
-    /// accepted an id, but these tell roughly.
+    /// The output times of the nearest source rows before and after `id`. These approximate when the id was accepted,
+    /// which a source does not report.
     fn neighbours(&self, id: &[u8]) -> (Option<At>, Option<At>) {
         let row = self.pipeline.by_id[id].accepted[0];
         let all = self.pipeline.by_id.values();
@@ -492,8 +501,8 @@ impl Pipeline<'_> {
         let text = match matched.outputs.last() {
             None if self.pipeline.spec.sink.is_some() => "The sink has no row for it",
             None => "The service never sent it to a broker",
-            Some((_, Fate::Lost(_))) => "A broker acknowledged it, but the cluster does not have it",
-            Some((_, Fate::Aborted)) => "Its transaction was aborted",
+            Some((_, OutputOutcome::Lost(_))) => "A broker acknowledged it, but the cluster does not have it",
+            Some((_, OutputOutcome::Aborted)) => "Its transaction was aborted",
             Some(_) => "The service sent it, but no broker acknowledged it",
         };
         let (Some(before), after) = self.neighbours(id) else {
@@ -503,12 +512,12 @@ impl Pipeline<'_> {
         let mut text = format!("{text}. The last id before it was written at {}", before.time);
         let incident = self.handling().incidents.iter().find(|incident| {
             let began = incident.began.0;
-            // A load or a job that has finished explains nothing.
+            // The normal exit of a load generator or a job is not a cause.
             let is_done = incident.began.1 == Environment::Ended && incident.ended.is_none();
             self.model.contract.program_of(incident.node).is_some()
                 && !is_done
                 && began > before
-                && after.is_none_or(|after| began.time < after.time + AFTERMATH)
+                && after.is_none_or(|after| began.time < after.time + GRACE_PERIOD)
         });
         if let Some(incident) = incident {
             let (at, event) = &incident.began;

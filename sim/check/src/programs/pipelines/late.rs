@@ -1,4 +1,4 @@
-//! Outputs that follow the commit of their inputs, as those of a timer or a buffer do.
+//! Handles outputs that are written after their inputs were committed, for example by a timer or from a buffer.
 
 use core::time::Duration;
 
@@ -7,12 +7,12 @@ use broker_core::types::NodeId;
 use sim_events::history::At;
 use sim_scenario::scenario::Guarantee;
 
-use super::{Pipeline, Tally, aggregates, sole_input, unread, whereabouts};
-use crate::programs::{Call, Duty, Observed, Pipelined, Records};
+use super::{Counters, Pipeline, aggregates, sole_input, unread, whereabouts};
+use crate::programs::{Call, Obligation, Observed, PipelineState, Records};
 
-/// How long programs may be idle before an output that others have overtaken counts as lost.
+/// How long programs may be idle before a missing output counts as lost, once later inputs have their outputs.
 const IDLE: Duration = Duration::from_secs(30);
-/// A service with an output this close to its stop was still writing.
+/// A service that wrote an output within this time before it was stopped counts as still writing.
 const RECENT: Duration = Duration::from_secs(5);
 
 /// Whether a pipeline lacks outputs that may still follow.
@@ -23,8 +23,8 @@ pub(crate) fn are_awaited(model: &Observed<'_>, now: At) -> bool {
         && readable.any(|pipeline| Pipeline::new(model, pipeline).is_awaited(now))
 }
 
-/// Whether an input that a later one has overtaken is in no topic at all. A database may yet have it, so a trial with
-/// one goes on.
+/// Whether an input is certainly lost: a later input has its output, and its id is in no topic. Always false if
+/// programs call a database, which may still hold the id.
 pub(crate) fn has_certain_loss(model: &Observed<'_>) -> bool {
     let has_store = model.handling.calls.all().iter().any(Call::is_to_dependency);
     !has_store
@@ -35,11 +35,11 @@ pub(crate) fn has_certain_loss(model: &Observed<'_>) -> bool {
         })
 }
 
-/// The servers that programs have called, if an output is missing.
+/// The servers to search for missing outputs: all that programs have called, or none if no output is missing.
 pub(crate) fn stores_to_search(model: &Observed<'_>) -> Vec<NodeId> {
     let is_incomplete = model.pipelines.iter().any(|pipeline| {
         let service = Pipeline::new(model, pipeline);
-        pipeline.spec.aggregate.is_none() && unread(pipeline).is_none() && service.tally().missing > 0
+        pipeline.spec.aggregate.is_none() && unread(pipeline).is_none() && service.counters().missing > 0
     });
     if !is_incomplete {
         return Vec::new();
@@ -48,13 +48,13 @@ pub(crate) fn stores_to_search(model: &Observed<'_>) -> Vec<NodeId> {
     Vec::from_iter(SortedSet::from_iter(calls.map(|call| call.server)))
 }
 
-/// When the programs were asked to stop, if `settle` was used up and they had long done nothing.
-pub(super) fn idle_stop(model: &Observed<'_>, pipeline: &Pipelined) -> Option<At> {
+/// When the programs were asked to stop, if `settle` had expired and they had been idle for a long time.
+pub(super) fn idle_stop(model: &Observed<'_>, pipeline: &PipelineState) -> Option<At> {
     let stop = model.handling.stopping;
     stop.filter(|stop| !model.has_time(*stop) && !is_active(model, pipeline, *stop))
 }
 
-fn is_active(model: &Observed<'_>, pipeline: &Pipelined, now: At) -> bool {
+fn is_active(model: &Observed<'_>, pipeline: &PipelineState, now: At) -> bool {
     let last = model.last_progress().max(pipeline.last_change).max(model.healed);
     last.is_some_and(|at| now.time.since(at.time) < IDLE)
 }
@@ -79,19 +79,23 @@ impl<'a> Pipeline<'a> {
                 return false;
             };
             let is_overtaken = self
-                .answered
+                .with_output
                 .get(&input.partition)
                 .is_some_and(|(last, _)| *last > input.offset);
             is_overtaken
                 && !whereabouts.contains_key(id)
-                && self.matched(id, records).with_duty(Duty::Owed).next().is_some()
+                && self
+                    .matched(id, records)
+                    .with_obligation(Obligation::Owed)
+                    .next()
+                    .is_some()
         })
     }
 
     fn lacks_output(&self, id: &'a [u8], records: &Records) -> bool {
-        let mut tally = Tally::default();
-        tally.add(id, &self.matched(id, records));
-        tally.missing + tally.pending > 0
+        let mut counters = Counters::default();
+        counters.add(id, &self.matched(id, records));
+        counters.missing + counters.pending > 0
     }
 
     /// Whether the newest input lacks its output, so that nothing shows how long the service takes.
@@ -103,14 +107,14 @@ impl<'a> Pipeline<'a> {
         newest.is_some_and(|(id, records)| self.lacks_output(id, records))
     }
 
-    /// When the service was asked to stop, if `settle` was used up and it never caught up.
+    /// When the service was asked to stop, if `settle` had expired and it never caught up.
     pub(super) fn stop_while_behind(&self) -> Option<At> {
         let stop = self.model.handling.stopping;
         stop.filter(|stop| !self.model.has_time(*stop) && self.is_behind())
     }
 
-    /// Says so if that stop cut the service's outputs short.
-    pub(super) fn interruption(&self) -> Option<String> {
+    /// A message if the service was stopped while it was behind and still writing outputs.
+    pub(super) fn stopped_while_writing(&self) -> Option<String> {
         let stop = self.stop_while_behind()?.time;
         let was_writing = stop.since(self.pipeline.last_before_stop?.time) < RECENT;
         was_writing.then(|| format!("the service was still writing when it was stopped at {stop}"))

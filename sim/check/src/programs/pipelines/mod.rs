@@ -5,6 +5,8 @@ mod assumptions;
 mod backlogs;
 mod deviations;
 mod explanations;
+mod id_search;
+mod interruptions;
 mod invented;
 pub(crate) mod late;
 mod needless;
@@ -13,8 +15,6 @@ mod overdue;
 mod removed;
 mod repeated;
 mod scattered;
-mod setbacks;
-mod sightings;
 mod vanished;
 mod whereabouts;
 
@@ -26,14 +26,15 @@ use broker_core::types::{GroupId, Offset};
 use reports::checked::Counts;
 use reports::numbers::counted;
 use sim_events::checks::Clause;
+use sim_events::describe;
 use sim_events::history::{At, SimTime, Uid};
-use sim_events::words;
 use sim_scenario::scenario::{Guarantee, Match};
 
 use crate::Finish;
 use crate::programs::{
-    Call, Comparison, Duty, Evidence, FailedStep, Fate, Id, Line, ListedRequest, Log, Matched, Observed, Pipelined,
-    Records, Reporter, Ruling, Service, Share, ShareEnding, Subject, Traced, is_text, names,
+    AppendedRecord, Call, Classification, Comparison, Evidence, FailedStep, Id, Line, ListedRequest, Log, Matched,
+    Obligation, Observed, OutputOutcome, PipelineState, Records, Reporter, Service, Share, ShareEnding, Subject,
+    is_text, names,
 };
 use assumptions::Endings;
 use whereabouts::Whereabouts;
@@ -60,7 +61,7 @@ pub(crate) fn check(model: &Observed<'_>, reporter: &mut Reporter<'_>, end: &Fin
     }
 }
 
-/// Collects the remarks of a [`Comparison`].
+/// Collects the messages of a [`Comparison`].
 #[derive(Default)]
 struct Checker {
     unchecked: Vec<String>,
@@ -73,7 +74,7 @@ impl Checker {
         &mut self,
         reporter: &mut Reporter<'_>,
         model: &Observed<'_>,
-        pipeline: &Pipelined,
+        pipeline: &PipelineState,
         end: &Finish<'_>,
     ) -> Counts {
         let spec = &pipeline.spec;
@@ -90,13 +91,13 @@ impl Checker {
             return self.check_aggregate(reporter, &service, aggregate, end);
         }
         let unread = unread(pipeline).or_else(|| invented::misread_sink(pipeline));
-        let mut tally = service.tally();
-        if tally.missing > 0 && unread.is_none() {
+        let mut counters = service.counters();
+        if counters.missing > 0 && unread.is_none() {
             service.whereabouts = whereabouts::find(&service);
-            tally = service.tally();
+            counters = service.counters();
         }
-        tally.counts.matched = tally.counts.matched.saturating_sub(vanished.ids);
-        tally.counts.assumed += vanished.assumed;
+        counters.counts.matched = counters.counts.matched.saturating_sub(vanished.ids);
+        counters.counts.assumed += vanished.assumed;
         self.note_side_exits(&service);
 
         let doubt = if let Some(limit) = &end.cut_off {
@@ -104,9 +105,9 @@ impl Checker {
         } else if unread.is_some() {
             unread.clone()
         } else {
-            service.doubt(&tally)
+            service.doubt(&counters)
         };
-        // Ids that were found by chance would also make up duplicates.
+        // Skip an ambiguous search, whose accidental matches would produce false duplicates.
         if pipeline.ambiguity.is_none() {
             service.judge_inputs(reporter, doubt.as_deref());
         }
@@ -115,48 +116,48 @@ impl Checker {
             order::check(reporter, &service);
             scattered::check(reporter, &service);
             if spec.guarantee == Guarantee::AtLeastOnce
-                && let Some(setbacks) = setbacks::Setbacks::of(&service)
+                && let Some(interruptions) = interruptions::Interruptions::of(&service)
             {
-                needless::check(reporter, &service, &setbacks);
-                overdue::check(reporter, &service, &setbacks);
+                needless::check(reporter, &service, &interruptions);
+                overdue::check(reporter, &service, &interruptions);
             }
         }
 
-        self.note_unchecked(&service, &tally, unread.as_deref());
-        if let Some(why) = service.why_undecided(&tally, doubt, unread.is_some()) {
+        self.note_unchecked(&service, &counters, unread.as_deref());
+        if let Some(why) = service.why_undecided(&counters, doubt, unread.is_some()) {
             self.undecided
                 .get_or_insert(format!("the pipeline from {} {why}", spec.origin()));
         }
         if unread.is_none() {
-            tally.counts
+            counters.counts
         } else {
             Counts::default()
         }
     }
 
     /// Lists the records that could not be compared.
-    fn note_unchecked(&mut self, service: &Pipeline<'_>, tally: &Tally, unread: Option<&str>) {
+    fn note_unchecked(&mut self, service: &Pipeline<'_>, counters: &Counters, unread: Option<&str>) {
         let pipeline = service.pipeline;
         let spec = &pipeline.spec;
         let input = spec.origin();
         let matches = spec.result_match();
         let without_id = format!("with nothing to match by `{matches}`");
-        // An output cannot be said to lack an input while the inputs are unknown.
+        // An output cannot be reported as unmatched while the inputs are unknown.
         let are_inputs_known = spec.source.is_none() || read_at(&pipeline.source).is_some();
         let stray = match unread {
             Some(why) if !are_inputs_known => format!("that could not be compared: {why}"),
             _ => "without a matching input".to_owned(),
         };
-        if tally.unconsumed() > 0 {
-            let inputs = counted(tally.unconsumed() as u64, "input");
+        if counters.unconsumed() > 0 {
+            let inputs = counted(counters.unconsumed() as u64, "input");
             self.warnings.push(format!(
                 "the pipeline from {input} had {inputs} that had not been consumed when the run ended; let it run longer"
             ));
         }
         let notes = [
             (service.count_stored(&pipeline.without_id.inputs), "input", &without_id),
-            (tally.unreadable, "output", &without_id),
-            (tally.strays, "output", &stray),
+            (counters.unreadable, "output", &without_id),
+            (counters.strays, "output", &stray),
         ];
         for (count, noun, why) in notes.into_iter().filter(|(count, ..)| *count > 0) {
             let records = counted(count as u64, noun);
@@ -176,38 +177,41 @@ impl<'a> Pipeline<'a> {
             .map(|(id, records)| (&id[..], self.matched(id, records)))
     }
 
-    fn tally(&self) -> Tally {
-        let mut tally = Tally {
+    fn counters(&self) -> Counters {
+        let mut counters = Counters {
             unreadable: self.count_stored(&self.pipeline.without_id.outputs),
-            ..Tally::default()
+            ..Counters::default()
         };
         for (id, matched) in self.all_matched() {
             if self.has_ended_elsewhere(id) {
                 let due = matched
-                    .with_duty(Duty::Owed)
-                    .chain(matched.with_duty(Duty::Pending))
+                    .with_obligation(Obligation::Owed)
+                    .chain(matched.with_obligation(Obligation::Pending))
                     .count() as u64;
-                tally.counts.total += due;
-                tally.counts.dead_letters += due;
+                counters.counts.total += due;
+                counters.counts.dead_letters += due;
                 if self.endings.is_assumed() {
-                    tally.counts.assumed += due;
+                    counters.counts.assumed += due;
                 }
                 if matches!(self.whereabouts[id], Whereabouts::Declined(_)) {
-                    tally.counts.declined += due;
+                    counters.counts.declined += due;
                 }
             } else {
-                tally.add(id, &matched);
+                counters.add(id, &matched);
             }
-            // An earlier result of its id cannot stand for an input that the service never got to.
-            if self.pipeline.merges() && matched.count(&Fate::Stored) > 0 {
-                let pending = matched.inputs.iter().filter(|(_, duty)| *duty == Duty::Pending);
+            // An earlier output with the same id does not count for an input that the service never reached.
+            if self.pipeline.merges() && matched.count(&OutputOutcome::Stored) > 0 {
+                let pending = matched
+                    .inputs
+                    .iter()
+                    .filter(|(_, obligation)| *obligation == Obligation::Pending);
                 let unreached = pending
                     .filter_map(|(input, _)| input.record)
                     .filter(|record| !self.has_got_past(*record));
-                tally.unreached += unreached.count();
+                counters.unreached += unreached.count();
             }
         }
-        tally
+        counters
     }
 
     fn has_ended_elsewhere(&self, id: &[u8]) -> bool {
@@ -231,30 +235,33 @@ impl<'a> Pipeline<'a> {
             .unwrap_or_default()
     }
 
-    fn count_stored(&self, records: &[Traced]) -> usize {
+    fn count_stored(&self, records: &[AppendedRecord]) -> usize {
         records.iter().filter(|record| self.model.is_committed(record)).count()
     }
 
-    /// Why an input without an output may still have one, although the source and the sink were read.
-    fn doubt(&self, tally: &Tally) -> Option<String> {
+    /// A reason why a seemingly missing output may still exist or appear, although the source and the sink were read.
+    fn doubt(&self, counters: &Counters) -> Option<String> {
         let matches = self.pipeline.spec.result_match();
-        let unmatched = tally.unreadable + tally.strays;
+        let unmatched = counters.unreadable + counters.strays;
         if self.is_sink_outdated() {
             Some("after more inputs had arrived, its sink failed or lacked rows that it had before".to_owned())
-        } else if tally.missing <= tally.unreadable || tally.outputs == 0 && unmatched > 0 {
+        } else if counters.missing <= counters.unreadable || counters.outputs == 0 && unmatched > 0 {
             let outputs = counted(unmatched as u64, "output");
             Some(format!(
                 "{outputs} could not be matched by `{matches}`; match by a header, or by a key in plain text"
             ))
         } else {
-            let relay = self.model.busy_relay(self.pipeline).or_else(|| self.interruption());
+            let relay = self
+                .model
+                .busy_relay(self.pipeline)
+                .or_else(|| self.stopped_while_writing());
             relay.map(|lag| format!("{lag}, so outputs may still follow; raise `settle`"))
         }
     }
 
     fn judge_inputs(&self, reporter: &mut Reporter<'_>, doubt: Option<&str>) {
-        // Too few outputs are unreadable to explain all that is missing. Each goes to an input that was in progress
-        // then.
+        // Unreadable outputs may be some of the missing ones. If there are too few to explain all, each is credited to
+        // an input that was in progress when it was written.
         let mut spare: Vec<At> = self
             .pipeline
             .without_id
@@ -269,15 +276,15 @@ impl<'a> Pipeline<'a> {
                 if !self.endings.is_assumed() {
                     continue;
                 }
-                for (_, duty) in &mut matched.inputs {
-                    if matches!(duty, Duty::Owed | Duty::Pending) {
-                        *duty = Duty::Excused(Clause::Assumed);
+                for (_, obligation) in &mut matched.inputs {
+                    if matches!(obligation, Obligation::Owed | Obligation::Pending) {
+                        *obligation = Obligation::Excused(Clause::Assumed);
                     }
                 }
             }
-            self.put_unanswered_last(&mut matched);
+            self.sort_missing_last(&mut matched);
             let mut doubt = doubt;
-            if let (None, [(input, Duty::Owed)], []) = (doubt, &matched.inputs[..], &matched.outputs[..])
+            if let (None, [(input, Obligation::Owed)], []) = (doubt, &matched.inputs[..], &matched.outputs[..])
                 && let Some(index) = spare.iter().rposition(|at| (input.at..=matched.at).contains(at))
             {
                 spare.remove(index);
@@ -292,12 +299,12 @@ impl<'a> Pipeline<'a> {
         }
     }
 
-    /// Why the trial neither confirms nor refutes the pipeline, as the end of a sentence about it.
-    fn why_undecided(&self, tally: &Tally, doubt: Option<String>, is_unread: bool) -> Option<String> {
+    /// Why the trial can neither pass nor fail the pipeline, as the rest of a sentence that starts with the pipeline.
+    fn why_undecided(&self, counters: &Counters, doubt: Option<String>, is_unread: bool) -> Option<String> {
         let pipeline = self.pipeline;
         let spec = &pipeline.spec;
         let matches = spec.result_match();
-        let is_dead_letter = |output: &Traced| output.is_discarded;
+        let is_dead_letter = |output: &AppendedRecord| output.is_discarded;
         let mut results = pipeline
             .by_id
             .values()
@@ -305,20 +312,22 @@ impl<'a> Pipeline<'a> {
         let has_only_dead_letters =
             results.all(|records| records.rows.is_empty() && records.outputs.iter().all(is_dead_letter));
         let why = match doubt {
-            Some(doubt) if tally.missing > 0 || is_unread => format!("could not be judged: {doubt}"),
-            _ if tally.outputs == 0 && tally.counts.dead_letters > 0 => {
+            Some(doubt) if counters.missing > 0 || is_unread => format!("could not be judged: {doubt}"),
+            _ if counters.outputs == 0 && counters.counts.dead_letters > 0 => {
                 "was not tested: every input was declined or became a dead letter".to_owned()
             }
-            _ if tally.owed + tally.outputs == 0 => "was not tested: no input was matched and consumed".to_owned(),
-            _ if tally.outputs == 0 && spec.guarantee == Guarantee::AtMostOnce => {
+            _ if counters.owed + counters.outputs == 0 => {
+                "was not tested: no input was matched and consumed".to_owned()
+            }
+            _ if counters.outputs == 0 && spec.guarantee == Guarantee::AtMostOnce => {
                 format!("was not tested: no output matches an input by `{matches}`")
             }
-            _ if tally.outputs > 0 && has_only_dead_letters => {
+            _ if counters.outputs > 0 && has_only_dead_letters => {
                 "was not tested: every output is a dead letter".to_owned()
             }
-            _ if tally.unconsumed() > 0 => format!(
+            _ if counters.unconsumed() > 0 => format!(
                 "had work left: the run ended with {} not consumed; keep the service running, or `stop` the producers earlier",
-                counted(tally.unconsumed() as u64, "input")
+                counted(counters.unconsumed() as u64, "input")
             ),
             _ => return None,
         };
@@ -326,8 +335,8 @@ impl<'a> Pipeline<'a> {
     }
 }
 
-/// Why the source, the sink or a search gave no ids.
-fn unread(pipeline: &Pipelined) -> Option<String> {
+/// Why the ids are unavailable: the source or the sink could not be read, or the search for ids was ambiguous.
+fn unread(pipeline: &PipelineState) -> Option<String> {
     let listings = [
         ("source", &pipeline.spec.source, &pipeline.source),
         ("sink", &pipeline.spec.sink, &pipeline.sink),
@@ -344,45 +353,53 @@ fn unread(pipeline: &Pipelined) -> Option<String> {
 
 /// Counts over all ids of a pipeline.
 #[derive(Default)]
-struct Tally {
+struct Counters {
     counts: Counts,
     owed: usize,
-    /// Owed inputs without an output or an allowed loss.
+    /// The inputs that require an output and have neither one nor an excused loss.
     missing: usize,
-    /// Inputs without an output that the service has not passed.
+    /// The inputs without an output that the service has not moved past yet.
     pending: usize,
-    /// With `merges`, inputs that the service never got to, although their id has an output.
+    /// With `merges`: the inputs that the service never reached, although their id has an output.
     unreached: usize,
     /// Stored outputs that match an input.
     outputs: usize,
-    /// Stored outputs that may belong to any input.
+    /// Stored outputs without a readable id, which may belong to any input.
     unreadable: usize,
     /// Stored outputs with a readable id that no input has.
     strays: usize,
 }
 
-impl Tally {
+impl Counters {
     fn unconsumed(&self) -> usize {
         self.pending.max(self.unreached)
     }
 
     fn add(&mut self, id: &[u8], matched: &Matched<Pipeline<'_>>) {
-        let stored = matched.count(&Fate::Stored);
+        let stored = matched.count(&OutputOutcome::Stored);
         *match (matched.inputs.is_empty(), is_text(id)) {
             (false, _) => &mut self.outputs,
             (true, true) => &mut self.strays,
             (true, false) => &mut self.unreadable,
         } += stored;
-        let [owed, pending] = [Duty::Owed, Duty::Pending].map(|duty| matched.with_duty(duty).count());
-        let answered = stored + matched.allowed_losses().count();
-        let missing = owed.saturating_sub(answered + matched.count(&Fate::Open));
+        let [owed, pending] =
+            [Obligation::Owed, Obligation::Pending].map(|obligation| matched.with_obligation(obligation).count());
+        let with_output = stored + matched.allowed_losses().count();
+        let missing = owed.saturating_sub(with_output + matched.count(&OutputOutcome::Open));
         self.owed += owed;
         self.missing += missing;
-        self.pending += (owed + pending).saturating_sub(answered + missing);
+        self.pending += (owed + pending).saturating_sub(with_output + missing);
 
-        let is_due = |duty: Duty| !matches!(duty, Duty::Optional | Duty::Aborted);
-        let due = matched.inputs.iter().filter(|(_, duty)| is_due(*duty)).count();
-        let outputs = matched.outputs.iter().filter(|(_, fate)| *fate == Fate::Stored);
+        let is_due = |obligation: Obligation| !matches!(obligation, Obligation::Optional | Obligation::Aborted);
+        let due = matched
+            .inputs
+            .iter()
+            .filter(|(_, obligation)| is_due(*obligation))
+            .count();
+        let outputs = matched
+            .outputs
+            .iter()
+            .filter(|(_, outcome)| *outcome == OutputOutcome::Stored);
         let results = outputs.filter(|(output, _)| output.appended.is_none_or(|record| !record.is_discarded));
         let reached = results.count().min(due);
         self.counts.total += due as u64;
@@ -394,31 +411,31 @@ impl Tally {
 
 struct Pipeline<'a> {
     model: &'a Observed<'a>,
-    pipeline: &'a Pipelined,
+    pipeline: &'a PipelineState,
     groups: SortedSet<&'a GroupId>,
     endings: Endings<'a>,
-    /// In each input partition the last record that has an output, and when that was appended.
-    answered: SortedMap<usize, (Offset, At)>,
-    /// When the service was asked to stop, if it had long done nothing by then.
+    /// By input partition index: the offset of the last record that has an output, and when that output was appended.
+    with_output: SortedMap<usize, (Offset, At)>,
+    /// When the service was asked to stop, if it had been idle for a long time by then.
     idle_stop: Option<At>,
-    /// The step of the input that was traced last, for the first sentence of its finding.
+    /// The failed step of the most recently traced input, used in the summary sentence of its finding.
     last_step: Cell<Option<FailedStep>>,
-    /// Remembers [`Pipeline::wipe`].
+    /// A cache for [`Pipeline::wipe`].
     wipe: OnceCell<Option<Call>>,
-    /// When the service passed the first input that still has its row.
+    /// When the service moved past the first input whose row still exists.
     first_survivor: OnceCell<Option<SimTime>>,
-    /// When it passed any input for the first time.
+    /// When the service first moved past any input.
     first_passed: OnceCell<Option<SimTime>>,
-    /// Of the ids without an output. It is filled only at the end of the trial.
+    /// Where each id without an output was found instead. Filled only at the end of the trial.
     whereabouts: BTreeMap<Id, Whereabouts>,
 }
 
 struct Input<'a> {
     id: &'a [u8],
-    /// When it was appended, or when the source was read.
+    /// When the input was appended, or when the source was read.
     at: At,
     /// `None` for a row of the source.
-    record: Option<Traced>,
+    record: Option<AppendedRecord>,
     request: Option<&'a ListedRequest>,
     passed: Option<(At, Passed<'a>)>,
 }
@@ -427,35 +444,38 @@ struct Input<'a> {
 #[derive(Clone, Copy)]
 enum Passed<'a> {
     Commit(&'a GroupId, Offset),
-    /// An operator reset its group to this offset.
+    /// An operator reset the service's group to this offset.
     Operator(Offset),
-    /// Its share group will not receive the input again.
+    /// The service's share group will not receive the input again.
     Finished(Share<'a>, ShareEnding),
-    /// It never commits, and a later input has its output.
+    /// The service never commits, and a later input has an output.
     LaterOutput,
-    /// It never commits, had received the input, and was idle for long before it was stopped.
+    /// The service never commits, received the input, and was idle for a long time before it was stopped.
     Idle,
-    /// It had no valid position, and started at this offset.
+    /// The service had no valid position, and started at this offset.
     Reset(Offset, Clause),
-    /// It was already subscribed when the input arrived, but had committed nothing, and went on at this end offset.
+    /// The service was already subscribed when the input arrived, but had no committed offset and skipped to this end
+    /// offset.
     SkippedToEnd(Offset),
-    /// The same after its position was deleted, although the input was not.
+    /// The service's position fell out of range through deletion, and it skipped to this end offset although the input
+    /// still existed.
     ExpiredToEnd(Offset),
 }
 
 struct Output {
     /// `None` for a row of the sink.
     uid: Option<Uid>,
-    /// When it was appended, or else sent, or when the sink was read.
+    /// When the output was appended or, failing that, sent. For a row, when the sink was read.
     at: At,
-    appended: Option<Traced>,
+    appended: Option<AppendedRecord>,
 }
 
 impl<'a> Pipeline<'a> {
-    fn new(model: &'a Observed<'a>, pipeline: &'a Pipelined) -> Pipeline<'a> {
-        let mut answered: SortedMap<usize, (Offset, At)> = SortedMap::new();
+    fn new(model: &'a Observed<'a>, pipeline: &'a PipelineState) -> Pipeline<'a> {
+        let mut with_output: SortedMap<usize, (Offset, At)> = SortedMap::new();
         for records in pipeline.by_id.values() {
-            let is_effective = |output: &&Traced| model.stored(**output).is_none_or(|stored| stored.is_effective);
+            let is_effective =
+                |output: &&AppendedRecord| model.stored(**output).is_none_or(|stored| stored.is_effective);
             let row = records.rows.first().and(read_at(&pipeline.sink));
             let output = records
                 .outputs
@@ -464,7 +484,7 @@ impl<'a> Pipeline<'a> {
                 .map(|output| output.at)
                 .or(row);
             if let ([input], Some(at)) = (&records.inputs[..], output) {
-                let last = answered.entry(input.partition).or_default();
+                let last = with_output.entry(input.partition).or_default();
                 *last = (input.offset, at).max(*last);
             }
         }
@@ -474,7 +494,7 @@ impl<'a> Pipeline<'a> {
             pipeline,
             groups,
             endings: Endings::of(&pipeline.spec),
-            answered,
+            with_output,
             idle_stop: late::idle_stop(model, pipeline),
             last_step: Cell::new(None),
             wipe: OnceCell::new(),
@@ -492,7 +512,8 @@ impl<'a> Pipeline<'a> {
         read_at(&self.pipeline.sink).map(|read| read.max(last_ignored.unwrap_or(read)))
     }
 
-    /// Whether only ignored readings could have shown the row of some input.
+    /// Whether an input arrived after the last usable reading of the sink, so that only ignored readings could have
+    /// shown its row.
     fn is_sink_outdated(&self) -> bool {
         let Some((read, last)) = read_at(&self.pipeline.sink).zip(self.last_reading()) else {
             return false;
@@ -505,7 +526,11 @@ impl<'a> Pipeline<'a> {
         let (mut inputs, outputs) = (self.inputs(id, &records.inputs), self.outputs(records));
         let owed = self.pipeline.owed_rows(&records.accepted);
         inputs.extend(owed.zip(&records.accepted).map(|(is_owed, number)| {
-            let duty = if is_owed { Duty::Owed } else { Duty::Optional };
+            let obligation = if is_owed {
+                Obligation::Owed
+            } else {
+                Obligation::Optional
+            };
             let at = read_at(&self.pipeline.source).unwrap_or_default();
             (
                 Input {
@@ -515,7 +540,7 @@ impl<'a> Pipeline<'a> {
                     request: self.pipeline.requests.get(number - 1),
                     passed: None,
                 },
-                duty,
+                obligation,
             )
         }));
         let passed = inputs.iter().filter_map(|(input, _)| Some(input.passed?.0));
@@ -529,39 +554,46 @@ impl<'a> Pipeline<'a> {
         Matched { at, inputs, outputs }
     }
 
-    fn inputs(&self, id: &'a [u8], records: &[Traced]) -> Vec<(Input<'a>, Duty)> {
+    fn inputs(&self, id: &'a [u8], records: &[AppendedRecord]) -> Vec<(Input<'a>, Obligation)> {
         let (model, spec) = (self.model, &self.pipeline.spec);
-        // The inputs so far that need an output. An equal one may be its producer's retry, which a service may discard.
+        // The identities of the inputs so far that need an output. A later equal input may be a producer retry, which a
+        // service may discard.
         let mut originals = BTreeSet::new();
-        let mut duty = |record: Traced, passed| {
+        let mut obligation = |record: AppendedRecord, passed| {
             let Some(committed) = model.stored(record) else {
-                return Duty::Optional;
+                return Obligation::Optional;
             };
-            // Equal records of one key are too common to be taken for retries.
+            // When matching by key or aggregating, equal records are common, so only known resends count as retries.
             let original = if spec.matches == Match::Key || spec.aggregate.is_some() {
                 model.repeats.get(&record.uid).unwrap_or(&record.uid).0
             } else {
                 committed.fingerprint.into()
             };
             match passed {
-                _ if committed.is_aborted => Duty::Aborted,
+                _ if committed.is_aborted => Obligation::Aborted,
                 _ if !committed.is_due || record.is_discarded || model.log(record.partition).is_deleted => {
-                    Duty::Optional
+                    Obligation::Optional
                 }
-                // An application that feeds itself goes on after its sink was last read.
-                _ if self.last_reading().is_some_and(|read| read < record.at) => Duty::Optional,
-                None if model.may_be_unseen(record) => Duty::Optional,
-                Some((_, Passed::Operator(_))) => Duty::Excused(Clause::SkippedByOperator),
-                Some((_, Passed::Reset(_, clause))) => Duty::Excused(clause),
-                Some((_, Passed::Finished(_, ShareEnding::BeforeStart(_)))) => Duty::Excused(Clause::ResetToLatest),
-                Some((_, Passed::Finished(_, ShareEnding::Deleted))) => Duty::Excused(Clause::DeletionIgnoresConsumers),
-                Some((_, Passed::Finished(share, _))) if share.has_dead_letter(record.offset) => Duty::Optional,
-                None | Some((_, Passed::Idle)) if self.pipeline.merges() && !self.has_got_past(record) => Duty::Pending,
-                _ if self.pipeline.merges() && !originals.is_empty() => Duty::Optional,
+                // An application that writes its own inputs may add more after its sink was last read.
+                _ if self.last_reading().is_some_and(|read| read < record.at) => Obligation::Optional,
+                None if model.may_be_unseen(record) => Obligation::Optional,
+                Some((_, Passed::Operator(_))) => Obligation::Excused(Clause::SkippedByOperator),
+                Some((_, Passed::Reset(_, clause))) => Obligation::Excused(clause),
+                Some((_, Passed::Finished(_, ShareEnding::BeforeStart(_)))) => {
+                    Obligation::Excused(Clause::ResetToLatest)
+                }
+                Some((_, Passed::Finished(_, ShareEnding::Deleted))) => {
+                    Obligation::Excused(Clause::DeletionIgnoresConsumers)
+                }
+                Some((_, Passed::Finished(share, _))) if share.has_dead_letter(record.offset) => Obligation::Optional,
+                None | Some((_, Passed::Idle)) if self.pipeline.merges() && !self.has_got_past(record) => {
+                    Obligation::Pending
+                }
+                _ if self.pipeline.merges() && !originals.is_empty() => Obligation::Optional,
                 _ => match (originals.insert(original), passed) {
-                    (_, None) => Duty::Pending,
-                    (true, Some(_)) => Duty::Owed,
-                    (false, Some(_)) => Duty::Excused(Clause::Suspected),
+                    (_, None) => Obligation::Pending,
+                    (true, Some(_)) => Obligation::Owed,
+                    (false, Some(_)) => Obligation::Excused(Clause::Suspected),
                 },
             }
         };
@@ -575,22 +607,22 @@ impl<'a> Pipeline<'a> {
                     request: None,
                     passed,
                 },
-                duty(record, passed),
+                obligation(record, passed),
             )
         });
         inputs.collect()
     }
 
-    /// Each copy that is in a committed log, and one entry for each send that has none.
-    fn outputs(&self, records: &Records) -> Vec<(Output, Fate)> {
-        let output = |uid, at, appended: Option<Traced>| {
+    /// The outputs of an id: one entry per copy in a committed log, per send without such a copy, and per sink row.
+    fn outputs(&self, records: &Records) -> Vec<(Output, OutputOutcome)> {
+        let output = |uid, at, appended: Option<AppendedRecord>| {
             (
                 Output {
                     uid: Some(uid),
                     at,
                     appended,
                 },
-                self.model.fate(uid, appended),
+                self.model.outcome(uid, appended),
             )
         };
         let stored = distinct(&records.outputs).filter(|record| self.model.stored(*record).is_some());
@@ -598,7 +630,7 @@ impl<'a> Pipeline<'a> {
             .map(|record| output(record.uid, record.at, Some(record)))
             .collect();
         let sends = records.sent.iter().filter_map(|uid| self.model.sent(*uid));
-        let absent = sends.filter(|send| !send.is_placed);
+        let absent = sends.filter(|send| !send.is_stored);
         outputs.extend(absent.map(|send| output(send.uid, send.invoked, None)));
         let at = read_at(&self.pipeline.sink).unwrap_or_default();
         outputs.extend(records.rows.iter().map(|_| {
@@ -608,13 +640,13 @@ impl<'a> Pipeline<'a> {
                     at,
                     appended: None,
                 },
-                Fate::Stored,
+                OutputOutcome::Stored,
             )
         }));
         outputs
     }
 
-    fn passed(&self, input: Traced) -> Option<(At, Passed<'a>)> {
+    fn passed(&self, input: AppendedRecord) -> Option<(At, Passed<'a>)> {
         let (partition, reads) = (self.model.log(input.partition).id, self.model.reads);
         let commits = self.groups.iter().map(|group| {
             if let Some(share) = self.model.share(group, partition) {
@@ -630,7 +662,7 @@ impl<'a> Pipeline<'a> {
         let passed = match commits.collect::<Option<Vec<_>>>() {
             Some(_) if self.groups.is_empty() => {
                 let later = self
-                    .answered
+                    .with_output
                     .get(&input.partition)
                     .filter(|(offset, _)| *offset > input.offset);
                 let idle = || {
@@ -641,12 +673,13 @@ impl<'a> Pipeline<'a> {
             }
             commits => commits.into_iter().flatten().max_by_key(|(at, _)| *at),
         };
-        // A reset does not excuse what the service had passed before it.
+        // A reset does not excuse an input that the service had already moved past.
         let mut resets = self.model.resets_of(&self.groups, partition);
         let reset =
             resets.find(|reset| reset.skipped.contains(&input.offset) && passed.is_none_or(|(at, _)| reset.at < at));
         let Some(reset) = reset else { return passed };
-        // A service that starts at the end chooses to ignore the past. It does not choose to lose what arrives later.
+        // A service that starts at the log end chooses to ignore earlier records, but not to lose those that arrive
+        // after it subscribed.
         let subscribed = self.model.subscribed_since(&self.groups, input.partition);
         let is_owed = reset.clause == Clause::ResetToLatest && subscribed.is_some_and(|since| since < input.at.time);
         let passed = match (is_owed, reset.was_out_of_range) {
@@ -657,7 +690,7 @@ impl<'a> Pipeline<'a> {
         Some((reset.at, passed))
     }
 
-    fn location(&self, record: Traced) -> String {
+    fn location(&self, record: AppendedRecord) -> String {
         format!("offset {} of {}", record.offset, self.model.log(record.partition).label)
     }
 }
@@ -666,15 +699,15 @@ fn read_at(listing: &Option<Result<At, String>>) -> Option<At> {
     listing.as_ref()?.as_ref().ok().copied()
 }
 
-/// A retry may get the offset that its first attempt had in the log of a deposed leader.
-fn distinct(records: &[Traced]) -> impl Iterator<Item = Traced> {
+/// Removes duplicate entries. A retry may be appended at the same offset as its first attempt was on a deposed leader.
+fn distinct(records: &[AppendedRecord]) -> impl Iterator<Item = AppendedRecord> {
     let mut seen = BTreeSet::new();
     let records = records.iter().copied();
     records.filter(move |record| seen.insert((record.uid, record.partition, record.offset)))
 }
 
-/// The input of an id that has only one. Where inputs share an id, it is unknown whose output is which.
-fn sole_input(records: &Records) -> Option<Traced> {
+/// The input of an id, if it has exactly one. When inputs share an id, outputs cannot be attributed to them.
+fn sole_input(records: &Records) -> Option<AppendedRecord> {
     let mut inputs = distinct(&records.inputs);
     inputs.next().filter(|_| inputs.next().is_none())
 }
@@ -683,7 +716,7 @@ impl<'a> Service for Pipeline<'a> {
     type Input = Input<'a>;
     type Output = Output;
 
-    fn ruling(&self, input: &Input<'a>, outputs: &[(Output, Fate)]) -> Ruling {
+    fn classification(&self, input: &Input<'a>, outputs: &[(Output, OutputOutcome)]) -> Classification {
         let model = self.model;
         if let (Some((at, Passed::Finished(share, _))), Some(record)) = (input.passed, input.record) {
             // The group may have finished a record that was lost at this offset.
@@ -692,17 +725,17 @@ impl<'a> Service for Pipeline<'a> {
         // Where inputs share an id, it is unknown which transactions were about this one.
         let is_unique = distinct(&self.pipeline.by_id[input.id].inputs).nth(1).is_none();
         let Some(record) = input.record.filter(|_| is_unique) else {
-            return Ruling::Violation;
+            return Classification::Violation;
         };
         let sent = Vec::from_iter(outputs.iter().filter_map(|(output, _)| output.uid));
-        model.ruling_of_input(&self.groups, record, &sent)
+        model.classify_input(&self.groups, record, &sent)
     }
 
     fn describe_input(&self, input: &Input<'a>) -> Evidence {
         let Some(record) = input.record else {
             let is_accepted = input.request.is_none_or(|request| request.is_accepted);
             let how = if is_accepted { "accepted" } else { "was sent" };
-            let evidence = Evidence::from(format!("id {}, which the service {how},", words::key(input.id)));
+            let evidence = Evidence::from(format!("id {}, which the service {how},", describe::key(input.id)));
             return match input.request {
                 Some(request) => evidence.because(request.period.end, request.note.clone()),
                 None => evidence.because(input.at, "the source listed it"),
@@ -726,24 +759,31 @@ impl<'a> Service for Pipeline<'a> {
             };
             Line { at, text }
         });
-        Evidence::from(format!("the input at {location} ({matches} {})", words::key(input.id)))
-            .because(record.at, format!("the input was appended at {location}"))
-            .and(passed)
-            .and(self.removal(input).map(|wipe| Line {
-                at: wipe.sent,
-                text: self.describe_wipe(wipe),
-            }))
+        Evidence::from(format!(
+            "the input at {location} ({matches} {})",
+            describe::key(input.id)
+        ))
+        .because(record.at, format!("the input was appended at {location}"))
+        .and(passed)
+        .and(self.removal(input).map(|wipe| Line {
+            at: wipe.sent,
+            text: self.describe_wipe(wipe),
+        }))
     }
 
     fn explain(&self, input: &Input<'a>, matched: &Matched<Self>) -> Option<String> {
         let handling = match input.record {
-            // The first sentence has all of that.
-            Some(_) if matched.count(&Fate::Stored) == 0 && self.removal(input).is_some() => None,
-            Some(record) if matched.count(&Fate::Stored) > matched.inputs.len() => self.explain_repeat(record, matched),
-            Some(record) if matched.count(&Fate::Stored) == 0 || self.deliveries(record).next().is_none() => input
-                .passed
-                .and_then(|passed| self.explain_loss(record, passed, matched)),
-            None if matched.count(&Fate::Stored) == 0 => Some(self.explain_unwritten(input.id, matched)),
+            // The finding's summary sentence already explains a removed row.
+            Some(_) if matched.count(&OutputOutcome::Stored) == 0 && self.removal(input).is_some() => None,
+            Some(record) if matched.count(&OutputOutcome::Stored) > matched.inputs.len() => {
+                self.explain_repeat(record, matched)
+            }
+            Some(record) if matched.count(&OutputOutcome::Stored) == 0 || self.deliveries(record).next().is_none() => {
+                input
+                    .passed
+                    .and_then(|passed| self.explain_loss(record, passed, matched))
+            }
+            None if matched.count(&OutputOutcome::Stored) == 0 => Some(self.explain_unwritten(input.id, matched)),
             _ => None,
         };
         let sentences = handling.into_iter().chain(self.explain_whereabouts(input.id));

@@ -1,45 +1,46 @@
-//! An at-least-once service repeats an output only after a setback: needless-repeat.
+//! The needless-repeat check: an at-least-once service should repeat an output only after an interruption such as a
+//! crash or a rebalance.
 
 use core::time::Duration;
 
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::TopicId;
 use sim_events::checks::{Check, Clause, Count};
+use sim_events::describe::{self, Names};
 use sim_events::history::{At, Environment};
-use sim_events::words::{self, Names};
 
-use super::setbacks::Setbacks;
+use super::interruptions::Interruptions;
 use super::{Pipeline, distinct, read_at, sole_input};
-use crate::programs::{Delivery, Evidence, Records, Reporter, Traced, slack};
+use crate::programs::{AppendedRecord, Delivery, Evidence, Records, Reporter, slack};
 
-/// A service has several results for an input by design if at least one input in so many has different ones.
+/// If at least one in this many inputs has several different outputs, the service is assumed to fan out by design.
 const FAN_OUT: usize = 4;
 
 /// An input with several outputs in one topic, or in the sink.
 struct Repeat<'a> {
     id: &'a [u8],
-    input: Traced,
-    /// Those up to `until`. There is at least one.
+    input: AppendedRecord,
+    /// The input's deliveries up to `until`. Never empty.
     deliveries: Vec<&'a Delivery>,
     outputs: usize,
-    /// No two of the outputs are equal. Of rows, only the ids are known.
+    /// Whether all outputs differ from each other. Always false for sink rows, of which only the ids are known.
     are_different: bool,
-    /// By when the last output was written.
+    /// The time by which the last output was written.
     until: At,
 }
 
-pub(super) fn check(reporter: &mut Reporter<'_>, service: &Pipeline<'_>, setbacks: &Setbacks<'_>) {
+pub(super) fn check(reporter: &mut Reporter<'_>, service: &Pipeline<'_>, interruptions: &Interruptions<'_>) {
     let by_id = &service.pipeline.by_id;
     let mut repeats = Vec::from_iter(
         by_id
             .iter()
-            .filter_map(|(id, records)| Repeat::of(service, setbacks, id, records)),
+            .filter_map(|(id, records)| Repeat::of(service, interruptions, id, records)),
     );
     let fanned_out = repeats
         .iter()
         .filter(|repeat| repeat.are_different && repeat.deliveries.len() == 1);
-    let answered = by_id.values().filter(|records| !records.outputs.is_empty());
-    if fanned_out.count() * FAN_OUT >= answered.count() {
+    let with_output = by_id.values().filter(|records| !records.outputs.is_empty());
+    if fanned_out.count() * FAN_OUT >= with_output.count() {
         repeats.retain(|repeat| !repeat.are_different);
     }
     // A client that commits in the background may be ahead of the rows that its application has written.
@@ -50,7 +51,7 @@ pub(super) fn check(reporter: &mut Reporter<'_>, service: &Pipeline<'_>, setback
     };
     repeats.retain(|repeat| {
         let period = repeat.deliveries[0].at.time..=repeat.until.time + lead;
-        !setbacks.explain(repeat.input, &repeat.deliveries, &period)
+        !interruptions.explain(repeat.input, &repeat.deliveries, &period)
     });
     repeats.sort_by_key(|repeat| repeat.until);
     for repeat in &repeats {
@@ -59,7 +60,12 @@ pub(super) fn check(reporter: &mut Reporter<'_>, service: &Pipeline<'_>, setback
 }
 
 impl<'a> Repeat<'a> {
-    fn of(service: &'a Pipeline<'_>, setbacks: &Setbacks<'_>, id: &'a [u8], records: &Records) -> Option<Repeat<'a>> {
+    fn of(
+        service: &'a Pipeline<'_>,
+        interruptions: &Interruptions<'_>,
+        id: &'a [u8],
+        records: &Records,
+    ) -> Option<Repeat<'a>> {
         if records.outputs.len() < 2 && records.rows.len() < 2 {
             return None;
         }
@@ -70,10 +76,10 @@ impl<'a> Repeat<'a> {
             (
                 records.rows.len(),
                 false,
-                rows_written_by(service, setbacks, input, deliveries.last()?)?,
+                rows_written_by(service, interruptions, input, deliveries.last()?)?,
             )
         } else {
-            let mut by_topic: SortedMap<TopicId, Vec<Traced>> = SortedMap::new();
+            let mut by_topic: SortedMap<TopicId, Vec<AppendedRecord>> = SortedMap::new();
             for output in distinct(&records.outputs).filter(|output| model.is_committed(output)) {
                 by_topic
                     .entry(service.partition(output).topic)
@@ -86,7 +92,8 @@ impl<'a> Repeat<'a> {
             (outputs.len(), contents.len() == outputs.len(), outputs.last()?.at)
         };
         deliveries.retain(|delivery| delivery.at <= until);
-        // Rebalances are not recorded in the final shutdown, and a share group redelivers whenever a lock ends.
+        // A redelivery may have an invisible cause: rebalances are not recorded during the final shutdown, and a share
+        // group redelivers whenever a lock expires.
         let last = deliveries.last()?;
         let is_unknown = model.handling.stopping.is_some_and(|stop| stop < last.at)
             || service.groups.iter().any(|group| model.is_share_group(group));
@@ -100,7 +107,7 @@ impl<'a> Repeat<'a> {
         })
     }
 
-    /// Says so if a commit past the input was followed by a lower one before the last delivery.
+    /// Describes a commit that moved the offset back to the input before its last delivery, if there was one.
     fn backward_commit(&self, service: &Pipeline<'_>) -> Option<String> {
         let model = service.model;
         let period = self.deliveries[0].at..self.deliveries.last()?.at;
@@ -125,14 +132,14 @@ impl<'a> Repeat<'a> {
             .find(|incident| incident.began.1 == Environment::Ended)
             .map(|exit| exit.began.0);
         let stop = exit.filter(|exit| again.is_some_and(|again| exit.time < again.at.time + slack::PROGRESS));
-        let shape = match (again, stop) {
+        let category = match (again, stop) {
             (None, _) => "one delivery has several outputs",
             (Some(_), Some(_)) => "a clean restart repeats outputs",
             (Some(_), None) => "an input was processed again without a cause",
         };
         let evidence = || {
             let name = wording.node(first.node);
-            let input = format!("{} (id {})", service.location(self.input), words::key(self.id));
+            let input = format!("{} (id {})", service.location(self.input), describe::key(self.id));
             let committed = service.passed(self.input).map(|(at, _)| at);
             let mut text = match (self.backward_commit(service), stop) {
                 (Some(commits), _) => format!("{commits}, which moved the group back to before {input}"),
@@ -172,19 +179,29 @@ impl<'a> Repeat<'a> {
             self.until,
             Check::NeedlessRepeat,
             Clause::Suspected.into(),
-            shape,
+            category,
             Count::Plus(self.outputs as u64 - 1),
             evidence,
         );
     }
 }
 
-/// Rows have no times, but an at-least-once service writes them before it commits, unless it hands its work on.
-fn rows_written_by(service: &Pipeline<'_>, setbacks: &Setbacks<'_>, input: Traced, last: &Delivery) -> Option<At> {
+/// The time by which an input's rows were written. Rows have no times, but an at-least-once service writes them before
+/// it commits, unless it passes the work to a later stage.
+fn rows_written_by(
+    service: &Pipeline<'_>,
+    interruptions: &Interruptions<'_>,
+    input: AppendedRecord,
+    last: &Delivery,
+) -> Option<At> {
     let read = read_at(&service.pipeline.sink)?;
-    if setbacks.has_later_stages {
+    if interruptions.has_later_stages {
         return Some(read);
     }
     let handling = service.model.handling;
-    Some(handling.work_on(service.partition(input), input.offset, last, read).end)
+    Some(
+        handling
+            .processing_period(service.partition(input), input.offset, last, read)
+            .end,
+    )
 }

@@ -1,33 +1,33 @@
-//! Outputs are in the order of their inputs: output-order.
+//! The output-order check: outputs must be in the order of their inputs.
 //!
-//! After a restart or a rebalance a service repeats outputs, and a former owner may add late ones. So it is enough that
-//! one output of each input can be chosen such that those are in order.
+//! After a restart or a rebalance a service repeats outputs, and a former owner may add late ones. The check therefore
+//! passes if one output can be chosen per input such that the chosen outputs are in order.
 
 use std::collections::BTreeMap;
 
 use broker_core::sorted::SortedMap;
 use sim_events::checks::{Check, Count};
+use sim_events::describe;
 use sim_events::history::At;
-use sim_events::words;
 use sim_scenario::scenario::OutputOrder;
 
 use super::{Pipeline, read_at, sole_input};
-use crate::programs::{Evidence, Reporter, Ruling, Traced};
+use crate::programs::{AppendedRecord, Classification, Evidence, Reporter};
 
-/// Where outputs have an order: a partition by its index in the model, or the sink.
+/// A destination in which outputs are ordered: a partition's index in the model, or `None` for the sink.
 type Destination = Option<usize>;
 
 /// An input, and the offsets or rows of its outputs in one destination, with their times.
-struct Placed<'a> {
+struct OutputPositions<'a> {
     id: &'a [u8],
-    input: Traced,
+    input: AppendedRecord,
     positions: Vec<(i64, At)>,
 }
 
 pub(super) fn check(reporter: &mut Reporter<'_>, service: &Pipeline<'_>) {
     let (model, pipeline) = (service.model, service.pipeline);
     let Some(order) = pipeline.spec.order else { return };
-    let mut sequences: BTreeMap<(usize, Option<u64>, Destination), Vec<Placed<'_>>> = BTreeMap::new();
+    let mut sequences: BTreeMap<(usize, Option<u64>, Destination), Vec<OutputPositions<'_>>> = BTreeMap::new();
     for (id, records) in &pipeline.by_id {
         let Some(input) = sole_input(records) else { continue };
         if !model.is_committed(&input) || order == OutputOrder::Key && input.key.is_none() {
@@ -55,20 +55,20 @@ pub(super) fn check(reporter: &mut Reporter<'_>, service: &Pipeline<'_>) {
             sequences
                 .entry((input.partition, key, destination))
                 .or_default()
-                .push(Placed { id, input, positions });
+                .push(OutputPositions { id, input, positions });
         }
     }
     for ((.., destination), mut sequence) in sequences {
-        sequence.sort_by_key(|placed| placed.input.offset);
-        let mut previous: Option<(&Placed<'_>, (i64, At))> = None;
-        for placed in &sequence {
-            let later = placed
+        sequence.sort_by_key(|entry| entry.input.offset);
+        let mut previous: Option<(&OutputPositions<'_>, (i64, At))> = None;
+        for entry in &sequence {
+            let later = entry
                 .positions
                 .iter()
                 .filter(|position| previous.is_none_or(|(_, chosen)| position.0 > chosen.0));
             match (later.min(), previous) {
-                (Some(position), _) => previous = Some((placed, *position)),
-                (None, Some(earlier)) => report(reporter, service, destination, earlier, placed),
+                (Some(position), _) => previous = Some((entry, *position)),
+                (None, Some(earlier)) => report(reporter, service, destination, earlier, entry),
                 (None, None) => {}
             }
         }
@@ -79,28 +79,36 @@ fn report(
     reporter: &mut Reporter<'_>,
     service: &Pipeline<'_>,
     destination: Destination,
-    (earlier, (position, at)): (&Placed<'_>, (i64, At)),
-    later: &Placed<'_>,
+    (earlier, (position, at)): (&OutputPositions<'_>, (i64, At)),
+    later: &OutputPositions<'_>,
 ) {
-    let place = |position: i64| match destination {
+    let location = |position: i64| match destination {
         Some(partition) => format!("at offset {position} of {}", service.model.log(partition).label),
         None => format!("in row {position} of the sink"),
     };
-    let input = |placed: &Placed<'_>| format!("{} (id {})", service.location(placed.input), words::key(placed.id));
-    let (shape, &(overtaking, written)) = (
+    let input =
+        |entry: &OutputPositions<'_>| format!("{} (id {})", service.location(entry.input), describe::key(entry.id));
+    let (category, &(overtaking, written)) = (
         "an output overtook that of an earlier input",
         later.positions.last().expect("it has an output"),
     );
-    reporter.report(at, Check::OutputOrder, Ruling::Violation, shape, Count::ONE, || {
-        let (first, second) = (place(overtaking), place(position));
-        let text = format!(
-            "the output for {} is {first}, before the output for {}, which is {second}",
-            input(later),
-            input(earlier)
-        );
-        Evidence::from(text)
-            .about(service.subject_of(&[(earlier.id, earlier.input), (later.id, later.input)], at))
-            .because(written, format!("the later input's output is {first}"))
-            .because(at, format!("the earlier input's output is {second}"))
-    });
+    reporter.report(
+        at,
+        Check::OutputOrder,
+        Classification::Violation,
+        category,
+        Count::ONE,
+        || {
+            let (first, second) = (location(overtaking), location(position));
+            let text = format!(
+                "the output for {} is {first}, before the output for {}, which is {second}",
+                input(later),
+                input(earlier)
+            );
+            Evidence::from(text)
+                .about(service.subject_of(&[(earlier.id, earlier.input), (later.id, later.input)], at))
+                .because(written, format!("the later input's output is {first}"))
+                .because(at, format!("the earlier input's output is {second}"))
+        },
+    );
 }

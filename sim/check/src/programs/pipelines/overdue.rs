@@ -1,4 +1,4 @@
-//! A group commits while it is under load, so that a crash repeats a bounded amount of work: overdue-commit.
+//! The overdue-commit check: a group must keep committing under load, so that a crash repeats a bounded amount of work.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -7,29 +7,30 @@ use broker_core::sorted::SortedMap;
 use broker_core::types::{NodeId, Offset};
 use reports::units::show_seconds;
 use sim_events::checks::{Check, Clause, Count};
+use sim_events::describe::Names;
 use sim_events::history::At;
-use sim_events::words::Names;
 
-use super::setbacks::Setbacks;
+use super::interruptions::Interruptions;
 use super::{Pipeline, sole_input};
-use crate::programs::{Evidence, Reporter, Traced};
+use crate::programs::{AppendedRecord, Evidence, Reporter};
 
-/// Beyond the longest of the usual commit intervals, which is Kafka Connect's 60 s.
+/// The longest time allowed without a commit. Exceeds the longest common commit interval, Kafka Connect's 60 s.
 const INTERVAL: Duration = Duration::from_secs(75);
-/// Rows have no times, so a sink's service may be at work on one poll for the default `max.poll.interval.ms`.
+/// The limit for a pipeline with a sink. Rows have no times, so one poll may take the default `max.poll.interval.ms`.
 const SINK_INTERVAL: Duration = Duration::from_secs(300);
-/// A service that commits by count takes long under a light load.
-const RECORDS: usize = 100;
+/// The minimum number of uncommitted records for a finding, since a service that commits by count waits long under a
+/// light load.
+const MIN_RECORDS: usize = 100;
 
 /// An input that has an output.
 struct Work<'a> {
     id: &'a [u8],
-    input: Traced,
+    input: AppendedRecord,
     received: At,
     done: At,
 }
 
-pub(super) fn check(reporter: &mut Reporter<'_>, service: &Pipeline<'_>, setbacks: &Setbacks<'_>) {
+pub(super) fn check(reporter: &mut Reporter<'_>, service: &Pipeline<'_>, interruptions: &Interruptions<'_>) {
     let interval = if service.pipeline.spec.sink.is_some() {
         SINK_INTERVAL
     } else {
@@ -38,13 +39,13 @@ pub(super) fn check(reporter: &mut Reporter<'_>, service: &Pipeline<'_>, setback
     for (node, works) in work_by_member(service) {
         let checkpoints = checkpoints(service, node);
         let overdue = works.iter().enumerate().find_map(|(index, first)| {
-            // What was received this late cannot belong to the same poll.
+            // Records received this much later cannot belong to the same poll.
             let later = works.partition_point(|work| work.received.time < first.done.time + interval);
-            let stretch = works.get(index..=later.max(index + RECORDS))?;
+            let stretch = works.get(index..=later.max(index + MIN_RECORDS))?;
             let period = first.received.time..=stretch.last()?.done.time;
             let next = checkpoints.get(checkpoints.partition_point(|at| at.time < *period.start()));
             let is_overdue =
-                next.is_none_or(|at| at.time > *period.end()) && !setbacks.explain(first.input, &[], &period);
+                next.is_none_or(|at| at.time > *period.end()) && !interruptions.explain(first.input, &[], &period);
             is_overdue.then_some(stretch)
         });
         if let Some(stretch @ [first, .., last]) = overdue {
@@ -60,14 +61,21 @@ pub(super) fn check(reporter: &mut Reporter<'_>, service: &Pipeline<'_>, setback
                 );
                 Evidence::from(text).about(service.subject_of(&[(first.id, first.input)], last.done))
             };
-            let shape = "a group does not commit under load";
-            let ruling = Clause::Suspected.into();
-            reporter.report(last.done, Check::OverdueCommit, ruling, shape, Count::ONE, evidence);
+            let category = "a group does not commit under load";
+            let classification = Clause::Suspected.into();
+            reporter.report(
+                last.done,
+                Check::OverdueCommit,
+                classification,
+                category,
+                Count::ONE,
+                evidence,
+            );
         }
     }
 }
 
-/// What each member of a consumer group has processed, in the order of delivery.
+/// The inputs that each member of a consumer group has processed, in delivery order.
 fn work_by_member<'a>(service: &Pipeline<'a>) -> SortedMap<NodeId, Vec<Work<'a>>> {
     let model = service.model;
     let mut inputs = BTreeMap::new();
@@ -108,7 +116,7 @@ fn work_by_member<'a>(service: &Pipeline<'a>) -> SortedMap<NodeId, Vec<Work<'a>>
     works
 }
 
-/// When a member asked to commit a new offset of the input, and when its process ended, in order.
+/// The sorted times at which a member asked to commit a new input offset, or its process ended.
 fn checkpoints(service: &Pipeline<'_>, node: NodeId) -> Vec<At> {
     let model = service.model;
     let handling = model.handling;

@@ -1,21 +1,21 @@
-//! Rows that a program has removed together with their table, before any reading of the sink saw them.
+//! Detects rows that a program removed by clearing their table, before any reading of the sink saw them.
 
 use core::time::Duration;
 
+use sim_events::describe::Names;
 use sim_events::history::SimTime;
-use sim_events::words::Names;
-use sim_scenario::scenario::Listed;
+use sim_scenario::scenario::RowSource;
 
 use super::{Input, Pipeline};
 use crate::programs::Call;
 
 /// How long a row may be on its way to the sink after its input was committed.
 const IN_FLIGHT: Duration = Duration::from_secs(2);
-/// The requests of SQL, MongoDB and Redis that remove all rows of something.
+/// The SQL, MongoDB and Redis commands that remove all rows of a table, collection or database.
 const WIPES: [&str; 6] = ["DROP", "TRUNCATE", "drop", "dropDatabase", "FLUSHALL", "FLUSHDB"];
 pub(super) const READS: [&str; 8] = ["SELECT", "find", "GET", "HGET", "HGETALL", "EXISTS", "PING", "ping"];
 /// The statements that begin and end a transaction.
-pub(super) const BOUNDARIES: [&str; 4] = ["BEGIN", "START", "COMMIT", "ROLLBACK"];
+pub(super) const TXN_BOUNDARIES: [&str; 4] = ["BEGIN", "START", "COMMIT", "ROLLBACK"];
 
 impl Pipeline<'_> {
     /// The request that removed an input's row, if the service had stored one.
@@ -25,16 +25,16 @@ impl Pipeline<'_> {
         (is_earlier && self.was_stored(input)).then_some(wipe)
     }
 
-    /// Whether an input's row seems to have gone with all others before `time`, by a request that is not known.
+    /// Whether an input's row appears to have been removed with all others before `time`, by an unidentified request.
     pub(super) fn may_be_removed(&self, input: &Input<'_>, time: SimTime) -> bool {
         self.has_no_row_before(time) && (self.was_stored(input) || self.should_have_rows_by(time))
     }
 
-    /// Whether the service had been passing inputs for long by `time`. Nothing shows its writes to a sink that a command
-    /// reads, but an early commit alone would not have lost them all.
+    /// Whether the service had been committing inputs long enough by `time` that some rows should exist. Its writes to
+    /// a sink that a command reads are not visible, but an early commit alone would not have lost them all.
     fn should_have_rows_by(&self, time: SimTime) -> bool {
         let spec = &self.pipeline.spec;
-        if spec.sink.is_none() || matches!(spec.sink, Some(Listed::Database(_))) {
+        if spec.sink.is_none() || matches!(spec.sink, Some(RowSource::Database(_))) {
             return false;
         }
         let first = self.first_passed.get_or_init(|| {
@@ -44,7 +44,7 @@ impl Pipeline<'_> {
         first.is_some_and(|passed| time.since(passed) > IN_FLIGHT)
     }
 
-    /// Whether the sink lacks the rows of all inputs that the service had passed by `time`.
+    /// Whether the sink has no row for any input that the service had moved past by `time`.
     fn has_no_row_before(&self, time: SimTime) -> bool {
         let first = self.first_survivor.get_or_init(|| {
             let stored = self.pipeline.by_id.values().filter(|records| !records.rows.is_empty());
@@ -57,7 +57,7 @@ impl Pipeline<'_> {
 
     /// Whether the service wrote to the sink's server while it worked on an input, and left no transaction open.
     fn was_stored(&self, input: &Input<'_>) -> bool {
-        let (Some(Listed::Database(query)), Some(record), Some((passed, _))) =
+        let (Some(RowSource::Database(query)), Some(record), Some((passed, _))) =
             (&self.pipeline.spec.sink, input.record, input.passed)
         else {
             return false;
@@ -71,24 +71,25 @@ impl Pipeline<'_> {
         };
         let handling = self.model.handling;
         let calls = &handling.calls;
-        let work = handling.work_on(self.partition(record), record.offset, delivery, passed);
+        let work = handling.processing_period(self.partition(record), record.offset, delivery, passed);
         let label = |call: &Call| {
-            let is_own =
+            let is_to_sink =
                 call.client == delivery.node && self.model.contract.program_of(call.server) == Some(&query.program);
-            calls.label(call).filter(|_| is_own && !call.has_failed())
+            calls.label(call).filter(|_| is_to_sink && !call.has_failed())
         };
         let mut labels = calls.between(work.start.time, work.end.time).iter().filter_map(label);
-        if !labels.any(|label| !READS.contains(&label) && !BOUNDARIES.contains(&label)) {
+        if !labels.any(|label| !READS.contains(&label) && !TXN_BOUNDARIES.contains(&label)) {
             return false;
         }
         let earlier = calls.between(SimTime::default(), work.end.time).iter();
-        let last_boundary = earlier.filter_map(label).rfind(|label| BOUNDARIES.contains(label));
+        let last_boundary = earlier.filter_map(label).rfind(|label| TXN_BOUNDARIES.contains(label));
         if !matches!(last_boundary, Some("BEGIN" | "START")) {
             return true;
         }
-        // A process that has started again begins a transaction of its own before it commits.
+        // The transaction was committed only if the next boundary is COMMIT. A restarted process would send BEGIN
+        // first.
         let mut later = calls.since(work.end.time).iter().filter_map(label);
-        later.find(|label| BOUNDARIES.contains(label)) == Some("COMMIT")
+        later.find(|label| TXN_BOUNDARIES.contains(label)) == Some("COMMIT")
     }
 
     pub(super) fn explain_removal(&self, wipe: &Call) -> String {
@@ -106,9 +107,10 @@ impl Pipeline<'_> {
         )
     }
 
-    /// The last such request to the sink's server that no earlier row has survived. Others are about other tables.
+    /// The last of the `WIPES` sent to the sink's server that no earlier row survived. If earlier rows survived, the
+    /// request was for another table.
     fn wipe(&self) -> Option<&Call> {
-        let Some(Listed::Database(query)) = &self.pipeline.spec.sink else {
+        let Some(RowSource::Database(query)) = &self.pipeline.spec.sink else {
             return None;
         };
         let calls = &self.model.handling.calls;

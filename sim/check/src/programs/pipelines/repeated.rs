@@ -1,14 +1,15 @@
-//! Which of several inputs with one id lacks its output. Only their count decides the verdict.
+//! Guesses which of several inputs with the same id lacks its output. This affects only the explanation, since the
+//! verdict depends only on the counts.
 
 use super::Pipeline;
-use crate::programs::{Fate, Matched};
+use crate::programs::{Matched, OutputOutcome};
 
 impl Pipeline<'_> {
-    /// Moves the inputs that most likely have no output to the end, where a finding takes them from.
+    /// Moves the inputs that most likely have no output to the end, which is where findings look for them.
     ///
-    /// An output is credited to the last input that the service had received by then, and that has none yet.
-    pub(super) fn put_unanswered_last(&self, matched: &mut Matched<Self>) {
-        if matched.inputs.len() < 2 || matched.unanswered().next().is_none() {
+    /// Each output is credited to the most recently received input that has no output yet.
+    pub(super) fn sort_missing_last(&self, matched: &mut Matched<Self>) {
+        if matched.inputs.len() < 2 || matched.without_output().next().is_none() {
             return;
         }
         let inputs = matched.inputs.iter();
@@ -22,21 +23,21 @@ impl Pipeline<'_> {
         arrivals.sort();
         let mut arrivals = arrivals.into_iter().peekable();
         let mut waiting = Vec::new();
-        let mut is_answered = vec![false; received.len()];
+        let mut has_output = vec![false; received.len()];
         for (output, _) in matched
             .outputs
             .iter()
-            .filter(|(_, fate)| matches!(fate, Fate::Stored | Fate::Open))
+            .filter(|(_, outcome)| matches!(outcome, OutputOutcome::Stored | OutputOutcome::Open))
         {
             while let Some((_, index)) = arrivals.next_if(|(at, _)| *at <= output.at) {
                 waiting.push(index);
             }
             if let Some(index) = waiting.pop() {
-                is_answered[index] = true;
+                has_output[index] = true;
             }
         }
         let mut inputs = Vec::from_iter(core::mem::take(&mut matched.inputs).into_iter().enumerate());
-        inputs.sort_by_key(|(index, _)| (!is_answered[*index], received[*index].is_none()));
+        inputs.sort_by_key(|(index, _)| (!has_output[*index], received[*index].is_none()));
         matched.inputs = inputs.into_iter().map(|(_, input)| input).collect();
     }
 }

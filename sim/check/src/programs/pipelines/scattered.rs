@@ -1,22 +1,22 @@
-//! Under `order = "key"`, the outputs of a key are in one partition of each topic: scattered-key.
+//! The scattered-key check: with `order = "key"`, all outputs of a key must be in one partition of each topic.
 //!
-//! Kafka orders records only within a partition, so readers would get them in any order.
+//! Kafka orders records only within a partition, so scattered outputs can be read in any order.
 
 use std::collections::BTreeMap;
 
 use broker_core::sorted::SortedSet;
 use broker_core::types::TopicId;
 use sim_events::checks::{Check, Clause, Count};
-use sim_events::words;
+use sim_events::describe;
 use sim_scenario::scenario::OutputOrder;
 
 use super::{Pipeline, sole_input};
-use crate::programs::{Evidence, Observed, Reporter, Traced};
+use crate::programs::{AppendedRecord, Evidence, Observed, Reporter};
 
 struct Written<'a> {
     id: &'a [u8],
-    input: Traced,
-    output: Traced,
+    input: AppendedRecord,
+    output: AppendedRecord,
 }
 
 pub(super) fn check(reporter: &mut Reporter<'_>, service: &Pipeline<'_>) {
@@ -24,10 +24,10 @@ pub(super) fn check(reporter: &mut Reporter<'_>, service: &Pipeline<'_>) {
     if service.pipeline.spec.order != Some(OutputOrder::Key) {
         return;
     }
-    // Inputs in different partitions had no order to keep.
+    // Group by input partition too, since inputs in different partitions have no order to preserve.
     let mut sequences: BTreeMap<(usize, u64, TopicId), Vec<Written<'_>>> = BTreeMap::new();
     for (id, records) in &service.pipeline.by_id {
-        let Some(input @ Traced { key: Some(key), .. }) = sole_input(records) else {
+        let Some(input @ AppendedRecord { key: Some(key), .. }) = sole_input(records) else {
             continue;
         };
         let results = records
@@ -52,11 +52,13 @@ pub(super) fn check(reporter: &mut Reporter<'_>, service: &Pipeline<'_>) {
     }
 }
 
-/// How many different numbers of partitions an output's topic has had by then. A key may hash to another partition with
-/// each.
-fn partition_counts(model: &Observed<'_>, output: Traced) -> usize {
-    let (own, at) = (model.log(output.partition), output.at);
-    let partitions = model.logs_of(own.topic).filter(|log| log.id.topic == own.id.topic);
+/// The number of distinct partition counts that the output's topic had up to the output's append. A key may hash to a
+/// different partition under each.
+fn partition_counts(model: &Observed<'_>, output: AppendedRecord) -> usize {
+    let (output_log, at) = (model.log(output.partition), output.at);
+    let partitions = model
+        .logs_of(output_log.topic)
+        .filter(|log| log.id.topic == output_log.id.topic);
     let creations = partitions.map(|partition| partition.created);
     SortedSet::from_iter(creations.filter(|created| *created <= Some(at.time))).len()
 }
@@ -72,19 +74,19 @@ fn report(reporter: &mut Reporter<'_>, service: &Pipeline<'_>, first: &Written<'
         let text = format!(
             "the outputs of two inputs with one key {keys} are in different partitions, so readers get them in any \
              order: id {} is at {}, and id {} at {}",
-            words::key(first.id),
+            describe::key(first.id),
             service.location(first.output),
-            words::key(stray.id),
+            describe::key(stray.id),
             service.location(stray.output)
         );
         Evidence::from(text).about(service.subject_of(&[(first.id, first.input), (stray.id, stray.input)], at))
     };
-    let shape = "the outputs of one key are in several partitions";
+    let category = "the outputs of one key are in several partitions";
     reporter.report(
         at,
         Check::ScatteredKey,
         Clause::Suspected.into(),
-        shape,
+        category,
         Count::ONE,
         evidence,
     );

@@ -1,24 +1,24 @@
-//! A sink keeps its rows: vanished-row.
+//! The vanished-row check: a sink must not lose rows.
 
 use reports::numbers::counted;
 use sim_events::checks::{Check, Clause, Count};
-use sim_events::words;
+use sim_events::describe;
 use sim_scenario::scenario::{self, Guarantee};
 
 use super::assumptions::why_transient;
 use super::{Checker, Pipeline};
-use crate::programs::{Evidence, Reporter, Ruling, Shortfall, Subject};
+use crate::programs::{Classification, Evidence, Reporter, Shortfall, Subject};
 
 /// How many ids a sink has lost.
 #[derive(Default)]
 pub(super) struct Vanished {
     pub ids: u64,
-    /// Those that an assumption excuses.
+    /// The number of lost ids that an assumption excuses.
     pub assumed: u64,
 }
 
 impl Checker {
-    /// Judges the readings that lacked rows of an earlier one, and says which were ignored.
+    /// Checks the sink readings that lacked rows of an earlier one, and notes ignored readings as unchecked.
     pub(super) fn check_readings(&mut self, reporter: &mut Reporter<'_>, service: &Pipeline<'_>) -> Vanished {
         let pipeline = service.pipeline;
         let sink = service.sink_name();
@@ -58,7 +58,7 @@ impl Checker {
         } else {
             "while the programs ran"
         };
-        let id = words::key(&ids[0]);
+        let id = describe::key(&ids[0]);
         let text = format!("id {id} had a row at {}, and none at {}", since.time, at.time);
         let subject = Subject {
             ids: vec![id],
@@ -71,12 +71,12 @@ impl Checker {
             .because(*at, format!("{sink} was read again, and lacked {count}"))
             .about(subject);
         let lost = ids.len() as u64;
-        let shape = "a sink lost rows that it had";
+        let category = "a sink lost rows that it had";
         reporter.report(
             *at,
             Check::VanishedRow,
-            assumption.map_or(Ruling::Violation, |_| Clause::Assumed.into()),
-            shape,
+            assumption.map_or(Classification::Violation, |_| Clause::Assumed.into()),
+            category,
             Count::Plus(lost),
             || evidence,
         );
@@ -87,7 +87,7 @@ impl Checker {
     }
 }
 
-/// Whether the pipeline's keys say that rows may leave its sink.
+/// Whether the pipeline's settings allow rows to disappear from its sink.
 fn may_lose_rows(spec: &scenario::Pipeline) -> bool {
     let is_implied = spec.guarantee == Guarantee::AtMostOnce || spec.aggregate.is_some() || spec.only_outputs.is_some();
     spec.transient.unwrap_or(is_implied)

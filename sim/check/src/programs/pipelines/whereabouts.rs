@@ -1,49 +1,50 @@
-//! Where the inputs without an output have ended. One that the service has declined or given up on is not lost.
+//! Finds where the inputs without an output ended up. An input that the service declined or gave up on is not lost.
 //!
-//! The traffic cannot tell a refusal from a misrouted record or a stranded one, so the place must also be one of the
-//! pipeline's endings.
+//! Network traffic cannot distinguish a declined input from a misrouted or stranded one, so the location must also be
+//! one of the pipeline's [`Endings`](super::assumptions::Endings).
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{NodeId, TopicId};
+use sim_events::describe::Names;
 use sim_events::history::At;
-use sim_events::words::Names;
-use sim_scenario::scenario::Listed;
+use sim_scenario::scenario::RowSource;
 
-use super::removed::{BOUNDARIES, READS};
-use super::sightings::{self, Holder, Place, Sightings};
+use super::id_search::{self, Container, IdLocations, Location};
+use super::removed::{READS, TXN_BOUNDARIES};
 use super::{Checker, Pipeline, distinct, sole_input};
-use crate::programs::{Fate, Id, Observed, Records, Traced, contents, names};
+use crate::programs::{AppendedRecord, Id, Observed, OutputOutcome, Records, contents, names};
 
-/// The load has left the main path if this many of its last inputs have.
-const TAIL: usize = 10;
-/// How many places a finding names.
-const NAMED: usize = 3;
+/// Warn that the load no longer tests the main path if this many of the last inputs were declined or dead-lettered.
+const LAST_INPUTS: usize = 10;
+/// The maximum number of locations that a finding names.
+const MAX_NAMED: usize = 3;
 
-/// What became of an id without an output. Each place is in words.
+/// Where an id without an output was found. The strings describe locations.
 pub(super) enum Whereabouts {
     DeadLetter(String),
     Declined(String),
-    /// It is only in these places, each with the reason why that is no result.
+    /// The id is only in these locations, each with the reason why it does not count as a result.
     Stranded(SortedMap<String, &'static str>),
 }
 
-struct Survey<'a> {
+struct Scan<'a> {
     service: &'a Pipeline<'a>,
-    sightings: Sightings,
-    /// The instances that can decide the fate of an input.
+    id_locations: IdLocations,
+    /// The instances that can decide the outcome of an input.
     deciders: SortedSet<NodeId>,
-    /// How many ids had their output without a redelivery, which may be declined as a duplicate.
+    /// The number of ids that got their output from a single delivery. Redelivered ids are excluded, since they may be
+    /// declined as duplicates.
     successes: usize,
-    /// For each place in words, how many of those it has, and how many ids without an output.
+    /// By location description: how many successful ids it holds, and how many ids without an output.
     visits: SortedMap<String, (usize, usize)>,
 }
 
 pub(super) fn find(service: &Pipeline<'_>) -> BTreeMap<Id, Whereabouts> {
-    let mut survey = Survey {
+    let mut scan = Scan {
         service,
-        sightings: sightings::find(service),
+        id_locations: id_search::find(service),
         deciders: deciders(service),
         successes: 0,
         visits: SortedMap::new(),
@@ -54,10 +55,10 @@ pub(super) fn find(service: &Pipeline<'_>) -> BTreeMap<Id, Whereabouts> {
         let is_single = records.inputs.is_empty()
             || sole_input(records).is_some_and(|input| service.deliveries(input).nth(1).is_none());
         let is_success = !is_missing && is_single;
-        survey.successes += usize::from(is_success);
-        let places = survey.sightings.get(id).into_iter().flatten();
-        for place in SortedSet::from_iter(places.map(|(place, _)| survey.describe(place))) {
-            let (successes, failures) = survey.visits.entry(place).or_default();
+        scan.successes += usize::from(is_success);
+        let locations = scan.id_locations.get(id).into_iter().flatten();
+        for location in SortedSet::from_iter(locations.map(|(location, _)| scan.describe(location))) {
+            let (successes, failures) = scan.visits.entry(location).or_default();
             *successes += usize::from(is_success);
             *failures += usize::from(is_missing);
         }
@@ -67,57 +68,66 @@ pub(super) fn find(service: &Pipeline<'_>) -> BTreeMap<Id, Whereabouts> {
     }
     missing
         .into_iter()
-        .filter_map(|(id, records)| Some((id.clone(), survey.locate(id, records)?)))
+        .filter_map(|(id, records)| Some((id.clone(), scan.locate(id, records)?)))
         .collect()
 }
 
-impl Survey<'_> {
+impl Scan<'_> {
     fn locate(&self, id: &Id, records: &Records) -> Option<Whereabouts> {
         let pipeline = self.service.pipeline;
-        let is_input = |place: &Place| matches!(place.holder, Holder::Topic(..)) && place.name == pipeline.spec.input;
-        let (inputs, others): (Vec<_>, Vec<_>) = self.sightings.get(id)?.iter().partition(|(place, _)| is_input(place));
-        let was_refused_before = inputs.iter().any(|(place, _)| is_ending(self.service, place));
-        let retries = others.iter().filter(|(place, _)| self.is_for_retries(place));
+        let is_input = |location: &Location| {
+            matches!(location.container, Container::Topic(..)) && location.name == pipeline.spec.input
+        };
+        let (inputs, others): (Vec<_>, Vec<_>) = self
+            .id_locations
+            .get(id)?
+            .iter()
+            .partition(|(location, _)| is_input(location));
+        let was_refused_before = inputs.iter().any(|(location, _)| is_ending(self.service, location));
+        let retries = others.iter().filter(|(location, _)| self.is_for_retries(location));
         let last_retry = retries.filter_map(|(_, at)| *at).max();
         let was_published = others.iter().any(|(_, at)| at.is_some()) || pipeline.spec.source.is_none();
         let outputs = self.service.outputs(records);
-        let has_lost_output = outputs.iter().any(|(_, fate)| matches!(fate, Fate::Lost(_)));
+        let has_lost_output = outputs
+            .iter()
+            .any(|(_, outcome)| matches!(outcome, OutputOutcome::Lost(_)));
         let mut endings = Vec::new();
         let mut stranded = SortedMap::new();
-        for (place, at) in &others {
-            let objection = match self.objection(place) {
+        for (location, at) in &others {
+            let rejection_reason = match self.rejection_reason(location) {
                 None if at.is_none() && was_refused_before => Some("which may be from before this hop"),
                 None if at.is_some() && *at < last_retry => Some("from before its last retry"),
-                None if is_replaced(place, *at, &others) => Some("which a later record replaced"),
+                None if is_replaced(location, *at, &others) => Some("which a later record replaced"),
                 None if has_lost_output => Some("although its output was acknowledged"),
-                None if !was_published && self.service.endings.assumes_error(&self.describe(place)) => {
+                None if !was_published && self.service.endings.assumes_error(&self.describe(location)) => {
                     Some("although it was accepted")
                 }
-                None if self.may_be_foreign(place, records) => Some("which another program may have written"),
-                objection => objection,
+                None if self.may_be_foreign(location, records) => Some("which another program may have written"),
+                rejection_reason => rejection_reason,
             };
-            match objection {
-                Some(objection) => _ = stranded.insert(self.describe(place), objection),
-                None => endings.push(place),
+            match rejection_reason {
+                Some(rejection_reason) => _ = stranded.insert(self.describe(location), rejection_reason),
+                None => endings.push(location),
             }
         }
-        // A producer's retry is owed no ending of its own.
+        // A producer's retry needs no ending of its own.
         let repeats = self.service.model.repeats;
         let originals =
             BTreeSet::from_iter(distinct(&records.inputs).map(|input| *repeats.get(&input.uid).unwrap_or(&input.uid)));
         let is_covered = pipeline.merges() || endings.len() >= originals.len();
         match endings.first() {
-            Some(place) if is_covered && is_dead_letter_topic(place) => {
-                Some(Whereabouts::DeadLetter(self.describe(place)))
+            Some(location) if is_covered && is_dead_letter_topic(location) => {
+                Some(Whereabouts::DeadLetter(self.describe(location)))
             }
-            Some(place) if is_covered => Some(Whereabouts::Declined(self.describe(place))),
+            Some(location) if is_covered => Some(Whereabouts::Declined(self.describe(location))),
             _ => (!stranded.is_empty()).then_some(Whereabouts::Stranded(stranded)),
         }
     }
 
-    /// Whether a table's server has other clients, and the service wrote nothing to it while it worked on an input.
-    fn may_be_foreign(&self, place: &Place, records: &Records) -> bool {
-        let (Holder::Table(server), Some(&input)) = (place.holder, records.inputs.first()) else {
+    /// Whether another program may have written the row: the table's server has other clients, and the service wrote
+    /// nothing to it while processing the input.
+    fn may_be_foreign(&self, location: &Location, records: &Records) -> bool {
+        let (Container::Table(server), Some(&input)) = (location.container, records.inputs.first()) else {
             return false;
         };
         let model = self.service.model;
@@ -126,13 +136,13 @@ impl Survey<'_> {
         let is_shared = others.any(|node| model.dependencies_of(&[node].into()).contains(&server));
         let has_written = self.service.deliveries(input).any(|delivery| {
             let end = handling.stopping.unwrap_or(delivery.at);
-            let work = handling.work_on(self.service.partition(input), input.offset, delivery, end);
+            let work = handling.processing_period(self.service.partition(input), input.offset, delivery, end);
             handling
                 .calls
                 .between(work.start.time, work.end.time)
                 .iter()
                 .any(|call| {
-                    let is_write = |label| !READS.contains(&label) && !BOUNDARIES.contains(&label);
+                    let is_write = |label| !READS.contains(&label) && !TXN_BOUNDARIES.contains(&label);
                     (call.client, call.server) == (delivery.node, server)
                         && handling.calls.label(call).is_none_or(is_write)
                 })
@@ -140,23 +150,23 @@ impl Survey<'_> {
         is_shared && !has_written
     }
 
-    /// Why an input that is in a place has not ended there.
-    fn objection(&self, place: &Place) -> Option<&'static str> {
-        let (successes, failures) = self.visits[&self.describe(place)];
+    /// Why a location does not count as the final result of an input, or `None` if it does.
+    fn rejection_reason(&self, location: &Location) -> Option<&'static str> {
+        let (successes, failures) = self.visits[&self.describe(location)];
         let is_common = successes > 0 && 2 * successes >= self.successes;
-        // A service may give up on a write that has timed out, although it took effect.
-        let is_telling =
-            successes < failures || is_ending(self.service, place) && self.service.endings.is_certain(&place.name);
-        let is_of_service = match place.holder {
-            Holder::Topic(_, writer) => self.deciders.contains(&writer),
-            Holder::Table(server) => self.service.model.dependencies_of(&self.deciders).contains(&server),
-            Holder::Sink => false,
+        // Successful ids may be there too, since a service may give up on a write that timed out but took effect.
+        let is_conclusive = successes < failures
+            || is_ending(self.service, location) && self.service.endings.is_certain(&location.name);
+        let is_of_service = match location.container {
+            Container::Topic(_, writer) => self.deciders.contains(&writer),
+            Container::Table(server) => self.service.model.dependencies_of(&self.deciders).contains(&server),
+            Container::Sink => false,
         };
-        if is_reread(self.service, place) {
+        if is_reread(self.service, location) {
             Some("from which it should have come back")
-        } else if is_common || !is_telling {
+        } else if is_common || !is_conclusive {
             Some("as are inputs that succeeded")
-        } else if !is_ending(self.service, place) {
+        } else if !is_ending(self.service, location) {
             Some("which the pipeline does not list as a result")
         } else if !is_of_service {
             Some("but not as a result of this service")
@@ -165,58 +175,58 @@ impl Survey<'_> {
         }
     }
 
-    /// Whether a place is a topic from which the service takes its inputs again.
-    fn is_for_retries(&self, place: &Place) -> bool {
-        let Holder::Topic(topic, _) = place.holder else {
+    /// Whether a location is a topic from which the service consumes its inputs again.
+    fn is_for_retries(&self, location: &Location) -> bool {
+        let Container::Topic(topic, _) = location.container else {
             return false;
         };
-        self.service.endings.assumes_retries(&place.name, false)
+        self.service.endings.assumes_retries(&location.name, false)
             || topics_read(self.service, &self.deciders).contains(&topic)
     }
 
-    fn describe(&self, place: &Place) -> String {
-        let name = match place.holder {
-            Holder::Topic(..) => format!("topic {}", place.name),
-            Holder::Table(server) => format!("{} in {}", place.name, self.service.model.wording().node(server)),
-            Holder::Sink => place.name.clone(),
+    fn describe(&self, location: &Location) -> String {
+        let name = match location.container {
+            Container::Topic(..) => format!("topic {}", location.name),
+            Container::Table(server) => format!("{} in {}", location.name, self.service.model.wording().node(server)),
+            Container::Sink => location.name.clone(),
         };
-        match &place.status {
+        match &location.status {
             Some(status) => format!("{name} as {status:.40}"),
             None => name,
         }
     }
 }
 
-fn is_ending(service: &Pipeline<'_>, place: &Place) -> bool {
-    service.endings.includes(&place.name, place.status.is_some())
+fn is_ending(service: &Pipeline<'_>, location: &Location) -> bool {
+    service.endings.includes(&location.name, location.status.is_some())
 }
 
-/// Whether a record with a status was followed in its topic by one without that status.
-fn is_replaced(place: &Place, at: Option<At>, all: &[&(Place, Option<At>)]) -> bool {
+/// Whether a record with an unsuccessful status was followed in its topic by one without such a status.
+fn is_replaced(location: &Location, at: Option<At>, all: &[&(Location, Option<At>)]) -> bool {
     let is_successor =
-        |(later, sent): &&(Place, Option<At>)| later.name == place.name && later.status.is_none() && *sent > at;
-    place.status.is_some() && at.is_some() && all.iter().any(is_successor)
+        |(later, sent): &&(Location, Option<At>)| later.name == location.name && later.status.is_none() && *sent > at;
+    location.status.is_some() && at.is_some() && all.iter().any(is_successor)
 }
 
-/// This only decides how the input is counted.
-fn is_dead_letter_topic(place: &Place) -> bool {
-    matches!(place.holder, Holder::Topic(..)) && names::is_dead_letter_queue(&place.name)
+/// Affects only whether the input is counted as dead-lettered or as declined.
+fn is_dead_letter_topic(location: &Location) -> bool {
+    matches!(location.container, Container::Topic(..)) && names::is_dead_letter_queue(&location.name)
 }
 
-/// Whether a place is for retries, or is a topic that its writer reads.
-fn is_reread(service: &Pipeline<'_>, place: &Place) -> bool {
-    service.endings.assumes_retries(&place.name, place.awaits_retry)
-        || matches!(place.holder, Holder::Topic(topic, writer) if topics_read(service, &service.model.peers_of(writer)).contains(&topic))
+/// Whether a location is used for retries, or is a topic that its own writer reads.
+fn is_reread(service: &Pipeline<'_>, location: &Location) -> bool {
+    service.endings.assumes_retries(&location.name, location.awaits_retry)
+        || matches!(location.container, Container::Topic(topic, writer) if topics_read(service, &service.model.peers_of(writer)).contains(&topic))
 }
 
 fn topics_read(service: &Pipeline<'_>, readers: &SortedSet<NodeId>) -> SortedSet<TopicId> {
     let cursors = service.model.reads.cursors.iter();
-    let own = cursors.filter(|((node, _), cursor)| readers.contains(node) && cursor.reached.is_some());
-    own.map(|((_, partition), _)| partition.topic).collect()
+    let of_readers = cursors.filter(|((node, _), cursor)| readers.contains(node) && cursor.reached.is_some());
+    of_readers.map(|((_, partition), _)| partition.topic).collect()
 }
 
-/// The instances on the way from a pipeline's input to its results. The dead letters of a program beside that way say
-/// nothing about this pipeline.
+/// The instances on the path from a pipeline's input to its results. The dead letters of other programs say nothing
+/// about this pipeline.
 fn deciders(service: &Pipeline<'_>) -> SortedSet<NodeId> {
     let model = service.model;
     let spec = &service.pipeline.spec;
@@ -236,15 +246,16 @@ fn deciders(service: &Pipeline<'_>) -> SortedSet<NodeId> {
     };
     let mut deciders: SortedSet<NodeId> = match &spec.sink {
         _ if spec.source.is_none() => programs().filter(|node| service.is_of_service(*node)).collect(),
-        Some(Listed::Database(query)) => programs().filter(|node| calls(*node, &query.program)).collect(),
-        Some(Listed::Stub(stub)) => programs().filter(|node| calls(*node, stub)).collect(),
+        Some(RowSource::Database(query)) => programs().filter(|node| calls(*node, &query.program)).collect(),
+        Some(RowSource::Stub(stub)) => programs().filter(|node| calls(*node, stub)).collect(),
         Some(_) => programs().collect(),
         None => {
             let outputs = writers.iter().filter(|(topic, _)| service.pipeline.has(name_of(topic)));
             outputs.flat_map(|(_, nodes)| nodes.iter().copied()).collect()
         }
     };
-    // A listed ending needs no guess about who may have written it.
+    // With an explicit `declined` list, follow any other topic. Otherwise follow only those that look like retry
+    // topics.
     let may_relay = |topic: &str| {
         if service.endings.is_assumed() {
             service.endings.assumes_retries(topic, false)
@@ -270,52 +281,55 @@ fn deciders(service: &Pipeline<'_>) -> SortedSet<NodeId> {
 }
 
 impl Pipeline<'_> {
-    /// A sentence about the places that have the id of a missing output.
+    /// A sentence about the locations in which the id of a missing output was found.
     pub(super) fn explain_whereabouts(&self, id: &[u8]) -> Option<String> {
-        let places = match self.whereabouts.get(id)? {
-            Whereabouts::Stranded(places) => places,
-            Whereabouts::DeadLetter(place) | Whereabouts::Declined(place) => {
+        let locations = match self.whereabouts.get(id)? {
+            Whereabouts::Stranded(locations) => locations,
+            Whereabouts::DeadLetter(location) | Whereabouts::Declined(location) => {
                 return Some(format!(
-                    "Its id is in {place}, which the pipeline's `declined` does not list"
+                    "Its id is in {location}, which the pipeline's `declined` does not list"
                 ));
             }
         };
         let mut parts = Vec::from_iter(
-            places
+            locations
                 .iter()
-                .take(NAMED)
-                .map(|(place, objection)| format!("in {place}, {objection}")),
+                .take(MAX_NAMED)
+                .map(|(location, rejection_reason)| format!("in {location}, {rejection_reason}")),
         );
-        if places.len() > NAMED {
-            parts.push(format!("and in {} more", places.len() - NAMED));
+        if locations.len() > MAX_NAMED {
+            parts.push(format!("and in {} more", locations.len() - MAX_NAMED));
         }
         Some(format!("Its id is {}", parts.join("; ")))
     }
 
-    /// Where an id has ended, if that is off the main path. The pipeline may list that place.
+    /// Where an id ended, if it was declined or dead-lettered, including in a topic that the pipeline lists as an
+    /// output.
     fn side_exit(&self, id: &[u8], records: &Records) -> Option<String> {
-        if let Some(Whereabouts::DeadLetter(place) | Whereabouts::Declined(place)) = self.whereabouts.get(id) {
-            return Some(place.clone());
+        if let Some(Whereabouts::DeadLetter(location) | Whereabouts::Declined(location)) = self.whereabouts.get(id) {
+            return Some(location.clone());
         }
-        let topic_of = |output: &Traced| self.model.log(output.partition).topic;
+        let topic_of = |output: &AppendedRecord| self.model.log(output.partition).topic;
         let has_main_topic = self.pipeline.spec.outputs.iter().any(|topic| !names::is_refusal(topic));
-        let is_aside = |output: &Traced| output.is_discarded || has_main_topic && names::is_refusal(topic_of(output));
+        let is_aside =
+            |output: &AppendedRecord| output.is_discarded || has_main_topic && names::is_refusal(topic_of(output));
         let first = records.outputs.first()?;
         (records.rows.is_empty() && records.outputs.iter().all(is_aside)).then(|| format!("topic {}", topic_of(first)))
     }
 }
 
 impl Checker {
-    /// Names the endings that Trial has assumed, and warns if too many inputs took a side exit to test the main path.
+    /// Warns about the endings that Trial assumed, and if so many inputs were declined or dead-lettered that the main
+    /// path went untested.
     pub(super) fn note_side_exits(&mut self, service: &Pipeline<'_>) {
         let origin = service.pipeline.spec.origin();
         let mut inferred = SortedSet::new();
         for whereabouts in service.whereabouts.values() {
-            if let Whereabouts::DeadLetter(place) | Whereabouts::Declined(place) = whereabouts
+            if let Whereabouts::DeadLetter(location) | Whereabouts::Declined(location) = whereabouts
                 && service.endings.is_assumed()
             {
                 inferred.insert(format!(
-                    "inputs from {origin} ended in {place}, which is assumed to be intended because of that name; if \
+                    "inputs from {origin} ended in {location}, which is assumed to be intended because of that name; if \
                      it is, add the topic, table or status to the pipeline's `declined`"
                 ));
             }
@@ -327,12 +341,12 @@ impl Checker {
         let exits = Vec::from_iter(inputs.iter().map(|(id, records)| service.side_exit(id, records)));
         let tail = exits.iter().rev().take_while(|exit| exit.is_some()).count();
         let is_majority = 2 * exits.iter().flatten().count() > exits.len();
-        if let Some(place) = exits.iter().flatten().next_back()
-            && (is_majority || tail >= TAIL)
+        if let Some(location) = exits.iter().flatten().next_back()
+            && (is_majority || tail >= LAST_INPUTS)
         {
             let which = if is_majority { "most" } else { "the last" };
             self.warnings.push(format!(
-                "the load has left the main path: {which} inputs from {origin} ended in {place}; if no fault explains \
+                "the load has left the main path: {which} inputs from {origin} ended in {location}; if no fault explains \
                  that, give the service more stock or credit"
             ));
         }

@@ -1,9 +1,9 @@
-//! Tables for people: a header above a rule, with or without a border.
+//! Human-readable tables: a header above a horizontal rule, with or without a border.
 
 use super::table::{Line, Row, Table, is_name};
 
 const BARS: [char; 4] = ['│', '┃', '║', '|'];
-/// Only a rule starts with one of these.
+/// The box-drawing characters that start only horizontal rules.
 const RULE_STARTS: &str = "─═┌├└┏┡┣┗╭╰╞╘╔╟╠╚";
 
 pub(super) fn is_table(lines: &[Line<'_>]) -> bool {
@@ -40,11 +40,12 @@ pub(super) fn read<'a>(lines: &[Line<'a>], count: Option<usize>) -> Result<Table
     let (header, body) = if !has_top {
         (Some(row(first)), &lines[2..])
     } else if rule.text.contains(char::is_alphanumeric) {
-        // ClickHouse writes the names into the border.
+        // ClickHouse writes the column names into the top border.
         let names = rule.text.split('┬').map(|name| name.trim_matches([' ', '┌', '─', '┐']));
         (Some(Row::new(rule, names)), lines)
     } else {
-        // DuckDB's header has a second line, with types. A box without an inner rule has no header, or only that.
+        // DuckDB's header has a second line, with types. A box without an inner rule has either no header or nothing
+        // but a header.
         let height = lines[1..].iter().take_while(|line| !is_border(line)).count();
         let rest = &lines[1 + height..];
         let has_inner_rule = rest.get(1).is_some_and(|next| !is_border(next) || rest.len() == 2);
@@ -112,8 +113,8 @@ impl Layout {
         }
     }
 
-    /// Cuts at the header's positions, since a value may contain the separator. Rows that are not aligned with the
-    /// header are cut at each separator.
+    /// Splits a line at the header's separator positions, since a value may contain the separator. A row that is not
+    /// aligned with the header is split at every separator.
     fn cells(&self, line: &str) -> Vec<String> {
         let content = if self.has_border { inside(line) } else { Some(line) };
         let Some(content) = content else { return Vec::new() };
@@ -136,12 +137,12 @@ impl Layout {
     }
 }
 
-/// What is between the outer bars. ClickHouse prints a row's number before them.
+/// The text between the outer bars. Drops the row number that ClickHouse prints before them.
 fn inside(line: &str) -> Option<&str> {
     Some(line.split_once(BARS)?.1.rsplit_once(BARS)?.0)
 }
 
-/// SQLite's `qbox` mode prints SQL literals.
+/// Unquotes a SQL string literal, as printed by SQLite's `qbox` mode.
 fn unquoted(cell: &str) -> String {
     let literal = cell.trim().strip_prefix('\'').and_then(|rest| rest.strip_suffix('\''));
     literal.map_or_else(|| cell.to_owned(), |text| text.replace("''", "'"))

@@ -36,8 +36,8 @@ fn is_selected(command: &str, name: &str) -> bool {
 
 fn position(header: &Row<'_>, path: &[String]) -> Option<usize> {
     let names = [path.join("."), path.last().cloned().unwrap_or_default()];
-    let is_wanted = |cell: &String| names.iter().any(|name| name.eq_ignore_ascii_case(cell));
-    header.cells.iter().position(is_wanted)
+    let is_match = |cell: &String| names.iter().any(|name| name.eq_ignore_ascii_case(cell));
+    header.cells.iter().position(is_match)
 }
 
 /// The cells of each row in the columns that `paths` name.
@@ -52,12 +52,12 @@ pub(super) fn select(table: &Table<'_>, paths: &[Vec<String>]) -> Result<Vec<Vec
         && columns.iter().copied().ne(0..first.cells.len())
     {
         let name = paths[unnamed].last().map_or("", String::as_str);
-        let wanted = if paths.len() == 1 {
+        let expected = if paths.len() == 1 {
             "the ids"
         } else {
             "each key and its value"
         };
-        let why = format!("which is no header with a column `{name}`; print one, or only {wanted}");
+        let why = format!("which is no header with a column `{name}`; print one, or only {expected}");
         return Err(first.line.unreadable(&why));
     }
     let cells = |row: &Row<'_>| {

@@ -1,4 +1,4 @@
-//! A row on each line: CSV with any common separator, SQL literals, and the numbered lists of `redis-cli`.
+//! Formats with one row per line: CSV with any common separator, SQL literals, and the numbered lists of `redis-cli`.
 
 use super::table::{Line, Row, Table, joined};
 
@@ -18,7 +18,7 @@ pub(super) fn read<'a>(lines: &[Line<'a>]) -> Result<Table<'a>, String> {
     }
     let first = lines[0].text;
     let separator = SEPARATORS.into_iter().find(|byte| first.as_bytes().contains(byte));
-    // These are SQLite's `tcl` and `quote` modes.
+    // Detect SQLite's `tcl` and `quote` modes.
     let is_tcl = first.starts_with('"') && first.contains("\" \"");
     let is_sql = first
         .split(',')
@@ -40,8 +40,8 @@ fn csv_rows<'a>(lines: &[Line<'a>], separator: u8, quote: u8) -> Result<Vec<Row<
     for record in reader.into_records() {
         let record = record.map_err(|error| format!("printed invalid CSV: {error}"))?;
         let line = lines[record.position().map_or(0, |position| position.line() as usize - 1)];
-        // Shells do not quote what they separate by tabs or bars, so a value that starts with a quote would swallow
-        // the rows after it.
+        // Shells do not quote values separated by tabs or bars, so a value that starts with a quote would swallow the
+        // rows after it.
         let has_row = |cell: &str| cell.lines().skip(1).any(|line| line.as_bytes().contains(&separator));
         if !matches!(separator, b',' | b';') && record.iter().any(has_row) {
             return Err(line.unreadable("which has an unclosed quote; print CSV or JSON"));
@@ -51,7 +51,8 @@ fn csv_rows<'a>(lines: &[Line<'a>], separator: u8, quote: u8) -> Result<Vec<Row<
     Ok(rows)
 }
 
-/// `1) "a"` or `2) (integer) 7`. A member of a set has `~` for the parenthesis.
+/// Parses a `redis-cli` list item such as `1) "a"` or `2) (integer) 7`. Set members have `~` in place of the
+/// parenthesis.
 fn list_item<'a>(line: &Line<'a>) -> Option<Row<'a>> {
     let (number, item) = line.text.trim().split_once(' ')?;
     number.strip_suffix([')', '~'])?.parse::<usize>().ok()?;
@@ -60,7 +61,7 @@ fn list_item<'a>(line: &Line<'a>) -> Option<Row<'a>> {
     Some(Row::new(*line, [value]))
 }
 
-/// The table with its columns, and the values, of a line in SQLite's `insert` mode.
+/// Splits a line of SQLite's `insert` mode into the table with its column list, and the values.
 fn insert<'a>(line: &Line<'a>) -> Option<(&'a str, Line<'a>)> {
     let statement = line.text.strip_prefix("INSERT INTO ")?.strip_suffix(");")?;
     let (target, text) = statement.split_once(" VALUES(")?;

@@ -5,7 +5,7 @@ use sim_scenario::scenario::Match;
 
 use super::{Id, field_id};
 
-/// A document for each line. A line that is no JSON object is a string.
+/// Parses each line as a JSON object. Any other line becomes a JSON string.
 pub fn lines(output: &str) -> Vec<Value> {
     let lines = output.lines().filter(|line| !line.trim().is_empty());
     lines
@@ -13,7 +13,7 @@ pub fn lines(output: &str) -> Vec<Value> {
         .collect()
 }
 
-/// The texts that `matches` names in a row. It is empty for a null, and `None` if the row has no such part.
+/// The texts that `matches` selects in a row. Empty for a null, and `None` if the row has no such part.
 pub fn parts(row: &Value, matches: &Match) -> Option<Vec<Id>> {
     let content = || row.get("value").or(row.get("body")).or(only(row));
     let part = match matches.part() {
@@ -51,7 +51,7 @@ fn only(row: &Value) -> Option<&Value> {
     row.as_object().filter(|fields| fields.len() == 1)?.values().next()
 }
 
-/// The path may lead into a string that holds JSON.
+/// Looks up a field by path, descending into strings that hold JSON.
 pub fn field(value: &Value, path: &[String]) -> Option<Value> {
     let Some((step, rest)) = path.split_first() else {
         return Some(value.clone());

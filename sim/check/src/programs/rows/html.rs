@@ -1,4 +1,4 @@
-//! The HTML tables of SQLite, psql and MySQL. They escape every `<` in a value, so each one starts a tag.
+//! The HTML tables of SQLite, psql and MySQL. These shells escape `<` in values, so every `<` starts a tag.
 
 use super::table::{Line, Row, Table};
 

@@ -12,7 +12,7 @@ pub(super) fn rows(lines: &[Line<'_>], paths: &[Vec<String>]) -> Result<Vec<Vec<
     let mut table = Vec::new();
     while let Some(value) = values.next() {
         let mut value = value.map_err(|error| line(error.line()).unreadable("which is not JSON"))?;
-        // This is ClickHouse's `FORMAT JSON`.
+        // Unwrap ClickHouse's `FORMAT JSON`.
         if value["meta"].is_array() && value["data"].is_array() && value["rows"].is_number() {
             value = value["data"].take();
         }
@@ -40,8 +40,8 @@ pub(super) fn rows(lines: &[Line<'_>], paths: &[Vec<String>]) -> Result<Vec<Vec<
     Ok(table)
 }
 
-/// Quotes keys and strings as JSON does, and replaces a call such as `Long('7')` with its first argument.
-/// JSON is left as it is, and so is anything unknown, which the JSON parser then reports.
+/// Converts JavaScript literals to JSON: quotes keys and strings, and replaces a call such as `Long('7')` with its
+/// first argument. Valid JSON is unchanged, as is unknown syntax, which the JSON parser then reports.
 fn from_javascript(text: &str) -> String {
     let mut json = String::new();
     let mut tokens = tokens(text).peekable();
@@ -80,7 +80,7 @@ fn is_in_word(c: char) -> bool {
     c.is_alphanumeric() || "_$.-".contains(c)
 }
 
-/// Strings with their quotes, words, and single characters.
+/// Splits text into quoted strings, words and single characters.
 fn tokens(mut text: &str) -> impl Iterator<Item = &str> {
     core::iter::from_fn(move || {
         let length = match text.chars().next()? {

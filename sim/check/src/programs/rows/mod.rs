@@ -1,4 +1,4 @@
-//! The rows that a source or a sink prints: JSON, CSV, one id a line, or the output of a database shell.
+//! Parses the rows that a source or a sink prints: JSON, CSV, one id per line, or the output of a database shell.
 //!
 //! `results` separates the rows from a shell's messages, a module for each layout finds their cells, and `columns`
 //! selects the wanted ones. A line that is neither a row nor a known message is an error, because skipping it could
@@ -23,8 +23,8 @@ use self::results::QueryResult;
 use self::table::Line;
 pub use crate::programs::{Id, field_id};
 
-/// The cells of each row in these fields or columns: its id, and then the value of an aggregate.
-/// `command` is the text of the command that printed `output`.
+/// Parses `output` into rows with the requested `columns`: the id, and then the value of an aggregate. `command` is the
+/// text of the command that printed `output`.
 pub fn read(command: &str, output: &str, columns: &[&Match]) -> Result<Vec<Vec<Id>>, String> {
     let paths = Vec::from_iter(columns.iter().map(|column| match column {
         Match::Json(path) => path.clone(),
@@ -82,7 +82,7 @@ fn rows_of(command: &str, result: &QueryResult<'_>, paths: &[Vec<String>]) -> Re
     columns::select(&table, paths)
 }
 
-/// Whether it is a Redis command that prints keys and values on alternate lines.
+/// Whether `command` is a Redis command that prints keys and values on alternate lines.
 fn prints_pairs(command: &str) -> bool {
     let command = command.to_ascii_lowercase();
     command.contains("hgetall") || command.contains("withscores")

@@ -4,7 +4,7 @@
 
 use super::table::Line;
 
-/// Lines that end a result. Their first number is that of its rows, and is 0 if they have none.
+/// Lines that end a result. The first number in such a line is the row count, and a line without a number means 0 rows.
 const FOOTERS: &[&str] = &[
     // psql in any language, cqlsh and sqlcmd
     "(# *",
@@ -52,9 +52,9 @@ const MESSAGES: &[&str] = &[
     "Disabled Query paging.",
     "Now Expanded output is enabled",
 ];
-/// Messages that could also be ids. They are skipped only outside results whose rows the shell has counted.
+/// Status messages that could also be ids. Skipped only outside results for which the shell printed a row count.
 const TAGS: &[&str] = &["SET", "BEGIN", "COMMIT", "ROLLBACK", "Bye", "Ok."];
-/// How mongosh, DuckDB and ClickHouse say that they have left out rows.
+/// The lines with which mongosh, DuckDB and ClickHouse report omitted rows.
 const TRUNCATIONS: &[&str] = &[
     "Type \"it\" for more",
     "... # more item*",
@@ -63,13 +63,13 @@ const TRUNCATIONS: &[&str] = &[
     "? rows*",
     "Showed first #",
 ];
-/// `mysql -v` repeats each statement between two of these lines.
+/// `mysql -v` echoes each statement between two such lines.
 const ECHO: &str = "--------------";
 
 pub(super) struct QueryResult<'a> {
     /// The lines that are not blank.
     pub lines: Vec<Line<'a>>,
-    /// The line with the number of rows, and that number.
+    /// The footer line and the row count in it.
     pub footer: Option<(Line<'a>, usize)>,
 }
 

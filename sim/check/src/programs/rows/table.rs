@@ -1,19 +1,19 @@
-//! Lines of output, and the table that every layout but JSON is read into.
+//! Lines of output, and the table into which every format except JSON is parsed.
 
-/// How much of an unreadable line is shown.
-const SHOWN: usize = 80;
+/// The number of characters of an unreadable line that an error shows.
+const MAX_SHOWN: usize = 80;
 
 #[derive(Clone, Copy)]
 pub(super) struct Line<'a> {
-    /// From 1.
+    /// The 1-based line number.
     pub number: usize,
     pub text: &'a str,
 }
 
 impl Line<'_> {
-    /// The error for this line, as the end of a sentence about the command.
+    /// The error message for this line, as the rest of a sentence that starts with the command.
     pub fn unreadable(self, why: &str) -> String {
-        let shown: String = self.text.trim().chars().take(SHOWN).collect();
+        let shown: String = self.text.trim().chars().take(MAX_SHOWN).collect();
         format!("printed `{shown}` in line {}, {why}", self.number)
     }
 }
@@ -23,7 +23,7 @@ pub(super) fn joined(lines: &[Line<'_>]) -> String {
 }
 
 pub(super) struct Row<'a> {
-    /// Where the row starts.
+    /// The line on which the row starts.
     pub line: Line<'a>,
     pub cells: Vec<String>,
 }
@@ -37,13 +37,14 @@ impl<'a> Row<'a> {
 
 #[derive(Default)]
 pub(super) struct Table<'a> {
-    /// Absent if the layout does not mark a header. The first row may then still be one.
+    /// `None` if the format does not mark a header. The first row may then still be the header.
     pub header: Option<Row<'a>>,
     pub rows: Vec<Row<'a>>,
 }
 
 impl Table<'_> {
-    /// Joins every two rows into one. Such a list has no header, even if its first key looked like one.
+    /// Merges each pair of rows (key, then value) into one row. Such a list has no header, even if its first key looked
+    /// like one.
     pub fn pair_rows(&mut self) {
         let mut rows = self.header.take().into_iter().chain(core::mem::take(&mut self.rows));
         while let Some(mut row) = rows.next() {

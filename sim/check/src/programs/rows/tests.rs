@@ -1,4 +1,4 @@
-//! The layouts of rows, and output that must not pass for rows.
+//! Tests for the supported row formats, and for output that must not be mistaken for rows.
 
 use super::*;
 
@@ -105,7 +105,8 @@ fn an_unreadable_line_is_named() {
     }
 }
 
-/// What shells print before the rows, for each row, and after them. `@` is the id, and `#` the number of rows.
+/// Sample output of each shell: the text before the rows, for each row, and after them. `@` is the id, and `#` the
+/// number of rows.
 const SHELLS: &[(&str, &str, &str)] = &[
     // psql
     (" id \n----\n", "  @\n", "(# rows)\n\n"),

@@ -1,9 +1,9 @@
-//! Rows with a line for each column: psql's `\x`, MySQL's `\G`, SQLite's `line` mode and their like.
+//! Vertical formats with one line per column, such as psql's `\x`, MySQL's `\G` and SQLite's `line` mode.
 
 use super::aligned::is_rule;
 use super::table::{Line, Row, Table, is_name};
 
-/// How the title of a row starts in psql, cqlsh, MySQL and ClickHouse, and what separates names from values there.
+/// The prefix of a row's title and the separator between names and values, in psql, cqlsh, MySQL and ClickHouse.
 const TITLES: [(&str, &str); 4] = [
     ("-[ RECORD ", "|"),
     ("@ Row ", "|"),
@@ -11,7 +11,7 @@ const TITLES: [(&str, &str); 4] = [
     ("Row ", ":"),
 ];
 
-/// What separates names from values, if output with this first line is vertical.
+/// The separator between names and values, if `first` is the first line of vertical output.
 pub(super) fn separator(first: &str) -> Option<&'static str> {
     let name = first.trim_start().split_once(" = ").map(|(name, _)| name);
     let is_assignment = name.is_some_and(|name| is_name(name) && !name.contains([',', ';', '|', '\t']));

@@ -8,13 +8,13 @@ use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
 use reports::numbers::counted;
 use reports::units::show_seconds;
+use sim_events::describe::Names;
 use sim_events::history::At;
-use sim_events::words::Names;
 
 use super::{Scope, keep_ends};
-use crate::programs::{Call, Ending, Operation, Routine, Step, StepKind, Wording};
+use crate::programs::{Call, Ending, Operation, RoutineErrors, Step, StepKind, Wording};
 
-/// How many of the first calls during the work on a record are shown, and how many of the last.
+/// The number of calls shown from each end of the work on a record.
 const AT_WORK: usize = 2;
 /// How many kinds of failed or slow calls are shown.
 const FAILURES: usize = 3;
@@ -23,16 +23,16 @@ const LAST: usize = 3;
 /// A call that takes this long is slow, and its end is a step of its own.
 const SLOW: Duration = Duration::from_millis(500);
 
-/// The selected calls, each once.
+/// The selected calls, without duplicates.
 #[derive(Default)]
 struct Selection<'a>(BTreeMap<(At, NodeId, Operation), Selected<'a>>);
 
 struct Selected<'a> {
     call: &'a Call,
-    /// What the request carried, as words that follow its name.
+    /// A description of the request's payload, appended to its name.
     content: String,
-    /// Which calls after it are left out.
-    remark: String,
+    /// A note about the later calls that are omitted.
+    note: String,
 }
 
 impl<'a> Selection<'a> {
@@ -42,7 +42,7 @@ impl<'a> Selection<'a> {
             .or_insert(Selected {
                 call,
                 content: String::new(),
-                remark: String::new(),
+                note: String::new(),
             })
     }
 }
@@ -62,7 +62,8 @@ pub(super) fn steps(scope: &Scope<'_>) -> Vec<Step> {
         .collect()
 }
 
-/// For each record, the first request to commit past it and the first that succeeded, each with its transaction's end.
+/// Selects, for each record, the first attempt to commit past it and the first successful one, each with the end of its
+/// transaction.
 fn add_commits<'a>(scope: &Scope<'a>, selection: &mut Selection<'a>) {
     let handling = scope.model.handling;
     for &(partition, offset) in &scope.subject.records {
@@ -78,7 +79,7 @@ fn add_commits<'a>(scope: &Scope<'a>, selection: &mut Selection<'a>) {
                 " (offset {committed} of {})",
                 scope.model.wording().partition(partition)
             );
-            if call.is_of_producer() {
+            if call.is_producer_call() {
                 let mut later = handling.calls.between(call.sent.time, scope.horizon()).iter();
                 let is_end =
                     |next: &&Call| next.client == call.client && next.operation == Operation::Kafka(ApiKey::EndTxn);
@@ -100,30 +101,36 @@ fn add_outputs<'a>(scope: &Scope<'a>, selection: &mut Selection<'a>) {
             .calls
             .between(send.invoked.time, send.invoked.time)
             .iter();
-        if let Some(call) = calls.find(|call| call.sent == send.invoked && call.is_of_producer()) {
+        if let Some(call) = calls.find(|call| call.sent == send.invoked && call.is_producer_call()) {
             selection.add(call).content = " (with the output)".to_owned();
         }
     }
 }
 
-/// The successful calls to dependencies during the work on the records. Without any, the next call after a loss.
+/// Selects the successful calls to dependencies during the work on the records. If there are none and a record was
+/// lost, selects the next call.
 fn add_work<'a>(scope: &Scope<'a>, selection: &mut Selection<'a>) {
     let calls = &scope.model.handling.calls;
     let mut work = scope.work.clone();
     keep_ends(&mut work, 1);
     for (node, span) in work {
-        let is_own = |call: &&Call| call.client == node && call.is_to_dependency();
-        let mut own = Vec::from_iter(calls.between(span.start.time, span.end.time).iter().filter(is_own));
-        if own.is_empty() && scope.subject.is_loss {
-            own.extend(calls.between(span.end.time, scope.horizon()).iter().find(is_own));
+        let is_from_node = |call: &&Call| call.client == node && call.is_to_dependency();
+        let mut made = Vec::from_iter(
+            calls
+                .between(span.start.time, span.end.time)
+                .iter()
+                .filter(is_from_node),
+        );
+        if made.is_empty() && scope.subject.is_loss {
+            made.extend(calls.between(span.end.time, scope.horizon()).iter().find(is_from_node));
         }
-        own.retain(|call| !call.has_failed());
-        let omitted = keep_ends(&mut own, AT_WORK);
-        for call in &own {
+        made.retain(|call| !call.has_failed());
+        let omitted = keep_ends(&mut made, AT_WORK);
+        for call in &made {
             selection.add(call);
         }
         if omitted > 0 {
-            selection.add(own[AT_WORK - 1]).remark = format!(" (then {})", counted(omitted as u64, "more call"));
+            selection.add(made[AT_WORK - 1]).note = format!(" (then {})", counted(omitted as u64, "more call"));
         }
     }
 }
@@ -133,7 +140,8 @@ fn add_failures<'a>(scope: &Scope<'a>, selection: &mut Selection<'a>) {
     let calls = &scope.model.handling.calls;
     let horizon = scope.horizon();
     let since = scope.onset().max(scope.period.start);
-    // Clients retry the other requests by themselves. Assignments and a stall's last calls show what came of them.
+    // Clients retry other requests by themselves. The effects of those show in the assignments and in a stall's last
+    // calls.
     let is_work = |call: &Call| match call.operation {
         Operation::Kafka(api) => {
             matches!(
@@ -152,7 +160,7 @@ fn add_failures<'a>(scope: &Scope<'a>, selection: &mut Selection<'a>) {
         let overlaps = call.sent.time <= horizon && call.ended.time >= since;
         overlaps && (call.has_failed() || call.duration() >= SLOW) && is_work(call) && scope.includes(call.client)
     }));
-    let routine = Routine::before(scope.model.handling, scope.period.end);
+    let routine = RoutineErrors::before(scope.model.handling, scope.period.end);
     failures.retain(|call| !routine.includes(call));
     let is_at_work = |call: &&Call| scope.is_at_work(call.client, call.sent.time);
     if failures.iter().any(is_at_work) {
@@ -172,7 +180,7 @@ fn add_failures<'a>(scope: &Scope<'a>, selection: &mut Selection<'a>) {
         let first = selection.add(alike[0]);
         let last = alike[alike.len() - 1];
         if alike.len() > 1 {
-            first.remark = format!(" ({} until {})", counted(alike.len() as u64, "time"), last.ended.time);
+            first.note = format!(" ({} until {})", counted(alike.len() as u64, "time"), last.ended.time);
         }
         let is_recovery = |next: &&Call| last.has_failed() && !next.has_failed() && next.sent.time <= horizon;
         if let Some(next) = calls.next_like(last).filter(is_recovery) {
@@ -181,7 +189,7 @@ fn add_failures<'a>(scope: &Scope<'a>, selection: &mut Selection<'a>) {
     }
 }
 
-/// The last call of each of the last few kinds.
+/// Selects the program's most recent calls, one of each kind.
 fn add_last<'a>(scope: &Scope<'a>, selection: &mut Selection<'a>) {
     let calls = scope.model.handling.calls.all().iter().rev();
     let onset = scope.onset();
@@ -197,7 +205,7 @@ fn add_last<'a>(scope: &Scope<'a>, selection: &mut Selection<'a>) {
     }
 }
 
-fn describe(wording: Wording<'_>, Selected { call, content, remark }: &Selected<'_>) -> Vec<Step> {
+fn describe(wording: Wording<'_>, Selected { call, content, note }: &Selected<'_>) -> Vec<Step> {
     let client = wording.node(call.client);
     let operation = wording.operation(call);
     let sent = format!("{client} sent {operation}{content} to {}", wording.node(call.server));
@@ -212,7 +220,7 @@ fn describe(wording: Wording<'_>, Selected { call, content, remark }: &Selected<
             call.sent,
             kind(StepKind::Request),
             Some(call.client),
-            format!("{sent}: {outcome}{remark}"),
+            format!("{sent}: {outcome}{note}"),
         );
         return vec![step.to(call.server, label)];
     }
@@ -220,7 +228,7 @@ fn describe(wording: Wording<'_>, Selected { call, content, remark }: &Selected<
         Ending::Abandoned | Ending::Broken => String::new(),
         _ => format!(" after {}", show_seconds(call.duration())),
     };
-    let ended = format!("{operation} of {client}: {outcome}{waited}{remark}");
+    let ended = format!("{operation} of {client}: {outcome}{waited}{note}");
     vec![
         Step::new(call.sent, StepKind::Request, Some(call.client), sent).to(call.server, operation),
         Step::new(call.ended, kind(StepKind::Response), Some(call.server), ended).to(call.client, wording.result(call)),

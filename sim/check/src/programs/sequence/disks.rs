@@ -1,12 +1,12 @@
 //! The damage to files that is nearest to a finding.
 
-use sim_events::words::Names;
+use sim_events::describe::Names;
 
 use super::Scope;
 use crate::programs::{Step, StepKind};
 
-/// The first damage from the subject's start on, however late: it can destroy what was stored long before. Otherwise
-/// the last before it, which a program may have found when it restarted.
+/// The first disk damage since the subject's period began, however late, because damage can destroy data that was
+/// stored long before. Falls back to the last earlier damage, which a program may have found when it restarted.
 pub(super) fn step(scope: &Scope<'_>) -> Option<Step> {
     let all = scope.model.disk_damage;
     let later = all.iter().find(|damage| damage.until >= scope.subject.period.start);

@@ -3,8 +3,8 @@
 use core::cmp::Reverse;
 use core::time::Duration;
 
+use sim_events::describe::Names;
 use sim_events::history::Environment;
-use sim_events::words::Names;
 
 use super::Scope;
 use crate::programs::{Incident, Step, StepKind};
@@ -20,7 +20,7 @@ pub(super) fn steps(scope: &Scope<'_>) -> Vec<Step> {
         let ended = incident.ended.as_ref();
         ended.map_or(Duration::ZERO, |(at, _)| period.start.time.since(at.time))
     };
-    // A job that has finished is no incident of other programs.
+    // A job that finished normally is irrelevant to findings about other programs.
     let is_done = |incident: &Incident| {
         incident.began.1 == Environment::Ended
             && incident.ended.is_none()
@@ -58,8 +58,8 @@ pub(super) fn steps(scope: &Scope<'_>) -> Vec<Step> {
             ));
         }
     }
-    // A restart says that its fault has ended.
-    let of_processes = Vec::from_iter(steps.iter().filter(|step| step.node.is_some()).map(|step| step.at));
-    steps.retain(|step| step.node.is_some() || !of_processes.contains(&step.at));
+    // Drop cluster-wide steps that coincide with a process's step: a restart already implies that its fault has ended.
+    let process_times = Vec::from_iter(steps.iter().filter(|step| step.node.is_some()).map(|step| step.at));
+    steps.retain(|step| step.node.is_some() || !process_times.contains(&step.at));
     steps
 }

@@ -2,36 +2,37 @@
 
 use core::fmt;
 
-const MOST_WORDS: usize = 40;
-/// Evidence of this length needs no headline. The rest is room for the time and the advice that a verdict appends.
-const SHORT: usize = 20;
+const MAX_WORDS: usize = 40;
+/// Evidence of up to this many words needs no headline. The rest of the word limit is left for the time and the advice
+/// that a verdict appends.
+const SHORT_EVIDENCE_WORDS: usize = 20;
 
-/// Invariant: it has at most [`MOST_WORDS`] words.
+/// A sentence of at most [`MAX_WORDS`] words.
 pub(super) struct Headline(String);
 
 impl Headline {
-    /// Only names and lines of the user's can make a statement so long that it is cut.
+    /// Truncates `statement` to the word limit. Only the user's own names and log lines can make it that long.
     pub fn new(statement: &str) -> Headline {
         let mut words = statement.split_whitespace();
-        let mut text = Vec::from_iter(words.by_ref().take(MOST_WORDS)).join(" ");
+        let mut text = Vec::from_iter(words.by_ref().take(MAX_WORDS)).join(" ");
         if words.next().is_some() {
             text.push('…');
         }
         Headline(text)
     }
 
-    /// Adds the first of these explanations that fits.
+    /// Appends the first of `explanations` that fits in the word limit.
     pub fn because(self, explanations: impl IntoIterator<Item = String>) -> Headline {
         let mut longer = explanations
             .into_iter()
             .map(|explanation| format!("{self}: {explanation}"));
         longer
-            .find(|text| text.split_whitespace().count() <= MOST_WORDS)
+            .find(|text| text.split_whitespace().count() <= MAX_WORDS)
             .map_or(self, Headline)
     }
 
     pub fn is_needed_for(evidence: &str) -> bool {
-        evidence.split_whitespace().count() > SHORT
+        evidence.split_whitespace().count() > SHORT_EVIDENCE_WORDS
     }
 }
 

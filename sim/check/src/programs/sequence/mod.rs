@@ -1,8 +1,8 @@
-//! The witness of a finding about real programs: what was observed around it, in order.
+//! Builds the witness of a finding about real programs: the events observed around it, in order.
 //!
 //! A rule names the [`Subject`] of its finding. When the trial is over, each module here selects a few steps of its
 //! kind, so that a sequence stays short however busy the programs were. A step states an observation, never a cause.
-//! [`cause`] words the finding's first sentence.
+//! [`cause`] writes the finding's first sentence.
 
 mod calls;
 mod cause;
@@ -21,16 +21,16 @@ use broker_core::types::{NodeId, TopicPartition};
 use sim_events::checks::{Findings, Ruling};
 use sim_events::history::{At, Printed, SimTime};
 
-use crate::programs::{AFTERMATH, Draft, Observed, Sequence, Step, StepKind, Subject};
+use crate::programs::{GRACE_PERIOD, Observed, PendingWitness, Sequence, Step, StepKind, Subject};
 use headline::Headline;
 
-/// What the steps of one finding are selected by.
+/// The instances, records and period that decide which steps a finding shows.
 struct Scope<'a> {
     model: &'a Observed<'a>,
     subject: &'a Subject,
-    /// From the first delivery of the subject's records, if there was one.
+    /// The subject's period. It starts at the first delivery of the subject's records, if there was one.
     period: Range<SimTime>,
-    /// When each instance can have worked on those records.
+    /// The periods in which each instance may have been processing the subject's records.
     work: Vec<(NodeId, Range<At>)>,
 }
 
@@ -49,7 +49,7 @@ impl Scope<'_> {
         }
     }
 
-    /// When the instances first received a record. By then they have overcome the errors of their start.
+    /// When the instances first received a record. By then they have recovered from any startup errors.
     fn first_delivery(&self) -> Option<SimTime> {
         let deliveries = self.model.handling.deliveries.values().flatten();
         let times = deliveries
@@ -63,20 +63,21 @@ impl Scope<'_> {
         work.any(|(worker, span)| *worker == node && (span.start.time..=span.end.time).contains(&time))
     }
 
-    /// From when output and failed calls matter. A client may go on committing after its application has stalled.
+    /// The time from which log output and failed calls are relevant. It is earlier for a stall, because a client may go
+    /// on committing after its application has stalled.
     fn onset(&self) -> SimTime {
         let lead = if self.subject.is_stall {
-            AFTERMATH
+            GRACE_PERIOD
         } else {
             Duration::ZERO
         };
         SimTime::after(self.period.start.since(SimTime::after(lead))).max(self.first_delivery().unwrap_or_default())
     }
 
-    /// The end of the period, or of its aftermath if that matters.
+    /// The latest time that is relevant: the end of the period, plus `GRACE_PERIOD` for a loss.
     fn horizon(&self) -> SimTime {
         let aftermath = if self.subject.is_loss {
-            AFTERMATH
+            GRACE_PERIOD
         } else {
             Duration::ZERO
         };
@@ -86,11 +87,11 @@ impl Scope<'_> {
     }
 }
 
-/// Replaces the witness of the first finding of each check that fails the trial, if it has a subject, and gives
-/// it its first sentence.
+/// Replaces the witness of each failing check's first finding with a sequence of steps, and adds a headline. Skips
+/// findings without a subject.
 pub(crate) fn explain(
     model: &Observed<'_>,
-    drafts: &[Draft],
+    pending_witnesses: &[PendingWitness],
     output: &[Printed],
     findings: &mut Findings,
 ) -> Vec<Sequence> {
@@ -103,15 +104,15 @@ pub(crate) fn explain(
         if !(is_violation || is_forbidden) || !explained.insert((finding.check, is_violation)) {
             return None;
         }
-        let draft = drafts.iter().find(|draft| draft.is_of(finding))?;
-        let subject = &draft.subject;
+        let pending = pending_witnesses.iter().find(|pending| pending.is_of(finding))?;
+        let subject = &pending.subject;
         let mut scope = Scope {
             model,
             subject,
             period: subject.period.start.time..subject.period.end.time,
             work: Vec::new(),
         };
-        let steps = steps(&mut scope, draft, output);
+        let steps = steps(&mut scope, pending, output);
         let (headline, cause) = cause::sentences(&scope, finding, output);
         let lead = match cause {
             Some(cause) => format!("{headline}. In full: {cause}. Result:"),
@@ -143,19 +144,19 @@ pub(crate) fn explain(
     sequences
 }
 
-fn steps(scope: &mut Scope<'_>, draft: &Draft, output: &[Printed]) -> Vec<Step> {
+fn steps(scope: &mut Scope<'_>, pending: &PendingWitness, output: &[Printed]) -> Vec<Step> {
     let mut steps = records::deliveries(scope);
     steps.extend(records::assignments(scope));
     steps.extend(calls::steps(scope));
     steps.extend(faults::steps(scope));
     steps.extend(stalls::steps(scope));
     if let Some(damage) = disks::step(scope) {
-        // It says more than the kill that comes with it.
+        // The damage replaces the step for the accompanying kill, because it is more informative.
         steps.retain(|step| (step.kind, step.node, step.at.time) != (damage.kind, damage.node, damage.at.time));
         steps.push(damage);
     }
     steps.extend(output::steps(scope, output));
-    for line in &draft.causes {
+    for line in &pending.causes {
         if !steps.iter().any(|step| step.at == line.at && step.text == line.text) {
             steps.push(Step::new(line.at, StepKind::Note, None, line.text.clone()));
         }

@@ -1,6 +1,7 @@
 //! The lines of the programs' output that most likely bear on a finding.
 //!
-//! Lines that differ only in their numbers count as one. Their words decide which are shown, and never a verdict.
+//! Lines that differ only in their numbers count as one. The text of a line only affects whether it is shown, never the
+//! verdict.
 
 use core::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,20 +13,20 @@ use sim_events::history::{At, Printed};
 
 use super::Scope;
 use crate::programs::{Step, StepKind};
-use crate::readers::log_line::{excerpt, is_error, is_of_kafka_client, is_stack_frame, log_message, names, pattern};
+use crate::readers::log_line::{excerpt, is_error, is_from_kafka_client, is_stack_frame, log_message, names, pattern};
 
 const LINES: usize = 5;
-/// How many of them may be of [`Interest::Incidental`] or less.
+/// The maximum number of lines shown that rank [`Interest::Incidental`] or lower.
 const ORDINARY_LINES: usize = 2;
 
 /// Why a line is worth showing, the weakest reason first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Interest {
-    /// It was printed during the work on the record.
+    /// The line was printed during the work on the record.
     Routine,
-    /// A Kafka client, a dependency or a program that is shutting down complains.
+    /// An error from a Kafka client, a dependency or a program that is shutting down.
     Incidental,
-    /// The program had printed nothing like it before.
+    /// The program had printed no similar line before.
     New,
     NamesRecord,
     NewError,
@@ -54,7 +55,7 @@ pub(super) fn steps(scope: &Scope<'_>, output: &[Printed]) -> Vec<Step> {
     }
     let mut candidates = candidates(scope, output);
     if scope.subject.is_stall {
-        // What a program said last matters most.
+        // For a stall, the most recent lines matter most.
         candidates.reverse();
     }
     let mut ranked = Vec::from_iter(0..candidates.len());
@@ -109,7 +110,7 @@ fn candidates<'a>(scope: &Scope<'_>, output: &'a [Printed]) -> Vec<Candidate<'a>
     dependencies.extend(calls.filter(|call| scope.includes(call.client)).map(|call| call.server));
     let horizon = scope.horizon();
     let onset = scope.onset();
-    // A stalled program has overcome what its client complained of before its last success.
+    // Client errors from before a stalled program's last successful call are irrelevant: it recovered from them.
     let mut calls = scope.model.handling.calls.between(onset, horizon).iter();
     let last_success = calls.rfind(|call| scope.subject.is_stall && scope.includes(call.client) && !call.has_failed());
     let recovered = last_success.map_or(onset, |call| call.sent.time);
@@ -120,8 +121,8 @@ fn candidates<'a>(scope: &Scope<'_>, output: &'a [Printed]) -> Vec<Candidate<'a>
         let Some(&node) = nodes.get(&*line.program) else {
             continue;
         };
-        let is_own = scope.subject.nodes.contains(&node) || scope.includes(node) && !dependencies.contains(&node);
-        if !is_own && !dependencies.contains(&node) {
+        let is_subject = scope.subject.nodes.contains(&node) || scope.includes(node) && !dependencies.contains(&node);
+        if !is_subject && !dependencies.contains(&node) {
             continue;
         }
         let key = (node, pattern(&line.text));
@@ -130,18 +131,18 @@ fn candidates<'a>(scope: &Scope<'_>, output: &'a [Printed]) -> Vec<Candidate<'a>
             continue;
         }
         let is_error = is_error(&line.text);
-        let is_library = is_of_kafka_client(&line.text);
+        let is_library = is_from_kafka_client(&line.text);
         let names_record = !is_library && scope.subject.ids.iter().any(|id| names(&line.text, id));
         let is_new = !familiar.contains(&key);
-        let interest = if names_record && is_error && is_own {
+        let interest = if names_record && is_error && is_subject {
             Interest::ErrorAboutRecord
         } else if line.time > horizon {
             // A buffered line, or the exception of a task that nobody awaited, only appears when the program exits.
-            if !(scope.subject.is_stall && is_own && is_error && is_new) || is_library {
+            if !(scope.subject.is_stall && is_subject && is_error && is_new) || is_library {
                 continue;
             }
             Interest::Incidental
-        } else if is_library || !is_own {
+        } else if is_library || !is_subject {
             if !is_error || !is_new || line.time < recovered {
                 continue;
             }

@@ -1,19 +1,19 @@
-//! Who received a finding's records, and who owned their partitions.
+//! Steps that show which instances received a finding's records, and which owned their partitions.
 
 use broker_core::sorted::SortedMap;
 use broker_core::types::{Offset, TopicPartition};
 use reports::numbers::counted;
-use sim_events::words::{self, Names};
+use sim_events::describe::{self, Names};
 
 use super::{Scope, keep_ends};
 use crate::programs::{Delivery, Step, StepKind};
 
-/// How many of the first deliveries of a record are shown, and how many of the last.
+/// The number of deliveries shown from each end of a record's delivery history.
 const DELIVERIES: usize = 3;
-/// The same for changes of the assignment.
+/// The number of assignment changes shown from each end of the period.
 const ASSIGNMENTS: usize = 2;
 
-/// Also narrows the scope to the work on these deliveries.
+/// Returns the deliveries of the subject's records, and narrows the scope to the work on them.
 pub(super) fn deliveries(scope: &mut Scope<'_>) -> Vec<Step> {
     let handling = scope.model.handling;
     let until = scope.subject.period.end;
@@ -32,9 +32,10 @@ pub(super) fn deliveries(scope: &mut Scope<'_>) -> Vec<Step> {
                 step.text += &format!(" (delivery {} of {count})", index + 1);
             }
             steps.push(step);
-            scope
-                .work
-                .push((delivery.node, handling.work_on(partition, offset, delivery, until)));
+            scope.work.push((
+                delivery.node,
+                handling.processing_period(partition, offset, delivery, until),
+            ));
         }
     }
     if scope.subject.records.is_empty() {
@@ -79,7 +80,7 @@ fn first_redelivery(scope: &Scope<'_>) -> Option<Step> {
                         scope,
                         claim.partition,
                         delivery,
-                        words::offsets(delivery.offsets.start, last),
+                        describe::offsets(delivery.offsets.start, last),
                     );
                     step.text += " (a redelivery)";
                     return Some(step);
@@ -92,7 +93,7 @@ fn first_redelivery(scope: &Scope<'_>) -> Option<Step> {
 }
 
 /// The changes of ownership in the subject's period, other than the first assignment of a partition. A subject without
-/// records spans many rebalances, so it gets only those that moved a partition to another instance.
+/// records spans many rebalances, so it only shows the changes that moved a partition to another instance.
 pub(super) fn assignments(scope: &Scope<'_>) -> Vec<Step> {
     let wording = scope.model.wording();
     let records = &scope.subject.records;

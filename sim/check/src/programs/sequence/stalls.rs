@@ -1,6 +1,6 @@
 //! The threads that were stalled when a finding's record arrived.
 
-use sim_events::words::Names;
+use sim_events::describe::Names;
 
 use super::Scope;
 use crate::programs::{Step, StepKind};

@@ -14,7 +14,8 @@ const TRANSACTIONAL: Contract = committing(CommitMode::Transaction);
 
 const DONE: &str = "w1 does a@0 b@1; w1 commits 0 2 1";
 const AGAIN: &str = "member w2 2 0; w2 joins 0 -; w2 does a@0";
-/// w1 commits its position in the deleted topic for the new one. w2 starts at 0, and later resumes from that commit.
+/// w1 commits its position in the deleted topic as an offset of the recreated one. w2 starts at 0, and later resumes
+/// from that commit.
 const OLD_POSITION: &str = "delete; recreate; keep n e; keep n f; keep n g; w1 gives 0; w1 commits n 2 1
     member w2 2 n; w2 joins n -; wait 10; tick; w2 gives n; w2 joins n 2; w2 does g@n2; w2 commits n 3 2";
 const DEPOSED_REMOVAL: &str = "2 coordinates; remove w1 SessionTimeout by 1; 3 coordinates; member w2 2 0; w2 owns 0";
@@ -92,7 +93,7 @@ pub(super) fn processing() -> Vec<Pair> {
         group(AFTER, &format!("{DONE}; w1 gives 0; wait 70; expire 0; {AGAIN}"))
             .allows(Clause::OffsetExpired, Check::Reprocessed)
             .unless("expire 0", "expire 1"),
-        // The record's commit came after the loss.
+        // In the near miss, the record's commit came after the loss.
         group(
             BEFORE,
             &format!("{FORGOTTEN}; wait 60; w2 commits 0 4 1; w2 does c@2; w2 gives 0; w2 joins 0 2"),
@@ -123,7 +124,7 @@ pub(super) fn forwarding() -> Vec<Pair> {
     const ONE_KEY: &str = "send e=k f=k; commit e f";
     let early =
         |contract, clause| group(contract, EARLY).allows_all(clause, &[Check::TerminalOutcome, Check::HopBeforeCommit]);
-    // Nothing made the group take the record again.
+    // In the near miss, nothing makes the group receive the record again.
     let twice = |contract, clause| {
         group(
             contract,
@@ -133,7 +134,8 @@ pub(super) fn forwarding() -> Vec<Pair> {
         .unless("w1 seeks 0 0; w1 does", "w1 done")
     };
     vec![
-        // The commit was a position in the deleted topic, unless that topic never had such an offset.
+        // The commit is excused as a position in the deleted topic. In the near miss, that topic never had such an
+        // offset.
         group(
             RETRY,
             "w1 does a@0 b@1; w1 commits 0 2 1; delete; recreate; send e f g h i j; keep n e; keep n f; keep n g
@@ -177,7 +179,7 @@ pub(super) fn forwarding() -> Vec<Pair> {
     ]
 }
 
-/// A record is written twice. One is processed, and the other is dead-lettered after its retries.
+/// A record is written twice. One copy is processed, and the other is dead-lettered after its retries.
 pub(super) fn second_writes() -> Vec<Pair> {
     const RETRIES: &str = "w1 copied x@0; w1 retried e@4 x
         w1 works x@r0 2; w1 copies y x@r0 2 of e; w1 copied y@1; w1 retried x@r0 y
@@ -198,7 +200,7 @@ pub(super) fn second_writes() -> Vec<Pair> {
     };
     vec![
         written_twice(LOOSE, Clause::RetryWithoutIdempotence, ""),
-        // Nothing allows the duplicate.
+        // In the near miss, no clause allows the duplicate.
         written_twice(LOOSE, Clause::RetryWithoutIdempotence, "")
             .unless("w1 done e@4;", "")
             .unless_under(Kind::Script(RETRY)),
@@ -223,7 +225,7 @@ pub(super) fn losses() -> Vec<Pair> {
     /// The partition loses records e and f.
     const CUT: &str = "send g=k e=k f=k; commit e f; w1 does e@4 f@5; power 1 2 3; start 1 2 3
         1 recovers 4; 2 recovers 4; 3 recovers 4; elect 1 isr 1,2,3; 1 leads; 2 follows; 3 follows";
-    // Without a power loss, the loss itself is a violation.
+    // In the near miss there is no power loss, so the loss itself is a violation.
     let after_loss = |contract, text: &str, checks: &[Check]| {
         group(contract, text)
             .allows_all(Clause::AfterLoss, checks)
@@ -237,7 +239,7 @@ pub(super) fn losses() -> Vec<Pair> {
             &[Check::StaleOwnerCommit, Check::G5],
         ),
         after_loss(RETRY, COPY_LOST, &[Check::TerminalOutcome]),
-        // The group has received the record that took the lost offset.
+        // In the near miss, the group has received the record that took the lost offset.
         group(
             RETRY,
             &format!("w1 does a@0 b@1 c@2 d@3; {CUT}; commit g; w1 commits 0 6 1"),
@@ -285,11 +287,11 @@ pub(super) fn membership() -> Vec<Pair> {
         group(AFTER, "remove w1 SessionTimeout; member w2 2 0; w2 owns 0")
             .allows(Clause::RemovedMember, Check::OverlappingOwners)
             .unless("member w2", "member w1 2 0; member w2"),
-        // No later coordinator has loaded the removal.
+        // In the near miss, no later coordinator has loaded the removal.
         group(AFTER, DEPOSED_REMOVAL)
             .allows(Clause::RemovedMember, Check::OverlappingOwners)
             .unless("3 coordinates", ""),
-        // The one that could have still has the member.
+        // In the near miss, the later coordinator still has the member.
         group(AFTER, DEPOSED_REMOVAL)
             .allows(Clause::RemovedMember, Check::OverlappingOwners)
             .unless("member w2", "w1 beats 1; member w2"),
@@ -331,11 +333,11 @@ pub(super) fn membership() -> Vec<Pair> {
             "w1 1 -; w1 asks 0 0; w1 gives 0",
             "w1 1 - releasing 0; w1 asks 0 0; w1 gives 0; member w1 1 -",
         ),
-        // The member was assigned the new partition after it had given up the old one.
+        // In the near miss, the member is assigned the new partition after it has given up the old one.
         group(AFTER, "delete; recreate; w1 owns n; member w2 2 n; w2 owns n")
             .allows(Clause::RecreatedTopic, Check::OverlappingOwners)
             .unless("w1 owns n", "w1 gives 0; member w1 2 n; w1 owns n"),
-        // The member asked for the commit only after it had given up the partition.
+        // In the near miss, the member requests the commit only after it has given up the partition.
         group(
             AFTER,
             "delete; recreate; w1 owns n; w1 gives 0; w1 asks n 1; w1 gives n; member w2 2 n; w2 owns n
@@ -343,7 +345,8 @@ pub(super) fn membership() -> Vec<Pair> {
         )
         .allows(Clause::RecreatedTopic, Check::StaleOwnerCommit)
         .unless("w1 asks n 1; w1 gives n", "w1 gives n; w1 asks n 1"),
-        // The same, although the new owner has asked to commit that offset since.
+        // A commit requested after giving up the partition is a violation even if the new owner has since requested the
+        // same offset.
         group(
             AFTER,
             "delete; recreate; w1 owns n; w1 gives 0; w1 asks n 1; w1 gives n; member w2 2 n; w2 owns n
@@ -351,15 +354,15 @@ pub(super) fn membership() -> Vec<Pair> {
         )
         .allows(Clause::RecreatedTopic, Check::StaleOwnerCommit)
         .unless("w1 asks n 1; w1 gives n", "w1 gives n; w1 asks n 1"),
-        // The new owner also passed over a record that the old position does not cover.
+        // In the near miss, the new owner also skips a record that the old position does not cover.
         group(AFTER, &format!("{DONE}; {OLD_POSITION}"))
             .allows(Clause::RecreatedTopic, Check::SkippedProcessing)
             .unless("w2 does g@n2", ""),
-        // The position was committed when nobody could confuse the topics any more.
+        // In the near miss, the position is committed when the two topics can no longer be confused.
         group(AFTER, &format!("{DONE}; {OLD_POSITION}"))
             .allows(Clause::RecreatedTopic, Check::SkippedProcessing)
             .unless("w1 commits n", "wait 10; tick; wait 1; w1 commits n"),
-        // The new owner's commit replaced the old position for good.
+        // In the near miss, the new owner's commit replaces the old position permanently.
         group(
             AFTER,
             &format!("{DONE}; {OLD_POSITION}").replace(
@@ -369,7 +372,7 @@ pub(super) fn membership() -> Vec<Pair> {
         )
         .allows(Clause::RecreatedTopic, Check::SkippedProcessing)
         .unless(" is uncommitted", ""),
-        // The consumer also skips a record after the inherited offset.
+        // In the near miss, the consumer also skips a record after the inherited offset.
         group(
             AFTER,
             &format!(
@@ -379,11 +382,11 @@ pub(super) fn membership() -> Vec<Pair> {
         )
         .allows(Clause::RecreatedTopic, Check::PollSkip)
         .unless("g@n2", "h@n3"),
-        // Of two partitions, key `d` belongs to the second and key `k` to the first.
+        // With two partitions, key `d` hashes to the second and key `k` to the first.
         group(AFTER, "delete; recreate; send e=d f=d; keep n e; keep m f")
             .allows(Clause::RecreatedTopic, Check::KeyMoved)
             .unless("=d", "=k"),
-        // The coordinator was loaded when the topic was deleted.
+        // In the near miss, the coordinator is loaded when the topic is deleted.
         group(
             AFTER,
             &format!("{DONE}; 1 unloads; delete; 2 coordinates; recreate; w1 joins n -; w1 taken n 2 -1"),
@@ -398,7 +401,7 @@ pub(super) fn membership() -> Vec<Pair> {
         )
         .allows(Clause::GroupNotFound, Check::DeadWorker)
         .unless("heartbeat 1", "heartbeat 0"),
-        // The earlier request never arrived.
+        // In the near miss, the earlier request never arrives.
         group(
             AFTER,
             "open 301; request 301 join; request 301 join; read 1; read 0; w1 unseated FencedInstanceId",

@@ -1,4 +1,5 @@
-//! The clauses about client libraries. In a near miss, the checks take the client for one that does no such thing.
+//! The clauses about client libraries. In a near miss, the checks are told that the client is a library without the
+//! behaviour in question.
 
 use broker_core::config::Library;
 use sim_events::checks::{Check, Clause};
@@ -7,7 +8,7 @@ use super::{History, Kind, Pair};
 use crate::altered::Altered;
 use crate::libraries::{LEADER_CRASH, shop};
 
-/// Nearly every record is in progress at a commit.
+/// Worker settings with which nearly every record is still being processed when its offset is committed.
 const COMMITTING: &str = "processing = '1s', consumer = { trial.client = 'librdkafka', auto.offset.reset = 'earliest', \
                           auto.commit.interval.ms = 10, enable.auto.offset.store = true }";
 const WORKER_CRASH: &str = "{ at = '12s', for = '1s', kill = 'client billing/1' }";

@@ -6,16 +6,19 @@ use super::{History, Kind, Pair};
 use crate::allowed::{CORRELATED, LEADER_CHANGE, OUTSIDE};
 use crate::eligible::{ELR, LAST_REPLICA};
 use crate::script::{Contract, PLAIN};
-use crate::{LOOSE, ONE, UNCLEAN, late_expansion};
+use crate::{MIN_ISR_ONE, NON_IDEMPOTENT, UNCLEAN, late_expansion};
 
-const ONE_IN_FLIGHT: Contract = Contract { in_flight: 1, ..LOOSE };
+const ONE_IN_FLIGHT: Contract = Contract {
+    in_flight: 1,
+    ..NON_IDEMPOTENT
+};
 const LOOSE_UNCLEAN: Contract = Contract {
     idempotent: false,
     ..UNCLEAN
 };
 
 const REORDERED: &str = "send a b; isr 1; 1 adopts 1; commit b; commit a; ok b@0 a@1";
-/// The batches are lost in an unclean election, and come back in the next.
+/// The batches are lost in an unclean election, and come back in the next election.
 const RETURNING: &str = "kill 1; elect 2 isr 2; 2 leads; kill 2; start 1; 1 recovers; elect 1 isr 1; 1 leads; 1 hw 2";
 const ACKED_BY_LEADER: &str = "send a; 1 appends a; 1 answers 1 0-0; ok acks=1 a@0";
 const COMMITTED: &str = "send a b; commit a; commit b; ok a@0 b@1";
@@ -23,7 +26,8 @@ const COMMITTED: &str = "send a b; commit a; commit b; ok a@0 b@1";
 const BLACKOUT: &str = "power 1 2 3; start 1 2 3; 1 recovers 1; 2 recovers 1; 3 recovers 1
     elect 1 isr 1,2,3; 1 leads; 2 follows; 3 follows";
 
-/// The checks that find the loss of a record which was never committed, and of one that was.
+/// The checks that report the loss of a record that was never committed. `COMMITTED_LOSS` has those for a committed
+/// record.
 const UNCOMMITTED_LOSS: &[Check] = &[Check::LostWrite, Check::FalseAckOffset, Check::InconsistentOffset];
 const COMMITTED_LOSS: &[Check] = &[Check::LostWrite, Check::InconsistentOffset, Check::R3];
 
@@ -62,7 +66,7 @@ pub(super) fn losses() -> Vec<Pair> {
         .allows(Clause::AcksOneLeaderChange, Check::LostWrite)
         .unless("2 appends z", "2 appends a"),
         overwritten(
-            ONE,
+            MIN_ISR_ONE,
             &format!("{ACKED_BY_LEADER}; power 1; start 1; 1 recovers 0; 1 leads"),
             1,
             0,
@@ -74,7 +78,7 @@ pub(super) fn losses() -> Vec<Pair> {
             .unless("acks=1", "acks=all"),
         overwritten(UNCLEAN, OUTSIDE, 2, 1)
             .allows_all(Clause::UncleanElection, COMMITTED_LOSS)
-            .unless_under(Kind::Script(ONE)),
+            .unless_under(Kind::Script(MIN_ISR_ONE)),
         script(PLAIN, CORRELATED)
             .allows_all(Clause::IsrPowerLoss, COMMITTED_LOSS)
             .unless("power 1 2 3", "1 flushes; power 1 2 3"),
@@ -121,7 +125,7 @@ pub(super) fn losses() -> Vec<Pair> {
         script(PLAIN, late_expansion::ALLOWED[0].script)
             .allows(Clause::LateIsrExpansion, Check::LostWrite)
             .unless("isr 1,2,3 unasked", "isr 1,3; isr 1,2,3 unasked"),
-        // The loss took batches of another producer, or came before the sends.
+        // In the near misses, the lost batches belong to another producer, or the loss comes before the sends.
         script(PLAIN, &format!("{COMMITTED}; send c d; {BLACKOUT}; commit d; commit c"))
             .allows(Clause::AfterLoss, Check::NonmonotonicSend)
             .unless("commit b", "producer 8 0; commit b; producer 7 0"),
@@ -142,7 +146,7 @@ pub(super) fn losses() -> Vec<Pair> {
 pub(super) fn producers() -> Vec<Pair> {
     const REFUSED: &str = "wait 100; read 0; reply 0 OutOfOrderSequenceNumber; gives up 2";
     vec![
-        script(LOOSE, "send a; tries 0 1; commit a; tries 0 2; commit a")
+        script(NON_IDEMPOTENT, "send a; tries 0 1; commit a; tries 0 2; commit a")
             .allows(Clause::RetryWithoutIdempotence, Check::Duplicate)
             .unless("tries 0 2", ""),
         script(
@@ -173,7 +177,7 @@ pub(super) fn producers() -> Vec<Pair> {
         script(PLAIN, &format!("request 101 produce 0; gives up 1; {REFUSED}"))
             .allows(Clause::SequenceRefused, Check::L5)
             .unless("gives up 1", ""),
-        script(LOOSE, "send a b; commit b; commit a; ok b@0 a@1")
+        script(NON_IDEMPOTENT, "send a b; commit b; commit a; ok b@0 a@1")
             .allows(Clause::InFlightWithoutIdempotence, Check::NonmonotonicSend)
             .unless_under(Kind::Script(ONE_IN_FLIGHT)),
         // The batches are committed again, when their leader no longer shows their records.
@@ -190,7 +194,7 @@ pub(super) fn producers() -> Vec<Pair> {
         )
         .allows(Clause::RenumberedBatch, Check::NonmonotonicSend)
         .unless("gives up 1", ""),
-        // Of two partitions, key `d` belongs to the second and key `k` to the first.
+        // With two partitions, key `d` hashes to the second and key `k` to the first.
         script(PLAIN, "send a=d b=d; commit a; keep 1 b")
             .allows(Clause::PartitionsAdded, Check::KeyMoved)
             .unless("=d", "=k"),

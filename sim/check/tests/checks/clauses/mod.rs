@@ -20,7 +20,7 @@ use super::script::{self, Contract};
 use super::transactions::script::Cluster;
 use super::transactions::{V1, script as transactional};
 
-/// Steps of scripts end at a line break or a semicolon.
+/// A history to run through the checks. In scripts, a step ends at a line break or a semicolon.
 #[derive(Clone)]
 struct History {
     kind: Kind,
@@ -31,11 +31,11 @@ struct History {
 enum Kind {
     Script(Contract),
     Transactions(Cluster),
-    /// The same for every kind of service, with this guarantee for the pipelines.
+    /// Like `Transactions`, but judged as every kind of service, with this guarantee for the pipelines.
     Services(Cluster, &'static str),
     /// The text is a scenario.
     Trial(Altered),
-    /// The same, judged from the wire.
+    /// The text is a scenario that is judged from the wire.
     Wire,
     /// The text has the keys of a pipeline whose sink loses a row.
     ShrinkingSink,
@@ -44,19 +44,19 @@ enum Kind {
 struct Pair {
     clause: Clause,
     checks: Vec<Check>,
-    /// The clause allows a finding of each of the checks, and none of them is violated.
+    /// A history in which the clause allows a finding of each of `checks`, and none of them is violated.
     allowed: History,
     near_miss: History,
     expected: NearMiss,
 }
 
-/// What a near miss gives.
+/// The expected result of a near miss.
 #[derive(Clone, Copy)]
 enum NearMiss {
     /// A violation of each of the pair's checks.
     Violation,
     ViolationOf(Check),
-    /// No finding. It is for a clause that is the only ruling of its rule, and so hides no violation.
+    /// No finding. Used for a clause that is its rule's only possible classification, and so cannot hide a violation.
     Nothing,
 }
 
@@ -68,7 +68,7 @@ impl History {
         }
     }
 
-    /// The near miss is the same history until the pair's methods change it.
+    /// Creates a pair whose near miss is identical to this history, until the pair's methods change it.
     fn allows(&self, clause: Clause, check: Check) -> Pair {
         self.allows_all(clause, &[check])
     }
@@ -100,7 +100,7 @@ impl History {
 }
 
 impl Pair {
-    /// The near miss has `new` in place of `old`.
+    /// Replaces `old` with `new` in the near miss.
     fn unless(mut self, old: &str, new: &str) -> Pair {
         let text = &mut self.near_miss.text;
         assert!(text.contains(old), "{} has no `{old}`", self.clause.name());
@@ -108,13 +108,13 @@ impl Pair {
         self
     }
 
-    /// The near miss has other settings, or altered events.
+    /// Runs the near miss with different settings or altered events.
     fn unless_under(mut self, kind: Kind) -> Pair {
         self.near_miss.kind = kind;
         self
     }
 
-    /// The near miss is a finding of another check.
+    /// Expects the near miss to violate a different check.
     fn violating(mut self, check: Check) -> Pair {
         self.expected = NearMiss::ViolationOf(check);
         self

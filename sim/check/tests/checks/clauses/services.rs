@@ -1,5 +1,5 @@
-//! Judges the `transform` steps of a history of transactions as the work of each kind of service at once: a worker, one
-//! that forwards its inputs, a pipeline, and a pipeline that counts each input under a key of its own. For the
+//! Judges the `transform` steps of a transaction history as the work of four kinds of service at once: a plain worker,
+//! a worker that forwards its inputs, a pipeline, and a pipeline that counts each input under its own key. For the
 //! pipelines, input `A` is a producer's retry of input `a`.
 
 use std::collections::BTreeMap;
@@ -12,8 +12,8 @@ use sim_events::checks::Findings;
 use sim_events::history::{At, Entry, Environment, Hop, Listing, NOWHERE, Observer, Transformed, Uid, What};
 use sim_scenario::scenario::parse::parse;
 
+use crate::interpreter;
 use crate::script::{Step, feed_steps};
-use crate::stage;
 use crate::transactions::V1;
 use crate::transactions::script::{self, Cluster};
 
@@ -50,8 +50,8 @@ pub(super) fn findings(text: &str, cluster: Cluster, guarantee: &str) -> Finding
     }
     let mut checks = feed_steps(Checks::of(&contract), &steps);
     for step in &steps {
-        if let Step::Fact(node, event @ Event::TxnOffsetApplied(_)) = step {
-            checks.server_fact(checks.now(), *node, event);
+        if let Step::Event(node, event @ Event::TxnOffsetApplied(_)) = step {
+            checks.server_event(checks.now(), *node, event);
         }
     }
     show_pipelines(&mut checks, &outputs);
@@ -97,7 +97,7 @@ fn dead_letter(transformed: &Transformed) -> Hop {
 
 /// Gives the pipelines the committed inputs and outputs, which they would otherwise take from Produce requests.
 fn show_pipelines(checks: &mut Checks, outputs: &BTreeMap<Uid, Transformed>) {
-    let (retry, original) = (stage::uid("A"), stage::uid("a"));
+    let (retry, original) = (interpreter::uid("A"), interpreter::uid("a"));
     checks.assume_retry(retry, original);
     let mut counts: BTreeMap<Uid, u32> = BTreeMap::new();
     for stored in checks.stored_records() {

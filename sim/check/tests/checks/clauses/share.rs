@@ -9,7 +9,8 @@ use super::{History, Kind, Pair};
 use crate::altered::Altered;
 use crate::share::{QUEUE, accept_all, change, step};
 
-/// One member stays with a leader that is cut off, whose locks expire while its successor finishes the same records.
+/// One member stays connected to a leader that is cut off. That leader's locks expire while the new leader finishes the
+/// same records.
 const DEPOSED: &str = r#"duration = "16s"
     topics = [{ name = "jobs" }]
     producers = [{ name = "web", topic = "jobs", rate = 10, stop = "3s" }]
@@ -58,7 +59,7 @@ pub(super) fn pairs() -> Vec<Pair> {
             records.retain(|delivered| delivered.delivery_count == 1);
         }
     });
-    let in_one_epoch = Altered::Facts(|event| {
+    let in_one_epoch = Altered::Events(|event| {
         if let Some(SharePartitionChange::Loaded { leader_epoch, .. }) = change(event) {
             *leader_epoch = LeaderEpoch(0);
         }
@@ -82,7 +83,7 @@ pub(super) fn pairs() -> Vec<Pair> {
         trial(DEPOSED)
             .allows(Clause::DeposedShareLeader, Check::FinishedRedelivered)
             .unless_under(Kind::Trial(in_one_epoch)),
-        // The loss does not excuse what was delivered again before it.
+        // The loss does not excuse redeliveries that happened before it.
         trial(UNCLEAN)
             .allows(Clause::AfterLoss, Check::FinishedRedelivered)
             .unless_under(Kind::Trial(Altered::Requests(accept_all))),

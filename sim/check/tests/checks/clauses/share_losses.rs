@@ -1,4 +1,4 @@
-//! What follows for a share group when one of its two coordinators loses its log.
+//! What happens to a share group when its group coordinator or its share coordinator loses its log.
 
 use broker_core::protocol::{ErrorCode, Response};
 use broker_core::trace::{Event, ShareRecordKind};
@@ -32,7 +32,7 @@ const GROUP_LOST: &str = r#"duration = "18s"
     "group.share.min.heartbeat.interval.ms" = 500
     "group.share.heartbeat.interval.ms" = 500"#;
 
-/// The same with the state topic in place of the offsets topic.
+/// Like `GROUP_LOST`, but the share state topic is wiped instead of the offsets topic.
 fn state_lost() -> String {
     GROUP_LOST
         .replace("offsets.topic.replication", "share.coordinator.state.topic.replication")
@@ -41,7 +41,7 @@ fn state_lost() -> String {
 
 pub(super) fn pairs() -> Vec<Pair> {
     let trial = |text: &str| History::new(Kind::Trial(Altered::Nothing), text);
-    let not_initialized_again = Altered::Facts(|event| {
+    let not_initialized_again = Altered::Events(|event| {
         if let Event::ShareStateWritten(write) = event
             && write.kind == ShareRecordKind::Initialized
             && write.at.1.0 > 0
@@ -64,12 +64,12 @@ pub(super) fn pairs() -> Vec<Pair> {
     let fenced = GROUP_LOST
         .replace("workers = [", early)
         .replace(r#"start = "2s""#, r#"start = "4s""#);
-    let in_a_later_epoch = Altered::Facts(|event| {
-        if let Event::ShareMemberChanged(fact) = event {
-            fact.epoch = GroupEpoch(100);
+    let in_a_later_epoch = Altered::Events(|event| {
+        if let Event::ShareMemberChanged(payload) = event {
+            payload.epoch = GroupEpoch(100);
         }
     });
-    let of_another_group = Altered::Facts(|event| {
+    let of_another_group = Altered::Events(|event| {
         if let Event::ShareStateWritten(write) = event {
             write.group = "others".into();
         }

@@ -6,10 +6,10 @@ use super::{History, Kind, Pair};
 use crate::transactions::script::Cluster;
 use crate::transactions::{ABSORBED, DELAYED_ABORT, LATE_PRODUCE, NEWER, UNVERIFIED, V1, V2};
 
-/// A transaction of version 1 that is committed in one of its two partitions.
+/// A transaction under transaction version 1 that is committed in only one of its two partitions.
 const TORN: &str = "begin 0; state Ongoing 0 0,1; send x; write x 0 0; send y; write y 1 0
     commit; state PrepareCommit 0 0,1; marker 0 commit 0; marker 1 abort 0";
-/// Version 1 transforms two inputs, and the first of them again.
+/// Transforms two inputs under transaction version 1. `AGAIN` transforms the first input a second time.
 const BOTH: &str =
     "owns; plain a 0; plain b 0; run 0 commit x:1 1:g; transform a x; run 0 commit y:1 2:g; transform b y";
 const AGAIN: &str = "run 0 commit z:1 1:g; transform a z";
@@ -17,7 +17,8 @@ const AGAIN: &str = "run 0 commit z:1 1:g; transform a z";
 const OLD_POSITION: &str = "plain a 0; recreate; plain b n; run 0 abort x:n; transform b x; run 0 commit 1:g
     plain c n; run 0 commit y:1; transform c y";
 
-/// The checks that find an input without an output, and one with two, in each kind of service.
+/// The checks that report an input without an output, across all kinds of service. `REPEATED` has those for an input
+/// with two outputs.
 const SKIPPED: &[Check] = &[Check::ExactlyOnceCount, Check::MissingOutput, Check::WrongAggregate];
 const REPEATED: &[Check] = &[
     Check::ExactlyOnceCount,
@@ -60,7 +61,7 @@ pub(super) fn protocol() -> Vec<Pair> {
         history(UNVERIFIED, LATE_PRODUCE)
             .allows_all(Clause::UnverifiedProduce, &[Check::X5, Check::L6])
             .unless_under(Kind::Transactions(V1)),
-        // The marker is the first of its transaction, or comes from a deposed coordinator.
+        // In the near misses, the marker is the first of its transaction, or comes from a deposed coordinator.
         history(
             V2,
             "state Ongoing 0 0; state PrepareAbort 1 0; marker 0 abort 1 first; begin 1
@@ -76,7 +77,7 @@ pub(super) fn protocol() -> Vec<Pair> {
         .allows(Clause::LateMarker, Check::X4)
         .unless("from 2", "from 0")
         .violating(Check::X7),
-        // A decision that never takes effect does not account for the marker.
+        // In the near miss, the only commit decision is one that never takes effect, which does not explain the marker.
         history(
             V1,
             "run 0 commit p:0; begin 0; state Ongoing 0 0,1; send x; write x 0 0; send y; write y 1 0; commit
@@ -85,7 +86,7 @@ pub(super) fn protocol() -> Vec<Pair> {
         )
         .allows(Clause::LateMarker, Check::TornTransaction)
         .unless("run 0 commit", "run 0 abort"),
-        // Kafka 4.4 has fixed these two.
+        // Kafka 4.4 has fixed the next two cases, so their near misses use that version.
         history(
             V2,
             "state Ongoing 0 0; state PrepareAbort 1 0; marker 0 abort 1 first; begin 1
@@ -114,7 +115,7 @@ pub(super) fn protocol() -> Vec<Pair> {
         )
         .allows(Clause::TransactionTimeout, Check::TimedOutTransaction)
         .unless("run 1 commit a:0", ""),
-        // The write of the aborted transaction arrives two transactions later, and before that of an earlier input.
+        // The aborted transaction's write arrives two transactions later, ahead of the output of an earlier input.
         history(
             V1,
             "plain a 0; plain b 0; begin 0; state Ongoing 0 1; send x; write x 1 0; send y; transform b y; abort
@@ -146,7 +147,7 @@ pub(super) fn protocol() -> Vec<Pair> {
         )
         .allows(Clause::ReusedSequence, Check::FailedSends)
         .unless("unknown v", ""),
-        // The failure came before the batch that has the same sequence number.
+        // In the near miss, the failed send came before the batch that has the same sequence number.
         history(
             V1,
             "begin 0; send u; run 0 commit a:0; begin 0; send v; unknown v; begin 0; send b; acked b 0 0",
@@ -158,7 +159,8 @@ pub(super) fn protocol() -> Vec<Pair> {
 
 pub(super) fn losses() -> Vec<Pair> {
     vec![
-        // The producer has completed a transaction since the loss, or the loss was another producer's.
+        // In the near misses, the producer has completed a transaction since the loss, or the loss affected another
+        // producer.
         history(V1, &format!("run 0 commit a:0; power t 2; {TORN}"))
             .allows(Clause::AfterLoss, Check::TornTransaction)
             .unless("power t 2", "power t 2; run 0 commit b:0"),
@@ -193,14 +195,15 @@ pub(super) fn losses() -> Vec<Pair> {
         )
         .allows(Clause::AfterLoss, Check::X4)
         .unless("marker 0 abort 1; power", "power"),
-        // Compaction has removed the first record of a transaction that is open again, or of one that never ended.
+        // Compaction has removed the first record of a transaction that a loss has reopened. In the near miss, the
+        // transaction never ended.
         history(V2, "run 0 commit a:0 A:0; clean 0 2 1; power 0 2; instantly; lso 0 1")
             .allows(Clause::AfterLoss, Check::X6)
             .unless(
                 "run 0 commit a:0 A:0",
                 "begin 0; send a; write a 0 0; plain A 0; plain b 0",
             ),
-        // The transaction that hangs is not the one that lost its marker.
+        // In the near miss, the hanging transaction is not the one that lost its marker.
         history(V2, "run 0 commit a:0; power 0 1")
             .allows(Clause::AfterLoss, Check::L6)
             .unless("power 0 1", "power 0 0; begin 1; send b; write b 0 1"),
@@ -215,7 +218,7 @@ pub(super) fn losses() -> Vec<Pair> {
 
 pub(super) fn inputs() -> Vec<Pair> {
     vec![
-        // The commit that was lost is that of the second input only.
+        // In the near miss, only the commit of the second input is lost.
         services(V1, &format!("{BOTH}; power g 0; {AGAIN}"))
             .allows_all(Clause::AfterLoss, REPEATED)
             .unless("power g 0", "power g 2"),
@@ -229,22 +232,22 @@ pub(super) fn inputs() -> Vec<Pair> {
         services(V1, &format!("{BOTH}; expired g; {AGAIN}"))
             .allows_all(Clause::OffsetExpired, REPEATED)
             .unless("expired g", "expired h"),
-        // The offset that covers the input was committed after the loss.
+        // In the near miss, the offset that covers the input is committed after the loss.
         history(
             V1,
             &format!("{BOTH}; power 0 1; plain c 0; run 0 abort z:1; transform c z"),
         )
         .allows(Clause::AfterLoss, Check::ExactlyOnceCount)
         .unless("plain c 0", "plain c 0; run 0 commit 2:g"),
-        // The deleted topic never reached the offset.
+        // In the near miss, the deleted topic never reached the offset.
         services(V1, OLD_POSITION)
             .allows_all(Clause::RecreatedTopic, SKIPPED)
             .unless("1:g", "2:g"),
-        // The offset was committed when nobody could confuse the topics any more.
+        // In the near miss, the offset is committed when the two topics can no longer be confused.
         history(V1, OLD_POSITION)
             .allows(Clause::RecreatedTopic, Check::ExactlyOnceCount)
             .unless("transform b x", "transform b x; wait 10; wait 1"),
-        // The offset that rewinds the group was meant for the new topic.
+        // In the near miss, the offset that rewinds the group was meant for the new topic.
         history(
             V1,
             "plain a 0; begin 0; state Ongoing 0 g; offsets 0; recreate; owns
@@ -253,11 +256,11 @@ pub(super) fn inputs() -> Vec<Pair> {
         )
         .allows(Clause::RecreatedTopic, Check::ExactlyOnceCount)
         .unless("offsets 0; recreate", "recreate; offsets 0"),
-        // The late committer had taken the partition over.
+        // In the near miss, the late committer had taken over the partition.
         services(V1, &format!("{BOTH}; other; state Empty 0; init 0; {AGAIN}"))
             .allows_all(Clause::UnfencedZombie, REPEATED)
             .unless("init 0", "init 0; owns"),
-        // The input without an output lies beyond the carried offset.
+        // In the near miss, the input without an output lies beyond the offset that was carried over.
         history(
             V2,
             "owns; plain a 0; plain b 0; run 0 abort x:1 1:g; transform a x; begin 1; state Ongoing 1 g
@@ -265,7 +268,7 @@ pub(super) fn inputs() -> Vec<Pair> {
         )
         .allows(Clause::CarriedOffset, Check::ExactlyOnceCount)
         .unless("run 2 commit", "run 2 abort y:1; transform b y; run 3 commit"),
-        // The former owner has sent the offset again itself.
+        // In the near miss, the former owner has sent the offset again itself.
         history(
             V1,
             "owns; plain a 0; run 0 abort 1:g; revokes; other; owns; other
@@ -273,7 +276,8 @@ pub(super) fn inputs() -> Vec<Pair> {
         )
         .allows(Clause::CarriedOffset, Check::StaleOwnerCommit)
         .unless("pending", "offsets 1; pending"),
-        // The offset of an aborted transaction is committed with the next one, or nobody has sent that offset.
+        // The offset of an aborted transaction is committed with the next transaction. In the near miss, that offset
+        // was never sent.
         services(
             V1,
             &format!(
@@ -305,7 +309,7 @@ pub(super) fn inputs() -> Vec<Pair> {
         history(V1, &format!("{SECOND}; run 0 abort 1:g; {STRAY_OFFSET}; {AGAIN}"))
             .allows(Clause::CarriedOffset, Check::ExactlyOnceOrder)
             .unless("run 0 abort 1:g", ""),
-        // The group goes back to an input that it had passed without an output.
+        // The group goes back to an input that it had passed without producing an output.
         history(V1, &format!("{SECOND}; reset 2 0; {AGAIN}"))
             .allows(Clause::PositionReset, Check::ExactlyOnceOrder)
             .unless("reset 2 0", ""),
@@ -318,7 +322,7 @@ pub(super) fn inputs() -> Vec<Pair> {
         services(V1, "plain a 0; plain A 0; run 0 commit x:1 2:g; transform a x")
             .allows_all(Clause::Suspected, &SKIPPED[1..])
             .unless("plain A", "plain b"),
-        // The repeated input lies before the delayed offset.
+        // In the near miss, the repeated input lies before the delayed offset.
         services(
             V1,
             &format!(
@@ -339,9 +343,11 @@ pub(super) fn inputs() -> Vec<Pair> {
     ]
 }
 
-/// Each cause of a marker that ends a transaction against the will of its application, with each effect of that.
+/// Combines each cause of a marker that ends a transaction against its application's intent with each effect of such a
+/// marker.
 pub(super) fn stray_markers() -> Vec<Pair> {
-    // The clause, what precedes the transaction, how its marker comes about, and what the near miss lacks.
+    // Each row has the clause, the steps before the transaction, the steps that produce the marker, and the text that
+    // the near miss omits.
     let causes = [
         (
             Clause::DelayedEndTxn,
@@ -368,7 +374,8 @@ pub(super) fn stray_markers() -> Vec<Pair> {
             "load",
         ),
     ];
-    // The marker, what follows it, and the checks that find it. The marker ends the output y of the second input.
+    // Each row has the marker, the steps after it, and the checks that report it. The marker ends the transaction that
+    // wrote y, the output of the second input.
     let effects: [(&str, &str, &[&[Check]]); 6] = [
         (
             "Abort",

@@ -1,4 +1,4 @@
-//! The clauses that need a whole trial. Their near misses alter what the checks see of it.
+//! The clauses that need a full trial. Their near misses alter what the checks see of the trial.
 
 use broker_core::config::AutoOffsetReset;
 use broker_core::protocol::Request;
@@ -61,13 +61,14 @@ pub(super) fn pairs() -> Vec<Pair> {
             request.producer_id.0 += 1;
         }
     });
-    // The first leader, which has the marker, stops at that transaction once its follower has missed it.
-    let on_another_node = Altered::Facts(|event| {
-        if let Event::FetchServed(fact) = event
-            && let Some(read) = fact
+    // Makes the first leader, which has the marker, appear stuck at that transaction after its follower has missed the
+    // marker.
+    let on_another_node = Altered::Events(|event| {
+        if let Event::FetchServed(payload) = event
+            && let Some(read) = payload
                 .stable
                 .as_mut()
-                .filter(|_| fact.leader_epoch.0 == 0 && fact.to > Offset(310))
+                .filter(|_| payload.leader_epoch.0 == 0 && payload.to > Offset(310))
         {
             read.last_stable_offset = Offset(30);
         }
@@ -78,12 +79,12 @@ pub(super) fn pairs() -> Vec<Pair> {
             *event = Environment::Killed;
         }
     });
-    // The reset does not reach back to the first inputs.
-    let from_a_later_offset = Altered::Facts(|event| {
-        if let Event::PositionReset(fact) = event
-            && fact.to > Offset(2)
+    // Makes the reset appear not to reach back to the first inputs.
+    let from_a_later_offset = Altered::Events(|event| {
+        if let Event::PositionReset(payload) = event
+            && payload.to > Offset(2)
         {
-            fact.from = Some(Offset(2));
+            payload.from = Some(Offset(2));
         }
     });
     let as_earliest = Altered::Consumer(|config| config.auto_offset_reset = AutoOffsetReset::Earliest);
@@ -134,7 +135,7 @@ pub(super) fn pairs() -> Vec<Pair> {
         trial(BIT_ROT)
             .allows(Clause::UnverifiedRead, Check::D3)
             .unless_under(Kind::Trial(Altered::Scenario("false", "true"))),
-        // The producer still waits when the partition is back.
+        // In the near miss, the producer is still waiting after the partition is back.
         trial(OUTAGE)
             .allows(Clause::PartitionUnavailable, Check::UnavailablePartition)
             .unless_under(Kind::Trial(without_acks))

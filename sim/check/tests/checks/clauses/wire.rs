@@ -116,7 +116,7 @@ pub(super) fn pairs() -> Vec<Pair> {
             .finding_nothing()
     };
     vec![
-        // Records after the reset lack their outputs too.
+        // In the near miss, records after the reset lack their outputs too.
         History::new(Kind::Wire, LATE)
             .allows_all(Clause::ResetToLatest, &outputs)
             .unless("poison = 1.0", "poison = 0.5"),
@@ -154,7 +154,7 @@ pub(super) fn pairs() -> Vec<Pair> {
         History::new(Kind::ShrinkingSink, "sink = 'cat pending.txt'")
             .allows(Clause::Assumed, Check::VanishedRow)
             .unless("sink", "transient = false, sink"),
-        // Sequence numbers prove that it is the same batch.
+        // In the near miss, sequence numbers prove that both copies are the same batch.
         History::new(Kind::Wire, RETRIED)
             .allows(Clause::Suspected, Check::Duplicate)
             .unless("= false", "= true"),
@@ -173,14 +173,14 @@ pub(crate) fn judged_with(text: &str, alter: fn(&mut sim_check::Contract)) -> Ju
     judged_through(text, alter, &mut |traffic, show| show(traffic))
 }
 
-/// Takes a client's traffic, and passes what the checks are to see to its second argument.
+/// Receives a client's traffic, and calls its second argument with whatever the checks should see.
 type Relay<'a> = &'a mut dyn FnMut(Traffic<'_>, &mut dyn FnMut(Traffic<'_>));
 
 pub(crate) fn judged_through(text: &str, alter: fn(&mut sim_check::Contract), relay: Relay<'_>) -> Judged {
     let scenario = parse("wire", "wire.toml", text).expect("it is valid").scenario;
     let mut contract = sim_check::Contract::of(&scenario, &world::names(&scenario, &[]));
     alter(&mut contract);
-    // That rule reads the traffic between brokers.
+    // The `share_state` rule needs the traffic between brokers, which is not shown here.
     let checks = Checks::of(&contract).with_rules(|rule| rule.name != "share_state");
     let (report, mut wire) = run(&scenario, 0, Wire(checks, relay));
     wire.0.close_wire();
@@ -188,7 +188,7 @@ pub(crate) fn judged_through(text: &str, alter: fn(&mut sim_check::Contract), re
     judge(wire.0, &report)
 }
 
-/// Shows the checks the facts of servers and the traffic of clients.
+/// Shows the checks the events of servers and the traffic of clients.
 struct Wire<'a>(Checks, Relay<'a>);
 
 impl Wire<'_> {
@@ -197,17 +197,17 @@ impl Wire<'_> {
             match derived {
                 Derived::Entry(entry) => self.0.entry(&entry),
                 Derived::Stamp(..) => {}
-                Derived::Fact(at, node, event) => self.0.fact(at, node, &event),
+                Derived::Event(at, node, event) => self.0.event(at, node, &event),
             }
         }
     }
 }
 
 impl Observer for Wire<'_> {
-    fn fact(&mut self, at: At, node: NodeId, event: &Event) {
+    fn event(&mut self, at: At, node: NodeId, event: &Event) {
         if node.0 < FIRST_CLIENT {
-            self.0.server_fact(at, node, event);
-            self.0.fact(at, node, event);
+            self.0.server_event(at, node, event);
+            self.0.event(at, node, event);
             self.pass_on_derived();
         }
     }
@@ -224,8 +224,8 @@ impl Observer for Wire<'_> {
         }
     }
 
-    fn look(&mut self, at: At, _: &[NodeId], hindered: &[NodeId]) {
-        self.0.look(at, &[], hindered);
+    fn tick(&mut self, at: At, _: &[NodeId], hindered: &[NodeId]) {
+        self.0.tick(at, &[], hindered);
     }
 
     fn settled(&self, _: At) -> Result<(), Vec<String>> {

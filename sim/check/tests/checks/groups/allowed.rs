@@ -1,10 +1,10 @@
-//! What breaks a word where the contract allows it, and what follows from a loss.
+//! Group histories that break a guarantee in a way that the contract allows, and the consequences of data loss.
 
 use super::*;
 
 #[test]
 fn what_the_contract_allows_is_no_violation() {
-    let stories = [
+    let cases = [
         (
             "a position is committed before its records are processed",
             BEFORE,
@@ -91,7 +91,7 @@ fn what_the_contract_allows_is_no_violation() {
         ),
         (
             "a program of one of two groups ends between commit and copy",
-            LATE_RIVALS,
+            LATE_TWO_GROUPS,
             "member v1 1 0
              v1 joins 0 -
              w1 works a@0
@@ -173,10 +173,10 @@ fn what_the_contract_allows_is_no_violation() {
             "(key-moved)",
         ),
     ];
-    check_group_stories(&stories);
+    check_group_cases(&cases);
 }
 
-/// Everybody loses power, and the offsets topic all that it had.
+/// All brokers lose power, and the offsets topic loses all its records.
 pub(crate) const FORGOTTEN: &str = "
     w1 does a@0 b@1
     w1 commits 0 2 1
@@ -217,7 +217,7 @@ pub(crate) const COPY_LOST: &str = "
 
 #[test]
 fn what_follows_from_a_loss_is_ruled_as_the_loss_was() {
-    let stories = [
+    let cases = [
         (
             "a coordinator forgets a group because every replica lost it",
             AFTER,
@@ -257,14 +257,14 @@ fn what_follows_from_a_loss_is_ruled_as_the_loss_was() {
             "lost-write terminal-outcome R3 D2",
         ),
     ];
-    let stories: Vec<(&'static str, Contract, &str, &'static str)> = stories
+    let cases: Vec<(&'static str, Contract, &str, &'static str)> = cases
         .iter()
         .map(|(name, contract, script, finds)| (*name, *contract, &**script, *finds))
         .collect();
-    check_scripts(&stories);
+    check_scripts(&cases);
 }
 
-/// Eight records more come into another partition, and w2, which has it, begins behind them.
+/// Eight more records arrive in another partition, and its owner w2 starts after them.
 const OTHERS: &str = "
      send k l m n o p q r
      keep 1 k\nkeep 1 l\nkeep 1 m\nkeep 1 n\nkeep 1 o\nkeep 1 p\nkeep 1 q\nkeep 1 r
@@ -273,8 +273,8 @@ const OTHERS: &str = "
      w2 owns 1\nw2 fetched 1 -\nw2 begins 1 8
      wait 150";
 
-/// Each of ten records takes ten seconds, and all of them came within milliseconds.
-pub(crate) const OVERLOAD: GroupStory = (
+/// Each of ten records takes ten seconds to process, and all of them arrived within milliseconds.
+pub(crate) const OVERLOAD: GroupCase = (
     "more comes in than a busy worker can do",
     AFTER,
     "meta 1 leader 1
@@ -299,7 +299,7 @@ pub(crate) const OVERLOAD: GroupStory = (
 #[test]
 fn an_overload_is_distinguished_from_what_keeps_records_away() {
     let (name, contract, script, finds) = OVERLOAD;
-    let stories = [
+    let cases = [
         (name, contract, script.to_owned(), finds),
         ("it has nothing to do", contract, script.replace("wait 10", ""), "L8"),
         (
@@ -321,9 +321,9 @@ fn an_overload_is_distinguished_from_what_keeps_records_away() {
             "(poll-skip) (L8?)",
         ),
     ];
-    let stories: Vec<(&'static str, Contract, &str, &'static str)> = stories
+    let cases: Vec<(&'static str, Contract, &str, &'static str)> = cases
         .iter()
         .map(|(name, contract, script, finds)| (*name, *contract, &**script, *finds))
         .collect();
-    check_scripts(&stories);
+    check_scripts(&cases);
 }

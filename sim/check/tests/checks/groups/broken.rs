@@ -1,14 +1,13 @@
-//! Histories that break a word, and which.
+//! Group histories that break a guarantee, each with the checks that must report it.
 
 use super::*;
 
 #[test]
 fn broken_histories_are_caught() {
-    check_group_stories(BROKEN);
+    check_group_cases(BROKEN);
 }
 
-/// Histories that break a word, and which.
-pub(crate) const BROKEN: &[GroupStory] = &[
+pub(crate) const BROKEN: &[GroupCase] = &[
     (
         "a commit passes a record that nobody has processed",
         AFTER,
@@ -517,7 +516,7 @@ pub(crate) const BROKEN: &[GroupStory] = &[
     ),
     (
         "a copy that another group made is no outcome",
-        RIVALS,
+        TWO_GROUPS,
         "member v1 1 0
              v1 joins 0 -
              v1 works a@0
@@ -614,7 +613,7 @@ pub(crate) const BROKEN: &[GroupStory] = &[
     ),
     (
         "a group that cannot begin by itself has begun, and is behind",
-        NOWHERE,
+        NO_RESET,
         "meta 1 leader 1
          w1 does a@0 b@1
          w1 commits 0 2 1
@@ -664,7 +663,7 @@ pub(crate) const BROKEN: &[GroupStory] = &[
     ),
     (
         "a consumer has no position, and nobody seeks",
-        NOWHERE,
+        NO_RESET,
         "w2 stuck 0",
         "thrown-out",
     ),

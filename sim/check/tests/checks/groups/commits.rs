@@ -1,4 +1,4 @@
-//! The facts of one commit share their look-ups, but each is judged.
+//! The events of one commit share their lookups, but each event is still checked.
 
 use broker_core::trace::{Event, MemberRemoved, OffsetCommitted};
 use broker_core::types::{GroupEpoch, NodeId, Offset};
@@ -6,13 +6,13 @@ use broker_core::types::{GroupEpoch, NodeId, Offset};
 use super::*;
 use crate::script::Step;
 
-/// A valid commit, and a removal of its member, as the coordinator traces them.
+/// The coordinator, and its events for a valid commit and for the removal of the committing member.
 fn facts() -> (NodeId, OffsetCommitted, MemberRemoved) {
     let mut steps = steps(&script("remove w1 SessionTimeout"), AFTER);
-    let Some(Step::Fact(_, Event::MemberRemoved(removal))) = steps.pop() else {
+    let Some(Step::Event(_, Event::MemberRemoved(removal))) = steps.pop() else {
         panic!("the script ends with the removal");
     };
-    let Some(Step::Fact(coordinator, Event::OffsetCommitted(commit))) = steps.pop() else {
+    let Some(Step::Event(coordinator, Event::OffsetCommitted(commit))) = steps.pop() else {
         panic!("the commit precedes it");
     };
     (coordinator, commit, removal)
@@ -23,12 +23,12 @@ fn script(rest: &str) -> String {
     format!("{BEGIN}{}\n{rest}", after_one(commit))
 }
 
-/// The checks that fail if the coordinator traces these facts in the step of the valid commit.
+/// The checks that fail if the coordinator emits these events in the same step as the valid commit.
 fn violated_by(events: Vec<Event>) -> Vec<Check> {
     let (coordinator, ..) = facts();
     let mut steps = steps(&script(""), AFTER);
     for event in events {
-        steps.extend([Step::AtOnce, Step::Fact(coordinator, event)]);
+        steps.extend([Step::SameStep, Step::Event(coordinator, event)]);
     }
     let checks = watch(&steps, AFTER);
     let all = Check::ALL.iter().copied();

@@ -1,4 +1,4 @@
-//! Counts are of distinct records, however many events show them.
+//! Findings count distinct records, however many events involve them.
 
 use sim_events::checks::Check;
 

@@ -1,10 +1,10 @@
-//! Histories that break no word.
+//! Group histories that break no guarantee.
 
 use super::*;
 
 #[test]
 fn good_histories_pass() {
-    let stories = [
+    let cases = [
         (
             "a quiet day",
             AFTER,
@@ -273,7 +273,7 @@ fn good_histories_pass() {
         ),
         (
             "a consumer without a position seeks to one",
-            NOWHERE,
+            NO_RESET,
             "w2 stuck 0
              w2 seeks 0 3",
             "",
@@ -332,7 +332,7 @@ fn good_histories_pass() {
         ),
         (
             "one group processes what another gives up",
-            RIVALS,
+            TWO_GROUPS,
             "member v1 1 0
              v1 joins 0 -
              w1 does a@0
@@ -376,5 +376,5 @@ fn good_histories_pass() {
             "",
         ),
     ];
-    check_group_stories(&stories);
+    check_group_cases(&cases);
 }

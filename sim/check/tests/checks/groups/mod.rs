@@ -1,4 +1,4 @@
-//! Stories of consumer groups.
+//! Scripted histories of consumer groups.
 
 mod allowed;
 mod broken;
@@ -12,7 +12,7 @@ use sim_events::checks::Check;
 use sim_scenario::scenario::CommitMode;
 
 use super::script::{Contract, PLAIN, Program, WORK, Work, judge, steps, watch};
-use super::{BEGIN, Story, check_stories};
+use super::{BEGIN, Case, check_cases};
 pub(super) use allowed::{COPY_LOST, FORGOTTEN, OVERLOAD};
 pub(super) use broken::BROKEN;
 
@@ -29,7 +29,7 @@ pub(super) const BEFORE: Contract = Contract {
     }),
     ..PLAIN
 };
-/// Workers with pools.
+/// Workers that process records in a pool of tasks.
 pub(super) const POOL: Contract = Contract {
     work: Some(Work {
         commit: CommitMode::AsyncPool { tasks: 4 },
@@ -46,21 +46,27 @@ const fn working(program: Program) -> Contract {
 
 /// Workers with a retry topic.
 pub(super) const RETRY: Contract = working(Program::Retry { copy_first: true });
-/// Workers that commit before they hand a record on.
+/// Workers that commit a record before they forward it to the retry topic.
 pub(super) const LATE: Contract = working(Program::Retry { copy_first: false });
 /// Two groups of workers with a retry topic.
-const RIVALS: Contract = Contract { rival: true, ..RETRY };
-/// Two groups of workers that commit before they hand a record on.
-const LATE_RIVALS: Contract = Contract { rival: true, ..LATE };
-/// Workers that have to seek to where they begin.
-const NOWHERE: Contract = Contract {
+const TWO_GROUPS: Contract = Contract {
+    has_second_group: true,
+    ..RETRY
+};
+/// Two groups of workers that commit a record before they forward it.
+const LATE_TWO_GROUPS: Contract = Contract {
+    has_second_group: true,
+    ..LATE
+};
+/// Workers with `auto.offset.reset=none`, which must seek to their starting position.
+const NO_RESET: Contract = Contract {
     work: Some(Work {
         resets: AutoOffsetReset::None,
         ..WORK
     }),
     ..PLAIN
 };
-/// Workers that try again before they go on.
+/// Workers that retry a record in place before they continue.
 pub(super) const BLOCKING: Contract = working(Program::Blocking);
 /// Workers of the classic protocol.
 const CLASSIC: Contract = Contract {
@@ -90,8 +96,8 @@ fn after_one(rest: &str) -> String {
 
 #[test]
 fn groups_have_settled_when_nothing_is_waited_for() {
-    // Each line is what happens next, and what is waited for then.
-    let story = [
+    // Each row has the next script line, and what the checks are still waiting for after it.
+    let rows = [
         ("meta 1 leader 1", "group g is at offset 2 in orders/0, which ends at 4"),
         (
             "w1 does a@0 b@1\nw1 commits 0 2 1",
@@ -109,7 +115,7 @@ fn groups_have_settled_when_nothing_is_waited_for() {
         ("w2 owns 0", "orders/0 has 2 owners in group g"),
         ("kill 302\nstart 302", ""),
     ];
-    check_waits(AFTER, &story);
+    check_waits(AFTER, &rows);
 }
 
 #[test]
@@ -122,7 +128,7 @@ fn a_retry_topic_is_drained_by_who_reads_it_to_its_end_without_commits() {
         }),
         ..PLAIN
     };
-    let story = [
+    let rows = [
         (
             "meta 1 leader 1
              w1 polls c@2 d@3
@@ -135,13 +141,13 @@ fn a_retry_topic_is_drained_by_who_reads_it_to_its_end_without_commits() {
              w1 joins r -",
             "group g is at offset 0 in retry/0, which ends at 1",
         ),
-        // It came before its time: the program goes back to it and waits.
+        // The retry arrived before it was due, so the program seeks back to it and waits.
         ("w1 polls x@r0", ""),
         ("w1 seeks r 0", "group g is at offset 0 in retry/0, which ends at 1"),
         ("w1 moves r 1 0", "group g is at offset 0 in retry/0, which ends at 1"),
         ("w1 polls x@r0", ""),
     ];
-    check_waits(none, &story);
+    check_waits(none, &rows);
 }
 
 #[test]
@@ -153,15 +159,15 @@ fn a_group_that_cannot_begin_by_itself_is_not_waited_for() {
         waits(AFTER),
         Err(vec!["group g has no position in orders/0, which ends at 4".to_owned()])
     );
-    assert_eq!(waits(NOWHERE), Ok(()));
+    assert_eq!(waits(NO_RESET), Ok(()));
 }
 
-/// Nobody has said what group g is to process: it is an own program's.
+/// Group g belongs to a user's own program, so the checks do not know what it should process.
 #[test]
 fn a_group_that_gets_none_of_what_comes_in_is_idle() {
     let begun = ONE.replace("w1 joins 0 -\n    w1 polls a@0 b@1", "w1 owns 0");
     let later = "send e f\ncommit e f\nok e@4 f@5";
-    let stories = [
+    let cases = [
         (
             "it gets nothing",
             format!("{later}\nwait 20\nmeta 1 leader 1"),
@@ -190,23 +196,23 @@ fn a_group_that_gets_none_of_what_comes_in_is_idle() {
             "",
         ),
     ];
-    let scripts: Vec<String> = stories
+    let scripts: Vec<String> = cases
         .iter()
         .map(|(_, script, _)| format!("{begun}\n{script}"))
         .collect();
-    let stories = stories.iter().zip(&scripts).map(|((name, _, finds), script)| Story {
+    let cases = cases.iter().zip(&scripts).map(|((name, _, finds), script)| Case {
         name,
         contract: PLAIN,
         script,
         finds,
     });
-    check_stories(&stories.collect::<Vec<_>>());
+    check_cases(&cases.collect::<Vec<_>>());
 }
 
-/// What happens next after [`ONE`], and what is waited for then.
-fn check_waits(contract: Contract, story: &[(&str, &str)]) {
+/// Runs each row's script line in turn after [`ONE`], and asserts what the checks are then waiting for.
+fn check_waits(contract: Contract, rows: &[(&str, &str)]) {
     let mut script = format!("{BEGIN}{ONE}\n");
-    for (next, waits) in story {
+    for (next, waits) in rows {
         script.push_str(next);
         script.push('\n');
         let settled = watch(&steps(&script, contract), contract).settled();
@@ -215,25 +221,25 @@ fn check_waits(contract: Contract, story: &[(&str, &str)]) {
     }
 }
 
-/// Name, contract, what happens after [`ONE`], and what is found.
-pub(super) type GroupStory = (&'static str, Contract, &'static str, &'static str);
+/// The name, the contract, the script that follows [`ONE`], and the expected findings.
+pub(super) type GroupCase = (&'static str, Contract, &'static str, &'static str);
 
-fn check_group_stories(stories: &[GroupStory]) {
-    check_scripts(stories);
+fn check_group_cases(cases: &[GroupCase]) {
+    check_scripts(cases);
 }
 
-fn check_scripts(stories: &[(&'static str, Contract, &str, &'static str)]) {
-    let scripts: Vec<String> = stories.iter().map(|(_, _, script, _)| after_one(script)).collect();
-    let stories = stories.iter().zip(&scripts);
-    let stories: Vec<Story<'_>> = stories
-        .map(|((name, contract, _, finds), script)| Story {
+fn check_scripts(cases: &[(&'static str, Contract, &str, &'static str)]) {
+    let scripts: Vec<String> = cases.iter().map(|(_, _, script, _)| after_one(script)).collect();
+    let cases = cases.iter().zip(&scripts);
+    let cases: Vec<Case<'_>> = cases
+        .map(|((name, contract, _, finds), script)| Case {
             name,
             contract: *contract,
             script,
             finds,
         })
         .collect();
-    check_stories(&stories);
+    check_cases(&cases);
 }
 
 #[test]
@@ -254,12 +260,12 @@ fn committing_first_repeats_a_record_only_if_the_first_commit_failed() {
 
 #[test]
 fn a_coordinator_may_answer_for_the_recreated_partition_that_it_has_no_offset() {
-    for (answer, violations) in [("n -", 0), ("n 1", 1), ("m -", 1)] {
+    for (response, violations) in [("n -", 0), ("n 1", 1), ("m -", 1)] {
         let script = format!(
             "{BEGIN}{ONE}; w1 gives 0; delete; recreate; keep n x; keep m y
-            w1 owns 0; w1 fetched {answer}; w1 begins 0 0"
+            w1 owns 0; w1 fetched {response}; w1 begins 0 0"
         );
         let found = judge(&script.replace(';', "\n"), AFTER).findings;
-        assert_eq!(found.violations(Check::UnexplainedReset), violations, "{answer}");
+        assert_eq!(found.violations(Check::UnexplainedReset), violations, "{response}");
     }
 }

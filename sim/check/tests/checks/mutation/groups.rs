@@ -2,9 +2,9 @@
 
 use super::super::BEGIN;
 use super::super::groups::{AFTER, ONE};
-use super::{AsGood, hunt};
+use super::{Harmless, hunt};
 
-/// After [`ONE`].
+/// A correct script that follows [`ONE`].
 const GOOD: &str = "
 w1 does a@0 b@1
 w1 commits 0 1 1
@@ -48,7 +48,7 @@ fn is_of_groups(change: &str) -> bool {
     kinds.iter().any(|kind| change.starts_with(kind))
 }
 
-const AS_GOOD: AsGood = &[
+const AS_GOOD: Harmless = &[
     ("CoordinatorLoading", "asked for only where it answers too early"),
     ("CoordinatorLoaded.end", "what it has read is compared by its digest"),
     ("GroupChanged.state~", "a state of which nothing is asked"),

@@ -1,4 +1,5 @@
-//! One field of a good history is changed, each in turn: a check must notice, unless the changed history is as good.
+//! Mutation tests: each field of a correct history is changed in turn, and some check must notice unless the result is
+//! also correct.
 
 mod groups;
 mod replication;
@@ -16,17 +17,17 @@ use broker_core::types::{
 use sim_check::Finish;
 use sim_events::checks::Findings;
 use sim_events::history::{
-    CommitEnded, CommitInvoked, Paused, PolledRecord, ProcessEnded, ProcessOutcome, Processing, SendFailed,
-    SendUnknown, SendsOk, SentRecord, Sought, SoughtTo, Uid, What,
+    CommitEnded, CommitInvoked, Paused, PolledRecord, ProcessEnded, ProcessOutcome, Processing, SeekInvoked,
+    SeekToInvoked, SendFailed, SendUnknown, SendsOk, SentRecord, Uid, What,
 };
 
 use super::script::{Contract, Step, steps, watch};
 
-/// Changes that leave a history as good as it was, by the beginnings of their names, and why. `+` and `-` are the next
-/// larger and smaller value, `~` another one.
-type AsGood = &'static [(&'static str, &'static str)];
+/// The mutations that leave a history correct, each as a name prefix and a reason. In names, `+` and `-` mean the next
+/// larger and smaller value, and `~` a different value.
+type Harmless = &'static [(&'static str, &'static str)];
 
-/// Another value of a kind; the word names the change.
+/// Produces mutated copies of a value, each with the suffix that names the mutation.
 trait Vary: Sized {
     fn varied(&self) -> Vec<(&'static str, Self)>;
 }
@@ -103,7 +104,7 @@ impl<T: Vary> Vary for Option<T> {
         value
             .varied()
             .into_iter()
-            .map(|(word, value)| (word, Some(value)))
+            .map(|(suffix, value)| (suffix, Some(value)))
             .collect()
     }
 }
@@ -133,12 +134,12 @@ impl Vary for (TopicPartition, Offset) {
             .1
             .varied()
             .into_iter()
-            .map(|(word, offset)| (word, (self.0, offset)));
+            .map(|(suffix, offset)| (suffix, (self.0, offset)));
         let partitions = self
             .0
             .varied()
             .into_iter()
-            .map(|(word, partition)| (word, (partition, self.1)));
+            .map(|(suffix, partition)| (suffix, (partition, self.1)));
         offsets.chain(partitions).collect()
     }
 }
@@ -148,13 +149,13 @@ impl Vary for (TopicPartition, Option<Offset>) {
         let offset = self.1.map_or(vec![("+", Some(Offset(1)))], |offset| {
             let varied = offset.varied().into_iter();
             varied
-                .map(|(word, offset)| (word, Some(offset)))
+                .map(|(suffix, offset)| (suffix, Some(offset)))
                 .chain([("~", None)])
                 .collect()
         });
         offset
             .into_iter()
-            .map(|(word, offset)| (word, (self.0, offset)))
+            .map(|(suffix, offset)| (suffix, (self.0, offset)))
             .collect()
     }
 }
@@ -171,13 +172,13 @@ impl Vary for Vec<(TopicPartition, Offset)> {
     }
 }
 
-/// One element is another.
+/// Every copy of `all` in which exactly one element is mutated.
 fn one_varied<T: Vary + Clone>(all: &[T]) -> Vec<(&'static str, Vec<T>)> {
-    let each = all.iter().enumerate().flat_map(|(place, element)| {
-        element.varied().into_iter().map(move |(word, element)| {
+    let each = all.iter().enumerate().flat_map(|(index, element)| {
+        element.varied().into_iter().map(move |(suffix, element)| {
             let mut other = all.to_vec();
-            other[place] = element;
-            (word, other)
+            other[index] = element;
+            (suffix, other)
         })
     });
     each.collect()
@@ -313,7 +314,7 @@ impl Vary for Vec<PolledRecord> {
     }
 }
 
-/// Every change of every named field of an enum's variant.
+/// Every mutation of every listed field of an enum's variants.
 macro_rules! changes {
     ($of:expr, $kind:ident { $($variant:ident { $($field:ident),* }),* $(,)? }) => {{
         let mut out: Vec<(String, $kind)> = Vec::new();
@@ -380,7 +381,7 @@ fn of_event(event: &Event) -> Vec<(String, Event)> {
     })
 }
 
-/// The same for the kinds and fields that only histories of real trials have.
+/// Like `of_event`, for the events and fields that only occur in full trials.
 fn of_event_in_trial(event: &Event) -> Vec<(String, Event)> {
     changes!(event, Event {
         LogRecovered { log_start_offset, log_end_offset, files },
@@ -452,13 +453,13 @@ fn of_line(what: &What) -> Vec<(String, What)> {
         What::Polled(records) => {
             let varied = records.varied().into_iter();
             varied
-                .map(|(word, records)| (format!("Polled{word}"), What::Polled(records)))
+                .map(|(suffix, records)| (format!("Polled{suffix}"), What::Polled(records)))
                 .collect()
         }
         What::ProcessBegun(processing) => {
             let varied = processing.varied().into_iter();
             varied
-                .map(|(word, processing)| (format!("ProcessBegun{word}"), What::ProcessBegun(processing)))
+                .map(|(suffix, processing)| (format!("ProcessBegun{suffix}"), What::ProcessBegun(processing)))
                 .collect()
         }
         _ => Vec::new(),
@@ -470,8 +471,8 @@ fn of_line(what: &What) -> Vec<(String, What)> {
         ProcessEnded { processing, outcome },
         CommitInvoked { offsets },
         CommitEnded { offsets, error },
-        Sought { partition, to },
-        SoughtTo { partition },
+        SeekInvoked { partition, to },
+        SeekToInvoked { partition },
         Paused { partition, is_paused },
     }));
     out
@@ -479,16 +480,16 @@ fn of_line(what: &What) -> Vec<(String, What)> {
 
 fn mutants(step: &Step) -> Vec<(String, Step)> {
     match step {
-        Step::Fact(node, event) => {
+        Step::Event(node, event) => {
             let name = format!("{event:?}");
             let name = name.split('(').next().expect("a name");
             let elsewhere = node.varied().into_iter();
             let elsewhere =
-                elsewhere.map(|(word, node)| (format!("{name}.node{word}"), Step::Fact(node, event.clone())));
+                elsewhere.map(|(suffix, node)| (format!("{name}.node{suffix}"), Step::Event(node, event.clone())));
             let changed = of_event(event)
                 .into_iter()
                 .chain(transactions::of_event(event))
-                .map(|(change, event)| (change, Step::Fact(*node, event)));
+                .map(|(change, event)| (change, Step::Event(*node, event)));
             changed.chain(elsewhere).collect()
         }
         Step::Line(process, what) => of_line(what)
@@ -499,9 +500,10 @@ fn mutants(step: &Step) -> Vec<(String, Step)> {
     }
 }
 
-/// Changes one field of the history after the other, of those facts and lines whose names `is_meant` likes. Returns how
-/// many changes were noticed, and fails if one was not that is not `as_good`, or if one of these is noticed everywhere.
-fn hunt(history: &str, contract: Contract, is_meant: fn(&str) -> bool, as_good: AsGood) -> usize {
+/// Mutates one field of the history at a time, in the events and entries whose names `is_selected` accepts. Returns how
+/// many mutations were noticed. Fails if an unnoticed mutation is not listed in `as_good`, or if a listed one is always
+/// noticed.
+fn hunt(history: &str, contract: Contract, is_selected: fn(&str) -> bool, as_good: Harmless) -> usize {
     let good = steps(history, contract);
     let judge = |history: &[Step]| {
         let end = Finish {
@@ -511,18 +513,23 @@ fn hunt(history: &str, contract: Contract, is_meant: fn(&str) -> bool, as_good: 
         };
         watch(history, contract).finish(end).findings
     };
-    hunt_in(&good, judge, is_meant, as_good)
+    hunt_in(&good, judge, is_selected, as_good)
 }
 
-/// The same for any steps, and the findings that `judge` has of them.
-fn hunt_in(good: &[Step], judge: impl Fn(&[Step]) -> Findings, is_meant: fn(&str) -> bool, as_good: AsGood) -> usize {
+/// Like `hunt`, for arbitrary steps, whose findings `judge` computes.
+fn hunt_in(
+    good: &[Step],
+    judge: impl Fn(&[Step]) -> Findings,
+    is_selected: fn(&str) -> bool,
+    as_good: Harmless,
+) -> usize {
     let of_good = judge(good);
     assert!(of_good.kept().is_empty(), "the history is good: {:#?}", of_good.kept());
     let notices = |history: &[Step]| !judge(history).is_clean();
     let (mut caught, mut missed) = (0, Vec::new());
     let mut needed = vec![false; as_good.len()];
     for (index, step) in good.iter().enumerate() {
-        let meant = mutants(step).into_iter().filter(|(change, _)| is_meant(change));
+        let meant = mutants(step).into_iter().filter(|(change, _)| is_selected(change));
         for (change, mutant) in meant {
             let mut history = good.to_vec();
             history[index] = mutant;

@@ -1,9 +1,10 @@
 //! The history of a replicated partition and its quorum.
 
 use super::super::script::{Contract, PLAIN};
-use super::{AsGood, hunt};
+use super::{Harmless, hunt};
 
-/// A history with everything in it: commits, a kill, a new leader, a cut, a power loss, ISR changes, polls, votes.
+/// A correct history that covers commits, a kill, a new leader, a truncation, a power loss, ISR changes, polls and
+/// votes.
 const GOOD: &str = "
 meta 1 stores 1 1
 meta 1 votes 1 1
@@ -103,8 +104,8 @@ meta 1 applied 3 88
 heal
 ";
 
-/// Changes that leave it as good as it was.
-const AS_GOOD: AsGood = &[
+/// The mutations that leave the history correct.
+const AS_GOOD: Harmless = &[
     ("Flushed.end-", "a weaker promise, and no power is lost"),
     ("Flushed.node~", "another log that is as long"),
     ("Appended.role~", "who leads is known from other facts"),

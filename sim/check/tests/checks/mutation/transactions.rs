@@ -2,11 +2,11 @@
 
 use broker_core::trace::*;
 
-use super::{AsGood, Vary, hunt_in};
+use super::{Harmless, Vary, hunt_in};
 use crate::transactions::script::{judge, steps};
 use crate::transactions::{EVERYTHING, V2};
 
-/// Each change of one field of a struct.
+/// Implements `Vary` for structs by mutating one field at a time.
 macro_rules! vary_fields {
     ($($kind:ty { $($field:ident),+ })*) => {
         $(impl Vary for $kind {
@@ -54,39 +54,39 @@ impl Vary for Vec<TransactionEntry> {
     }
 }
 
-/// The changes of the facts that are boxed.
+/// The mutations of the events whose payload is boxed.
 pub(super) fn of_event(event: &Event) -> Vec<(String, Event)> {
     match event {
-        Event::TransactionChanged(fact) => {
-            let changed = |(word, fact)| {
+        Event::TransactionChanged(event) => {
+            let changed = |(suffix, event)| {
                 (
-                    format!("TransactionChanged{word}"),
-                    Event::TransactionChanged(Box::new(fact)),
+                    format!("TransactionChanged{suffix}"),
+                    Event::TransactionChanged(Box::new(event)),
                 )
             };
-            fact.varied().into_iter().map(changed).collect()
+            event.varied().into_iter().map(changed).collect()
         }
-        Event::TxnOffsetCommitted(fact) => {
-            let changed = |(word, fact)| {
+        Event::TxnOffsetCommitted(event) => {
+            let changed = |(suffix, event)| {
                 (
-                    format!("TxnOffsetCommitted{word}"),
-                    Event::TxnOffsetCommitted(Box::new(fact)),
+                    format!("TxnOffsetCommitted{suffix}"),
+                    Event::TxnOffsetCommitted(Box::new(event)),
                 )
             };
-            fact.varied().into_iter().map(changed).collect()
+            event.varied().into_iter().map(changed).collect()
         }
         _ => Vec::new(),
     }
 }
 
-/// Whether the name of a change, or of a kind of step, is about transactions.
+/// Whether the name of a mutation, or of a kind of step, concerns transactions.
 pub(super) fn is_of_transactions(name: &str) -> bool {
     ["Trans", "TxnOffset", "LastStableOffset"]
         .iter()
         .any(|kind| name.starts_with(kind))
 }
 
-const AS_GOOD: AsGood = &[
+const AS_GOOD: Harmless = &[
     ("LastStableOffsetChanged.node", "a node without a replica serves nobody"),
     ("TransactionalIdExpired.at-", "tombstones share a batch"),
 ];

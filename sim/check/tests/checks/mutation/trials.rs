@@ -1,5 +1,6 @@
-//! The histories of real trials, which have every kind of fact. One fact or line is left out, comes twice, or has another value in
-//! one field. Each such change is tried at some places: a check must notice it at one of them, or `as_good.txt` says why none does.
+//! Mutates the histories of full trials, which have every kind of event. One event or entry is dropped, duplicated, or
+//! has one field changed. Each mutation is tried at several positions: some check must notice it at least once, or
+//! `as_good.txt` must say why none does.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -19,7 +20,7 @@ use super::{mutants, of_event_in_trial};
 use crate::altered::{finish, run};
 use crate::script::Step;
 
-/// In how many trials a change is tried.
+/// The number of trials in which a mutation is tried.
 const TRIES: usize = 70;
 
 const SWARMS: [&str; 13] = [
@@ -38,24 +39,24 @@ const SWARMS: [&str; 13] = [
     "consumer-protocol",
 ];
 
-/// Shows the checks a trial with other steps in the place of one.
+/// Shows the checks a trial in which the step at `index` is replaced by `others`.
 struct Replacing<'a> {
     checks: Checks,
     steps: Vec<Step>,
-    place: usize,
+    index: usize,
     others: &'a [Step],
 }
 
 impl Replacing<'_> {
     fn show(&mut self, at: At, incarnation: u32, step: Step) {
-        let shown = if self.steps.len() == self.place {
+        let shown = if self.steps.len() == self.index {
             self.others
         } else {
             std::slice::from_ref(&step)
         };
         for step in shown {
             match step {
-                Step::Fact(node, event) => self.checks.fact(at, *node, event),
+                Step::Event(node, event) => self.checks.event(at, *node, event),
                 Step::Line(process, what) => self.checks.entry(&Entry {
                     at,
                     process: *process,
@@ -70,8 +71,8 @@ impl Replacing<'_> {
 }
 
 impl Observer for Replacing<'_> {
-    fn fact(&mut self, at: At, node: NodeId, event: &Event) {
-        self.show(at, 0, Step::Fact(node, event.clone()));
+    fn event(&mut self, at: At, node: NodeId, event: &Event) {
+        self.show(at, 0, Step::Event(node, event.clone()));
     }
 
     fn entry(&mut self, entry: &Entry) {
@@ -86,8 +87,8 @@ impl Observer for Replacing<'_> {
         self.checks.traffic(at, link, traffic);
     }
 
-    fn look(&mut self, at: At, awaited: &[NodeId], hindered: &[NodeId]) {
-        self.checks.look(at, awaited, hindered);
+    fn tick(&mut self, at: At, awaited: &[NodeId], hindered: &[NodeId]) {
+        self.checks.tick(at, awaited, hindered);
     }
 
     fn segments(&mut self, node: NodeId, segments: &[(TopicPartition, Offset, Bytes)]) {
@@ -107,8 +108,8 @@ impl Observer for Replacing<'_> {
     }
 }
 
-/// Whether the changed history is clean, and the history as it was.
-fn judge(scenario: &Scenario, seed: u64, place: usize, others: &[Step]) -> (bool, Vec<Step>) {
+/// Returns whether the mutated history is clean, and the original history.
+fn judge(scenario: &Scenario, seed: u64, index: usize, others: &[Step]) -> (bool, Vec<Step>) {
     let checks = Checks::of(&sim_check::Contract::of(scenario, &world::names(scenario, &[])).with_self_test());
     let (report, seen) = run(
         scenario,
@@ -116,60 +117,60 @@ fn judge(scenario: &Scenario, seed: u64, place: usize, others: &[Step]) -> (bool
         Replacing {
             checks,
             steps: Vec::new(),
-            place,
+            index,
             others,
         },
     );
     (finish(seen.checks, &report).is_clean(), seen.steps)
 }
 
-/// Whether a later pass of the cleaner over the same replica would hide a change to this one.
+/// Whether a later cleaner pass over the same replica would hide a mutation of this pass.
 fn is_superseded(step: &Step, later: &[Step]) -> bool {
     let cleaned = |step: &Step| match step {
-        Step::Fact(node, Event::LogCleaned(pass)) => Some((*node, pass.partition)),
+        Step::Event(node, Event::LogCleaned(pass)) => Some((*node, pass.partition)),
         _ => None,
     };
     cleaned(step).is_some_and(|replica| later.iter().any(|step| cleaned(step) == Some(replica)))
 }
 
-/// The place of a step of each kind, by the kind's name.
+/// The index of one step of each kind, with the kind's name.
 fn one_of_each(steps: &[Step]) -> impl Iterator<Item = (String, usize)> {
-    let mut places: BTreeMap<String, Vec<usize>> = BTreeMap::new();
-    for (place, step) in steps.iter().enumerate() {
+    let mut indices: BTreeMap<String, Vec<usize>> = BTreeMap::new();
+    for (index, step) in steps.iter().enumerate() {
         let text = match step {
-            _ if is_superseded(step, &steps[place + 1..]) => continue,
-            Step::Fact(_, event) => format!("{event:?}"),
+            _ if is_superseded(step, &steps[index + 1..]) => continue,
+            Step::Event(_, event) => format!("{event:?}"),
             Step::Line(_, what) => format!("{what:?}"),
             _ => continue,
         };
-        places
+        indices
             .entry(text.chars().take_while(char::is_ascii_alphabetic).collect())
             .or_default()
-            .push(place);
+            .push(index);
     }
-    places
+    indices
         .into_iter()
-        .map(|(kind, places)| (kind, places[places.len() * 2 / 3]))
+        .map(|(kind, indices)| (kind, indices[indices.len() * 2 / 3]))
 }
 
-/// What may stand in the place of a step, by the name of the change.
+/// The possible replacements for a step, by mutation name.
 fn changes(kind: &str, step: &Step) -> BTreeMap<String, Vec<Step>> {
     let mut changed = mutants(step);
-    if let Step::Fact(node, event) = step {
+    if let Step::Event(node, event) = step {
         changed.extend(
             of_event_in_trial(event)
                 .into_iter()
-                .map(|(name, event)| (name, Step::Fact(*node, event))),
+                .map(|(name, event)| (name, Step::Event(*node, event))),
         );
     }
-    let whole = [
+    let structural = [
         (format!("{kind}.missing"), Vec::new()),
         (format!("{kind}.twice"), vec![step.clone(); 2]),
     ];
     changed
         .into_iter()
         .map(|(name, step)| (name, vec![step]))
-        .chain(whole)
+        .chain(structural)
         .collect()
 }
 
@@ -238,16 +239,16 @@ fn is_of_operations(kind: &str) -> bool {
     .contains(&kind)
 }
 
-/// These events matter in too few trials of a swarm, so `throttling`, `authorization` and `omissions` alter them
-/// instead. Only real admin clients configure groups.
+/// Whether a kind of event concerns settings. Such events matter in too few trials of a swarm, so `throttling`,
+/// `authorization` and `omissions` alter them instead. Only real admin clients configure groups.
 fn is_of_settings(kind: &str) -> bool {
     kind.ends_with("Configured")
         || kind.ends_with("Throttled")
         || ["QuotaChanged", "AclChanged", "AccessDecided"].contains(&kind)
 }
 
-/// Tries the changes of the kinds of steps that are meant, in this many trials of these swarms.
-fn hunt(swarms: &[&str], trials: u64, is_meant: fn(&str) -> bool) {
+/// Tries the mutations of the selected kinds of steps, in this many trials of these swarms.
+fn hunt(swarms: &[&str], trials: u64, is_selected: fn(&str) -> bool) {
     let swarms: Vec<Scenario> = swarms.iter().copied().map(swarm).collect();
     let as_good: Vec<&str> = include_str!("as_good.txt")
         .lines()
@@ -259,15 +260,15 @@ fn hunt(swarms: &[&str], trials: u64, is_meant: fn(&str) -> bool) {
         let scenario = &*swarm.case(seed);
         let (is_clean, steps) = judge(scenario, seed, usize::MAX, &[]);
         assert!(is_clean, "{} with seed {seed}", scenario.name);
-        for (kind, place) in one_of_each(&steps).filter(|(kind, _)| is_meant(kind)) {
-            for (name, others) in changes(&kind, &steps[place]) {
+        for (kind, index) in one_of_each(&steps).filter(|(kind, _)| is_selected(kind)) {
+            for (name, others) in changes(&kind, &steps[index]) {
                 if caught.contains(&name)
                     || missed.get(&name) == Some(&TRIES)
                     || as_good.iter().any(|listed| name.starts_with(listed))
                 {
                     continue;
                 }
-                if judge(scenario, seed, place, &others).0 {
+                if judge(scenario, seed, index, &others).0 {
                     *missed.entry(name).or_default() += 1;
                 } else {
                     missed.remove(&name);
@@ -282,7 +283,7 @@ fn hunt(swarms: &[&str], trials: u64, is_meant: fn(&str) -> bool) {
         .filter_map(|line| line.trim().strip_suffix("),")?.split_once('('));
     let absent: Vec<&str> = variants
         .map(|(kind, _)| kind)
-        .filter(|kind| is_meant(kind) && !kinds.contains(*kind))
+        .filter(|kind| is_selected(kind) && !kinds.contains(*kind))
         .collect();
     assert!(
         missed.is_empty() && absent.is_empty(),

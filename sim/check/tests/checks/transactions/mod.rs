@@ -1,4 +1,5 @@
-//! Histories of transactions: good ones, those that Kafka allows with a witness, and a broken one for each check.
+//! Histories of transactions: correct ones, anomalies that Kafka allows (each with a witness), and a broken one for
+//! each check.
 
 mod protocols;
 pub(super) mod script;
@@ -22,10 +23,11 @@ pub(super) const NEWER: Cluster = Cluster {
 pub(super) const V1: Cluster = Cluster { version: 1, ..V2 };
 pub(super) const UNVERIFIED: Cluster = Cluster { verifies: false, ..V1 };
 
-/// A name, a cluster, a history, and what is found in it.
+/// The name, the cluster, the history, and the expected findings.
 type Case = (&'static str, Cluster, &'static str, &'static str);
 
-/// An input is transformed, once in vain; the id is fenced, times out, moves to another coordinator and expires.
+/// An input is transformed twice, the first time in an aborted transaction. The id is then fenced, times out, moves to
+/// another coordinator and expires.
 pub(super) const EVERYTHING: &str = "
     plain a 0; poll a; fetched -
     run 0 abort x:1; transform a x
@@ -294,15 +296,15 @@ pub(super) const BROKEN: &[Case] = &[
     ("a marker goes too early", V2, "run 0 abort a:0; clean 0 2", "C4"),
 ];
 
-/// What is wrong with the findings of a case, whose allowed ones must all be of this clause.
+/// Lists what is wrong with the findings of a case. Every allowed finding must name `clause`.
 fn mistakes(&(name, cluster, history, finds): &Case, clause: Option<Clause>) -> Vec<String> {
     let judged = judge(&steps(history, cluster), cluster);
     let mut wrong: Vec<String> = unfit_witnesses(&judged).chain(unlisted_clauses(&judged)).collect();
     let kept = judged.findings.kept();
     let sorted = |finds: &str| {
-        let mut words: Vec<String> = finds.split_whitespace().map(str::to_owned).collect();
-        words.sort();
-        words
+        let mut expected: Vec<String> = finds.split_whitespace().map(str::to_owned).collect();
+        expected.sort();
+        expected
     };
     if sorted(&found(&judged)) != sorted(finds) || kept.iter().any(|finding| finding.clause != clause) {
         let evidence = kept

@@ -1,4 +1,4 @@
-//! On a cluster of version 2, the clauses of version 1 apply only to the producers that use it.
+//! On a cluster with transaction version 2, the clauses for version 1 apply only to producers that still use version 1.
 
 use broker_core::machine::RequestId;
 use broker_core::protocol::EndTxnRequest;
@@ -31,9 +31,10 @@ fn a_delayed_end_is_allowed_only_for_the_producer_that_has_sent_an_old_request()
             client: NodeId(311),
             server: NodeId(1),
         };
-        let ask =
-            |checks: &mut Checks| checks.client_traffic(At::default(), link, Traffic::Asked(RequestId(0), &request));
-        let findings = judge_after(ask, &steps(DELAYED_ABORT, V2), V2).findings;
+        let send = |checks: &mut Checks| {
+            checks.client_traffic(At::default(), link, Traffic::Requested(RequestId(0), &request))
+        };
+        let findings = judge_after(send, &steps(DELAYED_ABORT, V2), V2).findings;
         assert_eq!(findings.allowed(Check::TornTransaction) > 0, is_allowed, "{request:?}");
         for check in [Check::TornTransaction, Check::X1] {
             assert_eq!(findings.violations(check) == 0, is_allowed, "{check:?}, {request:?}");

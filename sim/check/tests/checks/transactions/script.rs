@@ -53,8 +53,8 @@ use sim_check::inspect::log_state;
 use sim_check::{Checks, Contract, Finish, Judged, TopicContract};
 use sim_events::history::*;
 
+use crate::interpreter::{node, number, offset, option, uid};
 use crate::script::{Step, feed_steps, names};
-use crate::stage::{node, number, offset, option, uid};
 
 const BROKER: NodeId = NodeId(1);
 const CONSUMER: NodeId = NodeId(201);
@@ -64,7 +64,7 @@ const TOPICS: [(&str, i32); 3] = [
     (TopicName::TRANSACTION_STATE, 1),
 ];
 
-/// The settings of the brokers that matter.
+/// The broker settings that affect transactions.
 #[derive(Clone, Copy)]
 pub struct Cluster {
     pub version: u16,
@@ -110,24 +110,24 @@ struct Script {
     logs: SortedMap<TopicPartition, Vec<RecordBatch>>,
     high_watermarks: SortedMap<TopicPartition, Offset>,
     coordinator_epoch: i32,
-    /// That of the other logs.
+    /// The leader epoch of every log except `__transaction_state`.
     leader_epoch: i32,
     metadata: i64,
-    /// Which of the two transactional ids acts.
+    /// Whether the next steps belong to the second of the two transactional ids.
     is_other: bool,
     is_recreated: bool,
-    /// The broker that acts, if it is not the leader.
+    /// The broker that emits the next events, if it is not the leader.
     follower: Option<NodeId>,
     states: SortedMap<bool, TransactionEntry>,
     sequences: SortedMap<(ProducerId, ProducerEpoch, TopicPartition), i32>,
     transactions: u32,
-    /// Where each record was written.
+    /// The partition and offset at which each record was written.
     written: SortedMap<Uid, (TopicPartition, Offset)>,
 }
 
 impl Script {
-    fn fact(&mut self, event: Event) {
-        self.steps.push(Step::Fact(self.follower.unwrap_or(BROKER), event));
+    fn event(&mut self, event: Event) {
+        self.steps.push(Step::Event(self.follower.unwrap_or(BROKER), event));
     }
 
     fn entry(&mut self, what: What) {
@@ -176,7 +176,7 @@ impl Script {
 
     fn create(&mut self, topic: TopicId, (name, count): (&str, i32)) {
         let (offset, name, config) = (self.next_metadata(), name.into(), Box::new(topic_config()));
-        self.fact(Event::TopicCreated(trace::TopicCreated {
+        self.event(Event::TopicCreated(trace::TopicCreated {
             offset,
             name,
             topic,
@@ -189,7 +189,7 @@ impl Script {
         for (id, topic) in (100..).map(TopicId).zip(TOPICS) {
             self.create(id, topic);
         }
-        self.fact(Event::CoordinatorLoaded(trace::CoordinatorLoaded {
+        self.event(Event::CoordinatorLoaded(trace::CoordinatorLoaded {
             partition: log("g"),
             leader_epoch: LeaderEpoch(0),
             end: Offset::ZERO,
@@ -209,7 +209,7 @@ impl Script {
     fn elect(&mut self, partition: TopicPartition, leader: Option<NodeId>) {
         let (offset, leader_epoch) = (self.next_metadata(), self.epoch(partition));
         let partition_epoch = PartitionEpoch(leader_epoch.0);
-        self.fact(Event::PartitionChanged(trace::PartitionChanged {
+        self.event(Event::PartitionChanged(trace::PartitionChanged {
             offset,
             partition,
             replicas: vec![BROKER],
@@ -227,7 +227,7 @@ impl Script {
         let partition_epoch = PartitionEpoch(leader_epoch.0);
         let batches = self.logs.get(&partition).map_or(&[][..], Vec::as_slice);
         let log = Box::new(log_state(batches, Some(leader_epoch), None));
-        self.fact(Event::BecameLeader(trace::BecameLeader {
+        self.event(Event::BecameLeader(trace::BecameLeader {
             partition,
             leader_epoch,
             partition_epoch,
@@ -238,9 +238,9 @@ impl Script {
         }));
     }
 
-    fn consumer_fact(&mut self, event: Event) {
+    fn consumer_event(&mut self, event: Event) {
         self.steps
-            .push(Step::Fact(NodeId(if self.is_other { 302 } else { 301 }), event));
+            .push(Step::Event(NodeId(if self.is_other { 302 } else { 301 }), event));
     }
 
     fn lose_power(&mut self, damaged: TopicPartition, end: Offset) {
@@ -254,7 +254,7 @@ impl Script {
         self.high_watermarks.insert(damaged, end);
         (self.coordinator_epoch, self.leader_epoch) = (self.coordinator_epoch + 1, self.leader_epoch + 1);
         for partition in ["t", "g", "1", "0"].map(log) {
-            self.fact(Event::LogRecovered(trace::LogRecovered {
+            self.event(Event::LogRecovered(trace::LogRecovered {
                 partition,
                 log_start_offset: Offset::ZERO,
                 log_end_offset: self.end(partition),
@@ -268,7 +268,7 @@ impl Script {
 
     fn loaded(&mut self, entries: Vec<TransactionEntry>) {
         let partition = log("t");
-        self.fact(Event::TransactionsLoaded(trace::TransactionsLoaded {
+        self.event(Event::TransactionsLoaded(trace::TransactionsLoaded {
             partition,
             coordinator_epoch: self.epoch(partition),
             end: self.end(partition),
@@ -276,19 +276,19 @@ impl Script {
         }));
     }
 
-    /// Appends a batch, and returns where it is.
+    /// Appends a batch, and returns its partition and offset.
     fn append(&mut self, partition: TopicPartition, batch: &RecordBatch) -> (TopicPartition, Offset) {
         let (role, offset) = (ReplicaRole::Leader, self.end(partition));
         let batch = batch.stamped(offset, self.epoch(partition));
         self.logs.entry(partition).or_default().push(batch.clone());
-        self.fact(Event::Appended(trace::Appended { partition, role, batch }));
+        self.event(Event::Appended(trace::Appended { partition, role, batch }));
         (partition, offset)
     }
 
     fn replicate(&mut self, partition: TopicPartition) {
         let to = self.end(partition);
         let from = self.high_watermarks.insert(partition, to).unwrap_or_default();
-        self.fact(Event::HighWatermarkChanged(trace::HighWatermarkChanged {
+        self.event(Event::HighWatermarkChanged(trace::HighWatermarkChanged {
             partition,
             role: ReplicaRole::Leader,
             leader_epoch: self.epoch(partition),
@@ -376,13 +376,13 @@ impl Script {
         self.states.insert(self.is_other, entry.clone());
         let batch = self.batch("s", state_log, None);
         let (at, coordinator_epoch) = (self.append(state_log, &batch), self.epoch(state_log));
-        let fact = trace::TransactionChanged {
+        let event = trace::TransactionChanged {
             entry,
             cause,
             coordinator_epoch,
             at,
         };
-        self.fact(Event::TransactionChanged(Box::new(fact)));
+        self.event(Event::TransactionChanged(Box::new(event)));
         if !words.contains(&"held") {
             self.replicate(state_log);
         }
@@ -420,15 +420,15 @@ impl Script {
 
     fn lines(&mut self, text: &str) {
         for line in text.split(['\n', ';']) {
-            if let Some((verb, words)) = line.split_whitespace().collect::<Vec<_>>().split_first() {
-                self.client(verb, words);
+            if let Some((action, words)) = line.split_whitespace().collect::<Vec<_>>().split_first() {
+                self.client(action, words);
             }
         }
     }
 
-    fn client(&mut self, verb: &str, words: &[&str]) {
+    fn client(&mut self, action: &str, words: &[&str]) {
         let producer = self.id().1;
-        match verb {
+        match action {
             "init" => self.call(TransactionStep::Initialized(producer, producer_epoch(words[0]))),
             "begin" => {
                 self.transactions += 1;
@@ -443,10 +443,10 @@ impl Script {
                 let offsets = vec![(self.input(), offset(words[0]))];
                 self.call(TransactionStep::OffsetsSent(self.transaction(), "g".into(), offsets));
             }
-            "commit" | "abort" => self.call(TransactionStep::EndInvoked(self.transaction(), decision(verb))),
+            "commit" | "abort" => self.call(TransactionStep::EndInvoked(self.transaction(), decision(action))),
             "committed" | "aborted" => self.call(TransactionStep::Ended(
                 self.transaction(),
-                decision(verb),
+                decision(action),
                 ErrorCode::None,
             )),
             "fails" => self.call(TransactionStep::Failed(match words[0] {
@@ -482,7 +482,7 @@ impl Script {
                 self.send(words[0], None);
                 self.write(words[0], log(words[1]), None);
             }
-            "instantly" => self.steps.push(Step::AtOnce),
+            "instantly" => self.steps.push(Step::SameStep),
             "power" => self.lose_power(log(words[0]), offset(words[1])),
             "unknown" => self.entry(What::SendUnknown(SendUnknown {
                 uid: uid(words[0]),
@@ -500,32 +500,32 @@ impl Script {
                 base_offset: Some(offset(words[2])),
                 acks: Acks::All,
             })),
-            "owns" => self.consumer_fact(Event::PartitionsAssigned(trace::PartitionsAssigned {
+            "owns" => self.consumer_event(Event::PartitionsAssigned(trace::PartitionsAssigned {
                 group: "g".into(),
                 member: (&*self.id().0.0).into(),
                 epoch: GroupEpoch(1),
                 partitions: vec![self.input()],
             })),
-            "revokes" => self.consumer_fact(Event::PartitionsRevoked(trace::PartitionsRevoked {
+            "revokes" => self.consumer_event(Event::PartitionsRevoked(trace::PartitionsRevoked {
                 group: "g".into(),
                 member: (&*self.id().0.0).into(),
                 epoch: GroupEpoch(1),
                 partitions: vec![self.input()],
             })),
-            "reset" => self.consumer_fact(Event::PositionReset(trace::PositionReset {
+            "reset" => self.consumer_event(Event::PositionReset(trace::PositionReset {
                 partition: self.input(),
                 from: Some(offset(words[0])),
                 to: offset(words[1]),
                 cause: trace::ResetCause::Truncated,
                 leader_epoch: None,
             })),
-            "expired" => self.fact(Event::OffsetExpired(trace::OffsetExpired {
+            "expired" => self.event(Event::OffsetExpired(trace::OffsetExpired {
                 group: words[0].into(),
                 partition: self.input(),
             })),
             "recreate" => {
                 let (offset, topic) = (self.next_metadata(), self.input().topic);
-                self.fact(Event::TopicDeleted(trace::TopicDeleted { offset, topic }));
+                self.event(Event::TopicDeleted(trace::TopicDeleted { offset, topic }));
                 self.is_recreated = true;
                 self.create(self.input().topic, TOPICS[0]);
             }
@@ -536,20 +536,20 @@ impl Script {
                     producer_id: producer,
                     producer_epoch,
                 });
-                self.steps.push(Step::Fact(NodeId(311), event));
+                self.steps.push(Step::Event(NodeId(311), event));
             }
             "run" => self.run(words),
             "other" => self.is_other = !self.is_other,
             "wait" => self
                 .steps
                 .extend([Step::Wait(number(words[0]) as u64 * 1_000_000_000), Step::Tick]),
-            _ => self.coordinator(verb, words),
+            _ => self.coordinator(action, words),
         }
     }
 
-    fn coordinator(&mut self, verb: &str, words: &[&str]) {
+    fn coordinator(&mut self, action: &str, words: &[&str]) {
         let ((transactional_id, producer_id), offsets) = (self.id(), log("g"));
-        match verb {
+        match action {
             "state" => self.state(words),
             "replicate" => {
                 self.steps.push(Step::Congested);
@@ -558,12 +558,12 @@ impl Script {
             "expire" => {
                 let batch = self.batch("s", log("t"), None);
                 let (at, coordinator_epoch) = (self.append(log("t"), &batch), self.epoch(log("t")));
-                let fact = trace::TransactionalIdExpired {
+                let event = trace::TransactionalIdExpired {
                     transactional_id,
                     coordinator_epoch,
                     at,
                 };
-                self.fact(Event::TransactionalIdExpired(fact));
+                self.event(Event::TransactionalIdExpired(event));
                 self.replicate(log("t"));
             }
             "load" => {
@@ -584,35 +584,35 @@ impl Script {
                     at: self.append(offsets, &batch),
                 };
                 let producer_epoch = batch.producer_epoch();
-                let fact = trace::TxnOffsetCommitted {
+                let event = trace::TxnOffsetCommitted {
                     commit,
                     producer_id,
                     producer_epoch,
                 };
-                self.fact(Event::TxnOffsetCommitted(Box::new(fact)));
+                self.event(Event::TxnOffsetCommitted(Box::new(event)));
                 self.replicate(offsets);
             }
-            "apply" => self.fact(Event::TxnOffsetApplied(trace::TxnOffsetApplied {
+            "apply" => self.event(Event::TxnOffsetApplied(trace::TxnOffsetApplied {
                 group: "g".into(),
                 partition: self.input(),
                 offset: offset(words[0]),
                 producer_id,
                 at: (offsets, self.end(offsets).plus(-1)),
             })),
-            "fetched" => self.fact(Event::OffsetsFetched(trace::OffsetsFetched {
+            "fetched" => self.event(Event::OffsetsFetched(trace::OffsetsFetched {
                 group: "g".into(),
                 client: CONSUMER,
                 partitions: vec![(self.input(), (words[0] != "-").then(|| offset(words[0])))],
                 read_at: self.end(offsets),
             })),
-            _ => self.leader(verb, words),
+            _ => self.leader(action, words),
         }
     }
 
-    fn leader(&mut self, verb: &str, words: &[&str]) {
-        let (producer, partition) = (self.id().1, log(words[usize::from(verb == "write")]));
+    fn leader(&mut self, action: &str, words: &[&str]) {
+        let (producer, partition) = (self.id().1, log(words[usize::from(action == "write")]));
         let high_watermark = self.end(partition);
-        match verb {
+        match action {
             "write" => self.write(words[0], partition, Some(words[2])),
             "marker" => {
                 let marker = EndTxnMarker {
@@ -626,12 +626,12 @@ impl Script {
                 );
                 self.replicate(partition);
             }
-            "lso" => self.fact(Event::LastStableOffsetChanged(trace::LastStableOffsetChanged {
+            "lso" => self.event(Event::LastStableOffsetChanged(trace::LastStableOffsetChanged {
                 partition,
                 last_stable_offset: offset(words[1]),
                 high_watermark,
             })),
-            "serve" => self.fact(Event::FetchServed(trace::FetchServed {
+            "serve" => self.event(Event::FetchServed(trace::FetchServed {
                 partition,
                 reader: CONSUMER,
                 from: offset(words[1]),
@@ -644,7 +644,7 @@ impl Script {
                 })),
             })),
             "copy" => {
-                self.fact(Event::BecameFollower(trace::BecameFollower {
+                self.event(Event::BecameFollower(trace::BecameFollower {
                     partition,
                     leader: Some(BROKER),
                     leader_epoch: self.epoch(partition),
@@ -657,7 +657,7 @@ impl Script {
                         .retained(None, |record| record.offset != offset(words[1]))
                         .expect("it is well formed");
                     let role = ReplicaRole::Follower;
-                    self.fact(Event::Appended(trace::Appended { partition, role, batch }));
+                    self.event(Event::Appended(trace::Appended { partition, role, batch }));
                 }
             }
             "clean" => {
@@ -666,12 +666,12 @@ impl Script {
                 let batches = self.logs[&partition].iter().filter(|batch| batch.next_offset() <= end);
                 let cleaned = batches.map(|batch| batch.retained(None, |record| kept.contains(&record.offset)));
                 let batches = cleaned.collect::<Result<_, _>>().expect("they are well formed");
-                self.fact(Event::SegmentBegun(trace::SegmentBegun {
+                self.event(Event::SegmentBegun(trace::SegmentBegun {
                     partition,
                     role,
                     base_offset: end,
                 }));
-                self.fact(Event::SegmentCleaned(trace::SegmentCleaned { partition, batches }));
+                self.event(Event::SegmentCleaned(trace::SegmentCleaned { partition, batches }));
             }
             other => panic!("no step {other}"),
         }
@@ -698,7 +698,7 @@ pub fn judge(steps: &[Step], cluster: Cluster) -> Judged {
     judge_after(|_| {}, steps, cluster)
 }
 
-/// The same with checks that `prepare` has shown something first.
+/// Like `judge`, but first calls `prepare` on the checks.
 pub fn judge_after(prepare: impl FnOnce(&mut Checks), steps: &[Step], cluster: Cluster) -> Judged {
     let mut checks = Checks::of(&contract(cluster));
     prepare(&mut checks);

@@ -1,56 +1,65 @@
 //! Decides whether one figure is worse, from its value in each seed of both runs. `docs/baselines.md` states the rules.
 //!
-//! Means find small shifts in many seeds. They miss a large change in one seed, because that seed also widens the
-//! interval, so single seeds are judged too. That is safe only where chance is a poor explanation: an edit that changes
-//! the timing draws every seed's luck anew, and can move a rare event from one seed to another.
+//! Comparing means finds small shifts across many seeds. It misses a large change in one seed, because that seed also
+//! widens the confidence interval, so individual seeds are judged too. That is safe only where chance is a poor
+//! explanation: an edit that changes the timing re-randomizes every seed, and can move a rare event from one seed to
+//! another.
+//!
+//! The manual leaves out these thresholds. A seed is an outlier if it exceeds twice the baseline's highest value plus
+//! twice the baseline's range. For a figure that depends on luck, one outlier fails only if the baseline has the same
+//! seed, is from the same build, and no figure leapt up in one seed and down in another. Otherwise it takes several
+//! outliers, such as 3 of 3 or 4 of 10, and a new count of that kind needs as many seeds.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::difference::{Difference, MIN_SEEDS, mean, paired_noise, pooled_noise};
 
-/// With fewer seeds than this, small whole numbers often all differ by the same amount, which looks like certainty.
+/// With fewer seeds than this, small integers often all change by the same amount, which would look like zero noise.
 const MANY_SEEDS: usize = 5;
-/// A large change is more than this factor.
+/// A figure must change by more than this factor for the change to count as large.
 const LARGE: f64 = 1.5;
-/// Few figures are noisy enough to change that much by chance, so this needs no correction for their number.
+/// The confidence required for a large change. Few figures are noisy enough to change that much by chance, so no
+/// correction for multiple comparisons is needed.
 const CONFIDENCE_IF_LARGE: f64 = 0.99;
-/// One seed stands out if it changed this many times more than the seeds that did not rise.
+/// A seed stands out if its rise exceeds the largest change among the steady seeds by this factor.
 const STANDS_OUT: f64 = 5.0;
-/// Just above the chance that the three highest of six values are all in one run.
+/// The probability up to which a coincidence counts as unlikely. It is just above the chance (1/20) that the three
+/// highest of six values all fall in a given run.
 const UNLIKELY: f64 = 1.0 / 16.0;
 
-/// A figure in both runs, by seed. Neither side is empty.
+/// A figure's values in both runs, keyed by seed. Neither map is empty.
 pub struct Samples {
     pub before: BTreeMap<u64, f64>,
     pub after: BTreeMap<u64, f64>,
     pub scale: Scale,
 }
 
-/// How to read the values of a figure.
+/// The direction and thresholds for judging changes in a figure.
 #[derive(Clone, Copy)]
 pub struct Scale {
     pub is_higher_better: bool,
-    /// The accepted change, as a share of the baseline.
+    /// The accepted change, as a fraction of the baseline.
     pub tolerance: f64,
-    /// A change this small is always tolerated, because any change is a large share of a baseline near zero.
+    /// An absolute change that is always tolerated, because any change is a large fraction of a baseline near zero.
     pub resolution: f64,
-    /// The least change that can be large. One seed alone must change by twice as much.
+    /// The minimum absolute change that can count as large. A change in a single seed must be twice as big.
     pub slack: f64,
-    pub outlier: Outlier,
+    pub outlier: OutlierPolicy,
 }
 
-/// What it means if one seed is far beyond all seeds of the baseline.
+/// How to treat a seed whose value is far beyond all seeds of the baseline.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Outlier {
-    /// Nothing. A percentile, for example, leaps when a few more records are late.
+pub enum OutlierPolicy {
+    /// An outlier proves nothing. A percentile, for example, jumps when a few more records are late.
     Ignored,
-    /// It may depend on which broker a fault hit, so it counts if the same seed did not have it before.
+    /// The figure may depend on which broker a fault hit, so an outlier counts only if the same seed was normal in the
+    /// baseline.
     IfPaired,
-    /// Records came to a harm that the baseline never showed.
+    /// An outlier fails the comparison: records were harmed to an extent that the baseline never showed.
     Fails,
 }
 
-/// A figure in a seed that both runs have.
+/// A figure's two values for a seed that both runs have.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct Pair {
     pub seed: u64,
@@ -58,15 +67,16 @@ pub struct Pair {
     pub after: f64,
 }
 
-/// What all figures of a scenario together say about the edit between the runs.
+/// The nature of the edit between the two runs, as inferred from all figures of a scenario.
 pub struct Edit {
-    /// The scenario is the same, and only the seeds or the build differ.
+    /// Whether there was no edit: the scenario is the same, and only the seeds or the build differ.
     is_absent: bool,
-    /// Equal seeds took different courses, so they are no better than independent samples.
+    /// Whether the same seeds took different courses in the two runs, so that pairs are no better than independent
+    /// samples.
     is_reshuffling: bool,
-    /// The seeds in which every figure is the same.
+    /// The seeds in which no figure changed.
     identical: BTreeSet<u64>,
-    /// Whether those are most of the seeds that both runs have.
+    /// Whether the edit changed fewer than half of the seeds that both runs have.
     is_local: bool,
 }
 
@@ -76,14 +86,14 @@ pub enum Verdict {
     WithinNoise,
     WithinTolerance,
     Better,
-    /// The interval shows it.
+    /// The confidence interval shows that the mean is worse.
     Worse,
-    /// The interval does not show it, but it is new or large.
+    /// The confidence interval is inconclusive, but the count is new or the change is large.
     MuchWorse,
     WorseIn(Pair),
-    /// This seed is far beyond the baseline, which may be chance.
+    /// The given seed is far beyond the baseline, but possibly by chance.
     Unclear(u64),
-    /// It has changed for the worse, but only the test can be the cause, since the design is the same.
+    /// The figure is worse, but the design is unchanged, so the cause must be more faults or load.
     HarderTest,
 }
 
@@ -118,7 +128,8 @@ impl Edit {
             }
         }
         Edit {
-            // With one build, a seed can only change if something else did, such as the code of a real program.
+            // With the same build, a seed's figures change only if something else did, such as the code of a real
+            // program.
             is_absent: is_same_scenario && (changed.is_empty() || !is_same_build),
             is_reshuffling: has_moved_event || !is_same_build,
             is_local: 2 * changed.len() < paired.len(),
@@ -136,19 +147,20 @@ impl Samples {
         self.before.len().min(self.after.len())
     }
 
-    /// `is_new` says that this run has a count of records that is zero in the whole baseline.
+    /// Judges the figure. `is_new` means that it is a record count that is nonzero in this run but zero in every seed
+    /// of the baseline.
     pub fn judge(&self, edit: &Edit, is_new: bool, confidence: f64) -> (Difference, Verdict) {
         let (difference, by_means) = self.compare_means(confidence);
         if by_means.is_worse() || edit.is_absent {
             return (difference, by_means);
         }
         let outliers = self.outliers();
-        let fails_at_once = self.scale.outlier == Outlier::Fails;
+        let fails_at_once = self.scale.outlier == OutlierPolicy::Fails;
         let affected = self.after.values().filter(|value| **value > 0.0).count();
         if self.is_large_change() || (is_new && (fails_at_once || self.is_unlikely(affected))) {
             return (difference, Verdict::MuchWorse);
         }
-        // A few seeds say little about how large a known count gets in the seeds that they do not include.
+        // A baseline with few seeds says little about how large a nonzero count can get in other seeds.
         let is_covered = |seed: &u64| self.before.contains_key(seed) || self.before.len() >= MANY_SEEDS;
         let outliers_fail = (fails_at_once && outliers.iter().any(is_covered)) || self.is_unlikely(outliers.len());
         let mut suspects = Vec::from_iter(self.rise_among_steady_pairs(edit));
@@ -164,7 +176,8 @@ impl Samples {
         (difference, verdict)
     }
 
-    /// Whether this seed is worse than in the baseline by more than chance would often give, or the baseline lacks it.
+    /// Whether this seed is worse than in the baseline by more than the tolerance and slack, or is missing from the
+    /// baseline.
     pub fn may_be_worse_in(&self, seed: u64) -> bool {
         let Scale { tolerance, slack, .. } = self.scale;
         let sign = if self.scale.is_higher_better { -1.0 } else { 1.0 };
@@ -181,7 +194,8 @@ impl Samples {
         })
     }
 
-    /// Compares all seeds as independent samples, and equal seeds in pairs, which cancels the noise that they share.
+    /// Compares the means twice: all seeds as independent samples, and the common seeds in pairs, which cancels their
+    /// shared noise.
     fn compare_means(&self, confidence: f64) -> (Difference, Verdict) {
         let [before, after] = [&self.before, &self.after].map(|side| Vec::from_iter(side.values().copied()));
         let independent = Difference::independent(&before, &after, confidence);
@@ -215,7 +229,8 @@ impl Samples {
         }
     }
 
-    /// Whether the figure is much worse throughout. Logarithms are compared, since its spread grows with its size.
+    /// Whether the figure is much worse across the seeds. Compares logarithms, since a figure's spread grows with its
+    /// size.
     fn is_large_change(&self) -> bool {
         let scale = self.scale;
         let logarithm = |value: &f64| libm::log(value + scale.slack);
@@ -240,7 +255,7 @@ impl Samples {
 
     /// The seeds of this run that are far beyond all seeds of the baseline.
     fn outliers(&self) -> Vec<u64> {
-        if self.scale.outlier == Outlier::Ignored {
+        if self.scale.outlier == OutlierPolicy::Ignored {
             return Vec::new();
         }
         let highest = self.before.values().copied().fold(0.0, f64::max);
@@ -251,7 +266,7 @@ impl Samples {
         beyond.map(|(seed, _)| *seed).collect()
     }
 
-    /// Whether chance would rarely put this many of the highest values of both runs all into this run.
+    /// Whether it is unlikely that the top `highest` values of both runs all fall in this run by chance.
     fn is_unlikely(&self, highest: usize) -> bool {
         let mut chance = 1.0;
         for drawn in 0..highest {
@@ -260,13 +275,14 @@ impl Samples {
         chance <= UNLIKELY
     }
 
-    /// A seed with a large rise, if the other seeds stayed where they were. Its value may be ordinary for another seed.
+    /// Finds a seed whose value rose sharply while the other seeds stayed steady, even if the new value would be normal
+    /// for another seed.
     fn rise_among_steady_pairs(&self, edit: &Edit) -> Option<Pair> {
         let scale = self.scale;
-        if scale.is_higher_better || (scale.outlier == Outlier::Ignored && !edit.is_local) {
+        if scale.is_higher_better || (scale.outlier == OutlierPolicy::Ignored && !edit.is_local) {
             return None;
         }
-        let slack = if edit.is_local && scale.outlier == Outlier::Fails {
+        let slack = if edit.is_local && scale.outlier == OutlierPolicy::Fails {
             0.0
         } else {
             2.0 * scale.slack
@@ -274,20 +290,20 @@ impl Samples {
         let factor = LARGE.max(1.0 + scale.tolerance);
         let (risen, steady): (Vec<Pair>, Vec<Pair>) =
             self.pairs().partition(|pair| pair.after > factor * pair.before + slack);
-        // This includes the fall in a seed that a rare event has left.
+        // The noise includes the drop in a seed from which a rare event has moved away.
         let noise = steady.iter().map(|pair| pair.change().abs()).fold(0.0, f64::max);
-        // Two zeros are equal under any timing, so they do not show that the seeds kept their course.
-        let is_telling = |pair: &Pair| pair.before > scale.resolution || edit.identical.contains(&pair.seed);
-        let are_equal = noise == 0.0 && steady.iter().any(is_telling);
+        // A figure that stays zero does so under any timing, so it is no evidence that the seed took the same course.
+        let is_evidence = |pair: &Pair| pair.before > scale.resolution || edit.identical.contains(&pair.seed);
+        let are_equal = noise == 0.0 && steady.iter().any(is_evidence);
         let are_many = steady.len() >= MANY_SEEDS && steady.len() > risen.len() && !edit.is_reshuffling;
         let worst = largest_change(risen)?;
         ((edit.is_local || are_equal || are_many) && worst.change() > STANDS_OUT * noise).then_some(worst)
     }
 
-    /// Whether the figure leapt up in one seed and down in another.
+    /// Whether the figure jumped up in one seed and down in another, which suggests that a rare event has moved.
     fn has_moved_event(&self) -> bool {
         let is_leap = |from: f64, to: f64| to > 2.0 * (LARGE * from + self.scale.slack);
-        self.scale.outlier != Outlier::Ignored
+        self.scale.outlier != OutlierPolicy::Ignored
             && self.pairs().any(|pair| is_leap(pair.before, pair.after))
             && self.pairs().any(|pair| is_leap(pair.after, pair.before))
     }

@@ -1,5 +1,5 @@
-use reports::account::Count;
 use reports::figures::Figure;
+use reports::record_counts::Count;
 
 use super::super::quantity::Kind;
 use super::{Edit, Samples, Verdict};
@@ -10,7 +10,7 @@ const LAG: Kind = Kind::Figure(Figure::PeakLag);
 const RECOVERY: Kind = Kind::Figure(Figure::Recovery);
 const THROUGHPUT: Kind = Kind::Figure(Figure::Throughput);
 
-/// How this run came from the baseline.
+/// How this run differs from the baseline.
 #[derive(Clone, Copy, PartialEq, Debug)]
 enum Setup {
     /// An edit that changed no other figure.
@@ -63,12 +63,12 @@ fn what_chance_explains_poorly_is_worse() {
         (LOST, EditedWithOtherSeeds, "3 2 3 1 2", "2 474 4 1 3"),
         (LOST, EditedWithOtherSeeds, "0 0 0", "0 474 0"),
         (LOST, Retimed, "0 0 0", "0 1 0"),
-        // A known loss in one seed hides no other.
+        // A known loss in one seed does not hide a new loss in another.
         (LOST, Retimed, "3 2 480", "3 474 480"),
         (LOST, Retimed, "0 480 0 0 0 0 0 0", "0 476 0 0 481 0 0 0"),
         (LOST, Edited, "0 480 0", "3 480 0"),
         (LOST, Edited, "0 480 0", "0 960 0"),
-        // Pairs show a shift that is small beside the spread.
+        // Pairing the seeds reveals a shift that is small compared with the spread.
         (LAG, Retimed, "100 300 200 500 400", "150 352 249 551 448"),
         // Large changes with few seeds.
         (LAG, EditedWithOtherSeeds, "3 4 5", "100 140 190"),
@@ -93,7 +93,7 @@ fn what_chance_explains_is_not_worse() {
         (LOST, Retimed, "0 480 0", "470 476 0"),
         (LOST, OnlyOtherSeeds, "3 2 3", "2 474 4"),
         (LOST, OnlyOtherBuild, "0 0 0", "0 474 0"),
-        // Small numbers differ by the same amount.
+        // Small numbers can all change by the same amount by chance.
         (LAG, Retimed, "3 4 3", "5 6 5"),
         (LOST, Retimed, "1 2 1", "2 3 2"),
         (REPEATED, Retimed, "0 0 0", "0 2 1"),

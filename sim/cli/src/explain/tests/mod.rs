@@ -1,13 +1,13 @@
-//! Every name of every registry is explained, with all that there is to say about it, and what is written there as an
-//! example is what the reader of scenario files takes.
+//! Tests that every name in every registry is fully explained, and that the scenario parser accepts the examples in the
+//! explanations.
 
 mod vocabulary;
 
 use broker_core::config::{Quirks, SettingType};
 use reports::verdict::Word;
-use sim_events::checks::CAUGHT;
+use sim_events::checks::QUIRK_CHECKS;
 use sim_scenario::faults::APIS;
-use sim_scenario::faults::registry::{DRAWN, REGISTRY};
+use sim_scenario::faults::registry::{RANDOM_FAULTS, REGISTRY};
 use sim_scenario::faults::target::TARGETS;
 use sim_scenario::scenario::examples::FULL;
 use sim_scenario::scenario::keys::{NamedValue, VALUES, sections};
@@ -18,29 +18,29 @@ use sim_scenario::toml_file::settings::settings_sections;
 
 use super::super::filter::Filter;
 use super::*;
-use crate::meanings;
+use crate::explain_topics;
 
-/// What is said of `name`.
-fn said(name: &str) -> String {
+/// The explanation of `name`. Panics if there is none.
+fn explained(name: &str) -> String {
     explanation(name).unwrap_or_else(|hint| panic!("`{name}` is not explained: {hint}"))
 }
 
-/// The one text of `name` that begins with `title`.
+/// The entry in the explanation of `name` that begins with `title`.
 fn text_of(name: &str, title: &str) -> String {
-    let said = said(name);
+    let said = explained(name);
     let mut texts = said.split("\n\n").skip_while(|text| !text.starts_with(title));
     let mut text = texts
         .next()
         .unwrap_or_else(|| panic!("no `{title}` in\n{said}"))
         .to_owned();
-    // Examples have empty lines too.
+    // An indented paragraph still belongs to the entry, since examples can contain empty lines.
     for more in texts.take_while(|more| more.starts_with("    ")) {
         text = text + "\n\n" + more;
     }
     text.trim_end().to_owned() + "\n"
 }
 
-/// What stands behind `label` in a line of its own.
+/// The rest of the first line that starts with `label`.
 fn line<'a>(text: &'a str, label: &str) -> &'a str {
     let mut lines = text.lines().filter_map(|line| line.trim_start().strip_prefix(label));
     let found = lines.next().unwrap_or_else(|| panic!("no `{label}` in\n{text}")).trim();
@@ -48,7 +48,7 @@ fn line<'a>(text: &'a str, label: &str) -> &'a str {
     found
 }
 
-/// The example of several lines.
+/// Extracts the multi-line example from an explanation.
 fn example(text: &str) -> String {
     let (_, example) = text
         .split_once("\n  example:\n")
@@ -62,15 +62,15 @@ fn example(text: &str) -> String {
 }
 
 #[track_caller]
-fn is_read(text: &str) {
+fn assert_parses(text: &str) {
     if let Err(error) = parse("s", "s.toml", text) {
         panic!("{}\n{text}", error.render(false));
     }
 }
 
-/// A file in which `lines` of a topic, a producer, a consumer or a worker stand.
-fn with(place: &str, line: &str) -> String {
-    let at = |table: &str| match place == table {
+/// A scenario file with `line` inserted into the named table, or at the top level if the name is empty.
+fn scenario_with(location: &str, line: &str) -> String {
+    let at = |table: &str| match location == table {
         true => line,
         false => "",
     };
@@ -86,7 +86,6 @@ fn with(place: &str, line: &str) -> String {
     )
 }
 
-/// Names in backticks.
 fn quoted(text: &str) -> Vec<&str> {
     text.split('`').skip(1).step_by(2).collect()
 }
@@ -102,12 +101,12 @@ fn every_check_is_explained_by_its_id_and_by_its_name() {
             assert!(text.contains(clause.sentence()), "{text}");
         }
         for key in ["expect", "forbid", "at_most", "at_least"] {
-            let own = text
+            let snippet = text
                 .lines()
                 .find(|line| line.trim_start().starts_with(&format!("{key} = ")));
-            let own = own.unwrap_or_else(|| panic!("no `{key}` in\n{text}"));
-            assert!(own.contains("; default: "), "{own}");
-            is_read(&with("", own));
+            let snippet = snippet.unwrap_or_else(|| panic!("no `{key}` in\n{text}"));
+            assert!(snippet.contains("; default: "), "{snippet}");
+            assert_parses(&scenario_with("", snippet));
         }
         let filter = line(&text, "Scenarios that name it: trial list -E");
         assert!(filter.parse::<Filter>().is_ok(), "{filter}");
@@ -124,7 +123,7 @@ fn every_check_is_accepted_by_id_and_name_wherever_checks_are_named() {
         let mut read = Vec::new();
         for name in [check.id(), check.name()] {
             let scenario = |line: &str| {
-                let text = with("", line);
+                let text = scenario_with("", line);
                 parse("s", "s.toml", &text)
                     .unwrap_or_else(|error| panic!("{}", error.render(false)))
                     .scenario
@@ -140,9 +139,9 @@ fn every_check_is_accepted_by_id_and_name_wherever_checks_are_named() {
                 let only = std::slice::from_ref(&filter);
                 assert!(crate::filter::selects(only, scenario), "{name}: {scenario:?}");
             }
-            let own = sim_runner::Trial::from_toml(&with("", &format!("expect = [\"{name}\"]")));
-            assert!(format!("{own:?}").contains(check.id()) || !check.id().is_empty());
-            read.push((named, said(name).contains(&check.title())));
+            let snippet = sim_runner::Trial::from_toml(&scenario_with("", &format!("expect = [\"{name}\"]")));
+            assert!(format!("{snippet:?}").contains(check.id()) || !check.id().is_empty());
+            read.push((named, explained(name).contains(&check.title())));
         }
         assert!(
             read[0].1 && read[0] == read[1],
@@ -155,7 +154,7 @@ fn every_check_is_accepted_by_id_and_name_wherever_checks_are_named() {
 
 #[test]
 fn a_property_of_reassignments_has_its_check() {
-    assert!(said("R16").contains("wrong-reassignment"));
+    assert!(explained("R16").contains("wrong-reassignment"));
 }
 
 #[test]
@@ -171,9 +170,9 @@ fn every_weakness_links_to_its_section_and_its_scenario() {
     let links: Vec<String> = headings.map(link).collect();
     for weakness in Weakness::ALL {
         assert!(links.iter().any(|link| link == weakness.link()), "{weakness:?}");
-        assert!(said(weakness.name()).contains(weakness.link()));
-        assert!(said("weaknesses").contains(weakness.cause()));
-        assert!(said(weakness.scenario()).contains("(scenario)"));
+        assert!(explained(weakness.name()).contains(weakness.link()));
+        assert!(explained("weaknesses").contains(weakness.cause()));
+        assert!(explained(weakness.scenario()).contains("(scenario)"));
     }
 }
 
@@ -194,14 +193,14 @@ fn every_clause_is_explained_with_the_checks_that_list_it() {
 #[test]
 fn kafka_streams_is_supported_but_its_group_protocol_is_not() {
     for name in ["Kafka Streams", "streams"] {
-        let text = said(name);
+        let text = explained(name);
         assert!(
             text.contains("runs under `trial run --exec`") && !text.contains("(absent)"),
             "{text}"
         );
     }
-    assert!(said("programs/streams").contains("exactly_once_v2"));
-    assert!(said("KIP-1071").contains("(absent)"));
+    assert!(explained("programs/streams").contains("exactly_once_v2"));
+    assert!(explained("KIP-1071").contains("(absent)"));
 }
 
 #[test]
@@ -210,24 +209,24 @@ fn every_quirk_is_explained() {
         let text = text_of(quirk, &format!("{quirk} (quirk)"));
         assert_eq!(line(&text, "A planted defect:"), format!("{mechanism}."));
         let found = line(&text, "Found by:");
-        let caught = CAUGHT
+        let caught = QUIRK_CHECKS
             .iter()
             .find(|caught| caught.quirk == *quirk)
             .expect("each is found");
         assert!(found.starts_with(&caught.by.title()), "{found}");
-        assert!(said(caught.by.id()).contains(quirk), "{quirk}");
-        let story = caught.story();
+        assert!(explained(caught.by.id()).contains(quirk), "{quirk}");
+        let scenario_name = caught.scenario();
         assert!(
-            found.contains(&format!("--shipped {story} --quirk {quirk}`")),
+            found.contains(&format!("--shipped {scenario_name} --quirk {quirk}`")),
             "{found}"
         );
-        assert!(said(&story).contains(" (scenario)\n"), "{story}");
+        assert!(explained(&scenario_name).contains(" (scenario)\n"), "{scenario_name}");
         line(&text, "Allowed when:");
-        let (own, default) = line(&text, "In a scenario:")
+        let (snippet, default) = line(&text, "In a scenario:")
             .split_once(" (default: []); ")
             .expect("its default");
         assert!(default.ends_with(&format!("--quirk {quirk}")));
-        is_read(&with("", own));
+        assert_parses(&scenario_with("", snippet));
     }
 }
 
@@ -236,29 +235,29 @@ fn every_fault_is_explained() {
     for entry in REGISTRY {
         let name = entry.key.name;
         let text = text_of(name, &format!("{name} (fault)"));
-        assert_eq!(said(&format!("faults.{name}")).lines().next(), text.lines().next());
+        assert_eq!(explained(&format!("faults.{name}")).lines().next(), text.lines().next());
         assert!(text.contains(entry.key.meaning), "{text}");
         assert_eq!(line(&text, "allowed:"), entry.allows);
         for known in quoted(entry.allows) {
-            said(known);
+            explained(known);
         }
         assert!(line(&text, "type:").starts_with(&entry.key.takes.to_string()), "{text}");
         let section = entry.key.takes.section();
         for key in section.into_iter().flat_map(|section| section.keys) {
-            is_a_row(&text, key.name, key.meaning);
+            assert_row(&text, key.name, key.meaning);
         }
         let example = example(&text);
         assert!(
             example.contains(&format!("\n{name} = ")) && example.starts_with("[[faults]]\n"),
             "{example}"
         );
-        // The full file has all that faults name. Its own faults do not matter here.
+        // The full scenario defines everything that a fault can refer to. Drop its own faults.
         let (rest, _) = FULL.split_once("[[faults]]").expect("faults");
-        is_read(&format!("{rest}\n{example}\n"));
+        assert_parses(&format!("{rest}\n{example}\n"));
         for other in &entry.examples[1..] {
             let key = format!("{name} = {other}");
             assert_eq!(text.matches(&key).count(), 1, "{text}");
-            is_read(&format!("{rest}\n[[faults]]\nat = \"20s\"\nfor = \"10s\"\n{key}\n"));
+            assert_parses(&format!("{rest}\n[[faults]]\nat = \"20s\"\nfor = \"10s\"\n{key}\n"));
         }
         for drawn in entry.drawn {
             assert!(
@@ -267,17 +266,17 @@ fn every_fault_is_explained() {
             );
         }
     }
-    for drawn in DRAWN {
+    for drawn in RANDOM_FAULTS {
         let name = drawn.weight.name;
         let text = text_of(name, &format!("{name} (key of `nemesis.weights`)"));
         assert!(line(&text, "unit:").contains("relative to the others"));
-        is_read(&with("nemesis", line(&text, "example:")));
+        assert_parses(&scenario_with("nemesis", line(&text, "example:")));
     }
 }
 
-/// A line of a list of keys: name, meaning, and in parentheses its default.
+/// Asserts that a list of keys has a row with this name and meaning, followed by a default in parentheses.
 #[track_caller]
-fn is_a_row(text: &str, name: &str, meaning: &str) {
+fn assert_row(text: &str, name: &str, meaning: &str) {
     let is_it = |line: &&str| {
         let rest = line.strip_prefix("  ").and_then(|line| line.strip_prefix(name));
         rest.is_some_and(|rest| rest.starts_with("  ") && rest.trim_start().starts_with(meaning))
@@ -291,7 +290,7 @@ fn is_a_row(text: &str, name: &str, meaning: &str) {
 
 #[test]
 fn every_table_is_explained() {
-    is_read(&FULL);
+    assert_parses(&FULL);
     for section in sections() {
         let (name, title) = match section.name {
             "" => ("scenario", "scenario: ".to_owned()),
@@ -302,21 +301,21 @@ fn every_table_is_explained() {
         };
         let text = text_of(name, &title);
         for key in section.keys {
-            is_a_row(&text, key.name, key.meaning);
+            assert_row(&text, key.name, key.meaning);
         }
         for rule in section.rules {
             assert!(text.contains(&format!("  rule: {rule}\n")), "{rule} in\n{text}");
         }
         let example = example(&text);
         match section.name {
-            "" => is_read(&example),
-            // As it stands in the full file, which is read above.
+            "" => assert_parses(&example),
+            // The example must be an excerpt of the full scenario, which is parsed above.
             _ => assert!(plain(&FULL).contains(&plain(&example)), "{example}"),
         }
     }
 }
 
-/// The text without what stands differently in an example: comments, and the lines of a list.
+/// Strips what may differ between an example and its source: comment markers, whitespace and commas.
 fn plain(text: &str) -> String {
     let lines = text.lines().map(|line| line.trim().trim_start_matches("# "));
     lines.collect::<Vec<_>>().concat().replace([' ', ','], "")
@@ -330,13 +329,13 @@ fn every_key_is_explained() {
             if section.name == "faults" && REGISTRY.iter().any(|entry| entry.key.name == key.name) {
                 continue;
             }
-            let place = match section.name {
+            let location = match section.name {
                 "" => "the top level of a scenario file".to_owned(),
                 name => format!("`{name}`"),
             };
             let path = keys::path(section.name, key.name);
             for name in [&path, key.name] {
-                let text = text_of(name, &format!("{} (key of {place})", key.name));
+                let text = text_of(name, &format!("{} (key of {location})", key.name));
                 assert!(text.contains(&format!("\n  {}\n", key.meaning)), "{text}");
                 assert!(line(&text, "type:").starts_with(&key.takes.to_string()), "{text}");
                 assert_eq!(line(&text, "default:"), keys::default_text(key.default));
@@ -366,19 +365,21 @@ fn every_word_behind_a_key_is_explained() {
         let text = text_of(word, &format!("{word} (value of `{key}`)"));
         assert!(text.contains(meaning) && text.contains(allows), "{text}");
         for known in quoted(allows) {
-            said(known);
+            explained(known);
         }
-        let own = said(key);
-        assert!(own.contains(&format!("  {word:?}: {meaning}")), "{own}");
+        let snippet = explained(key);
+        assert!(snippet.contains(&format!("  {word:?}: {meaning}")), "{snippet}");
         let example = line(&text, "example:");
         assert!(example.contains(&format!("\"{word}\"")), "{example}");
         match *key {
-            "expect" | "evidence" | "time" => is_read(&with("", example)),
-            "programs.stub.kind" => is_read(&format!("[[programs]]\nname = 'api'\nstub = {{ {example} }}")),
-            "programs.database" | "programs.stub" => is_read(&format!("[[programs]]\nname = 'db'\n{example}")),
-            "programs.database.kind" => is_read(&format!("[[programs]]\nname = 'db'\ndatabase = {{ {example} }}")),
+            "expect" | "evidence" | "time" => assert_parses(&scenario_with("", example)),
+            "programs.stub.kind" => assert_parses(&format!("[[programs]]\nname = 'api'\nstub = {{ {example} }}")),
+            "programs.database" | "programs.stub" => assert_parses(&format!("[[programs]]\nname = 'db'\n{example}")),
+            "programs.database.kind" => {
+                assert_parses(&format!("[[programs]]\nname = 'db'\ndatabase = {{ {example} }}"))
+            }
             "programs.restart" => {
-                is_read(&with(
+                assert_parses(&scenario_with(
                     "",
                     &format!(r#"programs = [{{ name = "job", command = "job", {example} }}]"#),
                 ));
@@ -386,43 +387,49 @@ fn every_word_behind_a_key_is_explained() {
             "pipelines.guarantee" | "pipelines.order" => {
                 let pipeline = format!(r#"input = "orders", outputs = ["out"], match = "key", {example}"#);
                 let topic = "[[topics]]\nname = \"out\"\n";
-                is_read(&(with("", &format!("pipelines = [{{ {pipeline} }}]")) + topic));
+                assert_parses(&(scenario_with("", &format!("pipelines = [{{ {pipeline} }}]")) + topic));
             }
             "pipelines.aggregate.function" => {
                 let operand = if *word == "count" { "" } else { ", of = 'value'" };
                 let pipeline =
                     format!("input = 'orders', sink = 'cat', match = 'key', aggregate = {{ {example}{operand} }}");
-                is_read(&with("", &format!("pipelines = [{{ {pipeline} }}]")));
+                assert_parses(&scenario_with("", &format!("pipelines = [{{ {pipeline} }}]")));
             }
             "security.protocol" | "security.client_auth" => {
-                is_read(&with(
+                assert_parses(&scenario_with(
                     "",
                     &format!(r#"security = {{ users = [{{ name = "app" }}], {example} }}"#),
                 ));
             }
             "schemas.format" => {
                 let schema = format!(r#"subject = "s", file = "s", {example}"#);
-                is_read(&with("", &format!("schemas = [{{ {schema} }}]")));
+                assert_parses(&scenario_with("", &format!("schemas = [{{ {schema} }}]")));
             }
-            "producers.keys" => is_read(&with("producers", example)),
-            "cluster.version" => is_read(&format!("[cluster]\n{example}")),
+            "producers.keys" => assert_parses(&scenario_with("producers", example)),
+            "cluster.version" => assert_parses(&format!("[cluster]\n{example}")),
             "workers.share.on_failure" => {
                 let worker = format!("name = 'w', topics = ['orders'], share = {{ {example} }}");
-                is_read(&with("", &format!("workers = [{{ {worker} }}]")));
+                assert_parses(&scenario_with("", &format!("workers = [{{ {worker} }}]")));
             }
-            "cluster.hardware" => is_read(&with("cluster", example)),
-            "cluster.hardware.profile" => is_read(&with("cluster", &format!("hardware = {{ {example} }}"))),
-            key if key.starts_with("producers.config") => is_read(&with("producers", example)),
-            key if key.starts_with("consumers.config") => is_read(&with("consumers", example)),
-            key if key.starts_with("cluster.config") => is_read(&with("cluster", example)),
-            key if key.starts_with("topics.config") => is_read(&with("topics", example)),
+            "cluster.hardware" => assert_parses(&scenario_with("cluster", example)),
+            "cluster.hardware.profile" => {
+                assert_parses(&scenario_with("cluster", &format!("hardware = {{ {example} }}")))
+            }
+            key if key.starts_with("producers.config") => assert_parses(&scenario_with("producers", example)),
+            key if key.starts_with("consumers.config") => assert_parses(&scenario_with("consumers", example)),
+            key if key.starts_with("cluster.config") => assert_parses(&scenario_with("cluster", example)),
+            key if key.starts_with("topics.config") => assert_parses(&scenario_with("topics", example)),
             "producers.keys.distribution" => {
-                is_read(&with("producers", &format!("keys = {{ {example}, count = 10 }}")));
+                assert_parses(&scenario_with(
+                    "producers",
+                    &format!("keys = {{ {example}, count = 10 }}"),
+                ));
             }
             key if key.starts_with("producers.rate_file") => {
                 let file = format!("rate_file = {{ path = \"a.csv\", {example} }}");
                 let producers = format!("producers = [{{ name = \"f\", topic = \"orders\", {file} }}]");
-                // The file is asked for once its keys have been read.
+                // The parser only looks for the file after accepting the keys, so this error shows that the example is
+                // valid.
                 let error = parse("example", "example.toml", &producers).expect_err("text has no files");
                 assert!(
                     error.render(false).contains("only a scenario file can name"),
@@ -435,26 +442,26 @@ fn every_word_behind_a_key_is_explained() {
                     false => "",
                 };
                 let schedule = format!("schedule = [{{ at = \"5s\", {example} }}{then}]");
-                is_read(&with("consumers", &schedule));
+                assert_parses(&scenario_with("consumers", &schedule));
             }
             "measures.aggregate" => {
-                is_read(&with(
+                assert_parses(&scenario_with(
                     "",
                     &format!("measures = [{{ that = \"sent()\", below = 9, {example} }}]"),
                 ));
             }
             key if key.starts_with("producers.transactions") => {
                 let keys = format!("config = {{ \"transactional.id\" = \"t\" }}\ntransactions = {{ {example} }}");
-                is_read(&with("producers", &keys));
+                assert_parses(&scenario_with("producers", &keys));
             }
             key if key.starts_with("workers.transactions") => {
                 let keys = format!("commit = \"transaction\", transactions = {{ {example} }}");
-                is_read(&with(
+                assert_parses(&scenario_with(
                     "",
                     &format!("workers = [{{ name = \"w\", topics = [\"orders\"], {keys} }}]"),
                 ));
             }
-            "workers.commit" => is_read(&with(
+            "workers.commit" => assert_parses(&scenario_with(
                 "",
                 &format!("workers = [{{ name = \"w\", topics = [\"orders\"], {example} }}]"),
             )),
@@ -466,10 +473,10 @@ fn every_word_behind_a_key_is_explained() {
                 };
                 let topics = ["retry", "dead", "counts"].map(|name| format!("[[topics]]\nname = \"{name}\"\n"));
                 let worker = format!("workers = [{{ name = \"w\", topics = [\"orders\"], {example}{needed} }}]");
-                is_read(&format!("{}{}", with("", &worker), topics.concat()));
+                assert_parses(&format!("{}{}", scenario_with("", &worker), topics.concat()));
             }
             "faults.elect_leaders.type" => {
-                is_read(&with(
+                assert_parses(&scenario_with(
                     "",
                     &format!("faults = [{{ at = '1s', elect_leaders = {{ {example} }} }}]"),
                 ));
@@ -477,17 +484,22 @@ fn every_word_behind_a_key_is_explained() {
             "faults.reset_offsets.to" => {
                 let workers = "workers = [{ name = 'w', topics = ['orders'] }]";
                 let fault = format!("faults = [{{ at = '1s', reset_offsets = {{ group = 'w', {example} }} }}]");
-                is_read(&with("", &format!("{workers}\n{fault}")));
+                assert_parses(&scenario_with("", &format!("{workers}\n{fault}")));
             }
             "faults.throttle_replication.side" => {
                 let throttle = format!(r#"topic = "orders", rate = "1MB/s", {example}"#);
                 let fault = format!(r#"faults = [{{ at = "1s", throttle_replication = {{ {throttle} }} }}]"#);
-                is_read(&with("", &fault));
+                assert_parses(&scenario_with("", &fault));
             }
-            "internal_topics.name" => is_read(&with("", &format!("internal_topics = [{{ {example} }}]"))),
+            "internal_topics.name" => {
+                assert_parses(&scenario_with("", &format!("internal_topics = [{{ {example} }}]")))
+            }
             "described.origins.how" => {
                 let origin = format!(r#"topic = "orders", {example}"#);
-                is_read(&with("", &format!("described = {{ origins = [{{ {origin} }}] }}")));
+                assert_parses(&scenario_with(
+                    "",
+                    &format!("described = {{ origins = [{{ {origin} }}] }}"),
+                ));
             }
             key if key.starts_with("workers.autoscale") => {
                 let keys = match key.split('.').collect::<Vec<_>>()[2..] {
@@ -498,7 +510,7 @@ fn every_word_behind_a_key_is_explained() {
                     _ => example.to_owned(),
                 };
                 let worker = format!("name = 'w', topics = ['orders'], autoscale = {{ {keys} }}");
-                is_read(&with("", &format!("workers = [{{ {worker} }}]")));
+                assert_parses(&scenario_with("", &format!("workers = [{{ {worker} }}]")));
             }
             key => panic!("where does a word of {key} stand?"),
         }
@@ -509,54 +521,57 @@ fn every_word_behind_a_key_is_explained() {
 #[ignore = "long"]
 fn every_setting_is_explained() {
     for section in settings_sections() {
-        let table = said(section.place);
+        let table = explained(section.path);
         for setting in section.settings {
             let key = setting.key;
-            let title = format!("\"{key}\" (key of `{}`)", section.place);
+            let title = format!("\"{key}\" (key of `{}`)", section.path);
             let text = text_of(key, &title);
-            assert_eq!(text_of(&format!("{}.{key}", section.place), &title), text);
+            assert_eq!(text_of(&format!("{}.{key}", section.path), &title), text);
             assert!(text.contains(&format!("\n  {}\n", setting.meaning)), "{text}");
             line(&text, "type:");
             let default = section.default_of(key).unwrap_or_else(|| "none".to_owned());
             assert!(line(&text, "default:").starts_with(&default), "{text}");
             assert!(table.contains(&format!("\n  {key} ")), "{table}");
-            if matches!(setting.takes, SettingType::Whole(_)) && key != "retries" {
+            if matches!(setting.takes, SettingType::Integer(_)) && key != "retries" {
                 line(&text, "unit:");
             }
-            let (place, _) = section.place.split_once('.').expect("a table in a table");
-            is_read(&with(place, line(&text, "example:")));
+            let (location, _) = section.path.split_once('.').expect("a table in a table");
+            assert_parses(&scenario_with(location, line(&text, "example:")));
             let note = text.lines().find(|line| line.contains(" is allowed"));
             for known in note.into_iter().flat_map(quoted) {
-                said(known);
+                explained(known);
             }
         }
         for key in kafka_keys::names(section.kind) {
             line(
-                &text_of(key, &format!("\"{key}\" (key of `{}`)", section.place)),
+                &text_of(key, &format!("\"{key}\" (key of `{}`)", section.path)),
                 "allowed:",
             );
         }
     }
-    for place in ["workers.consumer", "workers.producer", "config"] {
-        assert!(said(place).contains("Kafka's settings of"));
+    for location in ["workers.consumer", "workers.producer", "config"] {
+        assert!(explained(location).contains("Kafka's settings of"));
     }
 }
 
 #[test]
 fn every_term_of_the_glossary_is_explained() {
-    let all = said("glossary");
+    let all = explained("glossary");
     for term in glossary::names() {
         let title = format!("{term} (term)\n  ");
-        assert!(said(term).starts_with(&title), "{term}");
+        assert!(explained(term).starts_with(&title), "{term}");
         assert!(all.contains(&title), "{term}");
     }
     assert!(!all.contains("]("), "a link is printed as Markdown:\n{all}");
-    assert_eq!(said("trial"), "trial (term)\n  One run of a scenario with one seed.\n");
-    assert!(said("clause").ends_with("\n  See docs/checks.md#clauses.\n"));
-    assert_eq!(said("Virtual-Time"), said("virtual time"));
+    assert_eq!(
+        explained("trial"),
+        "trial (term)\n  One run of a scenario with one seed.\n"
+    );
+    assert!(explained("clause").ends_with("\n  See docs/checks.md#clauses.\n"));
+    assert_eq!(explained("Virtual-Time"), explained("virtual time"));
     assert_eq!(explanation("witnes"), Err("did you mean `witness`?".to_owned()));
     // A term does not hide a key of the same name.
-    assert!(said("program").contains("program (key of `workers`)"));
+    assert!(explained("program").contains("program (key of `workers`)"));
 }
 
 #[test]
@@ -566,14 +581,14 @@ fn every_other_name_is_explained() {
         .iter()
         .map(|(_, name, _, _, _, meaning)| (*name, *meaning));
     for (name, meaning) in words.chain(quantities).chain(TARGETS) {
-        assert!(said(name).contains(meaning), "{name}");
+        assert!(explained(name).contains(meaning), "{name}");
     }
     for api in APIS {
         let name = format!("{api:?}");
-        assert!(said(&name).contains(&name));
+        assert!(explained(&name).contains(&name));
     }
-    for name in meanings::NAMES.iter().chain(&["follow", "api", "apis"]) {
-        said(name);
+    for name in explain_topics::NAMES.iter().chain(&["follow", "api", "apis"]) {
+        explained(name);
     }
 }
 
@@ -584,18 +599,18 @@ fn every_shipped_scenario_is_explained() {
     for (name, file) in sim::SHIPPED {
         let title = format!("{name} (scenario)");
         let text = text_of(name, &title);
-        let short = said(scenarios::last_part(name));
+        let short = explained(scenarios::last_part(name));
         assert!(short.contains(&title), "{short}");
         line(&text, "expected:");
         line(&text, "allowed:");
         assert!(line(&text, "run it:").contains(&format!("shipped:{name}")), "{text}");
         let (folder, _) = name.split_once('/').expect("a folder");
-        let listed = folders.entry(folder).or_insert_with(|| said(folder));
+        let listed = folders.entry(folder).or_insert_with(|| explained(folder));
         assert!(listed.contains(&format!("  {name} ")), "{folder}");
         let printed = text.split_once("  the file:\n").expect("its file").1;
         let lines: Vec<&str> = printed.trim_end().lines().map(str::trim).collect();
-        let own: Vec<&str> = file.trim_end().lines().map(str::trim).collect();
-        assert_eq!(lines, own, "{name}");
+        let snippet: Vec<&str> = file.trim_end().lines().map(str::trim).collect();
+        assert_eq!(lines, snippet, "{name}");
     }
 }
 
@@ -609,7 +624,7 @@ fn names_that_are_nearly_right_are_found_again() {
         .chain(sim::SHIPPED.iter().map(|(name, _)| *name))
         .filter(|name| name.len() > 7);
     for name in names.step_by(7) {
-        // A letter is lost.
+        // Misspell the name by dropping a letter.
         let wrong = format!("{}{}", &name[..3], &name[4..]);
         let Err(hint) = explanation(&wrong) else { continue };
         let near = quoted(&hint)
@@ -629,9 +644,9 @@ fn names_that_are_nearly_right_are_found_again() {
 
 #[test]
 fn share_groups_and_their_configs_are_explained() {
-    assert!(said("share-groups").contains("docs/share-groups.md"));
-    assert!(said("share.delivery.count.limit").contains("Kafka's default: 5"));
-    assert!(said("groups.config").contains("errors.deadletterqueue.topic.name"));
+    assert!(explained("share-groups").contains("docs/share-groups.md"));
+    assert!(explained("share.delivery.count.limit").contains("Kafka's default: 5"));
+    assert!(explained("groups.config").contains("errors.deadletterqueue.topic.name"));
 }
 
 #[test]
@@ -644,22 +659,28 @@ fn absent_features_are_said_to_be_absent() {
         "kerberos",
         "kip-1071",
     ] {
-        assert!(said(name).contains("Trial does not have this Kafka feature"), "{name}");
+        assert!(
+            explained(name).contains("Trial does not have this Kafka feature"),
+            "{name}"
+        );
     }
     for name in absent::names() {
-        assert!(said(name).contains("(absent)"), "{name}");
+        assert!(explained(name).contains("(absent)"), "{name}");
         assert!(!APIS.iter().any(|api| format!("{api:?}") == name), "{name} exists");
     }
-    assert!(said("absent").contains("streams groups"));
+    assert!(explained("absent").contains("streams groups"));
     for name in ["kill", "compact", "acks", "schema"] {
-        assert!(!said(name).contains("(absent)"), "{name}");
+        assert!(!explained(name).contains("(absent)"), "{name}");
     }
 }
 
 #[test]
 fn settings_that_only_trial_has_are_not_attributed_to_kafka() {
     for key in ["log.tail.cache.bytes", "trial.verify.reads"] {
-        assert!(said(key).contains("not in Kafka: Trial's setting of a node"), "{key}");
+        assert!(
+            explained(key).contains("not in Kafka: Trial's setting of a node"),
+            "{key}"
+        );
     }
-    assert!(said("num.io.threads").contains("  Kafka's setting of a node"));
+    assert!(explained("num.io.threads").contains("  Kafka's setting of a node"));
 }

@@ -1,4 +1,4 @@
-//! Kafka's everyday words come first, and every label that Trial prints has an explanation.
+//! Tests that a word's Kafka meaning is explained first, and that every label that Trial prints has an explanation.
 
 use reports::requirements::Kind;
 use reports::summary::Change;
@@ -36,7 +36,7 @@ fn every_label_of_a_table_is_explained() {
 
 #[test]
 fn every_cause_is_explained() {
-    for (cause, meaning) in reports::account::Cause::ALL {
+    for (cause, meaning) in reports::record_counts::Cause::ALL {
         let text = explanation(cause.text()).unwrap();
         assert!(text.contains(meaning), "{text}");
     }
@@ -66,9 +66,9 @@ fn every_signature_is_explained_with_its_subject() {
     }
     for (signature, subject) in signatures {
         let text = signature.readable();
-        let said = said(&text);
-        assert!(said.starts_with(&format!("{text} (signature)\n")), "{said}");
-        assert!(said.contains(&subject), "{said}");
+        let output = explained(&text);
+        assert!(output.starts_with(&format!("{text} (signature)\n")), "{output}");
+        assert!(output.contains(&subject), "{output}");
     }
 }
 
@@ -84,7 +84,7 @@ fn numbers_values_and_spelling_do_not_hide_a_name() {
         ("min insync replicas", "\"min.insync.replicas\""),
         ("Dead-Letter Queues", "dead letter queue (Kafka term)"),
     ] {
-        assert!(said(text).starts_with(title), "{text}: {}", said(text));
+        assert!(explained(text).starts_with(title), "{text}: {}", explained(text));
     }
     for text in ["12", ":", "sausage: 12"] {
         assert!(explanation(text).is_err(), "{text}");
@@ -96,18 +96,18 @@ fn the_everyday_meaning_comes_first_and_hides_no_other() {
     for concept in concepts::all() {
         let title = format!("{} (Kafka term)\n", concept.names[0]);
         for name in concept.names {
-            assert!(said(name).starts_with(&title), "{name}: {}", said(name));
+            assert!(explained(name).starts_with(&title), "{name}: {}", explained(name));
         }
         for related in concept.related.split(", ") {
             assert!(!meanings_of(related).is_empty(), "{title}{related}");
         }
     }
     for word in ["partition", "broker", "topic", "leader", "lag", "batching"] {
-        assert!(said(word).starts_with(&format!("{word} (Kafka term)\n")), "{word}");
+        assert!(explained(word).starts_with(&format!("{word} (Kafka term)\n")), "{word}");
     }
-    assert!(said("consumer rebalance").contains("\nrebalance (Kafka term)\n"));
-    assert!(said("exactly once delivery").contains("\nexactly-once (Kafka term)\n"));
-    assert!(said("partition").contains("\npartition (fault)\n"));
+    assert!(explained("consumer rebalance").contains("\nrebalance (Kafka term)\n"));
+    assert!(explained("exactly once delivery").contains("\nexactly-once (Kafka term)\n"));
+    assert!(explained("partition").contains("\npartition (fault)\n"));
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! The heat map of topics and groups against failures. Those that fail alike share a line, so its size does not grow
-//! with the cluster.
+//! The heat map of topics and groups against failures. Subjects that fail in the same way share a line, so the map does
+//! not grow with the cluster.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,8 +10,8 @@ use reports::numbers::{counted, thousands};
 
 use super::{noun, plots};
 use crate::kind::Kind;
+use crate::output::phrases;
 use crate::output::weaknesses::{Weakness, numbers};
-use crate::output::words;
 use crate::results::{Cell, Harm, Load, Results, Row, Subject};
 
 const LEGEND: &str = "<p class=\"legend\"><span class=\"loss\">loss</span> <span class=\"red\">lasting outage or missed bound</span> \
@@ -19,16 +19,17 @@ const LEGEND: &str = "<p class=\"legend\"><span class=\"loss\">loss</span> <span
     <span class=\"ok\">hardly affected</span> <span class=\"untested\">untested</span> \
     <span class=\"ok inferred\">inferred, not run</span> A cell shows the worst of its line, and opens the plots of its trial.</p>\n";
 
-/// The names that a line shows without a click, as far as they fit.
+/// The maximum number of names that a line shows before it is expanded.
 const SHOWN_NAMES: usize = 8;
-/// The most columns that fit a laptop's screen.
-const WIDEST: usize = 14;
+/// The maximum number of columns that fit a laptop screen.
+const MAX_COLUMNS: usize = 14;
 
-/// What the subjects of a line have in common under single failures. Which broker harms them is not part of it.
+/// The key by which subjects are merged into one line: their results under single failures, regardless of which broker
+/// failed.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Likeness {
+struct LineKey {
     noun: &'static str,
-    /// Whether they have a harm that does not rest on a made-up client or load.
+    /// Whether the subjects have a harm that does not depend on an assumed client or load.
     is_real: bool,
     is_failing: bool,
     harms: BTreeMap<Kind, Harm>,
@@ -36,13 +37,13 @@ struct Likeness {
 }
 
 struct Line<'a> {
-    likeness: Likeness,
+    key: LineKey,
     members: Vec<Member<'a>>,
 }
 
 struct Member<'a> {
     subject: &'a Subject,
-    /// One for each column.
+    /// The subject's cell in each column.
     cells: Vec<Option<&'a Cell>>,
 }
 
@@ -51,7 +52,7 @@ struct Member<'a> {
 struct Worst<'a> {
     row: &'a Row,
     cell: &'a Cell,
-    /// How many members have its harm.
+    /// The number of the line's members that have the same harm as `cell`.
     count: usize,
 }
 
@@ -80,10 +81,10 @@ pub(super) fn heat_map(results: &Results, all: &[Weakness<'_>]) -> String {
     html + LEGEND
 }
 
-/// The columns of each table. If they do not fit one, the failures that fail no drill start another.
+/// The range of columns in each table. If one table is too narrow, the severe failures start a new one.
 fn tables(columns: &[&Row]) -> Vec<Range<usize>> {
     let mut single = columns.partition_point(|row| !row.kind.is_severe());
-    if columns.len() <= WIDEST {
+    if columns.len() <= MAX_COLUMNS {
         single = columns.len();
     }
     let mut tables = Vec::new();
@@ -91,7 +92,7 @@ fn tables(columns: &[&Row]) -> Vec<Range<usize>> {
         .into_iter()
         .filter(|part| !part.is_empty())
     {
-        let width = part.len().div_ceil(part.len().div_ceil(WIDEST));
+        let width = part.len().div_ceil(part.len().div_ceil(MAX_COLUMNS));
         tables.extend(
             part.clone()
                 .step_by(width)
@@ -101,7 +102,7 @@ fn tables(columns: &[&Row]) -> Vec<Range<usize>> {
     tables
 }
 
-/// The order and the title of a kind's columns.
+/// The sort key and title of the column section that a kind of failure belongs to.
 fn part(kind: Kind) -> (u8, &'static str) {
     if kind == Kind::PresentState {
         (0, "Now")
@@ -132,7 +133,7 @@ fn head(columns: &[&Row]) -> String {
     html + "</tr></thead>\n"
 }
 
-/// The worst comes first.
+/// The lines of the map, worst first.
 fn lines<'a>(results: &Results, columns: &[&'a Row], all: &[Weakness<'_>]) -> Vec<Line<'a>> {
     let mut subjects: BTreeMap<&Subject, Vec<Option<&Cell>>> = BTreeMap::new();
     for (column, row) in columns.iter().enumerate() {
@@ -142,9 +143,9 @@ fn lines<'a>(results: &Results, columns: &[&'a Row], all: &[Weakness<'_>]) -> Ve
                 .or_insert_with(|| vec![None; columns.len()])[column] = Some(cell);
         }
     }
-    let mut alike: BTreeMap<Likeness, Vec<Member<'a>>> = BTreeMap::new();
+    let mut alike: BTreeMap<LineKey, Vec<Member<'a>>> = BTreeMap::new();
     for (subject, cells) in subjects {
-        let mut likeness = Likeness {
+        let mut key = LineKey {
             noun: noun(subject),
             is_real: false,
             is_failing: false,
@@ -155,26 +156,26 @@ fn lines<'a>(results: &Results, columns: &[&'a Row], all: &[Weakness<'_>]) -> Ve
             if let Some(cell) = cell
                 && let Some(harm) = cell.harm()
             {
-                likeness.is_real |= !cell.is_assumed;
-                likeness.is_failing |= results.is_failing(row, cell);
-                let worst = likeness.harms.entry(row.kind).or_insert(harm);
+                key.is_real |= !cell.is_assumed;
+                key.is_failing |= results.is_failing(row, cell);
+                let worst = key.harms.entry(row.kind).or_insert(harm);
                 *worst = harm.max(*worst);
-                likeness.weaknesses.extend(numbers(all, [*cell]));
+                key.weaknesses.extend(numbers(all, [*cell]));
             }
         }
-        alike.entry(likeness).or_default().push(Member { subject, cells });
+        alike.entry(key).or_default().push(Member { subject, cells });
     }
-    let mut lines = Vec::from_iter(alike.into_iter().map(|(likeness, members)| Line { likeness, members }));
-    lines.sort_by_cached_key(|Line { likeness, members }| {
-        let harms = &likeness.harms;
-        // What is failing already is more urgent than what would.
-        let gravity = (
-            likeness.is_real,
-            likeness.is_failing,
+    let mut lines = Vec::from_iter(alike.into_iter().map(|(key, members)| Line { key, members }));
+    lines.sort_by_cached_key(|Line { key, members }| {
+        let harms = &key.harms;
+        // A current outage is more urgent than a potential one.
+        let severity = (
+            key.is_real,
+            key.is_failing,
             harms.get(&Kind::PresentState) >= Some(&Harm::Outage),
         );
         (
-            Reverse((gravity, harms.values().max().copied(), harms.len())),
+            Reverse((severity, harms.values().max().copied(), harms.len())),
             members[0].subject,
         )
     });
@@ -184,21 +185,21 @@ fn lines<'a>(results: &Results, columns: &[&'a Row], all: &[Weakness<'_>]) -> Ve
 impl<'a> Line<'a> {
     fn worst(&self, row: &'a Row, column: usize) -> Option<Worst<'a>> {
         let cells = || self.members.iter().filter_map(|member| member.cells[column]);
-        let cell = cells().min_by_key(|cell| Reverse(gravity(cell)))?;
+        let cell = cells().min_by_key(|cell| Reverse(severity(cell)))?;
         let count = cells().filter(|other| other.harm() == cell.harm()).count();
         Some(Worst { row, cell, count })
     }
 
-    /// Its worst result, its names and its causes, which stay in view on a narrow screen.
+    /// The line's header, with its worst result, names and causes. It stays in view on a narrow screen.
     fn label(&self, cells: &[Option<Worst<'_>>], all: &[Weakness<'_>]) -> String {
         let single = cells.iter().flatten().filter(|worst| !worst.row.kind.is_severe());
         let worst = single.min_by_key(|worst| {
             let is_untested = worst.cell.harm().is_none() && worst.row.inconclusive.is_some();
             let is_real = worst.cell.harm().is_some() && !worst.cell.is_assumed;
-            Reverse((is_real, worst.cell.harm(), is_untested, gravity(worst.cell)))
+            Reverse((is_real, worst.cell.harm(), is_untested, severity(worst.cell)))
         });
         let tile = worst.map_or_else(|| "<span></span>".to_owned(), |worst| worst.tile(worst.count));
-        let weaknesses = self.likeness.weaknesses.iter();
+        let weaknesses = self.key.weaknesses.iter();
         let causes = weaknesses.map(|number| format!("<a href=\"#cause-{number}\">{}</a>", xml(all[number - 1].text)));
         let causes = Vec::from_iter(causes).join("; ");
         format!(
@@ -208,7 +209,7 @@ impl<'a> Line<'a> {
     }
 
     fn names(&self) -> String {
-        let noun = self.likeness.noun;
+        let noun = self.key.noun;
         let name = |member: &Member<'_>| xml(member.subject.name());
         if let [member] = &self.members[..] {
             return format!("<div class=\"who\">{noun} <b>{}</b></div>", name(member));
@@ -235,8 +236,8 @@ impl<'a> Line<'a> {
     }
 }
 
-/// Of equal harms, one that a trial has shown comes first.
-fn gravity(cell: &Cell) -> (Option<Harm>, bool, u64, u64) {
+/// The sort key for cells. For equal harms, an observed cell outranks an inferred one.
+fn severity(cell: &Cell) -> (Option<Harm>, bool, u64, u64) {
     let wait_ms = cell.figures.unavailable.unwrap_or(0.0) * 1e3;
     (
         cell.harm(),
@@ -247,17 +248,17 @@ fn gravity(cell: &Cell) -> (Option<Harm>, bool, u64, u64) {
 }
 
 impl Worst<'_> {
-    /// It says how many have the harm, if those are fewer than `members`.
+    /// Renders the tile. It includes the number of harmed members if that is less than `members`.
     fn tile(self, members: usize) -> String {
         let Worst { row, cell, count } = self;
         let wait = cell.figures.unavailable.unwrap_or(0.0);
         let (tone, mut text) = match cell.harm() {
             Some(Harm::Loss) if cell.figures.lost.records > 0 => ("loss", format!("{} lost", cell.figures.lost)),
-            Some(Harm::Loss) => ("loss", words::harm(Harm::Loss).to_owned()),
-            Some(harm) if cell.is_red(row.kind) => ("red", words::harm(harm).to_owned()),
-            Some(harm) => ("amber", words::harm(harm).to_owned()),
+            Some(Harm::Loss) => ("loss", phrases::harm(Harm::Loss).to_owned()),
+            Some(harm) if cell.is_red(row.kind) => ("red", phrases::harm(harm).to_owned()),
+            Some(harm) => ("amber", phrases::harm(harm).to_owned()),
             None if row.inconclusive.is_some() => ("untested", "?".to_owned()),
-            None if wait >= 2.0 => ("wait", words::seconds(wait)),
+            None if wait >= 2.0 => ("wait", phrases::seconds(wait)),
             None => ("ok", "ok".to_owned()),
         };
         if cell.harm().is_some() && count < members {
@@ -267,7 +268,7 @@ impl Worst<'_> {
                 thousands(members as u64)
             );
         }
-        let mut title = format!("{}. {}", row.title(), words::cell(cell));
+        let mut title = format!("{}. {}", row.title(), phrases::cell(cell));
         let mut class = format!("tile {tone}");
         if let Some(source) = &cell.inferred_from {
             title += &format!("; inferred from {source}");

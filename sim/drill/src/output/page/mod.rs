@@ -10,29 +10,29 @@ use reports::html::trial::REPORT;
 use reports::numbers::counted;
 
 use super::weaknesses::{Weakness, weaknesses};
-use super::{tables, words};
+use super::{phrases, tables};
 use crate::results::{Present, Results, Subject};
 use crate::stored;
 
-/// The characters of names in the title of a weakness.
+/// The maximum width of the names in a weakness's title, in characters.
 const TITLE_WIDTH: usize = 100;
-/// Each double failure can harm every topic, so that their names would make up most of a large cluster's page.
-const MOST_NAMES_IF_SEVERE: usize = 500;
+/// A double failure can harm every topic. Without this limit, topic names would make up most of a large cluster's page.
+const MAX_NAMES_IF_SEVERE: usize = 500;
 
 pub(super) fn page(results: &Results) -> String {
     let all = weaknesses(results);
-    let headline = format!("Drill {}", words::headline(results));
-    let apart = tables::apart(results, &all, true);
-    let table = |wanted: &str| {
-        let found = apart.iter().find(|(heading, _)| *heading == wanted);
+    let headline = format!("Drill {}", phrases::headline(results));
+    let severe = tables::severe(results, &all, true);
+    let table = |requested: &str| {
+        let found = severe.iter().find(|(heading, _)| *heading == requested);
         found.map(|(_, table)| table.html()).unwrap_or_default()
     };
     let sections = [
         ("survives", "What survives", heat_map::heat_map(results, &all)),
         ("causes", "Causes and cures", causes(&all)),
         ("single", "Single failures", tables::single(results, &all, true).html()),
-        ("incurable", words::INCURABLE, table(words::INCURABLE)),
-        ("severe", words::SEVERE, table(words::SEVERE)),
+        ("incurable", phrases::INCURABLE, table(phrases::INCURABLE)),
+        ("severe", phrases::SEVERE, table(phrases::SEVERE)),
         ("notes", "Notes and assumptions", notes(results)),
         ("replay", "Replay", commands(results)),
     ];
@@ -136,7 +136,7 @@ fn causes(all: &[Weakness<'_>]) -> String {
     }
 }
 
-/// The title of a weakness, and the list of those who have it if they are too many for the title.
+/// The title of a weakness, and a separate list of the affected subjects if they do not fit in the title.
 fn title_and_names(weakness: &Weakness<'_>) -> (String, String) {
     let title = weakness.title(TITLE_WIDTH);
     if title == weakness.title(usize::MAX) {
@@ -144,10 +144,10 @@ fn title_and_names(weakness: &Weakness<'_>) -> (String, String) {
     }
     let subjects = weakness.subjects();
     let count = counted(subjects.len() as u64, subjects.first().copied().map_or("", noun));
-    let names = if weakness.is_severe() && subjects.len() > MOST_NAMES_IF_SEVERE {
+    let names = if weakness.is_severe() && subjects.len() > MAX_NAMES_IF_SEVERE {
         format!("<p class=\"note\">{} names them.</p>", stored::FILE)
     } else {
-        let names = xml(&words::names(subjects, usize::MAX));
+        let names = xml(&phrases::names(subjects, usize::MAX));
         format!("<details><summary>Their names</summary><p class=\"names\">{names}</p></details>")
     };
     (format!("{count}: {}", weakness.cause()), names)
@@ -155,19 +155,19 @@ fn title_and_names(weakness: &Weakness<'_>) -> (String, String) {
 
 fn notes(results: &Results) -> String {
     let mut html = String::new();
-    // The header has the risks, and says which brokers can be restarted.
-    let restartable = words::restartable(&results.present);
-    let mut remarks = words::remarks(results);
-    remarks.retain(|(_, remark)| Some(remark) != restartable.as_ref() && !results.risks.contains(remark));
-    for (label, remark) in remarks {
-        html += &format!("<p class=\"note\"><b>{label}:</b> {}</p>\n", xml(&remark));
+    // Omit the risks and the restartable brokers, which the header already shows.
+    let restartable = phrases::restartable(&results.present);
+    let mut labelled = phrases::notes(results);
+    labelled.retain(|(_, note)| Some(note) != restartable.as_ref() && !results.risks.contains(note));
+    for (label, note) in labelled {
+        html += &format!("<p class=\"note\"><b>{label}:</b> {}</p>\n", xml(&note));
     }
     html
 }
 
 fn commands(results: &Results) -> String {
     let rows = results.rows.iter().filter(|row| row.has_trial());
-    let commands = String::from_iter(rows.map(|row| xml(&words::replay(results, row, Path::new(""))) + "\n"));
+    let commands = String::from_iter(rows.map(|row| xml(&phrases::replay(results, row, Path::new(""))) + "\n"));
     if commands.is_empty() {
         return commands;
     }

@@ -1,10 +1,10 @@
-//! Runs the checks and the commands in bash, with functions in place of the tools.
+//! Runs the runbook's checks and commands in bash, with shell functions standing in for Kafka's tools.
 
 use std::process::Command;
 
 use super::*;
 
-/// Runs a script in the folder of a runbook. It returns what that printed, or else its complaints.
+/// Runs a script in a runbook's folder. Returns its stdout on success, and its stderr on failure.
 fn bash(results: &Results, script: &str) -> Result<String, String> {
     let folder = tempfile::tempdir().unwrap();
     save(results, &[], folder.path()).unwrap();
@@ -20,7 +20,7 @@ fn bash(results: &Results, script: &str) -> Result<String, String> {
     }
 }
 
-/// What `kafka-topics.sh --describe` says of `audit`. Each partition is its replicas, its ISR and any further columns.
+/// The output of `kafka-topics.sh --describe` for `audit`. Each partition is given as (replicas, ISR, extra columns).
 fn described(min_isr: u32, partitions: &[(&str, &str, &str)]) -> String {
     let count = partitions.len();
     let configs = format!("cleanup.policy=compact,delete,min.insync.replicas={min_isr},retention.ms=5");
@@ -41,7 +41,7 @@ fn each_check_passes_and_fails_where_it_should() {
     const DONE: &str = "plan_is_done runbook/step-1-plan-1.json";
     let [old, new, lagging] = [("1", "1", ""), ("1,2,3", "3,1,2", ""), ("1,2,3", "1,2", "")];
     let moving = ("1,2,3", "1", "\tAdding Replicas: 2,3\tRemoving Replicas: ");
-    // An empty complaint is a pass.
+    // Each case ends with the expected error message, which is empty if the check should pass.
     let cases = [
         ("all_in_sync", described(1, &[old, new]), ""),
         ("all_in_sync", described(1, &[("1,2,3", "1,2", "\tObservers: 3")]), ""),
@@ -104,9 +104,9 @@ fn each_check_passes_and_fails_where_it_should() {
             &format!("kafka-topics.sh() {{ printf '{described}'; }}\n{check}"),
         ) {
             Ok(_) => assert_eq!(complaint, "", "{check} passed on\n{described}"),
-            Err(said) => assert!(
-                !complaint.is_empty() && said.contains(complaint),
-                "{check}: {said}{described}"
+            Err(message) => assert!(
+                !complaint.is_empty() && message.contains(complaint),
+                "{check}: {message}{described}"
             ),
         }
     }

@@ -56,7 +56,7 @@ fn alter(topic: &str, name: &str, from: i64, to: i64) -> Operation {
     }
 }
 
-/// Without partitions, the scenario does not say where the replicas are.
+/// The cure for a topic with one replica. `partitions = 0` models a scenario that does not say where the replicas are.
 fn one_replica(topic: &str, partitions: u32, min_isr: i64) -> Procedure {
     let operations = vec![
         reassign(topic, partitions, &[1], &[1, 2, 3]),

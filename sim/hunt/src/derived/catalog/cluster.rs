@@ -32,7 +32,7 @@ const REJOIN: Duration = seconds(3);
 const MOVE: Duration = seconds(6);
 /// Sarama refreshes its metadata every ten minutes, and may take another ten to act on a new partition.
 const SLOWEST_DISCOVERY: Duration = seconds(20 * 60);
-/// In bytes per second.
+/// A quota low enough to throttle clients, in bytes per second.
 const TIGHT_QUOTA: u64 = 500;
 
 fn attempt(kind: Kind, target: &str, faults: Vec<PlannedFault>) -> Attempt {
@@ -75,7 +75,7 @@ impl Catalog<'_> {
         self.add_operations();
     }
 
-    /// Every broker refuses connections. Killed processes keep their page cache, so no record is lost.
+    /// Adds attempts in which all brokers are down. Killed processes keep their page cache, so no record is lost.
     fn add_total_outages(&mut self) {
         let recovery = self.failover() + REJOIN;
         for (length, importance) in [
@@ -106,8 +106,8 @@ impl Catalog<'_> {
         }
     }
 
-    /// The topic's id decides which partition stores a group's state, and differs by seed. Consecutive partitions have
-    /// different leaders, so the first few reach every coordinator.
+    /// Fails over each share coordinator. The partition that stores a group's state depends on the topic id, which
+    /// varies by seed. Consecutive partitions have different leaders, so the first few cover every coordinator.
     fn add_share_coordinators(&mut self) {
         let cluster = &self.scenario.cluster;
         for partition in 0..cluster
@@ -120,7 +120,7 @@ impl Catalog<'_> {
         }
     }
 
-    /// A leader or a coordinator moves to another broker.
+    /// Adds attempts in which a leader or a coordinator moves to another broker.
     fn add_failovers(&mut self, broker: &Target, target: &str, crash: Kind) {
         let failover = self.failover();
         let kill = |length| vec![lasting(NOW, length, Kill(broker.clone()))];
@@ -167,7 +167,8 @@ impl Catalog<'_> {
                 self.add_failover_in_replication(name, partition);
             }
             for length in [seconds(5), BEYOND_REQUEST, BEYOND_DELIVERY, LONGEST] {
-                // With one more broker down, a small cluster would lose its controller, and the ISR could not shrink.
+                // Raise the minimum instead of stopping a second broker, which would cost a small cluster its
+                // controller quorum and keep the ISR from shrinking.
                 let faults = vec![
                     once(NOW, AlterConfig::min_insync_replicas(name, topic.replication_factor)),
                     lasting(NOW, length, Stop(Target::FollowerOf(name.clone(), partition))),
@@ -197,7 +198,7 @@ impl Catalog<'_> {
             topic: name.clone(),
             partitions: topic.partitions + 1,
         };
-        // Restarted producers use the new partition at once.
+        // Restart the producers, so that they use the new partition at once.
         let producers = self
             .scenario
             .producers
@@ -224,8 +225,8 @@ impl Catalog<'_> {
         let brokers = cluster.initial_ids();
         let stops = (0..)
             .zip(&brokers)
-            .map(|(turn, id)| lasting(seconds(4) * turn, SECOND, StopInSync(Target::Broker(*id))));
-        // A restarted broker registers only when its old session has ended, and the next one waits for that.
+            .map(|(index, id)| lasting(seconds(4) * index, SECOND, StopInSync(Target::Broker(*id))));
+        // A restarted broker can register only after its old session has expired, and the next restart waits for that.
         let restart = Duration::from_millis(cluster.config.broker_session_timeout_ms) + REJOIN;
         let wait = MOVE.max(restart * (cluster.brokers - 1));
         self.add(attempt(Kind::RollingRestart, "the cluster", stops.collect()).waiting(wait));

@@ -1,4 +1,4 @@
-//! A database or an API is down, restarted, slow or unreachable.
+//! Attempts in which a database or an API is down, restarted, slow or unreachable.
 
 use core::time::Duration;
 
@@ -23,12 +23,12 @@ const LATENCIES: [(Duration, Importance); 2] = [
     (Duration::from_millis(600), Importance::Primary),
     (seconds(3), Importance::Secondary),
 ];
-/// An expired token, a rate limit, a bug and an overload. All of them pass, so the caller must not drop its record.
+/// An expired token, a rate limit, a bug and an overload. All are transient, so the caller must not drop its record.
 const STATUSES: [u16; 4] = [401, 429, 500, 503];
 
 impl Catalog<'_> {
     pub(super) fn add_dependency(&mut self, server: &Subject) {
-        // A program without any traffic may serve others where Trial cannot see it.
+        // A program with no observed traffic may still serve others in a way that Trial cannot see.
         let is_unseen = !server.is_server && !server.uses_kafka() && server.client.calls.is_empty();
         if is_unseen {
             let reason = "none was seen: Trial carries only TCP, and only in virtual time";
@@ -64,7 +64,7 @@ impl Catalog<'_> {
         }
     }
 
-    /// A server answers a program's HTTP requests with errors for a while.
+    /// Adds attempts in which a server responds to a program's HTTP requests with errors for a while.
     pub(super) fn add_rejections(&mut self, caller: &Subject) {
         if caller.is_command() {
             return;
@@ -83,10 +83,10 @@ impl Catalog<'_> {
                 lasting(at, length, HttpError::new(ends, Some(label.to_owned()), status))
             };
             let wait = seconds(period.as_secs());
-            let turn = wait + BRIEF * 2;
+            let round = wait + BRIEF * 2;
             let each = (0..)
                 .zip(STATUSES)
-                .map(|(index, status)| rejection(turn * index, turn, status));
+                .map(|(index, status)| rejection(round * index, round, status));
             self.add(Attempt::new(Kind::CallRejected, &target, each.collect()).variant("each status in turn"));
             for status in STATUSES {
                 let long = Attempt::new(
@@ -127,7 +127,7 @@ impl Catalog<'_> {
             }
         };
 
-        // If every packet were lost, a client would see one error and then wait in its handshake.
+        // Drop only half of the packets. If all were lost, a client would see one error and then hang in its handshake.
         self.add(attempt(Kind::DependencyResets, links(seconds(20), 0.5, Duration::ZERO)));
         self.add(attempt(Kind::LongOutage, outage(LONGEST)));
         for (latency, importance) in LATENCIES {
@@ -155,8 +155,8 @@ impl Catalog<'_> {
     }
 }
 
-/// Servers are killed, because on SIGTERM some wait until their clients have disconnected. MongoDB and Redis are
-/// stopped: by default they can acknowledge a write before their journal has it.
+/// Takes a server down. Most are killed, because on SIGTERM some wait for their clients to disconnect. MongoDB and
+/// Redis are stopped gracefully, since by default they can acknowledge a write before it is in their journal.
 fn down(server: &Subject, length: Duration) -> Vec<PlannedFault> {
     let fault = |instance| match server.database {
         Some(DatabaseKind::Mongodb | DatabaseKind::Redis) => lasting(NOW, length, Stop(instance)),

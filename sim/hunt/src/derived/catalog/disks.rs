@@ -1,4 +1,4 @@
-//! A program that writes state loses power, is killed between two file calls, or has its disk fail.
+//! Attempts in which a stateful program loses power, is killed between two file operations, or has its disk fail.
 
 use core::cmp::Reverse;
 use core::time::Duration;
@@ -10,7 +10,7 @@ use sim_scenario::faults::kill::Kill;
 use sim_scenario::faults::power_loss::PowerLoss;
 use sim_scenario::faults::slow_disk::SlowDisk;
 use sim_scenario::faults::stuck_disk::StuckDisk;
-use sim_scenario::faults::trigger::{Counted, Trigger};
+use sim_scenario::faults::trigger::{Trigger, TriggerCounter};
 use sim_scenario::faults::{Fault, PlannedFault};
 use sim_scenario::scenario::{Database, DatabaseKind, ProgramGroup, Restart, Scenario};
 
@@ -22,11 +22,11 @@ use crate::derived::kinds::Kind;
 use crate::derived::seconds;
 use crate::derived::subjects::Subject;
 
-/// How many changes of one update are each followed by a crash.
-const MOST_CHANGES: u32 = 8;
-/// How many replaced files are aimed at.
-const MOST_FILES: usize = 4;
-/// Makes the default sync take 0.2 s.
+/// The maximum number of an update's file changes after which a crash is tried.
+const MAX_CHANGES: u32 = 8;
+/// The maximum number of rewritten files that are targeted.
+const MAX_FILES: usize = 4;
+/// The slowdown factor for a slow disk, which makes a default sync take 0.2 s.
 const SLOWDOWN: f64 = 100.0;
 const OUTSIDE_VOLUMES: &str =
     "the files that it writes are in no volume; if they hold data, add their folder to `volumes`";
@@ -53,11 +53,12 @@ impl Catalog<'_> {
             return self.omit(&faults, &reason);
         }
         self.add_power_losses(subject, wait);
-        for number in 1..=state.changes.min(MOST_CHANGES) {
+        for number in 1..=state.changes.min(MAX_CHANGES) {
             let crashes: [Fault; 2] = [Kill(subject.target()).into(), PowerLoss(subject.target()).into()];
             for crash in crashes {
                 let variant = format!("{} #{number}", crash.entry().key.name);
-                // This one always leaves part of an update. A power loss may undo all of it.
+                // A kill after the first change always leaves a partial update, whereas a power loss may undo all of
+                // it.
                 let importance = if number == 1 && crash.of_kind::<Kill>().is_some() {
                     Importance::Primary
                 } else {
@@ -76,7 +77,7 @@ impl Catalog<'_> {
             let attempt = attempt(kind, subject, lasting(NOW, wait + length, fault));
             self.add(attempt.of_length(length).at_most(importance));
         };
-        // To exit is a correct response to a failing disk.
+        // Exiting is a correct response to a failing disk, so skip programs that are never restarted.
         if group.restart != Some(Restart::Never) {
             for (length, importance) in [(BEYOND_RETRIES, Importance::Primary), (BRIEF, Importance::Minor)] {
                 add(Kind::DiskFull, length, importance, DiskFull(subject.target()).into());
@@ -95,14 +96,15 @@ impl Catalog<'_> {
         }
     }
 
-    /// How long the next update may take to come, unless updates only belong to the start.
+    /// How long to wait for the next update, or `None` if updates happen only at start-up.
     fn wait_for(&self, subject: &Subject, updates: &Updates) -> Option<Duration> {
         let period = self.subjects.period(subject, &updates.step);
         let period = period.or_else(|| subject.time_until(updates.step.last))?;
         Some(seconds(period.as_secs() + 1))
     }
 
-    /// An unsynced write is missed only once its input is committed, so the power fails after a commit if there is one.
+    /// Adds power losses, including one right after a commit, since losing an unsynced write matters only once its
+    /// input is committed.
     fn add_power_losses(&mut self, subject: &Subject, wait: Duration) {
         let loss = lasting(wait, SECOND, PowerLoss(subject.target()));
         let commit = self.kafka_points(subject).into_iter().find_map(|point| {
@@ -118,7 +120,7 @@ impl Catalog<'_> {
         }
     }
 
-    /// A file that is truncated or removed, and then written again, is incomplete in between.
+    /// Adds kills in the middle of a rewrite, when a file has been truncated or removed but not yet written again.
     fn add_rewrites(&mut self, subject: &Subject) {
         let mut files = Vec::from_iter(subject.client.replaced_files.iter().filter_map(|(path, updates)| {
             let can_be_named = path
@@ -128,9 +130,9 @@ impl Catalog<'_> {
             (can_be_named && updates.changes > 1).then_some((path, updates, wait))
         }));
         files.sort_by_key(|(_, updates, _)| Reverse(updates.step.count));
-        for (path, _, wait) in files.into_iter().take(MOST_FILES) {
+        for (path, _, wait) in files.into_iter().take(MAX_FILES) {
             for (number, importance) in [(1, Importance::Primary), (2, Importance::Minor)] {
-                // It lets one update pass, because the first may only create the file.
+                // Let one update pass before the kill, because the first may only create the file.
                 let kill = after_changes(subject, Some(path), number, wait, Kill(subject.target()).into());
                 let attempt = attempt(Kind::KillInRewrite, subject, kill).variant(format!("{path} #{number}"));
                 self.add(attempt.waiting(wait).at_most(importance));
@@ -139,7 +141,7 @@ impl Catalog<'_> {
     }
 }
 
-/// Gives the programs ext4's default if a trial has a power loss, unless the file has chosen for them.
+/// If the trial has a power loss, enables ext4's default `auto_da_alloc` for the programs that do not set it.
 pub(crate) fn with_ext4(mut scenario: Scenario) -> Scenario {
     if scenario
         .faults
@@ -165,14 +167,15 @@ fn attempt(kind: Kind, subject: &Subject, fault: PlannedFault) -> Attempt {
 
 fn after_changes(subject: &Subject, path: Option<&String>, count: u32, at: Duration, crash: Fault) -> PlannedFault {
     let mut fault = lasting(at, SECOND, crash);
-    fault.occasions.when = Some(Trigger {
-        counted: Counted::FileChanges(subject.instance.clone(), path.cloned()),
+    fault.timing.when = Some(Trigger {
+        counter: TriggerCounter::FileChanges(subject.instance.clone(), path.cloned()),
         bound: count.into(),
     });
     fault
 }
 
-/// A store that loses what it never promised to keep would fail a correct service.
+/// Why the subject's disk must not fail. A store that loses data that it never guaranteed to keep would make a correct
+/// service fail.
 fn reason_to_spare(subject: &Subject, group: &ProgramGroup) -> Option<String> {
     if let Some(is_durable) = group.durable {
         return (!is_durable).then(|| "it has `durable = false`".to_owned());

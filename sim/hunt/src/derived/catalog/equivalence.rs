@@ -1,17 +1,17 @@
-//! Faults that leave the program and its server in the same state count once.
+//! Detects redundant faults, which leave the program and its server in the same state as another fault does.
 
 use broker_core::protocol::ApiKey;
 
 use crate::derived::kinds::Action;
 
-/// What a request does at its server.
+/// The effect of a request on its server.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Effect {
-    /// Nothing that outlasts the connection, and its response cannot become outdated.
+    /// No effect beyond the connection, and the response cannot become outdated.
     Handshake,
-    /// Nothing, but its response can become outdated.
+    /// No effect, but the response can become outdated.
     Lookup,
-    /// It may change something. Even a `SELECT` may take a lock or advance a sequence.
+    /// The request may change something. Even a `SELECT` may take a lock or advance a sequence.
     Unknown,
 }
 
@@ -31,11 +31,11 @@ impl Effect {
         }
     }
 
-    /// Whether a fault at the request or the response is as good as another one at the request.
+    /// Whether `action` at the request or response is equivalent to some other fault at the request.
     pub fn makes_redundant(self, action: Action, is_response: bool) -> bool {
         match (self, is_response) {
             (Effect::Unknown, _) => false,
-            // Nobody can tell whether the request arrived before the kill.
+            // If the request has no effect, it does not matter whether it arrived before the kill.
             (_, false) => action == Action::LoseAndKill,
             (Effect::Handshake, true) => true,
             (Effect::Lookup, true) => matches!(action, Action::Lose | Action::Kill),

@@ -1,4 +1,4 @@
-//! Inputs whose offsets are not consecutive.
+//! Attempts that leave gaps in the offsets of a program's input, through transactions or compaction.
 
 use core::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::derived::subjects::Subject;
 
 /// Long enough for a few commits at the usual interval of 5 s.
 const SPAN: Duration = seconds(15);
-/// While the readers are away, one fetch's worth of transactions piles up.
+/// How long the consumers are stopped, so that one fetch's worth of transactions piles up.
 const ABSENCE: Duration = seconds(5);
 const ABORT_RATE: f64 = 0.3;
 
@@ -48,7 +48,8 @@ impl Catalog<'_> {
         if let Some(reason) = obstacle {
             return self.omit(&format!("transactions of the producers {}", group.name), reason);
         }
-        // A reader that has asked for aborted records is right to process them. Share groups get them by default.
+        // Do not abort if a consumer reads uncommitted records, since it would be right to process them. Share groups
+        // do so by default.
         let sees_aborts = readers
             .iter()
             .any(|reader| reader.client.reads_uncommitted || !reader.client.share_groups.is_empty());
@@ -63,7 +64,7 @@ impl Catalog<'_> {
         }
     }
 
-    /// The cleaner overtakes the readers of a topic that is compacted anyway.
+    /// Adds attempts in which the log cleaner overtakes the consumers of a topic that is already compacted.
     fn add_compaction(&mut self, target: &str, group: &ProducerGroup, readers: &[&Subject]) {
         let backoff = Duration::from_millis(self.scenario.cluster.config.log_cleaner_backoff_ms);
         for topic in &self.scenario.topics {

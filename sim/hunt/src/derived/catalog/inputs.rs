@@ -1,4 +1,4 @@
-//! Backlogs, batches and odd records.
+//! Attempts with backlogs, batches and odd records.
 
 use core::time::Duration;
 
@@ -18,21 +18,21 @@ use crate::derived::subjects::Subject;
 
 /// Enough records for work to be in progress when a fault comes.
 const BATCH: u32 = 100;
-/// More than `max.poll.records` in each of three partitions, and than a queue of 1,024.
+/// A backlog that exceeds `max.poll.records` in each of three partitions, and overflows a queue of 1,024 records.
 const POLL: u32 = 1_800;
-/// More than a buffer of 10,000.
+/// A backlog that overflows a buffer of 10,000 records.
 const BUFFER: u32 = 12_000;
-/// A sink may print 16 MiB.
-const MOST_BYTES: usize = 12 << 20;
-/// A program that makes fewer requests for each record works in batches, so a backlog costs it little.
+/// The maximum size of a backlog, which keeps a sink's output below its limit of 16 MiB.
+const MAX_BYTES: usize = 12 << 20;
+/// A program that makes fewer requests per record than this works in batches, so a backlog is cheap for it.
 const BATCHING: f64 = 0.3;
-/// What a record of a backlog then costs, in seconds of the usual load.
+/// The cost of one backlog record for a program that works in batches, as seconds of the usual load.
 const BATCHED_COST: f64 = 0.003;
-/// No trial waits longer for a backlog.
+/// The maximum time that a trial waits for a backlog to drain.
 const LONGEST_DRAIN: Duration = seconds(4 * 3_600);
 
 impl Catalog<'_> {
-    /// Records pile up while every instance is away.
+    /// Adds attempts in which records pile up while every instance is down.
     pub(super) fn add_backlogs(&mut self, subject: &Subject) {
         if !subject.uses_kafka() || subject.is_command() {
             return;
@@ -51,7 +51,7 @@ impl Catalog<'_> {
         };
         let sender = self.batch(subject, NOW).map(|batch| batch.sender);
         if subject.takes_requests && matches!(sender, Some(Sender::Requests(_))) {
-            // Requests are refused while their server is away, and do not pile up.
+            // HTTP requests are refused while their server is down, so they do not pile up.
             return;
         }
         if sender.is_none() {
@@ -73,7 +73,7 @@ impl Catalog<'_> {
                         thousands(records.into()),
                         subject.name
                     );
-                    self.omit(&what, &format!("it would exceed {} MiB", MOST_BYTES >> 20));
+                    self.omit(&what, &format!("it would exceed {} MiB", MAX_BYTES >> 20));
                 }
             }
         }
@@ -85,10 +85,10 @@ impl Catalog<'_> {
             if producers.iter().any(|group| odd.suits(group, self.scenario)) {
                 self.add(Attempt {
                     odd: Some(odd),
-                    ..Attempt::new(Kind::OddRecords, odd.words(), Vec::new()).waiting(ODD_SPAN)
+                    ..Attempt::new(Kind::OddRecords, odd.label(), Vec::new()).waiting(ODD_SPAN)
                 });
             } else {
-                self.omit(odd.words(), "none of the scenario's producers can send them");
+                self.omit(odd.label(), "none of the scenario's producers can send them");
             }
         }
         if self.options.odd.is_empty() && producers.iter().any(ProducerGroup::has_templates) {
@@ -99,17 +99,17 @@ impl Catalog<'_> {
         }
     }
 
-    /// Records that arrive together.
+    /// A burst of records that arrive at once.
     pub(super) fn batch(&self, subject: &Subject, at: Duration) -> Option<Burst> {
         self.burst(subject, BATCH, at, Duration::from_millis(10))
     }
 
-    /// Records that keep a program busy until a heartbeat tells it of a rebalance.
+    /// A burst that keeps a program busy until a heartbeat tells it of a rebalance.
     pub(super) fn surge(&self, subject: &Subject, at: Duration) -> Option<Burst> {
         self.burst(subject, BATCH * 4, at, seconds(4))
     }
 
-    /// The largest backlog that takes a program little CPU time.
+    /// The largest backlog that the program can process with little CPU time.
     pub(super) fn affordable_backlog(&self, subject: &Subject) -> Option<Burst> {
         let large = self
             .backlog(subject, BUFFER)
@@ -121,7 +121,8 @@ impl Catalog<'_> {
         self.burst(subject, records, SECOND * 2, SECOND)
     }
 
-    /// A burst from the producers of a topic that the subject reads, or else from any load: it may be a later stage.
+    /// A burst from the producers of a topic that the subject reads. Falls back to any load, since the subject may be a
+    /// later pipeline stage.
     fn burst(&self, subject: &Subject, records: u32, at: Duration, length: Duration) -> Option<Burst> {
         let feeds = |group| subject.is_fed_by(group);
         let groups = self.scenario.producers.iter().enumerate();
@@ -149,7 +150,7 @@ impl Catalog<'_> {
             Sender::Producers(_) if self.works_in_batches(subject) => BATCHED_COST,
             Sender::Producers(_) | Sender::Requests(_) => self.subjects.prices.input,
         };
-        (size * records as usize <= MOST_BYTES).then(|| Burst {
+        (size * records as usize <= MAX_BYTES).then(|| Burst {
             sender,
             at,
             length,
@@ -164,7 +165,7 @@ impl Catalog<'_> {
         let requests = [ApiKey::Produce, ApiKey::OffsetCommit, ApiKey::ShareAcknowledge]
             .into_iter()
             .filter_map(|api| client.steps.get(&api));
-        let most = requests.chain(client.calls.values()).map(|step| step.count).max();
-        f64::from(most.unwrap_or_default()) * (subject.instances.len() as f64) < self.subjects.inputs * BATCHING
+        let max = requests.chain(client.calls.values()).map(|step| step.count).max();
+        f64::from(max.unwrap_or_default()) * (subject.instances.len() as f64) < self.subjects.inputs * BATCHING
     }
 }

@@ -1,4 +1,4 @@
-//! A deployment scales in and out, replaces its instances, and loses its connections to the cluster.
+//! Attempts in which a deployment scales in or out, replaces its instances, or loses its connections to the cluster.
 
 use core::time::Duration;
 
@@ -14,8 +14,8 @@ use crate::derived::kinds::Kind;
 use crate::derived::seconds;
 use crate::derived::subjects::Subject;
 
-/// How many instances a rolling deploy replaces.
-const MOST_ROLLED: usize = 4;
+/// The maximum number of instances that a rolling deploy replaces.
+const MAX_ROLLED: usize = 4;
 
 impl Catalog<'_> {
     pub(super) fn add_instances(&mut self, subject: &Subject) {
@@ -49,7 +49,8 @@ impl Catalog<'_> {
             let link = bad_link(subject.target(), Target::All, drop, delay);
             self.add(Attempt::new(kind, &target, vec![lasting(NOW, length, link)]));
         }
-        // The timeouts of real load balancers are minutes. What counts is that some connection is idle for longer.
+        // Real load balancers time out after minutes. A short timeout is enough, as long as some connection is idle for
+        // longer.
         let balancer = LoadBalancer {
             clients: subject.target(),
             idle_timeout: seconds(4),
@@ -61,7 +62,7 @@ impl Catalog<'_> {
         ));
     }
 
-    /// A program's only instance is replaced.
+    /// Adds attempts in which a program's only instance is replaced.
     fn add_replacements(&mut self, subject: &Subject) {
         let target = format!("{}: its only instance", subject.name);
         let stop = lasting(NOW, SECOND, Stop(subject.target()));
@@ -85,8 +86,8 @@ impl Catalog<'_> {
         let crash = lasting(NOW, subject.session + handover, Kill(subject.sibling()));
         self.add(attempt(Kind::InstanceCrashes, vec![crash]));
         let others = subject.targets().filter(|target| *target != subject.sibling());
-        let rolled = (0..).zip(others.take(MOST_ROLLED - 1).chain([subject.sibling()]));
-        let stops = rolled.map(|(turn, instance)| lasting(handover * turn, SECOND, Stop(instance)));
+        let rolled = (0..).zip(others.take(MAX_ROLLED - 1).chain([subject.sibling()]));
+        let stops = rolled.map(|(index, instance)| lasting(handover * index, SECOND, Stop(instance)));
         self.add(attempt(Kind::RollingDeploy, stops.collect()));
         if !subject.is_member() {
             return;

@@ -1,4 +1,4 @@
-//! Lists the attempts for a deployment. Each is something that a real cluster or a real deployment does.
+//! Lists the attempts for a deployment. Each models something that happens in real clusters or deployments.
 
 mod cluster;
 mod dependencies;
@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use reports::numbers::counted;
 use sim_scenario::faults::link::Link;
 use sim_scenario::faults::target::EXTERNAL;
-use sim_scenario::faults::{Ends, Fault, PlannedFault, Surroundings, Target};
+use sim_scenario::faults::{Ends, Fault, FaultContext, PlannedFault, Target};
 use sim_scenario::scenario::Scenario;
 
 use super::attempt::Attempt;
@@ -30,38 +30,39 @@ use super::{Options, seconds, with_spare_broker};
 const NOW: Duration = Duration::ZERO;
 const SECOND: Duration = seconds(1);
 const BRIEF: Duration = seconds(2);
-/// Beyond a few quick retries, and beyond timeouts of 5 and 10 s.
+/// Outlasts a few quick retries, and timeouts of 5 and 10 s.
 const BEYOND_RETRIES: Duration = seconds(12);
-/// Beyond the 30 s of a Kafka request.
+/// Outlasts Kafka's request timeout of 30 s.
 const BEYOND_REQUEST: Duration = seconds(40);
-/// Beyond the usual timeouts of HTTP clients and connection pools, and long enough for a standstill to be a stall.
+/// Outlasts the usual timeouts of HTTP clients and connection pools, and is long enough for a lack of progress to count
+/// as a stall.
 const BEYOND_MINUTE: Duration = seconds(65);
-/// Beyond Java's `delivery.timeout.ms`.
+/// Outlasts the Java client's `delivery.timeout.ms`.
 const BEYOND_DELIVERY: Duration = seconds(130);
-/// Beyond librdkafka's `message.timeout.ms`, `max.poll.interval.ms` and `metadata.max.age.ms`.
+/// Outlasts librdkafka's `message.timeout.ms`, `max.poll.interval.ms` and `metadata.max.age.ms`.
 const LONGEST: Duration = seconds(330);
 
 struct Catalog<'a> {
     scenario: &'a Scenario,
     subjects: &'a Subjects,
     options: &'a Options,
-    /// Those of the scenario with everything that a trial may add.
-    surroundings: Surroundings,
+    /// The context for validating faults: the scenario, with all the instances and brokers that a trial may add.
+    fault_context: FaultContext,
     attempts: Vec<Attempt>,
-    /// The attempts that cannot be made, by reason.
+    /// The attempts that were rejected, keyed by reason.
     refused: BTreeMap<String, Vec<Attempt>>,
-    /// What has no attempts at all, each with its reason.
+    /// Descriptions of the faults for which no attempts were generated, each with its reason.
     omitted: Vec<String>,
 }
 
-/// Every attempt, and a line for each reason to leave some out.
+/// Returns all attempts, and one line for each reason why some were left out.
 pub(super) fn list(scenario: &Scenario, subjects: &Subjects, options: &Options) -> (Vec<Attempt>, Vec<String>) {
     let largest = with_spare_broker(with_second_instances(scenario.clone(), |_| true));
     let mut catalog = Catalog {
         scenario,
         subjects,
         options,
-        surroundings: Surroundings {
+        fault_context: FaultContext {
             duration: Duration::MAX,
             has_real_clients: true,
             ..largest.surroundings(&[])
@@ -112,9 +113,9 @@ impl Catalog<'_> {
         self.omitted.push(format!("{what}, because {reason}"));
     }
 
-    /// Why an attempt cannot be made, or would fail a correct service.
+    /// The reason to reject an attempt, if it is impossible or would make a correct service fail.
     fn refusal(&self, attempt: &Attempt) -> Option<String> {
-        // Odd records have a flag of their own.
+        // Odd records are controlled by their own flag, `--odd-inputs`.
         if self.options.skipped.contains(attempt.kind.name()) && attempt.odd.is_none() {
             return Some("of `--only-faults` or `--skip-faults`".to_owned());
         }
@@ -139,14 +140,14 @@ impl Catalog<'_> {
         if self.options.longest.is_some_and(|limit| longest > limit) {
             return Some("the budget is too short in real time".to_owned());
         }
-        let mut objections = attempt
+        let mut errors = attempt
             .faults
             .iter()
-            .flat_map(|fault| fault.objections(&self.surroundings));
-        objections.next().map(|objection| objection.message)
+            .flat_map(|fault| fault.validation_errors(&self.fault_context));
+        errors.next().map(|error| error.message)
     }
 
-    /// Whether an attempt keeps the command's own records from being written.
+    /// Whether an attempt prevents the command's records from being written.
     fn hinders_command(&self, attempt: &Attempt) -> bool {
         let Some(command) = self.subjects.with_instance(EXTERNAL) else {
             return false;

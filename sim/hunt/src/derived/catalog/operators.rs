@@ -1,4 +1,5 @@
-//! What operators do to a service's topics and rights. It owes no deleted record, but must go on with the new ones.
+//! Attempts in which an operator deletes a service's records or topics, or revokes its ACLs. The service need not
+//! process deleted records, but must carry on with new ones.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -17,13 +18,15 @@ use super::{BEYOND_DELIVERY, BEYOND_MINUTE, BEYOND_RETRIES, BRIEF, Catalog, NOW,
 use crate::derived::attempt::{Attempt, Importance};
 use crate::derived::kinds::Kind;
 use crate::derived::subjects::Subject;
-use crate::derived::{rights, seconds};
+use crate::derived::{acls, seconds};
 
-/// Time for records to arrive that the stopped programs have not seen.
+/// How long programs stay stopped, so that records arrive that they have not seen.
 const ABSENCE: Duration = seconds(5);
-/// By then a stopped program has exited or been killed, and cannot commit an old offset for the new topic.
+/// The time after which a stopped program has exited or been killed, and so cannot commit an old offset for the
+/// recreated topic.
 const SHUTDOWN: Duration = seconds(16);
-/// The administrator creates the topic again before a producer can have it created with the brokers' defaults.
+/// How long the deleted topic is missing. It is recreated before a producer can auto-create it with the brokers'
+/// defaults.
 const MISSING: Duration = Duration::from_millis(1);
 
 fn has_topic(partitions: &BTreeSet<(String, i32)>, topic: &str) -> bool {
@@ -91,7 +94,8 @@ impl Catalog<'_> {
             before: None,
         };
         self.add(while_stopped(Kind::RetentionOvertakes, &readers, once(ABSENCE, expiry)));
-        // Clients need a restart for this: franz-go refuses the new topic, and others keep their old positions.
+        // Clients must be restarted when a topic is recreated: franz-go refuses the new topic, and others keep their
+        // old positions.
         let recreation = lasting(
             SHUTDOWN,
             MISSING,
@@ -100,7 +104,7 @@ impl Catalog<'_> {
             },
         );
         let mut attempt = while_stopped(Kind::TopicRecreated, &users, recreation);
-        // So does the load, whose idempotent sends may otherwise be stuck until their delivery timeout.
+        // Restart the load's producers too, or their idempotent sends may be stuck until the delivery timeout.
         for group in self.producers_of(topic) {
             let instances = (1..=group.count).map(|number| Target::Client(format!("{}/{number}", group.name)));
             attempt
@@ -116,8 +120,8 @@ impl Catalog<'_> {
         groups.filter(move |group| group.topics.iter().any(|fed| fed == topic))
     }
 
-    /// Why a correct service may fail without the records of a topic. Only a pipeline that begins or ends there knows
-    /// which ones were deleted.
+    /// The reason not to delete a topic's records, if that could make a correct service fail. Only a pipeline that
+    /// begins or ends at the topic knows which records were deleted.
     fn reason_to_keep(&self, topic: &str, users: &[&Subject]) -> Option<&'static str> {
         let pipelines = &self.scenario.pipelines;
         let is_written = users.iter().any(|user| has_topic(&user.client.writes, topic));
@@ -145,11 +149,11 @@ impl Catalog<'_> {
 
     fn add_revocations(&mut self, resource: ResourceType, name: &str, operation: Operation) {
         let target = format!("{} on {resource} {name} is denied", operation.name());
-        let grants = rights::grants(self.scenario, resource, name, operation);
+        let grants = acls::grants(self.scenario, resource, name, operation);
         if grants.is_empty() {
             return self.omit(&target, "no ACL of `[authorizer]` allows it");
         }
-        self.surroundings.acls.extend(grants.iter().cloned());
+        self.fault_context.acls.extend(grants.iter().cloned());
         // librdkafka's share consumer retries a denied fetch without a back-off, which costs much CPU time.
         let has_share_group = self
             .subjects

@@ -1,4 +1,4 @@
-//! The points between a program's steps: each request and response, on Kafka or elsewhere.
+//! The points at which faults can be injected into a program: each request and response, to Kafka or to another server.
 
 use core::cmp::Reverse;
 use core::time::Duration;
@@ -7,39 +7,40 @@ use broker_core::protocol::ApiKey;
 use sim_runner::observers::observation::{Call, Step};
 use sim_scenario::faults::drop::Drop;
 use sim_scenario::faults::hold::Hold;
-use sim_scenario::faults::trigger::Counted;
-use sim_scenario::faults::{Calls, Ends, ExchangeFault, Fate, Fault, Messages, PlannedFault, Target, Trigger};
+use sim_scenario::faults::trigger::TriggerCounter;
+use sim_scenario::faults::{Calls, Disposition, Ends, ExchangeFault, Fault, Messages, PlannedFault, Target, Trigger};
 
 use super::equivalence::Effect;
 use super::{Catalog, lasting};
 use crate::derived::attempt::Importance;
 use crate::derived::subjects::Subject;
 
-/// How many different calls of one program are aimed at.
-const MOST_CALLS: usize = 24;
-/// How many calls in a row are told apart if they have the same label, or none.
-const MOST_REPEATS: u64 = 4;
+/// The maximum number of distinct calls targeted per program.
+const MAX_CALLS: usize = 24;
+/// The maximum number of consecutive calls with the same label (or none) that are targeted separately.
+const MAX_REPEATS: u64 = 4;
 
 pub(super) struct Point {
     pub name: String,
     pub role: Role,
     pub effect: Effect,
     pub is_response: bool,
-    /// Whether the program may decide something from what another program replies.
+    /// Whether the call reads from another program, so that the caller may act on the reply.
     pub is_read: bool,
     pub importance: Importance,
-    /// How often the program gets here; `None` if only when it starts, rebalances or stops.
+    /// The interval at which the program reaches this point, or `None` if it does so only at start-up, rebalance or
+    /// shutdown.
     pub period: Option<Duration>,
-    /// Fires when the program gets here.
+    /// Fires when the program reaches this point.
     trigger: Trigger,
-    /// Fires at the step before, if the message's label does not tell the two apart.
+    /// Fires at the preceding call. Set if that call has the same label as this one.
     previous: Option<Trigger>,
     lose: Fault,
     lose_one: Fault,
     hold: Fault,
 }
 
-/// What a step does for the application.
+/// The purpose of a request from the point of view of the application.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
     Fetch,
@@ -51,18 +52,18 @@ pub(super) enum Role {
 }
 
 impl Point {
-    /// Makes a fault wait until `delay` after the program has got here.
+    /// Schedules a fault for `delay` after the program reaches this point.
     pub fn then(&self, delay: Duration, fault: PlannedFault) -> PlannedFault {
         self.after(1, delay, fault)
     }
 
-    /// Makes a fault wait until `delay` after the program has got here this many `times`.
+    /// Schedules a fault for `delay` after the program has reached this point `times` times.
     pub fn after(&self, times: u32, delay: Duration, mut fault: PlannedFault) -> PlannedFault {
-        fault.occasions.when = Some(Trigger {
-            counted: self.trigger.counted.clone(),
+        fault.timing.when = Some(Trigger {
+            counter: self.trigger.counter.clone(),
             bound: self.trigger.bound * u64::from(times),
         });
-        fault.occasions.delay = delay;
+        fault.timing.delay = delay;
         fault
     }
 
@@ -70,7 +71,7 @@ impl Point {
         self.after_previous(lasting(at, length, self.lose.clone()))
     }
 
-    /// Like [`Point::lost`], but the program's other connections go on.
+    /// Like [`Point::lost`], but leaves the program's other connections working.
     pub fn lost_on_one_connection(&self, at: Duration, length: Duration) -> PlannedFault {
         self.after_previous(lasting(at, length, self.lose_one.clone()))
     }
@@ -80,7 +81,7 @@ impl Point {
     }
 
     fn after_previous(&self, mut fault: PlannedFault) -> PlannedFault {
-        fault.occasions.when.clone_from(&self.previous);
+        fault.timing.when.clone_from(&self.previous);
         fault
     }
 }
@@ -91,7 +92,7 @@ impl Catalog<'_> {
         apis.filter_map(|api| self.exchange(subject, *api)).flatten().collect()
     }
 
-    /// The request and the response of an API, if the subject uses it.
+    /// The request and response points of an API, if the subject uses it.
     pub(super) fn exchange(&self, subject: &Subject, api: ApiKey) -> Option<[Point; 2]> {
         let step = subject.client.steps.get(&api)?;
         Some([false, true].map(|is_response| self.kafka_point(subject, api, step, is_response)))
@@ -100,10 +101,10 @@ impl Catalog<'_> {
     pub(super) fn points(&mut self, subject: &Subject) -> Vec<Point> {
         let mut points = self.kafka_points(subject);
         let mut calls = Vec::from_iter(&subject.client.calls);
-        if calls.len() > MOST_CALLS {
+        if calls.len() > MAX_CALLS {
             calls.sort_by_key(|(_, step)| Reverse(step.count));
-            calls.truncate(MOST_CALLS);
-            let reason = format!("only the {MOST_CALLS} most frequent are aimed at");
+            calls.truncate(MAX_CALLS);
+            let reason = format!("only the {MAX_CALLS} most frequent are aimed at");
             self.omit(&format!("the rarest calls of {}", subject.name), &reason);
         }
         for (call, step) in calls {
@@ -113,7 +114,7 @@ impl Catalog<'_> {
                 Some(_) => 1,
                 None => u64::from(step.count),
             };
-            for number in 1..=repeats.clamp(1, MOST_REPEATS) {
+            for number in 1..=repeats.clamp(1, MAX_REPEATS) {
                 points
                     .extend([false, true].map(|is_response| self.call_point(subject, call, step, number, is_response)));
             }
@@ -135,9 +136,9 @@ impl Catalog<'_> {
             _ => (Role::Other, Importance::Minor),
         };
         let counted = if is_response {
-            Counted::ResponsesTo
+            TriggerCounter::ResponsesTo
         } else {
-            Counted::RequestsOf
+            TriggerCounter::RequestsOf
         };
         let messages = Messages {
             ends: ends(subject.target(), Target::All, is_response),
@@ -153,7 +154,7 @@ impl Catalog<'_> {
             importance,
             period: self.subjects.period(subject, step),
             trigger: Trigger {
-                counted: counted(api, subject.instance.clone()),
+                counter: counted(api, subject.instance.clone()),
                 bound: 1,
             },
             previous: None,
@@ -163,13 +164,17 @@ impl Catalog<'_> {
         }
     }
 
-    /// The point at the `number`th of several equal calls in a row.
+    /// The point at the `number`th of several identical consecutive calls.
     fn call_point(&self, subject: &Subject, call: &Call, step: &Step, number: u64, is_response: bool) -> Point {
         let label = call.label.as_deref().map(str::to_owned);
         let calls = Calls::new(subject.instance.clone(), call.server.clone(), label.clone());
-        let counted = if is_response { Counted::Replies } else { Counted::Calls };
+        let counted = if is_response {
+            TriggerCounter::Replies
+        } else {
+            TriggerCounter::Calls
+        };
         let ends = ends(subject.target(), Target::Client(call.server.clone()), is_response);
-        let fault = |fate| ExchangeFault::new(ends.clone(), label.clone(), is_response, fate);
+        let fault = |outcome| ExchangeFault::new(ends.clone(), label.clone(), is_response, outcome);
         let period = self.subjects.period(subject, step);
         let ordinal = if number > 1 {
             format!(" #{number}")
@@ -191,26 +196,26 @@ impl Catalog<'_> {
             importance: period.map_or(Importance::Minor, |_| importance_of_call(what)),
             period: period.map(|period| period * number as u32),
             trigger: Trigger {
-                counted: counted(calls.clone()),
+                counter: counted(calls.clone()),
                 bound: number,
             },
             previous: (number > 1).then(|| Trigger {
-                counted: Counted::Replies(calls),
+                counter: TriggerCounter::Replies(calls),
                 bound: number - 1,
             }),
-            lose: fault(Fate::Lost).into(),
-            lose_one: fault(Fate::Lost).on_one_connection().into(),
-            hold: fault(Fate::Held).into(),
+            lose: fault(Disposition::Lost).into(),
+            lose_one: fault(Disposition::Lost).on_one_connection().into(),
+            hold: fault(Disposition::Held).into(),
         }
     }
 }
 
-/// A call that is not known to be a read may change something.
+/// The importance of a call. Unless it is known to be a read, it is assumed to change something.
 fn importance_of_call(label: &str) -> Importance {
     match label.split(' ').next() {
         Some("PING" | "BEGIN" | "hello" | "EHLO" | "HELO" | "MAIL" | "RCPT" | "DATA" | "NOOP") => Importance::Minor,
         _ if is_read(label) => Importance::Secondary,
-        // A client may take a failure after its mail for a failure of the mail.
+        // An SMTP client may mistake a failure after sending its mail for a failure to send it.
         Some("QUIT" | "RSET") => Importance::Secondary,
         _ => Importance::Primary,
     }

@@ -1,4 +1,5 @@
-//! A second fault meets a program while it recovers from the first. Random overlaps seldom hit such short windows.
+//! Attempts in which a second fault hits a program while it recovers from the first. Random overlaps seldom hit such
+//! short windows.
 
 use core::time::Duration;
 
@@ -17,7 +18,7 @@ use crate::derived::kinds::Kind;
 use crate::derived::seconds;
 use crate::derived::subjects::Subject;
 
-/// The steps between a member's old assignment and its first fetch of the new one.
+/// The requests that a member sends between losing its old assignment and first fetching from the new one.
 const REBALANCE_STEPS: [ApiKey; 3] = [ApiKey::SyncGroup, ApiKey::JoinGroup, ApiKey::OffsetFetch];
 /// Time for a blocked program to fill its buffers and to pause its partitions.
 const PAUSE: Duration = seconds(4);
@@ -42,7 +43,8 @@ impl Catalog<'_> {
         }
     }
 
-    /// The first fetches after a start restore a program's state, or work off its backlog.
+    /// Adds faults during the first fetches after a restart, when a program restores its state or works off its
+    /// backlog.
     fn add_faults_in_restore(&mut self, subject: &Subject) {
         let Some([fetch, delivery]) = self.exchange(subject, ApiKey::Fetch) else {
             return;
@@ -59,7 +61,7 @@ impl Catalog<'_> {
             subject.startup + BEYOND_RETRIES,
             StallFetches::new(subject.target()),
         );
-        // The join is the better try, since no later rebalance cures what it has broken.
+        // A join ranks above a leave, since no later rebalance repairs what it has broken.
         let join = lasting(away - BRIEF, BRIEF * 2 + PAUSE, Stop(subject.sibling()));
         let leave = fetch.then(BRIEF, lasting(away, BEYOND_RETRIES, Stop(subject.sibling())));
         for (cause, second, importance) in [
@@ -103,7 +105,7 @@ impl Catalog<'_> {
         self.add(attempt(Kind::KillInRebalance, String::new(), crash).recovering(subject.session));
     }
 
-    /// A member gets partitions that have no leader.
+    /// Adds attempts in which a member is assigned partitions that have no leader.
     fn add_rebalances_in_failover(&mut self, subject: &Subject) {
         let target = format!("{}: its instances", subject.name);
         for (topic, partition) in &subject.client.reads {
@@ -117,7 +119,8 @@ impl Catalog<'_> {
         }
     }
 
-    /// A program whose output is stuck pauses its partitions. Meanwhile they change hands, or get another leader.
+    /// Blocks a program's output so that it pauses its partitions, and meanwhile reassigns them or changes their
+    /// leader.
     fn add_faults_while_paused(&mut self, subject: &Subject, output: &Point) {
         let surge = self.surge(subject, NOW);
         let attempt = |kind, second| {
@@ -135,7 +138,8 @@ impl Catalog<'_> {
         }
     }
 
-    /// A member freezes with its commit on the way, which arrives when another has taken its partitions.
+    /// Freezes a member while its commit is in flight, and delivers the commit after another member has taken over its
+    /// partitions.
     fn add_late_commit(&mut self, subject: &Subject, commit: &Point, period: Duration) {
         let length = seconds(period.as_secs()) + subject.takeover() + subject.handover();
         let pause = commit.then(NOW, lasting(NOW, length + BRIEF, Pause(subject.target())));
@@ -152,7 +156,8 @@ impl Catalog<'_> {
         );
     }
 
-    /// A leader hands over while sends wait for a slow follower. It fails them, although its successor has them.
+    /// Stops a leader while sends are waiting for a slow follower. The sends fail, although the new leader has their
+    /// records.
     pub(super) fn add_failover_in_replication(&mut self, topic: &str, partition: i32) {
         let leader = Target::LeaderOf(topic.to_owned(), partition);
         let fetches = Messages {

@@ -1,4 +1,4 @@
-//! What can happen at each point between a program's steps.
+//! The attempts that inject a fault at one of a program's requests or responses.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -18,27 +18,29 @@ use crate::derived::kinds::Kind;
 use crate::derived::seconds;
 use crate::derived::subjects::Subject;
 
-/// A program may commit in several places, such as its loop and a timer, so this many commits in a row get a kill.
+/// The number of consecutive commits after which a kill is tried, since a program may commit in several places, such as
+/// its loop and a timer.
 const COMMITS: u32 = 5;
-/// The first steps after a burst may still be for earlier records. By this one, a program is inside the batch.
+/// The number of steps after a burst by which a program is inside the batch. The first few may still be for earlier
+/// records.
 const STEPS_INTO_BATCH: u32 = 5;
 /// Time for a request to arrive.
 const TRANSIT: Duration = Duration::from_millis(5);
 
-/// A point of one subject.
-struct Aim<'a> {
+/// The injection point that the attempts target, with its subject.
+struct Injection<'a> {
     subject: &'a Subject,
     point: &'a Point,
-    /// How long the program may take to get there.
+    /// How long the program may take to reach the point.
     wait: Duration,
-    /// The most that an attempt on this subject can promise.
+    /// The highest importance of any attempt on this subject.
     importance: Importance,
 }
 
-impl Aim<'_> {
+impl Injection<'_> {
     fn attempt(&self, kind: Kind, mut faults: Vec<PlannedFault>) -> Attempt {
         if self.point.period.is_none() {
-            // A step of the start, a rebalance or the shutdown comes again when the program is restarted.
+            // The point occurs only at start-up, rebalance or shutdown, so restart the program to reach it again.
             faults.insert(0, self.stop(NOW));
         }
         Attempt::new(kind, &self.point.name, faults).at_most(self.point.importance.min(self.importance))
@@ -62,7 +64,7 @@ impl Catalog<'_> {
     pub(super) fn add_steps(&mut self, subject: &Subject, points: &[Point]) {
         let is_load = subject.is_command() && self.subjects.command.is_some_and(|command| command.is_load);
         for point in points {
-            let aim = Aim {
+            let injection = Injection {
                 subject,
                 point,
                 wait: point
@@ -77,11 +79,11 @@ impl Catalog<'_> {
             let first = self.attempts.len();
             // The command runs once, and Trial controls only its connections.
             if point.period.is_some() || !subject.is_command() {
-                self.add_message_faults(&aim);
+                self.add_message_faults(&injection);
             }
             if !subject.is_command() {
-                self.add_process_faults(&aim);
-                self.add_overlaps(&aim);
+                self.add_process_faults(&injection);
+                self.add_overlaps(&injection);
             }
             let mut added = self.attempts.split_off(first);
             added.retain(|attempt| !point.effect.makes_redundant(attempt.kind.action(), point.is_response));
@@ -95,11 +97,11 @@ impl Catalog<'_> {
         }
     }
 
-    /// The message is lost or late.
-    fn add_message_faults(&mut self, aim: &Aim<'_>) {
-        let Aim {
+    /// Adds attempts in which the message at the point is lost or delayed.
+    fn add_message_faults(&mut self, injection: &Injection<'_>) {
+        let Injection {
             subject, point, wait, ..
-        } = *aim;
+        } = *injection;
         let lengths = match point.role {
             Role::Call => vec![LONGEST, BEYOND_MINUTE, BEYOND_RETRIES, BRIEF],
             _ => kafka_lengths(subject),
@@ -132,50 +134,56 @@ impl Catalog<'_> {
                     _ => Some(length) == beyond_timeouts,
                 };
                 let importance = if kind == Kind::MessageLost && point.role != Role::Fetch {
-                    // A lost write may end the program, and the faults that follow would then find no fetch to hit.
+                    // A lost write may end the program, which would leave no fetches for later faults to hit.
                     Importance::Secondary
                 } else if is_best_length {
                     Importance::Primary
                 } else {
                     Importance::Minor
                 };
-                let attempt = aim.attempt(kind, vec![fault]).of_length(length).at_most(importance);
+                let attempt = injection
+                    .attempt(kind, vec![fault])
+                    .of_length(length)
+                    .at_most(importance);
                 self.add(attempt.recovering(if length > subject.session { subject.startup } else { NOW }));
             }
         }
     }
 
-    /// The program is killed, stopped or paused there.
-    fn add_process_faults(&mut self, aim: &Aim<'_>) {
-        let Aim {
+    /// Adds attempts in which the program is killed, stopped or paused at the point.
+    fn add_process_faults(&mut self, injection: &Injection<'_>) {
+        let Injection {
             subject, point, wait, ..
-        } = *aim;
+        } = *injection;
         let step = (point.role, point.is_response);
-        let triggered = |kind, fault| aim.attempt(kind, vec![point.then(NOW, fault)]).waiting(wait);
+        let triggered = |kind, fault| injection.attempt(kind, vec![point.then(NOW, fault)]).waiting(wait);
         let kind = match step {
             (Role::Fetch, true) => Kind::KillAfterDelivery,
             (Role::Call, false) => Kind::KillAfterCall,
             _ => Kind::KillAtStep,
         };
-        self.add(triggered(kind, aim.kill(NOW)).recovering(aim.rejoin()));
-        self.add(triggered(Kind::StopAtStep, aim.stop(NOW)).recovering(subject.startup));
+        self.add(triggered(kind, injection.kill(NOW)).recovering(injection.rejoin()));
+        self.add(triggered(Kind::StopAtStep, injection.stop(NOW)).recovering(subject.startup));
 
         if step == (Role::Commit, false) && point.period.is_some() {
             for number in 1..=COMMITS {
-                let mut kill = aim.attempt(Kind::KillAfterCommit, vec![point.after(number, TRANSIT, aim.kill(NOW))]);
-                // A commit can cover unfinished work only if there is some.
+                let mut kill = injection.attempt(
+                    Kind::KillAfterCommit,
+                    vec![point.after(number, TRANSIT, injection.kill(NOW))],
+                );
+                // Add a burst, so that there is unfinished work that the commit could wrongly cover.
                 if let Some(batch) = self.batch(subject, NOW) {
                     kill = kill.with_burst(batch);
                 }
                 self.add(
                     kill.variant(format!("#{number}"))
                         .waiting(wait * number)
-                        .recovering(aim.rejoin()),
+                        .recovering(injection.rejoin()),
                 );
             }
         }
 
-        // Another instance takes over, and this one wakes up and acts on what it had read.
+        // A zombie: another instance takes over, and then this one resumes and acts on what it had read.
         let pause = lasting(NOW, subject.takeover() + subject.handover(), Pause(subject.target()));
         let has_read = point.is_read && point.is_response && point.period.is_some();
         let kind = if has_read { Kind::ZombieAfterRead } else { Kind::Zombie };
@@ -192,11 +200,11 @@ impl Catalog<'_> {
             let first = Attempt::new(
                 Kind::KillAtFirstRecord,
                 &point.name,
-                vec![point.then(NOW, aim.kill(NOW))],
+                vec![point.then(NOW, injection.kill(NOW))],
             );
-            self.add(first.recovering(aim.rejoin()));
+            self.add(first.recovering(injection.rejoin()));
         }
-        // Another instance takes over when there is next to nothing to restore or to resume from.
+        // Hand over to another instance when there is almost no state or committed offset to resume from.
         if step == (Role::Output, false) && subject.is_member() {
             let stop = lasting(NOW, subject.handover() * 2, Stop(subject.target()));
             let mut first = Attempt::new(Kind::StopAtFirstRecord, &point.name, vec![point.then(NOW, stop)]);
@@ -205,15 +213,16 @@ impl Catalog<'_> {
         }
     }
 
-    /// The program ends or loses partitions while a request is stuck, or in the middle of a batch.
-    fn add_overlaps(&mut self, aim: &Aim<'_>) {
-        let Aim {
+    /// Adds attempts in which the program ends or loses partitions while a request is stuck, or in the middle of a
+    /// batch.
+    fn add_overlaps(&mut self, injection: &Injection<'_>) {
+        let Injection {
             subject, point, wait, ..
-        } = *aim;
+        } = *injection;
         if point.is_response {
             return;
         }
-        // The program goes on for longer than a commit interval without the request having arrived.
+        // Let the program run for longer than a commit interval while the request is blocked.
         let commit_period = [ApiKey::OffsetCommit, ApiKey::ShareAcknowledge]
             .iter()
             .filter_map(|api| self.subjects.period(subject, subject.client.steps.get(api)?))
@@ -226,30 +235,36 @@ impl Catalog<'_> {
             Role::Commit => (Kind::KillBeforeCommit, SECOND),
             Role::Fetch | Role::Other => (Kind::KillBeforeRequest, SECOND),
         };
-        let faults = vec![point.lost(NOW, wait + delay + SECOND), point.then(delay, aim.kill(NOW))];
-        self.add(aim.attempt(kind, faults).recovering(aim.rejoin()));
+        let faults = vec![
+            point.lost(NOW, wait + delay + SECOND),
+            point.then(delay, injection.kill(NOW)),
+        ];
+        self.add(injection.attempt(kind, faults).recovering(injection.rejoin()));
 
         if point.period.is_none() || matches!(point.role, Role::Fetch | Role::Other) {
             return;
         }
         if point.role != Role::Commit && subject.is_member() {
-            // If every connection is blocked, so is every worker, and none can commit past the record of another.
+            // Block only one connection. If all were blocked, so would all workers be, and none could commit past
+            // another's record.
             let blocked = wait + delay + SECOND;
             let round = |at| {
                 [
                     point.lost_on_one_connection(at, blocked),
-                    point.then(delay, aim.kill(at)),
+                    point.then(delay, injection.kill(at)),
                 ]
             };
             // By chance all workers may end up on the blocked connection, so there is a second round.
-            let faults = [round(NOW), round(blocked + aim.rejoin() + BRIEF)].concat();
-            let mut overtaken = aim.attempt(Kind::KillWhenOvertaken, faults).with_cores(&subject.name);
+            let faults = [round(NOW), round(blocked + injection.rejoin() + BRIEF)].concat();
+            let mut overtaken = injection
+                .attempt(Kind::KillWhenOvertaken, faults)
+                .with_cores(&subject.name);
             if point.importance < Importance::Primary {
                 overtaken = overtaken.at_most(Importance::Minor);
             }
-            self.add(overtaken.recovering(aim.rejoin()));
+            self.add(overtaken.recovering(injection.rejoin()));
         }
-        // While a commit is stuck, no work is unfinished.
+        // A stuck commit matters less, since no work is unfinished at that point.
         let importance = if point.role == Role::Commit {
             Importance::Secondary
         } else {
@@ -257,10 +272,11 @@ impl Catalog<'_> {
         };
         let faults = vec![
             point.lost(NOW, wait + BEYOND_RETRIES),
-            point.then(SECOND, aim.stop(NOW)),
+            point.then(SECOND, injection.stop(NOW)),
         ];
         self.add(
-            aim.attempt(Kind::StopWhileBlocked, faults)
+            injection
+                .attempt(Kind::StopWhileBlocked, faults)
                 .at_most(importance)
                 .recovering(subject.startup),
         );
@@ -271,24 +287,26 @@ impl Catalog<'_> {
                 point.lost(alone, wait + subject.startup + BEYOND_RETRIES),
             ];
             self.add(
-                aim.attempt(Kind::RebalanceWhileBlocked, faults)
+                injection
+                    .attempt(Kind::RebalanceWhileBlocked, faults)
                     .at_most(importance)
                     .doubling(&subject.name),
             );
         }
         if let Some(batch) = self.batch(subject, NOW) {
-            let in_batch = |kind, fault| aim.attempt(kind, vec![fault]).with_burst(batch).waiting(wait);
-            let kill = in_batch(Kind::KillInBatch, point.then(TRANSIT, aim.kill(batch.length)));
-            self.add(kill.recovering(aim.rejoin()));
+            let in_batch = |kind, fault| injection.attempt(kind, vec![fault]).with_burst(batch).waiting(wait);
+            let kill = in_batch(Kind::KillInBatch, point.then(TRANSIT, injection.kill(batch.length)));
+            self.add(kill.recovering(injection.rejoin()));
             let is_frequent = point.period.is_some_and(|period| period * STEPS_INTO_BATCH <= wait);
             let steps = if is_frequent { STEPS_INTO_BATCH } else { 1 };
-            let stop = in_batch(Kind::StopInBatch, point.after(steps, NOW, aim.stop(batch.length)));
+            let stop = in_batch(Kind::StopInBatch, point.after(steps, NOW, injection.stop(batch.length)));
             self.add(stop.at_most(importance).recovering(subject.startup));
         }
     }
 }
 
-/// Beyond each timeout, the longest first, and then brief. A length that is close to a longer one is left to that.
+/// The fault lengths to try: just beyond each timeout, longest first, and then a brief one. A length close to a longer
+/// one is dropped.
 fn kafka_lengths(subject: &Subject) -> Vec<Duration> {
     let stated = subject
         .client

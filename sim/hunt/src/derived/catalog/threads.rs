@@ -1,4 +1,4 @@
-//! A program's threads are held in the middle of their work, as on a busy host.
+//! Attempts in which a program's threads are stalled in the middle of their work, as on a busy host.
 
 use core::time::Duration;
 
@@ -13,13 +13,14 @@ use crate::derived::subjects::Subject;
 
 /// Long enough for a timer of a few seconds to fire several times.
 const STEADY: Duration = seconds(15);
-/// A heartbeat passes several calls, so a session must outlast many stalls.
+/// The number of stalls that must fit in one session timeout. One heartbeat takes several system calls, each of which
+/// may stall.
 const STALLS_PER_SESSION: u32 = 30;
 
 impl Catalog<'_> {
     pub(super) fn add_stalls(&mut self, subject: &Subject) {
         let is_application = subject.uses_kafka() || subject.takes_requests;
-        if subject.is_command() || !is_application || !self.surroundings.has_virtual_time {
+        if subject.is_command() || !is_application || !self.fault_context.has_virtual_time {
             return;
         }
         let longest = if subject.is_member() {

@@ -1,4 +1,4 @@
-//! What a service's `entrypoint` and `command` say about a broker's settings.
+//! Extracts a broker's settings from a service's `entrypoint` and `command`.
 
 use crate::compose::Member;
 use crate::compose::script::values;
@@ -13,7 +13,7 @@ pub(super) struct Command {
     pub overrides: Vec<Property>,
     /// Whether the command may change a properties file before it starts the broker.
     pub edits_file: bool,
-    /// Whether such a change may affect the replicas of the internal topics.
+    /// Whether that change may affect the replication factors of the internal topics.
     pub may_replace_defaults: bool,
 }
 
@@ -27,13 +27,13 @@ impl Command {
             return command;
         };
         let words = member.commands.concat();
-        // Redpanda has `--set`. Its settings have other names, so they are reported as left out.
+        // `--set` is Redpanda's flag. Redpanda's settings have other names, so they are reported as left out.
         for (name, value) in values(&words, &["--override", "--set"])
             .iter()
             .filter_map(|entry| entry.split_once('='))
         {
-            let is_whole = !value.ends_with(',') && !value.contains('`');
-            let value = if is_whole { value } else { UNRESOLVED };
+            let is_complete = !value.ends_with(',') && !value.contains('`');
+            let value = if is_complete { value } else { UNRESOLVED };
             command.overrides.push(Property {
                 value: resolve(Syntax::Compose, value, &|name| Some(&member.variables.get(name)?.value)),
                 is_continued: false,

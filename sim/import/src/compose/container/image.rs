@@ -1,4 +1,4 @@
-//! What the start scripts of the common Kafka images do with their variables.
+//! Models how the start scripts of the common Kafka images turn variables into settings.
 
 use crate::properties::Property;
 use crate::variables::{self, BITNAMI_PREFIX, PREFIX, Variables};
@@ -6,7 +6,7 @@ use crate::variables::{self, BITNAMI_PREFIX, PREFIX, Variables};
 /// Pairs of a setting and its value.
 pub(super) type Defaults = &'static [(&'static str, &'static str)];
 
-/// Where Kafka's sample `server.properties` differs from the broker's built-in defaults.
+/// The settings in Kafka's sample `server.properties` that differ from the broker's built-in defaults.
 pub(super) const SAMPLE: Defaults = &[
     ("offsets.topic.replication.factor", "1"),
     ("transaction.state.log.replication.factor", "1"),
@@ -42,7 +42,7 @@ pub(super) enum Image {
 }
 
 impl Image {
-    /// Recognises an image by the end of its name, so that a mirror of it counts too.
+    /// Recognises an image by the end of its name, so that copies in other registries match too.
     pub fn of(repository: &str, variables: &Variables) -> Image {
         let mut parts = repository.rsplit('/');
         let product = parts.next().unwrap_or_default();
@@ -65,7 +65,7 @@ impl Image {
         }
     }
 
-    /// How the variables start that become settings, if any do.
+    /// The prefix of the variables that become settings. `None` if the image reads no settings from variables.
     pub fn prefix(self) -> Option<&'static str> {
         match self {
             Image::Plain => None,
@@ -101,7 +101,7 @@ impl Image {
         }
     }
 
-    /// Where the logs are if no setting says so. Which of several holds depends on the image's release.
+    /// The image's possible default log directories. Which one applies depends on the image's release.
     pub fn log_dirs(self) -> &'static [&'static str] {
         match self {
             Image::Apache => &["/tmp/kafka-logs", "/tmp/kraft-combined-logs"],
@@ -137,7 +137,7 @@ impl Image {
         [SAMPLE, besides_sample].concat()
     }
 
-    /// The setting that the image makes of a variable.
+    /// The setting that the image derives from a variable. `None` if the image ignores the variable.
     pub fn setting(self, variable: &Property) -> Option<Property> {
         let name = match (self, variable.name.as_str()) {
             (Image::Bitnami, "KAFKA_MAX_MESSAGE_BYTES") => "message.max.bytes",

@@ -1,6 +1,6 @@
 //! The settings that a Compose service starts its Kafka node with.
 //!
-//! They come in three layers, of which each overrides those before it: a mounted file or the image's defaults, the
+//! The settings come in three layers, later ones overriding earlier ones: a mounted file or the image's defaults, the
 //! variables that the image reads, and `--override` in the command.
 
 mod command;
@@ -112,13 +112,18 @@ impl<'a> Container<'a> {
         let started = self.command.config_file.as_deref();
         let paths = started.map_or(self.image.config_files().to_vec(), |path| vec![path]);
         for path in paths {
-            let Some((mount, rest)) = self.mounts.iter().find_map(|mount| Some((mount, mount.rest_of(path)?))) else {
+            let Some((mount, rest)) = self
+                .mounts
+                .iter()
+                .find_map(|mount| Some((mount, mount.relative_path(path)?)))
+            else {
                 continue;
             };
             if let Some(file) = mount.open(path, self.project) {
                 return Base::Mounted(file);
             }
-            // A mount further up is usually there for the broker's data.
+            // A mount further up the path usually holds the broker's data, so warn only about the file itself or its
+            // folder.
             let depth = rest.components().count();
             if depth <= 1 {
                 let what = "the broker's file in this mount, which is missing or cannot be read";
@@ -159,7 +164,8 @@ impl<'a> Container<'a> {
         }
     }
 
-    /// The settings that `image` makes of the variables. Those that it ignores get a warning.
+    /// The settings that `image` derives from the variables. Warns about broker settings in variables that the image
+    /// ignores.
     fn of_variables(&self, image: Image, found: &mut Found) -> Vec<Property> {
         let is_lost = |setting: Property| {
             Kind::Broker.has(&setting.name) && self.command.overrides.iter().all(|other| other.name != setting.name)

@@ -45,7 +45,7 @@ impl Container<'_> {
         self.image.volume().is_none() || has("build") || has("volumes_from")
     }
 
-    /// The mount points. Of two with the same path, the later one holds.
+    /// The mount points, each with its medium. If two have the same path, the later one wins.
     fn volumes(&self) -> Vec<(String, Medium)> {
         let mut volumes = Vec::from_iter(
             self.image

@@ -12,25 +12,25 @@ use crate::message::Message;
 /// A service that Compose would start.
 pub struct Member {
     pub name: String,
-    /// What messages call it.
+    /// The service's name in messages.
     pub title: String,
     pub service: Service,
     pub role: Role,
     pub variables: Variables,
-    /// Its name, and its other host names.
+    /// The service's host names, including its own name.
     pub hosts: Vec<String>,
     pub ports: Vec<Port>,
-    /// The arguments of its `entrypoint` and `command`.
+    /// The arguments of the service's `entrypoint` and `command`.
     pub argv: Vec<String>,
-    /// The simple commands that those, or else its Dockerfile's, would run. None is empty.
+    /// The simple commands that `argv` would run, or the Dockerfile's if `argv` is empty. Each has at least one word.
     pub commands: Vec<Vec<String>>,
-    /// The variables that those commands set.
+    /// The variables that `commands` assign.
     pub(super) assigned: Vec<String>,
-    /// The folder that it is built from.
+    /// The build context directory, if the service is built.
     pub(super) context: Option<PathBuf>,
-    /// Empty unless it is built.
+    /// Empty unless the service is built.
     pub dockerfile: Dockerfile,
-    /// The image that it is built on, or else its own, without the tag.
+    /// The Dockerfile's base image, or else the service's `image`, without the tag.
     pub(super) repository: String,
 }
 
@@ -77,7 +77,7 @@ impl Member {
         })
     }
 
-    /// The last part of its image's name.
+    /// The last path component of the image name, such as `cp-kafka`.
     pub fn product(&self) -> &str {
         script::file_name(&self.repository)
     }
@@ -86,13 +86,14 @@ impl Member {
         self.service.get("build").is_some()
     }
 
-    /// Whether its commands contain one of the texts.
+    /// Whether a word in the service's commands contains any of `texts`.
     pub fn mentions(&self, texts: &[&str]) -> bool {
         let mut words = self.commands.iter().flatten();
         words.any(|word| texts.iter().any(|text| word.contains(text)))
     }
 
-    /// The options of its database server. `None` if it runs something else, such as a client.
+    /// The options with which the service starts its database server. `None` if it runs something else, such as a
+    /// client.
     pub fn server_arguments(&self) -> Option<&[String]> {
         if self.commands.is_empty() {
             return Some(&[]);
@@ -100,7 +101,7 @@ impl Member {
         self.commands.iter().find_map(|command| role::server_arguments(command))
     }
 
-    /// Its first port that is not a debugger's.
+    /// The service's first port that is not a debugger port, or its only port.
     pub fn main_port(&self) -> Option<u16> {
         let mut targets = self.ports.iter().map(|port| port.target);
         targets.find(|port| !ports::DEBUGGERS.contains(port) || self.ports.len() == 1)

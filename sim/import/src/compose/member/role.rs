@@ -1,5 +1,5 @@
-//! What each service is. Its image, its Dockerfile and its command decide. Variables count only where those do not
-//! tell, because services often share them.
+//! Classifies each service by its image, Dockerfile and command. Variables count only if those are inconclusive,
+//! because services often share variables.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,10 +11,10 @@ use crate::compose::{Member, Project};
 use crate::placeholders::UNRESOLVED;
 use crate::variables::{self, starts_node};
 
-/// The last parts of the names of images that contain a broker.
+/// The names of broker images, without registry and namespace.
 const BROKERS: &str =
     "kafka kafka-native cp-kafka cp-server cp-enterprise-kafka confluent-local fast-data-dev redpanda";
-/// Dashboards, and collectors of metrics, logs and traces: the last parts of their images' names.
+/// The image names of dashboards and of collectors of metrics, logs and traces, without registry and namespace.
 const DASHBOARDS: &str = "adminer akhq alertmanager aspire-dashboard cadvisor cloudbeaver cmak conduktor-console \
     conduktor-platform cp-enterprise-control-center cp-enterprise-control-center-next-gen debezium-ui dozzle grafana \
     jaeger kafdrop kafka-connect-ui kafka-exporter kafka-lag-exporter kafka-manager kafka-topics-ui kafka-ui kibana \
@@ -22,7 +22,7 @@ const DASHBOARDS: &str = "adminer akhq alertmanager aspire-dashboard cadvisor cl
     opentelemetry-collector opentelemetry-collector-contrib pgadmin4 pgweb phpmyadmin portainer portainer-ce \
     postgres-exporter prometheus redis-commander redis_exporter redisinsight schema-registry-ui swagger-ui zipkin \
     zipkin-slim zoonavigator";
-/// Those whose last part is too common a word.
+/// Dashboard images that are matched by path, because their name alone is too common a word.
 const DASHBOARD_PATHS: [&str; 5] = [
     "/grafana/",
     "/jaegertracing/",
@@ -37,7 +37,7 @@ const WRAPPERS: &str = "docker-entrypoint.sh entrypoint.sh env";
 const ONE_OFF: &str = "alembic curl dbmate flyway goose liquibase mariadb mc migrate mongo mongoimport mongorestore \
                        mongosh mysql pg_restore psql redis-cli wget";
 
-/// What a service is to a scenario.
+/// The role of a service in a scenario.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Role {
     /// A node of Kafka or Redpanda.
@@ -52,15 +52,16 @@ pub enum Role {
     Database(DatabaseKind),
     /// A mail catcher.
     Mail,
-    /// It only observes the deployment.
+    /// A dashboard or collector, which only observes the deployment.
     Dashboard,
-    /// It runs once, as a migration does.
+    /// A task that runs once, such as a migration.
     Job,
     /// Any other service.
     Application,
 }
 
-/// Gives each member its role. The user has a command for those in `programs`, so nothing replaces them.
+/// Assigns each member its role. `programs` names the services for which the user supplied a command, so Trial replaces
+/// none of these.
 pub(crate) fn assign(members: &mut [Member], programs: &[&str], project: &Project<'_>) {
     let mut awaited = BTreeSet::new();
     let mut uses = BTreeMap::new();
@@ -119,7 +120,8 @@ fn by_image(member: &Member) -> Option<Role> {
     })
 }
 
-/// Kafka's images also run its tools, Kafka Connect, and scripts that register connectors.
+/// The role of a service that uses a Kafka image. Besides brokers, these images run Kafka's tools, Kafka Connect, and
+/// scripts that register connectors.
 fn in_kafka_image(member: &Member) -> Role {
     let settings = Vec::from_iter(member.variables.values().filter_map(variables::setting));
     let runs_tool = member.mentions(&["kafka-topics", "kafka-configs", "kafka-console", "kafka-acls", "rpk"]);
@@ -144,7 +146,8 @@ fn in_kafka_image(member: &Member) -> Role {
     }
 }
 
-/// A broker in an unknown image. `uses` counts the services that give a variable a value.
+/// Whether a service with an unknown image is a broker. `uses` maps (variable, value) to the number of services that
+/// set it.
 fn is_custom_broker(member: &Member, has_broker: bool, uses: &BTreeMap<(&str, &str), u32>) -> bool {
     let is_named = [&member.name, member.product()]
         .into_iter()
@@ -168,13 +171,14 @@ fn is_custom_broker(member: &Member, has_broker: bool, uses: &BTreeMap<(&str, &s
     starts_node(&settings) && (is_named || settings.iter().any(|setting| !setting.name.ends_with("listeners")))
 }
 
-/// The `mysql` of `shop-mysql8`.
+/// The last word of a name, without trailing digits: `mysql` for `shop-mysql8`.
 fn last_word(name: &str) -> &str {
     let name = name.trim_end_matches(|letter: char| !letter.is_alphabetic());
     name.rsplit(['-', '_']).next().unwrap_or_default()
 }
 
-/// The server in an unknown image. Its clients often have its name and its variables too, so one sign is not enough.
+/// Detects a database server in an unknown image. Clients often share the server's name and variables, so two signs are
+/// required.
 fn custom_database(member: &Member, project: &Project<'_>) -> Option<DatabaseKind> {
     member.server_arguments()?;
     let names_host = |name: &String| name.ends_with("_HOST") && !name.ends_with("ROOT_HOST");
@@ -200,7 +204,8 @@ fn custom_database(member: &Member, project: &Project<'_>) -> Option<DatabaseKin
     })
 }
 
-/// `None` if the command does not start a database. The images take options alone as the server's.
+/// The server options in `command`, or `None` if it does not start a database. The images pass a command of only
+/// options to the server.
 pub(crate) fn server_arguments(command: &[String]) -> Option<&[String]> {
     match command {
         [first, rest @ ..] if is_among(SERVERS, file_name(first)) => Some(rest),
@@ -211,7 +216,7 @@ pub(crate) fn server_arguments(command: &[String]) -> Option<&[String]> {
     }
 }
 
-/// Whether a service serves nothing, and ends with a migration or a client's call.
+/// Whether a service is a one-off job: it has no ports, and its last command is a migration or a client tool.
 fn runs_once(member: &Member, project: &Project<'_>) -> bool {
     let policy = project.texts(&member.service, "restart").pop().unwrap_or_default();
     let is_endless = |command: &Vec<String>| match &command[..] {

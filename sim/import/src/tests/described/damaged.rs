@@ -1,10 +1,10 @@
-//! Output that is empty, wrapped or cut, or that has an error in its place.
+//! Tests of tool output that is empty, wrapped, truncated or replaced by an error.
 
 use super::*;
 
 const LOG_DIRS: &str = include_str!("log-dirs.txt");
 
-/// The first error of an import of the shop, in which `text` replaces the file `name` or is added.
+/// Imports the `SHOP` files, with `text` added or substituted as the file `name`, and returns the first error.
 fn refusal(name: &str, text: &str) -> String {
     let mut files = Vec::from_iter(SHOP.into_iter().filter(|(other, _)| *other != name));
     files.push((name, text));
@@ -18,7 +18,7 @@ fn first_lines(text: &str, count: usize) -> String {
     text.split_inclusive('\n').take(count).collect()
 }
 
-/// Breaks lines as a terminal does, or between words as a mail does.
+/// Wraps lines at `width` like a terminal, or between words like a mail client if `at_words` is set.
 fn wrapped(text: &str, width: usize, at_words: bool) -> String {
     let mut result = String::new();
     for mut line in text.lines().map(str::trim_end) {

@@ -1,7 +1,7 @@
-//! The `--describe` output of Kafka's tools.
+//! Tests of importing the `--describe` output of Kafka's tools.
 
+mod current_state;
 mod damaged;
-mod present;
 
 use broker_core::config::GroupProtocol;
 use sim_scenario::scenario::Topic;
@@ -30,7 +30,7 @@ fn assumes(scenario: &Scenario, part: &str) -> bool {
     scenario.assumed.iter().any(|sentence| sentence.contains(part))
 }
 
-/// What `kafka-topics` prints for a topic on these brokers.
+/// The `kafka-topics` output for a topic. Each item of `partitions` is a partition's replica list.
 fn listing(name: &str, configs: &str, partitions: &[&str]) -> String {
     let count = partitions.len();
     let factor = partitions[0].split(',').count();
@@ -70,7 +70,7 @@ fn the_tools_of_each_version_give_the_same_cluster() {
         assert_eq!(other.topics, new.topics);
         assert_eq!(other.internal_topics, new.internal_topics);
     }
-    // The tool of 2.8 fails on a group of the consumer protocol.
+    // Kafka 2.8's tool fails to describe a group that uses the consumer protocol.
     assert_eq!(old.workers, [&new.workers[..2], &new.workers[3..]].concat());
     let warnings = imported(&[("f", SESSIONS[0])]).0.warnings;
     assert!(

@@ -1,4 +1,4 @@
-//! One of the `[[requests]]`: where it goes, when it is due, and what its statuses mean.
+//! One entry of `[[requests]]`: its target, its schedule, and the meaning of its response statuses.
 
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::time::{Duration, Instant};
@@ -12,8 +12,8 @@ use super::Plan;
 use super::response::Response;
 use super::session::Session;
 
-/// A longer value is not an id.
-const LONGEST_ID: usize = 1 << 10;
+/// The maximum length of a captured id, in bytes.
+const MAX_ID_LEN: usize = 1 << 10;
 const DEFAULT_CONCURRENCY: u32 = 64;
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 const OVERTIME_INTERVAL: Duration = Duration::from_secs(2);
@@ -25,20 +25,22 @@ pub(super) struct Entry<'a> {
     pub address: SocketAddr,
     pub in_flight: u32,
     curve: RateCurve,
-    /// When its next request is due, since the load began.
+    /// When the next request is due, relative to the start of the load.
     due: Option<Duration>,
     stop: Duration,
-    /// Until when it goes on if its last request has failed. `None` if the scenario ends it early.
+    /// The time until which the entry keeps sending after `stop`, as long as its last request failed. `None` if the
+    /// scenario stops the entry early.
     overtime_end: Option<Duration>,
     was_ever_accepted: bool,
-    /// The highest number of a request that has ended. An older one that ends later says less about the server.
+    /// The highest number of any finished request. An older request that finishes later says less about the server's
+    /// current state.
     newest: u64,
-    /// When that request ended, if it was not accepted.
+    /// When request `newest` finished, if it was not accepted.
     failed: Option<Duration>,
 }
 
 impl<'a> Entry<'a> {
-    /// Waits until its server listens.
+    /// Resolves the request's URL, and waits until the server listens.
     pub fn connect(request: &'a Request, plan: &Plan, deadline: Instant) -> io::Result<Entry<'a>> {
         let url = Url::parse(&request.url).map_err(|(message, _)| io::Error::other(message))?;
         let failure = |what: &str| {
@@ -81,14 +83,15 @@ impl<'a> Entry<'a> {
         self.due = self.time_after(self.request.start, 0.0);
     }
 
-    /// When it next sends a request, unless it has to wait for a response first.
+    /// When the next request is due. `None` if there is none, or if the concurrency limit is reached.
     pub fn next_send(&self) -> Option<Duration> {
         let concurrency = self.request.concurrency.unwrap_or(DEFAULT_CONCURRENCY);
         let due = self.due.or_else(|| self.due_in_overtime());
         due.filter(|_| self.in_flight < concurrency)
     }
 
-    /// Faults may last to the end of the load, so only later requests can show that the server has recovered.
+    /// When the next extra request after `stop` is due. Faults may last until the end of the load, so only such
+    /// requests can show that the server has recovered.
     fn due_in_overtime(&self) -> Option<Duration> {
         let due = self.failed?.max(self.stop) + OVERTIME_INTERVAL;
         (self.was_ever_accepted && self.in_flight == 0 && due < self.overtime_end?).then_some(due)
@@ -118,7 +121,7 @@ impl<'a> Entry<'a> {
         time.map(Duration::from_nanos)
     }
 
-    /// What became of a request of which `sent` bytes went out.
+    /// The result of a request, of which `sent` bytes were written.
     pub fn result(&self, sent: usize, response: &io::Result<Response>) -> RequestResult {
         let mut result = RequestResult::default();
         result.name.clone_from(&self.request.name);
@@ -132,7 +135,8 @@ impl<'a> Entry<'a> {
         result
     }
 
-    /// A load's values are ids, and go into its `result`. Others may be tokens, and stay in the `session`.
+    /// Extracts the captures from a response. Those of a load (a request with a `rate`) are ids, and go into `result`.
+    /// Others may be tokens, and stay in `session`.
     pub fn take_values(
         &self,
         response: &Response,
@@ -144,7 +148,7 @@ impl<'a> Entry<'a> {
         for (name, capture) in &self.request.capture {
             match response.capture(capture) {
                 Some(value) if self.request.rate.is_none() => drop(session.values.named.insert(name.clone(), value)),
-                Some(value) if value.len() <= LONGEST_ID => result.captured.push((name.clone(), value)),
+                Some(value) if value.len() <= MAX_ID_LEN => result.captured.push((name.clone(), value)),
                 _ => missing = Some(format!("{result}, but `{capture}` found no value in the response")),
             }
         }
@@ -152,7 +156,9 @@ impl<'a> Entry<'a> {
     }
 }
 
-/// A redirect may lead to a new order's page or to a login form. After a login, the load shows which.
+/// Classifies a response status. A redirect is ambiguous: it may lead to a new order's page or to a login form. It
+/// counts as accepted only for a request without a `rate`, such as a login, since the load then shows whether that
+/// worked.
 pub(super) fn outcome(request: &Request, status: u16) -> RequestOutcome {
     match status {
         _ if request.accept.contains(&status) => RequestOutcome::Accepted,
@@ -163,7 +169,7 @@ pub(super) fn outcome(request: &Request, status: u16) -> RequestOutcome {
     }
 }
 
-/// An error in words that do not depend on the C library.
+/// Describes an error in words that do not depend on the C library.
 fn describe(error: &io::Error) -> String {
     error
         .get_ref()

@@ -1,11 +1,11 @@
-//! Fills in a template so that each value stays data, whatever characters it has.
+//! Fills in a request template, escaping each value so that it cannot change the request's structure.
 
 use std::collections::BTreeMap;
 use std::io;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
-use sim_scenario::scenario::request_text::{Piece, pieces};
+use sim_scenario::scenario::request_text::{Segment, segments};
 
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
@@ -23,7 +23,8 @@ pub(super) enum Syntax {
 }
 
 impl Syntax {
-    /// A body that looks like JSON is taken for it even under the type of a form, which is curl's default.
+    /// The syntax of a body. A body that looks like JSON counts as JSON even with a form content type, which is curl's
+    /// default.
     pub fn of_body(content_type: Option<&str>, body: &str) -> Syntax {
         let content_type = content_type.map(str::to_ascii_lowercase);
         match content_type.as_deref() {
@@ -36,7 +37,7 @@ impl Syntax {
         }
     }
 
-    /// A value as it is written after the text `before`. `None` if this syntax cannot hold it.
+    /// Escapes `value` for insertion after the text `before`. `None` if this syntax cannot represent it.
     fn escape(self, value: &str, before: &str) -> Option<String> {
         Some(match self {
             Syntax::Url if matches!(value, "." | "..") && before.ends_with('/') => return None,
@@ -67,7 +68,7 @@ impl Syntax {
     }
 }
 
-/// Whether the start of a JSON text ends inside a string.
+/// Whether a prefix of a JSON text ends inside a string.
 fn is_in_string(json: &str) -> bool {
     let mut is_inside = false;
     let mut bytes = json.bytes();
@@ -80,7 +81,7 @@ fn is_in_string(json: &str) -> bool {
     is_inside
 }
 
-/// What the placeholders of the current request stand for.
+/// The values for the placeholders of the current request.
 #[derive(Clone, Default)]
 pub(super) struct Values {
     pub number: u64,
@@ -93,13 +94,13 @@ pub(super) struct Values {
 impl Values {
     pub fn fill(&self, template: &str, syntax: Syntax) -> io::Result<String> {
         let mut filled = String::new();
-        for piece in pieces(template).map_err(io::Error::other)? {
-            let text = match piece {
-                Piece::Text(text) => text,
-                Piece::Generated(template) => {
+        for segment in segments(template).map_err(io::Error::other)? {
+            let text = match segment {
+                Segment::Text(text) => text,
+                Segment::Generated(template) => {
                     String::from_utf8_lossy(&template.render(self.number, b"", self.time_ms, self.random)).into_owned()
                 }
-                Piece::Captured(name) | Piece::Variable(name) => {
+                Segment::Captured(name) | Segment::Variable(name) => {
                     let escaped = self.named.get(&name).and_then(|value| syntax.escape(value, &filled));
                     escaped.ok_or_else(|| {
                         io::Error::other(format!(

@@ -1,4 +1,5 @@
-//! One request on a connection of its own. On a reused one, a server's idle timeout would make outcomes unknown.
+//! One HTTP request on its own connection. If connections were reused, a server's idle timeout would make outcomes
+//! unknown.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::SocketAddr;
@@ -8,7 +9,7 @@ use mio::{Interest, Registry, Token};
 
 use super::response::Response;
 
-const LARGEST_RESPONSE: u64 = 4 << 20;
+const MAX_RESPONSE_BYTES: u64 = 4 << 20;
 
 pub(super) struct Exchange {
     socket: TcpStream,
@@ -30,7 +31,7 @@ impl Exchange {
         })
     }
 
-    /// Does what the socket is ready for, and returns the response once it is complete.
+    /// Performs the I/O that the socket is ready for, and returns the response once it is complete.
     pub fn advance(&mut self, method: &str) -> io::Result<Option<Response>> {
         if self.sent == 0
             && let Some(error) = self.socket.take_error()?
@@ -38,15 +39,16 @@ impl Exchange {
             return Err(error);
         }
         let written = self.write();
-        let room = LARGEST_RESPONSE - self.received.len() as u64;
-        let read = (&self.socket).take(room).read_to_end(&mut self.received);
-        if self.received.len() as u64 == LARGEST_RESPONSE {
+        let capacity = MAX_RESPONSE_BYTES - self.received.len() as u64;
+        let read = (&self.socket).take(capacity).read_to_end(&mut self.received);
+        if self.received.len() as u64 == MAX_RESPONSE_BYTES {
             return Err(io::Error::other(format!(
                 "the response exceeds {} MiB",
-                LARGEST_RESPONSE >> 20
+                MAX_RESPONSE_BYTES >> 20
             )));
         }
-        // A server may answer and close before it has read the whole request, so errors count only without a response.
+        // A server may respond and close before it has read the whole request, so I/O errors count only if there is no
+        // response.
         if let Some(response) = Response::parse(&self.received, method, read.is_ok())? {
             return Ok(Some(response));
         }

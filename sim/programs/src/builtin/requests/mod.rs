@@ -1,7 +1,8 @@
 //! Sends a scenario's `[[requests]]`: first the one-off requests in their order, and then all loads together.
 //!
-//! It prints a [`LoadReport`] for each request, and logs those that were not accepted. It never retries, follows a
-//! redirect or uses a proxy. One thread polls all sockets, because under the supervisor each system call is costly.
+//! The sender prints a [`LoadReport`] for each request, and logs the requests that were not accepted. It never retries,
+//! follows a redirect or uses a proxy. One thread polls all sockets, because each system call is costly under the
+//! supervisor.
 
 mod entry;
 mod escape;
@@ -27,7 +28,7 @@ pub use plan::Plan;
 use response::Response;
 use session::Session;
 
-/// Its name for [`run`](crate::builtin::run).
+/// The name that selects this program in [`run`](crate::builtin::run).
 pub const KIND: &str = "load";
 
 /// How many responses are reported with their bodies.
@@ -72,19 +73,19 @@ fn send_all(plan: &Plan, seed: u64, output: &mut dyn Write) -> io::Result<()> {
 
 struct Load<'a> {
     entries: Vec<Entry<'a>>,
-    /// What the one-off requests have left.
+    /// The values and cookies captured by the one-off requests.
     session: Session,
     random: Random,
     poll: Poll,
     in_flight: BTreeMap<Token, (Sequence, Exchange)>,
-    /// All times count from here.
+    /// The instant that all times are relative to.
     origin: Instant,
     output: &'a mut dyn Write,
 }
 
-/// A request, with those that have `before_each` before it.
+/// One request in progress, together with the `before_each` requests that precede it.
 struct Sequence {
-    /// The entry whose turn it is.
+    /// The index of the entry that is being sent.
     current: usize,
     last: usize,
     session: Session,
@@ -165,7 +166,7 @@ impl Load<'_> {
         self.finish(sequence, exchange.sent, response)
     }
 
-    /// Reports a request of which `sent` bytes went out, and goes on with its sequence.
+    /// Reports the result of a request, of which `sent` bytes were written, and continues its sequence.
     fn finish(&mut self, mut sequence: Sequence, sent: usize, response: io::Result<Response>) -> io::Result<()> {
         let now = self.origin.elapsed();
         let entry = &self.entries[sequence.current];

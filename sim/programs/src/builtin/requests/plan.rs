@@ -1,33 +1,35 @@
-//! What the process of the load is told.
+//! The configuration that is passed to the process that sends the requests.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 use std::{env, io};
 
 use serde::{Deserialize, Serialize};
-use sim_scenario::scenario::request_text::{Piece, pieces};
+use sim_scenario::scenario::request_text::{Segment, segments};
 use sim_scenario::scenario::{Request, Scenario};
 
-/// A scenario's requests, with their secrets.
+/// A scenario's requests, with secrets resolved.
 #[derive(Serialize, Deserialize)]
 pub struct Plan {
     pub(super) requests: Vec<Request>,
-    /// The environment variables that they use.
+    /// The environment variables that the requests use.
     pub(super) variables: BTreeMap<String, String>,
     pub(super) duration: Duration,
-    /// How long a server may take to listen. It is less than `settle`, so that the load can say which one did not.
+    /// How long to wait for a server to listen. It is shorter than `settle`, so that there is time to report which
+    /// server did not.
     pub(super) patience: Duration,
-    /// How long a failing load goes on after `duration`. The rest of `settle` is for the outputs of its last request.
+    /// How long a failing load continues after `duration`. The rest of `settle` is left for the outputs of its last
+    /// request.
     pub(super) overtime: Duration,
 }
 
 impl Plan {
-    /// Takes the variables from this process's environment.
+    /// Builds the plan, taking the variables from this process's environment.
     pub fn new(scenario: &Scenario) -> io::Result<Plan> {
         let mut variables = BTreeMap::new();
         for request in &scenario.requests {
-            for piece in request.texts().flat_map(|(_, text)| pieces(text).unwrap_or_default()) {
-                let Piece::Variable(name) = piece else { continue };
+            for segment in request.texts().flat_map(|(_, text)| segments(text).unwrap_or_default()) {
+                let Segment::Variable(name) = segment else { continue };
                 let value = env::var(&name).map_err(|_| {
                     io::Error::other(format!(
                         "the request `{}` uses the variable {name}, which is not set\n  hint: export it, or write \

@@ -1,4 +1,4 @@
-//! Reads a response, and the values in it.
+//! Parses an HTTP response, and captures values from it.
 
 use std::io;
 
@@ -9,7 +9,7 @@ use sim_scenario::scenario::Capture;
 
 use crate::http::message as http;
 
-const MOST_HEADERS: usize = 128;
+const MAX_HEADERS: usize = 128;
 const EXCERPT_SIZE: usize = 4 << 10;
 
 #[derive(Debug)]
@@ -20,7 +20,7 @@ pub(super) struct Response {
 }
 
 impl Response {
-    /// `None` if the bytes are not a whole response. `is_closed` says that no more will follow.
+    /// Parses a response. `None` if it is not complete yet. `is_closed` means that no more bytes will follow.
     pub fn parse(mut bytes: &[u8], method: &str, is_closed: bool) -> io::Result<Option<Response>> {
         let mut response = loop {
             let Some((head, length)) = Response::parse_head(bytes)? else {
@@ -46,7 +46,7 @@ impl Response {
     }
 
     fn parse_head(bytes: &[u8]) -> io::Result<Option<(Response, usize)>> {
-        let mut headers = [httparse::EMPTY_HEADER; MOST_HEADERS];
+        let mut headers = [httparse::EMPTY_HEADER; MAX_HEADERS];
         let mut head = httparse::Response::new(&mut headers);
         let Status::Complete(length) = head.parse(bytes).map_err(malformed)? else {
             return Ok(None);
@@ -66,7 +66,7 @@ impl Response {
         Ok(Some((response, length)))
     }
 
-    /// The start of its body.
+    /// The start of the body.
     pub fn excerpt(&self) -> &str {
         self.body[..self.body.floor_char_boundary(EXCERPT_SIZE)].trim()
     }
@@ -75,7 +75,7 @@ impl Response {
         http::header(&self.headers, name)
     }
 
-    /// The name and the value of each cookie that it sets.
+    /// The (name, value) of each cookie that the response sets.
     pub fn cookies(&self) -> impl Iterator<Item = (&str, &str)> {
         let headers = self
             .headers
@@ -112,7 +112,7 @@ fn field(json: &Value, path: &str) -> Option<String> {
     }
 }
 
-/// `None` until the last chunk has arrived.
+/// Decodes a chunked body. `None` until the last chunk has arrived.
 fn join_chunks(mut bytes: &[u8]) -> io::Result<Option<Vec<u8>>> {
     let mut chunks = Vec::new();
     if !bytes.ends_with(b"\r\n\r\n") {

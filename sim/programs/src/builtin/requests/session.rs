@@ -1,4 +1,4 @@
-//! Writes requests, with the values and cookies that earlier responses have left.
+//! Encodes requests, using the values and cookies captured from earlier responses.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -12,7 +12,7 @@ use super::response::Response;
 use crate::security::Redactor;
 
 const ILLEGAL_IN_TARGET: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'<').add(b'>');
-/// A sample's values of these describe its own body and connection.
+/// Headers that are dropped from the user's sample request, because they only fit the sample's own body and connection.
 const IGNORED_HEADERS: [&str; 5] = [
     "accept-encoding",
     "connection",
@@ -20,13 +20,13 @@ const IGNORED_HEADERS: [&str; 5] = [
     "expect",
     "transfer-encoding",
 ];
-/// Hiding a shorter value would garble a message.
-const SHORTEST_TOKEN: usize = 8;
+/// The minimum length of a value that is redacted. Redacting shorter ones would garble messages.
+const MIN_TOKEN_LEN: usize = 8;
 
 #[derive(Clone, Default)]
 pub(super) struct Session {
     pub values: Values,
-    /// By host and name.
+    /// Cookie values by host and name.
     cookies: BTreeMap<String, BTreeMap<String, String>>,
 }
 
@@ -42,12 +42,13 @@ impl Session {
         }
     }
 
-    /// Hides its values and cookies. A refusal may quote a token that only this process knows.
+    /// Redacts the session's values and cookies in `text`. An error response may quote a token that only this process
+    /// knows.
     pub fn redact(&self, text: &str) -> String {
         let values = self.values.named.iter().chain(self.cookies.values().flatten());
         let tokens = values
             .map(|(_, value)| value.as_str())
-            .filter(|value| value.len() >= SHORTEST_TOKEN);
+            .filter(|value| value.len() >= MIN_TOKEN_LEN);
         Redactor::default().with(tokens).redact(text)
     }
 
@@ -96,7 +97,7 @@ impl Session {
         let target = utf8_percent_encode(target.strip_prefix('/').unwrap_or(target), ILLEGAL_IN_TARGET);
         let mut message = format!("{} /{target} HTTP/1.1\r\n", request.method);
         for (name, value) in headers.0 {
-            // A `${secret:NAME}` is replaced after the scenario has been validated.
+            // Check here, because a `${secret:NAME}` is only replaced after the scenario has been validated.
             if value.contains(['\r', '\n']) {
                 return Err(io::Error::other(format!("the header {name} has a line break")));
             }
@@ -106,7 +107,7 @@ impl Session {
     }
 }
 
-/// A cookie from a response replaces the sample's cookie of that name.
+/// Merges `jar` into a `Cookie` header. A cookie from a response replaces the header's cookie of the same name.
 fn merged_cookies(header: &str, jar: &BTreeMap<String, String>) -> String {
     let written = header.split(';').filter_map(|cookie| cookie.trim().split_once('='));
     let mut cookies = BTreeMap::from_iter(written);

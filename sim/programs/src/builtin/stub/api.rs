@@ -15,16 +15,16 @@ const JSON: &str = "application/json";
 
 pub(super) struct Api<'a> {
     stub: &'a Stub,
-    /// In lower case.
+    /// The name of the header that carries idempotency keys, in lower case.
     idempotency_header: Option<String>,
-    /// How many requests the journal has.
+    /// The number of requests in the journal.
     count: u64,
-    /// The number of the request that each idempotency key came with.
+    /// The number of the recorded request, by idempotency key.
     numbers: BTreeMap<String, u64>,
 }
 
 impl<'a> Api<'a> {
-    /// `recorded` is the journal of its earlier runs.
+    /// Restores the API from `recorded`, the journal of the stub's earlier runs.
     pub fn new(stub: &'a Stub, recorded: &[u8]) -> io::Result<Api<'a>> {
         let mut api = Api {
             stub,
@@ -51,7 +51,7 @@ impl<'a> Api<'a> {
                 ),
             ));
         };
-        // Its ids would seem to be missing.
+        // Refuse a compressed body: the checks could not find the ids in it, and would report them as missing.
         if request
             .header("content-encoding")
             .is_some_and(|coding| ["gzip", "deflate", "br", "zstd"].contains(&coding))
@@ -96,7 +96,7 @@ impl<'a> Api<'a> {
             fixed
                 .method
                 .as_ref()
-                .is_none_or(|wanted| wanted.eq_ignore_ascii_case(method))
+                .is_none_or(|expected| expected.eq_ignore_ascii_case(method))
                 && fixed
                     .path
                     .as_ref()
@@ -109,7 +109,7 @@ impl<'a> Api<'a> {
         })
     }
 
-    /// Returns the effect's number.
+    /// Counts an effect and remembers its idempotency key. Returns the effect's number.
     fn remember(&mut self, effect: &Value) -> u64 {
         self.count += 1;
         if let Some(key) = self.key_of(effect) {
@@ -124,7 +124,7 @@ impl<'a> Api<'a> {
     }
 }
 
-/// Also logs the reason, since a client seldom shows it.
+/// Builds an error response. Also logs the reason, since clients seldom show it.
 pub(super) fn refuse(status: u16, reason: &str) -> Response {
     eprintln!("{status}: {reason}");
     Response::new(status, json!({ "error": reason }).to_string()).with("Content-Type", JSON)
@@ -135,14 +135,14 @@ fn body(request: &Request) -> Value {
         .header("content-type")
         .is_some_and(|kind| kind.starts_with("application/x-www-form-urlencoded"));
     match serde_json::from_slice(&request.body) {
-        // curl and urllib call every body a form unless they are told otherwise.
+        // Try JSON first, since curl and urllib label every body as a form by default.
         Ok(value) => value,
         Err(_) if is_form && request.body.contains(&b'=') => form(&request.body),
         Err(_) => String::from_utf8_lossy(&request.body).into(),
     }
 }
 
-/// A field that is repeated becomes an array.
+/// Parses a URL-encoded form into a JSON object. A repeated field becomes an array.
 fn form(bytes: &[u8]) -> Value {
     let mut fields = json!({});
     for (name, value) in form_urlencoded::parse(bytes) {
@@ -159,7 +159,7 @@ fn form(bytes: &[u8]) -> Value {
 mod tests {
     use super::*;
 
-    /// Each call is to a stub that has just restarted.
+    /// Sends one request to a stub that has just restarted from `journal`.
     fn call(journal: &mut Vec<u8>, line: &str, key: &str) -> String {
         let responses = json!([
             { "path": "/declined", "status": 402, "headers": [], "body": "no" },

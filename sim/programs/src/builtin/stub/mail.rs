@@ -9,7 +9,7 @@ use smtp_proto::{AUTH_LOGIN, AUTH_PLAIN, AUTH_XOAUTH2, Error, Request};
 use super::{MAX_MESSAGE, is_id_header, record};
 use crate::http::Peer;
 
-/// Without PIPELINING and CHUNKING, each command is an exchange that a fault can aim at.
+/// PIPELINING and CHUNKING are not offered, so that each command is a separate round trip that a fault can target.
 const EXTENSIONS: &str = "250-trial\r\n250-8BITMIME\r\n250-SMTPUTF8\r\n250 AUTH PLAIN LOGIN XOAUTH2";
 const OK: &str = "250 OK";
 const LOGGED_IN: &str = "235 Authenticated";
@@ -27,7 +27,7 @@ pub(super) struct Session {
     mail: Mail,
 }
 
-/// What the next line is.
+/// The kind of line that the server expects next.
 #[derive(Clone, Copy)]
 enum Expected {
     Command,
@@ -54,7 +54,7 @@ impl Session {
         session
     }
 
-    /// Reads and writes what it can, and returns whether the connection is still open.
+    /// Performs all pending I/O, and returns whether the connection is still open.
     pub fn advance(&mut self, journal: &mut impl Write) -> io::Result<bool> {
         while self.peer.exchange() {
             let input = std::mem::take(&mut self.peer.input);
@@ -191,7 +191,8 @@ mod tests {
 
     const ENVELOPE: &str = "MAIL FROM:<a@x.test>|RCPT TO:<b@x.test>|DATA|";
 
-    /// The codes of the replies after the greeting, and the recorded mails.
+    /// Runs an SMTP session with `|`-separated `lines`. Returns the reply codes after the greeting, and the recorded
+    /// mails.
     fn session(lines: &str) -> (String, Vec<Value>) {
         let (peer, client) = pair();
         let mut session = Session::new(peer);

@@ -1,7 +1,7 @@
 //! A stand-in for an HTTP API or a mail server.
 //!
-//! Each effect is appended to the stub's journal as a line of JSON, before it is acknowledged. A pipeline's sink reads
-//! that file, and it outlasts a kill, as a charge or a delivered mail would.
+//! Each effect is appended to the stub's journal as a line of JSON before it is acknowledged. A pipeline's sink reads
+//! the journal. It survives a kill of the stub, as a real charge or a delivered mail would.
 
 mod api;
 mod mail;
@@ -24,17 +24,16 @@ use crate::http::message::Connection;
 use api::Api;
 use mail::Session;
 
-/// The name of this kind of host.
+/// The name that selects this built-in program.
 pub const KIND: &str = "stub";
-/// The most bytes of a request or a mail.
+/// The maximum size of a request or a mail, in bytes.
 const MAX_MESSAGE: usize = 8 << 20;
 
-/// What a stub's process is given.
+/// The configuration that is passed to a stub's process.
 #[derive(Serialize, Deserialize)]
 pub struct Plan {
-    /// The name of its program.
+    /// The stub's program name in the scenario.
     pub name: String,
-    /// What it serves.
     pub stub: Stub,
 }
 
@@ -46,7 +45,7 @@ pub(crate) fn run(input: &[u8]) -> io::Result<()> {
     let path = folder.join(format!("{name}.jsonl"));
     let mut journal = File::options().create(true).append(true).open(&path)?;
     let mut recorded = fs::read(&path)?;
-    // A kill may have cut the last line short. Its effect was not acknowledged.
+    // A kill may have truncated the last line. Drop it, since its effect was not acknowledged.
     recorded.truncate(
         recorded
             .iter()
@@ -115,7 +114,8 @@ fn record(journal: &mut impl Write, effect: &Value) -> io::Result<()> {
     journal.write_all(format!("{effect}\n").as_bytes())
 }
 
-/// Other headers are not recorded: they hold tokens, and lengths and dates that would be mistaken for ids.
+/// Whether a header is an id worth recording. Other headers hold tokens, or lengths and dates that would be mistaken
+/// for ids.
 fn is_id_header(lower_case_name: &str) -> bool {
     lower_case_name.starts_with("x-") && lower_case_name.ends_with("-id")
 }

@@ -1,17 +1,18 @@
-//! BSON as plain JSON, in which ids look as they do in records.
+//! Converts between BSON and plain JSON, so that ids look the same as in Kafka records.
 //!
-//! The `bson` crate's conversion turns on `preserve_order` of `serde_json`, which would reorder all JSON that Trial
-//! writes.
+//! The `bson` crate is not used, because its conversion enables `serde_json`'s `preserve_order`, which would reorder
+//! all JSON that Trial writes.
 
 use serde_json::Value;
 
 use super::legacy_uuids;
 use crate::databases::binary::{text_of, uuid};
 
-/// MongoDB's own limit is lower.
-const MOST_DEPTH: usize = 256;
+/// The nesting limit when decoding. MongoDB's own limit is lower.
+const MAX_DEPTH: usize = 256;
 
-/// A document with these fields in order. Numbers become 64-bit integers, unless the server demands 32 bits.
+/// Encodes a document with these fields, in order. Numbers become 64-bit integers, except where the server requires 32
+/// bits.
 pub(super) fn encode(fields: Vec<(String, &Value)>) -> Vec<u8> {
     let mut body = Vec::new();
     for (name, value) in fields {
@@ -57,7 +58,7 @@ impl<'a> Reader<'a> {
         Some(u32::from_le_bytes(self.array()?) as usize)
     }
 
-    /// `length` includes the final NUL.
+    /// Reads a string of `length` bytes, including its final NUL.
     fn text(&mut self, length: usize) -> Option<String> {
         Some(String::from_utf8_lossy(self.take(length)?.strip_suffix(&[0])?).into_owned())
     }
@@ -72,7 +73,7 @@ impl<'a> Reader<'a> {
     }
 
     fn fields(&mut self, depth: usize) -> Option<Vec<(String, Value)>> {
-        self.length().filter(|_| depth < MOST_DEPTH)?;
+        self.length().filter(|_| depth < MAX_DEPTH)?;
         let mut fields = Vec::new();
         while let [kind @ 1..=255] = self.array()? {
             fields.push((self.name()?, self.value(kind, depth + 1)?));
@@ -82,7 +83,8 @@ impl<'a> Reader<'a> {
 
     fn value(&mut self, kind: u8, depth: usize) -> Option<Value> {
         Some(match kind {
-            // JavaScript stores large integers as doubles. Their text has no fraction, like that of the id.
+            // JavaScript stores large integers as doubles. Going through text drops the `.0`, so that the value matches
+            // the id.
             0x01 => f64::from_le_bytes(self.array()?)
                 .to_string()
                 .parse()
@@ -115,7 +117,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// A Decimal128: a sign, 14 bits of a biased exponent, and 113 bits of digits. It is null unless it is finite.
+/// Decodes a Decimal128: a sign, a 14-bit biased exponent, and a 113-bit significand. Infinity and NaN become null.
 fn decimal(bits: u128) -> Value {
     let sign = if bits >> 127 == 1 { "-" } else { "" };
     let digits = bits & ((1 << 113) - 1);

@@ -1,6 +1,6 @@
-//! UUIDs of BSON's subtype 3, whose bytes each driver stores in an order of its own.
+//! Decodes UUIDs of BSON's binary subtype 3, whose byte order depends on the driver.
 //!
-//! One value may be a valid UUID in several orders, so all values of a field decide together.
+//! One value may be a valid UUID in several byte orders, so the order is chosen from all values of a field together.
 
 use std::collections::BTreeMap;
 
@@ -8,24 +8,24 @@ use serde_json::{Value, json};
 
 use crate::databases::binary::{is_uuid, uuid};
 
-/// No field of a document can have this name.
+/// The key that tags an unresolved UUID. No BSON field name can contain a NUL.
 const MARKER: &str = "\0uuid";
-/// The orders of Java's, C#'s and Python's drivers. The last wins a tie.
+/// The byte orders of the Java, C# and Python drivers. The last wins a tie.
 const ORDERS: [[usize; 16]; 3] = [
     [7, 6, 5, 4, 3, 2, 1, 0, 15, 14, 13, 12, 11, 10, 9, 8],
     [3, 2, 1, 0, 5, 4, 7, 6, 8, 9, 10, 11, 12, 13, 14, 15],
     [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15],
 ];
 
-/// By the name of a field, its unresolved values with their bytes.
+/// The unresolved values and their bytes, by field name.
 type Fields<'a> = BTreeMap<&'a str, Vec<(&'a mut Value, [u8; 16])>>;
 
-/// What stands for such a UUID until [`resolve`] has run.
+/// A placeholder for a legacy UUID, which [`resolve`] replaces later.
 pub(super) fn unresolved(bytes: &[u8]) -> Value {
     json!({ MARKER: bytes })
 }
 
-/// Gives the UUIDs in the documents of one collection their usual form.
+/// Replaces the placeholders in the documents of one collection with standard UUID strings.
 pub(crate) fn resolve(documents: &mut [Value]) {
     let mut fields = Fields::new();
     for document in documents {
@@ -67,7 +67,7 @@ fn reorder(bytes: &[u8; 16], order: &[usize; 16]) -> [u8; 16] {
     order.map(|index| bytes[index])
 }
 
-/// Most UUIDs have version 4.
+/// Scores how likely `bytes` are a UUID. Version 4 scores highest, as the most common.
 fn plausibility(bytes: &[u8]) -> usize {
     match bytes[6] >> 4 {
         _ if !is_uuid(bytes) => 0,

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::call;
 
-/// The server runs inside the trial, so it need not prove who it is.
+/// A fixed nonce is enough: the server runs inside the trial, so it need not prove its identity.
 const NONCE: &str = "trial-query-nonce";
 
 pub(crate) fn log_in(server: &mut (impl Read + Write), user: &str, password: &str) -> io::Result<()> {
@@ -21,7 +21,7 @@ pub(crate) fn log_in(server: &mut (impl Read + Write), user: &str, password: &st
     ];
     let mut reply = call(server, "admin", &start)?;
     let challenge = reply["payload"].as_str().and_then(|text| STANDARD.decode(text).ok());
-    let last = challenge.and_then(|challenge| answer(&first, &String::from_utf8_lossy(&challenge), password));
+    let last = challenge.and_then(|challenge| respond(&first, &String::from_utf8_lossy(&challenge), password));
     let last = last.ok_or_else(|| io::Error::other("the server's SCRAM challenge is malformed"))?;
     for message in [last.as_str(), ""] {
         let step = [
@@ -34,7 +34,7 @@ pub(crate) fn log_in(server: &mut (impl Read + Write), user: &str, password: &st
     Ok(())
 }
 
-fn answer(first: &str, challenge: &str, password: &str) -> Option<String> {
+fn respond(first: &str, challenge: &str, password: &str) -> Option<String> {
     let field = |name: &str| challenge.split(',').find_map(|field| field.strip_prefix(name));
     let sign = |key: &[u8], text: &str| hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), text.as_bytes());
     let salt = STANDARD.decode(field("s=")?).ok()?;
@@ -65,7 +65,7 @@ mod tests {
     #[test]
     fn the_proof_is_that_of_rfc_7677() {
         let challenge = "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096";
-        let last = super::answer("n=user,r=rOprNGfwEbeRWgbNEkqO", challenge, "pencil").unwrap();
+        let last = super::respond("n=user,r=rOprNGfwEbeRWgbNEkqO", challenge, "pencil").unwrap();
         assert!(
             last.ends_with(",p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="),
             "{last}"

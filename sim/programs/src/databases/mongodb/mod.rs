@@ -13,7 +13,7 @@ pub(crate) use login::log_in;
 /// Runs a command, whose name is its first field.
 pub(crate) fn call(server: &mut (impl Read + Write), database: &str, command: &[(&str, Value)]) -> io::Result<Value> {
     const OP_MSG: u32 = 2013;
-    /// The length, the request's id, the id that it responds to, the opcode, the flags, and the kind of the section.
+    /// The header size in bytes: length, request id, response-to id, opcode, flags and section kind.
     const HEADER: u32 = 21;
     let database = [("$db", json!(database))];
     let body = bson::encode(

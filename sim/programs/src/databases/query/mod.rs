@@ -1,7 +1,7 @@
 //! The process that reads a built-in database for a source or a sink, and prints its rows as JSON Lines.
 //!
-//! SQL goes through the server's own client, without a shell. MongoDB's packages have no client, and `redis-cli` would
-//! need a process for each key, so those two are asked directly.
+//! SQL goes through the server's own client, without a shell. MongoDB and Redis are queried over their wire protocols,
+//! because MongoDB's packages have no client, and `redis-cli` would need a process for each key.
 
 mod mongodb;
 mod mysql;
@@ -23,21 +23,21 @@ use sim_scenario::scenario::{Database, DatabaseKind, DatabaseQuery, Selection};
 use crate::databases::installation::Installation;
 use crate::databases::{Error, servers};
 
-/// The name of this kind of process.
+/// The name that selects this built-in program.
 pub const KIND: &str = "query";
 
-/// The limits of a whole server's listing. A sink may print 16 MiB.
-const MOST_ROWS: usize = 2_000;
-const MOST_BYTES: usize = 12 << 20;
+/// The limits for listing a whole server: rows per table, and bytes in total. A sink may print at most 16 MiB.
+const MAX_ROWS: usize = 2_000;
+const MAX_BYTES: usize = 12 << 20;
 
-/// What to read, and how to get at it.
+/// The query to run, and how to connect to its server.
 #[derive(Serialize, Deserialize)]
 pub struct Plan {
     query: DatabaseQuery,
     dialect: Dialect,
     host: String,
     port: u16,
-    /// The client of a SQL server.
+    /// The path of the command-line client, for a SQL server.
     client: PathBuf,
     user: String,
     password: Option<String>,
@@ -45,8 +45,8 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// `variables` is the `env` of the server's program, and `host` is where it listens. For a server that runs from an
-    /// image, `in_image` tells whether that has an executable.
+    /// `variables` is the `env` of the server's program, and `host` is where it listens. If the server runs from an
+    /// image, `in_image` tells whether the image has an executable of a given name.
     pub fn new(
         query: &DatabaseQuery,
         database: &Database,
@@ -103,7 +103,8 @@ impl Plan {
         Ok(plan)
     }
 
-    /// An image's server, unlike one that Trial has set up, checks passwords. Bitnami's have their own variables.
+    /// Takes the login from the image's variables. Unlike a server that Trial sets up, an image's server checks
+    /// passwords. Bitnami's images use their own variable names.
     fn use_login_of_image(&mut self, first_of: impl Fn(&[&str]) -> Option<String>) {
         let mut user = None;
         match self.dialect {
@@ -146,21 +147,21 @@ impl Plan {
             Dialect::Redis => redis::tables(self),
         }?;
         addresses.retain(|address| self.query.name.is_none() || address.database == self.query.name);
-        // Reading a table costs a process.
+        // Skip tables that are known to be empty, since reading a table starts a process.
         let may_have_rows = |address: &Address| self.dialect != Dialect::Postgresql || !address.columns.is_empty();
-        let share = MOST_BYTES / addresses.iter().filter(|address| may_have_rows(address)).count().max(1);
+        let share = MAX_BYTES / addresses.iter().filter(|address| may_have_rows(address)).count().max(1);
         let tables = addresses.into_iter().map(|mut address| {
             let mut selection = address.selection();
             if let Selection::Sql(sql) = &mut selection {
-                let _ = write!(sql, " LIMIT {}", MOST_ROWS + 1);
+                let _ = write!(sql, " LIMIT {}", MAX_ROWS + 1);
             }
             let mut rows = if may_have_rows(&address) {
-                self.select(address.database.as_deref(), &selection, MOST_ROWS + 1)?
+                self.select(address.database.as_deref(), &selection, MAX_ROWS + 1)?
             } else {
                 Vec::new()
             };
             let mut bytes = 0;
-            let fitting = rows.iter().take(MOST_ROWS).take_while(|row| {
+            let fitting = rows.iter().take(MAX_ROWS).take_while(|row| {
                 bytes += row.to_string().len();
                 bytes <= share
             });
@@ -185,7 +186,7 @@ impl Plan {
         }
     }
 
-    /// The tables in a catalog that has a row for each column. One that never had a row gets no columns.
+    /// Builds the tables from a catalog with one row per column. A table that has never had a row gets no columns.
     fn sql_tables(&self, catalog: &[Value]) -> Vec<Address> {
         let mut tables = BTreeMap::new();
         for row in catalog {
@@ -221,7 +222,8 @@ pub fn run(plan: &[u8]) -> io::Result<()> {
     out.flush()
 }
 
-/// What a client prints. An error is one line, because a verdict quotes only the last.
+/// Runs a database client, and returns its stdout. An error is reduced to one line, because a verdict quotes only the
+/// last line.
 fn output_of(client: &mut Command) -> io::Result<Vec<u8>> {
     let output = client.output()?;
     if output.status.success() {

@@ -54,7 +54,8 @@ fn connect(plan: &Plan) -> io::Result<TcpStream> {
     Ok(server)
 }
 
-/// `admin` is among them, because an application whose URL names it for the login also writes there.
+/// The databases that may hold user data. This includes `admin`, because an application whose URL names it for the
+/// login also writes there.
 fn databases(server: &mut TcpStream) -> io::Result<Vec<String>> {
     let reply = call(server, "admin", &[("listDatabases", json!(1))])?;
     let mut all = names(reply["databases"].as_array().map_or(&[], Vec::as_slice));

@@ -29,9 +29,9 @@ pub(super) fn tables(plan: &Plan) -> io::Result<Vec<Address>> {
 pub(super) fn select(plan: &Plan, database: Option<&str>, sql: &str) -> io::Result<Vec<Value>> {
     let sql = sql.trim_end().trim_end_matches(';');
     let mut psql = Command::new(&plan.client);
-    // These would override the address.
+    // These variables would override the server's address.
     psql.env_remove("PGHOSTADDR").env_remove("PGSERVICE");
-    // Unlike `-d`, the variable is never taken for a connection string.
+    // Unlike `-d`, `PGDATABASE` is never interpreted as a connection string.
     psql.envs(database.map(|name| ("PGDATABASE", name)))
         .envs(plan.password.iter().map(|password| ("PGPASSWORD", password)))
         .env("PGOPTIONS", "-c default_transaction_read_only=on")

@@ -10,12 +10,12 @@ use sim_check::programs::contents::Address;
 use super::Plan;
 use crate::databases::binary::text_of;
 
-/// With more patterns than this, the keys have no common shapes and are listed together.
-const MOST_PATTERNS: usize = 200;
+/// With more key patterns than this, the keys are assumed to have no common structure, and are listed as one table.
+const MAX_PATTERNS: usize = 200;
 const SEPARATORS: [char; 6] = [':', '/', '|', '{', '}', ' '];
 const WORD_SEPARATORS: [char; 3] = ['-', '_', '.'];
-/// If more words with a digit look like names, they are short random ids.
-const MOST_NAMES: usize = 8;
+/// If more words with digits than this look like fixed names, they are treated as short random ids instead.
+const MAX_NAMES: usize = 8;
 
 pub(super) fn tables(plan: &Plan) -> io::Result<Vec<Address>> {
     let mut server = Connection::open(plan)?;
@@ -29,7 +29,7 @@ pub(super) fn tables(plan: &Plan) -> io::Result<Vec<Address>> {
         let keys = server.call(&[b"KEYS", b"*"])?.items;
         let patterns = patterns(&Vec::from_iter(keys.iter().map(Reply::text)));
         let mut examples = BTreeMap::from_iter(patterns.into_iter().zip(&keys));
-        if examples.len() > MOST_PATTERNS {
+        if examples.len() > MAX_PATTERNS {
             examples = BTreeMap::from([("*".to_owned(), &keys[0])]);
         }
         for (pattern, key) in examples {
@@ -42,13 +42,14 @@ pub(super) fn tables(plan: &Plan) -> io::Result<Vec<Address>> {
     Ok(tables)
 }
 
-/// Each key with `*` for its ids.
+/// The pattern of each key, in which ids are replaced by `*`.
 fn patterns(keys: &[String]) -> Vec<String> {
     let names = names_with_digits(keys);
     keys.iter().map(|key| pattern_of(key, &names)).collect()
 }
 
-/// Words such as `b2b` and `oauth2`: they precede a key's id, and no key has them with other digits.
+/// The words that contain digits but are names, not ids, such as `b2b` and `oauth2`. They precede a key's id, and no
+/// key has the same letters with other digits.
 fn names_with_digits(keys: &[String]) -> BTreeSet<&str> {
     let mut by_letters: BTreeMap<String, BTreeSet<&str>> = BTreeMap::new();
     for key in keys {
@@ -63,7 +64,7 @@ fn names_with_digits(keys: &[String]) -> BTreeSet<&str> {
             }
         }
     }
-    if by_letters.len() > MOST_NAMES {
+    if by_letters.len() > MAX_NAMES {
         return BTreeSet::new();
     }
     by_letters
@@ -73,7 +74,7 @@ fn names_with_digits(keys: &[String]) -> BTreeSet<&str> {
         .collect()
 }
 
-/// The first group of a UUID may have no digit.
+/// Whether `word` starts with 8 hex digits. This catches a UUID whose first group has only letters.
 fn is_hex(word: &str) -> bool {
     word.bytes().take_while(u8::is_ascii_hexdigit).count() >= 8
 }
@@ -143,7 +144,7 @@ impl Reply {
         String::from_utf8_lossy(&self.bytes).into_owned()
     }
 
-    /// An array within an element is the fields of a stream's entry.
+    /// Converts the reply to JSON. A nested array holds the fields of a stream entry, and becomes an object.
     fn json(&self) -> Value {
         if self.items.is_empty() {
             return text_of(&self.bytes);
@@ -179,7 +180,7 @@ impl Connection {
                 let entries = self.call(&[b"XRANGE", key, b"-", b"+"])?.items.into_iter();
                 (entries.filter_map(|mut entry| entry.items.pop()).collect(), &["value"])
             }
-            // It has just expired, or only a module can read it.
+            // The key has just expired, or has a type that only a Redis module can read.
             _ => return Ok(vec![json!({})]),
         };
         let row = |cells: &[Reply]| names.iter().copied().zip(cells.iter().map(Reply::json)).collect();

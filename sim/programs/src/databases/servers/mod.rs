@@ -1,4 +1,4 @@
-//! What differs between the servers, in one file for each.
+//! The server-specific parts of setting up and starting a database, with one module per server.
 
 mod mongodb;
 mod mysql;
@@ -16,15 +16,16 @@ pub(crate) struct Server {
     kind: DatabaseKind,
     /// The names that the server's executable may have.
     pub executables: &'static [&'static str],
-    /// What to install if it is missing.
+    /// The package to suggest if the server is missing.
     pub package: &'static str,
     /// The extension of init scripts.
     pub extension: &'static str,
-    /// Options that can hide the ready line, with `_` for `-`, and the arguments that undo each.
+    /// The options that can hide the ready line (spelt with `_` instead of `-`), each with the arguments that undo it.
     pub log_options: &'static [(&'static str, &'static [&'static str])],
     /// Fills the data folder of a template.
     pub set_up: fn(&Recipe<'_>, &Setup) -> Result<(), Error>,
-    /// The command that serves the data of the current folder on loopback. The user's arguments follow it.
+    /// Builds the command that serves the data in the current folder on loopback. The user's arguments are appended to
+    /// it.
     pub command: fn(&Recipe<'_>) -> Result<Vec<OsString>, Error>,
 }
 

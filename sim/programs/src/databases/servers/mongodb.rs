@@ -22,7 +22,8 @@ pub(super) const SERVER: Server = Server {
     command,
 };
 
-/// By default the journal takes 200 MB, and diagnostics read the host's counters every second.
+/// The server's command for `address`. It shrinks the journal, which takes 200 MB by default, and turns off
+/// diagnostics, which read the host's counters every second.
 fn listening_on(address: &str, recipe: &Recipe<'_>) -> Vec<OsString> {
     argv![
         &recipe.installation.server,

@@ -27,7 +27,7 @@ fn is_mariadb(recipe: &Recipe<'_>) -> bool {
     recipe.installation.server.ends_with("mariadbd")
 }
 
-/// Small files, and no kernel AIO, which virtual time lacks.
+/// Server options that keep the files small and disable kernel AIO, which virtual time does not support.
 fn options(recipe: &Recipe<'_>) -> Vec<OsString> {
     let mut options = argv![
         "--no-defaults",
@@ -71,7 +71,7 @@ fn set_up(recipe: &Recipe<'_>, setup: &Setup) -> Result<(), Error> {
         argv![format!("--datadir={data}")],
     ]
     .concat();
-    // Given a user, MariaDB's installer also changes the owner of files in its own installation.
+    // With `--user`, MariaDB's installer would also change the owner of files in its own installation.
     install.retain(|option| !is_mariadb(recipe) || option != "--user=root");
     setup.run("creating the system tables", &install, b"")?;
 
@@ -110,7 +110,7 @@ fn accounts<'a>(variable: impl Fn(&str) -> Option<&'a str>) -> String {
     let password = |name: &str| literal(variable(name).unwrap_or_default());
     let user = variable("USER").filter(|user| *user != "root").map(literal);
     let mut statements = vec![
-        // Accounts can only be changed after this if `args` has `--skip-grant-tables`.
+        // With `--skip-grant-tables` in `args`, accounts can only be changed after this statement.
         "FLUSH PRIVILEGES".to_owned(),
         "DROP USER IF EXISTS root@'127.0.0.1', root@'::1'".to_owned(),
         format!("CREATE USER root IDENTIFIED BY {}", password("ROOT_PASSWORD")),

@@ -26,7 +26,7 @@ pub(super) const SERVER: Server = Server {
     command,
 };
 
-/// The user and group that the server runs as in place of root, which it refuses.
+/// The user and group id for the server when Trial runs as root, since PostgreSQL refuses to run as root.
 const NOBODY: u32 = 65_534;
 
 const SETTINGS: &str = "
@@ -36,7 +36,8 @@ dynamic_shared_memory_type = mmap
 autovacuum = off
 ";
 
-/// Each database is 300 files for every trial to unpack. `CREATE DATABASE` needs only `template1`.
+/// Drops `template0`, since each database adds 300 files for every trial to unpack. `CREATE DATABASE` needs only
+/// `template1`.
 const DROP_TEMPLATE0: &[u8] = b"ALTER DATABASE template0 IS_TEMPLATE false; DROP DATABASE template0;";
 
 fn unprivileged(executable: &Path) -> Result<Vec<OsString>, Error> {
@@ -58,7 +59,7 @@ fn unprivileged(executable: &Path) -> Result<Vec<OsString>, Error> {
 
 fn command(recipe: &Recipe<'_>) -> Result<Vec<OsString>, Error> {
     let (mut command, data) = if geteuid().is_root() {
-        // The descriptor leads to the data even if a folder above it is open only to root.
+        // Reach the data folder through a file descriptor, which works even if only root may enter a parent folder.
         (
             argv!["sh", "-c", r#"exec 9<. && cd / && exec "$@""#, "sh"],
             "/proc/self/fd/9",

@@ -18,7 +18,7 @@ pub(super) const SERVER: Server = Server {
     command,
 };
 
-/// The append-only file keeps the data through a restart.
+/// The server's command with the append-only file enabled, so that the data survives a restart.
 fn persistent(recipe: &Recipe<'_>) -> Vec<OsString> {
     argv![&recipe.installation.server, "--save", "", "--appendonly", "yes"]
 }
@@ -43,6 +43,6 @@ fn set_up(recipe: &Recipe<'_>, setup: &Setup) -> Result<(), Error> {
         "--pipe"
     ];
     let server = [persistent(recipe), argv!["--port", "0", "--unixsocket", "socket"]].concat();
-    // Versions word this line differently for a Unix socket.
+    // Match only part of the ready line, since its wording for a Unix socket differs between versions.
     setup.run_steps(&server, "to accept connections", &recipe.steps(&client))
 }

@@ -33,13 +33,13 @@ const LAST_LINES: usize = 8;
 /// Executes a server, and stops it when standard input closes, so that it cannot outlive Trial.
 const KEEPER: &str = r#"exec 3<&0; (read _ <&3; kill $$) & exec "$@" </dev/null 3<&-"#;
 
-/// A command line of strings and paths.
+/// Builds a command line from strings and paths.
 macro_rules! argv {
     ($($word:expr),* $(,)?) => { Vec::from([$(std::ffi::OsString::from($word)),*]) };
 }
 pub(crate) use argv;
 
-/// What a template is made from.
+/// The inputs from which a database template is built.
 pub(crate) struct Recipe<'a> {
     pub database: &'a Database,
     pub variables: &'a BTreeMap<String, String>,
@@ -47,12 +47,12 @@ pub(crate) struct Recipe<'a> {
     /// The wall clock at time 0, in nanoseconds, if there are scripts to run in virtual time.
     pub start: Option<u64>,
     pub installation: Installation,
-    /// The server's options that can hide its ready line, each with its correction.
+    /// The server's options that can hide its ready line, each with the arguments that undo it.
     pub log_options: &'static [(&'static str, &'static [&'static str])],
 }
 
 impl Recipe<'_> {
-    /// An empty variable counts as unset, as in the official images.
+    /// The value of a variable. An empty one counts as unset, as in the official images.
     pub fn variable(&self, name: &str) -> Option<&str> {
         self.variables
             .get(name)
@@ -60,7 +60,7 @@ impl Recipe<'_> {
             .filter(|value| !value.is_empty())
     }
 
-    /// Gives each script to a run of `client`.
+    /// One step per script, which runs `client` with the script as its input.
     pub fn steps(&self, client: &[OsString]) -> Vec<Step<'_>> {
         let scripts = self.scripts.iter();
         scripts
@@ -68,7 +68,7 @@ impl Recipe<'_> {
             .collect()
     }
 
-    /// The user's arguments, followed by those that keep the server's ready line in its output.
+    /// The user's arguments, followed by any that are needed to keep the server's ready line in its output.
     pub fn args(&self) -> Vec<OsString> {
         let given = &self.database.args;
         let mut args = Vec::from_iter(given.iter().map(OsString::from));
@@ -83,7 +83,7 @@ impl Recipe<'_> {
 
 /// One run of a server's client.
 pub(crate) struct Step<'a> {
-    /// What errors call it.
+    /// The step's name in error messages.
     pub name: String,
     pub argv: Vec<OsString>,
     pub input: &'a [u8],
@@ -103,13 +103,13 @@ pub(crate) struct Setup {
     data: TempDir,
     /// The virtual wall clock at which [`Setup::run_steps`] starts, in nanoseconds. `None` for real time.
     start: Option<u64>,
-    /// The virtual time that the steps took.
+    /// The virtual time that the steps took, in nanoseconds.
     pub elapsed: Cell<u64>,
 }
 
 impl Setup {
     pub fn new(start: Option<u64>) -> io::Result<Setup> {
-        // TMPDIR may be too long for the path of a socket, or closed to the user that the server runs as.
+        // Use `/tmp`, since TMPDIR may be too long for a socket path, or inaccessible to the server's user.
         let data = tempfile::Builder::new()
             .prefix("trial-database-")
             .permissions(PermissionsExt::from_mode(0o700))
@@ -188,7 +188,7 @@ impl Setup {
 }
 
 fn environment() -> BTreeMap<OsString, OsString> {
-    // Variables such as PGHOSTADDR would send the scripts to another server.
+    // Inherit almost nothing: variables such as PGHOSTADDR would send the scripts to another server.
     let inherited = env::vars_os().filter(|(name, _)| name == "PATH" || name == "LD_LIBRARY_PATH");
     let fixed = [("LC_ALL", "C"), ("TZ", "UTC")].map(|(name, value)| (name.into(), value.into()));
     inherited.chain(fixed).collect()

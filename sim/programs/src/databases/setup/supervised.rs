@@ -16,10 +16,10 @@ use crate::databases::Error;
 
 /// The index of the server among a session's programs.
 const SERVER: usize = 0;
-/// What monotonic clocks show at the start. Some servers take 0 for "never".
+/// The initial value of monotonic clocks. It is not 0, which some servers treat as "never".
 const UPTIME: Nanos = 1_000_000_000_000;
 
-/// Returns how long after `start` the last step ended.
+/// Runs the steps against the server, and returns how long after `start` the last one ended.
 pub(super) fn run(
     data: &Path,
     start: Nanos,
@@ -50,14 +50,14 @@ struct Session<'a> {
     data: &'a Path,
     clocks: Clocks,
     programs: Vec<Program>,
-    /// Readable when one of their pipes is.
+    /// Readable when any program's pipe is readable.
     epoll: OwnedFd,
 }
 
 struct Program {
     id: ProgramId,
     name: String,
-    /// Those that have not reached their end.
+    /// The output pipes that have not reached EOF.
     pipes: Vec<File>,
     output: Vec<u8>,
     status: Option<ExitStatus>,
@@ -93,7 +93,7 @@ impl Session<'_> {
             cores: 1,
             root: None,
         };
-        // Clients that generate ids must not all draw the same numbers.
+        // Seed each client differently, so that clients do not all generate the same ids.
         let seed = self.supervisor.now();
         let spawned = self.supervisor.spawn(&launch, seed, self.clocks);
         let (id, pipes) = spawned.map_err(|cause| io::Error::other(format!("cannot start {}: {cause}", step.name)))?;

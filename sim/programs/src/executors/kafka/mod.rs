@@ -16,13 +16,14 @@ use sim_runner::sweep::executor::{Executor, Finished};
 use sim_runner::trial::{Wanted, on_fresh_thread};
 use sim_scenario::nemesis;
 use sim_scenario::scenario::{Evidence, Scenario};
-use sim_world::world::external::{self, Site};
+use sim_world::world::external::{self, GatewayLocation};
 
 use crate::executors::virtual_time::VirtualTime;
 use crate::kafka::{Cluster, Installation, Layout};
 use unjudged::measure_obstacle;
 
-/// The least time that a finding's triggers get. Shrinking ends a trial just after they fired on the model.
+/// The minimum time that a finding's triggers get to fire. Shrinking ends a trial just after they fired on the model,
+/// which may be too early for real nodes.
 const TRIGGER_WINDOW: Duration = Duration::from_secs(5);
 
 pub struct OnKafka {
@@ -31,10 +32,11 @@ pub struct OnKafka {
 }
 
 impl OnKafka {
-    /// Runs one node to fill the installation's class archive, unless it has one. `begins` is called before that.
-    pub fn warm_up(&self, begins: impl FnOnce()) -> io::Result<()> {
+    /// Runs one node to create the installation's JVM class archive, unless it has one. Calls `on_start` before the
+    /// run.
+    pub fn warm_up(&self, on_start: impl FnOnce()) -> io::Result<()> {
         self.kafka.archive_classes(|kafka| {
-            begins();
+            on_start();
             let mut text = include_str!("warm-up.toml").to_owned();
             if !kafka.is_at_least(KafkaVersion::V4_1) {
                 text = text.replace("[cluster]", "[cluster]\nversion = \"3.9\"");
@@ -73,20 +75,21 @@ impl Executor for OnKafka {
         self.time.cancel();
     }
 
-    fn execute(&self, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> io::Result<Finished> {
+    fn execute(&self, scenario: &Scenario, seed: u64, requested: Wanted<'_>) -> io::Result<Finished> {
         let case = case_on_kafka(scenario, seed);
         let layout = layout(&case, drawing_seed(scenario, seed));
         let cluster = Cluster::new(&self.kafka, &case, layout).map_err(io::Error::other)?;
-        self.time.on_kafka(cluster, &case, seed, wanted)
+        self.time.on_kafka(cluster, &case, seed, requested)
     }
 }
 
-/// The seed that draws settings, faults and replicas. A finding keeps its own, so that other seeds only vary the timing.
+/// The seed for the random settings, faults and replica placement. A finding keeps its original seed here, so that
+/// other seeds vary only the timing.
 pub fn drawing_seed(scenario: &Scenario, seed: u64) -> u64 {
     scenario.failure.as_ref().map_or(seed, |failure| failure.seed)
 }
 
-/// The scenario as a seed runs it on Kafka, with nothing left to draw.
+/// The concrete scenario that `seed` runs on real Kafka, with all random choices made.
 pub fn case_on_kafka(scenario: &Scenario, seed: u64) -> Scenario {
     let seed = drawing_seed(scenario, seed);
     let drawn = scenario.case(seed);
@@ -94,7 +97,7 @@ pub fn case_on_kafka(scenario: &Scenario, seed: u64) -> Scenario {
     case.faults = nemesis::plan(&case, seed);
     case.nemesis = None;
     if case.failure.is_some() {
-        let triggered = case.faults.iter().filter(|planned| planned.occasions.when.is_some());
+        let triggered = case.faults.iter().filter(|planned| planned.timing.when.is_some());
         case.duration = triggered
             .map(|planned| planned.at + TRIGGER_WINDOW)
             .fold(case.duration, Duration::max);
@@ -107,15 +110,15 @@ pub fn case_on_kafka(scenario: &Scenario, seed: u64) -> Scenario {
     case
 }
 
-/// Where the model puts the replicas of the scenario's topics, and which controller it elects.
+/// Boots the model to learn where it places the replicas of the scenario's topics, and which controller it elects.
 fn layout(scenario: &Scenario, seed: u64) -> Layout {
-    let site = Site {
+    let location = GatewayLocation {
         host: String::new(),
         ports: Vec::new(),
         ends_with_duration: true,
         searches_stores: false,
     };
-    let (_, observer) = on_fresh_thread(|| external::boot(scenario, seed, &site, LayoutObserver::default()));
+    let (_, observer) = on_fresh_thread(|| external::boot(scenario, seed, &location, LayoutObserver::default()));
     observer.layout
 }
 
@@ -126,7 +129,7 @@ struct LayoutObserver {
 }
 
 impl Observer for LayoutObserver {
-    fn fact(&mut self, at: At, node: NodeId, event: &Event) {
+    fn event(&mut self, at: At, node: NodeId, event: &Event) {
         match event {
             Event::TopicCreated(created) => _ = self.names.insert(created.topic, created.name.clone()),
             Event::PartitionChanged(state) => {

@@ -1,13 +1,13 @@
-//! What a scenario can have that does not carry over to real Kafka.
+//! The features of a scenario that cannot run on real Kafka.
 
 use std::collections::BTreeSet;
 
 use broker_core::config::{ANONYMOUS, Difference, KafkaVersion, ShareGroupConfig};
 use sim_scenario::faults::target::EXTERNAL;
-use sim_scenario::faults::trigger::Counted;
+use sim_scenario::faults::trigger::TriggerCounter;
 use sim_scenario::scenario::notes::{Level, notes};
 use sim_scenario::scenario::{Authorization, Scenario};
-use sim_scenario::toml_file::reader::Marks;
+use sim_scenario::toml_file::reader::Spans;
 use sim_world::world;
 
 use crate::kafka::{Installation, raise_segment_sizes};
@@ -15,8 +15,9 @@ use crate::kafka::{Installation, raise_segment_sizes};
 const NEEDS_DISK: &str = "needs the model's disk, and real nodes have real files";
 const NEEDS_LOGINS: &str = "needs Trial's own TLS and SASL, which real nodes do not use";
 
-/// Each obstacle of a scenario that has nothing left to draw, by name and with its reason.
-pub fn obstacles(case: &Scenario, marks: &Marks) -> BTreeSet<String> {
+/// One sentence for each unsupported feature of `case`, with its name and the reason. All random choices in `case` must
+/// have been made.
+pub fn obstacles(case: &Scenario, markers: &Spans) -> BTreeSet<String> {
     let quirks = case.quirks.iter();
     let mut found: BTreeSet<String> = quirks
         .map(|name| format!("the quirk `{name}` is a bug planted in the model"))
@@ -25,10 +26,10 @@ pub fn obstacles(case: &Scenario, marks: &Marks) -> BTreeSet<String> {
         let name = planned.fault.entry().key.name;
         found.extend(fault_obstacle(name).map(|why| format!("the fault `{name}` {why}")));
         let trigger = planned
-            .occasions
+            .timing
             .when
             .as_ref()
-            .and_then(|trigger| unseen_trigger(&trigger.counted));
+            .and_then(|trigger| unseen_trigger(&trigger.counter));
         found.extend(trigger.map(|name| format!("the trigger `{name}` counts what only the model reports")));
     }
     let config = &case.cluster.config;
@@ -65,7 +66,7 @@ pub fn obstacles(case: &Scenario, marks: &Marks) -> BTreeSet<String> {
     let mut deployed = case.clone();
     deployed.deployable = true;
     raise_segment_sizes(&mut deployed);
-    let refused = notes(&deployed, marks)
+    let refused = notes(&deployed, markers)
         .into_iter()
         .filter(|note| note.level == Level::Refused);
     found.extend(refused.map(|note| note.problem.message));
@@ -78,7 +79,7 @@ fn has_anonymous_client(case: &Scenario) -> bool {
         .any(|name| name != EXTERNAL && Authorization::user_of(name) == ANONYMOUS)
 }
 
-/// Why this release cannot run the scenario, if it cannot.
+/// Why the Kafka release `kafka` cannot run the scenario. `None` if it can.
 pub fn wrong_release(scenario: &Scenario, kafka: &Installation) -> Option<String> {
     // The checks would expect the features of one major version from nodes of the other.
     let version = scenario.cluster.config.version;
@@ -118,12 +119,12 @@ fn fault_obstacle(name: &str) -> Option<&'static str> {
     }
 }
 
-fn unseen_trigger(counted: &Counted) -> Option<&'static str> {
+fn unseen_trigger(counted: &TriggerCounter) -> Option<&'static str> {
     match counted {
-        Counted::Segments(..) => Some("segments"),
-        Counted::Cleanings(..) => Some("cleanings"),
-        Counted::Votes => Some("votes"),
-        Counted::Transactions(_) => Some("transactions"),
+        TriggerCounter::Segments(..) => Some("segments"),
+        TriggerCounter::Cleanings(..) => Some("cleanings"),
+        TriggerCounter::Votes => Some("votes"),
+        TriggerCounter::Transactions(_) => Some("transactions"),
         _ => None,
     }
 }

@@ -10,7 +10,8 @@ use super::obstacles::share_groups;
 
 pub const NEEDS_MODEL: &str = "needs the model's inside view";
 
-/// Each of them, with a reason that names it. The scenario has nothing left to draw.
+/// The requirements that cannot be judged on real Kafka, each with the reason. All random choices in `case` must have
+/// been made.
 pub fn unjudged(case: &Scenario) -> Vec<Requirement> {
     let mut unjudged = Vec::new();
     for measure in &case.measures {
@@ -39,7 +40,8 @@ pub fn unjudged(case: &Scenario) -> Vec<Requirement> {
     unjudged
 }
 
-/// Why Kafka gives no figure for a measure, or one with another meaning than on the model.
+/// Why a measure is unavailable on real Kafka, or means something different than on the model. `None` if it can be
+/// judged.
 pub fn measure_obstacle(case: &Scenario, measure: &Measure) -> Option<&'static str> {
     use Quantity as Q;
     const NEEDS_CLIENTS: &str = "needs more of the clients than their requests and responses";

@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use crate::gateway::Reactor;
 use crate::security::{Entropy, Files, Realm};
 
-/// The clients' files. They are outside the output folder, and are removed when this is dropped.
+/// The clients' credential files. They live outside the output folder, and are removed on drop.
 pub(super) struct Credentials {
     pub files: Files,
     _folder: TempDir,
@@ -18,7 +18,7 @@ pub(super) struct Credentials {
 impl Credentials {
     /// Secures the reactor's ports, if the scenario has `[security]`.
     pub fn issue(scenario: &Scenario, reactor: &mut Reactor) -> io::Result<Option<Credentials>> {
-        // Others may reach these ports, so the secrets must not follow from the seed.
+        // Other processes can reach these ports, so the secrets must not be derivable from the seed.
         let (host, entropy) = (&reactor.addresses().host, Entropy::from_system()?);
         let Some(realm) = Realm::of(scenario, host, entropy, |name| env::var_os(name))? else {
             return Ok(None);

@@ -19,7 +19,7 @@ use sim_runner::sweep::keep::{STATE, Store};
 use sim_runner::sweep::wall::{self, timed};
 use sim_runner::trial::{Wanted, on_fresh_thread};
 use sim_scenario::scenario::{Scenario, Time};
-use sim_world::world::external::{self, Site};
+use sim_world::world::external::{self, GatewayLocation};
 
 use crate::databases::commands as databases;
 use crate::gateway::control::Token;
@@ -27,9 +27,9 @@ use crate::gateway::{Addresses, Echo, Header, Options, Reactor, Recorder, Stop};
 use crate::{RECORDING, portable, programs};
 use credentials::Credentials;
 
-/// Runs trials with real clients. Each repeats only from its recording.
+/// Runs trials with real clients in real time. Such a trial can only be reproduced from its recording.
 pub struct RealTime<'a> {
-    /// The address that brokers listen on, and the host that they advertise unless it is that.
+    /// The address that brokers listen on. They also advertise it, unless `advertise` is set.
     pub bind: IpAddr,
     pub advertise: Option<String>,
     pub store: &'a Store,
@@ -40,20 +40,20 @@ pub struct RealTime<'a> {
 }
 
 /// The options of `trial serve`.
-pub struct Serving {
+pub struct ServeOptions {
     pub port: u16,
     pub control_port: u16,
     pub registry_port: u16,
     pub advertised_ports: Vec<u16>,
     pub control_bind: Option<(IpAddr, Token)>,
-    /// Whether a test library has started it.
+    /// Whether a test library started the server.
     pub is_managed: bool,
     pub no_verdict: bool,
 }
 
 pub enum Mode {
-    Serve(Serving),
-    /// `directory` is that of the scenario's file.
+    Serve(ServeOptions),
+    /// Runs the scenario's programs. `directory` is the folder of the scenario file.
     Exec,
 }
 
@@ -70,8 +70,8 @@ impl Executor for RealTime<'_> {
         self.interrupted.store(true, Ordering::Relaxed);
     }
 
-    fn execute(&self, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> io::Result<Finished> {
-        let _turn = match self.mode {
+    fn execute(&self, scenario: &Scenario, seed: u64, requested: Wanted<'_>) -> io::Result<Finished> {
+        let _ports_guard = match self.mode {
             Mode::Exec => databases::reserve_ports(scenario)?,
             Mode::Serve(_) => None,
         };
@@ -82,7 +82,7 @@ impl Executor for RealTime<'_> {
         let scenario = &mut *scratch.scenario;
         programs::raise_limits(scenario);
         if let Mode::Serve(_) = self.mode {
-            // It starts no program.
+            // `trial serve` starts no programs, so clear the settings about starting them.
             for group in &mut scenario.programs {
                 group.restart = None;
                 group.ready = None;
@@ -93,14 +93,14 @@ impl Executor for RealTime<'_> {
         std::fs::create_dir(&state)?;
         let (mut reactor, paced) = Reactor::bind(self.options(scenario, seed, &scratch.folder, state)?)?;
         let credentials = Credentials::issue(scenario, &mut reactor)?;
-        let site = Site {
+        let location = GatewayLocation {
             host: reactor.addresses().host.clone(),
             ports: reactor.addresses().ports.clone(),
             ends_with_duration: matches!(self.mode, Mode::Exec) && scenario.command.is_none(),
             searches_stores: false,
         };
-        // The boot is skipped, so time 0 lies that far in the past.
-        let boot = on_fresh_thread(|| external::boot_time(scenario, seed, &site));
+        // The cluster's boot takes no real time, so set time 0 that far in the past.
+        let boot = on_fresh_thread(|| external::boot_time(scenario, seed, &location));
         scenario.wall_clock = scenario
             .wall_clock
             .filter(|_| scenario.time != Some(Time::Virtual))
@@ -110,12 +110,12 @@ impl Executor for RealTime<'_> {
             version: identity::build().to_owned(),
             scenario: scenario.name.clone(),
             seed,
-            site,
+            site: location,
         };
         let mut gateway = Recorder::create(&scratch.folder.join(RECORDING), &header, paced)?;
         let announcement = announcement(scenario, &reactor.variables());
         let finished = thread::scope(|scope| {
-            // The trial goes on if nobody reads these lines.
+            // Ignore write errors: the trial continues even if nobody reads these lines.
             let warn =
                 |warning: &str| drop(io::stderr().write_all(format!("warning: {}\n", terminal(warning)).as_bytes()));
             let ready = |addresses: &Addresses| {
@@ -133,7 +133,9 @@ impl Executor for RealTime<'_> {
                 .spawn_scoped(scope, move || reactor.run(ready, warn))?;
             let unsupported = unsupported::in_real_time(scenario, seed);
             unsupported.iter().for_each(|warning| warn(warning));
-            let mut finished = timed(seed, || crate::run(scenario, seed, &header.site, &mut gateway, wanted));
+            let mut finished = timed(seed, || {
+                crate::run(scenario, seed, &header.site, &mut gateway, requested)
+            });
             finished.outcome.untested.extend(unsupported);
             let recorded = gateway.finish().map(drop);
             reactor
@@ -149,7 +151,7 @@ impl Executor for RealTime<'_> {
 }
 
 impl<'a> RealTime<'a> {
-    /// Runs scenarios from [`programs::load_in`] on loopback, and shows no output.
+    /// An executor for scenarios from [`programs::load_in`], which listens on loopback and shows no output.
     pub fn quiet(store: &'a Store) -> RealTime<'a> {
         RealTime {
             bind: Ipv4Addr::LOCALHOST.into(),
@@ -176,14 +178,14 @@ impl<'a> RealTime<'a> {
         };
         let is_judged = serving.is_some_and(|serving| !serving.no_verdict);
         let bind = self.bind;
-        let own = if bind.is_unspecified() {
+        let default_host = if bind.is_unspecified() {
             "localhost".to_owned()
         } else {
             bind.to_string()
         };
         Ok(Options {
             bind,
-            host: self.advertise.clone().unwrap_or(own),
+            host: self.advertise.clone().unwrap_or(default_host),
             port: serving.map_or(0, |serving| serving.port),
             control_port: serving.map_or(0, |serving| serving.control_port),
             control_bind: serving.and_then(|serving| serving.control_bind.clone()),
@@ -201,12 +203,13 @@ impl<'a> RealTime<'a> {
     }
 }
 
-/// The line that the test libraries wait for. It only names the secrets that they have in their own environment.
+/// The JSON line that the test libraries wait for. Secrets that they already have in their own environment appear by
+/// name only.
 fn announcement(scenario: &Scenario, variables: &[(OsString, OsString)]) -> String {
     let secrets = portable::inherited_secrets();
     let mut environment = Map::new();
     let mut inherited = Vec::new();
-    // This one tells a library that it runs inside `trial exec`.
+    // Omit `TRIAL_PROGRAM`, which would tell a library that it runs inside `trial exec`.
     for (name, value) in variables.iter().filter(|(name, _)| name != "TRIAL_PROGRAM") {
         let name = name.to_string_lossy().into_owned();
         let is_secret =

@@ -1,11 +1,11 @@
-//! What a scenario asks of the network between programs, which only virtual time has.
+//! Scenario features that need a simulated network between programs, which only virtual time has.
 
 use sim_scenario::faults::target::EXTERNAL;
 use sim_scenario::faults::{Fault, Target};
 use sim_scenario::nemesis;
 use sim_scenario::scenario::Scenario;
 
-/// A warning for each such thing.
+/// A warning for each feature of the scenario that has no effect in real time.
 pub(super) fn in_real_time(scenario: &Scenario, seed: u64) -> Vec<String> {
     let mut problems = Vec::new();
     let plan = nemesis::plan(scenario, seed);

@@ -1,7 +1,7 @@
-//! Compiles the Python environments of a scenario's commands, before its first trial.
+//! Precompiles the Python virtual environments of a scenario's commands, before the first trial.
 //!
-//! Programs in virtual time write no bytecode, since a run that loads a module differs from one that compiles it.
-//! uv and Poetry install none, so every start would compile every library.
+//! Programs in virtual time write no bytecode, since a run that loads a module differs from one that compiles it. uv
+//! and Poetry install no bytecode either, so without this step every start would compile every library.
 
 use std::collections::BTreeSet;
 use std::env;
@@ -15,15 +15,16 @@ use reports::escape::terminal;
 
 use crate::gateway::Command;
 
-/// It prints a line if it has work to do.
+/// The compile script. It prints a line if it has work to do.
 const SCRIPT: &str = include_str!("bytecode.py");
 const CONFIG: &str = "pyvenv.cfg";
-/// These run a command in the project's `.venv`.
+/// Tools that run a command in the project's `.venv`.
 const RUNNERS: [&str; 3] = ["uv", "poetry", "pdm"];
 
 static VISITED: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 
-/// Other trials wait meanwhile, so that none sees half of the bytecode.
+/// Compiles each environment that the commands use, once. Other trials block meanwhile, so that none sees partial
+/// bytecode.
 pub(super) fn prepare(commands: &[Option<Command>]) {
     if env::var_os("PYTHONDONTWRITEBYTECODE").is_some_and(|value| !value.is_empty()) {
         return;
@@ -32,13 +33,14 @@ pub(super) fn prepare(commands: &[Option<Command>]) {
     let on_host = commands.iter().flatten().filter(|command| command.container.is_none());
     for environment in on_host.flat_map(environments) {
         if visited.insert(environment.clone()) {
-            // Without bytecode, the programs only start more slowly.
+            // Ignore errors: without bytecode, the programs only start more slowly.
             let _ = compile(&environment);
         }
     }
 }
 
-/// The virtual environments whose executables a command names. It may be a line for the shell.
+/// The virtual environments whose executables a command names. Arguments are split into words, since one may be a shell
+/// command line.
 fn environments(command: &Command) -> BTreeSet<PathBuf> {
     let directory = command.directory.as_deref().unwrap_or(Path::new("."));
     let locate = |word: &str| {
@@ -59,7 +61,7 @@ fn environments(command: &Command) -> BTreeSet<PathBuf> {
 }
 
 fn compile(environment: &Path) -> io::Result<()> {
-    // Another process of Trial may be at it.
+    // Take a file lock, since another Trial process may be compiling the same environment.
     let config = File::open(environment.join(CONFIG))?;
     config.lock()?;
     let mut python = process::Command::new(environment.join("bin/python"))

@@ -1,4 +1,4 @@
-//! Tells whether the programs of two trials are the same.
+//! Hashes the programs' files, to tell whether two trials ran the same programs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -9,11 +9,11 @@ use std::sync::{Mutex, PoisonError};
 use sim_runner::sweep::identity;
 use sim_runner::trial::outcome::ProgramFiles;
 
-/// A file's device and inode, and when that last changed.
+/// A file's device, inode and ctime.
 type Version = (u64, u64, (i64, i64));
 
-/// A JDK has hundreds of megabytes, and shrinking asks hundreds of times.
-static KNOWN: Mutex<BTreeMap<Version, u64>> = Mutex::new(BTreeMap::new());
+/// A cache of file hashes. A JDK has hundreds of megabytes, and shrinking needs its hash hundreds of times.
+static HASH_CACHE: Mutex<BTreeMap<Version, u64>> = Mutex::new(BTreeMap::new());
 
 const SYSTEM_FOLDERS: [&str; 13] = [
     "/bin",
@@ -31,10 +31,11 @@ const SYSTEM_FOLDERS: [&str; 13] = [
     "/var/lib",
 ];
 const PACKAGE_FOLDERS: [&str; 3] = ["node_modules", "site-packages", "dist-packages"];
-/// A folder that has one of these is an installation of Python, conda, Java or Node.
+/// A folder that contains one of these paths is an installation of Python, conda, Java or Node.
 const INSTALLATION_MARKERS: [&str; 5] = ["pyvenv.cfg", "bin/python3", "conda-meta", "bin/java", "bin/node"];
 
-/// Only contents count, so that another checkout gives the same digests. The programs ran in `directory`.
+/// Fingerprints the programs that ran in `directory`. Only file contents count, not paths, so that another checkout
+/// gives the same digests.
 pub(super) fn of(inputs: &BTreeSet<PathBuf>, images: Vec<(String, String)>, directory: &Path) -> ProgramFiles {
     let sources = inputs.iter().filter_map(|path| source_of(path).canonicalize().ok());
     let project: BTreeSet<PathBuf> = sources.filter(|path| is_in_project(path, directory)).collect();
@@ -57,7 +58,7 @@ fn digest(files: &BTreeSet<PathBuf>, images: &[(String, String)]) -> String {
     identity::hash(hashes.iter().map(String::as_str))
 }
 
-/// Python reads a module's bytecode in place of its source wherever that has been cached.
+/// Maps a cached `.pyc` file to its source, since Python reads the bytecode instead of the source where it is cached.
 fn source_of(path: &Path) -> PathBuf {
     match path.parent().zip(path.file_prefix()) {
         Some((cache, module)) if cache.ends_with("__pycache__") => cache.with_file_name(module).with_extension("py"),
@@ -65,8 +66,8 @@ fn source_of(path: &Path) -> PathBuf {
     }
 }
 
-/// Whether a change to a file is the user's, rather than a difference between two machines. Hidden folders hold caches
-/// and tools.
+/// Whether a file belongs to the user's project, as opposed to the system or tools, which differ between machines.
+/// Hidden folders count as caches and tools.
 fn is_in_project(file: &Path, directory: &Path) -> bool {
     let shared = directory
         .ancestors()
@@ -83,7 +84,7 @@ fn is_in_project(file: &Path, directory: &Path) -> bool {
         && !file.ancestors().take_while(|path| *path != shared).any(is_foreign)
 }
 
-/// The hash of a file's contents, and when they were modified.
+/// The hash of a file's contents, and its modification time.
 fn hash(path: &Path) -> Option<(u64, (i64, i64))> {
     let metadata = fs::metadata(path).ok().filter(fs::Metadata::is_file)?;
     let version = (
@@ -91,7 +92,7 @@ fn hash(path: &Path) -> Option<(u64, (i64, i64))> {
         metadata.ino(),
         (metadata.ctime(), metadata.ctime_nsec()),
     );
-    let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut known = HASH_CACHE.lock().unwrap_or_else(PoisonError::into_inner);
     let hash = match known.get(&version) {
         Some(hash) => *hash,
         None => File::open(path).and_then(identity::fingerprint).ok()?,

@@ -1,4 +1,5 @@
-//! The hosts of a trial in virtual time, in the order of the clients: the command, the instances and the queries.
+//! The network hosts of a trial in virtual time, in client order: the main command, the program instances, then the
+//! queries.
 
 use sim_scenario::faults::target::EXTERNAL;
 use sim_scenario::scenario::{Query, Scenario};

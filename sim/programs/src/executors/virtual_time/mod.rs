@@ -3,11 +3,11 @@
 #[cfg(virtual_time)]
 mod bytecode;
 #[cfg(virtual_time)]
-mod escapes;
-#[cfg(virtual_time)]
 mod fingerprint;
 #[cfg(virtual_time)]
 mod hosts;
+#[cfg(virtual_time)]
+mod nondeterminism;
 #[cfg(virtual_time)]
 mod snapshots;
 #[cfg(virtual_time)]
@@ -23,7 +23,7 @@ mod trial {
         Err(crate::docker::refusal())
     }
 
-    pub fn survey() -> Vec<(&'static str, bool, io::Result<()>)> {
+    pub fn probe_host() -> Vec<(&'static str, bool, io::Result<()>)> {
         vec![("Linux", true, probe())]
     }
 
@@ -54,7 +54,7 @@ use sim_scenario::scenario::Scenario;
 use crate::error::LoadError;
 use crate::gateway::Echo;
 use crate::kafka::Cluster;
-pub use trial::survey;
+pub use trial::probe_host;
 
 /// Whether this build has virtual time.
 pub const IS_SUPPORTED: bool = cfg!(virtual_time);
@@ -67,21 +67,21 @@ pub struct VirtualTime {
     pub echo: Echo,
     pub rerun: Rerun,
     is_warm: bool,
-    /// Whether the scenario is still incomplete. Every host name then resolves, so that a refusal tells the port, and
-    /// no warnings are printed.
+    /// Whether the scenario is still being discovered. If so, every host name resolves, so that a refused connection
+    /// reveals the port, and no warnings are printed.
     pub is_exploring: bool,
-    /// Whether a trial with a finding hashes the programs' files, which only a kept failure needs.
+    /// Whether a trial with a finding hashes the programs' files. The hashes are only needed if the failure is kept.
     pub fingerprints_findings: bool,
-    /// The warnings that exploring trials have not printed.
+    /// The warnings that were not printed because of `is_exploring`.
     pub withheld: Arc<Mutex<Vec<String>>>,
-    /// By scenario, the databases that a warm trial starts only if it turns out to need them.
+    /// The databases that a warm trial starts only if it turns out to need them, by scenario name.
     pub unused: BTreeMap<String, BTreeSet<String>>,
     pub interrupted: Arc<AtomicBool>,
-    /// Each warning is printed once, however many trials give it.
+    /// The warnings printed so far, so that each appears once across all trials.
     warned: Arc<Mutex<BTreeSet<String>>>,
 }
 
-/// Which trials are run a second time, to check that their seed repeats them.
+/// Which trials are run a second time, to check that they are deterministic.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Rerun {
     None,
@@ -106,7 +106,8 @@ impl VirtualTime {
         })
     }
 
-    /// The same executor, but its programs start from snapshots. A seed then gives another trial than it does cold.
+    /// A copy of this executor whose programs start from snapshots. A seed gives a different trial warm than it does
+    /// cold.
     pub fn warm(&self) -> VirtualTime {
         VirtualTime {
             is_warm: true,
@@ -114,9 +115,15 @@ impl VirtualTime {
         }
     }
 
-    /// Runs a trial with real nodes in the place of the model's.
-    pub fn on_kafka(&self, kafka: Cluster, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> io::Result<Finished> {
-        trial::execute_on_kafka(kafka, self, scenario, seed, wanted)
+    /// Runs a trial with real Kafka nodes instead of simulated ones.
+    pub fn on_kafka(
+        &self,
+        kafka: Cluster,
+        scenario: &Scenario,
+        seed: u64,
+        requested: Wanted<'_>,
+    ) -> io::Result<Finished> {
+        trial::execute_on_kafka(kafka, self, scenario, seed, requested)
     }
 
     pub fn rerunning(&self, rerun: Rerun) -> VirtualTime {
@@ -137,7 +144,7 @@ impl Executor for VirtualTime {
         self.interrupted.store(true, Ordering::Relaxed);
     }
 
-    fn execute(&self, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> io::Result<Finished> {
-        trial::execute(self, scenario, seed, wanted)
+    fn execute(&self, scenario: &Scenario, seed: u64, requested: Wanted<'_>) -> io::Result<Finished> {
+        trial::execute(self, scenario, seed, requested)
     }
 }

@@ -8,7 +8,7 @@ use reports::escape::terminal;
 use crate::gateway::SEED_VARIABLE;
 use crate::gateway::virtual_time::Snapshots;
 
-/// Enough for about ten snapshots of a Spring service.
+/// The snapshot budget in bytes, enough for about ten snapshots of a Spring service.
 const CAPACITY: usize = 1_536 << 20;
 
 static SNAPSHOTS: LazyLock<Arc<Snapshots>> = LazyLock::new(|| Arc::new(Snapshots::new(CAPACITY, SEED_VARIABLE)));
@@ -17,14 +17,14 @@ pub(super) fn shared() -> Arc<Snapshots> {
     Arc::clone(&SNAPSHOTS)
 }
 
-/// Says which programs have started cold, and why, unless it `is_quiet`. Each is named at most once.
+/// Prints which programs started cold and why, unless `is_quiet` is set. Each program is named at most once.
 pub(super) fn print_notes(is_quiet: bool) {
     let notes = SNAPSHOTS.take_notes();
     if is_quiet {
         return;
     }
     for note in notes {
-        // The trial counts even if nobody reads this.
+        // A failure to print must not fail the trial.
         let _ = io::stderr().write_all(format!("note: {}\n", terminal(&note)).as_bytes());
     }
 }

@@ -1,4 +1,4 @@
-//! One trial in virtual time, and the second run that checks it.
+//! Runs one trial in virtual time, and reruns it to check that it is deterministic.
 
 use core::time::Duration;
 use std::io::{self, Write as _};
@@ -9,35 +9,35 @@ use reports::escape::terminal;
 use sim_events::checks::Word;
 use sim_events::history::SimTime;
 use sim_runner::observers::observation::Refused;
-use sim_runner::sweep::executor::{Finished, Scratch, Trouble};
+use sim_runner::sweep::executor::{Finished, RunError, Scratch};
 use sim_runner::sweep::identity;
 use sim_runner::sweep::keep::STATE;
 use sim_runner::sweep::wall::Stopwatch;
 use sim_runner::trial::{Outcome, Wanted, fresh};
 use sim_scenario::scenario::{Scenario, Time};
 use sim_world::panics;
-use sim_world::world::external::{Gateway, Site};
+use sim_world::world::external::{Gateway, GatewayLocation};
 
-use super::{Rerun, VirtualTime, bytecode, escapes, fingerprint, hosts, snapshots, unused};
+use super::{Rerun, VirtualTime, bytecode, fingerprint, hosts, nondeterminism, snapshots, unused};
 use crate::databases::commands as databases;
-pub use crate::gateway::virtual_time::survey;
-use crate::gateway::virtual_time::{Account, HOST, Options, Supervised, on_isolated_thread};
+pub use crate::gateway::virtual_time::probe_host;
+use crate::gateway::virtual_time::{HOST, Options, RunReport, Supervised, on_isolated_thread};
 use crate::gateway::{Echo, Header, Recorder};
 use crate::kafka::Cluster;
 use crate::security::{Entropy, Realm};
-use crate::{RECORDING, containers, portable, programs, temporary};
+use crate::{RECORDING, containers, portable, programs, temp_space};
 
 /// The default of `limits.busy`.
 const BUSY_LIMIT: Duration = Duration::from_secs(10);
-/// How many runs after the second may be spent on waiting for the programs' caches to settle.
+/// The maximum number of runs after the second, while waiting for the programs' caches to settle.
 const SETTLING_RUNS: u32 = 2;
 
 struct Run {
     finished: Finished,
-    account: Account,
-    /// A signal, the watchdog or the wall-time limit ended it.
+    trace: RunReport,
+    /// Whether a signal, the watchdog or the wall-time limit ended the run.
     is_aborted: bool,
-    started: escapes::Timestamp,
+    started: nondeterminism::Timestamp,
 }
 
 impl Run {
@@ -52,36 +52,37 @@ impl Run {
 }
 
 pub(super) fn probe() -> io::Result<()> {
-    temporary::check_room()?;
+    temp_space::check_space()?;
     let options = Options::outside_trial(vec![None], BUSY_LIMIT);
     on_supervisor_thread(|| Supervised::start(options).map(drop))
 }
 
 fn on_supervisor_thread<T: Send>(work: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
     let (thread, begin) = fresh::prepare(work);
-    on_isolated_thread(thread, begin).map_err(temporary::explain)
+    on_isolated_thread(thread, begin).map_err(temp_space::explain)
 }
 
 pub(super) fn execute(
     executor: &VirtualTime,
     scenario: &Scenario,
     seed: u64,
-    wanted: Wanted<'_>,
+    requested: Wanted<'_>,
 ) -> io::Result<Finished> {
-    let mut first = match run_without_unused(executor, scenario, seed, wanted) {
+    let mut first = match run_without_unused(executor, scenario, seed, requested) {
         Some(run) => run,
-        None => run(executor, scenario, seed, wanted, executor.echo)?,
+        None => run(executor, scenario, seed, requested, executor.echo)?,
     };
     let judgement = &first.finished.outcome.judgement;
-    let is_whole = !first.is_aborted && judgement.word != Word::Error;
-    if is_whole && (executor.rerun == Rerun::All || executor.rerun == Rerun::Failures && judgement.failure().is_some())
+    let is_complete = !first.is_aborted && judgement.word != Word::Error;
+    if is_complete
+        && (executor.rerun == Rerun::All || executor.rerun == Rerun::Failures && judgement.failure().is_some())
     {
-        first = verify(executor, scenario, wanted, first)?;
+        first = verify(executor, scenario, requested, first)?;
     }
     let Run {
-        mut finished, account, ..
+        mut finished, trace, ..
     } = first;
-    for warning in &account.warnings {
+    for warning in &trace.warnings {
         if executor.is_exploring {
             executor
                 .withheld
@@ -96,28 +97,28 @@ pub(super) fn execute(
     let outcome = &mut finished.outcome;
     if let Some(observation) = &mut outcome.observation {
         observation.refused.extend(
-            account
+            trace
                 .refused
                 .iter()
                 .map(|refusal| Refused::new(&refusal.program, &refusal.host, refusal.port)),
         );
         for (name, client) in &mut observation.clients {
-            let seconds = account.file_use.get(name).into_iter().flat_map(|files| &files.seconds);
+            let seconds = trace.file_use.get(name).into_iter().flat_map(|files| &files.seconds);
             client.file_writes = seconds
                 .map(|second| SimTime::after(Duration::from_secs(*second)))
                 .collect();
         }
     }
-    outcome.untested.extend_from_slice(&account.warnings);
+    outcome.untested.extend_from_slice(&trace.warnings);
     let has_finding = outcome.judgement.signature.is_some();
-    if has_finding && executor.fingerprints_findings || scenario.failure.is_some() || wanted.fingerprint {
-        // A template differs each time that it is built, so its scripts stand for it.
-        let mut inputs = account.inputs.clone();
+    if has_finding && executor.fingerprints_findings || scenario.failure.is_some() || requested.fingerprint {
+        // A database template differs each time it is built, so hash its scripts instead.
+        let mut inputs = trace.inputs.clone();
         for (_, server) in databases::prepare(scenario, Path::new("."))? {
             inputs.remove(&server.template);
             inputs.extend(server.scripts);
         }
-        // Trial's own hosts are not among the user's programs.
+        // Trial's built-in programs are not among the user's programs.
         inputs.remove(&std::env::current_exe()?);
         let attached = portable::attach(scenario);
         inputs.extend(containers::init_scripts(&attached));
@@ -132,49 +133,57 @@ pub(super) fn execute(
             Path::new(&directory.unwrap_or_default()),
         ));
     }
-    if is_whole && let Some(scratch) = &mut finished.scratch {
+    if is_complete && let Some(scratch) = &mut finished.scratch {
         let failure = outcome.judgement.failure().filter(|_| is_repeatable);
         scratch.scenario.failure = failure.map(|signature| outcome.failure(&signature.to_string()));
     }
     Ok(finished)
 }
 
-/// A warm trial without the unused databases, if there are any and nobody has missed them.
-fn run_without_unused(executor: &VirtualTime, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> Option<Run> {
+/// Runs a warm trial without the unused databases. `None` if there are none, if the run ended in an error, or if a
+/// program tried to reach one.
+fn run_without_unused(executor: &VirtualTime, scenario: &Scenario, seed: u64, requested: Wanted<'_>) -> Option<Run> {
     let names = executor.unused.get(&scenario.name).filter(|_| executor.is_warm)?;
-    let run = run(executor, &unused::without(scenario, names), seed, wanted, executor.echo).ok()?;
+    let run = run(
+        executor,
+        &unused::without(scenario, names),
+        seed,
+        requested,
+        executor.echo,
+    )
+    .ok()?;
     let is_sound = run.finished.outcome.judgement.word != Word::Error;
-    (is_sound && !unused::were_missed(scenario, names, &run.account.refused)).then_some(run)
+    (is_sound && !unused::were_missed(scenario, names, &run.trace.refused)).then_some(run)
 }
 
 fn warn_once(executor: &VirtualTime, warning: &str) {
     let mut warned = executor.warned.lock().unwrap_or_else(PoisonError::into_inner);
     if warned.insert(warning.to_owned()) {
-        // The trial counts even if nobody reads this.
+        // A failure to print must not fail the trial.
         let _ = io::stderr().write_all(format!("warning: {}\n", terminal(warning)).as_bytes());
     }
 }
 
-/// Runs a trial again, and returns the run that counts. If the first has filled a cache, that is a later one with the
-/// same verdict, which the seed repeats from now on.
-fn verify(executor: &VirtualTime, scenario: &Scenario, wanted: Wanted<'_>, mut first: Run) -> io::Result<Run> {
+/// Reruns a trial to check determinism, and returns the run to report. If the first run filled a cache, that is a later
+/// run with the same verdict, which the seed reproduces from now on.
+fn verify(executor: &VirtualTime, scenario: &Scenario, requested: Wanted<'_>, mut first: Run) -> io::Result<Run> {
     let seed = first.finished.outcome.seed;
     let second = run(executor, scenario, seed, Wanted::default(), Echo::No)?;
     first.finished.is_verified = !second.is_aborted;
     if second.is_aborted || second.trial() == first.trial() {
         return Ok(first);
     }
-    let changed = escapes::changed_files(&first.account, &second.account, first.started);
-    // A trace of the first run has been printed by now.
-    if !changed.is_empty() && !wanted.trace && second.verdict() == first.verdict() {
+    let changed = nondeterminism::changed_files(&first.trace, &second.trace, first.started);
+    // With tracing, the first run's trace has already been printed, so a later run cannot replace it.
+    if !changed.is_empty() && !requested.trace && second.verdict() == first.verdict() {
         let mut previous = second.trial();
         for _ in 0..SETTLING_RUNS {
-            let mut next = run(executor, scenario, seed, wanted, Echo::No)?;
+            let mut next = run(executor, scenario, seed, requested, Echo::No)?;
             if next.is_aborted || next.verdict() != first.verdict() {
                 break;
             }
             if next.trial() == previous {
-                let files = escapes::list(&changed);
+                let files = nondeterminism::list(&changed);
                 warn_once(
                     executor,
                     &format!("a first run changed {files}; the later runs agree, and are the ones reported"),
@@ -186,11 +195,11 @@ fn verify(executor: &VirtualTime, scenario: &Scenario, wanted: Wanted<'_>, mut f
         }
     }
     let mut lines = difference(scenario, &first, &second);
-    lines.extend(escapes::hints(&changed, &second.account));
+    lines.extend(nondeterminism::hints(&changed, &second.trace));
     first
         .finished
-        .troubles
-        .push(Trouble::NotDeterministic(lines.join("\n  ")));
+        .errors
+        .push(RunError::NotDeterministic(lines.join("\n  ")));
     Ok(first)
 }
 
@@ -205,7 +214,7 @@ fn difference(scenario: &Scenario, first: &Run, second: &Run) -> Vec<String> {
         other.digest,
         other.judgement.word
     )];
-    if let Some(difference) = first.account.journal.first_difference(&second.account.journal) {
+    if let Some(difference) = first.trace.journal.first_difference(&second.trace.journal) {
         lines.push("the first difference:".to_owned());
         lines.extend(
             difference
@@ -217,8 +226,8 @@ fn difference(scenario: &Scenario, first: &Run, second: &Run) -> Vec<String> {
     lines
 }
 
-fn run(executor: &VirtualTime, scenario: &Scenario, seed: u64, wanted: Wanted<'_>, echo: Echo) -> io::Result<Run> {
-    run_on(None, executor, scenario, seed, wanted, echo)
+fn run(executor: &VirtualTime, scenario: &Scenario, seed: u64, requested: Wanted<'_>, echo: Echo) -> io::Result<Run> {
+    run_on(None, executor, scenario, seed, requested, echo)
 }
 
 pub(super) fn execute_on_kafka(
@@ -226,10 +235,10 @@ pub(super) fn execute_on_kafka(
     executor: &VirtualTime,
     scenario: &Scenario,
     seed: u64,
-    wanted: Wanted<'_>,
+    requested: Wanted<'_>,
 ) -> io::Result<Finished> {
-    let run = run_on(Some(kafka), executor, scenario, seed, wanted, Echo::No)?;
-    for warning in &run.account.warnings {
+    let run = run_on(Some(kafka), executor, scenario, seed, requested, Echo::No)?;
+    for warning in &run.trace.warnings {
         warn_once(executor, warning);
     }
     Ok(run.finished)
@@ -241,7 +250,7 @@ fn run_on(
     executor: &VirtualTime,
     scenario: &Scenario,
     seed: u64,
-    wanted: Wanted<'_>,
+    requested: Wanted<'_>,
     echo: Echo,
 ) -> io::Result<Run> {
     let stopwatch = Stopwatch::start();
@@ -249,10 +258,10 @@ fn run_on(
         folder: tempfile::Builder::new().prefix("trial-files-").tempdir()?.keep(),
         scenario: Box::new(scenario.case(seed).into_owned()),
     };
-    let started = escapes::changed_at(&scratch.folder).unwrap_or_default();
+    let started = nondeterminism::changed_at(&scratch.folder).unwrap_or_default();
     programs::raise_limits(&mut scratch.scenario);
     let Scratch { folder, scenario } = &scratch;
-    // A snapshot holds its passwords, so all warm trials have the same.
+    // A snapshot contains the passwords, so all warm trials must use the same ones.
     let entropy = Entropy::from_seed(if executor.is_warm { 0 } else { seed });
     let options = Options {
         brokers: scenario.cluster.broker_nodes(),
@@ -271,10 +280,11 @@ fn run_on(
     };
     bytecode::prepare(&options.commands);
     let version = identity::build().to_owned();
-    // The supervisor takes the thread over, so every file is opened on it.
-    let (outcome, is_aborted, account) = on_supervisor_thread(|| -> io::Result<_> {
+    // The supervisor takes over this thread, which has its own file descriptor table, so every file has to be opened on
+    // it.
+    let (outcome, is_aborted, trace) = on_supervisor_thread(|| -> io::Result<_> {
         let mut supervised = Supervised::start(options)?;
-        let site = Site {
+        let location = GatewayLocation {
             host: supervised.addresses().host.clone(),
             ports: supervised.addresses().ports.clone(),
             ends_with_duration: scenario.command.is_none(),
@@ -284,11 +294,11 @@ fn run_on(
             version,
             scenario: scenario.name.clone(),
             seed,
-            site,
+            site: location,
         };
         let run =
-            |gateway: &mut dyn Gateway| panics::catch(|| crate::run(scenario, seed, &header.site, gateway, wanted));
-        // A recording is replayed against the model, so it could not repeat what real nodes did.
+            |gateway: &mut dyn Gateway| panics::catch(|| crate::run(scenario, seed, &header.site, gateway, requested));
+        // Do not record real nodes: a recording is replayed against the model, so it could not reproduce what they did.
         let (ran, supervised) = if supervised.has_real_brokers() {
             (run(&mut supervised), supervised)
         } else {
@@ -297,7 +307,7 @@ fn run_on(
         };
         let outcome = ran.unwrap_or_else(|panic| Outcome::of_internal_error(seed, &panic));
         if outcome.judgement.word != Word::Pass {
-            temporary::check_room()?;
+            temp_space::check_space()?;
         }
         Ok((outcome, supervised.is_aborted(), supervised.finish(&folder.join(STATE))))
     })?;
@@ -308,8 +318,8 @@ fn run_on(
     };
     Ok(Run {
         finished,
-        account,
-        is_aborted: is_aborted || wanted.gauge.is_some_and(|gauge| gauge.reason().is_some()),
+        trace,
+        is_aborted: is_aborted || requested.gauge.is_some_and(|gauge| gauge.reason().is_some()),
         started,
     })
 }

@@ -1,4 +1,5 @@
-//! The lifecycle of a trial's programs in either kind of time: orders from the world, and readiness and exits back.
+//! The lifecycle of a trial's programs, in real or virtual time. Executes the world's orders (start, stop, pause,
+//! kill), and reports readiness and exits back.
 
 use std::io;
 use std::path::PathBuf;
@@ -6,7 +7,7 @@ use std::process::ExitStatus;
 use std::time::Duration;
 
 use sim_events::history::SimTime;
-use sim_world::world::external::{Arrival, Order};
+use sim_world::world::external::{Arrival, ProcessCommand};
 
 use crate::gateway::command::{Addresses, Command, Invocation, Watch, failure};
 use crate::gateway::server::Sockets;
@@ -14,28 +15,30 @@ use crate::gateway::tail::Tail;
 
 /// How long a program may take to stop before it is killed.
 const GRACE: Duration = Duration::from_secs(15);
-/// Kafka gives a controlled shutdown up after five minutes.
+/// The grace period of a real Kafka node. Kafka abandons a controlled shutdown after five minutes.
 const NODE_GRACE: Duration = Duration::from_secs(330);
-/// An exit is reported once the program's connections and output have been read to their ends, or after this long.
+/// An exit is reported once the program's connections and output have been drained, or after this long.
 const LINGER: Duration = Duration::from_secs(1);
 
 /// Runs processes, on the wall clock or under the supervisor. A client has at most one run at a time.
 pub(crate) trait Backend {
-    /// Returns the ends of the run's standard output and standard error.
+    /// Starts a run, and returns the tails of its standard output and standard error.
     fn start(&mut self, client: usize, run: u32, command: &Command, invocation: Invocation) -> io::Result<[Tail; 2]>;
     fn terminate(&mut self, client: usize);
     fn terminate_database(&mut self, client: usize, _is_last: bool) {
         self.terminate(client);
     }
     fn set_paused(&mut self, client: usize, is_paused: bool);
-    /// Ends whatever is left of the run.
+    /// Kills all remaining processes of the run.
     fn kill(&mut self, client: usize);
     fn exit_status(&mut self, client: usize) -> Option<ExitStatus>;
-    /// For a run that has just failed: a clause that names what it was refused shortly before.
+    /// For a run that has just failed: a phrase for the error message that names what the supervisor refused it shortly
+    /// before.
     fn last_refusal(&self, _client: usize) -> Option<String> {
         None
     }
-    /// The same clause for a refusal that counts only if the run's output has one of these phrases.
+    /// Like `last_refusal`, for a refusal that seemed harmless. It only counts if the run's output contains one of the
+    /// returned phrases.
     fn last_probe(&self, _client: usize) -> Option<(String, Vec<String>)> {
         None
     }
@@ -44,23 +47,24 @@ pub(crate) trait Backend {
 
 pub(crate) struct Lifecycle {
     pub commands: Vec<Option<Command>>,
-    /// A path that differs between runs, and what the world is told in its place, since that goes into the digest.
+    /// A path that differs between runs, and the fixed text that replaces it in reported output, since that output goes
+    /// into the digest.
     pub renamed: Option<(String, &'static str)>,
     clients: Vec<Client>,
     addresses: Addresses,
     seed: u64,
     state: PathBuf,
-    /// Orders wait here until the cluster is ready.
-    early: Option<Vec<(usize, u32, Order)>>,
+    /// The orders that are queued until the cluster is ready, as (client, run, order). `None` once it is ready.
+    queued: Option<Vec<(usize, u32, ProcessCommand)>>,
     exits: Vec<Exit>,
 }
 
 #[derive(Default)]
 struct Client {
     running: Option<Run>,
-    /// The standard input of its next run.
+    /// The standard input for the client's next run.
     input: Option<Vec<u8>>,
-    /// Whether its readiness has been reported.
+    /// Whether the client's readiness has been reported.
     has_announced: bool,
     has_started: bool,
 }
@@ -69,7 +73,7 @@ struct Client {
 struct Run {
     number: u32,
     tails: [Tail; 2],
-    /// When it is killed, once it has been asked to stop.
+    /// The deadline at which the run is killed. Set once it has been asked to stop.
     stop_by: Option<SimTime>,
 }
 
@@ -92,7 +96,7 @@ impl Lifecycle {
             seed,
             state,
             renamed: None,
-            early: Some(Vec::new()),
+            queued: Some(Vec::new()),
             exits: Vec::new(),
         }
     }
@@ -102,9 +106,9 @@ impl Lifecycle {
         Some(command.invocation(client, &self.addresses, self.seed, &self.state))
     }
 
-    /// Carries out the orders that have waited for the cluster.
+    /// Executes the orders that were queued until the cluster became ready.
     pub fn begin(&mut self, now: SimTime, backend: &mut impl Backend) {
-        for (client, run, order) in self.early.take().into_iter().flatten() {
+        for (client, run, order) in self.queued.take().into_iter().flatten() {
             self.order(client, run, order, now, backend);
         }
     }
@@ -113,32 +117,41 @@ impl Lifecycle {
         self.clients[client].input = Some(bytes);
     }
 
-    pub fn order(&mut self, client: usize, number: u32, order: Order, now: SimTime, backend: &mut impl Backend) {
+    pub fn order(
+        &mut self,
+        client: usize,
+        number: u32,
+        order: ProcessCommand,
+        now: SimTime,
+        backend: &mut impl Backend,
+    ) {
         let is_node = self.commands[client]
             .as_ref()
             .is_some_and(|command| command.watch == Watch::KafkaNode);
-        if let Some(early) = self.early.as_mut().filter(|_| !is_node) {
-            return early.push((client, number, order));
+        if let Some(queued) = self.queued.as_mut().filter(|_| !is_node) {
+            return queued.push((client, number, order));
         }
         let running = self.clients[client].running.as_mut().filter(|run| run.number == number);
         match (order, running) {
-            (Order::Start, _) => self.start(client, number, now, backend),
-            // An exit that has not been noticed yet is no answer to this order, and may be a failure.
-            (Order::Stop | Order::LastStop, Some(_)) if backend.exit_status(client).is_some() => {}
-            (Order::Stop | Order::LastStop, Some(run)) => {
+            (ProcessCommand::Start, _) => self.start(client, number, now, backend),
+            // If the run has already exited unnoticed, that exit was not caused by this order, and may be a failure.
+            (ProcessCommand::Stop | ProcessCommand::LastStop, Some(_)) if backend.exit_status(client).is_some() => {}
+            (ProcessCommand::Stop | ProcessCommand::LastStop, Some(run)) => {
                 run.stop_by
                     .get_or_insert(now + if is_node { NODE_GRACE } else { GRACE });
                 if self.commands[client]
                     .as_ref()
                     .is_some_and(|command| command.is_database)
                 {
-                    backend.terminate_database(client, order == Order::LastStop);
+                    backend.terminate_database(client, order == ProcessCommand::LastStop);
                 } else {
                     backend.terminate(client);
                 }
             }
-            (Order::Pause | Order::Resume, Some(_)) => backend.set_paused(client, order == Order::Pause),
-            (Order::Kill, Some(_)) => drop(self.end(client, backend)),
+            (ProcessCommand::Pause | ProcessCommand::Resume, Some(_)) => {
+                backend.set_paused(client, order == ProcessCommand::Pause)
+            }
+            (ProcessCommand::Kill, Some(_)) => drop(self.end(client, backend)),
             (_, None) => {}
         }
     }
@@ -153,7 +166,7 @@ impl Lifecycle {
         }
         let is_restart = std::mem::replace(&mut self.clients[client].has_started, true);
         if is_restart && command.watch == Watch::Requests {
-            // A second run would repeat the ids of the first.
+            // Do not restart the HTTP load, since a second run would repeat the ids of the first.
             return self.skip(client, number, None, now);
         }
         let input = self.clients[client].input.take().or_else(|| command.plan.clone());
@@ -170,7 +183,7 @@ impl Lifecycle {
         }
     }
 
-    /// Reports the exit of a run that has no process.
+    /// Queues an exit for a run that never got a process.
     pub fn skip(&mut self, client: usize, number: u32, failure: Option<String>, at: SimTime) {
         let run = Run {
             number,
@@ -189,7 +202,7 @@ impl Lifecycle {
         self.clients[client].running.take().inspect(|_| backend.kill(client))
     }
 
-    /// Reports the programs that have become ready, notices exits, and kills those that take too long to stop.
+    /// Reports the programs that have become ready, detects exits, and kills the programs that take too long to stop.
     pub fn inspect(&mut self, now: SimTime, backend: &mut impl Backend, arrivals: &mut Vec<Arrival>) {
         for client in 0..self.clients.len() {
             let Client {
@@ -233,7 +246,7 @@ impl Lifecycle {
         }
     }
 
-    /// Passes on what the HTTP load has reported, and the exits of the runs whose requests and output have been read.
+    /// Forwards the HTTP load's reports, and the exits of runs whose requests and output have been fully read.
     pub fn report_exits(&mut self, now: SimTime, sockets: &Sockets, arrivals: &mut Vec<Arrival>) {
         for (client, (state, command)) in self.clients.iter().zip(&self.commands).enumerate() {
             if let (Some(run), Some(command)) = (&state.running, command) {
@@ -245,7 +258,7 @@ impl Lifecycle {
                 return true;
             };
             let is_listing = matches!(command.watch, Watch::Listing | Watch::Requests);
-            // The clients of `serve` live on, and need not close their connections.
+            // The clients of `trial serve` keep running, and need not close their connections.
             let may_send = sockets.is_connected(exit.client) && (!command.is_external() || sockets.has_backlog());
             let is_read = !may_send && exit.run.tails.iter().all(Tail::is_complete);
             is_read || !is_listing && exit.at + LINGER <= now

@@ -1,4 +1,4 @@
-//! The orders of events that real time produces only by chance.
+//! Tests of event orderings that real time produces only by chance.
 
 use std::os::unix::process::ExitStatusExt;
 
@@ -10,7 +10,7 @@ const NOW: SimTime = SimTime(0);
 #[derive(Default)]
 struct Scripted {
     status: Option<ExitStatus>,
-    /// While these are held, the output has not been read to its end.
+    /// Clones of the output tails. While they are held, the output counts as not fully read.
     unread: Option<[Tail; 2]>,
 }
 
@@ -63,11 +63,11 @@ fn start(backend: &mut Scripted) -> Lifecycle {
     };
     let mut lifecycle = Lifecycle::new(vec![Some(command)], addresses, 0, PathBuf::new());
     lifecycle.begin(NOW, backend);
-    lifecycle.order(0, 0, Order::Start, NOW, backend);
+    lifecycle.order(0, 0, ProcessCommand::Start, NOW, backend);
     lifecycle
 }
 
-/// Whether the run has failed, if its exit is reported now.
+/// Whether the run failed. `None` if its exit is not reported yet.
 fn has_failed(lifecycle: &mut Lifecycle, backend: &mut Scripted) -> Option<bool> {
     let mut arrivals = Vec::new();
     lifecycle.inspect(NOW, backend, &mut arrivals);
@@ -82,7 +82,7 @@ fn a_stop_excuses_only_the_exit_that_follows_it() {
     for status in [None, Some(ExitStatus::from_raw(1 << 8))] {
         let mut backend = Scripted { status, unread: None };
         let mut lifecycle = start(&mut backend);
-        lifecycle.order(0, 0, Order::Stop, NOW, &mut backend);
+        lifecycle.order(0, 0, ProcessCommand::Stop, NOW, &mut backend);
         assert_eq!(has_failed(&mut lifecycle, &mut backend), Some(status.is_some()));
     }
 }

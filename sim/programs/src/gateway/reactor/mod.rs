@@ -25,57 +25,58 @@ use crate::gateway::server::{Schemas, Server, WAKER, raise_file_limit};
 use crate::security::{Files, Realm};
 use processes::Processes;
 
-/// The world may run this far ahead of real time, which is the resolution of a poll's timeout.
+/// How far the world may run ahead of real time. This is the resolution of a poll timeout.
 const LEAD: Duration = Duration::from_millis(1);
-/// How often signals, exits and deadlines are looked at.
+/// The interval between checks for signals, exits and deadlines.
 const HOUSEKEEPING: Duration = Duration::from_millis(20);
-/// A world that is later than this has not kept up with real time.
+/// A world that falls further behind real time than this is reported as lagging.
 const MAX_LAG: Duration = Duration::from_secs(1);
 
-/// What a trial needs of the real world.
+/// The options for a trial in real time.
 pub struct Options {
     /// The address that brokers listen on.
     pub bind: IpAddr,
     /// The host that clients are told to connect to.
     pub host: String,
-    /// The first broker's port for client 0, with the others after it. 0 picks free ones, as other clients always get.
+    /// The port of the first broker for client 0, with the other brokers on the following ports. 0 picks free ports, as
+    /// is always done for other clients.
     pub port: u16,
-    /// The port of the control endpoint, or 0.
+    /// The port of the control endpoint, or 0 for any free port.
     pub control_port: u16,
-    /// The address of the control endpoint unless it is on 127.0.0.1, and the token that it then requires.
+    /// The address of the control endpoint, and the token that it then requires. `None` means 127.0.0.1, without a
+    /// token.
     pub control_bind: Option<(IpAddr, Token)>,
-    /// The port of each broker that client 0 is told to connect to. Empty for those that they listen on.
+    /// The broker ports that are advertised to client 0. If empty, the listening ports are advertised.
     pub advertised_ports: Vec<u16>,
-    /// The ids of the brokers.
     pub brokers: Vec<NodeId>,
-    /// How many of them, from the last, are spare.
+    /// The number of spare brokers, which are the last ones in `brokers`.
     pub spare_brokers: u32,
-    /// What the schema registry holds at the start.
+    /// The initial contents of the schema registry.
     pub registry: sim_schemas::Registry,
-    /// Its port, or 0.
+    /// The port of the schema registry, or 0 for any free port.
     pub registry_port: u16,
-    /// What to run for each client. One without a command exits as soon as it is started.
+    /// The command of each client. A client without one exits as soon as it is started.
     pub commands: Vec<Option<Command>>,
-    /// For `TRIAL_SEED`.
+    /// The value of `TRIAL_SEED`.
     pub seed: u64,
-    /// For `TRIAL_STATE`.
+    /// The value of `TRIAL_STATE`.
     pub state: PathBuf,
     /// Set when the user asks the trial to end.
     pub interrupted: Arc<AtomicBool>,
-    /// What that means.
+    /// How the trial ends when `interrupted` is set.
     pub on_interrupt: Stop,
 }
 
 /// How an interrupted trial ends.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Stop {
-    /// It heals and is judged.
+    /// Faults are healed, and the trial is judged.
     Judge,
-    /// It is inconclusive.
+    /// The trial ends as inconclusive.
     Abort,
 }
 
-/// The real side of one trial. [`Reactor::run`] it on a thread outside the simulator.
+/// The I/O loop of one trial in real time. Call [`Reactor::run`] on a thread outside the simulator.
 pub struct Reactor {
     server: Server,
     requests: Receiver<Request>,
@@ -84,15 +85,15 @@ pub struct Reactor {
     lifecycle: Lifecycle,
     processes: Processes,
     interrupted: Option<(Arc<AtomicBool>, Stop)>,
-    /// The time that the world waits for.
+    /// The time that the world is waiting for, if it is waiting.
     awaited: Option<SimTime>,
     arrivals: Vec<(SimTime, Arrival)>,
-    /// Lag is reported again only after this time, or when it has doubled.
+    /// (quiet until, last reported lag). Lag is only reported again after that time, or once it has doubled.
     reported_lag: (SimTime, Duration),
 }
 
 impl Reactor {
-    /// Takes the ports. They refuse connections until the world opens them.
+    /// Binds the ports, which refuse connections until the world opens them.
     pub fn bind(options: Options) -> io::Result<(Reactor, Paced)> {
         raise_file_limit();
         let mut listeners = Vec::new();
@@ -166,7 +167,6 @@ impl Reactor {
         Ok(self.server.sockets.realm.insert(realm).files(folder))
     }
 
-    /// Where it listens.
     pub fn addresses(&self) -> &Addresses {
         &self.addresses
     }
@@ -179,8 +179,9 @@ impl Reactor {
             .map_or(Vec::new(), |invocation| invocation.variables)
     }
 
-    /// Serves until its [`Paced`] is dropped, and then kills the processes that are left. `ready` is called when the cluster
-    /// is, and `warn` with the reason whenever a client's connection is closed for a fault of its own.
+    /// Serves until the [`Paced`] gateway is dropped, and then kills the remaining processes. `ready` is called when
+    /// the cluster is ready. `warn` is called with the reason whenever a connection is closed because of the client's
+    /// own error.
     pub fn run(mut self, mut ready: impl FnMut(&Addresses), mut warn: impl FnMut(&str)) -> io::Result<()> {
         let mut housekeeping = Instant::now();
         loop {
@@ -191,7 +192,7 @@ impl Reactor {
                     Ok(Request::Wait(until)) => self.awaited = Some(until),
                     Ok(Request::Emit(emissions)) => {
                         for (time, emission) in emissions {
-                            self.carry_out(now, time, emission, &mut ready)?;
+                            self.execute(now, time, emission, &mut ready)?;
                         }
                     }
                     Err(TryRecvError::Empty) => break,
@@ -201,7 +202,7 @@ impl Reactor {
             self.server.serve(now, &mut arrivals);
             if now >= housekeeping {
                 housekeeping = now + HOUSEKEEPING;
-                self.keep_house(now, &mut arrivals);
+                self.housekeep(now, &mut arrivals);
             }
             self.server
                 .sockets
@@ -228,7 +229,7 @@ impl Reactor {
         }
     }
 
-    fn carry_out(
+    fn execute(
         &mut self,
         now: Instant,
         time: SimTime,
@@ -242,18 +243,21 @@ impl Reactor {
                 ready(&self.addresses);
                 self.lifecycle.begin(time, &mut self.processes);
             }
-            Emission::Process { client, run, order } => {
-                self.lifecycle
-                    .order(client, run, order, self.time(now), &mut self.processes)
-            }
+            Emission::Process {
+                client,
+                run,
+                command: order,
+            } => self
+                .lifecycle
+                .order(client, run, order, self.time(now), &mut self.processes),
             Emission::Input { client, bytes } => self.lifecycle.set_input(client, bytes),
-            other => self.server.carry_out(other, now)?,
+            other => self.server.execute(other, now)?,
         }
         Ok(())
     }
 
-    fn keep_house(&mut self, now: Instant, arrivals: &mut Vec<Arrival>) {
-        self.server.keep_house(now, arrivals);
+    fn housekeep(&mut self, now: Instant, arrivals: &mut Vec<Arrival>) {
+        self.server.housekeep(now, arrivals);
         let time = self.time(now);
         match self.interrupted.take_if(|(flag, _)| flag.load(Ordering::Relaxed)) {
             Some((_, Stop::Judge)) => self.lifecycle.skip(0, 0, None, time),
@@ -265,7 +269,7 @@ impl Reactor {
         self.lifecycle.report_exits(time, &self.server.sockets, arrivals);
     }
 
-    /// Lets the world go on if its time has come or anything has arrived.
+    /// Lets the world continue if its awaited time is reached or anything has arrived.
     fn tick(&mut self, arrivals: Vec<Arrival>) {
         let time = self.time(Instant::now());
         self.arrivals
@@ -283,7 +287,7 @@ impl Reactor {
             self.arrivals.insert(0, (until, Arrival::Lagged(lag)));
         }
         let arrivals = std::mem::take(&mut self.arrivals);
-        // A world that has ended shows at the next request.
+        // Ignore errors: if the world has ended, the next receive from it will show that.
         let _ = self.ticks.send(Tick { horizon, arrivals });
     }
 }

@@ -15,7 +15,8 @@ use crate::gateway::lines::Lines;
 use crate::gateway::process::Process;
 use crate::gateway::tail::Tail;
 
-/// Loopback answers at once unless the listener's queue is full, and the reactor must not wait for that.
+/// A loopback connect completes at once unless the listener's backlog is full, and the reactor must not block in that
+/// case.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(5);
 
 #[derive(Default)]

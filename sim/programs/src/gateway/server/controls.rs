@@ -1,4 +1,4 @@
-//! The control endpoint's port. The world answers its requests, in order.
+//! The control endpoint's port. Requests are passed to the world, which responds in order.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -19,8 +19,8 @@ const LIMITS: Limits = Limits {
 pub(super) struct Controls {
     endpoint: Endpoint,
     pub secret: Option<control::Token>,
-    /// The connections whose requests the world has yet to answer, oldest first.
-    asked: VecDeque<u64>,
+    /// The connections that are waiting for the world's response, oldest first.
+    pending: VecDeque<u64>,
 }
 
 impl Controls {
@@ -28,7 +28,7 @@ impl Controls {
         Controls {
             endpoint: Endpoint::new(listener, LIMITS),
             secret: None,
-            asked: VecDeque::new(),
+            pending: VecDeque::new(),
         }
     }
 
@@ -36,7 +36,7 @@ impl Controls {
         for (number, request) in self.endpoint.receive(registry, now) {
             match request.and_then(|request| control::parse(&request, self.secret.as_ref())) {
                 Ok(control) => {
-                    self.asked.push_back(number);
+                    self.pending.push_back(number);
                     arrivals.push(Arrival::Control(control));
                 }
                 Err(rejection) => self.endpoint.respond(number, control::response(Err(rejection))),
@@ -44,9 +44,9 @@ impl Controls {
         }
     }
 
-    /// Answers the oldest request.
+    /// Responds to the oldest pending request.
     pub fn reply(&mut self, result: Result<State, String>) {
-        let Some(number) = self.asked.pop_front() else { return };
+        let Some(number) = self.pending.pop_front() else { return };
         let response = control::response(result.map_err(|why| (400, why)));
         self.endpoint.respond(number, response);
     }

@@ -1,4 +1,4 @@
-//! An HTTP port of the gateway, with one request per connection. Connections are few and short, so all are tried
+//! An HTTP port of the gateway, with one request per connection. Connections are few and short-lived, so all are polled
 //! whenever any is ready.
 
 use std::collections::BTreeMap;
@@ -12,9 +12,9 @@ use crate::http::Peer;
 use crate::http::message::{Connection, Rejection, Request, Response};
 
 pub(super) struct Limits {
-    /// In bytes.
+    /// The maximum size of a request, in bytes.
     pub request: usize,
-    /// Beyond so many, the oldest is closed.
+    /// The maximum number of connections. Beyond it, the oldest is closed.
     pub connections: usize,
     pub lifetime: Duration,
 }
@@ -22,7 +22,7 @@ pub(super) struct Limits {
 pub(super) struct Endpoint {
     pub listener: Listener,
     limits: Limits,
-    /// By their number, each with its deadline.
+    /// The open connections and their deadlines, by connection number.
     connections: BTreeMap<u64, (Connection, Instant)>,
     opened: u64,
 }

@@ -1,4 +1,5 @@
-//! The brokers' ports, the control endpoint and the schema registry. The time is an argument, so it may be virtual.
+//! Serves the brokers' ports, the control endpoint and the schema registry. The current time is passed in, so it may be
+//! virtual.
 
 mod controls;
 mod endpoint;
@@ -20,7 +21,8 @@ pub(crate) use schemas::Schemas;
 pub(crate) use sockets::Sockets;
 
 pub(crate) const WAKER: Token = Token(0);
-/// The kinds of the other tokens, in their two lowest bits. Those of kind 0 are left to the owner of the server.
+/// The kinds of poll token, stored in the two lowest bits. Kind 0 is for the waker and for the descriptors of the
+/// server's owner.
 const LISTENER: usize = 1;
 const CONNECTION: usize = 2;
 const CONTROL: usize = 3;
@@ -40,7 +42,7 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// `listeners` are by client, and then by broker. They refuse connections until the world opens them.
+    /// `listeners` is ordered by client, and then by broker. They refuse connections until the world opens them.
     pub fn new(
         listeners: Vec<Listener>,
         brokers: Vec<NodeId>,
@@ -86,22 +88,22 @@ impl Server {
         }
     }
 
-    /// A token for a descriptor of the owner's.
+    /// The poll token for a descriptor that the server's owner registers.
     #[cfg(virtual_time)]
-    pub fn own_token(number: usize) -> Token {
+    pub fn owner_token(number: usize) -> Token {
         token(0, number as u64 + 1)
     }
 
     /// The numbers of the owner's descriptors that [`Server::wait`] found ready.
     #[cfg(virtual_time)]
-    pub fn own_events(&self) -> impl Iterator<Item = usize> {
+    pub fn owner_events(&self) -> impl Iterator<Item = usize> {
         let tokens = self.events.iter().map(|event| event.token().0);
         tokens
             .filter(|token| token & 3 == 0)
             .filter_map(|token| (token >> 2).checked_sub(1))
     }
 
-    /// Accepts, writes and reads what is possible.
+    /// Performs all pending accepts, writes and reads.
     pub fn serve(&mut self, now: Instant, arrivals: &mut Vec<Arrival>) {
         let registry = self.poll.registry();
         for event in &self.events {
@@ -124,13 +126,13 @@ impl Server {
         self.sockets.serve(now, arrivals);
     }
 
-    /// Does what the world asks of sockets, and ignores the rest.
-    pub fn carry_out(&mut self, emission: Emission, now: Instant) -> io::Result<()> {
+    /// Executes an emission that concerns sockets, and ignores any other.
+    pub fn execute(&mut self, emission: Emission, now: Instant) -> io::Result<()> {
         match emission {
             Emission::Listening { broker, is_open } => self.sockets.set_open(broker, is_open, self.poll.registry())?,
             Emission::Finished { connection, response } => self.sockets.finish(connection, response),
             Emission::Close { connection, reason } => self.sockets.close(connection, reason, now),
-            Emission::LoginStep { connection, wall } => self.sockets.answer_login(connection, wall.0),
+            Emission::LoginStep { connection, wall } => self.sockets.respond_to_login(connection, wall.0),
             Emission::Revoked { user, is_revoked } => self.sockets.set_revoked(&user, is_revoked),
             Emission::Reply(result) => self.controls.reply(result),
             Emission::Ready
@@ -146,15 +148,15 @@ impl Server {
         Ok(())
     }
 
-    /// Closes the connections that have taken too long.
-    pub fn keep_house(&mut self, now: Instant, arrivals: &mut Vec<Arrival>) {
-        self.sockets.keep_house(self.poll.registry(), now, arrivals);
+    /// Closes the connections whose deadlines have passed.
+    pub fn housekeep(&mut self, now: Instant, arrivals: &mut Vec<Arrival>) {
+        self.sockets.housekeep(self.poll.registry(), now, arrivals);
         self.controls.serve(self.poll.registry(), now, arrivals);
         self.schemas.serve(self.poll.registry(), now, arrivals);
     }
 }
 
-/// The usual soft limit of 1,024 files is less than the connections that are allowed.
+/// Raises the limit on open files, since the usual soft limit of 1,024 is below the number of connections allowed.
 pub(crate) fn raise_file_limit() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let limit = getrlimit(Resource::Nofile);

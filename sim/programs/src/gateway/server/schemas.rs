@@ -1,11 +1,12 @@
-//! The schema registry's port, on loopback. Credentials are accepted unread.
+//! The schema registry's port, on loopback. Any credentials are accepted.
 //!
-//! Requests are answered here at once. The world only learns of new versions, for the checks and the recording.
+//! Requests are handled here immediately. The world is only told about new schema versions, for the checks and the
+//! recording.
 
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use sim_schemas::rest::{Api, Refusal};
+use sim_schemas::rest::{Api, ApiError};
 use sim_world::world::external::Arrival;
 
 use super::endpoint::{Endpoint, Limits};
@@ -23,7 +24,7 @@ const LIMITS: Limits = Limits {
 pub(crate) struct Schemas {
     pub(super) endpoint: Endpoint,
     api: Api,
-    /// Only a trial's programs can connect, so any host name will do.
+    /// Whether only the trial's programs can connect, in which case any `Host` header is accepted.
     pub is_private: bool,
 }
 
@@ -41,13 +42,13 @@ impl Schemas {
             if !self.is_private {
                 request = request.and_then(|request| refuse_web_pages(&request, None).map(|()| request));
             }
-            let answer = match request {
-                // `wget --spider` and `curl -I` wait for a registry in this way.
+            let result = match request {
+                // `wget --spider` and `curl -I` use HEAD to wait for a registry.
                 Ok(request) if request.method == "HEAD" => self.api.call("GET", &request.target, &[]),
                 Ok(request) => self.api.call(&request.method, &request.target, &request.body),
                 Err((status, why)) => Err((status.into(), why)),
             };
-            self.endpoint.respond(number, response(answer));
+            self.endpoint.respond(number, response(result));
         }
         arrivals.extend(
             self.api
@@ -58,8 +59,8 @@ impl Schemas {
     }
 }
 
-fn response(answer: Result<Value, Refusal>) -> Response {
-    let (status, body) = match answer {
+fn response(result: Result<Value, ApiError>) -> Response {
+    let (status, body) = match result {
         Ok(body) => (200, body),
         Err((code, message)) => {
             let status = if code < 1_000 { code } else { code / 100 };

@@ -16,18 +16,19 @@ use crate::gateway::listener::{Listener, register};
 use crate::security::Realm;
 
 const MAX_CONNECTIONS: usize = 2_000;
-/// Above this many bytes of requests and responses in all, the connection that holds the most is closed.
+/// If all buffered requests and responses together exceed this many bytes, the connection that buffers the most is
+/// closed.
 const MAX_BUFFERED: usize = 256 << 20;
-/// The bytes that are read of one connection before the others get their turn.
-const TURN: usize = 1 << 20;
-/// Reasons for closing connections are reported once each, and at most so many.
+/// The number of bytes read from one connection before moving on to the others.
+const READ_BUDGET: usize = 1 << 20;
+/// The maximum number of distinct reasons for closing connections that are reported.
 const MAX_WARNINGS: usize = 20;
 
 pub(crate) struct Sockets {
-    /// By client, and then by broker.
+    /// The listeners, ordered by client and then by broker.
     listeners: Vec<Listener>,
     brokers: Vec<NodeId>,
-    /// Without it, connections are plaintext and anonymous.
+    /// The TLS and SASL configuration. If `None`, connections are plaintext and anonymous.
     pub realm: Option<Realm>,
     connections: BTreeMap<u64, Connection>,
     opened: u64,
@@ -113,8 +114,8 @@ impl Sockets {
         self.update(number, |connection| connection.finish(response));
     }
 
-    pub fn answer_login(&mut self, number: u64, wall_ms: i64) {
-        self.update(number, |connection| connection.answer_login(wall_ms));
+    pub fn respond_to_login(&mut self, number: u64, wall_ms: i64) {
+        self.update(number, |connection| connection.respond_to_login(wall_ms));
     }
 
     pub fn set_revoked(&self, user: &str, is_revoked: bool) {
@@ -137,7 +138,7 @@ impl Sockets {
         reason.into_iter().for_each(|reason| self.warn(reason));
     }
 
-    /// Writes and reads what the touched connections allow.
+    /// Performs the pending writes and reads of the `touched` connections.
     pub fn serve(&mut self, now: Instant, arrivals: &mut Vec<Arrival>) {
         for number in std::mem::take(&mut self.touched) {
             let Some(connection) = self.connections.get_mut(&number) else {
@@ -145,7 +146,7 @@ impl Sockets {
             };
             self.buffered -= connection.buffered();
             connection.write();
-            let read = connection.read(&mut self.scratch, TURN, now, arrivals);
+            let read = connection.read(&mut self.scratch, READ_BUDGET, now, arrivals);
             let warning = connection.warning.take();
             self.buffered += connection.buffered();
             match read {
@@ -167,7 +168,7 @@ impl Sockets {
         }
     }
 
-    pub fn keep_house(&mut self, registry: &Registry, now: Instant, arrivals: &mut Vec<Arrival>) {
+    pub fn housekeep(&mut self, registry: &Registry, now: Instant, arrivals: &mut Vec<Arrival>) {
         let overdue = self
             .connections
             .iter()
@@ -180,7 +181,7 @@ impl Sockets {
                 arrivals,
             );
         }
-        // An accept that failed for want of file descriptors is not signalled again.
+        // Retry accepts, since one that failed for lack of file descriptors is not signalled again.
         for listener in 0..self.brokers.len() {
             self.accept(listener, registry, now, arrivals);
         }

@@ -1,4 +1,4 @@
-//! As much of ZooKeeper as start-up scripts wait for: an open port, and the four-letter commands that report its health.
+//! A minimal ZooKeeper for start-up scripts to wait for: an open port, and the four-letter health commands.
 
 use std::collections::VecDeque;
 use std::io::{ErrorKind, Read, Write};
@@ -9,14 +9,14 @@ use socket2::Socket;
 use super::{CONTROL, token};
 use crate::gateway::listener::{Listener, register};
 
-/// Beyond so many, the oldest is closed.
-const MOST_CONNECTIONS: usize = 256;
-/// More than a command is read, since closing a connection with unread bytes would reset it.
-const LONGEST_READ: u64 = 1_024;
+/// Beyond this many connections, the oldest is closed.
+const MAX_CONNECTIONS: usize = 256;
+/// Read more than the four-letter command, since closing a connection with unread bytes would reset it.
+const MAX_READ: u64 = 1_024;
 
 pub(crate) struct ZooKeeper {
     listener: Listener,
-    /// Each with what it has sent.
+    /// The open connections, each with the bytes received so far.
     connections: VecDeque<(Socket, Vec<u8>)>,
     has_refused: bool,
 }
@@ -35,12 +35,12 @@ impl ZooKeeper {
             if register(poll, &stream, token(CONTROL, 0)).is_ok() {
                 self.connections.push_back((stream, Vec::new()));
             }
-            if self.connections.len() > MOST_CONNECTIONS {
+            if self.connections.len() > MAX_CONNECTIONS {
                 self.connections.pop_front();
             }
         }
         self.connections.retain_mut(|(stream, input)| {
-            let read = stream.take(LONGEST_READ).read_to_end(input);
+            let read = stream.take(MAX_READ).read_to_end(input);
             let reply = match input.first_chunk() {
                 None => return read.is_err_and(|error| error.kind() == ErrorKind::WouldBlock),
                 Some(b"ruok") => "imok",
@@ -51,7 +51,7 @@ impl ZooKeeper {
                     return false;
                 }
             };
-            // The client may have left.
+            // Ignore errors, since the client may have disconnected.
             let _ = stream.write_all(reply.as_bytes());
             false
         });

@@ -1,6 +1,6 @@
 //! Real Kafka nodes under the supervisor, and the gateway's connections to them.
 //!
-//! The world carries a description of each message, while its bytes wait here.
+//! The simulated network carries only a description of each message, while the message's bytes are held here.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::{self, ErrorKind, Read, Write};
@@ -15,31 +15,31 @@ use broker_core::trace::Event;
 use broker_core::types::{ClientId, NodeId};
 use bytes::{Buf, Bytes, BytesMut};
 use sim_supervisor::{Attachment, Host, HostId, Supervisor, Topology};
-use sim_world::world::external::{Arrival, BrokerEvent, BrokerOrder, DiskOrder, Order};
+use sim_world::world::external::{Arrival, BrokerCommand, BrokerEvent, DiskCommand, ProcessCommand};
 use socket2::Socket;
 
 use crate::gateway::command::{Command, Watch};
 use crate::gateway::listener::register;
 use crate::gateway::server::Server;
-use crate::kafka::{CLIENT_PORT, Cluster, Codec, Facts, Pending, is_refusal, login};
+use crate::kafka::{CLIENT_PORT, Cluster, Codec, Monitor, Pending, is_error_response, login};
 
-/// The nodes' files, in the supervisor's folder.
+/// The folder for the nodes' files, relative to the supervisor's folder.
 const FOLDER: &str = "kafka";
-/// The server's own tokens for links follow those for the output of processes.
+/// The first poll token for links. Lower tokens are for the output pipes of processes.
 const FIRST_TOKEN: usize = 1 << 20;
 
 pub(super) struct Brokers {
     cluster: Cluster,
     folder: PathBuf,
-    /// The number of the first node's process, which is also that of its host.
+    /// The process index of the first node, which is also its host id.
     first_process: usize,
     codec: Codec,
-    facts: Facts,
+    monitor: Monitor,
     /// The brokers whose ports are open.
     listening: BTreeSet<NodeId>,
     /// The broker that each connection of a real client goes to.
     destinations: BTreeMap<u64, NodeId>,
-    /// The frames of real clients that are on their way.
+    /// The request frames of real clients that are still in transit in the simulated network.
     requests: BTreeMap<RequestId, Bytes>,
     responses: BTreeMap<RequestId, Bytes>,
     relayed: u64,
@@ -55,7 +55,7 @@ struct Link {
     socket: Socket,
     is_real: bool,
     client_id: Option<ClientId>,
-    /// The responses to the gateway's login that are still to come. The client does not get them.
+    /// The number of outstanding responses to the gateway's own login requests. They are not forwarded to the client.
     login_responses: usize,
     pending: VecDeque<(RequestId, Pending)>,
     unsent: BytesMut,
@@ -74,10 +74,10 @@ impl Brokers {
     ) -> io::Result<Brokers> {
         let folder = supervisor.folder().join(FOLDER);
         let first_process = commands.len();
-        let mut facts = Facts::new(&cluster)?;
+        let mut monitor = Monitor::new(&cluster)?;
         for node in &cluster.nodes {
             let directory = cluster.format(node, &folder)?;
-            facts.disk_formatted(node.id, &directory)?;
+            monitor.disk_formatted(node.id, &directory)?;
             supervisor.add_disk(HostId(commands.len()), &[directory], false);
             let argv = cluster.configure(node, &folder, &supervisor.inner_folder().join(FOLDER))?;
             let log = logs.join(format!("kafka.{}.log", node.name.replace(' ', "-")));
@@ -98,7 +98,7 @@ impl Brokers {
             cluster,
             folder,
             first_process,
-            facts,
+            monitor,
             listening: BTreeSet::new(),
             destinations: BTreeMap::new(),
             requests: BTreeMap::new(),
@@ -140,41 +140,42 @@ impl Brokers {
         arrival
     }
 
-    /// The world has given an order for a process, which need not be a node's.
-    pub fn process_ordered(&mut self, process: usize, order: Order) -> io::Result<()> {
+    /// Updates the state after the world's order for `process`. Does nothing unless the process is a Kafka node.
+    pub fn process_ordered(&mut self, process: usize, order: ProcessCommand) -> io::Result<()> {
         let Some(node) = self.node_of(process) else {
             return Ok(());
         };
         match order {
-            Order::Start => self.facts.started(node),
-            Order::Kill => {
+            ProcessCommand::Start => self.monitor.started(node),
+            ProcessCommand::Kill => {
                 self.listening.remove(&node);
                 self.links.retain(|_, link| link.broker != node);
-                self.facts.ended(node)?;
+                self.monitor.ended(node)?;
             }
-            Order::Stop | Order::LastStop | Order::Pause | Order::Resume => {}
+            ProcessCommand::Stop | ProcessCommand::LastStop | ProcessCommand::Pause | ProcessCommand::Resume => {}
         }
-        self.take_facts();
+        self.collect_events();
         Ok(())
     }
 
-    /// The supervisor has carried out an order for the disk of a process, which need not be a node's.
-    pub fn disk_ordered(&mut self, process: usize, order: DiskOrder) -> io::Result<()> {
-        if let (Some(node), DiskOrder::LosePower { .. }) = (self.node_of(process), order) {
-            self.facts.power_lost(node)?;
-            self.take_facts();
+    /// Updates the state after the supervisor has executed a disk order for `process`. Does nothing unless the process
+    /// is a Kafka node.
+    pub fn disk_ordered(&mut self, process: usize, order: DiskCommand) -> io::Result<()> {
+        if let (Some(node), DiskCommand::LosePower { .. }) = (self.node_of(process), order) {
+            self.monitor.power_lost(node)?;
+            self.collect_events();
         }
         Ok(())
     }
 
-    pub fn carry_out(
+    pub fn execute(
         &mut self,
-        order: BrokerOrder,
+        order: BrokerCommand,
         supervisor: &mut Supervisor,
         server: &mut Server,
     ) -> io::Result<()> {
         match order {
-            BrokerOrder::Connect {
+            BrokerCommand::Connect {
                 link,
                 broker,
                 is_real,
@@ -188,7 +189,7 @@ impl Brokers {
                 register(
                     server.registry(),
                     &socket,
-                    Server::own_token(FIRST_TOKEN + link as usize),
+                    Server::owner_token(FIRST_TOKEN + link as usize),
                 )?;
                 let opened = Link {
                     broker,
@@ -203,7 +204,7 @@ impl Brokers {
                 };
                 self.links.insert(link, opened);
             }
-            BrokerOrder::LogIn { link, user } => {
+            BrokerCommand::LogIn { link, user } => {
                 if let Some(link) = self.links.get_mut(&link) {
                     let frames = login(&user).map_err(io::Error::other)?;
                     link.login_responses = frames.len();
@@ -211,19 +212,19 @@ impl Brokers {
                     link.write();
                 }
             }
-            BrokerOrder::Forward { link, id, request } => self.forward(link, id, request)?,
-            BrokerOrder::Close { link } => {
+            BrokerCommand::Forward { link, id, request } => self.forward(link, id, request)?,
+            BrokerCommand::Close { link } => {
                 if let Some(link) = self.links.get_mut(&link) {
                     link.is_closing = true;
                     link.write();
                 }
             }
-            BrokerOrder::Finish { connection, id } => server.sockets.finish(connection, self.responses.remove(&id)),
-            BrokerOrder::Wipe(node) => {
+            BrokerCommand::Finish { connection, id } => server.sockets.finish(connection, self.responses.remove(&id)),
+            BrokerCommand::Wipe(node) => {
                 let directory = self
                     .cluster
                     .format(&self.cluster.nodes[self.index_of(node)], &self.folder)?;
-                self.facts.disk_formatted(node, &directory)?;
+                self.monitor.disk_formatted(node, &directory)?;
                 supervisor.add_disk(HostId(self.first_process + self.index_of(node)), &[directory], false);
             }
         }
@@ -241,8 +242,8 @@ impl Brokers {
                 .encode(&request, link.client_id.as_ref())
                 .map_err(io::Error::other)?
         };
-        self.facts.request(link.broker, &request);
-        if request.is_answered() {
+        self.monitor.request(link.broker, &request);
+        if request.expects_response() {
             link.pending.push_back((id, Pending::new(request, &frame)));
         }
         link.unsent.extend_from_slice(&frame);
@@ -250,19 +251,19 @@ impl Brokers {
         Ok(())
     }
 
-    /// The descriptor with one of the server's own tokens is ready.
+    /// Marks the link with this poll token as ready. Other tokens are ignored.
     pub fn touch(&mut self, token: usize) {
         self.touched
             .extend(token.checked_sub(FIRST_TOKEN).map(|link| link as u64));
     }
 
-    /// Reads what the nodes have written and sent.
+    /// Reads what the nodes have written to their logs and sent on their links.
     pub fn serve(&mut self, supervisor: &Supervisor) -> io::Result<()> {
-        self.facts.read_logs(&|node, path| {
+        self.monitor.read_logs(&|node, path| {
             let index = self.cluster.nodes.iter().position(|known| known.id == node)?;
             supervisor.unsynced_from(HostId(self.first_process + index), path)
         })?;
-        self.take_facts();
+        self.collect_events();
         while let Some(number) = self.touched.pop_first() {
             let Some(mut link) = self.links.remove(&number) else {
                 continue;
@@ -272,7 +273,7 @@ impl Brokers {
             while link.login_responses > 0
                 && let Some(frame) = link.next_frame()
             {
-                if is_refusal(&frame) {
+                if is_error_response(&frame) {
                     return Err(io::Error::other(format!(
                         "broker {} refused a client's login; see its log",
                         link.broker
@@ -285,8 +286,8 @@ impl Brokers {
             {
                 let (response, frame) = self.codec.decode(&pending, frame).map_err(io::Error::other)?;
                 self.responses.extend(link.is_real.then_some((id, frame)));
-                self.facts.response(link.broker, &pending.request, &response);
-                self.take_facts();
+                self.monitor.response(link.broker, &pending.request, &response);
+                self.collect_events();
                 self.events.push(BrokerEvent::Responded {
                     link: number,
                     id,
@@ -302,7 +303,8 @@ impl Brokers {
         Ok(())
     }
 
-    /// Notices the brokers that have opened their ports. One that closes its port is about to exit.
+    /// Detects the brokers that have opened their ports. Closing is not watched, since a broker that closes its port is
+    /// about to exit.
     pub fn watch_ports(&mut self, supervisor: &mut Supervisor, now: Duration) {
         if Some(now) < self.cluster.layout.opens_at {
             return;
@@ -315,15 +317,15 @@ impl Brokers {
         }
     }
 
-    fn take_facts(&mut self) {
-        for (node, event) in self.facts.take() {
+    fn collect_events(&mut self) {
+        for (node, event) in self.monitor.take() {
             self.codec.observe(&event);
             if let Event::TopicCreated(topic) = &event
                 && let Some(change) = self.cluster.missing_config(topic)
             {
                 self.events.push(BrokerEvent::ConfigNeeded(topic.name.clone(), change));
             }
-            self.events.push(BrokerEvent::Fact(node, event));
+            self.events.push(BrokerEvent::Event(node, event));
         }
     }
 
@@ -333,21 +335,21 @@ impl Brokers {
 }
 
 impl Link {
-    /// A failure shows when the socket is read.
+    /// Writes the unsent bytes. Errors are ignored here, and surface when the socket is read.
     fn write(&mut self) {
         while !self.unsent.is_empty()
             && let Ok(count) = self.socket.write(&self.unsent)
         {
             self.unsent.advance(count);
         }
-        // The other half stays open, because the checks must know when the node has served its last request.
-        // Each shutdown makes the socket ready again, so there must be only one.
+        // Shut down only the write half, because the checks must know when the node has served its last request. Do it
+        // only once, since each shutdown makes the socket ready again.
         if self.unsent.is_empty() && std::mem::take(&mut self.is_closing) {
             let _ = self.socket.shutdown(Shutdown::Write);
         }
     }
 
-    /// Returns whether the connection is still open.
+    /// Reads the available bytes, and returns whether the connection is still open.
     fn read(&mut self) -> bool {
         let mut bytes = Vec::new();
         let end = self.socket.read_to_end(&mut bytes);

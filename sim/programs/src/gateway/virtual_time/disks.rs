@@ -1,23 +1,23 @@
-//! Translates between the world's words for disks and the supervisor's.
+//! Converts between the world's disk types and the supervisor's.
 
 use std::path::Path;
 
 use sim_events::disks::{ChangeKind, DiskEvent, FileChange, Undone};
 use sim_supervisor as supervisor;
 use sim_supervisor::{DiskSettings, HostId, Supervisor};
-use sim_world::world::external::{Arrival, DiskOrder};
+use sim_world::world::external::{Arrival, DiskCommand};
 
 #[derive(Default)]
 pub(super) struct Disks {
-    /// What the latest power loss has undone.
+    /// The number of bytes that the latest power loss discarded.
     pub lost_bytes: u64,
 }
 
 impl Disks {
-    /// Returns what a power loss has done.
-    pub fn carry_out(&mut self, client: usize, order: DiskOrder, supervisor: &mut Supervisor) -> Option<Arrival> {
+    /// Executes a disk order. For a power loss, returns an arrival that describes what was lost.
+    pub fn execute(&mut self, client: usize, order: DiskCommand, supervisor: &mut Supervisor) -> Option<Arrival> {
         match order {
-            DiskOrder::Set(state) => {
+            DiskCommand::Set(state) => {
                 let settings = DiskSettings {
                     sync_time: state.sync_time.as_nanos() as u64,
                     is_stuck: state.is_stuck,
@@ -31,7 +31,7 @@ impl Disks {
                 supervisor.set_disk(HostId(client), settings);
                 None
             }
-            DiskOrder::LosePower { seed } => {
+            DiskCommand::LosePower { seed } => {
                 let loss = supervisor.lose_power(HostId(client), seed);
                 self.lost_bytes = loss.undone.iter().map(|file| file.bytes).sum();
                 let undone =

@@ -5,31 +5,30 @@ use std::time::Duration;
 use std::{io, thread};
 
 use sim_events::history::SimTime;
-use sim_world::world::external::{Arrival, Emission, Gateway, Order};
+use sim_world::world::external::{Arrival, Emission, Gateway, ProcessCommand};
 
 use super::{Attachment, Host, HostId, Options, Supervised, Topology, on_isolated_thread};
 use crate::gateway::command::Command;
 
-/// The clients.
+/// The client indices of the server and of its readiness probe.
 const SERVER: usize = 0;
 const PROBE: usize = 1;
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 const READY_WITHIN: Duration = Duration::from_secs(120);
-/// An entrypoint runs its scripts against a temporary server, which may already seem ready.
+/// Extra time after the server seems ready, since an entrypoint runs its scripts against a temporary server that may
+/// already pass the check.
 const SETTLING: Duration = Duration::from_secs(10);
-/// How long before a trial all this begins, so that nothing is dated in the trial's future.
+/// How long before a trial's start the first start runs, so that no file is dated in the trial's future.
 const LEAD: Duration = Duration::from_secs(150);
 const BUSY_LIMIT: Duration = Duration::from_secs(120);
 
-/// A container's first start.
 pub struct FirstStart {
-    /// It is ready when its `watch` says so, or when the `probe` succeeds.
+    /// The server's command. It is ready when its `watch` says so, or when the `probe` succeeds.
     pub server: Command,
-    /// Its readiness command.
+    /// The command that checks the server's readiness.
     pub probe: Option<Command>,
-    /// Its host name.
     pub host_name: String,
-    /// Its other names.
+    /// The server's additional host names.
     pub aliases: Vec<String>,
     /// When trials begin, in nanoseconds since the Unix epoch.
     pub wall_clock: u64,
@@ -38,7 +37,8 @@ pub struct FirstStart {
 impl FirstStart {
     /// Starts the server, stops it once it is ready, and copies its files to the new folder `to`.
     pub fn run(mut self, to: &Path) -> io::Result<()> {
-        // Every trial begins with what this shutdown leaves, so a busy loop in it is not excused.
+        // Every trial starts from the files that this shutdown leaves, so do not excuse a busy loop in it as for other
+        // databases.
         self.server.is_database = false;
         let root = self
             .server
@@ -51,11 +51,11 @@ impl FirstStart {
         on_isolated_thread(thread::Builder::new(), || {
             let mut session = Supervised::start(self.options())?;
             session.emit(SimTime(0), Emission::Ready);
-            order(&mut session, SERVER, Order::Start);
+            order(&mut session, SERVER, ProcessCommand::Start);
             wait_until_ready(&mut session, has_probe)?;
             let settled = session.now() + SETTLING;
             while next(&mut session, settled)?.is_some() {}
-            order(&mut session, SERVER, Order::Stop);
+            order(&mut session, SERVER, ProcessCommand::Stop);
             while let Some((_, arrival)) = session.next(SimTime::after(LEAD)) {
                 match arrival {
                     Arrival::Exited { client: SERVER, .. } => break,
@@ -88,7 +88,7 @@ fn wait_until_ready(session: &mut Supervised, has_probe: bool) -> io::Result<()>
     let mut last_probe = String::new();
     while session.now() < SimTime::after(READY_WITHIN) {
         if std::mem::take(&mut is_probe_due) {
-            order(session, PROBE, Order::Start);
+            order(session, PROBE, ProcessCommand::Start);
         }
         let until = session.now() + PROBE_INTERVAL;
         while let Some(arrival) = next(session, until)? {
@@ -108,7 +108,7 @@ fn wait_until_ready(session: &mut Supervised, has_probe: bool) -> io::Result<()>
     Err(io::Error::new(io::ErrorKind::TimedOut, message))
 }
 
-/// The next arrival, while the server has to keep running.
+/// The next arrival. Fails if the server exits or the run is aborted.
 fn next(session: &mut Supervised, until: SimTime) -> io::Result<Option<Arrival>> {
     match session.next(until).map(|(_, arrival)| arrival) {
         Some(Arrival::Abort(reason)) => Err(io::Error::other(reason)),
@@ -124,6 +124,13 @@ fn next(session: &mut Supervised, until: SimTime) -> io::Result<Option<Arrival>>
     }
 }
 
-fn order(session: &mut Supervised, client: usize, order: Order) {
-    session.emit(session.now(), Emission::Process { client, run: 1, order });
+fn order(session: &mut Supervised, client: usize, order: ProcessCommand) {
+    session.emit(
+        session.now(),
+        Emission::Process {
+            client,
+            run: 1,
+            command: order,
+        },
+    );
 }

@@ -1,8 +1,8 @@
 //! Finds the calls on a plaintext HTTP/2 connection, such as gRPC's.
 //!
-//! Turns of speaking say nothing here: calls overlap, and both ends send pings and window updates at any time. A request
-//! begins with its stream's headers. Its reply begins with the first data or the end of the stream, because a server may
-//! send its headers before it has done the work.
+//! A change of direction does not delimit calls here: calls overlap, and both ends send pings and window updates at any
+//! time. A request begins with its stream's headers. Its reply begins with the first data or the end of the stream,
+//! because a server may send its headers before it has done the work.
 
 use std::collections::BTreeMap;
 
@@ -21,9 +21,9 @@ const END_STREAM: u8 = 0x01;
 const END_HEADERS: u8 = 0x04;
 const PADDED: u8 = 0x08;
 const PRIORITY: u8 = 0x20;
-/// The most bytes of a header block, and of HPACK's table. Beyond them, calls lose their labels.
+/// The size limit in bytes for a header block and for the HPACK table. Beyond it, calls get no labels.
 const MAX_HEADERS: usize = 1 << 20;
-/// Beyond so many unanswered calls, the oldest is forgotten.
+/// Beyond this many calls without a reply, the oldest is forgotten.
 const MAX_CALLS: usize = 10_000;
 
 #[derive(Clone, Default)]
@@ -51,7 +51,8 @@ impl Http2 {
         }
     }
 
-    /// The requests or replies that begin in the next `bytes` of one side, each with its offset in them.
+    /// Consumes the next `bytes` from one side. Returns the requests or replies that begin in them, each with its
+    /// offset.
     pub fn read(&mut self, from: Side, bytes: &[u8]) -> Vec<(usize, Call)> {
         let mut begun = Vec::new();
         let mut rest = bytes;
@@ -106,7 +107,7 @@ impl Http2 {
     }
 }
 
-/// DATA, RST_STREAM, or HEADERS with its continuations.
+/// A DATA or RST_STREAM frame, or a HEADERS frame together with its continuations.
 struct Frame {
     kind: u8,
     stream: u32,
@@ -115,7 +116,7 @@ struct Frame {
 }
 
 impl Frame {
-    /// Empty if it is missing.
+    /// The value of a header, or an empty string if it is missing.
     fn header(&self, name: &str) -> &str {
         let found = self.headers.iter().find(|(known, _)| known == name.as_bytes());
         found
@@ -130,7 +131,7 @@ struct Reader {
     frame: Vec<u8>,
     block: Vec<u8>,
     block_ends_stream: bool,
-    /// `None` after an error, since the table may then differ from the sender's.
+    /// The HPACK decoder. `None` after an error, since its table may then differ from the sender's.
     decoder: Option<Decoder<'static>>,
 }
 
@@ -184,7 +185,7 @@ impl Reader {
         })
     }
 
-    /// `None` while the frame is shorter than `length`.
+    /// Buffers bytes until the frame has `length` of them. `None` if more are needed.
     fn fill(&mut self, bytes: &mut &[u8], length: usize) -> Option<()> {
         self.frame.extend(take(bytes, length.saturating_sub(self.frame.len())));
         (self.frame.len() >= length).then_some(())
@@ -231,8 +232,8 @@ mod tests {
         encoder.encode(headers.iter().map(|(name, value)| (name.as_bytes(), value.as_bytes())))
     }
 
-    fn calls(connection: &mut Http2, from: Side, bytes: &[u8], piece: usize) -> String {
-        let calls = bytes.chunks(piece).flat_map(|bytes| connection.read(from, bytes));
+    fn calls(connection: &mut Http2, from: Side, bytes: &[u8], chunk_size: usize) -> String {
+        let calls = bytes.chunks(chunk_size).flat_map(|bytes| connection.read(from, bytes));
         let texts =
             calls.map(|(_, call)| format!("{}:{}", call.label.unwrap_or_default(), call.status.unwrap_or_default()));
         Vec::from_iter(texts).join(", ")
@@ -285,14 +286,14 @@ mod tests {
             frame(DATA, END_STREAM, 5, b""),
         ]
         .concat();
-        for piece in 1..=requests.len() {
+        for chunk_size in 1..=requests.len() {
             let connection = &mut Http2::new();
             assert_eq!(
-                calls(connection, Side::Client, &requests, piece),
+                calls(connection, Side::Client, &requests, chunk_size),
                 "v1.Pay/Charge:, v1.Pay/Refund:, GET /users:, :"
             );
             assert_eq!(
-                calls(connection, Side::Server, &replies, piece),
+                calls(connection, Side::Server, &replies, chunk_size),
                 "v1.Pay/Refund:error, v1.Pay/Charge:, GET /users:404"
             );
         }

@@ -1,16 +1,17 @@
-//! Names a request between two programs from its first bytes: `POST /charges`, `INSERT`, `SET`.
+//! Labels a request between two programs from its first bytes, such as `POST /charges`, `INSERT` or `SET`.
 //!
-//! Labels are stored and shown, so they hold no values. No verdict depends on them, so a guess is good enough.
+//! Labels are stored and shown, so they must not contain data values. No verdict depends on them, so a guess is good
+//! enough.
 
 use std::collections::BTreeMap;
 
 const HTTP_METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
 #[rustfmt::skip]
-const SQL_VERBS: [&str; 23] = [
+const SQL_KEYWORDS: [&str; 23] = [
     "SELECT", "INSERT", "UPDATE", "DELETE", "MERGE", "REPLACE", "WITH", "COPY", "CALL", "BEGIN", "START", "COMMIT",
     "ROLLBACK", "SAVEPOINT", "RELEASE", "CREATE", "ALTER", "DROP", "TRUNCATE", "LOCK", "SET", "SHOW", "LISTEN",
 ];
-const SMTP_VERBS: [&str; 9] = [
+const SMTP_KEYWORDS: [&str; 9] = [
     "EHLO", "HELO", "STARTTLS", "MAIL", "RCPT", "DATA", "RSET", "NOOP", "QUIT",
 ];
 const LOGIN: &str = "login";
@@ -18,7 +19,7 @@ pub(super) const ERROR: &str = "error";
 /// A longer word is more likely a value than a name.
 const MAX_WORD: usize = 24;
 const MAX_GRPC_METHOD: usize = 128;
-/// Further prepared statements of a connection are not remembered.
+/// The maximum number of prepared statements that are remembered per connection.
 const MAX_STATEMENTS: usize = 1_000;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -35,11 +36,12 @@ enum Protocol {
 /// Labels the exchanges of one connection.
 #[derive(Default)]
 pub(super) struct Labeller {
-    /// Decided by the first request.
+    /// The connection's protocol, detected from its first request.
     protocol: Option<Protocol>,
-    /// The verbs of PostgreSQL's prepared statements, by name.
+    /// The leading SQL keyword of each PostgreSQL prepared statement, by statement name.
     statements: BTreeMap<Vec<u8>, Option<&'static str>>,
-    /// What a mail server's last reply has asked for, if not a command.
+    /// The label for the next SMTP request, if the server's last reply asked for a login or a message instead of a
+    /// command.
     prompted: Option<&'static str>,
 }
 
@@ -87,18 +89,18 @@ impl Labeller {
             let mut strings = body.split(|byte| *byte == 0);
             let first = strings.next().unwrap_or_default();
             let second = strings.next().unwrap_or_default();
-            let verb = match tag {
-                b'Q' => sql_verb(first),
+            let keyword = match tag {
+                b'Q' => sql_keyword(first),
                 b'B' => self.statements.get(second).copied().flatten(),
                 b'P' if self.statements.len() < MAX_STATEMENTS || first.is_empty() => {
-                    self.statements.insert(first.to_vec(), sql_verb(second));
+                    self.statements.insert(first.to_vec(), sql_keyword(second));
                     Some("PREPARE")
                 }
                 _ => None,
             };
-            // Drivers send these together with the statement that matters.
+            // Drivers send BEGIN and PREPARE together with the statement that matters, so prefer a later label.
             if matches!(label, None | Some("BEGIN" | "PREPARE")) {
-                label = verb.or(label);
+                label = keyword.or(label);
             }
         }
         label
@@ -110,9 +112,9 @@ fn recognise(bytes: &[u8]) -> Protocol {
         // A start-up message of version 3, or a request for encryption.
         [0, 0, _, _, 0, 3, 0, _, b'a'..=b'z' | b'A'..=b'Z', ..] | [0, 0, 0, 8, 0x04, 0xd2, ..] => Protocol::Postgres,
         [b'*', b'0'..=b'9', ..] => Protocol::Redis,
-        // The reply to the server's greeting has the sequence number 1.
+        // A MySQL client's reply to the server's greeting has the sequence number 1.
         [low, high, 0, 1, rest @ ..] if usize::from(u16::from_le_bytes([*low, *high])) == rest.len() => Protocol::Mysql,
-        // OP_QUERY or OP_MSG.
+        // MongoDB's OP_QUERY or OP_MSG.
         _ if matches!(bytes.get(8..16), Some([0, 0, 0, 0, 0xd4 | 0xdd, 0x07, 0, 0])) => Protocol::Mongo,
         _ if http_request(bytes).is_some() => Protocol::Http,
         _ if matches!(smtp_command(bytes), Some("EHLO" | "HELO")) => Protocol::Smtp,
@@ -120,7 +122,7 @@ fn recognise(bytes: &[u8]) -> Protocol {
     }
 }
 
-/// The method, and the path up to its first name of a resource. What follows that is often an id.
+/// The method, and the path up to its first resource name. The rest of the path is dropped, since it is often an id.
 pub(super) fn http_request(bytes: &[u8]) -> Option<String> {
     let mut parts = bytes.splitn(3, |byte| *byte == b' ');
     let first = parts.next()?;
@@ -138,7 +140,7 @@ pub(super) fn http_request(bytes: &[u8]) -> Option<String> {
     Some(label)
 }
 
-/// `shop.Payments/Charge`.
+/// The gRPC method in a path, such as `shop.Payments/Charge`.
 pub(super) fn grpc_method(path: &str) -> Option<String> {
     let method = path.strip_prefix('/')?;
     let is_name = method
@@ -148,7 +150,7 @@ pub(super) fn grpc_method(path: &str) -> Option<String> {
 }
 
 fn smtp_command(bytes: &[u8]) -> Option<&'static str> {
-    leading_verb(bytes, &SMTP_VERBS).or(leading_verb(bytes, &["AUTH"]).and(Some(LOGIN)))
+    leading_keyword(bytes, &SMTP_KEYWORDS).or(leading_keyword(bytes, &["AUTH"]).and(Some(LOGIN)))
 }
 
 /// The tag and the body of each message. The last body may be cut short.
@@ -165,7 +167,7 @@ fn postgres_messages(mut bytes: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
 fn mysql_request(bytes: &[u8]) -> Option<&'static str> {
     match bytes.get(2..)? {
         // COM_QUERY, with or without an empty list of attributes.
-        [_, 0, 0x03, 0, 1, sql @ ..] | [_, 0, 0x03, sql @ ..] => sql_verb(sql),
+        [_, 0, 0x03, 0, 1, sql @ ..] | [_, 0, 0x03, sql @ ..] => sql_keyword(sql),
         [_, 0, 0x16, ..] => Some("PREPARE"),
         [_, 0, 0x17, ..] => Some("EXECUTE"),
         [0, 1..=255, ..] => Some(LOGIN),
@@ -186,8 +188,8 @@ fn mongo_request(bytes: &[u8]) -> Option<&str> {
     word(key.split(|byte| *byte == 0).next()?)
 }
 
-/// Query generators and tracers put comments before a statement.
-fn sql_verb(mut sql: &[u8]) -> Option<&'static str> {
+/// The first keyword of a SQL statement. Skips leading comments, which query generators and tracers add.
+fn sql_keyword(mut sql: &[u8]) -> Option<&'static str> {
     let mut depth = 0_usize;
     loop {
         (sql, depth) = match (sql.trim_ascii_start(), depth) {
@@ -195,17 +197,17 @@ fn sql_verb(mut sql: &[u8]) -> Option<&'static str> {
             ([b'*', b'/', rest @ ..], 1..) => (rest, depth - 1),
             ([_, rest @ ..], 1..) | ([b'(', rest @ ..], 0) => (rest, depth),
             ([b'-', b'-', rest @ ..] | [b'#', rest @ ..], 0) => (rest.splitn(2, |byte| *byte == b'\n').nth(1)?, 0),
-            (statement, _) => return leading_verb(statement, &SQL_VERBS),
+            (statement, _) => return leading_keyword(statement, &SQL_KEYWORDS),
         };
     }
 }
 
-fn leading_verb(bytes: &[u8], verbs: &[&'static str]) -> Option<&'static str> {
+fn leading_keyword(bytes: &[u8], keywords: &[&'static str]) -> Option<&'static str> {
     let first = bytes.split(|byte| !byte.is_ascii_alphabetic()).next()?;
-    verbs
+    keywords
         .iter()
         .copied()
-        .find(|verb| verb.as_bytes().eq_ignore_ascii_case(first))
+        .find(|keyword| keyword.as_bytes().eq_ignore_ascii_case(first))
 }
 
 fn word(bytes: &[u8]) -> Option<&str> {
@@ -218,7 +220,7 @@ fn word(bytes: &[u8]) -> Option<&str> {
 mod tests {
     use super::*;
 
-    /// Also tries every prefix, since a request may be cut anywhere.
+    /// The labels of `requests`. Also tries every prefix of each, since a request may be split anywhere.
     fn labels(requests: &[&[u8]]) -> String {
         let mut labeller = Labeller::default();
         let labels: Vec<_> = requests
@@ -274,14 +276,14 @@ mod tests {
 
     #[test]
     fn sql_after_comments_keeps_its_verb() {
-        for (sql, verb) in [
+        for (sql, keyword) in [
             ("-- name: Add :exec\r\n-- delete\nINSERT INTO t", Some("INSERT")),
             ("/* select /* a */ -- */update t", Some("UPDATE")),
             ("# a\n (SELECT 1) UNION (SELECT 2)", Some("SELECT")),
             ("-- COMMIT", None),
             ("/* COMMIT", None),
         ] {
-            assert_eq!(sql_verb(sql.as_bytes()), verb, "{sql}");
+            assert_eq!(sql_keyword(sql.as_bytes()), keyword, "{sql}");
         }
     }
 

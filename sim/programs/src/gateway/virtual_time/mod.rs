@@ -1,7 +1,7 @@
-//! Real programs on the world's clock.
+//! Runs real programs on the simulated world's clock.
 //!
-//! The world asks for the next arrival before each of its events, and that is when programs run: up to the time of the
-//! event, or until they have sent something. Everything happens on the world's thread, so a seed repeats the trial.
+//! Before each of its events, the world asks for the next arrival. That is when programs run: up to the time of the
+//! event, or until they have sent something. Everything happens on the world's thread, so a seed reproduces the trial.
 
 mod brokers;
 mod disks;
@@ -26,7 +26,9 @@ use std::{fs, io};
 use broker_core::digest::digest_of;
 use broker_core::types::NodeId;
 use sim_events::history::{Printed, SimTime, ThreadStall};
-pub use sim_supervisor::{Account, Attachment, Host, HostId, Refusal, Snapshots, Topology, on_isolated_thread, survey};
+pub use sim_supervisor::{
+    Attachment, Host, HostId, Refusal, RunReport, Snapshots, Topology, on_isolated_thread, probe_host,
+};
 use sim_supervisor::{ConnectionId, Event, STATE, Stall, Supervisor};
 use sim_world::world::external::{Arrival, Emission, Gateway};
 use socket2::SockAddr;
@@ -42,22 +44,22 @@ pub use first_start::FirstStart;
 use programs::Programs;
 use streams::Streams;
 
-/// Each trial has all ports to itself. A client's ports for the brokers follow each other, a hundred for each client.
+/// Ports can be fixed, since each trial has all ports to itself. Each client gets a block of 100 consecutive ports for
+/// the brokers.
 const CONTROL_PORT: u16 = 20_000;
 const PORTS_PER_CLIENT: u16 = 100;
-/// Where the schema registry listens.
 pub const REGISTRY_PORT: u16 = CONTROL_PORT - 1;
-/// Where the stand-in for ZooKeeper listens, if the topology leads there.
+/// The port of the ZooKeeper stub, which only listens if the topology routes an address to it.
 pub const ZOOKEEPER_PORT: u16 = CONTROL_PORT - 2;
-/// How often the deadlines of connections and programs are looked at.
+/// The interval between checks of the deadlines of connections and programs.
 const HOUSEKEEPING: Duration = Duration::from_millis(250);
 
 /// The host that brokers advertise.
 pub const HOST: &str = "127.0.0.1";
-/// The folder of `TRIAL_CREDENTIALS`, in the supervisor's.
+/// The folder of `TRIAL_CREDENTIALS`, relative to the supervisor's folder.
 const CREDENTIALS: &str = "credentials";
 
-/// How libraries refuse a certificate or a token from the future.
+/// The phrases with which libraries reject a certificate or a token that is dated in the future.
 const NOT_YET_VALID: [&str; 5] = [
     "not yet valid",
     "not valid yet",
@@ -68,29 +70,29 @@ const NOT_YET_VALID: [&str; 5] = [
 const TOO_EARLY: &str = "a program says that a certificate or a token is not valid yet; the trial's date is `wall_clock`, \
                          so set that to a later time, such as the output of `date +%s000`";
 
-/// What a trial in virtual time needs.
+/// The options for a trial in virtual time.
 pub struct Options {
     /// The ids of the brokers; at most 100.
     pub brokers: Vec<NodeId>,
-    /// How many of them, from the last, are spare.
+    /// The number of spare brokers, which are the last ones in `brokers`.
     pub spare_brokers: u32,
-    /// What the schema registry holds at the start.
+    /// The initial contents of the schema registry.
     pub registry: sim_schemas::Registry,
-    /// What to run for each client. One without a command exits as soon as it is started.
+    /// The command of each client. A client without one exits as soon as it is started.
     pub commands: Vec<Option<Command>>,
-    /// A host for each client. Its forwarded addresses lead to the brokers.
+    /// The network, with one host per client. Its forwarded addresses lead to the brokers.
     pub topology: Topology,
-    /// The hosts whose bytes to and from other programs are kept.
+    /// The hosts whose traffic to and from other programs is captured.
     pub captured: Vec<HostId>,
-    /// Decides the order of threads and the programs' random numbers.
+    /// The seed for thread scheduling and for the programs' random numbers.
     pub seed: u64,
-    /// What wall clocks show at time 0, in nanoseconds since the Unix epoch.
+    /// The wall-clock time at time 0, in nanoseconds since the Unix epoch.
     pub wall_clock: u64,
-    /// The CPU time that a thread may use without letting time pass.
+    /// The CPU time that a thread may use without letting virtual time pass.
     pub busy_limit: Duration,
-    /// What secures the brokers' ports.
+    /// The TLS and SASL configuration of the brokers' ports, if any.
     pub realm: Option<Realm>,
-    /// Without them, every program starts cold.
+    /// The snapshots for warm starts. If `None`, every program starts cold.
     pub snapshots: Option<Arc<Snapshots>>,
     /// The real nodes that replace the model, and the folder for their output.
     pub kafka: Option<(crate::kafka::Cluster, PathBuf)>,
@@ -99,7 +101,7 @@ pub struct Options {
 }
 
 impl Options {
-    /// For programs that run outside a trial, where the one broker never listens.
+    /// Options for programs that run outside a trial. There is one broker, which never listens.
     pub fn outside_trial(commands: Vec<Option<Command>>, busy_limit: Duration) -> Options {
         Options {
             brokers: vec![NodeId(1)],
@@ -128,13 +130,13 @@ pub struct Supervised {
     disks: Disks,
     brokers: Option<Brokers>,
     addresses: Addresses,
-    /// Time 0, for the server's deadlines. Only differences from it matter.
+    /// The `Instant` that stands for time 0 in the server's deadlines. Only differences from it matter.
     origin: Instant,
     next_housekeeping: SimTime,
     interrupted: Arc<AtomicBool>,
     arrivals: VecDeque<(SimTime, Arrival)>,
     is_aborted: bool,
-    /// Whether a program has printed that something is not valid yet.
+    /// Whether a program has printed one of the `NOT_YET_VALID` phrases.
     is_too_early: bool,
 }
 
@@ -240,27 +242,26 @@ impl Supervised {
         })
     }
 
-    /// Where programs reach it.
     pub fn addresses(&self) -> &Addresses {
         &self.addresses
     }
 
-    /// Whether something else than the scenario has ended the trial, so that it would not repeat.
+    /// Whether something other than the scenario ended the trial, so that its seed would not reproduce it.
     pub fn is_aborted(&self) -> bool {
         self.is_aborted
     }
 
     /// Kills the programs, and moves what they have left in `TRIAL_STATE` to `state`, on the same file system.
-    pub fn finish(mut self, state: &Path) -> Account {
-        let mut account = self.programs.supervisor.finish();
-        account.warnings.extend(self.server.sockets.take_warnings());
-        account
+    pub fn finish(mut self, state: &Path) -> RunReport {
+        let mut trace = self.programs.supervisor.finish();
+        trace.warnings.extend(self.server.sockets.take_warnings());
+        trace
             .warnings
             .extend(self.server.zookeeper.and_then(|zookeeper| zookeeper.warning()));
-        account.warnings.extend(self.is_too_early.then(|| TOO_EARLY.to_owned()));
-        // The verdict does not depend on it.
+        trace.warnings.extend(self.is_too_early.then(|| TOO_EARLY.to_owned()));
+        // Ignore errors, since the verdict does not depend on these files.
         let _ = fs::rename(self.programs.supervisor.folder().join(STATE), state);
-        account
+        trace
     }
 
     fn now(&self) -> SimTime {
@@ -275,7 +276,7 @@ impl Supervised {
         if let Err(error) = self.server.wait(Duration::ZERO) {
             self.abort(format!("failed to poll the sockets: {error}"));
         }
-        for token in self.server.own_events() {
+        for token in self.server.owner_events() {
             self.programs.read_output(token);
             if let Some(brokers) = &mut self.brokers {
                 brokers.touch(token);
@@ -285,7 +286,7 @@ impl Supervised {
         self.serve(arrivals);
     }
 
-    /// Serves the sockets, and queues what arrives after the given `arrivals`.
+    /// Serves the sockets, and queues the given `arrivals`, followed by any new ones.
     fn serve(&mut self, mut arrivals: Vec<Arrival>) {
         let instant = self.instant();
         self.server.serve(instant, &mut arrivals);
@@ -313,7 +314,7 @@ impl Supervised {
         });
     }
 
-    /// Does `work` if the trial has real nodes, and queues what arrives from it.
+    /// Runs `work` if the trial has real Kafka nodes, and queues the resulting arrivals.
     fn with_brokers(&mut self, work: impl FnOnce(&mut Brokers, &mut Supervisor, &mut Server) -> io::Result<()>) {
         let now = self.now();
         let Some(brokers) = &mut self.brokers else { return };
@@ -335,7 +336,7 @@ impl Supervised {
         self.arrivals.push_back((self.now(), Arrival::Abort(reason)));
     }
 
-    /// Runs the programs until something happens. Returns false once the time is `until`.
+    /// Runs the programs until something happens. Returns false once the time reaches `until`.
     fn step(&mut self, until: SimTime) -> bool {
         if self.server.sockets.has_work() {
             self.serve(Vec::new());
@@ -355,7 +356,7 @@ impl Supervised {
                 }
                 let mut arrivals = Vec::new();
                 self.lifecycle.inspect(self.now(), &mut self.programs, &mut arrivals);
-                self.server.keep_house(self.instant(), &mut arrivals);
+                self.server.housekeep(self.instant(), &mut arrivals);
                 self.serve(arrivals);
             }
             Event::Readable => self.serve_ready(Vec::new()),
@@ -366,7 +367,7 @@ impl Supervised {
                 self.arrivals.extend(events.map(|event| (now, disks::arrival(event))));
             }
             Event::Exited(program, status) => {
-                // The program's last bytes leave before the world learns of its exit.
+                // Relay the program's last bytes before the world learns of its exit.
                 self.programs.supervisor.relay();
                 self.take_traffic();
                 self.programs.exited(program, status);
@@ -396,7 +397,7 @@ impl Gateway for Supervised {
     fn next(&mut self, until: SimTime) -> Option<(SimTime, Arrival)> {
         while self.arrivals.is_empty() && self.step(until) {}
         if self.arrivals.is_empty() {
-            // The world's next event may kill a node, so it must know what the node has written by then.
+            // The world's next event may kill a node, so the world must first learn what the node has written so far.
             self.serve_brokers();
         }
         self.arrivals.front().filter(|(time, _)| *time <= until)?;
@@ -404,37 +405,41 @@ impl Gateway for Supervised {
     }
 
     fn emit(&mut self, now: SimTime, emission: Emission) {
-        // The world does not ask while it boots, or while no program is left.
+        // Catch up first: the world does not call `next` while it boots, or while no program is left.
         self.programs.supervisor.skip_to(now.0);
         let now = self.now();
         match emission {
             Emission::Ready => self.lifecycle.begin(now, &mut self.programs),
-            Emission::Process { client, run, order } => {
+            Emission::Process {
+                client,
+                run,
+                command: order,
+            } => {
                 self.lifecycle.order(client, run, order, now, &mut self.programs);
                 self.with_brokers(|brokers, _, _| brokers.process_ordered(client, order));
             }
             Emission::Broker(order) => {
-                self.with_brokers(|brokers, supervisor, server| brokers.carry_out(order, supervisor, server));
+                self.with_brokers(|brokers, supervisor, server| brokers.execute(order, supervisor, server));
             }
             Emission::Input { client, bytes } => self.lifecycle.set_input(client, bytes),
             Emission::Clocks { client, clocks } => self.programs.set_clocks(client, &clocks),
-            Emission::Stream { id, order } => {
+            Emission::Stream { id, command: order } => {
                 self.streams
-                    .carry_out(ConnectionId(id), order, &mut self.programs.supervisor)
+                    .execute(ConnectionId(id), order, &mut self.programs.supervisor)
             }
             Emission::Stalls {
                 client,
                 longest,
                 begins,
             } => self.programs.set_stalls(client, longest, begins),
-            Emission::Disk { client, order } => {
-                let loss = self.disks.carry_out(client, order, &mut self.programs.supervisor);
+            Emission::Disk { client, command: order } => {
+                let loss = self.disks.execute(client, order, &mut self.programs.supervisor);
                 self.arrivals.extend(loss.map(|arrival| (now, arrival)));
                 self.with_brokers(|brokers, _, _| brokers.disk_ordered(client, order));
             }
             Emission::Fork(seed) => self.programs.reseed(seed),
             other => {
-                if let Err(error) = self.server.carry_out(other, self.instant()) {
+                if let Err(error) = self.server.execute(other, self.instant()) {
                     self.abort(error.to_string());
                 }
             }

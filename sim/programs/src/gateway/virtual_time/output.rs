@@ -1,4 +1,4 @@
-//! What programs print: for their logs, and with its virtual time for the report.
+//! Reads what programs print, for their logs and, with virtual timestamps, for the report.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -32,7 +32,7 @@ impl Stream {
         rustix::io::ioctl_fionbio(&pipe, true)?;
         registry.register(
             &mut SourceFd(&pipe.as_raw_fd()),
-            Server::own_token(client),
+            Server::owner_token(client),
             Interest::READABLE,
         )?;
         Ok(Stream {
@@ -42,7 +42,7 @@ impl Stream {
         })
     }
 
-    /// Takes what the program has written.
+    /// Reads all available output.
     pub fn read(&mut self, supervisor: &mut Supervisor) {
         let mut buffer = [0; 4 << 10];
         while let Ok(count @ 1..) = self.pipe.read(&mut buffer) {
@@ -52,7 +52,7 @@ impl Stream {
         }
     }
 
-    /// The run has ended.
+    /// Flushes the remaining output after the run has ended.
     pub fn finish(&mut self, supervisor: &Supervisor) {
         self.splitter.finish(&self.sink.finish(), SimTime(supervisor.now()));
     }

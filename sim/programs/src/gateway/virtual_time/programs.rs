@@ -22,7 +22,8 @@ use crate::gateway::lifecycle::Backend;
 use crate::gateway::lines::Lines;
 use crate::gateway::tail::Tail;
 
-/// The JVM's second compiler costs more CPU time than it saves in a trial, where computing takes no virtual time.
+/// Disables the JVM's C2 compiler, which costs more CPU time than it saves in a trial, where computing takes no virtual
+/// time.
 const QUICK_COMPILER: &str = " -XX:TieredStopAtLevel=1";
 /// The options with which a user chooses the JVM's compilers.
 const COMPILER_OPTIONS: [&str; 4] = [
@@ -32,9 +33,10 @@ const COMPILER_OPTIONS: [&str; 4] = [
     "UseJVMCICompiler",
 ];
 const JAVA_VARIABLES: [&str; 4] = ["JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "_JAVA_OPTIONS", "JAVA_OPTS"];
-/// What a monotonic clock shows at time 0, in nanoseconds. It is far from the wall clock, as on a real host.
+/// The monotonic clock at time 0, in nanoseconds. It is far from the wall clock, as on a real host.
 const UPTIME: u64 = 1_000_000_000_000;
-/// These differ between two shells, or between the verbs of one, and would move everything in a program's memory.
+/// Variables that differ between two shells, or between two commands in one shell. Passing them on would shift every
+/// address in a program's memory.
 const VOLATILE: [&str; 10] = [
     "_",
     "OLDPWD",
@@ -54,9 +56,9 @@ pub(super) struct Programs {
     pub supervisor: Supervisor,
     registry: Registry,
     environment: BTreeMap<OsString, OsString>,
-    /// By client. Queries have no node, and so no clocks of their own.
+    /// The clocks of each client. Queries have no simulated node, and so no entry.
     clocks: BTreeMap<usize, Clocks>,
-    /// What their wall clock shows at time 0.
+    /// The wall clock at time 0 for clients without an entry in `clocks`.
     wall_clock: u64,
     running: BTreeMap<usize, Run>,
     seed: u64,
@@ -70,19 +72,22 @@ struct Run {
     status: Option<ExitStatus>,
 }
 
-/// The inherited `variables`, less what would make two runs differ.
+/// The inherited `variables`, adjusted so that they do not make two runs differ.
 fn environment(mut variables: BTreeMap<OsString, OsString>, folder: &Path) -> BTreeMap<OsString, OsString> {
     variables.retain(|name, _| !VOLATILE.iter().any(|volatile| name == volatile));
-    // Files in /tmp would outlast the trial, and parallel trials of one seed would draw the same names for them.
+    // Files in /tmp would outlive the trial, and parallel trials of one seed would generate the same random names for
+    // them.
     variables.insert("TMPDIR".into(), folder.join(TEMPORARY).into());
-    // A run that compiles a module has another heap than one that loads it, and buffered lines have no time.
+    // A Python run that compiles a module has a different heap than one that loads its bytecode, and buffered lines
+    // would get no accurate timestamp.
     for name in ["PYTHONDONTWRITEBYTECODE", "PYTHONUNBUFFERED"] {
         variables.entry(name.into()).or_insert_with(|| "1".into());
     }
     variables
 }
 
-/// The JVM ignores `TMPDIR`. The user's options come last, so that they prevail.
+/// Sets `JAVA_TOOL_OPTIONS`, since the JVM ignores `TMPDIR`. The user's options come last, so that they take
+/// precedence.
 fn add_java_options(variables: &mut BTreeMap<OsString, OsString>, argv: &[OsString], folder: &Path) {
     let name = OsString::from("JAVA_TOOL_OPTIONS");
     let mut options = OsString::from(format!("-Djava.io.tmpdir=\"{}\"", folder.join(TEMPORARY).display()));
@@ -102,7 +107,7 @@ fn add_java_options(variables: &mut BTreeMap<OsString, OsString>, argv: &[OsStri
 }
 
 impl Programs {
-    /// The programs' output is registered with `registry`.
+    /// The programs' output pipes will be registered with `registry`.
     pub fn new(
         supervisor: Supervisor,
         registry: Registry,
@@ -127,7 +132,7 @@ impl Programs {
         })
     }
 
-    /// Programs that are running keep their random numbers.
+    /// Changes the seed. Programs that are already running keep their random number streams.
     pub fn reseed(&mut self, seed: u64) {
         self.seed = seed;
         self.supervisor.reseed(seed);
@@ -184,7 +189,7 @@ impl Programs {
         !uses_seed
     }
 
-    /// Ends all programs, and returns their lines.
+    /// Kills all programs, and returns the lines that they printed.
     pub fn take_lines(&mut self) -> Vec<Printed> {
         while let Some(&client) = self.running.keys().next() {
             self.kill(client);
@@ -195,7 +200,8 @@ impl Programs {
 
 impl Backend for Programs {
     fn start(&mut self, client: usize, run: u32, command: &Command, invocation: Invocation) -> io::Result<[Tail; 2]> {
-        // Nodes and Trial's own hosts inherit no variables, so that a seed repeats from any shell.
+        // Kafka nodes and Trial's built-in programs inherit no variables, so that a seed gives the same trial from any
+        // shell.
         let mut environment = if command.watch == Watch::KafkaNode || command.plan.is_some() {
             BTreeMap::from([("LC_ALL".into(), "C.UTF-8".into())])
         } else if command.container.is_some() {

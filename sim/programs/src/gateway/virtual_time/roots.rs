@@ -1,4 +1,4 @@
-//! Translates a command's container into the supervisor's words.
+//! Converts a command's container to the supervisor's `Root`.
 
 use sim_supervisor::{Mount, Root, Source, User};
 

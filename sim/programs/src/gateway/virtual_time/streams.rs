@@ -1,4 +1,5 @@
-//! Translates between the supervisor's connections and the world, which sees their exchanges but not their bytes.
+//! Translates between the supervisor's TCP connections and the world, which sees their requests and replies but not
+//! their bytes.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -8,13 +9,14 @@ use broker_core::digest::digest_of;
 use broker_core::machine::CloseReason;
 use sim_events::history::SimTime;
 use sim_supervisor::{ConnectionId, Delivery, HostId, Side, Supervisor, Traffic};
-use sim_world::world::external::{Arrival, Direction, Payload, StreamEvent, StreamOrder};
+use sim_world::world::external::{Arrival, Direction, Payload, StreamCommand, StreamEvent};
 
 use super::http2::{Call, Http2, PREFACE};
 use super::labels::Labeller;
 use crate::gateway::command::{Command, MAX_LOG, Watch};
 
-/// Enough for the settings that an HTTP/2 server may send before its client has spoken.
+/// The maximum number of bytes kept of a server's greeting. Enough for the SETTINGS that an HTTP/2 server may send
+/// before its client sends anything.
 const MAX_GREETING: usize = 1 << 10;
 
 pub(super) struct Streams {
@@ -23,17 +25,17 @@ pub(super) struct Streams {
     names: Vec<String>,
     /// The hosts of real Kafka nodes.
     nodes: Vec<HostId>,
-    /// The files of the programs that have `capture`.
+    /// The capture file of each program that has `capture`.
     captures: BTreeMap<HostId, File>,
 }
 
 struct Stream {
-    /// By [`Side`].
+    /// The client's and the server's host, indexed by [`Side`].
     hosts: [HostId; 2],
-    /// The side that has sent the latest bytes. A server's greeting is thus no reply.
-    speaker: Side,
+    /// The side that sent the latest bytes. It starts as the server, so that a greeting does not count as a reply.
+    last_sender: Side,
     labeller: Labeller,
-    /// What the server has sent, until the client speaks.
+    /// The bytes that the server has sent first. `None` once the client has sent anything.
     greeting: Option<Vec<u8>>,
     http2: Option<Box<Http2>>,
     is_between_nodes: bool,
@@ -62,7 +64,7 @@ impl Streams {
         })
     }
 
-    /// What programs have done on their connections since the last call.
+    /// The programs' traffic since the last call, as arrivals for the world.
     pub fn arrivals(&mut self, supervisor: &mut Supervisor) -> Vec<Arrival> {
         let mut arrivals = Vec::new();
         for (id, traffic) in supervisor.take_traffic() {
@@ -77,7 +79,7 @@ impl Streams {
             Traffic::Connecting { client, server, port } => {
                 let stream = Stream {
                     hosts: [client, server],
-                    speaker: Side::Server,
+                    last_sender: Side::Server,
                     labeller: Labeller::default(),
                     greeting: Some(Vec::new()),
                     http2: None,
@@ -91,7 +93,7 @@ impl Streams {
                     port,
                 }
             }
-            Traffic::Answered { is_accepted } => StreamEvent::Answered { is_accepted },
+            Traffic::SynReply { is_accepted } => StreamEvent::Answered { is_accepted },
             Traffic::Finished(from) => StreamEvent::Sent(direction(from), Payload::Fin),
             Traffic::Reset(from) => StreamEvent::Sent(direction(from), Payload::Reset),
             Traffic::Sent(from, bytes) => {
@@ -116,31 +118,33 @@ impl Streams {
                     id.0,
                     bytes.escape_ascii()
                 );
-                // A full disk must not change the trial.
+                // Ignore errors, since a full disk must not change the trial.
                 let _ = file.write_all(line.as_bytes());
             }
         }
     }
 
-    pub fn carry_out(&mut self, id: ConnectionId, order: StreamOrder, supervisor: &mut Supervisor) {
+    pub fn execute(&mut self, id: ConnectionId, order: StreamCommand, supervisor: &mut Supervisor) {
         let delivery = match order {
-            StreamOrder::Syn => Delivery::Syn,
-            StreamOrder::SynAck => Delivery::SynAck,
-            StreamOrder::Deliver(direction, Payload::Bytes(size)) => Delivery::Bytes(sender(direction), size as usize),
-            StreamOrder::Deliver(direction, Payload::Fin) => Delivery::Fin(sender(direction)),
-            StreamOrder::Deliver(_, Payload::Reset) | StreamOrder::Break(CloseReason::Refused) => Delivery::Reset,
-            StreamOrder::Break(CloseReason::Peer) => Delivery::Death,
-            StreamOrder::Break(_) => Delivery::Timeout,
-            StreamOrder::Reject(status) => {
+            StreamCommand::Syn => Delivery::Syn,
+            StreamCommand::SynAck => Delivery::SynAck,
+            StreamCommand::Deliver(direction, Payload::Bytes(size)) => {
+                Delivery::Bytes(sender(direction), size as usize)
+            }
+            StreamCommand::Deliver(direction, Payload::Fin) => Delivery::Fin(sender(direction)),
+            StreamCommand::Deliver(_, Payload::Reset) | StreamCommand::Break(CloseReason::Refused) => Delivery::Reset,
+            StreamCommand::Break(CloseReason::Peer) => Delivery::Death,
+            StreamCommand::Break(_) => Delivery::Timeout,
+            StreamCommand::Reject(status) => {
                 let is_http2 = self.streams.get(&id).is_some_and(|stream| stream.http2.is_some());
                 let response = if is_http2 { String::new() } else { http_error(status) };
-                return supervisor.answer(id, response.into_bytes());
+                return supervisor.respond(id, response.into_bytes());
             }
         };
         supervisor.deliver(id, delivery);
         if let Some(stream) = self.streams.get_mut(&id) {
             stream.fins += u8::from(matches!(delivery, Delivery::Fin(_)));
-            if stream.fins == 2 || matches!(order, StreamOrder::Break(_)) {
+            if stream.fins == 2 || matches!(order, StreamCommand::Break(_)) {
                 self.streams.remove(&id);
             }
         }
@@ -148,11 +152,11 @@ impl Streams {
 }
 
 impl Stream {
-    /// Cuts `bytes` where requests or replies begin.
+    /// Splits `bytes` into events at the points where requests or replies begin.
     fn split(&mut self, from: Side, bytes: &[u8]) -> Vec<StreamEvent> {
         self.detect_http2(from, bytes);
         let Some(http2) = &mut self.http2 else {
-            return vec![self.take_turn(from, bytes)];
+            return vec![self.split_by_sender(from, bytes)];
         };
         let direction = direction(from);
         let mut events = Vec::new();
@@ -184,14 +188,14 @@ impl Stream {
         }
     }
 
-    /// In other protocols, a request or a reply begins whenever the speaker changes.
-    fn take_turn(&mut self, from: Side, bytes: &[u8]) -> StreamEvent {
+    /// For protocols other than HTTP/2, a request or a reply begins whenever the sending side changes.
+    fn split_by_sender(&mut self, from: Side, bytes: &[u8]) -> StreamEvent {
         let direction = direction(from);
         let size = bytes.len() as u32;
-        if std::mem::replace(&mut self.speaker, from) == from {
+        if std::mem::replace(&mut self.last_sender, from) == from {
             return StreamEvent::Sent(direction, Payload::Bytes(size));
         }
-        // A node has at most one request in flight to another, so each begins an exchange.
+        // A Kafka node has at most one request in flight to another, so every request begins an exchange.
         if self.is_between_nodes && from == Side::Client {
             let api = crate::kafka::api_of(bytes);
             return StreamEvent::KafkaRequest { api, size };

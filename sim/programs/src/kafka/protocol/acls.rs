@@ -1,4 +1,4 @@
-//! The requests with which a scenario's ACLs are created and revoked.
+//! Translates the requests that create and delete a scenario's ACLs.
 
 use broker_core::protocol::{self as core, ErrorCode, Response};
 use broker_core::types::acl::{Acl, Operation, PatternType, Permission, ResourceType};
@@ -9,7 +9,7 @@ use kafka_protocol::messages::delete_acls_response::DeleteAclsMatchingAcl;
 
 use super::convert::{Topics, Translate, error, text};
 
-/// The code with which a filter accepts any value.
+/// The filter code that matches any value.
 const ANY: i8 = 1;
 /// The pattern type of a filter that selects every ACL that covers a name.
 const MATCH: i8 = 2;

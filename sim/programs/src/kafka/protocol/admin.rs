@@ -1,4 +1,4 @@
-//! The requests with which a scenario's topics are created, and its faults change them.
+//! Translates the admin requests that create a scenario's topics and that its faults send.
 
 use broker_core::config::{ConfigChange, EntityName};
 use broker_core::protocol as core;
@@ -29,8 +29,8 @@ impl Translate for core::CreateTopicsRequest {
     type Kafka = kafka::CreateTopicsRequest;
 
     fn request(&self, topics: &Topics) -> (i16, Self::Kafka) {
-        let wanted = self.topics.iter().map(|topic| topics.creatable(topic));
-        (7, Self::Kafka::default().with_topics(wanted.collect()))
+        let requested = self.topics.iter().map(|topic| topics.creatable(topic));
+        (7, Self::Kafka::default().with_topics(requested.collect()))
     }
 
     fn response(&self, _: &Topics, response: kafka::CreateTopicsResponse) -> Response {
@@ -195,7 +195,8 @@ impl Translate for core::IncrementalAlterConfigsRequest {
             error(response.responses.first().map_or(0, |result| result.error_code)),
             self.resource,
         ) {
-            // Only a broker itself accepts changes to its configs. This error makes the admin try the next one.
+            // A broker's configs can only be changed on that broker. NOT_CONTROLLER makes the admin client try the next
+            // broker.
             (ErrorCode::InvalidRequest, ConfigResource::Broker(Some(_))) => ErrorCode::NotController,
             (other, _) => other,
         };
@@ -285,8 +286,8 @@ impl Translate for core::ListPartitionReassignmentsRequest {
                 .with_name(topics.name(id))
                 .with_partition_indexes(partitions)
         };
-        let wanted = self.partitions.as_ref().map(|partitions| indexes(partitions, topic));
-        (0, Self::Kafka::default().with_topics(wanted))
+        let requested = self.partitions.as_ref().map(|partitions| indexes(partitions, topic));
+        (0, Self::Kafka::default().with_topics(requested))
     }
 
     fn response(&self, topics: &Topics, response: kafka::ListPartitionReassignmentsResponse) -> Response {

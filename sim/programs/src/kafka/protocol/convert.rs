@@ -1,4 +1,4 @@
-//! What the translations of all APIs share.
+//! Helpers shared by the translations of all APIs.
 
 use std::time::Duration;
 
@@ -12,14 +12,14 @@ use wire::Catalog;
 
 use crate::kafka::cluster::Placement;
 
-/// A request of the core that Kafka can be asked.
+/// A `broker-core` request that can be sent to a real Kafka node.
 pub(super) trait Translate {
     type Kafka: Request;
 
     /// Returns the version to use, and the request.
     fn request(&self, topics: &Topics) -> (i16, Self::Kafka);
 
-    /// Takes a response of any version. The fields of the other versions have their defaults.
+    /// Converts a response of any version. Fields that the version lacks have their default values.
     fn response(&self, topics: &Topics, response: <Self::Kafka as Request>::Response) -> Response;
 }
 
@@ -35,7 +35,7 @@ impl Topics {
         TopicName(self.catalog.name(id).map(text).unwrap_or_default())
     }
 
-    /// The partition that a response names. The request decides between topics that have had the same name.
+    /// Resolves a partition that a response names. If several topics have had that name, the one in the request wins.
     pub fn find(
         &self,
         mut requested: impl Iterator<Item = TopicPartition>,
@@ -44,7 +44,7 @@ impl Topics {
     ) -> Option<TopicPartition> {
         let has_name = |id| self.catalog.name(id).is_some_and(|known| *known.0 == *name);
         let found = requested.find(|partition| partition.partition.0 == index && has_name(partition.topic));
-        found.or_else(|| self.catalog.named(name, index))
+        found.or_else(|| self.catalog.partition_by_name(name, index))
     }
 }
 
@@ -63,7 +63,7 @@ pub(super) fn by_topic<P, T>(
     topics.into_iter().map(|(id, entries)| topic(id, entries)).collect()
 }
 
-/// The same for a request that has only the index of each partition.
+/// Like [`by_topic`], for a request that lists only partition indexes.
 pub(super) fn indexes<T>(partitions: &[TopicPartition], topic: impl Fn(TopicId, Vec<i32>) -> T) -> Vec<T> {
     by_topic(
         partitions.iter().map(|partition| (*partition, partition.partition.0)),
@@ -71,7 +71,6 @@ pub(super) fn indexes<T>(partitions: &[TopicPartition], topic: impl Fn(TopicId, 
     )
 }
 
-/// The partitions of a list of pairs.
 pub(super) fn keys<T>(pairs: &[(TopicPartition, T)]) -> impl Iterator<Item = TopicPartition> {
     pairs.iter().map(|(partition, _)| *partition)
 }
@@ -120,7 +119,7 @@ pub(super) fn broker_ids(nodes: &[NodeId]) -> Vec<BrokerId> {
     nodes.iter().map(|node| BrokerId(int(node.0))).collect()
 }
 
-/// A code that the core does not have becomes UNKNOWN_SERVER_ERROR, as it does in Kafka's clients.
+/// Converts an error code. Codes that `broker-core` lacks become UNKNOWN_SERVER_ERROR, as in Kafka's clients.
 pub(super) fn error(code: i16) -> ErrorCode {
     macro_rules! codes {
         ($($name:ident)*) => { [$(ErrorCode::$name,)*] };

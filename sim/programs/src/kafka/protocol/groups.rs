@@ -1,4 +1,4 @@
-//! Group membership under both protocols, and committed offsets.
+//! Translates group membership requests (classic and consumer protocols), and offset commits and fetches.
 
 use std::time::Duration;
 
@@ -151,7 +151,7 @@ impl Translate for core::ConsumerGroupHeartbeatRequest {
     type Kafka = kafka::ConsumerGroupHeartbeatRequest;
 
     fn request(&self, _: &Topics) -> (i16, Self::Kafka) {
-        // Kafka wants a joining member to say that it owns nothing.
+        // Kafka requires a joining member to send an empty list of owned partitions.
         let owned = self
             .owned
             .as_deref()

@@ -1,7 +1,8 @@
-//! The client's side of Kafka's protocol: from the core's requests to frames, and from frames to the core's responses.
+//! The client side of the Kafka protocol: encodes `broker-core` requests as frames, and decodes frames into
+//! `broker-core` responses.
 //!
-//! A simulated client's request is encoded in the version that the Java client of Kafka 4.1 would choose, or that of
-//! 4.4 for share groups, but in none that the nodes lack. A real client has its own bytes forwarded, and the core's
+//! A simulated client's request is encoded in the version that the Kafka 4.1 Java client would choose (4.4 for share
+//! groups), capped at what the nodes support. A real client's bytes are forwarded unchanged, and the `broker-core`
 //! messages only describe them to faults and checks.
 
 mod acls;
@@ -29,19 +30,19 @@ use crate::kafka::authorizer::{MECHANISM, PASSWORD};
 use crate::kafka::cluster::{Cluster, Placement};
 use convert::{Topics, Translate, text};
 #[cfg(target_os = "linux")]
-pub(crate) use records::whole_batches;
+pub(crate) use records::complete_batches;
 
-/// The length of the size that precedes a frame.
+/// The length of a frame's size prefix, in bytes.
 const SIZE: usize = 4;
 
-/// Translates the messages of one trial. All frames include their size, except those that a real client sends.
+/// Translates the messages of one trial. All frames include the size prefix, except those that a real client sends.
 pub struct Codec {
     topics: Topics,
 }
 
-/// A request that waits for its response.
+/// An in-flight request.
 pub struct Pending {
-    /// The request in the core's terms.
+    /// The request as a `broker-core` message.
     pub request: Request,
     key: i16,
     version: i16,
@@ -57,13 +58,13 @@ impl Pending {
     }
 }
 
-/// The API of the request that starts with these bytes, if the core has it.
+/// The API key in a request frame's header, or `None` if `broker-core` does not implement that API.
 pub fn api_of(frame: &[u8]) -> Option<ApiKey> {
     let key = frame.get(SIZE..)?.try_get_i16().ok()?;
     ApiKey::ALL.iter().copied().find(|api| api.version().api_key == key)
 }
 
-/// The frames with which a connection logs in as `user`. Each gets one response.
+/// The SaslHandshake and SaslAuthenticate frames that log a connection in as `user`. Each gets one response.
 pub fn login(user: &str) -> Result<[Bytes; 2], String> {
     let handshake = kafka::SaslHandshakeRequest::default().with_mechanism(text(MECHANISM));
     let token = format!("\0{user}\0{PASSWORD}");
@@ -74,8 +75,9 @@ pub fn login(user: &str) -> Result<[Bytes; 2], String> {
     ])
 }
 
-/// Whether a response whose error code follows the correlation id reports an error. Those to [`login`] are such.
-pub fn is_refusal(frame: &[u8]) -> bool {
+/// Whether a response reports an error. The error code must directly follow the correlation id, as in the responses to
+/// [`login`].
+pub fn is_error_response(frame: &[u8]) -> bool {
     frame.get(SIZE + 4..SIZE + 6) != Some(&[0, 0])
 }
 
@@ -113,7 +115,7 @@ impl Codec {
         Codec {
             topics: Topics {
                 catalog: Catalog::default(),
-                // The jars may be of any release of Kafka 4, whichever the scenario names.
+                // The installed jars may be any 4.x release, regardless of which one the scenario names.
                 version: match config.version {
                     KafkaVersion::V3_9 => KafkaVersion::V3_9,
                     _ => KafkaVersion::LATEST,
@@ -124,20 +126,20 @@ impl Codec {
         }
     }
 
-    /// Takes a fact, for the names and ids of topics.
+    /// Learns topic names and ids from an event.
     pub fn observe(&mut self, event: &Event) {
         self.topics.catalog.observe(event);
     }
 
-    /// The frame for a request of a simulated client.
+    /// Encodes a simulated client's request as a frame.
     pub fn encode(&self, request: &Request, client_id: Option<&ClientId>) -> Result<Bytes, String> {
         let frame =
             with_body!(request, body => encode(body, &self.topics, client_id), Err("no translation".to_owned()));
         frame.map_err(|why| format!("failed to encode {:?} for Kafka: {why}", request.api_key()))
     }
 
-    /// What a real client's frame asks of a broker. A request with several groups or members is described by the first,
-    /// and one that the core does not have by ApiVersions.
+    /// Decodes a real client's frame into a `broker-core` request. A request with several groups or members is
+    /// represented by the first one, and an API that `broker-core` lacks is represented as ApiVersions.
     pub fn describe(&self, broker: NodeId, frame: Bytes) -> Request {
         let config = BrokerConfig::of(self.topics.version);
         let mut session = Session::new(broker, 0);
@@ -161,8 +163,8 @@ impl Codec {
         }
     }
 
-    /// Returns a response in the core's terms, and the frame for a real client. That is Kafka's own, except that
-    /// ApiVersions offers no version that Trial cannot read.
+    /// Returns the response as a `broker-core` message, and the frame to forward to a real client. The frame is
+    /// unchanged, except that ApiVersions is capped at the versions that Trial can read.
     pub fn decode(&self, pending: &Pending, mut frame: Bytes) -> Result<(Response, Bytes), String> {
         let api = pending.request.api_key();
         let failure = |why: String| format!("failed to decode Kafka's response to {api:?}: {why}");
@@ -174,8 +176,8 @@ impl Codec {
         if api == ApiKey::ApiVersions {
             // Later versions differ only in their requests.
             version = version.min(api.version().max_version);
-            // A refusal has version 0, whatever was asked for.
-            if is_refusal(&frame) {
+            // An error response uses version 0, regardless of the request's version.
+            if is_error_response(&frame) {
                 return Ok((pending.request.error_response(ErrorCode::UnsupportedVersion), frame));
             }
             frame = cap_versions(&frame, version).map_err(failure)?;

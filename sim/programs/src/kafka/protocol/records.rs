@@ -1,4 +1,4 @@
-//! Producing and fetching, and the metadata that both need.
+//! Translates Produce and Fetch, and the metadata requests that both need.
 
 use broker_core::protocol::{self as core, Acks, IsolationLevel, OffsetSpec, RecordBatch, Response};
 use broker_core::types::{
@@ -76,14 +76,14 @@ impl Translate for core::FetchRequest {
     type Kafka = kafka::FetchRequest;
 
     fn request(&self, _: &Topics) -> (i16, Self::Kafka) {
-        let partitions = self.partitions.iter().map(|wanted| {
+        let partitions = self.partitions.iter().map(|requested| {
             let fetch = FetchPartition::default()
-                .with_partition(wanted.partition.partition.0)
-                .with_current_leader_epoch(epoch_number(wanted.current_leader_epoch))
-                .with_fetch_offset(wanted.fetch_offset.0)
-                .with_last_fetched_epoch(epoch_number(wanted.last_fetched_epoch))
-                .with_partition_max_bytes(int(wanted.max_bytes));
-            (wanted.partition, fetch)
+                .with_partition(requested.partition.partition.0)
+                .with_current_leader_epoch(epoch_number(requested.current_leader_epoch))
+                .with_fetch_offset(requested.fetch_offset.0)
+                .with_last_fetched_epoch(epoch_number(requested.last_fetched_epoch))
+                .with_partition_max_bytes(int(requested.max_bytes));
+            (requested.partition, fetch)
         });
         let request = Self::Kafka::default()
             .with_max_wait_ms(int(self.max_wait_ms))
@@ -143,13 +143,13 @@ fn fetched(partition: TopicPartition, data: PartitionData) -> core::FetchPartiti
         current_leader: leader(data.current_leader.leader_id, data.current_leader.leader_epoch),
         aborted_transactions: aborted.collect(),
         preferred_read_replica: node(data.preferred_read_replica),
-        records: whole_batches(data.records.unwrap_or_default()).collect(),
+        records: complete_batches(data.records.unwrap_or_default()).collect(),
         partial_batch: Bytes::new(),
     }
 }
 
-/// The batches of a fetch or a segment file, up to one that is cut off.
-pub(crate) fn whole_batches(mut bytes: Bytes) -> impl Iterator<Item = RecordBatch> {
+/// The complete batches of a fetch response or a segment file. Stops at a truncated batch.
+pub(crate) fn complete_batches(mut bytes: Bytes) -> impl Iterator<Item = RecordBatch> {
     std::iter::from_fn(move || {
         let batch = RecordBatch::parse(&bytes).ok()?;
         bytes.advance(batch.bytes().len());
@@ -168,11 +168,11 @@ impl Translate for core::ListOffsetsRequest {
                 OffsetSpec::MaxTimestamp => -3,
                 OffsetSpec::AtTimestamp(timestamp) => timestamp.0,
             };
-            let wanted = ListOffsetsPartition::default()
+            let requested = ListOffsetsPartition::default()
                 .with_partition_index(partition.partition.0)
                 .with_current_leader_epoch(epoch_number(*leader_epoch))
                 .with_timestamp(timestamp);
-            (*partition, wanted)
+            (*partition, requested)
         });
         let request = Self::Kafka::default()
             .with_replica_id(CONSUMER)
@@ -208,19 +208,22 @@ impl Translate for core::OffsetForLeaderEpochRequest {
     type Kafka = kafka::OffsetForLeaderEpochRequest;
 
     fn request(&self, topics: &Topics) -> (i16, Self::Kafka) {
-        let partitions = self.partitions.iter().map(|(partition, current, wanted)| {
+        let partitions = self.partitions.iter().map(|(partition, current, requested)| {
             let entry = OffsetForLeaderPartition::default()
                 .with_partition(partition.partition.0)
                 .with_current_leader_epoch(epoch_number(*current))
-                .with_leader_epoch(wanted.0);
+                .with_leader_epoch(requested.0);
             (*partition, entry)
         });
-        let wanted = by_topic(partitions, |id, partitions| {
+        let requested = by_topic(partitions, |id, partitions| {
             OffsetForLeaderTopic::default()
                 .with_topic(topics.name(id))
                 .with_partitions(partitions)
         });
-        (4, Self::Kafka::default().with_replica_id(CONSUMER).with_topics(wanted))
+        (
+            4,
+            Self::Kafka::default().with_replica_id(CONSUMER).with_topics(requested),
+        )
     }
 
     fn response(&self, topics: &Topics, response: kafka::OffsetForLeaderEpochResponse) -> Response {

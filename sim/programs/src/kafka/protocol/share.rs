@@ -13,7 +13,7 @@ use kafka_protocol::messages::delete_share_group_offsets_request::DeleteShareGro
 use wire::messages::{self, Topic};
 
 use super::convert::{Topics, Translate, by_topic, error, int, keys, node, text};
-use super::records::whole_batches;
+use super::records::complete_batches;
 
 impl Translate for core::ShareGroupHeartbeatRequest {
     type Kafka = kafka::ShareGroupHeartbeatRequest;
@@ -87,7 +87,7 @@ impl Translate for core::ShareFetchRequest {
                 error: error(result.error_code),
                 acknowledge_error: error(result.acknowledge_error_code),
                 current_leader: leader(result.error_code, &result.current_leader),
-                records: whole_batches(result.records).collect(),
+                records: complete_batches(result.records).collect(),
                 acquired: acquired.collect(),
             }
         });
@@ -146,7 +146,8 @@ fn acknowledgements(
     }))
 }
 
-/// The field is always present, but Kafka fills it in only for these errors.
+/// The current leader that a response names. The field is always present, but Kafka fills it in only for the two errors
+/// below.
 fn leader(code: i16, named: &messages::LeaderIdAndEpoch) -> Option<LeaderIdAndEpoch> {
     let is_named = matches!(
         error(code),

@@ -1,4 +1,5 @@
-//! `wire` reads what this module writes. `tests/interop/test_confirm.py` has a real node read it.
+//! Tests that the `wire` crate can decode what this module encodes. `tests/interop/test_confirm.py` tests the same
+//! against a real node.
 
 use std::time::Duration;
 

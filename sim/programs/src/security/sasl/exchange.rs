@@ -1,4 +1,4 @@
-//! What the mechanisms share.
+//! Types and helpers shared by the SASL mechanisms.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use sim_scenario::scenario::Security;
 use crate::security::entropy::Entropy;
 use crate::security::users::{Failure, User};
 
-/// What logins are checked against.
+/// The settings and users that logins are checked against.
 pub(crate) struct Policy {
     pub security: Security,
     /// Old versions of librdkafka repeat their SCRAM nonce before the broker's, which Kafka 3.9 accepts.
@@ -21,7 +21,7 @@ impl Policy {
         self.users.iter().find(|user| user.name == name)
     }
 
-    /// The user, if it can log in now.
+    /// Looks up a user, and fails if it is unknown or revoked.
     pub(super) fn active_user(&self, name: &str) -> Result<&User, Failure> {
         let user = self.user(name).ok_or("the user is not one of `security.users`")?;
         user.check_not_revoked().map(|()| user)
@@ -30,7 +30,7 @@ impl Policy {
 
 /// The broker's side of one mechanism, for one login.
 pub(super) trait Exchange: Send {
-    /// Takes the client's next message. `wall_ms` is the broker's time.
+    /// Processes the client's next message. `wall_ms` is the broker's time.
     fn evaluate(&mut self, policy: &Policy, message: &str, wall_ms: i64) -> Result<Progress, Denial>;
 }
 
@@ -38,7 +38,7 @@ pub(super) enum Progress {
     Challenge(String),
     /// The connection closes without a response.
     Abandoned(Failure),
-    Proved {
+    Authenticated {
         user: String,
         reply: String,
         expires_ms: Option<i64>,
@@ -47,7 +47,7 @@ pub(super) enum Progress {
 
 pub(super) struct Denial {
     pub failure: Failure,
-    /// What Kafka tells the client, unless it only says that the credentials are invalid. Some clients match on it.
+    /// Kafka's error message, or `None` for the generic one about invalid credentials. Some clients match on the text.
     pub message: Option<String>,
 }
 
@@ -76,7 +76,7 @@ pub(super) fn wrong_password(user: &User) -> Failure {
     Failure::Rejected(format!("wrong password for {}", user.name))
 }
 
-/// Nobody may act as another user.
+/// Rejects an authorization id that differs from the user name: nobody may act as another user.
 pub(super) fn check_identity(identity: &str, user: &str) -> Result<(), Denial> {
     let message = "Authentication failed: Client requested an authorization id that is different from username";
     match identity.is_empty() || identity == user {

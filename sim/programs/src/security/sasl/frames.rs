@@ -17,7 +17,7 @@ pub(super) fn decode<R: Decodable + HeaderVersion + Message>(frame: &Bytes) -> O
     Some((header, R::decode(&mut rest, version).ok()?))
 }
 
-/// The response with its size, unless its message is too long for the version.
+/// Encodes a response with its size prefix. `None` if its error message is too long for the version.
 pub(super) fn respond<R: Encodable + HeaderVersion>(request: &RequestHeader, body: &R) -> Option<Bytes> {
     let (version, mut frame) = (request.request_api_version, Vec::new());
     let header = ResponseHeader::default().with_correlation_id(request.correlation_id);
@@ -30,7 +30,8 @@ pub(super) fn sized(body: &[u8]) -> Bytes {
     [&(body.len() as u32).to_be_bytes(), body].concat().into()
 }
 
-/// Empties a SaslAuthenticate request that is not part of a login, so that it can be recorded. Other frames stay.
+/// Strips the credentials from a SaslAuthenticate request outside a login, so that it can be recorded. Other frames are
+/// unchanged.
 pub fn without_credentials(frame: Bytes) -> Bytes {
     if api_of(&frame) != Some(ApiKey::SaslAuthenticate) {
         return frame;
@@ -40,10 +41,11 @@ pub fn without_credentials(frame: Bytes) -> Bytes {
         header
             .encode(&mut emptied, SaslAuthenticateRequest::header_version(version))
             .ok()?;
-        // The command is built without the encoders of requests. From version 2, the length is compact and tags follow.
+        // Encoded by hand, because the `trial` binary is built without request encoders. From version 2, the length is
+        // compact and tagged fields follow.
         emptied.extend_from_slice(if version < 2 { &[0; 4] } else { &[1, 0] });
         Some(emptied.into())
     });
-    // A malformed one stays malformed.
+    // A malformed request stays malformed.
     emptied.unwrap_or_else(|| frame.slice(..2))
 }

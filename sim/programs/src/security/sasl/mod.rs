@@ -29,10 +29,10 @@ const MAX_LOGIN_FRAME: usize = 512 << 10;
 /// Kafka lets a connection re-authenticate at most this often.
 const REAUTHENTICATION_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Decides which requests of a connection reach the broker, and answers those of its logins.
+/// Decides which requests of a connection reach the broker, and handles the connection's login requests itself.
 ///
-/// Show each frame to [`Sasl::route`], and each response of the broker to [`Sasl::on_response`]. A frame for which
-/// [`Sasl::is_exclusive`] holds has to wait until all earlier ones are answered.
+/// Pass each frame to [`Sasl::route`], and each broker response to [`Sasl::on_response`]. If [`Sasl::is_exclusive`] is
+/// true for a frame, it must wait until all earlier frames have their responses.
 pub struct Sasl {
     policy: Arc<Policy>,
     state: State,
@@ -43,11 +43,11 @@ pub struct Sasl {
 }
 
 enum State {
-    /// ApiVersions or SaslHandshake may come.
+    /// Expects ApiVersions or SaslHandshake.
     New,
-    /// Only SaslHandshake may.
+    /// Expects only SaslHandshake.
     Handshake,
-    /// After SaslHandshake version 0 the messages are raw, without a request around them.
+    /// Exchanging SASL messages. `is_raw` is set after SaslHandshake v0, whose messages are not wrapped in requests.
     Exchanging {
         mechanism: Mechanism,
         exchange: Box<dyn Exchange>,
@@ -60,29 +60,29 @@ enum State {
 /// Where a frame goes.
 #[derive(PartialEq, Eq, Debug)]
 pub enum Route {
-    /// To the broker.
+    /// Forward the frame to the broker.
     Broker,
-    /// To [`Sasl::answer`]. It may hold a secret.
+    /// Pass the frame to [`Sasl::respond`]. The frame may contain a secret.
     Login {
         /// The `client.id` of a handshake.
         client_id: Option<String>,
     },
-    /// Nowhere: the connection closes at once, for this reason.
+    /// Close the connection immediately, for the given reason.
     Close(String),
 }
 
-/// What comes of a frame of a login.
+/// The result of handling a login frame.
 #[derive(Debug)]
-pub struct Answer {
-    /// The frame for the client, with its size.
+pub struct LoginReply {
+    /// The response frame for the client, including its size prefix.
     pub response: Option<Bytes>,
     /// The session, once the login is complete. After a failure the connection closes.
     pub result: Result<Option<Session>, Failure>,
 }
 
-impl Answer {
-    fn failed(failure: impl Into<Failure>, response: Option<Bytes>) -> Answer {
-        Answer {
+impl LoginReply {
+    fn failed(failure: impl Into<Failure>, response: Option<Bytes>) -> LoginReply {
+        LoginReply {
             response,
             result: Err(failure.into()),
         }
@@ -99,7 +99,7 @@ impl Sasl {
         }
     }
 
-    /// The largest frame, while the connection is not authenticated.
+    /// The maximum frame size before authentication. `None` once authenticated.
     pub fn frame_limit(&self) -> Option<usize> {
         (!matches!(self.state, State::Authenticated)).then_some(MAX_LOGIN_FRAME)
     }
@@ -109,7 +109,7 @@ impl Sasl {
         !matches!(self.state, State::Authenticated) || api_of(frame) == Some(ApiKey::SaslHandshake)
     }
 
-    /// Takes the next frame, without its size. `age` is that of the connection.
+    /// Routes the next frame, which has no size prefix. `age` is the age of the connection.
     pub fn route(&mut self, frame: &Bytes, age: Duration) -> Route {
         let api = api_of(frame);
         if matches!(self.state, State::Authenticated)
@@ -141,7 +141,7 @@ impl Sasl {
         }
     }
 
-    /// Takes a response of the broker, with its size.
+    /// Observes a broker response, including its size prefix.
     pub fn on_response(&mut self, response: &[u8]) {
         // ApiVersions may be repeated only after an error, whose code follows the size and the correlation id.
         if matches!(self.state, State::New) && response.get(8..10) == Some(&[0, 0]) {
@@ -149,23 +149,23 @@ impl Sasl {
         }
     }
 
-    /// Answers a frame whose route was [`Route::Login`]. `wall_ms` is the broker's time.
-    pub fn answer(&mut self, frame: &Bytes, wall_ms: i64) -> Answer {
+    /// Handles a frame whose route was [`Route::Login`]. `wall_ms` is the broker's time.
+    pub fn respond(&mut self, frame: &Bytes, wall_ms: i64) -> LoginReply {
         let State::Exchanging {
             mechanism,
             mut exchange,
             is_raw,
         } = std::mem::replace(&mut self.state, State::Failed)
         else {
-            return self.shake_hands(frame);
+            return self.handshake(frame);
         };
         if self.session.as_ref().is_some_and(|(before, _)| *before != mechanism) {
-            return Answer::failed("the mechanism changed during re-authentication", None);
+            return LoginReply::failed("the mechanism changed during re-authentication", None);
         }
         let (header, message) = match (is_raw, api_of(frame), decode::<SaslAuthenticateRequest>(frame)) {
             (true, ..) => (None, frame.clone()),
             (_, Some(ApiKey::SaslAuthenticate), Some((header, request))) => (Some(header), request.auth_bytes),
-            _ => return out_of_turn(frame),
+            _ => return reject_unexpected(frame),
         };
         let (reply, session) = match exchange.evaluate(&self.policy, &String::from_utf8_lossy(&message), wall_ms) {
             Ok(Progress::Challenge(challenge)) => {
@@ -176,8 +176,8 @@ impl Sasl {
                 };
                 (challenge, None)
             }
-            Ok(Progress::Abandoned(failure)) => return Answer::failed(failure, None),
-            Ok(Progress::Proved {
+            Ok(Progress::Abandoned(failure)) => return LoginReply::failed(failure, None),
+            Ok(Progress::Authenticated {
                 user,
                 reply,
                 expires_ms,
@@ -201,24 +201,24 @@ impl Sasl {
                 respond(&header, &body.with_session_lifetime_ms(lifetime.as_millis() as i64))
             }
         };
-        Answer {
+        LoginReply {
             response,
             result: Ok(session),
         }
     }
 
-    fn shake_hands(&mut self, frame: &Bytes) -> Answer {
+    fn handshake(&mut self, frame: &Bytes) -> LoginReply {
         let Some((header, request)) = decode::<SaslHandshakeRequest>(frame) else {
-            return Answer::failed(MALFORMED, None);
+            return LoginReply::failed(MALFORMED, None);
         };
         let enabled = &self.policy.security.mechanisms;
         let body =
             SaslHandshakeResponse::default().with_mechanisms(enabled.iter().map(|one| one.name().into()).collect());
         let Some(&mechanism) = enabled.iter().find(|one| one.name() == request.mechanism.as_str()) else {
             let body = body.with_error_code(ResponseError::UnsupportedSaslMechanism.code());
-            return Answer::failed(
+            return LoginReply::failed(
                 "the mechanism is not one of `security.mechanisms`",
-                // Kafka does not send it during re-authentication.
+                // Kafka does not send this response during re-authentication.
                 respond(&header, &body).filter(|_| self.session.is_none()),
             );
         };
@@ -233,13 +233,13 @@ impl Sasl {
             exchange,
             is_raw: header.request_api_version == 0,
         };
-        Answer {
+        LoginReply {
             response: respond(&header, &body),
             result: Ok(None),
         }
     }
 
-    /// `left` is the remaining life of the credential.
+    /// Completes a login. `left` is the credential's remaining lifetime.
     fn begin_session(&mut self, mechanism: Mechanism, user: String, left: Option<Duration>) -> Result<Session, Denial> {
         if let Some((_, before)) = self.session.as_ref().filter(|(_, before)| before.user != user) {
             return Err(Denial::new(
@@ -256,7 +256,7 @@ impl Sasl {
         Ok(session)
     }
 
-    fn deny(&self, mechanism: Mechanism, header: Option<&RequestHeader>, denial: Denial) -> Answer {
+    fn deny(&self, mechanism: Mechanism, header: Option<&RequestHeader>, denial: Denial) -> LoginReply {
         let message = denial.message.unwrap_or_else(|| {
             let (again, name) = (if self.session.is_some() { "re-" } else { "" }, mechanism.name());
             format!("Authentication failed during {again}authentication due to invalid credentials with SASL mechanism {name}")
@@ -264,14 +264,14 @@ impl Sasl {
         let body = SaslAuthenticateResponse::default()
             .with_error_code(ResponseError::SaslAuthenticationFailed.code())
             .with_error_message(Some(message.into()));
-        Answer::failed(denial.failure, header.and_then(|header| respond(header, &body)))
+        LoginReply::failed(denial.failure, header.and_then(|header| respond(header, &body)))
     }
 }
 
-/// The answer to anything but SaslAuthenticate after the handshake.
-fn out_of_turn(frame: &Bytes) -> Answer {
+/// Rejects any request other than SaslAuthenticate after the handshake.
+fn reject_unexpected(frame: &Bytes) -> LoginReply {
     let handshake = decode::<SaslHandshakeRequest>(frame).filter(|_| api_of(frame) == Some(ApiKey::SaslHandshake));
     let body = SaslHandshakeResponse::default().with_error_code(ResponseError::IllegalSaslState.code());
     let response = handshake.and_then(|(header, _)| respond(&header, &body));
-    Answer::failed("a valid SaslAuthenticate request has to follow SaslHandshake", response)
+    LoginReply::failed("a valid SaslAuthenticate request has to follow SaslHandshake", response)
 }

@@ -1,4 +1,4 @@
-//! OAUTHBEARER (RFC 7628) with unsigned JSON Web Tokens, as Kafka's default validator takes them (KIP-255).
+//! OAUTHBEARER (RFC 7628) with unsigned JSON Web Tokens, as accepted by Kafka's default validator (KIP-255).
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use serde_json::Value;
@@ -6,14 +6,15 @@ use serde_json::Value;
 use super::exchange::{Denial, Exchange, MALFORMED, OTHER_IDENTITY, Policy, Progress, attribute, split_header};
 use crate::security::users::{Failure, User};
 
-/// How far `iat` may lie ahead. Kafka allows nothing, but a simulated broker's clock may be behind its client's even
-/// without a fault, and would then refuse every fresh token.
+/// How far in the future a token's `iat` may be. Kafka allows no skew, but a simulated broker's clock may lag its
+/// client's even without a fault, and the broker would then reject every fresh token.
 const ISSUE_LEEWAY_MS: i64 = 30_000;
 const INVALID_TOKEN: &str = r#"{"status":"invalid_token"}"#;
 
 #[derive(Default)]
 pub(super) struct OAuthBearer {
-    /// A token is refused with a challenge, and the login fails once the client has acknowledged that.
+    /// Why the token was rejected. The rejection is sent as a challenge, and the login fails once the client
+    /// acknowledges it.
     refused: Option<Failure>,
 }
 
@@ -34,7 +35,7 @@ impl Exchange for OAuthBearer {
                      the token's principal name ({user})"
                 ),
             )),
-            Ok((user, expires_ms)) => Ok(Progress::Proved {
+            Ok((user, expires_ms)) => Ok(Progress::Authenticated {
                 user,
                 reply: String::new(),
                 expires_ms: Some(expires_ms),
@@ -47,7 +48,7 @@ impl Exchange for OAuthBearer {
     }
 }
 
-/// The authorization id, the scheme and the token.
+/// Returns the authorization id, the scheme and the token.
 fn parse(message: &str) -> Option<(&str, &str, &str)> {
     let (identity, rest) = split_header(message)?;
     let pairs = rest.strip_prefix('\x01')?.strip_suffix("\x01\x01")?.split('\x01');
@@ -56,7 +57,7 @@ fn parse(message: &str) -> Option<(&str, &str, &str)> {
     Some((identity, scheme, token.trim_start_matches(' ')))
 }
 
-/// The token's subject and expiry.
+/// Validates a token, and returns its subject and its expiry time in milliseconds.
 fn validate(policy: &Policy, token: &str, wall_ms: i64) -> Result<(String, i64), Failure> {
     let claims = unsigned_claims(token).ok_or("the token is not an unsigned JWT (`alg` = `none`)")?;
     let millis = |claim: &str| claims[claim].as_f64().map(|seconds| (seconds * 1_000.0).round() as i64);

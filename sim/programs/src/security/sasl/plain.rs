@@ -27,12 +27,12 @@ impl Exchange for Plain {
         }
         let invalid = |failure| Denial::new(failure, "Authentication failed: Invalid username or password");
         let user = policy.active_user(name).map_err(invalid)?;
-        // The time that it takes to compare digests says nothing about the password.
+        // Compare digests, so that the comparison's timing reveals nothing about the password.
         if digest(&SHA256, password.as_bytes()).as_ref() != digest(&SHA256, user.password.as_bytes()).as_ref() {
             return Err(invalid(wrong_password(user)));
         }
         check_identity(identity, name)?;
-        Ok(Progress::Proved {
+        Ok(Progress::Authenticated {
             user: user.name.clone(),
             reply: String::new(),
             expires_ms: None,

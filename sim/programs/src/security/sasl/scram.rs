@@ -1,4 +1,4 @@
-//! SCRAM (RFC 5802). Like Kafka, it does not normalise passwords.
+//! SCRAM (RFC 5802). As in Kafka, passwords are not normalised.
 
 use core::num::NonZeroU32;
 
@@ -10,7 +10,7 @@ use super::exchange::{
     Denial, Exchange, MALFORMED, Policy, Progress, attribute, check_identity, split_header, wrong_password,
 };
 
-/// Kafka's default and minimum.
+/// Kafka's default and minimum iteration count.
 const ITERATIONS: NonZeroU32 = NonZeroU32::new(4_096).expect("it is not 0");
 
 #[derive(Clone, Copy)]
@@ -59,10 +59,10 @@ impl Scram {
         {
             return Err("there are no delegation tokens".into());
         }
-        // No user's name has a character that SCRAM escapes.
+        // No unescaping is needed, because user names never contain a character that SCRAM escapes.
         let user = policy.active_user(name)?;
         check_identity(identity, name)?;
-        let nonce = format!("{nonce}{}", policy.entropy.word());
+        let nonce = format!("{nonce}{}", policy.entropy.hex_string());
         let challenge = format!("r={nonce},s={},i={ITERATIONS}", BASE64_STANDARD.encode(user.salt));
         self.challenged = Some(Challenged {
             user: user.name.clone(),
@@ -114,7 +114,7 @@ impl Scram {
             return Err(wrong_password(user).into());
         }
         let verifier = sign(sign(salted, "Server Key").as_ref(), &transcript);
-        Ok(Progress::Proved {
+        Ok(Progress::Authenticated {
             user: user.name.clone(),
             reply: format!("v={}", BASE64_STANDARD.encode(verifier)),
             expires_ms: None,

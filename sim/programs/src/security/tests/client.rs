@@ -1,4 +1,4 @@
-//! A realm, and valid logins to it.
+//! Test helpers: a realm, and a client that logs in to it.
 
 use core::time::Duration;
 use std::io;
@@ -10,7 +10,7 @@ use kafka_protocol::protocol::{Encodable, Request};
 use ring::{digest, hmac, pbkdf2};
 use sim_scenario::scenario::parse::parse;
 
-use crate::security::sasl::Answer;
+use crate::security::sasl::LoginReply;
 use crate::security::{Entropy, Realm, Route, Sasl};
 
 pub const PASSWORD: &str = "open \"sesame\"";
@@ -55,22 +55,22 @@ pub fn authenticate(version: i16, message: Vec<u8>) -> Vec<u8> {
     )
 }
 
-/// `None` if the frame is not taken as part of a login.
-pub fn send(sasl: &mut Sasl, frame: Vec<u8>) -> Option<Answer> {
+/// Sends a frame. Returns `None` if it is not routed as a login frame.
+pub fn send(sasl: &mut Sasl, frame: Vec<u8>) -> Option<LoginReply> {
     let frame = frame.into();
-    matches!(sasl.route(&frame, Duration::ZERO), Route::Login { .. }).then(|| sasl.answer(&frame, WALL_MS))
+    matches!(sasl.route(&frame, Duration::ZERO), Route::Login { .. }).then(|| sasl.respond(&frame, WALL_MS))
 }
 
 pub fn serves_metadata(sasl: &mut Sasl) -> bool {
     sasl.route(&Bytes::from_static(&[0, 3, 0, 0]), Duration::ZERO) == Route::Broker
 }
 
-/// Valid for ten more minutes.
+/// A token that is valid for ten more minutes.
 pub fn token() -> String {
     token_with(999.0, 1_600.0)
 }
 
-/// The times are in seconds, and the broker's clock shows 1,000.
+/// A token with these times, in seconds. The broker's clock is at 1,000 s.
 pub fn token_with(issued: f64, expires: f64) -> String {
     let claims = format!(r#"{{"sub":"billing","iat":{issued},"exp":{expires}}}"#);
     let parts = [r#"{"alg":"none"}"#, &claims, ""];
@@ -88,7 +88,7 @@ impl Client {
         Client { password, salted: None }
     }
 
-    /// The message after this response frame of the broker.
+    /// The client's next message after the broker's `response` frame.
     pub fn message(&mut self, mechanism: &str, response: &[u8]) -> Vec<u8> {
         let response = String::from_utf8_lossy(response);
         let message = match (mechanism, response.find("r=").zip(response.rfind(",i=4096"))) {
@@ -128,7 +128,7 @@ impl Client {
     }
 }
 
-/// The first bytes of a TLS client.
+/// A TLS ClientHello.
 pub fn hello(version: &'static rustls::SupportedProtocolVersion) -> Vec<u8> {
     let config = rustls::ClientConfig::builder_with_provider(Entropy::from_seed(9).provider().into());
     let config = config.with_protocol_versions(&[version]).unwrap();

@@ -1,4 +1,4 @@
-//! Damaged logins. `TRIAL_FUZZ_CASES=1000000` runs more of them.
+//! Fuzzes logins with corrupted frames. Set `TRIAL_FUZZ_CASES=1000000` to run more cases.
 
 use broker_core::random::Random;
 use bytes::BytesMut;
@@ -11,18 +11,18 @@ fn cases() -> u64 {
 }
 
 fn damage(random: &mut Random, mut bytes: Vec<u8>, probability: f64) -> Vec<u8> {
-    const MARKS: &[u8] = b"\0\x01\x7f\x80\xff,=. ";
+    const SPECIAL_BYTES: &[u8] = b"\0\x01\x7f\x80\xff,=. ";
     while !bytes.is_empty() && random.chance(probability) {
-        let (at, mark) = (
+        let (at, special) = (
             random.below(bytes.len() as u64) as usize,
-            MARKS[random.below(9) as usize],
+            SPECIAL_BYTES[random.below(9) as usize],
         );
         match random.below(6) {
             0 => bytes.truncate(at),
-            1 => bytes.insert(at, mark),
+            1 => bytes.insert(at, special),
             2 => _ = bytes.remove(at),
             3 => bytes.extend_from_within(at..),
-            4 => bytes[at..].iter_mut().take(4).for_each(|byte| *byte = mark),
+            4 => bytes[at..].iter_mut().take(4).for_each(|byte| *byte = special),
             _ => bytes[at] ^= 1 << random.below(8),
         }
     }
@@ -40,10 +40,10 @@ fn only_a_complete_login_with_the_password_is_served() {
         let is_logged_in = loop {
             let damaged = damage(&mut random, frame, 0.2);
             assert!(without_credentials(damaged.clone().into()).len() <= damaged.len());
-            let Some(answer) = send(&mut sasl, damaged) else {
+            let Some(reply) = send(&mut sasl, damaged) else {
                 break false;
             };
-            match answer.result {
+            match reply.result {
                 Ok(None) => assert!(!serves_metadata(&mut sasl), "case {case}"),
                 Ok(Some(_)) => break true,
                 Err(failure) => {
@@ -53,7 +53,7 @@ fn only_a_complete_login_with_the_password_is_served() {
             }
             let message = damage(
                 &mut random,
-                clients[client].message(name, &answer.response.unwrap()),
+                clients[client].message(name, &reply.response.unwrap()),
                 0.5,
             );
             frame = if is_raw {

@@ -1,4 +1,4 @@
-//! The seeded keys, against `ring` as an independent implementation.
+//! Tests the seeded keys against `ring`, as an independent implementation.
 
 use rcgen::SigningKey;
 use ring::rand::SystemRandom;

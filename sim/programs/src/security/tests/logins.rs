@@ -8,12 +8,12 @@ use crate::security::{Failure, Route, Sasl, Session};
 fn log_in(sasl: &mut Sasl, mechanism: &'static str, password: &'static str) -> Result<Session, Failure> {
     let (mut client, mut frame) = (Client::new(password), handshake(1, mechanism));
     loop {
-        let answer = send(sasl, frame).unwrap();
-        if let Some(session) = answer.result? {
+        let reply = send(sasl, frame).unwrap();
+        if let Some(session) = reply.result? {
             return Ok(session);
         }
         assert!(!serves_metadata(sasl));
-        frame = authenticate(2, client.message(mechanism, &answer.response.unwrap()));
+        frame = authenticate(2, client.message(mechanism, &reply.response.unwrap()));
     }
 }
 

@@ -1,4 +1,5 @@
-//! `tests/kafka/logins` compares the responses with Kafka's, and `tests/interop` has the real clients.
+//! Unit tests of TLS and SASL. `tests/kafka/logins` compares the responses with Kafka's, and `tests/interop` runs real
+//! clients.
 
 mod client;
 mod fuzz;

@@ -1,4 +1,5 @@
-//! The search for a smaller scenario. An edit counts only if a trial of the edited file fails with the same signature.
+//! Searches for a smaller scenario. An edit is accepted only if a trial of the edited file fails with the same
+//! signature.
 
 mod programs;
 
@@ -7,7 +8,7 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 
 use broker_core::digest::digest_of;
-use reports::diagnosis::{Kept, Shrunk};
+use reports::diagnosis::{OriginalPart, Shrunk};
 use sim_scenario::scenario::{Failure, Scenario};
 use sim_scenario::toml_file::writer::quoted;
 
@@ -19,10 +20,11 @@ use crate::sweep::executor::Finished;
 use crate::sweep::pool::in_order_until;
 use crate::trial::{Outcome, Wanted};
 
-/// How many seeds an edit gets in each round. An edit changes the timing, so that the failure may move to another seed.
+/// The number of seeds tried per edit, for each round. An edit changes the timing, so the failure may move to another
+/// seed.
 const SEEDS: [u64; 3] = [1, 4, 16];
 
-/// The passes that remove the most, which are worth the most seeds.
+/// The passes that remove the most, and so get the most seeds.
 const COARSE: [Pass; 6] = [
     edits::endings,
     edits::faults,
@@ -35,31 +37,31 @@ const COARSE: [Pass; 6] = [
 /// The passes that mostly make the file shorter.
 const FINE: [Pass; 2] = [edits::settings, edits::keys];
 
-/// Rounding and the fine passes get no more seeds than this.
+/// The maximum number of seeds for rounding and for the fine passes.
 const FINE_SEEDS: u64 = 4;
 
 /// The result of [`shrink`].
 pub struct Shrinking {
     pub signature: String,
     pub shrunk: Shrunk,
-    /// What its file reads as.
+    /// The shrunk file, parsed.
     pub scenario: Scenario,
-    /// Its trial, with what its files need.
+    /// The shrunk trial, with the data needed to write its files.
     pub finished: Finished,
-    /// The bursts of input that are left, in words.
+    /// Descriptions of the remaining input bursts.
     pub bursts: Vec<String>,
 }
 
-/// Shrinks the trial of `seed`. `goes_on` is asked before each trial, with the number of trials so far; until it says no,
-/// the result depends on nothing else.
+/// Shrinks the trial of `seed`. `should_continue` is called before each trial with the number of trials so far. The
+/// result is deterministic unless it returns `false`.
 pub fn shrink(
     trials: Trials<'_>,
     scenario: &Scenario,
     seed: u64,
-    goes_on: &dyn Fn(u64) -> bool,
+    should_continue: &dyn Fn(u64) -> bool,
 ) -> Result<Shrinking, DiagnoseError> {
     let original = trials.executor.outcome(scenario, seed, Wanted::default());
-    shrink_outcome(trials, scenario, &original, goes_on)
+    shrink_outcome(trials, scenario, &original, should_continue)
 }
 
 /// Like [`shrink`], for a trial that has already run.
@@ -67,24 +69,24 @@ pub fn shrink_outcome(
     trials: Trials<'_>,
     scenario: &Scenario,
     original: &Outcome,
-    goes_on: &dyn Fn(u64) -> bool,
+    should_continue: &dyn Fn(u64) -> bool,
 ) -> Result<Shrinking, DiagnoseError> {
     let seed = original.seed;
     let symptom = Symptom::of(original)?;
     let runs_programs = trials.executor.runs_programs();
     let mut document = Document::of(&explicit(scenario, seed))?;
-    document.remove_defaults(trials.programs, edits::is_lowered);
+    document.remove_defaults(trials.programs, edits::is_reducible);
     let mut judge = Judge {
         trials,
         name: &scenario.name,
         recorded: symptom.finding.as_ref().and(scenario.failure.as_ref()),
         symptom,
-        most_events: original.events.saturating_mul(2) + 20_000,
+        max_events: original.events.saturating_mul(2) + 20_000,
         scope: Scope::Everything,
         control: None,
         must_settle: false,
         shifts: &[],
-        memory: runs_programs.then(programs::Memory::default),
+        cache: runs_programs.then(programs::OutcomeCache::default),
     };
     let read = document.read(&scenario.name, trials.programs);
     let read = read.map_err(|error| DiagnoseError::NotWritable(error.render(false)))?;
@@ -97,7 +99,7 @@ pub fn shrink_outcome(
     let parts = document.parts();
     let mut search = Search {
         judge,
-        goes_on,
+        should_continue,
         fewest_events: outcome.events,
         best: Case { document, outcome },
         larger: Vec::new(),
@@ -116,7 +118,7 @@ pub fn shrink_outcome(
     let shown = [Path::top("duration"), Path::top("cluster").key_of("brokers")];
     document.remove_defaults(trials.programs, |path| shown.contains(path));
     let kept: BTreeSet<String> = document.parts().into_iter().map(|part| part.id).collect();
-    let parts = parts.into_iter().map(|located| Kept {
+    let parts = parts.into_iter().map(|located| OriginalPart {
         is_kept: kept.contains(&located.id),
         part: located.part,
     });
@@ -170,7 +172,7 @@ fn file(document: &Document, outcome: &Outcome, signature: &str, (name, original
     let line = |(key, value): (&str, Option<String>)| Some(format!("{key} = {}\n", quoted(&value?)));
     let finding = String::from_iter([("finding", finding), ("fault", fault)].into_iter().filter_map(line));
     let teaches = quoted(&format!("Shrunk from {name}, seed {original_seed}."));
-    // A range cannot end after the largest seed.
+    // Omit `seeds` for `u64::MAX`, whose exclusive range end would overflow.
     let seeds = seed.checked_add(1).map(|end| format!("seeds = \"{seed}..{end}\"\n"));
     format!(
         "teaches = {teaches}\n{}{}\n[failure]\nseed = {seed}\nsignature = {}\n{finding}digest = \"{digest}\"\n\
@@ -194,30 +196,31 @@ struct Judge<'a> {
     trials: Trials<'a>,
     name: &'a str,
     symptom: Symptom,
-    /// The original's `[failure]`, if that says which finding is meant.
+    /// The original's `[failure]` section, if it names a specific finding.
     recorded: Option<&'a Failure>,
-    /// A candidate is cut off here: removing a key may bring back a default that costs much more.
-    most_events: u64,
+    /// The event limit of a candidate. Removing a key may restore a default that costs much more.
+    max_events: u64,
     scope: Scope,
     control: Option<Control>,
-    /// The original settles. A candidate that does not would still fail once the bug is fixed.
+    /// Whether candidates must settle, because the original does. One that does not settle would still fail once the
+    /// bug is fixed.
     must_settle: bool,
-    /// A candidate must also fail if its timeline is moved earlier by each of these.
+    /// A candidate must also fail with its timeline moved earlier by each of these amounts.
     shifts: &'static [Duration],
-    /// Only trials of real programs are worth remembering.
-    memory: Option<programs::Memory>,
+    /// A cache of outcomes. Only used for real programs, whose trials are slow.
+    cache: Option<programs::OutcomeCache>,
 }
 
 impl Judge<'_> {
     fn run(&self, mut scenario: Scenario, seed: u64) -> Option<Outcome> {
-        let is_capped = self.most_events < scenario.limits.events;
-        scenario.limits.events = scenario.limits.events.min(self.most_events);
+        let is_capped = self.max_events < scenario.limits.events;
+        scenario.limits.events = scenario.limits.events.min(self.max_events);
         let executor = self.trials.quick.unwrap_or(self.trials.executor);
-        let outcome = match &self.memory {
-            Some(memory) => memory.outcome(executor, &scenario, seed),
+        let outcome = match &self.cache {
+            Some(cache) => cache.outcome(executor, &scenario, seed),
             None => executor.outcome(&scenario, seed, Wanted::default()),
         };
-        (!is_capped || outcome.events < self.most_events).then_some(outcome)
+        (!is_capped || outcome.events < self.max_events).then_some(outcome)
     }
 
     fn fails(&self, scenario: &Scenario, seed: u64) -> Option<Outcome> {
@@ -246,18 +249,19 @@ impl Judge<'_> {
             .is_some_and(is_good)
     }
 
-    /// The first of these seeds with which the candidate fails in at most `most_events`, and how many trials that took.
-    fn first_failure(&self, text: &str, seeds: &[u64], most_events: u64) -> (Option<Outcome>, u64) {
+    /// Tries `seeds` in order until the candidate fails within `max_events`. Returns that outcome, if any, and the
+    /// number of trials run.
+    fn first_failure(&self, text: &str, seeds: &[u64], max_events: u64) -> (Option<Outcome>, u64) {
         let Ok(scenario) = document::read(self.name, text, self.trials.programs) else {
             return (None, 0);
         };
         if self.control.is_some_and(|control| control.apply(&scenario).is_none()) {
             return (None, 0);
         }
-        // With real programs, only the result is compared with its control.
+        // With real programs, the control runs only on the final result.
         let control = self.control.filter(|_| !self.trials.executor.runs_programs());
         for (count, &seed) in (1..).zip(seeds) {
-            let outcome = self.fails(&scenario, seed).filter(|of| of.events <= most_events);
+            let outcome = self.fails(&scenario, seed).filter(|of| of.events <= max_events);
             let outcome = outcome.filter(|outcome| !self.must_settle || has_settled(&scenario, outcome));
             if outcome.is_some() && control.is_none_or(|control| self.passes(control, &scenario, seed)) {
                 return (outcome, count);
@@ -269,13 +273,13 @@ impl Judge<'_> {
 
 struct Search<'a> {
     judge: Judge<'a>,
-    goes_on: &'a dyn Fn(u64) -> bool,
+    should_continue: &'a dyn Fn(u64) -> bool,
     best: Case,
-    /// The documents and seeds that were the best before, from the original on.
+    /// The previous best documents with their seeds, starting with the original.
     larger: Vec<(Document, u64)>,
-    /// The size of the smallest trial since a fault was last removed.
+    /// The event count of the smallest trial since a fault was last removed.
     fewest_events: u64,
-    /// The candidates that did not fail, by the digest of their text and their seed.
+    /// The candidates that did not fail, as (digest of the text, seed).
     tried: BTreeSet<(u64, u64)>,
     count: u64,
     is_cut_off: bool,
@@ -288,7 +292,7 @@ impl Search<'_> {
             Scope::Timeline => (vec![edits::endings, edits::faults, edits::gaps], &[]),
             Scope::Removals => (vec![edits::faults], &[]),
         };
-        // Only the control shows that the remaining clients can do the work.
+        // Remove clients only if the control can show that the remaining ones suffice for the work.
         if self.judge.control == Some(Control::WithoutFaults) {
             coarse.push(edits::named);
         }
@@ -303,7 +307,7 @@ impl Search<'_> {
         }
     }
 
-    /// Runs passes, each with its number of seeds, until none of them gets further.
+    /// Repeats the passes, each with its number of seeds, until none of them makes progress.
     fn repeat(&mut self, passes: &[(Pass, u64)]) {
         let mut unchanged = 0;
         for &(pass, seeds) in passes.iter().cycle() {
@@ -318,7 +322,7 @@ impl Search<'_> {
         }
     }
 
-    /// Takes the first edit of a pass, from `start` on, that keeps the failure. Returns its index.
+    /// Applies the first edit of a pass, from index `start` on, that preserves the failure. Returns its index.
     fn first_that_fails(&mut self, pass: Pass, start: usize, seed_count: u64) -> Option<usize> {
         let (judge, tried, Case { document, outcome }) = (&self.judge, &self.tried, &self.best);
         let failed_at: Duration = judge.symptom.time(outcome);
@@ -339,24 +343,24 @@ impl Search<'_> {
             let key = digest_of(&text);
             let is_new = |seed: &u64| candidate != *document && !tried.contains(&(key, *seed));
             let seeds: Vec<u64> = seeds.iter().copied().filter(is_new).collect();
-            // Fewer faults are worth any number of events, and a shorter file a few more.
-            let most_events = match faults(&candidate) < faults(document) {
+            // Accept any number of extra events if a fault is removed, and only a few otherwise.
+            let max_events = match faults(&candidate) < faults(document) {
                 true => u64::MAX,
                 false => self.fewest_events + self.fewest_events / 8 + 50,
             };
-            let (failure, count) = judge.first_failure(&text, &seeds, most_events);
+            let (failure, count) = judge.first_failure(&text, &seeds, max_events);
             let failure = failure.filter(|outcome| judge.is_reliable(&candidate, outcome.seed));
             (candidate, key, seeds, failure, count)
         };
         let (mut found, mut failed) = (None, Vec::new());
-        let (count, is_cut_off, goes_on) = (&mut self.count, &mut self.is_cut_off, self.goes_on);
+        let (count, is_cut_off, should_continue) = (&mut self.count, &mut self.is_cut_off, self.should_continue);
         in_order_until(
             judge.trials.threads,
             start..edits.len(),
             try_edit,
             |(_, _, _, failure, _)| failure.is_some(),
             |index, (document, key, seeds, failure, trials)| {
-                *is_cut_off = *is_cut_off || !goes_on(*count);
+                *is_cut_off = *is_cut_off || !should_continue(*count);
                 *count += trials;
                 match failure {
                     Some(outcome) => found = Some((index, Case { document, outcome })),

@@ -1,10 +1,10 @@
-//! Files and folders as they are found, read, and included by each other.
+//! Tests finding, reading and including scenario files.
 
 use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use sim_scenario::toml_file::MOST_BYTES;
+use sim_scenario::toml_file::MAX_FILE_BYTES;
 
 use super::*;
 use crate::load::files::load_one;
@@ -25,7 +25,7 @@ fn messages_about_files() {
     fs::create_dir_all(at("two")).expect("made");
     fs::write(at("one/same.toml"), TOPIC).expect("written");
     fs::write(at("two/same.toml"), TOPIC).expect("written");
-    fs::write(at("large.toml"), vec![b'#'; MOST_BYTES as usize + 1]).expect("written");
+    fs::write(at("large.toml"), vec![b'#'; MAX_FILE_BYTES as usize + 1]).expect("written");
     fs::write(at("latin1.toml"), b"teaches = \"caf\xe9\"").expect("written");
     let mut text = String::new();
     for path in ["missing.toml", "empty", "large.toml", "latin1.toml", "/dev/null"] {
@@ -40,7 +40,7 @@ fn messages_about_files() {
     fs::remove_dir_all(folder).expect("removed");
 }
 
-/// A base, what includes it, and how the two come out together.
+/// Tests how a file is merged with the base file that it includes.
 #[test]
 fn a_file_says_how_it_differs_from_another() {
     let folder = scratch("include");

@@ -1,4 +1,4 @@
-//! The scenarios that are built into the program.
+//! Tests the built-in scenarios.
 
 use std::path::{Path, PathBuf};
 
@@ -43,7 +43,7 @@ fn a_filter_is_a_name_or_a_folder_of_names() {
     assert_eq!(find(&twice).expect("scenarios").len(), count("durability"));
 }
 
-/// They overload their clusters on purpose, so they are not held to having no warnings.
+/// Benchmarks overload their clusters on purpose, so they may have warnings.
 #[test]
 fn every_benchmark_loads_and_has_a_published_figure() {
     let published = include_str!("../../../../../scenarios/benchmarks/published.csv");

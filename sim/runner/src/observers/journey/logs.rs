@@ -1,4 +1,4 @@
-//! Where the followed records are: in which replica's log, at which offset.
+//! Tracks which replica's log holds each followed record, and at which offset.
 
 use core::fmt;
 use core::ops::Range;
@@ -10,7 +10,7 @@ use broker_core::types::{GroupId, LeaderEpoch, NodeId, Offset};
 use bytes::Bytes;
 use codecs::CODECS;
 use sim_events::history::Uid;
-use sim_events::mark;
+use sim_events::record_tags;
 
 /// Every offset.
 pub(super) const ALL: Range<Offset> = Offset(i64::MIN)..Offset(i64::MAX);
@@ -18,9 +18,9 @@ pub(super) const ALL: Range<Offset> = Offset(i64::MIN)..Offset(i64::MAX);
 /// The identity of a followed record.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Record {
-    /// A program sent it.
+    /// A record that a program sent.
     Sent(Uid),
-    /// The leader of this epoch wrote it to an internal topic, at the selected offset.
+    /// The record that the leader of this epoch wrote to an internal topic, at the selected offset.
     Internal(LeaderEpoch),
 }
 
@@ -61,7 +61,7 @@ impl Partition {
         log.map(|log| log.get(range)).unwrap_or_default()
     }
 
-    /// These records were removed on purpose.
+    /// Stops expecting records that were removed on purpose.
     pub fn retire(&mut self, records: &Records) {
         for (_, record) in records {
             self.expected.remove(record);
@@ -73,7 +73,7 @@ impl Partition {
 #[derive(Clone, Default)]
 pub(super) struct Log {
     records: BTreeMap<Offset, Record>,
-    /// While it leads: the last fetch offset of each follower.
+    /// The last fetch offset of each follower, while this replica leads.
     pub fetched: SortedMap<NodeId, Offset>,
 }
 
@@ -107,9 +107,9 @@ pub(super) fn span(batch: &RecordBatch) -> Range<Offset> {
     batch.base_offset()..batch.next_offset()
 }
 
-/// The offset and uid of each record of a batch that has a uid.
+/// The offset and uid of each record in a batch, skipping records without a uid.
 pub(in crate::observers) fn uids(batch: &RecordBatch) -> Vec<(Offset, Uid)> {
-    read(batch, mark::uid_of)
+    read(batch, record_tags::uid_of)
 }
 
 /// Whether a batch has a record at this offset; compaction leaves gaps.

@@ -1,9 +1,9 @@
 //! Follows single records through a trial: sent, appended by each replica, committed, acknowledged, polled, processed,
 //! covered by a group's offset; or truncated, compacted, deleted.
 //!
-//! A [`Journey`] observes a whole trial and keeps one [`Station`] for each step of the selected records. A record is
-//! identified by its uid, never by its offset: replicas can hold different records at one offset, and one record can be
-//! written at several.
+//! A [`Journey`] observes a whole trial and keeps one [`JourneyStep`] for each thing that happens to the selected
+//! records. A record is identified by its uid, never by its offset: replicas can hold different records at one offset,
+//! and one record can be written at several.
 
 mod logs;
 #[cfg(test)]
@@ -17,8 +17,8 @@ use broker_core::trace::{Appended, Event};
 use broker_core::types::{MemberId, NodeId, Offset, TopicId, TopicName, TopicPartition};
 use bytes::Bytes;
 use reports::numbers::counted;
+use sim_events::describe::{self, Names};
 use sim_events::history::{At, Entry, Observer, Uid, What};
-use sim_events::words::{self, Names};
 use sim_scenario::nearest::nearest;
 
 pub(super) use logs::uids;
@@ -30,26 +30,17 @@ pub enum RecordSelector {
     /// Every record with this key.
     Key(String),
     /// Every record that was ever written at this offset, also in an earlier topic of the same name.
-    Offset {
-        /// The topic's name.
-        topic: String,
-        /// The partition's number.
-        partition: u32,
-        /// The offset.
-        offset: i64,
-    },
+    Offset { topic: String, partition: u32, offset: i64 },
     /// The record with this uid, and its copies in retry and dead-letter topics.
     Uid(u64),
 }
 
-/// One step of a journey.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Station {
-    /// When.
+pub struct JourneyStep {
     pub at: At,
     /// The node that acted: `broker 3`, `billing/1`.
     pub node: String,
-    /// What it did, as a sentence without its subject.
+    /// The action, as a sentence without its subject.
     pub text: String,
 }
 
@@ -58,7 +49,7 @@ pub struct Station {
 #[error("no record of this trial {what}")]
 pub struct NoSuchRecord {
     what: String,
-    /// What would match, if anything.
+    /// A hint about which selectors would match, if any.
     pub hint: Option<String>,
 }
 
@@ -71,14 +62,14 @@ pub struct Journey {
     index: Index,
 }
 
-/// One call of the [`Observer`].
+/// One buffered call to the [`Observer`].
 enum Observed {
-    Fact(At, NodeId, Event),
+    Event(At, NodeId, Event),
     Entry(Entry),
     Segments(NodeId, Vec<(TopicPartition, Offset, Bytes)>),
 }
 
-/// What a selector can match, as far as the trial has come.
+/// The records seen so far that a selector could match.
 struct Index {
     selector: RecordSelector,
     names: KnownNames,
@@ -87,7 +78,7 @@ struct Index {
     /// The highest offset that was written in the selected partition.
     last_offset: Option<Offset>,
     last_uid: Option<Uid>,
-    /// Collected only for a key selector.
+    /// The keys seen. Collected only for a key selector.
     keys: BTreeSet<Bytes>,
 }
 
@@ -119,32 +110,32 @@ impl Journey {
         }
     }
 
-    /// The stations, oldest first.
-    pub fn finish(mut self) -> Result<Vec<Station>, NoSuchRecord> {
+    /// Returns the journey's steps, oldest first.
+    pub fn finish(mut self) -> Result<Vec<JourneyStep>, NoSuchRecord> {
         self.tracker.select(core::mem::take(&mut self.index.at_offset));
         for observed in self.deferred.into_iter().flatten() {
             match observed {
-                Observed::Fact(at, node, event) => self.tracker.fact(at, node, &event),
+                Observed::Event(at, node, event) => self.tracker.event(at, node, &event),
                 Observed::Entry(entry) => self.tracker.entry(&entry),
                 Observed::Segments(node, segments) => self.tracker.segments(node, &segments),
             }
         }
         match self.tracker.finish() {
-            stations if stations.is_empty() => Err(self.index.no_such_record()),
-            stations => Ok(stations),
+            steps if steps.is_empty() => Err(self.index.no_such_record()),
+            steps => Ok(steps),
         }
     }
 }
 
 impl Observer for Journey {
-    fn fact(&mut self, at: At, node: NodeId, event: &Event) {
+    fn event(&mut self, at: At, node: NodeId, event: &Event) {
         self.index.names.observe(event);
         if let Event::Appended(appended) = event {
             self.index.appended(appended);
         }
         match &mut self.deferred {
-            Some(deferred) => deferred.push(Observed::Fact(at, node, event.clone())),
-            None => self.tracker.fact(at, node, event),
+            Some(deferred) => deferred.push(Observed::Event(at, node, event.clone())),
+            None => self.tracker.event(at, node, event),
         }
     }
 
@@ -170,7 +161,7 @@ impl Observer for Journey {
 }
 
 impl RecordSelector {
-    /// The selected offset, if this selects one in the partition.
+    /// The selected offset, if this is an offset selector for partition `id`.
     fn offset_in(&self, id: TopicPartition, names: &KnownNames) -> Option<Offset> {
         let RecordSelector::Offset {
             topic,
@@ -186,12 +177,12 @@ impl RecordSelector {
 
 impl Index {
     fn appended(&mut self, Appended { partition, batch, .. }: &Appended) {
-        let Some(wanted) = self.selector.offset_in(*partition, &self.names) else {
+        let Some(selected) = self.selector.offset_in(*partition, &self.names) else {
             return;
         };
         self.last_offset = self.last_offset.max(Some(batch.last_offset()));
-        if (batch.base_offset()..batch.next_offset()).contains(&wanted) && !self.names.is_internal(*partition) {
-            let found = uids(batch).into_iter().find(|(offset, _)| *offset == wanted);
+        if (batch.base_offset()..batch.next_offset()).contains(&selected) && !self.names.is_internal(*partition) {
+            let found = uids(batch).into_iter().find(|(offset, _)| *offset == selected);
             self.at_offset.extend(found.map(|(_, uid)| uid));
         }
     }
@@ -199,7 +190,7 @@ impl Index {
     fn no_such_record(&self) -> NoSuchRecord {
         let (what, hint) = match &self.selector {
             RecordSelector::Key(key) => {
-                let keys: Vec<String> = self.keys.iter().map(|key| words::key(key)).collect();
+                let keys: Vec<String> = self.keys.iter().map(|key| describe::key(key)).collect();
                 let hint = match (nearest(key, keys.iter().map(String::as_str)), keys.first()) {
                     (Some(near), _) => format!("did you mean `key:{near}`?"),
                     (None, Some(first)) => {

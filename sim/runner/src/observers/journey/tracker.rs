@@ -1,6 +1,6 @@
-//! Turns facts and history entries into the stations of the followed records.
+//! Turns events and history entries into the journey steps of the followed records.
 //!
-//! Most facts name only a range of offsets. A station is added only for a record that the node's own log holds in that
+//! Most events name only a range of offsets. A step is added only for a record that the node's own log holds in that
 //! range at that moment.
 
 use core::ops::Range;
@@ -11,11 +11,11 @@ use broker_core::sorted::SortedMap;
 use broker_core::trace::{self, Event, ReplicaRole};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use bytes::Bytes;
+use sim_events::describe::{self, Describer, Names};
 use sim_events::history::{At, Entry, Environment, Observer, SentRecord, Uid, What};
-use sim_events::words::{self, Names, Words};
 
 use super::logs::{self, ALL, Log, Partition, Record, Records};
-use super::{KnownNames, RecordSelector, Station};
+use super::{JourneyStep, KnownNames, RecordSelector};
 
 pub(super) struct Tracker {
     selector: RecordSelector,
@@ -27,12 +27,12 @@ pub(super) struct Tracker {
     partitions: SortedMap<TopicPartition, Partition>,
     /// The segment files with which each log last started, until it is recovered.
     disks: SortedMap<(NodeId, TopicPartition), Vec<Bytes>>,
-    /// The previous fact, if it was a truncation.
+    /// The previous event, if it was a truncation.
     truncation: Option<(Context, Offset)>,
-    stations: Vec<Station>,
+    steps: Vec<JourneyStep>,
 }
 
-/// Who did something to which partition, and when.
+/// The time, node and partition of an event.
 #[derive(Clone, Copy)]
 struct Context {
     at: At,
@@ -50,7 +50,7 @@ impl Tracker {
             partitions: SortedMap::new(),
             disks: SortedMap::new(),
             truncation: None,
-            stations: Vec::new(),
+            steps: Vec::new(),
         }
     }
 
@@ -59,14 +59,14 @@ impl Tracker {
         self.selected = uids;
     }
 
-    pub fn finish(mut self) -> Vec<Station> {
-        self.stations.sort_by_key(|station| station.at);
-        self.stations
+    pub fn finish(mut self) -> Vec<JourneyStep> {
+        self.steps.sort_by_key(|step| step.at);
+        self.steps
     }
 }
 
 impl Observer for Tracker {
-    fn fact(&mut self, at: At, node: NodeId, event: &Event) {
+    fn event(&mut self, at: At, node: NodeId, event: &Event) {
         self.names.observe(event);
         // A log that keeps a prefix rebuilds its state next. Any other truncation dropped the whole log.
         if let Some((context, start)) = self.truncation.take()
@@ -79,72 +79,72 @@ impl Observer for Tracker {
         }
         let of = |partition| Context { at, node, partition };
         match event {
-            Event::Appended(fact) => self.appended(of(fact.partition), fact),
-            Event::LogRecovered(fact) => self.recovered(of(fact.partition), fact),
-            Event::SegmentCleaned(fact) => self.compacted(of(fact.partition), &fact.batches),
-            Event::Truncated(fact) => {
-                let (context, why) = (of(fact.partition), words::truncation(fact.cause));
-                let removed = self.log(context).remove(fact.to..ALL.end);
+            Event::Appended(event) => self.appended(of(event.partition), event),
+            Event::LogRecovered(event) => self.recovered(of(event.partition), event),
+            Event::SegmentCleaned(event) => self.compacted(of(event.partition), &event.batches),
+            Event::Truncated(event) => {
+                let (context, why) = (of(event.partition), describe::truncation(event.cause));
+                let removed = self.log(context).remove(event.to..ALL.end);
                 self.report(context, &removed, |record| {
-                    format!("truncated its log to offset {} {why}, removing {record}", fact.to)
+                    format!("truncated its log to offset {} {why}, removing {record}", event.to)
                 });
-                self.truncation = Some((context, fact.to));
+                self.truncation = Some((context, event.to));
             }
-            Event::LogStartRaised(fact) => {
-                let why = words::deletion(fact.cause);
-                self.delete(of(fact.partition), ALL.start..fact.to, |record| {
+            Event::LogStartRaised(event) => {
+                let why = describe::deletion(event.cause);
+                self.delete(of(event.partition), ALL.start..event.to, |record| {
                     format!("deleted {record} due to {why}")
                 });
             }
-            Event::TopicDeleted(fact) => {
-                let partitions = self.partitions.keys().filter(|id| id.topic == fact.topic);
+            Event::TopicDeleted(event) => {
+                let partitions = self.partitions.keys().filter(|id| id.topic == event.topic);
                 for partition in partitions.copied().collect::<Vec<_>>() {
                     self.delete(of(partition), ALL, |record| {
                         format!("applied the deletion of the topic that held {record}")
                     });
                 }
             }
-            Event::BecameLeader(fact) => self.became_leader(of(fact.partition), fact),
-            Event::BecameFollower(fact) => self.ends_at(of(fact.partition), fact.log_end_offset),
-            Event::FollowerFetched(fact) => self.replicated(of(fact.partition), fact),
-            Event::HighWatermarkChanged(fact) => {
-                self.report_held(of(fact.partition), fact.from..fact.to, |record| match fact.role {
-                    ReplicaRole::Leader => format!("committed {record} (high watermark {})", fact.to),
-                    // Its log may differ from the leader's, so this does not say that the record is committed.
+            Event::BecameLeader(event) => self.became_leader(of(event.partition), event),
+            Event::BecameFollower(event) => self.ends_at(of(event.partition), event.log_end_offset),
+            Event::FollowerFetched(event) => self.replicated(of(event.partition), event),
+            Event::HighWatermarkChanged(event) => {
+                self.report_held(of(event.partition), event.from..event.to, |record| match event.role {
+                    ReplicaRole::Leader => format!("committed {record} (high watermark {})", event.to),
+                    // A follower's log may differ from the leader's, so do not claim that the record is committed.
                     ReplicaRole::Follower => format!("advanced its high watermark past {record}"),
                 });
             }
-            Event::ProduceAnswered(fact) if fact.acks != Acks::None => {
-                let Some((first, last)) = fact.offsets else { return };
-                self.report_held(of(fact.partition), first..last.next(), |record| {
-                    match fact.error.is_ok() {
-                        true => format!("acknowledged {record} (acks={})", words::acks(fact.acks)),
-                        false => format!("returned {} for {record}", words::error_name(fact.error)),
+            Event::ProduceAnswered(event) if event.acks != Acks::None => {
+                let Some((first, last)) = event.offsets else { return };
+                self.report_held(of(event.partition), first..last.next(), |record| {
+                    match event.error.is_ok() {
+                        true => format!("acknowledged {record} (acks={})", describe::acks(event.acks)),
+                        false => format!("returned {} for {record}", describe::error_name(event.error)),
                     }
                 });
             }
-            Event::FetchServed(fact) => {
-                let reader = self.names.node(fact.reader);
-                self.report_held(of(fact.partition), fact.from..fact.to, |record| {
+            Event::FetchServed(event) => {
+                let reader = self.names.node(event.reader);
+                self.report_held(of(event.partition), event.from..event.to, |record| {
                     format!("served {record} to {reader}")
                 });
             }
-            Event::OffsetCommitted(fact) => self.offset_committed(of(fact.partition), fact),
-            Event::OffsetExpired(fact) => {
-                let context = of(fact.partition);
+            Event::OffsetCommitted(event) => self.offset_committed(of(event.partition), event),
+            Event::OffsetExpired(event) => {
+                let context = of(event.partition);
                 let partition = self.partition(context);
-                let before = partition.committed.remove(&fact.group).unwrap_or_default();
+                let before = partition.committed.remove(&event.group).unwrap_or_default();
                 let covered = partition.at_leader(ALL.start..before);
                 self.report(context, &covered, |record| {
                     format!(
                         "expired offset {before} of group {}, which covered {record}",
-                        fact.group
+                        event.group
                     )
                 });
             }
-            Event::PositionReset(fact) => {
-                let (context, to) = (of(fact.partition), fact.to);
-                let Some(from) = fact.from else { return };
+            Event::PositionReset(event) => {
+                let (context, to) = (of(event.partition), event.to);
+                let Some(from) = event.from else { return };
                 let crossed = self.partition(context).at_leader(from.min(to)..from.max(to));
                 let side = if to < from { "before" } else { "past" };
                 self.report(context, &crossed, |record| {
@@ -181,9 +181,9 @@ impl Observer for Tracker {
             }
             _ => {}
         }
-        for entry in entry.singly() {
+        for entry in entry.split_sends() {
             if subject(&entry.what).is_some_and(|uid| self.followed.contains(&uid)) {
-                let text = Words(&self.names).what(&entry.what);
+                let text = Describer(&self.names).what(&entry.what);
                 self.add(at, node, text);
             }
         }
@@ -198,19 +198,19 @@ impl Observer for Tracker {
 }
 
 impl Tracker {
-    fn appended(&mut self, context: Context, fact: &trace::Appended) {
-        let (batch, epoch) = (&fact.batch, fact.batch.leader_epoch());
+    fn appended(&mut self, context: Context, event: &trace::Appended) {
+        let (batch, epoch) = (&event.batch, event.batch.leader_epoch());
         self.ends_at(context, batch.base_offset());
         let records = self.followed_in(context.partition, batch);
         self.log(context).insert(&records);
-        let role = match fact.role {
+        let role = match event.role {
             ReplicaRole::Leader => "leader",
             ReplicaRole::Follower => "follower",
         };
         self.report(context, &records, |record| {
             format!("appended {record} as {role} (leader epoch {epoch})")
         });
-        if fact.role == ReplicaRole::Follower {
+        if event.role == ReplicaRole::Follower {
             return;
         }
         let partition = self.partition(context);
@@ -230,24 +230,25 @@ impl Tracker {
         });
     }
 
-    /// A crash can undo what was not durable: appends, but also truncations and compactions.
-    fn recovered(&mut self, context: Context, fact: &trace::LogRecovered) {
+    /// Handles log recovery. A crash can undo anything that was not durable: appends, but also truncations and
+    /// compactions.
+    fn recovered(&mut self, context: Context, event: &trace::LogRecovered) {
         let segments = self.disks.remove(&(context.node, context.partition));
         let on_disk = logs::batches_on_disk(segments.unwrap_or_default());
         let mut recovered = self.log(context).clone();
-        for batch in on_disk.iter().chain(&fact.batches) {
+        for batch in on_disk.iter().chain(&event.batches) {
             recovered.remove(logs::span(batch));
             recovered.insert(&self.followed_in(context.partition, batch));
         }
-        recovered.remove(ALL.start..fact.log_start_offset);
-        recovered.remove(fact.log_end_offset..ALL.end);
+        recovered.remove(ALL.start..event.log_start_offset);
+        recovered.remove(event.log_end_offset..ALL.end);
 
         let mut lost = self.log(context).get(ALL);
         lost.retain(|record| !recovered.holds(record));
         self.report(context, &lost, |record| {
             format!(
                 "recovered its log without {record} (log end offset {})",
-                fact.log_end_offset
+                event.log_end_offset
             )
         });
         self.report(context, &recovered.get(ALL), |record| {
@@ -270,17 +271,17 @@ impl Tracker {
         }
     }
 
-    fn became_leader(&mut self, context: Context, fact: &trace::BecameLeader) {
-        self.ends_at(context, fact.epoch_start_offset);
-        let (epoch, partition) = (fact.leader_epoch, self.partition(context));
+    fn became_leader(&mut self, context: Context, event: &trace::BecameLeader) {
+        self.ends_at(context, event.epoch_start_offset);
+        let (epoch, partition) = (event.leader_epoch, self.partition(context));
         if partition.leader.is_none_or(|(known, _)| known <= epoch) {
             partition.leader = Some((epoch, context.node));
         }
-        // Replication is only news above the high watermark.
+        // Start the followers at the high watermark, so that only replication above it is reported.
         let followers = partition
             .logs
             .keys()
-            .map(|follower| (*follower, fact.high_watermark))
+            .map(|follower| (*follower, event.high_watermark))
             .collect();
         partition.log(context.node).fetched = followers;
 
@@ -299,21 +300,21 @@ impl Tracker {
         }
     }
 
-    fn replicated(&mut self, context: Context, fact: &trace::FollowerFetched) {
+    fn replicated(&mut self, context: Context, event: &trace::FollowerFetched) {
         let partition = self.partition(context);
         let leader = partition.log(context.node);
-        let before = leader.fetched.insert(fact.follower, fact.fetch_offset);
-        let mut records = leader.get(before.unwrap_or_default()..fact.fetch_offset);
-        let follower = partition.log(fact.follower);
+        let before = leader.fetched.insert(event.follower, event.fetch_offset);
+        let mut records = leader.get(before.unwrap_or_default()..event.fetch_offset);
+        let follower = partition.log(event.follower);
         records.retain(|record| follower.holds(record));
-        let follower = self.names.node(fact.follower);
+        let follower = self.names.node(event.follower);
         self.report(context, &records, |record| {
             format!("learned that {follower} replicated {record}")
         });
     }
 
-    fn offset_committed(&mut self, context: Context, fact: &trace::OffsetCommitted) {
-        let (group, to, partition) = (&fact.group, fact.offset, self.partition(context));
+    fn offset_committed(&mut self, context: Context, event: &trace::OffsetCommitted) {
+        let (group, to, partition) = (&event.group, event.offset, self.partition(context));
         let from = partition.committed.insert(group.clone(), to).unwrap_or_default();
         let crossed = partition.at_leader(from.min(to)..from.max(to));
         let covers = if to < from { "no longer covers" } else { "covers" };
@@ -322,7 +323,8 @@ impl Tracker {
         });
     }
 
-    /// The log is known to end here. A log whose files were all lost starts empty, without a recovery.
+    /// Reports the records at or after `end` as lost. This covers a log that lost all its files, which starts empty
+    /// without a recovery.
     fn ends_at(&mut self, context: Context, end: Offset) {
         let lost = self.log(context).remove(end..ALL.end);
         self.report(context, &lost, |record| {
@@ -330,7 +332,7 @@ impl Tracker {
         });
     }
 
-    /// Records are removed on purpose.
+    /// Removes and reports records that were deleted on purpose.
     fn delete(&mut self, context: Context, range: Range<Offset>, text: impl Fn(&str) -> String) {
         let removed = self.log(context).remove(range);
         self.partition(context).retire(&removed);
@@ -341,7 +343,7 @@ impl Tracker {
         let is_copy = sent.hop.as_ref().is_some_and(|hop| self.followed.contains(&hop.origin));
         is_copy
             || match &self.selector {
-                RecordSelector::Key(key) => sent.key.as_ref().is_some_and(|of| words::key(of) == *key),
+                RecordSelector::Key(key) => sent.key.as_ref().is_some_and(|of| describe::key(of) == *key),
                 RecordSelector::Uid(uid) => sent.uid.0 == *uid,
                 RecordSelector::Offset { .. } => self.selected.contains(&sent.uid),
             }
@@ -369,13 +371,13 @@ impl Tracker {
         self.partition(context).log(context.node)
     }
 
-    /// Adds a station for each followed record that the node's log holds in a range.
+    /// Adds a step for each followed record that the node's log holds in `range`.
     fn report_held(&mut self, context: Context, range: Range<Offset>, text: impl Fn(&str) -> String) {
         let held = self.log(context).get(range);
         self.report(context, &held, text);
     }
 
-    /// Adds a station for each record. `text` gets the record as `uid 11 at offset 10 of orders/0`.
+    /// Adds a step for each record. `text` receives the record as `uid 11 at offset 10 of orders/0`.
     fn report(&mut self, context: Context, records: &Records, text: impl Fn(&str) -> String) {
         for (offset, record) in records {
             let partition = self.names.partition(context.partition);
@@ -386,7 +388,7 @@ impl Tracker {
 
     fn add(&mut self, at: At, node: NodeId, text: String) {
         let node = self.names.node(node);
-        self.stations.push(Station { at, node, text });
+        self.steps.push(JourneyStep { at, node, text });
     }
 }
 

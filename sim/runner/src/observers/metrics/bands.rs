@@ -1,4 +1,4 @@
-//! When which fault held, for the bands of the plots.
+//! Tracks when each fault was active, for the shaded bands in plots.
 
 use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
@@ -10,13 +10,13 @@ use super::names::Names;
 
 #[derive(Default)]
 pub(super) struct Bands {
-    open: SortedMap<(NodeId, Held), SimTime>,
+    open: SortedMap<(NodeId, ActiveFault), SimTime>,
     closed: Vec<FaultBand>,
 }
 
-/// What holds a node, or the network and disks around it.
+/// A fault that is active on a node, or on its network or disks.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-enum Held {
+enum ActiveFault {
     Killed,
     PowerLost,
     Wiped,
@@ -29,9 +29,9 @@ enum Held {
 }
 
 impl Bands {
-    /// All bands of a trial that ended at `end`, in the order in which they began.
+    /// Returns all bands of a trial that ended at `end`, ordered by start time.
     pub fn finish(mut self, end: SimTime, names: &Names) -> Vec<FaultBand> {
-        self.release(end, names, |_, _| true);
+        self.end_matching(end, names, |_, _| true);
         self.closed
             .sort_by(|a, b| a.from.total_cmp(&b.from).then_with(|| a.name.cmp(&b.name)));
         self.closed
@@ -39,23 +39,23 @@ impl Bands {
 
     pub fn environment(&mut self, time: SimTime, node: NodeId, event: &Environment, names: &Names) {
         match event {
-            Environment::Killed => self.hold(time, node, Held::Killed),
-            Environment::PowerLost { .. } => self.hold(time, node, Held::PowerLost),
+            Environment::Killed => self.begin(time, node, ActiveFault::Killed),
+            Environment::PowerLost { .. } => self.begin(time, node, ActiveFault::PowerLost),
             // A real program's power loss is first recorded as a kill.
             Environment::Disk(event) if matches!(**event, DiskEvent::PowerLost { .. }) => {
-                if let Some(since) = self.open.remove(&(node, Held::Killed)) {
-                    self.hold(since, node, Held::PowerLost);
+                if let Some(since) = self.open.remove(&(node, ActiveFault::Killed)) {
+                    self.begin(since, node, ActiveFault::PowerLost);
                 }
             }
-            Environment::DiskReplaced { .. } => self.hold(time, node, Held::Wiped),
+            Environment::DiskReplaced { .. } => self.begin(time, node, ActiveFault::Wiped),
             Environment::Halted | Environment::DamageFound | Environment::DiskFailed { .. } => {
-                self.hold(time, node, Held::Halted)
+                self.begin(time, node, ActiveFault::Halted)
             }
-            Environment::DiskFull { .. } => self.hold(time, node, Held::Full),
-            Environment::Panicked { .. } => self.hold(time, node, Held::Panicked),
-            Environment::Failed(_) => self.hold(time, node, Held::Failed),
-            Environment::Paused => self.hold(time, node, Held::Paused),
-            // A program that has done its work is no trouble, nor is damage that nobody has read.
+            Environment::DiskFull { .. } => self.begin(time, node, ActiveFault::Full),
+            Environment::Panicked { .. } => self.begin(time, node, ActiveFault::Panicked),
+            Environment::Failed(_) => self.begin(time, node, ActiveFault::Failed),
+            Environment::Paused => self.begin(time, node, ActiveFault::Paused),
+            // A program's normal exit is not a fault, and neither is damage that nobody has read.
             Environment::Ended | Environment::BatchDamaged { .. } => {}
             Environment::FaultTargets(_)
             | Environment::ClockChanged(_)
@@ -70,47 +70,47 @@ impl Bands {
             | Environment::Scaled(_)
             | Environment::Stopping
             | Environment::SchemaRegistered(_) => {}
-            Environment::FaultBegan(what, _) => self.hold(time, node, Held::Fault(what.clone())),
-            // Whatever stopped a process, it is over once the process runs; faults around it are not.
-            Environment::Started => self.release(time, names, |held_node, held| {
-                held_node == node && !matches!(held, Held::Fault(_))
+            Environment::FaultBegan(what, _) => self.begin(time, node, ActiveFault::Fault(what.clone())),
+            // A start ends whatever had stopped the process, but not the network and disk faults around it.
+            Environment::Started => self.end_matching(time, names, |fault_node, fault| {
+                fault_node == node && !matches!(fault, ActiveFault::Fault(_))
             }),
             Environment::ScaledAway { .. } => {
-                // The kill at the end of a grace period is no fault.
+                // The kill at the end of a scale-down's grace period is not a fault.
                 self.open
-                    .retain(|(held_node, _), since| (*held_node, *since) != (node, time));
-                self.release(time, names, |held_node, _| held_node == node);
+                    .retain(|(fault_node, _), since| (*fault_node, *since) != (node, time));
+                self.end_matching(time, names, |fault_node, _| fault_node == node);
             }
-            Environment::Resumed => self.release(time, names, |held_node, held| {
-                held_node == node && *held == Held::Paused
+            Environment::Resumed => self.end_matching(time, names, |fault_node, fault| {
+                fault_node == node && *fault == ActiveFault::Paused
             }),
             Environment::FaultEnded(what) => {
-                let over = Held::Fault(what.clone());
-                self.release(time, names, |held_node, held| held_node == node && *held == over);
+                let over = ActiveFault::Fault(what.clone());
+                self.end_matching(time, names, |fault_node, fault| fault_node == node && *fault == over);
             }
             Environment::Healed => {
-                self.release(time, names, |_, _| true);
+                self.end_matching(time, names, |_, _| true);
             }
         }
     }
 
-    fn hold(&mut self, time: SimTime, node: NodeId, held: Held) {
-        // A second event of the same kind changes nothing: the first one still holds.
-        self.open.entry((node, held)).or_insert(time);
+    fn begin(&mut self, time: SimTime, node: NodeId, fault: ActiveFault) {
+        // If a band of this kind is already open, keep its start time.
+        self.open.entry((node, fault)).or_insert(time);
     }
 
-    fn release(&mut self, time: SimTime, names: &Names, over: impl Fn(NodeId, &Held) -> bool) {
-        for ((node, held), from) in self.open.extract_if(|(node, held), _| over(*node, held)) {
-            let name = match held {
-                Held::Killed => format!("kill {}", names.node(node)),
-                Held::PowerLost => format!("power loss {}", names.node(node)),
-                Held::Wiped => format!("new disk {}", names.node(node)),
-                Held::Halted => format!("{} halted", names.node(node)),
-                Held::Full => format!("{} has a full disk", names.node(node)),
-                Held::Panicked => format!("{} panicked", names.node(node)),
-                Held::Failed => format!("{} failed", names.node(node)),
-                Held::Paused => format!("pause {}", names.node(node)),
-                Held::Fault(what) => what,
+    fn end_matching(&mut self, time: SimTime, names: &Names, over: impl Fn(NodeId, &ActiveFault) -> bool) {
+        for ((node, fault), from) in self.open.extract_if(|(node, fault), _| over(*node, fault)) {
+            let name = match fault {
+                ActiveFault::Killed => format!("kill {}", names.node(node)),
+                ActiveFault::PowerLost => format!("power loss {}", names.node(node)),
+                ActiveFault::Wiped => format!("new disk {}", names.node(node)),
+                ActiveFault::Halted => format!("{} halted", names.node(node)),
+                ActiveFault::Full => format!("{} has a full disk", names.node(node)),
+                ActiveFault::Panicked => format!("{} panicked", names.node(node)),
+                ActiveFault::Failed => format!("{} failed", names.node(node)),
+                ActiveFault::Paused => format!("pause {}", names.node(node)),
+                ActiveFault::Fault(what) => what,
             };
             self.closed.push(FaultBand {
                 name,

@@ -1,8 +1,9 @@
-//! Thins exact values into the buckets of a run record. Those are only drawn: no figure is computed from them.
+//! Downsamples exact values into the buckets of a run record. Buckets are only for plots: no figure is computed from
+//! them.
 
 use sim_events::history::SimTime;
 
-use super::curve::{Curve, Shape};
+use super::curve::{Curve, CurveKind};
 use super::steps::Steps;
 
 /// Bucket i holds the times above `i * width` up to and including `(i + 1) * width`, so that an event at the very end
@@ -35,7 +36,7 @@ impl Buckets {
         time.0.div_ceil(self.width).saturating_sub(1) as usize
     }
 
-    /// When each bucket ends. The last one counts as whole.
+    /// The end time of each bucket. The last bucket counts as full width.
     pub fn ends(self) -> impl Iterator<Item = SimTime> {
         (1..=self.count() as u64).map(move |number| SimTime(number * self.width))
     }
@@ -46,7 +47,7 @@ impl Buckets {
         self.ends().map(|end| cursor.advance_to(end) as u64).collect()
     }
 
-    /// By how much a total grew in each bucket.
+    /// The increase of a running total in each bucket.
     pub fn counts(self, total: &Steps) -> Vec<u64> {
         let mut counts = self.levels(total);
         for index in (1..counts.len()).rev() {
@@ -55,7 +56,7 @@ impl Buckets {
         counts
     }
 
-    /// The same per second.
+    /// The increase of a running total per second, in each bucket.
     pub fn rates(self, total: &Steps) -> Vec<f64> {
         self.counts(total)
             .into_iter()
@@ -63,14 +64,14 @@ impl Buckets {
             .collect()
     }
 
-    pub fn whole_rates(self, total: &Steps) -> Vec<u64> {
+    pub fn integer_rates(self, total: &Steps) -> Vec<u64> {
         self.rates(total).into_iter().map(|rate| rate.round() as u64).collect()
     }
 
-    /// The lowest and the highest of the `rates` within each bucket, unless buckets are short. In a long one, an outage
-    /// and its catch-up cancel out.
+    /// The lowest and highest of the `rates` within each bucket, since an outage and its catch-up cancel out in a long
+    /// bucket's average. Empty if buckets are short.
     pub fn ranges(self, rates: impl FnOnce(Buckets) -> Vec<f64>) -> Vec<(f64, f64)> {
-        // The number of parts bounds the cost.
+        // Cap the number of sub-buckets to bound the cost.
         let parts = (self.seconds() as usize).min(256);
         if parts <= 1 {
             return Vec::new();
@@ -84,21 +85,21 @@ impl Buckets {
     }
 
     /// The part of a curve in each bucket.
-    pub fn curves(self, steps: &Steps, shape: Shape) -> impl Iterator<Item = Curve<'_>> {
+    pub fn curves(self, steps: &Steps, kind: CurveKind) -> impl Iterator<Item = Curve<'_>> {
         self.ends()
-            .map(move |end| Curve::new(steps, shape, SimTime(end.0 - self.width + 1), end.min(self.end)))
+            .map(move |end| Curve::new(steps, kind, SimTime(end.0 - self.width + 1), end.min(self.end)))
     }
 
     /// The highest value of a level in each bucket.
     pub fn highest(self, steps: &Steps) -> Vec<u64> {
-        self.curves(steps, Shape::Level)
+        self.curves(steps, CurveKind::Level)
             .map(|curve| curve.highest().1 as u64)
             .collect()
     }
 
     /// The lowest value of a level in each bucket.
     pub fn lowest(self, steps: &Steps) -> Vec<u64> {
-        self.curves(steps, Shape::Level)
+        self.curves(steps, CurveKind::Level)
             .map(|curve| curve.lowest().1 as u64)
             .collect()
     }

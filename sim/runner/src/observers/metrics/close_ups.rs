@@ -1,24 +1,25 @@
-//! Chooses the periods around the faults of a long trial, and takes their series from the exact values.
+//! Close-ups for long trials: chooses the periods around faults, and computes their series from the exact values.
 
 use reports::figures::Recovery;
 use reports::record::CloseUp;
 use sim_events::history::SimTime;
 use sim_scenario::scenario::measures::Quantity;
 
-use super::curve::{Curve, Shape};
+use super::curve::{Curve, CurveKind};
 use super::steps::{Steps, from_seconds};
 use super::{Series, rounded};
 
-/// With shorter buckets, the whole trial's plot shows a failover well enough.
+/// The bucket width from which close-ups are drawn. With shorter buckets, the plot of the whole trial shows a failover
+/// well enough.
 const LONG_BUCKET_SECONDS: f64 = 4.0;
 const BUCKETS: usize = 120;
-/// If a trial has more faults, those with the longest recovery get a close-up.
-const MOST: usize = 9;
-/// The shortest time that is shown from the start of a fault.
-const LEAST_SECONDS: f64 = 60.0;
+/// The maximum number of close-ups. The faults with the longest recovery are preferred.
+const MAX_CLOSE_UPS: usize = 9;
+/// The minimum time shown after the start of a fault.
+const MIN_SECONDS: f64 = 60.0;
 
 impl Series {
-    /// The close-ups of the faults that have these recoveries.
+    /// The close-ups of the faults in `recoveries`.
     pub(crate) fn close_ups(&self, recoveries: &[Recovery]) -> Vec<CloseUp> {
         if self.bucket_seconds < LONG_BUCKET_SECONDS {
             return Vec::new();
@@ -27,10 +28,12 @@ impl Series {
         let mut periods = Vec::new();
         for recovery in recoveries {
             let bands = self.faults.iter().chain(&self.operations.other_faults);
-            let own = bands.filter(|band| (band.from - recovery.at).abs() < 1.0);
-            // The end of a long fault has little to do with its beginning.
-            let held = own.map(|band| band.to - band.from).filter(|held| *held < end / 10.0);
-            let length = (held.fold(recovery.seconds, f64::max) * 1.5).max(LEAST_SECONDS);
+            let matching = bands.filter(|band| (band.from - recovery.at).abs() < 1.0);
+            // Ignore the length of a long fault, whose end has little to do with its start.
+            let lengths = matching
+                .map(|band| band.to - band.from)
+                .filter(|lengths| *lengths < end / 10.0);
+            let length = (lengths.fold(recovery.seconds, f64::max) * 1.5).max(MIN_SECONDS);
             if length < end / 3.0 {
                 let period = ((recovery.at - length / 4.0).max(0.0), (recovery.at + length).min(end));
                 periods.push((recovery.seconds, period));
@@ -42,7 +45,7 @@ impl Series {
             let is_shown = chosen
                 .iter()
                 .any(|known| known.0 <= from + (until - from) / 5.0 && until <= known.1 + 1.0);
-            if !is_shown && chosen.len() < MOST {
+            if !is_shown && chosen.len() < MAX_CLOSE_UPS {
                 chosen.push((from, until));
             }
         }
@@ -75,7 +78,7 @@ impl Series {
         close_up.useful_throughput = rates(&mut exact.useful.iter().map(|(total, weight)| (total, *weight)));
         let highest = |edges: &[SimTime]| {
             let lags = exact.each(Quantity::Lag);
-            let curves = lags.map(|(_, lag)| Curve::new(lag, Shape::Level, SimTime(edges[0].0 + 1), edges[1]));
+            let curves = lags.map(|(_, lag)| Curve::new(lag, CurveKind::Level, SimTime(edges[0].0 + 1), edges[1]));
             curves.map(|curve| curve.highest().1 as u64).max()
         };
         close_up.lag = edges.windows(2).filter_map(highest).collect();

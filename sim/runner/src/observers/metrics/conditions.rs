@@ -1,4 +1,4 @@
-//! What the figures need to know of a trial's scenario.
+//! The parts of a trial's scenario that the figures depend on.
 
 use core::time::Duration;
 
@@ -7,7 +7,7 @@ use reports::record::FaultBand;
 use sim_events::history::SimTime;
 use sim_scenario::scenario::{Scenario, WorkerGroup, WorkerProgram};
 
-/// What a trial was put through. Times are in seconds.
+/// The load and faults that a trial was subjected to. Times are in seconds.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Conditions {
     /// The scenario's `warm_up`.
@@ -16,12 +16,12 @@ pub struct Conditions {
     pub faults: Vec<FaultBand>,
     /// The group and the `start` of each `[[workers]]` entry.
     pub worker_starts: Vec<(String, f64)>,
-    /// The groups that have an autoscaler, each with the topics whose records wait while it stalls.
+    /// For each autoscaled group, the topics whose records are held up while it stalls.
     pub(super) autoscaled_groups: SortedMap<String, SortedSet<String>>,
     /// Whether sends are seen only once they reach the wire.
     pub is_from_wire: bool,
     /// Whether a nemesis injects faults until the load ends.
-    pub(super) has_lasting_nemesis: bool,
+    pub(super) has_nemesis_until_end: bool,
     /// The topics that workers subscribe to.
     pub(super) input_topics: SortedSet<String>,
     /// The topics that are only for retries and dead letters.
@@ -30,46 +30,47 @@ pub struct Conditions {
     pub(super) backoffs: SortedMap<String, Duration>,
     /// The topics whose producers all stop before `duration`, or have a rate of 0 by then.
     pub(super) stopped_topics: SortedSet<String>,
-    /// The topics with a producer that does not.
+    /// The topics with a producer that is still sending at `duration`.
     pub(super) loaded_topics: SortedSet<String>,
-    /// For topics whose records mostly have no key, how many in a row go to one partition.
+    /// For topics with mostly keyless records, how many consecutive records go to one partition.
     pub(super) sticky_runs: SortedMap<String, i64>,
-    /// The `start` of each `[[consumers]]` entry, with its name.
+    /// The name and the `start` of each `[[consumers]]` entry.
     pub(super) consumer_starts: Vec<(String, f64)>,
     /// The name and the group of each `[[workers]]` entry.
     pub(super) worker_groups: Vec<(String, String)>,
-    /// By group: the shares of records whose first attempt, and whose last one, fails without any fault.
+    /// For each group, the fractions of records whose first attempt fails, and whose last attempt fails, when there is
+    /// no fault.
     pub(super) failure_shares: SortedMap<String, (f64, f64)>,
     /// The group and the `stop` of each `[[workers]]` entry.
     worker_stops: Vec<(String, Option<Duration>)>,
     /// The topics of producers with `backpressure`, each with the group whose lag they watch.
-    pub(super) braked_topics: SortedMap<String, String>,
-    /// For the topics that workers with an `abort_rate` write to: by how much an abort can delay a record.
+    pub(super) backpressure_topics: SortedMap<String, String>,
+    /// How long an abort can delay a record, for each topic that workers with an `abort_rate` write to.
     pub(super) redo_times: SortedMap<String, Duration>,
-    /// What workers make of their inputs, other than retries and dead letters.
+    /// The topics to which workers write results, excluding retries and dead letters.
     pub(super) outputs: Vec<Output>,
-    /// The topics that have only outputs, of workers or of pipelines.
+    /// The topics that contain only outputs of workers or pipelines.
     pub(super) output_topics: SortedSet<String>,
 }
 
-/// A group writes its results to a topic.
+/// A topic to which a group writes its results.
 #[derive(Clone, PartialEq, Debug)]
 pub(super) struct Output {
     pub group: String,
     pub topic: String,
-    /// Whether each input has an output of its own.
+    /// Whether each input record has its own output record.
     pub is_one_to_one: bool,
 }
 
 impl Conditions {
-    /// The conditions of a trial in which these faults took effect.
+    /// The conditions of a trial of `scenario` in which `faults` took effect.
     pub(crate) fn of(scenario: &Scenario, mut faults: Vec<FaultBand>) -> Conditions {
         faults.sort_by(|a, b| a.from.total_cmp(&b.from));
         let mut conditions = Conditions {
             warm_up: scenario.warm_up.as_secs_f64(),
             faults,
             is_from_wire: scenario.is_judged_from_wire(),
-            has_lasting_nemesis: scenario
+            has_nemesis_until_end: scenario
                 .nemesis
                 .as_ref()
                 .is_some_and(|nemesis| nemesis.stop >= scenario.duration),
@@ -136,7 +137,7 @@ impl Conditions {
                 }
                 _ => {}
             }
-            if let Some(transactions) = workers.transactions.as_ref().filter(|own| own.abort_rate > 0.0) {
+            if let Some(transactions) = workers.transactions.as_ref().filter(|it| it.abort_rate > 0.0) {
                 let topics = workers.program.output_topics().into_iter().map(String::from);
                 conditions
                     .redo_times
@@ -160,7 +161,7 @@ impl Conditions {
             if let Some(backpressure) = &producers.backpressure {
                 let topics = producers.topics.iter();
                 conditions
-                    .braked_topics
+                    .backpressure_topics
                     .extend(topics.map(|topic| (topic.clone(), backpressure.group.clone())));
             }
             let last_second = scenario.duration.saturating_sub(Duration::from_secs(1));
@@ -178,7 +179,7 @@ impl Conditions {
         conditions
     }
 
-    /// When the last workers of a group stop, if they all do.
+    /// When the last workers of a group stop. `None` if some never do.
     pub(super) fn stop_of(&self, group: &str) -> Option<SimTime> {
         let stops = self.worker_stops.iter().filter(|(name, _)| name == group);
         let stops: Option<Vec<Duration>> = stops.map(|(_, stop)| *stop).collect();
@@ -186,7 +187,7 @@ impl Conditions {
     }
 }
 
-/// The topics that a group writes to or holds back, directly or through other groups.
+/// The topics that a group writes to or slows through backpressure, directly or through other groups.
 fn dependent_topics(scenario: &Scenario, group: &str) -> SortedSet<String> {
     let mut pending = Vec::new();
     for workers in scenario.workers.iter().filter(|workers| workers.group == group) {
@@ -196,7 +197,7 @@ fn dependent_topics(scenario: &Scenario, group: &str) -> SortedSet<String> {
         if producers
             .backpressure
             .as_ref()
-            .is_some_and(|brake| brake.group == group)
+            .is_some_and(|backpressure| backpressure.group == group)
         {
             pending.extend(producers.topics.iter().map(String::as_str));
         }
@@ -207,7 +208,7 @@ fn dependent_topics(scenario: &Scenario, group: &str) -> SortedSet<String> {
             let readers = scenario
                 .workers
                 .iter()
-                .filter(|workers| workers.subscription().any(|own| own == topic));
+                .filter(|workers| workers.subscription().any(|it| it == topic));
             pending.extend(readers.flat_map(WorkerGroup::outputs));
         }
     }
@@ -224,7 +225,8 @@ fn failure_shares(scenario: &Scenario, workers: &WorkerGroup) -> (f64, f64) {
         WorkerProgram::RetryTopic { attempts, .. } | WorkerProgram::BlockingRetry { attempts, .. } if attempts > 0 => {
             (after(1), after(attempts))
         }
-        // One failure fails its whole batch. Few batches are full, and the cap keeps an outage of the service in view.
+        // One failure fails its whole batch. Cap the share, because few batches are full, and so that a service outage
+        // still stands out.
         WorkerProgram::Batch { size } => {
             let share = (1.0 - libm::pow(1.0 - after(1), size.into())).min(0.5).max(after(1));
             (share, share)

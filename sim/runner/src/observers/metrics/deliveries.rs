@@ -1,4 +1,5 @@
-//! Useful work, and the distinct records that a program has received. Those stand in for work that is not reported.
+//! Counts useful work. For programs that do not report their work, the distinct records that they received are counted
+//! instead.
 
 use broker_core::packed_vec::PackedVec;
 use broker_core::sorted::SortedMap;
@@ -15,22 +16,23 @@ pub(super) struct Distinct {
     pub useful: Useful,
 }
 
-/// The records that a reader has dealt with for the first time.
+/// The records that a reader has handled for the first time.
 #[derive(Default)]
 pub(super) struct Useful {
     /// The running total of each topic.
     pub totals: ByTopic,
-    /// Those of transactions. Whether they were aborted may show only later.
+    /// The transactional records among them, which may only later turn out to be aborted.
     transactional: SortedMap<TopicPartition, PackedVec<Read>>,
 }
 
-/// When a reader dealt with the record at an offset.
+/// The time at which a reader handled a record, with the record's offset and uid.
 type Read = (SimTime, (Offset, Option<Uid>));
 
 pub(super) type ByTopic = SortedMap<TopicId, Steps>;
 
 impl Distinct {
-    /// A record without a uid always counts. So does one whose value only looks as if it had one.
+    /// Counts a record unless it was seen before. A record without a uid always counts, as does one whose value merely
+    /// looks like it has a uid.
     #[inline]
     pub fn add(&mut self, model: View<'_>, time: SimTime, record: &PolledRecord) {
         if record
@@ -44,7 +46,7 @@ impl Distinct {
     }
 }
 
-/// One bit for each uid.
+/// A bit set of uids.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub(super) struct Seen(Vec<u64>);
 
@@ -69,7 +71,7 @@ impl Seen {
 }
 
 impl Useful {
-    /// For a retry, `uid` and the location are those of its original.
+    /// Counts a record. For a retry, `uid` and the location must be those of the original.
     #[inline]
     pub fn add(
         &mut self,
@@ -87,7 +89,7 @@ impl Useful {
         }
     }
 
-    /// The totals without aborted records, which only a `read_uncommitted` reader has.
+    /// The totals minus aborted records, which only a `read_uncommitted` reader receives.
     pub fn kept(&self, model: View<'_>) -> ByTopic {
         let mut totals = self.totals.clone();
         for (partition, records) in &self.transactional {
@@ -100,7 +102,7 @@ impl Useful {
     }
 }
 
-/// Takes records out of running totals, each from the time at which it was counted.
+/// Subtracts records from running totals, each from the time at which it was counted.
 pub(super) fn subtract(totals: &mut ByTopic, records: impl Iterator<Item = (SimTime, TopicId)>) {
     let mut removed = ByTopic::new();
     for (time, topic) in records {

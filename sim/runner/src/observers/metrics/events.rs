@@ -1,11 +1,11 @@
-//! Routes the facts and the history of a running trial to the parts of a [`Gatherer`].
+//! Routes the events and history entries of a running trial to the parts of a [`Gatherer`].
 
 use broker_core::protocol::Response;
 use broker_core::trace::{self, Event, StartCause};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use sim_check::view::View;
 use sim_events::history::{
-    At, Entry, Environment, Link, PolledRecord, SendFailed, SendUnknown, SendsOk, SimTime, Sought, Traffic, What,
+    At, Entry, Environment, Link, PolledRecord, SeekInvoked, SendFailed, SendUnknown, SendsOk, SimTime, Traffic, What,
 };
 use sim_scenario::scenario::measures::Quantity;
 
@@ -25,10 +25,10 @@ impl Gatherer {
         if !self.zones.is_empty() {
             self.count_cross_zone(at, link, traffic);
         }
-        if let Traffic::Answered(_, Response::Produce(body)) = traffic {
+        if let Traffic::Responded(_, Response::Produce(body)) = traffic {
             let errors = body.partitions.iter().filter(|result| !result.error.is_ok()).count() as u64;
             if errors > 0 && !model.sends_only_probes(link.client) {
-                self.did(at.time, link.client, Quantity::ProduceErrors, errors);
+                self.count_work(at.time, link.client, Quantity::ProduceErrors, errors);
             }
         }
     }
@@ -47,8 +47,9 @@ impl Gatherer {
         totals[1].set(time, sent as i64);
     }
 
-    /// When a change of a disk or a network card counts. They change all the time, even in an idle cluster, so only the
-    /// end of each bucket is kept unless a measure reads them. Buckets only grow, by doubling.
+    /// The time at which to record a change in disk or network usage. These change constantly, even in an idle cluster,
+    /// so the time is rounded up to the end of its bucket unless a measure reads them. The bucket width only ever
+    /// doubles.
     fn hardware_time(&mut self, time: SimTime) -> SimTime {
         let Some(width) = &mut self.hardware_bucket else {
             return time;
@@ -60,53 +61,56 @@ impl Gatherer {
     }
 
     #[inline]
-    pub fn fact(&mut self, model: View<'_>, at: At, node: NodeId, event: &Event) {
+    pub fn event(&mut self, model: View<'_>, at: At, node: NodeId, event: &Event) {
         let is_frequent = matches!(
             event,
             Event::Appended(_) | Event::HighWatermarkChanged(_) | Event::FollowerFetched(_) | Event::OffsetCommitted(_)
         );
-        // The most frequent facts matter only while partitions move.
+        // The most frequent events matter only while partitions are being reassigned.
         if !is_frequent || !self.moves.is_empty() {
-            self.other_fact(model, at, node, event);
+            self.other_event(model, at, node, event);
         }
     }
 
     #[inline(never)]
-    fn other_fact(&mut self, model: View<'_>, at: At, node: NodeId, event: &Event) {
+    fn other_event(&mut self, model: View<'_>, at: At, node: NodeId, event: &Event) {
         if !self.moves.is_empty() || matches!(event, Event::PartitionReassigning(_) | Event::LogStartRaised(_)) {
-            self.move_fact(model, at.time, node, event);
+            self.move_event(model, at.time, node, event);
         }
         match event {
-            Event::PartitionChanged(fact) if self.is_detailed => {
-                self.health.changed(at.time, fact);
+            Event::PartitionChanged(payload) if self.is_detailed => {
+                self.health.changed(at.time, payload);
             }
-            Event::TopicDeleted(fact) => {
-                self.health.topic_deleted(at.time, fact);
+            Event::TopicDeleted(payload) => {
+                self.health.topic_deleted(at.time, payload);
             }
-            Event::BatchSent(fact) if fact.attempt > 1 && !model.sends_only_probes(node) => {
-                self.did(at.time, node, Quantity::ProduceRetries, fact.records.into());
+            Event::BatchSent(payload) if payload.attempt > 1 && !model.sends_only_probes(node) => {
+                self.count_work(at.time, node, Quantity::ProduceRetries, payload.records.into());
             }
-            Event::FetchServed(fact) if fact.stable.is_some() => {
-                if let Some(program) = self.names.clients.get(&fact.reader) {
+            Event::FetchServed(payload) if payload.stable.is_some() => {
+                if let Some(program) = self.names.clients.get(&payload.reader) {
                     self.consumers.entry(*program).or_default().reads_committed = true;
                 }
             }
-            Event::ClientThrottled(fact) if self.is_detailed => {
-                self.throttles.entry(fact.client).or_default().add(at.time, fact.delay);
+            Event::ClientThrottled(payload) if self.is_detailed => {
+                self.throttles
+                    .entry(payload.client)
+                    .or_default()
+                    .add(at.time, payload.delay);
             }
-            Event::LogStartRaised(fact) if matches!(fact.cause, StartCause::Age | StartCause::Size) => {
+            Event::LogStartRaised(payload) if matches!(payload.cause, StartCause::Age | StartCause::Size) => {
                 self.disks.entry(node).or_default().deleted(at.time);
             }
             Event::TopicCreated(trace::TopicCreated { name, topic, .. }) => {
                 self.names.topics.entry(*topic).or_insert_with(|| name.clone());
             }
-            // A consumer that has a position is behind from then on, even if it never gets a record.
+            // A consumer's lag counts from when it has a position, even if it never receives a record.
             Event::PositionReset(trace::PositionReset { partition, to, .. }) => {
                 self.position(at.time, node, *partition, *to, *to);
             }
-            Event::SharePartitionChanged(fact) => self.share_fact(model, at.time, node, fact),
+            Event::SharePartitionChanged(payload) => self.share_event(model, at.time, node, payload),
             Event::GroupChanged(_) | Event::MemberChanged(_) | Event::MemberRemoved(_) => {
-                self.consumer_groups.fact(at.time, event);
+                self.consumer_groups.event(at.time, event);
             }
             _ => {}
         }
@@ -117,19 +121,21 @@ impl Gatherer {
         match &entry.what {
             What::SendInvoked(record) if !record.is_probe => {
                 self.sends.sent(time, entry.process, record);
-                self.did(time, entry.process, Quantity::Sent, 1);
+                self.count_work(time, entry.process, Quantity::Sent, 1);
             }
             What::SendsOk(ok) => self.acked(model, time, entry.process, ok),
             What::SendFailed(SendFailed { uid, partition, .. }) if !model.is_probe(*uid) => {
                 self.sends.failed(model, time, *uid, *partition);
-                self.did(time, entry.process, Quantity::Failed, 1);
+                self.count_work(time, entry.process, Quantity::Failed, 1);
             }
             What::SendUnknown(SendUnknown { uid, partition, .. }) if !model.is_probe(*uid) => {
                 self.sends.failed(model, time, *uid, *partition);
-                self.did(time, entry.process, Quantity::Unknown, 1);
+                self.count_work(time, entry.process, Quantity::Unknown, 1);
             }
             What::Polled(records) => self.polled(model, time, entry.process, records),
-            What::Sought(Sought { partition, to }) => self.position(time, entry.process, *partition, *to, *to),
+            What::SeekInvoked(SeekInvoked { partition, to }) => {
+                self.position(time, entry.process, *partition, *to, *to)
+            }
             What::ProcessEnded(ended) => self.consumer_groups.ended(model, time, ended),
             What::Share(event) => self.share_entry(model, entry, event),
             What::Environment(event) => {
@@ -151,7 +157,7 @@ impl Gatherer {
             | What::ProcessBegun(_)
             | What::CommitInvoked(_)
             | What::CommitEnded(_)
-            | What::SoughtTo(_)
+            | What::SeekToInvoked(_)
             | What::Paused(_)
             | What::Transformed(_)
             | What::Exchange(_)
@@ -159,19 +165,21 @@ impl Gatherer {
         }
     }
 
-    fn move_fact(&mut self, model: View<'_>, time: SimTime, node: NodeId, event: &Event) {
+    fn move_event(&mut self, model: View<'_>, time: SimTime, node: NodeId, event: &Event) {
         match event {
-            Event::PartitionReassigning(fact) => self.moves.announced(fact),
-            Event::PartitionChanged(fact) => self.moves.changed(time, fact, model.committed_end(fact.partition).0),
-            Event::Appended(fact) => self.moves.copied(time, fact.partition, node, fact.batch.next_offset()),
-            Event::HighWatermarkChanged(fact) => self.moves.committed(time, fact.partition, fact.to),
-            Event::LogStartRaised(fact) => self.moves.start_raised(time, fact.partition, fact.to),
-            Event::TopicDeleted(fact) => self.moves.topic_deleted(time, fact.topic),
+            Event::PartitionReassigning(event) => self.moves.announced(event),
+            Event::PartitionChanged(event) => self.moves.changed(time, event, model.committed_end(event.partition).0),
+            Event::Appended(event) => self
+                .moves
+                .copied(time, event.partition, node, event.batch.next_offset()),
+            Event::HighWatermarkChanged(event) => self.moves.committed(time, event.partition, event.to),
+            Event::LogStartRaised(event) => self.moves.start_raised(time, event.partition, event.to),
+            Event::TopicDeleted(event) => self.moves.topic_deleted(time, event.topic),
             _ => {}
         }
     }
 
-    pub(super) fn did(&mut self, time: SimTime, process: NodeId, what: Quantity, count: u64) {
+    pub(super) fn count_work(&mut self, time: SimTime, process: NodeId, what: Quantity, count: u64) {
         if !self.is_detailed && !matches!(what, Quantity::Sent | Quantity::Consumed) {
             return;
         }
@@ -187,13 +195,13 @@ impl Gatherer {
         self.sends.acked(model, time, ok);
         if self.is_detailed {
             let count = ok.uids.iter().filter(|uid| !model.is_probe(**uid)).count();
-            self.did(time, process, Quantity::Acked, count as u64);
+            self.count_work(time, process, Quantity::Acked, count as u64);
         }
     }
 
     fn polled(&mut self, model: View<'_>, time: SimTime, process: NodeId, records: &[PolledRecord]) {
         let for_programs = records.iter().filter(|record| !record.is_probe);
-        self.did(time, process, Quantity::Consumed, for_programs.clone().count() as u64);
+        self.count_work(time, process, Quantity::Consumed, for_programs.clone().count() as u64);
         if let Some(program) = self.names.clients.get(&process) {
             let received = &mut self.consumers.entry(*program).or_default().received;
             for record in for_programs {
@@ -210,7 +218,8 @@ impl Gatherer {
         if let Some(program) = self.names.clients.get(&process) {
             let positions = &mut self.consumers.entry(*program).or_default().positions;
             let position = positions.entry(partition).or_insert_with(|| Steps::starting_at(from.0));
-            // The wire shows a rewind only with the response, which may already bring the whole backlog.
+            // The wire shows a rewind only in the response, which may already carry the whole backlog, so record the
+            // rewind just before it.
             if from.0 < position.last() {
                 position.set(SimTime(time.0.saturating_sub(1)), from.0);
             }

@@ -1,4 +1,4 @@
-//! The unthinned values of a finished trial, from which all figures and measures are computed.
+//! The full-resolution values of a finished trial, from which all figures and measures are computed.
 
 use std::borrow::Cow;
 
@@ -9,7 +9,7 @@ use sim_check::records::Records;
 use sim_events::history::SimTime;
 use sim_scenario::scenario::measures::Quantity;
 
-use super::curve::{Shape, oldest};
+use super::curve::{CurveKind, oldest};
 use super::deliveries::Seen;
 use super::sends::TopicSends;
 use super::steps::Steps;
@@ -17,49 +17,51 @@ use super::steps::Steps;
 #[derive(Clone, PartialEq, Debug, Default)]
 pub(super) struct Exact {
     pub end: SimTime,
-    /// The nanoseconds over which a rate is taken. Unlike a bucket, it does not grow with the trial.
+    /// The window over which rates are computed, in nanoseconds. Unlike a bucket, it does not grow with the trial.
     pub interval: u64,
-    /// Levels, and the running totals of rates and counts, by the name of their group, programs, topic or broker.
+    /// Gauges and running totals, keyed by quantity and by the name of the group, program, topic or broker.
     pub quantities: SortedMap<(Quantity, String), Steps>,
     /// Groups and plain consumers, by name.
     pub readers: SortedMap<String, Consumption>,
-    /// The lag of each of them in each partition, such as `orders/0`.
+    /// Each reader's lag per partition, with partition names such as `orders/0`.
     pub partition_lags: SortedMap<String, Vec<(String, Steps)>>,
-    /// By topic.
+    /// The sends to each topic.
     pub sends: SortedMap<String, TopicSends>,
     /// The running total of each topic's committed records, without aborted ones.
     pub written: SortedMap<String, Steps>,
     /// Running totals of useful work, each with its weight.
     pub useful: Vec<(Steps, f64)>,
-    /// The topics whose committed records count as useful work, each with the place of its total in `useful`.
+    /// The topics whose committed records count as useful work, each with the index of its total in `useful`.
     pub unread: Vec<(String, usize)>,
-    /// The delays and the setbacks of records.
+    /// The delays of records, and the records that were retried or never completed.
     pub records: Records,
-    /// The readers that do not report their work. Their delays last until their offsets pass a record.
+    /// The readers that do not report their work. For these, a record's delay lasts until the reader's offset passes
+    /// it.
     pub unreported: SortedSet<String>,
-    /// The times between commits, if the wire does not show when some records were due.
+    /// The gaps between commits. Only set if the wire does not show when some records were due.
     pub commit_gaps: Option<Delays>,
     /// The program of each client.
     pub programs: SortedMap<NodeId, String>,
 }
 
-/// What a group or plain consumers read.
+/// The consumption of one reader: a group, or plain consumers.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub(super) struct Consumption {
     pub topics: SortedSet<String>,
-    /// The running total of the records that their programs were done with, if they report that.
+    /// The running total of records that the reader finished. `None` if it does not report its work.
     pub finished: Option<Steps>,
     pub reads_committed: bool,
-    /// For each topic, the running total of the distinct records that they processed.
+    /// For each topic, the running total of distinct records processed.
     pub useful: Vec<Steps>,
-    /// The offset from which they had yet to work in each partition, unless they report their work.
+    /// The reader's next offset to process in each partition. Empty if it reports its work.
     pub positions: Vec<(TopicPartition, Steps)>,
-    /// What each of their programs has received, if they do not report their work and are no share group.
+    /// The records that each of the reader's programs received. Empty if it reports its work or is a share group.
     pub received: Vec<Seen>,
 }
 
 impl Exact {
-    /// Adds a part of a quantity. A topic that was created again has several parts, for example.
+    /// Adds `steps` to a quantity, combining it with any earlier part. A recreated topic has several parts, for
+    /// example.
     pub fn add(&mut self, quantity: Quantity, name: &str, steps: Steps) {
         let key = (quantity, name.to_owned());
         match self.quantities.get_mut(&key) {
@@ -68,7 +70,7 @@ impl Exact {
         }
     }
 
-    /// A quantity for each name that has it.
+    /// The values of `quantity` for each name that has it.
     pub fn each(&self, quantity: Quantity) -> impl Iterator<Item = (&String, &Steps)> {
         let parts = self.quantities.iter().filter(move |((known, _), _)| *known == quantity);
         parts.map(|((_, name), steps)| (name, steps))
@@ -78,7 +80,7 @@ impl Exact {
         self.quantities.get(&(quantity, name.to_owned()))
     }
 
-    /// A quantity of all names together.
+    /// The values of `quantity`, combined over all names.
     pub fn total(&self, quantity: Quantity) -> Cow<'_, Steps> {
         let parts = Vec::from_iter(self.each(quantity).map(|(_, steps)| steps));
         match parts[..] {
@@ -107,11 +109,11 @@ impl Exact {
     }
 }
 
-pub(super) fn shape_of(quantity: Quantity) -> Shape {
+pub(super) fn curve_kind_of(quantity: Quantity) -> CurveKind {
     if quantity == Quantity::TimeLag {
-        Shape::Age
+        CurveKind::Age
     } else {
-        Shape::Level
+        CurveKind::Level
     }
 }
 

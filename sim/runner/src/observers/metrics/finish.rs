@@ -1,5 +1,5 @@
-//! Turns what a [`Gatherer`] has and what the model knows into the exact values of a trial, and thins those into the
-//! series of its record.
+//! Combines a [`Gatherer`]'s data with the model into the exact values of a trial, and downsamples those into the
+//! series of its run record.
 
 use core::mem::take;
 
@@ -14,14 +14,15 @@ use sim_events::history::SimTime;
 use sim_scenario::scenario::measures::Quantity;
 
 use super::buckets::Buckets;
-use super::exact::{Exact, shape_of};
+use super::exact::{Exact, curve_kind_of};
 use super::groups::programs;
 use super::readers::{Position, Readers};
 use super::steps::{MILLISECOND, Steps};
 use super::{Conditions, Gatherer, Metrics, Series, Times};
 
 impl Gatherer {
-    /// The series of a trial that ended at `end`, which is not before its last event, and had these times.
+    /// Returns the series of a trial that ended at `end`, which must not be before its last event. `times` has the
+    /// trial's latencies.
     pub fn finish(mut self, model: View<'_>, conditions: Conditions, end: SimTime, times: Times) -> Series {
         let logs = model.logs();
         let drawn_until = if self.is_drawn { end } else { SimTime(0) };
@@ -64,7 +65,7 @@ impl Gatherer {
         series
     }
 
-    /// Adds what programs did, and what was committed in each topic.
+    /// Adds the programs' counters, and the records committed in each topic.
     fn add_counts(&mut self, logs: &SortedMap<TopicPartition, Log>, exact: &mut Exact) {
         for ((quantity, program), total) in take(&mut self.work) {
             exact.add(quantity, program.map_or("", |index| &self.names.programs[index]), total);
@@ -170,8 +171,8 @@ impl Gatherer {
             let name = self.names.node(node);
             operations.network.push(NetworkSeries {
                 node: name.clone(),
-                received: buckets.whole_rates(&received),
-                sent: buckets.whole_rates(&sent),
+                received: buckets.integer_rates(&received),
+                sent: buckets.integer_rates(&sent),
             });
             exact.add(Quantity::BytesIn, &name, received);
             exact.add(Quantity::BytesOut, &name, sent);
@@ -206,7 +207,7 @@ impl Gatherer {
             });
         }
         if exact.first_rise(Quantity::CrossZone).is_some() {
-            operations.cross_zone = buckets.whole_rates(&exact.total(Quantity::CrossZone));
+            operations.cross_zone = buckets.integer_rates(&exact.total(Quantity::CrossZone));
         }
     }
 
@@ -222,7 +223,7 @@ impl Gatherer {
         }
     }
 
-    /// The last stable offset and the high watermark of each partition that had transactions.
+    /// Adds the last stable offset and the high watermark of each partition that had transactions.
     fn add_stable_series(&self, logs: &SortedMap<TopicPartition, Log>, series: &mut Series, buckets: Buckets) {
         let mut by_name = SortedMap::new();
         for (partition, log) in logs.iter().filter(|(_, log)| log.has_transactions()) {
@@ -256,7 +257,8 @@ impl Series {
         self.operations.processed_range = buckets.ranges(|parts| parts.rates(&exact.total(Quantity::Processed)));
     }
 
-    /// Duplicates are known only once the checks have finished, which is after the curves were drawn.
+    /// Recomputes the useful throughput. Duplicates are known only once the checks have finished, which is after the
+    /// series were built.
     pub(super) fn redraw_useful_work(&mut self) {
         let Some(exact) = &self.times.exact else { return };
         let buckets = Buckets::covering(exact.end, exact.interval, Metrics::MAX_BUCKETS);
@@ -278,7 +280,7 @@ impl Series {
     }
 }
 
-/// The sends without a result.
+/// The number of sends without a result, over time.
 fn pending(exact: &Exact) -> Steps {
     let results = [Quantity::Acked, Quantity::Failed, Quantity::Unknown].map(|quantity| exact.total(quantity));
     let ended = Steps::sum(results.iter().map(|total| &**total));
@@ -297,7 +299,7 @@ fn useful_rates(exact: &Exact, buckets: Buckets) -> Vec<f64> {
     useful.into_iter().map(super::rounded).collect()
 }
 
-/// [`Series::counts`], of exact values that have only running totals so far.
+/// Computes [`Series::counts`]. At this point, `exact` must contain only running totals.
 fn counts(exact: &Exact, buckets: Buckets) -> SortedMap<(Quantity, String), Vec<u64>> {
     let mut all = SortedMap::new();
     for (key, total) in &exact.quantities {
@@ -318,7 +320,7 @@ fn indicators(exact: &Exact, buckets: Buckets) -> Vec<IndicatorSeries> {
         let in_unit = |value: i64| (value as u64 + unit / 2) / unit;
         for (name, steps) in exact.each(quantity) {
             let mut series = IndicatorSeries::new(indicator, name.clone(), Vec::new());
-            for curve in buckets.curves(steps, shape_of(quantity)) {
+            for curve in buckets.curves(steps, curve_kind_of(quantity)) {
                 series.values.push(in_unit(curve.last().1));
                 series.highest.push(in_unit(curve.highest().1));
             }

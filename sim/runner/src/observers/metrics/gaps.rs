@@ -1,4 +1,4 @@
-//! The gaps between a partition's writes, for sends that turn out to have waited through one.
+//! Tracks the gaps between a partition's writes, because a send may later turn out to have waited through one.
 //!
 //! After a failover, the first write may be a fresh send of one producer, while others have waited all along.
 
@@ -7,7 +7,7 @@ use sim_events::history::SimTime;
 #[derive(Clone, PartialEq, Debug, Default)]
 pub(super) struct Gaps {
     last_write: Option<SimTime>,
-    /// Those that are longer than every later one, oldest first.
+    /// The gaps that are longer than every later one, oldest first.
     longest: Vec<Gap>,
 }
 
@@ -15,12 +15,12 @@ pub(super) struct Gaps {
 struct Gap {
     from: SimTime,
     until: SimTime,
-    /// Since when a send is known to have waited in it.
+    /// The earliest time from which a send is known to have waited in this gap.
     awaited: SimTime,
 }
 
 impl Gaps {
-    /// A send has succeeded. Returns what [`Gaps::reveal`] does.
+    /// Records a successful send. Returns the result of [`Gaps::reveal`].
     pub fn written(&mut self, sent: SimTime, now: SimTime) -> u64 {
         let revealed = self.reveal(sent);
         if let Some(from) = self.last_write.replace(now) {
@@ -40,7 +40,8 @@ impl Gaps {
         revealed
     }
 
-    /// A send has ended. Returns its longest wait in an earlier gap that no send has shown yet, in nanoseconds.
+    /// Records the end of a send that began at `sent`. Returns its longest wait in an earlier gap, in nanoseconds, if
+    /// no other send has already shown that wait, and otherwise 0.
     pub fn reveal(&mut self, sent: SimTime) -> u64 {
         let mut longest = 0;
         for gap in self.longest.iter_mut().rev().take_while(|gap| gap.until > sent) {

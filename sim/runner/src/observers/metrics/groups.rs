@@ -1,10 +1,14 @@
-//! What consumer groups do: their work and rebalances, and their lag and owners as the model has them.
+//! Metrics of consumer groups: their work and rebalances, and their lag and partition owners from the model.
+//!
+//! An offset commit lowers a group's lag once the commit is replicated. Only the triggers of faults count a commit
+//! earlier, as soon as it is appended. Once a group has committed everything that it has processed, its lag equals the
+//! count `remaining`.
 
 use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
 use broker_core::trace::{self, Event};
 use broker_core::types::{GroupEpoch, GroupId, MemberId};
 use reports::record::{GroupSeries, GroupTotals, OwnerBand};
-use sim_check::view::{GroupHistory, Reader, Tenure, View};
+use sim_check::view::{GroupHistory, OwnershipPeriod, Reader, View};
 use sim_events::history::{ProcessEnded, ProcessOutcome, SimTime};
 use sim_scenario::scenario::measures::Quantity;
 
@@ -13,10 +17,10 @@ use super::names::Names;
 use super::readers::{Position, Readers};
 use super::steps::Steps;
 
-/// At most so many rebalances of a group are drawn.
-const KEPT: usize = 2_000;
+/// The maximum number of rebalances plotted per group.
+const MAX_REBALANCES: usize = 2_000;
 
-/// Every consumer group that ever said anything.
+/// The metrics of every consumer group that emitted an event.
 #[derive(Default)]
 pub(super) struct Groups(IndexedMap<GroupId, Gathered>);
 
@@ -25,32 +29,32 @@ struct Gathered {
     processed: Steps,
     retried: Steps,
     given_up: Steps,
-    /// The distinct records that were processed, if its members report their work.
+    /// The distinct records processed. `None` if the members do not report their work.
     useful: Option<Useful>,
     totals: GroupTotals,
     epoch: Option<GroupEpoch>,
     rebalances: Vec<SimTime>,
     rebalance_count: Steps,
-    /// Its members, and whether they may own anything.
+    /// The members, each with whether it has any partitions assigned.
     members: SortedMap<MemberId, bool>,
 }
 
 impl Groups {
-    pub fn fact(&mut self, time: SimTime, event: &Event) {
+    pub fn event(&mut self, time: SimTime, event: &Event) {
         match event {
             Event::GroupChanged(trace::GroupChanged { group, epoch, .. }) => {
                 let group = self.0.entry(group.clone()).or_default();
                 if group.epoch.replace(*epoch) != Some(*epoch) {
                     group.totals.rebalances += 1;
                     group.rebalance_count.count(time, 1);
-                    if group.rebalances.len() < KEPT {
+                    if group.rebalances.len() < MAX_REBALANCES {
                         group.rebalances.push(time);
                     }
                 }
             }
-            Event::MemberChanged(fact) => {
-                let group = self.0.entry(fact.group.clone()).or_default();
-                group.members.insert(fact.member.clone(), !fact.assigned.is_empty());
+            Event::MemberChanged(event) => {
+                let group = self.0.entry(event.group.clone()).or_default();
+                group.members.insert(event.member.clone(), !event.assigned.is_empty());
             }
             Event::MemberRemoved(trace::MemberRemoved { group, member, .. }) => {
                 self.0.entry(group.clone()).or_default().members.remove(member);
@@ -59,7 +63,7 @@ impl Groups {
         }
     }
 
-    /// Work on a record ended.
+    /// Counts the end of an attempt to process a record.
     pub fn ended(&mut self, model: View<'_>, time: SimTime, ended: &ProcessEnded) {
         let Some(id) = &ended.processing.group else { return };
         let group = self.0.entry(id.clone()).or_default();
@@ -75,7 +79,8 @@ impl Groups {
         *total += 1;
     }
 
-    /// The series of all groups. What programs have `received` stands in for work that they do not report.
+    /// Returns the series of all groups. For programs that do not report their work, the records that they `received`
+    /// are used instead.
     pub fn finish<'a>(
         mut self,
         model: View<'_>,
@@ -149,7 +154,7 @@ pub(super) fn programs(group: &GroupHistory, names: &Names) -> SortedSet<usize> 
     members.filter_map(|node| names.clients.get(node)).copied().collect()
 }
 
-fn owner_bands(mut tenures: Vec<Tenure>, names: &Names) -> Vec<OwnerBand> {
+fn owner_bands(mut tenures: Vec<OwnershipPeriod>, names: &Names) -> Vec<OwnerBand> {
     tenures.sort_by_cached_key(|tenure| (tenure.from, names.partition(tenure.partition), tenure.node));
     let bands = tenures.iter().map(|tenure| OwnerBand {
         partition: names.partition(tenure.partition).to_string(),

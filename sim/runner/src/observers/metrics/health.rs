@@ -1,4 +1,4 @@
-//! Under-replicated and offline partitions, as the cluster's metadata has them.
+//! Counts under-replicated and offline partitions, according to the cluster's metadata.
 
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{PartitionChanged, TopicDeleted};
@@ -9,28 +9,31 @@ use super::steps::Steps;
 
 #[derive(Default)]
 pub(super) struct Health {
-    /// The latest metadata record about each partition, and whether it is under-replicated and offline.
+    /// For each partition, the offset of its latest metadata record, and `[is_under_replicated, is_offline]`.
     partitions: SortedMap<TopicPartition, (Option<Offset>, [bool; 2])>,
     /// How many partitions of each topic are under-replicated, and how many offline.
     pub topics: SortedMap<TopicId, [Steps; 2]>,
 }
 
 impl Health {
-    pub fn changed(&mut self, time: SimTime, fact: &PartitionChanged) {
-        let state = [fact.isr.len() < fact.replicas.len(), fact.leader.is_none()];
-        self.set(time, fact.partition, fact.offset, state);
+    pub fn changed(&mut self, time: SimTime, event: &PartitionChanged) {
+        let state = [event.isr.len() < event.replicas.len(), event.leader.is_none()];
+        self.set(time, event.partition, event.offset, state);
     }
 
-    pub fn topic_deleted(&mut self, time: SimTime, fact: &TopicDeleted) {
-        let partitions = self.partitions.keys().filter(|partition| partition.topic == fact.topic);
+    pub fn topic_deleted(&mut self, time: SimTime, event: &TopicDeleted) {
+        let partitions = self
+            .partitions
+            .keys()
+            .filter(|partition| partition.topic == event.topic);
         for partition in partitions.copied().collect::<Vec<_>>() {
-            self.set(time, partition, fact.offset, [false; 2]);
+            self.set(time, partition, event.offset, [false; 2]);
         }
     }
 
     fn set(&mut self, time: SimTime, partition: TopicPartition, offset: Offset, state: [bool; 2]) {
         let (latest, known) = self.partitions.entry(partition).or_default();
-        // Every node states each record, and again when it restarts.
+        // Skip repeats: every node reports each metadata record, and does so again after a restart.
         if *latest >= Some(offset) {
             return;
         }

@@ -1,4 +1,4 @@
-//! Throughput, lag and the other quantities of a trial: exact for figures and measures, and thinned for plots.
+//! Throughput, lag and the other quantities of a trial: exact for figures and measures, and downsampled for plots.
 //!
 //! ```text
 //! the checks' model ─┬▶ finish ─┬▶ exact values ─▶ figures, measures
@@ -7,7 +7,7 @@
 //! ```
 //!
 //! The model knows every send, what is committed in each partition, and each group's offsets and owners. The
-//! [`Gatherer`] adds when programs did their work, by the millisecond, and the levels that no check reads. Only the
+//! [`Gatherer`] adds when programs did their work, to the millisecond, and the gauges that no check reads. Only the
 //! buckets depend on the length of the trial.
 
 use core::time::Duration;
@@ -76,31 +76,32 @@ pub(crate) use times::{Longest, Stopwatch, Waits};
 /// Gathers the series of one trial. It sees each event before the model does.
 #[derive(Default)]
 pub(crate) struct Gatherer {
-    /// The nanoseconds over which a rate is taken, and the least width of a bucket.
+    /// The window over which rates are computed, in nanoseconds. Also the minimum bucket width.
     interval: u64,
     names: Names,
-    /// The zone of each node that is in one.
+    /// The zone of each node that has one.
     zones: SortedMap<NodeId, String>,
-    /// Running totals, by the index of the program; none for the nodes of no program.
+    /// Running totals, by quantity and program index. The index is `None` for nodes that belong to no program.
     work: IndexedMap<(Quantity, Option<usize>), Steps>,
     sends: Sends,
     health: Health,
-    /// If false, it gathers only what [`Series::figures`] needs.
+    /// If false, only the data that [`Series::figures`] needs is gathered.
     is_detailed: bool,
-    /// If false, the series get no buckets.
+    /// Whether the series will be plotted. If false, they get no buckets.
     is_drawn: bool,
-    /// Whether time lag and offset lag are wanted.
+    /// Whether to compute time lag and offset lag too.
     has_all_lags: bool,
-    /// By the index of the program.
+    /// The consumers' state, by program index.
     consumers: IndexedMap<usize, Consumer>,
     consumer_groups: Groups,
     pods: Pods,
     share_groups: SortedMap<GroupId, ShareGroup>,
-    /// What each node has on its disk.
+    /// The disk usage of each node.
     disks: SortedMap<NodeId, Stored>,
     /// The bytes that each broker has received and sent so far.
     network: SortedMap<NodeId, [Steps; 2]>,
-    /// The width of a bucket so far, if disks and network cards are only drawn.
+    /// The current bucket width in nanoseconds, at which disk and network usage are sampled. `None` if a measure needs
+    /// their exact values.
     hardware_bucket: Option<u64>,
     moves: Moves,
     throttles: SortedMap<NodeId, Throttle>,
@@ -109,56 +110,58 @@ pub(crate) struct Gatherer {
     healed: Option<SimTime>,
 }
 
-/// What [`Metrics`] gathered, in the units of the run record.
+/// The series that [`Metrics`] gathered, in the units of the run record.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Series {
     /// The width of a bucket in seconds.
     pub bucket_seconds: f64,
-    /// When every fault was over, in seconds.
+    /// The time at which all faults had ended, in seconds.
     pub healed_at: Option<f64>,
-    /// When which fault held, in order of their beginnings.
+    /// The period of each fault, ordered by start time.
     pub faults: Vec<FaultBand>,
-    /// Records a second, per bucket. The last bucket counts as whole, so that rate times width is always a count.
+    /// Records per second, for each bucket. The last bucket counts as full width, so that rate times width is always a
+    /// count.
     pub throughput: Throughput,
     /// Lag of each consumer group in each partition that it read or meant to read.
     pub lag: Vec<LagSeries>,
-    /// What each consumer group did.
+    /// The activity of each consumer group.
     pub groups: Vec<GroupSeries>,
-    /// What each broker has on its disk.
+    /// The disk usage of each broker.
     pub storage: Vec<DiskSeries>,
     /// The last stable offset of each partition that had transactions.
     pub stable: Vec<StableSeries>,
     /// The load of brokers, reassignments and throttling.
     pub operations: Operations,
-    /// How long records took.
+    /// The latency distributions of records.
     pub latencies: Vec<LatencySeries>,
-    /// The same time by time, and the exact values from which figures and measures are computed.
+    /// The latencies over time, and the exact values from which figures and measures are computed.
     pub times: Times,
-    /// How many per bucket, by the name of the programs or of the topic; buckets at the end may be absent.
+    /// The count in each bucket, keyed by quantity and program or topic name. Trailing buckets may be missing.
     pub counts: SortedMap<(Quantity, String), Vec<u64>>,
     /// Sends without a result at the end of each bucket.
     pub pending: Vec<u64>,
-    /// By how many records the positions of each group usually advance at a time. A group that commits every few
+    /// The number of records by which each group's positions usually advance at a time. A group that commits every few
     /// seconds has this much lag without being behind.
     pub strides: SortedMap<String, u64>,
     /// The measure `offset_lag` in each bucket, by group or consumers.
     pub offset_lags: SortedMap<String, Vec<u64>>,
-    /// What the trial was put through. [`Metrics::finish`] leaves it empty.
+    /// The load and faults that the trial was subjected to. [`Metrics::finish`] leaves this empty.
     pub conditions: Conditions,
 }
 
-/// What the consumers of one program have read.
+/// The read progress of one program's consumers.
 #[derive(Default)]
 struct Consumer {
-    /// The offset that they want next in each partition.
+    /// The next offset to read in each partition.
     positions: IndexedMap<TopicPartition, Steps>,
     received: Distinct,
-    /// Whether any has fetched with `read_committed`.
+    /// Whether any of the consumers has fetched with `read_committed`.
     reads_committed: bool,
 }
 
 impl Gatherer {
-    /// Begins with buckets of this width; `clients` maps the client nodes to the groups of the scenario.
+    /// `bucket` is the initial bucket width, and `clients` maps each client node to its group of clients in the
+    /// scenario.
     pub fn new(bucket: Duration, clients: SortedMap<NodeId, String>) -> Gatherer {
         assert!(!bucket.is_zero(), "a bucket of no width");
         Gatherer {
@@ -171,13 +174,14 @@ impl Gatherer {
         }
     }
 
-    /// Calls nodes by these names in fault bands. A node without one goes by its group, or as `node <id>`.
+    /// Sets the node names used in fault bands. A node without a name is shown as its group, or as `node <id>`.
     pub fn with_names(mut self, names: SortedMap<NodeId, String>) -> Gatherer {
         self.names.nodes = names;
         self
     }
 
-    /// Unless the trial is drawn, it gathers only what [`Series::figures`] and these measures need.
+    /// Selects how much to gather. Unless the trial is plotted, only what [`Series::figures`] and `measures` need is
+    /// gathered.
     pub fn with_details(self, is_drawn: bool, measures: &[Measure]) -> Gatherer {
         let is_other_lag = |measure: &Measure| matches!(measure.quantity, Quantity::TimeLag | Quantity::OffsetLag);
         let is_of_hardware = |measure: &Measure| {
@@ -196,7 +200,7 @@ impl Gatherer {
     }
 }
 
-/// Rounded to thousandths, so that the number is the same when it is read back from JSON.
+/// Rounds to thousandths, so that the number survives a round trip through JSON.
 fn rounded(value: f64) -> f64 {
     (value * 1e3).round() / 1e3
 }

@@ -11,17 +11,18 @@ use super::steps::Steps;
 pub(super) struct Moves {
     /// The partitions that have ever been reassigned.
     partitions: SortedMap<TopicPartition, Move>,
-    /// Of each of their topics: how many partitions move, and how many records are left to copy.
+    /// For each topic with a reassignment: the number of partitions moving, and the number of records left to copy.
     pub topics: SortedMap<TopicId, [Steps; 2]>,
-    /// Records below these offsets were deleted, and need no copy.
+    /// The log start offset of each partition. Records below it were deleted, and need not be copied.
     starts: SortedMap<TopicPartition, i64>,
 }
 
 #[derive(Default)]
 struct Move {
-    /// The latest metadata record that reassigns it, with the replicas that it adds.
+    /// The offset of the latest metadata record that reassigns the partition, with the replicas that it adds.
     announced: Option<(Offset, Vec<NodeId>)>,
-    /// The latest metadata record that changed it. Every node states each of them.
+    /// The offset of the latest metadata record that changed the partition. Used to skip repeats, since every node
+    /// reports each record.
     changed: Option<Offset>,
     is_in_progress: bool,
     /// The log end offset of each new replica that is not in sync.
@@ -29,32 +30,32 @@ struct Move {
     /// The ISR.
     synced: Vec<NodeId>,
     high_watermark: i64,
-    /// Its part of the figures of its topic.
+    /// This partition's current contribution to its topic's two totals.
     counted: [i64; 2],
 }
 
 impl Moves {
-    pub fn announced(&mut self, fact: &PartitionReassigning) {
-        let known = self.partitions.entry(fact.partition).or_default();
-        if known.changed < Some(fact.offset) {
-            known.announced = Some((fact.offset, fact.reassignment.adding.clone()));
+    pub fn announced(&mut self, event: &PartitionReassigning) {
+        let known = self.partitions.entry(event.partition).or_default();
+        if known.changed < Some(event.offset) {
+            known.announced = Some((event.offset, event.reassignment.adding.clone()));
         }
     }
 
-    pub fn changed(&mut self, time: SimTime, fact: &PartitionChanged, high_watermark: i64) {
-        self.update(time, fact.partition, |known| {
-            if known.changed >= Some(fact.offset) {
+    pub fn changed(&mut self, time: SimTime, event: &PartitionChanged, high_watermark: i64) {
+        self.update(time, event.partition, |known| {
+            if known.changed >= Some(event.offset) {
                 return;
             }
-            let adding = known.announced.take().filter(|(offset, _)| *offset == fact.offset);
-            (known.changed, known.is_in_progress) = (Some(fact.offset), adding.is_some());
+            let adding = known.announced.take().filter(|(offset, _)| *offset == event.offset);
+            (known.changed, known.is_in_progress) = (Some(event.offset), adding.is_some());
             let behind = adding.into_iter().flat_map(|(_, adding)| adding);
-            let behind = behind.filter(|node| !fact.isr.contains(node));
-            // One that drops out of the ISR had all that was committed.
+            let behind = behind.filter(|node| !event.isr.contains(node));
+            // A replica that drops out of the ISR had everything up to the high watermark.
             let was_in_sync = |node: &NodeId| known.synced.contains(node).then_some(high_watermark);
             let end = |node: NodeId| known.copies.get(&node).copied().or(was_in_sync(&node)).unwrap_or(0);
             known.copies = behind.map(|node| (node, end(node))).collect();
-            known.synced.clone_from(&fact.isr);
+            known.synced.clone_from(&event.isr);
             known.high_watermark = known.high_watermark.max(high_watermark);
         });
     }

@@ -9,14 +9,14 @@ use broker_core::types::{NodeId, PartitionIndex, TopicId, TopicName, TopicPartit
 pub(super) struct Names {
     /// The names of the scenario's programs, in order.
     pub programs: Vec<String>,
-    /// Indexes into `programs`.
+    /// The program of each client, as an index into `programs`.
     pub clients: IndexedMap<NodeId, usize>,
     pub nodes: SortedMap<NodeId, String>,
     pub topics: IndexedMap<TopicId, TopicName>,
 }
 
 impl Names {
-    /// `clients` has the name of each client's program.
+    /// `clients` maps each client to its program's name.
     pub fn new(clients: SortedMap<NodeId, String>) -> Names {
         let programs: SortedSet<&String> = clients.values().collect();
         let programs: Vec<String> = programs.into_iter().cloned().collect();
@@ -61,7 +61,7 @@ impl Names {
     }
 }
 
-/// What people call a partition, in the order in which they expect it.
+/// A partition's display name. Sorts by topic name and then numerically by index.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct PartitionName {
     topic: String,

@@ -6,10 +6,10 @@ use sim_events::history::SimTime;
 
 use super::steps::Steps;
 
-/// At most so many deletions of a node are kept.
+/// The maximum number of deletion times kept per node.
 const KEPT_DELETIONS: usize = 2_000;
 
-/// What a node has on its disk.
+/// The disk usage of a node.
 #[derive(Default)]
 pub(super) struct Stored {
     pub bytes: Steps,
@@ -29,7 +29,7 @@ impl Stored {
 /// The longest throttle time that is in effect for a client, in milliseconds.
 #[derive(Default)]
 pub(super) struct Throttle {
-    /// The end and the length of each one in effect, with the earliest end last.
+    /// The end time and length of each active throttle, with the earliest end last.
     active: Vec<(SimTime, i64)>,
     longest: Steps,
 }

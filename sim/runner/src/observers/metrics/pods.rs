@@ -1,15 +1,15 @@
-//! How many workers each group pays for.
+//! Counts the worker pods that each group pays for.
 
 use broker_core::sorted::SortedMap;
 use sim_events::history::SimTime;
 use sim_scenario::scenario::WorkerGroup;
 
-use super::curve::{Curve, Shape};
+use super::curve::{Curve, CurveKind};
 use super::steps::Steps;
 
 const SECOND: u64 = 1_000_000_000;
 
-/// The changes that autoscalers have made, by the name of their workers.
+/// The autoscalers' changes as (time, pod count), by the name of the workers.
 #[derive(Default)]
 pub(super) struct Pods(SortedMap<String, Vec<(SimTime, u32)>>);
 
@@ -18,7 +18,7 @@ impl Pods {
         self.0.entry(workers.to_owned()).or_default().push((time, pods));
     }
 
-    /// The number of these workers until `end`. One that a fault has killed still counts.
+    /// The number of pods of `workers` over time, until `end`. A pod that a fault has killed still counts.
     pub fn of(&self, workers: &WorkerGroup, end: SimTime) -> Steps {
         let starts = (1..=workers.count).map(|number| (SimTime::after(workers.start_of(number)), number));
         let changes = self.0.get(&workers.name).into_iter().flatten().copied();
@@ -31,12 +31,12 @@ impl Pods {
     }
 }
 
-/// The running total of a level times its seconds in a period, rounded, with a value for each second.
+/// The integral of `level` over a period, in units times seconds, as a rounded running total with one value per second.
 pub(super) fn integral(level: &Steps, from: SimTime, until: SimTime) -> Steps {
     let (mut total, mut sum) = (Steps::default(), 0.0);
     for start in (from.0..until.0).step_by(SECOND as usize) {
         let (start, end) = (SimTime(start), SimTime(start + SECOND).min(until));
-        sum += Curve::new(level, Shape::Level, start, end).mean() * end.since(start).as_secs_f64();
+        sum += Curve::new(level, CurveKind::Level, start, end).mean() * end.since(start).as_secs_f64();
         total.set(end, sum.round() as i64);
     }
     total

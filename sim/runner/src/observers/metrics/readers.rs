@@ -1,4 +1,4 @@
-//! Sums up groups and plain consumers over their partitions, and decides which work is useful.
+//! Aggregates readers (groups and plain consumers) over their partitions, and decides which work counts as useful.
 
 use std::borrow::Cow;
 
@@ -17,7 +17,7 @@ use super::names::Names;
 use super::steps::Steps;
 use super::stride::stride;
 
-/// Where a group or plain consumers stood in one partition.
+/// A reader's position in one partition, over time.
 pub(super) struct Position<'a> {
     pub partition: TopicPartition,
     pub offsets: &'a Steps,
@@ -41,7 +41,7 @@ pub(super) struct Readers<'a> {
     pub names: &'a Names,
     pub logs: &'a SortedMap<TopicPartition, Log>,
     pub buckets: Buckets,
-    /// Whether time lag and offset lag are wanted.
+    /// Whether to compute time lag and offset lag too.
     pub has_all_lags: bool,
     /// See [`super::Series::strides`].
     pub strides: SortedMap<String, u64>,
@@ -54,7 +54,6 @@ pub(super) struct Readers<'a> {
 type TopicTotal = (TopicId, Steps);
 
 impl Readers<'_> {
-    /// The lag in one partition.
     pub fn lag(&self, position: &Position<'_>, reader: Reader) -> Steps {
         let Some(log) = self.logs.get(&position.partition) else {
             return Steps::default();
@@ -68,7 +67,8 @@ impl Readers<'_> {
         }
     }
 
-    /// Returns the series of each partition, and adds the totals unless a group already has this name.
+    /// Returns the lag series of each partition. Also adds the reader's totals, unless a group of this name already has
+    /// them.
     pub fn add_lag(&mut self, name: &str, positions: &[Position<'_>], reader: Reader) -> Vec<PartitionLag> {
         let lags = Vec::from_iter(positions.iter().map(|position| self.lag(position, reader)));
         if !positions.is_empty() && self.exact.get(Quantity::Lag, name).is_none() {
@@ -126,7 +126,7 @@ impl Readers<'_> {
             .add(Quantity::TimeLag, name, Steps::reduce(&Vec::from_iter(&ages), oldest));
     }
 
-    /// Gives a group or plain consumers their own figures, and their part in the throughput.
+    /// Adds a reader's own figures, and its contribution to the throughput.
     pub fn add_work(
         &mut self,
         name: &str,
@@ -154,7 +154,8 @@ impl Readers<'_> {
         self.work.push((partitions, useful));
     }
 
-    /// The same for programs that report no work, by what they have received.
+    /// Like [`Self::add_work`], for programs that do not report their work. Uses the records that they received
+    /// instead.
     pub fn add_deliveries(
         &mut self,
         model: View<'_>,
@@ -173,7 +174,7 @@ impl Readers<'_> {
 
     /// Fills in [`Exact::useful`] so that each record counts once. `consumers` are the programs that read anything.
     pub fn add_useful_work(&mut self, conditions: &Conditions, consumers: &SortedSet<usize>) {
-        // A retry, a dead letter or an output has counted with its input.
+        // Retries, dead letters and outputs were already counted with their inputs.
         let is_derived = |topic: &String| {
             // Only brokers write to the dead-letter topic of a share group, so it has no sends.
             let Some(sends) = self.exact.sends.get(topic) else {
@@ -191,7 +192,7 @@ impl Readers<'_> {
         let mut originals = SortedSet::from_iter(self.names.topics.values().map(ToString::to_string));
         originals.extend(self.exact.written.keys().cloned());
         originals.retain(|topic| !is_derived(topic));
-        // The wire shows fetches, but not what became of their records.
+        // The wire shows fetches, but not whether the records were processed.
         if conditions.is_from_wire {
             self.work.clear();
         }
@@ -207,13 +208,14 @@ impl Readers<'_> {
         let mut useful = Vec::new();
         for (partitions, totals) in self.work.drain(..) {
             for (topic, total) in totals {
-                let own = partitions.iter().filter(|partition| partition.topic == topic);
-                let readers = own.filter_map(|partition| reader_counts.get(partition)).max();
+                let of_topic = partitions.iter().filter(|partition| partition.topic == topic);
+                let readers = of_topic.filter_map(|partition| reader_counts.get(partition)).max();
                 useful.extend(readers.map(|readers| (self.names.topic(topic), total, *readers)));
             }
         }
         for (topic, written) in &self.exact.written {
-            // Workers that never got a partition did nothing.
+            // Do not count a workers' input topic as useful just because it is unread: workers that never got a
+            // partition did no work.
             let is_for_workers = !conditions.is_from_wire && conditions.input_topics.contains(topic);
             if originals.contains(topic) && !read_topics.contains(topic) && !is_for_workers {
                 self.exact.unread.push((topic.clone(), useful.len()));
@@ -226,7 +228,8 @@ impl Readers<'_> {
         }
     }
 
-    /// The share of a topic's records that are not outputs. It is below 1 if producers and workers both write to it.
+    /// The fraction of a topic's records that are not outputs. It is below 1 if both producers and workers write to the
+    /// topic.
     fn original_share(&self, conditions: &Conditions, topic: &str) -> f64 {
         let (mut all, mut originals) = (0, 0);
         for (node, records) in self.exact.sends.get(topic).into_iter().flat_map(|sends| &sends.senders) {

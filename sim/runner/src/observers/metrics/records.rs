@@ -1,8 +1,8 @@
-//! Adds what the checks know of each record to a trial's exact values, and thins their delays for the plot.
+//! Adds the checks' per-record data to a trial's exact values, and downsamples the delays for the plot.
 
 use broker_core::sorted::SortedMap;
 use reports::record::DelaySeries;
-use sim_check::delays::{Delays, Fate, Setback};
+use sim_check::delays::{Delays, Interruption, RecordOutcome};
 use sim_check::records::{Reader, Records, Sent};
 use sim_events::history::SimTime;
 use sim_scenario::scenario::measures::Quantity;
@@ -23,15 +23,15 @@ impl Series {
         readers.any(|(name, reader)| reader.finished.is_none() && !is_simulated(name))
     }
 
-    /// Takes the delays out of `records`. The list of sends stays.
+    /// Moves the delays out of `records`, and leaves its list of sends.
     pub(crate) fn add_records(&mut self, records: &mut Records) {
         let is_untimed = self.times.is_from_request(Quantity::PublishLatency, None);
         let Some(exact) = &mut self.times.exact else { return };
         exact.records.topics = core::mem::take(&mut records.topics);
         exact.records.stalls = core::mem::take(&mut records.stalls);
         for (name, reader) in &mut records.readers {
-            let own = exact.records.readers.entry(name.clone()).or_default();
-            own.delays = core::mem::take(&mut reader.delays);
+            let target = exact.records.readers.entry(name.clone()).or_default();
+            target.delays = core::mem::take(&mut reader.delays);
         }
         for (name, consumption) in &exact.readers {
             if !records.readers.contains_key(name) {
@@ -68,34 +68,40 @@ impl Series {
         let mut all = Vec::new();
         for (name, reader) in &exact.records.readers {
             for (topic, delays) in &reader.delays {
-                all.extend(thinned(Some(name), topic, delays, width, seconds.div_ceil(width)));
+                all.extend(downsampled(Some(name), topic, delays, width, seconds.div_ceil(width)));
             }
         }
         for (topic, delays) in &exact.records.topics {
             let is_read = all.iter().any(|series| series.topic == *topic);
             if !is_read && !self.conditions.failure_topics.contains(topic) {
-                all.extend(thinned(None, topic, delays, width, seconds.div_ceil(width)));
+                all.extend(downsampled(None, topic, delays, width, seconds.div_ceil(width)));
             }
         }
         all
     }
 }
 
-/// The wire does not show processing. A record is taken to be done when its reader's offset has passed it, unless
-/// it was never delivered.
+/// Estimates a reader's delays from its positions, since the wire does not show processing. A record counts as done
+/// once the reader's offset passes it, unless it was never delivered.
 fn by_positions(consumption: &Consumption, sends: &[Sent], end: SimTime) -> Reader {
     let mut reader = Reader::default();
     let mut by_partition: SortedMap<_, Vec<_>> = SortedMap::new();
     for send in sends.iter().filter(|send| consumption.topics.contains(&*send.topic.0)) {
-        if let (Fate::Written, Some((partition, offset)), Some(committed)) = (send.fate, send.location, send.committed)
+        if let (RecordOutcome::Written, Some((partition, offset)), Some(committed)) =
+            (send.record_outcome, send.location, send.committed)
         {
             by_partition
                 .entry(partition)
                 .or_default()
                 .push((offset.0, committed, send));
-        } else if matches!(send.fate, Fate::Failed | Fate::Lost | Fate::Aborted) {
+        } else if matches!(
+            send.record_outcome,
+            RecordOutcome::Failed | RecordOutcome::Lost | RecordOutcome::Aborted
+        ) {
             let delays = reader.delays.entry(send.topic.to_string()).or_default();
-            delays.setbacks.push(Setback::new(send.due, 1, send.fate));
+            delays
+                .interruptions
+                .push(Interruption::new(send.due, 1, send.record_outcome));
         }
     }
     for (partition, offsets) in &consumption.positions {
@@ -116,42 +122,56 @@ fn by_positions(consumption: &Consumption, sends: &[Sent], end: SimTime) -> Read
             let received = &consumption.received;
             if position.value > *offset && !received.is_empty() && !received.iter().any(|seen| seen.contains(send.uid))
             {
-                delays.setbacks.push(Setback::new(send.due, 1, Fate::Skipped));
+                delays
+                    .interruptions
+                    .push(Interruption::new(send.due, 1, RecordOutcome::Skipped));
             } else if position.value > *offset {
-                delays.done_at_once(send.due, moved.max(*committed).min(end));
+                delays.done_at_first_attempt(send.due, moved.max(*committed).min(end));
             } else {
-                delays.setbacks.push(Setback::new(send.due, 1, Fate::Remaining));
+                delays
+                    .interruptions
+                    .push(Interruption::new(send.due, 1, RecordOutcome::Remaining));
             }
         }
     }
     reader
 }
 
-/// A share group's start offset also passes the records that it has given up. Only the times of that are known.
+/// Adds the records that a share group gave up on, which its start offset passes too. Only the times of giving up are
+/// known.
 fn add_dead_letters(delays: &mut Delays, given_up: &Steps) {
     let mut previous = 0;
     for (time, total) in given_up.changes().filter(|(_, total)| *total > 0) {
-        delays
-            .setbacks
-            .push(Setback::new(time, (total - previous) as u64, Fate::DeadLettered));
+        delays.interruptions.push(Interruption::new(
+            time,
+            (total - previous) as u64,
+            RecordOutcome::DeadLettered,
+        ));
         previous = total;
     }
 }
 
-/// Where timestamps do not show when records were due, each may have been due right after the previous commit.
+/// An upper bound on delays for when timestamps do not show when records were due: each may have been due right after
+/// the previous commit.
 fn commit_gaps(exact: &Exact) -> Delays {
     let mut gaps = Delays::default();
     let committed = exact.total(Quantity::Committed);
     let mut previous = None;
     for (time, _) in committed.changes().filter(|(_, total)| *total > 0) {
-        gaps.done_at_once(previous.replace(time).unwrap_or(time), time);
+        gaps.done_at_first_attempt(previous.replace(time).unwrap_or(time), time);
     }
     gaps
 }
 
 /// Keeps the longest delay in each bucket of `width` seconds. A topic without records has no series.
-fn thinned(group: Option<&String>, topic: &str, delays: &Delays, width: usize, buckets: usize) -> Option<DelaySeries> {
-    if buckets == 0 || delays.seconds.is_empty() && delays.setbacks.is_empty() {
+fn downsampled(
+    group: Option<&String>,
+    topic: &str,
+    delays: &Delays,
+    width: usize,
+    buckets: usize,
+) -> Option<DelaySeries> {
+    if buckets == 0 || delays.seconds.is_empty() && delays.interruptions.is_empty() {
         return None;
     }
     let bucket = |second: usize| (second / width).min(buckets - 1);
@@ -164,14 +184,14 @@ fn thinned(group: Option<&String>, topic: &str, delays: &Delays, width: usize, b
         let longest = &mut series.longest_ms[bucket(index)];
         *longest = second.longest_delay.max(*longest);
     }
-    for setback in delays.unfinished() {
-        let counts = if setback.fate.is_open() {
+    for interruption in delays.unfinished() {
+        let counts = if interruption.outcome.is_open() {
             &mut series.remaining
         } else {
             &mut series.given_up
         };
         counts.resize(buckets, 0);
-        counts[bucket((setback.due.0 / SECOND) as usize)] += setback.records;
+        counts[bucket((interruption.due.0 / SECOND) as usize)] += interruption.records;
     }
     Some(series)
 }

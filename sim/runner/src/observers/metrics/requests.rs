@@ -8,14 +8,15 @@ use sim_events::requests::{RequestOutcome, RequestResult};
 
 use super::buckets::Buckets;
 
-/// By the name of their entry. Percentiles need every sample, and a scenario's validation bounds their number.
+/// The samples of each `[[requests]]` entry, by name. Percentiles need every sample, and scenario validation bounds
+/// their number.
 #[derive(Default)]
 pub(super) struct Requests(BTreeMap<String, Vec<Sample>>);
 
 struct Sample {
     ended: SimTime,
     outcome: RequestOutcome,
-    /// At least 1, since 0 stands for an empty bucket.
+    /// The latency in microseconds. At least 1, since 0 stands for an empty bucket.
     micros: u64,
 }
 
@@ -30,7 +31,7 @@ impl Requests {
 
     pub fn series(&self, buckets: Buckets) -> Vec<IndicatorSeries> {
         let mut series = Vec::new();
-        // A one-off request has no course over time.
+        // A single request does not make a time series.
         for (name, samples) in self.0.iter().filter(|(_, samples)| samples.len() > 1) {
             let mut by_bucket = vec![Vec::new(); buckets.count()];
             for sample in samples {

@@ -1,4 +1,4 @@
-//! Reads a [`Series`] that a caller has built from samples, and that therefore has no exact values.
+//! Approximates exact values for a [`Series`] that a caller has built from samples.
 
 use std::borrow::Cow;
 
@@ -12,7 +12,7 @@ use super::exact::{Consumption, Exact};
 use super::steps::{MILLISECOND, Steps, from_seconds};
 
 impl Series {
-    /// The exact values. Without them, each change is taken to happen at the end of its bucket.
+    /// The exact values. If the series has none, they are approximated by placing each change at the end of its bucket.
     pub(super) fn exact(&self) -> Cow<'_, Exact> {
         if let Some(exact) = &self.times.exact {
             return Cow::Borrowed(exact);
@@ -121,7 +121,7 @@ impl Series {
         total
     }
 
-    /// An age that grows to each sample within its bucket.
+    /// Converts samples of an age, in milliseconds, into a curve that grows to each sample within its bucket.
     fn age(&self, millis: &[u64]) -> Steps {
         let mut age = Steps::default();
         for (end, millis) in self.bucket_ends().zip(millis) {

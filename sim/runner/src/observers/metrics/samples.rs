@@ -1,40 +1,41 @@
-//! The times that one program took for the records of a topic.
+//! The latency samples of one program for the records of one topic.
 
 use broker_core::packed_vec::PackedVec;
 use sim_events::history::SimTime;
 
 use super::steps::SECOND;
 
-/// Up to this many times are kept one by one, so that any part of a trial has exact figures.
+/// The number of samples that are kept individually, so that any part of a trial has exact figures.
 const EXACT: usize = 1 << 20;
-/// Beyond that, times are merged if they ended in the same second and differ by less than one part in this many.
+/// Beyond [`EXACT`], samples are merged if they ended in the same second and differ by less than one part in
+/// `PRECISION`.
 const PRECISION: u64 = 100;
-/// How many times are merged at once.
+/// The number of samples merged at once.
 const BATCH: usize = 1 << 17;
 
-/// Times in the order in which they ended.
+/// Latency samples, ordered by end time.
 #[derive(Default)]
 pub(super) struct Samples {
     times: PackedVec<Time>,
-    /// The number of leading times that are merged.
+    /// The number of leading samples that are already merged.
     merged: usize,
 }
 
-/// How long something took, and when it was done.
+/// A latency sample.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Time {
-    /// When it was done.
+    /// The end time.
     pub at: SimTime,
-    /// Nanoseconds.
+    /// The latency in nanoseconds.
     pub nanos: u64,
-    /// How many records it stands for. It is the longest of their times.
+    /// The number of records that this sample stands for. `nanos` is the longest of their latencies.
     pub count: u64,
 }
 
 broker_core::row!(struct Time { at, nanos, count });
 
 impl Samples {
-    /// Adds times that ended at `at`.
+    /// Adds latencies that ended at `at`.
     pub fn extend(&mut self, at: SimTime, nanos: impl Iterator<Item = u64>) {
         self.times
             .tail_mut()
@@ -49,7 +50,7 @@ impl Samples {
         self.times
     }
 
-    /// Rounds up, so that merging never makes a time keep an upper bound.
+    /// Merges similar samples, rounding up so that merging never hides a violation of an upper bound.
     #[cold]
     fn merge(&mut self) {
         let mut unmerged = Vec::from_iter(self.times.range(self.merged..self.times.len()));
@@ -74,7 +75,7 @@ impl Samples {
 }
 
 impl Time {
-    /// The time between two moments, in seconds; none if there is none.
+    /// The sample between two times, which are given in seconds. `None` unless `to` is later than `from`.
     pub(super) fn between(from: f64, to: f64) -> Option<Time> {
         (to > from).then(|| Time {
             at: SimTime((to * 1e9).round() as u64),
@@ -83,20 +84,21 @@ impl Time {
         })
     }
 
-    /// In milliseconds, to a thousandth.
+    /// The latency in milliseconds, rounded to three decimals.
     pub(super) fn millis(self) -> f64 {
         (self.nanos as f64 / 1e3).round() / 1e3
     }
 }
 
-/// The least of the sorted values that is not below this share of them. Each counts `weight` times.
+/// The weighted percentile: the smallest value that is at least as large as `share` of all values. Each value counts
+/// `weight` times.
 pub(super) fn rank<T: Copy>(sorted: &[T], share: f64, weight: impl Fn(&T) -> u64) -> T {
     let total: u64 = sorted.iter().map(&weight).sum();
-    let wanted = (share * total as f64).ceil() as u64;
+    let target = (share * total as f64).ceil() as u64;
     let mut seen = 0;
     let found = sorted.iter().find(|value| {
         seen += weight(value);
-        seen >= wanted
+        seen >= target
     });
     *found.expect("there are values, and a share is at most 1")
 }

@@ -1,8 +1,8 @@
-//! Times records from their timestamps, in a trial that is judged from the wire.
+//! Measures latencies from record timestamps, in a trial that is judged from the wire.
 //!
 //! The wire first shows a record in its Produce request, but during an outage most of its latency passes before that,
-//! in the producer's buffer. Most clients stamp a record in `send`. Whether a program's timestamps are such times shows
-//! only over the whole trial, so every record is timed in both ways, and [`SendTimes::finish`] chooses for each topic.
+//! in the producer's buffer. Most clients set the timestamp in `send`. Whether a program does so only becomes clear
+//! over the whole trial, so every record is timed both ways, and [`SendTimes::finish`] chooses one per topic.
 
 use core::fmt;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,64 +10,64 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Timestamp, TopicName, TopicPartition};
-use sim_check::view::Life;
+use sim_check::view::RecordTiming;
 use sim_events::history::{At, ClockPeriod, Entry, Link, Observer, SentRecord, SimTime, Uid, What};
 
 use super::steps::MILLISECOND;
 use super::wall_clock::WallClock;
 use super::{Stopwatch, Times};
 
-/// Parts of the names that libraries state in ApiVersions, if they stamp a record in `send`. Others, such as KafkaJS,
-/// stamp it when they build a request, and their timestamps look just as plausible.
+/// Substrings of the ApiVersions software names of libraries that set the timestamp in `send`. Others, such as KafkaJS,
+/// set it when they build a request, and their timestamps look just as plausible.
 const STAMP_IN_SEND: [&str; 5] = ["apache-kafka-java", "rdkafka", "confluent-kafka", "kafka-python", "kgo"];
-/// A producer sends at least one of its records this soon.
+/// If timestamps are send times, at least one record reaches the wire within this time of its timestamp.
 const LONGEST_LINGER: u64 = 1_500 * MILLISECOND;
-/// How far the threads of one program may overtake each other, in milliseconds.
+/// How far a program's threads may reorder timestamps, in milliseconds.
 const REORDERING_MS: i64 = 50;
 
 #[derive(Default)]
 pub(crate) struct SendTimes {
-    /// Sees each send at the time of its timestamp.
+    /// A stopwatch that sees each send at the time of its timestamp.
     timer: Stopwatch,
     /// The name of each client's program.
     programs: SortedMap<NodeId, String>,
-    /// For each real client, whether each of its connections has named a library of [`STAMP_IN_SEND`].
+    /// For each real client and connection, whether it reported a library in [`STAMP_IN_SEND`].
     libraries: SortedMap<NodeId, SortedMap<usize, bool>>,
     clocks: SortedMap<NodeId, WallClock>,
     /// The partition and the timestamp of the next send.
     next: Option<(TopicPartition, Timestamp)>,
-    /// Each record's timestamp, and when its producer's clock showed that. By uid, from 1.
+    /// Each record's timestamp, and the time at which its producer's clock showed that value. Indexed by uid minus 1.
     timestamps: Vec<(Timestamp, Option<SimTime>)>,
-    /// The same times by topic, for the records that have one.
+    /// The send times derived from timestamps, by topic. Omits records with an impossible timestamp.
     due: SortedMap<TopicName, Vec<(Uid, SimTime)>>,
     /// The timestamps of the records that each program has fetched.
     fetched: BTreeMap<String, BTreeSet<Timestamp>>,
     latest: SortedMap<(NodeId, TopicPartition), Timestamp>,
-    /// By topic and program.
+    /// The timestamp statistics, by topic and program.
     streams: SortedMap<(TopicName, String), Stream>,
 }
 
-/// What the records that one program wrote to one topic say about its timestamps.
+/// Statistics on the timestamps that one program wrote to one topic.
 #[derive(Default)]
 struct Stream {
     records: u64,
-    /// Those with the timestamp of a record that the program had fetched.
+    /// The number of records whose timestamp equals that of a record that the program had fetched.
     copied: u64,
-    /// Those that are older than the previous one of their partition.
+    /// The number of records older than the previous one in their partition.
     out_of_order: u64,
     has_impossible_time: bool,
     has_fresh_record: bool,
     senders: SortedSet<NodeId>,
 }
 
-/// A topic whose records are timed from their requests, and the program that is the reason.
+/// A topic whose records are timed from their Produce requests, and the program whose timestamps are unusable.
 pub(crate) struct Untimed {
     topic: TopicName,
     program: String,
     doubt: Doubt,
 }
 
-/// Why timestamps are not taken for the times of `send`.
+/// Why timestamps cannot be treated as the times of `send`.
 #[derive(Clone, Copy)]
 enum Doubt {
     Copied,
@@ -95,20 +95,20 @@ impl SendTimes {
         }
     }
 
-    /// A client has named its library on a connection.
+    /// Records the library that a client reported on a connection.
     pub fn library(&mut self, link: Link, name: &str) {
         if let Some(links) = self.libraries.get_mut(&link.client) {
             links.insert(link.number, STAMP_IN_SEND.iter().any(|part| name.contains(part)));
         }
     }
 
-    /// Announces the record of the next entry.
+    /// Sets the partition and timestamp for the next send entry.
     pub fn stamp(&mut self, partition: TopicPartition, timestamp: Timestamp) {
         self.next = Some((partition, timestamp));
     }
 
-    /// The trial's times. Those of `from_requests` stand in for the topics whose timestamps are in doubt. For
-    /// the other topics, `checks` are told when each record was due.
+    /// Returns the trial's latencies, using `from_requests` for topics with unusable timestamps. For the other topics,
+    /// tells `checks` when each record was due.
     pub fn finish(self, from_requests: Times, checks: &mut impl Observer) -> (Times, Vec<Untimed>) {
         let stamps_in_send = |node: &NodeId| {
             self.libraries
@@ -162,8 +162,8 @@ impl SendTimes {
 }
 
 impl Observer for SendTimes {
-    fn fact(&mut self, _at: At, _node: NodeId, event: &Event) {
-        self.timer.fact(event);
+    fn event(&mut self, _at: At, _node: NodeId, event: &Event) {
+        self.timer.event(event);
     }
 
     fn entry(&mut self, entry: &Entry) {
@@ -176,7 +176,8 @@ impl Observer for SendTimes {
             let program = self.program(entry.process);
             self.fetched.entry(program).or_default().extend(timestamps);
         }
-        self.timer.entry(entry, &|uid| stamped(uid)?.1.map(Life::sent_at));
+        self.timer
+            .entry(entry, &|uid| stamped(uid)?.1.map(RecordTiming::sent_at));
     }
 
     fn wall_clock(&mut self, node: NodeId, period: ClockPeriod) {
@@ -189,7 +190,7 @@ impl Observer for SendTimes {
 
 impl Stream {
     fn doubt(&self, stamps_in_send: impl Fn(&NodeId) -> bool) -> Option<Doubt> {
-        // A retry, or a clock that is set back, puts a few records out of order too.
+        // Tolerate a few records out of order, which a retry or a clock that is set back also causes.
         let is_unordered = self.out_of_order * 10 > self.records;
         if self.copied == self.records {
             Some(Doubt::Copied)

@@ -1,4 +1,4 @@
-//! For how long the partitions of each topic take no writes.
+//! Measures write outages: how long the partitions of each topic accept no writes.
 
 use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
 use broker_core::types::{NodeId, PartitionIndex, TopicName, TopicPartition};
@@ -9,19 +9,21 @@ use sim_events::history::{SendsOk, SentRecord, SimTime, TransactionStep, Uid};
 use super::gaps::Gaps;
 use super::steps::SECOND;
 
-/// Failed sends belong to one outage unless a write, or more idle time than this, lies between them.
+/// Failed sends belong to one outage unless they are separated by a write, or by more idle time than this.
 const IDLE: u64 = 10 * SECOND;
-/// A new topic's partitions do not get their leaders at once. Sends this soon after its first write may wait for one.
+/// Sends within this time of a topic's first write may still be waiting for a leader, since a new topic's partitions do
+/// not all get one at once.
 const NEW_TOPIC: u64 = SECOND;
 
-/// The waits of each topic's sends. The model knows when each of them began.
+/// Tracks how long each topic's sends wait. The start time of each send comes from the model.
 #[derive(Default)]
 pub(super) struct Sends {
     topics: IndexedMap<TopicName, TopicSends>,
     transactions: SortedMap<NodeId, OpenTransaction>,
 }
 
-/// A producer sends nothing while its transaction is ending, so that wait is an outage too.
+/// A producer's open transaction. The producer sends nothing while the transaction is ending, so that wait counts as an
+/// outage too.
 #[derive(Default)]
 struct OpenTransaction {
     topics: SortedSet<TopicName>,
@@ -31,33 +33,33 @@ struct OpenTransaction {
 /// The sends to one topic.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub(super) struct TopicSends {
-    /// How many records each has sent.
+    /// The number of records sent by each node.
     pub senders: SortedMap<NodeId, u64>,
-    /// Whether it got retries or dead letters, and nothing else.
+    /// Whether the topic received only retries or dead letters.
     pub has_only_copies: bool,
     pub last_sent: SimTime,
     /// The start and the end of each outage in which sends failed, or a transaction was slow to end.
     pub failed_outages: SortedMap<SimTime, SimTime>,
-    /// From when to when the earliest sends waited for the first writes of their partitions.
+    /// The period in which the earliest sends waited for their partitions' first writes.
     pub start_up: Option<(SimTime, SimTime)>,
-    /// When the last send of that time was acknowledged.
+    /// When the last send of the start-up period was acknowledged.
     pub started: Option<SimTime>,
     first_write: Option<SimTime>,
-    /// In nanoseconds, apart from `start_up`.
+    /// The longest outage in nanoseconds, excluding `start_up`.
     longest_outage: u64,
-    whole: Outage,
+    overall: Outage,
     partitions: IndexedMap<PartitionIndex, Outage>,
 }
 
-/// Since when a partition or a topic has taken no write.
+/// The current write outage of a partition or a topic.
 #[derive(Clone, PartialEq, Debug, Default)]
 struct Outage {
     last_write: SimTime,
-    /// When the newest send that was written had begun. It is 0 for a topic.
+    /// The start time of the newest send that was written. Always 0 for a topic.
     newest_written: SimTime,
-    /// From when to when sends have been waiting and failing since then.
+    /// The period in which sends have been waiting and failing since the last write.
     failing: Option<(SimTime, SimTime)>,
-    /// Empty for a topic.
+    /// The gaps between a partition's writes. Empty for a topic.
     gaps: Gaps,
 }
 
@@ -105,7 +107,7 @@ impl Sends {
         }
     }
 
-    /// A producer no longer waits for its transaction.
+    /// Ends a producer's wait for its transaction.
     pub fn end_transaction(&mut self, now: SimTime, sender: NodeId) {
         if let Some(transaction) = self.transactions.remove(&sender)
             && let Some(since) = transaction.ending_since
@@ -120,7 +122,7 @@ impl Sends {
         }
     }
 
-    /// The sends of each topic. Those that are still open have waited until `end`.
+    /// Returns the sends of each topic. Sends that are still pending count as waiting until `end`.
     pub fn finish(mut self, model: View<'_>, end: SimTime) -> SortedMap<String, TopicSends> {
         for sender in Vec::from_iter(self.transactions.keys().copied()) {
             self.end_transaction(end, sender);
@@ -151,7 +153,7 @@ impl TopicSends {
         let is_first = outage.last_write == SimTime(0);
         outage.newest_written = outage.newest_written.max(sent);
         self.longest_outage = self.longest_outage.max(outage.gaps.written(sent, now));
-        let since = outage.end(sent, now).min(self.whole.end(sent, now));
+        let since = outage.end(sent, now).min(self.overall.end(sent, now));
         let is_early = sent.0 <= self.first_write.get_or_insert(now).0 + NEW_TOPIC;
         if is_early || self.start_up.is_some_and(|(_, until)| sent <= until) {
             self.started = Some(now);
@@ -169,14 +171,14 @@ impl TopicSends {
             Some(partition) => {
                 let outage = self.partitions.entry(partition).or_default();
                 self.longest_outage = self.longest_outage.max(outage.gaps.reveal(sent));
-                // A send that a later one has overtaken says nothing of the time since then. The wire reports such a
-                // failure only when the trial ends.
+                // Ignore a send that a later one has overtaken: it says nothing about the time since. The wire reports
+                // such a failure only when the trial ends.
                 if sent < outage.newest_written {
                     return;
                 }
                 outage.extend(sent, now)
             }
-            // The send is taken to have waited for the partition that has been silent longest.
+            // Assume that the send waited for the partition that has gone longest without a write.
             None => self
                 .partitions
                 .values()
@@ -184,7 +186,7 @@ impl TopicSends {
                 .min()
                 .unwrap_or(sent),
         };
-        let since = in_partition.min(self.whole.extend(sent, now));
+        let since = in_partition.min(self.overall.extend(sent, now));
         self.failed_outages.insert(since, now);
         self.note_outage(since, now);
     }
@@ -195,9 +197,9 @@ impl TopicSends {
 }
 
 impl Outage {
-    /// A send succeeded. Returns when the outage began.
+    /// Records a successful send. Returns when the outage began.
     fn end(&mut self, sent: SimTime, now: SimTime) -> SimTime {
-        // A send that was held up shows that the outage had gone on since the last failure.
+        // A delayed send shows that the outage continued after the last failure.
         let was_held_up = now.0 > sent.0 + SECOND / 2;
         let start = self.start(sent, if was_held_up { IDLE } else { 0 });
         self.last_write = now;
@@ -205,7 +207,7 @@ impl Outage {
         start
     }
 
-    /// A send failed. Returns when the outage began.
+    /// Records a failed send. Returns when the outage began.
     fn extend(&mut self, sent: SimTime, now: SimTime) -> SimTime {
         let start = self.start(sent, IDLE);
         self.failing = Some((start, now));
@@ -226,7 +228,7 @@ impl Outage {
 mod tests {
     use super::*;
 
-    /// When it was sent and when it ended in seconds, its partition, and whether it was written.
+    /// A finished send: its start and end in seconds, its partition, and whether it was written.
     type Ended = (u64, u64, i32, bool);
 
     #[test]

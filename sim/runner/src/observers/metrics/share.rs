@@ -1,4 +1,4 @@
-//! What becomes of the records of share groups. It is read from the leaders' facts, so real clients have it too.
+//! Metrics of share groups. They come from the partition leaders' events, so they work for real clients too.
 
 use std::collections::BTreeSet;
 
@@ -20,11 +20,11 @@ use super::steps::Steps;
 #[derive(Default)]
 pub(super) struct ShareGroup {
     partitions: SortedMap<TopicPartition, SharePartition>,
-    /// Whether its members report their polls and their work. Otherwise acquisitions and accepts stand in for those.
+    /// Whether the members report their polls and their work. If not, acquisitions and accepts are counted instead.
     has_history: bool,
     reads_committed: bool,
     received: Distinct,
-    /// The records that were processed, if its members report their work.
+    /// The records processed. `None` if the members do not report their work.
     useful: Option<Useful>,
     processed: Steps,
     redelivered: Steps,
@@ -33,12 +33,12 @@ pub(super) struct ShareGroup {
 }
 
 struct SharePartition {
-    /// The latest leader to load it. A former one may still state facts.
+    /// The latest leader to load the share partition. A former leader may still emit events.
     leader: (LeaderEpoch, NodeId),
     start: Steps,
     /// The offset after the last one that was ever delivered.
     delivered: Steps,
-    /// The offsets of these two are at or above the start.
+    /// The acquired offsets. Like `finished`, it holds only offsets at or above `start`.
     acquired: BTreeSet<i64>,
     finished: BTreeSet<i64>,
     acquired_counts: Steps,
@@ -58,7 +58,7 @@ impl Gatherer {
                 for delivered in new.clone() {
                     group.received.add(model, time, &delivered.record);
                 }
-                self.did(time, entry.process, Quantity::Consumed, new.count() as u64);
+                self.count_work(time, entry.process, Quantity::Consumed, new.count() as u64);
                 if let Some(program) = self.names.clients.get(&entry.process) {
                     self.consumers.entry(*program).or_default();
                 }
@@ -73,33 +73,34 @@ impl Gatherer {
         }
     }
 
-    pub(super) fn share_fact(&mut self, model: View<'_>, time: SimTime, node: NodeId, fact: &SharePartitionChanged) {
-        let group = self.share_groups.entry(fact.group.clone()).or_default();
+    pub(super) fn share_event(&mut self, model: View<'_>, time: SimTime, node: NodeId, event: &SharePartitionChanged) {
+        let group = self.share_groups.entry(event.group.clone()).or_default();
         if let SharePartitionChange::Loaded {
             leader_epoch,
             start_offset,
             ..
-        } = fact.change
+        } = event.change
         {
             let new = || SharePartition::new((leader_epoch, node), start_offset.0);
-            let partition = group.partitions.entry(fact.partition).or_insert_with(new);
+            let partition = group.partitions.entry(event.partition).or_insert_with(new);
             partition.leader = partition.leader.max((leader_epoch, node));
         }
-        let partition = group.partitions.get_mut(&fact.partition);
+        let partition = group.partitions.get_mut(&event.partition);
         let Some(partition) = partition.filter(|partition| partition.leader.1 == node) else {
             return;
         };
         let delivered_before = partition.delivered.last();
-        partition.apply(time, &fact.change);
+        partition.apply(time, &event.change);
 
-        let SharePartitionChange::Records(records) = &fact.change else {
+        let SharePartitionChange::Records(records) = &event.change else {
             return;
         };
         let end = records.last_offset.next();
-        let count_until = |end: Offset| model.without_probes(fact.partition, records.first_offset..end);
+        let count_until = |end: Offset| model.without_probes(event.partition, records.first_offset..end);
         match records.cause {
             RecordCause::Acquired { .. } => {
-                // The delivery count would miss the deliveries that a former leader never wrote down.
+                // Detect redeliveries by offset, because the delivery count misses those that a former leader never
+                // persisted.
                 group
                     .redelivered
                     .count(time, count_until(end.min(Offset(delivered_before))));
@@ -121,7 +122,7 @@ impl Gatherer {
 }
 
 impl ShareGroup {
-    /// The series of its deliveries. What each partition has not delivered yet is added to `lags`.
+    /// Returns the group's delivery series, and adds each partition's undelivered records to `lags`.
     pub fn deliveries(&self, name: &str, readers: &mut Readers<'_>, lags: &mut Vec<LagSeries>) -> ShareSeries {
         let buckets = readers.buckets;
         let mut partitions = Vec::from_iter(&self.partitions);
@@ -150,8 +151,8 @@ impl ShareGroup {
         share
     }
 
-    /// The series that consumer groups have too. The group is behind in all of the `subscribed` partitions that no
-    /// leader has loaded for it.
+    /// Returns the series that share groups have in common with consumer groups. A `subscribed` partition that no
+    /// leader has loaded for the group counts as lag in full.
     pub fn finish(
         self,
         model: View<'_>,
@@ -261,7 +262,7 @@ impl SharePartition {
 
     fn change_records(&mut self, time: SimTime, records: &RecordsChanged) {
         self.reach(time, records.last_offset.0 + 1);
-        // The lag leaves out markers, and aborted or removed records, anyway.
+        // The lag already excludes markers, and aborted or removed records.
         let is_in_lag = !matches!(
             records.cause,
             RecordCause::Gap | RecordCause::Aborted | RecordCause::Compacted | RecordCause::LogStart

@@ -1,4 +1,4 @@
-//! Figures for a caller who runs a world without the checks. Each of these types brings its own model.
+//! Metrics for a caller that runs a world without the checks. [`Metrics`] and [`Timer`] each contain their own model.
 
 use core::time::Duration;
 
@@ -10,48 +10,50 @@ use sim_events::history::{At, Entry, Link, Observer, SimTime, Traffic, What};
 
 use super::{Conditions, Gatherer, Series, Stopwatch, Times};
 
-/// Gathers the series of one trial. Feed it every fact and every entry in order, then take [`Metrics::finish`].
+/// Gathers the series of one trial. Feed it every event and history entry in order, then call [`Metrics::finish`].
 pub struct Metrics {
     gatherer: Gatherer,
     pub(super) model: Checks,
 }
 
-/// Takes the times of a trial. Feed it every fact and every entry in order, then take [`Timer::finish`].
+/// Measures the latencies of one trial. Feed it every event and history entry in order, then call [`Timer::finish`].
 pub struct Timer {
     stopwatch: Stopwatch,
     model: Checks,
 }
 
 impl Metrics {
-    /// The usual width of a bucket.
+    /// The default bucket width.
     pub const BUCKET: Duration = Duration::from_millis(500);
-    /// More buckets than a plot has room for are never kept.
+    /// The maximum number of buckets, which is as many as a plot can show.
     pub const MAX_BUCKETS: usize = 400;
 
-    /// Begins with buckets of this width; `clients` maps the client nodes to the groups of the scenario.
+    /// `bucket` is the initial bucket width, and `clients` maps each client node to its group of clients in the
+    /// scenario.
     ///
     /// # Panics
     /// If `bucket` is zero.
     pub fn new(bucket: Duration, clients: SortedMap<NodeId, String>) -> Metrics {
         Metrics {
             gatherer: Gatherer::new(bucket, clients),
-            model: Checks::without_rules().with_records(|wanted| (wanted.delays, wanted.sends) = (true, true)),
+            model: Checks::without_rules().with_records(|options| (options.delays, options.sends) = (true, true)),
         }
     }
 
-    /// Calls nodes by these names in fault bands. A node without one goes by its group, or as `node <id>`.
+    /// Sets the node names used in fault bands. A node without a name is shown as its group, or as `node <id>`.
     pub fn with_names(mut self, names: SortedMap<NodeId, String>) -> Metrics {
         self.gatherer = self.gatherer.with_names(names);
         self
     }
 
-    /// Counts the bytes between nodes that are in different ones of these zones.
+    /// Sets each node's zone, to count the bytes that cross zones.
     pub fn with_zones(mut self, zones: SortedMap<NodeId, String>) -> Metrics {
         self.gatherer = self.gatherer.with_zones(zones);
         self
     }
 
-    /// The series of a trial that ended at `end`, which is not before its last event, and had these times.
+    /// Returns the series of a trial that ended at `end`, which must not be before its last event. `times` has the
+    /// trial's latencies.
     pub fn finish(self, end: SimTime, times: Times) -> Series {
         let mut series = self
             .gatherer
@@ -67,9 +69,9 @@ impl Metrics {
 }
 
 impl Observer for Metrics {
-    fn fact(&mut self, at: At, node: NodeId, event: &Event) {
-        self.gatherer.fact(self.model.view(), at, node, event);
-        self.model.fact(at, node, event);
+    fn event(&mut self, at: At, node: NodeId, event: &Event) {
+        self.gatherer.event(self.model.view(), at, node, event);
+        self.model.event(at, node, event);
     }
 
     fn entry(&mut self, entry: &Entry) {
@@ -95,8 +97,8 @@ impl Observer for Metrics {
 }
 
 impl Timer {
-    /// Times what is sent from `warm_up` on. `programs` maps the client nodes to the names of their groups. Unless it
-    /// `keeps_each` time, it has only [`Times::latencies`].
+    /// Times the records sent from `warm_up` on. `programs` maps each client node to its group's name. Without
+    /// `keeps_each`, individual samples are dropped and only [`Times::latencies`] is available.
     pub fn new(warm_up: SimTime, programs: SortedMap<NodeId, String>, keeps_each: bool) -> Timer {
         Timer {
             stopwatch: Stopwatch::new(warm_up, programs, keeps_each),
@@ -104,29 +106,29 @@ impl Timer {
         }
     }
 
-    /// A machine stated a fact.
-    pub fn fact(&mut self, event: &Event) {
-        self.stopwatch.fact(event);
+    /// Observes an event that a node emitted.
+    pub fn event(&mut self, event: &Event) {
+        self.stopwatch.event(event);
     }
 
-    /// A line was added to the history.
+    /// Observes a history entry.
     pub fn entry(&mut self, entry: &Entry) {
         if matches!(entry.what, What::SendInvoked(_)) {
             self.model.entry(entry);
         }
         let model = self.model.view();
-        self.stopwatch.entry(entry, &|uid| model.life(uid));
+        self.stopwatch.entry(entry, &|uid| model.timing(uid));
     }
 
-    /// All that it has taken.
+    /// Returns the measured latencies.
     pub fn finish(self) -> Times {
         self.stopwatch.finish()
     }
 }
 
 impl Observer for Timer {
-    fn fact(&mut self, _at: At, _node: NodeId, event: &Event) {
-        Timer::fact(self, event);
+    fn event(&mut self, _at: At, _node: NodeId, event: &Event) {
+        Timer::event(self, event);
     }
 
     fn entry(&mut self, entry: &Entry) {

@@ -1,27 +1,27 @@
-//! Takes start-up out of the latencies of consumers. When it ended is known only after the trial.
+//! Excludes start-up from consumers' latencies. The end of start-up is known only after the trial.
 
 use reports::latency::{Distribution, Latencies, Span};
 
 use super::samples::Time;
 
-/// The most that is left out, in seconds.
+/// The longest start-up that can be excluded, in seconds.
 const LONGEST: u64 = 30;
 
-/// The latencies of the first records. Few of them turn out to belong to start-up, so they are only listed.
+/// The latencies of the earliest records. Few of them turn out to belong to start-up, so a plain list suffices.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub(super) struct Early(Vec<Latency>);
 
 #[derive(Clone, PartialEq, Debug)]
 struct Latency {
     span: Span,
-    /// The second in which its records were sent.
+    /// The second of the trial in which the records were sent.
     second: u8,
     nanos: u64,
     count: u64,
 }
 
 impl Early {
-    /// Keeps a time if it may belong to start-up.
+    /// Keeps a sample if it may belong to start-up.
     #[inline]
     pub fn record(&mut self, span: Span, Time { at, nanos, count }: Time) {
         let second = (at.0 - nanos) / 1_000_000_000;
@@ -35,9 +35,10 @@ impl Early {
         }
     }
 
-    /// The consumers' part of `whole`, without the seconds that ended by `from`, unless that leaves no record.
-    pub fn steady(&self, whole: &Latencies, from: f64) -> Latencies {
-        let mut latencies = whole.clone();
+    /// The consumer latencies in `all`, without the records sent in the whole seconds before `from`. A distribution
+    /// that this would empty is left unchanged.
+    pub fn steady(&self, all: &Latencies, from: f64) -> Latencies {
+        let mut latencies = all.clone();
         latencies.retain(|span, _| ends_in_consumer(*span));
         for (span, latency) in &mut latencies {
             let mut start_up = Distribution::default();

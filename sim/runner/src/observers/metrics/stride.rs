@@ -1,14 +1,15 @@
-//! By how many records a group's commits usually advance it, which is lag that it has without being behind.
+//! A group's stride: the number of records by which its commits usually advance. The group has that much lag without
+//! being behind.
 
 use sim_events::history::SimTime;
 
 use super::steps::{SECOND, Steps};
 
-/// For how many nanoseconds from its first advance a group is watched to find its stride.
+/// How long after its first advance a group is observed to find its stride, in nanoseconds.
 const STRIDE_PERIOD: u64 = 20 * SECOND;
 
-/// By how many records a group's positions usually advance in an interval: the sum of each partition's median. Only
-/// its early commits count, so that the result does not depend on the length of the trial.
+/// The number of records by which a group's positions usually advance per interval: the sum of each partition's median.
+/// Only early commits count, so that the result does not depend on the length of the trial.
 pub(super) fn stride(positions: &[&Steps], interval: u64) -> u64 {
     let earliest = |nth: usize| {
         let advances = positions
@@ -19,11 +20,11 @@ pub(super) fn stride(positions: &[&Steps], interval: u64) -> u64 {
     let (Some(first), Some(third)) = (earliest(0), earliest(2)) else {
         return 0;
     };
-    // A group that commits rarely is watched until each member has had time for its third commit.
+    // Observe a group that commits rarely until each member has had time for its third commit.
     let until = first.0 + STRIDE_PERIOD.max((third.0 - first.0) * 3 / 2);
     let mut stride: u64 = 0;
     for position in positions {
-        // The first advance covers the backlog of start-up.
+        // Skip the first advance, which covers the start-up backlog.
         let early = advances(position, interval)
             .skip(1)
             .take_while(|(time, _)| time.0 <= until);

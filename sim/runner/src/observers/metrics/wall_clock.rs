@@ -1,4 +1,4 @@
-//! From a reading of a client's wall clock to simulated time.
+//! Converts a reading of a client's wall clock to simulated time.
 
 use broker_core::types::Timestamp;
 use sim_events::clocks::FRACTION_BITS;
@@ -6,16 +6,17 @@ use sim_events::history::{ClockPeriod, SimTime};
 
 use super::steps::MILLISECOND;
 
-/// A timestamp is rounded down, so the middle of its millisecond is at most this far from the truth.
+/// Half a millisecond. Timestamps are rounded down, so the middle of a timestamp's millisecond is at most this far from
+/// the true time.
 const ROUNDING: i128 = MILLISECOND as i128 / 2;
-/// How far the host's clock may be ahead of a trial in real time.
+/// How far the host's clock may be ahead of a trial that runs in real time.
 const LONGEST_LEAD: i128 = 5_000 * MILLISECOND as i128;
 
 pub(super) enum WallClock {
     /// The periods of a node's clock, in order.
     Simulated(Vec<ClockPeriod>),
     /// The host's clock, in nanoseconds. `start` is read before the cluster boots, so the clock is ahead of the trial.
-    /// `lead` is the most that any record has shown of that.
+    /// `lead` is the largest such offset that any record has shown.
     Host { start: i128, lead: i128 },
 }
 
@@ -27,7 +28,7 @@ impl WallClock {
         }
     }
 
-    /// The last time up to `now` at which it showed `timestamp`, if it did so during the trial.
+    /// The last time up to `now` at which the clock showed `timestamp`. `None` if it never did during the trial.
     pub fn when(&mut self, timestamp: Timestamp, now: SimTime) -> Option<SimTime> {
         let reading = i128::from(timestamp.0) * i128::from(MILLISECOND) + ROUNDING;
         match self {
@@ -48,7 +49,7 @@ impl WallClock {
                     let elapsed = reading - i128::from(period.reading);
                     let nearest = elapsed.clamp(0, length);
                     let time = SimTime(period.from.0 + ((nearest << FRACTION_BITS) / rate) as u64);
-                    // The period's own readings are rounded to nanoseconds.
+                    // Allow one more nanosecond, because the period's own readings are rounded.
                     ((elapsed - nearest).abs() <= ROUNDING + 1).then_some(time)
                 })
             }

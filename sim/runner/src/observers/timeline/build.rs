@@ -1,10 +1,10 @@
-//! Turns what was recorded into a [`Timeline`], once the findings are known.
+//! Turns the recorded items into a [`Timeline`], once the findings are known.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::types::TopicPartition;
-use reports::html::timeline::{FORMAT, Kind, Site, Timeline, WitnessLine};
+use reports::html::timeline::{FORMAT, FindingLocation, Kind, Timeline, WitnessLine};
 use reports::record::RunRecord;
 use sim_check::{LostRecord, Sequence};
 use sim_events::history::{At, Environment, NOWHERE, Printed, SimTime, What};
@@ -15,13 +15,13 @@ use super::names::Directory;
 use super::select::{self, Budget};
 use super::{Recorder, causality, cluster, logs, missing};
 
-/// How many events of a record's journey are kept. A record may be fetched again without end.
+/// The maximum number of events kept from a record's journey. A record can be refetched indefinitely.
 const JOURNEY: usize = 100;
-/// A message that was sent less than this before the trial ended may still have been on its way.
+/// A message sent less than this long before the end of the trial may still have been in flight.
 const IN_FLIGHT: Duration = Duration::from_secs(1);
 
 impl Recorder {
-    /// The timeline of the trial that has this record.
+    /// Builds the timeline of the trial that `record` describes.
     pub(crate) fn finish(mut self, record: &RunRecord, sequences: &[Sequence], lost: &[LostRecord]) -> Timeline {
         let end = At {
             step: record.events,
@@ -69,12 +69,12 @@ impl Recorder {
                 .filter_map(|(_, index)| *index),
         );
         let is_kept = self.select(record, &focused, &pinned);
-        let is_whole = self.omitted.total() == 0;
+        let is_complete = self.omitted.total() == 0;
         let (recorded, unrecorded): (Vec<usize>, Vec<usize>) = explained
             .iter()
-            .partition(|index| is_whole || missing::is_recorded(observed, all[**index].at));
+            .partition(|index| is_complete || missing::is_recorded(observed, all[**index].at));
         let logs = recorded.iter().filter_map(|index| {
-            let logs = logs::around(&all[*index], observed, &is_kept, self.has_uids, is_whole)?;
+            let logs = logs::around(&all[*index], observed, &is_kept, self.has_uids, is_complete)?;
             Some((*index, logs))
         });
         let logs: Vec<_> = logs.collect();
@@ -82,8 +82,8 @@ impl Recorder {
         let events = add_events(&mut timeline, &self.items, &is_kept, &self.names, &causes);
         timeline.events.witness = witness.iter().map(|index| events[index]).collect();
         for (focus, finding) in all.iter().zip(&record.findings) {
-            let site = self.site(focus, &finding.evidence, &events, &mut timeline);
-            timeline.findings.push(site);
+            let location = self.location(focus, &finding.evidence, &events, &mut timeline);
+            timeline.findings.push(location);
         }
         for (finding, logs) in logs {
             let known = timeline.logs.iter().position(|known| *known == logs);
@@ -103,7 +103,7 @@ impl Recorder {
                 "The routine events and the logs at a finding were not recorded. `trial replay` prints them.";
             timeline.omissions.push(sentence.to_owned());
         }
-        self.camera.finish(&mut timeline, &self.names, lost, end.time);
+        self.picture.finish(&mut timeline, &self.names, lost, end.time);
         timeline
     }
 
@@ -134,7 +134,8 @@ impl Recorder {
         }
     }
 
-    /// A user's program has nodes for more clients than most open, and each of them starts and is killed with it.
+    /// Removes unused client nodes. A user's program gets more of them than most programs open, and each logs a start
+    /// and a kill along with it.
     fn remove_spare_clients(&mut self) {
         let opened = self.items.iter().filter(|item| item.kind == Kind::Node);
         let opened = opened.filter(|item| !matches!(item.body, Body::Entry(What::Environment(_))));
@@ -145,7 +146,8 @@ impl Recorder {
         self.items.retain(|item| !spare.contains(&item.node));
     }
 
-    /// A logged line has only its microsecond. It gets the step of the last item up to then.
+    /// Converts a logged line to an item. The line has only a time in microseconds, so it gets the step of the last
+    /// item up to then.
     fn logged_item(&self, line: &Printed) -> Option<Item> {
         let time = line.time;
         let earlier = self
@@ -163,8 +165,8 @@ impl Recorder {
         })
     }
 
-    /// Which items are kept: the `pinned` ones, and those near the findings. The deciding finding counts most, and
-    /// related items count more than others.
+    /// Selects the items to keep: the `pinned` ones, and the ones near the findings. The deciding finding has priority,
+    /// and related items are preferred.
     fn select(&self, record: &RunRecord, focused: &[&Focus], pinned: &BTreeSet<usize>) -> Vec<bool> {
         let steps = |focused: &[&Focus]| {
             let steps: BTreeSet<u64> = focused.iter().flat_map(|focus| focus.steps()).collect();
@@ -197,8 +199,14 @@ impl Recorder {
         is_kept
     }
 
-    /// Where a finding lies among the `events`. Its own event gets its partition.
-    fn site(&self, focus: &Focus, evidence: &str, events: &BTreeMap<usize, usize>, timeline: &mut Timeline) -> Site {
+    /// Locates a finding among the `events`, and sets the partition of the finding's own event.
+    fn location(
+        &self,
+        focus: &Focus,
+        evidence: &str,
+        events: &BTreeMap<usize, usize>,
+        timeline: &mut Timeline,
+    ) -> FindingLocation {
         let is_finding =
             |item: &Item| item.at == focus.at && matches!(&item.body, Body::Text(text) if text == evidence);
         let event = events.iter().find(|(index, _)| is_finding(&self.items[**index]));
@@ -210,7 +218,7 @@ impl Recorder {
             event: index.map(|index| events[&index]),
             ..line.clone()
         });
-        Site {
+        FindingLocation {
             event: event.map(|(_, event)| *event),
             partition,
             offset: focus.offset.map(|offset| offset.0),
@@ -225,8 +233,8 @@ impl Recorder {
     }
 }
 
-/// Sorts items by [`order`]. They are nearly sorted already, so this splits them wherever nothing has to cross, and sorts
-/// each short run alone.
+/// Sorts items by [`order`]. They are nearly sorted already, so this splits them at each point that no item has to
+/// cross, and sorts each short run separately.
 fn sort(items: &mut [Item]) {
     let mut lowest_from = vec![u64::MAX; items.len() + 1];
     for index in (0..items.len()).rev() {
@@ -242,24 +250,25 @@ fn sort(items: &mut [Item]) {
     }
 }
 
-/// Moves the items that follow the first `sorted` to their places among those. A single one that belongs near the start
-/// would make [`sort`] treat all items as one run.
+/// Merges the items after the first `sorted` into that sorted prefix. [`sort`] would be slow here: a single item that
+/// belongs near the start makes it treat all items as one run.
 fn merge(items: &mut [Item], mut sorted: usize) {
-    // The rotations take a time that grows with the square of this number.
-    const MOST: usize = 1_000;
-    if items.len() - sorted > MOST {
+    // Limit the number of merged items, because the cost of the rotations is quadratic in it.
+    const MAX_MERGED: usize = 1_000;
+    if items.len() - sorted > MAX_MERGED {
         return sort(items);
     }
     items[sorted..].sort_by_key(order);
     for waiting in (1..=items.len() - sorted).rev() {
         let last = order(&items[sorted + waiting - 1]);
-        let place = items[..sorted].partition_point(|item| order(item) <= last);
-        items[place..sorted + waiting].rotate_right(waiting);
-        sorted = place;
+        let index = items[..sorted].partition_point(|item| order(item) <= last);
+        items[index..sorted + waiting].rotate_right(waiting);
+        sorted = index;
     }
 }
 
-/// Items are ordered by time. A step begins with the message that it handles, and a program logs before it panics.
+/// The sort key of an item: its time, then its rank within the step. A step begins with the message that it handles,
+/// and a program logs before it panics.
 fn order(item: &Item) -> (At, u8) {
     let within_step = match &item.body {
         Body::Message(message) if message.has_arrived => 0,
@@ -271,7 +280,7 @@ fn order(item: &Item) -> (At, u8) {
     (item.at, within_step)
 }
 
-/// Puts the items that are kept into words. Returns the event of each, by the item's index.
+/// Formats the kept items as timeline events. Returns a map from item index to event index.
 fn add_events(
     timeline: &mut Timeline,
     items: &[Item],
@@ -288,7 +297,7 @@ fn add_events(
     let (events, mut messages) = (&mut timeline.events, Vec::new());
     for (event, index) in kept.iter().enumerate() {
         let item = &items[*index];
-        // A finding that was judged later may be dated within a step.
+        // Keep times monotonic: a finding that was judged later may have a time in the middle of a step.
         let earliest = events.time.last().copied().unwrap_or(0.0);
         events.time.push(seconds(item.at).max(earliest));
         events.step.push(item.at.step);

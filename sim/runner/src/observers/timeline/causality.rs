@@ -1,7 +1,8 @@
 //! The messages that led to a witness.
 //!
-//! Nearly every earlier message is a cause in Lamport's sense, because followers fetch in a loop. The report shows the
-//! direct causes: what a node was handling in each step of the witness, and what made its sender send that.
+//! Nearly every earlier message is a cause in Lamport's sense, because followers fetch in a loop. The report shows only
+//! direct causes: the message that a node was handling in each step of the witness, and the message that made its
+//! sender send it.
 
 use std::collections::BTreeSet;
 
@@ -12,23 +13,23 @@ use super::item::Message;
 
 /// How many messages are traced back from a step, not counting the requests that responses answer.
 const HOPS: usize = 2;
-/// How many messages that carried the finding's record are added, and how many of the last ones before it.
-const MORE: usize = 12;
+/// The maximum number of extra messages: those that carried the finding's record, or the last ones before the finding.
+const MAX_EXTRA: usize = 12;
 
-/// The indices of the items of these messages.
+/// The item indices of the messages that led to a finding.
 pub(super) fn messages(focus: &Focus, observed: Observed<'_>) -> BTreeSet<usize> {
     let mut found = BTreeSet::new();
     let before = observed.until(focus.at).iter().enumerate();
     let carriers = before.filter(|(_, item)| item.message().is_some() && focus.follows(item));
-    found.extend(carriers.take(MORE).map(|(index, _)| index));
+    found.extend(carriers.take(MAX_EXTRA).map(|(index, _)| index));
     for step in focus.steps() {
         trace_back(step, observed, &mut found);
     }
     found
 }
 
-/// The last exchange of each sort before a finding that is not about one record. If something did not happen, they show
-/// where it stopped.
+/// The last message of each type before a finding that is not about one record. If something failed to happen, these
+/// show where it stopped.
 pub(super) fn last_exchanges(focus: &Focus, observed: Observed<'_>) -> Vec<usize> {
     if focus.offset.is_some() {
         return Vec::new();
@@ -37,8 +38,8 @@ pub(super) fn last_exchanges(focus: &Focus, observed: Observed<'_>) -> Vec<usize
     let messages = observed.recent(focus.at).filter(|(_, item)| item.message().is_some());
     let related =
         messages.filter(|(_, item)| focus.is_related(item) && (focus.nodes.is_empty() || focus.involves(item)));
-    let last = related.filter(|(_, item)| seen.insert(item.sort()));
-    last.take(MORE).map(|(index, _)| index).collect()
+    let last = related.filter(|(_, item)| seen.insert(item.type_key()));
+    last.take(MAX_EXTRA).map(|(index, _)| index).collect()
 }
 
 fn trace_back(mut step: u64, observed: Observed<'_>, found: &mut BTreeSet<usize>) {
@@ -48,7 +49,7 @@ fn trace_back(mut step: u64, observed: Observed<'_>, found: &mut BTreeSet<usize>
         };
         found.insert(index);
         step = message.sent.step;
-        // Whatever makes a controller write metadata is many hops away.
+        // Stop at metadata, because the cause of a controller's write is many hops away.
         if observed.items[index].partition() == Some(TopicPartition::CLUSTER_METADATA) {
             return;
         }

@@ -6,8 +6,8 @@ use broker_core::types::{GroupId, LeaderEpoch, MemberId, NodeId, TopicPartition}
 use reports::html::timeline::{
     Fencing, GroupState, Kind, Member, Outage, PartitionState, QuorumRole, ReplicaRole, Timeline,
 };
+use sim_events::describe::Names;
 use sim_events::history::{Environment, What};
-use sim_events::words::Names;
 
 use super::focus::seconds;
 use super::item::{Body, Item};
@@ -33,8 +33,8 @@ pub(super) fn add(timeline: &mut Timeline, items: &[Item], names: &Directory, en
         };
         match &item.body {
             Body::Entry(What::Environment(what)) => cluster.environment(item, node, what),
-            Body::Fact(event) if item.kind == Kind::Group => cluster.group(seconds(item.at), node, event),
-            Body::Fact(event) => drop(cluster.fact(seconds(item.at), node, event)),
+            Body::Event(event) if item.kind == Kind::Group => cluster.group(seconds(item.at), node, event),
+            Body::Event(event) => drop(cluster.event(seconds(item.at), node, event)),
             _ => {}
         }
     }
@@ -55,7 +55,7 @@ struct Group {
     state: &'static str,
     epoch: i32,
     members: SortedMap<MemberId, Vec<usize>>,
-    /// The index of its newest state in the timeline, and when that entry was made.
+    /// The index of the group's newest state in the timeline, and when that entry was added.
     newest: Option<(usize, f64)>,
 }
 
@@ -90,8 +90,8 @@ impl Cluster<'_> {
         }
     }
 
-    /// None if the fact names a node or a partition that does not exist.
-    fn fact(&mut self, time: f64, node: usize, event: &Event) -> Option<()> {
+    /// Applies an event. Returns `None` if it names a node or a partition that does not exist.
+    fn event(&mut self, time: f64, node: usize, event: &Event) -> Option<()> {
         let (names, timeline) = (self.names, &mut *self.timeline);
         let index = |node: NodeId| names.node_index(node);
         let indices = |nodes: &[NodeId]| nodes.iter().copied().filter_map(index).collect();
@@ -105,30 +105,32 @@ impl Cluster<'_> {
             })
         };
         match event {
-            Event::BecameLeader(fact) => timeline.roles.push(role("leader", fact.partition, fact.leader_epoch)?),
-            Event::BecameFollower(fact) => timeline
+            Event::BecameLeader(event) => timeline
                 .roles
-                .push(role("follower", fact.partition, fact.leader_epoch)?),
-            Event::PartitionChanged(fact) => timeline.leaders.push(PartitionState {
+                .push(role("leader", event.partition, event.leader_epoch)?),
+            Event::BecameFollower(event) => timeline
+                .roles
+                .push(role("follower", event.partition, event.leader_epoch)?),
+            Event::PartitionChanged(event) => timeline.leaders.push(PartitionState {
                 time,
-                partition: names.partition_index(fact.partition)?,
-                leader: fact.leader.and_then(index),
-                epoch: fact.leader_epoch.0,
-                replicas: indices(&fact.replicas),
-                isr: indices(&fact.isr),
-                elr: indices(&fact.elr),
+                partition: names.partition_index(event.partition)?,
+                leader: event.leader.and_then(index),
+                epoch: event.leader_epoch.0,
+                replicas: indices(&event.replicas),
+                isr: indices(&event.isr),
+                elr: indices(&event.elr),
             }),
-            Event::QuorumRoleChanged(fact) => timeline.quorum.push(QuorumRole {
+            Event::QuorumRoleChanged(event) => timeline.quorum.push(QuorumRole {
                 time,
                 node,
-                role: format!("{:?}", fact.role),
-                epoch: fact.epoch.0,
-                leader: fact.leader.and_then(index),
+                role: format!("{:?}", event.role),
+                epoch: event.epoch.0,
+                leader: event.leader.and_then(index),
             }),
-            Event::BrokerChanged(fact) => timeline.fencing.push(Fencing {
+            Event::BrokerChanged(event) => timeline.fencing.push(Fencing {
                 time,
-                node: index(fact.broker)?,
-                is_fenced: fact.fenced,
+                node: index(event.broker)?,
+                is_fenced: event.fenced,
             }),
             _ => {}
         }
@@ -138,35 +140,35 @@ impl Cluster<'_> {
     fn group(&mut self, time: f64, coordinator: usize, event: &Event) {
         let names = self.names;
         let id = match event {
-            Event::GroupChanged(fact) => &fact.group,
-            Event::MemberChanged(fact) => &fact.group,
-            Event::MemberRemoved(fact) => &fact.group,
-            Event::ShareMemberChanged(fact) => &fact.group,
-            Event::ShareMemberRemoved(fact) => &fact.group,
+            Event::GroupChanged(payload) => &payload.group,
+            Event::MemberChanged(payload) => &payload.group,
+            Event::MemberRemoved(payload) => &payload.group,
+            Event::ShareMemberChanged(payload) => &payload.group,
+            Event::ShareMemberRemoved(payload) => &payload.group,
             _ => return,
         };
         let group = self.groups.entry(id.clone()).or_default();
         match event {
-            Event::GroupChanged(fact) => {
-                (group.state, group.epoch) = (fact.state.name(), fact.epoch.0);
-                group.members.retain(|_, _| fact.members > 0);
+            Event::GroupChanged(payload) => {
+                (group.state, group.epoch) = (payload.state.name(), payload.epoch.0);
+                group.members.retain(|_, _| payload.members > 0);
             }
-            Event::MemberChanged(fact) => {
-                let partitions = fact.assigned.iter().filter_map(|one| names.partition_index(*one));
-                group.members.insert(fact.member.clone(), partitions.collect());
+            Event::MemberChanged(payload) => {
+                let partitions = payload.assigned.iter().filter_map(|one| names.partition_index(*one));
+                group.members.insert(payload.member.clone(), partitions.collect());
             }
-            Event::MemberRemoved(fact) => drop(group.members.remove(&fact.member)),
-            Event::ShareMemberChanged(fact) => {
-                let partitions = fact
+            Event::MemberRemoved(payload) => drop(group.members.remove(&payload.member)),
+            Event::ShareMemberChanged(payload) => {
+                let partitions = payload
                     .assigned
                     .iter()
                     .filter_map(|partition| names.partition_index(*partition));
-                group.members.insert(fact.member.clone(), partitions.collect());
+                group.members.insert(payload.member.clone(), partitions.collect());
                 group.state = "Stable";
-                group.epoch = fact.epoch.0;
+                group.epoch = payload.epoch.0;
             }
-            Event::ShareMemberRemoved(fact) => {
-                group.members.remove(&fact.member);
+            Event::ShareMemberRemoved(payload) => {
+                group.members.remove(&payload.member);
                 if group.members.is_empty() {
                     group.state = "Empty";
                 }

@@ -1,4 +1,4 @@
-//! What a finding is about, read from its sentences, and the events that show it.
+//! A finding's focus: the record, partition and nodes that its text names, and the events that show it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,39 +7,39 @@ use reports::html::text::{nodes_in, number_after, position, witness_line};
 use reports::html::timeline::{Figure, FigureKind, Kind, Timeline, WitnessLine};
 use reports::record::{FindingLine, RunRecord};
 use sim_check::{Sequence, Step, StepKind};
+use sim_events::describe::Names;
 use sim_events::history::{At, Environment, SimTime, Uid, What};
-use sim_events::words::Names;
 
 use super::item::{Body, Item};
 use super::names::Directory;
 
-/// How many findings get their messages, their logs, and the routine events around them.
+/// The number of findings that get their messages, logs and surrounding routine events.
 const EXPLAINED: usize = 3;
-/// In a witness that the finding's check did not write: the most steps of a record's journey, …
-const JOURNEY: usize = 12;
-/// … or the most last events of nodes, …
-const LAST: usize = 6;
-/// … and the most faults.
-const FAULTS: usize = 3;
+/// The maximum number of journey steps in a generated witness, which is used if the check wrote none.
+const MAX_JOURNEY_STEPS: usize = 12;
+/// The maximum number of nodes' last events in a generated witness.
+const MAX_LAST_EVENTS: usize = 6;
+/// The maximum number of faults in a generated witness.
+const MAX_FAULTS: usize = 3;
 
 pub(super) struct Focus {
     pub at: At,
     pub partition: Option<TopicPartition>,
     pub offset: Option<Offset>,
     uid: Option<Uid>,
-    /// The nodes that the evidence names, or else those that the witness does.
+    /// The nodes named in the evidence, or else in the witness.
     pub nodes: Vec<NodeId>,
     /// Each line of the witness, with the index of its item.
     pub witness: Vec<(WitnessLine, Option<usize>)>,
 }
 
-/// What a focus is looked up in.
+/// The recorded data in which a focus is looked up.
 #[derive(Clone, Copy)]
 pub(super) struct Observed<'a> {
     /// Sorted by time.
     pub items: &'a [Item],
     pub names: &'a Directory,
-    /// With its nodes and partitions.
+    /// The timeline under construction, with its nodes and partitions already set.
     pub timeline: &'a Timeline,
     /// When the cluster had started.
     pub started: At,
@@ -52,14 +52,15 @@ pub(super) fn time_of(finding: &FindingLine) -> At {
     }
 }
 
-/// The indices of the findings that are explained: the one that decides the verdict, and the first with its ruling.
+/// The indices of the findings to explain: the one that decides the verdict, and the first few others with the same
+/// ruling.
 pub(super) fn explained(record: &RunRecord) -> Vec<usize> {
     let findings = &record.findings;
     let deciding = record.deciding_check();
     let mut indices: Vec<usize> = (0..findings.len()).collect();
     indices.sort_by_key(|index| Some(&*findings[*index].check) != deciding);
-    let ruling = indices.first().map(|first| &findings[*first].ruling);
-    indices.retain(|index| Some(&findings[*index].ruling) == ruling);
+    let classification = indices.first().map(|first| &findings[*first].ruling);
+    indices.retain(|index| Some(&findings[*index].ruling) == classification);
     indices.truncate(EXPLAINED);
     indices
 }
@@ -67,9 +68,9 @@ pub(super) fn explained(record: &RunRecord) -> Vec<usize> {
 impl Focus {
     pub fn of(finding: &FindingLine, sequences: &[Sequence], observed: Observed<'_>) -> Focus {
         let at = time_of(finding);
-        let is_own = |sequence: &&Sequence| sequence.at == at && sequence.check.id() == finding.check;
-        let sequence = sequences.iter().find(is_own);
-        // The first sentence may quote a program, or name other records.
+        let is_of_finding = |sequence: &&Sequence| sequence.at == at && sequence.check.id() == finding.check;
+        let sequence = sequences.iter().find(is_of_finding);
+        // Skip the first sentence, which may quote a program or name other records.
         let rest = sequence.and_then(|sequence| finding.evidence.strip_prefix(sequence.lead.as_deref()?));
         let evidence = rest.unwrap_or(&finding.evidence);
         let before = observed.until(at);
@@ -123,7 +124,8 @@ impl Focus {
         }
     }
 
-    /// Whether the item is of a node that the finding names. If it names several, a message must be between two of them.
+    /// Whether the item involves a node that the finding names. If the finding names several, a message must be between
+    /// two of them.
     pub fn involves(&self, item: &Item) -> bool {
         let is_named = |node| self.nodes.contains(&node);
         match item.message() {
@@ -139,8 +141,8 @@ impl Focus {
         steps.chain([self.at.step])
     }
 
-    /// The check's witness. Without one that explains the finding, as with a panic or a user's check, the journey of its
-    /// record takes its place, or else the last events of the nodes that it names.
+    /// The check's witness. If that does not explain the finding, as with a panic or a user's check, generates one from
+    /// the record's journey, or else from the last events of the named nodes.
     fn witness(&self, finding: &FindingLine, observed: Observed<'_>) -> Vec<(WitnessLine, Option<usize>)> {
         let lines = finding.witness.iter().map(|line| witness_line(line));
         let lines: Vec<_> = lines.map(|line| observed.locate(line)).collect();
@@ -156,14 +158,15 @@ impl Focus {
             return lines;
         }
         let faults = (0..items.len()).rev().filter(|index| items[*index].kind == Kind::Fault);
-        shown.extend(faults.take(FAULTS));
+        shown.extend(faults.take(MAX_FAULTS));
         shown.into_iter().map(|index| observed.line(index)).collect()
     }
 
-    /// What clients last did with the finding's record, and what they logged meanwhile.
+    /// The indices of clients' last actions on the finding's record, and of the lines that they logged meanwhile.
     fn journey(&self, items: &[Item]) -> BTreeSet<usize> {
         let Some(uid) = self.uid else { return BTreeSet::new() };
-        // The step in which each client last had the record, and those that are still processing it.
+        // `last` has the step in which each client last handled the record, and `processing` the clients still
+        // processing it.
         let (mut last, mut processing, mut shown) = (BTreeMap::new(), BTreeSet::new(), Vec::new());
         for (index, item) in items.iter().enumerate() {
             let is_step = item.concerns(uid);
@@ -177,17 +180,17 @@ impl Focus {
             let is_busy = || processing.contains(&item.node) || last.get(&item.node) == Some(&item.at.step);
             shown.extend((is_step || item.kind == Kind::Program && is_busy()).then_some(index));
         }
-        shown.into_iter().rev().take(JOURNEY).collect()
+        shown.into_iter().rev().take(MAX_JOURNEY_STEPS).collect()
     }
 
-    /// The last event of each sort that involves the finding's nodes.
+    /// The last event of each type that involves the finding's nodes.
     fn last_events(&self, observed: Observed<'_>) -> BTreeSet<usize> {
         let mut seen = BTreeSet::new();
         let related = observed
             .recent(self.at)
             .filter(|(_, item)| self.is_related(item) && self.involves(item));
-        let last = related.filter(|(_, item)| seen.insert(item.sort()));
-        last.take(LAST).map(|(index, _)| index).collect()
+        let last = related.filter(|(_, item)| seen.insert(item.type_key()));
+        last.take(MAX_LAST_EVENTS).map(|(index, _)| index).collect()
     }
 }
 
@@ -224,7 +227,8 @@ impl<'a> Observed<'a> {
         indices.map(|index| self.names.node_id(index)).collect()
     }
 
-    /// The first partition that `text` names. If its topic was created again, the one that was last in use at `at`.
+    /// The first partition that `text` names. If its topic was recreated, returns the incarnation that was last in use
+    /// at `at`.
     fn partition_in(self, text: &str, at: At) -> Option<TopicPartition> {
         let named = self.timeline.partitions.iter().enumerate();
         let (_, index) = named
@@ -322,7 +326,7 @@ impl<'a> Observed<'a> {
     }
 }
 
-/// Whole microseconds, as traces have them.
+/// The time in seconds, truncated to microseconds as in traces.
 pub(super) fn seconds(at: At) -> f64 {
     (at.time.0 / 1_000) as f64 / 1e6
 }

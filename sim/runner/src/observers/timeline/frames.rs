@@ -1,19 +1,20 @@
-//! Samples of many numbers at shared times, in bounded memory. Times are whole microseconds, as in the timeline.
+//! Frames: snapshots of many values at shared times, in bounded memory. Times are in microseconds, as in the timeline.
 
 use std::collections::BTreeMap;
 
-/// The time between regular frames, until there are too many.
+/// The initial time between regular frames. It doubles whenever there are too many.
 const INTERVAL: u64 = 250_000;
-/// About how many samples regular frames have in all, and the least and most frames whatever that gives.
+/// The approximate total number of samples in regular frames. `FRAMES` has the minimum and maximum number of frames
+/// regardless.
 const SAMPLES: usize = 10_000;
 const FRAMES: (usize, usize) = (32, 480);
-/// The most frames that were asked for.
+/// The maximum number of pinned frames, which are requested for a specific time.
 const PINNED: usize = 128;
 
 pub(super) struct Frames<K> {
-    /// The time of each frame, and whether it was asked for.
+    /// The time of each frame, and whether it is pinned.
     taken: Vec<(u64, bool)>,
-    /// Each number now, and in each frame.
+    /// The current value of each key, and its value in each frame.
     values: BTreeMap<K, (i64, Vec<i64>)>,
     interval: u64,
     next_regular: u64,
@@ -37,7 +38,7 @@ impl<K: Ord> Frames<K> {
             .map_or(self.next_regular, |time| time.min(self.next_regular))
     }
 
-    /// Asks for a frame at the end of the present microsecond. All earlier frames must have been taken.
+    /// Requests a frame at the end of the current microsecond. All earlier frames must have been taken.
     pub fn pin(&mut self, now: u64) {
         self.next_pinned = Some(now);
     }
@@ -57,7 +58,7 @@ impl<K: Ord> Frames<K> {
         }
         let pinned = self.taken.iter().filter(|(_, is_pinned)| *is_pinned).count();
         if pinned > PINNED {
-            // The newest stays, since it may be the end of the trial.
+            // Keep the newest pinned frame, since it may be the end of the trial.
             let pinned = self.taken.iter_mut().rev().filter(|(_, is_pinned)| *is_pinned);
             for (_, is_pinned) in pinned.skip(1).step_by(2) {
                 *is_pinned = false;

@@ -5,10 +5,10 @@ use broker_core::protocol::{RecordBatch, Request, Response};
 use broker_core::trace::{Event, RecordCause, SharePartitionChange, TransactionCause, TransactionPhase};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use reports::html::timeline::Kind;
+use sim_events::describe::{Describer, Names};
 use sim_events::history::{
     At, Environment, Exchange, ExchangeStep, Link, ProcessOutcome, ShareStep, TransactionStep, Uid, What,
 };
-use sim_events::words::{Names, Words};
 
 pub(super) struct Item {
     pub at: At,
@@ -18,13 +18,13 @@ pub(super) struct Item {
 }
 
 pub(super) enum Body {
-    Fact(Event),
+    Event(Event),
     Entry(What),
-    /// It arrived at the item's node, or left it and never arrived.
+    /// A message that arrived at the item's node, or left it and never arrived.
     Message(Box<Message>),
-    /// The connection to this node broke, or was refused.
+    /// The connection to the given node broke, or was refused.
     Disconnected(NodeId),
-    /// The node closed its connection to this one.
+    /// The item's node closed its connection to the given node.
     Closed(NodeId),
     /// A finding, or a line that a program logged.
     Text(String),
@@ -46,19 +46,19 @@ pub(super) enum Content {
     Exchange(Exchange),
 }
 
-/// None for a fact that only repeats what a message says.
-pub(super) fn kind_of_fact(event: &Event) -> Option<Kind> {
+/// The timeline kind of an event. `None` if the event only repeats what a message shows.
+pub(super) fn kind_of_event(event: &Event) -> Option<Kind> {
     Some(match event {
         Event::FollowerFetched(_)
         | Event::FetchServed(_)
         | Event::MetadataApplied(_)
         | Event::HeartbeatTaken(_)
         | Event::BatchSent(_) => return None,
-        Event::BatchCompleted(fact) if fact.error.is_ok() => return None,
-        Event::ProduceAnswered(fact) if fact.error.is_ok() => Kind::Replication,
-        Event::TransactionChanged(fact)
-            if fact.entry.phase == TransactionPhase::PrepareAbort
-                && !matches!(fact.cause, TransactionCause::EndTxn(_)) =>
+        Event::BatchCompleted(event) if event.error.is_ok() => return None,
+        Event::ProduceAnswered(event) if event.error.is_ok() => Kind::Replication,
+        Event::TransactionChanged(event)
+            if event.entry.phase == TransactionPhase::PrepareAbort
+                && !matches!(event.cause, TransactionCause::EndTxn(_)) =>
         {
             Kind::Error
         }
@@ -68,11 +68,11 @@ pub(super) fn kind_of_fact(event: &Event) -> Option<Kind> {
         | Event::IsrProposalRejected(_)
         | Event::HeartbeatRefused(_)
         | Event::CommitRefused(_) => Kind::Error,
-        Event::AccessDecided(fact) if fact.is_refusal() => Kind::Record,
+        Event::AccessDecided(event) if event.is_refusal() => Kind::Record,
         Event::BecameLeader(_) | Event::BecameFollower(_) | Event::QuorumRoleChanged(_) | Event::VoteGranted(_) => {
             Kind::Election
         }
-        Event::SharePartitionChanged(fact) => match &fact.change {
+        Event::SharePartitionChanged(event) => match &event.change {
             SharePartitionChange::Loaded { .. } | SharePartitionChange::Unloaded => Kind::Group,
             SharePartitionChange::StartMoved { .. } => Kind::Replication,
             SharePartitionChange::Records(change) => match change.cause {
@@ -139,7 +139,7 @@ pub(super) fn kind_of_fact(event: &Event) -> Option<Kind> {
     })
 }
 
-/// None for an entry that is only meant for the checks.
+/// The timeline kind of a history entry. `None` if the entry is only meant for the checks.
 pub(super) fn kind_of_entry(what: &What) -> Option<Kind> {
     Some(match what {
         What::Environment(what) if what.is_detail() => return None,
@@ -158,7 +158,7 @@ pub(super) fn kind_of_entry(what: &What) -> Option<Kind> {
         What::ServiceCalled(call) if !call.ok => Kind::Error,
         What::SendFailed(_) | What::SendUnknown(_) | What::ConsumerFailed(_) | What::BufferHeld(_) => Kind::Error,
         What::ProducerOpened(_) | What::ConsumerOpened(_) | What::ConsumerClosed(_) => Kind::Node,
-        What::Notified(_) | What::Sought(_) | What::SoughtTo(_) => Kind::Group,
+        What::Notified(_) | What::SeekInvoked(_) | What::SeekToInvoked(_) => Kind::Group,
         What::SendInvoked(_)
         | What::SendsOk(_)
         | What::Polled(_)
@@ -175,22 +175,22 @@ pub(super) fn kind_of_entry(what: &What) -> Option<Kind> {
     })
 }
 
-/// The offset of the metadata record that a node has applied, if the fact is about one.
+/// The offset of the metadata record that a node has applied, if the event is about one.
 pub(super) fn metadata_offset(event: &Event) -> Option<Offset> {
     match event {
-        Event::TopicCreated(fact) => Some(fact.offset),
-        Event::TopicConfigured(fact) => Some(fact.offset),
-        Event::BrokerConfigured(fact) => Some(fact.offset),
-        Event::GroupConfigured(fact) => Some(fact.offset),
-        Event::GroupOverridesChanged(fact) => Some(fact.offset),
-        Event::AclChanged(fact) => Some(fact.offset),
-        Event::QuotaChanged(fact) => Some(fact.offset),
-        Event::TopicDeleted(fact) => Some(fact.offset),
-        Event::PartitionChanged(fact) => Some(fact.offset),
-        Event::BrokerChanged(fact) => Some(fact.offset),
-        Event::PartitionReassigning(fact) => Some(fact.offset),
-        Event::BrokerUnregistered(fact) => Some(fact.offset),
-        Event::RackRegistered(fact) => Some(fact.offset),
+        Event::TopicCreated(event) => Some(event.offset),
+        Event::TopicConfigured(event) => Some(event.offset),
+        Event::BrokerConfigured(event) => Some(event.offset),
+        Event::GroupConfigured(event) => Some(event.offset),
+        Event::GroupOverridesChanged(event) => Some(event.offset),
+        Event::AclChanged(event) => Some(event.offset),
+        Event::QuotaChanged(event) => Some(event.offset),
+        Event::TopicDeleted(event) => Some(event.offset),
+        Event::PartitionChanged(event) => Some(event.offset),
+        Event::BrokerChanged(event) => Some(event.offset),
+        Event::PartitionReassigning(event) => Some(event.offset),
+        Event::BrokerUnregistered(event) => Some(event.offset),
+        Event::RackRegistered(event) => Some(event.offset),
         _ => None,
     }
 }
@@ -203,7 +203,7 @@ impl Item {
         }
     }
 
-    /// The first of the partitions that it is about.
+    /// The first partition that the item is about.
     pub fn partition(&self) -> Option<TopicPartition> {
         self.find_partition(&|_| true)
     }
@@ -212,7 +212,7 @@ impl Item {
         self.find_partition(&|one| *one == partition).is_some()
     }
 
-    /// The first of the partitions that it is about for which `wanted` holds.
+    /// The first partition that the item is about and that satisfies `wanted`.
     pub fn find_partition(&self, wanted: &dyn Fn(&TopicPartition) -> bool) -> Option<TopicPartition> {
         macro_rules! among {
             ($list:expr, $field:tt) => {
@@ -221,14 +221,14 @@ impl Item {
         }
         let among = |partitions: &[TopicPartition]| partitions.iter().copied().find(wanted);
         match &self.body {
-            Body::Fact(Event::PartitionsAssigned(fact)) => among(&fact.partitions),
-            Body::Fact(Event::PartitionsRevoked(fact)) => among(&fact.partitions),
-            Body::Fact(Event::PartitionsLost(fact)) => among(&fact.partitions),
-            Body::Fact(Event::MemberChanged(fact)) => among(&fact.assigned),
-            Body::Fact(Event::OffsetsFetched(fact)) => among!(fact.partitions, 0),
-            Body::Fact(Event::SharePartitionChanged(fact)) => among(&[fact.partition]),
-            Body::Fact(Event::ShareSessionClosed(fact)) => among(&fact.partitions),
-            Body::Fact(event) => partition_of_fact(event).filter(wanted),
+            Body::Event(Event::PartitionsAssigned(event)) => among(&event.partitions),
+            Body::Event(Event::PartitionsRevoked(event)) => among(&event.partitions),
+            Body::Event(Event::PartitionsLost(event)) => among(&event.partitions),
+            Body::Event(Event::MemberChanged(event)) => among(&event.assigned),
+            Body::Event(Event::OffsetsFetched(event)) => among!(event.partitions, 0),
+            Body::Event(Event::SharePartitionChanged(event)) => among(&[event.partition]),
+            Body::Event(Event::ShareSessionClosed(event)) => among(&event.partitions),
+            Body::Event(event) => partition_of_event(event).filter(wanted),
             Body::Entry(What::Polled(records)) => among!(records, partition),
             Body::Entry(What::CommitInvoked(commit)) => among!(commit.offsets, 0),
             Body::Entry(What::CommitEnded(commit)) => among!(commit.offsets, 0),
@@ -257,7 +257,7 @@ impl Item {
         }
     }
 
-    /// Whether a client did this with the record.
+    /// Whether the item is a client's action on the record.
     pub fn concerns(&self, uid: Uid) -> bool {
         match &self.body {
             Body::Entry(What::SendInvoked(sent)) => sent.uid == uid,
@@ -268,7 +268,7 @@ impl Item {
         }
     }
 
-    /// Where a client saw the record.
+    /// The partition and offset at which this item shows a client seeing the record.
     pub fn position_of(&self, uid: Uid) -> Option<(TopicPartition, Offset)> {
         let processing = match &self.body {
             Body::Entry(What::SendsOk(ok)) => {
@@ -286,16 +286,16 @@ impl Item {
         (processing.uid == Some(uid)).then_some((processing.partition, processing.offset))
     }
 
-    /// Whether it appends, commits or carries the record at this offset, or changes its state in a share group.
+    /// Whether the item appends, commits or carries the record at this offset, or changes its state in a share group.
     pub fn covers(&self, (partition, offset): (TopicPartition, Offset)) -> bool {
         let holds = |batch: &RecordBatch| (batch.base_offset()..batch.next_offset()).contains(&offset);
         match &self.body {
-            Body::Fact(Event::Appended(fact)) => fact.partition == partition && holds(&fact.batch),
-            Body::Fact(Event::HighWatermarkChanged(fact)) => {
-                fact.partition == partition && (fact.from..fact.to).contains(&offset)
+            Body::Event(Event::Appended(event)) => event.partition == partition && holds(&event.batch),
+            Body::Event(Event::HighWatermarkChanged(event)) => {
+                event.partition == partition && (event.from..event.to).contains(&offset)
             }
-            Body::Fact(Event::SharePartitionChanged(fact)) if fact.partition == partition => {
-                matches!(&fact.change, SharePartitionChange::Records(records)
+            Body::Event(Event::SharePartitionChanged(event)) if event.partition == partition => {
+                matches!(&event.change, SharePartitionChange::Records(records)
                     if (records.first_offset..=records.last_offset).contains(&offset))
             }
             Body::Message(message) => matches!(&message.content, Content::Response(Response::Fetch(body))
@@ -304,17 +304,17 @@ impl Item {
         }
     }
 
-    /// Equal for events that differ only in their details.
-    pub fn sort(&self) -> (NodeId, Kind, Option<(NodeId, String)>) {
+    /// A key that is equal for events that differ only in their details.
+    pub fn type_key(&self) -> (NodeId, Kind, Option<(NodeId, String)>) {
         let message = self.message().map(|message| (message.from(), message.label()));
         (self.node, self.kind, message)
     }
 
-    /// What happened, without the subject.
+    /// Describes the item in a sentence without its subject.
     pub fn sentence(&self, names: &dyn Names) -> String {
         match &self.body {
-            Body::Fact(event) => Words(names).event(event),
-            Body::Entry(what) => Words(names).what(what),
+            Body::Event(event) => Describer(names).event(event),
+            Body::Entry(what) => Describer(names).what(what),
             Body::Message(message) => message.sentence(names),
             Body::Disconnected(peer) => format!("lost or failed to open its connection to {}", names.node(*peer)),
             Body::Closed(peer) => format!("closed its connection to {}", names.node(*peer)),
@@ -323,7 +323,7 @@ impl Item {
     }
 }
 
-fn partition_of_fact(event: &Event) -> Option<TopicPartition> {
+fn partition_of_event(event: &Event) -> Option<TopicPartition> {
     macro_rules! of {
         ($($fact:ident),*) => {
             match event {
@@ -349,8 +349,8 @@ fn partition_of_entry(what: &What) -> Option<TopicPartition> {
         What::SendsOk(ok) => Some(ok.partition),
         What::SendFailed(send) => send.partition,
         What::SendUnknown(send) => send.partition,
-        What::Sought(seek) => Some(seek.partition),
-        What::SoughtTo(seek) => Some(seek.partition),
+        What::SeekInvoked(seek) => Some(seek.partition),
+        What::SeekToInvoked(seek) => Some(seek.partition),
         What::Paused(paused) => Some(paused.partition),
         What::ProcessBegun(processing) => Some(processing.partition),
         What::Share(event) => match &event.step {
@@ -364,7 +364,7 @@ fn partition_of_entry(what: &What) -> Option<TopicPartition> {
 }
 
 impl Message {
-    /// Whether it is this request of the link's client, or its response.
+    /// Whether this is request `id` of the link's client or, with `is_response`, its response.
     pub fn is(&self, link: Link, id: RequestId, is_response: bool) -> bool {
         self.id == id && self.link.client == link.client && self.is_response() == is_response
     }
@@ -393,7 +393,7 @@ impl Message {
         }
     }
 
-    /// `Fetch request`.
+    /// A short label, such as `Fetch request`.
     pub fn label(&self) -> String {
         let direction = if self.is_response() { "response" } else { "request" };
         match &self.content {
@@ -404,13 +404,13 @@ impl Message {
     }
 
     fn sentence(&self, names: &dyn Names) -> String {
-        // The trace's sentence has the fields after its first colon.
+        // Reuse the fields from the trace's sentence, which follow its first colon.
         let (connection, id) = (ConnectionId::Outbound(0), self.id);
         let traced = match &self.content {
-            Content::Request(request) => Words(names).sent_request(self.from(), connection, id, request),
+            Content::Request(request) => Describer(names).sent_request(self.from(), connection, id, request),
             Content::Response(response) => {
                 let body = response.clone();
-                Words(names).input(self.to(), &Input::Response { connection, id, body })
+                Describer(names).input(self.to(), &Input::Response { connection, id, body })
             }
             Content::Exchange(exchange) => {
                 let status = exchange.status.as_ref().map(|status| format!(": {status}"));

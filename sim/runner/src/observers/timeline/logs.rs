@@ -25,19 +25,19 @@ const SAMPLES: f64 = 200.0;
 #[derive(Default)]
 struct Replica {
     ends: Ends,
-    /// The last change, if it is not in `log` yet.
+    /// The last change, if it has not been added to `log` yet.
     pending: Option<(f64, Ends)>,
     log: ReplicaLog,
 }
 
-/// The logs that a finding is about. `is_kept` says which items the timeline has. Without `is_whole`, some
+/// The logs that a finding is about. `is_kept` says which items the timeline has. If `is_complete` is false, some
 /// appends were dropped or never recorded.
 pub(super) fn around(
     focus: &Focus,
     observed: Observed<'_>,
     is_kept: &[bool],
     has_uids: bool,
-    is_whole: bool,
+    is_complete: bool,
 ) -> Option<PartitionLogs> {
     let (partition, names) = (focus.partition?, observed.names);
     let longest = || {
@@ -46,27 +46,27 @@ pub(super) fn around(
             .max()
     };
     let offset = focus.offset.or_else(longest)?;
-    let window = window(observed.items, partition, offset, is_whole);
+    let window = window(observed.items, partition, offset, is_complete);
     let has_uids = has_uids && !names.is_internal(partition);
     let interval = seconds(observed.items.last()?.at) / SAMPLES;
     let mut replicas: SortedMap<NodeId, Replica> = SortedMap::new();
     for (item, is_kept) in observed.items.iter().zip(is_kept) {
         let time = seconds(item.at);
         match &item.body {
-            Body::Fact(event) if log_of(event) == Some(partition) => {
+            Body::Event(event) if log_of(event) == Some(partition) => {
                 let replica = replicas.entry(item.node).or_default();
                 replica.change(time, interval, |replica| {
                     replica.apply(time, event);
-                    if !is_whole && matches!(event, Event::HighWatermarkChanged(_) | Event::Flushed(_)) {
-                        // The appends up to there may be missing.
+                    if !is_complete && matches!(event, Event::HighWatermarkChanged(_) | Event::Flushed(_)) {
+                        // Advance the log end too, because the appends up to this offset may be missing.
                         let ends = &mut replica.ends;
                         ends.end = ends.end.max(ends.high_watermark).max(ends.flushed);
                     }
                 });
-                if let Event::Appended(fact) = event
-                    && window.contains(&fact.batch.base_offset())
+                if let Event::Appended(payload) = event
+                    && window.contains(&payload.batch.base_offset())
                 {
-                    replica.log.batches.push(batch(&fact.batch, time, has_uids));
+                    replica.log.batches.push(batch(&payload.batch, time, has_uids));
                 }
             }
             Body::Entry(What::Environment(Environment::DiskReplaced { .. })) => {
@@ -96,7 +96,7 @@ pub(super) fn around(
     })
 }
 
-/// Also keeps the last change of each log's offsets before every item that is kept, so that they stay exact there.
+/// Also keeps the last change of each log's offsets before every kept item, so that the offsets are exact at that item.
 pub(super) fn keep_offsets(items: &[Item], is_kept: &mut [bool]) {
     let mut dropped: SortedMap<(NodeId, Option<TopicPartition>), Vec<usize>> = SortedMap::new();
     for (index, item) in items.iter().enumerate() {
@@ -105,10 +105,10 @@ pub(super) fn keep_offsets(items: &[Item], is_kept: &mut [bool]) {
                 .into_values()
                 .flatten()
                 .for_each(|last| is_kept[last] = true),
-            Body::Fact(event) if log_of(event).is_some() => {
+            Body::Event(event) if log_of(event).is_some() => {
                 let last = dropped.entry((item.node, item.partition())).or_default();
                 let is_superseded = |other: &Event| discriminant(other) == discriminant(event);
-                last.retain(|other| !matches!(&items[*other].body, Body::Fact(other) if is_superseded(other)));
+                last.retain(|other| !matches!(&items[*other].body, Body::Event(other) if is_superseded(other)));
                 last.push(index);
             }
             _ => {}
@@ -118,13 +118,13 @@ pub(super) fn keep_offsets(items: &[Item], is_kept: &mut [bool]) {
 
 fn appended(items: &[Item], partition: TopicPartition) -> impl Iterator<Item = &RecordBatch> {
     items.iter().filter_map(move |item| match &item.body {
-        Body::Fact(Event::Appended(fact)) if fact.partition == partition => Some(&fact.batch),
+        Body::Event(Event::Appended(event)) if event.partition == partition => Some(&event.batch),
         _ => None,
     })
 }
 
-/// The base offsets of the batches to show. Without `is_whole`, they end at the first gap on either side.
-fn window(items: &[Item], partition: TopicPartition, offset: Offset, is_whole: bool) -> Range<Offset> {
+/// The base offsets of the batches to show. If `is_complete` is false, the range ends at the first gap on either side.
+fn window(items: &[Item], partition: TopicPartition, offset: Offset, is_complete: bool) -> Range<Offset> {
     let mut ends: BTreeMap<Offset, Offset> = BTreeMap::new();
     for batch in appended(items, partition) {
         let end = ends.entry(batch.base_offset()).or_default();
@@ -132,7 +132,7 @@ fn window(items: &[Item], partition: TopicPartition, offset: Offset, is_whole: b
     }
     let mut window = offset..offset;
     for (base, end) in ends.range(..=offset).rev().take(BATCHES + 1) {
-        if !is_whole && *end < window.start {
+        if !is_complete && *end < window.start {
             break;
         }
         window.start = *base;
@@ -142,7 +142,7 @@ fn window(items: &[Item], partition: TopicPartition, offset: Offset, is_whole: b
         .next_back()
         .map_or(offset, |(_, end)| offset.max(*end));
     for (base, end) in ends.range(offset..).take(BATCHES + 1) {
-        if !is_whole && *base > reached {
+        if !is_complete && *base > reached {
             break;
         }
         reached = reached.max(*end);
@@ -182,7 +182,7 @@ impl Replica {
         }
     }
 
-    /// Adds the last change to the log. It replaces one of the same time.
+    /// Adds the pending change to the log, replacing any sample with the same time.
     fn sample(&mut self) {
         let Some((at, ends)) = self.pending.take() else { return };
         let LogEnds {
@@ -209,9 +209,9 @@ impl Replica {
     fn apply(&mut self, time: f64, event: &Event) {
         self.ends.apply(event);
         match event {
-            Event::Truncated(fact) => self.cut(time, fact.to, "truncated"),
-            Event::LogRecovered(fact) => self.cut(time, fact.log_end_offset, "lost in a crash"),
-            Event::LogStartRaised(fact) => self.remove(time, "deleted", |batch| batch.last < fact.to.0),
+            Event::Truncated(event) => self.cut(time, event.to, "truncated"),
+            Event::LogRecovered(event) => self.cut(time, event.log_end_offset, "lost in a crash"),
+            Event::LogStartRaised(event) => self.remove(time, "deleted", |batch| batch.last < event.to.0),
             _ => {}
         }
     }

@@ -1,4 +1,4 @@
-//! Whether a timeline lacks the routine events that would explain its findings.
+//! Detects whether a timeline lacks the routine events that would explain its findings.
 
 use reports::html::timeline::{Kind, Timeline};
 use reports::record::RunRecord;
@@ -6,7 +6,7 @@ use sim_events::history::{At, SimTime};
 
 use super::focus::{Observed, explained, time_of};
 
-/// Nodes talk all the time. So if no message arrived in this many steps, messages were not recorded.
+/// If no message arrived in this many steps, messages were not being recorded, since nodes talk all the time.
 const SILENCE: u64 = 200;
 
 /// Whether the messages just before `at` are among the items.
@@ -16,7 +16,8 @@ pub(super) fn is_recorded(observed: Observed<'_>, at: At) -> bool {
     recent.any(|item| item.kind == Kind::Message)
 }
 
-/// The moments of a trial's findings and of their witnesses, unless the timeline has the routine events of all.
+/// The times of a trial's findings and witnesses, for a second run to record. `None` if the timeline already has the
+/// routine events around all of them.
 pub(crate) fn missing_moments(record: &RunRecord, timeline: &Timeline) -> Option<Vec<At>> {
     // A second run of a long trial is worth its time only for a failure.
     if record.verdict.is_as_expected() && record.events > super::LONG_TRIAL_EVENTS {

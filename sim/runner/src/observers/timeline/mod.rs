@@ -1,10 +1,9 @@
-//! Records what a trial's report shows.
+//! Records the timeline that a trial's report shows.
 //!
-//! While the trial runs, a [`Recorder`] only copies what it observes: which events matter is not known until the checks
-//! have finished. It then finds each finding's [`focus`], [`select`]s the events near it, and puts only those into words.
-//! It copies routine events only while it pays [`attention`].
+//! While the trial runs, a [`Recorder`] only copies what it observes, because which events matter is not known until
+//! the checks have finished. It then finds each finding's [`focus`], [`select`]s the events near it, and formats only
+//! those. Routine events are copied only while the [`routine_filter`] allows.
 
-mod attention;
 mod build;
 mod causality;
 mod cluster;
@@ -17,6 +16,7 @@ mod names;
 mod offsets;
 mod picture;
 mod positions;
+mod routine_filter;
 mod select;
 mod transactions;
 
@@ -36,53 +36,57 @@ use sim_scenario::faults::PlannedFault;
 use sim_scenario::scenario::{Scenario, cost};
 use sim_world::traced::Line;
 
-use attention::{Attention, START_UP};
 use item::{Body, Content, Item, Message};
 pub(crate) use missing::missing_moments;
 use names::Directory;
 use offsets::SkippedOffsets;
-use picture::Camera;
+use picture::PictureRecorder;
+use routine_filter::{RoutineFilter, START_UP};
 use select::{Budget, Class, Omitted};
 use transactions::Transactions;
 
-/// About how many bytes of routine events are held before those far from findings and faults are dropped.
+/// The approximate number of bytes of routine events that are held before the ones far from findings and faults are
+/// dropped.
 const MEMORY: u64 = 96 << 20;
-/// The same in a long trial, which needs the memory for its logs. It still holds more events than a report shows.
+/// Replaces [`MEMORY`] in a long trial, which needs the memory for its logs. This still holds more events than a report
+/// shows.
 const LONG_TRIAL_MEMORY: u64 = 8 << 20;
 /// A trial is long if it is expected to have more events than this.
 const LONG_TRIAL_EVENTS: u64 = 1_000_000;
-/// With fewer events than this, a trial records them all.
+/// A trial that is expected to have at most this many events records them all.
 const TINY_TRIAL_EVENTS: u64 = 10_000;
 
-/// Exchanges have no ids. A connection has one at a time.
+/// The request id for exchanges between programs, which have no ids. A connection has one exchange at a time.
 const EXCHANGE: RequestId = RequestId(u64::MAX);
 
 /// Collects the timeline of a trial.
 pub(crate) struct Recorder {
     names: Directory,
-    /// Nearly in order: routine traffic may be observed ahead of earlier facts.
+    /// The recorded events, nearly in order: routine traffic may be observed ahead of earlier events.
     items: Vec<Item>,
-    attention: Attention,
+    filter: RoutineFilter,
     /// The steps of findings and their witnesses, if an earlier run of the trial has shown them.
-    wanted_steps: Vec<u64>,
-    /// These facts are added before the next item, so that the logs' offsets are exact there.
+    finding_steps: Vec<u64>,
+    /// Skipped replication events. They are added before the next item, so that the logs' offsets are exact at that
+    /// point.
     skipped_offsets: SkippedOffsets,
-    /// By [`Link::number`], oldest first. It has no empty queues, so that it is small while messages are skipped.
+    /// The messages in flight by [`Link::number`], oldest first. Empty queues are removed, to keep the map small while
+    /// messages are skipped.
     in_flight: BTreeMap<usize, VecDeque<Box<Message>>>,
-    /// The offset of the newest metadata record that any node has applied, and the step in which the first one did.
+    /// The offset of the newest metadata record that any node has applied, and the step in which it was first applied.
     applied: Option<(Offset, u64)>,
-    /// The weight of the items that were added since the last thinning.
+    /// The approximate size in bytes of the items added since the last thinning.
     weight: u64,
     max_weight: u64,
     /// When the cluster had started. Until then, refused connections and requests are routine.
     started: Option<At>,
-    /// The clients and servers whose last connection broke. Further failures to connect are routine.
+    /// The (client, server) pairs whose last connection broke. Further failures to connect are routine.
     disconnected: SortedSet<(NodeId, NodeId)>,
-    /// What users' programs logged or printed.
+    /// The lines that users' programs logged or printed.
     logged: Vec<Printed>,
     omitted: Omitted,
     transactions: Transactions,
-    camera: Camera,
+    picture: PictureRecorder,
     /// Whether the values of records begin with their uids.
     has_uids: bool,
 }
@@ -93,11 +97,11 @@ impl Recorder {
             .iter()
             .filter_map(|(node, name)| Some((*node, scenario.zone_of(name)?.to_owned())));
         Recorder {
-            camera: Camera::new(zones.collect()),
+            picture: PictureRecorder::new(zones.collect()),
             names: Directory::new(names, scenario.cluster.first_client()),
             items: Vec::new(),
-            attention: Attention::constant(),
-            wanted_steps: Vec::new(),
+            filter: RoutineFilter::constant(),
+            finding_steps: Vec::new(),
             skipped_offsets: SkippedOffsets::default(),
             in_flight: BTreeMap::new(),
             applied: None,
@@ -116,15 +120,15 @@ impl Recorder {
         }
     }
 
-    /// Unless the trial is tiny, skips the routine events that are far from its faults, from other changes, and from
-    /// `moments`. Returns whether it does.
+    /// Skips the routine events that are far from faults, from other changes and from `moments`, unless the trial is
+    /// tiny. Returns whether skipping was enabled.
     pub(crate) fn skip_quiet_spans(&mut self, scenario: &Scenario, plan: &[PlannedFault], moments: &[At]) -> bool {
         let events = cost::estimate(scenario).events;
         if events <= TINY_TRIAL_EVENTS {
             return false;
         }
-        self.attention = Attention::planned(scenario.duration, events, plan, moments);
-        self.wanted_steps = moments.iter().map(|at| at.step).collect();
+        self.filter = RoutineFilter::planned(scenario.duration, events, plan, moments);
+        self.finding_steps = moments.iter().map(|at| at.step).collect();
         true
     }
 
@@ -148,10 +152,10 @@ impl Recorder {
         }));
     }
 
-    /// Whether an event is left out before it is copied. If so, it is counted.
+    /// Whether to skip an event without copying it. Skipped events are counted.
     #[inline]
     fn skips(&mut self, at: At, kind: Kind) -> bool {
-        let is_skipped = Class::of(kind) == Class::Routine && !self.attention.is_paid(at.time);
+        let is_skipped = Class::of(kind) == Class::Routine && !self.filter.is_recording(at.time);
         self.omitted.count_routine(u64::from(is_skipped));
         is_skipped
     }
@@ -164,14 +168,14 @@ impl Recorder {
                 at,
                 node,
                 kind: Kind::Replication,
-                body: Body::Fact(event),
+                body: Body::Event(event),
             });
         }
     }
 
     fn add(&mut self, at: At, node: NodeId, mut kind: Kind, body: Body) {
         if Class::of(kind) != Class::Routine {
-            self.attention.attract(at.time);
+            self.filter.extend_from(at.time);
         }
         if !self.skipped_offsets.is_empty() {
             self.add_skipped_offsets();
@@ -184,8 +188,9 @@ impl Recorder {
             }
         }
         let payload = match &body {
-            // Messages and followers share these bytes, or hold a copy of the same size.
-            Body::Fact(Event::Appended(fact)) if fact.role == ReplicaRole::Leader => fact.batch.size(),
+            // Count a batch once, at the leader: messages and followers share these bytes, or hold a copy of the same
+            // size.
+            Body::Event(Event::Appended(event)) if event.role == ReplicaRole::Leader => event.batch.size(),
             Body::Entry(What::Polled(records)) => size_of_val(&records[..]) as u64,
             Body::Message(_) => size_of::<Message>() as u64,
             _ => 0,
@@ -207,17 +212,19 @@ impl Recorder {
         let mut anchors = select::disturbances(&self.items, now);
         anchors.extend(findings.map(|finding| finding.at.step));
         anchors.extend(self.started.map(|at| at.step));
-        anchors.extend(&self.wanted_steps);
+        anchors.extend(&self.finding_steps);
         anchors.sort_unstable();
         let mut is_kept = select::nearest(&self.items, budget, |_, item| select::distance(&anchors, item.at.step));
         logs::keep_offsets(&self.items, &mut is_kept);
         self.omitted.drop(&mut self.items, &is_kept);
         self.weight = 0;
-        // Each thinning passes over all that is left, which in a large cluster is mostly not routine.
+        // Raise the threshold, because each thinning scans all remaining items, and in a large cluster most of them are
+        // not routine.
         self.max_weight = self.max_weight.max(size_of_val(&self.items[..]) as u64 / 2);
     }
 
-    /// Every node applies each metadata record. Only the first time is a change of the cluster.
+    /// Whether this step is the first to apply the metadata record at `offset`. Every node applies each record, but
+    /// only the first time is a change to the cluster.
     fn is_first_to_apply(&mut self, offset: Offset, at: At) -> bool {
         if self.applied.is_none_or(|(newest, _)| newest < offset) {
             self.applied = Some((offset, at.step));
@@ -241,7 +248,7 @@ impl Recorder {
         in_flight.push_back(Box::new(message));
     }
 
-    /// Requests and responses between programs are messages like Kafka's.
+    /// Records a request or response between programs like a Kafka message.
     fn exchange(&mut self, entry: &Entry, exchange: &Exchange) {
         let link = exchange.link;
         let content = || Content::Exchange(exchange.clone());
@@ -283,13 +290,13 @@ impl Recorder {
 }
 
 impl Observer for Recorder {
-    fn fact(&mut self, at: At, node: NodeId, event: &Event) {
+    fn event(&mut self, at: At, node: NodeId, event: &Event) {
         self.names.observe(node, event);
-        self.camera.fact(at, node, event, &self.names);
-        if let Event::TransactionChanged(fact) = event {
-            self.transactions.observe(focus::seconds(at), fact);
+        self.picture.event(at, node, event, &self.names);
+        if let Event::TransactionChanged(payload) = event {
+            self.transactions.observe(focus::seconds(at), payload);
         }
-        let Some(mut kind) = item::kind_of_fact(event) else {
+        let Some(mut kind) = item::kind_of_event(event) else {
             return;
         };
         if item::metadata_offset(event).is_some_and(|offset| !self.is_first_to_apply(offset, at)) {
@@ -299,18 +306,18 @@ impl Observer for Recorder {
             return self.skipped_offsets.note(at, node, event);
         }
         let event = match event {
-            Event::LogRecovered(fact) => Event::LogRecovered(LogRecovered {
+            Event::LogRecovered(payload) => Event::LogRecovered(LogRecovered {
                 batches: Vec::new(),
                 files: Vec::new(),
-                ..*fact
+                ..*payload
             }),
             event => event.clone(),
         };
-        self.add(at, node, kind, Body::Fact(event));
+        self.add(at, node, kind, Body::Event(event));
     }
 
     fn entry(&mut self, entry: &Entry) {
-        self.camera.entry(entry);
+        self.picture.entry(entry);
         if let What::Exchange(exchange) = &entry.what {
             return self.exchange(entry, exchange);
         }
@@ -334,19 +341,19 @@ impl Observer for Recorder {
     }
 
     fn link_changed(&mut self, at: At, from: NodeId, to: NodeId, is_cut: bool) {
-        self.camera.link_changed(at, (from, to), is_cut);
+        self.picture.link_changed(at, (from, to), is_cut);
     }
 
     fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
-        self.camera.traffic(at, link, traffic, &self.names);
+        self.picture.traffic(at, link, traffic, &self.names);
         match traffic {
-            Traffic::Asked(id, request) => {
+            Traffic::Requested(id, request) => {
                 self.names.observe_request(link.client, request);
                 if !self.skips(at, Kind::Message) {
                     self.depart(at, link, id, Content::Request(request.clone()), false);
                 }
             }
-            Traffic::Answered(id, response) => {
+            Traffic::Responded(id, response) => {
                 let is_error = !traffic.is_routine() && !response.errors().is_empty();
                 if is_error || !self.skips(at, Kind::Message) {
                     self.depart(at, link, id, Content::Response(response.clone()), is_error);
@@ -360,7 +367,7 @@ impl Observer for Recorder {
                 self.add(at, link.client, kind, Body::Disconnected(link.server));
             }
             Traffic::Closed => self.add(at, link.client, Kind::Message, Body::Closed(link.server)),
-            Traffic::Opened | Traffic::HungUp | Traffic::Abandoned => {}
+            Traffic::Opened | Traffic::ClosedByServer | Traffic::Abandoned => {}
         }
     }
 }

@@ -7,7 +7,7 @@ use broker_core::sorted::SortedMap;
 use broker_core::trace::Event;
 use broker_core::types::{MemberId, NodeId, TopicId, TopicName, TopicPartition};
 use reports::html::timeline::Node;
-use sim_events::words::Names;
+use sim_events::describe::Names;
 
 /// The names that have appeared so far.
 pub(super) struct Directory {
@@ -15,8 +15,8 @@ pub(super) struct Directory {
     first_client: NodeId,
     topics: SortedMap<TopicId, TopicName>,
     members: SortedMap<MemberId, NodeId>,
-    /// Each partition's index, once [`Directory::index_partitions`] has given it one. Those of a topic that was
-    /// deleted and created again share theirs.
+    /// Each partition's index, once [`Directory::index_partitions`] has assigned it. A recreated topic's partitions
+    /// share the indices of the deleted topic's.
     partitions: SortedMap<TopicPartition, usize>,
 }
 
@@ -33,22 +33,22 @@ impl Directory {
 
     pub fn observe(&mut self, node: NodeId, event: &Event) {
         match event {
-            Event::TopicCreated(fact) => drop(self.topics.insert(fact.topic, fact.name.clone())),
-            Event::PartitionChanged(fact) => drop(self.partitions.insert(fact.partition, 0)),
-            Event::PartitionsAssigned(fact) => drop(self.members.insert(fact.member.clone(), node)),
+            Event::TopicCreated(event) => drop(self.topics.insert(event.topic, event.name.clone())),
+            Event::PartitionChanged(event) => drop(self.partitions.insert(event.partition, 0)),
+            Event::PartitionsAssigned(event) => drop(self.members.insert(event.member.clone(), node)),
             _ => {}
         }
     }
 
-    /// A member of a share group states no facts, but its heartbeats have its id.
+    /// Learns a share group member's id from its heartbeat, because such members emit no events.
     pub fn observe_request(&mut self, client: NodeId, request: &Request) {
         if let Request::ShareGroupHeartbeat(body) = request {
             self.members.insert(body.member.clone(), client);
         }
     }
 
-    /// Forgets the further clients of programs that were never `used`, and returns them. They have their program's name and
-    /// more words.
+    /// Removes and returns the extra client nodes of programs that are not in `used`. Their names are the program's
+    /// name followed by more words.
     pub fn remove_spare_clients(&mut self, used: &BTreeSet<NodeId>) -> Vec<NodeId> {
         let is_spare = |(id, name): &mut (NodeId, String)| {
             *id >= self.first_client && name.contains(" client ") && !used.contains(id)
@@ -102,7 +102,7 @@ impl Directory {
         self.nodes.iter().map(node).collect()
     }
 
-    /// None for the simulator itself.
+    /// A node's index in the timeline. `None` for the simulator itself.
     pub fn node_index(&self, node: NodeId) -> Option<usize> {
         self.nodes.binary_search_by_key(&node, |(id, _)| *id).ok()
     }

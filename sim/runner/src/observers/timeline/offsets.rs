@@ -1,4 +1,4 @@
-//! A replica's offsets, as its facts tell them.
+//! Tracks a replica's offsets from its events.
 
 use broker_core::sorted::{IndexedMap, sort};
 use broker_core::trace::{Appended, Event, Flushed, HighWatermarkChanged};
@@ -13,17 +13,17 @@ pub(super) struct Ends {
     pub flushed: i64,
 }
 
-/// The partition whose offsets a fact changes on its node.
+/// The partition whose offsets an event changes on its node.
 pub(super) fn log_of(event: &Event) -> Option<TopicPartition> {
     Some(match event {
-        Event::Appended(fact) => fact.partition,
-        Event::Truncated(fact) => fact.partition,
-        Event::LogRecovered(fact) => fact.partition,
-        Event::LogStartRaised(fact) => fact.partition,
-        Event::Flushed(fact) => fact.partition,
-        Event::HighWatermarkChanged(fact) => fact.partition,
-        Event::BecameLeader(fact) => fact.partition,
-        Event::BecameFollower(fact) => fact.partition,
+        Event::Appended(event) => event.partition,
+        Event::Truncated(event) => event.partition,
+        Event::LogRecovered(event) => event.partition,
+        Event::LogStartRaised(event) => event.partition,
+        Event::Flushed(event) => event.partition,
+        Event::HighWatermarkChanged(event) => event.partition,
+        Event::BecameLeader(event) => event.partition,
+        Event::BecameFollower(event) => event.partition,
         _ => return None,
     })
 }
@@ -31,21 +31,21 @@ pub(super) fn log_of(event: &Event) -> Option<TopicPartition> {
 impl Ends {
     pub fn apply(&mut self, event: &Event) {
         match event {
-            Event::Appended(fact) => self.end = fact.batch.next_offset().0,
-            Event::Flushed(fact) => self.flushed = fact.end.0,
-            Event::HighWatermarkChanged(fact) => self.high_watermark = fact.to.0,
-            Event::BecameLeader(fact) => {
-                (self.end, self.high_watermark) = (fact.epoch_start_offset.0, fact.high_watermark.0);
+            Event::Appended(event) => self.end = event.batch.next_offset().0,
+            Event::Flushed(event) => self.flushed = event.end.0,
+            Event::HighWatermarkChanged(event) => self.high_watermark = event.to.0,
+            Event::BecameLeader(event) => {
+                (self.end, self.high_watermark) = (event.epoch_start_offset.0, event.high_watermark.0);
             }
-            Event::BecameFollower(fact) => {
-                (self.end, self.high_watermark) = (fact.log_end_offset.0, fact.high_watermark.0);
+            Event::BecameFollower(event) => {
+                (self.end, self.high_watermark) = (event.log_end_offset.0, event.high_watermark.0);
             }
-            Event::Truncated(fact) => self.cut(fact.to),
-            Event::LogRecovered(fact) => {
-                self.start = fact.log_start_offset.0;
-                self.cut(fact.log_end_offset);
+            Event::Truncated(event) => self.cut(event.to),
+            Event::LogRecovered(event) => {
+                self.start = event.log_start_offset.0;
+                self.cut(event.log_end_offset);
             }
-            Event::LogStartRaised(fact) => (self.start, self.end) = (fact.to.0, self.end.max(fact.to.0)),
+            Event::LogStartRaised(event) => (self.start, self.end) = (event.to.0, self.end.max(event.to.0)),
             _ => {}
         }
     }
@@ -60,12 +60,12 @@ impl Ends {
     }
 }
 
-/// The latest routine facts that changed each replica's offsets, and that the timeline has skipped.
+/// The latest skipped routine events that changed each replica's offsets.
 #[derive(Default)]
 pub(super) struct SkippedOffsets {
-    /// A replica keeps its entry, since filling a large map again would be slow.
+    /// Entries are never removed, since refilling a large map would be slow.
     replicas: IndexedMap<(NodeId, TopicPartition), Latest>,
-    /// The replicas that have any facts.
+    /// The replicas that have pending events.
     changed: Vec<(NodeId, TopicPartition)>,
 }
 
@@ -90,26 +90,26 @@ impl SkippedOffsets {
             self.changed.push((node, partition));
         }
         match event {
-            Event::Appended(fact) => latest.appended = Some((at, fact.clone())),
-            Event::Flushed(fact) => latest.flushed = Some((at, fact.clone())),
-            Event::HighWatermarkChanged(fact) => latest.high_watermark = Some((at, fact.clone())),
+            Event::Appended(event) => latest.appended = Some((at, event.clone())),
+            Event::Flushed(event) => latest.flushed = Some((at, event.clone())),
+            Event::HighWatermarkChanged(event) => latest.high_watermark = Some((at, event.clone())),
             _ => unreachable!("other changes of a log are not routine, so they are never skipped"),
         }
     }
 
-    /// Takes all facts, in the order of their replicas.
+    /// Takes all pending events, sorted by replica.
     pub fn drain(&mut self) -> impl Iterator<Item = (At, NodeId, Event)> {
         sort(&mut self.changed);
         self.changed.drain(..).flat_map(|key @ (node, _)| {
             let latest = self.replicas.get_mut(&key).map(core::mem::take).unwrap_or_default();
-            let facts = [
-                latest.appended.map(|(at, fact)| (at, node, Event::Appended(fact))),
-                latest.flushed.map(|(at, fact)| (at, node, Event::Flushed(fact))),
+            let events = [
+                latest.appended.map(|(at, event)| (at, node, Event::Appended(event))),
+                latest.flushed.map(|(at, event)| (at, node, Event::Flushed(event))),
                 latest
                     .high_watermark
-                    .map(|(at, fact)| (at, node, Event::HighWatermarkChanged(fact))),
+                    .map(|(at, event)| (at, node, Event::HighWatermarkChanged(event))),
             ];
-            facts.into_iter().flatten()
+            events.into_iter().flatten()
         })
     }
 }

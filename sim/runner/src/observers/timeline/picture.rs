@@ -1,4 +1,5 @@
-//! Records what the picture of the cluster shows: offsets and traffic in frames, cut links, and records that left a log.
+//! Records the data for the report's picture of the cluster: offsets and traffic in frames, cut links, and records that
+//! left a log.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -16,9 +17,9 @@ use super::names::Directory;
 use super::offsets::{Ends, log_of};
 use super::positions::Positions;
 
-/// The most cuts, and the most marks of replicas, that a picture has.
-const MOST_MARKS: usize = 5_000;
-/// A record without an offset is taken to be lost by a change of leaders that follows within this many microseconds.
+/// The maximum number of link cuts in a picture, and of replica markers.
+const MAX_MARKERS: usize = 5_000;
+/// The loss of a record without an offset is attributed to a leader change within this many microseconds of its ack.
 const FAILOVER: u64 = 30_000_000;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,19 +29,19 @@ enum Key {
     Count(Quantity, NodeId),
 }
 
-/// What a client and a broker send each other, from the first node to the second.
+/// A kind of traffic between a client and a broker, from the first node to the second.
 type Flow = (Quantity, NodeId, NodeId);
 
 #[derive(Default)]
 struct Replica {
     ends: Ends,
-    /// The node that it fetches from.
+    /// The node that this replica fetches from.
     leader: Option<NodeId>,
-    /// The records that it has copied from that node, and that the frames do not count yet.
+    /// The number of records copied from `leader` that the frames do not include yet.
     copied: i64,
-    /// Most logs start at 0 throughout, and their starts would only use up samples.
+    /// Whether the log start has ever moved. Most logs start at 0 throughout, and sampling that would be wasteful.
     was_trimmed: bool,
-    /// Its topic was deleted, so later facts about it are ignored.
+    /// Whether the topic was deleted. Later events about the replica are then ignored.
     is_deleted: bool,
 }
 
@@ -53,38 +54,38 @@ impl Replica {
     }
 }
 
-/// A replica began to lead with this log end, or its log was cut back to it.
+/// A point at which records may have been lost: a replica became leader with this log end, or was truncated to it.
 struct Break {
     time: u64,
     end: Offset,
     leader: Option<NodeId>,
 }
 
-/// Times are whole microseconds.
-pub(super) struct Camera {
+/// Records the picture's data while a trial runs. Times are in microseconds.
+pub(super) struct PictureRecorder {
     frames: Frames<Key>,
-    /// Those of internal topics are left out.
+    /// The replicas of all but internal topics.
     replicas: IndexedMap<(NodeId, TopicPartition), Replica>,
     /// The total of each flow, up to the next frame.
     flows: IndexedMap<Flow, i64>,
-    /// Traffic that was observed ahead of the facts, and belongs to a later frame.
+    /// Traffic that was observed ahead of the other events, and belongs to a later frame.
     early: VecDeque<(u64, Flow, i64)>,
     zones: Vec<(NodeId, String)>,
     consumers: BTreeSet<NodeId>,
     positions: Positions,
-    /// The sends of each producer that have not ended.
+    /// The number of pending sends of each producer.
     waiting: IndexedMap<NodeId, i64>,
     deleted: BTreeSet<TopicId>,
-    /// Each link with the beginning of its cut, and the end.
+    /// Each cut link, with the start of the cut and its end, if any.
     cuts: Vec<((NodeId, NodeId), u64, Option<u64>)>,
-    marks: Vec<(u64, MarkKind, TopicPartition, Option<NodeId>, u64)>,
+    markers: Vec<(u64, MarkKind, TopicPartition, Option<NodeId>, u64)>,
     breaks: BTreeMap<TopicPartition, Vec<Break>>,
     has_left_out: bool,
 }
 
-impl Camera {
-    pub fn new(zones: Vec<(NodeId, String)>) -> Camera {
-        Camera {
+impl PictureRecorder {
+    pub fn new(zones: Vec<(NodeId, String)>) -> PictureRecorder {
+        PictureRecorder {
             frames: Frames::new(),
             replicas: IndexedMap::new(),
             flows: IndexedMap::new(),
@@ -95,7 +96,7 @@ impl Camera {
             waiting: IndexedMap::new(),
             deleted: BTreeSet::new(),
             cuts: Vec::new(),
-            marks: Vec::new(),
+            markers: Vec::new(),
             breaks: BTreeMap::new(),
             has_left_out: false,
         }
@@ -139,19 +140,19 @@ impl Camera {
         self.frames.take();
     }
 
-    pub fn fact(&mut self, at: At, node: NodeId, event: &Event, names: &Directory) {
+    pub fn event(&mut self, at: At, node: NodeId, event: &Event, names: &Directory) {
         let now = micros(at.time);
         self.advance(now);
         match event {
-            Event::BatchSent(fact) if fact.attempt > 1 => {
-                *self.frames.value(Key::Count(Quantity::Resent, node)) += i64::from(fact.records);
+            Event::BatchSent(payload) if payload.attempt > 1 => {
+                *self.frames.value(Key::Count(Quantity::Resent, node)) += i64::from(payload.records);
             }
-            Event::ReplicaRemoved(fact) => {
-                if let Some(replica) = self.replicas.get_mut(&(node, fact.partition)) {
+            Event::ReplicaRemoved(payload) => {
+                if let Some(replica) = self.replicas.get_mut(&(node, payload.partition)) {
                     replica.ends = Ends::default();
                 }
             }
-            Event::TopicDeleted(fact) if self.deleted.insert(fact.topic) => self.delete(now, fact.topic),
+            Event::TopicDeleted(payload) if self.deleted.insert(payload.topic) => self.delete(now, payload.topic),
             _ => {
                 if let Some(partition) = log_of(event) {
                     self.change_log(now, node, partition, event, names);
@@ -171,10 +172,10 @@ impl Camera {
         replica.ends.apply(event);
         let end = Offset(replica.ends.end);
         match event {
-            Event::Appended(fact) if fact.role != ReplicaRole::Leader => replica.copied += records(&fact.batch),
-            Event::BecameFollower(fact) => {
+            Event::Appended(event) if event.role != ReplicaRole::Leader => replica.copied += records(&event.batch),
+            Event::BecameFollower(event) => {
                 replica.count_copied(node, &mut self.frames);
-                replica.leader = fact.leader;
+                replica.leader = event.leader;
             }
             Event::BecameLeader(_) => self.add_break(now, partition, end, Some(node)),
             Event::Truncated(_) => self.shorten(now, MarkKind::Truncated, (node, partition), before, end),
@@ -204,15 +205,15 @@ impl Camera {
             return;
         }
         self.add_break(now, partition, to, None);
-        if self.marks.len() < MOST_MARKS {
-            self.marks
+        if self.markers.len() < MAX_MARKERS {
+            self.markers
                 .push((now, kind, partition, Some(node), records.unsigned_abs()));
         } else {
             self.has_left_out = true;
         }
     }
 
-    /// A recreated topic shares the names of its partitions with this one, so its offsets must not stay.
+    /// Resets a deleted topic's offsets, because a recreated topic reuses its partition names.
     fn delete(&mut self, now: u64, topic: TopicId) {
         let mut partitions = BTreeSet::new();
         for ((_, partition), replica) in self.replicas.iter_mut().filter(|((_, id), _)| id.topic == topic) {
@@ -221,7 +222,7 @@ impl Camera {
             partitions.insert(*partition);
         }
         self.positions.reset(topic);
-        self.marks
+        self.markers
             .extend(partitions.into_iter().map(|id| (now, MarkKind::Deleted, id, None, 0)));
         self.frames.pin(now);
     }
@@ -271,7 +272,7 @@ impl Camera {
     pub fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>, names: &Directory) {
         let (flow, count) = match traffic {
             _ if !names.is_client(link.client) => return,
-            Traffic::Asked(_, Request::Produce(body)) => {
+            Traffic::Requested(_, Request::Produce(body)) => {
                 let count = body.partitions.iter().map(|(_, batch)| records(batch)).sum();
                 ((Quantity::Produced, link.client, link.server), count)
             }
@@ -314,14 +315,14 @@ impl Camera {
             if let Some((_, _, end)) = open {
                 *end = Some(now);
             }
-        } else if self.cuts.len() < MOST_MARKS {
+        } else if self.cuts.len() < MAX_MARKERS {
             self.cuts.push((link, now, None));
         } else {
             self.has_left_out = true;
         }
     }
 
-    /// Adds the picture to a timeline. The partitions must have their indices.
+    /// Adds the picture to a timeline. The partitions must already have their indices.
     pub fn finish(mut self, timeline: &mut Timeline, names: &Directory, lost: &[LostRecord], end: SimTime) {
         let end = micros(end);
         self.advance(end);
@@ -332,9 +333,9 @@ impl Camera {
             *losses.entry((self.loss_of(record), record.partition)).or_default() += 1;
         }
         for (((time, leader), partition), records) in losses {
-            self.marks.push((time, MarkKind::Lost, partition, leader, records));
+            self.markers.push((time, MarkKind::Lost, partition, leader, records));
         }
-        self.marks.sort_by_key(|(time, ..)| *time);
+        self.markers.sort_by_key(|(time, ..)| *time);
 
         let node = |id: NodeId| names.node_index(id);
         let mut picture = Picture::default();
@@ -358,25 +359,26 @@ impl Camera {
                 .cuts
                 .extend(link.map(|link| Cut::new(link, seconds(from), seconds(to.unwrap_or(end)))));
         }
-        for (time, kind, partition, owner, records) in self.marks {
-            let mark = |partition| Mark::new(seconds(time), kind, partition, owner.and_then(node), records);
-            picture.marks.extend(names.partition_index(partition).map(mark));
+        for (time, kind, partition, owner, records) in self.markers {
+            let marker = |partition| Mark::new(seconds(time), kind, partition, owner.and_then(node), records);
+            picture.marks.extend(names.partition_index(partition).map(marker));
         }
         timeline.picture = Some(picture);
         if self.has_left_out {
-            let sentence = format!("The picture has only the first {MOST_MARKS} cut links and truncations.");
+            let sentence = format!("The picture has only the first {MAX_MARKERS} cut links and truncations.");
             timeline.omissions.push(sentence);
         }
     }
 
-    /// When the loss of a record showed, and the new leader that lacked it. If no log shows it, that is its ack.
+    /// When a record's loss became visible, and the new leader that lacked it. Falls back to the time of its ack if no
+    /// log shows the loss.
     fn loss_of(&self, record: &LostRecord) -> (u64, Option<NodeId>) {
         let acknowledged = micros(record.acknowledged);
         let breaks = self.breaks.get(&record.partition).map_or(&[][..], Vec::as_slice);
         let mut later = breaks[breaks.partition_point(|one| one.time < acknowledged)..].iter();
         let found = match record.offset {
             Some(offset) => {
-                // A replica may lose a record that another still has, so a leader without it is the surer sign.
+                // Prefer a new leader without the record, since a replica may lose a record that another still has.
                 let mut lacking = later.filter(|one| one.end <= offset);
                 lacking
                     .clone()

@@ -1,4 +1,4 @@
-//! How far each reader has come in each partition, as its clients tell it.
+//! Tracks each reader's position in each partition, as its clients report it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,8 @@ type Offsets = Vec<(TopicPartition, Offset)>;
 #[derive(Default)]
 pub(super) struct Positions {
     offsets: IndexedMap<(NodeId, TopicPartition), Offset>,
-    /// The client under which a group's offsets are kept, so that a rebalance adds no samples.
+    /// The first client of each group to commit. The group's offsets are stored under that client, so that a rebalance
+    /// adds no samples.
     first_committers: BTreeMap<GroupId, NodeId>,
     without_group: BTreeSet<NodeId>,
     /// The offsets in each producer's open transaction.
@@ -54,7 +55,7 @@ impl Positions {
         }
     }
 
-    /// The topic was deleted, and one that is created under its name must not inherit its offsets.
+    /// Resets a deleted topic's offsets, so that a new topic of the same name does not inherit them.
     pub fn reset(&mut self, topic: TopicId) {
         for (_, offset) in self.offsets.iter_mut().filter(|((_, id), _)| id.topic == topic) {
             *offset = Offset::ZERO;

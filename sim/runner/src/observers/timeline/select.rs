@@ -1,4 +1,4 @@
-//! Which events a timeline keeps: of each class, those nearest to what matters.
+//! Selects the events that a timeline keeps: in each class, the ones nearest to findings and faults.
 
 use reports::html::timeline::Kind;
 use reports::numbers::thousands;
@@ -48,12 +48,13 @@ impl Class {
 pub(super) struct Budget([usize; 4]);
 
 impl Budget {
-    /// For a failed trial: 100,000 events in all.
+    /// The budget for a failed trial: 100,000 events in all.
     pub const FAILED: Budget = Budget([78_000, 4_000, 10_000, 8_000]);
-    /// For any other trial. A run keeps hundreds of them, and few are read.
+    /// The budget for any other trial. It is smaller because a run keeps hundreds of these, and few are read.
     pub const AS_EXPECTED: Budget = Budget([78_000, 1_000, 10_000, 1_000]);
 
-    /// For a trial that is still running. Errors and logged lines get more room, because the findings are not known yet.
+    /// The budget for a trial that is still running. More errors and logged lines are kept, because the findings are
+    /// not known yet.
     pub fn with_routine(routine: usize) -> Budget {
         Budget([78_000, 40_000, 40_000, routine])
     }
@@ -82,7 +83,7 @@ impl Omitted {
         self.0[Class::Routine as usize] += count;
     }
 
-    /// Takes back routine events that are recorded after all.
+    /// Reverses the count for skipped routine events that are recorded after all.
     pub fn uncount_routine(&mut self, count: u64) {
         self.0[Class::Routine as usize] -= count;
     }
@@ -91,7 +92,7 @@ impl Omitted {
         self.0.iter().sum()
     }
 
-    /// Says what is missing, if anything is.
+    /// Describes the omitted events, if any.
     pub fn sentence(&self, near: &str) -> Option<String> {
         let classes = Class::ALL.into_iter().zip(self.0).filter(|(_, count)| *count > 0);
         let classes: Vec<String> = classes
@@ -128,7 +129,8 @@ pub(super) fn disturbances(items: &[Item], last: u64) -> Vec<u64> {
     steps
 }
 
-/// How far `step` is from the nearest of the sorted `anchors`. What follows an anchor counts double: causes come before.
+/// How far `step` is from the nearest of the sorted `anchors`. Distance after an anchor counts double, because causes
+/// come before it.
 pub(super) fn distance(anchors: &[u64], step: u64) -> u64 {
     let next = anchors.partition_point(|anchor| *anchor < step);
     let since = if next > 0 {

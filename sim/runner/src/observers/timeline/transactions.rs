@@ -5,7 +5,7 @@ use broker_core::trace::{TransactionCause, TransactionChanged, TransactionPhase}
 use broker_core::types::TransactionalId;
 use reports::html::timeline::Transaction;
 
-/// Beyond this many transactions, neighbours that ended alike are merged.
+/// Beyond this many transactions, adjacent ones with the same outcome are merged.
 const EXACT: usize = 5_000;
 /// A merged span covers at most this share of the trial.
 const MERGED_SHARE: f64 = 1.0 / 200.0;
@@ -15,14 +15,14 @@ const OPEN: &str = "open";
 #[derive(Default)]
 pub(super) struct Transactions {
     spans: Vec<Transaction>,
-    /// The index of each id's transaction that is not complete.
+    /// For each transactional id, the index in `spans` of its incomplete transaction.
     current: SortedMap<TransactionalId, usize>,
 }
 
 impl Transactions {
-    pub fn observe(&mut self, time: f64, fact: &TransactionChanged) {
-        let id = &fact.entry.transactional_id;
-        let outcome = match (fact.entry.phase, fact.cause) {
+    pub fn observe(&mut self, time: f64, event: &TransactionChanged) {
+        let id = &event.entry.transactional_id;
+        let outcome = match (event.entry.phase, event.cause) {
             (TransactionPhase::Ongoing, _) => OPEN,
             (TransactionPhase::PrepareCommit, _) => "committed",
             (TransactionPhase::PrepareAbort, TransactionCause::Timeout) => "timed out",
@@ -41,7 +41,7 @@ impl Transactions {
                 from: time,
                 to: time,
                 outcome: String::new(),
-                epoch: fact.entry.producer_epoch.0,
+                epoch: event.entry.producer_epoch.0,
                 count: 1,
             });
             self.spans.len() - 1
@@ -83,11 +83,11 @@ mod tests {
 
     use super::*;
 
-    /// A transaction from `from` on, whose three states are a millisecond apart.
+    /// Adds a transaction that starts at `from`, with its states a millisecond apart.
     fn add(transactions: &mut Transactions, from: f64, states: &[(TransactionPhase, TransactionCause)]) {
         let ongoing = (TransactionPhase::Ongoing, TransactionCause::AddPartitions);
         for (step, (phase, cause)) in (0..).zip([ongoing].iter().chain(states)) {
-            let fact = TransactionChanged {
+            let event = TransactionChanged {
                 entry: TransactionEntry {
                     transactional_id: "job".into(),
                     producer_id: ProducerId(1),
@@ -101,7 +101,7 @@ mod tests {
                 coordinator_epoch: LeaderEpoch(0),
                 at: (TopicPartition::new(TopicId(100), 0), Offset(0)),
             };
-            transactions.observe(from + f64::from(step) / 1e3, &fact);
+            transactions.observe(from + f64::from(step) / 1e3, &event);
         }
     }
 

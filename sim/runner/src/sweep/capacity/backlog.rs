@@ -1,4 +1,4 @@
-//! Whether a trial is in a steady state: no backlog grows during the second half of its load.
+//! Decides whether a trial is in a steady state: no backlog grows during the second half of its load.
 
 use core::ops::Range;
 use core::time::Duration;
@@ -8,12 +8,11 @@ use sim_scenario::scenario::Scenario;
 
 use super::{last_start, offered};
 
-/// A backlog that changes by less than this share of the records that arrive meanwhile is steady.
+/// A backlog is steady if it changes by less than this fraction of the records that arrive meanwhile.
 const TOLERANCE: f64 = 0.01;
-/// The fewest buckets of a quarter of the load from which its backlog can be told.
-const LEAST_BUCKETS: usize = 4;
+/// The minimum number of buckets in a quarter of the load that is needed to judge its backlog.
+const MIN_BUCKETS: usize = 4;
 
-/// How a backlog develops.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Trend {
     Shrinks,
@@ -25,7 +24,7 @@ pub(super) enum Trend {
 pub(super) struct Window {
     pub(super) buckets: Range<usize>,
     pub(super) seconds: f64,
-    /// The records per second that producers are to send.
+    /// The producers' configured rate, in records per second.
     pub(super) due: f64,
 }
 
@@ -37,7 +36,7 @@ impl Window {
         let begin = bucket(last_start(scenario).as_secs_f64()).max(first_record.unwrap_or(0));
         let end = bucket(scenario.duration.as_secs_f64());
         let quarter = end.saturating_sub(begin) / 4;
-        if quarter < LEAST_BUCKETS {
+        if quarter < MIN_BUCKETS {
             return Err("the load is too short; raise `--duration`");
         }
         let buckets = end - 2 * quarter..end;
@@ -54,11 +53,11 @@ impl Window {
         })
     }
 
-    /// Compares the least backlog of each quarter, which batches and polls do not change.
+    /// Compares the minimum backlog of the two quarters, which batching and polling do not affect.
     pub(super) fn trend(&self, backlog: &[f64]) -> Trend {
-        let least = |buckets: Range<usize>| buckets.map(|bucket| at(backlog, bucket)).fold(f64::MAX, f64::min);
+        let min = |buckets: Range<usize>| buckets.map(|bucket| at(backlog, bucket)).fold(f64::MAX, f64::min);
         let Range { start, end } = self.buckets;
-        let growth = least(start.midpoint(end)..end) - least(start..start.midpoint(end));
+        let growth = min(start.midpoint(end)..end) - min(start..start.midpoint(end));
         let tolerated = tolerated(self.due * self.seconds / 2.0);
         match growth {
             _ if growth > tolerated => Trend::Grows,
@@ -73,12 +72,12 @@ impl Window {
     }
 }
 
-/// By how many records a count may differ from these by [`TOLERANCE`] and by chance.
+/// The deviation allowed on a count of `records`: [`TOLERANCE`] plus random variation.
 pub(super) fn tolerated(records: f64) -> f64 {
     TOLERANCE * records + 3.0 * records.sqrt()
 }
 
-/// A trial that was cut off has fewer buckets.
+/// The backlog in `bucket`, or else the last one, since a trial that was cut off has fewer buckets.
 fn at(backlog: &[f64], bucket: usize) -> f64 {
     backlog.get(bucket).or(backlog.last()).copied().unwrap_or(0.0)
 }
@@ -97,17 +96,17 @@ pub(super) fn uncommitted(record: &RunRecord) -> Vec<f64> {
 #[derive(Default)]
 pub(super) struct Lag {
     pub(super) consumer: String,
-    /// In all partitions, at the end of each bucket.
+    /// The lag over all partitions, at the end of each bucket.
     pub(super) series: Vec<f64>,
-    /// When the load ends.
+    /// The lag when the load ends.
     pub(super) records: u64,
-    /// The partition with the largest part of that, and the part.
+    /// The partition with the most lag when the load ends, and its lag.
     pub(super) worst: (String, u64),
     pub(super) partitions: usize,
 }
 
 impl Lag {
-    /// Of each group, the one that is farthest behind first.
+    /// The lag of each group, largest first.
     pub(super) fn all(scenario: &Scenario, record: &RunRecord) -> Vec<Lag> {
         let last = (scenario.duration.as_secs_f64() / record.bucket_seconds).ceil() as usize;
         let mut lags = Vec::new();

@@ -1,4 +1,4 @@
-//! How much load a design sustains: its trial at rising rates, until it falls behind.
+//! Finds how much load a design sustains, by running its trial at rising rates until it falls behind.
 
 use core::time::Duration;
 
@@ -14,28 +14,30 @@ use crate::trial::outcome::{Outcome, Signature};
 mod backlog;
 mod remedies;
 
-/// The search ends when the lowest rate that is too high is at most so many times the highest that is not.
+/// The search ends when the ratio of the lowest failing rate to the highest passing rate is at most this.
 const PRECISION: f64 = 1.05;
-/// No further from the scenario's own rate than by this factor.
+/// The largest factor by which the search moves away from the scenario's own rate.
 const FARTHEST: f64 = 16_384.0;
-/// Who is behind by what comes in during so many seconds, when the load ends, does not keep up.
+/// The largest backlog at the end of the load that still counts as keeping up, in seconds of input.
 const BEHIND: f64 = 1.0;
-/// Workers may be behind, besides, by what comes in while they process a record so many times: the next ones wait behind it.
+/// The extra backlog allowed for workers, in processing times' worth of input, because records queue behind the one
+/// being processed.
 const QUEUE: f64 = 3.0;
 /// Unless the user says otherwise, the load lasts at least this long after the last client has started.
-const LEAST_LOAD: Duration = Duration::from_secs(12);
-/// The page cache holds what the disks write in so many seconds. Under a lasting load it fills, however large it is.
+const MIN_LOAD: Duration = Duration::from_secs(12);
+/// The limit on dirty page cache, in seconds of disk writes. It is small because sustained load fills a cache of any
+/// size.
 const CACHED: f64 = 0.05;
-/// A setting is the limit if relaxing it lets the design carry this many times a rate that was too high.
+/// A setting counts as the bottleneck if relaxing it lets the design sustain this multiple of a rate that was too high.
 const GAIN: f64 = 1.1;
-/// A disk or a network card that needs this share of the time for its bytes has no room left. With few records, chance
-/// would hide the backlog.
+/// The utilisation at which a disk or a network card has no bandwidth left. With few records, noise would hide the
+/// backlog.
 const FULL: f64 = 0.99;
-/// Hardware that is busy for a larger share of the time is what limits a design.
+/// The utilisation from which a piece of hardware counts as the bottleneck.
 const BUSY: f64 = 0.85;
 
-/// Tries rates until two are found that are close to each other, of which `is_carried` says yes to the lower one only, or
-/// until it is clear that there are none such near. Factors of the scenario's own rates.
+/// Searches for two close rates such that `is_carried` holds only for the lower one, or gives up beyond [`FARTHEST`].
+/// Rates are given as factors of the scenario's own rates.
 pub fn search(mut is_carried: impl FnMut(f64) -> bool) {
     let (mut carried, mut too_high) = (None, None);
     let mut factor = 1.0_f64;
@@ -54,7 +56,7 @@ pub fn search(mut is_carried: impl FnMut(f64) -> bool) {
     }
 }
 
-/// The scenario with so many times its rates. Its limits on a trial grow with them.
+/// The scenario with its rates multiplied by `factor`. The trial's limits grow accordingly.
 pub fn scaled(scenario: &Scenario, factor: f64) -> Scenario {
     let mut scenario = scenario.clone();
     for producer in &mut scenario.producers {
@@ -68,11 +70,11 @@ pub fn scaled(scenario: &Scenario, factor: f64) -> Scenario {
     scenario
 }
 
-/// The scenario as it is after a long time: its page caches are nearly full. Its load lasts for `duration`, or else long
-/// enough for a steady state. A rate that changes stays at its peak, and a key that becomes hot is hot throughout.
+/// The scenario in its long-run state, with nearly full page caches. Its load lasts for `duration`, or else long enough
+/// to reach a steady state. A varying rate stays at its peak, and a key that becomes hot is hot throughout.
 pub fn sustained(scenario: &Scenario, duration: Option<Duration>) -> Scenario {
     let mut sustained = scenario.clone();
-    sustained.duration = duration.unwrap_or(scenario.duration.max(last_start(scenario) + LEAST_LOAD));
+    sustained.duration = duration.unwrap_or(scenario.duration.max(last_start(scenario) + MIN_LOAD));
     for group in &mut sustained.producers {
         group.rate = group.peak_rate(scenario.duration);
         group.schedule.clear();
@@ -88,14 +90,14 @@ pub fn sustained(scenario: &Scenario, duration: Option<Duration>) -> Scenario {
     let hardware = &mut sustained.cluster.hardware;
     let cached = hardware.disk_bytes_per_sec as f64 * f64::from(hardware.disks) * CACHED;
     if hardware.dirty_limit.is_some() {
-        // The default size would shrink with the limit.
+        // Pin the page cache size, whose default would shrink with the dirty limit.
         hardware.page_cache = Some(hardware.page_cache_bytes());
     }
     hardware.dirty_limit = hardware.dirty_limit.map(|limit| limit.min(cached as u64));
     sustained
 }
 
-/// When the last of the clients starts that start at all.
+/// The start time of the last client that starts before the load ends.
 fn last_start(scenario: &Scenario) -> Duration {
     let producers = scenario.producers.iter().map(|group| group.start);
     let consumers = scenario.consumers.iter().map(|group| group.start);
@@ -119,53 +121,53 @@ pub fn final_rate(scenario: &Scenario) -> f64 {
         .sum()
 }
 
-/// How many records a second the producers are to send together, on average between these times.
+/// The producers' combined configured rate in records per second, averaged between `from` and `until`.
 pub fn offered(scenario: &Scenario, from: Duration, until: Duration) -> f64 {
     let of_group = |group: &ProducerGroup| group.records(from, until);
     let records: f64 = scenario.producers.iter().map(of_group).sum();
     records / (until - from).as_secs_f64()
 }
 
-/// What a trial of this scenario says of it; the trial must have a record.
+/// The capacity data point for a trial of this scenario. The outcome must have a run record.
 ///
 /// # Panics
-/// Without a record.
+/// If the outcome has no run record.
 pub fn point(scenario: &Scenario, outcome: &Outcome) -> Point {
     assess(scenario, outcome).point
 }
 
-/// What one trial says of a design.
+/// The assessment of a design at one rate.
 pub struct Assessment {
     pub point: Point,
-    trouble: Option<Trouble>,
-    /// The setting that probably limits it.
+    problem: Option<Problem>,
+    /// The setting that is probably the bottleneck.
     suspect: Option<Remedy>,
 }
 
 /// # Panics
-/// Without a record.
+/// If the outcome has no run record.
 pub fn assess(scenario: &Scenario, outcome: &Outcome) -> Assessment {
     let record = outcome.record.as_ref().expect("it was asked for");
     let lags = Lag::all(scenario, record);
     let window = Window::of(scenario, record);
-    let trouble = match &window {
+    let problem = match &window {
         Ok(window) => falls_behind(scenario, record, window, &lags).or_else(|| fails(scenario, outcome)),
-        Err(why) => Some((Trouble::Unsteady, format!("there is no steady state: {why}"))),
+        Err(why) => Some((Problem::Unsteady, format!("there is no steady state: {why}"))),
     };
     let catches_up = |window: &Window| {
         let mut backlogs = lags.iter().map(|lag| lag.series.clone()).chain([uncommitted(record)]);
         backlogs.any(|backlog| window.trend(&backlog) == Trend::Shrinks)
     };
-    let (trouble, said) = trouble.unzip();
-    let (limit, suspect) = trouble.map(|trouble| limit(trouble, &lags, &record.usage)).unzip();
+    let (problem, text) = problem.unzip();
+    let (limit, suspect) = problem.map(|problem| limit(problem, &lags, &record.usage)).unzip();
     let (busiest, busy) = busiest(&record.usage);
     let latencies = outcome.latencies.iter();
     let point = Point {
         rate: final_rate(scenario),
-        is_steady: trouble.is_none() && window.is_ok_and(|window| !catches_up(&window)),
+        is_steady: problem.is_none() && window.is_ok_and(|window| !catches_up(&window)),
         limit,
         setting: None,
-        trouble: said,
+        trouble: text,
         behind: lags.first().map_or(0, |lag| lag.records),
         stored: stored(record, scenario.duration),
         busiest,
@@ -176,7 +178,7 @@ pub fn assess(scenario: &Scenario, outcome: &Outcome) -> Assessment {
     };
     Assessment {
         point,
-        trouble,
+        problem,
         suspect: suspect.flatten(),
     }
 }
@@ -184,17 +186,17 @@ pub fn assess(scenario: &Scenario, outcome: &Outcome) -> Assessment {
 impl Assessment {
     /// Whether another rate could fare better.
     pub fn depends_on_rate(&self) -> bool {
-        self.trouble != Some(Trouble::Unsteady)
+        self.problem != Some(Problem::Unsteady)
     }
 
-    /// Finds the setting that keeps `scenario`, of which this is the assessment, from carrying its rate: the first with which
-    /// `is_carried` holds for a higher one.
+    /// Finds the setting that keeps the assessed `scenario` from sustaining its rate: the first one that, when relaxed,
+    /// makes `is_carried` hold at a higher rate.
     pub fn find_setting(&mut self, scenario: &Scenario, mut is_carried: impl FnMut(&Scenario) -> bool) {
         let (Some(suspect), Some(limit)) = (self.suspect, &mut self.point.limit) else {
             return;
         };
-        let excluded = match self.trouble {
-            Some(Trouble::Consumers(_)) => Path::Write,
+        let excluded = match self.problem {
+            Some(Problem::Consumers(_)) => Path::Write,
             _ => Path::Read,
         };
         let others = remedies::ALL.iter();
@@ -218,21 +220,21 @@ impl Assessment {
     }
 }
 
-/// Who does not keep up.
+/// Why a rate was not sustained.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Trouble {
+enum Problem {
     Producers,
-    /// By the index of their lag.
+    /// The consumers fell behind. Holds their index in the list of lags.
     Consumers(usize),
-    /// Nobody can tell.
+    /// The trial has no steady state to judge by.
     Unsteady,
-    /// A measure says so.
-    Nobody,
+    /// No client fell behind, but a measure was missed.
+    MissedMeasure,
     /// The trial failed or could not be judged, which need not be due to the rate.
     Verdict,
 }
 
-/// Bytes that a record takes up, on all disks together.
+/// The bytes stored per record, over all disks.
 fn stored(record: &RunRecord, duration: Duration) -> f64 {
     let last = (duration.as_secs_f64() / record.bucket_seconds) as usize;
     let first = record
@@ -251,9 +253,9 @@ fn stored(record: &RunRecord, duration: Duration) -> f64 {
     bytes as f64 / records.max(1.0)
 }
 
-/// Who does not keep up, and how that shows.
-fn falls_behind(scenario: &Scenario, record: &RunRecord, window: &Window, lags: &[Lag]) -> Option<(Trouble, String)> {
-    // A trial that a limit has cut off says nothing of the rest of its load.
+/// Finds who does not keep up, with a description of the evidence.
+fn falls_behind(scenario: &Scenario, record: &RunRecord, window: &Window, lags: &[Lag]) -> Option<(Problem, String)> {
+    // A trial that a limit cut off says nothing about the rest of its load.
     if record.sim_seconds < scenario.duration.as_secs_f64() {
         return None;
     }
@@ -261,12 +263,12 @@ fn falls_behind(scenario: &Scenario, record: &RunRecord, window: &Window, lags: 
     let produced = record.throughput.produced.iter().take(window.buckets.end);
     let sent = produced.skip(window.buckets.start).sum::<f64>() * record.bucket_seconds;
     if sent < due * seconds - tolerated(due * seconds) {
-        let said = format!(
+        let text = format!(
             "producers hand over {} records/s of {}",
             count(sent / seconds),
             count(due)
         );
-        return Some((Trouble::Producers, said));
+        return Some((Problem::Producers, text));
     }
     let is_behind = |backlog: &[f64], slack: f64| match window.trend(backlog) {
         Trend::Grows => true,
@@ -275,15 +277,15 @@ fn falls_behind(scenario: &Scenario, record: &RunRecord, window: &Window, lags: 
     };
     let waiting = uncommitted(record);
     if is_behind(&waiting, BEHIND) {
-        let said = format!(
+        let text = format!(
             "{} records were sent and are not committed",
             count(window.last(&waiting))
         );
-        return Some((Trouble::Producers, said));
+        return Some((Problem::Producers, text));
     }
-    // Without a page cache, the time of a disk includes its fsyncs, which fill whatever time there is.
+    // Without a page cache, a disk's busy time includes its fsyncs, which fill all available time.
     let has_cache = scenario.cluster.hardware.dirty_limit.is_some();
-    // Usage also covers the time before the topics existed.
+    // Scale the threshold, because the usage also covers the time before the topics existed.
     let all = record.throughput.produced.iter().take(window.buckets.end).sum::<f64>() * record.bucket_seconds;
     let until = Duration::from_secs_f64(window.buckets.end as f64 * record.bucket_seconds);
     let loaded = (all / (offered(scenario, Duration::ZERO, until) * until.as_secs_f64())).min(1.0);
@@ -292,41 +294,41 @@ fn falls_behind(scenario: &Scenario, record: &RunRecord, window: &Window, lags: 
         disk.max(node.network_in).max(node.network_out) >= FULL * loaded
     };
     if let Some(node) = record.usage.iter().find(is_full) {
-        return Some((Trouble::Producers, format!("{} has no bandwidth left", node.node)));
+        return Some((Problem::Producers, format!("{} has no bandwidth left", node.node)));
     }
     let processing = scenario.workers.iter().map(|group| group.processing).max();
     let slack = BEHIND + QUEUE * processing.unwrap_or_default().as_secs_f64();
     let index = lags.iter().position(|lag| is_behind(&lag.series, slack))?;
-    let said = format!(
+    let text = format!(
         "{} is {} records behind",
         lags[index].consumer,
         show_count(lags[index].records)
     );
-    Some((Trouble::Consumers(index), said))
+    Some((Problem::Consumers(index), text))
 }
 
-/// A measure that is missed, or a verdict that is not as expected.
-fn fails(scenario: &Scenario, outcome: &Outcome) -> Option<(Trouble, String)> {
+/// Finds a missed measure or an unexpected verdict.
+fn fails(scenario: &Scenario, outcome: &Outcome) -> Option<(Problem, String)> {
     let missed = scenario.measures.iter().zip(&outcome.measures);
     let mut missed = missed.filter(|(measure, measured)| measure.below.is_some() && measured.is_met == Some(false));
     if let Some((_, measured)) = missed.next() {
-        return Some((Trouble::Nobody, measured.evidence.clone()));
+        return Some((Problem::MissedMeasure, measured.evidence.clone()));
     }
     let signature = outcome.judgement.failure()?;
-    let is_trouble = !matches!(signature, Signature::Measure(_));
-    is_trouble.then(|| (Trouble::Verdict, signature.readable()))
+    let is_problem = !matches!(signature, Signature::Measure(_));
+    is_problem.then(|| (Problem::Verdict, signature.readable()))
 }
 
 fn count(records: f64) -> String {
     show_count(records.round() as u64)
 }
 
-/// The busiest part of the hardware, and the share of the time in which it was.
+/// The busiest piece of hardware, and its utilisation.
 pub fn busiest(usage: &[NodeUsage]) -> (String, f64) {
     busiest_part(usage).map_or_else(Default::default, |(part, share, _)| (part, share))
 }
 
-/// The same with the setting that sizes it.
+/// Like [`busiest`], and also returns the setting that sizes that hardware.
 fn busiest_part(usage: &[NodeUsage]) -> Option<(String, f64, Remedy)> {
     let parts = usage.iter().flat_map(|node| {
         // A process that writes waits for its disk.
@@ -350,40 +352,40 @@ fn busiest_part(usage: &[NodeUsage]) -> Option<(String, f64, Remedy)> {
     Some((format!("{part} of {node}"), share, remedy))
 }
 
-/// What seems to limit a design that does not keep up, and the setting to try first.
-fn limit(trouble: Trouble, lags: &[Lag], usage: &[NodeUsage]) -> (String, Option<Remedy>) {
+/// Describes the likely bottleneck of a design that does not keep up, and returns the setting to try first.
+fn limit(problem: Problem, lags: &[Lag], usage: &[NodeUsage]) -> (String, Option<Remedy>) {
     let (busiest, busy, sized_by) = busiest_part(usage).expect("a trial has nodes");
     let percent = busy * 100.0;
     let hardware = format!("no part of the hardware is saturated (busiest: {busiest}, {percent:.0} %)");
-    match trouble {
-        Trouble::Unsteady => ("not known without a steady state".to_owned(), None),
-        Trouble::Verdict => {
-            let said = "not known: the trial failed, perhaps for another reason than its rate";
-            (said.to_owned(), None)
+    match problem {
+        Problem::Unsteady => ("not known without a steady state".to_owned(), None),
+        Problem::Verdict => {
+            let text = "not known: the trial failed, perhaps for another reason than its rate";
+            (text.to_owned(), None)
         }
         _ if busy >= BUSY => (
             format!("{busiest}, busy for {percent:.0} % of the time"),
             Some(sized_by),
         ),
-        Trouble::Consumers(index) => {
+        Problem::Consumers(index) => {
             let Lag {
                 consumer,
                 records,
-                worst: (partition, most),
+                worst: (partition, max),
                 partitions,
                 ..
             } = &lags[index];
-            let said = match *partitions > 1 && most * 2 > *records {
+            let text = match *partitions > 1 && max * 2 > *records {
                 true => format!(
                     "partition {partition}, which has {} % of the lag of {consumer}",
-                    most * 100 / records
+                    max * 100 / records
                 ),
                 false => format!("the programs of {consumer}"),
             };
-            (said, Some(remedies::PROCESSING))
+            (text, Some(remedies::PROCESSING))
         }
-        Trouble::Producers => (format!("the write path, while {hardware}"), Some(remedies::BATCH_SIZE)),
-        Trouble::Nobody => (format!("a measure of the scenario: {hardware}"), None),
+        Problem::Producers => (format!("the write path, while {hardware}"), Some(remedies::BATCH_SIZE)),
+        Problem::MissedMeasure => (format!("a measure of the scenario: {hardware}"), None),
     }
 }
 
@@ -416,11 +418,11 @@ mod tests {
 
     #[test]
     fn a_design_without_a_limit_ends_the_search() {
-        for answer in [true, false] {
+        for response in [true, false] {
             let mut count = 0;
             search(|_| {
                 count += 1;
-                answer
+                response
             });
             assert_eq!(count, 15);
         }

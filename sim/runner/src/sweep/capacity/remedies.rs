@@ -1,4 +1,5 @@
-//! The settings that can limit a design, and how to relax each. A setting is the limit if relaxing it raises the capacity.
+//! The settings that can limit a design, and how to relax each. A setting is the bottleneck if relaxing it raises the
+//! capacity.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +12,7 @@ use sim_scenario::toml_file::settings::KafkaSettings;
 /// The largest batch that brokers accept by default, with some room for its header.
 const LARGEST_BATCH: u32 = 1_000_000;
 
-/// Which records a setting holds up.
+/// The data path that a setting limits.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Path {
     Write,
@@ -22,28 +23,28 @@ pub(super) enum Path {
 /// One way to relax a design.
 #[derive(Clone, Copy)]
 pub(super) struct Remedy {
-    /// The key of the scenario file, or Kafka's setting.
+    /// The scenario key or Kafka setting.
     pub(super) setting: &'static str,
-    /// What is done to it, for people.
+    /// A description of the change, such as `doubled`.
     pub(super) change: &'static str,
     pub(super) path: Path,
     apply: fn(&mut Scenario),
 }
 
 impl Remedy {
-    /// The relaxed scenario, and the setting under its name in each library that it changes. `None` if nothing changes.
+    /// The relaxed scenario, and the setting's name in each client library affected. `None` if nothing changes.
     pub(super) fn relaxed(&self, scenario: &Scenario) -> Option<(Scenario, Vec<&'static str>)> {
         let mut relaxed = scenario.clone();
         (self.apply)(&mut relaxed);
         let mut before = scenario.clone();
         let mut names = BTreeSet::new();
-        for (old, wanted) in producers(&mut before).zip(producers(&mut relaxed)) {
-            if accept(old, wanted) {
+        for (old, requested) in producers(&mut before).zip(producers(&mut relaxed)) {
+            if accept(old, requested) {
                 names.extend(libraries::name_of(Kind::Producer, old.trial_client, self.setting));
             }
         }
-        for (old, wanted) in consumers(&mut before).zip(consumers(&mut relaxed)) {
-            if accept(old, wanted) {
+        for (old, requested) in consumers(&mut before).zip(consumers(&mut relaxed)) {
+            if accept(old, requested) {
                 names.extend(libraries::name_of(Kind::Consumer, old.trial_client, self.setting));
             }
         }
@@ -54,12 +55,12 @@ impl Remedy {
     }
 }
 
-/// Takes a change back unless the client's library accepts it. Returns whether the client has changed.
-fn accept<T: KafkaSettings + Default + PartialEq>(old: &T, wanted: &mut T) -> bool {
-    if wanted != old {
-        *wanted = libraries::change(old, wanted).map_or_else(|| old.clone(), |change| change.config);
+/// Reverts a change unless the client's library accepts it. Returns whether the client's config has changed.
+fn accept<T: KafkaSettings + Default + PartialEq>(old: &T, requested: &mut T) -> bool {
+    if requested != old {
+        *requested = libraries::change(old, requested).map_or_else(|| old.clone(), |change| change.config);
     }
-    wanted != old
+    requested != old
 }
 
 const fn remedy(setting: &'static str, change: &'static str, path: Path, apply: fn(&mut Scenario)) -> Remedy {
@@ -108,7 +109,7 @@ pub(super) const BATCH_SIZE: Remedy = remedy("batch.size", "four times as large"
     }
 });
 
-/// The commonest first.
+/// All remedies, most common first.
 pub(super) const ALL: &[Remedy] = &[
     PROCESSING,
     BATCH_SIZE,
@@ -195,7 +196,7 @@ pub(super) const ALL: &[Remedy] = &[
     CORES,
 ];
 
-/// Threads count only where there are cores.
+/// Doubles a thread count. Threads have an effect only if `cores` is set.
 fn double_threads(threads: &mut u32, cores: Option<u32>) {
     if cores.is_some() {
         *threads = threads.saturating_mul(2);

@@ -1,4 +1,4 @@
-//! Divides a scenario into its test and its design, for the comparison with a baseline.
+//! Splits a scenario into its demands (faults, load and requirements) and its design, for comparison with a baseline.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,26 +9,26 @@ use sim_scenario::faults::link::Link;
 use sim_scenario::faults::slow_disk::SlowDisk;
 use sim_scenario::faults::slow_program::SlowProgram;
 use sim_scenario::faults::{PlannedFault, Target};
-use sim_scenario::scenario::measures::{Aggregate, Reading};
-use sim_scenario::scenario::places::input_name;
+use sim_scenario::scenario::measures::{Aggregate, MetricKind};
+use sim_scenario::scenario::pipeline_names::input_name;
 use sim_scenario::scenario::{Guarantee, Keys, Measure, RateCurve, Scenario};
 
 use super::identity::hash;
 use crate::trial::outcome::{Limit, Limited};
 
-/// The amounts of a file that leaves some to the seed are the means of this many seeds.
+/// If a scenario leaves some amounts to the seed, they are averaged over this many seeds.
 const DRAWS: u64 = 32;
 
-/// What a scenario demands, and of which design.
+/// A scenario's demands, and the hashes of its design.
 pub fn of(scenario: &Scenario) -> Demands {
     let draws = if scenario.cases.is_some() { DRAWS } else { 1 };
     let mut drawn: BTreeMap<(String, usize), Vec<Demand>> = BTreeMap::new();
     let mut parts = BTreeSet::new();
     for seed in 0..draws {
         let case = scenario.case(seed);
-        let mut namesakes: BTreeMap<String, usize> = BTreeMap::new();
+        let mut name_counts: BTreeMap<String, usize> = BTreeMap::new();
         for demand in [faults(&case), load(&case), required(&case)].concat() {
-            let number = namesakes.entry(demand.name.clone()).or_default();
+            let number = name_counts.entry(demand.name.clone()).or_default();
             *number += 1;
             drawn.entry((demand.name.clone(), *number)).or_default().push(demand);
         }
@@ -98,43 +98,48 @@ fn faults(scenario: &Scenario) -> Vec<Demand> {
     all
 }
 
-/// One demand for each target, so that a further target takes nothing away. Its time is no part of it.
+/// The demands of a fault: one per target, so that adding a target does not look like a weakening. The fault's start
+/// time is ignored.
 fn fault(planned: &PlannedFault, end: Duration) -> Vec<Demand> {
-    let PlannedFault { fault, occasions, .. } = planned;
+    let PlannedFault {
+        fault,
+        timing: schedule,
+        ..
+    } = planned;
     let key = fault.entry().key.name;
-    let times = [(Dimension::Times, planned.each(end).len() as f64)];
-    let mut whole = demand(Kind::Fault, format!("{key} = {}", fault.write()), times);
-    if fault.takes_no_time().is_none() {
+    let times = [(Dimension::Times, planned.occurrences(end).len() as f64)];
+    let mut full = demand(Kind::Fault, format!("{key} = {}", fault.write()), times);
+    if fault.why_no_duration().is_none() {
         let length = planned.until.unwrap_or(end).min(end).saturating_sub(planned.at);
-        whole.amounts.insert(Dimension::Duration, ms(length));
+        full.amounts.insert(Dimension::Duration, ms(length));
     }
     let slow_disk = fault.of_kind::<SlowDisk>().map(|slow| (&slow.0, slow.1));
     if let Some((target, factor)) = slow_disk.or(fault.of_kind::<SlowProgram>().map(|slow| (&slow.0, slow.1))) {
-        whole.name = format!("{key} = \"{target}\"");
-        whole.amounts.insert(Dimension::Factor, factor);
+        full.name = format!("{key} = \"{target}\"");
+        full.amounts.insert(Dimension::Factor, factor);
     } else if let Some(link) = fault.of_kind::<Link>() {
-        whole.name = fault.text(&Target::to_string);
+        full.name = fault.text(&Target::to_string);
         let amounts = [(Dimension::Probability, link.drop), (Dimension::Delay, ms(link.delay))];
-        whole.amounts.extend(amounts);
+        full.amounts.extend(amounts);
     }
-    if let Some(trigger) = &occasions.when {
-        whole.name += &format!(" when {trigger}");
+    if let Some(trigger) = &schedule.when {
+        full.name += &format!(" when {trigger}");
     }
-    if occasions.recoverable {
-        whole.name += " if recoverable";
+    if schedule.recoverable {
+        full.name += " if recoverable";
     }
     let Some(targets) = fault.target() else {
-        return vec![whole];
+        return vec![full];
     };
-    whole.amounts.insert(Dimension::Targets, targets.each().len() as f64);
+    full.amounts.insert(Dimension::Targets, targets.each().len() as f64);
     let part = |target: &Target| Demand {
-        name: whole.name.replace(&targets.to_string(), &target.to_string()),
-        ..whole.clone()
+        name: full.name.replace(&targets.to_string(), &target.to_string()),
+        ..full.clone()
     };
     targets.each().iter().map(part).collect()
 }
 
-/// The load of a topic is that of all its producers, so those can be renamed, split and merged.
+/// The load demands. A topic's load is summed over all its producers, so that they can be renamed, split and merged.
 fn load(scenario: &Scenario) -> Vec<Demand> {
     let end = scenario.duration;
     let mut all = vec![demand(Kind::Load, "the scenario", [(Dimension::Duration, ms(end))])];
@@ -203,13 +208,13 @@ fn required(scenario: &Scenario) -> Vec<Demand> {
     let invariants = scenario.invariants.iter();
     all.extend(invariants.map(|invariant| plain(format!("invariant {}", invariant.name))));
     for pipeline in &scenario.pipelines {
-        let promises = [
+        let guarantees = [
             (pipeline.guarantee != Guarantee::AtMostOnce, "that loses nothing"),
             (pipeline.guarantee != Guarantee::AtLeastOnce, "that repeats nothing"),
             (pipeline.order.is_some(), "that keeps its order"),
         ];
-        for (_, promise) in promises.into_iter().filter(|(is_made, _)| *is_made) {
-            all.push(plain(format!("a pipeline from {} {promise}", input_name(pipeline))));
+        for (_, guarantee) in guarantees.into_iter().filter(|(is_made, _)| *is_made) {
+            all.push(plain(format!("a pipeline from {} {guarantee}", input_name(pipeline))));
         }
     }
     all
@@ -225,25 +230,25 @@ fn measure(measure: &Measure, warm_up: Duration) -> Demand {
         Some(Aggregate::P50) => Some(50.0),
         Some(_) => None,
     };
-    // A longer period dilutes a mean or a share, so only a bound on the highest value is stricter for it.
+    // A longer period dilutes a mean or a share, so it is stricter only for a bound on the maximum.
     let covers_each = percentile == Some(100.0);
     let mut identity = measure.clone();
     identity.sustained = None;
     identity.aggregate = measure.aggregate.filter(|_| percentile.is_none());
     let window = if covers_each { String::new() } else { identity.window() };
     let mut demand = demand(Kind::Requirement, format!("measure {identity} {window}").trim_end(), []);
-    let (most, least) = if measure.quantity.is_duration() {
+    let (max, min) = if measure.quantity.is_duration() {
         (Dimension::MostTime, Dimension::LeastTime)
     } else {
         (Dimension::Most, Dimension::Least)
     };
-    let from = match measure.quantity.reading() {
-        Reading::Time => measure.from.max(warm_up),
+    let from = match measure.quantity.metric_kind() {
+        MetricKind::Time => measure.from.max(warm_up),
         _ => measure.from,
     };
     let amounts = [
-        (most, measure.below),
-        (least, measure.above),
+        (max, measure.below),
+        (min, measure.above),
         (Dimension::Percentile, percentile),
         (Dimension::From, Some(ms(from))),
         (Dimension::Until, measure.until.map(ms)),
@@ -254,7 +259,8 @@ fn measure(measure: &Measure, warm_up: Duration) -> Demand {
     demand
 }
 
-/// A hash of each topic, client and service, and one of all other settings, without what belongs to the test.
+/// Hashes the design: one hash per topic, client and service, and one for all other settings. Faults, load and
+/// requirements are left out.
 fn design(scenario: &Scenario) -> Vec<String> {
     let mut system = scenario.clone();
     for producers in &mut system.producers {
@@ -283,9 +289,9 @@ fn design(scenario: &Scenario) -> Vec<String> {
             continue;
         };
         for entry in entries {
-            // Further workers change the group that they join, and the service that they call.
-            let own = (key, entry.get("group").or(entry.get("name")));
-            for (kind, name) in [own, ("services", entry.get("service"))] {
+            // Additional workers change both the group that they join and the service that they call.
+            let subject = (key, entry.get("group").or(entry.get("name")));
+            for (kind, name) in [subject, ("services", entry.get("service"))] {
                 if let Some(name) = name {
                     *parts.entry(format!("{kind} {name}")).or_default() += &entry.to_string();
                 }

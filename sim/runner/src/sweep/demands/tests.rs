@@ -28,7 +28,7 @@ fn demands(text: &str) -> Demands {
     of(&parse("a", "a.toml", text).unwrap().scenario)
 }
 
-/// The file with `old` replaced by `new`.
+/// The demands of [`FILE`] with `old` replaced by `new`.
 fn edited(old: &str, new: &str) -> Demands {
     assert_eq!(FILE.matches(old).count(), 1, "{old}");
     demands(&FILE.replace(old, new))

@@ -1,11 +1,12 @@
-//! Which of a scenario's faults a trial put to the test: those that took effect, met load, and hit a node with work.
+//! Decides which of a scenario's faults a trial really tested: they must take effect, overlap with load, and hit a node
+//! that has work.
 
 use core::ops::RangeInclusive;
 use core::time::Duration;
 
 use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
-use reports::account::Cause;
+use reports::record_counts::Cause;
 use reports::requirements::{Kind, NEMESIS, Requirement, Status};
 use sim_events::history::{OfferedLoad, SimTime};
 use sim_scenario::faults::alter_config::AlterConfig;
@@ -25,26 +26,27 @@ use sim_world::world::FiredFault;
 
 use crate::observers::activity::{AFTER_EFFECT, Activity, TAIL};
 
-/// A fault that is healed sooner than this has hardly begun. Clients need as long to resume after a fault.
+/// A fault that is healed sooner than this has barely begun. Clients also need this long to resume after a fault.
 const ONSET: Duration = Duration::from_secs(1);
 
-/// The faults of connections, which need traffic at both of their ends.
+/// The faults that affect connections. They test something only if both ends have traffic.
 pub(super) const BETWEEN_NODES: [&str; 6] = ["partition", "link", "one_way", "drop", "hold", "load_balancer"];
 
 /// A fault of the plan that took effect.
-pub(in crate::trial) struct Injected<'a> {
+pub(in crate::trial) struct InjectedFault<'a> {
     pub fired: &'a FiredFault,
-    /// The key that gives it in a file.
+    /// The fault's key in a scenario file, such as `kill`.
     pub kind: &'static str,
-    /// Its index in the scenario's `faults`, unless the nemesis drew it.
+    /// The index in the scenario's `faults`, or `None` if the nemesis drew the fault.
     entry: Option<usize>,
-    /// Why it tested nothing, whatever the load, and the edit that changes that.
+    /// Why the fault tested nothing regardless of load, and how to fix the scenario.
     why_idle: Option<&'static str>,
-    /// The programs whose instances it was aimed at.
+    /// The programs whose instances the fault targeted.
     pub programs: Vec<&'a str>,
-    /// The topics whose load it met.
+    /// The topics that had load which the fault could affect.
     pub topics: Vec<&'a str>,
-    /// Whether it hit a real program under a load of requests, which need not lead to any record.
+    /// Whether the fault hit a real program that was under HTTP request load. Such requests need not produce any
+    /// record.
     meets_requests: bool,
 }
 
@@ -56,24 +58,24 @@ pub(in crate::trial) fn injected<'a>(
     activity: &'a Activity,
     load: &'a OfferedLoad,
     clients: &'a SortedMap<NodeId, String>,
-) -> Vec<Injected<'a>> {
+) -> Vec<InjectedFault<'a>> {
     let mut injected = Vec::new();
-    let surroundings = scenario.surroundings(&[]);
-    // The plan has the fixed faults in this order, with the drawn ones between them.
+    let fault_context = scenario.surroundings(&[]);
+    // The plan lists the fixed faults in this order, interleaved with the nemesis's random faults.
     let mut fixed = nemesis::fixed(scenario).into_iter().peekable();
     for (planned, fired) in plan.iter().zip(results) {
         let entry = fixed.next_if(|(_, next)| next == planned).map(|(entry, _)| entry);
         if !fired.fired {
             continue;
         }
-        // A trigger may aim at the last records of a load.
-        let is_lasting = !planned.fault.is_over_at_once();
-        let from = match planned.occasions.when {
+        // A triggered fault may target the last records of the load, so its window starts slightly early.
+        let is_lasting = !planned.fault.is_transient();
+        let from = match planned.timing.when {
             Some(_) => SimTime::after(fired.from.since(SimTime::after(ONSET))),
             None if is_lasting => fired.to.min(fired.from + TAIL),
             None => fired.from + TAIL,
         };
-        // What an operation has changed stays so.
+        // The effect of a one-off operation is permanent, so its window never ends.
         let until = if !is_lasting {
             SimTime(u64::MAX)
         } else if scenario.is_judged_from_wire() {
@@ -84,7 +86,7 @@ pub(in crate::trial) fn injected<'a>(
         };
         let mut topics = Vec::from_iter(activity.topics_during(from..=until));
         let unsent = load.unsent.iter().filter(|unsent| (from..=until).contains(&unsent.at));
-        // The records of a producer that is down put only that fault to the test.
+        // Records left unsent because a producer was down count only for faults that target a client.
         let hits_client = targets(&planned.fault).any(|target| matches!(target, Target::Client(_)));
         let unsent = unsent.filter(|unsent| hits_client || unsent.cause == Cause::Backpressure);
         topics.extend(unsent.map(|unsent| unsent.topic.as_str()));
@@ -99,7 +101,7 @@ pub(in crate::trial) fn injected<'a>(
         let is_idle_quota = planned.fault.of_kind::<SetQuota>().is_some() && !activity.has_throttled;
         let why_idle = if is_idle_quota {
             Some("no client was throttled; lower the quota, or correct its client id or user")
-        } else if planned.fault.never_fires(&surroundings).is_some() {
+        } else if planned.fault.never_fires(&fault_context).is_some() {
             Some("it can have no effect; `trial lint` says what to change")
         } else if slows_no_work(scenario, &planned.fault, &programs) {
             Some("it multiplies a `processing` of 0; give the workers a `processing` time")
@@ -110,21 +112,21 @@ pub(in crate::trial) fn injected<'a>(
         } else {
             None
         };
-        // The heal at `duration` ends a fault that has only just begun.
+        // All faults are healed at `duration`, which may end one that has only just begun.
         let healed = SimTime::after(scenario.duration);
         let is_cut_short = is_lasting && fired.to >= healed && fired.to < fired.from + ONSET;
-        let is_idle = why_idle.is_some() || is_cut_short && planned.occasions.when.is_none();
+        let is_idle = why_idle.is_some() || is_cut_short && planned.timing.when.is_none();
         if is_idle {
             topics.clear();
         }
         let is_real = |name: &&str| *name == Request::HOST || scenario.programs.iter().any(|one| one.name == *name);
         let [from, until] = [from, until].map(|time| time.since(SimTime::after(load.origin)).min(scenario.duration));
         let has_requests = (scenario.requests.iter()).any(|request| request.count_between(from, until) > 0.0);
-        // These take effect only when they match a request.
+        // These faults fire only by matching a request, so they have met load by definition.
         let hits_request =
             planned.fault.of_kind::<ExchangeFault>().is_some() || planned.fault.of_kind::<HttpError>().is_some();
         let meets_requests = !is_idle && (hits_request || has_requests && programs.iter().any(is_real));
-        injected.push(Injected {
+        injected.push(InjectedFault {
             fired,
             kind: planned.fault.entry().key.name,
             entry,
@@ -147,7 +149,8 @@ fn slows_no_work(scenario: &Scenario, fault: &Fault, programs: &[&str]) -> bool 
     fault.of_kind::<SlowProgram>().is_some() && programs.iter().all(takes_no_time)
 }
 
-/// Whether a fault was aimed only at readers without records, and at brokers with neither records nor a vote.
+/// Whether a fault targeted only idle nodes: consumers without records, and brokers that have no records and are not
+/// KRaft voters.
 fn hits_only_idle_nodes(
     scenario: &Scenario,
     activity: &Activity,
@@ -157,7 +160,7 @@ fn hits_only_idle_nodes(
 ) -> bool {
     let kind = fault.entry().key.name;
     // An operation, such as adding a broker, gives its target work.
-    if fault.is_over_at_once() && kind != "restart" {
+    if fault.is_transient() && kind != "restart" {
         return false;
     }
     let is_idle = |node: &NodeId| {
@@ -193,7 +196,8 @@ fn operated_topic(fault: &Fault) -> Option<&String> {
         .or(fault.of_kind::<ThrottleReplication>().map(|one| &one.topic))
 }
 
-/// Whether a fault can affect the records of a topic. One that is aimed at a topic or a client tests only their records.
+/// Whether a fault can affect the records of a topic. A fault that targets a topic or a client affects only that
+/// topic's or client's records.
 fn reaches(
     scenario: &Scenario,
     activity: &Activity,
@@ -201,25 +205,30 @@ fn reaches(
     topic: &str,
     period: &RangeInclusive<SimTime>,
 ) -> bool {
-    let is_meant = |own: &str| own == topic || own.starts_with("__");
-    if let Some(own) = operated_topic(fault) {
-        return is_meant(own);
+    let is_affected = |target: &str| target == topic || target.starts_with("__");
+    if let Some(target) = operated_topic(fault) {
+        return is_affected(target);
     }
     targets(fault).next().is_none()
         || targets(fault).any(|target| match target {
-            Target::LeaderOf(own, index) | Target::FollowerOf(own, index) | Target::AnotherFollowerOf(own, index) => {
-                is_meant(own) && !activity.is_left_empty(own, *index)
+            Target::LeaderOf(target, index)
+            | Target::FollowerOf(target, index)
+            | Target::AnotherFollowerOf(target, index) => {
+                is_affected(target) && !activity.is_left_empty(target, *index)
             }
             Target::Client(instance) => {
                 let name = instance.split('/').next().unwrap_or(instance);
                 if let Some(workers) = scenario.workers.iter().find(|workers| workers.name == name) {
-                    let uses_topic = workers.subscription().chain(workers.outputs()).any(|own| own == topic);
+                    let uses_topic = workers
+                        .subscription()
+                        .chain(workers.outputs())
+                        .any(|target| target == topic);
                     (uses_topic || workers.pattern.is_some()) && runs_during(workers.start, workers.stop, period)
                 } else if let Some(producers) = scenario.producers.iter().find(|producers| producers.name == name) {
-                    // Its last sends may still be open.
+                    // The producer's last sends may still be in flight.
                     let from = period.start().since(SimTime::after(ONSET));
                     let until = period.end().since(SimTime(0)).min(scenario.duration);
-                    producers.topics.iter().any(|own| own == topic)
+                    producers.topics.iter().any(|target| target == topic)
                         && from < until
                         && producers.records(from, until) > 0.0
                 } else if let Some(consumers) = scenario.consumers.iter().find(|consumers| consumers.name == name) {
@@ -236,8 +245,9 @@ fn runs_during(start: Duration, stop: Option<Duration>, period: &RangeInclusive<
     SimTime::after(start) <= *period.end() && stop.is_none_or(|stop| *period.start() <= SimTime::after(stop))
 }
 
-impl Injected<'_> {
-    /// Whether it met the load of a group that is still there when it ends. The scenario does not say what real programs read.
+impl InjectedFault<'_> {
+    /// Whether the fault overlapped with the load of a group that still runs when the fault ends. Any topic counts for
+    /// a group of real programs, because the scenario does not say what they read.
     pub fn meets(&self, scenario: &Scenario, group: &str) -> bool {
         let workers = Vec::from_iter(scenario.workers.iter().filter(|workers| workers.group == group));
         let consumers = Vec::from_iter(scenario.consumers.iter().filter(|one| one.name == group));
@@ -247,12 +257,13 @@ impl Injected<'_> {
                 .iter()
                 .filter(|one| runs_during(one.start, one.stop, &afterwards));
             workers.is_empty() && consumers.is_empty()
-                || running.any(|one| one.pattern.is_some() || one.subscription().any(|own| own == *topic))
+                || running.any(|one| one.pattern.is_some() || one.subscription().any(|target| target == *topic))
                 || consumers.iter().any(|one| one.topic == *topic)
         })
     }
 
-    /// A name for its entry that survives other seeds, other times, and most edits of the other entries.
+    /// A name for the fault's `[[faults]]` entry that is stable across seeds, changes of timing, and most edits to
+    /// other entries.
     pub fn entry_name(&self, scenario: &Scenario) -> Option<String> {
         let name_of = |PlannedFault { fault, .. }: &PlannedFault| {
             let targets = Vec::from_iter(fault.targets().iter().map(|(_, target)| target.to_string()));
@@ -262,21 +273,22 @@ impl Injected<'_> {
                 format!("{} {}", fault.entry().key.name, targets.join(", "))
             }
         };
-        let (earlier, own) = scenario.faults.split_at(self.entry?);
-        let name = name_of(&own[0]);
+        let (earlier, target) = scenario.faults.split_at(self.entry?);
+        let name = name_of(&target[0]);
         Some(match earlier.iter().filter(|other| name_of(other) == name).count() {
             0 => name,
-            namesakes => format!("{name} ({})", namesakes + 1),
+            duplicates => format!("{name} ({})", duplicates + 1),
         })
     }
 }
 
-/// Each entry of `[[faults]]` must meet load in some trial, and so must some fault of the nemesis.
-pub(super) fn requirements(scenario: &Scenario, injected: &[Injected<'_>]) -> Vec<Requirement> {
+/// The requirements on faults: each `[[faults]]` entry, and at least one fault of the nemesis, must overlap with load
+/// in some trial.
+pub(super) fn requirements(scenario: &Scenario, injected: &[InjectedFault<'_>]) -> Vec<Requirement> {
     let result = |name: String, entry: Option<usize>, why_idle: &str| {
         let requirement = Requirement::open(Kind::Fault, name);
-        let mut own = injected.iter().filter(|fault| fault.entry == entry);
-        if own
+        let mut target = injected.iter().filter(|fault| fault.entry == entry);
+        if target
             .clone()
             .any(|fault| !fault.topics.is_empty() || fault.meets_requests)
         {
@@ -285,7 +297,8 @@ pub(super) fn requirements(scenario: &Scenario, injected: &[Injected<'_>]) -> Ve
         let without_load =
             "it met no load, since no record that it could affect was sent or read; move it to a time with load";
         requirement.idle(
-            own.next()
+            target
+                .next()
                 .map_or(why_idle, |fault| fault.why_idle.unwrap_or(without_load)),
         )
     };
@@ -296,7 +309,7 @@ pub(super) fn requirements(scenario: &Scenario, injected: &[Injected<'_>]) -> Ve
     }));
     let in_file = (0..).filter(|index| undrawn.iter().all(|(other, _)| *other != Some(*index)));
     for ((entry, planned), index) in scenario.faults.iter().enumerate().zip(in_file) {
-        let why_idle = match planned.occasions.when {
+        let why_idle = match planned.timing.when {
             Some(_) => "its trigger never fired, or it had no effect; change its `when`, or run more seeds",
             None => "it never took effect; change its target or its time",
         };

@@ -1,8 +1,8 @@
-//! A trial of real programs can have several findings. These methods choose the one that its verdict is about.
+//! Chooses the finding that decides the verdict when a trial of real programs has several.
 
 use std::collections::BTreeMap;
 
-use reports::findings::{Harm, Identified, Identity};
+use reports::findings::{Harm, IdentifiedFinding, Identity};
 use sim_events::checks::{Finding, Word};
 use sim_scenario::scenario::{Failure, Scenario};
 use xxhash_rust::xxh3::xxh3_64;
@@ -16,52 +16,52 @@ pub type Accepted = BTreeMap<Identity, String>;
 /// The distinct findings of a trial.
 #[derive(Clone, Debug, Default)]
 pub struct Identities {
-    /// The earliest first.
+    /// The findings, earliest first.
     pub all: Vec<Occurrence>,
-    /// The index of the one that was chosen for the verdict.
+    /// The index in `all` of the finding that was chosen for the verdict.
     pub(in crate::trial) focus: Option<usize>,
-    /// Why the trial would be inconclusive without them.
+    /// Why the trial would be inconclusive if it had no findings.
     pub(in crate::trial) undecided: Option<String>,
     /// Whether a limit ended the trial, so that missing outputs were not judged.
     pub(in crate::trial) is_cut_off: bool,
 }
 
-/// The first time that a trial had a finding.
+/// The first occurrence of a distinct finding in a trial.
 #[derive(Clone, Debug)]
 pub struct Occurrence {
-    /// What it is.
-    pub about: Identified,
-    /// `None` for a missed bound, or for the lack of a verdict.
+    /// The finding's identity and description.
+    pub about: IdentifiedFinding,
+    /// `None` if the failure is a missed bound or an inconclusive verdict.
     pub finding: Option<Finding>,
     /// The index in the plan of the fault that was nearest to the failed step.
     pub fault: Option<usize>,
 }
 
-/// A finding of which only the identity is known.
-pub fn identified(identity: Identity) -> Identified {
-    let mut about = Identified::default();
+/// Builds an [`IdentifiedFinding`] with only its identity and id set.
+pub fn identified(identity: Identity) -> IdentifiedFinding {
+    let mut about = IdentifiedFinding::default();
     about.id = format!("{:08x}", xxh3_64(identity.to_string().as_bytes()) >> 32);
     about.identity = identity;
     about
 }
 
 impl Identities {
-    /// Those that the project has not accepted.
+    /// The findings that the project has not accepted.
     pub fn unaccepted(&self) -> impl Iterator<Item = &Occurrence> {
         self.all.iter().filter(|one| one.about.known.is_none())
     }
 
-    /// The one that was chosen for the verdict, if any was.
+    /// The finding that was chosen for the verdict, if any.
     pub fn focused(&self) -> Option<&Occurrence> {
         Some(&self.all[self.focus?])
     }
 
-    /// The one that the verdict is about.
+    /// The finding that the verdict reports: the chosen one, or else the earliest unaccepted one.
     pub fn headline(&self) -> Option<&Occurrence> {
         self.focused().or_else(|| self.unaccepted().next())
     }
 
-    /// The unaccepted one whose identity reads as `title`.
+    /// The unaccepted finding with this title.
     pub fn find(&self, title: &str) -> Option<&Occurrence> {
         Some(&self.all[self.position(title)?])
     }
@@ -74,7 +74,7 @@ impl Identities {
 
 #[doc(hidden)]
 impl Outcome {
-    /// Makes the verdict be about the finding with this identity, if the trial has it.
+    /// Bases the verdict on the finding with this title, if the trial has it.
     pub fn focus(&mut self, scenario: &Scenario, title: &str) {
         if let Some(index) = self.identities.position(title)
             && let Some(finding) = &self.identities.all[index].finding
@@ -84,14 +84,15 @@ impl Outcome {
         }
     }
 
-    /// Judges the trial without the accepted findings. Whatever else fails it gets an identity too, so that a project
-    /// can accept that.
+    /// Judges the trial again, ignoring accepted findings. Any other failure, such as a missed limit, also gets an
+    /// identity so that a project can accept it.
     pub fn accept(&mut self, scenario: &Scenario, accepted: &Accepted) {
         let headline = self.identities.headline().map(|one| one.about.id.clone());
         let recorded = scenario.failure.as_ref().and_then(|failure| failure.finding.as_ref());
         let mut is_accepted = false;
         for Occurrence { about, .. } in &mut self.identities.all {
-            // A regression test never accepts its own finding, which has two names if it has a former step.
+            // A regression test must not accept the finding that it reproduces. With a `former_step`, that finding has
+            // two titles.
             if about.former_step.is_some() && recorded.is_some_and(|title| about.has_title(title)) {
                 continue;
             }
@@ -111,9 +112,10 @@ impl Outcome {
         identity.check = self.judgement.word.to_string();
         identity.step = match self.judgement.failure() {
             Some(Signature::Inconclusive(reason)) => without_numbers(reason),
-            Some(signature) if matches!(signature, Signature::Count(..)) || signature.word() == Word::Missed => {
-                // The signature names only the first, which would hide the others once it is accepted.
-                let all = misses(scenario, self.seen(), self.identities.undecided.is_none());
+            Some(signature) if matches!(signature, Signature::Count(..)) || signature.verdict() == Word::Missed => {
+                // The signature names only the first missed limit. List them all, so that accepting one does not hide
+                // the others.
+                let all = misses(scenario, self.limit_inputs(), self.identities.undecided.is_none());
                 Vec::from_iter(all.iter().map(|(signature, _)| signature.to_string())).join(", ")
             }
             _ => return,
@@ -135,17 +137,17 @@ impl Outcome {
     }
 
     fn judge_the_rest(&mut self, scenario: &Scenario) {
-        // A program that has stopped leaves work undone, which is no further finding.
+        // A stalled program leaves work undone, which does not count as a separate problem.
         let has_stalled = self.identities.all.iter().any(|one| one.about.harm == Harm::Stall);
         let verdict = match self.identities.undecided.clone() {
             Some(reason) if !has_stalled || self.identities.is_cut_off => Verdict::Inconclusive { reason },
             _ => Verdict::Pass,
         };
-        self.judgement = Judgement::without(scenario, self.seen(), &verdict, |_| true);
+        self.judgement = Judgement::ignoring_accepted(scenario, self.limit_inputs(), &verdict, |_| true);
         self.judgement.word = self.judgement.word.max(Word::Allowed);
     }
 
-    /// Whether the trial has failed in the way that its file records.
+    /// Whether the trial failed in the way that the scenario's `[failure]` table records.
     pub fn reproduces(&self, failure: &Failure) -> bool {
         match &failure.finding {
             Some(title) => self.identities.find(title).is_some(),
@@ -154,7 +156,7 @@ impl Outcome {
     }
 }
 
-/// Derived trials differ in their limits and instances, which a reason may name.
+/// Removes numbers and instance suffixes from a reason, because limits and instances differ between derived trials.
 fn without_numbers(reason: &str) -> String {
     let words = reason.split(' ').map(|word| match word.rsplit_once('/') {
         _ if word.starts_with(|letter: char| letter.is_ascii_digit()) => "N",

@@ -1,13 +1,13 @@
-//! From what the checks found, and what the scenario expects, to one word.
+//! Combines the findings of the checks with the scenario's expectations into a verdict.
 
-use reports::account::{Account, Count};
 use reports::record::Measured;
+use reports::record_counts::{Count, RecordCounts};
 use reports::requirements::Kind;
 use sim_events::checks::{Check, Finding, Findings, Ruling, Word};
 use sim_events::history::SimTime;
 use sim_scenario::scenario::{Expectation, Scenario};
 
-use super::limits::{Seen, amount, misses};
+use super::limits::{LimitInputs, amount, misses};
 use super::signature::Signature;
 
 /// The result of a trial's checks, regardless of what its scenario expects.
@@ -22,13 +22,14 @@ pub enum Verdict {
     },
     /// The trial could not be judged, usually because it hit a limit.
     Inconclusive {
-        /// What prevented a verdict.
+        /// The reason why there is no verdict.
         reason: String,
     },
 }
 
 impl Verdict {
-    /// A violation outweighs the reason for which a trial is `undecided`: what was seen before its end was seen.
+    /// Derives the verdict from the findings. A violation takes precedence over `undecided`, since it stands even if
+    /// the trial ended early.
     pub(crate) fn of(findings: &Findings, undecided: Option<String>) -> Verdict {
         if let Some(reason) = sim_check::model_defect(findings) {
             return Verdict::Inconclusive { reason };
@@ -37,7 +38,7 @@ impl Verdict {
             .kept()
             .iter()
             .filter(|finding| finding.ruling == Ruling::Violation);
-        match (violations.min_by_key(|finding| earliness(finding)), undecided) {
+        match (violations.min_by_key(|finding| finding_order(finding)), undecided) {
             (Some(first), _) => Verdict::Violation {
                 signature: first.signature(),
             },
@@ -47,20 +48,21 @@ impl Verdict {
     }
 }
 
-/// The earliest finding is nearest to the cause. Of those of one event, the more severe check comes first.
-pub(super) fn earliness(finding: &Finding) -> (SimTime, u64, Check) {
+/// The sort key for findings: earliest first, since that is nearest to the cause, and within one event the more severe
+/// check first.
+pub(super) fn finding_order(finding: &Finding) -> (SimTime, u64, Check) {
     (finding.at.time, finding.at.step, finding.check)
 }
 
 /// The result of a trial relative to what its scenario expects.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Judgement {
-    /// The verdict, as `--json` and stored results have it.
+    /// The verdict, as it appears in `--json` and stored results.
     pub word: Word,
     /// The signature of the earliest finding that decides the verdict, or the reason that there is no verdict. Failures
     /// with the same cause have the same signature.
     pub signature: Option<String>,
-    /// The signature as a value.
+    /// The structured form of `signature`.
     #[doc(hidden)]
     pub cause: Option<Signature>,
     /// One sentence about what happened; may be empty.
@@ -70,22 +72,24 @@ pub struct Judgement {
 }
 
 impl Judgement {
-    /// Judges a trial of `scenario`, whose measures have the values `measured`. It knows no counts of records.
+    /// Judges a trial of `scenario` whose measures have the values `measured`. Record counts are not taken into
+    /// account.
     #[must_use]
     pub fn of(scenario: &Scenario, findings: &Findings, verdict: &Verdict, measured: &[Measured]) -> Judgement {
-        let seen = Seen {
+        let seen = LimitInputs {
             findings,
             measured,
-            account: &Account::default(),
+            counts: &RecordCounts::default(),
             is_cut_off: false,
         };
-        Judgement::without(scenario, seen, verdict, |_| false)
+        Judgement::ignoring_accepted(scenario, seen, verdict, |_| false)
     }
 
-    /// The same with counts of records. Accepted findings fail nothing.
-    pub(in crate::trial) fn without(
+    /// Like [`Judgement::of`], but also uses record counts. Findings for which `is_accepted` holds do not fail the
+    /// trial.
+    pub(in crate::trial) fn ignoring_accepted(
         scenario: &Scenario,
-        seen: Seen<'_>,
+        seen: LimitInputs<'_>,
         verdict: &Verdict,
         is_accepted: fn(&Finding) -> bool,
     ) -> Judgement {
@@ -101,20 +105,21 @@ impl Judgement {
         if let Some(reason) = sim_check::model_defect(findings) {
             return Judgement::inconclusive(&reason, found);
         }
-        let earliest = |is_meant: &dyn Fn(&Finding) -> bool| {
-            let meant = findings.kept().iter().filter(|finding| is_meant(finding));
-            meant.min_by_key(|finding| earliness(finding))
+        let earliest = |predicate: &dyn Fn(&Finding) -> bool| {
+            let matching = findings.kept().iter().filter(|finding| predicate(finding));
+            matching.min_by_key(|finding| finding_order(finding))
         };
         if let Some(finding) = earliest(&|finding| Judgement::is_failed_by(scenario, finding) && !is_accepted(finding))
         {
             return Judgement::violation(scenario, finding, found);
         }
-        // What was seen before a limit ended the trial was seen; what was not seen might still have come.
-        let is_whole = !matches!(verdict, Verdict::Inconclusive { .. });
-        let misses = misses(scenario, seen, is_whole);
+        // If a limit ended the trial early, what was observed still counts, but what is missing might yet have
+        // happened.
+        let is_complete = !matches!(verdict, Verdict::Inconclusive { .. });
+        let misses = misses(scenario, seen, is_complete);
         if let Some((first, _)) = misses.first() {
             let evidence = Vec::from_iter(misses.iter().map(|(_, reason)| reason.as_str()));
-            return Judgement::new(first.word(), Some(first.clone()), evidence.join("; "), found);
+            return Judgement::new(first.verdict(), Some(first.clone()), evidence.join("; "), found);
         }
         if let Verdict::Inconclusive { reason } = verdict {
             return Judgement::inconclusive(reason, found);
@@ -124,7 +129,7 @@ impl Judgement {
             return Judgement::by(Word::Found, finding, found);
         }
         if let Some(&count) = counts.first() {
-            let evidence = seen.account.sentence(count).unwrap_or_default();
+            let evidence = seen.counts.sentence(count).unwrap_or_default();
             return Judgement::new(
                 Word::Found,
                 Some(Signature::Count(Kind::Expect, count)),
@@ -160,13 +165,13 @@ impl Judgement {
     }
 
     fn inconclusive(reason: &str, found: Vec<&'static str>) -> Judgement {
-        // What follows the colon is of this seed alone.
+        // The text after the colon is specific to this seed, so it is left out of the signature.
         let (head, rest) = reason.split_once(": ").unwrap_or((reason, ""));
         let cause = Signature::Inconclusive(head.to_owned());
         Judgement::new(Word::Inconclusive, Some(cause), rest.to_owned(), found)
     }
 
-    /// A trial that Trial itself broke.
+    /// The judgement for an internal error in Trial itself.
     #[must_use]
     pub fn error(signature: String, evidence: String) -> Judgement {
         Judgement::new(Word::Error, Some(Signature::Internal(signature)), evidence, Vec::new())
@@ -194,7 +199,7 @@ impl Judgement {
         matches!(&self.cause, Some(Signature::Inconclusive(reason)) if reason == sim_check::MODEL_DEFECT)
     }
 
-    /// The word and the signature, for a reader.
+    /// The verdict and the signature, for display.
     #[doc(hidden)]
     pub fn headline(&self) -> String {
         match (&self.cause, self.word) {
@@ -216,8 +221,8 @@ impl Judgement {
     }
 }
 
-/// Whether Kafka lets a client do what this check finds, as a test fixture may. Allowing missing or repeated outputs
-/// would hide every later bug of a pipeline, so that is never advised.
+/// Whether Kafka permits what this check reports, so that a client, such as a test fixture, may do it deliberately.
+/// Missing and duplicate outputs are excluded: allowing them would hide every later bug in a pipeline.
 fn may_be_on_purpose(check: Check) -> bool {
     use Check as C;
     matches!(
@@ -233,14 +238,15 @@ mod tests {
 
     use super::*;
 
-    /// What the scenario says, what was found (in brackets what the contract allows), how it ended, and the word.
+    /// Test cases: scenario text, findings (in brackets if the contract allows them), why the trial ended early, and
+    /// the expected verdict.
     const JUDGED: &[(&str, &str, &str, Word)] = &[
         ("", "", "", Word::Pass),
         ("", "[lost-write]", "", Word::Allowed),
         ("", "lost-write", "", Word::Violation),
         ("", "", "a limit", Word::Inconclusive),
         ("", "lost-write", "a limit", Word::Violation),
-        // A name in words means the same check as its id.
+        // A check's descriptive name is equivalent to its id.
         ("forbid = [\"isr-member-lacks-committed\"]", "[R3]", "", Word::Violation),
         ("expect = [\"isr-member-lacks-committed\"]", "R3", "", Word::Found),
         ("expect = [\"isr-member-lacks-committed\"]", "R6", "", Word::Violation),
@@ -299,7 +305,7 @@ mod tests {
         ),
         ("at_least = { duplicate = 2 }", "[duplicate]", "", Word::Missed),
         ("at_least = { duplicate = 2 }", "", "", Word::Missed),
-        // It might still have come.
+        // The second duplicate might have occurred had the trial not ended early.
         (
             "at_least = { duplicate = 2 }",
             "[duplicate]",

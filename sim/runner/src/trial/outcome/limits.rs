@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use reports::account::{Account, Amount, Cause, Count};
 use reports::record::Measured;
+use reports::record_counts::{Amount, Cause, Count, RecordCounts};
 use reports::requirements::{Kind, Requirement, Requirements, Status};
 use reports::summary::MeasuredRange;
 use reports::units::show_count;
@@ -13,13 +13,13 @@ use sim_scenario::scenario::{Scenario, Start};
 use super::Outcome;
 use super::signature::Signature;
 
-/// What a trial has shown.
+/// The results of a trial against which limits are checked.
 #[derive(Clone, Copy)]
-pub(in crate::trial) struct Seen<'a> {
+pub(in crate::trial) struct LimitInputs<'a> {
     pub findings: &'a Findings,
     pub measured: &'a [Measured],
-    pub account: &'a Account,
-    /// Whether a limit ended the trial.
+    pub counts: &'a RecordCounts,
+    /// Whether a `[limits]` setting ended the trial early.
     pub is_cut_off: bool,
 }
 
@@ -28,22 +28,22 @@ pub(in crate::trial) struct Seen<'a> {
 pub struct Limit {
     pub kind: Kind,
     pub on: Limited,
-    /// A measure has its own bounds instead.
+    /// The bound. Unused for a measure, which has its own bounds.
     pub amount: u64,
     name: String,
 }
 
-/// What a limit applies to.
+/// The count, check or measure that a limit applies to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Limited {
     Count(Count),
     Check(Check),
-    /// The scenario's measure of this index.
+    /// An index into the scenario's measures.
     Measure(usize),
 }
 
 impl Limit {
-    /// All of a scenario's, the gravest first.
+    /// All limits of a scenario, most severe first.
     pub fn all(scenario: &Scenario) -> Vec<Limit> {
         let mut limits = Vec::new();
         for name in &scenario.forbid {
@@ -77,13 +77,15 @@ impl Limit {
         limits
     }
 
-    /// The limit that a trial's failure, or its expected anomaly, exceeds. A violation exceeds a limit of 0.
+    /// The limit that a trial's failure or expected anomaly exceeds. A violation counts as exceeding a limit of 0.
     pub fn exceeded_by(scenario: &Scenario, outcome: &Outcome) -> Option<Limit> {
         match outcome.judgement.cause.as_ref()? {
             Signature::Finding(check, _) => Some(Limit::on_check(Kind::Forbid, *check, 0)),
             Signature::Count(Kind::Expect, count) => Some(Limit::on_count(Kind::Forbid, *count, 0)),
             cause => Limit::all(scenario).into_iter().find(|limit| {
-                limit.kind != Kind::AtLeast && limit.signature(outcome.seen()) == *cause && limit.is_missed_in(outcome)
+                limit.kind != Kind::AtLeast
+                    && limit.signature(outcome.limit_inputs()) == *cause
+                    && limit.is_missed_in(outcome)
             }),
         }
     }
@@ -101,43 +103,43 @@ impl Limit {
         Limit::new(kind, Limited::Count(count), amount, count.key())
     }
 
-    /// Its result before any trial.
+    /// This limit as a requirement that has not been checked yet.
     pub fn open(&self) -> Requirement {
         let mut open = Requirement::open(self.kind, &self.name);
         open.limit = self.amount;
         open
     }
 
-    /// Its result among those of some trials.
+    /// Looks up this limit in the results of one or more trials.
     pub fn result<'a>(&self, results: &'a Requirements) -> Option<&'a Requirement> {
         results.get(self.kind, &self.name)
     }
 
-    /// Whether a trial of its scenario missed it.
+    /// Whether a trial of the scenario that defines this limit missed it.
     pub fn is_missed_in(&self, outcome: &Outcome) -> bool {
         let result = self.result(&outcome.details.requirements);
         result.is_some_and(|result| result.status == Status::Missed)
     }
 
-    /// Whether a trial, whose scenario need not have this limit, ran to its end and stayed within it.
+    /// Whether a trial ran to completion and stayed within this limit. The trial's scenario need not define the limit.
     pub fn is_kept_in(&self, outcome: &Outcome) -> bool {
         outcome.has_verdict()
             && match self.on {
                 Limited::Measure(index) => outcome.measures.get(index).and_then(|one| one.is_met) == Some(true),
-                _ => self.found(outcome.seen()) <= Some(self.amount),
+                _ => self.found(outcome.limit_inputs()) <= Some(self.amount),
             }
     }
 
-    /// What its count or check came to.
-    pub(in crate::trial) fn found(&self, seen: Seen<'_>) -> Option<u64> {
+    /// The observed amount of the limited count or check. `None` for a measure.
+    pub(in crate::trial) fn found(&self, seen: LimitInputs<'_>) -> Option<u64> {
         match self.on {
-            Limited::Count(count) => Some(seen.account.sum(count).records),
+            Limited::Count(count) => Some(seen.counts.sum(count).records),
             Limited::Check(check) => Some(seen.findings.found(check)),
             Limited::Measure(_) => None,
         }
     }
 
-    fn signature(&self, seen: Seen<'_>) -> Signature {
+    fn signature(&self, seen: LimitInputs<'_>) -> Signature {
         match (self.on, self.kind) {
             (Limited::Count(count), kind) => Signature::Count(kind, count),
             (Limited::Check(check), Kind::AtLeast) => Signature::AtLeast(check),
@@ -148,13 +150,14 @@ impl Limit {
         }
     }
 
-    /// How a trial missed it, if it did. A trial that is not whole may yet have reached an `at_least`.
-    pub(super) fn miss(&self, scenario: &Scenario, seen: Seen<'_>, is_whole: bool) -> Option<String> {
+    /// Describes how a trial missed this limit, if it did. An incomplete trial never misses an `at_least`, since it
+    /// might still have reached it.
+    pub(super) fn miss(&self, scenario: &Scenario, seen: LimitInputs<'_>, is_complete: bool) -> Option<String> {
         let is_beyond = |found: u64, is_exact: bool| match self.kind {
-            Kind::AtLeast => is_whole && is_exact && found < self.amount,
+            Kind::AtLeast => is_complete && is_exact && found < self.amount,
             _ => found > self.amount,
         };
-        let wanted = wanted(self.kind, self.amount);
+        let wanted = bound_text(self.kind, self.amount);
         match self.on {
             Limited::Measure(index) => {
                 let measured = seen.measured.get(index)?;
@@ -171,13 +174,13 @@ impl Limit {
             Limited::Count(count) => {
                 let (amount, doubt) = amount(scenario, seen, count);
                 let open = match count {
-                    Count::Skipped if self.kind != Kind::AtLeast => skipped_by_late_groups(scenario, seen.account),
+                    Count::Skipped if self.kind != Kind::AtLeast => skipped_by_late_groups(scenario, seen.counts),
                     _ => 0,
                 };
                 if !is_beyond(amount.records.saturating_sub(open), doubt.is_none()) {
                     return None;
                 }
-                let sentence = seen.account.sentence(count);
+                let sentence = seen.counts.sentence(count);
                 let sentence = sentence.unwrap_or_else(|| format!("{}: 0 records", count.name()));
                 let example = example(seen, count).filter(|_| self.kind != Kind::AtLeast);
                 Some(format!("{sentence}, {wanted}{}", example.unwrap_or_default()))
@@ -187,7 +190,8 @@ impl Limit {
 }
 
 impl Outcome {
-    /// The missed `forbid` or `at_most` that a finding counts against, although Kafka's contract allows it.
+    /// The missed `forbid` or `at_most` limit to which a finding contributes even though Kafka's contract allows the
+    /// finding.
     pub(crate) fn limit_missed_by(&self, finding: &Finding) -> Option<&Requirement> {
         let Ruling::Allowed(_) = finding.ruling else {
             return None;
@@ -201,9 +205,9 @@ impl Outcome {
     }
 }
 
-/// The signature and the reason of each miss, the gravest first. The findings of a forbidden check are left out,
-/// because they fail a trial by themselves.
-pub(super) fn misses(scenario: &Scenario, seen: Seen<'_>, is_whole: bool) -> Vec<(Signature, String)> {
+/// The signature and reason of each missed limit, most severe first. Forbidden checks are left out, because their
+/// findings fail a trial directly.
+pub(super) fn misses(scenario: &Scenario, seen: LimitInputs<'_>, is_complete: bool) -> Vec<(Signature, String)> {
     let mut limits = Limit::all(scenario);
     limits.retain(|limit| {
         !matches!(
@@ -211,7 +215,7 @@ pub(super) fn misses(scenario: &Scenario, seen: Seen<'_>, is_whole: bool) -> Vec
             (Kind::Forbid, Limited::Check(_)) | (Kind::Measure, _)
         )
     });
-    // A caller of `Judgement::of` may have measured what the scenario does not.
+    // A caller of `Judgement::of` may pass measures that the scenario does not define.
     for (index, measured) in seen.measured.iter().enumerate() {
         limits.push(Limit::new(
             Kind::Measure,
@@ -220,11 +224,11 @@ pub(super) fn misses(scenario: &Scenario, seen: Seen<'_>, is_whole: bool) -> Vec
             &MeasuredRange::of(measured).0,
         ));
     }
-    let miss = |limit: &Limit| Some((limit.signature(seen), limit.miss(scenario, seen, is_whole)?));
+    let miss = |limit: &Limit| Some((limit.signature(seen), limit.miss(scenario, seen, is_complete)?));
     limits.iter().filter_map(miss).collect()
 }
 
-fn wanted(kind: Kind, limit: u64) -> String {
+fn bound_text(kind: Kind, limit: u64) -> String {
     match kind {
         Kind::Forbid => "which the scenario forbids".to_owned(),
         Kind::AtLeast => format!("at least {} wanted", show_count(limit)),
@@ -232,11 +236,11 @@ fn wanted(kind: Kind, limit: u64) -> String {
     }
 }
 
-/// A count over all topics or groups, and why it may be higher, if it may.
-pub(super) fn amount(scenario: &Scenario, seen: Seen<'_>, count: Count) -> (Amount, Option<String>) {
+/// A count summed over all topics or groups, and the reason why the true value may be higher, if any.
+pub(super) fn amount(scenario: &Scenario, seen: LimitInputs<'_>, count: Count) -> (Amount, Option<String>) {
     let mut records = 0;
     let mut doubt = None;
-    for (name, amount) in seen.account.amounts(count) {
+    for (name, amount) in seen.counts.amounts(count) {
         records += amount.records;
         if !amount.is_exact && doubt.is_none() {
             doubt = Some(if scenario.is_judged_from_wire() {
@@ -250,11 +254,11 @@ pub(super) fn amount(scenario: &Scenario, seen: Seen<'_>, count: Count) -> (Amou
         let mut groups = scenario.workers.iter().map(|workers| &workers.group);
         if scenario.is_judged_from_wire() {
             doubt = Some("the wire does not show what a program processes; a pipeline checks its outputs".to_owned());
-        } else if let Some(group) = groups.find(|group| !seen.account.groups.contains_key(*group)) {
+        } else if let Some(group) = groups.find(|group| !seen.counts.groups.contains_key(*group)) {
             doubt = Some(format!("group {group} never began to work; let it start earlier"));
         }
     }
-    // Any other count only grows, but the groups might have caught up.
+    // Other counts only grow, so they are lower bounds. `Remaining` is not, since the groups might have caught up.
     if count == Count::Remaining && seen.is_cut_off {
         return (
             Amount::UNKNOWN,
@@ -267,31 +271,35 @@ pub(super) fn amount(scenario: &Scenario, seen: Seen<'_>, count: Count) -> (Amou
     }
 }
 
-/// The records from before its start that a late group has skipped, if its file does not say where it begins.
+/// The number of existing records that a late-starting group skipped, if the scenario does not state where the group
+/// starts reading.
 ///
-/// Such a group may be new, or may have been down. Only the file can say whether it owes them, so they miss no limit.
-pub(super) fn skipped_at_late_start(start: &Start<'_>, account: &Account) -> u64 {
-    let group = account.groups.get(start.group.unwrap_or(start.name));
+/// Such a group may be new, or may have been down. Only the scenario can say whether it should have read those records,
+/// so they do not count against limits.
+pub(super) fn skipped_at_late_start(start: &Start<'_>, counts: &RecordCounts) -> u64 {
+    let group = counts.groups.get(start.group.unwrap_or(start.name));
     let group = group.filter(|_| start.is_late && !start.is_stated);
     let causes = group.into_iter().flat_map(|group| group.causes.of(Count::Skipped));
     let at_start = causes.filter(|(cause, _)| matches!(cause, Cause::StartedAtLatest | Cause::ShareStartedAtLatest));
     at_start.map(|(_, records)| records).sum()
 }
 
-fn skipped_by_late_groups(scenario: &Scenario, account: &Account) -> u64 {
-    // Several tables of workers can share a group.
+fn skipped_by_late_groups(scenario: &Scenario, counts: &RecordCounts) -> u64 {
+    // Several `[[workers]]` tables can share a group.
     let mut by_group = BTreeMap::new();
     for start in scenario.starts() {
         let records = by_group.entry(start.group.unwrap_or(start.name)).or_insert(u64::MAX);
-        *records = skipped_at_late_start(&start, account).min(*records);
+        *records = skipped_at_late_start(&start, counts).min(*records);
     }
     by_group.values().sum()
 }
 
-/// The earliest finding that explains a count. It names a record, which a replay can follow.
-fn example(seen: Seen<'_>, count: Count) -> Option<String> {
-    // No rule judges the order of a key across partitions, but one says why the key is in several.
-    let (clause, checks) = match seen.account.causes(count).first() {
+/// Describes the earliest finding that explains a count. The finding names a record that the user can follow in a
+/// replay.
+fn example(seen: LimitInputs<'_>, count: Count) -> Option<String> {
+    // No rule checks a key's order across partitions, so use the finding that explains why the key is in several
+    // partitions.
+    let (clause, checks) = match seen.counts.causes(count).first() {
         Some((Cause::DifferentPartitioners, _)) => (Some(Clause::DifferentPartitioners), count.checks()),
         Some((Cause::KeysIgnored, _)) => (Some(Clause::KeysIgnored), count.checks()),
         Some((Cause::OvertakenSend, _)) => (None, Count::Reordered.checks()),

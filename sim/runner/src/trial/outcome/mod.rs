@@ -1,4 +1,4 @@
-//! How a trial came out: what is known after it, and what follows from that.
+//! The outcome of a trial: its results, and the verdict that follows from them.
 
 use std::path::PathBuf;
 
@@ -14,7 +14,7 @@ use sim_scenario::faults::FaultPlan;
 use sim_scenario::scenario::{Failure, Scenario};
 use sim_world::panics::Panic;
 
-use super::own_checks::panic_finding;
+use super::user_checks::panic_finding;
 use crate::observers::observation::Observation;
 use crate::observers::reached::Reached;
 
@@ -33,11 +33,12 @@ pub use judgement::{Judgement, Verdict};
 pub use limits::{Limit, Limited};
 pub use requirements::unmodelled::unmodelled_options;
 pub use signature::Signature;
-pub use unenforced::Guests;
+pub use unenforced::ExtraClients;
 pub use unenforced::Unenforced;
 pub use warning::{IdleFault, Warning};
 
-/// Begins what [`Outcome::untested`] says of a trial in which more replicas lost records at one time than `min.insync.replicas` covers.
+/// The prefix of the [`Outcome::untested`] entry for a trial in which more replicas lost records at once than
+/// `min.insync.replicas` covers.
 pub const OVER_BUDGET: &str = "over the fault budget";
 
 /// The results of one trial.
@@ -57,7 +58,7 @@ pub struct Outcome {
     pub idle_faults: Vec<String>,
     /// One sentence for each thing that the trial did not test, and that a pass therefore says nothing about.
     pub untested: Vec<String>,
-    /// The same as values.
+    /// The entries of [`Outcome::untested`] as structured values.
     #[doc(hidden)]
     pub warnings: Vec<Warning>,
     /// Notes on the scenario, why sends and commits failed, and how records were compressed.
@@ -86,19 +87,19 @@ pub struct Outcome {
     pub reached: Reached,
     /// The time series and fault intervals for plots. `None` unless `Wanted::record` was set.
     pub record: Option<RunRecord>,
-    /// Events and the state of the cluster for the report, if asked for.
+    /// Events and cluster state for the report. `None` unless requested.
     #[doc(hidden)]
     pub timeline: Option<Box<Timeline>>,
-    /// What its real programs consisted of, if it ran in virtual time and that matters.
+    /// A fingerprint of the files of the trial's real programs. Set only in virtual time, and only if it is needed.
     #[doc(hidden)]
     pub programs: Option<ProgramFiles>,
     /// Whether each fault of the plan took effect.
     #[doc(hidden)]
     pub fired: Vec<bool>,
-    /// What its real clients did.
+    /// What the trial's real clients did.
     #[doc(hidden)]
     pub observation: Option<Box<Observation>>,
-    /// The distinct findings about its real clients.
+    /// The distinct findings about the trial's real clients.
     #[doc(hidden)]
     pub identities: Identities,
 }
@@ -106,13 +107,13 @@ pub struct Outcome {
 /// The files that a trial's real programs executed and read.
 #[derive(Clone, Debug)]
 pub struct ProgramFiles {
-    /// Of their contents.
+    /// A digest of the contents of all the files.
     pub digest: String,
-    /// Of the contents of those that belong to the user's project.
+    /// A digest of the contents of the files that belong to the user's project.
     pub project: String,
-    /// The one of the project's that was modified last.
+    /// The most recently modified file of the project.
     pub newest: Option<PathBuf>,
-    /// By program, the digest of its container image.
+    /// The name of each program that runs from a container image, and the image's digest.
     pub images: Vec<(String, String)>,
 }
 
@@ -127,12 +128,12 @@ impl Outcome {
         !matches!(self.verdict, Verdict::Inconclusive { .. })
     }
 
-    /// What the limits of its scenario are judged by.
-    fn seen(&self) -> limits::Seen<'_> {
-        limits::Seen {
+    /// The results against which the scenario's limits are checked.
+    fn limit_inputs(&self) -> limits::LimitInputs<'_> {
+        limits::LimitInputs {
             findings: &self.findings,
             measured: &self.measures,
-            account: &self.details.account,
+            counts: &self.details.account,
             is_cut_off: self.identities.is_cut_off,
         }
     }
@@ -172,8 +173,9 @@ impl Outcome {
         panic!("{}", lines.join("\n"))
     }
 
-    /// The first finding of each check and kind of ruling, with the count of that kind. Violations come first, and the
-    /// earliest first among them. A finding that was chosen for the verdict precedes them all, and stands for its kind.
+    /// The first finding for each pair of check and ruling (violation, allowed or unknown), with the number of such
+    /// findings. Violations come first, earliest first. The finding chosen for the verdict, if any, leads the list and
+    /// represents its pair.
     pub(crate) fn first_findings(&self) -> Vec<(&Finding, u64)> {
         let kind = |finding: &Finding| match finding.ruling {
             Ruling::Violation => 0,
@@ -184,7 +186,7 @@ impl Outcome {
         let mut first: Vec<&Finding> = self.findings.kept().iter().collect();
         first.sort_by_key(|finding| (kind(finding), finding.check, finding.at.time));
         first.dedup_by_key(|finding| (kind(finding), finding.check));
-        first.sort_by_key(|finding| (kind(finding), judgement::earliness(finding)));
+        first.sort_by_key(|finding| (kind(finding), judgement::finding_order(finding)));
         if let Some(focused) = self.identities.focused().and_then(|one| one.finding.as_ref()) {
             first.retain(|finding| (kind(finding), finding.check) != (kind(focused), focused.check));
             first.insert(0, focused);
@@ -197,7 +199,7 @@ impl Outcome {
         first.into_iter().map(|finding| (finding, count(finding))).collect()
     }
 
-    /// [`Outcome::first_findings`] as the record and `--json` have them.
+    /// [`Outcome::first_findings`] in the form that the run record and `--json` use.
     #[doc(hidden)]
     pub fn finding_lines(&self) -> Vec<FindingLine> {
         let line = |(finding, count): (&Finding, u64)| {
@@ -222,7 +224,7 @@ impl Outcome {
         self.first_findings().into_iter().map(line).collect()
     }
 
-    /// The `[failure]` table of a file that repeats this trial.
+    /// The `[failure]` table for a scenario file that reproduces this trial.
     #[doc(hidden)]
     pub fn failure(&self, signature: &str) -> Failure {
         let focused = self.identities.focused().map(|one| &one.about);
@@ -239,7 +241,7 @@ impl Outcome {
         }
     }
 
-    /// With the notes on how its scenario's text was read.
+    /// Attaches the notes that were produced while parsing the scenario.
     #[doc(hidden)]
     pub fn with_notes(mut self, notes: &[String]) -> Outcome {
         self.details.notes = notes.to_vec();
@@ -249,9 +251,10 @@ impl Outcome {
         self
     }
 
-    /// The outcome of a trial that a panic ended: a finding if it came from a user's program, else an internal error.
+    /// The outcome of a trial that ended in a panic: a finding if a user's program panicked, otherwise an internal
+    /// error.
     pub(crate) fn of_panic(scenario: &Scenario, seed: u64, plan: FaultPlan, panic: &Panic) -> Outcome {
-        let Some(during) = &panic.during else {
+        let Some(during) = &panic.origin else {
             return Outcome::of_internal_error(seed, panic);
         };
         let at = At {
@@ -259,7 +262,7 @@ impl Outcome {
             time: during.time,
         };
         let mut findings = Findings::default();
-        findings.add(panic_finding(&during.program, &panic.place, &panic.message, at));
+        findings.add(panic_finding(&during.program, &panic.location, &panic.message, at));
         Outcome {
             plan,
             sim_seconds: during.time.seconds(),
@@ -270,12 +273,12 @@ impl Outcome {
     /// The outcome of a trial in which Trial itself panicked.
     #[doc(hidden)]
     pub fn of_internal_error(seed: u64, panic: &Panic) -> Outcome {
-        let reason = format!("internal error at {}", panic.place);
+        let reason = format!("internal error at {}", panic.location);
         let judgement = Judgement::error(reason.clone(), panic.message.clone());
         Outcome::blank(seed, Verdict::Inconclusive { reason }, judgement)
     }
 
-    /// An outcome of which only the findings are known.
+    /// An outcome built from findings alone, with all other results empty.
     pub(crate) fn of_findings(scenario: &Scenario, seed: u64, findings: Findings) -> Outcome {
         let verdict = Verdict::of(&findings, None);
         let judgement = Judgement::of(scenario, &findings, &verdict, &[]);

@@ -1,12 +1,13 @@
-//! Harm that a trial has not shown, because it waits for a slow timer or depends on a reset to `latest`.
+//! Detects harm that a trial did not show because it depends on a slow timer or on an offset reset to `latest`.
 //!
-//! Each reason names the timer or the setting, and the edit that settles it.
+//! Each reason returned here names the timer or setting, and the change to the scenario that would give a definite
+//! result.
 
 use core::time::Duration;
 
 use broker_core::config::{AutoOffsetReset, GroupProtocol, ProducerConfig, TopicConfig, millis};
-use reports::account::{Account, Cause, Count};
 use reports::latency::Span;
+use reports::record_counts::{Cause, Count, RecordCounts};
 use reports::requirements::Kind;
 use reports::units::show_duration;
 use sim_events::checks::Check;
@@ -16,53 +17,54 @@ use sim_scenario::faults::create_partitions::CreatePartitions;
 use sim_scenario::faults::delete_topic::DeleteTopic;
 use sim_scenario::faults::service_down::ServiceDown;
 use sim_scenario::faults::{FaultPlan, PlannedFault, Target};
-use sim_scenario::scenario::measures::{Quantity, Whose};
+use sim_scenario::scenario::measures::{Quantity, SubjectKind};
 use sim_scenario::scenario::{Keys, Measure, Scenario, Start, Topic, WorkerGroup, WorkerProgram};
-use sim_scenario::toml_file::libraries::spell;
+use sim_scenario::toml_file::libraries::to_native;
 use sim_world::world::FiredFault;
 
 use super::limits::skipped_at_late_start;
 use super::{Limit, Limited};
 use crate::observers::metrics::{Longest, Waits};
 
-/// A fault that only the end of the load heals is taken to go on for at most this long.
+/// A fault that is still active when the load ends is assumed to last at most this much longer.
 const HORIZON: Duration = Duration::from_mins(10);
-/// A periodic timer of at most this period delays no harm that a trial could miss.
-const PROMPT: Duration = Duration::from_secs(10);
+/// A timer with at most this period fires often enough that a trial cannot miss its effects.
+const SHORT_PERIOD: Duration = Duration::from_secs(10);
 
-/// What a trial leaves open when its load ends.
-pub(in crate::trial) struct Pending<'a> {
+/// The state of a trial when its load ends, used to find harm that had yet to happen.
+pub(in crate::trial) struct PendingHarm<'a> {
     pub scenario: &'a Scenario,
     pub plan: &'a FaultPlan,
-    /// In the order of the plan.
+    /// The result of each fault, in plan order.
     pub results: &'a [FiredFault],
     pub waits: &'a Waits,
-    pub account: &'a Account,
+    pub counts: &'a RecordCounts,
 }
 
-/// A fault that the end of the load has cut short.
-struct OpenFault<'a> {
+/// A fault that was healed early because the load ended.
+struct UnfinishedFault<'a> {
     planned: &'a PlannedFault,
     name: &'a str,
     lasted: Duration,
-    /// How much longer it would have lasted.
+    /// How much longer the fault would have lasted.
     rest: Duration,
 }
 
-impl OpenFault<'_> {
-    /// The reason for a timeout of which `elapsed` had passed when the load ended, if the fault would have outlasted it.
+impl UnfinishedFault<'_> {
+    /// Returns a reason if `timeout` would have expired before the fault ended. `elapsed` is the part of the timeout
+    /// that had passed when the load ended.
     fn outlasts(&self, setting: &str, timeout: Duration, elapsed: Duration) -> Option<String> {
         let left = timeout.checked_sub(elapsed).filter(|left| *left <= self.rest)?;
         Some(format!(
             "the load ends during `{}`, before `{setting}` has passed; end the fault with `for`, or add {} to `duration`",
             self.name,
-            show_duration(Duration::from_secs(left.as_secs()) + 2 * PROMPT)
+            show_duration(Duration::from_secs(left.as_secs()) + 2 * SHORT_PERIOD)
         ))
     }
 }
 
-impl Pending<'_> {
-    /// Why a limit that the trial has kept is not checked, if it is not.
+impl PendingHarm<'_> {
+    /// Why a limit that the trial stayed within must still count as not checked, if there is a reason.
     pub fn why_unchecked(&self, limit: &Limit) -> Option<String> {
         if limit.kind == Kind::AtLeast {
             return None;
@@ -95,7 +97,7 @@ impl Pending<'_> {
             ),
         };
         let prefix = if start.is_share { "share." } else { "" };
-        (depends && skipped_at_late_start(start, self.account) > 0).then(|| {
+        (depends && skipped_at_late_start(start, self.counts) > 0).then(|| {
             format!(
                 "{} starts late, and skips the earlier records by Kafka's default; state its `{prefix}auto.offset.reset`",
                 start.name
@@ -117,7 +119,7 @@ impl Pending<'_> {
         })?;
         let mut earliest = start.config.clone();
         earliest.auto_offset_reset = AutoOffsetReset::Earliest;
-        let edit = match spell(&earliest, "auto.offset.reset").filter(|_| !start.is_share) {
+        let edit = match to_native(&earliest, "auto.offset.reset").filter(|_| !start.is_share) {
             Some((name, value)) => format!("`\"{name}\" = {value}`"),
             None => "`\"share.auto.offset.reset\" = \"earliest\"` in `[[groups]]`".to_owned(),
         };
@@ -134,7 +136,7 @@ impl Pending<'_> {
         let is_classic = start.group.is_some() && !start.is_share && config.group_protocol == GroupProtocol::Classic;
         let depends = self.bounds_delay(limit, start.name, start.group, age)
             || start.resets_to_latest && is_on(limit, &[Count::Skipped]);
-        if !is_classic || !depends || age <= PROMPT {
+        if !is_classic || !depends || age <= SHORT_PERIOD {
             return None;
         }
         start.topics.iter().find_map(|topic| {
@@ -156,7 +158,7 @@ impl Pending<'_> {
         self.refresh(&topic.name, "its producers", ages.max()?)
     }
 
-    /// The reason if a topic gets new partitions less than `age` before the load ends.
+    /// Returns a reason if a topic gains partitions less than `age` before the load ends.
     fn refresh(&self, topic: &str, clients: &str, age: Duration) -> Option<String> {
         let is_grown = |planned: &PlannedFault| {
             let more = planned.fault.of_kind::<CreatePartitions>();
@@ -168,7 +170,7 @@ impl Pending<'_> {
             format!(
                 "`metadata.max.age.ms` can hide the new partitions of {topic} from {clients} until the load has ended; \
                  raise `duration` to {}",
-                show_duration(Duration::from_secs(refreshed.as_secs()) + 2 * PROMPT)
+                show_duration(Duration::from_secs(refreshed.as_secs()) + 2 * SHORT_PERIOD)
             )
         })
     }
@@ -224,22 +226,24 @@ impl Pending<'_> {
         topics.find_map(|topic| self.expiry(topic, ("offsets.retention.minutes", kept), check))
     }
 
-    /// The reason if records of a topic stay unread for longer than something is `kept`, and a periodic check spares it.
+    /// Returns a reason if a topic's records stayed unread beyond the retention period `kept` and only a slow periodic
+    /// check prevented expiry, or if an unfinished fault would have kept them unread that long.
     fn expiry(&self, topic: &str, (setting, kept): (&str, Duration), check: (&str, u64)) -> Option<String> {
         let (sending, reading) = (self.longest(Span::Publish, topic), self.longest(Span::EndToEnd, topic));
         let (check, interval) = check;
-        if self.longest_unread(topic) > kept && millis(interval) > PROMPT {
+        if self.longest_unread(topic) > kept && millis(interval) > SHORT_PERIOD {
             return Some(format!(
                 "records of {topic} stayed unread for longer than `{setting}`, and only `{check}` spared them; set that \
                  to 1000 in `[cluster.config]`"
             ));
         }
         let unread = reading.at_end.saturating_sub(sending.at_end);
-        let mut open = self.open_faults().filter(|_| unread >= Longest::LEAST);
+        let mut open = self.unfinished_faults().filter(|_| unread >= Longest::MIN);
         open.find_map(|fault| fault.outlasts(setting, kept, unread))
     }
 
-    /// Sends that still wait when the load ends would have failed, and their transactions with them.
+    /// Returns a reason if sends that were still waiting when the load ended would have timed out, along with their
+    /// transactions.
     fn send_timeouts(&self, limit: &Limit, topic: &Topic) -> Option<String> {
         let is_of_failures = |measure: &Measure| matches!(measure.quantity, Quantity::Failed | Quantity::Unknown);
         let depends = is_on(limit, &[Count::Failed, Count::Aborted]) || self.measure(limit).is_some_and(is_of_failures);
@@ -252,8 +256,8 @@ impl Pending<'_> {
                 None if is_on(limit, &[Count::Aborted]) => return None,
                 None => ("delivery.timeout.ms", config.delivery_timeout_ms),
             };
-            self.open_faults().find_map(|fault| {
-                let elapsed = if waited >= millis(config.linger_ms) + Longest::LEAST {
+            self.unfinished_faults().find_map(|fault| {
+                let elapsed = if waited >= millis(config.linger_ms) + Longest::MIN {
                     waited
                 } else {
                     (transaction.is_some() && self.waits_for_coordinator(topic)).then_some(fault.lasted)?
@@ -263,21 +267,22 @@ impl Pending<'_> {
         })
     }
 
-    /// A producer that is stuck in a commit has no send that waits, although its transaction is open.
+    /// Whether a producer was blocked on its transaction coordinator. A producer stuck in a commit has an open
+    /// transaction but no waiting send.
     fn waits_for_coordinator(&self, topic: &Topic) -> bool {
-        self.account.topics.get(&topic.name).is_some_and(|counts| {
+        self.counts.topics.get(&topic.name).is_some_and(|counts| {
             let mut causes = counts.causes.of(Count::NotSent);
             causes.any(|(cause, _)| cause == Cause::TransactionWait)
         })
     }
 
-    /// The controller notices only periodically that a partition without a leader has come to allow unclean elections.
+    /// The controller checks only periodically whether unclean election has been enabled for a leaderless partition.
     fn unclean_election(&self, limit: &Limit, topic: &Topic) -> Option<String> {
         let interval = millis(self.scenario.cluster.config.unclean_leader_election_interval_ms);
         let is_enabled = |config: &TopicConfig| config.unclean_leader_election_enable;
         let depends =
             is_on(limit, &[Count::Lost]) && !is_enabled(&topic.config) && is_enabled(&self.final_config(topic));
-        (depends && interval > PROMPT && self.longest(Span::Publish, &topic.name).ever > PROMPT).then(|| {
+        (depends && interval > SHORT_PERIOD && self.longest(Span::Publish, &topic.name).ever > SHORT_PERIOD).then(|| {
             format!(
                 "{} allows unclean elections, which wait for `unclean.leader.election.interval.ms`; set that to 1000 in \
                  `[cluster.config]`",
@@ -286,7 +291,8 @@ impl Pending<'_> {
         })
     }
 
-    /// An open fault would have got a worker evicted, or used up its attempts.
+    /// Returns a reason if a fault that was cut short would have evicted a worker from its group or exhausted its
+    /// retries.
     fn worker_timeouts(&self, limit: &Limit, workers: &WorkerGroup) -> Option<String> {
         let (brokers, config) = (&self.scenario.cluster.config, &workers.consumer);
         let session = match config.group_protocol {
@@ -301,7 +307,7 @@ impl Pending<'_> {
             Target::Client(name) => name.split('/').next() == Some(&workers.name),
             _ => false,
         };
-        self.open_faults().find_map(|open| {
+        self.unfinished_faults().find_map(|open| {
             let fault = &open.planned.fault;
             if let Some(ServiceDown(service)) = fault.of_kind()
                 && let WorkerProgram::RetryTopic { attempts, backoff, .. }
@@ -330,7 +336,7 @@ impl Pending<'_> {
         })
     }
 
-    /// Whether it is a bound that these readers could miss by standing still for `stall`.
+    /// Whether `limit` is a bound that these consumers could miss by stalling for `stall`.
     fn bounds_delay(&self, limit: &Limit, name: &str, group: Option<&str>, stall: Duration) -> bool {
         self.measure(limit).is_some_and(|measure| {
             let is_within_reach = match measure.quantity {
@@ -372,7 +378,7 @@ impl Pending<'_> {
         producers.chain(workers.map(|workers| &workers.producer))
     }
 
-    /// The settings of a topic after the faults that have changed them.
+    /// A topic's config after all `alter_config` faults that fired.
     pub fn final_config(&self, topic: &Topic) -> TopicConfig {
         let mut config = topic.config.clone();
         let changes = self
@@ -388,12 +394,12 @@ impl Pending<'_> {
         self.plan.iter().zip(self.results).filter(|(_, result)| result.fired)
     }
 
-    fn open_faults(&self) -> impl Iterator<Item = OpenFault<'_>> {
+    fn unfinished_faults(&self) -> impl Iterator<Item = UnfinishedFault<'_>> {
         let duration = self.scenario.duration;
         self.fired().filter_map(move |(planned, fired)| {
             let rest = planned.until.map_or(HORIZON, |until| until.saturating_sub(duration));
-            let is_open = !planned.fault.is_over_at_once() && !rest.is_zero() && fired.to >= SimTime::after(duration);
-            is_open.then(|| OpenFault {
+            let is_open = !planned.fault.is_transient() && !rest.is_zero() && fired.to >= SimTime::after(duration);
+            is_open.then(|| UnfinishedFault {
                 planned,
                 name: &fired.name,
                 lasted: fired.to.since(fired.from),
@@ -412,13 +418,15 @@ fn is_on(limit: &Limit, counts: &[Count]) -> bool {
     }
 }
 
-/// Whether a measure is about how these consumers or workers read.
+/// Whether a measure concerns consumption by these consumers or workers.
 fn is_of_reading(measure: &Measure, name: &str, group: Option<&str>) -> bool {
-    let is_of_readers = matches!(measure.quantity.whose(), Whose::Readers | Whose::Group)
-        || matches!(
-            measure.quantity,
-            Quantity::EndToEndLatency | Quantity::ProcessedLatency | Quantity::Pause
-        );
+    let is_of_readers = matches!(
+        measure.quantity.subject_kind(),
+        SubjectKind::Readers | SubjectKind::Group
+    ) || matches!(
+        measure.quantity,
+        Quantity::EndToEndLatency | Quantity::ProcessedLatency | Quantity::Pause
+    );
     is_of_readers
         && measure
             .of

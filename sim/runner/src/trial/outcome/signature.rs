@@ -1,25 +1,25 @@
-//! What failures of one cause have in common.
+//! Signatures, which group failures that have the same cause.
 
 use core::fmt;
 
-use reports::account::Count;
+use reports::record_counts::Count;
 use reports::requirements::Kind;
 use serde::{Deserialize, Serialize};
 use sim_events::checks::{Check, Word};
 
-/// Groups trials that came out in the same way. Files and `--json` have it as the text that it displays as.
+/// Identifies how a trial came out, so that similar trials can be grouped. Serialized as its `Display` text.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(from = "String", into = "String")]
 pub enum Signature {
-    /// A finding of this check, with this shape, which may be empty.
+    /// A finding of this check, and the finding's category, which may be empty.
     Finding(Check, String),
     /// The check found more than `at_most` permits.
     AtMost(Check),
     /// The check found less than `at_least` requires.
     AtLeast(Check),
-    /// This count of records decided the trial, by the requirement of this kind.
+    /// A requirement of this kind on this record count decided the trial.
     Count(Kind, Count),
-    /// This measure was missed.
+    /// The named measure missed its bound.
     Measure(String),
     /// The trial could not be judged, for this reason.
     Inconclusive(String),
@@ -31,7 +31,7 @@ pub enum Signature {
 
 impl Signature {
     /// The verdict of a trial that failed in this way.
-    pub fn word(&self) -> Word {
+    pub fn verdict(&self) -> Word {
         match self {
             Signature::Finding(..) | Signature::Foreign(_) => Word::Violation,
             Signature::Count(Kind::Forbid | Kind::Expect, _) => Word::Violation,
@@ -41,7 +41,7 @@ impl Signature {
         }
     }
 
-    /// The check, if it is that of a finding.
+    /// The check, if this is the signature of a finding.
     pub fn check(&self) -> Option<Check> {
         match self {
             Signature::Finding(check, _) => Some(*check),
@@ -49,20 +49,20 @@ impl Signature {
         }
     }
 
-    /// The text for a reader, with a check's name beside its id.
+    /// The text for display, with a check's name next to its id.
     pub fn readable(&self) -> String {
         self.text(Check::title)
     }
 
-    /// [`Signature::readable`], if that says more than the stored text.
+    /// [`Signature::readable`], or `None` if it equals the stored text.
     pub fn title(&self) -> Option<String> {
         Some(self.readable()).filter(|title| *title != self.to_string())
     }
 
     fn text(&self, name: fn(Check) -> String) -> String {
         match self {
-            Signature::Finding(check, shape) if shape.is_empty() => name(*check),
-            Signature::Finding(check, shape) => format!("{}: {shape}", name(*check)),
+            Signature::Finding(check, category) if category.is_empty() => name(*check),
+            Signature::Finding(check, category) => format!("{}: {category}", name(*check)),
             Signature::AtMost(check) => format!("at_most: {}", name(*check)),
             Signature::AtLeast(check) => format!("at_least: {}", name(*check)),
             Signature::Count(kind, count) => format!("{kind}: {}", count.key()),
@@ -130,7 +130,7 @@ mod tests {
         ] {
             assert_eq!(signature.to_string(), stored);
             assert_eq!(Signature::from(stored.to_owned()), signature);
-            assert_eq!(signature.word(), Word::of_failure(stored));
+            assert_eq!(signature.verdict(), Word::of_failure(stored));
             assert_eq!(signature.readable(), sim_events::checks::readable(stored));
         }
     }

@@ -2,31 +2,31 @@
 
 use core::fmt;
 
-use reports::account::Count;
+use reports::record_counts::Count;
 use sim_events::checks::Check;
 use sim_scenario::scenario::{CommitMode, Keys, Scenario, WorkerProgram};
 
-/// A check that a scenario relies on, and that cannot find anything in it.
+/// A check that a scenario relies on but that cannot find anything in that scenario.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Unenforced {
     key: &'static str,
     check: Check,
-    need: Need,
+    need: Prerequisite,
 }
 
-/// Who takes part in a trial besides the scenario's simulated clients.
+/// The clients that take part in a trial besides the scenario's simulated ones.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Guests {
+pub enum ExtraClients {
     None,
     /// A user's Rust programs and checks, which may do whatever a worker does.
     Rust,
     RealClients,
 }
 
-/// What a check needs besides a cluster.
+/// A feature that a scenario must have, besides a cluster, for a check to apply.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Need {
-    /// What clients report about themselves.
+enum Prerequisite {
+    /// The events that simulated clients report about themselves.
     Reports,
     ReportsOrPipeline,
     ReportsOrPrograms,
@@ -45,22 +45,23 @@ enum Need {
 }
 
 impl Unenforced {
-    pub fn all(scenario: &Scenario, guests: Guests) -> impl Iterator<Item = Unenforced> {
+    pub fn all(scenario: &Scenario, extra_clients: ExtraClients) -> impl Iterator<Item = Unenforced> {
         let forbidden = scenario
             .forbid
             .iter()
             .filter_map(|id| Some(("forbid", Check::from_name(id)?)));
         let bounded = scenario.at_most.keys().map(|check| ("at_most", *check));
         forbidden.chain(bounded).filter_map(move |(key, check)| {
-            let need = unmet_need(scenario, guests, check)?;
+            let need = unmet_need(scenario, extra_clients, check)?;
             Some(Unenforced { key, check, need })
         })
     }
 }
 
-/// Why a check cannot find anything in a scenario, if it cannot. It names the count that does the job instead.
-pub(super) fn why_unenforced(scenario: &Scenario, guests: Guests, check: Check) -> Option<String> {
-    let why = unmet_need(scenario, guests, check)?.why();
+/// Why a check cannot find anything in a scenario, or `None` if it can. The message suggests a record count to use
+/// instead, if one fits.
+pub(super) fn why_unenforced(scenario: &Scenario, extra_clients: ExtraClients, check: Check) -> Option<String> {
+    let why = unmet_need(scenario, extra_clients, check)?.why();
     let count = match check {
         Check::OutputOrder | Check::ExactlyOnceOrder => Count::OutOfOrder,
         Check::MissingOutput | Check::SkippedProcessing => Count::Skipped,
@@ -74,16 +75,19 @@ pub(super) fn why_unenforced(scenario: &Scenario, guests: Guests, check: Check) 
 }
 
 /// Whether some records may have keys.
-pub(super) fn has_keys(scenario: &Scenario, guests: Guests) -> bool {
+pub(super) fn has_keys(scenario: &Scenario, extra_clients: ExtraClients) -> bool {
     let mut producers = scenario.producers.iter();
-    guests != Guests::None || producers.any(|group| group.keys.distribution != Keys::None)
+    extra_clients != ExtraClients::None || producers.any(|group| group.keys.distribution != Keys::None)
 }
 
-fn unmet_need(scenario: &Scenario, guests: Guests, check: Check) -> Option<Need> {
-    needs(check).iter().copied().find(|need| !need.is_met(scenario, guests))
+fn unmet_need(scenario: &Scenario, extra_clients: ExtraClients, check: Check) -> Option<Prerequisite> {
+    needs(check)
+        .iter()
+        .copied()
+        .find(|need| !need.is_met(scenario, extra_clients))
 }
 
-fn needs(check: Check) -> &'static [Need] {
+fn needs(check: Check) -> &'static [Prerequisite] {
     use Check as C;
     match check {
         C::SkippedProcessing
@@ -96,17 +100,19 @@ fn needs(check: Check) -> &'static [Need] {
         | C::EarlyRetry
         | C::DeadWorker
         | C::IdleGroup
-        | C::L9 => &[Need::Reports, Need::Group],
-        C::RetryKeyOrder => &[Need::Reports, Need::Group, Need::Keys],
+        | C::L9 => &[Prerequisite::Reports, Prerequisite::Group],
+        C::RetryKeyOrder => &[Prerequisite::Reports, Prerequisite::Group, Prerequisite::Keys],
         C::NonmonotonicPoll
         | C::PausedPoll
         | C::UndetectedTruncation
         | C::DeletedUnread
         | C::ThrownOut
-        | C::Overload => &[Need::Reports, Need::Consumer],
-        C::IntermediateRead | C::PrecommittedRead | C::EarlyRead => {
-            &[Need::Reports, Need::Consumer, Need::Transactions]
-        }
+        | C::Overload => &[Prerequisite::Reports, Prerequisite::Consumer],
+        C::IntermediateRead | C::PrecommittedRead | C::EarlyRead => &[
+            Prerequisite::Reports,
+            Prerequisite::Consumer,
+            Prerequisite::Transactions,
+        ],
         C::TornTransaction
         | C::OutcomeLie
         | C::ZombieEffect
@@ -114,83 +120,96 @@ fn needs(check: Check) -> &'static [Need] {
         | C::UnstableOffset
         | C::TransactionOrder
         | C::TimedOutTransaction
-        | C::X5 => &[Need::Transactions],
+        | C::X5 => &[Prerequisite::Transactions],
         C::OverlappingHolders | C::FinishedRedelivered | C::DeliveriesExhausted | C::MissingDeadLetter => {
-            &[Need::ShareGroup]
+            &[Prerequisite::ShareGroup]
         }
-        C::KeyMoved | C::WrongPartition => &[Need::Reports, Need::Keys],
-        C::UnfoundedAck | C::FailedSends | C::UnavailablePartition | C::StalledProducer | C::S4 => &[Need::Reports],
-        C::PollSkip | C::StalledConsumer | C::UnexplainedReset | C::UncommittedRead => &[Need::Consumer],
-        C::SlowPoll => &[Need::ReportsOrPrograms, Need::Group],
-        C::AbortedRead => &[Need::Consumer, Need::ReportsOrPipeline, Need::Transactions],
-        C::LostCommittedOffset | C::StaleOwnerCommit | C::OverlappingOwners => &[Need::Group],
-        C::UndeliveredCommit => &[Need::Wire, Need::Group],
-        C::MissingOutput | C::DuplicateOutput => &[Need::Pipeline],
-        C::ExactlyOnceCount | C::ExactlyOnceOrder => &[Need::Reports, Need::TransactionalWorker],
-        C::CommandFailed | C::CrashLoop | C::DataRace | C::RebalanceStorm => &[Need::RealClients],
+        C::KeyMoved | C::WrongPartition => &[Prerequisite::Reports, Prerequisite::Keys],
+        C::UnfoundedAck | C::FailedSends | C::UnavailablePartition | C::StalledProducer | C::S4 => {
+            &[Prerequisite::Reports]
+        }
+        C::PollSkip | C::StalledConsumer | C::UnexplainedReset | C::UncommittedRead => &[Prerequisite::Consumer],
+        C::SlowPoll => &[Prerequisite::ReportsOrPrograms, Prerequisite::Group],
+        C::AbortedRead => &[
+            Prerequisite::Consumer,
+            Prerequisite::ReportsOrPipeline,
+            Prerequisite::Transactions,
+        ],
+        C::LostCommittedOffset | C::StaleOwnerCommit | C::OverlappingOwners => &[Prerequisite::Group],
+        C::UndeliveredCommit => &[Prerequisite::Wire, Prerequisite::Group],
+        C::MissingOutput | C::DuplicateOutput => &[Prerequisite::Pipeline],
+        C::ExactlyOnceCount | C::ExactlyOnceOrder => &[Prerequisite::Reports, Prerequisite::TransactionalWorker],
+        C::CommandFailed | C::CrashLoop | C::DataRace | C::RebalanceStorm => &[Prerequisite::RealClients],
         C::InventedOutput
         | C::OutputOrder
         | C::NeedlessRepeat
         | C::OverdueCommit
         | C::ScatteredKey
-        | C::VanishedRow => &[Need::Wire, Need::Pipeline],
-        C::LateFailure | C::StuckCommit => &[Need::Wire],
-        C::WrongAggregate => &[Need::Aggregate],
-        C::Panic => &[Need::Rust],
-        C::Own => &[Need::RustOrInvariant],
+        | C::VanishedRow => &[Prerequisite::Wire, Prerequisite::Pipeline],
+        C::LateFailure | C::StuckCommit => &[Prerequisite::Wire],
+        C::WrongAggregate => &[Prerequisite::Aggregate],
+        C::Panic => &[Prerequisite::Rust],
+        C::Own => &[Prerequisite::RustOrInvariant],
         _ => &[],
     }
 }
 
-impl Need {
-    fn is_met(self, scenario: &Scenario, guests: Guests) -> bool {
+impl Prerequisite {
+    fn is_met(self, scenario: &Scenario, extra_clients: ExtraClients) -> bool {
         let mut workers = scenario.workers.iter();
         match self {
-            Need::Reports => !scenario.is_judged_from_wire(),
-            Need::ReportsOrPrograms => !scenario.is_judged_from_wire() || !scenario.programs.is_empty(),
-            Need::Wire => scenario.is_judged_from_wire(),
-            Need::ReportsOrPipeline => !scenario.is_judged_from_wire() || !scenario.pipelines.is_empty(),
-            Need::Consumer => !scenario.consumers.is_empty() || Need::Group.is_met(scenario, guests),
-            Need::Group => guests != Guests::None || !scenario.workers.is_empty(),
-            Need::Pipeline if scenario.is_judged_from_wire() => !scenario.pipelines.is_empty(),
-            Need::Pipeline => {
-                guests == Guests::Rust || workers.any(|group| matches!(group.program, WorkerProgram::Transform { .. }))
+            Prerequisite::Reports => !scenario.is_judged_from_wire(),
+            Prerequisite::ReportsOrPrograms => !scenario.is_judged_from_wire() || !scenario.programs.is_empty(),
+            Prerequisite::Wire => scenario.is_judged_from_wire(),
+            Prerequisite::ReportsOrPipeline => !scenario.is_judged_from_wire() || !scenario.pipelines.is_empty(),
+            Prerequisite::Consumer => {
+                !scenario.consumers.is_empty() || Prerequisite::Group.is_met(scenario, extra_clients)
             }
-            Need::Aggregate => scenario.pipelines.iter().any(|pipeline| pipeline.aggregate.is_some()),
-            Need::TransactionalWorker => {
-                guests == Guests::Rust || workers.any(|group| group.commit == CommitMode::Transaction)
+            Prerequisite::Group => extra_clients != ExtraClients::None || !scenario.workers.is_empty(),
+            Prerequisite::Pipeline if scenario.is_judged_from_wire() => !scenario.pipelines.is_empty(),
+            Prerequisite::Pipeline => {
+                extra_clients == ExtraClients::Rust
+                    || workers.any(|group| matches!(group.program, WorkerProgram::Transform { .. }))
             }
-            Need::Transactions => {
-                guests != Guests::None
+            Prerequisite::Aggregate => scenario.pipelines.iter().any(|pipeline| pipeline.aggregate.is_some()),
+            Prerequisite::TransactionalWorker => {
+                extra_clients == ExtraClients::Rust || workers.any(|group| group.commit == CommitMode::Transaction)
+            }
+            Prerequisite::Transactions => {
+                extra_clients != ExtraClients::None
                     || workers.any(|group| group.commit == CommitMode::Transaction)
                     || scenario.producers.iter().any(|group| group.transactions.is_some())
             }
-            Need::ShareGroup => guests != Guests::None || workers.any(|group| group.share.is_some()),
-            Need::Keys => has_keys(scenario, guests),
-            Need::RealClients => guests == Guests::RealClients,
-            Need::RustOrInvariant => guests == Guests::Rust || !scenario.invariants.is_empty(),
-            Need::Rust => guests == Guests::Rust,
+            Prerequisite::ShareGroup => {
+                extra_clients != ExtraClients::None || workers.any(|group| group.share.is_some())
+            }
+            Prerequisite::Keys => has_keys(scenario, extra_clients),
+            Prerequisite::RealClients => extra_clients == ExtraClients::RealClients,
+            Prerequisite::RustOrInvariant => extra_clients == ExtraClients::Rust || !scenario.invariants.is_empty(),
+            Prerequisite::Rust => extra_clients == ExtraClients::Rust,
         }
     }
 
     fn why(self) -> &'static str {
         match self {
-            Need::Reports | Need::ReportsOrPrograms => {
+            Prerequisite::Reports | Prerequisite::ReportsOrPrograms => {
                 "it needs what clients report about themselves, and only their traffic is visible"
             }
-            Need::Wire => "it judges only real clients, or others with `evidence = \"wire\"`",
-            Need::ReportsOrPipeline => "without `[[pipelines]]`, it is not visible what clients do with records",
-            Need::Consumer => "the scenario has no consumer or worker",
-            Need::Group => "the scenario has no worker",
-            Need::Pipeline => "no pipeline or `transform` worker says which outputs are owed",
-            Need::Aggregate => "no pipeline has an `aggregate`",
-            Need::TransactionalWorker => "no worker has `commit = \"transaction\"`",
-            Need::Transactions => "no client uses transactions",
-            Need::ShareGroup => "no worker is in a share group",
-            Need::Keys => "no producer has `keys`",
-            Need::RealClients => "only `trial run --exec` runs commands",
-            Need::RustOrInvariant => "only a Rust test or `[[invariants]]` can define a check",
-            Need::Rust => "only a Rust test has user-defined code",
+            Prerequisite::Wire => "it judges only real clients, or others with `evidence = \"wire\"`",
+            Prerequisite::ReportsOrPipeline => {
+                "without `[[pipelines]]`, it is not visible what clients do with records"
+            }
+            Prerequisite::Consumer => "the scenario has no consumer or worker",
+            Prerequisite::Group => "the scenario has no worker",
+            Prerequisite::Pipeline => "no pipeline or `transform` worker says which outputs are owed",
+            Prerequisite::Aggregate => "no pipeline has an `aggregate`",
+            Prerequisite::TransactionalWorker => "no worker has `commit = \"transaction\"`",
+            Prerequisite::Transactions => "no client uses transactions",
+            Prerequisite::ShareGroup => "no worker is in a share group",
+            Prerequisite::Keys => "no producer has `keys`",
+            Prerequisite::RealClients => "only `trial run --exec` runs commands",
+            Prerequisite::RustOrInvariant => "only a Rust test or `[[invariants]]` can define a check",
+            Prerequisite::Rust => "only a Rust test has user-defined code",
         }
     }
 }
@@ -214,7 +233,8 @@ mod tests {
     use super::*;
     use crate::load::{files, shipped};
 
-    /// The scenarios' own tests prove that each finds what it expects, so this holds [`needs`] to the rules.
+    /// Verifies [`needs`] against the rules: other tests prove that each shipped scenario finds what it expects, so
+    /// none of those checks may be unenforced.
     #[test]
     fn what_a_shipped_scenario_expects_can_be_checked() {
         for found in files::find(&[shipped::path("")]).unwrap() {
@@ -226,12 +246,12 @@ mod tests {
                 continue;
             };
             (scenario.forbid, scenario.at_most) = (expected.clone(), Default::default());
-            let guests = if scenario.programs.is_empty() {
-                Guests::None
+            let extra_clients = if scenario.programs.is_empty() {
+                ExtraClients::None
             } else {
-                Guests::RealClients
+                ExtraClients::RealClients
             };
-            assert_eq!(Unenforced::all(&scenario, guests).next(), None, "{}", found.name);
+            assert_eq!(Unenforced::all(&scenario, extra_clients).next(), None, "{}", found.name);
         }
     }
 }

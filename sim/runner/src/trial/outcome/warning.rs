@@ -1,33 +1,33 @@
-//! What a trial did not put to the test.
+//! Warnings about what a trial did not test.
 
 use core::fmt;
 
 use reports::details::NO_CONTRACT;
-use sim_world::world::{Absence, ColdStart};
+use sim_world::world::{ColdStart, MissingFeatureWarning};
 
 use super::OVER_BUDGET;
 use super::unenforced::Unenforced;
 
-/// A reason why a good verdict says less than it seems to.
+/// A reason why a passing verdict proves less than it appears to.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Warning {
     /// A planned fault took no effect.
     IdleFault(IdleFault),
-    /// No client could have been wronged.
+    /// No client relied on any of Kafka's guarantees, so none could be violated.
     NoContract,
-    /// These consumers received nothing.
+    /// The named consumers received nothing.
     NotConsumed(String),
-    /// More replicas lost records at one time than `min.insync.replicas` covers: when and where.
+    /// More replicas lost records at once than `min.insync.replicas` covers. The text says when and where.
     OverBudget(String),
-    /// The checks could not see this.
+    /// The text names something that the checks could not observe.
     NotChecked(String),
     /// The scenario forbids or bounds a check that cannot find anything.
     Unenforced(Unenforced),
     /// A real client asked for something that the cluster does not have.
-    Absent(Absence),
+    Absent(MissingFeatureWarning),
     /// The load began before its consumers were ready, despite `warm_start`.
     ColdStart(ColdStart),
-    /// An operator's command failed, wholly or in part: which, and why.
+    /// An admin command failed, fully or partly. The text says which command, and why.
     FailedCommand(String),
     /// A pipeline's inputs left its main path, or rows left its sink.
     Pipeline(String),
@@ -36,11 +36,11 @@ pub enum Warning {
 /// A fault that never began, or that began and touched nothing.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct IdleFault {
-    /// With the nodes and the time that it had in this trial.
+    /// The fault's description, with the actual nodes and time in this trial.
     pub name: String,
-    /// As it was planned. For a fixed fault, this is the same with every seed.
+    /// The fault's description as planned. For a fixed fault, this is the same for every seed.
     pub planned: String,
-    /// False if a limit ended the trial before its time.
+    /// False if a limit ended the trial before the fault was due.
     pub is_reached: bool,
 }
 

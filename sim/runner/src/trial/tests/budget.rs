@@ -1,4 +1,4 @@
-//! The fault budget, in whole trials.
+//! Tests the fault budget in complete trials.
 
 use sim_scenario::scenario::parse::parse;
 

@@ -1,9 +1,9 @@
-//! A gauge follows a trial and can cut it off.
+//! Tests that a gauge can watch a trial's progress without changing it, and can end it early.
 
 use std::time::Duration;
 
 use sim_scenario::scenario::parse::parse;
-use sim_world::gauge::{EVENTS, Gauge};
+use sim_world::gauge::{CHECK_INTERVAL, Gauge};
 
 use crate::trial::{Verdict, Wanted, run};
 
@@ -29,7 +29,11 @@ fn a_trial_that_is_watched_is_the_same_and_one_that_is_cut_off_ends() {
     assert_eq!((outcome.digest, outcome.events), (alone.digest, alone.events));
     let (events, time) = gauge.read();
     assert!(events > 0 && events <= alone.events, "{events} of {}", alone.events);
-    assert!(events + 2 * EVENTS > alone.events, "{events} of {}", alone.events);
+    assert!(
+        events + 2 * CHECK_INTERVAL > alone.events,
+        "{events} of {}",
+        alone.events
+    );
     assert!(time > Duration::from_secs(1), "{time:?}");
 
     let gauge = Gauge::default();
@@ -38,5 +42,5 @@ fn a_trial_that_is_watched_is_the_same_and_one_that_is_cut_off_ends() {
     let outcome = watched(&gauge);
     let reason = "there is no more time".to_owned();
     assert_eq!(outcome.verdict, Verdict::Inconclusive { reason });
-    assert!(outcome.events <= EVENTS, "{}", outcome.events);
+    assert!(outcome.events <= CHECK_INTERVAL, "{}", outcome.events);
 }

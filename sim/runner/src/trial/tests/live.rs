@@ -1,4 +1,4 @@
-//! Real groups under real faults: what they do is legal, so no check may call it a violation.
+//! Runs correct consumer groups under faults, to test that no check reports a false violation.
 
 use core::time::Duration;
 
@@ -7,7 +7,7 @@ use sim_world::program::{Env, Instances};
 
 use crate::harness::Trial;
 
-const STAGE: &str = r#"
+const SCENARIO: &str = r#"
 duration = "40s"
 settle = "90s"
 
@@ -46,7 +46,7 @@ max_concurrent = 1
 weights = { kill = 3, restart = 2, pause = 2, partition = 2, one_way = 1, slow_disk = 1, link = 1 }
 "#;
 
-/// Processes what it polls and commits it, for ever.
+/// A consumer loop that polls, processes and commits forever.
 async fn work(env: Env, protocol: GroupProtocol, strategy: &str) {
     let mut consumer = env.consumer(ConsumerConfig {
         group_id: Some("billing".to_owned()),
@@ -70,7 +70,7 @@ async fn work(env: Env, protocol: GroupProtocol, strategy: &str) {
             work.done();
         }
         if !records.is_empty() {
-            // The next owner of the partition processes again what could not be committed.
+            // If the commit fails, the partition's next owner reprocesses the records.
             let _ = consumer.commit().await;
         }
     }
@@ -88,7 +88,7 @@ fn what_groups_do_under_faults_is_legal() {
             start: Duration::from_secs(1),
             stagger: Duration::from_secs(4),
         };
-        let trial = Trial::from_toml(STAGE).programs("worker", workers, move |env| work(env, protocol, strategy));
+        let trial = Trial::from_toml(SCENARIO).programs("worker", workers, move |env| work(env, protocol, strategy));
         let outcomes = (0..4).map(|seed| trial.run(seed));
         for outcome in outcomes {
             assert!(outcome.assert_pass().groups.processed > 5_000);

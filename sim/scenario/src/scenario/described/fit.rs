@@ -1,14 +1,14 @@
-//! Fits a description to a file whose brokers, topics or groups were edited after the import.
+//! Reconciles `[described]` with a file whose brokers, topics or groups were edited after the import.
 //!
-//! Such an edit is no mistake. An entry that no longer fits is removed, and `not_checked` names it. What remains can be
-//! relied on: each `like` resolves, each broker exists, and the lists of a topic agree with its replicas.
+//! Such an edit is not an error. An entry that no longer fits is removed and listed in `not_checked`. Afterwards each
+//! `like` resolves, each broker exists, and each topic's lists agree with its replicas.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Described, DescribedTopic};
 use crate::scenario::{Cluster, InternalTopic, Topic, WorkerGroup};
 
-/// The replicas of each simulated topic. They are empty if the controller places them.
+/// The replicas of each simulated topic, keyed by its name. Empty if the controller places them.
 type Simulated<'a> = BTreeMap<&'a str, &'a [Vec<u32>]>;
 
 impl Described {

@@ -1,4 +1,4 @@
-//! How far the groups of the running cluster were behind.
+//! The consumer lag that an import observed in the running cluster.
 
 use core::cmp::Reverse;
 
@@ -7,7 +7,7 @@ use reports::numbers::counted;
 use super::Described;
 use crate::toml_file::section::section;
 
-/// How many lags a sentence names.
+/// The maximum number of lags that the summary lists.
 const NAMED: usize = 3;
 /// A lag of up to one poll's records needs no advice.
 const ONE_POLL: u64 = 500;

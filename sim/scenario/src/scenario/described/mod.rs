@@ -22,7 +22,7 @@ use crate::toml_file::section::{Binding, flag, optional, section, strings, value
 use crate::toml_file::writer::{Written, named, quoted};
 
 pub use self::lags::Lag;
-pub use self::origins::{How, Imported, Origin};
+pub use self::origins::{Imported, Origin, Provenance};
 
 const BROKERS_BY_PARTITION: Form = Form {
     words: "brokers of each partition, such as `1,2 2,3`, with `-` for none",

@@ -1,4 +1,4 @@
-//! Where the values of an imported scenario came from, so that a cure can go to the same place.
+//! Records where each value of an imported scenario came from, so that a cure can be applied there.
 
 use crate::toml_file::keys::Type;
 use crate::toml_file::reader::Value;
@@ -7,29 +7,34 @@ use crate::toml_file::writer;
 
 /// How an import learned a value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum How {
-    /// A file has it.
+pub enum Provenance {
+    /// A file states the value.
     #[default]
     Stated,
-    /// It is the default of the brokers, an image, a framework or a library.
+    /// The value is a default of the brokers, an image, a framework or a library.
     Inherited,
-    /// A file has it under a name that means something else in a trial, such as ZooKeeper's session timeout.
+    /// A file states the value under a name that means something else in a trial, such as ZooKeeper's session timeout.
     Translated,
-    /// No file shows it.
+    /// No file has the value, so the import assumed it.
     Assumed,
 }
 
-const HOW: &[&str] = &["stated", "inherited", "translated", "assumed"];
+const PROVENANCES: &[&str] = &["stated", "inherited", "translated", "assumed"];
 
-impl Field for How {
-    fn read(value: &Value<'_>) -> Option<How> {
+impl Field for Provenance {
+    fn read(value: &Value<'_>) -> Option<Provenance> {
         let word = value.word()?;
-        let all = [How::Stated, How::Inherited, How::Translated, How::Assumed];
-        all.into_iter().find(|how| HOW[*how as usize] == word)
+        let all = [
+            Provenance::Stated,
+            Provenance::Inherited,
+            Provenance::Translated,
+            Provenance::Assumed,
+        ];
+        all.into_iter().find(|how| PROVENANCES[*how as usize] == word)
     }
 
     fn write(&self, _: Type) -> Option<String> {
-        Some(writer::text(HOW[*self as usize]))
+        Some(writer::text(PROVENANCES[*self as usize]))
     }
 }
 
@@ -51,8 +56,8 @@ section! {
     setting: Option<String>,
         key("setting", String, Words("all that have no entry"),
             "its name in the scenario: a setting, `replication_factor`, `count`, or `name` for a topic that is made up");
-    how: How,
-        key("how", Word(HOW), Required, "how the import learned it");
+    how: Provenance,
+        key("how", Word(PROVENANCES), Required, "how the import learned it");
     at: Option<String>,
         key("at", String, Words("none"), "its file, with the line or the part");
     name: Option<String>,

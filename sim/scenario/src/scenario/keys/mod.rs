@@ -1,4 +1,5 @@
-//! The keys of scenario files as a whole, for `explain` and the JSON Schema. Each is declared with the field that it fills.
+//! An index of all keys of scenario files, for `explain` and the JSON Schema. Each key is declared next to the field
+//! that it fills.
 
 mod values;
 
@@ -6,7 +7,7 @@ pub use super::TOP;
 use crate::toml_file::keys::Section;
 pub use values::{NamedValue, VALUES};
 
-/// Every section, each before those that are in it.
+/// Every section, with parents before their nested sections.
 pub fn sections() -> Vec<&'static Section> {
     fn add(section: &'static Section, found: &mut Vec<&'static Section>) {
         // `scaleUp` and `scaleDown` share their policies.
@@ -23,13 +24,13 @@ pub fn sections() -> Vec<&'static Section> {
     found
 }
 
-/// The key of the file that a scenario differs from.
+/// The key that names the file from which a scenario inherits.
 pub const INCLUDE: &str = "include";
 
-/// Other names of top-level keys, each with the key that it stands for.
+/// Aliases of top-level keys, as (alias, canonical name).
 pub const ALIASES: &[(&str, &str)] = &[("simulated_services", "services")];
 
-/// The keys that speak of a whole run, and that no seed can draw.
+/// The keys that apply to a whole run, and so cannot be drawn per seed.
 pub const OF_ALL_SEEDS: [&str; 9] = [
     "teaches",
     "compare",

@@ -2,16 +2,15 @@
 
 use crate::toml_file::libraries::{Library, description};
 
-/// A word that may stand behind a key.
+/// The help text for one keyword value of a key.
 #[derive(Clone, Copy, Debug)]
 pub struct NamedValue {
-    /// Where it may stand: `workers.commit`, `producers.config.acks`.
+    /// The path of the key, such as `workers.commit` or `producers.config.acks`.
     pub key: &'static str,
-    /// The word.
     pub word: &'static str,
-    /// What it means.
     pub meaning: &'static str,
-    /// What may come of it without being a violation: the names of checks stand in backticks. Empty if nothing does.
+    /// The anomalies that this value may cause without a violation, with check names in backticks. Empty if there are
+    /// none.
     pub allows: &'static str,
 }
 
@@ -45,7 +44,7 @@ const RANDOM_ID: &str = "each start has a new id, so the predecessor's transacti
 const REINITIALIZE: &str = "the program carries on with a new producer, which fences any other with its id";
 const STOP: &str = "the program ends";
 
-/// Every word of every key of a scenario file and of every setting that takes words.
+/// Every keyword value of every scenario key and Kafka setting.
 pub const VALUES: &[NamedValue] = &[
     value("expect", "pass", "no check may be violated in any trial"),
     value(
@@ -774,7 +773,7 @@ mod tests {
     use crate::toml_file::keys::{Section, Type};
     use crate::toml_file::settings::settings_sections;
 
-    /// Where a key stands.
+    /// The dotted path of a key.
     fn path(section: &Section, key: &str) -> String {
         format!("{}.{key}", section.name).trim_start_matches('.').to_owned()
     }
@@ -796,7 +795,7 @@ mod tests {
         for section in settings_sections() {
             for setting in section.settings {
                 if let SettingType::Word(words) | SettingType::WordOr(words, _) = setting.takes {
-                    let path = format!("{}.{}", section.place, setting.key);
+                    let path = format!("{}.{}", section.path, setting.key);
                     read.extend(words.iter().map(|word| (path.clone(), *word)));
                 }
             }
@@ -805,7 +804,7 @@ mod tests {
         assert_eq!(meant.len(), VALUES.len(), "a word has two meanings at one key");
         let missing: Vec<_> = read.difference(&meant).collect();
         assert!(missing.is_empty(), "without a meaning: {missing:?}");
-        // Assignors are strings to the reader, and judged by name.
+        // The parser reads assignors as plain strings, and validates their names separately.
         let others = meant
             .difference(&read)
             .filter(|(key, _)| !key.ends_with(".assignor") && !key.ends_with(".assignment.strategy"));

@@ -20,18 +20,23 @@ impl Lint<'_> {
                 self.add(&format!("{path}.type"), message, "give the trigger a `topic`");
                 continue;
             }
-            // KEDA caps the workers at the partitions that it reads. Without the cap, they can share all of their own.
-            let (topics, fate) = match autoscale.allow_idle_consumers {
+            // KEDA caps the workers at the partition count of the topics that it watches. Without the cap, they can use
+            // all subscribed partitions.
+            let (topics, consequence) = match autoscale.allow_idle_consumers {
                 true => (Vec::from_iter(workers.subscription()), "further workers are idle"),
                 false => (Vec::from_iter(workers.scaled_topics()), "KEDA asks for no more workers"),
             };
             let topics = topics.into_iter().filter_map(|topic| scenario.topic(topic));
-            let partitions: u32 = topics.map(|topic| scenario.most_partitions(topic)).sum();
-            let (place, most) = (format!("{path}.maxReplicaCount"), autoscale.max_replica_count);
-            if most > partitions && self.marks.get(&place).is_some() {
+            let partitions: u32 = topics.map(|topic| scenario.max_partitions(topic)).sum();
+            let (key_path, max) = (format!("{path}.maxReplicaCount"), autoscale.max_replica_count);
+            if max > partitions && self.marks.get(&key_path).is_some() {
                 let has = counted(partitions.into(), "partition");
-                let message = format!("`maxReplicaCount` is {most}, but `{name}` scales on {has}, so {fate}");
-                self.add(&place, message, format!("add partitions, or lower it to {partitions}"));
+                let message = format!("`maxReplicaCount` is {max}, but `{name}` scales on {has}, so {consequence}");
+                self.add(
+                    &key_path,
+                    message,
+                    format!("add partitions, or lower it to {partitions}"),
+                );
             }
         }
     }

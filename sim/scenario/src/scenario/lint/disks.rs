@@ -12,11 +12,11 @@ use crate::faults::delete_records::DeleteRecords;
 use crate::faults::delete_topic::DeleteTopic;
 use crate::scenario::{ProducerGroup, Topic, cost};
 
-/// What the checks hold for each record until retention deletes it, in bytes.
+/// The bytes that the checks keep per record until retention deletes it.
 const HISTORY_PER_RECORD: f64 = 170.0;
-/// What they hold for each batch until the trial ends.
+/// The bytes that the checks keep per batch until the trial ends.
 const HISTORY_PER_BATCH: f64 = 250.0;
-/// What a batch adds to its records in a log.
+/// The size of a record batch header, in bytes.
 const BATCH_HEADER: f64 = 61.0;
 
 impl<'a> Lint<'a> {
@@ -25,7 +25,7 @@ impl<'a> Lint<'a> {
         let counts = cost::counts(scenario);
         let mut in_a_trial = counts.batches * (HISTORY_PER_BATCH + BATCH_HEADER) + counts.bytes_of_commits();
         for topic in &scenario.topics {
-            // Replicas share their bytes.
+            // Replicas share their batches in the simulator's memory, so count one copy.
             let bytes = self.kept(topic, scenario.duration.as_secs_f64()) / f64::from(topic.replication_factor);
             let record_size = scenario.writers(topic).map(|group| group.record_size).fold(1, u32::max);
             in_a_trial += bytes + bytes / f64::from(record_size) * HISTORY_PER_RECORD;
@@ -59,8 +59,9 @@ impl<'a> Lint<'a> {
             .map(|topic| self.kept(topic, f64::INFINITY))
             .sum();
         let brokers = f64::from(scenario.cluster.brokers);
-        let room = scenario.cluster.hardware.disk_size;
-        let Some(room) = room.filter(|room| in_the_end / brokers > *room as f64 && !self.expects(Check::FullDisk))
+        let capacity = scenario.cluster.hardware.disk_size;
+        let Some(capacity) =
+            capacity.filter(|capacity| in_the_end / brokers > *capacity as f64 && !self.expects(Check::FullDisk))
         else {
             return;
         };
@@ -71,8 +72,8 @@ impl<'a> Lint<'a> {
         let written: f64 = scenario.topics.iter().map(|topic| self.written(topic)).sum();
         let message = format!(
             "the topics keep {kept} on each broker, whose disk of {} fills in about {}",
-            size(room),
-            show_duration(Duration::from_secs((room as f64 * brokers / written) as u64))
+            size(capacity),
+            show_duration(Duration::from_secs((capacity as f64 * brokers / written) as u64))
         );
         self.add(
             "cluster.hardware.disk_size",
@@ -82,7 +83,7 @@ impl<'a> Lint<'a> {
         );
     }
 
-    /// A lower bound of the bytes per second that reach all replicas of a topic together.
+    /// A lower bound on the bytes per second written to all replicas of a topic together.
     pub(super) fn written(&self, topic: &'a Topic) -> f64 {
         let rates = self.known_writers(topic).map(ProducerGroup::bytes_per_topic);
         rates.sum::<f64>() * f64::from(topic.replication_factor)
@@ -95,7 +96,7 @@ impl<'a> Lint<'a> {
         writers.filter(move |group| !group.is_compressed(topic) && is_steady(group) && self.accepts(group))
     }
 
-    /// A lower bound of the bytes that all replicas of a topic hold at their peak within the first `seconds`.
+    /// A lower bound on the peak bytes that all replicas of a topic hold within the first `seconds`.
     fn kept(&self, topic: &'a Topic, seconds: f64) -> f64 {
         let (scenario, config) = (self.scenario, &topic.config);
         let is_emptied = scenario.faults.iter().any(|planned| {
@@ -107,7 +108,7 @@ impl<'a> Lint<'a> {
             return 0.0;
         }
         let writers = Vec::from_iter(self.known_writers(topic));
-        // What the producers send within any stretch of this length, at least.
+        // A lower bound on the bytes that the producers send within `stretch` seconds.
         let sent_in = |stretch: f64| {
             let (mut steady, mut temporary) = (0.0, 0.0_f64);
             let mut total = 0.0;

@@ -6,19 +6,19 @@ use broker_core::config::AcksSetting;
 use reports::units::show_duration;
 
 use super::Lint;
-use super::libraries::Named;
+use super::libraries::LibrarySetting;
 use crate::faults::pause::Pause;
 use crate::faults::stop::Stop;
 use crate::faults::stop_in_sync::StopInSync;
-use crate::faults::{Occasions, PlannedFault, Target, Victims};
+use crate::faults::{FaultTiming, PlannedFault, Target, Victims};
 
 impl<'a> Lint<'a> {
     pub(super) fn faults(&mut self) {
         let scenario = self.scenario;
-        let surroundings = scenario.surroundings(&[]);
+        let fault_context = scenario.surroundings(&[]);
         for (index, planned) in scenario.faults.iter().enumerate() {
             let path = format!("faults.{index}");
-            if let Some(reason) = planned.fault.never_fires(&surroundings) {
+            if let Some(reason) = planned.fault.never_fires(&fault_context) {
                 let message = format!("the fault can never fire: {reason}");
                 self.add(&path, message, "change it, or remove it");
             } else if let Some(down) = self.down_throughout(planned) {
@@ -34,18 +34,18 @@ impl<'a> Lint<'a> {
                 let message = "the scenario's `duration` cuts this fault short";
                 self.add(&format!("{path}.for"), message, "remove `for`, or raise `duration`");
             }
-            if let Some((message, hint)) = planned.fault.takes_no_time().filter(|_| planned.until.is_some()) {
+            if let Some((message, hint)) = planned.fault.why_no_duration().filter(|_| planned.until.is_some()) {
                 self.add(&format!("{path}.for"), message, hint);
             }
         }
     }
 
-    /// The target of a fault, if another fault keeps it down for as long as this one lasts.
+    /// The target of `planned`, if another fault keeps it down for the whole duration of `planned`.
     fn down_throughout(&self, planned: &'a PlannedFault) -> Option<&'a Target> {
         let needed = planned.fault.needs()?;
-        let is_scheduled = |planned: &PlannedFault| planned.occasions == Occasions::default();
+        let is_scheduled = |planned: &PlannedFault| planned.timing == FaultTiming::default();
         let end = |planned: &PlannedFault| planned.until.unwrap_or(self.scenario.duration);
-        let over = match planned.fault.takes_no_time() {
+        let over = match planned.fault.why_no_duration() {
             Some(_) => planned.at,
             None => end(planned),
         };
@@ -59,7 +59,7 @@ impl<'a> Lint<'a> {
         (is_fixed && self.scenario.faults.iter().any(keeps_down)).then_some(needed)
     }
 
-    /// With one replica of `__consumer_offsets`, no other broker can take over as coordinator.
+    /// Warns if `__consumer_offsets` has one replica, since no other broker can then take over as coordinator.
     fn offsets_outage(&mut self, target: &Target) {
         let cluster = &self.scenario.cluster;
         let is_single = cluster.config.offsets_topic_replication_factor == 1 && cluster.brokers > 1;
@@ -80,10 +80,10 @@ impl<'a> Lint<'a> {
         self.add("cluster.config.offsets.topic.replication.factor", message, hint);
     }
 
-    /// A topic that needs all of its replicas takes no writes while one is down, and sends wait only so long.
+    /// Warns if a topic that needs all of its replicas rejects writes for longer than sends wait.
     fn write_outage(&mut self, path: &str, planned: &PlannedFault, target: &Target) {
         let scenario = self.scenario;
-        if planned.occasions != Occasions::default() || self.expects_failed_sends() {
+        if planned.timing != FaultTiming::default() || self.expects_failed_sends() {
             return;
         }
         let until = planned.until.map_or(scenario.duration, |it| it.min(scenario.duration));
@@ -118,7 +118,7 @@ impl<'a> Lint<'a> {
                         "keep `min.insync.replicas` below `replication_factor`",
                     ),
                 };
-                let setting = Named::of_producer(&group.config, "delivery.timeout.ms");
+                let setting = LibrarySetting::of_producer(&group.config, "delivery.timeout.ms");
                 let message = format!(
                     "`{}` {cause}, and {target} is down for longer than {} ({}): sends of `{}` to its \
                      partitions there fail",
@@ -127,7 +127,7 @@ impl<'a> Lint<'a> {
                     show_duration(timeout),
                     group.name
                 );
-                let raise = setting.own().map(|name| format!(", or raise `{name}`"));
+                let raise = setting.native_key().map(|name| format!(", or raise `{name}`"));
                 self.add(path, message, format!("{hint}{}", raise.unwrap_or_default()));
             }
         }
@@ -136,7 +136,7 @@ impl<'a> Lint<'a> {
     pub(super) fn nemesis(&mut self) {
         let scenario = self.scenario;
         let Some(nemesis) = &scenario.nemesis else { return };
-        if nemesis.weights.concern(Victims::Workers) && scenario.workers.is_empty() && scenario.programs.is_empty() {
+        if nemesis.weights.can_affect(Victims::Workers) && scenario.workers.is_empty() && scenario.programs.is_empty() {
             self.add(
                 "nemesis.weights",
                 "the scenario has no workers for these faults",

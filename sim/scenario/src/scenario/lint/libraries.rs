@@ -1,9 +1,9 @@
-//! Warnings about what a client library does by design, and the names in which all warnings give its settings.
+//! Warnings about what a client library does by design, and helpers that name settings in the library's own terms.
 //!
 //! The checks give the same advice when a trial shows the effect.
 
 use broker_core::config::{ConsumerConfig, Library, Partitioner, ProducerConfig};
-use reports::account::Count;
+use reports::record_counts::Count;
 use sim_events::checks::Check;
 
 use super::Lint;
@@ -15,7 +15,7 @@ use crate::toml_file::libraries::{change, name_of, title};
 type Writer<'a> = (&'a str, &'a ProducerConfig);
 
 impl Lint<'_> {
-    /// Producers that put the records of one key into several partitions.
+    /// Warns of producers that put the records of one key into several partitions.
     pub(super) fn split_keys(&mut self) {
         let scenario = self.scenario;
         let is_bounded = scenario.counts_at_most.contains_key(&Count::OutOfOrder);
@@ -26,7 +26,7 @@ impl Lint<'_> {
         for topic in scenario
             .topics
             .iter()
-            .filter(|topic| scenario.most_partitions(topic) > 1)
+            .filter(|topic| scenario.max_partitions(topic) > 1)
         {
             let mut first: Option<&ProducerGroup> = None;
             for (index, group) in scenario.producers.iter().enumerate() {
@@ -35,7 +35,7 @@ impl Lint<'_> {
                 }
                 let (path, writer) = (format!("producers.{index}.config"), (&*group.name, &group.config));
                 let (difference, hint) = if group.config.partitioner_ignore_keys {
-                    // In any other library, the file has asked for it.
+                    // Only kafka-go ignores keys by default. With other libraries, the file asked for it.
                     if group.config.trial_client != Library::KafkaGo {
                         continue;
                     }
@@ -57,7 +57,7 @@ impl Lint<'_> {
     }
 }
 
-/// How two producers hash keys, and how to make them agree.
+/// Describes how two producers' key hashes differ, with a hint on making them agree.
 pub fn different_hashes(one: Writer<'_>, other: Writer<'_>) -> (String, String) {
     let hash = |(_, config): Writer<'_>| match config.partitioner_class {
         Partitioner::Murmur2 => "murmur2",
@@ -81,7 +81,7 @@ pub fn different_hashes(one: Writer<'_>, other: Writer<'_>) -> (String, String) 
     (difference, hint)
 }
 
-/// What a producer does that ignores keys, and how to make it hash them.
+/// Describes a producer that ignores keys, with a hint on making it hash them.
 pub fn ignored_keys(writer: Writer<'_>) -> (String, String) {
     let difference = format!("{} deals records out in turn, whatever their keys", described(writer));
     let hint = use_hash(writer, Partitioner::Murmur2);
@@ -91,14 +91,14 @@ pub fn ignored_keys(writer: Writer<'_>) -> (String, String) {
     )
 }
 
-/// How a consumer stops committing the record in progress.
+/// The hint on how to keep a consumer from committing the record that it is still processing.
 pub fn safe_commit_hint(config: &ConsumerConfig) -> String {
-    let wanted = ConsumerConfig {
+    let desired = ConsumerConfig {
         trial_auto_offset_store: false,
         ..config.clone()
     };
     let after = "commit after processing (`commit = \"after\"`)";
-    match change(config, &wanted).and_then(|change| assignments(&change.settings)) {
+    match change(config, &desired).and_then(|change| assignments(&change.settings)) {
         Some(settings) => format!("set {settings} and store each offset after processing, or {after}"),
         None => after.to_owned(),
     }
@@ -108,18 +108,18 @@ fn described((name, config): Writer<'_>) -> String {
     format!("`{name}` ({})", title(config.trial_client))
 }
 
-/// The advice that makes a producer hash keys in this way, if its library can.
+/// The hint that makes a producer use this partitioner, if its library can.
 fn use_hash((name, config): Writer<'_>, partitioner: Partitioner) -> Option<String> {
-    let wanted = ProducerConfig {
+    let desired = ProducerConfig {
         partitioner_class: partitioner,
         partitioner_ignore_keys: false,
         ..config.clone()
     };
-    let settings = assignments(&change(config, &wanted)?.settings)?;
+    let settings = assignments(&change(config, &desired)?.settings)?;
     Some(format!("set {settings} in `{name}`"))
 }
 
-/// `None` unless the real library has all of these settings.
+/// Formats settings as `name = value` for a hint. `None` unless the real library has all of them.
 fn assignments(settings: &[(&str, toml::Value)]) -> Option<String> {
     if settings.is_empty() || settings.iter().any(|(name, _)| name.starts_with("trial.")) {
         return None;
@@ -128,49 +128,49 @@ fn assignments(settings: &[(&str, toml::Value)]) -> Option<String> {
     Some(Vec::from_iter(assignments).join(" and "))
 }
 
-/// One of Java's settings as a client's library has it.
+/// A Java client setting, and its name in a client's library.
 #[derive(Clone, Copy)]
-pub(super) struct Named {
+pub(super) struct LibrarySetting {
     java_key: &'static str,
-    /// `None` if the library has no such setting.
-    own: Option<&'static str>,
+    /// The library's name for the setting, or `None` if it has no such setting.
+    native_key: Option<&'static str>,
 }
 
-impl Named {
-    pub fn of_producer(config: &ProducerConfig, java_key: &'static str) -> Named {
-        let own = name_of(Kind::Producer, config.trial_client, java_key);
-        Named { java_key, own }
+impl LibrarySetting {
+    pub fn of_producer(config: &ProducerConfig, java_key: &'static str) -> LibrarySetting {
+        let native_key = name_of(Kind::Producer, config.trial_client, java_key);
+        LibrarySetting { java_key, native_key }
     }
 
-    pub fn of_consumer(config: &ConsumerConfig, java_key: &'static str) -> Named {
-        let own = name_of(Kind::Consumer, config.trial_client, java_key);
-        Named { java_key, own }
+    pub fn of_consumer(config: &ConsumerConfig, java_key: &'static str) -> LibrarySetting {
+        let native_key = name_of(Kind::Consumer, config.trial_client, java_key);
+        LibrarySetting { java_key, native_key }
     }
 
-    /// The name that a hint may advise.
-    pub fn own(self) -> Option<&'static str> {
-        self.own
+    /// The name that a hint may suggest, if the library has the setting.
+    pub fn native_key(self) -> Option<&'static str> {
+        self.native_key
     }
 
-    /// The key that a file may have for it.
+    /// The key under which a scenario file may have the setting.
     pub fn key(self) -> &'static str {
-        self.own.unwrap_or(self.java_key)
+        self.native_key.unwrap_or(self.java_key)
     }
 
-    /// Its name in a message.
+    /// The setting's name for use in a message.
     pub fn quoted(self) -> String {
-        match self.own {
+        match self.native_key {
             Some(name) => format!("`{name}`"),
             None => format!("the library's fixed equivalent of `{}`", self.java_key),
         }
     }
 }
 
-/// `lower A, or raise B`, of the settings that exist.
-pub(super) fn either(advice: &[(&str, Named)], otherwise: &str) -> String {
+/// Builds a hint such as `lower A, or raise B` from the settings that the library has.
+pub(super) fn either(advice: &[(&str, LibrarySetting)], otherwise: &str) -> String {
     let mut possible = Vec::new();
-    for (verb, setting) in advice {
-        possible.extend(setting.own.map(|name| format!("{verb} `{name}`")));
+    for (action, setting) in advice {
+        possible.extend(setting.native_key.map(|name| format!("{action} `{name}`")));
     }
     if possible.is_empty() {
         return otherwise.to_owned();

@@ -1,4 +1,4 @@
-//! Warnings about a load that the readers or the hardware cannot carry.
+//! Warnings about a load that the consumers or the hardware cannot sustain.
 
 use reports::numbers::{decimal, size};
 use sim_events::checks::Check;
@@ -11,11 +11,11 @@ use crate::scenario::{ProducerGroup, Topic};
 impl<'a> Lint<'a> {
     pub(super) fn load(&mut self) {
         let scenario = self.scenario;
-        // Such scenarios often overload something on purpose, to show what follows or what cures it.
+        // A scenario with `expect` or `compare` often overloads something on purpose, to show the effect or the cure.
         if self.expects_anything() || scenario.compare.is_some() {
             return;
         }
-        // A scenario with measures states for itself how the load must be carried.
+        // A scenario with measures sets its own requirements on throughput.
         if scenario.measures.is_empty() {
             self.bandwidth();
         }
@@ -39,9 +39,10 @@ impl<'a> Lint<'a> {
         }
     }
 
-    /// Records without a key load one member at a time, so lag rises and falls although the group has time to spare.
+    /// Warns if keyless records load one member at a time, so that lag rises and falls although the group has spare
+    /// capacity.
     pub(super) fn uneven_load(&mut self) {
-        /// A backlog that is drained in fewer seconds is not worth a warning.
+        /// A backlog that drains in fewer seconds than this is not worth a warning.
         const NOTICEABLE: f64 = 3.0;
         let scenario = self.scenario;
         if self.expects_anything() || scenario.compare.is_some() {
@@ -103,15 +104,16 @@ impl<'a> Lint<'a> {
         }
     }
 
-    /// `members` share the partitions of their topics.
+    /// Warns if `members`, which share the partitions of their topics, are too slow for their load.
     fn overload(&mut self, members: &[&Reader<'a>]) {
         let scenario = self.scenario;
         let first = members[0];
         let is_read = |topic: &&Topic| members.iter().any(|member| member.topics.contains(topic));
         let topics: Vec<&Topic> = scenario.topics.iter().filter(is_read).collect();
-        let partitions: u32 = topics.iter().map(|topic| scenario.most_partitions(topic)).sum();
+        let partitions: u32 = topics.iter().map(|topic| scenario.max_partitions(topic)).sum();
 
-        // Outside share groups each partition is read by one member, so at best by the fastest ones.
+        // Outside share groups, each partition has one consumer. In the best case, the fastest members get the
+        // partitions.
         let speed = |member: &Reader<'_>| f64::from(member.tasks) / member.seconds_per_record;
         let speeds = members
             .iter()
@@ -127,7 +129,8 @@ impl<'a> Lint<'a> {
 
         let start = members.iter().map(|member| member.start).min().unwrap_or_default();
         let time = (scenario.duration.saturating_sub(start) + scenario.settle).as_secs_f64();
-        // The rate that is too high: that of producers that never stop, or of a burst that cannot be drained in time.
+        // Returns the offending rate, if any: that of producers that never stop, or of a burst that cannot be drained
+        // in time.
         let excess = |topics: &[&Topic], share: fn(&ProducerGroup) -> f64, capacity: f64| {
             let writers = topics.iter().flat_map(|topic| scenario.writers(topic));
             let (mut steady, mut records) = (0.0, 0.0);
@@ -147,7 +150,7 @@ impl<'a> Lint<'a> {
         let name = first.group.unwrap_or(first.name);
         let hottest = topics.iter().filter(|_| !first.is_share).find_map(|topic| {
             let rate = excess(&[topic], ProducerGroup::hottest_share, speeds[0])?;
-            // The hottest keys of several tables need not be the same key.
+            // Require a single producer group, since the hottest keys of several groups may differ.
             (scenario.writers(topic).count() == 1).then_some((topic, rate))
         });
         let (message, hint) = match (excess(&topics, |_| 1.0, capacity), hottest) {

@@ -1,7 +1,7 @@
 //! Warnings about scenarios that are valid but probably not what was meant.
 //!
-//! A warning states only what follows from the settings. Where a rule needs an estimate, it errs towards silence; it also
-//! stays silent if the scenario expects or measures the outcome. A hint never suggests a value that Kafka refuses.
+//! A warning states only what follows from the settings. A rule that needs an estimate errs towards not warning, and
+//! does not warn if the scenario expects or measures the outcome. A hint never suggests a value that Kafka rejects.
 
 mod autoscale;
 mod disks;
@@ -21,30 +21,30 @@ mod workers;
 use core::time::Duration;
 
 use broker_core::config::AcksSetting;
-use reports::account::Count;
+use reports::record_counts::Count;
 use reports::units::{show_count, show_duration, show_rounded};
 use sim_events::checks::Check;
 
 use super::cost::{FEWER_COMMITS, counts, estimate};
 use super::measures::Quantity;
 use super::sample::Sample;
-use super::validate::place;
+use super::validate::position;
 use super::{Expectation, Hardware, Network, Scenario};
 use crate::toml_file::error::Problem;
-use crate::toml_file::reader::Marks;
+use crate::toml_file::reader::Spans;
 
 pub use libraries::{different_hashes, ignored_keys, safe_commit_hint};
 
 /// The warnings about a valid scenario, in file order.
-pub fn warnings(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
+pub fn warnings(scenario: &Scenario, marks: &Spans) -> Vec<Problem> {
     let mut found = Sample::of(scenario, marks).problems(of_case);
     found.extend(scenario.cases.iter().flat_map(|cases| cases.impossible_choices()));
     found.sort_by_key(|problem| problem.span.start);
     found
 }
 
-/// Those of the warnings that say that a limit will cut trials off.
-pub fn limit_warnings(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
+/// Only the warnings that a limit will end trials early.
+pub fn limit_warnings(scenario: &Scenario, marks: &Spans) -> Vec<Problem> {
     Sample::quick(scenario, marks).problems(|scenario, marks| {
         let mut lint = Lint {
             scenario,
@@ -56,8 +56,8 @@ pub fn limit_warnings(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
     })
 }
 
-/// Those of the warnings that are about autoscalers.
-pub fn autoscaler_warnings(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
+/// Only the warnings about autoscalers.
+pub fn autoscaler_warnings(scenario: &Scenario, marks: &Spans) -> Vec<Problem> {
     let mut lint = Lint {
         scenario,
         marks,
@@ -67,19 +67,19 @@ pub fn autoscaler_warnings(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
     lint.found
 }
 
-/// Says that the readers with this name or group, or any if there is none, are too slow for their load by their settings
-/// alone. That shows an overload of a few per cent, which the backlog of a short trial does not.
+/// Reports consumers that, by their settings alone, are too slow for their load. `name` selects a consumer or group,
+/// and `None` any. This detects an overload of a few per cent, which the backlog of a short trial does not show.
 pub fn overload(scenario: &Scenario, name: Option<&str>) -> Option<Problem> {
     let mut lint = Lint {
         scenario,
-        marks: &Marks::default(),
+        marks: &Spans::default(),
         found: Vec::new(),
     };
     lint.overloads(|reader| name.is_none_or(|name| reader.name == name || reader.group == Some(name)));
     lint.found.pop()
 }
 
-fn of_case(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
+fn of_case(scenario: &Scenario, marks: &Spans) -> Vec<Problem> {
     let mut lint = Lint {
         scenario,
         marks,
@@ -113,13 +113,13 @@ fn of_case(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
 
 struct Lint<'a> {
     scenario: &'a Scenario,
-    marks: &'a Marks,
+    marks: &'a Spans,
     found: Vec<Problem>,
 }
 
 impl Lint<'_> {
     fn add(&mut self, path: &str, message: impl Into<String>, hint: impl Into<String>) {
-        let problem = Problem::new(place(self.marks, path), message).hint(hint);
+        let problem = Problem::new(position(self.marks, path), message).hint(hint);
         if !self.found.contains(&problem) {
             self.found.push(problem);
         }
@@ -159,7 +159,7 @@ impl Lint<'_> {
 
     /// Whether no fault, setting or program in the scenario can cause an anomaly.
     fn is_calm(&self) -> bool {
-        /// These matter only once there is a fault.
+        /// These settings matter only when there is a fault.
         const HARMLESS: [&str; 5] = [
             "acks",
             "enable.idempotence",
@@ -253,22 +253,22 @@ impl Lint<'_> {
         }
     }
 
-    /// Trials that a limit would cut off.
+    /// Warns of trials that a limit would end early.
     fn limits(&mut self) {
         self.memory();
         let cost = estimate(self.scenario);
         let events = show_rounded(cost.events);
         if cost.events > self.scenario.limits.events {
-            let most = show_count(self.scenario.limits.events);
+            let max = show_count(self.scenario.limits.events);
             self.add(
                 "duration",
-                format!("a trial would have about {events} events and be cut off at {most}, without a verdict"),
+                format!("a trial would have about {events} events and be cut off at {max}, without a verdict"),
                 "lower `duration` or `rate`, or raise `linger.ms` or `limits.events`",
             );
         }
     }
 
-    /// Trials that would be slow.
+    /// Warns of trials that would be slow.
     fn cost(&mut self) {
         const LONG: Duration = Duration::from_secs(30);
         const MANY: u64 = 5_000;
@@ -297,14 +297,14 @@ impl Lint<'_> {
         let scenario = self.scenario;
         for (index, topic) in scenario.topics.iter().enumerate() {
             let path = format!("topics.{index}");
-            let (wanted, replicas) = (topic.config.min_insync_replicas, topic.replication_factor);
-            if wanted > u32::from(replicas) {
+            let (min_isr, replicas) = (topic.config.min_insync_replicas, topic.replication_factor);
+            if min_isr > u32::from(replicas) {
                 let message = format!(
-                    "`{}` has `min.insync.replicas` = {wanted} but replication factor {replicas}: the effective minimum \
+                    "`{}` has `min.insync.replicas` = {min_isr} but replication factor {replicas}: the effective minimum \
                      is {replicas}",
                     topic.name
                 );
-                let hint = match wanted <= scenario.cluster.brokers {
+                let hint = match min_isr <= scenario.cluster.brokers {
                     true => "raise `replication_factor`, or lower `min.insync.replicas`",
                     false => "add brokers and raise `replication_factor`, or lower `min.insync.replicas`",
                 };

@@ -25,7 +25,7 @@ impl Lint<'_> {
     }
 }
 
-/// Why `matches` does not identify the records of these producers, and the way out.
+/// Why `matches` cannot identify the records of these producers, and a hint on how to fix that.
 fn mismatch(matches: &Match, group: &ProducerGroup) -> Option<(String, String)> {
     const BY_ID: &str = "give the producers `value = '{\"id\": ${id}}'`, and write `match = \"json:id\"`";
     let envelopes = group.given_envelopes();
@@ -63,7 +63,7 @@ fn mismatch(matches: &Match, group: &ProducerGroup) -> Option<(String, String)> 
         }
         Match::Value => (group.has_templates() && !group.templates().iter().all(Template::has_id))
             .then(|| ("their values repeat".into(), BY_ID.into())),
-        // The file is read later.
+        // `values_file` has not been loaded yet, so its values cannot be checked.
         Match::Json(_) if group.values_file.is_some() => None,
         Match::Json(path) => {
             let field = |id| {

@@ -4,10 +4,10 @@ use broker_core::types::Compression;
 use reports::units::{show_count, show_duration};
 
 use super::Lint;
-use super::libraries::Named;
+use super::libraries::LibrarySetting;
 use crate::scenario::{ProducerGroup, Topic};
 
-/// The producer estimates a record's overhead this much higher than the least that it can be.
+/// The bytes by which the producer's estimate of a record's overhead exceeds the minimum.
 const ESTIMATE_MARGIN: u64 = 14;
 
 impl Lint<'_> {
@@ -77,7 +77,7 @@ impl Lint<'_> {
     }
 
     fn exceeded_limits(&self, group: &ProducerGroup) -> Vec<String> {
-        let (config, size) = (&group.config, group.least_batch_size());
+        let (config, size) = (&group.config, group.min_batch_size());
         let of_producer = [
             ("max.request.size", config.max_request_size.into()),
             ("buffer.memory", config.buffer_memory),
@@ -85,7 +85,13 @@ impl Lint<'_> {
         let of_producer = of_producer
             .into_iter()
             .filter(|(_, limit)| size + ESTIMATE_MARGIN > *limit)
-            .map(|(key, limit)| format!("{} ({})", Named::of_producer(config, key).quoted(), show_count(limit)));
+            .map(|(key, limit)| {
+                format!(
+                    "{} ({})",
+                    LibrarySetting::of_producer(config, key).quoted(),
+                    show_count(limit)
+                )
+            });
         // The broker checks a batch as it arrives, so only the producer's own compression helps.
         let is_too_large = |topic: &&Topic| {
             config.compression_type == Compression::None && size > topic.config.max_message_bytes.into()
@@ -98,9 +104,10 @@ impl Lint<'_> {
         of_producer.chain(of_topics).collect()
     }
 
-    /// Records that queue during an outage fill whole batches, and a leader refuses one that exceeds a segment.
+    /// Warns if a full batch exceeds `segment.bytes`, which the leader rejects. Records that queue during an outage
+    /// fill whole batches.
     fn batch_size(&mut self, path: &str, group: &ProducerGroup) {
-        let size = group.least_batch_size().max(group.config.batch_size.into());
+        let size = group.min_batch_size().max(group.config.batch_size.into());
         let mut topics = group.topics.iter().filter_map(|name| self.scenario.topic(name));
         if let Some(topic) = topics.find(|topic| size > topic.config.segment_bytes)
             && !self.expects_failed_sends()
@@ -110,7 +117,7 @@ impl Lint<'_> {
                 show_count(size),
                 topic.name
             );
-            let key = Named::of_producer(&group.config, "batch.size").quoted();
+            let key = LibrarySetting::of_producer(&group.config, "batch.size").quoted();
             self.add(
                 path,
                 message,

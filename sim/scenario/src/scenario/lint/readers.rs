@@ -7,16 +7,16 @@ use reports::units::{show_count, show_duration};
 use sim_events::checks::Check;
 
 use super::Lint;
-use super::libraries::{Named, either};
+use super::libraries::{LibrarySetting, either};
 use crate::faults::create_partitions::CreatePartitions;
 use crate::scenario::traffic::Reader;
 use crate::scenario::{ProducerGroup, Topic};
-use crate::toml_file::libraries::spell;
+use crate::toml_file::libraries::to_native;
 
 impl<'a> Lint<'a> {
     pub(super) fn readers(&mut self) {
         for reader in self.scenario.readers() {
-            let partitions = reader.topics.iter().map(|it| self.scenario.most_partitions(it)).sum();
+            let partitions = reader.topics.iter().map(|it| self.scenario.max_partitions(it)).sum();
             if reader.group.is_some() {
                 self.new_partitions(&reader);
             } else if reader.count > partitions {
@@ -41,25 +41,25 @@ impl<'a> Lint<'a> {
         // The first batch of a response is returned even if it exceeds the limit.
         let batch = |group: &ProducerGroup| {
             let lingering = group.highest_rate() * group.config.linger_ms as f64 / 1e3 * f64::from(group.record_size);
-            group.least_batch_size() + (lingering as u64).min(group.config.batch_size.into())
+            group.min_batch_size() + (lingering as u64).min(group.config.batch_size.into())
         };
         let writers = reader.topics.iter().flat_map(|topic| self.scenario.writers(topic));
-        let (wanted, limit) = (config.fetch_min_bytes, config.max_partition_fetch_bytes);
-        let most = u64::from(limit) * u64::from(owned) + writers.map(batch).max().unwrap_or(0);
+        let (requested, limit) = (config.fetch_min_bytes, config.max_partition_fetch_bytes);
+        let max = u64::from(limit) * u64::from(owned) + writers.map(batch).max().unwrap_or(0);
         let [min_bytes, partition_bytes, max_wait, timeout] = [
             "fetch.min.bytes",
             "max.partition.fetch.bytes",
             "fetch.max.wait.ms",
             "request.timeout.ms",
         ]
-        .map(|key| Named::of_consumer(config, key));
-        if u64::from(wanted) > most && config.fetch_max_wait_ms > 0 {
+        .map(|key| LibrarySetting::of_consumer(config, key));
+        if u64::from(requested) > max && config.fetch_max_wait_ms > 0 {
             let message = format!(
                 "a fetch of {} at {} bytes each cannot reach {} ({}), so it always waits for {}",
                 reports::numbers::counted(owned.into(), "partition"),
                 show_count(limit.into()),
                 min_bytes.quoted(),
-                show_count(wanted.into()),
+                show_count(requested.into()),
                 max_wait.quoted()
             );
             let hint = either(&[("lower", min_bytes), ("raise", partition_bytes)], "add partitions");
@@ -76,13 +76,14 @@ impl<'a> Lint<'a> {
         }
     }
 
-    /// A group has no committed offset for a new partition, so `latest` starts it at the log end offset.
+    /// Warns of new partitions that a group misses. It has no committed offset for them, so `latest` starts at the log
+    /// end offset.
     fn new_partitions(&mut self, reader: &Reader<'a>) {
         let scenario = self.scenario;
         if !reader.config.trial_watch_partitions && !self.expects_anything() {
-            let is_grown = |topic: &&&Topic| scenario.most_partitions(topic) > topic.partitions;
+            let is_grown = |topic: &&&Topic| scenario.max_partitions(topic) > topic.partitions;
             if let Some(topic) = reader.topics.iter().find(is_grown) {
-                let setting = Named::of_consumer(reader.config, "trial.watch.partitions").key();
+                let setting = LibrarySetting::of_consumer(reader.config, "trial.watch.partitions").key();
                 let message = format!(
                     "`{}` gets new partitions, which `{}` does not read until its group next rebalances",
                     topic.name, reader.name
@@ -105,8 +106,8 @@ impl<'a> Lint<'a> {
             };
             let mut topics = reader.topics.iter().copied();
             if planned.at > reader.start && topics.any(|topic| topic.name == more.topic && is_written(&topic)) {
-                let [policy, max_age] =
-                    ["auto.offset.reset", "metadata.max.age.ms"].map(|key| Named::of_consumer(reader.config, key));
+                let [policy, max_age] = ["auto.offset.reset", "metadata.max.age.ms"]
+                    .map(|key| LibrarySetting::of_consumer(reader.config, key));
                 let message = format!(
                     "`{}` gets new partitions at {}: with `latest`, `{}` skips any records that they receive before it \
                      discovers them ({} is {})",
@@ -118,7 +119,7 @@ impl<'a> Lint<'a> {
                 );
                 let mut from_start = reader.config.clone();
                 from_start.auto_offset_reset = AutoOffsetReset::Earliest;
-                let hint = match (from_start.trial_client, spell(&from_start, "auto.offset.reset")) {
+                let hint = match (from_start.trial_client, to_native(&from_start, "auto.offset.reset")) {
                     (Library::Java | Library::Spring, _) => {
                         "use `earliest`, or `by_duration:` with a time above `metadata.max.age.ms`".to_owned()
                     }

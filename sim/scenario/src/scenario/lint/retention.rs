@@ -1,4 +1,4 @@
-//! Warnings about retention and compaction: what never happens, and what happens before a reader arrives.
+//! Warnings about retention and compaction that never happen, or that remove records before a consumer starts.
 
 use core::time::Duration;
 
@@ -9,10 +9,10 @@ use sim_events::checks::Check;
 use super::Lint;
 use crate::scenario::Topic;
 
-/// More than a record adds to its value in a batch of its own, in bytes, without headers.
-const MOST_OVERHEAD: u32 = 100;
-/// More than each header adds.
-const MOST_PER_HEADER: u32 = 40;
+/// An upper bound on the bytes that a one-record batch adds to the value, excluding headers.
+const MAX_OVERHEAD: u32 = 100;
+/// An upper bound on the bytes that each header adds.
+const MAX_PER_HEADER: u32 = 40;
 
 impl Lint<'_> {
     pub(super) fn retention(&mut self) {
@@ -27,7 +27,7 @@ impl Lint<'_> {
         }
     }
 
-    /// Retention that is set low enough to matter, but deletes nothing.
+    /// Warns of retention that is set low enough to matter, but deletes nothing.
     pub(super) fn idle_retention(&mut self) {
         for (index, topic) in self.scenario.topics.iter().enumerate() {
             if !self.scenario.is_output(topic) && !self.has_skewed_timestamps(topic) {
@@ -38,7 +38,8 @@ impl Lint<'_> {
         }
     }
 
-    /// The time after `time` by which every seed's brokers have enforced retention, if it is within the duration.
+    /// The time by which a retention check after `time` has run with every seed. `None` if that is beyond the
+    /// scenario's duration.
     pub(super) fn retention_check_after(&self, time: Duration) -> Option<Duration> {
         let config = &self.scenario.cluster.config;
         let first = u128::from(config.log_initial_task_delay_ms);
@@ -58,17 +59,17 @@ impl Lint<'_> {
     fn may_roll(&self, topic: &Topic, time: Duration) -> bool {
         let config = &topic.config;
         let bytes = self.scenario.writers(topic).map(|group| {
-            let size = group.record_size + MOST_OVERHEAD + group.headers * MOST_PER_HEADER;
+            let size = group.record_size + MAX_OVERHEAD + group.headers * MAX_PER_HEADER;
             group.rate_per_topic() * time.as_secs_f64() * f64::from(size)
         });
         let bytes: f64 = bytes.sum();
-        // A segment also rolls when its time index, of 12 bytes an entry, is full.
+        // A segment also rolls when its time index, with 12 bytes per entry, is full.
         let indexed = (config.segment_index_bytes / 12).saturating_sub(1) as f64 * config.index_interval_bytes as f64;
         let earliest_roll = roll_time(config).saturating_sub(Duration::from_millis(config.segment_jitter_ms));
         bytes > indexed.min(config.segment_bytes as f64) || earliest_roll <= time
     }
 
-    /// The cleaner skips the active segment.
+    /// Warns if a compacted topic never rolls a segment, since the cleaner skips the active one.
     fn never_compacted(&mut self, path: &str, topic: &Topic) {
         let duration = self.scenario.duration;
         let is_written = self.scenario.writers(topic).next().is_some();
@@ -87,7 +88,8 @@ impl Lint<'_> {
         }
     }
 
-    /// Retention deletes whole segments, and the active one only once its newest record has expired.
+    /// Warns if retention has no closed segment to delete. It deletes the active segment only once the newest record
+    /// has expired.
     fn never_closed(&mut self, path: &str, topic: &Topic) {
         let (scenario, duration) = (self.scenario, self.scenario.duration);
         let writers = scenario.writers(topic);
@@ -139,7 +141,7 @@ impl Lint<'_> {
         }
     }
 
-    /// A short retention time has no effect until the brokers next check it.
+    /// Warns if records expire but no later retention check is sure to run within the scenario.
     fn never_deleted(&mut self, path: &str, topic: &Topic) {
         let scenario = self.scenario;
         let first_send = scenario.writers(topic).map(|group| group.start).min();
@@ -164,7 +166,7 @@ impl Lint<'_> {
         self.add(&format!("{path}.retention.ms"), message, hint);
     }
 
-    /// A reader that wants the topic from its beginning starts after the first segment has expired.
+    /// Warns if a consumer that reads from the beginning starts after the first segment has been deleted.
     fn deleted_unread(&mut self, topic: &Topic) {
         let scenario = self.scenario;
         let writers = scenario.writers(topic);
@@ -206,7 +208,7 @@ pub(super) fn retention_time(topic: &Topic) -> Option<Duration> {
         .map(Duration::from_millis)
 }
 
-/// The age at which the active segment rolls, at the latest.
+/// The maximum age at which the active segment rolls.
 pub(super) fn roll_time(config: &TopicConfig) -> Duration {
     Duration::from_millis(match config.cleanup_policy.compacts() {
         true => config.segment_ms.min(config.max_compaction_lag_ms),

@@ -4,8 +4,8 @@ use super::Lint;
 use crate::toml_file::kafka_keys::Kind;
 use crate::toml_file::libraries::name_of;
 
-/// What only a member of a group makes use of.
-const OF_MEMBERS: [&str; 7] = [
+/// The consumer settings that only a group member uses.
+const MEMBER_SETTINGS: [&str; 7] = [
     "group.instance.id",
     "group.protocol",
     "group.remote.assignor",
@@ -16,14 +16,14 @@ const OF_MEMBERS: [&str; 7] = [
 ];
 
 impl Lint<'_> {
-    /// The settings that the file names.
+    /// Warns of group settings in `[[consumers]]`, which do not join a group.
     pub(super) fn settings(&mut self) {
         let (marks, scenario) = (self.marks, self.scenario);
         for path in marks.keys() {
-            let Some((place, key)) = setting(path) else {
+            let Some((location, key)) = setting(path) else {
                 continue;
             };
-            if place != "consumers.config" {
+            if location != "consumers.config" {
                 continue;
             }
             let is_named = |java_key: &str| {
@@ -32,20 +32,20 @@ impl Lint<'_> {
             };
             let manual_assignment = "`[[consumers]]` are assigned their partitions manually";
             let hint = "`[[workers]]` share the partitions of their topics as the members of a group";
-            // An author who sets `enable.auto.commit` wants the commits, not a membership.
+            // With `enable.auto.commit` set too, the author evidently wants the commits rather than group membership.
             if key == "group.id" && !marks.contains_key(&path.replace(key, "enable.auto.commit")) {
                 let message =
                     format!("{manual_assignment}: `group.id` only says under which group they commit offsets");
                 self.add(path, message, hint);
-            } else if OF_MEMBERS.iter().any(|java_key| is_named(java_key)) {
+            } else if MEMBER_SETTINGS.iter().any(|java_key| is_named(java_key)) {
                 self.add(path, format!("{manual_assignment}: `{key}` has no effect"), hint);
             }
         }
     }
 }
 
-/// The place and the key of a path that leads to a setting: `topics.0.config.segment.bytes` is `segment.bytes` in
-/// `topics.config`.
+/// Splits the path of a setting into its table and key: `topics.0.config.segment.bytes` gives `topics.config` and
+/// `segment.bytes`.
 pub(super) fn setting(path: &str) -> Option<(String, &str)> {
     let (section, rest) = path.split_once('.')?;
     let rest = match rest.split_once('.') {
@@ -53,7 +53,7 @@ pub(super) fn setting(path: &str) -> Option<(String, &str)> {
         _ => rest,
     };
     let (table, key) = rest.split_once('.')?;
-    let place = format!("{section}.{table}");
-    Kind::at(&place)?;
-    Some((place, key))
+    let location = format!("{section}.{table}");
+    Kind::at(&location)?;
+    Some((location, key))
 }

@@ -68,9 +68,9 @@ impl Lint<'_> {
 
     fn lock_duration(&mut self, path: &str, workers: &WorkerGroup) {
         let Some(share) = &workers.share else { return };
-        let own = self.scenario.group_setting(&workers.group, LOCK_DURATION);
+        let configured = self.scenario.group_setting(&workers.group, LOCK_DURATION);
         let default = self.scenario.cluster.config.group_share_record_lock_duration_ms;
-        let lock = millis(own.and_then(|text| text.parse().ok()).unwrap_or(default));
+        let lock = millis(configured.and_then(|text| text.parse().ok()).unwrap_or(default));
         if workers.processing >= lock && share.renew.is_none_or(|interval| interval >= lock) {
             let message = format!(
                 "a record takes {} and its lock ends after {}, so it is delivered again meanwhile",

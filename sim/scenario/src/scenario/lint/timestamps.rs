@@ -1,4 +1,4 @@
-//! Warnings about record timestamps that the brokers reject, or that retention takes for expired.
+//! Warnings about record timestamps that the brokers reject, or that make retention treat records as expired.
 
 use core::time::Duration;
 
@@ -11,17 +11,17 @@ use crate::faults::clock::Clock;
 use crate::faults::{PlannedFault, Target};
 use crate::scenario::{ProducerGroup, Topic};
 
-/// A time in which timestamps differ from the clock of a partition leader.
+/// A period in which record timestamps differ from the partition leader's clock.
 struct Skew {
-    /// The path of the key that causes it.
+    /// The path of the key that causes the skew.
     path: String,
     from: Duration,
     until: Duration,
-    /// How far timestamps are in the future, at most.
+    /// The maximum by which timestamps are in the future.
     ahead: Duration,
-    /// How far they are in the past, at most.
+    /// The maximum by which timestamps are in the past.
     behind: Duration,
-    /// The producer whose clock is wrong, or `None` if it is the leader's.
+    /// The producer whose clock is wrong, or `None` if the leader's clock is wrong.
     client: Option<String>,
 }
 
@@ -74,7 +74,8 @@ impl Lint<'_> {
         }
     }
 
-    /// Retention goes by the newest timestamp in a segment, so one record with the right time protects all of them.
+    /// Warns if old timestamps make retention delete fresh records. Retention uses a segment's newest timestamp, so one
+    /// correct record protects the whole segment.
     fn expired(&mut self, skew: &Skew, group: &ProducerGroup, topic: &Topic) {
         let (scenario, config) = (self.scenario, &topic.config);
         let Some(retention) = super::retention::retention_time(topic) else {
@@ -120,7 +121,7 @@ impl Lint<'_> {
         self.add(&skew.path, message, hint);
     }
 
-    /// The clock faults that certainly come between a group of producers and a leader of their topic.
+    /// The clock faults that are certain to skew a group of producers against a leader of their topic.
     fn skews(&self, group: &ProducerGroup, topic: &Topic) -> Vec<Skew> {
         let scenario = self.scenario;
         let end = |planned: &PlannedFault| planned.until.unwrap_or(scenario.duration);
@@ -139,20 +140,20 @@ impl Lint<'_> {
                 _ => continue,
             };
             // Another wrong clock at either end may cancel this one.
-            let may_cancel = |&(other_index, other, _, whose): &(usize, &PlannedFault, &Clock, &Target)| {
-                let is_unrelated = match whose {
+            let may_cancel = |&(other_index, other, _, other_target): &(usize, &PlannedFault, &Clock, &Target)| {
+                let is_unrelated = match other_target {
                     Target::Client(name) => match &client {
                         Some(client) => name != client,
                         None => name.split('/').next() != Some(&group.name),
                     },
                     _ => false,
                 };
-                let overlaps = other.occasions.when.is_some() || other.at < end(planned) && planned.at < end(other);
-                (other_index, whose) != (index, target) && !is_unrelated && overlaps
+                let overlaps = other.timing.when.is_some() || other.at < end(planned) && planned.at < end(other);
+                (other_index, other_target) != (index, target) && !is_unrelated && overlaps
             };
             let (from, until) = (planned.at, end(planned));
             let is_sending = from < group.end(scenario.duration) && group.start < until;
-            if planned.occasions.when.is_some() || !is_sending || targets.iter().any(may_cancel) {
+            if planned.timing.when.is_some() || !is_sending || targets.iter().any(may_cancel) {
                 continue;
             }
             let sign = if client.is_some() { 1 } else { -1 };

@@ -4,11 +4,11 @@ use broker_core::config::{Behaviour, IsolationLevel, millis};
 use reports::units::show_duration;
 
 use super::Lint;
-use super::libraries::Named;
+use super::libraries::LibrarySetting;
 use crate::scenario::groups::ISOLATION_LEVEL;
 use crate::scenario::traffic::TransactionalGroup;
 use crate::scenario::{OnFenced, TransactionalIds};
-use crate::toml_file::libraries::{spell, title};
+use crate::toml_file::libraries::{title, to_native};
 
 impl Lint<'_> {
     pub(super) fn transactions(&mut self) {
@@ -19,7 +19,9 @@ impl Lint<'_> {
                 self.uncommitted_readers(group);
             }
             let fences_back = |other: &&TransactionalGroup<'_>| {
-                other.config.transactional_id == group.config.transactional_id && persists(other) && persists(group)
+                other.config.transactional_id == group.config.transactional_id
+                    && reclaims_id(other)
+                    && reclaims_id(group)
             };
             if let Some(other) = groups[..index].iter().find(fences_back) {
                 self.add(
@@ -44,8 +46,8 @@ impl Lint<'_> {
     fn transaction_length(&mut self, group: &TransactionalGroup<'_>) {
         let (length, timeout) = (group.transactions.duration, millis(group.config.transaction_timeout_ms));
         if group.transactions.size.is_none() && length >= timeout && !self.expects_failed_sends() {
-            let setting = Named::of_producer(group.config, "transaction.timeout.ms");
-            let raise = setting.own().map(|name| format!(", or raise `{name}`"));
+            let setting = LibrarySetting::of_producer(group.config, "transaction.timeout.ms");
+            let raise = setting.native_key().map(|name| format!(", or raise `{name}`"));
             self.add(
                 &format!("{}.transactions.duration", group.path),
                 format!(
@@ -59,10 +61,11 @@ impl Lint<'_> {
         }
     }
 
-    /// Java's default isolation level undoes what the writers' transactions promise.
+    /// Warns of consumers that read transactional topics with Java's default, `read_uncommitted`, and so see aborted
+    /// records.
     fn uncommitted_readers(&mut self, group: &TransactionalGroup<'_>) {
         for reader in self.scenario.readers() {
-            let setting = Named::of_consumer(reader.config, "isolation.level");
+            let setting = LibrarySetting::of_consumer(reader.config, "isolation.level");
             let [path, java_path] =
                 [setting.key(), "isolation.level"].map(|key| format!("{}.{key}", reader.config_path));
             let (key, is_set) = match reader.group.filter(|_| reader.is_share) {
@@ -87,11 +90,11 @@ impl Lint<'_> {
                 );
                 self.add(&path, message, "read transactional topics with another library");
             } else if reader.config.isolation_level != IsolationLevel::ReadCommitted && !is_set {
-                let value = |level, java_word: &str| {
+                let value = |level, java_value: &str| {
                     let mut config = reader.config.clone();
                     config.isolation_level = level;
-                    let own = spell(&config, "isolation.level").filter(|_| !reader.is_share);
-                    own.map_or_else(|| toml::Value::from(java_word), |(_, value)| value)
+                    let native = to_native(&config, "isolation.level").filter(|_| !reader.is_share);
+                    native.map_or_else(|| toml::Value::from(java_value), |(_, value)| value)
                 };
                 let committed = value(IsolationLevel::ReadCommitted, "read_committed");
                 let uncommitted = value(IsolationLevel::ReadUncommitted, "read_uncommitted");
@@ -108,7 +111,7 @@ impl Lint<'_> {
     }
 }
 
-/// Whether the programs take their id back after they were fenced.
-fn persists(group: &TransactionalGroup<'_>) -> bool {
+/// Whether the programs reclaim their transactional id after being fenced.
+fn reclaims_id(group: &TransactionalGroup<'_>) -> bool {
     (group.transactions.id, group.transactions.on_fenced) == (TransactionalIds::Stable, OnFenced::Reinitialize)
 }

@@ -7,7 +7,7 @@ use reports::units::{show_count, show_duration};
 use sim_events::checks::Check;
 
 use super::Lint;
-use super::libraries::{Named, either, safe_commit_hint};
+use super::libraries::{LibrarySetting, either, safe_commit_hint};
 use crate::scenario::measures::Quantity;
 use crate::scenario::traffic::Reader;
 use crate::scenario::{CommitMode, WorkerGroup, WorkerProgram};
@@ -30,7 +30,7 @@ impl<'a> Lint<'a> {
             let (session, heartbeat) = (config.session_timeout_ms, config.heartbeat_interval_ms);
             if config.group_protocol == GroupProtocol::Classic && heartbeat.saturating_mul(3) > session {
                 let [heartbeat, session] =
-                    ["heartbeat.interval.ms", "session.timeout.ms"].map(|key| Named::of_consumer(config, key));
+                    ["heartbeat.interval.ms", "session.timeout.ms"].map(|key| LibrarySetting::of_consumer(config, key));
                 self.add(
                     &format!("{}.{}", reader.config_path, heartbeat.key()),
                     "one or two lost heartbeats end a session",
@@ -58,7 +58,8 @@ impl<'a> Lint<'a> {
         }
     }
 
-    /// More members than there are partitions, or than the coordinator admits, once all of these workers have started.
+    /// Warns if, once these workers have all started, the group has more members than partitions, or than the
+    /// coordinator admits.
     fn group_size(&mut self, reader: &Reader<'a>, group: &WorkerGroup) {
         let scenario = self.scenario;
         let now = group.start_of(group.count);
@@ -67,13 +68,14 @@ impl<'a> Lint<'a> {
             false => (1..=other.count).filter(|it| other.start_of(*it) <= now).count() as u32,
         };
         let tables = scenario.workers.iter().filter(|other| other.group == group.group);
-        // Members with other topics may find their partitions there, and those that stop hand theirs over.
+        // Ignore members with other topics, which may get partitions there, and members that stop, which hand theirs
+        // over.
         let competes = |other: &&WorkerGroup| {
-            let is_shared = |name| group.subscription().any(|own| own == name);
+            let is_shared = |name| group.subscription().any(|subscribed| subscribed == name);
             other.subscription().all(is_shared) && (other.stop.is_none() || other.name == group.name)
         };
         let members: u32 = tables.clone().filter(competes).map(running).sum();
-        let partitions: u32 = reader.topics.iter().map(|it| scenario.most_partitions(it)).sum();
+        let partitions: u32 = reader.topics.iter().map(|it| scenario.max_partitions(it)).sum();
         let path = format!("{}.count", reader.path);
         // A scenario that requires a lag shows the idle members on purpose.
         if members > partitions && !self.requires(Quantity::Lag) {
@@ -124,7 +126,7 @@ impl<'a> Lint<'a> {
                 &path,
                 format!(
                     "without commits, {} applies again after every restart and reassignment",
-                    Named::of_consumer(&group.consumer, "auto.offset.reset").quoted()
+                    LibrarySetting::of_consumer(&group.consumer, "auto.offset.reset").quoted()
                 ),
                 "commit `after`",
             ),
@@ -152,7 +154,7 @@ impl<'a> Lint<'a> {
                     let message = format!(
                         "retrying one record may take {}, longer than {}",
                         show_duration(longest),
-                        Named::of_consumer(&group.consumer, "max.poll.interval.ms").quoted()
+                        LibrarySetting::of_consumer(&group.consumer, "max.poll.interval.ms").quoted()
                     );
                     let hint = "lower `backoff` or `attempts`, or use a retry topic";
                     self.add(&format!("{path}.backoff"), message, hint);
@@ -183,7 +185,7 @@ impl<'a> Lint<'a> {
             return;
         }
         let [interval, poll_records] =
-            ["max.poll.interval.ms", "max.poll.records"].map(|key| Named::of_consumer(reader.config, key));
+            ["max.poll.interval.ms", "max.poll.records"].map(|key| LibrarySetting::of_consumer(reader.config, key));
         let message = format!(
             "a poll of {} takes {} to process, longer than {} ({}): the member is removed from its group",
             reports::numbers::counted(records, "record"),
@@ -193,13 +195,13 @@ impl<'a> Lint<'a> {
         );
         let mut hint = either(&[("raise", interval)], "lower `processing`");
         let fitting = (allowed / reader.seconds_per_record / 2.0) as u64;
-        if let Some(name) = poll_records.own().filter(|_| fitting > 0) {
+        if let Some(name) = poll_records.native_key().filter(|_| fitting > 0) {
             hint = format!("lower `{name}` to about {}, or {hint}", show_count(fitting));
         }
         self.add(&format!("{}.processing", reader.path), message, hint);
     }
 
-    /// How many records can be waiting for one poll.
+    /// The maximum number of records that can be waiting for one poll.
     fn largest_poll(&self, reader: &Reader<'a>) -> u64 {
         let scenario = self.scenario;
         if reader.topics.iter().any(|topic| scenario.is_output(topic)) {
@@ -218,9 +220,9 @@ impl<'a> Lint<'a> {
                     false => f64::from((bytes / group.record_size).max(1)),
                 });
             }
-            fetched += per_partition * f64::from(scenario.most_partitions(topic));
+            fetched += per_partition * f64::from(scenario.max_partitions(topic));
         }
-        // Members that keep up undisturbed have their largest backlog when the group has just formed.
+        // Without faults, members that keep up have their largest backlog just after the group has formed.
         let partitions: u32 = reader.topics.iter().map(|topic| topic.partitions).sum();
         let hottest = reader.topics.iter().flat_map(|topic| scenario.writers(topic));
         let hottest = hottest.map(|group| group.hottest_share()).fold(0.0, f64::max);

@@ -1,7 +1,7 @@
-//! Notes on how a valid scenario was read, where that may not be what its author assumed.
+//! Notes on how a valid scenario was interpreted, where that may surprise its author.
 //!
-//! Unlike a warning of [`super::lint`], a note does not suggest that anything is wrong with the design under test. It
-//! tells where Trial chose for the user, or allows what Kafka does not.
+//! Unlike a warning from [`super::lint`], a note does not suggest that the design under test is wrong. It points out
+//! where Trial made a choice for the user, or allows what Kafka does not.
 
 mod refused;
 mod unmodelled;
@@ -13,25 +13,24 @@ use broker_core::config::{Library, ShareGroupConfig};
 
 use super::reading::USER_PROGRAMS;
 use super::sample::Sample;
-use super::validate::place;
+use super::validate::position;
 use super::{CommitMode, Scenario};
 use crate::toml_file::draws::DrawnKey;
 use crate::toml_file::error::Problem;
-use crate::toml_file::reader::Marks;
+use crate::toml_file::reader::Spans;
 
-/// Something to know about how a scenario was read.
+/// A note on how a scenario was interpreted.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Note {
-    /// How much it matters.
     pub level: Level,
-    /// What it says, and about which place in the file.
+    /// The message, and its location in the file.
     pub problem: Problem,
 }
 
 /// How much a note matters, most important first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Level {
-    /// The result is easily misread without it.
+    /// The result is easily misread without this note.
     Important,
     /// A setting would have an effect on Kafka, and has none in a trial.
     NotModelled,
@@ -39,7 +38,7 @@ pub enum Level {
     Refused,
     /// Settings have no effect in a trial.
     Ignored,
-    /// True of most scenarios: values drawn per seed, and defaults that differ from Kafka's.
+    /// Applies to most scenarios: values drawn per seed, and defaults that differ from Kafka's.
     Background,
 }
 
@@ -51,13 +50,13 @@ impl Level {
 }
 
 impl Note {
-    /// The setting that it is about, if a trial with that setting says nothing about Kafka.
+    /// The setting that the note is about, if it makes the trial's result unrepresentative of Kafka.
     pub fn doubtful_setting(&self) -> Option<&str> {
         matches!(self.level, Level::NotModelled | Level::Refused).then(|| setting(&self.problem))
     }
 }
 
-/// Each message about a setting names that first.
+/// The setting that a message is about, which is always its first name in backticks.
 fn setting(problem: &Problem) -> &str {
     problem.message.split('`').nth(1).unwrap_or_default()
 }
@@ -70,21 +69,21 @@ impl fmt::Display for Note {
 }
 
 /// The notes on a scenario, the most important first.
-pub fn notes(scenario: &Scenario, marks: &Marks) -> Vec<Note> {
+pub fn notes(scenario: &Scenario, marks: &Spans) -> Vec<Note> {
     notes_of(&Sample::of(scenario, marks), scenario, marks)
 }
 
-/// The same from fewer seeds of a swarm, for the start of a run.
-pub fn quick_notes(scenario: &Scenario, marks: &Marks) -> Vec<Note> {
+/// Like [`notes`], but samples fewer seeds of a swarm, so that a run starts quickly.
+pub fn quick_notes(scenario: &Scenario, marks: &Spans) -> Vec<Note> {
     notes_of(&Sample::quick(scenario, marks), scenario, marks)
 }
 
-fn notes_of(sample: &Sample, scenario: &Scenario, marks: &Marks) -> Vec<Note> {
+fn notes_of(sample: &Sample, scenario: &Scenario, marks: &Spans) -> Vec<Note> {
     let mut notes = Vec::new();
     let mut add = |level, problems: Vec<Problem>| {
         notes.extend(problems.into_iter().map(|problem| Note { level, problem }));
     };
-    // An author who draws many values, or uses another form of draw, knows what a list means.
+    // An author who draws many values, or uses another form of draw, knows that a list means a random choice.
     let is_deliberate = sample.is_swarm() || sample.drawn.iter().any(|key| !key.is_bare_list);
     let is_in_doubt = |key: &&DrawnKey| key.is_bare_list && (!is_deliberate || key.path.ends_with(".topic"));
     add(
@@ -112,20 +111,20 @@ fn notes_of(sample: &Sample, scenario: &Scenario, marks: &Marks) -> Vec<Note> {
     notes
 }
 
-fn assumptions(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
+fn assumptions(scenario: &Scenario, marks: &Spans) -> Vec<Problem> {
     let note = |(index, sentence)| {
         Problem::new(
-            place(marks, &format!("assumed.{index}")),
+            position(marks, &format!("assumed.{index}")),
             format!("{}{sentence}", reports::details::ASSUMED),
         )
     };
     scenario.assumed.iter().enumerate().map(note).collect()
 }
 
-fn degraded(scenario: &Scenario, marks: &Marks) -> Option<Problem> {
+fn degraded(scenario: &Scenario, marks: &Spans) -> Option<Problem> {
     let message = "the cluster was degraded when it was described, but every trial starts from a healthy one";
     let problem =
-        Problem::new(place(marks, "described"), message).hint("only `trial drill` judges the described state");
+        Problem::new(position(marks, "described"), message).hint("only `trial drill` judges the described state");
     scenario.described.is_degraded().then_some(problem)
 }
 
@@ -134,7 +133,7 @@ fn redrawn(invalid: &Problem) -> Problem {
     Problem::new(invalid.span.clone(), message).hint("`trial lint` shows where")
 }
 
-/// A list where one value belongs.
+/// The note for a list given to a key that takes one value.
 fn list(drawn: &DrawnKey) -> Problem {
     let section = drawn.path.split('.').next().unwrap_or_default();
     let key = drawn.path.rsplit('.').next().unwrap_or_default();
@@ -165,16 +164,16 @@ fn draws(drawn: &[DrawnKey]) -> Option<Problem> {
     Some(problem.hint("each stored trial has its values in `scenario.toml`"))
 }
 
-/// One note in place of the warnings about values that Kafka refuses.
-fn not_deployable(refused: &[Problem], marks: &Marks) -> Option<Problem> {
+/// A single note that replaces the warnings about values that Kafka rejects.
+fn not_deployable(refused: &[Problem], marks: &Spans) -> Option<Problem> {
     let keys: BTreeSet<&str> = refused.iter().map(setting).collect();
     let keys = Vec::from_iter(keys).join("`, `");
     let message = format!("not deployable: Kafka refuses this scenario's `{keys}`");
-    (!refused.is_empty()).then(|| Problem::new(place(marks, "deployable"), message))
+    (!refused.is_empty()).then(|| Problem::new(position(marks, "deployable"), message))
 }
 
-/// `broker_ids` that the file does not state were inferred from its reassignment plans.
-fn inferred_broker_ids(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
+/// Notes that `broker_ids` was inferred from the reassignment plans, if the file does not state it.
+fn inferred_broker_ids(scenario: &Scenario, marks: &Spans) -> Vec<Problem> {
     let ids = &scenario.cluster.broker_ids;
     if ids.is_empty() || marks.contains_key("cluster.broker_ids.0") {
         return Vec::new();
@@ -189,12 +188,12 @@ fn inferred_broker_ids(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
     vec![Problem::new(span, message).hint(hint)]
 }
 
-/// `__consumer_offsets` is not created until there are as many brokers as it has replicas.
-fn offsets_topic(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
+/// Notes that `__consumer_offsets` cannot be created, if its replication factor exceeds the number of brokers.
+fn offsets_topic(scenario: &Scenario, marks: &Spans) -> Vec<Problem> {
     const KEY: &str = "offsets.topic.replication.factor";
     let brokers = scenario.cluster.brokers;
     let replicas = scenario.cluster.config.offsets_topic_replication_factor;
-    // A scenario without load is the cluster for programs that it does not name.
+    // A scenario without clients provides a cluster for external programs, which may use groups.
     let may_use_groups = scenario.has_groups()
         || scenario.admits_real_clients()
         || marks.contains_key(USER_PROGRAMS)
@@ -209,11 +208,11 @@ fn offsets_topic(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
     let hint =
         format!("set `\"{KEY}\" = {brokers}` in `[cluster.config]` and on your brokers, or use {replicas} brokers");
     let given = marks.get(&format!("cluster.config.{KEY}")).cloned();
-    vec![Problem::new(given.unwrap_or_else(|| place(marks, "cluster.brokers")), message).hint(hint)]
+    vec![Problem::new(given.unwrap_or_else(|| position(marks, "cluster.brokers")), message).hint(hint)]
 }
 
-/// `__transaction_state` likewise.
-fn transaction_topic(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
+/// Notes that `__transaction_state` cannot be created, if its replication factor exceeds the number of brokers.
+fn transaction_topic(scenario: &Scenario, marks: &Spans) -> Vec<Problem> {
     const KEY: &str = "transaction.state.log.replication.factor";
     let brokers = scenario.cluster.brokers;
     let replicas = scenario.cluster.config.transaction_state_log_replication_factor;
@@ -226,11 +225,12 @@ fn transaction_topic(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
     );
     let hint = format!("set `\"{KEY}\" = {brokers}` in `[cluster.config]`, or use {replicas} brokers");
     let given = marks.get(&format!("cluster.config.{KEY}")).cloned();
-    vec![Problem::new(given.unwrap_or_else(|| place(marks, "cluster.brokers")), message).hint(hint)]
+    vec![Problem::new(given.unwrap_or_else(|| position(marks, "cluster.brokers")), message).hint(hint)]
 }
 
-/// `__share_group_state` likewise. Members get no error then, only no partitions.
-fn share_state_topic(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
+/// Notes that `__share_group_state` cannot be created, if its replication factor exceeds the number of brokers. Members
+/// then get no error, but no partitions either.
+fn share_state_topic(scenario: &Scenario, marks: &Spans) -> Vec<Problem> {
     const KEY: &str = "share.coordinator.state.topic.replication.factor";
     let brokers = scenario.cluster.brokers;
     let replicas = scenario.cluster.config.share_coordinator_state_topic_replication_factor;
@@ -246,11 +246,11 @@ fn share_state_topic(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
     );
     let hint = format!("set `\"{KEY}\" = {brokers}` in `[cluster.config]`, or use {replicas} brokers");
     let given = marks.get(&format!("cluster.config.{KEY}")).cloned();
-    vec![Problem::new(given.unwrap_or_else(|| place(marks, "cluster.brokers")), message).hint(hint)]
+    vec![Problem::new(given.unwrap_or_else(|| position(marks, "cluster.brokers")), message).hint(hint)]
 }
 
-/// The defaults that differ from Kafka's, where the scenario leaves them unset and they can change its result.
-fn defaults(scenario: &Scenario, marks: &Marks) -> Option<Problem> {
+/// Lists the defaults that differ from Kafka's, if the scenario leaves them unset and they can change its result.
+fn defaults(scenario: &Scenario, marks: &Spans) -> Option<Problem> {
     let is_unset = |path: String| !marks.contains_key(&path);
     let has_faults = !scenario.faults.is_empty() || scenario.nemesis.is_some();
     let mut differences = Vec::new();

@@ -4,12 +4,12 @@ use broker_core::config::{BrokerConfig, Difference, KafkaVersion, Library, Produ
 use reports::units::show_count;
 
 use crate::scenario::Scenario;
-use crate::scenario::validate::place;
+use crate::scenario::validate::position;
 use crate::toml_file::error::Problem;
 use crate::toml_file::kafka_keys::Kind;
 use crate::toml_file::kafka_keys::definitions::KAFKA;
-use crate::toml_file::reader::Marks;
-use crate::toml_file::remark::Remark;
+use crate::toml_file::reader::Spans;
+use crate::toml_file::setting_note::SettingNote;
 use crate::toml_file::settings::deployable;
 
 const CLUSTER: &str = "cluster.config";
@@ -89,7 +89,7 @@ const ORDERED: &[(&str, &str)] = &[
     ("group.share.max.size", "group.share.max.share.sessions"),
 ];
 
-pub(super) fn settings(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
+pub(super) fn settings(scenario: &Scenario, marks: &Spans) -> Vec<Problem> {
     let mut refused = Refused {
         version: scenario.cluster.config.version,
         marks,
@@ -115,20 +115,20 @@ pub(super) fn settings(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
             );
         }
     }
-    refused.remarks();
+    refused.parser_notes();
     refused.found
 }
 
 struct Refused<'a> {
     version: KafkaVersion,
-    marks: &'a Marks,
+    marks: &'a Spans,
     found: Vec<Problem>,
 }
 
 impl Refused<'_> {
     fn add(&mut self, path: &str, message: impl Into<String>, hint: impl Into<String>) {
         self.found
-            .push(Problem::new(place(self.marks, path), message).hint(hint));
+            .push(Problem::new(position(self.marks, path), message).hint(hint));
     }
 
     fn add_if_given(&mut self, path: &str, message: impl Into<String>, hint: impl Into<String>) {
@@ -137,7 +137,7 @@ impl Refused<'_> {
         }
     }
 
-    /// The numbers that the file gives at `path` and that are out of range or out of order.
+    /// Reports the numeric settings at `path` that are out of Kafka's range, or that violate [`ORDERED`].
     fn values(&mut self, kind: Kind, path: &str, config: &impl serde::Serialize) {
         let settings = toml::Table::try_from(config).expect("settings are numbers, strings and booleans");
         let number = |key: &str| settings.get(key).and_then(toml::Value::as_integer);
@@ -219,7 +219,7 @@ impl Refused<'_> {
             let path = format!("topics.{index}.config");
             self.values(Kind::Topic, &path, &topic.config);
             let writers = scenario.writers(topic).filter(|group| !group.is_compressed(topic));
-            let largest = writers.map(|group| group.least_batch_size()).max().unwrap_or(0);
+            let largest = writers.map(|group| group.min_batch_size()).max().unwrap_or(0);
             if largest > topic.config.segment_bytes {
                 self.add(
                     &format!("{path}.segment.bytes"),
@@ -252,25 +252,25 @@ impl Refused<'_> {
         }
     }
 
-    fn remarks(&mut self) {
-        for (remark, lead, hint) in [
+    fn parser_notes(&mut self) {
+        for (note, lead, hint) in [
             (
-                Remark::WrongCase,
+                SettingNote::WrongCase,
                 "Kafka refuses this letter case for the value of",
                 "`trial explain` with the setting's name shows the spelling",
             ),
             (
-                Remark::OutOfRange,
+                SettingNote::OutOfRange,
                 "librdkafka refuses this value of",
                 "its documentation has the values that it takes",
             ),
             (
-                Remark::JavaOnly,
+                SettingNote::JavaOnly,
                 "librdkafka does not have the Java client's",
                 "the trial applies it, but a real client would not",
             ),
         ] {
-            let settings = remark.all(self.marks);
+            let settings = note.all(self.marks);
             let problems = settings.map(|it| Problem::new(it.span, format!("{lead} `{}`", it.name)).hint(hint));
             self.found.extend(problems);
         }

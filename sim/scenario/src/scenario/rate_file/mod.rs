@@ -1,7 +1,7 @@
 //! `rate_file` of producers: their rate follows a CSV file, as monitoring tools and spreadsheets export it.
 //!
-//! Reading a scenario replaces the file with `rate` and `schedule`, so that kept and shrunk scenarios do not need it.
-//! `sheet` finds the rows, `series` the rates in them, and `times`, `numbers` and `units` read single cells.
+//! Parsing a scenario replaces the file with `rate` and `schedule`, so that saved and shrunk scenarios do not need it.
+//! `sheet` finds the rows, `series` the rates in them, and `times`, `numbers` and `units` parse single cells.
 
 mod error;
 mod numbers;
@@ -15,17 +15,17 @@ use core::time::Duration;
 
 use toml::de::{DeTable, DeValue};
 
-use self::error::Unusable;
+use self::error::RateFileError;
 pub use self::series::Selection;
-use super::rate::{MOST_RATE, RateChange};
+use super::rate::{MAX_RATE, RateChange};
 use crate::toml_file::reader::Value;
 use crate::toml_file::section::{section, value};
 use crate::toml_file::writer::{text, texts};
 
-/// The largest file.
-pub const MOST_BYTES: u64 = 8 << 20;
-/// The most steps that a file becomes. A plot has fewer intervals.
-const MOST_STEPS: usize = 500;
+/// The maximum file size.
+pub const MAX_BYTES: u64 = 8 << 20;
+/// The maximum number of rate steps made from a file. A plot has fewer intervals than this.
+const MAX_STEPS: usize = 500;
 
 const ALL: &str = "all";
 
@@ -45,7 +45,7 @@ section! {
     per: Duration,
         key("per", PositiveDuration, Value("\"1s\""), "the values are records in this time: `\"1m\"` for sums per minute");
     scale: f64,
-        key("scale", Number(0.0, MOST_RATE), Value("1"), "every value is multiplied by this");
+        key("scale", Number(0.0, MAX_RATE), Value("1"), "every value is multiplied by this");
     over: Option<Duration>,
         key("over", PositiveDuration, Words("from the producers' `start` to their `stop`"),
             "the simulated time in which the whole file is played");
@@ -91,8 +91,13 @@ impl Selection {
 }
 
 impl RateFile {
-    /// The steps of each of `count` producers that are active in this time. The first is at its start.
-    pub(super) fn steps(&self, bytes: &[u8], count: u32, active: Range<Duration>) -> Result<Vec<RateChange>, Unusable> {
+    /// The rate steps for each of `count` producers that run during `active`. The first step is at its start.
+    pub(super) fn steps(
+        &self,
+        bytes: &[u8],
+        count: u32,
+        active: Range<Duration>,
+    ) -> Result<Vec<RateChange>, RateFileError> {
         let content = sheet::text(bytes)?;
         let samples = {
             let sheet = sheet::Sheet::read(&content)?;
@@ -113,26 +118,33 @@ impl RateFile {
         let step = |(share, value): (f64, f64)| {
             let micros = libm::round(over.as_secs_f64() * share * 1e6) as u64;
             let rate: f64 = format!("{:.5e}", value * factor).parse().unwrap_or(f64::INFINITY);
-            if rate > MOST_RATE {
-                let message = format!("it asks for more than {MOST_RATE} records per second");
-                return Err(Unusable::new(message, "choose a series of records, or lower `scale`"));
+            if rate > MAX_RATE {
+                let message = format!("it asks for more than {MAX_RATE} records per second");
+                return Err(RateFileError::new(
+                    message,
+                    "choose a series of records, or lower `scale`",
+                ));
             }
             Ok(RateChange::step(active.start + Duration::from_micros(micros), rate))
         };
-        let mut steps = fitted(&samples).into_iter().map(step).collect::<Result<Vec<_>, _>>()?;
+        let mut steps = downsample(&samples)
+            .into_iter()
+            .map(step)
+            .collect::<Result<Vec<_>, _>>()?;
         steps.dedup_by(|next, previous| next.rate == previous.rate);
         Ok(steps)
     }
 }
 
-/// At most [`MOST_STEPS`] values, each with its start as a share of the whole time. A sample holds until the next, and
-/// the last for the usual interval. Neighbours are averaged, which keeps the number of records.
-fn fitted(samples: &[(f64, f64)]) -> Vec<(f64, f64)> {
+/// Reduces (time, value) samples to at most [`MAX_STEPS`] values, each with its start as a fraction of the total time.
+/// A sample holds until the next, and the last one for the median interval. Neighbours are averaged, which preserves
+/// the number of records.
+fn downsample(samples: &[(f64, f64)]) -> Vec<(f64, f64)> {
     let mut lengths: Vec<f64> = samples.windows(2).map(|pair| pair[1].0 - pair[0].0).collect();
     let mut sorted = lengths.clone();
     sorted.sort_by(f64::total_cmp);
     lengths.push(sorted.get(sorted.len().saturating_sub(1) / 2).copied().unwrap_or(1.0));
-    let (whole, size) = (lengths.iter().sum::<f64>(), samples.len().div_ceil(MOST_STEPS));
+    let (total, size) = (lengths.iter().sum::<f64>(), samples.len().div_ceil(MAX_STEPS));
     let merged = |(part, lengths): (&[(f64, f64)], &[f64])| {
         let records: f64 = part
             .iter()
@@ -140,14 +152,14 @@ fn fitted(samples: &[(f64, f64)]) -> Vec<(f64, f64)> {
             .map(|((_, value), length)| value * length)
             .sum();
         (
-            (part[0].0 - samples[0].0) / whole,
+            (part[0].0 - samples[0].0) / total,
             records / lengths.iter().sum::<f64>(),
         )
     };
     samples.chunks(size).zip(lengths.chunks(size)).map(merged).collect()
 }
 
-/// Every file that the text of a scenario file names as a `rate_file`, with the place where its name begins.
+/// Every file that a scenario's text names as a `rate_file`, with the byte offset of its name.
 pub fn named_in(text: &str) -> Vec<(String, usize)> {
     fn visit(value: &toml::Spanned<DeValue<'_>>, keys: (bool, bool), found: &mut Vec<(String, usize)>) {
         match value.get_ref() {

@@ -1,27 +1,28 @@
 //! Finds the series of a table, and adds up those that are selected.
 //!
-//! Grafana and CloudWatch give each series a column. Datadog gives it rows, which labels in other columns tell apart.
+//! Grafana and CloudWatch give each series its own column. Datadog gives each its own rows, identified by labels in
+//! other columns.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::error::{Unusable, shown};
+use super::error::{RateFileError, shown};
 use super::numbers::{is_gap, is_number, number, split_unit};
 use super::sheet::Sheet;
 use super::units::{Measure, Unit};
 
-/// Which series of a file count.
+/// The series of a file to use.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub enum Selection {
-    /// The file has only one.
+    /// The file must have exactly one series.
     #[default]
     Only,
-    /// The sum of all.
+    /// The sum of all series.
     All,
-    /// The sum of those with these names.
+    /// The sum of the named series.
     Named(Vec<String>),
 }
 
-/// The header of a column, and the labels of the rows.
+/// The names that identify a series: its column's header and its rows' labels.
 type Names<'a> = Vec<&'a str>;
 
 struct Cell<'a> {
@@ -30,23 +31,23 @@ struct Cell<'a> {
     text: &'a str,
 }
 
-/// What the scenario says about the values.
+/// The scenario's options for interpreting the values.
 pub(super) struct Options {
     pub decimal: Option<char>,
-    /// Replaces the period of the values' units, in seconds.
+    /// The period that the values refer to, in seconds. Overrides the period of their units.
     pub per: Option<f64>,
-    /// Whether there is a `scale`, which bytes need to become records.
+    /// Whether the scenario has a `scale`, which is needed to convert bytes to records.
     pub is_scaled: bool,
 }
 
-/// The sum of the selected series per second, at each time from the file's first value on; never empty.
-/// All selections from one file have the same times, so that their curves line up.
+/// The per-second sum of the selected series, as (time, rate) from the file's first value on. Never empty. All
+/// selections from one file have the same times, so that their curves line up.
 pub(super) fn samples(
     sheet: &Sheet,
     times: &[f64],
     selection: &Selection,
     options: &Options,
-) -> Result<Vec<(f64, f64)>, Unusable> {
+) -> Result<Vec<(f64, f64)>, RateFileError> {
     let all = find(sheet, times, selection);
     let reported = sorted(
         all.values()
@@ -59,7 +60,7 @@ pub(super) fn samples(
         .iter_mut()
         .for_each(|cells| cells.retain(|cell| !is_gap(cell.text)));
     if series.iter().all(Vec::is_empty) {
-        return Err(Unusable::new(
+        return Err(RateFileError::new(
             "it has times, but no values",
             "export a time range with data",
         ));
@@ -70,7 +71,7 @@ pub(super) fn samples(
     };
     check_units(&series, decimal, options.is_scaled)?;
     let moments = sorted(times.iter().copied().filter(|time| *time >= reported[0]));
-    // By how much the sum changes at each moment, and after the last.
+    // The change of the sum at each time, plus one entry for after the last.
     let mut changes = vec![0.0; moments.len() + 1];
     for mut cells in series {
         cells.sort_by(|one, other| one.time.total_cmp(&other.time));
@@ -78,7 +79,7 @@ pub(super) fn samples(
             .windows(2)
             .find(|pair| pair[0].time == pair[1].time && pair[0].text != pair[1].text)
         {
-            return Err(Unusable::at(
+            return Err(RateFileError::at(
                 other.line,
                 format!("line {} has another value for the same time", one.line),
                 "remove one of them, or export times in UTC and with seconds",
@@ -94,7 +95,7 @@ pub(super) fn samples(
     }
     let sums = changes.into_iter().scan(0.0, |sum, change| {
         *sum += change;
-        // Sums of differences leave a residue where they should be 0.
+        // Summing differences leaves a rounding error where the sum should be 0.
         Some(if *sum < 1e-6 { 0.0 } else { *sum })
     });
     Ok(moments.into_iter().zip(sums).collect())
@@ -107,9 +108,9 @@ fn sorted(times: impl Iterator<Item = f64>) -> Vec<f64> {
     times
 }
 
-/// The time from which each value of a series no longer counts. `reported` has the times of all values in the file.
+/// The time at which each value of a series stops applying. `reported` has the times of all values in the file.
 ///
-/// A gap is a failure of the monitoring if it is one sample long, or if no series reports during it. Otherwise the
+/// A gap counts as a monitoring failure if it is one sample long, or if no series reports during it. Otherwise the
 /// series has stopped, as when its host is replaced, and holding its value would count the traffic twice.
 fn ends(cells: &[Cell<'_>], reported: &[f64]) -> Vec<f64> {
     let mut intervals = Vec::from_iter(cells.windows(2).map(|pair| pair[1].time - pair[0].time));
@@ -134,8 +135,8 @@ fn ends(cells: &[Cell<'_>], reported: &[f64]) -> Vec<f64> {
     cells.iter().enumerate().map(end).collect()
 }
 
-/// Refuses to take bytes for records, and a series whose values count different things.
-fn check_units(series: &[Vec<Cell<'_>>], decimal: char, is_scaled: bool) -> Result<(), Unusable> {
+/// Rejects values in bytes unless there is a `scale`, and a series whose values have different units.
+fn check_units(series: &[Vec<Cell<'_>>], decimal: char, is_scaled: bool) -> Result<(), RateFileError> {
     let mut previous: Option<(usize, &Cell<'_>, Measure<'_>)> = None;
     for (index, cells) in series.iter().enumerate() {
         for cell in cells {
@@ -153,7 +154,7 @@ fn check_units(series: &[Vec<Cell<'_>>], decimal: char, is_scaled: bool) -> Resu
                     shown(other.text),
                     other.line
                 );
-                return Err(Unusable::at(
+                return Err(RateFileError::at(
                     cell.line,
                     message,
                     "select `series` of one unit, or export plain numbers",
@@ -162,7 +163,7 @@ fn check_units(series: &[Vec<Cell<'_>>], decimal: char, is_scaled: bool) -> Resu
         }
     }
     match previous {
-        Some((_, cell, Measure::Bytes)) if !is_scaled => Err(Unusable::at(
+        Some((_, cell, Measure::Bytes)) if !is_scaled => Err(RateFileError::at(
             cell.line,
             format!("{} is an amount of data, not a number of records", shown(cell.text)),
             "set `scale` to 1 divided by the bytes of a record, such as `scale = 0.01` for 100 bytes",
@@ -171,7 +172,7 @@ fn check_units(series: &[Vec<Cell<'_>>], decimal: char, is_scaled: bool) -> Resu
     }
 }
 
-fn value<'a>(cell: &Cell<'a>, decimal: char) -> Result<(f64, Unit<'a>), Unusable> {
+fn value<'a>(cell: &Cell<'a>, decimal: char) -> Result<(f64, Unit<'a>), RateFileError> {
     let (digits, unit) = split_unit(cell.text);
     let (what, hint) = match number(cell.text, decimal).zip(Unit::parse(unit)) {
         Some((value, unit)) if value >= 0.0 => return Ok((value, unit)),
@@ -189,14 +190,18 @@ fn value<'a>(cell: &Cell<'a>, decimal: char) -> Result<(f64, Unit<'a>), Unusable
             "export plain numbers (in Grafana without \"Formatted data\"), and convert them with `per` and `scale`",
         ),
     };
-    Err(Unusable::at(cell.line, format!("{} {what}", shown(cell.text)), hint))
+    Err(RateFileError::at(
+        cell.line,
+        format!("{} {what}", shown(cell.text)),
+        hint,
+    ))
 }
 
 fn find<'a>(sheet: &'a Sheet, times: &[f64], selection: &Selection) -> BTreeMap<Names<'a>, Vec<Cell<'a>>> {
     let has_numbers = |column: usize| sheet.rows.iter().any(|row| is_number(row.cell(column)));
     let repeats = times.iter().map(|time| time.to_bits()).collect::<BTreeSet<_>>().len() < times.len();
     let is_value = |name: &str| name.eq_ignore_ascii_case("value");
-    // Beside a column `value`, numbers such as a broker's id are labels too.
+    // If there is a `value` column, other numeric columns, such as a broker id, are labels too.
     let has_value = sheet.columns.iter().any(|(_, name)| is_value(name));
     let (mut values, mut labels): (Vec<_>, Vec<_>) = sheet.columns.iter().partition(|(column, name)| {
         if repeats && has_value {
@@ -208,7 +213,8 @@ fn find<'a>(sheet: &'a Sheet, times: &[f64], selection: &Selection) -> BTreeMap<
     if values.is_empty() {
         values.extend(labels.pop());
     }
-    // Where each time has one row, text is usually a remark. But hosts may also be sampled at different times.
+    // If each time has one row, text columns are usually comments. They may still be labels, since hosts can be sampled
+    // at different times.
     if !repeats {
         let selects_rows = match selection {
             Selection::Only => false,
@@ -236,8 +242,8 @@ fn find<'a>(sheet: &'a Sheet, times: &[f64], selection: &Selection) -> BTreeMap<
 fn select<'a>(
     mut series: BTreeMap<Names<'a>, Vec<Cell<'a>>>,
     selection: &Selection,
-) -> Result<Vec<Vec<Cell<'a>>>, Unusable> {
-    /// A message names at most this many.
+) -> Result<Vec<Vec<Cell<'a>>>, RateFileError> {
+    /// The maximum number of series that a message lists.
     const LISTED: usize = 12;
     let names: BTreeSet<&str> = series
         .keys()
@@ -245,37 +251,37 @@ fn select<'a>(
         .copied()
         .filter(|name| !name.is_empty())
         .collect();
-    let is_telling = |name: &&str| series.len() == 1 || !series.keys().all(|names| names.contains(name));
-    let telling: Vec<String> = names
+    let is_distinctive = |name: &&str| series.len() == 1 || !series.keys().all(|names| names.contains(name));
+    let distinctive: Vec<String> = names
         .iter()
         .copied()
-        .filter(is_telling)
+        .filter(is_distinctive)
         .take(LISTED + 1)
         .map(shown)
         .collect();
-    let more = if telling.len() > LISTED { ", …" } else { "" };
-    let listed = telling[..telling.len().min(LISTED)].join(", ") + more;
+    let more = if distinctive.len() > LISTED { ", …" } else { "" };
+    let listed = distinctive[..distinctive.len().min(LISTED)].join(", ") + more;
     match selection {
         Selection::Only if series.len() > 1 => {
-            return Err(Unusable::new(
+            return Err(RateFileError::new(
                 format!("it has {} series: {listed}", series.len()),
                 "add `series = [\"NAME\"]`, or `series = \"all\"` for their sum",
             ));
         }
         Selection::Only | Selection::All => {}
-        Selection::Named(wanted) => {
-            if let Some(unknown) = wanted.iter().find(|name| !names.contains(name.as_str())) {
+        Selection::Named(requested) => {
+            if let Some(unknown) = requested.iter().find(|name| !names.contains(name.as_str())) {
                 let message = format!("it has no series {}", shown(unknown));
-                return Err(Unusable::new(message, format!("there are: {listed}")));
+                return Err(RateFileError::new(message, format!("there are: {listed}")));
             }
-            series.retain(|names, _| wanted.iter().any(|name| names.contains(&name.as_str())));
+            series.retain(|names, _| requested.iter().any(|name| names.contains(&name.as_str())));
         }
     }
     Ok(series.into_values().collect())
 }
 
-/// The first value that can be read in only one way decides.
-fn find_decimal<'a>(cells: impl Iterator<Item = &'a Cell<'a>>, has_commas: bool) -> Result<char, Unusable> {
+/// Infers the decimal separator from the first value that parses with only one of the two.
+fn find_decimal<'a>(cells: impl Iterator<Item = &'a Cell<'a>>, has_commas: bool) -> Result<char, RateFileError> {
     let mut doubtful = None;
     for cell in cells {
         match (number(cell.text, '.'), number(cell.text, ',')) {
@@ -289,7 +295,7 @@ fn find_decimal<'a>(cells: impl Iterator<Item = &'a Cell<'a>>, has_commas: bool)
         }
     }
     doubtful.map_or(Ok('.'), |cell| {
-        Err(Unusable::at(
+        Err(RateFileError::at(
             cell.line,
             format!("{} may have a decimal or a thousands separator", shown(cell.text)),
             "add `decimal = \"point\"` or `decimal = \"comma\"`",

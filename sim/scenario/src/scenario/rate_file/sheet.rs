@@ -3,26 +3,25 @@
 use csv::{ReaderBuilder, StringRecord, Trim};
 use reports::encoding::decode_lossy;
 
-use super::error::{Unusable, shown};
+use super::error::{RateFileError, shown};
 use super::numbers::{is_gap, is_number, number, split_unit};
-use super::times::{DAY, is_date, moment, time_of_day};
+use super::times::{DAY, is_date, time_of_day, timestamp};
 
-/// In the order in which they are tried: a comma may also be a decimal separator.
+/// The cell separators to try, in order. The comma is last, since it may also be a decimal separator.
 const SEPARATORS: [u8; 4] = *b"\t;|,";
-/// The layout is taken from this many rows at the top.
-const SURVEYED: usize = 200;
-/// The most columns.
-const MOST_COLUMNS: usize = 1_000;
+/// The number of leading rows from which the layout is inferred.
+const SCANNED_ROWS: usize = 200;
+const MAX_COLUMNS: usize = 1_000;
 
 const EXAMPLE: &str = "each row needs a time and a number, such as `2024-03-01T10:00:00Z,1250` or `1709287200;1250,5`";
 
 /// The text of a file, with Unix line endings.
-pub(super) fn text(bytes: &[u8]) -> Result<String, Unusable> {
+pub(super) fn text(bytes: &[u8]) -> Result<String, RateFileError> {
     let text = decode_lossy(bytes)
         .ok()
         .filter(|text| !text.starts_with("PK\x03\x04"))
         .ok_or_else(|| {
-            Unusable::new(
+            RateFileError::new(
                 "it is a workbook or an archive, not text",
                 "save the sheet as CSV in UTF-8, or unpack the file",
             )
@@ -36,40 +35,40 @@ pub(super) struct Row {
 }
 
 impl Row {
-    /// Empty beyond the end of a short row.
+    /// The cell in `column`, or an empty string if the row is too short.
     pub fn cell(&self, column: usize) -> &str {
         self.cells.get(column).unwrap_or_default()
     }
 
-    /// Without the empty cells at its end.
+    /// The number of cells, not counting trailing empty ones.
     fn width(&self) -> usize {
         let last = (0..self.cells.len()).rfind(|column| !self.cell(*column).is_empty());
         last.map_or(0, |last| last + 1)
     }
 }
 
-/// Where a row has its time.
+/// The column that holds a row's time, and its format.
 #[derive(Clone, Copy)]
-enum Clock {
-    /// A date with or without a time, and the column of the time of day if that is separate.
+enum TimeColumn {
+    /// The column of a date, which may include a time, and the column of the time of day if that is separate.
     Date(usize, Option<usize>),
     TimeOfDay(usize),
-    /// In any unit, since any moment.
+    /// The column of a numeric time, with any unit and epoch.
     Number(usize),
 }
 
-impl Clock {
-    fn find(rows: &[Row]) -> Option<Clock> {
-        let width = rows.iter().map(Row::width).max()?.min(MOST_COLUMNS);
-        let mostly = |column: usize, is_it: &dyn Fn(&str) -> bool| {
+impl TimeColumn {
+    fn find(rows: &[Row]) -> Option<TimeColumn> {
+        let width = rows.iter().map(Row::width).max()?.min(MAX_COLUMNS);
+        let mostly = |column: usize, predicate: &dyn Fn(&str) -> bool| {
             let cells = rows.iter().map(|row| row.cell(column));
             // Titles and headers may outnumber the rows of a short file, but few of them begin with a digit.
             let others = cells
                 .clone()
-                .filter(|cell| cell.starts_with(|c: char| c.is_ascii_digit()) && !is_it(cell));
-            cells.clone().filter(|cell| is_it(cell)).count() > others.count()
+                .filter(|cell| cell.starts_with(|c: char| c.is_ascii_digit()) && !predicate(cell));
+            cells.clone().filter(|cell| predicate(cell)).count() > others.count()
         };
-        let first = |is_it: &dyn Fn(&str) -> bool| (0..width).find(|column| mostly(*column, is_it));
+        let first = |predicate: &dyn Fn(&str) -> bool| (0..width).find(|column| mostly(*column, predicate));
         let is_named = |column: &usize| {
             let is_time = |cell: &str| {
                 ["time", "date", "epoch", "unix"]
@@ -79,31 +78,33 @@ impl Clock {
             rows.iter().any(|row| row.width() > 1 && is_time(row.cell(*column))) && mostly(*column, &is_number)
         };
         match (first(&is_date), first(&|cell| time_of_day(cell).is_some())) {
-            (Some(date), time) => Some(Clock::Date(date, time)),
-            (None, Some(time)) => Some(Clock::TimeOfDay(time)),
+            (Some(date), time) => Some(TimeColumn::Date(date, time)),
+            (None, Some(time)) => Some(TimeColumn::TimeOfDay(time)),
             (None, None) => {
                 let column = (0..width).find(is_named);
-                column.or_else(|| mostly(0, &is_number).then_some(0)).map(Clock::Number)
+                column
+                    .or_else(|| mostly(0, &is_number).then_some(0))
+                    .map(TimeColumn::Number)
             }
         }
     }
 
     fn column(self) -> usize {
-        let (Clock::Date(column, _) | Clock::TimeOfDay(column) | Clock::Number(column)) = self;
+        let (TimeColumn::Date(column, _) | TimeColumn::TimeOfDay(column) | TimeColumn::Number(column)) = self;
         column
     }
 
     fn has(self, column: usize) -> bool {
-        column == self.column() || matches!(self, Clock::Date(_, Some(time)) if time == column)
+        column == self.column() || matches!(self, TimeColumn::Date(_, Some(time)) if time == column)
     }
 
     fn read(self, row: &Row, is_day_first: bool) -> Option<f64> {
         let cell = row.cell(self.column());
         match self {
-            Clock::Date(_, None) => moment(cell, is_day_first),
-            Clock::Date(_, Some(time)) => Some(moment(cell, is_day_first)? + time_of_day(row.cell(time))?),
-            Clock::TimeOfDay(_) => time_of_day(cell),
-            Clock::Number(_) => number(cell, '.').or_else(|| number(cell, ',')),
+            TimeColumn::Date(_, None) => timestamp(cell, is_day_first),
+            TimeColumn::Date(_, Some(time)) => Some(timestamp(cell, is_day_first)? + time_of_day(row.cell(time))?),
+            TimeColumn::TimeOfDay(_) => time_of_day(cell),
+            TimeColumn::Number(_) => number(cell, '.').or_else(|| number(cell, ',')),
         }
     }
 
@@ -115,49 +116,49 @@ impl Clock {
 /// The table of a file, without titles, repeated headers and totals.
 pub(super) struct Sheet {
     pub rows: Vec<Row>,
-    /// The columns that are not the time, each with its header.
+    /// The index and header of each column other than the time.
     pub columns: Vec<(usize, String)>,
     /// Whether cells are separated by commas.
     pub has_commas: bool,
-    clock: Clock,
+    time_column: TimeColumn,
 }
 
 impl Sheet {
-    pub fn read(text: &str) -> Result<Sheet, Unusable> {
+    pub fn read(text: &str) -> Result<Sheet, RateFileError> {
         let first = text.lines().next().unwrap_or_default().trim_matches('"');
         let separators = match first.strip_prefix("sep=").map(str::as_bytes) {
             Some([separator, ..]) => vec![*separator],
             _ => SEPARATORS.to_vec(),
         };
         let layout = |separator: u8| {
-            let top: Vec<Row> = rows(text, separator).take(SURVEYED).collect();
-            let clock = Clock::find(&top)?;
+            let top: Vec<Row> = rows(text, separator).take(SCANNED_ROWS).collect();
+            let time_column = TimeColumn::find(&top)?;
             let has_value = |row: &Row| {
                 let is_value = |cell: &str| is_number(split_unit(cell).0) || is_gap(cell);
                 let mut cells = row.cells.iter().enumerate();
-                cells.any(|(column, cell)| !clock.has(column) && is_value(cell))
+                cells.any(|(column, cell)| !time_column.has(column) && is_value(cell))
             };
-            // A title may be a date, but it is followed by a header or by nothing.
-            let is_data = |row: &Row| clock.is_in(row) && row.width() > 1 && has_value(row);
+            // A title may look like a date, but no value follows it in its row.
+            let is_data = |row: &Row| time_column.is_in(row) && row.width() > 1 && has_value(row);
             let mut start = top.iter().position(is_data)?;
-            while start > 0 && clock.is_in(&top[start - 1]) {
+            while start > 0 && time_column.is_in(&top[start - 1]) {
                 start -= 1;
             }
-            Some((separator, clock, start))
+            Some((separator, time_column, start))
         };
-        let (separator, clock, start) = separators.into_iter().find_map(layout).ok_or_else(|| {
+        let (separator, time_column, start) = separators.into_iter().find_map(layout).ok_or_else(|| {
             let last = text
                 .lines()
                 .enumerate()
                 .filter(|(_, line)| !line.trim().is_empty())
-                .take(SURVEYED)
+                .take(SCANNED_ROWS)
                 .last();
             match last {
                 Some((index, line)) => {
                     let message = format!("{} is not a time and a rate, nor is any line before it", shown(line));
-                    Unusable::at(index + 1, message, EXAMPLE)
+                    RateFileError::at(index + 1, message, EXAMPLE)
                 }
-                None => Unusable::new("it is empty", EXAMPLE),
+                None => RateFileError::new("it is empty", EXAMPLE),
             }
         })?;
 
@@ -165,15 +166,18 @@ impl Sheet {
         let mut rows = above.split_off(start);
         let header = above.iter().rfind(|row| row.width() > 1);
         if let Some(header) = header {
-            // A first row whose time is misspelt must not pass for the header.
-            if header.cell(clock.column()).starts_with(|c: char| c.is_ascii_digit()) {
-                return Err(no_time(header, clock));
+            // A first data row with a malformed time must not be mistaken for the header.
+            if header
+                .cell(time_column.column())
+                .starts_with(|c: char| c.is_ascii_digit())
+            {
+                return Err(no_time(header, time_column));
             }
             rows.retain(|row| row.cells != header.cells);
         }
         let is_footer = |row: &mut Row| {
-            let time = row.cell(clock.column());
-            !clock.is_in(row)
+            let time = row.cell(time_column.column());
+            !time_column.is_in(row)
                 && (row.width() == 1 || !time.contains(|c: char| c.is_ascii_digit()))
                 && !time.starts_with(|c: char| c.is_ascii_digit())
         };
@@ -181,14 +185,14 @@ impl Sheet {
 
         let widest = rows.iter().map(Row::width).max().unwrap_or(0);
         let width = header.map_or(widest, |header| header.cells.len());
-        if let Some(row) = rows.iter().find(|row| row.width() > width.min(MOST_COLUMNS)) {
+        if let Some(row) = rows.iter().find(|row| row.width() > width.min(MAX_COLUMNS)) {
             let message = format!(
                 "it has {} cells, but at most {} fit",
                 row.width(),
-                width.min(MOST_COLUMNS)
+                width.min(MAX_COLUMNS)
             );
             let hint = "give each column a header, and put values that contain the separator into quotes";
-            return Err(Unusable::at(row.line, message, hint));
+            return Err(RateFileError::at(row.line, message, hint));
         }
         let named = |column: usize| {
             let name = header.map(|header| header.cell(column)).filter(|name| !name.is_empty());
@@ -198,24 +202,27 @@ impl Sheet {
             )
         };
         Ok(Sheet {
-            columns: (0..widest).filter(|column| !clock.has(*column)).map(named).collect(),
+            columns: (0..widest)
+                .filter(|column| !time_column.has(*column))
+                .map(named)
+                .collect(),
             rows,
             has_commas: separator == b',',
-            clock,
+            time_column,
         })
     }
 
-    /// The time of each row since that of the first. Only their proportions matter, so the unit is left open.
-    pub fn times(&self, is_day_first: Option<bool>) -> Result<Vec<f64>, Unusable> {
+    /// The time of each row relative to the first. The unit is unspecified, since only the proportions matter.
+    pub fn times(&self, is_day_first: Option<bool>) -> Result<Vec<f64>, RateFileError> {
         let read = |is_day_first: bool| {
-            let time = |(index, row)| self.clock.read(row, is_day_first).ok_or(index);
+            let time = |(index, row)| self.time_column.read(row, is_day_first).ok_or(index);
             let mut times = self
                 .rows
                 .iter()
                 .enumerate()
                 .map(time)
                 .collect::<Result<Vec<f64>, usize>>()?;
-            if matches!(self.clock, Clock::TimeOfDay(_)) {
+            if matches!(self.time_column, TimeColumn::TimeOfDay(_)) {
                 for index in 1..times.len() {
                     times[index] += DAY * libm::round((times[index - 1] - times[index]) / DAY);
                 }
@@ -228,11 +235,11 @@ impl Sheet {
                 (Ok(one), Ok(other)) => {
                     if let Some(index) = one.iter().zip(&other).position(|(one, other)| one != other) {
                         let row = &self.rows[index];
-                        return Err(Unusable::at(
+                        return Err(RateFileError::at(
                             row.line,
                             format!(
                                 "{} may begin with the day or the month",
-                                shown(row.cell(self.clock.column()))
+                                shown(row.cell(self.time_column.column()))
                             ),
                             "add `dates = \"day-first\"` or `dates = \"month-first\"`",
                         ));
@@ -243,14 +250,18 @@ impl Sheet {
                 (one, other) => one.or(other),
             },
         };
-        times.map_err(|index| no_time(&self.rows[index], self.clock))
+        times.map_err(|index| no_time(&self.rows[index], self.time_column))
     }
 }
 
-fn no_time(row: &Row, clock: Clock) -> Unusable {
-    let cells = row.cells.iter().enumerate().filter(|(column, _)| clock.has(*column));
+fn no_time(row: &Row, time_column: TimeColumn) -> RateFileError {
+    let cells = row
+        .cells
+        .iter()
+        .enumerate()
+        .filter(|(column, _)| time_column.has(*column));
     let time = cells.map(|(_, cell)| cell).collect::<Vec<_>>().join(" ");
-    Unusable::at(
+    RateFileError::at(
         row.line,
         format!("{} is not a time like those of the other rows", shown(&time)),
         "write all times in one way, such as `2024-03-01T10:00:00Z` or seconds since the epoch, or remove the line",
@@ -266,12 +277,12 @@ fn rows(text: &str, separator: u8) -> impl Iterator<Item = Row> {
         .flexible(true)
         .trim(Trim::All);
     let records = builder.from_reader(text.as_bytes()).into_records();
-    // Reading text with any number of cells cannot fail.
+    // A flexible reader cannot fail on valid text, so `flatten` drops nothing.
     let rows = records.flatten().map(|cells| {
         let (line, byte) = cells
             .position()
             .map_or((1, 0), |at| (at.line() as usize, at.byte() as usize));
-        // A position is that of the blank lines before the record.
+        // A record's position points at any blank lines before it, so skip those.
         let blank = text.as_bytes()[byte..]
             .iter()
             .take_while(|byte| **byte == b'\n')

@@ -1,23 +1,23 @@
-//! Times as exports spell them: ISO 8601, local dates, times of day.
+//! Parses times as exports write them: ISO 8601, local dates, times of day.
 
 use chrono::{NaiveDate, NaiveTime, Timelike};
 
 const YEAR_FIRST: [&str; 3] = ["%Y-%m-%d", "%Y/%m/%d", "%Y.%m.%d"];
 const DAY_FIRST: [&str; 2] = ["%d/%m/", "%d-%m-"];
 const MONTH_FIRST: [&str; 2] = ["%m/%d/", "%m-%d-"];
-/// What may come before the year in any country.
-const EITHER: [&str; 5] = ["%d.%m.", "%d-%B-", "%d %B ", "%B %d, ", "%B %d "];
+/// Day and month formats that are unambiguous in any locale. The year follows them.
+const UNAMBIGUOUS: [&str; 5] = ["%d.%m.", "%d-%B-", "%d %B ", "%B %d, ", "%B %d "];
 const CLOCKS: [&str; 4] = ["%I:%M:%S%.f %p", "%I:%M %p", "%H:%M:%S%.f", "%H:%M"];
 
 pub(super) const DAY: f64 = 86_400.0;
 
-/// Whether it is a date, with or without a time, in either order of day and month.
+/// Whether a cell is a date, with or without a time, in either order of day and month.
 pub(super) fn is_date(cell: &str) -> bool {
-    moment(cell, true).or_else(|| moment(cell, false)).is_some()
+    timestamp(cell, true).or_else(|| timestamp(cell, false)).is_some()
 }
 
-/// A date with an optional time and zone, in seconds since the epoch.
-pub(super) fn moment(cell: &str, is_day_first: bool) -> Option<f64> {
+/// Parses a date with an optional time and zone, into seconds since the epoch.
+pub(super) fn timestamp(cell: &str, is_day_first: bool) -> Option<f64> {
     let (date, rest) = date(cell, is_day_first)?;
     let midnight = date.and_time(NaiveTime::MIN).and_utc().timestamp() as f64;
     match rest.trim_start_matches(['T', ',', '@', ' ']) {
@@ -40,10 +40,10 @@ fn date(cell: &str, is_day_first: bool) -> Option<(NaiveDate, &str)> {
             .into_iter()
             .find_map(|year| parse(&format!("{start}{year}")))
     };
-    starts.into_iter().chain(EITHER).find_map(with_year)
+    starts.into_iter().chain(UNAMBIGUOUS).find_map(with_year)
 }
 
-/// A time with an optional zone, in seconds since midnight in UTC.
+/// Parses a time with an optional zone, into seconds since midnight UTC.
 pub(super) fn time_of_day(cell: &str) -> Option<f64> {
     CLOCKS.into_iter().find_map(|format| {
         let (time, zone) = NaiveTime::parse_and_remainder(cell, format).ok()?;

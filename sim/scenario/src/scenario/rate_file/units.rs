@@ -1,6 +1,7 @@
 //! The units that Grafana and other tools append to a value: `K req/s`, `ops/min`, `MiB/s`, `kbps`.
 
-/// `B` is Grafana's billion, and `Mil`, `Bil` and `Tri` are from its `short` format.
+/// The magnitude prefixes and their factors. `B` is Grafana's billion, and `Mil`, `Bil` and `Tri` are from its `short`
+/// format.
 const PREFIXES: [(&[&str], f64); 11] = [
     (&[""], 1.0),
     (&["µ", "μ"], 1e-6),
@@ -22,21 +23,21 @@ const PERIODS: [(&[&str], f64); 3] = [
 const RECORDS: [&str; 12] = [
     "count", "event", "evt", "io", "key", "message", "msg", "op", "rec", "record", "req", "request",
 ];
-/// These need a period, as in `c/s` and `mps`.
+/// Abbreviations that count as records only when a period follows, as in `c/s` and `mps`.
 const SHORT_RECORDS: [&str; 10] = ["c", "e", "m", "o", "p", "q", "r", "rd", "t", "w"];
 
-/// What the values count.
+/// The kind of thing that the values count.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Measure<'a> {
     Records,
     Bytes,
-    /// Records under a name of the user's, as in `orders/s`.
+    /// Records under a user-defined name, as in `orders/s`.
     Named(&'a str),
 }
 
 #[derive(Clone, Copy)]
 pub(super) struct Unit<'a> {
-    /// Converts a value to single records or bytes.
+    /// The factor that converts a value to single records or bytes.
     pub factor: f64,
     /// The period in seconds, which is 1 if the unit names none.
     pub seconds: f64,
@@ -47,10 +48,10 @@ impl<'a> Unit<'a> {
     pub fn parse(text: &'a str) -> Option<Unit<'a>> {
         let period = spellings(&PERIODS).find_map(|(suffix, seconds)| Some((text.strip_suffix(suffix)?, seconds)));
         let (quantity, seconds) = period.unwrap_or((text, 1.0));
-        let readings = || {
+        let candidates = || {
             spellings(&PREFIXES).filter_map(|(prefix, factor)| Some((quantity.strip_prefix(prefix)?.trim(), factor)))
         };
-        let known = readings().find_map(|(noun, factor)| {
+        let known = candidates().find_map(|(noun, factor)| {
             let word = noun.to_ascii_lowercase();
             match (noun, word.strip_suffix('s').unwrap_or(&word)) {
                 ("B" | "Bs", _) | (_, "byte") => Some((factor, Measure::Bytes)),
@@ -64,7 +65,7 @@ impl<'a> Unit<'a> {
             let is_data = noun.ends_with('b') || noun.contains("bit") || noun.contains("byte");
             noun.chars().all(|c| c.is_ascii_lowercase()) && !noun.starts_with('k') && !is_data && text.contains('/')
         };
-        let named = || readings().find_map(|(noun, factor)| is_name(noun).then_some((factor, Measure::Named(noun))));
+        let named = || candidates().find_map(|(noun, factor)| is_name(noun).then_some((factor, Measure::Named(noun))));
         let (factor, measure) = known.or_else(named)?;
         Some(Unit {
             factor,

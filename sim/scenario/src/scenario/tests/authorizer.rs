@@ -1,4 +1,4 @@
-//! `[authorizer]` and `revoke_acl`.
+//! Tests of `[authorizer]` and `revoke_acl`.
 
 use crate::scenario::parse::parse;
 use crate::toml_file::error::ScenarioError;

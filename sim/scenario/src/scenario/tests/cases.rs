@@ -1,4 +1,4 @@
-//! Files that leave values to each seed.
+//! Tests of files with ranges and choices, from which each seed draws its own values.
 
 use std::collections::BTreeSet;
 
@@ -47,13 +47,13 @@ fn each_seed_has_a_case_of_its_own() {
         assert!(case.duration >= Duration::from_secs(20) && case.duration <= Duration::from_secs(90));
         assert!((1..=64).contains(&case.topics[0].partitions));
         assert!((10.0..=500.0).contains(&case.producers[0].rate));
-        // Four replicas need the cluster of five.
+        // A replication factor of 4 is only drawn together with five brokers.
         assert!(u32::from(case.topics[0].replication_factor) <= case.cluster.brokers);
     }
     let share = |is_so: fn(&&Scenario) -> bool| cases.iter().filter(is_so).count() as f64 / cases.len() as f64;
     assert!((0.4..0.6).contains(&share(|case| case.faults.is_empty())));
     assert!((0.17..0.33).contains(&share(|case| case.nemesis.is_some())));
-    // By powers, 1 to 8 partitions are half of 1 to 64.
+    // On a logarithmic scale, 1 to 8 partitions are half of the range 1 to 64.
     assert!((0.4..0.65).contains(&share(|case| case.topics[0].partitions <= 8)));
 }
 

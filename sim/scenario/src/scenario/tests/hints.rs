@@ -35,8 +35,8 @@ fn the_hint_fits_the_mistake() {
         (FAULT, "duration = '5s'", "`for` how long"),
         (FAULT, "partition = 'broker 1'", "a list of lists"),
     ] {
-        let said = refused(&format!("{table}{mistake}"));
-        let mut hints = said.lines().filter_map(|line| line.strip_prefix("  hint: "));
-        assert!(hints.any(|given| given.contains(hint)), "{mistake}: {said}");
+        let message = refused(&format!("{table}{mistake}"));
+        let mut hints = message.lines().filter_map(|line| line.strip_prefix("  hint: "));
+        assert!(hints.any(|given| given.contains(hint)), "{mistake}: {message}");
     }
 }

@@ -1,4 +1,4 @@
-//! Each rule of lint: a scenario that it warns about, and the settings that cure it.
+//! Tests each lint rule with a scenario that triggers the warning, and with the settings that remove it.
 
 use super::*;
 use crate::scenario::lint::warnings;
@@ -279,7 +279,7 @@ fn records_without_a_key_that_load_one_member_at_a_time() {
             &[("producers", "keys = { distribution = 'uniform', count = 1000 }")],
             &[("producers", "config = { 'batch.size' = 1000 }")],
             &[("workers", "processing = '50ms'")],
-            // These are overloaded, with or without keys.
+            // The next two cases overload the workers whether or not records have keys, so this warning does not apply.
             &[("workers", "count = 1")],
             &[("workers", "processing = '300ms'")],
         ],

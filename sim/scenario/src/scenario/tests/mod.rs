@@ -1,4 +1,4 @@
-//! Whole files in, scenarios or messages out.
+//! Tests that parse complete files and check the resulting scenario or error messages.
 
 mod authorizer;
 mod cases;
@@ -35,7 +35,7 @@ use crate::toml_file::error::{ScenarioError, Severity, render_problems};
 use crate::toml_file::keys::{Default, Key, Section};
 use crate::toml_file::sources::Sources;
 
-/// The shortest scenario: all else has defaults.
+/// The shortest valid scenario. Everything else has a default.
 const TOPIC: &str = "[[topics]]\nname = \"orders\"\n";
 
 fn read(text: &str) -> Scenario {
@@ -52,7 +52,7 @@ fn refused(text: &str) -> String {
     }
 }
 
-/// The messages of some files, each under its file's text.
+/// Renders each file's text followed by its messages, for a snapshot.
 fn messages(files: &[&str], message: impl Fn(&str) -> String) -> String {
     files
         .iter()
@@ -61,7 +61,7 @@ fn messages(files: &[&str], message: impl Fn(&str) -> String) -> String {
         .join("=====\n")
 }
 
-/// Files that have a valid topic above these lines.
+/// Builds one file per entry of `lines`, by appending the entry to a valid topic.
 fn below_topic(lines: &[&str]) -> Vec<String> {
     lines.iter().map(|line| format!("{TOPIC}{line}")).collect()
 }
@@ -82,7 +82,8 @@ fn the_full_file_really_has_every_key() {
     };
     for section in sections() {
         for key in section.keys {
-            // A cluster has either kind of controllers, and the full file needs no other: those keys are in comments.
+            // `full.toml` has the exempt keys only in comments: `dedicated_controllers` conflicts with the other kind
+            // of controllers, and `rate_file` and `include` would need other files.
             assert!(
                 has(key.name)
                     || ["dedicated_controllers", "rate_file", INCLUDE].contains(&key.name)
@@ -95,7 +96,7 @@ fn the_full_file_really_has_every_key() {
     }
 }
 
-/// The keys of a section that have a value by default, with that value.
+/// The keys of a section that have a default value, each with that value.
 fn defaults(section: &Section) -> impl Iterator<Item = (&Key, &'static str)> {
     section.keys.iter().filter_map(|key| match key.default {
         Default::Value(default) => Some((key, default)),
@@ -130,7 +131,7 @@ fn the_defaults_are_those_that_explain_shows() {
                 "topics" => format!("{TOPIC}{line}"),
                 _ => format!("{TOPIC}{header}\n{line}"),
             };
-            // A `settle` that is written out is a hard limit.
+            // An explicit `settle` is a hard limit, even if it equals the default.
             let mut expected = plain.clone();
             expected.wait_for_timers = key.name != "settle";
             assert_eq!(read(&text), expected, "{line} in `{name}`");
@@ -159,7 +160,7 @@ fn the_defaults_are_those_that_explain_shows() {
             .expect("a section");
         let without = read(&format!("{TOPIC}{header}"));
         for (key, default) in defaults(section) {
-            // Some keys belong to some programs alone.
+            // Skip the keys that only apply to other worker programs.
             let of_others = match header.contains("[[workers]]") {
                 true if header.contains("blocking") => ["tasks", "batch_size", "copy_first", "", ""],
                 true => ["tasks", "batch_size", "copy_first", "attempts", "backoff"],
@@ -312,7 +313,7 @@ fn settings_of_kafka_that_are_not_modelled() {
     ];
     let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
     insta::assert_snapshot!("not_modelled", refused_below_topic(&lines));
-    // What a trial does anyway may be said, under any of Kafka's spellings.
+    // A setting that matches what a trial does anyway is accepted, in any of Kafka's spellings.
     for harmless in [
         client(
             "producers",
@@ -645,7 +646,7 @@ fn a_file_with_many_problems_shows_the_first_twenty() {
 }
 
 proptest! {
-    /// Also with times and rates that nobody would write.
+    /// Generated scenarios survive being written and parsed again, even with unusual times and rates.
     #[test]
     #[ignore = "long"]
     fn what_is_drawn_reads_back(
@@ -667,7 +668,7 @@ proptest! {
         reads_back(&scenario);
     }
 
-    /// Any damage to a file gives a scenario or a message, and every message shows a place in the file.
+    /// A corrupted file yields a scenario or an error, never a panic, and every error points to a location in the file.
     #[test]
     #[ignore = "long"]
     fn no_file_breaks_the_reader(start in 0usize..FULL.len(), length in 0usize..60, put in "[\\PC\n]{0,12}") {
@@ -691,16 +692,16 @@ proptest! {
         let (section, name) = key;
         let mut table: toml::Table = FULL.parse().expect("the file is TOML");
         let value: toml::Value = toml::from_str::<toml::Table>(&format!("v = {value}")).map(|table| table["v"].clone()).unwrap_or(toml::Value::Integer(0));
-        let mut place = &mut table;
+        let mut nested = &mut table;
         for part in section.split('.').filter(|part| !part.is_empty()) {
-            let next = place.entry(part).or_insert_with(|| toml::Value::Table(toml::Table::new()));
-            place = match next {
+            let next = nested.entry(part).or_insert_with(|| toml::Value::Table(toml::Table::new()));
+            nested = match next {
                 toml::Value::Array(items) => items[0].as_table_mut().expect("a list of tables"),
                 toml::Value::Table(table) => table,
                 _ => return Ok(()),
             };
         }
-        place.insert(name.to_owned(), value);
+        nested.insert(name.to_owned(), value);
         let text = table.to_string();
         if let Err(error) = parse("test", "test.toml", &text) {
             prop_assert!(error.render(false).contains("test.toml:"));

@@ -1,4 +1,4 @@
-//! Notes on draws, on changed defaults, and on settings that Kafka refuses.
+//! Tests of the notes about randomly drawn values, changed defaults, and settings that Kafka rejects.
 
 use super::*;
 use crate::scenario::notes::{Level, notes};

@@ -6,7 +6,8 @@ use crate::scenario::parse::{Parsed, parse_sources};
 use crate::scenario::{Scenario, plan_file};
 use crate::toml_file::sources::{Attachment, Sources};
 
-/// Reads a scenario with a plan for each list of replicas. The list is also the name of its file.
+/// Parses a scenario with one reassignment plan per list of replicas in `plans`. Each list doubles as the name of its
+/// plan file.
 fn with_plans(cluster: &str, plans: &[&str]) -> Result<Parsed, String> {
     let mut text = format!("topics = [{{ name = 't' }}]\n[cluster]\n{cluster}\n");
     for replicas in plans {

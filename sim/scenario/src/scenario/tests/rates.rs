@@ -1,4 +1,4 @@
-//! Rates that change: schedules, and files as tools export them.
+//! Tests of rates that change over time: schedules, and rate files exported by monitoring tools.
 
 use super::*;
 use crate::scenario::parse::parse_sources;
@@ -16,7 +16,7 @@ fn curve(schedule: &str) -> RateCurve {
 
 #[test]
 fn steps_ramps_and_bursts_give_their_records() {
-    // The records in each ten seconds.
+    // `expected` is the number of records in each ten-second interval.
     for (schedule, expected) in [
         ("{ at = '20s', rate = 0 }, { at = '10s', rate = 30 }", [100, 300, 0, 0]),
         ("{ at = '10s', rate = 50, over = '20s' }", [100, 200, 400, 500]),
@@ -91,15 +91,15 @@ fn impossible_changes_are_refused() {
 fn with_file(content: &[u8], options: &str, keys: &str) -> Result<Scenario, String> {
     let text = producer(&format!("rate_file = {{ path = 'a.csv'{options} }}\n{keys}"));
     let mut sources = Sources::one("test.toml", &text);
-    for (path, place) in rate_file::named_in(&text) {
+    for (path, span) in rate_file::named_in(&text) {
         let content = Ok(content.into());
-        sources.attach(place, Attachment { path, content });
+        sources.attach(span, Attachment { path, content });
     }
     let parsed = parse_sources("test", sources, &[]).map_err(|error| error.render(false))?;
     Ok(parsed.scenario)
 }
 
-/// `0s 10, 20s 30`
+/// Formats the first producer's rate schedule, such as `0s 10, 20s 30`.
 fn steps(scenario: &Scenario) -> String {
     let group = &scenario.producers[0];
     let later = group.schedule.iter().map(|it| format!(", {:?} {}", it.at, it.rate));
@@ -228,7 +228,7 @@ fn units_are_converted() {
 
 #[test]
 fn a_series_counts_only_while_it_exists() {
-    // A digit is a value and a dot a gap, each for 10 s.
+    // In `a` and `b`, each character covers 10 s: a digit is a value and a dot is a gap.
     for (a, b, series, expected) in [
         ("555...", "...555", "'all'", "0s 5"),
         ("555...", "...555", "['a']", "0s 5, 30s 0"),

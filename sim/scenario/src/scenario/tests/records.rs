@@ -1,4 +1,4 @@
-//! What producers give their records, and what plain consumers do by the clock.
+//! Tests of the keys for the contents of produced records, and for the schedules of plain consumers.
 
 use super::*;
 use crate::toml_file::writer::list;

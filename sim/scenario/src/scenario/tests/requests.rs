@@ -1,4 +1,4 @@
-//! `[[requests]]`.
+//! Tests of `[[requests]]`.
 
 use super::{messages, nemesis, read, refused, to_toml};
 

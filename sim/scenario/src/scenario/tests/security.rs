@@ -1,4 +1,4 @@
-//! `[security]` and `revoke`.
+//! Tests of `[security]` and `revoke`.
 
 use crate::scenario::parse::parse;
 use crate::toml_file::error::ScenarioError;

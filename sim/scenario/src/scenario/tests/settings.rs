@@ -1,4 +1,4 @@
-//! Kafka's settings in the spellings that people have, and against the definitions of the real libraries.
+//! Tests that Kafka's settings are accepted in their common spellings and agree with the real libraries' definitions.
 
 use broker_core::config::{
     CleanupPolicy, ConsumerConfig, GroupProtocol, Partitioner, ProducerConfig, SettingType, TopicConfig,
@@ -11,7 +11,7 @@ use crate::toml_file::kafka_keys::Kind;
 use crate::toml_file::kafka_keys::definitions::KAFKA;
 use crate::toml_file::libraries::Library;
 
-/// Three feature levels, and a setting that was released before Trial's had a prefix.
+/// Settings that Kafka's `ConfigDef`s lack: three feature levels, and one of Trial's own that has no `trial.` prefix.
 const NOT_IN_A_CONFIG_DEF: [&str; 4] = [
     "eligible.leader.replicas.version",
     "kraft.version",
@@ -19,7 +19,7 @@ const NOT_IN_A_CONFIG_DEF: [&str; 4] = [
     "log.tail.cache.bytes",
 ];
 
-/// A scenario with these lines in a table of this kind.
+/// The text of a scenario with `lines` in the config table for `kind`.
 fn with(kind: Kind, lines: &str) -> String {
     let table = match kind {
         Kind::Broker => "[cluster.config]",
@@ -37,23 +37,23 @@ fn noted(text: &str) -> Vec<(Level, String)> {
     shown.map(|note| (note.level, note.problem.message)).collect()
 }
 
-/// The scenario, which must survive being written and read.
-fn stable(kind: Kind, lines: &str) -> Scenario {
+/// Parses [`with`]'s scenario, and asserts that writing and parsing it again changes nothing.
+fn round_tripped(kind: Kind, lines: &str) -> Scenario {
     let scenario = read(&with(kind, lines));
     reads_back(&scenario);
     scenario
 }
 
 fn producer(lines: &str) -> ProducerConfig {
-    stable(Kind::Producer, lines).producers.remove(0).config
+    round_tripped(Kind::Producer, lines).producers.remove(0).config
 }
 
 fn consumer(lines: &str) -> ConsumerConfig {
-    stable(Kind::Consumer, lines).workers.remove(0).consumer
+    round_tripped(Kind::Consumer, lines).workers.remove(0).consumer
 }
 
 fn topic(lines: &str) -> TopicConfig {
-    stable(Kind::Topic, lines).topics.remove(0).config
+    round_tripped(Kind::Topic, lines).topics.remove(0).config
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn no_number_outside_the_range_of_kafka_loads_silently() {
         for setting in kind.modelled() {
             let (key, is_number) = (
                 setting.key,
-                matches!(setting.takes, SettingType::Whole(_) | SettingType::Limit),
+                matches!(setting.takes, SettingType::Integer(_) | SettingType::Limit),
             );
             let Some(range) = KAFKA.get(kind, key).and_then(|it| it.range.clone()) else {
                 assert!(

@@ -1,19 +1,19 @@
-//! Workers, services, what producers do about keys and lag, and faults on programs.
+//! Tests of workers, services, producers' record keys and backpressure, and faults on programs.
 
 use super::*;
 use crate::faults::stop::Stop;
 use crate::faults::stop_in_sync::StopInSync;
 use crate::faults::{Fault, PlannedFault};
 
-/// Two topics and a load.
-const STAGE: &str = "teaches = \"something\"\n[[topics]]\nname = \"orders\"\npartitions = 3\n[[topics]]\nname = \"retry\"\n\
+/// The base scenario: three topics and a producer.
+const BASE: &str = "teaches = \"something\"\n[[topics]]\nname = \"orders\"\npartitions = 3\n[[topics]]\nname = \"retry\"\n\
     [[topics]]\nname = \"dead\"\n[[producers]]\nname = \"app\"\ntopic = \"orders\"\nrate = 1\n";
 
 fn worker(lines: &str) -> String {
-    format!("{STAGE}[[workers]]\nname = \"billing\"\ntopics = [\"orders\"]\n{lines}")
+    format!("{BASE}[[workers]]\nname = \"billing\"\ntopics = [\"orders\"]\n{lines}")
 }
 
-/// The messages of files with a worker of these lines, without the text of the files.
+/// Builds a file with a worker for each entry of `lines`, and renders its messages without the file's text.
 fn all(lines: &[&str], message: impl Fn(&str) -> String) -> String {
     let one = |lines: &&str| {
         let text = worker(lines);
@@ -150,7 +150,7 @@ fn doubts_about_workers() {
     let doubts = |text: &str| {
         let parsed = parse("test", "test.toml", text).unwrap_or_else(|error| panic!("{}", error.render(false)));
         let warnings = crate::scenario::lint::warnings(&parsed.scenario, &parsed.marks);
-        // The topics that this worker leaves alone are no matter here.
+        // Warnings about unused topics are irrelevant here.
         let mut reported = warnings;
         reported.retain(|problem| !problem.message.starts_with("nobody uses"));
         render_problems(&Sources::one("test.toml", text), &reported, Severity::Warning, false)
@@ -229,7 +229,7 @@ fn the_nemesis_has_faults_of_workers_besides_those_of_nodes() {
         let targets = planned.fault.targets();
         targets.iter().all(|(_, target)| matches!(target, Target::Client(_)))
     };
-    // Those of nodes wait for each other; those of workers for nobody.
+    // Node faults wait for each other because of `max_concurrent`. Worker faults do not wait.
     let of_workers = both.iter().filter(is_of_worker).count();
     assert!(of_workers > 300);
     assert!(both.len() - of_workers > 20);

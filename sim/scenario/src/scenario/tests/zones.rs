@@ -1,4 +1,4 @@
-//! Zones: who is in which, what is refused, and how they count as targets.
+//! Tests of zones: their members, invalid configurations, and zones as fault targets.
 
 use super::*;
 
@@ -84,14 +84,14 @@ fn a_zone_counts_as_all_of_its_nodes() {
             .iter()
             .all(|planned| planned.fault.target() == Some(&Target::Zone("c".to_owned())))
     );
-    let with_room = drawn(2);
+    let two_at_once = drawn(2);
     assert!(
-        with_room
+        two_at_once
             .iter()
             .any(|planned| planned.fault.target() != Some(&Target::Zone("c".to_owned())))
     );
     assert!(
-        with_room.windows(2).all(|pair| pair[0].until < Some(pair[1].at)),
+        two_at_once.windows(2).all(|pair| pair[0].until < Some(pair[1].at)),
         "no two zones fit"
     );
 }

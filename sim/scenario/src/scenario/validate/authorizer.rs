@@ -1,26 +1,27 @@
 //! Validates `[authorizer]`.
 
-use super::Judge;
-use crate::faults::acl_objections::user_objection;
+use super::Validator;
+use crate::faults::acl_validation::user_name_error;
 
-/// The administrator creates them with one request.
-const MOST_ACLS: usize = 1_000;
+/// Limited because the admin client creates all ACLs in a single request.
+const MAX_ACLS: usize = 1_000;
 
-impl Judge<'_> {
+impl Validator<'_> {
     pub(super) fn authorizer(&mut self) {
         let Some(authorizer) = &self.scenario.authorizer else {
             return;
         };
-        if authorizer.acls.len() > MOST_ACLS {
+        if authorizer.acls.len() > MAX_ACLS {
             let hint = "keep those of the scenario's users, or cover several names with `prefixed = true`";
-            return self.add("authorizer.acls", format!("there are more than {MOST_ACLS} ACLs"), hint);
+            return self.add("authorizer.acls", format!("there are more than {MAX_ACLS} ACLs"), hint);
         }
         let users = authorizer.super_users.iter();
-        let of_users = users.filter_map(|user| user_objection("authorizer.super_users", user));
+        let user_errors = users.filter_map(|user| user_name_error("authorizer.super_users", user));
         let entries = authorizer.acls.iter().enumerate();
-        let of_entries = entries.filter_map(|(index, entry)| entry.objection(&format!("authorizer.acls.{index}")));
-        for objection in of_users.chain(of_entries) {
-            self.add(&objection.path, objection.message, objection.hint);
+        let acl_errors =
+            entries.filter_map(|(index, entry)| entry.validation_error(&format!("authorizer.acls.{index}")));
+        for error in user_errors.chain(acl_errors) {
+            self.add(&error.path, error.message, error.hint);
         }
     }
 }

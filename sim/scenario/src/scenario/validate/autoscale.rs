@@ -2,10 +2,10 @@
 
 use core::time::Duration;
 
-use super::Judge;
+use super::Validator;
 use crate::scenario::{Autoscale, CommitMode, WorkerGroup};
 
-impl Judge<'_> {
+impl Validator<'_> {
     pub(super) fn autoscalers(&mut self) {
         for (index, workers) in self.scenario.workers.iter().enumerate() {
             let Some(autoscale) = &workers.autoscale else { continue };
@@ -54,23 +54,23 @@ impl Judge<'_> {
     }
 
     fn replica_counts(&mut self, path: &str, count: u32, autoscale: &Autoscale) {
-        let (least, most) = (autoscale.min_replica_count, autoscale.max_replica_count);
-        if least > most {
+        let (min, max) = (autoscale.min_replica_count, autoscale.max_replica_count);
+        if min > max {
             self.add(
                 &format!("{path}.autoscale.minReplicaCount"),
-                format!("`minReplicaCount` is above `maxReplicaCount`, which is {most}"),
-                format!("lower it, or raise `maxReplicaCount` to {least}"),
+                format!("`minReplicaCount` is above `maxReplicaCount`, which is {max}"),
+                format!("lower it, or raise `maxReplicaCount` to {min}"),
             );
-        } else if !(least..=most).contains(&count) {
+        } else if !(min..=max).contains(&count) {
             self.add(
                 &format!("{path}.count"),
-                format!("the group would begin with {count}, but its autoscaler allows {least} to {most} workers"),
+                format!("the group would begin with {count}, but its autoscaler allows {min} to {max} workers"),
                 "remove `count`, or change `minReplicaCount` or `maxReplicaCount`",
             );
         }
     }
 
-    /// What KEDA refuses.
+    /// Reports trigger settings that KEDA would reject.
     fn trigger(&mut self, path: &str, workers: &WorkerGroup, autoscale: &Autoscale) {
         let topics = Vec::from_iter(workers.subscription());
         let choice = format!("set `topic` to one of {}", topics.join(", "));
@@ -79,12 +79,12 @@ impl Judge<'_> {
             self.add(&format!("{path}.topic"), message, &choice);
         }
         if autoscale.polling_interval < Duration::from_secs(1) {
-            let place = format!("{path}.pollingInterval");
-            self.add(&place, "KEDA polls at most once a second", "write \"1s\" or more");
+            let key_path = format!("{path}.pollingInterval");
+            self.add(&key_path, "KEDA polls at most once a second", "write \"1s\" or more");
         }
         let limited = ("limitToPartitionsWithLag", autoscale.limit_to_partitions_with_lag);
         let idle = ("allowIdleConsumers", autoscale.allow_idle_consumers);
-        // The `apache-kafka` trigger takes this key with any other.
+        // KEDA's `apache-kafka` trigger allows this key in any combination, so it counts as unset there.
         let even = (
             "ensureEvenDistributionOfPartitions",
             autoscale.ensure_even_distribution && !autoscale.is_apache_kafka(),

@@ -4,18 +4,18 @@ use std::collections::BTreeSet;
 
 use broker_core::config::{BrokerConfig, ConfigChange, Difference, KafkaVersion, change_group_configs};
 
-use super::Judge;
+use super::Validator;
 use crate::scenario::GroupSettings;
 
-/// The administrator configures one group after the other, before the load begins.
-const MOST_GROUPS: usize = 100;
+/// Limited because the admin client configures the groups one at a time before the load starts.
+const MAX_GROUPS: usize = 100;
 
-impl Judge<'_> {
+impl Validator<'_> {
     pub(super) fn groups(&mut self) {
         let groups = &self.scenario.groups;
-        if groups.len() > MOST_GROUPS {
+        if groups.len() > MAX_GROUPS {
             let hint = "set the defaults of all groups in `cluster.config`";
-            return self.add("groups", format!("more than {MOST_GROUPS} groups have configs"), hint);
+            return self.add("groups", format!("more than {MAX_GROUPS} groups have configs"), hint);
         }
         let mut seen = BTreeSet::new();
         for (index, group) in groups.iter().enumerate() {
@@ -32,7 +32,7 @@ impl Judge<'_> {
 
     fn group_config(&mut self, path: &str, group: &GroupSettings) {
         let broker = &self.scenario.cluster.config;
-        // `version` has refused the whole table.
+        // `Self::version` has already rejected the whole table.
         if !broker.version.has(Difference::ConsumerProtocol) {
             return;
         }
@@ -40,7 +40,7 @@ impl Judge<'_> {
         let Some(reason) = refusal(broker, &changes) else {
             return;
         };
-        // Some configs bound each other, so the culprit is one without which the refusal changes.
+        // Some configs constrain each other, so blame the first one whose removal changes the error.
         let is_culprit = |index: &usize| {
             let mut others = changes.clone();
             others.remove(*index);

@@ -1,9 +1,9 @@
 //! Validates the subjects and times of measures.
 
-use super::{Judge, nearest, show_duration};
-use crate::scenario::measures::{Measure, Whose};
+use super::{Validator, nearest, show_duration};
+use crate::scenario::measures::{Measure, SubjectKind};
 
-impl Judge<'_> {
+impl Validator<'_> {
     pub(super) fn measures(&mut self) {
         for (index, measure) in self.scenario.measures.iter().enumerate() {
             let path = format!("measures.{index}");
@@ -21,37 +21,40 @@ impl Judge<'_> {
         let consumers = scenario.consumers.iter().map(|group| group.name.as_str());
         let workers = scenario.workers.iter().map(|group| group.name.as_str());
         let brokers: Vec<String> = scenario.cluster.ids().iter().map(|id| format!("broker {id}")).collect();
-        let own = self.own.iter().map(|(name, _)| name.as_str());
-        let own = own.chain(scenario.programs.iter().map(|group| group.name.as_str()));
-        let (what, known): (_, Vec<&str>) = match measure.quantity.whose() {
-            Whose::Topic => ("topic has", topics.collect()),
-            Whose::Programs => (
+        let programs = self.user_programs.iter().map(|(name, _)| name.as_str());
+        let programs = programs.chain(scenario.programs.iter().map(|group| group.name.as_str()));
+        let (what, known): (_, Vec<&str>) = match measure.quantity.subject_kind() {
+            SubjectKind::Topic => ("topic has", topics.collect()),
+            SubjectKind::Programs => (
                 "programs have",
-                producers.chain(consumers).chain(workers).chain(own).collect(),
+                producers.chain(consumers).chain(workers).chain(programs).collect(),
             ),
-            Whose::ProgramsOrTopic => (
+            SubjectKind::ProgramsOrTopic => (
                 "programs and no topic have",
                 producers
                     .chain(consumers)
                     .chain(workers)
-                    .chain(own)
+                    .chain(programs)
                     .chain(topics)
                     .collect(),
             ),
-            Whose::Readers => (
+            SubjectKind::Readers => (
                 "consumer group or consumers have",
-                groups.chain(consumers).chain(own).collect(),
+                groups.chain(consumers).chain(programs).collect(),
             ),
-            Whose::Group => ("consumer group has", groups.collect()),
-            Whose::Broker => ("broker has", brokers.iter().map(String::as_str).collect()),
+            SubjectKind::Group => ("consumer group has", groups.collect()),
+            SubjectKind::Broker => ("broker has", brokers.iter().map(String::as_str).collect()),
         };
-        // Programs name their groups while they run, and real clients their topics. One that never appears misses its measure.
-        let is_open = match measure.quantity.whose() {
-            Whose::Readers | Whose::Group => !self.own.is_empty() || scenario.admits_real_clients(),
-            Whose::Topic | Whose::ProgramsOrTopic => scenario.admits_real_clients(),
-            Whose::Programs | Whose::Broker => false,
+        // Programs choose their group names at run time, and real clients their topic names, so these cannot be
+        // validated here. If the name never appears during the trial, the measure is missed.
+        let is_named_at_run_time = match measure.quantity.subject_kind() {
+            SubjectKind::Readers | SubjectKind::Group => {
+                !self.user_programs.is_empty() || scenario.admits_real_clients()
+            }
+            SubjectKind::Topic | SubjectKind::ProgramsOrTopic => scenario.admits_real_clients(),
+            SubjectKind::Programs | SubjectKind::Broker => false,
         };
-        if is_open || known.contains(&of.as_str()) {
+        if is_named_at_run_time || known.contains(&of.as_str()) {
             return;
         }
         let hint = match nearest(of, known.iter().copied()) {

@@ -1,10 +1,10 @@
-//! What must hold between the parts of a scenario: topologies are possible, names resolve, times fit.
+//! Validates a scenario across its tables: the topology is possible, names resolve, and times fit into the run.
 
 mod authorizer;
 mod autoscale;
 mod groups;
-mod listed;
 mod measures;
+mod pipeline_references;
 mod programs;
 mod quotas;
 mod rates;
@@ -24,63 +24,63 @@ use reports::units::{show_count, show_duration};
 
 use super::replicas::MAX_PARTITIONS;
 use super::{ConsumerGroup, Keys, Scenario, schedule};
-use crate::faults::{Surroundings, valid_topic_name};
+use crate::faults::{FaultContext, valid_topic_name};
 use crate::nearest::nearest;
 use crate::toml_file::error::Problem;
 use crate::toml_file::kafka_keys::Kind;
-use crate::toml_file::reader::Marks;
+use crate::toml_file::reader::Spans;
 use crate::toml_file::settings::{self, KafkaSettings};
 
-/// The most partitions, with their replicas, that a scenario may have.
-const MOST_REPLICAS: u64 = 100_000;
+/// The limit on the total number of partition replicas in a scenario.
+const MAX_REPLICAS: u64 = 100_000;
 
-/// Everything that makes the scenario impossible, in the order of the file. `marks` may be empty; `own` are programs of
-/// a user that play too, by name and number of instances.
-pub fn problems(scenario: &Scenario, marks: &Marks, own: &[(String, u32)]) -> Vec<Problem> {
-    let mut judge = Judge {
+/// Returns all validation errors of the scenario, in file order. `spans` may be empty. `user_programs` are the user's
+/// Rust programs that also take part, as (name, number of instances).
+pub fn problems(scenario: &Scenario, spans: &Spans, user_programs: &[(String, u32)]) -> Vec<Problem> {
+    let mut validator = Validator {
         scenario,
-        surroundings: scenario.surroundings(own),
-        marks,
-        own,
+        fault_context: scenario.surroundings(user_programs),
+        spans,
+        user_programs,
         found: Vec::new(),
     };
-    judge.version();
-    judge.cluster();
-    judge.zones();
-    judge.security();
-    judge.authorizer();
-    judge.topics();
-    judge.internal_topics();
-    judge.quotas();
-    judge.producers();
-    judge.consumers();
-    judge.workers();
-    judge.autoscalers();
-    judge.groups();
-    judge.share_workers();
-    judge.transactions();
-    judge.services();
-    judge.programs();
-    judge.requests();
-    judge.pipelines();
-    judge.invariants();
-    judge.backpressure();
-    judge.client_names();
-    if judge.rates() {
-        judge.load();
+    validator.version();
+    validator.cluster();
+    validator.zones();
+    validator.security();
+    validator.authorizer();
+    validator.topics();
+    validator.internal_topics();
+    validator.quotas();
+    validator.producers();
+    validator.consumers();
+    validator.workers();
+    validator.autoscalers();
+    validator.groups();
+    validator.share_workers();
+    validator.transactions();
+    validator.services();
+    validator.programs();
+    validator.requests();
+    validator.pipelines();
+    validator.invariants();
+    validator.backpressure();
+    validator.client_names();
+    if validator.rates() {
+        validator.load();
     }
-    judge.faults();
-    judge.nemesis();
-    judge.measures();
-    judge.found.sort_by_key(|problem| problem.span.start);
-    judge.found
+    validator.faults();
+    validator.nemesis();
+    validator.measures();
+    validator.found.sort_by_key(|problem| problem.span.start);
+    validator.found
 }
 
-/// The place of a path, or of the nearest table around it.
-pub fn place(marks: &Marks, path: &str) -> Range<usize> {
+/// The source span of a key path, or of the nearest enclosing table if the file does not have that key.
+pub fn position(spans: &Spans, path: &str) -> Range<usize> {
     let mut path = path;
     loop {
-        if let Some(span) = marks.get(path) {
+        if let Some(span) = spans.get(path) {
             return span.clone();
         }
         match path.rsplit_once('.') {
@@ -90,18 +90,18 @@ pub fn place(marks: &Marks, path: &str) -> Range<usize> {
     }
 }
 
-struct Judge<'a> {
+struct Validator<'a> {
     scenario: &'a Scenario,
-    surroundings: Surroundings,
-    marks: &'a Marks,
-    own: &'a [(String, u32)],
+    fault_context: FaultContext,
+    spans: &'a Spans,
+    user_programs: &'a [(String, u32)],
     found: Vec<Problem>,
 }
 
-impl Judge<'_> {
+impl Validator<'_> {
     fn add(&mut self, path: &str, message: impl Into<String>, hint: impl Into<String>) {
         self.found
-            .push(Problem::new(place(self.marks, path), message).hint(hint));
+            .push(Problem::new(position(self.spans, path), message).hint(hint));
     }
 
     fn cluster(&mut self) {
@@ -208,12 +208,12 @@ impl Judge<'_> {
                     "rename one",
                 );
             }
-            self.must(&format!("{path}.name"), valid_topic_name(&topic.name));
+            self.report(&format!("{path}.name"), valid_topic_name(&topic.name));
             self.settings(Kind::Topic, &format!("{path}.config"), &topic.config);
         }
-        if replicas > MOST_REPLICAS {
+        if replicas > MAX_REPLICAS {
             let message = format!("the topics have {} partition replicas in total", show_count(replicas));
-            self.add("topics", message, format!("at most {}", show_count(MOST_REPLICAS)));
+            self.add("topics", message, format!("at most {}", show_count(MAX_REPLICAS)));
         }
     }
 
@@ -251,8 +251,8 @@ impl Judge<'_> {
             match &group.topics[..] {
                 [topic] => self.topic_exists(&format!("{path}.topic"), topic),
                 topics => {
-                    for (place, topic) in topics.iter().enumerate() {
-                        self.topic_exists(&format!("{path}.topics.{place}"), topic);
+                    for (position, topic) in topics.iter().enumerate() {
+                        self.topic_exists(&format!("{path}.topics.{position}"), topic);
                     }
                 }
             }
@@ -298,7 +298,7 @@ impl Judge<'_> {
         }
     }
 
-    /// What the client's library refuses.
+    /// Reports the settings that the client's library would reject.
     fn refusals(&mut self, path: &str, config: &impl KafkaSettings) {
         for refusal in crate::toml_file::libraries::refusals(config) {
             self.add(&format!("{path}.{}", refusal.key), refusal.message, refusal.hint);
@@ -325,8 +325,8 @@ impl Judge<'_> {
                 self.add(path, message, format!("it has {partitions}, counted from 0"));
             }
         }
-        if let Some(place) = schedule::endless_pause(&group.schedule) {
-            let at = show_duration(group.schedule[place].at);
+        if let Some(position) = schedule::endless_pause(&group.schedule) {
+            let at = show_duration(group.schedule[position].at);
             self.add(
                 path,
                 format!("a partition is paused and never resumed (at {at}): it is not read to its end"),
@@ -337,11 +337,11 @@ impl Judge<'_> {
 
     fn client_names(&mut self) {
         let groups = self.scenario.client_zones();
-        let declared = groups.map(|(place, name, _zone)| (place, name));
-        let own = self.own.iter().enumerate();
-        let own = own.map(|(index, (name, _))| (("own", index), name.as_str()));
+        let declared = groups.map(|(position, name, _zone)| (position, name));
+        let user_programs = self.user_programs.iter().enumerate();
+        let user_programs = user_programs.map(|(index, (name, _))| (("own", index), name.as_str()));
         let mut seen = BTreeSet::new();
-        for ((table, index), name) in declared.chain(own) {
+        for ((table, index), name) in declared.chain(user_programs) {
             let path = format!("{table}.{index}.name");
             if name.is_empty() || name.chars().any(|c| c.is_whitespace() || c.is_control() || c == '/') {
                 self.add(
@@ -360,13 +360,14 @@ impl Judge<'_> {
         }
     }
 
-    /// Simulated clients never create topics, so theirs must be declared even beside real clients.
+    /// Simulated clients never create topics, so their topics must be declared even if the scenario also has real
+    /// clients.
     fn topic_exists(&mut self, path: &str, name: &str) {
-        self.must(path, self.surroundings.topic_is_declared(name));
+        self.report(path, self.fault_context.topic_is_declared(name));
     }
 
-    /// Adds what is wrong with a name, if something is.
-    fn must(&mut self, path: &str, result: Result<(), (String, String)>) {
+    /// Reports an `Err((message, hint))` as a problem at `path`.
+    fn report(&mut self, path: &str, result: Result<(), (String, String)>) {
         if let Err((message, hint)) = result {
             self.add(path, message, hint);
         }
@@ -392,7 +393,7 @@ impl Judge<'_> {
                 let message = format!("the producers would send about {records:.0} records, above the limit");
                 let hint = format!(
                     "lower {}, or raise `records` in `[limits]` above {}",
-                    match self.marks.contains_key(&format!("producers.{index}.rate_file")) {
+                    match self.spans.contains_key(&format!("producers.{index}.rate_file")) {
                         true => "`scale` in `rate_file`",
                         false => "`rate`",
                     },
@@ -415,7 +416,7 @@ impl Judge<'_> {
         for (index, planned) in self.scenario.faults.iter().enumerate() {
             let path = format!("faults.{index}");
             self.before_the_end(&format!("{path}.at"), "the fault would begin", planned.at);
-            for problem in planned.objections(&self.surroundings) {
+            for problem in planned.validation_errors(&self.fault_context) {
                 self.add(&format!("{path}.{}", problem.path), problem.message, problem.hint);
             }
         }

@@ -2,19 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use super::Judge;
+use super::Validator;
 use crate::faults::target::EXTERNAL;
 use crate::faults::valid_topic_name;
 use crate::nearest::did_you_mean;
 use crate::scenario::{ProgramGroup, Ready};
 
-/// Each source and sink takes a range of ports.
-const MOST_LISTED: usize = 64;
-/// Each invariant gets its own copy of the records.
-const MOST_INVARIANTS: usize = 16;
+/// Only this many pipelines can have a source or a sink, because each of those takes a range of ports.
+const MAX_SOURCES_AND_SINKS: usize = 64;
+/// Limited because each invariant gets its own copy of the records.
+const MAX_INVARIANTS: usize = 16;
 const DISK_FAULTS: [&str; 5] = ["power_loss", "disk_full", "disk_error", "slow_disk", "stuck_disk"];
 
-impl Judge<'_> {
+impl Validator<'_> {
     pub(super) fn programs(&mut self) {
         let mut instances = 0;
         for (index, group) in self.scenario.programs.iter().enumerate() {
@@ -25,11 +25,11 @@ impl Judge<'_> {
                     "choose another name",
                 );
             }
-            let most = ProgramGroup::MAX_INSTANCES;
-            if instances <= most && instances + group.count > most {
+            let max = ProgramGroup::MAX_INSTANCES;
+            if instances <= max && instances + group.count > max {
                 self.add(
                     &format!("programs.{index}.count"),
-                    format!("the programs have more than {most} instances in total"),
+                    format!("the programs have more than {max} instances in total"),
                     "lower `count`",
                 );
             }
@@ -83,12 +83,13 @@ impl Judge<'_> {
         }
     }
 
-    /// A stub's file is the evidence of what it has received, so damage to it would be blamed on the service.
+    /// Rejects disk faults on a stub. Its file is the evidence of what it received, so damage to the file would be
+    /// blamed on the service.
     fn disk_faults_of_stub(&mut self, stub: &str) {
         for (index, planned) in self.scenario.faults.iter().enumerate() {
-            let is_of_disk = DISK_FAULTS.contains(&planned.fault.entry().key.name);
+            let is_disk_fault = DISK_FAULTS.contains(&planned.fault.entry().key.name);
             for (path, target) in planned.fault.targets() {
-                if is_of_disk && target.each().iter().any(|target| target.is_instance_of(stub)) {
+                if is_disk_fault && target.each().iter().any(|target| target.is_instance_of(stub)) {
                     let message = format!("`{stub}` is a stub, whose disk cannot fail");
                     self.add(&format!("faults.{index}.{path}"), message, "use `kill` or `pause`");
                 }
@@ -118,8 +119,8 @@ impl Judge<'_> {
         let invariants = &self.scenario.invariants;
         for (index, invariant) in invariants.iter().enumerate() {
             let path = format!("invariants.{index}");
-            if index == MOST_INVARIANTS {
-                let message = format!("there are more than {MOST_INVARIANTS} invariants");
+            if index == MAX_INVARIANTS {
+                let message = format!("there are more than {MAX_INVARIANTS} invariants");
                 return self.add(&path, message, "check several in one command");
             }
             let name = &invariant.name;
@@ -138,7 +139,7 @@ impl Judge<'_> {
                 );
             }
             for (position, topic) in invariant.topics.iter().enumerate() {
-                self.must(&format!("{path}.topics.{position}"), valid_topic_name(topic));
+                self.report(&format!("{path}.topics.{position}"), valid_topic_name(topic));
             }
         }
     }
@@ -147,16 +148,17 @@ impl Judge<'_> {
         for (index, pipeline) in self.scenario.pipelines.iter().enumerate() {
             let path = format!("pipelines.{index}");
             if pipeline.source.is_none() {
-                self.must(&format!("{path}.input"), valid_topic_name(&pipeline.input));
+                self.report(&format!("{path}.input"), valid_topic_name(&pipeline.input));
             }
             self.pipeline_references(index);
-            if index >= MOST_LISTED && (pipeline.source.is_some() || pipeline.sink.is_some()) {
-                let message = format!("only the first {MOST_LISTED} pipelines can have a `source` or a `sink`");
+            if index >= MAX_SOURCES_AND_SINKS && (pipeline.source.is_some() || pipeline.sink.is_some()) {
+                let message =
+                    format!("only the first {MAX_SOURCES_AND_SINKS} pipelines can have a `source` or a `sink`");
                 self.add(&path, message, "split the scenario");
             }
             for (position, topic) in pipeline.dead_letters.iter().enumerate() {
                 let path = format!("{path}.dead_letters.{position}");
-                self.must(&path, valid_topic_name(topic));
+                self.report(&path, valid_topic_name(topic));
                 if *topic == pipeline.input || pipeline.outputs.contains(topic) {
                     let message = format!("`{topic}` is also the input or an output");
                     self.add(&path, message, "name it once");
@@ -164,7 +166,7 @@ impl Judge<'_> {
             }
             for (position, output) in pipeline.outputs.iter().enumerate() {
                 let path = format!("{path}.outputs.{position}");
-                self.must(&path, valid_topic_name(output));
+                self.report(&path, valid_topic_name(output));
                 if *output == pipeline.input {
                     let message =
                         format!("`{output}` is both the input and an output: each record would be its own result");

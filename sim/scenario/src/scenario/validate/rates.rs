@@ -1,15 +1,15 @@
-//! Validates load that changes.
+//! Validates producer load that changes over time.
 
-use super::{Judge, show_count, show_duration};
+use super::{Validator, show_count, show_duration};
 use crate::scenario::RateChange;
 
-/// The most bursts of one group of producers, with their repetitions.
-const MOST_BURSTS: u64 = 100_000;
-/// The most entries of its schedule that are bursts. Each costs time for every record.
-const MOST_BURST_ENTRIES: usize = 100;
+/// The limit on bursts per producer group, counting each repetition.
+const MAX_BURSTS: u64 = 100_000;
+/// The limit on burst entries in one producer group's schedule. Each entry adds work for every record.
+const MAX_BURST_ENTRIES: usize = 100;
 
-impl Judge<'_> {
-    /// Whether the rates are possible, so that their records can be counted.
+impl Validator<'_> {
+    /// Returns whether the rates are valid, which counting the records requires.
     pub(super) fn rates(&mut self) -> bool {
         let before = self.found.len();
         for (index, group) in self.scenario.producers.iter().enumerate() {
@@ -41,12 +41,12 @@ impl Judge<'_> {
             }
             repetitions += self.scenario.duration.saturating_sub(change.at).div_duration_f64(every);
         }
-        if repetitions > MOST_BURSTS as f64 {
-            let message = format!("the schedule has more than {} bursts", show_count(MOST_BURSTS));
+        if repetitions > MAX_BURSTS as f64 {
+            let message = format!("the schedule has more than {} bursts", show_count(MAX_BURSTS));
             self.add(path, message, "raise `every`, or lower `duration`");
         }
-        if schedule.iter().filter(|change| change.length.is_some()).count() > MOST_BURST_ENTRIES {
-            let message = format!("the schedule lists more than {MOST_BURST_ENTRIES} bursts");
+        if schedule.iter().filter(|change| change.length.is_some()).count() > MAX_BURST_ENTRIES {
+            let message = format!("the schedule lists more than {MAX_BURST_ENTRIES} bursts");
             self.add(path, message, "repeat one with `every`, or write steps without `for`");
         }
     }

@@ -1,13 +1,13 @@
-//! Validates HTTP requests, and the pipelines whose source they are.
+//! Validates HTTP requests, and the pipelines that use them as a source.
 
-use super::{Judge, show_duration};
-use crate::scenario::request_text::{Piece, pieces};
-use crate::scenario::{Listed, Request};
+use super::{Validator, show_duration};
+use crate::scenario::request_text::{Segment, segments};
+use crate::scenario::{Request, RowSource};
 
-/// A trial keeps the outcome of each.
-const MOST_REQUESTS: f64 = 1e6;
+/// Limited because a trial stores the outcome of every request.
+const MAX_REQUESTS: f64 = 1e6;
 
-impl Judge<'_> {
+impl Validator<'_> {
     pub(super) fn requests(&mut self) {
         let scenario = self.scenario;
         if !scenario.requests.is_empty() && scenario.programs.iter().all(|group| group.is_load) {
@@ -38,8 +38,8 @@ impl Judge<'_> {
             self.request_times(&path, request);
         }
         for (index, pipeline) in scenario.pipelines.iter().enumerate() {
-            if let Some(Listed::Requests { name, id }) = &pipeline.source {
-                self.must(
+            if let Some(RowSource::Requests { name, id }) = &pipeline.source {
+                self.report(
                     &format!("pipelines.{index}.source"),
                     source(&scenario.requests, name, id.clone()),
                 );
@@ -51,8 +51,8 @@ impl Judge<'_> {
         let steps = earlier.iter().rev().take_while(|other| other.before_each);
         let providers = Vec::from_iter(earlier.iter().filter(|other| other.is_one_off()).chain(steps));
         for (key, text) in request.texts() {
-            for piece in pieces(text).unwrap_or_default() {
-                if let Piece::Captured(name) = piece
+            for segment in segments(text).unwrap_or_default() {
+                if let Segment::Captured(name) = segment
                     && !providers.iter().any(|other| captures(other, &name))
                 {
                     self.add(
@@ -83,7 +83,7 @@ impl Judge<'_> {
         }
         let before = self.found.len();
         self.bursts(&format!("{path}.schedule"), &request.schedule);
-        if self.found.len() == before && request.count(self.scenario.duration) > MOST_REQUESTS {
+        if self.found.len() == before && request.count(self.scenario.duration) > MAX_REQUESTS {
             let message = "the load would send more than a million requests";
             self.add(&format!("{path}.rate"), message, "lower `rate` or `duration`");
         }
@@ -103,16 +103,16 @@ fn source(requests: &[Request], name: &str, id: Option<String>) -> Result<(), (S
     let hint = "put `${id}` or `${uuid}` into the request, or `capture` a value of its response, and name that in \
                 `source`, as in `id = \"ORD-${id}\"` or `id = \"${order}\"`";
     let id = id.or_else(|| load.default_id()).unwrap_or_default();
-    let mut placeholders = pieces(&id).map_err(|error| (error.to_string(), hint.to_owned()))?;
-    placeholders.retain(|piece| !matches!(piece, Piece::Text(_)));
-    let is_id = |piece: &Piece| matches!(piece, Piece::Generated(template) if template.has_id());
+    let mut placeholders = segments(&id).map_err(|error| (error.to_string(), hint.to_owned()))?;
+    placeholders.retain(|segment| !matches!(segment, Segment::Text(_)));
+    let is_id = |segment: &Segment| matches!(segment, Segment::Generated(template) if template.has_id());
     let senders = requests.iter().filter(|request| request.before_each).chain([load]);
     let sends_id = senders
         .flat_map(Request::texts)
-        .any(|(_, text)| pieces(text).unwrap_or_default().iter().any(is_id));
-    let identifies = |piece: &Piece| match piece {
-        Piece::Captured(name) => captures(load, name),
-        _ => sends_id && is_id(piece),
+        .any(|(_, text)| segments(text).unwrap_or_default().iter().any(is_id));
+    let identifies = |segment: &Segment| match segment {
+        Segment::Captured(name) => captures(load, name),
+        _ => sends_id && is_id(segment),
     };
     if id.is_empty() {
         Err((format!("the requests of `{name}` have no id"), hint.to_owned()))

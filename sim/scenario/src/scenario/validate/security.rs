@@ -1,9 +1,9 @@
 //! Validates `[security]`.
 
-use super::Judge;
+use super::Validator;
 use crate::scenario::{ClientAuth, Mechanism, Security, User};
 
-impl Judge<'_> {
+impl Validator<'_> {
     pub(super) fn security(&mut self) {
         let Some(security) = &self.scenario.security else {
             return;
@@ -37,9 +37,9 @@ impl Judge<'_> {
         let is_variable = |text: &str| !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
         for (index, user) in users.iter().enumerate() {
             let path = format!("security.users.{index}.name");
-            // It becomes the name of files, perhaps on a file system that ignores case.
+            // User names become file names, possibly on a case-insensitive file system.
             if !User::is_valid_name(&user.name) {
-                let hint = format!("use 1 to {} ASCII letters, digits and `._-@$`", User::LONGEST_NAME);
+                let hint = format!("use 1 to {} ASCII letters, digits and `._-@$`", User::MAX_NAME_LEN);
                 self.add(&path, "this cannot be the name of a user", hint);
             } else if users[..index]
                 .iter()

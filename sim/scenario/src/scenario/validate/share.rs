@@ -4,12 +4,12 @@ use core::time::Duration;
 
 use broker_core::config::{AcknowledgementMode, Difference, Library};
 
-use super::Judge;
+use super::Validator;
 use crate::faults::reset_offsets::ResetOffsets;
 use crate::scenario::{CommitMode, OnFailure, ShareMember, WorkerGroup, WorkerProgram};
 use crate::toml_file::libraries::title;
 
-/// The settings with which Java's share consumer does not start, and the group configs that replace them.
+/// The settings that Java's share consumer rejects at startup, each with the group config that replaces it, if any.
 const REFUSED_SETTINGS: &[(&str, Option<&str>)] = &[
     ("auto.offset.reset", Some("share.auto.offset.reset")),
     ("isolation.level", Some("share.isolation.level")),
@@ -22,10 +22,10 @@ const REFUSED_SETTINGS: &[(&str, Option<&str>)] = &[
     ("interceptor.classes", None),
 ];
 
-/// A shorter interval would fill a trial with renewals.
+/// A shorter interval would flood a trial with lock renewals.
 const SHORTEST_RENEWAL: Duration = Duration::from_millis(10);
 
-impl Judge<'_> {
+impl Validator<'_> {
     pub(super) fn share_workers(&mut self) {
         let scenario = self.scenario;
         for (index, workers) in scenario.workers.iter().enumerate() {
@@ -55,13 +55,13 @@ impl Judge<'_> {
             self.share_program(&path, workers);
             self.share_acknowledgements(&path, workers, share);
             for (key, replacement) in REFUSED_SETTINGS {
-                let place = format!("{path}.consumer.{key}");
-                if self.marks.contains_key(&place) {
+                let key_path = format!("{path}.consumer.{key}");
+                if self.spans.contains_key(&key_path) {
                     let hint = match replacement {
                         Some(config) => format!("set `{config}` in `[[groups]]` instead"),
                         None => "remove it".to_owned(),
                     };
-                    self.add(&place, format!("Kafka's share consumer refuses `{key}`"), hint);
+                    self.add(&key_path, format!("Kafka's share consumer refuses `{key}`"), hint);
                 }
             }
         }

@@ -1,21 +1,21 @@
-//! What must hold of transactional producers and workers, and of the settings of their coordinator.
+//! Validates transactional producers and workers, and the transaction coordinator's settings.
 
 use broker_core::config::ProducerConfig;
 use reports::units::show_count;
 
-use super::Judge;
+use super::Validator;
 use crate::scenario::{CommitMode, WorkerGroup, WorkerProgram};
 
 /// The last epoch that a producer can get. The coordinator needs one more to fence it.
 const LAST_EPOCH: u16 = i16::MAX as u16 - 1;
-/// The protocol's strings end at 32,767 bytes, and programs append to their ids.
+/// Leaves room for the suffixes that programs append to their ids: protocol strings hold at most 32,767 bytes.
 const MAX_ID_BYTES: usize = 32_000;
 
-impl Judge<'_> {
+impl Validator<'_> {
     pub(super) fn transactions(&mut self) {
         let scenario = self.scenario;
         let config = &scenario.cluster.config;
-        for (key, value, most) in [
+        for (key, value, max) in [
             ("transaction.version", config.transaction_version, 2),
             (
                 "trial.transaction.initial.epoch",
@@ -23,8 +23,8 @@ impl Judge<'_> {
                 LAST_EPOCH,
             ),
         ] {
-            if value > most {
-                let hint = format!("at most {}", show_count(most.into()));
+            if value > max {
+                let hint = format!("at most {}", show_count(max.into()));
                 self.add(&format!("cluster.config.{key}"), format!("`{key}` is too large"), hint);
             }
         }
@@ -70,7 +70,7 @@ impl Judge<'_> {
         self.transactional_producer(&format!("{path}.producer"), &group.producer);
     }
 
-    /// What Kafka's producer and coordinator refuse.
+    /// Reports settings that Kafka's producer or transaction coordinator would reject.
     fn transactional_producer(&mut self, path: &str, config: &ProducerConfig) {
         let Some(id) = &config.transactional_id else { return };
         let at_id = format!("{path}.transactional.id");
@@ -91,14 +91,14 @@ impl Judge<'_> {
                 "1 or 2",
             );
         }
-        let most = self.scenario.cluster.config.transaction_max_timeout_ms;
-        if !(1..=most).contains(&config.transaction_timeout_ms) {
+        let max = self.scenario.cluster.config.transaction_max_timeout_ms;
+        if !(1..=max).contains(&config.transaction_timeout_ms) {
             self.add(
                 &format!("{path}.transaction.timeout.ms"),
                 "the coordinator refuses this `transaction.timeout.ms` (INVALID_TRANSACTION_TIMEOUT)",
                 format!(
                     "1 to {}, or raise `transaction.max.timeout.ms` of the cluster",
-                    show_count(most)
+                    show_count(max)
                 ),
             );
         }

@@ -1,12 +1,12 @@
-//! Refuses what the cluster's version of Kafka does not have.
+//! Rejects features and settings that the cluster's Kafka version does not have.
 
 use broker_core::config::{DEPRECATED_TOPIC_KEYS, Difference, GroupProtocol, KafkaVersion};
 
-use super::Judge;
+use super::Validator;
 use crate::toml_file::error::Problem;
-use crate::toml_file::remark::Remark;
+use crate::toml_file::setting_note::SettingNote;
 
-impl Judge<'_> {
+impl Validator<'_> {
     pub(super) fn version(&mut self) {
         let scenario = self.scenario;
         let config = &scenario.cluster.config;
@@ -16,10 +16,10 @@ impl Judge<'_> {
         if config.version == KafkaVersion::LATEST {
             return;
         }
-        for setting in Remark::Newer.all(self.marks) {
+        for setting in SettingNote::Newer.all(self.spans) {
             let message = format!("`{}` cannot be set to this in Kafka {}", setting.name, config.version);
             self.found
-                .push(Problem::new(setting.span, message).hint(way_out(KafkaVersion::LATEST)));
+                .push(Problem::new(setting.span, message).hint(version_hint(KafkaVersion::LATEST)));
         }
         if config.eligible_leader_replicas_version > 0 {
             let path = "cluster.config.eligible.leader.replicas.version";
@@ -47,11 +47,11 @@ impl Judge<'_> {
     }
 
     fn removed_topic_configs(&mut self) {
-        for setting in Remark::NoEffect.all(self.marks) {
+        for setting in SettingNote::NoEffect.all(self.spans) {
             if DEPRECATED_TOPIC_KEYS.iter().any(|(key, _)| *key == setting.name) {
                 let message = format!("Kafka 4 has removed `{}`", setting.name);
                 self.found
-                    .push(Problem::new(setting.span, message).hint(way_out(KafkaVersion::V3_9)));
+                    .push(Problem::new(setting.span, message).hint(version_hint(KafkaVersion::V3_9)));
             }
         }
     }
@@ -62,12 +62,12 @@ impl Judge<'_> {
             self.add(
                 path,
                 format!("Kafka {version} has no {feature}"),
-                way_out(difference.since()),
+                version_hint(difference.since()),
             );
         }
     }
 }
 
-fn way_out(version: KafkaVersion) -> String {
+fn version_hint(version: KafkaVersion) -> String {
     format!("set `version = \"{version}\"` in `[cluster]`, or remove it")
 }

@@ -1,4 +1,4 @@
-//! What must hold of workers, services, and of faults on them.
+//! Validates workers, services, and the faults that target them.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use broker_core::topic_pattern::TopicPattern;
 use broker_core::types::TopicName;
 use reports::units::{show_count, show_duration};
 
-use super::Judge;
+use super::Validator;
 use crate::nearest::did_you_mean;
 use crate::scenario::{CommitMode, WorkerGroup, WorkerProgram};
 use crate::toml_file::kafka_keys::Kind;
@@ -15,19 +15,19 @@ use crate::toml_file::libraries::name_of;
 
 /// The assignors of the classic protocol.
 const CLASSIC: [&str; 4] = ["range", "roundrobin", "sticky", "cooperative-sticky"];
-/// Those of the consumer protocol.
+/// The server-side assignors of the consumer protocol.
 const SERVER_SIDE: [&str; 2] = ["uniform", "range"];
 
-/// What a member of the consumer protocol cannot set (`ConsumerConfig.CONSUMER_PROTOCOL_UNSUPPORTED_CONFIGS`).
+/// Settings not allowed with the consumer protocol (`ConsumerConfig.CONSUMER_PROTOCOL_UNSUPPORTED_CONFIGS`).
 const NOT_UNDER_CONSUMER: &[&str] = &[
     "partition.assignment.strategy",
     "heartbeat.interval.ms",
     "session.timeout.ms",
 ];
-/// What a classic member cannot (`CLASSIC_PROTOCOL_UNSUPPORTED_CONFIGS`).
+/// Settings not allowed with the classic protocol (`CLASSIC_PROTOCOL_UNSUPPORTED_CONFIGS`).
 const NOT_UNDER_CLASSIC: &[&str] = &["group.remote.assignor"];
 
-impl Judge<'_> {
+impl Validator<'_> {
     pub(super) fn workers(&mut self) {
         let scenario = self.scenario;
         for (index, group) in scenario.workers.iter().enumerate() {
@@ -72,11 +72,11 @@ impl Judge<'_> {
             );
         }
         let named = group.topics.iter().filter(|_| group.pattern.is_none());
-        for (place, topic) in named.enumerate() {
-            self.topic_exists(&format!("{path}.topics.{place}"), topic);
-            if group.topics[..place].contains(topic) {
+        for (position, topic) in named.enumerate() {
+            self.topic_exists(&format!("{path}.topics.{position}"), topic);
+            if group.topics[..position].contains(topic) {
                 self.add(
-                    &format!("{path}.topics.{place}"),
+                    &format!("{path}.topics.{position}"),
                     format!("`{topic}` is named twice"),
                     "remove one",
                 );
@@ -165,7 +165,7 @@ impl Judge<'_> {
         }
     }
 
-    /// What Kafka's consumer and coordinator refuse.
+    /// Reports group membership settings that Kafka's consumer or group coordinator would reject.
     fn membership(&mut self, path: &str, config: &ConsumerConfig) {
         if let Some(assignor) = config
             .group_remote_assignor
@@ -200,10 +200,10 @@ impl Judge<'_> {
             ),
         };
         for key in refused {
-            let place = format!("{path}.{key}");
-            if self.marks.contains_key(&place) {
+            let position = format!("{path}.{key}");
+            if self.spans.contains_key(&position) {
                 let message = format!("Kafka refuses `{key}` under `group.protocol = \"{protocol}\"`");
-                self.add(&place, message, hint);
+                self.add(&position, message, hint);
             }
         }
         if config.group_protocol == GroupProtocol::Consumer {
@@ -231,12 +231,12 @@ impl Judge<'_> {
         let broker = &self.scenario.cluster.config;
         let allowed = broker.group_min_session_timeout_ms..=broker.group_max_session_timeout_ms;
         if !allowed.contains(&config.session_timeout_ms) {
-            let (least, most) = (show_count(*allowed.start()), show_count(*allowed.end()));
+            let (min, max) = (show_count(*allowed.start()), show_count(*allowed.end()));
             let name = name_of(Kind::Consumer, config.trial_client, "session.timeout.ms").unwrap_or_default();
             self.add(
                 &format!("{path}.session.timeout.ms"),
                 format!("the coordinator refuses this `{name}`"),
-                format!("{least} to {most}, or change `group.min.session.timeout.ms` of the cluster"),
+                format!("{min} to {max}, or change `group.min.session.timeout.ms` of the cluster"),
             );
         }
     }
@@ -255,14 +255,14 @@ impl Judge<'_> {
     }
 
     fn service_exists(&mut self, path: &str, name: &str) {
-        self.must(path, self.surroundings.service_exists(name));
+        self.report(path, self.fault_context.service_exists(name));
     }
 
     pub(super) fn backpressure(&mut self) {
         for (index, group) in self.scenario.producers.iter().enumerate() {
             if let Some(backpressure) = &group.backpressure {
                 let path = format!("producers.{index}.backpressure.group");
-                self.must(&path, self.surroundings.group_exists(&backpressure.group));
+                self.report(&path, self.fault_context.group_exists(&backpressure.group));
             }
         }
     }

@@ -1,14 +1,14 @@
 //! Validates zones and racks.
 
-use super::Judge;
+use super::Validator;
 use crate::scenario::measures::Quantity;
 
-impl Judge<'_> {
+impl Validator<'_> {
     pub(super) fn zones(&mut self) {
         let (scenario, cluster) = (self.scenario, &self.scenario.cluster);
         for ((table, index), _, zone) in scenario.client_zones() {
             if let Some(zone) = zone {
-                self.must(&format!("{table}.{index}.zone"), self.surroundings.zone_exists(zone));
+                self.report(&format!("{table}.{index}.zone"), self.fault_context.zone_exists(zone));
             }
         }
         if !cluster.zones.is_empty() {

@@ -6,14 +6,14 @@ use std::sync::LazyLock;
 
 use super::Kind;
 
-/// Those of Kafka's broker and its Java clients, in any version.
+/// The settings of Kafka's broker and Java clients, in any version.
 pub static KAFKA: Definitions = Definitions(LazyLock::new(|| {
     parse(concat!(include_str!("kafka.tsv"), include_str!("kafka-4.4.tsv")))
 }));
-/// Those of them that Kafka 4.1 lacks.
+/// The settings added after Kafka 4.1.
 pub(crate) static ADDED: Definitions = Definitions(LazyLock::new(|| parse(include_str!("kafka-4.4.tsv"))));
 pub(crate) static LIBRDKAFKA: Definitions = Definitions(LazyLock::new(|| parse(include_str!("librdkafka.tsv"))));
-/// Names that real files have although neither library defines them.
+/// Names that occur in real config files although neither Kafka nor librdkafka defines them.
 pub(crate) static OTHERS: Definitions = Definitions(LazyLock::new(|| parse(include_str!("others.tsv"))));
 
 /// The definitions of each [`Kind`], by name. Every trial with draws reads its file again, so lookups must be fast.
@@ -24,12 +24,11 @@ impl Definitions {
         self.0[kind as usize].values()
     }
 
-    /// The definition with this name.
     pub fn get(&'static self, kind: Kind, name: &str) -> Option<&'static Definition> {
         self.0[kind as usize].get(name)
     }
 
-    pub(crate) fn is_of_clients(&'static self, name: &str) -> bool {
+    pub(crate) fn is_client_setting(&'static self, name: &str) -> bool {
         self.get(Kind::Producer, name)
             .or(self.get(Kind::Consumer, name))
             .is_some()
@@ -39,13 +38,12 @@ impl Definitions {
 /// A setting as its library defines it.
 #[derive(Debug)]
 pub struct Definition {
-    /// Its name.
     pub name: &'static str,
     /// Kafka's name of the type in lower case, or `alias`.
     pub type_name: &'static str,
-    /// Empty if there is none. An alias has the name that it stands for.
+    /// The default value, or empty if there is none. For an alias, the name of the setting that it refers to.
     pub default: &'static str,
-    /// The valid values of a whole number.
+    /// The valid range of an integer setting.
     pub range: Option<RangeInclusive<i64>>,
 }
 
@@ -57,7 +55,7 @@ impl Definition {
     }
 }
 
-/// Whether `name` is `pattern`, in which one `*` stands for any text.
+/// Whether `name` matches `pattern`, which may contain one `*` wildcard.
 pub fn matches(pattern: &str, name: &str) -> bool {
     match pattern.split_once('*') {
         Some((start, end)) => name.strip_prefix(start).is_some_and(|rest| rest.ends_with(end)),
@@ -68,7 +66,7 @@ pub fn matches(pattern: &str, name: &str) -> bool {
 fn parse(table: &'static str) -> [BTreeMap<&'static str, Definition>; 4] {
     let definition = |row: &'static str| {
         let mut cells = row.split('\t');
-        let [_, name, type_name, default, least, most] = [(); 6].map(|()| cells.next().unwrap_or(""));
+        let [_, name, type_name, default, min, max] = [(); 6].map(|()| cells.next().unwrap_or(""));
         let limit = match type_name {
             "short" => Some(i16::MAX.into()),
             "int" => Some(i32::MAX.into()),
@@ -79,7 +77,7 @@ fn parse(table: &'static str) -> [BTreeMap<&'static str, Definition>; 4] {
             name,
             type_name,
             default,
-            range: limit.map(|limit: i64| least.parse().unwrap_or(-limit - 1)..=most.parse().unwrap_or(limit)),
+            range: limit.map(|limit: i64| min.parse().unwrap_or(-limit - 1)..=max.parse().unwrap_or(limit)),
         }
     };
     Kind::ALL.map(|kind| {

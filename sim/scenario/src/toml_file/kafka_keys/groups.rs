@@ -1,29 +1,28 @@
-//! Why Trial does without each setting that it does not model.
+//! The settings that Trial does not model, grouped by reason.
 
 use super::definitions::matches;
 
-/// What is lost by ignoring a value other than the default.
+/// The consequence of ignoring a non-default value of a setting.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Effect {
-    /// Nothing that a trial can show. The setting gets a note.
+    /// No consequence that a trial can show. Using the setting gives a note.
     None,
-    /// Precision. The setting gets a warning.
+    /// Results are less precise. Using the setting gives a warning.
     Minor,
-    /// A scenario could pass that Kafka would fail. The setting is an error.
+    /// A scenario could pass although it would fail on Kafka. Using the setting is an error.
     Major,
 }
 
-/// Settings that are not modelled, for one reason.
+/// Settings that are not modelled for the same reason.
 pub struct Group {
-    /// What is lost without them.
     pub effect: Effect,
-    /// Why Trial does without them.
+    /// Why the settings are not modelled, as shown to users.
     pub reason: &'static str,
     /// Names and patterns, separated by spaces.
     names: &'static str,
 }
 
-/// The first group that has `name`.
+/// The first group that matches `name`.
 pub fn of(name: &str) -> Option<&'static Group> {
     let has = |group: &&Group| group.names.split(' ').any(|pattern| matches(pattern, name));
     GROUPS.iter().find(has)
@@ -33,7 +32,7 @@ const fn group(effect: Effect, reason: &'static str, names: &'static str) -> Gro
     Group { effect, reason, names }
 }
 
-/// The reason of the settings whose values may be secret.
+/// The reason given for security settings, whose values may be secret.
 pub const SECURITY: &str = "only `[security]` sets up TLS and SASL, and only `[authorizer]` turns on ACLs";
 
 const GROUPS: &[Group] = &[

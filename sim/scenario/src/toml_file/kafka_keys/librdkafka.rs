@@ -1,4 +1,4 @@
-//! librdkafka's settings in terms of the Java client's, which are those that the core takes.
+//! Maps librdkafka's settings to the Java client's, which are the ones that the core uses.
 
 use broker_core::config::{Setting, SettingType};
 use toml::Value;
@@ -6,7 +6,7 @@ use toml::Value;
 use super::Kind;
 use super::definitions::{Definition, KAFKA, LIBRDKAFKA};
 
-/// librdkafka's names of the settings that Java calls otherwise.
+/// Settings whose names differ, as (librdkafka name, Java name).
 const RENAMED: &[(&str, &str)] = &[
     ("batch.num.messages", "trial.batch.records"),
     ("compression.codec", "compression.type"),
@@ -21,7 +21,7 @@ const RENAMED: &[(&str, &str)] = &[
     ("queue.buffering.max.messages", "trial.queue.records"),
     ("queue.buffering.max.ms", "linger.ms"),
     ("request.required.acks", "acks"),
-    // librdkafka only sends this one to the broker.
+    // librdkafka only passes this timeout to the broker, and does not enforce it itself.
     ("request.timeout.ms", "trial.produce.timeout.ms"),
     ("socket.receive.buffer.bytes", "receive.buffer.bytes"),
     ("socket.send.buffer.bytes", "send.buffer.bytes"),
@@ -35,8 +35,8 @@ pub(crate) const NEVER: &str = "2147483647";
 /// The values of `partitioner` that Trial models.
 pub(crate) const PARTITIONERS: &str = "`random`, or `consistent`, `murmur2` or `fnv1a`, each with or without `_random`";
 
-/// A Java setting, librdkafka's words for a value of it, and Java's word.
-const WORDS: &[(&str, &[&str], &str)] = &[
+/// Values that differ, as (Java setting, librdkafka's values, the equivalent Java value).
+const RENAMED_VALUES: &[(&str, &[&str], &str)] = &[
     ("auto.commit.interval.ms", &["0"], NEVER),
     ("auto.offset.reset", &["smallest", "beginning"], "earliest"),
     ("auto.offset.reset", &["largest", "end"], "latest"),
@@ -54,8 +54,8 @@ const WORDS: &[(&str, &[&str], &str)] = &[
 ];
 
 /// Whether librdkafka has this name and neither of Java's clients does.
-pub(crate) fn is_own(kind: Kind, name: &str) -> bool {
-    LIBRDKAFKA.get(kind, name).is_some() && !KAFKA.is_of_clients(name)
+pub(crate) fn is_librdkafka_only(kind: Kind, name: &str) -> bool {
+    LIBRDKAFKA.get(kind, name).is_some() && !KAFKA.is_client_setting(name)
 }
 
 /// Whether Java's client has this name and librdkafka does not.
@@ -63,7 +63,7 @@ pub(crate) fn is_java_only(kind: Kind, name: &str) -> bool {
     KAFKA.get(kind, name).is_some() && LIBRDKAFKA.get(kind, name).is_none()
 }
 
-/// The definition of a name, or of what it is an alias for.
+/// The definition of `name`, with aliases resolved.
 pub fn definition(kind: Kind, name: &str) -> Option<&'static Definition> {
     match LIBRDKAFKA.get(kind, name)? {
         alias if alias.type_name == "alias" => LIBRDKAFKA.get(kind, alias.default),
@@ -71,50 +71,52 @@ pub fn definition(kind: Kind, name: &str) -> Option<&'static Definition> {
     }
 }
 
-/// Whether two names are those of one setting, as `acks` and `request.required.acks` are.
+/// Whether two names refer to the same setting, as `acks` and `request.required.acks` do.
 pub fn are_synonyms(kind: Kind, one: &str, other: &str) -> bool {
     let resolve = |name| definition(kind, name).map_or(name, |definition| definition.name);
     resolve(one) == resolve(other)
 }
 
-/// The modelled setting that a name of librdkafka sets.
+/// The modelled Java setting that corresponds to a librdkafka name.
 pub fn java_setting(kind: Kind, name: &str) -> Option<&'static Setting> {
     let name = definition(kind, name)?.name;
-    let renamed = RENAMED.iter().find(|(own, _)| *own == name);
+    let renamed = RENAMED.iter().find(|(native, _)| *native == name);
     kind.setting(renamed.map_or(name, |(_, java)| java))
 }
 
 /// The names that only librdkafka has for modelled settings, each with its setting.
-pub fn own_names(kind: Kind) -> impl Iterator<Item = (&'static str, &'static Setting)> {
+pub fn native_names(kind: Kind) -> impl Iterator<Item = (&'static str, &'static Setting)> {
     let names = LIBRDKAFKA.of(kind).map(|definition| definition.name);
-    let own = names.filter(move |name| is_own(kind, name));
-    own.filter_map(move |name| Some((name, java_setting(kind, name)?)))
+    let native = names.filter(move |name| is_librdkafka_only(kind, name));
+    native.filter_map(move |name| Some((name, java_setting(kind, name)?)))
 }
 
 /// The name, the setting and the default of each modelled setting. The name is Java's if librdkafka takes that too.
 pub(crate) fn modelled(kind: Kind) -> impl Iterator<Item = (&'static str, &'static Setting, &'static str)> {
-    let definitions = LIBRDKAFKA.of(kind).filter(|own| own.type_name != "alias");
-    definitions.filter_map(move |own| {
-        let setting = java_setting(kind, own.name)?;
-        let takes_java_name = definition(kind, setting.key).is_some_and(|other| other.name == own.name);
-        let name = if takes_java_name { setting.key } else { own.name };
-        Some((name, setting, own.default))
+    let definitions = LIBRDKAFKA.of(kind).filter(|native| native.type_name != "alias");
+    definitions.filter_map(move |native| {
+        let setting = java_setting(kind, native.name)?;
+        let takes_java_name = definition(kind, setting.key).is_some_and(|other| other.name == native.name);
+        let name = if takes_java_name { setting.key } else { native.name };
+        Some((name, setting, native.default))
     })
 }
 
-/// The words that librdkafka has for values of a Java setting.
-pub(crate) fn own_words(key: &str) -> impl Iterator<Item = &'static str> {
-    let rows = WORDS.iter().filter(move |(java, ..)| *java == key);
+/// librdkafka's special values for the Java setting `key`.
+pub(crate) fn native_words(key: &str) -> impl Iterator<Item = &'static str> {
+    let rows = RENAMED_VALUES.iter().filter(move |(java, ..)| *java == key);
     rows.flat_map(|(_, words, _)| words.iter().copied())
 }
 
 pub(crate) fn java_word(key: &str, text: &str) -> Option<&'static str> {
-    let is_it = |words: &[&str]| words.iter().any(|word| word.eq_ignore_ascii_case(text));
-    let row = WORDS.iter().find(|(java, words, _)| *java == key && is_it(words));
+    let has_text = |words: &[&str]| words.iter().any(|word| word.eq_ignore_ascii_case(text));
+    let row = RENAMED_VALUES
+        .iter()
+        .find(|(java, words, _)| *java == key && has_text(words));
     row.map(|(.., word)| *word)
 }
 
-/// One of librdkafka's values as Java would write it.
+/// Converts a librdkafka value to the Java client's form.
 pub(crate) fn java_text(setting: &Setting, text: &str) -> String {
     let converted = match (setting.key, setting.takes) {
         ("buffer.memory", _) => text.parse::<i32>().ok().map(|kib| (i64::from(kib) << 10).to_string()),
@@ -126,9 +128,9 @@ pub(crate) fn java_text(setting: &Setting, text: &str) -> String {
     converted.unwrap_or_else(|| text.to_owned())
 }
 
-/// One of Java's values as librdkafka's users write it, if they can.
-pub(crate) fn own_value(setting: &Setting, java: &Value) -> Option<Value> {
-    let own = match (setting.key, java) {
+/// Converts a Java value to librdkafka's form. `None` if librdkafka cannot express it.
+pub(crate) fn native_value(setting: &Setting, java: &Value) -> Option<Value> {
+    let native = match (setting.key, java) {
         ("buffer.memory", Value::Integer(bytes)) if bytes % 1024 != 0 => return None,
         ("buffer.memory", Value::Integer(bytes)) => (bytes >> 10).into(),
         ("receive.buffer.bytes" | "send.buffer.bytes" | "trial.queue.records", Value::Integer(-1)) => 0.into(),
@@ -144,5 +146,5 @@ pub(crate) fn own_value(setting: &Setting, java: &Value) -> Option<Value> {
         }
         _ => java.clone(),
     };
-    Some(own)
+    Some(native)
 }

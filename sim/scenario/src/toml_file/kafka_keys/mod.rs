@@ -1,6 +1,7 @@
-//! What Trial knows of every setting of Kafka and librdkafka: it is modelled, or one of [`unmodelled`]'s groups says why not.
+//! The catalogue of all Kafka and librdkafka settings. Each is either modelled, or in a group that says why it is
+//! [`unmodelled`].
 //!
-//! A modelled setting is never looked up among the others. A name that is neither is a typo.
+//! Modelled settings take precedence over the groups. A name that is in neither is a typo.
 
 pub mod definitions;
 pub mod groups;
@@ -14,37 +15,33 @@ use broker_core::config::{BrokerConfig, ConsumerConfig, ProducerConfig, Setting,
 use definitions::{Definition, KAFKA, LIBRDKAFKA, OTHERS, matches};
 use groups::{Effect, Group};
 
-/// What may be said under a key that is not modelled.
+/// The values accepted for a setting that is not modelled.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Accepted {
-    /// No value: setting it asks for what a trial does not do.
+    /// No value, because any value would ask for behaviour that Trial does not have.
     Nothing,
-    /// This value, Kafka's default: it is what a trial does anyway.
+    /// Only Kafka's default, which is what a trial does anyway.
     Only(&'static str),
     /// Any value, with a note or a warning.
     Anything,
 }
 
-/// Whose keys they are.
+/// What a setting configures.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kind {
-    /// Keys of a broker or controller.
+    /// A broker or a controller.
     Broker,
-    /// Keys of a topic.
     Topic,
-    /// Keys of a producer.
     Producer,
-    /// Keys of a consumer.
     Consumer,
 }
 
 impl Kind {
-    /// Every kind.
     pub const ALL: [Kind; 4] = [Kind::Broker, Kind::Topic, Kind::Producer, Kind::Consumer];
 
-    /// Whose settings stand at this place of a scenario file, such as `topics.config`.
-    pub fn at(place: &str) -> Option<Kind> {
-        match place {
+    /// The kind of settings in the table at `path` of a scenario file, such as `topics.config`.
+    pub fn at(path: &str) -> Option<Kind> {
+        match path {
             "cluster.config" => Some(Kind::Broker),
             "topics.config" => Some(Kind::Topic),
             "producers.config" | "workers.producer" => Some(Kind::Producer),
@@ -58,7 +55,6 @@ impl Kind {
         Kind::ALL.into_iter().find(|kind| kind.name() == name)
     }
 
-    /// `broker`, `topic`, `producer` or `consumer`.
     pub fn name(self) -> &'static str {
         match self {
             Kind::Broker => "broker",
@@ -68,7 +64,6 @@ impl Kind {
         }
     }
 
-    /// Whether these are the keys of a producer or a consumer.
     pub fn is_client(self) -> bool {
         matches!(self, Kind::Producer | Kind::Consumer)
     }
@@ -91,7 +86,7 @@ impl Kind {
         self.setting(key).is_some() || definition(self, key).is_some() || libraries::has_name(self, key)
     }
 
-    /// Every name of Kafka and librdkafka that [`Kind::has`], without patterns, and some more than once.
+    /// All Kafka and librdkafka setting names of this kind, except wildcard patterns. May contain duplicates.
     pub fn all_names(self) -> impl Iterator<Item = &'static str> {
         let defined = all_definitions(self).map(|definition| definition.name);
         let modelled = self.modelled().iter().map(|setting| setting.key);
@@ -116,7 +111,7 @@ pub(crate) fn classify(kind: Kind, key: &str) -> Option<(&'static Definition, &'
     Some((definition(kind, key)?, groups::of(key)?))
 }
 
-/// What a trial takes under `key`, if Kafka or librdkafka has it and Trial does not model it.
+/// The values accepted for `key`, if it is a Kafka or librdkafka setting that Trial does not model.
 pub fn unmodelled(kind: Kind, key: &str) -> Option<Accepted> {
     let (definition, group) = classify(kind, key)?;
     Some(match (group.effect, definition.default) {
@@ -126,7 +121,7 @@ pub fn unmodelled(kind: Kind, key: &str) -> Option<Accepted> {
     })
 }
 
-/// Why a trial does without a setting that is not modelled.
+/// Why the setting `key` is not modelled.
 pub fn reason(kind: Kind, key: &str) -> Option<&'static str> {
     classify(kind, key).map(|(_, group)| group.reason)
 }

@@ -1,7 +1,7 @@
-//! Changes of a client's config, in its library's own names.
+//! Expresses a change to a client's config in its library's setting names.
 
+use super::native::{NativeSetting, differences, put, read, remove_redundant, to_native};
 use super::pairs::companion;
-use super::spelling::{Spelled, differences, put, read, remove_redundant, spell};
 use super::{refusals, runs_java_client};
 use crate::toml_file::settings::KafkaSettings;
 use crate::toml_file::writer::changed;
@@ -9,24 +9,24 @@ use crate::toml_file::writer::changed;
 /// A change of a client's config that its library accepts.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Change<T> {
-    /// The config afterwards, with what the library derives from the change.
+    /// The resulting config, including values that the library derives from the change.
     pub config: T,
-    /// What to set, in the library's names and values.
-    pub settings: Vec<Spelled>,
+    /// The settings to apply, with the library's names and values.
+    pub settings: Vec<NativeSetting>,
 }
 
-/// The settings that turn `old` into `wanted`. `None` if the library lacks one of them, or refuses the result.
-pub fn change<T: KafkaSettings + Default>(old: &T, wanted: &T) -> Option<Change<T>> {
+/// The settings that turn `old` into `target`. `None` if the library lacks one of them, or rejects the result.
+pub fn change<T: KafkaSettings + Default>(old: &T, target: &T) -> Option<Change<T>> {
     let (_, library) = old.client()?;
     let mut settings = Vec::new();
-    for key in changed(wanted, old).keys() {
-        put(&mut settings, spell(wanted, key)?);
+    for key in changed(target, old).keys() {
+        put(&mut settings, to_native(target, key)?);
     }
-    let mut config = wanted.clone();
+    let mut config = target.clone();
     if !runs_java_client(library) {
         let base = T::default();
         let before = differences(old, &base);
-        let apply = |settings: &[Spelled]| {
+        let apply = |settings: &[NativeSetting]| {
             let mut all = before.clone();
             settings.iter().for_each(|setting| put(&mut all, setting.clone()));
             read(old, &base, &all)

@@ -1,21 +1,22 @@
-//! Client libraries as a scenario file knows them: their names for settings, their defaults, and what they refuse.
+//! Client libraries in a scenario file: their setting names, their defaults, and the configs that they reject.
 //!
-//! `translation` turns a library's table into a config, and `spelling` turns a config back into such a table.
+//! `translation` turns a table of a library's settings into a config, and `native` turns a config back into such a
+//! table.
 
 mod changes;
 pub mod edits;
+mod native;
 mod pairs;
 mod refusals;
-mod spelling;
 #[cfg(test)]
 mod tests;
 
 pub use broker_core::config::Library;
 pub use changes::{Change, change};
+pub(crate) use native::differences;
+pub use native::to_native;
 pub(crate) use pairs::refusals_of_table;
 pub use refusals::{Refusal, sample_refusals};
-pub(crate) use spelling::differences;
-pub use spelling::spell;
 
 use super::kafka_keys::definitions::{KAFKA, LIBRDKAFKA};
 pub use super::kafka_keys::libraries::{OtherOption, other_options};
@@ -26,7 +27,7 @@ pub use super::translation::resolve::with_defaults;
 pub(crate) use super::translation::resolve::{Given, resolve};
 pub use super::translation::{CLIENT_KEY, runs_java_client};
 
-/// The library's name in a sentence.
+/// The library's name for use in messages.
 pub fn title(library: Library) -> &'static str {
     match library {
         Library::Java => "Java",
@@ -38,7 +39,7 @@ pub fn title(library: Library) -> &'static str {
     }
 }
 
-/// What the library is, and the version that its model follows.
+/// Describes the library, including the version that its model follows.
 pub const fn description(library: Library) -> &'static str {
     match library {
         Library::Java => "Apache Kafka's client for Java, in the cluster's version",
@@ -58,7 +59,7 @@ pub const fn description(library: Library) -> &'static str {
     }
 }
 
-/// Why the library would not create a client with this config.
+/// The reasons why the library would refuse to create a client with this config.
 pub fn refusals<T: KafkaSettings>(config: &T) -> Vec<Refusal> {
     match config.as_client() {
         Some(Client::Producer(config)) => refusals::of_producer(config),
@@ -67,7 +68,7 @@ pub fn refusals<T: KafkaSettings>(config: &T) -> Vec<Refusal> {
     }
 }
 
-/// The library that these names and values point to. `None` if they could be Java's, or those of several other libraries.
+/// Guesses the library from setting names and values. `None` if they could be Java's, or fit several other libraries.
 pub fn detect<'a>(settings: impl Iterator<Item = (&'a str, &'a str)>) -> Option<Library> {
     let is_option = |name: &str| {
         let options = [Kind::Producer, Kind::Consumer].map(|kind| other_options(kind, Library::Librdkafka));
@@ -77,11 +78,11 @@ pub fn detect<'a>(settings: impl Iterator<Item = (&'a str, &'a str)>) -> Option<
     let mut candidates: Option<Vec<Library>> = None;
     for (name, text) in settings {
         let (in_librdkafka, in_java) = (
-            LIBRDKAFKA.is_of_clients(name) || is_option(name),
-            KAFKA.is_of_clients(name),
+            LIBRDKAFKA.is_client_setting(name) || is_option(name),
+            KAFKA.is_client_setting(name),
         );
-        let has_own_word = name == "auto.offset.reset" && librdkafka::java_word(name, text.trim()).is_some();
-        votes_for_librdkafka += i32::from(in_librdkafka) - i32::from(in_java) + i32::from(has_own_word);
+        let has_native_value = name == "auto.offset.reset" && librdkafka::java_word(name, text.trim()).is_some();
+        votes_for_librdkafka += i32::from(in_librdkafka) - i32::from(in_java) + i32::from(has_native_value);
         if in_librdkafka || in_java || name.starts_with("trial.") {
             continue;
         }
@@ -98,7 +99,7 @@ pub fn detect<'a>(settings: impl Iterator<Item = (&'a str, &'a str)>) -> Option<
     }
 }
 
-/// The library whose default `client.id` this is.
+/// The library that uses `id` as its default `client.id`.
 pub fn of_client_id(id: &str) -> Option<Library> {
     let starts_with_version = |rest: &str| rest.starts_with(|first: char| first.is_ascii_digit());
     if let Some(version) = id

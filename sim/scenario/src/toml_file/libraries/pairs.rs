@@ -1,5 +1,6 @@
-//! Settings that a library takes only together with another. A config does not show which of its values a table has
-//! given, so these refusals are found in the table, and a table that Trial writes gets the companions.
+//! Settings that a library only accepts together with a companion setting. A resolved config does not record which
+//! values were set explicitly, so these rules are checked on the TOML table. Tables that Trial writes get the
+//! companions added.
 
 use core::time::Duration;
 
@@ -16,8 +17,8 @@ const METADATA_MIN_AGE: Duration = Duration::from_secs(5);
 /// librdkafka's default of `message.max.bytes`.
 const MESSAGE_MAX_BYTES: i64 = 1_000_000;
 
-/// What the library refuses of the `given` settings. `texts` has all entries of the table, and `config` its result.
-/// Each refusal has the name of its setting, a message and a hint.
+/// The `given` settings that the library would reject, as (setting name, message, hint). `texts` holds all entries of
+/// the table, and `config` is the resolved config.
 pub(crate) fn refusals_of_table<'a>(
     library: Library,
     given: &[Given<'a>],
@@ -33,24 +34,24 @@ pub(crate) fn refusals_of_table<'a>(
                 let is_idempotent = config["enable.idempotence"] == Value::Boolean(true);
                 (is_idempotent && value != 1).then(|| "remove it, or set `DisableIdempotentWrite = true`".to_owned())
             }
-            // A `Reader` compares the two before it applies their defaults.
+            // kafka-go's `Reader` compares `MinBytes` with `MaxBytes` before it applies their defaults.
             (Library::KafkaGo, "fetch.min.bytes") => (value > 0 && !is_given("max.partition.fetch.bytes"))
                 .then(|| format!("set `MaxBytes` too, to at least {value}")),
             (Library::FranzGo, "metadata.max.age.ms") if !config.contains_key("trial.metadata.backoff.ms") => {
-                let least = text("MetadataMinAge").map_or(Ok(METADATA_MIN_AGE), units::duration);
-                let least = least
+                let min = text("MetadataMinAge").map_or(Ok(METADATA_MIN_AGE), units::duration);
+                let min = min
                     .ok()
-                    .filter(|least| i64::try_from(least.as_millis()).is_ok_and(|least| value < least));
-                least.map(|least| format!("at least `MetadataMinAge`, which is {}", units::show_duration(least)))
+                    .filter(|min| i64::try_from(min.as_millis()).is_ok_and(|min| value < min));
+                min.map(|min| format!("at least `MetadataMinAge`, which is {}", units::show_duration(min)))
             }
             (Library::Librdkafka, "fetch.max.bytes") => {
-                let own = text("message.max.bytes").and_then(|text| text.parse().ok());
-                let least = own.unwrap_or(MESSAGE_MAX_BYTES);
-                (value < least).then(|| format!("at least `message.max.bytes`, which is {least}"))
+                let explicit = text("message.max.bytes").and_then(|text| text.parse().ok());
+                let min = explicit.unwrap_or(MESSAGE_MAX_BYTES);
+                (value < min).then(|| format!("at least `message.max.bytes`, which is {min}"))
             }
             (Library::Librdkafka, "request.timeout.ms") if config.contains_key("transactional.id") => {
-                let most = config["transaction.timeout.ms"].as_integer()? + 100;
-                (value > most).then(|| format!("at most `transaction.timeout.ms` + 100 = {most}"))
+                let max = config["transaction.timeout.ms"].as_integer()? + 100;
+                (value > max).then(|| format!("at most `transaction.timeout.ms` + 100 = {max}"))
             }
             _ => None,
         }?;
@@ -60,7 +61,7 @@ pub(crate) fn refusals_of_table<'a>(
     given.iter().filter_map(refusal).collect()
 }
 
-/// What a table with these `settings` must also say, so that the library accepts it and gives `config`.
+/// The extra setting that must accompany `settings` for the library to accept them and produce `config`.
 pub(super) fn companion<T: KafkaSettings>(config: &T, settings: &[(&str, Value)]) -> Option<(&'static str, Value)> {
     let has = |name: &str| settings.iter().any(|(other, _)| *other == name);
     match config.as_client()? {

@@ -1,9 +1,9 @@
-//! The combinations of settings with which a library does not create a client.
+//! The combinations of settings that a library rejects when it creates a client.
 
 use broker_core::config::{AcksSetting, ConsumerConfig, GroupProtocol, Library, ProducerConfig};
 use reports::units::show_count;
 
-use super::{name_of, runs_java_client, spell, title, with_defaults};
+use super::{name_of, runs_java_client, title, to_native, with_defaults};
 use crate::toml_file::kafka_keys::Kind;
 use crate::toml_file::settings::idempotence_conflict;
 
@@ -15,11 +15,10 @@ const REQUEST_TIMEOUT: &str = "request.timeout.ms";
 /// Why a library refuses a config.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Refusal {
-    /// Java's key of the setting to point at.
+    /// The Java name of the setting that the error points to.
     pub key: &'static str,
-    /// What is refused.
     pub message: String,
-    /// The way out, in the library's names.
+    /// How to fix the config, using the library's setting names.
     pub hint: String,
 }
 
@@ -43,14 +42,14 @@ impl Refusals {
         self.found.push(Refusal { key, message, hint });
     }
 
-    /// The library refuses `what`.
+    /// Adds the error "LIBRARY refuses `what`".
     fn refuse(&mut self, key: &'static str, what: &str, hint: String) {
-        let who = if runs_java_client(self.library) {
+        let library = if runs_java_client(self.library) {
             "Kafka"
         } else {
             title(self.library)
         };
-        self.add(key, format!("{who} refuses {what}"), hint);
+        self.add(key, format!("{library} refuses {what}"), hint);
     }
 
     fn check_reconnect_backoff(&mut self, initial: u64, max: u64) {
@@ -67,7 +66,7 @@ impl Refusals {
     }
 }
 
-/// What the library says to configs that break each of its rules, for `trial explain`.
+/// Example errors for `trial explain`, from configs that break each of the library's rules.
 pub fn sample_refusals(library: Library) -> Vec<Refusal> {
     let producer = with_defaults(&ProducerConfig::default(), library);
     let mut refusals = of_producer(&ProducerConfig {
@@ -119,13 +118,13 @@ pub(crate) fn of_producer(config: &ProducerConfig) -> Vec<Refusal> {
         let hint = format!("at least `ProducerBatchMaxBytes`, which is {}", config.batch_size);
         refusals.refuse_value("max.request.size", hint);
     }
-    if let (Library::Sarama, Some(least), Some(most)) = (
+    if let (Library::Sarama, Some(min), Some(max)) = (
         library,
         config.trial_linger_records.get(),
         config.trial_batch_records.get(),
-    ) && most < least
+    ) && max < min
     {
-        let hint = format!("at least `Producer.Flush.Messages`, which is {least}");
+        let hint = format!("at least `Producer.Flush.Messages`, which is {min}");
         refusals.refuse_value("trial.batch.records", hint);
     }
     if config.buffer_memory < u64::from(config.batch_size) {
@@ -144,13 +143,13 @@ pub(crate) fn of_producer(config: &ProducerConfig) -> Vec<Refusal> {
         );
     }
     let (delivery, linger) = (config.delivery_timeout_ms, config.linger_ms);
-    let least = linger.saturating_add(config.request_timeout_ms);
+    let min = linger.saturating_add(config.request_timeout_ms);
     let is_python = matches!(library, Library::KafkaPython | Library::KafkaPython2);
-    if (runs_java_client(library) || is_python) && delivery < least {
+    if (runs_java_client(library) || is_python) && delivery < min {
         let (linger, request) = (refusals.name("linger.ms"), refusals.name(REQUEST_TIMEOUT));
         refusals.refuse_value(
             "delivery.timeout.ms",
-            format!("at least `{linger}` + `{request}` = {least}"),
+            format!("at least `{linger}` + `{request}` = {min}"),
         );
     } else if library == Library::Librdkafka && delivery <= linger {
         refusals.refuse_value(
@@ -169,17 +168,17 @@ pub(crate) fn of_producer(config: &ProducerConfig) -> Vec<Refusal> {
         }
         refusals.check_reconnect_backoff(config.reconnect_backoff_ms, config.reconnect_backoff_max_ms);
     }
-    if let Some(least) = config
+    if let Some(min) = config
         .trial_metadata_backoff_ms
-        .filter(|least| *least > config.metadata_max_age_ms)
+        .filter(|min| *min > config.metadata_max_age_ms)
     {
         let name = refusals.name("trial.metadata.backoff.ms");
-        refusals.refuse_value("metadata.max.age.ms", format!("at least `{name}`, which is {least} ms"));
+        refusals.refuse_value("metadata.max.age.ms", format!("at least `{name}`, which is {min} ms"));
     }
     refusals.found
 }
 
-/// What this producer lacks for idempotence, if anything.
+/// A hint on what this producer must change to be idempotent, if anything.
 fn idempotence_hint(config: &ProducerConfig) -> Option<String> {
     let library = config.trial_client;
     if runs_java_client(library) {
@@ -193,8 +192,8 @@ fn idempotence_hint(config: &ProducerConfig) -> Option<String> {
         enable_idempotence: false,
         ..config.clone()
     };
-    let way_out = assignment(&without, IDEMPOTENCE)?;
-    (!needs.is_empty()).then(|| format!("it needs {}; or set {way_out}", needs.join(" and ")))
+    let disable = assignment(&without, IDEMPOTENCE)?;
+    (!needs.is_empty()).then(|| format!("it needs {}; or set {disable}", needs.join(" and ")))
 }
 
 fn transaction_hint(config: &ProducerConfig) -> String {
@@ -213,10 +212,10 @@ fn transaction_hint(config: &ProducerConfig) -> String {
     format!("it needs {}", needs.join(" and "))
 }
 
-/// The settings that this producer would need for idempotence, and does not have.
+/// The settings that this producer must change to be idempotent.
 fn idempotence_needs(config: &ProducerConfig) -> Vec<String> {
     let in_flight = config.max_in_flight_requests_per_connection;
-    let mut fitting = ProducerConfig {
+    let mut compatible = ProducerConfig {
         acks: AcksSetting::All,
         max_in_flight_requests_per_connection: in_flight.min(5),
         ..config.clone()
@@ -231,14 +230,16 @@ fn idempotence_needs(config: &ProducerConfig) -> Vec<String> {
         config.trial_client,
         Library::Sarama | Library::KafkaPython2 | Library::FranzGo
     ) {
-        fitting.max_in_flight_requests_per_connection = 1;
+        compatible.max_in_flight_requests_per_connection = 1;
     }
     let conflicts = [
         ("acks", config.acks != AcksSetting::All),
         (IN_FLIGHT, is_in_flight_refused),
     ];
     let conflicting = conflicts.into_iter().filter(|(_, is_conflict)| *is_conflict);
-    let mut needs: Vec<String> = conflicting.filter_map(|(key, _)| assignment(&fitting, key)).collect();
+    let mut needs: Vec<String> = conflicting
+        .filter_map(|(key, _)| assignment(&compatible, key))
+        .collect();
     if config.retries == 0 {
         let name = name_of(Kind::Producer, config.trial_client, "retries");
         needs.extend(name.map(|name| format!("`{name}` above 0")));
@@ -246,12 +247,12 @@ fn idempotence_needs(config: &ProducerConfig) -> Vec<String> {
     needs
 }
 
-/// A setting of `config` as it would stand in a file.
+/// Formats the setting `key` of `config` as `name = value`, in the library's terms.
 fn assignment(config: &ProducerConfig, key: &str) -> Option<String> {
-    spell(config, key).map(|(name, value)| format!("`{name} = {value}`"))
+    to_native(config, key).map(|(name, value)| format!("`{name} = {value}`"))
 }
 
-/// Those of a member of a consumer group.
+/// The reasons why the library would reject this config of a consumer group member.
 pub(crate) fn of_consumer(config: &ConsumerConfig) -> Vec<Refusal> {
     let library = config.trial_client;
     let mut refusals = Refusals::new(Kind::Consumer, library);

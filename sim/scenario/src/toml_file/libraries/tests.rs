@@ -1,4 +1,4 @@
-//! Each library's table of settings, read, written and changed.
+//! Tests of reading, writing and changing each library's settings.
 
 use broker_core::config::{AcksSetting, AutoOffsetReset, ConsumerConfig, IsolationLevel, Partitioner, ProducerConfig};
 
@@ -10,7 +10,7 @@ use crate::toml_file::interpret::{Meaning, interpret};
 
 const TOPICS: &str = "topics = [{ name = 'orders' }, { name = 'invoices' }]\n";
 
-/// The scenario, which must survive being written in full and in short; or the error.
+/// Parses a scenario, and asserts that it survives being written, in full and concisely, and parsed again.
 fn read(text: &str) -> Result<Scenario, String> {
     let load = |text: &str| parse("test", "test.toml", text).map_err(|error| error.render(false));
     let scenario = load(&format!("{TOPICS}{text}"))?.scenario;
@@ -75,8 +75,8 @@ fn a_switch_for_auto_commits_loads_if_it_agrees_with_commit() {
     }
 }
 
-fn spelled<T: KafkaSettings + Default>(old: &T, wanted: &T) -> Option<String> {
-    let settings = change(old, wanted)?.settings.into_iter();
+fn native_change<T: KafkaSettings + Default>(old: &T, target: &T) -> Option<String> {
+    let settings = change(old, target)?.settings.into_iter();
     Some(
         settings
             .map(|(name, value)| format!("{name}={value}"))
@@ -136,7 +136,8 @@ fn producers_have_their_librarys_defaults() {
 #[test]
 fn workers_have_their_librarys_defaults() {
     use CommitMode::{After, Auto, Before};
-    // The last three: the session timeout, whether there is a poll timeout, and whether the record in progress is committed.
+    // `expected` is (commit mode, session timeout in ms, whether there is a poll timeout, whether the record in
+    // progress is committed).
     for (library, expected) in [
         ("java", (After, 45_000, true, false)),
         ("spring", (After, 45_000, true, false)),
@@ -196,7 +197,7 @@ fn a_workers_keys_prevail_over_its_library() {
 
 #[test]
 fn own_names_and_javas_set_the_same() {
-    for (library, own, java) in [
+    for (library, native, java) in [
         ("sarama", "Producer.RequiredAcks = 'sarama.WaitForAll'", "acks = 'all'"),
         ("sarama", "Net.ReadTimeout = '1m30s'", "request.timeout.ms = 90000"),
         (
@@ -218,8 +219,8 @@ fn own_names_and_javas_set_the_same() {
         ("kafkajs", "retry.retries = 9", "retries = 9"),
         ("aiokafka", "enable_idempotence = true", "enable.idempotence = true"),
     ] {
-        assert_eq!(producer(library, own), producer(library, java), "{own}");
-        assert_ne!(producer(library, own), producer(library, ""), "{own}");
+        assert_eq!(producer(library, native), producer(library, java), "{native}");
+        assert_ne!(producer(library, native), producer(library, ""), "{native}");
     }
     assert_eq!(
         producer("sarama", "Producer.Flush.Messages = 100").linger_ms,
@@ -339,7 +340,7 @@ fn what_a_library_refuses_is_an_error() {
 fn a_change_is_spelled_in_the_librarys_names_or_refused() {
     let faster = |library| {
         let old = producer(library, "");
-        spelled(
+        native_change(
             &old,
             &ProducerConfig {
                 request_timeout_ms: 12_000,
@@ -354,7 +355,7 @@ fn a_change_is_spelled_in_the_librarys_names_or_refused() {
 
     let idempotent = |library| {
         let old = producer(library, "");
-        spelled(
+        native_change(
             &old,
             &ProducerConfig {
                 enable_idempotence: true,
@@ -373,7 +374,7 @@ fn a_change_is_spelled_in_the_librarys_names_or_refused() {
         partitioner_ignore_keys: false,
         ..old.clone()
     };
-    assert_eq!(spelled(&old, &by_key).unwrap(), "Balancer=\"Hash\"");
+    assert_eq!(native_change(&old, &by_key).unwrap(), "Balancer=\"Hash\"");
 
     let old = consumer("kafkajs", "");
     let shorter = change(

@@ -1,8 +1,8 @@
-//! Reads TOML with source locations, for each value and each error.
+//! Reads TOML, keeping the source span of each value and each error.
 //!
-//! A [`Table`] refuses keys that its [`Section`] does not list, and a [`Value`] has the bounds, words and tables of its
-//! key's [`Type`]. Reading a value returns `None` after a mistake, with the mistake kept, so that one look at a file
-//! finds all of them.
+//! A [`Table`] rejects keys that its [`Section`] does not declare, and a [`Value`] is checked against its key's
+//! [`Type`]. Reading an invalid value records a problem and returns `None`, so that one pass finds all problems in a
+//! file.
 
 mod settings;
 mod value;
@@ -18,70 +18,68 @@ use super::error::Problem;
 use super::hints::unknown_key;
 use super::keys::{self, Key, Rule, Section, Type};
 
-/// Where each key of a file stands, by its path: `topics.0.config`.
-pub type Marks = BTreeMap<String, Range<usize>>;
+/// The source span of each key's value, by key path such as `topics.0.config`.
+pub type Spans = BTreeMap<String, Range<usize>>;
 
-/// The longest duration that a file may name.
-pub const LONGEST: Duration = Duration::from_secs(365 * 24 * 3600);
+/// The longest duration that a file may specify.
+pub const MAX_DURATION: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// What reading a file has found so far.
+/// The problems and spans collected while reading a file.
 #[derive(Default)]
 pub struct Notes {
     problems: RefCell<Vec<Problem>>,
-    marks: RefCell<Marks>,
-    /// The section of the first table that was read. Hints search it for the place of a misplaced key.
+    spans: RefCell<Spans>,
+    /// The section of the first table that was read. Hints search it to find where a misplaced key belongs.
     top: OnceCell<&'static Section>,
 }
 
 impl Notes {
-    /// Keeps a mistake.
+    /// Records a problem.
     pub fn problem(&self, problem: Problem) {
         self.problems.borrow_mut().push(problem);
     }
 
-    /// The mistakes in the order of the file, and where everything stands.
-    pub fn finish(self) -> (Vec<Problem>, Marks) {
+    /// Returns the problems in file order, and the spans.
+    pub fn finish(self) -> (Vec<Problem>, Spans) {
         let mut problems = self.problems.into_inner();
         problems.sort_by_key(|problem| (problem.span.start, problem.span.end));
         problems.dedup();
-        (problems, self.marks.into_inner())
+        (problems, self.spans.into_inner())
     }
 }
 
-/// A table whose keys are known.
+/// A TOML table together with the section that declares its keys.
 pub struct Table<'a> {
     notes: &'a Notes,
     entries: &'a DeTable<'a>,
     section: &'static Section,
     path: String,
     span: Range<usize>,
-    /// True when it has a key that its section does not list, which was noted.
+    /// Whether the table has an undeclared key. That problem has already been recorded.
     pub has_unknown_key: bool,
 }
 
-/// A value and where it stands.
+/// A TOML value with its expected type, key path and span.
 #[derive(Clone)]
 pub struct Value<'a> {
     notes: &'a Notes,
     value: &'a DeValue<'a>,
     takes: Type,
     path: String,
-    /// Of the value, in bytes.
+    /// The byte range of the value.
     pub span: Range<usize>,
 }
 
-/// An entry of a table whose keys are names of something.
-pub struct Named<'a> {
-    /// The name.
+/// An entry of a table whose keys are arbitrary names.
+pub struct NamedValue<'a> {
     pub name: &'a str,
-    /// What stands behind it.
     pub value: Value<'a>,
-    /// Where the name stands.
+    /// The byte range of the name.
     at: Range<usize>,
 }
 
-impl Named<'_> {
-    /// Keeps a mistake at the name.
+impl NamedValue<'_> {
+    /// Records a problem at the name's span.
     pub fn problem(&self, message: impl Into<String>, hint: impl Into<String>) {
         let problem = Problem::new(self.at.clone(), message);
         self.value.notes.problem(problem.hint(hint));
@@ -117,26 +115,25 @@ impl<'a> Table<'a> {
         }
     }
 
-    /// Whether the file has given the key at this path, in this table or in one that was read before it.
+    /// Whether a key at `path` has been read from the file so far, in this table or an earlier one.
     pub(crate) fn has_read(&self, path: &str) -> bool {
-        self.notes.marks.borrow().contains_key(path)
+        self.notes.spans.borrow().contains_key(path)
     }
 
-    /// The key of this name.
     pub(super) fn key(&self, name: &str) -> &'static Key {
-        self.section.listed(name)
+        self.section.declared_key(name)
     }
 
     /// The value of `name`, if the file gives one.
     ///
     /// # Panics
-    /// When the section does not list `name`: then `explain` would not know it either.
+    /// If the section does not declare `name`, since `explain` would not know the key either.
     pub fn get(&self, name: &str) -> Option<Value<'a>> {
         let takes = self.key(name).takes;
         let (key, value) = self.entries.get_key_value(name)?;
         let path = join(&self.path, name);
-        self.notes.marks.borrow_mut().insert(path.clone(), value.span());
-        self.notes.marks.borrow_mut().insert(format!("{path}#key"), key.span());
+        self.notes.spans.borrow_mut().insert(path.clone(), value.span());
+        self.notes.spans.borrow_mut().insert(format!("{path}#key"), key.span());
         Some(Value {
             notes: self.notes,
             value: value.get_ref(),
@@ -146,7 +143,7 @@ impl<'a> Table<'a> {
         })
     }
 
-    /// Reads the value of `name`, or its key's default if the file gives none. `None` after a mistake.
+    /// Reads the value of `name`, or the key's default if the file omits it. Returns `None` if the value is invalid.
     pub fn read<T>(&self, name: &str, read: impl Fn(Value<'_>) -> Option<T>) -> Option<T> {
         match self.get(name) {
             Some(value) => read(value),
@@ -154,25 +151,25 @@ impl<'a> Table<'a> {
         }
     }
 
-    /// As [`Table::read`], but the default also stands in after a mistake.
+    /// Like [`Table::read`], but also falls back to the default if the value is invalid.
     pub fn or_default<T>(&self, name: &str, read: impl Fn(Value<'_>) -> Option<T>) -> T {
         self.get(name)
             .and_then(&read)
             .unwrap_or_else(|| self.section.default_of(name, read))
     }
 
-    /// The value of `name`, which must be given.
+    /// The value of `name`. Records a problem if it is missing.
     pub fn required(&self, name: &str) -> Option<Value<'a>> {
         let value = self.get(name);
         if value.is_none() {
-            let problem = Problem::new(self.span.clone(), format!("`{name}` is missing{}", self.place()));
+            let problem = Problem::new(self.span.clone(), format!("`{name}` is missing{}", self.location()));
             let meaning = self.section.key(name).map_or("", |key| key.meaning);
             self.notes.problem(problem.hint(format!("add `{name} = …`: {meaning}")));
         }
         value
     }
 
-    /// The names of the given keys that are among `names`, with their places, in the order of the file.
+    /// The keys among `names` that the table has, with their spans, in file order.
     pub fn given(&self, names: &[&'static str]) -> Vec<(&'static str, Range<usize>)> {
         let keys = self.entries.keys();
         let mut given: Vec<_> = keys
@@ -187,8 +184,9 @@ impl<'a> Table<'a> {
         given
     }
 
-    /// Keeps a mistake of each key that belongs to other words of `to` than `word`.
-    pub fn refuse_keys_of_others(&self, to: &str, word: &str) {
+    /// Records a problem for each given key that a [`Rule::Belongs`] does not allow when the key `to` has the value
+    /// `word`.
+    pub fn reject_inapplicable_keys(&self, to: &str, word: &str) {
         for rule in self.section.rules {
             let Rule::Belongs { key, to: of, words, .. } = rule else {
                 continue;
@@ -206,28 +204,26 @@ impl<'a> Table<'a> {
         }
     }
 
-    /// True when no key is given.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    /// Keeps a mistake of the table as a whole.
+    /// Records a problem at the span of the whole table.
     pub fn problem(&self, message: impl Into<String>, hint: impl Into<String>) {
         self.notes.problem(Problem::new(self.span.clone(), message).hint(hint));
     }
 
-    /// Notes a problem that leaves nothing to read.
+    /// Records a problem and returns `None`.
     pub(crate) fn reject<T>(&self, message: impl Into<String>, hint: impl Into<String>) -> Option<T> {
         self.problem(message, hint);
         None
     }
 
-    /// Where the table stands.
     pub fn span(&self) -> Range<usize> {
         self.span.clone()
     }
 
-    fn place(&self) -> String {
+    fn location(&self) -> String {
         if self.path.is_empty() {
             String::new()
         } else {
@@ -237,7 +233,7 @@ impl<'a> Table<'a> {
 }
 
 impl Section {
-    /// Reads a table that gives no key.
+    /// Calls `read` on an empty table, to get the section's defaults.
     pub fn defaults<T>(&'static self, read: impl FnOnce(&Table<'_>) -> T) -> T {
         read(&Table::top(&Notes::default(), &DeTable::new(), self))
     }
@@ -245,14 +241,14 @@ impl Section {
     /// Reads the default of the key `name` as if a file gave it.
     ///
     /// # Panics
-    /// When the key has no default value, or `read` does not take it.
+    /// If the key has no default value, or `read` rejects it.
     pub fn default_of<T>(&self, name: &str, read: impl Fn(Value<'_>) -> Option<T>) -> T {
         let mut result = None;
         self.with_default(name, &mut |value| result = read(value));
         result.expect("a default is of its key's type")
     }
 
-    /// Passes the default of the key `name` to `read`. It is not generic, because each key would get a copy.
+    /// Passes the default of the key `name` to `read`. Not generic, to avoid a copy of this code for every key.
     fn with_default(&self, name: &str, read: &mut dyn FnMut(Value<'_>)) {
         let Some(&Key {
             takes,

@@ -16,28 +16,28 @@ use crate::toml_file::kafka_keys::groups::Effect;
 use crate::toml_file::kafka_keys::{Accepted, Kind, librdkafka, unmodelled};
 use crate::toml_file::keys::{Type, one_of};
 use crate::toml_file::libraries::{self, CLIENT_KEY, Given, names, resolve, title};
-use crate::toml_file::remark::Remark;
+use crate::toml_file::setting_note::SettingNote;
 use crate::toml_file::settings::{settings_sections, takes_list};
 
-/// One line of a table of settings.
+/// An entry in a table of settings.
 struct Entry<'a> {
     name: &'a str,
     name_span: Range<usize>,
-    /// The value as a properties file would have it, if it can.
+    /// The value as it would appear in a properties file. `None` if it has no such form.
     text: Option<String>,
     is_list: bool,
     span: Range<usize>,
 }
 
 impl Value<'_> {
-    /// A table of Kafka settings over the defaults `base`, and those of the keys `known` that it gives a value.
+    /// Reads a table of Kafka settings on top of `base`. Also returns which of the `known` keys the table sets.
     pub fn settings<T: DeserializeOwned + serde::Serialize>(
         &self,
         known: &'static [&'static str],
         base: &T,
     ) -> Option<(T, Vec<String>)> {
         let DeValue::Table(table) = self.value else {
-            return self.wrong("a table", "`{ \"min.insync.replicas\" = 2 }`");
+            return self.wrong_type("a table", "`{ \"min.insync.replicas\" = 2 }`");
         };
         let kind = self.of_type(Type::settings).kind;
         let mut entries = entries(table);
@@ -52,7 +52,7 @@ impl Value<'_> {
         };
         let mut given = Vec::new();
         for entry in &entries {
-            self.mark(format!("{}.{}", self.path, entry.name), &entry.span);
+            self.record_span(format!("{}.{}", self.path, entry.name), &entry.span);
             match self.setting(library, entry, &given) {
                 Ok(setting) => given.extend(setting),
                 Err(problem) => self.notes.problem(problem),
@@ -72,16 +72,16 @@ impl Value<'_> {
         Some((parsed.expect("each value is of its setting's type"), keys))
     }
 
-    /// A table of group configs, with their values as text, in the order of their names.
+    /// Reads a table of group configs as text, sorted by name.
     pub fn group_configs(&self) -> Option<Properties> {
         let DeValue::Table(table) = self.value else {
-            return self.wrong("a table", "`{ \"share.auto.offset.reset\" = \"earliest\" }`");
+            return self.wrong_type("a table", "`{ \"share.auto.offset.reset\" = \"earliest\" }`");
         };
         let known: Vec<&str> = GroupConfig::keys().collect();
         let mut properties = Properties::new();
         for entry in entries(table) {
             let name = entry.name;
-            self.mark(format!("{}.{name}", self.path), &entry.span);
+            self.record_span(format!("{}.{name}", self.path), &entry.span);
             let text = entry.text.as_deref().filter(|_| !entry.is_list);
             let problem = match text {
                 _ if !known.contains(&name) => {
@@ -93,7 +93,7 @@ impl Value<'_> {
                 }
                 None => Problem::new(entry.span, format!("`{name}` takes a single value"))
                     .hint("write a number, a string, `true` or `false`"),
-                Some(text) if name.ends_with(".ms") && in_its_unit(name, text).is_some() => {
+                Some(text) if name.ends_with(".ms") && unit_hint(name, text).is_some() => {
                     invalid(&entry, "expected a whole number")
                 }
                 Some(text) => {
@@ -107,16 +107,16 @@ impl Value<'_> {
         Some(properties)
     }
 
-    fn mark(&self, path: String, span: &Range<usize>) {
-        self.notes.marks.borrow_mut().insert(path, span.clone());
+    fn record_span(&self, path: String, span: &Range<usize>) {
+        self.notes.spans.borrow_mut().insert(path, span.clone());
     }
 
-    /// The library that the table names, which is taken out of `entries`, or else implies.
+    /// The library that the table names or implies. Removes the entry that names it from `entries`.
     fn take_library(&self, entries: &mut Vec<Entry<'_>>) -> Option<Library> {
         let library = library_of(entries);
         if let Some(index) = entries.iter().position(|entry| entry.name == CLIENT_KEY) {
             let entry = entries.remove(index);
-            self.mark(format!("{}.{CLIENT_KEY}", self.path), &entry.span);
+            self.record_span(format!("{}.{CLIENT_KEY}", self.path), &entry.span);
             if entry.text.as_deref().and_then(Library::named).is_none() {
                 let problem = Problem::new(entry.span, format!("`{CLIENT_KEY}` cannot have this value"));
                 let hint = format!("one of {}", Library::NAMES.join(", "));
@@ -126,12 +126,13 @@ impl Value<'_> {
         library
     }
 
-    /// The library of a client's table, for keys whose defaults depend on it. Mistakes are left to [`Value::settings`].
+    /// The library of a client's table, for keys whose defaults depend on it. Errors are reported by
+    /// [`Value::settings`].
     pub(crate) fn library(&self) -> Option<Library> {
         library_of(&entries(self.value.as_table()?))
     }
 
-    /// The value that a table of settings gives `key`, under any of its names. Mistakes are left to [`Value::settings`].
+    /// The value that this table sets for `key`, under any of its names. Errors are reported by [`Value::settings`].
     pub(crate) fn stated(&self, kind: Kind, key: &str) -> Option<toml::Value> {
         let entries = entries(self.value.as_table()?);
         let library = library_of(&entries).unwrap_or_default();
@@ -143,12 +144,12 @@ impl Value<'_> {
         )
     }
 
-    /// Whether it is this word.
+    /// Whether the value is the string `word`.
     pub(crate) fn is_word(&self, word: &str) -> bool {
         self.value.as_str() == Some(word)
     }
 
-    /// The modelled setting that `entry` gives, if it is one.
+    /// Interprets `entry`. Returns `Ok(None)` if it is accepted but does not set a modelled setting.
     fn setting<'e>(
         &self,
         library: Library,
@@ -158,7 +159,7 @@ impl Value<'_> {
         let (section, name) = (self.of_type(Type::settings), entry.name);
         let kind = section.kind;
         let at_name = |message: String| Problem::new(entry.name_span.clone(), message);
-        let remark = |remark: Remark| self.mark(remark.path(&self.path, name), &entry.span);
+        let note = |note: SettingNote| self.record_span(note.path(&self.path, name), &entry.span);
         let text = entry.text.as_deref().unwrap_or("");
         let meaning = interpret(kind, library, name, text);
         let key = match &meaning {
@@ -179,8 +180,8 @@ impl Value<'_> {
         }
         match meaning {
             Meaning::Unknown => Err(self.unknown(kind, library, entry)),
-            Meaning::Foreign => Err(foreign(kind, library, entry)),
-            Meaning::Lacking => {
+            Meaning::OtherLibrary => Err(other_library_problem(kind, library, entry)),
+            Meaning::NoEquivalent => {
                 let message = format!("{} has no setting like `{name}`", title(library));
                 Err(at_name(message).hint(format!(
                     "remove it; `trial explain {library}` shows what the library does"
@@ -194,14 +195,14 @@ impl Value<'_> {
             }
             Meaning::Invalid(_, takes) => Err(invalid(entry, &format!("expected {takes}"))),
             Meaning::Sets(&Setting { key, .. }, value, refusal) => {
-                refusal.into_iter().for_each(remark);
-                if refusal == Some(Remark::OutOfRange) {
-                    remark(Remark::UnlikeModel);
+                refusal.into_iter().for_each(note);
+                if refusal == Some(SettingNote::OutOfRange) {
+                    note(SettingNote::UnlikeModel);
                 }
                 if is_newer(kind, key, text) {
-                    remark(Remark::Newer);
+                    note(SettingNote::Newer);
                 }
-                self.mark(format!("{}.{key}", self.path), &entry.span);
+                self.record_span(format!("{}.{key}", self.path), &entry.span);
                 Ok(Some(Given { name, key, value }))
             }
             Meaning::Unmodelled(Effect::Major, reason) => {
@@ -213,13 +214,13 @@ impl Value<'_> {
                     .hint(format!("{reason}; {hint}")))
             }
             Meaning::Unmodelled(Effect::None, _) => {
-                remark(Remark::NoEffect);
+                note(SettingNote::NoEffect);
                 Ok(None)
             }
             Meaning::Unmodelled(..) => {
-                remark(Remark::NotModelled);
+                note(SettingNote::NotModelled);
                 if !libraries::runs_java_client(library) {
-                    remark(Remark::UnlikeModel);
+                    note(SettingNote::UnlikeModel);
                 }
                 Ok(None)
             }
@@ -235,11 +236,11 @@ impl Value<'_> {
             format!("unknown setting `{name}` in `{table}`"),
         );
         if let Some(section) = settings_sections().iter().find(|section| section.has(name)) {
-            return problem.hint(format!("it is a setting of `{}`", section.place));
+            return problem.hint(format!("it is a setting of `{}`", section.path));
         }
-        let own_names = names::rows(kind, library).iter().filter_map(|row| row.name);
-        let own_names = own_names.chain(libraries::other_options(kind, library).map(|option| option.name));
-        problem.hint(match nearest(name, own_names.chain(kind.all_names())) {
+        let native_names = names::rows(kind, library).iter().filter_map(|row| row.name);
+        let native_names = native_names.chain(libraries::other_options(kind, library).map(|option| option.name));
+        problem.hint(match nearest(name, native_names.chain(kind.all_names())) {
             Some(near) => format!("did you mean `\"{near}\"`?"),
             None if library == Library::Java => {
                 "`trial explain config` lists the settings that are modelled".to_owned()
@@ -255,13 +256,13 @@ fn library_of(entries: &[Entry<'_>]) -> Option<Library> {
         .iter()
         .map(|entry| (entry.name, entry.text.as_deref().unwrap_or("")));
     let named = texts.clone().find(|(name, _)| *name == CLIENT_KEY);
-    // Other libraries have names such as `compression`, which may as well be a slip in a table for Java.
+    // Only librdkafka is detected. Other libraries' names, such as `compression`, could be typos in a Java table.
     let detected = || libraries::detect(texts).filter(|library| *library == Library::Librdkafka);
     named.and_then(|(_, text)| Library::named(text)).or_else(detected)
 }
 
-/// A setting that only other libraries have.
-fn foreign(kind: Kind, library: Library, entry: &Entry<'_>) -> Problem {
+/// Builds the problem for a setting that only other libraries have.
+fn other_library_problem(kind: Kind, library: Library, entry: &Entry<'_>) -> Problem {
     let (name, owners) = (entry.name, names::owners(kind, entry.name));
     let titles: Vec<&str> = owners.iter().map(|owner| title(*owner)).collect();
     let client = if library == Library::Java {
@@ -308,21 +309,21 @@ fn text(value: &DeValue<'_>) -> Option<String> {
 
 fn invalid(entry: &Entry<'_>, why: &str) -> Problem {
     let name = entry.name;
-    let hint = entry.text.as_deref().and_then(|text| in_its_unit(name, text));
+    let hint = entry.text.as_deref().and_then(|text| unit_hint(name, text));
     let hint = hint.unwrap_or_else(|| format!("`trial explain {name}` shows type and default"));
     Problem::new(entry.span.clone(), format!("`{name}` cannot have this value: {why}")).hint(hint)
 }
 
-/// What to write for a value with a unit: Kafka's keys name theirs.
-fn in_its_unit(name: &str, text: &str) -> Option<String> {
+/// For a value written with a unit, a hint with the plain number in the unit that Kafka's key implies.
+fn unit_hint(name: &str, text: &str) -> Option<String> {
     if !text.ends_with(char::is_alphabetic) || name.ends_with(".kbytes") {
         return None;
     }
     if name.ends_with(".ms") {
         let time = units::duration(text).ok()?;
-        let whole = time.as_millis();
-        let is_whole = Duration::from_millis(u64::try_from(whole).ok()?) == time;
-        return is_whole.then(|| format!("it is in milliseconds: `{whole}`"));
+        let millis = time.as_millis();
+        let is_exact = Duration::from_millis(u64::try_from(millis).ok()?) == time;
+        return is_exact.then(|| format!("it is in milliseconds: `{millis}`"));
     }
     let size = units::bytes(text).ok()?;
     Some(format!("it is in bytes: `{size}`"))

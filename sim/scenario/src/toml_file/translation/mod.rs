@@ -1,4 +1,5 @@
-//! Translates a client library's settings to Java's, which the core's one producer and one consumer take.
+//! Translates a client library's settings to the Java client's, which are the only ones that the core's producer and
+//! consumer take.
 
 pub mod names;
 pub(crate) mod resolve;

@@ -1,13 +1,14 @@
-//! Each library's names and values for Java's settings, read from the files in `settings/`.
+//! Each library's names and values for the Java client's settings, parsed from the files in `kafka_keys/libraries/`.
 //!
-//! A line has the kind of client (`client` for both), the library's name, Java's key and the default. A `-` stands for "none":
-//! a line without a name fixes a value, and one without a key is a setting that has no effect in a trial. The default
-//! `=KEY` follows another setting. A later line replaces an earlier one for the same key. Options may follow:
+//! Each line has four columns: the kind of client (`client` for both), the library's name for the setting, the Java
+//! key, and the default. `-` means "none": a line without a name fixes a value, and a line without a Java key is a
+//! setting that has no effect in a trial. The default `=KEY` copies another setting's value. A later line replaces an
+//! earlier one for the same key. These options may follow:
 //!
-//! - `OWN=JAVA`: one of the library's words, and Java's. A setting that is not a number takes only the listed words.
-//! - `+KEY`: Java's value is the sum of this one and that of `KEY`.
+//! - `NATIVE=JAVA`: maps a value of the library to a Java value. A non-numeric setting accepts only the listed values.
+//! - `+KEY`: the Java value is the sum of this value and that of `KEY`.
 //! - `attempts`: the value counts the first attempt as well as the retries.
-//! - `LEAST..MOST`: the numbers that the library accepts.
+//! - `MIN..MAX`: the range that the library accepts.
 
 use core::ops::RangeInclusive;
 use core::time::Duration;
@@ -22,20 +23,20 @@ use crate::toml_file::kafka_keys::definitions::LIBRDKAFKA;
 use crate::toml_file::kafka_keys::{Kind, libraries, librdkafka};
 use crate::toml_file::keys::one_of;
 use crate::toml_file::setting_value::value;
-use crate::toml_file::settings::type_in_words;
+use crate::toml_file::settings::describe_type;
 
-/// What a library has for one of Java's settings.
+/// The mapping between one setting of a library and the Java setting that models it.
 #[derive(Debug)]
 pub struct Row {
-    /// The library's name for it; `None` if its users cannot change it.
+    /// The library's name for the setting. `None` if its users cannot change it.
     pub name: Option<&'static str>,
-    /// Java's setting; `None` if it has no effect in a trial.
+    /// The Java setting. `None` if the library's setting has no effect in a trial.
     pub setting: Option<&'static Setting>,
     /// The default, as the library's users write it.
     pub default: Option<&'static str>,
-    /// The key of the setting whose value it has by default.
+    /// The Java key of another setting whose value is this setting's default.
     pub follows: Option<&'static str>,
-    /// The key of the setting whose value is added to the library's to give Java's.
+    /// The Java key of another setting whose value is added to the library's value to get the Java value.
     pub plus: Option<&'static str>,
     library: Library,
     words: Vec<(&'static str, &'static str)>,
@@ -78,14 +79,13 @@ pub fn owners(kind: Kind, name: &str) -> Vec<Library> {
 }
 
 impl Row {
-    /// Java's key.
     pub fn key(&self) -> Option<&'static str> {
         self.setting.map(|setting| setting.key)
     }
 
-    /// The library's words for values, each once.
-    pub fn own_words(&self) -> Vec<&'static str> {
-        let mut words: Vec<&str> = self.words.iter().map(|(own, _)| *own).collect();
+    /// The library's named values for this setting, without duplicates.
+    pub fn native_words(&self) -> Vec<&'static str> {
+        let mut words: Vec<&str> = self.words.iter().map(|(native, _)| *native).collect();
         words.dedup();
         words
     }
@@ -98,10 +98,10 @@ impl Row {
 
     fn is_number(&self) -> bool {
         let takes = self.setting.map(|setting| setting.takes);
-        matches!(takes, Some(SettingType::Whole(_) | SettingType::Limit))
+        matches!(takes, Some(SettingType::Integer(_) | SettingType::Limit))
     }
 
-    /// Java's value for the library's `text`, without what [`Row::plus`] adds.
+    /// Converts the library's value `text` to the Java value, before [`Row::plus`] is added.
     pub(crate) fn read(&self, text: &str) -> Option<Value> {
         let setting = self.setting?;
         if self.name.is_none() {
@@ -117,7 +117,7 @@ impl Row {
             }
             let is_in_range = self.range.as_ref().is_none_or(|range| range.contains(&number));
             let mut number = number.checked_sub(self.counts_first_attempt.into())?;
-            // Libraries with wider integers use their largest for "without limit".
+            // Libraries with wider integers use their maximum to mean "unlimited".
             if setting.key == "retries" {
                 number = number.min(i32::MAX.into());
             }
@@ -133,20 +133,20 @@ impl Row {
         }
     }
 
-    /// The value of `text` in Java's terms, if the library has that value.
+    /// Parses `text` as a Java value. `None` if the library cannot express that value.
     pub(crate) fn read_java(&self, text: &str) -> Option<Value> {
-        value(self.setting?, text).filter(|value| self.is_number() || self.spell(value).is_some())
+        value(self.setting?, text).filter(|value| self.is_number() || self.to_native(value).is_some())
     }
 
-    /// The library's value for Java's, without what [`Row::plus`] adds.
-    pub(crate) fn spell(&self, java: &Value) -> Option<Value> {
+    /// Converts a Java value, with [`Row::plus`] already subtracted, to the library's value.
+    pub(crate) fn to_native(&self, java: &Value) -> Option<Value> {
         let setting = self.setting?;
         if self.library == Library::Librdkafka {
-            return librdkafka::own_value(setting, java);
+            return librdkafka::native_value(setting, java);
         }
         if let Some(number) = java.as_integer() {
-            let number = match self.own_word(&number.to_string()) {
-                Some(own) => own.parse().ok()?,
+            let number = match self.native_word(&number.to_string()) {
+                Some(native) => native.parse().ok()?,
                 None => number + i64::from(self.counts_first_attempt),
             };
             return Some(match u64::try_from(number) {
@@ -159,17 +159,17 @@ impl Row {
         }
         match java {
             Value::Array(items) => {
-                let words: Option<Vec<&str>> = items.iter().map(|item| self.own_word(item.as_str()?)).collect();
+                let words: Option<Vec<&str>> = items.iter().map(|item| self.native_word(item.as_str()?)).collect();
                 Some(words?.into())
             }
             single => {
-                let word = self.own_word(&text_of(single))?;
+                let word = self.native_word(&text_of(single))?;
                 Some(word.parse().unwrap_or_else(|_| word.into()))
             }
         }
     }
 
-    /// What it takes, in words.
+    /// Describes the values that the setting accepts.
     pub fn takes(&self) -> String {
         let bounds = match &self.range {
             Some(range) if *range.end() == i64::MAX => format!(", at least {}", range.start()),
@@ -179,8 +179,8 @@ impl Row {
         match self.setting {
             _ if self.is_duration() => format!("a duration such as \"5s\", or milliseconds{bounds}"),
             _ if self.is_number() => format!("a whole number{bounds}"),
-            Some(setting) if self.words.is_empty() => type_in_words(setting),
-            _ => one_of(self.own_words().iter().map(|word| format!("`{word}`")).collect()),
+            Some(setting) if self.words.is_empty() => describe_type(setting),
+            _ => one_of(self.native_words().iter().map(|word| format!("`{word}`")).collect()),
         }
     }
 
@@ -192,20 +192,20 @@ impl Row {
         duration.as_nanos().div_ceil(1_000_000).try_into().ok()
     }
 
-    fn java_word(&self, own: &str) -> Option<&'static str> {
-        // Go's constants are often written with their package.
-        let own = own.rsplit('.').next().unwrap_or(own).trim_end_matches("()");
-        let pair = self.words.iter().find(|(word, _)| word.eq_ignore_ascii_case(own));
+    fn java_word(&self, native: &str) -> Option<&'static str> {
+        // Go constants are often written with their package name as a prefix.
+        let native = native.rsplit('.').next().unwrap_or(native).trim_end_matches("()");
+        let pair = self.words.iter().find(|(word, _)| word.eq_ignore_ascii_case(native));
         pair.map(|(_, java)| *java)
     }
 
-    fn own_word(&self, java: &str) -> Option<&'static str> {
+    fn native_word(&self, java: &str) -> Option<&'static str> {
         let pair = self.words.iter().find(|(_, word)| *word == java);
-        pair.map(|(own, _)| *own)
+        pair.map(|(native, _)| *native)
     }
 }
 
-/// A value as a properties file would have it.
+/// Formats a value as it would appear in a properties file.
 pub(crate) fn text_of(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
@@ -266,8 +266,8 @@ impl Row {
                 row.words.push(pair);
             } else if let Some(key) = option.strip_prefix('+') {
                 row.plus = Some(key);
-            } else if let Some((least, most)) = option.split_once("..") {
-                row.range = Some(least.parse().unwrap_or(0)..=most.parse().unwrap_or(i64::MAX));
+            } else if let Some((min, max)) = option.split_once("..") {
+                row.range = Some(min.parse().unwrap_or(0)..=max.parse().unwrap_or(i64::MAX));
             } else {
                 assert_eq!(option, "attempts", "the table has an unknown option");
                 row.counts_first_attempt = true;

@@ -1,4 +1,4 @@
-//! From a library's table of settings to the values of Java's settings that model it.
+//! Resolves a library's settings and defaults into the values of the Java settings that model them.
 
 use broker_core::config::Library;
 use toml::{Table, Value};
@@ -15,14 +15,14 @@ const DELIVERY_TIMEOUT: &str = "delivery.timeout.ms";
 const REQUEST_TIMEOUT: &str = "request.timeout.ms";
 const METADATA_AGE: &str = "metadata.max.age.ms";
 
-/// A modelled setting that a table gives, under the name that it has there.
+/// An explicitly set, modelled setting. `name` is as written in the table, and `key` is the Java name.
 pub(crate) struct Given<'a> {
     pub name: &'a str,
     pub key: &'static str,
     pub value: Value,
 }
 
-/// A client of `library` with its defaults. `base` has Java's defaults, and what the scenario's other keys imply.
+/// The default config of `library`. `base` holds Java's defaults, plus the values that the scenario's other keys imply.
 ///
 /// # Panics
 /// When `base` is not a client's config.
@@ -35,7 +35,7 @@ pub(crate) fn default_table(kind: Kind, library: Library) -> Table {
     resolve(kind, library, section(kind).defaults, &[]).0
 }
 
-/// A client of `library` with the `given` settings.
+/// The config of a `library` client with the `given` settings.
 pub(crate) fn resolved<T: KafkaSettings>(base: &T, library: Library, given: &[Given<'_>]) -> T {
     let (kind, _) = base.client().expect("it is a client's config");
     let base = Table::try_from(base).expect("settings are numbers, texts and truth values");
@@ -46,8 +46,8 @@ pub(crate) fn resolved<T: KafkaSettings>(base: &T, library: Library, given: &[Gi
     config.completed(&keys)
 }
 
-/// The `given` settings over the library's defaults over `base`, with what the library derives from them. Also returns the
-/// keys that Java's client must not derive.
+/// Applies the library's defaults and then the `given` settings to `base`, and adds the values that the library derives
+/// from them. Also returns the keys that count as explicitly set, so that Java's rules do not derive them again.
 pub(crate) fn resolve(kind: Kind, library: Library, base: Table, given: &[Given<'_>]) -> (Table, Vec<String>) {
     let mut client = Client { table: base, given };
     let rows = rows(kind, library);
@@ -104,18 +104,19 @@ impl Client<'_> {
         }
     }
 
-    /// Sets `key` to `most`, unless it has a smaller value.
-    fn lower(&mut self, key: &str, most: i64) {
-        self.set(key, self.number(key).min(most));
+    /// Caps the setting `key` at `max`.
+    fn cap(&mut self, key: &str, max: i64) {
+        self.set(key, self.number(key).min(max));
     }
 
     fn apply_default(&mut self, row: &Row, rows: &[Row]) {
         let (Some(key), Some(default)) = (row.key(), row.default) else {
             return;
         };
-        // One name may stand for two of Java's settings, as a partitioner does for the hash and for ignoring keys.
-        let mut namesakes = rows.iter().filter(|other| row.name.is_some() && other.name == row.name);
-        let is_replaced = namesakes.any(|other| other.key().is_some_and(|key| self.is_given(key)));
+        // One name may map to two Java settings. For example, a partitioner sets both the hash function and whether
+        // keys are ignored.
+        let mut same_name = rows.iter().filter(|other| row.name.is_some() && other.name == row.name);
+        let is_replaced = same_name.any(|other| other.key().is_some_and(|key| self.is_given(key)));
         // A transactional worker reads committed records, whatever its library.
         let is_implied = key == "isolation.level" && self.text(key) == Some("read_committed");
         if let Some(value) = row.read(default).filter(|_| !is_replaced && !is_implied) {
@@ -124,7 +125,8 @@ impl Client<'_> {
     }
 
     fn follow_other_settings(&mut self, rows: &[Row]) {
-        // The rows that all libraries share come first, and may follow a setting that follows another.
+        // Iterate in reverse: the rows that all libraries share come first, and may copy a setting that itself copies
+        // another.
         for row in rows.iter().rev() {
             let Some(key) = row.key() else { continue };
             if let Some(followed) = row.follows {
@@ -142,14 +144,14 @@ impl Client<'_> {
         const REFRESH_INTERVAL: i64 = 300_000;
         let ages = self.given.iter().filter(|setting| setting.key == METADATA_AGE);
         if ages.clone().all(|setting| setting.name == METADATA_AGE) {
-            self.lower(METADATA_AGE, REFRESH_INTERVAL);
+            self.cap(METADATA_AGE, REFRESH_INTERVAL);
         }
         for age in ages.filter_map(|setting| setting.value.as_integer()) {
-            self.lower(METADATA_AGE, age);
+            self.cap(METADATA_AGE, age);
         }
     }
 
-    /// librdkafka's default assignors are those of the classic protocol.
+    /// librdkafka's default assignors only apply to the classic protocol.
     fn derive_assignors(&mut self) {
         if self.text("group.protocol") == Some("consumer") {
             self.set_unless_given("partition.assignment.strategy", vec!["range", "cooperative-sticky"]);
@@ -176,33 +178,33 @@ impl Client<'_> {
             if is_transactional {
                 self.set_unless_given(DELIVERY_TIMEOUT, self.number("transaction.timeout.ms"));
             }
-            self.lower("batch.size", self.number("max.request.size"));
+            self.cap("batch.size", self.number("max.request.size"));
             if !self.is_given("linger.ms") {
-                self.lower("linger.ms", (self.number(DELIVERY_TIMEOUT) - 1).max(0));
+                self.cap("linger.ms", (self.number(DELIVERY_TIMEOUT) - 1).max(0));
             }
-            // A request gets no more time than its records have left.
+            // A request's timeout is capped by the time left to deliver its records.
             let left = self.number(DELIVERY_TIMEOUT) - self.number("linger.ms");
-            self.lower(REQUEST_TIMEOUT, left.max(1));
+            self.cap(REQUEST_TIMEOUT, left.max(1));
         }
         if library == Library::Sarama && self.number("trial.linger.records") > 1 && self.number("linger.ms") == 0 {
-            // Without a frequency, only the number of records triggers a flush.
+            // Without a flush frequency, Sarama only flushes when the number of records is reached.
             self.set("linger.ms", i32::MAX);
         }
         if library == Library::KafkaGo {
-            // The leader gets half of the time, so that its answer arrives before the client gives up.
+            // The leader gets half of the timeout, so that its response arrives before the client gives up.
             self.set_unless_given("trial.produce.timeout.ms", self.number(REQUEST_TIMEOUT) / 2);
         }
         if !runs_java_client(library) {
-            self.lower("batch.size", self.number("buffer.memory"));
+            self.cap("batch.size", self.number("buffer.memory"));
         }
     }
 
     fn derive_idempotent(&mut self, library: Library) {
         match library {
             Library::Librdkafka => self.set_unless_given(IN_FLIGHT, 5),
-            // Its limit on requests in flight is for producers without idempotence.
+            // franz-go's limit on requests in flight only applies to non-idempotent producers.
             Library::FranzGo if self.number(IN_FLIGHT) == 1 => self.set(IN_FLIGHT, 5),
-            // It locks a broker for each request.
+            // KafkaJS holds a lock on the broker for each request.
             Library::KafkaJs => self.set(IN_FLIGHT, 1),
             Library::Java2 => self.set_unless_given(ACKS, "all"),
             Library::KafkaPython2 => {

@@ -1,7 +1,8 @@
 //! Avro's schemas and binary encoding.
 //!
-//! The `apache-avro` crate does not fit: it accepts other schemas than Java does, writes maps in random order, and drops
-//! fields that a schema lacks. The tests compare this module with Java's parser and with fastavro's bytes.
+//! The `apache-avro` crate is not used because it accepts different schemas than Java does, writes maps in random
+//! order, and drops fields that a schema lacks. The tests compare this module with Java's parser and with fastavro's
+//! bytes.
 
 mod parser;
 mod reader;
@@ -35,7 +36,8 @@ impl Avro {
         Ok(Avro {
             root: Type::new(&root, &parser.definitions)?,
             names: types::names(&parser.definitions)?,
-            // Avro's own canonical form drops defaults, by which the registry tells schemas apart.
+            // Avro's own canonical form drops defaults, but the registry treats schemas with different defaults as
+            // different.
             canonical: serde_json::json!([root, parser.definitions]).to_string(),
             parser,
         })

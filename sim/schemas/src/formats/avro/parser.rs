@@ -1,7 +1,7 @@
 //! Parses schemas by the rules of Avro's Java parser, as Confluent's registry configures it.
 //!
-//! Where Java's 1.11 and 1.12 disagree, either is enough:
-//! the first allows any namespace, and the second forward references and identical redefinitions.
+//! Where Java's Avro 1.11 and 1.12 disagree, this parser accepts what either accepts: 1.11 allows any namespace, and
+//! 1.12 allows forward references and identical redefinitions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,7 +38,7 @@ impl Parser {
             Value::Object(object) => object,
             other => return Err(format!("{other} is not a type")),
         };
-        // Java ignores these unless they are strings.
+        // Java ignores these attributes unless they are strings.
         object.retain(|key, value| {
             value.is_string() || !["doc", "logicalType", "namespace", "default"].contains(&&**key)
         });
@@ -59,7 +59,8 @@ impl Parser {
         Ok(())
     }
 
-    /// A short name means a type in the enclosing namespace, or else one that has no namespace.
+    /// Resolves a type name. A short name refers to a type in the enclosing namespace, or else to a type without a
+    /// namespace.
     fn reference(&self, name: &str, namespace: &str) -> Value {
         let qualified = full_name(name, namespace);
         let is_global = self.definitions.contains_key(name) && !self.definitions.contains_key(&qualified);
@@ -71,10 +72,10 @@ impl Parser {
     }
 
     fn define(&mut self, kind: &str, mut object: Object, enclosing: &str) -> Result<Value, String> {
-        let own = object.remove("namespace");
+        let declared = object.remove("namespace");
         let name = full_name(
             &string(&object, "name")?,
-            own.as_ref().and_then(Value::as_str).unwrap_or(enclosing),
+            declared.as_ref().and_then(Value::as_str).unwrap_or(enclosing),
         );
         if PRIMITIVES.contains(&name.as_str()) {
             return Err(format!("`{name}` is the name of a primitive type"));
@@ -194,7 +195,7 @@ impl Parser {
     }
 }
 
-/// The `type` of a schema in normal form, or the name that it consists of. Empty for a union.
+/// The `type` of a schema in normal form, or the schema itself if it is just a name. Empty for a union.
 pub(super) fn kind(schema: &Value) -> &str {
     schema.get("type").unwrap_or(schema).as_str().unwrap_or_default()
 }
@@ -221,10 +222,10 @@ fn check_name(name: &str) -> Result<(), String> {
     }
 }
 
-/// Rewrites the aliases in one spelling and order, and returns them.
-fn normalize_aliases(object: &mut Object, spell: impl Fn(&str) -> String) -> Result<BTreeSet<String>, String> {
+/// Normalizes and sorts the aliases in place, and returns them.
+fn normalize_aliases(object: &mut Object, normalize: impl Fn(&str) -> String) -> Result<BTreeSet<String>, String> {
     let given = object.entry("aliases").or_insert(Value::Array(Vec::new()));
-    let aliases = BTreeSet::from_iter(strings(Some(given), "aliases")?.iter().map(|alias| spell(alias)));
+    let aliases = BTreeSet::from_iter(strings(Some(given), "aliases")?.iter().map(|alias| normalize(alias)));
     *given = aliases.iter().cloned().collect();
     Ok(aliases)
 }

@@ -3,9 +3,9 @@
 use serde_json::{Map, Value};
 use uuid::Uuid;
 
-use super::types::{Content, Names, Shape, Type};
+use super::types::{Content, Names, Type, TypeKind};
 
-/// A few bytes can claim any number of values that take no space, such as nulls.
+/// Limits zero-size values such as nulls, since a few bytes can declare any number of them.
 const MAX_EMPTY_VALUES: usize = 1 << 20;
 const MAX_DEPTH: usize = 64;
 
@@ -26,33 +26,34 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// A number that JSON lacks, such as NaN, becomes null, so that the other fields still match.
+    /// Decodes one value. A float that JSON cannot represent, such as NaN, becomes null, so that the other fields can
+    /// still be matched.
     fn value(&mut self, schema: &Type, depth: usize) -> Option<Value> {
         if depth > MAX_DEPTH || self.empty_values > MAX_EMPTY_VALUES {
             return None;
         }
         let available = self.rest.len();
-        let value = match &schema.shape {
-            Shape::Reference => return self.value(self.names.get(&schema.name)?, depth),
-            Shape::Null => Value::Null,
-            Shape::Boolean => match self.take(1)? {
+        let value = match &schema.type_kind {
+            TypeKind::Reference => return self.value(self.names.get(&schema.name)?, depth),
+            TypeKind::Null => Value::Null,
+            TypeKind::Boolean => match self.take(1)? {
                 [0] => false.into(),
                 [1] => true.into(),
                 _ => return None,
             },
-            Shape::Int => i32::try_from(self.long()?).ok()?.into(),
-            Shape::Long => self.long()?.into(),
-            Shape::Float => f64::from(f32::from_le_bytes(self.take(4)?.try_into().ok()?)).into(),
-            Shape::Double => f64::from_le_bytes(self.take(8)?.try_into().ok()?).into(),
-            // Java reads any string as a `uuid`.
-            Shape::String { .. } => self.string()?.into(),
-            Shape::Bytes { size, content } => self.bytes(*size, *content)?,
-            Shape::Enum(symbols) => symbols.get(self.count()?)?.as_str().into(),
-            Shape::Union(branches) => {
+            TypeKind::Int => i32::try_from(self.long()?).ok()?.into(),
+            TypeKind::Long => self.long()?.into(),
+            TypeKind::Float => f64::from(f32::from_le_bytes(self.take(4)?.try_into().ok()?)).into(),
+            TypeKind::Double => f64::from_le_bytes(self.take(8)?.try_into().ok()?).into(),
+            // Java accepts any string for the logical type `uuid`.
+            TypeKind::String { .. } => self.string()?.into(),
+            TypeKind::Bytes { size, content } => self.bytes(*size, *content)?,
+            TypeKind::Enum(symbols) => symbols.get(self.count()?)?.as_str().into(),
+            TypeKind::Union(branches) => {
                 let branch = branches.get(self.count()?)?;
                 self.value(branch, depth + 1)?
             }
-            Shape::Array(item) => {
+            TypeKind::Array(item) => {
                 let mut items = Vec::new();
                 while let length @ 1.. = self.block_length()? {
                     for _ in 0..length {
@@ -61,7 +62,7 @@ impl<'a> Reader<'a> {
                 }
                 items.into()
             }
-            Shape::Map(item) => {
+            TypeKind::Map(item) => {
                 let mut entries = Map::new();
                 while let length @ 1.. = self.block_length()? {
                     for _ in 0..length {
@@ -70,7 +71,7 @@ impl<'a> Reader<'a> {
                 }
                 entries.into()
             }
-            Shape::Record(fields) => {
+            TypeKind::Record(fields) => {
                 let mut record = Map::new();
                 for field in fields {
                     record.insert(field.name.clone(), self.value(&field.schema, depth + 1)?);

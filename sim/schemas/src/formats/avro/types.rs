@@ -1,4 +1,4 @@
-//! What the binary encoding needs to know of a schema in the parser's normal form.
+//! The types that drive the binary encoding, built from a schema in the parser's normal form.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,12 +10,12 @@ use super::parser::{PRIMITIVES, items, kind, strings};
 pub(super) type Names = BTreeMap<String, Type>;
 
 pub(super) struct Type {
-    /// What a union calls this branch.
+    /// The name that identifies this type as a branch of a union.
     pub name: String,
-    pub shape: Shape,
+    pub type_kind: TypeKind,
 }
 
-pub(super) enum Shape {
+pub(super) enum TypeKind {
     Null,
     Boolean,
     Int,
@@ -35,7 +35,7 @@ pub(super) enum Shape {
     Map(Box<Type>),
     Union(Vec<Type>),
     Record(Vec<Field>),
-    /// The type of the same name in [`Names`].
+    /// A reference to the named type in [`Names`].
     Reference,
 }
 
@@ -73,20 +73,20 @@ pub(super) fn names(definitions: &Definitions) -> Result<Names, String> {
 impl Type {
     pub fn new(json: &Value, definitions: &Definitions) -> Result<Type, String> {
         let name = if json.is_array() { "union" } else { kind(json) };
-        let shape = match name {
+        let type_kind = match name {
             _ if json.is_string() && !PRIMITIVES.contains(&name) => {
                 if !definitions.contains_key(name) {
                     return Err(format!("the type `{name}` is not defined"));
                 }
-                Shape::Reference
+                TypeKind::Reference
             }
-            "null" => Shape::Null,
-            "boolean" => Shape::Boolean,
-            "int" => Shape::Int,
-            "long" => Shape::Long,
-            "float" => Shape::Float,
-            "double" => Shape::Double,
-            "string" => Shape::String {
+            "null" => TypeKind::Null,
+            "boolean" => TypeKind::Boolean,
+            "int" => TypeKind::Int,
+            "long" => TypeKind::Long,
+            "float" => TypeKind::Float,
+            "double" => TypeKind::Double,
+            "string" => TypeKind::String {
                 is_uuid: json["logicalType"] == "uuid",
             },
             "bytes" => bytes(json, None),
@@ -94,15 +94,15 @@ impl Type {
                 json,
                 Some(count(&json["size"]).ok_or("`size` must be a number of bytes")?),
             ),
-            "enum" => Shape::Enum(strings(json.get("symbols"), "symbols")?),
-            "array" => Shape::Array(Box::new(Type::new(&json["items"], definitions)?)),
-            "map" => Shape::Map(Box::new(Type::new(&json["values"], definitions)?)),
-            "union" => Shape::Union(branches(json, definitions)?),
-            _ => Shape::Record(fields(json, definitions)?),
+            "enum" => TypeKind::Enum(strings(json.get("symbols"), "symbols")?),
+            "array" => TypeKind::Array(Box::new(Type::new(&json["items"], definitions)?)),
+            "map" => TypeKind::Map(Box::new(Type::new(&json["values"], definitions)?)),
+            "union" => TypeKind::Union(branches(json, definitions)?),
+            _ => TypeKind::Record(fields(json, definitions)?),
         };
         Ok(Type {
             name: name.to_owned(),
-            shape,
+            type_kind,
         })
     }
 }
@@ -135,14 +135,14 @@ fn fields(record: &Value, definitions: &Definitions) -> Result<Vec<Field>, Strin
 }
 
 /// An invalid logical type is ignored, as the specification requires.
-fn bytes(json: &Value, size: Option<usize>) -> Shape {
+fn bytes(json: &Value, size: Option<usize>) -> TypeKind {
     let content = match (json["logicalType"].as_str(), size) {
         (Some("decimal"), _) => decimal(json).unwrap_or(Content::Plain),
         (Some("uuid"), None | Some(16)) => Content::Uuid,
         (Some("duration"), Some(12)) | (Some("big-decimal"), None) => Content::Binary,
         _ => Content::Plain,
     };
-    Shape::Bytes { size, content }
+    TypeKind::Bytes { size, content }
 }
 
 fn decimal(json: &Value) -> Option<Content> {

@@ -3,21 +3,21 @@
 use serde_json::{Map, Value};
 use uuid::Uuid;
 
-use super::types::{Content, Field, Names, Shape, Type};
+use super::types::{Content, Field, Names, Type, TypeKind};
 
 const MAX_DEPTH: usize = 64;
 /// Defaults and decimals are padded to the size of a `fixed`, which a schema can make arbitrarily large.
 const MAX_FIXED_SIZE: usize = 32 << 20;
 
 pub(super) fn write(schema: &Type, names: &Names, value: &Value, out: &mut Vec<u8>) -> Result<(), String> {
-    // Confluent's serializers write these without their length.
+    // Confluent's serializers write a top-level `bytes` value without its length.
     if let (
-        Shape::Bytes {
+        TypeKind::Bytes {
             size: None,
             content: Content::Plain,
         },
         Value::String(text),
-    ) = (&schema.shape, value)
+    ) = (&schema.type_kind, value)
     {
         out.extend(text.as_bytes());
         return Ok(());
@@ -42,20 +42,20 @@ impl Writer<'_> {
         if depth >= MAX_DEPTH {
             return Err(format!("it nests more than {MAX_DEPTH} deep"));
         }
-        match (&schema.shape, value) {
-            (Shape::Reference, _) => self.value(&self.names[&schema.name], value, depth),
-            (Shape::Union(branches), _) => self.union(branches, value, depth + 1),
-            (Shape::Record(fields), Value::Object(given)) => self.record(&schema.name, fields, given, depth + 1),
-            (Shape::Array(item), Value::Array(values)) => {
+        match (&schema.type_kind, value) {
+            (TypeKind::Reference, _) => self.value(&self.names[&schema.name], value, depth),
+            (TypeKind::Union(branches), _) => self.union(branches, value, depth + 1),
+            (TypeKind::Record(fields), Value::Object(given)) => self.record(&schema.name, fields, given, depth + 1),
+            (TypeKind::Array(item), Value::Array(values)) => {
                 self.block(values.iter(), |writer, value| writer.value(item, value, depth + 1))
             }
-            (Shape::Map(item), Value::Object(entries)) => self.block(entries.iter(), |writer, (key, value)| {
+            (TypeKind::Map(item), Value::Object(entries)) => self.block(entries.iter(), |writer, (key, value)| {
                 writer.with_length(key.as_bytes());
                 writer.value(item, value, depth + 1)
             }),
-            (shape, _) => self.scalar(shape, value).ok_or_else(|| match shape {
-                Shape::String { is_uuid: true }
-                | Shape::Bytes {
+            (type_kind, _) => self.scalar(type_kind, value).ok_or_else(|| match type_kind {
+                TypeKind::String { is_uuid: true }
+                | TypeKind::Bytes {
                     content: Content::Uuid, ..
                 } => format!("{value} is not a UUID"),
                 _ => format!("{value} is not of type {}", schema.name),
@@ -86,7 +86,7 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// Takes the branch that `{"TYPE": value}` names, as in Avro's JSON encoding, or else the first that fits.
+    /// Writes the branch that `{"TYPE": value}` names, as in Avro's JSON encoding, or else the first branch that fits.
     fn union(&mut self, branches: &[Type], value: &Value, depth: usize) -> Result<(), String> {
         let tagged = value.as_object().filter(|object| object.len() == 1);
         let named = (0..branches.len()).filter_map(|index| Some((index, tagged?.get(&branches[index].name)?)));
@@ -96,7 +96,7 @@ impl Writer<'_> {
             self.long(index as i64);
             match self.value(&branches[index], value, depth) {
                 Ok(()) => return Ok(()),
-                Err(_) if matches!(branches[index].shape, Shape::Null) && branches.len() > 1 => {}
+                Err(_) if matches!(branches[index].type_kind, TypeKind::Null) && branches.len() > 1 => {}
                 Err(why) => reasons.push(why),
             }
             self.out.truncate(start);
@@ -120,21 +120,21 @@ impl Writer<'_> {
     }
 
     /// Returns `None` if the value does not fit.
-    fn scalar(&mut self, shape: &Shape, value: &Value) -> Option<()> {
-        match shape {
-            Shape::Null => value.as_null()?,
-            Shape::Boolean => self.out.push(value.as_bool()?.into()),
-            Shape::Int => self.long(i32::try_from(value.as_i64()?).ok()?.into()),
-            Shape::Long => self.long(value.as_i64()?),
-            Shape::Float => self.out.extend((float(value)? as f32).to_le_bytes()),
-            Shape::Double => self.out.extend(float(value)?.to_le_bytes()),
-            Shape::String { is_uuid: true } if !self.is_in_default => {
+    fn scalar(&mut self, type_kind: &TypeKind, value: &Value) -> Option<()> {
+        match type_kind {
+            TypeKind::Null => value.as_null()?,
+            TypeKind::Boolean => self.out.push(value.as_bool()?.into()),
+            TypeKind::Int => self.long(i32::try_from(value.as_i64()?).ok()?.into()),
+            TypeKind::Long => self.long(value.as_i64()?),
+            TypeKind::Float => self.out.extend((float(value)? as f32).to_le_bytes()),
+            TypeKind::Double => self.out.extend(float(value)?.to_le_bytes()),
+            TypeKind::String { is_uuid: true } if !self.is_in_default => {
                 self.with_length(Uuid::try_parse(value.as_str()?).ok()?.to_string().as_bytes());
             }
-            Shape::String { .. } => self.with_length(value.as_str()?.as_bytes()),
-            Shape::Enum(symbols) => self.long(symbols.iter().position(|symbol| value == symbol)? as i64),
-            Shape::Bytes { size: None, content } => self.with_length(&self.bytes(None, *content, value)?),
-            Shape::Bytes {
+            TypeKind::String { .. } => self.with_length(value.as_str()?.as_bytes()),
+            TypeKind::Enum(symbols) => self.long(symbols.iter().position(|symbol| value == symbol)? as i64),
+            TypeKind::Bytes { size: None, content } => self.with_length(&self.bytes(None, *content, value)?),
+            TypeKind::Bytes {
                 size: Some(size @ ..=MAX_FIXED_SIZE),
                 content,
             } => {
@@ -193,12 +193,12 @@ fn latin_1(text: &str) -> Option<Vec<u8>> {
     text.chars().map(|character| u8::try_from(character).ok()).collect()
 }
 
-/// A number times ten to the scale, if it has no more digits than the type.
+/// The unscaled value of a decimal, `number` × 10^`scale`. `None` if it exceeds the precision or scale.
 fn unscaled(number: &str, precision: usize, scale: usize) -> Option<i128> {
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let (integer, fraction) = number.split_once('.').unwrap_or((number, ""));
     let fraction = fraction.trim_end_matches('0');
     let zeros = scale.checked_sub(fraction.len())?.try_into().ok()?;
-    let digits: i128 = format!("{whole}{fraction}").parse().ok()?;
+    let digits: i128 = format!("{integer}{fraction}").parse().ok()?;
     let value = digits.checked_mul(10_i128.checked_pow(zeros)?)?;
     (value.unsigned_abs().to_string().len() <= precision).then_some(value)
 }

@@ -1,5 +1,5 @@
-//! Checks a JSON Schema as Confluent's registry does. Its loader needs the right type of value for each keyword that it
-//! uses, but does not apply the meta-schema as the Rust library does.
+//! Checks a JSON Schema as Confluent's registry does. The registry only checks the value type of each keyword that it
+//! uses, whereas the `jsonschema` crate validates against the meta-schema.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use serde_json::Value;
 
 const TYPES: [&str; 7] = ["null", "boolean", "integer", "number", "string", "array", "object"];
 
-/// The schema without what only the library would refuse.
+/// Checks the schema, and removes the parts that the registry accepts but the `jsonschema` crate would reject.
 pub(super) fn checked(schema: &Value) -> Result<Value, String> {
     let mut checked = schema.clone();
     check(&mut checked, &[schema], "#")?;
@@ -32,7 +32,7 @@ fn check(schema: &mut Value, documents: &[&Value], path: &str) -> Result<(), Str
             .as_str()
             .is_some_and(|uri| Draft::from_schema_uri(uri) != Draft::Unknown),
         "$ref" => true,
-        // Up to draft 7, the registry does not read what stands beside a reference.
+        // Up to draft 7, the registry ignores the keywords next to a `$ref`.
         _ if has_reference && expectation(keyword, value, documents).is_some() => false,
         "required" => value.as_array().is_none_or(|names| !names.is_empty()),
         _ => true,
@@ -47,7 +47,8 @@ fn check(schema: &mut Value, documents: &[&Value], path: &str) -> Result<(), Str
                 let mut seen = BTreeSet::new();
                 values.retain(|value| seen.insert(value.to_string()));
             }
-            // The registry does not look at a definition that nothing uses, so an invalid one just matches nothing.
+            // The registry does not check unused definitions, so replace an invalid one with a schema that matches
+            // nothing.
             ("definitions" | "$defs", Value::Object(schemas)) => {
                 for (name, schema) in schemas {
                     let path = format!("{path}/{name}");
@@ -78,7 +79,7 @@ fn check(schema: &mut Value, documents: &[&Value], path: &str) -> Result<(), Str
     Ok(())
 }
 
-/// What a keyword's value must be, if it is something else.
+/// Describes the expected value of `keyword` if `value` is invalid. `None` if it is valid.
 fn expectation(keyword: &str, value: &Value, documents: &[&Value]) -> Option<&'static str> {
     let is_list_of = |is_item: fn(&Value) -> bool| value.as_array().is_some_and(|items| items.iter().all(is_item));
     let is_type = |value: &Value| TYPES.iter().any(|name| value == name);

@@ -16,7 +16,7 @@ pub(super) struct Json {
     canonical: String,
 }
 
-/// All that a `$ref` can name. Nothing is fetched.
+/// The schemas that a `$ref` can refer to, by name. Nothing is fetched from the network.
 #[derive(Clone)]
 struct Referenced(Vec<(String, Value)>);
 
@@ -47,7 +47,7 @@ impl Codec for Json {
     fn encoder(self: Arc<Self>, _: Option<&str>) -> Result<Encode, String> {
         let mut options = jsonschema::options().with_retriever(self.imports.clone());
         if self.schema.get("$schema").is_none() {
-            // The registry's default.
+            // Draft 7 is the registry's default.
             options = options.with_draft(Draft::Draft7);
         }
         let validator = options

@@ -2,7 +2,8 @@
 
 use protox::file::{File, FileResolver as _, GoogleFileResolver};
 
-/// Each file's path and definitions. Its package is its folder. The library has `google/protobuf`.
+/// Each file's path and definitions. The package name is derived from the folder. `protox` itself provides
+/// `google/protobuf`.
 const FILES: &[(&str, &str)] = &[
     (
         "confluent/meta.proto",

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use prost_reflect::prost_types::{DescriptorProto, EnumDescriptorProto, FileDescriptorProto};
 
-/// Each kind of element has its own type of options, and they share no trait.
+/// A macro, because each kind of element has its own options type, and these share no trait.
 macro_rules! remove_custom_options {
     ($elements:expr) => {
         for element in $elements {

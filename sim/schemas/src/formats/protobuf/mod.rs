@@ -1,4 +1,4 @@
-//! Protocol Buffers. The payload starts with the indexes that lead to its message in the file.
+//! Protocol Buffers. The payload starts with the indexes that locate its message type in the `.proto` file.
 
 mod built_in;
 mod lenient;
@@ -40,7 +40,7 @@ impl Protobuf {
             }
             .compile()
         };
-        // Only this form of an error has the line and the column.
+        // Only the error's `Debug` output has the line and column.
         let describe = |error: &protox::Error| format!("{error:?}").replacen(&format!("{ROOT}:"), "line ", 1);
         let file = compile(false).or_else(|strict| {
             compile(true).map_err(|error| {
@@ -81,7 +81,7 @@ impl Protobuf {
     }
 }
 
-/// The library accepts such a descriptor, and panics at the first record.
+/// Detects a malformed map entry, which `prost-reflect` accepts but then panics on at the first record.
 fn is_invalid_map_entry(message: &MessageDescriptor) -> bool {
     let kind = |number| {
         Some(
@@ -98,7 +98,7 @@ fn is_invalid_map_entry(message: &MessageDescriptor) -> bool {
     message.is_map_entry() && !(has_key && kind(2).is_some())
 }
 
-/// Some compilers write them, and others do not.
+/// Removes `json_name`, since only some compilers write it.
 fn remove_json_names(message: &mut DescriptorProto) {
     message.field.iter_mut().for_each(|field| field.json_name = None);
     message.nested_type.iter_mut().for_each(remove_json_names);
@@ -111,7 +111,7 @@ impl Codec for Protobuf {
 
     fn encoder(self: Arc<Self>, message: Option<&str>) -> Result<Encode, String> {
         let descriptor = self.message(message)?;
-        // A path has a field number of the descriptor before each index.
+        // A descriptor path alternates field numbers and indexes. Keep only the indexes.
         let mut indexes = Vec::from_iter(descriptor.path().iter().skip(1).step_by(2).map(|index| *index as u64));
         if indexes == [0] {
             indexes.clear();
@@ -119,7 +119,7 @@ impl Codec for Protobuf {
         indexes.insert(0, indexes.len() as u64);
         Ok(Arc::new(move |value, out| {
             let message = DynamicMessage::deserialize(descriptor.clone(), value).map_err(|error| error.to_string())?;
-            // They are zigzag numbers.
+            // The indexes are zigzag-encoded.
             indexes.iter().for_each(|index| encode_varint(index << 1, out));
             out.extend(encode(&message)?);
             Ok(())
@@ -144,7 +144,8 @@ impl Codec for Protobuf {
     }
 }
 
-/// A field that has no JSON form, such as an `Any` of an unknown type, is left out, so that the others still match.
+/// Converts a message to JSON. A field without a JSON form, such as an `Any` of an unknown type, is omitted, so that
+/// the other fields can still be matched.
 fn json(message: &DynamicMessage) -> Value {
     let options = SerializeOptions::new()
         .use_proto_field_name(true)
@@ -162,7 +163,7 @@ fn json(message: &DynamicMessage) -> Value {
     })
 }
 
-/// Encodes field by field, because the library writes maps in random order.
+/// Encodes field by field, because `prost-reflect` writes maps in random order.
 fn encode(message: &DynamicMessage) -> Result<Vec<u8>, String> {
     if let Some(field) = message
         .descriptor()
@@ -192,7 +193,7 @@ fn encode(message: &DynamicMessage) -> Result<Vec<u8>, String> {
     Ok([plain.encode_to_vec(), out].concat())
 }
 
-/// Schemas by the names under which they are imported. No file is opened.
+/// Resolves imports from schemas in memory, keyed by import name. Never opens a file.
 struct Files {
     texts: BTreeMap<String, String>,
     is_lenient: bool,
@@ -229,12 +230,12 @@ impl Files {
         let Ok(mut descriptor) = STANDARD.decode(text) else {
             return File::from_source(name, text);
         };
-        // The last value of a field holds, and the first field is the file's name.
+        // Override the file's name by appending field 1, since the last value of a field wins.
         encoding::string::encode(1, &name.to_owned(), &mut descriptor);
         let file = File::decode_file_descriptor_proto(&descriptor[..]).map_err(protox::Error::new)?;
         match file.file_descriptor_proto().syntax.as_deref() {
             None | Some("proto2" | "proto3") => Ok(file),
-            // The library panics while it reports this.
+            // Reject this here, because the Protobuf library panics while reporting an unknown syntax.
             Some(_) => Err(protox::Error::new("its syntax is neither proto2 nor proto3")),
         }
     }

@@ -1,7 +1,7 @@
-//! All that differs between processors: registers, call numbers, instructions and the code of the vDSO.
+//! Everything that differs between architectures: registers, system call numbers, instructions and the vDSO's code.
 //!
-//! Both submodules export the same names. `nr` is `libc` with a number for every call that either processor has. Those
-//! that only x86-64 has may be matched on, but never made.
+//! Both submodules export the same names. `nr` is `libc` plus a number for every system call that either architecture
+//! has. Calls that only x86-64 has may be matched on, but must never be issued.
 #![allow(unsafe_code, reason = "machine code and raw registers")]
 
 #[cfg(target_arch = "aarch64")]
@@ -19,40 +19,40 @@ pub use x86_64::*;
 use super::sys;
 use crate::clock::{Clock, ClockKind, EVEN_READS, UNEVEN_READ_COSTS};
 
-/// The number of a thread that is in no call. At a trap, it makes the kernel skip the call.
+/// The call number of a thread that is not in a system call. Setting it at a trap makes the kernel skip the call.
 pub const NO_CALL: i64 = -1;
 
 /// A `prctl` that the host must allow, and whose effect programs inherit.
 pub struct Requirement {
     pub name: &'static str,
     pub arguments: [u64; 2],
-    /// Completes "virtual time needs".
+    /// The text that follows "virtual time needs" in the error message.
     pub need: &'static str,
     pub remedy: &'static str,
 }
 
-/// What an instruction means for single-stepping.
+/// The class of an instruction, for single-stepping.
 pub enum Instruction {
     /// A step would enter the kernel, or change what the instruction does.
     Unsteppable,
-    /// The hint of a spin-wait.
+    /// A spin-wait hint.
     Pause,
     Other,
 }
 
-/// What C libraries expect of the vDSO.
+/// The properties of the vDSO that C libraries expect.
 pub struct Vdso {
     pub address: u64,
     pub machine: u16,
     pub version: &'static str,
     /// The ELF hash of the version.
     pub version_hash: u64,
-    /// In the order of `vdso.s`.
+    /// The exported function names, in the order of `vdso.s`.
     pub functions: &'static [&'static str],
 }
 
 impl Registers {
-    /// The registers with which a thread makes a trapped call again.
+    /// The registers that make a thread repeat its trapped system call.
     pub fn before_call(mut self) -> Registers {
         self.set_instruction_pointer(self.instruction_pointer() - CALL_LENGTH);
         self.prepare_call(self.number());
@@ -60,7 +60,7 @@ impl Registers {
     }
 }
 
-/// All registers but the general ones.
+/// All registers except the general-purpose ones.
 pub struct ExtendedRegisters(Vec<Vec<u8>>);
 
 impl ExtendedRegisters {
@@ -87,7 +87,8 @@ fn register_bytes(tid: pid_t, set: i32) -> Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Where programs have the page that `vdso.s` reads. No kernel has pages of more than 64 KiB.
+/// The address of the data page that `vdso.s` reads. The offset suffices because no kernel has pages larger than 64
+/// KiB.
 pub const PAGE_ADDRESS: u64 = VDSO.address + (64 << 10);
 const VDSO_CODE_SIZE: usize = 512;
 

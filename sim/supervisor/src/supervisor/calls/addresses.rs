@@ -9,7 +9,7 @@ use crate::kernel::pointer::Ptr;
 use crate::supervisor::call::Call;
 
 pub(super) enum Address {
-    /// An IPv4 address that was mapped to IPv6 is in its plain form.
+    /// An IPv4-mapped IPv6 address is stored as plain IPv4.
     Inet(SocketAddr),
     /// A path, or a zero byte and an abstract name.
     Unix(Vec<u8>),
@@ -36,31 +36,32 @@ pub(super) fn read_address(call: &Call, name: Ptr<u8>, length: u32) -> Result<Ad
     })
 }
 
-/// Where a call returns an address. It is read before the kernel makes the call, which overwrites the length.
+/// The buffer in which a call returns an address. Create it before the kernel executes the call, which overwrites the
+/// length.
 pub(super) struct AddressBuffer {
     name: Ptr<u8>,
     length: Ptr<u32>,
-    room: usize,
+    capacity: usize,
 }
 
 impl AddressBuffer {
     pub fn new(call: &Call, name: Ptr<u8>, length: Ptr<u32>) -> Result<AddressBuffer> {
-        let room = if name.is_null() {
+        let capacity = if name.is_null() {
             0
         } else {
             length.read(call.tracee())? as usize
         };
-        Ok(AddressBuffer { name, length, room })
+        Ok(AddressBuffer { name, length, capacity })
     }
 
-    /// Writes as much of the address as there is room for.
+    /// Writes the address, truncated to the buffer's capacity.
     pub fn write(&self, call: &Call, address: Option<SocketAddr>) -> Result<()> {
         if self.name.is_null() {
             return Ok(());
         }
         let bytes = address.map(encode).unwrap_or_default();
         self.name
-            .write_many(call.tracee(), &bytes[..bytes.len().min(self.room)])?;
+            .write_many(call.tracee(), &bytes[..bytes.len().min(self.capacity)])?;
         self.length.write(call.tracee(), &(bytes.len() as u32))
     }
 }

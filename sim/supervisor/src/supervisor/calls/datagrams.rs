@@ -1,4 +1,4 @@
-//! UDP sockets. They reach only the trial's name server, and programs also ask them about interfaces.
+//! UDP sockets. They can only reach the trial's name server. Programs also use them to query network interfaces.
 
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::os::fd::{OwnedFd, RawFd};
@@ -29,8 +29,8 @@ pub(super) fn connect(
         attach(supervisor, call, socket, inode, to)?;
         supervisor.network.socket(inode).state = State::Connected;
     } else if to != IPV4_PROBE {
-        // This sends nothing, so it is not worth a warning. The C library does it to sort addresses, and servers do it
-        // to learn their own.
+        // A UDP `connect` sends nothing, so it does not deserve a warning. The C library uses it to sort addresses, and
+        // servers to learn their own address.
         supervisor.note_refused_probe(call, format!("UDP to {to}"), UNREACHABLE);
         return Err(Errno::NETUNREACH);
     }
@@ -54,8 +54,8 @@ pub(super) fn send_query(
         return Ok(None);
     };
     attach(supervisor, call, &socket, inode, server)?;
-    // This makes room in the server's queue.
-    supervisor.network.answer_datagrams();
+    // Drain the name server's queue first, so that the query fits.
+    supervisor.network.respond_to_datagrams();
     send(
         &socket,
         &buffers.gather(call, MAX_QUERY)?,

@@ -5,22 +5,22 @@ use std::os::fd::{OwnedFd, RawFd};
 use rustix::fs::{FileType, OFlags, Stat, fcntl_getfl, fstat, tell};
 use rustix::io::Result;
 
-use super::places::reach;
+use super::disk_paths::open_path;
 use super::syncs;
-use crate::disk::{ChangeKind, Edit, Inode, Place};
+use crate::disk::{ChangeKind, DiskPath, Inode, PendingEdit};
 use crate::kernel::pointer::Ptr;
 use crate::supervisor::Supervisor;
 use crate::supervisor::call::{Call, Step};
 
-/// Linux transfers no more in one call.
+/// The most bytes that Linux transfers in one call.
 const MAX_LENGTH: u64 = 0x7fff_f000;
 
-/// Where and how a call writes.
+/// The offset and flags of a write.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Position {
-    /// Without one, it writes at the descriptor's.
+    /// `None` writes at the descriptor's current offset.
     pub offset: Option<u64>,
-    /// Those of `pwritev2`.
+    /// The flags of `pwritev2`.
     flags: i32,
 }
 
@@ -32,25 +32,26 @@ impl Position {
 }
 
 /// A change on a disk that the kernel has yet to make.
-pub(super) struct Prepared {
-    pub edit: Edit,
+pub(super) struct PreparedWrite {
+    pub edit: PendingEdit,
     is_synced: bool,
 }
 
 impl Supervisor {
-    /// Notes that the caller changes a file, and returns its place if it is a regular file on a disk, or staged.
-    fn edited_place(&mut self, call: &Call, copy: &OwnedFd, file: &Stat) -> Option<Place> {
+    /// Records that the calling thread changes a file. Returns its location if it is a regular file that is on a disk
+    /// or staged.
+    fn edited_location(&mut self, call: &Call, copy: &OwnedFd, file: &Stat) -> Option<DiskPath> {
         if FileType::from_raw_mode(file.st_mode) != FileType::RegularFile {
             return None;
         }
         self.note_change(call, file);
-        let place = self
-            .place_of(call, copy, file)
-            .or_else(|| self.staged_place(call, copy));
-        if place.is_none() {
+        let location = self
+            .location_of(call, copy, file)
+            .or_else(|| self.staged_location(call, copy));
+        if location.is_none() {
             self.disks.write_back(Inode::of(file));
         }
-        place
+        location
     }
 
     pub(super) fn prepare_write(
@@ -59,9 +60,9 @@ impl Supervisor {
         copy: &OwnedFd,
         position: Position,
         length: u64,
-    ) -> Result<Option<Prepared>> {
+    ) -> Result<Option<PreparedWrite>> {
         let file = fstat(copy)?;
-        let Some(place) = self.edited_place(call, copy, &file) else {
+        let Some(location) = self.edited_location(call, copy, &file) else {
             return Ok(None);
         };
         let flags = fcntl_getfl(copy)?;
@@ -69,34 +70,39 @@ impl Supervisor {
             return Ok(None);
         }
         let offset = match position.offset {
-            // On Linux, this overrides the offset of `pwrite`.
+            // On Linux, appending overrides the offset of `pwrite`.
             _ if flags.contains(OFlags::APPEND) || position.flags & libc::RWF_APPEND != 0 => file.st_size as u64,
             Some(offset) => offset,
             None => tell(copy)?,
         };
         let is_synced =
             flags.bits() as i32 & libc::O_DSYNC != 0 || position.flags & (libc::RWF_DSYNC | libc::RWF_SYNC) != 0;
-        if is_synced && place.is_staged() {
+        if is_synced && location.is_staged() {
             self.disks.write_back(Inode::of(&file));
             return Ok(None);
         }
         let length = length.min(MAX_LENGTH);
         let edit = self
             .disks
-            .prepare_edit(place, &file, ChangeKind::Write { offset, length })?;
-        Ok(edit.map(|edit| Prepared { edit, is_synced }))
+            .prepare_edit(location, &file, ChangeKind::Write { offset, length })?;
+        Ok(edit.map(|edit| PreparedWrite { edit, is_synced }))
     }
 
-    /// The kernel has written `count` bytes.
-    pub(super) fn finish_write(&mut self, call: &mut Call, prepared: Option<Prepared>, count: u64) -> Result<Step> {
-        let Some(Prepared { mut edit, is_synced }) = prepared.filter(|_| count > 0) else {
+    /// Logs a prepared write after the kernel has written `count` bytes.
+    pub(super) fn finish_write(
+        &mut self,
+        call: &mut Call,
+        prepared: Option<PreparedWrite>,
+        count: u64,
+    ) -> Result<Step> {
+        let Some(PreparedWrite { mut edit, is_synced }) = prepared.filter(|_| count > 0) else {
             return Ok(Step::Made);
         };
         if let ChangeKind::Write { length, .. } = &mut edit.kind {
             *length = count;
         }
         let inode = edit.inode;
-        let name = edit.place.name.clone();
+        let name = edit.location.name.clone();
         self.finish_edit(call, edit);
         if is_synced {
             return syncs::start(self, call, Some(inode), name, count);
@@ -104,21 +110,23 @@ impl Supervisor {
         Ok(Step::Made)
     }
 
-    pub(super) fn prepare_resize(&mut self, call: &Call, copy: &OwnedFd, to: u64) -> Result<Option<Edit>> {
+    pub(super) fn prepare_resize(&mut self, call: &Call, copy: &OwnedFd, to: u64) -> Result<Option<PendingEdit>> {
         let file = fstat(copy)?;
         let from = file.st_size as u64;
-        match self.edited_place(call, copy, &file) {
-            Some(place) => self.disks.prepare_edit(place, &file, ChangeKind::Resize { from, to }),
+        match self.edited_location(call, copy, &file) {
+            Some(location) => self
+                .disks
+                .prepare_edit(location, &file, ChangeKind::Resize { from, to }),
             None => Ok(None),
         }
     }
 
-    pub(super) fn finish_edit(&mut self, call: &mut Call, edit: Edit) {
-        call.ends_slice = self.disks.settings(edit.place.host).is_watched && !edit.place.is_staged();
+    pub(super) fn finish_edit(&mut self, call: &mut Call, edit: PendingEdit) {
+        call.ends_slice = self.disks.settings(edit.location.host).is_watched && !edit.location.is_staged();
         self.disks.finish_edit(edit, self.now);
     }
 
-    fn make_edit(&mut self, call: &mut Call, edit: Option<Edit>) -> Result<Step> {
+    fn make_edit(&mut self, call: &mut Call, edit: Option<PendingEdit>) -> Result<Step> {
         let Some(edit) = edit else { return Ok(Step::Pass) };
         self.make(call, call.args)?;
         self.finish_edit(call, edit);
@@ -126,7 +134,7 @@ impl Supervisor {
     }
 }
 
-/// `write`, `pwrite` and their forms with vectors.
+/// `write`, `pwrite` and their vectored variants.
 pub(super) fn write(
     supervisor: &mut Supervisor,
     call: &mut Call,
@@ -137,18 +145,19 @@ pub(super) fn write(
     let Some(prepared) = supervisor.prepare_write(call, copy, position, length)? else {
         return Ok(Step::Pass);
     };
-    if prepared.is_synced || supervisor.disks.settings(prepared.edit.place.host).is_watched {
+    if prepared.is_synced || supervisor.disks.settings(prepared.edit.location.host).is_watched {
         let count = supervisor.make(call, call.args)?;
         return supervisor.finish_write(call, Some(prepared), count);
     }
-    // Writes are frequent, and undoing one that failed changes nothing, so the result is not worth a second stop.
+    // Log the write without checking its result. Writes are frequent, and undoing a failed one changes nothing, so a
+    // second stop is not worth its cost.
     supervisor.finish_edit(call, prepared.edit);
     Ok(Step::Pass)
 }
 
 pub(super) fn truncate(supervisor: &mut Supervisor, call: &mut Call, path: Ptr<u8>, size: u64) -> Result<Step> {
     call.is_local = true;
-    let Some(file) = reach(call, libc::AT_FDCWD, &call.tracee().read_path(path)?) else {
+    let Some(file) = open_path(call, libc::AT_FDCWD, &call.tracee().read_path(path)?) else {
         return Ok(Step::Pass);
     };
     let edit = supervisor.prepare_resize(call, &file, size)?;
@@ -177,7 +186,7 @@ pub(super) fn allocate(
         return Ok(Step::Pass);
     };
     let file = fstat(&copy)?;
-    let Some(place) = supervisor.edited_place(call, &copy, &file) else {
+    let Some(location) = supervisor.edited_location(call, &copy, &file) else {
         return Ok(Step::Pass);
     };
     let size = file.st_size as u64;
@@ -197,16 +206,16 @@ pub(super) fn allocate(
             length: end.saturating_sub(offset),
         },
         _ => {
-            // The other modes move the file's bytes.
+            // The other modes move the file's bytes, which the log cannot undo.
             supervisor.disks.write_back(Inode::of(&file));
             return Ok(Step::Pass);
         }
     };
-    let edit = supervisor.disks.prepare_edit(place, &file, kind)?;
+    let edit = supervisor.disks.prepare_edit(location, &file, kind)?;
     supervisor.make_edit(call, edit)
 }
 
-/// `mmap` of a file, writable and shared.
+/// A shared, writable `mmap` of a file.
 pub(super) fn map(supervisor: &mut Supervisor, call: &mut Call, fd: RawFd) -> Result<Step> {
     call.is_local = true;
     if let Ok(file) = supervisor.descriptor(call, fd).and_then(fstat) {

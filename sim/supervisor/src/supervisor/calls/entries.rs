@@ -7,34 +7,35 @@ use rustix::fs::{Stat, lstat};
 use rustix::io::Result;
 
 use super::file_times::{At, Change, change_entries};
-use crate::disk::{ChangeKind, Inode, Naming, Place, Relink};
+use crate::disk::{ChangeKind, DiskPath, Inode, NameChange, NameOp};
 use crate::supervisor::Supervisor;
 use crate::supervisor::call::{Call, Step};
 
 impl Supervisor {
-    /// Fails if a fault keeps `open` from creating a file at an absolute `path`.
+    /// Fails if a disk fault prevents `open` from creating a file at the absolute `path`.
     pub(super) fn admit_creation(&mut self, call: &Call, path: &Path) -> Result<()> {
         if self.disks.settings(self.host_of_disk(call)).is_failing
-            && let Some(place) = self.place_of_entry(call, libc::AT_FDCWD, path)
+            && let Some(location) = self.location_of_entry(call, libc::AT_FDCWD, path)
         {
-            self.disks.admit(&place, &ChangeKind::Create, 0)?;
+            self.disks.admit(&location, &ChangeKind::Create, 0)?;
         }
         Ok(())
     }
 
-    /// `open` has created a file. Only now is its place known, because it may have followed a link.
+    /// Logs a file that `open` has created. Its location is only known afterwards, because `open` may have followed a
+    /// link.
     pub(super) fn note_creation(&mut self, call: &mut Call, copy: &OwnedFd, file: &Stat) {
         self.disks.forget(Inode::of(file));
-        if let Some(place) = self.place_of(call, copy, file)
-            && let Ok(relink) = self.disks.prepare_relink(&Naming::Create(place), false)
+        if let Some(location) = self.location_of(call, copy, file)
+            && let Ok(name_change) = self.disks.prepare_name_change(&NameOp::Create(location), false)
         {
-            self.finish_relink(call, relink);
+            self.finish_name_change(call, name_change);
         }
     }
 
-    fn finish_relink(&mut self, call: &mut Call, relink: Relink) {
+    fn finish_name_change(&mut self, call: &mut Call, name_change: NameChange) {
         call.ends_slice = self.disks.settings(self.host_of_disk(call)).is_watched;
-        self.disks.finish_relink(relink, self.now);
+        self.disks.finish_name_change(name_change, self.now);
     }
 }
 
@@ -48,9 +49,9 @@ pub(super) fn link(supervisor: &mut Supervisor, call: &mut Call, entry: At) -> R
 }
 
 fn add(supervisor: &mut Supervisor, call: &mut Call, entry: At, change: Change) -> Result<Step> {
-    let place = place(supervisor, call, entry).filter(|place| inode(place).is_none());
-    let path = place.as_ref().map(|place| place.path.clone());
-    let step = make(supervisor, call, &[entry], change, place.map(Naming::Create), false)?;
+    let position = location(supervisor, call, entry).filter(|position| inode(position).is_none());
+    let path = position.as_ref().map(|position| position.path.clone());
+    let step = make(supervisor, call, &[entry], change, position.map(NameOp::Create), false)?;
     if change == Change::Created
         && let Some(Ok(file)) = path.map(lstat)
     {
@@ -61,36 +62,36 @@ fn add(supervisor: &mut Supervisor, call: &mut Call, entry: At, change: Change) 
 
 /// `unlink` and `rmdir`.
 pub(super) fn remove(supervisor: &mut Supervisor, call: &mut Call, entry: At) -> Result<Step> {
-    let place = place(supervisor, call, entry).filter(|place| inode(place).is_some());
+    let position = location(supervisor, call, entry).filter(|position| inode(position).is_some());
     make(
         supervisor,
         call,
         &[entry],
         Change::Attributes,
-        place.map(Naming::Remove),
+        position.map(NameOp::Remove),
         false,
     )
 }
 
 pub(super) fn rename(supervisor: &mut Supervisor, call: &mut Call, old: At, new: At, flags: u32) -> Result<Step> {
-    let from = place(supervisor, call, old);
-    let to = place(supervisor, call, new);
-    // Undoing a move into the disk or out of it would change a folder outside.
+    let from = location(supervisor, call, old);
+    let to = location(supervisor, call, new);
+    // A move into or out of the disk is final, since undoing it would change a folder outside the disk.
     let is_final = from.is_none() || to.is_none() || flags & !libc::RENAME_NOREPLACE != 0;
-    let naming = match (from, to) {
-        (Some(from), Some(to)) => (inode(&from) != inode(&to)).then_some(Naming::Rename(from, to)),
-        (Some(from), None) => Some(Naming::Remove(from)),
-        (None, to) => to.map(Naming::Create),
+    let operation = match (from, to) {
+        (Some(from), Some(to)) => (inode(&from) != inode(&to)).then_some(NameOp::Rename(from, to)),
+        (Some(from), None) => Some(NameOp::Remove(from)),
+        (None, to) => to.map(NameOp::Create),
     };
-    make(supervisor, call, &[old, new], Change::Attributes, naming, is_final)
+    make(supervisor, call, &[old, new], Change::Attributes, operation, is_final)
 }
 
-fn place(supervisor: &Supervisor, call: &Call, At(directory, path): At) -> Option<Place> {
-    supervisor.place_of_entry(call, directory, &call.tracee().read_path(path).ok()?)
+fn location(supervisor: &Supervisor, call: &Call, At(directory, path): At) -> Option<DiskPath> {
+    supervisor.location_of_entry(call, directory, &call.tracee().read_path(path).ok()?)
 }
 
-fn inode(place: &Place) -> Option<Inode> {
-    lstat(&place.path).ok().as_ref().map(Inode::of)
+fn inode(location: &DiskPath) -> Option<Inode> {
+    lstat(&location.path).ok().as_ref().map(Inode::of)
 }
 
 fn make(
@@ -98,15 +99,15 @@ fn make(
     call: &mut Call,
     entries: &[At],
     change: Change,
-    naming: Option<Naming>,
+    operation: Option<NameOp>,
     is_final: bool,
 ) -> Result<Step> {
     call.is_local = true;
-    let relink = naming.map(|naming| supervisor.disks.prepare_relink(&naming, is_final));
-    let relink = relink.transpose()?;
+    let name_change = operation.map(|operation| supervisor.disks.prepare_name_change(&operation, is_final));
+    let name_change = name_change.transpose()?;
     let step = change_entries(supervisor, call, entries, change)?;
-    if let Some(relink) = relink {
-        supervisor.finish_relink(call, relink);
+    if let Some(name_change) = name_change {
+        supervisor.finish_name_change(call, name_change);
     }
     Ok(step)
 }

@@ -1,9 +1,10 @@
-//! The times of files follow the programs' wall clocks.
+//! Makes file timestamps follow the programs' virtual wall clocks.
 //!
-//! The kernel stamps files with the real time. The supervisor notes the virtual time of each change, and `stat` shows
-//! that instead. Changes through a mapping, of the owner or of extended attributes are not seen.
+//! The kernel stamps files with the real time. The supervisor records the virtual time of each change, and `stat` shows
+//! that instead. It does not see changes made through a mapping, or changes of the owner or of extended attributes.
 //!
-//! In a container, `stat` also shows the owner that was noted. A file without one appears to belong to the caller.
+//! In a container, `stat` also shows the recorded owner. A file without one appears to belong to the calling thread's
+//! user.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -28,7 +29,8 @@ type Timestamp = (i64, i64);
 pub(super) struct FileId {
     device: u64,
     inode: u64,
-    /// A socket, whose creation is not noted, may get the inode of a removed file.
+    /// The file type. It is part of the id because a socket, whose creation is not recorded, may reuse the inode of a
+    /// removed file.
     kind: u32,
 }
 
@@ -42,7 +44,7 @@ impl FileId {
     }
 }
 
-/// How a call names a file: a path that is relative to a descriptor, or the descriptor itself if the path is null.
+/// A file as a call names it: a path relative to a descriptor, or the descriptor itself if the path is null.
 #[derive(Clone, Copy)]
 pub(super) struct At(pub RawFd, pub Ptr<u8>);
 
@@ -72,7 +74,7 @@ pub(super) enum Change {
     Created,
     Contents,
     Attributes,
-    /// A program has chosen the time of modification.
+    /// A program has set the modification time explicitly.
     ExplicitTime,
 }
 
@@ -96,12 +98,12 @@ enum Stamp {
     #[default]
     Unseen,
     Virtual(Nanos),
-    /// The kernel has the time that a program chose.
+    /// A program set the time explicitly, so the kernel's value is correct.
     Explicit,
 }
 
 impl FileTimes {
-    /// `folder` has just been changed.
+    /// `folder` must have just been modified, since its timestamp marks the start of the trial.
     pub fn new(folder: &Path) -> io::Result<FileTimes> {
         let folder = lstat(folder)?;
         Ok(FileTimes {
@@ -126,7 +128,7 @@ impl FileTimes {
 }
 
 impl Supervisor {
-    /// Notes that the caller writes to a file.
+    /// Records that the calling thread writes to a file.
     pub(super) fn note_change(&mut self, call: &Call, file: &Stat) {
         self.stamp(call, file, Change::Contents);
         self.note_write(call, file);
@@ -136,7 +138,7 @@ impl Supervisor {
         let now = Stamp::Virtual(self.clocks(call).read(ClockKind::Wall, self.now));
         let creator = self
             .credentials(call)
-            .map(|own| (own.user.effective, own.group.effective));
+            .map(|credentials| (credentials.user.effective, credentials.group.effective));
         let times = self.files.times.files.entry(FileId::of(file)).or_default();
         times.changed = now;
         match change {
@@ -151,7 +153,7 @@ impl Supervisor {
         }
     }
 
-    /// Notes that a folder has gained or lost the entry at `path`.
+    /// Updates the parent folder's timestamps after the entry at `path` was added or removed.
     pub(super) fn stamp_parent(&mut self, call: &Call, directory: RawFd, path: &Path) {
         if let Some(Ok(folder)) = path
             .parent()
@@ -161,7 +163,8 @@ impl Supervisor {
         }
     }
 
-    /// A change during the trial that was not seen gets the caller's start, which is the same in every run.
+    /// The timestamp to show. A change that the supervisor did not see during the trial gets the calling program's
+    /// start time, which is the same in every run.
     fn shown_time(&self, call: &Call, stamp: Stamp, real: Timestamp) -> Timestamp {
         let time = match stamp {
             Stamp::Virtual(time) => time,
@@ -225,7 +228,7 @@ pub(super) fn change_entries(supervisor: &mut Supervisor, call: &Call, entries: 
         .filter(|_| supervisor.container(call.caller.program).is_some());
     let removed = target.and_then(|entry| entry.stat(supervisor, call, libc::AT_SYMLINK_NOFOLLOW).ok());
     supervisor.make(call, call.args)?;
-    // An overlay may reuse the inode unseen, when it copies a file of the image.
+    // Forget the removed file, since an overlay may silently reuse its inode when it copies up a file of the image.
     if let Some(file) = removed.filter(|file| file.st_nlink == 1) {
         supervisor.files.forget_times(&file);
     }
@@ -251,11 +254,11 @@ pub(super) fn stat_path(
     result: Ptr<Stat>,
 ) -> Result<Step> {
     call.is_local = true;
-    let args = supervisor.inspecting(call, directory, path)?;
+    let args = supervisor.stat_args(call, directory, path)?;
     stat(supervisor, call, args, result)
 }
 
-/// The time of access, which earlier runs change, is shown as that of modification.
+/// Shows the modification time as the access time, since earlier runs change the real one.
 fn stat(supervisor: &mut Supervisor, call: &Call, args: [u64; 6], result: Ptr<Stat>) -> Result<Step> {
     let made = supervisor.make(call, args);
     if made.is_ok() {
@@ -270,10 +273,10 @@ fn stat(supervisor: &mut Supervisor, call: &Call, args: [u64; 6], result: Ptr<St
 
 fn write_stat(supervisor: &Supervisor, call: &Call, mut file: Stat, result: Ptr<Stat>) -> Result<()> {
     let times = supervisor.files.times.get(FileId::of(&file));
-    if let Some(own) = supervisor.credentials(call) {
-        file.st_uid = times.user.unwrap_or(own.user.effective);
-        file.st_gid = times.group.unwrap_or(own.group.effective);
-        // The kernel's tells when the image was unpacked.
+    if let Some(credentials) = supervisor.credentials(call) {
+        file.st_uid = times.user.unwrap_or(credentials.user.effective);
+        file.st_gid = times.group.unwrap_or(credentials.group.effective);
+        // The kernel's `ctime` would reveal when the image was unpacked.
         file.st_ctime = file.st_mtime;
         file.st_ctime_nsec = file.st_mtime_nsec;
     }
@@ -290,7 +293,7 @@ fn write_stat(supervisor: &Supervisor, call: &Call, mut file: Stat, result: Ptr<
     result.write(call.tracee(), &file)
 }
 
-/// `fstat`. The supervisor answers from its copy of the descriptor, which saves a stop.
+/// `fstat`. The supervisor responds from its duplicate of the descriptor, which saves a ptrace stop.
 pub(super) fn stat_descriptor(
     supervisor: &mut Supervisor,
     call: &mut Call,
@@ -330,16 +333,16 @@ pub(super) fn statx(
     result: Ptr<Statx>,
 ) -> Result<Step> {
     call.is_local = true;
-    supervisor.make(call, supervisor.inspecting(call, directory, path)?)?;
+    supervisor.make(call, supervisor.stat_args(call, directory, path)?)?;
     let mut file = result.read(call.tracee())?;
     let times = supervisor.files.times.get(FileId {
         device: makedev(file.stx_dev_major, file.stx_dev_minor),
         inode: file.stx_ino,
         kind: u32::from(file.stx_mode) & libc::S_IFMT,
     });
-    if let Some(own) = supervisor.credentials(call) {
-        file.stx_uid = times.user.unwrap_or(own.user.effective);
-        file.stx_gid = times.group.unwrap_or(own.group.effective);
+    if let Some(credentials) = supervisor.credentials(call) {
+        file.stx_uid = times.user.unwrap_or(credentials.user.effective);
+        file.stx_gid = times.group.unwrap_or(credentials.group.effective);
         file.stx_btime = file.stx_mtime;
         file.stx_ctime = file.stx_mtime;
     }

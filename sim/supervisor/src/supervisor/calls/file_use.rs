@@ -1,4 +1,5 @@
-//! Which programs keep data in files. A store that does can be killed without losing what it has acknowledged.
+//! Tracks which programs keep data in files. A data store that does can be killed without losing what it has
+//! acknowledged.
 
 use std::collections::BTreeSet;
 use std::os::fd::OwnedFd;
@@ -12,40 +13,41 @@ use crate::supervisor::Supervisor;
 use crate::supervisor::call::Call;
 
 const VOLATILE_FOLDERS: [&str; 4] = ["/proc", "/sys", "/run", "/var/run"];
-/// Every JVM keeps its counters there, whatever `TMPDIR` is.
+/// Every JVM keeps its performance counters under this prefix, regardless of `TMPDIR`.
 const JVM_COUNTERS: &str = "/tmp/hsperfdata_";
-const MOST_NAMED_FOLDERS: usize = 3;
+const MAX_NAMED_FOLDERS: usize = 3;
 
-/// What the runs of a program did with lasting files, before each was asked to stop. Files in its `TMPDIR`, in `/run`
-/// and in shared memory do not last.
+/// A program's use of persistent files, across its runs and up to the point when each was asked to stop. Files in its
+/// `TMPDIR`, in `/run` and in shared memory are not persistent.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct FileUse {
-    /// The whole seconds of virtual time in which it wrote to such a file or synced it.
+    /// The seconds of virtual time in which the program wrote or synced a persistent file.
     pub seconds: BTreeSet<u64>,
 }
 
 #[derive(Default)]
 pub(super) struct Writer {
     pub summary: FileUse,
-    /// The lasting files that it has opened for writing.
+    /// The persistent files that the program has opened for writing.
     files: BTreeSet<FileId>,
-    /// In a container, those of them that disk faults do not reach.
+    /// In a container, the persistent files outside volumes, which disk faults do not affect.
     outside_volumes: BTreeSet<PathBuf>,
 }
 
 impl Writer {
-    /// It names folders, because the names of files often differ between trials, and each warning is printed once.
+    /// The warning about files outside volumes. It names folders, because file names often differ between trials and
+    /// each distinct warning is printed once.
     fn warning(&self, program: &str) -> Option<String> {
         let folders = self.outside_volumes.iter().filter_map(|path| path.parent());
         let folders: BTreeSet<_> = folders
             .map(|path| format!("`{}`", path.to_string_lossy().escape_debug()))
             .collect();
-        let rest = if folders.len() > MOST_NAMED_FOLDERS {
+        let rest = if folders.len() > MAX_NAMED_FOLDERS {
             " and elsewhere"
         } else {
             ""
         };
-        let named: Vec<_> = folders.into_iter().take(MOST_NAMED_FOLDERS).collect();
+        let named: Vec<_> = folders.into_iter().take(MAX_NAMED_FOLDERS).collect();
         (!named.is_empty()).then(|| {
             format!(
                 "disk faults did not reach what {program} wrote in {}{rest}, so that was not checked; if it is data, \
@@ -57,7 +59,7 @@ impl Writer {
 }
 
 impl Supervisor {
-    /// The caller's summary, if what it does to this file counts.
+    /// The calling program's summary, if `file` is persistent and the program is not stopping.
     fn file_use(&mut self, call: &Call, file: &Stat) -> Option<&mut FileUse> {
         let program = &self.programs[call.caller.program.0];
         let writer = self.files.writers.get_mut(&program.name)?;
@@ -82,7 +84,7 @@ impl Supervisor {
                 .is_some_and(|folder| path.starts_with(folder));
         let writer = self.files.writers.entry(program.name.clone()).or_default();
         if is_volatile || program.is_stopping {
-            // The inode may have been that of a lasting file.
+            // The inode may have been reused from a persistent file.
             writer.files.remove(&FileId::of(file));
         } else {
             writer.files.insert(FileId::of(file));
@@ -90,7 +92,7 @@ impl Supervisor {
         }
     }
 
-    /// A pass under disk faults says nothing about these files.
+    /// Warns about written files that disk faults did not affect, since a passing trial says nothing about them.
     pub(in crate::supervisor) fn warn_of_files_outside_volumes(&mut self) {
         let faulted = self
             .programs

@@ -1,4 +1,5 @@
-//! Files stay real, except for their times, their locks, and those that tell the state of the host.
+//! Calls that open and lock files. Files stay real, except for their timestamps, their locks, and the files that reveal
+//! the host's state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::fd::RawFd;
@@ -11,28 +12,29 @@ use rustix::io::{Errno, Result};
 use super::file_times::{At, Change, FileTimes};
 use super::file_use::{FileUse, Writer};
 use super::substitutes::{self, Substitute};
-use super::{entries, places, shared_memory, transfers};
+use super::{disk_paths, entries, shared_memory, transfers};
 use crate::kernel::pointer::Ptr;
 use crate::kernel::procfs;
 use crate::supervisor::Supervisor;
 use crate::supervisor::arguments::Slot;
 use crate::supervisor::call::{Call, Step};
 
-/// The file in the trial's folder that holds a substitute's contents while it is opened.
+/// The file in the trial's folder that holds a substitute's contents while it is being opened.
 const SUBSTITUTE: &str = ".substitute";
-/// A readable file that every kernel has. `stat` and `access` are shown it for a substitute without a real file.
-const STAND_IN: &str = "/proc/version";
+/// A readable file that every kernel has. `stat` and `access` are redirected to it for a substitute that has no real
+/// file.
+const PLACEHOLDER: &str = "/proc/version";
 
 pub(in crate::supervisor) struct Files {
     pub(super) times: FileTimes,
-    /// By the name of the program.
+    /// Keyed by program name.
     pub(super) writers: BTreeMap<String, Writer>,
     inputs: BTreeSet<PathBuf>,
     outputs: BTreeSet<PathBuf>,
 }
 
 impl Files {
-    /// `folder` has just been changed.
+    /// `folder` must have just been modified, since its timestamp marks the start of the trial.
     pub fn new(folder: &Path) -> io::Result<Files> {
         Ok(Files {
             times: FileTimes::new(folder)?,
@@ -42,7 +44,8 @@ impl Files {
         })
     }
 
-    /// The supervisor has created a file, whose inode may have been that of another.
+    /// Drops the timestamps recorded for the inode of a file that the supervisor has created, since the inode may have
+    /// been reused.
     pub fn forget_times(&mut self, file: &rustix::fs::Stat) {
         self.times.forget(file);
     }
@@ -73,10 +76,11 @@ impl Files {
             .map(|paths| paths.iter().filter(|path| !path.starts_with(folder)).cloned().collect())
     }
 
-    /// The files that were only read, outside of the trial's folder and the kernel's.
+    /// The files that were read but never written, except those in the trial's folder and kernel files.
     pub fn take_inputs(&mut self, folder: &Path) -> BTreeSet<PathBuf> {
         let mut inputs = std::mem::take(&mut self.inputs);
-        inputs.retain(|path| !self.outputs.contains(path) && !path.starts_with(folder) && !procfs::is_kernels(path));
+        inputs
+            .retain(|path| !self.outputs.contains(path) && !path.starts_with(folder) && !procfs::is_kernel_path(path));
         inputs
     }
 }
@@ -100,7 +104,7 @@ pub(super) fn open(
             Substitute::Fixed(text) => text.to_owned(),
             Substitute::Generated(generate) => generate(supervisor, call),
             Substitute::Absent => {
-                if procfs::is_kernels(&path) && path.exists() {
+                if procfs::is_kernel_path(&path) && path.exists() {
                     let name = path.to_string_lossy();
                     supervisor.note_refused_probe(call, format!("the host's {}", name.escape_debug()), &[&name]);
                 }
@@ -114,7 +118,7 @@ pub(super) fn open(
     {
         return step;
     }
-    // This flag tells `shm_open` from other uses of its folder.
+    // `O_NOFOLLOW` distinguishes `shm_open` from other uses of its folder.
     if flags & libc::O_NOFOLLOW != 0
         && let Some(name) = shared_memory::private_name(supervisor, call, &path)
     {
@@ -149,9 +153,10 @@ pub(super) fn open(
         supervisor.note_input(call.caller.program, path.clone());
     }
     supervisor.note_output(call.caller.program, path.clone());
-    let found = (flags & (libc::O_CREAT | libc::O_TRUNC) != 0).then(|| places::reach(call, directory, &path));
+    let found = (flags & (libc::O_CREAT | libc::O_TRUNC) != 0).then(|| disk_paths::open_path(call, directory, &path));
     let found = found.flatten();
-    // Only `existing` follows the links in /proc, and only `found` follows absolute links as the program does.
+    // Check both lookups: only `existing` follows the links in /proc, and only `found` follows absolute links as the
+    // program would.
     let is_new = flags & libc::O_CREAT != 0 && found.is_none() && existing.is_err();
     if is_new {
         supervisor.admit_creation(call, &path)?;
@@ -185,7 +190,7 @@ pub(super) fn open(
 fn open_substitute(supervisor: &mut Supervisor, call: &Call, path_slot: Slot<Ptr<u8>>, contents: &str) -> Result<Step> {
     let file = supervisor.folder.join(SUBSTITUTE);
     fs::write(&file, contents).map_err(|_| Errno::IO)?;
-    // The inode may have been that of a file whose times were noted.
+    // Reset the timestamps, since the inode may have been reused from another file.
     supervisor.stamp(call, &rustix::fs::stat(&file)?, Change::Created);
     let path = supervisor.launcher.folder.join(SUBSTITUTE);
     let opened = make_with_path(supervisor, call, path_slot, &path);
@@ -200,7 +205,7 @@ pub(super) fn access(
     path: Slot<Ptr<u8>>,
 ) -> Result<Step> {
     call.is_local = true;
-    let args = supervisor.inspecting(call, directory, path)?;
+    let args = supervisor.stat_args(call, directory, path)?;
     if args == call.args {
         return Ok(Step::Pass);
     }
@@ -208,8 +213,8 @@ pub(super) fn access(
 }
 
 impl Supervisor {
-    /// The arguments with which `stat` or `access` finds a file exactly if `open` does.
-    pub(super) fn inspecting(&self, call: &Call, directory: RawFd, slot: Slot<Ptr<u8>>) -> Result<[u64; 6]> {
+    /// Rewrites the arguments of `stat` or `access`, so that they find a file exactly when `open` would.
+    pub(super) fn stat_args(&self, call: &Call, directory: RawFd, slot: Slot<Ptr<u8>>) -> Result<[u64; 6]> {
         let given = call.tracee().read_path(slot.value).unwrap_or_default();
         if given.as_os_str().is_empty() {
             return Ok(call.args);
@@ -219,7 +224,7 @@ impl Supervisor {
         };
         let other = match substitutes::find(self, call, &path) {
             Some(Substitute::Absent) => return Err(Errno::NOENT),
-            Some(_) if self.status(call, directory, &path, OFlags::empty()).is_err() => Some(STAND_IN.into()),
+            Some(_) if self.status(call, directory, &path, OFlags::empty()).is_err() => Some(PLACEHOLDER.into()),
             _ => self.real_path(&given),
         };
         other.map_or(Ok(call.args), |other| call.with_path(slot, &other))
@@ -243,12 +248,12 @@ pub(super) fn unlink(
     }
 }
 
-/// Has the kernel make a call on another file than the program named.
+/// Has the kernel execute the call on `path` instead of the path that the program gave.
 fn make_with_path(supervisor: &mut Supervisor, call: &Call, slot: Slot<Ptr<u8>>, path: &Path) -> Result<Step> {
     supervisor.make(call, call.with_path(slot, path)?).map(Step::Return)
 }
 
-/// A reader does not wait here for a writer, but in its first read.
+/// Opens a FIFO. Unlike on Linux, a reader waits for a writer in its first read instead of here.
 fn open_fifo(supervisor: &mut Supervisor, call: &mut Call, flags: Slot<i32>) -> Result<Step> {
     call.is_local = false;
     if supervisor.is_interrupted(call) {
@@ -257,7 +262,7 @@ fn open_fifo(supervisor: &mut Supervisor, call: &mut Call, flags: Slot<i32>) -> 
     match supervisor.make(call, flags.replace(call.args, flags.value | libc::O_NONBLOCK)) {
         Err(Errno::NXIO) => transfers::retry(supervisor, call),
         opened => {
-            let copy = supervisor.borrow(call.caller.process, opened?)?;
+            let copy = supervisor.copy_descriptor(call.caller.process, opened?)?;
             fcntl_setfl(&copy, fcntl_getfl(&copy)? - OFlags::NONBLOCK)?;
             opened.map(Step::Return)
         }

@@ -1,4 +1,4 @@
-//! `futex`, on the supervisor's table.
+//! Emulates `futex` with the supervisor's table of waiters.
 
 use rustix::io::{Errno, Result};
 
@@ -13,9 +13,9 @@ use crate::supervisor::waits::Wake;
 pub(super) struct Futex {
     pub word: Ptr<i32>,
     pub operation: i32,
-    /// What a waiter expects the word to be, or how many threads to wake.
+    /// The value that a waiter expects the futex word to have, or the number of threads to wake.
     pub value: i32,
-    /// For operations on two words, this is a count of threads instead.
+    /// For operations on two futex words, this argument is a number of threads instead.
     pub timeout: Ptr<libc::timespec>,
     pub second_word: Ptr<i32>,
     /// A bit set, an expected value or an encoded operation.
@@ -24,7 +24,7 @@ pub(super) struct Futex {
 
 pub(super) fn futex(supervisor: &mut Supervisor, call: &mut Call, futex: Futex) -> Result<Step> {
     if call.wait.is_some() {
-        return go_on_waiting(supervisor, call);
+        return continue_wait(supervisor, call);
     }
     let caller = call.caller;
     let command = futex.operation & libc::FUTEX_CMD_MASK;
@@ -52,7 +52,7 @@ pub(super) fn futex(supervisor: &mut Supervisor, call: &mut Call, futex: Futex) 
                 supervisor.deadline_after(call, timeout)
             }));
             supervisor.futexes.wait(caller.thread, key(futex.word), bits);
-            return go_on_waiting(supervisor, call);
+            return continue_wait(supervisor, call);
         }
         libc::FUTEX_WAKE | libc::FUTEX_WAKE_BITSET => supervisor.wake_futex(key(futex.word), bits, count.max(1)),
         libc::FUTEX_REQUEUE | libc::FUTEX_CMP_REQUEUE => {
@@ -75,7 +75,7 @@ pub(super) fn futex(supervisor: &mut Supervisor, call: &mut Call, futex: Futex) 
     Ok(Step::Return(woken as u64))
 }
 
-fn go_on_waiting(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
+fn continue_wait(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
     let thread = call.caller.thread;
     if !supervisor.futexes.is_waiting(thread) {
         return Ok(Step::Return(0));
@@ -86,7 +86,7 @@ fn go_on_waiting(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
     supervisor.futexes.cancel(thread);
     match reason {
         Wake::TimedOut => Err(Errno::TIMEDOUT),
-        // The kernel would compare the deadline with its own clock.
+        // Do not pass a timed wait to the kernel, which would compare the deadline with the real clock.
         _ if supervisor.remaining(call).is_some() => Err(Errno::INTR),
         _ => Ok(Step::Pass),
     }
@@ -104,7 +104,7 @@ fn key(caller: Caller, operation: i32, address: u64) -> Key {
         })
 }
 
-/// The new value of `FUTEX_WAKE_OP`, and whether the old one meets its condition.
+/// Evaluates `FUTEX_WAKE_OP`. Returns the new value, and whether the old value meets the condition.
 fn operate(old: i32, encoded: i32) -> Result<(i32, bool)> {
     let (operand, compared) = (encoded << 8 >> 20, encoded << 20 >> 20);
     let operand = if encoded < 0 { 1 << (operand & 31) } else { operand };

@@ -13,7 +13,7 @@ use crate::supervisor::call::{Call, Step};
 pub(super) const MEMORY: u64 = 8 << 30;
 const DISK_SIZE: u64 = 100 << 30;
 const INODES: u64 = 1 << 22;
-/// A longer read of random bytes is cut short, as the kernel may do too.
+/// A longer read of random bytes is truncated, as the kernel may do too.
 const MAX_RANDOM: usize = 32 << 20;
 
 pub(super) fn fill(supervisor: &mut Supervisor, call: &Call, address: u64, length: usize) -> Result<Step> {
@@ -33,8 +33,8 @@ pub(super) fn uname(supervisor: &mut Supervisor, call: &mut Call, result: Ptr<li
     supervisor.make(call, call.args)?;
     let mut names = result.read(call.tracee())?;
     names.nodename.fill(0);
-    let [room @ .., _terminator] = &mut names.nodename;
-    for (slot, byte) in room.iter_mut().zip(host_name(supervisor, call).bytes()) {
+    let [buffer @ .., _terminator] = &mut names.nodename;
+    for (slot, byte) in buffer.iter_mut().zip(host_name(supervisor, call).bytes()) {
         *slot = byte as libc::c_char;
     }
     result.write(call.tracee(), &names).map(|()| Step::Return(0))
@@ -50,7 +50,8 @@ pub(super) fn sysinfo(supervisor: &mut Supervisor, call: &mut Call, result: Ptr<
     result.write(call.tracee(), &info).map(|()| Step::Return(0))
 }
 
-/// The host's free space changes between runs, and programs depend on it: MongoDB sizes its oplog by it.
+/// Reports fixed disk space. The real free space changes between runs, and programs depend on it: MongoDB sizes its
+/// oplog by it.
 pub(super) fn disk_space(supervisor: &mut Supervisor, call: &mut Call, result: Ptr<StatFs>) -> Result<Step> {
     call.is_local = true;
     if supervisor.make(call, call.args).is_err() {
@@ -69,7 +70,7 @@ pub(super) fn disk_space(supervisor: &mut Supervisor, call: &mut Call, result: P
     Ok(Step::Made)
 }
 
-/// Computing takes no time, so all usage is zero.
+/// Computing takes no virtual time, so all resource usage is zero.
 pub(super) fn usage(_: &mut Supervisor, call: &mut Call, result: Ptr<libc::rusage>) -> Result<Step> {
     result.write(call.tracee(), &Plain::zeroed()).map(|()| Step::Return(0))
 }

@@ -27,7 +27,7 @@ pub(super) fn own_thread(supervisor: &mut Supervisor, call: &mut Call) -> Result
     Ok(Step::Return(supervisor.ids.shown(real) as u64))
 }
 
-/// The parent of a container's process 1 is outside, and has no id there.
+/// `getppid`. The parent of a container's process 1 is outside the container, so its id is shown as 0.
 pub(super) fn parent(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
     call.is_local = true;
     if Some(supervisor.process(call.caller.process).inner_id) == supervisor.ids.first {
@@ -75,7 +75,8 @@ impl Supervisor {
             .fold(call.args, |args, id| id.replace(args, self.ids.real(id.value)))
     }
 
-    /// Makes a call whose path has shown ids, such as `/proc/ID/task/ID/comm`. Returns `None` for any other path.
+    /// Executes a call whose path contains process ids to translate, such as `/proc/ID/task/ID/comm`. Returns `None`
+    /// for any other path.
     pub(super) fn make_in_proc(&mut self, call: &Call, slot: Slot<Ptr<u8>>) -> Option<Result<Step>> {
         if !self.ids.translates() {
             return None;
@@ -85,7 +86,8 @@ impl Supervisor {
         Some(self.make(call, args).map(Step::Return))
     }
 
-    /// Where a container's link leads, if its target has shown ids. Images link their logs to `/proc/1/fd/1`.
+    /// The translated target of a link in a container, if the target contains process ids. Images link their logs to
+    /// `/proc/1/fd/1`.
     pub(super) fn target_in_proc(&self, call: &Call, link: &Path) -> Option<PathBuf> {
         self.container(call.caller.program)?;
         let link = procfs::open_in(&procfs::root(call.tracee()).ok()?, link, OFlags::NOFOLLOW).ok()?;
@@ -117,8 +119,8 @@ impl Supervisor {
         registers.store(caller.tracee.0)
     }
 
-    /// Translates the sender of the signal that a thread is about to get. glibc ignores its internal signals, for
-    /// `setuid` and `pthread_cancel`, unless that equals `getpid()`.
+    /// Translates the sender id of the signal that is about to be delivered. glibc ignores its internal signals, for
+    /// `setuid` and `pthread_cancel`, unless the sender equals `getpid()`.
     pub(in crate::supervisor) fn show_sender(&self, tracee: Tracee) -> Result<()> {
         if !self.ids.translates() {
             return Ok(());

@@ -15,10 +15,10 @@ use crate::kernel::{elf, procfs};
 use crate::supervisor::Supervisor;
 use crate::supervisor::call::{Call, Step};
 
-/// `std::random_device::_M_getval()`
+/// The mangled name of `std::random_device::_M_getval()`.
 const FUNCTION: &core::ffi::CStr = c"_ZNSt13random_device9_M_getvalEv";
 
-/// `mmap` of code that a dynamic linker maps.
+/// Handles a dynamic linker's `mmap` of code, and patches it if it is libstdc++.
 pub(super) fn map_code(
     supervisor: &mut Supervisor,
     call: &mut Call,

@@ -1,6 +1,6 @@
-//! Listings of folders leave out Trial's own output, and the files that are hidden from programs.
+//! Filters directory listings, to omit Trial's own output and the files that are hidden from programs.
 //!
-//! Python lists the project's folder to import from it. One more name there moves its heap, and so changes the trial.
+//! Python lists the project's folder to import from it. One more name there shifts its heap, and so changes the trial.
 
 use std::ffi::OsStr;
 use std::os::fd::{OwnedFd, RawFd};
@@ -15,7 +15,7 @@ use crate::kernel::procfs;
 use crate::supervisor::Supervisor;
 use crate::supervisor::call::{Call, Step};
 
-/// The file that an output folder has.
+/// The file that marks a folder as Trial's output.
 const MARKER: &[u8] = b"/.trial-output";
 /// The offsets of the fields of `linux_dirent64`.
 const LENGTH: usize = 16;
@@ -46,7 +46,7 @@ pub(super) fn list(supervisor: &mut Supervisor, call: &mut Call, fd: RawFd, buff
         if shown_length > 0 {
             return Ok(Step::Return(shown_length as u64));
         }
-        // An empty result would end the listing.
+        // All entries were hidden. Read more, since an empty result would end the listing.
         supervisor.rewind(call)?;
     }
 }

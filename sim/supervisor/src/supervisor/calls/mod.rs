@@ -1,7 +1,9 @@
-//! What becomes of each trapped system call. A call that is neither here nor harmless fails, and is reported.
+//! Dispatches each trapped system call to its handler. A call that has no handler and is not allowed by the filter
+//! fails, and is reported.
 
 mod addresses;
 mod datagrams;
+mod disk_paths;
 mod edits;
 mod entries;
 mod file_times;
@@ -14,7 +16,6 @@ mod libraries;
 mod listings;
 mod network;
 mod owners;
-mod places;
 mod polls;
 mod processes;
 mod shared_memory;
@@ -46,8 +47,8 @@ pub(super) use substitutes::is_hidden;
 pub(super) use timers::TimerDescriptor;
 use transfers::{Buffers, Destination};
 
-/// Each row decodes a call: it names the arguments in their order, with `_` for one that is not needed. The handler's
-/// signature gives their types, after the supervisor and the call.
+/// Generates the dispatch table. Each row names a call's arguments in order, with `_` for an unused one. Their types
+/// come from the handler's parameters after the supervisor and the call.
 macro_rules! table {
     ($($($number:ident)|+ ($($argument:tt),*) => $($handler:ident)::+ ($($value:expr),*),)+) => {
         pub(super) fn name(number: i64) -> &'static &'static str {
@@ -250,12 +251,12 @@ table! {
     SYS_sched_getaffinity (_, size, cores) => host::affinity(size, cores),
     SYS_getcpu (core, node) => host::current_cpu(core, node),
 
-    // The first would take the program off its core. A timer's overruns are not counted.
+    // Ignore `sched_setaffinity`, which would move the program off its core. Timer overruns are always reported as 0.
     SYS_sched_setaffinity | SYS_timer_getoverrun () => skip(Ok(0)),
     SYS_restart_syscall () => skip(Err(Errno::INTR)),
-    // Libraries try these and fall back, as on an older kernel.
+    // Libraries try these calls and fall back on ENOSYS, as on an older kernel.
     SYS_clone3 | SYS_rseq | SYS_io_uring_setup | SYS_openat2 | SYS_futex_waitv () => skip(Err(Errno::NOSYS)),
-    // Most programs do without these too, so they get no warning.
+    // Most programs can do without these calls too, so they fail without a warning.
     SYS_io_setup | SYS_perf_event_open | SYS_userfaultfd | SYS_bpf () => optional(),
 
     SYS_semget | SYS_semop | SYS_semtimedop | SYS_semctl | SYS_msgget | SYS_msgsnd | SYS_msgrcv | SYS_msgctl
@@ -264,7 +265,7 @@ table! {
     | SYS_clock_settime | SYS_settimeofday | SYS_process_vm_readv () => unsupported(),
 }
 
-/// How many bytes a call asks to transfer, for the journal.
+/// The number of bytes that a call requests, for the journal.
 pub(super) fn size(call: &Call) -> Option<u32> {
     match call.number {
         libc::SYS_read | libc::SYS_write | libc::SYS_recvfrom | libc::SYS_sendto => Some(call.args[2] as u32),
@@ -282,7 +283,7 @@ fn map(supervisor: &mut Supervisor, call: &mut Call, length: u64, flags: i32, fd
     }
 }
 
-/// Entrypoints change their user with `chroot --userspec=USER /`.
+/// Allows `chroot("/")` in containers, since entrypoints change their user with `chroot --userspec=USER /`.
 fn change_root(supervisor: &mut Supervisor, call: &mut Call, path: Ptr<u8>) -> Result<Step> {
     if supervisor.credentials(call).is_some() && call.tracee().read_path(path)?.as_os_str() == "/" {
         return Ok(Step::Return(0));
@@ -290,7 +291,7 @@ fn change_root(supervisor: &mut Supervisor, call: &mut Call, path: Ptr<u8>) -> R
     unsupported(supervisor, call)
 }
 
-/// `su` and `runuser` try this. Docker refuses it too, so a container needs no warning.
+/// `su` and `runuser` try the keyring calls. Docker refuses them too, so a container gets no warning.
 fn keyring(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
     match supervisor.credentials(call) {
         Some(_) => Err(Errno::PERM),

@@ -23,9 +23,9 @@ use crate::supervisor::call::{Call, Step};
 use crate::supervisor::refusals::UNREACHABLE;
 use crate::supervisor::waits::Wake;
 
-/// The C library asks these daemons about users and hosts, and then reads files.
+/// The C library queries these daemons about users and hosts, and falls back to files.
 const OPTIONAL_DAEMONS: [&str; 5] = ["/var/run/nscd", "/run/nscd", "/run/systemd", "/var/lib/sss", "/dev/log"];
-const WAY_OUT: &str = "run that service as one of the programs";
+const REMEDY: &str = "run that service as one of the programs";
 
 pub(in crate::supervisor) fn warn_of_refusal(supervisor: &mut Supervisor, refused: &Refusal) {
     let Refusal { program, host, port } = refused;
@@ -40,7 +40,7 @@ pub(in crate::supervisor) fn warn_of_refusal(supervisor: &mut Supervisor, refuse
         refusal(program, &format!("{host}:{port}"))
     };
     supervisor.warn_of_limit(format!(
-        "{problem}; add it to the `aliases` of a program or of the cluster, or {WAY_OUT}"
+        "{problem}; add it to the `aliases` of a program or of the cluster, or {REMEDY}"
     ));
 }
 
@@ -57,7 +57,7 @@ pub(super) fn socket(
 ) -> Result<Step> {
     const TYPE_MASK: i32 = 0xf;
     match (domain.value, kind & TYPE_MASK) {
-        // `su` and `useradd` do without auditing only if the kernel lacks it.
+        // `su` and `useradd` only skip auditing if the kernel does not support it.
         (libc::AF_NETLINK, _) if protocol.value == libc::NETLINK_AUDIT && supervisor.credentials(call).is_some() => {
             Err(Errno::PROTONOSUPPORT)
         }
@@ -67,7 +67,7 @@ pub(super) fn socket(
             let socket = supervisor.descriptor(call, fd as RawFd)?;
             supervisor
                 .network
-                .disguise(&socket, kind == libc::SOCK_DGRAM, domain.value == libc::AF_INET6)?;
+                .emulate_ip(&socket, kind == libc::SOCK_DGRAM, domain.value == libc::AF_INET6)?;
             Ok(Step::Return(fd))
         }
         (family, kind) => {
@@ -112,7 +112,8 @@ pub(super) fn bind(
     Ok(Step::Return(0))
 }
 
-/// Fails unless a socket can use an address's version of IP. `if_ipv6_only` is the error under `IPV6_V6ONLY`.
+/// Fails unless the socket supports the IP version of `address`. `if_ipv6_only` is the error for IPv4 under
+/// `IPV6_V6ONLY`.
 fn check_version(socket: &Socket, address: SocketAddr, if_ipv6_only: Errno) -> Result<()> {
     match address {
         SocketAddr::V4(_) if socket.is_ipv6_only() => Err(if_ipv6_only),
@@ -131,7 +132,8 @@ pub(super) fn listen(supervisor: &mut Supervisor, call: &mut Call, fd: RawFd, ba
         let host = supervisor.programs[call.caller.program.0].host;
         supervisor.network.listen(&socket, inode, host)?;
     }
-    // The program makes this call itself, because clients get the caller's credentials from `SO_PEERCRED`.
+    // The program must make this call itself, because `SO_PEERCRED` gives clients the credentials of the process that
+    // called `listen`.
     supervisor
         .make(call, backlog.replace(call.args, BACKLOG))
         .map(Step::Return)
@@ -153,7 +155,7 @@ pub(super) fn connect(
             supervisor.network.socket(inode).state = State::Closed;
             return Ok(Step::Return(0));
         }
-        return transfers::bulk(supervisor, call, &[fd], true);
+        return transfers::transfer_with_retry(supervisor, call, &[fd], true);
     };
     check_version(supervisor.network.socket(inode), address, Errno::NETUNREACH)?;
     if supervisor.network.socket(inode).is_udp {
@@ -226,7 +228,8 @@ fn connect_tcp(
     }
 }
 
-/// Refuses a datagram, and a Unix socket outside the trial. Returns true if the call has no destination at all.
+/// Refuses datagrams to other destinations than the name server, and Unix sockets outside the trial. Returns true if
+/// the call has no destination at all.
 fn check_destination(supervisor: &mut Supervisor, call: &mut Call, name: Ptr<u8>, length: u32) -> Result<bool> {
     if name.is_null() || length == 0 {
         return Ok(true);
@@ -255,13 +258,14 @@ fn check_destination(supervisor: &mut Supervisor, call: &mut Call, name: Ptr<u8>
             }
             (
                 format!("a connection to {}", shown.escape_debug()),
-                format!("{}; {WAY_OUT}", refusal(program, &shown)),
+                format!("{}; {REMEDY}", refusal(program, &shown)),
             )
         }
         Address::Unix(_) | Address::Other => return Ok(false),
     };
     supervisor.warn_of_limit(warning);
-    // Its warning names it, and a refused connection in the output may well be another one.
+    // Give no phrases to match: the warning already names this refusal, and a "connection refused" in the output may be
+    // about another connection.
     supervisor.note_refused_probe(call, what, &[]);
     Err(Errno::CONNREFUSED)
 }
@@ -277,7 +281,7 @@ pub(super) fn accept(
         match supervisor.wake_reason(call) {
             None => return Ok(Step::Wait),
             Some(Wake::TimedOut) => return Err(Errno::AGAIN),
-            // The kernel may also find a connection.
+            // Even when interrupted, let the kernel decide, since it may find a connection.
             Some(Wake::Interrupted | Wake::Ready) => {}
         }
     }
@@ -333,7 +337,7 @@ fn tcp_inode(supervisor: &Supervisor, call: &Call, fd: RawFd) -> Result<Option<u
     supervisor.network.tcp_inode(&supervisor.descriptor(call, fd)?)
 }
 
-/// `None` for a path at which there is nothing.
+/// The identity of a Unix socket address. `None` for a path that does not exist.
 fn unix_name(supervisor: &Supervisor, call: &Call, name: &[u8]) -> Option<UnixName> {
     if name.first() == Some(&0) {
         return Some(UnixName::Abstract(name.to_vec()));
@@ -346,7 +350,8 @@ fn unix_name(supervisor: &Supervisor, call: &Call, name: &[u8]) -> Option<UnixNa
     })
 }
 
-/// The Unix socket would give the name of its peer as the sender. TCP reports none, and UDP the name server.
+/// Replaces the sender address, which the underlying Unix socket would set to its peer's name. TCP reports no sender,
+/// and UDP reports the name server.
 pub(super) fn receive_from(
     supervisor: &mut Supervisor,
     call: &mut Call,
@@ -384,7 +389,7 @@ pub(super) fn receive_message(
 ) -> Result<Step> {
     let header = message.read(call.tracee())?;
     let name = Ptr::new(header.msg_name as u64);
-    // Like a `recv` that cannot wait, it takes no time.
+    // A non-blocking `recvmsg` takes no time, like a non-blocking `recv`.
     call.is_local = flags & libc::MSG_DONTWAIT != 0;
     receive_from(
         supervisor,
@@ -452,16 +457,16 @@ pub(super) fn send_message(
     send(supervisor, call, fd, is_plain.then(|| Buffers::of(&header)), flags)
 }
 
-/// A call without a destination and control messages is a `plain` write.
+/// `plain` is `Some` for a call without a destination or control messages, which is handled as an ordinary write.
 fn send(supervisor: &mut Supervisor, call: &mut Call, fd: RawFd, plain: Option<Buffers>, flags: i32) -> Result<Step> {
     match plain {
         _ if flags & libc::MSG_DONTWAIT != 0 => Ok(Step::Pass),
         Some(buffers) => transfers::write(supervisor, call, fd, buffers),
-        None => transfers::bulk(supervisor, call, &[fd], true),
+        None => transfers::transfer_with_retry(supervisor, call, &[fd], true),
     }
 }
 
-/// One destination outside the trial fails the whole call.
+/// `sendmmsg`. A single destination outside the trial fails the whole call.
 pub(super) fn send_many(
     supervisor: &mut Supervisor,
     call: &mut Call,

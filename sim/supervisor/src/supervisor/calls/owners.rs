@@ -1,4 +1,4 @@
-//! `chown` in containers. Every file really belongs to the supervisor's user, and `stat` shows the owner noted here.
+//! `chown` in containers. Every file really belongs to the supervisor's user, and `stat` shows the owner recorded here.
 
 use rustix::io::{Errno, Result};
 
@@ -15,7 +15,7 @@ pub(super) fn change(
     flags: i32,
 ) -> Result<Step> {
     call.is_local = true;
-    let Some(own) = supervisor.credentials(call) else {
+    let Some(credentials) = supervisor.credentials(call) else {
         return Ok(Step::Pass);
     };
     let At(fd, path) = file;
@@ -24,7 +24,8 @@ pub(super) fn change(
     let file = if is_descriptor { At::descriptor(fd) } else { file };
     let file = match file.stat(supervisor, call, flags) {
         Ok(file) => file,
-        // Only the program can follow a link to its output, or enter a folder without permission.
+        // Report success if the supervisor cannot reach the file. Only the program can follow a link to its output, or
+        // enter a folder without permission.
         Err(_) if name.starts_with("/proc") || file.stat(supervisor, call, libc::AT_SYMLINK_NOFOLLOW).is_ok() => {
             return Ok(Step::Return(0));
         }
@@ -32,9 +33,9 @@ pub(super) fn change(
         Err(error) => return Err(error),
     };
     let [user, group] = owner.map(given);
-    let stays_own =
-        user.is_none_or(|user| user == own.user.effective) && group.is_none_or(|group| own.is_member(group));
-    if !own.is_privileged() && !stays_own {
+    let keeps_owner = user.is_none_or(|user| user == credentials.user.effective)
+        && group.is_none_or(|group| credentials.is_member(group));
+    if !credentials.is_privileged() && !keeps_owner {
         return Err(Errno::PERM);
     }
     supervisor.stamp(call, &file, Change::Attributes);

@@ -1,4 +1,4 @@
-//! `poll`, `select` and `epoll_wait`. The kernel makes them once a descriptor is ready.
+//! `poll`, `select` and `epoll_wait`. They are passed to the kernel once a descriptor is ready.
 
 use std::os::fd::RawFd;
 
@@ -14,13 +14,13 @@ use crate::supervisor::arguments::Time;
 use crate::supervisor::call::{Call, Descriptor, Step, Wait};
 use crate::supervisor::waits::Wake;
 
-/// More than a process can have open, by the default of `fs.nr_open`.
+/// The most descriptors that a process can have open, by the default of `fs.nr_open`.
 const MAX_DESCRIPTORS: usize = 1 << 20;
-/// A thread spins if this many polls in a row find nothing, and do not wait.
-const SPINNING: u32 = 4;
-/// A timer's period doubles each time that it has fired this often in a row without an effect. The event loop's other
-/// timers are then late by at most a quarter, so that a handler which sleeps keeps about its speed.
-const TICKING: u32 = 4;
+/// A thread counts as spinning after this many consecutive zero-timeout polls that find nothing.
+const SPIN_THRESHOLD: u32 = 4;
+/// A 1 ms timer's period doubles each time it has fired this many times in a row without any effect. The event loop's
+/// other timers are then late by at most a quarter, so a handler that sleeps keeps roughly its speed.
+const TICKS_PER_DOUBLING: u32 = 4;
 
 pub(super) fn epoll_pwait2(
     supervisor: &mut Supervisor,
@@ -63,10 +63,10 @@ pub(super) fn epoll_wait(
     Ok(if has_timed_out { Step::Return(0) } else { Step::Pass })
 }
 
-/// How long a wait of one millisecond lasts in a warm trial. KafkaJS rearms such a timer for ever, which would be most
-/// of its cost. Cold trials keep exact timers, so no finding rests on a late one.
+/// The actual length of a 1 ms wait in a warm trial, one that uses snapshots. KafkaJS rearms such a timer forever,
+/// which would dominate its cost. Trials without snapshots keep exact timers, so no finding depends on a late one.
 fn tick_delay(idle_ticks: u32) -> Nanos {
-    MILLISECOND << (idle_ticks / TICKING).min(5)
+    MILLISECOND << (idle_ticks / TICKS_PER_DOUBLING).min(5)
 }
 
 pub(super) fn ppoll(
@@ -130,7 +130,7 @@ pub(super) fn poll(
     }
 }
 
-/// Returns false if a descriptor is not open, which the kernel reports at once.
+/// Starts the wait of a `poll`. Returns false if a descriptor is not open, which the kernel reports immediately.
 fn begin_poll(
     supervisor: &Supervisor,
     call: &mut Call,
@@ -150,11 +150,11 @@ fn begin_poll(
     }
 }
 
-/// How long a poll with a zero timeout waits all the same. librdkafka spins on such polls until a deadline, for seconds
-/// if a request is stuck. Each turn would cost more CPU time than it lets virtual time pass.
+/// How long a zero-timeout poll is delayed anyway. librdkafka spins on such polls until a deadline, for seconds if a
+/// request is stuck. Without a delay, each iteration would cost more CPU time than the virtual time that it advances.
 fn spin_delay(empty_polls: u32) -> Nanos {
-    let turns = empty_polls.checked_sub(SPINNING);
-    turns.map_or(0, |turns| ((100 * MICROSECOND) << turns.min(5)).min(2 * MILLISECOND))
+    let spins = empty_polls.checked_sub(SPIN_THRESHOLD);
+    spins.map_or(0, |spins| ((100 * MICROSECOND) << spins.min(5)).min(2 * MILLISECOND))
 }
 
 pub(super) fn select(
@@ -222,7 +222,8 @@ fn begin(
     Ok(())
 }
 
-/// Ends a call whose timeout is in memory. The kernel would write back what is left of it in real time.
+/// Finishes a call whose timeout is passed by pointer. Writes back the remaining virtual time, where the kernel would
+/// write real time.
 fn finish(supervisor: &mut Supervisor, call: &mut Call, timeout: Ptr<impl Time>) -> Result<Step> {
     let Some(reason) = supervisor.wake_reason(call) else {
         return Ok(Step::Wait);
@@ -233,7 +234,7 @@ fn finish(supervisor: &mut Supervisor, call: &mut Call, timeout: Ptr<impl Time>)
     if reason == Wake::TimedOut {
         return match timeout.write(call.tracee(), &Time::from_nanos(0)) {
             Ok(()) => Ok(Step::Pass),
-            // It is in read-only memory.
+            // The timeout is in read-only memory.
             Err(_) => Ok(Step::Return(0)),
         };
     }
@@ -242,7 +243,7 @@ fn finish(supervisor: &mut Supervisor, call: &mut Call, timeout: Ptr<impl Time>)
     Ok(Step::Made)
 }
 
-/// A negative timeout is none.
+/// Converts a timeout in milliseconds. A negative value means no timeout.
 pub(super) fn millis(timeout: i32) -> Option<Nanos> {
     u64::try_from(timeout).ok().map(|millis| millis * MILLISECOND)
 }

@@ -40,7 +40,7 @@ pub(super) fn wait(
     if !is_final {
         args = options.replace(args, options.value | libc::WNOHANG);
     }
-    // Only this struct tells whether `waitid` has found a child.
+    // Supply a `siginfo_t` if the program gave none, since only that shows whether `waitid` has found a child.
     let info = info.map(|slot| {
         let info = if slot.value.is_null() {
             Ptr::new(SCRATCH_ADDRESS)
@@ -53,7 +53,8 @@ pub(super) fn wait(
     let result = match supervisor.make(call, args) {
         Ok(result) => result,
         Err(error) => {
-            // Unlike a returned error, this lets the kernel restart the call after a signal.
+            // Store the error in the registers instead of returning it, so that the kernel can restart the call after a
+            // signal.
             let mut registers = call.registers;
             registers.set_result(-error.raw_os_error() as u64);
             return registers.store(tracee.0).map(|()| Step::Made);
@@ -100,18 +101,19 @@ pub(super) fn signal_process(
         ),
         1.. => supervisor.processes_where(|process| process.inner_id == pid),
         negated => {
-            let wanted = if negated == 0 {
+            let target_group = if negated == 0 {
                 group(call.tracee())
             } else {
                 negated.wrapping_neg()
             };
-            supervisor.processes_where(|process| group(process.leader) == wanted)
+            supervisor.processes_where(|process| group(process.leader) == target_group)
         }
     };
     signal_all(supervisor, call, args, targets, signal)
 }
 
-/// `kill(-1)`, which the kernel would apply to the whole trial. It spares the caller and process 1.
+/// `kill(-1)` within a container, which the kernel would apply to the whole trial. Skips the calling process and
+/// process 1.
 fn signal_container(supervisor: &mut Supervisor, call: &Call, signal: i32) -> Result<Step> {
     let container = supervisor.programs[call.caller.program.0].container;
     let mut targets = supervisor.processes_where(|process| {
@@ -141,7 +143,7 @@ fn signal_all(
     targets: Vec<ThreadId>,
     signal: i32,
 ) -> Result<Step> {
-    // In a PID namespace the kernel knows better: a zombie can still be signalled.
+    // In a PID namespace, let the kernel decide, since the target may be a zombie, which can still be signalled.
     if targets.is_empty() && !supervisor.launcher.has_namespaces {
         return Err(Errno::SRCH);
     }

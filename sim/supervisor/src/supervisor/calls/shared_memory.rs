@@ -1,7 +1,7 @@
-//! Keeps shared memory within the trial on a host without namespaces. With them, the kernel does that.
+//! Keeps shared memory private to the trial on a host without namespaces. With namespaces, the kernel does that.
 //!
-//! Parallel trials of one seed choose the same keys and names, and a killed server removes nothing. Containers
-//! share `/dev/shm`, so their names are kept apart too.
+//! This is needed because parallel trials of one seed choose the same keys and names, and a killed server does not
+//! clean up. Containers share `/dev/shm`, so their names are kept apart too.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -14,7 +14,8 @@ use crate::supervisor::Supervisor;
 use crate::supervisor::arguments::Slot;
 use crate::supervisor::call::{Call, Step};
 
-/// The System V segments that programs have created and not removed, by their ids. The kernel has them without a key.
+/// The System V segments that programs have created and not removed, by id. In the kernel they are created with
+/// `IPC_PRIVATE` instead of their key.
 #[derive(Default)]
 pub(in crate::supervisor) struct Segments(BTreeMap<i32, Segment>);
 
@@ -73,7 +74,7 @@ pub(super) fn control(supervisor: &mut Supervisor, call: &mut Call, id: i32, com
     Ok(Step::Made)
 }
 
-/// The name in the trial's folder that stands for an object of `shm_open`. Named semaphores keep theirs.
+/// The private file name in the trial's folder that replaces a `shm_open` path. Named semaphores are not renamed.
 pub(super) fn private_name(supervisor: &Supervisor, call: &Call, path: &Path) -> Option<String> {
     let name = path.to_str()?.strip_prefix("/dev/shm/")?;
     if name.contains('/') || name.starts_with("sem.") {

@@ -1,4 +1,4 @@
-//! The options of TCP and UDP sockets. Those of the protocols read back as they were set, and few have an effect.
+//! The options of TCP and UDP sockets. Protocol-level options read back as they were set, but few have any effect.
 
 use std::os::fd::RawFd;
 
@@ -9,7 +9,7 @@ use crate::kernel::pointer::Ptr;
 use crate::supervisor::Supervisor;
 use crate::supervisor::call::{Call, Step};
 
-/// No option of IP or TCP is larger.
+/// An upper bound on the size of any IP or TCP option, in bytes.
 const MAX_SIZE: u32 = 256;
 
 /// An option's level and name.
@@ -55,7 +55,7 @@ pub(super) fn get(
             Some(error) => error.raw_os_error().to_le_bytes().to_vec(),
             None => return Ok(Step::Pass),
         },
-        // Programs check the size of this one.
+        // Return exactly an `int`, since programs check the size of this option.
         (libc::IPPROTO_IPV6, libc::IPV6_V6ONLY) => i32::from(socket.is_ipv6_only()).to_le_bytes().to_vec(),
         // sshd and others refuse a connection that has IP options.
         (libc::IPPROTO_IP, libc::IP_OPTIONS) => Vec::new(),
@@ -71,7 +71,7 @@ pub(super) fn get(
     Ok(Step::Return(0))
 }
 
-/// The socket's inode, unless the kernel handles the option.
+/// The socket's inode if the supervisor emulates this option, or `None` if the kernel handles it.
 fn emulated(supervisor: &Supervisor, call: &Call, fd: RawFd, (level, name): Name) -> Result<Option<u64>> {
     let emulated = [
         libc::SO_DOMAIN,

@@ -1,5 +1,5 @@
-//! The files that would tell the state of the host, and what programs find in their place: an idle container without
-//! limits. `open`, `stat`, `access` and listings all ask [`find`], so that they agree.
+//! Substitutes for the files that would reveal the host's state. Programs see an idle container without limits instead.
+//! `open`, `stat`, `access` and directory listings all use [`find`], so that they agree.
 
 use std::fs;
 use std::path::Path;
@@ -35,7 +35,7 @@ pub(super) enum Substitute {
     Generated(fn(&mut Supervisor, &Call) -> String),
 }
 
-/// What the caller finds at an absolute path, unless that is the real file.
+/// The substitute for an absolute path, or `None` if the calling thread gets the real file.
 pub(super) fn find(supervisor: &Supervisor, call: &Call, path: &Path) -> Option<Substitute> {
     if !FOLDERS.iter().any(|folder| path.starts_with(folder)) {
         return None;
@@ -48,7 +48,7 @@ pub(super) fn find(supervisor: &Supervisor, call: &Call, path: &Path) -> Option<
         ["etc", "hostname"] | ["proc", "sys", "kernel", "hostname"] => {
             Generated(|supervisor, call| format!("{}\n", host_name(supervisor, call)))
         }
-        // The JVM would share its counters with the host's other JVMs.
+        // Hide this folder, or the JVM would share its performance counters with the host's other JVMs.
         ["tmp", folder, ..] if folder.starts_with("hsperfdata_") => Absent,
         ["sys", "fs", "cgroup", name] => in_cgroup(name),
         ["sys", "fs", "cgroup", _, ..]
@@ -72,7 +72,7 @@ fn in_proc(names: &[&str]) -> Option<Substitute> {
     Some(match names {
         ["net", name] => in_net(name),
         ["net", _, ..] | ["pressure", ..] => Absent,
-        // It lists the controllers of version 1.
+        // This file lists cgroup v1 controllers, of which there are none.
         ["cgroups"] => Fixed("#subsys_name\thierarchy\tnum_cgroups\tenabled\n"),
         ["cpuinfo"] => Generated(processors),
         ["diskstats"] => Fixed(""),
@@ -92,13 +92,13 @@ fn in_proc(names: &[&str]) -> Option<Substitute> {
     })
 }
 
-fn in_process(names: &[&str], is_own: bool) -> Option<Substitute> {
+fn in_process(names: &[&str], is_self: bool) -> Option<Substitute> {
     Some(match names {
         ["net", ..] => in_proc(names)?,
         ["cgroup"] => Fixed("0::/\n"),
         ["cpuset"] => Fixed("/\n"),
         ["mountinfo"] => Generated(mounts),
-        _ if !is_own => return None,
+        _ if !is_self => return None,
         ["io"] => {
             Fixed("rchar: 0\nwchar: 0\nsyscr: 0\nsyscw: 0\nread_bytes: 0\nwrite_bytes: 0\ncancelled_write_bytes: 0\n")
         }
@@ -154,7 +154,7 @@ fn in_net(name: &str) -> Substitute {
     })
 }
 
-/// The sockets that the processes of the caller's host have open.
+/// The table of TCP sockets that processes on the calling program's host have open.
 fn tcp_sockets(supervisor: &Supervisor, call: &Call, is_ipv6: bool) -> String {
     let home = |program: ProgramId| supervisor.network.hosts.home(supervisor.programs[program.0].host);
     let processes = supervisor
@@ -199,7 +199,7 @@ fn processors(supervisor: &mut Supervisor, call: &Call) -> String {
     })
 }
 
-/// The real processor's make and features, less those that are hidden from programs because they do not repeat.
+/// The real processor's model and features, without the non-deterministic features that are hidden from programs.
 fn processor_identity() -> String {
     const FIELDS: [&str; 8] = [
         "vendor_id",
@@ -274,7 +274,7 @@ fn for_each_core(cores: u32, lines: impl Fn(u32) -> String) -> String {
     (0..cores).map(lines).collect()
 }
 
-/// `/proc/self/status`, with those of the real fields that are the same in every run.
+/// `/proc/self/status`, using only the real fields that are the same in every run.
 fn status(supervisor: &mut Supervisor, call: &Call) -> String {
     const REAL_FIELDS: &str = "Name Umask Uid Gid Groups Threads SigBlk SigIgn SigCgt CapInh CapPrm CapEff CapBnd";
     let credentials = supervisor.credentials(call);
@@ -283,7 +283,7 @@ fn status(supervisor: &mut Supervisor, call: &Call) -> String {
     let real: Vec<String> = REAL_FIELDS
         .split(' ')
         .map(|name| {
-            let faked = credentials.and_then(|own| users::status_field(own, name));
+            let faked = credentials.and_then(|credentials| users::status_field(credentials, name));
             format!("{name}:\t{}", faked.as_deref().unwrap_or(real.field(name)))
         })
         .collect();

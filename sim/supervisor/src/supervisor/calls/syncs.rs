@@ -1,4 +1,5 @@
-//! A sync takes virtual time, covers what preceded its start, and counts at its end. The kernel never makes it.
+//! Simulates syncs, which never reach the kernel. A sync takes virtual time, covers the changes made before it started,
+//! and makes them durable when it ends.
 
 use std::os::fd::{OwnedFd, RawFd};
 use std::path::PathBuf;
@@ -6,11 +7,11 @@ use std::path::PathBuf;
 use rustix::fs::fstat;
 use rustix::io::{Errno, Result};
 
-use super::places::reach;
+use super::disk_paths::open_path;
 use crate::disk::{DiskEvent, Inode};
 use crate::kernel::procfs;
 use crate::supervisor::Supervisor;
-use crate::supervisor::call::{Call, Step, Syncing, Wait};
+use crate::supervisor::call::{Call, PendingSync, Step, Wait};
 
 /// `fsync` and `fdatasync`.
 pub(super) fn file(supervisor: &mut Supervisor, call: &mut Call, fd: RawFd) -> Result<Step> {
@@ -27,7 +28,7 @@ pub(super) fn all(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> 
     start(supervisor, call, None, ".".into(), 0)
 }
 
-/// `sync_file_range` promises nothing.
+/// `sync_file_range` guarantees no durability, so it does nothing.
 pub(super) fn range(_: &mut Supervisor, call: &mut Call) -> Result<Step> {
     call.is_local = true;
     Ok(Step::Return(0))
@@ -37,7 +38,7 @@ pub(super) fn range(_: &mut Supervisor, call: &mut Call) -> Result<Step> {
 pub(super) fn mapping(supervisor: &mut Supervisor, call: &mut Call, address: u64) -> Result<Step> {
     call.is_local = true;
     let path = procfs::shared_file(call.tracee(), address);
-    match path.and_then(|path| reach(call, libc::AT_FDCWD, &path)) {
+    match path.and_then(|path| open_path(call, libc::AT_FDCWD, &path)) {
         Some(file) => sync_file(supervisor, call, &file),
         None => Ok(Step::Pass),
     }
@@ -46,14 +47,14 @@ pub(super) fn mapping(supervisor: &mut Supervisor, call: &mut Call, address: u64
 fn sync_file(supervisor: &mut Supervisor, call: &mut Call, copy: &OwnedFd) -> Result<Step> {
     let file = fstat(copy)?;
     supervisor.note_write(call, &file);
-    let Some(place) = supervisor.place_of(call, copy, &file) else {
+    let Some(location) = supervisor.location_of(call, copy, &file) else {
         supervisor.disks.write_back(Inode::of(&file));
         return Ok(Step::Return(0));
     };
-    start(supervisor, call, Some(Inode::of(&file)), place.name, 0)
+    start(supervisor, call, Some(Inode::of(&file)), location.name, 0)
 }
 
-/// Syncs a file, or else the whole disk. The call then returns `result`.
+/// Starts a sync of `file`, or of the whole disk if that is `None`. When the sync ends, the call returns `result`.
 pub(super) fn start(
     supervisor: &mut Supervisor,
     call: &mut Call,
@@ -62,11 +63,11 @@ pub(super) fn start(
     result: u64,
 ) -> Result<Step> {
     let host = supervisor.host_of_disk(call);
-    // A database that recovers syncs each of its files.
+    // A sync with nothing to write takes no time, which matters because a recovering database syncs each of its files.
     if !supervisor.disks.is_dirty(host, file, supervisor.now) && !supervisor.disks.settings(host).is_failing {
         return Ok(Step::Return(result));
     }
-    let sync = Syncing {
+    let sync = PendingSync {
         file,
         name,
         covered: supervisor.disks.latest(),
@@ -76,7 +77,7 @@ pub(super) fn start(
     resume(supervisor, call, sync)
 }
 
-pub(super) fn resume(supervisor: &mut Supervisor, call: &mut Call, sync: Syncing) -> Result<Step> {
+pub(super) fn resume(supervisor: &mut Supervisor, call: &mut Call, sync: PendingSync) -> Result<Step> {
     let host = supervisor.host_of_disk(call);
     let settings = supervisor.disks.settings(host);
     let remaining = settings.sync_time.saturating_sub(supervisor.now - sync.started);

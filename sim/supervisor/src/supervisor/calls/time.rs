@@ -73,7 +73,8 @@ pub(super) fn sleep(
     }
 }
 
-/// The shortest sleep. A thread that yields waits for another, which may in turn wait for time to pass.
+/// Treats `sched_yield` as the shortest possible sleep, since the thread waits for another one, which may itself be
+/// waiting for time to pass.
 pub(super) fn yield_now(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
     if call.wait.is_some() {
         return Ok(Step::Return(0));

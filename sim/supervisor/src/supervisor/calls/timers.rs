@@ -1,4 +1,4 @@
-//! Interval timers, POSIX timers and timer descriptors. Timers of CPU time never expire.
+//! Interval timers, POSIX timers and timerfds. CPU-time timers never expire.
 
 use std::os::fd::{OwnedFd, RawFd};
 
@@ -18,11 +18,12 @@ use crate::timers::{Expired, Key, Notification, Setting, TimerId};
 
 type SettingPtr<T> = Ptr<TimerSetting<T>>;
 
-/// A timer descriptor. The supervisor keeps no copy of it, which would keep it in epoll sets after it is closed.
+/// A timerfd. The supervisor keeps no duplicate of it, since that would keep it in epoll sets after the program closes
+/// it.
 #[derive(Clone, Copy)]
 pub(in crate::supervisor) struct TimerDescriptor {
     clock: ClockKind,
-    /// The process and the number under which it was last seen.
+    /// The process and descriptor number at which the timerfd was last seen.
     holder: (ThreadId, RawFd),
 }
 
@@ -119,7 +120,7 @@ pub(super) fn posix_timer(
     write_setting(call, old, setting)
 }
 
-/// The descriptor is real, but never armed. The supervisor sets its count of expirations.
+/// `timerfd_create`. The descriptor is real but never armed: the supervisor sets its expiration count directly.
 pub(super) fn create_descriptor(supervisor: &mut Supervisor, call: &mut Call, clock: clockid_t) -> Result<Step> {
     let fd = supervisor.make(call, call.args)?;
     sys::set_timer_tag(
@@ -157,7 +158,7 @@ pub(super) fn descriptor(
         supervisor.timers.create(key, clock, None);
     }
     if new.is_some() {
-        // Setting a count of 0 is not allowed, and setting any shows that the kernel can.
+        // Check that the kernel supports setting the count, then read it to reset it, since a count of 0 cannot be set.
         if sys::set_timer_ticks(&timer, 1).is_err() {
             return super::refuse(
                 supervisor,
@@ -171,7 +172,7 @@ pub(super) fn descriptor(
     write_setting(call, old, setting)
 }
 
-/// Returns the setting of a timer, and gives it the `new` one.
+/// Returns a timer's current setting, and replaces it with `new` if given.
 fn exchange(supervisor: &mut Supervisor, call: &Call, key: Key, new: Option<Setting>, flags: i32) -> Result<Setting> {
     let clocks = *supervisor.clocks(call);
     let timer = supervisor.timers.get_mut(key).ok_or(Errno::INVAL)?;
@@ -201,7 +202,7 @@ fn write_setting(call: &Call, result: SettingPtr<impl Time>, setting: Setting) -
     result.write_optional(call.tracee(), &setting).map(|()| Step::Return(0))
 }
 
-/// Reads the count of a timer descriptor, which resets it.
+/// Reads a timerfd's expiration count, which resets it.
 fn take_ticks(timer: &OwnedFd) -> Result<u64> {
     let mut ticks = [0; 8];
     if poll(&mut [PollFd::new(timer, PollFlags::IN)], Some(&Timespec::default()))? > 0 {
@@ -216,21 +217,21 @@ impl Supervisor {
             self.programs[self.processes[&process].program.0].clocks
         }) {
             self.unpolled += 1;
-            // The descriptor has been closed, or the thread has ended.
+            // Remove the timer if its descriptor has been closed or its thread has exited.
             if self.fire(&expired).is_err() {
                 self.timers.remove_where(|key| key == expired.key);
             }
         }
     }
 
-    /// Looks where the descriptor was last seen, and then for a copy in any process of the program.
+    /// Finds a timerfd by its tag: first where it was last seen, then in all processes of the program.
     fn find_timer_descriptor(&mut self, root: ThreadId, tag: u32) -> Option<OwnedFd> {
         let program = self.processes[&root].program;
         let processes = self.processes.iter().filter(|(_, process)| process.program == program);
         let others = processes.flat_map(|(id, process)| procfs::descriptors(process.leader).map(|fd| (*id, fd)));
         let last_seen = self.timer_descriptors[tag as usize].holder;
         let (holder, timer) = [last_seen].into_iter().chain(others).find_map(|(process, fd)| {
-            let copy = self.borrow(process, fd as u64).ok()?;
+            let copy = self.copy_descriptor(process, fd as u64).ok()?;
             (sys::timer_tag(&copy) == Ok(tag)).then_some(((process, fd), copy))
         })?;
         self.timer_descriptors[tag as usize].holder = holder;

@@ -1,4 +1,4 @@
-//! Reads and writes. Those on files and on non-blocking descriptors go to the kernel at once.
+//! Reads and writes. Calls on files and on non-blocking descriptors go straight to the kernel.
 
 use std::os::fd::{OwnedFd, RawFd};
 
@@ -8,7 +8,7 @@ use rustix::io::{Errno, Result};
 use rustix::net::sockopt::{Timeout, socket_timeout};
 use rustix::net::{RecvFlags, SendFlags, recv, send};
 
-use super::edits::{self, Position, Prepared};
+use super::edits::{self, Position, PreparedWrite};
 use super::host;
 use crate::clock::{MICROSECOND, MILLISECOND};
 use crate::kernel::pointer::Ptr;
@@ -19,25 +19,26 @@ use crate::supervisor::waits::Wake;
 /// The most bytes that the supervisor copies at a time. No datagram is larger by default.
 const CHUNK: usize = 256 << 10;
 
-/// What a call's descriptor is.
+/// How a call's descriptor must be handled.
 pub(super) enum Target {
-    /// The kernel never blocks on it.
+    /// A descriptor on which the kernel never blocks.
     Immediate,
-    /// A regular file, on which it does not either.
+    /// A regular file, which never blocks either.
     File(OwnedFd),
     Random,
-    /// The call has got its wait.
+    /// A descriptor that may block. [`Call::wait`] has been set.
     Blocking,
 }
 
-/// Looks at a call's descriptor, unless that has been done.
+/// Classifies a call's descriptor, unless the call is already waiting.
 pub(super) fn classify(supervisor: &mut Supervisor, call: &mut Call, fd: RawFd, events: PollFlags) -> Result<Target> {
     if call.wait.is_some() {
         return Ok(Target::Blocking);
     }
     let copy = match supervisor.descriptor(call, fd) {
         Ok(copy) => copy,
-        // The kernel reports a bad descriptor. If a good one is out of reach and blocks, the watchdog says so.
+        // Let the kernel report a bad descriptor. If it is valid but inaccessible and the call blocks, the watchdog
+        // reports that.
         Err(_) => return Ok(Target::Immediate),
     };
     let (stat, is_write) = (fstat(&copy)?, events == PollFlags::OUT);
@@ -107,7 +108,7 @@ pub(super) fn read(
     }
 }
 
-/// The kernel would block until the buffers are full, so the supervisor fills them.
+/// Emulates `MSG_WAITALL`. The kernel would block until the buffers are full, so the supervisor fills them itself.
 fn receive_all(call: &mut Call, buffers: Buffers) -> Result<Step> {
     while let Some(&(address, length)) = buffers.remaining(call)?.first() {
         let mut bytes = vec![0; length.min(CHUNK)];
@@ -153,7 +154,7 @@ fn write_all(supervisor: &mut Supervisor, call: &mut Call, buffers: Buffers) -> 
         let bytes = buffers.gather(call, CHUNK)?;
         let copy = descriptor(call);
         let written = match send(copy, &bytes, SendFlags::DONTWAIT | SendFlags::NOSIGNAL) {
-            // Trial ignores SIGPIPE, as Rust programs do.
+            // Writing to a broken pipe here is safe, because Trial ignores SIGPIPE, as Rust programs do by default.
             Err(Errno::NOTSOCK) => without_blocking(std::slice::from_ref(copy), || rustix::io::write(copy, &bytes)),
             sent => sent,
         };
@@ -163,7 +164,7 @@ fn write_all(supervisor: &mut Supervisor, call: &mut Call, buffers: Buffers) -> 
             }
             Ok(count) => call.transferred += count,
             Err(Errno::AGAIN) => break,
-            // The kernel repeats the error, with its signal.
+            // Pass the call on, so that the kernel returns the error and raises SIGPIPE in the program.
             Err(Errno::PIPE) if call.transferred == 0 => return Ok(Step::Pass),
             Err(error) if call.transferred == 0 => return Err(error),
             Err(_) => return Ok(Step::Return(call.transferred as u64)),
@@ -184,15 +185,15 @@ fn give_up(call: &Call, reason: Wake) -> Result<Step> {
 }
 
 pub(super) fn messages(supervisor: &mut Supervisor, call: &mut Call, fd: RawFd, flags: i32) -> Result<Step> {
-    bulk(supervisor, call, &[fd], flags & libc::MSG_DONTWAIT == 0)
+    transfer_with_retry(supervisor, call, &[fd], flags & libc::MSG_DONTWAIT == 0)
 }
 
-/// Where a call copies to: a descriptor, an optional offset, and the most bytes.
+/// The destination of a copying call: a descriptor, an optional offset, and the maximum number of bytes.
 #[derive(Clone, Copy)]
 pub(super) struct Destination(pub RawFd, pub Ptr<u64>, pub u64);
 
 impl Destination {
-    fn prepare(self, supervisor: &mut Supervisor, call: &Call) -> Result<Option<Prepared>> {
+    fn prepare(self, supervisor: &mut Supervisor, call: &Call) -> Result<Option<PreparedWrite>> {
         let Destination(fd, offset, length) = self;
         let offset = offset.read_optional(call.tracee())?;
         let position = offset.map_or_else(Position::default, |offset| Position::at(offset, 0));
@@ -209,7 +210,7 @@ pub(super) fn copy_range(supervisor: &mut Supervisor, call: &mut Call, to: Desti
 
 pub(super) fn send_file(supervisor: &mut Supervisor, call: &mut Call, to: Destination) -> Result<Step> {
     let prepared = to.prepare(supervisor, call)?;
-    try_bulk(supervisor, call, &[to.0], true, prepared)
+    try_transfer(supervisor, call, &[to.0], true, prepared)
 }
 
 pub(super) fn splice(
@@ -220,7 +221,7 @@ pub(super) fn splice(
     flags: u32,
 ) -> Result<Step> {
     let prepared = to.prepare(supervisor, call)?;
-    try_bulk(
+    try_transfer(
         supervisor,
         call,
         &[from, to.0],
@@ -229,17 +230,22 @@ pub(super) fn splice(
     )
 }
 
-/// The rarer calls on descriptors, which may return less than was asked for. They are tried until they succeed.
-pub(super) fn bulk(supervisor: &mut Supervisor, call: &mut Call, fds: &[RawFd], is_blocking: bool) -> Result<Step> {
-    try_bulk(supervisor, call, fds, is_blocking, None)
-}
-
-fn try_bulk(
+/// Handles the rarer transfer calls, which may transfer less than requested, by retrying them until they succeed.
+pub(super) fn transfer_with_retry(
     supervisor: &mut Supervisor,
     call: &mut Call,
     fds: &[RawFd],
     is_blocking: bool,
-    prepared: Option<Prepared>,
+) -> Result<Step> {
+    try_transfer(supervisor, call, fds, is_blocking, None)
+}
+
+fn try_transfer(
+    supervisor: &mut Supervisor,
+    call: &mut Call,
+    fds: &[RawFd],
+    is_blocking: bool,
+    prepared: Option<PreparedWrite>,
 ) -> Result<Step> {
     let copies = fds.iter().map(|fd| supervisor.descriptor(call, *fd));
     let copies: Vec<OwnedFd> = copies.collect::<Result<_>>()?;
@@ -249,7 +255,7 @@ fn try_bulk(
             .all(|copy| fcntl_getfl(copy).is_ok_and(|flags| !flags.contains(OFlags::NONBLOCK)));
     if supervisor.is_interrupted(call) {
         if let Some(prepared) = prepared {
-            // The kernel may write a part before it takes the signal.
+            // The kernel may write part of the data before it delivers the signal, which the log would miss.
             supervisor.disks.write_back(prepared.edit.inode);
         }
         return Ok(Step::Pass);
@@ -260,7 +266,7 @@ fn try_bulk(
     }
 }
 
-/// Retries a call that would block, after a pause that grows. Nothing tells when it can succeed.
+/// Retries a call that would block, with exponential backoff, since nothing signals when it can succeed.
 pub(super) fn retry(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
     let pause = ((100 * MICROSECOND) << call.attempts.min(10)).min(20 * MILLISECOND);
     call.attempts += 1;
@@ -271,7 +277,7 @@ pub(super) fn retry(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step
     supervisor.rewind(call)
 }
 
-/// No program can see the flag, because none runs meanwhile.
+/// Runs `work` with `O_NONBLOCK` temporarily set on `copies`. No program can see the flag, because none runs meanwhile.
 pub(super) fn without_blocking<T>(copies: &[OwnedFd], work: impl FnOnce() -> Result<T>) -> Result<T> {
     let before: Vec<OFlags> = copies.iter().map(fcntl_getfl).collect::<Result<_>>()?;
     let set = |added: OFlags| {

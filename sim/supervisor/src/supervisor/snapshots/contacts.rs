@@ -1,5 +1,5 @@
-//! Finds the call before which a rehearsal ends: the first that could see the trial, change the host, or create
-//! something that a snapshot cannot hold.
+//! Finds the system call that ends a rehearsal, called its "contact": the first one that could observe the trial,
+//! change the host, or create something that a snapshot cannot hold.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -16,12 +16,12 @@ use crate::snapshot::view::View;
 use crate::supervisor::call::{Call, Caller, Step};
 use crate::supervisor::{Event, Supervisor, calls};
 
-/// What is known of a program that is being rehearsed.
+/// The state of a rehearsal, in which a program runs alone so that a snapshot of it can be taken.
 #[derive(Default)]
 pub(in crate::supervisor) struct Rehearsal {
-    /// What it is about to do, to complete "before it …".
+    /// Describes the call that ends the rehearsal, as a phrase that completes "before it …".
     pub(super) contact: Option<String>,
-    /// How many of its calls were about files. Loading code takes many, and waiting takes none.
+    /// The number of file-related system calls so far. Loading code makes many, and an idle program makes none.
     pub(super) file_calls: usize,
     pub(super) sources: Sources,
     pub(super) view: View,
@@ -32,13 +32,13 @@ pub(in crate::supervisor) struct Rehearsal {
 pub(super) enum Access {
     Read,
     List,
-    /// This does nothing to a path that exists.
+    /// Creates the path, and has no effect if it already exists.
     Create,
     Write,
 }
 
 impl Supervisor {
-    /// Handles a call of a rehearsal.
+    /// Handles a system call that a program makes during a rehearsal.
     pub(in crate::supervisor) fn rehearse_call(&mut self, call: &mut Call) -> rustix::io::Result<Step> {
         if let Some(contact) = self.contact(call) {
             self.rehearsal().contact = Some(contact);
@@ -62,8 +62,8 @@ impl Supervisor {
         step
     }
 
-    /// The C library keeps a new thread's id, and marks the locks that the thread holds with it. In a rehearsal it
-    /// gets the shown id, which a restored thread has too.
+    /// During a rehearsal, writes a new thread's virtual id where `clone` would store the real one. The C library tags
+    /// the locks that a thread holds with this id, and a restored thread keeps only the virtual one.
     pub(in crate::supervisor) fn store_shown_id(&mut self, thread: ThreadId, clone: &Registers) {
         let id = self.shown_id(thread);
         let arguments = clone.arguments();
@@ -153,7 +153,8 @@ impl Supervisor {
         if let Some(inner) = folders.iter().find_map(|folder| path.strip_prefix(folder).ok()) {
             return self.rehearsal().folder_contact(inner, access);
         }
-        if procfs::is_kernels(&path) || calls::is_hidden(self, call, &path) || Some(&*path) == self.folder.parent() {
+        if procfs::is_kernel_path(&path) || calls::is_hidden(self, call, &path) || Some(&*path) == self.folder.parent()
+        {
             return (access == Access::List && path == Path::new("/proc")).then(|| "lists processes".to_owned());
         }
         if self.container(call.caller.program).is_some() {

@@ -1,7 +1,9 @@
-//! Starts programs from snapshots, which skips the work that they do before they first touch anything outside themselves.
+//! Starts programs from snapshots, to skip the startup work that they do before their first contact with the outside
+//! world.
 //!
-//! A snapshot comes from a rehearsal: the program runs alone under a supervisor of its own, up to that first contact. So
-//! a snapshot depends only on its [`Recipe`] and on the host's files, and never on the trial that first needed it.
+//! A snapshot comes from a rehearsal, in which the program runs alone under a separate supervisor until that first
+//! contact. A snapshot therefore depends only on its [`Recipe`] and on the host's files, never on the trial that first
+//! needed it.
 
 mod contacts;
 mod rehearsal;
@@ -23,18 +25,21 @@ use crate::kernel::filter::Traps;
 use crate::kernel::launcher::Launch;
 use crate::snapshot::folder::Renaming;
 pub(super) use contacts::Rehearsal;
-pub(super) use restore::Start;
+pub(super) use restore::Startup;
 use snapshot::Recipe;
 pub use store::Snapshots;
 
-/// Each life of an instance has its own snapshot, so that no two share an id that is drawn at the start.
+/// How many incarnations of an instance get a snapshot. Each has its own, so that no two share an id generated at
+/// startup.
 const MAX_LIVES: usize = 8;
-/// The wall clock jumps from the snapshot's time to the trial's. A snapshot serves the starts within one such period, so
-/// that the jump is shorter than the minute for which Kafka's clients block.
+/// A snapshot is only reused for starts within one wall-clock period of this length. On restore, the wall clock jumps
+/// from the snapshot's time to the trial's, and the jump must be shorter than the minute for which Kafka's clients
+/// block.
 const WALL_PERIOD: Nanos = 50 * SECOND;
 
 impl Supervisor {
-    /// Like [`Supervisor::start`], for a supervisor that can use snapshots. It also lets rapid timers fire late.
+    /// Like [`Supervisor::start`], but the supervisor is "warm": it can use snapshots, and lets high-frequency timers
+    /// fire late.
     pub fn start_warm(options: &Options, snapshots: Arc<Snapshots>) -> io::Result<Supervisor> {
         let mut supervisor = Supervisor::start_trapping(options, Traps::Ids)?;
         supervisor.snapshots = Some(snapshots);
@@ -60,20 +65,20 @@ impl Supervisor {
     }
 
     fn recipe(&self, snapshots: &Snapshots, launch: &Launch, clocks: Clocks) -> Option<Recipe> {
-        let life = self
+        let incarnation = self
             .programs
             .iter()
             .filter(|program| program.host == launch.host)
             .count();
-        if life >= MAX_LIVES {
+        if incarnation >= MAX_LIVES {
             snapshots.note_cold(
                 &launch.name,
                 &format!("only its first {MAX_LIVES} lives have snapshots"),
             );
             return None;
         }
-        // Programs also make ids from the time of their start.
-        let stagger = life as u64 * SECOND + launch.host.0 as u64 * MILLISECOND;
+        // Give each instance and incarnation a different start time, because programs also derive ids from it.
+        let stagger = incarnation as u64 * SECOND + launch.host.0 as u64 * MILLISECOND;
         let wall = clocks.wall.at(self.now);
         let old = self.folder_name();
         let mut launch = renamed(
@@ -86,10 +91,10 @@ impl Supervisor {
         if let Some(seed) = launch.environment.get_mut(OsStr::new(snapshots.seed_variable)) {
             *seed = "0".into();
         }
-        // A rehearsal ends before it connects, so its snapshot also serves a trial with more brokers.
+        // A rehearsal ends before the program connects, so its snapshot can also serve a trial with more brokers.
         let mut topology = self.network.hosts.topology().clone();
         topology.redirected.clear();
-        // Nor does it ask the name server, or see the unnamed hosts of sources and sinks.
+        // A rehearsal also never queries the name server, or sees the unnamed hosts of sources and sinks.
         topology.resolves_any_name = false;
         let last_named = topology.hosts.iter().rposition(|host| host.name != "localhost");
         topology.hosts.truncate(last_named.unwrap_or(0).max(launch.host.0) + 1);
@@ -98,7 +103,7 @@ impl Supervisor {
         }
         // The wall clock must not jump back.
         (stagger <= wall % WALL_PERIOD).then(|| Recipe {
-            number: launch.host.0 * MAX_LIVES + life,
+            number: launch.host.0 * MAX_LIVES + incarnation,
             launch,
             wall: wall - wall % WALL_PERIOD + stagger,
             topology,
@@ -109,7 +114,8 @@ impl Supervisor {
         })
     }
 
-    /// The part of the folder's path that differs between trials. In namespaces, programs see none.
+    /// The part of the folder's path that differs between trials. Empty with namespaces, which hide that part from
+    /// programs.
     fn folder_name(&self) -> &[u8] {
         let name = self.folder.parent().and_then(|outer| outer.file_name());
         name.filter(|_| !self.launcher.has_namespaces)
@@ -118,7 +124,7 @@ impl Supervisor {
     }
 }
 
-/// Stands for the folder's name in a recipe. No argument or variable can contain it.
+/// Replaces the folder's name in a recipe with NUL bytes, which no argument or environment variable can contain.
 fn placeholder(folder_name: &[u8]) -> Vec<u8> {
     vec![0; folder_name.len()]
 }

@@ -1,4 +1,4 @@
-//! Runs a program alone, up to the moment at which it is saved.
+//! Runs a program alone until the point at which its snapshot is taken.
 
 use core::time::Duration;
 use std::fs::{self, File};
@@ -13,36 +13,39 @@ use rustix::net::AddressFamily;
 use rustix::net::sockopt::socket_domain;
 
 use super::contacts::{Access, Rehearsal};
-use super::snapshot::{Recipe, Rehearsed, Snapshot};
+use super::snapshot::{Recipe, RehearsalResult, Snapshot};
 use super::{TEMPORARY, placeholder, renamed};
 use crate::clock::{Clock, Clocks, MILLISECOND, Nanos, SECOND};
 use crate::kernel::filter::Traps;
-use crate::kernel::launcher::{Launch, borrow, candidates, on_isolated_thread};
+use crate::kernel::launcher::{Launch, candidates, copy_descriptor, on_isolated_thread};
 use crate::kernel::{procfs, sys};
 use crate::snapshot::folder::Renaming;
 use crate::snapshot::sources::Sources;
 use crate::supervisor::{Event, Options, Supervisor};
 
-/// A server may never make a contact of its own. It is saved once it has used no file in this many steps.
+/// A program is saved after this many steps without a file access, because a server may never initiate contact itself.
 const IDLE_STEPS: usize = 10;
 const STEP: Nanos = 25 * MILLISECOND;
 const MAX_STEPS: u64 = 200;
 /// How long a name lookup may take.
 const LOOKUP: Nanos = 2 * MILLISECOND;
-/// A program is saved once it has printed this much, which has to fit into a pipe when it is restored.
+/// A program is saved once it has printed this many bytes, because its output must fit into a pipe on restore.
 const MAX_OUTPUT: usize = 256 << 10;
-/// A start with fewer calls on files costs about as much as restoring it. CPU time would differ between runs.
+/// A startup with fewer file-related calls is about as cheap as a restore. Calls are counted because CPU time varies
+/// between runs.
 const MIN_FILE_CALLS: usize = 400;
-/// Larger files are not searched for the seed's variable. They are runtimes, such as the JDK's modules.
+/// Files larger than this many bytes are not searched for the name of the seed variable. They are runtimes, such as the
+/// JDK's modules.
 const MAX_SEARCHED: u64 = 32 << 20;
-/// Each snapshot has its own range of process ids, above those of cold programs, and of ephemeral ports.
+/// Each snapshot has its own range of process ids (above those of cold-started programs) and its own range of ephemeral
+/// ports.
 const FIRST_ID: usize = 10_000_000;
 const IDS_PER_SNAPSHOT: usize = 10_000;
 const FIRST_PORT_OFFSET: usize = 16_000;
 const PORTS_PER_SNAPSHOT: usize = 16;
 const UPTIME: Nanos = 1_000 * SECOND;
 
-pub(super) fn rehearse(recipe: &Recipe) -> Rehearsed {
+pub(super) fn rehearse(recipe: &Recipe) -> RehearsalResult {
     let options = Options {
         seed: recipe.number as u64,
         busy_limit: Duration::from_nanos(recipe.busy_limit),
@@ -50,13 +53,13 @@ pub(super) fn rehearse(recipe: &Recipe) -> Rehearsed {
     };
     let mut sources = Sources::default();
     let snapshot = on_isolated_thread(thread::Builder::new().name("rehearsal".to_owned()), || {
-        let mut supervisor = Supervisor::start_trapping(&options, Traps::Contacts)?;
+        let mut supervisor = Supervisor::start_trapping(&options, Traps::Rehearsal)?;
         supervisor.rehearsal = Some(Rehearsal::default());
         let snapshot = supervisor.make_snapshot(recipe);
         sources = std::mem::take(&mut supervisor.rehearsal().sources);
         snapshot
     });
-    Rehearsed { snapshot, sources }
+    RehearsalResult { snapshot, sources }
 }
 
 impl Supervisor {
@@ -111,7 +114,8 @@ impl Supervisor {
         }
     }
 
-    /// Adds the executables, which the kernel has opened, and searches the container's files for the seed's variable.
+    /// Records the executables, which the kernel opened for the program, and searches the container's files for the
+    /// seed variable.
     fn finish_view(&mut self, launch: &Launch, seed_variable: &str) -> io::Result<()> {
         let caller = self.threads.values().next().ok_or(io::ErrorKind::NotFound)?.caller;
         let directory = launch.directory.as_deref().unwrap_or(Path::new("/"));
@@ -165,8 +169,8 @@ impl Supervisor {
         Ok(output)
     }
 
-    /// A name lookup briefly holds a netlink socket, which cannot be saved. Its thread gets the time to close it, while
-    /// any thread that has come to a contact waits.
+    /// Runs one step, and extends it while a name lookup holds a netlink socket, which cannot be saved. Meanwhile,
+    /// threads that have reached a contact stay blocked.
     fn run_step(&mut self, until: Nanos, watched: BorrowedFd<'_>) -> Event {
         let mut event = self.run(until, watched);
         let deadline = self.now + LOOKUP;
@@ -178,7 +182,8 @@ impl Supervisor {
 
     fn has_netlink_socket(&self) -> bool {
         self.processes.values().any(|process| {
-            let mut copies = procfs::descriptors(process.leader).filter_map(|fd| borrow(process.leader, fd).ok());
+            let mut copies =
+                procfs::descriptors(process.leader).filter_map(|fd| copy_descriptor(process.leader, fd).ok());
             copies.any(|copy| socket_domain(copy) == Ok(AddressFamily::NETLINK))
         })
     }
@@ -188,7 +193,7 @@ fn uses(file: &Path, variable: &str) -> io::Error {
     io::Error::other(format!("{} uses {variable}", file.display()))
 }
 
-fn mentions(file: &Path, word: &str) -> bool {
+fn mentions(file: &Path, text: &str) -> bool {
     fs::metadata(file).is_ok_and(|metadata| metadata.len() <= MAX_SEARCHED)
-        && fs::read(file).is_ok_and(|bytes| sys::find(&bytes, word.as_bytes()).is_some())
+        && fs::read(file).is_ok_and(|bytes| sys::find(&bytes, text.as_bytes()).is_some())
 }

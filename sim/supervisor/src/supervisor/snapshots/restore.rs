@@ -1,4 +1,5 @@
-//! Starts a program from its snapshot: each process executes its real file, and gets everything else by injected calls.
+//! Starts a program from its snapshot. Each process executes its real binary, and injected system calls restore the
+//! rest of its state.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -30,20 +31,20 @@ const THREAD: i32 = libc::CLONE_VM
     | libc::CLONE_SYSVSEM;
 const DEFAULT_PIPE_SIZE: usize = 64 << 10;
 
-/// A restored program stays frozen for as long as its start took, so that it meets the trial when a cold one would.
-/// Only then does it print and listen.
-pub(in crate::supervisor) struct Start {
+/// The simulated startup of a restored program. The program stays frozen for as long as its real startup took, so that
+/// it joins the trial at the same time as after a cold start. Only then does it print its output and listen.
+pub(in crate::supervisor) struct Startup {
     ends: Deadline,
     output: Vec<(File, Vec<u8>)>,
-    /// Each with its inode.
+    /// The listening sockets, each with its inode.
     listeners: Vec<(OwnedFd, u64)>,
 }
 
-/// The threads of each process that has been created so far. The supervisor's tables do not have them yet.
+/// The threads of each process created so far, which are not in the supervisor's tables yet.
 type Created = Vec<Vec<Tracee>>;
 
 impl Supervisor {
-    /// Leaves nothing behind if it fails, so that the program can start cold.
+    /// Cleans up completely on failure, so that the program can fall back to a cold start.
     pub(super) fn restore(
         &mut self,
         snapshot: &Snapshot,
@@ -106,7 +107,7 @@ impl Supervisor {
         launch: &Launch,
         container: Option<usize>,
         created: &mut Created,
-    ) -> io::Result<(Start, [OwnedFd; 2])> {
+    ) -> io::Result<(Startup, [OwnedFd; 2])> {
         let folder_name = self.folder_name().to_vec();
         let renaming = Renaming {
             old: &snapshot.folder_name,
@@ -141,10 +142,10 @@ impl Supervisor {
             if printed.len() > DEFAULT_PIPE_SIZE {
                 remote.call(libc::SYS_fcntl, &[fd, libc::F_SETPIPE_SZ as u64, printed.len() as u64])?;
             }
-            output.push((remote.borrow(fd)?.into(), renaming.bytes(printed)));
+            output.push((remote.copy_descriptor(fd)?.into(), renaming.bytes(printed)));
         }
         let sockets = snapshot.descriptors.open(&mut remote, &renaming)?;
-        let start = Start {
+        let start = Startup {
             ends: Deadline {
                 clock: ClockKind::Monotonic,
                 reading: snapshot.saved,
@@ -167,7 +168,7 @@ impl Supervisor {
                 vdso::install(&mut self.tracer, child, &page, [0; 16])?;
             }
         }
-        // A process may be older than the leader of its group.
+        // Set process groups in a second pass, because a process may be older than its group's leader.
         for (index, saved) in snapshot.processes.iter().enumerate() {
             if saved.group != index {
                 let group = procfs::Status::of(created[saved.group][0]).inner_id("NSpid");
@@ -189,12 +190,12 @@ impl Supervisor {
         Ok((start, pipes))
     }
 
-    /// Makes IP sockets known to the network, and returns the listeners among them.
+    /// Registers restored IP sockets with the network, and returns those that were listening.
     fn bind_restored(&mut self, sockets: Vec<(OwnedFd, &Socket)>, host: HostId) -> io::Result<Vec<(OwnedFd, u64)>> {
         let mut listeners = Vec::new();
         for (socket, saved) in sockets {
             let inode = fstat(&socket)?.st_ino;
-            self.network.disguise(&socket, saved.is_udp, saved.is_ipv6)?;
+            self.network.emulate_ip(&socket, saved.is_udp, saved.is_ipv6)?;
             self.network.socket(inode).options.clone_from(&saved.options);
             if let Some(address) = saved.local {
                 self.network.bind(&socket, inode, host, address)?;
@@ -207,7 +208,7 @@ impl Supervisor {
         Ok(listeners)
     }
 
-    /// Adds the threads to `ids`, by the ids that the program knows.
+    /// Takes over a restored process, and adds its threads to `ids`, keyed by the thread ids that the program sees.
     fn adopt_restored(
         &mut self,
         program: ProgramId,
@@ -237,7 +238,7 @@ impl Supervisor {
             let copy = self.descriptor(&call, number).ok()?;
             Some(Descriptor { number, copy, events })
         });
-        // If another thread has closed a descriptor meanwhile, the call begins again and reports that.
+        // If another thread has closed a descriptor meanwhile, the call is restarted and reports the error.
         call.wait = descriptors.collect::<Option<_>>().map(|descriptors| Wait {
             descriptors,
             mask: saved.mask,
@@ -248,7 +249,7 @@ impl Supervisor {
         Box::new(call)
     }
 
-    /// Lets the programs run whose starts are over, and returns when the next one is.
+    /// Unfreezes the programs whose simulated startup has ended, and returns the time at which the next startup ends.
     pub(in crate::supervisor) fn finish_starts(&mut self) -> Nanos {
         loop {
             let running = self.starts.iter().filter(|(id, _)| !self.programs[id.0].is_paused);

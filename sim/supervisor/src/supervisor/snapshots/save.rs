@@ -1,4 +1,4 @@
-//! Turns the one program of a rehearsal into a snapshot.
+//! Saves the program of a rehearsal as a snapshot.
 
 use std::io;
 
@@ -17,7 +17,7 @@ use crate::supervisor::Supervisor;
 use crate::supervisor::call::{Call, Caller};
 
 impl Supervisor {
-    /// `pipes` are the inodes through which the `output` has come. The program cannot run on afterwards.
+    /// `pipes` are the inodes of the pipes that carried `output`. The program cannot continue after it is saved.
     pub(super) fn save(&mut self, output: [Vec<u8>; 2], pipes: [u64; 2], max_size: usize) -> io::Result<Snapshot> {
         let mut quota = Quota {
             used: 0,
@@ -99,7 +99,7 @@ impl Supervisor {
         }
         self.return_from_clone(caller)?;
         let mut call = self.thread(caller.thread).call.take();
-        // A call that has not begun to wait is simply made again. A trial's filter may not even trap it.
+        // A system call that has not blocked yet is simply restarted. A trial's seccomp filter may not even trap it.
         if let Some(call) = call.take_if(|call| call.wait.is_none()) {
             call.registers.before_call().store(caller.tracee.0)?;
         }

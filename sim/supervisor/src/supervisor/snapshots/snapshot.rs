@@ -1,4 +1,4 @@
-//! What a snapshot is made from, and what it holds.
+//! The inputs and the contents of a snapshot.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -19,13 +19,13 @@ use crate::snapshot::sources::Sources;
 use crate::snapshot::view::View;
 use crate::supervisor::refusals::Warning;
 
-/// All that a rehearsal gets.
+/// All the inputs of a rehearsal, and so the cache key of its snapshot.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Recipe {
     pub launch: Launch,
-    /// Differs for all instances and lives of a trial. Random numbers, process ids and free ports follow from it.
+    /// Unique to each instance and incarnation in a trial. Determines random numbers, process ids and ephemeral ports.
     pub number: usize,
-    /// What the wall clock shows at the start.
+    /// The wall-clock time at which the program starts.
     pub wall: Nanos,
     pub topology: Topology,
     pub has_namespaces: bool,
@@ -34,8 +34,8 @@ pub(super) struct Recipe {
     pub seed_variable: &'static str,
 }
 
-/// The result of a rehearsal. A refusal is kept too, so that it is paid for once.
-pub(super) struct Rehearsed {
+/// The result of a rehearsal. Failures are cached too, so that they are not repeated.
+pub(super) struct RehearsalResult {
     pub snapshot: io::Result<Snapshot>,
     pub sources: Sources,
 }
@@ -44,16 +44,16 @@ pub(super) struct Snapshot {
     /// A parent comes before its children.
     pub processes: Vec<SavedProcess>,
     pub descriptors: Descriptors,
-    /// The threads that wait on futexes, the longest waiting first: the id, the address and the bits of each.
+    /// The thread id, address and bitset of each futex waiter, the longest waiting first.
     pub futex_waiters: Vec<(i32, u64, u32)>,
     pub temporary_files: Tree,
-    /// The names in the temporary folder that the program has looked for or created. It found none of them there.
+    /// The names in the temporary folder that the program looked up or created. None of them existed beforehand.
     pub temporary_names: BTreeSet<OsString>,
     pub view: View,
     pub folder_name: Vec<u8>,
-    /// What it has written to standard output and standard error.
+    /// The program's standard output and standard error so far.
     pub output: [Vec<u8>; 2],
-    /// What its monotonic clock showed when it was started, and when it was saved.
+    /// The program's monotonic clock when it was started, and when it was saved.
     pub started: Nanos,
     pub saved: Nanos,
     pub inputs: BTreeSet<PathBuf>,
@@ -67,7 +67,7 @@ pub(super) struct SavedProcess {
     pub parent: Option<usize>,
     /// The index of the leader of its process group.
     pub group: usize,
-    /// Otherwise it is in its parent's session.
+    /// Whether the process leads a session. If not, it is in its parent's session.
     pub leads_session: bool,
     pub state: ProcessState,
     pub memory: Memory,
@@ -77,14 +77,14 @@ pub(super) struct SavedProcess {
 }
 
 pub(super) struct SavedThread {
-    /// The id that the program knows it by.
+    /// The thread id that the program sees.
     pub id: i32,
     pub state: ThreadState,
     pub clear_tid: u64,
     pub wait: Option<SavedWait>,
 }
 
-/// A call in which a thread waits.
+/// A system call in which a thread is blocked.
 pub(super) struct SavedWait {
     pub transferred: usize,
     pub deadline: Option<Deadline>,

@@ -1,39 +1,41 @@
-//! Keeps snapshots for all the trials of a process.
+//! A cache of snapshots, shared by all the trials of a process.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-use super::snapshot::{Recipe, Rehearsed};
+use super::snapshot::{Recipe, RehearsalResult};
 
-/// Refusals have no size, so the number of entries is bounded too.
+/// Bounds the number of entries, because failed rehearsals do not count towards the size limit.
 const MAX_ENTRIES: usize = 512;
 
-/// The snapshots of programs. They hold the programs' secrets, and exist only in the memory of this process.
+/// A cache of program snapshots. They contain the programs' secrets, so they are only ever kept in this process's
+/// memory.
 ///
-/// A snapshot that has been dropped comes out the same when it is made again, so no trial depends on what is kept.
+/// An evicted snapshot is identical when it is rebuilt, so no trial depends on what is cached.
 pub struct Snapshots {
     capacity: usize,
     pub(super) seed_variable: &'static str,
     state: Mutex<State>,
 }
 
-/// Empty while its rehearsal runs. Other trials that need it wait.
-type Slot = Arc<OnceLock<Arc<Rehearsed>>>;
+/// A cache entry. It is empty while its rehearsal runs, and other trials that need it wait.
+type Slot = Arc<OnceLock<Arc<RehearsalResult>>>;
 
 #[derive(Default)]
 struct State {
-    /// The least recently used first.
+    /// Ordered from least to most recently used.
     entries: Vec<(Recipe, Slot)>,
     rehearsals: usize,
-    /// The programs that have got a note.
+    /// The programs that already have a note.
     noted: BTreeSet<String>,
     notes: Vec<String>,
 }
 
 impl Snapshots {
-    /// Keeps at most `capacity` bytes, and no snapshot above half of that.
+    /// Creates a cache of at most `capacity` bytes. A single snapshot may take at most half of that.
     ///
-    /// `seed_variable` differs in each trial, and is 0 in a snapshot. A program whose files mention it gets no snapshot.
+    /// `seed_variable` names the environment variable that differs in each trial, and is 0 in a snapshot. A program
+    /// whose files mention it gets no snapshot.
     pub fn new(capacity: usize, seed_variable: &'static str) -> Snapshots {
         Snapshots {
             capacity,
@@ -42,7 +44,7 @@ impl Snapshots {
         }
     }
 
-    /// The bytes that are kept.
+    /// The total size of the cached snapshots, in bytes.
     pub fn size(&self) -> usize {
         self.state().size()
     }
@@ -69,7 +71,7 @@ impl Snapshots {
         self.capacity / 2
     }
 
-    pub(super) fn get(&self, recipe: &Recipe, rehearse: impl Fn() -> Rehearsed) -> Arc<Rehearsed> {
+    pub(super) fn get(&self, recipe: &Recipe, rehearse: impl Fn() -> RehearsalResult) -> Arc<RehearsalResult> {
         loop {
             let slot = self.state().slot(recipe);
             let mut is_new = false;

@@ -97,7 +97,7 @@ impl Machine {
         self.running.push((host, program, stdout.into()));
     }
 
-    /// Runs until the disks report something, or else for this many seconds.
+    /// Runs until a disk reports an event, for at most `seconds`.
     pub fn step(&mut self, seconds: u64) -> Vec<DiskEvent> {
         let (idle, _writer) = io::pipe().unwrap();
         let event = self
@@ -144,7 +144,7 @@ impl Machine {
     }
 }
 
-/// As in `file=text folder/[] link@`.
+/// Lists a folder recursively, in the form `file=text folder/[] link@`.
 pub fn listing(folder: &Path) -> String {
     let show = |entry: fs::DirEntry| {
         let name = entry.file_name().into_string().unwrap();

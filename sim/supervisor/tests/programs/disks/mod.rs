@@ -1,4 +1,4 @@
-//! The disks of hosts. Every test runs with and without namespaces.
+//! Tests of the hosts' simulated disks. Every test runs with and without namespaces.
 
 pub mod machine;
 pub mod script;
@@ -13,7 +13,7 @@ use sim_supervisor::{ChangeKind, DiskEvent, DiskSettings, FileChange, Snapshots}
 
 use machine::{HEALTHY, HOST, Machine, OTHER_HOST, listing, with_machine};
 
-/// Every other power loss takes all that it can, so a few seeds show the worst.
+/// Every second power loss discards as much as it can, so a few seeds are enough to reach the worst case.
 const FEW_SEEDS: u64 = 6;
 const MANY_SEEDS: u64 = 80;
 
@@ -53,7 +53,7 @@ pub fn all() -> Vec<Trial> {
     tests
 }
 
-/// The different states that power losses leave after `work`.
+/// The distinct disk contents that a power loss can leave after `work`.
 fn outcomes(machine: &mut Machine, seeds: u64, work: impl Fn(&mut Machine)) -> Vec<String> {
     let outcome = |seed| {
         machine.reset(HEALTHY);
@@ -168,7 +168,7 @@ fn ext4_leaves_a_replaced_file_old_or_new(machine: &mut Machine) {
         ("append b new; rename b a; mkdir c", 0, &["a=new c/[]", "a=old b=new"]),
         ("resize a 0; append a ne; append a w", 0, &["a=new", "a=old"]),
         ("resize a 0; append a new", 6, &["a=new"]),
-        // These replace nothing.
+        // These scripts do not replace an existing file's contents.
         ("append b new; rename b c", 6, &["a=old c=", "a=old c=new"]),
         ("append a er", 6, &["a=old", "a=older"]),
     ] {
@@ -348,7 +348,7 @@ fn nothing_outside_is_undone(machine: &mut Machine) {
         "mkdir a; append a/file new; remove a/file; rmdir a; symlink OUT/folder a",
         "append a new; mkdir b; rename $STATE OUT/moved; symlink OUT/moved $STATE",
     ];
-    // Links and renames do not cross mounts, so in namespaces the outside is a neighbour of the disk's folder.
+    // Links and renames cannot cross mounts, so with namespaces the outside folder is a sibling of the disk's folder.
     let elsewhere = tempfile::tempdir().unwrap();
     let mut parents = [machine.supervisor.folder(), machine.supervisor.inner_folder()];
     if parents[0] == parents[1] {

@@ -63,15 +63,15 @@ pub fn make(words: &[&str]) -> io::Result<()> {
             let file = open(path, 0)?;
             unsafe { libc::splice(reader.as_raw_fd(), null_mut(), file.as_raw_fd(), null_mut(), 99, 0) };
         }
-        [verb @ ("map" | "msync"), path] => {
+        [operation @ ("map" | "msync"), path] => {
             let file = File::options().read(true).write(true).open(path)?;
-            let access = if verb == "map" {
+            let access = if operation == "map" {
                 libc::PROT_WRITE
             } else {
                 libc::PROT_READ
             };
             let address = unsafe { libc::mmap(null_mut(), 1, access, libc::MAP_SHARED, file.as_raw_fd(), 0) };
-            if verb == "msync" {
+            if operation == "msync" {
                 unsafe { libc::msync(address, 1, libc::MS_SYNC) };
             }
         }

@@ -8,9 +8,9 @@ use sim_supervisor::Event;
 
 use crate::harness::{Setup, program};
 
-fn time_work(turns: u64) -> Duration {
+fn time_work(iterations: u64) -> Duration {
     let started = Instant::now();
-    (0..turns).for_each(|turn| _ = black_box(turn));
+    (0..iterations).for_each(|iteration| _ = black_box(iteration));
     started.elapsed()
 }
 
@@ -52,17 +52,17 @@ pub fn timing_pauses_is_no_spin_wait() {
 }
 
 pub fn calibrates_for_long() {
-    let mut turns = 1_000_000;
-    while time_work(turns) < Duration::from_millis(200) {
-        turns += turns / 2;
+    let mut iterations = 1_000_000;
+    while time_work(iterations) < Duration::from_millis(200) {
+        iterations += iterations / 2;
     }
     println!("calibrated");
 }
 
 pub fn a_long_calibration_ends_at_the_busy_limit() {
-    let ran = program(&["calibrates_for_long"]).run();
-    assert_eq!(ran.printed(), "calibrated");
-    assert!(ran.account.warnings[0].ends_with("so the seed may not repeat the trial"));
+    let run = program(&["calibrates_for_long"]).run();
+    assert_eq!(run.printed(), "calibrated");
+    assert!(run.summary.warnings[0].ends_with("so the seed may not repeat the trial"));
 }
 
 pub fn times_work_for_ever() {

@@ -13,13 +13,13 @@ fn read(path: &str) -> String {
 
 #[track_caller]
 fn assert_exists(path: &Path, exists: bool) {
-    let answers = [
+    let results = [
         File::open(path).is_ok(),
         path.exists(),
         lstat(path).is_ok(),
         access(path, Access::READ_OK).is_ok(),
     ];
-    assert_eq!(answers, [exists; 4], "{}", path.display());
+    assert_eq!(results, [exists; 4], "{}", path.display());
 }
 
 pub fn all_calls_agree_on_which_files_exist() {

@@ -1,4 +1,4 @@
-//! What runtimes and the entrypoints of images expect of an ordinary Linux.
+//! Tests of the ordinary Linux behaviour that language runtimes and the entrypoints of images rely on.
 
 mod clocks;
 mod files;
@@ -15,7 +15,7 @@ macro_rules! named {
 
 type Named = &'static [(&'static str, fn())];
 
-/// Programs that assert what they see. They must also repeat, and get no warning.
+/// Programs that make their own assertions. They must also run deterministically and cause no warning.
 const SELF_CHECKING: Named = named![
     clocks::short_calibrations_end,
     clocks::only_a_long_row_of_reads_is_uneven,

@@ -1,4 +1,4 @@
-//! Which refusal is named beside a failure.
+//! Tests which refused system call is reported as the likely cause when a program fails.
 
 use std::os::unix::process::CommandExt;
 use std::process::{Command, exit};
@@ -86,7 +86,7 @@ pub fn a_refusal_is_named_unless_the_program_has_coped() {
         ("has_a_child_that_copes", None, 1),
         ("goes_on_after_a_failed_command", None, 0),
     ] {
-        let ran = program(&[name]).run_with(|session| {
+        let run = program(&[name]).run_with(|session| {
             assert!(matches!(session.run_until(60 * SECOND), Event::Exited(_, status) if status.code() == Some(1)));
             assert_eq!(
                 session.supervisor.last_refusal(session.program).as_deref(),
@@ -94,7 +94,7 @@ pub fn a_refusal_is_named_unless_the_program_has_coped() {
                 "{name}"
             );
         });
-        assert_eq!(ran.account.warnings.len(), warnings, "{name}");
+        assert_eq!(run.summary.warnings.len(), warnings, "{name}");
     }
 }
 

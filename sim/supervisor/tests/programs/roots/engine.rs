@@ -44,7 +44,7 @@ fn libraries() -> Vec<PathBuf> {
 
 impl Engine {
     pub fn new() -> Engine {
-        // These characters separate the options of an overlay.
+        // Commas and colons separate overlayfs mount options, so they test the escaping.
         let folder = TempDir::with_prefix("a,b:c").unwrap();
         let engine = Engine {
             folder,
@@ -68,7 +68,7 @@ impl Engine {
         engine
     }
 
-    /// A path of the host, whose parent exists.
+    /// Returns a host path in the temporary folder, and creates its parent directory.
     pub fn path(&self, name: &str) -> PathBuf {
         let path = self.folder.path().canonicalize().unwrap().join(name);
         fs::create_dir_all(path.parent().unwrap()).unwrap();

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::{fs, io};
 
 use libtest_mimic::Trial;
-use sim_supervisor::{DiskSettings, STATE, Snapshots, Source, User, survey};
+use sim_supervisor::{DiskSettings, STATE, Snapshots, Source, User, probe_host};
 
 use crate::disks::machine::{HEALTHY, HOST, listing};
 use engine::Engine;
@@ -18,7 +18,7 @@ use engine::Engine;
 const NOBODY: u32 = 65_534;
 
 pub fn all() -> Vec<Trial> {
-    let has_namespaces = survey()
+    let has_namespaces = probe_host()
         .iter()
         .any(|(name, _, result)| *name == "user namespaces" && result.is_ok());
     let mut tests = Vec::new();
@@ -46,7 +46,7 @@ pub fn all() -> Vec<Trial> {
         a_refusal_names_its_cause,
     ];
     let unprivileged = Trial::test("roots::as_an_unprivileged_user", || {
-        // That user may have no other way to this executable.
+        // The unprivileged user may not be allowed to reach this executable by its real path.
         let mut command = Command::new("/proc/self/exe");
         let output = command
             .arg("roots::")
@@ -163,12 +163,12 @@ fn a_bind_mount_never_changes_the_host(engine: Engine) {
             "old+; remove /app/file: errno 30",
         );
         trial.expect(&reader, "append /single +", "append /single +: errno 30");
-        let account = trial.supervisor.finish();
+        let summary = trial.supervisor.finish();
         assert_eq!(
-            account.inputs,
+            summary.inputs,
             ["project/file", "single"].map(|name| engine.path(name)).into()
         );
-        assert_eq!(account.written, [].into());
+        assert_eq!(summary.written, [].into());
     });
     assert_eq!(listing(&engine.path("project")), "file=old");
     assert_eq!(fs::read_to_string(engine.path("single")).unwrap(), "old");

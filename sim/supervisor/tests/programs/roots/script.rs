@@ -11,13 +11,13 @@ use rustix::process::{getegid, geteuid, getgroups, getuid};
 
 pub fn run(script: &str) {
     for step in script.split("; ") {
-        if let Err(error) = take(&step.split(' ').collect::<Vec<_>>()) {
+        if let Err(error) = run_step(&step.split(' ').collect::<Vec<_>>()) {
             println!("{step}: errno {}", error.raw_os_error().unwrap());
         }
     }
 }
 
-fn take(words: &[&str]) -> io::Result<()> {
+fn run_step(words: &[&str]) -> io::Result<()> {
     let number = |text: &str| text.parse::<u32>().unwrap();
     let check = |result| {
         if result == 0 {

@@ -55,7 +55,7 @@ struct Session {
     seed: u64,
 }
 
-/// Its name must not be in this executable, or the services would count as using it.
+/// The name is built at run time. If it appeared in this executable, the services would count as using the variable.
 pub fn seed_variable() -> &'static str {
     "seed_of_the_test".to_uppercase().leak()
 }
@@ -93,7 +93,7 @@ impl Hunt {
         on_isolated_thread(thread::Builder::new(), work).unwrap()
     }
 
-    /// What each life of a service prints.
+    /// Runs a service `count` times in one trial, and returns the output of each run.
     fn lives(&self, seed: u64, count: usize, service: &str) -> Vec<String> {
         self.trial(seed, |session| {
             (0..count).map(|_| session.run(&exec(service))).collect()
@@ -159,7 +159,7 @@ impl Session {
     }
 }
 
-/// Fails if the program has not ended.
+/// Returns the program's output. Panics if the program has not exited.
 fn printed(pipes: [OwnedFd; 2]) -> String {
     let texts = pipes.map(|pipe| {
         rustix::io::ioctl_fionbio(&pipe, true).unwrap();

@@ -1,4 +1,5 @@
-//! Programs with a start that is worth a snapshot. Each prints what it finds after its first contact.
+//! Programs whose startup is slow enough for a snapshot. Each prints the state that it finds after its first outside
+//! contact.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, Write};
@@ -94,10 +95,10 @@ fn init(has_session: bool) {
     println!(", subreaper {}", child_subreaper().unwrap().is_some());
 }
 
-/// Signals its process group, which must have its worker and not its parent.
+/// Signals its own process group, which must contain its worker but not its parent.
 fn leader() {
     let mut worker = Command::new("sleep").arg("100").spawn().unwrap();
-    // Its parent has yet to close the socket through which `Command` reports errors.
+    // Give the parent time to close the socket through which `Command` reports errors.
     thread::sleep(Duration::from_millis(1));
     contact();
     unsafe {
@@ -112,7 +113,7 @@ fn leader() {
     );
 }
 
-/// Keeps a UDP socket, while another thread is in the middle of what a name lookup does.
+/// Holds a UDP socket, while another thread holds a netlink socket as a name lookup would.
 fn datagrams() {
     let metrics = UdpSocket::bind("127.0.0.1:0").unwrap();
     let netlink = unsafe { libc::socket(libc::AF_NETLINK, libc::SOCK_RAW, libc::NETLINK_ROUTE) };
@@ -156,7 +157,7 @@ fn threads() {
     });
     let (sender, receiver) = mpsc::channel();
     let waiter = thread::spawn(move || unsafe {
-        // Only the thread whose id is in this kind of mutex can unlock it.
+        // An error-checking mutex stores its owner's thread id, and only that thread can unlock it.
         let mut attributes = std::mem::zeroed();
         libc::pthread_mutexattr_settype(&raw mut attributes, libc::PTHREAD_MUTEX_ERRORCHECK);
         let mut mutex = std::mem::zeroed();
@@ -248,7 +249,7 @@ fn memory() {
     println!("{} {} {} {has_same_heap}", dropped[0], hidden[0], grow_stack());
 }
 
-/// Four ids from before the contact, and one from after it.
+/// Prints four ids from before the first contact, and one from after it.
 fn ids() {
     let port = TcpListener::bind("0.0.0.0:0").unwrap().local_addr().unwrap().port();
     let early = format!(
@@ -261,7 +262,7 @@ fn ids() {
     println!("{early} {}", random());
 }
 
-/// Counts its lives in a file. It looks for that with a call which trials do not otherwise trap.
+/// Counts its restarts on disk. It probes for that state with `chdir`, which trials do not otherwise trap.
 fn recovers(folder: PathBuf) {
     let has_state = env::set_current_dir(folder.join("lives")).is_ok();
     let earlier = if has_state {

@@ -1,4 +1,4 @@
-//! How far a group is behind, as an administrator asks for it: committed positions against log ends.
+//! Measures a group's lag as an admin client would, by comparing committed offsets with log end offsets.
 
 use std::time::Duration;
 
@@ -13,31 +13,31 @@ use broker_core::types::{
     Endpoint, GroupEpoch, GroupId, LeaderEpoch, Listener, NodeId, Offset, TopicName, TopicPartition,
 };
 
-/// The time between two looks.
+/// The time between two measurements.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// How long answers are waited for.
+/// How long a measurement waits for its responses.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A machine that looks again and again how far a group is behind in the partitions of a topic.
+/// A state machine that periodically measures a group's lag on one topic.
 pub(crate) struct LagProbe {
     topic: TopicName,
     group: GroupId,
     brokers: Vec<NodeId>,
-    /// Which broker is asked next.
-    turn: usize,
-    /// The records that the partition furthest behind lacks, as of the last look that finished.
+    /// The round-robin counter that selects the next broker.
+    next_broker: usize,
+    /// The largest lag of any partition, in records, as of the last completed measurement.
     lag: u64,
-    look: Look,
-    asked: Vec<RequestId>,
-    /// When to look again, or to give this look up.
+    measurement: Measurement,
+    requested: Vec<RequestId>,
+    /// When to start the next measurement, or to abandon the current one.
     deadline: Instant,
     random: Random,
     out: Outbox,
 }
 
-/// What is known so far in one look.
+/// The results so far of one lag measurement.
 #[derive(Default)]
-struct Look {
+struct Measurement {
     leaders: SortedMap<TopicPartition, NodeId>,
     committed: SortedMap<TopicPartition, Offset>,
     ends: SortedMap<TopicPartition, Offset>,
@@ -59,47 +59,47 @@ impl LagProbe {
             topic,
             group,
             brokers: bootstrap.into_iter().map(|(broker, _)| broker).collect(),
-            turn: 0,
+            next_broker: 0,
             lag: 0,
-            look: Look::default(),
-            asked: Vec::new(),
+            measurement: Measurement::default(),
+            requested: Vec::new(),
             deadline: now,
             random,
             out,
         }
     }
 
-    /// The records that the partition furthest behind lacks.
+    /// The largest lag of any partition, in records.
     pub(crate) fn lag(&self) -> u64 {
         self.lag
     }
 
-    fn ask(&mut self, now: Now, broker: NodeId, body: Request) {
+    fn request(&mut self, now: Now, broker: NodeId, body: Request) {
         let mut cx = Context::new(now, &mut self.random, &mut self.out);
-        self.asked.push(cx.request(Channel::Client, broker, body));
+        self.requested.push(cx.request(Channel::Client, broker, body));
     }
 
-    /// Who leads, and who coordinates?
+    /// Starts a measurement with a Metadata request.
     fn begin(&mut self, now: Now) {
-        self.look = Look::default();
-        self.asked.clear();
+        self.measurement = Measurement::default();
+        self.requested.clear();
         self.deadline = now.monotonic + TIMEOUT;
-        let broker = self.brokers[self.turn % self.brokers.len()];
-        self.turn += 1;
+        let broker = self.brokers[self.next_broker % self.brokers.len()];
+        self.next_broker += 1;
         let request = MetadataRequest {
             topics: Some(vec![self.topic.clone()]),
             allow_auto_topic_creation: false,
         };
-        self.ask(now, broker, request.into());
+        self.request(now, broker, request.into());
     }
 
-    /// This look fails; the next one may do better.
+    /// Abandons the current measurement, and schedules the next one.
     fn give_up(&mut self, now: Instant) {
-        self.asked.clear();
+        self.requested.clear();
         self.deadline = now + INTERVAL;
     }
 
-    fn answered(&mut self, now: Now, from: NodeId, body: Response) {
+    fn on_response(&mut self, now: Now, from: NodeId, body: Response) {
         match body {
             Response::Metadata(body) => {
                 for (broker, endpoint) in &body.brokers {
@@ -116,12 +116,12 @@ impl LagProbe {
                                 topic: id,
                                 partition: partition.index,
                             };
-                            self.look.leaders.insert(partition, leader);
+                            self.measurement.leaders.insert(partition, leader);
                         }
                     }
                 }
                 let group = self.group.clone();
-                self.ask(now, from, FindCoordinatorRequest::of_group(group).into());
+                self.request(now, from, FindCoordinatorRequest::of_group(group).into());
             }
             Response::FindCoordinator(body) => {
                 let Some((coordinator, endpoint)) = body.coordinator.filter(|_| body.error.is_ok()) else {
@@ -132,29 +132,29 @@ impl LagProbe {
                     group: self.group.clone(),
                     member: None,
                     member_epoch: GroupEpoch::NONE,
-                    partitions: Some(self.look.leaders.keys().copied().collect()),
+                    partitions: Some(self.measurement.leaders.keys().copied().collect()),
                     require_stable: false,
                 };
-                self.ask(now, coordinator, fetch.into());
+                self.request(now, coordinator, fetch.into());
             }
             Response::OffsetFetch(body) => {
                 if !body.error.is_ok() {
                     return self.give_up(now.monotonic);
                 }
                 for (partition, position) in body.partitions {
-                    // A group that has committed nothing has the whole log before it.
+                    // Without a committed offset, the whole log counts as lag.
                     let offset = position.map_or(Offset::ZERO, |position| position.offset);
-                    self.look.committed.insert(partition, offset);
+                    self.measurement.committed.insert(partition, offset);
                 }
-                self.ask_for_ends(now);
+                self.request_end_offsets(now);
             }
             Response::ListOffsets(body) => {
-                for answer in body.partitions.iter().filter(|answer| answer.error.is_ok()) {
-                    if let Some(end) = answer.offset {
-                        self.look.ends.insert(answer.partition, end);
+                for respond in body.partitions.iter().filter(|respond| respond.error.is_ok()) {
+                    if let Some(end) = respond.offset {
+                        self.measurement.ends.insert(respond.partition, end);
                     }
                 }
-                if self.asked.is_empty() {
+                if self.requested.is_empty() {
                     self.finish(now.monotonic);
                 }
             }
@@ -162,24 +162,24 @@ impl LagProbe {
         }
     }
 
-    fn ask_for_ends(&mut self, now: Now) {
+    fn request_end_offsets(&mut self, now: Now) {
         let mut by_leader: SortedMap<NodeId, Vec<(TopicPartition, Option<LeaderEpoch>, OffsetSpec)>> = SortedMap::new();
-        for (partition, leader) in &self.look.leaders {
+        for (partition, leader) in &self.measurement.leaders {
             let entry = (*partition, None, OffsetSpec::Latest);
             by_leader.entry(*leader).or_default().push(entry);
         }
         for (leader, partitions) in by_leader {
             let isolation = IsolationLevel::ReadUncommitted;
-            self.ask(now, leader, ListOffsetsRequest { isolation, partitions }.into());
+            self.request(now, leader, ListOffsetsRequest { isolation, partitions }.into());
         }
     }
 
     fn finish(&mut self, now: Instant) {
         let behind = |(partition, end): (&TopicPartition, &Offset)| {
-            let committed = self.look.committed.get(partition)?;
+            let committed = self.measurement.committed.get(partition)?;
             u64::try_from(end.0 - committed.0).ok()
         };
-        self.lag = self.look.ends.iter().filter_map(behind).max().unwrap_or(0);
+        self.lag = self.measurement.ends.iter().filter_map(behind).max().unwrap_or(0);
         self.deadline = now + INTERVAL;
     }
 }
@@ -187,14 +187,14 @@ impl LagProbe {
 impl Machine for LagProbe {
     fn handle(&mut self, clocks: Now, input: Input) {
         let now = clocks.monotonic;
-        // Another broker is asked with the next look.
+        // Ignore connection timeouts: the next measurement tries another broker.
         while self.out.next_timed_out(now).is_some() {}
         match input {
             Input::Response { connection, id, body } => {
-                let place = self.asked.iter().position(|asked| *asked == id);
-                if let (Some(place), Some((from, _))) = (place, self.out.peer(connection)) {
-                    self.asked.remove(place);
-                    self.answered(clocks, from, body);
+                let index = self.requested.iter().position(|requested| *requested == id);
+                if let (Some(index), Some((from, _))) = (index, self.out.peer(connection)) {
+                    self.requested.remove(index);
+                    self.on_response(clocks, from, body);
                 }
             }
             Input::Connected { connection } => {
@@ -202,7 +202,7 @@ impl Machine for LagProbe {
             }
             Input::Closed { connection, .. } => {
                 let was_open = self.out.closed(connection).is_some();
-                if was_open && !self.asked.is_empty() {
+                if was_open && !self.requested.is_empty() {
                     self.give_up(now);
                 }
             }
@@ -241,9 +241,10 @@ mod tests {
     }
     const TOPIC: TopicId = TopicId(100);
 
-    /// Answers every request of a look: two partitions with ends 500 and 30; 100 is committed in the first.
-    fn answer(probe: &mut LagProbe, now: Instant, coordinator: Option<NodeId>) -> u32 {
-        let mut asked = 0;
+    /// Responds to every request of a measurement. The two partitions end at 500 and 30, and the first has offset 100
+    /// committed.
+    fn respond(probe: &mut LagProbe, now: Instant, coordinator: Option<NodeId>) -> u32 {
+        let mut requested = 0;
         while let Some(output) = probe.poll() {
             if let Output::Open { connection, .. } = output {
                 probe.handle(at(now), Input::Connected { connection });
@@ -251,7 +252,7 @@ mod tests {
             let Output::Request { connection, id, body } = output else {
                 continue;
             };
-            asked += 1;
+            requested += 1;
             let partition = |index| TopicPartition::new(TOPIC, index);
             let body: Response = match body {
                 Request::Metadata(_) => {
@@ -288,7 +289,7 @@ mod tests {
                     OffsetFetchResponse::of(error, partitions).into()
                 }
                 Request::ListOffsets(body) => {
-                    let answers = body
+                    let responses = body
                         .partitions
                         .iter()
                         .map(|(partition, ..)| ListOffsetsPartitionResponse {
@@ -298,14 +299,14 @@ mod tests {
                             timestamp: Timestamp::NONE,
                             leader_epoch: None,
                         });
-                    let partitions = answers.collect();
+                    let partitions = responses.collect();
                     ListOffsetsResponse { partitions }.into()
                 }
                 other => panic!("{other:?}"),
             };
             probe.handle(at(now), Input::Response { connection, id, body });
         }
-        asked
+        requested
     }
 
     #[test]
@@ -320,7 +321,7 @@ mod tests {
         assert_eq!(probe.deadline(), Some(START));
         probe.handle(at(START), Input::Wake);
         assert_eq!(
-            answer(&mut probe, START, Some(NodeId(2))),
+            respond(&mut probe, START, Some(NodeId(2))),
             5,
             "two leaders are asked for ends"
         );
@@ -338,7 +339,7 @@ mod tests {
         );
         probe.lag = 7;
         probe.handle(at(START), Input::Wake);
-        assert_eq!(answer(&mut probe, START, None), 2);
+        assert_eq!(respond(&mut probe, START, None), 2);
         assert_eq!((probe.lag, probe.deadline()), (7, Some(START + INTERVAL)));
         probe.handle(at(START + INTERVAL), Input::Wake);
         assert_eq!(

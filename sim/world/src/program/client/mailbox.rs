@@ -1,10 +1,10 @@
-//! The machine on the node of a real client.
+//! The state machine that stands in for a real client on its simulated node.
 
 use std::collections::VecDeque;
 
 use broker_core::machine::{Input, Instant, Machine, Now, Output};
 
-/// Keeps what the node receives until the world passes it on to the real connection.
+/// Buffers the node's inputs until the world forwards them to the real connection.
 #[derive(Default)]
 pub(crate) struct Mailbox(VecDeque<Input>);
 

@@ -1,4 +1,4 @@
-//! The libraries that clients run on: machines that know the cluster alone, and nothing of programs.
+//! The client libraries: state machines that talk to the cluster, and know nothing about programs.
 
 mod admin;
 pub(crate) mod commands;
@@ -23,8 +23,9 @@ pub(crate) use lag::LagProbe;
 pub(crate) use mailbox::Mailbox;
 pub(crate) use moves::Move;
 
-/// The settings of a shipped program's producer for one run, in which a random transactional id gets its suffix.
-pub(crate) fn config_of_run(
+/// The producer config for one incarnation of a built-in program. Appends a random suffix to the transactional id if
+/// the scenario asks for random ids.
+pub(crate) fn config_for_run(
     mut config: ProducerConfig,
     spec: Option<&Transactions>,
     random: &mut Random,
@@ -37,7 +38,7 @@ pub(crate) fn config_of_run(
     config
 }
 
-/// The library that a client runs on.
+/// The state machine of a client.
 pub(crate) enum ClientMachine {
     Producer(Box<Producer>),
     Consumer(Box<Consumer>),
@@ -61,11 +62,11 @@ impl ClientMachine {
     }
 }
 
-/// What every library is made with. A library comes with the promise of its sends if it is a producer.
+/// The arguments common to all clients. Each constructor returns the client, and the history event that records its
+/// config.
 pub(crate) struct NewClient {
-    /// The brokers that it knows at first.
     pub(crate) bootstrap: Bootstrap,
-    /// The defects that it has.
+    /// The deliberate defects to enable in the client.
     pub(crate) quirks: Quirks,
     pub(crate) version: KafkaVersion,
     pub(crate) random: Random,

@@ -13,7 +13,7 @@ use sim_scenario::faults::Procedure;
 /// Kafka refuses a request that changes more than 10,000 partitions.
 const PARTITIONS_PER_REQUEST: usize = 10_000;
 
-/// The move of one partition.
+/// The reassignment of one partition.
 pub(crate) struct Move {
     pub topic: TopicName,
     pub partition: TopicPartition,
@@ -21,10 +21,10 @@ pub(crate) struct Move {
     pub to: Vec<NodeId>,
 }
 
-/// What is left to do when no reassignment is in progress any more (the tool's `--verify`).
+/// The work that remains once all reassignments have completed (the tool's `--verify`).
 #[derive(Default)]
 pub(super) struct Cleanup {
-    /// The throttled replicas of each topic by side, as `PARTITION:BROKER`.
+    /// Each topic's throttled leader replicas and follower replicas, as `PARTITION:BROKER`.
     replicas: SortedMap<TopicName, [SortedSet<String>; 2]>,
     /// The brokers that have a throttled rate.
     brokers: SortedSet<NodeId>,
@@ -32,7 +32,7 @@ pub(super) struct Cleanup {
 }
 
 impl Cleanup {
-    /// Returns the requests that start the moves (`--execute`), and notes what they leave to do.
+    /// Returns the requests that start the moves (`--execute`), and records the cleanup that they need.
     pub fn execute(&mut self, moves: &[Move], procedure: Procedure) -> Vec<Request> {
         if procedure.elect_leaders {
             self.elections.extend(moves.iter().map(|one| one.partition));
@@ -46,7 +46,8 @@ impl Cleanup {
         requests
     }
 
-    /// Any old replica may serve as the leader of a copy. Only the new ones are throttled as followers.
+    /// Throttles every old replica as a leader, since any of them may lead during the copy, and only the new ones as
+    /// followers.
     fn throttle(&mut self, moves: &[Move], rate: u64) -> Vec<Request> {
         for one in moves {
             let [leaders, followers] = self.replicas.entry(one.topic.clone()).or_default();
@@ -77,7 +78,7 @@ impl Cleanup {
         rates.chain(lists).collect()
     }
 
-    /// Returns all that is left to do.
+    /// Returns the requests that remove the throttles and elect the preferred leaders.
     pub fn finish(&mut self) -> Vec<Request> {
         let partitions = Vec::from_iter(take(&mut self.elections));
         let election = (!partitions.is_empty()).then_some(ElectLeadersRequest {
@@ -118,7 +119,7 @@ pub(super) fn configure(resource: ConfigResource, topic: TopicName, changes: Vec
     })
 }
 
-/// The requests that give partitions these targets. `None` cancels a move.
+/// The requests that reassign partitions to these target replicas. `None` cancels a reassignment.
 pub(super) fn alter(targets: Vec<(TopicPartition, Option<Vec<NodeId>>)>) -> Vec<Request> {
     let request = |partitions: &[_]| AlterPartitionReassignmentsRequest {
         partitions: partitions.to_vec(),

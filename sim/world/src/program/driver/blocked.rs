@@ -1,13 +1,13 @@
-//! A record that waits for room in its producer's buffer (`max.block.ms`).
+//! A record that waits for space in its producer's buffer (`max.block.ms`).
 
 use broker_core::client::producer::{ProducerRecord, SendId, SendRefused};
 use broker_core::config::millis;
 use sim_events::history::SimTime;
 
-use super::Pause;
-use crate::program::station::Station;
+use super::WaitFor;
+use crate::program::shared_state::SharedState;
 
-/// The record and the end of its wait.
+/// A blocked record, and the time at which its wait expires.
 pub(super) struct Blocked {
     record: ProducerRecord,
     until: SimTime,
@@ -15,25 +15,26 @@ pub(super) struct Blocked {
 }
 
 impl Blocked {
-    /// From now on for at most `max_block_ms`; with its send's end kept if that is watched.
-    pub(super) fn new(record: ProducerRecord, station: &Station, max_block_ms: u64, is_watched: bool) -> Blocked {
+    /// Blocks `record` for at most `max_block_ms` from now. If `is_watched`, the result of its send is kept for the
+    /// caller.
+    pub(super) fn new(record: ProducerRecord, shared: &SharedState, max_block_ms: u64, is_watched: bool) -> Blocked {
         Blocked {
             record,
-            until: station.at.time + millis(max_block_ms),
+            until: shared.at.time + millis(max_block_ms),
             is_watched,
         }
     }
 
-    /// Tries again.
-    pub(super) fn try_again(&self, station: &mut Station, client: usize) -> Result<Option<SendId>, Pause> {
-        match station.offer(client, &self.record) {
-            Ok(taken) => Ok(Some(station.sent(client, taken, self.record.clone(), self.is_watched))),
-            Err(SendRefused::BufferFull) if station.at.time < self.until => Err(Pause {
+    /// Offers the record again. Returns `Ok(None)` if it was refused, and `Err` if it must keep waiting.
+    pub(super) fn try_again(&self, shared: &mut SharedState, client: usize) -> Result<Option<SendId>, WaitFor> {
+        match shared.offer(client, &self.record) {
+            Ok(taken) => Ok(Some(shared.sent(client, taken, self.record.clone(), self.is_watched))),
+            Err(SendRefused::BufferFull) if shared.at.time < self.until => Err(WaitFor {
                 until: Some(self.until),
-                news: true,
+                on_event: true,
             }),
             Err(SendRefused::BufferFull) => {
-                station.refuse(client, self.record.clone(), SendRefused::BufferFull);
+                shared.refuse(client, self.record.clone(), SendRefused::BufferFull);
                 Ok(None)
             }
             Err(_) => Ok(None),

@@ -6,46 +6,46 @@ use broker_core::random::Random;
 use bytes::Bytes;
 use sim_scenario::scenario::{KeyStrategy, Keys};
 
-/// Draws keys, and has them ready.
+/// Draws random keys from a precomputed set.
 pub(crate) struct KeySource {
     names: Names,
-    shape: Shape,
+    distribution: Distribution,
     strategy: KeyStrategy,
 }
 
-enum Shape {
+enum Distribution {
     None,
     Uniform,
     Weighted(Cumulative),
-    /// The share of the first key.
+    /// The fraction of records that get the first key.
     Hot(f64),
 }
 
 impl KeySource {
     pub(crate) fn new(keys: &Keys, strategy: KeyStrategy) -> KeySource {
-        let (count, shape) = match *keys {
-            Keys::None => (0, Shape::None),
-            Keys::Uniform { count } => (count, Shape::Uniform),
-            Keys::Zipf { count, exponent } => (count, Shape::Weighted(Cumulative::new(zipf(count, exponent)))),
-            Keys::Hot { count, share } => (count, Shape::Hot(share)),
+        let (count, distribution) = match *keys {
+            Keys::None => (0, Distribution::None),
+            Keys::Uniform { count } => (count, Distribution::Uniform),
+            Keys::Zipf { count, exponent } => (count, Distribution::Weighted(Cumulative::new(zipf(count, exponent)))),
+            Keys::Hot { count, share } => (count, Distribution::Hot(share)),
         };
         KeySource {
             names: Names::new(count),
-            shape,
+            distribution,
             strategy,
         }
     }
 
-    /// A hot key is one like the others unless `is_hot`.
+    /// Draws a key. Unless `is_hot`, a hot-key distribution behaves like a uniform one.
     pub(super) fn draw(&self, is_hot: bool, random: &mut Random) -> Option<Bytes> {
         let count = self.names.ends.len() as u64 - 1;
-        let index = match &self.shape {
-            Shape::None => return None,
-            Shape::Uniform => random.below(count),
-            Shape::Hot(_) if !is_hot => random.below(count),
-            Shape::Weighted(sums) => sums.find(random.unit()) as u64,
-            Shape::Hot(share) if count == 1 || random.chance(*share) => 0,
-            Shape::Hot(_) => 1 + random.below(count - 1),
+        let index = match &self.distribution {
+            Distribution::None => return None,
+            Distribution::Uniform => random.below(count),
+            Distribution::Hot(_) if !is_hot => random.below(count),
+            Distribution::Weighted(sums) => sums.find(random.unit()) as u64,
+            Distribution::Hot(share) if count == 1 || random.chance(*share) => 0,
+            Distribution::Hot(_) => 1 + random.below(count - 1),
         };
         let key = self.names.at(index as usize);
         Some(match self.strategy {
@@ -56,10 +56,10 @@ impl KeySource {
     }
 }
 
-/// `key-1`, `key-2` and so on, side by side in one piece of memory.
+/// The keys `key-1`, `key-2` and so on, concatenated in one buffer.
 struct Names {
     text: Bytes,
-    /// Where each of them ends, behind a 0.
+    /// A leading 0, followed by the end offset of each key in `text`.
     ends: Vec<u32>,
 }
 
@@ -81,23 +81,23 @@ impl Names {
     }
 }
 
-fn with_field(key: &Bytes, mark: char, field: u64) -> Bytes {
+fn with_field(key: &Bytes, separator: char, field: u64) -> Bytes {
     let key = std::str::from_utf8(key).expect("keys are made of letters and digits");
-    Bytes::from(format!("{key}{mark}{field}"))
+    Bytes::from(format!("{key}{separator}{field}"))
 }
 
-/// Finds the key that a point of 0..1 belongs to, when each key takes a stretch as long as its probability. A guide
-/// says where to look first (Chen and Asau 1974), so that the search takes one or two steps however many keys there are.
+/// Maps a random number in 0..1 to a key by cumulative probability. A guide table (Chen and Asau 1974) gives the search
+/// its starting point, so that it takes one or two steps however many keys there are.
 struct Cumulative {
-    /// The probability of each key and all before it.
+    /// The cumulative probability up to and including each key.
     sums: Vec<f64>,
-    /// For each of `guide.len()` equal parts of 0..1 the key to which its beginning belongs.
+    /// The first key of each of `guide.len()` equal slices of 0..1.
     guide: Vec<u32>,
 }
 
 impl Cumulative {
     fn new(sums: Vec<f64>) -> Cumulative {
-        // With a power of two, the beginnings of the parts and the part of a point are exact.
+        // With a power of two, the slice boundaries and the slice of a point are exact in floating point.
         let parts = sums.len().next_power_of_two();
         let begins = (0..parts).map(|part| part as f64 / parts as f64);
         Cumulative {
@@ -135,7 +135,7 @@ fn zipf(count: u64, exponent: f64) -> Vec<f64> {
 mod tests {
     use super::*;
 
-    /// The shares of the first three keys among many draws.
+    /// The relative frequencies of the first three keys over many draws.
     fn shares(keys: Keys) -> [f64; 3] {
         let source = KeySource::new(&keys, KeyStrategy::Plain);
         let mut random = Random::new(1, "keys");
@@ -208,14 +208,14 @@ mod tests {
         };
         let plain = draw(KeyStrategy::Plain, 1000);
         assert_eq!(plain.iter().collect::<Vec<_>>(), ["key-1", "key-2", "key-3"]);
-        for (strategy, mark, fields) in [
+        for (strategy, separator, fields) in [
             (KeyStrategy::Salted(4), '#', ["0", "1", "2", "3"]),
             (KeyStrategy::Compound(4), '/', ["1", "2", "3", "4"]),
         ] {
             let drawn = draw(strategy, 2000);
             let all = plain
                 .iter()
-                .flat_map(|key| fields.map(|field| format!("{key}{mark}{field}")));
+                .flat_map(|key| fields.map(|field| format!("{key}{separator}{field}")));
             assert_eq!(drawn, all.collect(), "{strategy:?}");
         }
     }

@@ -1,5 +1,5 @@
-//! What Trial's own clients do, loads, plain readers and the probe: machines in the world's loop, with no task and no
-//! lock. They use the same libraries as the programs of users.
+//! Drivers for Trial's built-in clients: loads, plain readers and the probe. A driver is a state machine that the
+//! world's event loop steps directly, without a task or a lock. It uses the same client libraries as users' programs.
 
 mod blocked;
 mod brake;
@@ -12,46 +12,46 @@ mod transactions;
 
 use sim_events::history::SimTime;
 
-use super::station::Station;
+use super::shared_state::SharedState;
 pub(crate) use brake::LagBrake;
 pub(crate) use keys::KeySource;
 pub(crate) use load::Load;
 pub(crate) use probe::Probe;
 pub(crate) use reader::Reader;
 
-/// The code of one of these clients in one run of its process.
-pub(crate) trait Step {
-    /// Does all that it can do now, and says what it waits for. A step without a reason changes nothing.
-    fn step(&mut self, station: &mut Station) -> Pause;
+/// The driver of one built-in client, for one incarnation of its process.
+pub(crate) trait Driver {
+    /// Makes as much progress as possible, and returns what to wait for. A spurious call changes nothing.
+    fn step(&mut self, shared: &mut SharedState) -> WaitFor;
 }
 
-/// What is waited for: whatever comes first.
+/// The conditions that wake a driver, whichever comes first.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Pause {
-    /// This time.
+pub(crate) struct WaitFor {
+    /// Wake at this time.
     pub(crate) until: Option<SimTime>,
-    /// The end of a send, records, or that the topics exist.
-    pub(crate) news: bool,
+    /// Wake when a send completes, records arrive, or the topics have been created.
+    pub(crate) on_event: bool,
 }
 
-impl Pause {
-    /// It has nothing more to do.
-    pub(crate) const END: Pause = Pause {
+impl WaitFor {
+    /// Never wake: the driver has finished.
+    pub(crate) const END: WaitFor = WaitFor {
         until: None,
-        news: false,
+        on_event: false,
     };
 
-    pub(crate) fn until(time: SimTime) -> Pause {
-        Pause {
+    pub(crate) fn until(time: SimTime) -> WaitFor {
+        WaitFor {
             until: Some(time),
-            ..Pause::END
+            ..WaitFor::END
         }
     }
 
-    pub(crate) fn for_news() -> Pause {
-        Pause {
-            news: true,
-            ..Pause::END
+    pub(crate) fn event() -> WaitFor {
+        WaitFor {
+            on_event: true,
+            ..WaitFor::END
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The plain consumer: polls, works on what it got, polls again.
+//! The plain consumer, which polls and processes records in a loop.
 
 use core::time::Duration;
 use std::sync::Arc;
@@ -7,15 +7,15 @@ use broker_core::types::Offset;
 use sim_events::history::SimTime;
 use sim_scenario::scenario::{ConsumerGroup, ConsumerStep, ScheduledStep, SeekTarget};
 
-use super::{Pause, Step};
+use super::{Driver, WaitFor};
 use crate::program::outcome::PollError;
 use crate::program::partition::TopicPartition;
-use crate::program::station::{Station, Wish};
+use crate::program::shared_state::{PartitionRequest, SharedState};
 
-/// How long a poll waits, where that makes a difference.
+/// The interval between polls of a consumer with a `group.id`, which needs them to auto-commit.
 const POLL: Duration = Duration::from_millis(500);
 
-/// Reads its partitions from the group's start for ever.
+/// Consumes its partitions indefinitely, from the group's start time.
 pub(crate) struct Reader {
     client: usize,
     group: Arc<ConsumerGroup>,
@@ -26,19 +26,18 @@ pub(crate) struct Reader {
 }
 
 enum State {
-    /// The scenario's ACLs, which come with its topics, do not exist yet.
+    /// Waiting for the scenario's ACLs, which are created along with its topics.
     AwaitingAcls,
-    /// Its time has not come.
+    /// Waiting for the start time.
     Beginning,
     Polling,
-    /// It works on what it got until then.
+    /// Processing the last poll's records until this time.
     Working(SimTime),
-    /// It has no place in the cluster any more.
+    /// The consumer has failed with a fatal group error.
     Ended,
 }
 
 impl Reader {
-    /// A reader that uses the consumer of `client`.
     pub(crate) fn new(
         client: usize,
         group: &Arc<ConsumerGroup>,
@@ -58,99 +57,103 @@ impl Reader {
         }
     }
 
-    /// Takes the steps of the schedule whose time has come, and returns when the next one is due.
-    fn take_steps(&mut self, station: &mut Station) -> Option<SimTime> {
+    /// Applies the schedule's steps that are due, and returns when the next one is.
+    fn apply_due_steps(&mut self, shared: &mut SharedState) -> Option<SimTime> {
         let group = Arc::clone(&self.group);
         for step in &group.schedule[self.steps..] {
             let due = SimTime::after(step.at);
-            if station.at.time < due {
+            if shared.at.time < due {
                 return Some(due);
             }
             self.steps += 1;
-            self.take(step, station);
+            self.apply_step(step, shared);
         }
         None
     }
 
-    /// One step, with those of the partitions that it is about.
-    fn take(&self, step: &ScheduledStep, station: &mut Station) {
-        let is_meant = |of: &&TopicPartition| step.partition.is_none_or(|index| of.partition.0 as u32 == index);
-        for partition in self.partitions.iter().filter(is_meant) {
-            let wish = match step.step {
-                ConsumerStep::Pause => Wish::Pause,
-                ConsumerStep::Resume => Wish::Resume,
-                ConsumerStep::Seek(SeekTarget::Beginning) => Wish::BEGINNING,
-                ConsumerStep::Seek(SeekTarget::End) => Wish::END,
-                ConsumerStep::Seek(SeekTarget::Offset(offset)) => Wish::Seek(Offset(offset.into())),
-                // A consumer without a position has nothing to go back from.
-                ConsumerStep::Seek(SeekTarget::Back(count)) => match station.position(self.client, partition) {
-                    Some(position) => Wish::Seek(Offset((position.0 - i64::from(count)).max(0))),
+    /// Applies one scheduled step to the partitions that it selects.
+    fn apply_step(&self, step: &ScheduledStep, shared: &mut SharedState) {
+        let is_selected = |of: &&TopicPartition| step.partition.is_none_or(|index| of.partition.0 as u32 == index);
+        for partition in self.partitions.iter().filter(is_selected) {
+            let request = match step.step {
+                ConsumerStep::Pause => PartitionRequest::Pause,
+                ConsumerStep::Resume => PartitionRequest::Resume,
+                ConsumerStep::Seek(SeekTarget::Beginning) => PartitionRequest::BEGINNING,
+                ConsumerStep::Seek(SeekTarget::End) => PartitionRequest::END,
+                ConsumerStep::Seek(SeekTarget::Offset(offset)) => PartitionRequest::Seek(Offset(offset.into())),
+                // A consumer without a position cannot seek relative to it.
+                ConsumerStep::Seek(SeekTarget::Back(count)) => match shared.position(self.client, partition) {
+                    Some(position) => PartitionRequest::Seek(Offset((position.0 - i64::from(count)).max(0))),
                     None => continue,
                 },
             };
-            station.wish(self.client, partition, wish);
+            shared.request(self.client, partition, request);
         }
     }
 
-    /// With `group.id` its consumer commits within polls (`enable.auto.commit`). Returns when to poll again for that.
-    fn commit_by_the_way(&self, station: &mut Station) -> Option<SimTime> {
+    /// Lets a consumer with a `group.id` auto-commit, which only happens inside a poll. Returns when to poll again.
+    fn auto_commit(&self, shared: &mut SharedState) -> Option<SimTime> {
         self.group.config.group_id.as_ref()?;
-        let now = station.local_time(self.client);
-        station.consumer(self.client).polled(now);
-        station.touch(self.client);
-        Some(station.at.time + POLL)
+        let now = shared.local_time(self.client);
+        shared.consumer(self.client).polled(now);
+        shared.touch(self.client);
+        Some(shared.at.time + POLL)
     }
 }
 
-impl Step for Reader {
-    fn step(&mut self, station: &mut Station) -> Pause {
+impl Driver for Reader {
+    fn step(&mut self, shared: &mut SharedState) -> WaitFor {
         loop {
             match self.state {
-                State::AwaitingAcls if !station.has_topics() => return Pause::for_news(),
+                State::AwaitingAcls if !shared.has_topics() => return WaitFor::event(),
                 State::AwaitingAcls => self.state = State::Beginning,
                 State::Beginning => {
                     let start = SimTime::after(self.group.start);
-                    if station.at.time < start {
-                        return Pause::until(start);
+                    if shared.at.time < start {
+                        return WaitFor::until(start);
                     }
-                    station.clients[self.client].consuming.group =
-                        self.group.config.group_id.as_deref().map(Into::into);
-                    station.assign(self.client, self.partitions.clone());
+                    shared.clients[self.client].consuming.group = self.group.config.group_id.as_deref().map(Into::into);
+                    shared.assign(self.client, self.partitions.clone());
                     self.state = State::Polling;
                 }
-                State::Working(until) if station.at.time < until => return Pause::until(until),
+                State::Working(until) if shared.at.time < until => return WaitFor::until(until),
                 State::Working(_) => self.state = State::Polling,
                 State::Polling => {
                     let until = self
-                        .take_steps(station)
+                        .apply_due_steps(shared)
                         .into_iter()
-                        .chain(self.commit_by_the_way(station))
+                        .chain(self.auto_commit(shared))
                         .min();
-                    match station.next_error(self.client) {
-                        // Without a reset policy the application decides: from where the logs part, or from the beginning.
+                    match shared.next_error(self.client) {
+                        // Without a reset policy the application must seek: to the diverging offset if it is known,
+                        // else to the beginning.
                         Some(PollError::NoOffset { partition } | PollError::OffsetOutOfRange { partition, .. }) => {
-                            station.wish(self.client, &partition, Wish::BEGINNING)
+                            shared.request(self.client, &partition, PartitionRequest::BEGINNING)
                         }
                         Some(PollError::LogTruncated {
                             partition, diverging, ..
-                        }) => station.wish(self.client, &partition, diverging.map_or(Wish::BEGINNING, Wish::Seek)),
+                        }) => shared.request(
+                            self.client,
+                            &partition,
+                            diverging.map_or(PartitionRequest::BEGINNING, PartitionRequest::Seek),
+                        ),
                         Some(PollError::Broker(_)) => {}
                         Some(PollError::Group(_)) => self.state = State::Ended,
-                        None => match station.take_records(self.client) {
+                        None => match shared.take_records(self.client) {
                             Some((_, count)) => {
                                 let records = u32::try_from(count).unwrap_or(u32::MAX);
-                                let of_each = self.group.processing + station.record_costs.read;
-                                let work = of_each.saturating_mul(records);
-                                self.state = State::Working(station.at.time + work);
+                                let per_record = self.group.processing + shared.record_costs.read;
+                                let work = per_record.saturating_mul(records);
+                                self.state = State::Working(shared.at.time + work);
                             }
                             None => {
-                                station.consumer(self.client).take_skipped();
-                                return Pause { until, news: true };
+                                shared.consumer(self.client).take_skipped();
+                                return WaitFor { until, on_event: true };
                             }
                         },
                     }
                 }
-                State::Ended => return Pause::END,
+                State::Ended => return WaitFor::END,
             }
         }
     }

@@ -7,31 +7,31 @@ use broker_core::protocol::Header;
 use broker_core::random::Random;
 use broker_core::types::{Timestamp, TopicName};
 use bytes::Bytes;
-use sim_events::mark;
+use sim_events::record_tags;
 use sim_scenario::scenario::{OddRecords, ProducerGroup, Template};
 use sim_schemas::Serializer;
 
-use crate::program::station::{JsonText, Station};
+use crate::program::shared_state::{JsonText, SharedState};
 
-/// The size of a large value. Kafka's and librdkafka's default limits just admit it.
+/// The size of a large value, in bytes. It is just within Kafka's and librdkafka's default limits.
 const LARGE: usize = 990_000;
 
-/// Makes the records of one producer.
-pub(super) struct RecordShape {
+/// Generates the records of one producer.
+pub(super) struct RecordGenerator {
     pub group: Arc<ProducerGroup>,
     topics: Vec<TopicName>,
     header_names: Vec<Bytes>,
-    /// The content of values, once the first has been made that needs any.
+    /// The source of compressible text for values, created on first use.
     text: Option<JsonText>,
     /// How many records were made.
     count: u64,
-    /// What a duplicate repeats.
+    /// The record that a duplicate would repeat.
     previous: Option<ProducerRecord>,
 }
 
-impl RecordShape {
-    pub fn new(group: &Arc<ProducerGroup>) -> RecordShape {
-        RecordShape {
+impl RecordGenerator {
+    pub fn new(group: &Arc<ProducerGroup>) -> RecordGenerator {
+        RecordGenerator {
             topics: group.topics.iter().map(|topic| topic.as_str().into()).collect(),
             header_names: (1..=group.headers)
                 .map(|number| Bytes::from(format!("header-{number}")))
@@ -43,40 +43,40 @@ impl RecordShape {
         }
     }
 
-    /// The next record. Nothing is drawn for what the group does not have.
+    /// Generates the next record. No random numbers are drawn for features that the group does not use.
     pub fn record(
         &mut self,
-        station: &mut Station,
+        shared: &mut SharedState,
         client: usize,
         mut key: Option<Bytes>,
         random: &mut Random,
     ) -> ProducerRecord {
         let group = &self.group;
-        let turn = (self.count % self.topics.len() as u64) as usize;
+        let index = (self.count % self.topics.len() as u64) as usize;
         let templates = group.templates();
         let template = (!templates.is_empty()).then(|| &templates[(self.count % templates.len() as u64) as usize]);
         let envelopes = group.given_envelopes();
         let envelope = self
             .count
             .checked_rem(envelopes.len() as u64)
-            .map(|turn| &envelopes[turn as usize]);
+            .map(|index| &envelopes[index as usize]);
         self.count += 1;
-        let uid = station.next_uid();
+        let uid = shared.next_uid();
         let (mut headers, mut value) = (Vec::new(), None);
         let is_tombstone = group.tombstones > 0.0 && random.chance(group.tombstones);
         match (template, is_tombstone) {
-            (None, true) => headers.push(mark::of_tombstone(uid)),
-            // Only a codec can tell text from a repeated byte, which is faster to write.
-            (None, false) if station.compresses || group.compression_ratio.is_some() => {
+            (None, true) => headers.push(record_tags::tombstone_header(uid)),
+            // Realistic text only matters with compression. Otherwise a repeated byte is faster to generate.
+            (None, false) if shared.compresses || group.compression_ratio.is_some() => {
                 let ratio = group.compression_ratio.unwrap_or(JsonText::RATIO);
                 let text = self.text.get_or_insert_with(|| JsonText::new(ratio, uid.0));
-                value = Some(station.text_value(uid, group.record_size as usize, text));
+                value = Some(shared.text_value(uid, group.record_size as usize, text));
             }
-            (None, false) => value = Some(station.value(uid, group.record_size as usize)),
+            (None, false) => value = Some(shared.value(uid, group.record_size as usize)),
             (Some(_), _) => {}
         }
         if template.is_some() || !group.header_values.is_empty() {
-            let (time, drawn) = (station.local_time(client).wall.0, random.next_u64());
+            let (time, drawn) = (shared.local_time(client).wall.0, random.next_u64());
             let drawn_key = key.clone().unwrap_or_default();
             let render = |template: &Template| Bytes::from(template.render(uid.0, &drawn_key, time, drawn));
             value = value.or_else(|| template.filter(|_| !is_tombstone).map(render));
@@ -88,7 +88,7 @@ impl RecordShape {
             }));
             if let Err(why) = serialize(group, &mut key, &mut value, render) {
                 let reason = format!("a record of `{}` does not fit its schema: {why}", group.name);
-                station.cut_off.get_or_insert(reason);
+                shared.cut_off.get_or_insert(reason);
             }
         }
         if !self.header_names.is_empty() {
@@ -101,11 +101,11 @@ impl RecordShape {
         }
         let behind = group.behind().as_millis() as u64;
         let timestamp = (behind > 0).then(|| {
-            let now = station.local_time(client).wall.0;
+            let now = shared.local_time(client).wall.0;
             Timestamp(now - random.within(0..=behind) as i64)
         });
         let mut record = ProducerRecord {
-            topic: self.topics[turn].clone(),
+            topic: self.topics[index].clone(),
             partition: None,
             key,
             value,
@@ -125,7 +125,7 @@ impl RecordShape {
     }
 }
 
-/// Puts a key and a value into the formats of the group's schemas, if it has any.
+/// Serializes a key and a value with the group's schemas, if it has any.
 fn serialize(
     group: &ProducerGroup,
     key: &mut Option<Bytes>,
@@ -148,7 +148,8 @@ fn serialize(
     Ok(())
 }
 
-/// Makes a record unusual, at the given rates. `previous` is the last one that was not a copy.
+/// Turns a record into a duplicate, or a keyless, unparsable or large one, at the rates in `odd`. `previous` is the
+/// last record that was not a duplicate.
 fn make_odd(
     record: &mut ProducerRecord,
     odd: &OddRecords,
@@ -178,7 +179,7 @@ fn make_odd(
     *previous = Some(record.clone());
 }
 
-/// A JSON object gets another field, and any other value trailing spaces.
+/// Pads a value to `LARGE` bytes: a JSON object with an extra field, and anything else with trailing spaces.
 fn padded(value: &[u8]) -> Vec<u8> {
     let fields = value.strip_prefix(b"{").filter(|rest| rest.contains(&b':'));
     let (mut padded, fill, end) = match fields {

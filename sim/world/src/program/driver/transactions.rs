@@ -5,12 +5,13 @@ use broker_core::random::Random;
 use sim_events::history::{Decision, SimTime};
 use sim_scenario::scenario::{OnFenced, Transactions};
 
-use super::Pause;
-use crate::program::station::{Call, CallId, RESTART_PAUSE, RETRY_PAUSE, Station};
+use super::WaitFor;
+use crate::program::shared_state::{Call, CallId, RESTART_PAUSE, RETRY_PAUSE, SharedState};
 
 /// Groups the records of one producer into transactions. Records of an aborted transaction are not sent again.
 ///
-/// The load sends only while [`Transactor::advance`] says so, and announces each record with [`Transactor::before_send`].
+/// The load sends only while [`Transactor::advance`] returns `Ok`, and calls [`Transactor::before_send`] before each
+/// record.
 pub(super) struct Transactor {
     client: usize,
     spec: Transactions,
@@ -20,7 +21,7 @@ pub(super) struct Transactor {
 }
 
 enum State {
-    /// This call is to be made then.
+    /// A call to make at the given time.
     Due(Call, SimTime),
     Calling(Call, CallId),
     Ready,
@@ -28,7 +29,7 @@ enum State {
         records: u32,
         ends: SimTime,
     },
-    /// The producer is of no more use, and the process ends then.
+    /// The producer has failed fatally, and its process ends at the given time.
     Failed(SimTime),
 }
 
@@ -42,18 +43,18 @@ impl Transactor {
         }
     }
 
-    /// Goes on with the call that is under way.
-    pub(super) fn advance(&mut self, station: &mut Station) -> Result<(), Pause> {
-        let now = station.at.time;
+    /// Advances the transactional call in progress, if any. `Ok` means that records may be sent.
+    pub(super) fn advance(&mut self, shared: &mut SharedState) -> Result<(), WaitFor> {
+        let now = shared.at.time;
         loop {
             self.state = match &self.state {
                 State::Ready | State::Open { .. } => return Ok(()),
-                State::Due(_, at) | State::Failed(at) if now < *at => return Err(Pause::until(*at)),
-                State::Due(call, _) => match station.call(self.client, call.clone()) {
+                State::Due(_, at) | State::Failed(at) if now < *at => return Err(WaitFor::until(*at)),
+                State::Due(call, _) => match shared.call(self.client, call.clone()) {
                     Ok(id) => State::Calling(call.clone(), id),
                     Err(error) => after_error(call, error, now),
                 },
-                State::Calling(call, id) => match station.call_result(self.client, *id).ok_or(Pause::for_news())? {
+                State::Calling(call, id) => match shared.call_result(self.client, *id).ok_or(WaitFor::event())? {
                     Ok(()) => {
                         self.has_committed = *call == Call::End(Decision::Commit);
                         State::Ready
@@ -61,20 +62,20 @@ impl Transactor {
                     Err(error) => after_error(call, error, now),
                 },
                 State::Failed(_) => {
-                    station.end_program_of(self.client, self.spec.on_fenced == OnFenced::Reinitialize);
-                    return Err(Pause::END);
+                    shared.end_program_of(self.client, self.spec.on_fenced == OnFenced::Reinitialize);
+                    return Err(WaitFor::END);
                 }
             };
         }
     }
 
-    /// A record is about to be sent, and begins a transaction if none is open.
-    pub(super) fn before_send(&mut self, station: &mut Station) {
-        let now = station.at.time;
+    /// Counts a record that is about to be sent, and begins a transaction if none is open.
+    pub(super) fn before_send(&mut self, shared: &mut SharedState) {
+        let now = shared.at.time;
         if matches!(self.state, State::Ready) {
             self.has_committed = false;
             let ends = now + self.spec.duration;
-            self.state = match station.begin_transaction(self.client) {
+            self.state = match shared.begin_transaction(self.client) {
                 Ok(()) => State::Open { records: 0, ends },
                 Err(_) => State::Failed(now + RESTART_PAUSE),
             };
@@ -87,7 +88,7 @@ impl Transactor {
         }
     }
 
-    /// When the open transaction is to end.
+    /// When the open transaction is due to end.
     pub(super) fn ends(&self) -> Option<SimTime> {
         match self.state {
             State::Open { ends, .. } => Some(ends),
@@ -95,7 +96,7 @@ impl Transactor {
         }
     }
 
-    /// Ends the open transaction, if there is one, with a commit or by chance with an abort.
+    /// Ends the open transaction, if any: aborts it with probability `abort_rate`, and otherwise commits it.
     pub(super) fn end(&mut self, random: &mut Random) {
         if self.ends().is_some() {
             match random.chance(self.spec.abort_rate) {
@@ -105,7 +106,7 @@ impl Transactor {
         }
     }
 
-    /// Ends the open transaction so, if there is one.
+    /// Ends the open transaction, if any, with `decision`.
     pub(super) fn decide(&mut self, decision: Decision) {
         if self.ends().is_some() {
             self.state = State::Due(Call::End(decision), SimTime::default());

@@ -1,10 +1,10 @@
-//! The aggregator: counts records by key and sends each new count on. Its counts are in memory and are reset when a
-//! partition is assigned to it.
+//! The aggregator: counts records by key, and produces each new count. The counts are in memory, and are reset when a
+//! partition is assigned.
 
 use broker_core::sorted::SortedMap;
 use sim_events::history::ProcessOutcome;
 
-use super::hands::Hands;
+use super::context::WorkerContext;
 use super::{Commits, Listener, POLL, poll};
 use crate::program::consumer::{ConsumerClient, RebalanceListener};
 use crate::program::outcome::PollError;
@@ -13,7 +13,7 @@ use crate::program::producer::{ProducerClient, ProducerRecord};
 
 /// Polls, counts, sends, commits once all counts of a poll are acknowledged.
 pub(super) async fn run(
-    mut hands: Hands,
+    mut worker: WorkerContext,
     consumer: &mut ConsumerClient,
     commits: &mut Commits,
     producer: &ProducerClient,
@@ -23,17 +23,17 @@ pub(super) async fn run(
         by_partition: SortedMap::new(),
         commits,
     };
-    while !hands.are_done(consumer) {
+    while !worker.is_done(consumer) {
         let records = poll(consumer, &mut counts, POLL).await?;
         if records.is_empty() {
-            counts.commits.without_work(consumer).await;
+            counts.commits.after_empty_poll(consumer).await;
             continue;
         }
         counts.commits.before_work(consumer, &records).await;
         let mut sends = Vec::new();
         for record in &records {
-            let work = hands.env.process(record);
-            if !hands.work_on(record).await {
+            let work = worker.env.process(record);
+            if !worker.work_on(record).await {
                 work.end(ProcessOutcome::Skipped);
                 continue;
             }
@@ -54,7 +54,7 @@ pub(super) async fn run(
     Ok(())
 }
 
-/// How many records of each key each partition brought.
+/// The number of records seen, per partition and key.
 struct Counts<'a> {
     by_partition: SortedMap<TopicPartition, SortedMap<Vec<u8>, u64>>,
     commits: &'a mut Commits,

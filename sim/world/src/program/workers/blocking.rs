@@ -4,31 +4,31 @@
 use sim_events::history::ProcessOutcome;
 use sim_scenario::scenario::WorkerProgram;
 
-use super::hands::Hands;
+use super::context::WorkerContext;
 use super::{Commits, copies, poll};
 use crate::program::consumer::ConsumerClient;
 use crate::program::outcome::PollError;
 use crate::program::producer::ProducerClient;
 use crate::program::received::ConsumerRecord;
 
-/// Polls, processes until it succeeds or must not, commits.
+/// Polls, processes each record with in-place retries, and commits.
 pub(super) async fn run(
-    mut hands: Hands,
+    mut worker: WorkerContext,
     consumer: &mut ConsumerClient,
     commits: &mut Commits,
     producer: Option<&ProducerClient>,
 ) -> Result<(), PollError> {
-    while !hands.are_done(consumer) && commits.can_go_on() {
+    while !worker.is_done(consumer) && commits.can_continue() {
         let timeout = commits.poll_timeout();
         let records = poll(consumer, commits, timeout).await?;
         if records.is_empty() {
-            commits.without_work(consumer).await;
+            commits.after_empty_poll(consumer).await;
             continue;
         }
         commits.before_work(consumer, &records).await;
-        for (place, record) in records.iter().enumerate() {
-            if !insist(&mut hands, commits, producer, consumer, record).await {
-                commits.give_back(consumer, &records[place..]);
+        for (index, record) in records.iter().enumerate() {
+            if !process_with_retries(&mut worker, commits, producer, consumer, record).await {
+                commits.rewind(consumer, &records[index..]);
                 break;
             }
         }
@@ -37,9 +37,10 @@ pub(super) async fn run(
     Ok(())
 }
 
-/// Tries until the record has an outcome. False if the worker has to end before that, or its transaction has failed.
-async fn insist(
-    hands: &mut Hands,
+/// Retries until the record succeeds or runs out of attempts. Returns false if the worker has to stop first, or its
+/// transaction has failed.
+async fn process_with_retries(
+    worker: &mut WorkerContext,
     commits: &mut Commits,
     producer: Option<&ProducerClient>,
     consumer: &ConsumerClient,
@@ -49,28 +50,28 @@ async fn insist(
         attempts,
         backoff,
         dead_letter_topic,
-    } = hands.group.program.clone()
+    } = worker.group.program.clone()
     else {
         unreachable!("only these programs run here");
     };
     for attempt in 1.. {
-        let work = hands.env.process_again(record, attempt);
-        if hands.work_on(record).await {
+        let work = worker.env.process_again(record, attempt);
+        if worker.work_on(record).await {
             work.done();
             return true;
         }
         if attempt == attempts {
             if let (Some(producer), Some(topic)) = (producer, &dead_letter_topic) {
-                return copies::hand_on(producer, commits, (record, work), topic, None).await;
+                return copies::forward(producer, commits, (record, work), topic, None).await;
             }
             work.end(ProcessOutcome::Skipped);
             return true;
         }
         work.end(ProcessOutcome::WillRetry);
-        if hands.are_done(consumer) {
+        if worker.is_done(consumer) {
             return false;
         }
-        hands.env.clock.sleep(backoff).await;
+        worker.env.clock.sleep(backoff).await;
     }
     unreachable!("the attempts are counted up to their number")
 }

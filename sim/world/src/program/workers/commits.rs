@@ -11,25 +11,26 @@ use sim_events::history::ProcessOutcome;
 use sim_scenario::scenario::{CommitMode, WorkerGroup};
 
 use super::transactions::Transactor;
-use super::{Listener, POLL, behind};
+use super::{Listener, POLL, next_offset};
 use crate::program::consumer::{ConsumerClient, RebalanceListener};
 use crate::program::partition::TopicPartition;
 use crate::program::received::ConsumerRecord;
 use crate::program::work::Work;
 
-/// When positions are committed. A commit that fails is not tried again at once: the next one brings newer positions,
-/// and whether partitions have moved is known after the next poll. If that brings nothing, the commit is still owed.
+/// Commits a worker's positions according to its commit mode. A failed commit is not retried immediately: the next
+/// commit carries newer positions, and only the next poll shows whether partitions have moved. If that poll is empty,
+/// the commit is retried then.
 pub(super) struct Commits {
     mode: CommitMode,
     library: Library,
-    owed: bool,
-    /// How the last commit that it waited for has ended.
+    needs_commit: bool,
+    /// The result of the last synchronous commit.
     error: ErrorCode,
-    /// The positions of new partitions are committed before any record is read.
+    /// Whether the positions of newly assigned partitions are committed before any record is read.
     commits_on_assignment: bool,
     /// With `commit_last_record`: the offset after the last record of each assigned partition.
     offsets: Option<SortedMap<TopicPartition, Offset>>,
-    /// With [`CommitMode::Transaction`].
+    /// Present with [`CommitMode::Transaction`].
     transactor: Option<Transactor>,
 }
 
@@ -39,7 +40,7 @@ impl Commits {
         Commits {
             mode: group.commit,
             library,
-            owed: false,
+            needs_commit: false,
             error: ErrorCode::None,
             commits_on_assignment: library.has(Behaviour::CommitsOnAssignment)
                 && group.consumer.auto_offset_reset == AutoOffsetReset::Latest
@@ -53,8 +54,8 @@ impl Commits {
         self.transactor.is_some()
     }
 
-    /// False once the transactional producer is of no more use.
-    pub(super) fn can_go_on(&self) -> bool {
+    /// False once the transactional producer has failed fatally.
+    pub(super) fn can_continue(&self) -> bool {
         self.transactor.as_ref().and_then(Transactor::failure).is_none()
     }
 
@@ -64,21 +65,22 @@ impl Commits {
         left.map_or(POLL, |left| left.min(POLL))
     }
 
-    /// These records were polled, and none of them is processed.
+    /// Called with the records of a poll, before any of them is processed.
     pub(super) async fn before_work(&mut self, consumer: &mut ConsumerClient, records: &[ConsumerRecord]) {
         if let Some(transactor) = &mut self.transactor {
             transactor.add(records);
         }
         if let Some(offsets) = &mut self.offsets {
-            offsets.extend(records.iter().map(behind));
+            offsets.extend(records.iter().map(next_offset));
         }
         if self.mode == CommitMode::Before {
             self.commit(consumer).await;
         }
     }
 
-    /// Whether the library gives the program an error in place of the records whose commit has just failed. The member
-    /// commits nothing more before it rejoins, so it reads them again. Those that outlast its generation arrive.
+    /// Whether the library returns an error instead of the records whose commit has just failed. The member commits
+    /// nothing more until it rejoins, so it then reads them again. Records that outlast the member's generation are
+    /// still delivered.
     pub(super) fn drops_records(&self, consumer: &ConsumerClient) -> bool {
         self.library.has(Behaviour::DropsUncommittedRecords)
             && self.mode == CommitMode::Before
@@ -86,18 +88,17 @@ impl Commits {
             && !consumer.assignment().is_empty()
     }
 
-    /// What this work sent in the transaction has failed. The rest of the poll need not be processed, because the abort will
-    /// bring all of it again.
+    /// Handles a failed send inside a transaction. The rest of the poll need not be processed, because it is all read
+    /// again after the abort.
     pub(super) fn send_failed(&mut self, work: Work) {
         work.end(ProcessOutcome::WillRetry);
         if let Some(transactor) = &mut self.transactor {
-            transactor.doom();
+            transactor.require_abort();
         }
     }
 
-    /// Moves the positions back to the first of these records in each partition, so that they are polled again and no
-    /// commit passes them.
-    pub(super) fn give_back(&mut self, consumer: &mut ConsumerClient, records: &[ConsumerRecord]) {
+    /// Seeks back to the first of `records` in each partition, so that they are polled again and no commit skips them.
+    pub(super) fn rewind(&mut self, consumer: &mut ConsumerClient, records: &[ConsumerRecord]) {
         let mut seen = Vec::new();
         for record in records {
             if !seen.contains(&record.partition) {
@@ -107,13 +108,13 @@ impl Commits {
                     offsets.insert(record.partition.clone(), record.offset());
                 }
                 if let Some(transactor) = &mut self.transactor {
-                    transactor.give_back(record);
+                    transactor.rewind(record);
                 }
             }
         }
     }
 
-    /// All that was polled is processed, or given back.
+    /// Called once every polled record has been processed or rewound.
     pub(super) async fn after_work(&mut self, consumer: &mut ConsumerClient) {
         match (self.mode, &mut self.transactor) {
             (CommitMode::After, _) => self.commit(consumer).await,
@@ -126,16 +127,16 @@ impl Commits {
         }
     }
 
-    /// A poll brought nothing.
-    pub(super) async fn without_work(&mut self, consumer: &mut ConsumerClient) {
-        if self.owed {
+    /// Called after an empty poll.
+    pub(super) async fn after_empty_poll(&mut self, consumer: &mut ConsumerClient) {
+        if self.needs_commit {
             self.commit(consumer).await;
         } else if matches!(self.mode, CommitMode::Async | CommitMode::Transaction) {
             self.after_work(consumer).await;
         }
     }
 
-    /// The worker ends, and its open transaction with it.
+    /// Ends the open transaction when the worker stops.
     pub(super) async fn finish(self, consumer: &mut ConsumerClient) -> Result<(), TransactionError> {
         let Some(mut transactor) = self.transactor else {
             return Ok(());
@@ -144,14 +145,15 @@ impl Commits {
         transactor.failure().map_or(Ok(()), Err)
     }
 
-    /// These partitions are no longer assigned. A later commit must not overwrite the offsets of their new owners.
+    /// Forgets partitions that are no longer assigned, so that a later commit cannot overwrite their new owners'
+    /// offsets.
     pub(super) fn forget(&mut self, partitions: &[TopicPartition]) {
         if let Some(offsets) = &mut self.offsets {
             offsets.retain(|partition, _| !partitions.contains(partition));
         }
     }
 
-    /// What to commit instead of the consumer's positions.
+    /// The offsets to commit instead of the consumer's positions, if any.
     fn explicit_offsets(&self) -> Option<Vec<(TopicPartition, Offset)>> {
         self.offsets.clone().map(Vec::from_iter)
     }
@@ -161,7 +163,7 @@ impl Commits {
             Some(offsets) => consumer.commit_offsets(&offsets).await,
             None => consumer.commit().await,
         };
-        self.owed = result.is_err();
+        self.needs_commit = result.is_err();
         self.error = result.map_or_else(|error| error.0, |()| ErrorCode::None);
     }
 }
@@ -174,10 +176,10 @@ impl Listener for Commits {
 
 impl RebalanceListener for Commits {
     async fn assigned(&mut self, _: &mut ConsumerClient, partitions: &[TopicPartition]) {
-        self.owed |= self.commits_on_assignment && !partitions.is_empty();
+        self.needs_commit |= self.commits_on_assignment && !partitions.is_empty();
     }
 
-    /// Polls happen between two batches: whatever was polled before is processed.
+    /// Committing is safe here: this runs inside a poll, when all earlier records have been processed.
     async fn revoked(&mut self, consumer: &mut ConsumerClient, partitions: &[TopicPartition]) {
         match &mut self.transactor {
             Some(transactor) => transactor.end(consumer).await,
@@ -189,7 +191,7 @@ impl RebalanceListener for Commits {
     async fn lost(&mut self, consumer: &mut ConsumerClient, partitions: &[TopicPartition]) {
         self.forget(partitions);
         if let Some(transactor) = &mut self.transactor {
-            transactor.doom();
+            transactor.require_abort();
             transactor.end(consumer).await;
         }
     }

@@ -9,11 +9,12 @@ use crate::program::producer::{ProducerClient, ProducerRecord};
 use crate::program::received::ConsumerRecord;
 use crate::program::work::Work;
 
-/// Ends failed work with an acknowledged copy of its record in `topic`: one to be tried again from `not_before` on, or without
-/// that a dead letter. False if the copy has failed, and its transaction with it.
+/// Copies a failed record to `topic`, and ends `work` once the copy is acknowledged. With `not_before`, the copy is a
+/// retry for that time, and otherwise a dead letter. Returns false if the send failed, and with it the transaction.
 ///
-/// Without a transaction it sends until a copy is acknowledged: a record without a copy would be lost, two copies are only two.
-pub(super) async fn hand_on(
+/// Without a transaction, the send is retried until it is acknowledged, because a duplicate is better than a lost
+/// record.
+pub(super) async fn forward(
     producer: &ProducerClient,
     commits: &mut Commits,
     (record, work): (&ConsumerRecord, Work),
@@ -29,9 +30,9 @@ pub(super) async fn hand_on(
         not_before,
         dead_letter: not_before.is_none(),
     };
-    // The record's headers are copied, except those of its last hop.
-    let theirs = hop::without_hop(record.headers());
-    let headers: Vec<Header> = theirs.cloned().chain(hop::headers(&hop)).collect();
+    // Copy the record's headers, except those that describe its previous hop.
+    let original = hop::without_hop(record.headers());
+    let headers: Vec<Header> = original.cloned().chain(hop::headers(&hop)).collect();
     loop {
         let delivery = producer.send(ProducerRecord::copy_of(record, topic).headers(headers.clone()));
         let uid = delivery.uid();

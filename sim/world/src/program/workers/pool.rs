@@ -1,5 +1,5 @@
-//! A plain worker whose records are processed side by side by a pool of tasks, while the highest position that was
-//! polled is committed on a timer. A known mistake: what is still in work then is passed over in a crash.
+//! A plain worker that processes records concurrently in a pool of tasks, and commits the highest polled position on a
+//! timer. This models a common mistake: a crash skips the records that are committed but still being processed.
 
 use core::time::Duration;
 use std::cell::RefCell;
@@ -11,7 +11,7 @@ use std::task::{Poll, Waker};
 use broker_core::config::millis;
 use sim_events::history::ProcessOutcome;
 
-use super::hands::Hands;
+use super::context::WorkerContext;
 use super::{Listener, POLL, poll};
 use crate::program::clock::Clock;
 use crate::program::consumer::{ConsumerClient, RebalanceListener};
@@ -19,28 +19,28 @@ use crate::program::outcome::PollError;
 use crate::program::partition::TopicPartition;
 use crate::program::received::ConsumerRecord;
 
-/// Records that wait for a task, for each task: more are not polled.
-const WAITING: usize = 4;
+/// The number of queued records per task above which the worker stops polling.
+const QUEUED_PER_TASK: usize = 4;
 
 /// The `auto.commit.interval.ms` of a library without a commit timer. The pool then uses Kafka's default.
 const NO_INTERVAL: u64 = i32::MAX as u64;
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Polls, hands over, commits by the clock.
-pub(super) async fn run(hands: Hands, consumer: &mut ConsumerClient, tasks: u32) -> Result<(), PollError> {
+/// Polls, queues the records for the tasks, and commits on a timer.
+pub(super) async fn run(worker: WorkerContext, consumer: &mut ConsumerClient, tasks: u32) -> Result<(), PollError> {
     let queue = Queue::default();
     for number in 1..=tasks {
-        // The task ends with the process; nobody waits for it.
-        drop(hands.env.spawn(work(queue.clone(), hands.of_task(number))));
+        // Detach the task, which ends with the process.
+        drop(worker.env.spawn(work(queue.clone(), worker.for_task(number))));
     }
-    let interval = match hands.group.consumer.auto_commit_interval_ms {
+    let interval = match worker.group.consumer.auto_commit_interval_ms {
         NO_INTERVAL.. => DEFAULT_INTERVAL,
         interval => millis(interval),
     };
-    let mut committed = hands.env.clock.now();
-    let clock = hands.env.clock.clone();
+    let mut committed = worker.env.clock.now();
+    let clock = worker.env.clock.clone();
     let mut ended = Ok(());
-    while !hands.are_done(consumer) {
+    while !worker.is_done(consumer) {
         match poll(consumer, &mut CommitPolled, POLL).await {
             Ok(records) => queue.put(records),
             Err(error) => {
@@ -48,7 +48,7 @@ pub(super) async fn run(hands: Hands, consumer: &mut ConsumerClient, tasks: u32)
                 break;
             }
         }
-        queue.shrink_to(WAITING * tasks as usize, &clock).await;
+        queue.shrink_to(QUEUED_PER_TASK * tasks as usize, &clock).await;
         if clock.now().0 - committed.0 >= interval.as_nanos() as u64 {
             committed = clock.now();
             let _ = consumer.commit().await;
@@ -59,19 +59,19 @@ pub(super) async fn run(hands: Hands, consumer: &mut ConsumerClient, tasks: u32)
     ended
 }
 
-async fn work(queue: Queue, mut hands: Hands) {
+async fn work(queue: Queue, mut worker: WorkerContext) {
     loop {
         let record = queue.take().await;
-        let work = hands.env.process(&record);
-        match hands.work_on(&record).await {
+        let work = worker.env.process(&record);
+        match worker.work_on(&record).await {
             true => work.done(),
             false => work.end(ProcessOutcome::Skipped),
         }
-        queue.0.borrow_mut().in_work -= 1;
+        queue.0.borrow_mut().in_progress -= 1;
     }
 }
 
-/// Commits what was polled, as its loop does.
+/// A listener that commits the polled positions on revocation, as the poll loop does on its timer.
 struct CommitPolled;
 
 impl Listener for CommitPolled {}
@@ -82,50 +82,50 @@ impl RebalanceListener for CommitPolled {
     }
 }
 
-/// Records on their way to the tasks of one process.
+/// The queue of records between the poll loop and the tasks of one process.
 #[derive(Clone, Default)]
-struct Queue(Rc<RefCell<Inside>>);
+struct Queue(Rc<RefCell<QueueState>>);
 
 #[derive(Default)]
-struct Inside {
+struct QueueState {
     records: VecDeque<ConsumerRecord>,
     idle: Vec<Waker>,
-    in_work: usize,
+    in_progress: usize,
 }
 
 impl Queue {
     fn put(&self, records: Vec<ConsumerRecord>) {
-        let mut inside = self.0.borrow_mut();
-        inside.records.extend(records);
-        for waker in std::mem::take(&mut inside.idle) {
+        let mut state = self.0.borrow_mut();
+        state.records.extend(records);
+        for waker in std::mem::take(&mut state.idle) {
             waker.wake();
         }
     }
 
     async fn take(&self) -> ConsumerRecord {
         poll_fn(|context| {
-            let mut inside = self.0.borrow_mut();
-            let Some(record) = inside.records.pop_front() else {
-                inside.idle.push(context.waker().clone());
+            let mut state = self.0.borrow_mut();
+            let Some(record) = state.records.pop_front() else {
+                state.idle.push(context.waker().clone());
                 return Poll::Pending;
             };
-            inside.in_work += 1;
+            state.in_progress += 1;
             Poll::Ready(record)
         })
         .await
     }
 
-    /// Waits until at most so many records wait.
-    async fn shrink_to(&self, most: usize, clock: &Clock) {
-        while self.0.borrow().records.len() > most {
+    /// Waits until at most `max` records are queued.
+    async fn shrink_to(&self, max: usize, clock: &Clock) {
+        while self.0.borrow().records.len() > max {
             clock.sleep(core::time::Duration::from_millis(5)).await;
         }
     }
 
-    /// Waits until nothing waits and nothing is in work.
+    /// Waits until the queue is empty and no record is being processed.
     async fn finish(&self, clock: &Clock) {
         self.shrink_to(0, clock).await;
-        while self.0.borrow().in_work > 0 {
+        while self.0.borrow().in_progress > 0 {
             clock.sleep(core::time::Duration::from_millis(5)).await;
         }
     }

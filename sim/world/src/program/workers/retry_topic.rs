@@ -1,12 +1,12 @@
 //! The retry-topic worker: a failed record goes to a retry topic, waits there, and after its last attempt goes to a
-//! dead-letter topic. Its partition goes on meanwhile, so that later records of its key overtake it.
+//! dead-letter topic. Its original partition continues meanwhile, so later records with the same key overtake it.
 
 use broker_core::sorted::SortedMap;
 use sim_events::history::SimTime;
 use sim_scenario::scenario::{CommitMode, WorkerProgram};
 
-use super::hands::Hands;
-use super::{Commits, Listener, behind, copies, poll};
+use super::context::WorkerContext;
+use super::{Commits, Listener, copies, next_offset, poll};
 use crate::program::consumer::{ConsumerClient, RebalanceListener};
 use crate::program::hop;
 use crate::program::outcome::PollError;
@@ -15,9 +15,9 @@ use crate::program::producer::ProducerClient;
 use crate::program::received::ConsumerRecord;
 use crate::program::work::Work;
 
-/// Polls, processes, hands failures on, commits.
+/// Polls, processes, forwards failed records, and commits.
 pub(super) async fn run(
-    mut hands: Hands,
+    mut worker: WorkerContext,
     consumer: &mut ConsumerClient,
     commits: &mut Commits,
     producer: &ProducerClient,
@@ -26,8 +26,8 @@ pub(super) async fn run(
         parked: SortedMap::new(),
         commits,
     };
-    while !hands.are_done(consumer) && waiting.commits.can_go_on() {
-        let now = hands.env.clock.now();
+    while !worker.is_done(consumer) && waiting.commits.can_continue() {
+        let now = worker.env.clock.now();
         waiting.resume_due(now, consumer);
         let until_due = waiting
             .next_due()
@@ -40,7 +40,7 @@ pub(super) async fn run(
         )
         .await?;
         if records.is_empty() {
-            waiting.commits.without_work(consumer).await;
+            waiting.commits.after_empty_poll(consumer).await;
             continue;
         }
         waiting.commits.before_work(consumer, &records).await;
@@ -49,14 +49,14 @@ pub(super) async fn run(
                 continue;
             }
             let not_before = hop::read(record.headers()).and_then(|hop| hop.not_before);
-            if let Some(due) = not_before.filter(|due| *due > hands.env.clock.now()) {
+            if let Some(due) = not_before.filter(|due| *due > worker.env.clock.now()) {
                 waiting.park(consumer, record, due);
                 continue;
             }
-            let work = hands.env.process(record);
-            if hands.work_on(record).await {
+            let work = worker.env.process(record);
+            if worker.work_on(record).await {
                 work.done();
-            } else if !hand_on(&hands, producer, waiting.commits, consumer, (record, work)).await {
+            } else if !forward(&worker, producer, waiting.commits, consumer, (record, work)).await {
                 break;
             }
         }
@@ -65,9 +65,10 @@ pub(super) async fn run(
     Ok(())
 }
 
-/// Copies a failed record to where it belongs, and says so. False if its transaction has failed.
-async fn hand_on(
-    hands: &Hands,
+/// Copies a failed record to the retry or dead-letter topic, and ends `work`. Returns false if the transaction has
+/// failed.
+async fn forward(
+    worker: &WorkerContext,
     producer: &ProducerClient,
     commits: &mut Commits,
     consumer: &mut ConsumerClient,
@@ -79,18 +80,18 @@ async fn hand_on(
         retry_topic,
         dead_letter_topic,
         copy_first,
-    } = &hands.group.program
+    } = &worker.group.program
     else {
         unreachable!("only these programs run here");
     };
-    if !copy_first && hands.group.commit == CommitMode::After {
-        let _ = consumer.commit_offsets(&[behind(record)]).await;
+    if !copy_first && worker.group.commit == CommitMode::After {
+        let _ = consumer.commit_offsets(&[next_offset(record)]).await;
     }
     let (topic, not_before) = match work.attempt() < *attempts {
-        true => (retry_topic, Some(hands.env.clock.now() + *backoff)),
+        true => (retry_topic, Some(worker.env.clock.now() + *backoff)),
         false => (dead_letter_topic, None),
     };
-    copies::hand_on(producer, commits, (record, work), topic, not_before).await
+    copies::forward(producer, commits, (record, work), topic, not_before).await
 }
 
 /// Partitions that are paused because their next record is not due.
@@ -104,10 +105,10 @@ impl Waiting<'_> {
         self.parked.contains_key(partition)
     }
 
-    /// The partition waits for this record, which is polled again when it is due.
+    /// Pauses the record's partition and seeks back, so that the record is polled again when it is due.
     fn park(&mut self, consumer: &mut ConsumerClient, record: &ConsumerRecord, due: SimTime) {
         consumer.pause(std::slice::from_ref(&record.partition));
-        self.commits.give_back(consumer, std::slice::from_ref(record));
+        self.commits.rewind(consumer, std::slice::from_ref(record));
         self.parked.insert(record.partition.clone(), due);
     }
 

@@ -12,19 +12,19 @@ use broker_core::config::{AcknowledgementMode, ConsumerConfig};
 use sim_events::history::{ProcessOutcome, SimTime};
 use sim_scenario::scenario::{CommitMode, OnFailure, ShareMember};
 
-use super::hands::Hands;
+use super::context::WorkerContext;
 use super::{Exit, POLL};
 use crate::program::clock::Clock;
 use crate::program::producer::{ProducerClient, ProducerRecord};
 use crate::program::received::ConsumerRecord;
 use crate::program::share_consumer::ShareConsumerClient;
-use crate::program::station::RETRY_PAUSE;
+use crate::program::shared_state::RETRY_PAUSE;
 
-/// Polls, processes and acknowledges, until the worker has to end or its group refuses it.
-pub(super) async fn run(mut hands: Hands, number: u32, member: &ShareMember) -> Exit {
-    let group = Arc::clone(&hands.group);
-    let mut consumer = hands.env.share_consumer(ConsumerConfig {
-        // A share group's reset policy is a config of the group.
+/// Polls, processes and acknowledges, until the worker has to stop or its group rejects it.
+pub(super) async fn run(mut worker: WorkerContext, number: u32, member: &ShareMember) -> Exit {
+    let group = Arc::clone(&worker.group);
+    let mut consumer = worker.env.share_consumer(ConsumerConfig {
+        // A share group takes its reset policy from the group's config, not the consumer's.
         auto_offset_reset: ConsumerConfig::default().auto_offset_reset,
         ..group.consumer_of(number)
     });
@@ -32,7 +32,7 @@ pub(super) async fn run(mut hands: Hands, number: u32, member: &ShareMember) -> 
     let output = group
         .outputs()
         .next()
-        .map(|topic| (hands.env.producer(group.producer_of(number)), topic));
+        .map(|topic| (worker.env.producer(group.producer_of(number)), topic));
     let is_explicit = group.consumer.share_acknowledgement_mode == AcknowledgementMode::Explicit;
     let acknowledges_each = is_explicit && group.commit != CommitMode::Before;
     let on_failure = if acknowledges_each {
@@ -42,16 +42,16 @@ pub(super) async fn run(mut hands: Hands, number: u32, member: &ShareMember) -> 
     };
     let mut holder = Holder {
         consumer,
-        clock: hands.env.clock.clone(),
+        clock: worker.env.clock.clone(),
         records: VecDeque::new(),
         renewal: member.renew,
         polled_at: SimTime::default(),
     };
     let mut exit = Exit::Done;
-    while !hands.should_stop() {
+    while !worker.should_stop() {
         match holder.poll(POLL).await {
             Ok(()) | Err(ShareError::Broker(_)) => {}
-            // Its user may get the ACL back.
+            // The worker's user may get its ACL back.
             Err(ShareError::Group(error)) if error.is_denial() => {
                 exit = Exit::Restart;
                 break;
@@ -62,7 +62,7 @@ pub(super) async fn run(mut hands: Hands, number: u32, member: &ShareMember) -> 
             holder.accept_in_advance(is_explicit).await;
         }
         while let Some(record) = holder.records.front().cloned() {
-            let job = pin!(process(&mut hands, &record, output.as_ref(), on_failure));
+            let job = pin!(process(&mut worker, &record, output.as_ref(), on_failure));
             let is_processed = holder.renew_during(job).await;
             if holder.remove(&record) && acknowledges_each {
                 let result = match on_failure {
@@ -84,15 +84,15 @@ pub(super) async fn run(mut hands: Hands, number: u32, member: &ShareMember) -> 
     exit
 }
 
-/// Makes one attempt at a record, and waits for the ack of its output. False if the attempt fails.
+/// Processes a record once, and waits until its output is acknowledged. Returns false if the attempt fails.
 async fn process(
-    hands: &mut Hands,
+    worker: &mut WorkerContext,
     record: &ConsumerRecord,
     output: Option<&(ProducerClient, &str)>,
     on_failure: OnFailure,
 ) -> bool {
-    let work = hands.env.process(record);
-    if !hands.work_on(record).await {
+    let work = worker.env.process(record);
+    if !worker.work_on(record).await {
         work.end(match on_failure {
             OnFailure::Release => ProcessOutcome::WillRetry,
             OnFailure::Reject | OnFailure::Accept => ProcessOutcome::Skipped,
@@ -102,7 +102,7 @@ async fn process(
     if let Some((producer, topic)) = output {
         let copy = ProducerRecord::copy_of(record, topic).output_of(&work);
         while producer.send(copy.clone()).await.is_err() {
-            hands.env.clock.sleep(RETRY_PAUSE).await;
+            worker.env.clock.sleep(RETRY_PAUSE).await;
         }
     }
     work.done();
@@ -126,7 +126,7 @@ impl Holder {
         Ok(())
     }
 
-    /// At most once: a record is processed only if its accept has succeeded.
+    /// Accepts the records before processing them (at most once), and drops those whose acknowledgement failed.
     async fn accept_in_advance(&mut self, is_explicit: bool) {
         for record in self.records.iter().filter(|_| is_explicit) {
             self.consumer.accept(record).expect("the record is from the last poll");
@@ -154,17 +154,17 @@ impl Holder {
             for record in self.records.drain(..) {
                 self.consumer.renew(&record).expect("the record is from the last poll");
             }
-            // A poll that had to send the renewals itself would go on to fetch more records.
+            // Commit the renewals first. A poll that had to send them itself would also fetch more records.
             _ = self.consumer.commit().await;
             while let Err(ShareError::Broker(_)) = self.poll(Duration::ZERO).await {}
         }
     }
 
-    /// Takes a finished record out. False if a failed renewal has cost the worker its lock.
+    /// Removes a finished record. Returns false if the worker had lost the record's lock through a failed renewal.
     fn remove(&mut self, record: &ConsumerRecord) -> bool {
-        let is_it =
+        let is_same =
             |held: &ConsumerRecord| held.partition_id() == record.partition_id() && held.offset() == record.offset();
-        let index = self.records.iter().position(is_it);
+        let index = self.records.iter().position(is_same);
         index.and_then(|index| self.records.remove(index)).is_some()
     }
 }

@@ -15,7 +15,7 @@ use crate::program::env::Env;
 use crate::program::partition::TopicPartition;
 use crate::program::producer::ProducerClient;
 use crate::program::received::ConsumerRecord;
-use crate::program::station::RETRY_PAUSE;
+use crate::program::shared_state::RETRY_PAUSE;
 
 /// Groups whole polls into transactions, and rewinds the consumer when one is aborted.
 pub(super) struct Transactor {
@@ -23,24 +23,24 @@ pub(super) struct Transactor {
     spec: Transactions,
     clock: Clock,
     random: Random,
-    open: Option<Open>,
+    open: Option<OpenTransaction>,
     failure: Option<TransactionError>,
 }
 
-struct Open {
-    /// Where it began to read each partition, and the offset after the last record that it has taken there.
+struct OpenTransaction {
+    /// For each input partition: the first offset in this transaction, and the offset after the last.
     inputs: SortedMap<TopicPartition, (Offset, Offset)>,
     records: usize,
     ends: SimTime,
-    /// It must not be committed.
-    is_doomed: bool,
+    /// Whether the transaction must be aborted.
+    must_abort: bool,
 }
 
 impl Transactor {
     /// Initializes the producer.
     pub(super) async fn start(env: &mut Env, producer: ProducerClient, spec: Transactions) -> Transactor {
         let clock = env.clock.clone();
-        let failure = until_it_ends(&clock, async || producer.init_transactions().await)
+        let failure = retry_on_timeout(&clock, async || producer.init_transactions().await)
             .await
             .err();
         Transactor {
@@ -53,17 +53,17 @@ impl Transactor {
         }
     }
 
-    /// Why the producer is of no more use.
+    /// The producer's fatal error, if any.
     pub(super) fn failure(&self) -> Option<TransactionError> {
         self.failure
     }
 
-    /// How long the open transaction may still take records.
+    /// How much longer the open transaction accepts records.
     pub(super) fn time_left(&self) -> Option<Duration> {
         Some(self.open.as_ref()?.ends.since(self.clock.now()))
     }
 
-    /// These records are processed in the open transaction, or in a new one.
+    /// Adds `records` to the open transaction, and begins one if necessary.
     pub(super) fn add(&mut self, records: &[ConsumerRecord]) {
         if self.open.is_none()
             && let Err(error) = self.producer.begin_transaction()
@@ -72,11 +72,11 @@ impl Transactor {
             return;
         }
         let now = self.clock.now();
-        let open = self.open.get_or_insert_with(|| Open {
+        let open = self.open.get_or_insert_with(|| OpenTransaction {
             inputs: SortedMap::new(),
             records: 0,
             ends: now + self.spec.duration,
-            is_doomed: false,
+            must_abort: false,
         });
         for record in records {
             let read = (record.offset(), record.offset());
@@ -88,8 +88,8 @@ impl Transactor {
         }
     }
 
-    /// This record and those after it in its partition are not part of the open transaction after all.
-    pub(super) fn give_back(&mut self, record: &ConsumerRecord) {
+    /// Removes `record`, and the later records of its partition, from the open transaction.
+    pub(super) fn rewind(&mut self, record: &ConsumerRecord) {
         if let Some(open) = &mut self.open
             && let Some((_, next)) = open.inputs.get_mut(&record.partition)
         {
@@ -97,17 +97,17 @@ impl Transactor {
         }
     }
 
-    /// The open transaction is due to be aborted.
-    pub(super) fn doom(&mut self) {
+    /// Marks the open transaction to be aborted as soon as possible.
+    pub(super) fn require_abort(&mut self) {
         if let Some(open) = &mut self.open {
-            (open.is_doomed, open.ends) = (true, SimTime::default());
+            (open.must_abort, open.ends) = (true, SimTime::default());
         }
     }
 
-    /// Ends the open transaction, if there is one. All that was polled is processed or given back.
+    /// Ends the open transaction, if any. Every polled record must have been processed or rewound.
     pub(super) async fn end(&mut self, consumer: &mut ConsumerClient) {
         let Some(open) = self.open.take() else { return };
-        if !open.is_doomed && self.commit(consumer, &open).await {
+        if !open.must_abort && self.commit(consumer, &open).await {
             return;
         }
         for (partition, (first, _)) in &open.inputs {
@@ -119,9 +119,9 @@ impl Transactor {
     }
 
     /// False unless the transaction is known to be committed.
-    async fn commit(&mut self, consumer: &ConsumerClient, open: &Open) -> bool {
-        // The position is also past the markers that follow. A partition that was lost meanwhile has none, and it is up
-        // to the group to refuse its offset.
+    async fn commit(&mut self, consumer: &ConsumerClient, open: &OpenTransaction) -> bool {
+        // Prefer the consumer's position, which is also past any trailing markers. A partition that was lost meanwhile
+        // has no position, and the group is responsible for rejecting its offset.
         let position = |(partition, (_, next)): (&TopicPartition, &(Offset, Offset))| {
             (partition.clone(), consumer.position(partition).unwrap_or(*next))
         };
@@ -131,11 +131,11 @@ impl Transactor {
             false => consumer.group_metadata().without_member(),
         };
         let sent = self.producer.send_offsets_to_transaction(&offsets, &group).await;
-        // If that error is fatal, the abort fails with it too.
+        // If sending the offsets failed fatally, the abort reports the same error.
         if sent.is_err() || self.random.chance(self.spec.abort_rate) {
             return false;
         }
-        let committed = until_it_ends(&self.clock, async || self.producer.commit_transaction().await).await;
+        let committed = retry_on_timeout(&self.clock, async || self.producer.commit_transaction().await).await;
         self.failure = committed
             .err()
             .filter(|error| !matches!(error, TransactionError::Abortable(_)));
@@ -144,7 +144,7 @@ impl Transactor {
 }
 
 /// Repeats a call for as long as it times out.
-async fn until_it_ends(
+async fn retry_on_timeout(
     clock: &Clock,
     call: impl AsyncFn() -> Result<(), TransactionError>,
 ) -> Result<(), TransactionError> {

@@ -6,7 +6,7 @@ use core::time::Duration;
 use sim_events::history::ProcessOutcome;
 
 use super::commits::Commits;
-use super::hands::Hands;
+use super::context::WorkerContext;
 use super::poll;
 use crate::program::consumer::ConsumerClient;
 use crate::program::outcome::PollError;
@@ -19,24 +19,24 @@ const BACKOFF: Duration = Duration::from_millis(100);
 
 /// Polls, processes, sends, commits.
 pub(super) async fn run(
-    mut hands: Hands,
+    mut worker: WorkerContext,
     consumer: &mut ConsumerClient,
     commits: &mut Commits,
     producer: &ProducerClient,
     output_topic: &str,
 ) -> Result<(), PollError> {
-    while !hands.are_done(consumer) && commits.can_go_on() {
+    while !worker.is_done(consumer) && commits.can_continue() {
         let timeout = commits.poll_timeout();
         let records = poll(consumer, commits, timeout).await?;
         if records.is_empty() {
-            commits.without_work(consumer).await;
+            commits.after_empty_poll(consumer).await;
             continue;
         }
         commits.before_work(consumer, &records).await;
         let mut unacknowledged = Vec::new();
         for (index, record) in records.iter().enumerate() {
-            let Some(work) = insist(&mut hands, consumer, record).await else {
-                commits.give_back(consumer, &records[index..]);
+            let Some(work) = process_with_retries(&mut worker, consumer, record).await else {
+                commits.rewind(consumer, &records[index..]);
                 break;
             };
             let output = ProducerRecord::copy_of(record, output_topic).output_of(&work);
@@ -44,7 +44,7 @@ pub(super) async fn run(
             let is_taken = delivery.enqueued().await.is_ok();
             match (commits.is_transactional(), is_taken) {
                 (false, _) => unacknowledged.push((delivery, output, work)),
-                // The commit waits for the acknowledgement.
+                // No need to await the send: the transaction's commit waits for it.
                 (true, true) => work.done(),
                 (true, false) => {
                     commits.send_failed(work);
@@ -54,7 +54,7 @@ pub(super) async fn run(
         }
         for (mut delivery, output, work) in unacknowledged {
             while delivery.await.is_err() {
-                hands.env.clock.sleep(BACKOFF).await;
+                worker.env.clock.sleep(BACKOFF).await;
                 delivery = producer.send(output.clone());
             }
             work.done();
@@ -64,19 +64,23 @@ pub(super) async fn run(
     Ok(())
 }
 
-/// Tries until an attempt succeeds, and returns it. `None` if the worker has to end before that.
-async fn insist(hands: &mut Hands, consumer: &ConsumerClient, record: &ConsumerRecord) -> Option<Work> {
+/// Retries until an attempt succeeds, and returns that attempt. `None` if the worker has to stop first.
+async fn process_with_retries(
+    worker: &mut WorkerContext,
+    consumer: &ConsumerClient,
+    record: &ConsumerRecord,
+) -> Option<Work> {
     let mut attempt = 0;
     loop {
         attempt += 1;
-        let work = hands.env.process_again(record, attempt);
-        if hands.work_on(record).await {
+        let work = worker.env.process_again(record, attempt);
+        if worker.work_on(record).await {
             return Some(work);
         }
         work.end(ProcessOutcome::WillRetry);
-        if hands.are_done(consumer) {
+        if worker.is_done(consumer) {
             return None;
         }
-        hands.env.clock.sleep(BACKOFF).await;
+        worker.env.clock.sleep(BACKOFF).await;
     }
 }

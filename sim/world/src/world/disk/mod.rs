@@ -1,7 +1,7 @@
-//! The disk of one node: what its processes see (the page cache), and what a power loss leaves.
+//! The disk of one node: the contents that its processes see (the page cache), and those that survive a power loss.
 //!
-//! Implements the contract of [`broker_core::disk`]. Time is not its business: the world asks for an
-//! operation when it is taken, and says when a sync or a replacement is done.
+//! Implements the contract of [`broker_core::disk`], without any timing. The world applies an operation when it starts,
+//! and reports when a sync or a replacement has completed.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -12,95 +12,96 @@ use broker_core::sorted::{IndexedMap, SortedMap};
 use broker_core::types::{Offset, TopicPartition};
 use bytes::Bytes;
 
-use super::piece::{self, Piece};
+use super::chunk::{self, Chunk};
 use super::rope::Rope;
 
-/// A disk that holds more than this compresses its segments. Smaller trials keep the time that this takes.
+/// A disk that holds more than this many bytes compresses its segments. Smaller trials save the CPU time.
 const LARGE_DISK: u64 = 128 << 20;
-/// So does a disk that has had more operations than this, since small writes take more memory than their bytes.
+/// A disk also compresses after this many operations, since each small write has a memory overhead.
 const MANY_OPERATIONS: u64 = 100_000;
-/// The number of pending changes for which a file keeps room after a sync.
+/// The capacity that a file keeps for pending changes after a sync.
 const PENDING_CAPACITY: usize = 256;
 
 /// All files of a node.
 #[derive(Default)]
 pub struct Disk {
     files: IndexedMap<FileName, Box<File>>,
-    /// Counts operations; a sync covers those with a lower number.
+    /// The sequence number of the latest operation. A sync covers all operations up to the number at which it began.
     sequence: u64,
-    /// The names that were made or removed and that no sync has made durable yet: by folder, in order.
+    /// The file creations and removals that are not durable yet, in order, keyed by folder.
     names: BTreeMap<Option<TopicPartition>, Vec<(u64, FileName)>>,
-    /// Bytes of all files as processes see them.
+    /// The total size of all files as processes see them, in bytes.
     size: u64,
-    /// How many of these are segments.
+    /// The number of files that are log segments.
     segments: u64,
-    /// Whether it has begun to compress its files.
+    /// Whether the disk has begun to compress its files.
     is_compressing: bool,
 }
 
-/// One file, twice.
+/// A file's cached and durable contents.
 #[derive(Default)]
 struct File {
-    /// What processes see; none if there is no such file for them.
+    /// The contents that processes see. `None` if the file does not exist for them.
     cache: Option<Rope>,
-    /// What is on the medium for certain; none if the name is not.
+    /// The contents that are certain to survive a power loss. `None` if the file's existence is not durable.
     durable: Option<Rope>,
-    /// What leads from the durable content to the cached one, in order.
+    /// The changes that lead from the durable contents to the cached ones, in order, with their sequence numbers.
     pending: VecDeque<(u64, Pending)>,
-    /// Bytes of the pending writes.
+    /// The number of bytes written since the last sync began.
     dirty: u64,
-    /// The point of the latest sync that has begun.
+    /// The sequence number at which the latest sync began.
     last_sync: u64,
-    /// The memory that its writes have taken since it was last compressed.
+    /// The memory that writes have taken since the file was last compressed, in bytes.
     uncompressed: u64,
 }
 
 /// A change that is not durable yet.
 enum Pending {
-    Write { at: u64, piece: Piece },
+    Write { at: u64, chunk: Chunk },
     Truncate { len: u64 },
     Replace { bytes: Bytes },
     Remove,
 }
 
 impl Pending {
-    /// The base offset of the batch that it writes, with which the batch begins.
+    /// For a write of a batch, the batch's base offset, which is in its first eight bytes.
     fn writes_batch(&self) -> Option<Offset> {
-        let Pending::Write { piece, .. } = self else {
+        let Pending::Write { chunk, .. } = self else {
             return None;
         };
-        piece
+        chunk
             .bytes()
             .first_chunk()
             .map(|base| Offset(i64::from_be_bytes(*base)))
     }
 
-    /// Makes the change in an image of its file.
+    /// Applies the change to `image`, the contents of its file.
     fn apply(&self, image: &mut Option<Rope>) {
         match self {
-            Pending::Write { at, piece } => image.get_or_insert_default().write(*at, piece.clone()),
+            Pending::Write { at, chunk } => image.get_or_insert_default().write(*at, chunk.clone()),
             Pending::Truncate { len } => image.get_or_insert_default().truncate(*len),
             Pending::Replace { bytes } => image.insert(Rope::default()).write(0, bytes.clone().into()),
             Pending::Remove => *image = None,
         }
     }
 
-    /// How many bytes it writes in place.
+    /// The number of bytes that the change writes in place.
     fn written(&self) -> u64 {
         match self {
-            Pending::Write { piece, .. } => piece.len() as u64,
+            Pending::Write { chunk, .. } => chunk.len() as u64,
             Pending::Truncate { .. } | Pending::Replace { .. } | Pending::Remove => 0,
         }
     }
 }
 
-/// Everything up to here is covered by a sync, once that is done.
+/// The sequence number of the last operation that a sync covers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct SyncPoint(u64);
 
 impl Disk {
-    /// Carries out an operation in no time, for who has no world around the disk. `None` if it is one that is not answered.
-    pub fn carry_out(&mut self, what: DiskOp) -> Option<DiskReply> {
+    /// Carries out an operation instantly, for callers without a simulated world. `None` for an operation that has no
+    /// reply.
+    pub fn execute(&mut self, what: DiskOp) -> Option<DiskReply> {
         match what {
             DiskOp::List => return Some(DiskReply::Files(self.list())),
             DiskOp::Read { file, at, len } => return Some(DiskReply::Data(self.read(file, at, len))),
@@ -122,7 +123,7 @@ impl Disk {
         None
     }
 
-    /// Every file with its length, by name.
+    /// Every file with its length, sorted by name.
     pub fn list(&self) -> Vec<(FileName, u64)> {
         let seen = self.files.iter();
         seen.filter_map(|(name, file)| Some((*name, file.cache.as_ref()?.len())))
@@ -134,16 +135,16 @@ impl Disk {
         self.slice(name, at, len).join()
     }
 
-    /// The same, in pieces that are not joined yet.
+    /// Like [`Disk::read`], but without joining the chunks.
     pub(super) fn slice(&self, name: FileName, at: u64, len: u64) -> Rope {
         let cache = self.files.get(&name).and_then(|file| file.cache.as_ref());
         cache.map_or_else(Rope::default, |cache| cache.slice(at, len))
     }
 
-    /// Puts `bytes` at `at` of the cached file.
+    /// Writes `bytes` at position `at` of the cached file.
     ///
     /// # Panics
-    /// When `at` lies behind the end of the file: machines never leave holes.
+    /// If `at` is past the end of the file: state machines never leave holes.
     #[inline]
     pub(super) fn write(&mut self, name: FileName, at: u64, bytes: Bytes) {
         self.sequence += 1;
@@ -165,10 +166,10 @@ impl Disk {
         cache.write(at, bytes.clone().into());
         self.size += cache.len() - before;
         file.dirty += bytes.len() as u64;
-        file.uncompressed += (bytes.len() + piece::PIECE_OVERHEAD) as u64;
-        let piece = bytes.into();
-        file.pending.push_back((self.sequence, Pending::Write { at, piece }));
-        if file.is_due() && is_large(self.size, self.sequence) {
+        file.uncompressed += (bytes.len() + chunk::CHUNK_OVERHEAD) as u64;
+        let chunk = bytes.into();
+        file.pending.push_back((self.sequence, Pending::Write { at, chunk }));
+        if file.should_compress() && is_large(self.size, self.sequence) {
             file.compress();
             if !self.is_compressing {
                 self.start_compressing();
@@ -181,13 +182,13 @@ impl Disk {
     fn start_compressing(&mut self) {
         self.is_compressing = true;
         for file in self.files.values_mut() {
-            if file.is_due() {
+            if file.should_compress() {
                 file.compress();
             }
         }
     }
 
-    /// Cuts the cached file, if it is there.
+    /// Truncates the cached file, if it exists.
     pub(super) fn truncate(&mut self, name: FileName, len: u64) {
         self.sequence += 1;
         let Some(file) = self.files.get_mut(&name) else { return };
@@ -197,7 +198,8 @@ impl Disk {
         file.pending.push_back((self.sequence, Pending::Truncate { len }));
     }
 
-    /// Gives the cached file a second name, durable once synced. The bytes count twice until the first name goes.
+    /// Gives the cached file a second name, which is durable once synced. The bytes count twice until the first name is
+    /// removed.
     pub(super) fn link(&mut self, name: FileName, link: FileName) {
         if let Some(cache) = self.files.get(&name).and_then(|file| file.cache.clone()) {
             self.size += cache.len();
@@ -206,7 +208,7 @@ impl Disk {
         }
     }
 
-    /// Removes the cached file, if it is there.
+    /// Removes the cached file, if it exists.
     pub(super) fn remove(&mut self, name: FileName) {
         self.sequence += 1;
         let Some(file) = self.files.get_mut(&name) else { return };
@@ -236,7 +238,7 @@ impl Disk {
         SyncPoint(self.sequence)
     }
 
-    /// Begins a sync: what it covers, and how many bytes it has to write.
+    /// Begins a sync. Returns the point that it covers, and the number of bytes that it has to write.
     pub(super) fn sync(&mut self, name: FileName) -> (SyncPoint, u64) {
         let dirty = self.files.get_mut(&name).map_or(0, |file| {
             file.last_sync = self.sequence;
@@ -245,12 +247,12 @@ impl Disk {
         (SyncPoint(self.sequence), dirty)
     }
 
-    /// A sync or replacement of `name` is done: what it covers is durable, and so is what was earlier in its folder:
-    /// new files are there, if only as empty ones, and removed ones are gone.
+    /// Completes a sync or replacement of `name`. The changes up to `point` become durable, and so do earlier creations
+    /// and removals in the same folder, although a new file may still be empty.
     pub(super) fn done(&mut self, name: FileName, point: SyncPoint) {
         if let Some(file) = self.files.get_mut(&name) {
             file.make_durable(point.0);
-            // A link has content without any write.
+            // A linked file has contents, but no pending writes that would make them durable.
             if file.pending.is_empty() && file.durable.is_none() {
                 file.durable.clone_from(&file.cache);
             }
@@ -259,7 +261,7 @@ impl Disk {
             return;
         };
         for (sequence, name) in names.extract_if(.., |(sequence, _)| *sequence <= point.0) {
-            // A file that was removed twice is forgotten with the first removal.
+            // The file may be gone already: one that was removed twice is forgotten with the first removal.
             if let Some(file) = self.files.get_mut(&name) {
                 file.make_name_durable(sequence);
                 if file.is_gone() {
@@ -269,8 +271,9 @@ impl Disk {
         }
     }
 
-    /// From where on a log is not durable that is said to be durable up to `end`; `None` if it is as said. An unsynced
-    /// cut counts for the files behind it: if its bytes came back, these would not continue it.
+    /// Checks a claim that a log is durable up to `end`. Returns the first offset that is not, or `None` if the claim
+    /// holds. An unsynced truncation also invalidates later segments: if its bytes came back, those would not continue
+    /// the log.
     pub(super) fn not_durable(&self, partition: TopicPartition, end: Offset) -> Option<Offset> {
         let base_offset = Offset::ZERO;
         let files = self.files.range(FileName::Segment { partition, base_offset }..);
@@ -296,7 +299,7 @@ impl Disk {
             if let Some(first) = first.filter(|first| *first < end) {
                 return Some(first);
             }
-            // A replaced file has all of its offsets, the old or the new.
+            // A pending replacement is safe: both the old and the new file have all of the segment's offsets.
             cut = file
                 .pending
                 .iter()
@@ -305,7 +308,8 @@ impl Disk {
         None
     }
 
-    /// Cuts the power: of what is not durable a random part survives. Returns how many written bytes are gone.
+    /// Cuts the power. A random part of the unsynced changes survives. Returns the number of written bytes that are
+    /// lost.
     pub fn lose_power(&mut self, random: &mut Random) -> u64 {
         self.names.clear();
         let mut lost = 0;
@@ -322,7 +326,8 @@ impl Disk {
         lost
     }
 
-    /// Flips a bit in one batch of every partition's log. Returns which batches these are, by their base offsets.
+    /// Flips a bit in one batch of every partition's log. Returns the partition and the base offset of each damaged
+    /// batch.
     pub(super) fn damage(&mut self, random: &mut Random) -> Vec<(TopicPartition, Offset)> {
         let mut batches: SortedMap<TopicPartition, Vec<(FileName, u64, Offset)>> = SortedMap::new();
         for (name, file) in &self.files {
@@ -349,7 +354,7 @@ impl Disk {
         batches.into_iter().map(&mut damage).collect()
     }
 
-    /// Every segment with its log and its base offset, as processes see it.
+    /// Every segment's partition, base offset and cached contents.
     pub(super) fn read_segments(&self) -> impl Iterator<Item = (TopicPartition, Offset, Bytes)> {
         self.list().into_iter().filter_map(|(name, len)| match name {
             FileName::Segment { partition, base_offset } => Some((partition, base_offset, self.read(name, 0, len))),
@@ -357,7 +362,7 @@ impl Disk {
         })
     }
 
-    /// Whose files are there, each as often as it has some.
+    /// The partition of each log file, so a partition may occur several times.
     pub(super) fn logs(&self) -> impl Iterator<Item = TopicPartition> {
         let seen = self.files.iter().filter(|(_, file)| file.cache.is_some());
         seen.filter_map(|(name, _)| match name {
@@ -368,13 +373,13 @@ impl Disk {
         })
     }
 
-    /// Bytes of all files as processes see them.
+    /// The total size of all files as processes see them, in bytes.
     #[inline]
     pub(super) fn size(&self) -> u64 {
         self.size
     }
 
-    /// How many of the files are segments.
+    /// The number of files that are log segments.
     pub(super) fn segments(&self) -> u64 {
         self.segments
     }
@@ -384,18 +389,18 @@ fn is_large(size: u64, operations: u64) -> bool {
     size > LARGE_DISK || operations > MANY_OPERATIONS
 }
 
-/// 1 if a file of this name is a segment.
+/// 1 if `name` is a log segment, and otherwise 0.
 fn is_segment(name: FileName) -> u64 {
     u64::from(matches!(name, FileName::Segment { .. }))
 }
 
 impl File {
-    /// Whether its plain pieces take enough memory to compress them.
-    fn is_due(&self) -> bool {
-        self.uncompressed > 2 * piece::block_bytes(self.cache.as_ref().map_or(0, Rope::len))
+    /// Whether the uncompressed chunks take enough memory to be worth compressing.
+    fn should_compress(&self) -> bool {
+        self.uncompressed > 2 * chunk::block_bytes(self.cache.as_ref().map_or(0, Rope::len))
     }
 
-    /// Holds the same content in less memory, as far as it compresses well.
+    /// Compresses the parts of the file that compress well.
     #[cold]
     fn compress(&mut self) {
         self.uncompressed = 0;
@@ -404,59 +409,61 @@ impl File {
         }
         self.compress_appends();
         self.pending.shrink_to_fit();
-        // The cached image would keep the plain pieces alive.
+        // Rebuild the cached contents, which would otherwise keep the uncompressed chunks alive.
         self.cache.clone_from(&self.durable);
         for (_, change) in &self.pending {
             change.apply(&mut self.cache);
         }
     }
 
-    /// Joins and compresses the latest pending appends. No sync covers any of them, so the next will cover them all.
+    /// Joins and compresses the latest pending appends. No sync covers any of them yet, so the next one will cover them
+    /// all.
     fn compress_appends(&mut self) {
         let mut start = self.cache.as_ref().map_or(0, Rope::len);
         let mut appends = Vec::new();
         for (sequence, change) in self.pending.iter().rev() {
             match change {
-                Pending::Write { at, piece } if *sequence > self.last_sync && at + change.written() == start => {
+                Pending::Write { at, chunk } if *sequence > self.last_sync && at + change.written() == start => {
                     start = *at;
-                    appends.push(piece);
+                    appends.push(chunk);
                 }
                 _ => break,
             }
         }
-        // The first ones may complete a block of earlier pieces. Replicas sync at different times, and share only whole blocks.
-        let block_start = start.next_multiple_of(piece::block_bytes(start));
+        // Skip the appends before the next block boundary. Replicas sync at different times, and can only share aligned
+        // blocks.
+        let block_start = start.next_multiple_of(chunk::block_bytes(start));
         while start < block_start
-            && let Some(piece) = appends.pop_if(|piece| matches!(piece, Piece::Plain(_)))
+            && let Some(chunk) = appends.pop_if(|chunk| matches!(chunk, Chunk::Plain(_)))
         {
-            start += piece.len() as u64;
+            start += chunk.len() as u64;
         }
         let first = self.pending.len() - appends.len();
         if let Some(&(sequence, _)) = self.pending.get(first)
-            && let Some(pieces) = piece::compress(start, appends.into_iter().rev())
+            && let Some(chunks) = chunk::compress(start, appends.into_iter().rev())
         {
             self.pending.truncate(first);
-            for piece in pieces {
+            for chunk in chunks {
                 let at = start;
-                start += piece.len() as u64;
-                self.pending.push_back((sequence, Pending::Write { at, piece }));
+                start += chunk.len() as u64;
+                self.pending.push_back((sequence, Pending::Write { at, chunk }));
             }
         }
     }
 
-    /// Carries everything up to `point` over to the durable image.
+    /// Applies the pending changes up to `point` to the durable contents.
     fn make_durable(&mut self, point: u64) {
         while self.pending.front().is_some_and(|(sequence, _)| *sequence <= point) {
             let (_, change) = self.pending.pop_front().expect("just seen");
             change.apply(&mut self.durable);
         }
         if self.pending.is_empty() {
-            // A closed segment never needs that room again.
+            // Release excess capacity, which a closed segment never needs again.
             self.pending.shrink_to(PENDING_CAPACITY);
         }
     }
 
-    /// Carries the change at `point`, which made the file's name or took it away, over to the durable image.
+    /// Makes the file's creation or removal at `point` durable.
     fn make_name_durable(&mut self, point: u64) {
         match self.pending.iter().find(|(sequence, _)| *sequence == point) {
             Some((_, Pending::Remove)) => self.make_durable(point),
@@ -465,8 +472,8 @@ impl File {
         }
     }
 
-    /// See [`Disk::lose_power`]. How eager the device was to write is drawn once for the file: nothing, some sectors,
-    /// or everything.
+    /// See [`Disk::lose_power`]. The probability that a change survives is drawn once per file: 0, 1, or something
+    /// between.
     fn lose_power(&mut self, random: &mut Random) -> u64 {
         let pending = std::mem::take(&mut self.pending);
         self.dirty = 0;
@@ -475,7 +482,7 @@ impl File {
             self.cache.clone_from(&self.durable);
             return lost;
         }
-        let eagerness = match random.below(4) {
+        let survival = match random.below(4) {
             0 => 0.0,
             1 => 1.0,
             _ => random.unit(),
@@ -484,24 +491,24 @@ impl File {
         let mut pending = pending.into_iter().map(|(_, change)| change).peekable();
         while let Some(change) = pending.next() {
             match change {
-                Pending::Write { at, piece } if name_survives => {
-                    for (at, bytes) in piece.originals(at) {
-                        lost += self.write_some_sectors(at, &bytes, eagerness, random);
+                Pending::Write { at, chunk } if name_survives => {
+                    for (at, bytes) in chunk.originals(at) {
+                        lost += self.write_some_sectors(at, &bytes, survival, random);
                     }
                 }
                 Pending::Write { .. } => lost += change.written(),
                 Pending::Truncate { len } => {
                     if let Some(durable) = &mut self.durable
-                        && random.chance(eagerness)
+                        && random.chance(survival)
                     {
                         durable.truncate(len);
                     }
                 }
                 Pending::Replace { .. } => {
-                    if random.chance(eagerness) {
+                    if random.chance(survival) {
                         change.apply(&mut self.durable);
                     } else {
-                        // What was done to the new file has not touched the old one.
+                        // The replacement was lost, and with it the later changes to the new file.
                         while let Some(change) =
                             pending.next_if(|change| matches!(change, Pending::Write { .. } | Pending::Truncate { .. }))
                         {
@@ -510,10 +517,11 @@ impl File {
                     }
                 }
                 Pending::Remove => {
-                    if random.chance(eagerness) {
+                    if random.chance(survival) {
                         self.durable = None;
                     } else if self.durable.is_some() {
-                        // It has its name still, and whatever came later was done to other files.
+                        // The removal was lost, so the old file remains. Later changes went to new files of that name,
+                        // and are lost too.
                         lost += pending.by_ref().map(|change| change.written()).sum::<u64>();
                     }
                 }
@@ -523,14 +531,14 @@ impl File {
         lost
     }
 
-    /// Writes a random part of the sectors that `bytes` at `at` touches. Returns the bytes left out.
-    fn write_some_sectors(&mut self, at: u64, bytes: &Bytes, eagerness: f64, random: &mut Random) -> u64 {
+    /// Makes a random subset of a write's sectors durable. Returns the number of bytes that are lost.
+    fn write_some_sectors(&mut self, at: u64, bytes: &Bytes, survival: f64, random: &mut Random) -> u64 {
         let mut lost = 0;
         let mut from = 0;
         while from < bytes.len() {
             let rest_of_sector = (SECTOR - (at + from as u64) % SECTOR) as usize;
             let to = bytes.len().min(from + rest_of_sector);
-            if random.chance(eagerness) {
+            if random.chance(survival) {
                 let durable = self.durable.get_or_insert_default();
                 durable.write(at + from as u64, bytes.slice(from..to).into());
             } else {
@@ -541,7 +549,8 @@ impl File {
         lost
     }
 
-    /// Changes the bits of `mask` in the byte at `at`, wherever it is or will be.
+    /// Flips the bits of `mask` in the byte at `at`, in the cached contents, the durable contents and the pending
+    /// changes.
     fn flip(&mut self, at: u64, mask: u8) {
         for content in [&mut self.cache, &mut self.durable].into_iter().flatten() {
             if let [byte] = content.slice(at, 1).join()[..] {
@@ -558,10 +567,10 @@ impl File {
         };
         for (sequence, change) in std::mem::take(&mut self.pending) {
             match change {
-                Pending::Write { at: start, piece } if (start..start + piece.len() as u64).contains(&at) => {
-                    for (at, bytes) in piece.originals(start) {
-                        let piece = flipped(at, bytes).into();
-                        self.pending.push_back((sequence, Pending::Write { at, piece }));
+                Pending::Write { at: start, chunk } if (start..start + chunk.len() as u64).contains(&at) => {
+                    for (at, bytes) in chunk.originals(start) {
+                        let chunk = flipped(at, bytes).into();
+                        self.pending.push_back((sequence, Pending::Write { at, chunk }));
                     }
                 }
                 Pending::Replace { bytes } => {

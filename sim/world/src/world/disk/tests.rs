@@ -86,8 +86,8 @@ fn outcomes(prepare: impl Fn(&mut Disk)) -> std::collections::BTreeSet<Option<Ve
             let mut disk = Disk::default();
             prepare(&mut disk);
             disk.lose_power(&mut Random::new(seed, "power"));
-            let there = !disk.list().is_empty();
-            there.then(|| disk.read(FILE, 0, u64::MAX).to_vec())
+            let exists = !disk.list().is_empty();
+            exists.then(|| disk.read(FILE, 0, u64::MAX).to_vec())
         })
         .collect()
 }
@@ -102,7 +102,7 @@ fn write_synced(disk: &mut Disk, bytes: &[u8]) {
 fn a_power_loss_keeps_any_subset_of_unsynced_sectors() {
     let sectors = |pattern: &[u8]| pattern.iter().flat_map(|byte| [*byte; 512]).collect::<Vec<u8>>();
     let seen = outcomes(|disk| disk.write(FILE, 0, sectors(&[1, 2]).into()));
-    // No name; a name without content needs an operation that wrote nothing, so it does not occur here.
+    // The file may be missing, but never empty: that would need an operation that wrote nothing.
     let all = [
         None,
         Some(sectors(&[1])),
@@ -188,9 +188,9 @@ fn a_new_file_may_be_missing_until_a_later_file_of_its_folder_is_synced() {
             disk.done(synced, point);
         })
     };
-    let (empty, whole) = (Some(Vec::new()), Some(b"new".to_vec()));
-    assert_eq!(written(name(1)), [None, whole.clone()].into(), "another folder");
-    assert_eq!(written(FileName::HighWatermarkCheckpoint), [empty, whole].into());
+    let (empty, full) = (Some(Vec::new()), Some(b"new".to_vec()));
+    assert_eq!(written(name(1)), [None, full.clone()].into(), "another folder");
+    assert_eq!(written(FileName::HighWatermarkCheckpoint), [empty, full].into());
 }
 
 #[test]
@@ -217,7 +217,7 @@ fn a_sync_covers_nothing_that_came_after_it() {
     assert_eq!(seen, [Some(b"first".to_vec()), Some(b"first second".to_vec())].into());
 }
 
-/// Whatever was written, cached or durable: the batch cannot be read any more, and all before it can.
+/// Whether the data was cached or durable, the damaged batch becomes unreadable, and all earlier batches stay readable.
 #[test]
 fn damage_is_seen_and_stays() {
     let partition = TopicPartition::new(TopicId(100), 0);
@@ -311,7 +311,7 @@ fn a_segment_that_was_closed_early_is_compressed_when_the_disk_becomes_large() {
     assert!(disk.read(segment(0), 0, u64::MAX) == vec![7; 800_000]);
 }
 
-/// Only what a sync has covered is durable, and nothing behind a cut that none has.
+/// Only synced data is durable, and nothing after an unsynced truncation is.
 #[test]
 fn a_log_is_durable_as_far_as_its_files_are_synced() {
     let partition = TopicPartition::new(TopicId(100), 0);

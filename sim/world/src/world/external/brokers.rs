@@ -1,7 +1,7 @@
 //! Real Kafka nodes as the world's servers.
 //!
-//! A client's request crosses the simulated network as usual, and the gateway then hands it to the node. The nodes reach
-//! each other as any two programs do.
+//! A client's request crosses the simulated network as usual, and the gateway then passes it to the node. The nodes
+//! connect to each other like any two real programs.
 
 use core::time::Duration;
 
@@ -9,12 +9,13 @@ use broker_core::machine::{ConnectionId, HaltReason, Input, ReplyTo, RequestId};
 use broker_core::protocol::{ErrorCode, Request};
 use sim_events::history::SimTime;
 
-use super::{BrokerEvent, BrokerOrder, Emission, Order, World};
+use super::{BrokerCommand, BrokerEvent, Emission, ProcessCommand, World};
 use crate::world::End;
 use crate::world::node::Membership;
 use crate::world::real_brokers::RealBrokers;
 
-/// A node that fails this soon after its start would fail at every start, as with a setting that it refuses.
+/// A node that fails this soon after starting is assumed to fail at every start, for example because of an invalid
+/// setting.
 const START_UP: Duration = Duration::from_secs(5);
 
 impl World<'_> {
@@ -30,18 +31,18 @@ impl World<'_> {
             .or_else(|| self.real_client(node))
     }
 
-    /// The node of a process, if that is a real server.
+    /// The node index of a process, if it is a real server.
     pub(super) fn server_of(&self, process: usize) -> Option<usize> {
         process.checked_sub(self.real_brokers()?.first_process)
     }
 
-    pub(in crate::world) fn order_broker(&mut self, order: BrokerOrder) {
+    pub(in crate::world) fn command_broker(&mut self, command: BrokerCommand) {
         if self.real_brokers().is_some() {
-            self.emit(Emission::Broker(order));
+            self.emit(Emission::Broker(command));
         }
     }
 
-    /// A node may exit because of an error after the fault has ended.
+    /// Remembers the nodes' current disk errors, because a node may exit from one only after the fault has ended.
     fn remember_disk_errors(&mut self) {
         let Some(brokers) = self.external.as_mut().and_then(|external| external.brokers.as_mut()) else {
             return;
@@ -53,13 +54,13 @@ impl World<'_> {
         }
     }
 
-    /// Hands the gateway what has reached the nodes.
+    /// Forwards the inputs that the nodes' stand-ins have received to the gateway.
     pub(super) fn forward_inputs(&mut self) {
         self.remember_disk_errors();
         while let Some((broker, input)) = self.real_brokers().and_then(|brokers| brokers.inputs.try_recv().ok()) {
-            let node = self.place(broker);
+            let node = self.slot(broker);
             let link = |connection| u64::from(self.connection_of(node, connection));
-            let order = match input {
+            let command = match input {
                 Input::Opened {
                     connection, client_id, ..
                 } => {
@@ -67,30 +68,30 @@ impl World<'_> {
                     let is_real = self
                         .real_client(self.network.connections[link as usize].client)
                         .is_some();
-                    BrokerOrder::Connect {
+                    BrokerCommand::Connect {
                         link,
                         broker,
                         is_real,
                         client_id,
                     }
                 }
-                Input::LoggedIn { connection, user } => BrokerOrder::LogIn {
+                Input::LoggedIn { connection, user } => BrokerCommand::LogIn {
                     link: link(connection),
                     user,
                 },
-                Input::Request { reply_to, body } => BrokerOrder::Forward {
+                Input::Request { reply_to, body } => BrokerCommand::Forward {
                     link: link(reply_to.connection),
                     id: reply_to.id,
                     request: body,
                 },
-                Input::Closed { connection, .. } => BrokerOrder::Close { link: link(connection) },
+                Input::Closed { connection, .. } => BrokerCommand::Close { link: link(connection) },
                 Input::Stop => {
-                    self.order_process(node, Order::Stop);
+                    self.command_process(node, ProcessCommand::Stop);
                     continue;
                 }
                 _ => continue,
             };
-            self.order_broker(order);
+            self.command_broker(command);
         }
     }
 
@@ -120,13 +121,13 @@ impl World<'_> {
                 }
             }
             BrokerEvent::Listening(broker) => {
-                let node = self.place(broker);
+                let node = self.slot(broker);
                 self.nodes[node].is_closed = false;
-                self.show_listener(node, true);
+                self.report_listener(node, true);
             }
-            BrokerEvent::Fact(node, event) => self.state_fact(self.place(node), event),
+            BrokerEvent::Event(node, event) => self.report_event(self.slot(node), event),
             BrokerEvent::ConfigNeeded(topic, change) => {
-                self.order(|admin, now| admin.alter_config(now, topic, vec![change]));
+                self.with_admin(|admin, now| admin.alter_config(now, topic, vec![change]));
             }
         }
     }

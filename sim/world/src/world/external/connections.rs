@@ -8,11 +8,11 @@ use bytes::Bytes;
 use sim_events::history::SimTime;
 use wire::{Action, Context, Session};
 
-use super::{BrokerOrder, Connection, Emission, World};
+use super::{BrokerCommand, Connection, Emission, World};
 use crate::address;
 use crate::program::client::ClientMachine;
 
-/// About what the world and the checks keep of each connection and each record, in bytes.
+/// The approximate memory that the world and the checks keep per connection and per record, in bytes.
 const CONNECTION_SIZE: u64 = 1_024;
 const RECORD_SIZE: u64 = 200;
 
@@ -44,24 +44,24 @@ impl World<'_> {
     }
 
     pub(super) fn receive_frame(&mut self, connection: u64, frame: Bytes) {
-        // It is not kept in memory, but in the recording, which this bounds too.
+        // The frame is kept in the recording rather than in memory, but the memory limit bounds the recording too.
         self.memory += frame.len() as u64;
         if let Some(external) = self.external.as_deref_mut()
             && let Some(open) = external.connections.get(&connection)
         {
             external.absences.observe(open.client, &frame);
         }
-        self.drive(connection, |of, cx| of.session.on_frame(cx, frame));
+        self.drive(connection, |conn, cx| conn.session.on_frame(cx, frame));
     }
 
     pub(in crate::world) fn disconnect(&mut self, connection: u64) {
-        self.drive(connection, |of, _| of.is_closing = true);
+        self.drive(connection, |conn, _| conn.is_closing = true);
     }
 
-    /// Hands the sessions of a client's node what it has received.
-    pub(in crate::world) fn deliver_to_sessions(&mut self, place: usize) {
-        let node = self.roles.len() + place;
-        while let Some(ClientMachine::Real(mailbox)) = &mut self.station.clients[place].machine
+    /// Passes the inputs that a real client's node has received to its sessions.
+    pub(in crate::world) fn deliver_to_sessions(&mut self, client: usize) {
+        let node = self.roles.len() + client;
+        while let Some(ClientMachine::Real(mailbox)) = &mut self.shared.clients[client].machine
             && let Some(input) = mailbox.take()
         {
             let (Input::Response { connection, .. }
@@ -78,16 +78,16 @@ impl World<'_> {
             };
             match input {
                 Input::Response { id, .. } | Input::Sent { id, .. } if external.brokers.is_some() => {
-                    self.order_broker(BrokerOrder::Finish { connection, id });
+                    self.command_broker(BrokerCommand::Finish { connection, id });
                 }
-                Input::Response { body, .. } => self.drive(connection, |of, cx| of.session.on_response(cx, body)),
-                Input::Sent { .. } => self.drive(connection, |of, cx| of.session.on_sent(cx)),
+                Input::Response { body, .. } => self.drive(connection, |conn, cx| conn.session.on_response(cx, body)),
+                Input::Sent { .. } => self.drive(connection, |conn, cx| conn.session.on_sent(cx)),
                 _ => self.forget(connection, None),
             }
         }
     }
 
-    /// The process of a node has ended, and its connections with it.
+    /// Drops the connections of a node whose process has ended.
     pub(in crate::world) fn forget_connections(&mut self, node: usize) {
         let Some(external) = &self.external else { return };
         let open = external.by_link.range((node, 0)..(node + 1, 0));
@@ -96,38 +96,38 @@ impl World<'_> {
         }
     }
 
-    /// Gives a connection an input, and does what its session asks for.
+    /// Applies `input` to a connection, and carries out the actions that its session then requests.
     fn drive(&mut self, connection: u64, input: impl FnOnce(&mut Connection, Context<'_>)) {
         let Some(external) = self.external.as_deref_mut() else {
             return;
         };
-        let Some(of) = external.connections.get_mut(&connection) else {
+        let Some(conn) = external.connections.get_mut(&connection) else {
             return;
         };
-        let user = of.user.clone();
+        let user = conn.user.clone();
         let cx = Context {
             user: user.as_deref().unwrap_or(ANONYMOUS),
             catalog: &external.catalog,
             config: &self.scenario.cluster.config,
-            host: &external.site.host,
+            host: &external.location.host,
             brokers: &external.broker_ids,
-            ports: &external.site.ports[of.client],
+            ports: &external.location.ports[conn.client],
         };
-        input(of, cx);
-        let actions: Vec<Action> = std::iter::from_fn(|| of.session.poll()).collect();
-        let ((node, number), mut closes) = (of.link, of.is_closing && of.session.is_flushed());
-        let client = of.client;
+        input(conn, cx);
+        let actions: Vec<Action> = std::iter::from_fn(|| conn.session.poll()).collect();
+        let ((node, number), mut closes) = (conn.link, conn.is_closing && conn.session.is_flushed());
+        let client = conn.client;
         let (link, mut reason) = (ConnectionId::Outbound(number), None);
-        let has_waiting = !of.session.is_flushed();
+        let has_waiting = !conn.session.is_flushed();
         let opened = self.nodes[node].opened[number as usize - 1];
         let state = &mut self.network.connections[opened as usize];
         if !state.is_accepted {
-            state.client_id = of.session.client_id().cloned();
+            state.client_id = conn.session.client_id().cloned();
         }
-        let (now, broker, is_logging_in) = (SimTime(self.now), state.server, of.is_logging_in);
-        of.is_logging_in &= !actions.iter().any(|action| matches!(action, Action::Finished(_)));
-        let is_expired = !is_logging_in && of.expires.is_some_and(|end| end < now);
-        let expired_user = of.user.as_ref().filter(|_| is_expired).cloned();
+        let (now, broker, is_logging_in) = (SimTime(self.now), state.server, conn.is_logging_in);
+        conn.is_logging_in &= !actions.iter().any(|action| matches!(action, Action::Finished(_)));
+        let is_expired = !is_logging_in && conn.expires.is_some_and(|end| end < now);
+        let expired_user = conn.user.as_ref().filter(|_| is_expired).cloned();
         for action in actions {
             match action {
                 Action::Request(..) if is_expired => {
@@ -145,7 +145,8 @@ impl World<'_> {
                 Action::Close(why) => (closes, reason) = (true, Some(why.to_string())),
             }
         }
-        // A session keeps later requests to itself, so they never meet the fault that holds the first.
+        // A session holds back later requests, so the fault that holds the first would never see them. Release it here
+        // instead.
         if has_waiting && let Some(stream) = self.faults.filters.take_yielding(opened) {
             self.release(stream);
         }
@@ -164,8 +165,8 @@ impl World<'_> {
     ) {
         if let Request::Produce(body) = &request {
             let records: u64 = body.partitions.iter().map(|(_, batch)| batch.count() as u64).sum();
-            self.station.records += records;
-            self.records_sent = self.station.records;
+            self.shared.records += records;
+            self.records_sent = self.shared.records;
             self.memory += records * RECORD_SIZE;
         }
         self.program_requested(client, request.api_key());

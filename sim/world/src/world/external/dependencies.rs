@@ -1,9 +1,9 @@
-//! The order in which real programs start and stop: dependencies first, and last.
+//! The order in which real programs start and stop: dependencies start first, and stop last.
 
 use sim_events::history::Environment;
 use sim_scenario::scenario::Query;
 
-use super::{Order, World};
+use super::{ProcessCommand, World};
 
 impl World<'_> {
     /// Whether the scenario says that one client depends on another.
@@ -47,7 +47,7 @@ impl World<'_> {
         live.map(|(client, _)| client).collect()
     }
 
-    /// Whether a client makes up inputs, and the load is over.
+    /// Whether a client generates inputs, and should stop because the load is over.
     pub(super) fn is_done_generating(&self, client: usize) -> bool {
         self.faults.healed && self.group_of(client).is_some_and(|group| group.stops_with_load)
     }
@@ -55,12 +55,15 @@ impl World<'_> {
     pub(in crate::world) fn stop_generators(&mut self) {
         for client in self.live_clients() {
             if self.is_done_generating(client) {
-                self.order_process(self.node_of(client).expect("a program has a node"), Order::Stop);
+                self.command_process(
+                    self.node_of(client).expect("a program has a node"),
+                    ProcessCommand::Stop,
+                );
             }
         }
     }
 
-    /// Asks the programs to stop that no running program depends on, or has called.
+    /// Stops the programs that no running program depends on or has connected to.
     pub(super) fn stop_unneeded_programs(&mut self) {
         let Some(external) = &self.external else { return };
         let live = self.live_clients();
@@ -72,14 +75,17 @@ impl World<'_> {
         if wave.iter().any(is_uncalled) {
             wave.retain(is_uncalled);
         } else if wave.iter().any(is_caller) {
-            // Programs that call each other stop together, and still before their stores.
+            // Programs that call each other stop together, but still before their databases.
             wave.retain(is_caller);
         }
         if external.stopped.is_empty() {
             self.note_everywhere(Environment::Stopping);
         }
         for client in wave {
-            self.order_process(self.node_of(client).expect("a program has a node"), Order::LastStop);
+            self.command_process(
+                self.node_of(client).expect("a program has a node"),
+                ProcessCommand::LastStop,
+            );
             if let Some(external) = &mut self.external {
                 external.stopped.insert(client);
             }

@@ -7,12 +7,12 @@ use broker_core::random::Random;
 use sim_events::disks::DiskEvent;
 use sim_events::history::Environment;
 use sim_scenario::faults::power_loss::PowerLoss;
-use sim_scenario::faults::trigger::Counted;
+use sim_scenario::faults::trigger::TriggerCounter;
 
-use super::{DiskOrder, DiskState, Emission, World};
+use super::{DiskCommand, DiskState, Emission, World};
 
 impl World<'_> {
-    /// Passes on the state of a node's disk, if it has a real process.
+    /// Sends the state of a node's disk to the gateway, if the node has a real process.
     pub(in crate::world) fn update_real_disk(&mut self, index: usize) {
         let (Some(client @ 1..), Some(external)) = (self.process_on(index), &self.external) else {
             return;
@@ -29,17 +29,17 @@ impl World<'_> {
             is_full: node.disk_errors.contains(&DiskError::NoSpace),
             is_failing: node.disk_errors.contains(&DiskError::Io),
             is_watched: self.watch.awaits(|counted| counts_changes_of(counted, &node.name)),
-            // A command may inject any fault.
-            may_lose_power: is_loss_planned || !external.site.ends_with_duration,
+            // A user's command can inject any fault at run time.
+            may_lose_power: is_loss_planned || !external.location.ends_with_duration,
             loses_names: group.is_some_and(|group| group.loses_names),
             auto_da_alloc: group.is_some_and(|group| group.auto_da_alloc == Some(true)),
         };
-        let order = DiskOrder::Set(state);
-        self.emit(Emission::Disk { client, order });
+        let command = DiskCommand::Set(state);
+        self.emit(Emission::Disk { client, command });
     }
 
-    /// A fault has begun to wait for something.
-    pub(in crate::world) fn watch_real_disks(&mut self, counted: &Counted) {
+    /// Starts watching the disks whose file changes a fault's trigger counts.
+    pub(in crate::world) fn watch_real_disks(&mut self, counted: &TriggerCounter) {
         for index in self.roles.len()..self.nodes.len() {
             if counts_changes_of(counted, &self.nodes[index].name) {
                 self.update_real_disk(index);
@@ -47,13 +47,14 @@ impl World<'_> {
         }
     }
 
-    /// Has unsynced changes undone, if a node has a real process. Returns how many bytes a Kafka node has lost.
+    /// Makes the gateway discard a real process's unsynced changes. Returns the bytes that a Kafka node lost, or `None`
+    /// if the node has no real process.
     pub(in crate::world) fn cut_real_power(&mut self, index: usize, random: &mut Random) -> Option<u64> {
         let client = self.process_on(index)?;
-        let order = DiskOrder::LosePower {
+        let command = DiskCommand::LosePower {
             seed: random.next_u64(),
         };
-        self.emit(Emission::Disk { client, order });
+        self.emit(Emission::Disk { client, command });
         Some(self.external.as_ref()?.gateway.lost_bytes())
     }
 
@@ -63,7 +64,7 @@ impl World<'_> {
         };
         let name = &self.nodes[index].name;
         let due = self.watch.count(|counted| match (counted, &*event) {
-            (Counted::FileChanges(_, path), DiskEvent::Changed(change)) => {
+            (TriggerCounter::FileChanges(_, path), DiskEvent::Changed(change)) => {
                 counts_changes_of(counted, name) && path.as_ref().is_none_or(|path| *path == change.path)
             }
             _ => false,
@@ -76,9 +77,9 @@ impl World<'_> {
     }
 }
 
-/// A trigger names an instance or its group.
-fn counts_changes_of(counted: &Counted, node: &str) -> bool {
-    let Counted::FileChanges(program, _) = counted else {
+/// Whether a trigger counts the file changes of `node`, by the name of its instance or of its group.
+fn counts_changes_of(counted: &TriggerCounter, node: &str) -> bool {
+    let TriggerCounter::FileChanges(program, _) = counted else {
         return false;
     };
     let rest = node.strip_prefix("client ").and_then(|name| name.strip_prefix(program));

@@ -1,4 +1,4 @@
-//! The world's part in authentication: the time that it takes, sessions, and revoked users.
+//! The world's part in authentication: its latency, session expiry, and revoked users.
 //!
 //! The gateway checks credentials and reports only the results, so a recording has no secret and replays without one.
 
@@ -18,23 +18,23 @@ impl World<'_> {
         let Some(external) = self.external.as_deref_mut() else {
             return;
         };
-        let Some(of) = external.connections.get_mut(&connection) else {
+        let Some(conn) = external.connections.get_mut(&connection) else {
             return;
         };
         let now = SimTime(self.now);
         match login {
             Login::Step { client_id } => {
-                of.is_logging_in = true;
+                conn.is_logging_in = true;
                 self.receive_frame(connection, round_trip(client_id.as_deref()));
             }
             Login::Succeeded { user, lifetime } => {
-                // A token may outlast what the clock can count.
+                // A token's lifetime may overflow the clock, and the session then never expires.
                 let nanos = lifetime.and_then(|lifetime| u64::try_from(lifetime.as_nanos()).ok());
-                of.expires = nanos.and_then(|nanos| self.now.checked_add(nanos)).map(SimTime);
-                let (node, number) = of.link;
+                conn.expires = nanos.and_then(|nanos| self.now.checked_add(nanos)).map(SimTime);
+                let (node, number) = conn.link;
                 let link = self.nodes[node].opened[number as usize - 1];
                 self.network.connections[link as usize].login = Some(user.clone());
-                of.user = Some(user);
+                conn.user = Some(user);
             }
             Login::Failed { revoked } => {
                 if let Some(user) = revoked {

@@ -1,21 +1,27 @@
 //! Real clients in a trial: the world's side of `trial serve` and `trial exec`.
 //!
 //! Each real process has a client node, so links, faults and observers treat its connections like any other. The world
-//! has no socket and no clock. It asks its [`Gateway`] before each event, and the answers are all that the seed does not
-//! decide: a gateway that repeats them replays the trial.
+//! has no socket and no real clock. It polls its [`Gateway`] before each event, and those results are the only input
+//! besides the seed, so a gateway that repeats them replays the trial.
 //!
-//! `connections` translates frames, `course` starts and ends the trial and injected faults, `programs` waits for the
-//! programs and restarts them, and `queries` runs the commands that ask about them. `logins` keeps their sessions.
-//! `dependencies` decides the order in which programs start and stop, and `streams` carries bytes between them.
-//! `brokers` puts real Kafka nodes in the place of the model. `requests` follows the HTTP load.
-//! `disks` passes on disk faults.
+//! The submodules:
+//! - `connections`: translates Kafka frames
+//! - `logins`: authentication sessions
+//! - `phases`: starts and ends the trial, and injects faults
+//! - `programs`: the readiness and the restarts of programs
+//! - `queries`: the commands that probe programs and read their data
+//! - `dependencies`: the order in which programs start and stop
+//! - `streams`: the connections between programs
+//! - `brokers`: real Kafka nodes instead of simulated ones
+//! - `requests`: the HTTP load
+//! - `disks`: disk faults
 
 mod brokers;
 mod connections;
-mod course;
 mod dependencies;
 mod disks;
 mod logins;
+mod phases;
 mod programs;
 mod queries;
 mod requests;
@@ -31,36 +37,39 @@ use sim_events::history::{Environment, NOWHERE, Observer, SimTime};
 use sim_scenario::faults::FaultPlan;
 use sim_scenario::nemesis;
 use sim_scenario::scenario::{Scenario, Time};
-use wire::{Absences, Catalog};
+use wire::{Catalog, MissingFeatures};
 
 pub use super::cluster::PartitionState;
 use super::engine::{self, World};
 use super::event::{Kind, fold};
-pub use super::gateway::{Arrival, Control, DiskOrder, DiskState, Emission, Gateway, Login, Order, Site, State};
-use super::gateway::{Connection, External, QueryRun, Stage};
-use super::pingpong::NobodyLooks;
+pub use super::gateway::{
+    Arrival, Control, DiskCommand, DiskState, Emission, Gateway, GatewayLocation, Login, ProcessCommand, State,
+};
+use super::gateway::{Connection, External, Phase, QueryRun};
+use super::pingpong::NullObserver;
 use super::real_brokers::RealBrokers;
-pub use super::real_brokers::{BrokerEvent, BrokerOrder};
-pub use super::segment::{Direction, Payload, StreamEvent, StreamOrder};
+pub use super::real_brokers::{BrokerCommand, BrokerEvent};
+pub use super::segment::{Direction, Payload, StreamCommand, StreamEvent};
 use super::{Report, Setup};
 use crate::address;
-use crate::program::{Role, cast};
+use crate::program::{Role, programs};
 
-/// About what an empty replica costs a broker and the checks, in bytes. Real clients can create any number of them.
+/// The approximate memory that an empty replica costs a broker and the checks, in bytes. Real clients can create any
+/// number.
 const REPLICA_SIZE: u64 = 16 << 10;
 
 /// Runs a trial with real clients. Also returns the faults that were injected, which follow the planned ones in the report.
 ///
 /// # Panics
-/// When `site` lacks the ports of a client.
+/// If `location` lacks the ports of a client.
 pub fn run<O: Observer>(
     setup: Setup<'_>,
-    site: &Site,
+    location: &GatewayLocation,
     gateway: &mut dyn Gateway,
     mut observer: O,
 ) -> (Report, FaultPlan, O) {
     let (scenario, plan) = (setup.scenario, setup.plan);
-    let cast = cast(scenario, &[]).with_real_clients(scenario);
+    let cast = programs(scenario, &[]).with_real_clients(scenario);
     let first = cast.members.iter().position(|member| matches!(member.role, Role::Real));
     let mut injected = FaultPlan::new();
     let processes = 1 + scenario.instances().count() + scenario.queries().count();
@@ -68,7 +77,7 @@ pub fn run<O: Observer>(
     let machines = stand_ins.unwrap_or_else(|| super::brokers(scenario));
     let external = External {
         gateway,
-        site,
+        location,
         broker_ids: scenario.cluster.broker_nodes(),
         first_program: first.expect("`external` is in the cast"),
         planned: plan.len(),
@@ -76,7 +85,7 @@ pub fn run<O: Observer>(
         is_ready: false,
         is_paced: brokers.is_some(),
         brokers,
-        stage: Stage::Working,
+        phase: Phase::Working,
         unready: SortedSet::new(),
         unstarted: SortedSet::new(),
         first_heartbeats: SortedMap::new(),
@@ -91,7 +100,7 @@ pub fn run<O: Observer>(
         })),
         requests: BTreeMap::new(),
         catalog: Catalog::new(setup.seed).with_authorizer(scenario.node_authorizer()),
-        absences: Absences::new(scenario.cluster.config.version),
+        absences: MissingFeatures::new(scenario.cluster.config.version),
         connections: SortedMap::new(),
         by_link: SortedMap::new(),
         streams: SortedMap::new(),
@@ -103,12 +112,15 @@ pub fn run<O: Observer>(
 }
 
 /// How much simulated time passes before a trial with real clients is ready for them.
-pub fn boot_time(scenario: &Scenario, seed: u64, site: &Site) -> Duration {
-    boot(scenario, seed, site, NobodyLooks).0.sim_time.since(SimTime(0))
+pub fn boot_time(scenario: &Scenario, seed: u64, location: &GatewayLocation) -> Duration {
+    boot(scenario, seed, location, NullObserver)
+        .0
+        .sim_time
+        .since(SimTime(0))
 }
 
-/// Runs the model until it is ready for real clients.
-pub fn boot<O: Observer>(scenario: &Scenario, seed: u64, site: &Site, observer: O) -> (Report, O) {
+/// Runs the simulated cluster until it is ready for real clients.
+pub fn boot<O: Observer>(scenario: &Scenario, seed: u64, location: &GatewayLocation, observer: O) -> (Report, O) {
     struct Abort;
     impl Gateway for Abort {
         fn next(&mut self, _: SimTime) -> Option<(SimTime, Arrival)> {
@@ -124,7 +136,7 @@ pub fn boot<O: Observer>(scenario: &Scenario, seed: u64, site: &Site, observer: 
         trace: false,
         gauge: None,
     };
-    let (report, _, observer) = run(setup, site, &mut Abort, observer);
+    let (report, _, observer) = run(setup, location, &mut Abort, observer);
     (report, observer)
 }
 
@@ -135,27 +147,31 @@ pub fn broker_endpoint(broker: NodeId) -> Endpoint {
 
 /// The names of the nodes of a trial with real clients.
 pub fn names(scenario: &Scenario) -> SortedMap<NodeId, String> {
-    let endpoints = cast(scenario, &[]).with_real_clients(scenario).endpoints.into_iter();
+    let endpoints = programs(scenario, &[])
+        .with_real_clients(scenario)
+        .endpoints
+        .into_iter();
     let clients = endpoints.map(|endpoint| (endpoint.id, endpoint.name));
     super::names(scenario, &[]).into_iter().chain(clients).collect()
 }
 
 /// The nodes of the real clients, in the order of their numbers.
 pub fn real_clients(scenario: &Scenario) -> Vec<NodeId> {
-    let cast = cast(scenario, &[]).with_real_clients(scenario);
+    let cast = programs(scenario, &[]).with_real_clients(scenario);
     let real = cast.members.iter().filter(|member| matches!(member.role, Role::Real));
     real.map(|member| cast.endpoints[member.endpoints.start].id).collect()
 }
 
 impl World<'_> {
-    /// Waits for the time of the next event. Returns true if something arrived before it, and has been handled.
+    /// Waits until the time of the next event. Returns true if something arrived before then, and was handled.
     pub(super) fn take_arrival(&mut self) -> bool {
         self.forward_inputs();
         self.note_readiness();
         let (Some(external), Some(until)) = (&mut self.external, self.queue.next_time()) else {
             return false;
         };
-        // Programs run while the gateway is asked, and would act on a reply before the fault that it has triggered.
+        // Apply a triggered fault first. Programs run while the gateway is polled, and would act on the reply that
+        // triggered it.
         if self.faults.due_at == Some(until) && self.scenario.time == Some(Time::Virtual) {
             return false;
         }
@@ -213,17 +229,17 @@ impl World<'_> {
             .checked_sub(self.external.as_ref()?.first_program)
     }
 
-    /// The node of a real client.
+    /// The node index of a real client.
     fn node_of(&self, client: usize) -> Option<usize> {
         let member = self
-            .cast
+            .programs
             .members
             .get(self.external.as_ref()?.first_program.checked_add(client)?)?;
         Some(self.roles.len() + member.endpoints.start)
     }
 
     /// Opens or closes the port of a node for real clients, if it is a broker.
-    pub(super) fn show_listener(&mut self, index: usize, is_open: bool) {
+    pub(super) fn report_listener(&mut self, index: usize, is_open: bool) {
         if self.external.is_some() && index < self.scenario.cluster.all_brokers() as usize {
             let broker = self.nodes[index].id;
             self.emit(Emission::Listening { broker, is_open });
@@ -231,7 +247,7 @@ impl World<'_> {
     }
 
     #[inline(never)]
-    pub(super) fn show_external(&mut self, event: &Event) {
+    pub(super) fn observe_external(&mut self, event: &Event) {
         let Some(external) = &mut self.external else { return };
         external.catalog.observe(event);
         if let Event::LogRecovered(_) = event {

@@ -7,19 +7,20 @@ use reports::units::show_duration;
 use sim_events::history::SimTime;
 use sim_scenario::scenario::{ProgramGroup, Ready, Restart};
 
-use super::{Emission, Order, Stage, World};
+use super::{Emission, Phase, ProcessCommand, World};
 use crate::world::End;
 use crate::world::event::{ProgramTimer, WorldEvent};
 
-/// The delay of a restart. It doubles with each short run in a row, up to `MOST_DOUBLINGS` times.
+/// The delay before a restart. It doubles with each consecutive short run, up to `MAX_DOUBLINGS` times.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
-const MOST_DOUBLINGS: u32 = 4;
+const MAX_DOUBLINGS: u32 = 4;
 const SHORT_RUN: Duration = Duration::from_secs(10);
-/// Longer than a member waits for its partitions in a rebalance of two rounds.
+/// A member that only sends heartbeats for this long is assumed to have no partitions. It exceeds a two-round
+/// rebalance.
 const SPARE_AFTER: Duration = Duration::from_secs(12);
 
 impl<'a> World<'a> {
-    /// The programs that a client is an instance of.
+    /// The program group that a client is an instance of.
     pub(super) fn group_of(&self, client: usize) -> Option<&'a ProgramGroup> {
         Some(self.scenario.instances().nth(client.checked_sub(1)?)?.0)
     }
@@ -29,7 +30,7 @@ impl<'a> World<'a> {
         self.nodes[node].name.trim_start_matches("client ")
     }
 
-    /// Notes which programs the plan waits for. Returns whether there are any.
+    /// Records which programs must become ready before the plan starts. Returns whether there are any.
     pub(in crate::world) fn await_programs(&mut self) -> bool {
         let Some(external) = &mut self.external else {
             return false;
@@ -52,14 +53,14 @@ impl<'a> World<'a> {
     /// Starts client 0, if it is a command.
     pub(in crate::world) fn start_command(&mut self) {
         if let Some(external) = &self.external
-            && external.site.ends_with_duration
+            && external.location.ends_with_duration
         {
             return;
         }
         self.emit(Emission::Process {
             client: 0,
             run: 0,
-            order: Order::Start,
+            command: ProcessCommand::Start,
         });
     }
 
@@ -74,7 +75,7 @@ impl<'a> World<'a> {
         }
     }
 
-    /// A member that gets no partition never fetches, but it keeps sending heartbeats.
+    /// Whether a client has sent heartbeats for `SPARE_AFTER` without fetching, as a member without partitions does.
     fn is_spare_member(&mut self, client: usize, api: ApiKey) -> bool {
         let (ApiKey::Heartbeat | ApiKey::ConsumerGroupHeartbeat, Some(external)) = (api, &mut self.external) else {
             return false;
@@ -100,23 +101,23 @@ impl<'a> World<'a> {
         if is_last {
             self.begin_plan(planned);
             self.start_command();
-            self.drivers.news_for_all();
+            self.drivers.notify_all();
         }
     }
 
-    /// A client has exited without being asked to.
+    /// Applies the restart policy to a client that exited without being asked to.
     pub(super) fn program_exited(&mut self, client: usize, has_failed: bool) {
         let policy = self.group_of(client).and_then(|group| group.restart);
         let restarts = policy == Some(Restart::Always) || policy == Some(Restart::OnFailure) && has_failed;
         let Some(external) = self.external.as_mut().filter(|_| restarts) else {
-            // It will never be ready, and a job such as a migration is meant to end.
+            // Stop waiting for a program that will not restart. A job such as a migration is meant to exit.
             return self.program_is_ready(client);
         };
         let (now, restarts) = (SimTime(self.now), external.restarts.entry(client).or_default());
         if now.since(restarts.last) > SHORT_RUN {
             restarts.streak = 0;
         }
-        restarts.last = now + RESTART_DELAY * 2_u32.pow(restarts.streak.min(MOST_DOUBLINGS));
+        restarts.last = now + RESTART_DELAY * 2_u32.pow(restarts.streak.min(MAX_DOUBLINGS));
         restarts.streak += 1;
         restarts.is_pending = true;
         self.queue.push(
@@ -125,7 +126,7 @@ impl<'a> World<'a> {
         );
     }
 
-    /// What the end of the trial waits for.
+    /// Describes the pending restarts, which the end of the trial waits for.
     pub(in crate::world) fn awaited_restarts(&self) -> Vec<String> {
         let restarts = self.external.iter().flat_map(|external| &external.restarts);
         let pending = restarts.filter(|(_, restarts)| restarts.is_pending);
@@ -134,7 +135,7 @@ impl<'a> World<'a> {
             .collect()
     }
 
-    pub(in crate::world) fn ring_program_timer(&mut self, timer: ProgramTimer) {
+    pub(in crate::world) fn fire_program_timer(&mut self, timer: ProgramTimer) {
         match timer {
             ProgramTimer::Restart(client) => self.restart_program(client as usize),
             ProgramTimer::Probe(query) => self.start_query(query as usize),
@@ -158,9 +159,9 @@ impl<'a> World<'a> {
             return;
         };
         external.restarts.entry(client).or_default().is_pending = false;
-        let is_wanted = external.stage < Stage::Stopping && !self.is_done_generating(client);
-        // A fault that keeps it down starts it when it ends.
-        if is_wanted && !self.nodes[node].is_alive() && self.nodes[node].kept_down == 0 {
+        let should_run = external.phase < Phase::Stopping && !self.is_done_generating(client);
+        // If a fault keeps the program down, the end of that fault restarts it.
+        if should_run && !self.nodes[node].is_alive() && self.nodes[node].kept_down == 0 {
             self.start(node);
         }
     }

@@ -3,16 +3,17 @@
 use core::time::Duration;
 
 use sim_events::history::{Environment, Listing, SimTime};
-use sim_scenario::scenario::{Listed, Query};
+use sim_scenario::scenario::{Query, RowSource};
 
-use super::{Emission, Order, World, real_clients};
+use super::{Emission, ProcessCommand, World, real_clients};
 use crate::world::event::{ProgramTimer, WorldEvent};
 
 /// The time between the runs of a readiness probe.
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
-/// A query that runs for longer is killed.
+/// A query that runs for longer than this is killed.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(60);
-/// The sources' ids are owed their outputs only after a while, so the trial must go on for longer than that.
+/// How long the trial continues after a query. The checks only expect the outputs for a source's ids after a shorter
+/// delay.
 const AFTER_QUERY: Duration = Duration::from_secs(20);
 
 impl World<'_> {
@@ -20,7 +21,7 @@ impl World<'_> {
         1 + self.scenario.instances().count()
     }
 
-    /// The index of the query that a client runs, if it is no program.
+    /// The index of the query that a client number stands for. `None` if it is not a query.
     pub(super) fn query_of(&self, client: usize) -> Option<usize> {
         let query = client.checked_sub(self.first_query())?;
         (query < self.external.as_ref()?.queries.len()).then_some(query)
@@ -35,10 +36,10 @@ impl World<'_> {
         }
     }
 
-    /// Lists the databases in which the checks want to look for missing outputs.
+    /// Lists the contents of the databases in which the checks want to look for missing outputs.
     pub(super) fn search_stores(&mut self) {
         if let Some(external) = &self.external
-            && external.site.searches_stores
+            && external.location.searches_stores
         {
             let servers = self.observer.caught_up().stores_to_search();
             let clients = real_clients(self.scenario);
@@ -48,9 +49,11 @@ impl World<'_> {
         }
     }
 
-    /// Whether a query reads a built-in database that the end of the trial has stopped. Its last reading then stands.
+    /// Whether a query reads a built-in database that was stopped at the end of the trial. Its previous result then
+    /// stands.
     fn is_database_stopped(&self, query: Query) -> bool {
-        let (Some(Listed::Database(query)), Some(external)) = (self.scenario.listed_by(query), &self.external) else {
+        let (Some(RowSource::Database(query)), Some(external)) = (self.scenario.listed_by(query), &self.external)
+        else {
             return false;
         };
         let mut stopped = external.stopped.iter().filter_map(|client| self.group_of(*client));
@@ -76,12 +79,12 @@ impl World<'_> {
                 Err(why) => return self.query_ended(query, run, Some(why)),
             }
         }
-        self.order_query(query, run, Order::Start);
+        self.command_query(query, run, ProcessCommand::Start);
     }
 
-    fn order_query(&mut self, query: usize, run: u32, order: Order) {
+    fn command_query(&mut self, query: usize, run: u32, command: ProcessCommand) {
         let client = self.first_query() + query;
-        self.emit(Emission::Process { client, run, order });
+        self.emit(Emission::Process { client, run, command });
     }
 
     pub(super) fn query_printed(&mut self, client: usize, run: u32, output: String) {
@@ -93,9 +96,9 @@ impl World<'_> {
         }
     }
 
-    /// Does nothing to a run that has ended.
+    /// Kills a query's run and fails it, unless the run has already ended.
     pub(super) fn query_timed_out(&mut self, query: usize, run: u32) {
-        self.order_query(query, run, Order::Kill);
+        self.command_query(query, run, ProcessCommand::Kill);
         self.query_ended(
             query,
             run,

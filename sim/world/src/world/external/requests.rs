@@ -1,25 +1,26 @@
-//! The HTTP load: keeps the outcomes that its process reports, and lists them for the pipelines whose source it is.
+//! The HTTP load: keeps the outcomes that its process reports, and lists them for the pipelines that use it as their
+//! source.
 
 use serde_json::json;
 use sim_events::history::{At, Environment, Listing, SimTime};
 use sim_events::requests::{RequestOutcome, RequestResult};
-use sim_scenario::scenario::request_text::{Piece, pieces};
-use sim_scenario::scenario::{Listed, Request};
+use sim_scenario::scenario::request_text::{Segment, segments};
+use sim_scenario::scenario::{Request, RowSource};
 
-use super::{Order, World};
+use super::{ProcessCommand, World};
 
 impl World<'_> {
-    /// The node that sends the requests, until the last one has ended.
+    /// The node of the HTTP load's process, while that is still running.
     pub(super) fn running_load(&self) -> Option<usize> {
         let instance = self.scenario.instances().position(|(group, _)| group.is_load)?;
         self.node_of(1 + instance).filter(|node| self.nodes[*node].is_alive())
     }
 
-    /// Stops the load if the trial ends early. Otherwise it ends by itself, after its last response.
+    /// Stops the HTTP load if the trial ends early. Otherwise the load exits by itself after its last response.
     pub(super) fn stop_requests(&mut self) {
-        let end = self.station.load_origin.unwrap_or_default() + self.scenario.duration;
+        let end = self.shared.load_origin.unwrap_or_default() + self.scenario.duration;
         if let Some(node) = self.running_load().filter(|_| SimTime(self.now) < SimTime::after(end)) {
-            self.order_process(node, Order::Stop);
+            self.command_process(node, ProcessCommand::Stop);
         }
     }
 
@@ -34,7 +35,7 @@ impl World<'_> {
     pub(super) fn list_requests(&mut self) {
         let scenario = self.scenario;
         for (pipeline, spec) in scenario.pipelines.iter().enumerate() {
-            if let Some(Listed::Requests { name, id }) = &spec.source
+            if let Some(RowSource::Requests { name, id }) = &spec.source
                 && let Some(load) = scenario.requests.iter().find(|load| load.name == *name)
             {
                 let id = id.clone().or_else(|| load.default_id()).unwrap_or_default();
@@ -47,11 +48,12 @@ impl World<'_> {
         }
     }
 
-    /// Why the trial cannot pass, if a load had no request accepted. A pipeline says that of its own source.
+    /// Why the trial cannot pass, if no request of some load was accepted. A pipeline reports this itself for its own
+    /// source.
     pub(in crate::world) fn unaccepted_load(&self) -> Option<String> {
         let is_source = |load: &Request| {
             let mut sources = self.scenario.pipelines.iter().map(|pipeline| &pipeline.source);
-            sources.any(|source| matches!(source, Some(Listed::Requests { name, .. }) if *name == load.name))
+            sources.any(|source| matches!(source, Some(RowSource::Requests { name, .. }) if *name == load.name))
         };
         let mut loads = self
             .scenario
@@ -60,7 +62,7 @@ impl World<'_> {
             .filter(|load| load.rate.is_some() && !is_source(load));
         loads.find_map(|load| {
             let results = self.results_of(load);
-            // `trial serve` sends none.
+            // No results are not an error, because `trial serve` sends no requests.
             let why = check_accepted(&results).err().filter(|_| !results.is_empty())?;
             Some(format!("the load {why}"))
         })
@@ -83,10 +85,10 @@ fn check_accepted(results: &[&(At, RequestResult)]) -> Result<(), String> {
     Ok(())
 }
 
-/// A line of JSON for each request that has an id, or why the load is of no use as a source.
+/// One line of JSON for each request that has an id, or the reason why the load cannot serve as a source.
 fn listing(load: &Request, template: &str, results: &[&(At, RequestResult)]) -> Result<String, String> {
     check_accepted(results)?;
-    let pieces = pieces(template).map_err(|error| error.to_string())?;
+    let pieces = segments(template).map_err(|error| error.to_string())?;
     let mut lines = String::new();
     for (at, result) in results {
         if let Some(id) = id_of(&pieces, result) {
@@ -109,11 +111,11 @@ fn listing(load: &Request, template: &str, results: &[&(At, RequestResult)]) -> 
     Ok(lines)
 }
 
-fn id_of(pieces: &[Piece], result: &RequestResult) -> Option<String> {
-    let parts = pieces.iter().map(|piece| match piece {
-        Piece::Text(text) => Some(text.clone()),
-        Piece::Generated(template) => String::from_utf8(template.render(result.number, b"", 0, 0)).ok(),
-        Piece::Captured(name) | Piece::Variable(name) => {
+fn id_of(segments: &[Segment], result: &RequestResult) -> Option<String> {
+    let parts = segments.iter().map(|segment| match segment {
+        Segment::Text(text) => Some(text.clone()),
+        Segment::Generated(template) => String::from_utf8(template.render(result.number, b"", 0, 0)).ok(),
+        Segment::Captured(name) | Segment::Variable(name) => {
             let (_, value) = result.captured.iter().find(|(captured, _)| captured == name)?;
             Some(value.clone())
         }

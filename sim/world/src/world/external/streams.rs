@@ -6,12 +6,12 @@ use broker_core::config::Limit;
 use broker_core::machine::{CloseReason, RequestId};
 use broker_core::types::Listener;
 use sim_events::history::{Exchange, ExchangeStep, Link, What};
-use sim_scenario::faults::trigger::Counted;
+use sim_scenario::faults::trigger::TriggerCounter;
 
 use super::{Emission, World};
-use crate::program::station::SocketBuffers;
+use crate::program::shared_state::SocketBuffers;
 use crate::world::network::{Body, Condition, Connection, ConnectionState};
-use crate::world::segment::{Direction, Payload, Segment, Stream, StreamEvent, StreamOrder};
+use crate::world::segment::{Direction, Payload, Segment, Stream, StreamCommand, StreamEvent};
 
 const AUTOTUNED: SocketBuffers = SocketBuffers {
     send: Limit::NONE,
@@ -24,7 +24,7 @@ impl World<'_> {
         match (event, known.copied()) {
             (StreamEvent::Connecting { client, server, port }, _) => self.open_stream(id, client, server, port),
             (_, None) => {}
-            (StreamEvent::Answered { is_accepted }, Some(connection)) => self.answer_syn(connection, is_accepted),
+            (StreamEvent::Answered { is_accepted }, Some(connection)) => self.respond_to_syn(connection, is_accepted),
             (StreamEvent::Began { direction, size, label }, Some(connection)) => {
                 self.begin_message(connection, direction, size, label.map(Arc::from));
             }
@@ -50,8 +50,8 @@ impl World<'_> {
         let [from, to] = [client, server].map(|process| self.node_of(process).or_else(|| self.server_of(process)));
         let from = from.filter(|node| self.nodes[*node].is_alive());
         let (Some(from), Some(to), Some(external)) = (from, to, &mut self.external) else {
-            let order = StreamOrder::Break(CloseReason::Refused);
-            return self.emit(Emission::Stream { id, order });
+            let command = StreamCommand::Break(CloseReason::Refused);
+            return self.emit(Emission::Stream { id, command });
         };
         let run = (from, self.nodes[from].incarnation);
         let connection = self.network.open(run, id, (to, Listener::Broker), None, [AUTOTUNED; 2]);
@@ -73,14 +73,14 @@ impl World<'_> {
     }
 
     pub(in crate::world) fn stream_established(&mut self, connection: Connection) {
-        self.network.set_ups.remove(&connection);
+        self.network.connecting.remove(&connection);
         let Some(stream) = self.stream(connection) else { return };
         stream.is_established = true;
-        self.order_stream(connection, StreamOrder::SynAck);
+        self.command_stream(connection, StreamCommand::SynAck);
         self.note_step(connection, Direction::ToServer, ExchangeStep::Connected, None);
     }
 
-    /// Sends the first bytes of a request or a reply. `stated` is the label of the one, or the status of the other.
+    /// Sends the first bytes of a request or a reply. `stated` is the request's label, or the reply's status.
     fn begin_message(&mut self, connection: Connection, direction: Direction, size: u32, stated: Option<Arc<str>>) {
         let Some(stream) = self.stream(connection) else { return };
         let (step, status) = match direction {
@@ -106,7 +106,7 @@ impl World<'_> {
     fn send_payload(&mut self, connection: Connection, direction: Direction, payload: Payload) {
         let Some(stream) = self.stream(connection) else { return };
         if !stream.is_established {
-            // The client has given up its attempt.
+            // The client has abandoned its connection attempt.
             return self.break_connection(connection, self.now, CloseReason::Lost);
         }
         let closes = !matches!(payload, Payload::Bytes(_));
@@ -131,9 +131,9 @@ impl World<'_> {
             return self.stream_broke(connection, CloseReason::Lost);
         }
         if let Some(status) = segment.rejection {
-            self.order_stream(connection, StreamOrder::Reject(status));
+            self.command_stream(connection, StreamCommand::Reject(status));
         }
-        self.order_stream(connection, StreamOrder::Deliver(segment.direction, segment.payload));
+        self.command_stream(connection, StreamCommand::Deliver(segment.direction, segment.payload));
         let Some(stream) = self.stream(connection) else { return };
         stream.fins += u8::from(segment.payload == Payload::Fin);
         let has_client_left = stream.is_closed[Direction::ToServer as usize];
@@ -143,7 +143,7 @@ impl World<'_> {
             Direction::ToServer => {
                 self.note_step(connection, Direction::ToClient, ExchangeStep::Received, Some(segment))
             }
-            // A reply that comes after the client's timeout has not reached the program.
+            // The program never sees a reply that arrives after it has timed out and closed the connection.
             Direction::ToClient if has_client_left => {}
             Direction::ToClient => {
                 self.note_step(connection, Direction::ToServer, ExchangeStep::Returned, Some(segment))
@@ -151,7 +151,7 @@ impl World<'_> {
         }
     }
 
-    /// Both ends learn that their connection is gone.
+    /// Notifies both ends that their connection is broken.
     pub(in crate::world) fn stream_broke(&mut self, connection: Connection, reason: CloseReason) {
         let Some(&mut Stream {
             is_established,
@@ -171,7 +171,7 @@ impl World<'_> {
                 }
             }
         }
-        self.order_stream(connection, StreamOrder::Break(reason));
+        self.command_stream(connection, StreamCommand::Break(reason));
         self.forget_stream(connection);
     }
 
@@ -197,9 +197,9 @@ impl World<'_> {
         }
     }
 
-    pub(in crate::world) fn order_stream(&mut self, connection: Connection, order: StreamOrder) {
+    pub(in crate::world) fn command_stream(&mut self, connection: Connection, command: StreamCommand) {
         if let Some(&mut Stream { id, .. }) = self.stream(connection) {
-            self.emit(Emission::Stream { id, order });
+            self.emit(Emission::Stream { id, command });
         }
     }
 
@@ -207,7 +207,8 @@ impl World<'_> {
         self.external.as_mut()?.streams.get_mut(&connection)
     }
 
-    /// Adds a step to the history, and counts it for triggers. It happens at the end that sends in `direction`.
+    /// Records a step of an exchange in the history, and counts it for triggers. It is attributed to the sender of
+    /// `direction`.
     fn note_step(
         &mut self,
         connection: Connection,
@@ -219,7 +220,7 @@ impl World<'_> {
             return;
         };
         let state = &self.network.connections[connection as usize];
-        // The history has only the calls between programs.
+        // The history only records calls between programs, not those of Kafka nodes.
         if state.client.min(state.server) < self.roles.len() {
             if let Some(api) = segment
                 .and_then(|segment| segment.api)
@@ -246,10 +247,11 @@ impl World<'_> {
         let mut exchange = Exchange::new(link, port, step);
         exchange.label = segment.and_then(|segment| segment.label.clone());
         exchange.status = segment.and_then(|segment| segment.status.clone());
-        let name = |node: usize| &*self.cast.endpoints[node - self.roles.len()].name;
+        let name = |node: usize| &*self.programs.endpoints[node - self.roles.len()].name;
         let due = self.watch.count(|counted| match (counted, step) {
-            (Counted::Calls(calls), ExchangeStep::Requested) | (Counted::Replies(calls), ExchangeStep::Returned) => {
-                calls.include(name(state.client), name(state.server), exchange.label.as_deref())
+            (TriggerCounter::Calls(calls), ExchangeStep::Requested)
+            | (TriggerCounter::Replies(calls), ExchangeStep::Returned) => {
+                calls.matches(name(state.client), name(state.server), exchange.label.as_deref())
             }
             _ => false,
         });

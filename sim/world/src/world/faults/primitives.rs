@@ -1,4 +1,4 @@
-//! What the world does for faults.
+//! The world's implementation of the primitives through which faults act.
 
 use core::time::Duration;
 
@@ -8,7 +8,7 @@ use broker_core::types::acl::Acl;
 use broker_core::types::{NodeId, Offset};
 use sim_events::history::{ClockChange, Environment};
 use sim_scenario::faults::{
-    Assignment, Drift, Filter, Member, NewOffset, Node, Primitives, Procedure, Scope, Target, Trouble,
+    Assignment, Degradation, Drift, Filter, Member, NewOffset, Node, Primitives, Procedure, Scope, Target,
 };
 
 use crate::program::client::commands::{Election, OffsetReset};
@@ -16,14 +16,14 @@ use crate::world::engine::World;
 use crate::world::gateway::Emission;
 use crate::world::node::{Membership, State};
 
-/// The world, and the fault that acts on it.
-pub(super) struct Acting<'w, W> {
+/// The world, as seen by one fault.
+pub(super) struct FaultHandle<'w, W> {
     pub(super) world: &'w mut W,
     pub(super) fault: usize,
 }
 
-impl Acting<'_, World<'_>> {
-    /// Whether a node's clocks are its own: a server, or the first node of a program.
+impl FaultHandle<'_, World<'_>> {
+    /// Whether a node owns its clocks: it is a server, or the first node of a program.
     fn has_clocks(&self, node: Node) -> bool {
         node < self.world.roles.len() || self.world.headed_by(node).is_some()
     }
@@ -34,8 +34,8 @@ impl Acting<'_, World<'_>> {
     }
 }
 
-impl Primitives for Acting<'_, World<'_>> {
-    // ---- what there is
+impl Primitives for FaultHandle<'_, World<'_>> {
+    // ---- queries
 
     fn resolve(&self, target: &Target) -> Vec<Node> {
         self.world.resolve(target)
@@ -82,11 +82,11 @@ impl Primitives for Acting<'_, World<'_>> {
         self.world.start(node);
     }
 
-    fn ask_to_stop(&mut self, node: Node) {
+    fn request_stop(&mut self, node: Node) {
         if node < self.servers() {
             self.world.begin_shutdown(node);
         } else if let Some(program) = self.world.headed_by(node) {
-            self.world.ask_to_stop(program);
+            self.world.request_stop(program);
         }
     }
 
@@ -104,7 +104,7 @@ impl Primitives for Acting<'_, World<'_>> {
 
     fn pause(&mut self, node: Node) -> u32 {
         let state = &mut self.world.nodes[node];
-        state.kept_still += 1;
+        state.kept_paused += 1;
         let run = state.incarnation;
         if state.state == State::Running {
             self.world.pause(node);
@@ -115,8 +115,8 @@ impl Primitives for Acting<'_, World<'_>> {
     fn resume(&mut self, node: Node, run: u32) {
         let state = &mut self.world.nodes[node];
         if state.is_in_run(run) {
-            state.kept_still -= 1;
-            if state.kept_still == 0 {
+            state.kept_paused -= 1;
+            if state.kept_paused == 0 {
                 self.world.resume(node);
             }
         }
@@ -133,7 +133,7 @@ impl Primitives for Acting<'_, World<'_>> {
     }
 
     fn damage_disk(&mut self, node: Node) -> bool {
-        let is_recoverable = self.world.faults.plan[self.fault].occasions.recoverable;
+        let is_recoverable = self.world.faults.plan[self.fault].timing.recoverable;
         self.world.damage_disk(node, is_recoverable)
     }
 
@@ -143,7 +143,7 @@ impl Primitives for Acting<'_, World<'_>> {
     }
 
     fn end_slow_disk(&mut self, node: Node, factor: f64) {
-        take_out(&mut self.world.nodes[node].disk_slowness, factor);
+        remove_one(&mut self.world.nodes[node].disk_slowness, factor);
         self.world.speed_up_disk(node, factor);
         self.world.update_real_disk(node);
     }
@@ -167,13 +167,13 @@ impl Primitives for Acting<'_, World<'_>> {
         state.append_stall.as_mut().expect("the fault has begun").faults -= 1;
         if let Some(stall) = state.append_stall.take_if(|stall| stall.faults == 0) {
             state.inbox = stall.held.into_iter().chain(state.inbox.drain(..)).collect();
-            self.world.call_later(node);
+            self.world.schedule_next_input(node);
         }
     }
 
     fn has_stalled(&self, node: Node) -> bool {
         let state = &self.world.nodes[node];
-        !state.unanswered.is_empty() || state.append_stall.as_ref().is_some_and(|stall| stall.has_held)
+        !state.stuck_operations.is_empty() || state.append_stall.as_ref().is_some_and(|stall| stall.has_held)
     }
 
     fn fail_disk(&mut self, node: Node, error: DiskError) {
@@ -182,7 +182,7 @@ impl Primitives for Acting<'_, World<'_>> {
     }
 
     fn end_fail_disk(&mut self, node: Node, error: DiskError) {
-        take_out(&mut self.world.nodes[node].disk_errors, error);
+        remove_one(&mut self.world.nodes[node].disk_errors, error);
         self.world.update_real_disk(node);
     }
 
@@ -194,7 +194,7 @@ impl Primitives for Acting<'_, World<'_>> {
     }
 
     fn mend(&mut self, from: Node, to: Node) {
-        self.world.network.mend(from, to);
+        self.world.network.uncut(from, to);
         if self.cuts(from, to) == 0 {
             self.report_link(from, to, false);
         }
@@ -210,12 +210,12 @@ impl Primitives for Acting<'_, World<'_>> {
         may_be_idle.then(|| self.world.network.affected_messages(from, to))
     }
 
-    fn trouble(&mut self, from: Node, to: Node, trouble: Trouble) {
-        self.world.network.trouble(from, to, self.fault, trouble);
+    fn degrade(&mut self, from: Node, to: Node, degradation: Degradation) {
+        self.world.network.degradation(from, to, self.fault, degradation);
     }
 
-    fn relieve(&mut self, from: Node, to: Node) {
-        self.world.network.relieve(from, to, self.fault);
+    fn restore_link(&mut self, from: Node, to: Node) {
+        self.world.network.restore(from, to, self.fault);
     }
 
     // ---- clocks
@@ -233,7 +233,7 @@ impl Primitives for Acting<'_, World<'_>> {
         let sum = &mut self.world.nodes[node].clock_drift;
         sum.wall += drift.wall;
         sum.monotonic += drift.monotonic;
-        // Many faults together cannot stop a clock.
+        // Clamp the drift, so that several faults together cannot stop a clock.
         let [wall, monotonic] = [sum.wall, sum.monotonic].map(|ppm| ppm.clamp(-999_999, 1_000_000_000));
         if drift.wall != 0 {
             self.world.change_clocks(node, ClockChange::WallDrift(wall));
@@ -297,25 +297,27 @@ impl Primitives for Acting<'_, World<'_>> {
 
     fn reset_offsets(&mut self, group: &str, scope: Scope, to: NewOffset) {
         let tool = Box::new(OffsetReset::new(group.into(), &scope, to));
-        self.world.order(|admin, now| admin.run(now, self.fault, scope, tool));
+        self.world
+            .with_admin(|admin, now| admin.run(now, self.fault, scope, tool));
     }
 
     fn elect_leaders(&mut self, scope: Scope, is_unclean: bool) {
         let tool = Box::new(Election { is_unclean });
-        self.world.order(|admin, now| admin.run(now, self.fault, scope, tool));
+        self.world
+            .with_admin(|admin, now| admin.run(now, self.fault, scope, tool));
     }
 
     // ---- programs and what they call
 
     fn slow_program(&mut self, node: Node, factor: f64) {
         if let Some(program) = self.world.headed_by(node) {
-            self.world.station.programs[program].slowness.push(factor);
+            self.world.shared.programs[program].slowness.push(factor);
         }
     }
 
     fn end_slow_program(&mut self, node: Node, factor: f64) {
         if let Some(program) = self.world.headed_by(node) {
-            take_out(&mut self.world.station.programs[program].slowness, factor);
+            remove_one(&mut self.world.shared.programs[program].slowness, factor);
         }
     }
 
@@ -341,19 +343,19 @@ impl Primitives for Acting<'_, World<'_>> {
     }
 
     fn close_service(&mut self, name: &str) -> Option<u64> {
-        let service = self.world.station.service(name)?;
+        let service = self.world.shared.service(name)?;
         service.down += 1;
         Some(service.refused)
     }
 
     fn open_service(&mut self, name: &str) {
-        if let Some(service) = self.world.station.service(name) {
+        if let Some(service) = self.world.shared.service(name) {
             service.down -= 1;
         }
     }
 
     fn refused(&self, service: &str) -> u64 {
-        let mut services = self.world.station.services.iter();
+        let mut services = self.world.shared.services.iter();
         let found = services.find(|known| *known.name == *service);
         found.map_or(0, |service| service.refused)
     }
@@ -363,7 +365,8 @@ impl Primitives for Acting<'_, World<'_>> {
     }
 
     fn set_acls_revoked(&mut self, acls: Vec<Acl>, begins: bool) {
-        self.world.order(|admin, now| admin.set_acls_revoked(now, acls, begins));
+        self.world
+            .with_admin(|admin, now| admin.set_acls_revoked(now, acls, begins));
     }
 
     fn refused_requests(&self, user: &str) -> u64 {
@@ -386,7 +389,7 @@ impl Primitives for Acting<'_, World<'_>> {
     fn create_partitions(&mut self, topic: &str, partitions: u32) {
         let topic = topic.into();
         self.world
-            .order(|admin, now| admin.create_partitions(now, topic, partitions));
+            .with_admin(|admin, now| admin.create_partitions(now, topic, partitions));
         self.world.phase_metadata_refreshes();
     }
 
@@ -401,7 +404,7 @@ impl Primitives for Acting<'_, World<'_>> {
             .partitions_of(id)
             .map(|partition| (partition, before));
         let records = records.collect();
-        self.world.order(|admin, now| admin.delete_records(now, records));
+        self.world.with_admin(|admin, now| admin.delete_records(now, records));
         true
     }
 
@@ -409,7 +412,7 @@ impl Primitives for Acting<'_, World<'_>> {
         let Some(id) = self.world.cluster.topic(topic) else {
             return false;
         };
-        self.world.order(|admin, now| admin.delete_topic(now, id));
+        self.world.with_admin(|admin, now| admin.delete_topic(now, id));
         true
     }
 
@@ -417,19 +420,20 @@ impl Primitives for Acting<'_, World<'_>> {
         let exists = self.world.cluster.topic(topic).is_some();
         if exists {
             self.world
-                .order(|admin, now| admin.alter_config(now, topic.into(), changes));
+                .with_admin(|admin, now| admin.alter_config(now, topic.into(), changes));
         }
         exists
     }
 
     fn alter_broker_config(&mut self, broker: Option<NodeId>, changes: Vec<(String, ConfigChange)>) -> bool {
         self.world
-            .order(|admin, now| admin.alter_broker_config(now, broker, changes));
+            .with_admin(|admin, now| admin.alter_broker_config(now, broker, changes));
         true
     }
 
     fn alter_quota(&mut self, entity: QuotaEntity, changes: Vec<(QuotaKind, Option<u64>)>) -> bool {
-        self.world.order(|admin, now| admin.alter_quota(now, entity, changes));
+        self.world
+            .with_admin(|admin, now| admin.alter_quota(now, entity, changes));
         true
     }
 
@@ -439,14 +443,14 @@ impl Primitives for Acting<'_, World<'_>> {
         declared.map_or_else(ByteRates::default, |quota| quota.rates())
     }
 
-    fn make_topic_anew(&mut self, topic: &str) {
+    fn recreate_topic(&mut self, topic: &str) {
         let topic = topic.into();
-        self.world.order(|admin, now| admin.make_anew(now, topic));
+        self.world.with_admin(|admin, now| admin.recreate_topic(now, topic));
     }
 }
 
-/// Takes out what a fault has added.
-fn take_out<T: PartialEq>(all: &mut Vec<T>, added: T) {
-    let place = all.iter().position(|one| *one == added);
-    all.remove(place.expect("the fault has added it"));
+/// Removes one occurrence of a value that a fault has added.
+fn remove_one<T: PartialEq>(all: &mut Vec<T>, added: T) {
+    let index = all.iter().position(|one| *one == added);
+    all.remove(index.expect("the fault has added it"));
 }

@@ -1,4 +1,4 @@
-//! The CPU time of Produce and Fetch, as `tests/kafka/costs` measured it on each kind of Kafka's threads.
+//! The CPU time of Produce and Fetch on each kind of Kafka thread, as measured by `tests/kafka/costs`.
 //!
 //! Kafka reads every partition of a fetch session for each fetch, and once more if the fetch had to wait. The core looks
 //! only at partitions that changed, so the size of each session is tracked here. All times are in nanoseconds.
@@ -14,7 +14,8 @@ use sim_scenario::scenario::Hardware;
 
 use super::network::Connection;
 
-/// Per request, partition of the session, partition with records, record and byte.
+/// The nanoseconds per request, per partition in the fetch session, per partition with records, per record, and per
+/// byte.
 #[derive(Clone, Copy)]
 struct Cost([f64; 5]);
 
@@ -26,12 +27,12 @@ const FOLLOWER_FETCH_NETWORK: Cost = Cost([84_385.0, 854.0, 23_187.0, 0.0, 0.22]
 const FOLLOWER_FETCH_HANDLER: Cost = Cost([55_817.0, 1_493.0, 29_155.0, 0.0, 0.0]);
 const DELAYED_FETCH_HANDLER: Cost = Cost([13_355.0, 2_206.0, 0.0, 0.0, 0.0]);
 const FOLLOWER_APPEND_FETCHER: Cost = Cost([73_223.0, 1_097.0, 22_180.0, 3.07, 1.02]);
-/// How many times the median one request in a hundred takes.
+/// The ratio of a request's 99th percentile time to its median.
 const P99_OVER_MEDIAN: f64 = 1.9;
-/// The median of that log-normal distribution over its mean.
+/// The ratio of the median to the mean of a request's log-normally distributed time.
 const MEDIAN_OVER_MEAN: f64 = 0.963;
 
-/// How many there are of each unit of a [`Cost`].
+/// The quantities by which the parts of a [`Cost`] are multiplied.
 #[derive(Clone, Copy, Default)]
 struct Work {
     is_request: bool,
@@ -69,8 +70,8 @@ impl Work {
         self.with(response.partitions.iter().map(|partition| &partition.records[..]))
     }
 
-    /// The work of a request that appends. Those of transactions were not measured: each counts as a Produce of the records
-    /// that it makes the broker write.
+    /// The work of a request that appends. Transactional requests were not measured, so each counts as a Produce of the
+    /// records that it makes the broker write.
     fn of_append(request: &Request) -> Option<Work> {
         let (partitions, records) = match request {
             Request::Produce(produce) => {
@@ -84,7 +85,7 @@ impl Work {
                 (added, added)
             }
             Request::TxnOffsetCommit(body) => (1, body.partitions.len()),
-            // The decision, and later its completion.
+            // One record for the decision, and one for its completion.
             Request::EndTxn(_) => (2, 2),
             Request::WriteTxnMarkers(body) | Request::VersionedTxnMarkers(body, _) => {
                 let markers = body.markers.iter().map(|marker| marker.partitions.len()).sum();
@@ -105,7 +106,7 @@ impl Work {
 struct Session {
     partitions: SortedSet<TopicPartition>,
     is_follower: bool,
-    /// The step of the world in which its latest fetch was handled.
+    /// The world's step in which the session's latest fetch was handled.
     fetched_in: u64,
 }
 
@@ -114,8 +115,8 @@ impl Session {
         if fetch.metadata.is_full() {
             self.partitions.clear();
         }
-        for wanted in &fetch.partitions {
-            self.partitions.insert(wanted.partition);
+        for requested in &fetch.partitions {
+            self.partitions.insert(requested.partition);
         }
         for forgotten in &fetch.forgotten {
             self.partitions.remove(forgotten);
@@ -123,7 +124,7 @@ impl Session {
         (self.is_follower, self.fetched_in) = (fetch.replica.is_some(), step);
     }
 
-    /// On the leader's handler thread, and on its network thread.
+    /// The costs of a fetch on the leader's handler thread, and on its network thread.
     fn costs(&self) -> [Cost; 2] {
         match self.is_follower {
             true => [FOLLOWER_FETCH_HANDLER, FOLLOWER_FETCH_NETWORK],
@@ -132,7 +133,7 @@ impl Session {
     }
 }
 
-/// The measured costs of all brokers of a trial. Other messages than Produce, Fetch and those of transactions take no time
+/// Applies the measured costs to all brokers of a trial. Only Produce, Fetch and transactional requests cost anything
 /// here.
 pub(super) struct KafkaCpu {
     factor: f64,
@@ -150,12 +151,12 @@ impl KafkaCpu {
         })
     }
 
-    /// A network thread reads a request. The small response to a Produce is included.
+    /// The time that a network thread takes to read a request, including the small response to a Produce.
     pub(super) fn read(&mut self, request: &Request) -> u64 {
         Work::of_append(request).map_or(0, |work| self.time(PRODUCE_NETWORK, work))
     }
 
-    /// A handler thread takes a request, in this step of the world.
+    /// The time that a handler thread takes for a request that arrives in the world's step `step`.
     pub(super) fn handle(&mut self, connection: Connection, request: &Request, step: u64) -> u64 {
         let Request::Fetch(fetch) = request else {
             return Work::of_append(request).map_or(0, |work| self.time(PRODUCE_HANDLER, work));
@@ -166,7 +167,7 @@ impl KafkaCpu {
         self.time(handler, work)
     }
 
-    /// A broker responds in this step: the time of the thread that completes the request, and of the network thread.
+    /// The time of a response sent in `step`: on the thread that completes the request, and on the network thread.
     pub(super) fn respond(&mut self, connection: Connection, response: &Response, step: u64) -> [u64; 2] {
         let (Response::Fetch(response), Some(session)) = (response, self.sessions.get(&connection)) else {
             return [0, 0];
@@ -182,7 +183,7 @@ impl KafkaCpu {
         ]
     }
 
-    /// A fetcher thread appends what it has fetched, and builds its next fetch.
+    /// The time that a fetcher thread takes to append a response, and to build its next fetch.
     pub(super) fn append(&mut self, connection: Connection, response: &Response) -> u64 {
         let (Response::Fetch(response), Some(session)) = (response, self.sessions.get(&connection)) else {
             return 0;
@@ -191,7 +192,7 @@ impl KafkaCpu {
         self.time(FOLLOWER_APPEND_FETCHER, work)
     }
 
-    /// The time of a request itself varies, and the rest does not.
+    /// Draws the time for `work`. Only the per-request part is random.
     fn time(&mut self, cost: Cost, work: Work) -> u64 {
         let Cost([request, session_partition, partition, record, byte]) = cost;
         let median = Duration::from_nanos((request * MEDIAN_OVER_MEAN) as u64);

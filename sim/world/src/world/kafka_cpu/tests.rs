@@ -1,4 +1,4 @@
-//! Holds the model to what was measured on Kafka.
+//! Checks the model against the measurements on real Kafka.
 
 use broker_core::protocol::{
     Acks, BatchBuilder, ErrorCode, FetchMetadata, FetchPartition, FetchPartitionResponse, FetchingReplica,
@@ -40,7 +40,7 @@ fn the_costs_are_those_of_the_data_file() {
     assert_eq!(measured["p99_over_median"], P99_OVER_MEDIAN);
 }
 
-/// The rounds with four partitions are among them, from which no cost was derived.
+/// This includes the rounds with four partitions, which were not used to fit the costs.
 #[test]
 fn each_measured_round_takes_as_long_in_the_model() {
     const REPEATS: u64 = 200;
@@ -107,7 +107,7 @@ fn time_of(round: &Value, cpu: &mut KafkaCpu) -> u64 {
         return produced;
     }
 
-    let wanted = |partition| FetchPartition {
+    let requested = |partition| FetchPartition {
         partition,
         current_leader_epoch: None,
         fetch_offset: Offset(0),
@@ -127,7 +127,7 @@ fn time_of(round: &Value, cpu: &mut KafkaCpu) -> u64 {
             min_bytes: 0,
             max_bytes: 0,
             isolation: IsolationLevel::ReadUncommitted,
-            partitions: partitions(named).map(wanted).collect(),
+            partitions: partitions(named).map(requested).collect(),
             forgotten: Box::default(),
             rack: None,
         })
@@ -136,7 +136,9 @@ fn time_of(round: &Value, cpu: &mut KafkaCpu) -> u64 {
         records: vec![batch.clone()],
         ..FetchPartitionResponse::error(partition, ErrorCode::None)
     };
-    let response = Response::from(FetchResponse::of_all(partitions("partitions").map(found).collect()));
+    let response = Response::from(FetchResponse::sessionless(
+        partitions("partitions").map(found).collect(),
+    ));
     cpu.handle(1, &fetch(FetchMetadata::INITIAL, "session"), 2);
     let fetched = cpu.handle(1, &fetch(FetchMetadata::INITIAL.next(1), "partitions"), 3);
     let responded = cpu.respond(1, &response, if reader == "consumer" { 3 } else { 4 });
@@ -148,7 +150,7 @@ fn time_of(round: &Value, cpu: &mut KafkaCpu) -> u64 {
     produced + fetched + responded.iter().sum::<u64>() + appended
 }
 
-/// A batch of about this size.
+/// A batch of `records` records and about `bytes` bytes.
 fn batch(records: usize, bytes: usize) -> RecordBatch {
     let (mut builder, value) = (BatchBuilder::new(), vec![0; (bytes - 61) / records - 7]);
     (0..records).for_each(|_| builder.push(Timestamp(0), None, Some(&value), &[]));

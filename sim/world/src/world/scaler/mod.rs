@@ -1,7 +1,8 @@
 //! The decisions of KEDA 2.21's Kafka scalers and of Kubernetes' HorizontalPodAutoscaler (HPA), as a pure state machine.
 //!
-//! Two loops share one number of replicas. Every `pollingInterval`, [`Scaler::poll`] switches between zero and one.
-//! Every [`SYNC_PERIOD`], [`Scaler::sync`] does the rest. While the offsets cannot be read, [`Scaler::fail`] replaces both.
+//! Two loops share one replica count. Every `pollingInterval`, [`Scaler::poll`] scales between zero and one. Every
+//! [`SYNC_PERIOD`], [`Scaler::sync`] does all other scaling. While the offsets cannot be read, [`Scaler::fail`]
+//! replaces both.
 
 use core::time::Duration;
 
@@ -16,10 +17,10 @@ pub(super) const SYNC_PERIOD: Duration = Duration::from_secs(15);
 const DOWNSCALE_WINDOW: u32 = 300;
 /// The HPA ignores a metric that is within a tenth of its target.
 const TOLERANCE_DIVISOR: u64 = 10;
-/// No window or policy looks further back, in seconds.
+/// The longest period that any stabilization window or policy can cover, in seconds.
 const LONGEST_MEMORY: u32 = 3_600;
 
-/// What the brokers tell KEDA about a partition.
+/// The offsets that KEDA reads for a partition.
 #[derive(Clone, Copy)]
 pub(super) struct Offsets {
     pub partition: TopicPartition,
@@ -35,10 +36,10 @@ pub(super) struct Scaler {
     /// The lag that KEDA read last, before any cap or exclusion.
     lag: i64,
     last_active: SimTime,
-    /// The commits of the previous reading, for `excludePersistentLag`.
+    /// The committed offsets of the previous reading, for `excludePersistentLag`.
     previous: SortedMap<TopicPartition, i64>,
     recommendations: Vec<(SimTime, u32)>,
-    /// The changes that the HPA has made.
+    /// The time and the size of each change that the HPA made to the replica count.
     changes: Vec<(SimTime, i64)>,
 }
 
@@ -64,7 +65,8 @@ impl Scaler {
         self.lag.max(0).unsigned_abs()
     }
 
-    /// Whether KEDA's loop reads offsets. With a minimum it has nothing to decide, and reuses the HPA's reading.
+    /// Whether KEDA's loop reads offsets. With a minimum above zero, it has nothing to decide and reuses the HPA's
+    /// reading.
     pub fn polls(&self) -> bool {
         self.spec.min_replica_count == 0
     }
@@ -74,7 +76,7 @@ impl Scaler {
         self.previous = SortedMap::new();
     }
 
-    /// KEDA's loop, if it [polls](Scaler::polls).
+    /// One run of KEDA's loop, which only runs if the scaler [polls](Scaler::polls).
     pub fn poll(&mut self, now: SimTime, offsets: &[Offsets]) {
         self.read(offsets);
         if self.lag() > self.spec.activation_lag_threshold {
@@ -85,7 +87,7 @@ impl Scaler {
         }
     }
 
-    /// The HPA's loop, which is disabled at zero.
+    /// One run of the HPA's loop, which is disabled at zero replicas.
     pub fn sync(&mut self, now: SimTime, offsets: &[Offsets]) {
         let current = self.replicas;
         if current == 0 {
@@ -101,19 +103,19 @@ impl Scaler {
         self.recommendations
             .retain(|(at, _)| is_within(*at, now, LONGEST_MEMORY));
         self.changes.retain(|(at, _)| is_within(*at, now, LONGEST_MEMORY));
-        let wanted = if self.spec.scale_up.is_none() && self.spec.scale_down.is_none() {
-            // Without a `behavior`, the HPA follows the highest recent recommendation, also upwards.
+        let desired = if self.spec.scale_up.is_none() && self.spec.scale_down.is_none() {
+            // Without a `behavior`, the HPA follows the highest recent recommendation, even when that scales up.
             let highest = self.recent(now, DOWNSCALE_WINDOW).fold(proposal, u32::max);
             highest.min((2 * current).max(4))
         } else {
             self.follow_behavior(now, proposal)
         };
         self.recommendations.push((now, proposal));
-        self.replicas = wanted.clamp(self.spec.min_replica_count.max(1), self.spec.max_replica_count);
+        self.replicas = desired.clamp(self.spec.min_replica_count.max(1), self.spec.max_replica_count);
         self.changes.push((now, i64::from(self.replicas) - i64::from(current)));
     }
 
-    /// Notes the lag, and returns the metric that KEDA gives to the HPA.
+    /// Records the lag, and returns the metric that KEDA reports to the HPA.
     fn read(&mut self, offsets: &[Offsets]) -> u64 {
         let spec = &self.spec;
         let (mut total, mut lagging) = (0, 0);
@@ -203,7 +205,7 @@ impl Scaler {
     }
 }
 
-/// The HPA's runs are a little more than a period apart, so a moment exactly `seconds` ago is outside.
+/// Excludes a time exactly `seconds` ago, because the real HPA's runs are slightly more than a period apart.
 fn is_within(at: SimTime, now: SimTime, seconds: u32) -> bool {
     now.since(at) < Duration::from_secs(seconds.into())
 }

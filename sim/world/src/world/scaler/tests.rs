@@ -1,4 +1,4 @@
-//! The scaler's decisions against `decisions.txt`.
+//! Checks the scaler's decisions against `decisions.txt`.
 
 use broker_core::types::TopicId;
 use sim_scenario::scenario::parse::parse;
@@ -15,8 +15,8 @@ fn scaler(settings: &str, replicas: u32) -> Scaler {
     Scaler::new(spec, replicas, SimTime(0))
 }
 
-/// `30*2 7-5 9-none`: two partitions with a lag of 30, one that ends at 7 and is committed up to 5, and one without a commit.
-/// `4..9-none` has lost the records below 4.
+/// Parses partition offsets. `30*2 7-5 9-none` means two partitions with a lag of 30, one that ends at 7 and is
+/// committed up to 5, and one that ends at 9 without a commit. In `4..9-none`, the log starts at 4.
 fn offsets(words: &[&str], seconds: u64) -> Vec<Offsets> {
     let mut all = Vec::new();
     for word in words {

@@ -1,22 +1,23 @@
-//! What a kill leaves and what a power loss leaves.
+//! Tests of what survives a kill, and what survives a power loss.
 
 use super::*;
 
-/// 2 writes and syncs 1000 bytes, writes 3000 more, and suffers the fault; its next run says what it finds.
+/// Node 2 writes and syncs 1000 bytes, writes 3000 more, and suffers the fault. Its next incarnation reports the file's
+/// size.
 fn after<F: Into<Fault>>(fault: fn(Target) -> F, seed: u64) -> (u64, Option<u64>) {
-    let mut stage = Stage::new(|node, run| match (node, run) {
+    let mut trial = TestTrial::new(|node, run| match (node, run) {
         (2, 0) => vec![(MS, write(0, 1000)), (MS, sync()), (MS * 10, write(1000, 3000))],
         (2, _) => vec![(MS, list())],
         _ => Vec::new(),
     })
     .fault(MS * 100, Some(MS * 200), fault(Target::Broker(2)));
-    stage.seed = seed;
-    let play = stage.run();
-    let found = play
+    trial.seed = seed;
+    let result = trial.run();
+    let found = result
         .seen
         .iter()
         .find_map(|seen| seen.what.strip_prefix("files of ")?.strip_suffix(" bytes"));
-    let lost = play.entries.iter().find_map(|entry| match entry.what {
+    let lost = result.entries.iter().find_map(|entry| match entry.what {
         What::Environment(Environment::PowerLost { lost_bytes }) => Some(lost_bytes),
         _ => None,
     });
@@ -56,47 +57,47 @@ fn a_power_loss_keeps_what_was_synced_and_some_of_what_was_not() {
 
 #[test]
 fn a_power_loss_befalls_a_dead_process_too() {
-    let stage = Stage::new(|node, run| match (node, run) {
+    let trial = TestTrial::new(|node, run| match (node, run) {
         (2, 0) => vec![(MS, write(0, 512))],
         (2, _) => vec![(MS, list())],
         _ => Vec::new(),
     })
     .fault(MS * 100, Some(MS * 300), Kill(Target::Broker(2)))
     .fault(MS * 200, Some(MS * 400), PowerLoss(Target::Broker(2)));
-    let play = stage.run();
-    let expected = play.marks(2, Duration::ZERO, MS * 399);
+    let result = trial.run();
+    let expected = result.events(2, Duration::ZERO, MS * 399);
     assert!(
         matches!(expected[..], ["Killed", lost] if lost.starts_with("PowerLost")),
         "{expected:?}"
     );
     assert_eq!(
-        play.marks(2, MS * 400, S).len(),
+        result.events(2, MS * 400, S).len(),
         1,
         "it starts again when both faults have ended"
     );
-    assert!(play.report.faults.iter().all(|fault| fault.fired));
+    assert!(result.report.faults.iter().all(|fault| fault.fired));
 }
 
 #[test]
 fn a_machine_that_halts_stays_down_until_the_heal() {
-    let play = Stage::new(|node, run| match (node, run) {
-        (1, 0) => vec![(MS * 500, Act::Ask(2, 1, 1))],
-        (2, 0) => vec![(MS * 100, Act::Halt), (MS * 200, Act::Nothing)],
-        (2, 1) => vec![(MS * 5, Act::Nothing)],
+    let result = TestTrial::new(|node, run| match (node, run) {
+        (1, 0) => vec![(MS * 500, Action::Request(2, 1, 1))],
+        (2, 0) => vec![(MS * 100, Action::Halt), (MS * 200, Action::Nothing)],
+        (2, 1) => vec![(MS * 5, Action::Nothing)],
         _ => Vec::new(),
     });
-    let play = play.run();
-    assert_eq!(play.marks(2, Duration::ZERO, S * 2), ["Halted"]);
-    assert_eq!(play.marks(1, Duration::ZERO, S), ["sends 1 to 2", "unreachable 2"]);
-    assert_eq!(play.marks(2, S * 2, S * 3), ["woken"]);
-    assert_eq!(play.report.end, End::Settled);
+    let result = result.run();
+    assert_eq!(result.events(2, Duration::ZERO, S * 2), ["Halted"]);
+    assert_eq!(result.events(1, Duration::ZERO, S), ["sends 1 to 2", "unreachable 2"]);
+    assert_eq!(result.events(2, S * 2, S * 3), ["woken"]);
+    assert_eq!(result.report.end, End::Settled);
 }
 
 #[test]
 fn runs_of_a_process_have_numbers_and_draws_of_their_own() {
-    let stage = Stage::new(|_, _| Vec::new()).fault(MS * 100, None, Restart(Target::Broker(2)));
-    let play = stage.run();
-    let starts = play
+    let trial = TestTrial::new(|_, _| Vec::new()).fault(MS * 100, None, Restart(Target::Broker(2)));
+    let result = trial.run();
+    let starts = result
         .entries
         .iter()
         .filter(|entry| entry.process == NodeId(2) && matches!(entry.what, What::Environment(Environment::Started)));

@@ -1,4 +1,4 @@
-//! One seed is one trial; and what ends a trial.
+//! Tests that a seed determines a trial, and of the ways in which a trial ends.
 
 use broker_core::sorted::SortedSet;
 use broker_core::types::TopicId;
@@ -6,24 +6,29 @@ use sim_scenario::scenario::Limits;
 
 use super::*;
 
-/// Servers that talk, write and die, with load on them that nobody answers.
-fn busy() -> Stage {
-    let mut stage = Stage::new(|node, run| {
+/// A trial whose servers send requests, write and die, under a load that gets no responses.
+fn busy() -> TestTrial {
+    let mut trial = TestTrial::new(|node, run| {
         let others = [2, 3, 1][node as usize - 1];
-        let asks = (0..300).map(move |number| (MS * 3 * number as u32, Act::Ask(others, number, 1 + node as usize)));
+        let requests = (0..300).map(move |number| {
+            (
+                MS * 3 * number as u32,
+                Action::Request(others, number, 1 + node as usize),
+            )
+        });
         let writes = (0..50).map(move |number| (MS * 17 * number, write(0, 600 + run as usize)));
-        let mut script: Vec<(Duration, Act)> = asks.chain(writes).chain([(MS * 40, sync())]).collect();
+        let mut script: Vec<(Duration, Action)> = requests.chain(writes).chain([(MS * 40, sync())]).collect();
         script.sort_by_key(|(time, _)| *time);
         script
     });
-    stage.scenario.cluster.network.latency_mean = MS * 5;
-    stage.scenario.cluster.hardware.cpu_per_request = US * 40;
-    stage.scenario.cluster.hardware.nic_bytes_per_sec = 1_000_000;
-    stage.scenario.cluster.hardware.disk_bytes_per_sec = 10_000_000;
-    stage.scenario.cluster.hardware.fsync = MS;
-    programs::add_load(&mut stage, 200.0);
+    trial.scenario.cluster.network.latency_mean = MS * 5;
+    trial.scenario.cluster.hardware.cpu_per_request = US * 40;
+    trial.scenario.cluster.hardware.nic_bytes_per_sec = 1_000_000;
+    trial.scenario.cluster.hardware.disk_bytes_per_sec = 10_000_000;
+    trial.scenario.cluster.hardware.fsync = MS;
+    programs::add_load(&mut trial, 200.0);
     let groups = vec![vec![Target::Broker(1)], vec![Target::Broker(2), Target::Broker(3)]];
-    stage
+    trial
         .fault(MS * 200, Some(MS * 300), Partition(groups))
         .fault(MS * 400, Some(MS * 500), PowerLoss(Target::Broker(2)))
         .fault(MS * 600, Some(MS * 700), Kill(Target::All))
@@ -39,16 +44,16 @@ fn one_seed_gives_one_digest() {
     assert_eq!(here.report, again.report);
     assert_eq!(here.seen, again.seen);
     assert_eq!(busy().run_traced(true).report, here.report, "looking changes nothing");
-    #[allow(clippy::disallowed_methods)] // that a thread makes no difference is what is tested
+    #[allow(clippy::disallowed_methods)] // This tests that running on another thread makes no difference.
     let there = std::thread::spawn(|| busy().run().report).join().unwrap();
     assert_eq!(here.report, there);
 }
 
-/// Keeps what is printed.
+/// A writer that captures its output.
 #[derive(Clone, Default)]
-struct Page(Arc<std::sync::Mutex<Vec<u8>>>);
+struct CapturedOutput(Arc<std::sync::Mutex<Vec<u8>>>);
 
-impl std::io::Write for Page {
+impl std::io::Write for CapturedOutput {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         self.0.lock().unwrap().write(bytes)
     }
@@ -60,20 +65,20 @@ impl std::io::Write for Page {
 
 #[test]
 fn a_trace_has_every_event_with_the_scenarios_names() {
-    let page = Page::default();
+    let page = CapturedOutput::default();
     let printer = page.clone();
     let subscriber = tracing_subscriber::fmt()
         .with_max_level(tracing::Level::TRACE)
         .with_ansi(false)
         .with_writer(move || printer.clone())
         .finish();
-    let mut stage = programs::one_broker();
-    programs::add_load(&mut stage, 20.0);
-    let (play, quiet) = (
-        tracing::subscriber::with_default(subscriber, || stage.run_for_real(true)),
-        stage.run_for_real(false),
+    let mut trial = programs::one_broker();
+    programs::add_load(&mut trial, 20.0);
+    let (result, quiet) = (
+        tracing::subscriber::with_default(subscriber, || trial.run_with_brokers(true)),
+        trial.run_with_brokers(false),
     );
-    assert_eq!(play.report, quiet.report, "looking changes nothing");
+    assert_eq!(result.report, quiet.report, "looking changes nothing");
     let page = String::from_utf8(page.0.lock().unwrap().clone()).unwrap();
     let lines: Vec<&str> = page
         .lines()
@@ -91,7 +96,7 @@ fn a_trace_has_every_event_with_the_scenarios_names() {
                 .unwrap()
         })
         .collect();
-    assert_eq!(steps, (0..=play.report.events).collect(), "every step has a line");
+    assert_eq!(steps, (0..=result.report.events).collect(), "every step has a line");
     for words in [
         "node=broker 1 received Produce request",
         "node=broker 1 became leader of orders/0",
@@ -113,11 +118,11 @@ fn a_trace_has_every_event_with_the_scenarios_names() {
 
 #[test]
 fn another_seed_gives_another_digest() {
-    let mut stage = busy();
+    let mut trial = busy();
     let digests: SortedSet<u64> = (0..5)
         .map(|seed| {
-            stage.seed = seed;
-            stage.run().report.digest
+            trial.seed = seed;
+            trial.run().report.digest
         })
         .collect();
     assert_eq!(digests.len(), 5);
@@ -126,13 +131,13 @@ fn another_seed_gives_another_digest() {
 #[test]
 fn a_removed_fault_leaves_the_rest_as_it_was() {
     let quiet = |plan: FaultPlan| {
-        let mut stage = busy();
-        stage.plan = plan;
-        stage.run().seen
+        let mut trial = busy();
+        trial.plan = plan;
+        trial.run().seen
     };
     let late = |at| PlannedFault::once(at, None, Kill(Target::Broker(3)).into());
     let (with, without) = (quiet(vec![late(MS * 500)]), quiet(vec![]));
-    let before = |seen: &[Seen]| {
+    let before = |seen: &[Observation]| {
         seen.iter()
             .take_while(|seen| seen.time < 500_000_000)
             .cloned()
@@ -144,14 +149,14 @@ fn a_removed_fault_leaves_the_rest_as_it_was() {
 
 #[test]
 fn two_hundred_runs_leave_nothing_behind() {
-    let mut stage = busy();
-    stage.scenario.duration = MS * 100;
-    stage.scenario.settle = MS * 100;
+    let mut trial = busy();
+    trial.scenario.duration = MS * 100;
+    trial.scenario.settle = MS * 100;
     for seed in 0..200 {
-        stage.seed = seed;
-        let play = stage.run();
-        assert_eq!(play.survivors, 0, "machines");
-        assert_eq!(crate::program::station::living(), 0, "what programs hold");
+        trial.seed = seed;
+        let result = trial.run();
+        assert_eq!(result.survivors, 0, "machines");
+        assert_eq!(crate::program::shared_state::live_count(), 0, "what programs hold");
     }
 }
 
@@ -189,9 +194,9 @@ fn limits_end_a_trial_with_words() {
         ),
     ];
     for (limits, words) in rows {
-        let mut stage = busy();
-        stage.scenario.limits = limits;
-        let report = stage.run().report;
+        let mut trial = busy();
+        trial.scenario.limits = limits;
+        let report = trial.run().report;
         assert_eq!(report.end, End::Limit(words.to_owned()));
         let is_prompt = report.events <= 1_000 && report.records_sent < 100 && report.sim_time <= SimTime::after(S);
         assert!(is_prompt, "{report:?}");
@@ -200,25 +205,25 @@ fn limits_end_a_trial_with_words() {
 
 #[test]
 fn the_end_waits_for_the_observer_until_time_is_up() {
-    let mut stage = Stage::new(|_, _| Vec::new());
-    stage.scenario.settle = S * 3;
+    let mut trial = TestTrial::new(|_, _| Vec::new());
+    trial.scenario.settle = S * 3;
     for (settles_at, end, time) in [
         (Duration::ZERO, End::Settled, MS * 2100),
         (MS * 3050, End::Settled, MS * 3100),
         (S * 60, End::NotSettled(vec!["the witness waits".to_owned()]), S * 5),
     ] {
-        stage.settles_at = settles_at;
-        let report = stage.run().report;
+        trial.settles_at = settles_at;
+        let report = trial.run().report;
         assert_eq!((report.end, report.sim_time), (end, SimTime::after(time)));
     }
 }
 
 #[test]
 fn the_end_waits_for_every_send() {
-    let mut stage = Stage::new(|_, _| Vec::new());
-    stage.scenario.settle = S;
-    programs::add_load(&mut stage, 50.0);
-    let report = stage.run().report;
+    let mut trial = TestTrial::new(|_, _| Vec::new());
+    trial.scenario.settle = S;
+    programs::add_load(&mut trial, 50.0);
+    let report = trial.run().report;
     let End::NotSettled(lines) = &report.end else {
         panic!("{report:?}")
     };

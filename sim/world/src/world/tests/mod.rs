@@ -1,4 +1,4 @@
-//! The world with puppets for servers: machines that do what a script says and state everything that they get.
+//! Tests of the world with "puppets" as servers: state machines that follow a script, and report every input.
 
 mod connections;
 mod crash;
@@ -23,7 +23,7 @@ use broker_core::protocol::{
 };
 use broker_core::trace::{self, Event};
 use broker_core::types::{LeaderEpoch, Listener, NodeId, Offset, Timestamp, TopicId, TopicPartition};
-use sim_events::history::{At, Entry, Environment, Neglect, What};
+use sim_events::history::{At, Entry, Environment, ResponseAnomaly, What};
 use sim_scenario::faults::kill::Kill;
 use sim_scenario::faults::partition::Partition;
 use sim_scenario::faults::pause::Pause;
@@ -39,47 +39,47 @@ use crate::program::{
     Clock, ConsumerClient, ConsumerConfig, Env, Instances, OwnProgram, ProducerClient, ProducerConfig, Random,
 };
 
-/// What a puppet does at some time after its start.
+/// An action in a puppet's script.
 #[derive(Clone)]
-enum Act {
-    /// Sends request number n, of this many entries, to a node.
-    Ask(u32, u64, usize),
-    /// Closes the connection over which it asks a node.
+enum Action {
+    /// Sends a request: the destination node, the request's number, and its number of entries.
+    Request(u32, u64, usize),
+    /// Closes the puppet's connection to this node.
     Disconnect(u32),
-    /// Does something on the disk.
+    /// Starts a disk operation.
     Disk(DiskOp),
-    /// Stops itself.
+    /// Halts the puppet.
     Halt,
-    /// Nothing but to be woken.
+    /// Only wakes the puppet.
     Nothing,
 }
 
-/// The number of the request that puts the receiver's next act off by 300 ms.
-const PUT_OFF: u64 = 1_000_000;
+/// The request number that postpones the receiver's next action by 300 ms.
+const POSTPONE: u64 = 1_000_000;
 
-/// The number of the request that is answered behind the next one.
+/// The request number whose response is sent after that of the next request.
 const LATE: u64 = 1_000_001;
 
-/// Bytes of a request of one entry, and of every answer.
+/// The size of a request with one entry, and of every response, in bytes.
 const SMALL: u64 = 80;
-/// Bytes of each further entry.
+/// The size of each further entry, in bytes.
 const ENTRY: u64 = 48;
 
-/// What a puppet does: for each node and run its acts, by the time after its start.
-type Script = Rc<dyn Fn(u32, u32) -> Vec<(Duration, Act)>>;
+/// Maps a node and an incarnation to its actions, each with its time since the process started.
+type Script = Rc<dyn Fn(u32, u32) -> Vec<(Duration, Action)>>;
 
-/// A machine that follows a script, answers every request at once, and states what it gets.
+/// A state machine that follows a script, responds to every request immediately, and reports its inputs.
 struct Puppet {
     born: Instant,
-    script: VecDeque<(Duration, Act)>,
+    script: VecDeque<(Duration, Action)>,
     rng: Random,
     out: Outbox,
-    /// A request that is answered behind the next one.
+    /// A request whose response is held back until after the next one.
     late: Option<(ReplyTo, u64)>,
     _alive: Rc<()>,
 }
 
-/// The kinds of marks that puppets leave, as topics of `Flushed` facts.
+/// The kinds of event that puppets report, encoded as the topic ids of `Flushed` events.
 const SENT: u64 = 901;
 const REQUEST: u64 = 902;
 const RESPONSE: u64 = 903;
@@ -90,37 +90,37 @@ const WOKEN: u64 = 907;
 const LENGTH: u64 = 908;
 
 impl Puppet {
-    /// States a fact about `peer` with a number.
-    fn mark(&mut self, kind: u64, peer: u32, number: u64) {
+    /// Reports an event about `peer`, with a number.
+    fn emit(&mut self, kind: u64, peer: u32, number: u64) {
         self.out.trace(Event::Flushed(trace::Flushed {
             partition: TopicPartition::new(TopicId(kind.into()), peer as i32),
             end: Offset(number as i64),
         }));
     }
 
-    fn act(&mut self, now: Now, act: Act) {
+    fn act(&mut self, now: Now, act: Action) {
         match act {
-            Act::Ask(to, number, entries) => {
+            Action::Request(to, number, entries) => {
                 let partition = TopicPartition::new(TopicId(number.into()), 0);
                 let body = ListOffsetsRequest {
                     isolation: IsolationLevel::ReadUncommitted,
                     partitions: vec![(partition, None, OffsetSpec::Latest); entries],
                 };
-                self.mark(SENT, to, number);
+                self.emit(SENT, to, number);
                 let mut cx = Context::new(now, &mut self.rng, &mut self.out);
                 cx.request(Channel::Client, NodeId(to), body.into());
             }
-            Act::Disconnect(from) => self.out.disconnect(Channel::Client, NodeId(from)),
-            Act::Disk(what) => {
+            Action::Disconnect(from) => self.out.disconnect(Channel::Client, NodeId(from)),
+            Action::Disk(what) => {
                 self.out.disk(what);
             }
-            Act::Halt => self.out.halt(HaltReason::DuplicateBrokerId),
-            Act::Nothing => self.mark(WOKEN, 0, 0),
+            Action::Halt => self.out.halt(HaltReason::DuplicateBrokerId),
+            Action::Nothing => self.emit(WOKEN, 0, 0),
         }
     }
 
-    fn answer(&mut self, to: ReplyTo, number: u64) {
-        let answer = ListOffsetsPartitionResponse {
+    fn respond(&mut self, to: ReplyTo, number: u64) {
+        let respond = ListOffsetsPartitionResponse {
             partition: TopicPartition::new(TopicId(number.into()), 0),
             error: ErrorCode::None,
             offset: Some(Offset(number as i64)),
@@ -128,7 +128,7 @@ impl Puppet {
             leader_epoch: Some(LeaderEpoch(0)),
         };
         let body = ListOffsetsResponse {
-            partitions: vec![answer],
+            partitions: vec![respond],
         };
         self.out.respond(to, body.into());
     }
@@ -142,17 +142,17 @@ impl Machine for Puppet {
                 body: Request::ListOffsets(body),
             } => {
                 let number = body.partitions[0].0.topic.0 as u64;
-                if let (PUT_OFF, Some((after, _))) = (number, self.script.front_mut()) {
+                if let (POSTPONE, Some((after, _))) = (number, self.script.front_mut()) {
                     *after += MS * 300;
                 }
-                self.mark(REQUEST, reply_to.node.0, number);
+                self.emit(REQUEST, reply_to.node.0, number);
                 if number == LATE {
                     self.late = Some((reply_to, number));
                     return;
                 }
-                self.answer(reply_to, number);
+                self.respond(reply_to, number);
                 if let Some((reply_to, number)) = self.late.take() {
-                    self.answer(reply_to, number);
+                    self.respond(reply_to, number);
                 }
             }
             Input::Response {
@@ -161,17 +161,17 @@ impl Machine for Puppet {
                 ..
             } => {
                 let (from, _) = self.out.peer(connection).expect("puppets close no connections");
-                self.mark(RESPONSE, from.0, body.partitions[0].partition.topic.0 as u64);
+                self.emit(RESPONSE, from.0, body.partitions[0].partition.topic.0 as u64);
             }
             Input::Closed { connection, .. } => match self.out.closed(connection) {
-                Some((peer, _)) => self.mark(UNREACHABLE, peer.0, 0),
-                None => self.mark(CLOSED, 0, 0),
+                Some((peer, _)) => self.emit(UNREACHABLE, peer.0, 0),
+                None => self.emit(CLOSED, 0, 0),
             },
             Input::Disk {
                 op: OpId(op), result, ..
             } => match result.expect("puppets have good disks") {
-                DiskReply::Files(files) => self.mark(LENGTH, 0, files.iter().map(|(_, len)| len).sum()),
-                DiskReply::Data(_) | DiskReply::Done => self.mark(DISK, 0, op),
+                DiskReply::Files(files) => self.emit(LENGTH, 0, files.iter().map(|(_, len)| len).sum()),
+                DiskReply::Data(_) | DiskReply::Done => self.emit(DISK, 0, op),
             },
             Input::Wake => {
                 while self
@@ -188,7 +188,7 @@ impl Machine for Puppet {
                 self.out.connected(connection);
             }
             Input::Stop => self.out.halt(HaltReason::Stopped),
-            // Clients ask for metadata, topics and the like; puppets know nothing of it.
+            // Ignore the clients' requests for metadata, topics and so on.
             Input::Request { .. } | Input::Response { .. } | Input::Sent { .. } => {}
         }
     }
@@ -202,10 +202,10 @@ impl Machine for Puppet {
     }
 }
 
-/// What was seen: marks of puppets and what the environment did, in order.
+/// An event that a puppet reported, or an action of the environment.
 #[derive(Clone, PartialEq, Debug)]
-struct Seen {
-    /// Nanoseconds.
+struct Observation {
+    /// The simulated time, in nanoseconds.
     time: u64,
     node: u32,
     what: String,
@@ -213,15 +213,15 @@ struct Seen {
 
 /// An observer that keeps everything.
 #[derive(Default)]
-struct Witness {
-    seen: Vec<Seen>,
+struct Recorder {
+    seen: Vec<Observation>,
     entries: Vec<Entry>,
-    /// The time from which on it says that everything is settled.
+    /// The time from which the observer reports the cluster as settled.
     settles_at: u64,
 }
 
-impl Observer for Witness {
-    fn fact(&mut self, at: At, node: NodeId, event: &Event) {
+impl Observer for Recorder {
+    fn event(&mut self, at: At, node: NodeId, event: &Event) {
         let Event::Flushed(trace::Flushed { partition, end }) = event else {
             return;
         };
@@ -235,7 +235,7 @@ impl Observer for Witness {
             DISK => format!("disk {number}"),
             WOKEN => "woken".to_owned(),
             LENGTH => format!("files of {number} bytes"),
-            // Brokers flush logs of other topics.
+            // Ignore the real `Flushed` events of brokers.
             _ => return,
         };
         self.see(at, node, what);
@@ -254,14 +254,14 @@ impl Observer for Witness {
         self.see(at, NodeId::default(), "a network card is full".to_owned());
     }
 
-    fn neglected(&mut self, at: At, node: NodeId, client: NodeId, how: Neglect) {
+    fn response_anomaly(&mut self, at: At, node: NodeId, client: NodeId, how: ResponseAnomaly) {
         self.see(
             at,
             node,
             match how {
-                Neglect::Overtaken => format!("answers {client} out of order"),
-                Neglect::Unanswered(api, _) => format!("leaves {api:?} of {client} unanswered"),
-                Neglect::GivenUpEarly(api, ..) => format!("gives {api:?} of {client} up early"),
+                ResponseAnomaly::Overtaken => format!("answers {client} out of order"),
+                ResponseAnomaly::Unanswered(api, _) => format!("leaves {api:?} of {client} unanswered"),
+                ResponseAnomaly::TimedOutEarly(api, ..) => format!("gives {api:?} of {client} up early"),
             },
         );
     }
@@ -274,9 +274,9 @@ impl Observer for Witness {
     }
 }
 
-impl Witness {
+impl Recorder {
     fn see(&mut self, at: At, node: NodeId, what: String) {
-        self.seen.push(Seen {
+        self.seen.push(Observation {
             time: at.time.0,
             node: node.0,
             what,
@@ -285,13 +285,13 @@ impl Witness {
 }
 
 /// A trial with puppets.
-struct Stage {
+struct TestTrial {
     scenario: Scenario,
     plan: FaultPlan,
     seed: u64,
     script: Script,
     settles_at: Duration,
-    /// Programs besides those of the scenario: `custom/1`, `second/1`, …
+    /// Programs in addition to the scenario's: `custom/1`, `second/1`, …
     programs: Vec<(Library, Main)>,
 }
 
@@ -302,8 +302,8 @@ enum Library {
     Consumer(Box<ConsumerConfig>),
 }
 
-/// What a test's program gets.
-struct Props {
+/// The environment of a test's program.
+struct ProgramEnv {
     clock: Clock,
     random: Random,
     producer: Option<ProducerClient>,
@@ -311,15 +311,15 @@ struct Props {
 }
 
 /// A test's program.
-type Main = Arc<dyn Fn(Props) -> std::pin::Pin<Box<dyn Future<Output = ()>>> + Send + Sync>;
+type Main = Arc<dyn Fn(ProgramEnv) -> std::pin::Pin<Box<dyn Future<Output = ()>>> + Send + Sync>;
 
-impl Props {
-    fn new(env: Env, library: &Library) -> Props {
+impl ProgramEnv {
+    fn new(env: Env, library: &Library) -> ProgramEnv {
         let (producer, consumer) = match library {
             Library::Producer(config) => (Some(env.producer((**config).clone())), None),
             Library::Consumer(config) => (None, Some(env.consumer((**config).clone()))),
         };
-        Props {
+        ProgramEnv {
             clock: env.clock,
             random: env.random,
             producer,
@@ -328,23 +328,23 @@ impl Props {
     }
 }
 
-/// What came out of it.
-struct Play {
+/// The result of a test trial.
+struct TestResult {
     report: Report,
-    seen: Vec<Seen>,
+    seen: Vec<Observation>,
     entries: Vec<Entry>,
     /// Puppets that outlived the run.
     survivors: usize,
 }
 
-impl Stage {
-    /// Three servers on free hardware and a network of 1 ms, for two seconds.
-    fn new(script: impl Fn(u32, u32) -> Vec<(Duration, Act)> + 'static) -> Stage {
+impl TestTrial {
+    /// A two-second trial with three servers, zero-cost hardware and a latency of 1 ms.
+    fn new(script: impl Fn(u32, u32) -> Vec<(Duration, Action)> + 'static) -> TestTrial {
         let mut scenario = bare_scenario(3);
         scenario.duration = Duration::from_secs(2);
         scenario.cluster.network.latency_min = MS;
         scenario.cluster.network.latency_mean = MS;
-        Stage {
+        TestTrial {
             scenario,
             plan: Vec::new(),
             seed: 1,
@@ -354,23 +354,23 @@ impl Stage {
         }
     }
 
-    fn fault(mut self, at: Duration, until: Option<Duration>, fault: impl Into<Fault>) -> Stage {
+    fn fault(mut self, at: Duration, until: Option<Duration>, fault: impl Into<Fault>) -> TestTrial {
         let fault = fault.into();
         self.plan.push(PlannedFault::once(at, until, fault));
         self
     }
 
-    fn run(&self) -> Play {
+    fn run(&self) -> TestResult {
         self.run_traced(false)
     }
 
-    fn run_traced(&self, trace: bool) -> Play {
+    fn run_traced(&self, trace: bool) -> TestResult {
         let (node_factory, alive) = self.puppets();
         self.run_with(trace, node_factory, alive)
     }
 
-    /// With brokers instead of puppets.
-    fn run_for_real(&self, trace: bool) -> Play {
+    /// Runs the trial with simulated brokers instead of puppets.
+    fn run_with_brokers(&self, trace: bool) -> TestResult {
         self.run_with(trace, brokers(&self.scenario), Rc::new(()))
     }
 
@@ -401,14 +401,14 @@ impl Stage {
         (Box::new(factory), alive)
     }
 
-    fn run_with(&self, trace: bool, node_factory: NodeFactory, alive: Rc<()>) -> Play {
-        let mut own = Vec::new();
+    fn run_with(&self, trace: bool, node_factory: NodeFactory, alive: Rc<()>) -> TestResult {
+        let mut user_programs = Vec::new();
         for (name, (library, main)) in ["custom", "second", "third"].into_iter().zip(&self.programs) {
             let (library, main) = (library.clone(), Arc::clone(main));
-            let main = move |env| main(Props::new(env, &library));
-            own.push(OwnProgram::new(name.to_owned(), Instances::default(), main));
+            let main = move |env| main(ProgramEnv::new(env, &library));
+            user_programs.push(OwnProgram::new(name.to_owned(), Instances::default(), main));
         }
-        let cast = cast(&self.scenario, &own);
+        let cast = programs(&self.scenario, &user_programs);
         let setup = Setup {
             scenario: &self.scenario,
             plan: &self.plan,
@@ -416,29 +416,29 @@ impl Stage {
             trace,
             gauge: None,
         };
-        let mut witness = Witness {
+        let mut recorder = Recorder {
             settles_at: self.settles_at.as_nanos() as u64,
-            ..Witness::default()
+            ..Recorder::default()
         };
-        let report = engine::run(setup, cast, node_factory, None, &mut witness);
-        Play {
+        let report = engine::run(setup, cast, node_factory, None, &mut recorder);
+        TestResult {
             report,
-            seen: witness.seen,
-            entries: witness.entries,
+            seen: recorder.seen,
+            entries: recorder.entries,
             survivors: Rc::strong_count(&alive) - 1,
         }
     }
 }
 
-impl Play {
-    /// When machines were woken, in nanoseconds.
+impl TestResult {
+    /// The times at which puppets were woken, in nanoseconds.
     fn woken(&self) -> Vec<u64> {
         let woken = self.seen.iter().filter(|seen| seen.what == "woken");
         woken.map(|seen| seen.time).collect()
     }
 
-    /// The marks of a node from one time to another, without times.
-    fn marks(&self, node: u32, from: Duration, to: Duration) -> Vec<&str> {
+    /// The events of a node in `from..to`, without their times.
+    fn events(&self, node: u32, from: Duration, to: Duration) -> Vec<&str> {
         let range = from.as_nanos() as u64..to.as_nanos() as u64;
         let seen = self
             .seen
@@ -447,14 +447,14 @@ impl Play {
         seen.map(|seen| seen.what.as_str()).collect()
     }
 
-    /// When a node made its mark first.
+    /// When a node first reported `what`, in nanoseconds.
     fn time(&self, node: u32, what: &str) -> u64 {
         let seen = self.seen.iter().find(|seen| seen.node == node && seen.what == what);
         seen.unwrap_or_else(|| panic!("{node} never had `{what}`: {:#?}", self.seen))
             .time
     }
 
-    /// Microseconds from one mark to another.
+    /// The microseconds between two events.
     fn micros(&self, from: (u32, &str), to: (u32, &str)) -> f64 {
         (self.time(to.0, to.1) as f64 - self.time(from.0, from.1) as f64) / 1e3
     }
@@ -465,23 +465,23 @@ const MS: Duration = Duration::from_millis(1);
 const S: Duration = Duration::from_secs(1);
 const FOREVER: Duration = Duration::from_secs(1 << 30);
 
-/// A file of puppets.
+/// The file that puppets write.
 const FILE: FileName = FileName::QuorumState;
 
-fn write(at: u64, len: usize) -> Act {
-    Act::Disk(DiskOp::Write {
+fn write(at: u64, len: usize) -> Action {
+    Action::Disk(DiskOp::Write {
         file: FILE,
         at,
         bytes: vec![7; len].into(),
     })
 }
 
-fn sync() -> Act {
-    Act::Disk(DiskOp::Sync { file: FILE })
+fn sync() -> Action {
+    Action::Disk(DiskOp::Sync { file: FILE })
 }
 
-fn list() -> Act {
-    Act::Disk(DiskOp::List)
+fn list() -> Action {
+    Action::Disk(DiskOp::List)
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Programs: how they live, wait and die.
+//! Tests of how programs run, wait and die.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -6,15 +6,15 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use broker_core::config::{AutoOffsetReset, ConsumerConfig, ProducerConfig, TopicConfig};
 use broker_core::sorted::SortedSet;
 use broker_core::types::PartitionIndex;
-use sim_events::history::{SendFailed, SendUnknown, SendsOk, Sought, Uid};
+use sim_events::history::{SeekInvoked, SendFailed, SendUnknown, SendsOk, Uid};
 use sim_scenario::scenario::{ConsumerGroup, Keys, ProducerGroup, Topic};
 
 use super::*;
 use crate::program::{PollError, ProducerRecord, SendError, TopicPartition};
 
-/// Adds the program `load/1`. Without a topic there is nobody to answer it.
-pub(super) fn add_load(stage: &mut Stage, rate: f64) {
-    stage.scenario.producers.push(ProducerGroup {
+/// Adds the program `load/1`. Unless the scenario has a topic, its sends get no responses.
+pub(super) fn add_load(trial: &mut TestTrial, rate: f64) {
+    trial.scenario.producers.push(ProducerGroup {
         assumed_library: false,
         assumed_settings: false,
         assumed_rate: false,
@@ -53,42 +53,44 @@ pub(super) fn add_load(stage: &mut Stage, rate: f64) {
     });
 }
 
-/// One broker with a topic of two partitions, for three seconds.
-pub(super) fn one_broker() -> Stage {
-    let mut stage = Stage::new(|_, _| Vec::new());
-    stage.scenario.cluster.brokers = 1;
-    stage.scenario.duration = S * 3;
-    stage.scenario.topics.push(Topic {
+/// A three-second trial with one broker and a topic of two partitions.
+pub(super) fn one_broker() -> TestTrial {
+    let mut trial = TestTrial::new(|_, _| Vec::new());
+    trial.scenario.cluster.brokers = 1;
+    trial.scenario.duration = S * 3;
+    trial.scenario.topics.push(Topic {
         name: "orders".to_owned(),
         replicas: Vec::new(),
         partitions: 2,
         replication_factor: 1,
         config: TopicConfig::default(),
     });
-    stage
+    trial
 }
 
-fn program<F: Future<Output = ()> + 'static>(main: impl Fn(Props) -> F + Send + Sync + 'static) -> Main {
+fn program<F: Future<Output = ()> + 'static>(main: impl Fn(ProgramEnv) -> F + Send + Sync + 'static) -> Main {
     Arc::new(move |props| Box::pin(main(props)))
 }
 
-fn on_producer<F: Future<Output = ()> + 'static>(main: impl Fn(Props) -> F + Send + Sync + 'static) -> (Library, Main) {
+fn on_producer<F: Future<Output = ()> + 'static>(
+    main: impl Fn(ProgramEnv) -> F + Send + Sync + 'static,
+) -> (Library, Main) {
     (Library::Producer(Box::default()), program(main))
 }
 
-/// A record whose value has this size with its uid.
+/// A record whose value is `size` bytes, including its uid.
 fn record(size: usize) -> ProducerRecord {
     let record = ProducerRecord::to("orders").partition(PartitionIndex(1));
     record.payload(vec![b'x'; size - 8])
 }
 
-/// The lines that one client wrote, of one run of it.
-fn history(play: &Play, node: u32, run: u32) -> Vec<&Entry> {
+/// The history entries that one incarnation of a client wrote.
+fn history(result: &TestResult, node: u32, run: u32) -> Vec<&Entry> {
     let mine = |entry: &&Entry| {
         let is_environment = matches!(entry.what, What::Environment(_));
         entry.process == NodeId(node) && entry.incarnation == run && !is_environment
     };
-    play.entries.iter().filter(mine).collect()
+    result.entries.iter().filter(mine).collect()
 }
 
 // ---- time
@@ -96,10 +98,10 @@ fn history(play: &Play, node: u32, run: u32) -> Vec<&Entry> {
 #[test]
 fn sleeps_end_exactly_when_they_should() {
     let log = Arc::new(Mutex::new(Vec::new()));
-    let mut stage = Stage::new(|_, _| Vec::new());
-    let theirs = Arc::clone(&log);
-    stage.programs.push(on_producer(move |props| {
-        let log = Arc::clone(&theirs);
+    let mut trial = TestTrial::new(|_, _| Vec::new());
+    let cloned = Arc::clone(&log);
+    trial.programs.push(on_producer(move |props| {
+        let log = Arc::clone(&cloned);
         async move {
             for nanos in [0, 1, 999, 1_000_000, 123_456_789, 1] {
                 let before = props.clock.now().0;
@@ -109,22 +111,22 @@ fn sleeps_end_exactly_when_they_should() {
             props.clock.sleep_until(SimTime(5)).await;
         }
     }));
-    stage.run();
+    trial.run();
     let log = log.lock().unwrap();
     assert_eq!(log.len(), 6);
-    assert!(log.iter().all(|(asked, slept)| asked == slept), "{log:?}");
+    assert!(log.iter().all(|(requested, slept)| requested == slept), "{log:?}");
 }
 
 #[test]
 fn programs_run_until_they_wait_before_time_goes_on() {
-    // At one instant a chain of tasks wakes one another, far more often than one timer of madsim waits for.
+    // A chain of tasks wake each other at one instant, for far longer than a single idle-detection timer lasts.
     let (sender, receiver) = std::sync::mpsc::channel();
     let sender = Mutex::new(sender);
-    let mut stage = Stage::new(|node, _| match node {
-        1 => (1..2000).map(|number| (US * 500 * number, Act::Nothing)).collect(),
+    let mut trial = TestTrial::new(|node, _| match node {
+        1 => (1..2000).map(|number| (US * 500 * number, Action::Nothing)).collect(),
         _ => Vec::new(),
     });
-    stage.programs.push(on_producer(move |props| {
+    trial.programs.push(on_producer(move |props| {
         let sender = sender.lock().unwrap().clone();
         async move {
             props.clock.sleep(MS * 100).await;
@@ -155,15 +157,15 @@ fn programs_run_until_they_wait_before_time_goes_on() {
             chain.pop().unwrap().await.unwrap();
         }
     }));
-    stage.run();
+    trial.run();
     let times: Vec<u64> = receiver.try_iter().collect();
     assert_eq!(times, vec![100_000_000; 300]);
 }
 
 #[test]
 fn a_program_that_never_waits_ends_the_trial() {
-    let mut stage = Stage::new(|_, _| Vec::new());
-    stage.programs.push(on_producer(|props| async move {
+    let mut trial = TestTrial::new(|_, _| Vec::new());
+    trial.programs.push(on_producer(|props| async move {
         props.clock.sleep(MS * 100).await;
         std::future::poll_fn(|context| {
             context.waker().wake_by_ref();
@@ -171,17 +173,17 @@ fn a_program_that_never_waits_ends_the_trial() {
         })
         .await;
     }));
-    let report = stage.run().report;
+    let report = trial.run().report;
     assert_eq!(report.end, End::Limit("the programs never wait".to_owned()));
     assert_eq!(report.sim_time, SimTime::after(MS * 100));
 }
 
 // ---- death
 
-/// Says when the future that holds it was dropped.
-struct Grave(crate::program::Clock, Arc<Mutex<Vec<u64>>>);
+/// Records the time at which the future that holds it is dropped.
+struct DropRecorder(crate::program::Clock, Arc<Mutex<Vec<u64>>>);
 
-impl Drop for Grave {
+impl Drop for DropRecorder {
     fn drop(&mut self) {
         self.1.lock().unwrap().push(self.0.now().0);
     }
@@ -189,7 +191,7 @@ impl Drop for Grave {
 
 #[test]
 fn a_killed_program_never_resumes_wherever_it_waits() {
-    type Wait = fn(Props) -> std::pin::Pin<Box<dyn Future<Output = ()>>>;
+    type Wait = fn(ProgramEnv) -> std::pin::Pin<Box<dyn Future<Output = ()>>>;
     let tiny = ProducerConfig {
         buffer_memory: 1000,
         batch_size: 1000,
@@ -236,11 +238,11 @@ fn a_killed_program_never_resumes_wherever_it_waits() {
     for (name, library, wait) in waits {
         let (started, resumed) = (Arc::new(AtomicU32::new(0)), Arc::new(AtomicU32::new(0)));
         let dropped = Arc::new(Mutex::new(Vec::new()));
-        let mut stage = one_broker();
+        let mut trial = one_broker();
         let counters = (Arc::clone(&started), Arc::clone(&resumed), Arc::clone(&dropped));
-        let main = program(move |props: Props| {
+        let main = program(move |props: ProgramEnv| {
             let (started, resumed, dropped) = counters.clone();
-            let grave = Grave(props.clock.clone(), dropped);
+            let grave = DropRecorder(props.clock.clone(), dropped);
             async move {
                 started.fetch_add(1, Ordering::Relaxed);
                 wait(props).await;
@@ -248,11 +250,11 @@ fn a_killed_program_never_resumes_wherever_it_waits() {
                 drop(grave);
             }
         });
-        stage.programs.push((library, main));
-        let stage = stage.fault(MS * 500, None, Kill(Target::Client("custom/1".to_owned())));
-        // Puppets never answer, so that at 500 ms every wait but the sleep could last for ever.
-        let play = stage.run();
-        assert!(play.report.faults[0].fired, "{name}");
+        trial.programs.push((library, main));
+        let trial = trial.fault(MS * 500, None, Kill(Target::Client("custom/1".to_owned())));
+        // Puppets never respond, so at 500 ms every wait except the sleep could last forever.
+        let result = trial.run();
+        assert!(result.report.faults[0].fired, "{name}");
         assert_eq!(
             dropped.lock().unwrap().first(),
             Some(&500_000_000),
@@ -261,8 +263,8 @@ fn a_killed_program_never_resumes_wherever_it_waits() {
         assert_eq!(started.load(Ordering::Relaxed), 2, "{name}: the heal restarts it");
         let resumed = resumed.load(Ordering::Relaxed);
         assert!(resumed <= 1, "{name}: at most the second run goes on");
-        let node = play.entries.last().expect("a history").process;
-        let unended: Vec<&Entry> = play
+        let node = result.entries.last().expect("a history").process;
+        let unended: Vec<&Entry> = result
             .entries
             .iter()
             .filter(|entry| entry.at.time.0 > 500_000_000)
@@ -276,11 +278,11 @@ fn a_killed_program_never_resumes_wherever_it_waits() {
 
 #[test]
 fn the_sends_of_a_killed_program_are_unknown() {
-    let mut stage = Stage::new(|_, _| Vec::new());
-    add_load(&mut stage, 1000.0);
-    let stage = stage.fault(MS * 500, Some(S), Kill(Target::Client("load/1".to_owned())));
-    let play = stage.run();
-    let (first, second) = (history(&play, 1001, 0), history(&play, 1001, 1));
+    let mut trial = TestTrial::new(|_, _| Vec::new());
+    add_load(&mut trial, 1000.0);
+    let trial = trial.fault(MS * 500, Some(S), Kill(Target::Client("load/1".to_owned())));
+    let result = trial.run();
+    let (first, second) = (history(&result, 1001, 0), history(&result, 1001, 1));
     let mut open: SortedSet<Uid> = SortedSet::new();
     for entry in &first {
         match &entry.what {
@@ -303,7 +305,7 @@ fn the_sends_of_a_killed_program_are_unknown() {
     assert!(open.is_empty() && first.len() > 500, "{}", first.len());
     assert!(second.len() > 500);
     assert!(second.iter().all(|entry| entry.at.time.0 >= 1_000_000_000));
-    let uids = play.entries.iter().filter_map(|entry| match &entry.what {
+    let uids = result.entries.iter().filter_map(|entry| match &entry.what {
         What::SendInvoked(sent) => Some(sent.uid),
         _ => None,
     });
@@ -313,18 +315,18 @@ fn the_sends_of_a_killed_program_are_unknown() {
         uids.len(),
         "uids are unique"
     );
-    assert_eq!(uids.len() as u64, play.report.records_sent);
+    assert_eq!(uids.len() as u64, result.report.records_sent);
 }
 
 #[test]
 fn a_paused_program_stands_still() {
-    let mut stage = Stage::new(|_, _| Vec::new());
-    add_load(&mut stage, 1000.0);
-    let stage = stage.fault(MS * 500, Some(S), Pause(Target::Client("load/1".to_owned())));
-    let play = stage.run();
+    let mut trial = TestTrial::new(|_, _| Vec::new());
+    add_load(&mut trial, 1000.0);
+    let trial = trial.fault(MS * 500, Some(S), Pause(Target::Client("load/1".to_owned())));
+    let result = trial.run();
     let between = |from: u64, to: u64| {
         let range = from * 1_000_000..to * 1_000_000;
-        history(&play, 1001, 0)
+        history(&result, 1001, 0)
             .iter()
             .filter(|entry| range.contains(&entry.at.time.0))
             .count()
@@ -339,12 +341,12 @@ fn a_paused_program_stands_still() {
 #[test]
 fn the_load_has_its_rate_between_start_and_stop() {
     for (rate, tolerance) in [(50.0, 0.4), (1000.0, 0.1), (50_000.0, 0.02)] {
-        let mut stage = Stage::new(|_, _| Vec::new());
-        add_load(&mut stage, rate);
-        stage.scenario.producers[0].start = MS * 250;
-        stage.scenario.producers[0].stop = Some(MS * 1250);
-        let play = stage.run();
-        let mut sent = history(&play, 1001, 0);
+        let mut trial = TestTrial::new(|_, _| Vec::new());
+        add_load(&mut trial, rate);
+        trial.scenario.producers[0].start = MS * 250;
+        trial.scenario.producers[0].stop = Some(MS * 1250);
+        let result = trial.run();
+        let mut sent = history(&result, 1001, 0);
         sent.retain(|entry| matches!(entry.what, What::SendInvoked(_)));
         let share = sent.len() as f64 / rate;
         assert!((share - 1.0).abs() < tolerance, "{rate}: {}", sent.len());
@@ -359,9 +361,9 @@ fn the_load_has_its_rate_between_start_and_stop() {
 
 #[test]
 fn records_arrive_as_they_were_sent() {
-    let mut stage = one_broker();
-    add_load(&mut stage, 300.0);
-    stage.scenario.consumers.push(ConsumerGroup {
+    let mut trial = one_broker();
+    add_load(&mut trial, 300.0);
+    trial.scenario.consumers.push(ConsumerGroup {
         name: "reader".to_owned(),
         zone: None,
         count: 2,
@@ -375,12 +377,12 @@ fn records_arrive_as_they_were_sent() {
             ..ConsumerConfig::default()
         },
     });
-    stage.settles_at = S * 4;
-    let play = stage.run_for_real(false);
-    assert_eq!(play.report.end, End::Settled);
+    trial.settles_at = S * 4;
+    let result = trial.run_with_brokers(false);
+    assert_eq!(result.report.end, End::Settled);
     let mut sent = broker_core::sorted::SortedMap::new();
     let (mut acked, mut read) = (SortedSet::new(), SortedSet::new());
-    for entry in &play.entries {
+    for entry in &result.entries {
         match &entry.what {
             What::SendInvoked(record) => {
                 sent.insert(record.uid, record.fingerprint);
@@ -409,14 +411,14 @@ fn records_arrive_as_they_were_sent() {
     assert!(sent.len() > 500, "{}", sent.len());
     assert_eq!(acked.len(), sent.len());
     assert_eq!(read, acked, "also the records of the probe");
-    let probed = history(&play, 1004, 0);
+    let probed = history(&result, 1004, 0);
     assert_eq!(
         probed.len(),
         1 + 4,
         "the probe opens a producer and sends one record to each of two partitions"
     );
     let healed = SimTime::after(S * 2).0;
-    let oks = history(&play, 1001, 0)
+    let oks = history(&result, 1001, 0)
         .into_iter()
         .filter_map(|entry| match entry.what {
             What::SendsOk(SendsOk { partition, .. }) if entry.at.time.0 > healed => Some(partition),
@@ -428,10 +430,10 @@ fn records_arrive_as_they_were_sent() {
 #[test]
 fn a_delivery_report_has_the_records_place() {
     let results = Arc::new(Mutex::new(Vec::new()));
-    let theirs = Arc::clone(&results);
-    let mut stage = one_broker();
-    stage.programs.push(on_producer(move |props| {
-        let results = Arc::clone(&theirs);
+    let cloned = Arc::clone(&results);
+    let mut trial = one_broker();
+    trial.programs.push(on_producer(move |props| {
+        let results = Arc::clone(&cloned);
         async move {
             props.clock.topics_exist().await;
             let producer = props.producer.clone().unwrap();
@@ -447,22 +449,22 @@ fn a_delivery_report_has_the_records_place() {
             results.lock().unwrap().push(large.map(|_| 0));
         }
     }));
-    let play = stage.run_for_real(false);
+    let result = trial.run_with_brokers(false);
     let refused = Err(SendError::Refused(
         broker_core::client::producer::SendRefused::RecordTooLarge,
     ));
     assert_eq!(*results.lock().unwrap(), [Ok(0), Ok(1), Ok(2), refused]);
-    let last = history(&play, 1003, 0);
+    let last = history(&result, 1003, 0);
     let error = ErrorCode::MessageTooLarge;
     assert!(
         matches!(last.last().unwrap().what, What::SendFailed(SendFailed { error: reported, .. }) if reported == error)
     );
 }
 
-/// What lingers goes out when others wait for its room.
+/// A lingering batch is sent as soon as another record waits for buffer space.
 #[test]
 fn a_full_buffer_does_not_linger() {
-    let mut stage = one_broker();
+    let mut trial = one_broker();
     let config = ProducerConfig {
         buffer_memory: 1_000,
         batch_size: 1_000,
@@ -470,37 +472,37 @@ fn a_full_buffer_does_not_linger() {
         ..ProducerConfig::default()
     };
     let done = Arc::new(AtomicU32::new(0));
-    let theirs = Arc::clone(&done);
-    let main = program(move |props: Props| {
-        let done = Arc::clone(&theirs);
+    let cloned = Arc::clone(&done);
+    let main = program(move |props: ProgramEnv| {
+        let done = Arc::clone(&cloned);
         async move {
             props.clock.topics_exist().await;
             let producer = props.producer.clone().unwrap();
             for _ in 0..100 {
                 producer.send(record(100)).enqueued().await.unwrap();
                 done.fetch_add(1, Ordering::Relaxed);
-                // The next send is the first thing that the program does at its time.
+                // Sleep, so that the next send is the first thing that the program does at its instant.
                 props.clock.sleep(MS).await;
             }
         }
     });
-    stage.programs.push((Library::Producer(Box::new(config)), main));
-    stage.run_for_real(false);
+    trial.programs.push((Library::Producer(Box::new(config)), main));
+    trial.run_with_brokers(false);
     assert_eq!(done.load(Ordering::Relaxed), 100);
 }
 
 #[test]
 fn a_full_buffer_is_waited_for() {
-    let mut stage = one_broker();
+    let mut trial = one_broker();
     let done = Arc::new(AtomicU32::new(0));
-    let theirs = Arc::clone(&done);
+    let cloned = Arc::clone(&done);
     let config = ProducerConfig {
         buffer_memory: 1_000,
         batch_size: 500,
         ..ProducerConfig::default()
     };
-    let main = program(move |props: Props| {
-        let done = Arc::clone(&theirs);
+    let main = program(move |props: ProgramEnv| {
+        let done = Arc::clone(&cloned);
         async move {
             props.clock.topics_exist().await;
             let producer = props.producer.clone().unwrap();
@@ -512,10 +514,10 @@ fn a_full_buffer_is_waited_for() {
             done.fetch_add(1, Ordering::Relaxed);
         }
     });
-    stage.programs.push((Library::Producer(Box::new(config)), main));
-    let play = stage.run_for_real(false);
+    trial.programs.push((Library::Producer(Box::new(config)), main));
+    let result = trial.run_with_brokers(false);
     assert_eq!(done.load(Ordering::Relaxed), 101);
-    let oks = play.entries.iter().map(|entry| match &entry.what {
+    let oks = result.entries.iter().map(|entry| match &entry.what {
         What::SendsOk(ok) => ok.uids.len(),
         _ => 0,
     });
@@ -525,17 +527,17 @@ fn a_full_buffer_is_waited_for() {
 #[test]
 fn a_consumer_seeks_and_reports_its_position() {
     let log = Arc::new(Mutex::new(Vec::new()));
-    let theirs = Arc::clone(&log);
-    let mut stage = one_broker();
-    stage.programs.push(on_producer(|props| async move {
+    let cloned = Arc::clone(&log);
+    let mut trial = one_broker();
+    trial.programs.push(on_producer(|props| async move {
         props.clock.topics_exist().await;
         for _ in 0..5 {
             let record = record(50);
             props.producer.as_ref().unwrap().send(record).await.unwrap();
         }
     }));
-    let main = program(move |props: Props| {
-        let log = Arc::clone(&theirs);
+    let main = program(move |props: ProgramEnv| {
+        let log = Arc::clone(&cloned);
         async move {
             props.clock.sleep(MS * 1500).await;
             let mut consumer = props.consumer.unwrap();
@@ -551,32 +553,32 @@ fn a_consumer_seeks_and_reports_its_position() {
             log.lock().unwrap().push((nothing.len(), end.0, offsets, lag, after.0));
         }
     });
-    stage.programs.push((Library::Consumer(Box::default()), main));
-    let play = stage.run_for_real(false);
+    trial.programs.push((Library::Consumer(Box::default()), main));
+    let result = trial.run_with_brokers(false);
     assert_eq!(*log.lock().unwrap(), [(0, 5, vec![2, 3, 4], Some(0), 5)]);
-    let sought = play
+    let seeks = result
         .entries
         .iter()
-        .filter(|entry| matches!(entry.what, What::Sought(Sought { to: Offset(2), .. })));
-    assert_eq!(sought.count(), 1);
+        .filter(|entry| matches!(entry.what, What::SeekInvoked(SeekInvoked { to: Offset(2), .. })));
+    assert_eq!(seeks.count(), 1);
 }
 
 #[test]
 fn programs_draw_from_streams_of_their_own() {
     let drawn = Arc::new(Mutex::new(Vec::new()));
-    let mut stage = Stage::new(|_, _| Vec::new());
+    let mut trial = TestTrial::new(|_, _| Vec::new());
     for _ in 0..2 {
-        let theirs = Arc::clone(&drawn);
-        stage.programs.push(on_producer(move |mut props| {
-            let drawn = Arc::clone(&theirs);
+        let cloned = Arc::clone(&drawn);
+        trial.programs.push(on_producer(move |mut props| {
+            let drawn = Arc::clone(&cloned);
             async move {
                 drawn.lock().unwrap().push(props.random.next_u64());
                 props.clock.sleep(FOREVER).await;
             }
         }));
     }
-    let stage = stage.fault(S, None, Restart(Target::Client("custom/1".to_owned())));
-    stage.run();
+    let trial = trial.fault(S, None, Restart(Target::Client("custom/1".to_owned())));
+    trial.run();
     let drawn = drawn.lock().unwrap();
     assert_eq!(drawn.iter().collect::<SortedSet<_>>().len(), 3, "{drawn:?}");
 }
@@ -584,10 +586,10 @@ fn programs_draw_from_streams_of_their_own() {
 #[test]
 fn without_a_reset_policy_a_poll_ends_with_an_error_until_a_seek() {
     let log = Arc::new(Mutex::new(Vec::new()));
-    let theirs = Arc::clone(&log);
-    let mut stage = one_broker();
-    let main = program(move |props: Props| {
-        let log = Arc::clone(&theirs);
+    let cloned = Arc::clone(&log);
+    let mut trial = one_broker();
+    let main = program(move |props: ProgramEnv| {
+        let log = Arc::clone(&cloned);
         async move {
             let mut consumer = props.consumer.unwrap();
             consumer.assign([("orders", 0)]);
@@ -612,7 +614,7 @@ fn without_a_reset_policy_a_poll_ends_with_an_error_until_a_seek() {
         auto_offset_reset: AutoOffsetReset::None,
         ..ConsumerConfig::default()
     };
-    stage.programs.push((Library::Consumer(Box::new(config)), main));
-    stage.run_for_real(false);
+    trial.programs.push((Library::Consumer(Box::new(config)), main));
+    trial.run_with_brokers(false);
     assert_eq!(*log.lock().unwrap(), [Ok(Vec::new())]);
 }

@@ -1,4 +1,5 @@
-//! The coordinator of the group `g`, in both protocols. The script says what the client is to own, unless the client leads.
+//! The coordinator of the group `g`, for both group protocols. The script sets the client's assignment, unless the
+//! client is the group leader.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,9 +27,9 @@ pub(super) struct Group {
     /// The coordinator has moved from the second broker to the first.
     has_moved: bool,
     epoch: i32,
-    /// The client has yet to join, or to be told its target.
+    /// The client has yet to rejoin (classic protocol) or to receive its new assignment (consumer protocol).
     is_rebalancing: bool,
-    /// What the client is to own; partition 0 unless the script has said otherwise.
+    /// The client's target assignment. `None` means partition 0.
     target: Option<Vec<PartitionIndex>>,
     /// The client leads a classic group with one other member.
     leads: bool,
@@ -48,7 +49,7 @@ impl Group {
         self.offsets.insert(PartitionIndex(partition), committed);
     }
 
-    /// Carries out a command; false if it is not about the group.
+    /// Runs a command. Returns `false` if the command is not about the group.
     pub fn command(&mut self, command: &[&str]) -> bool {
         match *command {
             ["rebalance", ref partitions @ ..] => {
@@ -68,9 +69,10 @@ impl Group {
             _ if broker != self.coordinator() => request.error_response(ErrorCode::NotCoordinator),
             Request::JoinGroup(join) => self.join(join).into(),
             Request::SyncGroup(sync) => {
-                let own = sync.assignments.iter().find(|(member, _)| *member == sync.member);
+                let assigned = sync.assignments.iter().find(|(member, _)| *member == sync.member);
                 let partitions = vec![(TOPIC.into(), self.target())];
-                let assignment = own.map_or_else(|| Assignment { partitions }.encode(), |(_, bytes)| bytes.clone());
+                let assignment =
+                    assigned.map_or_else(|| Assignment { partitions }.encode(), |(_, bytes)| bytes.clone());
                 SyncGroupResponse { error, assignment }.into()
             }
             Request::Heartbeat(_) if self.is_rebalancing => request.error_response(ErrorCode::RebalanceInProgress),
@@ -152,7 +154,7 @@ impl Group {
     }
 }
 
-/// A request to the coordinator in words.
+/// The transcript line for a request to the group coordinator.
 pub(super) fn describe(broker: NodeId, request: &Request) -> Option<Line> {
     let line = |lane, text: String| Line::new(lane, format!("{text} at broker {broker}"));
     let heartbeat = |text, is_routine| Line {
@@ -183,7 +185,7 @@ pub(super) fn describe(broker: NodeId, request: &Request) -> Option<Line> {
         }
         Request::Heartbeat(request) => heartbeat(format!("Heartbeat {}", request.generation), true),
         Request::LeaveGroup(_) => line("group", "LeaveGroup".to_owned()),
-        // A coordinator reads nothing else of a member that leaves.
+        // The coordinator ignores the other fields when a member leaves.
         Request::ConsumerGroupHeartbeat(request) if request.member_epoch < GroupEpoch::ZERO => {
             heartbeat(format!("ConsumerGroupHeartbeat {}", request.member_epoch), false)
         }

@@ -1,5 +1,5 @@
-//! Two scripted brokers with the topic `t` and the group `g`. They respond at once, unless a command says otherwise, and write
-//! down what they are asked. Both clients meet this same code: Trial's directly, Java's through sockets.
+//! Two scripted brokers with the topic `t` and the group `g`. They log each request and respond at once, unless a
+//! command says otherwise. Both clients talk to this same code: Trial's directly, Java's through sockets.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -22,7 +22,8 @@ pub use topic::{TOPIC, Topic};
 
 pub const BROKERS: [NodeId; 2] = [NodeId(1), NodeId(2)];
 
-/// A routine request is shown at the end of a step if the last one is at most this old.
+/// A step's transcript shows a routine request (a heartbeat or an empty fetch) only if it was last sent within this
+/// time of the step's end.
 const RECENT: Duration = Duration::from_millis(200);
 
 pub fn endpoint(broker: NodeId) -> (NodeId, Endpoint) {
@@ -36,40 +37,40 @@ pub struct Cluster {
     group: Group,
     producer_ids: i64,
     transaction_version: TransactionVersion,
-    /// The requests of each connection, which are served one at a time.
-    connections: BTreeMap<u64, VecDeque<Arrival>>,
+    /// The queued requests, by connection. A connection's requests are served one at a time.
+    connections: BTreeMap<u64, VecDeque<QueuedRequest>>,
     faults: Vec<Fault>,
-    /// The APIs whose requests wait.
+    /// The APIs whose requests are held until a `release` command.
     held: Vec<String>,
     /// The application was told to stop polling.
     is_working: bool,
     log: Log,
 }
 
-struct Arrival {
+struct QueuedRequest {
     broker: NodeId,
     id: u64,
     request: Request,
     at: Duration,
 }
 
-/// What becomes of the next request of an API, or of all.
+/// A failure to inject into the next request of an API, or into all of its requests if `is_persistent`.
 struct Fault {
     api: String,
-    how: How,
-    lasts: bool,
+    kind: FaultKind,
+    is_persistent: bool,
 }
 
 #[derive(Clone, Copy)]
-enum How {
+enum FaultKind {
     Error(ErrorCode),
     /// The connection closes before the request is processed.
     Disconnect,
-    /// The connection closes after that.
+    /// The connection closes after the request is processed.
     LoseResponse,
 }
 
-/// What a broker does with a connection.
+/// The result of serving a request: a response, or closing the connection.
 pub enum Reply {
     Response { id: u64, body: Box<Response> },
     Close,
@@ -78,11 +79,12 @@ pub enum Reply {
 #[derive(Default)]
 struct Log {
     lanes: Lanes,
-    /// The last heartbeat and the last empty fetch of each partition. Their number and order are chance.
+    /// The text and time of the last heartbeat and of each partition's last empty fetch, by lane. Only the last is
+    /// kept, because their number and order depend on timing.
     routine: BTreeMap<String, (String, Duration)>,
 }
 
-/// A request in words, for one lane.
+/// A transcript line that describes a request.
 struct Line {
     lane: String,
     text: String,
@@ -111,19 +113,21 @@ impl Cluster {
         }
     }
 
-    /// Carries out a command; false if it is one for the application.
+    /// Runs a command. Returns `false` if the command is meant for the application.
     pub fn command(&mut self, command: &[&str]) -> bool {
         match *command {
-            [verb @ ("fail" | "refuse"), api, how] => self.faults.push(Fault {
+            [action @ ("fail" | "refuse"), api, kind] => self.faults.push(Fault {
                 api: api.to_owned(),
-                how: match how {
-                    "disconnect" => How::Disconnect,
-                    "lose-response" => How::LoseResponse,
-                    error => How::Error(errors::parse(error)),
+                kind: match kind {
+                    "disconnect" => FaultKind::Disconnect,
+                    "lose-response" => FaultKind::LoseResponse,
+                    error => FaultKind::Error(errors::parse(error)),
                 },
-                lasts: verb == "refuse",
+                is_persistent: action == "refuse",
             }),
-            ["fail", api, how, times] => (0..number::<u32>(times)).for_each(|_| _ = self.command(&["fail", api, how])),
+            ["fail", api, kind, times] => {
+                (0..number::<u32>(times)).for_each(|_| _ = self.command(&["fail", api, kind]))
+            }
             ["mend"] => self.faults.clear(),
             ["hold", api] => self.held.push(api.to_owned()),
             ["release"] => self.held.clear(),
@@ -133,8 +137,8 @@ impl Cluster {
                 self.group.store(number(partition), number(offset), leader_epoch);
             }
             ["wait", _] => {}
-            [verb @ ("work" | "poll")] => {
-                self.is_working = verb == "work";
+            [action @ ("work" | "poll")] => {
+                self.is_working = action == "work";
                 return false;
             }
             _ => return self.topic.command(command) || self.group.command(command),
@@ -142,10 +146,11 @@ impl Cluster {
         true
     }
 
-    /// The application has seen this.
+    /// Logs a line that the application reported.
     pub fn observe(&mut self, line: String) {
         self.is_working |= line.starts_with("poll failed");
-        // Calls return on the application's thread, and sends end on the client's.
+        // Calls return on the application's thread and sends complete on the client's I/O thread, so they get separate
+        // lanes.
         match line.strip_prefix("call ") {
             Some(call) => self.log.lanes.add("calls", call.to_owned()),
             None => self.log.lanes.add("application", line),
@@ -158,35 +163,35 @@ impl Cluster {
                 self.log.lanes.add(&line.lane, format!("{} -> held", line.text));
             }
         }
-        let arrival = Arrival {
+        let queued = QueuedRequest {
             broker,
             id,
             request,
             at: now,
         };
-        self.connections.entry(connection).or_default().push_back(arrival);
+        self.connections.entry(connection).or_default().push_back(queued);
     }
 
-    /// The client has closed a connection.
+    /// Forgets a connection that the client has closed.
     pub fn closed(&mut self, connection: u64) {
         self.connections.remove(&connection);
     }
 
-    /// Serves what can be served.
+    /// Serves the requests that are due, and returns each reply with its connection.
     pub fn poll(&mut self, now: Duration) -> Vec<(u64, Reply)> {
         let mut replies = Vec::new();
         for (connection, mut queue) in std::mem::take(&mut self.connections) {
-            while let Some(arrival) = queue.pop_front() {
-                if self.due(&arrival).is_none_or(|due| now < due) {
-                    queue.push_front(arrival);
+            while let Some(queued) = queue.pop_front() {
+                if self.due(&queued).is_none_or(|due| now < due) {
+                    queue.push_front(queued);
                     break;
                 }
-                match self.serve(&arrival, now) {
-                    Some(_) if !arrival.request.is_answered() => {}
+                match self.serve(&queued, now) {
+                    Some(_) if !queued.request.expects_response() => {}
                     Some(body) => replies.push((
                         connection,
                         Reply::Response {
-                            id: arrival.id,
+                            id: queued.id,
                             body: Box::new(body),
                         },
                     )),
@@ -201,7 +206,7 @@ impl Cluster {
         replies
     }
 
-    /// When `poll` next has something to serve.
+    /// The time at which the next request is due.
     pub fn deadline(&self) -> Option<Duration> {
         self.connections
             .values()
@@ -213,7 +218,8 @@ impl Cluster {
     pub fn lanes(&self, now: Duration) -> Lanes {
         let mut lanes = self.log.lanes.clone();
         for (lane, (text, at)) in &self.log.routine {
-            // Trial's client goes on fetching between polls, which a situation of its own shows.
+            // Leave out idle fetches while the application is not polling. Trial's client keeps fetching between polls,
+            // and a dedicated situation covers that difference.
             if now - *at <= RECENT && !(self.is_working && lane.starts_with(TOPIC)) {
                 lanes.add(&format!("{lane}, idle"), text.clone());
             }
@@ -229,30 +235,30 @@ impl Cluster {
         self.held.contains(&api(request))
     }
 
-    /// When a request is served, or `None` while it is held.
-    fn due(&self, arrival: &Arrival) -> Option<Duration> {
-        match &arrival.request {
+    /// The time at which a request is due to be served, or `None` while it is held.
+    fn due(&self, queued: &QueuedRequest) -> Option<Duration> {
+        match &queued.request {
             request if self.is_held(request) => None,
-            Request::Fetch(fetch) => Some(arrival.at + Duration::from_millis(fetch.max_wait_ms.into())),
-            _ => Some(arrival.at),
+            Request::Fetch(fetch) => Some(queued.at + Duration::from_millis(fetch.max_wait_ms.into())),
+            _ => Some(queued.at),
         }
     }
 
     /// The response, or `None` if the connection closes.
-    fn serve(&mut self, arrival: &Arrival, now: Duration) -> Option<Response> {
-        let Arrival { broker, request, .. } = arrival;
+    fn serve(&mut self, queued: &QueuedRequest, now: Duration) -> Option<Response> {
+        let QueuedRequest { broker, request, .. } = queued;
         let lines = self.describe(*broker, request);
         let fault = (self.faults.iter()).position(|fault| fault.api == api(request) && !lines.is_empty());
-        let how = fault.map(|index| match self.faults[index].lasts {
-            true => self.faults[index].how,
-            false => self.faults.remove(index).how,
+        let kind = fault.map(|index| match self.faults[index].is_persistent {
+            true => self.faults[index].kind,
+            false => self.faults.remove(index).kind,
         });
-        let response = match how {
-            Some(How::Disconnect) => None,
-            Some(How::Error(error)) => Some(refusal(request, error)),
-            Some(How::LoseResponse) | None => Some(self.process(*broker, request)),
+        let response = match kind {
+            Some(FaultKind::Disconnect) => None,
+            Some(FaultKind::Error(error)) => Some(error_response(request, error)),
+            Some(FaultKind::LoseResponse) | None => Some(self.process(*broker, request)),
         };
-        let response = response.filter(|_| !matches!(how, Some(How::LoseResponse)));
+        let response = response.filter(|_| !matches!(kind, Some(FaultKind::LoseResponse)));
         for (index, line) in lines.into_iter().enumerate() {
             match (response.as_ref()).map_or(Some("disconnected".to_owned()), |response| outcome(response, index)) {
                 Some(outcome) => self.log.lanes.add(&line.lane, format!("{} -> {outcome}", line.text)),
@@ -296,7 +302,8 @@ impl Cluster {
         }
     }
 
-    /// One line for each partition of a request to a leader, else at most one. Any broker may be asked the first two.
+    /// The transcript lines for a request: one per partition for a request to a leader, otherwise at most one. The
+    /// lines for InitProducerId and FindCoordinator omit the broker, since any broker may receive them.
     fn describe(&self, broker: NodeId, request: &Request) -> Vec<Line> {
         if let Some(line) = transaction::describe(broker, request) {
             return vec![line];
@@ -316,8 +323,8 @@ fn api(request: &Request) -> String {
     format!("{key:?}")
 }
 
-/// A response with `error` where a broker puts it.
-fn refusal(request: &Request, error: ErrorCode) -> Response {
+/// An error response, with `error` in the field where a real broker puts it.
+fn error_response(request: &Request, error: ErrorCode) -> Response {
     let mut response = request.error_response(error);
     match &mut response {
         Response::Metadata(body) => body.brokers = BROKERS.map(endpoint).into(),
@@ -328,7 +335,7 @@ fn refusal(request: &Request, error: ErrorCode) -> Response {
     response
 }
 
-/// What a response says about the request's line with this index, unless it is a plain success.
+/// The result to show in the request's transcript line number `index`, or `None` for a plain success.
 fn outcome(response: &Response, index: usize) -> Option<String> {
     let error = match response {
         Response::Produce(body) => body.partitions[index].error,

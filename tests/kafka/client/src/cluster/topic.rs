@@ -17,9 +17,9 @@ pub const TOPIC: &str = "t";
 
 pub struct Topic {
     pub id: TopicId,
-    /// None while it is deleted.
+    /// The log of each partition. Empty while the topic is deleted.
     logs: Vec<Log>,
-    /// Metadata responses deny that it exists.
+    /// Metadata responses report that the topic does not exist.
     is_hidden: bool,
 }
 
@@ -53,7 +53,8 @@ impl Topic {
         (0..self.logs.len() as i32).map(|index| TopicPartition::new(self.id, index))
     }
 
-    /// Carries out a command; false if it is not about the topic. Those about a log mean partition 0.
+    /// Runs a command. Returns `false` if the command is not about the topic. Commands that change a log apply to
+    /// partition 0.
     pub(super) fn command(&mut self, command: &[&str]) -> bool {
         match *command {
             ["append", count] => {
@@ -77,7 +78,7 @@ impl Topic {
                     ..Topic::default()
                 }
             }
-            [verb @ ("hide-topic" | "show-topic")] => self.is_hidden = verb == "hide-topic",
+            [subcommand @ ("hide-topic" | "show-topic")] => self.is_hidden = subcommand == "hide-topic",
             _ => return false,
         }
         true
@@ -87,8 +88,8 @@ impl Topic {
     pub(super) fn process(&mut self, broker: NodeId, request: &Request) -> Option<Response> {
         Some(match request {
             Request::Metadata(request) => {
-                let is_asked = request.topics.as_ref().is_none_or(|topics| !topics.is_empty());
-                let topics = is_asked.then(|| self.metadata()).into_iter().collect();
+                let is_requested = request.topics.as_ref().is_none_or(|topics| !topics.is_empty());
+                let topics = is_requested.then(|| self.metadata()).into_iter().collect();
                 MetadataResponse {
                     brokers: BROKERS.map(endpoint).into(),
                     topics,
@@ -107,12 +108,12 @@ impl Topic {
                 .into()
             }
             Request::Fetch(request) => {
-                let partitions = request.partitions.iter().map(|asked| self.fetch(broker, asked));
-                FetchResponse::of_all(partitions.collect()).into()
+                let partitions = request.partitions.iter().map(|requested| self.fetch(broker, requested));
+                FetchResponse::sessionless(partitions.collect()).into()
             }
             Request::ListOffsets(request) => {
                 let partitions = request.partitions.iter().map(|&(partition, epoch, spec)| {
-                    let log = self.led(broker, partition, epoch);
+                    let log = self.leader_log(broker, partition, epoch);
                     ListOffsetsPartitionResponse {
                         partition,
                         error: log.err().unwrap_or(ErrorCode::None),
@@ -133,7 +134,7 @@ impl Topic {
             }
             Request::OffsetForLeaderEpoch(request) => {
                 let partitions = request.partitions.iter().map(|&(partition, current, epoch)| {
-                    let log = self.led(broker, partition, current);
+                    let log = self.leader_log(broker, partition, current);
                     (
                         partition,
                         log.err().unwrap_or(ErrorCode::None),
@@ -173,8 +174,8 @@ impl Topic {
         }
     }
 
-    /// The log, if `broker` leads it in the epoch that the client believes in.
-    fn led(&self, broker: NodeId, id: TopicPartition, epoch: Option<LeaderEpoch>) -> Result<&Log, ErrorCode> {
+    /// The partition's log, if `broker` is its leader and the client's leader epoch is current.
+    fn leader_log(&self, broker: NodeId, id: TopicPartition, epoch: Option<LeaderEpoch>) -> Result<&Log, ErrorCode> {
         let log = self.logs.get(id.partition.0 as usize).filter(|_| id.topic == self.id);
         let log = log.ok_or(ErrorCode::UnknownTopicId)?;
         match epoch {
@@ -188,7 +189,7 @@ impl Topic {
     fn produce(&mut self, broker: NodeId, partition: TopicPartition, batch: &RecordBatch) -> ProducePartitionResponse {
         let index = partition.partition.0 as usize;
         let checked = self
-            .led(broker, partition, None)
+            .leader_log(broker, partition, None)
             .and_then(|log| log.check_sequence(batch));
         let offset = checked.map(|duplicate| duplicate.unwrap_or_else(|| self.logs[index].append(batch)));
         let has_moved = offset == Err(ErrorCode::NotLeaderOrFollower);
@@ -205,16 +206,18 @@ impl Topic {
         }
     }
 
-    fn fetch(&self, broker: NodeId, asked: &FetchPartition) -> FetchPartitionResponse {
-        let refused = |error| FetchPartitionResponse::error(asked.partition, error);
-        match self.led(broker, asked.partition, asked.current_leader_epoch) {
+    fn fetch(&self, broker: NodeId, requested: &FetchPartition) -> FetchPartitionResponse {
+        let refused = |error| FetchPartitionResponse::error(requested.partition, error);
+        match self.leader_log(broker, requested.partition, requested.current_leader_epoch) {
             Err(error) => refused(error),
-            Ok(log) if !(log.start..=log.end()).contains(&asked.fetch_offset) => refused(ErrorCode::OffsetOutOfRange),
+            Ok(log) if !(log.start..=log.end()).contains(&requested.fetch_offset) => {
+                refused(ErrorCode::OffsetOutOfRange)
+            }
             Ok(log) => {
                 let batches = log
                     .batches
                     .iter()
-                    .filter(|batch| batch.next_offset() > asked.fetch_offset);
+                    .filter(|batch| batch.next_offset() > requested.fetch_offset);
                 FetchPartitionResponse {
                     high_watermark: log.end(),
                     last_stable_offset: log.end(),
@@ -273,7 +276,7 @@ impl Log {
     }
 }
 
-/// A request about the topic in words.
+/// The transcript lines for a request about the topic.
 pub(super) fn describe(broker: NodeId, request: &Request) -> Vec<Line> {
     let line = |id: TopicPartition, text: String| {
         Line::new(
@@ -282,7 +285,7 @@ pub(super) fn describe(broker: NodeId, request: &Request) -> Vec<Line> {
         )
     };
     match request {
-        // Java's clients ask for no topics before they know of any.
+        // Java's clients request an empty topic list until they know of a topic. Ignore such requests.
         Request::Metadata(request) => match &request.topics {
             Some(topics) if topics.is_empty() => Vec::new(),
             Some(_) => vec![Line::new(
@@ -297,14 +300,14 @@ pub(super) fn describe(broker: NodeId, request: &Request) -> Vec<Line> {
             request.partitions.iter().map(of).collect()
         }
         Request::Fetch(request) => {
-            let of = |asked: &FetchPartition| Line {
+            let of = |requested: &FetchPartition| Line {
                 is_routine: true,
                 ..line(
-                    asked.partition,
+                    requested.partition,
                     format!(
                         "Fetch {} in epoch {}",
-                        asked.fetch_offset,
-                        show(asked.current_leader_epoch)
+                        requested.fetch_offset,
+                        show(requested.current_leader_epoch)
                     ),
                 )
             };
@@ -331,7 +334,7 @@ pub(super) fn show(epoch: Option<LeaderEpoch>) -> i32 {
     epoch.map_or(-1, |epoch| epoch.0)
 }
 
-/// The first letter of each value, and the sequence numbers.
+/// Describes a batch by the first letter of each value, and by its producer id, epoch and base sequence.
 fn describe_batch(batch: &RecordBatch) -> String {
     let values = batch.records().filter_map(|record| record.ok()?.value);
     let letters: String = values.map(|value| char::from(value[0])).collect();

@@ -1,4 +1,4 @@
-//! The transaction coordinator. It only gives out epochs: the script says what it refuses.
+//! The transaction coordinator. It only hands out producer epochs, and the script decides which requests fail.
 
 use broker_core::protocol::{CoordinatorType, EndTxnResponse, ErrorCode, InitProducerIdResponse, Request, Response};
 use broker_core::types::{NodeId, ProducerEpoch, ProducerId, TransactionVersion};
@@ -7,7 +7,7 @@ use super::Line;
 
 const LANE: &str = "transaction";
 
-/// The response, if the request is one of a transactional producer to a coordinator.
+/// The response, if this is a transactional producer's request to a coordinator.
 pub(super) fn process(request: &Request) -> Option<Response> {
     let (error, producer_id) = (ErrorCode::None, ProducerId(1));
     Some(match request {
@@ -37,7 +37,7 @@ pub(super) fn process(request: &Request) -> Option<Response> {
     })
 }
 
-/// A request about the transaction in words.
+/// The transcript line for a request about the transaction.
 pub(super) fn describe(broker: NodeId, request: &Request) -> Option<Line> {
     let (text, epoch) = match request {
         Request::FindCoordinator(find) if find.key_type == CoordinatorType::Transaction => {

@@ -12,33 +12,33 @@ use super::Application;
 use crate::cluster::{BROKERS, TOPIC, endpoint};
 use crate::situation::number;
 
-pub struct Consuming {
+pub struct ConsumerApp {
     consumer: Consumer,
     activity: Activity,
-    /// The synchronous commit that it waits for.
+    /// The synchronous commit that the application is blocked on.
     awaited: Option<CommitId>,
-    /// The asynchronous commits, each with its number among them.
+    /// The ordinal number of each asynchronous commit.
     asynchronous: BTreeMap<CommitId, usize>,
-    /// What its next poll reports.
+    /// The results of asynchronous commits, which the next poll reports.
     callbacks: Vec<String>,
     error: Option<&'static str>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Activity {
-    /// It does not poll.
+    /// The application is not polling.
     Working,
     Polling,
     Closing,
 }
 
-impl Consuming {
-    pub fn new(settings: &toml::Table) -> Consuming {
+impl ConsumerApp {
+    pub fn new(settings: &toml::Table) -> ConsumerApp {
         let config: ConsumerConfig = settings
             .clone()
             .try_into()
             .expect("they are the settings of a consumer");
-        Consuming {
+        ConsumerApp {
             consumer: Consumer::new(config, BROKERS.map(endpoint).into(), Random::new(0, "consumer")),
             activity: Activity::Working,
             awaited: None,
@@ -105,7 +105,7 @@ impl Consuming {
     }
 }
 
-impl Application for Consuming {
+impl Application for ConsumerApp {
     fn machine(&mut self) -> &mut dyn Machine {
         &mut self.consumer
     }

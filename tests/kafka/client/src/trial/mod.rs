@@ -15,23 +15,24 @@ mod producer;
 
 const TICK: Duration = Duration::from_millis(1);
 
-/// What `Application.java` is for the Java client: one thread that carries out commands, and says what it sees.
+/// The counterpart of `Application.java` for Trial's client: a single thread that runs commands and reports what it
+/// observes.
 trait Application {
     fn machine(&mut self) -> &mut dyn Machine;
 
-    /// Whether it waits in a call, so that the next command has to wait too.
+    /// Whether the application is blocked in a call, so that the next command has to wait.
     fn is_blocked(&self) -> bool;
 
     fn command(&mut self, now: Now, command: &[&str]);
 
-    /// Goes on with what it does. Returns what it has seen.
+    /// Advances the application, and returns its new observations as transcript lines.
     fn run(&mut self, now: Now) -> Vec<String>;
 }
 
 pub fn run(situation: &Situation) -> Transcript {
     let mut application: Box<dyn Application> = match situation.client {
-        Client::Producer => Box::new(producer::Producing::new(&situation.config)),
-        Client::Consumer => Box::new(consumer::Consuming::new(&situation.config)),
+        Client::Producer => Box::new(producer::ProducerApp::new(&situation.config)),
+        Client::Consumer => Box::new(consumer::ConsumerApp::new(&situation.config)),
     };
     let (mut cluster, mut peers, mut commands) = (Cluster::new(situation.version), BTreeMap::new(), VecDeque::new());
     let (mut elapsed, mut transcript) = (Duration::ZERO, Transcript::new());
@@ -93,7 +94,7 @@ fn exchange(
             }
             Output::Close { connection } => cluster.closed(number(connection)),
             Output::Request { connection, id, body } => {
-                if !body.is_answered() {
+                if !body.expects_response() {
                     machine.handle(now, Input::Sent { connection, id });
                 }
                 cluster.receive(number(connection), peers[&number(connection)], id.0, body, elapsed);

@@ -14,22 +14,22 @@ use super::Application;
 use crate::cluster::{BROKERS, TOPIC, Topic, endpoint};
 use crate::situation::number;
 
-pub struct Producing {
+pub struct ProducerApp {
     producer: Producer,
     /// The letter of each record that was sent.
     letters: BTreeMap<SendId, String>,
     seen: Vec<String>,
-    /// It waits for the result of a transactional call.
+    /// The application is blocked in a transactional call.
     is_calling: bool,
 }
 
-impl Producing {
-    pub fn new(settings: &toml::Table) -> Producing {
+impl ProducerApp {
+    pub fn new(settings: &toml::Table) -> ProducerApp {
         let config: ProducerConfig = settings
             .clone()
             .try_into()
             .expect("they are the settings of a producer");
-        Producing {
+        ProducerApp {
             producer: Producer::new(config, BROKERS.map(endpoint).into(), Random::new(0, "producer")),
             letters: BTreeMap::new(),
             seen: Vec::new(),
@@ -37,7 +37,7 @@ impl Producing {
         }
     }
 
-    /// `a` is a value of one letter, and `a*100` one of a hundred.
+    /// Sends a record. The value `a` is one letter, and `a*100` is that letter repeated 100 times.
     fn send(&mut self, now: Now, partition: i32, value: &str) {
         let (letter, size) = value.split_once('*').unwrap_or((value, "1"));
         let record = ProducerRecord {
@@ -79,7 +79,7 @@ fn failure(letter: &str, error: ErrorCode) -> String {
     format!("{letter} failed with error code {}", error as i16)
 }
 
-impl Application for Producing {
+impl Application for ProducerApp {
     fn machine(&mut self) -> &mut dyn Machine {
         &mut self.producer
     }

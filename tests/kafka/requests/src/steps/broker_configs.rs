@@ -1,4 +1,4 @@
-//! The configs of brokers, which all sequences share. Most changes are only validated.
+//! Steps for broker configs. All sequences share these configs, so most changes are sent with `validate_only`.
 
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::{
@@ -25,7 +25,7 @@ const NUMBERS: &[&str] = &[
     "3000000000",
 ];
 
-/// Configs with valid and invalid values. The last ones cannot change at run time.
+/// Configs with valid and invalid values. The last few are read-only.
 const ALL: &[(&str, &[&str])] = &[
     ("compression.type", &["gzip", "producer", "none"]),
     ("follower.replication.throttled.rate", NUMBERS),
@@ -44,14 +44,15 @@ const ALL: &[(&str, &[&str])] = &[
     ("num.partitions", &["2"]),
 ];
 
-/// Changes that no other sequence notices.
+/// Changes that do not affect other sequences.
 const HARMLESS: &[(&str, &[&str])] = &[
     ("follower.replication.throttled.rate", &["4000000000", "5000000000"]),
     ("leader.replication.throttled.rate", &["4000000000", "5000000000"]),
     ("log.cleaner.backoff.ms", &["16000", "17000"]),
 ];
 
-/// A resource's name, and mostly a broker that may be asked about it. The empty name is the cluster's default.
+/// Picks a broker and a resource name, usually one that this broker serves. The empty name means the cluster-wide
+/// default.
 fn resource(dice: &Dice) -> (To, String) {
     let broker = dice.pick(&BROKERS);
     let name = dice.mostly(broker.to_string(), 45, &[String::new()]);
@@ -116,16 +117,16 @@ pub(super) fn validate_replacement(run: &mut Run<'_>, dice: &Dice) {
     accept_unknown_config(run);
 }
 
-/// Kafka stores a config that it does not know, since a plug-in may read it.
+/// Accepts a different error code for an unknown config. Kafka stores such a config, since a plug-in may read it.
 fn accept_unknown_config(run: &mut Run<'_>) {
     if run.last().request.to_string().contains("no.such.config") {
         run.accept("broker-configs", "error_code");
     }
 }
 
-/// Sets a config for a broker, the cluster or both, reads it for each, and deletes it.
+/// Sets a config for a broker, the cluster or both, describes it at both levels, and deletes it.
 pub(super) fn alter(run: &mut Run<'_>, dice: &Dice) {
-    let _turn = run.cluster.broker_configs.lock().expect("no other sequence has failed");
+    let _guard = run.cluster.broker_configs.lock().expect("no other sequence has failed");
     let (broker, (key, values)) = (dice.pick(&BROKERS), dice.pick(HARMLESS));
     let (to, both) = (To::Broker(broker), [broker.to_string(), String::new()]);
     let changed = dice.pick(&[&both[..], &both[..1], &both[1..]]);

@@ -1,7 +1,7 @@
 //! JoinGroup, SyncGroup, Heartbeat and LeaveGroup.
 //!
-//! A JoinGroup may wait for the other member. No timer decides whether it does: the sequence polls DescribeGroups until either
-//! the response is there or the group is rebalancing.
+//! A JoinGroup may block until the other member joins. The sequence detects this without a timer, by polling
+//! DescribeGroups until either the response arrives or the group is rebalancing.
 
 use bytes::Bytes;
 use kafka_protocol::messages::consumer_protocol_assignment::TopicPartition;
@@ -18,12 +18,12 @@ use crate::dice::Dice;
 use crate::run::{GROUPS, Member, Run, To};
 use crate::tree::{int, items, string};
 
-/// No timer expires while a sequence runs.
+/// Long enough that no timer expires while a sequence runs.
 pub(super) const TIMEOUT_MS: i32 = 1_200_000;
 const MEMBER_ID_REQUIRED: i32 = 79;
 const PREPARING: &str = "PreparingRebalance";
 
-/// Mostly the member's id, instance id and epoch.
+/// The member id, instance id and epoch to send: usually the member's real ones, sometimes wrong ones.
 pub(super) fn identity(dice: &Dice, member: &Member) -> (StrBytes, Option<StrBytes>, i32) {
     (
         text(dice.mostly(member.id.as_str(), 7, &["", "stranger"])),
@@ -42,7 +42,7 @@ fn describe(run: &mut Run<'_>) -> (String, Vec<String>) {
     let request = kafka::DescribeGroupsRequest::default().with_groups(vec![run.name(GROUPS[0])]);
     let response = run.connection(To::Coordinator).call(5, &request);
     let mut members = items(&response["groups"][0]["members"]).to_vec();
-    if !run.consumers.is_empty() && !run.is_older() {
+    if !run.consumers.is_empty() && !run.is_kafka_3_9() {
         let request = kafka::ConsumerGroupDescribeRequest::default().with_group_ids(request.groups);
         let response = run.connection(To::Coordinator).call(1, &request);
         let all = items(&response["groups"][0]["members"]).iter();
@@ -86,7 +86,8 @@ pub(super) fn join(run: &mut Run<'_>, dice: &Dice) {
     let version = run
         .version(dice, ApiKey::JoinGroup)
         .max(if instance.is_some() { 5 } else { 0 });
-    // A static member may come back without its id. A dynamic one would leave a member behind that nobody speaks for.
+    // A static member may rejoin without its member id. A dynamic member that did so would leave an orphaned member in
+    // the group.
     let keeps_id = is_member && (instance.is_none() || dice.percent(55));
     let subscription =
         kafka::ConsumerProtocolSubscription::default().with_topics(vec![run.name(dice.mostly("a", 15, &["b"]))]);
@@ -100,8 +101,8 @@ pub(super) fn join(run: &mut Run<'_>, dice: &Dice) {
         4,
         &[(To::NotCoordinator, GROUPS[0]), (To::Broker(1), "")],
     );
-    // A KIP-848 group admits a stranger, who would be a second classic member.
-    let strangers = if run.consumers.is_empty() || members.is_empty() {
+    // A KIP-848 group accepts an unknown member id, which would add a second classic member.
+    let unknown_id_chance = if run.consumers.is_empty() || members.is_empty() {
         4
     } else {
         0
@@ -112,7 +113,7 @@ pub(super) fn join(run: &mut Run<'_>, dice: &Dice) {
         .with_rebalance_timeout_ms(TIMEOUT_MS)
         .with_member_id(text(dice.mostly(
             if keeps_id { &member.id } else { "" },
-            strangers,
+            unknown_id_chance,
             &["stranger"],
         )))
         .with_group_instance_id(instance)
@@ -124,7 +125,8 @@ pub(super) fn join(run: &mut Run<'_>, dice: &Dice) {
         .enumerate()
         .any(|(other, of)| other != index && members.contains(&of.id) && of.joining.is_none());
     if waits_for_other && state == PREPARING {
-        // Nothing would show that the coordinator has read the request.
+        // The group is already rebalancing, so nothing would show when the coordinator has read the JoinGroup. Send a
+        // heartbeat instead.
         return heartbeat(run, dice);
     }
     loop {
@@ -136,7 +138,7 @@ pub(super) fn join(run: &mut Run<'_>, dice: &Dice) {
                 true => Some(false),
                 false => (describe(run).0 == PREPARING).then_some(true),
             });
-        run.note(to, version, &request, Value::Null);
+        run.add_exchange(to, version, &request, Value::Null);
         if request.protocols.is_empty() && !request.member_id.is_empty() && members.is_empty() {
             run.accept("unusual-requests", "error_code");
         }
@@ -175,7 +177,7 @@ fn joined(run: &mut Run<'_>, index: usize, exchange: usize, response: Value) {
     run.exchanges[exchange].response = response;
 }
 
-/// Reads the responses to the joins that no longer wait.
+/// Reads the responses to the JoinGroup requests that are no longer blocked.
 pub(super) fn collect_joins(run: &mut Run<'_>) {
     for index in 0..run.classic.len() {
         let Some((mut connection, exchange)) = run.classic[index].joining.take() else {
@@ -217,7 +219,8 @@ fn sync_request(
         .with_assignments(assignments.collect())
 }
 
-/// A follower's request may wait for the leader's, which is then sent too. Their order does not change the responses.
+/// Sends a SyncGroup. A follower's request may block until the leader's arrives, so the leader's is then sent too.
+/// Their order does not change the responses.
 pub(super) fn sync(run: &mut Run<'_>, dice: &Dice) {
     let (version, (to, group)) = (run.version(dice, ApiKey::SyncGroup), group(dice));
     let index = dice.below(run.classic.len());
@@ -247,7 +250,7 @@ pub(super) fn sync(run: &mut Run<'_>, dice: &Dice) {
         );
         run.call(To::Coordinator, version, &request);
     }
-    run.note(
+    run.add_exchange(
         to,
         version,
         &request,
@@ -276,7 +279,8 @@ pub(super) fn leave(run: &mut Run<'_>, dice: &Dice) {
             .with_group_instance_id(instance)
     });
     if !run.consumers.is_empty() || run.classic.iter().any(|member| member.joining.is_some()) {
-        // Trial removes them one by one, which takes an epoch each in a consumer group, and may complete a join phase.
+        // Trial removes the members one by one, which bumps a consumer group's epoch each time and may complete a join
+        // phase. So send only one.
         members.truncate(1);
     }
     let request = kafka::LeaveGroupRequest::default().with_group_id(run.name(group));
@@ -287,7 +291,8 @@ pub(super) fn leave(run: &mut Run<'_>, dice: &Dice) {
     run.call(to, version, &request);
 }
 
-/// Waits until the coordinator's writes are replicated. It answers some requests before that, and reads do not see them yet.
+/// Waits until the coordinator's writes are replicated. The coordinator responds to some requests earlier, when reads
+/// do not see their effect yet.
 pub(super) fn await_commit(run: &mut Run<'_>) {
     let request = kafka::OffsetFetchRequest::default().with_group_id(run.name(GROUPS[0]));
     run.connection(To::Coordinator)

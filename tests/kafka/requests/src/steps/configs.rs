@@ -14,7 +14,7 @@ use crate::run::{GROUPS, Run, To};
 type Config = (&'static str, Option<&'static str>);
 
 /// Valid configs that change what a partition accepts and returns, but delete nothing while a sequence runs.
-const FOR_RECORDS: &[(&str, &[&str])] = &[
+const RECORD_CONFIGS: &[(&str, &[&str])] = &[
     ("cleanup.policy", &["compact", "compact,delete"]),
     ("compression.type", &["uncompressed", "gzip", "zstd"]),
     ("max.message.bytes", &["1000"]),
@@ -24,8 +24,8 @@ const FOR_RECORDS: &[(&str, &[&str])] = &[
     ("min.insync.replicas", &["2", "3"]),
 ];
 
-/// The brokers' configs for transactions.
-const OF_TRANSACTIONS: &[&str] = &[
+/// The broker configs for transactions.
+const TRANSACTION_CONFIGS: &[&str] = &[
     "transaction.abort.timed.out.transaction.cleanup.interval.ms",
     "transaction.max.timeout.ms",
     "transaction.partition.verification.enable",
@@ -111,7 +111,7 @@ const ALL: &[(&str, &[&str])] = &[
 ];
 
 pub(super) fn for_records(dice: &Dice) -> Config {
-    let (key, values) = dice.pick(FOR_RECORDS);
+    let (key, values) = dice.pick(RECORD_CONFIGS);
     (key, Some(dice.pick(values)))
 }
 
@@ -120,7 +120,7 @@ pub(super) fn any(dice: &Dice) -> Config {
     (key, dice.percent(96).then(|| dice.pick(values)))
 }
 
-/// Mostly a topic.
+/// Picks a resource type and name, usually a topic.
 fn resource(run: &Run<'_>, dice: &Dice) -> (i8, StrBytes) {
     let name = run.name(dice.mostly(run.any_topic(dice), 3, &[""]));
     (dice.mostly(TOPIC_RESOURCE, 5, &[0, 1, BROKER_RESOURCE]), name)
@@ -149,7 +149,7 @@ pub(super) fn describe(run: &mut Run<'_>, dice: &Dice) {
         ),
         2 => (
             None,
-            vec![of((BROKER_RESOURCE, text("1")), Some(OF_TRANSACTIONS.to_vec()))],
+            vec![of((BROKER_RESOURCE, text("1")), Some(TRANSACTION_CONFIGS.to_vec()))],
         ),
         _ => {
             let mut resources = dice.few(|| resource(run, dice));
@@ -180,7 +180,7 @@ pub(super) fn describe(run: &mut Run<'_>, dice: &Dice) {
     }
 }
 
-/// Reads back the configs that a request was to change.
+/// Reads back the configs that a request tried to change.
 fn describe_changed(run: &mut Run<'_>, dice: &Dice, topic: StrBytes, keys: Vec<StrBytes>) {
     run.cluster.await_metadata();
     let resource = DescribeConfigsResource::default()
@@ -270,7 +270,7 @@ pub(super) fn replace(run: &mut Run<'_>, dice: &Dice) {
             .with_value(value.map(text))
     });
     let keys = configs.iter().map(|config| config.name.clone());
-    let keys = keys.chain(FOR_RECORDS.iter().map(|(key, _)| text(key))).collect();
+    let keys = keys.chain(RECORD_CONFIGS.iter().map(|(key, _)| text(key))).collect();
     let name: StrBytes = run.name(run.any_topic(dice));
     let resource = legacy::AlterConfigsResource::default()
         .with_resource_type(dice.mostly(TOPIC_RESOURCE, 5, &[0, BROKER_RESOURCE]))

@@ -21,12 +21,13 @@ fn owned(assignment: &Value) -> Vec<TopicPartitions> {
     topics.collect()
 }
 
-/// Mostly what a client would send next.
+/// Sends a ConsumerGroupHeartbeat, usually the one that a real client would send next.
 pub(super) fn heartbeat(run: &mut Run<'_>, dice: &Dice) {
     let (version, (to, group)) = (run.version(dice, ApiKey::ConsumerGroupHeartbeat), group(dice));
     let index = dice.below(run.consumers.len());
     let member = &run.consumers[index];
-    // The uniform assignor breaks ties by the hashes of ids, and the range assignor sorts members by theirs.
+    // With several members, the assignment could depend on ids that the cluster chose: the uniform assignor breaks ties
+    // by their hashes, and the range assignor sorts members by id.
     let is_alone = run.consumers.len() + run.classic.len() == 1;
     let epoch = match member.epoch {
         ..=0 => dice.mostly(0, 8, &[1, -1, -2, -3]),
@@ -34,7 +35,7 @@ pub(super) fn heartbeat(run: &mut Run<'_>, dice: &Dice) {
     };
     let id = match member.id.as_str() {
         "" if is_alone && version == 0 && group == GROUPS[0] && dice.percent(50) => String::new(),
-        // It sorts after any id that a coordinator makes up.
+        // The `~` makes this id sort after any id that a coordinator generates.
         "" => format!("~member-{index}-{}", dice.below(3)),
         id => id.to_owned(),
     };

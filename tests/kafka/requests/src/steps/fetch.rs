@@ -12,10 +12,10 @@ use crate::run::{ASSIGNED, Run, To};
 use crate::tree::{int, items};
 
 /// The first version of Fetch with topic ids.
-const BY_ID: i16 = 13;
+const TOPIC_ID_VERSION: i16 = 13;
 const MAX_TIMESTAMP: i64 = -3;
 
-/// The leader epoch that a client believes to be current. Without faults it is 0.
+/// Picks the current leader epoch to send. The real epoch is 0, since there are no faults.
 fn current_epoch(dice: &Dice) -> i32 {
     dice.mostly(0, 40, &[-1, -1, -1, -1, -1, -1, 1, -2])
 }
@@ -36,7 +36,7 @@ fn request(run: &Run<'_>, dice: &Dice, version: i16, topics: &Partitions) -> kaf
     let topics = topics.iter().map(|(name, indexes)| {
         let topic = FetchTopic::default().with_partitions(indexes.iter().map(partition).collect());
         match version {
-            BY_ID.. => topic.with_topic_id(run.id(name)),
+            TOPIC_ID_VERSION.. => topic.with_topic_id(run.id(name)),
             _ => topic.with_topic(run.name(name)),
         }
     });
@@ -75,7 +75,7 @@ pub(super) fn full(run: &mut Run<'_>, dice: &Dice) {
     let version = run.version(dice, ApiKey::Fetch);
     let (broker, topics) = run.partitions(dice);
     let mut request = request(run, dice, version, &topics);
-    if (7..BY_ID).contains(&version) {
+    if (7..TOPIC_ID_VERSION).contains(&version) {
         (request.session_id, request.session_epoch) = dice.mostly((0, -1), 20, &[(0, 0), (0, 0), (77, 1), (0, 1)]);
     }
     let response = call(run, To::Broker(broker), version, &request);
@@ -102,15 +102,15 @@ pub(super) fn committed(run: &mut Run<'_>, dice: &Dice) {
     call(run, To::Broker(leader.unwrap_or(1)), version, &request);
 }
 
-/// Opens a session, or mostly goes on with the last one.
+/// Usually continues the last fetch session, and otherwise opens a new one.
 pub(super) fn in_session(run: &mut Run<'_>, dice: &Dice) {
-    let version = run.version(dice, ApiKey::Fetch).max(BY_ID);
+    let version = run.version(dice, ApiKey::Fetch).max(TOPIC_ID_VERSION);
     let (leader, mut topics) = run.partitions(dice);
     let last = run.sessions.last().copied().filter(|_| dice.percent(92));
     let (broker, id, next) = last.unwrap_or((leader, 0, 0));
     let epoch = dice.mostly(next, 12, &[0, -1, next + 1]);
     for (topic, indexes) in &mut topics {
-        // A partition that is created later might have this broker as a follower too.
+        // Leave out partitions that this broker follows, or might follow once they are created.
         indexes.retain(|index| match run.replicas(topic, *index) {
             [] => *index != 0 || !ASSIGNED.contains(topic),
             _ => !follows(run, broker, topic, *index),
@@ -137,14 +137,14 @@ pub(super) fn in_session(run: &mut Run<'_>, dice: &Dice) {
         run.accept("fetch-sessions", "responses");
         run.accept("fetch-sessions", "node_endpoints");
     } else if epoch == 1 && request.max_bytes <= 1 {
-        // Only the session's first partition with records gets any.
+        // With so small a limit, only the session's first partition with records returns any.
         run.accept("fetch-sessions", "partitions");
     }
-    let answered = int(&response["session_id"]);
-    if answered > 0 {
+    let returned_id = int(&response["session_id"]);
+    if returned_id > 0 {
         run.symbols.learn("session_id", &response["session_id"]);
-        run.sessions.retain(|(_, known, _)| *known != answered);
-        run.sessions.push((broker, answered, epoch + 1));
+        run.sessions.retain(|(_, known, _)| *known != returned_id);
+        run.sessions.push((broker, returned_id, epoch + 1));
     }
 }
 

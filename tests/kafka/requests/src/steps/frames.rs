@@ -1,4 +1,4 @@
-//! Frames that a broker cannot serve, and several requests in flight.
+//! Steps that send malformed frames and pipelined requests.
 
 use kafka_protocol::messages::{self as kafka, ApiKey};
 
@@ -7,7 +7,7 @@ use crate::cluster::{frame, text};
 use crate::dice::Dice;
 use crate::run::{Run, To};
 
-/// A heartbeat for no group, with something wrong in its frame.
+/// A heartbeat with an empty group id, its version, and a damaged frame for it.
 fn damaged(dice: &Dice) -> (kafka::HeartbeatRequest, i16, Vec<u8>) {
     let damage = dice.pick(&[
         "key",
@@ -35,7 +35,7 @@ pub(super) fn malformed(run: &mut Run<'_>, dice: &Dice) {
     let (to, (request, version, frame)) = (any_broker(dice), damaged(dice));
     run.connection(to).send(&[frame]);
     let response = run.connection(to).receive::<kafka::HeartbeatRequest>(version);
-    run.note(to, version, &request, response);
+    run.add_exchange(to, version, &request, response);
 }
 
 /// Two Produce requests in one write, and often a damaged frame after them.
@@ -58,10 +58,10 @@ pub(super) fn pipeline(run: &mut Run<'_>, dice: &Dice) {
         )
     });
     for (request, response) in requests.iter().zip(responses) {
-        run.note(to, version, request, response);
+        run.add_exchange(to, version, request, response);
     }
     if let Some((request, version, response)) = last {
-        run.note(to, version, &request, response);
+        run.add_exchange(to, version, &request, response);
     }
     produce::await_replication(run, &topics);
 }

@@ -13,14 +13,14 @@ use crate::cluster::{TRANSACTION_KEY, text};
 use crate::dice::Dice;
 use crate::run::{GROUPS, Member, NEIGHBOUR, Run, TRANSACTIONS, To};
 
-/// A few groups that have one coordinator.
+/// Picks one or two groups that share a coordinator.
 pub(super) fn several(run: &Run<'_>, dice: &Dice) -> (To, Vec<GroupId>) {
     let (to, first) = group(dice);
     let second = (!first.is_empty() && dice.percent(30)).then(|| dice.mostly(GROUPS[1], 15, &GROUPS));
     (to, [first].into_iter().chain(second).map(|id| run.name(id)).collect())
 }
 
-/// A member, or a client that assigns partitions to itself.
+/// Picks the identity for an offset commit: a group member, or a client that assigns partitions manually.
 pub(super) fn committer(run: &Run<'_>, dice: &Dice) -> (StrBytes, Option<StrBytes>, i32) {
     let members: Vec<&Member> = run
         .classic
@@ -42,7 +42,7 @@ pub(super) fn committer(run: &Run<'_>, dice: &Dice) -> (StrBytes, Option<StrByte
 
 pub(super) fn commit(run: &mut Run<'_>, dice: &Dice) {
     let version = run.version(dice, ApiKey::OffsetCommit);
-    // All sequences would share the group whose id is empty.
+    // Avoid the empty group id, since all sequences would share that group.
     let (to, group) = Some(group(dice))
         .filter(|(_, id)| !id.is_empty())
         .unwrap_or((To::Coordinator, GROUPS[1]));
@@ -81,7 +81,8 @@ pub(super) fn commit(run: &mut Run<'_>, dice: &Dice) {
     }
 }
 
-/// Kafka creates a group for a commit without a member even if no offset is valid, but shows it only after its next write.
+/// Forces a write on the coordinator. Kafka creates a group for a commit without a member even if no offset is valid,
+/// but the group becomes visible only after the coordinator's next write.
 pub(super) fn reveal_new_group(run: &mut Run<'_>) {
     let partition = OffsetCommitRequestPartition::default();
     let topic = OffsetCommitRequestTopic::default().with_name(run.cluster.marker_topic());

@@ -13,7 +13,7 @@ use crate::run::Run;
 use crate::tree::items;
 
 const LAST_API_KEY: i16 = 94;
-/// The APIs of which Kafka 4.4 has a later version than Trial.
+/// The keys of the APIs for which Kafka 4.4 has a later version than Trial.
 const NEGOTIATED_DOWN: [i16; 8] = [2, 8, 9, 18, 27, 28, 35, 42];
 
 pub(super) fn api_versions(run: &mut Run<'_>, dice: &Dice) {
@@ -30,7 +30,7 @@ pub(super) fn api_versions(run: &mut Run<'_>, dice: &Dice) {
     let mut response = run
         .connection(to)
         .receive::<kafka::ApiVersionsRequest>(if version == 99 { 0 } else { version });
-    // Each API becomes a field. All of Kafka's are recorded, so the recording still holds when Trial gains one.
+    // Turn each API into a field. All of Kafka's APIs are recorded, so the recording stays valid when Trial adds one.
     if let Some(apis) = response.get_mut("api_keys") {
         let field = |api: &Value| {
             (
@@ -48,15 +48,15 @@ pub(super) fn api_versions(run: &mut Run<'_>, dice: &Dice) {
             });
         }
     }
-    // It is an offset in the metadata log.
+    // The epoch is an offset in the metadata log, so it differs between clusters.
     if response["finalized_features_epoch"].as_i64() >= Some(0) {
         response["finalized_features_epoch"] = "<offset>".into();
     }
-    run.note(to, version, &request, response);
+    run.add_exchange(to, version, &request, response);
     for key in 0..=LAST_API_KEY {
         if !run.versions.contains_key(&key) {
             run.accept("other-apis", &format!("key {key}"));
-        } else if run.is_older() && key == ApiKey::WriteTxnMarkers as i16 {
+        } else if run.is_kafka_3_9() && key == ApiKey::WriteTxnMarkers as i16 {
             run.accept("oldest-requests", &format!("key {key}"));
         } else if has_share_groups && NEGOTIATED_DOWN.contains(&key) {
             run.accept("older-api-versions", &format!("key {key}"));
@@ -92,7 +92,8 @@ pub(super) fn metadata(run: &mut Run<'_>, dice: &Dice) {
     if is_all {
         run.ignore_others("topics", "name");
     } else if creates && names.contains(&PLACED[0]) {
-        // The broker asks the controller in the background. If the topic never appears, the next responses show it.
+        // The broker asks the controller to create the topic in the background. If the topic never appears, later
+        // responses show the difference.
         for _ in 0..10 {
             if !run.topics.contains_key(PLACED[0]) {
                 run.refresh();

@@ -21,7 +21,7 @@ mod transactions;
 
 use std::ops::Range;
 
-use crate::cluster::{BROKERS, Cluster, Versions, is_older};
+use crate::cluster::{BROKERS, Cluster, Versions, is_kafka_3_9};
 use crate::dice::Dice;
 use crate::normalize::PLACED;
 use crate::run::{ASSIGNED, Exchange, GROUPS, Member, Run, To};
@@ -105,7 +105,7 @@ const TRANSACTION: Weights = &[
     (3, transaction_admin::list),
 ];
 
-/// What transactions leave in the logs.
+/// Steps about transaction markers and the other state that transactions leave in the logs.
 const MARKERS: Weights = &[
     (8, transactions::produce),
     (3, transactions::write_markers),
@@ -134,7 +134,8 @@ const TRANSACTIONAL_OFFSETS: Weights = &[
 const ONE_CLASSIC: Weights = &[(12, classic::join), (10, classic::sync), (2, classic::leave)];
 const ONE_CONSUMER: Weights = &[(16, consumer::heartbeat)];
 
-/// The steps to choose from, and how many classic and KIP-848 members the group may have.
+/// The kinds of sequence: the steps to choose from, and the maximum number of classic and of KIP-848 members in the
+/// group.
 const THEMES: &[(&[Weights], usize, usize)] = &[
     (&[LOG], 0, 0),
     (&[LOG], 0, 0),
@@ -152,16 +153,17 @@ const THEMES: &[(&[Weights], usize, usize)] = &[
     (&[TRANSACTION, TRANSACTIONAL_OFFSETS, ONE_CONSUMER], 0, 1),
 ];
 
-/// How many of the last themes are about transactions.
+/// The number of themes at the end of `THEMES` that are about transactions.
 const TRANSACTIONAL_THEMES: usize = 4;
 
 const STEPS: usize = 24;
 
-/// The themes about administration. Their sequences go on to operate the cluster, last because that changes leaders.
+/// The indexes of the admin themes. Their sequences end with steps from `OPERATIONS`, which come last because they
+/// change leaders.
 const OPERATING_THEMES: Range<usize> = 3..5;
 const OPERATION_STEPS: usize = 12;
 
-/// A few of these follow in every sequence, and inspect what it has left.
+/// Steps that inspect the state that a sequence has left. Every sequence runs a few of them after its main steps.
 const TOOLS: &[Step] = &[
     tools::describe_log_dirs,
     tools::alter_replica_log_dirs,
@@ -200,14 +202,14 @@ const SHARE_STATE: Weights = &[
     (1, share_state::delete),
 ];
 
-/// The first step, the choices and the last step of the sequences about share groups.
+/// The kinds of share group sequence: the first step, the steps to choose from, and the last step.
 const SHARE_THEMES: &[(Step, Weights, Step)] = &[
     (share_groups::heartbeat, SHARE_GROUP, share_groups::describe_offsets),
     (share_fetch::begin, SHARE_FETCH, share_fetch::end),
     (share_state::initialize, SHARE_STATE, share_state::read),
 ];
 
-/// Steps with their seeds.
+/// A list of steps, each with its own seed.
 #[derive(Clone)]
 pub struct Sequence {
     classic_members: usize,
@@ -216,10 +218,10 @@ pub struct Sequence {
 }
 
 impl Sequence {
-    /// The sequences from this seed on are about share groups, which not every version has.
+    /// Seeds from this value up generate sequences about share groups, which not every Kafka release has.
     pub const FIRST_SHARE_SEED: u64 = 1_000_000_000;
 
-    /// The sequence of a seed. It begins by creating a topic.
+    /// Generates the sequence for `seed`. Its first step creates a topic.
     pub fn new(seed: u64) -> Sequence {
         let dice = Dice::new(seed);
         if seed >= Sequence::FIRST_SHARE_SEED {
@@ -255,17 +257,17 @@ impl Sequence {
         seed as usize % THEMES.len() >= THEMES.len() - TRANSACTIONAL_THEMES
     }
 
-    /// Whether it has members of a classic group.
     pub fn has_classic_members(&self) -> bool {
         self.classic_members > 0
     }
 
-    /// Kafka 3.9 refuses all members of the consumer protocol, so it gets no sequence that has only those.
+    /// Whether the sequence can run on this Kafka release. Kafka 3.9 rejects all members of the consumer protocol, so
+    /// it skips sequences that have only such members.
     pub fn applies_to(&self, versions: &Versions) -> bool {
-        !is_older(versions) || self.consumer_members == 0 || self.has_classic_members()
+        !is_kafka_3_9(versions) || self.consumer_members == 0 || self.has_classic_members()
     }
 
-    /// Runs it under names that no other run uses, in the versions that Trial advertises.
+    /// Runs the sequence with names that no other run uses, in the API versions that Trial advertises.
     pub fn run(&self, cluster: &Cluster, versions: &Versions) -> Vec<Exchange> {
         let mut run = Run::new(cluster, versions);
         run.classic.resize_with(self.classic_members, Member::default);
@@ -302,7 +304,7 @@ impl Sequence {
     }
 }
 
-/// Each step as often as its weight says.
+/// Lists each step as many times as its weight.
 fn weighted(weights: &[Weights]) -> Vec<Step> {
     let all = weights.iter().copied().flatten();
     all.flat_map(|(weight, step)| std::iter::repeat_n(*step, *weight))
@@ -313,7 +315,7 @@ fn weighted(weights: &[Weights]) -> Vec<Step> {
 type Partitions = Vec<(&'static str, Vec<i32>)>;
 
 impl Run<'_> {
-    /// Mostly a topic that exists.
+    /// Picks a topic, usually one that exists.
     fn any_topic(&self, dice: &Dice) -> &'static str {
         let all = Vec::from_iter(ASSIGNED.into_iter().chain(PLACED).chain(["missing", "bad name", ".."]));
         match Vec::from_iter(self.topics.keys().copied())[..] {
@@ -322,7 +324,7 @@ impl Run<'_> {
         }
     }
 
-    /// Mostly a partition that exists, and never one whose leader the cluster chose.
+    /// Picks a partition, usually one that exists, and never one whose leader the cluster chose.
     fn partition(&self, dice: &Dice) -> (&'static str, i32) {
         let existing = Vec::from_iter(ASSIGNED.into_iter().filter(|name| self.topics.contains_key(name)));
         if existing.is_empty() || dice.percent(5) {
@@ -333,7 +335,7 @@ impl Run<'_> {
         (topic, dice.mostly(index, 4, &[-1, 9]))
     }
 
-    /// A few partitions, and mostly the leader of the first.
+    /// Picks a few partitions and a broker, usually the leader of the first partition.
     fn partitions(&self, dice: &Dice) -> (i32, Partitions) {
         let all = dice.few(|| self.partition(dice));
         let mut topics = Partitions::new();
@@ -347,7 +349,7 @@ impl Run<'_> {
         (self.leader_mostly(dice, all[0]), topics)
     }
 
-    /// The same, with each partition once.
+    /// Like `partitions`, but without duplicates.
     fn distinct_partitions(&self, dice: &Dice) -> (i32, Partitions) {
         let (broker, mut topics) = self.partitions(dice);
         for (_, indexes) in &mut topics {
@@ -367,7 +369,7 @@ fn any_broker(dice: &Dice) -> To {
     To::Broker(dice.pick(&BROKERS))
 }
 
-/// Mostly the first group, at its coordinator.
+/// Picks a destination and a group, usually the first group at its coordinator.
 fn group(dice: &Dice) -> (To, &'static str) {
     let others = [
         (To::NotCoordinator, GROUPS[0]),

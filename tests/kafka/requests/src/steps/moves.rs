@@ -12,8 +12,8 @@ use crate::tree::items;
 
 const TIMEOUT_MS: i32 = 100_000;
 
-/// Replicas whose first leads as soon as it can. Else the result would depend on when other sequences elect preferred
-/// leaders.
+/// Picks target replicas whose first replica is, or at once becomes, the leader. Otherwise the result would depend on
+/// when other sequences elect preferred leaders.
 fn target(dice: &Dice, current: &[i32]) -> Vec<i32> {
     let first = dice.pick(&BROKERS);
     let mut others = match current {
@@ -27,7 +27,7 @@ fn target(dice: &Dice, current: &[i32]) -> Vec<i32> {
     [vec![first], others].concat()
 }
 
-/// Starts or cancels moves, waits until they have ended, and reads where the partitions are.
+/// Starts or cancels reassignments, waits until they have ended, and reads the partitions' new replicas.
 pub(super) fn reassign(run: &mut Run<'_>, dice: &Dice) {
     let version = run.version(dice, ApiKey::AlterPartitionReassignments);
     let topics = run.distinct_partitions(dice).1.into_iter().map(|(name, indexes)| {
@@ -86,7 +86,7 @@ pub(super) fn list(run: &mut Run<'_>, dice: &Dice) {
     run.ignore_others("topics", "name");
 }
 
-/// Names only brokers that do not exist, since all sequences share those that do.
+/// Unregisters only brokers that do not exist, since all sequences share the real ones.
 pub(super) fn unregister(run: &mut Run<'_>, dice: &Dice) {
     let request = kafka::UnregisterBrokerRequest::default().with_broker_id(BrokerId(dice.pick(&[9, 0, -1, i32::MAX])));
     run.call(any_broker(dice), run.version(dice, ApiKey::UnregisterBroker), &request);

@@ -63,12 +63,13 @@ pub(super) fn plain(run: &mut Run<'_>, dice: &Dice) {
         request.with_acks(dice.mostly(-1, 40, &[1, 1, 1, 0, 0, 2])),
     );
     if request.acks == 0 {
-        // The connection is closed if it fails, and otherwise the next response is that of the next request.
+        // With `acks=0` there is no response, and a failure closes the connection. Send a second request to find out
+        // which happened.
         let next = frame(0, &kafka::ApiVersionsRequest::default());
         run.connection(to).send(&[frame(version, &request), next]);
         let response = run.connection(to).receive::<kafka::ApiVersionsRequest>(0);
         let response = if response.is_string() { response } else { "none".into() };
-        run.note(to, version, &request, response);
+        run.add_exchange(to, version, &request, response);
     } else {
         run.call(to, version, &request);
     }
@@ -89,7 +90,7 @@ pub(super) fn plain(run: &mut Run<'_>, dice: &Dice) {
     await_replication(run, &topics);
 }
 
-/// Mostly the next batch of the producer; otherwise a retry, a gap or another epoch.
+/// Usually sends the producer's next batch, and sometimes a retry, a sequence gap or a different epoch.
 pub(super) fn idempotent(run: &mut Run<'_>, dice: &Dice) {
     if run.producer.id.is_none() {
         init_producer_id(run, dice);
@@ -163,7 +164,7 @@ pub(super) fn init_producer_id(run: &mut Run<'_>, dice: &Dice) {
 
 /// Waits until the high watermarks have reached the ends of the logs.
 pub(super) fn await_replication(run: &mut Run<'_>, topics: &Partitions) {
-    // With `LogAppendTime`, each batch gets a later time than the one before.
+    // Let the clock advance, so that with `LogAppendTime` each batch gets a later time than the previous one.
     std::thread::sleep(Duration::from_millis(2));
     for (topic, index) in topics
         .iter()

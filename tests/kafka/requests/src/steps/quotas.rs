@@ -11,10 +11,10 @@ use crate::cluster::text;
 use crate::dice::Dice;
 use crate::run::Run;
 
-/// Types with names. No name stands for the default.
+/// A quota entity, as pairs of entity type and name. `None` means the default entity of that type.
 type Entity = &'static [(&'static str, Option<&'static str>)];
 
-/// Each has a name of its sequence, so that it limits nobody.
+/// Each entity includes a name that gets the sequence's prefix, so its quota throttles no real client.
 const ENTITIES: &[Entity] = &[
     &[("client-id", Some("app"))],
     &[("client-id", Some("an app/*"))],
@@ -108,7 +108,7 @@ pub(super) fn describe(run: &mut Run<'_>, dice: &Dice) {
     send_filter(run, dice, &request);
 }
 
-/// Kafka's tool asks for these with the quotas of users.
+/// Sends DescribeUserScramCredentials, which `kafka-configs` sends when it describes user quotas.
 pub(super) fn describe_credentials(run: &mut Run<'_>, dice: &Dice) {
     let users = dice.few(|| UserName::default().with_name(run.name(dice.pick(&["ann", "bob"]))));
     let users = dice.mostly(Some(users), 40, &[None, Some(Vec::new())]);

@@ -1,4 +1,4 @@
-//! ShareFetch and ShareAcknowledge of two members, which compete for one partition.
+//! ShareFetch and ShareAcknowledge requests from two members that compete for one partition.
 
 use kafka_protocol::messages::ApiKey;
 use serde_json::Value;
@@ -16,7 +16,7 @@ const REJECT: i8 = 3;
 const RENEW: i8 = 4;
 const FINAL_EPOCH: i32 = -1;
 
-/// Gives the group a start offset, and the partition a record. The first fetch waits until the leader has loaded both.
+/// Sets the group's start offset and appends records. The first fetch waits until the leader has loaded both.
 pub(super) fn begin(run: &mut Run<'_>, dice: &Dice) {
     if run.topics.contains_key("a") {
         share_groups::set_offsets(run, (To::Coordinator, GROUPS[0]), &vec![("a", vec![0])], 0);
@@ -26,7 +26,7 @@ pub(super) fn begin(run: &mut Run<'_>, dice: &Dice) {
             ..fetch_request(run, 0, Vec::new())
         };
         let response = run.call(leader(run), 1, &request);
-        learn(run, 0, 0, &response);
+        update_session(run, 0, 0, &response);
     }
 }
 
@@ -41,7 +41,8 @@ pub(super) fn append(run: &mut Run<'_>, dice: &Dice) {
 pub(super) fn fetch(run: &mut Run<'_>, dice: &Dice) {
     let version = run.version(dice, ApiKey::ShareFetch);
     let member = dice.below(run.share_sessions.len());
-    // Kafka fetches while it writes the acknowledgements, so a record that this request releases may or may not return.
+    // Never RELEASE here: Kafka fetches while it writes the acknowledgements, so the response may or may not contain a
+    // released record.
     let kind = dice.pick(&[ACCEPT, ACCEPT, REJECT, RENEW]);
     let acknowledges = dice.percent(if run.share_sessions[member].epoch == 0 { 5 } else { 30 });
     let batches = Vec::from_iter(acknowledges.then(|| acknowledgement(run, dice, member, &[kind])));
@@ -68,7 +69,7 @@ pub(super) fn fetch(run: &mut Run<'_>, dice: &Dice) {
         _ => {}
     }
     let response = run.call(leader(run), version, &request);
-    learn(run, member, request.share_session_epoch, &response);
+    update_session(run, member, request.share_session_epoch, &response);
 }
 
 pub(super) fn acknowledge(run: &mut Run<'_>, dice: &Dice) {
@@ -88,11 +89,11 @@ pub(super) fn acknowledge(run: &mut Run<'_>, dice: &Dice) {
         topics: partition(run, vec![batch]),
     };
     let response = run.call(leader(run), version, &request);
-    learn(run, member, request.share_session_epoch, &response);
+    update_session(run, member, request.share_session_epoch, &response);
 }
 
-/// Asks for a partition that the broker does not lead, and closes the sessions. Kafka releases their records after its
-/// response, so no step can follow.
+/// Fetches a partition that the broker does not lead, then closes the sessions. Kafka releases their records only after
+/// it has responded, so this must be the last step.
 pub(super) fn end(run: &mut Run<'_>, dice: &Dice) {
     let mut request = fetch_request(run, 0, Vec::new());
     request.member_id = Some(text("stranger"));
@@ -147,7 +148,7 @@ fn fetch_request(run: &Run<'_>, member: usize, batches: Vec<AcknowledgementBatch
     }
 }
 
-/// Mostly for a range that the member has acquired.
+/// Builds an acknowledgement, usually for a range that the member has acquired.
 fn acknowledgement(run: &mut Run<'_>, dice: &Dice, member: usize, kinds: &[i8]) -> AcknowledgementBatch {
     let acquired = &mut run.share_sessions[member].acquired;
     let any = dice.below(8) as i64;
@@ -174,7 +175,7 @@ fn acknowledgement(run: &mut Run<'_>, dice: &Dice, member: usize, kinds: &[i8]) 
     }
 }
 
-fn learn(run: &mut Run<'_>, member: usize, epoch: i32, response: &Value) {
+fn update_session(run: &mut Run<'_>, member: usize, epoch: i32, response: &Value) {
     let session = &mut run.share_sessions[member];
     session.epoch = if response["error_code"] == 0 { epoch + 1 } else { 0 };
     for range in items(&response["responses"][0]["partitions"][0]["acquired_records"]) {

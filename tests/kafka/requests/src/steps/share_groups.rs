@@ -5,7 +5,7 @@ use kafka_protocol::messages::alter_share_group_offsets_request::{
 };
 use kafka_protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
 use kafka_protocol::messages::{self as kafka, ApiKey};
-use wire::messages::{DescribeShareGroupOffsetsRequest, WantedGroup, WantedTopic};
+use wire::messages::{DescribeShareGroupOffsetsRequest, RequestedGroup, RequestedTopic};
 
 use super::{Partitions, group, groups};
 use crate::cluster::{text, wait_for};
@@ -13,7 +13,7 @@ use crate::dice::Dice;
 use crate::run::{GROUPS, Run, To};
 use crate::tree::{int, items};
 
-/// Mostly what the group's only member would send next.
+/// Sends a ShareGroupHeartbeat, usually the one that the group's only member would send next.
 pub(super) fn heartbeat(run: &mut Run<'_>, dice: &Dice) {
     let (to, group) = group(dice);
     let epoch = match run.share_epoch {
@@ -44,13 +44,13 @@ pub(super) fn heartbeat(run: &mut Run<'_>, dice: &Dice) {
     }
 }
 
-/// The coordinator creates the state of the subscribed partitions after its response.
+/// Waits for the state of the subscribed partitions, which the coordinator creates only after it has responded.
 fn await_initialization(run: &mut Run<'_>, group: &str) {
     let request = kafka::ShareGroupDescribeRequest::default().with_group_ids(vec![run.name(group)]);
     let described = run.connection(To::Coordinator).call(1, &request);
     let subscribed = items(&described["groups"][0]["members"][0]["subscribed_topic_names"]);
     let request = DescribeShareGroupOffsetsRequest {
-        groups: vec![WantedGroup {
+        groups: vec![RequestedGroup {
             group_id: run.name(group),
             topics: None,
         }],
@@ -77,7 +77,7 @@ pub(super) fn describe(run: &mut Run<'_>, dice: &Dice) {
     run.call(to, version, &request);
 }
 
-/// Kafka fails on a negative index (`unusual-requests`).
+/// Picks distinct partitions without negative indexes, on which Kafka fails (`unusual-requests` in `docs/kafka.md`).
 fn partitions(run: &Run<'_>, dice: &Dice) -> Partitions {
     let (_, mut topics) = run.distinct_partitions(dice);
     for index in topics
@@ -94,11 +94,11 @@ pub(super) fn describe_offsets(run: &mut Run<'_>, dice: &Dice) {
     let version = run.version(dice, ApiKey::DescribeShareGroupOffsets);
     let (to, group) = group(dice);
     let topics = partitions(run, dice);
-    let topics = topics.into_iter().map(|(name, partitions)| WantedTopic {
+    let topics = topics.into_iter().map(|(name, partitions)| RequestedTopic {
         topic_name: run.name(name),
         partitions,
     });
-    let groups = vec![WantedGroup {
+    let groups = vec![RequestedGroup {
         group_id: run.name(group),
         topics: (dice.percent(50) && !group.is_empty()).then(|| topics.collect()),
     }];
@@ -139,7 +139,7 @@ pub(super) fn delete_offsets(run: &mut Run<'_>, dice: &Dice) {
     run.call(to, 0, &request);
 }
 
-/// OffsetCommit is not for share groups.
+/// Sends an OffsetCommit, which share groups do not support.
 pub(super) fn commit(run: &mut Run<'_>, dice: &Dice) {
     groups::commit(run, dice);
     if run.last().version < 9 {

@@ -1,21 +1,22 @@
-//! What brokers send to the share coordinator.
+//! The requests that brokers send to the share coordinator.
 
 use kafka_protocol::messages::ApiKey;
 use kafka_protocol::protocol::StrBytes;
 use wire::messages::Topic;
 use wire::messages::share_state::{
-    ChangedState, DeleteRequest, DeletedState, InitialState, InitializeRequest, ReadRequest, StateBatch,
-    SummaryRequest, WantedState, WriteRequest,
+    ChangedState, DeleteRequest, DeletedState, InitialState, InitializeRequest, ReadRequest, RequestedState,
+    StateBatch, SummaryRequest, WriteRequest,
 };
 
 use crate::dice::Dice;
 use crate::run::{GROUPS, Run, To};
 
-/// Available, acknowledged and archived.
+/// The delivery states: available, acknowledged and archived.
 const STATES: [i8; 3] = [0, 2, 4];
 
-/// Mostly the coordinator, the first group and the first partition.
-fn address<P>(run: &Run<'_>, dice: &Dice, entry: impl FnOnce(i32) -> P) -> (To, StrBytes, Vec<Topic<P>>) {
+/// Picks a request's destination, group and partition: usually the coordinator, the first group and the first
+/// partition.
+fn target<P>(run: &Run<'_>, dice: &Dice, entry: impl FnOnce(i32) -> P) -> (To, StrBytes, Vec<Topic<P>>) {
     let (topic, index) = dice.mostly(("a", 0), 12, &[("a", 1), ("a", 9), ("a", -1), ("missing", 0)]);
     let topics = vec![Topic {
         topic_id: run.id(topic),
@@ -25,14 +26,14 @@ fn address<P>(run: &Run<'_>, dice: &Dice, entry: impl FnOnce(i32) -> P) -> (To, 
     (to, run.name(dice.mostly(GROUPS[0], 3, &[""])), topics)
 }
 
-/// A number that mostly rises during a sequence.
+/// Picks an epoch that tends to rise as the sequence goes on.
 fn rising(run: &Run<'_>, dice: &Dice) -> i32 {
     let current = run.step as i32 / 6;
     dice.mostly(current, 20, &[-1, 0, current + 1])
 }
 
 pub(super) fn initialize(run: &mut Run<'_>, dice: &Dice) {
-    let (to, group_id, topics) = address(run, dice, |partition| InitialState {
+    let (to, group_id, topics) = target(run, dice, |partition| InitialState {
         partition,
         state_epoch: rising(run, dice),
         start_offset: dice.pick(&[-1, 0, 0, 3]),
@@ -53,7 +54,7 @@ pub(super) fn write(run: &mut Run<'_>, dice: &Dice) {
             delivery_count: dice.pick(&[1, 1, 2, 3]),
         }
     });
-    let (to, group_id, topics) = address(run, dice, |partition| ChangedState {
+    let (to, group_id, topics) = target(run, dice, |partition| ChangedState {
         partition,
         state_epoch: rising(run, dice),
         leader_epoch: rising(run, dice),
@@ -66,7 +67,7 @@ pub(super) fn write(run: &mut Run<'_>, dice: &Dice) {
 
 pub(super) fn read(run: &mut Run<'_>, dice: &Dice) {
     let leader_epoch = rising(run, dice);
-    let (to, group_id, topics) = address(run, dice, |partition| WantedState {
+    let (to, group_id, topics) = target(run, dice, |partition| RequestedState {
         partition,
         leader_epoch,
     });
@@ -79,6 +80,6 @@ pub(super) fn read(run: &mut Run<'_>, dice: &Dice) {
 }
 
 pub(super) fn delete(run: &mut Run<'_>, dice: &Dice) {
-    let (to, group_id, topics) = address(run, dice, |partition| DeletedState { partition });
+    let (to, group_id, topics) = target(run, dice, |partition| DeletedState { partition });
     run.call(to, 0, &DeleteRequest { group_id, topics });
 }

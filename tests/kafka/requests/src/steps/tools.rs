@@ -1,4 +1,4 @@
-//! What monitoring and administration tools ask: log directories, the quorum, the offsets topic, and disabled features.
+//! The requests of monitoring and admin tools: log directories, the quorum, the offsets topic, and disabled features.
 
 use bytes::Buf;
 use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
@@ -20,7 +20,7 @@ use crate::run::{NEIGHBOUR, Run, To};
 use crate::tree::{int, items, string};
 
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
-/// As in `cluster.toml`.
+/// The partition count of the offsets topic. Must match `cluster.toml`.
 const OFFSETS_PARTITIONS: i32 = 3;
 const TOPIC_RESOURCE: i8 = 2;
 
@@ -95,7 +95,7 @@ pub(super) fn describe_quorum(run: &mut Run<'_>, dice: &Dice) {
         if ["leader_id", "leader_epoch", "high_watermark", "log_end_offset"].contains(&field) && int(value) > 0 {
             *value = "<positive>".into();
         } else if field == "nodes" && value.is_object() {
-            // Nodes are then sorted by their ids, not by their addresses.
+            // Add a sort key, so that nodes are sorted by id rather than by address.
             value["name"] = value["node_id"].clone();
         }
     });
@@ -119,7 +119,8 @@ pub(super) fn list_config_resources(run: &mut Run<'_>, dice: &Dice) {
     }
 }
 
-/// Commits an offset, and adds the value that a consumer of the offsets topic then reads to the response.
+/// Commits an offset, reads the resulting record from the offsets topic, and adds its value to the response so that it
+/// is compared too.
 pub(super) fn stored_offset(run: &mut Run<'_>, dice: &Dice) {
     let fetch = fetch_from_end(run);
     let (name, index) = run.partition(dice);
@@ -148,11 +149,11 @@ pub(super) fn stored_offset(run: &mut Run<'_>, dice: &Dice) {
     let fetched = connection.receive_frame().expect("a fetch is answered");
     let found = fetched.windows(key.len()).rposition(|bytes| bytes == key);
     run.last().response["stored"] = found.map(|at| offset_value(&fetched[at + key.len()..])).into();
-    // Kafka 4.4 stores the topic id there.
+    // Kafka 4.4 stores the topic id in a tagged field.
     run.accept_if_newer("offsets-topic-format", "stored/tagged_fields");
 }
 
-/// A request for what the coordinator appends to the offsets topic from now on.
+/// Builds a Fetch for the records that the coordinator appends to the offsets topic from now on.
 fn fetch_from_end(run: &mut Run<'_>) -> kafka::FetchRequest {
     let latest = |index| {
         ListOffsetsPartition::default()
@@ -179,7 +180,7 @@ fn fetch_from_end(run: &mut Run<'_>) -> kafka::FetchRequest {
     kafka::FetchRequest::default().with_topics(vec![topic.with_partitions(partitions.collect())])
 }
 
-/// The fields of an `OffsetCommitValue` that is short enough for each length to take one byte.
+/// Decodes an `OffsetCommitValue`, which must be short enough that each length fits in one byte.
 fn offset_value(mut record: &[u8]) -> Value {
     let size = usize::from(record.get_u8() / 2);
     let mut value = &record[..size];
@@ -201,7 +202,7 @@ fn offset_value(mut record: &[u8]) -> Value {
 }
 
 pub(super) fn acls(run: &mut Run<'_>, dice: &Dice) {
-    // Mostly: allow reading a topic of a literal name.
+    // The default codes mean: topic, literal pattern, read, allow.
     let [resource, pattern, operation, permission] = [2, 3, 3, 3].map(|code| dice.mostly(code, 8, &[0, 1, 99]));
     let (to, count) = (any_broker(dice), dice.pick(&[0, 1, 1, 2]));
     let describe = kafka::DescribeAclsRequest::default()

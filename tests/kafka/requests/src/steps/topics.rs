@@ -18,7 +18,8 @@ use crate::run::{ASSIGNED, Run, To};
 
 const TIMEOUT_MS: i32 = 100_000;
 
-/// Draws distinct brokers. Broker 1 leads most partitions, so that requests often name several of one leader.
+/// Picks distinct brokers. Broker 1 leads most partitions, so that a request often names several partitions with the
+/// same leader.
 fn replicas(dice: &Dice, count: usize) -> Vec<BrokerId> {
     let brokers = BROKERS.into_iter().cycle().skip(dice.pick(&[0, 0, 0, 1, 2]));
     brokers.take(count).map(BrokerId).collect()
@@ -54,7 +55,7 @@ fn send(run: &mut Run<'_>, dice: &Dice, topics: Vec<CreatableTopic>, validate_on
         .with_timeout_ms(TIMEOUT_MS);
     let version = run.version(dice, ApiKey::CreateTopics);
     let mut response = run.call(any_broker(dice), version, &request.with_validate_only(validate_only));
-    // Topics that are only validated get ids too.
+    // Responses to `validate_only` requests contain topic ids too.
     if let Some(topics) = response["topics"].as_array_mut().filter(|_| validate_only) {
         topics.sort_by_key(|topic| topic["name"].to_string());
         topics
@@ -64,7 +65,7 @@ fn send(run: &mut Run<'_>, dice: &Dice, topics: Vec<CreatableTopic>, validate_on
     run.refresh();
 }
 
-/// Creates a topic for records.
+/// Creates a topic with explicit replica assignments, for other steps to produce to.
 pub(super) fn create_assigned(run: &mut Run<'_>, dice: &Dice) {
     let name = ASSIGNED[usize::from(run.topics.contains_key(ASSIGNED[0]))];
     let mut topic = assigned(run, dice, name);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
 use kafka_protocol::messages::{self as kafka, ApiKey};
 
-use super::transactions::STRANGER;
+use super::transactions::UNKNOWN_PRODUCER_ID;
 use crate::cluster::{BROKERS, text};
 use crate::dice::Dice;
 use crate::run::{Run, TRANSACTIONS, To};
@@ -36,7 +36,10 @@ pub(super) fn list(run: &mut Run<'_>, dice: &Dice) {
         request.state_filters = dice.few(|| text(dice.pick(&states)));
     }
     if dice.percent(30) {
-        let ids = run.transactional.each_ref().map(|of| of.session.id.unwrap_or(STRANGER));
+        let ids = run
+            .transactional
+            .each_ref()
+            .map(|of| of.session.id.unwrap_or(UNKNOWN_PRODUCER_ID));
         request.producer_id_filters = dice.few(|| dice.pick(&ids).into());
     }
     if version >= 1 {
@@ -45,7 +48,7 @@ pub(super) fn list(run: &mut Run<'_>, dice: &Dice) {
     if version >= 2 && dice.percent(70) {
         request.transactional_id_pattern = Some(text(dice.pick(&["", ".*Aa", ".*-(Aa|BB)", "txn.*", "("])));
     }
-    // Every transaction has then run for longer than 0 ms.
+    // Make sure that every transaction has run for longer than 0 ms, for the duration filter.
     std::thread::sleep(Duration::from_millis(2));
     run.call(coordinator_mostly(dice), version, &request);
     run.ignore_others("transaction_states", "transactional_id");

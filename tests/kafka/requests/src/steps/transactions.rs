@@ -1,7 +1,7 @@
 //! The requests of transactional producers, under either protocol.
 //!
-//! Markers are written in the background, so a step that may end a transaction waits until it is complete. [`stall`] makes one
-//! stay in its prepare state instead.
+//! Markers are written in the background, so a step that may end a transaction waits until the transaction is complete.
+//! [`stall`] instead leaves a transaction stuck in its prepare state.
 
 use std::fmt::Debug;
 
@@ -21,19 +21,20 @@ use crate::dice::Dice;
 use crate::run::{ASSIGNED, GROUPS, Run, TRANSACTIONS, To};
 use crate::tree::{int, items, string};
 
-/// `transaction.max.timeout.ms`. No transaction times out while a sequence runs.
+/// The transaction timeout, equal to `transaction.max.timeout.ms`, so that no transaction times out while a sequence
+/// runs.
 const TIMEOUT_MS: i32 = 900_000;
 const INVALID_PRODUCER_EPOCH: i32 = 47;
 const INVALID_TXN_STATE: i32 = 48;
 const CONCURRENT_TRANSACTIONS: i32 = 51;
 const TRANSACTION_ABORTABLE: i32 = 120;
-/// No cluster hands it out.
-pub(super) const STRANGER: i64 = 1 << 40;
+/// A producer id that no cluster hands out.
+pub(super) const UNKNOWN_PRODUCER_ID: i64 = 1 << 40;
 
-/// Who a request says it is from, and where it goes.
+/// The producer identity that a request claims, and the request's destination.
 #[derive(Clone, Copy)]
 struct Identity {
-    /// The index of the producer that sends it.
+    /// The sending producer's index in `Run::transactional`.
     producer: usize,
     name: &'static str,
     id: i64,
@@ -42,7 +43,7 @@ struct Identity {
 }
 
 impl Identity {
-    /// Mostly the first producer. It is initialized if it has no id yet.
+    /// Picks a producer, usually the first, and initializes it if it has no id yet.
     fn of(run: &mut Run<'_>, dice: &Dice) -> Identity {
         let producer = dice.mostly(0, 20, &[1]);
         if run.transactional[producer].session.id.is_none() {
@@ -57,18 +58,18 @@ impl Identity {
         Identity {
             producer,
             name: TRANSACTIONS[producer],
-            id: session.id.unwrap_or(STRANGER),
+            id: session.id.unwrap_or(UNKNOWN_PRODUCER_ID),
             epoch: session.epoch,
             to: To::TransactionCoordinator,
         }
     }
 
-    /// Gets one part wrong, with the given chance in percent.
+    /// Corrupts one field, with a probability of `chance` percent.
     fn flawed(mut self, dice: &Dice, chance: usize) -> Identity {
         match dice.percent(chance).then(|| dice.below(10)) {
             Some(0..4) => self.epoch = (self.epoch - 1).max(0),
             Some(4 | 5) => self.epoch += 1,
-            Some(6) => self.id = STRANGER,
+            Some(6) => self.id = UNKNOWN_PRODUCER_ID,
             Some(7) => self.name = "",
             Some(8) => self.name = TRANSACTIONS[2],
             Some(_) => self.to = To::NotTransactionCoordinator,
@@ -77,18 +78,19 @@ impl Identity {
         self
     }
 
-    /// The same for a write. In an open transaction, Kafka 3.9 accepts a higher epoch, and then refuses the
-    /// coordinator's marker for ever (`unverified-epoch`).
+    /// Like `flawed`, but never raises the epoch on Kafka 3.9. In an open transaction, 3.9 accepts a write with a
+    /// higher epoch, and then rejects the coordinator's marker forever (`unverified-epoch` in `docs/kafka.md`).
     fn flawed_writer(self, run: &Run<'_>, dice: &Dice, chance: usize) -> Identity {
         let flawed = self.flawed(dice, chance);
-        if run.is_older() && flawed.epoch > self.epoch {
+        if run.is_kafka_3_9() && flawed.epoch > self.epoch {
             self
         } else {
             flawed
         }
     }
 
-    /// Mostly a version of the producer's protocol. KIP-890 begins with `first_v2`.
+    /// Picks an API version, usually from the producer's transaction protocol. `first_v2` is the API's first KIP-890
+    /// version.
     fn version(self, run: &Run<'_>, dice: &Dice, api: ApiKey, first_v2: i16) -> i16 {
         let (min, max) = run.versions[&(api as i16)];
         // Produce is advertised from version 0, and served from 3.
@@ -103,9 +105,9 @@ impl Identity {
     }
 }
 
-/// What the coordinator knows of a producer's transactional id, once no markers are being written.
+/// Waits until no markers are being written for the producer, and returns its transaction state from the coordinator.
 fn settled(run: &mut Run<'_>, producer: usize) -> Value {
-    let request = describing(run, producer);
+    let request = describe_request(run, producer);
     let is_stalled = run.transactional[producer].is_stalled;
     wait_for("a transaction to complete", || {
         let state = run.connection(To::TransactionCoordinator).call(0, &request)["transaction_states"][0].take();
@@ -113,7 +115,7 @@ fn settled(run: &mut Run<'_>, producer: usize) -> Value {
     })
 }
 
-fn describing(run: &Run<'_>, producer: usize) -> kafka::DescribeTransactionsRequest {
+fn describe_request(run: &Run<'_>, producer: usize) -> kafka::DescribeTransactionsRequest {
     kafka::DescribeTransactionsRequest::default().with_transactional_ids(vec![run.name(TRANSACTIONS[producer])])
 }
 
@@ -131,7 +133,7 @@ fn added(run: &Run<'_>, state: &Value) -> Vec<(&'static str, i32)> {
     partitions
 }
 
-/// Takes the id and epoch of a response that has them.
+/// Updates the producer's id and epoch from a successful response that has them.
 fn adopt(run: &mut Run<'_>, producer: usize, response: &Value) {
     let session = &mut run.transactional[producer].session;
     let (id, epoch) = (
@@ -145,19 +147,21 @@ fn adopt(run: &mut Run<'_>, producer: usize, response: &Value) {
     }
 }
 
-/// Sends InitProducerId, and mostly again if it had to abort a transaction first.
-fn initialize(run: &mut Run<'_>, dice: &Dice, who: Identity, timeout_ms: i32, resumes: bool) {
+/// Sends InitProducerId, and usually retries if the coordinator had to abort a transaction first.
+fn initialize(run: &mut Run<'_>, dice: &Dice, identity: Identity, timeout_ms: i32, resumes: bool) {
     let version = run.version(dice, ApiKey::InitProducerId);
     let mut request = kafka::InitProducerIdRequest::default()
-        .with_transactional_id(Some(run.name(who.name)))
+        .with_transactional_id(Some(run.name(identity.name)))
         .with_transaction_timeout_ms(timeout_ms);
     if resumes && version >= 3 {
-        request = request.with_producer_id(who.id.into()).with_producer_epoch(who.epoch);
+        request = request
+            .with_producer_id(identity.id.into())
+            .with_producer_epoch(identity.epoch);
     }
     for _ in 0..dice.mostly(2, 20, &[1]) {
-        let response = run.call(who.to, version, &request);
-        adopt(run, who.producer, &response);
-        settled(run, who.producer);
+        let response = run.call(identity.to, version, &request);
+        adopt(run, identity.producer, &response);
+        settled(run, identity.producer);
         if response["error_code"] != CONCURRENT_TRANSACTIONS {
             break;
         }
@@ -165,17 +169,17 @@ fn initialize(run: &mut Run<'_>, dice: &Dice, who: Identity, timeout_ms: i32, re
 }
 
 pub(super) fn init_producer_id(run: &mut Run<'_>, dice: &Dice) {
-    let mut who = Identity::of(run, dice).flawed(dice, 35);
-    // This one must stay unknown.
-    if who.name == TRANSACTIONS[2] {
-        who.name = TRANSACTIONS[who.producer];
+    let mut identity = Identity::of(run, dice).flawed(dice, 35);
+    // The last transactional id must never be initialized.
+    if identity.name == TRANSACTIONS[2] {
+        identity.name = TRANSACTIONS[identity.producer];
     }
     let timeout_ms = dice.mostly(TIMEOUT_MS, 25, &[600_000, 600_000, TIMEOUT_MS + 1, 0, -1]);
-    initialize(run, dice, who, timeout_ms, dice.percent(60));
-    run.call(To::TransactionCoordinator, 0, &describing(run, who.producer));
+    initialize(run, dice, identity, timeout_ms, dice.percent(60));
+    run.call(To::TransactionCoordinator, 0, &describe_request(run, identity.producer));
 }
 
-fn add(run: &mut Run<'_>, who: Identity, version: i16, partitions: &Partitions, verify_only: bool) {
+fn add(run: &mut Run<'_>, identity: Identity, version: i16, partitions: &Partitions, verify_only: bool) {
     let topics = partitions.iter().map(|(name, indexes)| {
         let topic = AddPartitionsToTxnTopic::default().with_name(run.name(name));
         topic.with_partitions(indexes.clone())
@@ -184,32 +188,32 @@ fn add(run: &mut Run<'_>, who: Identity, version: i16, partitions: &Partitions, 
     let request = match version {
         4.. => request.with_transactions(vec![
             AddPartitionsToTxnTransaction::default()
-                .with_transactional_id(run.name(who.name))
-                .with_producer_id(who.id.into())
-                .with_producer_epoch(who.epoch)
+                .with_transactional_id(run.name(identity.name))
+                .with_producer_id(identity.id.into())
+                .with_producer_epoch(identity.epoch)
                 .with_verify_only(verify_only)
                 .with_topics(topics.collect()),
         ]),
         _ => request
-            .with_v3_and_below_transactional_id(run.name(who.name))
-            .with_v3_and_below_producer_id(who.id.into())
-            .with_v3_and_below_producer_epoch(who.epoch)
+            .with_v3_and_below_transactional_id(run.name(identity.name))
+            .with_v3_and_below_producer_id(identity.id.into())
+            .with_v3_and_below_producer_epoch(identity.epoch)
             .with_v3_and_below_topics(topics.collect()),
     };
-    run.call(who.to, version, &request);
+    run.call(identity.to, version, &request);
 }
 
 pub(super) fn add_partitions(run: &mut Run<'_>, dice: &Dice) {
-    let who = Identity::of(run, dice).flawed(dice, 30);
+    let identity = Identity::of(run, dice).flawed(dice, 30);
     let version = run.version(dice, ApiKey::AddPartitionsToTxn);
     let partitions = run.partitions(dice).1;
-    add(run, who, version, &partitions, dice.percent(50));
+    add(run, identity, version, &partitions, dice.percent(50));
 }
 
-/// Sends a request that its broker checks with the transaction coordinator.
+/// Sends a request that the broker verifies with the transaction coordinator.
 ///
-/// Kafka batches these checks, and gives all of a batch the error codes of the first request's version. So a refusal that may
-/// be meant for another sequence's version is tried again.
+/// Kafka batches these verifications, and gives every request in a batch the error codes of the first request's
+/// version. So the request is retried if its error may belong to the version of another sequence's request.
 fn verified<R: Request<Response: Debug> + Debug>(
     run: &mut Run<'_>,
     to: To,
@@ -227,7 +231,7 @@ fn verified<R: Request<Response: Debug> + Debug>(
             break;
         }
     }
-    run.note(to, version, request, response.clone());
+    run.add_exchange(to, version, request, response.clone());
     response
 }
 
@@ -238,20 +242,22 @@ fn has_error(value: &Value, code: i32) -> bool {
     }
 }
 
-/// Mostly the next batch of a transaction; otherwise a retry, a gap, or a batch outside of it.
+/// Usually sends the next batch of a transaction, and sometimes a retry, a sequence gap or a batch outside the
+/// transaction.
 pub(super) fn produce(run: &mut Run<'_>, dice: &Dice) {
     let known = Identity::of(run, dice);
     let is_transactional = dice.percent(94);
-    // Nothing verifies the epoch of other batches, and a higher one would keep the coordinator's markers out.
-    let who = known.flawed_writer(run, dice, if is_transactional { 14 } else { 0 });
-    let version = who.version(run, dice, ApiKey::Produce, 12);
+    // The epoch of a non-transactional batch is not verified, and a higher one would make the partition reject the
+    // coordinator's markers.
+    let identity = known.flawed_writer(run, dice, if is_transactional { 14 } else { 0 });
+    let version = identity.version(run, dice, ApiKey::Produce, 12);
     let partition = run.partition(dice);
     let partitions = vec![(partition.0, vec![partition.1])];
-    let state = settled(run, who.producer);
+    let state = settled(run, identity.producer);
     if version < 12 && !added(run, &state).contains(&partition) && dice.percent(80) {
         add(run, known, dice.pick(&[0, 1, 2, 3]), &partitions, false);
     }
-    let session = &run.transactional[who.producer].session;
+    let session = &run.transactional[identity.producer].session;
     let sent = session.batches.get(&partition).cloned().unwrap_or_default();
     let fresh = produce::batch(run, dice);
     let next = sent.last().map_or(0, |(first, count)| first + count);
@@ -262,66 +268,67 @@ pub(super) fn produce(run: &mut Run<'_>, dice: &Dice) {
     };
     let batch = Batch {
         count,
-        producer: (who.id, who.epoch, sequence),
+        producer: (identity.id, identity.epoch, sequence),
         flaw: is_transactional.then_some(Flaw::Transactional),
         ..fresh
     };
     let request = produce::request(run, version, &partitions, || batch.encode(dice));
-    let request = request.with_transactional_id(Some(run.name(who.name)));
+    let request = request.with_transactional_id(Some(run.name(identity.name)));
     let to = To::Broker(run.leader_mostly(dice, partition));
     let response = verified(run, to, (version, 11), &request);
-    if run.is_older() && who.name != known.name && has_error(&response, INVALID_PRODUCER_EPOCH) {
+    if run.is_kafka_3_9() && identity.name != known.name && has_error(&response, INVALID_PRODUCER_EPOCH) {
         run.accept("unverified-epoch", "error_code");
     }
-    // The partition may remember a batch of an earlier epoch too.
+    // The batch may be a duplicate, even of a batch from an earlier epoch, and the timestamp returned for a duplicate
+    // differs.
     run.accept("produce-details", "log_append_time_ms");
     if response["responses"][0]["partition_responses"][0]["error_code"] == 0 && !sent.contains(&(sequence, count)) {
-        let batches = &mut run.transactional[who.producer].session.batches;
+        let batches = &mut run.transactional[identity.producer].session.batches;
         batches.entry(partition).or_default().push((sequence, count));
     }
     produce::await_replication(run, &partitions);
 }
 
-fn finish(run: &mut Run<'_>, who: Identity, version: i16, commits: bool) {
+fn finish(run: &mut Run<'_>, identity: Identity, version: i16, commits: bool) {
     let request = kafka::EndTxnRequest::default()
-        .with_transactional_id(run.name(who.name))
-        .with_producer_id(who.id.into())
-        .with_producer_epoch(who.epoch)
+        .with_transactional_id(run.name(identity.name))
+        .with_producer_id(identity.id.into())
+        .with_producer_epoch(identity.epoch)
         .with_committed(commits);
-    let response = run.call(who.to, version, &request);
-    adopt(run, who.producer, &response);
-    settled(run, who.producer);
+    let response = run.call(identity.to, version, &request);
+    adopt(run, identity.producer, &response);
+    settled(run, identity.producer);
 }
 
 /// Commits or aborts, and sometimes retries with either result.
 pub(super) fn end(run: &mut Run<'_>, dice: &Dice) {
-    let who = Identity::of(run, dice).flawed(dice, 20);
-    let version = who.version(run, dice, ApiKey::EndTxn, 5);
-    finish(run, who, version, dice.percent(50));
+    let identity = Identity::of(run, dice).flawed(dice, 20);
+    let version = identity.version(run, dice, ApiKey::EndTxn, 5);
+    finish(run, identity, version, dice.percent(50));
     if dice.percent(25) {
-        finish(run, who, version, dice.percent(50));
+        finish(run, identity, version, dice.percent(50));
     }
-    run.call(To::TransactionCoordinator, 0, &describing(run, who.producer));
+    run.call(To::TransactionCoordinator, 0, &describe_request(run, identity.producer));
 }
 
-fn add_group(run: &mut Run<'_>, dice: &Dice, who: Identity) {
+fn add_group(run: &mut Run<'_>, dice: &Dice, identity: Identity) {
     let request = kafka::AddOffsetsToTxnRequest::default()
-        .with_transactional_id(run.name(who.name))
-        .with_producer_id(who.id.into())
-        .with_producer_epoch(who.epoch)
+        .with_transactional_id(run.name(identity.name))
+        .with_producer_id(identity.id.into())
+        .with_producer_epoch(identity.epoch)
         .with_group_id(run.name(GROUPS[0]));
-    run.call(who.to, run.version(dice, ApiKey::AddOffsetsToTxn), &request);
+    run.call(identity.to, run.version(dice, ApiKey::AddOffsetsToTxn), &request);
 }
 
 pub(super) fn add_offsets(run: &mut Run<'_>, dice: &Dice) {
-    let who = Identity::of(run, dice).flawed(dice, 50);
-    add_group(run, dice, who);
+    let identity = Identity::of(run, dice).flawed(dice, 50);
+    add_group(run, dice, identity);
 }
 
 pub(super) fn commit_offsets(run: &mut Run<'_>, dice: &Dice) {
     let known = Identity::of(run, dice);
-    let who = known.flawed_writer(run, dice, 15);
-    let version = who.version(run, dice, ApiKey::TxnOffsetCommit, 5);
+    let identity = known.flawed_writer(run, dice, 15);
+    let version = identity.version(run, dice, ApiKey::TxnOffsetCommit, 5);
     if version < 5 && dice.percent(75) {
         add_group(run, dice, known);
     }
@@ -339,9 +346,9 @@ pub(super) fn commit_offsets(run: &mut Run<'_>, dice: &Dice) {
         topic.with_partitions(indexes.iter().map(partition).collect())
     });
     let mut request = kafka::TxnOffsetCommitRequest::default()
-        .with_transactional_id(run.name(who.name))
-        .with_producer_id(who.id.into())
-        .with_producer_epoch(who.epoch)
+        .with_transactional_id(run.name(identity.name))
+        .with_producer_id(identity.id.into())
+        .with_producer_epoch(identity.epoch)
         .with_group_id(run.name(group))
         .with_topics(topics.collect());
     if version >= 3 {
@@ -355,7 +362,7 @@ pub(super) fn commit_offsets(run: &mut Run<'_>, dice: &Dice) {
     groups::reveal_new_group(run);
 }
 
-fn mark(run: &mut Run<'_>, broker: i32, marker: WritableTxnMarker, partitions: &Partitions) {
+fn send_marker(run: &mut Run<'_>, broker: i32, marker: WritableTxnMarker, partitions: &Partitions) {
     let topics = partitions.iter().map(|(name, indexes)| {
         let topic = WritableTxnMarkerTopic::default().with_name(run.name(name));
         topic.with_partition_indexes(indexes.clone())
@@ -364,43 +371,50 @@ fn mark(run: &mut Run<'_>, broker: i32, marker: WritableTxnMarker, partitions: &
     run.call(To::Broker(broker), 1, &request);
 }
 
-/// Writes markers as an administrator would. Their epochs are never above those of the coordinator's next ones.
+/// Writes markers as an administrator would. Their epochs never exceed those of the coordinator's next markers.
 pub(super) fn write_markers(run: &mut Run<'_>, dice: &Dice) {
-    let who = Identity::of(run, dice);
+    let identity = Identity::of(run, dice);
     let marker = WritableTxnMarker::default()
-        .with_producer_id(dice.mostly(who.id, 15, &[STRANGER]).into())
-        .with_producer_epoch(dice.mostly(who.epoch, 30, &[0]))
+        .with_producer_id(dice.mostly(identity.id, 15, &[UNKNOWN_PRODUCER_ID]).into())
+        .with_producer_epoch(dice.mostly(identity.epoch, 30, &[0]))
         .with_transaction_result(dice.percent(30))
         .with_coordinator_epoch(dice.pick(&[0, -1]));
     let (broker, partitions) = run.distinct_partitions(dice);
-    mark(run, broker, marker, &partitions);
+    send_marker(run, broker, marker, &partitions);
 }
 
-/// Ends a transaction whose only partition refuses the marker, because it has one of a later coordinator.
+/// Ends a transaction that cannot complete: its only partition rejects the marker, because it already has a marker with
+/// a later coordinator epoch.
 pub(super) fn stall(run: &mut Run<'_>, dice: &Dice) {
-    let who = Identity::of(run, dice);
-    let state = settled(run, who.producer);
+    let identity = Identity::of(run, dice);
+    let state = settled(run, identity.producer);
     let [(topic, index)] = added(run, &state)[..] else {
         return;
     };
     let Some(&leader) = run.replicas(topic, index).first() else {
         return;
     };
-    if items(&state["topics"]).len() > 1 || state["producer_epoch"] != who.epoch {
+    if items(&state["topics"]).len() > 1 || state["producer_epoch"] != identity.epoch {
         return;
     }
     let marker = WritableTxnMarker::default()
-        .with_producer_id(who.id.into())
-        .with_producer_epoch(who.epoch)
+        .with_producer_id(identity.id.into())
+        .with_producer_epoch(identity.epoch)
         .with_coordinator_epoch(9);
-    mark(run, leader, marker, &vec![(topic, vec![index])]);
-    run.transactional[who.producer].is_stalled = true;
-    finish(run, who, who.version(run, dice, ApiKey::EndTxn, 5), dice.percent(50));
+    send_marker(run, leader, marker, &vec![(topic, vec![index])]);
+    run.transactional[identity.producer].is_stalled = true;
+    finish(
+        run,
+        identity,
+        identity.version(run, dice, ApiKey::EndTxn, 5),
+        dice.percent(50),
+    );
 }
 
-/// Deletes the first topic, and mostly creates it again.
+/// Deletes the first topic, and usually creates it again.
 pub(super) fn recreate_topic(run: &mut Run<'_>, dice: &Dice) {
-    // The coordinator may not have sent the marker yet that the deleted partition would refuse.
+    // Skip this if a transaction is stalled: the coordinator may not yet have sent the marker that the partition should
+    // reject.
     if run.transactional.iter().all(|producer| !producer.is_stalled) {
         topics::recreate(run, dice);
     }

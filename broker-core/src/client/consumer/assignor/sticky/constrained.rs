@@ -1,7 +1,7 @@
 //! The sticky assignment when all members subscribe to the same topics.
 //!
-//! With p partitions and m members, everybody gets floor(p / m) partitions, and p mod m members one more. Members keep
-//! what they own up to their quota; the rest is dealt out in turn.
+//! With p partitions and m members, every member gets floor(p / m) partitions, and p mod m members get one more.
+//! Members keep what they own up to their quota, and the rest is assigned round-robin.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -31,43 +31,43 @@ pub(super) fn assign(topics: &SortedMap<&TopicName, u32>, claims: &Claims) -> Ou
     let mut below_min: Vec<&MemberId> = Vec::new();
     let mut at_min: VecDeque<&MemberId> = VecDeque::new();
     for (member, owned) in &claims.owned {
-        let mut own = owned.clone();
-        // In this order partitions of one index stay together, which suits joins of topics.
-        sort_by(&mut own, |(topic, index), (other_topic, other)| {
+        let mut assigned = owned.clone();
+        // This order keeps partitions with the same number together, which helps applications that join topics.
+        sort_by(&mut assigned, |(topic, index), (other_topic, other)| {
             (index, topic).cmp(&(other, other_topic))
         });
-        if own.len() < min_quota {
+        if assigned.len() < min_quota {
             below_min.push(member);
-        } else if own.len() >= max_quota && larger > 0 {
+        } else if assigned.len() >= max_quota && larger > 0 {
             larger -= 1;
-            revoked.extend(own.split_off(max_quota));
+            revoked.extend(assigned.split_off(max_quota));
         } else {
-            revoked.extend(own.split_off(min_quota));
+            revoked.extend(assigned.split_off(min_quota));
             at_min.push_back(member);
         }
-        assignments.insert(member.clone(), own);
+        assignments.insert(member.clone(), assigned);
     }
 
     let kept: SortedSet<NamedPartition> = assignments.values().flatten().cloned().collect();
     let mut transferred = SortedSet::new();
-    let mut turn = 0;
+    let mut cursor = 0;
     for partition in all.into_iter().filter(|partition| !kept.contains(partition)) {
-        if turn >= below_min.len() {
-            turn = 0;
+        if cursor >= below_min.len() {
+            cursor = 0;
         }
-        let taker = match below_min.get(turn) {
+        let taker = match below_min.get(cursor) {
             Some(member) => *member,
             None => at_min.pop_front().expect("the quotas add up to all partitions"),
         };
         if revoked.contains(&partition) {
             transferred.insert(partition.clone());
         }
-        let own = assignments.get_mut(taker).expect("every member has an entry");
-        own.push(partition);
-        if own.len() < min_quota {
-            turn += 1;
-        } else if own.len() == min_quota {
-            below_min.remove(turn);
+        let assigned = assignments.get_mut(taker).expect("every member has an entry");
+        assigned.push(partition);
+        if assigned.len() < min_quota {
+            cursor += 1;
+        } else if assigned.len() == min_quota {
+            below_min.remove(cursor);
             at_min.push_back(taker);
         }
     }

@@ -1,8 +1,8 @@
 //! The sticky assignment when members subscribe to different topics.
 //!
-//! What members own and may keep stays; the rest goes, partition by partition, to whoever has least. Then partitions
-//! move, one at a time, from a member to one that has at least two fewer, until nothing moves any more. If that was not
-//! worth it, it is undone.
+//! Members keep the partitions that they own and still subscribe to. Each remaining partition goes to its least loaded
+//! subscriber. Then partitions move, one at a time, to members that have at least two fewer, until no move is left. If
+//! the moves did not improve the balance, they are undone.
 
 use alloc::vec::Vec;
 
@@ -14,29 +14,29 @@ pub(super) fn assign(members: &[AssignorMember], topics: &SortedMap<&TopicName, 
     Balance::new(members, topics, claims).run()
 }
 
-/// A partition on its way to an owner. Members and topics are indexes here.
+/// A partition and its tentative owner. Members and topics are given as indexes.
 struct Slot {
     name: NamedPartition,
     topic: usize,
     owner: Option<usize>,
-    /// Who owned it in an earlier generation, if that is still a subscriber.
+    /// The partition's owner in an earlier generation, if that member is still a subscriber.
     earlier: Option<usize>,
 }
 
 struct Balance {
-    /// By id, so that an index decides ties as an id does.
+    /// Sorted by id, so that breaking ties by index is the same as by id.
     members: Vec<MemberId>,
     /// The topics of each member.
     topics_of: Vec<Vec<usize>>,
-    /// The subscribers of each topic, in their order.
+    /// The subscribers of each topic, in member order.
     subscribers: Vec<Vec<usize>>,
-    /// Those with the fewest possible owners come first.
+    /// The partitions, starting with those that have the fewest possible owners.
     slots: Vec<Slot>,
     /// How many partitions each member has.
     counts: Vec<usize>,
-    /// How many it could have.
-    most: Vec<usize>,
-    /// Members whose partitions can change at all.
+    /// The maximum number of partitions that each member could have.
+    max_counts: Vec<usize>,
+    /// For each member, whether its assignment can change at all.
     takes_part: Vec<bool>,
     movements: Movements,
 }
@@ -68,14 +68,14 @@ impl Balance {
             subscribers: Vec::new(),
             slots: Vec::new(),
             counts: sorted.iter().map(|_| 0).collect(),
-            most: sorted.iter().map(|_| 0).collect(),
+            max_counts: sorted.iter().map(|_| 0).collect(),
             takes_part: sorted.iter().map(|_| true).collect(),
             movements: Movements::default(),
         };
         for (at, (subscribers, topic, count)) in ordered.into_iter().enumerate() {
             for &member in &subscribers {
                 balance.topics_of[member].push(at);
-                balance.most[member] += count as usize;
+                balance.max_counts[member] += count as usize;
             }
             for name in partitions(topic, count) {
                 let earlier = claims.earlier.get(&name).and_then(|(_, member)| index_of(member));
@@ -111,9 +111,9 @@ impl Balance {
         for at in 0..self.slots.len() {
             if self.slots[at].owner.is_none() {
                 unassigned.push(at);
-                let least = self.least_loaded(self.slots[at].topic);
-                self.slots[at].owner = Some(least);
-                self.counts[least] += 1;
+                let min = self.min_loaded(self.slots[at].topic);
+                self.slots[at].owner = Some(min);
+                self.counts[min] += 1;
             }
         }
         self.takes_part = (0..self.members.len()).map(|member| self.can_change(member)).collect();
@@ -145,8 +145,8 @@ impl Balance {
         assignments
     }
 
-    /// The subscriber with the fewest partitions, the first by id among equals.
-    fn least_loaded(&self, topic: usize) -> usize {
+    /// The subscriber with the fewest partitions. Ties go to the lowest id.
+    fn min_loaded(&self, topic: usize) -> usize {
         let taking_part = self.subscribers[topic]
             .iter()
             .filter(|&&member| self.takes_part[member]);
@@ -155,18 +155,18 @@ impl Balance {
             .expect("a subscribed topic has a subscriber")
     }
 
-    /// Whether this member could get a partition more, or has one that another could have.
+    /// Whether this member could get another partition, or has one that another member could take.
     fn can_change(&self, member: usize) -> bool {
-        let own = |slot: &&Slot| slot.owner == Some(member);
-        self.counts[member] < self.most[member]
+        let is_owned = |slot: &&Slot| slot.owner == Some(member);
+        self.counts[member] < self.max_counts[member]
             || self
                 .slots
                 .iter()
-                .filter(own)
+                .filter(is_owned)
                 .any(|slot| self.subscribers[slot.topic].len() >= 2)
     }
 
-    /// The sum of the differences of all pairs; 0 is perfect balance.
+    /// The sum of the differences in partition count over all pairs of members. 0 is perfectly balanced.
     fn score(&self) -> usize {
         let counts: Vec<usize> = self.taking_part().map(|member| self.counts[member]).collect();
         let pairs = counts
@@ -180,10 +180,10 @@ impl Balance {
         (0..self.members.len()).filter(|&member| self.takes_part[member])
     }
 
-    /// Whether nobody can get a partition of a member that has more.
+    /// Whether no member could take a partition from a member that has more.
     fn is_balanced(&self) -> bool {
         let counts = || self.taking_part().map(|member| self.counts[member]);
-        if counts().max() <= counts().min().map(|least| least + 1) {
+        if counts().max() <= counts().min().map(|min| min + 1) {
             return true;
         }
         let mut largest_owner = alloc::vec![0; self.subscribers.len()];
@@ -193,15 +193,15 @@ impl Balance {
         }
         self.taking_part().all(|member| {
             let count = self.counts[member];
-            count == self.most[member]
+            count == self.max_counts[member]
                 || self.topics_of[member]
                     .iter()
                     .all(|&topic| largest_owner[topic] <= count)
         })
     }
 
-    /// Moves `partitions` until nothing moves any more; says whether anything did. Each move makes the sum of the
-    /// squares of all counts smaller, so that there is an end.
+    /// Moves `partitions` until no move is left, and returns whether any moved. This terminates because each move
+    /// reduces the sum of the squared counts.
     fn reassign(&mut self, partitions: &[usize]) -> bool {
         let mut moved = false;
         loop {
@@ -214,8 +214,8 @@ impl Balance {
                 let owner = slot.owner.expect("everything is assigned by now");
                 let smaller = |member: usize| self.counts[owner] > self.counts[member] + 1;
                 let earlier = slot.earlier.filter(|&member| smaller(member));
-                let least = self.least_loaded(slot.topic);
-                if let Some(taker) = earlier.or(Some(least).filter(|&member| smaller(member))) {
+                let min = self.min_loaded(slot.topic);
+                if let Some(taker) = earlier.or(Some(min).filter(|&member| smaller(member))) {
                     self.give(at, owner, taker);
                     again = true;
                 }
@@ -238,8 +238,8 @@ impl Balance {
     }
 }
 
-/// Which partitions moved from whom to whom, so that partitions of a topic do not go back and forth between two members:
-/// rather than another one going back, the one that came returns.
+/// The moves so far, kept so that two members do not swap partitions of one topic. Instead of moving a second partition
+/// the opposite way, the first move is undone.
 #[derive(Default)]
 struct Movements {
     of: SortedMap<usize, (usize, usize)>,
@@ -251,16 +251,16 @@ impl Movements {
     /// The partition to move from `owner` to `taker` in place of `at`.
     fn instead_of(&self, at: usize, topic: usize, owner: usize, taker: usize, slots: &[Slot]) -> usize {
         let giver = self.of.get(&at).map_or(owner, |&(giver, _)| giver);
-        let came = self.along.get(&(topic, taker, giver));
-        let came = came.and_then(|came| came.iter().find(|&&other| slots[other].owner == Some(owner)));
-        came.copied().unwrap_or(at)
+        let moved = self.along.get(&(topic, taker, giver));
+        let moved = moved.and_then(|moved| moved.iter().find(|&&other| slots[other].owner == Some(owner)));
+        moved.copied().unwrap_or(at)
     }
 
     fn add(&mut self, at: usize, topic: usize, owner: usize, taker: usize) {
         let mut giver = owner;
         if let Some((first, last)) = self.of.remove(&at) {
-            if let Some(came) = self.along.get_mut(&(topic, first, last)) {
-                came.remove(&at);
+            if let Some(moved) = self.along.get_mut(&(topic, first, last)) {
+                moved.remove(&at);
             }
             giver = first;
         }

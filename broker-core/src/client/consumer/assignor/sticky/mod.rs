@@ -1,7 +1,7 @@
-//! `sticky` and `cooperative-sticky`: balanced first, and then as few partitions as possible change hands.
+//! `sticky` and `cooperative-sticky`: balance comes first, and moving as few partitions as possible second.
 //!
-//! If all members subscribe to the same topics the balance is a matter of two quotas ([`constrained`]); otherwise it is
-//! approached by moving partitions one at a time ([`general`]).
+//! If all members subscribe to the same topics, each gets one of two quotas ([`constrained`]). Otherwise partitions are
+//! moved one at a time to approach a balance ([`general`]).
 
 use alloc::vec::Vec;
 
@@ -15,15 +15,16 @@ mod general;
 /// The result of a sticky assignor.
 pub(super) struct Outcome {
     pub(super) assignments: Assignments,
-    /// Partitions that one member is to give up and another to get.
+    /// The partitions that move from one member to another.
     transferred: SortedSet<NamedPartition>,
 }
 
-/// Deals out everything at once; members give up all they own before they learn what they get.
+/// The eager variant: assigns all partitions in one round, since members revoke everything before they get their
+/// assignment.
 pub(super) fn assign(members: &[AssignorMember], topics: &SortedMap<TopicName, u32>) -> Outcome {
     let topics = subscribed(members, topics);
     let claims = Claims::of(members, &topics);
-    if alike(members) {
+    if same_subscriptions(members) {
         return constrained::assign(&topics, &claims);
     }
     let assignments = general::assign(members, &topics, &claims);
@@ -34,30 +35,31 @@ pub(super) fn assign(members: &[AssignorMember], topics: &SortedMap<TopicName, u
     }
 }
 
-/// Leaves out what still has to be released: its owner sees that it has lost it and joins again, and the next round
-/// gives it to its new owner (KIP-429).
+/// The cooperative variant: leaves moving partitions unassigned. Their owners revoke them and rejoin, and the next
+/// round assigns them to their new owners (KIP-429).
 pub(super) fn assign_cooperatively(members: &[AssignorMember], topics: &SortedMap<TopicName, u32>) -> Assignments {
     let Outcome {
         mut assignments,
         transferred,
     } = assign(members, topics);
-    for own in assignments.values_mut() {
-        own.retain(|partition| !transferred.contains(partition));
+    for assigned in assignments.values_mut() {
+        assigned.retain(|partition| !transferred.contains(partition));
     }
     assignments
 }
 
-/// What the members own, once their words are made to agree.
+/// The members' owned partitions, after resolving conflicting claims.
 struct Claims {
     owned: SortedMap<MemberId, Vec<NamedPartition>>,
-    /// Partitions that two members of the same generation claim: neither is believed.
+    /// The partitions claimed by two members of the same generation. Both claims are ignored.
     disputed: SortedSet<NamedPartition>,
-    /// Who claims a partition from an earlier generation than the newest, and from which.
+    /// For each partition, a claim from a generation before the newest: that generation and the claimant.
     earlier: SortedMap<NamedPartition, (GroupEpoch, MemberId)>,
 }
 
 impl Claims {
-    /// A claim of a later generation beats one of an earlier; partitions that do not exist are not owned.
+    /// Resolves the members' claims. A later generation beats an earlier one, and claims on nonexistent partitions are
+    /// ignored.
     fn of(members: &[AssignorMember], topics: &SortedMap<&TopicName, u32>) -> Claims {
         let newest = members.iter().map(|member| member.generation).max();
         let mut best: SortedMap<&NamedPartition, &AssignorMember> = SortedMap::new();
@@ -106,7 +108,7 @@ impl Claims {
 }
 
 /// Whether all members subscribe to the same topics.
-fn alike(members: &[AssignorMember]) -> bool {
+fn same_subscriptions(members: &[AssignorMember]) -> bool {
     let mut sets = members
         .iter()
         .map(|member| member.topics.iter().collect::<SortedSet<_>>());
@@ -114,7 +116,7 @@ fn alike(members: &[AssignorMember]) -> bool {
     sets.all(|set| set == first)
 }
 
-/// What some member owns by its own word and is not to keep, while another is to get it.
+/// The partitions that one member claims but does not keep, and that another member receives.
 fn transferred(members: &[AssignorMember], assignments: &Assignments) -> SortedSet<NamedPartition> {
     let mut added = SortedSet::new();
     let mut revoked = SortedSet::new();

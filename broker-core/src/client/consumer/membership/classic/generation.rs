@@ -7,62 +7,62 @@ use crate::config::{ConsumerConfig, millis};
 use crate::machine::Instant;
 use crate::types::{GroupEpoch, MemberId};
 
-/// Where a member stands.
+/// A member's state in the join cycle.
 pub(super) enum State {
-    /// It is to join, but not before `retry_at`.
+    /// Waiting to join, at `retry_at` or later.
     Unjoined { retry_at: Instant, identity: Identity },
-    /// JoinGroup is out.
+    /// JoinGroup is in flight.
     Joining { identity: Identity },
-    /// It is in a generation.
+    /// In a generation.
     Joined { generation: Generation, progress: Progress },
 }
 
-/// Who a member is that is to join.
+/// The identity with which a member joins.
 #[derive(Default)]
 pub(super) enum Identity {
-    /// Nobody whom the coordinator knows.
+    /// No member id yet.
     #[default]
     Unknown,
-    /// The coordinator has given it an id.
+    /// A member id from the coordinator, but no generation.
     Named(MemberId),
-    /// It is in the generation that it joined last, until it is in the next one.
+    /// The previous generation, which the member keeps until it is in the next one.
     Member(Generation),
 }
 
-/// How far a member of a generation has come.
+/// A member's progress within a generation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Progress {
-    /// It leads, and waits for the metadata of the group's topics.
+    /// The member is the leader, and waits for the metadata of the group's topics.
     Assigning,
-    /// SyncGroup is out.
+    /// SyncGroup is in flight.
     Syncing,
-    /// It has its assignment.
+    /// The member has its assignment.
     Stable,
-    /// It got none, and joins again, but not before `retry_at`. Its heartbeats go on.
+    /// The member got no assignment, and rejoins at `retry_at` or later. Heartbeats continue.
     Failed { retry_at: Instant },
 }
 
-/// A generation that it has joined.
+/// A generation that the member has joined.
 pub(super) struct Generation {
     pub member: MemberId,
     pub epoch: GroupEpoch,
-    /// What it knows as the leader.
+    /// `Some` if this member is the group leader.
     pub leadership: Option<Leadership>,
     pub heartbeat_at: Instant,
-    heartbeat_is_out: bool,
-    /// Without an answer until then the coordinator counts as lost.
+    is_heartbeat_in_flight: bool,
+    /// The coordinator counts as lost if it has not responded by this time.
     session_ends: Instant,
 }
 
-/// What is due about heartbeats.
+/// The current heartbeat schedule, with the fields needed to send one.
 pub(super) struct Heartbeats {
     pub member: MemberId,
     pub generation: GroupEpoch,
-    pub turn: u64,
-    /// When the next one is to be sent; none while one is out.
+    pub token: u64,
+    /// When the next heartbeat is due. `None` while one is in flight.
     pub next: Option<Instant>,
     pub session_ends: Instant,
-    /// The coordinator has not answered for a whole session.
+    /// Whether the coordinator has not responded for a whole session timeout.
     pub is_silent: bool,
 }
 
@@ -89,7 +89,7 @@ impl State {
         identity: Identity::Unknown,
     };
 
-    /// The generation that it joined last, and has not lost.
+    /// The generation that the member last joined, unless it has lost it.
     pub fn generation(&self) -> Option<&Generation> {
         match self {
             State::Unjoined { identity, .. } | State::Joining { identity } => identity.generation(),
@@ -120,7 +120,6 @@ impl State {
 }
 
 impl Generation {
-    /// A generation that it joins now.
     pub fn new(
         now: Instant,
         config: &ConsumerConfig,
@@ -133,13 +132,13 @@ impl Generation {
             epoch,
             leadership,
             heartbeat_at: now + millis(config.heartbeat_interval_ms),
-            heartbeat_is_out: false,
+            is_heartbeat_in_flight: false,
             session_ends: now + millis(config.session_timeout_ms),
         }
     }
 
-    /// What is due about heartbeats in this turn. An expired session restarts.
-    pub fn heartbeats(&mut self, now: Instant, session: Duration, turn: u64) -> Heartbeats {
+    /// The current heartbeat schedule. Restarts the session timer if it has expired.
+    pub fn heartbeats(&mut self, now: Instant, session: Duration, token: u64) -> Heartbeats {
         let is_silent = self.session_ends <= now;
         if is_silent {
             self.session_ends = now + session;
@@ -147,34 +146,31 @@ impl Generation {
         Heartbeats {
             member: self.member.clone(),
             generation: self.epoch,
-            turn,
-            next: (!self.heartbeat_is_out).then_some(self.heartbeat_at),
+            token,
+            next: (!self.is_heartbeat_in_flight).then_some(self.heartbeat_at),
             session_ends: self.session_ends,
             is_silent,
         }
     }
 
     pub fn awaits_heartbeat(&self) -> bool {
-        self.heartbeat_is_out
+        self.is_heartbeat_in_flight
     }
 
-    /// A heartbeat goes out; the one behind it is due then.
+    /// Marks a heartbeat as in flight. The following one is due at `next`.
     pub fn heartbeat_sent(&mut self, next: Instant) {
-        self.heartbeat_is_out = true;
+        self.is_heartbeat_in_flight = true;
         self.heartbeat_at = next;
     }
 
-    /// A heartbeat was answered, or its connection was lost.
     pub fn heartbeat_ended(&mut self) {
-        self.heartbeat_is_out = false;
+        self.is_heartbeat_in_flight = false;
     }
 
-    /// The coordinator has answered: the session ends then.
     pub fn extend_session(&mut self, ends: Instant) {
         self.session_ends = ends;
     }
 
-    /// The heartbeat failed; the next one is tried then.
     pub fn retry_heartbeat(&mut self, at: Instant) {
         self.heartbeat_at = at;
     }

@@ -1,4 +1,4 @@
-//! What the leader of a classic group knows, and how it assigns.
+//! The leader of a classic group: its view of the members, and running the assignor.
 
 use alloc::vec::Vec;
 
@@ -6,47 +6,47 @@ use bytes::Bytes;
 
 use crate::client::consumer::assignor::{self, AssignorMember};
 use crate::config::ConsumerConfig;
-use crate::protocol::consumer_protocol::{Assignment, StickyMemory, Subscription};
+use crate::protocol::consumer_protocol::{Assignment, StickyUserData, Subscription};
 use crate::protocol::{JoinGroupMember, JoinGroupResponse};
 use crate::sorted::SortedMap;
 use crate::types::{AssignorName, GroupEpoch, MemberId, PartitionIndex, TopicName};
 
-/// What the leader of a group knows.
+/// The state that only the group leader has.
 pub(super) struct Leadership {
     strategy: AssignorName,
     members: Vec<AssignorMember>,
     /// The partition counts that the assignment was made from.
     assigned: Option<SortedMap<TopicName, u32>>,
-    /// The group has its assignment already.
-    skips: bool,
+    /// Whether the coordinator told the leader to skip the assignment, because the group already has one.
+    skips_assignment: bool,
 }
 
 impl Leadership {
-    /// What the answer to a join says to the leader; `None` for other members.
-    pub fn of(answer: &JoinGroupResponse) -> Option<Leadership> {
-        if answer.leader.is_none() || answer.leader != answer.member {
+    /// The leader's state from a JoinGroup response. `None` for other members.
+    pub fn of(response: &JoinGroupResponse) -> Option<Leadership> {
+        if response.leader.is_none() || response.leader != response.member {
             return None;
         }
-        let strategy = answer.protocol.clone()?;
-        let members = answer.members.iter().map(|member| assignor_member(member, &strategy));
+        let strategy = response.protocol.clone()?;
+        let members = response.members.iter().map(|member| assignor_member(member, &strategy));
         Some(Leadership {
             members: members.collect(),
             strategy,
             assigned: None,
-            skips: answer.skip_assignment,
+            skips_assignment: response.skip_assignment,
         })
     }
 
-    /// The topics that the members subscribe to, each as often as they do.
+    /// The members' subscribed topics, with duplicates.
     pub fn topics(&self) -> impl Iterator<Item = &TopicName> {
         self.members.iter().flat_map(|member| &member.topics)
     }
 
-    /// Assigns topics with these counts of partitions, as SyncGroup carries it: nothing if the group has its assignment
-    /// already. None if there is no such strategy.
+    /// Runs the assignor with these partition counts, and encodes the result for SyncGroup. The result is empty if the
+    /// assignment is skipped, and `None` if the strategy is unknown.
     pub fn assign(&mut self, counts: SortedMap<TopicName, u32>) -> Option<Vec<(MemberId, Bytes)>> {
         let mut encoded = Vec::new();
-        if !self.skips {
+        if !self.skips_assignment {
             for (member, partitions) in assignor::assign(&self.strategy, &self.members, &counts)? {
                 let partitions = by_topic(partitions.into_iter());
                 encoded.push((member, Assignment { partitions }.encode()));
@@ -56,14 +56,14 @@ impl Leadership {
         Some(encoded)
     }
 
-    /// Whether a topic has another number of partitions than when it was assigned.
+    /// Whether a topic's partition count has changed since the assignment.
     pub fn is_outdated(&self, count: impl Fn(&TopicName) -> Option<u32>) -> bool {
         let Some(assigned) = &self.assigned else { return false };
         self.topics().any(|topic| count(topic) != assigned.get(topic).copied())
     }
 }
 
-/// The strategies that a member supports, the one it likes best first.
+/// The configured assignment strategies, in order of preference.
 pub(super) fn strategies(config: &ConsumerConfig) -> Vec<AssignorName> {
     let names = config.partition_assignment_strategy.iter();
     names.map(|name| AssignorName::from(name.as_str())).collect()
@@ -75,7 +75,7 @@ fn assignor_member(member: &JoinGroupMember, strategy: &AssignorName) -> Assigno
     let topics = subscription.as_ref().map(|subscription| subscription.topics.clone());
     let claim = subscription.and_then(|subscription| {
         if &*strategy.0 == "sticky" {
-            let memory = StickyMemory::decode(subscription.user_data.as_deref()?).ok()?;
+            let memory = StickyUserData::decode(subscription.user_data.as_deref()?).ok()?;
             return Some((memory.partitions, memory.generation));
         }
         Some((subscription.owned, subscription.generation))
@@ -93,7 +93,7 @@ fn assignor_member(member: &JoinGroupMember, strategy: &AssignorName) -> Assigno
     }
 }
 
-/// Partitions, by their topics.
+/// Groups partitions by topic.
 pub(super) fn by_topic(
     partitions: impl Iterator<Item = (TopicName, PartitionIndex)>,
 ) -> Vec<(TopicName, Vec<PartitionIndex>)> {

@@ -1,24 +1,25 @@
-//! The classic protocol: members join, one of them assigns, all of them learn their parts (Kafka
-//! `AbstractCoordinator`, `ConsumerCoordinator`).
+//! The classic protocol: members join, the leader computes the assignment, and each member syncs to get its share
+//! (Kafka `AbstractCoordinator`, `ConsumerCoordinator`).
 //!
-//! With an eager strategy a member gives up everything before it joins again. With `cooperative-sticky` it keeps what
-//! it has, releases what the new assignment takes away from it, and then joins once more, so that others can get that
-//! (KIP-429). In this way no partition has two owners: the assignor gives nobody what another member still claims.
+//! With an eager strategy, a member revokes all partitions before it rejoins. With `cooperative-sticky` it keeps them,
+//! revokes only those that the new assignment takes away, and rejoins once more so that others can get them (KIP-429).
+//! No partition has two owners, because the assignor never assigns one that another member still claims.
 //!
-//! A member joins, reads the response and takes up its assignment only within a poll. Between two polls it just sends heartbeats.
+//! A member joins, reads the response and adopts its assignment only within a poll. Between polls it just sends
+//! heartbeats.
 //!
-//! [`Classic`] knows how far the member has come, and says what an answer leads to; the membership does that here.
+//! [`Classic`] holds the member's state and decides the follow-up to each response. This module carries it out.
 
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::super::asked::GroupAsked;
 use super::super::assignment::Assigned;
-use super::super::commits::{Commits, Occasion};
-use super::super::step::{Action, Question, Step};
+use super::super::commits::{CommitReason, Commits};
+use super::super::pending::PendingGroupRequest;
+use super::super::step::{Action, GroupRequestKind, Step};
 use super::next::Next;
-use super::reconcile::Then;
+use super::reconcile::AfterRevoke;
 use super::{Membership, Protocol};
 use crate::client::network::Reply;
 use crate::config::{Behaviour, millis};
@@ -44,7 +45,7 @@ impl Protocol {
 }
 
 impl Membership {
-    /// Moves towards the target in a stable generation, and joins when there is none or another is called for.
+    /// Reconciles with the target in a stable generation, and joins if the member has no generation or must rejoin.
     pub fn pump_rebalance(&mut self, step: &mut Step<'_>, commits: &mut Commits, has_coordinator: bool) {
         let watches_partitions = step.config.trial_watch_partitions
             && (!step.config.trial_client.has(Behaviour::WatchesPartitionsOnTimer) || self.is_time_to_watch(step));
@@ -54,7 +55,8 @@ impl Membership {
         if watches_partitions {
             classic.follow_partition_counts(|topic| step.metadata.topic(topic).map(|topic| topic.partitions));
         }
-        // It may be the assignment of an earlier subscription, or of a static member's earlier process.
+        // Reject an assignment with unsubscribed topics. It may come from an earlier subscription, or from a static
+        // member's earlier process.
         let is_foreign = |(topic, _): &(TopicName, _)| self.pattern.is_none() && !self.topics.contains(topic);
         if self.has_new_target && classic.target().iter().any(is_foreign) {
             classic.reject_target(
@@ -68,7 +70,7 @@ impl Membership {
         if classic.is_stable() && !classic.is_prepared() && !self.reconcile(step, commits) && has_coordinator {
             self.prepare_join(step, commits);
         }
-        // A commit from before goes out in the old generation. A member with a pattern must know what it matches.
+        // Before joining, pending commits must be sent in the old generation, and a pattern must be resolved to topics.
         if let Protocol::Classic(classic) = &self.protocol
             && let Some(due) = classic.joins_at()
             && self.is_idle()
@@ -76,20 +78,20 @@ impl Membership {
             && (self.pattern.is_none() || step.metadata.matching().is_some())
             && (due > step.now || step.claim_poll())
         {
-            step.ask_at(due, Question::Join);
+            step.send_at(due, GroupRequestKind::Join);
         }
     }
 
-    /// Refreshes the metadata at each interval, and is true once when that has come.
+    /// Refreshes the metadata periodically. Returns true once per refresh, when its response has arrived.
     fn is_time_to_watch(&mut self, step: &mut Step<'_>) -> bool {
         if self.watches_at <= step.now {
             self.watches_at = step.now + millis(step.config.metadata_max_age_ms.max(1));
             self.watches_after = Some(step.metadata.responses() + 1);
-            step.want(Action::RefreshMetadata);
+            step.push(Action::RefreshMetadata);
         }
         step.wake_at(self.watches_at);
-        let has_come = |wanted: &mut u64| step.metadata.responses() >= *wanted;
-        self.watches_after.take_if(has_come).is_some()
+        let has_arrived = |count: &mut u64| step.metadata.responses() >= *count;
+        self.watches_after.take_if(has_arrived).is_some()
     }
 
     // ---- join
@@ -104,60 +106,68 @@ impl Membership {
         }
         classic.prepare();
         let is_eager = !classic.is_cooperative();
-        let going = step.assigned.iter();
-        let going = going.filter(|partition| is_eager || !self.topics.contains(&partition.topic));
-        let going: Vec<_> = going.filter_map(Assigned::id).collect();
-        let then = if is_eager { Then::JoinEagerly } else { Then::Nothing };
+        let revoking = step.assigned.iter();
+        let revoking = revoking.filter(|partition| is_eager || !self.topics.contains(&partition.topic));
+        let revoking: Vec<_> = revoking.filter_map(Assigned::id).collect();
+        let then = if is_eager {
+            AfterRevoke::JoinEagerly
+        } else {
+            AfterRevoke::Nothing
+        };
         self.has_new_target = false;
-        self.begin_handover(step, commits, &going, Some(Occasion::Rebalance), then);
+        self.begin_handover(step, commits, &revoking, Some(CommitReason::Rebalance), then);
     }
 
-    /// JoinGroup goes out.
-    pub fn join(&mut self, step: &Step<'_>) -> Option<(Request, GroupAsked)> {
+    /// Builds the JoinGroup request.
+    pub fn join(&mut self, step: &Step<'_>) -> Option<(Request, PendingGroupRequest)> {
         let classic = self.protocol.classic()?;
         let owned = step.assigned.iter();
         let owned = owned.map(|assigned| (assigned.topic.clone(), assigned.partition));
         let request = classic.join_request(step.config, self.group.clone(), self.topics.clone(), owned);
-        let turn = classic.begin_join();
-        Some((request.into(), GroupAsked::Join { turn }))
+        let token = classic.begin_join();
+        Some((request.into(), PendingGroupRequest::Join { token }))
     }
 
-    /// A JoinGroup was answered, or its connection was lost.
-    pub fn join_answered(&mut self, turn: u64, from: NodeId, reply: Reply) {
-        if let Some(classic) = self.protocol.classic().filter(|classic| classic.is_at(turn)) {
-            classic.unread = Some((from, reply));
+    /// Stores the reply to a JoinGroup until the next poll, unless it is stale.
+    pub fn on_join_reply(&mut self, token: u64, from: NodeId, reply: Reply) {
+        if let Some(classic) = self.protocol.classic().filter(|classic| classic.is_current(token)) {
+            classic.join_reply = Some((from, reply));
         }
     }
 
-    /// Who has answered the JoinGroup, and what that leads to, once the application polls.
+    /// Processes the stored JoinGroup reply once the application polls. Returns its sender and the follow-up.
     pub fn read_join_response(&mut self, step: &mut Step<'_>) -> Option<(NodeId, Next)> {
         let classic = self.protocol.classic()?;
-        let (from, reply) = classic.unread.take_if(|_| step.claim_poll())?;
+        let (from, reply) = classic.join_reply.take_if(|_| step.claim_poll())?;
         Some((from, classic.joined(step.now, step.config, reply)))
     }
 
     // ---- assign and sync
 
-    /// The leader assigns, once it knows the topics of the group.
+    /// Runs the assignor on the leader, once the metadata of the group's topics is known.
     pub fn assign_group(&mut self, step: &mut Step<'_>) {
         let Some(leadership) = self.protocol.classic().and_then(Classic::assigning) else {
             return;
         };
         let is_fresh = step.metadata.responses() >= self.assigns_after;
-        if !is_fresh || !leadership.topics().all(|topic| step.metadata.is_answered(topic)) {
+        if !is_fresh || !leadership.topics().all(|topic| step.metadata.is_resolved(topic)) {
             return;
         }
         let known = |topic: &TopicName| Some((topic.clone(), step.metadata.topic(topic)?.partitions));
         let counts = leadership.topics().filter_map(known).collect();
         match leadership.assign(counts) {
-            Some(assignments) => step.ask(Question::Sync(assignments)),
+            Some(assignments) => step.send(GroupRequestKind::Sync(assignments)),
             None => self.fail(step, ErrorCode::InconsistentGroupProtocol),
         }
     }
 
-    /// SyncGroup goes out, with the assignments of a leader.
-    pub fn sync(&mut self, step: &Step<'_>, assignments: Vec<(MemberId, Bytes)>) -> Option<(Request, GroupAsked)> {
-        let (turn, member, generation) = self.protocol.classic()?.begin_sync()?;
+    /// Builds the SyncGroup request. Only the leader has `assignments`.
+    pub fn sync(
+        &mut self,
+        step: &Step<'_>,
+        assignments: Vec<(MemberId, Bytes)>,
+    ) -> Option<(Request, PendingGroupRequest)> {
+        let (token, member, generation) = self.protocol.classic()?.begin_sync()?;
         let request = SyncGroupRequest {
             group: self.group.clone(),
             generation,
@@ -166,18 +176,19 @@ impl Membership {
             protocol: None,
             assignments,
         };
-        Some((request.into(), GroupAsked::Sync { turn }))
+        Some((request.into(), PendingGroupRequest::Sync { token }))
     }
 
-    /// A SyncGroup was answered, or its connection was lost.
-    pub fn synced(&mut self, turn: u64, reply: Reply) -> Option<Next> {
-        let classic = self.protocol.classic().filter(|classic| classic.is_at(turn))?;
+    /// Handles the reply to a SyncGroup, unless it is stale.
+    pub fn on_sync_reply(&mut self, token: u64, reply: Reply) -> Option<Next> {
+        let classic = self.protocol.classic().filter(|classic| classic.is_current(token))?;
         Some(classic.synced(reply))
     }
 
     // ---- heartbeats
 
-    /// Wants a heartbeat sent if one is due; true if nothing has come from the coordinator for too long.
+    /// Asks for a heartbeat to be sent if one is due. Returns true if the coordinator has not responded for a whole
+    /// session timeout.
     pub fn pump_heartbeat(&mut self, step: &mut Step<'_>) -> bool {
         let session = millis(step.config.session_timeout_ms);
         let classic = self.protocol.classic();
@@ -187,14 +198,14 @@ impl Membership {
         step.wake_at(heartbeats.session_ends);
         match heartbeats.next {
             Some(due) if due > step.now => step.wake_at(due),
-            Some(_) => step.ask(Question::Heartbeat {
+            Some(_) => step.send(GroupRequestKind::Heartbeat {
                 request: HeartbeatRequest {
                     group: self.group.clone(),
                     generation: heartbeats.generation,
                     member: heartbeats.member,
                     instance: step.instance(),
                 },
-                turn: heartbeats.turn,
+                token: heartbeats.token,
             }),
             None => {}
         }
@@ -207,9 +218,15 @@ impl Membership {
         }
     }
 
-    /// A Heartbeat was answered, or its connection was lost. If it failed, the next is tried at `soon`.
-    pub fn heartbeat_answered(&mut self, step: &Step<'_>, turn: u64, soon: Instant, reply: &Reply) -> Option<Next> {
-        let classic = self.protocol.classic().filter(|classic| classic.is_at(turn))?;
-        Some(classic.heartbeat_answered(step.now + millis(step.config.session_timeout_ms), soon, reply))
+    /// Handles the reply to a Heartbeat, unless it is stale. After a failure, the next one is sent at `retry_at`.
+    pub fn on_heartbeat_reply(
+        &mut self,
+        step: &Step<'_>,
+        token: u64,
+        retry_at: Instant,
+        reply: &Reply,
+    ) -> Option<Next> {
+        let classic = self.protocol.classic().filter(|classic| classic.is_current(token))?;
+        Some(classic.on_heartbeat_reply(step.now + millis(step.config.session_timeout_ms), retry_at, reply))
     }
 }

@@ -1,4 +1,4 @@
-//! A member's state in the classic protocol: what it knows in each step, and what the answers of its coordinator make of it.
+//! The state machine of a classic member, and how the coordinator's responses change it.
 
 use alloc::string::ToString;
 use alloc::vec::Vec;
@@ -12,30 +12,29 @@ use crate::client::consumer::assignor;
 use crate::client::network::Reply;
 use crate::config::{Behaviour, ConsumerConfig, millis};
 use crate::machine::Instant;
-use crate::protocol::consumer_protocol::{Assignment, StickyMemory, Subscription};
+use crate::protocol::consumer_protocol::{Assignment, StickyUserData, Subscription};
 use crate::protocol::{ErrorCode, JoinGroupRequest, Response};
 use crate::types::{GroupEpoch, GroupId, GroupInstanceId, MemberId, NodeId, PartitionIndex, TopicName};
 
-/// How soon franz-go looks for a second rebalance.
+/// The delay of franz-go's first heartbeat after a join, which is short so that it notices a second rebalance.
 const FIRST_HEARTBEAT: Duration = Duration::from_millis(500);
 
 /// A member's state in the classic protocol.
 pub(in super::super) struct Classic {
-    /// All strategies are cooperative: it keeps its partitions while it joins.
+    /// Whether all strategies are cooperative, so that the member keeps its partitions while it joins.
     is_cooperative: bool,
     state: State,
-    /// What it is to own, as its last assignment says.
+    /// The member's latest assignment.
     target: Vec<(TopicName, PartitionIndex)>,
-    /// The generation of that assignment.
+    /// The generation in which `target` was assigned.
     assigned_in: GroupEpoch,
-    /// It must join again.
     must_rejoin: bool,
-    /// It has begun to commit and revoke for that.
+    /// Whether the member has started the commit and revocation that precede a rejoin.
     is_prepared: bool,
-    /// The response to its JoinGroup and who sent it, until the application polls.
-    pub(super) unread: Option<(NodeId, Reply)>,
-    /// Counts the joins: answers to requests of an earlier one are void.
-    turn: u64,
+    /// The JoinGroup reply and its sender, held until the application polls.
+    pub(super) join_reply: Option<(NodeId, Reply)>,
+    /// Incremented on each join and reset. Responses to requests sent with an older token are ignored.
+    token: u64,
     failures: u32,
 }
 
@@ -49,26 +48,25 @@ impl Classic {
             assigned_in: GroupEpoch::NONE,
             must_rejoin: false,
             is_prepared: false,
-            unread: None,
-            turn: 0,
+            join_reply: None,
+            token: 0,
             failures: 0,
         }
     }
 
-    // ---- what others ask
+    // ---- queries
 
-    /// What it is to own.
     pub fn target(&self) -> &[(TopicName, PartitionIndex)] {
         &self.target
     }
 
-    /// Its id and generation, while it is in one.
+    /// The member id and generation, while the member is in a generation.
     pub fn member(&self) -> Option<(MemberId, GroupEpoch)> {
         let Generation { member, epoch, .. } = self.state.generation()?;
         Some((member.clone(), *epoch))
     }
 
-    /// Its id, if the coordinator has given it one.
+    /// The member id, if the coordinator has assigned one.
     pub fn id(&self) -> Option<&MemberId> {
         match &self.state {
             State::Unjoined { identity, .. } | State::Joining { identity } => identity.id(),
@@ -76,7 +74,7 @@ impl Classic {
         }
     }
 
-    /// As whom it may commit.
+    /// The member id and generation to commit with, or the error that prevents commits.
     pub fn committer(&self) -> Result<(MemberId, GroupEpoch), ErrorCode> {
         match &self.state {
             State::Joined {
@@ -121,7 +119,7 @@ impl Classic {
         self.is_prepared
     }
 
-    /// Whether it is in a generation, and not joining the next.
+    /// Whether the member is in a generation, and not joining the next.
     pub fn has_joined(&self) -> bool {
         matches!(self.state, State::Joined { .. })
     }
@@ -130,30 +128,30 @@ impl Classic {
         self.failures
     }
 
-    /// Whether answers to requests of this turn still count.
-    pub fn is_at(&self, turn: u64) -> bool {
-        self.turn == turn
+    /// Whether responses to requests sent with this token are still valid.
+    pub fn is_current(&self, token: u64) -> bool {
+        self.token == token
     }
 
-    // ---- what makes it join
+    // ---- triggering a join
 
-    /// It is to join again, as soon as it may.
+    /// Requests a rejoin as soon as possible.
     pub fn rejoin(&mut self) {
         self.must_rejoin = true;
     }
 
-    /// It does not take its assignment: it keeps what it has `owned`, and joins again.
+    /// Rejects the new assignment: the member keeps `owned` and rejoins.
     pub fn reject_target(&mut self, owned: Vec<(TopicName, PartitionIndex)>) {
         self.target = owned;
         self.must_rejoin = true;
     }
 
-    /// It joins again as soon as it has committed and revoked.
+    /// Marks the rejoin as prepared. It happens once the commit and the revocation are done.
     pub fn prepare(&mut self) {
         self.is_prepared = true;
     }
 
-    /// It is in no generation any more. With its id it may join again.
+    /// Drops the generation. The member id is kept for the next join if `keeps_id`.
     pub fn reset(&mut self, keeps_id: bool) {
         let retry_at = self.joins_at().unwrap_or_default();
         let identity = match self.id() {
@@ -161,14 +159,14 @@ impl Classic {
             _ => Identity::Unknown,
         };
         self.state = State::Unjoined { retry_at, identity };
-        self.turn += 1;
+        self.token += 1;
         self.assigned_in = GroupEpoch::NONE;
         self.target.clear();
         self.is_prepared = false;
-        self.unread = None;
+        self.join_reply = None;
     }
 
-    /// It joins (again), but not before `retry_at`.
+    /// Schedules a join for `retry_at` or later.
     pub fn join_at(&mut self, retry_at: Instant) {
         if let State::Joined { progress, .. } = &mut self.state {
             *progress = Progress::Failed { retry_at };
@@ -178,13 +176,13 @@ impl Classic {
         self.state = State::Unjoined { retry_at, identity };
     }
 
-    /// The same after a failure.
+    /// Counts a failure and schedules a join.
     pub fn join_after_failure(&mut self, retry_at: Instant) {
         self.failures = self.failures.saturating_add(1);
         self.join_at(retry_at);
     }
 
-    /// When it may join, if it is to.
+    /// The earliest time to join. `None` if no join is pending.
     pub fn joins_at(&self) -> Option<Instant> {
         match self.state {
             State::Unjoined { retry_at, .. }
@@ -199,17 +197,17 @@ impl Classic {
 
     // ---- join and sync
 
-    /// JoinGroup goes out: in which turn.
+    /// Marks a JoinGroup as in flight, and returns its token.
     pub fn begin_join(&mut self) -> u64 {
         let identity = mem::replace(&mut self.state, State::UNJOINED).into_identity();
         self.state = State::Joining { identity };
-        self.turn += 1;
+        self.token += 1;
         self.must_rejoin = false;
         self.is_prepared = false;
-        self.turn
+        self.token
     }
 
-    /// What it joins with: it subscribes to `topics` and owns `owned`.
+    /// Builds the JoinGroup request of a member that subscribes to `topics` and owns `owned`.
     pub fn join_request(
         &self,
         config: &ConsumerConfig,
@@ -225,9 +223,9 @@ impl Classic {
         };
         let protocols = strategies(config).into_iter().map(|strategy| {
             let mut subscription = subscription.clone();
-            // It is eager, so that what it had is known to itself alone.
+            // `sticky` is eager, so `owned` is empty by now. The previous assignment goes in the user data instead.
             if &*strategy.0 == "sticky" {
-                let memory = StickyMemory {
+                let memory = StickyUserData {
                     partitions: by_topic(self.target.iter().cloned()),
                     generation: self.assigned_in,
                 };
@@ -247,22 +245,22 @@ impl Classic {
         }
     }
 
-    /// A JoinGroup was answered, or its connection was lost.
+    /// Handles the reply to a JoinGroup.
     pub(super) fn joined(&mut self, now: Instant, config: &ConsumerConfig, reply: Reply) -> Next {
-        let Reply::Answer(Response::JoinGroup(answer)) = reply else {
+        let Reply::Response(Response::JoinGroup(response)) = reply else {
             return Next::JoinLater(None);
         };
-        match answer.error {
+        match response.error {
             ErrorCode::None => {
-                let leadership = Leadership::of(&answer);
-                let Some(member) = answer.member else {
+                let leadership = Leadership::of(&response);
+                let Some(member) = response.member else {
                     return Next::JoinLater(None);
                 };
                 let (progress, next) = match &leadership {
                     Some(_) => (Progress::Assigning, Next::Lead),
                     None => (Progress::Syncing, Next::Sync),
                 };
-                let mut generation = Generation::new(now, config, member, answer.generation, leadership);
+                let mut generation = Generation::new(now, config, member, response.generation, leadership);
                 if self.is_cooperative && config.trial_client.has(Behaviour::HeartbeatsSoonAfterJoin) {
                     generation.heartbeat_at = generation.heartbeat_at.min(now + FIRST_HEARTBEAT);
                 }
@@ -271,7 +269,7 @@ impl Classic {
                 next
             }
             ErrorCode::MemberIdRequired => {
-                let identity = answer.member.map_or(Identity::Unknown, Identity::Named);
+                let identity = response.member.map_or(Identity::Unknown, Identity::Named);
                 let retry_at = Instant(0);
                 self.state = State::Unjoined { retry_at, identity };
                 Next::Wait
@@ -279,9 +277,9 @@ impl Classic {
             ErrorCode::RebalanceInProgress => self.join_at_once(),
             ErrorCode::UnknownMemberId => Next::Lost { keeps_id: false },
             ErrorCode::CoordinatorLoadInProgress | ErrorCode::CoordinatorNotAvailable | ErrorCode::NotCoordinator => {
-                Next::JoinLater(Some(answer.error))
+                Next::JoinLater(Some(response.error))
             }
-            ErrorCode::GroupAuthorizationFailed => Next::Denied(answer.error),
+            ErrorCode::GroupAuthorizationFailed => Next::Denied(response.error),
             error => Next::Failed(error),
         }
     }
@@ -291,7 +289,7 @@ impl Classic {
         Next::Wait
     }
 
-    /// What it knows as the leader, while it waits for the metadata of the group's topics.
+    /// The leader's state, while it waits for the metadata of the group's topics.
     pub(super) fn assigning(&mut self) -> Option<&mut Leadership> {
         match &mut self.state {
             State::Joined {
@@ -302,23 +300,23 @@ impl Classic {
         }
     }
 
-    /// SyncGroup goes out: in which turn, and as whom.
+    /// Marks a SyncGroup as in flight, and returns its token, member id and generation.
     pub fn begin_sync(&mut self) -> Option<(u64, MemberId, GroupEpoch)> {
         let State::Joined { generation, progress } = &mut self.state else {
             return None;
         };
         *progress = Progress::Syncing;
-        Some((self.turn, generation.member.clone(), generation.epoch))
+        Some((self.token, generation.member.clone(), generation.epoch))
     }
 
-    /// A SyncGroup was answered, or its connection was lost.
+    /// Handles the reply to a SyncGroup.
     pub(super) fn synced(&mut self, reply: Reply) -> Next {
-        let Reply::Answer(Response::SyncGroup(answer)) = reply else {
+        let Reply::Response(Response::SyncGroup(response)) = reply else {
             return Next::JoinLater(None);
         };
-        match answer.error {
+        match response.error {
             ErrorCode::None => {
-                let Ok(assignment) = Assignment::decode(&answer.assignment) else {
+                let Ok(assignment) = Assignment::decode(&response.assignment) else {
                     return Next::Failed(ErrorCode::InconsistentGroupProtocol);
                 };
                 let State::Joined { generation, progress } = &mut self.state else {
@@ -333,15 +331,15 @@ impl Classic {
                 self.failures = 0;
                 Next::Assigned
             }
-            // It did not get an assignment, so its old one is what it claims (KAFKA-13891).
+            // The member got no new assignment, so it rejoins claiming its old one (KAFKA-13891).
             ErrorCode::RebalanceInProgress => self.join_at_once(),
-            ErrorCode::CoordinatorNotAvailable | ErrorCode::NotCoordinator => Next::JoinLater(Some(answer.error)),
-            ErrorCode::GroupAuthorizationFailed => Next::Denied(answer.error),
+            ErrorCode::CoordinatorNotAvailable | ErrorCode::NotCoordinator => Next::JoinLater(Some(response.error)),
+            ErrorCode::GroupAuthorizationFailed => Next::Denied(response.error),
             error => loss(error).unwrap_or(Next::Failed(error)),
         }
     }
 
-    /// A leader whose topics have got more partitions since it assigned them calls for a new assignment.
+    /// Makes the leader rejoin if a topic's partition count has changed since the assignment.
     pub fn follow_partition_counts(&mut self, count: impl Fn(&TopicName) -> Option<u32>) {
         let leadership = self.state.generation().and_then(|of| of.leadership.as_ref());
         if self.is_stable() && leadership.is_some_and(|leadership| leadership.is_outdated(count)) {
@@ -351,15 +349,15 @@ impl Classic {
 
     // ---- heartbeats
 
-    /// What is due about heartbeats; nothing between two generations. An expired session restarts.
+    /// The current heartbeat schedule, or `None` between generations. Restarts the session timer if it has expired.
     pub(super) fn heartbeats(&mut self, now: Instant, session: Duration) -> Option<Heartbeats> {
         let State::Joined { generation, .. } = &mut self.state else {
             return None;
         };
-        Some(generation.heartbeats(now, session, self.turn))
+        Some(generation.heartbeats(now, session, self.token))
     }
 
-    /// When its next heartbeat is due; never between two generations.
+    /// When the next heartbeat is due. `None` between generations.
     pub fn heartbeat_at(&self) -> Option<Instant> {
         match &self.state {
             State::Joined { generation, .. } => Some(generation.heartbeat_at),
@@ -371,24 +369,24 @@ impl Classic {
         self.state.generation().is_some_and(Generation::awaits_heartbeat)
     }
 
-    /// A heartbeat goes out; the one behind it is due then.
+    /// Marks a heartbeat as in flight. The following one is due at `next`.
     pub fn heartbeat_sent(&mut self, next: Instant) {
         if let State::Joined { generation, .. } = &mut self.state {
             generation.heartbeat_sent(next);
         }
     }
 
-    /// A Heartbeat was answered, or its connection was lost. The session ends then if it is one; the next heartbeat is
-    /// tried at `soon` if this one failed.
-    pub(super) fn heartbeat_answered(&mut self, session_ends: Instant, soon: Instant, reply: &Reply) -> Next {
+    /// Handles the reply to a Heartbeat. If the member is still in the group, its session is extended to
+    /// `session_ends`. After a failure, the next heartbeat is sent at `retry_at`.
+    pub(super) fn on_heartbeat_reply(&mut self, session_ends: Instant, retry_at: Instant, reply: &Reply) -> Next {
         let is_stable = self.is_stable();
         let Some(generation) = self.state.generation_mut() else {
             return Next::Wait;
         };
         generation.heartbeat_ended();
         let error = match reply {
-            Reply::Answer(Response::Heartbeat(answer)) => answer.error,
-            Reply::Answer(_) => ErrorCode::UnknownServerError,
+            Reply::Response(Response::Heartbeat(response)) => response.error,
+            Reply::Response(_) => ErrorCode::UnknownServerError,
             Reply::Lost(error) => *error,
         };
         match error {
@@ -403,13 +401,13 @@ impl Classic {
             }
             ErrorCode::FencedInstanceId => Next::Failed(error),
             error => loss(error).unwrap_or_else(|| {
-                generation.retry_heartbeat(soon);
-                Next::GoOn(error)
+                generation.retry_heartbeat(retry_at);
+                Next::Continue(error)
             }),
         }
     }
 
-    /// The coordinator refused a commit of this generation.
+    /// Handles the error of a commit sent in this generation.
     pub(in super::super) fn commit_refused(&mut self, error: ErrorCode) -> Next {
         match error {
             ErrorCode::RebalanceInProgress => {
@@ -421,7 +419,7 @@ impl Classic {
     }
 }
 
-/// What an error leads to that ends the generation.
+/// `Next::Lost` for the errors that end a generation.
 fn loss(error: ErrorCode) -> Option<Next> {
     match error {
         ErrorCode::UnknownMemberId => Some(Next::Lost { keeps_id: false }),

@@ -1,10 +1,11 @@
-//! The consumer protocol (KIP-848): heartbeats that say what the member owns and are answered with what it is to own
+//! The consumer protocol (KIP-848): heartbeats report the owned partitions, and responses carry the target assignment
 //! (Kafka `ConsumerMembershipManager`, `ConsumerHeartbeatRequestManager`).
 //!
-//! [`Heartbeating`] knows what the coordinator has been sent, and says what an answer leads to; the membership does that.
+//! [`Heartbeating`] tracks what the coordinator has been sent, and decides the follow-up to each response. The
+//! membership carries it out.
 
-use super::super::asked::GroupAsked;
-use super::super::step::{Question, Step};
+use super::super::pending::PendingGroupRequest;
+use super::super::step::{GroupRequestKind, Step};
 use super::next::Next;
 use super::{Membership, Protocol};
 use crate::client::network::Reply;
@@ -29,30 +30,33 @@ impl Protocol {
 
 impl Membership {
     pub fn pump_consumer_heartbeat(&self, step: &mut Step<'_>) {
-        // One that was fenced joins again when its application has been notified of it.
+        // A fenced member rejoins only after its application has been notified.
         if let Protocol::Consumer(member) = &self.protocol
             && (member.has_joined() || self.is_idle())
             && let Some(due) = member.due()
         {
-            step.ask_at(due, Question::ConsumerHeartbeat);
+            step.send_at(due, GroupRequestKind::ConsumerHeartbeat);
         }
     }
 
-    /// A heartbeat goes out.
-    pub fn consumer_heartbeat(&mut self, step: &Step<'_>) -> Option<(Request, GroupAsked)> {
+    /// Builds the next heartbeat request.
+    pub fn consumer_heartbeat(&mut self, step: &Step<'_>) -> Option<(Request, PendingGroupRequest)> {
         let member = self.protocol.heartbeating()?;
         let subscription = Subscription {
             topics: self.topics.clone(),
             pattern: self.pattern.clone(),
         };
         let request = member.heartbeat(step.now, self.group.clone(), step.config, subscription);
-        Some((request.into(), GroupAsked::ConsumerHeartbeat { turn: member.turn() }))
+        Some((
+            request.into(),
+            PendingGroupRequest::ConsumerHeartbeat { token: member.token() },
+        ))
     }
 
-    /// A heartbeat was answered, or its connection was lost.
-    pub fn consumer_heartbeat_answered(&mut self, now: Instant, turn: u64, reply: Reply) -> Option<Next> {
+    /// Handles the reply to a heartbeat, unless it is stale.
+    pub fn on_consumer_heartbeat_reply(&mut self, now: Instant, token: u64, reply: Reply) -> Option<Next> {
         let member = self.protocol.heartbeating()?;
-        member.is_at(turn).then(|| member.answered(now, reply))
+        member.is_current(token).then(|| member.on_reply(now, reply))
     }
 
     pub fn coordinator_lost(&mut self) {

@@ -1,4 +1,5 @@
-//! A member's state in the consumer protocol: what its coordinator knows of it, and what answers make of that.
+//! The state machine of a member in the consumer protocol: what it has told the coordinator, and how responses change
+//! it.
 
 use alloc::format;
 use alloc::string::String;
@@ -17,38 +18,39 @@ use crate::types::{AssignorName, GroupEpoch, GroupId, GroupInstanceId, MemberId,
 /// A member's state in the consumer protocol.
 pub(in super::super) struct Heartbeating {
     id: MemberId,
-    /// Where it stands; 0 until the coordinator has taken it in.
+    /// The member epoch, which is 0 until the coordinator has accepted the member.
     epoch: GroupEpoch,
-    /// What it is to own, once it has been told.
+    /// The target assignment, once the coordinator has sent one.
     target: Option<Vec<TopicPartition>>,
-    /// What it owned when its last reconciliation ended. That is what it reports, also during the next one.
+    /// The partitions owned when the last reconciliation ended. Heartbeats report these, even during the next
+    /// reconciliation.
     reconciled: SortedSet<TopicPartition>,
-    /// How often the coordinator wants heartbeats.
+    /// The heartbeat interval that the coordinator requested.
     interval: Duration,
     /// When the next heartbeat is due.
     due: Instant,
-    is_out: bool,
-    /// The coordinator may know it: it has been sent a heartbeat in this membership.
+    is_in_flight: bool,
+    /// Whether a heartbeat has been sent in this membership, so that the coordinator may know the member.
     is_known: bool,
-    /// Something is to be sent at once.
+    /// Whether the next heartbeat must be sent at once.
     is_urgent: bool,
-    /// Counts the memberships: answers to an earlier one are void.
-    turn: u64,
+    /// Incremented whenever the membership is reset. Responses to requests sent with an older token are ignored.
+    token: u64,
     failures: u32,
-    /// What the coordinator has been sent; all of it is sent again when nobody knows what has arrived.
+    /// The subscription last sent to the coordinator. `None` if it may not have arrived, so that the next heartbeat is
+    /// a full one.
     sent: Option<Subscription>,
-    /// A reconciliation has ended since the last heartbeat.
+    /// Whether a reconciliation has ended since the last heartbeat.
     must_acknowledge: bool,
 }
 
-/// What a member subscribes to.
 pub(super) struct Subscription {
     pub topics: Vec<TopicName>,
     pub pattern: Option<String>,
 }
 
 impl Heartbeating {
-    /// A member under an id of its own (KIP-1082).
+    /// Creates a member with a client-generated id (KIP-1082).
     pub fn new(rng: &mut Random) -> Heartbeating {
         let (high, low) = (rng.next_u64(), rng.next_u64());
         let id = format!(
@@ -66,72 +68,71 @@ impl Heartbeating {
             reconciled: SortedSet::new(),
             interval: Duration::ZERO,
             due: Instant(0),
-            is_out: false,
+            is_in_flight: false,
             is_known: false,
             is_urgent: false,
-            turn: 0,
+            token: 0,
             failures: 0,
             sent: None,
             must_acknowledge: false,
         }
     }
 
-    // ---- what others ask
+    // ---- queries
 
-    /// What it is to own.
+    /// The target assignment.
     pub fn target(&self) -> &[TopicPartition] {
         self.target.as_deref().unwrap_or_default()
     }
 
-    /// Its id and epoch, once the coordinator has taken it in.
+    /// The member id and epoch, once the member has joined.
     pub fn member(&self) -> Option<(MemberId, GroupEpoch)> {
         self.has_joined().then(|| (self.id.clone(), self.epoch))
     }
 
-    /// Whether the coordinator has taken it in.
     pub fn has_joined(&self) -> bool {
         self.epoch > GroupEpoch::ZERO
     }
 
-    /// Whether answers to requests of this turn still count.
-    pub fn is_at(&self, turn: u64) -> bool {
-        self.turn == turn
+    /// Whether responses to requests sent with this token are still valid.
+    pub fn is_current(&self, token: u64) -> bool {
+        self.token == token
     }
 
-    pub fn turn(&self) -> u64 {
-        self.turn
+    pub fn token(&self) -> u64 {
+        self.token
     }
 
     pub fn failures(&self) -> u32 {
         self.failures
     }
 
-    /// When the next heartbeat is due; none while one is out.
+    /// When the next heartbeat is due. `None` while one is in flight.
     pub fn due(&self) -> Option<Instant> {
         let due = if self.is_urgent { Instant(0) } else { self.due };
-        (!self.is_out).then_some(due)
+        (!self.is_in_flight).then_some(due)
     }
 
-    // ---- what makes it speak
+    // ---- triggering a heartbeat
 
-    /// The next heartbeat is due then.
+    /// Schedules the next heartbeat.
     pub fn heartbeat_at(&mut self, due: Instant) {
         self.is_urgent = false;
         self.due = due;
     }
 
-    /// A heartbeat that has failed goes to the next coordinator without a backoff.
+    /// Lets a failed heartbeat be resent to the next coordinator without backoff.
     pub fn coordinator_lost(&mut self) {
         self.is_urgent |= self.sent.is_none();
     }
 
-    /// It is no member any more, and rejoins.
+    /// Drops the membership, so that the next heartbeat rejoins at once.
     pub fn reset(&mut self) {
-        self.turn += 1;
+        self.token += 1;
         self.epoch = GroupEpoch::ZERO;
         self.target = None;
         self.reconciled.clear();
-        self.is_out = false;
+        self.is_in_flight = false;
         self.is_known = false;
         self.is_urgent = true;
         self.failures = 0;
@@ -139,7 +140,7 @@ impl Heartbeating {
         self.must_acknowledge = false;
     }
 
-    /// A reconciliation has ended: the coordinator is told at once what the member owns.
+    /// Completes a reconciliation, and schedules an immediate heartbeat that reports the owned partitions.
     pub fn acknowledge(&mut self, owned: SortedSet<TopicPartition>) {
         self.reconciled = owned;
         self.must_acknowledge = true;
@@ -148,7 +149,8 @@ impl Heartbeating {
 
     // ---- heartbeats
 
-    /// The next heartbeat, which goes out now: what has changed of `state` since the last one, or all of it.
+    /// Builds the next heartbeat and marks it as in flight. It carries only the fields that changed, unless a full one
+    /// is needed.
     pub(super) fn heartbeat(
         &mut self,
         now: Instant,
@@ -174,22 +176,22 @@ impl Heartbeating {
             owned: sends_owned.then(|| self.reconciled.iter().copied().collect()),
         };
         self.sent = Some(state);
-        self.is_out = true;
+        self.is_in_flight = true;
         self.is_known = true;
         self.is_urgent = false;
         self.due = now + self.interval;
         request
     }
 
-    /// A heartbeat was answered, or its connection was lost.
-    pub(super) fn answered(&mut self, now: Instant, reply: Reply) -> Next {
-        self.is_out = false;
+    /// Handles the reply to a heartbeat.
+    pub(super) fn on_reply(&mut self, now: Instant, reply: Reply) -> Next {
+        self.is_in_flight = false;
         let error = match reply {
-            Reply::Answer(Response::ConsumerGroupHeartbeat(answer)) if answer.error.is_ok() => {
-                return self.taken_in(now, answer);
+            Reply::Response(Response::ConsumerGroupHeartbeat(response)) if response.error.is_ok() => {
+                return self.on_success(now, response);
             }
-            Reply::Answer(Response::ConsumerGroupHeartbeat(answer)) => answer.error,
-            Reply::Answer(_) => ErrorCode::UnknownServerError,
+            Reply::Response(Response::ConsumerGroupHeartbeat(response)) => response.error,
+            Reply::Response(_) => ErrorCode::UnknownServerError,
             Reply::Lost(error) => {
                 self.sent = None;
                 return Next::HeartbeatLater(error);
@@ -209,21 +211,21 @@ impl Heartbeating {
         }
     }
 
-    /// The coordinator could not be asked: the next heartbeat is due then.
+    /// Counts a failed heartbeat, and schedules the retry for `due`.
     pub fn failed(&mut self, due: Instant) {
         self.failures = self.failures.saturating_add(1);
         self.heartbeat_at(due);
     }
 
-    fn taken_in(&mut self, now: Instant, answer: ConsumerGroupHeartbeatResponse) -> Next {
+    fn on_success(&mut self, now: Instant, response: ConsumerGroupHeartbeatResponse) -> Next {
         if !self.has_joined() {
-            // Only now the interval is known.
-            self.due = now + answer.heartbeat_interval;
+            // The interval was unknown when the first heartbeat was sent.
+            self.due = now + response.heartbeat_interval;
         }
         self.failures = 0;
-        self.epoch = answer.member_epoch;
-        self.interval = answer.heartbeat_interval;
-        let Some(mut target) = answer.assignment else {
+        self.epoch = response.member_epoch;
+        self.interval = response.heartbeat_interval;
+        let Some(mut target) = response.assignment else {
             return Next::Wait;
         };
         target.sort();
@@ -234,8 +236,13 @@ impl Heartbeating {
         Next::Assigned
     }
 
-    /// The leave request (epoch -1, or -2 of a static member that may come back), if the coordinator may know it.
-    pub fn farewell(&self, group: GroupId, instance: Option<GroupInstanceId>) -> Option<ConsumerGroupHeartbeatRequest> {
+    /// The heartbeat that leaves the group, with epoch -1, or -2 for a static member that may return. `None` if the
+    /// coordinator cannot know the member.
+    pub fn leave_request(
+        &self,
+        group: GroupId,
+        instance: Option<GroupInstanceId>,
+    ) -> Option<ConsumerGroupHeartbeatRequest> {
         let leaving = match &instance {
             Some(_) => GroupEpoch::LEAVE_STATIC,
             None => GroupEpoch::NONE,

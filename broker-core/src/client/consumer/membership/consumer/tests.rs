@@ -1,4 +1,4 @@
-//! What a heartbeat says, and what each answer leads to.
+//! The contents of heartbeats, and the follow-up to each response.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -21,7 +21,7 @@ fn partition(index: i32) -> TopicPartition {
     TopicPartition::new(TopicId(100), index)
 }
 
-/// A member of one topic sends a heartbeat, after a reconciliation that has left it with these partitions.
+/// Sends a heartbeat for a member of one topic, after acknowledging the `reconciled` partitions if given.
 fn beat(member: &mut Heartbeating, reconciled: Option<&[i32]>) -> ConsumerGroupHeartbeatRequest {
     if let Some(owned) = reconciled {
         member.acknowledge(owned.iter().copied().map(partition).collect());
@@ -35,7 +35,7 @@ fn beat(member: &mut Heartbeating, reconciled: Option<&[i32]>) -> ConsumerGroupH
 
 fn answer(error: ErrorCode, assignment: Option<&[i32]>) -> Reply {
     let assignment = assignment.map(|indexes| indexes.iter().copied().map(partition).collect());
-    Reply::Answer(Response::ConsumerGroupHeartbeat(ConsumerGroupHeartbeatResponse {
+    Reply::Response(Response::ConsumerGroupHeartbeat(ConsumerGroupHeartbeatResponse {
         error,
         member_epoch: GroupEpoch(3),
         heartbeat_interval: INTERVAL,
@@ -43,17 +43,18 @@ fn answer(error: ErrorCode, assignment: Option<&[i32]>) -> Reply {
     }))
 }
 
-/// A member that owns partition 0, as it is to.
+/// A member that owns partition 0, which is also its target.
 fn stable() -> Heartbeating {
     let mut member = Heartbeating::new(&mut Random::new(1, "member"));
     beat(&mut member, None);
-    assert_eq!(member.answered(NOW, answer(E::None, Some(&[0]))), Next::Assigned);
+    assert_eq!(member.on_reply(NOW, answer(E::None, Some(&[0]))), Next::Assigned);
     beat(&mut member, Some(&[0]));
-    assert_eq!(member.answered(NOW, answer(E::None, None)), Next::Wait);
+    assert_eq!(member.on_reply(NOW, answer(E::None, None)), Next::Wait);
     member
 }
 
-/// Which parts of what a member is a heartbeat has: topics, what it owns, the rebalance timeout.
+/// A heartbeat's optional fields: whether it has topics, its owned partitions, and whether it has the rebalance
+/// timeout.
 fn parts(request: &ConsumerGroupHeartbeatRequest) -> (bool, Option<Vec<TopicPartition>>, bool) {
     let (topics, timeout) = (&request.subscribed_topics, &request.rebalance_timeout);
     (topics.is_some(), request.owned.clone(), timeout.is_some())
@@ -76,7 +77,7 @@ fn a_heartbeat_has_what_is_new_and_all_of_it_when_nobody_knows_what_has_arrived(
     );
     let mut member = stable();
     beat(&mut member, None);
-    let refused = member.answered(NOW, answer(E::NotCoordinator, None));
+    let refused = member.on_reply(NOW, answer(E::NotCoordinator, None));
     assert_eq!(refused, Next::HeartbeatLater(E::NotCoordinator));
     member.coordinator_lost();
     assert_eq!(member.due(), Some(Instant(0)), "at once");
@@ -87,7 +88,7 @@ fn a_heartbeat_has_what_is_new_and_all_of_it_when_nobody_knows_what_has_arrived(
     );
     let mut member = stable();
     beat(&mut member, None);
-    assert_eq!(member.answered(NOW, answer(E::None, Some(&[0, 1]))), Next::Assigned);
+    assert_eq!(member.on_reply(NOW, answer(E::None, Some(&[0, 1]))), Next::Assigned);
     assert_eq!(
         parts(&beat(&mut member, None)),
         (false, None, false),
@@ -134,13 +135,13 @@ fn answers_to_a_heartbeat() {
     ] {
         let mut member = stable();
         beat(&mut member, None);
-        assert_eq!(member.answered(NOW, reply), next, "{row}");
+        assert_eq!(member.on_reply(NOW, reply), next, "{row}");
         assert_eq!(member.due(), Some(NOW + INTERVAL), "{row}");
         let id = member.member();
         member.reset();
         assert!(id.is_some() && member.member().is_none(), "{row}");
         assert!(
-            member.farewell("group".into(), None).is_none(),
+            member.leave_request("group".into(), None).is_none(),
             "{row}: nobody knows it any more"
         );
     }

@@ -1,4 +1,4 @@
-//! Which requests the calls lead to, and in which order.
+//! The requests that each transactional call sends, and their order.
 
 use super::*;
 

@@ -1,23 +1,23 @@
-//! Every error of every request: what the producer does next, and what the application learns.
+//! For every error of every transactional request: what the producer does next, and what the application sees.
 
 use super::*;
 use crate::config::Library;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Then {
+enum Expected {
     Retries,
     FindsCoordinator,
     /// The application must abort.
     Aborts,
-    /// The same, and the abort ends with an InitProducerId.
+    /// The application must abort, and the abort ends with an InitProducerId.
     AbortsAndBumps,
     Fails(ErrorCode),
 }
 
-use Then::{Aborts, AbortsAndBumps, Fails, FindsCoordinator, Retries};
+use Expected::{Aborts, AbortsAndBumps, Fails, FindsCoordinator, Retries};
 
 /// A producer whose request of this API is in flight.
-fn asking(api: ApiKey, version: TransactionVersion) -> (Bench, Sent) {
+fn with_in_flight(api: ApiKey, version: TransactionVersion) -> (Bench, Sent) {
     let mut bench = match api {
         A::FindCoordinator | A::InitProducerId => Bench::uninitialized(transactional(), version),
         A::AddPartitionsToTxn => Bench::begun(transactional(), version),
@@ -33,9 +33,9 @@ fn asking(api: ApiKey, version: TransactionVersion) -> (Bench, Sent) {
     (bench, sent)
 }
 
-/// What follows when the request is refused so.
-fn after(api: ApiKey, version: TransactionVersion, error: ErrorCode) -> Then {
-    let (mut bench, sent) = asking(api, version);
+/// The producer's reaction when a request of this API fails with this error.
+fn after(api: ApiKey, version: TransactionVersion, error: ErrorCode) -> Expected {
+    let (mut bench, sent) = with_in_flight(api, version);
     bench.refuse(&sent, error);
     match bench.next().map(|next| next.body.api_key()) {
         Some(next) if next == api => return Retries,
@@ -75,18 +75,18 @@ fn after(api: ApiKey, version: TransactionVersion, error: ErrorCode) -> Then {
     }
 }
 
-fn check(api: ApiKey, version: TransactionVersion, rows: &[(ErrorCode, Then)]) {
-    for (error, then) in rows {
+fn check(api: ApiKey, version: TransactionVersion, rows: &[(ErrorCode, Expected)]) {
+    for (error, expected) in rows {
         assert_eq!(
             after(api, version, *error),
-            *then,
+            *expected,
             "{api:?} with {error:?} under {version:?}"
         );
     }
 }
 
-/// What every request to a coordinator has in common.
-const COMMON: [(ErrorCode, Then); 10] = [
+/// The reactions that all coordinator requests have in common.
+const COMMON: [(ErrorCode, Expected); 10] = [
     (E::NotCoordinator, FindsCoordinator),
     (E::CoordinatorNotAvailable, FindsCoordinator),
     (E::CoordinatorLoadInProgress, Retries),
@@ -101,7 +101,7 @@ const COMMON: [(ErrorCode, Then); 10] = [
         Fails(E::TransactionalIdAuthorizationFailed),
     ),
 ];
-const UNEXPECTED: (ErrorCode, Then) = (E::UnknownServerError, Fails(E::UnknownServerError));
+const UNEXPECTED: (ErrorCode, Expected) = (E::UnknownServerError, Fails(E::UnknownServerError));
 
 #[test]
 fn find_coordinator() {
@@ -116,7 +116,7 @@ fn find_coordinator() {
 fn init_producer_id() {
     let [others @ .., (denial, _)] = COMMON;
     check(A::InitProducerId, V2, &others);
-    let (mut bench, sent) = asking(A::InitProducerId, V2);
+    let (mut bench, sent) = with_in_flight(A::InitProducerId, V2);
     bench.refuse(&sent, denial);
     assert_eq!(bench.outcome(), Some((Call::Init, Err(Fatal(denial)))));
     assert_eq!(bench.init(), Ok(()), "the user may have got the ACL meanwhile");
@@ -212,7 +212,7 @@ fn produce() {
 
 #[test]
 fn a_batch_that_fails_during_the_commit_fails_it_and_hands_its_sequence_numbers_on() {
-    let (mut bench, failing) = asking(A::Produce, V1);
+    let (mut bench, failing) = with_in_flight(A::Produce, V1);
     bench.send("b");
     let following = bench.until(A::Produce);
     assert_eq!(following.sequences(), [(2, 1)]);

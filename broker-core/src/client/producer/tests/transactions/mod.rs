@@ -1,4 +1,4 @@
-//! A transactional producer against a coordinator that answers what the test says (`TransactionManagerTest`).
+//! A transactional producer against a fake coordinator whose responses the test controls (`TransactionManagerTest`).
 
 use super::*;
 use crate::client::consumer::ConsumerGroupMetadata;
@@ -53,7 +53,7 @@ impl Bench {
         bench
     }
 
-    /// The same with one acknowledged record in partition 0.
+    /// A producer whose open transaction has one acknowledged record in partition 0.
     fn written(config: ProducerConfig, version: TransactionVersion) -> Bench {
         let mut bench = Bench::begun(config, version);
         bench.send("first");
@@ -128,7 +128,7 @@ impl Bench {
             .map_or(0, |(_, epoch)| epoch.0 + 1);
         let (error, producer_id, producer_epoch) = (E::None, ID, ProducerEpoch(next_epoch));
         let body = match &sent.body {
-            Request::Produce(_) => return self.answer(sent, error, Some(0)),
+            Request::Produce(_) => return self.reply(sent, error, Some(0)),
             Request::FindCoordinator(_) => {
                 let coordinator = Some((COORDINATOR, Endpoint::of(COORDINATOR, Listener::Broker)));
                 FindCoordinatorResponse { error, coordinator }.into()

@@ -1,4 +1,4 @@
-//! What becomes of a record whose send is out of order.
+//! Records that are sent while no transaction is open.
 
 use super::*;
 
@@ -23,7 +23,7 @@ fn it_is_sent_with_the_next_record_of_its_partition() {
         assert_eq!(bench.send("next"), SendId(1));
         let produce = bench.until(A::Produce);
         assert_eq!(produce.values(), [&b"stray"[..], b"next"]);
-        bench.answer(&produce, E::None, Some(10));
+        bench.reply(&produce, E::None, Some(10));
         assert_eq!(bench.results(), [Ok(Some(11))]);
         assert_eq!((bench.producer.pending(), bench.producer.buffered_bytes()), (0, 0));
     }

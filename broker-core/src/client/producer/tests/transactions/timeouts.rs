@@ -1,4 +1,4 @@
-//! Timers that run out while a transactional request is under way.
+//! Timeouts that expire while a transactional request is in progress.
 
 use super::*;
 

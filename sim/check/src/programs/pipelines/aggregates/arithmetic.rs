@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use sim_events::words;
+use sim_events::describe;
 use sim_scenario::scenario::Aggregation;
 
 /// The contribution of one input.
@@ -11,7 +11,7 @@ use sim_scenario::scenario::Aggregation;
 pub(super) struct Term<'a> {
     /// `None` adds nothing to a count or a sum, and deletes a last value.
     pub operand: Option<&'a [u8]>,
-    /// Inputs have an order only within a partition.
+    /// The input's partition, since inputs are ordered only within a partition.
     pub partition: usize,
     pub is_required: bool,
     pub may_repeat: bool,
@@ -30,7 +30,7 @@ pub(super) fn can_give(function: Aggregation, terms: &[Term<'_>], result: Option
             _ => last == result,
         });
     }
-    let (least, most) = bounds(terms);
+    let (min, max) = bounds(terms);
     // The service may add in another order, and databases print only 15 digits.
     let magnitude: f64 = terms
         .iter()
@@ -40,29 +40,31 @@ pub(super) fn can_give(function: Aggregation, terms: &[Term<'_>], result: Option
     let rounding = magnitude * f64::EPSILON * (terms.len() + 64) as f64;
     result
         .map_or(Some(0.0), number)
-        .is_some_and(|result| (least - rounding..=most + rounding).contains(&result))
+        .is_some_and(|result| (min - rounding..=max + rounding).contains(&result))
 }
 
-/// What the terms give, for a finding.
+/// Formats the results that the terms can give, for a finding.
 pub(super) fn expected(function: Aggregation, terms: &[Term<'_>]) -> String {
     if function == Aggregation::Last {
         return Vec::from_iter(last_values(terms).into_iter().take(3).map(show)).join(" or ");
     }
-    let (least, most) = bounds(terms);
-    if least < most {
-        format!("{least} to {most}")
+    let (min, max) = bounds(terms);
+    if min < max {
+        format!("{min} to {max}")
     } else {
-        least.to_string()
+        min.to_string()
     }
 }
 
 pub(super) fn show(value: Option<&[u8]>) -> String {
-    value.map_or("none".to_owned(), |value| words::key(value).chars().take(200).collect())
+    value.map_or("none".to_owned(), |value| {
+        describe::key(value).chars().take(200).collect()
+    })
 }
 
 fn bounds(terms: &[Term<'_>]) -> (f64, f64) {
-    let mut least = 0.0;
-    let mut most = 0.0;
+    let mut min = 0.0;
+    let mut max = 0.0;
     for term in terms {
         let Some(operand) = term.operand.and_then(number).filter(|operand| *operand != 0.0) else {
             continue;
@@ -73,13 +75,13 @@ fn bounds(terms: &[Term<'_>]) -> (f64, f64) {
         } else {
             operand
         };
-        least += smallest.min(largest);
-        most += smallest.max(largest);
+        min += smallest.min(largest);
+        max += smallest.max(largest);
     }
-    (least, most)
+    (min, max)
 }
 
-/// In each partition, the last required operand and those after it.
+/// The possible last values: in each partition, the last required operand and those after it.
 fn last_values<'a>(terms: &[Term<'a>]) -> Vec<Option<&'a [u8]>> {
     let mut decided = BTreeSet::new();
     let mut values = Vec::new();
@@ -97,7 +99,7 @@ fn last_values<'a>(terms: &[Term<'a>]) -> Vec<Option<&'a [u8]>> {
     values
 }
 
-/// A store may reformat a number or a JSON document.
+/// Compares values as JSON where possible, since a store may reformat a number or a document.
 fn are_equal(one: &[u8], other: &[u8]) -> bool {
     match [one, other].map(serde_json::from_slice::<Value>) {
         [Ok(one), Ok(other)] if one.is_f64() || other.is_f64() => one.as_f64() == other.as_f64(),
@@ -110,7 +112,7 @@ fn are_equal(one: &[u8], other: &[u8]) -> bool {
 mod tests {
     use super::*;
 
-    /// `?` marks an optional term, `+` one that may repeat, and `|` the next partition.
+    /// Parses test terms: `?` marks an optional term, `+` one that may repeat, and `|` starts the next partition.
     fn terms(text: &str) -> Vec<Term<'_>> {
         let partitions = text.split('|').enumerate();
         Vec::from_iter(partitions.flat_map(|(partition, words)| {

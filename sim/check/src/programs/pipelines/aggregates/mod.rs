@@ -1,4 +1,4 @@
-//! Each key ends with the count, the sum or the last value of its inputs: wrong-aggregate.
+//! The wrong-aggregate check: the final result of each key must be the count, sum or last value of its inputs.
 //!
 //! Only final values are compared, because a service may publish or skip intermediate ones as it likes.
 
@@ -11,23 +11,25 @@ use broker_core::types::Offset;
 use reports::checked::Counts;
 use reports::numbers::counted;
 use sim_events::checks::{Check, Clause, Count};
+use sim_events::describe::{self, Names};
 use sim_events::history::At;
-use sim_events::words::{self, Names};
 use sim_scenario::scenario::{Aggregate, Aggregation, Guarantee};
 
 use super::{Checker, Pipeline, distinct, invented, read_at, unread};
 use crate::Finish;
-use crate::programs::{Delivery, Duty, Evidence, Fate, Records, Reporter, Ruling, Subject, Traced};
+use crate::programs::{
+    AppendedRecord, Classification, Delivery, Evidence, Obligation, OutputOutcome, Records, Reporter, Subject,
+};
 use arithmetic::{Term, can_give, expected, number, show};
 
 /// The inputs of one key, and its results in either the topics or the sink.
 struct Key<'a> {
     id: &'a [u8],
     records: &'a Records,
-    inputs: Vec<(Traced, Duty)>,
+    inputs: Vec<(AppendedRecord, Obligation)>,
     is_in_sink: bool,
-    /// Its committed results in the topics, oldest first.
-    updates: Vec<Traced>,
+    /// The key's committed results in the output topics, oldest first.
+    updates: Vec<AppendedRecord>,
     result: Option<&'a [u8]>,
 }
 
@@ -64,7 +66,7 @@ impl Checker {
             let evidence = || aggregator.evidence(key);
             if can_give(
                 aggregate.function,
-                &aggregator.terms(key, |duty| duty != Duty::Pending),
+                &aggregator.terms(key, |obligation| obligation != Obligation::Pending),
                 key.result,
             ) {
                 self.undecided
@@ -72,11 +74,11 @@ impl Checker {
             } else if !key.is_in_sink && aggregator.has_moved(key) {
                 moved += 1;
             } else {
-                let ruling = aggregator.ruling(key);
-                let shape = "a key's result differs from the aggregate of its inputs";
+                let classification = aggregator.classification(key);
+                let category = "a key's result differs from the aggregate of its inputs";
                 let evidence = evidence();
                 let at = evidence.latest().unwrap_or(service.model.now);
-                reporter.report(at, Check::WrongAggregate, ruling, shape, Count::ONE, || {
+                reporter.report(at, Check::WrongAggregate, classification, category, Count::ONE, || {
                     evidence.about(aggregator.subject(key, at))
                 });
             }
@@ -109,9 +111,11 @@ impl<'a> Aggregator<'a> {
         for (id, records) in &pipeline.by_id {
             let inputs = self.service.inputs(id, &records.inputs).into_iter();
             let inputs: Vec<_> = inputs
-                .filter_map(|(input, duty)| Some((input.record?, duty)))
+                .filter_map(|(input, obligation)| Some((input.record?, obligation)))
                 .filter(|(record, _)| !record.is_discarded)
-                .filter(|(_, duty)| *duty != Duty::Aborted || pipeline.spec.guarantee != Guarantee::ExactlyOnce)
+                .filter(|(_, obligation)| {
+                    *obligation != Obligation::Aborted || pipeline.spec.guarantee != Guarantee::ExactlyOnce
+                })
                 .collect();
             if pipeline.spec.sink.is_some() {
                 let result = records.rows.first().map(|row| &*pipeline.row_values[row - 1]);
@@ -141,11 +145,11 @@ impl<'a> Aggregator<'a> {
         keys
     }
 
-    fn committed(&self, records: &Records) -> impl Iterator<Item = Traced> {
+    fn committed(&self, records: &Records) -> impl Iterator<Item = AppendedRecord> {
         distinct(&records.outputs).filter(|output| self.service.model.is_committed(output))
     }
 
-    fn value(&self, record: &Traced) -> Option<&'a [u8]> {
+    fn value(&self, record: &AppendedRecord) -> Option<&'a [u8]> {
         self.service.pipeline.values.get(&record.uid).map(|value| &**value)
     }
 
@@ -153,7 +157,7 @@ impl<'a> Aggregator<'a> {
         value.is_some_and(|value| self.aggregate.function == Aggregation::Last || number(value).is_some())
     }
 
-    /// Why the results are not final, or the scenario seems not to describe them.
+    /// Why the results cannot be judged: they are not final, or the scenario does not seem to describe them correctly.
     fn doubt(&self, keys: &[Key<'a>], end: &Finish<'_>) -> Option<String> {
         let pipeline = self.service.pipeline;
         if let Some(limit) = &end.cut_off {
@@ -166,7 +170,7 @@ impl<'a> Aggregator<'a> {
             return Some(why);
         }
         if let Some(key) = keys.iter().find(|key| key.records.rows.len() > 1) {
-            let key = words::key(key.id);
+            let key = describe::key(key.id);
             return Some(format!(
                 "its sink has several rows for `{key}`; print one for each key, as GROUP BY does"
             ));
@@ -194,7 +198,8 @@ impl<'a> Aggregator<'a> {
         })
     }
 
-    /// A service that never commits has passed an input once a later one of the partition is in its key's result.
+    /// For a service that never commits, marks an input as required once a later input of its partition is reflected in
+    /// a result.
     fn infer_progress(&self, keys: &mut [Key<'a>]) {
         let mut passed: SortedMap<usize, Offset> = SortedMap::new();
         for key in keys.iter().filter(|key| self.is_complete(key)) {
@@ -205,23 +210,24 @@ impl<'a> Aggregator<'a> {
                 *offset = last.offset.max(*offset);
             }
         }
-        for (input, duty) in keys.iter_mut().flat_map(|key| &mut key.inputs) {
-            if *duty == Duty::Pending && passed.get(&input.partition) > Some(&input.offset) {
-                *duty = Duty::Owed;
+        for (input, obligation) in keys.iter_mut().flat_map(|key| &mut key.inputs) {
+            if *obligation == Obligation::Pending && passed.get(&input.partition) > Some(&input.offset) {
+                *obligation = Obligation::Owed;
             }
         }
     }
 
     /// One term for each input. Optional, unreadable and dead-lettered inputs are never required.
-    fn terms(&self, key: &Key<'a>, is_required: impl Fn(Duty) -> bool) -> Vec<Term<'a>> {
-        let mut terms = Vec::from_iter(key.inputs.iter().map(|(input, duty)| {
+    fn terms(&self, key: &Key<'a>, is_required: impl Fn(Obligation) -> bool) -> Vec<Term<'a>> {
+        let mut terms = Vec::from_iter(key.inputs.iter().map(|(input, obligation)| {
             let operand = self.value(input);
             let is_tombstone = self.service.model.is_tombstone(input.uid);
-            let is_optional = operand.is_none() || is_tombstone || matches!(duty, Duty::Optional | Duty::Aborted);
+            let is_optional =
+                operand.is_none() || is_tombstone || matches!(obligation, Obligation::Optional | Obligation::Aborted);
             Term {
                 operand,
                 partition: input.partition,
-                is_required: !is_optional && is_required(*duty),
+                is_required: !is_optional && is_required(*obligation),
                 may_repeat: false,
             }
         }));
@@ -241,7 +247,8 @@ impl<'a> Aggregator<'a> {
         can_give(self.aggregate.function, &self.terms(key, |_| true), key.result)
     }
 
-    /// Whether added partitions have split a record key's inputs. State that is kept by partition then starts again.
+    /// Whether adding partitions split the inputs of a record key across partitions. State that is kept per partition
+    /// then starts over.
     fn has_moved(&self, key: &Key<'a>) -> bool {
         let mut created = BTreeMap::new();
         key.inputs
@@ -253,13 +260,13 @@ impl<'a> Aggregator<'a> {
             })
     }
 
-    /// The ruling on a result that is not the aggregate of all inputs, each taken once.
-    fn ruling(&self, key: &Key<'a>) -> Ruling {
+    /// Classifies a result that is not the aggregate of all inputs taken exactly once.
+    fn classification(&self, key: &Key<'a>) -> Classification {
         let model = self.service.model;
         let function = self.aggregate.function;
-        let mut terms = self.terms(key, |duty| duty == Duty::Owed);
-        let excuse = key.inputs.iter().find_map(|(_, duty)| match duty {
-            Duty::Excused(clause) => Some(*clause),
+        let mut terms = self.terms(key, |obligation| obligation == Obligation::Owed);
+        let excuse = key.inputs.iter().find_map(|(_, obligation)| match obligation {
+            Obligation::Excused(clause) => Some(*clause),
             _ => None,
         });
         if let Some(clause) = excuse.filter(|_| can_give(function, &terms, key.result)) {
@@ -285,25 +292,25 @@ impl<'a> Aggregator<'a> {
             Guarantee::ExactlyOnce => {}
         }
         if key.is_in_sink {
-            return Ruling::Violation;
+            return Classification::Violation;
         }
-        for (output, fate) in self.service.outputs(key.records) {
+        for (output, outcome) in self.service.outputs(key.records) {
             let value = output.uid.and_then(|uid| self.service.pipeline.values.get(&uid));
-            if let Fate::Lost(ruling) = fate
+            if let OutputOutcome::Lost(classification) = outcome
                 && can_give(function, &terms, value.map(|value| &**value))
             {
-                return ruling;
+                return classification;
             }
         }
         let Some((last, _)) = key.inputs.last() else {
-            return Ruling::Violation;
+            return Classification::Violation;
         };
-        model.ruling_of_input(&self.service.groups, *last, &key.records.sent)
+        model.classify_input(&self.service.groups, *last, &key.records.sent)
     }
 
     /// The last update by the process that last received the key, if a former owner has written after it. Only
     /// transactions can prevent that.
-    fn overwritten_update<'k>(&self, key: &'k Key<'a>) -> Option<&'k Traced> {
+    fn overwritten_update<'k>(&self, key: &'k Key<'a>) -> Option<&'k AppendedRecord> {
         let model = self.service.model;
         let &Delivery {
             at: received,
@@ -321,7 +328,7 @@ impl<'a> Aggregator<'a> {
         let service = self.service;
         let function = self.aggregate.function;
         let spec = &service.pipeline.spec;
-        let place = match key.updates.last() {
+        let location = match key.updates.last() {
             Some(last) => format!("at {}", service.location(*last)),
             None if key.is_in_sink => "in the sink".to_owned(),
             None => format!("in {}", spec.outputs.join(" and ")),
@@ -333,11 +340,11 @@ impl<'a> Aggregator<'a> {
             .map(|operand| format!(" of `{operand}`"));
         let result = show(key.result);
         let mut evidence = Evidence::from(format!(
-            "the {}{} for {} {} ends as {result} {place}, but should be {} after {}",
+            "the {}{} for {} {} ends as {result} {location}, but should be {} after {}",
             function.name(),
             operand.unwrap_or_default(),
             spec.matches,
-            words::key(key.id),
+            describe::key(key.id),
             expected(function, &self.terms(key, |_| true)),
             counted(key.inputs.len() as u64, "input"),
         ));
@@ -350,7 +357,7 @@ impl<'a> Aggregator<'a> {
         if let Some(at) = read_at(&service.pipeline.sink).filter(|_| key.is_in_sink) {
             return evidence.because(at, "the sink was read");
         }
-        let write = |update: &Traced| {
+        let write = |update: &AppendedRecord| {
             let writer = service.model.sent(update.uid).map(|send| send.node).unwrap_or_default();
             format!(
                 "{} wrote {} at {}",
@@ -372,14 +379,14 @@ impl<'a> Aggregator<'a> {
         shown.fold(evidence, |evidence, update| evidence.because(update.at, write(update)))
     }
 
-    /// Centres on the input at which a total first fell, on a redelivered one if the result is too high, or on the
-    /// one whose value should be the last.
+    /// The subject of a finding. Focuses on the input at which a total first decreased, on a redelivered input if the
+    /// result is too high, or on the input whose value should be the last.
     fn subject(&self, key: &Key<'a>, until: At) -> Subject {
         let service = self.service;
         let mut inputs = key.inputs.iter().map(|(input, _)| *input);
         let since = key.inputs.first().map(|(first, _)| first.at).unwrap_or_default();
         if let Some([before, after]) = self.first_decrease(key) {
-            let is_next = |input: &Traced| {
+            let is_next = |input: &AppendedRecord| {
                 service
                     .deliveries(*input)
                     .any(|delivery| (before.at..after.at).contains(&delivery.at))
@@ -407,14 +414,14 @@ impl<'a> Aggregator<'a> {
             None => Subject {
                 period: since..until,
                 partitions: key.inputs.iter().map(|(input, _)| service.partition(*input)).collect(),
-                ids: vec![words::key(key.id)],
+                ids: vec![describe::key(key.id)],
                 traced: service.traced(key.id),
                 ..service.subject_of(&[], until)
             },
         }
     }
 
-    /// Names the input whose value a key has in place of the last.
+    /// Names the earlier input whose value a key ended with, instead of the last input's.
     fn stale_value(&self, key: &Key<'a>) -> Option<String> {
         let result = key.result.filter(|_| self.aggregate.function == Aggregation::Last)?;
         let (_, earlier) = key.inputs.split_last()?;
@@ -426,8 +433,8 @@ impl<'a> Aggregator<'a> {
     }
 
     /// The first two updates between which a total fell although no operand is negative.
-    fn first_decrease<'k>(&self, key: &'k Key<'a>) -> Option<&'k [Traced]> {
-        let amount = |record: &Traced| self.value(record).and_then(number);
+    fn first_decrease<'k>(&self, key: &'k Key<'a>) -> Option<&'k [AppendedRecord]> {
+        let amount = |record: &AppendedRecord| self.value(record).and_then(number);
         let may_fall = key
             .inputs
             .iter()

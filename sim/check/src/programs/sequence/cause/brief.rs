@@ -6,31 +6,31 @@ use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::Offset;
 use reports::numbers::counted;
 use sim_events::checks::Check;
+use sim_events::describe::{self, Names};
 use sim_events::history::{At, Environment, SimTime};
-use sim_events::words::{self, Names};
 
 use super::path::{Event, Kind};
 use super::work::{UNBOUNDED, Work};
 use super::{Case, contrast};
-use crate::programs::{Delivery, Pipelined, Traced, names};
+use crate::programs::{AppendedRecord, Delivery, PipelineState, names};
 
 impl<'a> Case<'a> {
-    /// `None` if the finding is about no result of a pipeline.
+    /// Describes what went wrong in the sink. `None` if the finding is not about a pipeline's results.
     pub(super) fn symptom(&self) -> Option<String> {
         let pipeline = self.pipeline.or_else(|| self.claimed_pipeline())?;
         let mut pipelines = self.model.pipelines.iter();
         let index = pipelines.position(|other| core::ptr::eq(other, pipeline))?;
         let sink = names::results(&self.model.contract.pipelines, index);
         if self.check == Check::StalledConsumer {
-            // The program that has stalled may only read the same input.
+            // The stalled program may be just another reader of the pipeline's input.
             let spec = &pipeline.spec;
             let is_one_to_one = spec.sink.is_none() && spec.aggregate.is_none() && !pipeline.merges();
             let is_complete = is_one_to_one && pipeline.open.is_empty();
             return (!is_complete).then(|| format!("records stopped reaching {sink}"));
         }
         let (_, id) = self.scope.subject.traced.as_ref()?;
-        // A whole value may serve as an id.
-        let id = words::key(id);
+        // The id may be an entire record value, which is too long to print.
+        let id = describe::key(id);
         let id = if id.split_whitespace().count() > 3 {
             "an input".to_owned()
         } else {
@@ -50,13 +50,13 @@ impl<'a> Case<'a> {
     }
 
     /// A pipeline whose input is assigned to the failing program, which may have stalled without receiving a record.
-    fn claimed_pipeline(&self) -> Option<&'a Pipelined> {
+    fn claimed_pipeline(&self) -> Option<&'a PipelineState> {
         let model = self.model;
         model.pipelines.iter().find(|pipeline| {
             let groups = model.groups_of(pipeline);
             let claims = model.claims.all().filter(|claim| {
-                let may_be_own = groups.contains(&claim.group) || groups.is_empty() && pipeline.spec.group.is_none();
-                may_be_own && self.scope.subject.nodes.contains(&claim.node)
+                let may_match = groups.contains(&claim.group) || groups.is_empty() && pipeline.spec.group.is_none();
+                may_match && self.scope.subject.nodes.contains(&claim.node)
             });
             let claimed = SortedSet::from_iter(claims.map(|claim| claim.partition));
             let mut inputs = pipeline.by_id.values().flat_map(|records| &records.inputs);
@@ -64,7 +64,7 @@ impl<'a> Case<'a> {
         })
     }
 
-    /// Ever shorter accounts of a path.
+    /// Descriptions of a path, from the longest to the shortest.
     pub(super) fn briefs(&self, work: &Work<'_>, mut path: Vec<Event>) -> Vec<String> {
         let wording = self.model.wording();
         if self.scope.subject.is_loss
@@ -94,8 +94,8 @@ impl<'a> Case<'a> {
         briefs
     }
 
-    /// When the instance had passed the record, and received a later one that it went on to store. Rows have no times,
-    /// so only this shows that the record was no longer in a buffer.
+    /// The time when the instance, after finishing with this record, received a later one that it went on to store.
+    /// Rows have no timestamps, so this is the only evidence that the record was no longer buffered.
     pub(super) fn moved_on(&self, work: &Work<'_>) -> Option<SimTime> {
         let (partition, _) = work.input?;
         let attempt = work.attempts.last()?;
@@ -109,14 +109,15 @@ impl<'a> Case<'a> {
         later.map(|delivery| delivery.at.time).min()
     }
 
-    fn last_delivery(&self, input: &Traced) -> Option<&'a Delivery> {
+    fn last_delivery(&self, input: &AppendedRecord) -> Option<&'a Delivery> {
         self.deliveries(self.position(input)).last()
     }
 
-    /// Says so if the record is among the first that a process received, and it handled later ones but none of those.
+    /// Describes the loss if a process dropped the first records that it received, including this one, but handled
+    /// later ones.
     pub(super) fn lost_at_start(&self) -> Option<String> {
         let handling = self.model.handling;
-        let own = self.deliveries(*self.scope.subject.records.first()?).last()?;
+        let lost = self.deliveries(*self.scope.subject.records.first()?).last()?;
         let process_of = |delivery: &Delivery| {
             let exits = handling
                 .incidents_of(delivery.node, At::default())
@@ -146,7 +147,7 @@ impl<'a> Case<'a> {
                 }
             }
         }
-        let (own_partition, own_offset) = self.scope.subject.records[0];
+        let (lost_partition, lost_offset) = self.scope.subject.records[0];
         let mut affected = BTreeSet::new();
         let mut is_among_them = false;
         for (&(process @ (node, _), partition), records) in received.iter_mut() {
@@ -161,12 +162,12 @@ impl<'a> Case<'a> {
                 .map_or(first.time, |(_, at, _)| at.time)
                 .max(first.time + UNBOUNDED);
             let mut calls = handling.calls.between(first.time, until).iter();
-            // If its first write failed, that says more.
-            let write = calls.find(|call| call.client == node && (call.is_to_dependency() || call.is_of_producer()));
+            // If the process's first write failed, that failure is the better explanation.
+            let write = calls.find(|call| call.client == node && (call.is_to_dependency() || call.is_producer_call()));
             if write.is_none_or(|call| !call.has_failed()) {
                 affected.insert(process);
-                is_among_them |= (process, partition) == (process_of(own), own_partition)
-                    && next.is_some_and(|(offset, ..)| own_offset < *offset);
+                is_among_them |= (process, partition) == (process_of(lost), lost_partition)
+                    && next.is_some_and(|(offset, ..)| lost_offset < *offset);
             }
         }
         let starts = SortedSet::from_iter(received.keys().map(|(process, _)| process)).len();
@@ -175,8 +176,8 @@ impl<'a> Case<'a> {
             count if count == starts => "each start".to_owned(),
             count => format!("{count} of its {}", counted(starts as u64, "start")),
         };
-        let program = self.model.contract.program_of(own.node);
-        let name = program.map_or_else(|| self.model.wording().node(own.node), str::to_owned);
+        let program = self.model.contract.program_of(lost.node);
+        let name = program.map_or_else(|| self.model.wording().node(lost.node), str::to_owned);
         is_among_them.then(|| {
             format!("the first records that {name} received after {when} are missing, although it handled later ones")
         })

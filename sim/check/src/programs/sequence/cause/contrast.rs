@@ -1,10 +1,10 @@
-//! Compares a path with those of records that succeeded, and puts the result into words.
+//! Compares the failing record's path with the paths of records that succeeded, and describes the difference.
 
 use core::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use reports::numbers::counted;
-use sim_events::words::Names;
+use sim_events::describe::Names;
 
 use super::Case;
 use super::path::{Event, Kind};
@@ -16,15 +16,15 @@ const CALLS: usize = 4;
 /// How many kinds of failed, slow or concurrent calls are named.
 const ODD_CALLS: usize = 2;
 
-/// The paths of records that succeeded.
+/// A summary of the paths of records that succeeded.
 #[derive(Default)]
-pub(super) struct Usual {
+pub(super) struct SuccessfulPaths {
     paths: usize,
     /// How many paths have each kind, in the order in which the kinds first occurred.
     kinds: Vec<(Kind, usize)>,
 }
 
-impl Usual {
+impl SuccessfulPaths {
     pub fn add(&mut self, path: &[Event]) {
         self.paths += 1;
         let mut seen = BTreeSet::new();
@@ -36,12 +36,12 @@ impl Usual {
         }
     }
 
-    fn count(&self, wanted: Kind) -> usize {
-        let found = self.kinds.iter().find(|(kind, _)| *kind == wanted);
+    fn count(&self, target: Kind) -> usize {
+        let found = self.kinds.iter().find(|(kind, _)| *kind == target);
         found.map_or(0, |(_, count)| *count)
     }
 
-    /// Removes the events that are neither steps nor differences, and all lines but the most telling.
+    /// Removes the events that are neither normal steps nor differences, and all log lines but the most informative.
     pub fn reduce(&self, case: &Case<'_>, familiar: &BTreeSet<usize>, path: &mut Vec<Event>) {
         let subject = case.scope.subject;
         path.retain(|event| match event.kind {
@@ -80,7 +80,7 @@ impl Usual {
         2 * self.count(kind) > self.paths
     }
 
-    /// The first step that nearly all paths have, and that the last attempt of this one lacks.
+    /// Describes the first step that nearly all successful paths have, but the last attempt in `path` lacks.
     pub fn missing_step(&self, case: &Case<'_>, path: &[Event]) -> Option<String> {
         let last_attempt = path.rsplit(|event| event.kind == Kind::Redelivery).next()?;
         let knows_outputs = case.records.is_some_and(|records| records.inputs.len() <= 1);
@@ -97,7 +97,7 @@ impl Usual {
         ))
     }
 
-    /// The first event of this path that most others lack.
+    /// Describes the first event in `path` that most successful paths lack.
     pub fn extra_event(&self, wording: Wording<'_>, path: &[Event]) -> Option<String> {
         let kinds = path.iter().map(|event| event.kind);
         let mut rare = Vec::from_iter(kinds.filter(|kind| self.paths > 0 && !kind.is_step() && !self.is_common(*kind)));
@@ -119,7 +119,8 @@ impl Usual {
     }
 }
 
-/// A step has its article, and any other event follows "no".
+/// A noun phrase for `kind`. Normal steps include an article. Other events have none, because they follow the word
+/// "no".
 fn noun(wording: Wording<'_>, kind: Kind) -> Option<String> {
     let call = |operation| wording.name_of(operation).trim_start_matches("a ").to_owned();
     Some(match kind {
@@ -142,7 +143,8 @@ fn noun(wording: Wording<'_>, kind: Kind) -> Option<String> {
     })
 }
 
-/// Each difference once, and the steps around the first difference and after a redelivery or a pause.
+/// Selects the events to describe: each difference once, plus the steps around the first difference and after a
+/// redelivery or a pause.
 fn outline(path: &[Event]) -> Vec<&Event> {
     let is_call = |kind: &Kind| matches!(kind, Kind::Call(..));
     let is_odd_call = |kind: &Kind| {
@@ -193,34 +195,36 @@ fn outline(path: &[Event]) -> Vec<&Event> {
     shown
 }
 
-/// `billing/1 received offset 3 of orders/0, sent INSERT to postgres/1, and was killed`.
+/// Describes a path, as in `billing/1 received offset 3 of orders/0, sent INSERT to postgres/1, and was killed`.
 pub(super) fn describe(wording: Wording<'_>, path: &[Event]) -> String {
     let server = |event: &Event| match event.kind {
         Kind::Call(server, _) => Some(server),
         _ => None,
     };
     let shown = outline(path);
-    let turns = shown.chunk_by(|event, next| event.node == next.node).map(|turn| {
-        let runs = turn.chunk_by(|event, next| {
-            event.kind == next.kind || server(event).is_some() && server(event) == server(next)
-        });
-        let mut clauses = Vec::from_iter(runs.map(|run| match server(run[0]) {
-            Some(server) => {
-                let operations = run.chunk_by(|call, next| call.kind == next.kind).map(repeated);
-                format!(
-                    "sent {} to {}",
-                    Vec::from_iter(operations).join(" then "),
-                    wording.node(server)
-                )
+    let sentences = shown
+        .chunk_by(|event, next| event.node == next.node)
+        .map(|node_events| {
+            let runs = node_events.chunk_by(|event, next| {
+                event.kind == next.kind || server(event).is_some() && server(event) == server(next)
+            });
+            let mut clauses = Vec::from_iter(runs.map(|run| match server(run[0]) {
+                Some(server) => {
+                    let operations = run.chunk_by(|call, next| call.kind == next.kind).map(repeated);
+                    format!(
+                        "sent {} to {}",
+                        Vec::from_iter(operations).join(" then "),
+                        wording.node(server)
+                    )
+                }
+                None => repeated(run),
+            }));
+            if let [_, .., last] = &mut clauses[..] {
+                last.insert_str(0, "and ");
             }
-            None => repeated(run),
-        }));
-        if let [_, .., last] = &mut clauses[..] {
-            last.insert_str(0, "and ");
-        }
-        format!("{} {}", wording.node(turn[0].node), clauses.join(", "))
-    });
-    Vec::from_iter(turns).join("; ")
+            format!("{} {}", wording.node(node_events[0].node), clauses.join(", "))
+        });
+    Vec::from_iter(sentences).join("; ")
 }
 
 fn repeated(run: &[&Event]) -> String {

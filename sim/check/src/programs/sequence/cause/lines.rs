@@ -1,4 +1,4 @@
-//! What the applications printed, without the routine complaints of their Kafka clients.
+//! The applications' log lines, without the routine errors of their Kafka clients.
 
 use core::ops::RangeInclusive;
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,18 +7,18 @@ use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
 use sim_events::history::{Printed, SimTime};
 
-use crate::programs::Routine;
+use crate::programs::RoutineErrors;
 use crate::programs::sequence::Scope;
-use crate::readers::log_line::{is_error, is_of_kafka_client, is_stack_frame, pattern};
+use crate::readers::log_line::{is_error, is_from_kafka_client, is_stack_frame, pattern};
 
-/// In the order of time.
+/// Log lines, sorted by time.
 pub(super) struct Lines<'a>(Vec<Line<'a>>);
 
 pub(super) struct Line<'a> {
     pub time: SimTime,
     node: NodeId,
     pub text: &'a str,
-    /// The same for lines that differ only in their numbers.
+    /// An id shared by all lines that differ only in their numbers.
     pub pattern: usize,
     pub is_error: bool,
 }
@@ -31,8 +31,12 @@ impl<'a> Lines<'a> {
         let mut lines = Vec::from_iter(output.iter().filter_map(|line| {
             let node = *nodes.get(&*line.program)?;
             let text = line.text.as_str();
-            let is_final = || ["Crash", "FATAL", "MAXPOLL"].iter().any(|mark| text.contains(mark));
-            if !scope.includes(node) || is_stack_frame(text) || is_of_kafka_client(text) && !is_final() {
+            let is_final = || {
+                ["Crash", "FATAL", "MAXPOLL"]
+                    .iter()
+                    .any(|keyword| text.contains(keyword))
+            };
+            if !scope.includes(node) || is_stack_frame(text) || is_from_kafka_client(text) && !is_final() {
                 return None;
             }
             let next = patterns.len();
@@ -49,7 +53,7 @@ impl<'a> Lines<'a> {
     }
 
     pub fn during(&self, node: NodeId, period: RangeInclusive<SimTime>) -> impl Iterator<Item = &Line<'a>> {
-        // The times of lines are cut to microseconds.
+        // Line timestamps are truncated to microseconds.
         let first = self
             .0
             .partition_point(|line| line.time.0 / 1_000 < period.start().0 / 1_000);
@@ -60,7 +64,7 @@ impl<'a> Lines<'a> {
     }
 
     /// The patterns that were also printed when all was well.
-    pub fn familiar(&self, routine: &Routine) -> BTreeSet<usize> {
+    pub fn familiar(&self, routine: &RoutineErrors) -> BTreeSet<usize> {
         let lines = self.0.iter().filter(|line| routine.covers(line.time));
         lines.map(|line| line.pattern).collect()
     }

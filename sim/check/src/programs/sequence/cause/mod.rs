@@ -1,44 +1,44 @@
 //! The first sentences of a finding: how the failing record's path differs from those of records that succeeded.
 //!
-//! [`work`] finds the periods in which records were processed, [`path`] lists their events, and [`contrast`] keeps
-//! those that make a difference. To name a new kind of event, add it to [`path`]. The sentence states what happened
-//! and in which order, never why. Without a difference there is none. [`brief`] shortens it for the headline.
+//! [`work`] finds the periods in which records were processed, [`path`] lists their events, and [`contrast`] keeps the
+//! events that set the failing record apart. To name a new kind of event, add it to [`path`]. The sentence states what
+//! happened and in which order, never why, and is omitted if nothing differs. [`brief`] shortens it for the headline.
 
 mod brief;
 mod contrast;
 mod lines;
+mod neighbours;
 mod path;
-mod surroundings;
 mod work;
 
 use core::cmp::Reverse;
 
 use sim_events::checks::{Check, Finding};
+use sim_events::describe::Names;
 use sim_events::history::{Environment, Printed};
-use sim_events::words::Names;
 
 use super::Scope;
 use super::headline::Headline;
 use crate::programs::standstill::Standstill;
-use crate::programs::{Observed, Pipelined, Records, Routine};
+use crate::programs::{Observed, PipelineState, Records, RoutineErrors};
 use crate::readers::log_line::{error_line, excerpt};
-use contrast::Usual;
+use contrast::SuccessfulPaths;
 use lines::Lines;
 use path::{Event, Kind};
 use work::Work;
 
-/// A finding, and what it is compared with.
+/// A finding, with the data needed to compare its record with successful ones.
 struct Case<'a> {
     model: &'a Observed<'a>,
     scope: &'a Scope<'a>,
     check: Check,
-    pipeline: Option<&'a Pipelined>,
+    pipeline: Option<&'a PipelineState>,
     /// The inputs and outputs with the id of the failing record.
     records: Option<&'a Records>,
     lines: Lines<'a>,
 }
 
-/// How a finding came about.
+/// A description of the events that led to a finding.
 struct Cause {
     text: String,
     /// Shorter forms for the headline, the best first.
@@ -54,7 +54,7 @@ impl From<String> for Cause {
     }
 }
 
-/// The headline, and the cause in full unless the headline has all of it.
+/// Returns the headline, and the full cause unless the headline already contains it.
 pub(super) fn sentences<'a>(
     scope: &'a Scope<'a>,
     finding: &Finding,
@@ -88,7 +88,7 @@ fn cause(case: &Case<'_>) -> Option<Cause> {
     {
         return Some(topic.into());
     }
-    // The other checks begin with what the program did.
+    // The findings of other checks already begin by saying what the program did.
     if !matches!(
         check,
         MissingOutput | DuplicateOutput | OutputOrder | WrongAggregate | StalledConsumer | L5
@@ -110,10 +110,10 @@ impl<'a> Case<'a> {
         let pipelines = model.pipelines;
         let found = match &scope.subject.traced {
             Some((index, id)) => Some(&pipelines[*index]).zip(pipelines[*index].by_id.get(&id[..])),
-            None => scope.subject.records.first().and_then(|wanted| {
+            None => scope.subject.records.first().and_then(|target| {
                 let is_meant = |records: &&Records| {
                     let mut inputs = records.inputs.iter();
-                    inputs.any(|input| (model.log(input.partition).id, input.offset) == *wanted)
+                    inputs.any(|input| (model.log(input.partition).id, input.offset) == *target)
                 };
                 pipelines
                     .iter()
@@ -141,7 +141,8 @@ impl<'a> Case<'a> {
         outputs.filter(|output| self.model.is_committed(output)).count() + records.rows.len()
     }
 
-    /// What a stalled instance is doing, unless it is stuck at a call to another program, which its path shows.
+    /// Describes what a stalled instance is doing. `None` if it is stuck on a call to another program, because its path
+    /// shows that.
     fn standstill_cause(&self) -> Option<Cause> {
         let (subject, period) = (self.scope.subject, &self.scope.period);
         let node = *subject.nodes.first().filter(|_| self.check == Check::StalledConsumer)?;
@@ -188,16 +189,16 @@ impl<'a> Case<'a> {
         let node = work.attempts[0].node;
         let done = *work.attempts.last()?.period.end();
         let successes = self.successes(&work, work.start()..=done);
-        // The inputs of an aggregate cannot be told to have succeeded after a stall.
+        // After a stall, there is no way to tell whether the inputs of an aggregate succeeded.
         let last_success = successes.iter().map(Work::start).max().filter(|_| !subject.is_stall);
         let exit = self.exit(work.attempts.last()?).map(|(at, _)| at.time);
         let failed = exit.filter(|exit| (done..=work.horizon).contains(exit)).unwrap_or(done);
-        let routine = Routine::around(
+        let routine = RoutineErrors::around(
             self.model.handling,
             work.start()..failed,
             last_success.unwrap_or_default(),
         );
-        let mut usual = Usual::default();
+        let mut usual = SuccessfulPaths::default();
         for success in &successes {
             usual.add(&path::trace(self, &routine, success));
         }
@@ -236,7 +237,7 @@ impl<'a> Case<'a> {
             damage.text.extend(handling);
             return Some(damage);
         }
-        // After a second attempt or a race, the path says more than the position of the record.
+        // After a redelivery or a race, the path explains the loss better than the record's position does.
         let mut handling = path.iter().take_while(|event| event.kind != Kind::Commit);
         let has_explanation =
             handling.any(|event| matches!(event.kind, Kind::Redelivery | Kind::ThreadStall)) || neighbour.is_some();
@@ -264,7 +265,7 @@ impl<'a> Case<'a> {
         }
         text.extend(contrast.map(|contrast| format!(", whereas {contrast}")));
         Some(match stop {
-            // Without a delivery or a request, it is unknown when the service met the record.
+            // Without a delivery or a request, it is unknown when the service first saw the record.
             Some(stop)
                 if subject.is_loss
                     && work.input.is_none()
@@ -289,12 +290,12 @@ impl<'a> Case<'a> {
         })
     }
 
-    /// The first of those whose work was disturbed the most.
+    /// The suspect whose work was most disrupted. Ties go to the first.
     fn likeliest_suspect(&self) -> Option<Work<'a>> {
-        let routine = Routine::before(self.model.handling, self.scope.period.end);
+        let routine = RoutineErrors::before(self.model.handling, self.scope.period.end);
         self.suspects().into_iter().min_by_key(|work| {
             let path = path::trace(self, &routine, work);
-            // A load or a job that has finished was not disturbed.
+            // The normal exit of a load generator or a job is not a disruption.
             let exit = self.exit(&work.attempts[0]);
             let is_done = work.input.is_none() && matches!(exit, Some((_, Environment::Ended)));
             let weights = path.iter().map(|event| match event.kind {

@@ -7,14 +7,14 @@ use broker_core::protocol::ApiKey;
 use broker_core::types::NodeId;
 use reports::numbers::counted;
 use reports::units::show_seconds;
+use sim_events::describe::Names;
 use sim_events::history::{At, Environment, SimTime};
-use sim_events::words::Names;
 
 use super::Case;
 use super::work::{Attempt, Work};
-use crate::programs::{Call, Ending, Operation, Progress, Routine};
+use crate::programs::{Call, Ending, Operation, Progress, RoutineErrors};
 
-/// A request that arrived has not failed just because its client died within this time.
+/// A request that reached its server does not count as failed if its client died within this time of sending it.
 const ROUND_TRIP: Duration = Duration::from_millis(50);
 const SLOW: Duration = Duration::from_secs(2);
 
@@ -22,11 +22,12 @@ pub(super) struct Event {
     pub time: SimTime,
     pub node: NodeId,
     pub kind: Kind,
-    /// It continues the node's name. For a [`Kind::Call`], only the operation, and for a [`Kind::Line`], the line.
+    /// The text that follows the node's name. A [`Kind::Call`] has only the operation here, and a [`Kind::Line`] the
+    /// log line.
     pub text: String,
 }
 
-/// Paths are compared by the kinds of their events. Events of one microsecond are in this order.
+/// Paths are compared by the kinds of their events. Events in the same microsecond are sorted in variant order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
     Delivery,
@@ -34,10 +35,10 @@ pub(super) enum Kind {
     Backlog,
     ThreadStall,
     Resumption,
-    /// With the server, unless that is a broker.
+    /// The server is `None` if it is a broker.
     FailedCall(Option<NodeId>, Operation),
     SlowCall(NodeId, Operation),
-    /// With the number of its pattern.
+    /// A log line, identified by its pattern id.
     Line(usize),
     Call(NodeId, Operation),
     ConcurrentCall(NodeId, Operation),
@@ -53,7 +54,7 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    /// Whether it is a step of normal processing. Its absence may be a difference, but its presence is none.
+    /// Whether this is a step of normal processing. A missing step can count as a difference, but a present one cannot.
     pub fn is_step(self) -> bool {
         matches!(
             self,
@@ -67,17 +68,17 @@ struct Tracer<'a> {
     case: &'a Case<'a>,
     work: &'a Work<'a>,
     attempt: &'a Attempt<'a>,
-    routine: &'a Routine,
+    routine: &'a RoutineErrors,
     /// The attempt's period, up to the end of its process.
     period: RangeInclusive<SimTime>,
-    /// The same with the time in which the output may have been buffered.
+    /// `period`, extended by the time for which the output may have been buffered.
     extended: RangeInclusive<SimTime>,
     exit: Option<&'a (At, Environment)>,
     events: Vec<Event>,
 }
 
 /// The events, oldest first.
-pub(super) fn trace<'a>(case: &'a Case<'a>, routine: &'a Routine, work: &'a Work<'a>) -> Vec<Event> {
+pub(super) fn trace<'a>(case: &'a Case<'a>, routine: &'a RoutineErrors, work: &'a Work<'a>) -> Vec<Event> {
     let mut events = outputs(case, work);
     for (index, attempt) in work.attempts.iter().enumerate() {
         let (start, end) = attempt.period.clone().into_inner();
@@ -115,7 +116,7 @@ pub(super) fn sort(events: &mut [Event]) {
 
 fn outputs(case: &Case<'_>, work: &Work<'_>) -> Vec<Event> {
     let model = case.model;
-    // Where inputs share an id, it is unknown whose output is which.
+    // If several inputs share an id, outputs cannot be attributed to any one of them.
     let Some(records) = work.records.filter(|records| records.inputs.len() <= 1) else {
         return Vec::new();
     };
@@ -222,14 +223,14 @@ impl Tracer<'_> {
             }
             if self.has_failed(call) {
                 self.failure(call);
-            } else if call.is_of_producer() {
+            } else if call.is_producer_call() {
                 let is_later =
                     self.work.attempts.len() == 1 && self.events.iter().any(|event| event.kind == Kind::Commit);
                 if is_later {
-                    // The record was skipped here, whatever became of the process.
+                    // The record was skipped here, so a later exit of the process is irrelevant.
                     self.exit = None;
                 }
-                let remark = if is_later {
+                let note = if is_later {
                     " without having fetched the record again"
                 } else {
                     ""
@@ -237,7 +238,7 @@ impl Tracer<'_> {
                 self.add(
                     call.sent.time,
                     Kind::Commit,
-                    format!("sent offset {committed} to a transaction{remark}"),
+                    format!("sent offset {committed} to a transaction{note}"),
                 );
             } else {
                 self.period = *self.period.start()..=call.sent.time;
@@ -269,7 +270,7 @@ impl Tracer<'_> {
                 Operation::Kafka(ApiKey::Produce) => !has_sent,
                 Operation::Kafka(api) => matches!(api, ApiKey::EndTxn | ApiKey::ShareAcknowledge),
                 Operation::Exchange(_) | Operation::Connect => {
-                    !self.routine.includes(call) && (call.has_failed() || !calls.is_greeting(call))
+                    !self.routine.includes(call) && (call.has_failed() || !calls.is_handshake(call))
                 }
             };
             if call.client != self.attempt.node || !is_relevant {

@@ -1,4 +1,4 @@
-//! Who can have worked on a record, and when. The wire does not say which record a call was for.
+//! Infers which instances may have worked on a record, and when. The traffic does not show which record a call was for.
 
 use core::ops::RangeInclusive;
 use core::time::Duration;
@@ -8,13 +8,13 @@ use broker_core::types::{NodeId, Offset, TopicPartition};
 use sim_events::history::{At, Environment, SimTime, Uid};
 
 use super::Case;
-use crate::programs::{AFTERMATH, Delivery, Records, Traced};
+use crate::programs::{AppendedRecord, Delivery, GRACE_PERIOD, Records};
 
 /// How many of the records that succeeded are compared.
 const SAMPLE: usize = 20;
-/// How many of the last inputs of an aggregate are suspects.
+/// The maximum number of an aggregate's most recent inputs that are considered as the cause.
 const SUSPECTS: usize = 500;
-/// How long the work on a record is taken to last if neither a commit nor an output ends it.
+/// The assumed duration of the work on a record if neither a commit nor an output ends it.
 pub(super) const UNBOUNDED: Duration = Duration::from_secs(1);
 
 pub(super) struct Work<'a> {
@@ -22,7 +22,7 @@ pub(super) struct Work<'a> {
     pub input: Option<(TopicPartition, Offset)>,
     /// The first attempt, and the last if there were several.
     pub attempts: Vec<Attempt<'a>>,
-    /// Until when the output may still have been in a buffer.
+    /// The latest time at which the output may still have been buffered.
     pub horizon: SimTime,
 }
 
@@ -39,7 +39,7 @@ impl Work<'_> {
 }
 
 impl<'a> Case<'a> {
-    /// The work that may have failed. There are several where the input or the instance is not known.
+    /// The candidates for the work that failed. There are several if the input or the instance is unknown.
     pub(super) fn suspects(&self) -> Vec<Work<'a>> {
         let subject = self.scope.subject;
         let mut suspects = match (subject.records.first(), self.records) {
@@ -74,7 +74,7 @@ impl<'a> Case<'a> {
         suspects
     }
 
-    /// An even sample of the records that succeeded, other than those in progress `during` the failure.
+    /// An evenly spaced sample of the records that succeeded, excluding any in progress `during` the failure.
     pub(super) fn successes(&self, failed: &Work<'_>, during: RangeInclusive<SimTime>) -> Vec<Work<'a>> {
         let node = failed.attempts[0].node;
         let mut all = Vec::new();
@@ -124,7 +124,7 @@ impl<'a> Case<'a> {
         !is_failed && results > 0 && (merges || results == records.inputs.len() + records.accepted.len())
     }
 
-    /// Without `until`, the work ends with the commit after its last delivery.
+    /// The work on one input record. Without `until`, it ends with the commit after the record's last delivery.
     fn work_on_input(
         &self,
         records: Option<&'a Records>,
@@ -137,7 +137,7 @@ impl<'a> Case<'a> {
         };
         let handling = self.model.handling;
         let limit = until.unwrap_or(NEVER);
-        let work_on = |delivery| handling.work_on(input.0, input.1, delivery, limit);
+        let work_on = |delivery| handling.processing_period(input.0, input.1, delivery, limit);
         let mut deliveries = self.deliveries(input).filter(|delivery| delivery.at <= limit);
         let first = deliveries.next()?;
         let again = deliveries.last();
@@ -146,7 +146,7 @@ impl<'a> Case<'a> {
         let end = end.map_or(last.at.time + UNBOUNDED, |end| end.time);
         let attempts = [first].into_iter().chain(again).map(|delivery| {
             let next = again.filter(|next| next.at > delivery.at && next.node == delivery.node);
-            // A paused owner goes on where it was, although another may have finished the record.
+            // A paused owner resumes where it left off, even if another instance has finished the record.
             let mut pauses = handling.incidents_of(delivery.node, delivery.at);
             let pause = pauses.find(|incident| incident.began.1 == Environment::Paused && incident.began.0 < last.at);
             let resumed = pause.and_then(|pause| pause.ended.as_ref());
@@ -165,8 +165,8 @@ impl<'a> Case<'a> {
         })
     }
 
-    /// On its way from a source to a sink, an id may pass through topics of other pipelines. This is the work on its
-    /// last record there, if only one program reads that.
+    /// The work on an id's last intermediate record, if only one program reads that record. On its way from a source to
+    /// a sink, an id may pass through the topics of other pipelines.
     fn work_on_last_hop(&self, records: &'a Records) -> Option<Work<'a>> {
         let pipeline = self.pipeline.filter(|pipeline| pipeline.spec.sink.is_some())?;
         let (id, _) = pipeline
@@ -200,7 +200,7 @@ impl<'a> Case<'a> {
         }
     }
 
-    /// By when a missing output would have been written, judging by the others.
+    /// The time by which a missing output would have been written, estimated from the other outputs.
     fn flushed_by(&self, work: &Work<'_>) -> SimTime {
         let pairs = self
             .all_records()
@@ -213,7 +213,7 @@ impl<'a> Case<'a> {
             .unwrap_or_default();
         let later = times.iter().filter(|(input, _)| *input > work.horizon);
         match later.map(|(_, output)| *output).min() {
-            Some(next) => next.max(work.start() + slowest.min(AFTERMATH)),
+            Some(next) => next.max(work.start() + slowest.min(GRACE_PERIOD)),
             None => self
                 .moved_on(work)
                 .map_or(self.scope.horizon(), |time| self.scope.horizon().min(time + UNBOUNDED)),
@@ -236,7 +236,7 @@ impl<'a> Case<'a> {
         all.filter(|delivery| self.scope.includes(delivery.node))
     }
 
-    pub(super) fn position(&self, input: &Traced) -> (TopicPartition, Offset) {
+    pub(super) fn position(&self, input: &AppendedRecord) -> (TopicPartition, Offset) {
         (self.model.log(input.partition).id, input.offset)
     }
 

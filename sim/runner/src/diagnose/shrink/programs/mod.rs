@@ -1,7 +1,7 @@
 //! Shrinking for real programs, whose trials take a second or more.
 //!
-//! They get few seeds, and only the edits that remove the most. Their topics, settings and records stay, because a
-//! program may fail without those for another reason.
+//! The search uses few seeds, and only the edits that remove the most. Topics, settings and records are kept, because a
+//! program may fail for another reason without them.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -18,23 +18,24 @@ use crate::diagnose::{DiagnoseError, episodes};
 use crate::sweep::executor::{Executor, Finished};
 use crate::trial::{Outcome, Wanted};
 
-/// How many seeds the removal of a fault gets once the trial is short, and how many may confirm a result.
+/// The number of seeds tried when removing a fault from an already short trial, and when confirming a result.
 const SEEDS: u64 = 3;
 
-/// By how much a reliable failure's faults can come earlier. Seeds alone hardly move a program's timers against the
-/// faults, but another cluster does: a client that misses its coordinator at first joins a second later.
+/// A failure counts as reliable if it survives moving its faults earlier by these amounts. Another seed hardly shifts a
+/// program's timers relative to the faults, but another cluster does: a client that misses its coordinator at first
+/// joins a second later.
 ///
-/// A failure that is tied to the start survives no shift. The second list only demands other seeds of it.
+/// A failure that is tied to start-up survives no shift, so the second list only requires it to recur with other seeds.
 const SHIFTS: [&[Duration]; 2] = [
     &[Duration::from_millis(1_300), Duration::from_millis(600)],
     &[Duration::ZERO; 2],
 ];
 
-/// Outcomes by scenario and seed. Different edits often lead to the same trial.
+/// A cache of outcomes, keyed by scenario text and seed. Different edits often lead to the same trial.
 #[derive(Default)]
-pub(super) struct Memory(Mutex<BTreeMap<(String, u64), Outcome>>);
+pub(super) struct OutcomeCache(Mutex<BTreeMap<(String, u64), Outcome>>);
 
-impl Memory {
+impl OutcomeCache {
     pub fn outcome(&self, executor: &dyn Executor, scenario: &Scenario, seed: u64) -> Outcome {
         let outcomes = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let key = (to_toml(scenario), seed);
@@ -63,7 +64,7 @@ impl Judge<'_> {
 }
 
 impl Search<'_> {
-    /// Returns the trial of the result, as a replay will run it.
+    /// Shrinks a trial of real programs. Returns the shrunk trial, run as a replay will run it.
     pub(super) fn run_for_programs(&mut self) -> Result<Finished, DiagnoseError> {
         if self.judge.scope == Scope::Removals {
             self.remove_faults();
@@ -79,9 +80,10 @@ impl Search<'_> {
             self.is_cut_off |= is_larger;
             return Ok(finished);
         }
-        // A narrow race needs other faults in a warm trial than in a cold one, so only cold trials can shrink it.
+        // A narrow race needs different faults on the quick (warm-start) executor than after a cold start, so shrink it
+        // with cold starts only.
         self.judge.trials.quick = None;
-        self.judge.memory = Some(Memory::default());
+        self.judge.cache = Some(OutcomeCache::default());
         self.judge.shifts = &[];
         self.tried.clear();
         self.remove_faults();
@@ -101,7 +103,7 @@ impl Search<'_> {
         self.repeat(&[(edits::faults, SEEDS)]);
     }
 
-    /// Some faults only prolong an outage until a later one begins. They can go once that one begins sooner.
+    /// Removes faults that only prolong an outage until a later fault begins, by starting the later one sooner.
     fn remove_bridging_faults(&mut self) {
         if self.is_cut_off || self.judge.scope == Scope::Removals || self.fault_count() < 3 {
             return;
@@ -112,7 +114,7 @@ impl Search<'_> {
     }
 
     fn isolate_and_reduce(&mut self) {
-        self.first_that_fails(episodes::alone, 0, 1);
+        self.first_that_fails(episodes::isolate_each, 0, 1);
         self.reduce();
         if self.revert_to_reliable() {
             self.reduce();
@@ -127,17 +129,20 @@ impl Search<'_> {
         self.repeat(&[(edits::faults, SEEDS), (edits::long_gaps, 1)]);
     }
 
-    /// Undoes the edits that have left a race, which another machine or real Kafka would not reproduce. Returns whether
-    /// there were any. Later edits must then keep the failure reliable, which costs too much to demand from the start.
+    /// Undoes the edits that reduced the failure to a race, which another machine or real Kafka would not reproduce.
+    /// Returns whether any were undone. Later edits must then keep the failure reliable, which is too costly to require
+    /// from the start.
     fn revert_to_reliable(&mut self) -> bool {
         for shifts in SHIFTS {
             self.judge.shifts = shifts;
-            if !(self.goes_on)(self.count) || self.judge.is_reliable(&self.best.document, self.best.outcome.seed) {
+            if !(self.should_continue)(self.count)
+                || self.judge.is_reliable(&self.best.document, self.best.outcome.seed)
+            {
                 return false;
             }
             let larger = self.larger.iter().enumerate().rev();
             let reliable = larger
-                .take_while(|_| (self.goes_on)(self.count))
+                .take_while(|_| (self.should_continue)(self.count))
                 .filter(|(_, (document, seed))| self.judge.is_reliable(document, *seed))
                 .find_map(|(index, (document, seed))| Some((index, self.judge.document_fails(document, *seed)?)));
             if let Some((index, outcome)) = reliable {
@@ -151,8 +156,8 @@ impl Search<'_> {
         false
     }
 
-    /// Runs the best case as a replay will, and returns that trial. If it does not fail so, a larger one takes its
-    /// place, and at worst the original.
+    /// Runs the best case as a replay will, and returns that trial. If it does not fail that way, falls back to ever
+    /// larger cases, at worst the original.
     fn confirm(&mut self) -> Result<Finished, DiagnoseError> {
         let mut cases = core::mem::take(&mut self.larger);
         cases.push((self.best.document.clone(), self.best.outcome.seed));

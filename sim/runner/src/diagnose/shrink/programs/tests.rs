@@ -11,10 +11,10 @@ const SCENARIO: &str = "duration = '12s'\ncluster = { brokers = 3 }\nfaults = [\
     { at = '8s', for = '1s', pause = 'broker 2' }, \
     { at = '8s', for = '1s', pause = 'broker 3' }]";
 
-/// Takes the number of faults, their time in milliseconds, and the seed.
+/// Decides whether a trial fails, from the number of faults, their time in milliseconds, and the seed.
 type Condition = fn(usize, u128, u64) -> bool;
 
-/// Stands in for a program that fails with some scenarios and seeds.
+/// A fake program that fails with some scenarios and seeds.
 struct Program<F> {
     fails: F,
     passed: Outcome,

@@ -7,7 +7,7 @@ use std::path::Path;
 use sim_scenario::scenario::Scenario;
 use sim_scenario::scenario::parse::parse;
 
-use super::{NoSuchRecord, RecordSelector, Station};
+use super::{JourneyStep, NoSuchRecord, RecordSelector};
 use crate::load::files::load_one;
 use crate::trial as runner;
 
@@ -63,28 +63,28 @@ fn offset(offset: i64) -> RecordSelector {
     }
 }
 
-fn follow(scenario: &Scenario, seed: u64, selector: RecordSelector) -> Result<Vec<Station>, NoSuchRecord> {
+fn follow(scenario: &Scenario, seed: u64, selector: RecordSelector) -> Result<Vec<JourneyStep>, NoSuchRecord> {
     runner::follow(scenario, &[], seed, selector, None)
 }
 
-/// The stations without their times.
-fn lines(stations: &[Station]) -> Vec<String> {
-    let line = |station: &Station| format!("{}: {}", station.node, station.text);
-    stations.iter().map(line).collect()
+/// The steps as text, without their times.
+fn lines(journey_steps: &[JourneyStep]) -> Vec<String> {
+    let line = |journey_step: &JourneyStep| format!("{}: {}", journey_step.node, journey_step.text);
+    journey_steps.iter().map(line).collect()
 }
 
 #[test]
 fn a_record_is_sent_replicated_committed_processed_and_covered() {
-    let stations = follow(&healthy(), 1, offset(10)).expect("it has an offset 10");
-    assert!(stations.is_sorted_by_key(|station| station.at));
-    insta::assert_snapshot!("healthy", lines(&stations).join("\n"));
+    let journey_steps = follow(&healthy(), 1, offset(10)).expect("it has an offset 10");
+    assert!(journey_steps.is_sorted_by_key(|journey_step| journey_step.at));
+    insta::assert_snapshot!("healthy", lines(&journey_steps).join("\n"));
 }
 
 #[test]
 fn a_lost_record_is_not_committed_when_another_takes_its_offset() {
     let scenario = shipped("durability/two-elections", Some("truncate-to-high-watermark"));
-    let stations = follow(&scenario, 0, RecordSelector::Uid(3047)).expect("it was sent");
-    insta::assert_snapshot!("lost", lines(&stations).join("\n"));
+    let journey_steps = follow(&scenario, 0, RecordSelector::Uid(3047)).expect("it was sent");
+    insta::assert_snapshot!("lost", lines(&journey_steps).join("\n"));
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn records_of_internal_topics_are_followed_by_offset() {
             offset: 1,
         };
         let lines = lines(&follow(&healthy(), 1, selector).expect("it has an offset 1"));
-        let count = |verb: &str| lines.iter().filter(|line| line.contains(verb)).count();
+        let count = |action: &str| lines.iter().filter(|line| line.contains(action)).count();
         assert_eq!(count(&format!(" at offset 1 of {topic}/0")), lines.len(), "{lines:#?}");
         assert_eq!((count(": appended "), count(": committed ")), (3, 1), "{lines:#?}");
     }

@@ -1,7 +1,7 @@
-//! A second reading of a trial, to compare journeys and witnesses with.
+//! An independent reconstruction of a trial, to check journeys and witnesses against.
 //!
-//! It records the whole trial, rebuilds every replica's complete log (after a restart, from the bytes on its disk), and lists
-//! everything that happened to every record.
+//! The oracle records the whole trial, rebuilds every replica's complete log (after a restart, from the bytes on its
+//! disk), and lists everything that happened to every record.
 
 use core::ops::Range;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,19 +13,19 @@ use broker_core::types::{GroupId, LeaderEpoch, NodeId, Offset, TopicId, TopicPar
 use bytes::Bytes;
 use codecs::CODECS;
 use sim_events::history::{At, Entry, Environment, Observer, ProcessOutcome, What};
-use sim_events::mark;
+use sim_events::record_tags;
 use sim_scenario::nemesis;
 use sim_scenario::scenario::Scenario;
 use sim_world::world;
 
-use crate::observers::journey::{Journey, NoSuchRecord, Observed, RecordSelector, Station};
+use crate::observers::journey::{Journey, JourneyStep, NoSuchRecord, Observed, RecordSelector};
 use crate::trial as runner;
 use crate::trial::Wanted;
 use crate::trial::outcome::Outcome;
 
-/// What can happen to a record.
+/// The kinds of action on a record.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Verb {
+pub enum Action {
     Sent,
     Acked,
     SendFailed,
@@ -59,22 +59,22 @@ pub enum Verb {
     TopicDeleted,
 }
 
-impl Verb {
-    /// Whether it takes the record out of one replica's log.
+impl Action {
+    /// Whether the action removes the record from one replica's log.
     pub fn removes(self) -> bool {
-        self >= Verb::Truncated
+        self >= Action::Truncated
     }
 }
 
-/// One thing that happened to one record.
+/// A claim that an action happened to a record.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Claim {
     pub uid: u64,
     pub step: u64,
     pub node: String,
-    pub verb: Verb,
+    pub action: Action,
     /// The partition's name and the offset.
-    pub place: Option<(String, i64)>,
+    pub location: Option<(String, i64)>,
 }
 
 /// A judged trial with everything that its observers saw.
@@ -85,8 +85,8 @@ pub struct Recording {
 }
 
 impl Observer for Recording {
-    fn fact(&mut self, at: At, node: NodeId, event: &Event) {
-        self.observed.push(Observed::Fact(at, node, event.clone()));
+    fn event(&mut self, at: At, node: NodeId, event: &Event) {
+        self.observed.push(Observed::Event(at, node, event.clone()));
     }
 
     fn entry(&mut self, entry: &Entry) {
@@ -97,7 +97,7 @@ impl Observer for Recording {
         self.observed.push(Observed::Segments(node, segments.to_vec()));
     }
 
-    /// It ends where the judged trial ended.
+    /// Ends the recording at the step where the judged trial ended.
     fn settled(&self, now: At) -> Result<(), Vec<String>> {
         (now.step >= self.outcome.events).then_some(()).ok_or_else(Vec::new)
     }
@@ -124,11 +124,11 @@ impl Recording {
         recording
     }
 
-    pub fn follow(&self, selector: RecordSelector) -> Result<Vec<Station>, NoSuchRecord> {
+    pub fn follow(&self, selector: RecordSelector) -> Result<Vec<JourneyStep>, NoSuchRecord> {
         let mut journey = Journey::new(selector, self.names.clone());
         for observed in &self.observed {
             match observed {
-                Observed::Fact(at, node, event) => journey.fact(*at, *node, event),
+                Observed::Event(at, node, event) => journey.event(*at, *node, event),
                 Observed::Entry(entry) => journey.entry(entry),
                 Observed::Segments(node, segments) => journey.segments(*node, segments),
             }
@@ -143,9 +143,9 @@ impl Recording {
         };
         for (index, observed) in self.observed.iter().enumerate() {
             match observed {
-                Observed::Fact(at, node, event) => {
+                Observed::Event(at, node, event) => {
                     reader.now = (at.step, *node);
-                    reader.fact(event, self.observed.get(index + 1));
+                    reader.event(event, self.observed.get(index + 1));
                 }
                 Observed::Entry(entry) => {
                     reader.now = (entry.at.step, entry.process);
@@ -166,7 +166,7 @@ pub struct Truth {
     pub keys: BTreeMap<u64, Bytes>,
     /// The original of each retry and dead letter.
     pub origins: BTreeMap<u64, u64>,
-    /// By step and leader.
+    /// The follower fetches, keyed by step and leader.
     pub fetches: BTreeMap<(u64, String), Vec<Fetch>>,
 }
 
@@ -178,26 +178,26 @@ impl Truth {
         self.claims.iter()
     }
 
-    /// What happened to one record, oldest first.
+    /// The claims about one record, oldest first.
     pub fn about(&self, uid: u64) -> impl DoubleEndedIterator<Item = &Claim> {
         let first = |uid| Claim {
             uid,
             step: 0,
             node: String::new(),
-            verb: Verb::Sent,
-            place: None,
+            action: Action::Sent,
+            location: None,
         };
         self.claims.range(first(uid)..first(uid + 1))
     }
 
-    /// Whether a node's log had the record there at some time during a step.
-    pub fn holds(&self, node: &str, uid: u64, place: &(String, i64), step: u64) -> bool {
-        let here = |claim: &&Claim| claim.node == node && claim.place.as_ref() == Some(place);
-        let mut changes = self.about(uid).filter(here).filter(|claim| match claim.verb {
-            Verb::Appended | Verb::Recovered => claim.step <= step,
-            verb => verb.removes() && claim.step < step,
+    /// Whether a node's log held the record at `location` at any time during `step`.
+    pub fn holds(&self, node: &str, uid: u64, location: &(String, i64), step: u64) -> bool {
+        let here = |claim: &&Claim| claim.node == node && claim.location.as_ref() == Some(location);
+        let mut changes = self.about(uid).filter(here).filter(|claim| match claim.action {
+            Action::Appended | Action::Recovered => claim.step <= step,
+            action => action.removes() && claim.step < step,
         });
-        changes.next_back().is_some_and(|claim| !claim.verb.removes())
+        changes.next_back().is_some_and(|claim| !claim.action.removes())
     }
 }
 
@@ -216,23 +216,23 @@ struct Reader {
     /// Every record that a leader ever wrote, by offset.
     written: BTreeMap<TopicPartition, BTreeSet<(Offset, u64)>>,
     committed: BTreeMap<(GroupId, TopicPartition), Offset>,
-    /// The step and the node of what is being read.
+    /// The step and node of the event being read.
     now: (u64, NodeId),
     truth: Truth,
 }
 
 impl Reader {
-    fn fact(&mut self, event: &Event, next: Option<&Observed>) {
+    fn event(&mut self, event: &Event, next: Option<&Observed>) {
         let node = self.now.1;
         match event {
-            Event::TopicCreated(fact) if !fact.name.0.starts_with("__") => {
-                self.topics.insert(fact.topic, fact.name.to_string());
+            Event::TopicCreated(event) if !event.name.0.starts_with("__") => {
+                self.topics.insert(event.topic, event.name.to_string());
             }
-            Event::Appended(fact) if self.topics.contains_key(&fact.partition.topic) => {
-                let (id, range) = (fact.partition, fact.batch.base_offset()..fact.batch.next_offset());
-                self.remove(Verb::Vanished, id, |offset| offset >= range.start);
-                let records = decode(&fact.batch);
-                if fact.role == ReplicaRole::Leader {
+            Event::Appended(event) if self.topics.contains_key(&event.partition.topic) => {
+                let (id, range) = (event.partition, event.batch.base_offset()..event.batch.next_offset());
+                self.remove(Action::Vanished, id, |offset| offset >= range.start);
+                let records = decode(&event.batch);
+                if event.role == ReplicaRole::Leader {
                     let written = self.written.entry(id).or_default();
                     written.extend(records.clone());
                     let earlier: Vec<_> = written.range((range.start, 0)..(range.end, 0)).copied().collect();
@@ -240,14 +240,14 @@ impl Reader {
                         .into_iter()
                         .filter(|(offset, uid)| records.get(offset) != Some(uid))
                     {
-                        self.claim(Verb::Displaced, uid, Some((id, offset)));
+                        self.claim(Action::Displaced, uid, Some((id, offset)));
                     }
                 }
                 self.logs.entry((node, id)).or_default().extend(records);
-                self.claim_held(Verb::Appended, node, id, range);
+                self.claim_held(Action::Appended, node, id, range);
             }
-            Event::LogRecovered(fact) if self.topics.contains_key(&fact.partition.topic) => {
-                let id = fact.partition;
+            Event::LogRecovered(event) if self.topics.contains_key(&event.partition.topic) => {
+                let id = event.partition;
                 let mut log = self.logs.get(&(node, id)).cloned().unwrap_or_default();
                 let mut end = Offset(0);
                 for (_, _, file) in self.disks[&node].iter().filter(|(of, ..)| *of == id) {
@@ -261,94 +261,103 @@ impl Reader {
                         }
                     }
                 }
-                log.retain(|offset, _| (fact.log_start_offset..fact.log_end_offset).contains(offset));
+                log.retain(|offset, _| (event.log_start_offset..event.log_end_offset).contains(offset));
                 let before = self.logs.insert((node, id), log.clone()).unwrap_or_default();
                 for (offset, uid) in before.into_iter().filter(|(offset, uid)| log.get(offset) != Some(uid)) {
-                    self.claim(Verb::NotRecovered, uid, Some((id, offset)));
+                    self.claim(Action::NotRecovered, uid, Some((id, offset)));
                 }
-                self.claim_held(Verb::Recovered, node, id, EVERYWHERE);
+                self.claim_held(Action::Recovered, node, id, EVERYWHERE);
             }
-            Event::Truncated(fact) => {
-                self.remove(Verb::Truncated, fact.partition, |offset| offset >= fact.to);
-                if !matches!(next, Some(Observed::Fact(_, _, Event::LogStateRebuilt(_)))) {
-                    self.remove(Verb::Reset, fact.partition, |_| true);
+            Event::Truncated(event) => {
+                self.remove(Action::Truncated, event.partition, |offset| offset >= event.to);
+                if !matches!(next, Some(Observed::Event(_, _, Event::LogStateRebuilt(_)))) {
+                    self.remove(Action::Reset, event.partition, |_| true);
                 }
             }
-            Event::LogStartRaised(fact) => self.remove(Verb::Deleted, fact.partition, |offset| offset < fact.to),
-            Event::SegmentCleaned(fact) if self.topics.contains_key(&fact.partition.topic) => {
-                let range = fact.batches[0].base_offset()..fact.batches[fact.batches.len() - 1].next_offset();
-                let retained: Log = fact.batches.iter().flat_map(decode).collect();
-                self.remove(Verb::Compacted, fact.partition, |offset| {
+            Event::LogStartRaised(event) => self.remove(Action::Deleted, event.partition, |offset| offset < event.to),
+            Event::SegmentCleaned(event) if self.topics.contains_key(&event.partition.topic) => {
+                let range = event.batches[0].base_offset()..event.batches[event.batches.len() - 1].next_offset();
+                let retained: Log = event.batches.iter().flat_map(decode).collect();
+                self.remove(Action::Compacted, event.partition, |offset| {
                     range.contains(&offset) && !retained.contains_key(&offset)
                 });
             }
-            Event::TopicDeleted(fact) => {
+            Event::TopicDeleted(event) => {
                 for id in self.written.keys().copied().collect::<Vec<_>>() {
-                    self.remove(Verb::TopicDeleted, id, |_| id.topic == fact.topic);
+                    self.remove(Action::TopicDeleted, id, |_| id.topic == event.topic);
                 }
             }
-            Event::BecameFollower(fact) => {
-                self.remove(Verb::Vanished, fact.partition, |offset| offset >= fact.log_end_offset);
+            Event::BecameFollower(event) => {
+                self.remove(Action::Vanished, event.partition, |offset| {
+                    offset >= event.log_end_offset
+                });
             }
-            Event::BecameLeader(fact) => {
-                let id = fact.partition;
-                self.remove(Verb::Vanished, id, |offset| offset >= fact.epoch_start_offset);
+            Event::BecameLeader(event) => {
+                let id = event.partition;
+                self.remove(Action::Vanished, id, |offset| offset >= event.epoch_start_offset);
                 if self
                     .leaders
                     .get(&id)
-                    .is_none_or(|(epoch, _)| *epoch <= fact.leader_epoch)
+                    .is_none_or(|(epoch, _)| *epoch <= event.leader_epoch)
                 {
-                    self.leaders.insert(id, (fact.leader_epoch, node));
+                    self.leaders.insert(id, (event.leader_epoch, node));
                 }
-                self.claim_held(Verb::LeaderWith, node, id, EVERYWHERE);
+                self.claim_held(Action::LeaderWith, node, id, EVERYWHERE);
                 let held: BTreeSet<u64> = self.logs.entry((node, id)).or_default().values().copied().collect();
                 for (_, uid) in self.written.get(&id).cloned().unwrap_or_default() {
                     if !held.contains(&uid) {
-                        self.claim(Verb::LeaderWithout, uid, None);
+                        self.claim(Action::LeaderWithout, uid, None);
                     }
                 }
             }
-            Event::FollowerFetched(fact) if self.topics.contains_key(&fact.partition.topic) => {
+            Event::FollowerFetched(event) if self.topics.contains_key(&event.partition.topic) => {
                 let fetch = (
-                    self.name(fact.follower),
-                    self.label(fact.partition),
-                    fact.fetch_offset.0,
+                    self.name(event.follower),
+                    self.label(event.partition),
+                    event.fetch_offset.0,
                 );
                 let key = (self.now.0, self.name(node));
                 self.truth.fetches.entry(key).or_default().push(fetch);
             }
-            Event::HighWatermarkChanged(fact) => {
-                let verb = match fact.role {
-                    ReplicaRole::Leader => Verb::Committed,
-                    ReplicaRole::Follower => Verb::PassedByFollower,
+            Event::HighWatermarkChanged(event) => {
+                let action = match event.role {
+                    ReplicaRole::Leader => Action::Committed,
+                    ReplicaRole::Follower => Action::PassedByFollower,
                 };
-                self.claim_held(verb, node, fact.partition, fact.from..fact.to);
+                self.claim_held(action, node, event.partition, event.from..event.to);
             }
-            Event::ProduceAnswered(fact) if fact.acks != Acks::None => {
-                let verb = if fact.error.is_ok() {
-                    Verb::Acknowledged
+            Event::ProduceAnswered(event) if event.acks != Acks::None => {
+                let action = if event.error.is_ok() {
+                    Action::Acknowledged
                 } else {
-                    Verb::Refused
+                    Action::Refused
                 };
-                if let Some((first, last)) = fact.offsets {
-                    self.claim_held(verb, node, fact.partition, first..last.next());
+                if let Some((first, last)) = event.offsets {
+                    self.claim_held(action, node, event.partition, first..last.next());
                 }
             }
-            Event::FetchServed(fact) => self.claim_held(Verb::Served, node, fact.partition, fact.from..fact.to),
-            Event::OffsetCommitted(fact) => {
-                let before = self.committed.insert((fact.group.clone(), fact.partition), fact.offset);
-                self.claim_between(Verb::Covered, fact.partition, before.unwrap_or_default(), fact.offset);
-            }
-            Event::OffsetExpired(fact) => {
-                let before = self.committed.remove(&(fact.group.clone(), fact.partition));
-                self.claim_between(Verb::Expired, fact.partition, Offset(0), before.unwrap_or_default());
-            }
-            Event::PositionReset(fact) => {
+            Event::FetchServed(event) => self.claim_held(Action::Served, node, event.partition, event.from..event.to),
+            Event::OffsetCommitted(event) => {
+                let before = self
+                    .committed
+                    .insert((event.group.clone(), event.partition), event.offset);
                 self.claim_between(
-                    Verb::PositionMoved,
-                    fact.partition,
-                    fact.from.unwrap_or(fact.to),
-                    fact.to,
+                    Action::Covered,
+                    event.partition,
+                    before.unwrap_or_default(),
+                    event.offset,
+                );
+            }
+            Event::OffsetExpired(event) => {
+                let before = self.committed.remove(&(event.group.clone(), event.partition));
+                self.claim_between(Action::Expired, event.partition, Offset(0), before.unwrap_or_default());
+            }
+            Event::PositionReset(event) => {
+                self.claim_between(
+                    Action::PositionMoved,
+                    event.partition,
+                    event.from.unwrap_or(event.to),
+                    event.to,
                 );
             }
             _ => {}
@@ -363,82 +372,82 @@ impl Reader {
                 self.truth
                     .origins
                     .extend(send.hop.as_ref().map(|hop| (uid, hop.origin.0)));
-                self.claim(Verb::Sent, uid, None);
+                self.claim(Action::Sent, uid, None);
             }
             What::SendsOk(ok) => {
                 for (index, uid) in ok.uids.iter().enumerate() {
                     self.claim(
-                        Verb::Acked,
+                        Action::Acked,
                         uid.0,
                         ok.offset(index).map(|offset| (ok.partition, offset)),
                     );
                 }
             }
-            What::SendFailed(send) => self.claim(Verb::SendFailed, send.uid.0, None),
-            What::SendUnknown(send) => self.claim(Verb::SendUnknown, send.uid.0, None),
+            What::SendFailed(send) => self.claim(Action::SendFailed, send.uid.0, None),
+            What::SendUnknown(send) => self.claim(Action::SendUnknown, send.uid.0, None),
             What::Polled(records) => {
                 for record in records {
                     let uid = record.uid.expect("programs send records with uids");
-                    self.claim(Verb::Polled, uid.0, Some((record.partition, record.offset)));
+                    self.claim(Action::Polled, uid.0, Some((record.partition, record.offset)));
                 }
             }
             What::ProcessBegun(work) => {
                 let uid = work.uid.expect("programs send records with uids");
-                self.claim(Verb::ProcessBegun, uid.0, Some((work.partition, work.offset)));
+                self.claim(Action::ProcessBegun, uid.0, Some((work.partition, work.offset)));
             }
             What::ProcessEnded(ended) => {
                 let work = &ended.processing;
-                let verb = match ended.outcome {
-                    ProcessOutcome::Processed => Verb::Processed,
-                    _ => Verb::ProcessFailed,
+                let action = match ended.outcome {
+                    ProcessOutcome::Processed => Action::Processed,
+                    _ => Action::ProcessFailed,
                 };
                 let uid = work.uid.expect("programs send records with uids");
-                self.claim(verb, uid.0, Some((work.partition, work.offset)));
+                self.claim(action, uid.0, Some((work.partition, work.offset)));
             }
             What::ServiceCalled(call) => {
                 if let Some(uid) = call.uid {
-                    self.claim(Verb::ServiceCalled, uid.0, None);
+                    self.claim(Action::ServiceCalled, uid.0, None);
                 }
             }
             What::Environment(Environment::DiskReplaced { .. }) => {
                 for id in self.written.keys().copied().collect::<Vec<_>>() {
-                    self.remove(Verb::Wiped, id, |_| true);
+                    self.remove(Action::Wiped, id, |_| true);
                 }
             }
             _ => {}
         }
     }
 
-    fn remove(&mut self, verb: Verb, id: TopicPartition, is_removed: impl Fn(Offset) -> bool) {
+    fn remove(&mut self, action: Action, id: TopicPartition, is_removed: impl Fn(Offset) -> bool) {
         let log = self.logs.entry((self.now.1, id)).or_default();
         let removed: Log = log.extract_if(.., |offset, _| is_removed(*offset)).collect();
         for (offset, uid) in removed {
-            self.claim(verb, uid, Some((id, offset)));
+            self.claim(action, uid, Some((id, offset)));
         }
     }
 
-    /// About the records between two offsets of the leader's log.
-    fn claim_between(&mut self, verb: Verb, id: TopicPartition, one: Offset, other: Offset) {
+    /// Adds a claim for each record between two offsets of the leader's log.
+    fn claim_between(&mut self, action: Action, id: TopicPartition, one: Offset, other: Offset) {
         if let Some((_, leader)) = self.leaders.get(&id) {
-            self.claim_held(verb, *leader, id, one.min(other)..one.max(other));
+            self.claim_held(action, *leader, id, one.min(other)..one.max(other));
         }
     }
 
-    fn claim_held(&mut self, verb: Verb, holder: NodeId, id: TopicPartition, range: Range<Offset>) {
+    fn claim_held(&mut self, action: Action, holder: NodeId, id: TopicPartition, range: Range<Offset>) {
         let log = self.logs.entry((holder, id)).or_default();
         let held = log.range(range.start..).take_while(|(offset, _)| **offset < range.end);
         for (offset, uid) in held.map(|(offset, uid)| (*offset, *uid)).collect::<Vec<_>>() {
-            self.claim(verb, uid, Some((id, offset)));
+            self.claim(action, uid, Some((id, offset)));
         }
     }
 
-    fn claim(&mut self, verb: Verb, uid: u64, place: Option<(TopicPartition, Offset)>) {
+    fn claim(&mut self, action: Action, uid: u64, location: Option<(TopicPartition, Offset)>) {
         self.truth.claims.insert(Claim {
             uid,
             step: self.now.0,
             node: self.name(self.now.1),
-            verb,
-            place: place.map(|(id, offset)| (self.label(id), offset.0)),
+            action,
+            location: location.map(|(id, offset)| (self.label(id), offset.0)),
         });
     }
 
@@ -454,7 +463,11 @@ impl Reader {
 fn decode(batch: &RecordBatch) -> Log {
     let plain = batch.decompressed(CODECS).expect("the batch is intact");
     let records = plain.records().map(|record| record.expect("the batch is intact"));
-    let uids =
-        records.filter_map(|record| Some((record.offset, mark::uid_of(record.value.as_deref(), &record.headers)?.0)));
+    let uids = records.filter_map(|record| {
+        Some((
+            record.offset,
+            record_tags::uid_of(record.value.as_deref(), &record.headers)?.0,
+        ))
+    });
     uids.collect()
 }

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sim_events::words;
+use sim_events::describe;
 
-use super::oracle::{Claim, Recording, Truth, Verb};
+use super::oracle::{Action, Claim, Recording, Truth};
 use super::shipped;
-use crate::observers::journey::{RecordSelector, Station};
+use crate::observers::journey::{JourneyStep, RecordSelector};
 
 /// Scenarios, a quirk to plant, and how many seeds to run.
 const TRIALS: &[(&str, Option<&str>, u64)] = &[
@@ -21,44 +21,44 @@ const TRIALS: &[(&str, Option<&str>, u64)] = &[
     ("swarm/short-expiry", None, 4),
 ];
 
-/// How each sentence of a journey starts.
-const SENTENCES: &[(&str, Verb)] = &[
-    ("sent ", Verb::Sent),
-    ("received the ack ", Verb::Acked),
-    ("completed the send ", Verb::Acked),
-    ("failed to send ", Verb::SendFailed),
-    ("does not know whether ", Verb::SendUnknown),
-    ("appended ", Verb::Appended),
-    ("wrote another record ", Verb::Displaced),
-    ("learned that ", Verb::Replicated),
-    ("committed ", Verb::Committed),
-    ("advanced its high watermark ", Verb::PassedByFollower),
-    ("acknowledged ", Verb::Acknowledged),
-    ("returned ", Verb::Refused),
-    ("served ", Verb::Served),
-    ("polled ", Verb::Polled),
-    ("started processing ", Verb::ProcessBegun),
-    ("processed ", Verb::Processed),
-    ("failed to process ", Verb::ProcessFailed),
-    ("called service ", Verb::ServiceCalled),
-    ("accepted offset ", Verb::Covered),
-    ("expired offset ", Verb::Expired),
-    ("moved its position ", Verb::PositionMoved),
-    ("recovered its log with ", Verb::Recovered),
-    ("recovered its log without ", Verb::NotRecovered),
-    ("became leader with ", Verb::LeaderWith),
-    ("became leader of ", Verb::LeaderWithout),
-    ("truncated ", Verb::Truncated),
-    ("reset its log ", Verb::Reset),
-    ("no longer has ", Verb::Vanished),
-    ("lost ", Verb::Wiped),
-    ("deleted ", Verb::Deleted),
-    ("removed ", Verb::Compacted),
-    ("applied the deletion ", Verb::TopicDeleted),
+/// The prefix of each kind of journey sentence.
+const SENTENCES: &[(&str, Action)] = &[
+    ("sent ", Action::Sent),
+    ("received the ack ", Action::Acked),
+    ("completed the send ", Action::Acked),
+    ("failed to send ", Action::SendFailed),
+    ("does not know whether ", Action::SendUnknown),
+    ("appended ", Action::Appended),
+    ("wrote another record ", Action::Displaced),
+    ("learned that ", Action::Replicated),
+    ("committed ", Action::Committed),
+    ("advanced its high watermark ", Action::PassedByFollower),
+    ("acknowledged ", Action::Acknowledged),
+    ("returned ", Action::Refused),
+    ("served ", Action::Served),
+    ("polled ", Action::Polled),
+    ("started processing ", Action::ProcessBegun),
+    ("processed ", Action::Processed),
+    ("failed to process ", Action::ProcessFailed),
+    ("called service ", Action::ServiceCalled),
+    ("accepted offset ", Action::Covered),
+    ("expired offset ", Action::Expired),
+    ("moved its position ", Action::PositionMoved),
+    ("recovered its log with ", Action::Recovered),
+    ("recovered its log without ", Action::NotRecovered),
+    ("became leader with ", Action::LeaderWith),
+    ("became leader of ", Action::LeaderWithout),
+    ("truncated ", Action::Truncated),
+    ("reset its log ", Action::Reset),
+    ("no longer has ", Action::Vanished),
+    ("lost ", Action::Wiped),
+    ("deleted ", Action::Deleted),
+    ("removed ", Action::Compacted),
+    ("applied the deletion ", Action::TopicDeleted),
 ];
 
-/// A journey says these only while they are news; everything else it must say every time.
-const OPTIONAL: [Verb; 3] = [Verb::Replicated, Verb::Displaced, Verb::LeaderWithout];
+/// The actions that a journey reports only when they are new information. All others must be reported every time.
+const OPTIONAL: [Action; 3] = [Action::Replicated, Action::Displaced, Action::LeaderWithout];
 
 #[test]
 #[ignore = "long"]
@@ -71,40 +71,42 @@ fn journeys_say_what_happened_to_their_records_and_nothing_else() {
             let truth = recording.truth();
             for selector in selectors(&truth) {
                 let context = format!("{name}, seed {seed}, {selector:?}");
-                let stations = recording.follow(selector.clone()).expect(&context);
-                let said: BTreeSet<Claim> = stations.iter().map(parse).collect();
+                let journey_steps = recording.follow(selector.clone()).expect(&context);
+                let said: BTreeSet<Claim> = journey_steps.iter().map(parse).collect();
                 let uids = selected(&truth, &selector);
                 let happened: BTreeSet<&Claim> = uids.iter().flat_map(|uid| truth.about(*uid)).collect();
-                for station in &stations {
-                    let claim = parse(station);
-                    let is_true = match claim.verb {
-                        Verb::Replicated => uids.contains(&claim.uid) && is_replicated(&truth, &claim, &station.text),
+                for journey_step in &journey_steps {
+                    let claim = parse(journey_step);
+                    let is_true = match claim.action {
+                        Action::Replicated => {
+                            uids.contains(&claim.uid) && is_replicated(&truth, &claim, &journey_step.text)
+                        }
                         _ => happened.contains(&claim),
                     };
-                    assert!(is_true, "{context}: false: {station:?}");
-                    seen.insert(claim.verb);
+                    assert!(is_true, "{context}: false: {journey_step:?}");
+                    seen.insert(claim.action);
                 }
-                for claim in happened.into_iter().filter(|claim| !OPTIONAL.contains(&claim.verb)) {
+                for claim in happened.into_iter().filter(|claim| !OPTIONAL.contains(&claim.action)) {
                     assert!(said.contains(claim), "{context}: left out: {claim:?}");
                 }
             }
         }
     }
-    let untested: Vec<_> = SENTENCES.iter().filter(|(_, verb)| !seen.contains(verb)).collect();
+    let untested: Vec<_> = SENTENCES.iter().filter(|(_, action)| !seen.contains(action)).collect();
     assert!(untested.is_empty(), "no trial led to these sentences: {untested:?}");
 }
 
-/// For each kind of event, one record that it happened to; selected in turn by uid, key and offset.
+/// Selectors for one example record per kind of action, in turn by uid, key and offset.
 fn selectors(truth: &Truth) -> Vec<RecordSelector> {
-    let examples: BTreeMap<Verb, &Claim> = truth.all().map(|claim| (claim.verb, claim)).collect();
+    let examples: BTreeMap<Action, &Claim> = truth.all().map(|claim| (claim.action, claim)).collect();
     let mut selectors = Vec::new();
-    for (verb, claim) in examples {
+    for (action, claim) in examples {
         let by_uid = RecordSelector::Uid(claim.uid);
         let by_key = truth
             .keys
             .get(&claim.uid)
-            .map(|key| RecordSelector::Key(words::key(key)));
-        let by_offset = claim.place.as_ref().map(|(label, offset)| {
+            .map(|key| RecordSelector::Key(describe::key(key)));
+        let by_offset = claim.location.as_ref().map(|(label, offset)| {
             let (topic, partition) = label.rsplit_once('/').expect("a partition's name");
             RecordSelector::Offset {
                 topic: topic.to_owned(),
@@ -113,8 +115,8 @@ fn selectors(truth: &Truth) -> Vec<RecordSelector> {
             }
         });
         let all = [Some(by_uid), by_offset, by_key].into_iter().flatten();
-        // Identity is at stake where a record leaves a log.
-        let count = if verb.removes() || verb == Verb::Displaced {
+        // Try all three selectors when a record leaves a log, where records are most easily confused.
+        let count = if action.removes() || action == Action::Displaced {
             3
         } else {
             1
@@ -128,12 +130,12 @@ fn selectors(truth: &Truth) -> Vec<RecordSelector> {
     selectors
 }
 
-/// The records that a selector means, with their copies.
+/// The uids that a selector matches, with their copies.
 fn selected(truth: &Truth, selector: &RecordSelector) -> BTreeSet<u64> {
     let mut uids: BTreeSet<u64> = match selector {
         RecordSelector::Uid(uid) => [*uid].into(),
-        RecordSelector::Key(wanted) => {
-            let keys = truth.keys.iter().filter(|(_, key)| words::key(key) == *wanted);
+        RecordSelector::Key(requested) => {
+            let keys = truth.keys.iter().filter(|(_, key)| describe::key(key) == *requested);
             keys.map(|(uid, _)| *uid).collect()
         }
         RecordSelector::Offset {
@@ -141,10 +143,10 @@ fn selected(truth: &Truth, selector: &RecordSelector) -> BTreeSet<u64> {
             partition,
             offset,
         } => {
-            let place = Some((format!("{topic}/{partition}"), *offset));
+            let location = Some((format!("{topic}/{partition}"), *offset));
             let appends = truth
                 .all()
-                .filter(|claim| claim.verb == Verb::Appended && claim.place == place);
+                .filter(|claim| claim.action == Action::Appended && claim.location == location);
             appends.map(|claim| claim.uid).collect()
         }
     };
@@ -156,27 +158,27 @@ fn selected(truth: &Truth, selector: &RecordSelector) -> BTreeSet<u64> {
     uids
 }
 
-fn parse(station: &Station) -> Claim {
-    let text = &station.text;
+fn parse(journey_step: &JourneyStep) -> Claim {
+    let text = &journey_step.text;
     let sentence = SENTENCES.iter().find(|(start, _)| text.starts_with(start));
-    let (_, verb) = sentence.unwrap_or_else(|| panic!("unknown sentence: {text}"));
+    let (_, action) = sentence.unwrap_or_else(|| panic!("unknown sentence: {text}"));
     let (_, record) = text.split_once("uid ").unwrap_or_else(|| panic!("no record: {text}"));
     let words: Vec<&str> = record.split([' ', ':', ',']).collect();
     Claim {
         uid: words[0].parse().expect("a uid"),
-        step: station.at.step,
-        node: station.node.clone(),
-        verb: *verb,
-        place: match words[1..] {
+        step: journey_step.at.step,
+        node: journey_step.node.clone(),
+        action: *action,
+        location: match words[1..] {
             ["at", "offset", offset, "of", label, ..] => Some((label.to_owned(), offset.parse().expect("an offset"))),
             _ => None,
         },
     }
 }
 
-/// The follower fetched past the record in this step, and both replicas hold it.
+/// Whether the follower fetched past the record in this step, and both replicas hold it.
 fn is_replicated(truth: &Truth, claim: &Claim, text: &str) -> bool {
-    let place = claim.place.as_ref().expect("it names the offset");
+    let location = claim.location.as_ref().expect("it names the offset");
     let mut fetches = truth
         .fetches
         .get(&(claim.step, claim.node.clone()))
@@ -184,8 +186,8 @@ fn is_replicated(truth: &Truth, claim: &Claim, text: &str) -> bool {
         .flatten();
     fetches.any(|(follower, label, end)| {
         text.contains(&format!("that {follower} replicated"))
-            && (*label == place.0 && place.1 < *end)
-            && truth.holds(follower, claim.uid, place, claim.step)
-            && truth.holds(&claim.node, claim.uid, place, claim.step)
+            && (*label == location.0 && location.1 < *end)
+            && truth.holds(follower, claim.uid, location, claim.step)
+            && truth.holds(&claim.node, claim.uid, location, claim.step)
     })
 }

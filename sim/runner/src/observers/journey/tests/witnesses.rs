@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use sim_events::checks::{Check, Finding};
 
-use super::oracle::{Recording, Truth, Verb};
+use super::oracle::{Action, Recording, Truth};
 use super::shipped;
 
 /// Scenarios, a quirk to plant, and how many seeds to run.
@@ -18,20 +18,20 @@ const TRIALS: &[(&str, Option<&str>, u64)] = &[
     ("tour/04-consumer-dies", None, 1),
 ];
 
-/// The phrases by which a line says what happened to a record.
-const PHRASES: &[(&str, Verb)] = &[
-    (" sent uid ", Verb::Sent),
-    (" appended ", Verb::Appended),
-    ("was committed", Verb::Committed),
-    (" the ack", Verb::Acked),
-    (" without uid ", Verb::LeaderWithout),
-    (" polled ", Verb::Polled),
-    (" started to process ", Verb::ProcessBegun),
-    (" processed ", Verb::Processed),
-    (" finished uid ", Verb::Processed),
+/// The phrases in a witness line that say what happened to a record.
+const PHRASES: &[(&str, Action)] = &[
+    (" sent uid ", Action::Sent),
+    (" appended ", Action::Appended),
+    ("was committed", Action::Committed),
+    (" the ack", Action::Acked),
+    (" without uid ", Action::LeaderWithout),
+    (" polled ", Action::Polled),
+    (" started to process ", Action::ProcessBegun),
+    (" processed ", Action::Processed),
+    (" finished uid ", Action::Processed),
 ];
 
-/// The phrases by which the witness of a lost write says what removed the record from a log.
+/// The phrases in the witness of a lost write that say what removed the record from a log.
 const LOSSES: [&str; 2] = [" truncated ", " recovered "];
 
 #[test]
@@ -45,7 +45,7 @@ fn witnesses_say_what_happened_to_the_records_of_their_findings() {
             for finding in recording.outcome.findings.kept() {
                 for line in &finding.witness {
                     match judge(&truth, finding, line) {
-                        Some((verb, true)) => drop(seen.insert(verb)),
+                        Some((action, true)) => drop(seen.insert(action)),
                         Some((_, false)) => {
                             let Finding { check, evidence, .. } = finding;
                             wrong.push(format!(
@@ -60,46 +60,49 @@ fn witnesses_say_what_happened_to_the_records_of_their_findings() {
         }
     }
     assert!(wrong.is_empty(), "{} false lines:\n{}", wrong.len(), wrong.join("\n"));
-    for verb in [
-        Verb::Sent,
-        Verb::Appended,
-        Verb::Committed,
-        Verb::Acked,
-        Verb::Truncated,
-        Verb::ProcessBegun,
+    for action in [
+        Action::Sent,
+        Action::Appended,
+        Action::Committed,
+        Action::Acked,
+        Action::Truncated,
+        Action::ProcessBegun,
     ] {
-        assert!(seen.contains(&verb), "no witness has a known phrase for {verb:?}");
+        assert!(seen.contains(&action), "no witness has a known phrase for {action:?}");
     }
 }
 
-/// What a line says about a record, if anything, and whether that happened in the line's step. A line that names no uid
-/// is about the first one in the finding's evidence.
-fn judge(truth: &Truth, finding: &Finding, line: &str) -> Option<(Verb, bool)> {
+/// Returns the action that a line reports, if any, and whether it really happened in the line's step. A line without a
+/// uid refers to the first uid in the finding's evidence.
+fn judge(truth: &Truth, finding: &Finding, line: &str) -> Option<(Action, bool)> {
     let step = number_after("step ", line).expect("a line has a step");
     let (_, text) = line.split_once(": ").expect("a line has a text");
     let uid = number_after("uid ", text).or(number_after("uid ", &finding.evidence))?;
     let mut happened = truth.about(uid).filter(|claim| claim.step == step);
     if finding.check == Check::LostWrite && LOSSES.iter().any(|phrase| text.contains(phrase)) {
-        // Once a record is compacted away, a cut at its offset removes the record that replaced it. A power loss that
-        // undoes a reset of the log does not bring the record back.
+        // Once a record is compacted away, a truncation at its offset removes the record that replaced it. A power loss
+        // that undoes a log reset does not bring the record back.
         let is_gone = truth
             .about(uid)
-            .any(|claim| [Verb::Compacted, Verb::Reset].contains(&claim.verb) && claim.step < step);
-        return Some((Verb::Truncated, is_gone || happened.any(|claim| claim.verb.removes())));
+            .any(|claim| [Action::Compacted, Action::Reset].contains(&claim.action) && claim.step < step);
+        return Some((
+            Action::Truncated,
+            is_gone || happened.any(|claim| claim.action.removes()),
+        ));
     }
     let words: Vec<&str> = text.split([' ', ':', ',']).collect();
     let is_about_record = ["uid", "it", "record"].iter().any(|word| words.contains(word));
-    let (_, verb) = PHRASES
+    let (_, action) = PHRASES
         .iter()
         .find(|(phrase, _)| is_about_record && text.contains(phrase))?;
-    let offset = number_after("at offset ", text).filter(|_| *verb != Verb::LeaderWithout);
+    let offset = number_after("at offset ", text).filter(|_| *action != Action::LeaderWithout);
     let is_true = happened.any(|claim| {
-        let at = claim.place.as_ref().map(|(_, offset)| *offset as u64);
-        // A program has also finished a record that it forwarded or skipped.
-        let is_finished = text.contains(" finished ") && claim.verb == Verb::ProcessFailed;
-        (claim.verb == *verb || is_finished) && offset.is_none_or(|offset| at == Some(offset))
+        let at = claim.location.as_ref().map(|(_, offset)| *offset as u64);
+        // "Finished" also covers a record that the program forwarded or skipped.
+        let is_finished = text.contains(" finished ") && claim.action == Action::ProcessFailed;
+        (claim.action == *action || is_finished) && offset.is_none_or(|offset| at == Some(offset))
     });
-    Some((*verb, is_true))
+    Some((*action, is_true))
 }
 
 fn number_after(prefix: &str, text: &str) -> Option<u64> {

@@ -1,83 +1,90 @@
-//! Finds the periods in which the records of one topic were late, judged by what was usual shortly before a fault.
+//! Finds the periods in which one topic's records were late, compared with a baseline from shortly before a fault. An
+//! interruption is a record that was retried or never completed.
+//!
+//! The usual wait is the longest wait in the calmest 10 s of the minute before the fault. A longer wait is usual too if
+//! it occurs both before and after the fault, away from any fault or burst. A record is late if it waits longer than
+//! 1.5 times the usual wait plus one second.
 
 use core::ops::Range;
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use sim_check::delays::{Delays, Fate, GRACE};
+use sim_check::delays::{Delays, GRACE, RecordOutcome};
 use sim_events::history::SimTime;
 
 use crate::observers::metrics::steps::{MILLISECOND, SECOND};
 
-/// What is usual is taken from this many periods before a fault.
+/// The number of periods before a fault from which the baseline is taken.
 const PERIODS: usize = 6;
-/// A period lasts two intervals of automatic commits, or for as long as it takes to have [`PERIOD_RECORDS`].
+/// The minimum length of a baseline period: two auto-commit intervals. A period is extended until it has
+/// [`PERIOD_RECORDS`].
 pub(super) const PERIOD: Duration = Duration::from_secs(10);
-/// The longest wait of fewer records is a matter of chance.
+/// The minimum number of records in a period. With fewer, the longest wait is mostly noise.
 const PERIOD_RECORDS: u64 = 20;
-/// Fewer records may all miss a partition that is down.
+/// The number of records needed to show that all is well. Fewer may all miss a partition that is down.
 const PROBING_RECORDS: u64 = 10;
-/// Setbacks belong to different runs if they are further apart, and other records lie between them.
+/// Interruptions belong to different runs if they are further apart than this, and other records lie between them.
 pub(super) const LULL: Duration = Duration::from_secs(5);
-/// The log-likelihood ratio at which chance no longer explains a run of setbacks: about one run in 10,000.
-const BEYOND_CHANCE: f64 = 9.0;
+/// The log-likelihood ratio above which a run of interruptions is significant. Chance reaches it in about one run in
+/// 10,000.
+const SIGNIFICANCE: f64 = 9.0;
 
-/// The records of one topic that were due after their reader, or their producers, had started up.
+/// The delays of one topic's records that were due after their reader, or their producers, had started up.
 pub(super) struct Lateness<'a> {
     delays: &'a Delays,
     started: SimTime,
-    /// When the load ended, and when the trial did.
+    /// When the load ended. `end` is when the trial ended.
     load_end: SimTime,
     end: SimTime,
-    stated: Stated,
-    /// The records that waited beyond [`GRACE`], or were still waiting, in the order in which they were due.
+    configured: Configured,
+    /// The waits of the records that waited longer than [`GRACE`] or were still waiting, ordered by due time.
     waits: Vec<Range<SimTime>>,
-    /// By the second in which the records were due.
-    setbacks: BTreeMap<Fate, BTreeMap<u64, Tally>>,
+    /// Interruption counts, by outcome and by the second in which the records were due.
+    interruptions: BTreeMap<RecordOutcome, BTreeMap<u64, Counters>>,
 }
 
-/// What the scenario says of a stream. A calm period may be too short to show it.
+/// The behaviour that the scenario configures for a stream. A fault-free period may be too short to reveal it.
 #[derive(Clone, Copy, PartialEq, Debug, Default)]
-pub(super) struct Stated {
-    /// The share of records whose first attempt fails without any fault.
+pub(super) struct Configured {
+    /// The fraction of records whose first attempt fails without any fault.
     pub failure_share: f64,
-    /// The share whose last attempt does.
+    /// The fraction of records whose last attempt fails without any fault.
     pub exhausted_share: f64,
     /// Whether producers hold records back while a group lags, which they do in bursts.
     pub has_backpressure: bool,
     /// Whether waits last until a commit, which may come only at intervals.
     pub waits_for_commits: bool,
-    /// How much longer a record waits if the worker that made it chooses to abort.
+    /// How much longer a record waits if the worker that produced it aborts on purpose.
     pub redo_time: Duration,
 }
 
 #[derive(Clone, Copy, Default)]
-struct Tally {
+struct Counters {
     records: u64,
-    /// When the last of them was due, or had its last attempt.
+    /// When the last of these records was due, or had its last attempt.
     until: SimTime,
 }
 
-/// What was usual before a fault.
+/// The normal wait and interruption rates before a fault.
 #[derive(Clone, PartialEq, Debug)]
-pub(super) struct Usual {
-    /// A longer wait is late.
+pub(super) struct Baseline {
+    /// The longest wait that does not count as late.
     pub limit: Duration,
-    shares: BTreeMap<Fate, f64>,
+    shares: BTreeMap<RecordOutcome, f64>,
 }
 
-/// A run of setbacks, counted from its first second.
+/// A run of interruptions, counted from its first second.
 #[derive(Clone, Copy, Default)]
 struct Run {
     first: u64,
     last: u64,
     records: u64,
-    setbacks: u64,
+    interruptions: u64,
     until: SimTime,
 }
 
 impl<'a> Lateness<'a> {
-    pub fn new(delays: &'a Delays, load: Range<SimTime>, end: SimTime, stated: Stated) -> Lateness<'a> {
+    pub fn new(delays: &'a Delays, load: Range<SimTime>, end: SimTime, configured: Configured) -> Lateness<'a> {
         let started = load.start;
         let mut waits = Vec::new();
         for (index, second) in (0..).zip(delays.seconds.iter()) {
@@ -88,26 +95,26 @@ impl<'a> Lateness<'a> {
                 waits.push(SimTime(since).max(started)..SimTime(until));
             }
         }
-        let mut setbacks: BTreeMap<Fate, BTreeMap<u64, Tally>> = BTreeMap::new();
+        let mut interruptions: BTreeMap<RecordOutcome, BTreeMap<u64, Counters>> = BTreeMap::new();
         let mut waiting_since: BTreeMap<u64, SimTime> = BTreeMap::new();
-        for setback in delays.setbacks.iter() {
-            let second = setback.due.0 / SECOND;
-            let (fate, until) = match (setback.fate, setback.attempted) {
-                (Fate::Retried, Some(last_attempt)) => (Fate::Retried, last_attempt),
-                (fate, None) if fate.is_open() && setback.due < load.end => {
-                    let since = waiting_since.entry(second).or_insert(setback.due);
-                    *since = setback.due.min(*since);
+        for interruption in delays.interruptions.iter() {
+            let second = interruption.due.0 / SECOND;
+            let (outcome, until) = match (interruption.outcome, interruption.attempted) {
+                (RecordOutcome::Retried, Some(last_attempt)) => (RecordOutcome::Retried, last_attempt),
+                (outcome, None) if outcome.is_open() && interruption.due < load.end => {
+                    let since = waiting_since.entry(second).or_insert(interruption.due);
+                    *since = interruption.due.min(*since);
                     continue;
                 }
-                (fate, _) if fate.is_open() => continue,
+                (outcome, _) if outcome.is_open() => continue,
                 // Without a dead-letter topic, a record that has used up its attempts is skipped.
-                (_, Some(_)) => (Fate::DeadLettered, setback.due),
-                (fate, None) => (fate, setback.due),
+                (_, Some(_)) => (RecordOutcome::DeadLettered, interruption.due),
+                (outcome, None) => (outcome, interruption.due),
             };
-            if setback.due >= started {
-                let tally = setbacks.entry(fate).or_default().entry(second).or_default();
-                tally.records += setback.records;
-                tally.until = tally.until.max(until);
+            if interruption.due >= started {
+                let counters = interruptions.entry(outcome).or_default().entry(second).or_default();
+                counters.records += interruption.records;
+                counters.until = counters.until.max(until);
             }
         }
         waits.extend(waiting_since.into_values().map(|since| since.max(started)..end));
@@ -117,18 +124,18 @@ impl<'a> Lateness<'a> {
             started,
             load_end: load.end,
             end,
-            stated,
+            configured,
             waits,
-            setbacks,
+            interruptions,
         }
     }
 
-    /// The calmest period gives the usual wait, so that an earlier burst or outage hides nothing. The shares of
-    /// setbacks vary by chance, so they are those of the median period.
-    pub fn usual(&self, fault: SimTime) -> Usual {
+    /// The baseline before a fault. The wait comes from the calmest period, so that an earlier burst or outage hides
+    /// nothing. Interruption rates vary by chance, so they come from the median period.
+    pub fn baseline(&self, fault: SimTime) -> Baseline {
         let periods = self.periods_before(fault);
         let mut wait = self.calmest_wait(&periods, fault);
-        if self.stated.waits_for_commits
+        if self.configured.waits_for_commits
             && periods
                 .iter()
                 .all(|period| period.end - period.start < PERIOD.as_secs())
@@ -137,50 +144,54 @@ impl<'a> Lateness<'a> {
             wait = wait.max(later.min(PERIOD / 2));
         }
         let mut shares = BTreeMap::new();
-        for (fate, tallies) in &self.setbacks {
+        for (outcome, counters) in &self.interruptions {
             let share = |period: &Range<u64>| {
                 // A record that was still waiting when the fault began may have failed because of it.
-                let earlier = tallies
+                let earlier = counters
                     .range(period.clone())
-                    .filter(|(second, _)| !follows_attempt(*fate) || caught_up(self.delays, **second) <= fault);
-                let setbacks: u64 = earlier.map(|(_, tally)| tally.records).sum();
-                setbacks as f64 / self.offered(period.clone()).max(1) as f64
+                    .filter(|(second, _)| !follows_attempt(*outcome) || caught_up(self.delays, **second) <= fault);
+                let interruptions: u64 = earlier.map(|(_, counters)| counters.records).sum();
+                interruptions as f64 / self.offered(period.clone()).max(1) as f64
             };
             let mut seen = Vec::from_iter(periods.iter().map(share));
             seen.sort_by(f64::total_cmp);
             let median = seen.get(seen.len().saturating_sub(1) / 2).copied().unwrap_or(0.0);
-            let stated = match fate {
-                Fate::Retried => self.stated.failure_share,
-                Fate::DeadLettered => self.stated.exhausted_share,
-                // The cap keeps a producer that sends nothing at all in view.
-                Fate::NotSent if self.stated.has_backpressure => seen.last().map_or(0.0, |most| most.min(0.5)),
+            let configured = match outcome {
+                RecordOutcome::Retried => self.configured.failure_share,
+                RecordOutcome::DeadLettered => self.configured.exhausted_share,
+                // Cap the rate, so that a producer that sends nothing at all still stands out.
+                RecordOutcome::NotSent if self.configured.has_backpressure => {
+                    seen.last().map_or(0.0, |max| max.min(0.5))
+                }
                 _ => 0.0,
             };
-            shares.insert(*fate, median.max(stated));
+            shares.insert(*outcome, median.max(configured));
         }
-        Usual {
+        Baseline {
             limit: self.limit(wait),
             shares,
         }
     }
 
-    /// Allows for the waits that occur both before and after a fault, away from all faults and bursts. Retries and busy
-    /// workers cause those by chance, and the calmest period may have none. `reaches` are those of all faults.
-    pub fn allow_for_chance(&self, usual: &mut Usual, own: &Range<SimTime>, reaches: &[Range<SimTime>]) {
+    /// Raises the limit to cover waits that occur both before and after a fault, away from all faults and bursts.
+    /// Retries and busy workers cause these by chance, and the calmest period may have none. `current` is this fault's
+    /// window, and `windows` has those of all faults.
+    pub fn allow_for_chance(&self, baseline: &mut Baseline, current: &Range<SimTime>, windows: &[Range<SimTime>]) {
         let overlaps = |one: &Range<SimTime>, other: &Range<SimTime>| one.start <= other.end && other.start <= one.end;
         let span = PERIOD * PERIODS as u32;
-        let before = SimTime::after(own.start.since(SimTime::after(span))).max(self.started)..own.start;
-        let after = own.end..self.load_end.min(own.end + span);
-        let mut explained = self.episodes(before.start, usual);
+        let before = SimTime::after(current.start.since(SimTime::after(span))).max(self.started)..current.start;
+        let after = current.end..self.load_end.min(current.end + span);
+        let mut explained = self.episodes(before.start, baseline);
         explained.retain(|episode| {
             let is_near = overlaps(episode, &(before.start..after.end));
             is_near
-                && (reaches.iter().any(|reach| overlaps(episode, reach)) || self.has_surged(own.start, episode.start))
+                && (windows.iter().any(|window| overlaps(episode, window))
+                    || self.has_surged(current.start, episode.start))
         });
         explained.extend(
-            reaches
+            windows
                 .iter()
-                .filter(|reach| overlaps(reach, &(before.start..after.end)))
+                .filter(|window| overlaps(window, &(before.start..after.end)))
                 .cloned(),
         );
         let longest_wait = |period: &Range<SimTime>| {
@@ -191,35 +202,36 @@ impl<'a> Lateness<'a> {
             let waits = seconds.filter_map(|index| Some(self.delays.seconds.get(index as usize)?.longest_wait));
             Duration::from_millis(waits.max().unwrap_or(0))
         };
-        usual.limit = usual
+        baseline.limit = baseline
             .limit
             .max(self.limit(longest_wait(&before).min(longest_wait(&after))));
     }
 
-    /// If records were already late when a fault began, what counts as late beside that backlog.
-    pub fn beside_backlog(&self, fault: SimTime, usual: &Usual) -> Option<Usual> {
+    /// A looser baseline that allows for the backlog, if records were already late when the fault began.
+    pub fn baseline_with_backlog(&self, fault: SimTime, baseline: &Baseline) -> Option<Baseline> {
         let waited = |wait: &Range<SimTime>| wait.end.min(fault).since(wait.start);
         let recent = || {
             self.waits
                 .iter()
                 .filter(|wait| wait.start < fault && wait.end + PERIOD > fault)
         };
-        if recent().any(|wait| wait.end > fault && waited(wait) > usual.limit) {
-            return Some(Usual {
+        if recent().any(|wait| wait.end > fault && waited(wait) > baseline.limit) {
+            return Some(Baseline {
                 limit: self.limit(recent().map(waited).max()?),
-                shares: usual.shares.clone(),
+                shares: baseline.shares.clone(),
             });
         }
-        // Records that retention deletes unread, say, leave no wait. If most go that way, an outage can add few more.
-        let is_mostly_given_up = |(fate, share): (&Fate, &f64)| !follows_attempt(*fate) && *share > 0.5;
-        usual.shares.iter().any(is_mostly_given_up).then(|| usual.clone())
+        // Records that are never attempted, such as those that retention deletes unread, have no wait. If most end that
+        // way, an outage can add few more.
+        let is_mostly_given_up = |(outcome, share): (&RecordOutcome, &f64)| !follows_attempt(*outcome) && *share > 0.5;
+        baseline.shares.iter().any(is_mostly_given_up).then(|| baseline.clone())
     }
 
-    fn limit(&self, usual_wait: Duration) -> Duration {
-        usual_wait + usual_wait / 2 + GRACE + self.stated.redo_time
+    fn limit(&self, baseline_wait: Duration) -> Duration {
+        baseline_wait + baseline_wait / 2 + GRACE + self.configured.redo_time
     }
 
-    /// A wait that went on after `until` counts only that far.
+    /// The longest wait in the calmest of `periods`. Waits are cut off at `until`.
     fn calmest_wait(&self, periods: &[Range<u64>], until: SimTime) -> Duration {
         let longest_wait = |period: &Range<u64>| {
             let waits = period.clone().filter_map(|index| {
@@ -231,7 +243,7 @@ impl<'a> Lateness<'a> {
         Duration::from_nanos(periods.iter().filter_map(longest_wait).min().unwrap_or(0))
     }
 
-    /// When enough records had been due after a time to show whether all was well.
+    /// The time by which enough records were due after `after` to show whether all was well.
     pub fn probed(&self, after: SimTime) -> SimTime {
         let mut records = 0;
         for second in after.0.div_ceil(SECOND)..self.load_end.0.div_ceil(SECOND) {
@@ -243,15 +255,15 @@ impl<'a> Lateness<'a> {
         self.load_end
     }
 
-    /// Whether the load around a time was over twice the median before a fault, by more than chance.
+    /// Whether the load around `time` was more than twice the median before the fault, beyond random variation.
     pub fn has_surged(&self, fault: SimTime, time: SimTime) -> bool {
         let rate = |period: &Range<u64>| self.offered(period.clone()) as f64 / (period.end - period.start) as f64;
         let mut rates = Vec::from_iter(self.periods_before(fault).iter().map(rate));
         rates.sort_by(f64::total_cmp);
         let second = time.0 / SECOND;
         let around = second.saturating_sub(LULL.as_secs())..second + 2;
-        rates.get(rates.len() / 2).is_some_and(|usual| {
-            let doubled = (2.0 * usual * (around.end - around.start) as f64) as u64;
+        rates.get(rates.len() / 2).is_some_and(|baseline| {
+            let doubled = (2.0 * baseline * (around.end - around.start) as f64) as u64;
             self.offered(around) > doubled + 2 * doubled.isqrt() + 2
         })
     }
@@ -266,8 +278,8 @@ impl<'a> Lateness<'a> {
             records += self.offered(second..second + 1);
             // The earliest period may be shorter, since it can be the only one before a burst.
             let length = if second == first { PERIOD * 2 / 3 } else { PERIOD };
-            let is_whole = until - second >= length.as_secs() && records >= PERIOD_RECORDS;
-            if is_whole || second == first && periods.is_empty() {
+            let is_complete = until - second >= length.as_secs() && records >= PERIOD_RECORDS;
+            if is_complete || second == first && periods.is_empty() {
                 periods.push(second..until);
                 (until, records) = (second, 0);
             }
@@ -278,13 +290,13 @@ impl<'a> Lateness<'a> {
         periods
     }
 
-    /// The unbroken periods in which records were late, from a fault on. Each lasts from when its first record was due
-    /// until its last one was done.
-    pub fn episodes(&self, fault: SimTime, usual: &Usual) -> Vec<Range<SimTime>> {
-        let is_late = |wait: &&Range<SimTime>| wait.end > fault && wait.end.since(wait.start) > usual.limit;
+    /// The episodes from a fault on: continuous periods in which records were late. Each lasts from when its first
+    /// record was due until its last was done.
+    pub fn episodes(&self, fault: SimTime, baseline: &Baseline) -> Vec<Range<SimTime>> {
+        let is_late = |wait: &&Range<SimTime>| wait.end > fault && wait.end.since(wait.start) > baseline.limit;
         let mut periods = Vec::from_iter(self.waits.iter().filter(is_late).cloned());
-        for (fate, tallies) in &self.setbacks {
-            for run in self.runs(tallies, fault, usual.shares[fate]) {
+        for (outcome, counters) in &self.interruptions {
+            for run in self.runs(counters, fault, baseline.shares[outcome]) {
                 periods.push(SimTime(run.first * SECOND)..self.resumed(&run));
             }
         }
@@ -299,20 +311,20 @@ impl<'a> Lateness<'a> {
         episodes
     }
 
-    /// The runs of one kind of setback that chance does not explain. If none were usual, that is every run.
+    /// The significant runs of one kind of interruption. If the baseline rate is zero, every run is significant.
     ///
-    /// This is a CUSUM test: a run lasts for as long as its excess over a break-even share keeps growing.
-    fn runs(&self, tallies: &BTreeMap<u64, Tally>, fault: SimTime, usual: f64) -> Vec<Run> {
-        let break_even = (2.0 * usual).min(usual.midpoint(1.0));
-        let excess = |run: &Run| run.setbacks as f64 - break_even * run.records as f64;
+    /// This is a CUSUM test: a run lasts for as long as its excess over a break-even rate keeps growing.
+    fn runs(&self, counters: &BTreeMap<u64, Counters>, fault: SimTime, baseline: f64) -> Vec<Run> {
+        let break_even = (2.0 * baseline).min(baseline.midpoint(1.0));
+        let excess = |run: &Run| run.interruptions as f64 - break_even * run.records as f64;
         let mut runs: Vec<Run> = Vec::new();
         let mut open: Option<Run> = None;
-        for (&second, tally) in tallies.range(fault.0 / SECOND..) {
+        for (&second, totals) in counters.range(fault.0 / SECOND..) {
             let extend = |run: Run, from: u64| Run {
                 last: second,
                 records: run.records + self.offered(from..second + 1),
-                setbacks: run.setbacks + tally.records,
-                until: run.until.max(tally.until),
+                interruptions: run.interruptions + totals.records,
+                until: run.until.max(totals.until),
                 ..run
             };
             let new = extend(
@@ -337,11 +349,11 @@ impl<'a> Lateness<'a> {
                 }
             }
         }
-        runs.retain(|run| run.until > fault && surprise(run, usual) > BEYOND_CHANCE);
+        runs.retain(|run| run.until > fault && log_likelihood_ratio(run, baseline) > SIGNIFICANCE);
         runs
     }
 
-    /// When records were done again after a run of setbacks.
+    /// When records were completed again after a run of interruptions.
     fn resumed(&self, run: &Run) -> SimTime {
         let next = (run.last..self.delays.seconds.len() as u64).find(|index| self.attempted(*index..index + 1) > 0);
         let resumed = next.map_or(self.load_end, |index| caught_up(self.delays, index));
@@ -354,90 +366,93 @@ impl<'a> Lateness<'a> {
     }
 
     fn offered(&self, seconds: Range<u64>) -> u64 {
-        let unattempted = self.setbacks.iter().filter(|(fate, _)| !follows_attempt(**fate));
-        let tallies = unattempted.flat_map(|(_, tallies)| tallies.range(seconds.clone()));
-        tallies.map(|(_, tally)| tally.records).sum::<u64>() + self.attempted(seconds.clone())
+        let unattempted = self
+            .interruptions
+            .iter()
+            .filter(|(outcome, _)| !follows_attempt(**outcome));
+        let counters = unattempted.flat_map(|(_, counters)| counters.range(seconds.clone()));
+        counters.map(|(_, counters)| counters.records).sum::<u64>() + self.attempted(seconds.clone())
     }
 }
 
-impl Usual {
-    /// The stricter of two, for a fault that follows another too soon to have a calm period of its own.
-    pub fn tighten(&mut self, earlier: &Usual) {
+impl Baseline {
+    /// Takes the stricter of two baselines, for a fault that follows another too soon to have a calm period of its own.
+    pub fn tighten(&mut self, earlier: &Baseline) {
         self.limit = self.limit.min(earlier.limit);
-        for (fate, share) in &mut self.shares {
-            *share = share.min(earlier.shares[fate]);
+        for (outcome, share) in &mut self.shares {
+            *share = share.min(earlier.shares[outcome]);
         }
     }
 }
 
-/// When the last long wait ended among the records that were due in a second, or else when that second began.
+/// When the last long wait of the records due in `second` ended, or the start of that second if there was none.
 pub(super) fn caught_up(delays: &Delays, second: u64) -> SimTime {
     let millis = delays.seconds.get(second as usize).map_or(0, |second| second.caught_up);
     SimTime(second * SECOND + millis * MILLISECOND)
 }
 
-/// Whether a record with this setback had an attempt.
-fn follows_attempt(fate: Fate) -> bool {
-    matches!(fate, Fate::Retried | Fate::DeadLettered)
+/// Whether this outcome implies that the record was attempted.
+fn follows_attempt(outcome: RecordOutcome) -> bool {
+    matches!(outcome, RecordOutcome::Retried | RecordOutcome::DeadLettered)
 }
 
-/// The log-likelihood ratio of a run's own share of setbacks against the usual one.
-fn surprise(run: &Run, usual: f64) -> f64 {
+/// The log-likelihood ratio of a run's interruption rate against the baseline rate.
+fn log_likelihood_ratio(run: &Run, baseline: f64) -> f64 {
     let term = |count: u64, expected_share: f64| match count {
         0 => 0.0,
         _ => count as f64 * libm::log(count as f64 / (run.records as f64 * expected_share)),
     };
-    term(run.setbacks, usual) + term(run.records.saturating_sub(run.setbacks), 1.0 - usual)
+    term(run.interruptions, baseline) + term(run.records.saturating_sub(run.interruptions), 1.0 - baseline)
 }
 
 #[cfg(test)]
 mod tests {
-    use sim_check::delays::Setback;
+    use sim_check::delays::Interruption;
 
     use super::*;
 
     const FAULT: u64 = 100;
 
-    /// What becomes of a record: it waits for this many seconds, or has this setback.
-    type Outcome = Result<f64, Fate>;
+    /// A record's outcome: its wait in seconds, or its interruption.
+    type Outcome = Result<f64, RecordOutcome>;
 
     fn time(seconds: u64) -> SimTime {
         SimTime(seconds * SECOND)
     }
 
-    /// When the last late record was done, of ten a second that are due for 200 s.
+    /// Simulates ten records per second for 200 s, and returns the second in which the last late one was done.
     fn recovered(failure_share: f64, outcome: impl Fn(f64, u64) -> Outcome) -> Option<u64> {
         let mut delays = Delays::default();
         for index in 0..2_000 {
             let due = SimTime(index * SECOND / 10);
             match outcome(due.seconds(), index) {
-                Ok(wait) => delays.done_at_once(due, due + Duration::from_secs_f64(wait)),
-                Err(Fate::Retried) => {
-                    let mut setback = Setback::new(due, 1, Fate::Retried);
-                    setback.attempted = Some(due);
+                Ok(wait) => delays.done_at_first_attempt(due, due + Duration::from_secs_f64(wait)),
+                Err(RecordOutcome::Retried) => {
+                    let mut interruption = Interruption::new(due, 1, RecordOutcome::Retried);
+                    interruption.attempted = Some(due);
                     delays.attempted(due, due);
-                    delays.setbacks.push(setback);
+                    delays.interruptions.push(interruption);
                 }
-                Err(fate) => delays.setbacks.push(Setback::new(due, 1, fate)),
+                Err(outcome) => delays.interruptions.push(Interruption::new(due, 1, outcome)),
             }
         }
         let lateness = Lateness::new(
             &delays,
             time(0)..time(200),
             time(210),
-            Stated {
+            Configured {
                 failure_share,
-                ..Stated::default()
+                ..Configured::default()
             },
         );
-        let mut usual = lateness.usual(time(FAULT));
-        let reach = time(FAULT)..time(FAULT + 35);
-        lateness.allow_for_chance(&mut usual, &reach, core::slice::from_ref(&reach));
-        let episodes = lateness.episodes(time(FAULT), &usual);
+        let mut baseline = lateness.baseline(time(FAULT));
+        let window = time(FAULT)..time(FAULT + 35);
+        lateness.allow_for_chance(&mut baseline, &window, core::slice::from_ref(&window));
+        let episodes = lateness.episodes(time(FAULT), &baseline);
         Some(episodes.last()?.end.seconds().round() as u64)
     }
 
-    /// Records that are due in a period wait for its end.
+    /// The wait of a record during a stall: records due in `period` wait until its end.
     fn stalled(due: f64, period: Range<f64>) -> f64 {
         if period.contains(&due) { period.end - due } else { 0.01 }
     }
@@ -476,14 +491,29 @@ mod tests {
 
     #[test]
     fn giving_records_up_does_not_shorten_an_outage() {
-        for fate in [Fate::NotSent, Fate::Failed, Fate::Lost, Fate::Skipped, Fate::Retried] {
+        for outcome in [
+            RecordOutcome::NotSent,
+            RecordOutcome::Failed,
+            RecordOutcome::Lost,
+            RecordOutcome::Skipped,
+            RecordOutcome::Retried,
+        ] {
             for every in [1, 12] {
                 let is_hit = |due, index| (100.0..130.0).contains(&due) && index % every == 0;
-                let end = recovered(0.0, |due, index| if is_hit(due, index) { Err(fate) } else { Ok(0.01) });
-                assert_eq!(end, Some(130), "{fate:?} in one of {every}");
+                let end = recovered(
+                    0.0,
+                    |due, index| if is_hit(due, index) { Err(outcome) } else { Ok(0.01) },
+                );
+                assert_eq!(end, Some(130), "{outcome:?} in one of {every}");
             }
         }
-        let never_read = |due, _| if due < 100.0 { Ok(0.01) } else { Err(Fate::Remaining) };
+        let never_read = |due, _| {
+            if due < 100.0 {
+                Ok(0.01)
+            } else {
+                Err(RecordOutcome::Remaining)
+            }
+        };
         assert_eq!(recovered(0.0, never_read), Some(210));
     }
 
@@ -491,21 +521,21 @@ mod tests {
     fn usual_setbacks_are_no_outage_and_hide_none() {
         let flaky = |index: u64| {
             if index * 7 % 10 < 3 {
-                Err(Fate::Retried)
+                Err(RecordOutcome::Retried)
             } else {
                 Ok(0.01)
             }
         };
         assert_eq!(recovered(0.0, |_, index| flaky(index)), None);
-        for fate in [Fate::Retried, Fate::Lost] {
+        for outcome in [RecordOutcome::Retried, RecordOutcome::Lost] {
             let outage = |due, index| {
                 if (100.0..110.0).contains(&due) {
-                    Err(fate)
+                    Err(outcome)
                 } else {
                     flaky(index)
                 }
             };
-            assert_eq!(recovered(0.0, outage), Some(110), "{fate:?}");
+            assert_eq!(recovered(0.0, outage), Some(110), "{outcome:?}");
         }
     }
 
@@ -516,13 +546,15 @@ mod tests {
             for index in 0..2_000 {
                 let due = SimTime(index * SECOND / 10);
                 if index % 10 < skipped_of_ten {
-                    delays.setbacks.push(Setback::new(due, 1, Fate::Skipped));
+                    delays
+                        .interruptions
+                        .push(Interruption::new(due, 1, RecordOutcome::Skipped));
                 } else {
-                    delays.done_at_once(due, due);
+                    delays.done_at_first_attempt(due, due);
                 }
             }
-            let lateness = Lateness::new(&delays, time(0)..time(200), time(210), Stated::default());
-            let backlog = lateness.beside_backlog(time(FAULT), &lateness.usual(time(FAULT)));
+            let lateness = Lateness::new(&delays, time(0)..time(200), time(210), Configured::default());
+            let backlog = lateness.baseline_with_backlog(time(FAULT), &lateness.baseline(time(FAULT)));
             assert_eq!(backlog.is_some(), expected, "{skipped_of_ten}");
         }
     }
@@ -533,19 +565,25 @@ mod tests {
             let mut delays = Delays::default();
             for due in (0..FAULT).map(time) {
                 let attempted = if is_waiting { time(FAULT + 1) } else { due };
-                let mut setback = Setback::new(due, 1, Fate::Retried);
-                setback.attempted = Some(attempted);
+                let mut interruption = Interruption::new(due, 1, RecordOutcome::Retried);
+                interruption.attempted = Some(attempted);
                 delays.attempted(due, attempted);
-                delays.setbacks.push(setback);
+                delays.interruptions.push(interruption);
             }
-            let lateness = Lateness::new(&delays, time(0)..time(200), time(210), Stated::default());
-            assert_eq!(lateness.usual(time(FAULT)).shares[&Fate::Retried], expected);
+            let lateness = Lateness::new(&delays, time(0)..time(200), time(210), Configured::default());
+            assert_eq!(lateness.baseline(time(FAULT)).shares[&RecordOutcome::Retried], expected);
         }
     }
 
     #[test]
     fn a_rare_failure_is_usual_if_the_scenario_says_so() {
-        let once = |_, index| if index == 1_100 { Err(Fate::Retried) } else { Ok(0.01) };
+        let once = |_, index| {
+            if index == 1_100 {
+                Err(RecordOutcome::Retried)
+            } else {
+                Ok(0.01)
+            }
+        };
         assert_eq!(recovered(0.001, once), None);
         assert_eq!(recovered(0.0, once), Some(110));
     }

@@ -1,6 +1,6 @@
 //! Derives throughput, peak lag, outages and recovery times from a trial's exact values. `docs/figures.md` defines them.
 //!
-//! Whatever is calibrated here, such as a normal level, comes from periods that do not move with the trial's end.
+//! Baselines, such as a normal lag, are taken from periods that do not depend on when the trial ends.
 
 mod lateness;
 mod overload;
@@ -37,9 +37,9 @@ struct Lag<'a> {
     records: &'a Steps,
     consumption: Option<&'a Consumption>,
     stride: i64,
-    /// When its first members had their partitions.
+    /// When the group's first members had their partitions.
     joined: SimTime,
-    /// When its start-up ended.
+    /// When the group's start-up ended.
     started: SimTime,
     is_overloaded: bool,
 }
@@ -62,7 +62,7 @@ impl Series {
         figures
     }
 
-    /// The recoveries of a reader; none if it never appeared.
+    /// A reader's recovery from each fault. `None` if the reader never appeared.
     pub(super) fn recoveries_of(&self, name: &str) -> Option<Vec<Recovery>> {
         let exact = self.exact();
         exact.get(Quantity::Lag, name)?;
@@ -80,12 +80,13 @@ impl Series {
         Trial::new(self, &self.exact()).all_recoveries()
     }
 
-    /// The groups whose outputs reach this reader, or only those that make one output of each input.
+    /// The upstream groups whose outputs reach this reader. With `only_one_to_one`, only groups that write one output
+    /// per input.
     pub(crate) fn earlier_stages(&self, name: &str, only_one_to_one: bool) -> Vec<String> {
         let exact = self.exact();
         let trial = Trial::new(self, &exact);
         trial
-            .feeders(name, only_one_to_one)
+            .upstream_groups(name, only_one_to_one)
             .iter()
             .map(ToString::to_string)
             .collect()
@@ -101,7 +102,7 @@ impl Series {
             .collect()
     }
 
-    /// Why the wire may hide that producers were waiting after these faults, if it may.
+    /// The reason why the wire may hide producers' waits after these faults, if there is one.
     pub(super) fn hidden_outage(&self, recoveries: &[Recovery]) -> Option<&'static str> {
         if !self.conditions.is_from_wire {
             return None;
@@ -134,7 +135,7 @@ impl<'a> Trial<'a> {
         }
     }
 
-    /// Throughput counts whole intervals, from the first send after the warm-up until the load ended.
+    /// Adds the throughput, measured over whole intervals from the first send after the warm-up until the load ended.
     fn add_throughput(&self, figures: &mut Figures) {
         let interval = self.exact.interval;
         let first_send = self.exact.first_rise(Quantity::Sent).unwrap_or_default();
@@ -188,9 +189,9 @@ impl<'a> Trial<'a> {
                 let recoveries = self.recoveries_of(name);
                 group.recovery = recoveries.iter().map(|recovery| recovery.seconds).reduce(f64::max);
                 group.is_recovered = recoveries.iter().all(|recovery| recovery.is_recovered);
-                for (own, of_all) in recoveries.iter().zip(&mut figures.recoveries) {
-                    if own.seconds > 0.0 && self.exact.readers.len() > 1 {
-                        of_all.groups.insert(name.clone(), own.seconds);
+                for (of_group, of_all) in recoveries.iter().zip(&mut figures.recoveries) {
+                    if of_group.seconds > 0.0 && self.exact.readers.len() > 1 {
+                        of_all.groups.insert(name.clone(), of_group.seconds);
                     }
                 }
             }
@@ -258,7 +259,7 @@ impl<'a> Trial<'a> {
     }
 }
 
-/// A level with room for chance: a tenth, and three standard deviations of random arrivals.
+/// `level` plus a margin for random variation: 10%, and three standard deviations of random arrivals.
 fn with_margin(level: i64) -> i64 {
     level + level / 10 + 3 * level.isqrt()
 }

@@ -1,4 +1,4 @@
-//! Whether a group cannot keep up with its load, judged in the periods that no fault affects.
+//! Decides whether a group cannot keep up with its load, from the periods that no fault affects.
 
 use core::time::Duration;
 
@@ -10,12 +10,13 @@ use super::{Lag, Trial};
 use crate::observers::metrics::curve::Curve;
 use crate::observers::metrics::steps::from_seconds;
 
-/// A shorter period shows no trend.
+/// The shortest period that can show a trend.
 const SHORTEST: Duration = Duration::from_secs(8);
-/// A fault's effects can outlast it by a session timeout, so the period after it decides alone only if it is this long.
+/// The minimum length for the period after the faults to decide on its own. A fault's effects can outlast it by a
+/// session timeout.
 const CONCLUSIVE: Duration = Duration::from_secs(60);
 
-/// What a group was given in a period, and how much of that it left.
+/// The number of records that arrived for a group in a period, and the number that it left unprocessed.
 pub(super) struct Balance {
     pub arrived: i64,
     pub left: i64,
@@ -50,7 +51,8 @@ impl Trial<'_> {
         if self.falls_behind(lag, start, calm_end) {
             return later.left > 0 && !is_cured();
         }
-        // If the group kept up before the faults, they are why it no longer does, unless only the load has changed.
+        // If the group kept up before the faults, blame the faults and not an overload, unless only the load has
+        // changed.
         let chance = earlier.arrived.isqrt();
         let kept_up = earlier.left < -chance || self.catches_up(lag, start, calm_end, earlier.arrived);
         let scale = after.div_duration_f64(before);
@@ -60,22 +62,23 @@ impl Trial<'_> {
         (!kept_up || has_more_load && is_as_fast) && self.falls_behind(lag, calm_again, end)
     }
 
-    /// Whether the backlog grew by more than chance, and still grew in the second half although the group was working.
+    /// Whether the backlog grew by more than random variation, and still grew in the second half although the group was
+    /// working.
     fn falls_behind(&self, lag: &Lag<'_>, from: SimTime, until: SimTime) -> bool {
-        let whole = self.balance(lag, from, until);
+        let overall = self.balance(lag, from, until);
         let late = self.balance(lag, SimTime(from.0.midpoint(until.0)), until);
-        whole.left > whole.arrived.isqrt()
-            && late.left > whole.left / 10
+        overall.left > overall.arrived.isqrt()
+            && late.left > overall.left / 10
             && late.left < late.arrived
-            && !self.catches_up(lag, from, until, whole.arrived)
-            && !self.is_only_uneven(lag, from, until, &whole)
+            && !self.catches_up(lag, from, until, overall.arrived)
+            && !self.is_only_uneven(lag, from, until, &overall)
     }
 
     /// Whether lag was negligible at some time in the last quarter of a period.
     fn catches_up(&self, lag: &Lag<'_>, from: SimTime, until: SimTime, arrived: i64) -> bool {
         let last_quarter = SimTime(until.0 - (until.0 - from.0) / 4);
         let lowest = Curve::level(lag.records, last_quarter, until).lowest().1;
-        // Where only commits show progress, the records since the last one may well be done.
+        // If only commits show progress, the records since the last commit may already be done.
         let reports_work = lag
             .consumption
             .is_some_and(|consumption| consumption.finished.is_some());
@@ -91,7 +94,7 @@ impl Trial<'_> {
             } else {
                 self.exact.get(Quantity::Committed, topic)
             };
-            // A retry is no backlog until it is due.
+            // A retry does not count as backlog until it is due.
             let backoff = self.series.conditions.backoffs.get(topic).copied().unwrap_or_default();
             let written = |due: SimTime| SimTime(due.0.saturating_sub(SimTime::after(backoff).0));
             arrived += total.map_or(0, |total| total.growth(written(from), written(until)).max(0));

@@ -1,4 +1,5 @@
-//! How long after each fault records were on time again.
+//! Computes recovery times: how long after each fault records were on time again. An episode is a continuous period of
+//! late records.
 
 use core::ops::Range;
 use core::time::Duration;
@@ -6,20 +7,21 @@ use core::time::Duration;
 use broker_core::sorted::SortedSet;
 use reports::figures::{Recovery, Unfinished};
 use reports::record::FaultBand;
-use sim_check::delays::{Delays, Fate};
+use sim_check::delays::{Delays, RecordOutcome};
 use sim_events::history::SimTime;
 use sim_scenario::scenario::measures::Quantity;
 
-use super::lateness::{LULL, Lateness, PERIOD, Stated, Usual, caught_up};
+use super::lateness::{Baseline, Configured, LULL, Lateness, PERIOD, caught_up};
 use super::rescaling::Members;
 use super::{Lag, Trial};
 use crate::observers::metrics::curve::{Curve, Side};
 use crate::observers::metrics::rounded;
 use crate::observers::metrics::steps::{SECOND, from_seconds};
 
-/// Faults that begin within this time share their effects, which take a while to show.
+/// Faults that begin within this time of each other share their effects, which take a while to show.
 const TOGETHER: Duration = Duration::from_secs(5);
-/// Records that become late longer than this after a fault has ended do not count for it, unless hardly any came earlier.
+/// How long after a fault's end late records are still attributed to it. The window is longer if hardly any records
+/// were due in it.
 pub(super) const AFTERMATH: Duration = Duration::from_secs(15);
 /// Members learn of a rebalance with their next heartbeat, so a stall can begin this long after a scale-in.
 const HEARTBEAT: Duration = Duration::from_secs(5);
@@ -29,11 +31,11 @@ struct Stream<'a> {
     delays: &'a Delays,
     /// Waits count from the end of start-up.
     started: SimTime,
-    /// When its producers or its workers reached their `stop`, if they did.
+    /// When the stream's producers or workers reached their `stop`, if they did.
     stopped: Option<SimTime>,
-    stated: Stated,
+    configured: Configured,
     is_overloaded: bool,
-    /// The members of each group with an autoscaler that its records wait for.
+    /// The member count of each autoscaled group that the stream's records wait for.
     autoscaled: Vec<Members<'a>>,
 }
 
@@ -51,7 +53,7 @@ impl Stream<'_> {
     /// Whether an episode began with a scale-in that the fault has not caused, and not with the fault itself.
     fn began_with_scale_in(&self, episode: &Range<SimTime>, limit: Duration, fault: SimTime) -> bool {
         let start = self.start_of(episode);
-        // A stall that is under way lengthens the usual wait too, so the limit alone would miss it.
+        // An ongoing stall also inflates the baseline wait, so the limit alone would miss it.
         let late = start + limit.min(TOGETHER);
         let is_apart = late < fault || start >= fault + TOGETHER;
         let period = SimTime::after(start.since(SimTime::after(HEARTBEAT)))..late;
@@ -59,23 +61,37 @@ impl Stream<'_> {
         is_apart && self.autoscaled.iter().any(has_shrunk)
     }
 
-    /// Whether an episode is long, and began beyond the reach of every fault without a known cause. A client that a fault
-    /// has left in a request can hold up its group a minute later, when that request times out.
-    fn is_unexplained(&self, episode: &Range<SimTime>, limit: Duration, fault: SimTime, reaches: &[Reach]) -> bool {
-        let is_in_reach = |reach: &Reach| reach.held.start < episode.start + limit && episode.start <= reach.until;
+    /// Whether an episode is long, and began outside every fault's window without a known cause. A fault may still be
+    /// to blame: a client that it left stuck in a request can hold up its group a minute later, when the request times
+    /// out.
+    fn is_unexplained(
+        &self,
+        episode: &Range<SimTime>,
+        limit: Duration,
+        fault: SimTime,
+        windows: &[FaultWindow],
+    ) -> bool {
+        let is_in_window =
+            |window: &FaultWindow| window.active.start < episode.start + limit && episode.start <= window.until;
         episode.start > fault
             && episode.end.since(episode.start) > limit + AFTERMATH
             && !self.is_overloaded
-            && !reaches.iter().any(is_in_reach)
+            && !windows.iter().any(is_in_window)
             && !self.began_with_scale_in(episode, limit, fault)
     }
 
-    /// Keeps the episodes that belong to the fault with the reach `own`. An autoscaler answers those with more members,
-    /// and removes them later, so each of these changes extends the reach.
-    fn retain_own(&self, episodes: &mut Vec<Range<SimTime>>, limit: Duration, own: &Reach, later: &[Reach]) {
-        let fault = own.held.start;
+    /// Keeps the episodes caused by the fault with the window `current`. An autoscaler reacts to them by adding members
+    /// and removing them later, so each of those changes extends the window.
+    fn retain_caused(
+        &self,
+        episodes: &mut Vec<Range<SimTime>>,
+        limit: Duration,
+        current: &FaultWindow,
+        later: &[FaultWindow],
+    ) {
+        let fault = current.active.start;
         let is_direct = |episode: &&Range<SimTime>| {
-            belongs_to(episode, limit, own, later) && !self.began_with_scale_in(episode, limit, fault)
+            belongs_to(episode, limit, current, later) && !self.began_with_scale_in(episode, limit, fault)
         };
         let mut changes = Vec::new();
         if let Some(last) = episodes.iter().rfind(is_direct) {
@@ -85,25 +101,25 @@ impl Stream<'_> {
         }
         episodes.retain(|episode| {
             let changed = changes.iter().filter(|time| **time <= episode.end).max();
-            let reach = Reach {
-                held: own.held.clone(),
-                until: changed.map_or(own.until, |time| own.until.max(*time + AFTERMATH)),
+            let window = FaultWindow {
+                active: current.active.clone(),
+                until: changed.map_or(current.until, |time| current.until.max(*time + AFTERMATH)),
             };
-            belongs_to(episode, limit, &reach, later)
+            belongs_to(episode, limit, &window, later)
         });
     }
 }
 
-/// When a fault held, and until when an episode that begins may be its effect.
-struct Reach {
-    held: Range<SimTime>,
+/// The period in which a fault was active, and the latest start of an episode that can be attributed to it.
+struct FaultWindow {
+    active: Range<SimTime>,
     until: SimTime,
 }
 
 impl Trial<'_> {
     /// The recovery of a reader from each fault. It includes the sends to its topics, and the groups that feed them.
     pub(super) fn recoveries_of(&self, name: &str) -> Vec<Recovery> {
-        let mut readers = self.feeders(name, false);
+        let mut readers = self.upstream_groups(name, false);
         readers.insert(name);
         let mut topics = SortedSet::new();
         for reader in readers.iter() {
@@ -116,19 +132,22 @@ impl Trial<'_> {
         recoveries
     }
 
-    /// Lengthens each recovery to the last record that was held back while the watched group was still recovering.
-    /// That group's lag may need long after a fault to reach the producers' limit.
+    /// Extends each recovery to the last record that backpressure held back while the watched group was still
+    /// recovering. That group's lag may reach the producers' limit only long after the fault.
     fn add_backpressure(&self, topic: &str, recoveries: &mut [Recovery]) {
-        let group = self.series.conditions.braked_topics.get(topic);
+        let group = self.series.conditions.backpressure_topics.get(topic);
         let Some((group, delays)) = group.zip(self.exact.records.topics.get(topic)) else {
             return;
         };
         let of_group = self.recoveries([group.as_str()].into_iter(), core::iter::empty());
         for (recovery, watched) in recoveries.iter_mut().zip(of_group) {
             let period = from_seconds(watched.at)..from_seconds(watched.at + watched.seconds);
-            let held_back = delays.setbacks.iter().filter(|setback| setback.fate == Fate::NotSent);
+            let held_back = delays
+                .interruptions
+                .iter()
+                .filter(|interruption| interruption.outcome == RecordOutcome::NotSent);
             let Some(last) = held_back
-                .map(|setback| setback.due)
+                .map(|interruption| interruption.due)
                 .filter(|due| period.contains(due))
                 .max()
             else {
@@ -151,22 +170,22 @@ impl Trial<'_> {
         )
     }
 
-    /// The groups whose outputs reach a reader, directly or not.
-    pub(super) fn feeders(&self, name: &str, only_one_to_one: bool) -> SortedSet<&str> {
-        let mut feeders = SortedSet::new();
+    /// The upstream groups whose outputs reach a reader, directly or indirectly.
+    pub(super) fn upstream_groups(&self, name: &str, only_one_to_one: bool) -> SortedSet<&str> {
+        let mut upstream_groups = SortedSet::new();
         let mut topics = self.exact.topics_of(name);
         while let Some(topic) = topics.pop() {
             for output in &self.series.conditions.outputs {
                 if output.topic == topic
                     && output.group != name
                     && (output.is_one_to_one || !only_one_to_one)
-                    && feeders.insert(output.group.as_str())
+                    && upstream_groups.insert(output.group.as_str())
                 {
                     topics.extend(self.exact.topics_of(&output.group));
                 }
             }
         }
-        feeders
+        upstream_groups
     }
 
     fn recoveries<'n>(
@@ -188,10 +207,10 @@ impl Trial<'_> {
                 delays,
                 started: started.min(self.calm_end),
                 stopped: self.topic_stopped(topic),
-                stated: Stated {
-                    has_backpressure: conditions.braked_topics.contains_key(topic),
+                configured: Configured {
+                    has_backpressure: conditions.backpressure_topics.contains_key(topic),
                     redo_time: conditions.redo_times.get(topic).copied().unwrap_or_default(),
-                    ..Stated::default()
+                    ..Configured::default()
                 },
                 is_overloaded: false,
                 autoscaled: self.autoscaled(None, topic),
@@ -201,7 +220,7 @@ impl Trial<'_> {
             delays,
             started: SimTime(0),
             stopped: None,
-            stated: Stated::default(),
+            configured: Configured::default(),
             is_overloaded: false,
             autoscaled: Vec::new(),
         }));
@@ -221,8 +240,8 @@ impl Trial<'_> {
                         .into_iter()
                         .chain(conditions.stop_of(name))
                         .min(),
-                    stated: Stated {
-                        has_backpressure: conditions.braked_topics.contains_key(topic),
+                    configured: Configured {
+                        has_backpressure: conditions.backpressure_topics.contains_key(topic),
                         waits_for_commits: self.exact.unreported.contains(name),
                         failure_share,
                         exhausted_share,
@@ -241,7 +260,8 @@ impl Trial<'_> {
         recoveries
     }
 
-    /// The members of each group with an autoscaler that a topic's records wait for, on their way to `reader` if any.
+    /// The member count of each autoscaled group that a topic's records wait for, including `reader` if it is
+    /// autoscaled.
     fn autoscaled(&self, reader: Option<&str>, topic: &str) -> Vec<Members<'_>> {
         let groups = self.series.conditions.autoscaled_groups.iter();
         groups
@@ -250,47 +270,47 @@ impl Trial<'_> {
             .collect()
     }
 
-    /// Lengthens each recovery to that of one stream.
+    /// Extends each recovery to cover that of one stream.
     fn add_stream(&self, stream: &Stream<'_>, recoveries: &mut [Recovery]) {
         let load = stream.started..stream.stopped.unwrap_or(self.load_end);
-        let lateness = Lateness::new(stream.delays, load, self.exact.end, stream.stated);
+        let lateness = Lateness::new(stream.delays, load, self.exact.end, stream.configured);
         let faults = &self.series.conditions.faults;
-        let reaches = Vec::from_iter(faults.iter().map(|fault| {
-            let held = self.period_of(fault);
-            let until = (held.end + AFTERMATH).max(lateness.probed(held.end));
-            Reach { held, until }
+        let windows = Vec::from_iter(faults.iter().map(|fault| {
+            let active = self.period_of(fault);
+            let until = (active.end + AFTERMATH).max(lateness.probed(active.end));
+            FaultWindow { active, until }
         }));
-        let periods = Vec::from_iter(reaches.iter().map(|reach| reach.held.start..reach.until));
-        // What was usual before the latest outage, and when that ended.
-        let mut outage: Option<(Usual, SimTime)> = None;
+        let periods = Vec::from_iter(windows.iter().map(|window| window.active.start..window.until));
+        // The baseline before the latest outage, and when that outage ended.
+        let mut outage: Option<(Baseline, SimTime)> = None;
         for (index, (fault, recovery)) in faults.iter().zip(recoveries).enumerate() {
             let began = from_seconds(fault.from);
-            let mut usual = lateness.usual(began);
-            lateness.allow_for_chance(&mut usual, &periods[index], &periods);
+            let mut baseline = lateness.baseline(began);
+            lateness.allow_for_chance(&mut baseline, &periods[index], &periods);
             if let Some((earlier, _)) = outage.as_ref().filter(|(_, ended)| *ended + PERIOD > began) {
-                usual.tighten(earlier);
+                baseline.tighten(earlier);
             }
-            let own_episodes = |usual: &Usual| {
-                let mut episodes = lateness.episodes(began, usual);
-                stream.retain_own(&mut episodes, usual.limit, &reaches[index], &reaches[index + 1..]);
+            let caused_episodes = |baseline: &Baseline| {
+                let mut episodes = lateness.episodes(began, baseline);
+                stream.retain_caused(&mut episodes, baseline.limit, &windows[index], &windows[index + 1..]);
                 episodes
             };
-            // A backlog that no fault has caused would have taken time to drain without this one too.
+            // A backlog that predates the fault would have taken time to drain without the fault too.
             if outage.as_ref().is_none_or(|(_, ended)| *ended <= began)
-                && let Some(backlog) = lateness.beside_backlog(began, &usual)
-                && own_episodes(&backlog).is_empty()
+                && let Some(backlog) = lateness.baseline_with_backlog(began, &baseline)
+                && caused_episodes(&backlog).is_empty()
             {
                 recovery.unfinished = recovery.unfinished.max(Some(Unfinished::AlreadyLate));
                 recovery.is_recovered = false;
                 continue;
             }
-            let mut episodes = own_episodes(&usual);
-            let may_be_own = |episode: &Range<SimTime>| {
+            let mut episodes = caused_episodes(&baseline);
+            let may_be_caused = |episode: &Range<SimTime>| {
                 !episodes.contains(episode)
-                    && stream.is_unexplained(episode, usual.limit, began, &reaches)
+                    && stream.is_unexplained(episode, baseline.limit, began, &windows)
                     && !lateness.has_surged(began, episode.start)
             };
-            if lateness.episodes(began, &usual).iter().any(may_be_own) {
+            if lateness.episodes(began, &baseline).iter().any(may_be_caused) {
                 recovery.unfinished = recovery.unfinished.max(Some(Unfinished::LateAfterwards));
                 recovery.is_recovered = false;
             }
@@ -298,7 +318,7 @@ impl Trial<'_> {
             while let Some(episode) = episodes.last() {
                 let doubt = if episode.start >= began + TOGETHER && lateness.has_surged(began, episode.start) {
                     Unfinished::LoadRose
-                } else if stream.began_with_scale_in(episode, usual.limit, began) {
+                } else if stream.began_with_scale_in(episode, baseline.limit, began) {
                     Unfinished::ScaledIn
                 } else {
                     break;
@@ -311,11 +331,11 @@ impl Trial<'_> {
             recovery.seconds = recovery.seconds.max(rounded(last.end.since(began).as_secs_f64()));
             recovery.unfinished = recovery.unfinished.max(self.unfinished(fault, stream, last.end));
             recovery.is_recovered = recovery.unfinished.is_none();
-            outage = Some((usual, last.end));
+            outage = Some((baseline, last.end));
         }
     }
 
-    /// When a fault held.
+    /// The period in which a fault was active.
     fn period_of(&self, fault: &FaultBand) -> Range<SimTime> {
         let began = from_seconds(fault.from);
         let mut ended = from_seconds(fault.to).max(began);
@@ -330,7 +350,7 @@ impl Trial<'_> {
         began..ended
     }
 
-    /// Why `recovered` is only a lower bound, if it is: any backlog drains once its load has ended.
+    /// The reason why `recovered` is only a lower bound, if there is one. Any backlog drains once its load has ended.
     fn unfinished(&self, fault: &FaultBand, stream: &Stream<'_>, recovered: SimTime) -> Option<Unfinished> {
         let fault_end = from_seconds(fault.to);
         let outlasts = |end: SimTime| recovered >= end || fault_end >= end && recovered + LULL >= end;
@@ -343,7 +363,7 @@ impl Trial<'_> {
             Some(Unfinished::Overloaded)
         } else if self.series.healed_at.is_none() {
             Some(Unfinished::CutOff)
-        } else if self.series.conditions.has_lasting_nemesis && !has_stopped {
+        } else if self.series.conditions.has_nemesis_until_end && !has_stopped {
             Some(Unfinished::NemesisLasted)
         } else if fault_end >= self.load_end && outlasts(self.load_end) {
             Some(Unfinished::FaultLasted)
@@ -373,19 +393,19 @@ impl Trial<'_> {
     }
 }
 
-/// Whether an episode of records that wait beyond `limit` belongs to the fault with the reach `own`.
+/// Whether an episode of waits longer than `limit` belongs to the fault with the window `current`.
 ///
-/// A later fault takes over the episodes that begin within its reach, unless it is over first and the episode outlasts
-/// them both. Either may then be the cause.
-fn belongs_to(episode: &Range<SimTime>, limit: Duration, own: &Reach, later: &[Reach]) -> bool {
-    let takes_over = |fault: &Reach| {
-        let is_outlasted = fault.held.end < own.held.end && own.held.end <= episode.end;
-        own.held.start + TOGETHER <= fault.held.start
-            && fault.held.start < episode.start + limit
+/// A later fault takes over the episodes that begin within its window, unless it ends first and the episode outlasts
+/// both faults. Either may then be the cause.
+fn belongs_to(episode: &Range<SimTime>, limit: Duration, current: &FaultWindow, later: &[FaultWindow]) -> bool {
+    let takes_over = |fault: &FaultWindow| {
+        let is_outlasted = fault.active.end < current.active.end && current.active.end <= episode.end;
+        current.active.start + TOGETHER <= fault.active.start
+            && fault.active.start < episode.start + limit
             && episode.start <= fault.until
             && !is_outlasted
     };
-    episode.start <= own.until && (episode.start <= own.held.start || !later.iter().any(takes_over))
+    episode.start <= current.until && (episode.start <= current.active.start || !later.iter().any(takes_over))
 }
 
 #[cfg(test)]
@@ -395,11 +415,11 @@ mod tests {
     #[test]
     fn an_episode_belongs_to_the_latest_fault_that_can_have_caused_it() {
         let period = |seconds: Range<u64>| from_seconds(seconds.start as f64)..from_seconds(seconds.end as f64);
-        let reach = |seconds: Range<u64>| Reach {
+        let window = |seconds: Range<u64>| FaultWindow {
             until: period(seconds.clone()).end + AFTERMATH,
-            held: period(seconds),
+            active: period(seconds),
         };
-        for (name, own, next, episode, expected) in [
+        for (name, current, next, episode, expected) in [
             ("it begins with the fault", 20..30, 100..101, 20..35, true),
             ("it follows the fault", 20..30, 100..101, 44..50, true),
             ("it begins too late", 20..30, 100..101, 46..50, false),
@@ -416,8 +436,13 @@ mod tests {
             ),
             ("it lasts until the long one is over", 20..90, 30..31, 33..95, true),
         ] {
-            let is_own = belongs_to(&period(episode), Duration::from_secs(1), &reach(own), &[reach(next)]);
-            assert_eq!(is_own, expected, "{name}");
+            let is_caused = belongs_to(
+                &period(episode),
+                Duration::from_secs(1),
+                &window(current),
+                &[window(next)],
+            );
+            assert_eq!(is_caused, expected, "{name}");
         }
     }
 }

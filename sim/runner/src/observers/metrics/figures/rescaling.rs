@@ -1,4 +1,4 @@
-//! Which of an autoscaler's changes a fault has caused. Each change can stall the group.
+//! Finds which of an autoscaler's changes a fault caused. Each change can stall the group.
 
 use core::ops::Range;
 
@@ -6,12 +6,13 @@ use sim_events::history::SimTime;
 
 use crate::observers::metrics::steps::Steps;
 
-/// The number of members that an autoscaler has given a group.
+/// The member count of an autoscaled group, over time.
 #[derive(Clone, Copy)]
 pub(super) struct Members<'a>(pub &'a Steps);
 
 impl Members<'_> {
-    /// When members were added in a period in which records were `late`, and when they were removed again.
+    /// The times of a scale-out that began during the `late` period, and of every later change until the count was back
+    /// down.
     pub fn changes_caused_by(self, late: Range<SimTime>) -> Vec<SimTime> {
         let before = self.0.at(late.start);
         let mut changes = self.0.cursor(late.start).skip_while(|(_, count)| *count <= before);

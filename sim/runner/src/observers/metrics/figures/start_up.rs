@@ -1,4 +1,4 @@
-//! When a group has started up: it has formed, and has drained the records that piled up until then.
+//! Finds the end of a group's start-up: the group has formed, and has drained the records that piled up until then.
 
 use core::time::Duration;
 
@@ -13,9 +13,11 @@ use crate::observers::metrics::steps::{Steps, from_seconds};
 
 /// Members that get partitions within this many seconds of the first belong to a group's start-up.
 const JOINING: f64 = 15.0;
-/// Lag that is left this long after a group has formed is its own. Without a limit, a longer trial could hide more.
+/// The longest time allowed for draining the start-up backlog. Lag left after that counts as real lag. Without a limit,
+/// a longer trial could hide more.
 const DRAINING: Duration = Duration::from_secs(20);
-/// Readers that start this many seconds into a trial find more than the backlog of an ordinary start-up.
+/// Readers that start at least this many seconds into a trial are late: their backlog exceeds that of a normal
+/// start-up.
 const LATE: f64 = 10.0;
 
 impl Trial<'_> {
@@ -31,15 +33,15 @@ impl Trial<'_> {
     pub(super) fn late_start(&self, name: &str) -> Option<SimTime> {
         let conditions = &self.series.conditions;
         let starts = conditions.worker_starts.iter().chain(&conditions.consumer_starts);
-        let own_starts = starts.filter(|(reader, _)| reader == name).map(|(_, start)| *start);
-        own_starts
+        let reader_starts = starts.filter(|(reader, _)| reader == name).map(|(_, start)| *start);
+        reader_starts
             .reduce(f64::min)
             .filter(|start| *start >= LATE)
             .map(from_seconds)
     }
 
-    /// When the first fault began that can have affected a group, or else the load ended. Faults that were over before
-    /// its readers started do not count, unless they were slow to join.
+    /// The start of the first fault that can have affected a group, or else the end of the load. Faults that were over
+    /// before the group's readers started do not count, unless the readers were slow to join.
     pub(super) fn calm_end_of(&self, name: &str, joined: SimTime) -> SimTime {
         let is_prompt = |start: &SimTime| *start <= joined && joined.since(*start).as_secs_f64() <= JOINING;
         let Some(start) = self.late_start(name).filter(is_prompt) else {
@@ -72,7 +74,7 @@ impl Trial<'_> {
         Some(from_seconds(joined))
     }
 
-    /// When more workers were started for a group that had formed.
+    /// The times at which more workers were started for a group that had already formed.
     pub(super) fn scale_outs(&self, name: &str) -> impl Iterator<Item = SimTime> {
         let group = self.series.groups.iter().find(|group| group.group == name);
         let formed = group
@@ -109,7 +111,7 @@ impl Trial<'_> {
             .fold(self.calm_end_of(name, joined), SimTime::min)
             .min(joined + DRAINING);
         let joined = self.first_records_arrived(name, joined).min(deadline);
-        // The trend of lag shows at intervals. From one event to the next, it rises and falls all the time.
+        // Sample the lag at intervals to see its trend, because it rises and falls from one event to the next.
         let interval = self.exact.interval;
         let mut cursor = lag.cursor(joined);
         let mut samples = vec![Curve::level(lag, SimTime(0), joined).highest().1];
@@ -121,7 +123,7 @@ impl Trial<'_> {
     }
 }
 
-/// The index of the first sample of `lag` after start-up. The first is the backlog with which the group formed.
+/// The index of the first sample of `lag` after start-up. `lag[0]` is the backlog with which the group formed.
 fn end_of_start_up(lag: &[i64], stride: i64) -> usize {
     if lag[0] == 0 {
         return 0;

@@ -1,4 +1,4 @@
-//! Whether a group's backlog comes only from records without a key.
+//! Decides whether a group's backlog is only due to the sticky partitioning of keyless records.
 //!
 //! A producer sends such records to one partition until it has filled a batch (KIP-794). One member then falls behind while
 //! others idle, for long enough to look like a trend, although the group has time to spare.
@@ -10,13 +10,15 @@ use sim_events::history::SimTime;
 use super::overload::Balance;
 use super::{Lag, Trial};
 
-/// Records that arrive in runs vary by the root of their number times the length of a run. This many times that is chance.
+/// The number of standard deviations that count as random variation. For records that arrive in runs, one deviation is
+/// sqrt(records * run length).
 const DEVIATIONS: f64 = 1.5;
-/// At how many times of a period its members are sampled.
+/// The number of points in a period at which the members are sampled.
 const SAMPLES: u64 = 200;
 
 impl Trial<'_> {
-    /// Whether the runs can account for what was left, and the members would have done all work had it been spread evenly.
+    /// Whether sticky runs can explain the backlog, and the members would have done all the work had it been spread
+    /// evenly.
     pub(super) fn is_only_uneven(&self, lag: &Lag<'_>, from: SimTime, until: SimTime, balance: &Balance) -> bool {
         let topics = lag.consumption.iter().flat_map(|consumption| &consumption.topics);
         let runs = topics.filter_map(|topic| self.series.conditions.sticky_runs.get(topic));
@@ -29,9 +31,9 @@ impl Trial<'_> {
         busy_share.is_some_and(|share| (arrived - left) / share > arrived)
     }
 
-    /// The share of their time in which the members that had partitions had lag in any of them.
+    /// The fraction of time in which members with partitions had lag in at least one of them.
     ///
-    /// It is unknown for consumers without a group, whose lag ends with the poll and not with the work.
+    /// `None` for consumers without a group, whose lag ends at the poll rather than when the work is done.
     fn busy_share(&self, name: &str, from: SimTime, until: SimTime) -> Option<f64> {
         let lags = self.exact.partition_lags.get(name)?;
         let group = self.series.groups.iter().find(|group| group.group == name)?;

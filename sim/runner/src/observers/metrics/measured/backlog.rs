@@ -1,4 +1,5 @@
-//! Backlogs that still grow when the load ends. A longer trial would break any bound on the delays that they cause.
+//! Detects backlogs that are still growing when the load ends. A longer trial would break any bound on the delays that
+//! they cause.
 
 use sim_scenario::scenario::measures::{Measure, Quantity};
 
@@ -6,11 +7,12 @@ use crate::observers::metrics::Series;
 use crate::observers::metrics::exact::Exact;
 use crate::observers::metrics::steps::from_seconds;
 
-/// A wait of fewer nanoseconds than this is no backlog.
+/// The shortest wait that counts as a backlog, in nanoseconds.
 const NOTICEABLE: u64 = 500_000_000;
 
 impl Series {
-    /// Names a growing backlog that delays the records of a measure, unless its period has an end of its own.
+    /// Describes a growing backlog that delays a measure's records, if any. Always `None` if the measure has an
+    /// explicit `until`.
     pub(super) fn growing_backlog(&self, exact: &Exact, measure: &Measure) -> Option<String> {
         let (waits_for_readers, waits_for_sends) = match measure.quantity {
             _ if measure.until.is_some() => return None,
@@ -49,7 +51,8 @@ impl Series {
         })
     }
 
-    /// Whether even the quickest send of a topic or a program took longer in each quarter of the load than in the one before.
+    /// Whether even the fastest send of a topic or program took longer in each quarter of the load than in the previous
+    /// one.
     fn sends_fall_behind(&self, name: Option<&str>) -> bool {
         let times = self.times.of(Quantity::PublishLatency, name).unwrap_or_default();
         let Some((first, end)) = times.first().zip(self.healed_at) else {
@@ -57,8 +60,8 @@ impl Series {
         };
         let length = (from_seconds(end).0.saturating_sub(first.at.0) / 4).max(1);
         let [second, third, last] = [1, 2, 3].map(|quarter| {
-            let own = times.iter().filter(|time| (time.at.0 - first.at.0) / length == quarter);
-            own.map(|time| time.nanos).min().unwrap_or(0)
+            let in_quarter = times.iter().filter(|time| (time.at.0 - first.at.0) / length == quarter);
+            in_quarter.map(|time| time.nanos).min().unwrap_or(0)
         });
         last > NOTICEABLE && last > third + third / 5 && third > second + second / 5
     }

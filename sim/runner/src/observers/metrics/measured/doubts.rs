@@ -1,4 +1,4 @@
-//! Why a figure that is within its bounds may not show that they were kept.
+//! Reasons why a figure within its bounds may still not prove that the bounds were kept.
 
 use core::time::Duration;
 
@@ -19,11 +19,11 @@ use crate::observers::metrics::steps::from_seconds;
 const RISING: Duration = Duration::from_secs(5);
 
 pub(super) enum Doubt {
-    /// A bound with `for` was breached when its period ended, with this value.
+    /// A bound with `for` was still breached, with this value, when the measure's period ended.
     OpenBreach(Figure),
     /// The records that the figure leaves out could have broken its bound.
     LeftOut,
-    /// The trial does not show all of it, for this reason.
+    /// The trial does not show the full figure, for the given reason.
     Hidden(String),
 }
 
@@ -91,7 +91,7 @@ impl Series {
         is_beyond.then_some(last)
     }
 
-    /// Says that an outage was still going on when the load ended, if a measure's period reaches that far.
+    /// Describes an outage that was still ongoing when the load ended, if the measure's period reaches that far.
     pub(super) fn open_stall(&self, measure: &Measure) -> Option<String> {
         if measure
             .until
@@ -99,11 +99,11 @@ impl Series {
         {
             return None;
         }
-        let own = measure.of.as_deref().and_then(|name| self.recoveries_of(name));
-        let recoveries = own.unwrap_or_else(|| self.all_recoveries());
+        let of_subject = measure.of.as_deref().and_then(|name| self.recoveries_of(name));
+        let recoveries = of_subject.unwrap_or_else(|| self.all_recoveries());
         let advice_if_cut_short = |recovery: &Recovery| match recovery.unfinished? {
             Unfinished::LoadEnded | Unfinished::FaultLasted => recovery.advice(),
-            // A recovery names only one reason, and these take the place of those above.
+            // A recovery records only one reason, and these may have replaced the two above.
             Unfinished::LoadRose | Unfinished::AlreadyLate | Unfinished::ScaledIn | Unfinished::LateAfterwards
                 if recovery.at + recovery.seconds >= self.healed_at? =>
             {
@@ -115,8 +115,8 @@ impl Series {
         Some(format!("records were still late, and {advice}"))
     }
 
-    /// A send that expires in its producer never reaches the wire. The sign of that is an outage without commits that
-    /// is much longer than any wait that was seen.
+    /// Detects sends that expired in their producer, and so never reached the wire. The symptom is a period without
+    /// commits that is much longer than any observed wait.
     fn unseen_failures(&self, exact: &Exact, measure: &Measure, peak: Figure) -> Option<String> {
         let is_of_sends = matches!(
             measure.quantity,

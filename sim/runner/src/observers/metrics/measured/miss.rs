@@ -5,14 +5,14 @@ use core::time::Duration;
 use reports::record::{Measured, Miss};
 use sim_events::history::SimTime;
 use sim_scenario::scenario::Scenario;
-use sim_scenario::scenario::measures::{Aggregate, Measure, Quantity, Reading};
+use sim_scenario::scenario::measures::{Aggregate, Measure, MetricKind, Quantity};
 
 use super::values::{Figure, Values};
 use crate::observers::metrics::steps::from_seconds;
 use crate::observers::metrics::{Series, rounded};
 
 impl Series {
-    /// The misses among the results of a scenario's measures, in a trial that ended at `end`.
+    /// The plot data for each missed measure in `results`, in a trial that ended at `end`.
     pub(crate) fn misses(&self, scenario: &Scenario, results: &[Measured], end: SimTime) -> Vec<Miss> {
         let end = Duration::from_nanos(end.0);
         let all = scenario.measures.iter().zip(results).enumerate();
@@ -38,33 +38,33 @@ impl Series {
         miss.above = measure.above;
         miss.from = rounded(measure.from.min(end).as_secs_f64());
         miss.until = rounded(until.min(end).as_secs_f64());
-        let reading = measure.quantity.reading();
+        let reading = measure.quantity.metric_kind();
         miss.caption = String::from(match reading {
-            Reading::Count => "running total",
-            Reading::Rate if width == exact.interval => "mean of each interval",
-            Reading::Rate | Reading::Level if is_low => "lowest of each interval",
-            Reading::Rate | Reading::Level => "highest of each interval",
-            Reading::Time if is_low => "shortest of each interval",
-            Reading::Time => "longest of each interval",
+            MetricKind::Count => "running total",
+            MetricKind::Rate if width == exact.interval => "mean of each interval",
+            MetricKind::Rate | MetricKind::Level if is_low => "lowest of each interval",
+            MetricKind::Rate | MetricKind::Level => "highest of each interval",
+            MetricKind::Time if is_low => "shortest of each interval",
+            MetricKind::Time => "longest of each interval",
         });
         if let Values::Count { total, from, .. } = &judged {
             let mut later = total.cursor(*from);
             let before = later.value;
             let reached = later.find(|(_, total)| measure.below.is_some_and(|below| (total - before) as f64 >= below));
             miss.at = reached.map_or(miss.until, |(time, _)| rounded(time.seconds()).min(miss.until));
-            miss.points = points(&judged.thinned(width, extreme));
+            miss.points = points(&judged.downsampled(width, extreme));
             return Some(miss);
         }
         miss.at = measured.at.or_else(|| judged.aggregate(extreme)?.at)?;
-        // What lies outside the measure's window shows how the miss came about.
+        // Also plot the values outside the measure's window, which show how the miss came about.
         let mut throughout = measure.clone();
         throughout.from = Duration::ZERO;
-        miss.points = points(&self.values(&exact, &throughout, end, end)?.thinned(width, extreme));
+        miss.points = points(&self.values(&exact, &throughout, end, end)?.downsampled(width, extreme));
         Some(miss)
     }
 }
 
-/// Times and values, in order.
+/// The (time, value) points of the figures, sorted by time.
 fn points(figures: &[Figure]) -> Vec<(f64, f64)> {
     let point = |figure: &Figure| Some((figure.at?, figure.value));
     let mut points: Vec<(f64, f64)> = figures.iter().filter_map(point).collect();

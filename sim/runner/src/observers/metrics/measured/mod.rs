@@ -15,7 +15,7 @@ use reports::numbers::{decimal, time};
 use reports::record::Measured;
 use reports::units::show_duration;
 use sim_events::history::SimTime;
-use sim_scenario::scenario::measures::{Aggregate, Measure, Quantity, Reading};
+use sim_scenario::scenario::measures::{Aggregate, Measure, MetricKind, Quantity};
 
 use super::Series;
 use super::exact::Exact;
@@ -25,19 +25,19 @@ use doubts::Doubt;
 pub(crate) use on_time::objective;
 use values::{Figure, Values};
 
-/// How long a trial was, and how long it should have been.
+/// The planned and actual length of a trial.
 #[derive(Clone, Copy, Debug)]
 pub struct Length {
-    /// The scenario's: load and faults.
+    /// The scenario's `duration`: the time with load and faults.
     pub duration: Duration,
     /// When the trial ended.
     pub end: SimTime,
-    /// Whether a limit ended it.
+    /// Whether a limit ended the trial early.
     pub is_cut_off: bool,
 }
 
 impl Series {
-    /// The figure of a trial of this length, and whether it keeps within its bounds.
+    /// Evaluates a measure for a trial of this length, and checks it against its bounds.
     pub fn measured(&self, measure: &Measure, length: Length) -> Measured {
         let until = measure.end(length.duration);
         let end = Duration::from_nanos(length.end.0);
@@ -52,10 +52,11 @@ impl Series {
         let is_in_bounds = |value: f64| {
             measure.below.is_none_or(|below| value < below) && measure.above.is_none_or(|above| value > above)
         };
-        // Of a trial that a limit ended the figure may still change, but what grew too large stays so.
+        // If a limit ended the trial early, the figure could still have changed, but a value that is already too large
+        // stays so.
         let may_change = length.is_cut_off && end < until;
-        let is_final = match (measure.aggregate, measure.quantity.reading()) {
-            (None, Reading::Count) => measure
+        let is_final = match (measure.aggregate, measure.quantity.metric_kind()) {
+            (None, MetricKind::Count) => measure
                 .below
                 .is_some_and(|below| figure.is_some_and(|f| f.value >= below)),
             (None, _) => true,
@@ -70,11 +71,11 @@ impl Series {
             Some(_) => (!may_change || is_final).then_some(false),
             None => (!length.is_cut_off).then_some(false),
         };
-        let wanted = wanted(measure);
+        let wanted = bounds_text(measure);
         let what = measure.to_string();
-        let shown = |value: f64| match measure.quantity.reading() {
-            Reading::Rate if measure.quantity.unit() == "MB/s" => format!("{} MB/s", decimal(value)),
-            Reading::Rate => format!("{}/s", decimal(value)),
+        let shown = |value: f64| match measure.quantity.metric_kind() {
+            MetricKind::Rate if measure.quantity.unit() == "MB/s" => format!("{} MB/s", decimal(value)),
+            MetricKind::Rate => format!("{}/s", decimal(value)),
             _ if measure.quantity.is_duration() => time(value),
             _ => decimal(value),
         };
@@ -137,7 +138,8 @@ impl Series {
         }
     }
 
-    /// The same for a trial that is judged from the wire. That shows retries and dead letters only for share groups.
+    /// Like [`Series::measured`], for a trial that is judged from the wire. The wire shows retries and dead letters
+    /// only for share groups.
     pub(crate) fn measured_from_wire(&self, measure: &Measure, length: Length) -> Measured {
         let measured = self.measured(measure, length);
         let is_shown = |name: &String| self.operations.share_groups.iter().any(|share| share.group == *name);
@@ -169,7 +171,8 @@ impl Series {
         }
     }
 
-    /// Why a figure is only a lower bound, if it is. It can then exceed a limit, but not prove that one was kept.
+    /// The reason why a figure is only a lower bound, if there is one. Such a figure can exceed a limit, but cannot
+    /// prove that it was kept.
     fn lower_bound_cause(&self, measure: &Measure, until: Duration) -> Option<String> {
         if self.times.is_from_request(measure.quantity, measure.of.as_deref()) {
             return Some(String::from(
@@ -185,7 +188,8 @@ impl Series {
         advice.or_else(|| self.hidden_outage(&recoveries).map(String::from))
     }
 
-    /// A measure's values up to `until`, in a trial that ended at `end`; none if what it names never appeared.
+    /// A measure's values up to `until`, in a trial that ended at `end`. `None` if the measure's subject never
+    /// appeared.
     fn values<'a>(&self, exact: &'a Exact, measure: &Measure, until: Duration, end: Duration) -> Option<Values<'a>> {
         let name = measure.of.as_deref();
         let times = match measure.quantity {
@@ -201,11 +205,11 @@ impl Series {
                 ));
             }
             Quantity::Gap => self.gaps(exact, name)?,
-            quantity if quantity.reading() == Reading::Time => self.times.of(quantity, name)?,
+            quantity if quantity.metric_kind() == MetricKind::Time => self.times.of(quantity, name)?,
             quantity => {
                 // The counts of a series that was built from samples reach to the end of its last bucket.
-                let end = match quantity.reading() {
-                    Reading::Count => end.max(Duration::from_nanos(exact.end.0)),
+                let end = match quantity.metric_kind() {
+                    MetricKind::Count => end.max(Duration::from_nanos(exact.end.0)),
                     _ => end,
                 };
                 let from = SimTime::after(measure.from.min(end));
@@ -216,7 +220,8 @@ impl Series {
         Some(Values::Times(times_in(&times, from, until)))
     }
 
-    /// The gaps that a write ended, and those in which sends failed or nothing was committed; none if there were no sends to judge.
+    /// The write gaps: those that a write ended, and those in which sends failed or nothing was committed. `None` if
+    /// there were no sends to judge.
     fn gaps(&self, exact: &Exact, topic: Option<&str>) -> Option<Vec<Time>> {
         let mut gaps = self.times.of(Quantity::Gap, topic).unwrap_or_default();
         for (name, sends) in &exact.sends {
@@ -243,12 +248,13 @@ impl Series {
         Some(recoveries)
     }
 
-    /// The times in which partitions had no owner; none if the group never owned one.
+    /// The periods in which partitions had no owner. `None` if the group never owned one.
     fn unowned(&self, of: Option<&str>) -> Option<Vec<Time>> {
         let mut times = Vec::new();
         let mut is_there = false;
         for group in self.groups.iter().filter(|group| of.is_none_or(|of| of == group.group)) {
-            // At the end of a trial the group is there, or has gone for good.
+            // Count only until the group's last ownership: at the end of a trial, the group is either present or gone
+            // for good.
             let last = group.owners.iter().map(|band| band.to).fold(0.0, f64::max);
             let mut free: SortedMap<&str, f64> = SortedMap::new();
             for band in &group.owners {
@@ -264,8 +270,8 @@ impl Series {
     }
 }
 
-/// `, below 100 wanted from 20s`
-fn wanted(measure: &Measure) -> String {
+/// Formats a measure's bounds and window, such as `, below 100 wanted from 20s`.
+fn bounds_text(measure: &Measure) -> String {
     let window = measure.window();
     let space = if window.is_empty() { "" } else { " " };
     if measure.is_bounded() {
@@ -275,10 +281,10 @@ fn wanted(measure: &Measure) -> String {
     }
 }
 
-/// The times that ended in a period. Those that were still running at its end count with their length so far.
+/// The samples that ended in a period. Samples still running at its end count with their length so far.
 fn times_in(times: &[Time], from: SimTime, until: SimTime) -> Vec<Time> {
     let mut inside = Vec::from_iter(times.iter().filter(|time| (from..=until).contains(&time.at)).copied());
-    // A time that was cut short must not pass for the minimum.
+    // A sample that was cut short must not become the minimum.
     let shortest = inside.iter().map(|time| time.nanos).min().unwrap_or(0);
     for time in times.iter().filter(|time| time.at > until) {
         let nanos = time.nanos.saturating_sub(time.at.0 - until.0);

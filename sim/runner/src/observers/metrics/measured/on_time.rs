@@ -10,7 +10,7 @@ use super::Length;
 use crate::observers::metrics::Series;
 use crate::observers::metrics::exact::Exact;
 
-/// What the checks have to count for a measure, if it is `on_time`.
+/// The objective that the checks must track for an `on_time` measure. `None` for other measures.
 pub(crate) fn objective(measure: &Measure, warm_up: SimTime) -> Option<Objective> {
     let until = measure.until.map_or(SimTime(u64::MAX), SimTime::after);
     Some(Objective::new(
@@ -32,7 +32,7 @@ impl Series {
             is_met: None,
             evidence: String::new(),
         };
-        let wanted = super::wanted(measure);
+        let bounds_text = super::bounds_text(measure);
         let (on_time, offered) = self.attainment(exact, name, objective);
         let is_hidden = self.conditions.is_from_wire
             || exact.unreported.contains(name) && !self.conditions.worker_groups.iter().any(|(_, group)| group == name);
@@ -42,18 +42,17 @@ impl Series {
                  `end_to_end_latency` or `time_lag` instead"
             );
         } else if offered == 0 {
-            measured.evidence = format!("{measure} was never measured{wanted}");
+            measured.evidence = format!("{measure} was never measured{bounds_text}");
             measured.is_met = (!length.is_cut_off).then_some(false);
         } else {
-            // Rounding down keeps a share from reaching its bound by rounding.
+            // Round down, so that rounding cannot lift a share to its bound.
             let value = (u128::from(on_time) * 100_000 / u128::from(offered)) as f64 / 1e3;
-            let is_kept =
-                measure.above.is_none_or(|least| value >= least) && measure.below.is_none_or(|most| value < most);
+            let is_kept = measure.above.is_none_or(|min| value >= min) && measure.below.is_none_or(|max| value < max);
             measured.value = Some(value);
             measured.is_met = (!length.is_cut_off).then_some(is_kept);
             let (late, offered) = (thousands(offered - on_time), counted(offered, "record"));
             measured.evidence = format!(
-                "{measure} was {} %{wanted}; {late} of {offered} late or given up",
+                "{measure} was {} %{bounds_text}; {late} of {offered} late or given up",
                 decimal(value)
             );
             if is_kept
@@ -72,7 +71,8 @@ impl Series {
         measured
     }
 
-    /// Names an earlier stage whose outputs have no single input, and so do not say when their inputs were due.
+    /// Describes an earlier pipeline stage that aggregates its inputs, if any. Its outputs do not show when those
+    /// inputs were due.
     fn hidden_stage(&self, name: &str) -> Option<String> {
         let traced = self.earlier_stages(name, true);
         let stage = self
@@ -84,8 +84,8 @@ impl Series {
         ))
     }
 
-    /// How many records were on time, and how many were offered. An input that an earlier stage of a pipeline never
-    /// finished is late for the later ones too.
+    /// Returns the number of records that were on time, and the number offered. An input that an earlier pipeline stage
+    /// never finished is late for the later stages too.
     fn attainment(&self, exact: &Exact, name: &str, objective: &Objective) -> (u64, u64) {
         let (mut on_time, mut offered) = (0, 0);
         for delays in exact.delays_of(name) {
@@ -99,8 +99,8 @@ impl Series {
         for delays in stages.flat_map(|stage| exact.delays_of(stage)) {
             let unfinished = delays
                 .unfinished()
-                .filter(|setback| objective.period.contains(&setback.due));
-            offered += unfinished.map(|setback| setback.records).sum::<u64>();
+                .filter(|interruption| objective.period.contains(&interruption.due));
+            offered += unfinished.map(|interruption| interruption.records).sum::<u64>();
         }
         (on_time, offered)
     }

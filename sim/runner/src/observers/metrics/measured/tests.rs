@@ -58,7 +58,7 @@ fn series() -> Series {
             produced: vec![0.0; BUCKETS],
             ..Throughput::default()
         },
-        // The programs of the group have got more than is committed.
+        // The group's programs have received more than they have committed.
         lag: vec![
             got("billing", [0; BUCKETS]),
             got("reader", [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]),
@@ -77,7 +77,8 @@ fn series() -> Series {
     }
 }
 
-/// Of a trial of 4 s that ended at 4.8 s: the measure and what it says, with `yes`, `no`, or `?` for what cannot be decided.
+/// Measures and their expected results, for a trial of 4 s that ended at 4.8 s. A result starts with `yes`, `no`, or
+/// `?` if undecided.
 const MEASURED: &[(&str, &str)] = &[
     ("that = 'lag(billing)'", "yes lag(billing) was 100 at 2 s"),
     ("that = 'acked(checkout)'", "yes acked(checkout) was 10/s"),
@@ -146,7 +147,7 @@ const MEASURED: &[(&str, &str)] = &[
         "that = 'lag(billing)', above = 99, aggregate = 'max'",
         "yes max of lag(billing) was 100 at 2 s, above 99 wanted",
     ),
-    // Consumers that are no group: what they have got counts.
+    // For consumers without a group, lag is based on what they have received.
     (
         "that = 'lag(reader)', below = 7",
         "no lag(reader) was 7 at 4 s, below 7 wanted",
@@ -188,7 +189,7 @@ const MEASURED: &[(&str, &str)] = &[
         "that = 'processed(billing)', above = 3, from = '1s'",
         "yes processed(billing) was 4/s at 1.5 s, above 3 wanted from 1s",
     ),
-    // What is counted is counted to the end of the trial.
+    // Counts run to the end of the trial.
     (
         "that = 'failed(checkout)', below = 1",
         "no failed(checkout) was 3, below 1 wanted",
@@ -223,7 +224,7 @@ const MEASURED: &[(&str, &str)] = &[
         "that = 'publish_latency(orders)', below = '1s'",
         "no publish_latency(orders) was 1.01 s at 2.01 s, below 1 s wanted",
     ),
-    // The send of 1 s is still waiting when the period ends, and counts with its wait so far.
+    // The send at 1 s is still waiting when the period ends, and counts with its wait so far.
     (
         "that = 'publish_latency()', below = '1s', aggregate = 'mean', until = '1500ms'",
         "yes mean of publish_latency() was 108 ms (at most 500 ms at 1.5 s), below 1 s wanted until 1s500ms",
@@ -259,7 +260,7 @@ const MEASURED: &[(&str, &str)] = &[
     ),
 ];
 
-/// A disk that takes in so many bytes in each bucket.
+/// A disk that grows by `bytes` in each bucket.
 fn disk(node: &str, bytes: u64) -> DiskSeries {
     DiskSeries {
         node: node.to_owned(),
@@ -278,12 +279,12 @@ fn measured(entry: &str, length: Length) -> String {
     );
     let scenario = parse("s", "s.toml", &text).unwrap_or_else(|error| panic!("{}", error.render(false)));
     let measured = series().measured(&scenario.scenario.measures[0], length);
-    let word = match measured.is_met {
+    let verdict = match measured.is_met {
         Some(true) => "yes",
         Some(false) => "no",
         None => "?",
     };
-    format!("{word} {}", measured.evidence)
+    format!("{verdict} {}", measured.evidence)
 }
 
 fn length(ms: u64, is_cut_off: bool) -> Length {
@@ -296,17 +297,17 @@ fn length(ms: u64, is_cut_off: bool) -> Length {
 
 #[test]
 fn figures_keep_within_their_bounds_or_not() {
-    let said = MEASURED.iter().map(|(entry, _)| measured(entry, length(4_800, false)));
-    let wanted = MEASURED.iter().map(|(_, said)| *said);
+    let actual = MEASURED.iter().map(|(entry, _)| measured(entry, length(4_800, false)));
+    let expected = MEASURED.iter().map(|(_, actual)| *actual);
     assert_eq!(
-        said.collect::<Vec<_>>().join("\n"),
-        wanted.collect::<Vec<_>>().join("\n")
+        actual.collect::<Vec<_>>().join("\n"),
+        expected.collect::<Vec<_>>().join("\n")
     );
 }
 
 #[test]
 fn of_a_trial_that_a_limit_ended_only_what_cannot_change_is_decided() {
-    for (entry, word) in [
+    for (entry, verdict) in [
         ("that = 'lag(billing)', below = 1_000", "?"),
         ("that = 'lag(billing)', below = 100", "no"),
         ("that = 'lag(billing)', below = 1_000, until = '2s'", "yes"),
@@ -319,8 +320,8 @@ fn of_a_trial_that_a_limit_ended_only_what_cannot_change_is_decided() {
         ("that = 'rebalances(billing)', above = 3", "?"),
         ("that = 'failed()', below = 9", "?"),
     ] {
-        let said = measured(entry, length(3_500, true));
-        assert_eq!(said.split(' ').next(), Some(word), "{entry}: {said}");
+        let actual = measured(entry, length(3_500, true));
+        assert_eq!(actual.split(' ').next(), Some(verdict), "{entry}: {actual}");
     }
 }
 

@@ -1,12 +1,12 @@
-//! The values of a quantity in a measure's period, and the figure that the measure makes of them.
+//! The values of a quantity in a measure's period, and their aggregation into the measure's figure.
 
 use std::borrow::Cow;
 
 use sim_events::history::SimTime;
-use sim_scenario::scenario::measures::{Aggregate, Measure, Quantity, Reading, Whose};
+use sim_scenario::scenario::measures::{Aggregate, Measure, MetricKind, Quantity, SubjectKind};
 
-use crate::observers::metrics::curve::{Curve, Shape};
-use crate::observers::metrics::exact::{Exact, shape_of};
+use crate::observers::metrics::curve::{Curve, CurveKind};
+use crate::observers::metrics::exact::{Exact, curve_kind_of};
 use crate::observers::metrics::pods::integral;
 use crate::observers::metrics::rounded;
 use crate::observers::metrics::samples::{Time, rank};
@@ -16,7 +16,7 @@ use crate::observers::metrics::steps::{Change, Steps, end_of_millisecond};
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Figure {
     pub value: f64,
-    /// In seconds, if one moment has it.
+    /// The time of the value in seconds, if it belongs to a single point in time.
     pub at: Option<f64>,
 }
 
@@ -24,8 +24,8 @@ pub(super) enum Values<'a> {
     /// Latencies or waits, in the order in which they ended.
     Times(Vec<Time>),
     /// A level or a rate.
-    Course(Course<'a>),
-    /// What was added to a running total after `from`, up to and including `until`.
+    TimeSeries(TimeSeries<'a>),
+    /// The increase of a running total after `from`, up to and including `until`.
     Count {
         total: Cow<'a, Steps>,
         from: SimTime,
@@ -34,27 +34,27 @@ pub(super) enum Values<'a> {
 }
 
 /// A level or a rate over time.
-pub(super) struct Course<'a> {
+pub(super) struct TimeSeries<'a> {
     steps: Cow<'a, Steps>,
-    shape: Shape,
+    kind: CurveKind,
     from: SimTime,
     until: SimTime,
-    /// The value of `steps` that is 1 in the measure's unit.
+    /// The divisor that converts a value of `steps` to the measure's unit.
     unit: f64,
-    /// For a rate, the nanoseconds that each value covers. It is dated at their end.
+    /// For a rate, the nanoseconds that each value covers. A value is reported at the end of its interval.
     interval: u64,
     /// For a rate, the total divided by the time.
     mean: Option<f64>,
 }
 
 impl<'a> Values<'a> {
-    /// The values of a level, a rate or a count; none if the measure names something that never appeared.
+    /// The values of a level, a rate or a count. `None` if the measure's subject never appeared.
     pub fn of(exact: &'a Exact, measure: &Measure, from: SimTime, until: SimTime) -> Option<Values<'a>> {
         let quantity = match measure.quantity {
             Quantity::MemberSeconds => Quantity::Members,
             quantity => quantity,
         };
-        let is_zero_if_absent = quantity.whose() == Whose::Programs
+        let is_zero_if_absent = quantity.subject_kind() == SubjectKind::Programs
             || matches!(
                 quantity,
                 Quantity::Committed | Quantity::Reassigning | Quantity::LeftToCopy
@@ -72,12 +72,12 @@ impl<'a> Values<'a> {
             _ => 1.0,
         };
         let interval = exact.interval;
-        Some(match measure.quantity.reading() {
-            Reading::Count => {
-                // Nothing is counted in an instant, so `at` means the interval that ends then.
+        Some(match measure.quantity.metric_kind() {
+            MetricKind::Count => {
+                // A count needs a period, so `at` means the interval that ends at that time.
                 let is_instant = measure.until == Some(measure.from);
                 let from = match measure.quantity {
-                    // A cost is what has run up by then.
+                    // A cost accumulates from the start of the trial.
                     Quantity::MemberSeconds if is_instant => SimTime(0),
                     _ if is_instant => SimTime(from.0.saturating_sub(interval)),
                     _ => from,
@@ -92,10 +92,10 @@ impl<'a> Values<'a> {
                     until: end_of_millisecond(until),
                 }
             }
-            // The counters of network cards are read once an interval.
-            Reading::Rate if matches!(quantity, Quantity::BytesIn | Quantity::BytesOut) => {
+            // The network counters are read once per interval.
+            MetricKind::Rate if matches!(quantity, Quantity::BytesIn | Quantity::BytesOut) => {
                 let from = SimTime(from.0.next_multiple_of(interval));
-                Values::Course(Course::rate(
+                Values::TimeSeries(TimeSeries::rate(
                     &steps,
                     from,
                     SimTime(until.0 - until.0 % interval),
@@ -103,10 +103,10 @@ impl<'a> Values<'a> {
                     unit,
                 ))
             }
-            Reading::Rate => Values::Course(Course::rate(&steps, from, until, interval, unit)),
-            Reading::Level | Reading::Time => Values::Course(Course {
+            MetricKind::Rate => Values::TimeSeries(TimeSeries::rate(&steps, from, until, interval, unit)),
+            MetricKind::Level | MetricKind::Time => Values::TimeSeries(TimeSeries {
                 steps,
-                shape: shape_of(quantity),
+                kind: curve_kind_of(quantity),
                 from,
                 until,
                 unit,
@@ -116,13 +116,13 @@ impl<'a> Values<'a> {
         })
     }
 
-    /// What a measure makes of its values.
+    /// Aggregates the values into the measure's figure.
     pub fn figure(&self, measure: &Measure, is_cut_off: bool) -> Option<Figure> {
-        if let (Values::Course(course), Some(period)) = (self, measure.sustained) {
-            return course.sustained(measure, period.as_nanos() as u64, is_cut_off);
+        if let (Values::TimeSeries(series), Some(period)) = (self, measure.sustained) {
+            return series.sustained(measure, period.as_nanos() as u64, is_cut_off);
         }
         if measure.quantity.is_wait() {
-            // That nobody waited is good to know; that no record was timed is not.
+            // No wait at all is a valid result of 0, whereas no latency sample means that nothing was measured.
             return self
                 .aggregate(measure.aggregate.unwrap_or(Aggregate::Max))
                 .or(Some(Figure::overall(0.0)));
@@ -134,7 +134,7 @@ impl<'a> Values<'a> {
                 || self.aggregate(Aggregate::Min),
                 || self.aggregate(Aggregate::Max),
             ),
-            None if measure.quantity.reading() == Reading::Rate => self.aggregate(Aggregate::Mean),
+            None if measure.quantity.metric_kind() == MetricKind::Rate => self.aggregate(Aggregate::Mean),
             None => self.aggregate(Aggregate::Max),
         }
     }
@@ -142,13 +142,13 @@ impl<'a> Values<'a> {
     pub fn aggregate(&self, aggregate: Aggregate) -> Option<Figure> {
         match self {
             Values::Times(times) => aggregate_times(times, aggregate),
-            Values::Course(course) => Some(course.aggregate(course.curve(), aggregate)),
+            Values::TimeSeries(series) => Some(series.aggregate(series.curve(), aggregate)),
             Values::Count { total, from, until } => Some(Figure::overall(total.growth(*from, *until) as f64)),
         }
     }
 
     /// The `extreme` value in each bucket of `width` nanoseconds. For a count, it is the total at the bucket's end.
-    pub fn thinned(&self, width: u64, extreme: Aggregate) -> Vec<Figure> {
+    pub fn downsampled(&self, width: u64, extreme: Aggregate) -> Vec<Figure> {
         let buckets = |from: SimTime, until: SimTime| {
             let starts = (from.0..until.0).step_by(width as usize);
             starts.map(move |start| (SimTime(start), SimTime(start + width).min(until)))
@@ -158,9 +158,9 @@ impl<'a> Values<'a> {
                 let chunks = times.chunk_by(|one, next| one.at.0 / width == next.at.0 / width);
                 chunks.filter_map(|times| aggregate_times(times, extreme)).collect()
             }
-            Values::Course(course) => buckets(course.from, course.until)
-                .map(|(start, end)| Curve::new(&course.steps, course.shape, start, SimTime(end.0 - 1)))
-                .map(|curve| course.aggregate(curve, extreme))
+            Values::TimeSeries(series) => buckets(series.from, series.until)
+                .map(|(start, end)| Curve::new(&series.steps, series.kind, start, SimTime(end.0 - 1)))
+                .map(|curve| series.aggregate(curve, extreme))
                 .collect(),
             Values::Count { total, from, until } => buckets(*from, *until)
                 .map(|(_, end)| Figure::at(end, total.growth(*from, end) as f64))
@@ -169,9 +169,10 @@ impl<'a> Values<'a> {
     }
 }
 
-impl Course<'_> {
-    /// The rate of a total in consecutive intervals from `from` on. The last one reaches back to be a whole interval.
-    fn rate(total: &Steps, from: SimTime, until: SimTime, interval: u64, unit: f64) -> Course<'static> {
+impl TimeSeries<'_> {
+    /// The rate of a total in consecutive intervals from `from` on. The last interval extends backwards to have the
+    /// full length.
+    fn rate(total: &Steps, from: SimTime, until: SimTime, interval: u64, unit: f64) -> TimeSeries<'static> {
         let until = until.max(SimTime(interval));
         let from = from.min(SimTime(until.0 - interval));
         let mut starts = total.cursor(from);
@@ -182,9 +183,9 @@ impl Course<'_> {
             let count = ends.advance_to(end) - starts.advance_to(SimTime(end.0 - interval));
             counts.set(SimTime(start), count.max(0));
         }
-        Course {
+        TimeSeries {
             steps: Cow::Owned(counts),
-            shape: Shape::Level,
+            kind: CurveKind::Level,
             from,
             until,
             unit: unit * interval as f64 / 1e9,
@@ -194,7 +195,7 @@ impl Course<'_> {
     }
 
     fn curve(&self) -> Curve<'_> {
-        Curve::new(&self.steps, self.shape, self.from, self.until)
+        Curve::new(&self.steps, self.kind, self.from, self.until)
     }
 
     fn aggregate(&self, curve: Curve<'_>, aggregate: Aggregate) -> Figure {
@@ -211,7 +212,7 @@ impl Course<'_> {
         )
     }
 
-    /// The worst value that held for `nanos`, or throughout a shorter period.
+    /// The worst value that held for `nanos`, or for the whole period if that is shorter.
     fn sustained(&self, measure: &Measure, nanos: u64, is_cut_off: bool) -> Option<Figure> {
         let curve = self.curve();
         let nanos = if is_cut_off { nanos } else { nanos.min(curve.nanos()) };
@@ -240,7 +241,7 @@ impl Figure {
     }
 }
 
-/// The extreme that decides a measure with bounds.
+/// The lowest or the highest value, whichever decides a bounded measure.
 fn worst(
     measure: &Measure,
     lowest: impl FnOnce() -> Option<Figure>,

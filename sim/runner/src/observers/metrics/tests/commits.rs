@@ -1,4 +1,4 @@
-//! When an offset commit lowers a group's lag.
+//! Tests when an offset commit lowers a group's lag.
 
 use broker_core::config::KafkaVersion;
 use broker_core::types::{ProducerId, TopicName};
@@ -20,7 +20,7 @@ impl Feed {
     /// A coordinator appends a commit of `billing` for `orders/0` at `log_offset`.
     pub(super) fn commit(&mut self, ms: u64, node: NodeId, log_offset: i64, offset: i64) {
         self.store(ms, (node, node), (OFFSETS, log_offset), batch_of(1, &[]));
-        self.fact(ms, node, committed(log_offset, offset));
+        self.event(ms, node, committed(log_offset, offset));
     }
 }
 
@@ -35,8 +35,8 @@ fn committed(log_offset: i64, offset: i64) -> Event {
     })
 }
 
-/// Takes one step a second, each `NODE VERB OFFSET`, and returns the log offsets of the commits that were served. With a
-/// `timeout` in seconds, the brokers are those of Kafka 3.9.
+/// Runs one step per second, each written as `NODE ACTION OFFSET`, and returns the log offsets of the commits that were
+/// served. With a `timeout` in seconds, the brokers behave like Kafka 3.9.
 fn served(timeout: Option<u64>, steps: &str) -> Vec<i64> {
     let mut feed = Feed::new(1_000);
     if let Some(seconds) = timeout {
@@ -57,28 +57,28 @@ fn served(timeout: Option<u64>, steps: &str) -> Vec<i64> {
             "appends" => feed.commit(ms, node, offset, offset),
             "writes" => feed.store(ms, (node, node), (OFFSETS, offset), batch_of(1, &[])),
             "copies" => feed.store(ms, (node, BROKER), (OFFSETS, offset), batch_of(1, &[])),
-            "traces" => feed.fact(ms, node, committed(offset, offset)),
+            "traces" => feed.event(ms, node, committed(offset, offset)),
             "loads" => {
-                let fact = trace::CoordinatorLoaded {
+                let event = trace::CoordinatorLoaded {
                     partition: OFFSETS,
                     leader_epoch: LeaderEpoch(node.0 as i32 - 1),
                     end: Offset(offset),
                     digest: 0,
                 };
-                feed.fact(ms, node, Event::CoordinatorLoaded(fact));
+                feed.event(ms, node, Event::CoordinatorLoaded(event));
             }
             "marks" => {
                 feed.store(ms, (node, node), (OFFSETS, offset), batch_of(1, &[]));
-                let fact = trace::TxnOffsetApplied {
+                let event = trace::TxnOffsetApplied {
                     group: "billing".into(),
                     partition: orders(0),
                     offset: Offset(offset),
                     producer_id: ProducerId(1),
                     at: (OFFSETS, Offset(offset)),
                 };
-                feed.fact(ms, node, Event::TxnOffsetApplied(fact));
+                feed.event(ms, node, Event::TxnOffsetApplied(event));
             }
-            verb => panic!("unknown verb {verb}"),
+            action => panic!("unknown verb {action}"),
         }
     }
     let groups = feed.0.model.view().groups(at(60_000).time);

@@ -1,4 +1,4 @@
-//! Figures and measures come from events, whatever the width of the buckets.
+//! Tests that figures and measures come from events, regardless of the bucket width.
 
 use reports::figures::Unfinished;
 use sim_scenario::scenario::parse::parse;
@@ -6,7 +6,7 @@ use sim_scenario::scenario::parse::parse;
 use super::*;
 
 impl Feed {
-    /// `readers` stand at the start of `orders`.
+    /// A feed with the topic `orders`, and `readers` positioned at its start.
     pub(super) fn with_topic() -> Feed {
         let mut feed = Feed::new(500);
         feed.create(0, "orders", orders(0).topic);
@@ -18,14 +18,14 @@ impl Feed {
         self.entry(
             ms,
             READER,
-            What::Sought(Sought {
+            What::SeekInvoked(SeekInvoked {
                 partition: orders(0),
                 to: Offset(offset),
             }),
         );
     }
 
-    /// One record is sent at `ms`, and is committed and acknowledged after `wait`.
+    /// Sends a record at `ms`, which is committed and acknowledged after `wait`.
     fn write(&mut self, ms: u64, wait: u64, offset: i64) {
         let record = sent_record(offset as u64 + 1, false);
         let mut batch = BatchBuilder::new();
@@ -55,7 +55,7 @@ impl Feed {
         self.entry(ms, READER, What::Polled(vec![record]));
     }
 
-    /// Ends the load at `load_ms`, and the trial 20 s later. It had one fault between these seconds.
+    /// Ends the load at `load_ms`, and the trial 20 s later. Adds one fault from `from` to `to`, in seconds.
     fn finish_with_fault(mut self, from: f64, to: f64, load_ms: u64) -> Series {
         self.environment(load_ms, BROKER, Environment::Healed);
         let mut series = self.finish(load_ms + 20_000);
@@ -166,7 +166,7 @@ fn a_group_is_not_set_back_by_a_topic_that_it_does_not_read() {
     feed.entry(
         0,
         AUDITOR,
-        What::Sought(Sought {
+        What::SeekInvoked(SeekInvoked {
             partition,
             to: Offset(0),
         }),

@@ -5,8 +5,8 @@ use broker_core::types::{
     GroupEpoch, GroupId, LeaderEpoch, Offset, PartitionEpoch, PartitionIndex, Timestamp, TopicId,
 };
 use sim_events::history::{
-    At, Effect, Entry, Environment, Observer, PolledRecord, ProcessEnded, ProcessOutcome, Processing, SendFailed,
-    SendUnknown, SendsOk, SentRecord, Sought, Uid, What,
+    At, Effect, Entry, Environment, Observer, PolledRecord, ProcessEnded, ProcessOutcome, Processing, SeekInvoked,
+    SendFailed, SendUnknown, SendsOk, SentRecord, Uid, What,
 };
 
 use super::*;
@@ -24,7 +24,6 @@ const OTHER_READER: NodeId = NodeId(1002);
 const AUDITOR: NodeId = NodeId(1003);
 const BROKER: NodeId = NodeId(1);
 
-/// A record of this number.
 pub(super) fn sent_record(uid: u64, is_probe: bool) -> SentRecord {
     SentRecord {
         uid: Uid(uid),
@@ -47,7 +46,7 @@ fn batch_of(count: i64, headers: &[Header]) -> RecordBatch {
     builder.build()
 }
 
-/// Feeds one trial, with times in milliseconds.
+/// Feeds the events of one trial to [`Metrics`]. Times are in milliseconds.
 struct Feed(Metrics);
 
 impl Feed {
@@ -72,8 +71,8 @@ impl Feed {
         });
     }
 
-    fn fact(&mut self, ms: u64, node: NodeId, event: Event) {
-        self.0.fact(at(ms), node, &event);
+    fn event(&mut self, ms: u64, node: NodeId, event: Event) {
+        self.0.event(at(ms), node, &event);
     }
 
     fn send(&mut self, ms: u64) {
@@ -82,18 +81,18 @@ impl Feed {
     }
 
     fn create(&mut self, ms: u64, name: &str, topic: TopicId) {
-        let fact = trace::TopicCreated {
+        let event = trace::TopicCreated {
             offset: Offset(topic.0 as i64),
             name: name.into(),
             topic,
             config: Box::default(),
         };
-        self.fact(ms, BROKER, Event::TopicCreated(fact));
+        self.event(ms, BROKER, Event::TopicCreated(event));
     }
 
-    /// Broker *n* leads in epoch *n* - 1, and has a log that ends at `end`.
+    /// Makes `node` the leader, with a log that ends at `end`. Broker *n* leads in epoch *n* - 1.
     fn lead(&mut self, ms: u64, node: NodeId, partition: TopicPartition, end: i64) {
-        let fact = trace::BecameLeader {
+        let event = trace::BecameLeader {
             partition,
             leader_epoch: LeaderEpoch(node.0 as i32 - 1),
             partition_epoch: PartitionEpoch(0),
@@ -102,10 +101,10 @@ impl Feed {
             isr: vec![node],
             log: Box::default(),
         };
-        self.fact(ms, node, Event::BecameLeader(fact));
+        self.event(ms, node, Event::BecameLeader(event));
     }
 
-    /// A node appends a batch of the broker `leader`.
+    /// `node` appends a batch that `leader` wrote.
     fn store(&mut self, ms: u64, (node, leader): (NodeId, NodeId), at: (TopicPartition, i64), batch: RecordBatch) {
         let appended = trace::Appended {
             partition: at.0,
@@ -116,19 +115,19 @@ impl Feed {
             },
             batch: batch.stamped(Offset(at.1), LeaderEpoch(leader.0 as i32 - 1)),
         };
-        self.fact(ms, node, Event::Appended(appended));
+        self.event(ms, node, Event::Appended(appended));
     }
 
     /// A leader's high watermark reaches `to`.
     fn replicate(&mut self, ms: u64, node: NodeId, partition: TopicPartition, to: i64) {
-        let fact = trace::HighWatermarkChanged {
+        let event = trace::HighWatermarkChanged {
             partition,
             role: ReplicaRole::Leader,
             leader_epoch: LeaderEpoch(node.0 as i32 - 1),
             from: Offset::ZERO,
             to: Offset(to),
         };
-        self.fact(ms, node, Event::HighWatermarkChanged(fact));
+        self.event(ms, node, Event::HighWatermarkChanged(event));
     }
 
     /// The leader appends the records up to `to` that it lacks, and commits them.
@@ -151,7 +150,7 @@ impl Feed {
         let (node, role) = replica;
         let (from, to) = (Offset(from), Offset(to));
         let leader_epoch = LeaderEpoch(0);
-        self.fact(
+        self.event(
             ms,
             node,
             Event::HighWatermarkChanged(trace::HighWatermarkChanged {
@@ -222,7 +221,7 @@ fn rates_count_each_record_in_the_bucket_of_its_event() {
     feed.high_watermark(100, orders(1), 0, 1);
     feed.high_watermark(700, orders(0), 2, 7);
     feed.poll(600, READER, &[(orders(0), 0), (orders(0), 1), (orders(1), 0)]);
-    // A redelivery was given to the program too.
+    // A redelivery counts as consumed too.
     feed.poll(1400, READER, &[(orders(0), 1)]);
     let series = feed.finish(2000);
     assert_eq!(series.bucket_seconds, 0.5);
@@ -243,7 +242,7 @@ fn only_a_data_partition_s_leader_commits_and_never_twice() {
     }
     feed.high_watermark_as((follower, ReplicaRole::Follower), 200, orders(0), 0, 13);
     feed.replicate(300, BROKER, orders(0), 10);
-    // The next leader did not know yet how far the high watermark was.
+    // The next leader starts with a stale high watermark.
     feed.lead(1200, next_leader, orders(0), 13);
     feed.replicate(1300, next_leader, orders(0), 8);
     feed.replicate(1400, next_leader, orders(0), 13);
@@ -262,7 +261,7 @@ fn lag_is_what_is_committed_and_not_yet_given_to_the_group() {
     // After a restart the group goes on from its committed offset, behind where it was.
     feed.poll(3500, READER, &[(orders(0), 4)]);
     feed.high_watermark(4500, orders(0), 10, 20);
-    // Someone unknown reads without being anybody's lag.
+    // A read by an unknown node affects nobody's lag.
     feed.poll(4600, BROKER, &[(orders(0), 19)]);
     let series = feed.finish(5000);
     assert_eq!(
@@ -289,16 +288,16 @@ fn a_consumer_that_never_gets_a_record_is_behind_from_where_it_began() {
             leader_epoch: None,
         })
     };
-    feed.fact(1500, READER, reset(orders(0), 0));
-    // Reading from the latest record on: what came before is nobody's lag.
-    feed.fact(1500, AUDITOR, reset(orders(0), 4));
+    feed.event(1500, READER, reset(orders(0), 0));
+    // A reader that starts at the latest offset has no lag from earlier records.
+    feed.event(1500, AUDITOR, reset(orders(0), 4));
     feed.high_watermark(2500, orders(0), 4, 9);
     // A partition that nothing was committed in, and a position beyond the end.
-    feed.fact(1500, READER, reset(orders(2), 3));
+    feed.event(1500, READER, reset(orders(2), 3));
     feed.entry(
         2500,
         READER,
-        What::Sought(Sought {
+        What::SeekInvoked(SeekInvoked {
             partition: orders(1),
             to: Offset(3),
         }),
@@ -320,7 +319,7 @@ fn records_that_close_a_trial_count_nowhere() {
     let mut feed = Feed::new(1000);
     let uid = Uid(7);
     let sent = sent_record(uid.0, true);
-    feed.fact(
+    feed.event(
         100,
         READER,
         Event::PositionReset(trace::PositionReset {
@@ -333,8 +332,8 @@ fn records_that_close_a_trial_count_nowhere() {
     );
     feed.high_watermark(500, orders(0), 0, 3);
     feed.entry(600, PRODUCER, What::SendInvoked(sent));
-    // The probe is at offset 3, behind it come two more records.
-    let probe = batch_of(1, &[sim_events::mark::of_probe(uid)]);
+    // The probe is at offset 3, followed by two more records.
+    let probe = batch_of(1, &[sim_events::record_tags::probe_header(uid)]);
     feed.store(1500, (BROKER, BROKER), (orders(0), 3), probe);
     feed.replicate(1500, BROKER, orders(0), 4);
     feed.high_watermark(1500, orders(0), 4, 6);
@@ -413,7 +412,7 @@ fn bands_open_and_close_with_the_environments_events() {
     );
     feed.environment(2000, BROKER, Started);
     feed.environment(2500, BROKER, FaultEnded(fault("slow disk broker 1, 10x")));
-    // Resumed never comes for a paused process that is killed: its start ends both.
+    // A paused process that is killed never gets `Resumed`: its restart ends both bands.
     feed.environment(3000, BROKER, Paused);
     feed.environment(3500, BROKER, PowerLost { lost_bytes: 7 });
     feed.environment(4000, BROKER, Started);
@@ -474,10 +473,10 @@ fn a_group_is_behind_its_committed_position_and_owns_its_partitions_for_a_time()
     feed.start_coordinator();
     feed.high_watermark(1_000, partition, 0, 10);
     let metrics = &mut feed.0;
-    metrics.fact(at(1), NodeId(1), &stable);
-    metrics.fact(at(1), NodeId(1), &stable);
-    metrics.fact(at(2), NodeId(7), &assigned);
-    metrics.fact(at(2), NodeId(7), &begins);
+    metrics.event(at(1), NodeId(1), &stable);
+    metrics.event(at(1), NodeId(1), &stable);
+    metrics.event(at(2), NodeId(7), &assigned);
+    metrics.event(at(2), NodeId(7), &begins);
     feed.commit(3_000, BROKER, 0, 4);
     feed.replicate(3_000, BROKER, commits::OFFSETS, 1);
     let mut metrics = feed.0;

@@ -12,15 +12,15 @@ impl Feed {
     /// A node applies the metadata record at `offset`, which adds the new broker or else ends the move.
     pub(super) fn applies(&mut self, ms: u64, node: NodeId, offset: i64, is_moving: bool) {
         if is_moving {
-            let mut fact = trace::PartitionReassigning {
+            let mut event = trace::PartitionReassigning {
                 offset: Offset(offset),
                 partition: MOVED,
                 reassignment: Default::default(),
             };
-            fact.reassignment.adding.push(NEW);
-            self.fact(ms, node, Event::PartitionReassigning(fact));
+            event.reassignment.adding.push(NEW);
+            self.event(ms, node, Event::PartitionReassigning(event));
         }
-        let fact = trace::PartitionChanged {
+        let event = trace::PartitionChanged {
             offset: Offset(offset),
             partition: MOVED,
             replicas: vec![BROKER, NEW],
@@ -30,7 +30,7 @@ impl Feed {
             partition_epoch: PartitionEpoch(0),
             elr: Box::default(),
         };
-        self.fact(ms, node, Event::PartitionChanged(fact));
+        self.event(ms, node, Event::PartitionChanged(event));
     }
 
     fn operations(self, end_ms: u64) -> Operations {
@@ -50,9 +50,9 @@ fn a_move_has_the_committed_records_left_that_retention_has_not_deleted() {
         to: Offset(25),
         cause: StartCause::Age,
     };
-    feed.fact(350, BROKER, Event::LogStartRaised(deleted));
+    feed.event(350, BROKER, Event::LogStartRaised(deleted));
     feed.applies(450, BROKER, 11, false);
-    // A node that is behind does not begin the move again.
+    // A lagging node that applies the old record does not restart the move.
     feed.applies(550, NEW, 10, true);
     let moves = feed.operations(600).moves;
     assert_eq!(moves[0].partitions, [0, 1, 1, 1, 0, 0]);

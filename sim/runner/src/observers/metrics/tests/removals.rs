@@ -27,7 +27,7 @@ fn deleted_records_leave_the_lag_but_not_the_offset_lag() {
         to: Offset(7),
         cause: StartCause::Age,
     };
-    feed.fact(2_500, BROKER, Event::LogStartRaised(raised));
+    feed.event(2_500, BROKER, Event::LogStartRaised(raised));
     assert_eq!(lag_and_offset_lag(feed), [[8, 8, 3, 3], [8, 8, 8, 8]]);
 }
 
@@ -38,7 +38,7 @@ fn a_recreated_topic_has_only_its_own_lag() {
         offset: Offset(150),
         topic: orders(0).topic,
     };
-    feed.fact(1_500, BROKER, Event::TopicDeleted(deleted));
+    feed.event(1_500, BROKER, Event::TopicDeleted(deleted));
     let partition = TopicPartition::new(TopicId(300), 0);
     feed.create(2_100, "orders", partition.topic);
     feed.high_watermark(2_500, partition, 0, 4);

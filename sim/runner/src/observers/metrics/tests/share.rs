@@ -63,15 +63,15 @@ fn the_series_follow_the_current_leader() {
         ),
         (5, 2, SharePartitionChange::StartMoved { to: Offset(6) }),
     ] {
-        let fact = SharePartitionChanged {
+        let event = SharePartitionChanged {
             group: "queue".into(),
             partition: jobs(),
             change,
         };
-        feed.fact(
+        feed.event(
             second * 1_000,
             NodeId(broker),
-            Event::SharePartitionChanged(Box::new(fact)),
+            Event::SharePartitionChanged(Box::new(event)),
         );
     }
     let series = feed.finish(5_000);

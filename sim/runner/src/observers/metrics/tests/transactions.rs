@@ -12,12 +12,12 @@ impl Feed {
         self.store(ms, (node, node), (orders(0), offset), batch);
     }
 
-    /// `READER` reads committed records and `AUDITOR` all. Both stay at offset 0.
+    /// A feed in which `READER` uses `read_committed` and `AUDITOR` uses `read_uncommitted`. Both stay at offset 0.
     fn with_readers() -> Feed {
         let mut feed = Feed::new(1_000);
         let (partition, zero) = (orders(0), Offset::ZERO);
         for reader in [READER, AUDITOR] {
-            feed.entry(0, reader, What::Sought(Sought { partition, to: zero }));
+            feed.entry(0, reader, What::SeekInvoked(SeekInvoked { partition, to: zero }));
         }
         let served = trace::FetchServed {
             partition,
@@ -31,7 +31,7 @@ impl Feed {
                 aborted: Vec::new(),
             })),
         };
-        feed.fact(0, BROKER, Event::FetchServed(served));
+        feed.event(0, BROKER, Event::FetchServed(served));
         feed
     }
 }

@@ -1,4 +1,4 @@
-//! How long records take, and how long partitions take none.
+//! Measures record latencies, and the gaps in which a partition makes no progress.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,7 +9,7 @@ use broker_core::trace::{self, Event};
 use broker_core::types::{NodeId, TopicId, TopicName, TopicPartition};
 use reports::latency::{Distribution, Latencies, Span};
 use reports::record::{LatencyPart, LatencySeries};
-use sim_check::view::Life;
+use sim_check::view::RecordTiming;
 use sim_events::history::{
     Entry, PolledRecord, ProcessEnded, ProcessOutcome, SendFailed, SendUnknown, SendsOk, SimTime, Uid, What,
 };
@@ -21,49 +21,50 @@ use super::gaps::Gaps;
 use super::samples::{Samples, Time, rank};
 use super::start_up::Early;
 
-/// Says where the latencies of a record begin, if it has any.
-type Lives<'a> = &'a dyn Fn(Uid) -> Option<Life>;
+/// Looks up the times from which a record's latencies count. `None` if the record is not timed.
+type Lives<'a> = &'a dyn Fn(Uid) -> Option<RecordTiming>;
 
-/// Takes the times of a trial. Feed it every fact and every entry in order, then take [`Stopwatch::finish`].
+/// Measures the latencies of one trial. Feed it every event and history entry in order, then call
+/// [`Stopwatch::finish`].
 #[derive(Default)]
 pub(crate) struct Stopwatch {
-    /// Records that are sent before are not timed.
+    /// Records sent before this time are not timed.
     warm_up: SimTime,
     programs: SortedMap<NodeId, String>,
     topics: SortedMap<TopicId, TopicName>,
-    taken: Taken,
-    /// For their acknowledgement.
+    measurements: Measurements,
+    /// The wait for acknowledgements in each partition.
     waits: IndexedMap<TopicPartition, Wait>,
-    /// For the programs of a name to process them.
+    /// The wait for processing, by program and partition. The node stands for all instances of its program.
     unprocessed: IndexedMap<(NodeId, TopicPartition), Wait>,
-    /// The first node of the same name, for each.
-    first_of_name: IndexedMap<NodeId, NodeId>,
-    /// The retries that each program has received. It polls one again and again until it is due.
+    /// Maps each node to the first node of the same program.
+    first_of_program: IndexedMap<NodeId, NodeId>,
+    /// The retries that each program has already received. A program polls a retry repeatedly until it is due.
     polled_retries: BTreeSet<(Option<NodeId>, Option<Uid>)>,
     /// The send times of the records of one batch. The buffer is reused.
     batch: Vec<SimTime>,
 }
 
-/// The times so far.
+/// The latencies measured so far.
 #[derive(Default)]
-struct Taken {
+struct Measurements {
     early: Early,
-    /// In the order of [`SPANS`]. Those in `by_client` are added at the end.
+    /// The overall distributions, in the order of [`SPANS`]. The ones in `by_client` are added at the end.
     latencies: [Option<Distribution>; SPANS.len()],
-    /// Whether `each` is kept.
+    /// Whether individual samples are kept in `each`.
     keeps_each: bool,
     /// When the load ends.
     end: SimTime,
     longest: SortedMap<(Span, TopicId), Longest>,
     each: IndexedMap<(Quantity, Option<NodeId>, Route), Samples>,
-    /// Otherwise, only the distribution of each client with each topic is.
+    /// Without `keeps_each`, only one distribution per client and topic is kept.
     by_client: IndexedMap<(Quantity, Option<NodeId>, TopicId), Distribution>,
 }
 
-/// The longest waits of each topic's records, by its name.
+/// The longest waits of records, by span and topic name.
 pub(crate) type Waits = BTreeMap<(Span, String), Longest>;
 
-/// Waits below [`Longest::LEAST`] count as none.
+/// The longest waits of a topic's records. Waits below [`Longest::MIN`] count as zero.
 #[derive(Clone, Copy, PartialEq, Debug, Default)]
 pub(crate) struct Longest {
     pub ever: Duration,
@@ -72,7 +73,7 @@ pub(crate) struct Longest {
 }
 
 impl Longest {
-    pub const LEAST: Duration = Duration::from_secs(1);
+    pub const MIN: Duration = Duration::from_secs(1);
 
     fn add(&mut self, other: Longest) {
         (self.ever, self.at_end) = (self.ever.max(other.ever), self.at_end.max(other.at_end));
@@ -82,18 +83,18 @@ impl Longest {
 /// The topic of a record, and that of its original if it is a retry.
 type Route = (TopicId, Option<TopicId>);
 
-/// Since when records of a partition wait and none is served.
+/// Tracks how long a partition's records have been waiting without any being served.
 #[derive(Default)]
 struct Wait {
-    /// When the last one was.
+    /// When a record was last served.
     served: SimTime,
-    /// From when to when records waited, and failed in the end.
+    /// The period in which records waited and then failed.
     failed: Option<(SimTime, SimTime)>,
-    /// Only for acknowledgements.
+    /// The gaps between writes. Only used for acknowledgements.
     gaps: Gaps,
 }
 
-/// All times of a trial.
+/// All latencies and waits of a trial.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Times {
     early: Early,
@@ -102,29 +103,29 @@ pub struct Times {
     parts: Vec<Part>,
     /// The latencies by program and topic, in a trial that has no `parts`.
     by_client: Vec<(Span, String, String, Distribution)>,
-    /// When each level and count changed. [`Metrics::finish`](super::Metrics::finish) adds it.
+    /// The exact changes of each level and count. [`Metrics::finish`](super::Metrics::finish) sets this.
     pub(super) exact: Option<Box<Exact>>,
 }
 
-/// The times of one program with one topic.
+/// The samples of one quantity, for one program and topic.
 #[derive(Clone, PartialEq, Debug)]
 struct Part {
     quantity: Quantity,
-    /// Empty for what is the topic's alone.
+    /// Empty for quantities that belong to the topic alone.
     program: String,
     topic: String,
-    /// For retries, the topic of their originals. The times count for both topics.
+    /// For retries, the topic of their originals. The samples count for both topics.
     first_topic: Option<String>,
-    /// Whether the times begin with the Produce request, and so leave out the wait in the producer.
+    /// Whether the latencies start at the Produce request, and so omit the wait in the producer.
     is_from_request: bool,
-    /// Those of each topic id, in the order in which they were done.
+    /// One list of samples per topic id, each ordered by end time.
     times: Vec<PackedVec<Time>>,
 }
 
-/// What a timer takes, in the order in which [`Span`] declares it.
+/// The spans that are measured, in the declaration order of [`Span`].
 const SPANS: [Span; 3] = [Span::Publish, Span::EndToEnd, Span::Processed];
 
-/// Which latency a quantity is, if any.
+/// The span that a quantity measures. `None` if it is not a latency.
 fn span_of(quantity: Quantity) -> Option<Span> {
     match quantity {
         Quantity::PublishLatency => Some(Span::Publish),
@@ -138,37 +139,37 @@ impl Stopwatch {
     /// See [`Timer::new`](super::Timer::new).
     pub fn new(warm_up: SimTime, programs: SortedMap<NodeId, String>, keeps_each: bool) -> Stopwatch {
         let mut names: SortedMap<&str, NodeId> = SortedMap::new();
-        let mut first_of_name = IndexedMap::new();
+        let mut first_of_program = IndexedMap::new();
         for (node, name) in &programs {
-            first_of_name.insert(*node, *names.entry(name).or_insert(*node));
+            first_of_program.insert(*node, *names.entry(name).or_insert(*node));
         }
         Stopwatch {
             warm_up,
-            first_of_name,
+            first_of_program,
             programs,
-            taken: Taken {
+            measurements: Measurements {
                 keeps_each,
-                ..Taken::default()
+                ..Measurements::default()
             },
             ..Stopwatch::default()
         }
     }
 
-    /// The same for a load that ends at this time.
+    /// Sets the time at which the load ends.
     pub fn until(mut self, end: SimTime) -> Stopwatch {
-        self.taken.end = end;
+        self.measurements.end = end;
         self
     }
 
-    /// A machine stated a fact.
+    /// Observes an event that a node emitted.
     #[inline]
-    pub fn fact(&mut self, event: &Event) {
+    pub fn event(&mut self, event: &Event) {
         if let Event::TopicCreated(trace::TopicCreated { name, topic, .. }) = event {
             self.topics.entry(*topic).or_insert_with(|| name.clone());
         }
     }
 
-    /// A line was added to the history.
+    /// Observes a history entry.
     pub fn entry(&mut self, entry: &Entry, lives: Lives<'_>) {
         let now = entry.at.time;
         let warm_up = self.warm_up;
@@ -187,12 +188,15 @@ impl Stopwatch {
         }
     }
 
-    /// The node that stands for all instances of the entry's program, if times are kept by program.
+    /// The node that represents all instances of the entry's program. Without `keeps_each`, the entry's own node.
     fn program(&self, entry: &Entry) -> NodeId {
-        if !self.taken.keeps_each {
+        if !self.measurements.keeps_each {
             return entry.process;
         }
-        self.first_of_name.get(&entry.process).copied().unwrap_or(entry.process)
+        self.first_of_program
+            .get(&entry.process)
+            .copied()
+            .unwrap_or(entry.process)
     }
 
     fn acknowledged(&mut self, now: SimTime, process: NodeId, ok: &SendsOk, lives: Lives<'_>) {
@@ -203,15 +207,15 @@ impl Stopwatch {
             }
         }
         let route = (ok.partition.topic, None);
-        self.taken
+        self.measurements
             .add(Quantity::PublishLatency, Some(process), route, now, &self.batch);
-        if self.taken.keeps_each
+        if self.measurements.keeps_each
             && let Some(&first) = self.batch.iter().min()
         {
             let wait = self.waits.entry(ok.partition).or_default();
             let revealed = wait.gaps.written(first, now);
             let since = wait.serve(first, now).min(SimTime(now.0 - revealed));
-            self.taken.add(Quantity::Gap, None, route, now, &[since]);
+            self.measurements.add(Quantity::Gap, None, route, now, &[since]);
         }
     }
 
@@ -228,13 +232,14 @@ impl Stopwatch {
                     self.batch.push(life.offered);
                 } else if self
                     .polled_retries
-                    .insert((self.first_of_name.get(&process).copied(), record.uid))
+                    .insert((self.first_of_program.get(&process).copied(), record.uid))
                 {
-                    self.taken
+                    self.measurements
                         .add(LATENCY, Some(process), (topic, life.first_topic), now, &[life.offered]);
                 }
             }
-            self.taken.add(LATENCY, Some(process), (topic, None), now, &self.batch);
+            self.measurements
+                .add(LATENCY, Some(process), (topic, None), now, &self.batch);
         }
     }
 
@@ -245,38 +250,38 @@ impl Stopwatch {
         };
         if ended.outcome == ProcessOutcome::Processed {
             let route = (partition.topic, life.first_topic);
-            self.taken
+            self.measurements
                 .add(Quantity::ProcessedLatency, Some(process), route, now, &[life.offered]);
         }
-        if self.taken.keeps_each && ended.outcome != ProcessOutcome::WillRetry {
+        if self.measurements.keeps_each && ended.outcome != ProcessOutcome::WillRetry {
             let wait = self.unprocessed.entry((process, partition)).or_default();
             let since = wait.serve(life.sent, now);
-            self.taken
+            self.measurements
                 .add(Quantity::Pause, Some(process), (partition.topic, None), now, &[since]);
         }
     }
 
-    /// All that it has taken.
+    /// Returns the measured latencies.
     pub fn finish(self) -> Times {
         let name = |topic: TopicId| {
             let known = self.topics.get(&topic);
             known.map_or_else(|| topic.to_string(), ToString::to_string)
         };
         let program = |process: Option<NodeId>| process.and_then(|process| self.programs.get(&process)).cloned();
-        let by_client = self
-            .taken
-            .by_client
-            .into_iter()
-            .filter_map(|((quantity, process, topic), distribution)| {
-                Some((
-                    span_of(quantity)?,
-                    program(process).unwrap_or_default(),
-                    name(topic),
-                    distribution,
-                ))
-            });
+        let by_client =
+            self.measurements
+                .by_client
+                .into_iter()
+                .filter_map(|((quantity, process, topic), distribution)| {
+                    Some((
+                        span_of(quantity)?,
+                        program(process).unwrap_or_default(),
+                        name(topic),
+                        distribution,
+                    ))
+                });
         let mut parts: SortedMap<_, Vec<PackedVec<Time>>> = SortedMap::new();
-        for ((quantity, process, (topic, first_topic)), times) in self.taken.each {
+        for ((quantity, process, (topic, first_topic)), times) in self.measurements.each {
             let key = (
                 quantity,
                 program(process).unwrap_or_default(),
@@ -296,21 +301,22 @@ impl Stopwatch {
             is_from_request: false,
             times,
         });
-        let taken = SPANS.into_iter().zip(self.taken.latencies);
-        let mut latencies = Latencies::from_iter(taken.filter_map(|(span, taken)| Some((span, taken?))));
+        let measurements = SPANS.into_iter().zip(self.measurements.latencies);
+        let mut latencies =
+            Latencies::from_iter(measurements.filter_map(|(span, measurements)| Some((span, measurements?))));
         let by_client = Vec::from_iter(by_client);
-        for (span, _, _, own) in &by_client {
+        for (span, _, _, distribution) in &by_client {
             latencies
                 .entry(*span)
-                .and_modify(|all| all.add(own))
-                .or_insert_with(|| own.clone());
+                .and_modify(|all| all.add(distribution))
+                .or_insert_with(|| distribution.clone());
         }
         let mut waits = Waits::new();
-        for ((span, topic), longest) in self.taken.longest {
+        for ((span, topic), longest) in self.measurements.longest {
             waits.entry((span, name(topic))).or_default().add(longest);
         }
         Times {
-            early: self.taken.early,
+            early: self.measurements.early,
             waits,
             latencies,
             parts: parts.collect(),
@@ -320,8 +326,8 @@ impl Stopwatch {
     }
 }
 
-impl Taken {
-    /// What began at these times is done now.
+impl Measurements {
+    /// Records a latency from each time in `begun` until `now`.
     fn add(&mut self, quantity: Quantity, process: Option<NodeId>, route: Route, now: SimTime, begun: &[SimTime]) {
         if !begun.is_empty()
             && let Some(span) = span_of(quantity)
@@ -344,7 +350,7 @@ impl Taken {
                 let nanos = now.0 - first.0;
                 distribution.record_many(nanos, count);
                 self.early.record(span, Time { at: now, nanos, count });
-                if nanos >= Longest::LEAST.as_nanos() as u64 {
+                if nanos >= Longest::MIN.as_nanos() as u64 {
                     let at_end = if now > self.end {
                         self.end.0.saturating_sub(first.0)
                     } else {
@@ -372,7 +378,8 @@ impl Wait {
         self.failed = Some((begun, now));
     }
 
-    /// One that was sent at `sent` is served. Since when none of the partition was while one waited.
+    /// Serves a record that was sent at `sent`. Returns the start of the period in which records waited and none was
+    /// served.
     fn serve(&mut self, sent: SimTime, now: SimTime) -> SimTime {
         let begun = self.begun(sent);
         self.served = now;
@@ -380,7 +387,7 @@ impl Wait {
         begun
     }
 
-    /// Since when records wait without a break, if one waits since `sent`.
+    /// The start of the continuous wait that includes a record sent at `sent`.
     fn begun(&self, sent: SimTime) -> SimTime {
         let begun = match self.failed {
             Some((from, to)) if sent <= to => from.min(sent),
@@ -391,12 +398,12 @@ impl Wait {
 }
 
 impl Times {
-    /// The distributions of the latencies, of all programs and topics together.
+    /// The latency distributions over all programs and topics.
     pub fn latencies(&self) -> Latencies {
         self.latencies.clone()
     }
 
-    /// The same with the program and the topic of each. A pair can occur more than once.
+    /// The latency distributions with their program and topic. A pair can occur more than once.
     pub(super) fn distributions(&self) -> impl Iterator<Item = (Span, &str, &str, Distribution)> {
         let of_clients = self
             .by_client
@@ -408,12 +415,13 @@ impl Times {
         )
     }
 
-    /// Those that end in a consumer, without the start-up that lasted until `from` seconds.
+    /// The consumer latencies, without the start-up that lasted until `from` seconds.
     pub(crate) fn steady_latencies(&self, from: f64) -> Latencies {
         self.early.steady(&self.latencies, from)
     }
 
-    /// Replaces the times of the topics that `is_untimed` selects with those in `from_requests`. Both keep each time.
+    /// Replaces the samples of the topics that `is_untimed` selects with the ones in `from_requests`. Both must have
+    /// kept individual samples.
     pub(super) fn fall_back(mut self, from_requests: Times, is_untimed: impl Fn(&str) -> bool) -> Times {
         self.parts.retain(|part| !is_untimed(&part.topic));
         let substitutes = from_requests.parts.into_iter().filter(|part| is_untimed(&part.topic));
@@ -436,12 +444,12 @@ impl Times {
         }
     }
 
-    /// The times of a quantity, of one program or topic or of all; none if there never was any.
+    /// The samples of a quantity, for one program or topic or for all. `None` if there are no samples.
     pub(super) fn of(&self, quantity: Quantity, of: Option<&str>) -> Option<Vec<Time>> {
         in_order(self.parts_of(quantity, of))
     }
 
-    /// Whether any of those times leaves out the wait in the producer.
+    /// Whether any of the samples that [`Times::of`] returns omits the wait in the producer.
     pub(super) fn is_from_request(&self, quantity: Quantity, of: Option<&str>) -> bool {
         self.parts_of(quantity, of).any(|part| part.is_from_request)
     }
@@ -494,7 +502,7 @@ impl Times {
     }
 }
 
-/// The times of all these parts, in the order in which they were done; none if there are none.
+/// The samples of all `parts`, ordered by end time. `None` if there are no samples.
 fn in_order<'a>(parts: impl Iterator<Item = &'a Part>) -> Option<Vec<Time>> {
     let mut times: Vec<Time> = parts.flat_map(Part::iter).collect();
     times.sort_by_key(|time| time.at);

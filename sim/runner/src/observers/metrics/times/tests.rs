@@ -25,7 +25,7 @@ impl Feed {
         let programs = [(CHECKOUT, "checkout"), (BILLING, "billing"), (OTHER_BILLING, "billing")];
         let programs = programs.map(|(node, name)| (node, name.to_owned()));
         let mut timer = Timer::new(at(warm_up), programs.into(), true);
-        timer.fact(&Event::TopicCreated(TopicCreated {
+        timer.event(&Event::TopicCreated(TopicCreated {
             name: "orders".into(),
             topic: TOPIC,
             offset: Offset(0),
@@ -89,7 +89,7 @@ fn at(ms: u64) -> SimTime {
     SimTime::after(Duration::from_millis(ms))
 }
 
-/// Of five records, of which the last is sent a second before it is acknowledged.
+/// The latencies of five records, the last of which is acknowledged a second after it is sent.
 pub(in crate::observers::metrics) fn times() -> Times {
     let mut feed = Feed::new(0);
     for uid in 1..=4 {
@@ -146,7 +146,7 @@ fn neither_probes_nor_what_is_sent_before_the_warm_up_ends_are_timed() {
     feed.send(60, 2, false);
     feed.send(70, 3, true);
     feed.ok(100, &[1, 2, 3], 0);
-    // Somebody else's record may look as if it had a name.
+    // A foreign record may look as if it had a uid.
     feed.poll(110, &[u64::MAX]);
     assert_eq!(feed.millis(Quantity::PublishLatency), [40.0]);
 }
@@ -158,7 +158,7 @@ fn a_partition_takes_nothing_while_records_wait() {
         feed.send(ms, uid, false);
     }
     feed.ok(10, &[1], 0);
-    // Record 2 is given up while 3 waits, and so is 3 while 4 does: one gap.
+    // Record 2 fails while 3 waits, and 3 fails while 4 waits, which makes one gap.
     feed.fail(6_000, 2, 0);
     feed.fail(9_500, 3, 0);
     feed.ok(10_000, &[4], 0);
@@ -186,22 +186,22 @@ fn workers_process_nothing_while_records_wait() {
         feed.send(ms, uid, false);
     }
     feed.entry(10, BILLING, ended(1, ProcessOutcome::Processed));
-    // The first attempt at record 2 ends nothing, and neither does another member of the group start over.
+    // The failed first attempt at record 2 does not end the wait, and a switch to another member does not restart it.
     feed.entry(2_000, BILLING, ended(2, ProcessOutcome::WillRetry));
     feed.entry(6_000, OTHER_BILLING, ended(2, ProcessOutcome::Processed));
     feed.entry(6_010, BILLING, ended(3, ProcessOutcome::Skipped));
     assert_eq!(feed.millis(Quantity::Pause), [10.0, 5_900.0, 10.0]);
 }
 
-/// Watches a trial twice.
+/// Feeds a timer, and also keeps the history entries for comparison.
 struct Twice {
     timer: Timer,
     entries: Vec<Entry>,
 }
 
 impl Observer for Twice {
-    fn fact(&mut self, _: At, _: NodeId, event: &Event) {
-        self.timer.fact(event);
+    fn event(&mut self, _: At, _: NodeId, event: &Event) {
+        self.timer.event(event);
     }
 
     fn entry(&mut self, entry: &Entry) {
@@ -210,7 +210,7 @@ impl Observer for Twice {
     }
 }
 
-/// The same figures from the history, line by line.
+/// Recomputes the latencies from the history, entry by entry.
 #[test]
 fn the_history_has_the_same_latencies() {
     let text = "duration = \"10s\"\n\

@@ -1,6 +1,7 @@
-//! Finds the limits that a trial may have kept only because of a difference from Kafka. `docs/kafka.md` lists those.
+//! Finds limits that a trial may have stayed within only because Trial differs from Kafka. `docs/kafka.md` lists the
+//! differences.
 
-use reports::account::Count;
+use reports::record_counts::Count;
 use reports::requirements::Kind;
 use sim_events::checks::Check;
 use sim_scenario::scenario::{CommitMode, Topic};
@@ -10,11 +11,11 @@ use crate::trial::outcome::faults::BETWEEN_NODES;
 use crate::trial::outcome::{Limit, Limited};
 
 impl Trial<'_> {
-    /// Why Kafka may have exceeded a limit that this trial kept, if it may.
+    /// Why real Kafka might have exceeded a limit that this trial stayed within, if there is a reason.
     pub(super) fn why_safer_than_kafka(&self, limit: &Limit) -> Option<String> {
         let is_on = |count: Count| match limit.on {
             _ if limit.kind == Kind::AtLeast => false,
-            Limited::Count(own) => own == count,
+            Limited::Count(limited) => limited == count,
             Limited::Check(check) => count.checks().contains(&check.id()),
             Limited::Measure(_) => false,
         };
@@ -55,12 +56,13 @@ impl Trial<'_> {
             && self.scenario.topics.iter().any(deletes_early)
     }
 
-    /// After a new leader and then a rebalance, Kafka can repeat the records of one more commit interval.
+    /// After a leader change followed by a rebalance, Kafka can redeliver one more auto-commit interval's worth of
+    /// records.
     fn may_repeat_more(&self, limit: &Limit) -> bool {
         let rate: f64 = self.scenario.producers.iter().map(|one| one.highest_rate()).sum();
-        let room = limit
+        let headroom = limit
             .amount
-            .saturating_sub(limit.found(self.outcome.seen()).unwrap_or(0));
+            .saturating_sub(limit.found(self.outcome.limit_inputs()).unwrap_or(0));
         let mut automatic = self
             .scenario
             .workers
@@ -72,11 +74,12 @@ impl Trial<'_> {
                     .faults
                     .iter()
                     .any(|fault| fault.programs.contains(&workers.name.as_str()));
-                is_hit && rate * workers.consumer.auto_commit_interval_ms as f64 / 1e3 > room as f64
+                is_hit && rate * workers.consumer.auto_commit_interval_ms as f64 / 1e3 > headroom as f64
             })
     }
 
-    /// A server that is only the other end of a client's broken connection keeps its leaderships.
+    /// Whether a fault hit a server. A broken client connection does not count, because the server keeps its
+    /// leaderships.
     fn has_fault_on_server(&self) -> bool {
         let first_client = self.scenario.cluster.first_client();
         let mut faults = self.faults.iter();

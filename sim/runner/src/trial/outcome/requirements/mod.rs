@@ -1,27 +1,27 @@
-//! Gives each requirement of a scenario its result in one trial.
+//! Determines the result of each of a scenario's requirements in one trial.
 //!
-//! A requirement starts as not checked. What the trial saw can make it missed. It is met only if the trial put it to the
-//! test, and left no [`Doubt`].
+//! A requirement starts as "not checked", and is "missed" if the trial shows a counterexample. It is "met" only if the
+//! trial exercised it and left no [`Doubt`].
 
 mod differences;
-mod promises;
+mod guarantees;
 pub(super) mod unmodelled;
 
 use core::time::Duration;
 
-use reports::account::{Cause, Count};
+use reports::record_counts::{Cause, Count};
 use reports::requirements::{Kind, Requirement, Requirements, Subject, SubjectResult};
 use sim_check::Distinct;
 use sim_events::checks::{Check, Finding, Ruling, Unit};
 use sim_events::history::SimTime;
-use sim_scenario::scenario::measures::{Quantity, Whose};
-use sim_scenario::scenario::places::input_name;
+use sim_scenario::scenario::measures::{Quantity, SubjectKind};
+use sim_scenario::scenario::pipeline_names::input_name;
 use sim_scenario::scenario::{Measure, Scenario, lint};
 
 use self::unmodelled::{unmodelled_options, why_unmodelled};
-use super::faults::{self, Injected};
+use super::faults::{self, InjectedFault};
 use super::limits::amount;
-use super::unenforced::{Guests, has_keys, why_unenforced};
+use super::unenforced::{ExtraClients, has_keys, why_unenforced};
 use super::{Judgement, Limit, Limited, Outcome, Warning};
 use crate::observers::activity::Activity;
 
@@ -41,23 +41,23 @@ const NOTHING_SENT: &str = "no record was sent; add a producer";
 pub(in crate::trial) struct Trial<'a> {
     pub scenario: &'a Scenario,
     pub outcome: &'a Outcome,
-    pub guests: Guests,
-    /// Why it has no verdict, whatever its measures say.
+    pub extra_clients: ExtraClients,
+    /// Why the trial is inconclusive, regardless of its measures.
     pub undecided: Option<&'a str>,
     pub distinct: &'a [Distinct],
     pub compared: &'a [reports::checked::Counts],
-    /// Whether each invariant held, by its index.
+    /// Whether each invariant held, keyed by the invariant's index.
     pub invariants: &'a std::collections::BTreeMap<usize, Option<bool>>,
-    pub faults: &'a [Injected<'a>],
+    pub faults: &'a [InjectedFault<'a>],
     pub activity: &'a Activity,
-    pub pending: super::pending::Pending<'a>,
+    pub pending: super::pending::PendingHarm<'a>,
 }
 
 /// Why a requirement that was not missed is not met either.
 enum Doubt {
-    /// Nothing put it to the test.
+    /// Nothing in the trial exercised the requirement.
     Idle(String),
-    /// A miss may have gone unseen.
+    /// The requirement may have been missed without the trial noticing.
     Unknown(String),
 }
 
@@ -96,9 +96,9 @@ impl Trial<'_> {
     }
 
     fn limit(&self, limit: &Limit) -> Requirement {
-        let miss = limit.miss(self.scenario, self.outcome.seen(), self.undecided.is_none());
+        let miss = limit.miss(self.scenario, self.outcome.limit_inputs(), self.undecided.is_none());
         let subjects = self.subjects(limit, miss.is_some());
-        let evidence = unknown(self.why_unpromised(limit))
+        let evidence = unknown(self.why_not_guaranteed(limit))
             .and_then(|()| unknown(self.pending.why_unchecked(limit)))
             .and_then(|()| self.evidence(limit))
             .and_then(|()| self.is_modelled(limit));
@@ -119,7 +119,7 @@ impl Trial<'_> {
             Limited::Check(check) if is_upper => self.evidence_of_check(check)?,
             Limited::Check(_) => {}
             Limited::Count(count) => {
-                let (amount, doubt) = amount(self.scenario, self.outcome.seen(), count);
+                let (amount, doubt) = amount(self.scenario, self.outcome.limit_inputs(), count);
                 let doubt = doubt.filter(|_| is_upper || amount.records < limit.amount);
                 unknown(doubt.map(|doubt| format!("the count is {amount}, because {doubt}")))?;
                 idle(self.why_uncounted(count).filter(|_| is_upper))?;
@@ -133,11 +133,11 @@ impl Trial<'_> {
         unknown(reason.filter(|_| limit.kind != Kind::AtLeast))
     }
 
-    /// A check must have had something to judge, and have been able to judge it.
+    /// A check counts as passed only if it had something to judge and could decide all of its findings.
     fn evidence_of_check(&self, check: Check) -> Evidence {
         let findings = &self.outcome.findings;
         if findings.found(check) == 0 {
-            idle(why_unenforced(self.scenario, self.guests, check))?;
+            idle(why_unenforced(self.scenario, self.extra_clients, check))?;
             idle((check.unit() == Unit::Records && self.has_no_records()).then_some(NOTHING_SENT))?;
         }
         unknown(findings.kept().iter().find_map(|finding| match &finding.ruling {
@@ -146,24 +146,24 @@ impl Trial<'_> {
         }))
     }
 
-    /// The part of each topic or group in a limit's result.
+    /// A limit's result, broken down by topic or group.
     fn subjects(&self, limit: &Limit, is_missed: bool) -> Vec<SubjectResult> {
-        let account = &self.outcome.details.account;
+        let counts = &self.outcome.details.account;
         let subjects = match limit.on {
             Limited::Count(count) if count.is_of_groups() => {
-                account.groups.keys().cloned().map(Subject::Group).collect()
+                counts.groups.keys().cloned().map(Subject::Group).collect()
             }
-            Limited::Count(_) => account.topics.keys().cloned().map(Subject::Topic).collect(),
+            Limited::Count(_) => counts.topics.keys().cloned().map(Subject::Topic).collect(),
             Limited::Check(_) => vec![Subject::Cluster],
             Limited::Measure(index) => vec![self.subject_of(&self.scenario.measures[index])],
         };
         let part = |subject: Subject| {
             let mut part = SubjectResult::default();
-            part.judged = account.records_of(&subject);
-            part.amount = limit.found(self.outcome.seen());
+            part.judged = counts.records_of(&subject);
+            part.amount = limit.found(self.outcome.limit_inputs());
             if let Limited::Count(count) = limit.on {
-                part.amount = account.count_of(&subject, count).map(|amount| amount.records);
-                part.causes = account.causes_of(&subject).of(count).collect();
+                part.amount = counts.count_of(&subject, count).map(|amount| amount.records);
+                part.causes = counts.causes_of(&subject).of(count).collect();
             }
             part.is_missed = is_missed && (limit.kind == Kind::AtLeast || part.amount != Some(0));
             part.subject = subject;
@@ -172,7 +172,8 @@ impl Trial<'_> {
         Vec::from_iter(subjects.into_iter().map(part))
     }
 
-    /// The metric says what kind of thing a name stands for.
+    /// Resolves a measure's `of` to a topic or a group. The measured quantity determines which of the two the name
+    /// means.
     fn subject_of(&self, measure: &Measure) -> Subject {
         let Some(name) = measure.of.clone() else {
             return Subject::Cluster;
@@ -183,29 +184,31 @@ impl Trial<'_> {
             measure.quantity,
             Quantity::Consumed | Quantity::EndToEndLatency | Quantity::ProcessedLatency | Quantity::Pause
         );
-        match measure.quantity.whose() {
-            Whose::Readers | Whose::Group => Subject::Group(name),
+        match measure.quantity.subject_kind() {
+            SubjectKind::Readers | SubjectKind::Group => Subject::Group(name),
             _ if is_reader && is_of_reading => Subject::Group(workers.map_or(name, |workers| workers.group.clone())),
-            Whose::Topic | Whose::ProgramsOrTopic if self.scenario.topics.iter().any(|topic| topic.name == name) => {
+            SubjectKind::Topic | SubjectKind::ProgramsOrTopic
+                if self.scenario.topics.iter().any(|topic| topic.name == name) =>
+            {
                 Subject::Topic(name)
             }
             _ => Subject::Cluster,
         }
     }
 
-    /// A pipeline can have inputs that never reach Kafka.
+    /// Whether the trial had neither Kafka records nor pipeline inputs, which may never reach Kafka.
     fn has_no_records(&self) -> bool {
         self.outcome.details.account.topics.is_empty() && self.compared.iter().all(|counts| counts.total == 0)
     }
 
-    /// Why a count could not have been above zero, if it could not.
+    /// If a count is zero only because nothing could have raised it, returns the reason.
     fn why_uncounted(&self, count: Count) -> Option<&'static str> {
-        let account = &self.outcome.details.account;
-        let is_zero = |count| account.sum(count).records == 0;
+        let counts = &self.outcome.details.account;
+        let is_zero = |count| counts.sum(count).records == 0;
         if !is_zero(count) {
             return None;
         }
-        if account.amounts(count).next().is_none() {
+        if counts.amounts(count).next().is_none() {
             return Some(if count.is_of_groups() {
                 "the scenario has no consumer or worker; add one"
             } else {
@@ -216,7 +219,7 @@ impl Trial<'_> {
             Count::Lost | Count::Duplicated | Count::Reordered | Count::Aborted if is_zero(Count::Acknowledged) => {
                 Some("no record was acknowledged; remove what fails the sends")
             }
-            _ if count.is_of_groups() && account.groups.values().all(|group| group.records() == 0) => {
+            _ if count.is_of_groups() && counts.groups.values().all(|group| group.records() == 0) => {
                 Some("no group had a record to read; add a producer for its topics")
             }
             Count::Repeated | Count::OutOfOrder if is_zero(Count::Processed) => {
@@ -225,7 +228,7 @@ impl Trial<'_> {
             Count::DeadLettered if self.has_given_up_records() => Some(
                 "records were given up without a dead-letter topic, so they count as `skipped`; limit that instead",
             ),
-            Count::OutOfOrder if !has_keys(self.scenario, self.guests) => {
+            Count::OutOfOrder if !has_keys(self.scenario, self.extra_clients) => {
                 Some("order is counted by key, and no producer has `keys`; add them")
             }
             Count::OutOfOrder if !self.activity.has_repeated_key => {
@@ -241,7 +244,7 @@ impl Trial<'_> {
         causes.any(|(cause, _)| matches!(cause, Cause::GaveUp | Cause::DeliveryLimit))
     }
 
-    /// Why a lag or a recovery time could not have been above zero, if it could not.
+    /// If nothing could have raised a lag or a recovery time above zero, returns the reason.
     fn why_unmeasured(&self, measure: &Measure) -> Option<&'static str> {
         if measure.quantity == Quantity::Recovery {
             let period = SimTime::after(measure.from)..=SimTime::after(measure.end(self.scenario.duration));
@@ -249,7 +252,7 @@ impl Trial<'_> {
             if faults.is_empty() {
                 return Some("no fault took effect in its period; add one");
             }
-            let meets_load = |fault: &&Injected<'_>| match &measure.of {
+            let meets_load = |fault: &&InjectedFault<'_>| match &measure.of {
                 Some(group) => fault.meets(self.scenario, group),
                 None => !fault.topics.is_empty(),
             };
@@ -258,8 +261,9 @@ impl Trial<'_> {
             }
         }
         let mut producers = self.scenario.producers.iter();
-        let named =
-            producers.find(|one| measure.quantity.whose() == Whose::Programs && measure.of.as_ref() == Some(&one.name));
+        let named = producers.find(|one| {
+            measure.quantity.subject_kind() == SubjectKind::Programs && measure.of.as_ref() == Some(&one.name)
+        });
         if named.is_some_and(|producers| producers.records(Duration::ZERO, measure.end(self.scenario.duration)) == 0.0)
         {
             return Some("the producers sent no record; let them start earlier");
@@ -270,7 +274,7 @@ impl Trial<'_> {
         (is_of_lag && had_nothing).then_some("the group had no record to read; add a producer for its topics")
     }
 
-    /// Why a measure that kept its bound may have done so only because of what it leaves out or counts twice.
+    /// Why a measure may have stayed within its bound only because it omits or double-counts something.
     fn why_misleading(&self, measure: &Measure) -> Option<String> {
         let measures = &self.scenario.measures;
         match measure.quantity {
@@ -340,7 +344,8 @@ impl Trial<'_> {
         unknown(self.undecided.map(|reason| format!("a trial had no verdict: {reason}")))
     }
 
-    /// One trial that shows it is enough. The summary knows whether all of them together must.
+    /// One requirement per `expect` entry, met if any trial shows the anomaly. The run's summary decides whether the
+    /// trials together must show it.
     fn expectations(&self) -> Vec<Requirement> {
         let expectation = |name: &String| {
             let title = Check::from_name(name).map_or_else(|| name.clone(), Check::title);
@@ -360,11 +365,11 @@ impl Trial<'_> {
             _ => None,
         });
         for (index, (pipeline, counts)) in self.scenario.pipelines.iter().zip(self.compared).enumerate() {
-            let own = self.distinct.iter().filter(|one| one.pipeline == Some(index));
-            let own = own
+            let of_pipeline = self.distinct.iter().filter(|one| one.pipeline == Some(index));
+            let of_pipeline = of_pipeline
                 .map(|one| &one.finding)
                 .find(|finding| self.breaks_a_pipeline(finding));
-            let miss = own.or(violation.filter(|_| self.scenario.pipelines.len() == 1));
+            let miss = of_pipeline.or(violation.filter(|_| self.scenario.pipelines.len() == 1));
             let evidence = if violation.is_some() && self.distinct.is_empty() {
                 unknown(Some(
                     "a pipeline failed, and it may be this one; fix that failure first",

@@ -1,7 +1,7 @@
-//! What a real client library does and its model does not. A limit that depends on it is not checked.
+//! Behaviour of real client libraries that their models lack. A limit that depends on it counts as not checked.
 
 use broker_core::config::{Library, ProducerConfig};
-use reports::account::{Cause, Count};
+use reports::record_counts::{Cause, Count};
 use reports::requirements::{Kind, Requirement};
 use sim_scenario::scenario::{Scenario, WorkerGroup};
 use sim_scenario::toml_file::libraries::{runs_java_client, title};
@@ -9,14 +9,15 @@ use sim_scenario::toml_file::libraries::{runs_java_client, title};
 use super::Trial;
 use crate::trial::outcome::Limited;
 
-/// A requirement for each option that a library's model lacks. Everything that a trial shows rests on that model.
+/// An unchecked requirement for each option that a library's model ignores, since all of a trial's results depend on
+/// that model.
 pub fn unmodelled_options(scenario: &Scenario) -> impl Iterator<Item = Requirement> {
     let reason = "the library's model ignores it; remove it, or test the real client with `trial run --exec`";
     let options = scenario.unmodelled_options.iter();
     options.map(move |option| Requirement::open(Kind::Option, option).unknown(reason))
 }
 
-/// Why the real library may have exceeded a limit that its model has kept, if it may.
+/// Why the real library might have exceeded a limit that its model stayed within, if there is a reason.
 pub(super) fn why_unmodelled(trial: &Trial<'_>, on: Limited) -> Option<String> {
     let (scenario, account, faults) = (trial.scenario, &trial.outcome.details.account, trial.faults);
     if let Some(option) = scenario.unmodelled_options.first() {
@@ -25,7 +26,7 @@ pub(super) fn why_unmodelled(trial: &Trial<'_>, on: Limited) -> Option<String> {
         ));
     }
     let has_fault = !faults.is_empty();
-    // The models handle the errors of these faults as Java's client does. Some libraries stop for good.
+    // The models handle the errors from these faults like the Java client, but some real libraries stop permanently.
     let of_faults = |library: Library, is_consumer: bool| {
         let gap = faults.iter().find_map(|fault| match fault.kind {
             "delete_topic" | "omit_topic" => Some("handles a missing topic in its own way"),
@@ -38,9 +39,9 @@ pub(super) fn why_unmodelled(trial: &Trial<'_>, on: Limited) -> Option<String> {
     let is_on = |counts: &[Count]| matches!(on, Limited::Count(count) if counts.contains(&count));
     let is_measure = matches!(on, Limited::Measure(_));
     let has_failed = account.sum(Count::Failed).records > 0;
-    let has_cause = |count, wanted: &[Cause]| {
+    let has_cause = |count, expected: &[Cause]| {
         let mut causes = account.topics.values().flat_map(|topic| topic.causes.of(count));
-        causes.any(|(cause, _)| wanted.contains(&cause))
+        causes.any(|(cause, _)| expected.contains(&cause))
     };
     let of_producer = |config: &ProducerConfig| {
         let library = config.trial_client;

@@ -7,7 +7,7 @@ use broker_core::config::Library;
 use super::Kind;
 use super::groups::{Effect, SECURITY};
 
-/// The lines that are about this kind of client, each from its second column on.
+/// The library's table lines for this kind of client, split into cells and without the first column.
 pub(crate) fn lines(kind: Kind, library: Library) -> impl Iterator<Item = SplitWhitespace<'static>> {
     const NOT_JAVA: &str = include_str!("not-java.txt");
     const KAFKA_PYTHON: &str = include_str!("kafka-python.txt");
@@ -37,21 +37,21 @@ pub(super) fn has_name(kind: Kind, name: &str) -> bool {
     name != "-" && all.any(|mut cells| cells.next() == Some(name))
 }
 
-/// Why Trial does without an option that has no effect.
+/// The reason shown for an unmodelled option that has no effect.
 pub(crate) const HARMLESS: &str = "it changes nothing for a scenario's programs";
-/// The same for one that has.
+/// The reason shown for an unmodelled option that does have an effect.
 pub(crate) const UNMODELLED: &str = "the library's model keeps the default; `trial run --exec` tests the real client";
 
-/// A real option of a library that its model lacks.
+/// An option of a real client library that Trial's model of it lacks.
 #[derive(Clone, Copy, Debug)]
 pub struct OtherOption {
-    /// The library's name for it.
+    /// The option's name in the library.
     pub name: &'static str,
-    /// The one value that is meant, if the option's other values are modelled.
-    pub word: Option<&'static str>,
-    /// What is lost without it.
+    /// If set, only this value of the option is unmodelled.
+    pub value: Option<&'static str>,
+    /// The consequence of ignoring the option.
     pub effect: Effect,
-    /// Why Trial does without it.
+    /// Why the option is not modelled, as shown to users.
     pub reason: &'static str,
 }
 
@@ -63,7 +63,7 @@ impl OtherOption {
     }
 }
 
-/// The options of this kind of client that the library has, and its table of settings has not.
+/// The library's options for this kind of client that are not in its table of settings.
 pub fn other_options(kind: Kind, library: Library) -> impl Iterator<Item = OtherOption> {
     let of_line = move |line: &'static str| {
         let mut cells = line.split_whitespace();
@@ -78,7 +78,7 @@ pub fn other_options(kind: Kind, library: Library) -> impl Iterator<Item = Other
         };
         Some(cells.map(move |cell| OtherOption {
             name: cell.split_once('=').map_or(cell, |(name, _)| name),
-            word: cell.split_once('=').map(|(_, word)| word),
+            value: cell.split_once('=').map(|(_, value)| value),
             effect,
             reason,
         }))

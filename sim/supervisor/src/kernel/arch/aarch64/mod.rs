@@ -1,4 +1,4 @@
-//! ARM64. The module for x86-64 says what each name is for.
+//! ARM64. The x86-64 module documents the items that both modules export.
 
 pub mod nr;
 
@@ -24,11 +24,11 @@ pub const CHILD_TID_ARGUMENT: usize = 4;
 
 const NT_ARM_TLS: i32 = 0x401;
 const NT_ARM_SYSTEM_CALL: i32 = 0x404;
-/// SVE has no state to keep, because every system call discards it.
+/// SVE state is not saved, because every system call discards it.
 pub(super) const EXTENDED_SETS: &[i32] = &[libc::NT_PRFPREG, NT_ARM_TLS];
 
 pub const VDSO: Vdso = Vdso {
-    // Some kernels have addresses of only 39 bits. This is above the JVM's heap, and below Go's.
+    // Some kernels have only 39-bit addresses. This address is above the JVM's heap and below Go's.
     address: 0xf_f000_0000,
     machine: libc::EM_AARCH64,
     version: "LINUX_2.6.39",
@@ -39,15 +39,15 @@ pub const VDSO: Vdso = Vdso {
 pub const REQUIREMENTS: &[Requirement] = &[];
 
 const ADDRESS_KEYS: u64 = 0b1111;
-/// These trap the counter, and turn off pointer authentication, whose keys are random.
+/// Calls that trap reads of the cycle counter, and turn off pointer authentication, whose keys are random.
 pub const AFTER_EXECVE: &[(i64, &[u64])] = &[
     (nr::SYS_prctl, &[libc::PR_SET_TSC as u64, libc::PR_TSC_SIGSEGV as u64]),
     (nr::SYS_prctl, &[libc::PR_PAC_SET_ENABLED_KEYS as u64, ADDRESS_KEYS, 0]),
 ];
-/// `HWCAP2_RNG`, since `RNDR` cannot be trapped.
+/// Hides `HWCAP2_RNG`, since `RNDR` cannot be trapped.
 pub const HIDDEN_FEATURES: u64 = 1 << 16;
 
-/// libstdc++ asks the kernel.
+/// Not needed here, because libstdc++ gets its random numbers from the kernel.
 pub const RANDOM_DEVICE: Option<&[u8]> = None;
 
 pub fn optional_controls() -> Vec<(&'static str, io::Result<()>)> {
@@ -81,10 +81,10 @@ const SP: usize = 31;
 const PC: usize = 32;
 const PSTATE: usize = 33;
 
-/// `x0` is both a call's first argument and its result.
+/// A thread's general-purpose registers. `x0` is both a system call's first argument and its result.
 #[derive(Clone, Copy)]
 pub struct Registers {
-    /// `x0` to `x30`, and then the three above.
+    /// `x0` to `x30`, followed by `sp`, `pc` and `pstate`.
     words: [u64; 34],
     number: i32,
 }
@@ -154,7 +154,7 @@ impl Registers {
         self.words[SP] = address;
     }
 
-    /// At the exit of a call, `x7` reads as 1, and a write to it is lost.
+    /// Copies `x7` from `other`. At the exit of a system call, `x7` reads as 1, and a write to it is lost.
     pub fn with_hidden_of(mut self, other: &Registers) -> Registers {
         self.words[7] = other.words[7];
         self
@@ -171,7 +171,7 @@ pub fn classify(code: u32) -> Instruction {
     match code {
         // `svc` and `brk` enter the kernel.
         0xd400_0000..0xd500_0000 => Instruction::Unsteppable,
-        // An exclusive store fails after every step, so its loop would seem endless.
+        // An exclusive store always fails when single-stepped, so its retry loop would seem endless.
         _ if code & 0x3fc0_0000 == 0x0800_0000 => Instruction::Unsteppable,
         // `yield`, `wfe`, `isb` and `sb`.
         0xd503_203f | 0xd503_205f | 0xd503_3fdf | 0xd503_30ff => Instruction::Pause,
@@ -179,7 +179,7 @@ pub fn classify(code: u32) -> Instruction {
     }
 }
 
-/// Executes the reads of the counter and of its frequency, which fault in programs.
+/// Emulates reads of the cycle counter and its frequency, which fault in supervised programs.
 #[derive(Default)]
 pub struct Emulator {}
 

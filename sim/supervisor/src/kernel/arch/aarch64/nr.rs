@@ -1,4 +1,4 @@
-//! `libc`, with the call numbers that it lacks on ARM64.
+//! Re-exports `libc`, and adds the system call numbers that it lacks on ARM64.
 #![allow(non_upper_case_globals, reason = "these are libc's names")]
 
 pub use libc::*;
@@ -9,7 +9,8 @@ pub const SYS_getrlimit: c_long = 163;
 pub const SYS_setrlimit: c_long = 164;
 pub const SYS_fchmodat2: c_long = 452;
 
-/// A thread's call number has 32 bits, so it never matches a call that ARM64 does not have.
+/// Calls that ARM64 does not have get placeholder numbers from here on. A real call number has 32 bits, so it never
+/// matches one.
 pub(super) const FIRST_MISSING: c_long = 1 << 32;
 
 macro_rules! missing {

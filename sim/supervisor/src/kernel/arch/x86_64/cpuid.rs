@@ -1,4 +1,4 @@
-//! `cpuid`, which faults in programs so that they all see the same processor.
+//! Emulates `cpuid`, which is made to fault in programs so that they all see the same processor.
 //!
 //! The kernel writes a model-specific register whenever it switches between a thread in which `cpuid` faults and one
 //! in which it does not. A hypervisor intercepts that write, which can cost several times as much as the rest of a
@@ -13,15 +13,15 @@ use libc::{REG_RAX, REG_RBX, REG_RCX, REG_RDX, REG_RIP, c_int, c_void, siginfo_t
 
 pub(super) const ARCH_SET_CPUID: u64 = 0x1012;
 
-/// Setting this variable keeps the handler out of the process, for debuggers and others that handle SIGSEGV.
+/// Setting this environment variable disables the signal handler, for debuggers and other tools that handle SIGSEGV.
 const OFF_SWITCH: &str = "TRIAL_NO_CPUID_HANDLER";
 
 type Handler = unsafe extern "C" fn(c_int, *mut siginfo_t, *mut c_void);
 
-/// The handler of all other faults. Usually it is the standard library's, which reports stack overflows.
+/// The SIGSEGV handler for all other faults. Usually the standard library's, which reports stack overflows.
 static PREVIOUS_HANDLER: OnceLock<Handler> = OnceLock::new();
 
-/// `eax`, `ebx`, `ecx` and `edx`, without the number of the core and without the features that are not repeatable.
+/// The `cpuid` result (`eax`, `ebx`, `ecx`, `edx`), with the core number and non-deterministic features masked out.
 pub(super) fn identify((leaf, subleaf): (u32, u32)) -> [u32; 4] {
     const RDRAND: u32 = 1 << 30;
     const RDSEED_AND_TSX: u32 = 1 << 18 | 1 << 11 | 1 << 4;
@@ -36,7 +36,7 @@ pub(super) fn identify((leaf, subleaf): (u32, u32)) -> [u32; 4] {
     }
 }
 
-/// Makes the switches between the calling thread and its programs cheaper, where the host allows that.
+/// Makes context switches between the calling thread and its programs cheaper, if the host allows that.
 pub fn prepare_tracer_thread() {
     static INSTALLED: OnceLock<Option<usize>> = OnceLock::new();
     // Other code in this process may have replaced the handler since it was installed.
@@ -45,7 +45,7 @@ pub fn prepare_tracer_thread() {
     }
 }
 
-/// Returns the handler's address, or `None` if it is switched off or there is no handler to pass other faults to.
+/// Returns the handler's address, or `None` if it is disabled or there is no previous handler to pass other faults to.
 fn install_handler() -> Option<usize> {
     if env::var_os(OFF_SWITCH).is_some_and(|value| !value.is_empty()) {
         return None;
@@ -73,8 +73,8 @@ fn current_action() -> libc::sigaction {
 }
 
 unsafe extern "C" fn on_fault(signal: c_int, info: *mut siginfo_t, context: *mut c_void) {
-    // SAFETY: the kernel passes valid pointers. `SI_KERNEL` marks a protection fault, whose instruction has been
-    // fetched, and one that starts with 0x0f has a second byte.
+    // SAFETY: the kernel passes valid pointers. `SI_KERNEL` means a protection fault, so the instruction has been
+    // fetched and is readable. An instruction that starts with 0x0f has a second byte.
     unsafe {
         let registers = &mut (*context.cast::<ucontext_t>()).uc_mcontext.gregs;
         let code = registers[REG_RIP as usize] as *const u8;
@@ -92,7 +92,7 @@ unsafe extern "C" fn on_fault(signal: c_int, info: *mut siginfo_t, context: *mut
     }
 }
 
-/// Does nothing without support in the processor.
+/// Turns `cpuid` faulting on or off for this thread. Does nothing without processor support.
 fn set_faulting(faults: bool) {
     // SAFETY: the call touches no memory.
     unsafe { libc::syscall(libc::SYS_arch_prctl, ARCH_SET_CPUID, u64::from(!faults)) };
@@ -113,18 +113,18 @@ mod tests {
 
     #[test]
     #[expect(clippy::disallowed_methods, reason = "the setting lasts as long as its thread")]
-    fn a_prepared_thread_gets_the_real_answers() {
+    fn a_prepared_thread_gets_the_real_responses() {
         const ARCH_GET_CPUID: u64 = 0x1011;
-        let answers = || [(0, 0), (7, 0), (7, 1)].map(|(leaf, subleaf)| execute(leaf, subleaf));
+        let results = || [(0, 0), (7, 0), (7, 1)].map(|(leaf, subleaf)| execute(leaf, subleaf));
         let prepared = thread::spawn(move || {
             prepare_tracer_thread();
-            let answers = answers();
+            let results = results();
             // SAFETY: the call touches no memory.
             let faults = unsafe { libc::syscall(libc::SYS_arch_prctl, ARCH_GET_CPUID) } == 0;
-            (answers, faults)
+            (results, faults)
         });
         let can_fault = fs::read_to_string("/proc/cpuinfo").unwrap().contains("cpuid_fault");
-        assert_eq!(prepared.join().unwrap(), (answers(), can_fault));
+        assert_eq!(prepared.join().unwrap(), (results(), can_fault));
     }
 
     #[test]

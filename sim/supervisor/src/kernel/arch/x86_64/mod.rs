@@ -1,4 +1,4 @@
-//! x86-64.
+//! The x86-64 implementation of the architecture interface.
 
 mod cpuid;
 
@@ -18,16 +18,16 @@ use cpuid::{ARCH_SET_CPUID, identify};
 
 pub const NAME: &str = "x86-64";
 pub const FILTER_TARGET: TargetArch = TargetArch::x86_64;
-/// `syscall`
+/// The machine code of `syscall`.
 pub const CALL_INSTRUCTION: u64 = 0x050f;
 pub const CALL_LENGTH: u64 = 2;
 /// The bytes below the stack pointer that a function may use.
 pub const RED_ZONE: u64 = 128;
-/// The call behind the C library's `poll`.
+/// The system call behind the C library's `poll`.
 pub const POLL: i64 = nr::SYS_poll;
-/// Which argument of `clone` points to the child's copy of its id.
+/// The index of `clone`'s `child_tid` argument.
 pub const CHILD_TID_ARGUMENT: usize = 3;
-/// `NT_X86_XSTATE`
+/// The register sets to save besides the general-purpose registers: `NT_X86_XSTATE`.
 pub(super) const EXTENDED_SETS: &[i32] = &[0x202];
 
 pub const VDSO: Vdso = Vdso {
@@ -51,9 +51,10 @@ pub const REQUIREMENTS: &[Requirement] = &[Requirement {
     remedy: "run on an x86-64 Linux kernel, without emulation",
 }];
 
-/// Calls whose effect `execve` resets, and which may fail. Without support in the processor, `cpuid` stays real.
+/// Calls to repeat after every `execve`, which resets their effect. They may fail: without processor support, `cpuid`
+/// is not trapped.
 pub const AFTER_EXECVE: &[(i64, &[u64])] = &[(nr::SYS_arch_prctl, &[ARCH_SET_CPUID, 0])];
-/// The features that are taken out of `AT_HWCAP2`.
+/// The feature bits that are cleared in `AT_HWCAP2`.
 pub const HIDDEN_FEATURES: u64 = 0;
 
 /// The code that replaces libstdc++'s source of random numbers. It returns four bytes from `getrandom`.
@@ -70,12 +71,12 @@ pub const RANDOM_DEVICE: Option<&[u8]> = Some(&[
     0xc3,                         // ret
 ]);
 
-/// Tries the controls that only newer kernels have.
+/// Probes the optional features that only newer kernels have. There are none on x86-64.
 pub fn optional_controls() -> Vec<(&'static str, io::Result<()>)> {
     Vec::new()
 }
 
-/// An `epoll_event`, which is packed.
+/// Encodes an `epoll_event`, which is packed on x86-64.
 pub fn epoll_event(events: u64, data: u64) -> [u32; 3] {
     [events as u32, data as u32, (data >> 32) as u32]
 }
@@ -101,7 +102,7 @@ impl Registers {
         sys::check(unsafe { libc::ptrace(libc::PTRACE_SETREGS, tid, 0_u64, &raw const self.0) }).map(drop)
     }
 
-    /// The call that the thread is in.
+    /// The number of the system call that the thread is in.
     pub fn number(&self) -> i64 {
         self.0.orig_rax as i64
     }
@@ -110,7 +111,7 @@ impl Registers {
         self.0.orig_rax = number as u64;
     }
 
-    /// Leaves the current call, and chooses what the next call instruction does.
+    /// Leaves the current system call, and sets the number for the next `syscall` instruction.
     pub fn prepare_call(&mut self, number: i64) {
         self.0.rax = number as u64;
         self.set_number(NO_CALL);
@@ -149,7 +150,7 @@ impl Registers {
         self.0.rsp = address;
     }
 
-    /// Copies the registers that ptrace hides at the exit of a call. There are none.
+    /// Copies the registers that ptrace hides at the exit of a system call. There are none on x86-64.
     pub fn with_hidden_of(self, _: &Registers) -> Registers {
         self
     }
@@ -173,15 +174,16 @@ pub fn classify(code: [u8; 2]) -> Instruction {
     }
 }
 
-/// Executes `rdtsc`, `rdtscp` and `cpuid`, which fault in programs.
+/// Emulates `rdtsc`, `rdtscp` and `cpuid`, which fault in supervised programs.
 #[derive(Default)]
 pub struct Emulator {
-    /// By leaf and subleaf. `cpuid` is slow in a virtual machine.
+    /// Cached `cpuid` results by leaf and subleaf, since `cpuid` is slow in a virtual machine.
     identities: BTreeMap<(u32, u32), [u32; 4]>,
 }
 
 impl Emulator {
-    /// Returns false for any other instruction. `counter` reads the time in nanoseconds.
+    /// Emulates the instruction in `code`, or returns false if it is not one of the three. `counter` returns the time
+    /// in nanoseconds.
     pub fn execute(&mut self, code: u32, Registers(registers): &mut Registers, counter: impl FnOnce() -> u64) -> bool {
         let length = match code.to_le_bytes() {
             [0x0f, 0xa2, ..] => {

@@ -1,4 +1,4 @@
-//! The administrator: creates the topics of a scenario, changes and moves them, and deletes them or their records.
+//! The admin client: creates a scenario's topics, reconfigures and reassigns them, and deletes them or their records.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -21,44 +21,44 @@ use super::commands::{self, Command, Outcome, Tool};
 use super::moves::{self, Cleanup, Move};
 use crate::address;
 
-/// How long an answer is waited for.
+/// How long to wait for a response.
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause after an attempt that did not create everything.
 const BACKOFF: Duration = Duration::from_millis(100);
-/// The pause between two checks whether the moves have ended.
+/// How often to check whether the reassignments have completed.
 const VERIFY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How long other brokers are waited for once the first is there: a fault may keep some away.
-const STRAGGLERS: Duration = Duration::from_secs(1);
+/// How long to wait for the remaining brokers once the first is unfenced. A fault may keep some of them down.
+const STRAGGLER_WAIT: Duration = Duration::from_secs(1);
 
-/// A machine that asks one broker after the other for what is missing, until all is there.
+/// A state machine that sends admin requests to each broker in turn until they succeed.
 pub(crate) struct Admin {
-    cluster: Cluster,
+    cluster: ClusterState,
     missing: Vec<NewTopic>,
-    /// The requests for those settings of the scenario that are not made yet, such as quotas. They come before the
-    /// topics, and so before the load.
+    /// The requests for the scenario's settings, such as quotas, that are not applied yet. They are sent before the
+    /// topics are created, and so before the load starts.
     missing_settings: Vec<Request>,
-    /// The quotas as the orders so far have left them.
+    /// The quotas that result from all operations queued so far.
     quotas: SortedMap<QuotaEntity, SortedMap<QuotaKind, Option<u64>>>,
-    /// The config changes that were ordered, oldest first, without those of deleted topics.
+    /// All requested config changes, oldest first, except those of deleted topics.
     configs: Vec<(ConfigKey, ConfigChange)>,
-    /// How many faults revoke each ACL that any has revoked.
+    /// For each ACL that was ever revoked, the number of faults that currently revoke it.
     revocations: SortedMap<Acl, u32>,
-    /// The topics of the scenario, with as many partitions as they got.
+    /// The scenario's topics, with their current partition counts.
     topics: Vec<NewTopic>,
-    /// What else is to be done, one after the other.
-    orders: VecDeque<Order>,
-    /// These run beside the orders.
+    /// The queued operations, which run one at a time.
+    operations: VecDeque<Operation>,
+    /// The operator's commands, which run concurrently with the queued operations.
     commands: Vec<Command>,
-    /// What is done once there are no orders and no moves.
+    /// The cleanup to run once no operation is queued and no reassignment is in progress.
     cleanup: Cleanup,
-    /// The topics that it has deleted, or is about to.
+    /// The topics that are deleted or queued for deletion.
     deleted: Vec<TopicId>,
     brokers: Vec<NodeId>,
-    /// Which broker is asked next.
-    turn: usize,
-    asked: Option<(RequestId, NodeId)>,
-    /// When to ask (again).
+    /// The round-robin counter that selects the next broker.
+    next_broker: usize,
+    in_flight: Option<(RequestId, NodeId)>,
+    /// When to send the next request or retry.
     deadline: Option<Instant>,
     random: Random,
     out: Outbox,
@@ -66,61 +66,63 @@ pub(crate) struct Admin {
 
 type ConfigKey = (ConfigResource, TopicName, String);
 
-/// How far the cluster has started. A topic's leaders are spread over the brokers that are unfenced when it is created.
+/// How much of the cluster has started. This matters because a new topic's leaders are spread only over unfenced
+/// brokers.
 #[derive(Clone, Copy, PartialEq)]
-enum Cluster {
+enum ClusterState {
     Empty,
     PartialSince(Instant),
     Ready,
 }
 
-/// Something that is asked for until it is done, by whichever attempt.
-enum Order {
-    /// A topic gets so many partitions.
+/// An admin operation, which is retried until any of its attempts succeeds.
+enum Operation {
+    /// Increases a topic's partition count to this number.
     Grow(TopicName, u32),
-    /// Records go that lie before these offsets; each partition's leader does it, whichever broker that is.
+    /// Deletes the records before these offsets. Retried on each broker in turn, until it reaches every partition's
+    /// leader.
     DeleteRecords(Vec<(TopicPartition, Option<Offset>)>),
-    /// By its id, so that a late attempt does not hit the topic that has its name by then.
+    /// Deletes a topic by id, so that a late attempt cannot hit a recreated topic of the same name.
     Delete(TopicId),
-    /// A deleted topic is recreated.
+    /// Recreates a deleted topic.
     Create(TopicName),
-    /// A topic or a broker gets other settings.
+    /// Changes the configs of a topic or a broker.
     Configure(ConfigResource, TopicName, Vec<(String, ConfigChange)>),
-    /// Clients get other quotas.
+    /// Changes client quotas.
     Quota(AlterClientQuotasRequest),
-    /// Sent until the controller has decided about it, whichever way.
+    /// Any other request, resent until the controller has accepted or rejected it.
     Send(Request),
 }
 
 impl Admin {
-    /// An admin that asks with its first wake.
+    /// Creates an admin client that sends its first request when it is first woken.
     pub(crate) fn new(topics: Vec<NewTopic>, bootstrap: Vec<(NodeId, Endpoint)>, random: Random) -> Admin {
         let mut out = Outbox::default();
         for (broker, endpoint) in &bootstrap {
             out.learn(*broker, Listener::Broker, *endpoint);
         }
         Admin {
-            cluster: Cluster::Empty,
+            cluster: ClusterState::Empty,
             missing: topics.clone(),
             missing_settings: Vec::new(),
             quotas: SortedMap::new(),
             configs: Vec::new(),
             revocations: SortedMap::new(),
             topics,
-            orders: VecDeque::new(),
+            operations: VecDeque::new(),
             commands: Vec::new(),
             cleanup: Cleanup::default(),
             deleted: Vec::new(),
             brokers: bootstrap.into_iter().map(|(broker, _)| broker).collect(),
-            turn: 0,
-            asked: None,
+            next_broker: 0,
+            in_flight: None,
             deadline: Some(Instant(0)),
             random,
             out,
         }
     }
 
-    /// The same, which also sets these quotas.
+    /// Also sets these quotas.
     pub(crate) fn with_quotas(mut self, quotas: &[ClientQuota]) -> Admin {
         let request = |quota: &ClientQuota| AlterClientQuotasRequest {
             entity: Box::new(quota.entity()),
@@ -150,19 +152,19 @@ impl Admin {
         self
     }
 
-    /// Whether every topic and setting is there.
+    /// Whether all the initial topics and settings exist.
     pub(crate) fn is_done(&self) -> bool {
         self.missing.is_empty() && self.missing_settings.is_empty()
     }
 
-    /// Whether a topic is still to be deleted or recreated, an ACL to be restored, or a command to end.
+    /// Whether a topic deletion or recreation, an ACL restoration or a command is still pending.
     pub(crate) fn is_restoring(&self) -> bool {
-        let mut orders = self.orders.iter();
+        let mut operations = self.operations.iter();
         !self.commands.is_empty()
-            || orders.any(|order| {
+            || operations.any(|operation| {
                 matches!(
-                    order,
-                    Order::Delete(_) | Order::Create(_) | Order::Send(Request::CreateAcls(_))
+                    operation,
+                    Operation::Delete(_) | Operation::Create(_) | Operation::Send(Request::CreateAcls(_))
                 )
             })
     }
@@ -179,18 +181,18 @@ impl Admin {
         Some((command.fault, command.outcome?))
     }
 
-    /// Gives a topic more partitions, once all topics are there.
+    /// Increases a topic's partition count, once all the initial topics exist.
     pub(crate) fn create_partitions(&mut self, now: Now, topic: TopicName, count: u32) {
         if let Some(known) = self.topics.iter_mut().find(|known| known.name == topic) {
             known.partitions = known.partitions.max(count);
         }
-        self.take(now, Order::Grow(topic, count));
+        self.enqueue(now, Operation::Grow(topic, count));
     }
 
-    /// Deletes the records of each partition before an offset, or all that are committed.
+    /// Deletes each partition's records before the given offset, or with `None` up to the high watermark.
     pub(crate) fn delete_records(&mut self, now: Now, mut records: Vec<(TopicPartition, Option<Offset>)>) {
         records.retain(|(partition, _)| !self.deleted.contains(&partition.topic));
-        self.take(now, Order::DeleteRecords(records));
+        self.enqueue(now, Operation::DeleteRecords(records));
     }
 
     /// Changes settings of a topic.
@@ -212,10 +214,10 @@ impl Admin {
         for (key, change) in changes.clone() {
             self.configs.push(((resource, name.clone(), key), change));
         }
-        self.take(now, Order::Configure(resource, name, changes));
+        self.enqueue(now, Operation::Configure(resource, name, changes));
     }
 
-    /// Repeats the last change of each config that was changed more than once, unless that is still to be sent.
+    /// Resends the latest change of each config that was changed more than once, unless that change is still queued.
     fn restore_configs(&mut self, now: Now) {
         for index in 0..self.configs.len() {
             let (key, change) = self.configs[index].clone();
@@ -223,12 +225,14 @@ impl Admin {
             if is_in(&self.configs[..index]) && !is_in(&self.configs[index + 1..]) {
                 let (resource, name, key) = key;
                 let changes = vec![(key, change)];
-                let is_waiting = self.orders.iter().skip(1).any(|order| match order {
-                    Order::Configure(kind, topic, waiting) => (kind, topic, waiting) == (&resource, &name, &changes),
+                let is_waiting = self.operations.iter().skip(1).any(|operation| match operation {
+                    Operation::Configure(kind, topic, waiting) => {
+                        (kind, topic, waiting) == (&resource, &name, &changes)
+                    }
                     _ => false,
                 });
                 if !is_waiting {
-                    self.take(now, Order::Configure(resource, name, changes));
+                    self.enqueue(now, Operation::Configure(resource, name, changes));
                 }
             }
         }
@@ -245,10 +249,10 @@ impl Admin {
             changes,
             validate_only: false,
         };
-        self.take(now, Order::Quota(request));
+        self.enqueue(now, Operation::Quota(request));
     }
 
-    /// One more fault revokes these ACLs, or one less does.
+    /// Counts a fault that revokes these ACLs as begun or ended, and updates them in the cluster.
     pub(crate) fn set_acls_revoked(&mut self, now: Now, acls: Vec<Acl>, begins: bool) {
         for acl in &acls {
             let faults = self.revocations.entry(acl.clone()).or_default();
@@ -257,7 +261,7 @@ impl Admin {
         self.update_acls(now, acls);
     }
 
-    /// Deletes those of these ACLs that a fault revokes, and creates the others.
+    /// Deletes each of `acls` that a fault currently revokes, and creates the others.
     fn update_acls(&mut self, now: Now, acls: Vec<Acl>) {
         let (revoked, acls): (Vec<Acl>, Vec<Acl>) = acls.into_iter().partition(|acl| self.revocations[acl] > 0);
         if !revoked.is_empty() {
@@ -269,19 +273,18 @@ impl Admin {
         }
     }
 
-    /// Deletes a topic.
     pub(crate) fn delete_topic(&mut self, now: Now, topic: TopicId) {
         self.deleted.push(topic);
-        self.take(now, Order::Delete(topic));
+        self.enqueue(now, Operation::Delete(topic));
     }
 
-    /// Recreates a deleted topic, as it was.
-    pub(crate) fn make_anew(&mut self, now: Now, topic: TopicName) {
+    /// Recreates a deleted topic with its original configs.
+    pub(crate) fn recreate_topic(&mut self, now: Now, topic: TopicName) {
         self.configs.retain(|((_, name, _), _)| *name != topic);
-        self.take(now, Order::Create(topic));
+        self.enqueue(now, Operation::Create(topic));
     }
 
-    /// A broker has joined. It may be the only one left one day.
+    /// Adds a broker that has joined the cluster, since all the original brokers may eventually leave.
     pub(crate) fn add_broker(&mut self, broker: NodeId) {
         for (broker, endpoint) in address::bootstrap([broker]) {
             self.out.learn(broker, Listener::Broker, endpoint);
@@ -295,80 +298,79 @@ impl Admin {
         self.send(now, [UnregisterBrokerRequest { broker }.into()]);
     }
 
-    /// Starts moves, and cleans up when all have ended.
+    /// Starts reassignments, and cleans up once they have all completed.
     pub(crate) fn reassign(&mut self, now: Now, moves: &[Move], procedure: Procedure) {
         let requests = self.cleanup.execute(moves, procedure);
         self.send(now, requests);
     }
 
-    /// Removes the throttles of the moves in progress, so that they can end.
+    /// Removes the throttles of the reassignments in progress, so that they can complete.
     pub(crate) fn lift_throttles(&mut self, now: Now) {
         let requests = self.cleanup.lift_throttles();
         self.send(now, requests);
     }
 
-    /// Cancels the moves of these partitions.
     pub(crate) fn cancel_reassignments(&mut self, now: Now, partitions: Vec<TopicPartition>) {
         self.send(now, moves::alter(partitions.into_iter().map(|id| (id, None)).collect()));
     }
 
-    /// Whether it is about to create or move a partition.
+    /// Whether an operation that creates or moves partitions is pending.
     pub(crate) fn is_placing_replicas(&self) -> bool {
-        let places = |order: &Order| {
+        let places_replicas = |operation: &Operation| {
             matches!(
-                order,
-                Order::Grow(..) | Order::Create(_) | Order::Send(Request::AlterPartitionReassignments(_))
+                operation,
+                Operation::Grow(..) | Operation::Create(_) | Operation::Send(Request::AlterPartitionReassignments(_))
             )
         };
-        !self.is_done() || self.orders.iter().any(places)
+        !self.is_done() || self.operations.iter().any(places_replicas)
     }
 
     fn send(&mut self, now: Now, requests: impl IntoIterator<Item = Request>) {
         for request in requests {
-            self.take(now, Order::Send(request));
+            self.enqueue(now, Operation::Send(request));
         }
     }
 
-    fn take(&mut self, now: Now, order: Order) {
-        self.orders.push_back(order);
-        if self.asked.is_none() {
-            self.ask(now);
+    fn enqueue(&mut self, now: Now, operation: Operation) {
+        self.operations.push_back(operation);
+        if self.in_flight.is_none() {
+            self.send_next(now);
         }
     }
 
-    fn ask(&mut self, now: Now) {
-        let body: Request = match self.orders.front().filter(|_| self.is_done()) {
-            Some(Order::Grow(topic, count)) => Request::from(CreatePartitionsRequest {
+    fn send_next(&mut self, now: Now) {
+        let body: Request = match self.operations.front().filter(|_| self.is_done()) {
+            Some(Operation::Grow(topic, count)) => Request::from(CreatePartitionsRequest {
                 topic: topic.clone(),
                 count: *count,
                 assignments: Vec::new(),
                 validate_only: false,
             }),
-            Some(Order::DeleteRecords(records)) => DeleteRecordsRequest {
+            Some(Operation::DeleteRecords(records)) => DeleteRecordsRequest {
                 partitions: records.clone(),
                 timeout: TIMEOUT / 2,
             }
             .into(),
-            Some(Order::Delete(id)) => DeleteTopicsRequest {
+            Some(Operation::Delete(id)) => DeleteTopicsRequest {
                 topics: [TopicReference::Id(*id)].into(),
             }
             .into(),
-            Some(Order::Quota(request)) => request.clone().into(),
-            Some(Order::Configure(resource, topic, changes)) => {
+            Some(Operation::Quota(request)) => request.clone().into(),
+            Some(Operation::Configure(resource, topic, changes)) => {
                 moves::configure(*resource, topic.clone(), changes.clone())
             }
-            Some(Order::Create(name)) => {
+            Some(Operation::Create(name)) => {
                 let named = self.topics.iter().filter(|topic| topic.name == *name);
-                // The topic may have grown, and its first brokers may have left.
+                // Drop the explicit assignments: the topic may have grown, and its original brokers may have left.
                 let unplaced = |topic: &NewTopic| NewTopic {
                     assignments: Vec::new(),
                     ..topic.clone()
                 };
                 create_topics(named.map(unplaced).collect())
             }
-            Some(Order::Send(request)) => request.clone(),
+            Some(Operation::Send(request)) => request.clone(),
             None if self.is_done() => ListPartitionReassignmentsRequest { partitions: None }.into(),
-            None if self.cluster != Cluster::Ready => MetadataRequest {
+            None if self.cluster != ClusterState::Ready => MetadataRequest {
                 topics: Some(Vec::new()),
                 allow_auto_topic_creation: false,
             }
@@ -376,36 +378,37 @@ impl Admin {
             None if !self.missing_settings.is_empty() => self.missing_settings[0].clone(),
             None => create_topics(self.missing.clone()),
         };
-        let broker = self.brokers[self.turn % self.brokers.len()];
-        self.turn += 1;
+        let broker = self.brokers[self.next_broker % self.brokers.len()];
+        self.next_broker += 1;
         let mut cx = Context::new(now, &mut self.random, &mut self.out);
-        self.asked = Some((cx.request(Channel::Client, broker, body), broker));
+        self.in_flight = Some((cx.request(Channel::Client, broker, body), broker));
         self.deadline = Some(now.monotonic + TIMEOUT);
     }
 
-    /// The request that it waits for is answered.
-    fn on_answer(&mut self, now: Now, response: Response) {
+    /// Handles the response to the request in flight.
+    fn on_response(&mut self, now: Now, response: Response) {
         match response {
             Response::ListPartitionReassignments(body) => {
-                // An order that has come meanwhile may start another move.
-                if body.error.is_ok() && body.partitions.is_empty() && self.orders.is_empty() {
-                    self.orders.extend(self.cleanup.finish().into_iter().map(Order::Send));
+                // Do not clean up if an operation was queued meanwhile, because it may start another reassignment.
+                if body.error.is_ok() && body.partitions.is_empty() && self.operations.is_empty() {
+                    self.operations
+                        .extend(self.cleanup.finish().into_iter().map(Operation::Send));
                 }
                 self.pause(now.monotonic);
-                if self.orders.is_empty() {
+                if self.operations.is_empty() {
                     self.deadline = Some(now.monotonic + VERIFY_INTERVAL);
                 }
             }
-            body if self.is_done() && matches!(self.orders.front(), Some(Order::Send(_))) => {
+            body if self.is_done() && matches!(self.operations.front(), Some(Operation::Send(_))) => {
                 let is_undecided =
                     |error: &ErrorCode| matches!(error, ErrorCode::RequestTimedOut | ErrorCode::NotController);
                 if !body.errors().iter().any(is_undecided) {
-                    self.orders.pop_front();
+                    self.operations.pop_front();
                 }
                 self.pause(now.monotonic);
-                // A move takes several requests.
-                if !self.orders.is_empty() && body.errors().is_empty() {
-                    self.ask(now);
+                // A reassignment takes several requests, so send the next one without a back-off.
+                if !self.operations.is_empty() && body.errors().is_empty() {
+                    self.send_next(now);
                 }
             }
             Response::Metadata(body) => self.on_brokers(now, body.brokers.len()),
@@ -416,36 +419,36 @@ impl Admin {
                 self.pause(now.monotonic);
             }
             Response::CreateTopics(body) => {
-                let is_order = self.is_done();
+                let is_queued = self.is_done();
                 for (name, error, _) in body.topics {
                     if error.is_ok() || error == ErrorCode::TopicAlreadyExists {
                         self.missing.retain(|topic| topic.name != name);
-                        if is_order {
-                            self.orders.pop_front();
+                        if is_queued {
+                            self.operations.pop_front();
                         }
                     }
                 }
                 self.pause(now.monotonic);
             }
             Response::CreatePartitions(body) => {
-                // INVALID_PARTITIONS: an earlier attempt whose answer was lost has done it.
-                // A topic that is deleted gets its partitions when it is recreated.
+                // INVALID_PARTITIONS means that an earlier attempt succeeded, but its response was lost. A deleted
+                // topic gets the new partitions when it is recreated.
                 let is_deleted = body.error == ErrorCode::UnknownTopicOrPartition;
                 if body.error.is_ok() || body.error == ErrorCode::InvalidPartitions || is_deleted {
-                    self.orders.pop_front();
+                    self.operations.pop_front();
                 }
                 self.pause(now.monotonic);
             }
             Response::DeleteTopics(body) => {
-                // UNKNOWN_TOPIC_ID: an earlier attempt whose answer was lost has done it.
+                // UNKNOWN_TOPIC_ID means that an earlier attempt succeeded, but its response was lost.
                 let is_done = |error: ErrorCode| error.is_ok() || error == ErrorCode::UnknownTopicId;
                 if body.topics.iter().all(|(_, error)| is_done(*error)) {
-                    self.orders.pop_front();
+                    self.operations.pop_front();
                 }
                 self.pause(now.monotonic);
             }
             Response::DeleteRecords(body) => {
-                if let Some(Order::DeleteRecords(left)) = self.orders.front_mut() {
+                if let Some(Operation::DeleteRecords(left)) = self.operations.front_mut() {
                     let stays = |result: &Result<Offset, ErrorCode>| result.is_err_and(ErrorCode::is_retriable);
                     let refused: Vec<TopicPartition> = body
                         .partitions
@@ -455,21 +458,21 @@ impl Admin {
                         .collect();
                     left.retain(|(id, _)| refused.contains(id));
                     if left.is_empty() {
-                        self.orders.pop_front();
+                        self.operations.pop_front();
                     }
                 }
                 self.pause(now.monotonic);
             }
             Response::IncrementalAlterConfigs(body) => {
-                // A deleted topic is only recreated by a later order.
+                // Retrying on a deleted topic would block the queue, because only a later operation can recreate it.
                 if !body.error.is_retriable() || body.error == ErrorCode::UnknownTopicOrPartition {
-                    self.orders.pop_front();
+                    self.operations.pop_front();
                 }
                 self.pause(now.monotonic);
             }
             Response::AlterClientQuotas(body) => {
                 if !body.error.is_retriable() {
-                    self.orders.pop_front();
+                    self.operations.pop_front();
                 }
                 self.pause(now.monotonic);
             }
@@ -477,7 +480,7 @@ impl Admin {
         }
     }
 
-    /// An attempt that was given up may have succeeded after all, and overwritten a later order.
+    /// Handles a late response. An abandoned attempt may have succeeded after all, and overwritten a later operation.
     fn on_other_response(&mut self, now: Now, response: Response) {
         match response {
             Response::AlterClientQuotas(body) if body.error.is_ok() => {
@@ -496,31 +499,31 @@ impl Admin {
     /// `count` is the number of unfenced brokers.
     fn on_brokers(&mut self, now: Now, count: usize) {
         self.cluster = match self.cluster {
-            _ if count >= self.brokers.len() => Cluster::Ready,
-            Cluster::Empty if count > 0 => Cluster::PartialSince(now.monotonic),
-            Cluster::PartialSince(since) if now.monotonic >= since + STRAGGLERS => Cluster::Ready,
+            _ if count >= self.brokers.len() => ClusterState::Ready,
+            ClusterState::Empty if count > 0 => ClusterState::PartialSince(now.monotonic),
+            ClusterState::PartialSince(since) if now.monotonic >= since + STRAGGLER_WAIT => ClusterState::Ready,
             unchanged => unchanged,
         };
         match self.cluster {
-            Cluster::Ready => self.ask(now),
+            ClusterState::Ready => self.send_next(now),
             _ => self.pause(now.monotonic),
         }
     }
 
     fn pause(&mut self, now: Instant) {
-        self.asked = None;
+        self.in_flight = None;
         self.deadline = self.has_work().then_some(now + BACKOFF);
     }
 
     fn has_work(&self) -> bool {
-        !self.is_done() || !self.orders.is_empty() || !self.cleanup.is_empty()
+        !self.is_done() || !self.operations.is_empty() || !self.cleanup.is_empty()
     }
 }
 
 impl Machine for Admin {
     fn handle(&mut self, clocks: Now, input: Input) {
         let now = clocks.monotonic;
-        // Another broker has been asked meanwhile.
+        // Ignore connection timeouts: the request has been retried on another broker by now.
         while self.out.next_timed_out(now).is_some() {}
         for command in &mut self.commands {
             let cx = &mut Context::new(clocks, &mut self.random, &mut self.out);
@@ -531,12 +534,12 @@ impl Machine for Admin {
             }
         }
         match input {
-            Input::Wake if self.has_work() && self.deadline.is_some_and(|at| at <= now) => self.ask(clocks),
+            Input::Wake if self.has_work() && self.deadline.is_some_and(|at| at <= now) => self.send_next(clocks),
             Input::Connected { connection } => {
                 self.out.connected(connection);
             }
-            Input::Response { id, body, .. } if self.asked.is_some_and(|(asked, _)| asked == id) => {
-                self.on_answer(clocks, body)
+            Input::Response { id, body, .. } if self.in_flight.is_some_and(|(in_flight, _)| in_flight == id) => {
+                self.on_response(clocks, body)
             }
             Input::Response { body, .. } => self.on_other_response(clocks, body),
             Input::Closed { connection, .. } => {
@@ -545,7 +548,7 @@ impl Machine for Admin {
                     for command in &mut self.commands {
                         command.on_closed(now, broker);
                     }
-                } else if lost.is_some_and(|(peer, _)| self.asked.is_some_and(|(_, asked)| asked == peer)) {
+                } else if lost.is_some_and(|(peer, _)| self.in_flight.is_some_and(|(_, in_flight)| in_flight == peer)) {
                     self.pause(now);
                 }
             }
@@ -558,9 +561,9 @@ impl Machine for Admin {
     }
 
     fn deadline(&self) -> Option<Instant> {
-        let own = self.deadline.filter(|_| self.has_work());
+        let next_request = self.deadline.filter(|_| self.has_work());
         let commands = self.commands.iter().map(|command| command.deadline);
-        commands.chain(own).chain(self.out.deadline()).min()
+        commands.chain(next_request).chain(self.out.deadline()).min()
     }
 }
 

@@ -22,8 +22,8 @@ fn topic(name: &str) -> NewTopic {
     }
 }
 
-/// To which node a request went, over which connection, its id, and the topics that it asks for.
-fn asked(admin: &mut Admin) -> (NodeId, ConnectionId, RequestId, Vec<String>) {
+/// The next request's destination, connection and id, and the topics that it creates.
+fn requested(admin: &mut Admin) -> (NodeId, ConnectionId, RequestId, Vec<String>) {
     let mut output = admin.poll();
     if let Some(Output::Open { connection, .. }) = output {
         admin.out.connected(connection);
@@ -45,18 +45,18 @@ fn asked(admin: &mut Admin) -> (NodeId, ConnectionId, RequestId, Vec<String>) {
 
 #[test]
 fn topics_wait_for_all_brokers_but_not_for_ever() {
-    // How many of two brokers there are each half second; only the last answer is enough.
+    // The number of unfenced brokers, out of two, at each half second. Only the last count should trigger the creation.
     for counts in [&[2][..], &[0, 0, 0, 1, 2], &[0, 1, 1, 1]] {
         let mut admin = Admin::new(
             vec![topic("a")],
             address::bootstrap([NodeId(1), NodeId(2)]),
             Random::new(1, "admin"),
         );
-        for (turn, count) in (0..).zip(counts) {
+        for (step, count) in (0..).zip(counts) {
             assert!(admin.poll().is_none(), "{counts:?}");
-            admin.on_brokers(at(START + STRAGGLERS / 2 * turn), *count);
+            admin.on_brokers(at(START + STRAGGLER_WAIT / 2 * step), *count);
         }
-        assert_eq!(asked(&mut admin).3, ["a"]);
+        assert_eq!(requested(&mut admin).3, ["a"]);
     }
 }
 
@@ -67,32 +67,32 @@ fn it_asks_until_all_topics_are_there() {
         address::bootstrap([NodeId(1), NodeId(2)]),
         Random::new(1, "admin"),
     );
-    admin.cluster = Cluster::Ready;
+    admin.cluster = ClusterState::Ready;
     assert!(admin.deadline() <= Some(START));
     admin.handle(at(START), Input::Wake);
-    let (to, connection, id, topics) = asked(&mut admin);
+    let (to, connection, id, topics) = requested(&mut admin);
     assert_eq!((to, topics), (NodeId(1), vec!["a".to_owned(), "b".to_owned()]));
-    let answers = [
+    let responses = [
         ("a".into(), ErrorCode::None, Some(TopicId(100))),
         ("b".into(), ErrorCode::InvalidReplicationFactor, None),
     ];
     let body = CreateTopicsResponse {
-        topics: answers.to_vec(),
+        topics: responses.to_vec(),
     }
     .into();
     admin.handle(at(START), Input::Response { connection, id, body });
     assert_eq!(admin.deadline(), Some(START + BACKOFF));
 
     admin.handle(at(START + BACKOFF), Input::Wake);
-    let (to, connection, _, topics) = asked(&mut admin);
+    let (to, connection, _, topics) = requested(&mut admin);
     assert_eq!((to, topics), (NodeId(2), vec!["b".to_owned()]));
     let reason = CloseReason::Refused;
     admin.handle(at(START + BACKOFF), Input::Closed { connection, reason });
     admin.handle(at(START + BACKOFF * 2), Input::Wake);
-    let (_, connection, id, _) = asked(&mut admin);
-    let answers = [("b".into(), ErrorCode::TopicAlreadyExists, None)];
+    let (_, connection, id, _) = requested(&mut admin);
+    let responses = [("b".into(), ErrorCode::TopicAlreadyExists, None)];
     let body = CreateTopicsResponse {
-        topics: answers.to_vec(),
+        topics: responses.to_vec(),
     }
     .into();
     admin.handle(at(START + BACKOFF * 2), Input::Response { connection, id, body });
@@ -100,7 +100,6 @@ fn it_asks_until_all_topics_are_there() {
     assert_eq!(admin.deadline(), None);
 }
 
-/// The orders that it has got, as it asks for them, each until it is done.
 #[test]
 fn orders_are_done_one_after_the_other() {
     let mut admin = Admin::new(
@@ -112,9 +111,9 @@ fn orders_are_done_one_after_the_other() {
     admin.create_partitions(at(START), "a".into(), 3);
     admin.delete_records(at(START), vec![(TopicPartition::new(TopicId(100), 0), None)]);
     admin.delete_topic(at(START), TopicId(100));
-    admin.make_anew(at(START), "a".into());
+    admin.recreate_topic(at(START), "a".into());
     let mut now = START;
-    let mut asked = Vec::new();
+    let mut requested = Vec::new();
     while let Some(output) = admin.poll().or_else(|| {
         now = admin.deadline()?;
         admin.handle(at(now), Input::Wake);
@@ -125,9 +124,9 @@ fn orders_are_done_one_after_the_other() {
                 admin.out.connected(connection);
             }
             Output::Request { connection, id, body } => {
-                // The first attempt at each is refused.
-                let is_first = asked.iter().filter(|api| **api == body.api_key()).count() == 0;
-                asked.push(body.api_key());
+                // The first attempt at each operation is refused.
+                let is_first = requested.iter().filter(|api| **api == body.api_key()).count() == 0;
+                requested.push(body.api_key());
                 let done = match &body {
                     Request::CreateTopics(new) => {
                         assert_eq!(new.topics[0].partitions, 3, "as it was");
@@ -146,7 +145,7 @@ fn orders_are_done_one_after_the_other() {
     }
     use broker_core::protocol::ApiKey as A;
     let each_twice = [A::CreatePartitions, A::DeleteRecords, A::DeleteTopics, A::CreateTopics].map(|api| [api; 2]);
-    assert_eq!(asked, each_twice.concat());
+    assert_eq!(requested, each_twice.concat());
 }
 
 /// Runs the administrator until it sends a request. Returns it as text, and a response that reports success.
@@ -173,13 +172,14 @@ fn next_request(admin: &mut Admin, now: &mut Instant) -> Option<(String, Input)>
     }
 }
 
-/// `order` sets something and then removes it. The first attempt to set it succeeds last.
-fn assert_removed_again(order: fn(&mut Admin)) {
+/// `queue` sets something and then removes it. Checks that it is removed again if the first attempt to set it succeeds
+/// late.
+fn assert_removed_again(queue: fn(&mut Admin)) {
     let brokers = address::bootstrap([NodeId(1), NodeId(2), NodeId(3)]);
     let mut admin = Admin::new(vec![topic("a")], brokers, Random::new(1, "admin"));
     admin.missing.clear();
     let mut now = START;
-    order(&mut admin);
+    queue(&mut admin);
     let (setting, late_response) = next_request(&mut admin, &mut now).unwrap();
     let [retry, removal] = [(); 2].map(|()| {
         let (request, response) = next_request(&mut admin, &mut now).unwrap();

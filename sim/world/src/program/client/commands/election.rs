@@ -1,8 +1,8 @@
-//! kafka-leader-election.sh
+//! The equivalent of `kafka-leader-election.sh`.
 
 use broker_core::protocol::{ElectLeadersRequest, ErrorCode, Response};
 use broker_core::types::{NodeId, Timestamp};
-use sim_events::words::error_name;
+use sim_events::describe::error_name;
 
 use super::tool::{Leaders, Outcome, Step, Tool};
 

@@ -1,4 +1,4 @@
-//! An operator's commands. Unlike the administrator's orders, they wait for no other, and may fail.
+//! An operator's commands. Unlike the admin client's queued operations, they run concurrently, and may fail.
 
 mod election;
 mod offset_reset;
@@ -16,19 +16,19 @@ pub(crate) use offset_reset::OffsetReset;
 use tool::{Leaders, Step};
 pub(crate) use tool::{Outcome, Tool};
 
-/// Commands have their own connections, so that no order delays them.
+/// Commands use separate connections, so that the admin client's queued operations cannot delay them.
 pub(super) const CHANNEL: Channel = Channel::Coordinator;
 /// No attempt begins after this time (`default.api.timeout.ms`).
 const API_TIMEOUT: Duration = Duration::from_secs(60);
-/// The first timeout of a read. It grows by as much with each expiry, in case the network is slow.
+/// The initial timeout of a read. Each expiry extends it by the same amount, in case the network is slow.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
-/// A write also waits for replication.
+/// Longer than the read timeout, because a write also waits for replication.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 const BACKOFF: Duration = Duration::from_millis(200);
 
-/// One run of a tool. Each attempt begins with the metadata of another broker.
+/// One run of a tool. Each attempt starts by fetching metadata from the next broker.
 pub(super) struct Command {
-    /// The number of its fault in the plan.
+    /// The number, in the fault plan, of the fault that runs this command.
     pub(super) fault: usize,
     pub(super) outcome: Option<Outcome>,
     /// When the next attempt begins, unless a response arrives.
@@ -97,7 +97,11 @@ impl Command {
     }
 
     pub(super) fn on_closed(&mut self, now: Instant, broker: NodeId) {
-        if self.in_flight.take_if(|(_, asked)| *asked == broker).is_some() {
+        if self
+            .in_flight
+            .take_if(|(_, destination)| *destination == broker)
+            .is_some()
+        {
             self.deadline = now + BACKOFF;
         }
     }

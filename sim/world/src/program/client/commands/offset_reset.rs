@@ -1,7 +1,7 @@
-//! kafka-consumer-groups.sh --reset-offsets --execute
+//! The equivalent of `kafka-consumer-groups.sh --reset-offsets --execute`.
 //!
-//! It fetches the committed offsets, looks up both ends of each log, and commits without a member id. A coordinator
-//! accepts such a commit only for an empty group.
+//! The tool fetches the committed offsets, looks up both ends of each log, and commits without a member id. A
+//! coordinator accepts such a commit only for an empty group.
 
 use broker_core::protocol::{
     ErrorCode, FindCoordinatorRequest, IsolationLevel, ListOffsetsRequest, OffsetAndMetadata, OffsetCommitRequest,
@@ -19,18 +19,18 @@ pub(crate) struct OffsetReset {
     /// `--all-topics`, which leaves out the partitions without a committed offset.
     is_for_all_topics: bool,
     attempt: Attempt,
-    /// The new offsets. They outlast an attempt, so that a retry does not shift twice.
+    /// The new offsets. Kept across attempts, so that a retry does not apply a shift twice.
     planned: Vec<(TopicPartition, OffsetAndMetadata)>,
     changes_any: bool,
 }
 
-/// What one attempt has learned.
+/// The responses that one attempt has collected.
 #[derive(Default)]
 struct Attempt {
     leaders: Leaders,
     coordinator: NodeId,
     committed: SortedMap<TopicPartition, Offset>,
-    /// The lookups without a response. The last one is in flight.
+    /// The offset lookups that have no response yet. The last one is in flight.
     lookups: Vec<(NodeId, OffsetSpec)>,
     starts: SortedMap<TopicPartition, Offset>,
     ends: SortedMap<TopicPartition, Offset>,

@@ -3,27 +3,27 @@
 use broker_core::protocol::{ErrorCode, Request, Response};
 use broker_core::sorted::SortedMap;
 use broker_core::types::{NodeId, Timestamp, TopicPartition};
-use sim_events::words::error_name;
+use sim_events::describe::error_name;
 
-/// The partitions that a command is about, with their leaders.
+/// The partitions that a command applies to, with their leaders.
 pub(crate) type Leaders = SortedMap<TopicPartition, Option<NodeId>>;
 
-/// A tool has one request in flight at a time.
+/// A command-line tool, which has one request in flight at a time.
 pub(crate) trait Tool: Send {
     /// Begins an attempt, with the metadata that `broker` has returned.
     fn begin(&mut self, broker: NodeId, leaders: Leaders) -> Step;
 
-    /// Takes the response to the latest request.
+    /// Handles the response to the latest request.
     fn on_response(&mut self, now: Timestamp, response: &Response) -> Step;
 }
 
 /// What a tool does next.
 pub(crate) enum Step {
-    /// It sends a request that changes nothing.
+    /// Send a read-only request.
     Read(NodeId, Request),
-    /// It sends the request that makes its change.
+    /// Send the request that makes the change.
     Write(NodeId, Request),
-    /// It begins another attempt.
+    /// Start another attempt.
     Retry,
     End(Outcome),
 }

@@ -1,4 +1,4 @@
-//! The shipped programs on a small cluster: what they write into the history.
+//! Runs the built-in workers on a small cluster, and checks what they write to the history.
 
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::Event;
@@ -14,16 +14,16 @@ use crate::world::{self, Setup};
 
 mod transactions;
 
-/// An observer that keeps the history, counts how often partitions were given out, and lets the trial end a while after
-/// the heal.
+/// An observer that keeps the history, counts partition assignments, and lets the trial end a while after the faults
+/// have healed.
 #[derive(Default)]
-struct Scribe {
+struct Recorder {
     history: Vec<Entry>,
     assignments: u32,
 }
 
-impl Observer for Scribe {
-    fn fact(&mut self, _: At, _: NodeId, event: &Event) {
+impl Observer for Recorder {
+    fn event(&mut self, _: At, _: NodeId, event: &Event) {
         self.assignments += u32::from(matches!(event, Event::PartitionsAssigned(_)));
     }
 
@@ -39,16 +39,16 @@ impl Observer for Scribe {
     }
 }
 
-/// What was written in a trial of 20 seconds with 20 records a second of forty keys, and 15 seconds to settle.
+/// The history of a trial with 20 records per second over forty keys, which runs for 20 seconds and settles for 15.
 fn history(worker: &str) -> Vec<Entry> {
-    held(worker).history
+    record_trial(worker).history
 }
 
-fn held(worker: &str) -> Scribe {
-    held_with(&format!("topics = [\"orders\"]\n{worker}"))
+fn record_trial(worker: &str) -> Recorder {
+    record_trial_with(&format!("topics = [\"orders\"]\n{worker}"))
 }
 
-fn held_with(worker: &str) -> Scribe {
+fn record_trial_with(worker: &str) -> Recorder {
     let text = format!(
         "duration = \"20s\"\nsettle = \"20s\"\n[cluster]\nbrokers = 1\nconfig = {{ \"offsets.topic.num.partitions\" = 1, \
          \"offsets.topic.replication.factor\" = 1, \
@@ -70,7 +70,7 @@ fn held_with(worker: &str) -> Scribe {
         trace: false,
         gauge: None,
     };
-    world::run(setup, &[], Scribe::default()).1
+    world::run(setup, &[], Recorder::default()).1
 }
 
 fn sent(history: &[Entry]) -> impl Iterator<Item = &SentRecord> {
@@ -80,7 +80,7 @@ fn sent(history: &[Entry]) -> impl Iterator<Item = &SentRecord> {
     })
 }
 
-/// The ends of work with their times, in order.
+/// The finished processing attempts, in order, each with its time and outcome.
 fn ends(history: &[Entry]) -> Vec<(SimTime, &Processing, ProcessOutcome)> {
     history
         .iter()
@@ -164,7 +164,7 @@ fn a_blocking_worker_keeps_the_order_of_keys() {
     let mut retried = 0;
     for (_, processing, outcome) in ends(&history) {
         let uid = processing.uid.expect("all have one");
-        // Those of the probe have no keys.
+        // Skip probe records, which have no keys.
         if keys[&uid].is_none() {
             continue;
         }
@@ -187,7 +187,7 @@ fn a_blocking_worker_keeps_the_order_of_keys() {
 #[test]
 fn a_batch_succeeds_or_fails_as_a_whole() {
     let history = history("program = \"batch\"\nbatch_size = 4\nfailure = 0.05\nprocessing = \"1ms\"\n");
-    // All work of a batch ends at one instant.
+    // All the attempts of a batch end at the same instant.
     let mut batches: SortedMap<SimTime, Vec<(u32, bool)>> = SortedMap::new();
     for (time, processing, outcome) in ends(&history) {
         let end = (processing.attempt, outcome == ProcessOutcome::Processed);
@@ -198,8 +198,8 @@ fn a_batch_succeeds_or_fails_as_a_whole() {
             .values()
             .all(|ends| ends.len() <= 4 && ends.iter().all(|end| end == &ends[0]))
     );
-    let whole = batches.values().filter(|ends| ends.len() == 4);
-    assert!(whole.count() > 3, "batches are filled");
+    let full = batches.values().filter(|ends| ends.len() == 4);
+    assert!(full.count() > 3, "batches are filled");
     let again = batches.values().filter(|ends| ends[0].0 > 1).count();
     let failed = batches.values().filter(|ends| !ends[0].1).count();
     assert!(
@@ -216,7 +216,7 @@ fn an_aggregator_counts_by_key() {
         .partition(|sent| &*sent.topic.0 == "dead");
     assert!(orders.len() > 300, "{}", orders.len());
     assert_eq!(counts.len(), orders.len());
-    // A count of eight bytes is all of its payload.
+    // The payload is just the eight-byte count.
     let payload = |count: u64| {
         let value = [[0; 8], count.to_be_bytes()].concat();
         Digests::of(None, Some(&value), &[]).payload
@@ -232,8 +232,8 @@ fn an_aggregator_counts_by_key() {
 
 #[test]
 fn positions_are_committed_when_the_mode_says() {
-    // Whether commits pass records whose work has not ended, and how many commits there are at least.
-    for (mode, is_ahead, least) in [
+    // The commit mode, whether it commits past unfinished records, and the minimum number of commits.
+    for (mode, is_ahead, min) in [
         ("before", true, 20),
         ("after", false, 20),
         ("auto", false, 2),
@@ -266,7 +266,7 @@ fn positions_are_committed_when_the_mode_says() {
             }
         }
         assert!(
-            commits >= least && (commits == 0) == (mode == "none"),
+            commits >= min && (commits == 0) == (mode == "none"),
             "{mode}: {commits} commits"
         );
         assert_eq!(
@@ -292,23 +292,23 @@ fn a_pool_works_side_by_side() {
     let history = history(
         "commit = \"async-pool\"\ntasks = 3\nprocessing = \"120ms\"\nconsumer = { \"auto.commit.interval.ms\" = 500 }\n",
     );
-    let (mut in_work, mut most, mut polled, mut ended, mut ahead) = (0, 0, 0, 0, 0);
+    let (mut in_progress, mut max, mut polled, mut ended, mut ahead) = (0, 0, 0, 0, 0);
     for entry in &history {
         match &entry.what {
             What::Polled(records) => polled += records.len(),
             What::ProcessBegun(_) => {
-                in_work += 1;
-                most = most.max(in_work);
+                in_progress += 1;
+                max = max.max(in_progress);
             }
             What::ProcessEnded(_) => {
-                in_work -= 1;
+                in_progress -= 1;
                 ended += 1;
             }
             What::CommitInvoked(_) => ahead += usize::from(polled > ended),
             _ => {}
         }
     }
-    assert_eq!(most, 3);
+    assert_eq!(max, 3);
     assert!(ahead > 5, "commits pass what is in work: {ahead}");
 }
 
@@ -341,7 +341,7 @@ fn calls_of_a_service_fail_and_take_effect_as_it_says() {
     );
 }
 
-/// Records whose work ended from one second to another.
+/// The number of processing attempts that ended between the seconds `from` and `to`.
 fn ended_between(history: &[Entry], from: u64, to: u64) -> usize {
     let range = from * 1_000_000_000..to * 1_000_000_000;
     ends(history)
@@ -357,7 +357,7 @@ fn faults_on_programs_slow_them_and_hold_them_still() {
             "consumer = {{ \"session.timeout.ms\" = 6000, \"heartbeat.interval.ms\" = 2000 }}\nprocessing = \"10ms\"\n[[faults]]\nat = \"10s\"\nfor = \"5s\"\n{line}\n"
         )
     };
-    for (line, least, most) in [
+    for (line, min, max) in [
         ("slow_program = { target = \"client billing/1\", factor = 20 }", 15, 35),
         ("stuck_poll = \"client billing/1\"", 0, 1),
         ("pause = \"client billing/1\"", 0, 1),
@@ -366,7 +366,7 @@ fn faults_on_programs_slow_them_and_hold_them_still() {
     ] {
         let history = history(&fault(line));
         let during = ended_between(&history, 10, 15);
-        assert!((least..=most).contains(&during), "{line}: {during}");
+        assert!((min..=max).contains(&during), "{line}: {during}");
         assert!(ended_between(&history, 5, 10) > 70, "{line}");
         let all = sent(&history).filter(|sent| !sent.is_probe).count();
         let done: SortedSet<_> = ends(&history).iter().map(|(_, processing, _)| processing.uid).collect();
@@ -435,7 +435,7 @@ fn a_pattern_stands_for_the_topics_that_match() {
     for protocol in ["classic", "consumer"] {
         let processed = |subscription: &str| {
             let lines = format!("{subscription}\nconsumer = {{ \"group.protocol\" = \"{protocol}\" }}\n");
-            let history = held_with(&lines).history;
+            let history = record_trial_with(&lines).history;
             let uids: SortedSet<_> = ends(&history)
                 .iter()
                 .filter_map(|(_, processing, _)| processing.uid)
@@ -448,11 +448,11 @@ fn a_pattern_stands_for_the_topics_that_match() {
     }
 }
 
-/// A poll that waits for records is not silence (`max.poll.interval.ms`), even one that is longer than that.
+/// A blocked poll does not count against `max.poll.interval.ms`, even if it lasts longer than that.
 #[test]
 fn who_waits_in_a_poll_stays_a_member() {
-    let scribe = held("consumer = { \"max.poll.interval.ms\" = 100 }\n");
-    assert_eq!(scribe.assignments, 1);
+    let recorder = record_trial("consumer = { \"max.poll.interval.ms\" = 100 }\n");
+    assert_eq!(recorder.assignments, 1);
 }
 
 #[test]
@@ -471,7 +471,7 @@ fn workers_share_the_capacity_of_a_service() {
 fn a_commit_of_the_last_record_stops_before_the_marker() {
     for commit in ["before", "after", "async"] {
         for (commit_last_record, distance) in [(true, 1), (false, 2)] {
-            let Scribe { history, .. } = held_with(&format!(
+            let Recorder { history, .. } = record_trial_with(&format!(
                 "topics = [\"dead\"]\ncommit = \"{commit}\"\ncommit_last_record = {commit_last_record}\n\
                  consumer = {{ \"isolation.level\" = \"read_committed\" }}\n\
                  [[producers]]\nname = \"job\"\ntopic = \"dead\"\nrate = 5\nstop = \"10s\"\n\

@@ -1,4 +1,4 @@
-//! The shipped programs with transactions, as a `read_committed` reader sees them.
+//! The built-in programs with transactions, as a `read_committed` consumer sees them.
 
 use broker_core::protocol::ErrorCode;
 use sim_events::history::{Decision, TransactionStep};
@@ -60,7 +60,7 @@ fn outputs_per_order(history: &[Entry]) -> Vec<usize> {
 
 #[test]
 fn a_crash_before_the_commit_duplicates_outputs_only_without_transactions() {
-    for (commit, last_request, most) in [("after", "OffsetCommit", 2), ("transaction", "EndTxn", 1)] {
+    for (commit, last_request, max) in [("after", "OffsetCommit", 2), ("transaction", "EndTxn", 1)] {
         let history = history(&format!(
             "program = \"transform\"\noutput_topic = \"dead\"\ncommit = \"{commit}\"\n\
              consumer = {{ \"session.timeout.ms\" = 6000 }}\n{READER}\
@@ -70,7 +70,7 @@ fn a_crash_before_the_commit_duplicates_outputs_only_without_transactions() {
         let counts = outputs_per_order(&history);
         assert_eq!(
             (counts.iter().min(), counts.iter().max()),
-            (Some(&1), Some(&most)),
+            (Some(&1), Some(&max)),
             "{commit}"
         );
         let made = history
@@ -152,7 +152,8 @@ fn a_fenced_load_stops_or_fences_its_successor_in_turn() {
             TransactionStep::Failed(error) => Some(*error),
             _ => None,
         });
-        // A commit that meets the successor's abort, before the epoch is bumped again, is refused for the state.
+        // A commit that races with the successor's abort, before the epoch is bumped again, fails with
+        // INVALID_TXN_STATE.
         let fenced = failures.filter(|error| matches!(error, ErrorCode::ProducerFenced | ErrorCode::InvalidTxnState));
         assert_eq!(fenced.count(), starts - 1, "{on_fenced}");
     }
